@@ -19,7 +19,7 @@ import (
 	"quorumta/queue"
 )
 
-// renamed is a world in which names of hosts lead to others; "" is a name server that does not answer.
+// renamed is a testNet in which host names can be redirected. A target of "" simulates a DNS timeout.
 type renamed struct {
 	*world
 	mu    sync.Mutex
@@ -51,7 +51,7 @@ func (r *renamed) LookupNamed(ctx context.Context, name string) (dns.Named, erro
 	return dns.Named{Name: name, Addrs: addrs}, err
 }
 
-// smart sends all mail to one host.
+// smart returns a routing table that sends all mail to one smarthost.
 func smart(t *testing.T, r route.Resolver, host string) *route.Table {
 	t.Helper()
 	table, err := route.New(route.Options{Hostname: "us.example", Resolver: r, Routers: []route.Router{{Name: "smart", Hosts: [][]string{{host}}}}})
@@ -61,8 +61,8 @@ func smart(t *testing.T, r route.Resolver, host string) *route.Table {
 	return table
 }
 
-// TestMailGoesWhenItsHostIsBack: within seconds and without new mail, however the host that takes all
-// mail comes back, and whether this node was restarted meanwhile.
+// Queued mail is delivered soon after the smarthost recovers, without new mail to trigger it, however it
+// recovers and even if this node restarted meanwhile.
 func TestMailGoesWhenItsHostIsBack(t *testing.T) {
 	const many = 20
 	for name, c := range map[string]struct {
@@ -113,7 +113,7 @@ func TestMailGoesWhenItsHostIsBack(t *testing.T) {
 					began := time.Now()
 					h.waitFor("the mail is there", func() bool { return len(there.got()) == many })
 					if took := time.Since(began); took > 2*time.Minute || took > 20*time.Second && !strings.Contains(name, "DNS") {
-						t.Errorf("after %v", took)
+						t.Errorf("delivery resumed after %v, want at most 20s (2m if DNS failed)", took)
 					}
 				})
 			})
@@ -121,7 +121,7 @@ func TestMailGoesWhenItsHostIsBack(t *testing.T) {
 	}
 }
 
-// TestRetryTries: what an operator wants tried is tried at once, whatever is known of its host.
+// An operator's retry connects at once, even to a host that is known to be down.
 func TestRetryTries(t *testing.T) {
 	for _, away := range []time.Duration{time.Minute, time.Hour} {
 		for _, all := range []bool{false, true} {
@@ -150,14 +150,14 @@ func TestRetryTries(t *testing.T) {
 					retry()
 					time.Sleep(time.Second)
 					if a.knocks() == before {
-						t.Error("nobody has connected")
+						t.Error("the retry caused no connection attempt")
 					}
 					a.change(func(r *remote) { r.refuse = false })
 					retry()
 					began := time.Now()
 					h.waitFor("all mail is there", func() bool { return len(a.got()) == len(ids) })
 					if took := time.Since(began); took > 10*time.Second {
-						t.Errorf("after %v", took)
+						t.Errorf("delivery after the retry took %v, want at most 10s", took)
 					}
 				})
 			})
@@ -165,7 +165,7 @@ func TestRetryTries(t *testing.T) {
 	}
 }
 
-// lateNames is a world whose name servers take their time once there is a backlog.
+// lateNames is a testNet whose MX lookups can be made slow.
 type lateNames struct {
 	*world
 	slow atomic.Bool
@@ -178,8 +178,7 @@ func (s *lateNames) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.
 	return s.world.LookupMX(ctx, domain)
 }
 
-// TestNewMailIsRoutedBesideABacklog: where a domain's DNS is slow, new mail for it does not wait until
-// all has been routed that waited.
+// If a domain's DNS is slow, new mail does not wait until the whole backlog has been routed.
 func TestNewMailIsRoutedBesideABacklog(t *testing.T) {
 	const many = 1000
 	synctest.Test(t, func(t *testing.T) {
@@ -216,17 +215,17 @@ func TestNewMailIsRoutedBesideABacklog(t *testing.T) {
 				return slices.ContainsFunc(a.got(), func(l letter) bool { return strings.Contains(l.to[0], to) })
 			})
 			if took, n := time.Since(began), len(a.got()); took > 10*time.Second {
-				t.Errorf("new message %d after %v, when %d had gone", i, took, n)
+				t.Errorf("new message %d took %v, with %d delivered; want at most 10s", i, took, n)
 			}
 		}
 		if n := len(a.got()); n > many*9/10 {
-			t.Errorf("%d had gone: there was no backlog", n)
+			t.Errorf("%d messages were already delivered, so there was no backlog to test", n)
 		}
 	})
 }
 
-// TestResumedMailIsTried: what had been put off before its site was suspended is tried as soon as the
-// order has ended, though its end is not known everywhere when somebody wants the site tried.
+// Mail deferred before its destination was suspended is tried as soon as the suspension ends, even if the
+// retry request arrives before the end has propagated.
 func TestResumedMailIsTried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Rules.Retry = every(t, 2*time.Hour, 96*time.Hour) })
@@ -239,19 +238,19 @@ func TestResumedMailIsTried(t *testing.T) {
 		h.delivery.Retry(map[string]bool{"a.example": true})
 		time.Sleep(5 * time.Second)
 		if len(a.got()) != 0 {
-			t.Fatal("it does not wait")
+			t.Fatal("mail was delivered during the suspension")
 		}
 		h.resume(suspension.OfSite, "a.example")
 		began := time.Now()
 		h.waitFor("the mail is there", func() bool { return len(a.got()) == 1 })
 		if took := time.Since(began); took > 10*time.Second {
-			t.Errorf("after %v", took)
+			t.Errorf("delivery after the resume took %v, want at most 10s", took)
 		}
 	})
 }
 
-// smartHostAway has mail wait for a smart host that refuses connections, for much longer than the test.
-// The window has room for a hundred of them.
+// smartHostDown queues messages for a smarthost that refuses connections, with a retry interval far longer
+// than the test. The active queue holds 100 of them.
 func smartHostAway(t *testing.T, messages int, away time.Duration) (*house, *remote, []mail.MessageID) {
 	h := open(t, func(o *Options) { o.Rules.Retry, o.Limits.Window = every(t, 2*time.Hour, 96*time.Hour), 400 })
 	h.rules(func(r *Rules) { r.Router = smart(t, h.world, "smart.example") })
@@ -265,8 +264,8 @@ func smartHostAway(t *testing.T, messages int, away time.Duration) (*house, *rem
 	return h, there, ids
 }
 
-// TestHeldMailGoesWhenItsHostIsBack: mail that was held while its host came back does not wait for its
-// next attempt once it is released, and does not keep other mail waiting.
+// Mail that was held while its host recovered is delivered as soon as it is released, and does not delay other
+// mail.
 func TestHeldMailGoesWhenItsHostIsBack(t *testing.T) {
 	const many = 6
 	for _, free := range []int{0, many - 1} {
@@ -299,10 +298,10 @@ func TestHeldMailGoesWhenItsHostIsBack(t *testing.T) {
 	}
 }
 
-// TestMailRightAfterTheReturnGoesFirst: a message that comes when its host is back, but before the
-// relay has noticed that, does not wait behind the backlog.
+// A message that arrives after its host has recovered, but before the relay has noticed, does not wait behind
+// the backlog.
 func TestMailRightAfterTheReturnGoesFirst(t *testing.T) {
-	for _, away := range []time.Duration{time.Minute, 20 * time.Minute} { // it is due, or it is put off
+	for _, away := range []time.Duration{time.Minute, 20 * time.Minute} { // the backlog is still due, or already deferred
 		t.Run(away.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { testMailAfterTheReturn(t, away) })
 		})
@@ -327,6 +326,6 @@ func testMailAfterTheReturn(t *testing.T, away time.Duration) {
 		return slices.ContainsFunc(there.got(), func(l letter) bool { return strings.Contains(l.to[0], "new@") })
 	})
 	if took, n := time.Since(began), len(there.got()); took > 5*time.Second || n > many/4 {
-		t.Errorf("after %v, when %d had gone", took, n)
+		t.Errorf("the new message took %v, with %d delivered; want at most 5s and a quarter of the backlog", took, n)
 	}
 }

@@ -10,10 +10,8 @@ import (
 	"quorumta/queue"
 )
 
-// BenchmarkMessage is the whole way of a message at a relay of one node with a
-// smarthost: it is submitted, claimed, sent and recorded. The queue, its log in
-// memory, and the host are the real ones of this package's tests, so what they
-// allocate is counted as well.
+// BenchmarkMessage measures a message's whole path through a single node with a smarthost: submit, claim, send
+// and record. The allocations include those of the queue, its in-memory log and the test server.
 func BenchmarkMessage(b *testing.B) {
 	log := slog.New(slog.NewJSONHandler(io.Discard, nil))
 	h := openLogged(b, log, func(o *Options) {
@@ -37,6 +35,6 @@ func BenchmarkMessage(b *testing.B) {
 	h.waitEmpty()
 	b.StopTimer()
 	if n := len(host.got()); n != b.N+1 {
-		b.Fatalf("%d messages came, want %d", n, b.N+1)
+		b.Fatalf("%d messages arrived, want %d", n, b.N+1)
 	}
 }

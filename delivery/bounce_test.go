@@ -11,9 +11,8 @@ import (
 	"quorumta/queue"
 )
 
-// TestWhatIsBeingSentIsNotReturned: nobody is told that a message failed while a host
-// may be taking it; it is returned once that is over, to those alone who have not
-// got it, and not at all when all of them have.
+// A message cannot be bounced while a delivery is in progress. Afterward the bounce covers only the
+// undelivered recipients.
 func TestWhatIsBeingSentIsNotReturned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -28,9 +27,9 @@ func TestWhatIsBeingSentIsNotReturned(t *testing.T) {
 		}
 		away.reply = always("RCPT", "450 4.2.0 not now")
 		id := h.submit(nil, "1@slow.example", "2@away.example")
-		time.Sleep(10 * time.Second) // of virtual time: one is being sent, the other waits
+		time.Sleep(10 * time.Second) // virtual time; one recipient is in progress and the other deferred
 		if err := h.delivery.Bounce(t.Context(), id, "op", "stuck"); !errors.Is(err, queue.ErrRefused) || !strings.Contains(err.Error(), "delivery in progress") {
-			t.Fatalf("while it is being sent: %v", err)
+			t.Fatalf("Bounce() during delivery: error = %v, want ErrRefused", err)
 		}
 		hangs.Store(false)
 		time.Sleep(5 * time.Second) // of virtual time
@@ -39,14 +38,14 @@ func TestWhatIsBeingSentIsNotReturned(t *testing.T) {
 		}
 		h.waitFor("the report", func() bool { return len(sender.got()) == 1 })
 		if text := sender.got()[0].content; strings.Contains(text, "1@slow.example") || !strings.Contains(text, "2@away.example") {
-			t.Error(text)
+			t.Errorf("want a bounce for only 2@away.example, got:\n%s", text)
 		}
 		if story := h.story(id); !strings.HasSuffix(story, "held delivered[0] bounced") {
-			t.Error(story)
+			t.Errorf("history = %q, want it to end with held, delivered and bounced", story)
 		}
 		h.waitEmpty()
 		if err := h.delivery.Bounce(t.Context(), id, "op", ""); !errors.Is(err, queue.ErrNotFound) {
-			t.Errorf("what has ended: %v", err)
+			t.Errorf("Bounce() of a completed message: error = %v, want ErrNotFound", err)
 		}
 	})
 }

@@ -10,9 +10,8 @@ import (
 	"quorumta/queue"
 )
 
-// TestClockJumpsReturnNothing: a host has put mail off, and the node's clock jumps, and back.
-// What is known of the host's failures is not taken for days old by that: mail is neither
-// returned nor tried hours later than the rules say.
+// A clock that jumps and returns does not make a host's failures look days old. Deferred mail is neither
+// bounced nor retried hours late.
 func TestClockJumpsReturnNothing(t *testing.T) {
 	for name, jump := range map[string]time.Duration{"a day back": -24 * time.Hour, "six days ahead": 6 * 24 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
@@ -37,11 +36,11 @@ func TestClockJumpsReturnNothing(t *testing.T) {
 					during := h.submit(nil, "during@a.example")
 					time.Sleep(10 * time.Second)
 					h.jumped.Store(0)
-					time.Sleep(11 * time.Minute) // a clock that has jumped is believed again
+					time.Sleep(11 * time.Minute) // until the clock is trusted again
 					a.change(func(r *remote) { r.reply = nil })
 					time.Sleep(2 * time.Minute)
 					if n := len(a.got()); n != 2 || len(sender.got()) != 0 {
-						t.Errorf("%s: %d of 2 messages, %d reports: %s", verb, n, len(sender.got()), strings.TrimSpace(h.story(during)))
+						t.Errorf("%s: delivered %d messages with %d DSNs, want 2 and 0; history: %s", verb, n, len(sender.got()), strings.TrimSpace(h.story(during)))
 					}
 					a.change(func(r *remote) { r.letters = nil })
 				}
@@ -50,15 +49,15 @@ func TestClockJumpsReturnNothing(t *testing.T) {
 	}
 }
 
-// TestShardThatIsAheadReturnsNothing: stamps never go back, so that a shard may be days ahead
-// of all clocks. What a host was first seen to refuse a moment ago is not days old by its time.
+// A shard's timestamps never go back, so they can be days ahead of every clock. A recent failure must not look
+// days old by that time.
 func TestShardThatIsAheadReturnsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		a, sender := h.remote("a.example"), h.remote("sender.example")
 		time.Sleep(11 * time.Minute)
 		h.jumped.Store(int64(6 * 24 * time.Hour))
-		time.Sleep(11 * time.Minute) // nobody contradicts it
+		time.Sleep(11 * time.Minute) // until the wrong clock is trusted
 		h.submit(nil, "1@a.example")
 		h.waitEmpty()
 		h.jumped.Store(0)
@@ -69,14 +68,13 @@ func TestShardThatIsAheadReturnsNothing(t *testing.T) {
 			time.Sleep(time.Minute)
 		}
 		if len(a.got()) != 1 || len(sender.got()) != 0 {
-			t.Errorf("%d messages, %d reports", len(a.got()), len(sender.got()))
+			t.Errorf("delivered %d messages with %d DSNs, want 1 and 0", len(a.got()), len(sender.got()))
 		}
 	})
 }
 
-// TestClockThatWasPutRightReturnsNothing: a machine has begun with a clock that is days late,
-// and a host put mail off before that was put right. It does not fail for days then: what
-// comes later has its retries.
+// A node starts with a clock that is days behind, and a host defers mail before it is corrected. Later mail
+// still gets its retries, because the host has not really been failing for days.
 func TestClockThatWasPutRightReturnsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -88,13 +86,13 @@ func TestClockThatWasPutRightReturnsNothing(t *testing.T) {
 		if err := h.Operate(t.Context(), queue.ActRemove, early, "test", ""); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(11 * time.Minute) // nobody contradicts it
+		time.Sleep(11 * time.Minute) // until the new time is trusted
 		late := h.submit(nil, "x@a.example")
 		time.Sleep(time.Minute)
 		a.change(func(r *remote) { r.reply = nil })
 		time.Sleep(time.Hour)
 		if len(a.got()) != 1 || len(sender.got()) != 0 {
-			t.Errorf("%d of 1 message, %d reports: %s", len(a.got()), len(sender.got()), strings.TrimSpace(h.story(late)))
+			t.Errorf("delivered %d messages with %d DSNs, want 1 and 0; history: %s", len(a.got()), len(sender.got()), strings.TrimSpace(h.story(late)))
 		}
 	})
 }

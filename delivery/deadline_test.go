@@ -20,23 +20,22 @@ import (
 	"quorumta/queue"
 )
 
-// by gives a message a time by which to deliver, from now.
+// deliverBy returns an option that sets a DELIVERBY deadline relative to now.
 func by(left time.Duration, back, trace bool) func(*queue.Submission) {
 	return func(s *queue.Submission) {
 		s.Envelope.DeliverBy = mail.DeliverBy{At: time.Now().Add(left).UTC().Truncate(time.Millisecond), Return: back, Trace: trace}
 	}
 }
 
-// within checks that a time is as long after the beginning as it should be, or a
-// second later at most.
+// checkElapsed checks that the time since began is at least want and at most 11 seconds more.
 func within(t *testing.T, what string, began time.Time, want time.Duration) {
 	t.Helper()
 	if got := time.Since(began); got < want || got > want+11*time.Second {
-		t.Errorf("%s after %v, not %v", what, got, want)
+		t.Errorf("%s after %v, want %v", what, got, want)
 	}
 }
 
-// unless answers a command that starts with prefix with reply, until it is free.
+// unless answers commands that start with prefix with reply until free is set.
 func unless(free *atomic.Bool, prefix, reply string) func(string) string {
 	always := always(prefix, reply)
 	return func(line string) string {
@@ -47,13 +46,12 @@ func unless(free *atomic.Bool, prefix, reply string) func(string) string {
 	}
 }
 
-// deadlines are houses whose mail waits at a.example, each for another reason,
-// until free is called.
+// deadlines holds scenarios in which mail for a.example waits, each for a different reason, until free is
+// called.
 var deadlines = map[string]struct {
 	options func(*Options)
 	wait    func(*house, *remote) (free func())
-	// back and told are what becomes of a message that is to be back after 20
-	// minutes, and of one whose sender is to be told then and that goes later.
+	// back and told are the expected histories for a 20-minute deadline in by-mode R (return) and N (notify).
 	back, told string
 }{
 	"deferred": {
@@ -98,8 +96,8 @@ var deadlines = map[string]struct {
 	},
 }
 
-// TestBackByItsTime: a message that is to be back by a time is, whatever it waits
-// for, and its report says so (RFC 2852, by-mode R).
+// In by-mode R, a message is bounced at its deadline whatever it is waiting for, and the DSN says so (RFC
+// 2852).
 func TestBackByItsTime(t *testing.T) {
 	for name, c := range deadlines {
 		t.Run(name, func(t *testing.T) {
@@ -112,17 +110,17 @@ func TestBackByItsTime(t *testing.T) {
 				id := h.submit(by(20*time.Minute, true, false), "1@a.example")
 				time.Sleep(time.Minute) // of virtual time
 				if why, _ := h.delivery.Explain(id); len(why) != 1 || !why[0].Expires.Round(time.Second).Equal(began.Add(20*time.Minute).Round(time.Second)) {
-					t.Errorf("explained by %+v", why)
+					t.Errorf("Explain() = %+v, want expiry after 20 minutes", why)
 				}
 				h.waitFor("the report", func() bool { return len(sender.got()) > 0 })
 				within(t, "it is back", began, 20*time.Minute)
 				if story := h.story(id); story != c.back {
-					t.Errorf("%s\nnot %s", story, c.back)
+					t.Errorf("history = %s\nwant %s", story, c.back)
 				}
 				text := sender.got()[0].content
 				for _, want := range []string{"Status: 5.4.7\r\n", "Action: failed\r\n", "Deliver-By-Date: " + began.Add(20*time.Minute).UTC().Format("Mon, 02 Jan 2006 15:04:05 -0700") + "\r\n"} {
 					if !strings.Contains(text, want) {
-						t.Errorf("%s is not in\n%s", want, text)
+						t.Errorf("%s is missing from the DSN:\n%s", want, text)
 					}
 				}
 				free()
@@ -131,8 +129,8 @@ func TestBackByItsTime(t *testing.T) {
 	}
 }
 
-// TestToldAtItsTime: the sender of a message is told once that the time has passed
-// by which it was to be delivered, and it goes when it can (RFC 2852, by-mode N).
+// In by-mode N, the sender gets one delay warning at the deadline, and the message is still delivered (RFC
+// 2852).
 func TestToldAtItsTime(t *testing.T) {
 	for name, c := range deadlines {
 		t.Run(name, func(t *testing.T) {
@@ -145,32 +143,31 @@ func TestToldAtItsTime(t *testing.T) {
 				id := h.submit(by(20*time.Minute, false, false), "1@a.example")
 				time.Sleep(time.Minute) // of virtual time
 				if why, _ := h.delivery.Explain(id); len(why) != 1 || !why[0].Warns.Round(time.Second).Equal(began.Add(20*time.Minute).Round(time.Second)) {
-					t.Errorf("explained by %+v", why)
+					t.Errorf("Explain() = %+v, want a warning after 20 minutes", why)
 				}
 				h.waitFor("the report", func() bool { return len(sender.got()) > 0 })
 				within(t, "the sender is told", began, 20*time.Minute)
 				if text := sender.got()[0].content; !strings.Contains(text, "Status: 4.4.7\r\n") || !strings.Contains(text, "Action: delayed\r\n") {
-					t.Error(text)
+					t.Errorf("want a delay warning with status 4.4.7, got:\n%s", text)
 				}
-				time.Sleep(time.Until(began.Add(36 * time.Minute))) // of virtual time: attempts and sweeps come and go
+				time.Sleep(time.Until(began.Add(36 * time.Minute))) // virtual time; several attempts and sweeps pass
 				free()
 				h.waitEmpty()
 				if story := h.story(id); story != c.told {
-					t.Errorf("%s\nnot %s", story, c.told)
+					t.Errorf("history = %s\nwant %s", story, c.told)
 				}
 				if got := a.got(); !slices.ContainsFunc(got, func(l letter) bool { return strings.Contains(l.from, " BY=-") }) {
-					t.Errorf("the next host is told %+v", got)
+					t.Errorf("the next hop received %+v, want a negative BY parameter", got)
 				}
 				if n := len(sender.got()); n != 1 {
-					t.Errorf("the sender is told %d times", n)
+					t.Errorf("the sender received %d DSNs, want 1", n)
 				}
 			})
 		})
 	}
 }
 
-// TestUnwantedDelays: who wants to hear of no delay does not, and warnings that
-// rules suppress come nevertheless where the sender has asked for that time.
+// A deadline warning respects NOTIFY, but is sent even for mail whose ordinary delay warnings are suppressed.
 func TestUnwantedDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Rules.Warnings = retry.Warnings{time.Hour} })
@@ -185,14 +182,13 @@ func TestUnwantedDelays(t *testing.T) {
 		time.Sleep(90 * time.Minute) // of virtual time
 		got := sender.got()
 		if len(got) != 1 || !strings.Contains(got[0].content, "Final-Recipient: rfc822; 2@a.example") {
-			t.Errorf("%d reports: %+v", len(got), got)
+			t.Errorf("got %d DSNs, want one for 2@a.example: %+v", len(got), got)
 		}
 	})
 }
 
-// TestHostsAndDeadlines: a host that keeps times is told what is left; what is to
-// be back goes to no other, nor to one that wants more time; and the sender is told
-// where a message is handed on that asks for that, or to a host that tells nothing.
+// A next hop with DELIVERBY gets the remaining time. By-mode R fails if the hop lacks DELIVERBY or requires
+// more time. The sender gets a relay DSN if tracing was requested or the hop cannot honor the deadline.
 func TestHostsAndDeadlines(t *testing.T) {
 	const delivered, failed = "accepted claimed[0] delivered[0]", "accepted claimed[0] failed[0] 550"
 	for _, c := range []struct {
@@ -200,7 +196,7 @@ func TestHostsAndDeadlines(t *testing.T) {
 		left        time.Duration
 		back, trace bool
 		notify      mail.Notify
-		want, story string // want is of MAIL
+		want, story string // want matches the MAIL command
 		told        bool
 	}{
 		{"DELIVERBY", time.Hour, true, false, 0, ` BY=(\d+);R$`, delivered, false},
@@ -226,36 +222,36 @@ func TestHostsAndDeadlines(t *testing.T) {
 			}, "1@a.example")
 			h.waitEmpty()
 			if story := h.story(id); story != c.story {
-				t.Errorf("%+v: %s", c, story)
+				t.Errorf("%+v: history = %q, want %q", c, story, c.story)
 			}
 			got := a.got()
 			if len(got) != min(len(c.want), 1) {
-				t.Fatalf("%+v: %d messages", c, len(got))
+				t.Fatalf("%+v: %d messages arrived, want %d", c, len(got), min(len(c.want), 1))
 			}
 			if len(got) == 0 {
 				if text := sender.got()[0].content; !strings.Contains(text, "Status: 5.4.7") {
-					t.Errorf("%+v: %s", c, text)
+					t.Errorf("%+v: want status 5.4.7 in the DSN: %s", c, text)
 				}
 				return
 			}
 			m := regexp.MustCompile(c.want).FindStringSubmatch(got[0].from)
 			if m == nil {
-				t.Fatalf("%+v: %s", c, got[0].from)
+				t.Fatalf("%+v: MAIL command %s does not match", c, got[0].from)
 			}
 			if len(m) > 1 && m[1] != "" {
 				if n, err := strconv.Atoi(m[1]); err != nil || n < 3590 || n > 3600 {
-					t.Errorf("%+v: %s", c, got[0].from)
+					t.Errorf("%+v: MAIL command = %s, want a BY time of 3590 to 3600", c, got[0].from)
 				}
 			}
 			reports := sender.got()
 			if told := len(reports) == 1 && strings.Contains(reports[0].content, "Action: relayed"); told != c.told {
-				t.Errorf("%+v: its sender is told: %+v", c, reports)
+				t.Errorf("%+v: DSNs = %+v, want a relay DSN: %t", c, reports, c.told)
 			}
 		})
 	}
 }
 
-// slowNames are name servers that take an hour for one domain.
+// slowNames is a resolver that takes an hour for slow.example.
 type slowNames struct{ *world }
 
 func (n slowNames) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.Origin, error) {
@@ -265,8 +261,8 @@ func (n slowNames) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.O
 	return n.world.LookupMX(ctx, domain)
 }
 
-// TestDeadlinesHoldUpNobody: where a message whose deadline has come waits to be routed,
-// since others are, what waits for its site still goes.
+// A message that is past its deadline and waiting for a routing slot does not block other mail for its
+// destination.
 func TestDeadlinesHoldUpNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Limits.Routing = 1 })
@@ -291,7 +287,7 @@ func TestDeadlinesHoldUpNobody(t *testing.T) {
 		h.submit(nil, "x@slow.example")
 		h.waitFor("one to leave", func() bool { return len(a.got()) > 0 })
 		if took := time.Since(began); took > time.Minute {
-			t.Errorf("it left after %v", took)
+			t.Errorf("the first delivery took %v, want at most a minute", took)
 		}
 	})
 }

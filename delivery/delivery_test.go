@@ -27,15 +27,15 @@ func TestDelivers(t *testing.T) {
 		h.waitEmpty()
 		got := a.got()
 		if len(got) != 1 || len(got[0].to) != 2 || len(b.got()) != 1 {
-			t.Fatalf("%+v %+v", got, b.got())
+			t.Fatalf("a.example received %+v and b.example %+v, want one message each, with 2 recipients at a.example", got, b.got())
 		}
 		if want := "Received: id " + string(id) + "\r\nSubject: test\r\n\r\n.dot\r\n"; got[0].content != want {
-			t.Errorf("%q", got[0].content)
+			t.Errorf("content = %q, want %q", got[0].content, want)
 		}
 		story := h.story(id)
 		for _, word := range []string{"claimed[0 2]", "claimed[1]", "delivered[0 2]", "delivered[1]"} {
 			if !strings.Contains(story, word) {
-				t.Errorf("%s: no %s", story, word)
+				t.Errorf("history %s lacks %s", story, word)
 			}
 		}
 	})
@@ -50,7 +50,7 @@ func TestConnectionsCarryManyMessages(t *testing.T) {
 		}
 		h.waitEmpty()
 		if n := len(a.got()); n != 200 || a.connections > 40 {
-			t.Errorf("%d messages over %d connections", n, a.connections)
+			t.Errorf("delivered %d messages over %d connections, want 200 over at most 40", n, a.connections)
 		}
 	})
 }
@@ -63,14 +63,14 @@ func TestRecipientsHaveTheirOwnReplies(t *testing.T) {
 		id := h.submit(nil, "ok@a.example", "never@a.example")
 		h.waitEmpty()
 		if story := h.story(id); !strings.Contains(story, "delivered[0] failed[1] 550") {
-			t.Error(story)
+			t.Errorf("history = %q, want recipient 0 delivered and 1 failed with 550", story)
 		}
 		reports := sender.got()
 		if len(reports) != 1 || !strings.HasPrefix(reports[0].from, "MAIL FROM:<>") {
-			t.Fatalf("%+v", reports)
+			t.Fatalf("the sender received %+v, want one DSN with a null sender", reports)
 		}
 		if c := reports[0].content; !strings.Contains(c, "never@a.example") || strings.Contains(c, "rfc822; ok@a.example") {
-			t.Errorf("%s", c)
+			t.Errorf("want a DSN for only never@a.example, got: %s", c)
 		}
 	})
 }
@@ -90,15 +90,15 @@ func TestDeferred(t *testing.T) {
 				id := h.submit(nil, "1@a.example")
 				h.waitEmpty()
 				if story := h.story(id); strings.Count(story, "deferred[0]") != 1 || !strings.HasSuffix(story, "delivered[0]") {
-					t.Error(story)
+					t.Errorf("history = %q, want one deferral and then delivery", story)
 				}
 			})
 		})
 	}
 }
 
-// TestRefusingAndSilentSites: much mail for sites that refuse or are silent
-// keeps nobody else waiting, and goes out when they come back.
+// A backlog for destinations that refuse connections or hang does not delay other mail, and is delivered when
+// they recover.
 func TestRefusingAndSilentSites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Sites.SMTP.Timeouts.Greeting = 300 * time.Millisecond })
@@ -112,19 +112,18 @@ func TestRefusingAndSilentSites(t *testing.T) {
 		h.submit(nil, "1@alive.example")
 		h.waitFor("the healthy site has its mail", func() bool { return len(alive.got()) == 1 })
 		if took := time.Since(began); took > time.Second {
-			t.Errorf("it took %v", took)
+			t.Errorf("delivery to the healthy destination took %v, want at most 1s", took)
 		}
 		dead.change(func(r *remote) { r.refuse = false })
 		silent.change(func(r *remote) { r.silent = false })
 		h.waitEmpty()
 		if len(dead.got()) != 150 || len(silent.got()) != 150 {
-			t.Errorf("%d and %d", len(dead.got()), len(silent.got()))
+			t.Errorf("the recovered destinations received %d and %d messages, want 150 each", len(dead.got()), len(silent.got()))
 		}
 	})
 }
 
-// TestWaitingMailExpires: mail that only waits for a site that is down is told
-// to be late, and fails in the end, though hardly any of it was ever tried.
+// Mail for a destination that is down gets a delay warning and finally expires, although it is never claimed.
 func TestWaitingMailExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
@@ -140,21 +139,20 @@ func TestWaitingMailExpires(t *testing.T) {
 		began := time.Now()
 		h.waitEmpty()
 		if took := time.Since(began); took < 2*time.Hour || took > 4*time.Hour {
-			t.Errorf("it took %v", took)
+			t.Errorf("the queue emptied after %v, want 2 to 4 hours", took)
 		}
 		for _, id := range ids {
 			if story := h.story(id); strings.Count(story, "warned") != 1 || !strings.HasSuffix(story, "expired[0] 0") || strings.Contains(story, "claimed") {
-				t.Error(story)
+				t.Errorf("history = %q, want one warning, no claim, and expiry", story)
 			}
 		}
 		if n := len(sender.got()); n != 60 {
-			t.Errorf("%d reports", n)
+			t.Errorf("the sender received %d DSNs, want 60", n)
 		}
 	})
 }
 
-// TestHeldWhileWaiting: what an operator holds is not sent, though it is in a
-// lane already; released, it is.
+// A held message is not sent even if it is already in a per-destination queue. It is sent once released.
 func TestHeldWhileWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -173,7 +171,7 @@ func TestHeldWhileWaiting(t *testing.T) {
 		a.change(func(r *remote) { r.refuse = false })
 		time.Sleep(2 * time.Hour)
 		if len(a.got()) != 0 {
-			t.Fatalf("%d were sent", len(a.got()))
+			t.Fatalf("%d held messages were sent, want 0", len(a.got()))
 		}
 		for _, id := range ids {
 			if err := h.Operate(t.Context(), queue.ActRelease, id, "operator", "test"); err != nil {
@@ -182,13 +180,12 @@ func TestHeldWhileWaiting(t *testing.T) {
 		}
 		h.waitEmpty()
 		if len(a.got()) != 10 {
-			t.Errorf("%d were sent", len(a.got()))
+			t.Errorf("%d messages were sent after the release, want 10", len(a.got()))
 		}
 	})
 }
 
-// TestTooManyConnections: a site that takes two at once gets no more, and no
-// message uses up a retry step for that.
+// A destination that allows only two connections receives all mail without any message using up a retry step.
 func TestTooManyConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -204,13 +201,12 @@ func TestTooManyConnections(t *testing.T) {
 			deferrals += strings.Count(h.story(id), "deferred")
 		}
 		if len(a.got()) != 60 || deferrals > 0 {
-			t.Errorf("%d messages, %d deferrals", len(a.got()), deferrals)
+			t.Errorf("delivered %d messages with %d deferrals, want 60 and 0", len(a.got()), deferrals)
 		}
 	})
 }
 
-// TestTooManyRecipients: those beyond what the server takes at once follow
-// without a retry step.
+// Recipients beyond the server's limit follow in another transaction without using up a retry step.
 func TestTooManyRecipients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -228,12 +224,12 @@ func TestTooManyRecipients(t *testing.T) {
 		id := h.submit(nil, "0@a.example", "1@a.example", "2@a.example")
 		h.waitEmpty()
 		if story := h.story(id); !strings.Contains(story, "returned[1 2]") || strings.Contains(story, "deferred") {
-			t.Error(story)
+			t.Errorf("history = %q, want returned[1 2] and no deferral", story)
 		}
 	})
 }
 
-// TestRecipientLimit: a server that says what it takes gets no more.
+// Transactions respect the server's RCPTMAX limit.
 func TestRecipientLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -243,13 +239,12 @@ func TestRecipientLimit(t *testing.T) {
 		h.submit(nil, "1@a.example", "2@a.example", "3@a.example", "4@a.example", "5@a.example")
 		h.waitEmpty()
 		if len(a.got()) != 3 || time.Since(began) > 3*time.Second {
-			t.Errorf("%d transactions in %v", len(a.got()), time.Since(began))
+			t.Errorf("%d transactions in %v, want 3 within 3s", len(a.got()), time.Since(began))
 		}
 	})
 }
 
-// TestInDoubt: a dot that is never answered is on record for everybody who may
-// get a second copy.
+// If the end of DATA gets no reply, every recipient that may receive a duplicate is recorded as in doubt.
 func TestInDoubt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -258,10 +253,10 @@ func TestInDoubt(t *testing.T) {
 		id := h.submit(nil, "1@a.example", "2@a.example")
 		h.waitEmpty()
 		if story := h.story(id); !strings.Contains(story, "doubted[0 1] deferred[0 1] 0") {
-			t.Error(story)
+			t.Errorf("history = %q, want both recipients doubted and deferred", story)
 		}
 		if len(a.got()) != 2 {
-			t.Errorf("%d copies", len(a.got()))
+			t.Errorf("the server received %d copies, want 2", len(a.got()))
 		}
 	})
 }
@@ -274,15 +269,15 @@ func TestExpires(t *testing.T) {
 		id := h.submit(nil, "1@a.example")
 		h.waitEmpty()
 		if story := h.story(id); !strings.Contains(story, "expired[0] 450") {
-			t.Error(story)
+			t.Errorf("history = %q, want expired[0] 450", story)
 		}
 		if len(sender.got()) != 1 {
-			t.Errorf("%d reports", len(sender.got()))
+			t.Errorf("the sender received %d DSNs, want 1", len(sender.got()))
 		}
 	})
 }
 
-// TestNoReportAboutReports: a report that cannot be delivered ends there.
+// An undeliverable DSN causes no further DSN.
 func TestNoReportAboutReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -300,10 +295,10 @@ func TestNoSuchDomain(t *testing.T) {
 		id := h.submit(nil, "1@nowhere.example")
 		h.waitEmpty()
 		if story := h.story(id); !strings.Contains(story, "failed[0]") || strings.Contains(story, "claimed") {
-			t.Error(story)
+			t.Errorf("history = %q, want failed[0] without a claim", story)
 		}
 		if len(sender.got()) != 1 {
-			t.Errorf("%d reports", len(sender.got()))
+			t.Errorf("the sender received %d DSNs, want 1", len(sender.got()))
 		}
 	})
 }
@@ -316,16 +311,15 @@ func TestWarns(t *testing.T) {
 		id := h.submit(nil, "1@a.example")
 		h.waitEmpty()
 		if story := h.story(id); strings.Count(story, "warned[0]") != 1 || len(sender.got()) != 1 {
-			t.Errorf("%s, %d warnings", story, len(sender.got()))
+			t.Errorf("history = %s with %d warnings received, want exactly one warning", story, len(sender.got()))
 		}
 		if text := sender.got()[0].content; !strings.Contains(text, "\r\nWill-Retry-Until: ") {
-			t.Errorf("a warning that does not say until when (RFC 3464, section 2.3.9):\n%s", text)
+			t.Errorf("the warning lacks Will-Retry-Until (RFC 3464, section 2.3.9):\n%s", text)
 		}
 	})
 }
 
-// TestSuccessReport: the sender is told of success by the next host if that
-// knows how, else by us (RFC 3461, section 5.2.2).
+// We send the success DSN only if the next hop does not support DSN (RFC 3461, section 5.2.2).
 func TestSuccessReport(t *testing.T) {
 	for name, c := range map[string]struct {
 		ehlo []string
@@ -339,15 +333,15 @@ func TestSuccessReport(t *testing.T) {
 				h.submit(func(s *queue.Submission) { s.Envelope.Recipients[0].Notify = mail.NotifySuccess }, "1@a.example")
 				h.waitEmpty()
 				if len(sender.got()) != c.want {
-					t.Errorf("%d reports", len(sender.got()))
+					t.Errorf("the sender received %d DSNs, want %d", len(sender.got()), c.want)
 				}
 			})
 		})
 	}
 }
 
-// TestDrain: what has sent no dot is returned, what waits for the answer to
-// its dot is in doubt, and a server that answers in time is waited for.
+// When Drain times out, a delivery that has not sent the end of DATA is returned to the queue, and one that
+// awaits the final reply is in doubt.
 func TestDrain(t *testing.T) {
 	for name, c := range map[string]struct{ at, want string }{
 		"before the dot": {"DATA", "returned[0]"},
@@ -373,15 +367,14 @@ func TestDrain(t *testing.T) {
 				h.delivery.Drain(ctx)
 				h.stop()
 				if story := h.story(id); !strings.Contains(story, c.want) {
-					t.Error(story)
+					t.Errorf("history = %q, want %s", story, c.want)
 				}
 			})
 		})
 	}
 }
 
-// TestTrace: an attempt belongs to the trace of the transaction that accepted
-// the message.
+// A delivery attempt belongs to the trace of the transaction that accepted the message.
 func TestTrace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		spans := tracetest.NewSpanRecorder()
@@ -408,8 +401,8 @@ func TestTrace(t *testing.T) {
 	})
 }
 
-// TestTraceparent: hosts of a router that is trusted are told the span of the
-// attempt, above what came with the message; others are not.
+// Only the hosts of a router with tracing enabled receive a traceparent header for the attempt's span, at the
+// top of the message.
 func TestTraceparent(t *testing.T) {
 	for _, trusted := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -440,8 +433,7 @@ func TestTraceparent(t *testing.T) {
 	}
 }
 
-// TestRulesExchanged: what waits follows the new rules, what is under way goes
-// on.
+// After SetRules, new mail follows the new rules and deliveries in progress continue.
 func TestRulesExchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -464,13 +456,13 @@ func TestRulesExchanged(t *testing.T) {
 		close(answer)
 		h.waitEmpty()
 		if len(old.got()) != 1 || strings.Contains(h.story(first), "deferred") || !strings.HasSuffix(h.story(second), "delivered[0]") {
-			t.Errorf("%s; %s", h.story(first), h.story(second))
+			t.Errorf("histories = %s; %s; want both delivered without deferral", h.story(first), h.story(second))
 		}
 	})
 }
 
-// TestStopsWhileTheStoreIsSick: nothing is begun, and no dot is sent, until it
-// is well again; then all goes out, once, without a retry step.
+// While the store is unhealthy, no delivery starts or completes. Afterward each message is delivered once,
+// without using up a retry step.
 func TestStopsWhileTheStoreIsSick(t *testing.T) {
 	for name, sick := range map[string]time.Duration{"for a moment": 500 * time.Millisecond, "for long": time.Minute} {
 		t.Run(name, func(t *testing.T) {
@@ -497,18 +489,18 @@ func TestStopsWhileTheStoreIsSick(t *testing.T) {
 				close(goOn)
 				time.Sleep(sick)
 				if n := len(a.got()); n != 0 {
-					t.Errorf("%d messages went out", n)
+					t.Errorf("%d messages were delivered while the store was unhealthy, want 0", n)
 				}
 				well.Store(true)
 				began := time.Now()
 				h.waitFor("all is delivered", func() bool { return len(a.got()) == len(ids) })
 				if took := time.Since(began); took > 3*time.Second {
-					t.Errorf("it took %v", took)
+					t.Errorf("delivery after recovery took %v, want at most 3s", took)
 				}
 				h.waitEmpty()
 				for _, id := range ids {
 					if story := h.story(id); strings.Contains(story, "deferred") || strings.Count(story, "delivered") != 1 {
-						t.Error(story)
+						t.Errorf("history = %q, want one delivery and no deferral", story)
 					}
 				}
 			})
@@ -516,8 +508,8 @@ func TestStopsWhileTheStoreIsSick(t *testing.T) {
 	}
 }
 
-// TestBacklogBeyondTheWindow: what does not fit into the window follows as
-// soon as there is room, not with the next sweep that time brings.
+// Mail that does not fit in the active queue is loaded as soon as there is capacity, not at the next periodic
+// sweep.
 func TestBacklogBeyondTheWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Limits.Window = 80 })
@@ -526,17 +518,17 @@ func TestBacklogBeyondTheWindow(t *testing.T) {
 		for i := range 300 {
 			h.submit(nil, fmt.Sprint(i, "@a.example"))
 		}
-		time.Sleep(time.Minute) // virtual: the site rests, and most of the mail has found no room
+		time.Sleep(time.Minute) // virtual time; the destination backs off and most mail is outside the active queue
 		a.change(func(r *remote) { r.refuse = false })
 		for len(a.got()) == 0 {
 			time.Sleep(time.Millisecond)
 		}
 		began := time.Now()
-		for len(a.got()) < 280 { // the few that were tried in vain wait for their time
+		for len(a.got()) < 280 { // the few that were deferred wait for their retry time
 			time.Sleep(time.Millisecond)
 		}
 		if took := time.Since(began); took > 4*time.Second {
-			t.Errorf("it took %v once the site was back", took)
+			t.Errorf("the backlog took %v after the destination recovered, want at most 4s", took)
 		}
 		h.waitEmpty()
 	})

@@ -66,9 +66,10 @@ func TestBounceChainsEnd(t *testing.T) {
 				time.Sleep(time.Minute)
 				early := h.countAccepted()
 				time.Sleep(time.Minute)
-				// Recipients of the bounce that fail separately have a double bounce each, and a joint one.
+				// Recipients of the bounce that fail separately cause one double bounce each, plus a merged
+				// one.
 				if n := h.countAccepted(); n != early || n < 3 || n > 5 {
-					t.Errorf("%d messages after one minute, %d after two", early, n)
+					t.Errorf("%d messages after one minute and %d after two, want the same number, from 3 to 5", early, n)
 				}
 			})
 		})
@@ -85,7 +86,7 @@ func TestReinjectedDoubleBounce(t *testing.T) {
 		h.submit(func(s *queue.Submission) { s.Envelope.From = mail.Address{} }, "x@no.example")
 		h.waitEmpty()
 		if len(filter.got()) != 1 {
-			t.Fatalf("the postmaster received %d messages", len(filter.got()))
+			t.Fatalf("the postmaster received %d messages, want 1", len(filter.got()))
 		}
 		content := filter.got()[0].content
 		m, err := netmail.ReadMessage(strings.NewReader(content))
@@ -97,7 +98,7 @@ func TestReinjectedDoubleBounce(t *testing.T) {
 		}, "left@no.example")
 		h.waitEmpty()
 		if n := len(filter.got()); n != 1 {
-			t.Errorf("the postmaster received %d messages", n)
+			t.Errorf("the postmaster received %d messages, want 1", n)
 		}
 	})
 }

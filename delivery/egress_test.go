@@ -14,7 +14,7 @@ import (
 	"quorumta/internal/policy"
 )
 
-// leavingBy has all mail leave in a way.
+// openWithEgress starts a test node with the given egress settings and outgoing rules.
 func leavingBy(t *testing.T, s *egress.Settings, rules *outgoing.Rules) *house {
 	return open(t, func(o *Options) {
 		o.Outgoing = rules
@@ -28,15 +28,15 @@ const (
 	sealed  = mimeTop + "Content-Type: multipart/signed; boundary=b\r\n\r\n--b\r\n\r\nü\r\n--b--\r\n"
 )
 
-// TestConverts: for a server without 8BITMIME, and of lines that are too long.
+// Content is converted for servers without 8BITMIME, and overlong lines are handled as configured.
 func TestConverts(t *testing.T) {
 	long := mimeTop + "\r\n" + strings.Repeat("x", 1500) + "\r\n"
 	for name, c := range map[string]struct {
 		convert egress.Convert
 		takes   bool
 		content string
-		want    string // in what arrives
-		story   string // the end of the message's
+		want    string // substring of the delivered content
+		story   string // suffix of the history if delivery fails
 	}{
 		"text":           {content: umlaut, want: "quoted-printable\r\n\r\n=C3=BC\r\n"},
 		"taken":          {content: umlaut, takes: true, want: "8bit\r\n\r\nü\r\n"},
@@ -62,19 +62,19 @@ func TestConverts(t *testing.T) {
 				story := h.story(id)
 				if c.story != "" {
 					if !strings.HasSuffix(story, c.story) || len(a.got()) > 0 {
-						t.Errorf("%s, %d arrived", story, len(a.got()))
+						t.Errorf("history = %q with %d delivered, want suffix %q and none", story, len(a.got()), c.story)
 					}
 					return
 				}
 				if got := a.got(); len(got) != 1 || !strings.Contains(got[0].content, c.want) {
-					t.Errorf("%s: %+v", story, got)
+					t.Errorf("delivered %+v, want one message containing %q; history: %s", got, c.want, story)
 				}
 			})
 		})
 	}
 }
 
-// TestSignsWhatWasConverted: our signature is of what goes out.
+// The DKIM signature covers the converted content.
 func TestSignsWhatWasConverted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rules, verify := signing(t, `true`)
@@ -85,16 +85,16 @@ func TestSignsWhatWasConverted(t *testing.T) {
 		h.waitEmpty()
 		got := a.got()
 		if len(got) != 1 || !strings.Contains(got[0].content, "\r\n=C3=BC\r\n") {
-			t.Fatalf("%d arrived", len(got))
+			t.Fatalf("%d messages arrived, want one in quoted-printable", len(got))
 		}
 		if domain, err := verify(got[0].content); domain != "sender.example" || err != nil {
-			t.Errorf("%s, %v", domain, err)
+			t.Errorf("signature verification = %s, %v; want sender.example, nil", domain, err)
 		}
 	})
 }
 
-// TestWaysSplitMail: recipients of one domain each, where a transaction may name
-// no others; and a message that cannot leave waits, with the reason.
+// With OneDomain, each transaction has the recipients of one domain. A recipient whose pool does not exist is
+// deferred.
 func TestWaysSplitMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env, err := policy.NewEnv(nil, nil)
@@ -118,16 +118,15 @@ func TestWaysSplitMail(t *testing.T) {
 		}
 		slices.Sort(to)
 		if strings.Join(to, ", ") != "1@b.example 3@b.example, 2@c.example" {
-			t.Errorf("%q", to)
+			t.Errorf("transactions = %q, want one per domain", to)
 		}
 		if story := h.story(id); !strings.Contains(story, "deferred[3] 451") {
-			t.Error(story)
+			t.Errorf("history = %q, want deferred[3] 451", story)
 		}
 	})
 }
 
-// TestSessionLimits: a session carries no more messages, and names no more
-// domains, than its server says (RFC 9422).
+// A session respects the server's limits on messages and recipient domains (RFC 9422).
 func TestSessionLimits(t *testing.T) {
 	for limits, connections := range map[string]int{"MAILMAX=2": 3, "RCPTDOMAINMAX=1": 2} {
 		synctest.Test(t, func(t *testing.T) {
@@ -154,11 +153,11 @@ func TestSessionLimits(t *testing.T) {
 					recipients++
 				}
 				if len(domains) > 1 && limits != "MAILMAX=2" {
-					t.Errorf("%s: %v", limits, l.to)
+					t.Errorf("%s: one transaction has recipients in several domains: %v", limits, l.to)
 				}
 			}
 			if a.connections < connections || recipients != map[string]int{"MAILMAX=2": 5, "RCPTDOMAINMAX=1": 3}[limits] {
-				t.Errorf("%s: %d connections, %d recipients", limits, a.connections, recipients)
+				t.Errorf("%s: %d connections and %d recipients, want at least %d connections and every recipient", limits, a.connections, recipients, connections)
 			}
 		})
 	}

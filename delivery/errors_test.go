@@ -21,8 +21,8 @@ import (
 	"quorumta/queue"
 )
 
-// eximErrors is a list with an owner, and routers that deliver: one names a
-// manager for errors, one nobody, and one nothing.
+// eximErrors is an Exim configuration with a list that has an owner, and three delivering routers whose
+// errors_to is a manager, empty and unset.
 const eximErrors = `
 exim_path = %[1]s
 primary_hostname = us.example
@@ -63,12 +63,11 @@ smtp:
   allow_localhost
 `
 
-// told is the reverse-path that mail for an address came with, and who got the
-// report that it failed; "" for nobody.
+// errorRouting holds the reverse-path that a message was sent with and the recipient of its bounce. "" means
+// none.
 type told struct{ path, report string }
 
-// TestErrorsAsExim: for lists and for routers that deliver, failures are reported
-// to whom Exim reports them, and mail has the same reverse-path.
+// For lists and delivering routers, the reverse-path and the bounce recipient are the same as with Exim.
 func TestErrorsAsExim(t *testing.T) {
 	want := map[string]told{
 		"list-named": {"manager@m.example", "manager@m.example"}, "list-quiet": {}, "list-plain": {"owner@o.example", "owner@o.example"},
@@ -80,14 +79,15 @@ func TestErrorsAsExim(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { ours[local] = failure(t, local) })
 	}
 	if !maps.Equal(ours, want) {
-		t.Errorf("ours are %v\nnot %v", ours, want)
+		t.Errorf("our results = %v\nwant %v", ours, want)
 	}
 	if theirs := eximFailures(t, locals); !maps.Equal(theirs, want) {
-		t.Errorf("Exim's are %v\nnot %v", theirs, want)
+		t.Errorf("Exim's results = %v\nwant %v", theirs, want)
 	}
 }
 
-// failure has a message refused by its last host.
+// ourErrorRouting sends a message that the final host rejects, and returns its reverse-path and bounce
+// recipient.
 func failure(t *testing.T, local string) told {
 	h := open(t, nil)
 	only := func(local string) route.Router {
@@ -134,7 +134,7 @@ func failure(t *testing.T, local string) told {
 	return out
 }
 
-// sink is Exim's next host: it refuses what is for a.example.
+// sink is Exim's next hop. It rejects recipients in a.example.
 type sink struct {
 	mu  sync.Mutex
 	got told
@@ -171,7 +171,7 @@ func (s *sinking) Data(r io.Reader) error {
 	return err
 }
 
-// eximFailures has Exim try to deliver a message for each.
+// eximFailures is like ourErrorRouting, but runs Exim for each local-part.
 func eximFailures(t *testing.T, locals []string) map[string]told {
 	t.Helper()
 	exim := testenv.Program(t, "exim4-daemon-light", "exim4")
@@ -193,7 +193,7 @@ func eximFailures(t *testing.T, locals []string) map[string]told {
 		<-done
 	}()
 	dir := t.TempDir()
-	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil { // Exim drops its rights
+	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil { // Exim drops its privileges
 		t.Fatal(err)
 	}
 	conf := filepath.Join(dir, "exim.conf")
@@ -205,11 +205,11 @@ func eximFailures(t *testing.T, locals []string) map[string]told {
 		cmd := exec.CommandContext(t.Context(), exim, "-C", conf, "-odf", "-f", "ann@sender.example", local+"@a.example")
 		cmd.Stdin = strings.NewReader("Subject: x\n\nx\n")
 		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", local, err, out)
+			t.Fatalf("exim failed for %s: %v\n%s", local, err, out)
 		}
-		// What it has to report is in its queue now, and goes out before this ends.
+		// Any bounce is now in Exim's queue. This queue run delivers it.
 		if out, err := exec.CommandContext(t.Context(), exim, "-C", conf, "-qf").CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", local, err, out)
+			t.Fatalf("Exim's queue run failed for %s: %v\n%s", local, err, out)
 		}
 		next.mu.Lock()
 		all[local], next.got = next.got, told{}

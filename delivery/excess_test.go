@@ -10,7 +10,7 @@ import (
 	"quorumta/delivery/route"
 )
 
-// two hosts of one site.
+// twoHosts routes all mail to one destination with two hosts.
 func (h *house) twoHosts() (first, second *remote) {
 	h.rules(func(r *Rules) {
 		r.Router = table(h.t, h.world, route.Router{Name: "two", Hosts: [][]string{{"first.example"}, {"second.example"}}})
@@ -18,8 +18,7 @@ func (h *house) twoHosts() (first, second *remote) {
 	return h.remote("first.example"), h.remote("second.example")
 }
 
-// TestASessionMayCarryTooMuch: a host that has enough for one session gets the rest by the next
-// one, at once.
+// If a host limits the messages per session, the rest follow at once in a new session.
 func TestASessionMayCarryTooMuch(t *testing.T) {
 	for name, answer := range map[string]string{
 		"MAIL":          "452 4.4.5 enough for one session",
@@ -32,7 +31,7 @@ func TestASessionMayCarryTooMuch(t *testing.T) {
 				h := open(t, func(o *Options) { o.Sites.Initial, o.Sites.Concurrency = 1, 1 })
 				a := h.remote("a.example")
 				verb, _, _ := strings.Cut(name, ",")
-				begun := 0 // transactions of the session, of which there is one at a time
+				begun := 0 // transactions in the current session; there is one session at a time
 				a.reply = func(line string) string {
 					switch {
 					case line == "":
@@ -51,15 +50,15 @@ func TestASessionMayCarryTooMuch(t *testing.T) {
 				began := time.Now()
 				h.waitEmpty()
 				if took := time.Since(began); took > 10*time.Second {
-					t.Errorf("after %v, in %d sessions", took, a.connections)
+					t.Errorf("delivery took %v in %d sessions, want at most 10s", took, a.connections)
 				}
 			})
 		})
 	}
 }
 
-// TestAHostTakesFewerConnections: one that says so in the middle of a session gets fewer, and all
-// the mail, without the times of the retry rules.
+// A host that reports too many connections in mid-session gets fewer connections, and all mail without retry
+// delays.
 func TestAHostTakesFewerConnections(t *testing.T) {
 	for verb, answer := range map[string]string{
 		"MAIL": "432 4.3.2 Concurrent connections limit exceeded",
@@ -91,15 +90,15 @@ func TestAHostTakesFewerConnections(t *testing.T) {
 				began := time.Now()
 				h.waitEmpty()
 				if took := time.Since(began); took > time.Minute || refused == 0 || refused > many/4 {
-					t.Errorf("after %v, refused %d times", took, refused)
+					t.Errorf("delivery took %v with %d refusals, want at most a minute and 1 to 50 refusals", took, refused)
 				}
 			})
 		})
 	}
 }
 
-// TestASiteThatIsAskedTooFast: its other hosts are not asked for the same message, and it gets less
-// in a time, until it takes mail again.
+// A rate limit reply slows delivery to the destination until it accepts mail again, and its other hosts are
+// not tried.
 func TestASiteThatIsAskedTooFast(t *testing.T) {
 	for name, c := range map[string]struct{ verb, answer string }{
 		"greeting": {"", "421 4.7.0 [TSS04] Messages temporarily deferred due to unexpected volume"},
@@ -127,13 +126,13 @@ func TestASiteThatIsAskedTooFast(t *testing.T) {
 				}
 				time.Sleep(time.Minute)
 				first.change(func(*remote) {
-					if refused == 0 || refused > 20 { // the server of these tests counts RCPT twice
-						t.Errorf("asked %d times within a minute", refused)
+					if refused == 0 || refused > 20 { // the test server calls reply twice for RCPT
+						t.Errorf("%d attempts were refused within a minute, want 1 to 20", refused)
 					}
 					fast = false
 				})
 				if second.connections > 0 {
-					t.Errorf("another host of the site was asked %d times", second.connections)
+					t.Errorf("the destination's other host received %d connections, want 0", second.connections)
 				}
 				h.waitFor("most of the mail is there", func() bool { return len(first.got()) >= many-15 })
 				h.waitEmpty()
@@ -142,7 +141,7 @@ func TestASiteThatIsAskedTooFast(t *testing.T) {
 	}
 }
 
-// TestAFullMailboxAmongOthers is tried again later, and not at once as recipients who are too many.
+// A full mailbox is retried later, unlike a recipient that exceeds the per-transaction limit.
 func TestAFullMailboxAmongOthers(t *testing.T) {
 	for answer, later := range map[string]bool{
 		"452 4.2.2 The recipient's inbox is out of storage space.": true,
@@ -156,7 +155,7 @@ func TestAFullMailboxAmongOthers(t *testing.T) {
 				a.reply = func(line string) string {
 					switch {
 					case strings.HasPrefix(line, "RCPT TO:<full"):
-						if tries++; tries <= 2 { // the server of these tests asks twice
+						if tries++; tries <= 2 { // the test server calls reply twice for RCPT
 							return answer
 						}
 					}
@@ -166,7 +165,7 @@ func TestAFullMailboxAmongOthers(t *testing.T) {
 				began := time.Now()
 				h.waitEmpty()
 				if took := time.Since(began); took > 10*time.Minute != later {
-					t.Errorf("tried again after %v", took)
+					t.Errorf("retried after %v, want a delay of over 10 minutes: %t", took, later)
 				}
 			})
 		})

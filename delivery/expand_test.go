@@ -17,7 +17,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// alias is a router that puts others in the place of a local-part.
+// alias returns a router that redirects a local-part to the addresses in the expression items.
 func alias(t testing.TB, local, items string) route.Router {
 	t.Helper()
 	env, err := policy.NewEnv(nil, nil)
@@ -47,10 +47,10 @@ func errorsTo(t testing.TB, r route.Router, expr string) route.Router {
 	return r
 }
 
-// internet is the router behind the others.
+// internet returns the catch-all MX router.
 func internet() route.Router { return route.Router{Name: "internet", MX: true} }
 
-// receivers are those that a remote was told, over all letters, sorted.
+// receivers returns all recipients that r has received mail for, sorted and joined by spaces.
 func receivers(r *remote) string {
 	var all []string
 	for _, l := range r.got() {
@@ -60,8 +60,7 @@ func receivers(r *remote) string {
 	return strings.Join(all, " ")
 }
 
-// TestAliases: others come in a recipient's place, over several steps, each of
-// them once, and what is said of nobody ends the message.
+// Aliases expand recursively and each address is delivered once. :blackhole: and :fail: complete the message.
 func TestAliases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -78,16 +77,16 @@ func TestAliases(t *testing.T) {
 		failed := h.submit(nil, "gone@a.example")
 		h.waitEmpty()
 		if got := receivers(a); got != "ann@a.example bob@a.example cid@a.example team@a.example" {
-			t.Errorf("delivered to %s", got)
+			t.Errorf("delivered to %s, want ann, bob, cid and team once each", got)
 		}
 		if got := h.story(failed); got != "accepted failed[0] 550" {
-			t.Errorf("story %s", got)
+			t.Errorf("history = %s, want accepted failed[0] 550", got)
 		}
 	})
 }
 
-// TestLists: errors of a list's members are its owner's, and so is the
-// reverse-path; what the sender wished of reports is not passed on.
+// A list's owner becomes the reverse-path and receives the members' bounces. The sender's DSN parameters are
+// not passed on.
 func TestLists(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -105,7 +104,7 @@ func TestLists(t *testing.T) {
 		}, "list@l.example")
 		h.waitEmpty()
 		if l := a.got(); len(l) != 1 || !strings.HasPrefix(l[0].from, "MAIL FROM:<owner@o.example>") || strings.Contains(l[0].from, "ENVID") || strings.Contains(l[0].from, "RET") {
-			t.Errorf("the member got %+v", l)
+			t.Errorf("the member received %+v, want the owner as sender and no ENVID or RET", l)
 		}
 		told := owner.got()
 		var text string
@@ -113,16 +112,16 @@ func TestLists(t *testing.T) {
 			text += l.content
 		}
 		if len(told) != 1 || !strings.Contains(text, "bob@b.example") || !strings.Contains(text, "cid@none.example") || strings.Contains(text, "Original-Envelope-Id") {
-			t.Errorf("the owner got %d reports:\n%s", len(told), text)
+			t.Errorf("the owner received %d DSNs, want one for bob and cid without the envelope ID:\n%s", len(told), text)
 		}
 		got := sender.got()
 		if len(got) != 1 || !strings.Contains(got[0].content, "Action: delivered") || !strings.Contains(got[0].content, "list@l.example") || strings.Contains(got[0].content, "bob@") {
-			t.Errorf("the sender got %+v", got)
+			t.Errorf("the sender received %+v, want one success DSN for the list", got)
 		}
 	})
 }
 
-// TestNobodyIsTold: with the null address for errors a failure is silent.
+// With the null address as errors address, a failure causes no DSN.
 func TestNobodyIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -140,17 +139,16 @@ func TestNobodyIsTold(t *testing.T) {
 		id := h.submit(nil, "good@a.example", "bad@a.example")
 		h.waitEmpty()
 		if l := a.got(); len(l) != 1 || !strings.HasPrefix(l[0].from, "MAIL FROM:<>") {
-			t.Errorf("got %+v", l)
+			t.Errorf("received %+v, want one message with a null sender", l)
 		}
 		if got := h.story(id); len(sender.got()) != 0 || strings.Contains(got, "report") {
-			t.Errorf("story %s, %d reports", got, len(sender.got()))
+			t.Errorf("history = %s with %d DSNs, want no DSN", got, len(sender.got()))
 		}
 	})
 }
 
-// TestErrorsOfTheLastRouter: the router that delivers has the last word on who is
-// told of failures, ours and others', as on the reverse-path: not a list that the
-// recipient came from, and not the postmaster where nobody is to be told.
+// The delivering router's errors address determines the reverse-path and the bounce recipient. It overrides
+// that of a list, and an empty one does not fall back to the postmaster.
 func TestErrorsOfTheLastRouter(t *testing.T) {
 	for _, c := range []struct{ name, to, from, told string }{
 		{"named", `"manager@m.example"`, "MAIL FROM:<manager@m.example>", "manager"},
@@ -179,7 +177,7 @@ func TestErrorsOfTheLastRouter(t *testing.T) {
 				h.submit(nil, "list@l.example")
 				h.waitEmpty()
 				if l := a.got(); len(l) != 1 || !strings.HasPrefix(l[0].from, c.from) {
-					t.Errorf("the member got %+v", l)
+					t.Errorf("the member received %+v, want one message with %s", l, c.from)
 				}
 				for name, r := range others {
 					want := 0
@@ -187,7 +185,7 @@ func TestErrorsOfTheLastRouter(t *testing.T) {
 						want = 1
 					}
 					if got := r.got(); len(got) != want {
-						t.Errorf("%s has %d reports, not %d: %+v", name, len(got), want, got)
+						t.Errorf("%s received %d DSNs, want %d: %+v", name, len(got), want, got)
 					}
 				}
 			})
@@ -195,8 +193,8 @@ func TestErrorsOfTheLastRouter(t *testing.T) {
 	}
 }
 
-// TestExpandedReport: one who wants to know is told that an alias was expanded,
-// once, and of nobody's success (RFC 3461, section 5.2.7.3 c).
+// With NOTIFY=SUCCESS, the sender gets one "expanded" DSN for an alias and none for its members (RFC 3461,
+// section 5.2.7.3 c).
 func TestExpandedReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -209,12 +207,12 @@ func TestExpandedReport(t *testing.T) {
 		h.waitEmpty()
 		got := sender.got()
 		if len(got) != 1 || !strings.Contains(got[0].content, "Action: expanded") || !strings.Contains(got[0].content, "Final-Recipient: rfc822; two@l.example") {
-			t.Errorf("got %+v", got)
+			t.Errorf("the sender received %+v, want one expanded DSN for two@l.example", got)
 		}
 	})
 }
 
-// TestLargeList: a list of very many members comes in parts, and to each once.
+// A very large list is expanded in parts, and each member receives the message once.
 func TestLargeList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -234,16 +232,16 @@ func TestLargeList(t *testing.T) {
 		h.waitEmpty()
 		slices.Sort(items)
 		if got := receivers(a); got != strings.Join(items, " ") {
-			t.Errorf("%d of %d members, or others", len(strings.Fields(got)), members)
+			t.Errorf("delivered to %d recipients, want each of the %d members once", len(strings.Fields(got)), members)
 		}
 		if got := strings.Count(h.story(id), "expanded"); got != members/500 {
-			t.Errorf("%d parts", got)
+			t.Errorf("the list was expanded in %d parts, want %d", got, members/500)
 		}
 	})
 }
 
-// TestMembersWithAliases: where each member of a list stands for another, many of
-// them are expanded in one entry, and who comes twice has it once.
+// If every list member is itself an alias, the expansions are batched, and an address that appears repeatedly
+// receives one copy.
 func TestMembersWithAliases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -273,15 +271,15 @@ func TestMembersWithAliases(t *testing.T) {
 		h.waitEmpty()
 		slices.Sort(want)
 		if got := receivers(a); got != strings.Join(want, " ") {
-			t.Errorf("%d of %d members, or others", len(strings.Fields(got)), members)
+			t.Errorf("delivered to %d recipients, want each of the %d members once", len(strings.Fields(got)), members)
 		}
 		if got := strings.Count(h.story(id), "expanded"); got < members {
-			t.Errorf("%d expansions on record", got)
+			t.Errorf("%d expansions were recorded, want at least one per member", got)
 		}
 	})
 }
 
-// TestTooManyAliases: a recipient whose place too many would take waits.
+// A recipient whose aliases nest too deeply is deferred.
 func TestAliasesThatNeverEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -299,8 +297,7 @@ func TestAliasesThatNeverEnd(t *testing.T) {
 	})
 }
 
-// TestHeadersSaid: what routers say of the header goes out, for those of whom it
-// was said.
+// A router's header changes apply only to the recipients that it routed.
 func TestHeadersSaid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -322,18 +319,17 @@ func TestHeadersSaid(t *testing.T) {
 			said := strings.Contains(l.content, "X-List: list\r\n") && !strings.Contains(l.content, "Subject:")
 			plain := !strings.Contains(l.content, "X-List") && strings.Contains(l.content, "Subject:")
 			if len(l.to) != 1 || l.to[0] == "ann@a.example" && !said || l.to[0] == "bob@a.example" && !plain {
-				t.Errorf("%v got %q", l.to, l.content)
+				t.Errorf("%v received %q, want the list's header changes for ann only", l.to, l.content)
 			}
 		}
 		if got := receivers(a); got != "ann@a.example bob@a.example" {
-			t.Errorf("delivered to %s", got)
+			t.Errorf("delivered to %s, want ann and bob", got)
 		}
 	})
 }
 
-// TestExpansionGoesOnAfterATakeover: a node has died between the parts of an
-// expansion, and the next one finds what it left: the rest comes, nobody twice.
-// What the dead one still has to say is refused.
+// After a failover in the middle of an expansion, the new leader expands the rest without duplicates. A late
+// part from the old leader is rejected.
 func TestExpansionGoesOnAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -365,19 +361,18 @@ func TestExpansionGoesOnAfterATakeover(t *testing.T) {
 			r.Router = table(t, h.world, alias(t, "list", `"m0@a.example, m1@a.example, m2@a.example, m3@a.example, m4@a.example, other@a.example"`), internet())
 		})
 		h.waitFor("the rest", func() bool { return strings.Contains(receivers(a), "m4@a.example") })
-		say(part(5, 3, 4)) // late, by a leader that was deposed
+		say(part(5, 3, 4)) // a late part from the deposed leader
 		h.waitEmpty()
 		if got := receivers(a); got != "m0@a.example m1@a.example m2@a.example m3@a.example m4@a.example other@a.example" {
-			t.Errorf("delivered to %s", got)
+			t.Errorf("delivered to %s, want m0 to m4 and other once each", got)
 		}
 		if got := strings.Count(h.story(id), "expanded"); got != 2 {
-			t.Errorf("%d parts on record", got)
+			t.Errorf("%d parts were recorded, want 2", got)
 		}
 	})
 }
 
-// TestJournal: a copy goes to the journal, and the recipient gets its mail as if
-// there were none; of the copy the sender is told nothing.
+// A journal copy does not affect delivery to the recipient, and never causes a DSN to the sender.
 func TestJournal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -392,14 +387,14 @@ func TestJournal(t *testing.T) {
 		h.submit(func(s *queue.Submission) { s.Envelope.Recipients[0].Notify = mail.NotifySuccess }, "bob@a.example")
 		h.waitEmpty()
 		if got := receivers(a); got != "ann@a.example bob@a.example bob@a.example" {
-			t.Errorf("delivered to %s", got)
+			t.Errorf("delivered to %s, want ann once and bob twice", got)
 		}
 		if got := receivers(j); got != "journal@j.example" {
-			t.Errorf("the journal got %q", got)
+			t.Errorf("the journal received %q, want journal@j.example", got)
 		}
 		told := sender.got()
 		if len(told) != 1 || !strings.Contains(told[0].content, "bob@a.example") || strings.Contains(told[0].content, "journal") {
-			t.Errorf("the sender was told %+v", told)
+			t.Errorf("the sender received %+v, want one DSN that mentions only bob", told)
 		}
 	})
 }

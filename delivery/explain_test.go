@@ -11,8 +11,7 @@ import (
 	"quorumta/queue"
 )
 
-// TestExplain: of each recipient it is told what it waits for, by which rule, and
-// until when.
+// Explain reports what each recipient is waiting for, under which rule, and until when.
 func TestExplain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
@@ -30,7 +29,7 @@ func TestExplain(t *testing.T) {
 		told := func() map[uint32]explain.Waiting {
 			all, ok := h.delivery.Explain(id)
 			if !ok {
-				t.Fatal("not known")
+				t.Fatal("Explain() does not know the message")
 			}
 			byN := map[uint32]explain.Waiting{}
 			for _, w := range all {
@@ -40,30 +39,30 @@ func TestExplain(t *testing.T) {
 		}
 		got := told()
 		if w := got[0]; w.For != explain.ForTime || w.Rule != "test" || w.Step != "F 10h 2h" || w.Until.Sub(began).Round(time.Minute) != 2*time.Hour || w.Expires.Sub(began).Round(time.Minute) != 10*time.Hour {
-			t.Errorf("greylisted: %+v", w)
+			t.Errorf("greylisted recipient = %+v, want a 2h wait under rule test that expires after 10h", w)
 		}
 		if w := got[1]; w.For != explain.ForHost || !strings.Contains(w.Why, "dead.example 192.0.2.2:25 has been failing since 2000-01-01T00:00:") || !strings.Contains(w.Why, "connection refused") {
-			t.Errorf("of a bad host: %+v", w)
+			t.Errorf("recipient at a failing host = %+v, want ForHost with the failure", w)
 		}
 		if w := got[2]; w.For != explain.ForAnswer || w.Rule != "" || !w.Expires.IsZero() {
-			t.Errorf("under way: %+v", w)
+			t.Errorf("recipient in progress = %+v, want ForAnswer without rule or expiry", w)
 		}
 		if _, there := got[3]; there && len(h.remote("alive.example").got()) > 0 {
-			t.Error("what is delivered waits")
+			t.Error("Explain() lists a delivered recipient")
 		}
 		synctest.Wait()
 		all, _ := h.delivery.Explain(second)
 		if len(all) != 1 || all[0].For != explain.ForSite || all[0].Until.IsZero() || !strings.Contains(all[0].Why, "dead.example: connection refused") {
-			t.Errorf("of a site that rests: %+v", all)
+			t.Errorf("recipient at a destination in backoff = %+v, want ForSite with a time and reason", all)
 		}
 		if err := h.Operate(t.Context(), queue.ActHold, id, "me", "for a look"); err != nil {
 			t.Fatal(err)
 		}
 		if w := told()[0]; w.For != explain.ForRelease || !strings.Contains(w.Why, "for a look") {
-			t.Errorf("held: %+v", w)
+			t.Errorf("held recipient = %+v, want ForRelease with the reason", w)
 		}
 		if _, ok := h.delivery.Explain("00000000000000000000"); ok {
-			t.Error("what nobody knows is explained")
+			t.Error("Explain() succeeded for an unknown message")
 		}
 	})
 }

@@ -13,16 +13,15 @@ import (
 	"quorumta/queue/event"
 )
 
-// knocks counts connections that were refused.
+// refusedConnections returns the number of connections that r has refused.
 func (r *remote) knocks() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.refused
 }
 
-// TestMailWaitsForABadHost: of a host that is known to be bad new mail does not
-// ask; when it is due one message tries for all; and when it works again what
-// waits goes at once, not at its own time.
+// New mail does not connect to a host that is known to be down. One message probes it when a retry is due, and
+// on success all waiting mail is delivered at once.
 func TestMailWaitsForABadHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Rules.Retry = every(t, 2*time.Hour, 96*time.Hour) })
@@ -37,25 +36,25 @@ func TestMailWaitsForABadHost(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		if n := dead.knocks(); n != before {
-			t.Errorf("%d connections to a host that is known to be bad", n-before)
+			t.Errorf("%d connections to a host that is known to be down, want 0", n-before)
 		}
 		if story := h.story(ids[7]); !strings.HasSuffix(story, "accepted deferred[0] 0") {
-			t.Error(story)
+			t.Errorf("history = %q, want one deferral without an attempt", story)
 		}
 		dead.change(func(r *remote) { r.refuse = false })
 		began := time.Now()
 		h.waitEmpty()
 		if took := time.Since(began); took > 31*time.Minute || len(dead.got()) != 51 {
-			t.Errorf("%d messages after %v", len(dead.got()), took)
+			t.Errorf("delivered %d messages after %v, want 51 within 31 minutes", len(dead.got()), took)
 		}
 		if story := h.story(first); strings.Count(story, "deferred[0]") != 1 {
-			t.Error(story)
+			t.Errorf("history = %q, want exactly one deferral", story)
 		}
 	})
 }
 
-// TestFlush: whoever finds a host working, what waits for it at this node is due
-// at once; what waits for another is not.
+// When any node finds that a host has recovered, this node retries the mail for that host at once, but not
+// mail for other hosts.
 func TestFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		book := failures.New(failures.Options{Name: "n1"})
@@ -71,22 +70,22 @@ func TestFlush(t *testing.T) {
 		back.change(func(r *remote) { r.refuse = false })
 		away.change(func(r *remote) { r.refuse = false })
 		if len(back.got()) != 0 {
-			t.Fatal("tried too early for this test")
+			t.Fatal("mail was delivered before the recovery was reported")
 		}
 		now := time.Now()
 		hear(t, book, "back.example")
 		h.waitFor("the mail is there", func() bool { return len(back.got()) == 2 })
 		if took := time.Since(now); took > time.Minute {
-			t.Errorf("after %v", took)
+			t.Errorf("delivery took %v, want at most a minute", took)
 		}
 		time.Sleep(time.Hour)
 		if len(away.got()) != 0 {
-			t.Error("what waits for another host was tried as well")
+			t.Error("mail for another host was retried too")
 		}
 	})
 }
 
-// hear has a node told by n2 that a host works again.
+// reportRecovery simulates a report from node n2 that a host has recovered.
 func hear(t *testing.T, book *failures.Table, host string) {
 	t.Helper()
 	key := failures.Host(host, "192.0.2.1:25")
@@ -96,8 +95,7 @@ func hear(t *testing.T, book *failures.Table, host string) {
 	}
 }
 
-// TestNewsEndARest: at another's word that a host works again, this node tries it at
-// once, though it has found it dead itself and lets it rest for minutes.
+// Another node's recovery report ends this node's own backoff for the host.
 func TestNewsEndARest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		book := failures.New(failures.Options{Name: "n1"})
@@ -107,7 +105,7 @@ func TestNewsEndARest(t *testing.T) {
 		})
 		back := h.remote("back.example")
 		back.refuse = true
-		const many = 20 // some are deferred, the others wait for a connection
+		const many = 20 // some are deferred, and the rest wait for a connection
 		for i := range many {
 			h.submit(nil, fmt.Sprint(i, "@back.example"))
 		}
@@ -117,14 +115,13 @@ func TestNewsEndARest(t *testing.T) {
 		hear(t, book, "back.example")
 		h.waitFor("the mail is there", func() bool { return len(back.got()) == many })
 		if took := time.Since(now); took > 10*time.Second {
-			t.Errorf("after %v", took)
+			t.Errorf("delivery took %v, want at most 10s", took)
 		}
 	})
 }
 
-// TestPastTheCutoff: what comes for a host that has been bad for the rule's whole
-// time fails at once, but for one that tries in each interval; with
-// TryAfterCutoff each message is tried once.
+// Mail for a host that has been down beyond the rule's cutoff fails at once, except for one probe per
+// interval. With TryAfterCutoff, each message is tried once.
 func TestPastTheCutoff(t *testing.T) {
 	for _, each := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -143,7 +140,7 @@ func TestPastTheCutoff(t *testing.T) {
 				h.waitFor("it has ended", func() bool { return strings.Contains(h.story(id), "expired[0]") })
 			}
 			if n := dead.knocks() - before; n > 0 && !each || n < 10 && each {
-				t.Errorf("%d connections; each is tried: %v", n, each)
+				t.Errorf("%d connections with TryAfterCutoff = %v; want one per message if set, and otherwise none", n, each)
 			}
 			time.Sleep(30 * time.Minute)
 			dead.change(func(r *remote) { r.refuse = false })
@@ -154,8 +151,8 @@ func TestPastTheCutoff(t *testing.T) {
 	}
 }
 
-// TestAddressesAreRemembered: the rule's time is that of the address, whatever
-// message fails; each new one is tried, and a success ends it.
+// The retry time is tracked per address across messages. Each new message is tried once, and a success resets
+// the time.
 func TestAddressesAreRemembered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Rules.Retry = every(t, 20*time.Minute, time.Hour) })
@@ -173,7 +170,7 @@ func TestAddressesAreRemembered(t *testing.T) {
 		id := h.submit(nil, "full@a.example", "other@a.example")
 		h.waitEmpty()
 		if story := h.story(id); !strings.Contains(story, "claimed[0 1]") || !strings.Contains(story, "delivered[1]") || !strings.Contains(story, "expired[0] 452") || strings.Contains(story, "deferred") {
-			t.Error(story)
+			t.Errorf("history = %q, want recipient 0 expired at its first attempt and 1 delivered", story)
 		}
 		a.change(func(*remote) { full = false })
 		h.submit(nil, "full@a.example")
@@ -182,13 +179,13 @@ func TestAddressesAreRemembered(t *testing.T) {
 		id = h.submit(nil, "full@a.example")
 		time.Sleep(time.Minute)
 		if story := h.story(id); !strings.HasSuffix(story, "deferred[0] 452") {
-			t.Errorf("a success did not end it: %s", story)
+			t.Errorf("history = %s, want a deferral because the success reset the retry time", story)
 		}
 	})
 }
 
-// TestLastTry: a message that has come to the end of its own time is tried once
-// more, though its host is known to be bad and not due.
+// A message that reaches its own cutoff gets a last attempt, even if its host is known to be down and no retry
+// is due.
 func TestLastTry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		book := failures.New(failures.Options{Name: "n1"})
@@ -204,7 +201,7 @@ func TestLastTry(t *testing.T) {
 			}
 			return ""
 		}
-		id := h.submit(nil, "1@a.example") // its own time begins
+		id := h.submit(nil, "1@a.example") // starts the message's retry time
 		time.Sleep(90 * time.Minute)
 		key := failures.Host("a.example", "192.0.2.1:25")
 		book.Failed(key, event.ErrorRefused, mail.Reply{Text: "connection refused"})
@@ -214,13 +211,12 @@ func TestLastTry(t *testing.T) {
 		other := h.submit(nil, "2@a.example")
 		h.waitFor("the first has ended", func() bool { return strings.HasSuffix(h.story(id), "delivered[0]") })
 		if story := h.story(other); !strings.HasPrefix(story, "accepted deferred[0] 0 ") {
-			t.Errorf("the host was not known to be bad: %s", story)
+			t.Errorf("history = %s, want a deferral because the host is known to be down", story)
 		}
 	})
 }
 
-// TestNewsSoonAfterNews: a host that comes back haltingly is tried again soon after the
-// second news, too, though the probe after the first one has failed.
+// A second recovery report also triggers a prompt retry, even though the probe after the first one failed.
 func TestNewsSoonAfterNews(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		book := failures.New(failures.Options{Name: "n1"})
@@ -235,14 +231,14 @@ func TestNewsSoonAfterNews(t *testing.T) {
 			h.submit(nil, fmt.Sprint(i, "@back.example"))
 		}
 		time.Sleep(11 * time.Minute)
-		hear(t, book, "back.example") // n2 got through, this node does not
+		hear(t, book, "back.example") // n2 reached the host, but this node cannot
 		time.Sleep(10 * time.Second)
 		back.change(func(r *remote) { r.refuse = false })
 		hear(t, book, "back.example")
 		now := time.Now()
 		h.waitFor("most of the mail is there", func() bool { return len(back.got()) >= many-8 })
 		if took := time.Since(now); took > time.Minute {
-			t.Errorf("after %v", took)
+			t.Errorf("delivery took %v, want at most a minute", took)
 		}
 	})
 }

@@ -8,8 +8,7 @@ import (
 	"quorumta/delivery/route"
 )
 
-// TestFallback: what cannot reach its hosts goes to the router's fallback, and to
-// them again when they are back.
+// Mail goes to the router's fallback while its hosts are unreachable, and to them again once they recover.
 func TestFallback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {})
@@ -21,11 +20,11 @@ func TestFallback(t *testing.T) {
 		h.submit(nil, "1@first.example")
 		h.waitFor("the fallback has it", func() bool { return len(fall.got()) == 1 })
 		first.change(func(r *remote) { r.refuse = false })
-		time.Sleep(10 * time.Minute) // until nobody remembers
+		time.Sleep(10 * time.Minute) // until the failure is forgotten
 		h.submit(nil, "2@first.example")
 		h.waitFor("it goes where it should", func() bool { return len(first.got()) == 1 })
 		if len(fall.got()) != 1 {
-			t.Error("the fallback has more than it should")
+			t.Error("the fallback received mail after the host had recovered")
 		}
 	})
 }

@@ -15,8 +15,8 @@ import (
 	"quorumta/internal/dns"
 )
 
-// trap is a transport that the program fails in, some times, before the last look or
-// after it. Its answers have no word on the recipients, so that the program fails on them, too.
+// trap is a transport that panics a given number of times, before or after the fencing check. Its results omit
+// the recipients, which also causes a panic.
 type trap struct {
 	transport.Conn
 	times  atomic.Int32
@@ -41,7 +41,7 @@ func (p *trap) Send(_ context.Context, m *transport.Message) (transport.Result, 
 	return transport.Result{}, err
 }
 
-// TestAFaultInADelivery: a message that the program fails on waits, and the others go out.
+// A panic while delivering one message does not stop the others.
 func TestAFaultInADelivery(t *testing.T) {
 	for name, c := range map[string]struct {
 		looked bool
@@ -72,7 +72,7 @@ func TestAFaultInADelivery(t *testing.T) {
 	}
 }
 
-// trapped is a resolver that the program fails in, once.
+// trapped is a resolver that panics once.
 type trapped struct {
 	*world
 	once sync.Once
@@ -83,7 +83,7 @@ func (p *trapped) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.Or
 	return p.world.LookupMX(ctx, domain)
 }
 
-// TestAFaultInRouting: the recipient waits as after a failed attempt.
+// After a panic in routing, the recipient is deferred as after a failed attempt.
 func TestAFaultInRouting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -99,16 +99,17 @@ func TestAFaultInRouting(t *testing.T) {
 		h.waitFor("the outcome", func() bool { return strings.HasPrefix(h.story(id), "accepted deferred[0]") })
 		h.waitEmpty()
 		if len(a.got()) != 1 {
-			t.Error(h.story(id))
+			t.Errorf("want one delivery after the retry; history: %s", h.story(id))
 		}
 	})
 }
 
-// TestAFaultInRecording: what cannot be put on record is in doubt and held, for it may have arrived.
+// If recording the outcome panics, the message is marked in doubt and held, because it may have been
+// delivered.
 func TestAFaultInRecording(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
-		h.rules(func(r *Rules) { r.DSN = nil }) // who writes reports
+		h.rules(func(r *Rules) { r.DSN = nil }) // building a DSN will panic
 		a := h.remote("a.example")
 		a.reply = once("RCPT", "550 5.1.1 who?")
 		id := h.submit(nil, "1@a.example")
@@ -117,7 +118,7 @@ func TestAFaultInRecording(t *testing.T) {
 			return err == nil && m != nil && m.Held
 		})
 		if story := h.story(id); !strings.HasSuffix(story, " doubted[0] held") {
-			t.Error(story)
+			t.Errorf("history = %q, want it to end with doubted[0] held", story)
 		}
 	})
 }

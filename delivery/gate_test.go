@@ -15,41 +15,42 @@ func TestGate(t *testing.T) {
 		for range 2 {
 			leave, ok := enter("slow")
 			if !ok {
-				t.Fatal("closed")
+				t.Fatal("Enter() failed below the limit")
 			}
 			inside = append(inside, leave)
 		}
 		began := time.Now()
 		if _, ok := enter("slow"); ok || time.Since(began) != gateWait {
-			t.Errorf("the third one after %v", time.Since(began))
+			t.Errorf("the third Enter() returned after %v, want failure after gateWait", time.Since(began))
 		}
 		if _, ok := enter("slow"); ok || time.Since(began) != gateWait {
-			t.Error("waits again where that was in vain")
+			t.Error("Enter() did not fail at once after an earlier wait had timed out")
 		}
 		other, ok := enter("other")
 		if !ok {
-			t.Fatal("one key keeps another waiting")
+			t.Fatal("Enter() failed for a different key")
 		}
 		other()
 		inside[0]()
 		third, ok := enter("slow")
 		if !ok {
-			t.Fatal("no room after one has left")
+			t.Fatal("Enter() failed after a slot was released")
 		}
 		time.AfterFunc(gateWait/2, inside[1])
 		fourth, ok := enter("slow")
 		if !ok {
-			t.Fatal("does not wait for a fast key")
+			t.Fatal("Enter() did not wait for a slot that was released in time")
 		}
 		third()
 		fourth()
 		if len(g.keys) != 0 {
-			t.Error("doors are left")
+			t.Error("the gate still has entries after all callers left")
 		}
 	})
 }
 
-// A busy machine turns no mail of a fast key away. One that has become slow is waited for once.
+// A busy machine does not cause mail for a fast key to be turned away. A key that has become slow is waited
+// for only once.
 func TestFastKeysAreWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(1, 100)
@@ -59,18 +60,18 @@ func TestFastKeysAreWaitedFor(t *testing.T) {
 		leave, _ = enter()
 		time.AfterFunc(10*gateWait, leave)
 		if _, ok := enter(); !ok {
-			t.Fatal("turned away while the one inside takes a little longer")
+			t.Fatal("Enter() failed for a fast key whose holder was briefly slow")
 		}
 		began := time.Now()
 		for range 3 {
 			if _, ok := enter(); ok || time.Since(began) != fastThreshold {
-				t.Errorf("let in: %v, after %v", ok, time.Since(began))
+				t.Errorf("Enter() = %v after %v, want false after one fastThreshold in total", ok, time.Since(began))
 			}
 		}
 	})
 }
 
-// When many fast keys become slow at once, as where a resolver fails, their waits do not add up.
+// When many fast keys become slow at once, as in a resolver outage, their waits do not add up.
 func TestManyFastKeysBecomeSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(1, 100)
@@ -78,22 +79,21 @@ func TestManyFastKeysBecomeSlow(t *testing.T) {
 		for i := range keys {
 			leave, _ := g.Enter(t.Context(), fmt.Sprint(i))
 			leave()
-			g.Enter(t.Context(), fmt.Sprint(i)) // and stays
+			g.Enter(t.Context(), fmt.Sprint(i)) // never leaves
 		}
 		began := time.Now()
 		for i := range keys {
 			if _, ok := g.Enter(t.Context(), fmt.Sprint(i)); ok {
-				t.Fatal("room where somebody is inside")
+				t.Fatal("Enter() succeeded although the key's only slot is taken")
 			}
 		}
 		if took := time.Since(began); took > fastThreshold+keys*gateWait {
-			t.Errorf("others were kept for %v", took)
+			t.Errorf("the calls took %v, want at most fastThreshold plus gateWait per key", took)
 		}
 	})
 }
 
-// TestManySlowKeys: however many keys are slow, those that are known to be fast get in
-// at once, and others as soon as there is room.
+// However many keys are slow, known fast keys enter at once, and others as soon as a slot is free.
 func TestManySlowKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(2, 10)
@@ -109,33 +109,33 @@ func TestManySlowKeys(t *testing.T) {
 			}
 		}
 		if len(inside) != 10 || time.Since(began) != gateWait {
-			t.Errorf("%d are inside; the others were kept for %v", len(inside), time.Since(began))
+			t.Errorf("%d callers entered in %v, want 10 in one gateWait", len(inside), time.Since(began))
 		}
 		time.Sleep(2 * fastThreshold)
 		inside[0]()
 		if inside[0], _ = enter("another"); inside[0] == nil {
-			t.Fatal("no room after one has left")
+			t.Fatal("Enter() failed after a slot was released")
 		}
 		began = time.Now()
 		if _, ok := enter("new"); ok {
-			t.Error("room for a stranger")
+			t.Error("Enter() admitted a new key although the gate is full")
 		}
 		leave, ok := enter("fast")
 		if !ok || time.Since(began) > 0 {
-			t.Fatalf("a fast key gets in: %v, after %v", ok, time.Since(began))
+			t.Fatalf("Enter() of a fast key = %v after %v, want true at once", ok, time.Since(began))
 		}
 		time.Sleep(2 * fastThreshold)
-		leave() // fast no more
+		leave() // the key is now slow
 		if _, ok := enter("fast"); ok {
-			t.Error("a key is fast for ever")
+			t.Error("Enter() still treats the key as fast")
 		}
 		inside[1]()
 		if leave, ok = enter("new"); !ok {
-			t.Fatal("no room after one has left")
+			t.Fatal("Enter() failed after a slot was released")
 		}
 		leave()
 		if _, ok = enter("new"); !ok {
-			t.Error("a new key is never fast")
+			t.Error("Enter() failed for a new key that had left quickly")
 		}
 	})
 }
@@ -145,11 +145,11 @@ func TestFastKeysAreBounded(t *testing.T) {
 	for i := range 2 * maxFastKeys {
 		leave, ok := g.Enter(t.Context(), fmt.Sprint(i))
 		if !ok {
-			t.Fatal("closed")
+			t.Fatal("Enter() failed on an empty gate")
 		}
 		leave()
 	}
 	if len(g.fast) != maxFastKeys {
-		t.Errorf("%d keys are remembered", len(g.fast))
+		t.Errorf("%d fast keys are remembered, want maxFastKeys", len(g.fast))
 	}
 }

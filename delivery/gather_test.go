@@ -14,9 +14,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// TestOneReportAMoment: whoever is named as the sender of a message gets one report
-// on recipients that end within a short time, however many servers they are at and
-// however they end, and a later one of what ends later.
+// Recipients that complete within a short time share one DSN, whatever their servers and outcomes. Later ones
+// get a separate DSN.
 func TestOneReportAMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -42,12 +41,12 @@ func TestOneReportAMoment(t *testing.T) {
 		h.waitEmpty()
 		letters := sender.got()
 		if len(letters) != 2 {
-			t.Fatalf("%d reports", len(letters))
+			t.Fatalf("the sender received %d DSNs, want 2", len(letters))
 		}
 		first, last := letters[0].content, letters[1].content
 		for _, rcpt := range to {
 			if got, want := strings.Count(first, "Final-Recipient: rfc822; "+rcpt+"\r\n"), 1; rcpt != "x@d8.example" && got != want {
-				t.Errorf("%s stands in the report %d times", rcpt, got)
+				t.Errorf("%s appears %d times in the DSN, want once", rcpt, got)
 			}
 		}
 		for _, want := range []string{
@@ -59,13 +58,12 @@ func TestOneReportAMoment(t *testing.T) {
 			}
 		}
 		if !strings.Contains(last, "x@d8.example") || strings.Contains(last, "x@d9.example") {
-			t.Errorf("what ended later is reported by\n%s", last)
+			t.Errorf("want the second DSN to cover only x@d8.example:\n%s", last)
 		}
 	})
 }
 
-// TestReportWaitsForNobody: a report goes at once where no other recipient is being
-// tried.
+// A DSN is sent at once if no other recipient is in progress.
 func TestReportWaitsForNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -76,17 +74,17 @@ func TestReportWaitsForNobody(t *testing.T) {
 		h.submit(nil, "1@a.example", "2@b.example")
 		h.waitFor("the report", func() bool { return len(sender.got()) > 0 })
 		if took := time.Since(began); took > 3*time.Second {
-			t.Errorf("the report took %v", took)
+			t.Errorf("the DSN took %v, want at most 3s", took)
 		}
 	})
 }
 
-// Where the oldest report has ended before it is put together with others, the joint one is not on
-// record: the others stay.
+// If the oldest DSN completes before the merge commits, the merged DSN is not recorded and the others stay
+// queued.
 func TestReportsStayWithoutAJointOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
-		h.remote("slow.example").reply = func(line string) string { // the reports wait for it
+		h.remote("slow.example").reply = func(line string) string { // the DSNs wait for this delivery
 			if line == "." {
 				time.Sleep(5 * time.Second)
 			}
@@ -106,7 +104,7 @@ func TestReportsStayWithoutAJointOne(t *testing.T) {
 			reports = slices.DeleteFunc(page.Messages, func(m *state.Message) bool { return m.Accepted.Cause != cause })
 			return len(reports) == 2
 		})
-		// It ends after its text was read, while the joint report is being written.
+		// Remove the oldest DSN after it has been read, while the merged one is being built.
 		h.delivery.rules.Load().DSN.Now = sync.OnceValue(func() time.Time {
 			if err := h.Operate(t.Context(), queue.ActRemove, reports[0].Accepted.ID, "op", "test"); err != nil {
 				t.Error(err)
@@ -115,7 +113,7 @@ func TestReportsStayWithoutAJointOne(t *testing.T) {
 		})
 		h.delivery.mergeDSNs(t.Context(), h.delivery.leaders.all()[0], reports)
 		if _, open := h.delivery.leaders.all()[0].Message(reports[1].Accepted.ID); !open {
-			t.Error("a report is gone, and is part of no other")
+			t.Error("a DSN was removed without being merged into another")
 		}
 	})
 }

@@ -30,27 +30,27 @@ import (
 	"quorumta/queue/event"
 )
 
-// house is a relay of one node without reception, among hosts in memory.
+// testNode is a single-node relay without an SMTP server, connected to in-memory hosts.
 type house struct {
 	*queue.Queue
 	*world
 	t        testing.TB
 	delivery *Deliverer
 	stop     func()
-	jumped   atomic.Int64 // by how much the wall clock is ahead
-	restart  func()       // exchanges the Deliverer for one that knows nothing yet
+	jumped   atomic.Int64 // offset of the wall clock
+	restart  func()       // replaces the Deliverer with a fresh one
 }
 
-// now is the node's wall clock.
+// now returns the node's wall clock time.
 func (h *house) now() time.Time { return time.Now().Add(time.Duration(h.jumped.Load())) }
 
-// open starts a house; change may alter its options.
+// open starts a testNode. change, if non-nil, modifies its options.
 func open(t testing.TB, change func(*Options)) *house {
 	t.Helper()
 	return openLogged(t, slog.New(slog.NewTextHandler(t.Output(), nil)), change)
 }
 
-// openLogged is open with another log.
+// openLogged is like open, but logs to log.
 func openLogged(t testing.TB, log *slog.Logger, change func(*Options)) *house {
 	t.Helper()
 	node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler)})
@@ -119,7 +119,7 @@ func openLogged(t testing.TB, log *slog.Logger, change func(*Options)) *house {
 	return h
 }
 
-// table is a table of routers.
+// table returns a routing table that resolves names in w.
 func table(t testing.TB, w *world, routers ...route.Router) *route.Table {
 	t.Helper()
 	table, err := route.New(route.Options{Hostname: "us.example", Resolver: w, Routers: routers})
@@ -129,20 +129,20 @@ func table(t testing.TB, w *world, routers ...route.Router) *route.Table {
 	return table
 }
 
-// rules exchanges rules.
+// rules applies change to a copy of the current rules and installs it.
 func (h *house) rules(change func(*Rules)) {
 	r := *h.delivery.rules.Load()
 	change(&r)
 	h.delivery.SetRules(r)
 }
 
-// every tries again after the interval until the cut-off.
+// every returns retry rules with a fixed interval and cutoff.
 func every(t testing.TB, interval, cutoff time.Duration) *retry.Rules {
 	t.Helper()
 	return ruled(t, retry.Options{}, retry.Step{Letter: 'F', Cutoff: cutoff, Interval: interval, Factor: 1})
 }
 
-// ruled are rules of one step.
+// ruled returns retry rules with a single step.
 func ruled(t testing.TB, o retry.Options, step retry.Step) *retry.Rules {
 	t.Helper()
 	r, err := retry.New([]retry.Rule{{Name: "test", Steps: []retry.Step{step}}}, o)
@@ -160,13 +160,13 @@ func address(s string) mail.Address {
 	return a
 }
 
-// submit queues a message from sender@us.example, or whom change says.
+// submit queues a test message from sender@sender.example. change, if non-nil, modifies the submission.
 func (h *house) submit(change func(*queue.Submission), to ...string) mail.MessageID {
 	h.t.Helper()
 	return h.submitContent("Subject: test\r\n\r\n.dot\r\n", change, to...)
 }
 
-// submitContent is submit of another content.
+// submitContent is like submit, with the given content.
 func (h *house) submitContent(content string, change func(*queue.Submission), to ...string) mail.MessageID {
 	h.t.Helper()
 	s := queue.Submission{Envelope: mail.Envelope{From: address("sender@sender.example")}}
@@ -196,20 +196,20 @@ func (h *house) submitContent(content string, change func(*queue.Submission), to
 	}
 }
 
-// waitFor waits until f holds, for up to a day: time is virtual.
+// waitFor waits until f returns true, for up to a day of virtual time.
 func (h *house) waitFor(what string, f func() bool) {
 	h.t.Helper()
 	late := time.After(24 * time.Hour)
 	for wait := time.Millisecond; !f(); wait = min(2*wait, 10*time.Second) {
 		select {
 		case <-late:
-			h.t.Fatalf("%s: not so after a day", what)
+			h.t.Fatalf("timed out after a day waiting for: %s", what)
 		case <-time.After(wait):
 		}
 	}
 }
 
-// waitEmpty waits until no message is open.
+// waitEmpty waits until the queue is empty.
 func (h *house) waitEmpty() {
 	h.t.Helper()
 	h.waitFor("the queue is empty", func() bool {
@@ -218,7 +218,7 @@ func (h *house) waitEmpty() {
 	})
 }
 
-// story is a message's history in words.
+// history returns a one-line summary of a message's events.
 func (h *house) story(id mail.MessageID) string {
 	h.t.Helper()
 	_, records, err := h.Show(h.t.Context(), id)
@@ -255,28 +255,28 @@ func (h *house) story(id mail.MessageID) string {
 	return strings.Join(words, " ")
 }
 
-// world is the hosts that there are, one for each domain.
+// testNet is a fake resolver and network with one host per domain.
 type world struct {
 	mu      sync.Mutex
 	remotes map[string]*remote
 	order   []string
-	// exchangers are the hosts of domains that are not their own, the best first.
+	// exchangers overrides the MX hosts of domains, in order of preference.
 	exchangers map[string][]string
 }
 
-// remote is a server. Its fields are set before mail is sent to it.
+// remote is a fake SMTP or LMTP server. Set its fields before sending mail, or use change.
 type remote struct {
 	mu sync.Mutex
-	// refuse: connections are refused; silent: nothing is ever said.
+	// refuse rejects connections. silent accepts them but never responds.
 	refuse, silent bool
-	// most is how many connections it takes at once; 0 means any number.
+	// maxConns limits concurrent connections; 0 means no limit.
 	most int
 	// ehlo are the extensions; nil means PIPELINING and 8BITMIME.
 	ehlo []string
-	// reply may answer a command, or the end of the content as ".", with
-	// something else than yes; "close" hangs up, "wait" says nothing more.
+	// reply may override the response to a command, the greeting ("") or the end of DATA ("."). "close"
+	// disconnects and "wait" hangs.
 	reply func(line string) string
-	// toMail is the reply to MAIL, by the name in EHLO; nil: yes.
+	// toMail, if set, returns the reply to MAIL for the EHLO name.
 	toMail func(helo string) string
 
 	letters               []letter
@@ -291,7 +291,7 @@ type letter struct {
 	content string
 }
 
-// remote is the server for a domain.
+// remote returns the server for a domain, creating it if needed.
 func (w *world) remote(domain string) *remote {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -304,7 +304,7 @@ func (w *world) remote(domain string) *remote {
 	return r
 }
 
-// LookupMX makes a domain its own exchanger.
+// LookupMX returns the domain itself as its MX, unless exchangers overrides it.
 func (w *world) LookupMX(_ context.Context, domain string) ([]dns.MX, dns.Origin, error) {
 	var list []dns.MX
 	for i, host := range w.exchangers[domain] {
@@ -316,12 +316,12 @@ func (w *world) LookupMX(_ context.Context, domain string) ([]dns.MX, dns.Origin
 	return list, dns.Origin{Name: domain}, nil
 }
 
-// LookupSRV knows none.
+// LookupSRV always returns ErrNoData.
 func (w *world) LookupSRV(context.Context, string) ([]dns.SRV, dns.Origin, error) {
 	return nil, dns.Origin{}, dns.ErrNoData
 }
 
-// LookupHost knows a domain that has a remote.
+// LookupHost resolves the domains that have a remote.
 func (w *world) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Origin, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -376,7 +376,7 @@ func (r *remote) serve(c net.Conn) {
 	}()
 	in := bufio.NewReader(c)
 	var l letter
-	var lmtp bool // there is a reply for each recipient then: to ". ADDRESS"
+	var lmtp bool // LMTP replies per recipient; reply is called with ". ADDRESS"
 	var refused bool
 	var helo string
 	say := func(line, yes string) bool {
@@ -476,7 +476,7 @@ func (r *remote) serve(c net.Conn) {
 	}
 }
 
-// content reads until the dot, and keeps the letter whatever is said then.
+// content reads the message data and records the message, whatever the reply will be.
 func (r *remote) content(in *bufio.Reader, l *letter) bool {
 	var b strings.Builder
 	for {
@@ -496,14 +496,14 @@ func (r *remote) content(in *bufio.Reader, l *letter) bool {
 	return true
 }
 
-// got are the letters that came.
+// got returns the messages received so far.
 func (r *remote) got() []letter {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.letters)
 }
 
-// change alters the server while mail flows.
+// change calls f with the server locked.
 func (r *remote) change(f func(*remote)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

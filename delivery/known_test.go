@@ -21,7 +21,7 @@ import (
 	"quorumta/internal/policy/providers"
 )
 
-// In the world of these tests a domain is its own mail host, and nothing leaves the process.
+// In these tests each domain is its own mail host, and nothing leaves the process.
 const (
 	gmail     = "gmail-smtp-in.l.google.com"
 	yahoo     = "mta5.am0.yahoodns.net"
@@ -35,7 +35,7 @@ func (h *house) submitTo(n int, domain string) {
 	}
 }
 
-// limitsOf are the limits that the site of a host has now.
+// limitsOf returns the current limits of the host's destination.
 func (h *house) limitsOf(host string) limit.Rule {
 	for _, s := range h.delivery.sites.All() {
 		if x := s.Status(); x.Hosts[0] == host && len(x.Used) > 0 {
@@ -45,8 +45,8 @@ func (h *house) limitsOf(host string) limit.Rule {
 	return limit.Rule{}
 }
 
-// A provider that refuses for a quarter of an hour is hardly asked in that time, even with retries every minute.
-// Then it gets all the mail.
+// A provider that rate-limits for 15 minutes gets few attempts in that time, even with retries every minute.
+// Afterward it receives all the mail.
 func TestProvidersGetWhatTheyAskFor(t *testing.T) {
 	for name, c := range map[string]struct{ host, verb, reply string }{
 		"Gmail at the dot":      {gmail, ".", gmailRate},
@@ -69,13 +69,13 @@ func TestProvidersGetWhatTheyAskFor(t *testing.T) {
 				r.change(func(r *remote) {
 					t.Logf("%d offers", offers)
 					if offers == 0 || offers > 10 {
-						t.Errorf("20 messages were offered %d times", offers)
+						t.Errorf("20 messages were offered %d times, want 1 to 10", offers)
 					}
 					r.letters = nil
 				})
 				h.waitEmpty()
 				if n, took := len(r.got()), time.Since(end); n != 20 || took > 11*time.Minute {
-					t.Errorf("%d have arrived, after %v", n, took)
+					t.Errorf("%d messages arrived after %v, want 20 within 11 minutes", n, took)
 				}
 			})
 		})
@@ -83,14 +83,14 @@ func TestProvidersGetWhatTheyAskFor(t *testing.T) {
 }
 
 func TestYahooGetsTwentyMessagesAConnection(t *testing.T) {
-	for _, most := range []int{0, 30} { // what the transport says wins
+	for _, most := range []int{0, 30} { // the transport's limit overrides the provider profile
 		synctest.Test(t, func(t *testing.T) {
 			h := leavingBy(t, &egress.Settings{Limits: egress.Limits{Messages: most}}, nil)
 			h.rules(func(r *Rules) {
 				r.Known, _ = providers.New(providers.Settings{Providers: []providers.Provider{{Name: "yahoo", Connections: 1}}})
 			})
 			r := h.remote(yahoo)
-			carried := map[int]int{} // by connection; one whose first message gets no claim carries none
+			carried := map[int]int{} // messages per connection; a connection whose first claim fails carries none
 			r.reply = func(line string) string {
 				if line == "." {
 					r.change(func(r *remote) { carried[r.connections]++ })
@@ -120,13 +120,13 @@ func TestRepliesMoveAProvidersLimits(t *testing.T) {
 		h.waitFor("half the rate", rate(4))
 		h.restart()
 		before := len(r.got())
-		time.Sleep(14 * time.Minute) // of which ten are a pause
+		time.Sleep(14 * time.Minute) // includes a 10-minute pause
 		if n := len(r.got()) - before; n < 8 || n > 20 {
-			t.Errorf("%d messages in four minutes", n)
+			t.Errorf("%d messages in four minutes, want 8 to 20", n)
 		}
 		h.waitFor("twice the rate", rate(16))
 		if got := h.limitsOf(gmail); got.Connections != 40 {
-			t.Errorf("in the end: %+v", got)
+			t.Errorf("final limits = %+v, want 40 connections", got)
 		}
 	})
 }
@@ -152,14 +152,14 @@ func TestTheOperatorWinsOverTheTable(t *testing.T) {
 				h.submitTo(3, gmail)
 				h.waitEmpty()
 				if took, rule := time.Since(began), h.limitsOf(gmail); took > 2*time.Minute || rule.Rated() || len(h.Notes(suspension.Lessons)) > 0 {
-					t.Errorf("after %v, with %+v, learnt %+v", took, rule, h.Notes(suspension.Lessons))
+					t.Errorf("delivery took %v with limits %+v and throttling entries %+v; want at most 2m and no throttling", took, rule, h.Notes(suspension.Lessons))
 				}
 			})
 		})
 	}
 }
 
-// A domain names Gmail's host behind its own, which replies as Gmail does.
+// A domain lists Gmail's host as its backup MX, and its own host imitates Gmail's rate limit reply.
 func TestAnotherHostCannotSlowAProvider(t *testing.T) {
 	for _, verb := range []string{"", "MAIL"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -175,23 +175,23 @@ func TestAnotherHostCannotSlowAProvider(t *testing.T) {
 			h.submit(nil, "1@other.example")
 			time.Sleep(time.Minute)
 			if f, bad := h.delivery.failures.Get(failures.Name(gmail)); bad || other.connections == 0 {
-				t.Errorf("Gmail is taken for bad: %+v", f)
+				t.Errorf("Gmail's host is marked as failing, or the other host was not tried: %+v", f)
 			}
 			began := time.Now()
 			h.submitTo(3, gmail)
 			h.waitFor("Gmail's mail", func() bool { return len(provider.got()) == 3 })
 			if took := time.Since(began); took > 5*time.Second || len(h.Notes(suspension.Lessons)) > 0 {
-				t.Errorf("after %v, learnt %+v", took, h.Notes(suspension.Lessons))
+				t.Errorf("delivery took %v with throttling entries %+v; want at most 5s and none", took, h.Notes(suspension.Lessons))
 			}
 		})
 	}
 }
 
-// pooled is a relay with the addresses old and new, which hosts tell apart by EHLO.
+// pooled is a test node with the source addresses "old" and "new", which hosts distinguish by the EHLO name.
 type pooled struct {
 	*house
 	mu sync.Mutex
-	// taken counts messages by host and address. refusal is what the address new hears to MAIL.
+	// taken counts messages by host and address. refusal is the reply to MAIL from the address "new".
 	taken   map[string]int
 	refusal string
 }
@@ -221,7 +221,7 @@ func openPooled(t *testing.T, plan *warmup.Plan, hosts ...string) *pooled {
 	return p
 }
 
-// send has so many messages go to a host, and counts those that it took from each address.
+// send delivers n messages to host and returns how many it accepted from each address.
 func (p *pooled) send(n int, host, refusal string) (fromOld, fromNew int) {
 	p.mu.Lock()
 	p.refusal = refusal
@@ -239,15 +239,15 @@ func TestAListedAddressIsAvoided(t *testing.T) {
 		p := openPooled(t, nil, "a.example", "b.example")
 		p.rules(func(r *Rules) { r.Retry = every(t, time.Minute, time.Hour) })
 		if old, _ := p.send(5, "a.example", "450 4.7.1 Client host blocked using zen.spamhaus.org"); old != 5 {
-			t.Errorf("%d came from the other address", old)
+			t.Errorf("%d messages came from the unlisted address, want 5", old)
 		}
 		if _, n := p.send(5, "b.example", ""); n < 4 {
-			t.Errorf("another site got %d from the listed address", n)
+			t.Errorf("another destination received %d messages from the listed address, want at least 4", n)
 		}
 		p.jumped.Add(int64(time.Hour))
 		time.Sleep(time.Minute)
 		if _, n := p.send(5, "a.example", ""); n < 4 {
-			t.Errorf("after an hour %d came from the listed address", n)
+			t.Errorf("after an hour, %d messages came from the listed address, want at least 4", n)
 		}
 	})
 }
@@ -275,7 +275,7 @@ func TestANewAddressIsWarmedUp(t *testing.T) {
 		expect("after worse replies", gmail, 30, 16)
 		nextDay()
 		if _, n := p.send(50, gmail, ""); n < 45 {
-			t.Errorf("%d from the warm address", n)
+			t.Errorf("%d messages came from the warmed-up address, want at least 45", n)
 		}
 	})
 }

@@ -9,9 +9,8 @@ import (
 	"quorumta/queue"
 )
 
-// TestShortIntervalsAreKept: with a rule for every minute a message is tried once in each, whether
-// its host refuses the recipient, the sender or the content, and whatever other mail the host has. A
-// host that refuses connections is asked for one in each minute.
+// With a one-minute retry interval, a message is tried once a minute, whichever command the host defers and
+// whatever other mail it has. A host that refuses connections gets one attempt a minute.
 func TestShortIntervalsAreKept(t *testing.T) {
 	for _, verb := range []string{"RCPT", "MAIL", "DATA", "connection"} {
 		for _, crowd := range []int{0, 20} {
@@ -31,11 +30,11 @@ func TestShortIntervalsAreKept(t *testing.T) {
 					}
 					time.Sleep(30*time.Minute - time.Duration(crowd)*7*time.Second)
 					tries := strings.Count(h.story(id), "deferred")
-					if verb == "connection" { // each is made for one of those that wait
+					if verb == "connection" { // one attempt serves all waiting messages
 						a.change(func(r *remote) { tries = r.refused })
 					}
 					if tries < 29 || tries > 31+crowd {
-						t.Errorf("%d tries in half an hour, with %d others: %s", tries, crowd, h.story(id))
+						t.Errorf("%d attempts in 30 minutes with %d other messages, want about 30; history: %s", tries, crowd, h.story(id))
 					}
 				})
 			})

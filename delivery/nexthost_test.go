@@ -13,8 +13,7 @@ import (
 	"quorumta/delivery/route"
 )
 
-// TestNextHost: what a host puts off goes to the next one at once, for those whom
-// it has put off alone (RFC 5321, section 5.1).
+// Recipients that a host defers, and only those, are tried at the next host at once (RFC 5321, section 5.1).
 func TestNextHost(t *testing.T) {
 	partly := func(line string) string {
 		if strings.HasPrefix(line, "RCPT TO:<2@") {
@@ -24,7 +23,7 @@ func TestNextHost(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		reply func(string) string
-		// first and second are who gets the message from which host.
+		// first and second are the numbers of recipients that each host receives.
 		first, second int
 		story         string
 	}{
@@ -58,10 +57,10 @@ func TestNextHost(t *testing.T) {
 						return n
 					}
 					if count(first) != c.first || count(second) != c.second {
-						t.Errorf("first %v, second %v", first.got(), second.got())
+						t.Errorf("the hosts received %v and %v, want %d and %d recipients", first.got(), second.got(), c.first, c.second)
 					}
 					if story := h.story(id); story != "accepted claimed[0 1] "+c.story {
-						t.Error(story)
+						t.Errorf("history = %q, want it to end with %q", story, c.story)
 					}
 				})
 			})
@@ -69,8 +68,7 @@ func TestNextHost(t *testing.T) {
 	}
 }
 
-// TestNextHostHasLimits: a message that all put off is offered to a few, once to
-// each host, and to nobody else where the operator knows the reply.
+// A message that every host defers is offered to a limited number of hosts, once each.
 func TestNextHostHasLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -80,7 +78,7 @@ func TestNextHostHasLimits(t *testing.T) {
 			h.remote(groups[i][0]).reply = always("RCPT", "451 4.7.1 greylisted")
 		}
 		h.rules(func(r *Rules) { r.Router = table(t, h.world, route.Router{Name: "many", Hosts: groups}) })
-		synctest.Wait() // a new leader asks first what clients were told: until then nothing is claimed
+		synctest.Wait() // a new leader claims nothing until it has resolved unknown commit outcomes
 		id := h.submit(nil, "1@there.example")
 		time.Sleep(time.Minute)
 		var tried []int
@@ -92,13 +90,12 @@ func TestNextHostHasLimits(t *testing.T) {
 			t.Errorf("connections %v, want %v", tried, want)
 		}
 		if story := h.story(id); !strings.HasSuffix(story, "deferred[0] 451") {
-			t.Error(story)
+			t.Errorf("history = %q, want it to end with deferred[0] 451", story)
 		}
 	})
 }
 
-// TestNextHostIsNotForWhatSpeaksOfUs: where the operator has said what follows from a
-// reply, the other hosts are not asked.
+// A reply that matches a configured pattern does not cause the other hosts to be tried.
 func TestNextHostIsNotForWhatSpeaksOfUs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -113,13 +110,12 @@ func TestNextHostIsNotForWhatSpeaksOfUs(t *testing.T) {
 		h.submit(nil, "1@there.example")
 		h.waitEmpty()
 		if len(first.got()) != 1 || second.connections > 0 {
-			t.Errorf("first %v, second %d connections", first.got(), second.connections)
+			t.Errorf("the first host received %v and the second %d connections, want one message and 0", first.got(), second.connections)
 		}
 	})
 }
 
-// TestPreferenceOutlivesADetour: one recipient who is put off does not take the mail
-// of others to a host of lower preference.
+// One deferred recipient does not move other mail to a less preferred host.
 func TestPreferenceOutlivesADetour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -134,12 +130,12 @@ func TestPreferenceOutlivesADetour(t *testing.T) {
 		}
 		h.waitEmpty()
 		if len(first.got()) != 5 || len(second.got()) != 5 {
-			t.Errorf("%d went to the first, %d to the second", len(first.got()), len(second.got()))
+			t.Errorf("the hosts received %d and %d messages, want 5 each", len(first.got()), len(second.got()))
 		}
 	})
 }
 
-// TestNextHostIsAway: what a host puts off waits where the next one cannot be reached.
+// A deferred recipient stays deferred if the next host is unreachable.
 func TestNextHostIsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -151,7 +147,7 @@ func TestNextHostIsAway(t *testing.T) {
 		id := h.submit(nil, "1@there.example")
 		time.Sleep(time.Minute)
 		if story := h.story(id); story != "accepted claimed[0] deferred[0] 451" {
-			t.Error(story)
+			t.Errorf("history = %q, want accepted claimed[0] deferred[0] 451", story)
 		}
 	})
 }

@@ -16,7 +16,7 @@ import (
 	"quorumta/queue"
 )
 
-// suspend orders that mail waits, and waits until delivery knows.
+// suspend adds a suspension and waits until delivery has seen it.
 func (h *house) suspend(s suspension.Subject, name string) {
 	h.t.Helper()
 	if err := h.NoteBy(h.t.Context(), queue.Note{Key: suspension.Key(s, name), By: "op", Why: "test"}); err != nil {
@@ -32,8 +32,8 @@ func (h *house) resume(s suspension.Subject, name string) {
 	}
 }
 
-// Mail that an order is about is not claimed, and goes when the order has ended:
-// no step of a retry rule is used up. Other mail goes.
+// Suspended mail is not claimed, and is delivered when the suspension ends without using up a retry step.
+// Other mail is unaffected.
 func TestWhatIsSuspendedWaits(t *testing.T) {
 	tests := []struct {
 		subject suspension.Subject
@@ -59,29 +59,29 @@ func TestWhatIsSuspendedWaits(t *testing.T) {
 				id := h.submit(tt.change, "1@a.example")
 				h.submit(func(s *queue.Submission) { s.Envelope.From = address("other@other.example") }, "1@b.example")
 				h.waitFor("other mail goes", func() bool { return len(b.got()) == 1 })
-				time.Sleep(30 * time.Second) // of virtual time: sweeps come and go
+				time.Sleep(30 * time.Second) // virtual time; several sweeps pass
 				if story := h.story(id); story != "accepted" || len(a.got()) != before {
-					t.Fatalf("%s; %d messages", story, len(a.got()))
+					t.Fatalf("history = %s with %d messages delivered, want no activity during the suspension", story, len(a.got()))
 				}
 				why, _ := h.delivery.Explain(id)
 				if want := string(tt.subject) + " " + suspension.Name(tt.subject, tt.name) + " is suspended by op: test"; len(why) != 1 || why[0].For != explain.ForOrder || why[0].Why != want {
-					t.Errorf("explained by %+v, want %q", why, want)
+					t.Errorf("Explain() = %+v, want %q", why, want)
 				}
 				began := time.Now()
 				h.resume(tt.subject, tt.name)
 				h.waitFor("it goes", func() bool { return len(a.got()) > before })
 				if waited := time.Since(began); waited > 2*time.Second {
-					t.Errorf("it went after %v", waited)
+					t.Errorf("delivery after the resume took %v, want at most 2s", waited)
 				}
 				if story := h.story(id); strings.Contains(story, "deferred") || strings.Contains(story, "returned") {
-					t.Error(story)
+					t.Errorf("history = %q, want no deferral or return", story)
 				}
 			})
 		})
 	}
 }
 
-// siteOf has a message delivered and names a host of its site.
+// siteOf delivers a message and returns the name of a host of its destination.
 func siteOf(h *house, to string) string {
 	h.submit(nil, to)
 	h.waitEmpty()
@@ -90,11 +90,11 @@ func siteOf(h *house, to string) string {
 			return strings.ToUpper(hosts[0])
 		}
 	}
-	h.t.Fatal("no site")
+	h.t.Fatal("no destination has a host")
 	return ""
 }
 
-// A recipient whose mail waits does not keep the others of the message.
+// A suspended recipient does not delay the message's other recipients.
 func TestOthersOfAMessageGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -105,13 +105,12 @@ func TestOthersOfAMessageGo(t *testing.T) {
 		h.resume(suspension.OfDomain, "a.example")
 		h.waitEmpty()
 		if len(a.got()) != 1 || len(b.got()) != 1 {
-			t.Errorf("%d and %d messages", len(a.got()), len(b.got()))
+			t.Errorf("the hosts received %d and %d messages, want one each", len(a.got()), len(b.got()))
 		}
 	})
 }
 
-// What a server answers has the consequences that the site's rule names, for as
-// long as it says.
+// A reply that matches a destination's pattern triggers the configured action for the configured time.
 func TestAnswersTeach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -130,7 +129,7 @@ func TestAnswersTeach(t *testing.T) {
 		h.waitFor("it is learnt", func() bool { return len(h.Notes(suspension.Lessons)) == 1 })
 		n := h.Notes(suspension.Lessons)[0]
 		if !strings.Contains(n.Value, `"reply":"421 4.7.0 please slow down"`) || !strings.Contains(n.Value, `"rule":"all"`) {
-			t.Errorf("%+v", n)
+			t.Errorf("throttling entry = %+v, want the reply and the rule's name", n)
 		}
 		second := h.submit(nil, "2@a.example")
 		h.waitFor("it waits, and is told why", func() bool {
@@ -139,17 +138,16 @@ func TestAnswersTeach(t *testing.T) {
 		})
 		h.waitEmpty()
 		if took := time.Since(began); took < time.Hour || took > 2*time.Hour {
-			t.Errorf("it took %v", took)
+			t.Errorf("the queue emptied after %v, want 1 to 2 hours", took)
 		}
 		if story := h.story(second); strings.Contains(story, "deferred") {
-			t.Error(story)
+			t.Errorf("history = %q, want no deferral", story)
 		}
 	})
 }
 
-// TestAnswersChangeThePool: what a place does not take from a pool's address leaves
-// from another pool, also what waits already, until that is over; other places'
-// mail stays where it is.
+// A matching reply moves the destination's mail, including queued mail, to another pool for the configured
+// time. Other destinations keep their pool.
 func TestAnswersChangeThePool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env, err := policy.NewEnv(nil, nil)
@@ -200,19 +198,19 @@ func TestAnswersChangeThePool(t *testing.T) {
 		h.submit(nil, "1@a.example")
 		h.waitFor("it to leave", func() bool { return len(a.got()) == 1 })
 		if notes := h.Notes(suspension.Lessons); len(notes) != 1 || !strings.Contains(notes[0].Value, `"pool":"reserve"`) {
-			t.Errorf("learnt: %+v", notes)
+			t.Errorf("throttling entries = %+v, want one for the reserve pool", notes)
 		}
 		h.submit(nil, "2@a.example")
 		h.submit(nil, "1@b.example")
 		h.waitEmpty()
 		if last(a) != "reserve.us.example" || last(b) != "usual.us.example" {
-			t.Errorf("mail left from %s and %s", last(a), last(b))
+			t.Errorf("mail was sent from %s and %s, want reserve and usual", last(a), last(b))
 		}
 		time.Sleep(2 * time.Hour) // of virtual time
 		h.submit(nil, "3@a.example")
 		h.waitEmpty()
 		if last(a) != "usual.us.example" {
-			t.Errorf("after its time it left from %s", last(a))
+			t.Errorf("after the entry expired, mail was sent from %s, want usual", last(a))
 		}
 	})
 }

@@ -17,18 +17,17 @@ import (
 	"quorumta/internal/dns"
 )
 
-// trouble is what is wrong with very many domains.
+// trouble is the kind of failure that affects many domains.
 type trouble int32
 
 const (
 	none trouble = iota
 	refusing
 	silent
-	unnamed // their name servers are silent
+	unnamed // their name servers time out
 )
 
-// outage is a world in which very many domains have the same trouble, but for one.
-// Each has a host of its own.
+// outage is a testNet in which all domains below away.example fail in the same way. Each has its own host.
 type outage struct {
 	*world
 	trouble atomic.Int32
@@ -84,9 +83,8 @@ func (o *outage) dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error
 	return client, nil
 }
 
-// TestOutageHoldsUpNobody: while very many domains are away, and when they come back,
-// mail for a host that is well goes at once. Time is virtual: what is measured is what
-// it waits for, not how fast the machine is.
+// Mail for a healthy host is not delayed while many domains are down or recovering. Time is virtual, so the
+// test measures waiting rather than machine speed.
 func TestOutageHoldsUpNobody(t *testing.T) {
 	const many = 400
 	for name, trouble := range map[string]trouble{"refused": refusing, "silent": silent, "without names": unnamed} {
@@ -109,7 +107,7 @@ func TestOutageHoldsUpNobody(t *testing.T) {
 						h.submit(nil, fmt.Sprintf("%d@well.example", i))
 						h.waitFor("the message beside", func() bool { return len(well.got()) > before })
 						if took := time.Since(began); took > most {
-							t.Errorf("%s: message %d after %v, when others were tried %d times", phase, i, took, o.tried.Load())
+							t.Errorf("%s: message %d took %v, want at most %v (%d attempts for failing domains)", phase, i, took, most, o.tried.Load())
 						}
 						time.Sleep(250 * time.Millisecond)
 					}
@@ -123,7 +121,7 @@ func TestOutageHoldsUpNobody(t *testing.T) {
 				time.Sleep(10 * time.Minute)
 				beside("away for long", 100*time.Millisecond)
 				if n := o.tried.Load(); n < many {
-					t.Errorf("the others were tried %d times", n)
+					t.Errorf("the failing domains were tried %d times, want at least once each", n)
 				}
 				o.trouble.Store(int32(none))
 				beside("back", 100*time.Millisecond)
@@ -133,7 +131,7 @@ func TestOutageHoldsUpNobody(t *testing.T) {
 	}
 }
 
-// slowly is a log whose lines on failures take a second, as the record of them may.
+// slowLog is a log handler that takes 500 ms for each deferral, to simulate slow recording.
 type slowly struct {
 	slog.Handler
 	now, most *atomic.Int64
@@ -153,8 +151,8 @@ func (h slowly) Handle(_ context.Context, r slog.Record) error {
 
 func (slowly) Enabled(context.Context, slog.Level) bool { return true }
 
-// TestFailuresAreRecordedInTurn: however many sites refuse at once, no more failures are
-// being recorded than there are connections. Other mail shares the log with them.
+// However many destinations fail at once, no more failures are recorded concurrently than there are
+// connections, because other mail shares the log.
 func TestFailuresAreRecordedInTurn(t *testing.T) {
 	const many = 200
 	synctest.Test(t, func(t *testing.T) {
@@ -167,7 +165,7 @@ func TestFailuresAreRecordedInTurn(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if n := log.most.Load(); n == 0 || n > 16 {
-			t.Errorf("%d failures were being recorded at once", n)
+			t.Errorf("%d failures were recorded at once, want 1 to 16", n)
 		}
 	})
 }

@@ -24,8 +24,8 @@ import (
 	"quorumta/internal/security/mailauth/srs"
 )
 
-// signing makes a rule that signs what a condition holds of, and what verifies
-// that.
+// signing returns rules that DKIM-sign mail matching condition, and a function that verifies a signature and
+// returns its domain.
 func signing(t *testing.T, condition string) (*outgoing.Rules, func(content string) (string, error)) {
 	t.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
@@ -72,8 +72,7 @@ func signing(t *testing.T, condition string) (*outgoing.Rules, func(content stri
 	return &outgoing.Rules{Sign: []outgoing.Signer{s}}, verify
 }
 
-// TestSignsReports: a report that we generate carries our signature, for the
-// author that its header names. What nobody signs for goes out as it is.
+// A generated DSN is signed for the domain in its From header. Mail that matches no signer is unchanged.
 func TestSignsReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rules, verify := signing(t, `message.report`)
@@ -88,20 +87,19 @@ func TestSignsReports(t *testing.T) {
 		h.submit(nil, "yes@a.example", "no@a.example")
 		h.waitEmpty()
 		if got := h.remote("a.example").got(); len(got) != 1 || strings.Contains(got[0].content, "DKIM-Signature") {
-			t.Errorf("a message that nobody signs: %+v", got)
+			t.Errorf("received %+v, want one unsigned message", got)
 		}
 		got := back.got()
 		if len(got) != 1 || !strings.HasPrefix(got[0].content, "DKIM-Signature: v=1; ") {
-			t.Fatalf("the report: %+v", got)
+			t.Fatalf("the sender received %+v, want one signed DSN", got)
 		}
 		if domain, err := verify(got[0].content); domain != "us.example" || err != nil {
-			t.Errorf("the report's signature: %s, %v", domain, err)
+			t.Errorf("DSN signature verification = %s, %v; want us.example, nil", domain, err)
 		}
 	})
 }
 
-// TestWaitsForItsKey: what cannot be signed as was asked waits, and bounces
-// nobody.
+// A message whose signing key is unavailable is deferred, not bounced or sent unsigned.
 func TestWaitsForItsKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rules, verify := signing(t, `from.domain == "us.example"`)
@@ -119,23 +117,22 @@ func TestWaitsForItsKey(t *testing.T) {
 		id := h.submitContent("From: x@us.example\r\nSubject: s\r\n\r\n"+strings.Repeat("text\r\n", 20000), nil, "1@a.example")
 		h.waitFor("it is deferred", func() bool { return strings.Contains(h.story(id), "deferred[0] 451") })
 		if len(a.got()) != 0 {
-			t.Fatal("it went out without its signature")
+			t.Fatal("the message was sent without its signature")
 		}
 		h.rules(func(r *Rules) { r.Outgoing = rules })
 		h.waitEmpty()
 		got := a.got()
 		if len(got) != 1 {
-			t.Fatalf("%d messages, %s", len(got), h.story(id))
+			t.Fatalf("%d messages arrived, want 1; history: %s", len(got), h.story(id))
 		}
 		if domain, err := verify(got[0].content); domain != "us.example" || err != nil {
-			t.Errorf("%s, %v", domain, err)
+			t.Errorf("signature verification = %s, %v; want us.example, nil", domain, err)
 		}
 	})
 }
 
-// TestReturnPaths: what an alias sends on leaves with a rewritten reverse-path
-// and what the router says of its header, in a transaction of its own, and is
-// signed as it leaves; other mail keeps its sender.
+// Mail forwarded by an alias gets an SRS sender and the router's header changes, in its own transaction, and
+// is signed afterward. Other mail keeps its sender.
 func TestReturnPaths(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rules, verify := signing(t, `from.domain == "sender.example"`)
@@ -163,20 +160,20 @@ func TestReturnPaths(t *testing.T) {
 			}
 			listed := strings.Contains(l.content, "List-Id: <list.us.example>\r\n") && !strings.Contains(l.content, "X-Old")
 			if plain := l.to[0] == "bob@a.example"; listed == plain {
-				t.Errorf("to %v: %s", l.to, l.content)
+				t.Errorf("want the list's header changes for all but bob; %v received: %s", l.to, l.content)
 			}
 			if domain, err := verify(l.content); domain != "sender.example" || err != nil {
-				t.Errorf("to %v: signed by %s, %v", l.to, domain, err)
+				t.Errorf("to %v: signature verification = %s, %v; want sender.example, nil", l.to, domain, err)
 			}
 		}
 		there, _, _ := strings.Cut(strings.TrimPrefix(from["ann@a.example"], "MAIL FROM:<"), ">")
 		back, err := rewriter.Reverse(address(there), time.Now())
 		if err != nil || back.String() != "sender@sender.example" {
-			t.Errorf("to ann: %s: %v, %v", from["ann@a.example"], back, err)
+			t.Errorf("ann's %s reverses to %v, %v; want sender@sender.example", from["ann@a.example"], back, err)
 		}
 		for _, to := range []string{"bob@a.example", "list@a.example"} {
 			if !strings.HasPrefix(from[to], "MAIL FROM:<sender@sender.example>") {
-				t.Errorf("to %s: %s", to, from[to])
+				t.Errorf("to %s: got %s, want the original sender", to, from[to])
 			}
 		}
 	})

@@ -15,7 +15,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// lines keeps a log; safe for concurrent use.
+// lines is a log buffer that is safe for concurrent use.
 type lines struct {
 	mu  sync.Mutex
 	all bytes.Buffer
@@ -33,8 +33,8 @@ func (l *lines) count(text string) int {
 	return strings.Count(l.all.String(), text)
 }
 
-// TestManyHostsComeBack: after an outage of many sites their mail goes at once, and
-// the queue is not read anew for each of them.
+// When many destinations recover together, their mail is delivered at once without a separate queue scan for
+// each.
 func TestManyHostsComeBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const many = 200
@@ -63,10 +63,10 @@ func TestManyHostsComeBack(t *testing.T) {
 		began := time.Now()
 		h.waitEmpty()
 		if took := time.Since(began); took > time.Minute {
-			t.Errorf("after %v", took)
+			t.Errorf("delivery took %v, want at most a minute", took)
 		}
 		if n := log.count("host recovered"); n == 0 || n > 20 {
-			t.Errorf("the queue was read %d times for %d hosts", n, many)
+			t.Errorf("the queue was scanned %d times for %d hosts, want 1 to 20", n, many)
 		}
 	})
 }

@@ -48,7 +48,7 @@ func newIssuer(t *testing.T) *issuer {
 	return new(issuer).issue(t, "an authority", time.Now().Add(time.Hour))
 }
 
-// issue makes a certificate; one without an issuer signs itself.
+// issue returns a certificate signed by the receiver, or a self-signed CA if the receiver is empty.
 func (by *issuer) issue(t *testing.T, name string, until time.Time) *issuer {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -85,48 +85,47 @@ func (by *issuer) pair(chain ...*issuer) tls.Certificate {
 	return out
 }
 
-// tlsa is a record about the key of a certificate: 2 for an authority's, 3 for
-// a server's.
+// tlsa returns a record for the certificate's key. usage is 2 for a CA and 3 for a server.
 func (by *issuer) tlsa(usage uint8) []dns.TLSA {
 	sum := sha256.Sum256(by.cert.RawSubjectPublicKeyInfo)
 	return []dns.TLSA{{Usage: usage, Selector: 1, Matching: 1, Data: sum[:]}}
 }
 
-// place is a domain with one mail host, and what router and sender want.
+// tlsCase is a test domain with one mail host, together with the router and sender settings.
 type place struct {
-	// router is "" for one with dane: on and mta_sts: on.
+	// router is "" for a router with DANE and MTA-STS enabled.
 	router string
 	change func(*queue.Submission)
-	// secure: the MX and address records are validated.
+	// secure is set if DNSSEC validates the MX and address records.
 	secure    bool
 	bogus     bool // the MX records fail validation
 	tlsa      []dns.TLSA
 	tlsaFails bool
-	// sts is what the policy host answers; "" for no MTA-STS.
+	// sts is the policy host's response, or "" for no MTA-STS.
 	sts     string
 	stsCert string // the policy host's certificate is for this name
-	// cert is the mail host's; nil: it has no TLS.
+	// cert is the mail host's certificate, or nil for no TLS.
 	cert       *tls.Certificate
 	tooOld     bool
 	requireTLS bool
 
-	// What is expected: outcome is "deferred", "failed" or "delivered", said is
-	// part of the reason, counted what reports will tell.
+	// Expected results: outcome is "deferred", "failed" or "delivered", said is a substring of the reason, and
+	// counted lists the TLSRPT results.
 	outcome, said string
 	counted       []string
 
-	raw     bytes.Buffer // what the host was sent, on the wire
+	raw     bytes.Buffer // the bytes that the host received on the wire
 	rawLock sync.Mutex
 	envelope
 }
 
-// envelope is what the host took.
+// envelope holds the MAIL options and content that the host accepted.
 type envelope struct {
 	options *gosmtp.MailOptions
 	content string
 }
 
-// neighbourhood is all places.
+// tlsNet provides DNS, mail hosts and policy hosts for all cases.
 type neighbourhood struct {
 	*testing.T
 	places map[string]*place
@@ -145,7 +144,7 @@ func (n *neighbourhood) place(name string) *place {
 
 func (n *neighbourhood) LookupMX(_ context.Context, domain string) ([]dns.MX, dns.Origin, error) {
 	p := n.place(domain)
-	if p == nil { // the sender's, who gets reports
+	if p == nil { // the sender's domain, for DSNs
 		return nil, dns.Origin{}, dns.ErrNotFound
 	}
 	if p.bogus {
@@ -214,7 +213,7 @@ func (n *neighbourhood) count(s tlsrpt.Session) {
 	}
 }
 
-// recorded is a connection of which the host's side is written down.
+// recorded is a server connection that records everything it reads.
 type recorded struct {
 	net.Conn
 	to *place
@@ -241,7 +240,7 @@ func (l recordingListener) Accept() (net.Conn, error) {
 	return recorded{c, l.to}, nil
 }
 
-// NewSession, and the methods below, make a place a go-smtp server.
+// NewSession and the methods below make a tlsCase a go-smtp backend.
 func (p *place) NewSession(*gosmtp.Conn) (gosmtp.Session, error) { return p, nil }
 func (p *place) Mail(_ string, o *gosmtp.MailOptions) error {
 	p.rawLock.Lock()
@@ -260,7 +259,7 @@ func (p *place) Data(r io.Reader) error {
 func (p *place) Reset()        {}
 func (p *place) Logout() error { return nil }
 
-// start starts the mail host of each place, and the policy hosts.
+// start starts the mail host of each case and the policy server.
 func (n *neighbourhood) start(ca *issuer) {
 	for name, p := range n.places {
 		n.order = append(n.order, name)
@@ -320,11 +319,11 @@ func sts(mode, mx string) string {
 	return fmt.Sprintf("version: STSv1\nmode: %s\nmx: %s\nmax_age: 86400\n", mode, mx)
 }
 
-// places are the cases: what RFC 7672 (sections 2.1.3, 2.2, 3.1), RFC 8461
-// (sections 3.3, 4, 5) and RFC 8689 (section 4.2) have a sender do.
+// tlsCases returns the cases from RFC 7672 (sections 2.1.3, 2.2, 3.1), RFC 8461 (sections 3.3, 4, 5) and RFC
+// 8689 (section 4.2).
 func places(t *testing.T, ca *issuer) map[string]*place {
 	later, past := time.Now().Add(time.Hour), time.Now().Add(-time.Hour)
-	other := newIssuer(t) // nobody trusts it
+	other := newIssuer(t) // an untrusted CA
 	good := func(name string) *tls.Certificate { p := ca.issue(t, "mx."+name+".example", later).pair(ca); return &p }
 	of := func(i *issuer, chain ...*issuer) *tls.Certificate { p := i.pair(chain...); return &p }
 	strange := other.issue(t, "mx.strange.example", later)
@@ -376,15 +375,15 @@ func places(t *testing.T, ca *issuer) map[string]*place {
 		"sts-invalid":     {sts: "nonsense", outcome: delivered, counted: []string{"sts sts-policy-invalid"}},
 		"sts-webpki":      {sts: enforce("sts-webpki"), stsCert: "www.example", outcome: delivered, counted: []string{"sts sts-webpki-invalid"}},
 		"sts-off":         {router: "off", sts: enforce("sts-off"), outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
-		// Both: MTA-STS does not make good what DANE refuses (RFC 8461, section
-		// 2), and what DANE vouches for needs no other voucher.
+		// Both: MTA-STS does not override a DANE failure (RFC 8461, section 2), and a DANE match needs no
+		// other verification.
 		"both-dane-refuses": {secure: true, tlsa: other.tlsa(3), sts: enforce("both-dane-refuses"), cert: good("both-dane-refuses"), outcome: deferred, said: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
 		"both-dane-wins":    {secure: true, tlsa: strange.tlsa(3), sts: enforce("strange"), cert: of(strange), outcome: delivered, counted: []string{"tlsa ok", "sts validation-failure"}},
 		"both-unusable":     {secure: true, tlsa: pkix, sts: enforce("both-unusable"), cert: foreign(ca), outcome: deferred, said: "certificate", counted: []string{"tlsa certificate-host-mismatch", "sts certificate-host-mismatch"}},
-		// What the operator demands.
+		// Router settings.
 		"verify-name":  {router: "verify", cert: foreign(ca), outcome: deferred, said: "certificate", counted: []string{"no-policy-found certificate-host-mismatch"}},
 		"verify-clear": {router: "verify", outcome: deferred, said: "STARTTLS", counted: []string{"no-policy-found starttls-not-supported"}},
-		// What the sender demands (RFC 8689).
+		// Sender requirements (RFC 8689).
 		"req-ok":          {change: requireTLS, secure: true, cert: good("req-ok"), requireTLS: true, outcome: delivered, counted: []string{"no-policy-found ok"}},
 		"req-dane":        {change: requireTLS, secure: true, tlsa: strange.tlsa(3), cert: of(strange), requireTLS: true, outcome: delivered, counted: []string{"tlsa ok"}},
 		"req-sts":         {change: requireTLS, sts: enforce("req-sts"), cert: good("req-sts"), requireTLS: true, outcome: delivered, counted: []string{"sts ok"}},
@@ -399,9 +398,8 @@ func places(t *testing.T, ca *issuer) map[string]*place {
 	}
 }
 
-// TestRefusals: whatever policy, DNS and hosts do, mail waits, or is returned
-// where the sender wants it so; neither its envelope nor its content leaves in
-// the clear, and the owner of the domain is told why.
+// If a TLS requirement cannot be met, mail is deferred, or bounced under REQUIRETLS. Neither envelope nor
+// content is sent in plaintext, and the failure is counted for TLS reports.
 func TestRefusals(t *testing.T) {
 	ca := newIssuer(t)
 	n := &neighbourhood{T: t, places: places(t, ca), ports: map[string]string{}, counted: map[string][]string{}, roots: x509.NewCertPool()}
@@ -435,7 +433,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// judge waits for the outcome and compares it.
+// checkOutcome waits for the delivery outcome and compares it with the expected one.
 func (p *place) judge(h *house, n *neighbourhood, name string, id mail.MessageID) {
 	var got string
 	var attempt event.Attempt

@@ -7,8 +7,7 @@ import (
 	"weak"
 )
 
-// TestOldRulesGo: nothing keeps the rules of the start, of which tables of aliases
-// are a part, when a reload has brought others.
+// After a reload, nothing retains the initial rules, which include alias tables.
 func TestOldRulesGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -18,7 +17,7 @@ func TestOldRulesGo(t *testing.T) {
 			runtime.GC()
 		}
 		if first.Value() != nil {
-			t.Error("the first routers are still there")
+			t.Error("the initial routing table was not garbage collected")
 		}
 	})
 }

@@ -61,7 +61,7 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 				time.Sleep(time.Until(release) - time.Second)
 				m, history, err := h.Show(t.Context(), id)
 				if err != nil || m == nil || len(there.got())+len(senders.got()) > 0 || len(history) > 6 {
-					t.Fatalf("before the release time: %s (%v)", h.story(id), err)
+					t.Fatalf("want no activity before the release time; history: %s (%v)", h.story(id), err)
 				}
 				for _, r := range m.Recipients {
 					if r.Phase.Open() && !r.Due.Equal(release) {
@@ -70,7 +70,7 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 				}
 				time.Sleep(2 * time.Second)
 				if len(there.got()) != 1 {
-					t.Errorf("after the release time: %s", h.story(id))
+					t.Errorf("want one delivery after the release time; history: %s", h.story(id))
 				}
 			})
 		})
@@ -86,7 +86,7 @@ func TestRetrySendsQueueOnlyMail(t *testing.T) {
 		time.Sleep(time.Minute)
 		eachOnce(t, 0, there)
 		if n, err := h.OperateAll(t.Context(), queue.ActRetry, queue.Selection{}, "op", ""); n != 1 || err != nil {
-			t.Fatal(n, err)
+			t.Fatalf("OperateAll(retry) = %d, %v; want 1, nil", n, err)
 		}
 		time.Sleep(time.Second)
 		eachOnce(t, 1, there)
@@ -136,10 +136,10 @@ func checkUpstreams(t *testing.T, states ...string) {
 		limit *= 4 // a probe that any upstream answers causes a retry, once in flushPause
 	}
 	if story := h.story(id); offers.Load() > limit || deliverable > 0 && strings.Contains(story, "failed") {
-		t.Errorf("%d offers: %s", offers.Load(), story)
+		t.Errorf("%d offers, want at most %d and no failure while an upstream is suspended; history: %s", offers.Load(), limit, story)
 	}
 	time.Sleep(15 * time.Second)
 	if story := h.story(id); strings.Count(story, "delivered") != deliverable {
-		t.Errorf("after the suspension: %s; received by %v", story, recipientsAt(first, second))
+		t.Errorf("history after the suspension = %q, want %d deliveries; received by %v", story, deliverable, recipientsAt(first, second))
 	}
 }

@@ -13,10 +13,10 @@ import (
 	"quorumta/queue/state"
 )
 
-// noSender makes a submission a report's.
+// noSender gives a submission the null sender, like a DSN.
 func noSender(s *queue.Submission) { s.Envelope.From = mail.Address{} }
 
-// message is a message that is open; nil where it is not.
+// message returns a queued message, or nil if it has completed.
 func (h *house) message(id mail.MessageID) *state.Message {
 	h.t.Helper()
 	m, _, err := h.Show(h.t.Context(), id)
@@ -29,8 +29,8 @@ func (h *house) message(id mail.MessageID) *state.Message {
 	return m
 }
 
-// TestFrozenReports: a report that fails is held for an operator; it is tried
-// again when he releases it, fails and is held again, and ends at its time.
+// A failed DSN is frozen. When an operator releases it, it is retried, frozen again and finally dropped at its
+// time limit.
 func TestFrozenReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
@@ -42,11 +42,11 @@ func TestFrozenReports(t *testing.T) {
 		held := func() bool { m := h.message(id); return m != nil && m.Held && m.HeldBy == thaw.Freezer }
 		h.waitFor("the report is frozen", held)
 		if m := h.message(id); !strings.Contains(m.HeldWhy, "550 5.1.1 who?") {
-			t.Error(m.HeldWhy)
+			t.Errorf("HeldWhy = %q, want the server's reply", m.HeldWhy)
 		}
 		time.Sleep(time.Hour)
 		if !held() {
-			t.Error("a report is thawed by itself")
+			t.Error("the frozen DSN was thawed automatically")
 		}
 		before := strings.Count(h.story(id), "claimed")
 		if err := h.Operate(t.Context(), queue.ActRelease, id, "me", ""); err != nil {
@@ -55,13 +55,12 @@ func TestFrozenReports(t *testing.T) {
 		h.waitFor("it is frozen again", func() bool { return held() && strings.Count(h.story(id), "claimed") > before })
 		h.waitFor("it has ended", func() bool { return h.message(id) == nil })
 		if story := h.story(id); !strings.HasSuffix(story, "failed[0] 550") || strings.Contains(story, "report") {
-			t.Error(story)
+			t.Errorf("history = %q, want it to end with failed[0] 550 and no further DSN", story)
 		}
 	})
 }
 
-// TestIgnoredReports: one that fails when it is old enough is discarded; what a
-// person holds is not let go.
+// A DSN that fails after IgnoreAfter is discarded. An operator's hold is never lifted automatically.
 func TestIgnoredReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
@@ -77,7 +76,7 @@ func TestIgnoredReports(t *testing.T) {
 		a.change(func(r *remote) { r.reply = always("RCPT", "550 5.1.1 who?") })
 		time.Sleep(time.Hour)
 		if m := h.message(id); m == nil || m.HeldBy != "me" {
-			t.Fatal("what a person holds is let go")
+			t.Fatal("the operator's hold was lifted")
 		}
 		if err := h.Operate(t.Context(), queue.ActRelease, id, "me", ""); err != nil {
 			t.Fatal(err)
@@ -86,7 +85,7 @@ func TestIgnoredReports(t *testing.T) {
 	})
 }
 
-// TestThaw: what the relay holds itself, and has a sender, is tried again.
+// A message with a sender that the relay itself held is retried after ThawAfter.
 func TestThaw(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Rules.Freeze = thaw.Freeze{ThawAfter: time.Hour} })
@@ -101,7 +100,7 @@ func TestThaw(t *testing.T) {
 		began := time.Now()
 		h.waitEmpty()
 		if took := time.Since(began); took < time.Hour || took > time.Hour+5*time.Minute || len(a.got()) != 1 {
-			t.Errorf("after %v", took)
+			t.Errorf("the queue emptied after %v, want one delivery after about an hour", took)
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// runAhead sets the clock ahead for so long that the node believes it.
+// runAhead sets the clock ahead and waits until the node trusts it.
 func (h *house) runAhead(by time.Duration) {
 	h.jumped.Store(int64(by))
 	h.ClockTrusted() // notices the jump
@@ -30,7 +30,7 @@ func (h *house) checkVisible(id mail.MessageID) {
 	ctx := h.t.Context()
 	_, history, err := h.Show(ctx, id)
 	if err != nil || history[len(history)-1].At.After(time.Now()) {
-		h.t.Errorf("history at %v: %+v, %v", time.Now(), history, err)
+		h.t.Errorf("Show() at %v = %+v, %v; want no event in the future", time.Now(), history, err)
 	}
 	page, err := h.List(ctx, queue.Selection{}, string(id[:len(id)-1]), 1)
 	if err != nil || len(page.Messages) == 0 || page.Messages[0].Accepted.ID != id {
@@ -85,11 +85,11 @@ func recoverFromClockError(t *testing.T, ahead time.Duration) {
 	a.change(func(r *remote) { r.reply = nil })
 	time.Sleep(3 * time.Minute)
 	if _, noted := h.Noted("suspension"); !noted || !a.delivered("during@a.example") || !a.delivered("after@a.example") {
-		t.Fatalf("the note exists: %t; deferred mail:\n%s\n%s", noted, h.story(during), h.story(after))
+		t.Fatalf("want the entry to exist (%t) and both deferred messages delivered:\n%s\n%s", noted, h.story(during), h.story(after))
 	}
 	time.Sleep(time.Until(release) - time.Second)
 	if _, noted := h.Noted("suspension"); noted || a.delivered("scheduled@a.example") || len(sender.got()) != 0 {
-		t.Fatalf("before the release time: the note exists: %t; %d messages, %d bounces", noted, len(a.got()), len(sender.got()))
+		t.Fatalf("before the release time: entry exists %t, %d messages, %d bounces; want false, 2, 0", noted, len(a.got()), len(sender.got()))
 	}
 	time.Sleep(10 * time.Second)
 	if !a.delivered("scheduled@a.example") {
@@ -116,7 +116,7 @@ func TestRetentionAfterAClockThatWasAhead(t *testing.T) {
 		}
 		time.Sleep(85 * time.Minute)
 		if _, _, err := h.Show(t.Context(), id); !errors.Is(err, queue.ErrNotFound) {
-			t.Errorf("not deleted: %v", err)
+			t.Errorf("Show() after the retention period: error = %v, want ErrNotFound", err)
 		}
 	})
 }
@@ -134,14 +134,14 @@ func TestRecoveryFromAClockThatWasBehind(t *testing.T) {
 		during := h.submit(nil, "during@a.example")
 		time.Sleep(12 * time.Minute)
 		if m, _, err := h.Show(t.Context(), during); err != nil || m.Recipients[0].Tries < 8 {
-			t.Fatalf("%v: %s", err, h.story(during))
+			t.Fatalf("want at least 8 attempts (Show error: %v); history: %s", err, h.story(during))
 		}
 		h.runAhead(0)
 		h.checkVisible(before)
 		a.change(func(r *remote) { r.reply = nil })
 		time.Sleep(3 * time.Minute)
 		if len(a.got()) != 2 || len(sender.got()) != 0 {
-			t.Errorf("%d of 2 messages, %d bounces: %s", len(a.got()), len(sender.got()), h.story(during))
+			t.Errorf("delivered %d messages with %d bounces, want 2 and 0; history: %s", len(a.got()), len(sender.got()), h.story(during))
 		}
 	})
 }

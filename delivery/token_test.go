@@ -17,7 +17,8 @@ import (
 	"quorumta/delivery/smtpc"
 )
 
-// numbered gives tokens by number, and a new one for each that is rejected; none while it is away.
+// numberedTokens is a token source that issues the next numbered token after each rejection. It fails while
+// away is set.
 type numbered struct {
 	n    atomic.Int64
 	away atomic.Bool
@@ -34,7 +35,7 @@ func (s *numbered) Replace(context.Context, string, string) (string, bool) {
 	return fmt.Sprint("token", s.n.Add(1)), true
 }
 
-// withTokens is a relay whose mail goes to a host that it logs in at by XOAUTH2.
+// withTokens starts a test node that authenticates to its smarthost with XOAUTH2.
 func withTokens(t *testing.T) (*house, *remote, *numbered) {
 	t.Helper()
 	tokens := &numbered{}
@@ -51,7 +52,7 @@ func withTokens(t *testing.T) (*house, *remote, *numbered) {
 	return h, hop, tokens
 }
 
-// TestTokensFailNoMail: by where a host rejects the token.
+// A rejected token never bounces mail, whichever command the host rejects.
 func TestTokensFailNoMail(t *testing.T) {
 	first := "AUTH XOAUTH2 " + base64.StdEncoding.EncodeToString([]byte("user=me\x01auth=Bearer token0\x01\x01"))
 	for name, c := range map[string]struct {
@@ -72,14 +73,13 @@ func TestTokensFailNoMail(t *testing.T) {
 			id := h.submit(nil, "1@there.example")
 			time.Sleep(time.Second)
 			if story := h.story(id); story != c.story || tokens.n.Load() != c.replaced {
-				t.Errorf("%s: %s, with %d new tokens", name, story, tokens.n.Load())
+				t.Errorf("%s: history = %q with %d new tokens, want %q and %d", name, story, tokens.n.Load(), c.story, c.replaced)
 			}
 		})
 	}
 }
 
-// TestMailWaitsForAToken: no host is bothered meanwhile, and the mail goes within seconds of the
-// token.
+// Without a token, no connection is made. Mail is delivered within seconds once a token is available.
 func TestMailWaitsForAToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, hop, tokens := withTokens(t)
@@ -88,7 +88,7 @@ func TestMailWaitsForAToken(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		m, _, err := h.Show(t.Context(), id)
 		if err != nil || !strings.Contains(m.Recipients[0].Reply.Text, "the token server is away") || hop.connections > 0 {
-			t.Fatalf("%+v, %v, %d connections", m, err, hop.connections)
+			t.Fatalf("Show() = %+v, %v with %d connections; want the token error and no connection", m, err, hop.connections)
 		}
 		tokens.away.Store(false)
 		time.Sleep(10 * time.Second)

@@ -14,8 +14,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// TestTraceTellsOfRefusals: an attempt that was refused does not look like one that
-// went well, and what follows from it is in the same trace.
+// The span of a failed attempt has an error status and attributes, and the resulting DSN is in the same trace.
 func TestTraceTellsOfRefusals(t *testing.T) {
 	for name, c := range map[string]struct {
 		verb, reply, kind, outcome string
@@ -35,7 +34,7 @@ func TestTraceTellsOfRefusals(t *testing.T) {
 				a, sender := h.remote("a.example"), h.remote("sender.example")
 				a.refuse = c.refuse
 				a.reply = always(c.verb, c.reply)
-				time.Sleep(time.Second) // a new leader keeps back what clients still wait for
+				time.Sleep(time.Second) // a new leader holds back messages whose clients still await a reply
 				h.submit(func(s *queue.Submission) {
 					s.Trace = event.Trace{TraceID: [16]byte{1}, SpanID: [8]byte{2}, Flags: 1}
 				}, "1@a.example")
@@ -54,15 +53,15 @@ func TestTraceTellsOfRefusals(t *testing.T) {
 						said[kv.Key] = kv.Value.String()
 					}
 					if said["server.address"] != "a.example" {
-						continue // that of the report
+						continue // the DSN's attempt
 					}
 					attempts++
 					if s.Status().Code != codes.Error || said["error.type"] != c.kind || said["quorumta.outcome"] != c.outcome || said["quorumta.message.id"] != said["message.id"] {
-						t.Errorf("%v %v", s.Status(), said)
+						t.Errorf("span status %v, attributes %v; want an error of type %s with outcome %s", s.Status(), said, c.kind, c.outcome)
 					}
 				}
 				if reported := len(sender.got()) == 1; attempts == 0 || reported != (c.outcome == "failed") {
-					t.Errorf("%d attempts, reported %v", attempts, reported)
+					t.Errorf("%d attempt spans, DSN sent %v; want at least one span, and a DSN only for a permanent failure", attempts, reported)
 				}
 			})
 		})

@@ -15,7 +15,7 @@ import (
 	"quorumta/queue"
 )
 
-// lmtpHouse sends to a.example by LMTP.
+// openLMTP starts a test node that delivers to a.example over LMTP.
 func lmtpHouse(t *testing.T) *house {
 	h := open(t, func(o *Options) {
 		o.Transports = map[string]site.Transport{"boxes": {SMTP: smtpc.Options{Hostname: "us.example", LMTP: true}}}
@@ -28,7 +28,7 @@ func lmtpHouse(t *testing.T) *house {
 	return h
 }
 
-// After the dot each recipient has a word of its own.
+// With LMTP, each recipient has its own reply to the end of DATA.
 func TestLMTPSettlesEachRecipient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := lmtpHouse(t)
@@ -50,13 +50,13 @@ func TestLMTPSettlesEachRecipient(t *testing.T) {
 			t.Errorf("got  %s\nwant %s", story, want)
 		}
 		if reports := sender.got(); len(reports) != 1 || !strings.Contains(reports[0].content, "552 5.2.2 quota") {
-			t.Errorf("%+v", reports)
+			t.Errorf("the sender received %+v, want one DSN with the quota error", reports)
 		}
 	})
 }
 
-// A server that is lost between its words leaves those in doubt whom it did not
-// speak of, and nobody else gets a second copy.
+// If an LMTP connection is lost between replies, only the recipients without a reply are in doubt and get a
+// duplicate.
 func TestLMTPDoubtsOnlyWhoWasNotSpokenOf(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := lmtpHouse(t)
@@ -66,7 +66,7 @@ func TestLMTPDoubtsOnlyWhoWasNotSpokenOf(t *testing.T) {
 		h.waitEmpty()
 		got := a.got()
 		if len(got) != 2 || len(got[1].to) != 2 {
-			t.Fatalf("%+v", got)
+			t.Fatalf("received %+v, want a second message for 2 recipients", got)
 		}
 		want := "accepted claimed[0 1 2] delivered[0] doubted[1 2] deferred[1 2] 0 claimed[1 2] delivered[1 2]"
 		if story := h.story(id); story != want {
@@ -75,8 +75,7 @@ func TestLMTPDoubtsOnlyWhoWasNotSpokenOf(t *testing.T) {
 	})
 }
 
-// Who asked to be told of success is told of delivery: nobody relays further
-// (RFC 3464, section 2.3.3).
+// LMTP is final delivery, so a success DSN says "delivered" (RFC 3464, section 2.3.3).
 func TestLMTPReportsDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := lmtpHouse(t)
@@ -85,12 +84,12 @@ func TestLMTPReportsDelivery(t *testing.T) {
 		h.submit(func(s *queue.Submission) { s.Envelope.Recipients[0].Notify = mail.NotifySuccess }, "1@a.example")
 		h.waitEmpty()
 		if reports := sender.got(); len(reports) != 1 || !strings.Contains(reports[0].content, "\r\nAction: delivered\r\n") {
-			t.Errorf("%+v", reports)
+			t.Errorf("the sender received %+v, want one DSN with Action: delivered", reports)
 		}
 	})
 }
 
-// A transport without hosts is routed to, claimed and recorded as all others.
+// A local transport is routed to, claimed and recorded like any other.
 func TestAcceptToATransport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -101,12 +100,12 @@ func TestAcceptToATransport(t *testing.T) {
 		id := h.submit(nil, "1@a.example", "2@b.example")
 		h.waitEmpty()
 		if story := h.story(id); story != "accepted claimed[0 1] delivered[0 1]" {
-			t.Error(story)
+			t.Errorf("history = %q, want accepted claimed[0 1] delivered[0 1]", story)
 		}
 	})
 }
 
-// A transport that takes one recipient at a time gets them so, and at once.
+// A transport limited to one recipient gets each in a separate delivery, without delay.
 func TestOneRecipientAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -115,23 +114,23 @@ func TestOneRecipientAtATime(t *testing.T) {
 			r.Transports = map[string]site.Transport{"nowhere": {Local: discard.Transport{}, Recipients: 1}}
 		})
 		h.submit(nil, "0@a.example")
-		h.waitEmpty() // a process waits for what may be suspended, once
+		h.waitEmpty() // the first delivery waits for the suspensions to load
 		begun := time.Now()
 		id := h.submit(nil, "1@a.example", "2@a.example", "3@b.example")
 		h.waitEmpty()
 		story := h.story(id)
 		for _, word := range []string{"claimed[0]", "claimed[1]", "claimed[2]", "delivered[0]", "delivered[1]", "delivered[2]"} {
 			if !strings.Contains(story, word) {
-				t.Errorf("%s: no %s", story, word)
+				t.Errorf("history %s lacks %s", story, word)
 			}
 		}
 		if took := time.Since(begun); took > 100*time.Millisecond {
-			t.Errorf("it took %v", took)
+			t.Errorf("delivery took %v, want at most 100ms", took)
 		}
 	})
 }
 
-// Mail waits for a transport that a reload took away.
+// Mail for a transport that a reload removed is deferred.
 func TestATransportThatIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)

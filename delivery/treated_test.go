@@ -13,9 +13,9 @@ import (
 	"quorumta/queue/event"
 )
 
-// TestTreatedRecipients: the mail of each recipient has the fields that rules have said, and
-// recipients that differ in variables go together unless the transport looks at them. Whom a
-// rule holds waits for an operator, whatever else the relay holds and lets go.
+// Each recipient gets its own header changes. Recipients that differ only in variables share a transaction
+// unless the transport uses them. A recipient held by a rule waits for an operator, even when the relay lifts
+// its own hold.
 func TestTreatedRecipients(t *testing.T) {
 	for name, test := range map[string]struct {
 		vars func(string) bool
@@ -50,10 +50,10 @@ func TestTreatedRecipients(t *testing.T) {
 				h.waitFor("the relay lets it go", held)
 				time.Sleep(time.Hour)
 				if !held() || len(a.got()) != len(test.want)-1 {
-					t.Errorf("what a rule holds was let go: %v", a.got())
+					t.Errorf("the recipient held by a rule was released; received %v", a.got())
 				}
 				if n, err := h.ReleaseRecipients(t.Context(), id, []mail.Address{address("4@a.example")}, "me"); err != nil || n != 1 {
-					t.Fatal(n, err)
+					t.Fatalf("ReleaseRecipients() = %d, %v; want 1, nil", n, err)
 				}
 				h.waitEmpty()
 				var got []string
@@ -66,7 +66,7 @@ func TestTreatedRecipients(t *testing.T) {
 				}
 				slices.Sort(got)
 				if !slices.Equal(got, test.want) {
-					t.Errorf("%q", got)
+					t.Errorf("transactions = %q, want %q", got, test.want)
 				}
 			})
 		})

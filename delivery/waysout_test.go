@@ -18,8 +18,8 @@ import (
 	"quorumta/internal/policy"
 )
 
-// twoProviders is a relay whose mail leaves by first.example or else by second.example, each with a
-// login of its own, and with these weights.
+// twoProviders starts a test node with the upstreams first.example and second.example, each with its own
+// credentials and the given weight.
 func twoProviders(t *testing.T, weights ...int) (h *house, first, second *remote) {
 	t.Helper()
 	env, err := policy.NewEnv(nil, nil)
@@ -42,14 +42,14 @@ func twoProviders(t *testing.T, weights ...int) (h *house, first, second *remote
 	return h, h.remote("first.example"), h.remote("second.example")
 }
 
-// submitMany queues messages to recipients of their own, from a number on.
+// submitMany queues n messages to distinct recipients, numbered starting at from.
 func (h *house) submitMany(from, n int) {
 	for i := range n {
 		h.submit(nil, fmt.Sprintf("%d@there.example", from+i))
 	}
 }
 
-// recipientsAt lists who has got mail at the hosts, sorted.
+// recipientsAt returns the sorted recipients that the hosts have received mail for.
 func recipientsAt(hosts ...*remote) (all []string) {
 	for _, r := range hosts {
 		for _, l := range r.got() {
@@ -60,7 +60,7 @@ func recipientsAt(hosts ...*remote) (all []string) {
 	return all
 }
 
-// eachOnce fails unless so many recipients have got their mail, and nobody twice.
+// eachOnce checks that want recipients have received mail, each exactly once.
 func eachOnce(t *testing.T, want int, hosts ...*remote) {
 	t.Helper()
 	all := recipientsAt(hosts...)
@@ -69,9 +69,8 @@ func eachOnce(t *testing.T, want int, hosts ...*remote) {
 	}
 }
 
-// TestSecondProviderTakesOver: whatever is wrong with the first provider, all mail goes by the
-// second within the time-out that shows it, and by the first again when that is mended. The retry
-// rule would bounce what is deferred once.
+// Whatever fails at the first upstream, all mail uses the second within the timeout that detects it, and the
+// first again after it recovers. The retry rule would bounce any deferred message.
 func TestSecondProviderTakesOver(t *testing.T) {
 	replies := func(prefix, reply string) func(*remote) { return func(r *remote) { r.reply = always(prefix, reply) } }
 	for name, c := range map[string]struct {
@@ -124,8 +123,7 @@ func TestSecondProviderTakesOver(t *testing.T) {
 	}
 }
 
-// TestWhatGoesOnByTheNextWay: the story of a message to two recipients, by what each provider
-// replies.
+// Checks the history of a message with two recipients for each combination of upstream replies.
 func TestWhatGoesOnByTheNextWay(t *testing.T) {
 	for name, c := range map[string]struct {
 		first, second func(string) string
@@ -150,15 +148,14 @@ func TestWhatGoesOnByTheNextWay(t *testing.T) {
 				time.Sleep(time.Second)
 				got := slices.DeleteFunc(recipientsAt(second), func(to string) bool { return strings.HasPrefix(to, "sender@") })
 				if story := h.story(id); !strings.Contains(story, c.story) || !slices.Equal(got, c.atSecond) {
-					t.Errorf("%s; the second provider has it for %v", story, got)
+					t.Errorf("history = %q, second upstream received %v; want %q and %v", story, got, c.story, c.atSecond)
 				}
 			})
 		})
 	}
 }
 
-// TestAWayWithoutAnAddressMayTakeItLater: a refusal is not final while the other way is only not
-// found.
+// A rejection by one upstream is not final while the other merely fails to resolve.
 func TestAWayWithoutAnAddressMayTakeItLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
@@ -175,7 +172,7 @@ func TestAWayWithoutAnAddressMayTakeItLater(t *testing.T) {
 	})
 }
 
-// TestBothProvidersDown: mail waits, and goes soon after either is back.
+// With both upstreams down, mail waits and is delivered soon after either recovers.
 func TestBothProvidersDown(t *testing.T) {
 	for _, back := range []string{"first.example", "second.example"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -190,7 +187,7 @@ func TestBothProvidersDown(t *testing.T) {
 	}
 }
 
-// TestFirstProviderHasHadItsShare: it gets what its rate allows, and the second the rest at once.
+// The first upstream gets what its rate limit allows, and the second gets the rest at once.
 func TestFirstProviderHasHadItsShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, first, second := twoProviders(t)
@@ -209,12 +206,12 @@ func TestFirstProviderHasHadItsShare(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		eachOnce(t, 120, first, second)
 		if n := len(first.got()); n < 30 || n > 42 {
-			t.Errorf("the first provider got %d messages in two minutes, at 20 a minute", n)
+			t.Errorf("the first upstream received %d messages in two minutes at 20 a minute, want 30 to 42", n)
 		}
 	})
 }
 
-// TestSuspendedProvider: an operator's order about one way sends the mail by the other.
+// Suspending one upstream sends the mail through the other.
 func TestSuspendedProvider(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, first, second := twoProviders(t)
@@ -231,8 +228,7 @@ func TestSuspendedProvider(t *testing.T) {
 	})
 }
 
-// TestWeightsOfWaysOut: ways with weights share the mail, and the recipients of a message stay
-// together.
+// Weighted upstreams share the mail, and the recipients of a message stay together.
 func TestWeightsOfWaysOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, first, second := twoProviders(t, 3, 1)
@@ -243,7 +239,7 @@ func TestWeightsOfWaysOut(t *testing.T) {
 		eachOnce(t, 400, first, second)
 		// 150 are expected, and these bounds are six standard deviations away.
 		if a, b := len(first.got()), len(second.got()); a < 113 || a > 187 || a+b != 200 {
-			t.Errorf("%d and %d messages by the weights 3 and 1", a, b)
+			t.Errorf("the upstreams received %d and %d messages, want about 150 and 50", a, b)
 		}
 	})
 }
