@@ -15,7 +15,7 @@ import (
 func BenchmarkMessage(b *testing.B) {
 	log := slog.New(slog.NewJSONHandler(io.Discard, nil))
 	h := openLogged(b, log, func(o *Options) {
-		o.Router = table(b, &world{}, route.Router{Name: "smarthost", Hosts: [][]string{{"192.0.2.1:25"}}})
+		o.Router = table(b, &testNet{}, route.Router{Name: "smarthost", Hosts: [][]string{{"192.0.2.1:25"}}})
 	})
 	host := h.remote("them.example")
 	h.submit(nil, "first@them.example")

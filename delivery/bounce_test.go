@@ -13,7 +13,7 @@ import (
 
 // A message cannot be bounced while a delivery is in progress. Afterward the bounce covers only the
 // undelivered recipients.
-func TestWhatIsBeingSentIsNotReturned(t *testing.T) {
+func TestBounceIsRefusedDuringDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		slow, away, sender := h.remote("slow.example"), h.remote("away.example"), h.remote("sender.example")
@@ -40,7 +40,7 @@ func TestWhatIsBeingSentIsNotReturned(t *testing.T) {
 		if text := sender.got()[0].content; strings.Contains(text, "1@slow.example") || !strings.Contains(text, "2@away.example") {
 			t.Errorf("want a bounce for only 2@away.example, got:\n%s", text)
 		}
-		if story := h.story(id); !strings.HasSuffix(story, "held delivered[0] bounced") {
+		if story := h.history(id); !strings.HasSuffix(story, "held delivered[0] bounced") {
 			t.Errorf("history = %q, want it to end with held, delivered and bounced", story)
 		}
 		h.waitEmpty()

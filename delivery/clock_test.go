@@ -12,7 +12,7 @@ import (
 
 // A clock that jumps and returns does not make a host's failures look days old. Deferred mail is neither
 // bounced nor retried hours late.
-func TestClockJumpsReturnNothing(t *testing.T) {
+func TestClockJumpsCauseNoBounces(t *testing.T) {
 	for name, jump := range map[string]time.Duration{"a day back": -24 * time.Hour, "six days ahead": 6 * 24 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -40,9 +40,9 @@ func TestClockJumpsReturnNothing(t *testing.T) {
 					a.change(func(r *remote) { r.reply = nil })
 					time.Sleep(2 * time.Minute)
 					if n := len(a.got()); n != 2 || len(sender.got()) != 0 {
-						t.Errorf("%s: delivered %d messages with %d DSNs, want 2 and 0; history: %s", verb, n, len(sender.got()), strings.TrimSpace(h.story(during)))
+						t.Errorf("%s: delivered %d messages with %d DSNs, want 2 and 0; history: %s", verb, n, len(sender.got()), strings.TrimSpace(h.history(during)))
 					}
-					a.change(func(r *remote) { r.letters = nil })
+					a.change(func(r *remote) { r.received = nil })
 				}
 			})
 		})
@@ -51,7 +51,7 @@ func TestClockJumpsReturnNothing(t *testing.T) {
 
 // A shard's timestamps never go back, so they can be days ahead of every clock. A recent failure must not look
 // days old by that time.
-func TestShardThatIsAheadReturnsNothing(t *testing.T) {
+func TestFutureShardTimeCausesNoBounces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		a, sender := h.remote("a.example"), h.remote("sender.example")
@@ -75,7 +75,7 @@ func TestShardThatIsAheadReturnsNothing(t *testing.T) {
 
 // A node starts with a clock that is days behind, and a host defers mail before it is corrected. Later mail
 // still gets its retries, because the host has not really been failing for days.
-func TestClockThatWasPutRightReturnsNothing(t *testing.T) {
+func TestClockCorrectionCausesNoBounces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		a, sender := h.remote("a.example"), h.remote("sender.example")
@@ -92,7 +92,7 @@ func TestClockThatWasPutRightReturnsNothing(t *testing.T) {
 		a.change(func(r *remote) { r.reply = nil })
 		time.Sleep(time.Hour)
 		if len(a.got()) != 1 || len(sender.got()) != 0 {
-			t.Errorf("delivered %d messages with %d DSNs, want 1 and 0; history: %s", len(a.got()), len(sender.got()), strings.TrimSpace(h.story(late)))
+			t.Errorf("delivered %d messages with %d DSNs, want 1 and 0; history: %s", len(a.got()), len(sender.got()), strings.TrimSpace(h.history(late)))
 		}
 	})
 }

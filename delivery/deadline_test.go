@@ -21,14 +21,14 @@ import (
 )
 
 // deliverBy returns an option that sets a DELIVERBY deadline relative to now.
-func by(left time.Duration, back, trace bool) func(*queue.Submission) {
+func deliverBy(left time.Duration, back, trace bool) func(*queue.Submission) {
 	return func(s *queue.Submission) {
 		s.Envelope.DeliverBy = mail.DeliverBy{At: time.Now().Add(left).UTC().Truncate(time.Millisecond), Return: back, Trace: trace}
 	}
 }
 
 // checkElapsed checks that the time since began is at least want and at most 11 seconds more.
-func within(t *testing.T, what string, began time.Time, want time.Duration) {
+func checkElapsed(t *testing.T, what string, began time.Time, want time.Duration) {
 	t.Helper()
 	if got := time.Since(began); got < want || got > want+11*time.Second {
 		t.Errorf("%s after %v, want %v", what, got, want)
@@ -50,12 +50,12 @@ func unless(free *atomic.Bool, prefix, reply string) func(string) string {
 // called.
 var deadlines = map[string]struct {
 	options func(*Options)
-	wait    func(*house, *remote) (free func())
+	wait    func(*testNode, *remote) (free func())
 	// back and told are the expected histories for a 20-minute deadline in by-mode R (return) and N (notify).
 	back, told string
 }{
 	"deferred": {
-		wait: func(_ *house, a *remote) func() {
+		wait: func(_ *testNode, a *remote) func() {
 			var free atomic.Bool
 			a.reply = unless(&free, "RCPT", "450 4.2.0 not now")
 			return func() { free.Store(true) }
@@ -64,7 +64,7 @@ var deadlines = map[string]struct {
 		told: "accepted claimed[0] deferred[0] 450 claimed[0] deferred[0] 450 warned[0] claimed[0] deferred[0] 450 claimed[0] deferred[0] 450 claimed[0] delivered[0]",
 	},
 	"suspended": {
-		wait: func(h *house, _ *remote) func() {
+		wait: func(h *testNode, _ *remote) func() {
 			h.suspend(suspension.OfDomain, "a.example")
 			return func() { h.resume(suspension.OfDomain, "a.example") }
 		},
@@ -76,7 +76,7 @@ var deadlines = map[string]struct {
 			o.Sites.SMTP.Timeouts.Rcpt = 2 * time.Hour
 			o.Rules.Sites = func(limit.Place) (site, address *limit.Rule) { return &limit.Rule{Name: "one", PerNode: 1}, nil }
 		},
-		wait: func(h *house, a *remote) func() {
+		wait: func(h *testNode, a *remote) func() {
 			var free atomic.Bool
 			a.reply = unless(&free, "RCPT", "wait")
 			h.submit(func(s *queue.Submission) { s.Envelope.From = mail.Address{} }, "first@a.example")
@@ -98,7 +98,7 @@ var deadlines = map[string]struct {
 
 // In by-mode R, a message is bounced at its deadline whatever it is waiting for, and the DSN says so (RFC
 // 2852).
-func TestBackByItsTime(t *testing.T) {
+func TestDeliverByReturnModeBouncesAtDeadline(t *testing.T) {
 	for name, c := range deadlines {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -107,14 +107,14 @@ func TestBackByItsTime(t *testing.T) {
 				a.ehlo = []string{"DELIVERBY"}
 				free := c.wait(h, a)
 				began := time.Now()
-				id := h.submit(by(20*time.Minute, true, false), "1@a.example")
+				id := h.submit(deliverBy(20*time.Minute, true, false), "1@a.example")
 				time.Sleep(time.Minute) // of virtual time
 				if why, _ := h.delivery.Explain(id); len(why) != 1 || !why[0].Expires.Round(time.Second).Equal(began.Add(20*time.Minute).Round(time.Second)) {
 					t.Errorf("Explain() = %+v, want expiry after 20 minutes", why)
 				}
 				h.waitFor("the report", func() bool { return len(sender.got()) > 0 })
-				within(t, "it is back", began, 20*time.Minute)
-				if story := h.story(id); story != c.back {
+				checkElapsed(t, "it is back", began, 20*time.Minute)
+				if story := h.history(id); story != c.back {
 					t.Errorf("history = %s\nwant %s", story, c.back)
 				}
 				text := sender.got()[0].content
@@ -131,7 +131,7 @@ func TestBackByItsTime(t *testing.T) {
 
 // In by-mode N, the sender gets one delay warning at the deadline, and the message is still delivered (RFC
 // 2852).
-func TestToldAtItsTime(t *testing.T) {
+func TestDeliverByNotifyModeWarnsAtDeadline(t *testing.T) {
 	for name, c := range deadlines {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -140,23 +140,23 @@ func TestToldAtItsTime(t *testing.T) {
 				a.ehlo = []string{"DELIVERBY"}
 				free := c.wait(h, a)
 				began := time.Now()
-				id := h.submit(by(20*time.Minute, false, false), "1@a.example")
+				id := h.submit(deliverBy(20*time.Minute, false, false), "1@a.example")
 				time.Sleep(time.Minute) // of virtual time
 				if why, _ := h.delivery.Explain(id); len(why) != 1 || !why[0].Warns.Round(time.Second).Equal(began.Add(20*time.Minute).Round(time.Second)) {
 					t.Errorf("Explain() = %+v, want a warning after 20 minutes", why)
 				}
 				h.waitFor("the report", func() bool { return len(sender.got()) > 0 })
-				within(t, "the sender is told", began, 20*time.Minute)
+				checkElapsed(t, "the sender is told", began, 20*time.Minute)
 				if text := sender.got()[0].content; !strings.Contains(text, "Status: 4.4.7\r\n") || !strings.Contains(text, "Action: delayed\r\n") {
 					t.Errorf("want a delay warning with status 4.4.7, got:\n%s", text)
 				}
 				time.Sleep(time.Until(began.Add(36 * time.Minute))) // virtual time; several attempts and sweeps pass
 				free()
 				h.waitEmpty()
-				if story := h.story(id); story != c.told {
+				if story := h.history(id); story != c.told {
 					t.Errorf("history = %s\nwant %s", story, c.told)
 				}
-				if got := a.got(); !slices.ContainsFunc(got, func(l letter) bool { return strings.Contains(l.from, " BY=-") }) {
+				if got := a.got(); !slices.ContainsFunc(got, func(l receivedMessage) bool { return strings.Contains(l.from, " BY=-") }) {
 					t.Errorf("the next hop received %+v, want a negative BY parameter", got)
 				}
 				if n := len(sender.got()); n != 1 {
@@ -168,12 +168,12 @@ func TestToldAtItsTime(t *testing.T) {
 }
 
 // A deadline warning respects NOTIFY, but is sent even for mail whose ordinary delay warnings are suppressed.
-func TestUnwantedDelays(t *testing.T) {
+func TestDeadlineWarningRespectsNotify(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Rules.Warnings = retry.Warnings{time.Hour} })
 		a, sender := h.remote("a.example"), h.remote("sender.example")
 		a.reply = always("RCPT", "450 4.2.0 not now")
-		deadline := by(10*time.Minute, false, false)
+		deadline := deliverBy(10*time.Minute, false, false)
 		h.submit(func(s *queue.Submission) {
 			deadline(s)
 			s.Envelope.Recipients[0].Notify = mail.NotifyFailure
@@ -189,7 +189,7 @@ func TestUnwantedDelays(t *testing.T) {
 
 // A next hop with DELIVERBY gets the remaining time. By-mode R fails if the hop lacks DELIVERBY or requires
 // more time. The sender gets a relay DSN if tracing was requested or the hop cannot honor the deadline.
-func TestHostsAndDeadlines(t *testing.T) {
+func TestDeliverByDependsOnNextHopSupport(t *testing.T) {
 	const delivered, failed = "accepted claimed[0] delivered[0]", "accepted claimed[0] failed[0] 550"
 	for _, c := range []struct {
 		ehlo        string
@@ -215,13 +215,13 @@ func TestHostsAndDeadlines(t *testing.T) {
 			h := open(t, nil)
 			a, sender := h.remote("a.example"), h.remote("sender.example")
 			a.ehlo = []string{c.ehlo}
-			deadline := by(c.left, c.back, c.trace)
+			deadline := deliverBy(c.left, c.back, c.trace)
 			id := h.submit(func(s *queue.Submission) {
 				deadline(s)
 				s.Envelope.Recipients[0].Notify = c.notify
 			}, "1@a.example")
 			h.waitEmpty()
-			if story := h.story(id); story != c.story {
+			if story := h.history(id); story != c.story {
 				t.Errorf("%+v: history = %q, want %q", c, story, c.story)
 			}
 			got := a.got()
@@ -252,21 +252,21 @@ func TestHostsAndDeadlines(t *testing.T) {
 }
 
 // slowNames is a resolver that takes an hour for slow.example.
-type slowNames struct{ *world }
+type slowNames struct{ *testNet }
 
 func (n slowNames) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.Origin, error) {
 	if domain == "slow.example" {
 		time.Sleep(time.Hour) // of virtual time
 	}
-	return n.world.LookupMX(ctx, domain)
+	return n.testNet.LookupMX(ctx, domain)
 }
 
 // A message that is past its deadline and waiting for a routing slot does not block other mail for its
 // destination.
-func TestDeadlinesHoldUpNobody(t *testing.T) {
+func TestPassedDeadlineDoesNotBlockOtherMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Limits.Routing = 1 })
-		table, err := route.New(route.Options{Hostname: "us.example", Resolver: slowNames{h.world}, Routers: []route.Router{{Name: "internet", MX: true}}})
+		table, err := route.New(route.Options{Hostname: "us.example", Resolver: slowNames{h.testNet}, Routers: []route.Router{{Name: "internet", MX: true}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -282,7 +282,7 @@ func TestDeadlinesHoldUpNobody(t *testing.T) {
 		a.change(func(a *remote) { a.refuse = false })
 		began := time.Now()
 		h.submit(nil, "2@a.example")
-		h.submit(by(2*time.Second, false, false), "3@a.example")
+		h.submit(deliverBy(2*time.Second, false, false), "3@a.example")
 		h.waitFor("both to wait", func() bool { return h.delivery.window.Load().Waiting == 2 })
 		h.submit(nil, "x@slow.example")
 		h.waitFor("one to leave", func() bool { return len(a.got()) > 0 })

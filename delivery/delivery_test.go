@@ -32,7 +32,7 @@ func TestDelivers(t *testing.T) {
 		if want := "Received: id " + string(id) + "\r\nSubject: test\r\n\r\n.dot\r\n"; got[0].content != want {
 			t.Errorf("content = %q, want %q", got[0].content, want)
 		}
-		story := h.story(id)
+		story := h.history(id)
 		for _, word := range []string{"claimed[0 2]", "claimed[1]", "delivered[0 2]", "delivered[1]"} {
 			if !strings.Contains(story, word) {
 				t.Errorf("history %s lacks %s", story, word)
@@ -62,7 +62,7 @@ func TestRecipientsHaveTheirOwnReplies(t *testing.T) {
 		a.reply = always("RCPT TO:<never", "550 5.1.1 who?")
 		id := h.submit(nil, "ok@a.example", "never@a.example")
 		h.waitEmpty()
-		if story := h.story(id); !strings.Contains(story, "delivered[0] failed[1] 550") {
+		if story := h.history(id); !strings.Contains(story, "delivered[0] failed[1] 550") {
 			t.Errorf("history = %q, want recipient 0 delivered and 1 failed with 550", story)
 		}
 		reports := sender.got()
@@ -89,7 +89,7 @@ func TestDeferred(t *testing.T) {
 				h.remote("a.example").reply = reply
 				id := h.submit(nil, "1@a.example")
 				h.waitEmpty()
-				if story := h.story(id); strings.Count(story, "deferred[0]") != 1 || !strings.HasSuffix(story, "delivered[0]") {
+				if story := h.history(id); strings.Count(story, "deferred[0]") != 1 || !strings.HasSuffix(story, "delivered[0]") {
 					t.Errorf("history = %q, want one deferral and then delivery", story)
 				}
 			})
@@ -99,7 +99,7 @@ func TestDeferred(t *testing.T) {
 
 // A backlog for destinations that refuse connections or hang does not delay other mail, and is delivered when
 // they recover.
-func TestRefusingAndSilentSites(t *testing.T) {
+func TestFailingDestinationsDoNotDelayOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Sites.SMTP.Timeouts.Greeting = 300 * time.Millisecond })
 		dead, silent, alive := h.remote("dead.example"), h.remote("silent.example"), h.remote("alive.example")
@@ -142,7 +142,7 @@ func TestWaitingMailExpires(t *testing.T) {
 			t.Errorf("the queue emptied after %v, want 2 to 4 hours", took)
 		}
 		for _, id := range ids {
-			if story := h.story(id); strings.Count(story, "warned") != 1 || !strings.HasSuffix(story, "expired[0] 0") || strings.Contains(story, "claimed") {
+			if story := h.history(id); strings.Count(story, "warned") != 1 || !strings.HasSuffix(story, "expired[0] 0") || strings.Contains(story, "claimed") {
 				t.Errorf("history = %q, want one warning, no claim, and expiry", story)
 			}
 		}
@@ -190,7 +190,7 @@ func TestTooManyConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		a := h.remote("a.example")
-		a.most = 2
+		a.maxConns = 2
 		var ids []mail.MessageID
 		for i := range 60 {
 			ids = append(ids, h.submit(nil, fmt.Sprint(i, "@a.example")))
@@ -198,7 +198,7 @@ func TestTooManyConnections(t *testing.T) {
 		h.waitEmpty()
 		deferrals := 0
 		for _, id := range ids {
-			deferrals += strings.Count(h.story(id), "deferred")
+			deferrals += strings.Count(h.history(id), "deferred")
 		}
 		if len(a.got()) != 60 || deferrals > 0 {
 			t.Errorf("delivered %d messages with %d deferrals, want 60 and 0", len(a.got()), deferrals)
@@ -215,7 +215,7 @@ func TestTooManyRecipients(t *testing.T) {
 			if strings.HasPrefix(line, "RCPT") {
 				a.mu.Lock()
 				defer a.mu.Unlock()
-				if len(a.letters) == 0 && !strings.Contains(line, "<0@") {
+				if len(a.received) == 0 && !strings.Contains(line, "<0@") {
 					return "452 4.5.3 too many"
 				}
 			}
@@ -223,7 +223,7 @@ func TestTooManyRecipients(t *testing.T) {
 		}
 		id := h.submit(nil, "0@a.example", "1@a.example", "2@a.example")
 		h.waitEmpty()
-		if story := h.story(id); !strings.Contains(story, "returned[1 2]") || strings.Contains(story, "deferred") {
+		if story := h.history(id); !strings.Contains(story, "returned[1 2]") || strings.Contains(story, "deferred") {
 			t.Errorf("history = %q, want returned[1 2] and no deferral", story)
 		}
 	})
@@ -252,7 +252,7 @@ func TestInDoubt(t *testing.T) {
 		a.reply = once(".", "close")
 		id := h.submit(nil, "1@a.example", "2@a.example")
 		h.waitEmpty()
-		if story := h.story(id); !strings.Contains(story, "doubted[0 1] deferred[0 1] 0") {
+		if story := h.history(id); !strings.Contains(story, "doubted[0 1] deferred[0 1] 0") {
 			t.Errorf("history = %q, want both recipients doubted and deferred", story)
 		}
 		if len(a.got()) != 2 {
@@ -268,7 +268,7 @@ func TestExpires(t *testing.T) {
 		sender := h.remote("sender.example")
 		id := h.submit(nil, "1@a.example")
 		h.waitEmpty()
-		if story := h.story(id); !strings.Contains(story, "expired[0] 450") {
+		if story := h.history(id); !strings.Contains(story, "expired[0] 450") {
 			t.Errorf("history = %q, want expired[0] 450", story)
 		}
 		if len(sender.got()) != 1 {
@@ -278,7 +278,7 @@ func TestExpires(t *testing.T) {
 }
 
 // An undeliverable DSN causes no further DSN.
-func TestNoReportAboutReports(t *testing.T) {
+func TestFailedDSNCausesNoDSN(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.remote("sender.example").reply = always("RCPT", "550 5.1.1 gone")
@@ -294,7 +294,7 @@ func TestNoSuchDomain(t *testing.T) {
 		sender := h.remote("sender.example")
 		id := h.submit(nil, "1@nowhere.example")
 		h.waitEmpty()
-		if story := h.story(id); !strings.Contains(story, "failed[0]") || strings.Contains(story, "claimed") {
+		if story := h.history(id); !strings.Contains(story, "failed[0]") || strings.Contains(story, "claimed") {
 			t.Errorf("history = %q, want failed[0] without a claim", story)
 		}
 		if len(sender.got()) != 1 {
@@ -310,7 +310,7 @@ func TestWarns(t *testing.T) {
 		h.remote("a.example").reply = times(3, "RCPT", "450 4.2.1 later")
 		id := h.submit(nil, "1@a.example")
 		h.waitEmpty()
-		if story := h.story(id); strings.Count(story, "warned[0]") != 1 || len(sender.got()) != 1 {
+		if story := h.history(id); strings.Count(story, "warned[0]") != 1 || len(sender.got()) != 1 {
 			t.Errorf("history = %s with %d warnings received, want exactly one warning", story, len(sender.got()))
 		}
 		if text := sender.got()[0].content; !strings.Contains(text, "\r\nWill-Retry-Until: ") {
@@ -361,12 +361,12 @@ func TestDrain(t *testing.T) {
 				}
 				id := h.submit(nil, "1@a.example")
 				<-reached
-				h.waitFor("it is claimed", func() bool { return strings.Contains(h.story(id), "claimed") })
+				h.waitFor("it is claimed", func() bool { return strings.Contains(h.history(id), "claimed") })
 				ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 				defer cancel()
 				h.delivery.Drain(ctx)
 				h.stop()
-				if story := h.story(id); !strings.Contains(story, c.want) {
+				if story := h.history(id); !strings.Contains(story, c.want) {
 					t.Errorf("history = %q, want %s", story, c.want)
 				}
 			})
@@ -412,7 +412,7 @@ func TestTraceparent(t *testing.T) {
 				o.Tracer = provider.Tracer("delivery")
 			})
 			h.rules(func(r *Rules) {
-				r.Router = table(t, h.world, route.Router{Name: "next", Hosts: [][]string{{"a.example"}}, Trace: trusted})
+				r.Router = table(t, h.testNet, route.Router{Name: "next", Hosts: [][]string{{"a.example"}}, Trace: trusted})
 			})
 			a := h.remote("a.example")
 			h.submit(func(s *queue.Submission) {
@@ -434,7 +434,7 @@ func TestTraceparent(t *testing.T) {
 }
 
 // After SetRules, new mail follows the new rules and deliveries in progress continue.
-func TestRulesExchanged(t *testing.T) {
+func TestSetRulesKeepsDeliveriesInProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		old, next := h.remote("old.example"), h.remote("next.example")
@@ -449,21 +449,21 @@ func TestRulesExchanged(t *testing.T) {
 		first := h.submit(nil, "1@old.example")
 		<-asked
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world, route.Router{Name: "all", Hosts: [][]string{{"next.example"}}})
+			r.Router = table(t, h.testNet, route.Router{Name: "all", Hosts: [][]string{{"next.example"}}})
 		})
 		second := h.submit(nil, "2@old.example")
 		h.waitFor("the second message goes the new way", func() bool { return len(next.got()) == 1 })
 		close(answer)
 		h.waitEmpty()
-		if len(old.got()) != 1 || strings.Contains(h.story(first), "deferred") || !strings.HasSuffix(h.story(second), "delivered[0]") {
-			t.Errorf("histories = %s; %s; want both delivered without deferral", h.story(first), h.story(second))
+		if len(old.got()) != 1 || strings.Contains(h.history(first), "deferred") || !strings.HasSuffix(h.history(second), "delivered[0]") {
+			t.Errorf("histories = %s; %s; want both delivered without deferral", h.history(first), h.history(second))
 		}
 	})
 }
 
 // While the store is unhealthy, no delivery starts or completes. Afterward each message is delivered once,
 // without using up a retry step.
-func TestStopsWhileTheStoreIsSick(t *testing.T) {
+func TestDeliveryPausesWhileStoreIsUnhealthy(t *testing.T) {
 	for name, sick := range map[string]time.Duration{"for a moment": 500 * time.Millisecond, "for long": time.Minute} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -499,7 +499,7 @@ func TestStopsWhileTheStoreIsSick(t *testing.T) {
 				}
 				h.waitEmpty()
 				for _, id := range ids {
-					if story := h.story(id); strings.Contains(story, "deferred") || strings.Count(story, "delivered") != 1 {
+					if story := h.history(id); strings.Contains(story, "deferred") || strings.Count(story, "delivered") != 1 {
 						t.Errorf("history = %q, want one delivery and no deferral", story)
 					}
 				}
@@ -510,7 +510,7 @@ func TestStopsWhileTheStoreIsSick(t *testing.T) {
 
 // Mail that does not fit in the active queue is loaded as soon as there is capacity, not at the next periodic
 // sweep.
-func TestBacklogBeyondTheWindow(t *testing.T) {
+func TestBacklogRefillsActiveQueuePromptly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Limits.Window = 80 })
 		a := h.remote("a.example")

@@ -15,7 +15,7 @@ import (
 )
 
 // countAccepted returns the number of messages in the history, including generated ones.
-func (h *house) countAccepted() (n int) {
+func (h *testNode) countAccepted() (n int) {
 	h.t.Helper()
 	err := h.Events(h.t.Context(), "", false, func(r state.Record) bool {
 		if a, ok := r.Event.(*event.Accepted); ok && a.ID == r.ID {
@@ -60,7 +60,7 @@ func TestBounceChainsEnd(t *testing.T) {
 					if c.copyTo != "" {
 						r.DSN.Copy = address(c.copyTo)
 					}
-					r.Router = table(t, h.world, append(c.routers, internet())...)
+					r.Router = table(t, h.testNet, append(c.routers, internet())...)
 				})
 				h.submit(func(s *queue.Submission) { s.Envelope.From = address("ann@no.example") }, "x@no.example")
 				time.Sleep(time.Minute)

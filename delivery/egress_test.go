@@ -15,7 +15,7 @@ import (
 )
 
 // openWithEgress starts a test node with the given egress settings and outgoing rules.
-func leavingBy(t *testing.T, s *egress.Settings, rules *outgoing.Rules) *house {
+func openWithEgress(t *testing.T, s *egress.Settings, rules *outgoing.Rules) *testNode {
 	return open(t, func(o *Options) {
 		o.Outgoing = rules
 		o.Transports = map[string]site.Transport{"smtp": {SMTP: smtpc.Options{Hostname: "us.example"}, Egress: s}}
@@ -29,7 +29,7 @@ const (
 )
 
 // Content is converted for servers without 8BITMIME, and overlong lines are handled as configured.
-func TestConverts(t *testing.T) {
+func TestContentIsConvertedForServer(t *testing.T) {
 	long := mimeTop + "\r\n" + strings.Repeat("x", 1500) + "\r\n"
 	for name, c := range map[string]struct {
 		convert egress.Convert
@@ -51,7 +51,7 @@ func TestConverts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h := leavingBy(t, &egress.Settings{Convert: c.convert}, nil)
+				h := openWithEgress(t, &egress.Settings{Convert: c.convert}, nil)
 				a := h.remote("a.example")
 				if a.ehlo = []string{"PIPELINING"}; c.takes {
 					a.ehlo = nil
@@ -59,7 +59,7 @@ func TestConverts(t *testing.T) {
 				h.remote("sender.example")
 				id := h.submitContent(c.content, nil, "1@a.example")
 				h.waitEmpty()
-				story := h.story(id)
+				story := h.history(id)
 				if c.story != "" {
 					if !strings.HasSuffix(story, c.story) || len(a.got()) > 0 {
 						t.Errorf("history = %q with %d delivered, want suffix %q and none", story, len(a.got()), c.story)
@@ -78,7 +78,7 @@ func TestConverts(t *testing.T) {
 func TestSignsWhatWasConverted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rules, verify := signing(t, `true`)
-		h := leavingBy(t, nil, rules)
+		h := openWithEgress(t, nil, rules)
 		a := h.remote("a.example")
 		a.ehlo = []string{"PIPELINING"}
 		h.submitContent(umlaut+strings.Repeat("long enough to be kept nowhere\r\n", 20_000), nil, "1@a.example")
@@ -95,7 +95,7 @@ func TestSignsWhatWasConverted(t *testing.T) {
 
 // With OneDomain, each transaction has the recipients of one domain. A recipient whose pool does not exist is
 // deferred.
-func TestWaysSplitMail(t *testing.T) {
+func TestEgressSettingsSplitTransactions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env, err := policy.NewEnv(nil, nil)
 		if err != nil {
@@ -105,13 +105,13 @@ func TestWaysSplitMail(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h := leavingBy(t, &egress.Settings{Pool: pool, Limits: egress.Limits{OneDomain: true}}, nil)
+		h := openWithEgress(t, &egress.Settings{Pool: pool, Limits: egress.Limits{OneDomain: true}}, nil)
 		a := h.remote("a.example")
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world, route.Router{Name: "all", Hosts: [][]string{{"a.example"}}})
+			r.Router = table(t, h.testNet, route.Router{Name: "all", Hosts: [][]string{{"a.example"}}})
 		})
 		id := h.submit(nil, "1@b.example", "2@c.example", "3@b.example", "lost@c.example")
-		h.waitFor("three recipients to have their mail", func() bool { return strings.Count(h.story(id), " delivered") == 2 })
+		h.waitFor("three recipients to have their mail", func() bool { return strings.Count(h.history(id), " delivered") == 2 })
 		var to []string
 		for _, l := range a.got() {
 			to = append(to, strings.Join(l.to, " "))
@@ -120,7 +120,7 @@ func TestWaysSplitMail(t *testing.T) {
 		if strings.Join(to, ", ") != "1@b.example 3@b.example, 2@c.example" {
 			t.Errorf("transactions = %q, want one per domain", to)
 		}
-		if story := h.story(id); !strings.Contains(story, "deferred[3] 451") {
+		if story := h.history(id); !strings.Contains(story, "deferred[3] 451") {
 			t.Errorf("history = %q, want deferred[3] 451", story)
 		}
 	})
@@ -134,7 +134,7 @@ func TestSessionLimits(t *testing.T) {
 			a := h.remote("a.example")
 			a.ehlo = []string{"PIPELINING", "8BITMIME", "LIMITS " + limits}
 			h.rules(func(r *Rules) {
-				r.Router = table(t, h.world, route.Router{Name: "all", Hosts: [][]string{{"a.example"}}})
+				r.Router = table(t, h.testNet, route.Router{Name: "all", Hosts: [][]string{{"a.example"}}})
 			})
 			if limits == "MAILMAX=2" {
 				for range 5 {

@@ -65,18 +65,18 @@ smtp:
 
 // errorRouting holds the reverse-path that a message was sent with and the recipient of its bounce. "" means
 // none.
-type told struct{ path, report string }
+type errorRouting struct{ path, report string }
 
 // For lists and delivering routers, the reverse-path and the bounce recipient are the same as with Exim.
-func TestErrorsAsExim(t *testing.T) {
-	want := map[string]told{
+func TestBounceRoutingMatchesExim(t *testing.T) {
+	want := map[string]errorRouting{
 		"list-named": {"manager@m.example", "manager@m.example"}, "list-quiet": {}, "list-plain": {"owner@o.example", "owner@o.example"},
 		"named": {"manager@m.example", "manager@m.example"}, "quiet": {}, "plain": {"ann@sender.example", "ann@sender.example"},
 	}
 	locals := []string{"list-named", "list-quiet", "list-plain", "named", "quiet", "plain"}
-	ours := map[string]told{}
+	ours := map[string]errorRouting{}
 	for _, local := range locals {
-		synctest.Test(t, func(t *testing.T) { ours[local] = failure(t, local) })
+		synctest.Test(t, func(t *testing.T) { ours[local] = ourErrorRouting(t, local) })
 	}
 	if !maps.Equal(ours, want) {
 		t.Errorf("our results = %v\nwant %v", ours, want)
@@ -88,7 +88,7 @@ func TestErrorsAsExim(t *testing.T) {
 
 // ourErrorRouting sends a message that the final host rejects, and returns its reverse-path and bounce
 // recipient.
-func failure(t *testing.T, local string) told {
+func ourErrorRouting(t *testing.T, local string) errorRouting {
 	h := open(t, nil)
 	only := func(local string) route.Router {
 		env, err := policy.NewEnv(nil, nil)
@@ -107,11 +107,11 @@ func failure(t *testing.T, local string) told {
 		for _, member := range []string{"named", "quiet", "plain"} {
 			all = append(all, errorsTo(t, alias(t, "list-"+member, fmt.Sprintf(`"%s@a.example"`, member)), `"owner@o.example"`))
 		}
-		r.Router = table(t, h.world, append(all, errorsTo(t, only("named"), `"manager@m.example"`), errorsTo(t, only("quiet"), `""`), internet())...)
+		r.Router = table(t, h.testNet, append(all, errorsTo(t, only("named"), `"manager@m.example"`), errorsTo(t, only("quiet"), `""`), internet())...)
 	})
 	a := h.remote("a.example")
 	var mu sync.Mutex
-	var out told
+	var out errorRouting
 	a.reply = func(line string) string {
 		mu.Lock()
 		defer mu.Unlock()
@@ -137,7 +137,7 @@ func failure(t *testing.T, local string) told {
 // sink is Exim's next hop. It rejects recipients in a.example.
 type sink struct {
 	mu  sync.Mutex
-	got told
+	got errorRouting
 }
 
 // NewSession implements gosmtp.Backend.
@@ -172,7 +172,7 @@ func (s *sinking) Data(r io.Reader) error {
 }
 
 // eximFailures is like ourErrorRouting, but runs Exim for each local-part.
-func eximFailures(t *testing.T, locals []string) map[string]told {
+func eximFailures(t *testing.T, locals []string) map[string]errorRouting {
 	t.Helper()
 	exim := testenv.Program(t, "exim4-daemon-light", "exim4")
 	testenv.Root(t, "Exim delivers")
@@ -200,7 +200,7 @@ func eximFailures(t *testing.T, locals []string) map[string]told {
 	if err := os.WriteFile(conf, fmt.Appendf(nil, eximErrors, exim, filepath.Join(dir, "spool"), l.Addr().(*net.TCPAddr).Port), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	all := map[string]told{}
+	all := map[string]errorRouting{}
 	for _, local := range locals {
 		cmd := exec.CommandContext(t.Context(), exim, "-C", conf, "-odf", "-f", "ann@sender.example", local+"@a.example")
 		cmd.Stdin = strings.NewReader("Subject: x\n\nx\n")
@@ -212,7 +212,7 @@ func eximFailures(t *testing.T, locals []string) map[string]told {
 			t.Fatalf("Exim's queue run failed for %s: %v\n%s", local, err, out)
 		}
 		next.mu.Lock()
-		all[local], next.got = next.got, told{}
+		all[local], next.got = next.got, errorRouting{}
 		next.mu.Unlock()
 	}
 	return all

@@ -65,7 +65,7 @@ func TestAliases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world,
+			r.Router = table(t, h.testNet,
 				alias(t, "team", `"ann@a.example, bob@a.example, more@a.example, team@a.example"`),
 				alias(t, "more", `"bob@a.example, cid@a.example, team@a.example"`),
 				alias(t, "void", `":blackhole:"`), alias(t, "gone", `":fail: 550 5.7.1 left"`), internet())
@@ -79,7 +79,7 @@ func TestAliases(t *testing.T) {
 		if got := receivers(a); got != "ann@a.example bob@a.example cid@a.example team@a.example" {
 			t.Errorf("delivered to %s, want ann, bob, cid and team once each", got)
 		}
-		if got := h.story(failed); got != "accepted failed[0] 550" {
+		if got := h.history(failed); got != "accepted failed[0] 550" {
 			t.Errorf("history = %s, want accepted failed[0] 550", got)
 		}
 	})
@@ -91,7 +91,7 @@ func TestLists(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world, errorsTo(t, alias(t, "list", `"ann@a.example, bob@b.example, cid@none.example"`), `"owner@o.example"`), internet())
+			r.Router = table(t, h.testNet, errorsTo(t, alias(t, "list", `"ann@a.example, bob@b.example, cid@none.example"`), `"owner@o.example"`), internet())
 		})
 		a, b, owner, sender := h.remote("a.example"), h.remote("b.example"), h.remote("o.example"), h.remote("sender.example")
 		for _, r := range []*remote{a, b, owner, sender} {
@@ -122,12 +122,12 @@ func TestLists(t *testing.T) {
 }
 
 // With the null address as errors address, a failure causes no DSN.
-func TestNobodyIsTold(t *testing.T) {
+func TestNullErrorsAddressSuppressesDSN(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
 			quiet := errorsTo(t, internet(), `""`)
-			r.Router = table(t, h.world, quiet)
+			r.Router = table(t, h.testNet, quiet)
 		})
 		a, sender := h.remote("a.example"), h.remote("sender.example")
 		a.reply = func(line string) string {
@@ -141,7 +141,7 @@ func TestNobodyIsTold(t *testing.T) {
 		if l := a.got(); len(l) != 1 || !strings.HasPrefix(l[0].from, "MAIL FROM:<>") {
 			t.Errorf("received %+v, want one message with a null sender", l)
 		}
-		if got := h.story(id); len(sender.got()) != 0 || strings.Contains(got, "report") {
+		if got := h.history(id); len(sender.got()) != 0 || strings.Contains(got, "report") {
 			t.Errorf("history = %s with %d DSNs, want no DSN", got, len(sender.got()))
 		}
 	})
@@ -149,7 +149,7 @@ func TestNobodyIsTold(t *testing.T) {
 
 // The delivering router's errors address determines the reverse-path and the bounce recipient. It overrides
 // that of a list, and an empty one does not fall back to the postmaster.
-func TestErrorsOfTheLastRouter(t *testing.T) {
+func TestDeliveringRouterSetsErrorsAddress(t *testing.T) {
 	for _, c := range []struct{ name, to, from, told string }{
 		{"named", `"manager@m.example"`, "MAIL FROM:<manager@m.example>", "manager"},
 		{"nobody", `""`, "MAIL FROM:<>", ""},
@@ -159,7 +159,7 @@ func TestErrorsOfTheLastRouter(t *testing.T) {
 				h := open(t, nil)
 				h.rules(func(r *Rules) {
 					r.DSN.DoubleBounces, r.DSN.Postmaster = true, mail.Address{Local: "postmaster", Domain: "p.example"}
-					r.Router = table(t, h.world,
+					r.Router = table(t, h.testNet,
 						errorsTo(t, alias(t, "list", `"ann@a.example, bad@a.example"`), `"owner@o.example"`),
 						errorsTo(t, internet(), fmt.Sprintf(`rcpt.domain == "a.example" ? %s : sender.address`, c.to)))
 				})
@@ -199,7 +199,7 @@ func TestExpandedReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world, alias(t, "two", `"ann@a.example, bob@a.example"`), internet())
+			r.Router = table(t, h.testNet, alias(t, "two", `"ann@a.example, bob@a.example"`), internet())
 		})
 		h.remote("a.example")
 		sender := h.remote("sender.example")
@@ -226,7 +226,7 @@ func TestLargeList(t *testing.T) {
 			t.Fatal(err)
 		}
 		list := alias(t, "list", strconv.Quote(":include:"+path))
-		h.rules(func(r *Rules) { r.Router = table(t, h.world, list, internet()) })
+		h.rules(func(r *Rules) { r.Router = table(t, h.testNet, list, internet()) })
 		a := h.remote("a.example")
 		id := h.submit(nil, "list@l.example")
 		h.waitEmpty()
@@ -234,7 +234,7 @@ func TestLargeList(t *testing.T) {
 		if got := receivers(a); got != strings.Join(items, " ") {
 			t.Errorf("delivered to %d recipients, want each of the %d members once", len(strings.Fields(got)), members)
 		}
-		if got := strings.Count(h.story(id), "expanded"); got != members/500 {
+		if got := strings.Count(h.history(id), "expanded"); got != members/500 {
 			t.Errorf("the list was expanded in %d parts, want %d", got, members/500)
 		}
 	})
@@ -264,7 +264,7 @@ func TestMembersWithAliases(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world, alias(t, "list", strconv.Quote(":include:"+path)), each, internet())
+			r.Router = table(t, h.testNet, alias(t, "list", strconv.Quote(":include:"+path)), each, internet())
 		})
 		a := h.remote("a.example")
 		id := h.submit(nil, "list@l.example")
@@ -273,14 +273,14 @@ func TestMembersWithAliases(t *testing.T) {
 		if got := receivers(a); got != strings.Join(want, " ") {
 			t.Errorf("delivered to %d recipients, want each of the %d members once", len(strings.Fields(got)), members)
 		}
-		if got := strings.Count(h.story(id), "expanded"); got < members {
+		if got := strings.Count(h.history(id), "expanded"); got < members {
 			t.Errorf("%d expansions were recorded, want at least one per member", got)
 		}
 	})
 }
 
 // A recipient whose aliases nest too deeply is deferred.
-func TestAliasesThatNeverEnd(t *testing.T) {
+func TestEndlessAliasChainIsDeferred(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		grow := alias(t, "x", `""`)
@@ -291,14 +291,14 @@ func TestAliasesThatNeverEnd(t *testing.T) {
 		if grow.Redirect.Data, err = env.Text(`rcpt.domain.size() > 500 ? "" : "x@x" + rcpt.domain`); err != nil {
 			t.Fatal(err)
 		}
-		h.rules(func(r *Rules) { r.Router = table(t, h.world, grow, internet()) })
+		h.rules(func(r *Rules) { r.Router = table(t, h.testNet, grow, internet()) })
 		id := h.submit(nil, "x@a.example")
-		h.waitFor("the recipient waits", func() bool { return strings.HasSuffix(h.story(id), "deferred[31] 451") })
+		h.waitFor("the recipient waits", func() bool { return strings.HasSuffix(h.history(id), "deferred[31] 451") })
 	})
 }
 
 // A router's header changes apply only to the recipients that it routed.
-func TestHeadersSaid(t *testing.T) {
+func TestRouterHeaderChangesApplyPerRecipient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		env, err := policy.NewEnv(nil, nil)
@@ -311,7 +311,7 @@ func TestHeadersSaid(t *testing.T) {
 			t.Fatal(err)
 		}
 		list.Say.Add, list.Say.Remove = []*policy.Text{field}, []string{"Sub*"}
-		h.rules(func(r *Rules) { r.Router = table(t, h.world, list, internet()) })
+		h.rules(func(r *Rules) { r.Router = table(t, h.testNet, list, internet()) })
 		a := h.remote("a.example")
 		h.submit(nil, "list@a.example", "bob@a.example")
 		h.waitEmpty()
@@ -330,15 +330,15 @@ func TestHeadersSaid(t *testing.T) {
 
 // After a failover in the middle of an expansion, the new leader expands the rest without duplicates. A late
 // part from the old leader is rejected.
-func TestExpansionGoesOnAfterATakeover(t *testing.T) {
+func TestExpansionResumesAfterFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world, alias(t, "list", `":defer: the old node is about to expand it"`), internet())
+			r.Router = table(t, h.testNet, alias(t, "list", `":defer: the old node is about to expand it"`), internet())
 		})
 		a := h.remote("a.example")
 		id := h.submit(nil, "list@l.example", "other@a.example")
-		h.waitFor("the list waits", func() bool { return strings.Contains(h.story(id), "deferred") && len(a.got()) == 1 })
+		h.waitFor("the list waits", func() bool { return strings.Contains(h.history(id), "deferred") && len(a.got()) == 1 })
 		child := func(n int) event.Child {
 			return event.Child{Recipient: mail.Recipient{Address: address(fmt.Sprintf("m%d@a.example", n))}}
 		}
@@ -358,7 +358,7 @@ func TestExpansionGoesOnAfterATakeover(t *testing.T) {
 		say(part(2, 0, 1, 2))
 		h.waitFor("the first part is delivered", func() bool { return receivers(a) == "m0@a.example m1@a.example m2@a.example other@a.example" })
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world, alias(t, "list", `"m0@a.example, m1@a.example, m2@a.example, m3@a.example, m4@a.example, other@a.example"`), internet())
+			r.Router = table(t, h.testNet, alias(t, "list", `"m0@a.example, m1@a.example, m2@a.example, m3@a.example, m4@a.example, other@a.example"`), internet())
 		})
 		h.waitFor("the rest", func() bool { return strings.Contains(receivers(a), "m4@a.example") })
 		say(part(5, 3, 4)) // a late part from the deposed leader
@@ -366,7 +366,7 @@ func TestExpansionGoesOnAfterATakeover(t *testing.T) {
 		if got := receivers(a); got != "m0@a.example m1@a.example m2@a.example m3@a.example m4@a.example other@a.example" {
 			t.Errorf("delivered to %s, want m0 to m4 and other once each", got)
 		}
-		if got := strings.Count(h.story(id), "expanded"); got != 2 {
+		if got := strings.Count(h.history(id), "expanded"); got != 2 {
 			t.Errorf("%d parts were recorded, want 2", got)
 		}
 	})
@@ -378,7 +378,7 @@ func TestJournal(t *testing.T) {
 		h := open(t, nil)
 		journal := alias(t, "bob", `"journal@j.example"`)
 		journal.Redirect.Unseen = true
-		h.rules(func(r *Rules) { r.Router = table(t, h.world, journal, internet()) })
+		h.rules(func(r *Rules) { r.Router = table(t, h.testNet, journal, internet()) })
 		a, j, sender := h.remote("a.example"), h.remote("j.example"), h.remote("sender.example")
 		j.reply = always("RCPT", "550 5.1.1 the journal is full")
 		h.submit(nil, "bob@a.example", "ann@a.example")

@@ -14,7 +14,7 @@ import (
 )
 
 // refusedConnections returns the number of connections that r has refused.
-func (r *remote) knocks() int {
+func (r *remote) refusedConnections() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.refused
@@ -29,16 +29,16 @@ func TestMailWaitsForABadHost(t *testing.T) {
 		dead.refuse = true
 		first := h.submit(nil, "first@dead.example")
 		time.Sleep(30 * time.Minute)
-		before := dead.knocks()
+		before := dead.refusedConnections()
 		var ids []mail.MessageID
 		for i := range 50 {
 			ids = append(ids, h.submit(nil, fmt.Sprint(i, "@dead.example")))
 		}
 		time.Sleep(time.Hour)
-		if n := dead.knocks(); n != before {
+		if n := dead.refusedConnections(); n != before {
 			t.Errorf("%d connections to a host that is known to be down, want 0", n-before)
 		}
-		if story := h.story(ids[7]); !strings.HasSuffix(story, "accepted deferred[0] 0") {
+		if story := h.history(ids[7]); !strings.HasSuffix(story, "accepted deferred[0] 0") {
 			t.Errorf("history = %q, want one deferral without an attempt", story)
 		}
 		dead.change(func(r *remote) { r.refuse = false })
@@ -47,7 +47,7 @@ func TestMailWaitsForABadHost(t *testing.T) {
 		if took := time.Since(began); took > 31*time.Minute || len(dead.got()) != 51 {
 			t.Errorf("delivered %d messages after %v, want 51 within 31 minutes", len(dead.got()), took)
 		}
-		if story := h.story(first); strings.Count(story, "deferred[0]") != 1 {
+		if story := h.history(first); strings.Count(story, "deferred[0]") != 1 {
 			t.Errorf("history = %q, want exactly one deferral", story)
 		}
 	})
@@ -55,7 +55,7 @@ func TestMailWaitsForABadHost(t *testing.T) {
 
 // When any node finds that a host has recovered, this node retries the mail for that host at once, but not
 // mail for other hosts.
-func TestFlush(t *testing.T) {
+func TestRecoveryReportRetriesOnlyThatHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		book := failures.New(failures.Options{Name: "n1"})
 		h := open(t, func(o *Options) {
@@ -73,7 +73,7 @@ func TestFlush(t *testing.T) {
 			t.Fatal("mail was delivered before the recovery was reported")
 		}
 		now := time.Now()
-		hear(t, book, "back.example")
+		reportRecovery(t, book, "back.example")
 		h.waitFor("the mail is there", func() bool { return len(back.got()) == 2 })
 		if took := time.Since(now); took > time.Minute {
 			t.Errorf("delivery took %v, want at most a minute", took)
@@ -86,7 +86,7 @@ func TestFlush(t *testing.T) {
 }
 
 // reportRecovery simulates a report from node n2 that a host has recovered.
-func hear(t *testing.T, book *failures.Table, host string) {
+func reportRecovery(t *testing.T, book *failures.Table, host string) {
 	t.Helper()
 	key := failures.Host(host, "192.0.2.1:25")
 	gone := failures.Entry{Key: key, Gone: true, With: []failures.Key{key}, Failure: failures.Failure{Last: time.Now(), Node: "n2"}}
@@ -96,7 +96,7 @@ func hear(t *testing.T, book *failures.Table, host string) {
 }
 
 // Another node's recovery report ends this node's own backoff for the host.
-func TestNewsEndARest(t *testing.T) {
+func TestRecoveryReportEndsBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		book := failures.New(failures.Options{Name: "n1"})
 		h := open(t, func(o *Options) {
@@ -112,7 +112,7 @@ func TestNewsEndARest(t *testing.T) {
 		time.Sleep(11 * time.Minute)
 		back.change(func(r *remote) { r.refuse = false })
 		now := time.Now()
-		hear(t, book, "back.example")
+		reportRecovery(t, book, "back.example")
 		h.waitFor("the mail is there", func() bool { return len(back.got()) == many })
 		if took := time.Since(now); took > 10*time.Second {
 			t.Errorf("delivery took %v, want at most 10s", took)
@@ -122,7 +122,7 @@ func TestNewsEndARest(t *testing.T) {
 
 // Mail for a host that has been down beyond the rule's cutoff fails at once, except for one probe per
 // interval. With TryAfterCutoff, each message is tried once.
-func TestPastTheCutoff(t *testing.T) {
+func TestMailFailsAtOnceAfterHostCutoff(t *testing.T) {
 	for _, each := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			h := open(t, func(o *Options) {
@@ -134,12 +134,12 @@ func TestPastTheCutoff(t *testing.T) {
 			h.submit(nil, "first@dead.example")
 			h.waitEmpty() // it has expired
 			time.Sleep(time.Minute)
-			before := dead.knocks()
+			before := dead.refusedConnections()
 			for i := range 10 {
 				id := h.submit(nil, fmt.Sprint(i, "@dead.example"))
-				h.waitFor("it has ended", func() bool { return strings.Contains(h.story(id), "expired[0]") })
+				h.waitFor("it has ended", func() bool { return strings.Contains(h.history(id), "expired[0]") })
 			}
-			if n := dead.knocks() - before; n > 0 && !each || n < 10 && each {
+			if n := dead.refusedConnections() - before; n > 0 && !each || n < 10 && each {
 				t.Errorf("%d connections with TryAfterCutoff = %v; want one per message if set, and otherwise none", n, each)
 			}
 			time.Sleep(30 * time.Minute)
@@ -153,7 +153,7 @@ func TestPastTheCutoff(t *testing.T) {
 
 // The retry time is tracked per address across messages. Each new message is tried once, and a success resets
 // the time.
-func TestAddressesAreRemembered(t *testing.T) {
+func TestRetryTimeIsTrackedPerAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Rules.Retry = every(t, 20*time.Minute, time.Hour) })
 		a := h.remote("a.example")
@@ -169,7 +169,7 @@ func TestAddressesAreRemembered(t *testing.T) {
 		h.waitEmpty()
 		id := h.submit(nil, "full@a.example", "other@a.example")
 		h.waitEmpty()
-		if story := h.story(id); !strings.Contains(story, "claimed[0 1]") || !strings.Contains(story, "delivered[1]") || !strings.Contains(story, "expired[0] 452") || strings.Contains(story, "deferred") {
+		if story := h.history(id); !strings.Contains(story, "claimed[0 1]") || !strings.Contains(story, "delivered[1]") || !strings.Contains(story, "expired[0] 452") || strings.Contains(story, "deferred") {
 			t.Errorf("history = %q, want recipient 0 expired at its first attempt and 1 delivered", story)
 		}
 		a.change(func(*remote) { full = false })
@@ -178,7 +178,7 @@ func TestAddressesAreRemembered(t *testing.T) {
 		a.change(func(*remote) { full = true })
 		id = h.submit(nil, "full@a.example")
 		time.Sleep(time.Minute)
-		if story := h.story(id); !strings.HasSuffix(story, "deferred[0] 452") {
+		if story := h.history(id); !strings.HasSuffix(story, "deferred[0] 452") {
 			t.Errorf("history = %s, want a deferral because the success reset the retry time", story)
 		}
 	})
@@ -186,7 +186,7 @@ func TestAddressesAreRemembered(t *testing.T) {
 
 // A message that reaches its own cutoff gets a last attempt, even if its host is known to be down and no retry
 // is due.
-func TestLastTry(t *testing.T) {
+func TestExpiringMessageGetsLastAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		book := failures.New(failures.Options{Name: "n1"})
 		h := open(t, func(o *Options) {
@@ -209,15 +209,15 @@ func TestLastTry(t *testing.T) {
 		time.Sleep(20 * time.Minute)
 		a.change(func(*remote) { reply = "" })
 		other := h.submit(nil, "2@a.example")
-		h.waitFor("the first has ended", func() bool { return strings.HasSuffix(h.story(id), "delivered[0]") })
-		if story := h.story(other); !strings.HasPrefix(story, "accepted deferred[0] 0 ") {
+		h.waitFor("the first has ended", func() bool { return strings.HasSuffix(h.history(id), "delivered[0]") })
+		if story := h.history(other); !strings.HasPrefix(story, "accepted deferred[0] 0 ") {
 			t.Errorf("history = %s, want a deferral because the host is known to be down", story)
 		}
 	})
 }
 
 // A second recovery report also triggers a prompt retry, even though the probe after the first one failed.
-func TestNewsSoonAfterNews(t *testing.T) {
+func TestRepeatedRecoveryReportTriggersRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		book := failures.New(failures.Options{Name: "n1"})
 		h := open(t, func(o *Options) {
@@ -231,10 +231,10 @@ func TestNewsSoonAfterNews(t *testing.T) {
 			h.submit(nil, fmt.Sprint(i, "@back.example"))
 		}
 		time.Sleep(11 * time.Minute)
-		hear(t, book, "back.example") // n2 reached the host, but this node cannot
+		reportRecovery(t, book, "back.example") // n2 reached the host, but this node cannot
 		time.Sleep(10 * time.Second)
 		back.change(func(r *remote) { r.refuse = false })
-		hear(t, book, "back.example")
+		reportRecovery(t, book, "back.example")
 		now := time.Now()
 		h.waitFor("most of the mail is there", func() bool { return len(back.got()) >= many-8 })
 		if took := time.Since(now); took > time.Minute {

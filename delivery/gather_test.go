@@ -16,7 +16,7 @@ import (
 
 // Recipients that complete within a short time share one DSN, whatever their servers and outcomes. Later ones
 // get a separate DSN.
-func TestOneReportAMoment(t *testing.T) {
+func TestSimultaneousOutcomesShareOneDSN(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		sender := h.remote("sender.example")
@@ -64,7 +64,7 @@ func TestOneReportAMoment(t *testing.T) {
 }
 
 // A DSN is sent at once if no other recipient is in progress.
-func TestReportWaitsForNobody(t *testing.T) {
+func TestDSNIsImmediateWithoutDeliveriesInProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		sender := h.remote("sender.example")

@@ -45,7 +45,7 @@ func TestNextHost(t *testing.T) {
 					if fallback {
 						r.Hosts, r.Find.Fallback = r.Hosts[:1], []string{"second.example"}
 					}
-					h.rules(func(rules *Rules) { rules.Router = table(t, h.world, r) })
+					h.rules(func(rules *Rules) { rules.Router = table(t, h.testNet, r) })
 					first, second := h.remote("first.example"), h.remote("second.example")
 					first.reply = c.reply
 					id := h.submit(nil, "1@there.example", "2@there.example")
@@ -59,7 +59,7 @@ func TestNextHost(t *testing.T) {
 					if count(first) != c.first || count(second) != c.second {
 						t.Errorf("the hosts received %v and %v, want %d and %d recipients", first.got(), second.got(), c.first, c.second)
 					}
-					if story := h.story(id); story != "accepted claimed[0 1] "+c.story {
+					if story := h.history(id); story != "accepted claimed[0 1] "+c.story {
 						t.Errorf("history = %q, want it to end with %q", story, c.story)
 					}
 				})
@@ -77,7 +77,7 @@ func TestNextHostHasLimits(t *testing.T) {
 			groups = append(groups, []string{fmt.Sprintf("h%d.example", i)})
 			h.remote(groups[i][0]).reply = always("RCPT", "451 4.7.1 greylisted")
 		}
-		h.rules(func(r *Rules) { r.Router = table(t, h.world, route.Router{Name: "many", Hosts: groups}) })
+		h.rules(func(r *Rules) { r.Router = table(t, h.testNet, route.Router{Name: "many", Hosts: groups}) })
 		synctest.Wait() // a new leader claims nothing until it has resolved unknown commit outcomes
 		id := h.submit(nil, "1@there.example")
 		time.Sleep(time.Minute)
@@ -89,18 +89,18 @@ func TestNextHostHasLimits(t *testing.T) {
 		if want := []int{1, 1, 1, 1, 1, 0, 0, 0}; !slices.Equal(tried, want) {
 			t.Errorf("connections %v, want %v", tried, want)
 		}
-		if story := h.story(id); !strings.HasSuffix(story, "deferred[0] 451") {
+		if story := h.history(id); !strings.HasSuffix(story, "deferred[0] 451") {
 			t.Errorf("history = %q, want it to end with deferred[0] 451", story)
 		}
 	})
 }
 
 // A reply that matches a configured pattern does not cause the other hosts to be tried.
-func TestNextHostIsNotForWhatSpeaksOfUs(t *testing.T) {
+func TestPatternMatchSkipsNextHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world, route.Router{Name: "two", Hosts: [][]string{{"first.example"}, {"second.example"}}})
+			r.Router = table(t, h.testNet, route.Router{Name: "two", Hosts: [][]string{{"first.example"}, {"second.example"}}})
 			r.Sites = func(limit.Place) (site, address *limit.Rule) {
 				return &limit.Rule{Name: "all", Patterns: []limit.Pattern{{Match: regexp.MustCompile("too fast"), For: time.Hour, Suspend: true}}}, nil
 			}
@@ -116,11 +116,11 @@ func TestNextHostIsNotForWhatSpeaksOfUs(t *testing.T) {
 }
 
 // One deferred recipient does not move other mail to a less preferred host.
-func TestPreferenceOutlivesADetour(t *testing.T) {
+func TestDeferredRecipientKeepsHostPreference(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world, route.Router{Name: "two", Hosts: [][]string{{"first.example"}, {"second.example"}}})
+			r.Router = table(t, h.testNet, route.Router{Name: "two", Hosts: [][]string{{"first.example"}, {"second.example"}}})
 		})
 		first, second := h.remote("first.example"), h.remote("second.example")
 		first.reply = always("RCPT TO:<grey", "451 4.7.1 greylisted")
@@ -136,17 +136,17 @@ func TestPreferenceOutlivesADetour(t *testing.T) {
 }
 
 // A deferred recipient stays deferred if the next host is unreachable.
-func TestNextHostIsAway(t *testing.T) {
+func TestUnreachableNextHostKeepsDeferral(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world, route.Router{Name: "two", Hosts: [][]string{{"first.example"}, {"second.example"}}})
+			r.Router = table(t, h.testNet, route.Router{Name: "two", Hosts: [][]string{{"first.example"}, {"second.example"}}})
 		})
 		h.remote("first.example").reply = always("RCPT", "451 4.7.1 greylisted")
 		h.remote("second.example").refuse = true
 		id := h.submit(nil, "1@there.example")
 		time.Sleep(time.Minute)
-		if story := h.story(id); story != "accepted claimed[0] deferred[0] 451" {
+		if story := h.history(id); story != "accepted claimed[0] deferred[0] 451" {
 			t.Errorf("history = %q, want accepted claimed[0] deferred[0] 451", story)
 		}
 	})

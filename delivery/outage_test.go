@@ -29,7 +29,7 @@ const (
 
 // outage is a testNet in which all domains below away.example fail in the same way. Each has its own host.
 type outage struct {
-	*world
+	*testNet
 	trouble atomic.Int32
 	tried   atomic.Int64
 }
@@ -47,7 +47,7 @@ func (o *outage) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.Ori
 		}
 		return nil, dns.Origin{}, dns.ErrTemporary
 	}
-	return o.world.LookupMX(ctx, domain)
+	return o.testNet.LookupMX(ctx, domain)
 }
 
 func (o *outage) LookupHost(ctx context.Context, name string) ([]netip.Addr, dns.Origin, error) {
@@ -55,7 +55,7 @@ func (o *outage) LookupHost(ctx context.Context, name string) ([]netip.Addr, dns
 	if _, err := fmt.Sscanf(name, "d%d"+away, &n); err == nil {
 		return []netip.Addr{netip.AddrFrom4([4]byte{10, 0, byte(n >> 8), byte(n)})}, dns.Origin{Name: name}, nil
 	}
-	return o.world.LookupHost(ctx, name)
+	return o.testNet.LookupHost(ctx, name)
 }
 
 // LookupNamed implements route.Resolver.
@@ -66,7 +66,7 @@ func (o *outage) LookupNamed(ctx context.Context, name string) (dns.Named, error
 
 func (o *outage) dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 	if addr.Addr().As4()[0] != 10 {
-		return o.world.dial(ctx, addr)
+		return o.testNet.dial(ctx, addr)
 	}
 	o.tried.Add(1)
 	switch {
@@ -85,12 +85,12 @@ func (o *outage) dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error
 
 // Mail for a healthy host is not delayed while many domains are down or recovering. Time is virtual, so the
 // test measures waiting rather than machine speed.
-func TestOutageHoldsUpNobody(t *testing.T) {
+func TestMassOutageDoesNotDelayHealthyHost(t *testing.T) {
 	const many = 400
 	for name, trouble := range map[string]trouble{"refused": refusing, "silent": silent, "without names": unnamed} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				o := &outage{world: &world{remotes: map[string]*remote{}}}
+				o := &outage{testNet: &testNet{remotes: map[string]*remote{}}}
 				h := open(t, func(x *Options) {
 					router, err := route.New(route.Options{Hostname: "us.example", Resolver: o, Routers: []route.Router{{Name: "internet", MX: true}}})
 					if err != nil {
@@ -132,12 +132,12 @@ func TestOutageHoldsUpNobody(t *testing.T) {
 }
 
 // slowLog is a log handler that takes 500 ms for each deferral, to simulate slow recording.
-type slowly struct {
+type slowLog struct {
 	slog.Handler
 	now, most *atomic.Int64
 }
 
-func (h slowly) Handle(_ context.Context, r slog.Record) error {
+func (h slowLog) Handle(_ context.Context, r slog.Record) error {
 	if r.Message == "deferred" {
 		n := h.now.Add(1)
 		for most := h.most.Load(); n > most && !h.most.CompareAndSwap(most, n); {
@@ -149,14 +149,14 @@ func (h slowly) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-func (slowly) Enabled(context.Context, slog.Level) bool { return true }
+func (slowLog) Enabled(context.Context, slog.Level) bool { return true }
 
 // However many destinations fail at once, no more failures are recorded concurrently than there are
 // connections, because other mail shares the log.
-func TestFailuresAreRecordedInTurn(t *testing.T) {
+func TestConcurrentFailureRecordingIsLimited(t *testing.T) {
 	const many = 200
 	synctest.Test(t, func(t *testing.T) {
-		log := slowly{slog.DiscardHandler, new(atomic.Int64), new(atomic.Int64)}
+		log := slowLog{slog.DiscardHandler, new(atomic.Int64), new(atomic.Int64)}
 		h := openLogged(t, slog.New(log), func(o *Options) { o.Limits.Connections = 16 })
 		for i := range many {
 			name := fmt.Sprintf("h%d.example", i)

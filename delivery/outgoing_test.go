@@ -100,7 +100,7 @@ func TestSignsReports(t *testing.T) {
 }
 
 // A message whose signing key is unavailable is deferred, not bounced or sent unsigned.
-func TestWaitsForItsKey(t *testing.T) {
+func TestMissingSigningKeyDefersMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rules, verify := signing(t, `from.domain == "us.example"`)
 		broken := *rules
@@ -115,7 +115,7 @@ func TestWaitsForItsKey(t *testing.T) {
 		h := open(t, func(o *Options) { o.Outgoing = &broken })
 		a := h.remote("a.example")
 		id := h.submitContent("From: x@us.example\r\nSubject: s\r\n\r\n"+strings.Repeat("text\r\n", 20000), nil, "1@a.example")
-		h.waitFor("it is deferred", func() bool { return strings.Contains(h.story(id), "deferred[0] 451") })
+		h.waitFor("it is deferred", func() bool { return strings.Contains(h.history(id), "deferred[0] 451") })
 		if len(a.got()) != 0 {
 			t.Fatal("the message was sent without its signature")
 		}
@@ -123,7 +123,7 @@ func TestWaitsForItsKey(t *testing.T) {
 		h.waitEmpty()
 		got := a.got()
 		if len(got) != 1 {
-			t.Fatalf("%d messages arrived, want 1; history: %s", len(got), h.story(id))
+			t.Fatalf("%d messages arrived, want 1; history: %s", len(got), h.history(id))
 		}
 		if domain, err := verify(got[0].content); domain != "us.example" || err != nil {
 			t.Errorf("signature verification = %s, %v; want us.example, nil", domain, err)
@@ -149,7 +149,7 @@ func TestReturnPaths(t *testing.T) {
 		}
 		list := alias(t, "list", `"ann@a.example, list@a.example"`)
 		list.Say.Add, list.Say.Remove = []*policy.Text{field}, []string{"X-Old"}
-		h.rules(func(r *Rules) { r.Router = table(t, h.world, list, internet()) })
+		h.rules(func(r *Rules) { r.Router = table(t, h.testNet, list, internet()) })
 		a := h.remote("a.example")
 		h.submitContent("From: x@sender.example\r\nX-Old: y\r\nSubject: s\r\n\r\ntext\r\n", nil, "list@a.example", "bob@a.example")
 		h.waitEmpty()

@@ -35,7 +35,7 @@ func (l *lines) count(text string) int {
 
 // When many destinations recover together, their mail is delivered at once without a separate queue scan for
 // each.
-func TestManyHostsComeBack(t *testing.T) {
+func TestMassRecoveryBatchesQueueScans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const many = 200
 		book := failures.New(failures.Options{Name: "n1"})

@@ -26,7 +26,7 @@ func TestRelease(t *testing.T) {
 
 		time.Sleep(time.Until(release) - time.Second)
 		synctest.Wait()
-		if story := h.story(id); story != "accepted" {
+		if story := h.history(id); story != "accepted" {
 			t.Fatalf("history before the release time = %s, want only accepted", story)
 		}
 		all, _ := h.delivery.Explain(id)
@@ -35,7 +35,7 @@ func TestRelease(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
-		if story := h.story(id); story != "accepted claimed[0] deferred[0] 450" {
+		if story := h.history(id); story != "accepted claimed[0] deferred[0] 450" {
 			t.Fatalf("history at the release time = %s, want one deferred attempt", story)
 		}
 		if all, _ = h.delivery.Explain(id); len(all) != 1 || all[0].For != explain.ForTime || all[0].Expires.Sub(release).Round(time.Minute) != 100*time.Minute {

@@ -8,11 +8,11 @@ import (
 )
 
 // After a reload, nothing retains the initial rules, which include alias tables.
-func TestOldRulesGo(t *testing.T) {
+func TestReplacedRulesAreGarbageCollected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		first := weak.Make(h.delivery.rules.Load().Router)
-		h.rules(func(r *Rules) { r.Router = table(t, h.world, internet()) })
+		h.rules(func(r *Rules) { r.Router = table(t, h.testNet, internet()) })
 		for range 3 {
 			runtime.GC()
 		}

@@ -17,35 +17,37 @@ import (
 
 // PROTOCOL 59: no operation sends, expands or bounces a message before its release time.
 func TestOperationsKeepTheReleaseTime(t *testing.T) {
-	act := func(h *house, id mail.MessageID, acts ...queue.Act) (err error) {
+	act := func(h *testNode, id mail.MessageID, acts ...queue.Act) (err error) {
 		for _, a := range acts {
 			err = errors.Join(err, h.Operate(h.t.Context(), a, id, "op", ""))
 		}
 		return err
 	}
-	edit := func(h *house, id mail.MessageID, w queue.Wish) error { return h.Edit(h.t.Context(), id, w, "op", "") }
+	edit := func(h *testNode, id mail.MessageID, w queue.Wish) error {
+		return h.Edit(h.t.Context(), id, w, "op", "")
+	}
 	add := func(to string) queue.Wish { return queue.Wish{Add: []mail.Address{address(to)}} }
-	for name, operate := range map[string]func(*house, mail.MessageID) error{
-		"retry": func(h *house, id mail.MessageID) error { return act(h, id, queue.ActRetry) },
-		"retry all": func(h *house, _ mail.MessageID) error {
+	for name, operate := range map[string]func(*testNode, mail.MessageID) error{
+		"retry": func(h *testNode, id mail.MessageID) error { return act(h, id, queue.ActRetry) },
+		"retry all": func(h *testNode, _ mail.MessageID) error {
 			n, err := h.OperateAll(h.t.Context(), queue.ActRetry, queue.Selection{}, "op", "")
 			if n != 0 {
 				return fmt.Errorf("%d messages were counted as retried", n)
 			}
 			return err
 		},
-		"hold, retry, release": func(h *house, id mail.MessageID) error {
+		"hold, retry, release": func(h *testNode, id mail.MessageID) error {
 			return act(h, id, queue.ActHold, queue.ActRetry, queue.ActRelease)
 		},
-		"add":            func(h *house, id mail.MessageID) error { return edit(h, id, add("2@there.example")) },
-		"add unroutable": func(h *house, id mail.MessageID) error { return edit(h, id, add("2@nowhere.example")) },
-		"replace": func(h *house, id mail.MessageID) error {
+		"add":            func(h *testNode, id mail.MessageID) error { return edit(h, id, add("2@there.example")) },
+		"add unroutable": func(h *testNode, id mail.MessageID) error { return edit(h, id, add("2@nowhere.example")) },
+		"replace": func(h *testNode, id mail.MessageID) error {
 			return edit(h, id, queue.Wish{Replace: []queue.Replacement{{Old: address("1@there.example"), New: address("2@there.example")}}})
 		},
-		"hold, add, release": func(h *house, id mail.MessageID) error {
+		"hold, add, release": func(h *testNode, id mail.MessageID) error {
 			return errors.Join(act(h, id, queue.ActHold), edit(h, id, add("2@there.example")), act(h, id, queue.ActRelease))
 		},
-		"reroute, retry": func(h *house, id mail.MessageID) error {
+		"reroute, retry": func(h *testNode, id mail.MessageID) error {
 			return errors.Join(h.Reroute(h.t.Context(), id, []string{"there.example"}, "op", ""), act(h, id, queue.ActRetry))
 		},
 	} {
@@ -61,7 +63,7 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 				time.Sleep(time.Until(release) - time.Second)
 				m, history, err := h.Show(t.Context(), id)
 				if err != nil || m == nil || len(there.got())+len(senders.got()) > 0 || len(history) > 6 {
-					t.Fatalf("want no activity before the release time; history: %s (%v)", h.story(id), err)
+					t.Fatalf("want no activity before the release time; history: %s (%v)", h.history(id), err)
 				}
 				for _, r := range m.Recipients {
 					if r.Phase.Open() && !r.Due.Equal(release) {
@@ -70,7 +72,7 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 				}
 				time.Sleep(2 * time.Second)
 				if len(there.got()) != 1 {
-					t.Errorf("want one delivery after the release time; history: %s", h.story(id))
+					t.Errorf("want one delivery after the release time; history: %s", h.history(id))
 				}
 			})
 		})
@@ -135,11 +137,11 @@ func checkUpstreams(t *testing.T, states ...string) {
 	if all := strings.Join(states, ""); strings.Contains(all, "421") || strings.Contains(all, "down") {
 		limit *= 4 // a probe that any upstream answers causes a retry, once in flushPause
 	}
-	if story := h.story(id); offers.Load() > limit || deliverable > 0 && strings.Contains(story, "failed") {
+	if story := h.history(id); offers.Load() > limit || deliverable > 0 && strings.Contains(story, "failed") {
 		t.Errorf("%d offers, want at most %d and no failure while an upstream is suspended; history: %s", offers.Load(), limit, story)
 	}
 	time.Sleep(15 * time.Second)
-	if story := h.story(id); strings.Count(story, "delivered") != deliverable {
+	if story := h.history(id); strings.Count(story, "delivered") != deliverable {
 		t.Errorf("history after the suspension = %q, want %d deliveries; received by %v", story, deliverable, recipientsAt(first, second))
 	}
 }

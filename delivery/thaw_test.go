@@ -17,7 +17,7 @@ import (
 func noSender(s *queue.Submission) { s.Envelope.From = mail.Address{} }
 
 // message returns a queued message, or nil if it has completed.
-func (h *house) message(id mail.MessageID) *state.Message {
+func (h *testNode) message(id mail.MessageID) *state.Message {
 	h.t.Helper()
 	m, _, err := h.Show(h.t.Context(), id)
 	if errors.Is(err, queue.ErrNotFound) {
@@ -48,13 +48,13 @@ func TestFrozenReports(t *testing.T) {
 		if !held() {
 			t.Error("the frozen DSN was thawed automatically")
 		}
-		before := strings.Count(h.story(id), "claimed")
+		before := strings.Count(h.history(id), "claimed")
 		if err := h.Operate(t.Context(), queue.ActRelease, id, "me", ""); err != nil {
 			t.Fatal(err)
 		}
-		h.waitFor("it is frozen again", func() bool { return held() && strings.Count(h.story(id), "claimed") > before })
+		h.waitFor("it is frozen again", func() bool { return held() && strings.Count(h.history(id), "claimed") > before })
 		h.waitFor("it has ended", func() bool { return h.message(id) == nil })
-		if story := h.story(id); !strings.HasSuffix(story, "failed[0] 550") || strings.Contains(story, "report") {
+		if story := h.history(id); !strings.HasSuffix(story, "failed[0] 550") || strings.Contains(story, "report") {
 			t.Errorf("history = %q, want it to end with failed[0] 550 and no further DSN", story)
 		}
 	})
@@ -69,7 +69,7 @@ func TestIgnoredReports(t *testing.T) {
 		a := h.remote("a.example")
 		a.reply = times(1, "RCPT", "450 4.2.0 later")
 		id := h.submit(noSender, "gone@a.example")
-		h.waitFor("it is deferred", func() bool { return strings.Contains(h.story(id), "deferred") })
+		h.waitFor("it is deferred", func() bool { return strings.Contains(h.history(id), "deferred") })
 		if err := h.Operate(t.Context(), queue.ActHold, id, "me", "by hand"); err != nil {
 			t.Fatal(err)
 		}
@@ -92,7 +92,7 @@ func TestThaw(t *testing.T) {
 		a := h.remote("a.example")
 		a.refuse = true
 		id := h.submit(nil, "1@a.example")
-		h.waitFor("it is deferred", func() bool { return strings.Contains(h.story(id), "deferred") })
+		h.waitFor("it is deferred", func() bool { return strings.Contains(h.history(id), "deferred") })
 		if err := h.Operate(t.Context(), queue.ActHold, id, thaw.Holder, "stored content is damaged"); err != nil {
 			t.Fatal(err)
 		}

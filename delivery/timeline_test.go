@@ -13,7 +13,7 @@ import (
 )
 
 // runAhead sets the clock ahead and waits until the node trusts it.
-func (h *house) runAhead(by time.Duration) {
+func (h *testNode) runAhead(by time.Duration) {
 	h.jumped.Store(int64(by))
 	h.ClockTrusted() // notices the jump
 	time.Sleep(11 * time.Minute)
@@ -21,11 +21,11 @@ func (h *house) runAhead(by time.Duration) {
 
 // delivered reports whether the remote host has a message for the recipient.
 func (r *remote) delivered(to string) bool {
-	return slices.ContainsFunc(r.got(), func(l letter) bool { return slices.Contains(l.to, to) })
+	return slices.ContainsFunc(r.got(), func(l receivedMessage) bool { return slices.Contains(l.to, to) })
 }
 
 // checkVisible fails unless the message is listed and found, and all its times are in the past.
-func (h *house) checkVisible(id mail.MessageID) {
+func (h *testNode) checkVisible(id mail.MessageID) {
 	h.t.Helper()
 	ctx := h.t.Context()
 	_, history, err := h.Show(ctx, id)
@@ -85,7 +85,7 @@ func recoverFromClockError(t *testing.T, ahead time.Duration) {
 	a.change(func(r *remote) { r.reply = nil })
 	time.Sleep(3 * time.Minute)
 	if _, noted := h.Noted("suspension"); !noted || !a.delivered("during@a.example") || !a.delivered("after@a.example") {
-		t.Fatalf("want the entry to exist (%t) and both deferred messages delivered:\n%s\n%s", noted, h.story(during), h.story(after))
+		t.Fatalf("want the entry to exist (%t) and both deferred messages delivered:\n%s\n%s", noted, h.history(during), h.history(after))
 	}
 	time.Sleep(time.Until(release) - time.Second)
 	if _, noted := h.Noted("suspension"); noted || a.delivered("scheduled@a.example") || len(sender.got()) != 0 {
@@ -97,7 +97,7 @@ func recoverFromClockError(t *testing.T, ahead time.Duration) {
 	}
 	time.Sleep(12 * time.Minute)
 	if len(sender.got()) != 1 {
-		t.Errorf("no bounce after the last retry: %s", h.story(expiring))
+		t.Errorf("no bounce after the last retry: %s", h.history(expiring))
 	}
 }
 
@@ -134,14 +134,14 @@ func TestRecoveryFromAClockThatWasBehind(t *testing.T) {
 		during := h.submit(nil, "during@a.example")
 		time.Sleep(12 * time.Minute)
 		if m, _, err := h.Show(t.Context(), during); err != nil || m.Recipients[0].Tries < 8 {
-			t.Fatalf("want at least 8 attempts (Show error: %v); history: %s", err, h.story(during))
+			t.Fatalf("want at least 8 attempts (Show error: %v); history: %s", err, h.history(during))
 		}
 		h.runAhead(0)
 		h.checkVisible(before)
 		a.change(func(r *remote) { r.reply = nil })
 		time.Sleep(3 * time.Minute)
 		if len(a.got()) != 2 || len(sender.got()) != 0 {
-			t.Errorf("delivered %d messages with %d bounces, want 2 and 0; history: %s", len(a.got()), len(sender.got()), h.story(during))
+			t.Errorf("delivered %d messages with %d bounces, want 2 and 0; history: %s", len(a.got()), len(sender.got()), h.history(during))
 		}
 	})
 }

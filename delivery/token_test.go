@@ -19,26 +19,26 @@ import (
 
 // numberedTokens is a token source that issues the next numbered token after each rejection. It fails while
 // away is set.
-type numbered struct {
+type numberedTokens struct {
 	n    atomic.Int64
 	away atomic.Bool
 }
 
-func (s *numbered) Token(context.Context, string) (string, error) {
+func (s *numberedTokens) Token(context.Context, string) (string, error) {
 	if s.away.Load() {
 		return "", errors.New("the token server is away")
 	}
 	return fmt.Sprint("token", s.n.Load()), nil
 }
 
-func (s *numbered) Replace(context.Context, string, string) (string, bool) {
+func (s *numberedTokens) Replace(context.Context, string, string) (string, bool) {
 	return fmt.Sprint("token", s.n.Add(1)), true
 }
 
 // withTokens starts a test node that authenticates to its smarthost with XOAUTH2.
-func withTokens(t *testing.T) (*house, *remote, *numbered) {
+func withTokens(t *testing.T) (*testNode, *remote, *numberedTokens) {
 	t.Helper()
-	tokens := &numbered{}
+	tokens := &numberedTokens{}
 	h := open(t, func(o *Options) {
 		o.Sites.Tokens = tokens
 		login := egress.Login{User: "me", OAuth: "out", Over: egress.OverClear}
@@ -47,13 +47,13 @@ func withTokens(t *testing.T) (*house, *remote, *numbered) {
 	hop := h.remote("hop.example")
 	hop.ehlo = []string{"PIPELINING", "8BITMIME", "AUTH LOGIN XOAUTH2"}
 	h.rules(func(r *Rules) {
-		r.Router = table(t, h.world, route.Router{Name: "all", Hosts: [][]string{{"hop.example"}}})
+		r.Router = table(t, h.testNet, route.Router{Name: "all", Hosts: [][]string{{"hop.example"}}})
 	})
 	return h, hop, tokens
 }
 
 // A rejected token never bounces mail, whichever command the host rejects.
-func TestTokensFailNoMail(t *testing.T) {
+func TestRejectedTokenDoesNotBounceMail(t *testing.T) {
 	first := "AUTH XOAUTH2 " + base64.StdEncoding.EncodeToString([]byte("user=me\x01auth=Bearer token0\x01\x01"))
 	for name, c := range map[string]struct {
 		reply    func(string) string
@@ -72,7 +72,7 @@ func TestTokensFailNoMail(t *testing.T) {
 			hop.reply = c.reply
 			id := h.submit(nil, "1@there.example")
 			time.Sleep(time.Second)
-			if story := h.story(id); story != c.story || tokens.n.Load() != c.replaced {
+			if story := h.history(id); story != c.story || tokens.n.Load() != c.replaced {
 				t.Errorf("%s: history = %q with %d new tokens, want %q and %d", name, story, tokens.n.Load(), c.story, c.replaced)
 			}
 		})

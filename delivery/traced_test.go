@@ -15,7 +15,7 @@ import (
 )
 
 // The span of a failed attempt has an error status and attributes, and the resulting DSN is in the same trace.
-func TestTraceTellsOfRefusals(t *testing.T) {
+func TestTraceRecordsFailedAttempts(t *testing.T) {
 	for name, c := range map[string]struct {
 		verb, reply, kind, outcome string
 		refuse                     bool

@@ -16,12 +16,12 @@ import (
 )
 
 // openLMTP starts a test node that delivers to a.example over LMTP.
-func lmtpHouse(t *testing.T) *house {
+func openLMTP(t *testing.T) *testNode {
 	h := open(t, func(o *Options) {
 		o.Transports = map[string]site.Transport{"boxes": {SMTP: smtpc.Options{Hostname: "us.example", LMTP: true}}}
 	})
 	h.rules(func(r *Rules) {
-		r.Router = table(t, h.world,
+		r.Router = table(t, h.testNet,
 			route.Router{Name: "reports", MX: true, If: condition(t, `rcpt.domain == "sender.example"`)},
 			route.Router{Name: "boxes", Hosts: [][]string{{"a.example"}}, Transport: "boxes"})
 	})
@@ -29,9 +29,9 @@ func lmtpHouse(t *testing.T) *house {
 }
 
 // With LMTP, each recipient has its own reply to the end of DATA.
-func TestLMTPSettlesEachRecipient(t *testing.T) {
+func TestLMTPRecordsOutcomePerRecipient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := lmtpHouse(t)
+		h := openLMTP(t)
 		a, sender := h.remote("a.example"), h.remote("sender.example")
 		busy := once(". busy@a.example", "452 4.2.1 locked")
 		a.reply = func(line string) string {
@@ -46,7 +46,7 @@ func TestLMTPSettlesEachRecipient(t *testing.T) {
 		id := h.submit(nil, "1@a.example", "none@a.example", "full@a.example", "busy@a.example", "2@a.example")
 		h.waitEmpty()
 		want := "accepted claimed[0 1 2 3 4] delivered[0 4] failed[1] 550 failed[2] 552 deferred[3] 452 claimed[3] delivered[3]"
-		if story := h.story(id); story != want {
+		if story := h.history(id); story != want {
 			t.Errorf("got  %s\nwant %s", story, want)
 		}
 		if reports := sender.got(); len(reports) != 1 || !strings.Contains(reports[0].content, "552 5.2.2 quota") {
@@ -57,9 +57,9 @@ func TestLMTPSettlesEachRecipient(t *testing.T) {
 
 // If an LMTP connection is lost between replies, only the recipients without a reply are in doubt and get a
 // duplicate.
-func TestLMTPDoubtsOnlyWhoWasNotSpokenOf(t *testing.T) {
+func TestLMTPDoubtsOnlyUnansweredRecipients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := lmtpHouse(t)
+		h := openLMTP(t)
 		a := h.remote("a.example")
 		a.reply = once(". 2@a.example", "close")
 		id := h.submit(nil, "1@a.example", "2@a.example", "3@a.example")
@@ -69,7 +69,7 @@ func TestLMTPDoubtsOnlyWhoWasNotSpokenOf(t *testing.T) {
 			t.Fatalf("received %+v, want a second message for 2 recipients", got)
 		}
 		want := "accepted claimed[0 1 2] delivered[0] doubted[1 2] deferred[1 2] 0 claimed[1 2] delivered[1 2]"
-		if story := h.story(id); story != want {
+		if story := h.history(id); story != want {
 			t.Errorf("got  %s\nwant %s", story, want)
 		}
 	})
@@ -78,7 +78,7 @@ func TestLMTPDoubtsOnlyWhoWasNotSpokenOf(t *testing.T) {
 // LMTP is final delivery, so a success DSN says "delivered" (RFC 3464, section 2.3.3).
 func TestLMTPReportsDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := lmtpHouse(t)
+		h := openLMTP(t)
 		h.remote("a.example")
 		sender := h.remote("sender.example")
 		h.submit(func(s *queue.Submission) { s.Envelope.Recipients[0].Notify = mail.NotifySuccess }, "1@a.example")
@@ -90,16 +90,16 @@ func TestLMTPReportsDelivery(t *testing.T) {
 }
 
 // A local transport is routed to, claimed and recorded like any other.
-func TestAcceptToATransport(t *testing.T) {
+func TestLocalTransportIsClaimedAndRecorded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world, route.Router{Name: "nowhere", Accept: "nowhere"})
+			r.Router = table(t, h.testNet, route.Router{Name: "nowhere", Accept: "nowhere"})
 			r.Transports = map[string]site.Transport{"nowhere": {Local: discard.Transport{}}}
 		})
 		id := h.submit(nil, "1@a.example", "2@b.example")
 		h.waitEmpty()
-		if story := h.story(id); story != "accepted claimed[0 1] delivered[0 1]" {
+		if story := h.history(id); story != "accepted claimed[0 1] delivered[0 1]" {
 			t.Errorf("history = %q, want accepted claimed[0 1] delivered[0 1]", story)
 		}
 	})
@@ -110,7 +110,7 @@ func TestOneRecipientAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world, route.Router{Name: "nowhere", Accept: "nowhere"})
+			r.Router = table(t, h.testNet, route.Router{Name: "nowhere", Accept: "nowhere"})
 			r.Transports = map[string]site.Transport{"nowhere": {Local: discard.Transport{}, Recipients: 1}}
 		})
 		h.submit(nil, "0@a.example")
@@ -118,7 +118,7 @@ func TestOneRecipientAtATime(t *testing.T) {
 		begun := time.Now()
 		id := h.submit(nil, "1@a.example", "2@a.example", "3@b.example")
 		h.waitEmpty()
-		story := h.story(id)
+		story := h.history(id)
 		for _, word := range []string{"claimed[0]", "claimed[1]", "claimed[2]", "delivered[0]", "delivered[1]", "delivered[2]"} {
 			if !strings.Contains(story, word) {
 				t.Errorf("history %s lacks %s", story, word)
@@ -131,14 +131,14 @@ func TestOneRecipientAtATime(t *testing.T) {
 }
 
 // Mail for a transport that a reload removed is deferred.
-func TestATransportThatIsGone(t *testing.T) {
+func TestRemovedTransportDefersMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world, route.Router{Name: "nowhere", Accept: "nowhere"})
+			r.Router = table(t, h.testNet, route.Router{Name: "nowhere", Accept: "nowhere"})
 		})
 		id := h.submit(nil, "1@a.example")
-		h.waitFor("it is deferred", func() bool { return h.story(id) == "accepted deferred[0] 0" })
+		h.waitFor("it is deferred", func() bool { return h.history(id) == "accepted deferred[0] 0" })
 		h.rules(func(r *Rules) {
 			r.Transports = map[string]site.Transport{"nowhere": {Local: discard.Transport{}}}
 		})

@@ -20,7 +20,7 @@ import (
 
 // twoProviders starts a test node with the upstreams first.example and second.example, each with its own
 // credentials and the given weight.
-func twoProviders(t *testing.T, weights ...int) (h *house, first, second *remote) {
+func twoProviders(t *testing.T, weights ...int) (h *testNode, first, second *remote) {
 	t.Helper()
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
@@ -38,12 +38,12 @@ func twoProviders(t *testing.T, weights ...int) (h *house, first, second *remote
 		router.Find.WaysOut = append(router.Find.WaysOut, route.WayOut{Hosts: [][]string{{name + ".example"}}, Transport: name, Weight: append(weights, 0, 0)[i]})
 		h.remote(name + ".example").ehlo = []string{"PIPELINING", "8BITMIME", "AUTH PLAIN"}
 	}
-	h.rules(func(r *Rules) { r.Transports, r.Router = transports, table(t, h.world, router) })
+	h.rules(func(r *Rules) { r.Transports, r.Router = transports, table(t, h.testNet, router) })
 	return h, h.remote("first.example"), h.remote("second.example")
 }
 
 // submitMany queues n messages to distinct recipients, numbered starting at from.
-func (h *house) submitMany(from, n int) {
+func (h *testNode) submitMany(from, n int) {
 	for i := range n {
 		h.submit(nil, fmt.Sprintf("%d@there.example", from+i))
 	}
@@ -124,7 +124,7 @@ func TestSecondProviderTakesOver(t *testing.T) {
 }
 
 // Checks the history of a message with two recipients for each combination of upstream replies.
-func TestWhatGoesOnByTheNextWay(t *testing.T) {
+func TestUpstreamFailoverDependsOnReplies(t *testing.T) {
 	for name, c := range map[string]struct {
 		first, second func(string) string
 		story         string
@@ -147,7 +147,7 @@ func TestWhatGoesOnByTheNextWay(t *testing.T) {
 				id := h.submit(nil, "1@there.example", "2@there.example")
 				time.Sleep(time.Second)
 				got := slices.DeleteFunc(recipientsAt(second), func(to string) bool { return strings.HasPrefix(to, "sender@") })
-				if story := h.story(id); !strings.Contains(story, c.story) || !slices.Equal(got, c.atSecond) {
+				if story := h.history(id); !strings.Contains(story, c.story) || !slices.Equal(got, c.atSecond) {
 					t.Errorf("history = %q, second upstream received %v; want %q and %v", story, got, c.story, c.atSecond)
 				}
 			})
@@ -156,16 +156,16 @@ func TestWhatGoesOnByTheNextWay(t *testing.T) {
 }
 
 // A rejection by one upstream is not final while the other merely fails to resolve.
-func TestAWayWithoutAnAddressMayTakeItLater(t *testing.T) {
+func TestUnresolvedUpstreamPreventsBounce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.remote("second.example").reply = always("MAIL", "550 5.7.1 no")
 		ways := []route.WayOut{{Hosts: [][]string{{"first.example"}}}, {Hosts: [][]string{{"second.example"}}}}
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.world, route.Router{Name: "out", Find: route.Find{WaysOut: ways}})
+			r.Router = table(t, h.testNet, route.Router{Name: "out", Find: route.Find{WaysOut: ways}})
 		})
 		id := h.submit(nil, "1@there.example")
-		h.waitFor("it is deferred", func() bool { return strings.Contains(h.story(id), "deferred[0] 550") })
+		h.waitFor("it is deferred", func() bool { return strings.Contains(h.history(id), "deferred[0] 550") })
 		first := h.remote("first.example")
 		h.waitEmpty()
 		eachOnce(t, 1, first)
@@ -188,7 +188,7 @@ func TestBothProvidersDown(t *testing.T) {
 }
 
 // The first upstream gets what its rate limit allows, and the second gets the rest at once.
-func TestFirstProviderHasHadItsShare(t *testing.T) {
+func TestRateLimitedUpstreamOverflowsToNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, first, second := twoProviders(t)
 		h.rules(func(r *Rules) {
@@ -229,7 +229,7 @@ func TestSuspendedProvider(t *testing.T) {
 }
 
 // Weighted upstreams share the mail, and the recipients of a message stay together.
-func TestWeightsOfWaysOut(t *testing.T) {
+func TestUpstreamWeightsShareMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, first, second := twoProviders(t, 3, 1)
 		for i := range 200 {

@@ -92,7 +92,7 @@ func (by *issuer) tlsa(usage uint8) []dns.TLSA {
 }
 
 // tlsCase is a test domain with one mail host, together with the router and sender settings.
-type place struct {
+type tlsCase struct {
 	// router is "" for a router with DANE and MTA-STS enabled.
 	router string
 	change func(*queue.Submission)
@@ -126,9 +126,9 @@ type envelope struct {
 }
 
 // tlsNet provides DNS, mail hosts and policy hosts for all cases.
-type neighbourhood struct {
+type tlsNet struct {
 	*testing.T
-	places map[string]*place
+	places map[string]*tlsCase
 	order  []string
 	ports  map[string]string
 	policy string // the policy hosts' address
@@ -138,11 +138,11 @@ type neighbourhood struct {
 	counted map[string][]string
 }
 
-func (n *neighbourhood) place(name string) *place {
+func (n *tlsNet) place(name string) *tlsCase {
 	return n.places[strings.TrimSuffix(strings.TrimPrefix(dns.Canonical(name), "mx."), ".example")]
 }
 
-func (n *neighbourhood) LookupMX(_ context.Context, domain string) ([]dns.MX, dns.Origin, error) {
+func (n *tlsNet) LookupMX(_ context.Context, domain string) ([]dns.MX, dns.Origin, error) {
 	p := n.place(domain)
 	if p == nil { // the sender's domain, for DSNs
 		return nil, dns.Origin{}, dns.ErrNotFound
@@ -153,11 +153,11 @@ func (n *neighbourhood) LookupMX(_ context.Context, domain string) ([]dns.MX, dn
 	return []dns.MX{{Host: "mx." + domain}}, dns.Origin{Name: domain, Secure: p.secure}, nil
 }
 
-func (n *neighbourhood) LookupSRV(context.Context, string) ([]dns.SRV, dns.Origin, error) {
+func (n *tlsNet) LookupSRV(context.Context, string) ([]dns.SRV, dns.Origin, error) {
 	return nil, dns.Origin{}, dns.ErrNotFound
 }
 
-func (n *neighbourhood) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Origin, error) {
+func (n *tlsNet) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Origin, error) {
 	i := slices.Index(n.order, strings.TrimSuffix(strings.TrimPrefix(name, "mx."), ".example"))
 	if i < 0 {
 		return nil, dns.Origin{}, dns.ErrNotFound
@@ -166,16 +166,16 @@ func (n *neighbourhood) LookupHost(_ context.Context, name string) ([]netip.Addr
 }
 
 // LookupNamed implements route.Resolver.
-func (n *neighbourhood) LookupNamed(ctx context.Context, name string) (dns.Named, error) {
+func (n *tlsNet) LookupNamed(ctx context.Context, name string) (dns.Named, error) {
 	addrs, _, err := n.LookupHost(ctx, name)
 	return dns.Named{Name: name, Addrs: addrs}, err
 }
 
-func (n *neighbourhood) LookupCNAME(context.Context, string) (dns.Origin, error) {
+func (n *tlsNet) LookupCNAME(context.Context, string) (dns.Origin, error) {
 	return dns.Origin{}, dns.ErrNoData
 }
 
-func (n *neighbourhood) LookupTLSA(_ context.Context, host string, _ uint16) ([]dns.TLSA, dns.Origin, error) {
+func (n *tlsNet) LookupTLSA(_ context.Context, host string, _ uint16) ([]dns.TLSA, dns.Origin, error) {
 	p := n.place(host)
 	switch {
 	case p.tlsaFails:
@@ -186,18 +186,18 @@ func (n *neighbourhood) LookupTLSA(_ context.Context, host string, _ uint16) ([]
 	return p.tlsa, dns.Origin{Secure: true}, nil
 }
 
-func (n *neighbourhood) texts(_ context.Context, name string) ([]string, error) {
+func (n *tlsNet) texts(_ context.Context, name string) ([]string, error) {
 	if p := n.place(strings.TrimPrefix(name, "_mta-sts.")); p == nil || p.sts == "" {
 		return nil, dns.ErrNotFound
 	}
 	return []string{"v=STSv1; id=1"}, nil
 }
 
-func (n *neighbourhood) dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
+func (n *tlsNet) dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", n.ports[n.order[addr.Addr().As4()[3]]])
 }
 
-func (n *neighbourhood) count(s tlsrpt.Session) {
+func (n *tlsNet) count(s tlsrpt.Session) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	name := strings.TrimSuffix(s.Domain, ".example")
@@ -216,7 +216,7 @@ func (n *neighbourhood) count(s tlsrpt.Session) {
 // recorded is a server connection that records everything it reads.
 type recorded struct {
 	net.Conn
-	to *place
+	to *tlsCase
 }
 
 func (r recorded) Read(b []byte) (int, error) {
@@ -229,7 +229,7 @@ func (r recorded) Read(b []byte) (int, error) {
 
 type recordingListener struct {
 	net.Listener
-	to *place
+	to *tlsCase
 }
 
 func (l recordingListener) Accept() (net.Conn, error) {
@@ -241,26 +241,26 @@ func (l recordingListener) Accept() (net.Conn, error) {
 }
 
 // NewSession and the methods below make a tlsCase a go-smtp backend.
-func (p *place) NewSession(*gosmtp.Conn) (gosmtp.Session, error) { return p, nil }
-func (p *place) Mail(_ string, o *gosmtp.MailOptions) error {
+func (p *tlsCase) NewSession(*gosmtp.Conn) (gosmtp.Session, error) { return p, nil }
+func (p *tlsCase) Mail(_ string, o *gosmtp.MailOptions) error {
 	p.rawLock.Lock()
 	defer p.rawLock.Unlock()
 	p.options = o
 	return nil
 }
-func (p *place) Rcpt(string, *gosmtp.RcptOptions) error { return nil }
-func (p *place) Data(r io.Reader) error {
+func (p *tlsCase) Rcpt(string, *gosmtp.RcptOptions) error { return nil }
+func (p *tlsCase) Data(r io.Reader) error {
 	b, err := io.ReadAll(r)
 	p.rawLock.Lock()
 	defer p.rawLock.Unlock()
 	p.content = string(b)
 	return err
 }
-func (p *place) Reset()        {}
-func (p *place) Logout() error { return nil }
+func (p *tlsCase) Reset()        {}
+func (p *tlsCase) Logout() error { return nil }
 
 // start starts the mail host of each case and the policy server.
-func (n *neighbourhood) start(ca *issuer) {
+func (n *tlsNet) start(ca *issuer) {
 	for name, p := range n.places {
 		n.order = append(n.order, name)
 		server := gosmtp.NewServer(p)
@@ -303,7 +303,7 @@ func (n *neighbourhood) start(ca *issuer) {
 	n.policy = web.Listener.Addr().String()
 }
 
-func (n *neighbourhood) checker() *tlspolicy.Checker {
+func (n *tlsNet) checker() *tlspolicy.Checker {
 	return &tlspolicy.Checker{
 		Resolver: n, Count: n.count,
 		STS: mtasts.New(mtasts.Options{
@@ -321,7 +321,7 @@ func sts(mode, mx string) string {
 
 // tlsCases returns the cases from RFC 7672 (sections 2.1.3, 2.2, 3.1), RFC 8461 (sections 3.3, 4, 5) and RFC
 // 8689 (section 4.2).
-func places(t *testing.T, ca *issuer) map[string]*place {
+func tlsCases(t *testing.T, ca *issuer) map[string]*tlsCase {
 	later, past := time.Now().Add(time.Hour), time.Now().Add(-time.Hour)
 	other := newIssuer(t) // an untrusted CA
 	good := func(name string) *tls.Certificate { p := ca.issue(t, "mx."+name+".example", later).pair(ca); return &p }
@@ -341,7 +341,7 @@ func places(t *testing.T, ca *issuer) map[string]*place {
 	optional := func(s *queue.Submission) { s.Envelope.TLSOptional = true }
 	pkix := []dns.TLSA{{Usage: 1, Selector: 1, Matching: 1, Data: make([]byte, 32)}}
 	const deferred, failed, delivered = "deferred", "failed", "delivered"
-	return map[string]*place{
+	return map[string]*tlsCase{
 		// DANE.
 		"dane-other-key":   {secure: true, tlsa: other.tlsa(3), cert: good("dane-other-key"), outcome: deferred, said: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
 		"dane-other-ta":    {secure: true, tlsa: other.tlsa(2), cert: good("dane-other-ta"), outcome: deferred, said: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
@@ -400,9 +400,9 @@ func places(t *testing.T, ca *issuer) map[string]*place {
 
 // If a TLS requirement cannot be met, mail is deferred, or bounced under REQUIRETLS. Neither envelope nor
 // content is sent in plaintext, and the failure is counted for TLS reports.
-func TestRefusals(t *testing.T) {
+func TestTLSRequirementsAreEnforced(t *testing.T) {
 	ca := newIssuer(t)
-	n := &neighbourhood{T: t, places: places(t, ca), ports: map[string]string{}, counted: map[string][]string{}, roots: x509.NewCertPool()}
+	n := &tlsNet{T: t, places: tlsCases(t, ca), ports: map[string]string{}, counted: map[string][]string{}, roots: x509.NewCertPool()}
 	n.roots.AddCert(ca.cert)
 	n.start(ca)
 	h := openLogged(t, slog.New(slog.DiscardHandler), func(o *Options) {
@@ -428,13 +428,13 @@ func TestRefusals(t *testing.T) {
 			}
 		}
 		for name, id := range ids {
-			n.places[name].judge(h, n, name, id)
+			n.places[name].checkOutcome(h, n, name, id)
 		}
 	}
 }
 
 // checkOutcome waits for the delivery outcome and compares it with the expected one.
-func (p *place) judge(h *house, n *neighbourhood, name string, id mail.MessageID) {
+func (p *tlsCase) checkOutcome(h *testNode, n *tlsNet, name string, id mail.MessageID) {
 	var got string
 	var attempt event.Attempt
 	h.waitFor(name, func() bool {

@@ -29,14 +29,14 @@ const (
 	yahooRate = "421 4.7.0 [TSS04] Messages from 192.0.2.1 temporarily deferred due to unexpected volume or user complaints"
 )
 
-func (h *house) submitTo(n int, domain string) {
+func (h *testNode) submitTo(n int, domain string) {
 	for i := range n {
 		h.submit(nil, fmt.Sprint(i, "@", domain))
 	}
 }
 
 // limitsOf returns the current limits of the host's destination.
-func (h *house) limitsOf(host string) limit.Rule {
+func (h *testNode) limitsOf(host string) limit.Rule {
 	for _, s := range h.delivery.sites.All() {
 		if x := s.Status(); x.Hosts[0] == host && len(x.Used) > 0 {
 			return x.Used[0].Rule
@@ -47,7 +47,7 @@ func (h *house) limitsOf(host string) limit.Rule {
 
 // A provider that rate-limits for 15 minutes gets few attempts in that time, even with retries every minute.
 // Afterward it receives all the mail.
-func TestProvidersGetWhatTheyAskFor(t *testing.T) {
+func TestProviderRateLimitReducesAttempts(t *testing.T) {
 	for name, c := range map[string]struct{ host, verb, reply string }{
 		"Gmail at the dot":      {gmail, ".", gmailRate},
 		"Yahoo at MAIL":         {yahoo, "MAIL", yahooRate},
@@ -71,7 +71,7 @@ func TestProvidersGetWhatTheyAskFor(t *testing.T) {
 					if offers == 0 || offers > 10 {
 						t.Errorf("20 messages were offered %d times, want 1 to 10", offers)
 					}
-					r.letters = nil
+					r.received = nil
 				})
 				h.waitEmpty()
 				if n, took := len(r.got()), time.Since(end); n != 20 || took > 11*time.Minute {
@@ -85,7 +85,7 @@ func TestProvidersGetWhatTheyAskFor(t *testing.T) {
 func TestYahooGetsTwentyMessagesAConnection(t *testing.T) {
 	for _, most := range []int{0, 30} { // the transport's limit overrides the provider profile
 		synctest.Test(t, func(t *testing.T) {
-			h := leavingBy(t, &egress.Settings{Limits: egress.Limits{Messages: most}}, nil)
+			h := openWithEgress(t, &egress.Settings{Limits: egress.Limits{Messages: most}}, nil)
 			h.rules(func(r *Rules) {
 				r.Known, _ = providers.New(providers.Settings{Providers: []providers.Provider{{Name: "yahoo", Connections: 1}}})
 			})
@@ -108,7 +108,7 @@ func TestYahooGetsTwentyMessagesAConnection(t *testing.T) {
 	}
 }
 
-func TestRepliesMoveAProvidersLimits(t *testing.T) {
+func TestRepliesAdjustProviderLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
 			o.Known, _ = providers.New(providers.Settings{Providers: []providers.Provider{{Name: "gmail", MessagesPerMinute: 8, GrowsTo: 2}}})
@@ -131,17 +131,17 @@ func TestRepliesMoveAProvidersLimits(t *testing.T) {
 	})
 }
 
-func TestTheOperatorWinsOverTheTable(t *testing.T) {
-	for name, change := range map[string]func(*house, *Rules){
-		"a rule": func(_ *house, r *Rules) {
+func TestConfigurationOverridesProviderProfile(t *testing.T) {
+	for name, change := range map[string]func(*testNode, *Rules){
+		"a rule": func(_ *testNode, r *Rules) {
 			r.Sites = func(limit.Place) (site, address *limit.Rule) {
 				return &limit.Rule{Name: "mine", Patterns: []limit.Pattern{{Match: regexp.MustCompile("4.7.28"), For: time.Second, Connections: 9}}}, nil
 			}
 		},
-		"named hosts": func(h *house, r *Rules) {
-			r.Router = table(h.t, h.world, route.Router{Name: "all", Hosts: [][]string{{gmail}}})
+		"named hosts": func(h *testNode, r *Rules) {
+			r.Router = table(h.t, h.testNet, route.Router{Name: "all", Hosts: [][]string{{gmail}}})
 		},
-		"switched off": func(_ *house, r *Rules) { r.Known, _ = providers.New(providers.Settings{Use: "general"}) },
+		"switched off": func(_ *testNode, r *Rules) { r.Known, _ = providers.New(providers.Settings{Use: "general"}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -189,7 +189,7 @@ func TestAnotherHostCannotSlowAProvider(t *testing.T) {
 
 // pooled is a test node with the source addresses "old" and "new", which hosts distinguish by the EHLO name.
 type pooled struct {
-	*house
+	*testNode
 	mu sync.Mutex
 	// taken counts messages by host and address. refusal is the reply to MAIL from the address "new".
 	taken   map[string]int
@@ -206,7 +206,7 @@ func openPooled(t *testing.T, plan *warmup.Plan, hosts ...string) *pooled {
 		t.Fatal(err)
 	}
 	pool := egress.Pool{Addresses: []egress.Address{{Name: "old", Helo: "old"}, {Name: "new", Helo: "new", Weight: 1000, WarmUp: plan}}}
-	p := &pooled{house: leavingBy(t, &egress.Settings{Pool: name, Pools: map[string]egress.Pool{"out": pool}}, nil), taken: map[string]int{}}
+	p := &pooled{testNode: openWithEgress(t, &egress.Settings{Pool: name, Pools: map[string]egress.Pool{"out": pool}}, nil), taken: map[string]int{}}
 	for _, host := range hosts {
 		p.remote(host).toMail = func(helo string) string {
 			p.mu.Lock()

@@ -21,7 +21,7 @@ import (
 
 // renamed is a testNet in which host names can be redirected. A target of "" simulates a DNS timeout.
 type renamed struct {
-	*world
+	*testNet
 	mu    sync.Mutex
 	names map[string]string
 }
@@ -38,11 +38,11 @@ func (r *renamed) LookupHost(ctx context.Context, name string) ([]netip.Addr, dn
 	r.mu.Unlock()
 	switch {
 	case !known:
-		return r.world.LookupHost(ctx, name)
+		return r.testNet.LookupHost(ctx, name)
 	case to == "":
 		return nil, dns.Origin{}, dns.ErrTemporary
 	}
-	return r.world.LookupHost(ctx, to)
+	return r.testNet.LookupHost(ctx, to)
 }
 
 // LookupNamed implements route.Resolver.
@@ -63,31 +63,31 @@ func smart(t *testing.T, r route.Resolver, host string) *route.Table {
 
 // Queued mail is delivered soon after the smarthost recovers, without new mail to trigger it, however it
 // recovers and even if this node restarted meanwhile.
-func TestMailGoesWhenItsHostIsBack(t *testing.T) {
+func TestMailIsDeliveredWhenHostRecovers(t *testing.T) {
 	const many = 20
 	for name, c := range map[string]struct {
-		away func(h *house, r *renamed)
-		back func(h *house, r *renamed)
+		away func(h *testNode, r *renamed)
+		back func(h *testNode, r *renamed)
 	}{
 		"at its address": {
-			func(h *house, _ *renamed) { h.remote("new.example").change(func(r *remote) { r.refuse = true }) },
-			func(h *house, _ *renamed) { h.remote("new.example").change(func(r *remote) { r.refuse = false }) },
+			func(h *testNode, _ *renamed) { h.remote("new.example").change(func(r *remote) { r.refuse = true }) },
+			func(h *testNode, _ *renamed) { h.remote("new.example").change(func(r *remote) { r.refuse = false }) },
 		},
 		"at another address": {
-			func(_ *house, r *renamed) { r.set("smart.example", "old.example") },
-			func(_ *house, r *renamed) { r.set("smart.example", "new.example") },
+			func(_ *testNode, r *renamed) { r.set("smart.example", "old.example") },
+			func(_ *testNode, r *renamed) { r.set("smart.example", "new.example") },
 		},
 		"in the DNS": {
-			func(_ *house, r *renamed) { r.set("smart.example", "nobody.example") },
-			func(_ *house, r *renamed) { r.set("smart.example", "new.example") },
+			func(_ *testNode, r *renamed) { r.set("smart.example", "nobody.example") },
+			func(_ *testNode, r *renamed) { r.set("smart.example", "new.example") },
 		},
 		"and the DNS too": {
-			func(_ *house, r *renamed) { r.set("smart.example", "") },
-			func(_ *house, r *renamed) { r.set("smart.example", "new.example") },
+			func(_ *testNode, r *renamed) { r.set("smart.example", "") },
+			func(_ *testNode, r *renamed) { r.set("smart.example", "new.example") },
 		},
 		"by another name": {
-			func(_ *house, r *renamed) { r.set("smart.example", "old.example") },
-			func(h *house, r *renamed) {
+			func(_ *testNode, r *renamed) { r.set("smart.example", "old.example") },
+			func(h *testNode, r *renamed) {
 				h.rules(func(rules *Rules) { rules.Router = smart(h.t.(*testing.T), r, "new.example") })
 			},
 		},
@@ -96,7 +96,7 @@ func TestMailGoesWhenItsHostIsBack(t *testing.T) {
 			t.Run(fmt.Sprint(name, ", restarted ", restarted), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					h := open(t, func(o *Options) { o.Rules.Retry = every(t, 2*time.Hour, 96*time.Hour) })
-					names := &renamed{world: h.world, names: map[string]string{"smart.example": "new.example"}}
+					names := &renamed{testNet: h.testNet, names: map[string]string{"smart.example": "new.example"}}
 					h.rules(func(r *Rules) { r.Router = smart(t, names, "smart.example") })
 					h.remote("old.example").refuse = true
 					there := h.remote("new.example")
@@ -122,7 +122,7 @@ func TestMailGoesWhenItsHostIsBack(t *testing.T) {
 }
 
 // An operator's retry connects at once, even to a host that is known to be down.
-func TestRetryTries(t *testing.T) {
+func TestOperatorRetryIgnoresBackoff(t *testing.T) {
 	for _, away := range []time.Duration{time.Minute, time.Hour} {
 		for _, all := range []bool{false, true} {
 			t.Run(fmt.Sprint(away, ", all ", all), func(t *testing.T) {
@@ -146,10 +146,10 @@ func TestRetryTries(t *testing.T) {
 							t.Fatal(err)
 						}
 					}
-					before := a.knocks()
+					before := a.refusedConnections()
 					retry()
 					time.Sleep(time.Second)
-					if a.knocks() == before {
+					if a.refusedConnections() == before {
 						t.Error("the retry caused no connection attempt")
 					}
 					a.change(func(r *remote) { r.refuse = false })
@@ -167,7 +167,7 @@ func TestRetryTries(t *testing.T) {
 
 // lateNames is a testNet whose MX lookups can be made slow.
 type lateNames struct {
-	*world
+	*testNet
 	slow atomic.Bool
 }
 
@@ -175,14 +175,14 @@ func (s *lateNames) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.
 	if s.slow.Load() {
 		time.Sleep(3 * time.Second)
 	}
-	return s.world.LookupMX(ctx, domain)
+	return s.testNet.LookupMX(ctx, domain)
 }
 
 // If a domain's DNS is slow, new mail does not wait until the whole backlog has been routed.
-func TestNewMailIsRoutedBesideABacklog(t *testing.T) {
+func TestNewMailIsRoutedAheadOfBacklog(t *testing.T) {
 	const many = 1000
 	synctest.Test(t, func(t *testing.T) {
-		names := &lateNames{world: &world{remotes: map[string]*remote{}}}
+		names := &lateNames{testNet: &testNet{remotes: map[string]*remote{}}}
 		h := open(t, func(o *Options) {
 			router, err := route.New(route.Options{Hostname: "us.example", Resolver: names, Routers: []route.Router{{Name: "internet", MX: true}}})
 			if err != nil {
@@ -212,7 +212,7 @@ func TestNewMailIsRoutedBesideABacklog(t *testing.T) {
 			to := fmt.Sprint("new", i, "@a.example")
 			h.submit(nil, to)
 			h.waitFor("the new message", func() bool {
-				return slices.ContainsFunc(a.got(), func(l letter) bool { return strings.Contains(l.to[0], to) })
+				return slices.ContainsFunc(a.got(), func(l receivedMessage) bool { return strings.Contains(l.to[0], to) })
 			})
 			if took, n := time.Since(began), len(a.got()); took > 10*time.Second {
 				t.Errorf("new message %d took %v, with %d delivered; want at most 10s", i, took, n)
@@ -251,9 +251,9 @@ func TestResumedMailIsTried(t *testing.T) {
 
 // smartHostDown queues messages for a smarthost that refuses connections, with a retry interval far longer
 // than the test. The active queue holds 100 of them.
-func smartHostAway(t *testing.T, messages int, away time.Duration) (*house, *remote, []mail.MessageID) {
+func smartHostDown(t *testing.T, messages int, away time.Duration) (*testNode, *remote, []mail.MessageID) {
 	h := open(t, func(o *Options) { o.Rules.Retry, o.Limits.Window = every(t, 2*time.Hour, 96*time.Hour), 400 })
-	h.rules(func(r *Rules) { r.Router = smart(t, h.world, "smart.example") })
+	h.rules(func(r *Rules) { r.Router = smart(t, h.testNet, "smart.example") })
 	there := h.remote("smart.example")
 	there.refuse = true
 	var ids []mail.MessageID
@@ -266,12 +266,12 @@ func smartHostAway(t *testing.T, messages int, away time.Duration) (*house, *rem
 
 // Mail that was held while its host recovered is delivered as soon as it is released, and does not delay other
 // mail.
-func TestHeldMailGoesWhenItsHostIsBack(t *testing.T) {
+func TestReleasedMailIsDeliveredToRecoveredHost(t *testing.T) {
 	const many = 6
 	for _, free := range []int{0, many - 1} {
 		t.Run(fmt.Sprint("all but ", free), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h, there, ids := smartHostAway(t, many, 20*time.Minute)
+				h, there, ids := smartHostDown(t, many, 20*time.Minute)
 				held := slices.Delete(ids, free, free+1)
 				act := func(a queue.Act) {
 					for _, id := range held {
@@ -300,7 +300,7 @@ func TestHeldMailGoesWhenItsHostIsBack(t *testing.T) {
 
 // A message that arrives after its host has recovered, but before the relay has noticed, does not wait behind
 // the backlog.
-func TestMailRightAfterTheReturnGoesFirst(t *testing.T) {
+func TestNewMailAfterRecoveryOvertakesBacklog(t *testing.T) {
 	for _, away := range []time.Duration{time.Minute, 20 * time.Minute} { // the backlog is still due, or already deferred
 		t.Run(away.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { testMailAfterTheReturn(t, away) })
@@ -310,7 +310,7 @@ func TestMailRightAfterTheReturnGoesFirst(t *testing.T) {
 
 func testMailAfterTheReturn(t *testing.T, away time.Duration) {
 	const many = 200
-	h, there, _ := smartHostAway(t, many, away)
+	h, there, _ := smartHostDown(t, many, away)
 	there.change(func(r *remote) {
 		r.refuse = false
 		r.reply = func(line string) string {
@@ -323,7 +323,7 @@ func testMailAfterTheReturn(t *testing.T, away time.Duration) {
 	began := time.Now()
 	h.submit(nil, "new@a.example")
 	h.waitFor("the new message", func() bool {
-		return slices.ContainsFunc(there.got(), func(l letter) bool { return strings.Contains(l.to[0], "new@") })
+		return slices.ContainsFunc(there.got(), func(l receivedMessage) bool { return strings.Contains(l.to[0], "new@") })
 	})
 	if took, n := time.Since(began), len(there.got()); took > 5*time.Second || n > many/4 {
 		t.Errorf("the new message took %v, with %d delivered; want at most 5s and a quarter of the backlog", took, n)

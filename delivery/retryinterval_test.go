@@ -29,12 +29,12 @@ func TestShortIntervalsAreKept(t *testing.T) {
 						h.submit(func(s *queue.Submission) { s.Envelope.From = address("other@us.example") }, "y@a.example")
 					}
 					time.Sleep(30*time.Minute - time.Duration(crowd)*7*time.Second)
-					tries := strings.Count(h.story(id), "deferred")
+					tries := strings.Count(h.history(id), "deferred")
 					if verb == "connection" { // one attempt serves all waiting messages
 						a.change(func(r *remote) { tries = r.refused })
 					}
 					if tries < 29 || tries > 31+crowd {
-						t.Errorf("%d attempts in 30 minutes with %d other messages, want about 30; history: %s", tries, crowd, h.story(id))
+						t.Errorf("%d attempts in 30 minutes with %d other messages, want about 30; history: %s", tries, crowd, h.history(id))
 					}
 				})
 			})

@@ -11,15 +11,15 @@ import (
 )
 
 // twoHosts routes all mail to one destination with two hosts.
-func (h *house) twoHosts() (first, second *remote) {
+func (h *testNode) twoHosts() (first, second *remote) {
 	h.rules(func(r *Rules) {
-		r.Router = table(h.t, h.world, route.Router{Name: "two", Hosts: [][]string{{"first.example"}, {"second.example"}}})
+		r.Router = table(h.t, h.testNet, route.Router{Name: "two", Hosts: [][]string{{"first.example"}, {"second.example"}}})
 	})
 	return h.remote("first.example"), h.remote("second.example")
 }
 
 // If a host limits the messages per session, the rest follow at once in a new session.
-func TestASessionMayCarryTooMuch(t *testing.T) {
+func TestSessionMessageLimitOpensNewSession(t *testing.T) {
 	for name, answer := range map[string]string{
 		"MAIL":          "452 4.4.5 enough for one session",
 		"MAIL, by name": "451 4.7.1 maximum number of messages per connection reached",
@@ -59,7 +59,7 @@ func TestASessionMayCarryTooMuch(t *testing.T) {
 
 // A host that reports too many connections in mid-session gets fewer connections, and all mail without retry
 // delays.
-func TestAHostTakesFewerConnections(t *testing.T) {
+func TestConnectionLimitReplyReducesConcurrency(t *testing.T) {
 	for verb, answer := range map[string]string{
 		"MAIL": "432 4.3.2 Concurrent connections limit exceeded",
 		"DATA": "432 4.3.2 Concurrent connections limit exceeded",
@@ -99,7 +99,7 @@ func TestAHostTakesFewerConnections(t *testing.T) {
 
 // A rate limit reply slows delivery to the destination until it accepts mail again, and its other hosts are
 // not tried.
-func TestASiteThatIsAskedTooFast(t *testing.T) {
+func TestRateLimitReplySlowsDestination(t *testing.T) {
 	for name, c := range map[string]struct{ verb, answer string }{
 		"greeting": {"", "421 4.7.0 [TSS04] Messages temporarily deferred due to unexpected volume"},
 		"MAIL":     {"MAIL", "421 4.7.0 [TSS04] Messages temporarily deferred due to unexpected volume"},
@@ -142,7 +142,7 @@ func TestASiteThatIsAskedTooFast(t *testing.T) {
 }
 
 // A full mailbox is retried later, unlike a recipient that exceeds the per-transaction limit.
-func TestAFullMailboxAmongOthers(t *testing.T) {
+func TestFullMailboxIsNotRetriedAtOnce(t *testing.T) {
 	for answer, later := range map[string]bool{
 		"452 4.2.2 The recipient's inbox is out of storage space.": true,
 		"452 mailbox full": true, "452 4.3.1 no room": true,

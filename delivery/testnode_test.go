@@ -31,9 +31,9 @@ import (
 )
 
 // testNode is a single-node relay without an SMTP server, connected to in-memory hosts.
-type house struct {
+type testNode struct {
 	*queue.Queue
-	*world
+	*testNet
 	t        testing.TB
 	delivery *Deliverer
 	stop     func()
@@ -42,34 +42,34 @@ type house struct {
 }
 
 // now returns the node's wall clock time.
-func (h *house) now() time.Time { return time.Now().Add(time.Duration(h.jumped.Load())) }
+func (h *testNode) now() time.Time { return time.Now().Add(time.Duration(h.jumped.Load())) }
 
 // open starts a testNode. change, if non-nil, modifies its options.
-func open(t testing.TB, change func(*Options)) *house {
+func open(t testing.TB, change func(*Options)) *testNode {
 	t.Helper()
 	return openLogged(t, slog.New(slog.NewTextHandler(t.Output(), nil)), change)
 }
 
 // openLogged is like open, but logs to log.
-func openLogged(t testing.TB, log *slog.Logger, change func(*Options)) *house {
+func openLogged(t testing.TB, log *slog.Logger, change func(*Options)) *testNode {
 	t.Helper()
 	node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &house{t: t, world: &world{remotes: map[string]*remote{}}}
+	h := &testNode{t: t, testNet: &testNet{remotes: map[string]*remote{}}}
 	h.Queue = queue.New(node, queue.Options{Log: log, SpoolDir: t.TempDir(), Now: h.now})
 	o := Options{
 		Process: h.Process(),
 		Queue:   h.Queue,
 		Now:     h.now,
 		Rules: Rules{
-			Router: table(t, h.world, route.Router{Name: "internet", MX: true}),
+			Router: table(t, h.testNet, route.Router{Name: "internet", MX: true}),
 			Retry:  every(t, 15*time.Minute, 96*time.Hour),
 			DSN:    &dsn.Builder{Hostname: "us.example"},
 		},
 		Sites: site.Options{
-			SMTP: smtpc.Options{Hostname: "us.example"}, Dial: h.world.dial,
+			SMTP: smtpc.Options{Hostname: "us.example"}, Dial: h.testNet.dial,
 		},
 		Log: log,
 	}
@@ -120,7 +120,7 @@ func openLogged(t testing.TB, log *slog.Logger, change func(*Options)) *house {
 }
 
 // table returns a routing table that resolves names in w.
-func table(t testing.TB, w *world, routers ...route.Router) *route.Table {
+func table(t testing.TB, w *testNet, routers ...route.Router) *route.Table {
 	t.Helper()
 	table, err := route.New(route.Options{Hostname: "us.example", Resolver: w, Routers: routers})
 	if err != nil {
@@ -130,7 +130,7 @@ func table(t testing.TB, w *world, routers ...route.Router) *route.Table {
 }
 
 // rules applies change to a copy of the current rules and installs it.
-func (h *house) rules(change func(*Rules)) {
+func (h *testNode) rules(change func(*Rules)) {
 	r := *h.delivery.rules.Load()
 	change(&r)
 	h.delivery.SetRules(r)
@@ -161,13 +161,13 @@ func address(s string) mail.Address {
 }
 
 // submit queues a test message from sender@sender.example. change, if non-nil, modifies the submission.
-func (h *house) submit(change func(*queue.Submission), to ...string) mail.MessageID {
+func (h *testNode) submit(change func(*queue.Submission), to ...string) mail.MessageID {
 	h.t.Helper()
 	return h.submitContent("Subject: test\r\n\r\n.dot\r\n", change, to...)
 }
 
 // submitContent is like submit, with the given content.
-func (h *house) submitContent(content string, change func(*queue.Submission), to ...string) mail.MessageID {
+func (h *testNode) submitContent(content string, change func(*queue.Submission), to ...string) mail.MessageID {
 	h.t.Helper()
 	s := queue.Submission{Envelope: mail.Envelope{From: address("sender@sender.example")}}
 	for _, r := range to {
@@ -197,7 +197,7 @@ func (h *house) submitContent(content string, change func(*queue.Submission), to
 }
 
 // waitFor waits until f returns true, for up to a day of virtual time.
-func (h *house) waitFor(what string, f func() bool) {
+func (h *testNode) waitFor(what string, f func() bool) {
 	h.t.Helper()
 	late := time.After(24 * time.Hour)
 	for wait := time.Millisecond; !f(); wait = min(2*wait, 10*time.Second) {
@@ -210,7 +210,7 @@ func (h *house) waitFor(what string, f func() bool) {
 }
 
 // waitEmpty waits until the queue is empty.
-func (h *house) waitEmpty() {
+func (h *testNode) waitEmpty() {
 	h.t.Helper()
 	h.waitFor("the queue is empty", func() bool {
 		totals, err := h.Count(h.t.Context())
@@ -219,7 +219,7 @@ func (h *house) waitEmpty() {
 }
 
 // history returns a one-line summary of a message's events.
-func (h *house) story(id mail.MessageID) string {
+func (h *testNode) history(id mail.MessageID) string {
 	h.t.Helper()
 	_, records, err := h.Show(h.t.Context(), id)
 	if err != nil {
@@ -256,7 +256,7 @@ func (h *house) story(id mail.MessageID) string {
 }
 
 // testNet is a fake resolver and network with one host per domain.
-type world struct {
+type testNet struct {
 	mu      sync.Mutex
 	remotes map[string]*remote
 	order   []string
@@ -270,7 +270,7 @@ type remote struct {
 	// refuse rejects connections. silent accepts them but never responds.
 	refuse, silent bool
 	// maxConns limits concurrent connections; 0 means no limit.
-	most int
+	maxConns int
 	// ehlo are the extensions; nil means PIPELINING and 8BITMIME.
 	ehlo []string
 	// reply may override the response to a command, the greeting ("") or the end of DATA ("."). "close"
@@ -279,20 +279,20 @@ type remote struct {
 	// toMail, if set, returns the reply to MAIL for the EHLO name.
 	toMail func(helo string) string
 
-	letters               []letter
+	received              []receivedMessage
 	connections, together int
 	refused               int
 	conns                 []net.Conn
 }
 
-type letter struct {
+type receivedMessage struct {
 	from    string
 	to      []string
 	content string
 }
 
 // remote returns the server for a domain, creating it if needed.
-func (w *world) remote(domain string) *remote {
+func (w *testNet) remote(domain string) *remote {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r := w.remotes[domain]
@@ -305,7 +305,7 @@ func (w *world) remote(domain string) *remote {
 }
 
 // LookupMX returns the domain itself as its MX, unless exchangers overrides it.
-func (w *world) LookupMX(_ context.Context, domain string) ([]dns.MX, dns.Origin, error) {
+func (w *testNet) LookupMX(_ context.Context, domain string) ([]dns.MX, dns.Origin, error) {
 	var list []dns.MX
 	for i, host := range w.exchangers[domain] {
 		list = append(list, dns.MX{Host: host, Preference: uint16(i)})
@@ -317,12 +317,12 @@ func (w *world) LookupMX(_ context.Context, domain string) ([]dns.MX, dns.Origin
 }
 
 // LookupSRV always returns ErrNoData.
-func (w *world) LookupSRV(context.Context, string) ([]dns.SRV, dns.Origin, error) {
+func (w *testNet) LookupSRV(context.Context, string) ([]dns.SRV, dns.Origin, error) {
 	return nil, dns.Origin{}, dns.ErrNoData
 }
 
 // LookupHost resolves the domains that have a remote.
-func (w *world) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Origin, error) {
+func (w *testNet) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Origin, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	i := slices.Index(w.order, name)
@@ -333,12 +333,12 @@ func (w *world) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Or
 }
 
 // LookupNamed implements route.Resolver.
-func (w *world) LookupNamed(ctx context.Context, name string) (dns.Named, error) {
+func (w *testNet) LookupNamed(ctx context.Context, name string) (dns.Named, error) {
 	addrs, _, err := w.LookupHost(ctx, name)
 	return dns.Named{Name: name, Addrs: addrs}, err
 }
 
-func (w *world) dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
+func (w *testNet) dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 	w.mu.Lock()
 	r := w.remotes[w.order[addr.Addr().As4()[3]-1]]
 	w.mu.Unlock()
@@ -355,7 +355,7 @@ func (w *world) dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error)
 	switch {
 	case r.silent:
 		go func() { _, _ = io.Copy(io.Discard, server) }()
-	case r.most > 0 && r.together > r.most:
+	case r.maxConns > 0 && r.together > r.maxConns:
 		r.together--
 		go func() {
 			_, _ = io.WriteString(server, "421 too many connections\r\n")
@@ -375,7 +375,7 @@ func (r *remote) serve(c net.Conn) {
 		r.mu.Unlock()
 	}()
 	in := bufio.NewReader(c)
-	var l letter
+	var l receivedMessage
 	var lmtp bool // LMTP replies per recipient; reply is called with ". ADDRESS"
 	var refused bool
 	var helo string
@@ -419,7 +419,7 @@ func (r *remote) serve(c net.Conn) {
 				return
 			}
 		case "MAIL":
-			l = letter{from: line}
+			l = receivedMessage{from: line}
 			yes := "250 2.1.0 ok"
 			if r.toMail != nil {
 				yes = r.toMail(helo)
@@ -477,7 +477,7 @@ func (r *remote) serve(c net.Conn) {
 }
 
 // content reads the message data and records the message, whatever the reply will be.
-func (r *remote) content(in *bufio.Reader, l *letter) bool {
+func (r *remote) content(in *bufio.Reader, l *receivedMessage) bool {
 	var b strings.Builder
 	for {
 		line, err := in.ReadString('\n')
@@ -492,15 +492,15 @@ func (r *remote) content(in *bufio.Reader, l *letter) bool {
 	l.content = b.String()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.letters = append(r.letters, *l)
+	r.received = append(r.received, *l)
 	return true
 }
 
 // got returns the messages received so far.
-func (r *remote) got() []letter {
+func (r *remote) got() []receivedMessage {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Clone(r.letters)
+	return slices.Clone(r.received)
 }
 
 // change calls f with the server locked.

@@ -42,7 +42,7 @@ func (p *trap) Send(_ context.Context, m *transport.Message) (transport.Result, 
 }
 
 // A panic while delivering one message does not stop the others.
-func TestAFaultInADelivery(t *testing.T) {
+func TestPanicInDeliveryAffectsOneMessage(t *testing.T) {
 	for name, c := range map[string]struct {
 		looked bool
 		times  int32
@@ -54,7 +54,7 @@ func TestAFaultInADelivery(t *testing.T) {
 				h := open(t, nil)
 				h.rules(func(r *Rules) {
 					r.Transports = map[string]site.Transport{"trap": {Local: p}}
-					r.Router = table(t, h.world,
+					r.Router = table(t, h.testNet,
 						route.Router{Name: "trap", If: condition(t, `rcpt.domain == "trap.example"`), Accept: "trap"},
 						route.Router{Name: "internet", MX: true})
 				})
@@ -66,7 +66,7 @@ func TestAFaultInADelivery(t *testing.T) {
 				if c.looked {
 					want = "accepted claimed[0] doubted[0]"
 				}
-				h.waitFor("the outcome", func() bool { return strings.HasPrefix(h.story(id), want) })
+				h.waitFor("the outcome", func() bool { return strings.HasPrefix(h.history(id), want) })
 			})
 		})
 	}
@@ -74,39 +74,39 @@ func TestAFaultInADelivery(t *testing.T) {
 
 // trapped is a resolver that panics once.
 type trapped struct {
-	*world
+	*testNet
 	once sync.Once
 }
 
 func (p *trapped) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.Origin, error) {
 	p.once.Do(func() { panic("a trap") })
-	return p.world.LookupMX(ctx, domain)
+	return p.testNet.LookupMX(ctx, domain)
 }
 
 // After a panic in routing, the recipient is deferred as after a failed attempt.
-func TestAFaultInRouting(t *testing.T) {
+func TestPanicInRoutingDefersRecipient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
 			var err error
-			r.Router, err = route.New(route.Options{Hostname: "us.example", Resolver: &trapped{world: h.world}, Routers: []route.Router{{Name: "internet", MX: true}}})
+			r.Router, err = route.New(route.Options{Hostname: "us.example", Resolver: &trapped{testNet: h.testNet}, Routers: []route.Router{{Name: "internet", MX: true}}})
 			if err != nil {
 				t.Fatal(err)
 			}
 		})
 		a := h.remote("a.example")
 		id := h.submit(nil, "1@a.example")
-		h.waitFor("the outcome", func() bool { return strings.HasPrefix(h.story(id), "accepted deferred[0]") })
+		h.waitFor("the outcome", func() bool { return strings.HasPrefix(h.history(id), "accepted deferred[0]") })
 		h.waitEmpty()
 		if len(a.got()) != 1 {
-			t.Errorf("want one delivery after the retry; history: %s", h.story(id))
+			t.Errorf("want one delivery after the retry; history: %s", h.history(id))
 		}
 	})
 }
 
 // If recording the outcome panics, the message is marked in doubt and held, because it may have been
 // delivered.
-func TestAFaultInRecording(t *testing.T) {
+func TestPanicInRecordingHoldsMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) { r.DSN = nil }) // building a DSN will panic
@@ -117,7 +117,7 @@ func TestAFaultInRecording(t *testing.T) {
 			m, _, err := h.Queue.Show(context.Background(), id)
 			return err == nil && m != nil && m.Held
 		})
-		if story := h.story(id); !strings.HasSuffix(story, " doubted[0] held") {
+		if story := h.history(id); !strings.HasSuffix(story, " doubted[0] held") {
 			t.Errorf("history = %q, want it to end with doubted[0] held", story)
 		}
 	})

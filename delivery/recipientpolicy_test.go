@@ -16,7 +16,7 @@ import (
 // Each recipient gets its own header changes. Recipients that differ only in variables share a transaction
 // unless the transport uses them. A recipient held by a rule waits for an operator, even when the relay lifts
 // its own hold.
-func TestTreatedRecipients(t *testing.T) {
+func TestPerRecipientPolicyActions(t *testing.T) {
 	for name, test := range map[string]struct {
 		vars func(string) bool
 		want []string

@@ -17,7 +17,7 @@ import (
 )
 
 // suspend adds a suspension and waits until delivery has seen it.
-func (h *house) suspend(s suspension.Subject, name string) {
+func (h *testNode) suspend(s suspension.Subject, name string) {
 	h.t.Helper()
 	if err := h.NoteBy(h.t.Context(), queue.Note{Key: suspension.Key(s, name), By: "op", Why: "test"}); err != nil {
 		h.t.Fatal(err)
@@ -25,7 +25,7 @@ func (h *house) suspend(s suspension.Subject, name string) {
 	time.Sleep(time.Second) // of virtual time
 }
 
-func (h *house) resume(s suspension.Subject, name string) {
+func (h *testNode) resume(s suspension.Subject, name string) {
 	h.t.Helper()
 	if err := h.Unnote(h.t.Context(), suspension.Key(s, name), "op", "test"); err != nil {
 		h.t.Fatal(err)
@@ -34,7 +34,7 @@ func (h *house) resume(s suspension.Subject, name string) {
 
 // Suspended mail is not claimed, and is delivered when the suspension ends without using up a retry step.
 // Other mail is unaffected.
-func TestWhatIsSuspendedWaits(t *testing.T) {
+func TestSuspendedMailWaitsUntilResumed(t *testing.T) {
 	tests := []struct {
 		subject suspension.Subject
 		name    string
@@ -60,7 +60,7 @@ func TestWhatIsSuspendedWaits(t *testing.T) {
 				h.submit(func(s *queue.Submission) { s.Envelope.From = address("other@other.example") }, "1@b.example")
 				h.waitFor("other mail goes", func() bool { return len(b.got()) == 1 })
 				time.Sleep(30 * time.Second) // virtual time; several sweeps pass
-				if story := h.story(id); story != "accepted" || len(a.got()) != before {
+				if story := h.history(id); story != "accepted" || len(a.got()) != before {
 					t.Fatalf("history = %s with %d messages delivered, want no activity during the suspension", story, len(a.got()))
 				}
 				why, _ := h.delivery.Explain(id)
@@ -73,7 +73,7 @@ func TestWhatIsSuspendedWaits(t *testing.T) {
 				if waited := time.Since(began); waited > 2*time.Second {
 					t.Errorf("delivery after the resume took %v, want at most 2s", waited)
 				}
-				if story := h.story(id); strings.Contains(story, "deferred") || strings.Contains(story, "returned") {
+				if story := h.history(id); strings.Contains(story, "deferred") || strings.Contains(story, "returned") {
 					t.Errorf("history = %q, want no deferral or return", story)
 				}
 			})
@@ -82,7 +82,7 @@ func TestWhatIsSuspendedWaits(t *testing.T) {
 }
 
 // siteOf delivers a message and returns the name of a host of its destination.
-func siteOf(h *house, to string) string {
+func siteOf(h *testNode, to string) string {
 	h.submit(nil, to)
 	h.waitEmpty()
 	for _, s := range h.delivery.sites.All() {
@@ -95,7 +95,7 @@ func siteOf(h *house, to string) string {
 }
 
 // A suspended recipient does not delay the message's other recipients.
-func TestOthersOfAMessageGo(t *testing.T) {
+func TestSuspendedRecipientDoesNotDelayOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		a, b := h.remote("a.example"), h.remote("b.example")
@@ -111,7 +111,7 @@ func TestOthersOfAMessageGo(t *testing.T) {
 }
 
 // A reply that matches a destination's pattern triggers the configured action for the configured time.
-func TestAnswersTeach(t *testing.T) {
+func TestMatchingReplySuspendsDestination(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
@@ -140,7 +140,7 @@ func TestAnswersTeach(t *testing.T) {
 		if took := time.Since(began); took < time.Hour || took > 2*time.Hour {
 			t.Errorf("the queue emptied after %v, want 1 to 2 hours", took)
 		}
-		if story := h.story(second); strings.Contains(story, "deferred") {
+		if story := h.history(second); strings.Contains(story, "deferred") {
 			t.Errorf("history = %q, want no deferral", story)
 		}
 	})
@@ -148,7 +148,7 @@ func TestAnswersTeach(t *testing.T) {
 
 // A matching reply moves the destination's mail, including queued mail, to another pool for the configured
 // time. Other destinations keep their pool.
-func TestAnswersChangeThePool(t *testing.T) {
+func TestMatchingReplySwitchesPool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env, err := policy.NewEnv(nil, nil)
 		if err != nil {
@@ -161,7 +161,7 @@ func TestAnswersChangeThePool(t *testing.T) {
 		one := func(helo string) egress.Pool {
 			return egress.Pool{Addresses: []egress.Address{{Name: helo, Helo: helo}}}
 		}
-		h := leavingBy(t, &egress.Settings{Pool: pool, Pools: map[string]egress.Pool{
+		h := openWithEgress(t, &egress.Settings{Pool: pool, Pools: map[string]egress.Pool{
 			"usual": one("usual.us.example"), "reserve": one("reserve.us.example"),
 		}}, nil)
 		h.rules(func(r *Rules) {
