@@ -43,11 +43,11 @@ func TestParseAddress(t *testing.T) {
 	for _, tt := range tests {
 		a, err := ParseAddress(tt.in)
 		if err != nil {
-			t.Errorf("%q: %v", tt.in, err)
+			t.Errorf("ParseAddress(%q): %v", tt.in, err)
 			continue
 		}
 		if a.Local != tt.local || a.Domain != tt.domain {
-			t.Errorf("%q: got %q and %q", tt.in, a.Local, a.Domain)
+			t.Errorf("ParseAddress(%q) = %q, %q, want %q, %q", tt.in, a.Local, a.Domain, tt.local, tt.domain)
 		}
 		out := tt.out
 		if out == "" {
@@ -73,7 +73,7 @@ func TestParseAddressRefuses(t *testing.T) {
 		"a@" + strings.Repeat("b23456789.", 26) + "org",
 	} {
 		if a, err := ParseAddress(in); !errors.Is(err, ErrBadAddress) {
-			t.Errorf("%q: got %+v, %v", in, a, err)
+			t.Errorf("ParseAddress(%q) = %+v, %v, want ErrBadAddress", in, a, err)
 		}
 	}
 }
@@ -98,27 +98,26 @@ func TestAddressForms(t *testing.T) {
 			t.Fatal(err)
 		}
 		if a.Key() != tt.key || a.ASCII() != tt.ascii || a.IsNull() {
-			t.Errorf("%q: key %q, ASCII %v", tt.in, a.Key(), a.ASCII())
+			t.Errorf("%q: Key() = %q, ASCII() = %v, want %q, %v", tt.in, a.Key(), a.ASCII(), tt.key, tt.ascii)
 		}
 		if host, err := a.HostName(); host != tt.host || (err == nil) == (tt.host == "") {
-			t.Errorf("%q: host name %q, %v", tt.in, host, err)
+			t.Errorf("%q: HostName() = %q, %v, want %q", tt.in, host, err, tt.host)
 		}
 		ip, ok := a.Literal()
 		if ok != (tt.literal != "") || ok && ip.String() != tt.literal {
-			t.Errorf("%q: literal %v", tt.in, ip)
+			t.Errorf("%q: Literal() = %v, want %q", tt.in, ip, tt.literal)
 		}
 	}
 }
 
-// TestInASCII: an address goes without SMTPUTF8 where its domain can be named in
-// ASCII.
+// An address needs no SMTPUTF8 if only its domain is non-ASCII.
 func TestInASCII(t *testing.T) {
 	for in, want := range map[string]string{
 		"a@x.org": "a@x.org", "a@b\u00fccher.example": "a@xn--bcher-kva.example",
 		"\u00f6@b\u00fccher.example": "\u00f6@b\u00fccher.example", "a@[192.0.2.1]": "a@[192.0.2.1]",
 	} {
 		if a, err := ParseAddress(in); err != nil || a.InASCII().String() != want {
-			t.Errorf("%s: %s, %v", in, a.InASCII(), err)
+			t.Errorf("%s: InASCII() = %s, parse error %v, want %s", in, a.InASCII(), err, want)
 		}
 	}
 }
@@ -126,7 +125,7 @@ func TestInASCII(t *testing.T) {
 func TestHostNameRefusesWhatIDNARefuses(t *testing.T) {
 	for _, domain := range []string{"xn--a", "a\u200cb.example"} {
 		if host, err := (Address{Local: "a", Domain: domain}).HostName(); !errors.Is(err, ErrBadAddress) {
-			t.Errorf("%q: got %q, %v", domain, host, err)
+			t.Errorf("%q: HostName() = %q, %v, want ErrBadAddress", domain, host, err)
 		}
 	}
 }

@@ -16,7 +16,7 @@ func TestHeaderEditLines(t *testing.T) {
 		{HeaderEdit{Cut: 9, Was: "Subject", Put: "Subject: x\r\n"}, []string{"-Subject", "+Subject: x"}},
 	} {
 		if got := x.edit.Lines(); !slices.Equal(got, x.want) {
-			t.Errorf("%+v: %q", x.edit, got)
+			t.Errorf("%+v: Lines() = %q, want %q", x.edit, got, x.want)
 		}
 	}
 }

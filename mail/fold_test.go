@@ -2,7 +2,7 @@ package mail
 
 import "testing"
 
-// TestFold: what means the same address or domain is the same text.
+// All spellings of an address or domain fold to the same string.
 func TestFold(t *testing.T) {
 	for want, spellings := range map[string][]string{
 		"":                          {"", " ", "<>"},
@@ -12,26 +12,26 @@ func TestFold(t *testing.T) {
 		"jörg@x.example":            {"Jörg@X.example", "jo\u0308rg@x.example"},
 		`"a b"@x.example`:           {`"A b"@x.example`},
 		"[ipv6:2001:db8::1]":        {"[IPv6:2001:DB8::1]"},
-		"a\u200cb.example":          {"a\u200cb.example"}, // no name of the DNS
+		"a\u200cb.example":          {"a\u200cb.example"}, // not a valid DNS name
 	} {
 		for _, s := range spellings {
 			if got := Fold(s); got != want || Fold(got) != got {
-				t.Errorf("%q: %q, want %q", s, got, want)
+				t.Errorf("Fold(%q) = %q, want %q", s, got, want)
 			}
 		}
 	}
 }
 
-// TestMisspelt: what can fit nobody is told.
+// Misspelt reports strings that cannot match any address or domain.
 func TestMisspelt(t *testing.T) {
 	for _, s := range []string{"", "corp.example, branch.example", "“corp.example”", "'corp.example'", "two words", "a\u200bb.example", "a@b@c", "<a@b.example"} {
 		if wrong := Misspelt(s) != ""; wrong != (s != "<a@b.example") {
-			t.Errorf("%q: %q", s, Misspelt(s))
+			t.Errorf("Misspelt(%q) = %q, want a reason unless only the closing bracket is missing", s, Misspelt(s))
 		}
 	}
 	for _, s := range []string{"corp.example", "@corp.example", "corp.example\u00a0", "*.corp.example", ".corp.example", `"a b"@corp.example`, "bücher.example", "host", "o'neill@x.example", "10.0.0.1"} {
 		if why := Misspelt(s); why != "" {
-			t.Errorf("%q: %s", s, why)
+			t.Errorf("Misspelt(%q) = %s, want no reason", s, why)
 		}
 	}
 }
@@ -41,7 +41,7 @@ func FuzzFold(f *testing.F) {
 	f.Add("..")
 	f.Fuzz(func(t *testing.T, s string) {
 		if a, err := ParseAddress(s); err == nil && Fold(a.String()) != Fold(a.Key()) {
-			t.Errorf("%q: %q and %q", s, Fold(a.String()), Fold(a.Key()))
+			t.Errorf("%q: Fold(String()) = %q, Fold(Key()) = %q, want them equal", s, Fold(a.String()), Fold(a.Key()))
 		}
 	})
 }

@@ -11,14 +11,14 @@ func TestHandlingAdds(t *testing.T) {
 	both := list.And(Handling{Add: []string{"X-B: 2"}, Remove: []string{"X-*"}, Vars: Vars{{"b", "2"}}})
 	want := Handling{Errors: &owner, Add: []string{"List-Id: <a>", "X-B: 2"}, Remove: []string{"DKIM-Signature", "X-*"}, Data: "list", Vars: Vars{{"a", "1"}, {"b", "2"}}}
 	if !reflect.DeepEqual(both, want) {
-		t.Errorf("got %+v", both)
+		t.Errorf("And() = %+v, want %+v", both, want)
 	}
 	if len(list.Add) != 1 {
-		t.Errorf("the first was changed: %+v", list)
+		t.Errorf("And() modified its receiver: %+v", list)
 	}
 	nobody := list.And(Handling{Errors: &Address{}, Data: "new"})
 	if !nobody.Errors.IsNull() || nobody.Data != "new" {
-		t.Errorf("a later router does not count: %+v", nobody)
+		t.Errorf("And() = %+v, want the later Errors and Data", nobody)
 	}
 }
 
@@ -36,10 +36,10 @@ func TestHandlingKeys(t *testing.T) {
 		keys[h.Key()] = i
 	}
 	if (Handling{Errors: &a}).Key() != (Handling{Errors: &same}).Key() {
-		t.Error("two that say the same have different keys")
+		t.Error("equal settings have different keys")
 	}
 	if (Handling{}).Key() != "" || !(Handling{}).IsZero() {
-		t.Error("nothing said has a key")
+		t.Error("the zero Handling must have an empty Key() and be IsZero()")
 	}
 }
 
@@ -55,7 +55,7 @@ func TestReturnPath(t *testing.T) {
 		{Handling{Errors: &owner}, Address{}, Address{}},
 	} {
 		if got := test.h.ReturnPath(test.sender); got != test.want {
-			t.Errorf("%+v of %v: got %v, want %v", test.h, test.sender, got, test.want)
+			t.Errorf("%+v: ReturnPath(%v) = %v, want %v", test.h, test.sender, got, test.want)
 		}
 	}
 }

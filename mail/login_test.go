@@ -2,7 +2,7 @@ package mail
 
 import "testing"
 
-// A login has one name, however its owner writes it.
+// All spellings of a user name fold to the same string.
 func TestFoldLogin(t *testing.T) {
 	for name, want := range map[string]string{
 		"Bob": "bob", " bob ": "bob", "bob@": "bob", "ｂｏｂ": "bob", "b\u00adob": "bob", "bob\u200b": "bob", "\u00a0bob": "bob", "ann  lee": "ann lee", "\u212aurt": "kurt",
@@ -10,10 +10,10 @@ func TestFoldLogin(t *testing.T) {
 		"ünal": "ünal", "corp\\bob": "corp\\bob", "bob.": "bob.", "": "", "@": "",
 	} {
 		if got := FoldLogin(name); got != want {
-			t.Errorf("%q is %q, want %q", name, got, want)
+			t.Errorf("FoldLogin(%q) = %q, want %q", name, got, want)
 		}
 		if again := FoldLogin(want); again != want {
-			t.Errorf("%q is no last form: %q", want, again)
+			t.Errorf("FoldLogin(%q) = %q, want it unchanged", want, again)
 		}
 	}
 }

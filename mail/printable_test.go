@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// TestPrintable: nothing that strangers write draws on a terminal or turns its text
-// around.
+// Untrusted text cannot control a terminal or reverse the text direction.
 func TestPrintable(t *testing.T) {
 	for said, want := range map[string]string{
 		"":                              "",
@@ -27,13 +26,13 @@ func TestPrintable(t *testing.T) {
 		"what a file has: \ufffd stays": "what a file has: \ufffd stays",
 	} {
 		if got := Printable(said); got != want {
-			t.Errorf("%q: %q, want %q", said, got, want)
+			t.Errorf("Printable(%q) = %q, want %q", said, got, want)
 		}
 	}
 }
 
-// TestTerminal: what goes through a terminal's writer is the same in any pieces;
-// lines and columns stay, and JSON means the same.
+// The output does not depend on how writes are split. Newlines and tabs are preserved, and JSON keeps its
+// meaning.
 func TestTerminal(t *testing.T) {
 	text := "a\tb\nbüro \u009b2J \u202e\U000e0041 end\n"
 	var whole, pieces bytes.Buffer
@@ -43,7 +42,7 @@ func TestTerminal(t *testing.T) {
 		_, _ = w.Write([]byte(text[i : i+1]))
 	}
 	if want := "a\tb\nbüro \\u009b2J \\u202e\\udb40\\udc41 end\n"; whole.String() != want || pieces.String() != want {
-		t.Errorf("%q, in pieces %q", whole.String(), pieces.String())
+		t.Errorf("Terminal wrote %q at once and %q bytewise, want %q", whole.String(), pieces.String(), want)
 	}
 	said := map[string]string{"x\u009b": text + "\\ \\\\\u009b"}
 	var out bytes.Buffer
@@ -52,22 +51,21 @@ func TestTerminal(t *testing.T) {
 	}
 	var read map[string]string
 	if err := json.Unmarshal(out.Bytes(), &read); err != nil || read["x\u009b"] != said["x\u009b"] {
-		t.Errorf("%q, %v", read, err)
+		t.Errorf("JSON written through Terminal decodes to %q, %v, want the original value", read, err)
 	}
 	if strings.Contains(out.String(), "\u009b") || strings.Contains(out.String(), "\u202e") {
-		t.Errorf("%q", out.String())
+		t.Errorf("Terminal wrote %q, want no control characters", out.String())
 	}
 }
 
-// Plain text is looked through eight octets at a time: one that is not plain is found at
-// each place of the eight.
+// isPlain checks eight bytes at a time, and must find a special byte in any position.
 func TestSpecialOctetsAreFoundAnywhere(t *testing.T) {
 	for c := range 256 {
 		for at := range 17 {
 			text := []byte("plain text, 17 of")
 			text[at] = byte(c)
 			if plain := c == '\n' || c == '\t' || c >= ' ' && c < 0x7f; isPlain(text) != plain || isPlain(string(text)) != plain {
-				t.Errorf("octet %#x at %d", c, at)
+				t.Errorf("isPlain() with byte %#x at offset %d = %v, want %v", c, at, !plain, plain)
 			}
 		}
 	}

@@ -11,16 +11,16 @@ func TestVars(t *testing.T) {
 	both := folder.With("account", "a").With("zone", "")
 	want := Vars{{"account", "a"}, {"folder", "junk"}, {"zone", ""}}
 	if !reflect.DeepEqual(both, want) || len(folder) != 1 || none != nil {
-		t.Fatalf("got %v, %v and %v", both, folder, none)
+		t.Fatalf("With() = %v, want %v; earlier values %v and %v must be unchanged", both, want, folder, none)
 	}
 	later := both.And(Vars{{"folder", "spam"}, {"new", "1"}})
 	if got := [...]string{later.Get("folder"), later.Get("new"), later.Get("account"), later.Get("none"), none.Get("folder")}; got != [...]string{"spam", "1", "a", "", ""} {
-		t.Errorf("got %q", got)
+		t.Errorf("values after And() = %q, want spam, 1, a and two empty ones", got)
 	}
 	if both.Get("folder") != "junk" || len(both) != 3 {
-		t.Errorf("the first were changed: %v", both)
+		t.Errorf("And() modified its receiver: %v", both)
 	}
 	if got := both.And(nil); !reflect.DeepEqual(got, both) || !reflect.DeepEqual(none.And(both), both) {
-		t.Error("nothing more changes something")
+		t.Error("And() with an empty list changed the variables")
 	}
 }

@@ -17,20 +17,20 @@ func TestXText(t *testing.T) {
 			t.Errorf("%q: encoded as %q, want %q", tt.plain, got, tt.xtext)
 		}
 		if got, err := ParseXText(tt.xtext); got != tt.plain || err != nil {
-			t.Errorf("%q: decoded to %q, %v", tt.xtext, got, err)
+			t.Errorf("ParseXText(%q) = %q, %v, want %q", tt.xtext, got, err, tt.plain)
 		}
 	}
 	if got, err := ParseXText("a+2bb"); got != "a+b" || err != nil {
-		t.Errorf("lower case: %q, %v", got, err)
+		t.Errorf("ParseXText() with lowercase hex = %q, %v, want \"a+b\"", got, err)
 	}
 	for _, s := range []string{"a=b", "a b", "a+", "a+2", "a+2G", "a+G2", "+0D+0A", "+00", "+7F", "+FF", "ö", "a\n"} {
 		if got, err := ParseXText(s); !errors.Is(err, ErrBadXText) {
-			t.Errorf("%q: decoded to %q, %v", s, got, err)
+			t.Errorf("ParseXText(%q) = %q, %v, want ErrBadXText", s, got, err)
 		}
 	}
 }
 
-// TestOriginalText: an original recipient is written as its type wants it.
+// An original recipient is encoded according to its address type.
 func TestOriginalText(t *testing.T) {
 	for original, want := range map[string]string{
 		"": "", "nothing": "",
@@ -41,7 +41,7 @@ func TestOriginalText(t *testing.T) {
 		"rfc822;j\u00f6@x.org":     `utf-8;j\x{F6}@x.org`,
 	} {
 		if got := OriginalText(original); got != want {
-			t.Errorf("%s: %s, want %s", original, got, want)
+			t.Errorf("OriginalText(%s) = %s, want %s", original, got, want)
 		}
 	}
 }
@@ -54,7 +54,7 @@ func FuzzXText(f *testing.F) {
 			return
 		}
 		if again, err := ParseXText(XText(plain)); err != nil || again != plain {
-			t.Fatalf("%q: %q, then %q, %v", s, plain, again, err)
+			t.Fatalf("ParseXText(%q) = %q, but its round trip gives %q, %v", s, plain, again, err)
 		}
 	})
 }

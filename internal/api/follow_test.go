@@ -19,7 +19,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// Why nothing is posted stands in the log once, and that it goes on.
+// A failure to read events is logged once, and so is the recovery.
 func TestEventsThatCannotBeRead(t *testing.T) {
 	var log bytes.Buffer
 	var err error
@@ -31,15 +31,15 @@ func TestEventsThatCannotBeRead(t *testing.T) {
 	}
 	for _, err = range []error{errors.New("no shard answers"), errors.New("no shard answers"), nil, nil} {
 		if f.read(t.Context()) {
-			t.Error("there is news")
+			t.Error("read() = true, want false")
 		}
 	}
 	if lines := strings.Split(strings.TrimSpace(log.String()), "\n"); len(lines) != 2 || !strings.Contains(lines[0], "no shard answers") || !strings.Contains(lines[0], "webhook=orders") || !strings.Contains(lines[1], "can be read again") {
-		t.Errorf("%s", log.String())
+		t.Errorf("log = %s, want one failure and one recovery", log.String())
 	}
 }
 
-// alone is a queue on a node of its own, in memory.
+// newQueue starts a queue on a single in-memory node.
 func alone(t *testing.T) *queue.Queue {
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
 	node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, Dir: "data", FS: vfs.NewMem(), Log: log})
@@ -62,7 +62,7 @@ func alone(t *testing.T) *queue.Queue {
 	return q
 }
 
-// send has an application send a message, as soon as the queue takes one.
+// send submits a message for an application, retrying until the queue accepts it.
 func send(t *testing.T, q *queue.Queue, application string) {
 	t.Helper()
 	for until := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
@@ -82,7 +82,7 @@ func send(t *testing.T, q *queue.Queue, application string) {
 	}
 }
 
-// A new webhook gets what comes next, and does not go through what was before to find it.
+// A new webhook starts with the next event, without scanning earlier ones.
 func TestANewWebhookBeginsNow(t *testing.T) {
 	q := alone(t)
 	s, err := New(Options{Queue: q, Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Meter: noop.Meter{}})
@@ -108,14 +108,15 @@ func TestANewWebhookBeginsNow(t *testing.T) {
 		return len(told)
 	}
 	if n := reads(); n != 0 {
-		t.Errorf("it begins with %d events that were before", n)
+		t.Errorf("the new webhook starts with %d earlier events, want 0", n)
 	}
 	if send(t, q, "shop"); reads() != 1 {
-		t.Error("it misses what comes next")
+		t.Error("the new webhook did not get exactly the next event")
 	}
 }
 
-// While leads move often, each node posts for a moment only. It does not begin where the first one did.
+// With frequent failovers, each follower runs only briefly, but still does not repeat its predecessor's
+// events.
 func TestShortTurnsDoNotRepeatEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := alone(t)
@@ -137,7 +138,7 @@ func TestShortTurnsDoNotRepeatEvents(t *testing.T) {
 			end()
 		}
 		if posted != turns {
-			t.Errorf("%d events were posted %d times", turns, posted)
+			t.Errorf("%d events were posted %d times, want once each", turns, posted)
 		}
 	})
 }

@@ -17,7 +17,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// stories are messages of one event each, in a shard.
+// fakeHistory is a shard of messages with one event each.
 type stories struct {
 	mu  sync.Mutex
 	all []state.Record
@@ -51,7 +51,7 @@ func (s *stories) show(_ context.Context, id mail.MessageID) (*state.Message, []
 	return nil, nil, queue.ErrNotFound
 }
 
-// Events that are refused, however many, keep back none of other messages, and are taken later.
+// Rejected events, however many, do not block other messages' events, and are retried later.
 func TestRefusedEventsKeepBackNoOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const many = 3 * maxPending
@@ -80,7 +80,7 @@ func TestRefusedEventsKeepBackNoOthers(t *testing.T) {
 			t.Helper()
 			for began := time.Now(); !done(); {
 				if time.Since(began) > most {
-					t.Fatalf("%s: not after %v", what, most)
+					t.Fatalf("%s was not delivered within %v", what, most)
 				}
 				f.read(t.Context())
 				f.processDue(t.Context())
@@ -91,17 +91,17 @@ func TestRefusedEventsKeepBackNoOthers(t *testing.T) {
 		s.add("next")
 		until(2*time.Second, "the next one", func() bool { return taken["next"] })
 		if low := f.resumePosition(); low[1].Index != 0 {
-			t.Errorf("another node would begin at %v, and miss what was refused", low)
+			t.Errorf("resumePosition() = %v, want the start, so that rejected events are not lost", low)
 		}
 		refusing = false
 		until(10*time.Minute, "those that were refused", func() bool { return len(taken) == many+2 })
 		if len(f.lanes) != 0 {
-			t.Errorf("%d messages are left", len(f.lanes))
+			t.Errorf("%d lanes are left, want 0", len(f.lanes))
 		}
 	})
 }
 
-// An event waits where nobody answers: then nothing more is read.
+// If the endpoint does not respond, events wait and reading pauses.
 func TestEventsWaitForAServerThatIsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s stories
@@ -119,7 +119,7 @@ func TestEventsWaitForAServerThatIsAway(t *testing.T) {
 			time.Sleep(webhookPollInterval)
 		}
 		if len(f.lanes) != maxPending {
-			t.Errorf("%d messages are remembered", len(f.lanes))
+			t.Errorf("%d lanes are pending, want maxPending", len(f.lanes))
 		}
 	})
 }

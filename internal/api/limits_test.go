@@ -43,7 +43,7 @@ func TestLimitsApplyBeforeWork(t *testing.T) {
 		err := CheckBatch(request, "x.example", 50<<20)
 		runtime.ReadMemStats(&after)
 		if err == nil || !strings.Contains(strings.ToLower(err.Error()), want) {
-			t.Errorf("want %q, got %v", want, err)
+			t.Errorf("CheckBatch() = %v, want an error containing %q", err, want)
 		}
 		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > uint64(4*len(request)+8<<20) {
 			t.Errorf("%s: %d bytes allocated for a request of %d", want, allocated, len(request))
@@ -70,7 +70,7 @@ func TestTemplates(t *testing.T) {
 		parsed.html = true
 		want := placeholder.ReplaceAllStringFunc(text, func(m string) string { return html.EscapeString(values[strings.Trim(m, "{ }")]) })
 		if size, err := parsed.size(values); err != nil || size != int64(len(want)) || parsed.expand(values) != want {
-			t.Fatalf("%q: %q of size %d, %v; want %q", text, parsed.expand(values), size, err, want)
+			t.Fatalf("template %q expands to %q with size %d, error %v; want %q", text, parsed.expand(values), size, err, want)
 		}
 	}
 }
@@ -89,7 +89,7 @@ func TestContentHashIsThatOfTheJSON(t *testing.T) {
 		want := sha256.Sum256(text)
 		q.Key = "key"
 		if got, err := q.contentHash(); err != nil || got != event.Key(want[:]) {
-			t.Errorf("%.100s: %x, %v", text, got, err)
+			t.Errorf("contentHash() of %.100s = %x, %v, want %x", text, got, err, want)
 		}
 	}
 }
@@ -98,6 +98,6 @@ func TestContentHashIsThatOfTheJSON(t *testing.T) {
 func TestEncodingStopsAtTheLimit(t *testing.T) {
 	q := Send{From: "a@x.example", To: []string{"b@x.example"}, Text: strings.Repeat("é", 1<<18)}
 	if _, err := q.buildSubmission("x.example", 1<<20, time.Now()); err == nil || !strings.Contains(err.Error(), "size limit") {
-		t.Errorf("got %v", err)
+		t.Errorf("buildSubmission() = %v, want a size limit error", err)
 	}
 }

@@ -22,7 +22,7 @@ import (
 
 var update = flag.Bool("update", false, "write openapi.json anew")
 
-// method is one of the API, with its request and its answer.
+// method describes an API method with its request and response types.
 type method struct {
 	name, summary string
 	asks, answers reflect.Type
@@ -53,13 +53,13 @@ func methods() []method {
 
 type object = map[string]any
 
-// schemas are made of Go types; said are the comments of their fields and of themselves.
+// schemas builds JSON schemas from Go types. docs holds the comments of the types and their fields.
 type schemas struct {
 	said map[string]string
 	made object
 }
 
-// comments reads the comments of all types that the API has.
+// comments returns the doc comments of all API types and fields.
 func comments(t *testing.T) map[string]string {
 	t.Helper()
 	said := map[string]string{}
@@ -94,7 +94,7 @@ func comments(t *testing.T) map[string]string {
 
 func joined(c *ast.CommentGroup) string { return strings.Join(strings.Fields(c.Text()), " ") }
 
-// of is the schema of a type: a reference for structs.
+// schemaOf returns the schema of a type, which for a struct is a reference.
 func (s *schemas) of(t reflect.Type) object {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -124,7 +124,7 @@ func (s *schemas) of(t reflect.Type) object {
 			name += "Result"
 		}
 		if s.made[name] == nil {
-			s.made[name] = object{} // it may have itself in it
+			s.made[name] = object{} // placeholder for recursive types
 			properties, needed := object{}, []string{}
 			s.fields(t, properties, &needed)
 			made := object{"type": "object", "properties": properties}
@@ -141,7 +141,7 @@ func (s *schemas) of(t reflect.Type) object {
 	return object{"type": "integer"}
 }
 
-// fields adds those of a struct, with those that are embedded.
+// fields adds the properties of a struct, including embedded ones.
 func (s *schemas) fields(t reflect.Type, properties object, needed *[]string) {
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -169,7 +169,7 @@ func (s *schemas) fields(t reflect.Type, properties object, needed *[]string) {
 			}
 			s.fields(of, inner, to)
 			for name, schema := range inner {
-				if properties[name] == nil { // what is outside counts
+				if properties[name] == nil { // outer fields take precedence
 					properties[name] = schema
 				}
 			}
@@ -177,7 +177,7 @@ func (s *schemas) fields(t reflect.Type, properties object, needed *[]string) {
 	}
 }
 
-// openAPI makes the document of the types.
+// openAPI generates the OpenAPI document from the types.
 func openAPI(t *testing.T) []byte {
 	t.Helper()
 	s := schemas{said: comments(t), made: object{}}
@@ -219,8 +219,7 @@ func openAPI(t *testing.T) []byte {
 	return append(text, '\n')
 }
 
-// The document that the port serves says what the types say, comments included, and names every
-// method that there is.
+// The served document matches the types and their comments, and lists every method.
 func TestOpenAPIIsTrue(t *testing.T) {
 	want := openAPI(t)
 	if *update {
@@ -230,7 +229,7 @@ func TestOpenAPIIsTrue(t *testing.T) {
 		document = want
 	}
 	if !bytes.Equal(document, want) {
-		t.Error("openapi.json is not what the types say: go test ./internal/api -run OpenAPI -update")
+		t.Error("openapi.json is out of date; run: go test ./internal/api -run OpenAPI -update")
 	}
 	source, err := os.ReadFile("server.go")
 	if err != nil {
@@ -244,6 +243,6 @@ func TestOpenAPIIsTrue(t *testing.T) {
 		described = append(described, m.name)
 	}
 	if !slices.Equal(offered, described) {
-		t.Errorf("offered are %q, described %q", offered, described)
+		t.Errorf("served methods = %q, documented methods = %q, want them equal", offered, described)
 	}
 }

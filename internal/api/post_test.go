@@ -20,7 +20,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// No webhook leads to what only this machine or its network can reach. Nothing is connected to here.
+// Webhooks cannot reach non-public addresses. This test opens no connections.
 func TestWhereEventsMayGo(t *testing.T) {
 	for text, want := range map[string]bool{
 		"8.8.8.8": true, "2606:4700::1111": true,
@@ -29,7 +29,7 @@ func TestWhereEventsMayGo(t *testing.T) {
 		"::ffff:127.0.0.1": false, "::ffff:10.0.0.1": false, "64:ff9b::7f00:1": false, "2002:7f00:1::": false, "192.0.2.1": false,
 	} {
 		if got := isPublic(netip.MustParseAddr(text)); got != want {
-			t.Errorf("%s: %t", text, got)
+			t.Errorf("isPublic(%s) = %t, want %t", text, got, want)
 		}
 	}
 	loopback := netip.MustParsePrefix("127.0.0.0/8")
@@ -38,7 +38,7 @@ func TestWhereEventsMayGo(t *testing.T) {
 		ok bool
 	}{{Posting{}, false}, {Posting{Allowed: loopback.Contains}, true}} {
 		if err := w.checkAddress("tcp4", "127.0.0.1:443", nil); (err == nil) != w.ok {
-			t.Errorf("%v", err)
+			t.Errorf("checkAddress(loopback) = %v, want allowed = %t", err, w.ok)
 		}
 	}
 }
@@ -50,18 +50,18 @@ func TestSignature(t *testing.T) {
 	now := time.Unix(1614265330, 0)
 	const want = "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
 	if got := p.sign(now, "msg_p5jXN8AQM9LWM0D4loKWxJek.1614265330.", []byte(`{"test": 2432232314}`)); got != want {
-		t.Errorf("%s, not %s", got, want)
+		t.Errorf("sign() = %s, want %s", got, want)
 	}
 	p.Before, p.Until = secretPrefix+base64.StdEncoding.EncodeToString([]byte("old")), now.Add(time.Hour)
 	if got := p.sign(now, "x.", nil); len(got) < len(want)*2 {
-		t.Errorf("the secret before does not count: %s", got)
+		t.Errorf("sign() during a rotation = %s, want two signatures", got)
 	}
 	if got := p.sign(now.Add(2*time.Hour), "x.", nil); len(got) != len(want) {
-		t.Errorf("the secret before still counts: %s", got)
+		t.Errorf("sign() after a rotation = %s, want one signature", got)
 	}
 }
 
-// A host that says the same all day is told of once.
+// Repeated deferrals with the same reply are posted once.
 func TestADeferralIsNewsOnceForEachReply(t *testing.T) {
 	busy, full := mail.Reply{Code: 451, Text: "busy"}, mail.Reply{Code: 452, Text: "full"}
 	var h []state.Record
@@ -76,12 +76,12 @@ func TestADeferralIsNewsOnceForEachReply(t *testing.T) {
 		before    bool
 	}{{0, 0, false}, {0, 1, false}, {1, 0, true}, {2, 0, false}, {3, 0, false}, {3, 1, true}} {
 		if got := isRepeatedDeferral(&queue.Told{History: h, Record: x.record}, x.k); got != x.before {
-			t.Errorf("record %d, recipient %d: %t", x.record, x.k, got)
+			t.Errorf("isRepeatedDeferral(record %d, recipient %d) = %t, want %t", x.record, x.k, got, x.before)
 		}
 	}
 }
 
-// Who has no key any more gets no events either.
+// An application without a key gets no events.
 func TestWhoseEventsArePosted(t *testing.T) {
 	hooks := []queue.Note{{Key: "webhook/crm/a"}, {Key: "webhook/shop/a"}, {Key: "webhook/shop/b"}, {Key: "webhook/shop.eu/a"}}
 	for want, applications := range map[string][]string{"": nil, "webhook/shop/a webhook/shop/b": {"shop", "new"}, "webhook/crm/a webhook/shop.eu/a": {"crm", "shop.eu"}} {
@@ -90,18 +90,18 @@ func TestWhoseEventsArePosted(t *testing.T) {
 			keys = append(keys, n.Key)
 		}
 		if got := strings.Join(keys, " "); got != want {
-			t.Errorf("of %q: %q, not %q", applications, got, want)
+			t.Errorf("activeWebhooks(%q) = %q, want %q", applications, got, want)
 		}
 	}
 }
 
-// silent is a server with which no connection comes to be.
+// failingTransport fails every request with its text as the error.
 type silent string
 
 // RoundTrip implements http.RoundTripper.
 func (s silent) RoundTrip(*http.Request) (*http.Response, error) { return nil, errors.New(string(s)) }
 
-// A certificate can have a hundred names, and whoever finds it wrong tells them all.
+// Errors are truncated, because a certificate error can list hundreds of names.
 func TestAFailureIsKeptInShort(t *testing.T) {
 	s, err := New(Options{Meter: noop.Meter{}})
 	if err != nil {
@@ -110,12 +110,11 @@ func TestAFailureIsKeptInShort(t *testing.T) {
 	s.client.Transport = silent("certificate is valid for \x1b[2J" + strings.Repeat("shop.example, ", 10_000))
 	answer, err := (&webhookSender{s: s, hook: hook{URL: "https://shop.example/"}}).send(t.Context(), &Event{})
 	if err == nil || !strings.HasPrefix(answer, "no answer: certificate") || strings.Contains(answer, "\x1b") || len(answer) > 2*maxResponseText {
-		t.Errorf("%q, %v", answer, err)
+		t.Errorf("send() = %q, %v, want an error and a short, escaped \"no answer\" text", answer, err)
 	}
 }
 
-// What is kept and logged of a post has no secret of the application's address, and little of what
-// its server says.
+// The stored and logged response contains no secret from the URL, and is truncated.
 func TestWhatIsKeptOfAnAnswer(t *testing.T) {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
@@ -134,7 +133,7 @@ func TestWhatIsKeptOfAnAnswer(t *testing.T) {
 		p := &webhookSender{s: s, hook: hook{URL: server.URL + "/hook?token=hidden"}}
 		answer, err := p.send(t.Context(), &Event{})
 		if err == nil || !strings.HasPrefix(answer, want) || strings.Contains(answer+err.Error(), "hidden") || strings.Contains(answer, "\x1b") || len(answer) > 2*maxResponseText {
-			t.Errorf("%q, %v", answer, err)
+			t.Errorf("send() = %q, %v, want an error and a short, escaped text that starts with %q, without the token", answer, err, want)
 		}
 	}
 }

@@ -17,7 +17,8 @@ import (
 	admin "quorumta/internal/admin/api"
 )
 
-// Every error is JSON in the API's own words, and reaches a client that reads only when it has sent all.
+// Every error is in the API's JSON format, and reaches a client that reads only after sending its whole
+// request.
 func TestErrorsCanBeRead(t *testing.T) {
 	s, err := New(Options{
 		Application: func(string) string { return "shop" }, MaxMessage: 3 << 20, Spool: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
@@ -50,7 +51,7 @@ func TestErrorsCanBeRead(t *testing.T) {
 			err = json.NewDecoder(r.Body).Decode(&f)
 		}
 		if err != nil || f.Code == "" || !strings.Contains(f.Message, x.want) {
-			t.Errorf("%s %.60s: %+v, %v", x.call, x.body, f, err)
+			t.Errorf("%s %.60s: response %+v, %v, want an error containing %q", x.call, x.body, f, err, x.want)
 		}
 		_ = conn.Close()
 	}
@@ -63,6 +64,6 @@ func TestWhoMayHaveGotACancelledMessage(t *testing.T) {
 		history = append(history, Event{Event: admin.Event{Event: name, Recipient: who}})
 	}
 	if got := possiblyDelivered(history); !slices.Equal(got, []string{"b", "c", "d"}) {
-		t.Error(got)
+		t.Errorf("possiblyDelivered() = %v, want [b c d]", got)
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A header that the relay does not take is not written: folding that of a request that is full of it
-// takes hours.
+// An oversized header is rejected before it is written, because folding a request full of headers would take
+// hours.
 func TestAHeaderHasALimit(t *testing.T) {
 	long := strings.Repeat("x", maxHeaderBytes)
 	for path, q := range map[string]Send{
@@ -16,7 +16,7 @@ func TestAHeaderHasALimit(t *testing.T) {
 	} {
 		q.From, q.To, q.Text = "shop@x.example", []string{"lena@x.example"}, "Thank you."
 		if _, err := q.buildSubmission("x.example", 1<<30, time.Now()); err == nil || !strings.Contains(err.Error(), "bytes") {
-			t.Errorf("%s: %v", path, err)
+			t.Errorf("oversized %s: buildSubmission() = %v, want a size error", path, err)
 		}
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"quorumta/mail"
 )
 
-// What takes memory waits for room, and nothing else does: who waits for events for a minute keeps
-// no message of another application out.
+// Only large or compressed send requests reserve memory, so a long poll for events does not block other
+// applications' messages.
 func TestRoomForRequests(t *testing.T) {
 	s, err := New(Options{Application: func(string) string { return "shop" }, MaxMessage: 3 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
 	if err != nil {
@@ -39,7 +39,7 @@ func TestRoomForRequests(t *testing.T) {
 		next := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			reached = true
 			if body, err := io.ReadAll(r.Body); err != nil || len(body) != x.size {
-				t.Errorf("%+v: %d octets arrive, %v", x, len(body), err)
+				t.Errorf("%+v: the handler read %d bytes, %v, want the whole body", x, len(body), err)
 			}
 			all := max(memoryBudget, s.limits.Load().admission.maxRequest)
 			free := s.limits.Load().admission.all.TryAcquire(all)
@@ -47,22 +47,21 @@ func TestRoomForRequests(t *testing.T) {
 				s.limits.Load().admission.all.Release(all)
 			}
 			if free == x.takes {
-				t.Errorf("%+v: all room is free: %t", x, free)
+				t.Errorf("%+v: memory reserved = %t, want %t", x, !free, x.takes)
 			}
 		})
-		r := httptest.NewRequest(http.MethodPost, "/v1/"+x.path, io.MultiReader(bytes.NewReader(make([]byte, x.size)))) // of no known length
+		r := httptest.NewRequest(http.MethodPost, "/v1/"+x.path, io.MultiReader(bytes.NewReader(make([]byte, x.size)))) // of unknown length
 		if x.says {
 			r.ContentLength = int64(x.size)
 		}
 		r.Header.Set("Content-Encoding", x.encoding)
 		if s.authenticate(next).ServeHTTP(httptest.NewRecorder(), r); !reached {
-			t.Errorf("%+v: refused", x)
+			t.Errorf("%+v: the request did not reach the handler", x)
 		}
 	}
 }
 
-// What was announced and is not sent keeps no message of another application out, and neither does
-// what waits for room.
+// Neither stalled uploads nor requests that wait for memory block another application.
 func TestAnnouncedAndNotSent(t *testing.T) {
 	s, err := New(Options{Application: func(key string) string { return key }, MaxMessage: 30 << 20, Spool: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
 	if err != nil {
@@ -88,19 +87,19 @@ func TestAnnouncedAndNotSent(t *testing.T) {
 	}
 	large := func() io.Reader { return bytes.NewReader(make([]byte, 20<<20)) }
 	inside, goOn := make(chan struct{}, 10), make(chan struct{})
-	for range 5 { // of which half of the room takes one
+	for range 5 { // only one fits in the application's half of the memory
 		running.Go(func() {
 			send("till", large(), 20<<20, func(http.ResponseWriter, *http.Request) { inside <- struct{}{}; <-goOn })
 		})
 	}
 	<-inside
 	if code := send("shop", large(), 20<<20, reaches); code != http.StatusOK {
-		t.Errorf("another application gets %d", code)
+		t.Errorf("another application got status %d, want 200", code)
 	}
 	close(goOn)
 }
 
-// An application has so much on the disk, and the others have it still.
+// Each application has its own spool quota.
 func TestHalfSentRequests(t *testing.T) {
 	m := newAdmission(t.TempDir(), 1<<20)
 	var all []func()
@@ -116,25 +115,25 @@ func TestHalfSentRequests(t *testing.T) {
 		}
 	}
 	if err := enter("till"); connect.CodeOf(err) != connect.CodeResourceExhausted {
-		t.Errorf("one more than allowed: %v", err)
+		t.Errorf("admit() beyond the quota = %v, want resource_exhausted", err)
 	}
 	if err := enter("shop"); err != nil {
-		t.Errorf("another application: %v", err)
+		t.Errorf("admit() for another application = %v, want nil", err)
 	}
 	for _, leave := range all {
 		leave()
 	}
 	if err := enter("till"); err != nil || len(m.apps) != 1 {
-		t.Errorf("when all have gone: %v, %d applications", err, len(m.apps))
+		t.Errorf("admit() after all requests finished = %v with %d applications, want nil and 1", err, len(m.apps))
 	}
 }
 
-// A client that has too much under way hears so, and nobody else does.
+// A client with too many concurrent requests is rejected.
 func TestRequestsOfOneClient(t *testing.T) {
 	under := map[string]int{}
 	enter := func(client string) (func(), bool) {
-		if client != "192.0.2.1" && client != "application shop" { // the address is that of httptest
-			t.Errorf("a client %s", client)
+		if client != "192.0.2.1" && client != "application shop" { // httptest's client address
+			t.Errorf("Enter() called for the unexpected client %s", client)
 		}
 		under[client]++
 		return func() { under[client]-- }, under[client] < 2
@@ -151,11 +150,11 @@ func TestRequestsOfOneClient(t *testing.T) {
 	var second *httptest.ResponseRecorder
 	first := ask(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { second = ask(http.NotFoundHandler()) }))
 	if first.Code != http.StatusOK || second == nil || second.Code != http.StatusTooManyRequests || second.Header().Get("Retry-After") == "" {
-		t.Errorf("%+v, %+v", first, second)
+		t.Errorf("responses = %+v and %+v, want 200, and 429 with Retry-After", first, second)
 	}
 }
 
-// An application is told to come again where that helps, and only there.
+// An SMTP rejection maps to a retryable code only if a retry can help.
 func TestWhatRefusalsMean(t *testing.T) {
 	for _, x := range []struct {
 		mail.Reply
@@ -166,30 +165,30 @@ func TestWhatRefusalsMean(t *testing.T) {
 		{mail.Reply{Code: 550, Enhanced: "5.7.1"}, connect.CodePermissionDenied}, {mail.Reply{Code: 550, Enhanced: "5.1.1"}, connect.CodeInvalidArgument},
 	} {
 		if got := (refusal{"to[0]", x.Reply}).code(); got != x.want {
-			t.Errorf("%s: %s, want %s", x.Reply, got, x.want)
+			t.Errorf("code() for %s = %s, want %s", x.Reply, got, x.want)
 		}
 	}
 }
 
-// Who waits for events has an answer when the node ends, and does not hold it up.
+// Long polls return when the server closes, and do not delay shutdown.
 func TestNobodyWaitsForAnEnd(t *testing.T) {
 	s, err := New(Options{Meter: noop.Meter{}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !s.waitToPoll(t.Context()) {
-		t.Error("a request ends before the node")
+		t.Error("waitToPoll() = false before Close(), want true")
 	}
 	if s.Close(); s.waitToPoll(t.Context()) {
-		t.Error("a request waits on")
+		t.Error("waitToPoll() = true after Close(), want false")
 	}
 }
 
-// Whoever waits for events while its key is taken back hears nothing more.
+// A long poll ends with an error if its key is revoked.
 func TestKeyTakenBackWhileEventsAreAwaited(t *testing.T) {
 	var asked atomic.Int32
 	application := func(string) string {
-		if asked.Add(1) > 3 { // when it comes, before it is answered, and once while it waits
+		if asked.Add(1) > 3 { // valid on arrival, before the handler, and for one poll
 			return ""
 		}
 		return "shop"
@@ -202,12 +201,12 @@ func TestKeyTakenBackWhileEventsAreAwaited(t *testing.T) {
 	r.Header.Set("Content-Type", "application/json")
 	w := httptest.NewRecorder()
 	if s.Handler().ServeHTTP(w, r); w.Code != http.StatusUnauthorized {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("response = %d %s, want 401", w.Code, w.Body)
 	}
 }
 
-// TestWrongKeysAreGuesses: an address from which many have come is turned away, but for applications
-// that were right there before. Who repeats an old key guesses nothing, and others are not concerned.
+// An address that sends many invalid keys is locked out, except for applications that authenticated from it
+// before. Repeating one old key is not guessing, and other addresses are unaffected.
 func TestWrongKeysAreGuesses(t *testing.T) {
 	owners := map[string]string{"right": "shop", "other": "crm"}
 	s, err := New(Options{
@@ -226,11 +225,11 @@ func TestWrongKeysAreGuesses(t *testing.T) {
 	const guesser, stranger = "192.0.2.7", "192.0.2.8"
 	for range 3 * lockout.Most {
 		if code := ask(guesser, "old"); code != http.StatusUnauthorized {
-			t.Fatalf("an old key that is repeated gets %d", code)
+			t.Fatalf("a repeated old key got status %d, want 401", code)
 		}
 	}
 	if code := ask(guesser, "right"); code != http.StatusOK {
-		t.Fatalf("a right key gets %d", code)
+		t.Fatalf("a valid key got status %d, want 200", code)
 	}
 	for i := range lockout.Most {
 		ask(guesser, fmt.Sprint("guess ", i))
@@ -248,7 +247,7 @@ func TestWrongKeysAreGuesses(t *testing.T) {
 	}
 }
 
-// TestLongerMessagesAfterAReload: what is too long for one limit is taken under the next.
+// Raising the size limit takes effect for later requests.
 func TestLongerMessagesAfterAReload(t *testing.T) {
 	s, err := New(Options{Application: func(string) string { return "shop" }, MaxMessage: 1 << 20, Spool: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
 	if err != nil {
@@ -263,10 +262,10 @@ func TestLongerMessagesAfterAReload(t *testing.T) {
 		return w.Body.String()
 	}
 	if said := send(); !strings.Contains(said, "is too large") {
-		t.Errorf("before: %s", said)
+		t.Errorf("response before the change = %s, want a size error", said)
 	}
 	s.SetMaxMessage(5 << 20)
-	if said := send(); !strings.Contains(said, "unknown field") { // it is read to its end
-		t.Errorf("afterwards: %s", said)
+	if said := send(); !strings.Contains(said, "unknown field") { // the whole request was read
+		t.Errorf("response after the change = %s, want an unknown field error", said)
 	}
 }

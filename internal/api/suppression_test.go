@@ -9,7 +9,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// Applications leave room for the notes of operators, however many there are.
+// Suppressions always leave capacity for operators' shared entries.
 func TestSuppressionsLeaveRoom(t *testing.T) {
 	var all []queue.Note
 	add := func(application string, count int) {
@@ -19,11 +19,11 @@ func TestSuppressionsLeaveRoom(t *testing.T) {
 	}
 	add("shop", maxSuppressed-1)
 	if suppressionsFull(all, suppressionPrefix("shop"), 60_000) {
-		t.Error("there is room for one more")
+		t.Error("suppressionsFull() = true below the limit, want false")
 	}
 	add("shop", 1)
 	if !suppressionsFull(all, suppressionPrefix("shop"), 60_000) || suppressionsFull(all, suppressionPrefix("crm"), 60_000) || !suppressionsFull(all, suppressionPrefix("crm"), 20_000) {
-		t.Error("an application has its part, and all have half of the notes")
+		t.Error("suppressionsFull() must enforce both the per-application limit and the shared limit of half of all entries")
 	}
 }
 
@@ -45,7 +45,7 @@ func TestWhichRefusalsSuppress(t *testing.T) {
 	} {
 		reply, _ := providers.ParseReply(c.reply)
 		if got := isUnknownMailbox(table, &event.Failed{Error: event.ErrorRecipient, Attempt: event.Attempt{Host: c.host, Reply: reply}}); got != c.want {
-			t.Errorf("%s: %s: %v", c.host, c.reply, got)
+			t.Errorf("isUnknownMailbox(%s, %s) = %v, want %v", c.host, c.reply, got, c.want)
 		}
 	}
 }

@@ -9,12 +9,12 @@ func TestWords(t *testing.T) {
 		"=?ISO-8859-1?q?=FC?=":                "ü",
 		"=?utf-8*de?q?=C3=BC?=":               "ü",
 		"=?utf-8?B?YS5leGU?=":                 "a.exe", // no padding
-		"=?utf-8?B?YS5leGU=":                  "a.exe", // no end
-		"=?utf-8?B?YQ==YQ==?=":                "aa",    // two ends
-		"=?utf-8?Q?=C3?= =?utf-8?Q?=BC?=":     "ü",     // a letter is cut
+		"=?utf-8?B?YS5leGU=":                  "a.exe", // unterminated
+		"=?utf-8?B?YQ==YQ==?=":                "aa",    // padded twice
+		"=?utf-8?Q?=C3?= =?utf-8?Q?=BC?=":     "ü",     // a character split across words
 		"=?utf-8?Q?a?=\r\n\t=?utf-8?B?Yg==?=": "ab",
 		"=?utf-8?Q?a?= b =?utf-8?Q?c?=":       "a b c",
-		"=?a?bb?=?utf-8?Q?a=2Eexe?=":          "=?a?bb?a.exe", // what looks like a word hides none
+		"=?a?bb?=?utf-8?Q?a=2Eexe?=":          "=?a?bb?a.exe", // a false start does not hide the next word
 		"=?x-unknown?Q?a=2Eexe=FF?=":          "a.exe?",
 		"=?hz-gb-2312?Q?a=2Eexe?=":            "a.exe",
 		"=?utf-7?Q?a+AC4-exe+-?=":             "a.exe+",
@@ -25,18 +25,18 @@ func TestWords(t *testing.T) {
 		"x=?y":                                "x=?y",
 	} {
 		if got := Words(text); got != want {
-			t.Errorf("%s: got %q, want %q", text, got, want)
+			t.Errorf("Words(%s) = %q, want %q", text, got, want)
 		}
 	}
 	if got := Joined("=?utf-8?B?YS5le?= =?utf-8?B?GU=?="); got != "a.exe" {
-		t.Errorf("base64 that is cut is %q", got)
+		t.Errorf("Joined() of split base64 = %q, want \"a.exe\"", got)
 	}
 }
 
 func TestPercent(t *testing.T) {
 	for text, want := range map[string]string{"a%2Eb%2": "a.b%2", "100%": "100%", "%zz%41": "%zzA", "": ""} {
 		if got := Percent(text); got != want {
-			t.Errorf("%s: got %q, want %q", text, got, want)
+			t.Errorf("Percent(%s) = %q, want %q", text, got, want)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 const (
 	id, otherID = "06h9c3f11c012wxxev5f", "06h9c3f11c012wxxev00"
-	// returned is a message of ours as it comes back. Its body quotes another one.
+	// returned is one of our messages as included in a bounce. Its body quotes another message.
 	returned = "Return-Path: <shop@us.example>\nReceived: from relay.us.example by mx.them.example id 4XyZ12; Fri, 25 Dec 2026 12:00:01 +0000\n" +
 		"Received: from app ([192.0.2.1])\n\tby relay.us.example with ESMTP id " + id + ";\n\tFri, 25 Dec 2026 12:00:00 +0000\n" +
 		"To: ann@them.example,\n carl@them.example\nSubject: Your order has been delayed\n\nReceived: by relay.us.example with ESMTP id " + otherID + ";\n"
@@ -32,7 +32,7 @@ func arf(fields string) string {
 	return multipart("A complaint.", "feedback-report", "User-Agent: Desk/1\nVersion: 1\n"+fields)
 }
 
-// draw is a report in one line.
+// formatReport formats a report on one line.
 func draw(r *Report) string {
 	if r == nil {
 		return "none"
@@ -97,7 +97,7 @@ func TestRead(t *testing.T) {
 	} {
 		r, err := Read(strings.NewReader(strings.ReplaceAll(c.text, "\n", "\r\n")))
 		if got := draw(r); err != nil || got != c.want {
-			t.Errorf("%s: %v\n got %s\nwant %s", c.name, err, got, c.want)
+			t.Errorf("%s: Read() error %v\n got %s\nwant %s", c.name, err, got, c.want)
 		}
 	}
 }
@@ -111,14 +111,14 @@ func TestReportsAreBounded(t *testing.T) {
 	long := "Reporting-MTA: dns; " + strings.Repeat("\x1b", 5000) + "\n\nFinal-Recipient: rfc822; b@them.example\nAction: failed\nDiagnostic-Code: smtp; " + strings.Repeat("ü\x1b", 5000) + "\n\n"
 	r, err := Read(strings.NewReader(strings.Replace(status(long+fields.String()), "Return-Path:", header.String()+"Return-Path:", 1)))
 	if err != nil || len(r.Recipients) != maxRecipients || len(r.IDs) != maxIDs {
-		t.Fatalf("%v: %d recipients, %d ids", err, len(r.Recipients), len(r.IDs))
+		t.Fatalf("Read() error %v, %d recipients, %d IDs, want maxRecipients and maxIDs", err, len(r.Recipients), len(r.IDs))
 	}
 	if text := r.Recipients[0].Reply.Text; len(text) > maxReason || len(r.Reporter) > maxReporter || strings.Contains(text+r.Reporter, "\x1b") {
-		t.Errorf("%q of %q", text, r.Reporter)
+		t.Errorf("reason %q and reporter %q, want both truncated and escaped", text, r.Reporter)
 	}
 	broken := errors.New("broken")
 	if _, err := Read(iotest.ErrReader(broken)); !errors.Is(err, broken) {
-		t.Errorf("a reader that fails: %v", err)
+		t.Errorf("Read() from a failing reader = %v, want its error", err)
 	}
 }
 
@@ -129,7 +129,7 @@ func FuzzRead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		r, err := Read(strings.NewReader(text))
 		if err != nil || r != nil && r.Complaint == "" && len(r.Recipients) == 0 {
-			t.Errorf("%+v, %v", r, err)
+			t.Errorf("Read() = %+v, %v, want no error and no bounce without recipients", r, err)
 		}
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// What programs read in a field is the same in ASCII.
+// Downgrading a field to ASCII preserves its meaning for programs.
 func TestASCII(t *testing.T) {
 	for text, want := range map[string]string{
 		"Subject: plain":                                                                   "Subject: plain",
@@ -38,8 +38,7 @@ func TestASCII(t *testing.T) {
 	}
 }
 
-// Long fields are folded where they have white space, no word is longer than 75 octets, and
-// readers put the text together again.
+// Long fields are folded at white space, no encoded word exceeds 75 bytes, and decoding restores the text.
 func TestLongFields(t *testing.T) {
 	for _, text := range []string{
 		strings.Repeat("Grüße aus Köln ", 60) + "end", strings.Repeat("ü", 3000), strings.Repeat("Привет ", 200) + "end",
@@ -48,21 +47,21 @@ func TestLongFields(t *testing.T) {
 		for _, name := range []string{"X-Note", "X-" + strings.Repeat("Long", 15)} {
 			f, ok := Parse(name+": "+text, false)
 			if !ok {
-				t.Fatal(name)
+				t.Fatalf("Parse() rejected the field %s", name)
 			}
 			for line := range strings.Lines(string(f)) {
 				if n := len(line) - 2; n > 998 || n > 78 && !strings.Contains(text, "xxx") && len(name) < 20 || strings.TrimSpace(line) == "" {
-					t.Errorf("%.30s: a line of %d octets: %q", text, n, line)
+					t.Errorf("%.30s: a line of %d bytes is too long or blank: %q", text, n, line)
 				}
 				for word := range strings.FieldsSeq(line) {
 					if strings.HasPrefix(word, "=?") && len(word) > 75 {
-						t.Errorf("a word of %d octets: %s", len(word), word)
+						t.Errorf("an encoded word has %d bytes, want at most 75: %s", len(word), word)
 					}
 				}
 			}
 			got, err := new(mime.WordDecoder).DecodeHeader(f.Text())
 			if err != nil || strings.ReplaceAll(got, " ", "") != strings.ReplaceAll(text, " ", "") || !strings.Contains(text, "xxx") && got != text {
-				t.Errorf("%.50s became %.300s, %v", text, got, err)
+				t.Errorf("%.50s decodes to %.300s, %v, want the original text", text, got, err)
 			}
 		}
 	}
@@ -70,14 +69,14 @@ func TestLongFields(t *testing.T) {
 	f, _ := Parse("To: "+list, false)
 	all, err := mail.ParseAddressList(f.Text())
 	if err != nil || len(all) != 301 || all[0].Name != "Jörg Müller" || all[299].Address != "joerg@else.example" {
-		t.Errorf("%d addresses, %v", len(all), err)
+		t.Errorf("ParseAddressList() = %d addresses, %v, want the original 301", len(all), err)
 	}
 	if f, _ = Parse("To: "+strings.Repeat("b@c.example,", 300)+"b@c.example", false); len(strings.Split(string(f), "\r\n")[0]) > 998 {
-		t.Error("addresses without blanks are not folded")
+		t.Error("an address list without spaces was not folded")
 	}
 }
 
-// Parameters are read as people write them.
+// Malformed but common parameter syntax is accepted.
 func TestParameters(t *testing.T) {
 	for _, value := range []string{
 		` Multipart/Mixed; boundary="----=_1"`, "multipart/mixed; boundary=----=_1", "multipart/mixed;boundary=----=_1;", `multipart/mixed; boundary="----=_1" charset=utf-8`,
@@ -87,7 +86,7 @@ func TestParameters(t *testing.T) {
 	} {
 		media, list := Parameters(value)
 		if got := ParameterOf(list, "boundary"); media != "multipart/mixed" || got != "----=_1" {
-			t.Errorf("%s: %s, %q of %+v", value, media, got, list)
+			t.Errorf("Parameters(%s) = %s with boundary %q from %+v, want multipart/mixed and ----=_1", value, media, got, list)
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestDomains: whatever mail programs show as an author's address names its domain.
+// Domains finds the domain of anything that a mail client might display as the author.
 func TestDomains(t *testing.T) {
 	for value, want := range map[string]string{
 		"ceo@acme.test":                             "acme.test",
@@ -53,7 +53,7 @@ func TestDomains(t *testing.T) {
 			}
 		}
 		if strings.Join(got, " ") != want {
-			t.Errorf("%q names %q, want %s", value, got, want)
+			t.Errorf("Domains(%q) = %q, want %s", value, got, want)
 		}
 	}
 }

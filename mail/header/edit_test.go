@@ -12,7 +12,7 @@ import (
 	"quorumta/mail"
 )
 
-// edited is a content after the changes, by way of what is recorded of them.
+// edited returns content with the edits applied.
 func edited(t interface {
 	Helper()
 	Fatal(...any)
@@ -41,15 +41,15 @@ func TestEdits(t *testing.T) {
 	} {
 		edits := Edits(from, c.to)
 		if !slices.Equal(edits, c.edits) {
-			t.Errorf("%s: %+v", name, edits)
+			t.Errorf("%s: Edits() = %+v, want %+v", name, edits, c.edits)
 		}
 		if got := edited(t, string(from.Bytes())+"body", edits); got != string(c.to.Bytes())+"body" {
-			t.Errorf("%s: got\n%s", name, got)
+			t.Errorf("%s: edited content:\n%s\nwant:\n%sbody", name, got, c.to.Bytes())
 		}
 	}
 }
 
-// New fields cannot end the header, and are in ASCII where it must be.
+// New fields cannot end the header, and are converted to ASCII where required.
 func TestNewFieldsAreSound(t *testing.T) {
 	for text, want := range map[string]string{
 		"X: a\r\n\r\nbody":  "X: a\r\n\tbody\r\n",
@@ -65,20 +65,20 @@ func TestNewFieldsAreSound(t *testing.T) {
 		made, err := Written(nil, Header{Field(text)}, false)
 		if want == "" {
 			if err == nil {
-				t.Errorf("%q became %q", text, made)
+				t.Errorf("Written(%q) = %q, want an error", text, made)
 			}
 			continue
 		}
 		if err != nil || len(made) != 1 || made[0] != Field(want) {
-			t.Errorf("%q became %q, %v", text, made, err)
+			t.Errorf("Written(%q) = %q, %v, want %q", text, made, err, want)
 		}
 	}
 	if made, err := Written(Header{"X:  ü\r\n"}, Header{"X:  ü\r\n", "To: ü@b.c"}, true); err != nil || made[0] != "X:  ü\r\n" || made[1] != "To: ü@b.c\r\n" {
-		t.Errorf("%q, %v", made, err)
+		t.Errorf("Written() with UTF-8 allowed = %q, %v, want both fields in UTF-8", made, err)
 	}
 }
 
-// Whatever is made of a header, the changes make it, and say how long it is.
+// Edits can turn any header into any other, and Grown gives the change in size.
 func TestEditsMakeAnyHeader(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		field := rapid.SampledFrom([]Field{"A: 1\r\n", "B: 2\r\n\tthree\r\n", "C: 3\r\n", "D: 4\r\n"})
@@ -93,7 +93,7 @@ func TestEditsMakeAnyHeader(t *testing.T) {
 	})
 }
 
-// TestNames: a name is one, whatever is in it, and stands before one address.
+// A display name with any content yields exactly one mailbox.
 func TestNames(t *testing.T) {
 	for name, want := range map[string]string{
 		"Ann Lee":           `Ann Lee <a@x.example>`,
@@ -107,11 +107,11 @@ func TestNames(t *testing.T) {
 	} {
 		got := Named(name, mail.Address{Local: "a", Domain: "x.example"})
 		if boxes := Mailboxes(got); got != want || len(boxes) != 1 || boxes[0].Address(got) != "a@x.example" {
-			t.Errorf("%q: got %s, want %s", name, got, want)
+			t.Errorf("Named(%q) = %s, want %s", name, got, want)
 		}
 	}
 	f, ok := Parse(`Reply-To: "Müller, Jörg" <a@x.example>, b@x.example`, false)
 	if want := "Reply-To: =?utf-8?q?M=C3=BCller=2C_J=C3=B6rg?= <a@x.example>, b@x.example\r\n"; !ok || string(f) != want {
-		t.Errorf("got %q, want %q", f, want)
+		t.Errorf("Parse() = %q, want %q", f, want)
 	}
 }

@@ -14,7 +14,7 @@ func TestFolded(t *testing.T) {
 		strings.Repeat("c", 996):         "X: " + strings.Repeat("c", 995) + "\r\n c\r\n",
 	} {
 		if got := Folded("X", value); string(got) != want {
-			t.Errorf("%.50q: got %q, want %q", value, got, want)
+			t.Errorf("Folded(%.50q) = %q, want %q", value, got, want)
 		}
 	}
 }

@@ -35,11 +35,11 @@ func TestRead(t *testing.T) {
 				t.Fatal(err)
 			}
 			if d := cmp.Diff(c.fields, []Field(h)); d != "" {
-				t.Error(d)
+				t.Errorf("Read() fields differ (-want +got):\n%s", d)
 			}
 			rest, _ := io.ReadAll(r)
 			if string(rest) != c.body {
-				t.Errorf("body %q", rest)
+				t.Errorf("body = %q, want %q", rest, c.body)
 			}
 		})
 	}
@@ -48,11 +48,11 @@ func TestRead(t *testing.T) {
 func TestReadIsBounded(t *testing.T) {
 	endless := strings.NewReader(strings.Repeat("x", 5000))
 	if _, err := Read(bufio.NewReaderSize(endless, 64), 1000); !errors.Is(err, ErrTooLong) {
-		t.Errorf("%v", err)
+		t.Errorf("Read() = %v, want ErrTooLong", err)
 	}
 }
 
-// What is read is written again octet by octet.
+// A parsed header is written back byte for byte.
 func FuzzReadKeepsOctets(f *testing.F) {
 	f.Add("A: 1\r\n 2\r\n\r\nbody")
 	f.Add("x\r\n\r\n")
@@ -70,7 +70,7 @@ func FuzzReadKeepsOctets(f *testing.F) {
 			t.Errorf("%q became %q", s, got)
 		}
 		if int64(len(h.Bytes())) != h.Size() {
-			t.Error("Size is wrong")
+			t.Errorf("Size() = %d, want %d", h.Size(), len(h.Bytes()))
 		}
 	})
 }
@@ -78,11 +78,11 @@ func FuzzReadKeepsOctets(f *testing.F) {
 func TestFieldParts(t *testing.T) {
 	f := Field("Subject : one\r\n two \r\n")
 	if f.Name() != "Subject" || !f.Is("subject") || f.Text() != "one two" || f.Value() != " one\r\n two " {
-		t.Errorf("%q %q %q", f.Name(), f.Text(), f.Value())
+		t.Errorf("Name(), Text(), Value() = %q, %q, %q, want Subject with its unfolded and raw values", f.Name(), f.Text(), f.Value())
 	}
 	for _, odd := range []Field{"no colon\r\n", " : x\r\n", "a b: x\r\n", ": x\r\n", "\xc3\xa9: x\r\n"} {
 		if odd.Name() != "" {
-			t.Errorf("%q has the name %q", odd, odd.Name())
+			t.Errorf("%q: Name() = %q, want none", odd, odd.Name())
 		}
 	}
 }
@@ -98,12 +98,12 @@ func TestMakeEndsNothing(t *testing.T) {
 		" folded\r\n  already \n": "X: folded\r\n\talready\r\n",
 	} {
 		if got := Make("X", value); got != want {
-			t.Errorf("%q: %q, not %q", value, got, want)
+			t.Errorf("Make(%q) = %q, want %q", value, got, want)
 		}
 	}
 }
 
-// A field that somebody has signed keeps its octets, and ends nothing either.
+// Exact preserves the bytes of a signed field, but a value still cannot end the header.
 func TestExact(t *testing.T) {
 	for value, want := range map[string]Field{
 		"  one ":              "X:  one \r\n",
@@ -113,7 +113,7 @@ func TestExact(t *testing.T) {
 		"a\x00b\n":            "X:ab\r\n",
 	} {
 		if got := Exact("X", value); got != want {
-			t.Errorf("%q: %q, not %q", value, got, want)
+			t.Errorf("Exact(%q) = %q, want %q", value, got, want)
 		}
 	}
 }
@@ -121,11 +121,11 @@ func TestExact(t *testing.T) {
 func TestLookup(t *testing.T) {
 	h := Header{"To: a\r\n", "cc: b\r\n", "TO: c\r\n"}
 	if h.Get("to") != "To: a\r\n" || len(h.All("to")) != 2 || h.Get("bcc") != "" {
-		t.Error("lookup fails")
+		t.Errorf("Get(to) = %q, All(to) = %q, Get(bcc) = %q, want the first To, both, and nothing", h.Get("to"), h.All("to"), h.Get("bcc"))
 	}
 }
 
-// BenchmarkRead reads the header of a message that has come a long way.
+// BenchmarkRead parses a header with several Received fields.
 func BenchmarkRead(b *testing.B) {
 	text := strings.Repeat("Received: from a.example (a.example [192.0.2.1])\r\n\tby b.example with ESMTPS id 1\r\n\tfor <c@d.example>; Mon, 23 Nov 2026 12:00:00 +0000\r\n", 4) +
 		"From: a@b.example\r\nTo: c@d.example\r\nSubject: x\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\nMessage-ID: <1@b.example>\r\n\r\nbody\r\n"
@@ -136,7 +136,7 @@ func BenchmarkRead(b *testing.B) {
 		from.Reset(text)
 		r.Reset(from)
 		if h, err := Read(r, 1<<20); err != nil || len(h) != 9 {
-			b.Fatal(len(h), err)
+			b.Fatalf("Read() = %d fields, %v, want 9", len(h), err)
 		}
 	}
 }

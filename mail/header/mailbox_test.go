@@ -34,7 +34,7 @@ func TestMailboxes(t *testing.T) {
 			got = append(got, [2]string{value[m.Start:m.End], value[m.AddrStart:m.AddrEnd]})
 		}
 		if d := cmp.Diff(want, got); d != "" {
-			t.Errorf("%q: %s", value, d)
+			t.Errorf("Mailboxes(%q) differs (-want +got):\n%s", value, d)
 		}
 	}
 }
@@ -47,7 +47,7 @@ func TestAddressIsBare(t *testing.T) {
 	} {
 		found := Mailboxes(value)
 		if len(found) != 1 || found[0].Address(value) != want {
-			t.Errorf("%q: %+v", value, found)
+			t.Errorf("Mailboxes(%q) = %+v, want one with the address %s", value, found, want)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func FuzzMailboxes(f *testing.F) {
 		at := 0
 		for _, m := range Mailboxes(value) {
 			if m.Start < at || m.End < m.Start || m.AddrStart < m.Start || m.AddrEnd > m.End || m.AddrEnd < m.AddrStart {
-				t.Fatalf("%q: %+v after %d", value, m, at)
+				t.Fatalf("Mailboxes(%q) returned %+v, want consistent offsets from %d on", value, m, at)
 			}
 			at = m.End
 			m.Address(value)

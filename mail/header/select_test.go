@@ -2,7 +2,7 @@ package header
 
 import "testing"
 
-// Fields are chosen by names, by how names begin, and by patterns for the whole field.
+// Fields are selected by name, by name prefix, or by a pattern for the whole field.
 func TestSelect(t *testing.T) {
 	chosen := Select([]string{"Bcc", "X-Spam-*", `/^received: .*[.]inside[.]example/`, `/^subject:.*pills$/`, `/(/`})
 	for field, want := range map[Field]bool{
@@ -11,13 +11,13 @@ func TestSelect(t *testing.T) {
 		"Subject: pills\r\n": true, "Subject : Cheap\r\n pills\r\n": true, "Subject: pills here\r\n": false, "no field\r\n": false,
 	} {
 		if got := chosen(field); got != want {
-			t.Errorf("%q: %v", field, got)
+			t.Errorf("selecting %q = %v, want %v", field, got, want)
 		}
 	}
 	if _, ok, err := Pattern("/(/"); !ok || err == nil {
-		t.Error("half a pattern is one")
+		t.Error("Pattern() did not report an invalid pattern")
 	}
 	if _, ok, err := Pattern("X-Spam"); ok || err != nil {
-		t.Error("a name is a pattern")
+		t.Error("Pattern() treated a plain name as a pattern")
 	}
 }

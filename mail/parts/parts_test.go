@@ -16,7 +16,7 @@ import (
 	"quorumta/mail/header"
 )
 
-// lines is a text as it stands in mail.
+// lines converts LF line endings to CRLF.
 func lines(text string) string { return strings.ReplaceAll(text, "\n", "\r\n") }
 
 // zipped is an archive with files of those names.
@@ -49,7 +49,7 @@ func wrapped(b []byte) string {
 	return out.String()
 }
 
-// found are the parts as "type name extension size", whatever pieces the message comes in.
+// found returns the parts as "type|name|extension|size", and checks that the read size does not matter.
 func found(t *testing.T, message string) []string {
 	t.Helper()
 	var all []string
@@ -63,14 +63,14 @@ func found(t *testing.T, message string) []string {
 			got = append(got, fmt.Sprintf("%s|%s|%s|%d", p.Type, p.Name, p.Extension, p.Size))
 		}
 		if all != nil && !slices.Equal(got, all) {
-			t.Errorf("in pieces of %d there is\n%q, otherwise\n%q", piece, got, all)
+			t.Errorf("parts with %d-byte reads:\n%q, want\n%q", piece, got, all)
 		}
 		all = got
 	}
 	return all
 }
 
-// inPieces reads a text that comes a little at a time.
+// inPieces is a reader that returns at most size bytes at a time.
 type inPieces struct {
 	text string
 	size int
@@ -85,8 +85,7 @@ func (p *inPieces) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// TestParts: messages as people send them, and as mail programs read them although they break
-// the rules.
+// Messages are parsed as mail clients parse them, even if they violate the standards.
 func TestParts(t *testing.T) {
 	var quoted strings.Builder
 	w := quotedprintable.NewWriter(&quoted)
@@ -132,7 +131,7 @@ func TestParts(t *testing.T) {
 	}
 }
 
-// TestNames: however a file's name is written, its extension is the one that it is opened by.
+// However a file name is encoded, its extension is the one that determines how it is opened.
 func TestNames(t *testing.T) {
 	for field, want := range map[string]string{
 		`filename=a.exe`:                                         "a.exe|exe",
@@ -161,13 +160,12 @@ func TestNames(t *testing.T) {
 	} {
 		s, err := Read(strings.NewReader("Content-Disposition: attachment;\r\n " + field + "\r\n\r\n"))
 		if err != nil || len(s.Parts) != 1 || s.Parts[0].Name+"|"+s.Parts[0].Extension != want {
-			t.Errorf("%s: %+v, %v; want %s", field, s, err, want)
+			t.Errorf("%s: Read() = %+v, %v, want %s", field, s, err, want)
 		}
 	}
 }
 
-// TestForbiddenNames: a rule that looks for "exe" finds it, however the name is written that
-// some program would open the file by.
+// A rule for "exe" matches every spelling of a name that some program would open as an executable.
 func TestForbiddenNames(t *testing.T) {
 	for _, fields := range []string{
 		`Content-Disposition: attachment; filename="=?utf-8?B?YS5leGU?="`,
@@ -206,13 +204,12 @@ func TestForbiddenNames(t *testing.T) {
 	} {
 		s, err := Read(strings.NewReader(strings.ReplaceAll(fields, `\0`, "\x00") + "\r\n\r\n"))
 		if err != nil || !slices.ContainsFunc(s.Parts, func(p Part) bool { return p.Extension == "exe" }) {
-			t.Errorf("%s: %+v, %v", fields, s, err)
+			t.Errorf("%s: Read() = %+v, %v, want a part with the extension exe", fields, s, err)
 		}
 	}
 }
 
-// TestArchives: the files in a zip archive are there, under whatever name and encoding it is
-// sent.
+// The files in a zip archive are listed, whatever its name and encoding.
 func TestArchives(t *testing.T) {
 	archive := zipped(t, "folder/", "folder/Invoice.PDF.exe", "b.txt")
 	files := []string{"|folder/Invoice.PDF.exe|exe|2", "|b.txt|txt|2"}
@@ -236,17 +233,16 @@ func TestArchives(t *testing.T) {
 	}
 	for what, content := range map[string][]byte{"damaged": archive[:len(archive)-30], "too many files": zipped(t, many...)} {
 		if _, err := Read(strings.NewReader("Content-Transfer-Encoding: base64\r\n\r\n" + wrapped(content))); !errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), what) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("Read() = %v, want ErrMalformed containing %q", err, what)
 		}
 	}
 }
 
-// TestFields: fields are there as they were sent, each on one line, and a header that is none
-// is an error that stays.
+// Fields are listed unfolded, and a malformed header is a permanent error.
 func TestFields(t *testing.T) {
 	s, err := Read(strings.NewReader("From ann Mon Dec 21 08:00:00 2026\r\nSubject: a\r\n  b\r\nX-Empty:\r\nX \t: \xff\r\n\r\nno: field\r\n" + strings.Repeat("x", 5000)))
 	if want := []string{"Subject: a  b", "X-Empty: ", "X: ?"}; err != nil || !slices.Equal(s.Fields, want) || s.Longest != 5000 {
-		t.Errorf("%+v, %v; want %q", s, err, want)
+		t.Errorf("Read() = %+v, %v, want the fields %q and a longest line of 5000", s, err, want)
 	}
 	for what, message := range map[string]string{
 		"is malformed":  "Subject: x\r\nhello\r\n\r\n",
@@ -258,7 +254,7 @@ func TestFields(t *testing.T) {
 	} {
 		_, err := Read(strings.NewReader(message))
 		if !errors.Is(err, ErrMalformed) && !errors.Is(err, header.ErrTooLong) || !strings.Contains(err.Error(), what) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("Read() = %v, want ErrMalformed or ErrTooLong containing %q", err, what)
 		}
 	}
 	var bottomless strings.Builder
@@ -266,11 +262,11 @@ func TestFields(t *testing.T) {
 		fmt.Fprintf(&bottomless, "Content-Type: multipart/mixed; boundary=b%d\r\n\r\n--b%d\r\n", i, i)
 	}
 	if _, err := Read(strings.NewReader(bottomless.String())); !errors.Is(err, ErrMalformed) {
-		t.Errorf("bottomless: %v", err)
+		t.Errorf("Read() of 200 nested multiparts = %v, want ErrMalformed", err)
 	}
 }
 
-// repeated is a text again and again.
+// repeated is a reader that repeats a string indefinitely.
 type repeated string
 
 func (r repeated) Read(b []byte) (n int, err error) {
@@ -278,12 +274,12 @@ func (r repeated) Read(b []byte) (n int, err error) {
 		n += copy(b[n:], r)
 	}
 	if n == 0 {
-		return 0, io.EOF // less than one is wanted
+		return 0, io.EOF // the buffer is too small for one copy
 	}
 	return n, nil
 }
 
-// TestMemory: a large message takes little memory, also where it looks like an archive.
+// A large message needs little memory, even if it looks like an archive.
 func TestMemory(t *testing.T) {
 	const size = 50 << 20
 	var before, after runtime.MemStats
@@ -294,12 +290,12 @@ func TestMemory(t *testing.T) {
 		_, _ = Read(io.MultiReader(strings.NewReader("Content-Transfer-Encoding: base64\r\n\r\n"+head+"\r\n"), content))
 		runtime.ReadMemStats(&after)
 		if took := after.TotalAlloc - before.TotalAlloc; took > 20<<20 {
-			t.Errorf("%d MB were allocated for %d", took>>20, size>>20)
+			t.Errorf("Read() allocated %d MB for a %d MB message, want at most 20", took>>20, size>>20)
 		}
 	}
 }
 
-// FuzzRead: whatever a message is, it is told apart or refused, and its figures fit.
+// Any input is either parsed or rejected, and the summary is plausible.
 func FuzzRead(f *testing.F) {
 	f.Add([]byte("Content-Type: multipart/mixed; boundary=e\r\n\r\n--e\r\nContent-Type: message/rfc822\r\n\r\nSubject: x\r\n\r\nx\r\n--e--\r\n"))
 	f.Add([]byte("Content-Disposition: x; filename*0*=utf-8''a%2E; filename*1=b; filename==?utf-8?Q?=41?=\r\nContent-Transfer-Encoding: quoted-printable\r\n\r\na=\r\nb=4"))
@@ -313,7 +309,7 @@ func FuzzRead(f *testing.F) {
 			return
 		}
 		if s.Longest > len(content) || len(s.Parts) == 0 && !bytes.Contains(bytes.ToLower(content), []byte("multipart/")) {
-			t.Errorf("%+v", s)
+			t.Errorf("Read() = %+v, want a longest line within the input, and a part unless it is multipart", s)
 		}
 	})
 }

@@ -11,8 +11,7 @@ import (
 	"github.com/emersion/go-message/mail"
 )
 
-// What other programs read of a letter is what the application has said, and its lines are such
-// as every server takes.
+// A composed message parses back to its input, and has only lines that every server accepts.
 func TestWhatIsReadIsWhatWasSaid(t *testing.T) {
 	long := strings.Repeat("Grüße an alle. ", 40)
 	file := bytes.Repeat([]byte{0, 255, '\r', '\n', '.'}, 500)
@@ -38,11 +37,11 @@ func TestWhatIsReadIsWhatWasSaid(t *testing.T) {
 			}
 			for line := range strings.Lines(strings.TrimSuffix(b.String(), "\r\n") + "\r\n") {
 				if !strings.HasSuffix(line, "\r\n") || len(line) > 1000 || strings.ContainsFunc(line, func(r rune) bool { return r > '~' }) {
-					t.Errorf("a line that not all take: %q", line)
+					t.Errorf("line is not 7-bit, is too long or lacks CRLF: %q", line)
 				}
 			}
 			if strings.Count(b.String(), "MIME-Version: 1.0\r\n") != 1 && strings.Count(b.String(), "Mime-Version: 1.0\r\n") != 1 {
-				t.Error("no MIME-Version")
+				t.Error("want exactly one MIME-Version field")
 			}
 			read(t, b.Bytes(), l)
 		})
@@ -61,7 +60,7 @@ func read(t *testing.T, message []byte, l *Letter) {
 	id, _ := r.Header.MessageID()
 	link := r.Header.Get("List-Unsubscribe")
 	if subject != l.Subject || len(from) != 1 || from[0].Name != l.From.Name || len(to) != 40 || to[39].Name != "Jürgen" || id != l.ID || link != l.Fields[0].Value {
-		t.Errorf("the header says %q, %v, %d recipients, %s, %s", subject, from, len(to), id, link)
+		t.Errorf("parsed header: subject %q, from %v, %d recipients, ID %s, link %s; want the letter's values", subject, from, len(to), id, link)
 	}
 	texts, files := map[string]string{}, [][]byte{}
 	for {
@@ -82,17 +81,17 @@ func read(t *testing.T, message []byte, l *Letter) {
 			texts[kind] = strings.ReplaceAll(string(body), "\r\n", "\n")
 		case *mail.AttachmentHeader:
 			if name, _ := h.Filename(); name != l.Attachments[0].Name {
-				t.Errorf("the file is called %q", name)
+				t.Errorf("file name = %q, want %q", name, l.Attachments[0].Name)
 			}
 			files = append(files, body)
 		}
 	}
 	if texts["text/plain"] != l.Text || texts["text/html"] != l.HTML || len(files) != len(l.Attachments) {
-		t.Errorf("%q, %d files", texts, len(files))
+		t.Errorf("parsed texts %q and %d files, want the letter's", texts, len(files))
 	}
 	for i := range files {
 		if !bytes.Equal(files[i], l.Attachments[i].Data) {
-			t.Error("a file has changed")
+			t.Error("an attachment's content differs from the input")
 		}
 	}
 }
@@ -102,12 +101,12 @@ func TestFieldsThatCannotBeAdded(t *testing.T) {
 		"X-Campaign": false, "Auto-Submitted": false, "": true, "A B": true, "A:": true, "Bcc": true, "content-type": true, "Ä": true, "Resent-To": true,
 	} {
 		if err := (&Field{name, "x"}).Check(); (err != nil) != bad {
-			t.Errorf("%q: %v", name, err)
+			t.Errorf("Check() of the field name %q = %v, want error = %t", name, err, bad)
 		}
 	}
 	for _, value := range []string{"a\r\nBcc: x@y.example", "a\nb", "a\x00"} {
 		if (&Field{"X-Note", value}).Check() == nil {
-			t.Errorf("%q is taken", value)
+			t.Errorf("Check() accepted the value %q", value)
 		}
 	}
 }
@@ -119,7 +118,7 @@ func TestTypesOfFiles(t *testing.T) {
 	} {
 		a := Attachment{Type: kind, Data: []byte("a;b")}
 		if err := a.Check(); (err != nil) != (want == "-") {
-			t.Errorf("%q: %v", kind, err)
+			t.Errorf("Check() of the type %q = %v, want error = %t", kind, err, want == "-")
 		}
 		if want == "-" {
 			continue
@@ -127,7 +126,7 @@ func TestTypesOfFiles(t *testing.T) {
 		l := Letter{ID: "1@x.example", From: &netmail.Address{Address: "a@x.example"}, Attachments: []Attachment{a}}
 		var b bytes.Buffer
 		if err := l.Write(&b); err != nil || !strings.Contains(b.String(), "Content-Type: "+want+"\r\n") {
-			t.Errorf("%q: %v in %s", kind, err, &b)
+			t.Errorf("type %q: Write() = %v, want Content-Type %s in:\n%s", kind, err, want, &b)
 		}
 	}
 }

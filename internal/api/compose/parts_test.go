@@ -30,11 +30,11 @@ func TestPicturesStandBesideTheHTML(t *testing.T) {
 	})
 	want := "multipart/mixed| multipart/alternative|  text/plain|  multipart/related|   text/html|   image/png<logo>| application/pdf"
 	if got := strings.Join(all, "|"); err != nil || got != want {
-		t.Errorf("%s, %v", got, err)
+		t.Errorf("MIME structure = %s, %v, want %s", got, err, want)
 	}
 	for _, id := range []string{"<logo>", "a b", "a\r\nBcc: x", "ü", strings.Repeat("x", maxContentIDLen+1)} {
 		if (&Attachment{ContentID: id}).Check() == nil {
-			t.Errorf("%q is taken", id)
+			t.Errorf("Check() accepted the content ID %q", id)
 		}
 	}
 }

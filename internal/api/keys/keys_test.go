@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// A key counts while its line is in the file, whatever mistakes other lines have.
+// A key is valid while its line is in the file, regardless of errors in other lines.
 func TestKeysComeAndGo(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys")
 	first, line, err := New("shop", "lena\n2026")
 	if err != nil || strings.Count(line, "\n") != 0 || strings.Contains(line, first) {
-		t.Fatalf("%q, %v", line, err)
+		t.Fatalf("New() = %q, %v, want a single line without the key", line, err)
 	}
 	changed := time.Now()
 	write := func(text string) {
@@ -37,7 +37,7 @@ func TestKeysComeAndGo(t *testing.T) {
 		t.Helper()
 		f.checked = time.Time{}
 		if got := f.Application(key); got != want {
-			t.Errorf("the key is that of %q, not %q", got, want)
+			t.Errorf("Application() = %q, want %q", got, want)
 		}
 	}
 	has(first, "shop")
@@ -45,8 +45,8 @@ func TestKeysComeAndGo(t *testing.T) {
 	has(second, "")
 	write(line + "\n" + next)
 	f.checked = time.Time{}
-	if all := f.Applications(); !slices.Equal(all, []string{"crm", "shop"}) { // before anybody shows a key here
-		t.Errorf("the applications are %q", all)
+	if all := f.Applications(); !slices.Equal(all, []string{"crm", "shop"}) { // before any key is looked up
+		t.Errorf("Applications() = %q, want crm and shop", all)
 	}
 	has(second, "crm")
 	write("shop nonsense\n" + next + "\nunfinished")
@@ -57,7 +57,7 @@ func TestKeysComeAndGo(t *testing.T) {
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	has(first, "shop") // it may be about to be replaced
+	has(first, "shop") // the file may be about to be replaced
 	has(first, "")
 	write(line)
 	has(first, "shop")
@@ -72,15 +72,15 @@ func TestMistakesAreTold(t *testing.T) {
 		"Shop sha256:00":        "line 1: an application name",
 		"shop sha256:00":        "line 1: invalid key hash",
 		"shop qk1.a_real_key":   "line 1: invalid key hash",
-		"Shop x\n\nshop":        "line 3: the key hash is missing", // after that of the first line
+		"Shop x\n\nshop":        "line 3: the key hash is missing", // after the error for line 1
 		"# nobody\n  # at all ": "",
 	} {
 		_, err := Parse([]byte(text))
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("Parse(%q) = %v, want %q", text, err, want)
 		}
 		if err != nil && strings.Contains(err.Error(), "a_real_key") {
-			t.Errorf("a key stands in %v", err)
+			t.Errorf("the error reveals a key: %v", err)
 		}
 	}
 }
