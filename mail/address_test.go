@@ -59,7 +59,7 @@ func TestParseAddress(t *testing.T) {
 	}
 }
 
-func TestParseAddressRefuses(t *testing.T) {
+func TestParseAddressRejectsInvalidInput(t *testing.T) {
 	for _, in := range []string{
 		"user", "@x.org", "user@", "user@@x.org", "a@b@c", "user@x..org", "user@.x.org", "user@x.org.",
 		"a b@x.org", "a,b@x.org", "<a@x.org>", "a@x.org>", "a@x.org ",
@@ -122,7 +122,7 @@ func TestInASCII(t *testing.T) {
 	}
 }
 
-func TestHostNameRefusesWhatIDNARefuses(t *testing.T) {
+func TestHostNameRejectsInvalidIDNA(t *testing.T) {
 	for _, domain := range []string{"xn--a", "a\u200cb.example"} {
 		if host, err := (Address{Local: "a", Domain: domain}).HostName(); !errors.Is(err, ErrBadAddress) {
 			t.Errorf("%q: HostName() = %q, %v, want ErrBadAddress", domain, host, err)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestHandlingAdds(t *testing.T) {
+func TestHandlingAndMergesSettings(t *testing.T) {
 	owner := Address{Local: "owner", Domain: "list.example"}
 	list := Handling{Errors: &owner, Add: []string{"List-Id: <a>"}, Remove: []string{"DKIM-Signature"}, Data: "list", Vars: Vars{{"a", "1"}, {"b", "1"}}}
 	both := list.And(Handling{Add: []string{"X-B: 2"}, Remove: []string{"X-*"}, Vars: Vars{{"b", "2"}}})

@@ -37,7 +37,7 @@ func TestMessageIDIsFrozen(t *testing.T) {
 	}
 }
 
-func TestMessageIDRefuses(t *testing.T) {
+func TestInvalidMessageIDsAreRejected(t *testing.T) {
 	for _, s := range []string{"", "0123456789abcdefghj", "0123456789abcdefghjkm", "0123456789abcdefghji", "0123456789abcdefghjö", "065wzta1yw05042/c105", "065wzta1yw05042 c105", "065wzta1yw05042bc105abcde", "0123456789012345678901234x"} {
 		if id, err := ParseMessageID(s); !errors.Is(err, ErrBadID) {
 			t.Errorf("ParseMessageID(%q) = %q, %v, want ErrBadID", s, id, err)

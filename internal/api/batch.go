@@ -166,25 +166,25 @@ func (m *mailing) message(i int) *Send {
 
 // CheckBatch validates a MessageSendBatch request as a server with the given message size limit would. It
 // sends nothing.
-func CheckBatch(text []byte, hostname string, longest int64) error {
+func CheckBatch(text []byte, hostname string, maxSize int64) error {
 	var r request[Batch]
 	if r.ReadJSON(text); r.err != nil {
 		return r.err
 	}
-	_, err := newMailing(&r.q, hostname, longest, time.Now())
+	_, err := newMailing(&r.q, hostname, maxSize, time.Now())
 	return err
 }
 
 // sendBatch handles MessageSendBatch: it validates the batch and then submits one message per recipient.
 func (s *Server) sendBatch(ctx context.Context, q *Batch) (*BatchSent, error) {
-	room := s.limits.Load().admission
-	m, err := newMailing(q, s.o.Hostname, room.maxRequest, s.now())
+	adm := s.limits.Load().admission
+	m, err := newMailing(q, s.o.Hostname, adm.maxRequest, s.now())
 	if err != nil {
 		return nil, err
 	}
 	parallel := min(max(batchMemory/m.largest, 1), maxBatchParallel, int64(len(q.Recipients)))
 	if who := callerOf(ctx); m.largest > smallRequest { // templates can expand a small request into large messages
-		release, err := room.reserve(ctx, who.application, min(parallel*m.largest, room.maxRequest)-who.reserved)
+		release, err := adm.reserve(ctx, who.application, min(parallel*m.largest, adm.maxRequest)-who.reserved)
 		if err != nil {
 			return nil, err
 		}

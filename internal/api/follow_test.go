@@ -20,7 +20,7 @@ import (
 )
 
 // A failure to read events is logged once, and so is the recovery.
-func TestEventsThatCannotBeRead(t *testing.T) {
+func TestReadFailureIsLoggedOnce(t *testing.T) {
 	var log bytes.Buffer
 	var err error
 	f := &follower{
@@ -40,7 +40,7 @@ func TestEventsThatCannotBeRead(t *testing.T) {
 }
 
 // newQueue starts a queue on a single in-memory node.
-func alone(t *testing.T) *queue.Queue {
+func newQueue(t *testing.T) *queue.Queue {
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
 	node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, Dir: "data", FS: vfs.NewMem(), Log: log})
 	if err != nil {
@@ -83,8 +83,8 @@ func send(t *testing.T, q *queue.Queue, application string) {
 }
 
 // A new webhook starts with the next event, without scanning earlier ones.
-func TestANewWebhookBeginsNow(t *testing.T) {
-	q := alone(t)
+func TestNewWebhookSkipsEarlierEvents(t *testing.T) {
+	q := newQueue(t)
 	s, err := New(Options{Queue: q, Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Meter: noop.Meter{}})
 	if err != nil {
 		t.Fatal(err)
@@ -117,9 +117,9 @@ func TestANewWebhookBeginsNow(t *testing.T) {
 
 // With frequent failovers, each follower runs only briefly, but still does not repeat its predecessor's
 // events.
-func TestShortTurnsDoNotRepeatEvents(t *testing.T) {
+func TestShortLivedFollowersDoNotRepeatEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := alone(t)
+		q := newQueue(t)
 		s, err := New(Options{Queue: q, Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Meter: noop.Meter{}})
 		if err != nil {
 			t.Fatal(err)

@@ -18,18 +18,18 @@ import (
 )
 
 // fakeHistory is a shard of messages with one event each.
-type stories struct {
+type fakeHistory struct {
 	mu  sync.Mutex
 	all []state.Record
 }
 
-func (s *stories) add(id string) {
+func (s *fakeHistory) add(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.all = append(s.all, state.Record{ID: mail.MessageID(id), At: time.Now(), Event: &event.Accepted{ID: mail.MessageID(id)}})
 }
 
-func (s *stories) events(_ context.Context, _ string, after map[uint16]queue.Place, _ time.Time, limit int) (told []queue.Told, err error) {
+func (s *fakeHistory) events(_ context.Context, _ string, after map[uint16]queue.Place, _ time.Time, limit int) (told []queue.Told, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(told) < limit && int(after[1].Index) < len(s.all) {
@@ -40,7 +40,7 @@ func (s *stories) events(_ context.Context, _ string, after map[uint16]queue.Pla
 	return told, nil
 }
 
-func (s *stories) show(_ context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
+func (s *fakeHistory) show(_ context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range s.all {
@@ -52,10 +52,10 @@ func (s *stories) show(_ context.Context, id mail.MessageID) (*state.Message, []
 }
 
 // Rejected events, however many, do not block other messages' events, and are retried later.
-func TestRefusedEventsKeepBackNoOthers(t *testing.T) {
+func TestRejectedEventsDoNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const many = 3 * maxPending
-		var s stories
+		var s fakeHistory
 		var mu sync.Mutex
 		taken, refusing := map[mail.MessageID]bool{}, true
 		f := &follower{
@@ -102,9 +102,9 @@ func TestRefusedEventsKeepBackNoOthers(t *testing.T) {
 }
 
 // If the endpoint does not respond, events wait and reading pauses.
-func TestEventsWaitForAServerThatIsAway(t *testing.T) {
+func TestReadingPausesWhileEndpointIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s stories
+		var s fakeHistory
 		f := &follower{
 			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: 24 * time.Hour}}, application: "shop",
 			at: positions{}, lanes: map[mail.MessageID]*lane{}, readEvents: s.events, show: s.show,

@@ -76,7 +76,7 @@ func TestTemplates(t *testing.T) {
 }
 
 // The hash is stored with messages, so it must stay that of the request's JSON.
-func TestContentHashIsThatOfTheJSON(t *testing.T) {
+func TestContentHashMatchesRequestJSON(t *testing.T) {
 	long := strings.Repeat("é<\u2028€", smallRequest)
 	for _, q := range []Send{
 		{}, {From: "a", To: []string{"b"}, Text: long}, {Raw: []byte("raw")},

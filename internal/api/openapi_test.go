@@ -24,30 +24,30 @@ var update = flag.Bool("update", false, "write openapi.json anew")
 
 // method describes an API method with its request and response types.
 type method struct {
-	name, summary string
-	asks, answers reflect.Type
+	name, summary     string
+	request, response reflect.Type
 }
 
-func of[Q, A any](name, summary string) method {
+func newMethod[Q, A any](name, summary string) method {
 	return method{name, summary, reflect.TypeFor[Q](), reflect.TypeFor[A]()}
 }
 
 func methods() []method {
 	return []method{
-		of[Send, Sent]("MessageSend", "Send a message. The call returns once a majority of the cluster has stored it on disk."),
-		of[Batch, BatchSent]("MessageSendBatch", "Send a personalized message to each of many recipients."),
-		of[Cancel, Cancelled]("MessageCancel", "Cancel a queued message."),
-		of[Show, Shown]("MessageShow", "Get the status and history of a message."),
-		of[Search, admin.Search]("MessageSearch", "Search for messages."),
-		of[Count, Counted]("MessageCount", "Count messages, by state and by a tag."),
-		of[Follow, Events]("MessageEvents", "Get the next events for all of your messages."),
-		of[SuppressionList, Suppressions]("SuppressionList", "List suppressed addresses."),
-		of[SuppressionAdd, Suppression]("SuppressionAdd", "Suppress an address."),
-		of[SuppressionEnd, Done]("SuppressionEnd", "Remove a suppression."),
-		of[WebhookSet, Webhook]("WebhookSet", "Create or update a webhook."),
-		of[WebhookList, Webhooks]("WebhookList", "List webhooks."),
-		of[WebhookEnd, Done]("WebhookEnd", "Delete a webhook."),
-		of[WebhookReplay, Done]("WebhookReplay", "Post all events since a given time again."),
+		newMethod[Send, Sent]("MessageSend", "Send a message. The call returns once a majority of the cluster has stored it on disk."),
+		newMethod[Batch, BatchSent]("MessageSendBatch", "Send a personalized message to each of many recipients."),
+		newMethod[Cancel, Cancelled]("MessageCancel", "Cancel a queued message."),
+		newMethod[Show, Shown]("MessageShow", "Get the status and history of a message."),
+		newMethod[Search, admin.Search]("MessageSearch", "Search for messages."),
+		newMethod[Count, Counted]("MessageCount", "Count messages, by state and by a tag."),
+		newMethod[Follow, Events]("MessageEvents", "Get the next events for all of your messages."),
+		newMethod[SuppressionList, Suppressions]("SuppressionList", "List suppressed addresses."),
+		newMethod[SuppressionAdd, Suppression]("SuppressionAdd", "Suppress an address."),
+		newMethod[SuppressionEnd, Done]("SuppressionEnd", "Remove a suppression."),
+		newMethod[WebhookSet, Webhook]("WebhookSet", "Create or update a webhook."),
+		newMethod[WebhookList, Webhooks]("WebhookList", "List webhooks."),
+		newMethod[WebhookEnd, Done]("WebhookEnd", "Delete a webhook."),
+		newMethod[WebhookReplay, Done]("WebhookReplay", "Post all events since a given time again."),
 	}
 }
 
@@ -55,7 +55,7 @@ type object = map[string]any
 
 // schemas builds JSON schemas from Go types. docs holds the comments of the types and their fields.
 type schemas struct {
-	said map[string]string
+	docs map[string]string
 	made object
 }
 
@@ -95,7 +95,7 @@ func comments(t *testing.T) map[string]string {
 func joined(c *ast.CommentGroup) string { return strings.Join(strings.Fields(c.Text()), " ") }
 
 // schemaOf returns the schema of a type, which for a struct is a reference.
-func (s *schemas) of(t reflect.Type) object {
+func (s *schemas) schemaOf(t reflect.Type) object {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -113,9 +113,9 @@ func (s *schemas) of(t reflect.Type) object {
 	case reflect.Bool:
 		return object{"type": "boolean"}
 	case reflect.Slice:
-		return object{"type": "array", "items": s.of(t.Elem())}
+		return object{"type": "array", "items": s.schemaOf(t.Elem())}
 	case reflect.Map:
-		return object{"type": "object", "additionalProperties": s.of(t.Elem())}
+		return object{"type": "object", "additionalProperties": s.schemaOf(t.Elem())}
 	case reflect.Struct:
 		name := t.Name()
 		if t.PkgPath() == reflect.TypeFor[admin.Event]().PkgPath() && name != "Search" && name != "Found" {
@@ -131,7 +131,7 @@ func (s *schemas) of(t reflect.Type) object {
 			if len(needed) > 0 {
 				made["required"] = needed
 			}
-			if said := s.said[t.Name()]; said != "" {
+			if said := s.docs[t.Name()]; said != "" {
 				made["description"] = said
 			}
 			s.made[name] = made
@@ -149,8 +149,8 @@ func (s *schemas) fields(t reflect.Type, properties object, needed *[]string) {
 		if f.Anonymous && tag == "" {
 			continue
 		}
-		schema := s.of(f.Type)
-		if said := s.said[t.Name()+"."+f.Name]; said != "" {
+		schema := s.schemaOf(f.Type)
+		if said := s.docs[t.Name()+"."+f.Name]; said != "" {
 			schema = maps.Clone(schema)
 			schema["description"] = said
 		}
@@ -180,10 +180,10 @@ func (s *schemas) fields(t reflect.Type, properties object, needed *[]string) {
 // openAPI generates the OpenAPI document from the types.
 func openAPI(t *testing.T) []byte {
 	t.Helper()
-	s := schemas{said: comments(t), made: object{}}
+	s := schemas{docs: comments(t), made: object{}}
 	paths := object{}
 	content := func(of reflect.Type) object {
-		return object{"application/json": object{"schema": s.of(of)}}
+		return object{"application/json": object{"schema": s.schemaOf(of)}}
 	}
 	s.made["Error"] = object{
 		"type": "object", "required": []string{"code", "message"},
@@ -196,8 +196,8 @@ func openAPI(t *testing.T) []byte {
 	for _, m := range methods() {
 		paths["/v1/"+m.name] = object{"post": object{
 			"operationId": m.name, "summary": m.summary,
-			"requestBody": object{"required": true, "content": content(m.asks)},
-			"responses":   object{"200": object{"description": "Success.", "content": content(m.answers)}, "default": failure},
+			"requestBody": object{"required": true, "content": content(m.request)},
+			"responses":   object{"200": object{"description": "Success.", "content": content(m.response)}, "default": failure},
 		}}
 	}
 	text, err := json.MarshalIndent(object{
@@ -220,7 +220,7 @@ func openAPI(t *testing.T) []byte {
 }
 
 // The served document matches the types and their comments, and lists every method.
-func TestOpenAPIIsTrue(t *testing.T) {
+func TestOpenAPIMatchesTypes(t *testing.T) {
 	want := openAPI(t)
 	if *update {
 		if err := os.WriteFile("openapi.json", want, 0o644); err != nil {

@@ -21,7 +21,7 @@ import (
 )
 
 // Webhooks cannot reach non-public addresses. This test opens no connections.
-func TestWhereEventsMayGo(t *testing.T) {
+func TestWebhooksRejectNonPublicAddresses(t *testing.T) {
 	for text, want := range map[string]bool{
 		"8.8.8.8": true, "2606:4700::1111": true,
 		"127.0.0.1": false, "::1": false, "10.1.2.3": false, "172.16.0.1": false, "192.168.1.1": false, "169.254.169.254": false,
@@ -62,7 +62,7 @@ func TestSignature(t *testing.T) {
 }
 
 // Repeated deferrals with the same reply are posted once.
-func TestADeferralIsNewsOnceForEachReply(t *testing.T) {
+func TestRepeatedDeferralIsPostedOnce(t *testing.T) {
 	busy, full := mail.Reply{Code: 451, Text: "busy"}, mail.Reply{Code: 452, Text: "full"}
 	var h []state.Record
 	for _, r := range []struct {
@@ -82,7 +82,7 @@ func TestADeferralIsNewsOnceForEachReply(t *testing.T) {
 }
 
 // An application without a key gets no events.
-func TestWhoseEventsArePosted(t *testing.T) {
+func TestRevokedApplicationGetsNoWebhooks(t *testing.T) {
 	hooks := []queue.Note{{Key: "webhook/crm/a"}, {Key: "webhook/shop/a"}, {Key: "webhook/shop/b"}, {Key: "webhook/shop.eu/a"}}
 	for want, applications := range map[string][]string{"": nil, "webhook/shop/a webhook/shop/b": {"shop", "new"}, "webhook/crm/a webhook/shop.eu/a": {"crm", "shop.eu"}} {
 		var keys []string
@@ -96,18 +96,20 @@ func TestWhoseEventsArePosted(t *testing.T) {
 }
 
 // failingTransport fails every request with its text as the error.
-type silent string
+type failingTransport string
 
 // RoundTrip implements http.RoundTripper.
-func (s silent) RoundTrip(*http.Request) (*http.Response, error) { return nil, errors.New(string(s)) }
+func (s failingTransport) RoundTrip(*http.Request) (*http.Response, error) {
+	return nil, errors.New(string(s))
+}
 
 // Errors are truncated, because a certificate error can list hundreds of names.
-func TestAFailureIsKeptInShort(t *testing.T) {
+func TestWebhookErrorIsTruncated(t *testing.T) {
 	s, err := New(Options{Meter: noop.Meter{}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.client.Transport = silent("certificate is valid for \x1b[2J" + strings.Repeat("shop.example, ", 10_000))
+	s.client.Transport = failingTransport("certificate is valid for \x1b[2J" + strings.Repeat("shop.example, ", 10_000))
 	answer, err := (&webhookSender{s: s, hook: hook{URL: "https://shop.example/"}}).send(t.Context(), &Event{})
 	if err == nil || !strings.HasPrefix(answer, "no answer: certificate") || strings.Contains(answer, "\x1b") || len(answer) > 2*maxResponseText {
 		t.Errorf("send() = %q, %v, want an error and a short, escaped \"no answer\" text", answer, err)
@@ -115,7 +117,7 @@ func TestAFailureIsKeptInShort(t *testing.T) {
 }
 
 // The stored and logged response contains no secret from the URL, and is truncated.
-func TestWhatIsKeptOfAnAnswer(t *testing.T) {
+func TestWebhookResponseIsSanitized(t *testing.T) {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
 			_, _ = io.WriteString(conn, "HTTP/1.1 500 \x1b[2J"+strings.Repeat("no ", 10_000)+"\r\nContent-Length: 0\r\n\r\n")

@@ -19,7 +19,7 @@ import (
 
 // Every error is in the API's JSON format, and reaches a client that reads only after sending its whole
 // request.
-func TestErrorsCanBeRead(t *testing.T) {
+func TestErrorsAreJSONAndReachTheClient(t *testing.T) {
 	s, err := New(Options{
 		Application: func(string) string { return "shop" }, MaxMessage: 3 << 20, Spool: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
 	})
@@ -57,7 +57,7 @@ func TestErrorsCanBeRead(t *testing.T) {
 	}
 }
 
-func TestWhoMayHaveGotACancelledMessage(t *testing.T) {
+func TestPossiblyDeliveredRecipients(t *testing.T) {
 	var history []Event
 	for e := range strings.SplitSeq("claimed a,deferred a,claimed b,delivered b,claimed c,in_doubt c,claimed c,deferred c,claimed d,removed ", ",") {
 		name, who, _ := strings.Cut(e, " ")

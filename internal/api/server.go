@@ -116,8 +116,8 @@ func New(o Options) (*Server, error) {
 
 // SetMaxMessage changes the message size limit, in bytes, for later requests.
 func (s *Server) SetMaxMessage(octets int64) {
-	most := octets/3*4 + 1<<20
-	s.limits.Store(&sizeLimits{newAdmission(s.o.Spool, most), s.methods(most)})
+	maxBytes := octets/3*4 + 1<<20
+	s.limits.Store(&sizeLimits{newAdmission(s.o.Spool, maxBytes), s.methods(maxBytes)})
 }
 
 // now returns the cluster's wall-clock time.
@@ -150,33 +150,33 @@ func (s *Server) Handler() http.Handler {
 }
 
 // methods returns a handler for all API methods. maxBytes limits the requests that submit messages.
-func (s *Server) methods(most int64) http.Handler {
+func (s *Server) methods(maxBytes int64) http.Handler {
 	mux := http.NewServeMux()
-	unary(s, mux, most, "MessageSend", s.send)
-	unary(s, mux, most, "MessageSendBatch", s.sendBatch)
-	unary(s, mux, most, "MessageCancel", s.cancel)
-	unary(s, mux, most, "MessageShow", s.show)
-	unary(s, mux, most, "MessageSearch", s.search)
-	unary(s, mux, most, "MessageCount", s.countMessages)
-	unary(s, mux, most, "MessageEvents", s.events)
-	unary(s, mux, most, "SuppressionList", s.suppressionList)
-	unary(s, mux, most, "SuppressionAdd", s.suppressionAdd)
-	unary(s, mux, most, "SuppressionEnd", s.suppressionEnd)
-	unary(s, mux, most, "WebhookSet", s.webhookSet)
-	unary(s, mux, most, "WebhookList", s.webhookList)
-	unary(s, mux, most, "WebhookEnd", s.webhookEnd)
-	unary(s, mux, most, "WebhookReplay", s.webhookReplay)
+	unary(s, mux, maxBytes, "MessageSend", s.send)
+	unary(s, mux, maxBytes, "MessageSendBatch", s.sendBatch)
+	unary(s, mux, maxBytes, "MessageCancel", s.cancel)
+	unary(s, mux, maxBytes, "MessageShow", s.show)
+	unary(s, mux, maxBytes, "MessageSearch", s.search)
+	unary(s, mux, maxBytes, "MessageCount", s.countMessages)
+	unary(s, mux, maxBytes, "MessageEvents", s.events)
+	unary(s, mux, maxBytes, "SuppressionList", s.suppressionList)
+	unary(s, mux, maxBytes, "SuppressionAdd", s.suppressionAdd)
+	unary(s, mux, maxBytes, "SuppressionEnd", s.suppressionEnd)
+	unary(s, mux, maxBytes, "WebhookSet", s.webhookSet)
+	unary(s, mux, maxBytes, "WebhookList", s.webhookList)
+	unary(s, mux, maxBytes, "WebhookEnd", s.webhookEnd)
+	unary(s, mux, maxBytes, "WebhookReplay", s.webhookReplay)
 	return mux
 }
 
 // unary registers f as the handler of a request-response API method, with size limits, error mapping and
 // metrics.
-func unary[Q, A any](s *Server, mux *http.ServeMux, most int64, method string, f func(context.Context, *Q) (*A, error)) {
+func unary[Q, A any](s *Server, mux *http.ServeMux, maxBytes int64, method string, f func(context.Context, *Q) (*A, error)) {
 	procedure := "/v1/" + method
 	if !isSendPath(procedure) {
-		most = smallRequest
+		maxBytes = smallRequest
 	}
-	mux.Handle(procedure, admin.BoundedBy(most, connect.NewUnaryHandler(procedure,
+	mux.Handle(procedure, admin.BoundedBy(maxBytes, connect.NewUnaryHandler(procedure,
 		func(ctx context.Context, q *connect.Request[request[Q]]) (*connect.Response[A], error) {
 			var a *A
 			err := unknownKey() // the key may have been revoked during a slow upload
@@ -193,7 +193,7 @@ func unary[Q, A any](s *Server, mux *http.ServeMux, most int64, method string, f
 				return nil, err
 			}
 			return connect.NewResponse(a), nil
-		}, admin.OptionsFor(most)...)))
+		}, admin.OptionsFor(maxBytes)...)))
 }
 
 // countRequest records a request and its result code in the metrics.
@@ -208,8 +208,8 @@ func (s *Server) countRequest(ctx context.Context, method string, err error) {
 // toAPIError converts err to a Connect error with a suitable code, and adds Retry-After if a retry may
 // succeed.
 func toAPIError(err error) error {
-	var told *connect.Error
-	if !errors.As(err, &told) {
+	var apiErr *connect.Error
+	if !errors.As(err, &apiErr) {
 		code := connect.CodeInternal
 		switch {
 		case errors.Is(err, queue.ErrNotFound):
@@ -223,12 +223,12 @@ func toAPIError(err error) error {
 		default: // our own failures are temporary, so the request can be retried
 			code = connect.CodeUnavailable
 		}
-		told = connect.NewError(code, err)
+		apiErr = connect.NewError(code, err)
 	}
-	if code := told.Code(); code == connect.CodeUnavailable || code == connect.CodeResourceExhausted {
-		told.Meta().Set("Retry-After", "1")
+	if code := apiErr.Code(); code == connect.CodeUnavailable || code == connect.CodeResourceExhausted {
+		apiErr.Meta().Set("Retry-After", "1")
 	}
-	return told
+	return apiErr
 }
 
 // apiErrorf returns a Connect error with the given code and formatted message.
@@ -272,8 +272,8 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 		key, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 		key = strings.TrimSpace(key)
 		who := caller{application: s.o.Application(key)}
-		room := s.limits.Load().admission
-		rest := lingerFactor * room.maxRequest
+		adm := s.limits.Load().admission
+		rest := lingerFactor * adm.maxRequest
 		who.keyValid = func() bool { return s.o.Application(key) == who.application }
 		if at, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 			who.addr = at.Addr().Unmap().WithZone("")
@@ -295,24 +295,24 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 		}
 		if who.application == "" {
 			s.o.Log.InfoContext(r.Context(), "rejected an API request with a missing or unknown key", "client", who.addr, "path", r.URL.Path)
-			s.refuse(w, r, unknownKey(), room.maxRequest)
+			s.refuse(w, r, unknownKey(), adm.maxRequest)
 			return
 		}
-		most := int64(smallRequest)
+		maxBytes := int64(smallRequest)
 		if isSendPath(r.URL.Path) {
-			most = room.maxRequest
+			maxBytes = adm.maxRequest
 		}
-		if r.ContentLength > most {
-			s.refuse(w, r, invalid("the request is too large (%d bytes); the limit is %d", r.ContentLength, most), rest)
+		if r.ContentLength > maxBytes {
+			s.refuse(w, r, invalid("the request is too large (%d bytes); the limit is %d", r.ContentLength, maxBytes), rest)
 			return
 		}
-		leave, err := room.admit(r, who.application)
+		leave, err := adm.admit(r, who.application)
 		defer leave()
 		if err != nil {
 			s.refuse(w, r, err, rest)
 			return
 		}
-		who.reserved = room.reservation(r)
+		who.reserved = adm.reservation(r)
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, who)))
 	})
 }

@@ -21,7 +21,7 @@ import (
 
 // Only large or compressed send requests reserve memory, so a long poll for events does not block other
 // applications' messages.
-func TestRoomForRequests(t *testing.T) {
+func TestOnlyLargeRequestsReserveMemory(t *testing.T) {
 	s, err := New(Options{Application: func(string) string { return "shop" }, MaxMessage: 3 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func TestRoomForRequests(t *testing.T) {
 }
 
 // Neither stalled uploads nor requests that wait for memory block another application.
-func TestAnnouncedAndNotSent(t *testing.T) {
+func TestStalledUploadsDoNotBlockOthers(t *testing.T) {
 	s, err := New(Options{Application: func(key string) string { return key }, MaxMessage: 30 << 20, Spool: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
 	if err != nil {
 		t.Fatal(err)
@@ -100,7 +100,7 @@ func TestAnnouncedAndNotSent(t *testing.T) {
 }
 
 // Each application has its own spool quota.
-func TestHalfSentRequests(t *testing.T) {
+func TestSpoolQuotaIsPerApplication(t *testing.T) {
 	m := newAdmission(t.TempDir(), 1<<20)
 	var all []func()
 	enter := func(application string) error {
@@ -129,7 +129,7 @@ func TestHalfSentRequests(t *testing.T) {
 }
 
 // A client with too many concurrent requests is rejected.
-func TestRequestsOfOneClient(t *testing.T) {
+func TestConcurrentRequestsAreLimitedPerClient(t *testing.T) {
 	under := map[string]int{}
 	enter := func(client string) (func(), bool) {
 		if client != "192.0.2.1" && client != "application shop" { // httptest's client address
@@ -155,7 +155,7 @@ func TestRequestsOfOneClient(t *testing.T) {
 }
 
 // An SMTP rejection maps to a retryable code only if a retry can help.
-func TestWhatRefusalsMean(t *testing.T) {
+func TestSMTPRepliesMapToAPICodes(t *testing.T) {
 	for _, x := range []struct {
 		mail.Reply
 		want connect.Code
@@ -171,7 +171,7 @@ func TestWhatRefusalsMean(t *testing.T) {
 }
 
 // Long polls return when the server closes, and do not delay shutdown.
-func TestNobodyWaitsForAnEnd(t *testing.T) {
+func TestCloseEndsLongPolls(t *testing.T) {
 	s, err := New(Options{Meter: noop.Meter{}})
 	if err != nil {
 		t.Fatal(err)
@@ -185,7 +185,7 @@ func TestNobodyWaitsForAnEnd(t *testing.T) {
 }
 
 // A long poll ends with an error if its key is revoked.
-func TestKeyTakenBackWhileEventsAreAwaited(t *testing.T) {
+func TestRevokingKeyEndsLongPoll(t *testing.T) {
 	var asked atomic.Int32
 	application := func(string) string {
 		if asked.Add(1) > 3 { // valid on arrival, before the handler, and for one poll
@@ -193,7 +193,7 @@ func TestKeyTakenBackWhileEventsAreAwaited(t *testing.T) {
 		}
 		return "shop"
 	}
-	s, err := New(Options{Queue: alone(t), Application: application, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
+	s, err := New(Options{Queue: newQueue(t), Application: application, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -207,7 +207,7 @@ func TestKeyTakenBackWhileEventsAreAwaited(t *testing.T) {
 
 // An address that sends many invalid keys is locked out, except for applications that authenticated from it
 // before. Repeating one old key is not guessing, and other addresses are unaffected.
-func TestWrongKeysAreGuesses(t *testing.T) {
+func TestInvalidKeysCauseLockout(t *testing.T) {
 	owners := map[string]string{"right": "shop", "other": "crm"}
 	s, err := New(Options{
 		Application: func(key string) string { return owners[key] }, Guesses: new(lockout.Table), MaxMessage: 1 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},

@@ -10,7 +10,7 @@ import (
 )
 
 // Suppressions always leave capacity for operators' shared entries.
-func TestSuppressionsLeaveRoom(t *testing.T) {
+func TestSuppressionsLeaveCapacityForOperators(t *testing.T) {
 	var all []queue.Note
 	add := func(application string, count int) {
 		for i := range count {
@@ -27,7 +27,7 @@ func TestSuppressionsLeaveRoom(t *testing.T) {
 	}
 }
 
-func TestWhichRefusalsSuppress(t *testing.T) {
+func TestOnlyUnknownMailboxesAreSuppressed(t *testing.T) {
 	const microsoft = "corp-example.mail.protection.outlook.com"
 	table := providers.Default()
 	for _, c := range []struct {

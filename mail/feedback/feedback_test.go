@@ -33,7 +33,7 @@ func arf(fields string) string {
 }
 
 // formatReport formats a report on one line.
-func draw(r *Report) string {
+func formatReport(r *Report) string {
 	if r == nil {
 		return "none"
 	}
@@ -96,7 +96,7 @@ func TestRead(t *testing.T) {
 		{"a failure of DMARC", arf("Feedback-Type: auth-failure\n"), "none"},
 	} {
 		r, err := Read(strings.NewReader(strings.ReplaceAll(c.text, "\n", "\r\n")))
-		if got := draw(r); err != nil || got != c.want {
+		if got := formatReport(r); err != nil || got != c.want {
 			t.Errorf("%s: Read() error %v\n got %s\nwant %s", c.name, err, got, c.want)
 		}
 	}

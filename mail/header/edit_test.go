@@ -50,7 +50,7 @@ func TestEdits(t *testing.T) {
 }
 
 // New fields cannot end the header, and are converted to ASCII where required.
-func TestNewFieldsAreSound(t *testing.T) {
+func TestNewFieldsAreSanitized(t *testing.T) {
 	for text, want := range map[string]string{
 		"X: a\r\n\r\nbody":  "X: a\r\n\tbody\r\n",
 		"X: Grüße\r\n":      "X: =?utf-8?q?Gr=C3=BC=C3=9Fe?=\r\n",

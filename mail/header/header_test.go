@@ -87,7 +87,7 @@ func TestFieldParts(t *testing.T) {
 	}
 }
 
-func TestMakeEndsNothing(t *testing.T) {
+func TestMakePreventsHeaderInjection(t *testing.T) {
 	for value, want := range map[string]Field{
 		"one":                     "X: one\r\n",
 		"":                        "X:\r\n",

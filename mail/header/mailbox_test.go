@@ -39,7 +39,7 @@ func TestMailboxes(t *testing.T) {
 	}
 }
 
-func TestAddressIsBare(t *testing.T) {
+func TestAddressStripsComments(t *testing.T) {
 	for value, want := range map[string]string{
 		" (one)a(two)@(three)\r\n x.example": "a@x.example",
 		" \"a b\"@x.example":                 `"a b"@x.example`,

@@ -91,10 +91,10 @@ func (f *Feed[R]) Close() {
 func (f *Feed[R]) Follow() *Follower[R] { return f.FollowUpTo(defaultMaxPending) }
 
 // FollowUpTo is Follow with a given limit on unread records.
-func (f *Feed[R]) FollowUpTo(most int) *Follower[R] {
+func (f *Feed[R]) FollowUpTo(maxPending int) *Follower[R] {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	w := &Follower[R]{feed: f, pending: slices.Clone(f.recent), maxPending: most, wake: make(chan struct{}, 1)}
+	w := &Follower[R]{feed: f, pending: slices.Clone(f.recent), maxPending: maxPending, wake: make(chan struct{}, 1)}
 	if f.followers == nil {
 		f.followers = map[*Follower[R]]struct{}{}
 	}

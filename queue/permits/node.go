@@ -173,9 +173,9 @@ func (d *Node) refresh(ctx context.Context) {
 	asked := map[string]*Permit{}
 	byShard := map[uint16]*grantRequest{}
 	for _, p := range d.livePermits() {
-		r, tell := p.report(now)
+		r, inUse := p.report(now)
 		shard, ok := ownerShard(shards, p.key)
-		if !tell || !ok {
+		if !inUse || !ok {
 			continue
 		}
 		q := byShard[shard]
@@ -188,9 +188,9 @@ func (d *Node) refresh(ctx context.Context) {
 			asked[p.key] = p
 		}
 	}
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, q := range byShard {
-		asking.Go(func() {
+		wg.Go(func() {
 			a, err := d.requestGrants(ctx, *q)
 			if err != nil || len(a.Grants) != len(q.Reports) {
 				return
@@ -200,7 +200,7 @@ func (d *Node) refresh(ctx context.Context) {
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 }
 
 // requestGrants sends q to the shard's leader. It serves q locally if this node is the leader or none is
@@ -250,25 +250,25 @@ func (d *Node) ensureLedger(ctx context.Context, shard uint16, term uint64) {
 	d.ledgers.mu.Unlock()
 
 	members := append(d.o.Members.Others(), d.o.Node)
-	told := make([]holdings, len(members))
+	responses := make([]holdings, len(members))
 	errs := make([]error, len(members))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, node := range members {
-		asking.Go(func() {
+		wg.Go(func() {
 			if node == d.o.Node {
-				told[i], errs[i] = d.serveHeld(ctx, holdingsRequest{shard, term})
+				responses[i], errs[i] = d.serveHeld(ctx, holdingsRequest{shard, term})
 				return
 			}
-			told[i], errs[i] = call.Do[holdingsRequest, holdings](ctx, d.o.Members.Call, node, callHeld, holdingsRequest{shard, term})
+			responses[i], errs[i] = call.Do[holdingsRequest, holdings](ctx, d.o.Members.Call, node, callHeld, holdingsRequest{shard, term})
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	d.ledgers.mu.Lock()
 	defer d.ledgers.mu.Unlock()
 	settled, now := true, d.o.Now()
 	for i, node := range members {
 		settled = settled && errs[i] == nil
-		for _, r := range told[i].Reports {
+		for _, r := range responses[i].Reports {
 			if b.keys[r.Key][node] == nil { // otherwise a newer report has arrived
 				b.recordReport(node, r, now)
 			}
@@ -286,7 +286,7 @@ func (d *Node) serveHeld(_ context.Context, q holdingsRequest) (holdings, error)
 			continue
 		}
 		p.observeTerm(q.Term)
-		if r, tell := p.report(now); tell {
+		if r, inUse := p.report(now); inUse {
 			all.Reports = append(all.Reports, r)
 		}
 	}

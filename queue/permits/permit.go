@@ -193,10 +193,10 @@ func (p *Permit) wantsLocked(asked, now time.Time) bool {
 // storeGrant stores a grant from a request sent at the time asked, unless the grant has expired or comes from
 // an earlier term. The node times the lease from the request and the leader from the response, so it expires
 // on the node first.
-func (p *Permit) storeGrant(g Grant, asked time.Time, office uint64) {
+func (p *Permit) storeGrant(g Grant, asked time.Time, term uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if office < p.term || p.node.o.Now().Sub(asked) >= leaseDuration {
+	if term < p.term || p.node.o.Now().Sub(asked) >= leaseDuration {
 		return
 	}
 	if g.More || g.Share < p.held.Share {
@@ -206,14 +206,14 @@ func (p *Permit) storeGrant(g Grant, asked time.Time, office uint64) {
 		p.gained = p.node.o.Now()
 		notify(p.node.granted)
 	}
-	p.held, p.until, p.term = g, asked.Add(leaseDuration), office
+	p.held, p.until, p.term = g, asked.Add(leaseDuration), term
 }
 
 // observeTerm records a new leader's term. Grants from earlier terms are ignored from then on.
-func (p *Permit) observeTerm(office uint64) {
+func (p *Permit) observeTerm(term uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.term = max(p.term, office)
+	p.term = max(p.term, term)
 }
 
 // evictable reports whether the permit has no connections and has been unused for an hour.

@@ -82,16 +82,16 @@ type agesResponse struct {
 }
 
 // serveAges counts one page of selected messages in this node's replica.
-func (a *Asker) serveAges(ctx context.Context, ask agesRequest) (agesResponse, error) {
+func (a *Asker) serveAges(ctx context.Context, req agesRequest) (agesResponse, error) {
 	c := agesResponse{Groups: map[string]Ages{}}
 	now := a.o.Now()
-	fits, err := a.compile(ask.Selection, now)
+	fits, err := a.compile(req.Selection, now)
 	if err != nil {
 		return c, err
 	}
 	scanned := 0
-	viewed := a.o.Replicas.View(ask.Shard, func(r state.Reader) {
-		state.Open(r, ask.After, func(id mail.MessageID) bool {
+	viewed := a.o.Replicas.View(req.Shard, func(r state.Reader) {
+		state.Open(r, req.After, func(id mail.MessageID) bool {
 			if scanned == maxCounted || a.overdue(now, scanned) || ctx.Err() != nil {
 				c.More = true
 				return false
@@ -104,8 +104,8 @@ func (a *Asker) serveAges(ctx context.Context, ask agesRequest) (agesResponse, e
 			}
 			var take bool
 			if take, err = fits(m); take {
-				c.Totals.count(m, ask.Selection.State, now)
-				c.group(m, ask, now)
+				c.Totals.count(m, req.Selection.State, now)
+				c.group(m, req, now)
 			}
 			return err == nil
 		})
@@ -143,8 +143,8 @@ func (t *Totals) add(o Totals) {
 
 // group adds m's queued recipients to their groups. If the selection names a domain, only that domain's
 // recipients count.
-func (c *agesResponse) group(m *state.Message, ask agesRequest, now time.Time) {
-	if ask.By == "" {
+func (c *agesResponse) group(m *state.Message, req agesRequest, now time.Time) {
+	if req.By == "" {
 		return
 	}
 	column, older := slices.BinarySearch(AgeBounds[:], now.Sub(m.At))
@@ -154,11 +154,11 @@ func (c *agesResponse) group(m *state.Message, ask agesRequest, now time.Time) {
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
 		domain := mail.Fold(r.Address.Domain)
-		if !r.Phase.Open() || ask.Selection.Domain != "" && domain != mail.Fold(ask.Selection.Domain) {
+		if !r.Phase.Open() || req.Selection.Domain != "" && domain != mail.Fold(req.Selection.Domain) {
 			continue
 		}
 		name := domain
-		switch ask.By {
+		switch req.By {
 		case ByHost:
 			name = r.Host
 		case BySender:
@@ -188,12 +188,12 @@ func (a *Asker) CountChosen(ctx context.Context, s Selection, by string) (Chosen
 		mu     sync.Mutex // guards all, groups and errs
 		groups = map[string]Ages{}
 		errs   []error
-		asking sync.WaitGroup
+		wg     sync.WaitGroup
 	)
 	for _, id := range shards {
-		asking.Go(func() {
-			for ask := (agesRequest{Shard: id, Selection: s, By: by}); ; {
-				c, stale, err := queryLeader(ctx, a, id, callAges, a.serveAges, ask)
+		wg.Go(func() {
+			for req := (agesRequest{Shard: id, Selection: s, By: by}); ; {
+				c, stale, err := queryLeader(ctx, a, id, callAges, a.serveAges, req)
 				mu.Lock()
 				all.add(c.Totals)
 				for name, ages := range c.Groups {
@@ -207,13 +207,13 @@ func (a *Asker) CountChosen(ctx context.Context, s Selection, by string) (Chosen
 					errs = append(errs, err)
 				}
 				mu.Unlock()
-				if ask.After = c.Until; err != nil || !c.More {
+				if req.After = c.Until; err != nil || !c.More {
 					return
 				}
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	slices.Sort(all.Stale)
 	for name, ages := range groups {
 		all.Groups = append(all.Groups, Group{name, ages})

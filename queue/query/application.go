@@ -69,16 +69,16 @@ func (t *Told) Application() string {
 
 // serveAppEvents returns an application's next events from this node's replica. A lagging replica returns
 // fewer events, but never different ones.
-func (a *Asker) serveAppEvents(ctx context.Context, ask appEventsRequest) (appEventsResponse, error) {
-	t := appEventsResponse{Next: ask.After, Histories: map[mail.MessageID][][]byte{}}
+func (a *Asker) serveAppEvents(ctx context.Context, req appEventsRequest) (appEventsResponse, error) {
+	t := appEventsResponse{Next: req.After, Histories: map[mail.MessageID][][]byte{}}
 	news := true // clients poll constantly, and usually there is nothing new
-	if err := a.o.Replicas.Glance(ask.Shard, func(r state.Reader) { news = state.Untold(r, ask.After) }); err != nil || !news {
+	if err := a.o.Replicas.Glance(req.Shard, func(r state.Reader) { news = state.Untold(r, req.After) }); err != nil || !news {
 		return t, err
 	}
-	limit, size := min(max(ask.Limit, 1), maxListed), 0
-	err := a.o.Replicas.View(ask.Shard, func(r state.Reader) {
-		t.Since, t.Forgotten = state.ToldSince(r), state.Forgotten(r, ask.After)
-		t.Next = state.ApplicationEvents(r, ask.Application, ask.After, ask.From, func(at state.Place, id mail.MessageID, n uint32) bool {
+	limit, size := min(max(req.Limit, 1), maxListed), 0
+	err := a.o.Replicas.View(req.Shard, func(r state.Reader) {
+		t.Since, t.Forgotten = state.ToldSince(r), state.Forgotten(r, req.After)
+		t.Next = state.ApplicationEvents(r, req.Application, req.After, req.From, func(at state.Place, id mail.MessageID, n uint32) bool {
 			if _, known := t.Histories[id]; !known {
 				records, _ := state.History(r, id)
 				rows := make([][]byte, len(records))
@@ -102,17 +102,17 @@ func (a *Asker) ToldEnd(ctx context.Context, application string) (map[uint16]sta
 	if err != nil {
 		return nil, err
 	}
-	answers, errs := make([]appEventsResponse, len(shards)), make([]error, len(shards))
-	var asking sync.WaitGroup
+	responses, errs := make([]appEventsResponse, len(shards)), make([]error, len(shards))
+	var wg sync.WaitGroup
 	for i, id := range shards {
-		asking.Go(func() {
-			answers[i], _, errs[i] = queryLeader(ctx, a, id, callTold, a.serveAppEvents, appEventsRequest{id, application, state.Place{}, math.MaxUint32, 1})
+		wg.Go(func() {
+			responses[i], _, errs[i] = queryLeader(ctx, a, id, callTold, a.serveAppEvents, appEventsRequest{id, application, state.Place{}, math.MaxUint32, 1})
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	end := map[uint16]state.Place{}
 	for i, id := range shards {
-		end[id] = answers[i].Next
+		end[id] = responses[i].Next
 	}
 	return end, errors.Join(errs...)
 }
@@ -132,15 +132,15 @@ func (a *Asker) ApplicationEvents(ctx context.Context, application string, after
 	if !since.IsZero() {
 		from = keys.DayOf(since)
 	}
-	answers, errs := make([]appEventsResponse, len(shards)), make([]error, len(shards))
-	var asking sync.WaitGroup
+	responses, errs := make([]appEventsResponse, len(shards)), make([]error, len(shards))
+	var wg sync.WaitGroup
 	for i, id := range shards {
-		asking.Go(func() {
-			answers[i], _, errs[i] = queryLeader(ctx, a, id, callTold, a.serveAppEvents, appEventsRequest{id, application, after[id], from, limit})
+		wg.Go(func() {
+			responses[i], _, errs[i] = queryLeader(ctx, a, id, callTold, a.serveAppEvents, appEventsRequest{id, application, after[id], from, limit})
 		})
 	}
-	asking.Wait()
-	if err := dropExpiredPositions(after, shards, answers); err != nil {
+	wg.Wait()
+	if err := dropExpiredPositions(after, shards, responses); err != nil {
 		return nil, err
 	}
 	var all []Told
@@ -150,7 +150,7 @@ func (a *Asker) ApplicationEvents(ctx context.Context, application string, after
 			failed++
 			continue
 		}
-		some, err := answers[i].events(id, application)
+		some, err := responses[i].events(id, application)
 		if err != nil {
 			return nil, err
 		}
@@ -163,7 +163,7 @@ func (a *Asker) ApplicationEvents(ctx context.Context, application string, after
 	taken := all[:min(len(all), limit)]
 	for i, id := range shards {
 		if errs[i] == nil && !slices.ContainsFunc(all[len(taken):], func(t Told) bool { return t.Shard == id }) {
-			after[id] = answers[i].Next
+			after[id] = responses[i].Next
 		}
 	}
 	for _, t := range taken {
@@ -176,11 +176,11 @@ func (a *Asker) ApplicationEvents(ctx context.Context, application string, after
 
 // dropExpiredPositions deletes the positions whose following events have expired, and returns ErrForgotten if
 // there were any.
-func dropExpiredPositions(after map[uint16]state.Place, shards []uint16, answers []appEventsResponse) (err error) {
+func dropExpiredPositions(after map[uint16]state.Place, shards []uint16, responses []appEventsResponse) (err error) {
 	for i, id := range shards {
-		if _, known := after[id]; known && answers[i].Forgotten {
+		if _, known := after[id]; known && responses[i].Forgotten {
 			delete(after, id)
-			err = fmt.Errorf("%w; the oldest retained record is from %s", ErrForgotten, state.Place{Day: answers[i].Since}.Start().Format(time.DateOnly))
+			err = fmt.Errorf("%w; the oldest retained record is from %s", ErrForgotten, state.Place{Day: responses[i].Since}.Start().Format(time.DateOnly))
 		}
 	}
 	return err

@@ -125,15 +125,15 @@ func (a *Asker) shards() ([]uint16, error) {
 
 // queryAllShards queries all shard leaders concurrently. It also returns the shards for which another replica
 // responded, whose results may be stale.
-func queryAllShards[Q, R any](ctx context.Context, a *Asker, method string, local func(context.Context, Q) (R, error), ask func(uint16) Q) ([]R, []uint16, error) {
+func queryAllShards[Q, R any](ctx context.Context, a *Asker, method string, local func(context.Context, Q) (R, error), req func(uint16) Q) ([]R, []uint16, error) {
 	shards, err := a.shards()
 	if err != nil {
 		return nil, nil, err
 	}
-	answers, stale, errs := make([]R, len(shards)), make([]bool, len(shards)), make([]error, len(shards))
+	responses, stale, errs := make([]R, len(shards)), make([]bool, len(shards)), make([]error, len(shards))
 	var wg sync.WaitGroup
 	for i, id := range shards {
-		wg.Go(func() { answers[i], stale[i], errs[i] = queryLeader(ctx, a, id, method, local, ask(id)) })
+		wg.Go(func() { responses[i], stale[i], errs[i] = queryLeader(ctx, a, id, method, local, req(id)) })
 	}
 	wg.Wait()
 	var old []uint16
@@ -142,23 +142,23 @@ func queryAllShards[Q, R any](ctx context.Context, a *Asker, method string, loca
 			old = append(old, id)
 		}
 	}
-	return answers, old, errors.Join(errs...)
+	return responses, old, errors.Join(errs...)
 }
 
 // queryLeader sends a query to the shard's leader. If that fails, it falls back to this node's replica or, if
 // there is none, to any other node's, and marks the result as stale.
-func queryLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method string, local func(context.Context, Q) (R, error), ask Q) (r R, stale bool, err error) {
+func queryLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method string, local func(context.Context, Q) (R, error), req Q) (r R, stale bool, err error) {
 	led := a.o.Leaders.Led(shard)
 	if leader := a.o.Leaders.Leader(shard); !led && leader != "" && leader != a.o.Node {
-		if r, err := queryNode[Q, R](ctx, a, leader, method, ask); err == nil {
+		if r, err := queryNode[Q, R](ctx, a, leader, method, req); err == nil {
 			return r, false, nil
 		}
 	}
-	if r, err = local(ctx, ask); err == nil || a.hasReplica(shard) {
+	if r, err = local(ctx, req); err == nil || a.hasReplica(shard) {
 		return r, !led, err
 	}
 	for _, node := range a.o.Members.Others() {
-		if r, there := queryNode[Q, R](ctx, a, node, method+anyReplica, ask); there == nil {
+		if r, there := queryNode[Q, R](ctx, a, node, method+anyReplica, req); there == nil {
 			return r, true, nil
 		}
 	}
@@ -166,10 +166,10 @@ func queryLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method s
 }
 
 // queryNode makes one RPC to node, limited to queryTimeout.
-func queryNode[Q, R any](ctx context.Context, a *Asker, node, method string, ask Q) (R, error) {
+func queryNode[Q, R any](ctx context.Context, a *Asker, node, method string, req Q) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	return call.Do[Q, R](ctx, a.o.Members.Call, node, method, ask)
+	return call.Do[Q, R](ctx, a.o.Members.Call, node, method, req)
 }
 
 // hasReplica reports whether this node has a replica of the shard.

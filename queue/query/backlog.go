@@ -65,16 +65,16 @@ type backlogs struct {
 
 // backlogScan is a running or finished scan of a shard.
 type backlogScan struct {
-	done   chan struct{} // closed when the scan has finished
-	answer backlogResponse
-	err    error
+	done     chan struct{} // closed when the scan has finished
+	response backlogResponse
+	err      error
 }
 
 // fresh reports whether the scan is still running or its result has not expired.
 func (g *backlogScan) fresh() bool {
 	select {
 	case <-g.done:
-		return time.Now().Before(g.answer.until)
+		return time.Now().Before(g.response.until)
 	default:
 		return true
 	}
@@ -82,15 +82,15 @@ func (g *backlogScan) fresh() bool {
 
 // serveBacklog returns the backlog of this node's replica. If the caller gives up, the scan continues so that
 // the next caller can use its result.
-func (a *Asker) serveBacklog(ctx context.Context, ask countRequest) (backlogResponse, error) {
+func (a *Asker) serveBacklog(ctx context.Context, req countRequest) (backlogResponse, error) {
 	b := &a.backlogs
 	b.mu.Lock()
-	g := b.shards[ask.Shard]
+	g := b.shards[req.Shard]
 	if g == nil || !g.fresh() {
 		g = &backlogScan{done: make(chan struct{})}
 		if !a.o.Spawn(func(ctx context.Context) {
 			defer close(g.done)
-			g.answer, g.err = a.scanBacklog(ctx, ask.Shard)
+			g.response, g.err = a.scanBacklog(ctx, req.Shard)
 		}) {
 			b.mu.Unlock()
 			return backlogResponse{}, context.Canceled // the node is shutting down
@@ -98,12 +98,12 @@ func (a *Asker) serveBacklog(ctx context.Context, ask countRequest) (backlogResp
 		if b.shards == nil {
 			b.shards = map[uint16]*backlogScan{}
 		}
-		b.shards[ask.Shard] = g
+		b.shards[req.Shard] = g
 	}
 	b.mu.Unlock()
 	select {
 	case <-g.done:
-		return g.answer, g.err
+		return g.response, g.err
 	case <-ctx.Done():
 		return backlogResponse{}, ctx.Err()
 	}
@@ -168,9 +168,9 @@ func (a *Asker) Backlog(ctx context.Context) (domains []Backlog, asOf time.Time,
 	if err != nil {
 		return nil, asOf, nil, err
 	}
-	answers, missing := queryBestEffort(ctx, a, shards, callBacklog, a.serveBacklog, func(shard uint16) countRequest { return countRequest{shard} })
+	responses, missing := queryBestEffort(ctx, a, shards, callBacklog, a.serveBacklog, func(shard uint16) countRequest { return countRequest{shard} })
 	sums := map[string]*Backlog{}
-	for _, l := range answers {
+	for _, l := range responses {
 		if !l.AsOf.IsZero() && (asOf.IsZero() || l.AsOf.Before(asOf)) {
 			asOf = l.AsOf
 		}

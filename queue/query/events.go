@@ -168,7 +168,7 @@ func (s *stream) history(ctx context.Context, f func(state.Record) bool) (bool, 
 func (s *stream) read(ctx context.Context, r state.Reader, f func(state.Record) bool) bool {
 	s.last = state.LastTime(r)
 	timeline := state.TimelineOf(r)
-	tell := func(id mail.MessageID) bool {
+	emit := func(id mail.MessageID) bool {
 		records, _ := state.History(state.Raw(r), id)
 		for _, rec := range records {
 			if rec.At.Equal(s.last) {
@@ -181,11 +181,11 @@ func (s *stream) read(ctx context.Context, r state.Reader, f func(state.Record) 
 		return true
 	}
 	if s.id != "" {
-		return tell(s.id)
+		return emit(s.id)
 	}
 	more := true
 	each := func(id mail.MessageID) bool {
-		more = tell(id)
+		more = emit(id)
 		return more
 	}
 	state.Closed(r, each)

@@ -120,8 +120,8 @@ type historiesResponse struct {
 }
 
 // serveHistories returns the first page of a span from this node's replica.
-func (a *Asker) serveHistories(_ context.Context, ask historiesRequest) (p historiesResponse, err error) {
-	err = a.o.Replicas.View(ask.Shard, func(r state.Reader) { p.Histories, p.Next = scan(r, ask.Span) })
+func (a *Asker) serveHistories(_ context.Context, req historiesRequest) (p historiesResponse, err error) {
+	err = a.o.Replicas.View(req.Shard, func(r state.Reader) { p.Histories, p.Next = scan(r, req.Span) })
 	return p, err
 }
 
@@ -156,8 +156,8 @@ func (h *History) UnmarshalJSON(text []byte) error {
 
 // queryReplica queries this node's replica of a shard or, if it has none, the other nodes, starting with the
 // leader.
-func queryReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method string, local func(context.Context, Q) (R, error), ask Q) (r R, err error) {
-	if r, err = local(ctx, ask); err == nil || a.hasReplica(shard) {
+func queryReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method string, local func(context.Context, Q) (R, error), req Q) (r R, err error) {
+	if r, err = local(ctx, req); err == nil || a.hasReplica(shard) {
 		return r, err
 	}
 	nodes := a.o.Members.Others()
@@ -165,7 +165,7 @@ func queryReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method 
 		nodes = append([]string{leader}, nodes...)
 	}
 	for _, node := range nodes {
-		if r, err = queryNode[Q, R](ctx, a, node, method, ask); err == nil {
+		if r, err = queryNode[Q, R](ctx, a, node, method, req); err == nil {
 			return r, nil
 		}
 	}
@@ -184,8 +184,8 @@ func (a *Asker) Histories(ctx context.Context, s Span, f func(*History) error) (
 	}
 	pages := make([]historiesResponse, len(shards))
 	fill := func(i int, from mail.MessageID) (err error) {
-		for ask := (historiesRequest{shards[i], Span{from, s.Before, s.Since}}); ; ask.From = pages[i].Next {
-			pages[i], err = queryReplica(ctx, a, ask.Shard, callPast, a.serveHistories, ask)
+		for req := (historiesRequest{shards[i], Span{from, s.Before, s.Since}}); ; req.From = pages[i].Next {
+			pages[i], err = queryReplica(ctx, a, req.Shard, callPast, a.serveHistories, req)
 			if err = errors.Join(err, ctx.Err()); err != nil || len(pages[i].Histories) > 0 || pages[i].Next == "" {
 				return err
 			}

@@ -161,17 +161,17 @@ type listResponse struct {
 }
 
 // serveList returns one page of selected messages from this node's replica.
-func (a *Asker) serveList(ctx context.Context, ask listRequest) (listResponse, error) {
+func (a *Asker) serveList(ctx context.Context, req listRequest) (listResponse, error) {
 	var l listResponse
 	now := a.o.Now()
-	chosen, err := a.compile(ask.Selection, now)
+	chosen, err := a.compile(req.Selection, now)
 	if err != nil {
 		return l, err
 	}
-	limit := min(max(ask.Limit, 1), maxListed)
+	limit := min(max(req.Limit, 1), maxListed)
 	scanned, recipients := 0, 0
-	viewed := a.o.Replicas.View(ask.Shard, func(r state.Reader) {
-		state.Open(r, ask.After, func(id mail.MessageID) bool {
+	viewed := a.o.Replicas.View(req.Shard, func(r state.Reader) {
+		state.Open(r, req.After, func(id mail.MessageID) bool {
 			full := scanned == maxScanned || len(l.Messages) == limit || recipients > maxRecipients
 			if full || a.overdue(now, scanned) || ctx.Err() != nil {
 				l.More = true
@@ -227,20 +227,20 @@ func (a *Asker) List(ctx context.Context, s Selection, cursor string, limit int)
 // listRound queries all shards once and appends their messages to page, up to the highest ID that all shards
 // have covered. It returns that ID, or "" if nothing is left.
 func (a *Asker) listRound(ctx context.Context, s Selection, after mail.MessageID, limit int, page *Page) (mail.MessageID, error) {
-	answers, stale, err := queryAllShards(ctx, a, callList, a.serveList, func(shard uint16) listRequest {
+	responses, stale, err := queryAllShards(ctx, a, callList, a.serveList, func(shard uint16) listRequest {
 		return listRequest{Shard: shard, Selection: s, After: after, Limit: limit}
 	})
 	if err != nil {
 		return "", err
 	}
 	var horizon mail.MessageID
-	for _, l := range answers {
+	for _, l := range responses {
 		if l.More && (horizon == "" || l.Until < horizon) {
 			horizon = l.Until
 		}
 	}
 	var found []*state.Message
-	for _, l := range answers {
+	for _, l := range responses {
 		for _, m := range l.Messages {
 			if horizon == "" || m.Accepted.ID <= horizon {
 				found = append(found, m)
@@ -274,16 +274,16 @@ type countResponse struct {
 }
 
 // serveCount counts the queued messages in this node's replica by state.
-func (a *Asker) serveCount(_ context.Context, ask countRequest) (countResponse, error) {
+func (a *Asker) serveCount(_ context.Context, req countRequest) (countResponse, error) {
 	var c countResponse
-	err := a.o.Replicas.View(ask.Shard, func(r state.Reader) {
+	err := a.o.Replicas.View(req.Shard, func(r state.Reader) {
 		n := state.Count(r)
 		c.Total, c.InFlight = n.Messages, n.InFlight
 		c.Held, c.Restored = state.HeldBack(r)
 		if why, ok := state.Suspended(r); ok {
-			c.Suspended = []Suspension{{Shard: ask.Shard, At: why.At, By: why.By, Backup: why.Backup}}
+			c.Suspended = []Suspension{{Shard: req.Shard, At: why.At, By: why.By, Backup: why.Backup}}
 		}
-		c.Due = a.Due(ask.Shard, r, a.o.Now())
+		c.Due = a.Due(req.Shard, r, a.o.Now())
 		// A message with one recipient in flight and another due counts as both. The remainder is deferred.
 		c.Deferred = c.Total - min(c.Total, c.Held+c.InFlight+c.Due)
 		c.Last = state.LastTime(r)
@@ -294,14 +294,14 @@ func (a *Asker) serveCount(_ context.Context, ask countRequest) (countResponse, 
 // Count returns the number of queued messages in all shards, by state.
 func (a *Asker) Count(ctx context.Context) (Totals, error) {
 	var t Totals
-	answers, stale, err := queryAllShards(ctx, a, callCount, a.serveCount, func(shard uint16) countRequest { return countRequest{shard} })
+	responses, stale, err := queryAllShards(ctx, a, callCount, a.serveCount, func(shard uint16) countRequest { return countRequest{shard} })
 	t.Stale, t.Shards = stale, map[uint16]uint64{}
 	for i, shard := range a.o.Leaders.Shards() {
-		if i < len(answers) {
-			t.Shards[shard] = answers[i].Total
+		if i < len(responses) {
+			t.Shards[shard] = responses[i].Total
 		}
 	}
-	for _, c := range answers {
+	for _, c := range responses {
 		t.add(c.Totals)
 	}
 	return t, err

@@ -72,25 +72,25 @@ func (n *newsResponse) add(h History, behind *Mark, until int64) {
 
 // serveNews returns the next records after a cursor from this node's replica. A replica that is behind the
 // cursor returns none.
-func (a *Asker) serveNews(_ context.Context, ask newsRequest) (newsResponse, error) {
-	out, m := newsResponse{Mark: ask.Mark}, &ask.Mark
-	t := a.touches.lockShard(ask.Shard, a.o.Replicas.Follow)
+func (a *Asker) serveNews(_ context.Context, req newsRequest) (newsResponse, error) {
+	out, m := newsResponse{Mark: req.Mark}, &req.Mark
+	t := a.touches.lockShard(req.Shard, a.o.Replicas.Follow)
 	defer t.mu.Unlock()
 	if t.follower == nil {
-		return out, fmt.Errorf("this node has no replica of shard %d", ask.Shard)
+		return out, fmt.Errorf("this node has no replica of shard %d", req.Shard)
 	}
-	timeline := a.timeline(ask.Shard)
-	if ask.End != 0 {
-		ask.End = timeline.Stamp(time.UnixMilli(ask.End)).UnixMilli()
+	timeline := a.timeline(req.Shard)
+	if req.End != 0 {
+		req.End = timeline.Stamp(time.UnixMilli(req.End)).UnixMilli()
 	}
-	err := a.o.Replicas.View(ask.Shard, func(r state.Reader) {
+	err := a.o.Replicas.View(req.Shard, func(r state.Reader) {
 		r = state.Raw(r) // cursors hold raw log timestamps
 		last := state.LastTime(r)
 		until := last.UnixMilli()
-		if ask.End != 0 {
-			until = min(until, ask.End)
+		if req.End != 0 {
+			until = min(until, req.End)
 		}
-		if last.IsZero() || until < max(m.From, m.Until) || until == m.From && until == ask.End {
+		if last.IsZero() || until < max(m.From, m.Until) || until == m.From && until == req.End {
 			return
 		}
 		switch {
@@ -107,7 +107,7 @@ func (a *Asker) serveNews(_ context.Context, ask newsRequest) (newsResponse, err
 		case a.o.Now().Sub(timeline.Wall(last)) >= quietPeriod:
 			out.addNewest(r, m, t.between(m.From, until+1))
 		default:
-			out.More = ask.End != 0 // a caller with an end time needs these records too
+			out.More = req.End != 0 // a caller with an end time needs these records too
 		}
 	})
 	for i := range out.News {
@@ -180,23 +180,23 @@ func (a *Asker) News(ctx context.Context, marks map[uint16]Mark, since, end time
 	}
 	var all NewsPage
 	for _, shard := range shards {
-		ask := newsRequest{Shard: shard, Mark: Mark{From: since.UnixMilli()}}
+		req := newsRequest{Shard: shard, Mark: Mark{From: since.UnixMilli()}}
 		if m, known := marks[shard]; known {
-			ask.Mark = m
+			req.Mark = m
 		}
 		if !end.IsZero() {
-			ask.End = end.UnixMilli()
+			req.End = end.UnixMilli()
 			if _, begun := marks[shard]; !begun && a.hasReplica(shard) && !a.catchUp(ctx, shard) {
 				all.Silent = append(all.Silent, fmt.Sprintf("shard %d: %v", shard, ErrIncomplete))
 				continue
 			}
 		}
-		answer, err := queryReplica(ctx, a, shard, callNews, a.serveNews, ask)
+		response, err := queryReplica(ctx, a, shard, callNews, a.serveNews, req)
 		if err != nil {
 			all.Silent = append(all.Silent, err.Error())
 			continue
 		}
-		marks[shard], all.List, all.More = answer.Mark, append(all.List, answer.News...), all.More || answer.More
+		marks[shard], all.List, all.More = response.Mark, append(all.List, response.News...), all.More || response.More
 	}
 	return all, ctx.Err()
 }

@@ -47,14 +47,14 @@ func (c *Counted) add(h index.Hour, o index.Outcomes, domain bool) {
 }
 
 // serveOutcomes reads one shard's delivery attempt statistics from this node's index.
-func (a *Asker) serveOutcomes(_ context.Context, ask outcomesRequest) (Counted, error) {
+func (a *Asker) serveOutcomes(_ context.Context, req outcomesRequest) (Counted, error) {
 	c := Counted{Hours: map[uint32]index.Outcomes{}, Domains: map[string]index.Outcomes{}}
 	if a.o.Index == nil {
 		return c, index.ErrNotReady
 	}
-	err := a.o.Index.Outcomes(ask.Shard, ask.From, ask.Until, ask.Domain, false, func(h index.Hour, o index.Outcomes) { c.add(h, o, false) })
-	if err == nil && ask.Each {
-		err = a.o.Index.Outcomes(ask.Shard, ask.From, ask.Until, "", true, func(h index.Hour, o index.Outcomes) {
+	err := a.o.Index.Outcomes(req.Shard, req.From, req.Until, req.Domain, false, func(h index.Hour, o index.Outcomes) { c.add(h, o, false) })
+	if err == nil && req.Each {
+		err = a.o.Index.Outcomes(req.Shard, req.From, req.Until, "", true, func(h index.Hour, o index.Outcomes) {
 			if h.Domain != "" {
 				c.add(h, o, true)
 			}
@@ -65,14 +65,14 @@ func (a *Asker) serveOutcomes(_ context.Context, ask outcomesRequest) (Counted, 
 
 // Outcomes sums the delivery attempt statistics of all shards. They reach back as far as the history is
 // retained.
-func (a *Asker) Outcomes(ctx context.Context, ask Outcomes) (Counted, error) {
+func (a *Asker) Outcomes(ctx context.Context, req Outcomes) (Counted, error) {
 	sum := Counted{Hours: map[uint32]index.Outcomes{}, Domains: map[string]index.Outcomes{}}
 	shards, err := a.shards()
 	if err != nil {
 		return sum, err
 	}
-	answers, missing := queryBestEffort(ctx, a, shards, callOutcomes, a.serveOutcomes, func(shard uint16) outcomesRequest { return outcomesRequest{shard, ask} })
-	for _, c := range answers {
+	responses, missing := queryBestEffort(ctx, a, shards, callOutcomes, a.serveOutcomes, func(shard uint16) outcomesRequest { return outcomesRequest{shard, req} })
+	for _, c := range responses {
 		for hour, o := range c.Hours {
 			sum.add(index.Hour{Hour: hour}, o, false)
 		}

@@ -44,7 +44,7 @@ type searchRequest struct {
 }
 
 // serveSearch waits for a free search slot and searches this node's replica.
-func (a *Asker) serveSearch(ctx context.Context, ask searchRequest) (search.Page, error) {
+func (a *Asker) serveSearch(ctx context.Context, req searchRequest) (search.Page, error) {
 	ctx, cancel := context.WithTimeout(ctx, shardSearchTimeout)
 	defer cancel()
 	select {
@@ -54,19 +54,19 @@ func (a *Asker) serveSearch(ctx context.Context, ask searchRequest) (search.Page
 		return search.Page{}, errors.New("too many searches are running; try again later")
 	}
 	here := search.Shard{
-		Timeline: a.timeline(ask.Shard),
-		View:     func(f func(state.Reader)) error { return a.o.Replicas.View(ask.Shard, f) },
+		Timeline: a.timeline(req.Shard),
+		View:     func(f func(state.Reader)) error { return a.o.Replicas.View(req.Shard, f) },
 		Count: func() (open uint64, err error) {
-			err = a.o.Replicas.Glance(ask.Shard, func(r state.Reader) { open = state.Count(r).Messages })
+			err = a.o.Replicas.Glance(req.Shard, func(r state.Reader) { open = state.Count(r).Messages })
 			return open, err
 		},
 	}
 	if x := a.o.Index; x != nil {
 		here.Index = func(q words.Query, open int, from time.Time, before mail.MessageID) (search.Walk, error) {
-			return x.Find(ask.Shard, index.Clauses(q), open, from, before)
+			return x.Find(req.Shard, index.Clauses(q), open, from, before)
 		}
 	}
-	return here.Find(ctx, ask.Request, a.o.Now())
+	return here.Find(ctx, req.Request, a.o.Now())
 }
 
 // Search returns the queued and completed messages that match q and are older than the cursor. After a few
@@ -83,8 +83,8 @@ func (a *Asker) Search(ctx context.Context, q words.Query, cursor string, limit 
 	limit = min(max(limit, 1), maxListed)
 	lastRound := time.Now().Add(searchTimeout - shardSearchTimeout)
 	for {
-		ask := search.Request{Query: q, Before: mail.MessageID(found.Cursor), Limit: limit - len(found.Messages)}
-		a.searchRound(ctx, shards, ask, &found)
+		req := search.Request{Query: q, Before: mail.MessageID(found.Cursor), Limit: limit - len(found.Messages)}
+		a.searchRound(ctx, shards, req, &found)
 		if found.Cursor == "" || len(found.Messages) >= limit || len(found.Missing) > 0 || time.Now().After(lastRound) {
 			return found, nil
 		}
@@ -93,8 +93,8 @@ func (a *Asker) Search(ctx context.Context, q words.Query, cursor string, limit 
 
 // searchRound queries the shards once and appends their matches to the result, down to the lowest ID that all
 // shards have covered.
-func (a *Asker) searchRound(ctx context.Context, shards []uint16, ask search.Request, to *Search) {
-	pages, missing := queryBestEffort(ctx, a, shards, callSearch, a.serveSearch, func(id uint16) searchRequest { return searchRequest{id, ask} })
+func (a *Asker) searchRound(ctx context.Context, shards []uint16, req search.Request, to *Search) {
+	pages, missing := queryBestEffort(ctx, a, shards, callSearch, a.serveSearch, func(id uint16) searchRequest { return searchRequest{id, req} })
 	to.Missing = append(to.Missing, missing...)
 	var horizon mail.MessageID
 	for _, p := range pages {
@@ -114,9 +114,9 @@ func (a *Asker) searchRound(ctx context.Context, shards []uint16, ask search.Req
 		}
 	}
 	slices.SortFunc(found, func(a, b search.Found) int { return strings.Compare(string(b.ID), string(a.ID)) })
-	if len(found) > ask.Limit {
-		found = found[:ask.Limit]
-		horizon = found[ask.Limit-1].ID
+	if len(found) > req.Limit {
+		found = found[:req.Limit]
+		horizon = found[req.Limit-1].ID
 	}
 	to.Messages = append(to.Messages, found...)
 	to.Cursor = string(horizon)
@@ -124,14 +124,14 @@ func (a *Asker) searchRound(ctx context.Context, shards []uint16, ask search.Req
 
 // queryBestEffort queries the leaders of the shards concurrently and tolerates failures. missing describes
 // each shard that failed or responded without a leader.
-func queryBestEffort[Q, R any](ctx context.Context, a *Asker, shards []uint16, method string, local func(context.Context, Q) (R, error), ask func(uint16) Q) (answers []R, missing []string) {
-	answers = make([]R, len(shards))
+func queryBestEffort[Q, R any](ctx context.Context, a *Asker, shards []uint16, method string, local func(context.Context, Q) (R, error), req func(uint16) Q) (responses []R, missing []string) {
+	responses = make([]R, len(shards))
 	notes := make([]string, len(shards))
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {
-			r, stale, err := queryLeader(ctx, a, id, method, local, ask(id))
-			switch answers[i] = r; {
+			r, stale, err := queryLeader(ctx, a, id, method, local, req(id))
+			switch responses[i] = r; {
 			case err != nil:
 				notes[i] = fmt.Sprintf("shard %d is not responding: %v", id, err)
 			case stale:
@@ -140,5 +140,5 @@ func queryBestEffort[Q, R any](ctx context.Context, a *Asker, shards []uint16, m
 		})
 	}
 	wg.Wait()
-	return answers, slices.DeleteFunc(notes, func(note string) bool { return note == "" })
+	return responses, slices.DeleteFunc(notes, func(note string) bool { return note == "" })
 }

@@ -28,13 +28,13 @@ type showResponse struct {
 }
 
 // serveShow reads a message and its history from this node's replica.
-func (a *Asker) serveShow(_ context.Context, ask showRequest) (showResponse, error) {
+func (a *Asker) serveShow(_ context.Context, req showRequest) (showResponse, error) {
 	var s showResponse
-	err := a.o.Replicas.View(ask.ID.Shard(), func(r state.Reader) {
-		if !ask.HistoryOnly {
-			s.Message, _ = state.Load(r, ask.ID)
+	err := a.o.Replicas.View(req.ID.Shard(), func(r state.Reader) {
+		if !req.HistoryOnly {
+			s.Message, _ = state.Load(r, req.ID)
 		}
-		records, _ := state.History(r, ask.ID)
+		records, _ := state.History(r, req.ID)
 		for _, rec := range records {
 			s.History = append(s.History, encodeRecord(rec))
 		}
@@ -57,15 +57,15 @@ func (a *Asker) History(ctx context.Context, id mail.MessageID) (records []state
 }
 
 // show implements Show and History. The bool reports whether the result is stale.
-func (a *Asker) show(ctx context.Context, ask showRequest) (*state.Message, []state.Record, bool, error) {
-	s, stale, err := queryLeader(ctx, a, ask.shardID(), callShow, a.serveShow, ask)
+func (a *Asker) show(ctx context.Context, req showRequest) (*state.Message, []state.Record, bool, error) {
+	s, stale, err := queryLeader(ctx, a, req.shardID(), callShow, a.serveShow, req)
 	if err != nil {
-		return nil, nil, stale, fmt.Errorf("show %s: %w", ask.ID, err)
+		return nil, nil, stale, fmt.Errorf("show %s: %w", req.ID, err)
 	}
 	records := make([]state.Record, len(s.History))
 	for i, b := range s.History {
 		if records[i], err = decodeRecord(b); err != nil {
-			return nil, nil, stale, fmt.Errorf("show %s: %w", ask.ID, err)
+			return nil, nil, stale, fmt.Errorf("show %s: %w", req.ID, err)
 		}
 	}
 	return s.Message, records, stale, nil

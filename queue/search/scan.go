@@ -66,29 +66,29 @@ type Walk interface {
 
 // Find returns the shard's messages that match the request, newest first, until the limit is reached or ctx is
 // canceled.
-func (h Shard) Find(ctx context.Context, ask Request, now time.Time) (p Page, err error) {
+func (h Shard) Find(ctx context.Context, req Request, now time.Time) (p Page, err error) {
 	var walk Walk
-	if h.Index != nil && ask.Query.ByID() == "" {
+	if h.Index != nil && req.Query.ByID() == "" {
 		open, err := h.Count()
 		if err != nil {
 			return p, err
 		}
-		from, until := idTimeRange(ask, now, h.Timeline)
+		from, until := idTimeRange(req, now, h.Timeline)
 		before := firstID(until)
-		if ask.Before != "" {
-			before = min(before, ask.Before)
+		if req.Before != "" {
+			before = min(before, req.Before)
 		}
 		// The snapshot is taken afterward, so it contains everything that the index knows.
-		if walk, err = h.Index(ask.Query, int(open), from, before); err != nil {
+		if walk, err = h.Index(req.Query, int(open), from, before); err != nil {
 			walk = nil // fall back to scanning the history
 		}
 	}
 	err = h.View(func(r state.Reader) {
-		s := &scan{ctx: ctx, r: r, req: ask, now: now, timeline: h.Timeline, days: state.Days(r)}
-		if ask.Query.OnlyOpen() {
+		s := &scan{ctx: ctx, r: r, req: req, now: now, timeline: h.Timeline, days: state.Days(r)}
+		if req.Query.OnlyOpen() {
 			s.days = nil // no completed message can match
 		}
-		if touched := ask.Query.Touched; !touched.IsZero() {
+		if touched := req.Query.Touched; !touched.IsZero() {
 			s.days = slices.DeleteFunc(slices.Clone(s.days), func(day uint32) bool { return day < keys.DayOf(touched) })
 		}
 		p = s.page(walk)

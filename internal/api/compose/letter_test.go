@@ -12,7 +12,7 @@ import (
 )
 
 // A composed message parses back to its input, and has only lines that every server accepts.
-func TestWhatIsReadIsWhatWasSaid(t *testing.T) {
+func TestComposedMessageRoundTrips(t *testing.T) {
 	long := strings.Repeat("Grüße an alle. ", 40)
 	file := bytes.Repeat([]byte{0, 255, '\r', '\n', '.'}, 500)
 	for name, l := range map[string]*Letter{

@@ -9,7 +9,7 @@ import (
 	"github.com/emersion/go-message"
 )
 
-func TestPicturesStandBesideTheHTML(t *testing.T) {
+func TestInlineImagesAreRelatedToHTML(t *testing.T) {
 	l := &Letter{
 		From: &netmail.Address{Address: "shop@x.example"}, Text: "plain", HTML: `<img src="cid:logo">`,
 		Attachments: []Attachment{{Name: "a.pdf", Type: "application/pdf"}, {Name: "logo.png", ContentID: "logo", Data: []byte("PNG")}},

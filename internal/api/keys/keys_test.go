@@ -11,7 +11,7 @@ import (
 )
 
 // A key is valid while its line is in the file, regardless of errors in other lines.
-func TestKeysComeAndGo(t *testing.T) {
+func TestKeyFileIsReloaded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys")
 	first, line, err := New("shop", "lena\n2026")
 	if err != nil || strings.Count(line, "\n") != 0 || strings.Contains(line, first) {
@@ -66,7 +66,7 @@ func TestKeysComeAndGo(t *testing.T) {
 	has("qk1.", "")
 }
 
-func TestMistakesAreTold(t *testing.T) {
+func TestParseReportsInvalidLines(t *testing.T) {
 	for text, want := range map[string]string{
 		"\nshop":                "line 2: the key hash is missing",
 		"Shop sha256:00":        "line 1: an application name",
