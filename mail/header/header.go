@@ -24,9 +24,9 @@ const (
 	typicalFields = 32
 )
 
-// Read reads a header and the blank line after it, consuming at most limit bytes before it fails with
-// ErrTooLong. The message may end without a body or the blank line, and a missing final CRLF is added. All
-// fields share one allocation, because each message is parsed several times.
+// Read reads a header and the blank line after it. It fails with ErrTooLong if they exceed limit bytes. The
+// message may end without a body or the blank line, and a missing final CRLF is added. All fields share one
+// string, because each message is parsed several times.
 func Read(r *bufio.Reader, limit int) (Header, error) {
 	text := make([]byte, 0, typicalSize)
 	var room [typicalFields]int
