@@ -70,7 +70,7 @@ func (r *report) shouldReport(s Status) bool {
 	}
 	holds, err := r.Rules.WarnIf.Eval(facts)
 	if err != nil {
-		r.log().Warn("dsn.warn_if failed; sending the delay warning", "id", r.m.Accepted.ID, "error", err)
+		r.log().Warn("the dsn.warn_if condition could not be evaluated; sending the delay warning", "id", r.m.Accepted.ID, "error", err)
 	}
 	return holds || err != nil
 }

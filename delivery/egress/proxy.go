@@ -41,14 +41,14 @@ func (w *Way) proxyHeader(nc net.Conn, to netip.AddrPort) (*proxyproto.Header, e
 	}
 	from, _ := nc.LocalAddr().(*net.TCPAddr)
 	if from == nil {
-		return nil, fmt.Errorf("PROXY: %s is not a TCP connection", nc.LocalAddr())
+		return nil, fmt.Errorf("cannot send the PROXY protocol header: %s is not a TCP connection", nc.LocalAddr())
 	}
 	source := from.AddrPort()
 	if own := w.source(to.Addr()); w.Proxy.Server.IsValid() && own.IsValid() {
 		source = netip.AddrPortFrom(own, source.Port())
 	}
 	if source.Addr().Unmap().Is4() != to.Addr().Unmap().Is4() {
-		return nil, fmt.Errorf("PROXY: no source address is configured in the address family of %s", to.Addr())
+		return nil, fmt.Errorf("cannot send the PROXY protocol header: no source address is configured in the address family of %s", to.Addr())
 	}
 	h.SourceAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(source.Addr().Unmap(), source.Port()))
 	return h, nil

@@ -140,7 +140,7 @@ func (h *Hops) callout(ctx context.Context, d route.Decision, f *policy.Facts) (
 		return false, err
 	}
 	if !reply.Positive() && reply.Code/100 != 5 {
-		return false, fmt.Errorf("the next hop's reply for <%s>: %s", f.Rcpt, reply)
+		return false, fmt.Errorf("the next hop deferred the verification of <%s>: %s", f.Rcpt, reply)
 	}
 	takes := reply.Positive()
 	h.storeResult(key, takes)

@@ -140,7 +140,7 @@ func (t *Tracker) Count(s Share, delivered, blamed int) {
 	x.own.Blamed += blamed
 	t.markDirtyLocked(x)
 	if !day.Stopped() && x.own.merge(x.others).Stopped() {
-		t.o.Log.Warn("IP warm-up paused for today because the provider is rejecting too much mail from this address; see quorumta site list",
+		t.o.Log.Warn("IP warm-up paused for today because the provider is rejecting too much mail from this address; run 'quorumta site list' for details",
 			"address", s.Address, "provider", s.Provider)
 	}
 }
