@@ -16,7 +16,7 @@ import (
 	_ "github.com/emersion/go-message/charset"
 )
 
-// converted is a message after its conversion; whether it was converted at all.
+// converted returns text after conversion, and whether a conversion was needed.
 func converted(t *testing.T, text string, w Want) (string, bool, error) {
 	t.Helper()
 	s, err := Look(strings.NewReader(text))
@@ -32,10 +32,10 @@ func converted(t *testing.T, text string, w Want) (string, bool, error) {
 		t.Fatal(err)
 	}
 	if again, err := io.ReadAll(p.Reader(strings.NewReader(text))); err != nil || !bytes.Equal(again, got) {
-		t.Errorf("it depends on how the content is read: %v\n%q\n%q", err, got, again)
+		t.Errorf("output depends on the read size (error %v):\nbytewise: %q\nat once:  %q", err, got, again)
 	}
 	if int64(len(got)) > p.Size()+p.Size()/10+500 {
-		t.Errorf("%d octets were announced, %d came", p.Size(), len(got))
+		t.Errorf("Size() = %d, but the converted message has %d octets", p.Size(), len(got))
 	}
 	return string(got), true, nil
 }
@@ -49,7 +49,7 @@ func TestConversions(t *testing.T) {
 		in, out  string
 		is       error
 		contains bool
-		same     bool // it is converted, and comes to the same
+		same     bool // a plan is made, but the output equals the input
 	}{
 		"nothing to do": {want: Want{SevenBit: true, Lines: true}, in: "Subject: x\n\nhi\n", out: "Subject: x\n\nhi\n"},
 		"taken":         {want: Want{}, in: "Subject: x\n\nhü" + long + "\n", out: "Subject: x\n\nhü" + long + "\n"},
@@ -161,20 +161,20 @@ func TestConversions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, changed, err := converted(t, crlf(c.in), c.want)
 			if !errors.Is(err, c.is) {
-				t.Fatalf("%v, want %v", err, c.is)
+				t.Fatalf("conversion error = %v, want %v", err, c.is)
 			}
 			switch {
 			case err != nil:
 			case c.contains && !strings.Contains(got, crlf(c.out)), !c.contains && got != crlf(c.out):
 				t.Errorf("got\n%s\nwant\n%s", got, crlf(c.out))
 			case changed == (c.in == c.out) && !c.same:
-				t.Errorf("changed: %v", changed)
+				t.Errorf("conversion needed = %v, want %v", changed, !changed)
 			}
 		})
 	}
 }
 
-// leaves are the decoded bodies of a message, as another library reads them.
+// leaves returns the decoded bodies of a message, as parsed by go-message.
 func leaves(t *testing.T, text string) []string {
 	t.Helper()
 	m, err := message.Read(strings.NewReader(text))
@@ -197,8 +197,8 @@ func leaves(t *testing.T, text string) []string {
 	return list
 }
 
-// TestSameForOthers: go-message reads the same of what was converted, and
-// nothing in it is beyond what the server takes.
+// Independent parsers must decode the same parts before and after, and the result must be 7-bit with short
+// lines.
 func TestSameForOthers(t *testing.T) {
 	text := "MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=o\n\n"
 	for i, kind := range []string{"text/plain; charset=utf-8", "text/html; charset=utf-8", "application/x", "image/y"} {
@@ -209,11 +209,11 @@ func TestSameForOthers(t *testing.T) {
 	text = crlf(text + "--o--\n")
 	got, changed, err := converted(t, text, Want{SevenBit: true, Lines: true})
 	if err != nil || !changed {
-		t.Fatal(err)
+		t.Fatalf("conversion: changed = %v, error %v, want a change and no error", changed, err)
 	}
 	was, is := leaves(t, text), leaves(t, got)
 	if len(was) != 32 || len(is) != len(was) {
-		t.Fatalf("%d and %d parts", len(was), len(is))
+		t.Fatalf("got %d parts before conversion and %d after, want 32 each", len(was), len(is))
 	}
 	for i := range was {
 		if was[i] != is[i] {
@@ -242,16 +242,14 @@ func fits(t *testing.T, text string) {
 	t.Helper()
 	for line := range strings.Lines(text) {
 		if len(strings.TrimRight(line, "\r\n")) > MaxLine || !strings.HasSuffix(line, "\r\n") {
-			t.Errorf("line of %d octets, %q at its end", len(line), line[max(0, len(line)-4):])
+			t.Errorf("got a line of %d octets ending in %q, want at most MaxLine and CRLF", len(line), line[max(0, len(line)-4):])
 		}
 		if strings.ContainsFunc(line, func(r rune) bool { return r >= 0x80 }) {
-			t.Errorf("beyond ASCII: %q", line)
+			t.Errorf("line %q is not ASCII", line)
 		}
 	}
 }
 
-// TestLimits: what is deeper or larger than is looked at is not converted, which
-// is told where it would have to be.
 func TestLimits(t *testing.T) {
 	deep := ""
 	for i := range maxDepth + 2 {
@@ -279,18 +277,17 @@ func TestLimits(t *testing.T) {
 				t.Fatal(err)
 			}
 			if p, err := s.Plan(c.want); p != nil || !errors.Is(err, c.is) {
-				t.Errorf("%s, %.20q, %+v: %v", name, c.more, c.want, err)
+				t.Errorf("%s, %.20q: Plan(%+v) = %v, %v, want nil, %v", name, c.more, c.want, p, err, c.is)
 			}
 		}
 	}
 	boom := errors.New("boom")
 	if _, err := Look(io.MultiReader(strings.NewReader("a: b\r\n\r\nx"), iotest.ErrReader(boom))); !errors.Is(err, boom) {
-		t.Errorf("%v", err)
+		t.Errorf("Look() with a failing reader = %v, want the reader's error", err)
 	}
 }
 
-// FuzzConversion: a message that can be converted fits afterwards, but for its
-// headers, and converting it once more changes nothing.
+// FuzzConversion checks that the bodies of a converted message have no 8-bit content and no overlong lines.
 func FuzzConversion(f *testing.F) {
 	f.Add("Content-Type: multipart/mixed; boundary=a\n\n--a\n\nü\n--a--\n")
 	f.Add("Content-Transfer-Encoding: quoted-printable\n\n=C3\n" + strings.Repeat("=AA", 400))
@@ -307,7 +304,7 @@ func FuzzConversion(f *testing.F) {
 		}
 		for i := range s.parts {
 			if s.parts[i].eight || s.parts[i].long {
-				t.Errorf("part %d does not fit: %q from %q", i, got, text)
+				t.Errorf("part %d still has 8-bit content or long lines: %q, converted from %q", i, got, text)
 			}
 		}
 	})

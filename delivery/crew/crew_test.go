@@ -11,7 +11,7 @@ func TestTasksRunAtOnceAndWaitSeesThemAll(t *testing.T) {
 	for range 3 {
 		gate := make(chan struct{})
 		for range 200 {
-			c.Go(func() { <-gate; ran.Add(1) }) // none ends before all have begun
+			c.Go(func() { <-gate; ran.Add(1) }) // none finishes before all are submitted
 		}
 		close(gate)
 		c.tasks.Wait()
@@ -29,7 +29,7 @@ func TestGoroutinesAreKept(t *testing.T) {
 	c.Go(task)
 	c.tasks.Wait()
 	if n := testing.AllocsPerRun(1000, func() { c.Go(task); c.tasks.Wait() }); n > 1 {
-		t.Errorf("a task costs %v allocations", n)
+		t.Errorf("Go() allocates %v times per task, want at most 1", n)
 	}
 	c.Wait()
 }

@@ -35,7 +35,7 @@ func builder() *Builder {
 	}
 }
 
-// reportOn builds a report to who is told about the first of the recipients.
+// reportOn builds a DSN to the addressee of the first recipient.
 func reportOn(b *Builder, kind Kind, m *state.Message, list []Status, content io.Reader) (*event.Accepted, error) {
 	return b.Build(kind, b.Addressee(kind, m, list[0].N, mail.Handling{}), m, list, content)
 }
@@ -70,7 +70,7 @@ func refused(n int) Status {
 	}
 }
 
-// parsed is a report read back.
+// parsed is a DSN as parsed by go-message.
 type parsed struct {
 	raw    []byte
 	header message.Header
@@ -82,7 +82,7 @@ func parse(t *testing.T, text []byte) parsed {
 	t.Helper()
 	e, err := message.Read(bytes.NewReader(text))
 	if err != nil {
-		t.Fatalf("%v\n%s", err, text)
+		t.Fatalf("parse DSN: %v\n%s", err, text)
 	}
 	p := parsed{header: e.Header}
 	parts := e.MultipartReader()
@@ -107,12 +107,12 @@ func parse(t *testing.T, text []byte) parsed {
 	}
 }
 
-// check asserts what holds for every report.
+// check verifies the invariants of every DSN and returns it parsed.
 func check(t *testing.T, got *event.Accepted) parsed {
 	t.Helper()
 	text := got.Content
 	if len(text) > event.MaxPart || int64(len(text)) != got.Size {
-		t.Errorf("%d bytes, Size %d", len(text), got.Size)
+		t.Errorf("DSN has %d bytes and Size %d, want them equal and at most event.MaxPart", len(text), got.Size)
 	}
 	if bytes.Contains(bytes.ReplaceAll(text, []byte("\r\n"), nil), []byte("\n")) ||
 		bytes.Contains(bytes.ReplaceAll(text, []byte("\r\n"), nil), []byte("\r")) || bytes.IndexByte(text, 0) >= 0 {
@@ -120,19 +120,19 @@ func check(t *testing.T, got *event.Accepted) parsed {
 	}
 	for line := range bytes.SplitSeq(text, []byte("\r\n")) {
 		if len(line) > 998 {
-			t.Errorf("a line of %d octets", len(line))
+			t.Errorf("DSN has a line of %d octets, want at most 998", len(line))
 		}
 	}
 	if !isASCII(text) && !got.Envelope.EightBit {
 		t.Error("8-bit content without BODY=8BITMIME")
 	}
 	if !got.Envelope.From.IsNull() || len(got.Envelope.Recipients) != 1 || got.Envelope.Recipients[0].Notify != mail.NotifyNever {
-		t.Errorf("envelope %+v", got.Envelope)
+		t.Errorf("DSN envelope = %+v, want a null sender and one recipient with NOTIFY=NEVER", got.Envelope)
 	}
 	p := parse(t, text)
 	p.raw = text
 	if kind, params, err := p.header.ContentType(); err != nil || kind != "multipart/report" || params["report-type"] != "delivery-status" {
-		t.Errorf("Content-Type %s %v %v", kind, params, err)
+		t.Errorf("Content-Type = %s %v, %v, want multipart/report with report-type=delivery-status", kind, params, err)
 	}
 	if p.header.Get("Auto-Submitted") != "auto-replied" {
 		t.Error("no Auto-Submitted")
@@ -219,7 +219,7 @@ func TestReports(t *testing.T) {
 			}
 			got, err := reportOn(b, test.kind, m, test.status, strings.NewReader(content))
 			if err != nil || got == nil {
-				t.Fatal(got, err)
+				t.Fatalf("Build() = %v, %v, want a DSN", got, err)
 			}
 			p := check(t, got)
 			if types := strings.Join(p.types, " "); types != test.types {
@@ -247,13 +247,13 @@ func TestNobodyWantsIt(t *testing.T) {
 	} {
 		got, err := reportOn(b, test.kind, testMessage(test.rcpt), []Status{{N: 0}}, strings.NewReader(content))
 		if err != nil || (got != nil) != test.want {
-			t.Errorf("kind %d, NOTIFY %d: got %v, %v", test.kind, test.rcpt.Notify, got, err)
+			t.Errorf("Build(kind %d) with NOTIFY %d = %v, %v, want a DSN: %v", test.kind, test.rcpt.Notify, got, err, test.want)
 		}
 	}
 	m := testMessage(all)
 	m.Accepted.Envelope.From = mail.Address{}
 	if got, err := reportOn(b, Failure, m, []Status{{N: 0}}, strings.NewReader(content)); got != nil || err != nil {
-		t.Errorf("a report to the null sender: %v, %v", got, err)
+		t.Errorf("Build() for a null sender = %v, %v, want nil, nil", got, err)
 	}
 }
 
@@ -291,18 +291,17 @@ func TestContentThatCannotBeRead(t *testing.T) {
 	b, m := builder(), testMessage(mail.Recipient{Address: address("a@far.example")})
 	broken := iotest.ErrReader(errors.New("gone"))
 	if _, err := reportOn(b, Failure, m, []Status{refused(0)}, broken); err == nil {
-		t.Error("no error")
+		t.Error("Build() with unreadable content succeeded, want an error")
 	}
 	got, err := reportOn(b, Failure, m, []Status{refused(0)}, strings.NewReader(""))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if p := check(t, got); len(p.types) != 2 {
-		t.Errorf("parts %v", p.types)
+		t.Errorf("DSN without content has parts %v, want 2", p.types)
 	}
 }
 
-// However many recipients there are, the report fits an event.
 func TestManyRecipients(t *testing.T) {
 	for _, n := range []int{10, 300, 1000} {
 		var rcpts []mail.Recipient
@@ -342,12 +341,12 @@ func TestStatusCodes(t *testing.T) {
 	}
 }
 
-// No text from outside breaks a line, forges a field or closes a part.
+// FuzzBuild checks that untrusted text cannot break a line, forge a field or close a part.
 func FuzzBuild(f *testing.F) {
 	f.Add("No\r\nAction: delivered", "id\r\nX: y", "mx\n.example", "rfc822;a\r\nb", "a\r\n\r\n--b", "Subject: x\r\n\r\nbody", true)
 	f.Add("--=_01hf0000000000000001.1795458600.0", "\x00", "é", "x", "\xff", "\r\n", false)
 	f.Fuzz(func(t *testing.T, text, envID, host, orcpt, subject, content string, utf8 bool) {
-		// The content of a queued message has neither of these.
+		// Queued content never contains a bare CR or NUL.
 		content = strings.NewReplacer("\r", "", "\x00", "").Replace(content)
 		content = strings.ReplaceAll(content, "\n", "\r\n")
 		for line := range strings.SplitSeq(content, "\r\n") {
@@ -368,16 +367,15 @@ func FuzzBuild(f *testing.F) {
 			want = 2
 		}
 		if len(p.types) != want {
-			t.Fatalf("parts %v in\n%s", p.types, got.Content)
+			t.Fatalf("got parts %v, want %d, in\n%s", p.types, want, got.Content)
 		}
 		if n := strings.Count(p.bodies[1], "\nAction: "); n != 1 {
-			t.Fatalf("%d actions in\n%s", n, p.bodies[1])
+			t.Fatalf("got %d Action fields, want 1, in\n%s", n, p.bodies[1])
 		}
 	})
 }
 
-// TestRequireTLS: a report about a message under REQUIRETLS demands the same and
-// returns the header alone, whatever RET says (RFC 8689, section 5).
+// A DSN about a REQUIRETLS message inherits that option and ignores RET=FULL (RFC 8689, section 5).
 func TestRequireTLS(t *testing.T) {
 	m := testMessage(mail.Recipient{Address: address("a@far.example")})
 	m.Accepted.Envelope.Return = mail.ReturnFull
@@ -389,7 +387,7 @@ func TestRequireTLS(t *testing.T) {
 		}
 		want := map[bool]string{false: "message/rfc822", true: "text/rfc822-headers"}[required]
 		if p := check(t, got); p.types[2] != want || got.Envelope.RequireTLS != required {
-			t.Errorf("%t: %v, %+v", required, p.types, got.Envelope)
+			t.Errorf("RequireTLS %t: got parts %v and envelope %+v, want %s and the same RequireTLS", required, p.types, got.Envelope, want)
 		}
 	}
 }

@@ -6,8 +6,6 @@ import (
 	"testing/fstest"
 )
 
-// TestTemplatesAsPeopleSaveThem: a byte-order mark is no word of a report, and signs
-// that join letters stay in them.
 func TestTemplatesAsPeopleSaveThem(t *testing.T) {
 	const line = "پیام شما تحویل نمی\u200Cشود 👩\u200D💻"
 	templates, err := NewTemplates(fstest.MapFS{"corp/failure.txt": {Data: []byte("\uFEFFSubject: x\r\n\r\n" + line + "\r\n")}})
@@ -16,6 +14,6 @@ func TestTemplatesAsPeopleSaveThem(t *testing.T) {
 	}
 	subject, text, err := templates.render("corp", "failure", &words{})
 	if err != nil || subject != "x" || !strings.Contains(string(text), line) {
-		t.Errorf("%q, %q, %v", subject, text, err)
+		t.Errorf("render() = %q, %q, %v, want subject x and text %q", subject, text, err, line)
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"quorumta/queue/event"
 )
 
-// TestJoin: what several reports say stands in the one that takes their place.
 func TestJoin(t *testing.T) {
 	b := builder()
 	m := testMessage(
@@ -34,7 +33,7 @@ func TestJoin(t *testing.T) {
 	}
 	joint, n, err := b.Join(&m.Accepted, m.At, address("s@corp.example"), texts)
 	if err != nil || n != 3 {
-		t.Fatal(n, err)
+		t.Fatalf("Join() merged %d DSNs, error %v, want 3", n, err)
 	}
 	p := check(t, joint)
 	golden(t, "joint", joint.Content)
@@ -43,19 +42,19 @@ func TestJoin(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := parse(t, whole.Content); !slices.Equal(p.types, want.types) || p.bodies[2] != want.bodies[2] {
-		t.Errorf("what is returned is %v\n%s", p.types, p.bodies[2])
+		t.Errorf("merged DSN has parts %v, want the full original message; it returns\n%s", p.types, p.bodies[2])
 	}
-	// It can be read once more, and be joined with others.
+	// A merged DSN can be merged again.
 	if again, n, err := b.Join(&m.Accepted, m.At, address("s@corp.example"), [][]byte{joint.Content}); err != nil || n != 1 || string(again.Content) != string(joint.Content) {
-		t.Errorf("%d, %v\n%s", n, err, again.Content)
+		t.Errorf("Join() of a merged DSN = %d, %v, want 1 and the same content; got\n%s", n, err, again.Content)
 	}
 	if _, _, err := b.Join(&m.Accepted, m.At, address("s@corp.example"), [][]byte{[]byte(content)}); err == nil {
-		t.Error("a message that is no report was taken for one")
+		t.Error("Join() accepted a message that is not a DSN")
 	}
 	if _, _, err := b.Join(&m.Accepted, m.At, address("s@corp.example"), nil); err == nil {
-		t.Error("no reports were joined")
+		t.Error("Join() of no DSNs succeeded, want an error")
 	}
 	if _, err := parseDSN([]byte("Content-Type: multipart/report; boundary=x\r\n\r\n--x--\r\n")); !errors.Is(err, errNotDSN) {
-		t.Error(err)
+		t.Errorf("parseDSN() of an empty report = %v, want errNotDSN", err)
 	}
 }

@@ -27,7 +27,7 @@ func condition(t *testing.T, expr string) *policy.ReportCondition {
 	return c
 }
 
-// quiet is a log that the test may read.
+// captureLog redirects the log of b to the returned buffer.
 func quiet(b *Builder) *bytes.Buffer {
 	var out bytes.Buffer
 	b.Log = slog.New(slog.NewTextHandler(&out, nil))
@@ -69,8 +69,7 @@ func TestSuppress(t *testing.T) {
 	}
 }
 
-// TestWarnIf: nobody is told of the delay of bulk mail, unless the operator says
-// otherwise; failures of it are told.
+// WarnIf overrides the default, and failures are always reported.
 func TestWarnIf(t *testing.T) {
 	list := "List-Id: <x.example>\r\n" + content
 	delayed := Status{Reply: mail.Reply{Code: 450, Text: "Busy"}, Host: "mx.far.example"}
@@ -94,36 +93,33 @@ func TestWarnIf(t *testing.T) {
 			b.Rules.WarnIf = condition(t, c.rule)
 		}
 		if got := build(t, b, c.kind, m, c.content, delayed); (got != nil) != c.want {
-			t.Errorf("%s: %v", name, got != nil)
+			t.Errorf("%s: DSN built = %v, want %v", name, got != nil, c.want)
 		}
 	}
 }
 
-// TestDoubleBounces: what has no sender goes to the postmaster, and there it
-// ends; never to a null reverse-path.
 func TestDoubleBounces(t *testing.T) {
 	b := builder()
 	b.Copy = address("postmaster@corp.example")
 	m := testMessage(mail.Recipient{Address: address("a@far.example"), Notify: mail.NotifyNever}, mail.Recipient{Address: b.Postmaster})
 	m.Accepted.Envelope.From = mail.Address{}
 	if build(t, b, Failure, m, content, refused(0)) != nil {
-		t.Error("a report though none is wanted")
+		t.Error("got a double bounce although DoubleBounces is off")
 	}
 	b.DoubleBounces = true
 	got := build(t, b, Failure, m, content, refused(0))
 	if got == nil || got.Envelope.Recipients[0].Address != b.Postmaster || !got.Envelope.From.IsNull() || len(got.Envelope.Recipients) != 1 {
-		t.Fatalf("%+v", got)
+		t.Fatalf("double bounce = %+v, want a null sender and only the postmaster as recipient", got)
 	}
 	golden(t, "double", check(t, got).raw)
 	if build(t, b, Failure, m, content, refused(1)) != nil {
-		t.Error("what fails at the postmaster goes there again")
+		t.Error("a failure of the postmaster address caused another double bounce")
 	}
 	if build(t, b, Delay, m, content, refused(0)) != nil || build(t, b, Success, m, content, refused(0)) != nil {
-		t.Error("the postmaster is told of more than failures")
+		t.Error("the postmaster got a delay or success DSN, want only failures")
 	}
 }
 
-// TestErrorAddress: routers say who is told.
 func TestErrorAddress(t *testing.T) {
 	b := builder()
 	b.DoubleBounces = true
@@ -144,11 +140,11 @@ func TestErrorAddress(t *testing.T) {
 		}
 		to := b.Addressee(Failure, m, 0, mail.Handling{Errors: c.errors})
 		if to.IsNull() != (c.want == "") || !to.IsNull() && to != address(c.want) {
-			t.Errorf("%s: told %s, want %q", name, to, c.want)
+			t.Errorf("%s: Addressee() = %s, want %q", name, to, c.want)
 		}
 		got, err := b.Build(Failure, to, m, []Status{refused(0)}, strings.NewReader(content))
 		if err != nil || (got == nil) != to.IsNull() || got != nil && got.Envelope.Recipients[0].Address != to {
-			t.Errorf("%s: %+v, %v", name, got, err)
+			t.Errorf("%s: Build() = %+v, %v, want a DSN to <%s>, or none if that is null", name, got, err, to)
 		}
 	}
 }
@@ -159,10 +155,10 @@ func TestCopy(t *testing.T) {
 	m := testMessage(mail.Recipient{Address: address("a@far.example")})
 	got := build(t, b, Failure, m, content, refused(0))
 	if list := got.Envelope.Recipients; len(list) != 2 || list[0].Address != address("s@corp.example") || list[1].Address != b.Postmaster || list[1].Notify != mail.NotifyNever {
-		t.Errorf("got %+v", list)
+		t.Errorf("bounce recipients = %+v, want the sender and the Copy address with NOTIFY=NEVER", list)
 	}
 	if got = build(t, b, Delay, m, content, refused(0)); len(got.Envelope.Recipients) != 1 {
-		t.Error("copies of warnings")
+		t.Error("a delay warning was sent to the Copy address")
 	}
 }
 
@@ -173,7 +169,7 @@ func TestLanguages(t *testing.T) {
 	got := build(t, b, Failure, m, german, refused(0))
 	golden(t, "german", check(t, got).raw)
 	if got.Subject != "Ihre Nachricht konnte nicht zugestellt werden" {
-		t.Error(got.Subject)
+		t.Errorf("Subject = %q, want the German one", got.Subject)
 	}
 	b.Rules.Languages = []Rule{{Name: "never", If: condition(t, `sender.domain == "x"`), Use: "en"}, {Name: "own", If: condition(t, `sender.domain == "corp.example"`), Use: "corp"}}
 	templates, err := NewTemplates(fstest.MapFS{
@@ -187,18 +183,16 @@ func TestLanguages(t *testing.T) {
 	got = build(t, b, Failure, m, german, refused(0))
 	p := check(t, got)
 	if got.Subject != "Grüße von relay1.corp.example" || !strings.Contains(string(p.raw), "Subject: =?utf-8?q?Gr=C3=BC=C3=9Fe_von_relay1.corp.example?=") {
-		t.Errorf("%q\n%s", got.Subject, p.raw)
+		t.Errorf("Subject = %q, want the custom one, encoded as in RFC 2047, in\n%s", got.Subject, p.raw)
 	}
 	if p.bodies[0] != "An s@corp.example:\r\n  a@far.example??\r\n" {
-		t.Errorf("%q", p.bodies[0])
+		t.Errorf("text part = %q, want the custom text with control characters replaced", p.bodies[0])
 	}
 	if got = build(t, b, Delay, m, german, refused(0)); got.Subject != "Your message is delayed" {
-		t.Errorf("what has no words of its own: %q", got.Subject)
+		t.Errorf("Subject without a custom template = %q, want the English default", got.Subject)
 	}
 }
 
-// TestTemplatesAreTriedOut: one that fails is found when it is read; and should
-// one fail later, the report goes out in English.
 func TestTemplatesAreTriedOut(t *testing.T) {
 	for text, want := range map[string]string{
 		"Subject: x\n\n{{.Nothing}}": "can't evaluate field Nothing",
@@ -222,29 +216,27 @@ func TestTemplatesAreTriedOut(t *testing.T) {
 	b.Templates = late
 	got := build(t, b, Failure, testMessage(mail.Recipient{Address: address("a@far.example")}), content, refused(0))
 	if got == nil || got.Subject != "Your message could not be delivered" || !strings.Contains(string(got.Content), "No further\r\nattempts") || !strings.Contains(log.String(), "DSN template failed") {
-		t.Errorf("%+v; log %s", got, log)
+		t.Errorf("DSN = %+v, want the built-in English text and a warning in the log: %s", got, log)
 	}
 }
 
-// TestOverlongLines: what no report may have is not returned whole.
 func TestOverlongLines(t *testing.T) {
 	m := testMessage(mail.Recipient{Address: address("a@far.example")})
 	m.Accepted.Envelope.Return = mail.ReturnFull
 	got := build(t, builder(), Failure, m, content+strings.Repeat("x", 999)+"\r\n", refused(0))
 	if p := check(t, got); p.types[2] != "text/rfc822-headers" {
-		t.Error(p.types)
+		t.Errorf("parts = %v, want only the headers returned", p.types)
 	}
 	got = build(t, builder(), Failure, m, "X: "+strings.Repeat("y", 5000)+"\r\n"+content, refused(0))
 	if p := check(t, got); strings.Count(p.bodies[2], "y") < 5000 {
-		t.Error("the header is cut")
+		t.Error("the returned header was truncated, want it folded")
 	}
 }
 
-// A report that nobody asked for costs no reading: most deliveries are such.
 func TestNothingIsReadForNobody(t *testing.T) {
 	m := testMessage(mail.Recipient{Address: address("a@far.example")})
 	content := strings.NewReader("Subject: s\r\n\r\n")
 	if report, err := reportOn(builder(), Success, m, []Status{{}}, content); report != nil || err != nil || content.Len() != len("Subject: s\r\n\r\n") {
-		t.Errorf("%+v, %v, %d bytes left", report, err, content.Len())
+		t.Errorf("Build() = %+v, %v with %d bytes unread, want nil, nil and nothing read", report, err, content.Len())
 	}
 }

@@ -13,11 +13,11 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// refusal is what the next hop says to nobody@far.example.
+// refusal is the next hop's reply for nobody@far.example.
 const refusal = "5.1.1 <nobody@far.example>: no such user here"
 
-// nextHop refuses nobody@far.example, takes what is for others, and gives their
-// content.
+// nextHop starts an SMTP server that rejects nobody@far.example, and sends the content of all other mail to
+// the returned channel.
 func nextHop(t *testing.T) (address string, taken <-chan string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -38,7 +38,7 @@ func nextHop(t *testing.T) (address string, taken <-chan string) {
 	return l.Addr().String(), letters
 }
 
-// attend is one session; it ends with the connection.
+// serveSession runs one SMTP session until the connection closes.
 func attend(nc net.Conn, letters chan<- string) {
 	c := textproto.NewConn(nc)
 	defer func() { _ = c.Close() }()
@@ -74,7 +74,7 @@ func attend(nc net.Conn, letters chan<- string) {
 
 const wanted = "From: <s@corp.example>\r\nTo: <nobody@far.example>\r\nSubject: Invoice 7\r\nMessage-ID: <1@corp.example>\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\n\r\nHello\r\n"
 
-// bounced has a server bounce the message, and reads its report.
+// bounced submits an undeliverable message to server and returns its parsed DSN.
 func bounced(t *testing.T, server *smtptest.Server, taken <-chan string) reading {
 	t.Helper()
 	c, err := smtp.Dial(server.Address)
@@ -107,12 +107,12 @@ func bounced(t *testing.T, server *smtptest.Server, taken <-chan string) reading
 	case report := <-taken:
 		return readBy(t, []byte(strings.ReplaceAll(report, "\n", "\r\n")))
 	case <-time.After(time.Minute):
-		t.Fatal("no report in a minute")
+		t.Fatal("no DSN arrived within a minute")
 	}
 	return reading{}
 }
 
-// ours is what we say of the same refusal.
+// ourDSN returns our parsed DSN for the same rejection.
 func ours(t *testing.T, host string) reading {
 	t.Helper()
 	m := testMessage(mail.Recipient{Address: address("nobody@far.example"), Original: "rfc822;Nobody@far.example", Notify: mail.NotifyFailure})
@@ -123,13 +123,12 @@ func ours(t *testing.T, host string) reading {
 	})
 	r := readBy(t, check(t, got).raw)
 	if len(r.Faults) > 0 {
-		t.Error(r.Faults)
+		t.Errorf("our DSN has format errors: %q", r.Faults)
 	}
 	return r
 }
 
-// TestBesidePostfix and TestBesideExim: the same message, refused in the same
-// way, is reported alike by us and by real servers, where these report it.
+// Our DSN must have the same fields as a real server's DSN for the same rejection.
 func TestBesidePostfix(t *testing.T) {
 	relay, taken := nextHop(t)
 	theirs := bounced(t, smtptest.Postfix(t, relay), taken)
@@ -139,21 +138,21 @@ func TestBesidePostfix(t *testing.T) {
 func TestBesideExim(t *testing.T) {
 	relay, taken := nextHop(t)
 	theirs := bounced(t, smtptest.Exim(t, relay), taken)
-	// Exim's status is 5.0.0 whatever the server said.
+	// Exim reports status 5.0.0 regardless of the reply.
 	compare(t, theirs, ours(t, strings.TrimPrefix(theirs.Recipients[0]["remote-mta"], "dns; ")), map[string]bool{})
 }
 
-// compare compares the fields that say what became of the recipient; more are
-// those that this server is known to write as the RFCs mean it.
+// compare checks the per-recipient fields of two DSNs for equality. more lists further fields that this server
+// writes as the RFCs specify.
 func compare(t *testing.T, theirs, ours reading, more map[string]bool) {
 	t.Helper()
-	for _, fault := range theirs.Faults { // or our reader is too strict to mean anything
+	for _, fault := range theirs.Faults { // guards against an overly strict reader
 		if !strings.HasSuffix(fault, "out of order") {
-			t.Errorf("a fault of theirs: %s", fault)
+			t.Errorf("the peer's DSN has a format error: %s", fault)
 		}
 	}
 	if len(theirs.Recipients) != 1 || len(ours.Recipients) != 1 {
-		t.Fatalf("%d and %d recipients", len(theirs.Recipients), len(ours.Recipients))
+		t.Fatalf("the peer's DSN has %d recipients and ours %d, want 1 each", len(theirs.Recipients), len(ours.Recipients))
 	}
 	same := func(name, a, b string) {
 		canonical := func(s string) string {
@@ -185,7 +184,7 @@ func compare(t *testing.T, theirs, ours reading, more map[string]bool) {
 	}
 	for _, text := range []string{"nobody@far.example", "no such user here"} {
 		if !strings.Contains(strings.Join(strings.Fields(ours.Words), " "), text) {
-			t.Errorf("our words lack %q: %s", text, ours.Words)
+			t.Errorf("our text part lacks %q: %s", text, ours.Words)
 		}
 	}
 }

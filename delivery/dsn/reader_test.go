@@ -12,7 +12,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// reading is what another program makes of a report.
+// reading is a DSN as parsed by testdata/read.py.
 type reading struct {
 	Faults     []string            `json:"faults"`
 	Types      []string            `json:"types"`
@@ -25,7 +25,7 @@ type reading struct {
 	Returned   string              `json:"returned"`
 }
 
-// readBy has Python's mail library and the grammar of RFC 3464 read a report.
+// readBy parses a DSN with Python's email library and checks it against the grammar of RFC 3464.
 func readBy(t *testing.T, text []byte) reading {
 	t.Helper()
 	python := testenv.Python(t, "python3", "email")
@@ -34,7 +34,7 @@ func readBy(t *testing.T, text []byte) reading {
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(text), &complaint
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%v\n%s\n%s", err, complaint.String(), text)
+		t.Fatalf("read.py failed: %v\n%s\n%s", err, complaint.String(), text)
 	}
 	var r reading
 	if err := json.Unmarshal(out, &r); err != nil {
@@ -43,8 +43,6 @@ func readBy(t *testing.T, text []byte) reading {
 	return r
 }
 
-// TestAnotherReader: what we write is read by others as it is meant, and has no
-// fault by the letter of the RFCs.
 func TestAnotherReader(t *testing.T) {
 	for name, want := range map[string][]string{
 		"failure": {"rfc822; a@far.example failed 5.1.1 dns; mx.far.example", "rfc822; b@far.example failed 4.4.7 "},
@@ -62,7 +60,7 @@ func TestAnotherReader(t *testing.T) {
 			}
 			r := readBy(t, bytes.ReplaceAll(text, []byte("\n"), []byte("\r\n")))
 			for _, fault := range r.Faults {
-				t.Error(fault)
+				t.Errorf("format error: %s", fault)
 			}
 			var got []string
 			for _, rcpt := range r.Recipients {
@@ -72,14 +70,13 @@ func TestAnotherReader(t *testing.T) {
 				t.Errorf("got %q, want %q", got, want)
 			}
 			if r.Message["reporting-mta"] != "dns; relay1.corp.example" || r.References != "<1@corp.example>" {
-				t.Errorf("%v, references %s", r.Message, r.References)
+				t.Errorf("got message fields %v and References %s, want our Reporting-MTA and the original Message-ID", r.Message, r.References)
 			}
 		})
 	}
 }
 
-// TestTheReaderIsStrict: it finds what is wrong, or its silence would mean
-// nothing.
+// Otherwise passing it would prove nothing.
 func TestTheReaderIsStrict(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join("testdata", "failure.eml"))
 	if err != nil {

@@ -19,13 +19,13 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// system is TCP as it is.
+// system is a plain TCP Dialer.
 func system(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", to.String())
 }
 
-// host is a server that tells who connects to it, as it sees it: by its socket,
-// or by a PROXY header where it reads those.
+// host starts a server that greets with the client's address, taken from the socket or, if proxied, from the
+// PROXY header.
 func host(t *testing.T, network, address string, proxied bool) netip.AddrPort {
 	t.Helper()
 	l, err := net.Listen(network, address)
@@ -56,7 +56,7 @@ func host(t *testing.T, network, address string, proxied bool) netip.AddrPort {
 	return l.Addr().(*net.TCPAddr).AddrPort()
 }
 
-// seen connects and returns the address that the host sees.
+// observedSource connects through w and returns the client address that the host sees.
 func seen(t *testing.T, w *Way, to netip.AddrPort) (netip.Addr, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -81,7 +81,7 @@ func seen(t *testing.T, w *Way, to netip.AddrPort) (netip.Addr, error) {
 func see(t *testing.T, w *Way, to netip.AddrPort, want string) {
 	t.Helper()
 	if got, err := seen(t, w, to); err != nil || got != addr(want) {
-		t.Errorf("it sees %v, %v, want %s", got, err, want)
+		t.Errorf("source address at the host = %v, %v, want %s", got, err, want)
 	}
 }
 
@@ -95,8 +95,7 @@ func TestSource(t *testing.T) {
 	}
 }
 
-// run starts a program of a Debian package until the test ends, and waits until
-// it listens.
+// run starts a program from a Debian package, waits until it listens, and kills it when the test ends.
 func run(t *testing.T, listens netip.AddrPort, pkg, program string, args ...string) {
 	t.Helper()
 	path := testenv.Program(t, pkg, program)
@@ -138,7 +137,7 @@ func file(t *testing.T, name, content string) string {
 	return path
 }
 
-// TestMicrosocks: with a login, by weights, and past servers that do not answer.
+// TestDialThroughMicrosocks covers authentication and failover from a dead server.
 func TestMicrosocks(t *testing.T) {
 	server := testenv.Address(t)
 	run(t, server, "microsocks", "microsocks", "-i", "127.0.0.1", "-p", fmt.Sprint(server.Port()), "-u", "me", "-P", "geheim", "-b", "127.0.0.5")
@@ -155,11 +154,11 @@ func TestMicrosocks(t *testing.T) {
 	} {
 		_, err := seen(t, &Way{Settings: &Settings{Socks: []Socks{s}}}, to)
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %q", err, want)
+			t.Errorf("Dial() = %v, want an error containing %q", err, want)
 		}
 	}
 	if _, err := seen(t, &Way{Settings: &Settings{Socks: []Socks{good}}}, testenv.Address(t)); err == nil || !strings.Contains(err.Error(), "SOCKS server") {
-		t.Errorf("a host that refuses: %v", err)
+		t.Errorf("Dial() to a closed port = %v, want an error naming the SOCKS server", err)
 	}
 }
 
@@ -174,15 +173,14 @@ socks block { from: 0.0.0.0/0 to: 127.0.0.1/32 port = %d }
 socks pass { from: 127.0.0.0/8 to: 0.0.0.0/0 }
 `
 
-// TestDante: a second SOCKS server, with rules of its own, reached from a source
-// address.
+// TestDialThroughDante covers a SOCKS server with access rules, reached from a source address.
 func TestDante(t *testing.T) {
 	server, forbidden := testenv.Address(t), host(t, "tcp4", "127.0.0.1:0", false)
 	run(t, server, "dante-server", "danted", "-f", file(t, "danted.conf", fmt.Sprintf(danteConf, server.Port(), forbidden.Port())))
 	w := &Way{Settings: &Settings{Socks: []Socks{{Server: server}}}, From4: addr("127.0.0.8")}
 	see(t, w, host(t, "tcp4", "127.0.0.1:0", false), "127.0.0.1")
 	if _, err := seen(t, w, forbidden); err == nil || !strings.Contains(err.Error(), "not allowed by the proxy's rules") {
-		t.Errorf("what its rules forbid: %v", err)
+		t.Errorf("Dial() to a blocked port = %v, want an error about the proxy's rules", err)
 	}
 }
 
@@ -200,8 +198,7 @@ listen out
   server s 0.0.0.0:0 send-proxy
 `
 
-// TestHAProxy: as the host, which reads our header and passes it on, and as the
-// one that connects in our place to the host that the header names.
+// HAProxy acts both as a host that reads our header, and as a proxy that connects to the host named in it.
 func TestHAProxy(t *testing.T) {
 	to := host(t, "tcp4", "127.0.0.1:0", true)
 	in, out := testenv.Address(t), testenv.Address(t)
@@ -214,11 +211,10 @@ func TestHAProxy(t *testing.T) {
 	}
 	six := &Way{Settings: &Settings{Proxy: Proxy{Version: 2, Server: out}}}
 	if _, err := seen(t, six, netip.MustParseAddrPort("[2001:db8::1]:25")); err == nil || !strings.Contains(err.Error(), "no source address is configured") {
-		t.Errorf("%v", err)
+		t.Errorf("Dial() to IPv6 without an IPv6 source = %v, want an error about the source address", err)
 	}
 }
 
-// TestSocksServersThatLie: whatever a server says, the dial ends, with an error.
 func TestSocksServersThatLie(t *testing.T) {
 	for name, says := range map[string]string{
 		"HTTP": "HTTP/1.1 400 Bad Request\r\n", "closes": "", "half": "\x05", "another version": "\x05\x00\x04\x00\x00\x01",
@@ -232,7 +228,7 @@ func TestSocksServersThatLie(t *testing.T) {
 		}()
 		s := Socks{}
 		if err := s.connect(client, netip.MustParseAddrPort("192.0.2.1:25")); err == nil {
-			t.Errorf("%s: no error", name)
+			t.Errorf("%s: connect() succeeded, want an error", name)
 		}
 		_ = client.Close()
 	}
@@ -242,6 +238,6 @@ func TestSocksServersThatLie(t *testing.T) {
 	cancel()
 	s := Socks{}
 	if err := withContext(ctx, client, func() error { return s.connect(client, netip.MustParseAddrPort("192.0.2.1:25")) }); err == nil {
-		t.Error("a silent server holds us for ever")
+		t.Error("connect() with a canceled context succeeded, want an error")
 	}
 }

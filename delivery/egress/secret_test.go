@@ -6,7 +6,6 @@ import (
 	"testing"
 )
 
-// TestSecretWithMark: a byte-order mark is no part of a password.
 func TestSecretWithMark(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "password")
 	for _, text := range []string{"\uFEFFsesame\r\n", "\xff\xfes\x00e\x00s\x00a\x00m\x00e\x00\r\x00\n\x00", "sesame"} {
@@ -14,7 +13,7 @@ func TestSecretWithMark(t *testing.T) {
 			t.Fatal(err)
 		}
 		if secret, err := ReadSecret(path); err != nil || secret != "sesame" {
-			t.Errorf("%q: %q, %v", text, secret, err)
+			t.Errorf("ReadSecret() of %q = %q, %v, want sesame", text, secret, err)
 		}
 	}
 }

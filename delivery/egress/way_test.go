@@ -82,12 +82,12 @@ func TestWay(t *testing.T) {
 		w, err := s.Way(from(domain), "m1", Choice{})
 		if c.fault != "" {
 			if err == nil || !strings.Contains(err.Error(), c.fault) {
-				t.Errorf("%s: %v, want %q", domain, err, c.fault)
+				t.Errorf("%s: Way() = %v, want an error containing %q", domain, err, c.fault)
 			}
 			continue
 		}
 		if err != nil {
-			t.Errorf("%s: %v", domain, err)
+			t.Errorf("%s: Way() failed: %v", domain, err)
 			continue
 		}
 		var sources []string
@@ -97,13 +97,11 @@ func TestWay(t *testing.T) {
 			}
 		}
 		if w.Key != c.key || w.Name != c.name || strings.Join(sources, " ") != c.from || (w.Login != nil) != c.login {
-			t.Errorf("%s: %q %q %v %v", domain, w.Key, w.Name, sources, w.Login)
+			t.Errorf("%s: Way() has key %q, name %q, sources %v, login %v, want %+v", domain, w.Key, w.Name, sources, w.Login, c)
 		}
 	}
 }
 
-// TestPoolShares: messages are spread by weight, each stays where it was, and
-// when an address is lost only its own move.
 func TestPoolShares(t *testing.T) {
 	p := Pool{Addresses: []Address{{Name: "a", Weight: 1}, {Name: "b", Weight: 3}, {Name: "c"}}}
 	all := func(*Address) bool { return true }
@@ -124,10 +122,10 @@ func TestPoolShares(t *testing.T) {
 		}
 	}
 	if moved > 0 {
-		t.Errorf("%d messages have moved without need", moved)
+		t.Errorf("%d messages moved although their address is still usable", moved)
 	}
 	if p.choose("m", func(*Address) bool { return false }) != nil {
-		t.Error("an address that is not usable")
+		t.Error("choose() returned an unusable address, want nil")
 	}
 }
 
@@ -149,12 +147,12 @@ func TestFamilies(t *testing.T) {
 			got += "6"
 		}
 		if got != c.reaches || w.Before(v4, v6) != c.order || w.Before(v6, v4) != -c.order || w.Before(v4, v4) != 0 {
-			t.Errorf("%q: %s, %d", family, got, w.Before(v4, v6))
+			t.Errorf("family %q: reaches %s with order %d, want %s and %d", family, got, w.Before(v4, v6), c.reaches, c.order)
 		}
 	}
 	only4 := &Way{Settings: &Settings{}, From4: v4}
 	if !only4.Reaches(v4) || only4.Reaches(v6) {
-		t.Error("without an address of the family nobody is reached by it")
+		t.Error("with only an IPv4 source, Reaches() must be true for IPv4 and false for IPv6")
 	}
 }
 
@@ -162,7 +160,7 @@ func TestInterfaces(t *testing.T) {
 	var i Interfaces
 	for a, want := range map[string]bool{"127.0.0.1": true, "127.1.2.3": true, "192.0.2.77": false, "::1": i.Has(addr("::1"))} {
 		if i.Has(addr(a)) != want {
-			t.Errorf("%s: %v", a, !want)
+			t.Errorf("Has(%s) = %v, want %v", a, !want, want)
 		}
 	}
 }
@@ -178,22 +176,22 @@ func TestSecrets(t *testing.T) {
 	}
 	good := write("good", "geheim im wald\r\nmore", 0o600)
 	if got, err := ReadSecret(good); got != "geheim im wald" || err != nil {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("ReadSecret() = %q, %v, want the first line", got, err)
 	}
 	for path, want := range map[string]string{
 		write("open", "geheim", 0o644): "chmod 600", write("empty", "\nx", 0o600): "empty", filepath.Join(dir, "none"): "no such file",
 	} {
 		if got, err := ReadSecret(path); got != "" || err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "geheim") {
-			t.Errorf("%s: %q, %v", path, got, err)
+			t.Errorf("ReadSecret(%s) = %q, %v, want an error containing %q and no secret", path, got, err, want)
 		}
 	}
 	l := Login{User: "me", PasswordFile: good}
 	if who, err := l.Credentials(); err != nil || who.Password != "geheim im wald" || who.User != "me" {
-		t.Errorf("%v", err)
+		t.Errorf("Credentials() did not return the configured user and password (error %v)", err)
 	}
 	l = Login{User: "me", TokenFile: filepath.Join(dir, "none")}
 	if _, err := l.Credentials(); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("%v", err)
+		t.Errorf("Credentials() with a missing token file = %v, want ErrNotExist", err)
 	}
 }
 
@@ -210,7 +208,7 @@ func TestLoginsNeedTrust(t *testing.T) {
 			}
 		}
 		if !slices.Equal(got, strings.Fields(may)) {
-			t.Errorf("over %q: %v", over, got)
+			t.Errorf("Over %q allows %v, want %s", over, got, may)
 		}
 	}
 }

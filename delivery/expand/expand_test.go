@@ -19,7 +19,7 @@ func address(s string) mail.Address {
 	return a
 }
 
-// message has recipients "address phase parent", the parent by its index.
+// message builds a message from recipients given as "address phase parent", where parent is an index.
 func message(notify mail.Notify, list ...string) *state.Message {
 	m := &state.Message{}
 	for _, text := range list {
@@ -72,8 +72,7 @@ func show(f Facts) string {
 	return strings.Join(append(out, string(f.Report)), "; ")
 }
 
-// TestWishes: what reports are wanted of those in another's place (RFC 3461,
-// section 5.2.7).
+// TestExpansionInheritsDSNParameters checks the rules of RFC 3461, section 5.2.7.
 func TestWishes(t *testing.T) {
 	const success, all = mail.NotifySuccess, mail.NotifySuccess | mail.NotifyFailure
 	owner := address("owner@x.example")
@@ -105,12 +104,10 @@ func TestWishes(t *testing.T) {
 	m := message(success, "a@x.example pending")
 	m.Recipients[0].Original = "rfc822;first@x.example"
 	if f, _ := Of(m, 0, into("b@x.example")); f.Parts[0].Into[0].Original != "rfc822;first@x.example" {
-		t.Errorf("what the sender called it is lost: %+v", f.Parts[0].Into[0])
+		t.Errorf("child = %+v, want the original ORCPT preserved", f.Parts[0].Into[0])
 	}
 }
 
-// TestNobodyGetsItTwice: whoever is a recipient already does not come again,
-// under whatever name.
 func TestNobodyGetsItTwice(t *testing.T) {
 	for _, test := range []struct {
 		name string
@@ -141,7 +138,6 @@ func TestNobodyGetsItTwice(t *testing.T) {
 	}
 }
 
-// TestParts: a large list comes in parts that each fit an entry.
 func TestParts(t *testing.T) {
 	var list []string
 	for n := range 1200 {
@@ -151,12 +147,12 @@ func TestParts(t *testing.T) {
 	d.Handling.Data = "list"
 	f, err := Of(message(mail.NotifySuccess, "a@x.example pending", "b@x.example pending"), 1, d)
 	if err != nil || len(f.Parts) != 3 || f.Count() != 1200 || f.Report != Expanded {
-		t.Fatalf("%d parts, %d recipients, %q, %v", len(f.Parts), f.Count(), f.Report, err)
+		t.Fatalf("Of() = %d parts, %d recipients, report %q, %v, want 3, 1200, expanded", len(f.Parts), f.Count(), f.Report, err)
 	}
 	count := uint32(2)
 	for i, p := range f.Parts {
 		if p.Count != count || p.Recipient != 1 || p.More != (i < 2) || p.Handling.Data != "list" || p.Router != "r" {
-			t.Errorf("part %d: %+v", i, *p)
+			t.Errorf("part %d = %+v, want Count %d, recipient 1, the decision's router and handling, and More unless last", i, *p, count)
 		}
 		count += uint32(len(p.Into))
 	}
@@ -166,11 +162,11 @@ func TestParts(t *testing.T) {
 	}
 	f, err = Of(message(0, "a@x.example pending"), 0, long)
 	if err != nil || len(f.Parts) != 2 || f.Count() != 400 {
-		t.Errorf("long addresses: %d parts, %v", len(f.Parts), err)
+		t.Errorf("Of() with long addresses = %d parts, %v, want 2 parts with 400 recipients", len(f.Parts), err)
 	}
 	for _, p := range f.Parts {
 		if size := len(event.Encode(event.Entry{Groups: []event.Group{{Events: []event.Event{p}}}})); size > 128<<10 {
-			t.Errorf("a part has %d bytes", size)
+			t.Errorf("an encoded part has %d bytes, want at most 128 KiB", size)
 		}
 	}
 }
@@ -181,6 +177,6 @@ func TestThereIsALimit(t *testing.T) {
 		d.Into = append(d.Into, route.Child{Address: mail.Address{Local: fmt.Sprint(n), Domain: "x"}})
 	}
 	if _, err := Of(message(0, "a@x.example pending"), 0, d); err == nil || !strings.Contains(err.Error(), "too many") {
-		t.Errorf("got %v", err)
+		t.Errorf("Of() = %v, want a \"too many\" error", err)
 	}
 }

@@ -8,8 +8,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// TestNothingAgesByAClockThatIsPutRight: neither what was noted before, nor what others have
-// told whose clocks were right.
+// This holds for local entries and for those from nodes with a correct clock.
 func TestNothingAgesByAClockThatIsPutRight(t *testing.T) {
 	for _, wrong := range []time.Duration{-6 * 24 * time.Hour, 6 * 24 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
@@ -25,7 +24,7 @@ func TestNothingAgesByAClockThatIsPutRight(t *testing.T) {
 			for key, age := range map[Key]time.Duration{own: 2 * time.Minute, told: time.Minute} {
 				f, ok := b.Get(key)
 				if f = f.By(b.Behind(time.Now())); !ok || time.Since(f.First) != age || time.Since(f.Last) != age || time.Until(f.Next) != time.Hour-age {
-					t.Errorf("%s: %v, %+v", key, ok, f)
+					t.Errorf("Get(%s) = %+v, %v, want a failure of age %v", key, f, ok, age)
 				}
 			}
 		})

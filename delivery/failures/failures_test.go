@@ -16,7 +16,7 @@ import (
 
 var bad = mail.Reply{Text: "connection refused"}
 
-// cluster are books that hear each other.
+// cluster is a set of Tables connected in memory.
 type cluster struct {
 	mu    sync.Mutex
 	books map[string]*Table
@@ -64,8 +64,7 @@ func (c *cluster) join(t *testing.T, name string) *Table {
 	return b
 }
 
-// TestShared: what one node has learnt all know, also one that starts later; and
-// what works at one node works for all.
+// This includes a node that starts later.
 func TestShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{books: map[string]*Table{}, cut: map[string]bool{}}
@@ -77,14 +76,14 @@ func TestShared(t *testing.T) {
 		time.Sleep(time.Second)
 		got, ok := b.Get(h)
 		if !ok || !got.First.Equal(first) || !got.Next.Equal(first.Add(time.Hour)) || got.Kind != event.ErrorRefused || got.Reply != bad || got.Node != "a" {
-			t.Fatalf("%+v, %v", got, ok)
+			t.Fatalf("Get() on another node = %+v, %v, want the failure that node a recorded", got, ok)
 		}
-		b.Failed(h, event.ErrorConnectTimeout, bad) // the clock goes on from the first failure
+		b.Failed(h, event.ErrorConnectTimeout, bad) // First must not change
 		late := c.join(t, "c")
 		time.Sleep(time.Second)
 		for name, x := range map[string]*Table{"a": a, "b": b, "c": late} {
 			if got, ok := x.Get(h); !ok || !got.First.Equal(first) || got.Kind != event.ErrorConnectTimeout {
-				t.Errorf("%s: %+v, %v", name, got, ok)
+				t.Errorf("%s: Get() = %+v, %v, want the original First and the latest Kind", name, got, ok)
 			}
 		}
 		var mu sync.Mutex
@@ -98,19 +97,18 @@ func TestShared(t *testing.T) {
 		}
 		other := Host("mx2.far.example", "192.0.2.2:25")
 		late.Worked(h, []Key{h, other})
-		late.Worked(h, []Key{h, other}) // nothing is known against it any more
+		late.Worked(h, []Key{h, other}) // no longer failing, so this has no effect
 		time.Sleep(time.Second)
 		mu.Lock()
 		defer mu.Unlock()
 		for name, x := range c.books {
 			if _, ok := x.Get(h); ok || x.Len() != 0 || !slices.Equal(back[name], []Key{h, other}) {
-				t.Errorf("%s: still bad: %v; back: %v", name, ok, back[name])
+				t.Errorf("%s: failing = %v, OnBack got %v, want false and both keys once", name, ok, back[name])
 			}
 		}
 	})
 }
 
-// TestOldNews: what is older than what is known changes nothing.
 func TestOldNews(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Options{Name: "b"})
@@ -123,18 +121,17 @@ func TestOldNews(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, ok := b.Get(h); ok {
-			t.Error("an old failure is back")
+			t.Error("a stale update restored the failure")
 		}
 		time.Sleep(time.Second)
 		old.First, old.Last = time.Now(), time.Now()
 		_, _ = b.Hear(t.Context(), Batch{Entries: []Entry{{Key: h, Failure: old}}})
 		if got, ok := b.Get(h); !ok || !got.First.Equal(old.First) {
-			t.Error("a new failure is not believed")
+			t.Error("a newer failure was not adopted")
 		}
 	})
 }
 
-// TestUnreachable: a node that nobody answers asks again until somebody does.
 func TestUnreachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{books: map[string]*Table{}, cut: map[string]bool{"b": true}}
@@ -144,14 +141,14 @@ func TestUnreachable(t *testing.T) {
 		b := c.join(t, "b")
 		time.Sleep(11 * time.Second)
 		if _, ok := b.Get(h); ok {
-			t.Fatal("heard through a cut")
+			t.Fatal("a partitioned node received the failure")
 		}
 		c.mu.Lock()
 		c.cut["b"] = false
 		c.mu.Unlock()
 		time.Sleep(syncRetryDelay)
 		if _, ok := b.Get(h); !ok {
-			t.Error("has not asked again")
+			t.Error("the failure was not fetched after the partition healed")
 		}
 	})
 }
@@ -164,22 +161,21 @@ func TestTogether(t *testing.T) {
 		b.Failed(one, event.ErrorRefused, bad)
 		b.Wait([]Key{one}, begin.Add(4*time.Hour), true)
 		if _, ok := b.Together([]Key{one, two}); ok {
-			t.Error("fails though one of them may work")
+			t.Error("Together() reports a failure although one key is not failing")
 		}
 		time.Sleep(time.Hour)
 		b.Failed(two, event.ErrorConnectTimeout, bad)
 		b.Wait([]Key{two, Host("unknown", "")}, begin.Add(3*time.Hour), false)
 		f, ok := b.Together([]Key{one, two})
 		if !ok || !f.First.Equal(begin.Add(time.Hour)) || !f.Next.Equal(begin.Add(3*time.Hour)) || f.Past || f.Kind != event.ErrorConnectTimeout {
-			t.Errorf("%+v, %v", f, ok)
+			t.Errorf("Together() = %+v, %v, want the latest First, the earliest Next with its Kind, and not Past", f, ok)
 		}
 		if _, ok := b.Together(nil); ok {
-			t.Error("nothing fails")
+			t.Error("Together(nil) reports a failure")
 		}
 	})
 }
 
-// TestBounds: it forgets what is old, and the oldest when there is too much.
 func TestBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Options{Name: "b"})
@@ -187,15 +183,15 @@ func TestBounds(t *testing.T) {
 		first := Address("a@far.example", "s@corp.example")
 		b.Failed(first, event.ErrorRecipient, mail.Reply{Code: 450, Text: string(make([]byte, 1000))})
 		if got, _ := b.Get(first); len(got.Reply.Text) != maxText {
-			t.Errorf("keeps %d bytes", len(got.Reply.Text))
+			t.Errorf("stored reply has %d bytes, want maxText", len(got.Reply.Text))
 		}
 		time.Sleep(59 * time.Minute)
 		if _, ok := b.Get(first); !ok {
-			t.Error("forgotten too early")
+			t.Error("the entry expired too early")
 		}
 		time.Sleep(time.Minute)
 		if _, ok := b.Get(first); ok {
-			t.Error("not forgotten")
+			t.Error("the entry did not expire")
 		}
 		for i := range maxEntries + 10 {
 			b.Failed(Host(fmt.Sprint(i), "192.0.2.1:25"), event.ErrorRefused, bad)
@@ -204,15 +200,14 @@ func TestBounds(t *testing.T) {
 			}
 		}
 		if n := b.Len(); n > maxEntries || n < maxEntries/4 {
-			t.Errorf("%d entries", n)
+			t.Errorf("Len() = %d, want between a quarter of maxEntries and maxEntries", n)
 		}
 		if _, ok := b.Get(Host(fmt.Sprint(maxEntries+9), "192.0.2.1:25")); !ok {
-			t.Error("the newest is forgotten")
+			t.Error("the newest entry was evicted")
 		}
 	})
 }
 
-// TestHostsThatDifferByPort: what is said of a host is about the port that a message waits for.
 func TestHostsThatDifferByPort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Options{Name: "n1"})
@@ -224,13 +219,13 @@ func TestHostsThatDifferByPort(t *testing.T) {
 		}
 		for reply, want := range map[mail.Reply]string{refused("25"): "mx 192.0.2.1:25", refused("26"): "mx 192.0.2.1:26", {Text: "else"}: "mx 192.0.2.1:26"} {
 			if _, address, ok := b.Named("MX", reply); !ok || address != want {
-				t.Errorf("%s: %s, %v", reply, address, ok)
+				t.Errorf("Named(%s) = %s, %v, want %s", reply, address, ok, want)
 			}
 		}
 	})
 }
 
-// TestRetry: all nodes hear that an operator wants a host tried, which goes on failing for them.
+// The host still counts as failing.
 func TestRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{books: map[string]*Table{}, cut: map[string]bool{}}
@@ -251,7 +246,7 @@ func TestRetry(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		if f, ok := b.Get(h); !ok || f.Next.After(time.Now()) || !heard["mx.far.example"] {
-			t.Errorf("%+v, %v, heard %v", f, ok, heard)
+			t.Errorf("Get() = %+v, %v and OnRetry got %v, want a due failure and a callback for the host", f, ok, heard)
 		}
 	})
 }

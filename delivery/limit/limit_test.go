@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// sent is when messages went, of a node that always has some.
+// sendTimes returns the times at which a node with an endless backlog sends messages.
 func sent(r *Rule, part func(time.Duration) Part, recipients int, lasts time.Duration) []time.Duration {
 	var p Pace
 	var all []time.Duration
@@ -23,7 +23,7 @@ func sent(r *Rule, part func(time.Duration) Part, recipients int, lasts time.Dur
 	return all
 }
 
-// most is the most in any stretch of the length.
+// maxInWindow returns the largest number of times in any window of the given length.
 func most(all []time.Duration, stretch time.Duration) int {
 	top := 0
 	for from := range all {
@@ -36,7 +36,7 @@ func most(all []time.Duration, stretch time.Duration) int {
 	return top
 }
 
-// A rate is kept in every stretch of its period, and nearly used up.
+// The rate must also be almost fully used.
 func TestARateIsKeptInEveryStretch(t *testing.T) {
 	alone := func(time.Duration) Part { return Part{1, 3} }
 	tests := []struct {
@@ -55,18 +55,17 @@ func TestARateIsKeptInEveryStretch(t *testing.T) {
 	for _, tt := range tests {
 		all := sent(&tt.rule, alone, tt.recipients, 3*tt.period)
 		if got := most(all, tt.period); got > tt.top || len(all) < 3*tt.least {
-			t.Errorf("%+v: %d in a stretch, %d in all", tt.rule, got, len(all))
+			t.Errorf("%+v: sent %d in one window and %d in total, want at most %d and at least %d", tt.rule, got, len(all), tt.top, 3*tt.least)
 		}
 	}
 }
 
-// Nodes whose parts change hands keep it together.
 func TestPartsThatChangeHands(t *testing.T) {
 	r := &Rule{MessagesPerMinute: 100}
 	var together []time.Duration
 	for node := range 3 {
 		part := func(at time.Duration) Part {
-			// For 20 s one node has all, then each a third.
+			// For 30 s a single node has the whole rate, then each has a third.
 			switch turn := int(at/(10*time.Second)) % 6; {
 			case turn < 2 && node == 0, turn == 2 && node == 1:
 				return Part{1, 3}
@@ -78,16 +77,15 @@ func TestPartsThatChangeHands(t *testing.T) {
 		together = append(together, sent(r, part, 1, 10*time.Minute)...)
 	}
 	if n := len(together); n < 900 {
-		t.Errorf("%d in ten minutes", n)
+		t.Errorf("sent %d in ten minutes, want at least 900", n)
 	}
 	slices.Sort(together)
 	if got := most(together, time.Minute); got > 105 {
-		t.Errorf("%d in a minute", got)
+		t.Errorf("sent %d in one minute, want at most 105", got)
 	}
 }
 
-// However often all of it goes from node to node, little is lost: what a node has earned
-// of a message it keeps.
+// A node keeps its partial token when its share moves on.
 func TestARateThatGoesRoundIsUsedUp(t *testing.T) {
 	r, begin := &Rule{MessagesPerMinute: 100}, time.Unix(1_700_000_000, 0)
 	var nodes [3]Pace
@@ -104,29 +102,25 @@ func TestARateThatGoesRoundIsUsedUp(t *testing.T) {
 		}
 	}
 	if n, got := len(together), most(together, time.Minute); n < 950 || got > 100 {
-		t.Errorf("%d in ten minutes, %d in one", n, got)
+		t.Errorf("sent %d in ten minutes and %d in one minute, want at least 950 and at most 100", n, got)
 	}
 }
 
-// A node that has sent nothing for a period sends a message as soon as it has a part of
-// the rate again, and no second one.
 func TestWhoHasRestedSendsAtOnce(t *testing.T) {
 	var p Pace
 	r, some, none := &Rule{MessagesPerMinute: 60}, Part{Share: 1.0 / 3, Nodes: 3}, Part{Nodes: 3}
 	now := time.Unix(1_700_000_000, 0)
 	for _, rest := range []time.Duration{time.Second, time.Hour, 90 * time.Second} {
 		now = now.Add(rest)
-		p.Take(r, none, 1, now, 0) // its first look, before it has a part
+		p.Take(r, none, 1, now, 0) // first call, before it has a share
 		now = now.Add(100 * time.Millisecond)
 		_, first := p.Take(r, some, 1, now, 0)
 		if _, second := p.Take(r, some, 1, now, 0); !first || second {
-			t.Errorf("after %v: the first goes at once: %t, the second: %t", rest, first, second)
+			t.Errorf("after %v idle: Take() = %t, then %t, want true, then false", rest, first, second)
 		}
 	}
 }
 
-// What is not ready is not taken, and nothing is taken of one rate where another
-// says no.
 func TestReadyTellsWhatTakeDoes(t *testing.T) {
 	var p Pace
 	r, part, now := &Rule{MessagesPerMinute: 60, RecipientsPerMinute: 600}, Part{1, 1}, time.Unix(1_700_000_000, 0)
@@ -134,25 +128,24 @@ func TestReadyTellsWhatTakeDoes(t *testing.T) {
 		p.Take(r, part, 1, now, time.Second)
 	}
 	if p.Ready(r, part, now, time.Second) {
-		t.Error("ready after what may come at once")
+		t.Error("Ready() = true after the burst was used up")
 	}
 	if _, ok := p.Take(r, part, 1, now, time.Second); ok {
-		t.Error("taken beyond patience")
+		t.Error("Take() succeeded although the wait exceeds the maximum")
 	}
 	if !p.Ready(r, part, now.Add(3*time.Second), 0) {
-		t.Error("not ready when there is room again")
+		t.Error("Ready() = false after the bucket was refilled")
 	}
 	if p.Ready(r, Part{0, 1}, now.Add(time.Hour), time.Hour) {
-		t.Error("ready without a part")
+		t.Error("Ready() = true without a share")
 	}
 }
 
-// What was taken and not used can be taken again, once.
 func TestReturn(t *testing.T) {
 	var p Pace
 	r, part, now := &Rule{MessagesPerMinute: 120, RecipientsPerMinute: 2400}, Part{1, 1}, time.Unix(1_700_000_000, 0)
 	p.Take(r, part, 1, now, time.Second)
-	now = now.Add(time.Hour) // all that may come at once is there
+	now = now.Add(time.Hour) // the bucket is full
 	taken := func() (n int) {
 		for ; n < 100; n++ {
 			if wait, ok := p.Take(r, part, 15, now, time.Second); !ok || wait > 0 {
@@ -166,11 +159,11 @@ func TestReturn(t *testing.T) {
 	}
 	all := taken()
 	if all == 0 || all == 100 {
-		t.Fatalf("%d at once", all)
+		t.Fatalf("burst size = %d, want between 1 and 99", all)
 	}
 	p.Return(r, 15)
 	p.Return(r, 15)
 	if again := taken(); again != 2 {
-		t.Errorf("%d could be taken again, 2 were given back", again)
+		t.Errorf("took %d after refunding 2, want 2", again)
 	}
 }

@@ -38,11 +38,11 @@ func TestWhose(t *testing.T) {
 		},
 	})
 	if _, ok := p.Whose(netip.MustParseAddrPort("10.0.0.1:25")); ok {
-		t.Error("known before anything was looked up")
+		t.Error("Whose() found a listener before the first refresh")
 	}
-	for _, down = range []bool{false, true} { // what a member said stays true while it is down
+	for _, down = range []bool{false, true} { // a member's last response is kept while it is down
 		if !p.refresh(t.Context()) {
-			t.Error("somebody never answered")
+			t.Error("refresh() = false, want all members known")
 		}
 		for at, want := range map[string]string{
 			"10.0.0.1:25": "n1", "127.0.0.1:25": "n1", "127.0.0.2:25": "n1", "[::1]:25": "n1", "[::ffff:10.0.0.1]:25": "n1",
@@ -60,7 +60,6 @@ func TestWhose(t *testing.T) {
 	}
 }
 
-// TestOneMachine: members that meet on the loopback share it.
 func TestOneMachine(t *testing.T) {
 	p := New(Options{
 		Name:      "n1",
@@ -72,11 +71,10 @@ func TestOneMachine(t *testing.T) {
 	})
 	p.refresh(t.Context())
 	if got, _ := p.Whose(netip.MustParseAddrPort("127.0.0.1:8002")); got != "n2" {
-		t.Errorf("got %q", got)
+		t.Errorf("Whose() = %q, want n2", got)
 	}
 }
 
-// TestRun: who does not answer is asked again soon at first, then as all are.
 func TestRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int32
@@ -97,24 +95,23 @@ func TestRun(t *testing.T) {
 			defer close(ended)
 			p.Run(ctx)
 		}()
-		time.Sleep(4 * time.Second) // virtual: after one and two more
+		time.Sleep(4 * time.Second) // virtual time; retries follow after 1 s and 2 s more
 		if _, ok := p.Whose(netip.MustParseAddrPort("10.0.0.2:25")); !ok || asked.Load() != 3 {
-			t.Errorf("known: %v, asked %d times", ok, asked.Load())
+			t.Errorf("after 4 s: listener known = %v after %d queries, want true after 3", ok, asked.Load())
 		}
 		time.Sleep(time.Minute)
 		if asked.Load() != 5 {
-			t.Errorf("asked %d times after a minute more", asked.Load())
+			t.Errorf("got %d queries after another minute, want 5", asked.Load())
 		}
 		cancel()
 		<-ended
 	})
 }
 
-// TestLocal: the kernel tells which addresses lead to this machine.
 func TestLocal(t *testing.T) {
 	for addr, want := range map[string]bool{"127.0.0.1": true, "127.99.3.2": true, "240.1.2.3": false, "100::2": false} {
 		if got := isLocalAddr(netip.MustParseAddr(addr)); got != want {
-			t.Errorf("%s: %t", addr, got)
+			t.Errorf("isLocalAddr(%s) = %t, want %t", addr, got, want)
 		}
 	}
 }

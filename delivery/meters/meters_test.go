@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 )
 
-// read collects all metrics by their names.
+// read collects all metrics, keyed by name.
 func read(t *testing.T, r sdkmetric.Reader) map[string]metricdata.Aggregation {
 	t.Helper()
 	var all metricdata.ResourceMetrics
@@ -26,7 +26,7 @@ func read(t *testing.T, r sdkmetric.Reader) map[string]metricdata.Aggregation {
 	return found
 }
 
-// TestCountersBeginAtZero: an alarm on an increase sees the first event.
+// An alert on an increase must see the first event.
 func TestCountersBeginAtZero(t *testing.T) {
 	reader := sdkmetric.NewManualReader()
 	x, err := New(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter(""), []string{"delivered", "failed", "deferred"})
@@ -38,19 +38,17 @@ func TestCountersBeginAtZero(t *testing.T) {
 	for name, series := range map[string]int{"quorumta_delivery_recipients": 9, "quorumta_delivery_doubts": 1, "quorumta_delivery_connects": 2} {
 		sum, ok := all[name].(metricdata.Sum[int64])
 		if !ok || len(sum.DataPoints) != series {
-			t.Errorf("%s: %+v", name, all[name])
+			t.Errorf("%s = %+v, want a counter with %d series", name, all[name], series)
 			continue
 		}
 		for _, p := range sum.DataPoints {
 			if p.Value != 0 {
-				t.Errorf("%s begins at %d", name, p.Value)
+				t.Errorf("%s begins at %d, want 0", name, p.Value)
 			}
 		}
 	}
 }
 
-// TestDelayOfDays: what was delivered after two days is not told apart from five
-// minutes by "more" alone.
 func TestDelayOfDays(t *testing.T) {
 	reader := sdkmetric.NewManualReader()
 	x, err := New(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter(""), []string{"delivered", "failed", "deferred"})
@@ -61,12 +59,11 @@ func TestDelayOfDays(t *testing.T) {
 	h := read(t, reader)["quorumta_delivery_delay"].(metricdata.Histogram[float64]).DataPoints[0]
 	for i, n := range h.BucketCounts {
 		if n > 0 && (i == len(h.Bounds) || h.Bounds[i] != (48*time.Hour).Seconds()) {
-			t.Errorf("counted in bucket %d of %v", i, h.Bounds)
+			t.Errorf("47 h was counted in bucket %d of %v, want the 48 h bucket", i, h.Bounds)
 		}
 	}
 }
 
-// TestFailingSites: the worst are named, and no more than ten.
 func TestFailingSites(t *testing.T) {
 	reader := sdkmetric.NewManualReader()
 	err := ObserveFailing(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter(""), func() (list []Failing) {
@@ -85,6 +82,6 @@ func TestFailingSites(t *testing.T) {
 		named[site.AsString()] = p.Value
 	}
 	if len(named) != 10 || named["s99"] != 99 || named["s90"] != 90 {
-		t.Errorf("%v", named)
+		t.Errorf("reported sites = %v, want s90 to s99", named)
 	}
 }

@@ -50,8 +50,8 @@ func inPEM(kind string, der []byte) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
 }
 
-// sent is a request in words: its URL and form, and the header and claims of its assertion. Times
-// count from now.
+// sent flattens the first request into a map: its URL and form, and the header and claims of its assertion.
+// Times are relative to now.
 func sent(t *testing.T, c *Credentials, s *oauthtest.Server, now time.Time) map[string]string {
 	t.Helper()
 	forms, _ := s.Requests()
@@ -80,8 +80,7 @@ func sent(t *testing.T, c *Credentials, s *oauthtest.Server, now time.Time) map[
 
 var guid = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
-// TestRequestsAsDocumented: each request has what the provider's documents or the RFCs name, and
-// nothing else; and it is granted by a server whose clock is a minute off either way.
+// Each request has exactly the documented fields, and succeeds with a minute of clock skew either way.
 func TestRequestsAsDocumented(t *testing.T) {
 	private, curve := must(rsa.GenerateKey(rand.Reader, 2048)), must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	keyText := inPEM("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(private)))
@@ -138,7 +137,7 @@ func TestRequestsAsDocumented(t *testing.T) {
 				credentials.Transport = s
 				token, err := credentials.Request(t.Context(), "", now)
 				if err != nil || !s.Valid(token.Access) || token.Life != time.Hour || (token.Refresh == s.Refresh) != (c.Grant == RefreshToken) {
-					t.Fatalf("%s, clock off by %v: %+v, %v", name, skew, token, err)
+					t.Fatalf("%s, clock off by %v: Request() = %+v, %v, want a valid token for one hour", name, skew, token, err)
 				}
 				if diff := cmp.Diff(c.want, sent(t, credentials, s, now)); diff != "" {
 					t.Errorf("%s: -want +got\n%s", name, diff)
@@ -148,7 +147,6 @@ func TestRequestsAsDocumented(t *testing.T) {
 	}
 }
 
-// TestWrongResponses: each is one short line without a secret.
 func TestWrongResponses(t *testing.T) {
 	reply := func(status int, body string, header ...string) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
@@ -190,13 +188,12 @@ func TestWrongResponses(t *testing.T) {
 			var e *Error
 			if !errors.As(err, &e) || !strings.Contains(e.text, c.want) || strings.Contains(e.text, "s3cret") || len(e.text) > maxErrorBytes ||
 				e.RetryAfter != c.after || token.Access != "" || token.Refresh != c.refresh || len(forms) != 1 {
-				t.Errorf("%s: %+v, %#v, %d requests", name, token, err, len(forms))
+				t.Errorf("%s: Request() = %+v, %#v after %d requests, want one request and an error containing %q", name, token, err, len(forms), c.want)
 			}
 		})
 	}
 }
 
-// TestServerIsVerified: no secret goes to a server whose certificate nobody vouches for.
 func TestServerIsVerified(t *testing.T) {
 	s := &oauthtest.Server{ClientID: "id", Secret: "s3cret", Life: time.Hour}
 	web := httptest.NewUnstartedServer(s)
@@ -206,7 +203,7 @@ func TestServerIsVerified(t *testing.T) {
 	c := Client{URL: web.URL, Grant: ClientCredentials, ID: "id", SecretFile: file(t, "s3cret")}
 	_, err := must(c.Load()).Request(t.Context(), "", time.Now())
 	if forms, _ := s.Requests(); err == nil || !strings.Contains(err.Error(), "certificate") || len(forms) > 0 {
-		t.Errorf("%v, %d requests", err, len(forms))
+		t.Errorf("Request() = %v after %d requests, want a certificate error and none", err, len(forms))
 	}
 	c.CAFile = file(t, inPEM("CERTIFICATE", web.Certificate().Raw))
 	if _, err := must(c.Load()).Request(t.Context(), "", time.Now()); err != nil {
@@ -214,7 +211,6 @@ func TestServerIsVerified(t *testing.T) {
 	}
 }
 
-// TestWrongKeys: the error says what to do, and has nothing of the file.
 func TestWrongKeys(t *testing.T) {
 	curve := inPEM("EC PRIVATE KEY", must(x509.MarshalECPrivateKey(must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)))))
 	for content, want := range map[string]string{
@@ -225,7 +221,7 @@ func TestWrongKeys(t *testing.T) {
 	} {
 		_, err := Client{Provider: Google, Grant: JWTBearer, KeyFile: file(t, content)}.Load()
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {
-			t.Errorf("%s: %v", content, err)
+			t.Errorf("Load() with key %s = %v, want an error containing %q and no secret", content, err, want)
 		}
 	}
 }

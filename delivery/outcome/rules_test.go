@@ -18,8 +18,8 @@ import (
 
 var start = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 
-// message has recipients that were deferred with these kinds of errors an hour
-// and ten minutes after it was accepted, at start.
+// message returns a message accepted at start, with one recipient per error kind. Those with an error first
+// failed an hour later.
 func message(kinds ...event.ErrorKind) *state.Message {
 	m := &state.Message{At: start, Accepted: event.Accepted{
 		ID: "00000000000000000001", Envelope: mail.Envelope{From: mail.Address{Local: "s", Domain: "sender.example"}}, Size: 20,
@@ -53,8 +53,6 @@ func step(letter byte, cutoff, interval time.Duration) retry.Step {
 	return retry.Step{Letter: letter, Cutoff: cutoff, Interval: interval, Factor: 1}
 }
 
-// TestClocksOfClasses: errors of a host, of a message and of an address have a
-// clock each: what begins to fail in another way is at the rule's beginning.
 func TestClocksOfClasses(t *testing.T) {
 	r := rules(t, retry.Rule{Name: "r", Steps: []retry.Step{step('F', time.Hour, 10*time.Minute), step('F', 96*time.Hour, 6*time.Hour)}})
 	now := start.Add(3 * time.Hour) // two hours after the first failure
@@ -74,13 +72,11 @@ func TestClocksOfClasses(t *testing.T) {
 		v := []Verdict{{What: c.what, Kind: c.now}}
 		first := r.Schedule(attempt(m), v, now)
 		if got := first.Sub(now); got != c.want || v[0].Rule != "r" || v[0].Until != start.Add(97*time.Hour) {
-			t.Errorf("%s: %v, want %v; %+v", name, got, c.want, v[0])
+			t.Errorf("%s: next attempt after %v, want %v under rule r; verdict %+v", name, got, c.want, v[0])
 		}
 	}
 }
 
-// TestWarningsOfRules: the rule's own ages win, and one report stands for all
-// that have passed.
 func TestWarningsOfRules(t *testing.T) {
 	own := retry.Rule{Name: "own", Errors: patterns(t, "rcpt_4xx"), Steps: []retry.Step{step('F', 96*time.Hour, time.Hour)}, Warnings: retry.Warnings{}}
 	r := rules(t, own)
@@ -96,7 +92,7 @@ func TestWarningsOfRules(t *testing.T) {
 	r.Schedule(attempt(m), v, now)
 	all, err := r.Settle(attempt(m), 0, v, now)
 	if err != nil || len(all) != 1 || all[0].Report == nil {
-		t.Fatalf("%+v, %v", all, err)
+		t.Fatalf("Settle() = %+v, %v, want one Facts with a DSN", all, err)
 	}
 	steps := map[uint32][]uint32{}
 	for _, e := range all[0].Events {
@@ -104,16 +100,15 @@ func TestWarningsOfRules(t *testing.T) {
 			steps[w.Step] = w.Recipients
 		}
 	}
-	// At 3 h three ages have passed: 1 h, 2 h, and its repetition.
+	// At 3 h three warnings are due: 1 h, 2 h and the repeated gap.
 	if len(steps) != 3 || len(steps[1]) != 1 || len(steps[2]) != 1 || len(steps[3]) != 2 {
-		t.Errorf("got %v", steps)
+		t.Errorf("warned recipients by step = %v, want 1, 1 and 2 recipients in steps 1 to 3", steps)
 	}
 	if text := string(all[0].Report.Content); strings.Count(text, "Final-Recipient:") != 2 {
-		t.Error(text)
+		t.Errorf("want 2 recipients in the DSN, got:\n%s", text)
 	}
 }
 
-// TestUnreadMailbox: a rule may give up a full mailbox that nobody reads.
 func TestUnreadMailbox(t *testing.T) {
 	r := rules(t,
 		retry.Rule{Name: "unread", Errors: patterns(t, "quota_30d")},
@@ -124,7 +119,7 @@ func TestUnreadMailbox(t *testing.T) {
 	v := Judge([]uint32{0, 1}, res, nil, Cause{})
 	r.Schedule(attempt(message(event.ErrorNone, event.ErrorNone)), v, start)
 	if !v[0].Expired || v[0].Rule != "unread" || v[1].Expired || v[1].Rule != "others" {
-		t.Errorf("%+v", v)
+		t.Errorf("verdicts = %+v, want only the first expired, by rule unread", v)
 	}
 }
 
@@ -137,7 +132,6 @@ func patterns(t *testing.T, name string) []retry.Pattern {
 	return []retry.Pattern{p}
 }
 
-// TestContentThatCannotBeRead: it is left out of the report, which goes out.
 func TestContentThatCannotBeRead(t *testing.T) {
 	r := rules(t)
 	m := message(event.ErrorNone)
@@ -146,13 +140,11 @@ func TestContentThatCannotBeRead(t *testing.T) {
 	v := []Verdict{{What: Failed, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550}}}
 	all, err := r.Settle(a, 1, v, start)
 	if err != nil || len(all) != 1 || all[0].Report == nil {
-		t.Fatalf("%+v, %v", all, err)
+		t.Fatalf("Settle() = %+v, %v, want one Facts with a DSN", all, err)
 	}
 }
 
-// TestEnvelopeOfErrorsTo: an address for errors takes the sender's place, and
-// what the sender wished of reports goes; what it demanded of the message's way
-// stays, for hosts and for the report.
+// RET and ENVID are dropped, while REQUIRETLS applies to both delivery and the DSN.
 func TestEnvelopeOfErrorsTo(t *testing.T) {
 	m := message(event.ErrorNone)
 	m.Accepted.Envelope.Return, m.Accepted.Envelope.EnvID = mail.ReturnFull, "their"
@@ -161,19 +153,19 @@ func TestEnvelopeOfErrorsTo(t *testing.T) {
 	a.Handling.Errors = &mail.Address{Local: "owner", Domain: "o.example"}
 	want := mail.Envelope{From: *a.Handling.Errors, RequireTLS: true, Priority: 5}
 	if got := a.Envelope(); !reflect.DeepEqual(*got, want) {
-		t.Errorf("the envelope is %+v, not %+v", *got, want)
+		t.Errorf("Envelope() = %+v, want %+v", *got, want)
 	}
 	r := rules(t, retry.Rule{Name: "r", Steps: []retry.Step{step('F', time.Hour, time.Minute)}})
 	r.DSN.Return = mail.ReturnFull
 	facts, err := r.Settle(a, 1, []Verdict{{What: Failed, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550, Text: "no"}}}, start)
 	if err != nil || len(facts) != 1 || facts[0].Report == nil {
-		t.Fatalf("%+v, %v", facts, err)
+		t.Fatalf("Settle() = %+v, %v, want one Facts with a DSN", facts, err)
 	}
 	report := facts[0].Report
 	if to := report.Envelope.Recipients[0].Address; to != *a.Handling.Errors || !report.Envelope.RequireTLS {
-		t.Errorf("the report goes to %v, with REQUIRETLS: %t", to, report.Envelope.RequireTLS)
+		t.Errorf("DSN goes to %v with REQUIRETLS %t, want the error address and true", to, report.Envelope.RequireTLS)
 	}
 	if strings.Contains(string(report.Content), "\r\nbody\r\n") {
-		t.Errorf("the report returns the content:\n%s", report.Content)
+		t.Errorf("the DSN returns the body, want only headers:\n%s", report.Content)
 	}
 }

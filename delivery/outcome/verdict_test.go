@@ -58,12 +58,12 @@ func TestJudge(t *testing.T) {
 			got := Judge([]uint32{3, 7}, c.res, c.err, c.cause)
 			for i, v := range got {
 				if v.What != c.want[i] || v.Kind != c.kind[i] || v.Recipient != []uint32{3, 7}[i] {
-					t.Errorf("%d: %+v", i, v)
+					t.Errorf("Judge()[%d] = %+v, want result %v and kind %v", i, v, c.want[i], c.kind[i])
 				}
 			}
 		})
 	}
 	if !errors.Is(stale, queue.ErrStale) {
-		t.Error("an Error hides its cause")
+		t.Error("transport.Error does not unwrap to its cause")
 	}
 }

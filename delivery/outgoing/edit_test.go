@@ -12,7 +12,7 @@ import (
 	"quorumta/mail/header"
 )
 
-// edits makes the changes that put a field on top, and take out one that is there.
+// edits returns header edits that prepend one field and remove another.
 func edits(t *testing.T, content string, add header.Field, remove string) []mail.HeaderEdit {
 	t.Helper()
 	var from, to header.Header
@@ -27,13 +27,11 @@ func edits(t *testing.T, content string, add header.Field, remove string) []mail
 	}
 	all := header.Edits(from, to)
 	if len(all) != 2 {
-		t.Fatal(all)
+		t.Fatalf("header.Edits() = %v, want 2 edits", all)
 	}
 	return all
 }
 
-// What a message was accepted with is done before all else: it is converted and
-// signed with it, routers can take it out again, and reports return what was stored.
 func TestEditedBeforeItIsSigned(t *testing.T) {
 	folder, record := keys(t)
 	r := &Rules{Sign: []Signer{signer(t, folder)}}
@@ -50,20 +48,20 @@ func TestEditedBeforeItIsSigned(t *testing.T) {
 				l.Remove = []string{"subject"}
 				f, got := form(t, r, l)
 				if f.Signatures != 1 || strings.Count(got, "X-Spam: yes\r\n") != 1 || strings.Contains(got, "X-Inside") || strings.Contains(got, "Subject: x") {
-					t.Errorf("%d signatures of\n%.800s", f.Signatures, got)
+					t.Errorf("got %d signatures, want 1, with X-Spam added and X-Inside and Subject removed:\n%.800s", f.Signatures, got)
 				}
 				if found := verify(t, got, record); len(found) != 1 {
-					t.Errorf("%d signatures", len(found))
+					t.Errorf("verified %d signatures, want 1", len(found))
 				}
 				if !sevenBit && f.Size != int64(len(got)) {
-					t.Errorf("its size is %d, not %d", len(got), f.Size)
+					t.Errorf("content has %d bytes, but Size = %d", len(got), f.Size)
 				}
 			}
 			l := s.letter()
 			l.Edit(edits(t, s.content, "X-Spam: yes\r\n", "X-Inside"))
 			want := "X-Spam: yes\r\n" + strings.Replace(s.content, "X-Inside: secret\r\n", "", 1)
 			if _, got := prepare(t, nil, l); got != want {
-				t.Errorf("without rules it is\n%.800s", got)
+				t.Errorf("without rules, want only the edits applied; got\n%.800s", got)
 			}
 		})
 	}
@@ -72,12 +70,10 @@ func TestEditedBeforeItIsSigned(t *testing.T) {
 	l.Open = func() (io.ReadCloser, error) { return nil, lost }
 	l.Edit(edits(t, top, "X-Spam: yes\r\n", "X-Inside"))
 	if _, err := l.Open(); !errors.Is(err, lost) {
-		t.Errorf("content that cannot be opened: %v", err)
+		t.Errorf("Open() = %v, want the store's error", err)
 	}
 }
 
-// The seal says whether the chain held when the message arrived, though a field that
-// the chain has signed was changed then.
 func TestEditedChainIsJudgedAsItArrived(t *testing.T) {
 	folder, record := keys(t)
 	sealer := Sealer{Signer: signer(t, folder), Servers: []string{"mx.corp.example"}}
@@ -90,6 +86,6 @@ func TestEditedChainIsJudgedAsItArrived(t *testing.T) {
 	l.Edit([]mail.HeaderEdit{{At: at, Cut: 12, Was: "Subject", Put: "Subject: [spam] x\r\n"}})
 	f, got := prepare(t, r, l)
 	if f.BrokenChain != nil || !strings.Contains(got, "i=2;") || !strings.Contains(got, "cv=pass") || !strings.Contains(got, "Subject: [spam] x\r\n") {
-		t.Errorf("%v:\n%s", f.BrokenChain, got)
+		t.Errorf("BrokenChain = %v, want nil and a second set with cv=pass over the edited message:\n%s", f.BrokenChain, got)
 	}
 }

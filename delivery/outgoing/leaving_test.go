@@ -7,8 +7,7 @@ import (
 	"quorumta/internal/policy/rewrite"
 )
 
-// TestRewritesByTransport: rules for a transport change the header and the sender of what
-// leaves by it, and nothing else; a text that is "" leaves an address as it is.
+// An empty result leaves the address unchanged.
 func TestRewritesByTransport(t *testing.T) {
 	s := &store{content: content}
 	r := &Rules{Rewrites: rewriting(t, "", `address.domain == "corp.example" ? "outside@new.example" : ""`)}
@@ -18,12 +17,12 @@ func TestRewritesByTransport(t *testing.T) {
 		l.From.Local, l.From.Domain, l.Transport = "a", "corp.example", transport
 		f, got := prepare(t, r, l)
 		if (f.From.String() == "outside@new.example") != changed || strings.Contains(got, "<outside@new.example>") != changed {
-			t.Errorf("by %s: from %s\n%s", transport, f.From, got)
+			t.Errorf("transport %s: sender %s, want sender and header rewritten: %v\n%s", transport, f.From, changed, got)
 		}
 		l = s.letter()
 		l.From.Local, l.From.Domain, l.Transport = "a", "other.example", transport
 		if f, _ := prepare(t, r, l); f.From.String() != "a@other.example" {
-			t.Errorf("by %s: from %s", transport, f.From)
+			t.Errorf("transport %s: sender = %s, want a@other.example unchanged", transport, f.From)
 		}
 	}
 }

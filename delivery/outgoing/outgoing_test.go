@@ -35,7 +35,7 @@ import (
 
 const content = "Received: x\r\nFrom: A <a@corp.example>\r\nBcc: secret@x.example\r\nSubject: one\r\n two\r\nX-Spam-Score: 1\r\n\r\nHello.\r\n"
 
-// store opens a content, and counts how often.
+// store serves fixed content and counts how often it is opened.
 type store struct {
 	content string
 	opened  int
@@ -54,12 +54,12 @@ func (s *store) letter() Letter {
 	}
 }
 
-// prepare checks that a form says its size, and that it opens again alike.
+// prepare is like form, and also checks that Size is exact.
 func prepare(t *testing.T, r *Rules, l Letter) (Form, string) {
 	t.Helper()
 	f, got := form(t, r, l)
 	if int64(len(got)) != f.Size {
-		t.Errorf("its size is %d, not %d", len(got), f.Size)
+		t.Errorf("content has %d bytes, but Size = %d", len(got), f.Size)
 	}
 	return f, got
 }
@@ -82,7 +82,7 @@ func form(t *testing.T, r *Rules, l Letter) (Form, string) {
 		}
 		more, err := io.ReadAll(again)
 		if err != nil || !bytes.Equal(got, more) {
-			t.Errorf("%v: opened again it is\n%s\nnot\n%s", err, more, got)
+			t.Errorf("Open() (error %v) yields\n%s\nwant\n%s", err, more, got)
 		}
 		_ = again.Close()
 	}
@@ -96,12 +96,12 @@ func TestNothingToChange(t *testing.T) {
 		l := s.letter()
 		f, err := r.Prepare(t.Context(), l)
 		if err != nil || f.Content != l.Content {
-			t.Errorf("%s: the content is not left alone (%v)", name, err)
+			t.Errorf("%s: Prepare() replaced the content reader (error %v)", name, err)
 		}
 		l = s.letter()
 		l.Top = "traceparent: x\r\n"
 		if _, got := prepare(t, r, l); got != l.Top+content {
-			t.Errorf("%s: %q", name, got)
+			t.Errorf("%s: content = %q, want Top followed by the original", name, got)
 		}
 	}
 }
@@ -115,12 +115,12 @@ func TestFieldsAddedAndRemoved(t *testing.T) {
 	const want = "traceparent: x\r\nReceived: x\r\nFrom: A <a@corp.example>\r\nSubject: one\r\n two\r\n" +
 		"X-New: one\r\n\tBcc: evil@x.example\r\nX-Name: =?utf-8?q?J=C3=B6rg?=\r\nX-End: last\r\n\tbody\r\n\r\nHello.\r\n"
 	if _, got := prepare(t, nil, l); got != want {
-		t.Errorf("got\n%s", got)
+		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 	l = s.letter()
 	l.UTF8, l.Add = true, []string{"X-Name: J\u00f6rg", "Reply-To: j\u00f6rg@x.example"}
 	if _, got := prepare(t, nil, l); !strings.Contains(got, "X-Name: =?utf-8?q?J=C3=B6rg?=\r\nReply-To: j\u00f6rg@x.example\r\n\r\n") {
-		t.Errorf("got\n%s", got)
+		t.Errorf("want X-Name encoded and the UTF-8 address kept; got\n%s", got)
 	}
 }
 
@@ -151,7 +151,7 @@ func env(t *testing.T) *policy.Env {
 	return e
 }
 
-// keys writes a key for corp.example and returns its folder and its record.
+// keys writes a key for corp.example and returns its directory and its DNS record.
 func keys(t *testing.T) (folder, record string) {
 	t.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
@@ -189,7 +189,7 @@ func verify(t *testing.T, signed, record string) []*msgauth.Verification {
 	}
 	for _, v := range found {
 		if v.Err != nil {
-			t.Errorf("%s: %v", v.Domain, v.Err)
+			t.Errorf("signature of %s does not verify: %v", v.Domain, v.Err)
 		}
 	}
 	return found
@@ -210,14 +210,14 @@ func TestSigned(t *testing.T) {
 			l.Top, l.Remove, l.Add = "traceparent: x\r\n", []string{"Bcc"}, []string{"X-Added: here"}
 			f, got := prepare(t, r, l)
 			if f.Signatures != 2 || !strings.HasPrefix(got, l.Top+"DKIM-Signature: ") || strings.Contains(got, "Bcc:") {
-				t.Errorf("%d signatures of\n%.500s", f.Signatures, got)
+				t.Errorf("got %d signatures, want 2 after Top and no Bcc:\n%.500s", f.Signatures, got)
 			}
 			found := verify(t, got, record)
 			if len(found) != 2 || found[0].Domain != "corp.example" || found[1].Domain != "mail.corp.example" {
-				t.Errorf("found %+v", found)
+				t.Errorf("verified %+v, want corp.example and mail.corp.example", found)
 			}
 			if name == "small" && s.opened != 1 {
-				t.Errorf("opened %d times", s.opened)
+				t.Errorf("a small message was opened %d times, want 1", s.opened)
 			}
 		})
 	}
@@ -241,7 +241,7 @@ func TestUnsigned(t *testing.T) {
 	} {
 		s := &store{content: c.content}
 		if f, got := prepare(t, &Rules{Sign: []Signer{c.signer}}, s.letter()); got != c.content || f.Signatures != 0 {
-			t.Errorf("%s: %q", name, got)
+			t.Errorf("%s: content = %q, want it unchanged and unsigned", name, got)
 		}
 	}
 	always := signer(t, folder)
@@ -276,7 +276,7 @@ func TestRefusals(t *testing.T) {
 		_, err := c.rules.Prepare(t.Context(), c.store.letter())
 		var refusal *Refusal
 		if !errors.As(err, &refusal) || refusal.Reply.Code != c.code {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Prepare() = %v, want a Refusal with code %d", name, err, c.code)
 		}
 	}
 	broken := &store{content: content}
@@ -285,18 +285,18 @@ func TestRefusals(t *testing.T) {
 	l.Content = io.MultiReader(strings.NewReader(content[:105]), iotest.ErrReader(lost))
 	var refusal *Refusal
 	if _, err := with(func(*Signer) {}).Prepare(t.Context(), l); !errors.Is(err, lost) || errors.As(err, &refusal) {
-		t.Errorf("content that cannot be read: %v", err)
+		t.Errorf("Prepare() with an unreadable body = %v, want the read error and no Refusal", err)
 	}
 	l.Content = iotest.ErrReader(lost)
 	if _, err := with(func(*Signer) {}).Prepare(t.Context(), l); !errors.Is(err, lost) || errors.As(err, &refusal) {
-		t.Errorf("a header that cannot be read: %v", err)
+		t.Errorf("Prepare() with an unreadable header = %v, want the read error and no Refusal", err)
 	}
 }
 
 func TestReturnPath(t *testing.T) {
 	r := &Rules{Returns: &returnpath.Rules{
 		SRS: &srs.Rewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("s")}, Length: 4, MaxAge: 21, Separator: '='},
-		// It looks at the reverse-path that was decided on, not the sender's own.
+		// The condition sees the reverse-path chosen by routing, not the original sender.
 		SRSIf: compile(t, `sender.address == "errors@corp.example"`),
 	}}
 	s := &store{content: content}
@@ -309,33 +309,32 @@ func TestReturnPath(t *testing.T) {
 		l.From, l.Forwarded = mail.Address{Local: c.from, Domain: "corp.example"}, c.forwarded
 		f, got := prepare(t, r, l)
 		if !strings.HasPrefix(f.From.Local, c.want) || got != content {
-			t.Errorf("%+v: %s", c, f.From)
+			t.Errorf("case %+v: reverse-path = %s, want the given prefix and unchanged content", c, f.From)
 		}
 		plain := s.letter()
 		plain.From, plain.Forwarded = l.From, c.forwarded
 		if f, _ := prepare(t, nil, plain); f.From != plain.From {
-			t.Errorf("without rules: %s", f.From)
+			t.Errorf("reverse-path without rules = %s, want it unchanged", f.From)
 		}
 	}
 	local := s.letter()
 	local.From, local.Forwarded, local.Delivers = mail.Address{Local: "errors", Domain: "corp.example"}, true, true
 	if f, _ := prepare(t, r, local); f.From != local.From {
-		t.Errorf("delivered here it is from %s", f.From)
+		t.Errorf("reverse-path for final delivery = %s, want it unchanged", f.From)
 	}
 	if !r.Forwards() || (*Rules)(nil).Forwards() || (&Rules{}).Forwards() {
-		t.Error("Forwards is wrong")
+		t.Error("Forwards() must be true only with SRS rules")
 	}
 	r.Returns.SRSIf = compile(t, `sender.domain.substring(100) == ""`)
 	l := s.letter()
 	l.From, l.Forwarded = mail.Address{Local: "a", Domain: "corp.example"}, true
 	var refusal *Refusal
 	if _, err := r.Prepare(t.Context(), l); !errors.As(err, &refusal) || refusal.Reply.Code != 451 {
-		t.Errorf("a condition that fails: %v", err)
+		t.Errorf("Prepare() with a failing condition = %v, want a Refusal with code 451", err)
 	}
 }
 
-// The chain is judged as the message arrived, and sealed as it goes out: with
-// our signature, and without what was taken out.
+// The chain is verified as it arrived, and sealed after our signature is added and fields are removed.
 func TestSealed(t *testing.T) {
 	folder, record := keys(t)
 	lookup := func(context.Context, string) ([]string, error) { return []string{record}, nil }
@@ -343,7 +342,7 @@ func TestSealed(t *testing.T) {
 	sealer.If, sealer.Domain = nil, text(t, `"corp.example"`)
 	sealer.Sign, sealer.Oversign = append([]string{"DKIM-Signature"}, dkim.DefaultOversign()...), nil
 	other := sealer
-	other.Name, other.Key = "second", text(t, `"none.pem"`) // never asked: the first decides
+	other.Name, other.Key = "second", text(t, `"none.pem"`) // never used, because the first match wins
 	r := &Rules{Sign: []Signer{signer(t, folder)}, Seal: []Sealer{sealer, other}}
 	for name, body := range map[string]string{"small": "Hello.\r\n", "large": strings.Repeat("Hello, hello.\r\n", 10000)} {
 		text := "Authentication-Results: filter.example; spf=pass smtp.mailfrom=x\r\nFrom: A <a@corp.example>\r\nSubject: x\r\nBcc: b@x.example\r\n\r\n" + body
@@ -351,14 +350,14 @@ func TestSealed(t *testing.T) {
 			s := &store{content: text}
 			l := s.letter()
 			if hop == 2 {
-				l.Remove = []string{"Subject", "bcc"} // breaks what the first has signed
+				l.Remove = []string{"Subject", "bcc"} // breaks the first hop's signature
 			}
 			f, got := prepare(t, r, l)
 			if f.BrokenChain != nil || !strings.HasPrefix(got, fmt.Sprintf("ARC-Seal: i=%d;", hop)) {
-				t.Fatalf("%s, hop %d: %v: %.300s", name, hop, f.BrokenChain, got)
+				t.Fatalf("%s, hop %d: BrokenChain = %v, want nil and a new ARC-Seal first: %.300s", name, hop, f.BrokenChain, got)
 			}
 			if !strings.Contains(got, fmt.Sprintf("ARC-Authentication-Results: i=%d; mx.corp.example;\r\n\tarc=%s;\r\n\tspf=pass", hop, map[bool]string{true: "none", false: "pass"}[hop == 1])) {
-				t.Errorf("%s, hop %d: %.1500s", name, hop, got)
+				t.Errorf("%s, hop %d: wrong ARC-Authentication-Results in %.1500s", name, hop, got)
 			}
 			h, err := header.Read(bufio.NewReader(strings.NewReader(got)), maxHeader)
 			if err != nil {
@@ -368,7 +367,7 @@ func TestSealed(t *testing.T) {
 			sum := canon.NewBody(canon.Relaxed)
 			_, _ = io.WriteString(sum, body)
 			if status, why, err := chain.Verify(t.Context(), h, sum.Sum(), lookup, time.Now()); status != arc.Pass || err != nil {
-				t.Errorf("%s, hop %d: %s, %v, %v", name, hop, status, why, err)
+				t.Errorf("%s, hop %d: Verify() = %s, %v, %v, want pass", name, hop, status, why, err)
 			}
 			text = got
 		}
@@ -382,23 +381,21 @@ func TestSealed(t *testing.T) {
 		s = &store{content: text}
 		var refusal *Refusal
 		if _, err := lost.Prepare(t.Context(), s.letter()); !errors.As(err, &refusal) || refusal.Reply.Enhanced != "4.4.3" {
-			t.Errorf("%s: without DNS: %v", name, err)
+			t.Errorf("%s: Prepare() without DNS = %v, want a Refusal with 4.4.3", name, err)
 		}
 	}
 	s := &store{content: "Subject: x\r\n\r\nx\r\n"}
 	if _, got := prepare(t, r, s.letter()); got != s.content {
-		t.Errorf("a message without From: %q", got)
+		t.Errorf("a message without From became %q, want it unchanged", got)
 	}
 	l := (&store{content: content}).letter()
 	l.Remove = []string{"From"}
 	if f, got := prepare(t, r, l); strings.Contains(got, "ARC-") || f.Signatures != 0 {
-		t.Errorf("a message whose From was taken out: %q", got)
+		t.Errorf("a message whose From was removed became %q, want no seal or signature", got)
 	}
 }
 
-// TestSealedOverConversion: what a server does not take is converted before the
-// seal is made, which says of the earlier chain what was found on arrival, not
-// that we have broken it, and is over what goes out.
+// The seal reports the chain's state on arrival, although the conversion breaks earlier signatures.
 func TestSealedOverConversion(t *testing.T) {
 	folder, record := keys(t)
 	lookup := func(context.Context, string) ([]string, error) { return []string{record}, nil }
@@ -407,7 +404,7 @@ func TestSealedOverConversion(t *testing.T) {
 	sealer.Sign = []string{"DKIM-Signature"}
 	r := &Rules{Sign: []Signer{signer(t, folder)}, Seal: []Sealer{sealer}}
 	const top = "From: A <a@corp.example>\r\nSubject: x\r\nMIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: 8bit\r\n"
-	long := "X-Long:" + strings.Repeat(" a", 600) + "\r\n" // repaired, though it stays the same to a relaxed signature
+	long := "X-Long:" + strings.Repeat(" a", 600) + "\r\n" // folding does not affect a relaxed signature
 	for name, c := range map[string]struct {
 		text, changed string
 		form          canon.Form
@@ -427,11 +424,11 @@ func TestSealedOverConversion(t *testing.T) {
 				if err := l.Fit(true, c.how); err != nil {
 					t.Fatal(err)
 				}
-				return form(t, r, l) // its size is about right
+				return form(t, r, l) // not prepare, because Size is only an estimate
 			}
 			f, got := converted(arrived)
 			if f.BrokenChain != nil || !strings.HasPrefix(got, "ARC-Seal: i=2;") || !strings.Contains(got[:200], "cv=pass") || !strings.Contains(got, c.changed) {
-				t.Fatalf("%v: %.2000s", f.BrokenChain, got)
+				t.Fatalf("BrokenChain = %v, want nil and a converted message with i=2 and cv=pass: %.2000s", f.BrokenChain, got)
 			}
 			in := bufio.NewReader(strings.NewReader(got))
 			h, err := header.Read(in, maxHeader)
@@ -444,9 +441,9 @@ func TestSealedOverConversion(t *testing.T) {
 			}
 			chain := arc.Read(h)
 			if status, why, err := chain.Verify(t.Context(), h, body.Sum(), lookup, time.Now()); status != arc.Pass || err != nil {
-				t.Errorf("what went out: %s, %v, %v", status, why, err)
+				t.Errorf("Verify() of the outgoing message = %s, %v, %v, want pass", status, why, err)
 			}
-			// What was broken before is not mended by it.
+			// A chain that was already broken stays broken.
 			if f, got := converted(strings.Replace(arrived, "\r\n\r\n", "\r\n\r\nmore ", 1)); f.BrokenChain == nil || !strings.Contains(got, "cv=fail") {
 				t.Error("a broken chain is sealed as a good one")
 			}
@@ -455,7 +452,7 @@ func TestSealedOverConversion(t *testing.T) {
 				t.Fatal(err)
 			}
 			if lost := errors.New("lost"); l.stored == nil {
-				t.Error("it is not converted")
+				t.Error("Fit() did not convert the message")
 			} else {
 				for _, after := range []int{0, len(arrived) - 3} {
 					l.Content, _ = l.Open()
@@ -463,7 +460,7 @@ func TestSealedOverConversion(t *testing.T) {
 						return io.NopCloser(io.MultiReader(strings.NewReader(arrived[:after]), iotest.ErrReader(lost))), nil
 					}
 					if _, err := r.Prepare(t.Context(), l); !errors.Is(err, lost) {
-						t.Errorf("content that cannot be read after %d octets: %v", after, err)
+						t.Errorf("Prepare() with a read error after %d octets = %v, want that error", after, err)
 					}
 				}
 			}
@@ -471,8 +468,6 @@ func TestSealedOverConversion(t *testing.T) {
 	}
 }
 
-// TestChainTakenOut: without the fields of the chain that it came with a message
-// begins a new one.
 func TestChainTakenOut(t *testing.T) {
 	folder, record := keys(t)
 	lookup := func(context.Context, string) ([]string, error) { return []string{record}, nil }
@@ -486,12 +481,12 @@ func TestChainTakenOut(t *testing.T) {
 		f, got := prepare(t, r, l)
 		if want == "" {
 			if !strings.Contains(got, "cv=fail") || f.BrokenChain == nil {
-				t.Errorf("without %s: %v\n%s", remove, f.BrokenChain, got)
+				t.Errorf("without %s: BrokenChain = %v, want an error and cv=fail in\n%s", remove, f.BrokenChain, got)
 			}
 			continue
 		}
 		if !strings.HasPrefix(got, want) || !strings.Contains(got, "cv=none") || strings.Contains(got, "i=2") {
-			t.Errorf("without %s:\n%s", remove, got)
+			t.Errorf("without %s: want a new chain with cv=none, got\n%s", remove, got)
 		}
 	}
 }
@@ -506,7 +501,7 @@ func TestAuthor(t *testing.T) {
 		"From: (one)a(two)@(three)\r\n x.example\r\n": "a@x.example",
 	} {
 		if got := author(header.Header{field}).String(); got != want {
-			t.Errorf("%q: %q", field, got)
+			t.Errorf("author(%q) = %q, want %q", field, got, want)
 		}
 	}
 }

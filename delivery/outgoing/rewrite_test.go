@@ -22,8 +22,6 @@ func rewriting(t *testing.T, condition, to string) rewrite.Rules {
 	return rewrite.Rules{r}
 }
 
-// Addresses are rewritten before the message is signed, by the domain that its
-// author has then; where no rule fits it is what was stored.
 func TestRewritesBeforeItSigns(t *testing.T) {
 	folder, record := keys(t)
 	s := &store{content: strings.Replace(content, "a@corp.example", "a@old.example", 1)}
@@ -33,21 +31,21 @@ func TestRewritesBeforeItSigns(t *testing.T) {
 	}
 	f, got := prepare(t, r, s.letter())
 	if f.Signatures != 1 || !strings.Contains(got, "d=corp.example") || !strings.HasSuffix(got, content) {
-		t.Errorf("got\n%s", got)
+		t.Errorf("want the rewritten message signed once by corp.example, got\n%s", got)
 	}
 	if found := verify(t, got, record); len(found) != 1 {
-		t.Errorf("%d signatures", len(found))
+		t.Errorf("verified %d signatures, want 1", len(found))
 	}
 	r.Sign = nil
 	l := s.letter()
-	l.Add = []string{"Sender: b@old.example"} // routers' own fields are as they say
+	l.Add = []string{"Sender: b@old.example"} // fields added by routers are not rewritten
 	if _, got := prepare(t, r, l); !strings.Contains(got, "From: A <a@corp.example>\r\n") || !strings.Contains(got, "Sender: b@old.example\r\n") {
-		t.Errorf("got\n%s", got)
+		t.Errorf("want From rewritten and the added Sender unchanged, got\n%s", got)
 	}
 	l = s.letter()
 	l.Facts.Sender = mail.Address{}
 	if _, got := prepare(t, r, l); got != s.content {
-		t.Errorf("got\n%s", got)
+		t.Errorf("want no change if no rule matches, got\n%s", got)
 	}
 	for _, odd := range []string{"From: a@other.example", "From: a@other.example\r\nSubject: x\r\n", "\r\nbody\r\n", ""} {
 		s := &store{content: odd}
@@ -59,6 +57,6 @@ func TestRewritesBeforeItSigns(t *testing.T) {
 	_, err := r.Prepare(t.Context(), s.letter())
 	var refusal *Refusal
 	if !errors.As(err, &refusal) || refusal.Reply.Enhanced != "4.3.5" || !strings.Contains(err.Error(), "rewrite rule canonical, a@old.example") {
-		t.Errorf("%v", err)
+		t.Errorf("Prepare() with an invalid rewrite = %v, want a 4.3.5 Refusal naming the rule", err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// content counts how often it is opened, and how much of it is read.
+// content is an Opener that counts opens and bytes read.
 type content struct {
 	text         string
 	err          error
@@ -38,22 +38,22 @@ func TestHeader(t *testing.T) {
 	added := "X-Spam: yes\r\n"
 	fields := Header(&c, &event.Accepted{Header: []mail.HeaderEdit{{At: 0, Cut: 15, Was: "X-Team", Put: added}}})
 	if c.opened != 0 {
-		t.Error("it is opened though nobody asks")
+		t.Error("the content was opened before the header was needed")
 	}
 	for range 2 {
 		if got, err := fields(); err != nil || got["x-team"] != "north folded" || got["x-spam"] != "yes" || len(got) != 2 {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("header = %q, %v, want only the edited x-team and x-spam", got, err)
 		}
 	}
 	if c.opened != 1 {
-		t.Errorf("it is opened %d times", c.opened)
+		t.Errorf("the content was opened %d times, want 1", c.opened)
 	}
 	long := content{text: "A: 1\r\nB: " + strings.Repeat("x", 1<<20) + "\r\nC: 2\r\n"}
 	if got, err := Header(&long, &event.Accepted{})(); err != nil || got["a"] != "1" || len(got) != 1 || long.read > maxHeader {
-		t.Errorf("%d fields of %d octets, %v", len(got), long.read, err)
+		t.Errorf("got %d fields after reading %d octets, error %v, want 1 field within maxHeader", len(got), long.read, err)
 	}
 	broken := content{err: errors.New("damaged")}
 	if _, err := Header(&broken, &event.Accepted{})(); err == nil || !strings.Contains(err.Error(), "damaged") {
-		t.Error(err)
+		t.Errorf("Header() of damaged content = %v, want that error", err)
 	}
 }

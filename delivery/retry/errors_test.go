@@ -22,7 +22,6 @@ func patterns(t testing.TB, names ...string) []Pattern {
 	return list
 }
 
-// TestErrorNames: each error has the names that Exim gives it, and ours.
 func TestErrorNames(t *testing.T) {
 	all := []string{
 		"*", "auth_failed", "data_4xx", "data_452", "mail_4xx", "mail_45x", "rcpt_4xx", "rcpt_452", "rcpt_4x1", "lost_connection", "lookup",
@@ -71,21 +70,20 @@ func TestErrorNames(t *testing.T) {
 	}
 }
 
-// TestExamples: what a name stands for is matched by it.
 func TestExamples(t *testing.T) {
 	for _, name := range []string{"*", "rcpt_452", "mail_45x", "data_4xx", "lookup", "quota_2w", "timeout_connect_MX", "refused_A", "auth_failed"} {
 		e, ok := Example(name)
 		if !ok || !patterns(t, name)[0].matches(&e) {
-			t.Errorf("%s: %+v", name, e)
+			t.Errorf("Example(%s) = %+v, want an error that the pattern matches", name, e)
 		}
 	}
 	for _, name := range []string{"", "rcpt_5xx", "rcpt_4", "rcpt_44x2", "lost_A", "quota_", "quota_7", "nothing"} {
 		if _, ok := Example(name); ok {
-			t.Errorf("%q is taken", name)
+			t.Errorf("Example(%q) succeeded, want an invalid name", name)
 		}
 	}
 	if _, err := ParsePattern("timout"); err == nil || !strings.Contains(err.Error(), "timeout_connect_MX") {
-		t.Errorf("got %v", err)
+		t.Errorf("ParsePattern() of a typo = %v, want an error listing the valid names", err)
 	}
 }
 

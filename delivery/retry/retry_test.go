@@ -36,7 +36,7 @@ func newRules(t testing.TB, random func(int64) int64, rules ...Rule) *Rules {
 
 var start = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 
-// run draws the ages of all tries until expiry; each takes a while.
+// run lists the ages of all attempts until expiry, if each lasts took.
 func run(r *Rules, took time.Duration) string {
 	var ages []string
 	e := Error{Now: start}
@@ -76,14 +76,14 @@ func TestSchedule(t *testing.T) {
 func TestOrdinaryScheduleEndsAfterFourDays(t *testing.T) {
 	got := run(newRules(t, nil), time.Millisecond)
 	if !strings.HasPrefix(got, "15m0s 30m0s") || !strings.HasSuffix(got, " 96h0m0s expired") {
-		t.Errorf("got %s", got)
+		t.Errorf("schedule = %s, want it to start at 15m and expire at 96h", got)
 	}
 	if n := strings.Count(got, " "); n < 20 || n > 40 {
-		t.Errorf("%d tries in four days", n)
+		t.Errorf("got %d attempts in four days, want 20 to 40", n)
 	}
 }
 
-// Forced tries and long stops do not stretch the intervals.
+// Manual retries and outages do not stretch the intervals.
 func TestIntervalDependsOnAgeAlone(t *testing.T) {
 	r := newRules(t, nil, Rule{Name: "r", Steps: steps(t, "G 1d 1h 2")})
 	e := Error{Since: start, FirstFailed: start.Add(59 * time.Minute), Now: start.Add(61 * time.Minute)}
@@ -145,12 +145,12 @@ func TestChoiceOfRule(t *testing.T) {
 		}
 		all := r.Explain(test.e)
 		if last := all[len(all)-1]; test.want != "15m0s" && (last.Verdict != Fits || last.Rule != p.Rule) {
-			t.Errorf("%+v: %+v, but rule %s decides", test.e, all, p.Rule)
+			t.Errorf("Explain(%+v) = %+v, want it to end with a match of rule %s", test.e, all, p.Rule)
 		}
 	}
 	boom := r.Explain(Error{Sender: mail.Address{Local: "boom", Domain: "x"}, Recipient: x})
 	if len(boom) != 1 || boom[0].Verdict != Broken || boom[0].Why == "" {
-		t.Errorf("a condition that cannot be told: %+v", boom)
+		t.Errorf("Explain() with a failing condition = %+v, want one Broken result with a reason", boom)
 	}
 }
 
@@ -159,20 +159,19 @@ func TestPlanTellsRuleAndStep(t *testing.T) {
 	e := Error{Since: start, FirstFailed: start, Now: start.Add(90 * time.Minute)}
 	p := r.Plan(e)
 	if p.Rule != "one" || p.Step != 1 || p.Until != start.Add(day) || len(p.Warnings) != 1 {
-		t.Errorf("got %+v", p)
+		t.Errorf("Plan() = %+v, want rule one, step 1, expiry after a day and its warnings", p)
 	}
 	if p = newRules(t, nil).Plan(e); p.Rule != "" || p.Until != start.Add(4*day) || p.Warnings != nil {
-		t.Errorf("without rules: %+v", p)
+		t.Errorf("Plan() without rules = %+v, want the default schedule", p)
 	}
 }
 
-// TestClocks: the steps are those of what failed, however new the message is;
-// and a message that fails for as long as the rule allows ends, though what
-// failed last has only begun to.
+// The steps follow the host's failure, however new the message is. A recipient still expires by its own first
+// failure.
 func TestClocks(t *testing.T) {
 	r := newRules(t, nil, Rule{Name: "r", Steps: steps(t, "F 2h 15m", "F 4d 6h")})
 	for name, test := range map[string]struct {
-		since, own time.Duration // before now; 0: it is the first
+		since, own time.Duration // age of the first failure; 0 if this is the first
 		want       string
 	}{
 		"a new message for a host that has been down for a day": {day, 0, "6h0m0s"},
@@ -203,11 +202,11 @@ func TestClocks(t *testing.T) {
 func TestProbe(t *testing.T) {
 	r := newRules(t, nil, Rule{Name: "r", Steps: steps(t, "F 2h 15m", "G 16h 1h 2", "F 4d 6h")}, Rule{Name: "never"})
 	if got := r.Probe(Error{Since: start, Now: start.Add(30 * day)}).Sub(start); got != 30*day+6*time.Hour {
-		t.Errorf("got %v", got)
+		t.Errorf("Probe() = start + %v, want 30 days and 6 hours", got)
 	}
 	none := newRules(t, nil, Rule{Name: "none"})
 	if got := none.Probe(Error{Since: start, Now: start.Add(day)}); got != start.Add(day) {
-		t.Errorf("a rule without steps: %v", got)
+		t.Errorf("Probe() for a rule without steps = %v, want now", got)
 	}
 }
 
@@ -258,11 +257,11 @@ func TestParseStep(t *testing.T) {
 
 func TestNewRefuses(t *testing.T) {
 	if _, err := New([]Rule{{Steps: steps(t, "F 1h 1m")}}, Options{}); err == nil || !strings.Contains(err.Error(), "no name") {
-		t.Errorf("got %v", err)
+		t.Errorf("New() with an unnamed rule = %v, want a \"no name\" error", err)
 	}
 	_, err := New([]Rule{{Name: "r", Steps: steps(t, "F 2h 1m", "F 1h 1m")}}, Options{})
 	if err == nil || !strings.Contains(err.Error(), `step "F 1h 1m": the cutoff must be later than 2h`) {
-		t.Errorf("got %v", err)
+		t.Errorf("New() with descending cutoffs = %v, want an error about the cutoff", err)
 	}
 }
 
@@ -281,22 +280,22 @@ func TestWarnings(t *testing.T) {
 	} {
 		now := start.Add(test.age)
 		if got := w.Due(start, test.sent, now); got != test.due {
-			t.Errorf("Due at %v after %d: got %v", test.age, test.sent, got)
+			t.Errorf("Due() at %v after %d warnings = %v, want %v", test.age, test.sent, got, test.due)
 		}
 		if got := w.Passed(start, now); got != test.passed {
 			t.Errorf("Passed at %v: got %d, want %d", test.age, got, test.passed)
 		}
 	}
 	if at, ok := w.Next(start, 1); !ok || at != start.Add(day) {
-		t.Errorf("Next: got %v, %v", at, ok)
+		t.Errorf("Next(1) = %v, %v, want one day after start", at, ok)
 	}
 	if _, ok := (Warnings{4 * time.Hour}).Next(start, 1); ok {
 		t.Error("a single age is repeated")
 	}
 }
 
-// Whatever the rule, a due time lies ahead, within the rule's end, and expiry
-// comes at the end and not before.
+// FuzzNext checks that for any rule the due time is in the future and within the last cutoff, and that expiry
+// occurs exactly from that cutoff on.
 func FuzzNext(f *testing.F) {
 	f.Add("F 2h 15m", "G 16h 1h 1.5", int64(3*time.Hour))
 	f.Add("H 1s 1s 100", "H 520w 1s 1.0000001", int64(500*week))
@@ -311,7 +310,7 @@ func FuzzNext(f *testing.F) {
 		}
 		again, err := ParseStep(a.String())
 		if err != nil || again != a {
-			t.Fatalf("%q is read as %v, then %v, %v", one, a, again, err)
+			t.Fatalf("ParseStep(%q) = %v, but its String() parses as %v, %v", one, a, again, err)
 		}
 		r, err := New([]Rule{{Name: "r", Steps: []Step{a, b}}}, Options{})
 		if err != nil {
@@ -321,13 +320,13 @@ func FuzzNext(f *testing.F) {
 		e := Error{Since: start, FirstFailed: start, Now: start.Add(age)}
 		p := r.Plan(e)
 		if p.Expired != (age >= b.Cutoff) {
-			t.Fatalf("%v: expired %v", age, p.Expired)
+			t.Fatalf("at age %v: Expired = %v, but the cutoff is %v", age, p.Expired, b.Cutoff)
 		}
 		if !p.Expired && (!p.Due.After(e.Now) || p.Due.After(start.Add(b.Cutoff)) || p.Due.Sub(e.Now) > day) {
-			t.Fatalf("%v: due after %v", age, p.Due.Sub(start))
+			t.Fatalf("at age %v: due at age %v, want within a day and the cutoff", age, p.Due.Sub(start))
 		}
 		if probe := r.Probe(e); !probe.After(e.Now) || probe.Sub(e.Now) > day {
-			t.Fatalf("%v: probe after %v", age, probe.Sub(start))
+			t.Fatalf("at age %v: probe at age %v, want within a day", age, probe.Sub(start))
 		}
 	})
 }

@@ -25,7 +25,7 @@ type index struct {
 	// skew is how far the shard's clock is ahead of ours.
 	skew atomic.Int64
 	seen map[mail.MessageID]time.Time
-	// full: what is taken finds no room; dropped counts it. It takes cost.
+	// While full is set, every message taken counts in dropped. cost is the duration of one Take.
 	full    atomic.Bool
 	dropped atomic.Uint64
 	cost    atomic.Int64
@@ -50,7 +50,7 @@ func (x *index) Changed() <-chan struct{} {
 	return x.changed
 }
 
-// Sweeps and Dropped are those of the window behind it.
+// Sweeps and Dropped implement Window.
 func (x *index) Sweeps() (uint64, <-chan struct{}) { return 0, nil }
 func (x *index) Dropped() uint64                   { return x.dropped.Load() }
 
@@ -63,7 +63,7 @@ func (x *index) Arrivals([]state.DueRow) []state.DueRow {
 	return x.news
 }
 
-// accept adds a row of which the office tells by name.
+// accept adds a row and announces it as an arrival.
 func (x *index) accept(id string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -76,7 +76,7 @@ func (x *index) accept(id string) {
 	}
 }
 
-// put adds a row, as an entry does that was committed.
+// put adds a row and signals Changed, as a committed entry does.
 func (x *index) put(id string, due time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -86,7 +86,7 @@ func (x *index) put(id string, due time.Time) {
 	x.changed = make(chan struct{})
 }
 
-// drop takes a row away.
+// drop removes a row.
 func (x *index) drop(id string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -100,7 +100,7 @@ func compare(a, b state.DueRow) int {
 	return slices.Compare([]byte(a.ID), []byte(b.ID))
 }
 
-// when is how long after since the message was taken, and whether it was.
+// when returns how long after since the message was first taken, and whether it was.
 func (x *index) when(id string, since time.Time) (time.Duration, bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -147,16 +147,14 @@ func TestNewRowsAreFoundAtOnce(t *testing.T) {
 		x.put("later", began.Add(10*time.Second))
 		time.Sleep(20 * time.Second)
 		if took, ok := x.when("now", began); !ok || took > 30*time.Millisecond {
-			t.Errorf("found %v after %v", ok, took)
+			t.Errorf("due row: found = %v after %v, want within 30 ms", ok, took)
 		}
 		if took, ok := x.when("later", began); !ok || took < 10*time.Second || took > 10*time.Second+30*time.Millisecond {
-			t.Errorf("found %v after %v", ok, took)
+			t.Errorf("future row: found = %v after %v, want within 30 ms of 10 s", ok, took)
 		}
 	})
 }
 
-// TestArrivalsAreTakenWithoutReading: what the office tells of by name costs no
-// look into the index, and keeps nothing else waiting.
 func TestArrivalsAreTakenWithoutReading(t *testing.T) {
 	scanned(t, func(x *index) {
 		before := x.reads.Load()
@@ -166,23 +164,22 @@ func TestArrivalsAreTakenWithoutReading(t *testing.T) {
 			x.accept(id)
 			time.Sleep(time.Millisecond)
 			if took, ok := x.when(id, began); !ok || took > 0 {
-				t.Fatalf("%s: found %v after %v", id, ok, took)
+				t.Fatalf("%s: found = %v after %v, want immediately", id, ok, took)
 			}
 		}
-		if n := x.reads.Load() - before; n > 50 { // one may be read before it is heard of
-			t.Errorf("%d readings for 1,000 arrivals in a second", n)
+		if n := x.reads.Load() - before; n > 50 { // a row may be read before its arrival is signaled
+			t.Errorf("got %d index reads for 1,000 arrivals in a second, want at most 50", n)
 		}
 		began := time.Now()
 		x.put("other", began)
 		time.Sleep(time.Second)
 		if took, ok := x.when("other", began); !ok || took > 30*time.Millisecond {
-			t.Errorf("found %v after %v", ok, took)
+			t.Errorf("other row: found = %v after %v, want within 30 ms", ok, took)
 		}
 	})
 }
 
-// TestReleasedIsFoundSoon: a row that appears with a time long past, as of a
-// message that was held, does not wait for the next sweep's time.
+// A row with an old due time must not wait for the regular sweep.
 func TestReleasedIsFoundSoon(t *testing.T) {
 	scanned(t, func(x *index) {
 		for i := range 3 {
@@ -191,14 +188,12 @@ func TestReleasedIsFoundSoon(t *testing.T) {
 			x.put(id, began.Add(-time.Hour))
 			time.Sleep(time.Second)
 			if took, ok := x.when(id, began); !ok || took > sweepSoon {
-				t.Errorf("%s: found %v after %v", id, ok, took)
+				t.Errorf("%s: found = %v after %v, want within sweepSoon", id, ok, took)
 			}
 		}
 	})
 }
 
-// TestSweepsStayRare: changes that show nothing new do not make it read all the
-// time.
 func TestSweepsStayRare(t *testing.T) {
 	scanned(t, func(x *index) {
 		before := x.reads.Load()
@@ -206,14 +201,13 @@ func TestSweepsStayRare(t *testing.T) {
 			x.put("far", time.Now().Add(24*time.Hour))
 			time.Sleep(10 * time.Millisecond)
 		}
-		if n := x.reads.Load() - before; n > 2100 { // the newest rows, and when the next is due
-			t.Errorf("%d readings for 1,000 changes in ten seconds", n)
+		if n := x.reads.Load() - before; n > 2100 { // one read for the tail and one for the next due time
+			t.Errorf("got %d index reads for 1,000 changes in ten seconds, want at most 2,100", n)
 		}
 	})
 }
 
-// TestTheShardsClockDecides: what a former leader with a fast clock has stamped
-// is due when the shard says so, not when we do.
+// A former leader with a fast clock may have written them.
 func TestTheShardsClockDecides(t *testing.T) {
 	scanned(t, func(x *index) {
 		x.skew.Store(int64(50 * time.Second))
@@ -221,30 +215,28 @@ func TestTheShardsClockDecides(t *testing.T) {
 		x.put("ahead", began.Add(50*time.Second))
 		time.Sleep(time.Second)
 		if took, ok := x.when("ahead", began); !ok || took > 100*time.Millisecond {
-			t.Errorf("found %v after %v", ok, took)
+			t.Errorf("found = %v after %v, want within 100 ms", ok, took)
 		}
 	})
 }
 
-// What is released is found soon, also where mail came shortly before.
 func TestReleasedIsFoundSoonAfterMail(t *testing.T) {
 	scanned(t, func(x *index) {
-		x.put("first", time.Now().Add(-time.Hour)) // a sweep has just been
+		x.put("first", time.Now().Add(-time.Hour)) // triggers a sweep
 		time.Sleep(time.Second)                    // of virtual time, as below
 		x.accept("m")
 		time.Sleep(time.Millisecond)
-		x.drop("m") // it is on its way
+		x.drop("m") // it is being delivered
 		time.Sleep(2 * overlap)
 		began := time.Now()
 		x.put("released", began.Add(-time.Hour))
 		time.Sleep(10 * time.Second)
 		if took, ok := x.when("released", began); !ok || took > time.Second {
-			t.Errorf("found: %v, after %v", ok, took)
+			t.Errorf("found = %v after %v, want within 1 s", ok, took)
 		}
 	})
 }
 
-// What becomes due while the scan rests is found, and not by the next sweep.
 func TestDueWhileItRests(t *testing.T) {
 	scanned(t, func(x *index) {
 		x.put("first", time.Now().Add(-time.Hour))
@@ -255,14 +247,13 @@ func TestDueWhileItRests(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		for _, id := range []string{"one", "other"} {
 			if took, ok := x.when(id, began); !ok || took > time.Second+2*tailRest {
-				t.Errorf("%s found: %v, after %v", id, ok, took)
+				t.Errorf("%s: found = %v after %v, want shortly after 1 s", id, ok, took)
 			}
 		}
 	})
 }
 
-// A sweep of what finds no room leaves the processor to others, but for the
-// first, and new mail does not wait for it.
+// New mail must not wait for it.
 func TestASweepInVainIsSlow(t *testing.T) {
 	scanned(t, func(x *index) {
 		x.cost.Store(int64(10 * time.Microsecond))
@@ -280,22 +271,20 @@ func TestASweepInVainIsSlow(t *testing.T) {
 			most = max(most, x.dropped.Load()-before)
 		}
 		if took, ok := x.when("m", began); !ok || took > 10*time.Millisecond {
-			t.Errorf("new mail: taken %v, after %v", ok, took)
+			t.Errorf("new mail: taken = %v after %v, want within 10 ms", ok, took)
 		}
 		switch share := float64(most) / 100_000; {
 		case share > 0.1:
-			t.Errorf("a sweep takes %.0f %% of a second", 100*share)
+			t.Errorf("a sweep used %.0f%% of a second, want at most 10%%", 100*share)
 		case share == 0:
-			t.Error("there is no sweep")
+			t.Error("no sweep ran")
 		}
 	})
 }
 
-// TestArrivalsGoFirst: where thousands of messages become due at once, as when hosts
-// are back, new mail is taken between them.
 func TestArrivalsGoFirst(t *testing.T) {
 	scanned(t, func(x *index) {
-		const each = time.Millisecond // what it takes to take one
+		const each = time.Millisecond // duration of one Take
 		for name, due := range map[string]time.Duration{"newest": 0, "swept": -time.Hour} {
 			x.cost.Store(0)
 			began := time.Now()
@@ -312,19 +301,19 @@ func TestArrivalsGoFirst(t *testing.T) {
 				x.accept(id)
 				time.Sleep(10 * each)
 				if took, ok := x.when(id, began); !ok || took > 3*each {
-					t.Fatalf("%s: taken %v after %v", id, ok, took)
+					t.Fatalf("%s: taken = %v after %v, want within 3 ms", id, ok, took)
 				}
 			}
-			if _, over := x.when(name+"999", began); over { // the last by name
-				t.Errorf("%s: the others were taken before", name)
+			if _, over := x.when(name+"999", began); over { // the last in sort order
+				t.Errorf("%s: the backlog finished before the new mail, so the test proves nothing", name)
 			}
 			time.Sleep(time.Minute)
 		}
 	})
 }
 
-// The sweep of a backlog takes long, and may pass over some messages. When the rest has gone they do
-// not wait for twenty times as long; nor do many wait for longer than some minutes.
+// After a slow sweep, a few leftover messages must not wait twenty times its duration, and many must not wait
+// beyond sweepLongest.
 func TestWhatABacklogLeavesIsFoundSoon(t *testing.T) {
 	for left, within := range map[int]time.Duration{3: 2 * sweepRest, 2 * pageRows: sweepLongest + sweepRest} {
 		scanned(t, func(x *index) {

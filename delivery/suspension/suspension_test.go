@@ -11,7 +11,7 @@ func TestList(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	var b List
 	if !b.None() || b.Mail(mail.Address{Local: "a", Domain: "x"}, "l", "d", now) != "" {
-		t.Error("orders without notes")
+		t.Error("an empty List reports a suspension")
 	}
 	l := Lesson{Site: "key", Connections: 3, Until: now.Add(time.Minute)}
 	ends := b.Set([]Note{
@@ -21,41 +21,40 @@ func TestList(t *testing.T) {
 		{Key: "suspend/nothing/x"}, {Key: "learnt/x", Value: "{"}, {Key: "other/x"},
 	})
 	if !ends.Equal(l.Until) {
-		t.Errorf("the first ends at %v", ends)
+		t.Errorf("Set() = %v, want the lesson's expiry", ends)
 	}
 	if from := (mail.Address{Local: "a", Domain: "x.EXAMPLE"}); b.Mail(from, "", "d", now) != "suspend/sender/x.example" || b.Mail(from, "", "d", now.Add(time.Hour)) != "" {
-		t.Error("a domain of senders")
+		t.Error("a suspended sender domain must match until it expires, and not afterward")
 	}
 	if b.Mail(mail.Address{}, "", "d", now) != "" || b.Site("key", nil, now) != "suspend/site/key" || b.Site("other", []string{"h"}, now) != "" {
-		t.Error("sites")
+		t.Error("a suspended site must match only its own key")
 	}
 	b.Set([]Note{{Key: Key(OfDomain, "@B\u00fccher.example.")}, {Key: Key(OfSender, "<News@corp.example>")}, {Key: "suspend/domain/m\u00fcller.example"}})
 	for domain, want := range map[string]bool{"b\u00fccher.example": true, "xn--bcher-kva.example": true, "xn--mller-kva.example": true, "example": false} {
 		if got := b.Mail(mail.Address{}, "", domain, now) != ""; got != want {
-			t.Errorf("%s: %v", domain, got)
+			t.Errorf("domain %s suspended = %v, want %v", domain, got, want)
 		}
 	}
 	if b.Mail(mail.Address{Local: "NEWS", Domain: "corp.example"}, "", "d", now) == "" || b.Mail(mail.Address{Local: "x", Domain: "corp.example"}, "", "d", now) != "" {
-		t.Error("a sender in another spelling")
+		t.Error("a suspended sender must match in any case, and not match other senders")
 	}
 	b.Set([]Note{{Key: l.Key(), Value: l.Value(), Until: l.Until}})
 	if got := b.Lessons("key", now); len(got) != 1 || got[0].Connections != 3 || len(b.Lessons("key", l.Until)) != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("Lessons() = %+v, want one lesson with 3 connections until it expires", got)
 	}
 }
 
-// The mail of a login is suspended however an operator, or its owner, writes the name.
 func TestLoginsByAnySpelling(t *testing.T) {
 	for _, name := range []string{"Ann@Bücher.example", " ann@XN--bcher-kva.example.", "ann@bücher.example"} {
 		var b List
 		b.Set([]Note{{Key: Key(OfLogin, name)}})
 		if b.Mail(mail.Address{}, "ann@xn--bcher-kva.example", "x.example", time.Now()) == "" {
-			t.Errorf("%q is not suspended", name)
+			t.Errorf("the suspension of %q does not match the login", name)
 		}
 	}
 }
 
-// At the relay's own domains a login is the same with and without the domain; elsewhere it is another.
+// At any other domain, the same user name is a different login.
 func TestLoginsAtTheRelaysDomains(t *testing.T) {
 	now := time.Now()
 	b := List{domains: mail.RelayDomains("mail.corp.example")}
@@ -72,12 +71,12 @@ func TestLoginsAtTheRelaysDomains(t *testing.T) {
 			want = Key(OfLogin, x.order)
 		}
 		if key := b.Mail(mail.Address{}, x.login, "else.example", now); key != want {
-			t.Errorf("mail of %s, with %s suspended: %q", x.login, x.order, key)
+			t.Errorf("Mail() for %s with %s suspended = %q, want %q", x.login, x.order, key, want)
 		}
 	}
 }
 
-// A back end may let bob@customer.example in as bob: an order about bob is about that mail, too.
+// A backend may authenticate bob@customer.example as the account bob.
 func TestLoginsOfAnAccount(t *testing.T) {
 	b := List{accounts: func(login string) []string {
 		if login == "bob@customer.example" {
@@ -88,7 +87,7 @@ func TestLoginsOfAnAccount(t *testing.T) {
 	b.Set([]Note{{Key: Key(OfLogin, "bob")}})
 	for login, want := range map[string]string{"bob@customer.example": Key(OfLogin, "bob"), "bob@other.example": ""} {
 		if key := b.Mail(mail.Address{}, login, "else.example", time.Now()); key != want {
-			t.Errorf("mail of %s: %q", login, key)
+			t.Errorf("Mail() for %s = %q, want %q", login, key, want)
 		}
 	}
 }

@@ -12,17 +12,17 @@ func TestList(t *testing.T) {
 	look := func(want int) {
 		t.Helper()
 		if got := l.Take(10, now); len(got) != want {
-			t.Fatalf("%v, want %d", got, want)
+			t.Fatalf("Take() = %v, want %d causes", got, want)
 		}
 	}
 	l.Add(host, x, true, now)
 	look(0)
 	if rest := l.Rest(now); rest != firstCheckDelay {
-		t.Errorf("nothing is due for %v", rest)
+		t.Errorf("Rest() = %v, want firstCheckDelay", rest)
 	}
 	now = now.Add(firstCheckDelay)
 	look(1)
-	look(0) // somebody is at it
+	look(0) // a check is in progress
 	l.Still(host, time.Second, 4*time.Second, now)
 	now = now.Add(time.Second)
 	look(1)
@@ -31,12 +31,12 @@ func TestList(t *testing.T) {
 	look(0)
 	l.CheckNow(map[string]bool{"mx.example": true}, now)
 	if got := l.Take(10, now); len(got) != 1 || !got[0].Asked || got[0].Example != x {
-		t.Fatalf("%+v", got)
+		t.Fatalf("Take() after CheckNow = %+v, want the cause with Asked set", got)
 	}
 	l.Gone(host, now)
 	now = now.Add(time.Minute)
 	look(0)
-	l.Add(host, x, true, now) // it was of no use
+	l.Add(host, x, true, now) // it failed again
 	now = now.Add(minBackoff - time.Second)
 	look(0)
 	now = now.Add(time.Second)

@@ -26,12 +26,12 @@ func TestTheNextDay(t *testing.T) {
 		"a clock is ahead": {Day{Date: "2026-01-03", Limit: 100, Delivered: 100}, 100},
 	} {
 		if got := c.last.advanceTo("2026-01-02", plan); got.Limit != c.want || got.Warm != (c.want == plan.Until) {
-			t.Errorf("%s: %+v", name, got)
+			t.Errorf("%s: advanceTo() = %+v, want limit %d", name, got, c.want)
 		}
 	}
 }
 
-// cluster has notes and a counter in memory.
+// cluster implements Notes and the cluster-wide counter in memory.
 type cluster struct {
 	mu       sync.Mutex
 	notes    map[string]string
@@ -75,7 +75,7 @@ func (c *cluster) start(node string) *Tracker {
 
 func share() Share { return Share{"192.0.2.1", "gmail", Plan{FirstDay: 30, Growth: 2, Until: 1000}} }
 
-// offer offers a node so many recipients, and has those delivered that the address takes.
+// offer tries to assign n recipients, counts the assigned ones as delivered, and returns their number.
 func offer(t *testing.T, x *Tracker, name string, n int) (taken int) {
 	for i := range n {
 		if x.Take(t.Context(), share(), fmt.Sprint(name, i)) {
@@ -90,10 +90,10 @@ func TestNodesShareALimit(t *testing.T) {
 	c := newCluster()
 	n1, n2 := c.start("n1"), c.start("n2")
 	if a, b := offer(t, n1, "a", 20), offer(t, n2, "b", 20); a != 20 || b != 10 {
-		t.Errorf("before any note is written: %d and %d", a, b)
+		t.Errorf("before any entry is written, the nodes took %d and %d, want 20 and 10", a, b)
 	}
 	if !n1.Take(t.Context(), share(), "a0") || !n1.HasRoom(share(), "a1") || n2.HasRoom(share(), "c") {
-		t.Error("a recipient does not keep its place")
+		t.Error("at the limit, assigned recipients must stay allowed and new ones be refused")
 	}
 	n1.flush(t.Context())
 	n2.flush(t.Context())
@@ -104,13 +104,13 @@ func TestNodesShareALimit(t *testing.T) {
 	early := offer(t, n2, "c", 5)
 	c.unknown = false
 	if late := offer(t, n2, "c", 5); early+late > 0 {
-		t.Errorf("after a restart: %d and %d", early, late)
+		t.Errorf("after a restart, took %d before loading the entries and %d after, want none", early, late)
 	}
-	c.now = c.now.Add(24 * time.Hour) // n2 alone has delivered too little for the limit to grow
+	c.now = c.now.Add(24 * time.Hour) // n2's own deliveries would not be enough to raise the limit
 	offer(t, n2, "d", 1)
 	n2.flush(t.Context())
 	if n := offer(t, c.start("n3"), "e", 100); n != 59 {
-		t.Errorf("on the next day: %d", n)
+		t.Errorf("took %d on the next day, want 59", n)
 	}
 }
 
@@ -121,15 +121,14 @@ func TestManyRefusalsEndTheDay(t *testing.T) {
 	n1.Count(share(), 0, 10)
 	n1.flush(t.Context())
 	if n := offer(t, n1, "a", 20) + offer(t, n2, "b", 5); n > 0 || n2.Status()[0].State() != "stopped" {
-		t.Errorf("%d are taken: %+v", n, n2.Status())
+		t.Errorf("took %d with status %+v, want 0 and stopped", n, n2.Status())
 	}
 	c.now = c.now.Add(24 * time.Hour)
 	if n := offer(t, n2, "c", 100); n != 30 {
-		t.Errorf("on the next day: %d", n)
+		t.Errorf("took %d on the next day, want 30", n)
 	}
 }
 
-// A day that was recorded by a clock that was ahead counts as today, and ends at the next midnight.
 func TestADayInTheFutureEnds(t *testing.T) {
 	c, share := newCluster(), Share{"192.0.2.1", "provider", Plan{FirstDay: 1, Growth: 2, Until: 100}}
 	right := c.now
@@ -140,10 +139,10 @@ func TestADayInTheFutureEnds(t *testing.T) {
 	c.now = right
 	n1, n2 := c.start("n1"), c.start("n2")
 	if n1.HasRoom(share, "b") {
-		t.Error("today's count is lost")
+		t.Error("HasRoom() = true, want today's count to be kept")
 	}
 	c.now = right.AddDate(0, 0, 1)
 	if !n1.HasRoom(share, "b") || !n2.HasRoom(share, "b") {
-		t.Error("no room on the next day")
+		t.Error("HasRoom() = false on the next day, want true")
 	}
 }
