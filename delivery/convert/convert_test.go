@@ -199,7 +199,7 @@ func leaves(t *testing.T, text string) []string {
 
 // Independent parsers must decode the same parts before and after, and the result must be 7-bit with short
 // lines.
-func TestSameForOthers(t *testing.T) {
+func TestConversionPreservesDecodedContent(t *testing.T) {
 	text := "MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=o\n\n"
 	for i, kind := range []string{"text/plain; charset=utf-8", "text/html; charset=utf-8", "application/x", "image/y"} {
 		for j, body := range []string{"", "a", "ü", "\n", "ü\n", strings.Repeat("ü ", 2000), strings.Repeat("= \t\n", 500) + "ü", "From ü\n.\n..\n"} {
@@ -250,7 +250,7 @@ func fits(t *testing.T, text string) {
 	}
 }
 
-func TestLimits(t *testing.T) {
+func TestTooComplexMessageFailsOnlyIfConversionIsNeeded(t *testing.T) {
 	deep := ""
 	for i := range maxDepth + 2 {
 		deep += fmt.Sprintf("Content-Type: multipart/mixed; boundary=b%d\n\n--b%d\n", i, i)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestTasksRunAtOnceAndWaitSeesThemAll(t *testing.T) {
+func TestTasksRunConcurrentlyAndWaitCoversAll(t *testing.T) {
 	var c Crew
 	var ran atomic.Int64
 	for range 3 {
@@ -23,7 +23,7 @@ func TestTasksRunAtOnceAndWaitSeesThemAll(t *testing.T) {
 	}
 }
 
-func TestGoroutinesAreKept(t *testing.T) {
+func TestGoroutinesAreReused(t *testing.T) {
 	var c Crew
 	task := func() {}
 	c.Go(task)

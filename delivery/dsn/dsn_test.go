@@ -158,7 +158,7 @@ func golden(t *testing.T, name string, text []byte) {
 	}
 }
 
-func TestReports(t *testing.T) {
+func TestBuildMatchesGoldenFiles(t *testing.T) {
 	tests := []struct {
 		name   string
 		kind   Kind
@@ -230,7 +230,7 @@ func TestReports(t *testing.T) {
 	}
 }
 
-func TestNobodyWantsIt(t *testing.T) {
+func TestBuildHonorsNotify(t *testing.T) {
 	b := builder()
 	a := mail.Recipient{Address: address("a@far.example")}
 	failureOnly, never, all := a, a, a
@@ -257,7 +257,7 @@ func TestNobodyWantsIt(t *testing.T) {
 	}
 }
 
-func TestReturn(t *testing.T) {
+func TestReturnedContentFollowsRET(t *testing.T) {
 	long := content + strings.Repeat("line\r\n", 20_000)
 	header, _, _ := strings.Cut(content, "\r\n\r\n")
 	for _, test := range []struct {
@@ -302,7 +302,7 @@ func TestContentThatCannotBeRead(t *testing.T) {
 	}
 }
 
-func TestManyRecipients(t *testing.T) {
+func TestDSNWithManyRecipientsFitsOneEvent(t *testing.T) {
 	for _, n := range []int{10, 300, 1000} {
 		var rcpts []mail.Recipient
 		var status []Status
@@ -376,7 +376,7 @@ func FuzzBuild(f *testing.F) {
 }
 
 // A DSN about a REQUIRETLS message inherits that option and ignores RET=FULL (RFC 8689, section 5).
-func TestRequireTLS(t *testing.T) {
+func TestRequireTLSDSNReturnsOnlyHeaders(t *testing.T) {
 	m := testMessage(mail.Recipient{Address: address("a@far.example")})
 	m.Accepted.Envelope.Return = mail.ReturnFull
 	for _, required := range []bool{false, true} {

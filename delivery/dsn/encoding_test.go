@@ -6,7 +6,7 @@ import (
 	"testing/fstest"
 )
 
-func TestTemplatesAsPeopleSaveThem(t *testing.T) {
+func TestTemplateDropsBOMAndKeepsJoiners(t *testing.T) {
 	const line = "پیام شما تحویل نمی\u200Cشود 👩\u200D💻"
 	templates, err := NewTemplates(fstest.MapFS{"corp/failure.txt": {Data: []byte("\uFEFFSubject: x\r\n\r\n" + line + "\r\n")}})
 	if err != nil {

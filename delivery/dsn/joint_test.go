@@ -10,7 +10,7 @@ import (
 	"quorumta/queue/event"
 )
 
-func TestJoin(t *testing.T) {
+func TestJoinPreservesAllRecipients(t *testing.T) {
 	b := builder()
 	m := testMessage(
 		mail.Recipient{Address: address("a@far.example"), Notify: mail.NotifySuccess, Original: "rfc822;Original@far.example"},

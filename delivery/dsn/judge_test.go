@@ -28,7 +28,7 @@ func condition(t *testing.T, expr string) *policy.ReportCondition {
 }
 
 // captureLog redirects the log of b to the returned buffer.
-func quiet(b *Builder) *bytes.Buffer {
+func captureLog(b *Builder) *bytes.Buffer {
 	var out bytes.Buffer
 	b.Log = slog.New(slog.NewTextHandler(&out, nil))
 	return &out
@@ -43,7 +43,7 @@ func build(t *testing.T, b *Builder, kind Kind, m *state.Message, content string
 	return got
 }
 
-func TestSuppress(t *testing.T) {
+func TestSuppressRulesOmitRecipients(t *testing.T) {
 	m := testMessage(mail.Recipient{Address: address("a@far.example")}, mail.Recipient{Address: address("b@spam.example")})
 	for name, c := range map[string]struct {
 		rule string
@@ -57,7 +57,7 @@ func TestSuppress(t *testing.T) {
 		"a rule that errs": {`header["x-spam"] == "yes"`, 2, "DSN suppression rule failed"},
 	} {
 		b := builder()
-		log := quiet(b)
+		log := captureLog(b)
 		b.Rules.Suppress = []Rule{{Name: "r", If: condition(t, c.rule)}}
 		got, n := build(t, b, Failure, m, content, refused(0), refused(1)), 0
 		if got != nil {
@@ -70,7 +70,7 @@ func TestSuppress(t *testing.T) {
 }
 
 // WarnIf overrides the default, and failures are always reported.
-func TestWarnIf(t *testing.T) {
+func TestBulkMailGetsNoDelayWarningByDefault(t *testing.T) {
 	list := "List-Id: <x.example>\r\n" + content
 	delayed := Status{Reply: mail.Reply{Code: 450, Text: "Busy"}, Host: "mx.far.example"}
 	m := testMessage(mail.Recipient{Address: address("a@far.example")})
@@ -88,7 +88,7 @@ func TestWarnIf(t *testing.T) {
 		"a list's failure":          {Failure, list, "message.size == 0", true},
 	} {
 		b := builder()
-		quiet(b)
+		captureLog(b)
 		if c.rule != "" {
 			b.Rules.WarnIf = condition(t, c.rule)
 		}
@@ -98,7 +98,7 @@ func TestWarnIf(t *testing.T) {
 	}
 }
 
-func TestDoubleBounces(t *testing.T) {
+func TestDoubleBounceGoesToPostmasterOnce(t *testing.T) {
 	b := builder()
 	b.Copy = address("postmaster@corp.example")
 	m := testMessage(mail.Recipient{Address: address("a@far.example"), Notify: mail.NotifyNever}, mail.Recipient{Address: b.Postmaster})
@@ -120,7 +120,7 @@ func TestDoubleBounces(t *testing.T) {
 	}
 }
 
-func TestErrorAddress(t *testing.T) {
+func TestAddresseeFollowsRouterErrorAddress(t *testing.T) {
 	b := builder()
 	b.DoubleBounces = true
 	owner := address("list-owner@corp.example")
@@ -149,7 +149,7 @@ func TestErrorAddress(t *testing.T) {
 	}
 }
 
-func TestCopy(t *testing.T) {
+func TestCopyReceivesOnlyBounces(t *testing.T) {
 	b := builder()
 	b.Copy = b.Postmaster
 	m := testMessage(mail.Recipient{Address: address("a@far.example")})
@@ -162,7 +162,7 @@ func TestCopy(t *testing.T) {
 	}
 }
 
-func TestLanguages(t *testing.T) {
+func TestLanguageSelection(t *testing.T) {
 	m := testMessage(mail.Recipient{Address: address("a@far.example")})
 	german := "Content-Language: fr, de-AT\r\n" + content
 	b := builder()
@@ -193,7 +193,7 @@ func TestLanguages(t *testing.T) {
 	}
 }
 
-func TestTemplatesAreTriedOut(t *testing.T) {
+func TestBrokenTemplateIsRejectedOrFallsBackToEnglish(t *testing.T) {
 	for text, want := range map[string]string{
 		"Subject: x\n\n{{.Nothing}}": "can't evaluate field Nothing",
 		"Subject: x\n\n{{if}}":       "missing value for if",
@@ -212,7 +212,7 @@ func TestTemplatesAreTriedOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := builder()
-	log := quiet(b)
+	log := captureLog(b)
 	b.Templates = late
 	got := build(t, b, Failure, testMessage(mail.Recipient{Address: address("a@far.example")}), content, refused(0))
 	if got == nil || got.Subject != "Your message could not be delivered" || !strings.Contains(string(got.Content), "No further\r\nattempts") || !strings.Contains(log.String(), "DSN template failed") {
@@ -220,7 +220,7 @@ func TestTemplatesAreTriedOut(t *testing.T) {
 	}
 }
 
-func TestOverlongLines(t *testing.T) {
+func TestOverlongLinesAreNotReturnedUnchanged(t *testing.T) {
 	m := testMessage(mail.Recipient{Address: address("a@far.example")})
 	m.Accepted.Envelope.Return = mail.ReturnFull
 	got := build(t, builder(), Failure, m, content+strings.Repeat("x", 999)+"\r\n", refused(0))
@@ -233,7 +233,7 @@ func TestOverlongLines(t *testing.T) {
 	}
 }
 
-func TestNothingIsReadForNobody(t *testing.T) {
+func TestContentIsNotReadIfNoDSNIsDue(t *testing.T) {
 	m := testMessage(mail.Recipient{Address: address("a@far.example")})
 	content := strings.NewReader("Subject: s\r\n\r\n")
 	if report, err := reportOn(builder(), Success, m, []Status{{}}, content); report != nil || err != nil || content.Len() != len("Subject: s\r\n\r\n") {

@@ -32,14 +32,14 @@ func nextHop(t *testing.T) (address string, taken <-chan string) {
 			if err != nil {
 				return
 			}
-			go attend(nc, letters)
+			go serveSession(nc, letters)
 		}
 	}()
 	return l.Addr().String(), letters
 }
 
 // serveSession runs one SMTP session until the connection closes.
-func attend(nc net.Conn, letters chan<- string) {
+func serveSession(nc net.Conn, letters chan<- string) {
 	c := textproto.NewConn(nc)
 	defer func() { _ = c.Close() }()
 	err := c.PrintfLine("220 hop.example ESMTP")
@@ -113,7 +113,7 @@ func bounced(t *testing.T, server *smtptest.Server, taken <-chan string) reading
 }
 
 // ourDSN returns our parsed DSN for the same rejection.
-func ours(t *testing.T, host string) reading {
+func ourDSN(t *testing.T, host string) reading {
 	t.Helper()
 	m := testMessage(mail.Recipient{Address: address("nobody@far.example"), Original: "rfc822;Nobody@far.example", Notify: mail.NotifyFailure})
 	m.Accepted.Envelope.Return, m.Accepted.Subject = mail.ReturnHeaders, "Invoice 7"
@@ -129,17 +129,17 @@ func ours(t *testing.T, host string) reading {
 }
 
 // Our DSN must have the same fields as a real server's DSN for the same rejection.
-func TestBesidePostfix(t *testing.T) {
+func TestDSNMatchesPostfix(t *testing.T) {
 	relay, taken := nextHop(t)
 	theirs := bounced(t, smtptest.Postfix(t, relay), taken)
-	compare(t, theirs, ours(t, strings.TrimPrefix(theirs.Recipients[0]["remote-mta"], "dns; ")), map[string]bool{"status": true, "diagnostic-code": true})
+	compare(t, theirs, ourDSN(t, strings.TrimPrefix(theirs.Recipients[0]["remote-mta"], "dns; ")), map[string]bool{"status": true, "diagnostic-code": true})
 }
 
-func TestBesideExim(t *testing.T) {
+func TestDSNMatchesExim(t *testing.T) {
 	relay, taken := nextHop(t)
 	theirs := bounced(t, smtptest.Exim(t, relay), taken)
 	// Exim reports status 5.0.0 regardless of the reply.
-	compare(t, theirs, ours(t, strings.TrimPrefix(theirs.Recipients[0]["remote-mta"], "dns; ")), map[string]bool{})
+	compare(t, theirs, ourDSN(t, strings.TrimPrefix(theirs.Recipients[0]["remote-mta"], "dns; ")), map[string]bool{})
 }
 
 // compare checks the per-recipient fields of two DSNs for equality. more lists further fields that this server

@@ -43,7 +43,7 @@ func readBy(t *testing.T, text []byte) reading {
 	return r
 }
 
-func TestAnotherReader(t *testing.T) {
+func TestGoldenDSNsPassIndependentParser(t *testing.T) {
 	for name, want := range map[string][]string{
 		"failure": {"rfc822; a@far.example failed 5.1.1 dns; mx.far.example", "rfc822; b@far.example failed 4.4.7 "},
 		"full":    {"rfc822; a@far.example failed 5.1.2 "},
@@ -77,7 +77,7 @@ func TestAnotherReader(t *testing.T) {
 }
 
 // Otherwise passing it would prove nothing.
-func TestTheReaderIsStrict(t *testing.T) {
+func TestIndependentParserDetectsErrors(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join("testdata", "failure.eml"))
 	if err != nil {
 		t.Fatal(err)

@@ -57,7 +57,7 @@ func host(t *testing.T, network, address string, proxied bool) netip.AddrPort {
 }
 
 // observedSource connects through w and returns the client address that the host sees.
-func seen(t *testing.T, w *Way, to netip.AddrPort) (netip.Addr, error) {
+func observedSource(t *testing.T, w *Way, to netip.AddrPort) (netip.Addr, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -78,19 +78,19 @@ func seen(t *testing.T, w *Way, to netip.AddrPort) (netip.Addr, error) {
 	return ap.Addr(), nil
 }
 
-func see(t *testing.T, w *Way, to netip.AddrPort, want string) {
+func checkSource(t *testing.T, w *Way, to netip.AddrPort, want string) {
 	t.Helper()
-	if got, err := seen(t, w, to); err != nil || got != addr(want) {
+	if got, err := observedSource(t, w, to); err != nil || got != addr(want) {
 		t.Errorf("source address at the host = %v, %v, want %s", got, err, want)
 	}
 }
 
-func TestSource(t *testing.T) {
+func TestDialUsesSourceAddress(t *testing.T) {
 	to := host(t, "tcp4", "127.0.0.1:0", false)
-	see(t, nil, to, "127.0.0.1")
-	see(t, &Way{Settings: &Settings{}, From4: addr("127.0.0.7"), From6: addr("::1")}, to, "127.0.0.7")
-	see(t, &Way{Settings: &Settings{Silent: true}}, to, "127.0.0.1")
-	if _, err := seen(t, &Way{Settings: &Settings{}, From4: addr("192.0.2.77")}, to); err == nil {
+	checkSource(t, nil, to, "127.0.0.1")
+	checkSource(t, &Way{Settings: &Settings{}, From4: addr("127.0.0.7"), From6: addr("::1")}, to, "127.0.0.7")
+	checkSource(t, &Way{Settings: &Settings{Silent: true}}, to, "127.0.0.1")
+	if _, err := observedSource(t, &Way{Settings: &Settings{}, From4: addr("192.0.2.77")}, to); err == nil {
 		t.Error("connected from an address that is not ours")
 	}
 }
@@ -138,26 +138,26 @@ func file(t *testing.T, name, content string) string {
 }
 
 // TestDialThroughMicrosocks covers authentication and failover from a dead server.
-func TestMicrosocks(t *testing.T) {
+func TestDialThroughMicrosocks(t *testing.T) {
 	server := testenv.Address(t)
 	run(t, server, "microsocks", "microsocks", "-i", "127.0.0.1", "-p", fmt.Sprint(server.Port()), "-u", "me", "-P", "geheim", "-b", "127.0.0.5")
 	to := host(t, "tcp4", "127.0.0.1:0", false)
 	password := file(t, "password", "geheim\n")
 	good := Socks{Server: server, User: "me", PasswordFile: password}
-	see(t, &Way{Settings: &Settings{Socks: []Socks{good}}}, to, "127.0.0.5")
+	checkSource(t, &Way{Settings: &Settings{Socks: []Socks{good}}}, to, "127.0.0.5")
 	dead := Socks{Server: testenv.Address(t), Weight: 1000}
-	see(t, &Way{Settings: &Settings{Socks: []Socks{dead, good}}}, to, "127.0.0.5")
+	checkSource(t, &Way{Settings: &Settings{Socks: []Socks{dead, good}}}, to, "127.0.0.5")
 	for want, s := range map[string]Socks{
 		"authentication method":    {Server: server},
 		"rejected the credentials": {Server: server, User: "me", PasswordFile: file(t, "wrong", "falsch\n")},
 		"no such file":             {Server: server, User: "me", PasswordFile: "/nonexistent"},
 	} {
-		_, err := seen(t, &Way{Settings: &Settings{Socks: []Socks{s}}}, to)
+		_, err := observedSource(t, &Way{Settings: &Settings{Socks: []Socks{s}}}, to)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Dial() = %v, want an error containing %q", err, want)
 		}
 	}
-	if _, err := seen(t, &Way{Settings: &Settings{Socks: []Socks{good}}}, testenv.Address(t)); err == nil || !strings.Contains(err.Error(), "SOCKS server") {
+	if _, err := observedSource(t, &Way{Settings: &Settings{Socks: []Socks{good}}}, testenv.Address(t)); err == nil || !strings.Contains(err.Error(), "SOCKS server") {
 		t.Errorf("Dial() to a closed port = %v, want an error naming the SOCKS server", err)
 	}
 }
@@ -174,12 +174,12 @@ socks pass { from: 127.0.0.0/8 to: 0.0.0.0/0 }
 `
 
 // TestDialThroughDante covers a SOCKS server with access rules, reached from a source address.
-func TestDante(t *testing.T) {
+func TestDialThroughDante(t *testing.T) {
 	server, forbidden := testenv.Address(t), host(t, "tcp4", "127.0.0.1:0", false)
 	run(t, server, "dante-server", "danted", "-f", file(t, "danted.conf", fmt.Sprintf(danteConf, server.Port(), forbidden.Port())))
 	w := &Way{Settings: &Settings{Socks: []Socks{{Server: server}}}, From4: addr("127.0.0.8")}
-	see(t, w, host(t, "tcp4", "127.0.0.1:0", false), "127.0.0.1")
-	if _, err := seen(t, w, forbidden); err == nil || !strings.Contains(err.Error(), "not allowed by the proxy's rules") {
+	checkSource(t, w, host(t, "tcp4", "127.0.0.1:0", false), "127.0.0.1")
+	if _, err := observedSource(t, w, forbidden); err == nil || !strings.Contains(err.Error(), "not allowed by the proxy's rules") {
 		t.Errorf("Dial() to a blocked port = %v, want an error about the proxy's rules", err)
 	}
 }
@@ -199,23 +199,23 @@ listen out
 `
 
 // HAProxy acts both as a host that reads our header, and as a proxy that connects to the host named in it.
-func TestHAProxy(t *testing.T) {
+func TestProxyProtocolWithHAProxy(t *testing.T) {
 	to := host(t, "tcp4", "127.0.0.1:0", true)
 	in, out := testenv.Address(t), testenv.Address(t)
 	run(t, in, "haproxy", "haproxy", "-db", "-f", file(t, "haproxy.cfg", fmt.Sprintf(haproxyConf, in.Port(), to.Port(), out.Port())))
 	for version := 1; version <= 2; version++ {
 		host := &Way{Settings: &Settings{Proxy: Proxy{Version: version}}, From4: addr("127.0.0.6")}
-		see(t, host, in, "127.0.0.6")
+		checkSource(t, host, in, "127.0.0.6")
 		server := &Way{Settings: &Settings{Proxy: Proxy{Version: version, Server: out}}, From4: addr("192.0.2.44")}
-		see(t, server, to, "192.0.2.44")
+		checkSource(t, server, to, "192.0.2.44")
 	}
 	six := &Way{Settings: &Settings{Proxy: Proxy{Version: 2, Server: out}}}
-	if _, err := seen(t, six, netip.MustParseAddrPort("[2001:db8::1]:25")); err == nil || !strings.Contains(err.Error(), "no source address is configured") {
+	if _, err := observedSource(t, six, netip.MustParseAddrPort("[2001:db8::1]:25")); err == nil || !strings.Contains(err.Error(), "no source address is configured") {
 		t.Errorf("Dial() to IPv6 without an IPv6 source = %v, want an error about the source address", err)
 	}
 }
 
-func TestSocksServersThatLie(t *testing.T) {
+func TestMalformedSocksRepliesFail(t *testing.T) {
 	for name, says := range map[string]string{
 		"HTTP": "HTTP/1.1 400 Bad Request\r\n", "closes": "", "half": "\x05", "another version": "\x05\x00\x04\x00\x00\x01",
 		"unknown failure": "\x05\x00\x05\x63\x00\x01", "cut off": "\x05\x00\x05\x00\x00\x01\x01",

@@ -8,9 +8,9 @@ import (
 	"quorumta/mail"
 )
 
-// TestLoginsOfTexts: each user's mail goes apart, and so does that with another password of
+// TestLoginExpressionsSeparateDestinations: each user's mail goes apart, and so does that with another password of
 // the same user; no password stands in a name or an error.
-func TestLoginsOfTexts(t *testing.T) {
+func TestLoginExpressionsSeparateDestinations(t *testing.T) {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
 		t.Fatal(err)

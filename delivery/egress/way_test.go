@@ -46,7 +46,7 @@ func from(domain string) *policy.Facts {
 	return &policy.Facts{Sender: mail.Address{Local: "me", Domain: domain}, Rcpt: mail.Address{Local: "you", Domain: "them.example"}}
 }
 
-func TestWay(t *testing.T) {
+func TestWayEvaluatesSettings(t *testing.T) {
 	here := func(a netip.Addr) bool { return a != addr("192.0.2.9") && a != addr("192.0.2.99") }
 	s := Settings{
 		Node: "n1", Local: here,
@@ -102,7 +102,7 @@ func TestWay(t *testing.T) {
 	}
 }
 
-func TestPoolShares(t *testing.T) {
+func TestPoolDistributesByWeightAndIsStable(t *testing.T) {
 	p := Pool{Addresses: []Address{{Name: "a", Weight: 1}, {Name: "b", Weight: 3}, {Name: "c"}}}
 	all := func(*Address) bool { return true }
 	const n = 20000
@@ -129,7 +129,7 @@ func TestPoolShares(t *testing.T) {
 	}
 }
 
-func TestFamilies(t *testing.T) {
+func TestFamilyRestrictsAndOrdersAddresses(t *testing.T) {
 	v4, v6 := addr("192.0.2.1"), addr("2001:db8::1")
 	for family, c := range map[Family]struct {
 		reaches string
@@ -156,7 +156,7 @@ func TestFamilies(t *testing.T) {
 	}
 }
 
-func TestInterfaces(t *testing.T) {
+func TestInterfacesHasLocalAddresses(t *testing.T) {
 	var i Interfaces
 	for a, want := range map[string]bool{"127.0.0.1": true, "127.1.2.3": true, "192.0.2.77": false, "::1": i.Has(addr("::1"))} {
 		if i.Has(addr(a)) != want {
@@ -165,7 +165,7 @@ func TestInterfaces(t *testing.T) {
 	}
 }
 
-func TestSecrets(t *testing.T) {
+func TestReadSecret(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, content string, mode os.FileMode) string {
 		path := filepath.Join(dir, name)
@@ -195,7 +195,7 @@ func TestSecrets(t *testing.T) {
 	}
 }
 
-func TestLoginsNeedTrust(t *testing.T) {
+func TestLoginRequiresConfiguredSecurity(t *testing.T) {
 	for over, may := range map[Trust]string{"": "verified", OverVerified: "verified", OverTLS: "tls verified", OverClear: "clear tls verified"} {
 		l := Login{Over: over}
 		var got []string

@@ -73,7 +73,7 @@ func show(f Facts) string {
 }
 
 // TestExpansionInheritsDSNParameters checks the rules of RFC 3461, section 5.2.7.
-func TestWishes(t *testing.T) {
+func TestExpansionInheritsDSNParameters(t *testing.T) {
 	const success, all = mail.NotifySuccess, mail.NotifySuccess | mail.NotifyFailure
 	owner := address("owner@x.example")
 	for _, test := range []struct {
@@ -108,7 +108,7 @@ func TestWishes(t *testing.T) {
 	}
 }
 
-func TestNobodyGetsItTwice(t *testing.T) {
+func TestExpansionOmitsDuplicates(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		m    *state.Message
@@ -138,7 +138,7 @@ func TestNobodyGetsItTwice(t *testing.T) {
 	}
 }
 
-func TestParts(t *testing.T) {
+func TestLargeExpansionIsSplitIntoParts(t *testing.T) {
 	var list []string
 	for n := range 1200 {
 		list = append(list, fmt.Sprintf("user%d@x.example", n))
@@ -171,7 +171,7 @@ func TestParts(t *testing.T) {
 	}
 }
 
-func TestThereIsALimit(t *testing.T) {
+func TestExpansionFailsBeyondRecipientLimit(t *testing.T) {
 	d := &route.Decision{}
 	for n := range Most + 1 {
 		d.Into = append(d.Into, route.Child{Address: mail.Address{Local: fmt.Sprint(n), Domain: "x"}})

@@ -9,7 +9,7 @@ import (
 )
 
 // This holds for local entries and for those from nodes with a correct clock.
-func TestNothingAgesByAClockThatIsPutRight(t *testing.T) {
+func TestClockCorrectionDoesNotAgeEntries(t *testing.T) {
 	for _, wrong := range []time.Duration{-6 * 24 * time.Hour, 6 * 24 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			b := New(Options{Now: func() time.Time { return time.Now().Add(wrong) }})

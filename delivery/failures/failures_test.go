@@ -65,7 +65,7 @@ func (c *cluster) join(t *testing.T, name string) *Table {
 }
 
 // This includes a node that starts later.
-func TestShared(t *testing.T) {
+func TestFailuresAndRecoveryReachAllNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{books: map[string]*Table{}, cut: map[string]bool{}}
 		a, b := c.join(t, "a"), c.join(t, "b")
@@ -109,7 +109,7 @@ func TestShared(t *testing.T) {
 	})
 }
 
-func TestOldNews(t *testing.T) {
+func TestStaleUpdatesAreIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Options{Name: "b"})
 		h := Host("mx", "192.0.2.1:25")
@@ -132,7 +132,7 @@ func TestOldNews(t *testing.T) {
 	})
 }
 
-func TestUnreachable(t *testing.T) {
+func TestInitialFetchRetriesUntilAPeerResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{books: map[string]*Table{}, cut: map[string]bool{"b": true}}
 		a := c.join(t, "a")
@@ -153,7 +153,7 @@ func TestUnreachable(t *testing.T) {
 	})
 }
 
-func TestTogether(t *testing.T) {
+func TestTogetherFailsOnlyIfAllKeysFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Options{Name: "b"})
 		one, two := Host("one", "192.0.2.1:25"), Host("two", "192.0.2.2:25")
@@ -176,7 +176,7 @@ func TestTogether(t *testing.T) {
 	})
 }
 
-func TestBounds(t *testing.T) {
+func TestTableExpiresAndEvictsEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Options{Name: "b"})
 		b.Expire(time.Hour)
@@ -208,7 +208,7 @@ func TestBounds(t *testing.T) {
 	})
 }
 
-func TestHostsThatDifferByPort(t *testing.T) {
+func TestNamedPrefersAddressWithMatchingReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Options{Name: "n1"})
 		refused := func(port string) mail.Reply { return mail.Reply{Text: "dial tcp 192.0.2.1:" + port + ": refused"} }
@@ -226,7 +226,7 @@ func TestHostsThatDifferByPort(t *testing.T) {
 }
 
 // The host still counts as failing.
-func TestRetry(t *testing.T) {
+func TestRetryMakesHostDueOnAllNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{books: map[string]*Table{}, cut: map[string]bool{}}
 		a, b := c.join(t, "a"), c.join(t, "b")

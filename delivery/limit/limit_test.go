@@ -7,7 +7,7 @@ import (
 )
 
 // sendTimes returns the times at which a node with an endless backlog sends messages.
-func sent(r *Rule, part func(time.Duration) Part, recipients int, lasts time.Duration) []time.Duration {
+func sendTimes(r *Rule, part func(time.Duration) Part, recipients int, lasts time.Duration) []time.Duration {
 	var p Pace
 	var all []time.Duration
 	begin := time.Unix(1_700_000_000, 0)
@@ -24,7 +24,7 @@ func sent(r *Rule, part func(time.Duration) Part, recipients int, lasts time.Dur
 }
 
 // maxInWindow returns the largest number of times in any window of the given length.
-func most(all []time.Duration, stretch time.Duration) int {
+func maxInWindow(all []time.Duration, stretch time.Duration) int {
 	top := 0
 	for from := range all {
 		to := from
@@ -37,7 +37,7 @@ func most(all []time.Duration, stretch time.Duration) int {
 }
 
 // The rate must also be almost fully used.
-func TestARateIsKeptInEveryStretch(t *testing.T) {
+func TestRateHoldsInEveryWindow(t *testing.T) {
 	alone := func(time.Duration) Part { return Part{1, 3} }
 	tests := []struct {
 		rule       Rule
@@ -53,14 +53,14 @@ func TestARateIsKeptInEveryStretch(t *testing.T) {
 		{Rule{RecipientsPerMinute: 100}, 500, 10 * time.Minute, 1, 3},
 	}
 	for _, tt := range tests {
-		all := sent(&tt.rule, alone, tt.recipients, 3*tt.period)
-		if got := most(all, tt.period); got > tt.top || len(all) < 3*tt.least {
+		all := sendTimes(&tt.rule, alone, tt.recipients, 3*tt.period)
+		if got := maxInWindow(all, tt.period); got > tt.top || len(all) < 3*tt.least {
 			t.Errorf("%+v: sent %d in one window and %d in total, want at most %d and at least %d", tt.rule, got, len(all), tt.top, 3*tt.least)
 		}
 	}
 }
 
-func TestPartsThatChangeHands(t *testing.T) {
+func TestRateHoldsWhileSharesMove(t *testing.T) {
 	r := &Rule{MessagesPerMinute: 100}
 	var together []time.Duration
 	for node := range 3 {
@@ -74,19 +74,19 @@ func TestPartsThatChangeHands(t *testing.T) {
 			}
 			return Part{0, 3}
 		}
-		together = append(together, sent(r, part, 1, 10*time.Minute)...)
+		together = append(together, sendTimes(r, part, 1, 10*time.Minute)...)
 	}
 	if n := len(together); n < 900 {
 		t.Errorf("sent %d in ten minutes, want at least 900", n)
 	}
 	slices.Sort(together)
-	if got := most(together, time.Minute); got > 105 {
+	if got := maxInWindow(together, time.Minute); got > 105 {
 		t.Errorf("sent %d in one minute, want at most 105", got)
 	}
 }
 
 // A node keeps its partial token when its share moves on.
-func TestARateThatGoesRoundIsUsedUp(t *testing.T) {
+func TestRotatingShareWastesLittleCapacity(t *testing.T) {
 	r, begin := &Rule{MessagesPerMinute: 100}, time.Unix(1_700_000_000, 0)
 	var nodes [3]Pace
 	var together []time.Duration
@@ -101,12 +101,12 @@ func TestARateThatGoesRoundIsUsedUp(t *testing.T) {
 			}
 		}
 	}
-	if n, got := len(together), most(together, time.Minute); n < 950 || got > 100 {
+	if n, got := len(together), maxInWindow(together, time.Minute); n < 950 || got > 100 {
 		t.Errorf("sent %d in ten minutes and %d in one minute, want at least 950 and at most 100", n, got)
 	}
 }
 
-func TestWhoHasRestedSendsAtOnce(t *testing.T) {
+func TestIdleNodeSendsOneMessageImmediately(t *testing.T) {
 	var p Pace
 	r, some, none := &Rule{MessagesPerMinute: 60}, Part{Share: 1.0 / 3, Nodes: 3}, Part{Nodes: 3}
 	now := time.Unix(1_700_000_000, 0)
@@ -121,7 +121,7 @@ func TestWhoHasRestedSendsAtOnce(t *testing.T) {
 	}
 }
 
-func TestReadyTellsWhatTakeDoes(t *testing.T) {
+func TestReadyAgreesWithTake(t *testing.T) {
 	var p Pace
 	r, part, now := &Rule{MessagesPerMinute: 60, RecipientsPerMinute: 600}, Part{1, 1}, time.Unix(1_700_000_000, 0)
 	for range 3 {
@@ -141,7 +141,7 @@ func TestReadyTellsWhatTakeDoes(t *testing.T) {
 	}
 }
 
-func TestReturn(t *testing.T) {
+func TestReturnRefundsCapacity(t *testing.T) {
 	var p Pace
 	r, part, now := &Rule{MessagesPerMinute: 120, RecipientsPerMinute: 2400}, Part{1, 1}, time.Unix(1_700_000_000, 0)
 	p.Take(r, part, 1, now, time.Second)

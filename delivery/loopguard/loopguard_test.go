@@ -13,7 +13,7 @@ import (
 
 func tcp(s string) net.Addr { return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(s)) }
 
-func TestWhose(t *testing.T) {
+func TestWhoseFindsListenersOfAllMembers(t *testing.T) {
 	down := false
 	far := New(Options{
 		Name:       "n2",
@@ -60,7 +60,7 @@ func TestWhose(t *testing.T) {
 	}
 }
 
-func TestOneMachine(t *testing.T) {
+func TestMembersOnOneMachineShareLoopback(t *testing.T) {
 	p := New(Options{
 		Name:      "n1",
 		Listeners: func() []net.Addr { return nil },
@@ -75,7 +75,7 @@ func TestOneMachine(t *testing.T) {
 	}
 }
 
-func TestRun(t *testing.T) {
+func TestRunRetriesUnresponsiveMemberWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int32
 		p := New(Options{
@@ -108,7 +108,7 @@ func TestRun(t *testing.T) {
 	})
 }
 
-func TestLocal(t *testing.T) {
+func TestIsLocalAddr(t *testing.T) {
 	for addr, want := range map[string]bool{"127.0.0.1": true, "127.99.3.2": true, "240.1.2.3": false, "100::2": false} {
 		if got := isLocalAddr(netip.MustParseAddr(addr)); got != want {
 			t.Errorf("isLocalAddr(%s) = %t, want %t", addr, got, want)

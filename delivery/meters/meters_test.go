@@ -49,7 +49,7 @@ func TestCountersBeginAtZero(t *testing.T) {
 	}
 }
 
-func TestDelayOfDays(t *testing.T) {
+func TestDelayHistogramResolvesDays(t *testing.T) {
 	reader := sdkmetric.NewManualReader()
 	x, err := New(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter(""), []string{"delivered", "failed", "deferred"})
 	if err != nil {
@@ -64,7 +64,7 @@ func TestDelayOfDays(t *testing.T) {
 	}
 }
 
-func TestFailingSites(t *testing.T) {
+func TestOnlyTenWorstFailingSitesAreReported(t *testing.T) {
 	reader := sdkmetric.NewManualReader()
 	err := ObserveFailing(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter(""), func() (list []Failing) {
 		for i := range 100 {

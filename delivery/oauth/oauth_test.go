@@ -81,7 +81,7 @@ func sent(t *testing.T, c *Credentials, s *oauthtest.Server, now time.Time) map[
 var guid = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
 // Each request has exactly the documented fields, and succeeds with a minute of clock skew either way.
-func TestRequestsAsDocumented(t *testing.T) {
+func TestRequestsMatchProviderDocumentation(t *testing.T) {
 	private, curve := must(rsa.GenerateKey(rand.Reader, 2048)), must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	keyText := inPEM("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(private)))
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
@@ -147,7 +147,7 @@ func TestRequestsAsDocumented(t *testing.T) {
 	}
 }
 
-func TestWrongResponses(t *testing.T) {
+func TestBadResponsesYieldShortErrorsWithoutSecrets(t *testing.T) {
 	reply := func(status int, body string, header ...string) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
@@ -194,7 +194,7 @@ func TestWrongResponses(t *testing.T) {
 	}
 }
 
-func TestServerIsVerified(t *testing.T) {
+func TestNoRequestIsSentToUntrustedServer(t *testing.T) {
 	s := &oauthtest.Server{ClientID: "id", Secret: "s3cret", Life: time.Hour}
 	web := httptest.NewUnstartedServer(s)
 	web.Config.ErrorLog = log.New(io.Discard, "", 0)
@@ -211,7 +211,7 @@ func TestServerIsVerified(t *testing.T) {
 	}
 }
 
-func TestWrongKeys(t *testing.T) {
+func TestInvalidKeyErrorsOmitFileContent(t *testing.T) {
 	curve := inPEM("EC PRIVATE KEY", must(x509.MarshalECPrivateKey(must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)))))
 	for content, want := range map[string]string{
 		`{"installed": {"client_secret": "s3cret"}}`: "not a service account key",

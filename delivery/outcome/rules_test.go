@@ -53,7 +53,7 @@ func step(letter byte, cutoff, interval time.Duration) retry.Step {
 	return retry.Step{Letter: letter, Cutoff: cutoff, Interval: interval, Factor: 1}
 }
 
-func TestClocksOfClasses(t *testing.T) {
+func TestRetryClockRestartsWhenErrorClassChanges(t *testing.T) {
 	r := rules(t, retry.Rule{Name: "r", Steps: []retry.Step{step('F', time.Hour, 10*time.Minute), step('F', 96*time.Hour, 6*time.Hour)}})
 	now := start.Add(3 * time.Hour) // two hours after the first failure
 	for name, c := range map[string]struct {
@@ -77,7 +77,7 @@ func TestClocksOfClasses(t *testing.T) {
 	}
 }
 
-func TestWarningsOfRules(t *testing.T) {
+func TestRuleWarningsOverrideDefaultsAndShareOneDSN(t *testing.T) {
 	own := retry.Rule{Name: "own", Errors: patterns(t, "rcpt_4xx"), Steps: []retry.Step{step('F', 96*time.Hour, time.Hour)}, Warnings: retry.Warnings{}}
 	r := rules(t, own)
 	r.Warnings = retry.Warnings{time.Hour, 2 * time.Hour}
@@ -109,7 +109,7 @@ func TestWarningsOfRules(t *testing.T) {
 	}
 }
 
-func TestUnreadMailbox(t *testing.T) {
+func TestQuotaRuleExpiresLongUnreadMailbox(t *testing.T) {
 	r := rules(t,
 		retry.Rule{Name: "unread", Errors: patterns(t, "quota_30d")},
 		retry.Rule{Name: "others", Steps: []retry.Step{step('F', 96*time.Hour, time.Hour)}})
@@ -132,7 +132,7 @@ func patterns(t *testing.T, name string) []retry.Pattern {
 	return []retry.Pattern{p}
 }
 
-func TestContentThatCannotBeRead(t *testing.T) {
+func TestDSNOmitsUnreadableContent(t *testing.T) {
 	r := rules(t)
 	m := message(event.ErrorNone)
 	a := attempt(m)
@@ -145,7 +145,7 @@ func TestContentThatCannotBeRead(t *testing.T) {
 }
 
 // RET and ENVID are dropped, while REQUIRETLS applies to both delivery and the DSN.
-func TestEnvelopeOfErrorsTo(t *testing.T) {
+func TestErrorAddressReplacesSenderAndKeepsRequireTLS(t *testing.T) {
 	m := message(event.ErrorNone)
 	m.Accepted.Envelope.Return, m.Accepted.Envelope.EnvID = mail.ReturnFull, "their"
 	m.Accepted.Envelope.RequireTLS, m.Accepted.Envelope.Priority = true, 5

@@ -32,7 +32,7 @@ func edits(t *testing.T, content string, add header.Field, remove string) []mail
 	return all
 }
 
-func TestEditedBeforeItIsSigned(t *testing.T) {
+func TestEditsApplyBeforeConversionAndSigning(t *testing.T) {
 	folder, record := keys(t)
 	r := &Rules{Sign: []Signer{signer(t, folder)}}
 	const top = "From: A <a@corp.example>\r\nSubject: x\r\nX-Inside: secret\r\nMIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: 8bit\r\n\r\n"
@@ -74,7 +74,7 @@ func TestEditedBeforeItIsSigned(t *testing.T) {
 	}
 }
 
-func TestEditedChainIsJudgedAsItArrived(t *testing.T) {
+func TestARCChainIsVerifiedBeforeEdits(t *testing.T) {
 	folder, record := keys(t)
 	sealer := Sealer{Signer: signer(t, folder), Servers: []string{"mx.corp.example"}}
 	sealer.Lookup = func(context.Context, string) ([]string, error) { return []string{record}, nil }

@@ -8,7 +8,7 @@ import (
 )
 
 // An empty result leaves the address unchanged.
-func TestRewritesByTransport(t *testing.T) {
+func TestRewritesApplyOnlyToTheirTransport(t *testing.T) {
 	s := &store{content: content}
 	r := &Rules{Rewrites: rewriting(t, "", `address.domain == "corp.example" ? "outside@new.example" : ""`)}
 	r.Rewrites[0].In, r.Rewrites[0].Transports = rewrite.Headers|rewrite.EnvelopeFrom, []string{"smtp"}

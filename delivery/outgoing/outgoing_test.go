@@ -89,7 +89,7 @@ func form(t *testing.T, r *Rules, l Letter) (Form, string) {
 	return f, string(got)
 }
 
-func TestNothingToChange(t *testing.T) {
+func TestContentIsUntouchedWithoutMatchingRules(t *testing.T) {
 	s := &store{content: content}
 	never := compile(t, `sender.domain == "other.example"`)
 	for name, r := range map[string]*Rules{"nil": nil, "empty": {}, "not for it": {Sign: []Signer{{If: never}}}} {
@@ -195,7 +195,7 @@ func verify(t *testing.T, signed, record string) []*msgauth.Verification {
 	return found
 }
 
-func TestSigned(t *testing.T) {
+func TestEachMatchingSignerAddsAValidSignature(t *testing.T) {
 	folder, record := keys(t)
 	one := signer(t, folder)
 	two := signer(t, folder)
@@ -223,7 +223,7 @@ func TestSigned(t *testing.T) {
 	}
 }
 
-func TestUnsigned(t *testing.T) {
+func TestMessageIsUnsignedWithoutAuthorOrKey(t *testing.T) {
 	folder, _ := keys(t)
 	missing := signer(t, folder)
 	missing.Key, missing.Optional = text(t, `"none.pem"`), true
@@ -252,7 +252,7 @@ func TestUnsigned(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestSigningErrorsBecomeRefusals(t *testing.T) {
 	folder, _ := keys(t)
 	with := func(change func(*Signer)) *Rules {
 		s := signer(t, folder)
@@ -293,7 +293,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestReturnPath(t *testing.T) {
+func TestSRSAppliesToForwardedMail(t *testing.T) {
 	r := &Rules{Returns: &returnpath.Rules{
 		SRS: &srs.Rewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("s")}, Length: 4, MaxAge: 21, Separator: '='},
 		// The condition sees the reverse-path chosen by routing, not the original sender.
@@ -335,7 +335,7 @@ func TestReturnPath(t *testing.T) {
 }
 
 // The chain is verified as it arrived, and sealed after our signature is added and fields are removed.
-func TestSealed(t *testing.T) {
+func TestSealCoversOutgoingMessage(t *testing.T) {
 	folder, record := keys(t)
 	lookup := func(context.Context, string) ([]string, error) { return []string{record}, nil }
 	sealer := Sealer{Signer: signer(t, folder), Servers: []string{"mx.corp.example", "filter.example"}, Lookup: lookup}
@@ -396,7 +396,7 @@ func TestSealed(t *testing.T) {
 }
 
 // The seal reports the chain's state on arrival, although the conversion breaks earlier signatures.
-func TestSealedOverConversion(t *testing.T) {
+func TestSealCoversConvertedMessage(t *testing.T) {
 	folder, record := keys(t)
 	lookup := func(context.Context, string) ([]string, error) { return []string{record}, nil }
 	sealer := Sealer{Signer: signer(t, folder), Servers: []string{"mx.corp.example"}, Lookup: lookup}
@@ -468,7 +468,7 @@ func TestSealedOverConversion(t *testing.T) {
 	}
 }
 
-func TestChainTakenOut(t *testing.T) {
+func TestRemovingARCFieldsRestartsOrFailsChain(t *testing.T) {
 	folder, record := keys(t)
 	lookup := func(context.Context, string) ([]string, error) { return []string{record}, nil }
 	sealer := Sealer{Signer: signer(t, folder), Servers: []string{"mx.corp.example"}, Lookup: lookup}
@@ -491,7 +491,7 @@ func TestChainTakenOut(t *testing.T) {
 	}
 }
 
-func TestAuthor(t *testing.T) {
+func TestAuthorIsFirstValidFromAddress(t *testing.T) {
 	for field, want := range map[header.Field]string{
 		"From: A <a@X.example>, b@y.example\r\n":      "a@x.example",
 		"From: nobody, broken@@x, c@z.example\r\n":    "c@z.example",

@@ -22,7 +22,7 @@ func rewriting(t *testing.T, condition, to string) rewrite.Rules {
 	return rewrite.Rules{r}
 }
 
-func TestRewritesBeforeItSigns(t *testing.T) {
+func TestAddressesAreRewrittenBeforeSigning(t *testing.T) {
 	folder, record := keys(t)
 	s := &store{content: strings.Replace(content, "a@corp.example", "a@old.example", 1)}
 	r := &Rules{

@@ -33,7 +33,7 @@ func (r *reader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func TestHeader(t *testing.T) {
+func TestHeaderIsReadLazilyOnceWithEdits(t *testing.T) {
 	c := content{text: "X-Team: sales\r\nx-team: north\r\n folded\r\n\r\nX-Body: no\r\n"}
 	added := "X-Spam: yes\r\n"
 	fields := Header(&c, &event.Accepted{Header: []mail.HeaderEdit{{At: 0, Cut: 15, Was: "X-Team", Put: added}}})

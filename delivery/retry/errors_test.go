@@ -22,7 +22,7 @@ func patterns(t testing.TB, names ...string) []Pattern {
 	return list
 }
 
-func TestErrorNames(t *testing.T) {
+func TestPatternsMatchErrorsByName(t *testing.T) {
 	all := []string{
 		"*", "auth_failed", "data_4xx", "data_452", "mail_4xx", "mail_45x", "rcpt_4xx", "rcpt_452", "rcpt_4x1", "lost_connection", "lookup",
 		"refused", "refused_A", "refused_MX", "timeout_connect", "timeout_connect_A", "timeout_connect_MX", "timeout", "timeout_A", "timeout_MX",
@@ -70,7 +70,7 @@ func TestErrorNames(t *testing.T) {
 	}
 }
 
-func TestExamples(t *testing.T) {
+func TestExampleMatchesItsPattern(t *testing.T) {
 	for _, name := range []string{"*", "rcpt_452", "mail_45x", "data_4xx", "lookup", "quota_2w", "timeout_connect_MX", "refused_A", "auth_failed"} {
 		e, ok := Example(name)
 		if !ok || !patterns(t, name)[0].matches(&e) {
@@ -87,7 +87,7 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-func TestClasses(t *testing.T) {
+func TestClassOf(t *testing.T) {
 	want := map[Class][]event.ErrorKind{
 		0:       {event.ErrorNone},
 		Host:    {event.ErrorConnect, event.ErrorRefused, event.ErrorConnectTimeout, event.ErrorGreeting, event.ErrorLost, event.ErrorTimeout, event.ErrorTLS, event.ErrorTLSRequired, event.ErrorAuth},

@@ -73,7 +73,7 @@ func TestSchedule(t *testing.T) {
 	}
 }
 
-func TestOrdinaryScheduleEndsAfterFourDays(t *testing.T) {
+func TestDefaultScheduleEndsAfterFourDays(t *testing.T) {
 	got := run(newRules(t, nil), time.Millisecond)
 	if !strings.HasPrefix(got, "15m0s 30m0s") || !strings.HasSuffix(got, " 96h0m0s expired") {
 		t.Errorf("schedule = %s, want it to start at 15m and expire at 96h", got)
@@ -84,7 +84,7 @@ func TestOrdinaryScheduleEndsAfterFourDays(t *testing.T) {
 }
 
 // Manual retries and outages do not stretch the intervals.
-func TestIntervalDependsOnAgeAlone(t *testing.T) {
+func TestIntervalDependsOnlyOnAge(t *testing.T) {
 	r := newRules(t, nil, Rule{Name: "r", Steps: steps(t, "G 1d 1h 2")})
 	e := Error{Since: start, FirstFailed: start.Add(59 * time.Minute), Now: start.Add(61 * time.Minute)}
 	if got := r.Plan(e).Due.Sub(e.Now); got != 2*time.Hour {
@@ -92,7 +92,7 @@ func TestIntervalDependsOnAgeAlone(t *testing.T) {
 	}
 }
 
-func TestRandomStep(t *testing.T) {
+func TestRandomStepCoversItsRange(t *testing.T) {
 	step := steps(t, "H 1d 1h 2")[0]
 	source := rand.New(rand.NewPCG(1, 2))
 	shortest, longest := day, time.Duration(0)
@@ -105,7 +105,7 @@ func TestRandomStep(t *testing.T) {
 	}
 }
 
-func TestChoiceOfRule(t *testing.T) {
+func TestFirstMatchingRuleApplies(t *testing.T) {
 	env, err := policy.NewEnv(map[string][]netip.Prefix{}, map[string][]string{"slow": {"slow.example"}})
 	if err != nil {
 		t.Fatal(err)
@@ -154,7 +154,7 @@ func TestChoiceOfRule(t *testing.T) {
 	}
 }
 
-func TestPlanTellsRuleAndStep(t *testing.T) {
+func TestPlanReportsRuleAndStep(t *testing.T) {
 	r := newRules(t, nil, Rule{Name: "one", Steps: steps(t, "F 1h 15m", "F 1d 2h"), Warnings: Warnings{time.Hour}})
 	e := Error{Since: start, FirstFailed: start, Now: start.Add(90 * time.Minute)}
 	p := r.Plan(e)
@@ -168,7 +168,7 @@ func TestPlanTellsRuleAndStep(t *testing.T) {
 
 // The steps follow the host's failure, however new the message is. A recipient still expires by its own first
 // failure.
-func TestClocks(t *testing.T) {
+func TestPlanUsesHostAndRecipientClocks(t *testing.T) {
 	r := newRules(t, nil, Rule{Name: "r", Steps: steps(t, "F 2h 15m", "F 4d 6h")})
 	for name, test := range map[string]struct {
 		since, own time.Duration // age of the first failure; 0 if this is the first
@@ -199,7 +199,7 @@ func TestClocks(t *testing.T) {
 	}
 }
 
-func TestProbe(t *testing.T) {
+func TestProbeUsesLastStepInterval(t *testing.T) {
 	r := newRules(t, nil, Rule{Name: "r", Steps: steps(t, "F 2h 15m", "G 16h 1h 2", "F 4d 6h")}, Rule{Name: "never"})
 	if got := r.Probe(Error{Since: start, Now: start.Add(30 * day)}).Sub(start); got != 30*day+6*time.Hour {
 		t.Errorf("Probe() = start + %v, want 30 days and 6 hours", got)
@@ -210,7 +210,7 @@ func TestProbe(t *testing.T) {
 	}
 }
 
-func TestLongestInterval(t *testing.T) {
+func TestIntervalIsCappedAtOneDay(t *testing.T) {
 	r, err := New([]Rule{{Name: "r", Steps: steps(t, "G 60d 1d 3")}}, Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -255,7 +255,7 @@ func TestParseStep(t *testing.T) {
 	}
 }
 
-func TestNewRefuses(t *testing.T) {
+func TestNewRejectsInvalidRules(t *testing.T) {
 	if _, err := New([]Rule{{Steps: steps(t, "F 1h 1m")}}, Options{}); err == nil || !strings.Contains(err.Error(), "no name") {
 		t.Errorf("New() with an unnamed rule = %v, want a \"no name\" error", err)
 	}
@@ -265,7 +265,7 @@ func TestNewRefuses(t *testing.T) {
 	}
 }
 
-func TestWarnings(t *testing.T) {
+func TestWarningsRepeatLastGap(t *testing.T) {
 	w := Warnings{4 * time.Hour, day}
 	for _, test := range []struct {
 		age    time.Duration

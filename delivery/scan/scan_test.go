@@ -140,7 +140,7 @@ func scanned(t *testing.T, f func(x *index)) {
 	})
 }
 
-func TestNewRowsAreFoundAtOnce(t *testing.T) {
+func TestNewRowsAreFoundImmediately(t *testing.T) {
 	scanned(t, func(x *index) {
 		began := time.Now()
 		x.put("now", began)
@@ -155,7 +155,7 @@ func TestNewRowsAreFoundAtOnce(t *testing.T) {
 	})
 }
 
-func TestArrivalsAreTakenWithoutReading(t *testing.T) {
+func TestArrivalsNeedNoIndexRead(t *testing.T) {
 	scanned(t, func(x *index) {
 		before := x.reads.Load()
 		for i := range 1000 {
@@ -180,7 +180,7 @@ func TestArrivalsAreTakenWithoutReading(t *testing.T) {
 }
 
 // A row with an old due time must not wait for the regular sweep.
-func TestReleasedIsFoundSoon(t *testing.T) {
+func TestReleasedMessageIsFoundSoon(t *testing.T) {
 	scanned(t, func(x *index) {
 		for i := range 3 {
 			began := time.Now()
@@ -194,7 +194,7 @@ func TestReleasedIsFoundSoon(t *testing.T) {
 	})
 }
 
-func TestSweepsStayRare(t *testing.T) {
+func TestIrrelevantChangesCauseFewReads(t *testing.T) {
 	scanned(t, func(x *index) {
 		before := x.reads.Load()
 		for range 1000 {
@@ -208,7 +208,7 @@ func TestSweepsStayRare(t *testing.T) {
 }
 
 // A former leader with a fast clock may have written them.
-func TestTheShardsClockDecides(t *testing.T) {
+func TestDueTimesFollowShardClock(t *testing.T) {
 	scanned(t, func(x *index) {
 		x.skew.Store(int64(50 * time.Second))
 		began := time.Now()
@@ -220,7 +220,7 @@ func TestTheShardsClockDecides(t *testing.T) {
 	})
 }
 
-func TestReleasedIsFoundSoonAfterMail(t *testing.T) {
+func TestReleasedMessageIsFoundSoonAfterArrival(t *testing.T) {
 	scanned(t, func(x *index) {
 		x.put("first", time.Now().Add(-time.Hour)) // triggers a sweep
 		time.Sleep(time.Second)                    // of virtual time, as below
@@ -237,7 +237,7 @@ func TestReleasedIsFoundSoonAfterMail(t *testing.T) {
 	})
 }
 
-func TestDueWhileItRests(t *testing.T) {
+func TestRowDueDuringPauseIsFoundWithoutSweep(t *testing.T) {
 	scanned(t, func(x *index) {
 		x.put("first", time.Now().Add(-time.Hour))
 		time.Sleep(time.Second)
@@ -254,7 +254,7 @@ func TestDueWhileItRests(t *testing.T) {
 }
 
 // New mail must not wait for it.
-func TestASweepInVainIsSlow(t *testing.T) {
+func TestSweepIsThrottledWhileActiveQueueIsFull(t *testing.T) {
 	scanned(t, func(x *index) {
 		x.cost.Store(int64(10 * time.Microsecond))
 		x.full.Store(true)
@@ -282,7 +282,7 @@ func TestASweepInVainIsSlow(t *testing.T) {
 	})
 }
 
-func TestArrivalsGoFirst(t *testing.T) {
+func TestArrivalsOvertakeBacklog(t *testing.T) {
 	scanned(t, func(x *index) {
 		const each = time.Millisecond // duration of one Take
 		for name, due := range map[string]time.Duration{"newest": 0, "swept": -time.Hour} {
@@ -314,7 +314,7 @@ func TestArrivalsGoFirst(t *testing.T) {
 
 // After a slow sweep, a few leftover messages must not wait twenty times its duration, and many must not wait
 // beyond sweepLongest.
-func TestWhatABacklogLeavesIsFoundSoon(t *testing.T) {
+func TestMessagesSkippedByLongSweepAreFoundSoon(t *testing.T) {
 	for left, within := range map[int]time.Duration{3: 2 * sweepRest, 2 * pageRows: sweepLongest + sweepRest} {
 		scanned(t, func(x *index) {
 			const backlog = 3 * pageRows

@@ -7,7 +7,7 @@ import (
 	"quorumta/mail"
 )
 
-func TestList(t *testing.T) {
+func TestListMatchesSuspensionsAndLessons(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	var b List
 	if !b.None() || b.Mail(mail.Address{Local: "a", Domain: "x"}, "l", "d", now) != "" {
@@ -44,7 +44,7 @@ func TestList(t *testing.T) {
 	}
 }
 
-func TestLoginsByAnySpelling(t *testing.T) {
+func TestLoginSuspensionMatchesAnySpelling(t *testing.T) {
 	for _, name := range []string{"Ann@Bücher.example", " ann@XN--bcher-kva.example.", "ann@bücher.example"} {
 		var b List
 		b.Set([]Note{{Key: Key(OfLogin, name)}})
@@ -55,7 +55,7 @@ func TestLoginsByAnySpelling(t *testing.T) {
 }
 
 // At any other domain, the same user name is a different login.
-func TestLoginsAtTheRelaysDomains(t *testing.T) {
+func TestLoginSuspensionIgnoresRelayDomain(t *testing.T) {
 	now := time.Now()
 	b := List{domains: mail.RelayDomains("mail.corp.example")}
 	for _, x := range []struct {
@@ -77,7 +77,7 @@ func TestLoginsAtTheRelaysDomains(t *testing.T) {
 }
 
 // A backend may authenticate bob@customer.example as the account bob.
-func TestLoginsOfAnAccount(t *testing.T) {
+func TestLoginSuspensionCoversAccountAliases(t *testing.T) {
 	b := List{accounts: func(login string) []string {
 		if login == "bob@customer.example" {
 			return []string{"bob", login}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestList(t *testing.T) {
+func TestListSchedulesChecksWithBackoff(t *testing.T) {
 	l := New()
 	now := time.Unix(1_700_000_000, 0)
 	host, x := Cause{Host: "mx.example"}, Example{ID: "m1"}

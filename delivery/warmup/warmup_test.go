@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestTheNextDay(t *testing.T) {
+func TestLimitGrowsOnlyAfterGoodDay(t *testing.T) {
 	plan := Plan{FirstDay: 50, Growth: 1.5, Until: 1000}
 	for name, c := range map[string]struct {
 		last Day
@@ -114,7 +114,7 @@ func TestNodesShareALimit(t *testing.T) {
 	}
 }
 
-func TestManyRefusalsEndTheDay(t *testing.T) {
+func TestManyRejectionsStopWarmupForTheDay(t *testing.T) {
 	c := newCluster()
 	n1, n2 := c.start("n1"), c.start("n2")
 	offer(t, n1, "a", 15)
@@ -129,7 +129,7 @@ func TestManyRefusalsEndTheDay(t *testing.T) {
 	}
 }
 
-func TestADayInTheFutureEnds(t *testing.T) {
+func TestFutureDatedDayEndsAtNextMidnight(t *testing.T) {
 	c, share := newCluster(), Share{"192.0.2.1", "provider", Plan{FirstDay: 1, Growth: 2, Until: 100}}
 	right := c.now
 	c.now = right.AddDate(1, 0, 0)
