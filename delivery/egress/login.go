@@ -53,7 +53,7 @@ const (
 // Reasons for not attempting authentication.
 var (
 	errClear      = errors.New("credentials were not sent because the connection is unencrypted; use TLS with a verified certificate, or change \"auth.over\"")
-	errUnverified = errors.New("credentials were not sent because the server's certificate was not verified; set \"tls: verify\" on the transport, or change \"auth.over\"")
+	errUnverified = errors.New("credentials were not sent because the server's certificate was not verified; set \"tls: verify\" on the router, or change \"auth.over\"")
 )
 
 // May returns an error if Over forbids sending the credentials on a connection that is encrypted and verified
