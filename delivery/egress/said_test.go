@@ -8,8 +8,7 @@ import (
 	"quorumta/mail"
 )
 
-// TestLoginExpressionsSeparateDestinations: each user's mail goes apart, and so does that with another password of
-// the same user; no password stands in a name or an error.
+// Each user and password gets its own key, and no key contains a password.
 func TestLoginExpressionsSeparateDestinations(t *testing.T) {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
@@ -37,20 +36,20 @@ func TestLoginExpressionsSeparateDestinations(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !strings.HasPrefix(w.Key, c.key) || strings.Contains(w.Key, c.password) || (w.Login == nil) != (c.user == "") {
-			t.Errorf("%s, %s: %q, %v", c.user, c.password, w.Key, w.Login)
+			t.Errorf("user %q, password %q: got key %q and login %v, want prefix %q and no password", c.user, c.password, w.Key, w.Login, c.key)
 		}
 		keys[w.Key] = true
 		if w.Login == nil {
 			continue
 		}
 		if who, err := w.Login.Credentials(); err != nil || who.User != c.user || who.Password != c.password {
-			t.Errorf("%s, %s: logs in as %s, %v", c.user, c.password, who.User, err)
+			t.Errorf("user %q, password %q: Credentials() = user %q, %v, want the same credentials", c.user, c.password, who.User, err)
 		}
 	}
 	if len(keys) != 4 {
-		t.Errorf("sites: %v", keys)
+		t.Errorf("got keys %v, want 4 distinct ones", keys)
 	}
 	if _, err := way("ann", ""); err == nil || !strings.Contains(err.Error(), "user ann: no password") {
-		t.Errorf("without a password: %v", err)
+		t.Errorf("Way() with an empty password = %v, want an error about the missing password", err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/security/tlspolicy"
 )
 
-// permit gives a node so many connections, and a share of the rates.
+// permit is a Permit with a fixed number of connections and a fixed share of the rates.
 type permit struct {
 	connections, active int
 	share               float64
@@ -31,15 +31,14 @@ func (p *permit) Keeps(active int) bool         { return active <= p.connections
 func (p *permit) Ended(active int, sated bool)  { p.active, p.sated = active, p.sated || sated }
 func (p *permit) Rates() (share float64, n int) { return p.share, 3 }
 
-// A site gets what its rule and the cluster allow, and no more; one without a
-// rule gets what it got.
+// A destination without a rule is unaffected.
 func TestRulesLimitSites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
 		cluster := &permit{connections: 2, share: 0.5}
 		set := New(Options{Dial: n.dial, Permit: func(key string, connections int) Permit {
 			if key != "site/big" || connections != 10 {
-				t.Errorf("asked for %s, %d", key, connections)
+				t.Errorf("Permit(%s, %d) was called, want site/big and 10", key, connections)
 			}
 			return cluster
 		}})
@@ -60,30 +59,30 @@ func TestRulesLimitSites(t *testing.T) {
 		other := reach("other")
 		for range 5 {
 			if !other.Begin() {
-				t.Fatal("a site without a rule is held back")
+				t.Fatal("Begin() = false for a destination without a rule")
 			}
 		}
 		if wait, ok := other.Take(1000, 0); wait != 0 || !ok || other.Messages(100) != 100 || other.Recipients(100) != 100 {
-			t.Error("a site without a rule is limited")
+			t.Error("a destination without a rule is limited")
 		}
 		s := reach("big")
 		reach("big")
 		if len(asked) != 2 || asked[1].Domain != "big.example" || asked[1].Router != "internet" || asked[1].Hosts[0] != "a" {
-			t.Errorf("asked about %+v", asked)
+			t.Errorf("rules were queried for %+v, want once per destination with its router, domain and hosts", asked)
 		}
 		if one, two, three := s.Begin(), s.Begin(), s.Begin(); !one || !two || three || cluster.active != 2 {
-			t.Errorf("the cluster allows two, %d are noted", cluster.active)
+			t.Errorf("the permit has %d active connections, want exactly 2 granted", cluster.active)
 		}
 		if s.Sated(); !cluster.sated || cluster.active != 2 {
-			t.Errorf("the cluster is told that nothing waits: %t, and of %d connections", cluster.sated, cluster.active)
+			t.Errorf("after Sated: sated = %t with %d connections, want true and 2", cluster.sated, cluster.active)
 		}
 		if s.Idle(time.Minute) != scarceIdle || s.Idle(0) != 0 || other.Idle(time.Minute) != time.Minute {
-			t.Error("a connection that others may wait for is idle for long, or another one is not")
+			t.Error("Idle() must shorten the idle time only for a destination with scarce connections")
 		}
 		if s.Messages(100) != 7 || s.Messages(5) != 5 || s.Recipients(100) != 8 {
-			t.Error("messages of a connection, or recipients of a message, are not limited")
+			t.Error("Messages() or Recipients() ignores the rule's limit")
 		}
-		// Half of 60 a minute, of which a little may come at once.
+		// The node has half of 60 per minute, with a small burst.
 		sent, began := 0, time.Now()
 		for time.Since(began) < 2*time.Minute {
 			wait, ok := s.Take(1, 2*time.Second)
@@ -95,28 +94,27 @@ func TestRulesLimitSites(t *testing.T) {
 			sent++
 		}
 		if sent < 54 || sent > 62 {
-			t.Errorf("%d messages in two minutes", sent)
+			t.Errorf("sent %d messages in two minutes, want 54 to 62", sent)
 		}
-		// The cluster takes a connection back.
+		// The cluster revokes a connection.
 		cluster.connections = 1
 		if _, ok := s.Take(1, time.Hour); ok {
-			t.Error("a connection too many goes on")
+			t.Error("Take() succeeded on a connection beyond the permit")
 		}
 		s.End()
 		if cluster.active != 1 {
-			t.Errorf("%d are noted", cluster.active)
+			t.Errorf("the permit has %d active connections after End, want 1", cluster.active)
 		}
-		// Without rules it is free again.
+		// Removing the rules lifts the limits.
 		set.SetRules(nil)
 		reach("big")
 		if wait, ok := s.Take(1, 0); wait != 0 || !ok {
-			t.Error("limited without a rule")
+			t.Error("Take() is still limited after the rules were removed")
 		}
 	})
 }
 
-// Sites that mail leaves for from one address share what that is allowed, and
-// ways to one site what the site is.
+// Destinations share a source address's limit, and source addresses share a destination's.
 func TestAddressesHaveLimitsToo(t *testing.T) {
 	set := New(Options{Permit: func(string, int) Permit { return &permit{connections: 100, share: 1} }})
 	set.SetRules(func(p limit.Place) (site, address *limit.Rule) {
@@ -128,25 +126,23 @@ func TestAddressesHaveLimitsToo(t *testing.T) {
 	}
 	a1, b1, a2 := reach("a", "192.0.2.1"), reach("b", "192.0.2.1"), reach("a", "192.0.2.2")
 	if !a1.Begin() || !b1.Begin() || b1.Begin() || a1.Begin() {
-		t.Error("an address has two connections")
+		t.Error("want exactly 2 connections from one source address")
 	}
 	if one, two, three := a2.Begin(), a2.Begin(), a2.Begin(); !one || !two || three {
-		t.Error("a site has three, by whatever way")
+		t.Error("want 2 more connections from a second address, and no third")
 	}
 	a1.End()
 	if !b1.Begin() || a2.Begin() {
-		t.Error("what one gives back the others get")
+		t.Error("a released connection must go to the destination that has capacity")
 	}
 }
 
-// What TLS must be like makes sites apart; a rule's limits hold for all of them
-// together.
 func TestLimitsHoldWhateverTLSIsDemanded(t *testing.T) {
 	set := New(Options{})
 	rule := &limit.Rule{Name: "big", PerNode: 3}
 	set.SetRules(func(p limit.Place) (site, address *limit.Rule) {
 		if p.Key != "big" {
-			t.Errorf("asked about %q", p.Key)
+			t.Errorf("rules were queried for %q, want big", p.Key)
 		}
 		return rule, nil
 	})

@@ -7,7 +7,7 @@ import (
 	"quorumta/delivery/route"
 )
 
-// A few messages that have waited do not show that a provider would take more.
+// A few delayed messages do not show that a provider would accept more.
 func TestLimitsAreTightOnlyWhenUsed(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	s := New(Options{Now: func() time.Time { return now }}).Site(route.Target{Key: "a", Hosts: []route.Host{{Name: "mta5.am0.yahoodns.net"}}})
@@ -22,7 +22,7 @@ func TestLimitsAreTightOnlyWhenUsed(t *testing.T) {
 		s.limited.Store(c.waited)
 		now = now.Add(time.Minute)
 		if over, tight := s.Watch(time.Minute); !over || tight != c.want {
-			t.Errorf("%+v: over %v, tight %v", c, over, tight)
+			t.Errorf("case %+v: Watch() = %v, %v, want true and the case's value", c, over, tight)
 		}
 	}
 }

@@ -13,9 +13,8 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// TestSessionsAreResumed: TLS with Postfix goes on where it was with the last connection
-// of the same site, verified or not; not with that of mail that demands something else,
-// nor where a transport has a certificate or roots of its own, which may have changed.
+// Sessions are not shared between TLS modes, and not resumed if the transport has its own CA file, which may
+// have changed.
 func TestSessionsAreResumed(t *testing.T) {
 	cert, key := smtptest.Pair(t, "localhost")
 	server := smtptest.Postfix(t, "", "smtpd_tls_cert_file = "+cert, "smtpd_tls_key_file = "+key, "smtpd_tls_security_level = may")
@@ -33,12 +32,12 @@ func TestSessionsAreResumed(t *testing.T) {
 		where.Key, where.Way = place, way
 		conn, failure := set.Site(where).Connect(t.Context(), nil)
 		if failure != nil {
-			t.Fatalf("%+v", failure)
+			t.Fatalf("Connect() failed: %+v", failure)
 		}
 		defer conn.Leave(t.Context())
 		state := conn.(*session).TLS()
 		if state == nil || len(state.PeerCertificates) == 0 {
-			t.Fatalf("%+v", state)
+			t.Fatalf("TLS state = %+v, want peer certificates", state)
 		}
 		return state.DidResume
 	}

@@ -20,8 +20,8 @@ import (
 	"quorumta/queue/permits"
 )
 
-// town is nodes that send to one site, which takes 4 s for a message, under a limit
-// that they share, while the leads of their shards move. There is always more mail.
+// town simulates nodes that share a limit for one destination while shard leadership moves. A delivery takes 4
+// s, and the backlog never ends.
 type town struct {
 	ctx     context.Context
 	nodes   []*node
@@ -30,19 +30,19 @@ type town struct {
 	mu      sync.Mutex
 	leaders []lead // by shard, from 1
 	sent    []time.Time
-	// open are connections, peak the most at once.
+	// open counts the connections, and peak is its maximum.
 	open, peak int
 }
 
-// lead is who leads a shard in which term; nil: nobody.
+// lead is a shard's leader, or nil, and its term.
 type lead struct {
 	node *node
 	term uint64
 }
 
-// node is a node, and the town as it sees it.
+// node is one simulated node.
 type node struct {
-	call.Members // but for what is not asked
+	call.Members // nil; only the methods below are called
 	call.Leaders
 	town    *town
 	name    string
@@ -100,7 +100,7 @@ func (n *node) Call(ctx context.Context, to, method string, request []byte) ([]b
 	return n.town.nodes[i].permits.Handlers()[method](ctx, n.name, request)
 }
 
-// deliver begins workers when there may be more of them.
+// deliver starts workers whenever the limits may allow more.
 func (n *node) deliver() {
 	tick := time.NewTicker(250 * time.Millisecond)
 	defer tick.Stop()
@@ -117,7 +117,7 @@ func (n *node) deliver() {
 	}
 }
 
-// work sends over one connection.
+// work delivers messages over one connection.
 func (n *node) work(l *window.Lane) {
 	var wait time.Duration
 	for connected := false; ; {
@@ -131,7 +131,7 @@ func (n *node) work(l *window.Lane) {
 			break
 		}
 		if l := n.town.lead(j.Office.Shard); l.node != n || l.term != j.Office.Term {
-			n.site.Return(1) // it is another's now
+			n.site.Return(1) // another node leads the shard now
 			n.window.Done(j, time.Time{})
 			continue
 		}
@@ -159,7 +159,7 @@ func (w *town) connect(changes bool, by int) {
 	w.peak = max(w.peak, w.open)
 }
 
-// move hands a lead over, which takes its time.
+// move transfers the leadership of a shard, with realistic delays, and fills the new leader's queue.
 func (w *town) move(shard uint16, to *node) {
 	old := w.lead(shard)
 	if old.node == to {
@@ -190,8 +190,7 @@ func (w *town) move(shard uint16, to *node) {
 	}
 }
 
-// TestSharedLimitsAreUsedUp: nodes whose leads move every three seconds keep a limit
-// that they share in every minute, and use 95 of 100 of it.
+// With a move every three seconds, the nodes must still use 95% of the rate.
 func TestSharedLimitsAreUsedUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -228,7 +227,7 @@ func TestSharedLimitsAreUsedUp(t *testing.T) {
 		mean := float64(used) / time.Since(began).Minutes()
 		t.Logf("%.1f messages in the mean minute, %d in the fullest, %d connections at most", mean, most, w.peak)
 		if mean < 95 || most > 105 || w.peak > 10 {
-			t.Error("of 100 messages and 10 connections")
+			t.Errorf("got a mean of %.1f and a peak of %d messages per minute over %d connections, want at least 95, at most 105 and at most 10", mean, most, w.peak)
 		}
 	})
 }

@@ -22,8 +22,8 @@ import (
 	"quorumta/queue/event"
 )
 
-// network is hosts in memory: what each does with a connection. An address
-// that is not there is silent.
+// network maps addresses to in-memory servers. A nil server refuses connections, and an unknown address times
+// out.
 type network struct {
 	mu      sync.Mutex
 	hosts   map[string]func(net.Conn)
@@ -51,7 +51,7 @@ func (n *network) dial(ctx context.Context, addr netip.AddrPort) (net.Conn, erro
 	return client, nil
 }
 
-// says is a server that greets and answers EHLO as told, and closes after QUIT.
+// scriptedServer returns a server with a fixed greeting and EHLO reply, which closes after QUIT.
 func says(greeting, ehlo string) func(net.Conn) {
 	return func(c net.Conn) {
 		defer func() { _ = c.Close() }()
@@ -101,30 +101,29 @@ func TestGroupsInOrder(t *testing.T) {
 			host("a", "192.0.2.1", 0), host("b", "192.0.2.2", 1), host("c", "192.0.2.3", 2), host("d", "192.0.2.4", 3)))
 		conn, failure := s.Connect(t.Context(), nil)
 		if failure != nil || conn.Peer().Host != "d" {
-			t.Fatalf("%+v %+v", conn, failure)
+			t.Fatalf("Connect() = %+v, %+v, want host d", conn, failure)
 		}
 		conn.Leave(t.Context())
 		if want := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4"}; !slices.Equal(n.dialled, want) {
-			t.Errorf("dialled %v", n.dialled)
+			t.Errorf("dialed %v, want %v", n.dialled, want)
 		}
-		// The dead ones are left alone for a while, then tried again.
+		// Failed hosts are skipped for a while, then tried again.
 		n.dialled = nil
 		conn, _ = s.Connect(t.Context(), nil)
 		conn.Leave(t.Context())
 		if !slices.Equal(n.dialled, []string{"192.0.2.4"}) {
-			t.Errorf("soon after: %v", n.dialled)
+			t.Errorf("dialed %v during the backoff, want only the working host", n.dialled)
 		}
 		time.Sleep(time.Minute)
 		n.dialled = nil
 		conn, _ = s.Connect(t.Context(), nil)
 		conn.Leave(t.Context())
 		if len(n.dialled) != 4 {
-			t.Errorf("later: %v", n.dialled)
+			t.Errorf("dialed %v after the backoff, want all 4", n.dialled)
 		}
 	})
 }
 
-// TestNoFileForAConnection: that is our own fault, and no host is left alone for it.
 func TestNoFileForAConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
@@ -137,15 +136,15 @@ func TestNoFileForAConnection(t *testing.T) {
 		}
 		s := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
 		if _, failure := s.Connect(t.Context(), nil); failure == nil || failure.Kind != event.ErrorRouting {
-			t.Errorf("%+v", failure)
+			t.Errorf("Connect() failure = %+v, want ErrorRouting", failure)
 		}
 		if at := (endpoint{addr: netip.MustParseAddrPort("192.0.2.1:25")}); set.health.isBackingOff(at) {
-			t.Error("the host counts as dead")
+			t.Error("the host is in backoff after a local error")
 		}
 		why = nil
 		conn, failure := s.Connect(t.Context(), nil)
 		if failure != nil {
-			t.Fatalf("%+v", failure)
+			t.Fatalf("Connect() failed: %+v", failure)
 		}
 		conn.Leave(t.Context())
 	})
@@ -164,12 +163,11 @@ func TestEqualHostsShareTheWork(t *testing.T) {
 		conn.Leave(t.Context())
 	}
 	if seen["a"] == 0 || seen["b"] == 0 {
-		t.Errorf("%v", seen)
+		t.Errorf("connections by host = %v, want both used", seen)
 	}
 }
 
-// TestFamilies: IPv6 first, IPv4 beside it after 250 ms, at once where IPv6 is
-// refused (RFC 8305).
+// IPv6 is tried first, and IPv4 after 250 ms or as soon as IPv6 is refused (RFC 8305).
 func TestFamilies(t *testing.T) {
 	for name, c := range map[string]struct {
 		v6   bool
@@ -187,7 +185,7 @@ func TestFamilies(t *testing.T) {
 			}
 			conn.Leave(t.Context())
 			if got := n.at[1].Sub(n.at[0]); n.dialled[0] != "2001:db8::1" || got != c.want {
-				t.Errorf("%s: %v after %v", name, n.dialled, got)
+				t.Errorf("%s: dialed %v with a gap of %v, want IPv6 first and %v", name, n.dialled, got, c.want)
 			}
 		})
 	}
@@ -200,18 +198,17 @@ func TestSilentHostTimesOut(t *testing.T) {
 		began := time.Now()
 		_, failure := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0))).Connect(t.Context(), nil)
 		if failure == nil || failure.Kind != event.ErrorConnectTimeout || time.Since(began) != 30*time.Second {
-			t.Errorf("%+v after %v", failure, time.Since(began))
+			t.Errorf("Connect() = %+v after %v, want a connect timeout after 30s", failure, time.Since(began))
 		}
 		began = time.Now()
 		_, failure = set.Site(target(route.TLSOff, host("b", "192.0.2.2", 0))).Connect(t.Context(), nil)
 		if failure == nil || failure.Kind != event.ErrorTimeout || time.Since(began) != 5*time.Minute {
-			t.Errorf("%+v after %v", failure, time.Since(began))
+			t.Errorf("Connect() = %+v after %v, want a greeting timeout after 5m", failure, time.Since(began))
 		}
 	})
 }
 
-// TestTLSTried: opportunistic TLS that fails, in the old way as well, is done without, and the host is
-// not asked again for a while; TLS that is required is not.
+// It first retries with legacy settings, and then skips TLS for that host for a while.
 func TestTLSTried(t *testing.T) {
 	broken := says("220 hi", "250-them\r\n250 STARTTLS")
 	for mode, works := range map[route.TLSMode]bool{route.TLSTry: true, route.TLSRequire: false, route.TLSVerify: false, route.TLSOff: true} {
@@ -220,20 +217,20 @@ func TestTLSTried(t *testing.T) {
 		for range 2 {
 			conn, failure := s.Connect(t.Context(), nil)
 			if (failure == nil) != works || failure != nil && failure.Kind != event.ErrorTLS {
-				t.Fatalf("%s: %+v", mode, failure)
+				t.Fatalf("mode %s: Connect() failure = %+v, want success: %v", mode, failure, works)
 			}
 			if works {
 				conn.Leave(t.Context())
 			}
 		}
 		if want := map[route.TLSMode]int{route.TLSTry: 4}[mode]; want != 0 && len(n.dialled) != want {
-			t.Errorf("%s: dialled %v", mode, n.dialled)
+			t.Errorf("mode %s: dialed %v, want %d connections", mode, n.dialled, want)
 		}
 	}
 	n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
 	_, failure := newSet(n).Site(target(route.TLSRequire, host("a", "192.0.2.1", 0))).Connect(t.Context(), nil)
 	if failure == nil || failure.Kind != event.ErrorTLSRequired {
-		t.Errorf("not offered: %+v", failure)
+		t.Errorf("Connect() without STARTTLS = %+v, want ErrorTLSRequired", failure)
 	}
 }
 
@@ -243,59 +240,57 @@ func TestSuspension(t *testing.T) {
 		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
 		for range 5 {
 			if !s.Begin() {
-				t.Fatal("a fresh site gets five connections")
+				t.Fatal("Begin() = false, want 5 connections for a new destination")
 			}
 		}
 		if s.Begin() {
-			t.Fatal("and not six")
+			t.Fatal("Begin() allowed a sixth connection")
 		}
 		for range 5 {
 			_, failure := s.Connect(t.Context(), nil)
 			if !s.Refused(*failure) {
-				t.Fatal("not suspended")
+				t.Fatal("Refused() = false, want a backoff")
 			}
 			s.End()
 		}
 		until, why, ok := s.Suspended()
 		if !ok || time.Until(until) > 6*time.Second || why.Host != "a" || s.Begin() {
-			t.Fatalf("%v %+v %v", until, why, ok)
+			t.Fatalf("Suspended() = %v, %+v, %v, want a backoff of at most 6s caused by host a", until, why, ok)
 		}
 		// One probe at a time, at growing intervals.
 		for i := range 8 {
 			time.Sleep(time.Until(until))
 			if !s.Begin() || s.Begin() {
-				t.Fatal("one probe")
+				t.Fatal("want exactly one probe after the backoff")
 			}
 			_, failure := s.Connect(t.Context(), nil)
 			s.Refused(*failure)
 			s.End()
 			next, _, _ := s.Suspended()
 			if gap := time.Until(next); gap < time.Duration(i)*5*time.Second/2 || gap > 331*time.Second {
-				t.Errorf("gap %d is %v", i, gap)
+				t.Errorf("backoff %d is %v, want it growing up to 331s", i, gap)
 			}
 			until = next
 		}
 		n.hosts["192.0.2.1"] = healthy()
 		time.Sleep(time.Until(until))
 		if !s.Begin() {
-			t.Fatal("no probe")
+			t.Fatal("Begin() = false, want a probe")
 		}
 		conn, failure := s.Connect(t.Context(), nil)
 		if failure != nil {
 			t.Fatal(failure)
 		}
 		if _, failing := s.Failing(); failing || !s.Begin() {
-			t.Error("still suspended")
+			t.Error("the destination is still in backoff after a successful probe")
 		}
-		if !s.Back().Equal(time.Now()) { // what came since the last failure has waited, too
-			t.Errorf("well since %v, not since this connection", s.Back())
+		if !s.Back().Equal(time.Now()) { // mail accepted since the last failure has waited too
+			t.Errorf("Back() = %v, want the time of this connection", s.Back())
 		}
 		conn.Leave(t.Context())
 	})
 }
 
-// TestOneTooMany: a site that refuses one more connection while others work is
-// not suspended.
 func TestOneTooMany(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
@@ -304,27 +299,26 @@ func TestOneTooMany(t *testing.T) {
 		conn, _ := s.Connect(t.Context(), nil)
 		s.Begin()
 		if s.Refused(Failure{Kind: event.ErrorGreeting}) {
-			t.Error("suspended")
+			t.Error("Refused() = true while another connection works")
 		}
 		s.End()
 		if s.Begin() {
-			t.Error("more than it wants")
+			t.Error("Begin() = true above the lowered limit")
 		}
 		s.Worked()
 		if s.Begin() {
-			t.Error("too soon")
+			t.Error("the limit grew again immediately")
 		}
 		time.Sleep(time.Minute)
 		s.Worked()
 		if !s.Begin() {
-			t.Error("never again")
+			t.Error("the limit did not grow again after a minute")
 		}
 		conn.Leave(t.Context())
 	})
 }
 
-// A host that goes down refuses new connections while old ones are still open. When it is back, it gets as
-// many as before.
+// A host that goes down refuses new connections while old ones are still open.
 func TestOutageIsNoLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
@@ -340,7 +334,7 @@ func TestOutageIsNoLimit(t *testing.T) {
 			s.Worked()
 		}
 		if limit := s.Status().Limit; limit != 20 {
-			t.Errorf("%d connections", limit)
+			t.Errorf("connection limit = %d, want 20", limit)
 		}
 	})
 }
@@ -358,7 +352,7 @@ func TestGrowth(t *testing.T) {
 			n++
 		}
 		if n != want {
-			t.Errorf("named %t: %d connections", named, n)
+			t.Errorf("named %t: got %d connections, want %d", named, n, want)
 		}
 	}
 }
@@ -369,12 +363,11 @@ func TestSitesAreForgotten(t *testing.T) {
 		set.Site(route.Target{Key: fmt.Sprint(i)})
 	}
 	if len(set.sites) > maxSites {
-		t.Errorf("%d sites", len(set.sites))
+		t.Errorf("the Set has %d sites, want at most maxSites", len(set.sites))
 	}
 }
 
-// TestFamiliarSitesAreRemembered: that a site was reached is known while thousands of
-// others are tried, if it gets mail often, and not for ever.
+// It is evicted once it falls out of use.
 func TestFamiliarSitesAreRemembered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set := newSet(&network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}})
@@ -385,10 +378,10 @@ func TestFamiliarSitesAreRemembered(t *testing.T) {
 			}
 			s := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
 			if i > 1000 && !s.Reached() {
-				t.Fatalf("forgotten after %d others", i)
+				t.Fatalf("the destination was evicted after %d others", i)
 			}
 			if !s.Begin() {
-				t.Fatal("no connection")
+				t.Fatal("Begin() = false, want a connection")
 			}
 			conn, failure := s.Connect(t.Context(), nil)
 			if failure != nil {
@@ -403,7 +396,7 @@ func TestFamiliarSitesAreRemembered(t *testing.T) {
 			set.Site(route.Target{Key: fmt.Sprint("other", i)})
 		}
 		if set.sites["test"] != nil {
-			t.Error("remembered for ever")
+			t.Error("the destination was not evicted after an hour without use")
 		}
 	})
 }

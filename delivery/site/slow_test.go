@@ -7,11 +7,11 @@ func TestAConnectionThatCameAndWentCounts(t *testing.T) {
 	s.markConnected()
 	most := s.CountOpen()
 	if n := most(); n != 1 {
-		t.Errorf("alone: %d", n)
+		t.Errorf("count with one connection = %d, want 1", n)
 	}
 	s.markConnected()
 	s.open--
 	if n := most(); n != 2 {
-		t.Errorf("after another one: %d", n)
+		t.Errorf("count after another opened and closed = %d, want 2", n)
 	}
 }

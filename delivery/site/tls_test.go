@@ -27,7 +27,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// authority is a certificate for a name that is its own root.
+// authority returns a server configuration with a self-signed certificate for name, and a pool that trusts it.
 func authority(t *testing.T, name string) (*tls.Config, *x509.CertPool) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -37,8 +37,7 @@ func authority(t *testing.T, name string) (*tls.Config, *x509.CertPool) {
 	return certified(t, name, key, false)
 }
 
-// certified is a certificate for a name and a key, with a negative serial number if
-// that is wanted.
+// certified is like authority for a given key, optionally with a negative serial number.
 func certified(t *testing.T, name string, key crypto.Signer, negative bool) (*tls.Config, *x509.CertPool) {
 	t.Helper()
 	serial := []byte("serial")
@@ -50,7 +49,7 @@ func certified(t *testing.T, name string, key crypto.Signer, negative bool) (*tl
 	if err != nil {
 		t.Fatal(err)
 	}
-	if negative { // nobody looks at the signature of a root
+	if negative { // a root's signature is not verified
 		der = bytes.Replace(der, serial, []byte("\xf3erial"), 1)
 	}
 	cert, err := x509.ParseCertificate(der)
@@ -59,14 +58,12 @@ func certified(t *testing.T, name string, key crypto.Signer, negative bool) (*tl
 	}
 	pool := x509.NewCertPool()
 	pool.AddCert(cert)
-	// A ticket is written before the client has been heard out: a pipe in memory has no
-	// room for it.
+	// Session tickets are written while the client is still writing, which would deadlock net.Pipe.
 	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, SessionTicketsDisabled: true}, pool
 }
 
-// roomy is a connection that has room for what it sends, as a socket has. By a bare pipe
-// both sides write for ever where the client ends a handshake in the middle of what the
-// server says.
+// bufferedConn buffers writes, as a socket does. On a bare pipe both sides block forever if the client aborts
+// a handshake while the server is writing.
 type roomy struct {
 	net.Conn
 	out   chan []byte
@@ -79,7 +76,7 @@ func withRoom(c net.Conn) *roomy {
 	go func() {
 		defer func() { _ = c.Close() }()
 		for p := range r.out {
-			_, _ = c.Write(p) // fails at once when the other side has gone
+			_, _ = c.Write(p) // fails immediately once the other side has closed
 		}
 	}()
 	return r
@@ -91,13 +88,13 @@ func (r *roomy) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Close implements net.Conn: what was written still goes out.
+// Close implements net.Conn. Buffered data is still sent.
 func (r *roomy) Close() error {
 	r.close()
 	return nil
 }
 
-// secret is a server with TLS: from the first byte on, or by STARTTLS.
+// tlsServer returns a server with implicit TLS or STARTTLS.
 func secret(cfg *tls.Config, implicit bool) func(net.Conn) {
 	return func(c net.Conn) {
 		c = withRoom(c)
@@ -178,7 +175,7 @@ func TestTLSModes(t *testing.T) {
 			conn, failure := set.Site(target(c.mode, h)).Connect(t.Context(), nil)
 			if !c.works {
 				if failure == nil || failure.Kind != event.ErrorTLS {
-					t.Errorf("%+v", failure)
+					t.Errorf("Connect() failure = %+v, want ErrorTLS", failure)
 				}
 				return
 			}
@@ -187,7 +184,7 @@ func TestTLSModes(t *testing.T) {
 			}
 			defer conn.Leave(t.Context())
 			if got := conn.Peer().TLS; !strings.HasSuffix(got, " "+c.verified) && got != c.verified || (got == "") != (c.verified == "") {
-				t.Errorf("%q", got)
+				t.Errorf("Peer().TLS = %q, want verification %q", got, c.verified)
 			}
 		})
 	}

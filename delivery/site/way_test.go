@@ -25,7 +25,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// by is the site of a target that mail leaves for as the settings say.
+// siteWithEgress returns the Site for a target with the given egress settings.
 func by(t *testing.T, set *Set, s egress.Settings, x route.Target) *Site {
 	t.Helper()
 	set.SetTransports(map[string]Transport{"out": {SMTP: set.o.SMTP, Egress: &s}})
@@ -37,8 +37,6 @@ func by(t *testing.T, set *Set, s egress.Settings, x route.Target) *Site {
 	return set.Site(x)
 }
 
-// TestPreferredFamily: the other one is tried after all of the preferred one
-// have failed, and not beside them.
 func TestPreferredFamily(t *testing.T) {
 	for family, want := range map[egress.Family][]string{
 		egress.Family4:       {"192.0.2.1", "192.0.2.2"},
@@ -51,24 +49,24 @@ func TestPreferredFamily(t *testing.T) {
 			s := by(t, newSet(n), egress.Settings{Family: family},
 				target(route.TLSOff, host("a", "192.0.2.1", 0), host("a", "2001:db8::1", 0), host("a", "192.0.2.2", 0)))
 			if _, failure := s.Connect(t.Context(), nil); failure == nil || failure.Kind != event.ErrorConnectTimeout {
-				t.Errorf("%s: %+v", family, failure)
+				t.Errorf("family %s: Connect() failure = %+v, want a connect timeout", family, failure)
 			}
 			if !slices.Equal(n.dialled, want) {
-				t.Errorf("%s: dialled %v", family, n.dialled)
+				t.Errorf("family %s: dialed %v, want %v", family, n.dialled, want)
 			}
 			if strings.HasPrefix(string(family), "prefer") && n.at[len(n.at)-1].Sub(n.at[0]) < 30*time.Second {
-				t.Errorf("%s: the other family was tried after %v", family, n.at[len(n.at)-1].Sub(n.at[0]))
+				t.Errorf("family %s: the other family was tried after %v, want at least 30s", family, n.at[len(n.at)-1].Sub(n.at[0]))
 			}
 		})
 	}
 	n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
 	s := by(t, newSet(n), egress.Settings{Family: egress.Family6}, target(route.TLSOff, host("a", "192.0.2.1", 0)))
 	if _, failure := s.Connect(t.Context(), nil); failure == nil || failure.Reply.Enhanced != "4.3.5" || len(n.dialled) > 0 {
-		t.Errorf("%+v", failure)
+		t.Errorf("Connect() without a usable address = %+v, want 4.3.5 and no dial", failure)
 	}
 }
 
-// asks is a server that wants a login, and keeps what is said to it.
+// authServer returns a server that offers AUTH and sends each command that it receives to said.
 func asks(cfg *tls.Config, said chan<- string, answers ...string) func(net.Conn) {
 	return func(c net.Conn) {
 		defer func() { _ = c.Close() }()
@@ -109,8 +107,7 @@ func secretFile(t *testing.T, content string) string {
 	return path
 }
 
-// TestLogins: over verified TLS only, unless told; a login that fails is the
-// site's failure, with a clear text and without the password.
+// A failed login is a failure of the destination, and its text never contains the password.
 func TestLogins(t *testing.T) {
 	cfg, pool := authority(t, "them.example")
 	password := secretFile(t, "geheim\n")
@@ -119,9 +116,9 @@ func TestLogins(t *testing.T) {
 		over   egress.Trust
 		file   string
 		answer string
-		want   string // in the failure; "" where it works
+		want   string // expected in the failure text; "" for success
 		asked  bool
-		// optional is the login's; host is the name that the server is reached by, if not its own.
+		// optional sets Login.Optional. host overrides the name under which the server is reached.
 		optional bool
 		host     string
 	}{
@@ -155,25 +152,24 @@ func TestLogins(t *testing.T) {
 			conn, failure := s.Connect(t.Context(), nil)
 			if c.want == "" {
 				if failure != nil {
-					t.Fatalf("%+v", failure)
+					t.Fatalf("Connect() failed: %+v", failure)
 				}
 				conn.Leave(t.Context())
 			} else if failure == nil || failure.Kind != event.ErrorAuth || !strings.Contains(failure.Reply.Text, c.want) || strings.Contains(failure.Reply.Text, "geheim") {
-				t.Errorf("%+v", failure)
+				t.Errorf("Connect() failure = %+v, want ErrorAuth containing %q and no password", failure, c.want)
 			}
 			asked := false
 			for len(said) > 0 {
 				asked = strings.HasPrefix(<-said, "AUTH") || asked
 			}
 			if asked != c.asked {
-				t.Errorf("AUTH said: %v", asked)
+				t.Errorf("AUTH sent = %v, want %v", asked, c.asked)
 			}
 		})
 	}
 }
 
-// TestWaysAreSites: what leaves as another is another site, with limits and bad
-// experiences of its own, and says another name.
+// Each EHLO name gets its own destination, with separate backoff.
 func TestWaysAreSites(t *testing.T) {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
@@ -202,19 +198,19 @@ func TestWaysAreSites(t *testing.T) {
 			t.Fatal(failure)
 		}
 		if p := conn.Peer(); p.Messages != 7 || p.Recipients != 3 {
-			t.Errorf("%+v", p)
+			t.Errorf("Peer() = %+v, want 7 messages and 3 recipients", p)
 		}
 		if name == "" {
 			name = "us.example"
 		}
 		if got := <-said; got != "EHLO "+name {
-			t.Errorf("said %q as %q", got, name)
+			t.Errorf("sent %q, want EHLO with %q", got, name)
 		}
 		conn.Leave(t.Context())
 		<-said // QUIT
 	}
 	if len(sites) != 3 {
-		t.Errorf("%d sites", len(sites))
+		t.Errorf("got %d sites, want 3", len(sites))
 	}
 	for s := range sites {
 		c := connector{Site: s, target: s.target}
@@ -225,16 +221,15 @@ func TestWaysAreSites(t *testing.T) {
 	for s := range sites {
 		c := connector{Site: s, target: s.target}
 		if dead := set.health.isBackingOff(c.endpointOf(x.Hosts[0])); dead != strings.Contains(s.Key(), "one.example") {
-			t.Errorf("%q: dead %v", s.Key(), dead)
+			t.Errorf("site %q: backing off = %v, want true only for one.example", s.Key(), dead)
 		}
 	}
 	if _, err := set.Leaving(x, &policy.Facts{ClientName: "no name"}, "m1"); err == nil || !strings.Contains(err.Error(), "transport out: helo") {
-		t.Errorf("%v", err)
+		t.Errorf("Leaving() with an invalid EHLO name = %v, want an error naming the transport", err)
 	}
 }
 
-// TestClientCertificate: shown to whoever asks; what cannot be read keeps mail
-// from leaving, in the clear as well.
+// Unreadable certificate files block delivery.
 func TestClientCertificate(t *testing.T) {
 	server, _ := authority(t, "them.example")
 	client, clients := authority(t, "us.example")
@@ -263,7 +258,7 @@ func TestClientCertificate(t *testing.T) {
 		"roots gone":   {egress.TLS{CA: "/nonexistent"}, event.ErrorRouting, false},
 		"TLS 1.3 only": {egress.TLS{Cert: cert, Key: key, CA: root, Min: tls.VersionTLS13}, event.ErrorTLS, false},
 		"a cipher suite": {egress.TLS{Cert: cert, Key: key, CA: root, Ciphers: []uint16{tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256}},
-			event.ErrorTLS, false}, // the server's key is no RSA key
+			event.ErrorTLS, false}, // the server has no RSA key
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := server.Clone()
@@ -274,19 +269,18 @@ func TestClientCertificate(t *testing.T) {
 			conn, failure := s.Connect(t.Context(), nil)
 			if c.works {
 				if failure != nil {
-					t.Fatalf("%+v", failure)
+					t.Fatalf("Connect() failed: %+v", failure)
 				}
 				conn.Leave(t.Context())
 				return
 			}
 			if failure == nil || failure.Kind != c.kind {
-				t.Errorf("%+v", failure)
+				t.Errorf("Connect() failure = %+v, want kind %v", failure, c.kind)
 			}
 		})
 	}
 }
 
-// TestConnectFailures: refused is another thing than silent.
 func TestConnectFailures(t *testing.T) {
 	dial := func(context.Context, netip.AddrPort) (net.Conn, error) {
 		return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
@@ -294,11 +288,10 @@ func TestConnectFailures(t *testing.T) {
 	set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: dial})
 	_, failure := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0))).Connect(t.Context(), nil)
 	if failure == nil || failure.Kind != event.ErrorRefused {
-		t.Errorf("%+v", failure)
+		t.Errorf("Connect() failure = %+v, want ErrorRefused", failure)
 	}
 }
 
-// TestLoginPerHost: the password of a host that is away does not go to the next one.
 func TestLoginPerHost(t *testing.T) {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
@@ -316,7 +309,7 @@ func TestLoginPerHost(t *testing.T) {
 		to := target(route.TLSOff, host("first.example", "192.0.2.1", 0), host("second.example", "192.0.2.2", 1))
 		conn, failure := by(t, set, egress.Settings{Logins: []egress.Login{login}}, to).Connect(t.Context(), nil)
 		if failure != nil {
-			t.Fatalf("%+v", failure)
+			t.Fatalf("Connect() failed: %+v", failure)
 		}
 		conn.Leave(t.Context())
 		got := false
@@ -324,7 +317,7 @@ func TestLoginPerHost(t *testing.T) {
 			got = strings.HasPrefix(<-said, "AUTH") || got
 		}
 		if got != want {
-			t.Errorf("the login is for %s, and second.example gets it: %v", owner, got)
+			t.Errorf("login for %s: AUTH sent to second.example = %v, want %v", owner, got, want)
 		}
 	}
 }

@@ -23,12 +23,12 @@ import (
 	"quorumta/mail"
 )
 
-// host is a next hop in memory. It answers RCPT by the local-part: "no…" is not there, "later…"
-// may be, "silent" gets no answer, "MAIL" is a server that takes no reports.
+// host is an in-memory next hop. Its reply to RCPT depends on the local part: "no…" is rejected, "later…" is
+// deferred and "silent" gets no reply. At 192.0.2.9 it rejects the null sender.
 type host struct {
 	mu    sync.Mutex
 	away  bool
-	asked []string // recipients, by connection
+	asked []string // the addresses received in RCPT
 }
 
 func (h *host) dial(_ context.Context, addr netip.AddrPort) (net.Conn, error) {
@@ -78,7 +78,7 @@ func (h *host) serve(c net.Conn, strict bool) {
 	}
 }
 
-// seen are those who were asked about since the last time.
+// seen returns the addresses queried since the last call.
 func (h *host) seen() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -87,7 +87,7 @@ func (h *host) seen() []string {
 	return seen
 }
 
-// hops has routers that send corp.example to a host, an alias there too, and keep local.example.
+// hops returns a Hops whose routers send corp.example and an alias to h, and deliver local.example locally.
 func hops(t *testing.T, h *host) *Hops {
 	t.Helper()
 	at := func(expr string) *policy.Condition {
@@ -123,7 +123,6 @@ func facts(t *testing.T, rcpt string) *policy.Facts {
 	return &policy.Facts{Rcpt: a, Sender: a}
 }
 
-// TestHops: the next hop says who is there, and nobody else does where there is none.
 func TestHops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &host{}
@@ -147,22 +146,21 @@ func TestHops(t *testing.T) {
 		} {
 			takes, err := hops.Recipient(t.Context(), facts(t, test.rcpt))
 			if takes != test.takes || (err == nil) != (test.err == "") || err != nil && !strings.Contains(err.Error(), test.err) {
-				t.Errorf("%s: %v, %v; want %v, %s", test.rcpt, takes, err, test.takes, test.err)
+				t.Errorf("Recipient(%s) = %v, %v, want %v, %s", test.rcpt, takes, err, test.takes, test.err)
 			}
 			if asked := h.seen(); !slices.Equal(asked, test.asked) {
-				t.Errorf("%s: asked about %q, want %q", test.rcpt, asked, test.asked)
+				t.Errorf("%s: callouts = %q, want %q", test.rcpt, asked, test.asked)
 			}
 		}
-		time.Sleep(time.Hour) // somebody new has come
+		time.Sleep(time.Hour) // the negative result expires
 		_, _ = hops.Recipient(t.Context(), facts(t, "nobody@corp.example"))
 		_, _ = hops.Recipient(t.Context(), facts(t, "ann@corp.example"))
 		if asked := h.seen(); !slices.Equal(asked, []string{"nobody@corp.example"}) {
-			t.Errorf("an hour later: asked about %q", asked)
+			t.Errorf("callouts an hour later = %q, want only the rejected address", asked)
 		}
 	})
 }
 
-// TestHopsAway: a host that does not answer costs one wait, and is an error, not a no.
 func TestHopsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &host{}
@@ -173,49 +171,48 @@ func TestHopsAway(t *testing.T) {
 			began := time.Now()
 			takes, err := hops.Recipient(ctx, facts(t, rcpt))
 			if takes == (err != nil) {
-				t.Errorf("%s: %v, %v", rcpt, takes, err)
+				t.Errorf("Recipient(%s) = %v, %v, want true or an error", rcpt, takes, err)
 			}
 			return time.Since(began), err
 		}
 		if took, err := ask("silent@corp.example"); err == nil || took != 10*time.Second {
-			t.Errorf("silent: %v after %v", err, took)
+			t.Errorf("silent host: got %v after %v, want an error after 10 s", err, took)
 		}
 		if took, err := ask("ann@corp.example"); err == nil || took != 0 {
-			t.Errorf("at once: %v after %v", err, took)
+			t.Errorf("during backoff: got %v after %v, want an immediate error", err, took)
 		}
 		time.Sleep(time.Minute)
 		h.away = true
 		if _, err := ask("ann@corp.example"); err == nil || !strings.Contains(err.Error(), "no way there") {
-			t.Errorf("away: %v", err)
+			t.Errorf("unreachable host: got %v, want the dial error", err)
 		}
 		time.Sleep(10 * time.Minute)
 		h.away = false
 		if _, err := ask("ann@corp.example"); err != nil {
-			t.Errorf("back: %v", err)
+			t.Errorf("after recovery: got %v, want no error", err)
 		}
 	})
 }
 
-// TestHopsOfSenders: reports to a sender go by our routers, or to its domain's exchangers.
 func TestHopsOfSenders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &host{}
 		hops := hops(t, h)
 		for sender, want := range map[string]bool{"ann@corp.example": true, "nobody@corp.example": false, "eve@far.example": true, "nobody@far.example": false} {
 			if takes, err := hops.Sender(t.Context(), facts(t, sender)); takes != want || err != nil {
-				t.Errorf("%s: %v, %v", sender, takes, err)
+				t.Errorf("Sender(%s) = %v, %v, want %v", sender, takes, err, want)
 			}
 		}
 		if asked := h.seen(); len(asked) != 4 {
-			t.Errorf("asked about %q", asked)
+			t.Errorf("callouts = %q, want 4", asked)
 		}
 		if takes, err := hops.Sender(t.Context(), &policy.Facts{}); !takes || err != nil || len(h.seen()) > 0 {
-			t.Errorf("the null sender: %v, %v", takes, err)
+			t.Errorf("Sender() of the null sender = %v, %v, want true without a callout", takes, err)
 		}
 	})
 }
 
-// notes is what nodes tell each other.
+// notes implements Memory.
 type notes map[string]time.Time
 
 func (n notes) Noted(_ context.Context, name string, keep time.Duration) bool {
@@ -225,7 +222,6 @@ func (n notes) Noted(_ context.Context, name string, keep time.Duration) bool {
 
 func (n notes) Note(_ context.Context, name string, _ time.Duration) { n[name] = time.Now() }
 
-// TestHopsAreAskedOnce: what one node has heard the others know.
 func TestHopsAreAskedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &host{}
@@ -235,30 +231,28 @@ func TestHopsAreAskedOnce(t *testing.T) {
 		for _, hops := range []*Hops{one, other} {
 			for rcpt, want := range map[string]bool{"ann@corp.example": true, "nobody@corp.example": false} {
 				if takes, err := hops.Recipient(t.Context(), facts(t, rcpt)); takes != want || err != nil {
-					t.Errorf("%s: %v, %v", rcpt, takes, err)
+					t.Errorf("Recipient(%s) = %v, %v, want %v", rcpt, takes, err, want)
 				}
 			}
 		}
 		if asked := h.seen(); len(asked) != 2 {
-			t.Errorf("asked about %q", asked)
+			t.Errorf("callouts = %q, want 2", asked)
 		}
 	})
 }
 
-// TestHopsForget: what is remembered is bounded.
 func TestHopsForget(t *testing.T) {
 	h := NewHops(HopsOptions{})
 	for i := range maxCacheEntries + 10 {
 		h.storeResult(string(rune(i%0xd000))+string(rune(i/0xd000)), true)
 	}
 	if len(h.cache) > maxCacheEntries || len(h.cache) < maxCacheEntries*8/10 {
-		t.Errorf("%d are remembered", len(h.cache))
+		t.Errorf("cache has %d entries, want 80%% to 100%% of maxCacheEntries", len(h.cache))
 	}
 }
 
-// TestSocket: an LMTP server at a socket is asked where its transport says so.
 func TestSocket(t *testing.T) {
-	folder, err := os.MkdirTemp("", "lmtp") // the path of a socket is short
+	folder, err := os.MkdirTemp("", "lmtp") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -279,7 +273,7 @@ func TestSocket(t *testing.T) {
 		h.o.Sites.SetTransports(map[string]site.Transport{"mailboxes": {Local: server, Verifies: verifies}})
 		for local, want := range map[string]bool{"ann": true, "nobody": !verifies} {
 			if got, err := h.Recipient(t.Context(), &policy.Facts{Rcpt: mail.Address{Local: local, Domain: "local.example"}}); got != want || err != nil {
-				t.Errorf("verifies %v, %s: %v, %v", verifies, local, got, err)
+				t.Errorf("Verifies %v: Recipient(%s) = %v, %v, want %v", verifies, local, got, err, want)
 			}
 		}
 	}

@@ -31,7 +31,6 @@ func compile(t *testing.T, expr string) (*policy.Condition, *policy.Text) {
 	return nil, text
 }
 
-// TestRefusal: the routers say who is not there, as they would when the message has come.
 func TestRefusal(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "aliases")
 	text := "ann: anna@corp.example\nanna: ann.a@corp.example\nann.a: :fail: Ann has left\n" +
@@ -61,7 +60,7 @@ func TestRefusal(t *testing.T) {
 	for address, want := range map[string]string{
 		"bob@corp.example": "", "rob@corp.example": "", "team@corp.example": "", "dev@corp.example": "", "null@corp.example": "", "crowd@corp.example": "",
 		"nobody@corp.example": "550 5.1.2", "ann@corp.example": "550", "x@elsewhere.example": "550 5.1.2",
-		"x@later.example":  "", // the header will tell
+		"x@later.example":  "", // depends on the header
 		"x@broken.example": "error",
 	} {
 		rcpt, err := mail.ParseAddress(address)
@@ -74,14 +73,14 @@ func TestRefusal(t *testing.T) {
 			reply = "error"
 		}
 		if !strings.HasPrefix(reply, want) || want == "" && reply != "" || facts.Rcpt != rcpt || facts.Header != nil {
-			t.Errorf("%s: %q, %v; want %q", address, reply, err, want)
+			t.Errorf("Refusal(%s) = %q, %v, want %q", address, reply, err, want)
 		}
 	}
 	rcpt := mail.Address{Local: "round", Domain: "corp.example"}
 	if reply, err := Refusal(t.Context(), table, &policy.Facts{Rcpt: rcpt}); err == nil && strings.HasPrefix(reply, "5") {
-		t.Errorf("a loop of aliases is the administrator's fault: %q", reply)
+		t.Errorf("Refusal() for an alias loop = %q, want no permanent rejection", reply)
 	}
 	if _, err := Refusal(t.Context(), nil, &policy.Facts{}); err == nil {
-		t.Error("no routers know everybody")
+		t.Error("Refusal() without routers succeeded, want an error")
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"quorumta/mail"
 )
 
-// door is a transport that may be shut.
+// door is a transport whose Open fails while shut is set.
 type door struct{ shut bool }
 
 func (d *door) Open(context.Context) (transport.Conn, error) {
@@ -24,9 +24,8 @@ func (d *door) Open(context.Context) (transport.Conn, error) {
 	return nil, nil
 }
 
-// New mail takes turns with what waited, though one sender has written all of it, and also where the
-// site has no room for more: with what came before a host was last found away, with what came after
-// that, and with what is due again though the host was never away.
+// This holds for a single sender and for a full queue, whether the backlog arrived before or after the last
+// failed probe, or was deferred without an outage.
 func TestNewMailTakesTurnsWithABacklog(t *testing.T) {
 	for _, many := range []int{50, 1000} {
 		for _, backlog := range []string{"before the last look", "since the last look", "put off"} {
@@ -82,10 +81,10 @@ func testBacklog(t *testing.T, many int, backlog string) {
 		first += string(l.Next(l.lanes["away"], 0).ID) + " "
 	}
 	want := "new0 new1 new2 new3 new4 new5 new6 old0 new7 new8 new9 old1 "
-	if backlog == "since the last look" { // it may have come after the host's return
+	if backlog == "since the last look" { // it may have arrived after the host recovered
 		want = "new0 old0 new1 old1 new2 old2 new3 old3 new4 old4 new5 old5 "
 	}
 	if first != want {
-		t.Errorf("%s", first)
+		t.Errorf("order = %s, want %s", first, want)
 	}
 }

@@ -6,29 +6,28 @@ import (
 	"time"
 )
 
-// A worker does not wait for the next job while one that was taken ahead is ready, whether that
-// became so before or after it looked.
+// The job may become ready before or during the wait.
 func TestWhatIsReadyIsNotWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLanes(100)
 		j, start := l.put("a", "site")
 		if !start || l.Next(j.Lane, 0) != j {
-			t.Fatal("no worker has the job")
+			t.Fatal("Next() did not return the queued job")
 		}
 		l.Done(j, time.Time{})
 		began := time.Now()
 		if l.NextUnless(j.Lane, time.Minute, func() bool { return true }) != nil {
-			t.Error("a job from nowhere")
+			t.Error("NextUnless() returned a job from an empty queue")
 		}
 		go func() {
 			time.Sleep(time.Second)
 			l.Wake(j.Lane)
 		}()
 		if l.Next(j.Lane, time.Minute) != nil {
-			t.Error("a job from nowhere")
+			t.Error("Next() returned a job from an empty queue")
 		}
 		if took := time.Since(began); took != time.Second {
-			t.Errorf("it has waited for %v", took)
+			t.Errorf("waited %v, want 1s until Wake", took)
 		}
 	})
 }

@@ -13,8 +13,7 @@ import (
 	"quorumta/mail"
 )
 
-// A worker with nothing to send keeps its connection for a while, unless others wait
-// for its right: after an outage of very many sites each has a message or two.
+// After a wide outage, many destinations have only a message or two each.
 func TestIdleGiveWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLanes(10_000)
@@ -25,45 +24,44 @@ func TestIdleGiveWay(t *testing.T) {
 			}
 		}
 		if len(begun) != 407 || l.Load().Waiting != 600 {
-			t.Fatalf("%d workers, %+v", len(begun), l.Load())
+			t.Fatalf("started %d workers with load %+v, want 407 and 600 waiting", len(begun), l.Load())
 		}
 		idle := func(lane *Lane) time.Duration {
 			j := l.Next(lane, 0)
 			if j == nil {
-				t.Fatal("no job")
+				t.Fatal("Next() = nil, want a job")
 			}
 			l.Done(j, time.Time{})
 			since := time.Now()
 			if l.Next(lane, 2*time.Second) != nil {
-				t.Error("a job from nowhere")
+				t.Error("Next() returned a job from an empty queue")
 			}
 			lane.Site.End()
 			l.Ended(lane)
 			return time.Since(since)
 		}
 		if kept := idle(begun[0]); kept != 0 {
-			t.Errorf("200 sites wait, and an idle connection is kept for %v", kept)
+			t.Errorf("an idle connection was kept for %v while other destinations wait, want 0", kept)
 		}
-		begun = append(begun, l.Starts()...) // those that waited have their turn
+		begun = append(begun, l.Starts()...) // a waiting destination gets the free connection
 		if len(begun) != 408 {
-			t.Errorf("%d had their turn", len(begun)-407)
+			t.Errorf("%d waiting destinations started, want 1", len(begun)-407)
 		}
 		for _, lane := range begun[1:100] {
 			idle(lane)
 		}
 		if kept := idle(begun[100]); kept != 2*time.Second {
-			t.Errorf("there is room, and an idle connection is kept for %v", kept)
+			t.Errorf("an idle connection was kept for %v with free capacity, want 2s", kept)
 		}
 	})
 }
 
-// open is a transport that is always there.
+// open is a transport whose Open always succeeds.
 type open struct{}
 
 func (open) Open(context.Context) (transport.Conn, error) { return nil, nil }
 
-// TestSilentSitesLeaveRoom: ten thousand sites that nobody has reached yet, as after a
-// start without a network, do not keep mail waiting for those that were reached.
+// After a start without a network, thousands of untried destinations must not block known good ones.
 func TestSilentSitesLeaveRoom(t *testing.T) {
 	l := newLanes(100_000)
 	l.sites.SetTransports(map[string]site.Transport{"here": {Local: open{}}})
@@ -79,7 +77,7 @@ func TestSilentSitesLeaveRoom(t *testing.T) {
 	}
 	silent += len(l.Starts())
 	if silent != 407 {
-		t.Errorf("%d connections to silent sites", silent)
+		t.Errorf("got %d connections to unreached destinations, want 407", silent)
 	}
 	add := func(id string) bool {
 		k := Key{l.o, mail.MessageID(id)}
@@ -88,7 +86,7 @@ func TestSilentSitesLeaveRoom(t *testing.T) {
 	}
 	for i := range 5 {
 		if !add(fmt.Sprint("fresh", i)) {
-			t.Errorf("message %d to a site that is well has to wait", i)
+			t.Errorf("message %d to a healthy destination got no connection", i)
 		}
 	}
 }

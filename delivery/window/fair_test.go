@@ -11,7 +11,7 @@ func TestAShardTakenOverNeedsNotWaitForOurOwn(t *testing.T) {
 	f.push(&Job{Key: Key{Office: taken}, Sender: "a@example"})
 	f.pop()
 	if j := f.pop(); j.Office != taken {
-		t.Error("the mail of the shard taken over waits behind all of our own")
+		t.Error("the second shard's mail waits behind the whole backlog of the first")
 	}
 }
 
@@ -23,6 +23,6 @@ func TestOneMessageNeedsNotWaitForAList(t *testing.T) {
 	f.push(&Job{Key: Key{ID: "one"}, Sender: "a@example"})
 	f.pop()
 	if j := f.pop(); j.ID != "one" {
-		t.Error("a message to one waits behind those of the same sender's list")
+		t.Error("a single message waits behind the same sender's mailing")
 	}
 }

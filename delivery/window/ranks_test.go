@@ -8,7 +8,6 @@ import (
 	"quorumta/mail"
 )
 
-// What is urgent goes first, and what is not is not forgotten.
 func TestRanks(t *testing.T) {
 	var r priorityQueue
 	add := func(p mail.Priority, n int) {
@@ -19,7 +18,7 @@ func TestRanks(t *testing.T) {
 	add(-4, 100)
 	add(0, 100)
 	if j := r.pop(); j.Priority != 0 {
-		t.Errorf("the first has priority %d", j.Priority)
+		t.Errorf("first job has priority %d, want 0", j.Priority)
 	}
 	add(9, 100)
 	served := map[mail.Priority]int{}
@@ -27,21 +26,21 @@ func TestRanks(t *testing.T) {
 		served[r.pop().Priority]++
 	}
 	if served[9] != 70 || served[0] != 5 || served[-4] != 5 {
-		t.Errorf("of 80: %v", served)
+		t.Errorf("80 jobs by priority = %v, want 70 of 9, 5 of 0 and 5 of -4", served)
 	}
 	left := r.len()
 	r.pushFront(r.pop())
 	r.filter(func(j *Job) bool { return j.Priority != 0 })
 	if r.len() != left-94 {
-		t.Errorf("%d left of %d", r.len(), left)
+		t.Errorf("filter() left %d of %d, want 94 removed", r.len(), left)
 	}
 	if old := r.takeOlderThan(time.Now(), 40); len(old) != 40 || r.len() != left-94-40 {
-		t.Errorf("%d taken, %d left", len(old), r.len())
+		t.Errorf("takeOlderThan() took %d and left %d, want 40 taken", len(old), r.len())
 	}
 	for r.pop() != nil {
 	}
 	if r.len() != 0 || len(r.list) != 0 {
-		t.Errorf("%+v", r)
+		t.Errorf("queue after draining = %+v, want it empty", r)
 	}
 }
 
@@ -50,18 +49,17 @@ func TestEvict(t *testing.T) {
 	r.push(&Job{Priority: 0})
 	r.push(&Job{Priority: -3})
 	if j := r.evict(&Job{Priority: -3}); j != nil {
-		t.Errorf("one of priority %d made room for an equal", j.Priority)
+		t.Errorf("evict() removed a job of equal priority %d", j.Priority)
 	}
 	if j := r.evict(&Job{}); j == nil || j.Priority != -3 || r.len() != 1 {
-		t.Errorf("%+v, %d left", j, r.len())
+		t.Errorf("evict() = %+v with %d left, want the job of priority -3 and 1 left", j, r.len())
 	}
 	if j := r.evict(&Job{}); j != nil {
-		t.Error("an equal made room")
+		t.Error("evict() removed a job of equal priority")
 	}
 }
 
-// Where no more fits, what is urgent takes the place of what is not, which the
-// index has still.
+// The displaced message stays in the due index.
 func TestUrgentMailHasRoom(t *testing.T) {
 	l := newLanes(400)
 	for i := range 1000 {
@@ -70,16 +68,16 @@ func TestUrgentMailHasRoom(t *testing.T) {
 	before := l.Load().Jobs
 	k := Key{l.o, "urgent"}
 	if !l.Admit(k) {
-		t.Fatal("not admitted")
+		t.Fatal("Admit() rejected the urgent message")
 	}
 	l.Add(&Job{Key: k, Recipients: []uint32{0}, Priority: 5}, l.site("dead"))
 	l.Routed(k)
 	if got := l.Load().Jobs; got != before {
-		t.Errorf("%d jobs, before %d", got, before)
+		t.Errorf("got %d jobs, want %d as before", got, before)
 	}
 	lane := l.lanes["dead"]
 	if j := l.Next(lane, 0); j == nil || j.Key != k {
-		t.Errorf("%+v is next", j)
+		t.Errorf("Next() = %+v, want the urgent message", j)
 	}
 	known := 0
 	for i := range 1000 {
@@ -88,6 +86,6 @@ func TestUrgentMailHasRoom(t *testing.T) {
 		}
 	}
 	if known != before-1 {
-		t.Errorf("%d of the others are known, %d were", known, before)
+		t.Errorf("%d other messages remain of %d, want exactly one displaced", known, before)
 	}
 }

@@ -22,20 +22,20 @@ func TestFair(t *testing.T) {
 	f.push(&Job{Sender: "one", Key: Key{ID: "o"}})
 	first := []mail.MessageID{f.pop().ID, f.pop().ID, f.pop().ID}
 	if !slices.Equal(first, []mail.MessageID{"m0", "o", "m1"}) {
-		t.Errorf("%v", first)
+		t.Errorf("first jobs = %v, want m0, o, m1", first)
 	}
 	f.pushFront(&Job{Sender: "mailing", Key: Key{ID: "again"}})
 	if j := f.pop(); j.ID != "again" {
-		t.Errorf("put back and not first: %v", j.ID)
+		t.Errorf("pop() after pushFront = %v, want again", j.ID)
 	}
 	f.filter(func(j *Job) bool { return j.ID != "m2" })
 	if f.len() != 997 || f.pop().ID != "m3" {
-		t.Errorf("%d left", f.len())
+		t.Errorf("got %d jobs after filter and pop, want 996 and m3 popped", f.len())
 	}
 	for f.pop() != nil {
 	}
 	if f.len() != 0 || len(f.senders) != 0 || len(f.turns) != 0 {
-		t.Errorf("%+v", f)
+		t.Errorf("queue after draining = %+v, want it empty", f)
 	}
 }
 
@@ -46,14 +46,14 @@ func TestWaitingSince(t *testing.T) {
 		f.push(&Job{Sender: fmt.Sprint(i % 3), since: start.Add(time.Duration(i) * time.Second)})
 	}
 	if old := f.takeOlderThan(start.Add(5*time.Second), 3); len(old) != 3 || f.len() != 7 {
-		t.Errorf("%d taken, %d left", len(old), f.len())
+		t.Errorf("took %d and left %d, want 3 and 7", len(old), f.len())
 	}
 	if old := f.takeOlderThan(start.Add(5*time.Second), 9); len(old) != 2 || f.len() != 5 {
-		t.Errorf("%d taken, %d left", len(old), f.len())
+		t.Errorf("took %d and left %d, want 2 and 5", len(old), f.len())
 	}
 }
 
-// lanes is a window with sites that nobody connects to.
+// lanes is a Window with destinations that are never connected to.
 type lanes struct {
 	*Window
 	o     Office
@@ -94,16 +94,16 @@ func TestWindowShare(t *testing.T) {
 		}
 	}
 	if got := l.Load(); started != 5 || got.Jobs != 100+0 && got.Jobs != 105 {
-		t.Errorf("started %d, holds %+v", started, got)
+		t.Errorf("started %d workers with load %+v, want 5 workers and 100 or 105 jobs", started, got)
 	}
 	if j, start := l.put("b", "alive"); j == nil || !start {
-		t.Error("a full site keeps another waiting")
+		t.Error("a full destination blocks another one")
 	}
 	if j, _ := l.put("b", "alive"); j != nil {
 		t.Error("a known message is admitted twice")
 	}
 	if asked, _ := l.Sweeps(); asked != 0 {
-		t.Error("hungry while the lane is full")
+		t.Error("a sweep was requested while the lane is full")
 	}
 	_, next := l.Sweeps()
 	lane := l.lanes["dead"]
@@ -111,16 +111,15 @@ func TestWindowShare(t *testing.T) {
 		l.Done(l.Next(lane, 0), time.Time{})
 	}
 	if asked, _ := l.Sweeps(); asked != 1 {
-		t.Errorf("%d sweeps are asked for when the lane has run dry, want one", asked)
+		t.Errorf("got %d sweep requests after the lane drained, want 1", asked)
 	}
 	select {
 	case <-next:
 	default:
-		t.Error("nobody is told that the lane has run dry")
+		t.Error("the Sweeps channel was not closed when the lane drained")
 	}
 }
 
-// TestWindowInLittleMemory: fewer workers begin while memory is short.
 func TestWindowInLittleMemory(t *testing.T) {
 	l := newLanes(100_000)
 	l.limits.Connections, l.limits.Pressed = 16, func() bool { return true }
@@ -131,11 +130,11 @@ func TestWindowInLittleMemory(t *testing.T) {
 		}
 	}
 	if started != 2 || l.Load().Waiting != 20 {
-		t.Errorf("%d workers, %+v", started, l.Load())
+		t.Errorf("started %d workers with load %+v, want 2 and 20 waiting", started, l.Load())
 	}
 	l.limits.Pressed = func() bool { return false }
 	if n := len(l.Starts()); n != 11 {
-		t.Errorf("%d more workers begin when there is memory again, want 11", n)
+		t.Errorf("started %d more workers after the pressure ended, want 11", n)
 	}
 }
 
@@ -144,56 +143,53 @@ func TestWindowHandsToIdle(t *testing.T) {
 		l := newLanes(100_000)
 		j, _ := l.put("1", "x")
 		if l.Next(j.Lane, 0) != j {
-			t.Fatal("not the job")
+			t.Fatal("Next() did not return the queued job")
 		}
 		got := make(chan *Job, 1)
 		go func() { got <- l.Next(j.Lane, time.Second) }()
 		synctest.Wait()
 		second, start := l.put("2", "x")
 		if start || <-got != second {
-			t.Error("the idle worker was passed over")
+			t.Error("the new job did not go to the idle worker")
 		}
 		began := time.Now()
 		if l.Next(j.Lane, time.Second) != nil || time.Since(began) != time.Second {
-			t.Error("an idle worker ends after its time")
+			t.Error("Next() did not return nil after exactly its timeout")
 		}
 		go func() { got <- l.Next(j.Lane, time.Hour) }()
 		synctest.Wait()
 		l.Close()
 		if <-got != nil {
-			t.Error("an idle worker ends when the window closes")
+			t.Error("Next() returned a job after Close, want nil")
 		}
 	})
 }
 
-// TestWindowForgets: an office that ends takes what waits of it along, and what
-// another office has of the same message is another thing.
+// A later term can admit the same message again.
 func TestWindowForgets(t *testing.T) {
 	l := newLanes(100_000)
 	j, _ := l.put("1", "x")
 	l.put("2", "x")
 	if l.Next(j.Lane, 0) == nil {
-		t.Fatal("no job")
+		t.Fatal("Next() = nil, want a job")
 	}
 	old := l.o
 	l.Leave(old)
 	if got := l.Load(); got.Jobs != 0 || got.Waiting != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("Load() after Leave = %+v, want no jobs", got)
 	}
 	l.Requeue(j)
 	l.Done(j, time.Now())
 	if got := l.Load(); got.Waiting != 0 || len(l.alarms) != 0 {
-		t.Errorf("a job of an office that is gone comes back: %+v", got)
+		t.Errorf("a job of an ended term was queued again: %+v", got)
 	}
 	l.o = Office{1, 2}
 	l.Enter(l.o)
 	if again, _ := l.put("1", "x"); again == nil {
-		t.Error("the next office does not find it")
+		t.Error("the next term cannot admit the message")
 	}
 }
 
-// TestWindowAlarms: recipients that are due again are found while others of
-// the message still wait.
 func TestWindowAlarms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLanes(100_000)
@@ -206,23 +202,23 @@ func TestWindowAlarms(t *testing.T) {
 		l.Routed(k)
 		l.Done(a, time.Now().Add(time.Minute))
 		if len(l.Rung()) != 0 {
-			t.Error("too early")
+			t.Error("Rung() returned the message before it was due")
 		}
 		time.Sleep(time.Minute)
 		if got := l.Rung(); !slices.Equal(got, []Key{k}) {
-			t.Errorf("%v", got)
+			t.Errorf("Rung() = %v, want the message", got)
 		}
 		busy, ok := l.Readmit(k)
 		if !ok || !slices.Equal(busy, []uint32{1, 2}) {
-			t.Errorf("%v %v", busy, ok)
+			t.Errorf("Readmit() = %v, %v, want recipients 1 and 2 busy", busy, ok)
 		}
 		if _, ok := l.Readmit(k); ok {
-			t.Error("routed twice at once")
+			t.Error("Readmit() succeeded while the message is being routed")
 		}
 		l.Routed(k)
 		l.Done(b, time.Time{})
 		if len(l.entries) != 0 || len(l.alarms) != 0 {
-			t.Error("the last job leaves something behind")
+			t.Error("entries or alarms remain after the last job")
 		}
 	})
 }
@@ -236,17 +232,16 @@ func TestWindowImpatient(t *testing.T) {
 		s := l.site("x")
 		time.Sleep(16 * time.Minute)
 		if len(l.Impatient(100)) != 0 {
-			t.Error("a site that is only slow")
+			t.Error("Impatient() returned jobs of a destination that is only slow")
 		}
 		s.Refused(site.Failure{Host: "x"})
 		if got := l.Impatient(6); len(got) != 6 || l.Load().Waiting != 2 {
-			t.Errorf("%d, %+v", len(got), l.Load())
+			t.Errorf("Impatient(6) returned %d jobs with load %+v, want 6 and 2 waiting", len(got), l.Load())
 		}
 	})
 }
 
-// A mailing whose deadline comes leaves its site's lane as a whole, while nobody else has
-// to wait for long, and what others have there stays.
+// Other jobs in the lane stay.
 func TestAMailingIsOverdue(t *testing.T) {
 	l := newLanes(100_000)
 	s := l.site("slow")
@@ -263,14 +258,14 @@ func TestAMailingIsOverdue(t *testing.T) {
 	}
 	began := time.Now()
 	if keys, load := l.Rung(), l.Load(); len(keys) != many || load.Jobs != 1 || load.Waiting != 1 {
-		t.Errorf("%d are to be routed once more, left is %+v", len(keys), load)
+		t.Errorf("Rung() returned %d keys with load %+v, want the whole mailing and 1 job left", len(keys), load)
 	}
-	if took := time.Since(began); took > 10*time.Second { // it takes hundredths of one
-		t.Errorf("it took %v", took)
+	if took := time.Since(began); took > 10*time.Second { // normally takes hundredths of a second
+		t.Errorf("Rung() took %v, want at most 10s", took)
 	}
 }
 
-// toldPermit is a permit that notes what it is told.
+// toldPermit is a Permit that counts reports that no mail is waiting.
 type toldPermit struct{ sated int }
 
 func (*toldPermit) Connection(int, int) bool      { return false }
@@ -282,8 +277,6 @@ func (a *toldPermit) Ended(_ int, sated bool) {
 	}
 }
 
-// TestLeavingSates: a site for which a node has no mail any more leaves its part
-// to the others; one for which another office has some does not.
 func TestLeavingSates(t *testing.T) {
 	l := newLanes(400)
 	told := &toldPermit{}
@@ -295,27 +288,23 @@ func TestLeavingSates(t *testing.T) {
 	l.o = second
 	l.put("b", "one")
 	if l.Leave(first); told.sated != 0 {
-		t.Error("a site counts as sated for which mail waits")
+		t.Error("the permit was released while another shard has mail")
 	}
 	if l.Leave(second); told.sated != 1 {
-		t.Errorf("told %d times that nothing waits", told.sated)
+		t.Errorf("the permit was released %d times, want 1", told.sated)
 	}
 }
 
-// TestSitesWithMuchLeaveRoom: the backlogs of some sites do not take every connection
-// that there is, or mail for all others would wait until one of them has drained.
 func TestSitesWithMuchLeaveRoom(t *testing.T) {
 	l := newLanes(100_000)
 	for i := range 100 * 100 {
 		l.put(fmt.Sprint("m", i), fmt.Sprint("back", i%100))
 	}
 	if _, start := l.put("new", "other"); !start {
-		t.Errorf("new mail for a site that nobody works for gets no connection: %+v", l.Load())
+		t.Errorf("new mail for an idle destination got no connection: %+v", l.Load())
 	}
 }
 
-// TestFailingSitesLeaveRoom: however many sites are back from an outage at once, those
-// that were well all the time get a connection.
 func TestFailingSitesLeaveRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLanes(10_000)
@@ -327,13 +316,13 @@ func TestFailingSitesLeaveRoom(t *testing.T) {
 			time.Sleep(time.Millisecond)
 			l.put(name, name)
 		}
-		time.Sleep(10 * time.Second) // they may be tried again
+		time.Sleep(10 * time.Second) // their backoff ends
 		started = len(l.Starts())
 		if started == 0 || started >= 500 {
-			t.Errorf("%d of 500 connections went to failing sites", started)
+			t.Errorf("%d of 500 connections went to failing destinations, want some but not all", started)
 		}
 		if _, start := l.put("well", "well"); !start {
-			t.Error("a site that is well has to wait")
+			t.Error("a healthy destination got no connection")
 		}
 	})
 }

@@ -24,8 +24,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// PROTOCOL 32: where the log is near, a connection claims two messages ahead of what is on
-// record.
+// This is the limit of PROTOCOL 32 at low commit latency.
 func TestAConnectionClaimsTwoAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler)})
@@ -50,12 +49,12 @@ func TestAConnectionClaimsTwoAhead(t *testing.T) {
 		}
 		for n, free := range []bool{true, true, false} {
 			if err := begin(); errors.Is(err, context.DeadlineExceeded) == free {
-				t.Errorf("claim %d: %v", n+1, err)
+				t.Errorf("claim %d = %v, want blocking: %v", n+1, err, !free)
 			}
 		}
-		w.unrecorded.Release(maxUnrecorded / 2) // an outcome is on record
+		w.unrecorded.Release(maxUnrecorded / 2) // one outcome is committed
 		if err := begin(); errors.Is(err, context.DeadlineExceeded) {
-			t.Error(err)
+			t.Errorf("claim() after an outcome was committed = %v, want no blocking", err)
 		}
 		cancel()
 		running.Wait()
@@ -65,13 +64,12 @@ func TestAConnectionClaimsTwoAhead(t *testing.T) {
 	})
 }
 
-// What is claimed ahead follows what claims keep waiting, and is bounded.
 func TestALineIsAsLongAsItHasToBe(t *testing.T) {
 	var all prefetchQueues
 	lane := &window.Lane{}
 	x := all.join(lane)
 	if all.join(lane) != x {
-		t.Fatal("workers of one lane have two lines")
+		t.Fatal("two workers of one lane got different prefetch queues")
 	}
 	begin := func() (n int) {
 		for x.reserve() {
@@ -80,14 +78,14 @@ func TestALineIsAsLongAsItHasToBe(t *testing.T) {
 		return n
 	}
 	if n := begin(); n != 0 {
-		t.Errorf("%d are claimed ahead where nothing has waited", n)
+		t.Errorf("reserved %d slots before any wait, want 0", n)
 	}
 	for range 100 {
 		x.adjustDepth(true, true)
 	}
 	n := begin()
 	if n != 2*maxAhead {
-		t.Errorf("%d are claimed ahead for two connections", n)
+		t.Errorf("reserved %d slots for two connections, want 2*maxAhead", n)
 	}
 	job := &window.Job{}
 	x.add(task{job: job})
@@ -95,37 +93,36 @@ func TestALineIsAsLongAsItHasToBe(t *testing.T) {
 		x.add(task{})
 	}
 	if n := begin(); n != 2*maxAhead-1 {
-		t.Errorf("%d come beside one that is there", n)
+		t.Errorf("reserved %d slots with one task queued, want 2*maxAhead-1", n)
 	}
 	if left := all.leave(lane); left != nil {
-		t.Error("what another worker will take is put back")
+		t.Error("leave() returned tasks although another worker remains")
 	}
 	if left := all.leave(lane); len(left) != 1 || left[0].job != job {
-		t.Errorf("the last worker is left %v", left)
+		t.Errorf("leave() of the last worker = %v, want the queued job", left)
 	}
 	if x.add(task{job: job}) {
-		t.Error("a task is kept that nobody will take")
+		t.Error("add() accepted a task although no worker remains")
 	}
 	for range 1000 {
 		x.adjustDepth(true, false)
 	}
 	if x.depth != 0 {
-		t.Errorf("%d are claimed ahead where nothing waits any more", x.depth)
+		t.Errorf("depth = %d after the waits ended, want 0", x.depth)
 	}
 	x.depth = 1
 	if x.adjustDepth(false, false); x.depth != 0 {
-		t.Error("claims are made ahead for a log that is near")
+		t.Error("depth stayed above 0 at low commit latency")
 	}
 }
 
-// elsewhere has routes that have changed.
+// elsewhere is a Dispatcher whose routes have changed.
 type elsewhere struct{ Dispatcher }
 
 func (elsewhere) Reroute(context.Context, *queue.Office, *state.Message, []uint32, *site.Site) (sorting.Group, bool) {
 	return sorting.Group{}, false
 }
 
-// What was claimed ahead is routed once more if it has waited for long.
 func TestWhatWasClaimedAheadMayGoElsewhere(t *testing.T) {
 	now := time.Now()
 	w := worker{lane: &window.Lane{}, Pool: New(Options{
@@ -133,15 +130,15 @@ func TestWhatWasClaimedAheadMayGoElsewhere(t *testing.T) {
 	})}
 	work := task{attempt: &Attempt{began: now}, span: trace.SpanFromContext(t.Context())}
 	if !w.stillDeliverable(work) {
-		t.Error("it does not go at once")
+		t.Error("stillDeliverable() = false for a fresh task")
 	}
 	now = now.Add(time.Minute)
 	if w.stillDeliverable(work) {
-		t.Error("it goes where it does not belong any more")
+		t.Error("stillDeliverable() = true after its route changed")
 	}
 }
 
-// steady has routes that have not changed.
+// steady is a Dispatcher whose routes have not changed.
 type steady struct{ Dispatcher }
 
 func (steady) MayDeliver(*queue.Office) bool { return true }
@@ -149,7 +146,7 @@ func (steady) Reroute(context.Context, *queue.Office, *state.Message, []uint32, 
 	return sorting.Group{}, true
 }
 
-// What an operator orders holds for messages that were claimed ahead, too, until right before the dot.
+// They take effect up to the fencing check.
 func TestOrdersHoldForWhatWasClaimedAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler)})
@@ -189,15 +186,15 @@ func TestOrdersHoldForWhatWasClaimedAhead(t *testing.T) {
 			m, _ := o.Message(id)
 			ahead := task{attempt: w.NewAttempt(o, m, []uint32{0}), span: trace.SpanFromContext(ctx)}
 			ahead.attempt.beginClaim()
-			time.Sleep(time.Second) // of virtual time: it waits for a connection
+			time.Sleep(time.Second) // virtual time spent waiting for a connection
 			if err := order(id); err != nil {
-				t.Fatal(name, err)
+				t.Fatalf("%s failed: %v", name, err)
 			}
 			if goes := w.stillDeliverable(ahead); !goes && name == "none" || goes && (name == "hold" || name == "reroute") {
-				t.Errorf("%s: still goes %v", name, goes)
+				t.Errorf("%s: stillDeliverable() = %v, want %v", name, goes, !goes)
 			}
 			if err := w.fencingCheck(ahead.attempt); (err == nil) != (name == "none") {
-				t.Errorf("%s: the last look says %v", name, err)
+				t.Errorf("%s: fencingCheck() = %v, want an error after every operator action and none otherwise", name, err)
 			}
 		}
 		cancel()

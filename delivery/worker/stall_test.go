@@ -18,7 +18,7 @@ func TestStalledAttemptsPause(t *testing.T) {
 		now = outcome.Rules{}.Schedule(a, returned, now)
 	}
 	if attempts > 80 {
-		t.Errorf("%d attempts in an hour", attempts)
+		t.Errorf("got %d attempts in an hour, want at most 80", attempts)
 	}
 	for i := range 100 {
 		if s.pause(a, []outcome.Verdict{{What: outcome.Returned}, {Recipient: 1, What: outcome.Delivered}}) != 0 {

@@ -11,8 +11,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// Only mail from before the end of an outage makes room, and only while clients
-// wait for long.
+// The backlog is mail accepted before an outage ended, and it yields only at high commit latency.
 func TestABacklogGivesWay(t *testing.T) {
 	back := time.UnixMilli(1e12)
 	for _, c := range []struct {
@@ -27,13 +26,12 @@ func TestABacklogGivesWay(t *testing.T) {
 		{time.Minute, back.Add(time.Second), 0},
 	} {
 		if got := yieldTime(c.strain, c.accepted, back); got != c.want {
-			t.Errorf("clients wait %v, accepted %v: %v, want %v", c.strain, c.accepted, got, c.want)
+			t.Errorf("yieldTime(latency %v, accepted %v) = %v, want %v", c.strain, c.accepted, got, c.want)
 		}
 	}
 }
 
-// TestWhatSpeaksAgainstASender: answers of hosts do, and each recipient once. That mail was given
-// up because a host is away does not, nor that nobody has tried it.
+// Unreachable hosts and untried mail do not count.
 func TestWhatSpeaksAgainstASender(t *testing.T) {
 	for name, c := range map[string]struct {
 		before  event.ErrorKind
@@ -54,7 +52,7 @@ func TestWhatSpeaksAgainstASender(t *testing.T) {
 			got += map[bool]string{true: "refused", false: "taken"}[failed]
 		}, []outcome.Verdict{c.verdict})
 		if got != c.want {
-			t.Errorf("%s: %q, not %q", name, got, c.want)
+			t.Errorf("%s: reported %q, want %q", name, got, c.want)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// show writes items as tests compare them.
+// show formats items for comparison.
 func show(items []Item) string {
 	var out []string
 	for _, i := range items {
@@ -169,17 +169,17 @@ bad: a b@
 		told = append(told, f.String())
 	}
 	if s := strings.Join(told, "\n"); !strings.HasPrefix(s, wantFaults) || !strings.HasSuffix(s, `19: "\"open: x": missing closing quote`) {
-		t.Errorf("faults:\n%s", s)
+		t.Errorf("got errors:\n%s\nwant them to start with:\n%s", s, wantFaults)
 	}
 	if _, faults := ParseTable(" x: y\n"); len(faults) != 1 {
-		t.Errorf("a line without a beginning: %v", faults)
+		t.Errorf("errors for a leading continuation line = %v, want 1", faults)
 	}
 }
 
-// clock is a wall clock that tests set.
+// clock is a wall clock that the test sets.
 type clock struct{ now time.Time }
 
-// files are files in a directory, last changed a minute ago.
+// files writes texts to a directory, dated a minute ago, and returns a Files and the directory.
 func files(t *testing.T, c *clock, texts map[string]string) (*Files, string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -199,8 +199,7 @@ func write(t *testing.T, c *clock, path, text string, age time.Duration) {
 	}
 }
 
-// A file that changes is read again, but not while it is being written: an
-// address must not be missing for a moment.
+// It is not reloaded during a write, so that no alias goes missing briefly.
 func TestFilesAreReadAgain(t *testing.T) {
 	c := &clock{time.Now()}
 	f, dir := files(t, c, map[string]string{"aliases": "a: b\n"})
@@ -219,16 +218,16 @@ func TestFilesAreReadAgain(t *testing.T) {
 	expect("right after", "b")
 	c.now = c.now.Add(2 * time.Second)
 	expect("when it rests", "c")
-	write(t, c, path, "a: d\n", time.Hour) // a clock that is ahead
+	write(t, c, path, "a: d\n", time.Hour) // modification time in the future
 	expect("from the future", "d")
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, _, err := f.Lookup(path, "a"); err == nil {
-		t.Error("a file that is gone is looked up")
+		t.Error("Lookup() in a deleted file succeeded, want an error")
 	}
 	if _, _, _, err := f.Lookup(dir, "a"); err == nil {
-		t.Error("a directory is looked up")
+		t.Error("Lookup() in a directory succeeded, want an error")
 	}
 }
 
@@ -239,11 +238,11 @@ func TestWhatIsWrongIsToldOnce(t *testing.T) {
 	f.Told = func(_ string, faults []Fault) { told += len(faults) }
 	for range 3 {
 		if _, _, ok, err := f.Lookup(filepath.Join(dir, "aliases"), "a"); !ok || err != nil {
-			t.Error(ok, err)
+			t.Errorf("Lookup() = %v, %v, want the entry", ok, err)
 		}
 	}
 	if told != 2 {
-		t.Errorf("told %d times", told)
+		t.Errorf("%d errors were reported, want 2", told)
 	}
 }
 
@@ -286,20 +285,19 @@ func TestIncludes(t *testing.T) {
 			t.Errorf("%s: got %s; want %s", list, got, want)
 		}
 	}
-	// One file may be both.
+	// The same file can be used as a table and as a list.
 	path := filepath.Join(dir, "both")
 	if _, _, ok, err := f.Lookup(path, "k"); !ok || err != nil {
-		t.Error(ok, err)
+		t.Errorf("Lookup() = %v, %v, want the entry", ok, err)
 	}
 	if _, err := f.Include([]Item{{Kind: Include, Text: path}}); err == nil || !strings.Contains(err.Error(), "both:1:") {
-		t.Errorf("as a list: %v", err)
+		t.Errorf("Include() of a table = %v, want an error in line 1", err)
 	}
 	if _, _, ok, err := f.Lookup(path, "k"); !ok || err != nil {
-		t.Error(ok, err)
+		t.Errorf("Lookup() after Include = %v, %v, want the entry", ok, err)
 	}
 }
 
-// TestNotes: what Postfix or Exim would do beside is told.
 func TestNotes(t *testing.T) {
 	table, _ := ParseTable("a: b\nowner-a: boss\nowner-none: boss\nx: y, :fail: gone\nz: :fail: gone, ask y\nc: d\nowner-c: boss\nq: \":defer: later\"\n")
 	for owned, want := range map[bool]string{
@@ -307,13 +305,11 @@ func TestNotes(t *testing.T) {
 	} {
 		notes := table.Notes(owned)
 		if len(notes) == 0 || !strings.HasPrefix(notes[0].String(), want) || len(notes) != map[bool]int{false: 2, true: 1}[owned] {
-			t.Errorf("%v: %v", owned, notes)
+			t.Errorf("Notes(%v) = %v, want the first to start with %q", owned, notes, want)
 		}
 	}
 }
 
-// TestVeryManyAliases: what is kept of a file grows with its text alone, and who
-// looks something up goes on with the old one while a new one is read.
 func TestVeryManyAliases(t *testing.T) {
 	const many = 200_000
 	c := &clock{time.Now()}
@@ -339,13 +335,13 @@ func TestVeryManyAliases(t *testing.T) {
 		for _, n := range []int{0, many / 2, many - 1} {
 			_, e, ok, err := f.Lookup(path, fmt.Sprintf("user%d", n))
 			if w := fmt.Sprintf(" box%d@%s.example", n, want); err != nil || !ok || e.Items != w || e.Line != n+1 {
-				t.Errorf("user%d: %+v, %v; want %s", n, e, err, w)
+				t.Errorf("Lookup(user%d) = %+v, %v, want %s", n, e, err, w)
 			}
 		}
 	}
 	find("a")
 	if grown := heap() - before; grown > 2*uint64(len(text)) {
-		t.Errorf("%d bytes are kept of a file of %d", grown, len(text))
+		t.Errorf("%d bytes of heap are used for a file of %d, want at most twice its size", grown, len(text))
 	}
 	write(t, c, path, write200k("b"), 2*time.Minute)
 	reading := make(chan struct{})
@@ -367,8 +363,6 @@ func TestVeryManyAliases(t *testing.T) {
 	find("b")
 }
 
-// TestBounds: neither a file nor what it includes comes to more than a message may
-// have.
 func TestBounds(t *testing.T) {
 	c := &clock{time.Now()}
 	f, dir := files(t, c, map[string]string{
@@ -381,7 +375,7 @@ func TestBounds(t *testing.T) {
 	}
 	huge := filepath.Join(dir, "huge")
 	write(t, c, huge, "", -time.Minute)
-	if err := os.Truncate(huge, maxList+1); err != nil { // without a block on the disk
+	if err := os.Truncate(huge, maxList+1); err != nil { // a sparse file
 		t.Fatal(err)
 	}
 	for list, want := range map[string]string{
@@ -393,7 +387,7 @@ func TestBounds(t *testing.T) {
 			_, err = f.Include(items)
 		}
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", list, err)
+			t.Errorf("%s: got %v, want an error containing %q", list, err, want)
 		}
 	}
 }
@@ -406,7 +400,7 @@ func FuzzParse(f *testing.F) {
 		items, err := Parse(s)
 		for _, i := range items {
 			if err != nil || i.Kind == 0 || i.Kind == Address && i.Address.IsNull() {
-				t.Errorf("%q: %+v, %v", s, i, err)
+				t.Errorf("Parse(%q) returned item %+v with error %v, want only valid items", s, i, err)
 			}
 		}
 		ParseTable(s)

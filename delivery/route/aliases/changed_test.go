@@ -9,8 +9,6 @@ import (
 	"time"
 )
 
-// While a changed file is read, which takes long where it is large, nobody waits for
-// it: mail goes by what is known. Then it goes by the new one.
 func TestNobodyWaitsForAChangedFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "aliases")
 	write := func(text string) {
@@ -22,7 +20,7 @@ func TestNobodyWaitsForAChangedFile(t *testing.T) {
 	write("info: anna\n")
 	synctest.Test(t, func(t *testing.T) {
 		reading, done := make(chan struct{}), make(chan struct{})
-		files := &Files{Now: time.Now, Told: func(string, []Fault) { // the reading is not over yet
+		files := &Files{Now: time.Now, Told: func(string, []Fault) { // keeps the reload from finishing
 			close(reading)
 			<-done
 		}}
@@ -31,29 +29,28 @@ func TestNobodyWaitsForAChangedFile(t *testing.T) {
 			began := time.Now()
 			_, e, _, err := files.Lookup(path, "info")
 			if took := time.Since(began); err != nil || took > time.Second {
-				t.Errorf("answered after %v: %v", took, err)
+				t.Errorf("Lookup() took %v with error %v, want at most 1s and none", took, err)
 			}
 			return strings.TrimSpace(e.Items)
 		}
 		if got := asked(); got != "anna" {
-			t.Errorf("first %q", got)
+			t.Errorf("first lookup = %q, want anna", got)
 		}
 		write("info: bernhard\nnothing-more\n")
 		for range 3 {
 			if got := asked(); got != "anna" {
-				t.Errorf("while the file is read: %q", got)
+				t.Errorf("lookup during the reload = %q, want anna", got)
 			}
 		}
 		<-reading
 		close(done)
 		synctest.Wait()
 		if got := asked(); got != "bernhard" {
-			t.Errorf("afterwards %q", got)
+			t.Errorf("lookup after the reload = %q, want bernhard", got)
 		}
 	})
 }
 
-// A file is read before anybody looks something up in it.
 func TestAhead(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "aliases")
 	if err := os.WriteFile(path, []byte("info: anna\nnothing-more\n"), 0o600); err != nil {
@@ -65,11 +62,11 @@ func TestAhead(t *testing.T) {
 		files.Ahead(path)
 		synctest.Wait()
 		if read != 1 {
-			t.Errorf("read %d times before it was asked for", read)
+			t.Errorf("Ahead() read the file %d times, want 1", read)
 		}
 		if _, _, ok, err := files.Lookup(path, "info"); !ok || err != nil || read != 1 {
-			t.Errorf("%v %v, read %d times", ok, err, read)
+			t.Errorf("Lookup() = %v, %v after %d reads, want the entry and 1 read", ok, err, read)
 		}
-		files.Ahead(path + ".none") // Lookup tells of it
+		files.Ahead(path + ".none") // the error is left for Lookup to report
 	})
 }

@@ -7,8 +7,6 @@ import (
 	"time"
 )
 
-// TestOddLines: what cannot be read is told, and costs nobody else the mail; a file of
-// which nearly nothing can be read has mail wait.
 func TestOddLines(t *testing.T) {
 	c := &clock{time.Now()}
 	f, dir := files(t, c, map[string]string{
@@ -25,14 +23,14 @@ func TestOddLines(t *testing.T) {
 	}
 	for key, want := range map[string]string{"a": "b", "info": "d"} {
 		if _, e, ok, err := f.Lookup(filepath.Join(dir, "aliases"), key); !ok || err != nil || strings.TrimSpace(e.Items) != want {
-			t.Errorf("%s: %q, %v", key, e.Items, err)
+			t.Errorf("Lookup(%s) = %q, %v, want %q", key, e.Items, err, want)
 		}
 	}
 	if items, err := f.Include([]Item{{Kind: Include, Text: filepath.Join(dir, "list")}}); err != nil || show(items) != "a@x.example; c@x.example" {
-		t.Errorf("the list: %s, %v", show(items), err)
+		t.Errorf("Include() = %s, %v, want the two valid addresses", show(items), err)
 	}
 	if got := strings.Join(told, "\n"); !strings.Contains(got, `list:3: "b@": not a mail address`) {
-		t.Errorf("told:\n%s", got)
+		t.Errorf("want an error for line 3 of the list, got:\n%s", got)
 	}
 	for name, want := range map[string]string{"page": "a web page", "junk": `junk:2: "junk": expected an entry of the form name: targets (11 invalid lines, 1 valid)`} {
 		if _, _, _, err := f.Lookup(filepath.Join(dir, name), "a"); err == nil || !strings.Contains(err.Error(), want) {

@@ -12,8 +12,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// oddities is a file that Postfix, Exim and we read, with the lists that all
-// three forms allow.
+// oddities is an aliases file with unusual syntax that Postfix, Exim and this package all accept.
 const oddities = `# comment
 postmaster: root
 Root: admin@far.example,
@@ -35,7 +34,6 @@ among: a1@far.example, :unknown:, a2@far.example
 null: /dev/null
 `
 
-// TestAsPostfixReadsThem: the same keys, with the same lists.
 func TestAsPostfixReadsThem(t *testing.T) {
 	postalias := testenv.Program(t, "postfix", "postalias")
 	dir := t.TempDir()
@@ -55,7 +53,7 @@ func TestAsPostfixReadsThem(t *testing.T) {
 	}
 	table, faults := ParseTable(oddities)
 	if len(faults) > 0 {
-		t.Errorf("faults: %v", faults)
+		t.Errorf("ParseTable() errors = %v, want none", faults)
 	}
 	squeeze := func(s string) string {
 		return strings.ReplaceAll(strings.Join(strings.Fields(s), " "), " ,", ",")
@@ -102,12 +100,10 @@ nowhere:
   file = /dev/null
 `
 
-// TestAsEximReadsThem: the same addresses in the place of each.
 func TestAsEximReadsThem(t *testing.T) {
 	exim := testenv.Program(t, "exim4-daemon-light", "exim4")
 	testenv.Root(t, "Exim reads no configuration of another user's")
-	// An empty line and a comment end an entry of Exim's lsearch; in aliases(5),
-	// and here, it goes on behind them.
+	// In Exim's lsearch an empty line or comment ends an entry. In aliases(5) and here, the entry continues.
 	eximOddities := strings.NewReplacer("# in between\n", "", "\n\n", "\n").Replace(oddities)
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "exim.conf")
@@ -119,11 +115,11 @@ func TestAsEximReadsThem(t *testing.T) {
 	table, _ := ParseTable(eximOddities)
 	for key, e := range table.All {
 		if strings.Contains(key, " ") {
-			continue // no address has it unquoted
+			continue // not a valid unquoted local part
 		}
 		out, err := exec.Command(exim, "-C", conf, "-bt", key+"@corp.example").CombinedOutput()
 		if err != nil {
-			t.Errorf("%s: %v\n%s", key, err, out)
+			t.Errorf("exim -bt %s failed: %v\n%s", key, err, out)
 			continue
 		}
 		var theirs []string
@@ -141,7 +137,7 @@ func TestAsEximReadsThem(t *testing.T) {
 		}
 		items, err := Parse(e.Items)
 		if err != nil {
-			t.Errorf("%s: %v", key, err)
+			t.Errorf("Parse() of entry %s failed: %v", key, err)
 		}
 		var ours []string
 		for _, i := range items {

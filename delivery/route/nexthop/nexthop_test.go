@@ -8,7 +8,6 @@ import (
 	"quorumta/internal/policy"
 )
 
-// TestParse: what people's tables say, as they are.
 func TestParse(t *testing.T) {
 	tests := map[string]string{
 		"mail.example":                          "mail.example:0/mx",
@@ -50,7 +49,7 @@ func TestParse(t *testing.T) {
 		"smtp:[]:25":         "error: missing host name",
 		"smtp:[a.example]:x": "error: a port from 1",
 
-		// What strangers write is a part of a name.
+		// Untrusted input may only form part of a host name.
 		policy.Mark("smtp:[10.0.0.1]:25"):            "error: the value taken from the message",
 		"smtp:[" + policy.Mark("a.example,b") + "]":  "error: the value taken from the message",
 		"[mail." + policy.Mark("corp.example") + "]": "mail.corp.example:0",
@@ -60,12 +59,12 @@ func TestParse(t *testing.T) {
 		got, err := Parse(text)
 		if err != nil {
 			if rest, ok := strings.CutPrefix(want, "error: "); !ok || !strings.Contains(err.Error(), rest) {
-				t.Errorf("%q: %v, want %s", text, err, want)
+				t.Errorf("Parse(%q) failed: %v, want %s", text, err, want)
 			}
 			continue
 		}
 		if drawn := draw(got); drawn != want {
-			t.Errorf("%q: %s, want %s", text, drawn, want)
+			t.Errorf("Parse(%q) = %s, want %s", text, drawn, want)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/xdg-go/scram"
 )
 
-// session is both ends' view of a TLS session.
+// session performs a TLS handshake and returns the state of both ends.
 func session(t *testing.T, version uint16) (client, server tls.ConnectionState) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -43,11 +43,11 @@ func session(t *testing.T, version uint16) (client, server tls.ConnectionState) 
 		t.Fatal(err)
 	}
 	client, server = cc.ConnectionState(), sc.ConnectionState()
-	server.PeerCertificates = []*x509.Certificate{leaf} // the binding is to its own
+	server.PeerCertificates = []*x509.Certificate{leaf} // the binding uses the server's own certificate
 	return client, server
 }
 
-// keeper is a server's knowledge of one user, pencil.
+// scramServer returns a SCRAM server that knows "user" with the password "pencil".
 func keeper(t *testing.T, hash scram.HashGeneratorFcn, rounds int) *scram.Server {
 	t.Helper()
 	client, err := hash.NewClient("user", "pencil", "")
@@ -70,7 +70,7 @@ func keeper(t *testing.T, hash scram.HashGeneratorFcn, rounds int) *scram.Server
 	return server
 }
 
-// run plays a login against a SCRAM server to its end.
+// run performs a complete exchange with a SCRAM server.
 func run(x Exchange, server *scram.ServerConversation) error {
 	said, err := x.Begin()
 	for err == nil {
@@ -107,15 +107,15 @@ func TestScramIsTiedToTheSession(t *testing.T) {
 			t.Run(tls.VersionName(version)+" "+c.name, func(t *testing.T) {
 				name, x, err := Choose(login, c.offer, c.state, "")
 				if err != nil || name != c.uses {
-					t.Fatalf("%s, %v", name, err)
+					t.Fatalf("Choose() = %s, %v, want %s", name, err, c.uses)
 				}
 				binding, ok := bindingOf(&theirs)
 				if !ok {
-					t.Fatal("no binding")
+					t.Fatal("the TLS session has no channel binding")
 				}
 				server := keeper(t, c.hash, 4096).NewConversationWithChannelBinding(binding)
 				if err := run(x, server); (err == nil) != c.works {
-					t.Error(err)
+					t.Errorf("login error = %v, want success: %v", err, c.works)
 				}
 			})
 		}
@@ -150,7 +150,7 @@ func TestScramDistrusts(t *testing.T) {
 				err = x.Done()
 			}
 			if err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("%v, want %q", err, c.want)
+				t.Errorf("exchange error = %v, want one containing %q", err, c.want)
 			}
 		})
 	}
@@ -176,22 +176,22 @@ func TestChoice(t *testing.T) {
 	} {
 		name, x, err := Choose(c.login, strings.Fields(c.offer), nil, "h.example:25")
 		if name != c.uses || errors.Is(err, ErrNone) != (c.uses == "") {
-			t.Errorf("of %s: %s, %v", c.offer, name, err)
+			t.Errorf("Choose(%s) = %q, %v, want %q", c.offer, name, err, c.uses)
 			continue
 		}
 		if x == nil {
 			continue
 		}
 		if first, err := x.Begin(); string(first) != c.first || err != nil {
-			t.Errorf("%s begins %q, %v", name, first, err)
+			t.Errorf("%s: Begin() = %q, %v, want %q", name, first, err, c.first)
 		}
 		for _, want := range c.later {
 			if got, err := x.Respond([]byte("Prompt")); string(got) != want || err != nil {
-				t.Errorf("%s says %q, %v, want %q", name, got, err, want)
+				t.Errorf("%s: Respond() = %q, %v, want %q", name, got, err, want)
 			}
 		}
 		if _, err := x.Respond(nil); err == nil {
-			t.Errorf("%s answers for ever", name)
+			t.Errorf("%s: Respond() accepted an extra challenge", name)
 		}
 	}
 }

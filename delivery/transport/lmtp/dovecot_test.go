@@ -28,10 +28,8 @@ func message(content string, to ...string) *transport.Message {
 	return m
 }
 
-// TestDovecot: Dovecot takes mail at its socket and at its port, refuses each
-// recipient by itself, before the dot and after it, takes what is large by BDAT,
-// and several messages over one connection. What it took is read by IMAP and by
-// POP3.
+// TestDeliverToDovecot covers a Unix socket and TCP, per-recipient rejections before and after the dot, BDAT
+// and connection reuse. It reads the mail back by IMAP and POP3.
 func TestDovecot(t *testing.T) {
 	d := smtptest.DovecotMailboxes(t, "anna@them.example", "full@them.example bytes=2000", "otto@them.example")
 	d.Start(t)
@@ -45,7 +43,7 @@ func TestDovecot(t *testing.T) {
 	} {
 		conn, err := open()
 		if err != nil {
-			t.Fatal(name, err)
+			t.Fatalf("%s: Open() failed: %v", name, err)
 		}
 		for _, c := range []struct {
 			content string
@@ -64,7 +62,7 @@ func TestDovecot(t *testing.T) {
 				t.Errorf("%s: %s, want %s: %+v, %v", name, got, c.want, res, err)
 			}
 			if chunked := res.Data.Code == 0; chunked != (c.content == large) {
-				t.Errorf("%s: %d bytes went by BDAT: %t", name, len(c.content), chunked)
+				t.Errorf("%s: %d bytes sent with BDAT = %t, want BDAT only for the large message", name, len(c.content), chunked)
 			}
 		}
 		conn.Leave(t.Context())
@@ -76,14 +74,14 @@ func TestDovecot(t *testing.T) {
 			}
 			for _, content := range got {
 				if !strings.HasSuffix(content, small) && !strings.HasSuffix(content, large) {
-					t.Errorf("%s: by %s another message: %.200q", user, protocol, content)
+					t.Errorf("%s: %s returned an unexpected message: %.200q", user, protocol, content)
 				}
 			}
 		}
 	}
 }
 
-// overTCP is what a site does with hosts.
+// overTCP opens an LMTP session over TCP, as package site does.
 func overTCP(ctx context.Context, address string) (transport.Conn, error) {
 	nc, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -98,12 +96,11 @@ type session struct{ *smtpc.Conn }
 func (session) Peer() transport.Peer        { return transport.Peer{} }
 func (s session) Leave(ctx context.Context) { s.Quit(ctx) }
 
-// Where there is no server, the error says where it was looked for.
 func TestNoServer(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "lmtp")
 	_, err := lmtp.New(lmtp.Options{Socket: socket}).Open(t.Context())
 	var e *transport.Error
 	if !errors.As(err, &e) || e.Phase != 0 || e.Ours || !strings.Contains(err.Error(), socket) {
-		t.Errorf("%v", err)
+		t.Errorf("Open() = %v, want a connection error naming the socket", err)
 	}
 }

@@ -21,7 +21,7 @@ func FuzzUnixLines(f *testing.F) {
 			rest = rest[k:]
 		}
 		if want := strings.ReplaceAll(s, "\r\n", "\n"); out.String() != want || w.out != int64(len(want)) || w.in != int64(len(s)) {
-			t.Errorf("%q became %q", s, out.String())
+			t.Errorf("lfWriter turned %q into %q with counts %d in, %d out, want %q", s, out.String(), w.in, w.out, want)
 		}
 	})
 }

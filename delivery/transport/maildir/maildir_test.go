@@ -16,7 +16,7 @@ import (
 	"quorumta/mail"
 )
 
-// source is a message with its content.
+// source implements transport.Source.
 type source struct {
 	content string
 	m       *transport.Message
@@ -32,7 +32,7 @@ func (s source) Facts(i int) *policy.Facts {
 	return &policy.Facts{Sender: s.m.From, Rcpt: s.m.Recipients[i].Address, Data: s.data}
 }
 
-// failing ends with an error, or as usual.
+// failing is a reader that returns err, or io.EOF if that is nil.
 type failing struct{ err error }
 
 func (f failing) Read([]byte) (int, error) {
@@ -67,7 +67,7 @@ func text(t *testing.T, expr string) *policy.Text {
 	return x
 }
 
-// boxes are Maildirs below a folder.
+// boxes returns a Transport that delivers to dir/DOMAIN/LOCAL.
 func boxes(t *testing.T, dir string, quota Quota) *Transport {
 	t.Helper()
 	return New(Options{
@@ -93,7 +93,7 @@ func codes(res transport.Result) string {
 	return strings.Join(words, ", ")
 }
 
-// files are the names below a folder, without the folders.
+// files returns the relative paths of all files under dir.
 func files(t *testing.T, dir string) []string {
 	t.Helper()
 	var names []string
@@ -118,35 +118,34 @@ func TestDelivers(t *testing.T) {
 		asked++
 		for _, name := range files(t, dir) {
 			if !strings.Contains(name, "/tmp/") {
-				t.Errorf("before the last look there is %s", name)
+				t.Errorf("%s is visible before the fencing check", name)
 			}
 		}
 		return nil
 	}
 	res, err := send(t, b, m)
 	if err != nil || !res.Dot || asked != 1 || codes(res) != "250 2.0.0, 250 2.0.0" {
-		t.Fatalf("%+v, %v, %d looks", res, err, asked)
+		t.Fatalf("Send() = %+v, %v with %d fencing checks, want 250 for both and 1 check", res, err, asked)
 	}
 	names := files(t, dir)
 	if len(names) != 2 {
-		t.Fatalf("%v", names)
+		t.Fatalf("files = %v, want 2", names)
 	}
 	for i, who := range []string{"anna", "otto"} {
 		if !strings.HasPrefix(names[i], "them.example/"+who+"/new/") || !strings.Contains(names[i], `.us\0721\057x,S=`) {
-			t.Errorf("%s", names[i])
+			t.Errorf("file name = %s, want it in %s/new with the escaped host name", names[i], who)
 		}
 		got, err := os.ReadFile(filepath.Join(dir, names[i]))
 		want := "Return-Path: <me@us.example>\nDelivered-To: " + who + "@them.example\nSubject: x\n\na\n.b\n"
 		if err != nil || string(got) != want {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("file content = %q, %v, want %q", got, err, want)
 		}
 		if s := fmt.Sprintf(",S=%d,W=%d", len(want), len(want)+strings.Count(want, "\n")); !strings.HasSuffix(names[i], s) {
-			t.Errorf("%s, want %s", names[i], s)
+			t.Errorf("file name = %s, want suffix %s", names[i], s)
 		}
 	}
 }
 
-// Nothing is left where the message may not go out, or cannot be read.
 func TestNothingIsLeft(t *testing.T) {
 	stale := errors.New("stale")
 	for name, change := range map[string]func(*transport.Message){
@@ -165,16 +164,15 @@ func TestNothingIsLeft(t *testing.T) {
 			res, err := send(t, boxes(t, dir, Quota{}), m)
 			var e *transport.Error
 			if !errors.As(err, &e) || !e.Ours || !errors.Is(err, stale) || res.Dot || codes(res) != "0, 0" {
-				t.Errorf("%+v, %v", res, err)
+				t.Errorf("Send() = %+v, %v, want a local error and no replies", res, err)
 			}
 			if names := files(t, dir); len(names) > 0 {
-				t.Errorf("there is %v", names)
+				t.Errorf("files left = %v, want none", names)
 			}
 		})
 	}
 }
 
-// A mailbox that cannot be written is its recipient's failure alone.
 func TestFaultsAreTheirRecipients(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.MkdirAll(filepath.Join(dir, "them.example"), 0o700); err != nil {
@@ -193,39 +191,37 @@ func TestFaultsAreTheirRecipients(t *testing.T) {
 		t.Errorf("%s, want %s: %+v, %v", codes(res), want, res.Finals, err)
 	}
 	if text := res.Finals[0].Text; !strings.Contains(text, "them.example/file") || !strings.Contains(text, "as "+self(t).String()) {
-		t.Errorf("%s", text)
+		t.Errorf("reply = %s, want it to name the mailbox and the user", text)
 	}
 	for _, name := range files(t, dir) {
 		if strings.Contains(name, "/tmp/") {
-			t.Errorf("%s is left", name)
+			t.Errorf("temporary file %s was not removed", name)
 		}
 	}
 }
 
-// A path that fails, or is none, waits for the operator.
 func TestPath(t *testing.T) {
 	for _, expr := range []string{`"boxes/" + rcpt.local`, `"/tmp/../etc/" + rcpt.local`, `"/tmp/" + rcpt.domain.split(".")[7]`} {
 		b := New(Options{Path: text(t, expr), Hostname: "us", Owner: self(t)})
 		m := message("x\r\n", "a@them.example")
-		m.BeforeDot = func() error { t.Error("asked"); return nil }
+		m.BeforeDot = func() error { t.Error("the fencing check ran although nothing can be delivered"); return nil }
 		if res, err := send(t, b, m); err != nil || codes(res) != "451 4.3.5" || res.Dot {
-			t.Errorf("%s: %+v, %v", expr, res, err)
+			t.Errorf("path %s: Send() = %+v, %v, want 451 4.3.5", expr, res, err)
 		}
 	}
 }
 
-// TestAlias: without a path it is the one that an alias names.
 func TestAlias(t *testing.T) {
 	dir := t.TempDir()
 	for data, want := range map[string]string{filepath.Join(dir, "archive") + "/": "250 2.0.0", "": "451 4.3.5", dir + "/../x": "451 4.3.5"} {
 		m := message("x\r\n", ".a/b@them.example")
 		m.Again = source{m: m, data: data}
 		if res, err := send(t, New(Options{Hostname: "us", Owner: self(t)}), m); err != nil || codes(res) != want {
-			t.Errorf("%q: %+v, %v", data, res, err)
+			t.Errorf("alias %q: Send() = %+v, %v, want %s", data, res, err, want)
 		}
 	}
 	if names := files(t, filepath.Join(dir, "archive", "new")); len(names) != 1 {
-		t.Errorf("%v", names)
+		t.Errorf("files in the archive = %v, want 1", names)
 	}
 }
 
@@ -248,10 +244,10 @@ func TestQuota(t *testing.T) {
 	deliver(100, "250 2.0.0")
 	sizes, err := os.ReadFile(filepath.Join(box, sizeFile))
 	if lines := strings.Split(string(sizes), "\n"); err != nil || len(lines) != 4 || lines[0] != "1000S,3C" {
-		t.Errorf("%q, %v", sizes, err)
+		t.Errorf("maildirsize = %q, %v, want the quota line and two entries", sizes, err)
 	}
-	// A reader moves one to Trash, which does not count: the file says nothing of
-	// that, but it has several lines, so it is counted anew.
+	// A reader moves a message to Trash, which is exempt. maildirsize does not show that, but it has several
+	// entries, so it is recalculated.
 	trash := filepath.Join(box, ".Trash", "cur")
 	if err := os.MkdirAll(trash, 0o700); err != nil {
 		t.Fatal(err)
@@ -263,7 +259,7 @@ func TestQuota(t *testing.T) {
 	deliver(600, "250 2.0.0")
 	deliver(10, "250 2.0.0")
 	deliver(10, full) // three messages
-	// One line, just counted, is believed for a while.
+	// A freshly recalculated file is trusted until it is stale.
 	if _, err := b.o.Quota.recount(opened(t, box)); err != nil {
 		t.Fatal(err)
 	}
@@ -275,18 +271,17 @@ func TestQuota(t *testing.T) {
 	deliver(10, full)
 	now = now.Add(staleAfter + time.Minute)
 	deliver(10, "250 2.0.0")
-	// Another quota, or what cannot be read, is counted anew.
+	// A file for another quota, or a malformed one, is recalculated.
 	for _, content := range []string{"5S\n999 9\n", "1000S,3C\nwhat\n", strings.Repeat("1000S,3C\n999 9\n", 1000)} {
 		if err := os.WriteFile(filepath.Join(box, sizeFile), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if err := b.o.Quota.checkSpace(opened(t, box), 10, now); err != nil {
-			t.Errorf("%.20q: %v", content, err)
+			t.Errorf("with maildirsize %.20q: checkSpace() = %v, want nil", content, err)
 		}
 	}
 }
 
-// TestUnread: a full mailbox tells when a reader last took a new message.
 func TestUnread(t *testing.T) {
 	dir := t.TempDir()
 	now := time.Now()
@@ -301,11 +296,11 @@ func TestUnread(t *testing.T) {
 	}
 	res, err := send(t, b, message(strings.Repeat("x", 2000)+"\r\n", "ben@them.example", "anna@them.example"))
 	if err != nil || codes(res) != "452 4.2.2, 452 4.2.2" || res.Unread[0] > time.Minute || res.Unread[1] != now.Sub(read) {
-		t.Errorf("%s, unread for %v, %v", codes(res), res.Unread, err)
+		t.Errorf("got replies %s, Unread %v, error %v, want 452 4.2.2 twice and 31 days for the second", codes(res), res.Unread, err)
 	}
 }
 
-// lookup is an owner that must be there.
+// lookup returns an Owner that must exist.
 func lookup(t *testing.T, name string) owner.Owner {
 	t.Helper()
 	o, err := owner.Lookup(name)
@@ -315,8 +310,8 @@ func lookup(t *testing.T, name string) owner.Owner {
 	return o
 }
 
-// self is who runs the test, by name if that is root: mailboxes are root's only where
-// somebody says so.
+// self returns the user running the test. Root is looked up by name, since mailboxes are written as root only
+// if that is configured.
 func self(t *testing.T) owner.Owner {
 	t.Helper()
 	if os.Getuid() == 0 {

@@ -12,8 +12,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// TestNotAsRoot: without a user nothing is written with root's rights. A mailbox is
-// written by who has it or the folder above it, and by nobody where that is root.
+// A mailbox is written as its owner or its parent's owner, or as nobody if that is root.
 func TestNotAsRoot(t *testing.T) {
 	testenv.Root(t, "the node runs as root")
 	dir := t.TempDir()
@@ -31,29 +30,28 @@ func TestNotAsRoot(t *testing.T) {
 	for name, want := range map[string]owner.Owner{"anna": lookup(t, "nobody"), "old": lookup(t, "nobody"), "joe": mailman} {
 		for range 2 {
 			if res, err := send(t, b, message("x\r\n", name+"@them.example")); err != nil || codes(res) != "250 2.0.0" {
-				t.Errorf("%s: %+v, %v", name, res, err)
+				t.Errorf("%s: Send() = %+v, %v, want 250 2.0.0", name, res, err)
 			}
 		}
 		box := filepath.Join(dir, "them.example", name)
 		for _, file := range append(files(t, filepath.Join(box, "new")), "../"+sizeFile) {
 			info, err := os.Stat(filepath.Join(box, "new", file))
 			if err != nil || int(info.Sys().(*syscall.Stat_t).Uid) != want.UID() {
-				t.Errorf("%s: %s: %+v, %v", name, file, info, err)
+				t.Errorf("%s: Stat(%s) = %+v, %v, want owner %s", name, file, info, err, want)
 			}
 		}
 	}
-	// A link that a user has put in a mailbox's place, or above it, leads nowhere.
+	// A symbolic link that a user put in place of a mailbox is not followed.
 	link := filepath.Join(dir, "them.example", "link")
 	if err := errors.Join(os.Symlink(filepath.Join(dir, "them.example", "joe"), link), os.Lchown(link, mailman.UID(), -1)); err != nil {
 		t.Fatal(err)
 	}
 	if res, err := send(t, b, message("x\r\n", "link@them.example")); err != nil || codes(res) != "451 4.3.5" {
-		t.Errorf("%+v, %v", res, err)
+		t.Errorf("Send() to a user's link = %+v, %v, want 451 4.3.5", res, err)
 	}
 }
 
-// TestLinksLeadNowhere: whoever can put links into a mailbox has no mail written
-// elsewhere, no file there changed, and holds nobody up.
+// A planted link or FIFO must not redirect mail, modify another file or block delivery.
 func TestLinksLeadNowhere(t *testing.T) {
 	for _, name := range []string{"tmp", "new", "cur", sizeFile, "pipe"} {
 		t.Run(name, func(t *testing.T) {
@@ -83,22 +81,20 @@ func TestLinksLeadNowhere(t *testing.T) {
 			began := time.Now()
 			res, err := send(t, boxes(t, dir, Quota{Bytes: 1_000_000}), message("x\r\n", "anna@them.example"))
 			want := "451 4.3.0"
-			if name == sizeFile || name == "pipe" { // it is counted anew, in a file of its own
+			if name == sizeFile || name == "pipe" { // the size file is recalculated and replaced
 				want = "250 2.0.0"
 			}
 			if err != nil || codes(res) != want || time.Since(began) > time.Minute {
-				t.Errorf("%+v, %v", res, err)
+				t.Errorf("Send() = %+v, %v, want %s promptly", res, err, want)
 			}
 			text, err := os.ReadFile(precious)
 			if names := files(t, away); err != nil || len(names) != 1 || string(text) != "1000000S\n1 1\n" {
-				t.Errorf("elsewhere are %v: %q, %v", names, text, err)
+				t.Errorf("link target has files %v and content %q, %v, want it untouched", names, text, err)
 			}
 		})
 	}
 }
 
-// TestMailboxThatIsALink: an administrator may have a mailbox stand elsewhere, and
-// nobody else.
 func TestMailboxThatIsALink(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
@@ -116,7 +112,7 @@ func TestMailboxThatIsALink(t *testing.T) {
 			t.Fatal(err)
 		}
 		if res, err := send(t, boxes(t, dir, Quota{}), message("x\r\n", "anna@them.example")); err != nil || codes(res) != want {
-			t.Errorf("a link of %d: %+v, %v", uid, res, err)
+			t.Errorf("link owned by UID %d: Send() = %+v, %v, want %s", uid, res, err, want)
 		}
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"quorumta/mail"
 )
 
-// source is a message with its content.
+// source implements transport.Source.
 type source struct {
 	content string
 	m       *transport.Message
@@ -42,7 +42,7 @@ func message(content, to string) *transport.Message {
 	return m
 }
 
-// boxes are mailboxes in a folder; with all they belong to who runs the test.
+// boxes returns a Conn that delivers to files in dir. If all is set, the user running the test owns them all.
 func boxes(t *testing.T, dir string, all bool) transport.Conn {
 	t.Helper()
 	env, err := policy.NewEnv(nil, nil)
@@ -71,12 +71,11 @@ func boxes(t *testing.T, dir string, all bool) transport.Conn {
 func deliver(t *testing.T, c transport.Conn, m *transport.Message, code int) {
 	t.Helper()
 	if res, err := c.Send(t.Context(), m); err != nil || res.Final.Code != code {
-		t.Errorf("%+v, %v; want %d", res.Final, err, code)
+		t.Errorf("Send() = %+v, %v, want code %d", res.Final, err, code)
 	}
 }
 
-// TestMailReads: Debian's mail shows people what was delivered to them, and takes it out, also where
-// another program has been cut off in the middle of a message.
+// This includes a message that follows another program's partial write.
 func TestMailReads(t *testing.T) {
 	program := testenv.Program(t, "mailutils", "mail", "--version")
 	dir := t.TempDir()
@@ -101,7 +100,7 @@ func TestMailReads(t *testing.T) {
 		cmd.Env = append(os.Environ(), "PAGER=cat", "TERM=dumb")
 		out, err := cmd.CombinedOutput()
 		if err != nil {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("mail failed: %v: %s", err, out)
 		}
 		return string(out)
 	}
@@ -112,12 +111,10 @@ func TestMailReads(t *testing.T) {
 		}
 	}
 	if said := mail("headers\nquit\n"); strings.Contains(said, "first") || !strings.Contains(said, "third") {
-		t.Errorf("after two were deleted: %s", said)
+		t.Errorf("after deleting two messages, want only the third; got %s", said)
 	}
 }
 
-// TestMailboxesAreLocked: deliveries to one mailbox, and those of another program that locks it,
-// come one after the other.
 func TestMailboxesAreLocked(t *testing.T) {
 	dir := t.TempDir()
 	c := boxes(t, dir, true)
@@ -134,11 +131,11 @@ func TestMailboxesAreLocked(t *testing.T) {
 	letters := strings.Split(string(text), "\n\nFrom me@us.example ")
 	for _, l := range letters {
 		if strings.Count(l, "0123456789\n") < 19_999 {
-			t.Errorf("a message of %d octets is cut", len(l))
+			t.Errorf("a message is truncated to %d octets", len(l))
 		}
 	}
 	if names, _ := filepath.Glob(dir + "/*"); len(letters) != 8 || len(names) != 1 {
-		t.Errorf("%d messages, files %q", len(letters), names)
+		t.Errorf("got %d messages and files %q, want 8 messages and no lock file", len(letters), names)
 	}
 	lock := &mailbox{path: filepath.Join(dir, "ann"), mode: 0o600}
 	if lock.who, err = owner.Lookup(""); err != nil {
@@ -149,13 +146,12 @@ func TestMailboxesAreLocked(t *testing.T) {
 	}
 	second := &mailbox{path: lock.path, who: lock.who}
 	if err := second.open(); !errors.Is(err, errLocked) {
-		t.Errorf("a mailbox is locked twice: %v", err)
+		t.Errorf("open() of a locked mailbox = %v, want errLocked", err)
 	}
 	lock.close()
 }
 
-// TestAMailboxIsItsOwners: each is written as the account that has its name, with the group of a
-// folder like /var/mail, and what others have put in its place is not touched.
+// The group comes from a directory like /var/mail, and planted links are not followed.
 func TestAMailboxIsItsOwners(t *testing.T) {
 	testenv.Root(t, "mailboxes of several users")
 	dir := t.TempDir()
@@ -174,7 +170,7 @@ func TestAMailboxIsItsOwners(t *testing.T) {
 		info, err := os.Stat(filepath.Join(dir, name))
 		u, known := user.Lookup(name)
 		if err != nil || known != nil || info.Mode() != mode || !owns(t, u, info) {
-			t.Errorf("%s: %v, %v", name, info, err)
+			t.Errorf("Stat(%s) = %v, %v, want mode 0660 and the account as owner", name, info, err)
 		}
 	}
 	secret := filepath.Join(t.TempDir(), "secret")
@@ -185,7 +181,7 @@ func TestAMailboxIsItsOwners(t *testing.T) {
 		deliver(t, c, message("Subject: x\r\n\r\nx\r\n", name), 451)
 	}
 	if text, err := os.ReadFile(secret); err != nil || string(text) != "x" {
-		t.Errorf("a file that a link leads to has %q, %v", text, err)
+		t.Errorf("link target contains %q, %v, want it untouched", text, err)
 	}
 }
 
@@ -215,7 +211,7 @@ func FuzzQuoting(f *testing.F) {
 		}
 		want := regexp.MustCompile(`(?m)^(>*From )`).ReplaceAllString(s, ">$1")
 		if out.String() != want {
-			t.Errorf("%q became %q", s, out.String())
+			t.Errorf("fromQuoter turned %q into %q, want %q", s, out.String(), want)
 		}
 	})
 }

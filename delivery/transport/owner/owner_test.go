@@ -13,8 +13,6 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// TestDo: what is done as another user is that user's, and may no more; what
-// others do meanwhile, and what is done later, is the node's.
 func TestDo(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
@@ -43,12 +41,12 @@ func TestDo(t *testing.T) {
 				t.Error(err)
 			}
 			if err := nobody.Do(func() error { return os.WriteFile(filepath.Join(secret, name), nil, 0o600) }); !errors.Is(err, fs.ErrPermission) {
-				t.Errorf("as nobody: %v", err)
+				t.Errorf("writing to root's directory as nobody = %v, want ErrPermission", err)
 			}
 		})
 		all.Go(func() {
 			if err := os.WriteFile(filepath.Join(secret, name+".own"), nil, 0o600); err != nil {
-				t.Errorf("as root: %v", err)
+				t.Errorf("a concurrent write as root failed: %v", err)
 			}
 		})
 	}
@@ -57,21 +55,21 @@ func TestDo(t *testing.T) {
 	for _, f := range files {
 		info, err := f.Info()
 		if err != nil || int(info.Sys().(*syscall.Stat_t).Uid) != nobody.UID() {
-			t.Errorf("%s: %v, %v", f.Name(), info.Sys(), err)
+			t.Errorf("%s: stat = %v, %v, want owner nobody", f.Name(), info.Sys(), err)
 		}
 	}
 	if len(files) != 50 {
-		t.Errorf("%d files", len(files))
+		t.Errorf("got %d files, want 50", len(files))
 	}
 }
 
 func TestLookup(t *testing.T) {
 	for name, want := range map[string]string{"nobody-of-that-name": `user "nobody-of-that-name" does not`, "root:no-such-group": `group "no-such-group" does not`} {
 		if _, err := Lookup(name); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Lookup(%s) = %v, want an error containing %q", name, err, want)
 		}
 	}
 	if o, err := Lookup(""); err != nil || !o.Self() || o.Credential() == nil != !canSwitchUser() {
-		t.Errorf("%+v, %v", o, err)
+		t.Errorf("Lookup of the empty name = %+v, %v, want the current user", o, err)
 	}
 }

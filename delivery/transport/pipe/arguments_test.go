@@ -9,8 +9,6 @@ import (
 	"quorumta/mail"
 )
 
-// TestDashes: what a stranger has written is no option of a command, wherever it
-// comes from; what the operator has written is.
 func TestDashes(t *testing.T) {
 	for _, c := range []struct {
 		rcpt, from string
@@ -44,16 +42,14 @@ func TestDashes(t *testing.T) {
 		got := res.FinalOf(0)
 		if strings.HasPrefix(c.want, "5.") {
 			if err != nil || got.Code != 553 || got.Enhanced != c.want || res.Dot {
-				t.Errorf("%s to %s: %v, %v; want %s", c.from, c.rcpt, got, err, c.want)
+				t.Errorf("from %s to %s: Send() = %v, %v, want 553 %s", c.from, c.rcpt, got, err, c.want)
 			}
 		} else if _, said, _ := strings.Cut(got.Text, ":\n"); err != nil || said != c.want {
-			t.Errorf("%s to %s: %v, %v; want %s", c.from, c.rcpt, got, err, c.want)
+			t.Errorf("from %s to %s: Send() = %v, %v, want arguments %s", c.from, c.rcpt, got, err, c.want)
 		}
 	}
 }
 
-// TestDashesOfAliases: an alias's own words are the operator's, an address that a
-// router's expression has put among them is not.
 func TestDashesOfAliases(t *testing.T) {
 	for data, want := range map[string]int{
 		"/bin/true -v -oQ/x@old.example": 553, "/bin/true -v -- -oQ/x@old.example": 250, "/bin/true -v anna": 250,
@@ -61,12 +57,11 @@ func TestDashesOfAliases(t *testing.T) {
 		m := message("x\r\n")
 		m.Again = source{"x\r\n", policy.Facts{Rcpt: mail.Address{Local: "-oQ/x", Domain: "old.example"}, Data: data}}
 		if res, err := send(t, t.Context(), Options{Spool: t.TempDir()}, m); err != nil || res.FinalOf(0).Code != want {
-			t.Errorf("%s: %v, %v; want %d", data, res.FinalOf(0), err, want)
+			t.Errorf("alias %s: Send() = %v, %v, want code %d", data, res.FinalOf(0), err, want)
 		}
 	}
 }
 
-// TestFromLine: who reads a message from a mailbox of mbox's form finds its sender.
 func TestFromLine(t *testing.T) {
 	for from, want := range map[mail.Address]string{{Local: "me", Domain: "us.example"}: "me@us.example", {}: "MAILER-DAEMON"} {
 		o := shell(t, "head -n 2; exit 1")
@@ -76,7 +71,7 @@ func TestFromLine(t *testing.T) {
 		res, err := send(t, t.Context(), o, m)
 		line := regexp.MustCompile(`:\nFrom ` + want + ` (Mon|Tue|Wed|Thu|Fri|Sat|Sun) [A-Z][a-z][a-z] [ 1-3][0-9] \d\d:\d\d:\d\d \d{4}\nReturn-Path: <` + from.String() + `>$`)
 		if err != nil || !line.MatchString(res.FinalOf(0).Text) {
-			t.Errorf("%q, %v", res.FinalOf(0).Text, err)
+			t.Errorf("command input = %q, %v, want a From line for %s", res.FinalOf(0).Text, err, want)
 		}
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"quorumta/mail"
 )
 
-// source is a message.
+// source implements transport.Source.
 type source struct {
 	content string
 	facts   policy.Facts
@@ -37,7 +37,7 @@ func message(content string) *transport.Message {
 	}
 }
 
-// template is one with its expressions.
+// template compiles s as a policy template.
 func template(t *testing.T, s string) *policy.Template {
 	t.Helper()
 	env, err := policy.NewEnv(nil, nil)
@@ -51,7 +51,7 @@ func template(t *testing.T, s string) *policy.Template {
 	return x
 }
 
-// shell runs a script of sh, as the command that an operator has written.
+// shell returns Options that run script with sh.
 func shell(t *testing.T, script string, arguments ...string) Options {
 	t.Helper()
 	o := Options{Command: "/bin/sh", Spool: t.TempDir(), Arguments: []*policy.Template{template(t, "-c"), template(t, script), template(t, "command")}}
@@ -71,8 +71,6 @@ func send(t *testing.T, ctx context.Context, o Options, m *transport.Message) (t
 	return conn.Send(ctx, m)
 }
 
-// TestCommand: what it reads, its arguments and its environment, in which nothing
-// of the node's is.
 func TestCommand(t *testing.T) {
 	t.Setenv("SECRET", "of the node")
 	dir := t.TempDir()
@@ -84,13 +82,13 @@ func TestCommand(t *testing.T) {
 	m.BeforeDot = func() error {
 		asked = true
 		if _, err := os.Stat(filepath.Join(dir, "got")); err == nil {
-			t.Error("it runs before the last look")
+			t.Error("the command ran before the fencing check")
 		}
 		return nil
 	}
 	res, err := send(t, t.Context(), o, m)
 	if err != nil || !res.Dot || !asked || res.FinalOf(0).Code != 250 {
-		t.Fatalf("%+v, %v", res, err)
+		t.Fatalf("Send() = %+v, %v, want 250 after the fencing check", res, err)
 	}
 	read := func(name string) string {
 		b, err := os.ReadFile(filepath.Join(dir, name))
@@ -100,10 +98,10 @@ func TestCommand(t *testing.T) {
 		return string(b)
 	}
 	if got, want := read("got"), "Return-Path: <me@us.example>\nDelivered-To: "+m.Recipients[0].Address.String()+"\nSubject: x\n\n.a\n"; got != want {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("standard input = %q, want %q", got, want)
 	}
 	if got, want := read("got.args"), "anna; rm -rf /\n<me@us.example>\n/\n"; got != want {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("arguments and directory = %q, want %q", got, want)
 	}
 	env := read("got.env")
 	for _, want := range []string{"LOCAL_PART=anna; rm -rf /\n", "DOMAIN=them.example\n", "SENDER=me@us.example\n", "MESSAGE_ID=03e6nkxc0001w1vmbsd5\n", "LIST=all-them.example\n", "RECIPIENT="} {
@@ -112,14 +110,13 @@ func TestCommand(t *testing.T) {
 		}
 	}
 	if strings.Contains(env, "SECRET") {
-		t.Errorf("the node's environment:\n%s", env)
+		t.Errorf("the node's environment leaked to the command:\n%s", env)
 	}
 	if left, _ := os.ReadDir(o.Spool); len(left) > 0 {
-		t.Errorf("the spool has %v", left)
+		t.Errorf("spool directory contains %v, want it empty", left)
 	}
 }
 
-// TestExitStatus: sysexits.h, and what the operator has said instead.
 func TestExitStatus(t *testing.T) {
 	for _, c := range []struct {
 		script    string
@@ -147,18 +144,16 @@ func TestExitStatus(t *testing.T) {
 	}
 }
 
-// A command that reads nothing is no failure, nor one that prints without end.
 func TestInputAndOutputAreLarge(t *testing.T) {
 	o := shell(t, "head -c 10000000 /dev/zero | tr '\\0' y; exit 1")
 	o.Output = 100
 	res, err := send(t, t.Context(), o, message(strings.Repeat("0123456789\r\n", 1_000_000)))
 	if err != nil || !strings.HasSuffix(res.FinalOf(0).Text, ":\n"+strings.Repeat("y", 100)) {
-		t.Errorf("%.300v, %v", res.FinalOf(0), err)
+		t.Errorf("Send() = %.300v, %v, want the output cut to 100 bytes", res.FinalOf(0), err)
 	}
 }
 
-// TestKilled: when its time is over, or the node ends, the whole process group is
-// killed, and what came of it is not known.
+// The delivery is then in doubt.
 func TestKilled(t *testing.T) {
 	for name, ours := range map[string]bool{"time": false, "end": true} {
 		t.Run(name, func(t *testing.T) {
@@ -187,7 +182,7 @@ func TestKilled(t *testing.T) {
 			res, err := send(t, ctx, o, message("x\r\n"))
 			var e *transport.Error
 			if !errors.As(err, &e) || e.Ours != ours || e.Phase != transport.PhaseDot || !res.Dot || res.FinalOf(0).Code != 0 {
-				t.Fatalf("%+v, %v", res, err)
+				t.Fatalf("Send() = %+v, %v, want an in-doubt result with an error at PhaseDot", res, err)
 			}
 			b, err := os.ReadFile(started)
 			if err != nil {
@@ -201,7 +196,7 @@ func TestKilled(t *testing.T) {
 			for syscall.Kill(child, 0) == nil && !zombie(child) {
 				select {
 				case <-late:
-					t.Fatalf("process %d of the group lives", child)
+					t.Fatalf("child process %d is still running", child)
 				case <-tick.C:
 				}
 			}
@@ -209,14 +204,13 @@ func TestKilled(t *testing.T) {
 	}
 }
 
-// zombie: it has ended, and whoever inherited it has not looked.
+// zombie reports whether a process has exited, even if it has not been reaped.
 func zombie(pid int) bool {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err != nil || strings.Contains(string(b), ") Z ")
 }
 
-// Nothing runs where the last look says no, or the content cannot be read; and a
-// command that cannot run waits for the operator.
+// A failed fencing check or read aborts the delivery, and a command that cannot start defers it.
 func TestNotRun(t *testing.T) {
 	stale := errors.New("stale")
 	ran := filepath.Join(t.TempDir(), "ran")
@@ -229,11 +223,11 @@ func TestNotRun(t *testing.T) {
 		res, err := send(t, t.Context(), shell(t, `touch "$1"`, ran), m)
 		var e *transport.Error
 		if !errors.As(err, &e) || !e.Ours || !errors.Is(err, stale) || res.Dot || res.FinalOf(0).Code != 0 {
-			t.Errorf("%s: %+v, %v", name, res, err)
+			t.Errorf("%s: Send() = %+v, %v, want a local error and no reply", name, res, err)
 		}
 	}
 	if _, err := os.Stat(ran); err == nil {
-		t.Error("it ran")
+		t.Error("the command ran although the delivery was aborted")
 	}
 	for text, o := range map[string]Options{
 		"no such file":      {Command: "/no/such/command", Spool: t.TempDir()},
@@ -243,7 +237,7 @@ func TestNotRun(t *testing.T) {
 	} {
 		res, err := send(t, t.Context(), o, message("x\r\n"))
 		if r := res.FinalOf(0); err != nil || r.Code != 451 || res.Dot || !strings.Contains(r.Text, text) {
-			t.Errorf("%s: %+v, %v", text, res, err)
+			t.Errorf("want 451 containing %s; Send() = %+v, %v", text, res, err)
 		}
 	}
 }
@@ -261,7 +255,7 @@ func script(t *testing.T, text string) string {
 	return path
 }
 
-// It runs as its own user, who reads the message nevertheless.
+// It must still be able to read the message.
 func TestUser(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
@@ -272,11 +266,10 @@ func TestUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	if res, err := send(t, t.Context(), o, message("x\r\n")); err != nil || res.FinalOf(0).Code != 250 {
-		t.Errorf("%+v, %v", res, err)
+		t.Errorf("Send() as nobody = %+v, %v, want 250", res, err)
 	}
 }
 
-// No more run at once than may.
 func TestProcesses(t *testing.T) {
 	o := shell(t, "exit 0")
 	o.Processes = 2
@@ -293,7 +286,7 @@ func TestProcesses(t *testing.T) {
 	cancel()
 	var e *transport.Error
 	if _, err := p.Open(ctx); !errors.As(err, &e) || !e.Ours {
-		t.Errorf("%v", err)
+		t.Errorf("Open() beyond the limit with a canceled context = %v, want a local error", err)
 	}
 	conns[0].Leave(t.Context())
 	if _, err := p.Open(t.Context()); err != nil {

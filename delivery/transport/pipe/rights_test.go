@@ -18,13 +18,14 @@ import (
 	"quorumta/internal/policy"
 )
 
-// asNode names the user of commands in a process that plays a node with rights.
+// asNode is the environment variable that makes the test binary act as a privileged node. Its value is the
+// user for commands.
 const asNode = "TEST_PIPE_AS_NODE"
 
-// tells prints what a command has been given.
+// printPrivileges is a script that prints its credentials, open file count and session.
 const tells = `grep -E '^(Uid|Gid|Groups|Cap|NoNewPrivs)' /proc/self/status; ls /proc/self/fd | wc -l; ps -o sid= -p $$`
 
-// TestNodeWithRights is a node that TestNoRights starts.
+// TestNodeWithRights is the helper process that TestNoRights starts.
 func TestNodeWithRights(t *testing.T) {
 	name, ok := os.LookupEnv(asNode)
 	if !ok {
@@ -42,14 +43,13 @@ func TestNodeWithRights(t *testing.T) {
 		t.Fatal(err)
 	}
 	fmt.Println(res.FinalOf(0).Text)
-	// What the command has given up is still the node's.
+	// The node keeps the privileges that the command dropped.
 	status, err := os.ReadFile("/proc/self/status")
 	fmt.Println("node", regexp.MustCompile(`CapEff:\s*(\S+)`).FindString(string(status)), err)
 }
 
-// TestNoRights: a node that may act for others, as the manual has it, or that is
-// root, hands none of that to a command, nor a file that happens to be open, nor
-// groups that are not the user's.
+// TestNoRights checks that a command inherits no capabilities, open files or extra groups from a privileged
+// node.
 func TestNoRights(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
@@ -75,7 +75,7 @@ func TestNoRights(t *testing.T) {
 		t.Fatal(err)
 	}
 	uid, _ := strconv.Atoi(daemon.Uid)
-	node := &syscall.Credential{Uid: uint32(uid), Gid: uint32(uid), Groups: []uint32{4, 27}} // adm and sudo: not its own
+	node := &syscall.Credential{Uid: uint32(uid), Gid: uint32(uid), Groups: []uint32{4, 27}} // adm and sudo, which daemon is not a member of
 	ambient := []uintptr{unix.CAP_NET_BIND_SERVICE, unix.CAP_SETUID, unix.CAP_SETGID}
 	for name, c := range map[string]struct {
 		as      string
@@ -101,13 +101,13 @@ func TestNoRights(t *testing.T) {
 			cmd.ExtraFiles = []*os.File{open, open}
 			out, err := cmd.CombinedOutput()
 			if err != nil {
-				t.Fatalf("%v\n%s", err, out)
+				t.Fatalf("helper process failed: %v\n%s", err, out)
 			}
 			text := string(out)
 			has := func(pattern string, want bool) {
 				t.Helper()
 				if regexp.MustCompile(`(?m)`+pattern).MatchString(text) != want {
-					t.Errorf("%s: want %t in\n%s", pattern, want, text)
+					t.Errorf("pattern %s: want match = %t in\n%s", pattern, want, text)
 				}
 			}
 			has(`^Uid:.`+c.uid+`.`+c.uid+`.`+c.uid+`.`+c.uid+`$`, true)
@@ -117,14 +117,12 @@ func TestNoRights(t *testing.T) {
 			}
 			has(`^NoNewPrivs:.1$`, c.as != "+nobody")
 			has(`^CapBnd:.0+$`, c.who == nil)
-			has(`^4$`, true) // its three, and the folder itself
+			has(`^4$`, true) // the standard streams and the listed directory
 			has(`^node CapEff:.0+ `, c.who != nil && c.ambient == nil)
 		})
 	}
 }
 
-// TestAccount: a command runs as the account that an expression names, but never as root, and a
-// name cannot be a number or choose a group.
 func TestAccount(t *testing.T) {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
@@ -141,7 +139,7 @@ func TestAccount(t *testing.T) {
 		}
 		res, err := send(t, t.Context(), o, message("x\r\n"))
 		if reply := res.FinalOf(0); err != nil || reply.Code != 451 || !strings.Contains(reply.Text, want) {
-			t.Errorf("%q: %v, %v, want %q", name, reply, err, want)
+			t.Errorf("account %q: Send() = %v, %v, want 451 containing %q", name, reply, err, want)
 		}
 	}
 }

@@ -18,12 +18,11 @@ func TestSplit(t *testing.T) {
 		"":                                  nil, "vacation": nil, "/bin/x 'a": nil, `/bin/x "a\`: nil,
 	} {
 		if got, err := splitCommand(line); !slices.Equal(got, want) || (err == nil) != (want != nil) {
-			t.Errorf("%s: %q, %v", line, got, err)
+			t.Errorf("splitCommand(%s) = %q, %v, want %q", line, got, err, want)
 		}
 	}
 }
 
-// TestAlias: without a command it is the one that an alias names.
 func TestAlias(t *testing.T) {
 	m := message("x\r\n")
 	o := Options{Spool: t.TempDir()}
@@ -31,7 +30,7 @@ func TestAlias(t *testing.T) {
 		m.Content = strings.NewReader("x\r\n")
 		m.Again = source{facts: policy.Facts{Rcpt: mail.Address{Local: "a", Domain: "b"}, Data: line}}
 		if res, err := send(t, t.Context(), o, m); err != nil || !strings.HasPrefix(res.FinalOf(0).String(), want) {
-			t.Errorf("%s: %+v, %v", line, res, err)
+			t.Errorf("alias %s: Send() = %+v, %v, want %q", line, res, err, want)
 		}
 	}
 }

@@ -20,7 +20,7 @@ import (
 	"quorumta/mail"
 )
 
-// source is a message.
+// source implements transport.Source.
 type source struct {
 	content string
 	facts   policy.Facts
@@ -52,7 +52,7 @@ func template(t *testing.T, s string) *policy.Template {
 	return x
 }
 
-// server answers as f does, and counts its connections.
+// server is a test HTTP server that counts its connections.
 type server struct {
 	*httptest.Server
 	mu          sync.Mutex
@@ -79,7 +79,7 @@ func serve(t *testing.T, secure bool, f http.HandlerFunc) *server {
 	return s
 }
 
-// to posts to a server, whose certificate is trusted.
+// to returns a Transport that posts to s and trusts its certificate.
 func to(t *testing.T, s *server) *Transport {
 	t.Helper()
 	roots := x509.NewCertPool()
@@ -103,9 +103,8 @@ func send(t *testing.T, x *Transport, m *transport.Message) (transport.Result, e
 	return c.Send(t.Context(), m)
 }
 
-// TestPost: what the server gets, over HTTP/1.1 and over HTTP/2; several messages
-// use one connection; a further attempt has the same key, another recipient
-// another one.
+// TestPostSendsMessageAndMetadata covers HTTP/1.1 and HTTP/2, connection reuse, and an Idempotency-Key that is
+// stable per recipient.
 func TestPost(t *testing.T) {
 	for protocol, secure := range map[string]bool{"HTTP/1.1": false, "HTTP/2.0": true} {
 		t.Run(protocol, func(t *testing.T) {
@@ -127,15 +126,15 @@ func TestPost(t *testing.T) {
 				m.BeforeDot = func() error { looks++; return nil }
 				res, err := send(t, x, m)
 				if err != nil || !res.Dot || res.FinalOf(0).String() != "250 2.0.0 HTTP 202 Accepted" || looks != 1 {
-					t.Fatalf("%+v, %v, %d looks", res, err, looks)
+					t.Fatalf("Send() = %+v, %v with %d fencing checks, want 250 and 1 check", res, err, looks)
 				}
 			}
 			if s.connections != 1 {
-				t.Errorf("%d connections", s.connections)
+				t.Errorf("got %d connections, want 1", s.connections)
 			}
 			r := got[0]
 			if r.Proto != protocol || r.Method != "POST" || r.RequestURI != "/mail/a%2Fb%20%C3%BC?x=1" || r.ContentLength != int64(len(large)) || bodies[0] != large {
-				t.Errorf("%s %s %s, %d octets", r.Proto, r.Method, r.RequestURI, r.ContentLength)
+				t.Errorf("request = %s %s %s with %d octets, want a POST of the whole message to the escaped URL", r.Proto, r.Method, r.RequestURI, r.ContentLength)
 			}
 			for name, want := range map[string]string{
 				"Content-Type": "message/rfc822", "Authorization": "Bearer sesame", "Quorumta-Id": "03e6nkxc0001w1vmbsd5",
@@ -143,12 +142,12 @@ func TestPost(t *testing.T) {
 				"Quorumta-Client": "192.0.2.9", "Quorumta-Login": "robot",
 			} {
 				if r.Header.Get(name) != want {
-					t.Errorf("%s: %q, want %q", name, r.Header.Get(name), want)
+					t.Errorf("header %s = %q, want %q", name, r.Header.Get(name), want)
 				}
 			}
 			key := func(i int) string { return got[i].Header.Get("Idempotency-Key") }
 			if !strings.HasPrefix(key(0), `"03e6nkxc0001w1vmbsd5-`) || key(0) != key(1) || key(0) == key(2) {
-				t.Errorf("%s %s %s", key(0), key(1), key(2))
+				t.Errorf("Idempotency-Keys = %s %s %s, want only the first two equal", key(0), key(1), key(2))
 			}
 		})
 	}
@@ -171,13 +170,12 @@ func TestStatus(t *testing.T) {
 		})
 		res, err := send(t, to(t, s), message("x\r\n", "a"))
 		if got := res.FinalOf(0).String(); err != nil || !strings.HasPrefix(got, want) {
-			t.Errorf("%d: %q, want %q, %v", status, got, want, err)
+			t.Errorf("HTTP %d: reply = %q, want %q (error %v)", status, got, want, err)
 		}
 	}
 }
 
-// TestBeforeTheEnd: a server has not got the message, and knows it, where the last
-// look says no or the content cannot be read.
+// After a failed fencing check or read, the server must not receive a complete body.
 func TestBeforeTheEnd(t *testing.T) {
 	stale := errors.New("stale")
 	for name, change := range map[string]func(*transport.Message){
@@ -195,14 +193,14 @@ func TestBeforeTheEnd(t *testing.T) {
 			res, err := send(t, to(t, s), m)
 			var e *transport.Error
 			if !errors.As(err, &e) || !e.Ours || !errors.Is(err, stale) || res.Dot || res.FinalOf(0).Code != 0 {
-				t.Errorf("%s: %+v, %v", name, res, err)
+				t.Errorf("%s: Send() = %+v, %v, want a local error before the dot", name, res, err)
 			}
 			select {
 			case err := <-whole:
 				if err == nil {
-					t.Errorf("%s: the server has the message", name)
+					t.Errorf("%s: the server received the complete message", name)
 				}
-			case <-time.After(10 * time.Second): // or it was never told of it
+			case <-time.After(10 * time.Second): // the request never reached the handler
 			}
 		}
 	}
@@ -212,7 +210,6 @@ type bad struct{ err error }
 
 func (b bad) Read([]byte) (int, error) { return 0, b.err }
 
-// TestNoAnswer: after the last block it is doubt, before it nobody has anything.
 func TestNoAnswer(t *testing.T) {
 	silent := serve(t, false, func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -236,7 +233,7 @@ func TestNoAnswer(t *testing.T) {
 		res, err := send(t, x, message("x\r\n", "a"))
 		var e *transport.Error
 		if !errors.As(err, &e) || e.Ours || e.Phase != c.phase || res.Dot != c.dot || e.Timeout() != c.late || res.FinalOf(0).Code != 0 {
-			t.Errorf("%s: %+v, %v", c.name, res, err)
+			t.Errorf("%s: Send() = %+v, %v, want phase %v, Dot %v, timeout %v", c.name, res, err, c.phase, c.dot, c.late)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -245,12 +242,10 @@ func TestNoAnswer(t *testing.T) {
 	res, err := (&conn{Transport: to(t, silent)}).Send(ctx, m)
 	var e *transport.Error
 	if !errors.As(err, &e) || !e.Ours || !errors.Is(err, context.Canceled) || !res.Dot {
-		t.Errorf("ended: %+v, %v", res, err)
+		t.Errorf("Send() canceled at the last block = %+v, %v, want a local error with Dot set", res, err)
 	}
 }
 
-// A server that answers before it has read everything is believed, once the claim
-// is on record.
 func TestEarlyAnswer(t *testing.T) {
 	answered := make(chan struct{})
 	s := serve(t, false, func(w http.ResponseWriter, r *http.Request) {
@@ -266,11 +261,11 @@ func TestEarlyAnswer(t *testing.T) {
 	m.BeforeDot = func() error { looks++; return nil }
 	res, err := send(t, to(t, s), m)
 	if err != nil || !res.Dot || !res.FinalOf(0).Positive() || looks != 1 {
-		t.Errorf("%+v, %v, %d looks", res, err, looks)
+		t.Errorf("Send() = %+v, %v with %d fencing checks, want success and 1 check", res, err, looks)
 	}
 }
 
-// after reads when something has happened.
+// after is a reader that blocks until a channel is closed.
 type after struct {
 	it <-chan struct{}
 	r  io.Reader
@@ -281,18 +276,16 @@ func (a after) Read(p []byte) (int, error) {
 	return a.r.Read(p)
 }
 
-// Only who is trusted gets mail.
 func TestUntrusted(t *testing.T) {
-	s := serve(t, true, func(http.ResponseWriter, *http.Request) { t.Error("asked") })
+	s := serve(t, true, func(http.ResponseWriter, *http.Request) { t.Error("the untrusted server received a request") })
 	x := New(Options{URL: template(t, s.URL)})
 	res, err := send(t, x, message("x\r\n", "a"))
 	var unknown x509.UnknownAuthorityError
 	if !errors.As(err, &unknown) || res.Dot {
-		t.Errorf("%+v, %v", res, err)
+		t.Errorf("Send() = %+v, %v, want UnknownAuthorityError before the dot", res, err)
 	}
 }
 
-// TestRetryAfter: a server that wants to be left alone is.
 func TestRetryAfter(t *testing.T) {
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for after, want := range map[string]time.Duration{
@@ -313,26 +306,25 @@ func TestRetryAfter(t *testing.T) {
 				t.Fatal(err)
 			}
 			if res, err := c.Send(t.Context(), message("x\r\n", "a")); err != nil || res.FinalOf(0).Code != 451 {
-				t.Errorf("%+v, %v", res, err)
+				t.Errorf("Send() = %+v, %v, want 451", res, err)
 			}
 			if c.Closed() != (want > 0) {
-				t.Errorf("%q: closed %t", after, c.Closed())
+				t.Errorf("Retry-After %q: Closed() = %t, want %t", after, c.Closed(), want > 0)
 			}
 			if now = start.Add(want - time.Second); want > 0 {
 				var e *transport.Error
 				if _, err := x.Open(t.Context()); !errors.As(err, &e) || e.Reply.Code != 451 || !strings.Contains(e.Reply.Text, "not to be retried until 2026-01-01T0") {
-					t.Errorf("%q: %v", after, err)
+					t.Errorf("Retry-After %q: Open() during the pause = %v, want 451", after, err)
 				}
 			}
 			now = start.Add(want + time.Second)
 			if _, err := x.Open(t.Context()); err != nil {
-				t.Errorf("%q: %v", after, err)
+				t.Errorf("Retry-After %q: Open() after the pause failed: %v", after, err)
 			}
 		}
 	}
 }
 
-// What is wrong in the configuration waits for the operator.
 func TestSetup(t *testing.T) {
 	for _, x := range []*Transport{
 		New(Options{URL: template(t, `http://127.0.0.1:1/${rcpt.domain.split(".")[7]}`)}),
@@ -340,7 +332,7 @@ func TestSetup(t *testing.T) {
 		New(Options{URL: template(t, "http://127.0.0.1:1/"), Headers: map[string]*policy.Template{"A": template(t, `${rcpt.domain.split(".")[7]}`)}}),
 	} {
 		if res, err := send(t, x, message("x\r\n", "a")); err != nil || res.FinalOf(0).Code != 451 || res.FinalOf(0).Enhanced != "4.3.5" || res.Dot {
-			t.Errorf("%+v, %v", res, err)
+			t.Errorf("Send() = %+v, %v, want 451 4.3.5", res, err)
 		}
 	}
 }
