@@ -32,7 +32,7 @@ func (p *permit) Ended(active int, sated bool)  { p.active, p.sated = active, p.
 func (p *permit) Rates() (share float64, n int) { return p.share, 3 }
 
 // A destination without a rule is unaffected.
-func TestRulesLimitSites(t *testing.T) {
+func TestRulesAndPermitsLimitSites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
 		cluster := &permit{connections: 2, share: 0.5}
@@ -115,7 +115,7 @@ func TestRulesLimitSites(t *testing.T) {
 }
 
 // Destinations share a source address's limit, and source addresses share a destination's.
-func TestAddressesHaveLimitsToo(t *testing.T) {
+func TestSourceAddressAndSiteLimitsAreShared(t *testing.T) {
 	set := New(Options{Permit: func(string, int) Permit { return &permit{connections: 100, share: 1} }})
 	set.SetRules(func(p limit.Place) (site, address *limit.Rule) {
 		return &limit.Rule{Connections: 3}, &limit.Rule{PerNode: 2}
@@ -137,7 +137,7 @@ func TestAddressesHaveLimitsToo(t *testing.T) {
 	}
 }
 
-func TestLimitsHoldWhateverTLSIsDemanded(t *testing.T) {
+func TestLimitIsSharedAcrossTLSPolicies(t *testing.T) {
 	set := New(Options{})
 	rule := &limit.Rule{Name: "big", PerNode: 3}
 	set.SetRules(func(p limit.Place) (site, address *limit.Rule) {

@@ -15,7 +15,7 @@ import (
 
 // Sessions are not shared between TLS modes, and not resumed if the transport has its own CA file, which may
 // have changed.
-func TestSessionsAreResumed(t *testing.T) {
+func TestTLSSessionsAreResumedPerSite(t *testing.T) {
 	cert, key := smtptest.Pair(t, "localhost")
 	server := smtptest.Postfix(t, "", "smtpd_tls_cert_file = "+cert, "smtpd_tls_key_file = "+key, "smtpd_tls_security_level = may")
 	text, err := os.ReadFile(cert)

@@ -191,7 +191,7 @@ func (w *town) move(shard uint16, to *node) {
 }
 
 // With a move every three seconds, the nodes must still use 95% of the rate.
-func TestSharedLimitsAreUsedUp(t *testing.T) {
+func TestSharedLimitsHoldAndAreUsedWhileLeadersMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		w := &town{ctx: ctx, leaders: make([]lead, 4)}

@@ -52,7 +52,7 @@ func (n *network) dial(ctx context.Context, addr netip.AddrPort) (net.Conn, erro
 }
 
 // scriptedServer returns a server with a fixed greeting and EHLO reply, which closes after QUIT.
-func says(greeting, ehlo string) func(net.Conn) {
+func scriptedServer(greeting, ehlo string) func(net.Conn) {
 	return func(c net.Conn) {
 		defer func() { _ = c.Close() }()
 		_, _ = io.WriteString(c, greeting+"\r\n")
@@ -87,14 +87,14 @@ func newSet(n *network) *Set {
 	return New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: n.dial})
 }
 
-func healthy() func(net.Conn) { return says("220 hi", "250 them") }
+func healthy() func(net.Conn) { return scriptedServer("220 hi", "250 them") }
 
-func TestGroupsInOrder(t *testing.T) {
+func TestHostGroupsAreTriedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){
 			"192.0.2.1": nil,
-			"192.0.2.2": says("554 go away", ""),
-			"192.0.2.3": says("421 busy", ""),
+			"192.0.2.2": scriptedServer("554 go away", ""),
+			"192.0.2.3": scriptedServer("421 busy", ""),
 			"192.0.2.4": healthy(),
 		}}
 		s := newSet(n).Site(target(route.TLSOff,
@@ -124,7 +124,7 @@ func TestGroupsInOrder(t *testing.T) {
 	})
 }
 
-func TestNoFileForAConnection(t *testing.T) {
+func TestFileDescriptorShortageDoesNotPenalizeHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
 		set, why := newSet(n), error(syscall.EMFILE)
@@ -168,7 +168,7 @@ func TestEqualHostsShareTheWork(t *testing.T) {
 }
 
 // IPv6 is tried first, and IPv4 after 250 ms or as soon as IPv6 is refused (RFC 8305).
-func TestFamilies(t *testing.T) {
+func TestHappyEyeballs(t *testing.T) {
 	for name, c := range map[string]struct {
 		v6   bool
 		want time.Duration
@@ -209,8 +209,8 @@ func TestSilentHostTimesOut(t *testing.T) {
 }
 
 // It first retries with legacy settings, and then skips TLS for that host for a while.
-func TestTLSTried(t *testing.T) {
-	broken := says("220 hi", "250-them\r\n250 STARTTLS")
+func TestOnlyOpportunisticTLSFallsBackToPlaintext(t *testing.T) {
+	broken := scriptedServer("220 hi", "250-them\r\n250 STARTTLS")
 	for mode, works := range map[route.TLSMode]bool{route.TLSTry: true, route.TLSRequire: false, route.TLSVerify: false, route.TLSOff: true} {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": broken}}
 		s := newSet(n).Site(target(mode, host("a", "192.0.2.1", 0)))
@@ -234,7 +234,7 @@ func TestTLSTried(t *testing.T) {
 	}
 }
 
-func TestSuspension(t *testing.T) {
+func TestFailingSiteBacksOffAndIsProbed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": nil}}
 		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
@@ -291,7 +291,7 @@ func TestSuspension(t *testing.T) {
 	})
 }
 
-func TestOneTooMany(t *testing.T) {
+func TestRefusedExtraConnectionLowersLimitWithoutBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
 		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
@@ -319,7 +319,7 @@ func TestOneTooMany(t *testing.T) {
 }
 
 // A host that goes down refuses new connections while old ones are still open.
-func TestOutageIsNoLimit(t *testing.T) {
+func TestOutageDoesNotLowerConnectionLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
 		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
@@ -339,7 +339,7 @@ func TestOutageIsNoLimit(t *testing.T) {
 	})
 }
 
-func TestGrowth(t *testing.T) {
+func TestConnectionLimitGrowsWithSuccess(t *testing.T) {
 	for named, want := range map[bool]int{false: 20, true: 60} {
 		where := target(route.TLSOff, host("a", "192.0.2.1", 0))
 		where.Named = named
@@ -357,7 +357,7 @@ func TestGrowth(t *testing.T) {
 	}
 }
 
-func TestSitesAreForgotten(t *testing.T) {
+func TestSetEvictsSitesBeyondLimit(t *testing.T) {
 	set := newSet(&network{})
 	for i := range 3 * maxSites {
 		set.Site(route.Target{Key: fmt.Sprint(i)})
@@ -368,7 +368,7 @@ func TestSitesAreForgotten(t *testing.T) {
 }
 
 // It is evicted once it falls out of use.
-func TestFamiliarSitesAreRemembered(t *testing.T) {
+func TestFrequentlyUsedSiteSurvivesEviction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set := newSet(&network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}})
 		for i := range 2 * maxSites {

@@ -2,7 +2,7 @@ package site
 
 import "testing"
 
-func TestAConnectionThatCameAndWentCounts(t *testing.T) {
+func TestCountOpenIncludesClosedConnections(t *testing.T) {
 	s := new(Site)
 	s.markConnected()
 	most := s.CountOpen()

@@ -64,14 +64,14 @@ func certified(t *testing.T, name string, key crypto.Signer, negative bool) (*tl
 
 // bufferedConn buffers writes, as a socket does. On a bare pipe both sides block forever if the client aborts
 // a handshake while the server is writing.
-type roomy struct {
+type bufferedConn struct {
 	net.Conn
 	out   chan []byte
 	close func()
 }
 
-func withRoom(c net.Conn) *roomy {
-	r := &roomy{Conn: c, out: make(chan []byte, 100)}
+func withBuffer(c net.Conn) *bufferedConn {
+	r := &bufferedConn{Conn: c, out: make(chan []byte, 100)}
 	r.close = sync.OnceFunc(func() { close(r.out) })
 	go func() {
 		defer func() { _ = c.Close() }()
@@ -83,21 +83,21 @@ func withRoom(c net.Conn) *roomy {
 }
 
 // Write implements net.Conn.
-func (r *roomy) Write(p []byte) (int, error) {
+func (r *bufferedConn) Write(p []byte) (int, error) {
 	r.out <- slices.Clone(p)
 	return len(p), nil
 }
 
 // Close implements net.Conn. Buffered data is still sent.
-func (r *roomy) Close() error {
+func (r *bufferedConn) Close() error {
 	r.close()
 	return nil
 }
 
 // tlsServer returns a server with implicit TLS or STARTTLS.
-func secret(cfg *tls.Config, implicit bool) func(net.Conn) {
+func tlsServer(cfg *tls.Config, implicit bool) func(net.Conn) {
 	return func(c net.Conn) {
-		c = withRoom(c)
+		c = withBuffer(c)
 		defer func() { _ = c.Close() }()
 		hidden := implicit
 		if hidden {
@@ -168,7 +168,7 @@ func TestTLSModes(t *testing.T) {
 		"implicit wrong name": {route.TLSVerify, "other.example", 465, cfg, false, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": secret(c.server, c.port == 465)}}
+			n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": tlsServer(c.server, c.port == 465)}}
 			set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: n.dial, TLS: &tls.Config{RootCAs: roots[c.server]}})
 			h := host(c.host, "192.0.2.1", 0)
 			h.Port = c.port

@@ -26,7 +26,7 @@ import (
 )
 
 // siteWithEgress returns the Site for a target with the given egress settings.
-func by(t *testing.T, set *Set, s egress.Settings, x route.Target) *Site {
+func siteWithEgress(t *testing.T, set *Set, s egress.Settings, x route.Target) *Site {
 	t.Helper()
 	set.SetTransports(map[string]Transport{"out": {SMTP: set.o.SMTP, Egress: &s}})
 	x.Transport = "out"
@@ -37,7 +37,7 @@ func by(t *testing.T, set *Set, s egress.Settings, x route.Target) *Site {
 	return set.Site(x)
 }
 
-func TestPreferredFamily(t *testing.T) {
+func TestOtherFamilyIsTriedOnlyAfterPreferredFails(t *testing.T) {
 	for family, want := range map[egress.Family][]string{
 		egress.Family4:       {"192.0.2.1", "192.0.2.2"},
 		egress.Family6:       {"2001:db8::1"},
@@ -46,7 +46,7 @@ func TestPreferredFamily(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &network{hosts: map[string]func(net.Conn){}}
-			s := by(t, newSet(n), egress.Settings{Family: family},
+			s := siteWithEgress(t, newSet(n), egress.Settings{Family: family},
 				target(route.TLSOff, host("a", "192.0.2.1", 0), host("a", "2001:db8::1", 0), host("a", "192.0.2.2", 0)))
 			if _, failure := s.Connect(t.Context(), nil); failure == nil || failure.Kind != event.ErrorConnectTimeout {
 				t.Errorf("family %s: Connect() failure = %+v, want a connect timeout", family, failure)
@@ -60,18 +60,18 @@ func TestPreferredFamily(t *testing.T) {
 		})
 	}
 	n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
-	s := by(t, newSet(n), egress.Settings{Family: egress.Family6}, target(route.TLSOff, host("a", "192.0.2.1", 0)))
+	s := siteWithEgress(t, newSet(n), egress.Settings{Family: egress.Family6}, target(route.TLSOff, host("a", "192.0.2.1", 0)))
 	if _, failure := s.Connect(t.Context(), nil); failure == nil || failure.Reply.Enhanced != "4.3.5" || len(n.dialled) > 0 {
 		t.Errorf("Connect() without a usable address = %+v, want 4.3.5 and no dial", failure)
 	}
 }
 
 // authServer returns a server that offers AUTH and sends each command that it receives to said.
-func asks(cfg *tls.Config, said chan<- string, answers ...string) func(net.Conn) {
+func authServer(cfg *tls.Config, said chan<- string, answers ...string) func(net.Conn) {
 	return func(c net.Conn) {
 		defer func() { _ = c.Close() }()
 		if cfg != nil {
-			c = tls.Server(withRoom(c), cfg)
+			c = tls.Server(withBuffer(c), cfg)
 		}
 		_, _ = io.WriteString(c, "220 hi\r\n")
 		r := bufio.NewReader(c)
@@ -108,7 +108,7 @@ func secretFile(t *testing.T, content string) string {
 }
 
 // A failed login is a failure of the destination, and its text never contains the password.
-func TestLogins(t *testing.T) {
+func TestLoginRequiresVerifiedTLSByDefault(t *testing.T) {
 	cfg, pool := authority(t, "them.example")
 	password := secretFile(t, "geheim\n")
 	for name, c := range map[string]struct {
@@ -140,7 +140,7 @@ func TestLogins(t *testing.T) {
 			if c.mode == route.TLSOff {
 				server, port = nil, 25
 			}
-			n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": asks(server, said, c.answer)}}
+			n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": authServer(server, said, c.answer)}}
 			set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: n.dial, TLS: &tls.Config{RootCAs: pool}})
 			file := password
 			if c.file != "" {
@@ -148,7 +148,7 @@ func TestLogins(t *testing.T) {
 			}
 			h := host(cmp.Or(c.host, "them.example"), "192.0.2.1", 0)
 			h.Port = port
-			s := by(t, set, egress.Settings{Logins: []egress.Login{{User: "me", PasswordFile: file, Over: c.over, Optional: c.optional}}}, target(c.mode, h))
+			s := siteWithEgress(t, set, egress.Settings{Logins: []egress.Login{{User: "me", PasswordFile: file, Over: c.over, Optional: c.optional}}}, target(c.mode, h))
 			conn, failure := s.Connect(t.Context(), nil)
 			if c.want == "" {
 				if failure != nil {
@@ -170,7 +170,7 @@ func TestLogins(t *testing.T) {
 }
 
 // Each EHLO name gets its own destination, with separate backoff.
-func TestWaysAreSites(t *testing.T) {
+func TestEgressSettingsSeparateSites(t *testing.T) {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -180,7 +180,7 @@ func TestWaysAreSites(t *testing.T) {
 		t.Fatal(err)
 	}
 	said := make(chan string, 16)
-	n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": asks(nil, said)}}
+	n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": authServer(nil, said)}}
 	set := newSet(n)
 	set.SetTransports(map[string]Transport{"out": {SMTP: set.o.SMTP, Egress: &egress.Settings{Helo: helo, Limits: egress.Limits{Messages: 7, Recipients: 3}}}})
 	x := target(route.TLSOff, host("a", "192.0.2.1", 0))
@@ -230,7 +230,7 @@ func TestWaysAreSites(t *testing.T) {
 }
 
 // Unreadable certificate files block delivery.
-func TestClientCertificate(t *testing.T) {
+func TestTransportTLSSettingsApply(t *testing.T) {
 	server, _ := authority(t, "them.example")
 	client, clients := authority(t, "us.example")
 	server.ClientAuth, server.ClientCAs = tls.RequireAndVerifyClientCert, clients
@@ -263,9 +263,9 @@ func TestClientCertificate(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg := server.Clone()
 			cfg.MaxVersion = tls.VersionTLS12
-			n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": secret(cfg, false)}}
+			n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": tlsServer(cfg, false)}}
 			set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: n.dial})
-			s := by(t, set, egress.Settings{TLS: c.tls}, target(route.TLSVerify, host("them.example", "192.0.2.1", 0)))
+			s := siteWithEgress(t, set, egress.Settings{TLS: c.tls}, target(route.TLSVerify, host("them.example", "192.0.2.1", 0)))
 			conn, failure := s.Connect(t.Context(), nil)
 			if c.works {
 				if failure != nil {
@@ -281,7 +281,7 @@ func TestClientCertificate(t *testing.T) {
 	}
 }
 
-func TestConnectFailures(t *testing.T) {
+func TestRefusedConnectionHasItsOwnErrorKind(t *testing.T) {
 	dial := func(context.Context, netip.AddrPort) (net.Conn, error) {
 		return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 	}
@@ -292,7 +292,7 @@ func TestConnectFailures(t *testing.T) {
 	}
 }
 
-func TestLoginPerHost(t *testing.T) {
+func TestPerHostLoginIsNotSentToFallbackHost(t *testing.T) {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -303,11 +303,11 @@ func TestLoginPerHost(t *testing.T) {
 			t.Fatal(err)
 		}
 		said := make(chan string, 16)
-		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": nil, "192.0.2.2": asks(nil, said, "235 in")}}
+		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": nil, "192.0.2.2": authServer(nil, said, "235 in")}}
 		set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: n.dial})
 		login := egress.Login{If: when, User: "me", PasswordFile: secretFile(t, "geheim\n"), Over: egress.OverClear, PerHost: true}
 		to := target(route.TLSOff, host("first.example", "192.0.2.1", 0), host("second.example", "192.0.2.2", 1))
-		conn, failure := by(t, set, egress.Settings{Logins: []egress.Login{login}}, to).Connect(t.Context(), nil)
+		conn, failure := siteWithEgress(t, set, egress.Settings{Logins: []egress.Login{login}}, to).Connect(t.Context(), nil)
 		if failure != nil {
 			t.Fatalf("Connect() failed: %+v", failure)
 		}

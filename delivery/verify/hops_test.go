@@ -123,7 +123,7 @@ func facts(t *testing.T, rcpt string) *policy.Facts {
 	return &policy.Facts{Rcpt: a, Sender: a}
 }
 
-func TestHops(t *testing.T) {
+func TestRecipientCalloutsAreCached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &host{}
 		hops := hops(t, h)
@@ -161,7 +161,7 @@ func TestHops(t *testing.T) {
 	})
 }
 
-func TestHopsAway(t *testing.T) {
+func TestUnresponsiveHostIsTemporaryErrorWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &host{}
 		hops := hops(t, h)
@@ -194,7 +194,7 @@ func TestHopsAway(t *testing.T) {
 	})
 }
 
-func TestHopsOfSenders(t *testing.T) {
+func TestSenderCalloutFallsBackToMX(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &host{}
 		hops := hops(t, h)
@@ -222,7 +222,7 @@ func (n notes) Noted(_ context.Context, name string, keep time.Duration) bool {
 
 func (n notes) Note(_ context.Context, name string, _ time.Duration) { n[name] = time.Now() }
 
-func TestHopsAreAskedOnce(t *testing.T) {
+func TestNodesShareCalloutResults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &host{}
 		one, other := hops(t, h), hops(t, h)
@@ -241,7 +241,7 @@ func TestHopsAreAskedOnce(t *testing.T) {
 	})
 }
 
-func TestHopsForget(t *testing.T) {
+func TestCacheSizeIsLimited(t *testing.T) {
 	h := NewHops(HopsOptions{})
 	for i := range maxCacheEntries + 10 {
 		h.storeResult(string(rune(i%0xd000))+string(rune(i/0xd000)), true)
@@ -251,7 +251,7 @@ func TestHopsForget(t *testing.T) {
 	}
 }
 
-func TestSocket(t *testing.T) {
+func TestLMTPSocketIsQueriedOnlyIfEnabled(t *testing.T) {
 	folder, err := os.MkdirTemp("", "lmtp") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)

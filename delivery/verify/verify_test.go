@@ -31,7 +31,7 @@ func compile(t *testing.T, expr string) (*policy.Condition, *policy.Text) {
 	return nil, text
 }
 
-func TestRefusal(t *testing.T) {
+func TestRefusalFollowsRoutersAndAliases(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "aliases")
 	text := "ann: anna@corp.example\nanna: ann.a@corp.example\nann.a: :fail: Ann has left\n" +
 		"bob: rob@corp.example\nteam: ann@corp.example, nobody@corp.example\ndev: |/bin/true\nnull: /dev/null\nround: about@corp.example\nabout: round@corp.example\n" +

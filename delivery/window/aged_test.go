@@ -26,7 +26,7 @@ func (d *door) Open(context.Context) (transport.Conn, error) {
 
 // This holds for a single sender and for a full queue, whether the backlog arrived before or after the last
 // failed probe, or was deferred without an outage.
-func TestNewMailTakesTurnsWithABacklog(t *testing.T) {
+func TestNewMailTakesTurnsWithBacklog(t *testing.T) {
 	for _, many := range []int{50, 1000} {
 		for _, backlog := range []string{"before the last look", "since the last look", "put off"} {
 			t.Run(fmt.Sprint(many, " ", backlog), func(t *testing.T) {

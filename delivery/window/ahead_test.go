@@ -7,7 +7,7 @@ import (
 )
 
 // The job may become ready before or during the wait.
-func TestWhatIsReadyIsNotWaitedFor(t *testing.T) {
+func TestNextReturnsWhenPrefetchedJobIsReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLanes(100)
 		j, start := l.put("a", "site")

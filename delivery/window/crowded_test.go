@@ -14,7 +14,7 @@ import (
 )
 
 // After a wide outage, many destinations have only a message or two each.
-func TestIdleGiveWay(t *testing.T) {
+func TestIdleConnectionClosesWhenOthersWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLanes(10_000)
 		var begun []*Lane
@@ -62,7 +62,7 @@ type open struct{}
 func (open) Open(context.Context) (transport.Conn, error) { return nil, nil }
 
 // After a start without a network, thousands of untried destinations must not block known good ones.
-func TestSilentSitesLeaveRoom(t *testing.T) {
+func TestUnreachedSitesLeaveConnectionsForOthers(t *testing.T) {
 	l := newLanes(100_000)
 	l.sites.SetTransports(map[string]site.Transport{"here": {Local: open{}}})
 	well := l.sites.Site(route.Target{Key: "well", Transport: "here"})

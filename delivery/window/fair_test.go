@@ -2,7 +2,7 @@ package window
 
 import "testing"
 
-func TestAShardTakenOverNeedsNotWaitForOurOwn(t *testing.T) {
+func TestShardsTakeTurns(t *testing.T) {
 	var f fairQueue
 	own, taken := Office{1, 7}, Office{2, 3}
 	for range 1000 {
@@ -15,7 +15,7 @@ func TestAShardTakenOverNeedsNotWaitForOurOwn(t *testing.T) {
 	}
 }
 
-func TestOneMessageNeedsNotWaitForAList(t *testing.T) {
+func TestSingleMessageDoesNotWaitBehindMailing(t *testing.T) {
 	var f fairQueue
 	for range 1000 {
 		f.push(&Job{Key: Key{ID: "list"}, Sender: "a@example", Mailing: true})

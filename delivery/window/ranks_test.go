@@ -8,7 +8,7 @@ import (
 	"quorumta/mail"
 )
 
-func TestRanks(t *testing.T) {
+func TestPriorityQueueFavorsUrgentWithoutStarvation(t *testing.T) {
 	var r priorityQueue
 	add := func(p mail.Priority, n int) {
 		for i := range n {
@@ -44,7 +44,7 @@ func TestRanks(t *testing.T) {
 	}
 }
 
-func TestEvict(t *testing.T) {
+func TestEvictRemovesOnlyLowerPriority(t *testing.T) {
 	var r priorityQueue
 	r.push(&Job{Priority: 0})
 	r.push(&Job{Priority: -3})
@@ -60,7 +60,7 @@ func TestEvict(t *testing.T) {
 }
 
 // The displaced message stays in the due index.
-func TestUrgentMailHasRoom(t *testing.T) {
+func TestUrgentMailDisplacesOtherMailWhenFull(t *testing.T) {
 	l := newLanes(400)
 	for i := range 1000 {
 		l.put(fmt.Sprint("a", i), "dead")

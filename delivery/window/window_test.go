@@ -14,7 +14,7 @@ import (
 	"quorumta/mail"
 )
 
-func TestFair(t *testing.T) {
+func TestFairQueueAlternatesSenders(t *testing.T) {
 	var f fairQueue
 	for i := range 1000 {
 		f.push(&Job{Sender: "mailing", Key: Key{ID: mail.MessageID(fmt.Sprint("m", i))}})
@@ -39,7 +39,7 @@ func TestFair(t *testing.T) {
 	}
 }
 
-func TestWaitingSince(t *testing.T) {
+func TestTakeOlderThanHonorsTimeAndLimit(t *testing.T) {
 	var f fairQueue
 	start := time.Now()
 	for i := range 10 {
@@ -85,7 +85,7 @@ func (l lanes) put(id, where string) (j *Job, start bool) {
 	return j, l.Add(j, l.site(where))
 }
 
-func TestWindowShare(t *testing.T) {
+func TestOneSiteCannotFillActiveQueue(t *testing.T) {
 	l := newLanes(400)
 	started := 0
 	for i := range 1000 {
@@ -120,7 +120,7 @@ func TestWindowShare(t *testing.T) {
 	}
 }
 
-func TestWindowInLittleMemory(t *testing.T) {
+func TestMemoryPressureStartsFewerWorkers(t *testing.T) {
 	l := newLanes(100_000)
 	l.limits.Connections, l.limits.Pressed = 16, func() bool { return true }
 	started := 0
@@ -138,7 +138,7 @@ func TestWindowInLittleMemory(t *testing.T) {
 	}
 }
 
-func TestWindowHandsToIdle(t *testing.T) {
+func TestIdleWorkerGetsNextJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLanes(100_000)
 		j, _ := l.put("1", "x")
@@ -166,7 +166,7 @@ func TestWindowHandsToIdle(t *testing.T) {
 }
 
 // A later term can admit the same message again.
-func TestWindowForgets(t *testing.T) {
+func TestLeaveDropsJobsOfEndedTerm(t *testing.T) {
 	l := newLanes(100_000)
 	j, _ := l.put("1", "x")
 	l.put("2", "x")
@@ -190,7 +190,7 @@ func TestWindowForgets(t *testing.T) {
 	}
 }
 
-func TestWindowAlarms(t *testing.T) {
+func TestAlarmReadmitsDueRecipientsWhileOthersWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLanes(100_000)
 		k := Key{l.o, "1"}
@@ -223,7 +223,7 @@ func TestWindowAlarms(t *testing.T) {
 	})
 }
 
-func TestWindowImpatient(t *testing.T) {
+func TestImpatientReturnsOnlyJobsOfFailingSites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLanes(100_000)
 		for i := range 8 {
@@ -242,7 +242,7 @@ func TestWindowImpatient(t *testing.T) {
 }
 
 // Other jobs in the lane stay.
-func TestAMailingIsOverdue(t *testing.T) {
+func TestOverdueMailingLeavesLaneQuickly(t *testing.T) {
 	l := newLanes(100_000)
 	s := l.site("slow")
 	const many = 20_000
@@ -277,7 +277,7 @@ func (a *toldPermit) Ended(_ int, sated bool) {
 	}
 }
 
-func TestLeavingSates(t *testing.T) {
+func TestPermitIsReleasedWhenLastShardLeaves(t *testing.T) {
 	l := newLanes(400)
 	told := &toldPermit{}
 	l.sites = site.New(site.Options{Permit: func(string, int) site.Permit { return told }})
@@ -295,7 +295,7 @@ func TestLeavingSates(t *testing.T) {
 	}
 }
 
-func TestSitesWithMuchLeaveRoom(t *testing.T) {
+func TestBacklogsLeaveConnectionsForOtherSites(t *testing.T) {
 	l := newLanes(100_000)
 	for i := range 100 * 100 {
 		l.put(fmt.Sprint("m", i), fmt.Sprint("back", i%100))
@@ -305,7 +305,7 @@ func TestSitesWithMuchLeaveRoom(t *testing.T) {
 	}
 }
 
-func TestFailingSitesLeaveRoom(t *testing.T) {
+func TestFailingSitesLeaveConnectionsForHealthyOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLanes(10_000)
 		started := 0

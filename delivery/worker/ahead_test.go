@@ -25,7 +25,7 @@ import (
 )
 
 // This is the limit of PROTOCOL 32 at low commit latency.
-func TestAConnectionClaimsTwoAhead(t *testing.T) {
+func TestConnectionHasAtMostTwoUnrecordedClaims(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
@@ -64,7 +64,7 @@ func TestAConnectionClaimsTwoAhead(t *testing.T) {
 	})
 }
 
-func TestALineIsAsLongAsItHasToBe(t *testing.T) {
+func TestPrefetchDepthAdaptsAndIsLimited(t *testing.T) {
 	var all prefetchQueues
 	lane := &window.Lane{}
 	x := all.join(lane)
@@ -123,7 +123,7 @@ func (elsewhere) Reroute(context.Context, *queue.Office, *state.Message, []uint3
 	return sorting.Group{}, false
 }
 
-func TestWhatWasClaimedAheadMayGoElsewhere(t *testing.T) {
+func TestPrefetchedTaskIsReroutedAfterLongWait(t *testing.T) {
 	now := time.Now()
 	w := worker{lane: &window.Lane{}, Pool: New(Options{
 		Dispatcher: elsewhere{}, Suspensions: suspension.NewWatcher(suspension.Options{}), Now: func() time.Time { return now },
@@ -147,7 +147,7 @@ func (steady) Reroute(context.Context, *queue.Office, *state.Message, []uint32, 
 }
 
 // They take effect up to the fencing check.
-func TestOrdersHoldForWhatWasClaimedAhead(t *testing.T) {
+func TestOperatorActionsApplyToPrefetchedTasks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {

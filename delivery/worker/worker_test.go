@@ -12,7 +12,7 @@ import (
 )
 
 // The backlog is mail accepted before an outage ended, and it yields only at high commit latency.
-func TestABacklogGivesWay(t *testing.T) {
+func TestOnlyBacklogYieldsToInboundMail(t *testing.T) {
 	back := time.UnixMilli(1e12)
 	for _, c := range []struct {
 		strain   time.Duration
@@ -32,7 +32,7 @@ func TestABacklogGivesWay(t *testing.T) {
 }
 
 // Unreachable hosts and untried mail do not count.
-func TestWhatSpeaksAgainstASender(t *testing.T) {
+func TestOnlyFirstHostReplyCountsForSenderFailureRate(t *testing.T) {
 	for name, c := range map[string]struct {
 		before  event.ErrorKind
 		verdict outcome.Verdict

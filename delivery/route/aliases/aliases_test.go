@@ -45,7 +45,7 @@ func show(items []Item) string {
 	return strings.Join(out, "; ")
 }
 
-func TestItems(t *testing.T) {
+func TestParseItems(t *testing.T) {
 	for list, want := range map[string]string{
 		``:                                    ``,
 		` , ,`:                                ``,
@@ -118,7 +118,7 @@ func TestItems(t *testing.T) {
 	}
 }
 
-func TestTables(t *testing.T) {
+func TestParseTable(t *testing.T) {
 	table, faults := ParseTable(`# comment
   # and one that begins with white space
 postmaster: root
@@ -200,7 +200,7 @@ func write(t *testing.T, c *clock, path, text string, age time.Duration) {
 }
 
 // It is not reloaded during a write, so that no alias goes missing briefly.
-func TestFilesAreReadAgain(t *testing.T) {
+func TestChangedFileIsReloadedOnceStable(t *testing.T) {
 	c := &clock{time.Now()}
 	f, dir := files(t, c, map[string]string{"aliases": "a: b\n"})
 	path := filepath.Join(dir, "aliases")
@@ -231,7 +231,7 @@ func TestFilesAreReadAgain(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrongIsToldOnce(t *testing.T) {
+func TestErrorsAreReportedOnce(t *testing.T) {
 	c := &clock{time.Now()}
 	f, dir := files(t, c, map[string]string{"aliases": "a: b c@\nx\n"})
 	told := 0
@@ -298,7 +298,7 @@ func TestIncludes(t *testing.T) {
 	}
 }
 
-func TestNotes(t *testing.T) {
+func TestNotesDescribeDifferencesFromPostfixAndExim(t *testing.T) {
 	table, _ := ParseTable("a: b\nowner-a: boss\nowner-none: boss\nx: y, :fail: gone\nz: :fail: gone, ask y\nc: d\nowner-c: boss\nq: \":defer: later\"\n")
 	for owned, want := range map[bool]string{
 		false: "2: bounces for a go to the sender; Postfix sends them to owner-a (likewise for 1 more). ", true: "4: x: addresses listed before",
@@ -310,7 +310,7 @@ func TestNotes(t *testing.T) {
 	}
 }
 
-func TestVeryManyAliases(t *testing.T) {
+func TestLargeFileUsesLittleMemoryAndReloadsInBackground(t *testing.T) {
 	const many = 200_000
 	c := &clock{time.Now()}
 	write200k := func(to string) string {
@@ -363,7 +363,7 @@ func TestVeryManyAliases(t *testing.T) {
 	find("b")
 }
 
-func TestBounds(t *testing.T) {
+func TestIncludeEnforcesSizeLimits(t *testing.T) {
 	c := &clock{time.Now()}
 	f, dir := files(t, c, map[string]string{
 		"many": strings.Repeat("a@x.example\n", maxItems+1),

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestNobodyWaitsForAChangedFile(t *testing.T) {
+func TestLookupUsesOldTableDuringReload(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "aliases")
 	write := func(text string) {
 		t.Helper()
@@ -51,7 +51,7 @@ func TestNobodyWaitsForAChangedFile(t *testing.T) {
 	})
 }
 
-func TestAhead(t *testing.T) {
+func TestAheadPreloadsFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "aliases")
 	if err := os.WriteFile(path, []byte("info: anna\nnothing-more\n"), 0o600); err != nil {
 		t.Fatal(err)

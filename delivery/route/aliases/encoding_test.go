@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestFilesOfOtherEncodings(t *testing.T) {
+func TestBOMIsIgnoredAndInvalidUTF8IsReported(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "aliases")
 	if err := os.WriteFile(path, []byte("\uFEFFinfo: anna\n# B\xfcro\nm\xfcller: bert\nsales: carl\n"), 0o600); err != nil {
 		t.Fatal(err)

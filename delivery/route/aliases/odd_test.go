@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestOddLines(t *testing.T) {
+func TestInvalidLinesAreSkippedUnlessMostAreInvalid(t *testing.T) {
 	c := &clock{time.Now()}
 	f, dir := files(t, c, map[string]string{
 		"aliases": "a:\u00a0b\nodd\n\u00a0\u00a0c@x.example\ninfo\u00a0d\n",

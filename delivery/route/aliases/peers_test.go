@@ -34,7 +34,7 @@ among: a1@far.example, :unknown:, a2@far.example
 null: /dev/null
 `
 
-func TestAsPostfixReadsThem(t *testing.T) {
+func TestTableMatchesPostfix(t *testing.T) {
 	postalias := testenv.Program(t, "postfix", "postalias")
 	dir := t.TempDir()
 	path := filepath.Join(dir, "aliases")
@@ -100,7 +100,7 @@ nowhere:
   file = /dev/null
 `
 
-func TestAsEximReadsThem(t *testing.T) {
+func TestExpansionMatchesExim(t *testing.T) {
 	exim := testenv.Program(t, "exim4-daemon-light", "exim4")
 	testenv.Root(t, "Exim reads no configuration of another user's")
 	// In Exim's lsearch an empty line or comment ends an entry. In aliases(5) and here, the entry continues.

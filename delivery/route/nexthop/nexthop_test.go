@@ -8,7 +8,7 @@ import (
 	"quorumta/internal/policy"
 )
 
-func TestParse(t *testing.T) {
+func TestParseAcceptsTransportTableSyntax(t *testing.T) {
 	tests := map[string]string{
 		"mail.example":                          "mail.example:0/mx",
 		"[mail.example]":                        "mail.example:0",

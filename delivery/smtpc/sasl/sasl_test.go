@@ -48,7 +48,7 @@ func session(t *testing.T, version uint16) (client, server tls.ConnectionState) 
 }
 
 // scramServer returns a SCRAM server that knows "user" with the password "pencil".
-func keeper(t *testing.T, hash scram.HashGeneratorFcn, rounds int) *scram.Server {
+func scramServer(t *testing.T, hash scram.HashGeneratorFcn, rounds int) *scram.Server {
 	t.Helper()
 	client, err := hash.NewClient("user", "pencil", "")
 	if err != nil {
@@ -85,7 +85,7 @@ func run(x Exchange, server *scram.ServerConversation) error {
 	return err
 }
 
-func TestScramIsTiedToTheSession(t *testing.T) {
+func TestScramIsBoundToTLSSession(t *testing.T) {
 	login := Login{User: "user", Password: "pencil"}
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		ours, theirs := session(t, version)
@@ -113,7 +113,7 @@ func TestScramIsTiedToTheSession(t *testing.T) {
 				if !ok {
 					t.Fatal("the TLS session has no channel binding")
 				}
-				server := keeper(t, c.hash, 4096).NewConversationWithChannelBinding(binding)
+				server := scramServer(t, c.hash, 4096).NewConversationWithChannelBinding(binding)
 				if err := run(x, server); (err == nil) != c.works {
 					t.Errorf("login error = %v, want success: %v", err, c.works)
 				}
@@ -122,7 +122,7 @@ func TestScramIsTiedToTheSession(t *testing.T) {
 	}
 }
 
-func TestScramDistrusts(t *testing.T) {
+func TestScramRejectsBadServerMessages(t *testing.T) {
 	for name, c := range map[string]struct {
 		challenges []string
 		want       string
@@ -156,7 +156,7 @@ func TestScramDistrusts(t *testing.T) {
 	}
 }
 
-func TestChoice(t *testing.T) {
+func TestChooseSelectsMechanism(t *testing.T) {
 	password, token := Login{User: "u", Password: "p"}, Login{User: "u@x,y", Token: "t"}
 	for _, c := range []struct {
 		login Login

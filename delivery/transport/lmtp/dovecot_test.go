@@ -30,7 +30,7 @@ func message(content string, to ...string) *transport.Message {
 
 // TestDeliverToDovecot covers a Unix socket and TCP, per-recipient rejections before and after the dot, BDAT
 // and connection reuse. It reads the mail back by IMAP and POP3.
-func TestDovecot(t *testing.T) {
+func TestDeliverToDovecot(t *testing.T) {
 	d := smtptest.DovecotMailboxes(t, "anna@them.example", "full@them.example bytes=2000", "otto@them.example")
 	d.Start(t)
 	large := "Subject: large\r\n\r\n" + strings.Repeat("0123456789abcdef\r\n", 30_000)
@@ -96,7 +96,7 @@ type session struct{ *smtpc.Conn }
 func (session) Peer() transport.Peer        { return transport.Peer{} }
 func (s session) Leave(ctx context.Context) { s.Quit(ctx) }
 
-func TestNoServer(t *testing.T) {
+func TestConnectErrorNamesSocket(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "lmtp")
 	_, err := lmtp.New(lmtp.Options{Socket: socket}).Open(t.Context())
 	var e *transport.Error

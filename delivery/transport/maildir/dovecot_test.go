@@ -11,7 +11,7 @@ import (
 )
 
 // The files must belong to the mailbox owner, and both programs share the quota file.
-func TestDovecotReads(t *testing.T) {
+func TestDovecotReadsDeliveredMail(t *testing.T) {
 	d := smtptest.DovecotMailboxes(t, "anna@them.example bytes=5000")
 	d.Start(t)
 	b := New(Options{

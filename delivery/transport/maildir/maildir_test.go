@@ -109,7 +109,7 @@ func files(t *testing.T, dir string) []string {
 	return names
 }
 
-func TestDelivers(t *testing.T) {
+func TestSendWritesOneFilePerRecipient(t *testing.T) {
 	dir := t.TempDir()
 	b := boxes(t, dir, Quota{})
 	asked := 0
@@ -146,7 +146,7 @@ func TestDelivers(t *testing.T) {
 	}
 }
 
-func TestNothingIsLeft(t *testing.T) {
+func TestAbortedDeliveryLeavesNoFiles(t *testing.T) {
 	stale := errors.New("stale")
 	for name, change := range map[string]func(*transport.Message){
 		"the look": func(m *transport.Message) { m.BeforeDot = func() error { return stale } },
@@ -173,7 +173,7 @@ func TestNothingIsLeft(t *testing.T) {
 	}
 }
 
-func TestFaultsAreTheirRecipients(t *testing.T) {
+func TestMailboxFailureAffectsOnlyItsRecipient(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.MkdirAll(filepath.Join(dir, "them.example"), 0o700); err != nil {
 		t.Fatal(err)
@@ -200,7 +200,7 @@ func TestFaultsAreTheirRecipients(t *testing.T) {
 	}
 }
 
-func TestPath(t *testing.T) {
+func TestInvalidPathDefers(t *testing.T) {
 	for _, expr := range []string{`"boxes/" + rcpt.local`, `"/tmp/../etc/" + rcpt.local`, `"/tmp/" + rcpt.domain.split(".")[7]`} {
 		b := New(Options{Path: text(t, expr), Hostname: "us", Owner: self(t)})
 		m := message("x\r\n", "a@them.example")
@@ -211,7 +211,7 @@ func TestPath(t *testing.T) {
 	}
 }
 
-func TestAlias(t *testing.T) {
+func TestAliasSuppliesPath(t *testing.T) {
 	dir := t.TempDir()
 	for data, want := range map[string]string{filepath.Join(dir, "archive") + "/": "250 2.0.0", "": "451 4.3.5", dir + "/../x": "451 4.3.5"} {
 		m := message("x\r\n", ".a/b@them.example")
@@ -225,7 +225,7 @@ func TestAlias(t *testing.T) {
 	}
 }
 
-func TestQuota(t *testing.T) {
+func TestQuotaIsEnforcedAndRecounted(t *testing.T) {
 	dir := t.TempDir()
 	now := time.Now()
 	b := boxes(t, dir, Quota{Bytes: 1000, Messages: 3})
@@ -282,7 +282,7 @@ func TestQuota(t *testing.T) {
 	}
 }
 
-func TestUnread(t *testing.T) {
+func TestFullMailboxReportsTimeSinceRead(t *testing.T) {
 	dir := t.TempDir()
 	now := time.Now()
 	b := boxes(t, dir, Quota{Bytes: 1000})

@@ -13,7 +13,7 @@ import (
 )
 
 // A mailbox is written as its owner or its parent's owner, or as nobody if that is root.
-func TestNotAsRoot(t *testing.T) {
+func TestMailIsNeverWrittenAsRootByDefault(t *testing.T) {
 	testenv.Root(t, "the node runs as root")
 	dir := t.TempDir()
 	b := boxes(t, dir, Quota{Bytes: 10_000})
@@ -52,7 +52,7 @@ func TestNotAsRoot(t *testing.T) {
 }
 
 // A planted link or FIFO must not redirect mail, modify another file or block delivery.
-func TestLinksLeadNowhere(t *testing.T) {
+func TestLinksInsideMailboxAreNotFollowed(t *testing.T) {
 	for _, name := range []string{"tmp", "new", "cur", sizeFile, "pipe"} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -95,7 +95,7 @@ func TestLinksLeadNowhere(t *testing.T) {
 	}
 }
 
-func TestMailboxThatIsALink(t *testing.T) {
+func TestOnlyRootOwnedMailboxLinkIsFollowed(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
 	}

@@ -76,7 +76,7 @@ func deliver(t *testing.T, c transport.Conn, m *transport.Message, code int) {
 }
 
 // This includes a message that follows another program's partial write.
-func TestMailReads(t *testing.T) {
+func TestMailutilsReadsDeliveredMail(t *testing.T) {
 	program := testenv.Program(t, "mailutils", "mail", "--version")
 	dir := t.TempDir()
 	box := filepath.Join(dir, "ann")
@@ -115,7 +115,7 @@ func TestMailReads(t *testing.T) {
 	}
 }
 
-func TestMailboxesAreLocked(t *testing.T) {
+func TestConcurrentDeliveriesAreSerializedByLock(t *testing.T) {
 	dir := t.TempDir()
 	c := boxes(t, dir, true)
 	body := "Subject: x\r\n\r\n" + strings.Repeat("0123456789\r\n", 20_000)
@@ -152,7 +152,7 @@ func TestMailboxesAreLocked(t *testing.T) {
 }
 
 // The group comes from a directory like /var/mail, and planted links are not followed.
-func TestAMailboxIsItsOwners(t *testing.T) {
+func TestMailboxIsWrittenAsItsAccount(t *testing.T) {
 	testenv.Root(t, "mailboxes of several users")
 	dir := t.TempDir()
 	for at := dir; at != os.TempDir() && at != "/"; at = filepath.Dir(at) {

@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-func TestDo(t *testing.T) {
+func TestDoSwitchesUserOnlyForItsFunction(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
 	}

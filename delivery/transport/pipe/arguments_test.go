@@ -9,7 +9,7 @@ import (
 	"quorumta/mail"
 )
 
-func TestDashes(t *testing.T) {
+func TestUntrustedInputCannotBecomeAnOption(t *testing.T) {
 	for _, c := range []struct {
 		rcpt, from string
 		arguments  string
@@ -50,7 +50,7 @@ func TestDashes(t *testing.T) {
 	}
 }
 
-func TestDashesOfAliases(t *testing.T) {
+func TestAddressInAliasCommandCannotBecomeAnOption(t *testing.T) {
 	for data, want := range map[string]int{
 		"/bin/true -v -oQ/x@old.example": 553, "/bin/true -v -- -oQ/x@old.example": 250, "/bin/true -v anna": 250,
 	} {
@@ -62,7 +62,7 @@ func TestDashesOfAliases(t *testing.T) {
 	}
 }
 
-func TestFromLine(t *testing.T) {
+func TestFromLineNamesSender(t *testing.T) {
 	for from, want := range map[mail.Address]string{{Local: "me", Domain: "us.example"}: "me@us.example", {}: "MAILER-DAEMON"} {
 		o := shell(t, "head -n 2; exit 1")
 		o.FromLine = true

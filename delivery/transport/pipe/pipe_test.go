@@ -71,7 +71,7 @@ func send(t *testing.T, ctx context.Context, o Options, m *transport.Message) (t
 	return conn.Send(ctx, m)
 }
 
-func TestCommand(t *testing.T) {
+func TestCommandGetsMessageArgumentsAndCleanEnvironment(t *testing.T) {
 	t.Setenv("SECRET", "of the node")
 	dir := t.TempDir()
 	o := shell(t, `cat > "$1"; printf '%s\n' "$2" "$3" > "$1.args"; env > "$1.env"; pwd >> "$1.args"`,
@@ -117,7 +117,7 @@ func TestCommand(t *testing.T) {
 	}
 }
 
-func TestExitStatus(t *testing.T) {
+func TestExitStatusDeterminesReply(t *testing.T) {
 	for _, c := range []struct {
 		script    string
 		temporary []int
@@ -144,7 +144,7 @@ func TestExitStatus(t *testing.T) {
 	}
 }
 
-func TestInputAndOutputAreLarge(t *testing.T) {
+func TestUnreadInputAndLargeOutputAreHandled(t *testing.T) {
 	o := shell(t, "head -c 10000000 /dev/zero | tr '\\0' y; exit 1")
 	o.Output = 100
 	res, err := send(t, t.Context(), o, message(strings.Repeat("0123456789\r\n", 1_000_000)))
@@ -154,7 +154,7 @@ func TestInputAndOutputAreLarge(t *testing.T) {
 }
 
 // The delivery is then in doubt.
-func TestKilled(t *testing.T) {
+func TestTimeoutOrShutdownKillsProcessGroup(t *testing.T) {
 	for name, ours := range map[string]bool{"time": false, "end": true} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -211,7 +211,7 @@ func zombie(pid int) bool {
 }
 
 // A failed fencing check or read aborts the delivery, and a command that cannot start defers it.
-func TestNotRun(t *testing.T) {
+func TestCommandDoesNotRunAfterLocalFailure(t *testing.T) {
 	stale := errors.New("stale")
 	ran := filepath.Join(t.TempDir(), "ran")
 	for name, change := range map[string]func(*transport.Message){
@@ -256,7 +256,7 @@ func script(t *testing.T, text string) string {
 }
 
 // It must still be able to read the message.
-func TestUser(t *testing.T) {
+func TestCommandRunsAsConfiguredUser(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
 	}
@@ -270,7 +270,7 @@ func TestUser(t *testing.T) {
 	}
 }
 
-func TestProcesses(t *testing.T) {
+func TestProcessLimitBlocksOpen(t *testing.T) {
 	o := shell(t, "exit 0")
 	o.Processes = 2
 	p := New(o)

@@ -23,7 +23,7 @@ import (
 const asNode = "TEST_PIPE_AS_NODE"
 
 // printPrivileges is a script that prints its credentials, open file count and session.
-const tells = `grep -E '^(Uid|Gid|Groups|Cap|NoNewPrivs)' /proc/self/status; ls /proc/self/fd | wc -l; ps -o sid= -p $$`
+const printPrivileges = `grep -E '^(Uid|Gid|Groups|Cap|NoNewPrivs)' /proc/self/status; ls /proc/self/fd | wc -l; ps -o sid= -p $$`
 
 // TestNodeWithRights is the helper process that TestNoRights starts.
 func TestNodeWithRights(t *testing.T) {
@@ -31,7 +31,7 @@ func TestNodeWithRights(t *testing.T) {
 	if !ok {
 		t.Skip("TestNoRights runs it")
 	}
-	o := shell(t, tells+`; exit 1`)
+	o := shell(t, printPrivileges+`; exit 1`)
 	o.Spool = os.TempDir()
 	o.Gain = strings.HasPrefix(name, "+")
 	var err error
@@ -123,7 +123,7 @@ func TestNoRights(t *testing.T) {
 	}
 }
 
-func TestAccount(t *testing.T) {
+func TestAccountExpressionRejectsRootNumbersAndGroups(t *testing.T) {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
 		t.Fatal(err)

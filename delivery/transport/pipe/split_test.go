@@ -9,7 +9,7 @@ import (
 	"quorumta/mail"
 )
 
-func TestSplit(t *testing.T) {
+func TestSplitCommand(t *testing.T) {
 	for line, want := range map[string][]string{
 		"/bin/vacation":                     {"/bin/vacation"},
 		" /bin/vacation  -a \tanna ":        {"/bin/vacation", "-a", "anna"},
@@ -23,7 +23,7 @@ func TestSplit(t *testing.T) {
 	}
 }
 
-func TestAlias(t *testing.T) {
+func TestAliasSuppliesCommand(t *testing.T) {
 	m := message("x\r\n")
 	o := Options{Spool: t.TempDir()}
 	for line, want := range map[string]string{`/bin/sh -c "echo got $1; exit 67" sh 'a b'`: "554 5.1.1 the command exited with status 67 (EX_NOUSER):\ngot a b", "": "451 4.3.5"} {

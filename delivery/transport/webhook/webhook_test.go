@@ -105,7 +105,7 @@ func send(t *testing.T, x *Transport, m *transport.Message) (transport.Result, e
 
 // TestPostSendsMessageAndMetadata covers HTTP/1.1 and HTTP/2, connection reuse, and an Idempotency-Key that is
 // stable per recipient.
-func TestPost(t *testing.T) {
+func TestPostSendsMessageAndMetadata(t *testing.T) {
 	for protocol, secure := range map[string]bool{"HTTP/1.1": false, "HTTP/2.0": true} {
 		t.Run(protocol, func(t *testing.T) {
 			var got []*http.Request
@@ -153,7 +153,7 @@ func TestPost(t *testing.T) {
 	}
 }
 
-func TestStatus(t *testing.T) {
+func TestHTTPStatusDeterminesReply(t *testing.T) {
 	for status, want := range map[int]string{
 		200: "250 2.0.0 HTTP 200 OK", 204: "250 2.0.0 HTTP 204 No Content",
 		400: "554 5.3.0 HTTP 400 Bad Request:\nno ?", 404: "554 5.3.0", 413: "552 5.3.4",
@@ -176,7 +176,7 @@ func TestStatus(t *testing.T) {
 }
 
 // After a failed fencing check or read, the server must not receive a complete body.
-func TestBeforeTheEnd(t *testing.T) {
+func TestLocalFailureTruncatesRequest(t *testing.T) {
 	stale := errors.New("stale")
 	for name, change := range map[string]func(*transport.Message){
 		"the look":    func(m *transport.Message) { m.BeforeDot = func() error { return stale } },
@@ -210,7 +210,7 @@ type bad struct{ err error }
 
 func (b bad) Read([]byte) (int, error) { return 0, b.err }
 
-func TestNoAnswer(t *testing.T) {
+func TestMissingResponseIsInDoubtOnlyAfterLastBlock(t *testing.T) {
 	silent := serve(t, false, func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		<-r.Context().Done()
@@ -246,7 +246,7 @@ func TestNoAnswer(t *testing.T) {
 	}
 }
 
-func TestEarlyAnswer(t *testing.T) {
+func TestEarlySuccessStillRunsFencingCheck(t *testing.T) {
 	answered := make(chan struct{})
 	s := serve(t, false, func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusOK)
@@ -276,7 +276,7 @@ func (a after) Read(p []byte) (int, error) {
 	return a.r.Read(p)
 }
 
-func TestUntrusted(t *testing.T) {
+func TestUntrustedCertificateIsRejected(t *testing.T) {
 	s := serve(t, true, func(http.ResponseWriter, *http.Request) { t.Error("the untrusted server received a request") })
 	x := New(Options{URL: template(t, s.URL)})
 	res, err := send(t, x, message("x\r\n", "a"))
@@ -286,7 +286,7 @@ func TestUntrusted(t *testing.T) {
 	}
 }
 
-func TestRetryAfter(t *testing.T) {
+func TestRetryAfterPausesTransport(t *testing.T) {
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for after, want := range map[string]time.Duration{
 		"90": 90 * time.Second, start.Add(2 * time.Minute).Format(http.TimeFormat): 2 * time.Minute,
@@ -325,7 +325,7 @@ func TestRetryAfter(t *testing.T) {
 	}
 }
 
-func TestSetup(t *testing.T) {
+func TestConfigurationErrorDefers(t *testing.T) {
 	for _, x := range []*Transport{
 		New(Options{URL: template(t, `http://127.0.0.1:1/${rcpt.domain.split(".")[7]}`)}),
 		New(Options{URL: template(t, "http://[::1")}),

@@ -10,7 +10,7 @@ import (
 	"quorumta/mail"
 )
 
-func TestWhere(t *testing.T) {
+func TestExpandURLEscapesValues(t *testing.T) {
 	for _, value := range []string{
 		"a&to=admin@x.example", "a+b c", "a/b", "a?b#c", "a%2Fb", "a;b=c", "..", ".", "...", "ä\x7f", "", "a=b", `a"b`, "a,b:@$",
 	} {
@@ -52,7 +52,7 @@ func TestWhere(t *testing.T) {
 	}
 }
 
-func TestNoPlace(t *testing.T) {
+func TestUnsafeAddressFailsWithoutRequest(t *testing.T) {
 	s := serve(t, false, func(http.ResponseWriter, *http.Request) { t.Error("a request was sent for an unsafe address") })
 	res, err := send(t, to(t, s), message("Subject: x\r\n\r\n", ".."))
 	if err != nil || res.Finals[0].Code != 553 {
