@@ -144,15 +144,25 @@ func (r Report) Count(f Fate) int {
 	return n
 }
 
-// Print writes the sorted report and a summary as text.
+// String formats the entry as "file:line: outcome: setting: explanation".
+func (l Line) String() string {
+	return fmt.Sprintf("%s:%d: %s: %s: %s", l.File, l.Line, l.Fate, mail.Printable(l.What), mail.Printable(l.Why))
+}
+
+// Print writes the sorted entries and a summary as text, without a verdict.
 func (r Report) Print(w io.Writer) error {
 	r = r.Sorted()
 	for _, l := range r {
-		if _, err := fmt.Fprintf(w, "%s:%d: %s: %s: %s\n", l.File, l.Line, l.Fate, mail.Printable(l.What), mail.Printable(l.Why)); err != nil {
+		if _, err := fmt.Fprintln(w, l); err != nil {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(w, "Summary: %d taken (fully converted), %d partly (converted with differences), %d left out (not converted), %d stricter (may defer or reject more mail), %d more open (may accept more mail), %d goes elsewhere (may route mail differently)\n",
-		r.Count(Taken), r.Count(Partly), r.Count(LeftOut), r.Count(Stricter), r.Count(Open), r.Count(Elsewhere))
+	_, err := fmt.Fprintln(w, r.summary())
 	return err
+}
+
+// summary returns a line with the number of entries for each outcome.
+func (r Report) summary() string {
+	return fmt.Sprintf("Summary: %d taken (fully converted), %d partly (converted with differences), %d left out (not converted), %d stricter (may defer or reject more mail), %d more open (may accept more mail), %d goes elsewhere (may route mail differently)",
+		r.Count(Taken), r.Count(Partly), r.Count(LeftOut), r.Count(Stricter), r.Count(Open), r.Count(Elsewhere))
 }

@@ -24,6 +24,8 @@ type Result struct {
 	Transports []Row
 	Routers    []Row
 	Report     Report
+	// Parser says what read the old configuration, such as "postconf 3.7.11". Empty means BuiltInParser.
+	Parser string
 	seen
 }
 

@@ -34,18 +34,7 @@ func (r *Result) RemoveUnsupported(node string, leaveOut bool, check func(text s
 			changed = r.removeFaultyRow(locateRow(text, f.Line), f, leaveOut) || changed
 		}
 		if !changed {
-			r.reportRemainingFaults(text, node, faults)
 			return
-		}
-	}
-}
-
-// reportRemainingFaults adds faults to the report, except those in the node's own section of the file and
-// those about environment variables.
-func (r *Result) reportRemainingFaults(text, node string, faults []Fault) {
-	for _, f := range faults {
-		if f.Line > strings.Count(node, "\n")+1 && !strings.Contains(f.What, "env.") {
-			r.Note(Line{File: "generated configuration", Line: 1, What: locateRow(text, f.Line).section, Fate: Stricter, Why: f.What + "; nodes will not start until you fix this (quorumta check shows the line)"})
 		}
 	}
 }
