@@ -10,8 +10,7 @@ import (
 	"quorumta/delivery/route/aliases"
 )
 
-// TestNobodyFailsWhileFilesChange: who was added a moment ago waits, and gets the mail
-// when the file is read.
+// A newly added alias must not bounce before the file is reloaded.
 func TestNobodyFailsWhileFilesChange(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "aliases")
 	now := time.Now()

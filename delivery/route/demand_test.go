@@ -9,8 +9,6 @@ import (
 	"quorumta/internal/security/tlspolicy"
 )
 
-// TestDemand: whose MX records name the hosts, and whether anybody vouches for
-// that.
 func TestDemand(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "zone")
 	const zone = `
@@ -46,13 +44,13 @@ _smtp._tcp.srv  SRV 1 5 2525 mx
 		{Router{MX: true, Demand: both}, "signed.example", tlspolicy.Demand{DANE: on, STS: true, Domain: "signed.example", Alias: "signed.example", Secure: true}},
 		{Router{MX: true, Demand: both}, "plain.example", tlspolicy.Demand{DANE: on, STS: true, Domain: "plain.example", Alias: "plain.example"}},
 		{Router{MX: true, Demand: both}, "Alias.signed.example", tlspolicy.Demand{DANE: on, STS: true, Domain: "alias.signed.example", Alias: "signed.example", Secure: true}},
-		// Where there is no MX record nobody could have named another host.
+		// Without an MX record, the host name cannot have been forged.
 		{Router{MX: true, Demand: dane}, "bare.plain.example", tlspolicy.Demand{DANE: on, Domain: "bare.plain.example", Alias: "bare.plain.example", Secure: true}},
 		{Router{MX: true, Demand: both, Find: Find{SRV: "smtp"}}, "srv.plain.example", tlspolicy.Demand{DANE: on, Domain: "srv.plain.example"}},
 		{Router{MX: true, Demand: both}, "[192.0.2.1]", tlspolicy.Demand{DANE: on}},
 		{Router{Hosts: [][]string{{"mx.plain.example"}}, Demand: dane}, "else.example", tlspolicy.Demand{DANE: on, Secure: true}},
 		{Router{Hosts: [][]string{{"signed.example/MX"}}, Demand: dane}, "else.example", tlspolicy.Demand{DANE: on, Secure: true}},
-		// Those that stand in count, too.
+		// Fallback hosts count too.
 		{Router{MX: true, Demand: dane, Find: Find{Fallback: []string{"mx.plain.example"}}}, "signed.example", tlspolicy.Demand{DANE: on, Domain: "signed.example", Alias: "signed.example", Secure: true}},
 		{Router{MX: true, Demand: dane, Find: Find{Fallback: []string{"plain.example/mx"}}}, "signed.example", tlspolicy.Demand{DANE: on, Domain: "signed.example", Alias: "signed.example"}},
 		{Router{Hosts: [][]string{{"mx.signed.example", "plain.example/MX"}}, Demand: dane}, "else.example", tlspolicy.Demand{DANE: on}},
@@ -64,7 +62,7 @@ _smtp._tcp.srv  SRV 1 5 2525 mx
 		}
 		d := table.Route(t.Context(), Request{Facts: facts("x@" + c.domain)})
 		if d.Kind != Deliver || d.Target.Demand != c.want {
-			t.Errorf("%s: %s, %+v", c.domain, describe(d), d.Target.Demand)
+			t.Errorf("%s: Route() = %s with demand %+v, want %+v", c.domain, describe(d), d.Target.Demand, c.want)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// mailZones are the domains of TestAsEximRoutes, below example.
+// mailZones are the test zones under the top-level domain "example".
 var mailZones = []dnstest.Zone{
 	{Name: "good", Records: `
 @        MX 10 a
@@ -66,8 +66,7 @@ _smtp._tcp.nosrv SRV 0 0 0 .
 	{Name: "broken", State: dnstest.Broken, Records: "@ MX 10 mx\nmx A 198.51.100.6"},
 }
 
-// eximRouters say to Exim what routersLikeExims say to us: which is asked is the
-// local-part's matter.
+// eximRouters is the Exim equivalent of routersLikeExims. The local part selects the router.
 const eximRouters = `
 exim_path = %[1]s
 primary_hostname = relay.example
@@ -213,7 +212,7 @@ remote:
   driver = smtp
 `
 
-// routersLikeExims are the same, by local-part.
+// routersLikeExims returns our equivalent of eximRouters.
 func routersLikeExims(t *testing.T) []Router {
 	below := func(d string) bool { return strings.HasSuffix(d, ".good.example") }
 	mx := func(f Find) Router { return Router{MX: true, Find: f, Flow: Flow{Last: true}} }
@@ -266,8 +265,7 @@ func routersLikeExims(t *testing.T) []Router {
 	return append(routers, Router{Name: "last", Hosts: [][]string{{"b.good.example:999"}}})
 }
 
-// TestAsEximRoutes: real name servers, and what Exim's routers make of their
-// answers beside what ours do. Where Exim says something else, exim has it.
+// Both query real name servers. The exim column lists the intended differences.
 func TestAsEximRoutes(t *testing.T) {
 	testenv.Program(t, "exim4-daemon-light", "exim4")
 	servers := dnstest.Start(t, mailZones...)
@@ -307,7 +305,7 @@ func TestAsEximRoutes(t *testing.T) {
 		{"needs@bare.good.example", "needs fail 550 5.1.2", ""},
 		{"needs@two.good.example", "needs 0:198.51.100.1:25 0:198.51.100.3:25 0:[2001:db8::3]:25 1:198.51.100.2:25", ""},
 		{"mxfail@broken.example", "mxfail defer 451 4.4.3", ""},
-		{"strict@broken.example", "strict fail 550 5.1.2", "defer"}, // Exim's manual has it fail
+		{"strict@broken.example", "strict fail 550 5.1.2", "defer"}, // Exim's manual says that this fails
 		{"mxfail@lame.good.example", "mxfail defer 451 4.4.3", ""},
 		{"faildefer@missing.good.example", "faildefer defer 451 4.1.2", ""},
 		{"faildefer@empty.good.example", "faildefer defer 451 4.1.2", ""},
@@ -335,7 +333,7 @@ func TestAsEximRoutes(t *testing.T) {
 		{"affix@x.example", "affix 0:198.51.100.1:25", ""},
 		{"real-affix+a@x.example", "affix 0:198.51.100.1:25", ""},
 		{"a=b=affix@x.example", "affix 0:198.51.100.1:25", ""},
-		{"real-a=affix@x.example", "last 0:198.51.100.2:999", ""}, // one prefix
+		{"real-a=affix@x.example", "last 0:198.51.100.2:999", ""}, // only one prefix is removed
 		{"copy@x.example", "last 0:198.51.100.2:999 + mx 0:198.51.100.1:25 + mx fail 550 5.1.2", ""},
 	}
 	var all []string
@@ -352,12 +350,12 @@ func TestAsEximRoutes(t *testing.T) {
 			want = asExim(test.want)
 		}
 		if got := theirs[test.rcpt]; got != want {
-			t.Errorf("%s: Exim says %s, want %s", test.rcpt, got, want)
+			t.Errorf("%s: exim -bt = %s, want %s", test.rcpt, got, want)
 		}
 	}
 }
 
-// ends is where a recipient's mail goes, and that of those in its place.
+// finalRoutes returns the routing results for a recipient, following all expansions.
 func ends(t *testing.T, table *Table, q Request) (all []string) {
 	d := table.Route(t.Context(), q)
 	if d.Kind != Expand {
@@ -370,14 +368,13 @@ func ends(t *testing.T, table *Table, q Request) (all []string) {
 	return all
 }
 
-// together draws all ends of one recipient.
+// joinSorted formats all results of one recipient in a stable order.
 func together(ends []string) string {
 	slices.Sort(ends)
 	return strings.Join(ends, " + ")
 }
 
-// compact draws a decision without names; hosts of a group are in order of
-// address, since they are shuffled.
+// compact formats a decision without host names. It sorts the hosts, since each group is shuffled.
 func compact(d Decision) string {
 	if d.Kind != Deliver {
 		return describe(d)
@@ -390,7 +387,7 @@ func compact(d Decision) string {
 	return d.Router + " " + strings.Join(hosts, " ")
 }
 
-// asExim is what Exim can tell of decisions: no groups that are empty, no codes.
+// asExim reduces expected results to what Exim reports: no empty groups and no reply codes.
 func asExim(want string) string {
 	ends := strings.Split(want, " + ")
 	for i, end := range ends {
@@ -417,8 +414,7 @@ func endAsExim(want string) string {
 	return out
 }
 
-// eximSays is what exim -bt says of addresses, with our name servers for its
-// resolver.
+// routeWithExim returns the results of exim -bt for addresses, using servers as the resolver.
 func eximSays(t *testing.T, servers *dnstest.Servers, addresses []string) map[string]string {
 	t.Helper()
 	program := testenv.Program(t, "exim4-daemon-light", "exim4")
@@ -427,7 +423,7 @@ func eximSays(t *testing.T, servers *dnstest.Servers, addresses []string) map[st
 	if err := os.WriteFile(conf, fmt.Appendf(nil, eximRouters, program, dir), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	// Its exit status is not zero where one of them has no route.
+	// The exit status is non-zero if any address has no route.
 	out, _ := servers.Command(t.Context(), t, program, append([]string{"-C", conf, "-bt"}, addresses...)...).Output()
 	ends := map[string][]string{}
 	var e eximRoute
@@ -456,9 +452,9 @@ func eximSays(t *testing.T, servers *dnstest.Servers, addresses []string) map[st
 	return said
 }
 
-// eximRoute is one address in the words of exim -bt.
+// eximRoute is one parsed result of exim -bt.
 type eximRoute struct {
-	address string // the first that it stands for
+	address string // the original address, before expansion
 	failure string
 	router  string
 	hosts   []string
@@ -466,8 +462,8 @@ type eximRoute struct {
 	rank    string
 }
 
-// read takes "<-- PARENT", "router = r, transport = t" and "host NAME [ADDRESS]
-// MX=10 port=26".
+// read parses a line of the form "<-- PARENT", "router = r, transport = t" or "host NAME [ADDRESS] MX=10
+// port=26".
 func (e *eximRoute) read(line string) {
 	fields := strings.Fields(line)
 	if fields[0] == "<--" {

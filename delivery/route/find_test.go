@@ -8,15 +8,14 @@ import (
 	"quorumta/internal/dns"
 )
 
-// in is a list of domains.
+// in returns a function that matches the given domains.
 func in(domains ...string) func(string) bool {
 	return func(domain string) bool { return strings.Contains(" "+strings.Join(domains, " ")+" ", " "+domain+" ") }
 }
 
-// TestFind: each fine point of finding hosts, with a router behind that takes
-// what is left to it.
+// Later routers catch what the router under test declines or passes.
 func TestFind(t *testing.T) {
-	private := func(a netip.Addr) bool { return a.Is4() && a.As4()[3] < 4 } // those of two.example
+	private := func(a netip.Addr) bool { return a.Is4() && a.As4()[3] < 4 } // the IPv4 addresses of two.example
 	mx := func(f Find) Router { return Router{Name: "r", MX: true, Find: f} }
 	hosts := func(f Find, list ...string) Router { return Router{Name: "r", Hosts: [][]string{list}, Find: f} }
 	tests := []struct {
@@ -76,7 +75,7 @@ func TestFind(t *testing.T) {
 			Routers: []Router{test.r, {Name: "next", Redirect: null}, {Name: "last", Redirect: null}},
 		})
 		if err != nil {
-			t.Fatal(test.name, err)
+			t.Fatalf("%s: New() failed: %v", test.name, err)
 		}
 		got := describe(table.Route(t.Context(), Request{Facts: facts(test.rcpt)}))
 		if got != test.want && sorted(got) != sorted(test.want) {
@@ -85,7 +84,7 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// sorted puts hosts of equal rank in one order: they are shuffled.
+// sorted sorts the fields of s, because hosts of equal preference are shuffled.
 func sorted(s string) string {
 	fields := strings.Fields(s)
 	for i := range fields {
@@ -98,7 +97,7 @@ func sorted(s string) string {
 	return strings.Join(fields, " ")
 }
 
-// TestWeights: a host is first as often as its weight says (RFC 2782).
+// A host comes first in proportion to its weight (RFC 2782).
 func TestWeights(t *testing.T) {
 	first := map[string]int{}
 	for n := range 10 {
@@ -108,11 +107,11 @@ func TestWeights(t *testing.T) {
 		table.shuffle(list)
 		first[list[0].name]++
 		if list[2].name != "none" {
-			t.Errorf("%v: who has no weight comes last", list)
+			t.Errorf("order = %v, want the host without weight last", list)
 		}
 	}
 	if first["a"] != 3 || first["b"] != 7 {
-		t.Errorf("first were %v", first)
+		t.Errorf("times first = %v, want a 3 and b 7", first)
 	}
 }
 

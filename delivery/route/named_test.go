@@ -2,8 +2,7 @@ package route
 
 import "testing"
 
-// TestNamedHosts: hosts that the operator has written are found as the system finds
-// them; those of MX records, and those that a name's MX records name, are not.
+// The hosts file and search domains do not apply to hosts from MX records.
 func TestNamedHosts(t *testing.T) {
 	z := world()
 	z["named hub"], z["db.inside.example"] = "10.0.0.1", "10.0.0.2"

@@ -8,8 +8,7 @@ import (
 	"quorumta/internal/dns"
 )
 
-// Addresses that nobody has are no mail hosts, and those that lead back here by
-// a detour are this relay.
+// This covers unspecified, multicast and ignored addresses, and translated forms of our own.
 func TestAddressesOfNobody(t *testing.T) {
 	z := world()
 	for name, addrs := range map[string]string{
@@ -26,7 +25,7 @@ func TestAddressesOfNobody(t *testing.T) {
 	z["MX nat.example"] = []dns.MX{{Host: "inside.example", Preference: 1}, {Host: "b.two.example", Preference: 2}}
 	private := func(a netip.Addr) bool { return a.IsLoopback() || a.IsPrivate() || a.IsLinkLocalUnicast() }
 	own := func(a netip.AddrPort) (string, bool) {
-		for _, addr := range dns.Reached(a.Addr()) { // as package own does
+		for _, addr := range dns.Reached(a.Addr()) { // as package loopguard does
 			if addr.IsLoopback() || addr.String() == "192.0.2.1" || addr.String() == "10.1.2.3" {
 				return "n1", true
 			}
@@ -52,17 +51,17 @@ func TestAddressesOfNobody(t *testing.T) {
 		{mx, true, "x@gateway.example", "r fail 554 5.4.6"},
 		{mx, false, "x@mapped.example", "r 0:mapped.example=10.1.2.3:25"},
 		{mx, true, "x@other.back.example", "r fail 554 5.4.6"},
-		{mx, false, "x@other.back.example", "r 0:other.back.example=127.3.2.1:25"}, // as an operator may want it
+		{mx, false, "x@other.back.example", "r 0:other.back.example=127.3.2.1:25"}, // the operator may intend this
 		{careful, false, "x@other.back.example", "r fail 550 5.4.4"},
 		{careful, true, "x@lo.example", "r 1:b.two.example=192.0.2.2:25"},
-		{careful, true, "x@nat.example", "r fail 554 5.4.6"}, // behind us there is nobody for us
+		{careful, true, "x@nat.example", "r fail 554 5.4.6"}, // hosts with a worse preference than ours are not used
 		{careful, false, "x@nat.example", "r 1:b.two.example=192.0.2.2:25"},
 		{careful, false, "x@mapped.example", "r fail 550 5.4.4"},
 		{careful, false, "x@through.example", "r fail 550 5.4.4"},
 		{careful, false, "x@[127.0.0.1]", "r fail 550 5.4.4"},
 		{careful, false, "x@[169.254.169.254]", "r fail 550 5.4.4"},
 		{Router{Name: "r", Hosts: [][]string{{"zero.example"}}}, false, "x@z", "r defer 451 4.3.5"},
-		// An operator may call this machine by the unspecified address.
+		// In the configuration, the unspecified address means this machine.
 		{Router{Name: "r", Hosts: [][]string{{"0.0.0.0:2525"}, {"[::]:2525"}}}, false, "x@z", "r 0:127.0.0.1=127.0.0.1:2525 1:::1=[::1]:2525"},
 		{Router{Name: "r", Hosts: [][]string{{"0.0.0.0:2525"}}}, true, "x@z", "r defer 451 4.4.6"},
 	} {

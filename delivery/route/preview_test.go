@@ -28,19 +28,19 @@ func TestPreview(t *testing.T) {
 		"ann@corp.example":      "[ann@corp.example] [] <nil>",
 		"boss@corp.example":     "[boss@corp.example] [board@archive.example] <nil>",
 		"team@corp.example":     "[ann@corp.example out@missing.example team@corp.example] [s@archive.example] <nil>",
-		"x@missing.example":     "[x@missing.example] [s@archive.example] <nil>", // the DNS is not asked
+		"x@missing.example":     "[x@missing.example] [s@archive.example] <nil>", // DNS is not queried
 		"maybe@two.example":     "[maybe@two.example] [maybe@archive.example] <nil>",
 		"maybe@missing.example": "[maybe@missing.example] [s@archive.example] <nil>",
 		"later@corp.example":    "[] [] <later@corp.example>: 451 4.3.0 not now",
 	} {
 		if got := fmt.Sprintln(all.Preview(t.Context(), facts(to))); got != want+"\n" {
-			t.Errorf("%s: %s", to, got)
+			t.Errorf("Preview(%s) = %s, want %s", to, got, want)
 		}
 	}
 	if d := all.Route(t.Context(), Request{Facts: facts("boss@corp.example")}); d.Kind != Deliver || d.Router != "local" {
-		t.Errorf("behind a router that only names an archive: %+v", d)
+		t.Errorf("Route() after a journal-only router = %+v, want delivery by router local", d)
 	}
 	if plain := table(t, Router{Name: "local", Accept: "lmtp"}); plain.Journals() || !all.Journals() {
-		t.Error("the tables do not know whether they name archives")
+		t.Error("Journals() must be true only for the table with journal routers")
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"quorumta/internal/dns/dnstest"
 )
 
-// resolver asks servers, and a zone of its own first.
+// resolver returns a Resolver that serves zone as corp.example and queries servers for other names.
 func resolver(t *testing.T, zone string, servers ...netip.AddrPort) *dns.Resolver {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "zone")
@@ -30,8 +30,7 @@ func resolver(t *testing.T, zone string, servers ...netip.AddrPort) *dns.Resolve
 	return r
 }
 
-// What the resolver itself says, beside what the doubles of other tests say in
-// its stead.
+// The other tests use a fake one.
 func TestWithTheResolver(t *testing.T) {
 	r := resolver(t, `
 $TTL 60
@@ -61,7 +60,7 @@ gone            MX  10 nowhere
 		"alias.corp.example":   "r 0:mx.corp.example=192.0.2.1:25",
 		"gone.corp.example":    "r fail 550 5.4.4",
 		"missing.corp.example": "r fail 550 5.1.2",
-		"elsewhere.example":    "r defer 451 4.4.3", // nobody answers
+		"elsewhere.example":    "r defer 451 4.4.3", // no server responds
 	} {
 		if got := describe(table.Route(t.Context(), Request{Facts: facts("x@" + domain)})); got != want {
 			t.Errorf("%s: got %s, want %s", domain, got, want)
@@ -69,8 +68,6 @@ gone            MX  10 nowhere
 	}
 }
 
-// Operators learn that a zone is signed wrongly, and not that servers were
-// silent.
 func TestBogusIsSaid(t *testing.T) {
 	servers := dnstest.Start(t,
 		dnstest.Zone{Name: "good", Records: "@ MX 10 mx.expired.example."},

@@ -41,7 +41,7 @@ func condition(t *testing.T, expr string) *policy.Condition {
 	return c
 }
 
-// formatDecision draws what a router has said, and who comes in a recipient's place.
+// formatDecision is like describe, and adds the transport, reply text and expansion.
 func formatDecision(d Decision) string {
 	if d.Kind != Expand {
 		out := describe(d)
@@ -147,12 +147,12 @@ both: /dev/null, u
 			t.Errorf("%s:\n got %s\nwant %s", rcpt, got, want)
 		}
 	}
-	// A file that is gone is no answer.
+	// A missing file defers the mail.
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
 	if got := formatDecision(table.Route(t.Context(), Request{Facts: facts("root@corp.example")})); !strings.HasPrefix(got, "aliases defer 451 4.3.5") {
-		t.Errorf("%s: %s", where, got)
+		t.Errorf("router %s without its file: got %s, want defer 451 4.3.5", where, got)
 	}
 }
 
@@ -188,45 +188,43 @@ func TestRedirectByKey(t *testing.T) {
 	all := table(t, r, Router{Name: "next", Accept: "lmtp"})
 	for rcpt, want := range map[string]string{"info@corp.example": "r into r@far.example", "info@far.example": "next lmtp"} {
 		if got := formatDecision(all.Route(t.Context(), Request{Facts: facts(rcpt)})); got != want {
-			t.Errorf("%s: %s", rcpt, got)
+			t.Errorf("Route(%s) = %s, want %s", rcpt, got, want)
 		}
 	}
 }
 
-// TestCopy: a copy goes to others, and routing goes on for the recipient, which
-// the router that made the copy does not see again.
+// Routing continues for the recipient, and skips the router that made the copy.
 func TestCopy(t *testing.T) {
 	all := table(t,
 		Router{Name: "journal", If: condition(t, `rcpt.domain in lists.ours`), Redirect: &Redirect{Data: text(t, `"journal@archive.example"`), Unseen: true}},
 		Router{Name: "none", Redirect: &Redirect{Data: text(t, `":blackhole:"`), Unseen: true}},
 		Router{Name: "local", Accept: "lmtp"})
 	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("x@corp.example")})); got != "journal into journal@archive.example, x@corp.example itself" {
-		t.Errorf("got %s", got)
+		t.Errorf("Route() = %s, want the journal address and the recipient itself", got)
 	}
 	self := []Ancestor{{Address: mail.Address{Local: "X", Domain: "corp.example"}, Router: "journal"}}
 	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Ancestors: self})); got != "local lmtp" {
-		t.Errorf("itself: %s", got)
+		t.Errorf("Route() of the recipient itself = %s, want local lmtp", got)
 	}
 	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("y@corp.example"), Ancestors: self})); got != "journal into journal@archive.example, y@corp.example itself" {
-		t.Errorf("another: %s", got)
+		t.Errorf("Route() of another address = %s, want another copy", got)
 	}
 }
 
-// TestUnseen: a router delivers beside those that follow, and goes on to do so whatever they say.
 func TestUnseen(t *testing.T) {
 	all := table(t,
 		Router{Name: "vault", If: condition(t, `rcpt.domain in lists.ours`), Accept: "files", Flow: Flow{Unseen: true}},
 		Router{Name: "local", Accept: "lmtp"})
 	d := all.Route(t.Context(), Request{Facts: facts("x@corp.example")})
 	if len(d.Into) != 2 || d.Into[0].Item == "" || !d.Into[1].Self {
-		t.Fatalf("%+v", d)
+		t.Fatalf("Route() = %+v, want an expansion into an item and the recipient itself", d)
 	}
 	by := []Ancestor{{Address: d.Into[0].Address, Router: d.Router}}
 	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Item: d.Into[0].Item, Ancestors: by})); got != "vault files" {
-		t.Errorf("the router itself: %s", got)
+		t.Errorf("Route() of the item = %s, want vault files", got)
 	}
 	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Ancestors: by})); got != "local lmtp" {
-		t.Errorf("those that follow: %s", got)
+		t.Errorf("Route() of the recipient itself = %s, want local lmtp", got)
 	}
 }
 
@@ -241,20 +239,20 @@ func TestFlow(t *testing.T) {
 		"n": "last fail 550 5.1.1 no such address: router last has no entry for it", "b": "last fail 550 5.1.1 no such address: router last has no entry for it", "z": "after lmtp", "a": "alias into b@corp.example",
 	} {
 		if got := formatDecision(all.Route(t.Context(), Request{Facts: facts(local + "@corp.example")})); got != want {
-			t.Errorf("%s: %s", local, got)
+			t.Errorf("Route(%s) = %s, want %s", local, got, want)
 		}
 	}
 	child := Request{Facts: facts("b@corp.example"), Ancestors: []Ancestor{{Address: mail.Address{Local: "a", Domain: "corp.example"}, Router: "alias"}}, Explain: true}
 	d := all.Route(t.Context(), child)
 	if got := formatDecision(d); got != "after lmtp" || len(d.Steps) != 1 {
-		t.Errorf("after a redirect: %s, %v", got, d.Steps)
+		t.Errorf("Route() after a redirect = %s with steps %v, want after lmtp in one step", got, d.Steps)
 	}
 	deep := child
 	for range 40 {
 		deep.Ancestors = append(deep.Ancestors, Ancestor{Router: "alias"})
 	}
 	if got := describe(all.Route(t.Context(), deep)); got != "alias defer 451 4.4.6" {
-		t.Errorf("too deep: %s", got)
+		t.Errorf("Route() with 41 ancestors = %s, want alias defer 451 4.4.6", got)
 	}
 }
 
@@ -278,10 +276,10 @@ func TestExplained(t *testing.T) {
 		"internet failed: domain null.example does not accept mail (null MX)",
 	}
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("got\n%s", strings.Join(got, "\n"))
+		t.Errorf("got steps\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	if d := all.Route(t.Context(), Request{Facts: facts("x@null.example")}); d.Steps != nil {
-		t.Error("explained unasked")
+		t.Error("Route() recorded steps without Explain")
 	}
 }
 
@@ -301,7 +299,7 @@ func TestItemsGoByTheirTransports(t *testing.T) {
 	} {
 		d := all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Item: test.item, Ancestors: by(test.router)})
 		if got := formatDecision(d); !strings.HasPrefix(got, test.want) || d.Handling.Data != test.data {
-			t.Errorf("%+v: got %s, %q", test, got, d.Handling.Data)
+			t.Errorf("case %+v: got %s with data %q", test, got, d.Handling.Data)
 		}
 	}
 }
@@ -320,13 +318,13 @@ func TestSaid(t *testing.T) {
 	d := all.Route(t.Context(), Request{Facts: facts("info+a@corp.example")})
 	want := mail.Handling{Errors: &owner, Add: []string{"X-Box: +a"}, Remove: []string{"X-*"}, Data: "info"}
 	if !reflect.DeepEqual(d.Handling, want) {
-		t.Errorf("got %+v", d.Handling)
+		t.Errorf("Handling = %+v, want %+v", d.Handling, want)
 	}
 	if seen := all.Seen("r", facts("info+a@corp.example")); seen.Rcpt.Local != "info" || seen.Suffix != "+a" {
-		t.Errorf("seen as %+v", seen)
+		t.Errorf("Seen() = %+v, want local part info and suffix +a", seen)
 	}
 	if f := facts("a@b.example"); all.Seen("none", f) != f {
-		t.Error("no router has changed the facts")
+		t.Error("Seen() for an unknown router changed the variables")
 	}
 	for name, say := range map[string]Say{
 		"errors_to: \"no\" is not": {Errors: text(t, `"no"`)},
@@ -338,11 +336,11 @@ func TestSaid(t *testing.T) {
 	} {
 		d := table(t, Router{Name: "r", Accept: "lmtp", Say: say}).Route(t.Context(), Request{Facts: facts("a@b.example")})
 		if d.Kind != Defer || d.Reply.Enhanced != "4.3.5" || !strings.Contains(d.Reply.Text, name) {
-			t.Errorf("%s: got %+v", name, d)
+			t.Errorf("want a 4.3.5 deferral containing %s, got %+v", name, d)
 		}
 	}
 	if d := table(t, Router{Name: "r", Accept: "lmtp", Say: Say{Errors: text(t, `""`)}}).Route(t.Context(), Request{Facts: facts("a@b.example")}); d.Handling.Errors == nil || !d.Handling.Errors.IsNull() {
-		t.Errorf("nobody: %+v", d.Handling)
+		t.Errorf("Handling with an empty errors_to = %+v, want the null address", d.Handling)
 	}
 }
 
@@ -359,6 +357,6 @@ func TestAffixes(t *testing.T) {
 	}
 	a.SuffixOptional = false
 	if _, ok := a.strip(facts("joe@x.example")); ok {
-		t.Error("without a suffix that is needed")
+		t.Error("strip() matched an address without the required suffix")
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"quorumta/mail"
 )
 
-// zones is a DNS: "MX NAME" and "NAME" to an answer or an error.
+// zones is a fake resolver. It maps "MX NAME", "SRV NAME" and "NAME" to a result or an error.
 type zones map[string]any
 
 func (z zones) LookupMX(_ context.Context, domain string) ([]dns.MX, dns.Origin, error) {
@@ -50,7 +50,7 @@ func (z zones) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Ori
 	return nil, dns.Origin{}, dns.ErrNotFound
 }
 
-// LookupNamed knows what stands under "named" beside the rest.
+// LookupNamed simulates a hosts file ("named NAME") and the search domain inside.example.
 func (z zones) LookupNamed(ctx context.Context, name string) (dns.Named, error) {
 	if addrs, _, err := z.LookupHost(ctx, "named "+name); err == nil {
 		return dns.Named{Name: name, Addrs: addrs, File: true}, nil
@@ -95,7 +95,7 @@ func facts(rcpt string) *policy.Facts {
 	}
 }
 
-// describe draws a decision: what, by whom, and where to.
+// describe formats a decision as its router and its hosts or reply code.
 func describe(d Decision) string {
 	switch d.Kind {
 	case Deliver:
@@ -177,33 +177,31 @@ func TestGroupsAreShuffled(t *testing.T) {
 	table.random = func(int) int { return 0 }
 	d := table.Route(t.Context(), Request{Facts: facts("x@two.example")})
 	if d.Target.Hosts[0].Name != "c.two.example" || d.Target.Hosts[3].Name != "b.two.example" {
-		t.Errorf("got %s", describe(d))
+		t.Errorf("with shuffling, got %s, want c first and b last", describe(d))
 	}
 }
 
-// Domains with the same mail hosts are one site, whatever the shuffle and
-// the addresses; another TLS mode is another site.
+// It does not depend on the domain or on the shuffled order.
 func TestKey(t *testing.T) {
 	plain := table(t, Router{Name: "a", MX: true})
 	verified := table(t, Router{Name: "b", MX: true, TLS: TLSVerify})
 	one := plain.Route(t.Context(), Request{Facts: facts("x@two.example")}).Target.Key
 	plain.random = func(int) int { return 0 }
 	if two := plain.Route(t.Context(), Request{Facts: facts("x@same.example")}).Target.Key; one != two {
-		t.Errorf("%q and %q are one site", one, two)
+		t.Errorf("keys %q and %q differ, want them equal", one, two)
 	}
 	if other := verified.Route(t.Context(), Request{Facts: facts("x@two.example")}).Target.Key; one == other {
-		t.Errorf("%q with and without verification are two sites", one)
+		t.Errorf("key is %q with and without verification, want different keys", one)
 	}
 	if want := "a.two.example:25,c.two.example:25|b.two.example:25 smtp try"; one != want {
 		t.Errorf("got %q, want %q", one, want)
 	}
 }
 
-// What the operator has named is told from what MX records name.
 func TestNamed(t *testing.T) {
 	for want, r := range map[bool]Router{true: {Name: "a", Hosts: [][]string{{"192.0.2.1"}}}, false: {Name: "a", MX: true}} {
 		if d := table(t, r).Route(t.Context(), Request{Facts: facts("x@two.example")}); d.Kind != Deliver || d.Target.Named != want {
-			t.Errorf("%s: named %t", describe(d), d.Target.Named)
+			t.Errorf("%s: Named = %t, want %t", describe(d), d.Target.Named, want)
 		}
 	}
 }
@@ -237,8 +235,6 @@ func TestOrderAndConditions(t *testing.T) {
 	}
 }
 
-// TestOwnListenersGetNothing: what would come back is not sent, whatever names
-// us.
 func TestOwnListenersGetNothing(t *testing.T) {
 	own := func(a netip.AddrPort) (string, bool) {
 		return "n2", slices.Contains([]string{"192.0.2.1:25", "192.0.2.2:25", "192.0.2.4:25", "192.0.2.9:587"}, a.String())
@@ -249,10 +245,10 @@ func TestOwnListenersGetNothing(t *testing.T) {
 		rcpt, want string
 	}{
 		{mx, "x@second.example", "r 0:c.two.example=192.0.2.3:25"},
-		{mx, "x@same.example", "r fail 554 5.4.6"}, // the other would hand it back to us
+		{mx, "x@same.example", "r fail 554 5.4.6"}, // a host of equal preference could return the mail to us
 		{mx, "x@bare.example", "r fail 554 5.4.6"},
 		{mx, "x@worse.example", "r defer 451 4.4.3"},
-		{mx, "x@half.example", "r defer 451 4.4.3"}, // the better host may be found later
+		{mx, "x@half.example", "r defer 451 4.4.3"}, // the preferred host may resolve later
 		{mx, "x@[192.0.2.1]", "r fail 554 5.4.6"},
 		{back, "x@any.example", "r defer 451 4.4.6"},
 		{Router{Name: "r", Hosts: [][]string{{"192.0.2.9:587"}, {"192.0.2.3"}}}, "x@any.example", "r 1:192.0.2.3=192.0.2.3:25"},
@@ -270,7 +266,7 @@ func TestOwnListenersGetNothing(t *testing.T) {
 			t.Errorf("%s:\n got %s\nwant %s", test.rcpt, got, test.want)
 		}
 		if strings.HasSuffix(test.want, ".6") && !strings.Contains(d.Reply.Text, "is a listener of n2") {
-			t.Errorf("%s: nobody learns why: %s", test.rcpt, d.Reply.Text)
+			t.Errorf("%s: reply %s does not name the listener's node", test.rcpt, d.Reply.Text)
 		}
 	}
 }
@@ -287,18 +283,17 @@ func TestRerouted(t *testing.T) {
 	}
 }
 
-// A transport that needs no hosts is one site, whichever router leads to it.
 func TestAccept(t *testing.T) {
 	var keys []string
 	for _, name := range []string{"a", "b"} {
 		d := table(t, Router{Name: name, Accept: "boxes"}).Route(t.Context(), Request{Facts: facts("x@two.example")})
 		if d.Kind != Deliver || d.Router != name || d.Target.Transport != "boxes" || len(d.Target.Hosts) != 0 || !d.Target.Named {
-			t.Errorf("got %+v", d)
+			t.Errorf("Route() = %+v, want delivery by transport boxes without hosts", d)
 		}
 		keys = append(keys, d.Target.Key)
 	}
 	if keys[0] != keys[1] {
-		t.Errorf("%q and %q are one site", keys[0], keys[1])
+		t.Errorf("keys %q and %q differ, want them equal", keys[0], keys[1])
 	}
 }
 
@@ -333,7 +328,7 @@ func FuzzEndpoint(f *testing.F) {
 		}
 		again, err := parseEndpoint(e.String(), 1)
 		if err != nil || again != e {
-			t.Fatalf("%q: %v, then %v, %v", s, e, again, err)
+			t.Fatalf("parseEndpoint(%q) = %v, but its String() parses as %v, %v", s, e, again, err)
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"quorumta/internal/policy"
 )
 
-// directory is a table that takes its time.
+// directory is a lookup table that may block, and so requires a deadline.
 type directory map[string]string
 
 func (d directory) Get(ctx context.Context, key string) (string, bool, error) {
@@ -28,7 +28,7 @@ func (d directory) Find(ctx context.Context, key string) (string, bool, error) {
 }
 func (directory) Waits() bool { return true }
 
-// saidBy makes a router whose hosts may have expressions.
+// routerWithExpressions returns a router whose hosts may contain expressions.
 func saidBy(t *testing.T, fallback []string, groups ...[]string) Router {
 	t.Helper()
 	env, err := policy.New(policy.Names{Lookups: []string{"routes"}})
@@ -59,7 +59,6 @@ func saidBy(t *testing.T, fallback []string, groups ...[]string) Router {
 	return r
 }
 
-// TestHostsOfTables: each text of a table leads where it says.
 func TestHostsOfTables(t *testing.T) {
 	const ask = "${lookups.routes.find(rcpt)}"
 	alone := saidBy(t, nil, []string{ask})
@@ -108,7 +107,6 @@ func TestHostsOfTables(t *testing.T) {
 	}
 }
 
-// TestFilterFirst: what a rule has sent to a filter goes there, whatever the routers say.
 func TestFilterFirst(t *testing.T) {
 	filter := saidBy(t, nil, []string{"${vars." + policy.FilterVar + "}"})
 	o := Options{Resolver: table(t, filter).resolver, Routers: []Router{{Name: "next", Hosts: [][]string{{"bare.example"}}}}, Filter: &filter}
@@ -125,13 +123,11 @@ func TestFilterFirst(t *testing.T) {
 			f.Vars = f.Vars.With(policy.FilterVar, said)
 		}
 		if got := describe(all.Route(t.Context(), Request{Facts: f})); got != want {
-			t.Errorf("%q: %s, want %s", said, got, want)
+			t.Errorf("filter %q: Route() = %s, want %s", said, got, want)
 		}
 	}
 }
 
-// TestSitesOfTables: what a table leads to elsewhere is another site, what it leads to the same
-// hosts is one, and a transport that it names counts.
 func TestSitesOfTables(t *testing.T) {
 	table := table(t, saidBy(t, nil, []string{"${lookups.routes.find(rcpt)}"}))
 	for rcpt, want := range map[string]string{
@@ -139,7 +135,7 @@ func TestSitesOfTables(t *testing.T) {
 		"x@box.example": "bare.example:24 boxes try", "x@socket.example": "accept lmtp",
 	} {
 		if got := table.Route(t.Context(), Request{Facts: facts(rcpt)}).Target.Key; got != want {
-			t.Errorf("%s: %q, want %q", rcpt, got, want)
+			t.Errorf("%s: key = %q, want %q", rcpt, got, want)
 		}
 	}
 }

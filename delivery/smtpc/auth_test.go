@@ -70,19 +70,19 @@ func TestAuthDialogue(t *testing.T) {
 			err := c0.Auth(context.Background(), c.login, "them.example:25")
 			if c.logged {
 				if err != nil || c0.Closed() {
-					t.Fatal(err)
+					t.Fatalf("Auth() = %v, closed %v, want success", err, c0.Closed())
 				}
 				return
 			}
 			var e *transport.Error
 			if !errors.As(err, &e) || e.Phase != transport.PhaseAuth || e.Reply.Code != c.code || !strings.Contains(e.Reply.Text, c.text) || !c0.Closed() {
-				t.Errorf("%#v", err)
+				t.Errorf("Auth() = %#v, want a closed connection and an AUTH error with code %d and text %q", err, c.code, c.text)
 			}
 			if c.is != nil && !errors.Is(err, c.is) {
-				t.Errorf("%v", err)
+				t.Errorf("Auth() = %v, want %v", err, c.is)
 			}
 			if strings.Contains(err.Error(), "geheim") || strings.Contains(err.Error(), "AG1lAGdlaGVpbQ==") {
-				t.Errorf("the password is in %v", err)
+				t.Errorf("the error contains the password: %v", err)
 			}
 		})
 	}
@@ -92,7 +92,7 @@ func unverified() *tls.Config {
 	return &tls.Config{InsecureSkipVerify: true, ServerName: smtptest.Domain}
 }
 
-// loggedIn opens a session with TLS and logs in.
+// loggedIn opens a session with STARTTLS and authenticates.
 func loggedIn(t *testing.T, address string, who sasl.Login) (*Conn, error) {
 	t.Helper()
 	c := dial(t, address)
@@ -102,8 +102,6 @@ func loggedIn(t *testing.T, address string, who sasl.Login) (*Conn, error) {
 	return c, c.Auth(context.Background(), who, address)
 }
 
-// TestPostfixWithDovecot: a real Postfix that takes mail only from who has
-// logged in, with Dovecot to ask.
 func TestPostfixWithDovecot(t *testing.T) {
 	tokens := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -123,10 +121,10 @@ func TestPostfixWithDovecot(t *testing.T) {
 
 	c := dial(t, server.Address)
 	if len(c.Extensions().Auth) != 0 {
-		t.Errorf("AUTH in the clear: %v", c.Extensions().Auth)
+		t.Errorf("mechanisms offered without TLS = %v, want none", c.Extensions().Auth)
 	}
 	if err := c.Auth(context.Background(), sasl.Login{User: "x", Password: "y"}, ""); !errors.Is(err, sasl.ErrNone) {
-		t.Errorf("in the clear: %v", err)
+		t.Errorf("Auth() without TLS = %v, want ErrNone", err)
 	}
 	used := 0
 	for _, name := range []string{"PLAIN", "LOGIN", "SCRAM-SHA-1", "SCRAM-SHA-256", "XOAUTH2", "OAUTHBEARER", ""} {
@@ -139,13 +137,13 @@ func TestPostfixWithDovecot(t *testing.T) {
 		}
 		c, err := loggedIn(t, server.Address, who)
 		if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Auth() with %s failed: %v", name, err)
 			continue
 		}
 		used++
 		res, err := c.Send(context.Background(), message("Subject: by "+name+"\r\n\r\nhi\r\n", "a@them.example"))
 		if err != nil || !res.Final.Positive() {
-			t.Errorf("%s: %+v, %v", name, res, err)
+			t.Errorf("%s: Send() = %+v, %v, want success", name, res, err)
 		}
 		c.Quit(context.Background())
 
@@ -153,7 +151,7 @@ func TestPostfixWithDovecot(t *testing.T) {
 		_, err = loggedIn(t, server.Address, who)
 		var e *transport.Error
 		if !errors.As(err, &e) || e.Phase != transport.PhaseAuth || e.Reply.Code != 535 {
-			t.Errorf("%s with a wrong secret: %v", name, err)
+			t.Errorf("Auth() with %s and a wrong secret = %v, want 535", name, err)
 		}
 	}
 	server.Arrivals(t, used)
@@ -184,13 +182,13 @@ func TestEximWithAuth(t *testing.T) {
 			t.Fatal(err)
 		}
 		if res, err := c.Send(context.Background(), message("Subject: "+name+"\r\n\r\nhi\r\n", "a@them.example")); err != nil || !res.Final.Positive() {
-			t.Errorf("%s: %+v, %v", name, res, err)
+			t.Errorf("%s: Send() = %+v, %v, want success", name, res, err)
 		}
 		c.Quit(context.Background())
 		_, err = loggedIn(t, server.Address, sasl.Login{User: "me", Password: "falsch", Mechanisms: []string{name}})
 		var e *transport.Error
 		if !errors.As(err, &e) || e.Reply.Code != 535 {
-			t.Errorf("%s with a wrong password: %v", name, err)
+			t.Errorf("Auth() with %s and a wrong password = %v, want 535", name, err)
 		}
 	}
 	server.Arrivals(t, 2)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// willing is a server that says yes to everything at once.
+// instantServer is a net.Conn that accepts every command immediately.
 type willing struct {
 	net.Conn
 	replies bytes.Buffer
@@ -47,7 +47,7 @@ func BenchmarkSend(b *testing.B) {
 			for b.Loop() {
 				m.Content = strings.NewReader(content)
 				if res, err := c.Send(context.Background(), m); err != nil || !res.Final.Positive() {
-					b.Fatal(res, err)
+					b.Fatalf("Send() = %+v, %v, want success", res, err)
 				}
 			}
 		})

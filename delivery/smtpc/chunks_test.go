@@ -17,15 +17,15 @@ import (
 	"quorumta/delivery/transport"
 )
 
-// chunkServer answers the nth BDAT, counted from 1, with what answer says; an
-// answer of "close" ends the connection.
+// chunkServer is a server with CHUNKING. It replies to the nth BDAT (from 1) with the result of answer;
+// "close" closes the connection.
 type chunkServer struct {
-	offers string // lines of the answer to EHLO
+	offers string // additional lines of the EHLO reply
 	answer func(n int, size int, last bool) string
 
 	mu      sync.Mutex
 	content strings.Builder
-	said    strings.Builder // commands, one a line
+	said    strings.Builder // the commands received, one per line
 	chunks  int
 }
 
@@ -105,7 +105,7 @@ func (s *chunkServer) serve(nc net.Conn) {
 	}
 }
 
-// seen is how many chunks came, what was in them, and all commands so far.
+// seen returns the number of chunks, their content and all commands received so far.
 func (s *chunkServer) seen() (chunks int, content, said string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,7 +128,7 @@ func TestChunks(t *testing.T) {
 				m.BeforeDot = func() error { looked, _, _ = s.seen(); return nil }
 				res, err := c.Send(context.Background(), m)
 				if err != nil || !res.Final.Positive() || !res.Dot || res.Sent != m.Size {
-					t.Fatalf("%+v, %v", res, err)
+					t.Fatalf("Send() = %+v, %v, want the whole message accepted", res, err)
 				}
 				want := content
 				switch {
@@ -144,12 +144,12 @@ func TestChunks(t *testing.T) {
 					t.Errorf("%d octets arrived, want %d", len(got), len(want))
 				}
 				if want != "" && looked != chunks-1 {
-					t.Errorf("the last look came after %d of %d chunks", looked, chunks)
+					t.Errorf("the fencing check ran after %d of %d chunks, want it just before the last", looked, chunks)
 				}
 				c.Quit(context.Background())
 				_, _, said := s.seen()
 				if chunked := content != "small"; strings.Contains(said, "BDAT 0 LAST\nQUIT") != chunked || strings.Contains(said, "DATA") == chunked {
-					t.Errorf("said %s", said)
+					t.Errorf("want BDAT for large content and DATA otherwise; commands: %s", said)
 				}
 			}
 		})
@@ -176,17 +176,15 @@ func TestWhenChunksAreUsed(t *testing.T) {
 			m := message(strings.Repeat("x", c.size), "a@them.example")
 			m.Plain = c.plain
 			if res, err := conn.Send(context.Background(), m); err != nil || !res.Final.Positive() {
-				t.Fatalf("%+v, %v", res, err)
+				t.Fatalf("Send() = %+v, %v, want success", res, err)
 			}
 			if chunks, _, _ := s.seen(); chunks > 0 != c.chunks {
-				t.Errorf("%d chunks", chunks)
+				t.Errorf("got %d chunks, want BDAT: %v", chunks, c.chunks)
 			}
 		})
 	}
 }
 
-// TestChunkRefused: a server that refuses a chunk has refused the message, and
-// the connection carries the next one.
 func TestChunkRefused(t *testing.T) {
 	for _, at := range []int{2, 68, 69} { // the last content is in chunk 69
 		s := &chunkServer{offers: "250-PIPELINING\r\n"}
@@ -204,24 +202,23 @@ func TestChunkRefused(t *testing.T) {
 		c := s.open(t, Options{})
 		res, err := c.Send(context.Background(), message(large, "a@them.example"))
 		if err != nil || res.Final.Enhanced != "5.3.4" || res.Dot {
-			t.Fatalf("at %d: %+v, %v", at, res, err)
+			t.Fatalf("chunk %d rejected: Send() = %+v, %v, want 5.3.4 without Dot", at, res, err)
 		}
 		if chunks, _, _ := s.seen(); at == 2 && chunks > at+chunksAhead+1 {
-			t.Errorf("%d chunks were sent", chunks)
+			t.Errorf("%d chunks were sent, want at most chunksAhead+1 after the rejected one", chunks)
 		}
 		next.Store(true)
 		for _, content := range []string{"small", large} {
 			if res, err = c.Send(context.Background(), message(content, "a@them.example")); err != nil || !res.Final.Positive() {
-				t.Fatalf("%+v, %v", res, err)
+				t.Fatalf("next Send() = %+v, %v, want success", res, err)
 			}
 		}
 		if _, _, said := s.seen(); strings.Count(said, "RSET") != 1 || strings.Count(said, "DATA") != 1 || strings.Count(said, "EHLO") != 2 || strings.Count(said, "LAST") != 1 {
-			t.Errorf("said %s", said)
+			t.Errorf("want one RSET, DATA and LAST and two EHLO; commands: %s", said)
 		}
 	}
 }
 
-// TestChunksEnd: what ends a connection, and what is known then.
 func TestChunksEnd(t *testing.T) {
 	stale := errors.New("stale")
 	for name, c := range map[string]struct {
@@ -251,13 +248,13 @@ func TestChunksEnd(t *testing.T) {
 			res, err := conn.Send(context.Background(), m)
 			var e *transport.Error
 			if !errors.As(err, &e) || e.Phase != c.phase || e.Ours != c.ours || res.Dot != c.dot || c.is != nil && !errors.Is(err, c.is) {
-				t.Fatalf("%+v, %v", res, err)
+				t.Fatalf("Send() = %+v, %v, want phase %v, Ours %v, Dot %v", res, err, c.phase, c.ours, c.dot)
 			}
 			if !conn.Closed() {
-				t.Error("the connection is open")
+				t.Error("the connection is still open after the failure")
 			}
 			if _, _, said := s.seen(); !c.dot && strings.Contains(said, "LAST") {
-				t.Errorf("said %s", said)
+				t.Errorf("BDAT LAST was sent although Dot is false; commands: %s", said)
 			}
 		})
 	}
@@ -281,14 +278,12 @@ func atLast(reply string) func(int, int, bool) string {
 	}
 }
 
-// TestChunksAgain: a connection that has carried messages says EHLO before it sends
-// large content by BDAT, and nothing more before small content.
 func TestChunksAgain(t *testing.T) {
 	again := strings.Repeat("x\r\n", 2*defaultChunked/3+1)
 	for name, c := range map[string]struct {
-		hello string // the second
-		said  string // from the second message on
-		size  int64  // what the server takes then
+		hello string // the reply to later EHLO commands
+		said  string // the commands from the second message on
+		size  int64  // the SIZE limit afterward
 		is    error
 	}{
 		"as before":       {"250-them\r\n250-PIPELINING\r\n250 CHUNKING\r\n", "EHLO MAIL RCPT BDAT BDAT EHLO MAIL RCPT BDAT BDAT", 0, nil},
@@ -309,22 +304,22 @@ func TestChunksAgain(t *testing.T) {
 				var res transport.Result
 				res, err = conn.Send(context.Background(), message(again, "a@them.example"))
 				if (err == nil) != (c.is == nil) || res.Dot != (err == nil) || res.Final.Positive() != res.Dot || conn.Closed() == res.Dot {
-					t.Fatalf("%+v, %v", res, err)
+					t.Fatalf("Send() = %+v, %v, want success: %v", res, err, c.is == nil)
 				}
 			}
 			if c.is == transport.ErrProtocol && !errors.Is(err, c.is) || err == nil && conn.Extensions().Size != c.size {
-				t.Errorf("%v, %+v", err, conn.Extensions())
+				t.Errorf("got error %v and extensions %+v, want %v and size %d", err, conn.Extensions(), c.is, c.size)
 			}
 			conn.Close()
 			<-s.done
 			if said := verbs(s.said[4:]); said != c.said {
-				t.Errorf("said %s, want %s", said, c.said)
+				t.Errorf("commands = %s, want %s", said, c.said)
 			}
 		})
 	}
 }
 
-// verbs are those of commands; chunks in a row count as one, and the last.
+// verbs returns the verbs of the commands. Consecutive BDAT commands count as one, except for BDAT LAST.
 func verbs(said []string) string {
 	var list []string
 	for i, line := range said {

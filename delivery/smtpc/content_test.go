@@ -44,40 +44,39 @@ func TestStuffing(t *testing.T) {
 			"halves":   iotest.HalfReader(strings.NewReader(c.in)),
 		} {
 			if got := stuffed(t, r); got != c.want {
-				t.Errorf("%q %s: %q, want %q", c.in, name, got, c.want)
+				t.Errorf("dot-stuffing %q (%s) = %q, want %q", c.in, name, got, c.want)
 			}
 		}
 	}
 }
 
-// FuzzStuffing asserts what the promise needs: no line of a lone dot, no bare
-// CR or LF, and nothing that depends on how the content was cut into reads.
+// FuzzStuffing checks that the output has no line with a single dot and no bare CR or LF, and does not depend
+// on read boundaries.
 func FuzzStuffing(f *testing.F) {
 	f.Add("a\r\n.\r\nb")
 	f.Add("\r\r\n.\r.\n.")
 	f.Fuzz(func(t *testing.T, s string) {
 		got := stuffed(t, strings.NewReader(s))
 		if other := stuffed(t, iotest.OneByteReader(strings.NewReader(s))); other != got {
-			t.Fatalf("%q: %q, by bytes %q", s, got, other)
+			t.Fatalf("input %q: output %q differs from bytewise output %q", s, got, other)
 		}
 		theirs, err := io.ReadAll(textproto.NewReader(bufio.NewReader(strings.NewReader(got + ".\r\n"))).DotReader())
 		if clean := strings.ReplaceAll(s, "\r\n", "\n"); !strings.Contains(clean, "\r") && strings.Count(clean, "\n") == strings.Count(s, "\r\n") {
 			if err != nil || strings.TrimSuffix(string(theirs), "\n") != strings.TrimSuffix(clean, "\n") {
-				t.Fatalf("%q: textproto reads %q, %v", s, theirs, err)
+				t.Fatalf("input %q: textproto decodes %q, %v, want the input", s, theirs, err)
 			}
 		}
 		plain := strings.ReplaceAll(got, "\r\n", "")
 		if strings.ContainsAny(plain, "\r\n") || strings.Contains("\r\n"+got, "\r\n.\r\n") {
-			t.Fatalf("%q: %q", s, got)
+			t.Fatalf("input %q: output %q has a bare CR, LF or dot line", s, got)
 		}
 		if got != "" && !strings.HasSuffix(got, "\r\n") {
-			t.Fatalf("%q: %q does not end a line", s, got)
+			t.Fatalf("input %q: output %q does not end with CRLF", s, got)
 		}
 	})
 }
 
-// BenchmarkStuffing writes content of lines of different lengths as DATA wants
-// it; the aim is 1 GB/s where lines have the usual length.
+// BenchmarkStuffing measures dot-stuffing for various line lengths. The target is 1 GB/s for typical lines.
 func BenchmarkStuffing(b *testing.B) {
 	for name, line := range map[string]string{
 		"lines of 72":  strings.Repeat("x", 72) + "\r\n",
@@ -100,7 +99,7 @@ func BenchmarkStuffing(b *testing.B) {
 	}
 }
 
-// cpuTime does not grow because others use the machine, too.
+// cpuTime returns the CPU time used by this process, which does not depend on other load on the machine.
 func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {

@@ -46,8 +46,7 @@ func finals(res transport.Result) string {
 	return strings.Join(words, " ")
 }
 
-// TestLMTPFinals: RFC 2033, section 4.2: a reply for each recipient that was
-// accepted, in their order. Whom no reply spoke of has none.
+// The replies come in order (RFC 2033, section 4.2), and a missing one has code 0.
 func TestLMTPFinals(t *testing.T) {
 	for name, c := range map[string]struct {
 		lines, finals string
@@ -70,17 +69,16 @@ func TestLMTPFinals(t *testing.T) {
 			}
 			res, err := conn.Send(context.Background(), message("hi\r\n", "a@them.example", "no@them.example", "b@them.example", "c@them.example"))
 			if got := finals(res); got != c.finals || !res.Dot || (err != nil) != c.fails || conn.Closed() != c.closed {
-				t.Errorf("%s, closed %t, %v", got, conn.Closed(), err)
+				t.Errorf("Send() = replies %s, closed %t, error %v, want %s, %t, failure %t", got, conn.Closed(), err, c.finals, c.closed, c.fails)
 			}
 			var e *transport.Error
 			if c.fails && (!errors.As(err, &e) || e.Phase != transport.PhaseDot || e.Ours) {
-				t.Errorf("%v", err)
+				t.Errorf("Send() = %v, want a remote error at PhaseDot", err)
 			}
 		})
 	}
 }
 
-// A connection carries the next message when all words have been said.
 func TestLMTPConnectionIsUsedAgain(t *testing.T) {
 	conn, err := openLMTP(t, lmtpHello+`
 		S: 250 2.0.0 a
@@ -100,16 +98,15 @@ func TestLMTPConnectionIsUsedAgain(t *testing.T) {
 	}
 	for _, rcpts := range [][]string{{"a@them.example", "no@them.example", "b@them.example", "c@them.example"}, {"d@them.example"}} {
 		if res, err := conn.Send(context.Background(), message("hi\r\n", rcpts...)); err != nil || !res.Worked() {
-			t.Fatalf("%+v, %v", res, err)
+			t.Fatalf("Send() = %+v, %v, want success", res, err)
 		}
 	}
 }
 
-// RFC 2033, section 4.1: LHLO has no predecessor. Section 4.2: who takes DATA
-// without a recipient would have nobody to answer.
+// LHLO has no fallback (RFC 2033, section 4.1), and DATA must fail without recipients (section 4.2).
 func TestLMTPProtocol(t *testing.T) {
 	if _, err := openLMTP(t, "S: 220 hi\nC: LHLO us.example\nS: 500 what?\nclose"); err == nil || !strings.Contains(err.Error(), "500") {
-		t.Errorf("%v", err)
+		t.Errorf("Greet() with LHLO rejected = %v, want the 500 reply", err)
 	}
 	conn, err := openLMTP(t, `
 		S: 220 hi
@@ -128,16 +125,16 @@ func TestLMTPProtocol(t *testing.T) {
 	}
 	res, err := conn.Send(context.Background(), message("hi\r\n", "a@them.example"))
 	if !errors.Is(err, transport.ErrProtocol) || res.Dot || !conn.Closed() {
-		t.Errorf("%+v, %v", res, err)
+		t.Errorf("Send() with 354 and no recipients = %+v, %v, want ErrProtocol and a closed connection", res, err)
 	}
 }
 
-// RFC 2033, section 4.3: after BDAT LAST each recipient has a reply as well.
+// Each recipient has one (RFC 2033, section 4.3).
 func TestLMTPChunks(t *testing.T) {
 	s := &chunkServer{offers: "250-PIPELINING\r\n", answer: atLast("250 2.0.0 a\r\n452 4.2.2 full")}
 	conn := s.open(t, Options{LMTP: true})
 	res, err := conn.Send(context.Background(), message(large, "a@them.example", "b@them.example"))
 	if got := finals(res); err != nil || got != "250 452" {
-		t.Errorf("%s, %v", got, err)
+		t.Errorf("Send() = replies %s, %v, want 250 452", got, err)
 	}
 }

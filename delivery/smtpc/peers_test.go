@@ -21,7 +21,7 @@ import (
 	"quorumta/delivery/transport"
 )
 
-// sink is a go-smtp server that keeps what it gets.
+// sink is a go-smtp backend that stores the messages that it receives.
 type sink struct {
 	mu  sync.Mutex
 	got []letter
@@ -146,21 +146,21 @@ func TestGoSMTP(t *testing.T) {
 		m.EightBit = true
 		res, err := c.Send(ctx, m)
 		if err != nil || !res.Final.Positive() || res.Rcpts[1].Code != 550 || res.Sent != int64(len(content)) {
-			t.Fatalf("%+v, %v", res, err)
+			t.Fatalf("Send() = %+v, %v, want success with the second recipient rejected", res, err)
 		}
 	}
 	res, err := c.Send(ctx, message("x\r\n", "no@them.example"))
 	if err != nil || res.Dot {
-		t.Fatalf("%+v, %v", res, err)
+		t.Fatalf("Send() to a rejected recipient = %+v, %v, want no error and no dot", res, err)
 	}
 	if res, err = c.Send(ctx, message("last\r\n", "a@them.example")); err != nil || !res.Final.Positive() {
-		t.Fatalf("%+v, %v", res, err)
+		t.Fatalf("Send() after a rejection = %+v, %v, want success", res, err)
 	}
 	c.Quit(ctx)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.got) != 4 {
-		t.Fatalf("%d messages arrived", len(b.got))
+		t.Fatalf("%d messages arrived, want 4", len(b.got))
 	}
 	for i, content := range contents {
 		if content != "" && !strings.HasSuffix(content, "\r\n") {
@@ -171,7 +171,7 @@ func TestGoSMTP(t *testing.T) {
 		}
 	}
 	if b.got[0].options.Body != smtp.Body8BitMIME || b.got[0].from != "me@us.example" {
-		t.Errorf("%+v", b.got[0].options)
+		t.Errorf("MAIL options = %+v, want BODY=8BITMIME from me@us.example", b.got[0].options)
 	}
 }
 
@@ -184,17 +184,15 @@ func TestTLSRefused(t *testing.T) {
 		err := dial(t, addr).StartTLS(context.Background(), cfg)
 		var e *transport.Error
 		if !errors.As(err, &e) || e.Phase != transport.PhaseTLS || e.Timeout() {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: StartTLS() = %v, want an error at PhaseTLS", name, err)
 		}
 	}
 	c := mustOpen(t, hello)
 	if err := c.StartTLS(context.Background(), &tls.Config{ServerName: "x"}); !errors.Is(err, transport.ErrNoTLS) {
-		t.Errorf("not offered: %v", err)
+		t.Errorf("StartTLS() without the extension = %v, want ErrNoTLS", err)
 	}
 }
 
-// TestInjectedAfterStartTLS: what a third party adds in the clear must not
-// count as said in secret.
 func TestInjectedAfterStartTLS(t *testing.T) {
 	client, server := net.Pipe()
 	go func() {
@@ -206,11 +204,11 @@ func TestInjectedAfterStartTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := c.StartTLS(context.Background(), &tls.Config{ServerName: "x"}); !errors.Is(err, transport.ErrProtocol) {
-		t.Error(err)
+		t.Errorf("StartTLS() = %v, want ErrProtocol", err)
 	}
 }
 
-// injecting answers STARTTLS with more than was asked for.
+// injecting is a connection that appends an extra plaintext reply to the STARTTLS reply.
 type injecting struct {
 	net.Conn
 	asked bool

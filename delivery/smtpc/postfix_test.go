@@ -10,8 +10,8 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// TestPostfix and TestExim send to real servers over one connection each. Both
-// offer CHUNKING, so what is large goes by BDAT.
+// TestPostfix and TestExim each send several messages to a real server over one connection. Both servers offer
+// CHUNKING, so large messages use BDAT.
 func TestPostfix(t *testing.T) {
 	sendToReal(t, smtptest.Postfix(t, ""), 554)
 }
@@ -25,7 +25,7 @@ func sendToReal(t *testing.T, server *smtptest.Server, refusal int) {
 	c := dial(t, server.Address)
 	e := c.Extensions()
 	if !e.Pipelining || !e.EightBit || !e.Chunking || !e.DSN || !e.Sized {
-		t.Errorf("%+v", e)
+		t.Errorf("Extensions() = %+v, want PIPELINING, 8BITMIME, CHUNKING, DSN and SIZE", e)
 	}
 	bodies := []string{
 		".\r\n..\r\n.x\r\nend\r\n",
@@ -42,20 +42,20 @@ func sendToReal(t *testing.T, server *smtptest.Server, refusal int) {
 		m.Recipients[1].Original = "rfc822;no+@them.example"
 		res, err := c.Send(ctx, m)
 		if err != nil || !res.Final.Positive() || res.Rcpts[1].Code != refusal {
-			t.Fatalf("%+v, %v", res, err)
+			t.Fatalf("Send() = %+v, %v, want success with the second recipient rejected", res, err)
 		}
 		if byBDAT := res.Data.Code == 0; byBDAT != (len(body) > defaultChunked) {
-			t.Errorf("message %d went by BDAT: %v", i, byBDAT)
+			t.Errorf("message %d sent with BDAT = %v, want %v", i, byBDAT, !byBDAT)
 		}
 	}
 	res, err := c.Send(ctx, message("x\r\n", "no@them.example"))
 	if err != nil || res.Rcpts[0].Code != refusal || res.Dot {
-		t.Fatalf("%+v, %v", res, err)
+		t.Fatalf("Send() to a rejected recipient = %+v, %v, want the rejection and no dot", res, err)
 	}
 	big := message("x\r\n", "a@them.example")
 	big.Size = e.Size + 1
 	if res, err = c.Send(ctx, big); err != nil || res.Mail.Code != 552 {
-		t.Fatalf("%+v, %v", res, err)
+		t.Fatalf("Send() above the SIZE limit = %+v, %v, want 552", res, err)
 	}
 	c.Quit(ctx)
 	var got []string

@@ -2,8 +2,7 @@ package smtpc
 
 import "testing"
 
-// A server that offers MT-PRIORITY is told how urgent a message is, unless it is
-// as usual; others are not (RFC 6710).
+// This is the MT-PRIORITY extension (RFC 6710).
 func TestToldThePriority(t *testing.T) {
 	for _, c := range []struct{ offer, parameter string }{{"MT-PRIORITY", " MT-PRIORITY=-3"}, {"HELP", ""}} {
 		conn := mustOpen(t, `

@@ -28,7 +28,7 @@ func TestReadReply(t *testing.T) {
 	} {
 		got, _, err := readReply(bufio.NewReaderSize(strings.NewReader(c.in), maxReplyLine))
 		if err != nil || got != c.want {
-			t.Errorf("%q: %+v, %v, want %+v", c.in, got, err, c.want)
+			t.Errorf("readReply(%q) = %+v, %v, want %+v", c.in, got, err, c.want)
 		}
 	}
 }
@@ -63,10 +63,10 @@ func FuzzReadReply(f *testing.F) {
 			return
 		}
 		if reply.Code < 200 || reply.Code > 599 || len(lines) == 0 || len(lines) > maxReplyLines {
-			t.Fatalf("%q: %+v of %d lines", s, reply, len(lines))
+			t.Fatalf("readReply(%q) = %+v with %d lines, want a valid code and line count", s, reply, len(lines))
 		}
 		if strings.ContainsAny(strings.ReplaceAll(reply.Text, "\n", ""), "\r\x00\x1b") || len(reply.Text) > maxReplyText {
-			t.Fatalf("%q: text %q", s, reply.Text)
+			t.Fatalf("readReply(%q) has text %q, want it sanitized and limited", s, reply.Text)
 		}
 	})
 }

@@ -14,9 +14,8 @@ import (
 	"quorumta/mail"
 )
 
-// script plays a server line by line: "S: text" is said, "C: text" is expected,
-// "C* text" reads lines until the text, "close" hangs up, "silence" says
-// nothing more until the client gives up.
+// script runs a scripted server and returns the client's end. "S: text" sends a line, "C: text" expects one,
+// "C* text" reads up to that line, "close" disconnects, and "silence" reads without replying.
 func script(t *testing.T, lines string) net.Conn {
 	t.Helper()
 	client, server := net.Pipe()
@@ -53,13 +52,13 @@ func play(t *testing.T, server net.Conn, lines []string) {
 					break
 				}
 				if verb == "C:" {
-					t.Errorf("the client says %q, want %q", got, text)
+					t.Errorf("the client sent %q, want %q", got, text)
 					return
 				}
 			}
 		case "silence":
 			_, _ = io.Copy(io.Discard, r)
-		case "hold": // reads nothing any more
+		case "hold": // stop reading
 			time.Sleep(time.Hour)
 			return
 		case "close":
@@ -154,15 +153,15 @@ func TestPipelinedDialogue(t *testing.T) {
 		t.Fatal(err)
 	}
 	if res.Rcpts[0].Code != 250 || res.Rcpts[1].Enhanced != "5.1.1" || res.Final.Text != "taken as 7" || !res.Dot || looked != 1 {
-		t.Errorf("%+v, looked %d times", res, looked)
+		t.Errorf("Send() = %+v with %d fencing checks, want the scripted replies and 1 check", res, looked)
 	}
 	res, err = c.Send(context.Background(), message("ho\r\n", "c@them.example"))
 	if err != nil || res.Rcpts[0].Code != 450 || res.Dot {
-		t.Errorf("%+v, %v", res, err)
+		t.Errorf("second Send() = %+v, %v, want 450 and no dot", res, err)
 	}
 	res, err = c.Send(context.Background(), message("ho\r\n", "d@them.example"))
 	if err != nil || !res.Final.Positive() {
-		t.Errorf("%+v, %v", res, err)
+		t.Errorf("third Send() = %+v, %v, want success", res, err)
 	}
 	c.Quit(context.Background())
 }
@@ -195,12 +194,12 @@ func TestDialogueWithoutPipelining(t *testing.T) {
 		S: 221 bye`)
 	res, err := c.Send(context.Background(), message("hi\r\n", "a@them.example", "b@them.example"))
 	if err != nil || res.Final.Code != 451 {
-		t.Fatalf("%+v, %v", res, err)
+		t.Fatalf("Send() = %+v, %v, want final reply 451", res, err)
 	}
 	c.needsReset = true
 	res, err = c.Send(context.Background(), message("hi\r\n", "a@them.example"))
 	if err != nil || res.Mail.Code != 553 || res.Rcpts[0].Code != 0 {
-		t.Fatalf("%+v, %v", res, err)
+		t.Fatalf("second Send() = %+v, %v, want 553 to MAIL and no RCPT", res, err)
 	}
 	c.needsReset = false
 	c.Quit(context.Background())
@@ -213,8 +212,7 @@ const hello = `
 	S: 250 PIPELINING
 `
 
-// TestEndsAtEachStep hangs up, or says 421, wherever a server can: the error
-// tells the phase, and Dot is true only where the dot was on its way.
+// Dot must be set only if the final dot was sent.
 func TestEndsAtEachStep(t *testing.T) {
 	envelope := hello + `
 		C: MAIL FROM:<me@us.example>
@@ -246,10 +244,10 @@ func TestEndsAtEachStep(t *testing.T) {
 			res, err := conn.Send(context.Background(), message("hi\r\n", "a@them.example"))
 			var e *transport.Error
 			if !errors.As(err, &e) || e.Ours {
-				t.Fatalf("%+v, %v", res, err)
+				t.Fatalf("Send() = %+v, %v, want a remote error", res, err)
 			}
 			if e.Phase != c.phase || e.Reply.Code != c.code || res.Dot != c.dot || !conn.Closed() {
-				t.Errorf("%v: phase %s, reply %d, dot %v", err, e.Phase, e.Reply.Code, res.Dot)
+				t.Errorf("%v: got phase %s, reply %d, Dot %v, want %s, %d, %v and a closed connection", err, e.Phase, e.Reply.Code, res.Dot, c.phase, c.code, c.dot)
 			}
 		})
 	}
@@ -274,13 +272,12 @@ func TestGreetingRefused(t *testing.T) {
 			_, err := open(t, c.lines)
 			var e *transport.Error
 			if !errors.As(err, &e) || e.Phase != c.phase || e.Reply.Code != c.code {
-				t.Errorf("%v", err)
+				t.Errorf("Greet() = %v, want phase %s and code %d", err, c.phase, c.code)
 			}
 		})
 	}
 }
 
-// TestNoDot: if the last look fails, or the content, there is no dot.
 func TestNoDot(t *testing.T) {
 	lines := hello + `
 		C: MAIL FROM:<me@us.example>
@@ -310,10 +307,10 @@ func TestNoDot(t *testing.T) {
 			res, err := c.Send(context.Background(), m)
 			var e *transport.Error
 			if !errors.Is(err, stale) || !errors.As(err, &e) || !e.Ours || res.Dot {
-				t.Errorf("%+v, %v", res, err)
+				t.Errorf("Send() = %+v, %v, want a local error without Dot", res, err)
 			}
 			if said := <-heard; strings.Contains(said, "\r\n.\r\n") {
-				t.Errorf("the client said %q", said)
+				t.Errorf("the client sent the final dot: %q", said)
 			}
 		})
 	}
@@ -323,7 +320,7 @@ type errReader struct{ err error }
 
 func (r errReader) Read([]byte) (int, error) { return 0, r.err }
 
-// tee notes what is read.
+// tee is a connection that records what is read from it.
 type tee struct {
 	net.Conn
 	all *strings.Builder
@@ -342,7 +339,7 @@ func TestContextInterrupts(t *testing.T) {
 	_, err := c.Send(ctx, message("hi\r\n", "a@them.example"))
 	var e *transport.Error
 	if !errors.As(err, &e) || !e.Ours || !errors.Is(err, context.Canceled) {
-		t.Fatal(err)
+		t.Fatalf("Send() = %v, want a local error wrapping context.Canceled", err)
 	}
 }
 
@@ -350,22 +347,21 @@ func TestCannot(t *testing.T) {
 	c := mustOpen(t, "S: 220 hi\nC: EHLO us.example\nS: 250-them\nS: 250 SIZE 10")
 	res, err := c.Send(context.Background(), message("hello there\r\n", "a@them.example"))
 	if err != nil || res.Mail.Enhanced != "5.3.4" {
-		t.Errorf("%+v, %v", res, err)
+		t.Errorf("Send() above the SIZE limit = %+v, %v, want 5.3.4", res, err)
 	}
 	m := message("hi\r\n", "ä@them.example")
 	m.UTF8 = true
 	if res, err = c.Send(context.Background(), m); err != nil || res.Rcpts[0].Enhanced != "5.6.7" {
-		t.Errorf("%+v, %v", res, err)
+		t.Errorf("Send() to a UTF-8 address = %+v, %v, want 5.6.7 for the recipient", res, err)
 	}
 	m = message("Subject: ü\r\n\r\nhi\r\n", "a@them.example")
 	m.Size, m.UTF8 = 1, true
 	if res, err = c.Send(context.Background(), m); err != nil || res.Mail.Enhanced != "5.6.7" {
-		t.Errorf("%+v, %v", res, err)
+		t.Errorf("Send() with a UTF-8 header = %+v, %v, want 5.6.7", res, err)
 	}
 }
 
-// TestWithoutSMTPUTF8: what the labels of the DNS can name goes to a server that
-// knows no other, and who cannot be named fails alone.
+// Only a recipient with a non-ASCII local part fails.
 func TestWithoutSMTPUTF8(t *testing.T) {
 	c := mustOpen(t, `
 		S: 220 hi
@@ -391,12 +387,11 @@ func TestWithoutSMTPUTF8(t *testing.T) {
 	m.Recipients[0].Original = "utf-8;a@münchen.example"
 	res, err := c.Send(context.Background(), m)
 	if err != nil || !res.Final.Positive() || res.Rcpts[1].Enhanced != "5.6.7" || res.Rcpts[0].Code != 250 || res.Rcpts[2].Code != 250 {
-		t.Errorf("%+v, %v", res, err)
+		t.Errorf("Send() = %+v, %v, want success with only the second recipient failing with 5.6.7", res, err)
 	}
 }
 
-// TestDataForNobody: DATA was sent along, all recipients were refused, and the
-// server goes on regardless.
+// This holds even if the server replies 354 to the pipelined DATA.
 func TestDataForNobody(t *testing.T) {
 	c := mustOpen(t, hello+`
 		C: MAIL FROM:<me@us.example>
@@ -411,13 +406,12 @@ func TestDataForNobody(t *testing.T) {
 		S: 221 bye`)
 	res, err := c.Send(context.Background(), message("hi\r\n", "a@them.example"))
 	if err != nil || res.Dot || res.Rcpts[0].Code != 550 {
-		t.Errorf("%+v, %v", res, err)
+		t.Errorf("Send() = %+v, %v, want 550 without Dot", res, err)
 	}
 	c.needsReset = false
 	c.Quit(context.Background())
 }
 
-// TestManyRecipients goes over several windows of commands.
 func TestManyRecipients(t *testing.T) {
 	client, server := net.Pipe()
 	go func() {
@@ -469,13 +463,12 @@ func TestManyRecipients(t *testing.T) {
 	}
 	res, err := c.Send(context.Background(), message("hi\r\n", list...))
 	if err != nil || !res.Final.Positive() {
-		t.Fatalf("%+v, %v", res.Final, err)
+		t.Fatalf("Send() = %+v, %v, want success", res.Final, err)
 	}
 	c.Close()
 }
 
-// TestInternationalByAlias: an address in the place of another has its domain in the
-// labels of the DNS, and the message goes by SMTPUTF8 only where one needs that.
+// Alias expansion can add international addresses to a message that was submitted without SMTPUTF8.
 func TestInternationalByAlias(t *testing.T) {
 	c := mustOpen(t, `
 		S: 220 hi
@@ -503,7 +496,7 @@ func TestInternationalByAlias(t *testing.T) {
 		S: 250 taken`)
 	for _, to := range []string{"a@münchen.example", "ä@münchen.example"} {
 		if res, err := c.Send(context.Background(), message("x\r\n", to)); err != nil || !res.Final.Positive() {
-			t.Errorf("%+v, %v", res, err)
+			t.Errorf("Send() = %+v, %v, want success", res, err)
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"quorumta/mail"
 )
 
-// TestTakes: a server is asked up to RCPT, and the connection carries more after that.
 func TestTakes(t *testing.T) {
 	c := mustOpen(t, `S: 220 hi
 C: EHLO us.example
@@ -34,10 +33,10 @@ close`)
 	}{{"ann", 250}, {"nobody", 550}} {
 		res, err := c.Takes(t.Context(), mail.Address{Local: test.local, Domain: "example.com"})
 		if err != nil || res.Rcpts[0].Code != test.code || c.Closed() {
-			t.Errorf("%s: %+v, %v", test.local, res, err)
+			t.Errorf("Takes(%s) = %+v, %v, want %d and an open connection", test.local, res, err, test.code)
 		}
 	}
 	if res, err := c.Takes(t.Context(), mail.Address{Local: "x", Domain: "example.com"}); err == nil || !c.Closed() {
-		t.Errorf("%+v after 421", res)
+		t.Errorf("Takes() after 421 = %+v, want an error and a closed connection", res)
 	}
 }

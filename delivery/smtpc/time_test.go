@@ -12,8 +12,7 @@ import (
 	"quorumta/delivery/transport"
 )
 
-// TestTimeouts has a server fall silent in each phase: the session ends when
-// RFC 5321, section 4.5.3.2, says so, and tells the phase.
+// The limits are those of RFC 5321, section 4.5.3.2.
 func TestTimeouts(t *testing.T) {
 	envelope := hello + "C: MAIL FROM:<me@us.example>\nC: RCPT TO:<a@them.example>\nC: DATA\n"
 	chunking := strings.Replace(hello, "PIPELINING", "CHUNKING", 1) + "C: MAIL FROM:<me@us.example>\nS: 250 ok\nC: RCPT TO:<a@them.example>\nS: 250 ok\n"
@@ -54,15 +53,13 @@ func TestTimeouts(t *testing.T) {
 				}
 				var e *transport.Error
 				if !errors.As(err, &e) || e.Phase != c.phase || !e.Timeout() || e.Ours || time.Since(began).Truncate(time.Second) != c.after {
-					t.Errorf("%v after %v", err, time.Since(began))
+					t.Errorf("got %v after %v, want a timeout in phase %s after %v", err, time.Since(began), c.phase, c.after)
 				}
 			})
 		})
 	}
 }
 
-// TestSlowServerIsHeardOut: each phase has its time, whatever the ones before
-// took.
 func TestSlowServerIsHeardOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := net.Pipe()
@@ -78,13 +75,13 @@ func TestSlowServerIsHeardOut(t *testing.T) {
 			t.Error(err)
 		}
 		if took := time.Since(began); took.Truncate(time.Second) != 2*time.Minute {
-			t.Errorf("took %v", took)
+			t.Errorf("Greet() took %v, want 2m", took)
 		}
 		_ = client.Close()
 	})
 }
 
-// play1 plays a line and goes on.
+// playLine performs one line of a script.
 func play1(t *testing.T, server net.Conn, line string) {
 	verb, text, _ := strings.Cut(strings.TrimSpace(line), " ")
 	if verb == "S:" {
@@ -93,6 +90,6 @@ func play1(t *testing.T, server net.Conn, line string) {
 	}
 	buf := make([]byte, 1000)
 	if n, err := server.Read(buf); err != nil || string(buf[:n]) != text+"\r\n" {
-		t.Errorf("the client says %q, %v", buf[:n], err)
+		t.Errorf("the client sent %q, %v, want %q", buf[:n], err, text)
 	}
 }

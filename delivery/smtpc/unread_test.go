@@ -15,15 +15,14 @@ import (
 	"quorumta/delivery/transport"
 )
 
-// loose is a server that answers the nth command of a verb, counted from 1, with
-// what its table has for "VERB n" or "VERB", in one write. A "~" in an answer is a
-// moment's pause; one that ends in "close" closes the connection.
+// tableServer replies to the nth command with a verb (from 1) with the entry for "VERB n" or "VERB" in
+// answers, in one write. A "~" in a reply inserts a short pause, and a trailing "close" closes the connection.
 type loose struct {
 	answers map[string]string
-	// contents are what came before each end of data.
+	// contents holds the content of each completed message.
 	contents []string
 	said     []string
-	done     chan struct{} // the server has ended
+	done     chan struct{} // closed when the server has exited
 }
 
 func (s *loose) open(t *testing.T, o Options) *Conn {
@@ -118,8 +117,6 @@ func (s *loose) serve(nc net.Conn) {
 	}
 }
 
-// TestNothingIsLeftOver: what a server says beyond its answers is never taken for
-// the answer to something else.
 func TestNothingIsLeftOver(t *testing.T) {
 	const twice = "250 ok\r\n250 ok\r\n"
 	refusesNext := map[string]string{"RCPT 2": "550 5.1.1 who?\r\n", "DATA 2": "503 nobody\r\n"}
@@ -127,7 +124,7 @@ func TestNothingIsLeftOver(t *testing.T) {
 		answers map[string]string
 		size    int
 		lmtp    bool
-		// final is the first message's; 0: it is in doubt, or nothing of it was sent.
+		// final is the first message's final reply code, or 0 if it is in doubt or was not sent.
 		final  int
 		doubt  bool
 		closed bool
@@ -160,21 +157,20 @@ func TestNothingIsLeftOver(t *testing.T) {
 			first := message(strings.Repeat("x\r\n", c.size/3+1), "a@them.example")
 			res, err := conn.Send(context.Background(), first)
 			if final := res.FinalOf(0).Code; final != c.final || (err == nil) != (final != 0) || conn.Closed() != c.closed || res.Dot != (c.doubt || final != 0) {
-				t.Fatalf("%+v, %v, closed %v", res, err, conn.Closed())
+				t.Fatalf("Send() = %+v, %v, closed %v, want code %d, in doubt %v, closed %v", res, err, conn.Closed(), c.final, c.doubt, c.closed)
 			}
 			if conn.Closed() {
 				return
 			}
-			time.Sleep(10 * time.Millisecond) // what is late comes after the next commands have left
+			time.Sleep(10 * time.Millisecond) // the late reply arrives after the next commands are sent
 			res, err = conn.Send(context.Background(), message(strings.Repeat("y\r\n", defaultChunked), "b@them.example"))
 			if res.Dot || err == nil && res.Rcpts[0].Code != 550 || err != nil && !errors.Is(err, transport.ErrProtocol) {
-				t.Errorf("then %+v, %v", res, err)
+				t.Errorf("second Send() = %+v, %v, want 550 or ErrProtocol, and no dot", res, err)
 			}
 		})
 	}
 }
 
-// TestNothingIsLeftOverOfLogin: nor what comes after AUTH.
 func TestNothingIsLeftOverOfLogin(t *testing.T) {
 	s := &loose{answers: map[string]string{"AUTH": "235 ok\r\n250 by the way\r\n"}}
 	conn := s.open(t, Options{})
@@ -182,12 +178,10 @@ func TestNothingIsLeftOverOfLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	if res, err := conn.Send(context.Background(), message("x\r\n", "a@them.example")); !errors.Is(err, transport.ErrProtocol) || res.Dot {
-		t.Errorf("%+v, %v", res, err)
+		t.Errorf("Send() = %+v, %v, want ErrProtocol and no dot", res, err)
 	}
 }
 
-// TestRefusedSenderSendsNothing: where MAIL is refused no content goes out,
-// whatever the server says to the rest.
 func TestRefusedSenderSendsNothing(t *testing.T) {
 	for name, answers := range map[string]map[string]string{
 		"for good":    {"MAIL": "550 5.7.1 not you\r\n"},
@@ -200,19 +194,17 @@ func TestRefusedSenderSendsNothing(t *testing.T) {
 				conn := s.open(t, Options{})
 				res, err := conn.Send(context.Background(), message(strings.Repeat("x\r\n", size/3+1), "a@them.example"))
 				if err != nil || res.Mail.String() != strings.TrimSpace(answers["MAIL"]) || res.Dot || res.Sent > 0 {
-					t.Errorf("%+v, %v", res, err)
+					t.Errorf("Send() = %+v, %v, want the reply to MAIL and no content sent", res, err)
 				}
 				conn.Quit(context.Background())
 				if len(s.contents) > 0 {
-					t.Errorf("%d contents came", len(s.contents))
+					t.Errorf("the server received %d messages, want 0", len(s.contents))
 				}
 			})
 		}
 	}
 }
 
-// TestRefusalStandsWhenTheServerLeaves: a server that refuses and closes has
-// refused the message; nothing is wrong with the connection.
 func TestRefusalStandsWhenTheServerLeaves(t *testing.T) {
 	for name, c := range map[string]struct {
 		answers map[string]string
@@ -232,7 +224,7 @@ func TestRefusalStandsWhenTheServerLeaves(t *testing.T) {
 			m.Plain = !strings.Contains(name, "chunk")
 			res, err := conn.Send(context.Background(), m)
 			if err != nil || c.of(&res) != 550 || res.Dot {
-				t.Errorf("%+v, %v", res, err)
+				t.Errorf("Send() = %+v, %v, want 550 and no error", res, err)
 			}
 		})
 	}
