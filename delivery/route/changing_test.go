@@ -11,7 +11,7 @@ import (
 )
 
 // A newly added alias must not bounce before the file is reloaded.
-func TestNobodyFailsWhileFilesChange(t *testing.T) {
+func TestUnknownAddressIsDeferredWhileFilesChange(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "aliases")
 	now := time.Now()
 	write := func(text string) {

@@ -9,7 +9,7 @@ import (
 	"quorumta/internal/security/tlspolicy"
 )
 
-func TestDemand(t *testing.T) {
+func TestTargetDemandRecordsDomainAndDNSSECStatus(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "zone")
 	const zone = `
 $TTL 60

@@ -266,7 +266,7 @@ func routersLikeExims(t *testing.T) []Router {
 }
 
 // Both query real name servers. The exim column lists the intended differences.
-func TestAsEximRoutes(t *testing.T) {
+func TestRoutingMatchesExim(t *testing.T) {
 	testenv.Program(t, "exim4-daemon-light", "exim4")
 	servers := dnstest.Start(t, mailZones...)
 	table, err := New(Options{
@@ -340,9 +340,9 @@ func TestAsEximRoutes(t *testing.T) {
 	for _, test := range tests {
 		all = append(all, test.rcpt)
 	}
-	theirs := eximSays(t, servers, all)
+	theirs := routeWithExim(t, servers, all)
 	for _, test := range tests {
-		if got := together(ends(t, table, Request{Facts: facts(test.rcpt)})); got != test.want {
+		if got := joinSorted(finalRoutes(t, table, Request{Facts: facts(test.rcpt)})); got != test.want {
 			t.Errorf("%s: got %s, want %s", test.rcpt, got, test.want)
 		}
 		want := test.exim
@@ -356,20 +356,20 @@ func TestAsEximRoutes(t *testing.T) {
 }
 
 // finalRoutes returns the routing results for a recipient, following all expansions.
-func ends(t *testing.T, table *Table, q Request) (all []string) {
+func finalRoutes(t *testing.T, table *Table, q Request) (all []string) {
 	d := table.Route(t.Context(), q)
 	if d.Kind != Expand {
 		return []string{compact(d)}
 	}
 	from := append([]Ancestor{{Address: q.Facts.Rcpt, Router: d.Router}}, q.Ancestors...)
 	for _, child := range d.Into {
-		all = append(all, ends(t, table, Request{Facts: facts(child.Address.String()), Ancestors: from})...)
+		all = append(all, finalRoutes(t, table, Request{Facts: facts(child.Address.String()), Ancestors: from})...)
 	}
 	return all
 }
 
 // joinSorted formats all results of one recipient in a stable order.
-func together(ends []string) string {
+func joinSorted(ends []string) string {
 	slices.Sort(ends)
 	return strings.Join(ends, " + ")
 }
@@ -393,7 +393,7 @@ func asExim(want string) string {
 	for i, end := range ends {
 		ends[i] = endAsExim(end)
 	}
-	return together(ends)
+	return joinSorted(ends)
 }
 
 func endAsExim(want string) string {
@@ -415,7 +415,7 @@ func endAsExim(want string) string {
 }
 
 // routeWithExim returns the results of exim -bt for addresses, using servers as the resolver.
-func eximSays(t *testing.T, servers *dnstest.Servers, addresses []string) map[string]string {
+func routeWithExim(t *testing.T, servers *dnstest.Servers, addresses []string) map[string]string {
 	t.Helper()
 	program := testenv.Program(t, "exim4-daemon-light", "exim4")
 	dir := t.TempDir()
@@ -444,7 +444,7 @@ func eximSays(t *testing.T, servers *dnstest.Servers, addresses []string) map[st
 	}
 	said := map[string]string{}
 	for _, address := range addresses {
-		said[address] = together(ends[address])
+		said[address] = joinSorted(ends[address])
 	}
 	if len(ends) <= len(addresses) {
 		t.Logf("exim -bt:\n%s", out)

@@ -14,7 +14,7 @@ func in(domains ...string) func(string) bool {
 }
 
 // Later routers catch what the router under test declines or passes.
-func TestFind(t *testing.T) {
+func TestHostLookupOptions(t *testing.T) {
 	private := func(a netip.Addr) bool { return a.Is4() && a.As4()[3] < 4 } // the IPv4 addresses of two.example
 	mx := func(f Find) Router { return Router{Name: "r", MX: true, Find: f} }
 	hosts := func(f Find, list ...string) Router { return Router{Name: "r", Hosts: [][]string{list}, Find: f} }
@@ -98,7 +98,7 @@ func sorted(s string) string {
 }
 
 // A host comes first in proportion to its weight (RFC 2782).
-func TestWeights(t *testing.T) {
+func TestShuffleFollowsSRVWeights(t *testing.T) {
 	first := map[string]int{}
 	for n := range 10 {
 		draws := []int{n, 0, 0}
@@ -115,7 +115,7 @@ func TestWeights(t *testing.T) {
 	}
 }
 
-func TestFindRefuses(t *testing.T) {
+func TestNewRejectsInvalidFindFlowAndAffix(t *testing.T) {
 	for want, r := range map[string]Router{
 		"expected fail":                  {Name: "r", MX: true, Find: Find{Self: "send"}},
 		"cannot be used for an MX":       {Name: "r", Hosts: [][]string{{"192.0.2.1/mx"}}},

@@ -3,7 +3,7 @@ package route
 import "testing"
 
 // The hosts file and search domains do not apply to hosts from MX records.
-func TestNamedHosts(t *testing.T) {
+func TestOnlyConfiguredHostsUseSystemLookupRules(t *testing.T) {
 	z := world()
 	z["named hub"], z["db.inside.example"] = "10.0.0.1", "10.0.0.2"
 	z["named a.two.example"] = "10.0.0.3"

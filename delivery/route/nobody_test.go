@@ -9,7 +9,7 @@ import (
 )
 
 // This covers unspecified, multicast and ignored addresses, and translated forms of our own.
-func TestAddressesOfNobody(t *testing.T) {
+func TestUnusableAndOwnAddressesAreSkipped(t *testing.T) {
 	z := world()
 	for name, addrs := range map[string]string{
 		"zero.example": "0.0.0.0", "sixes.example": ":: ::ffff:0.0.0.0", "group.example": "224.0.0.1 ff02::1 255.255.255.255",

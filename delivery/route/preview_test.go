@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestPreview(t *testing.T) {
+func TestPreviewListsFinalRecipientsAndArchives(t *testing.T) {
 	journal := func(text string) Say {
 		archives, err := environment(t).Template(text)
 		if err != nil {

@@ -31,7 +31,7 @@ func resolver(t *testing.T, zone string, servers ...netip.AddrPort) *dns.Resolve
 }
 
 // The other tests use a fake one.
-func TestWithTheResolver(t *testing.T) {
+func TestRoutingWithRealResolver(t *testing.T) {
 	r := resolver(t, `
 $TTL 60
 @               MX  10 mx
@@ -68,7 +68,7 @@ gone            MX  10 nowhere
 	}
 }
 
-func TestBogusIsSaid(t *testing.T) {
+func TestDNSSECFailureIsNamedInReply(t *testing.T) {
 	servers := dnstest.Start(t,
 		dnstest.Zone{Name: "good", Records: "@ MX 10 mx.expired.example."},
 		dnstest.Zone{Name: "expired", State: dnstest.Expired, Records: "@ MX 10 mx\nmx A 192.0.2.1"},

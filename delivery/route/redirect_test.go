@@ -67,7 +67,7 @@ func formatDecision(d Decision) string {
 	return d.Router + " into " + strings.Join(into, ", ")
 }
 
-func TestRedirects(t *testing.T) {
+func TestRedirectExpandsAliasFiles(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, content string) string {
 		path := filepath.Join(dir, name)
@@ -156,7 +156,7 @@ both: /dev/null, u
 	}
 }
 
-func TestRedirectData(t *testing.T) {
+func TestRedirectExpandsDataExpression(t *testing.T) {
 	for expr, want := range map[string]string{
 		`"archive@corp.example, " + rcpt.local + "@new.example"`: "r into archive@corp.example, info@new.example",
 		`"plain"`:                    "r into plain@q.example",
@@ -194,7 +194,7 @@ func TestRedirectByKey(t *testing.T) {
 }
 
 // Routing continues for the recipient, and skips the router that made the copy.
-func TestCopy(t *testing.T) {
+func TestUnseenRedirectAddsCopyOnce(t *testing.T) {
 	all := table(t,
 		Router{Name: "journal", If: condition(t, `rcpt.domain in lists.ours`), Redirect: &Redirect{Data: text(t, `"journal@archive.example"`), Unseen: true}},
 		Router{Name: "none", Redirect: &Redirect{Data: text(t, `":blackhole:"`), Unseen: true}},
@@ -211,7 +211,7 @@ func TestCopy(t *testing.T) {
 	}
 }
 
-func TestUnseen(t *testing.T) {
+func TestUnseenRouterDeliversInAdditionToLaterRouters(t *testing.T) {
 	all := table(t,
 		Router{Name: "vault", If: condition(t, `rcpt.domain in lists.ours`), Accept: "files", Flow: Flow{Unseen: true}},
 		Router{Name: "local", Accept: "lmtp"})
@@ -228,7 +228,7 @@ func TestUnseen(t *testing.T) {
 	}
 }
 
-func TestFlow(t *testing.T) {
+func TestFlowOptionsControlRouterOrder(t *testing.T) {
 	decline := &Redirect{Data: text(t, `""`)}
 	all := table(t,
 		Router{Name: "skipped", If: condition(t, "false"), Redirect: decline, Flow: Flow{Last: true}},
@@ -256,7 +256,7 @@ func TestFlow(t *testing.T) {
 	}
 }
 
-func TestExplained(t *testing.T) {
+func TestExplainRecordsEachRouterStep(t *testing.T) {
 	all := table(t,
 		Router{Name: "inside", If: condition(t, `rcpt.domain in lists.ours`), Accept: "lmtp"},
 		Router{Name: "owners", Affix: Affix{Prefixes: []string{"owner-"}}, Accept: "lmtp"},
@@ -283,7 +283,7 @@ func TestExplained(t *testing.T) {
 	}
 }
 
-func TestItemsGoByTheirTransports(t *testing.T) {
+func TestCommandsAndFilesUseTheirTransports(t *testing.T) {
 	all := table(t,
 		Router{Name: "aliases", Redirect: &Redirect{Data: text(t, `"|cat"`), Commands: "pipe", Paths: "boxes"}},
 		Router{Name: "strict", Redirect: &Redirect{Data: text(t, `"x"`)}})
@@ -304,7 +304,7 @@ func TestItemsGoByTheirTransports(t *testing.T) {
 	}
 }
 
-func TestSaid(t *testing.T) {
+func TestRouterSetsHandling(t *testing.T) {
 	owner := mail.Address{Local: "owner-info", Domain: "corp.example"}
 	r := Router{
 		Name: "r", Accept: "lmtp", Affix: Affix{Suffixes: []string{"+*"}, SuffixOptional: true},
@@ -344,7 +344,7 @@ func TestSaid(t *testing.T) {
 	}
 }
 
-func TestAffixes(t *testing.T) {
+func TestAffixesAreStripped(t *testing.T) {
 	a := Affix{Prefixes: []string{"real-", "*="}, Suffixes: []string{"-request", "+*", "--*"}, PrefixOptional: true, SuffixOptional: true}
 	for local, want := range map[string]string{
 		"joe": "|joe|", "joe+x+y": "|joe|+x+y", "joe-request": "|joe|-request", "JOE-Request": "|JOE|-Request", "real-joe": "real-|joe|",

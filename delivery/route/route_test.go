@@ -124,7 +124,7 @@ func table(t *testing.T, routers ...Router) *Table {
 	return table
 }
 
-func TestMX(t *testing.T) {
+func TestMXRouting(t *testing.T) {
 	table := table(t, Router{Name: "internet", MX: true})
 	tests := map[string]string{
 		"x@two.example":          "internet 0:a.two.example=[2001:db8::1]:25 0:a.two.example=192.0.2.1:25 0:c.two.example=192.0.2.3:25 1:b.two.example=192.0.2.2:25",
@@ -153,7 +153,7 @@ func TestMX(t *testing.T) {
 	}
 }
 
-func TestHosts(t *testing.T) {
+func TestStaticHostRouting(t *testing.T) {
 	tests := []struct {
 		hosts [][]string
 		want  string
@@ -182,7 +182,7 @@ func TestGroupsAreShuffled(t *testing.T) {
 }
 
 // It does not depend on the domain or on the shuffled order.
-func TestKey(t *testing.T) {
+func TestKeyDependsOnHostsAndTLSMode(t *testing.T) {
 	plain := table(t, Router{Name: "a", MX: true})
 	verified := table(t, Router{Name: "b", MX: true, TLS: TLSVerify})
 	one := plain.Route(t.Context(), Request{Facts: facts("x@two.example")}).Target.Key
@@ -198,7 +198,7 @@ func TestKey(t *testing.T) {
 	}
 }
 
-func TestNamed(t *testing.T) {
+func TestNamedIsSetOnlyForConfiguredHosts(t *testing.T) {
 	for want, r := range map[bool]Router{true: {Name: "a", Hosts: [][]string{{"192.0.2.1"}}}, false: {Name: "a", MX: true}} {
 		if d := table(t, r).Route(t.Context(), Request{Facts: facts("x@two.example")}); d.Kind != Deliver || d.Target.Named != want {
 			t.Errorf("%s: Named = %t, want %t", describe(d), d.Target.Named, want)
@@ -206,7 +206,7 @@ func TestNamed(t *testing.T) {
 	}
 }
 
-func TestOrderAndConditions(t *testing.T) {
+func TestFirstMatchingRouterDecides(t *testing.T) {
 	env, err := policy.NewEnv(nil, map[string][]string{"ours": {"corp.example"}})
 	if err != nil {
 		t.Fatal(err)
@@ -235,7 +235,7 @@ func TestOrderAndConditions(t *testing.T) {
 	}
 }
 
-func TestOwnListenersGetNothing(t *testing.T) {
+func TestOwnListenersAreNeverNextHops(t *testing.T) {
 	own := func(a netip.AddrPort) (string, bool) {
 		return "n2", slices.Contains([]string{"192.0.2.1:25", "192.0.2.2:25", "192.0.2.4:25", "192.0.2.9:587"}, a.String())
 	}
@@ -271,7 +271,7 @@ func TestOwnListenersGetNothing(t *testing.T) {
 	}
 }
 
-func TestRerouted(t *testing.T) {
+func TestRoutingOverrideBypassesRouters(t *testing.T) {
 	table := table(t, Router{Name: "internet", MX: true})
 	hosts := []string{"b.two.example:2525", "192.0.2.9"}
 	if got, want := describe(table.Route(t.Context(), Request{Facts: facts("x@null.example"), Hosts: hosts})), "rerouted 0:b.two.example=192.0.2.2:2525 1:192.0.2.9=192.0.2.9:25"; got != want {
@@ -283,7 +283,7 @@ func TestRerouted(t *testing.T) {
 	}
 }
 
-func TestAccept(t *testing.T) {
+func TestLocalTransportHasOneKeyForAllRouters(t *testing.T) {
 	var keys []string
 	for _, name := range []string{"a", "b"} {
 		d := table(t, Router{Name: name, Accept: "boxes"}).Route(t.Context(), Request{Facts: facts("x@two.example")})
@@ -297,7 +297,7 @@ func TestAccept(t *testing.T) {
 	}
 }
 
-func TestNewRefuses(t *testing.T) {
+func TestNewRejectsInvalidRouters(t *testing.T) {
 	for want, r := range map[string]Router{
 		"one of hosts":                 {Name: "r"},
 		"hosts, mx, accept and":        {Name: "r", MX: true, Hosts: [][]string{{"a"}}},

@@ -29,7 +29,7 @@ func (d directory) Find(ctx context.Context, key string) (string, bool, error) {
 func (directory) Waits() bool { return true }
 
 // routerWithExpressions returns a router whose hosts may contain expressions.
-func saidBy(t *testing.T, fallback []string, groups ...[]string) Router {
+func routerWithExpressions(t *testing.T, fallback []string, groups ...[]string) Router {
 	t.Helper()
 	env, err := policy.New(policy.Names{Lookups: []string{"routes"}})
 	if err != nil {
@@ -59,9 +59,9 @@ func saidBy(t *testing.T, fallback []string, groups ...[]string) Router {
 	return r
 }
 
-func TestHostsOfTables(t *testing.T) {
+func TestHostsFromLookupTables(t *testing.T) {
 	const ask = "${lookups.routes.find(rcpt)}"
-	alone := saidBy(t, nil, []string{ask})
+	alone := routerWithExpressions(t, nil, []string{ask})
 	tests := []struct {
 		rcpt string
 		r    Router
@@ -87,16 +87,16 @@ func TestHostsOfTables(t *testing.T) {
 		{"x@drop.example", alone, "nothing"},
 		{"x@default.example", alone, "next fail 550 5.3.5"},
 		{"x@other.example", alone, "next fail 550 5.3.5"},
-		{"x@other.example", saidBy(t, nil, []string{ask}, []string{"bare.example"}), "r 0:bare.example=192.0.2.4:25"},
-		{"x@direct.example", saidBy(t, nil, []string{ask}, []string{"bare.example"}), "r 0:b.two.example=192.0.2.2:26 1:bare.example=192.0.2.4:25"},
-		{"x@direct.example", saidBy(t, nil, []string{ask, "bare.example"}), "r 0:b.two.example=192.0.2.2:26 0:bare.example=192.0.2.4:25"},
-		{"x@direct.example", saidBy(t, []string{ask}, []string{"bare.example"}), "r 0:bare.example=192.0.2.4:25 1:b.two.example=192.0.2.2:26"},
-		{"x@other.example", saidBy(t, []string{ask}, []string{"bare.example"}), "r 0:bare.example=192.0.2.4:25"},
-		{"x@fails.example", saidBy(t, []string{ask}, []string{"bare.example"}), "r defer 451 4.3.5"},
-		{"x@box.example", saidBy(t, nil, []string{"bare.example"}, []string{ask}), "r 0:bare.example=192.0.2.4:24"},
-		{"x@two.example", saidBy(t, nil, []string{"[b.${rcpt.domain}]:26"}), "r 0:b.two.example=192.0.2.2:26"},
-		{"x@[192.0.2.1]", saidBy(t, nil, []string{"${rcpt.domain}"}), "r fail 550 5.1.2"},
-		{"x@a,b", saidBy(t, nil, []string{"[${rcpt.domain}]"}), "r fail 550 5.1.2"},
+		{"x@other.example", routerWithExpressions(t, nil, []string{ask}, []string{"bare.example"}), "r 0:bare.example=192.0.2.4:25"},
+		{"x@direct.example", routerWithExpressions(t, nil, []string{ask}, []string{"bare.example"}), "r 0:b.two.example=192.0.2.2:26 1:bare.example=192.0.2.4:25"},
+		{"x@direct.example", routerWithExpressions(t, nil, []string{ask, "bare.example"}), "r 0:b.two.example=192.0.2.2:26 0:bare.example=192.0.2.4:25"},
+		{"x@direct.example", routerWithExpressions(t, []string{ask}, []string{"bare.example"}), "r 0:bare.example=192.0.2.4:25 1:b.two.example=192.0.2.2:26"},
+		{"x@other.example", routerWithExpressions(t, []string{ask}, []string{"bare.example"}), "r 0:bare.example=192.0.2.4:25"},
+		{"x@fails.example", routerWithExpressions(t, []string{ask}, []string{"bare.example"}), "r defer 451 4.3.5"},
+		{"x@box.example", routerWithExpressions(t, nil, []string{"bare.example"}, []string{ask}), "r 0:bare.example=192.0.2.4:24"},
+		{"x@two.example", routerWithExpressions(t, nil, []string{"[b.${rcpt.domain}]:26"}), "r 0:b.two.example=192.0.2.2:26"},
+		{"x@[192.0.2.1]", routerWithExpressions(t, nil, []string{"${rcpt.domain}"}), "r fail 550 5.1.2"},
+		{"x@a,b", routerWithExpressions(t, nil, []string{"[${rcpt.domain}]"}), "r fail 550 5.1.2"},
 	}
 	for _, test := range tests {
 		table := table(t, test.r, Router{Name: "next", Hosts: [][]string{{"nowhere.example"}}, Find: Find{NotFound: ActFail}})
@@ -107,8 +107,8 @@ func TestHostsOfTables(t *testing.T) {
 	}
 }
 
-func TestFilterFirst(t *testing.T) {
-	filter := saidBy(t, nil, []string{"${vars." + policy.FilterVar + "}"})
+func TestContentFilterOverridesRouters(t *testing.T) {
+	filter := routerWithExpressions(t, nil, []string{"${vars." + policy.FilterVar + "}"})
 	o := Options{Resolver: table(t, filter).resolver, Routers: []Router{{Name: "next", Hosts: [][]string{{"bare.example"}}}}, Filter: &filter}
 	all, err := New(o)
 	if err != nil {
@@ -128,8 +128,8 @@ func TestFilterFirst(t *testing.T) {
 	}
 }
 
-func TestSitesOfTables(t *testing.T) {
-	table := table(t, saidBy(t, nil, []string{"${lookups.routes.find(rcpt)}"}))
+func TestKeyFollowsHostsAndTransportFromTable(t *testing.T) {
+	table := table(t, routerWithExpressions(t, nil, []string{"${lookups.routes.find(rcpt)}"}))
 	for rcpt, want := range map[string]string{
 		"x@direct.example": "b.two.example:26 smtp try", "x@relay.example": "b.two.example:25 smtp try",
 		"x@box.example": "bare.example:24 boxes try", "x@socket.example": "accept lmtp",

@@ -102,7 +102,7 @@ func loggedIn(t *testing.T, address string, who sasl.Login) (*Conn, error) {
 	return c, c.Auth(context.Background(), who, address)
 }
 
-func TestPostfixWithDovecot(t *testing.T) {
+func TestAuthToPostfixWithDovecotSASL(t *testing.T) {
 	tokens := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		if r.URL.Query().Get("token") != "ticket" {
@@ -172,7 +172,7 @@ login:
   server_set_id = $auth1
 `
 
-func TestEximWithAuth(t *testing.T) {
+func TestAuthToExim(t *testing.T) {
 	cert, key := smtptest.Pair(t, smtptest.Domain)
 	server := smtptest.Exim(t, "", "tls_advertise_hosts = *\ntls_certificate = "+cert+"\ntls_privatekey = "+key+
 		"\nauth_advertise_hosts = ${if eq{$tls_in_cipher}{}{}{*}}\nacl_smtp_mail = ${if def:authenticated_id {accept}{deny}}", eximAuthenticators)

@@ -11,15 +11,15 @@ import (
 )
 
 // instantServer is a net.Conn that accepts every command immediately.
-type willing struct {
+type instantServer struct {
 	net.Conn
 	replies bytes.Buffer
 }
 
-func (w *willing) Read(p []byte) (int, error)  { return w.replies.Read(p) }
-func (w *willing) SetDeadline(time.Time) error { return nil }
-func (w *willing) Close() error                { return nil }
-func (w *willing) Write(p []byte) (int, error) {
+func (w *instantServer) Read(p []byte) (int, error)  { return w.replies.Read(p) }
+func (w *instantServer) SetDeadline(time.Time) error { return nil }
+func (w *instantServer) Close() error                { return nil }
+func (w *instantServer) Write(p []byte) (int, error) {
 	switch {
 	case bytes.HasPrefix(p, []byte("EHLO")):
 		w.replies.WriteString("250-them.example\r\n250-PIPELINING\r\n250 SIZE 0\r\n")
@@ -36,7 +36,7 @@ func BenchmarkSend(b *testing.B) {
 	for _, size := range []int{1 << 10, 10 << 10, 100 << 10} {
 		content := strings.Repeat(strings.Repeat("x", 72)+"\r\n", size/74)
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
-			nc := &willing{}
+			nc := &instantServer{}
 			nc.replies.WriteString("220 them.example\r\n")
 			c, err := Greet(context.Background(), nc, Options{Hostname: "us.example"})
 			if err != nil {

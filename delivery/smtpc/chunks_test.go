@@ -112,16 +112,16 @@ func (s *chunkServer) seen() (chunks int, content, said string) {
 	return s.chunks, s.content.String(), s.said.String()
 }
 
-func takes(int, int, bool) string { return "250 ok" }
+func acceptChunk(int, int, bool) string { return "250 ok" }
 
 // large is content of several chunks.
 var large = strings.Repeat(strings.Repeat("x", 70)+"\r\n.\r\n", 60_000)
 
-func TestChunks(t *testing.T) {
+func TestLargeContentIsSentWithBDAT(t *testing.T) {
 	for name, offers := range map[string]string{"pipelined": "250-PIPELINING\r\n", "one by one": ""} {
 		t.Run(name, func(t *testing.T) {
 			for _, content := range []string{large, large + "the end", "a\nb\rc\r\r\n" + large, "small"} {
-				s := &chunkServer{offers: offers, answer: takes}
+				s := &chunkServer{offers: offers, answer: acceptChunk}
 				c := s.open(t, Options{})
 				m := message(content, "a@them.example")
 				looked := 0
@@ -156,7 +156,7 @@ func TestChunks(t *testing.T) {
 	}
 }
 
-func TestWhenChunksAreUsed(t *testing.T) {
+func TestBDATDependsOnSizeAndOptions(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		from   int64
@@ -171,7 +171,7 @@ func TestWhenChunksAreUsed(t *testing.T) {
 		{"from 10", 10, false, 10, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := &chunkServer{answer: takes}
+			s := &chunkServer{answer: acceptChunk}
 			conn := s.open(t, Options{Chunked: c.from})
 			m := message(strings.Repeat("x", c.size), "a@them.example")
 			m.Plain = c.plain
@@ -185,7 +185,7 @@ func TestWhenChunksAreUsed(t *testing.T) {
 	}
 }
 
-func TestChunkRefused(t *testing.T) {
+func TestRejectedChunkFailsMessageAndKeepsConnection(t *testing.T) {
 	for _, at := range []int{2, 68, 69} { // the last content is in chunk 69
 		s := &chunkServer{offers: "250-PIPELINING\r\n"}
 		var next atomic.Bool
@@ -219,7 +219,7 @@ func TestChunkRefused(t *testing.T) {
 	}
 }
 
-func TestChunksEnd(t *testing.T) {
+func TestFailureDuringBDATReportsPhaseAndDot(t *testing.T) {
 	stale := errors.New("stale")
 	for name, c := range map[string]struct {
 		answer func(n, size int, last bool) string
@@ -235,8 +235,8 @@ func TestChunksEnd(t *testing.T) {
 		"closed at LAST":    {answer: atLast("close"), phase: transport.PhaseDot, dot: true},
 		"junk at LAST":      {answer: atLast("junk"), phase: transport.PhaseDot, dot: true, is: transport.ErrProtocol},
 		"silence":           {answer: atLast("251-more to come"), phase: transport.PhaseDot, dot: true},
-		"the look":          {answer: takes, change: func(m *transport.Message) { m.BeforeDot = func() error { return stale } }, phase: transport.PhaseContent, ours: true, is: stale},
-		"the content":       {answer: takes, change: func(m *transport.Message) { m.Content = io.MultiReader(m.Content, errReader{stale}) }, phase: transport.PhaseContent, ours: true, is: stale},
+		"the look":          {answer: acceptChunk, change: func(m *transport.Message) { m.BeforeDot = func() error { return stale } }, phase: transport.PhaseContent, ours: true, is: stale},
+		"the content":       {answer: acceptChunk, change: func(m *transport.Message) { m.Content = io.MultiReader(m.Content, errReader{stale}) }, phase: transport.PhaseContent, ours: true, is: stale},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &chunkServer{offers: "250-PIPELINING\r\n", answer: c.answer}
@@ -278,7 +278,7 @@ func atLast(reply string) func(int, int, bool) string {
 	}
 }
 
-func TestChunksAgain(t *testing.T) {
+func TestReusedConnectionSendsEHLOBeforeBDAT(t *testing.T) {
 	again := strings.Repeat("x\r\n", 2*defaultChunked/3+1)
 	for name, c := range map[string]struct {
 		hello string // the reply to later EHLO commands
@@ -294,7 +294,7 @@ func TestChunksAgain(t *testing.T) {
 		"it leaves":       {"421 bye\r\nclose", "EHLO", 0, io.EOF},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &loose{answers: map[string]string{"EHLO 2": c.hello, "EHLO 3": c.hello}}
+			s := &tableServer{answers: map[string]string{"EHLO 2": c.hello, "EHLO 3": c.hello}}
 			conn := s.open(t, Options{})
 			if _, err := conn.Send(context.Background(), message("small\r\n", "a@them.example")); err != nil {
 				t.Fatal(err)

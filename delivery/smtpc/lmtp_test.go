@@ -47,7 +47,7 @@ func finals(res transport.Result) string {
 }
 
 // The replies come in order (RFC 2033, section 4.2), and a missing one has code 0.
-func TestLMTPFinals(t *testing.T) {
+func TestLMTPReadsOneReplyPerAcceptedRecipient(t *testing.T) {
 	for name, c := range map[string]struct {
 		lines, finals string
 		fails, closed bool
@@ -79,7 +79,7 @@ func TestLMTPFinals(t *testing.T) {
 	}
 }
 
-func TestLMTPConnectionIsUsedAgain(t *testing.T) {
+func TestLMTPConnectionIsReused(t *testing.T) {
 	conn, err := openLMTP(t, lmtpHello+`
 		S: 250 2.0.0 a
 		S: 250 2.0.0 b
@@ -104,7 +104,7 @@ func TestLMTPConnectionIsUsedAgain(t *testing.T) {
 }
 
 // LHLO has no fallback (RFC 2033, section 4.1), and DATA must fail without recipients (section 4.2).
-func TestLMTPProtocol(t *testing.T) {
+func TestLMTPRejectsProtocolViolations(t *testing.T) {
 	if _, err := openLMTP(t, "S: 220 hi\nC: LHLO us.example\nS: 500 what?\nclose"); err == nil || !strings.Contains(err.Error(), "500") {
 		t.Errorf("Greet() with LHLO rejected = %v, want the 500 reply", err)
 	}
@@ -130,7 +130,7 @@ func TestLMTPProtocol(t *testing.T) {
 }
 
 // Each recipient has one (RFC 2033, section 4.3).
-func TestLMTPChunks(t *testing.T) {
+func TestLMTPReadsRepliesAfterBDATLast(t *testing.T) {
 	s := &chunkServer{offers: "250-PIPELINING\r\n", answer: atLast("250 2.0.0 a\r\n452 4.2.2 full")}
 	conn := s.open(t, Options{LMTP: true})
 	res, err := conn.Send(context.Background(), message(large, "a@them.example", "b@them.example"))

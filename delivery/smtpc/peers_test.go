@@ -129,7 +129,7 @@ func dial(t *testing.T, addr string) *Conn {
 	return c
 }
 
-func TestGoSMTP(t *testing.T) {
+func TestSendToGoSMTP(t *testing.T) {
 	b, addr, pool := startSink(t)
 	c := dial(t, addr)
 	ctx := context.Background()
@@ -175,7 +175,7 @@ func TestGoSMTP(t *testing.T) {
 	}
 }
 
-func TestTLSRefused(t *testing.T) {
+func TestStartTLSFailsOnBadCertificateOrNoOffer(t *testing.T) {
 	_, addr, pool := startSink(t)
 	for name, cfg := range map[string]*tls.Config{
 		"wrong name":   {RootCAs: pool, ServerName: "other.example"},
@@ -193,7 +193,7 @@ func TestTLSRefused(t *testing.T) {
 	}
 }
 
-func TestInjectedAfterStartTLS(t *testing.T) {
+func TestPlaintextInjectedAfterStartTLSIsRejected(t *testing.T) {
 	client, server := net.Pipe()
 	go func() {
 		defer func() { _ = server.Close() }()

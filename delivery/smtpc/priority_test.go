@@ -3,7 +3,7 @@ package smtpc
 import "testing"
 
 // This is the MT-PRIORITY extension (RFC 6710).
-func TestToldThePriority(t *testing.T) {
+func TestPriorityIsSentOnlyIfOfferedAndNonZero(t *testing.T) {
 	for _, c := range []struct{ offer, parameter string }{{"MT-PRIORITY", " MT-PRIORITY=-3"}, {"HELP", ""}} {
 		conn := mustOpen(t, `
 			S: 220 them.example ESMTP

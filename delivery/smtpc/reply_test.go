@@ -33,7 +33,7 @@ func TestReadReply(t *testing.T) {
 	}
 }
 
-func TestReadReplyRefuses(t *testing.T) {
+func TestReadReplyRejectsMalformedReplies(t *testing.T) {
 	for name, in := range map[string]string{
 		"no code":         "hello\r\n",
 		"code too small":  "150 x\r\n",

@@ -213,7 +213,7 @@ const hello = `
 `
 
 // Dot must be set only if the final dot was sent.
-func TestEndsAtEachStep(t *testing.T) {
+func TestFailureAtEachStepReportsPhaseAndDot(t *testing.T) {
 	envelope := hello + `
 		C: MAIL FROM:<me@us.example>
 		C: RCPT TO:<a@them.example>
@@ -253,7 +253,7 @@ func TestEndsAtEachStep(t *testing.T) {
 	}
 }
 
-func TestGreetingRefused(t *testing.T) {
+func TestGreetReportsPhaseAndReplyOfFailure(t *testing.T) {
 	for name, c := range map[string]struct {
 		lines string
 		phase transport.Phase
@@ -278,7 +278,7 @@ func TestGreetingRefused(t *testing.T) {
 	}
 }
 
-func TestNoDot(t *testing.T) {
+func TestNoDotAfterFailedFencingCheckOrRead(t *testing.T) {
 	lines := hello + `
 		C: MAIL FROM:<me@us.example>
 		C: RCPT TO:<a@them.example>
@@ -343,7 +343,7 @@ func TestContextInterrupts(t *testing.T) {
 	}
 }
 
-func TestCannot(t *testing.T) {
+func TestUnsupportedMessagesAreRejectedLocally(t *testing.T) {
 	c := mustOpen(t, "S: 220 hi\nC: EHLO us.example\nS: 250-them\nS: 250 SIZE 10")
 	res, err := c.Send(context.Background(), message("hello there\r\n", "a@them.example"))
 	if err != nil || res.Mail.Enhanced != "5.3.4" {
@@ -362,7 +362,7 @@ func TestCannot(t *testing.T) {
 }
 
 // Only a recipient with a non-ASCII local part fails.
-func TestWithoutSMTPUTF8(t *testing.T) {
+func TestDomainsAreConvertedWithoutSMTPUTF8(t *testing.T) {
 	c := mustOpen(t, `
 		S: 220 hi
 		C: EHLO us.example
@@ -392,7 +392,7 @@ func TestWithoutSMTPUTF8(t *testing.T) {
 }
 
 // This holds even if the server replies 354 to the pipelined DATA.
-func TestDataForNobody(t *testing.T) {
+func TestNoContentIsSentIfAllRecipientsAreRejected(t *testing.T) {
 	c := mustOpen(t, hello+`
 		C: MAIL FROM:<me@us.example>
 		C: RCPT TO:<a@them.example>
@@ -412,7 +412,7 @@ func TestDataForNobody(t *testing.T) {
 	c.Quit(context.Background())
 }
 
-func TestManyRecipients(t *testing.T) {
+func TestManyRecipientsSpanPipelineBatches(t *testing.T) {
 	client, server := net.Pipe()
 	go func() {
 		defer func() { _ = server.Close() }()
@@ -469,7 +469,7 @@ func TestManyRecipients(t *testing.T) {
 }
 
 // Alias expansion can add international addresses to a message that was submitted without SMTPUTF8.
-func TestInternationalByAlias(t *testing.T) {
+func TestSMTPUTF8IsUsedOnlyIfAnAddressNeedsIt(t *testing.T) {
 	c := mustOpen(t, `
 		S: 220 hi
 		C: EHLO us.example

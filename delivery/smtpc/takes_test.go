@@ -6,7 +6,7 @@ import (
 	"quorumta/mail"
 )
 
-func TestTakes(t *testing.T) {
+func TestTakesStopsAfterRCPTAndKeepsConnection(t *testing.T) {
 	c := mustOpen(t, `S: 220 hi
 C: EHLO us.example
 S: 250 them

@@ -13,7 +13,7 @@ import (
 )
 
 // The limits are those of RFC 5321, section 4.5.3.2.
-func TestTimeouts(t *testing.T) {
+func TestEachPhaseTimesOutAsSpecified(t *testing.T) {
 	envelope := hello + "C: MAIL FROM:<me@us.example>\nC: RCPT TO:<a@them.example>\nC: DATA\n"
 	chunking := strings.Replace(hello, "PIPELINING", "CHUNKING", 1) + "C: MAIL FROM:<me@us.example>\nS: 250 ok\nC: RCPT TO:<a@them.example>\nS: 250 ok\n"
 	for name, c := range map[string]struct {
@@ -60,14 +60,14 @@ func TestTimeouts(t *testing.T) {
 	}
 }
 
-func TestSlowServerIsHeardOut(t *testing.T) {
+func TestEachPhaseGetsItsFullTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := net.Pipe()
 		go func() {
 			defer func() { _ = server.Close() }()
 			for _, line := range strings.Split(strings.TrimSpace(hello), "\n") {
 				time.Sleep(30 * time.Second)
-				play1(t, server, line)
+				playLine(t, server, line)
 			}
 		}()
 		began := time.Now()
@@ -82,7 +82,7 @@ func TestSlowServerIsHeardOut(t *testing.T) {
 }
 
 // playLine performs one line of a script.
-func play1(t *testing.T, server net.Conn, line string) {
+func playLine(t *testing.T, server net.Conn, line string) {
 	verb, text, _ := strings.Cut(strings.TrimSpace(line), " ")
 	if verb == "S:" {
 		_, _ = server.Write([]byte(text + "\r\n"))

@@ -17,7 +17,7 @@ import (
 
 // tableServer replies to the nth command with a verb (from 1) with the entry for "VERB n" or "VERB" in
 // answers, in one write. A "~" in a reply inserts a short pause, and a trailing "close" closes the connection.
-type loose struct {
+type tableServer struct {
 	answers map[string]string
 	// contents holds the content of each completed message.
 	contents []string
@@ -25,7 +25,7 @@ type loose struct {
 	done     chan struct{} // closed when the server has exited
 }
 
-func (s *loose) open(t *testing.T, o Options) *Conn {
+func (s *tableServer) open(t *testing.T, o Options) *Conn {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -56,7 +56,7 @@ func (s *loose) open(t *testing.T, o Options) *Conn {
 	return c
 }
 
-func (s *loose) serve(nc net.Conn) {
+func (s *tableServer) serve(nc net.Conn) {
 	in := bufio.NewReader(nc)
 	count, goes := map[string]int{}, false
 	say := func(verb, usual string) bool {
@@ -117,7 +117,7 @@ func (s *loose) serve(nc net.Conn) {
 	}
 }
 
-func TestNothingIsLeftOver(t *testing.T) {
+func TestExtraRepliesAreNeverMatchedToLaterCommands(t *testing.T) {
 	const twice = "250 ok\r\n250 ok\r\n"
 	refusesNext := map[string]string{"RCPT 2": "550 5.1.1 who?\r\n", "DATA 2": "503 nobody\r\n"}
 	for name, c := range map[string]struct {
@@ -147,7 +147,7 @@ func TestNothingIsLeftOver(t *testing.T) {
 		"nothing, and the second is unknown": {final: 250},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &loose{answers: map[string]string{}}
+			s := &tableServer{answers: map[string]string{}}
 			for _, answers := range []map[string]string{refusesNext, c.answers} {
 				for k, v := range answers {
 					s.answers[k] = v
@@ -171,8 +171,8 @@ func TestNothingIsLeftOver(t *testing.T) {
 	}
 }
 
-func TestNothingIsLeftOverOfLogin(t *testing.T) {
-	s := &loose{answers: map[string]string{"AUTH": "235 ok\r\n250 by the way\r\n"}}
+func TestExtraReplyAfterAuthIsAProtocolError(t *testing.T) {
+	s := &tableServer{answers: map[string]string{"AUTH": "235 ok\r\n250 by the way\r\n"}}
 	conn := s.open(t, Options{})
 	if err := conn.Auth(context.Background(), sasl.Login{User: "u", Password: "p", Mechanisms: []string{"PLAIN"}}, "them:25"); err != nil {
 		t.Fatal(err)
@@ -182,7 +182,7 @@ func TestNothingIsLeftOverOfLogin(t *testing.T) {
 	}
 }
 
-func TestRefusedSenderSendsNothing(t *testing.T) {
+func TestNoContentIsSentAfterRejectedSender(t *testing.T) {
 	for name, answers := range map[string]map[string]string{
 		"for good":    {"MAIL": "550 5.7.1 not you\r\n"},
 		"for now":     {"MAIL": "452 4.3.1 full\r\n"},
@@ -190,7 +190,7 @@ func TestRefusedSenderSendsNothing(t *testing.T) {
 	} {
 		for _, size := range []int{3, defaultChunked} {
 			t.Run(name, func(t *testing.T) {
-				s := &loose{answers: answers}
+				s := &tableServer{answers: answers}
 				conn := s.open(t, Options{})
 				res, err := conn.Send(context.Background(), message(strings.Repeat("x\r\n", size/3+1), "a@them.example"))
 				if err != nil || res.Mail.String() != strings.TrimSpace(answers["MAIL"]) || res.Dot || res.Sent > 0 {
@@ -205,7 +205,7 @@ func TestRefusedSenderSendsNothing(t *testing.T) {
 	}
 }
 
-func TestRefusalStandsWhenTheServerLeaves(t *testing.T) {
+func TestRejectionCountsEvenIfServerDisconnects(t *testing.T) {
 	for name, c := range map[string]struct {
 		answers map[string]string
 		of      func(*transport.Result) int
@@ -218,7 +218,7 @@ func TestRefusalStandsWhenTheServerLeaves(t *testing.T) {
 		"in the 1st chunk": {map[string]string{"EHLO": "250-them\r\n250 CHUNKING\r\n", "BDAT": "550 5.3.4 too big\r\nclose"}, func(r *transport.Result) int { return r.Final.Code }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &loose{answers: c.answers}
+			s := &tableServer{answers: c.answers}
 			conn := s.open(t, Options{})
 			m := message(strings.Repeat("x\r\n", 4<<20), "a@them.example")
 			m.Plain = !strings.Contains(name, "chunk")
