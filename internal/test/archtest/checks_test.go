@@ -39,8 +39,8 @@ func run(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-// TestPebbleIsCompiledOnce: a package that can reach Pebble's types has a copy of their generic code,
-// which takes a second to compile. cluster's type local tells how they are hidden.
+// A package that can reach Pebble's types compiles its own copy of their generic code, which takes a second.
+// The type local in package cluster shows how they are hidden.
 func TestPebbleIsCompiledOnce(t *testing.T) {
 	for pkg, want := range map[string]bool{"cluster/store": true, "queue": false, "smtp": false, "delivery": false, "internal/admin": false} {
 		object, err := os.ReadFile(strings.TrimSpace(run(t, "go", "list", testenv.TagsFlag(), "-export", "-f", "{{.Export}}", "./"+pkg)))

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestClientIsSmall: the sendmail command starts for each message, and what it imports has to
-// start with it.
+// The sendmail command starts once per message, so it must not initialize large dependencies.
 func TestClientIsSmall(t *testing.T) {
 	tr := load(t)
 	seen := map[string]bool{}
@@ -24,11 +23,11 @@ func TestClientIsSmall(t *testing.T) {
 			first, _, _ := strings.Cut(path, "/")
 			foreign := strings.Contains(first, ".") && first != "golang.org"
 			if foreign && !slices.Contains([]string{"go.yaml.in/yaml/v3"}, path) {
-				t.Errorf("cmd/quorumta-client needs %s, by %s", path, pkg)
+				t.Errorf("cmd/quorumta-client depends on %s through %s", path, pkg)
 			}
 		}
 	}
 	if len(seen) < 5 {
-		t.Errorf("it needs %d packages only", len(seen))
+		t.Errorf("found only %d dependencies, want at least 5", len(seen))
 	}
 }

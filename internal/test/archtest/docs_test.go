@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 )
 
-// report fails the test for each find.
+// report fails the test once for each finding.
 func report(t *testing.T, finds []string) {
 	t.Helper()
 	for _, f := range finds {
@@ -20,7 +20,7 @@ func report(t *testing.T, finds []string) {
 	}
 }
 
-// there reports whether the module has a file or folder.
+// exists reports whether the module has the named file or directory.
 func there(name string) bool {
 	_, err := os.Stat(filepath.Join("../../..", filepath.FromSlash(name)))
 	return err == nil
@@ -38,7 +38,7 @@ func deadLinks(all []page) (finds []string) {
 		p.each(links, func(at string, m []string) {
 			target, anchor, _ := strings.Cut(m[2], "#")
 			if strings.Contains(target, ":") {
-				return // another site's
+				return // external link
 			}
 			name := p.path
 			if target != "" {
@@ -56,46 +56,44 @@ func deadLinks(all []page) (finds []string) {
 	return finds
 }
 
-// TestDocsNamedInCode: the pages that comments and messages of the program name are
-// there.
+// The documentation pages that comments and messages refer to exist.
 func TestDocsNamedInCode(t *testing.T) {
 	named := regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
 	sources(t, func(name, text string) {
 		if strings.HasPrefix(name, "internal/test/archtest/") {
-			return // it speaks of pages that are not there
+			return // these tests name nonexistent pages on purpose
 		}
 		for _, to := range named.FindAllString(text, -1) {
 			if !there(to) {
-				t.Errorf("%s names %s, which is not there", name, to)
+				t.Errorf("%s refers to %s, which does not exist", name, to)
 			}
 		}
 	})
 }
 
-// diary are words by which a page tells what was instead of what is. "No longer than" is
-// a length.
+// historyPhrases matches wording that describes the past instead of the present. "No longer than" is allowed.
 var diary = regexp.MustCompile(`(?i)\b(no longer(?: than)?|used to be|previously|formerly|until recently|up to now|as of now|at the time of writing|` +
 	`earlier versions?|newest version|has been (?:changed|renamed|replaced)|have been (?:changed|renamed|replaced)|` +
 	`we (?:have )?decided|not yet implemented)\b`)
 
-// TestDocsPresent: pages tell of the present; what was is in the commits.
+// Pages describe the present. History belongs in commit messages.
 func TestDocsPresent(t *testing.T) { report(t, diaries(pages(t))) }
 
 func diaries(all []page) (finds []string) {
 	for _, p := range all {
 		p.each(diary, func(at string, m []string) {
 			if !strings.HasSuffix(strings.ToLower(m[1]), " than") {
-				finds = append(finds, fmt.Sprintf("%s: %q tells of the past: say what is", at, m[1]))
+				finds = append(finds, fmt.Sprintf("%s: %q describes the past; describe the current behavior", at, m[1]))
 			}
 		})
 	}
 	return finds
 }
 
-// mostCell is the length of a table's cell that can be read beside others, in characters.
+// maxCellChars limits the length of a table cell.
 const mostCell = 220
 
-// TestDocsCells: what is long is a list or a paragraph, not a cell of a table.
+// Long text belongs in a list or paragraph, not in a table cell.
 func TestDocsCells(t *testing.T) { report(t, longCells(pages(t))) }
 
 func longCells(all []page) (finds []string) {
@@ -114,7 +112,7 @@ func longCells(all []page) (finds []string) {
 	return finds
 }
 
-// TestDocsFinds: the checks see what is wrong in a page, and only that.
+// The page checks find real problems and nothing else.
 func TestDocsFinds(t *testing.T) {
 	other := newPage("docs/other.md", "# Two words\n\n## `a.b`: it's 1/2\n\n## Two words\n")
 	for text, want := range map[string]int{

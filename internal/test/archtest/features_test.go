@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestFeaturesNameTests: the tests that docs/internals/features.md names exist, each row of what
-// is built names one, and states have the same words.
+// In docs/internals/features.md, every named test exists, every implemented feature names a test, and every
+// state has a standard form.
 func TestFeaturesNameTests(t *testing.T) {
 	tests := map[string]bool{}
 	declared := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)\w+)\(`)
@@ -45,7 +45,7 @@ func TestFeaturesNameTests(t *testing.T) {
 		}
 		row, state := strings.TrimSpace(cells[1]), strings.TrimSpace(cells[3])
 		if state != "–" && len(names) == 0 {
-			t.Errorf("docs/internals/features.md:%d: %s is %q by no test", n+1, row, state)
+			t.Errorf("docs/internals/features.md:%d: %s has the state %q but names no test", n+1, row, state)
 		}
 		if !states.MatchString(state) {
 			t.Errorf("docs/internals/features.md:%d: the state of %s is %q, neither done nor part: … nor –", n+1, row, state)

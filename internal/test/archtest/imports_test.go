@@ -7,10 +7,9 @@ import (
 	"testing"
 )
 
-// arrows is the import table of the house: what a room may import of ours. A
-// room's name stands for its subpackages too, unless one has a row of its own;
-// a target that ends in / stands for a folder and all below it. A package may
-// import those of its subpackages that have no row of their own.
+// allowedImports lists which of our packages each package may import. A row also covers subpackages that have
+// no row of their own, and a package may always import those. A target that ends in "/" matches everything
+// below that directory.
 var arrows = map[string][]string{
 	"cmd":                           {"*"},
 	"node":                          {"*"},
@@ -58,11 +57,10 @@ var arrows = map[string][]string{
 	"internal/sendmail":             {"mail", "mail/header", "internal/policy/submission", "internal/test/testenv"},
 }
 
-// common are packages that every room may import.
+// common lists the packages that any package may import.
 var common = []string{"internal/system/textfile", "internal/system/panics"}
 
-// room finds the row for a package: its own or that of the nearest folder
-// above.
+// importRow returns the row of allowedImports for a package: its own or that of its nearest ancestor.
 func room(pkg string) (string, bool) {
 	for name := pkg; ; {
 		if _, ok := arrows[name]; ok {
@@ -104,8 +102,7 @@ func allowed(from, target string) bool {
 	return false
 }
 
-// layers are the top-level folders, the upper ones first: a package imports none of a layer above
-// its own.
+// layers lists the top-level directories from highest to lowest. No package imports from a higher layer.
 var layers = [][]string{{"bench", "cmd"}, {"node"}, {"smtp", "delivery"}, {"internal"}, {"queue"}, {"cluster"}, {"mail"}}
 
 // base is below all layers: any package may import it, and it imports nothing else of ours.
@@ -131,7 +128,7 @@ func isBase(pkg string) bool {
 }
 
 func TestLongestChain(t *testing.T) {
-	const most = 12 // a command asks the node, and a node delivers by conditions that see parts of messages
+	const most = 12 // command → node → delivery → policy conditions → message parts
 	tr := load(t)
 	known := map[string][]string{}
 	var chain func(pkg string) []string
@@ -155,7 +152,7 @@ func TestLongestChain(t *testing.T) {
 	}
 }
 
-// pure packages are functions of their arguments: what they may import.
+// pure maps each pure package to the external packages that it may import.
 var pure = map[string][]string{
 	"queue/event":        {"errors", "fmt", "math", "slices", "strings", "strconv", "time", "encoding/binary", "bytes", "cmp", "unicode/utf8", "crypto/sha256", "google.golang.org/protobuf/encoding/protowire"},
 	"queue/event/codec":  {"bytes", "errors", "fmt", "math", "time", "google.golang.org/protobuf/encoding/protowire"},
@@ -164,7 +161,7 @@ var pure = map[string][]string{
 	"queue/search/words": {"fmt", "net/netip", "slices", "strconv", "strings", "time", "unicode", "unicode/utf8", "golang.org/x/text/cases", "golang.org/x/text/unicode/norm"},
 }
 
-// clocks are the functions of package time that look at a clock.
+// clocks lists the functions of package time that read a clock.
 var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "Tick", "NewTimer", "NewTicker"}
 
 func TestPurePackages(t *testing.T) {

@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// The limits of how our code reads. One is raised only in the commit that
-// explains why.
+// Size limits. Raise one only in a commit that explains why.
 const (
 	mostFunction  = 70
 	mostFile      = 500

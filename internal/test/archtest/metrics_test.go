@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestDocsNameMetrics: the metrics that pages name are in docs/reference.md, which is made from
-// what the code makes.
+// Every metric that a page names is in docs/reference.md, which is generated from the code.
 func TestDocsNameMetrics(t *testing.T) {
 	reference, err := os.ReadFile("../../../docs/reference.md")
 	if err != nil {
@@ -19,14 +18,14 @@ func TestDocsNameMetrics(t *testing.T) {
 		known[m[1]] = true
 	}
 	if len(known) < 90 {
-		t.Fatalf("the reference has %d metrics", len(known))
+		t.Fatalf("the reference lists %d metrics, want at least 90", len(known))
 	}
 	count := regexp.MustCompile(`_(count|bucket|sum)$`)
 	for _, p := range pages(t) {
 		for _, lines := range [][]string{p.lines, p.blocks} {
 			p.eachOf(lines, metric, func(at string, m []string) {
 				if !known[m[0]] && !known[count.ReplaceAllString(m[0], "")] {
-					t.Errorf("%s names %s, which no file makes", at, m[0])
+					t.Errorf("%s names the metric %s, which is not in the reference", at, m[0])
 				}
 			})
 		}

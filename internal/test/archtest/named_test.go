@@ -13,9 +13,8 @@ import (
 	"testing"
 )
 
-// TestDocsCode: what pages say of the code is there: `path/file.go`, `path/file.go: Name`
-// with Name declared in it, `path/of/package`, tests by name, and the packages that
-// commands are to build or test.
+// The code that pages refer to exists: `path/file.go`, `path/file.go: Name`, `path/of/package`, test names,
+// and the packages in go commands.
 func TestDocsCode(t *testing.T) {
 	tests := map[string]bool{}
 	declared := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)\w+)\(`)
@@ -58,8 +57,8 @@ func deadCode(all []page, tests map[string]bool) (finds []string) {
 	return finds
 }
 
-// declarations are the names that a file declares; a method is Type.Method, and where it
-// has a pointer (*Type).Method as well.
+// declarations returns the names that a file declares. A method appears as Type.Method and, with a pointer
+// receiver, also as (*Type).Method.
 func declarations(name string) (names []string) {
 	f, err := parser.ParseFile(token.NewFileSet(), filepath.Join("../../..", filepath.FromSlash(name)), nil, parser.SkipObjectResolution)
 	if err != nil {
@@ -85,7 +84,7 @@ func declarations(name string) (names []string) {
 	return names
 }
 
-// called are the ways to name a function.
+// funcNames returns the ways in which a page may name the function.
 func called(d *ast.FuncDecl) []string {
 	if d.Recv == nil {
 		return []string{d.Name.Name}
@@ -108,8 +107,8 @@ func called(d *ast.FuncDecl) []string {
 	return names
 }
 
-// TestDocsPackages: the first sentence about a package says what it is or does, and is
-// short enough for a list of packages.
+// The first sentence of a package comment says what the package is or does, and is short enough for a package
+// list.
 func TestDocsPackages(t *testing.T) {
 	tr := load(t)
 	for _, name := range tr.names() {
@@ -129,10 +128,10 @@ func TestDocsPackages(t *testing.T) {
 	}
 }
 
-// mostSentence is the length of a sentence that is read in one breath, in characters.
+// maxSynopsisChars limits the first sentence of a package comment.
 const mostSentence = 220
 
-// unclear is what is wrong with the comment on a package; "" if nothing is.
+// checkSynopsis returns what is wrong with a package comment, or "".
 func unclear(name, text string) string {
 	first := new(doc.Package).Synopsis(text)
 	begin, verb := "Package "+name+" ", 0
@@ -147,12 +146,12 @@ func unclear(name, text string) string {
 	case len(words) < verb+3 || !strings.HasSuffix(words[verb], "s"):
 		return fmt.Sprintf("its first sentence does not say what it is or does: %q", first)
 	case len(first) > mostSentence:
-		return fmt.Sprintf("its first sentence has %d characters, at most %d are one breath", len(first), mostSentence)
+		return fmt.Sprintf("its first sentence has %d characters, the limit is %d", len(first), mostSentence)
 	}
 	return ""
 }
 
-// TestDocsCodeFinds: the checks see what is wrong, and only that.
+// The code reference checks find real problems and nothing else.
 func TestDocsCodeFinds(t *testing.T) {
 	for text, want := range map[string]int{
 		"`go test ./internal/test/archtest`\n```\ngo test ./internal/...\n./quorumta\n```":                                                                                0,
@@ -173,7 +172,7 @@ func TestDocsCodeFinds(t *testing.T) {
 		"Package x keeps " + strings.Repeat("a ", 110): false,
 	} {
 		if fault := unclear("x", text); (fault == "") != good {
-			t.Errorf("%q: %q", text, fault)
+			t.Errorf("checkSynopsis(%q) = %q, want valid = %t", text, fault, good)
 		}
 	}
 }

@@ -10,15 +10,14 @@ import (
 	"unicode"
 )
 
-// page is one of the pages that a reader is given.
+// page is a parsed Markdown page.
 type page struct {
 	path string // from the module's root
-	// lines are those outside of fenced blocks; the others are empty, so that an index
-	// is still a line's number, less one.
+	// lines holds the lines outside code blocks. The others are empty, so index i is always line i+1.
 	lines []string
-	// blocks are the lines of fenced blocks, by the same indexes.
+	// blocks holds the lines inside code blocks, at the same indexes.
 	blocks []string
-	// anchors are what a link can name after its #.
+	// anchors holds the page's link fragments.
 	anchors map[string]bool
 }
 
@@ -65,12 +64,12 @@ func newPage(path, text string) page {
 }
 
 var (
-	// links finds [text](target); code finds what stands between backticks.
+	// links matches [text](target), and code matches inline code.
 	links = regexp.MustCompile(`\[([^\]]*)\]\(([^)\s]+)\)`)
 	code  = regexp.MustCompile("`([^`]+)`")
 )
 
-// anchor notes a heading's anchor, as GitHub makes it.
+// addAnchor records the anchor that GitHub generates for a heading.
 func (p *page) anchor(title string) {
 	title = links.ReplaceAllString(strings.TrimSpace(title), "$1")
 	slug := strings.Map(func(r rune) rune {
@@ -89,8 +88,7 @@ func (p *page) anchor(title string) {
 	p.anchors[name] = true
 }
 
-// each calls f for the matches of a pattern outside of fenced blocks, with where they
-// stand.
+// each calls f with the position and submatches of every match outside code blocks.
 func (p *page) each(pattern *regexp.Regexp, f func(at string, match []string)) {
 	p.eachOf(p.lines, pattern, f)
 }

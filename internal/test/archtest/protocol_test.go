@@ -27,12 +27,12 @@ func sources(t *testing.T, f func(name, text string)) {
 }
 
 var (
-	// citation finds "PROTOCOL 14 to 16, 25", also over the end of a comment's line.
+	// citation matches a citation such as "PROTOCOL 14 to 16, 25", even across comment lines.
 	citation = regexp.MustCompile(`PROTOCOL(?:\s|//)+(\d+(?:(?:,| to| and)(?:\s|//)+\d+)*)`)
 	numbers  = regexp.MustCompile(`(to(?:\s|//)+)?(\d+)`)
 )
 
-// cited are the rules that a text names.
+// citedRules returns the numbers of the rules that text cites.
 func cited(text string) (rules []int) {
 	for _, m := range citation.FindAllStringSubmatch(text, -1) {
 		for _, n := range numbers.FindAllStringSubmatch(m[1], -1) {
@@ -49,15 +49,15 @@ func cited(text string) (rules []int) {
 	return rules
 }
 
-// TestProtocol: each rule that the code cites stands in docs/internals/protocol.md, and each that
-// stands there is cited or names where it is kept.
+// Every rule that the code cites is in docs/internals/protocol.md, and every rule there is cited or names a
+// source file.
 func TestProtocol(t *testing.T) {
 	text, err := os.ReadFile("../../../docs/internals/protocol.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	heading := regexp.MustCompile(`(?m)^### (\d+)\. `)
-	rules := map[int]string{} // what is said of each
+	rules := map[int]string{} // the text of each rule
 	last := 0
 	for _, at := range heading.FindAllSubmatchIndex(text, -1) {
 		n, _ := strconv.Atoi(string(text[at[2]:at[3]]))
@@ -88,12 +88,12 @@ func TestProtocol(t *testing.T) {
 	}
 	for n, said := range rules {
 		if !known[n] && !strings.Contains(said, ".go") {
-			t.Errorf("docs/internals/protocol.md: nobody cites rule %d, and it names no file", n)
+			t.Errorf("docs/internals/protocol.md: rule %d is never cited and names no file", n)
 		}
 	}
 }
 
-// TestProtocolIsRead: citations are found in every form that comments have.
+// citedRules recognizes every form of citation.
 func TestProtocolIsRead(t *testing.T) {
 	got := cited("(PROTOCOL 14 to 16, 25,\n// 32) and (PROTOCOL\n// 7), EX_PROTOCOL\", \"5.0\" PROTOCOL 2 and 3: four")
 	want := []int{14, 15, 16, 25, 32, 7, 2, 3}

@@ -23,7 +23,7 @@ type file struct {
 	ast   *ast.File
 }
 
-// tree is the module's source by package folder; the root is "".
+// tree holds the module's source files by package directory.
 type tree struct {
 	fset     *token.FileSet
 	packages map[string][]file
@@ -78,10 +78,10 @@ func load(t *testing.T) tree {
 	return out
 }
 
-// names are the package folders in order.
+// names returns the package directories, sorted.
 func (tr tree) names() []string { return slices.Sorted(maps.Keys(tr.packages)) }
 
-// imports are what the package imports, in order.
+// imports returns the package's imports, sorted.
 func (tr tree) imports(pkg string) []string {
 	set := map[string]bool{}
 	for _, f := range tr.packages[pkg] {
@@ -95,7 +95,7 @@ func (tr tree) imports(pkg string) []string {
 	return slices.Sorted(maps.Keys(set))
 }
 
-// ours are the packages of this module that the package imports.
+// moduleImports returns the packages of this module that pkg imports.
 func (tr tree) ours(pkg string) []string {
 	var out []string
 	for _, path := range tr.imports(pkg) {
@@ -106,7 +106,7 @@ func (tr tree) ours(pkg string) []string {
 	return out
 }
 
-// at is a position as file:line.
+// position formats pos as file:line.
 func (tr tree) at(pos token.Pos) string {
 	p := tr.fset.Position(pos)
 	return strings.TrimPrefix(filepath.ToSlash(p.Filename), "../../../") + ":" + strconv.Itoa(p.Line)

@@ -17,7 +17,7 @@ func TestPlainNames(t *testing.T) {
 	})
 }
 
-// TestPlainNamesFinds: the check sees what is wrong, and only that.
+// The name check finds vague names and nothing else.
 func TestPlainNamesFinds(t *testing.T) {
 	for line, want := range map[string]bool{
 		"func ask(t *testing.T) {":            true,
@@ -27,7 +27,7 @@ func TestPlainNamesFinds(t *testing.T) {
 		"func task() {":                       false,
 	} {
 		if vague.MatchString(line) != want {
-			t.Errorf("%s: found is %v", line, !want)
+			t.Errorf("vague.MatchString(%q) = %t, want %t", line, !want, want)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func (k *clocks) largeError() time.Duration {
 	return between(k.random, 2*time.Minute, 400*24*time.Hour) * time.Duration(1-2*k.random.IntN(2))
 }
 
-// of returns the wall clock of a node.
+// forNode returns the wall clock of a node.
 func (k *clocks) of(name string) func() time.Time {
 	if k == nil {
 		return time.Now
@@ -94,9 +94,9 @@ func (k *clocks) draw(lasts time.Duration) (s schedule) {
 	return s
 }
 
-// start has the cluster accept some mail and a note while the clocks are ahead, and corrects the
-// clocks. The rest of the run then has timestamps that are in the future. It is called before any
-// other mail is submitted, because scheduled mail cannot wait while every clock is ahead.
+// start has the cluster accept some mail and a shared key-value entry while the clocks are ahead, and corrects
+// the clocks. The rest of the run then has timestamps that are in the future. It is called before any other
+// mail is submitted, because scheduled mail cannot wait while every clock is ahead.
 func (k *clocks) start(c *Cluster, in *load) {
 	if k == nil {
 		return
@@ -120,8 +120,8 @@ func (k *clocks) start(c *Cluster, in *load) {
 	}
 }
 
-// submitProbe submits letters to a node until one is acknowledged, and returns it. It returns nil
-// after the timeout.
+// submitProbe submits messages to a node until one is acknowledged, and returns it. It returns nil after the
+// timeout.
 func submitProbe(in *load, node string, release time.Time, timeout time.Duration) *letter {
 	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
 		l := &letter{id: fmt.Sprint(len(in.letters) + 1), at: time.Now(), node: node, to: []string{"r0@sink1.example"}, size: 100, release: release}
@@ -143,7 +143,7 @@ func (k *clocks) check(c *Cluster, in *load, sink *sink) {
 	node, release := c.names[0], time.Now().Add(10*time.Second)
 	l := submitProbe(in, node, release, time.Minute)
 	if l == nil {
-		c.log.complain("CLOCK: %s accepts no mail though nothing is wrong any more", node)
+		c.log.complain("CLOCK: %s accepts no mail although all faults have ended", node)
 		return
 	}
 	q := c.process(node).queue
@@ -155,11 +155,11 @@ func (k *clocks) check(c *Cluster, in *load, sink *sink) {
 	sink.mu.Lock()
 	defer sink.mu.Unlock()
 	if time.Now().Before(release) && sink.copies[copyOf{l.id, l.to[0]}] > 0 {
-		c.log.complain("CLOCK: scheduled letter %s (%s) has arrived early", l.id, l.queued)
+		c.log.complain("CLOCK: scheduled message %s (%s) has arrived early", l.id, l.queued)
 	}
 }
 
-// checkListed checks the times of the queued messages, and that the scheduled letter is among them.
+// checkListed checks the times of the queued messages, and that the scheduled message is among them.
 func checkListed(q *queue.Queue, scheduled *letter) (faults []string) {
 	listed := false
 	for cursor, more := "", true; more; {
@@ -183,7 +183,7 @@ func checkListed(q *queue.Queue, scheduled *letter) (faults []string) {
 		cursor, more = page.Cursor, page.Cursor != ""
 	}
 	if !listed && time.Now().Before(scheduled.release) {
-		faults = append(faults, fmt.Sprintf("CLOCK: scheduled letter %s (%s) is not listed", scheduled.id, scheduled.queued))
+		faults = append(faults, fmt.Sprintf("CLOCK: scheduled message %s (%s) is not listed", scheduled.id, scheduled.queued))
 	}
 	return faults
 }

@@ -33,8 +33,7 @@ import (
 	"quorumta/smtp"
 )
 
-// Cluster is a whole cluster on one network. Its methods are called from one
-// goroutine, unless it is said.
+// Cluster is a simulated cluster on one network. Its methods must be called from one goroutine unless noted.
 type Cluster struct {
 	t        *testing.T
 	random   *rand.Rand
@@ -45,30 +44,31 @@ type Cluster struct {
 	graph    *mailGraph
 	lineage  lineage
 
-	mu       sync.Mutex // guards the rest; the owner alone writes, and reads without it
-	names    []string   // the members, those that are about to be, and those that still are
+	mu       sync.Mutex // guards the fields below; only the owner writes, and it reads without the lock
+	names    []string   // current, joining and leaving members
 	machines map[string]*machine
 
-	// graves are the processes that are dead already and run on unheard.
+	// killed tracks killed processes whose goroutines are still running in isolation.
 	graves sync.WaitGroup
 
 	// checkUsage makes conclude check disk usage, which sends more mail and may stop a node.
 	checkUsage bool
 }
 
-// machine is one machine: what survives its process, and that.
+// machine holds a node's persistent state and its current process.
 type machine struct {
 	name string
-	// first is what init or a join wrote for it. seeds are name and address of whom it asks first.
+	// first is the first-start data from init or join. seeds maps the names of the nodes to contact first to
+	// their addresses.
 	first   cluster.FirstStart
 	seeds   map[string]string
 	diskID  int // changes when the disk is replaced by an empty one
 	witness bool
-	zone    string // "": nobody asks for zones
-	level   int    // of the format, that its program knows
-	idle    bool   // it is not to be started: not yet, or never again
+	zone    string // "" if zones are not used
+	level   int    // newest format version that its binary supports
+	idle    bool   // must not be started, yet or ever again
 	disk    *sim.Disk
-	run     atomic.Pointer[process] // nil while none runs
+	run     atomic.Pointer[process] // nil while the node is down
 }
 
 // process is one run of a node.
@@ -77,21 +77,21 @@ type process struct {
 	queue    *queue.Queue
 	delivery *delivery.Deliverer
 	smtp     *smtp.Server
-	rooms    []*room // in the order they are ended
+	rooms    []*room // in shutdown order
 	door     door
 	dead     atomic.Bool
 	fatal    atomic.Pointer[error]
 }
 
-// door is how messages come to the queue without a session: like sessions,
-// those that are inside when the process is to end are waited for.
+// callGate tracks direct calls to the queue that bypass SMTP. As with sessions, shutdown waits for those in
+// progress.
 type door struct {
-	mu     sync.Mutex // guards closed, and every entry
+	mu     sync.Mutex // guards closed and every inside.Add
 	closed bool
 	inside sync.WaitGroup
 }
 
-// enter reports whether the door is open; whoever is in calls inside.Done.
+// enter admits a call unless the gate is closed. An admitted caller must call inside.Done.
 func (d *door) enter() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -101,7 +101,7 @@ func (d *door) enter() bool {
 	return !d.closed
 }
 
-// drain closes the door and waits until nobody is inside.
+// drain closes the gate and waits for the calls in progress.
 func (d *door) drain() {
 	d.mu.Lock()
 	d.closed = true
@@ -109,7 +109,7 @@ func (d *door) drain() {
 	d.inside.Wait()
 }
 
-// room is a part of a process that runs until its context ends.
+// component is a part of a process that runs until its context ends.
 type room struct {
 	name  string
 	stop  context.CancelFunc
@@ -117,7 +117,7 @@ type room struct {
 	err   error // read after ended
 }
 
-// NewCluster starts a cluster, which has as many shards as it has nodes.
+// NewCluster starts a cluster with one shard per node.
 func NewCluster(t *testing.T, l layout, random *rand.Rand, log *diary) *Cluster {
 	testenv.SkipIfShort(t, "simulates a cluster")
 	c := &Cluster{t: t, random: random, clocks: l.clocks, net: sim.NewNetwork(), log: log, machines: map[string]*machine{}}
@@ -140,8 +140,7 @@ func NewCluster(t *testing.T, l layout, random *rand.Rand, log *diary) *Cluster 
 	return c
 }
 
-// process is what runs on the machine of that name; nil if nothing does. It may
-// be called from any goroutine.
+// process returns the named node's running process, or nil. It may be called from any goroutine.
 func (c *Cluster) process(name string) *process {
 	c.mu.Lock()
 	m := c.machines[name]
@@ -152,17 +151,16 @@ func (c *Cluster) process(name string) *process {
 	return m.run.Load()
 }
 
-// someone is the name of a member that the number picks. It may be called from
-// any goroutine.
+// memberAt returns the name of member n, modulo the number of members. It may be called from any goroutine.
 func (c *Cluster) someone(n int) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.names[n%len(c.names)]
 }
 
-// level is the oldest level of the format that a node takes for the cluster's; 0 where that is not
-// known. One that does not run may have missed the end of an upgrade, and takes mail at its old level
-// until it hears of that. It may be called from any goroutine.
+// minFormatVersion returns the lowest cluster format version that any node knows of, or 0 if that is unknown.
+// A stopped node may have missed the end of an upgrade, and accepts mail at its old version until it learns of
+// it. It may be called from any goroutine.
 func (c *Cluster) level(upgraded bool) int {
 	c.mu.Lock()
 	names := c.names
@@ -176,21 +174,21 @@ func (c *Cluster) level(upgraded bool) int {
 		}
 	}
 	if !runs {
-		return 0 // what counts then may not be on all disks
+		return 0 // the current version may not be on every disk
 	}
 	return least
 }
 
-// Start starts the node, if it does not run and may.
+// Start starts the node unless it is running or marked idle.
 func (c *Cluster) Start(name string) {
 	m := c.machines[name]
 	if m == nil || m.idle || m.run.Load() != nil {
 		return
 	}
 	p, err := c.open(m)
-	if err != nil && (m.disk.Filled() || errors.Is(err, syscall.ENOSPC)) { // it may have room again by now
+	if err != nil && (m.disk.Filled() || errors.Is(err, syscall.ENOSPC)) { // the disk may have free space again by now
 		c.log.note("%s does not start, for its disk is full: %v", name, err)
-		if errors.Is(err, store.ErrNoFlush) { // the process ends, and its lock with it
+		if errors.Is(err, store.ErrNoFlush) { // the process exits, which releases its lock
 			c.log.leftBehind.Store(true)
 			m.disk = m.disk.PowerLoss(100, c.random)
 		}
@@ -204,7 +202,7 @@ func (c *Cluster) Start(name string) {
 	m.run.Store(p)
 }
 
-// start runs the rooms, inner ones first.
+// start runs the components, innermost first.
 func (p *process) start() {
 	for _, r := range []struct {
 		name string
@@ -220,7 +218,7 @@ func (p *process) start() {
 	}
 }
 
-// Stop ends the node in good order: nothing may be lost or doubted by it.
+// Stop shuts the node down gracefully, which must not lose mail or leave any in doubt.
 func (c *Cluster) Stop(name string) {
 	p := c.process(name)
 	if p == nil {
@@ -230,10 +228,10 @@ func (c *Cluster) Stop(name string) {
 		c.Crash(name)
 		return
 	}
-	c.net.Resume(name) // as systemd does: a paused process cannot end
+	c.net.Resume(name) // as systemd does: a paused process cannot exit
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	_ = p.smtp.Drain(ctx) // the error says that time was up
+	_ = p.smtp.Drain(ctx) // the only error is a timeout
 	p.door.drain()
 	if !p.rooms[1].end(p) {
 		c.Crash(name)
@@ -241,7 +239,7 @@ func (c *Cluster) Stop(name string) {
 	}
 	ctx, cancel = context.WithTimeout(context.Background(), 15*time.Second)
 	defer cancel()
-	_ = p.node.Drain(ctx) // the others elect
+	_ = p.node.Drain(ctx) // on failure the others hold an election
 	for _, r := range p.rooms {
 		if !r.end(p) {
 			c.Crash(name)
@@ -251,7 +249,7 @@ func (c *Cluster) Stop(name string) {
 			c.log.complain("%s of %s: %v", r.name, name, r.err)
 		}
 	}
-	if c.machines[name].disk.Hangs() { // its last flush does not end, and somebody kills it
+	if c.machines[name].disk.Hangs() { // the final flush would never finish, so the process is killed
 		c.Crash(name)
 		return
 	}
@@ -259,11 +257,11 @@ func (c *Cluster) Stop(name string) {
 	if err := p.node.Close(); err != nil && p.fatal.Load() == nil {
 		c.log.complain("close %s: %v", name, err)
 	}
-	c.net.Crash(name) // pooled connections of a process end with it
+	c.net.Crash(name) // close the process's pooled connections
 }
 
-// end ends a room, or reports that the process has ended itself, for its disk
-// hangs: nobody in there would ever be done.
+// stopAndWait stops the component and waits for it. It returns false if the process has failed fatally,
+// because with a hung disk the component would never finish.
 func (r *room) end(p *process) bool {
 	r.stop()
 	for {
@@ -278,8 +276,7 @@ func (r *room) end(p *process) bool {
 	}
 }
 
-// removed reports whether the process has ended itself because its node is no
-// member any more.
+// removed reports whether the process has exited because its node was removed from the cluster.
 func (p *process) removed() bool {
 	inner := p.rooms[len(p.rooms)-1]
 	select {
@@ -290,15 +287,14 @@ func (p *process) removed() bool {
 	}
 }
 
-// Crash kills the node's process; its machine goes on.
+// Crash kills the node's process. Unsynced writes survive.
 func (c *Cluster) Crash(name string) { c.kill(name, 100) }
 
-// PowerLoss cuts the power of the node's machine. Of what was not synced so
-// many percent are on its disk all the same.
+// PowerLoss cuts the power to the node's machine. kept is the percentage of unsynced data that survives.
 func (c *Cluster) PowerLoss(name string, kept int) { c.kill(name, kept) }
 
-// kill ends the node for the rest of the world at once. What goes on running
-// of it is cut off from the network and from the disk.
+// kill makes the node disappear at once. Its remaining goroutines are disconnected from the network and the
+// disk.
 func (c *Cluster) kill(name string, kept int) {
 	m, p := c.machines[name], c.process(name)
 	if p == nil {
@@ -319,13 +315,13 @@ func (c *Cluster) kill(name string, kept int) {
 			<-r.ended
 		}
 		p.door.drain()
-		if err := p.node.Close(); err != nil { // nobody reads that disk again
+		if err := p.node.Close(); err != nil { // that disk is never read again
 			c.log.note("the dead %s was closed: %v", name, err)
 		}
 	})
 }
 
-// Pause stops the node's process as SIGSTOP does, but for its timers.
+// Pause suspends the node's process like SIGSTOP, except that its timers keep running.
 func (c *Cluster) Pause(name string) {
 	if c.process(name) != nil {
 		c.net.Pause(name)
@@ -333,7 +329,7 @@ func (c *Cluster) Pause(name string) {
 	}
 }
 
-// Hang keeps the disk of the node's machine from writing.
+// Hang blocks writes to the node's disk.
 func (c *Cluster) Hang(name string) {
 	if c.process(name) != nil && !*sleepless {
 		c.machines[name].disk.Hang()
@@ -348,8 +344,8 @@ func (c *Cluster) Resume(name string) {
 	}
 }
 
-// Bury takes away the processes that have ended themselves for want of a disk
-// to trust, and says whose they were, and those that are not needed any more.
+// Reap cleans up processes that have exited after a disk failure or removal from the cluster. It returns the
+// names of the former.
 func (c *Cluster) Bury() (names []string) {
 	for _, name := range c.names {
 		switch p := c.process(name); {
@@ -366,17 +362,16 @@ func (c *Cluster) Bury() (names []string) {
 	return names
 }
 
-// Close ends all.
+// Close stops all nodes and waits for their goroutines.
 func (c *Cluster) Close() {
 	for _, name := range c.names {
 		c.Stop(name)
 	}
 	c.graves.Wait()
-	time.Sleep(time.Minute) // a dial goes on after its call, until its own time is up
+	time.Sleep(time.Minute) // a dial outlives its call until its own timeout
 }
 
-// Leader is the name of the node that holds the shard's office, or any that
-// runs.
+// Leader returns the name of the shard's active leader, or of any running node if there is none.
 func (c *Cluster) Leader(shard cluster.ShardID) string {
 	any := c.names[0]
 	for _, name := range c.names {
@@ -392,10 +387,10 @@ func (c *Cluster) Leader(shard cluster.ShardID) string {
 	return any
 }
 
-// floor is how much room a node wants on its disk, bytes.
+// minFreeBytes is the free disk space that a node requires.
 const floor = 2 << 20
 
-// open makes the rooms of a node.
+// open creates the components of a node.
 func (c *Cluster) open(m *machine) (*process, error) {
 	p := &process{}
 	log := slog.New(c.log.on(m.name))
@@ -412,7 +407,7 @@ func (c *Cluster) open(m *machine) (*process, error) {
 		},
 	}
 	if m.witness {
-		o.TrailingBytes = 64 << 20 // what it has cut and others lack is gone with whoever is wiped
+		o.TrailingBytes = 64 << 20 // entries that only the witness still has must survive until a wiped node catches up
 	}
 	var err error
 	if p.node, err = cluster.Open(o); err != nil {
@@ -460,10 +455,10 @@ func newDelivery(p *process, host *sim.Host, log *slog.Logger, graph *mailGraph)
 	})
 }
 
-// zone is a name service: sinks exchange their own mail, and each other's.
+// zone is a fake resolver in which both sinks are MX hosts for every domain.
 type zone struct{}
 
-// sinks are the far ends: host name, and the address of its domain.
+// sinks maps the names of the destination hosts to their addresses.
 var sinks = map[string]netip.Addr{
 	"sink1": netip.MustParseAddr("192.0.2.1"),
 	"sink2": netip.MustParseAddr("192.0.2.2"),
@@ -517,7 +512,7 @@ func newReception(q *queue.Queue, name string, host *sim.Host, log *slog.Logger)
 	})
 }
 
-// clients gives those who connect an address of the Internet.
+// clients makes accepted connections appear to come from a public IP address.
 type clients struct{ net.Listener }
 
 // Accept implements net.Listener.

@@ -19,35 +19,34 @@ import (
 	"quorumta/mail"
 )
 
-// diary keeps what was logged and done, which messages were called unsettled,
-// and what is wrong with the run. It is safe for concurrent use.
+// runLog collects a run's log output, the messages logged as unsettled, and the violations found. It is safe
+// for concurrent use.
 type diary struct {
 	mu         sync.Mutex
 	began      time.Time
 	text       bytes.Buffer
-	copy       *os.File // nil: none
+	copy       *os.File // may be nil
 	buffered   *bufio.Writer
 	unsettled  map[mail.MessageID]bool
-	leaderless bool // messages went elsewhere than where they would be known again
+	leaderless bool // deduplication was suspended at some point
 	complaints []string
-	heard      func(on, shard, message string) // nil: nobody listens
-	// leftBehind says that a store was given up, whose goroutines never end.
+	heard      func(on, shard, message string) // observer set by listen; may be nil
+	// leftBehind is set if a store was abandoned, whose goroutines never exit.
 	leftBehind atomic.Bool
 }
 
 const (
-	// mostText is how much of the text is kept, bytes.
+	// maxLogBytes limits the log text kept in memory.
 	mostText = 16 << 20
-	// mostLines is how many lines of it are shown for a run that failed.
+	// maxExcerptLines limits the log lines shown for a failed run.
 	mostLines = 150
-	// mostLine is how much of a line is shown, bytes.
+	// maxLineBytes limits the length of each line shown.
 	mostLine = 400
-	// mostComplaints is how many complaints are shown.
+	// maxComplaints limits the violations shown.
 	mostComplaints = 20
 )
 
-// newDiary begins the diary of a run, and a whole copy of it in a file where
-// one is asked for.
+// newRunLog returns the log for a run. With -simlog it also writes a full copy to a file.
 func newDiary(t *testing.T) *diary {
 	d := &diary{unsettled: map[mail.MessageID]bool{}}
 	if *logTo == "" {
@@ -66,18 +65,18 @@ func newDiary(t *testing.T) *diary {
 	return d
 }
 
-// begin sets the clock, which is virtual in a bubble, to zero.
+// begin makes the current virtual time the zero of the log's timestamps.
 func (d *diary) begin() { d.began = time.Now() }
 
-// note writes a line.
+// logf writes a line to the log.
 func (d *diary) note(format string, args ...any) {
 	_, _ = d.Write(fmt.Appendf(nil, "%s --- "+format+"\n", append([]any{d.clock(time.Now())}, args...)...))
 }
 
-// clock is a time as the diary's lines tell it: seconds since its beginning.
+// clock formats a time as seconds since the start of the run.
 func (d *diary) clock(at time.Time) string { return fmt.Sprintf("%8.3f", at.Sub(d.began).Seconds()) }
 
-// complain notes that something is wrong.
+// complain records a violation, which fails the run.
 func (d *diary) complain(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	d.note("WRONG: %s", text)
@@ -86,22 +85,22 @@ func (d *diary) complain(format string, args ...any) {
 	d.complaints = append(d.complaints, text)
 }
 
-// complainOf notes all of them.
+// complainAll records each of the violations.
 func (d *diary) complainOf(faults []string) {
 	for _, f := range faults {
 		d.complain("%s", f)
 	}
 }
 
-// failed reports whether there was a complaint.
+// failed reports whether any violation has been recorded.
 func (d *diary) failed() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.complaints) > 0
 }
 
-// report fails the test if there were complaints: what was logged about them
-// first, they themselves last, where they are read.
+// report fails the test if there were violations. It prints the relevant log lines first and the violations
+// last.
 func (d *diary) report(t *testing.T) {
 	if !d.failed() {
 		return
@@ -127,17 +126,15 @@ var (
 	shards     = regexp.MustCompile(`\bshard (\d+)`)
 	times      = regexp.MustCompile(`\bat +(\d+\.\d{3})\b`)
 	lineTime   = regexp.MustCompile(`^(?:t=")? *(\d+\.\d{3})`)
-	// others are lines that speak of one message alone, or of what is down.
+	// others matches routine lines about single messages or unreachable nodes.
 	others = regexp.MustCompile(`msg=(accepted|delivered|deferred|failed) |failed to (heartbeat|contact|append)`)
 )
 
-// around is how long before and after the times that complaints name all lines
-// are shown, seconds.
+// contextSeconds is how much log is shown before and after each time that a violation mentions.
 const around = 1.5
 
-// excerpt is what a log says of the messages, shards and times that the
-// complaints name, and of what was done to the cluster: the last of it, if it
-// is too much.
+// excerpt returns the log lines about the messages, shards and times that the violations mention, and about
+// injected faults. It keeps only the last maxExcerptLines.
 func excerpt(text string, complaints []string) string {
 	all := strings.Join(complaints, "\n")
 	words := messageIDs.FindAllString(all, -1)
@@ -186,8 +183,7 @@ func concerns(line string, words []string, near []float64) bool {
 	return false
 }
 
-// listen has f hear what nodes log from now on, at once: the node goes on when
-// f returns. f does not write to the diary.
+// listen calls f synchronously for each later log record of any node. f must not write to the log.
 func (d *diary) listen(f func(on, shard, message string)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -225,7 +221,7 @@ func (d *diary) isLeaderless() bool {
 	return d.leaderless
 }
 
-// on is the log of a node.
+// handlerFor returns the log handler for a node.
 func (d *diary) on(name string) slog.Handler {
 	text := slog.NewTextHandler(d, &slog.HandlerOptions{
 		ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
@@ -238,19 +234,18 @@ func (d *diary) on(name string) slog.Handler {
 	return listener{Handler: text.WithAttrs([]slog.Attr{slog.String("on", name)}), diary: d, on: name}
 }
 
-// differing is how a node says that replicas are not equal. It makes the wrong
-// one anew then, so that nothing is to be seen of it in the end.
+// differing is the log message for diverged replicas. The node then rebuilds the wrong replica, so the final
+// comparison would not notice.
 const differing = "the replicas of a shard differ"
 
-// listener notes which messages are called unsettled and whether replicas
-// differ, and tells who listens.
+// listener is a log handler that records unsettled messages and diverged replicas, and notifies the observer.
 type listener struct {
 	slog.Handler
 	diary     *diary
 	on, shard string
 }
 
-// Enabled implements slog.Handler: what nobody listens to need not be written.
+// Enabled implements slog.Handler. Debug records are enabled only while there is an observer.
 func (l listener) Enabled(ctx context.Context, level slog.Level) bool {
 	return l.Handler.Enabled(ctx, level) || (level >= slog.LevelDebug && l.diary.listener() != nil)
 }

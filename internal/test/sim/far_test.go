@@ -11,15 +11,13 @@ import (
 	"time"
 )
 
-// Where the nodes are far apart a client waits for little more than one round trip, however
-// many send. Claims are made ahead (PROTOCOL 32), and what a site gets does not depend on how
-// long each takes.
+// With high latency between nodes, a client waits little more than one round trip, even under load. Claims are
+// made ahead (PROTOCOL 32), so delivery throughput does not depend on their latency.
 func TestDeliveryDoesNotWaitForClaims(t *testing.T) {
 	const (
 		letters = 1000
 		oneWay  = 40 * time.Millisecond
-		// most is two thirds of what they take where each connection, of twenty, waits for
-		// its claims.
+		// most is two thirds of the time needed if each of the 20 connections waited for its claims.
 		most = 4500 * time.Millisecond
 	)
 	t.Parallel()
@@ -32,7 +30,7 @@ func TestDeliveryDoesNotWaitForClaims(t *testing.T) {
 		if err := k.open(); err != nil {
 			t.Fatal(err)
 		}
-		k.setMood(mood{}) // it answers at once
+		k.setMood(mood{}) // reply at once
 		defer k.close()
 		defer c.Close()
 		c.settle()
@@ -42,7 +40,7 @@ func TestDeliveryDoesNotWaitForClaims(t *testing.T) {
 			}
 			return oneWay
 		})
-		time.Sleep(15 * time.Second) // of virtual time, until the way is known
+		time.Sleep(15 * time.Second) // virtual time, until the latency has been measured
 		in := &load{cluster: c}
 		began := time.Now()
 		var sending sync.WaitGroup
@@ -64,12 +62,12 @@ func TestDeliveryDoesNotWaitForClaims(t *testing.T) {
 			time.Sleep(10 * time.Millisecond) // of virtual time
 		}
 		if took := time.Since(began); took > most {
-			log.complain("%d letters have taken %v", letters, took)
+			log.complain("%d messages have taken %v", letters, took)
 		} else {
-			t.Logf("%d letters have taken %v", letters, took)
+			t.Logf("%d messages have taken %v", letters, took)
 		}
 		if v := conclude(t, c, k, in.letters); v.copies > 0 || len(v.doubts) > 0 {
-			log.complain("%d second copies, %d in doubt", v.copies, len(v.doubts))
+			log.complain("%d duplicates and %d recipients in doubt, want none", v.copies, len(v.doubts))
 		}
 	})
 }

@@ -17,13 +17,11 @@ import (
 	"quorumta/queue/state"
 )
 
-// The scenarios of this file bring about what chance hardly does: the moment
-// that one guard is for.
+// Each scenario in this file forces the rare interleaving that one safety check exists for.
 
-// A vote that was given is remembered, or a term has two leaders. A leader
-// dies. The next one is elected by the third node, whose power fails at once,
-// while it is cut off itself and writes entries that nobody confirms: if the
-// third has forgotten its vote, it makes the old leader that of the same term.
+// A vote must be durable, or a term can have two leaders. The leader dies, and the third node elects a new one
+// and immediately loses power. The new leader is partitioned and writes entries that never commit. If the
+// third node had forgotten its vote, it would elect the old leader for the same term.
 func TestVotesAreKept(t *testing.T) {
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
 		for range 3 {
@@ -35,7 +33,7 @@ func TestVotesAreKept(t *testing.T) {
 	}, func(*diary, verdict) {})
 }
 
-// electTwice plays the scenario with shard 1.
+// electTwice runs the scenario on shard 1.
 func (c *Cluster) electTwice() {
 	old := c.Leader(1)
 	c.log.note("%s leads, and dies", old)
@@ -59,7 +57,7 @@ func (c *Cluster) electTwice() {
 	case e = <-elected:
 	case <-time.After(time.Minute):
 		c.log.listen(nil)
-		c.log.complain("nobody is elected for shard 1")
+		c.log.complain("no leader was elected for shard 1")
 		return
 	}
 	c.log.listen(nil)
@@ -67,7 +65,7 @@ func (c *Cluster) electTwice() {
 	c.mark(e.winner)
 	c.Start(old)
 	c.Start(e.voter)
-	time.Sleep(8 * time.Second) // of virtual time: they elect, and take mail
+	time.Sleep(8 * time.Second) // virtual time, to elect a leader and accept mail
 	c.log.note("heal")
 	c.net.Heal()
 	time.Sleep(4 * time.Second) // of virtual time
@@ -75,8 +73,7 @@ func (c *Cluster) electTwice() {
 	c.log.complainOf(c.equal())
 }
 
-// mark has the node propose what nobody confirms, if it takes itself for a
-// leader.
+// proposeUncommitted makes the node propose entries that cannot commit, if it believes that it is the leader.
 func (c *Cluster) mark(name string) {
 	p := c.process(name)
 	if p == nil {
@@ -91,13 +88,11 @@ func (c *Cluster) mark(name string) {
 	marking.Wait()
 }
 
-// A leader that does not know yet that there is another writes nothing into
-// the other's term (hashicorp/raft#695). It is not heard any more, and what it
-// was told before comes late, so it takes itself for a leader when another is
-// elected; of what the other sends heartbeats come first, over a connection of
-// their own, and what was decided before is proposed in that moment. All is
-// quiet before, as entries of its own term would be seen to be wrong, and
-// after, as a snapshot would replace what is wrong.
+// A stale leader must not write entries in its successor's term (hashicorp/raft#695). The leader is muted and
+// earlier responses to it are delayed, so it still believes that it leads when another node is elected. The
+// new leader's heartbeats arrive first, on their own connection, and at that moment the old leader proposes.
+// The load pauses beforehand, because entries of the old term would be detected as conflicts, and afterward,
+// because a snapshot would overwrite the damage.
 func TestNothingIsWrittenInAnothersTerm(t *testing.T) {
 	inCluster(t, func(c *Cluster, _ *sink, in *load) {
 		const rounds, enough = 12, 3
@@ -110,7 +105,7 @@ func TestNothingIsWrittenInAnothersTerm(t *testing.T) {
 			}
 			c.log.note("heal")
 			c.net.Heal()
-			time.Sleep(4 * time.Second) // of virtual time: it gets what was given up once
+			time.Sleep(4 * time.Second) // virtual time, for the delayed requests to arrive
 			c.log.complainOf(c.counted())
 			c.log.complainOf(c.equal())
 			if c.log.failed() || met == enough {
@@ -119,13 +114,12 @@ func TestNothingIsWrittenInAnothersTerm(t *testing.T) {
 			in.rests.Store(false)
 			time.Sleep(2 * time.Second) // of virtual time
 		}
-		c.log.complain("only %d of %d leaders heard of the next one in time", met, rounds)
+		c.log.complain("only %d of %d leaders learned of the next term in time", met, rounds)
 	}, func(*diary, verdict) {})
 }
 
-// proposeBetween has the shard's leader propose entries of nothing in its
-// office when it has heard of a later one by a heartbeat alone. It reports
-// whether the leader took itself for one until then.
+// proposeBetween makes the shard's leader propose empty entries for its term just after it learns of a later
+// term from a heartbeat alone. It reports whether the node still believed until then that it was the leader.
 func (c *Cluster) proposeBetween(shard cluster.ShardID) bool {
 	leader := c.Leader(shard)
 	node := c.process(leader).node
@@ -137,9 +131,9 @@ func (c *Cluster) proposeBetween(shard cluster.ShardID) bool {
 		}
 	})
 	defer c.log.listen(nil)
-	c.log.note("%s hears late, and is not heard", leader)
+	c.log.note("%s is muted and its inbound traffic delayed", leader)
 	c.net.Delay(leader, heartbeatsFirst(shard))
-	time.Sleep(250 * time.Millisecond) // of virtual time: it has sent to both over both its connections
+	time.Sleep(250 * time.Millisecond) // virtual time, until it has sent on both connections to each follower
 	c.net.Mute(leader)
 	const tick = time.Millisecond
 	for end := time.Now().Add(4 * time.Second); termOf(node, shard) <= term; time.Sleep(tick) {
@@ -158,7 +152,7 @@ func (c *Cluster) proposeBetween(shard cluster.ShardID) bool {
 	return true
 }
 
-// termOf is the newest term of the shard that the node has heard of.
+// termOf returns the newest term of the shard that the node knows of.
 func termOf(node *cluster.Node, shard cluster.ShardID) uint64 {
 	for _, s := range node.Status() {
 		if s.ID == shard {
@@ -168,12 +162,11 @@ func termOf(node *cluster.Node, shard cluster.ShardID) uint64 {
 	return 0
 }
 
-// heartbeatsFirst is how late what is sent to a shard's leader comes. Answers
-// come one at a time, each before the lease of the last has ended in Raft's
-// eyes: with one under way on each of four connections, the leader stays one
-// for 3.4 s. Requests come when the sender has given them up, but heartbeats at
-// once. Each is written in one piece, and a heartbeat ends in what it has none of:
-// index and term of an entry before, a commit index, and entries.
+// heartbeatsFirst returns the delays for traffic to a shard's leader. Responses arrive one at a time, each
+// before Raft's lease from the previous one expires; with one in transit on each of four connections, the
+// leader lasts 3.4 s. Heartbeats arrive at once, and other requests only after the sender has given up. Each
+// request is a single write, and a heartbeat ends in four zero fields: previous index, previous term, commit
+// index and entries.
 func heartbeatsFirst(shard cluster.ShardID) func(sim.Sent) time.Duration {
 	const apart, givenUp = 650 * time.Millisecond, 3 * time.Second
 	ours := fmt.Appendf(nil, `"shard":%d,`, shard)
@@ -193,8 +186,8 @@ func heartbeatsFirst(shard cluster.ShardID) func(sim.Sent) time.Duration {
 	}
 }
 
-// What a snapshot says to be in the state is on disk before the log is cut:
-// power fails everywhere, and everything is there again.
+// The state that a snapshot covers is on disk before the log is compacted, so it survives a cluster-wide power
+// loss.
 func TestStatesSurvivePowerLoss(t *testing.T) {
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
 		for range 3 {
@@ -215,8 +208,8 @@ func TestStatesSurvivePowerLoss(t *testing.T) {
 	}, func(*diary, verdict) {})
 }
 
-// A snapshot holds more than its label says, and says how much: nothing of it is
-// folded again (PROTOCOL 5).
+// A snapshot contains more than its metadata says and records its applied index, so no entry is applied twice
+// (PROTOCOL 5).
 func TestSnapshotsAreNotFoldedAgain(t *testing.T) {
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
 		const late = "n3"
@@ -228,7 +221,7 @@ func TestSnapshotsAreNotFoldedAgain(t *testing.T) {
 		})
 		defer c.log.listen(nil)
 		c.Crash(late)
-		time.Sleep(30 * time.Second) // of virtual time: the others cut their logs
+		time.Sleep(30 * time.Second) // virtual time, for the others to compact their logs
 		c.Start(late)
 		time.Sleep(5 * time.Second) // of virtual time
 		if !installed.Load() {
@@ -239,8 +232,7 @@ func TestSnapshotsAreNotFoldedAgain(t *testing.T) {
 	}, func(*diary, verdict) {})
 }
 
-// What was decided in one term and comes into the log in another is refused,
-// if it is a claim (PROTOCOL 14).
+// A claim that was decided in one term and committed in another is rejected (PROTOCOL 14).
 func TestOldDecisionsAreRefused(t *testing.T) {
 	inCluster(t, func(c *Cluster, k *sink, _ *load) {
 		k.setMood(mood{deferDot: 100})
@@ -255,9 +247,8 @@ func TestOldDecisionsAreRefused(t *testing.T) {
 	}, func(*diary, verdict) {})
 }
 
-// claimLate has the leaders propose claims that seem to be of an earlier term,
-// of one message of each shard that waits for its next attempt. It returns how
-// many.
+// claimLate makes each shard's leader propose a claim that appears to come from an earlier term, for one
+// pending message. It returns the number of claims proposed.
 func (c *Cluster) claimLate() (tried int) {
 	for _, name := range c.names {
 		p := c.process(name)
@@ -294,7 +285,7 @@ func (c *Cluster) claimLate() (tried int) {
 	return tried
 }
 
-// waiting is a claim of a message that is pending for all its recipients.
+// pendingClaim returns a claim for the pending recipients of some message that is not held, or nil.
 func waiting(r state.Reader, by event.Process) (claim *event.Group) {
 	state.Open(r, "", func(id mail.MessageID) bool {
 		m, _ := state.Load(r, id)

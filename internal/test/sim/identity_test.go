@@ -17,7 +17,7 @@ import (
 type lineage struct {
 	disks    int            // replacement disks so far
 	owners   map[string]int // disk ID by Raft ID
-	founders []string       // of the first map that any node was a member of
+	founders []string       // initial members, from the first cluster map that any node belonged to
 	late     bool           // an initial member has not been started yet
 }
 
@@ -84,7 +84,7 @@ func (o *operator) rebuild(name string) {
 	o.begin("rebuild "+name, o.die(name), do(func() {
 		m := c.machines[name]
 		m.disk, m.diskID, m.idle, m.first.Absent = sim.NewDisk(), c.lineage.newDisk(), false, nil
-		if len(m.first.Initial) == 1 { // the manual asks for this when a single node gets company
+		if len(m.first.Initial) == 1 { // the manual requires this once a single node has been joined by others
 			m.seeds = maps.Clone(m.seeds)
 			for _, other := range c.names {
 				m.seeds[other] = other + ":7900"

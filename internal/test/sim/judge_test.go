@@ -17,16 +17,16 @@ import (
 	"quorumta/queue/state"
 )
 
-// record is what the cluster itself says of what happened.
+// record is the cluster's own history of the run.
 type record struct {
-	// births are the queue's ids of a letter, by its own.
+	// queueIDs maps a test message's ID to the queue IDs under which it was accepted.
 	births map[string][]mail.MessageID
-	// reports are the reports about a message.
+	// reports maps a message to its DSNs.
 	reports map[mail.MessageID][]mail.MessageID
-	// doubts count how often a recipient of a message was in doubt.
+	// doubts counts how often each recipient of a message was in doubt.
 	doubts map[doubted]int
-	// removed are those whose client was told 451 and which were found to be
-	// accepted when that could be known.
+	// removed holds messages whose client got a 451 and that were removed once they turned out to be
+	// committed.
 	removed map[mail.MessageID]bool
 }
 
@@ -42,21 +42,20 @@ type doubted struct {
 	to string
 }
 
-// readWhole is read, asked again where a shard has no leader for a moment, or its
-// replica leaves the node meanwhile: leads go home some time after a restart, and
-// replicas to nodes that have joined.
+// readHistoryWithRetry retries readHistory while a shard has no leader or its replica is moving. Leadership
+// moves back some time after a restart, and replicas move to new nodes.
 func (c *Cluster) readWhole(name string) (rec *record, err error) {
 	for end := time.Now().Add(10 * time.Second); ; time.Sleep(100 * time.Millisecond) {
 		rec, err = c.read(name)
 		moving := errors.Is(err, cluster.ErrNoSuchShard) ||
-			err != nil && strings.Contains(err.Error(), query.ErrIncomplete.Error()) // another node may have said so
+			err != nil && strings.Contains(err.Error(), query.ErrIncomplete.Error()) // the error may come from another node
 		if !moving || time.Now().After(end) {
 			return rec, err
 		}
 	}
 }
 
-// read reads the history of all messages as the node tells it.
+// readHistory reads the history of all messages through the named node.
 func (c *Cluster) read(name string) (*record, error) {
 	rec := newRecord()
 	envelopes := map[mail.MessageID]mail.Envelope{}
@@ -65,7 +64,7 @@ func (c *Cluster) read(name string) (*record, error) {
 		switch e := r.Event.(type) {
 		case *event.Accepted:
 			if e.ID != r.ID {
-				break // a report, in the history of its cause: it has its own
+				break // a DSN in the history of its cause; it also has its own history
 			}
 			envelopes[e.ID] = e.Envelope
 			if e.Cause != "" {
@@ -77,7 +76,7 @@ func (c *Cluster) read(name string) (*record, error) {
 			letters[e.ID] = id
 		case *event.Removed:
 			rec.removed[r.ID] = true
-			if strings.HasPrefix(e.Why, "no other zone") { // before anybody was told of it
+			if strings.HasPrefix(e.Why, "no other zone") { // withdrawn before the client got a reply
 				id := letters[r.ID]
 				rec.births[id] = slices.DeleteFunc(rec.births[id], func(id mail.MessageID) bool { return id == r.ID })
 			}
@@ -93,12 +92,12 @@ func (c *Cluster) read(name string) (*record, error) {
 	return rec, err
 }
 
-// drained waits until the queue is empty and says so, or what is left.
+// awaitEmptyQueue waits until the queue is empty. After the timeout it returns what is left.
 func (c *Cluster) drained(patience time.Duration) error {
 	var last error
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
 		if names := c.Bury(); len(names) > 0 {
-			return fmt.Errorf("%v ended themselves though nothing was wrong any more", names)
+			return fmt.Errorf("%v exited although all faults had ended", names)
 		}
 		if last = c.empty(); last == nil {
 			return nil
@@ -107,7 +106,7 @@ func (c *Cluster) drained(patience time.Duration) error {
 	return last
 }
 
-// empty says what is left in the queue.
+// checkQueueEmpty returns an error that describes any messages or uploads still queued.
 func (c *Cluster) empty() error {
 	p := c.process(c.names[0])
 	totals, err := p.queue.Count(context.Background())
@@ -133,11 +132,10 @@ func (c *Cluster) empty() error {
 	return nil
 }
 
-// equal compares the replicas of all shards, bit by bit. A replica that is
-// sent a snapshot meanwhile jumps over the place where all are compared, so
-// they are compared again.
+// checkReplicasEqual compares the digests of all replicas of each shard. It retries, because a replica that
+// receives a snapshot skips the index at which they are compared.
 func (c *Cluster) equal() (faults []string) {
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(500 * time.Millisecond) { // leads may still move
+	for end := time.Now().Add(10 * time.Second); ; time.Sleep(500 * time.Millisecond) { // leadership may still be moving
 		if faults = c.compare(); len(faults) == 0 || time.Now().After(end) {
 			return faults
 		}
@@ -168,10 +166,10 @@ func (c *Cluster) compare() (faults []string) {
 	return faults
 }
 
-// counted compares counters and indexes of all replicas with a scan.
+// checkCounters compares the counters and indexes of all replicas with a full scan.
 func (c *Cluster) counted() (faults []string) { return c.countedOn(c.names) }
 
-// countedOn is counted for some nodes.
+// checkCountersOn is like checkCounters, for the named nodes.
 func (c *Cluster) countedOn(names []string) (faults []string) {
 	for _, name := range names {
 		p := c.process(name)
@@ -199,7 +197,7 @@ func (c *Cluster) countedOn(names []string) (faults []string) {
 	return faults
 }
 
-// scan compares counters and indexes of a state with its messages.
+// checkState compares the counters and indexes of a state with its messages.
 func scan(r state.Reader) (faults []string) {
 	var c state.Counts
 	due := map[state.DueRow]bool{}
@@ -259,18 +257,18 @@ func scan(r state.Reader) (faults []string) {
 	return faults
 }
 
-// judge compares what clients were told with what arrived and with what the
-// cluster says of itself.
+// judge compares the replies that clients got with what the sinks received and with the cluster's history. It
+// returns the violations.
 func judge(letters []*letter, k *sink, rec *record, log *diary) (faults []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	blame := func(l *letter, format string, args ...any) {
-		faults = append(faults, fmt.Sprintf("letter %s (%s by smtp=%t on %s at %s, %q, queued as %v): ", l.id, l.fate, l.smtp, l.node, log.clock(l.at), l.told, rec.births[l.id])+
+		faults = append(faults, fmt.Sprintf("message %s (%s by smtp=%t on %s at %s, %q, queued as %v): ", l.id, l.fate, l.smtp, l.node, log.clock(l.at), l.told, rec.births[l.id])+
 			fmt.Sprintf(format, args...))
 	}
 	for _, l := range letters {
 		births := rec.births[l.id]
-		if l.again { // what was told 451 and removed has come again
+		if l.again { // a message that got a 451 and was removed has been resubmitted
 			births = slices.DeleteFunc(slices.Clone(births), func(id mail.MessageID) bool { return rec.removed[id] })
 		}
 		var id mail.MessageID
@@ -283,15 +281,15 @@ func judge(letters []*letter, k *sink, rec *record, log *diary) (faults []string
 		}
 		switch {
 		case l.fate == permanent:
-			blame(l, "it was refused for good")
+			blame(l, "it was rejected permanently")
 		case l.fate == acknowledged && !slices.Contains(births, l.queued):
 			blame(l, "the history does not know %s", l.queued)
 		case l.fate != unsettled && rec.removed[id]:
 			blame(l, "it was removed")
 		case l.fate == refused && arrived+len(births) > 0:
-			blame(l, "it was refused and has come: %d arrived", arrived)
+			blame(l, "it was refused but was queued: %d copies arrived", arrived)
 		case l.fate == unsettled && arrived+len(births) > 0 && !rec.removed[id] && !log.isUnsettled(id):
-			blame(l, "451 was said, it has come, and it is not called unsettled: %d arrived", arrived)
+			blame(l, "it got a 451 and was queued, but was not logged as unsettled: %d copies arrived", arrived)
 		}
 		if len(births) > 1 && !(l.again && (l.keyless || log.isLeaderless())) {
 			blame(l, "it was accepted %d times", len(births))
@@ -306,7 +304,8 @@ func judge(letters []*letter, k *sink, rec *record, log *diary) (faults []string
 	return append(faults, k.mangled...)
 }
 
-// judgeCopies counts the copies of a message that was accepted.
+// judgeCopies checks that each recipient of an accepted message got at least one copy, and no more than its
+// doubts explain.
 func judgeCopies(l *letter, k *sink, rec *record, id mail.MessageID) (faults []string) {
 	for _, to := range l.to {
 		copies, most := k.copies[copyOf{l.id, to}], 1+rec.doubts[doubted{id, to}]
@@ -318,15 +317,15 @@ func judgeCopies(l *letter, k *sink, rec *record, id mail.MessageID) (faults []s
 		}
 		switch {
 		case copies == 0 && !rec.removed[id]:
-			faults = append(faults, fmt.Sprintf("LOST: letter %s (%s, %s) never came to %s", l.id, id, l.fate, to))
+			faults = append(faults, fmt.Sprintf("LOST: message %s (%s, %s) never reached %s", l.id, id, l.fate, to))
 		case copies > most:
-			faults = append(faults, fmt.Sprintf("COPIES: letter %s (%s, %s) came %d times to %s, at most %d by the record", l.id, id, l.fate, copies, to, most))
+			faults = append(faults, fmt.Sprintf("COPIES: message %s (%s, %s) arrived %d times at %s, but the history explains at most %d", l.id, id, l.fate, copies, to, most))
 		}
 	}
 	return faults
 }
 
-// A judge that finds nothing proves nothing: it must see each kind of fault.
+// judge must detect each kind of violation, or a clean run proves nothing.
 func TestTheJudgeSees(t *testing.T) {
 	const id, report, to = mail.MessageID("03e6nkxybg012x5e2259"), mail.MessageID("03e6nkxybg012x5e225a"), "r0@sink1.example"
 	l := letter{id: "1", to: []string{to}, fate: acknowledged, queued: id}

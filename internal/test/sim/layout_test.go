@@ -7,27 +7,26 @@ import (
 	"quorumta/queue/event"
 )
 
-// layout is who founds the cluster of a run, and what else differs from run to run beside
-// the faults.
+// layout describes the initial cluster of a run and everything else that varies between runs, apart from the
+// faults.
 type layout struct {
 	// graph adds aliases, copies and scheduled mail; it may be nil.
 	graph *mailGraph
 	nodes int
-	zones []string // of the founders, in order; nil: mail counts when a majority has it
-	level int      // of the format, that the founders' program knows; 0: the newest
-	again bool     // some letters come again
-	// clocks make errors; nil: they are right.
+	zones []string // zones of the initial members; nil acknowledges mail on a majority
+	level int      // format version of the initial members' binary; 0 means the newest
+	again bool     // some messages are resubmitted
+	// clocks injects clock errors; nil means correct clocks.
 	clocks *clocks
-	// witness has a witness join, and upgrade the founders get the new program, while
-	// other things go wrong.
+	// witness adds a witness, and upgrade moves the initial members to the newest version, while other faults
+	// occur.
 	witness, upgrade bool
 	// late starts the last initial member some seconds after the others, and absent lets them
 	// bootstrap without it.
 	late, absent bool
 }
 
-// layoutOf is the layout that belongs to a seed. The periods have no common divisor, so that
-// in the long run everything meets everything.
+// layoutOf returns the layout for a seed. The periods are coprime, so every combination eventually occurs.
 func layoutOf(seed uint64) layout {
 	l := layout{nodes: founders(seed), again: seed%4 == 3}
 	if seed%3 == 1 && l.nodes > 1 {
@@ -43,7 +42,7 @@ func layoutOf(seed uint64) layout {
 	return l
 }
 
-// founders is how many nodes found the cluster: three for most seeds.
+// initialMembers returns the initial cluster size for a seed, usually three.
 func founders(seed uint64) int {
 	switch seed % 16 {
 	case 0, 4, 8:
@@ -58,7 +57,7 @@ func founders(seed uint64) int {
 	return 3
 }
 
-// changes are those that the layout wants, early in the run.
+// changes returns the membership changes that the layout schedules early in the run.
 func (l layout) changes(r *rand.Rand) (s schedule) {
 	at := between(r, 2*time.Second, 12*time.Second)
 	if l.late {

@@ -18,7 +18,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// fate is what a client was told of its message.
+// fate is the outcome of a submission as the client saw it.
 type fate string
 
 const (
@@ -26,35 +26,35 @@ const (
 	refused      fate = "refused"      // nothing was proposed
 	unsettled    fate = "unsettled"    // 451 after the dot
 	unknown      fate = "unknown"      // the connection broke
-	permanent    fate = "permanent"    // 5yz: never
+	permanent    fate = "permanent"    // 5xx, which must never happen
 )
 
-// letter is a message on its way in.
+// testMessage is a message that a test client submits.
 type letter struct {
 	id   string
 	node string
 	at   time.Time
-	smtp bool // else by the queue's own door
+	smtp bool // otherwise submitted directly to the queue
 	to   []string
 	size int
-	rest time.Duration // that the client takes half-way
-	// release is when it may be sent; zero: at once.
+	rest time.Duration // how long the client pauses halfway through the content
+	// release is the scheduled release time, or zero for immediate delivery.
 	release time.Time
-	// again: whatever the client hears, it submits the message again, to other nodes.
+	// again makes the client resubmit the message to other nodes, whatever the reply.
 	again bool
-	// keyless: it was handed to a node that had not heard yet that keys are written.
+	// keyless is set if a node that received it did not yet know that the format supports deduplication keys.
 	keyless bool
 
 	fate   fate
 	told   string
-	took   time.Duration  // from at, without the rest
-	queued mail.MessageID // of an acknowledged one
+	took   time.Duration  // time since at, excluding the pause
+	queued mail.MessageID // set if acknowledged
 }
 
-// from is the sender, who is told of failures.
+// from returns the sender address, which receives any bounce.
 func (l *letter) from() string { return "s" + l.id + "@sink1.example" }
 
-// content is the message with LF for line ends.
+// content returns the message with LF line endings.
 func (l *letter) content() string {
 	var b strings.Builder
 	for i := 0; b.Len() < l.size; i++ {
@@ -64,7 +64,7 @@ func (l *letter) content() string {
 	return fmt.Sprintf("Message-ID: <%s@sim>\nSubject: %s\nX-Sim: %s %x\n\n%s", l.id, l.id, l.id, sha256.Sum256([]byte(body)), body)
 }
 
-// write writes the content, with a rest half-way.
+// write writes the content, pausing halfway.
 func (l *letter) write(w io.Writer, content string) error {
 	if _, err := io.WriteString(w, content[:len(content)/2]); err != nil {
 		return err
@@ -74,21 +74,20 @@ func (l *letter) write(w io.Writer, content string) error {
 	return err
 }
 
-// load submits messages, one after the other at its own pace whatever becomes
-// of them.
+// load submits messages at a fixed rate, regardless of their outcome.
 type load struct {
 	cluster *Cluster
 	random  *rand.Rand
 	every   time.Duration
-	rests   atomic.Bool // it submits nothing for now
-	again   bool        // some letters come again
-	// upgraded: the cluster began with an older program.
+	rests   atomic.Bool // pauses submissions
+	again   bool        // some messages are resubmitted
+	// upgraded is set if the cluster started with an older version.
 	upgraded bool
 	sending  sync.WaitGroup
 	letters  []*letter // read after sending
 }
 
-// run submits until ctx ends, and waits for the answers.
+// run submits messages until ctx ends, then waits for the replies.
 func (s *load) run(ctx context.Context) {
 	tick := time.NewTicker(s.every)
 	defer tick.Stop()
@@ -132,7 +131,7 @@ func (s *load) draw() *letter {
 	if r.IntN(20) == 0 {
 		l.to = append(l.to, "nobody@sink2.example")
 	}
-	l.again = s.again && !l.smtp && s.cluster.level(s.upgraded) == event.Newest // else nobody is known again
+	l.again = s.again && !l.smtp && s.cluster.level(s.upgraded) == event.Newest // older format versions cannot deduplicate
 	return l
 }
 
@@ -151,10 +150,10 @@ func (s *load) send(l *letter) {
 	}
 }
 
-// repeat submits a letter until it is acknowledged, and then once more (PROTOCOL 36).
+// resubmit submits a message until it is acknowledged, and then once more (PROTOCOL 36).
 func (s *load) repeat(l *letter) {
 	const most = 60
-	perhaps := false // it may have been taken
+	perhaps := false // an earlier attempt may have been accepted
 	next := func() {
 		perhaps = perhaps || l.fate == unknown || l.fate == unsettled
 		time.Sleep(time.Second) // of virtual time
@@ -176,12 +175,12 @@ func (s *load) repeat(l *letter) {
 	first := l.queued
 	next()
 	if l.fate == acknowledged && l.queued != first && !l.keyless && !s.cluster.log.isLeaderless() {
-		s.cluster.log.complain("letter %s is %s, and then %s on %s", l.id, first, l.queued, l.node)
+		s.cluster.log.complain("message %s is %s, and then %s on %s", l.id, first, l.queued, l.node)
 	}
 	l.fate, l.queued = acknowledged, first
 }
 
-// hand hands a letter to the queue of its node.
+// submitDirect submits a message directly to its node's queue and records the outcome.
 func (s *load) hand(l *letter) {
 	p := s.cluster.process(l.node)
 	if p == nil || !p.door.enter() {
@@ -207,7 +206,7 @@ func (s *load) hand(l *letter) {
 	}
 }
 
-// submit hands a message to the queue as a session does.
+// submit queues a message as an SMTP session does.
 func submit(q *queue.Queue, l *letter) (mail.MessageID, error) {
 	e := mail.Envelope{From: parse(l.from())}
 	for _, to := range l.to {
@@ -238,11 +237,10 @@ func parse(s string) mail.Address {
 	return a
 }
 
-// answerTime is how long a client waits for each answer: more than the queue
-// takes to give up.
+// replyTimeout is how long a client waits for each reply. It exceeds the queue's own timeout.
 const answerTime = time.Minute
 
-// speak submits over SMTP.
+// submitSMTP submits a message over SMTP and returns the outcome and the reply.
 func (s *load) speak(l *letter) (fate, string) {
 	ctx, cancel := context.WithTimeout(context.Background(), answerTime)
 	defer cancel()
@@ -296,7 +294,7 @@ func (s *load) speak(l *letter) (fate, string) {
 	return unknown, err.Error()
 }
 
-// early is the fate of a message whose content was never sent.
+// fateBeforeData returns the outcome for an error that occurred before the content was sent.
 func early(err error) (fate, string) {
 	var reply *textproto.Error
 	if errors.As(err, &reply) && reply.Code/100 == 5 {

@@ -16,40 +16,38 @@ import (
 	"quorumta/queue/event"
 )
 
-// mostMembers is how large the operator lets the cluster grow.
+// maxMembers is the largest cluster that the operator builds.
 const mostMembers = 5
 
-// operator changes the cluster, one change after the other, and repeats what is
-// refused: whatever goes wrong meanwhile goes on. It belongs to the Cluster's
-// owner, who has it look at its work every now and then.
+// operator makes one membership change at a time while other faults continue, and retries refused commands.
+// The Cluster's owner drives it by calling advance periodically.
 type operator struct {
 	cluster *Cluster
 	random  *rand.Rand
-	named   int    // nodes so far: a name is not used again but for a wiped node
+	named   int    // number of names used; only a wiped node reuses its name
 	joined  int    // nodes that have joined so far
-	change  string // what is under way
-	steps   []step // what is left of it
+	change  string // description of the change in progress
+	steps   []step // its remaining steps
 }
 
-// step is a part of a change: it is called every now and then until it returns
-// true, and waits for nothing.
+// step is part of a change. It is polled until it returns true and must not block.
 type step func() (done bool)
 
-// begin begins a change, if none is under way.
+// begin starts a change, unless one is in progress.
 func (o *operator) begin(what string, steps ...step) {
 	if o.busy() {
-		o.cluster.log.note("not %s: the operator is at it still to %s", what, o.change)
+		o.cluster.log.note("skipping %s: the operator is still trying to %s", what, o.change)
 		return
 	}
 	o.cluster.log.note("change: %s", what)
-	// One change waits for what the one before has led to: a second disk must
-	// not be lost before the first one's replicas are elsewhere.
+	// Each change first waits for the cluster to settle: a second disk must not be lost before the first one's
+	// replicas are rebuilt.
 	o.change, o.steps = what, slices.Concat([]step{o.rest()}, steps)
 }
 
 func (o *operator) busy() bool { return len(o.steps) > 0 }
 
-// look does what can be done now.
+// advance runs the steps that can complete now.
 func (o *operator) look() {
 	for o.busy() && o.steps[0]() {
 		if o.steps = o.steps[1:]; !o.busy() {
@@ -58,10 +56,10 @@ func (o *operator) look() {
 	}
 }
 
-// do is a step that is done at once.
+// do returns a step that calls f and completes at once.
 func do(f func()) step { return func() bool { f(); return true } }
 
-// rest waits until every replica has been where it should be for a while.
+// awaitStable returns a step that waits until all replicas have been correctly placed for 3 seconds.
 func (o *operator) rest() step {
 	const while, interval = 3 * time.Second, 500 * time.Millisecond
 	var since, next time.Time
@@ -82,15 +80,14 @@ func (o *operator) rest() step {
 	}
 }
 
-// order has a member, but not the excepted, carry out an order: whoever is asked
-// next, if one cannot.
+// command returns a step that runs f on a random member other than except, retrying until it succeeds.
 func (o *operator) order(except string, f func(ctx context.Context, node *cluster.Node) error) step {
 	const timeout, pause = 15 * time.Second, time.Second
 	var answer chan error
 	var next time.Time
 	return func() bool {
 		select {
-		case err := <-answer: // nil while nobody is asked
+		case err := <-answer: // answer is nil while no call is in progress
 			if err == nil {
 				return true
 			}
@@ -112,7 +109,7 @@ func (o *operator) order(except string, f func(ctx context.Context, node *cluste
 			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
 			err := f(ctx, p.node)
-			if err == nil && p.dead.Load() { // it may have gone on with a disk that nobody will see
+			if err == nil && p.dead.Load() { // it may have written to a disk that is now discarded
 				err = errors.New("the node has died before it answered")
 			}
 			asked <- err
@@ -121,7 +118,7 @@ func (o *operator) order(except string, f func(ctx context.Context, node *cluste
 	}
 }
 
-// anyone is a process of any member but one; nil if there is none.
+// randomProcess returns the process of a random ready member other than except, or nil.
 func (o *operator) anyone(except string) *process {
 	var all []*process
 	for _, name := range o.cluster.names {
@@ -135,14 +132,14 @@ func (o *operator) anyone(except string) *process {
 	return all[o.random.IntN(len(all))]
 }
 
-// join has a node join, with an empty disk.
+// join returns the steps that add a node with an empty disk.
 func (o *operator) join(name string, witness bool) []step {
 	var m *machine
 	return []step{
 		func() bool {
 			now := o.cluster.newest()
 			if len(now.Members) == 0 {
-				return false // nobody runs who could say who the others are
+				return false // no running node can supply the member list
 			}
 			o.joined++
 			m = o.cluster.enroll(name, now.Addresses(), witness)
@@ -155,20 +152,20 @@ func (o *operator) join(name string, witness bool) []step {
 	}
 }
 
-// newName is a name that no node had.
+// newName returns an unused node name.
 func (o *operator) newName() string {
 	o.named++
 	return fmt.Sprintf("n%d", o.named)
 }
 
-// leave has a member leave, and waits until it has.
+// leave returns the steps that remove a member and wait until it is gone.
 func (o *operator) leave(name string) []step {
 	const patience = time.Minute
 	var since time.Time
 	return []step{
 		o.order(name, func(ctx context.Context, node *cluster.Node) error {
 			if _, there := node.Map().Member(name); !there {
-				return nil // it was heard the last time
+				return nil // an earlier attempt succeeded
 			}
 			return node.Remove(ctx, name, false)
 		}),
@@ -178,21 +175,20 @@ func (o *operator) leave(name string) []step {
 			since = time.Now()
 			return !there && len(now.Members) > 0
 		},
-		func() bool { // it ends by itself, if it hears of it
+		func() bool { // the node exits by itself if it learns of its removal
 			return o.cluster.process(name) == nil || time.Since(since) > patience
 		},
 		do(func() { o.cluster.drop(name) }),
 	}
 }
 
-// grow has a new node join.
+// grow adds a new node.
 func (o *operator) grow() { o.begin("have a node join", o.join(o.newName(), false)...) }
 
-// watch has a witness join.
+// addWitness adds a witness.
 func (o *operator) watch() { o.begin("have a witness join", o.join(o.newName(), true)...) }
 
-// upgrade gives each member the newest program, one after the other, and finishes the
-// upgrade.
+// upgrade restarts each member with the newest version in turn, then finalizes the upgrade.
 func (o *operator) upgrade() {
 	var steps []step
 	for _, name := range o.cluster.names {
@@ -201,7 +197,7 @@ func (o *operator) upgrade() {
 			if m == nil || m.level == event.Newest {
 				return
 			}
-			o.cluster.log.note("%s gets the newest program", name)
+			o.cluster.log.note("%s is upgraded", name)
 			o.cluster.Stop(name)
 			m.level = event.Newest
 			o.cluster.Start(name)
@@ -210,34 +206,34 @@ func (o *operator) upgrade() {
 	o.begin("upgrade all", append(steps, o.order("", func(ctx context.Context, node *cluster.Node) error { return node.FinishUpgrade(ctx) }))...)
 }
 
-// shrink has a member leave.
+// shrink removes a member.
 func (o *operator) shrink(name string) { o.begin("have "+name+" leave", o.leave(name)...) }
 
-// wipe takes a member's disk away and has it join with an empty one.
+// wipe destroys a member's disk and joins it again with an empty one.
 func (o *operator) wipe(name string) {
 	o.begin("wipe "+name, slices.Concat([]step{o.die(name)}, o.join(name, o.cluster.machines[name].witness))...)
 }
 
-// replace has a member die for good, and another come for it.
+// replace kills a member permanently, removes it and adds a new node.
 func (o *operator) replace(name string) {
 	o.begin("replace "+name, slices.Concat([]step{o.die(name)}, o.leave(name), o.join(o.newName(), o.cluster.machines[name].witness))...)
 }
 
-// die ends a node that nobody will start again from this disk.
+// die returns a step that kills a node and keeps it from restarting with this disk.
 func (o *operator) die(name string) step {
 	return do(func() {
-		o.cluster.log.note("%s dies for good", name)
+		o.cluster.log.note("%s is killed permanently", name)
 		o.cluster.Crash(name)
 		o.cluster.machines[name].idle = true
 	})
 }
 
-// count sets how many shards take mail; 0 means one per member.
+// setShards sets the number of shards that accept mail; 0 means one per member.
 func (o *operator) count(shards int) {
 	o.begin(fmt.Sprintf("have %d shards", shards), o.order("", func(ctx context.Context, node *cluster.Node) error { return node.SetShards(ctx, shards) }))
 }
 
-// drawChanges draws what the operator does in so long a time.
+// drawChanges generates random membership changes for the given duration.
 func drawChanges(r *rand.Rand, lasts time.Duration) schedule {
 	var s schedule
 	for at := between(r, 4*time.Second, 15*time.Second); at < lasts; at += between(r, 8*time.Second, 25*time.Second) {
@@ -246,8 +242,8 @@ func drawChanges(r *rand.Rand, lasts time.Duration) schedule {
 	return s
 }
 
-// drawChange draws a change. Where there are too few members for it, or too
-// many, it is another one.
+// drawChange generates one change. If the cluster is too small or too large for it when it starts, another is
+// substituted.
 func drawChange(r *rand.Rand, at time.Duration) fault {
 	node, shards := r.IntN(mostMembers), r.IntN(3)
 	what := []string{"join", "join", "join", "leave", "leave", "wipe", "wipe", "replace", "shards", "shards", "rebuild", "rebuild", "swap", "swap"}[r.IntN(14)]
@@ -261,7 +257,7 @@ func drawChange(r *rand.Rand, at time.Duration) fault {
 			o.count(max(members-1+shards, 1))
 		case what == "leave" && members > 1 && !alone, what == "join" && members >= mostMembers:
 			o.shrink(name)
-		case alone && members > 1: // nobody else has the mail
+		case alone && members > 1: // no other member has the mail
 		case what == "wipe" && members >= 3:
 			o.wipe(name)
 		case what == "rebuild" && members >= 3:
@@ -277,8 +273,7 @@ func drawChange(r *rand.Rand, at time.Duration) fault {
 	}}
 }
 
-// enroll makes a machine that is to join the others under the name; it is not
-// started before it may.
+// enroll creates the machine for a joining node. It stays idle until the join has been accepted.
 func (c *Cluster) enroll(name string, others map[string]string, witness bool) *machine {
 	m := &machine{name: name, diskID: c.lineage.newDisk(), idle: true, witness: witness, zone: c.zoneFor(name), level: event.Newest, disk: sim.NewDisk()}
 	m.seeds = maps.Clone(others)
@@ -294,8 +289,8 @@ func (c *Cluster) enroll(name string, others map[string]string, witness bool) *m
 	return m
 }
 
-// zoneFor is the zone of a machine that comes: its own from before, or the one that has the
-// fewest; "" where nobody asks for zones.
+// zoneFor returns the zone for a joining machine: its previous one, or else the smallest. It is "" if zones
+// are not used.
 func (c *Cluster) zoneFor(name string) string {
 	if m := c.machines[name]; m != nil {
 		return m.zone
@@ -307,15 +302,15 @@ func (c *Cluster) zoneFor(name string) string {
 	return slices.MinFunc(slices.Sorted(maps.Keys(count)), func(a, b string) int { return cmp.Compare(count[a], count[b]) })
 }
 
-// holders are the members that can have mail.
+// fullMembers returns the members that are not witnesses.
 func (c *Cluster) holders() []string {
 	return slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return c.machines[name].witness })
 }
 
-// drop forgets a machine that is not needed any more.
+// drop stops and forgets a machine that has left the cluster.
 func (c *Cluster) drop(name string) {
 	if c.process(name) != nil {
-		c.log.note("%s has not heard that it has left, and is switched off", name)
+		c.log.note("%s has not learned of its removal and is powered off", name)
 		c.Crash(name)
 	}
 	c.mu.Lock()
@@ -324,7 +319,7 @@ func (c *Cluster) drop(name string) {
 	c.names = slices.DeleteFunc(slices.Clone(c.names), func(n string) bool { return n == name })
 }
 
-// newest is the newest map that a node has; it is empty while none runs.
+// newestMap returns the newest cluster map on any running node, or an empty map.
 func (c *Cluster) newest() (m control.Map) {
 	for _, name := range c.names {
 		if p := c.process(name); p != nil {
@@ -336,9 +331,8 @@ func (c *Cluster) newest() (m control.Map) {
 	return m
 }
 
-// placed says what keeps the cluster from being as its map is: all that run have
-// the map, and on each group's leader all replicas are voters, of the members'
-// present incarnations, and as many as there should be.
+// checkPlacement returns an error unless the cluster matches its map: every running node has the map, and each
+// group's leader sees the right number of replicas, all voters and of current incarnations.
 func (c *Cluster) placed() error {
 	m := c.newest()
 	if len(m.Members) == 0 {
@@ -379,15 +373,15 @@ func (c *Cluster) placed() error {
 
 func isWitness(x control.Member) bool { return x.Witness }
 
-// whole says what a group lacks, as its leader sees it.
+// checkGroup returns an error unless the group's replicas, as its leader sees them, match the map.
 func whole(m control.Map, s control.Shard, led cluster.ShardStatus) error {
 	members := m.Members
 	if mail := slices.DeleteFunc(slices.Clone(members), isWitness); s.ID != 0 && len(mail) != 2 {
-		members = mail // two are better off with a witness
+		members = mail // only a pair of full members also uses a witness
 	}
 	least := min(3, len(members))
 	if least == 2 {
-		least = 1 // a second one would only be one more that can fail
+		least = 1 // a second replica would only add a point of failure
 	}
 	switch {
 	case led.Leader == "":
@@ -404,33 +398,33 @@ func whole(m control.Map, s control.Shard, led cluster.ShardStatus) error {
 	return nil
 }
 
-// finish waits, once nothing is wrong any more, until the operator's change has
-// ended and all is where it should be.
+// awaitSettled waits, after all faults have ended, until the operator's change is complete and all replicas
+// are placed.
 func (c *Cluster) finish() {
 	const patience = 15 * time.Minute
 	for end := time.Now().Add(patience); !c.log.failed(); time.Sleep(500 * time.Millisecond) {
 		if names := c.Bury(); len(names) > 0 {
-			c.log.complain("%v ended themselves though nothing was wrong any more", names)
+			c.log.complain("%v exited although all faults had ended", names)
 			return
 		}
 		c.operator.look()
 		c.checkIdentities()
 		err := c.placed()
 		if c.operator.busy() {
-			err = fmt.Errorf("it goes on to %s: %w", c.operator.change, cmp.Or(err, errors.New("all is placed")))
+			err = fmt.Errorf("the operator is still trying to %s: %w", c.operator.change, cmp.Or(err, errors.New("all replicas are placed")))
 		}
 		switch {
 		case err == nil:
 			c.attended()
 			return
 		case time.Now().After(end):
-			c.log.complain("the cluster does not come to rest: %v", err)
+			c.log.complain("the cluster does not settle: %v", err)
 			return
 		}
 	}
 }
 
-// attended complains of members that do not run.
+// checkMembersRunning records a violation unless the map's members are exactly the running nodes.
 func (c *Cluster) attended() {
 	for _, name := range c.names {
 		if _, is := c.newest().Member(name); !is || c.process(name) == nil {

@@ -16,27 +16,28 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// edit replaces a text that stands once in a file of the module. That of a bug lies within one function.
+// edit replaces text that occurs exactly once in a file of the module. A bug's edit must lie within one
+// function.
 type edit struct{ file, old, new string }
 
 // mutation is a bug that the simulation must find.
 type mutation struct {
 	name  string
 	plant []edit
-	room  string // whose tests look for it; "" for these
-	// run are the tests that look for it, and args their flags.
+	room  string // package whose tests must detect it; "" for this one
+	// run selects the tests that must detect it, and args are their flags.
 	run  string
 	args []string
 }
 
-// preparations add what bugs need outside a function's body. They change no behaviour.
+// preparations add declarations that bugs need outside a function body. They do not change behavior.
 var preparations = []edit{{
 	"cluster/transport/transport.go",
 	"func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}",
 	"func (t *Transport) SetHeartbeatHandler(f func(raft.RPC)) { /* unused */ }\n\nvar beside sync.Map",
 }}
 
-// asynchronous has heartbeats handled beside Raft's main loop, as its own transport does.
+// asynchronous handles heartbeats outside Raft's main loop, as Raft's own transport does.
 var asynchronous = []edit{{
 	"cluster/transport/transport.go",
 	"/* unused */",
@@ -48,14 +49,12 @@ var asynchronous = []edit{{
 		"	select {\n	case to <- rpc:",
 }}
 
-// mutations are the planted bugs. A text that is gone fails the test: then the
-// bug must be planted anew where its guard has gone.
+// mutations are the planted bugs. If the text of one no longer exists, the test fails, and the bug must be
+// planted where its safety check has moved.
 var mutations = []mutation{
 	{
-		// Two lines of defence: a leader that has not heard of the next one yet
-		// has no lease any more, so that a proposal does not reach Raft. Only a
-		// process that is paused between that look and Raft needs the other
-		// line, and it cannot be paused there in virtual time.
+		// Two defenses: a stale leader has no lease, so its proposal never reaches Raft. The second defense
+		// matters only if the process pauses between that check and Raft, which cannot happen in virtual time.
 		name: "asynchronous heartbeats",
 		plant: append([]edit{{
 			"cluster/group/propose.go",
@@ -134,7 +133,7 @@ var mutations = []mutation{
 			"cluster/group/fold/snapshot.go",
 			"	return m.fsm.o.Flush()\n",
 			"	return nil\n",
-		}, { // where it would be noticed
+		}, { // also disable the check that would notice
 			"cluster/store/snapshot/sink.go",
 			"state.Restoring() || durable < s.label.Index {",
 			"state.Restoring() || durable > s.label.Index+1<<60 {",
@@ -304,12 +303,11 @@ var mutations = []mutation{
 	},
 }
 
-// tries is how often a bug may be missed in a row. What happens at the same moment is not
-// ruled by the seed: a vote that is not synced, say, is kept where another shard syncs in
-// time, 1 time in 12.
+// tries is the number of runs in which a bug must be detected once. The seed does not control interleavings:
+// for example, an unsynced vote survives 1 time in 12 because another shard syncs in time.
 const tries = "6"
 
-// The simulation has teeth: it finds every planted bug.
+// The tests detect every planted bug.
 func TestMutations(t *testing.T) {
 	overlay, dir := writeOverlay(t, plantAll(t)), t.TempDir()
 	binaries := map[string]string{}
@@ -330,7 +328,7 @@ func TestMutations(t *testing.T) {
 			began := time.Now()
 			out, failed := m.try(t, binary, room)
 			if !failed {
-				t.Errorf("nobody has found it:\n%s", end(out))
+				t.Errorf("no test detected the planted bug:\n%s", end(out))
 				return
 			}
 			t.Logf("found in %.1f s:\n%s", time.Since(began).Seconds(), end(out))
@@ -338,7 +336,7 @@ func TestMutations(t *testing.T) {
 	}
 }
 
-// try runs the tests with the bug switched on, and reports whether one failed.
+// try runs the tests with the bug enabled, and reports whether one failed.
 func (m mutation) try(t *testing.T, binary, room string) (out string, failed bool) {
 	t.Helper()
 	run := exec.Command(binary, append([]string{"-test.run", m.run, "-test.v", "-test.failfast", "-test.count", tries, "-test.timeout", "5m"}, m.args...)...)
@@ -346,12 +344,12 @@ func (m mutation) try(t *testing.T, binary, room string) (out string, failed boo
 	b, err := run.CombinedOutput()
 	out = string(b)
 	if !strings.Contains(out, "=== RUN") || strings.Contains(out, "panic: test timed out") {
-		t.Fatalf("the mutant has run no test, or not to its end: %v\n%s", err, end(out))
+		t.Fatalf("the mutant ran no test or timed out: %v\n%s", err, end(out))
 	}
 	return out, err != nil
 }
 
-// writeOverlay writes the files, and returns the path of the list of them that -overlay takes.
+// writeOverlay writes the files and returns the path of the JSON file for -overlay.
 func writeOverlay(t *testing.T, files map[string]string) string {
 	t.Helper()
 	root, err := filepath.Abs(moduleRoot)
@@ -377,7 +375,7 @@ func writeOverlay(t *testing.T, files map[string]string) string {
 	return file
 }
 
-// end is the end of an output, where the complaints are.
+// lastLines returns the end of a test's output, where the violations are.
 func end(out string) string {
 	const lines, width = 8, 300
 	all := strings.Split(strings.TrimSpace(out), "\n")

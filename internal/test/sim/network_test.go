@@ -41,13 +41,13 @@ func TestCutLinkDeliversWhenHealed(t *testing.T) {
 		}
 		_ = far.SetReadDeadline(time.Now().Add(time.Second))
 		if _, err := far.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("a cut link let something through: %v", err)
+			t.Fatalf("Read() over a cut link: error = %v, want a timeout", err)
 		}
 		n.Heal()
 		_ = far.SetReadDeadline(time.Time{})
 		got := make([]byte, 1)
 		if _, err := io.ReadFull(far, got); err != nil || got[0] != 'x' {
-			t.Fatalf("after healing: %q, %v", got, err)
+			t.Fatalf("Read() after Heal = %q, %v; want x", got, err)
 		}
 	})
 }
@@ -65,7 +65,7 @@ func TestWhatIsLateArrivesInOrder(t *testing.T) {
 		_ = near.Close()
 		got, err := io.ReadAll(far)
 		if err != nil || string(got) != "12" || time.Since(began) != time.Second {
-			t.Errorf("%q, %v after %s", got, err, time.Since(began))
+			t.Errorf("ReadAll() = %q, %v after %s; want 12 after 1s", got, err, time.Since(began))
 		}
 	})
 }
@@ -78,7 +78,7 @@ func TestEachWriteIsAsLateAsIsSaidOfIt(t *testing.T) {
 		for _, host := range []string{"a", "b"} {
 			n.Delay(host, func(s Sent) time.Duration {
 				if s.To != host || s.From == host || s.Back != (host == "a") || string(s.Opening) != "hello" {
-					t.Errorf("sent to %s: %+v", host, s)
+					t.Errorf("Delay callback for %s got %+v, want matching hosts, direction and opening", host, s)
 				}
 				if string(s.Data) == "late" {
 					return time.Second
@@ -103,7 +103,7 @@ func TestEachWriteIsAsLateAsIsSaidOfIt(t *testing.T) {
 	})
 }
 
-// What is long takes its time both ways, and whoever dies is heard to the end.
+// Latency applies in both directions, and data sent before a crash arrives before the reset.
 func TestALongLinkTellsLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := NewNetwork()
@@ -133,11 +133,11 @@ func TestALongLinkTellsLate(t *testing.T) {
 		n.Crash("b")
 		got, err := io.ReadAll(near)
 		if string(got) != "last words" || !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("ReadAll() = %q, %v; want the last words and ECONNRESET", got, err)
 		}
 		since("the end", 30)
 		if _, err := n.Host("a").Dial(t.Context(), "b:1"); !errors.Is(err, syscall.ECONNREFUSED) {
-			t.Errorf("dialled the dead: %v", err)
+			t.Errorf("Dial() to a crashed host: error = %v, want ECONNREFUSED", err)
 		}
 		since("refused", 40)
 	})
@@ -151,13 +151,13 @@ func TestTheMuteAreHeardWhereTheyWereCalled(t *testing.T) {
 		_, _ = near.Write([]byte("x"))
 		_ = far.SetReadDeadline(time.Now().Add(time.Second))
 		if _, err := far.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("what the mute host sent has come: %v", err)
+			t.Errorf("Read() from a muted dialer: error = %v, want a timeout", err)
 		}
 		n.Heal()
 		n.Mute("b")
 		_, _ = far.Write([]byte("y"))
 		if _, err := near.Read(make([]byte, 1)); err != nil {
-			t.Errorf("an answer did not come: %v", err)
+			t.Errorf("Read() from a muted listener failed: %v", err)
 		}
 	})
 }
@@ -171,7 +171,7 @@ func TestDialOverCutLinkTimesOut(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := n.Host("a").Dial(ctx, "b:1"); !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatalf("dialled over a cut link: %v", err)
+			t.Fatalf("Dial() over a cut link: error = %v, want a timeout", err)
 		}
 	})
 }
@@ -182,10 +182,10 @@ func TestCrashResetsAndRefuses(t *testing.T) {
 		near, _ := connect(t, n)
 		n.Crash("b")
 		if _, err := near.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
-			t.Fatalf("read after the other side died: %v", err)
+			t.Fatalf("Read() after the peer crashed: error = %v, want ECONNRESET", err)
 		}
 		if _, err := n.Host("a").Dial(t.Context(), "b:1"); !errors.Is(err, syscall.ECONNREFUSED) {
-			t.Fatalf("dialled the dead: %v", err)
+			t.Fatalf("Dial() to a crashed host: error = %v, want ECONNREFUSED", err)
 		}
 	})
 }
@@ -203,11 +203,11 @@ func TestPausedHostNeitherReadsNorWrites(t *testing.T) {
 		}
 		_ = far.SetDeadline(time.Now().Add(time.Second))
 		if _, err := far.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("a paused host read: %v", err)
+			t.Fatalf("Read() on a paused host: error = %v, want a timeout", err)
 		}
 		_ = near.SetDeadline(time.Now().Add(time.Second))
 		if _, err := near.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("a paused host's writing arrived: %v", err)
+			t.Fatalf("Read() from a paused host: error = %v, want a timeout", err)
 		}
 		n.Resume("b")
 		_ = far.SetDeadline(time.Time{})
@@ -228,10 +228,10 @@ func TestWhatRunsOnOfACrashedHostIsCutOff(t *testing.T) {
 		old := n.Host("a")
 		n.Crash("a")
 		if _, err := old.Dial(t.Context(), "b:1"); !errors.Is(err, syscall.ENETDOWN) {
-			t.Fatalf("the dead dialled: %v", err)
+			t.Fatalf("Dial() from a crashed incarnation: error = %v, want ENETDOWN", err)
 		}
 		if _, err := n.Host("a").Dial(t.Context(), "b:1"); err != nil {
-			t.Fatalf("the next run did not: %v", err)
+			t.Fatalf("Dial() from the new incarnation failed: %v", err)
 		}
 	})
 }

@@ -17,19 +17,19 @@ import (
 
 const (
 	moduleRoot = "../../.."
-	// bugVariable names, in the environment of a mutant, the one bug that is switched on.
+	// bugVariable is the environment variable that names the one bug enabled in a mutant.
 	bugVariable = "QUORUMTA_PLANTED_BUG"
 )
 
-// TestMutationsCanBePlanted: the text that each planted bug replaces stands once in its file.
+// The text that each planted bug replaces occurs exactly once in its file.
 func TestMutationsCanBePlanted(t *testing.T) { plantAll(t) }
 
-// plantAll returns the files that differ, by their paths in the module, when all bugs are planted at
-// once: so the code above them is compiled once, and not for each bug. A function with a bug begins with
+// plantAll returns the modified files, by path, with all bugs planted at once, so that dependent packages
+// compile only once. A function with a bug starts with
 //
 //	if plantedBug == "name" { return func() Results { the body with the bug }() }
 //
-// and goes on as it is written.
+// and continues with its original body.
 func plantAll(t *testing.T) map[string]string {
 	t.Helper()
 	files := map[string]string{}
@@ -77,8 +77,8 @@ func plantAll(t *testing.T) map[string]string {
 	return files
 }
 
-// faultyCall finds the function that the edit at an offset lies in. It returns the offset of its body,
-// and statements that run the edited body and return.
+// faultyCall finds the function that contains the edit at offset at. It returns the offset of its body, and
+// statements that run the edited body and return.
 func faultyCall(t *testing.T, e edit, text string, at int) (body int, call string) {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), e.file, text, parser.SkipObjectResolution)

@@ -9,7 +9,8 @@ import (
 	"quorumta/cluster"
 )
 
-// inCluster runs f in a bubble with three nodes under load, all shards led.
+// inCluster runs f in virtual time on a settled three-node cluster under load. If the run has no violations,
+// it calls then with the result.
 func inCluster(t *testing.T, f func(c *Cluster, k *sink, in *load), then func(log *diary, v verdict), zones ...string) {
 	t.Parallel()
 	log := newDiary(t)
@@ -26,17 +27,17 @@ func inCluster(t *testing.T, f func(c *Cluster, k *sink, in *load), then func(lo
 	})
 }
 
-// settle has each node lead a shard, and waits until all have heard of it.
+// settle makes each node the leader of one shard, and waits for the others to learn of it.
 func (c *Cluster) settle() {
 	for i, name := range c.names {
 		for shard := cluster.ShardID(i + 1); c.Leader(shard) != name; time.Sleep(500 * time.Millisecond) {
-			_ = c.lead(shard, name) // it is not fit yet: it has just started
+			_ = c.lead(shard, name) // fails while the node is still starting
 		}
 	}
 	time.Sleep(2 * time.Second) // of virtual time
 }
 
-// lead hands the shard's lead to the node.
+// transferLeadership moves the shard's leadership to the named node.
 func (c *Cluster) lead(shard cluster.ShardID, name string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -44,11 +45,10 @@ func (c *Cluster) lead(shard cluster.ShardID, name string) error {
 	return c.process(name).node.Transfer(ctx, shard, name)
 }
 
-// bootTime is what a node may take from its start until it takes mail.
+// bootTime is how long a node may take from its start until it accepts mail.
 const bootTime = 2 * time.Second
 
-// A planned restart costs nothing: no doubt, no second copy, and whoever is
-// refused by the node that goes finds the others.
+// A graceful restart causes no doubts or duplicates, and only the restarting node refuses mail.
 func TestRestartInGoodOrderCostsNothing(t *testing.T) {
 	type absence struct{ from, until time.Time }
 	away := map[string]absence{}
@@ -68,19 +68,19 @@ func TestRestartInGoodOrderCostsNothing(t *testing.T) {
 		}
 	}, func(log *diary, v verdict) {
 		if v.copies > 0 || len(v.doubts) > 0 {
-			log.complain("%d second copies, in doubt were %v", v.copies, v.doubts)
+			log.complain("%d duplicates, in doubt: %v", v.copies, v.doubts)
 		}
 		for _, l := range v.letters {
 			a := away[l.node]
 			excused := l.fate == refused && !l.at.Before(a.from) && l.at.Before(a.until)
 			if l.fate != acknowledged && !l.at.Before(from) && !excused {
-				log.complain("letter %s on %s at %s, %s after it stopped: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(a.from), l.fate, l.told)
+				log.complain("message %s on %s at %s, %s after it stopped: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(a.from), l.fate, l.told)
 			}
 		}
 	})
 }
 
-// A planned move of a lead costs nothing at all.
+// A planned leadership transfer causes no refusals, doubts or duplicates.
 func TestMovesOfLeadsCostNothing(t *testing.T) {
 	var from time.Time
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
@@ -94,17 +94,17 @@ func TestMovesOfLeadsCostNothing(t *testing.T) {
 		}
 	}, func(log *diary, v verdict) {
 		if v.copies > 0 || len(v.doubts) > 0 {
-			log.complain("%d second copies, in doubt were %v", v.copies, v.doubts)
+			log.complain("%d duplicates, in doubt: %v", v.copies, v.doubts)
 		}
 		for _, l := range v.letters {
 			if l.fate != acknowledged && !l.at.Before(from) {
-				log.complain("letter %s on %s at %s: %s, %q", l.id, l.node, log.clock(l.at), l.fate, l.told)
+				log.complain("message %s on %s at %s: %s, %q", l.id, l.node, log.clock(l.at), l.fate, l.told)
 			}
 		}
 	})
 }
 
-// When one node dies the others go on without a refusal.
+// When one node dies, the others refuse no mail.
 func TestTheOthersGoOnWhenANodeDies(t *testing.T) {
 	var from time.Time
 	dead := ""
@@ -116,14 +116,14 @@ func TestTheOthersGoOnWhenANodeDies(t *testing.T) {
 	}, func(log *diary, v verdict) {
 		for _, l := range v.letters {
 			if l.node != dead && l.at.After(from) && l.fate != acknowledged {
-				log.complain("letter %s on %s at %s, %s after it died: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(from), l.fate, l.told)
+				log.complain("message %s on %s at %s, %s after it died: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(from), l.fate, l.told)
 			}
 		}
 	})
 }
 
-// A node that was away for long counts as soon as it is back: another one may
-// die three seconds later.
+// A node that returns after a long absence counts toward the quorum at once: another may die three seconds
+// later.
 func TestANodeThatIsBackCounts(t *testing.T) {
 	var from time.Time
 	dead := ""
@@ -140,14 +140,14 @@ func TestANodeThatIsBackCounts(t *testing.T) {
 		const takeover = 3 * time.Second
 		for _, l := range v.letters {
 			if l.node != dead && l.at.After(from.Add(takeover)) && (l.fate != acknowledged || l.took > time.Second) {
-				log.complain("letter %s on %s at %s, %s after %s died: %s after %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(from), dead, l.fate, l.took, l.told)
+				log.complain("message %s on %s at %s, %s after %s died: %s after %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(from), dead, l.fate, l.took, l.told)
 			}
 		}
 	})
 }
 
-// Where nodes are far apart many entries are on their way when a leader dies: none of them
-// counts before a majority has it.
+// With high latency, many entries are in flight when a leader dies. None may be acknowledged before a majority
+// has it.
 func TestLeadersDieFarFromTheOthers(t *testing.T) {
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
 		c.net.Lengthen(func(from, to string) time.Duration {

@@ -12,17 +12,17 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// fault is one thing that goes wrong for a while.
+// fault is a failure that is injected for some time.
 type fault struct {
 	at, lasts time.Duration
 	name      string
-	begin     func(c *Cluster, s *sink) (end func()) // nil: it ends by itself
+	begin     func(c *Cluster, s *sink) (end func()) // end is nil if the fault needs no cleanup
 }
 
-// schedule is what goes wrong in a run, in order of time.
+// schedule holds the faults of a run in chronological order.
 type schedule []fault
 
-// String is the schedule as it is printed for a failure.
+// String formats the schedule for a failure report.
 func (s schedule) String() string {
 	var b strings.Builder
 	for _, f := range s {
@@ -31,7 +31,7 @@ func (s schedule) String() string {
 	return b.String()
 }
 
-// draw draws a schedule for so many founders and so long a time.
+// drawSchedule generates random faults for the given cluster size and duration.
 func draw(r *rand.Rand, nodes int, lasts time.Duration) schedule {
 	var s schedule
 	for at := 3 * time.Second; at < lasts; at += between(r, 2*time.Second, 12*time.Second) {
@@ -42,13 +42,13 @@ func draw(r *rand.Rand, nodes int, lasts time.Duration) schedule {
 		}
 		s = append(s, f)
 		if r.IntN(4) > 0 {
-			at += f.lasts // else the next one comes on top
+			at += f.lasts // otherwise the next fault overlaps this one
 		}
 	}
 	return s
 }
 
-// with is both schedules in one.
+// with returns the two schedules merged.
 func (s schedule) with(other schedule) schedule {
 	return slices.SortedStableFunc(slices.Values(slices.Concat(s, other)), func(a, b fault) int { return cmp.Compare(a.at, b.at) })
 }
@@ -57,8 +57,7 @@ func between(r *rand.Rand, least, most time.Duration) time.Duration {
 	return (least + time.Duration(r.Int64N(int64(most-least)))).Truncate(time.Millisecond)
 }
 
-// drawFault draws what goes wrong. Nodes and shards are drawn as numbers: which
-// ones there are is seen when it begins.
+// drawFault generates one fault. Nodes and shards are chosen by number and resolved when the fault starts.
 func drawFault(r *rand.Rand, nodes int) fault {
 	one := func() int { return r.IntN(nodes) }
 	two := func() (int, int) {
@@ -95,7 +94,7 @@ func drawFault(r *rand.Rand, nodes int) fault {
 		return outage(fmt.Sprintf("power lost on a majority, %d %% kept", kept), kept, func(nodes int) int { return (nodes - 1) / 2 })
 	case 18:
 		a := one()
-		return fault{name: fmt.Sprintf("restart %s in good order", nth(a)), begin: func(c *Cluster, _ *sink) func() {
+		return fault{name: fmt.Sprintf("restart %s gracefully", nth(a)), begin: func(c *Cluster, _ *sink) func() {
 			name := c.someone(a)
 			c.Stop(name)
 			return func() { c.Start(name) }
@@ -112,10 +111,10 @@ func drawFault(r *rand.Rand, nodes int) fault {
 	}
 }
 
-// nth is how a node is called that was drawn by its number.
+// nth returns the description of a node that was chosen by number.
 func nth(n int) string { return fmt.Sprintf("node #%d", n+1) }
 
-// cutBetween cuts something between two nodes.
+// cutBetween returns a fault that applies cut to the link between two nodes.
 func cutBetween(what string, a, b int, cut func(n *sim.Network, a, b string)) fault {
 	return fault{name: fmt.Sprintf(what, nth(a), nth(b)), begin: func(c *Cluster, _ *sink) func() {
 		if a, b := c.someone(a), c.someone(b); a != b {
@@ -126,7 +125,8 @@ func cutBetween(what string, a, b int, cut func(n *sim.Network, a, b string)) fa
 	}}
 }
 
-// isolate cuts a node off from all others, sinks included.
+// isolate returns a fault that partitions a node from the others in the given direction. "both" also cuts it
+// off from the sinks.
 func isolate(node int, way string) fault {
 	return fault{name: fmt.Sprintf("cut %s off, %s", nth(node), way), begin: func(c *Cluster, _ *sink) func() {
 		name := c.someone(node)
@@ -150,7 +150,7 @@ func isolate(node int, way string) fault {
 	}}
 }
 
-// stop does something to whoever leads a shard then.
+// leaderFault returns a fault that applies begin and end to the node that leads a shard when the fault starts.
 func stop(what string, shard int, begin, end func(*Cluster, string)) fault {
 	return fault{name: fmt.Sprintf("%s of shard #%d", what, shard+1), begin: func(c *Cluster, _ *sink) func() {
 		id := c.shard(shard)
@@ -161,8 +161,8 @@ func stop(what string, shard int, begin, end func(*Cluster, string)) fault {
 	}}
 }
 
-// fill leaves little room on a leader's disk: the node leads nothing then, and takes nothing
-// when hardly any is left.
+// fillLeaderDisk returns a fault that leaves little free space on a leader's disk. The node then gives up
+// leadership and, if almost nothing is left, rejects mail.
 func fill(shard int, room int64) fault {
 	return stop(fmt.Sprintf("%d kB are left on the disk of the leader", room>>10), shard,
 		func(c *Cluster, name string) {
@@ -178,7 +178,7 @@ func fill(shard int, room int64) fault {
 		})
 }
 
-// shard is a shard that the number picks.
+// shard returns the ID of shard n, modulo the number of shards.
 func (c *Cluster) shard(n int) cluster.ShardID {
 	for _, name := range c.names {
 		if p := c.process(name); p != nil && len(p.node.Shards()) > 0 {
@@ -189,7 +189,7 @@ func (c *Cluster) shard(n int) cluster.ShardID {
 	return 1
 }
 
-// outage cuts the power of all but some.
+// outage returns a fault that cuts the power to all but the spared nodes.
 func outage(what string, kept int, spared func(nodes int) int) fault {
 	return fault{name: what, begin: func(c *Cluster, _ *sink) func() {
 		for _, name := range c.names[spared(len(c.names)):] {
@@ -222,17 +222,17 @@ func drawMood(r *rand.Rand) fault {
 	}}
 }
 
-// restartTime is how long whoever looks after processes lets a dead one lie.
+// restartTime is how long the supervisor waits before restarting a process that has exited.
 const restartTime = 2 * time.Second
 
-// deed is a beginning or an end of a fault.
+// action is the start or the end of a fault.
 type deed struct {
 	at   time.Duration
 	what string
 	do   func()
 }
 
-// play does what the schedule says, and returns when all of it has ended.
+// play injects the faults, and returns when all have ended or a violation is found.
 func (s schedule) play(c *Cluster, k *sink) {
 	began := time.Now()
 	var agenda []deed
@@ -253,14 +253,14 @@ func (s schedule) play(c *Cluster, k *sink) {
 	defer tick.Stop()
 	for len(agenda) > 0 && !c.log.failed() {
 		for _, name := range c.Bury() {
-			c.log.note("%s has ended itself", name)
+			c.log.note("%s has exited", name)
 			add(deed{time.Since(began) + restartTime, "start " + name, func() { c.Start(name) }})
 		}
 		c.operator.look()
 		c.checkIdentities()
 		if d := agenda[0]; d.at <= time.Since(began) {
 			agenda = agenda[1:]
-			// A view of a state may wait for a disk that hangs, and nobody else ends that.
+			// Skip hung disks: reading a state could block on one, and only this goroutine resumes it.
 			c.log.complainOf(c.countedOn(slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return c.machines[name].disk.Hangs() })))
 			c.log.note("%s", d.what)
 			d.do()
@@ -270,7 +270,7 @@ func (s schedule) play(c *Cluster, k *sink) {
 	}
 }
 
-// heal ends all that may still be wrong.
+// heal ends all remaining faults and restarts stopped nodes.
 func (c *Cluster) heal(k *sink) {
 	c.log.note("heal all")
 	c.net.Heal()

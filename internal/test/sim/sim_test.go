@@ -18,14 +18,14 @@ var (
 	seeds     = flag.Int("seeds", 4, "number of consecutive seeds to run instead of the fixed ones")
 	first     = flag.Uint64("seed", 1, "first seed to run instead of the fixed ones")
 	lasting   = flag.Duration("lasting", 60*time.Second, "virtual time of faults in a schedule")
-	logTo     = flag.String("simlog", "", "existing folder that gets a whole log of each run")
-	sleepless = flag.Bool("sleepless", false, "no disk hangs")
+	logTo     = flag.String("simlog", "", "existing directory for the full log of each run")
+	sleepless = flag.Bool("sleepless", false, "disable disk hangs")
 )
 
-// Whatever happens: nothing acknowledged is lost, nothing refused arrives, no
-// copy beyond the in-doubt list, all replicas equal. A seed repeats the
-// schedule of faults, not the interleaving: Raft's timers are its own. Each has a
-// process of its own: what the machines that it killed have left in memory goes with it.
+// Under any faults, no acknowledged message is lost, no refused message is delivered, every duplicate is
+// recorded as in doubt, and all replicas are equal. A seed reproduces the fault schedule but not the
+// interleaving, because Raft's timers are random. Each seed runs in its own process, which frees the memory of
+// the killed nodes.
 func TestSchedules(t *testing.T) {
 	for _, seed := range selectedSeeds() {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
@@ -103,7 +103,7 @@ func playInVirtualTime(t *testing.T, seed uint64) {
 	judged := false
 	defer func() {
 		if judged && log.leftBehind.Load() {
-			_ = recover() // synctest panics where goroutines are left
+			_ = recover() // synctest panics if goroutines remain
 		}
 	}()
 	synctest.Test(t, func(t *testing.T) {
@@ -113,7 +113,7 @@ func playInVirtualTime(t *testing.T, seed uint64) {
 	t.Logf("in %.1f s", time.Since(began).Seconds())
 }
 
-// play plays one schedule.
+// play runs the schedule for one seed.
 func play(t *testing.T, seed uint64, log *diary) {
 	log.begin()
 	defer log.report(t)
@@ -121,15 +121,15 @@ func play(t *testing.T, seed uint64, log *diary) {
 	l := layoutOf(seed)
 	l.graph = newMailGraph(seed)
 	s := draw(random, l.nodes, *lasting).with(l.changes(random))
-	if seed%4 != 3 { // else the members stay what they are
+	if seed%4 != 3 { // otherwise membership does not change
 		s = s.with(drawChanges(random, *lasting))
 	}
 	l.clocks = newClocks(seed, l.nodes)
 	s = s.with(l.clocks.draw(*lasting))
-	log.note("seed %d, %+v; what goes wrong, in seconds:\n%s", seed, l, s)
+	log.note("seed %d, %+v; fault schedule, in seconds:\n%s", seed, l, s)
 	defer func() {
 		if log.failed() {
-			t.Logf("seed %d, %+v; what goes wrong, in seconds:\n%s", seed, l, s)
+			t.Logf("seed %d, %+v; fault schedule, in seconds:\n%s", seed, l, s)
 		}
 	}()
 	runLoad(t, l, seed, log, func(c *Cluster, k *sink, _ *load) {
@@ -139,9 +139,8 @@ func play(t *testing.T, seed uint64, log *diary) {
 	})
 }
 
-// distances draws how far nodes are from each other: up to 100 ms each way
-// between two of them, and a tenth more or less for whatever is sent. Clients and
-// sinks are beside all nodes. In every fourth run the nodes are in one place.
+// distances returns random one-way latencies between nodes: up to 100 ms per pair, with 10% jitter. Clients
+// and sinks have no latency. For every fourth seed it returns nil.
 func distances(seed uint64) func(from, to string) time.Duration {
 	if seed%4 == 2 {
 		return nil
@@ -159,8 +158,7 @@ func distances(seed uint64) func(from, to string) time.Duration {
 	}
 }
 
-// runLoad starts a cluster and a load, has f do what it likes to them, heals
-// all, and judges. It returns what was seen.
+// runLoad starts a cluster under load, lets f inject faults, heals everything and checks the result.
 func runLoad(t *testing.T, l layout, seed uint64, log *diary, f func(*Cluster, *sink, *load)) verdict {
 	c := NewCluster(t, l, rand.New(rand.NewPCG(seed, 1)), log)
 	k := newSink(c.net, rand.New(rand.NewPCG(seed, 2)))
@@ -189,17 +187,17 @@ func runLoad(t *testing.T, l layout, seed uint64, log *diary, f func(*Cluster, *
 	return conclude(t, c, k, in.letters)
 }
 
-// verdict is what a run that went well has seen.
+// verdict summarizes a run without violations.
 type verdict struct {
 	letters []*letter
-	copies  int             // beyond the first
+	copies  int             // duplicates
 	doubts  map[doubted]int // recipients in doubt, and how often
 }
 
-// drainTime is how long the queue may take to empty once nothing is wrong.
+// drainTime is how long the queue may take to empty after all faults have ended.
 const drainTime = 15 * time.Minute
 
-// conclude waits until the mail has gone, and judges.
+// conclude waits for the queue to empty and then checks all invariants.
 func conclude(t *testing.T, c *Cluster, k *sink, letters []*letter) (v verdict) {
 	if c.log.failed() {
 		return v
@@ -234,7 +232,7 @@ func conclude(t *testing.T, c *Cluster, k *sink, letters []*letter) (v verdict) 
 	for _, l := range letters {
 		fates[l.fate]++
 	}
-	t.Logf("%d letters: %v; %d second copies, %d doubts; empty after %s", len(letters), fates, v.copies, len(v.doubts), time.Since(began).Round(time.Second))
+	t.Logf("%d messages: %v; %d duplicates, %d doubts; empty after %s", len(letters), fates, v.copies, len(v.doubts), time.Since(began).Round(time.Second))
 	c.checkDiskUsage()
 	return v
 }

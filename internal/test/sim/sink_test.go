@@ -14,13 +14,13 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// copyOf is a message at a recipient.
+// copyOf identifies a message and one of its recipients.
 type copyOf struct {
 	id string
 	to string
 }
 
-// sink is the far end: it remembers which message came to whom how often.
+// sink is the destination SMTP server. It counts the copies of each message per recipient.
 type sink struct {
 	net *sim.Network
 
@@ -28,22 +28,22 @@ type sink struct {
 	mood    mood
 	random  *rand.Rand
 	copies  map[copyOf]int
-	reports map[string]int // mail without sender, by recipient
+	reports map[string]int // DSNs, by recipient
 	mangled []string
 	serving sync.WaitGroup
 }
 
-// mood is how a sink treats messages, in percent of them.
+// sinkBehavior holds the percentages of messages that a sink defers or drops the connection on.
 type mood struct {
 	deferDot, deferRcpt int
-	// closeLost closes after the dot and forgets the message, closeKept keeps it.
+	// closeLost closes after the end of DATA and discards the message. closeKept closes but keeps it.
 	closeLost, closeKept int
-	// delay is the longest time until the dot is answered.
+	// delay is the maximum time before the reply to the end of DATA.
 	delay time.Duration
 }
 
-// calm is the mood of a sink that does its work: it takes a moment, so that
-// there is always a dot without an answer, and some recipients have to wait.
+// normalBehavior is a healthy sink. It replies with a short delay and defers some recipients, so that
+// deliveries are always in flight and some mail is waiting.
 var calm = mood{delay: 300 * time.Millisecond, deferRcpt: 15}
 
 func newSink(n *sim.Network, random *rand.Rand) *sink {
@@ -80,7 +80,7 @@ func (s *sink) openHost(name, address string) error {
 	return nil
 }
 
-// close ends all, as a crash of its hosts.
+// close stops the sink as if its hosts had crashed.
 func (s *sink) close() {
 	for name := range sinks {
 		s.net.Crash(name)
@@ -94,14 +94,14 @@ func (s *sink) setMood(m mood) {
 	s.mood = m
 }
 
-// count is how many letters have come, each to each recipient.
+// count returns the number of distinct message and recipient pairs received.
 func (s *sink) count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.copies)
 }
 
-// now is the mood, and a random number below 100 to ask it by.
+// roll returns the current behavior, a random number below 100 and a random reply delay.
 func (s *sink) now() (mood, int, time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,7 +112,7 @@ func (s *sink) now() (mood, int, time.Duration) {
 	return s.mood, s.random.IntN(100), delay
 }
 
-// serve speaks SMTP until the other side or a mood ends it.
+// serve runs an SMTP session until the client or the sink's behavior ends it.
 func (s *sink) serve(conn net.Conn) {
 	c := textproto.NewConn(conn)
 	say := func(line string) bool { return c.PrintfLine("%s", line) == nil }
@@ -156,7 +156,7 @@ func (s *sink) serve(conn net.Conn) {
 	}
 }
 
-// path is the address in MAIL's or RCPT's argument.
+// path returns the address in the argument of MAIL or RCPT.
 func path(argument string) string {
 	_, rest, _ := strings.Cut(argument, "<")
 	address, _, _ := strings.Cut(rest, ">")
@@ -176,7 +176,7 @@ func (s *sink) rcpt(to string) string {
 	return "250 ok"
 }
 
-// data takes the content; false ends the connection.
+// data receives the content and replies. It returns false if the connection must close.
 func (s *sink) data(c *textproto.Conn, from string, to []string, say func(string) bool) bool {
 	content, err := io.ReadAll(c.DotReader())
 	if err != nil {
@@ -196,12 +196,12 @@ func (s *sink) data(c *textproto.Conn, from string, to []string, say func(string
 		return false
 	}
 	if delay > 0 {
-		time.Sleep(delay) // the answer takes its time
+		time.Sleep(delay) // delay the reply
 	}
 	return say("250 ok")
 }
 
-// take remembers a message.
+// record counts a received message and verifies its checksum.
 func (s *sink) take(from string, to []string, content string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

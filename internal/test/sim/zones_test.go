@@ -16,14 +16,13 @@ import (
 	"quorumta/queue/state"
 )
 
-// zonesOfThree has a majority in one zone: to be committed is not yet to be in two.
+// zonesOfThree has a majority in one zone, so a committed entry is not necessarily in two zones.
 var zonesOfThree = []string{"a", "a", "b"}
 
-// Where the only node of the other zone is cut off, clients hear 451 at once, and nothing is
-// taken that would be in one zone alone (PROTOCOL 49). What is there goes out. When the zone is
-// back, all is as before.
+// If the only node of the second zone is partitioned, clients get a 451 at once and no mail is accepted into a
+// single zone (PROTOCOL 49). Queued mail is still delivered, and everything recovers when the zone returns.
 func TestNothingIsTakenInOneZone(t *testing.T) {
-	const soon = 8 * time.Second // in which a cut is noticed, or that it is over
+	const soon = 8 * time.Second // time to notice the start or end of a partition
 	var cut, healed time.Time
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
 		time.Sleep(10 * time.Second) // of virtual time
@@ -33,10 +32,10 @@ func TestNothingIsTakenInOneZone(t *testing.T) {
 		c.net.Cut("n2", "n3")
 		time.Sleep(40 * time.Second) // of virtual time
 		if totals, err := c.process("n1").queue.Count(context.Background()); err != nil || totals.Total > 0 {
-			c.log.complain("what is in the queue does not go out: %+v, %v", totals, err)
+			c.log.complain("queued mail is not delivered: %+v, %v", totals, err)
 		}
 		if err := c.process("n1").node.Accepting(1); err == nil {
-			c.log.complain("shard 1 says that it takes mail")
+			c.log.complain("shard 1 reports that it accepts mail")
 		}
 		healed = time.Now()
 		c.log.note("zone b is back")
@@ -49,21 +48,21 @@ func TestNothingIsTakenInOneZone(t *testing.T) {
 			within := l.at.After(cut.Add(soon)) && l.at.Add(l.rest).Before(healed)
 			switch {
 			case within && (l.fate == acknowledged || l.took > time.Second):
-				log.complain("letter %s on %s at %s, %s after the cut: %s after %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(cut), l.fate, l.took, l.told)
+				log.complain("message %s on %s at %s, %s after the cut: %s after %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(cut), l.fate, l.took, l.told)
 			case l.at.After(healed.Add(soon)) && l.fate != acknowledged:
-				log.complain("letter %s on %s at %s, %s after the zone was back: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(healed), l.fate, l.told)
+				log.complain("message %s on %s at %s, %s after the zone was back: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(healed), l.fate, l.told)
 			case inTwo && l.fate == acknowledged:
 				taken++
 			}
 		}
 		if taken < 100 {
-			log.complain("only %d letters were taken in two zones", taken)
+			log.complain("only %d messages were accepted while both zones were up", taken)
 		}
 	}, zonesOfThree...)
 }
 
-// When the zone with the majority dies, at whatever moment, the disk of the other one has all
-// that was acknowledged: the node can be recovered from it.
+// Whenever the majority zone is lost, the other zone's disk has every acknowledged message, so the cluster can
+// be recovered from it.
 func TestTheOtherZoneHasAllThatWasAcknowledged(t *testing.T) {
 	has := map[mail.MessageID]bool{}
 	var died time.Time
@@ -93,16 +92,16 @@ func TestTheOtherZoneHasAllThatWasAcknowledged(t *testing.T) {
 				continue
 			}
 			if count++; !has[l.queued] {
-				log.complain("letter %s on %s at %s was acknowledged as %s, and zone b does not have it", l.id, l.node, log.clock(l.at), l.queued)
+				log.complain("message %s on %s at %s was acknowledged as %s, and zone b does not have it", l.id, l.node, log.clock(l.at), l.queued)
 			}
 		}
 		if count < 100 {
-			log.complain("only %d letters were acknowledged", count)
+			log.complain("only %d messages were acknowledged", count)
 		}
 	}, zonesOfThree...)
 }
 
-// accepted notes the messages that the shard's state and log know.
+// collectAccepted adds the IDs of all messages in the shard's state and log to has.
 func accepted(s *store.Store, shard cluster.ShardID, has map[mail.MessageID]bool) error {
 	st, err := s.State(shard, "c1")
 	if err != nil {

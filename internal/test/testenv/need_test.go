@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// outcome is a test that is told to end, and does not end the one that asks.
+// outcome is a testing.TB that records Skip and Fatal instead of ending the real test.
 type outcome struct {
 	testing.TB
 	skipped, failed string
@@ -28,7 +28,7 @@ func outcomeOf(t *testing.T, f func(testing.TB)) (o *outcome) {
 	return o
 }
 
-// What is there but does not work is absent too: a program without its modules.
+// A missing program or user, or a program without its modules, skips the test or fails it in CI.
 func TestAbsence(t *testing.T) {
 	SkipIfShort(t, "runs sh")
 	for name, f := range map[string]func(testing.TB){
@@ -39,11 +39,11 @@ func TestAbsence(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("CI", "")
 			if o := outcomeOf(t, f); !strings.Contains(o.skipped, "some-package") {
-				t.Errorf("skipped with %q", o.skipped)
+				t.Errorf("skip message = %q, want it to name the package", o.skipped)
 			}
 			t.Setenv("CI", "true")
 			if o := outcomeOf(t, f); !strings.Contains(o.failed, "some-package") {
-				t.Errorf("failed with %q", o.failed)
+				t.Errorf("failure message = %q, want it to name the package", o.failed)
 			}
 		})
 	}
@@ -53,11 +53,11 @@ func TestPresence(t *testing.T) {
 	SkipIfShort(t, "runs sh")
 	o := outcomeOf(t, func(t testing.TB) {
 		if path := Program(t, "dash", "sh", "-c", "exit 0"); !strings.HasSuffix(path, "/sh") {
-			t.Errorf("found %q", path)
+			t.Errorf("Program() = %q, want the path of sh", path)
 		}
 	})
 	if o.skipped+o.failed != "" {
-		t.Error(o.skipped, o.failed)
+		t.Errorf("Program() skipped with %q or failed with %q, want neither", o.skipped, o.failed)
 	}
 }
 
@@ -68,6 +68,6 @@ func TestWhoAsksIsListed(t *testing.T) {
 	t.Run("part", func(t *testing.T) { Program(t, "dash", "sh") })
 	User(t, "base-passwd", "root")
 	if got, err := os.ReadFile(list); err != nil || string(got) != strings.Repeat(t.Name()+"\n", 2) {
-		t.Errorf("the list is %q, %v", got, err)
+		t.Errorf("NEED_LIST file = %q, %v; want the test's name twice", got, err)
 	}
 }

@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-// Two hundred ports drawn by chance would have a pair among them.
+// 200 purely random ports would almost certainly include a duplicate.
 func TestAnAddressIsGivenOnce(t *testing.T) {
 	given := map[netip.AddrPort]bool{}
 	for range 200 {
 		at := Address(t)
 		if given[at] {
-			t.Fatalf("%s is given twice", at)
+			t.Fatalf("Address() returned %s twice", at)
 		}
 		given[at] = true
 		packets, listener, err := BothPorts(at.String())
@@ -19,7 +19,7 @@ func TestAnAddressIsGivenOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		if isUnused(at) {
-			t.Errorf("%s counts as free while somebody listens", at)
+			t.Errorf("isUnused(%s) = true while it has a listener", at)
 		}
 		_, _ = packets.Close(), listener.Close()
 	}

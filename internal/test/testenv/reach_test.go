@@ -35,13 +35,13 @@ func TestReachChangesOnlyTemporaryDirectories(t *testing.T) {
 
 	chmod(tmp, 0o711)
 	if o := outcomeOf(t, reach); !strings.Contains(o.skipped, home+";") {
-		t.Errorf("in a private home directory: skipped with %q", o.skipped)
+		t.Errorf("in a private home directory: skip message = %q, want it to name that directory", o.skipped)
 	}
 	wantMode(home, 0o700)
 
 	chmod(home, 0o711)
 	if o := outcomeOf(t, reach); o.skipped+o.failed != "" {
-		t.Error(o.skipped, o.failed)
+		t.Errorf("Reach() skipped with %q or failed with %q, want neither", o.skipped, o.failed)
 	}
 	wantMode(home, 0o711)
 	wantMode(tmp, 0o711)
