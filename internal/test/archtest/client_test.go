@@ -18,7 +18,7 @@ func TestClientIsSmall(t *testing.T) {
 			continue
 		}
 		seen[pkg] = true
-		todo = append(todo, tr.ours(pkg)...)
+		todo = append(todo, tr.moduleImports(pkg)...)
 		for _, path := range tr.imports(pkg) {
 			first, _, _ := strings.Cut(path, "/")
 			foreign := strings.Contains(first, ".") && first != "golang.org"

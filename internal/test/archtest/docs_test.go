@@ -21,7 +21,7 @@ func report(t *testing.T, finds []string) {
 }
 
 // exists reports whether the module has the named file or directory.
-func there(name string) bool {
+func exists(name string) bool {
 	_, err := os.Stat(filepath.Join("../../..", filepath.FromSlash(name)))
 	return err == nil
 }
@@ -46,7 +46,7 @@ func deadLinks(all []page) (finds []string) {
 			}
 			to, isPage := byPath[name]
 			switch {
-			case !isPage && !there(name):
+			case !isPage && !exists(name):
 				finds = append(finds, fmt.Sprintf("%s: there is no %s", at, name))
 			case anchor != "" && !to.anchors[anchor]:
 				finds = append(finds, fmt.Sprintf("%s: %s has no heading #%s", at, name, anchor))
@@ -64,7 +64,7 @@ func TestDocsNamedInCode(t *testing.T) {
 			return // these tests name nonexistent pages on purpose
 		}
 		for _, to := range named.FindAllString(text, -1) {
-			if !there(to) {
+			if !exists(to) {
 				t.Errorf("%s refers to %s, which does not exist", name, to)
 			}
 		}
@@ -72,16 +72,16 @@ func TestDocsNamedInCode(t *testing.T) {
 }
 
 // historyPhrases matches wording that describes the past instead of the present. "No longer than" is allowed.
-var diary = regexp.MustCompile(`(?i)\b(no longer(?: than)?|used to be|previously|formerly|until recently|up to now|as of now|at the time of writing|` +
+var historyPhrases = regexp.MustCompile(`(?i)\b(no longer(?: than)?|used to be|previously|formerly|until recently|up to now|as of now|at the time of writing|` +
 	`earlier versions?|newest version|has been (?:changed|renamed|replaced)|have been (?:changed|renamed|replaced)|` +
 	`we (?:have )?decided|not yet implemented)\b`)
 
 // Pages describe the present. History belongs in commit messages.
-func TestDocsPresent(t *testing.T) { report(t, diaries(pages(t))) }
+func TestDocsDescribeThePresent(t *testing.T) { report(t, findHistoryPhrases(pages(t))) }
 
-func diaries(all []page) (finds []string) {
+func findHistoryPhrases(all []page) (finds []string) {
 	for _, p := range all {
-		p.each(diary, func(at string, m []string) {
+		p.each(historyPhrases, func(at string, m []string) {
 			if !strings.HasSuffix(strings.ToLower(m[1]), " than") {
 				finds = append(finds, fmt.Sprintf("%s: %q describes the past; describe the current behavior", at, m[1]))
 			}
@@ -91,7 +91,7 @@ func diaries(all []page) (finds []string) {
 }
 
 // maxCellChars limits the length of a table cell.
-const mostCell = 220
+const maxCellChars = 220
 
 // Long text belongs in a list or paragraph, not in a table cell.
 func TestDocsCells(t *testing.T) { report(t, longCells(pages(t))) }
@@ -103,8 +103,8 @@ func longCells(all []page) (finds []string) {
 				continue
 			}
 			for cell := range strings.SplitSeq(strings.ReplaceAll(line, `\|`, "/"), "|") {
-				if n := utf8.RuneCountInString(strings.TrimSpace(cell)); n > mostCell {
-					finds = append(finds, fmt.Sprintf("%s:%d: a cell has %d characters, at most %d can be read in a table", p.path, i+1, n, mostCell))
+				if n := utf8.RuneCountInString(strings.TrimSpace(cell)); n > maxCellChars {
+					finds = append(finds, fmt.Sprintf("%s:%d: a cell has %d characters, at most %d can be read in a table", p.path, i+1, n, maxCellChars))
 				}
 			}
 		}
@@ -113,7 +113,7 @@ func longCells(all []page) (finds []string) {
 }
 
 // The page checks find real problems and nothing else.
-func TestDocsFinds(t *testing.T) {
+func TestPageChecksFindProblems(t *testing.T) {
 	other := newPage("docs/other.md", "# Two words\n\n## `a.b`: it's 1/2\n\n## Two words\n")
 	for text, want := range map[string]int{
 		"[a](other.md) [b](other.md#two-words-1) [c](other.md#ab-its-12) [d](https://x.example/#y) [e](../go.mod)": 0,
@@ -121,12 +121,12 @@ func TestDocsFinds(t *testing.T) {
 		"![a](images/ports.svg) ![b](images/gone.png)":                                                             1,
 		"```\n[a](gone.md)\n```":                                                                                   0,
 		"It takes no longer than a second, where it was put.":                                                      0,
-		"| a | " + strings.Repeat("b", mostCell) + " |":                                                            0,
-		"| a | " + strings.Repeat("b", mostCell) + `\| |`:                                                          1,
+		"| a | " + strings.Repeat("b", maxCellChars) + " |":                                                        0,
+		"| a | " + strings.Repeat("b", maxCellChars) + `\| |`:                                                      1,
 		"It is no longer so. It used to be slow. An earlier version was.":                                          3,
 	} {
 		all := []page{newPage("docs/page.md", text), other}
-		if finds := slices.Concat(deadLinks(all), diaries(all), longCells(all)); len(finds) != want {
+		if finds := slices.Concat(deadLinks(all), findHistoryPhrases(all), longCells(all)); len(finds) != want {
 			t.Errorf("%s\nhas %d faults, want %d: %q", text, len(finds), want, finds)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 // allowedImports lists which of our packages each package may import. A row also covers subpackages that have
 // no row of their own, and a package may always import those. A target that ends in "/" matches everything
 // below that directory.
-var arrows = map[string][]string{
+var allowedImports = map[string][]string{
 	"cmd":                           {"*"},
 	"node":                          {"*"},
 	"smtp":                          {"queue", "queue/event", "queue/state", "mail", "mail/", "internal/policy", "internal/policy/rewrite", "internal/dns", "internal/security/mailauth", "internal/security/mailauth/", "internal/policy/submission", "internal/policy/filter", "internal/test/testenv"},
@@ -61,9 +61,9 @@ var arrows = map[string][]string{
 var common = []string{"internal/system/textfile", "internal/system/panics"}
 
 // importRow returns the row of allowedImports for a package: its own or that of its nearest ancestor.
-func room(pkg string) (string, bool) {
+func importRow(pkg string) (string, bool) {
 	for name := pkg; ; {
-		if _, ok := arrows[name]; ok {
+		if _, ok := allowedImports[name]; ok {
 			return name, true
 		}
 		i := strings.LastIndexByte(name, '/')
@@ -77,12 +77,12 @@ func room(pkg string) (string, bool) {
 func TestImportsFollowTheTable(t *testing.T) {
 	tr := load(t)
 	for _, pkg := range tr.names() {
-		name, ok := room(pkg)
+		name, ok := importRow(pkg)
 		if !ok {
 			t.Errorf("%s: the import table has no row for it", pkg)
 			continue
 		}
-		for _, target := range tr.ours(pkg) {
+		for _, target := range tr.moduleImports(pkg) {
 			if !allowed(name, target) {
 				t.Errorf("%s must not import %s", pkg, target)
 			}
@@ -91,10 +91,10 @@ func TestImportsFollowTheTable(t *testing.T) {
 }
 
 func allowed(from, target string) bool {
-	if owner, _ := room(target); slices.Contains(common, target) || owner == from {
+	if owner, _ := importRow(target); slices.Contains(common, target) || owner == from {
 		return true
 	}
-	for _, a := range arrows[from] {
+	for _, a := range allowedImports[from] {
 		if a == "*" || a == target || (strings.HasSuffix(a, "/") && strings.HasPrefix(target, a)) {
 			return true
 		}
@@ -115,7 +115,7 @@ func TestLayers(t *testing.T) {
 	}
 	tr := load(t)
 	for _, pkg := range tr.names() {
-		for _, target := range tr.ours(pkg) {
+		for _, target := range tr.moduleImports(pkg) {
 			if isBase(pkg) && !isBase(target) || !isBase(target) && layer(target) < layer(pkg) {
 				t.Errorf("%s imports %s, which is above it", pkg, target)
 			}
@@ -137,7 +137,7 @@ func TestLongestChain(t *testing.T) {
 			return c
 		}
 		var longest []string
-		for _, next := range tr.ours(pkg) {
+		for _, next := range tr.moduleImports(pkg) {
 			if c := chain(next); len(c) > len(longest) {
 				longest = c
 			}
@@ -176,10 +176,10 @@ func TestPurePackages(t *testing.T) {
 			ast.Inspect(f.ast, func(n ast.Node) bool {
 				switch n := n.(type) {
 				case *ast.GoStmt:
-					t.Errorf("%s: a pure package starts a goroutine", tr.at(n.Pos()))
+					t.Errorf("%s: a pure package starts a goroutine", tr.position(n.Pos()))
 				case *ast.SelectorExpr:
 					if x, ok := n.X.(*ast.Ident); ok && x.Name == "time" && slices.Contains(clocks, n.Sel.Name) {
-						t.Errorf("%s: a pure package calls time.%s", tr.at(n.Pos()), n.Sel.Name)
+						t.Errorf("%s: a pure package calls time.%s", tr.position(n.Pos()), n.Sel.Name)
 					}
 				}
 				return true

@@ -10,18 +10,18 @@ import (
 
 // Size limits. Raise one only in a commit that explains why.
 const (
-	mostFunction  = 70
-	mostFile      = 500
-	mostFields    = 15
-	mostInterface = 4
+	maxFunctionLines    = 70
+	maxFileLines        = 500
+	maxFields           = 15
+	maxInterfaceMethods = 4
 )
 
 func TestSizes(t *testing.T) {
 	tr := load(t)
 	for _, pkg := range tr.names() {
 		for _, f := range tr.packages[pkg] {
-			if f.lines > mostFile {
-				t.Errorf("%s has %d lines, at most %d", f.path, f.lines, mostFile)
+			if f.lines > maxFileLines {
+				t.Errorf("%s has %d lines, at most %d", f.path, f.lines, maxFileLines)
 			}
 			for _, d := range f.ast.Decls {
 				fn, ok := d.(*ast.FuncDecl)
@@ -29,8 +29,8 @@ func TestSizes(t *testing.T) {
 					continue
 				}
 				lines := tr.fset.Position(fn.End()).Line - tr.fset.Position(fn.Pos()).Line + 1
-				if lines > mostFunction {
-					t.Errorf("%s: %s has %d lines, at most %d", tr.at(fn.Pos()), fn.Name.Name, lines, mostFunction)
+				if lines > maxFunctionLines {
+					t.Errorf("%s: %s has %d lines, at most %d", tr.position(fn.Pos()), fn.Name.Name, lines, maxFunctionLines)
 				}
 			}
 		}
@@ -48,12 +48,12 @@ func TestTypes(t *testing.T) {
 				}
 				switch x := spec.Type.(type) {
 				case *ast.StructType:
-					if k := width(x.Fields); k > mostFields && !wideAllowed(pkg, spec.Name.Name) {
-						t.Errorf("%s: struct %s has %d fields, at most %d", tr.at(spec.Pos()), spec.Name.Name, k, mostFields)
+					if k := width(x.Fields); k > maxFields && !wideAllowed(pkg, spec.Name.Name) {
+						t.Errorf("%s: struct %s has %d fields, at most %d", tr.position(spec.Pos()), spec.Name.Name, k, maxFields)
 					}
 				case *ast.InterfaceType:
-					if k := width(x.Methods); k > mostInterface {
-						t.Errorf("%s: interface %s has %d methods, at most %d", tr.at(spec.Pos()), spec.Name.Name, k, mostInterface)
+					if k := width(x.Methods); k > maxInterfaceMethods {
+						t.Errorf("%s: interface %s has %d methods, at most %d", tr.position(spec.Pos()), spec.Name.Name, k, maxInterfaceMethods)
 					}
 				}
 				return true
@@ -83,7 +83,7 @@ func TestPackageLevel(t *testing.T) {
 				switch d := d.(type) {
 				case *ast.FuncDecl:
 					if d.Name.Name == "init" && d.Recv == nil {
-						t.Errorf("%s: init is not allowed", tr.at(d.Pos()))
+						t.Errorf("%s: init is not allowed", tr.position(d.Pos()))
 					}
 				case *ast.GenDecl:
 					if d.Tok == token.VAR {
@@ -109,7 +109,7 @@ func checkVars(t *testing.T, tr tree, d *ast.GenDecl) {
 			if name.Name == "_" || setByLinker || (i < len(spec.Values) && constant(spec.Values[i])) {
 				continue
 			}
-			t.Errorf("%s: package-level variable %s is neither error, table, pattern nor embedded file", tr.at(name.Pos()), name.Name)
+			t.Errorf("%s: package-level variable %s is neither error, table, pattern nor embedded file", tr.position(name.Pos()), name.Name)
 		}
 	}
 }
@@ -169,19 +169,19 @@ func checkDoc(t *testing.T, tr tree, d ast.Decl) {
 	switch d := d.(type) {
 	case *ast.FuncDecl:
 		if d.Name.IsExported() && exportedReceiver(d) && d.Doc == nil {
-			t.Errorf("%s: %s has no comment", tr.at(d.Pos()), d.Name.Name)
+			t.Errorf("%s: %s has no comment", tr.position(d.Pos()), d.Name.Name)
 		}
 	case *ast.GenDecl:
 		for _, s := range d.Specs {
 			switch s := s.(type) {
 			case *ast.TypeSpec:
 				if s.Name.IsExported() && d.Doc == nil && s.Doc == nil {
-					t.Errorf("%s: type %s has no comment", tr.at(s.Pos()), s.Name.Name)
+					t.Errorf("%s: type %s has no comment", tr.position(s.Pos()), s.Name.Name)
 				}
 			case *ast.ValueSpec:
 				for _, name := range s.Names {
 					if name.IsExported() && d.Doc == nil && s.Doc == nil && s.Comment == nil {
-						t.Errorf("%s: %s has no comment", tr.at(s.Pos()), name.Name)
+						t.Errorf("%s: %s has no comment", tr.position(s.Pos()), name.Name)
 					}
 				}
 			}

@@ -36,7 +36,7 @@ func deadCode(all []page, tests map[string]bool) (finds []string) {
 	for _, p := range all {
 		for _, lines := range [][]string{p.lines, p.blocks} {
 			p.eachOf(lines, argument, func(at string, m []string) {
-				if !there(m[1]) {
+				if !exists(m[1]) {
 					finds = append(finds, fmt.Sprintf("%s: there is no package ./%s", at, m[1]))
 				}
 			})
@@ -47,7 +47,7 @@ func deadCode(all []page, tests map[string]bool) (finds []string) {
 			switch {
 			case test.MatchString(text) && !tests[text]:
 				finds = append(finds, fmt.Sprintf("%s: there is no test %s", at, text))
-			case ref != nil && !there(ref[1]), ref == nil && folder.MatchString(text) && !there(text):
+			case ref != nil && !exists(ref[1]), ref == nil && folder.MatchString(text) && !exists(text):
 				finds = append(finds, fmt.Sprintf("%s: there is no %s", at, text))
 			case ref != nil && ref[2] != "" && !slices.Contains(declarations(ref[1]), ref[2]):
 				finds = append(finds, fmt.Sprintf("%s: %s does not declare %s", at, ref[1], ref[2]))
@@ -67,7 +67,7 @@ func declarations(name string) (names []string) {
 	for _, d := range f.Decls {
 		switch d := d.(type) {
 		case *ast.FuncDecl:
-			names = append(names, called(d)...)
+			names = append(names, funcNames(d)...)
 		case *ast.GenDecl:
 			for _, s := range d.Specs {
 				switch s := s.(type) {
@@ -85,7 +85,7 @@ func declarations(name string) (names []string) {
 }
 
 // funcNames returns the ways in which a page may name the function.
-func called(d *ast.FuncDecl) []string {
+func funcNames(d *ast.FuncDecl) []string {
 	if d.Recv == nil {
 		return []string{d.Name.Name}
 	}
@@ -122,17 +122,17 @@ func TestDocsPackages(t *testing.T) {
 			t.Errorf("%s: %d of its files have a comment on the package, want one", name, len(texts))
 			continue
 		}
-		if fault := unclear(tr.packages[name][0].ast.Name.Name, texts[0]); fault != "" {
+		if fault := checkSynopsis(tr.packages[name][0].ast.Name.Name, texts[0]); fault != "" {
 			t.Errorf("%s: %s", name, fault)
 		}
 	}
 }
 
 // maxSynopsisChars limits the first sentence of a package comment.
-const mostSentence = 220
+const maxSynopsisChars = 220
 
 // checkSynopsis returns what is wrong with a package comment, or "".
-func unclear(name, text string) string {
+func checkSynopsis(name, text string) string {
 	first := new(doc.Package).Synopsis(text)
 	begin, verb := "Package "+name+" ", 0
 	if name == "main" {
@@ -145,8 +145,8 @@ func unclear(name, text string) string {
 		return fmt.Sprintf("its comment does not begin with %q, but with %q", begin, first)
 	case len(words) < verb+3 || !strings.HasSuffix(words[verb], "s"):
 		return fmt.Sprintf("its first sentence does not say what it is or does: %q", first)
-	case len(first) > mostSentence:
-		return fmt.Sprintf("its first sentence has %d characters, the limit is %d", len(first), mostSentence)
+	case len(first) > maxSynopsisChars:
+		return fmt.Sprintf("its first sentence has %d characters, the limit is %d", len(first), maxSynopsisChars)
 	}
 	return ""
 }
@@ -171,7 +171,7 @@ func TestDocsCodeFinds(t *testing.T) {
 		"It keeps rows in memory.":                     false,
 		"Package x keeps " + strings.Repeat("a ", 110): false,
 	} {
-		if fault := unclear("x", text); (fault == "") != good {
+		if fault := checkSynopsis("x", text); (fault == "") != good {
 			t.Errorf("checkSynopsis(%q) = %q, want valid = %t", text, fault, good)
 		}
 	}

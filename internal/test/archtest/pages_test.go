@@ -57,7 +57,7 @@ func newPage(path, text string) page {
 		}
 		p.lines[i] = line
 		if title := strings.TrimLeft(line, "#"); title != line && strings.HasPrefix(title, " ") {
-			p.anchor(title)
+			p.addAnchor(title)
 		}
 	}
 	return p
@@ -70,7 +70,7 @@ var (
 )
 
 // addAnchor records the anchor that GitHub generates for a heading.
-func (p *page) anchor(title string) {
+func (p *page) addAnchor(title string) {
 	title = links.ReplaceAllString(strings.TrimSpace(title), "$1")
 	slug := strings.Map(func(r rune) rune {
 		switch {

@@ -33,7 +33,7 @@ var (
 )
 
 // citedRules returns the numbers of the rules that text cites.
-func cited(text string) (rules []int) {
+func citedRules(text string) (rules []int) {
 	for _, m := range citation.FindAllStringSubmatch(text, -1) {
 		for _, n := range numbers.FindAllStringSubmatch(m[1], -1) {
 			to, _ := strconv.Atoi(n[2])
@@ -76,7 +76,7 @@ func TestProtocol(t *testing.T) {
 		if strings.HasPrefix(name, "internal/test/archtest/") {
 			return
 		}
-		for _, n := range cited(text) {
+		for _, n := range citedRules(text) {
 			known[n] = true
 			if _, ok := rules[n]; !ok {
 				t.Errorf("%s cites PROTOCOL %d, which docs/internals/protocol.md does not have", name, n)
@@ -94,8 +94,8 @@ func TestProtocol(t *testing.T) {
 }
 
 // citedRules recognizes every form of citation.
-func TestProtocolIsRead(t *testing.T) {
-	got := cited("(PROTOCOL 14 to 16, 25,\n// 32) and (PROTOCOL\n// 7), EX_PROTOCOL\", \"5.0\" PROTOCOL 2 and 3: four")
+func TestCitationsAreParsed(t *testing.T) {
+	got := citedRules("(PROTOCOL 14 to 16, 25,\n// 32) and (PROTOCOL\n// 7), EX_PROTOCOL\", \"5.0\" PROTOCOL 2 and 3: four")
 	want := []int{14, 15, 16, 25, 32, 7, 2, 3}
 	if len(got) != len(want) {
 		t.Fatalf("found %v, want %v", got, want)

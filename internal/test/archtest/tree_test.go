@@ -96,7 +96,7 @@ func (tr tree) imports(pkg string) []string {
 }
 
 // moduleImports returns the packages of this module that pkg imports.
-func (tr tree) ours(pkg string) []string {
+func (tr tree) moduleImports(pkg string) []string {
 	var out []string
 	for _, path := range tr.imports(pkg) {
 		if rest, ok := strings.CutPrefix(path, module+"/"); ok {
@@ -107,7 +107,7 @@ func (tr tree) ours(pkg string) []string {
 }
 
 // position formats pos as file:line.
-func (tr tree) at(pos token.Pos) string {
+func (tr tree) position(pos token.Pos) string {
 	p := tr.fset.Position(pos)
 	return strings.TrimPrefix(filepath.ToSlash(p.Filename), "../../../") + ":" + strconv.Itoa(p.Line)
 }

@@ -18,7 +18,7 @@ func TestPlainNames(t *testing.T) {
 }
 
 // The name check finds vague names and nothing else.
-func TestPlainNamesFinds(t *testing.T) {
+func TestVagueNamesAreDetected(t *testing.T) {
 	for line, want := range map[string]bool{
 		"func ask(t *testing.T) {":            true,
 		"func (l *Log) Tell() {":              true,

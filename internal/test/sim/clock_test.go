@@ -46,7 +46,7 @@ func (k *clocks) largeError() time.Duration {
 }
 
 // forNode returns the wall clock of a node.
-func (k *clocks) of(name string) func() time.Time {
+func (k *clocks) forNode(name string) func() time.Time {
 	if k == nil {
 		return time.Now
 	}
@@ -72,10 +72,10 @@ func (k *clocks) draw(lasts time.Duration) (s schedule) {
 	r := k.random
 	for at := between(r, 3*time.Second, 15*time.Second); at < lasts; at += between(r, 15*time.Second, 40*time.Second) {
 		f := fault{at: at, lasts: between(r, time.Second, 12*time.Second)}
-		node, by, restart := r.IntN(mostMembers), k.largeError(), r.IntN(3) == 0
+		node, by, restart := r.IntN(maxMembers), k.largeError(), r.IntN(3) == 0
 		f.name = fmt.Sprintf("the clock of %s is off by %s, restart: %t", nth(node), by, restart)
 		f.begin = func(c *Cluster, _ *sink) func() {
-			if name := c.someone(node); len(c.names) >= 3 {
+			if name := c.memberAt(node); len(c.names) >= 3 {
 				k.set(0, name, by)
 				if restart && c.process(name) != nil {
 					c.Crash(name)
@@ -122,11 +122,11 @@ func (k *clocks) start(c *Cluster, in *load) {
 
 // submitProbe submits messages to a node until one is acknowledged, and returns it. It returns nil after the
 // timeout.
-func submitProbe(in *load, node string, release time.Time, timeout time.Duration) *letter {
+func submitProbe(in *load, node string, release time.Time, timeout time.Duration) *testMessage {
 	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
-		l := &letter{id: fmt.Sprint(len(in.letters) + 1), at: time.Now(), node: node, to: []string{"r0@sink1.example"}, size: 100, release: release}
+		l := &testMessage{id: fmt.Sprint(len(in.letters) + 1), at: time.Now(), node: node, to: []string{"r0@sink1.example"}, size: 100, release: release}
 		in.letters = append(in.letters, l)
-		if in.hand(l); l.fate == acknowledged {
+		if in.submitDirect(l); l.fate == acknowledged {
 			return l
 		}
 	}
@@ -150,7 +150,7 @@ func (k *clocks) check(c *Cluster, in *load, sink *sink) {
 	if _, noted := q.Noted(probeNote); noted {
 		c.log.complain("CLOCK: a note with a TTL of 10 s still exists")
 	}
-	c.log.complainOf(checkListed(q, l))
+	c.log.complainAll(checkListed(q, l))
 	time.Sleep(time.Until(release) - time.Second)
 	sink.mu.Lock()
 	defer sink.mu.Unlock()
@@ -160,7 +160,7 @@ func (k *clocks) check(c *Cluster, in *load, sink *sink) {
 }
 
 // checkListed checks the times of the queued messages, and that the scheduled message is among them.
-func checkListed(q *queue.Queue, scheduled *letter) (faults []string) {
+func checkListed(q *queue.Queue, scheduled *testMessage) (faults []string) {
 	listed := false
 	for cursor, more := "", true; more; {
 		page, err := q.List(context.Background(), queue.Selection{}, cursor, 1000)

@@ -39,7 +39,7 @@ type Cluster struct {
 	random   *rand.Rand
 	clocks   *clocks
 	net      *sim.Network
-	log      *diary
+	log      *runLog
 	operator *operator
 	graph    *mailGraph
 	lineage  lineage
@@ -49,7 +49,7 @@ type Cluster struct {
 	machines map[string]*machine
 
 	// killed tracks killed processes whose goroutines are still running in isolation.
-	graves sync.WaitGroup
+	killed sync.WaitGroup
 
 	// checkUsage makes conclude check disk usage, which sends more mail and may stop a node.
 	checkUsage bool
@@ -73,26 +73,26 @@ type machine struct {
 
 // process is one run of a node.
 type process struct {
-	node     *cluster.Node
-	queue    *queue.Queue
-	delivery *delivery.Deliverer
-	smtp     *smtp.Server
-	rooms    []*room // in shutdown order
-	door     door
-	dead     atomic.Bool
-	fatal    atomic.Pointer[error]
+	node       *cluster.Node
+	queue      *queue.Queue
+	delivery   *delivery.Deliverer
+	smtp       *smtp.Server
+	components []*component // in shutdown order
+	gate       callGate
+	dead       atomic.Bool
+	fatal      atomic.Pointer[error]
 }
 
 // callGate tracks direct calls to the queue that bypass SMTP. As with sessions, shutdown waits for those in
 // progress.
-type door struct {
+type callGate struct {
 	mu     sync.Mutex // guards closed and every inside.Add
 	closed bool
 	inside sync.WaitGroup
 }
 
 // enter admits a call unless the gate is closed. An admitted caller must call inside.Done.
-func (d *door) enter() bool {
+func (d *callGate) enter() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.closed {
@@ -102,7 +102,7 @@ func (d *door) enter() bool {
 }
 
 // drain closes the gate and waits for the calls in progress.
-func (d *door) drain() {
+func (d *callGate) drain() {
 	d.mu.Lock()
 	d.closed = true
 	d.mu.Unlock()
@@ -110,7 +110,7 @@ func (d *door) drain() {
 }
 
 // component is a part of a process that runs until its context ends.
-type room struct {
+type component struct {
 	name  string
 	stop  context.CancelFunc
 	ended chan struct{}
@@ -118,7 +118,7 @@ type room struct {
 }
 
 // NewCluster starts a cluster with one shard per node.
-func NewCluster(t *testing.T, l layout, random *rand.Rand, log *diary) *Cluster {
+func NewCluster(t *testing.T, l layout, random *rand.Rand, log *runLog) *Cluster {
 	testenv.SkipIfShort(t, "simulates a cluster")
 	c := &Cluster{t: t, random: random, clocks: l.clocks, net: sim.NewNetwork(), log: log, machines: map[string]*machine{}}
 	c.operator = &operator{cluster: c, random: rand.New(rand.NewPCG(random.Uint64(), 0)), named: l.nodes}
@@ -152,7 +152,7 @@ func (c *Cluster) process(name string) *process {
 }
 
 // memberAt returns the name of member n, modulo the number of members. It may be called from any goroutine.
-func (c *Cluster) someone(n int) string {
+func (c *Cluster) memberAt(n int) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.names[n%len(c.names)]
@@ -161,7 +161,7 @@ func (c *Cluster) someone(n int) string {
 // minFormatVersion returns the lowest cluster format version that any node knows of, or 0 if that is unknown.
 // A stopped node may have missed the end of an upgrade, and accepts mail at its old version until it learns of
 // it. It may be called from any goroutine.
-func (c *Cluster) level(upgraded bool) int {
+func (c *Cluster) minFormatVersion(upgraded bool) int {
 	c.mu.Lock()
 	names := c.names
 	c.mu.Unlock()
@@ -187,7 +187,7 @@ func (c *Cluster) Start(name string) {
 	}
 	p, err := c.open(m)
 	if err != nil && (m.disk.Filled() || errors.Is(err, syscall.ENOSPC)) { // the disk may have free space again by now
-		c.log.note("%s does not start, for its disk is full: %v", name, err)
+		c.log.logf("%s does not start, for its disk is full: %v", name, err)
 		if errors.Is(err, store.ErrNoFlush) { // the process exits, which releases its lock
 			c.log.leftBehind.Store(true)
 			m.disk = m.disk.PowerLoss(100, c.random)
@@ -209,8 +209,8 @@ func (p *process) start() {
 		run  func(context.Context) error
 	}{{"cluster", p.node.Run}, {"queue", p.queue.Run}, {"delivery", p.delivery.Run}, {"smtp", p.smtp.Run}} {
 		ctx, cancel := context.WithCancel(context.Background())
-		x := &room{name: r.name, stop: cancel, ended: make(chan struct{})}
-		p.rooms = append([]*room{x}, p.rooms...)
+		x := &component{name: r.name, stop: cancel, ended: make(chan struct{})}
+		p.components = append([]*component{x}, p.components...)
 		go func() {
 			defer close(x.ended)
 			x.err = r.run(ctx)
@@ -232,16 +232,16 @@ func (c *Cluster) Stop(name string) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	_ = p.smtp.Drain(ctx) // the only error is a timeout
-	p.door.drain()
-	if !p.rooms[1].end(p) {
+	p.gate.drain()
+	if !p.components[1].stopAndWait(p) {
 		c.Crash(name)
 		return
 	}
 	ctx, cancel = context.WithTimeout(context.Background(), 15*time.Second)
 	defer cancel()
 	_ = p.node.Drain(ctx) // on failure the others hold an election
-	for _, r := range p.rooms {
-		if !r.end(p) {
+	for _, r := range p.components {
+		if !r.stopAndWait(p) {
 			c.Crash(name)
 			return
 		}
@@ -262,7 +262,7 @@ func (c *Cluster) Stop(name string) {
 
 // stopAndWait stops the component and waits for it. It returns false if the process has failed fatally,
 // because with a hung disk the component would never finish.
-func (r *room) end(p *process) bool {
+func (r *component) stopAndWait(p *process) bool {
 	r.stop()
 	for {
 		select {
@@ -278,7 +278,7 @@ func (r *room) end(p *process) bool {
 
 // removed reports whether the process has exited because its node was removed from the cluster.
 func (p *process) removed() bool {
-	inner := p.rooms[len(p.rooms)-1]
+	inner := p.components[len(p.components)-1]
 	select {
 	case <-inner.ended:
 		return errors.Is(inner.err, cluster.ErrRemoved)
@@ -307,16 +307,16 @@ func (c *Cluster) kill(name string, kept int) {
 	old := m.disk
 	m.disk = old.PowerLoss(kept, c.random)
 	old.Resume()
-	for _, r := range p.rooms {
+	for _, r := range p.components {
 		r.stop()
 	}
-	c.graves.Go(func() {
-		for _, r := range p.rooms {
+	c.killed.Go(func() {
+		for _, r := range p.components {
 			<-r.ended
 		}
-		p.door.drain()
+		p.gate.drain()
 		if err := p.node.Close(); err != nil { // that disk is never read again
-			c.log.note("the dead %s was closed: %v", name, err)
+			c.log.logf("the dead %s was closed: %v", name, err)
 		}
 	})
 }
@@ -346,7 +346,7 @@ func (c *Cluster) Resume(name string) {
 
 // Reap cleans up processes that have exited after a disk failure or removal from the cluster. It returns the
 // names of the former.
-func (c *Cluster) Bury() (names []string) {
+func (c *Cluster) Reap() (names []string) {
 	for _, name := range c.names {
 		switch p := c.process(name); {
 		case p == nil:
@@ -354,7 +354,7 @@ func (c *Cluster) Bury() (names []string) {
 			c.Crash(name)
 			names = append(names, name)
 		case p.removed():
-			c.log.note("%s has left, and ends", name)
+			c.log.logf("%s has left, and ends", name)
 			c.Crash(name)
 			c.machines[name].idle = true
 		}
@@ -367,7 +367,7 @@ func (c *Cluster) Close() {
 	for _, name := range c.names {
 		c.Stop(name)
 	}
-	c.graves.Wait()
+	c.killed.Wait()
 	time.Sleep(time.Minute) // a dial outlives its call until its own timeout
 }
 
@@ -388,18 +388,18 @@ func (c *Cluster) Leader(shard cluster.ShardID) string {
 }
 
 // minFreeBytes is the free disk space that a node requires.
-const floor = 2 << 20
+const minFreeBytes = 2 << 20
 
 // open creates the components of a node.
 func (c *Cluster) open(m *machine) (*process, error) {
 	p := &process{}
-	log := slog.New(c.log.on(m.name))
+	log := slog.New(c.log.handlerFor(m.name))
 	host := c.net.Host(m.name)
 	o := cluster.Options{
 		Name: m.name, Listen: m.seeds[m.name], Members: m.seeds, FirstStart: &m.first,
 		ClusterID: "c1", Dir: "data", FS: m.disk, Network: host, MemoryBytes: 8 << 20,
 		SnapshotBytes: 128 << 10, TrailingBytes: 64 << 10, // so that snapshots are taken and sent
-		Version: "sim", Level: m.level, Log: log, Zone: m.zone, AcrossZones: m.zone != "", Witness: m.witness, FreeDisk: floor,
+		Version: "sim", Level: m.level, Log: log, Zone: m.zone, AcrossZones: m.zone != "", Witness: m.witness, FreeDisk: minFreeBytes,
 		Fatal: func(err error) {
 			if p.fatal.CompareAndSwap(nil, &err) && !p.dead.Load() {
 				log.Error("fatal", "error", err)
@@ -414,7 +414,7 @@ func (c *Cluster) open(m *machine) (*process, error) {
 		return nil, err
 	}
 	p.queue = queue.New(p.node, queue.Options{
-		History: 24 * time.Hour, UploadTimeout: 2 * time.Minute, SpoolDir: c.t.TempDir(), Log: log, Now: c.clocks.of(m.name),
+		History: 24 * time.Hour, UploadTimeout: 2 * time.Minute, SpoolDir: c.t.TempDir(), Log: log, Now: c.clocks.forNode(m.name),
 		Level: func() int { return max(1, p.node.Map().Level) },
 	})
 	if p.delivery, err = newDelivery(p, host, log, c.graph); err != nil {

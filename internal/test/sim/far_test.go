@@ -21,7 +21,7 @@ func TestDeliveryDoesNotWaitForClaims(t *testing.T) {
 		most = 4500 * time.Millisecond
 	)
 	t.Parallel()
-	log := newDiary(t)
+	log := newRunLog(t)
 	synctest.Test(t, func(t *testing.T) {
 		log.begin()
 		defer log.report(t)
@@ -30,7 +30,7 @@ func TestDeliveryDoesNotWaitForClaims(t *testing.T) {
 		if err := k.open(); err != nil {
 			t.Fatal(err)
 		}
-		k.setMood(mood{}) // reply at once
+		k.setBehavior(sinkBehavior{}) // reply at once
 		defer k.close()
 		defer c.Close()
 		c.settle()
@@ -45,7 +45,7 @@ func TestDeliveryDoesNotWaitForClaims(t *testing.T) {
 		began := time.Now()
 		var sending sync.WaitGroup
 		for i := range letters {
-			l := &letter{id: fmt.Sprint(i), node: "n1", at: began, to: []string{"r@sink1.example"}, size: 500}
+			l := &testMessage{id: fmt.Sprint(i), node: "n1", at: began, to: []string{"r@sink1.example"}, size: 500}
 			in.letters = append(in.letters, l)
 			sending.Go(func() {
 				in.send(l)
@@ -53,7 +53,7 @@ func TestDeliveryDoesNotWaitForClaims(t *testing.T) {
 			})
 		}
 		sending.Wait()
-		half := slices.SortedFunc(slices.Values(in.letters), func(a, b *letter) int { return cmp.Compare(a.took, b.took) })[letters/2].took
+		half := slices.SortedFunc(slices.Values(in.letters), func(a, b *testMessage) int { return cmp.Compare(a.took, b.took) })[letters/2].took
 		t.Logf("half of the clients have their answer after %v", half)
 		if half > 2*oneWay*8/5 {
 			log.complain("half of the clients wait for more than %v, which is more than 1.6 round trips", half)

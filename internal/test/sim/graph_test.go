@@ -134,7 +134,7 @@ func (g *mailGraph) start(ctx context.Context, c *Cluster) {
 	if g == nil {
 		return
 	}
-	c.log.note("mail graph, with copy_to <%s>:\n%s", g.copyTo, g.text.String())
+	c.log.logf("mail graph, with copy_to <%s>:\n%s", g.copyTo, g.text.String())
 	g.sending.Go(func() {
 		for i := 0; ; i++ {
 			select {
@@ -143,17 +143,17 @@ func (g *mailGraph) start(ctx context.Context, c *Cluster) {
 			case <-time.After(2 * time.Second):
 			}
 			g.submitted.Add(1)
-			node, script := c.someone(g.random.IntN(60)), g.drawScript(i)
+			node, script := c.memberAt(g.random.IntN(60)), g.drawScript(i)
 			g.sending.Go(func() {
 				p := c.process(node)
-				if p == nil || !p.door.enter() {
+				if p == nil || !p.gate.enter() {
 					return
 				}
-				defer p.door.inside.Done()
+				defer p.gate.inside.Done()
 				ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 				defer cancel()
 				if err := script(ctx, p.queue); err != nil { // expected during faults
-					c.log.note("graph message %d on %s: %v", i, node, err)
+					c.log.logf("graph message %d on %s: %v", i, node, err)
 				}
 			})
 		}

@@ -67,7 +67,7 @@ func checkHistory(c *Cluster) error {
 		if n := generation(histories, id); n > maxGenerations {
 			c.log.complain("BOUNCE LOOP: %s is generation %d of a chain of DSNs", id, n)
 		}
-		c.log.complainOf(checkTiming(history))
+		c.log.complainAll(checkTiming(history))
 	}
 	return nil
 }

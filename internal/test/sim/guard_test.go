@@ -30,13 +30,13 @@ func TestVotesAreKept(t *testing.T) {
 				return
 			}
 		}
-	}, func(*diary, verdict) {})
+	}, func(*runLog, verdict) {})
 }
 
 // electTwice runs the scenario on shard 1.
 func (c *Cluster) electTwice() {
 	old := c.Leader(1)
-	c.log.note("%s leads, and dies", old)
+	c.log.logf("%s leads, and dies", old)
 	type election struct{ winner, voter string }
 	elected := make(chan election, 1)
 	var once atomic.Bool
@@ -61,20 +61,20 @@ func (c *Cluster) electTwice() {
 		return
 	}
 	c.log.listen(nil)
-	c.log.note("%s is elected and cut off, %s has lost power", e.winner, e.voter)
-	c.mark(e.winner)
+	c.log.logf("%s is elected and cut off, %s has lost power", e.winner, e.voter)
+	c.proposeUncommitted(e.winner)
 	c.Start(old)
 	c.Start(e.voter)
 	time.Sleep(8 * time.Second) // virtual time, to elect a leader and accept mail
-	c.log.note("heal")
+	c.log.logf("heal")
 	c.net.Heal()
 	time.Sleep(4 * time.Second) // of virtual time
-	c.log.complainOf(c.counted())
-	c.log.complainOf(c.equal())
+	c.log.complainAll(c.checkCounters())
+	c.log.complainAll(c.checkReplicasEqual())
 }
 
 // proposeUncommitted makes the node propose entries that cannot commit, if it believes that it is the leader.
-func (c *Cluster) mark(name string) {
+func (c *Cluster) proposeUncommitted(name string) {
 	p := c.process(name)
 	if p == nil {
 		return
@@ -103,11 +103,11 @@ func TestNothingIsWrittenInAnothersTerm(t *testing.T) {
 			if c.proposeBetween(1) {
 				met++
 			}
-			c.log.note("heal")
+			c.log.logf("heal")
 			c.net.Heal()
 			time.Sleep(4 * time.Second) // virtual time, for the delayed requests to arrive
-			c.log.complainOf(c.counted())
-			c.log.complainOf(c.equal())
+			c.log.complainAll(c.checkCounters())
+			c.log.complainAll(c.checkReplicasEqual())
 			if c.log.failed() || met == enough {
 				return
 			}
@@ -115,7 +115,7 @@ func TestNothingIsWrittenInAnothersTerm(t *testing.T) {
 			time.Sleep(2 * time.Second) // of virtual time
 		}
 		c.log.complain("only %d of %d leaders learned of the next term in time", met, rounds)
-	}, func(*diary, verdict) {})
+	}, func(*runLog, verdict) {})
 }
 
 // proposeBetween makes the shard's leader propose empty entries for its term just after it learns of a later
@@ -131,7 +131,7 @@ func (c *Cluster) proposeBetween(shard cluster.ShardID) bool {
 		}
 	})
 	defer c.log.listen(nil)
-	c.log.note("%s is muted and its inbound traffic delayed", leader)
+	c.log.logf("%s is muted and its inbound traffic delayed", leader)
 	c.net.Delay(leader, heartbeatsFirst(shard))
 	time.Sleep(250 * time.Millisecond) // virtual time, until it has sent on both connections to each follower
 	c.net.Mute(leader)
@@ -141,7 +141,7 @@ func (c *Cluster) proposeBetween(shard cluster.ShardID) bool {
 			return false
 		}
 	}
-	c.log.note("%s has heard of the next term", leader)
+	c.log.logf("%s has heard of the next term", leader)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	var proposing sync.WaitGroup
@@ -192,7 +192,7 @@ func TestStatesSurvivePowerLoss(t *testing.T) {
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
 		for range 3 {
 			time.Sleep(8 * time.Second) // of virtual time
-			c.log.note("power is lost everywhere")
+			c.log.logf("power is lost everywhere")
 			for _, name := range c.names {
 				c.PowerLoss(name, 0)
 			}
@@ -200,12 +200,12 @@ func TestStatesSurvivePowerLoss(t *testing.T) {
 				c.Start(name)
 			}
 			time.Sleep(3 * time.Second) // of virtual time
-			c.log.complainOf(c.counted())
+			c.log.complainAll(c.checkCounters())
 			if c.log.failed() {
 				return
 			}
 		}
-	}, func(*diary, verdict) {})
+	}, func(*runLog, verdict) {})
 }
 
 // A snapshot contains more than its metadata says and records its applied index, so no entry is applied twice
@@ -227,15 +227,15 @@ func TestSnapshotsAreNotFoldedAgain(t *testing.T) {
 		if !installed.Load() {
 			c.log.complain("%s got no snapshot", late)
 		}
-		c.log.complainOf(c.counted())
-		c.log.complainOf(c.equal())
-	}, func(*diary, verdict) {})
+		c.log.complainAll(c.checkCounters())
+		c.log.complainAll(c.checkReplicasEqual())
+	}, func(*runLog, verdict) {})
 }
 
 // A claim that was decided in one term and committed in another is rejected (PROTOCOL 14).
 func TestOldDecisionsAreRefused(t *testing.T) {
 	inCluster(t, func(c *Cluster, k *sink, _ *load) {
-		k.setMood(mood{deferDot: 100})
+		k.setBehavior(sinkBehavior{deferDot: 100})
 		tried := 0
 		for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
 			tried += c.claimLate()
@@ -243,8 +243,8 @@ func TestOldDecisionsAreRefused(t *testing.T) {
 		if tried == 0 {
 			c.log.complain("no message was pending in 20 s")
 		}
-		k.setMood(calm)
-	}, func(*diary, verdict) {})
+		k.setBehavior(normalBehavior)
+	}, func(*runLog, verdict) {})
 }
 
 // claimLate makes each shard's leader propose a claim that appears to come from an earlier term, for one
@@ -264,7 +264,7 @@ func (c *Cluster) claimLate() (tried int) {
 			if err != nil {
 				continue
 			}
-			claim := waiting(view, p.queue.Process())
+			claim := pendingClaim(view, p.queue.Process())
 			done()
 			if claim == nil {
 				continue
@@ -286,7 +286,7 @@ func (c *Cluster) claimLate() (tried int) {
 }
 
 // pendingClaim returns a claim for the pending recipients of some message that is not held, or nil.
-func waiting(r state.Reader, by event.Process) (claim *event.Group) {
+func pendingClaim(r state.Reader, by event.Process) (claim *event.Group) {
 	state.Open(r, "", func(id mail.MessageID) bool {
 		m, _ := state.Load(r, id)
 		claimed := &event.Claimed{Number: m.Attempts + 1, By: by}

@@ -122,7 +122,7 @@ func (o *operator) swapWhileDown(away, old, third string) {
 		[]step{down(away)},
 		o.join(fresh, false),
 		[]step{
-			o.order(old, func(ctx context.Context, node *cluster.Node) error {
+			o.command(old, func(ctx context.Context, node *cluster.Node) error {
 				if _, listed := node.Map().Member(old); !listed {
 					return nil
 				}
@@ -147,7 +147,7 @@ func (o *operator) swapWhileDown(away, old, third string) {
 func (c *Cluster) groupsWithVoters(names ...string) (ids []control.ShardID) {
 	p := c.process(names[0])
 	slices.Sort(names)
-	m := c.newest()
+	m := c.newestMap()
 	for _, s := range m.Groups() {
 		if p == nil || s.Retiring || !c.hasLeader(s.ID) {
 			continue
@@ -157,7 +157,7 @@ func (c *Cluster) groupsWithVoters(names ...string) (ids []control.ShardID) {
 			for _, r := range status.Replicas {
 				voters = append(voters, r.Node)
 			}
-			if slices.Sort(voters); status.ID == s.ID && slices.Equal(voters, names) && whole(m, s, status) == nil {
+			if slices.Sort(voters); status.ID == s.ID && slices.Equal(voters, names) && checkGroup(m, s, status) == nil {
 				ids = append(ids, s.ID)
 			}
 		}
@@ -180,24 +180,24 @@ func TestRebuiltMachineJoinsAsNewIncarnation(t *testing.T) {
 		c.checkIdentities()
 		c.operator.rebuild("n2")
 		c.finishChange()
-	}, func(*diary, verdict) {})
+	}, func(*runLog, verdict) {})
 }
 
 func TestReturningNodeFormsQuorumWithNewMember(t *testing.T) {
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
 		c.operator.swapWhileDown("n3", "n1", "n2")
 		c.finishChange()
-	}, func(*diary, verdict) {})
+	}, func(*runLog, verdict) {})
 }
 
 // finishChange lets the operator finish a change in a cluster without other faults.
 func (c *Cluster) finishChange() {
 	for end := time.Now().Add(time.Minute); c.operator.busy() && !c.log.failed(); time.Sleep(100 * time.Millisecond) {
-		c.Bury()
-		c.operator.look()
+		c.Reap()
+		c.operator.advance()
 		c.checkIdentities()
 		if time.Now().After(end) {
-			c.log.complain("the operator cannot %s: %v", c.operator.change, c.placed())
+			c.log.complain("the operator cannot %s: %v", c.operator.change, c.checkPlacement())
 		}
 	}
 }

@@ -20,7 +20,7 @@ import (
 // record is the cluster's own history of the run.
 type record struct {
 	// queueIDs maps a test message's ID to the queue IDs under which it was accepted.
-	births map[string][]mail.MessageID
+	queueIDs map[string][]mail.MessageID
 	// reports maps a message to its DSNs.
 	reports map[mail.MessageID][]mail.MessageID
 	// doubts counts how often each recipient of a message was in doubt.
@@ -32,7 +32,7 @@ type record struct {
 
 func newRecord() *record {
 	return &record{
-		births: map[string][]mail.MessageID{}, reports: map[mail.MessageID][]mail.MessageID{},
+		queueIDs: map[string][]mail.MessageID{}, reports: map[mail.MessageID][]mail.MessageID{},
 		doubts: map[doubted]int{}, removed: map[mail.MessageID]bool{},
 	}
 }
@@ -44,9 +44,9 @@ type doubted struct {
 
 // readHistoryWithRetry retries readHistory while a shard has no leader or its replica is moving. Leadership
 // moves back some time after a restart, and replicas move to new nodes.
-func (c *Cluster) readWhole(name string) (rec *record, err error) {
+func (c *Cluster) readHistoryWithRetry(name string) (rec *record, err error) {
 	for end := time.Now().Add(10 * time.Second); ; time.Sleep(100 * time.Millisecond) {
-		rec, err = c.read(name)
+		rec, err = c.readHistory(name)
 		moving := errors.Is(err, cluster.ErrNoSuchShard) ||
 			err != nil && strings.Contains(err.Error(), query.ErrIncomplete.Error()) // the error may come from another node
 		if !moving || time.Now().After(end) {
@@ -56,7 +56,7 @@ func (c *Cluster) readWhole(name string) (rec *record, err error) {
 }
 
 // readHistory reads the history of all messages through the named node.
-func (c *Cluster) read(name string) (*record, error) {
+func (c *Cluster) readHistory(name string) (*record, error) {
 	rec := newRecord()
 	envelopes := map[mail.MessageID]mail.Envelope{}
 	letters := map[mail.MessageID]string{}
@@ -72,13 +72,13 @@ func (c *Cluster) read(name string) (*record, error) {
 				break
 			}
 			id := strings.TrimSuffix(strings.TrimPrefix(e.HeaderID, "<"), "@sim>")
-			rec.births[id] = append(rec.births[id], e.ID)
+			rec.queueIDs[id] = append(rec.queueIDs[id], e.ID)
 			letters[e.ID] = id
 		case *event.Removed:
 			rec.removed[r.ID] = true
 			if strings.HasPrefix(e.Why, "no other zone") { // withdrawn before the client got a reply
 				id := letters[r.ID]
-				rec.births[id] = slices.DeleteFunc(rec.births[id], func(id mail.MessageID) bool { return id == r.ID })
+				rec.queueIDs[id] = slices.DeleteFunc(rec.queueIDs[id], func(id mail.MessageID) bool { return id == r.ID })
 			}
 		case *event.Doubted:
 			for _, n := range e.Recipients {
@@ -93,13 +93,13 @@ func (c *Cluster) read(name string) (*record, error) {
 }
 
 // awaitEmptyQueue waits until the queue is empty. After the timeout it returns what is left.
-func (c *Cluster) drained(patience time.Duration) error {
+func (c *Cluster) awaitEmptyQueue(patience time.Duration) error {
 	var last error
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
-		if names := c.Bury(); len(names) > 0 {
+		if names := c.Reap(); len(names) > 0 {
 			return fmt.Errorf("%v exited although all faults had ended", names)
 		}
-		if last = c.empty(); last == nil {
+		if last = c.checkQueueEmpty(); last == nil {
 			return nil
 		}
 	}
@@ -107,7 +107,7 @@ func (c *Cluster) drained(patience time.Duration) error {
 }
 
 // checkQueueEmpty returns an error that describes any messages or uploads still queued.
-func (c *Cluster) empty() error {
+func (c *Cluster) checkQueueEmpty() error {
 	p := c.process(c.names[0])
 	totals, err := p.queue.Count(context.Background())
 	if err != nil {
@@ -134,7 +134,7 @@ func (c *Cluster) empty() error {
 
 // checkReplicasEqual compares the digests of all replicas of each shard. It retries, because a replica that
 // receives a snapshot skips the index at which they are compared.
-func (c *Cluster) equal() (faults []string) {
+func (c *Cluster) checkReplicasEqual() (faults []string) {
 	for end := time.Now().Add(10 * time.Second); ; time.Sleep(500 * time.Millisecond) { // leadership may still be moving
 		if faults = c.compare(); len(faults) == 0 || time.Now().After(end) {
 			return faults
@@ -167,10 +167,10 @@ func (c *Cluster) compare() (faults []string) {
 }
 
 // checkCounters compares the counters and indexes of all replicas with a full scan.
-func (c *Cluster) counted() (faults []string) { return c.countedOn(c.names) }
+func (c *Cluster) checkCounters() (faults []string) { return c.checkCountersOn(c.names) }
 
 // checkCountersOn is like checkCounters, for the named nodes.
-func (c *Cluster) countedOn(names []string) (faults []string) {
+func (c *Cluster) checkCountersOn(names []string) (faults []string) {
 	for _, name := range names {
 		p := c.process(name)
 		if p == nil {
@@ -188,7 +188,7 @@ func (c *Cluster) countedOn(names []string) (faults []string) {
 				faults = append(faults, err.Error())
 				continue
 			}
-			for _, f := range scan(view) {
+			for _, f := range checkState(view) {
 				faults = append(faults, fmt.Sprintf("shard %d on %s: %s", s.ID, name, f))
 			}
 			done()
@@ -198,7 +198,7 @@ func (c *Cluster) countedOn(names []string) (faults []string) {
 }
 
 // checkState compares the counters and indexes of a state with its messages.
-func scan(r state.Reader) (faults []string) {
+func checkState(r state.Reader) (faults []string) {
 	var c state.Counts
 	due := map[state.DueRow]bool{}
 	flights := map[string]bool{}
@@ -259,15 +259,15 @@ func scan(r state.Reader) (faults []string) {
 
 // judge compares the replies that clients got with what the sinks received and with the cluster's history. It
 // returns the violations.
-func judge(letters []*letter, k *sink, rec *record, log *diary) (faults []string) {
+func judge(letters []*testMessage, k *sink, rec *record, log *runLog) (faults []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	blame := func(l *letter, format string, args ...any) {
-		faults = append(faults, fmt.Sprintf("message %s (%s by smtp=%t on %s at %s, %q, queued as %v): ", l.id, l.fate, l.smtp, l.node, log.clock(l.at), l.told, rec.births[l.id])+
+	blame := func(l *testMessage, format string, args ...any) {
+		faults = append(faults, fmt.Sprintf("message %s (%s by smtp=%t on %s at %s, %q, queued as %v): ", l.id, l.fate, l.smtp, l.node, log.clock(l.at), l.told, rec.queueIDs[l.id])+
 			fmt.Sprintf(format, args...))
 	}
 	for _, l := range letters {
-		births := rec.births[l.id]
+		births := rec.queueIDs[l.id]
 		if l.again { // a message that got a 451 and was removed has been resubmitted
 			births = slices.DeleteFunc(slices.Clone(births), func(id mail.MessageID) bool { return rec.removed[id] })
 		}
@@ -306,7 +306,7 @@ func judge(letters []*letter, k *sink, rec *record, log *diary) (faults []string
 
 // judgeCopies checks that each recipient of an accepted message got at least one copy, and no more than its
 // doubts explain.
-func judgeCopies(l *letter, k *sink, rec *record, id mail.MessageID) (faults []string) {
+func judgeCopies(l *testMessage, k *sink, rec *record, id mail.MessageID) (faults []string) {
 	for _, to := range l.to {
 		copies, most := k.copies[copyOf{l.id, to}], 1+rec.doubts[doubted{id, to}]
 		if strings.HasPrefix(to, "nobody") {
@@ -326,32 +326,36 @@ func judgeCopies(l *letter, k *sink, rec *record, id mail.MessageID) (faults []s
 }
 
 // judge must detect each kind of violation, or a clean run proves nothing.
-func TestTheJudgeSees(t *testing.T) {
+func TestJudgeDetectsEachViolation(t *testing.T) {
 	const id, report, to = mail.MessageID("03e6nkxybg012x5e2259"), mail.MessageID("03e6nkxybg012x5e225a"), "r0@sink1.example"
-	l := letter{id: "1", to: []string{to}, fate: acknowledged, queued: id}
+	l := testMessage{id: "1", to: []string{to}, fate: acknowledged, queued: id}
 	for _, c := range []struct {
 		what   string
-		spoil  func(l *letter, k *sink, rec *record)
+		spoil  func(l *testMessage, k *sink, rec *record)
 		faults int
 	}{
-		{"nothing", func(*letter, *sink, *record) {}, 0},
-		{"lost", func(_ *letter, k *sink, _ *record) { clear(k.copies) }, 1},
-		{"lost for one recipient", func(l *letter, _ *sink, _ *record) { l.to = append(l.to, "r1@sink1.example") }, 1},
-		{"two copies", func(_ *letter, k *sink, _ *record) { k.copies[copyOf{"1", to}]++ }, 1},
-		{"two copies, in doubt", func(_ *letter, k *sink, rec *record) { k.copies[copyOf{"1", to}]++; rec.doubts[doubted{id, to}]++ }, 0},
-		{"refused, came", func(l *letter, _ *sink, _ *record) { l.fate = refused }, 1},
-		{"451, came", func(l *letter, _ *sink, _ *record) { l.fate = unsettled }, 1},
-		{"5yz", func(l *letter, _ *sink, _ *record) { l.fate = permanent }, 1},
-		{"accepted twice", func(_ *letter, _ *sink, rec *record) { rec.births["1"] = append(rec.births["1"], report) }, 1},
-		{"not in the history", func(_ *letter, _ *sink, rec *record) { clear(rec.births) }, 2},
-		{"removed", func(_ *letter, _ *sink, rec *record) { rec.removed[id] = true }, 1},
-		{"removed after 451", func(l *letter, k *sink, rec *record) { l.fate = unsettled; clear(k.copies); rec.removed[id] = true }, 0},
-		{"mangled", func(_ *letter, k *sink, _ *record) { k.mangled = []string{"x"} }, 1},
-		{"no report", func(l *letter, _ *sink, rec *record) {
+		{"nothing", func(*testMessage, *sink, *record) {}, 0},
+		{"lost", func(_ *testMessage, k *sink, _ *record) { clear(k.copies) }, 1},
+		{"lost for one recipient", func(l *testMessage, _ *sink, _ *record) { l.to = append(l.to, "r1@sink1.example") }, 1},
+		{"two copies", func(_ *testMessage, k *sink, _ *record) { k.copies[copyOf{"1", to}]++ }, 1},
+		{"two copies, in doubt", func(_ *testMessage, k *sink, rec *record) { k.copies[copyOf{"1", to}]++; rec.doubts[doubted{id, to}]++ }, 0},
+		{"refused, came", func(l *testMessage, _ *sink, _ *record) { l.fate = refused }, 1},
+		{"451, came", func(l *testMessage, _ *sink, _ *record) { l.fate = unsettled }, 1},
+		{"5yz", func(l *testMessage, _ *sink, _ *record) { l.fate = permanent }, 1},
+		{"accepted twice", func(_ *testMessage, _ *sink, rec *record) { rec.queueIDs["1"] = append(rec.queueIDs["1"], report) }, 1},
+		{"not in the history", func(_ *testMessage, _ *sink, rec *record) { clear(rec.queueIDs) }, 2},
+		{"removed", func(_ *testMessage, _ *sink, rec *record) { rec.removed[id] = true }, 1},
+		{"removed after 451", func(l *testMessage, k *sink, rec *record) {
+			l.fate = unsettled
+			clear(k.copies)
+			rec.removed[id] = true
+		}, 0},
+		{"mangled", func(_ *testMessage, k *sink, _ *record) { k.mangled = []string{"x"} }, 1},
+		{"no report", func(l *testMessage, _ *sink, rec *record) {
 			l.to[0] = "nobody@sink1.example"
 			rec.reports[id] = []mail.MessageID{report}
 		}, 1},
-		{"two reports", func(l *letter, k *sink, rec *record) {
+		{"two reports", func(l *testMessage, k *sink, rec *record) {
 			l.to[0] = "nobody@sink1.example"
 			rec.reports[id] = []mail.MessageID{report}
 			k.reports[l.from()] = 2
@@ -360,9 +364,9 @@ func TestTheJudgeSees(t *testing.T) {
 		l, k, rec := l, newSink(nil, nil), newRecord()
 		l.to = slices.Clone(l.to)
 		k.copies[copyOf{"1", to}] = 1
-		rec.births["1"] = []mail.MessageID{id}
+		rec.queueIDs["1"] = []mail.MessageID{id}
 		c.spoil(&l, k, rec)
-		if faults := judge([]*letter{&l}, k, rec, newDiary(t)); len(faults) != c.faults {
+		if faults := judge([]*testMessage{&l}, k, rec, newRunLog(t)); len(faults) != c.faults {
 			t.Errorf("%s: %d faults, want %d: %q", c.what, len(faults), c.faults, faults)
 		}
 	}

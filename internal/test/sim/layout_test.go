@@ -28,7 +28,7 @@ type layout struct {
 
 // layoutOf returns the layout for a seed. The periods are coprime, so every combination eventually occurs.
 func layoutOf(seed uint64) layout {
-	l := layout{nodes: founders(seed), again: seed%4 == 3}
+	l := layout{nodes: initialMembers(seed), again: seed%4 == 3}
 	if seed%3 == 1 && l.nodes > 1 {
 		l.zones = [][]string{{"a", "b", "b", "a", "c"}, {"a", "b", "c", "a", "b"}}[seed/3%2][:l.nodes]
 	}
@@ -43,7 +43,7 @@ func layoutOf(seed uint64) layout {
 }
 
 // initialMembers returns the initial cluster size for a seed, usually three.
-func founders(seed uint64) int {
+func initialMembers(seed uint64) int {
 	switch seed % 16 {
 	case 0, 4, 8:
 		return 5
@@ -64,7 +64,7 @@ func (l layout) changes(r *rand.Rand) (s schedule) {
 		s = append(s, lateStart(l.nodes, between(r, time.Second, 8*time.Second)))
 	}
 	if l.witness {
-		s = append(s, fault{at: at, name: "change: witness", begin: func(c *Cluster, _ *sink) func() { c.operator.watch(); return nil }})
+		s = append(s, fault{at: at, name: "change: witness", begin: func(c *Cluster, _ *sink) func() { c.operator.addWitness(); return nil }})
 	}
 	if l.upgrade {
 		s = append(s, fault{at: at, name: "change: upgrade", begin: func(c *Cluster, _ *sink) func() { c.operator.upgrade(); return nil }})

@@ -30,7 +30,7 @@ const (
 )
 
 // testMessage is a message that a test client submits.
-type letter struct {
+type testMessage struct {
 	id   string
 	node string
 	at   time.Time
@@ -52,10 +52,10 @@ type letter struct {
 }
 
 // from returns the sender address, which receives any bounce.
-func (l *letter) from() string { return "s" + l.id + "@sink1.example" }
+func (l *testMessage) from() string { return "s" + l.id + "@sink1.example" }
 
 // content returns the message with LF line endings.
-func (l *letter) content() string {
+func (l *testMessage) content() string {
 	var b strings.Builder
 	for i := 0; b.Len() < l.size; i++ {
 		fmt.Fprintf(&b, "line %d of %s\n..dots\n.\n%s\n", i, l.id, strings.Repeat("x", i%70))
@@ -65,7 +65,7 @@ func (l *letter) content() string {
 }
 
 // write writes the content, pausing halfway.
-func (l *letter) write(w io.Writer, content string) error {
+func (l *testMessage) write(w io.Writer, content string) error {
 	if _, err := io.WriteString(w, content[:len(content)/2]); err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ type load struct {
 	// upgraded is set if the cluster started with an older version.
 	upgraded bool
 	sending  sync.WaitGroup
-	letters  []*letter // read after sending
+	letters  []*testMessage // read after sending
 }
 
 // run submits messages until ctx ends, then waits for the replies.
@@ -110,12 +110,12 @@ func (s *load) run(ctx context.Context) {
 	}
 }
 
-func (s *load) draw() *letter {
+func (s *load) draw() *testMessage {
 	r := s.random
-	l := &letter{
+	l := &testMessage{
 		id:   fmt.Sprint(len(s.letters) + 1),
 		at:   time.Now(),
-		node: s.cluster.someone(r.IntN(60)),
+		node: s.cluster.memberAt(r.IntN(60)),
 		smtp: r.IntN(3) > 0,
 		size: 100 + r.IntN(3000),
 	}
@@ -131,34 +131,34 @@ func (s *load) draw() *letter {
 	if r.IntN(20) == 0 {
 		l.to = append(l.to, "nobody@sink2.example")
 	}
-	l.again = s.again && !l.smtp && s.cluster.level(s.upgraded) == event.Newest // older format versions cannot deduplicate
+	l.again = s.again && !l.smtp && s.cluster.minFormatVersion(s.upgraded) == event.Newest // older format versions cannot deduplicate
 	return l
 }
 
-func (s *load) send(l *letter) {
+func (s *load) send(l *testMessage) {
 	if l.smtp {
-		l.fate, l.told = s.speak(l)
+		l.fate, l.told = s.submitSMTP(l)
 		if l.fate == acknowledged {
 			_, id, _ := strings.Cut(l.told, "queued as ")
 			l.queued = mail.MessageID(strings.TrimSpace(id))
 		}
 		return
 	}
-	s.hand(l)
+	s.submitDirect(l)
 	if l.again {
-		s.repeat(l)
+		s.resubmit(l)
 	}
 }
 
 // resubmit submits a message until it is acknowledged, and then once more (PROTOCOL 36).
-func (s *load) repeat(l *letter) {
+func (s *load) resubmit(l *testMessage) {
 	const most = 60
 	perhaps := false // an earlier attempt may have been accepted
 	next := func() {
 		perhaps = perhaps || l.fate == unknown || l.fate == unsettled
 		time.Sleep(time.Second) // of virtual time
-		l.node = s.cluster.someone(len(l.id) + l.size + int(time.Now().Unix()))
-		s.hand(l)
+		l.node = s.cluster.memberAt(len(l.id) + l.size + int(time.Now().Unix()))
+		s.submitDirect(l)
 	}
 	for range most {
 		if l.fate == acknowledged {
@@ -181,13 +181,13 @@ func (s *load) repeat(l *letter) {
 }
 
 // submitDirect submits a message directly to its node's queue and records the outcome.
-func (s *load) hand(l *letter) {
+func (s *load) submitDirect(l *testMessage) {
 	p := s.cluster.process(l.node)
-	if p == nil || !p.door.enter() {
+	if p == nil || !p.gate.enter() {
 		l.fate, l.told = refused, "the node is down"
 		return
 	}
-	defer p.door.inside.Done()
+	defer p.gate.inside.Done()
 	l.keyless = l.keyless || p.node.Map().Level < event.LevelOf(&event.Accepted{Key: event.Key{1}})
 	id, err := submit(p.queue, l)
 	if p.dead.Load() || p.fatal.Load() != nil {
@@ -207,7 +207,7 @@ func (s *load) hand(l *letter) {
 }
 
 // submit queues a message as an SMTP session does.
-func submit(q *queue.Queue, l *letter) (mail.MessageID, error) {
+func submit(q *queue.Queue, l *testMessage) (mail.MessageID, error) {
 	e := mail.Envelope{From: parse(l.from())}
 	for _, to := range l.to {
 		e.Recipients = append(e.Recipients, mail.Recipient{Address: parse(to)})
@@ -238,11 +238,11 @@ func parse(s string) mail.Address {
 }
 
 // replyTimeout is how long a client waits for each reply. It exceeds the queue's own timeout.
-const answerTime = time.Minute
+const replyTimeout = time.Minute
 
 // submitSMTP submits a message over SMTP and returns the outcome and the reply.
-func (s *load) speak(l *letter) (fate, string) {
-	ctx, cancel := context.WithTimeout(context.Background(), answerTime)
+func (s *load) submitSMTP(l *testMessage) (fate, string) {
+	ctx, cancel := context.WithTimeout(context.Background(), replyTimeout)
 	defer cancel()
 	conn, err := s.cluster.net.Host("client").Dial(ctx, l.node+":25")
 	if err != nil {
@@ -251,7 +251,7 @@ func (s *load) speak(l *letter) (fate, string) {
 	defer func() { _ = conn.Close() }()
 	c := textproto.NewConn(conn)
 	ask := func(expect int, command string) (string, error) {
-		if err := conn.SetDeadline(time.Now().Add(answerTime)); err != nil {
+		if err := conn.SetDeadline(time.Now().Add(replyTimeout)); err != nil {
 			return "", err
 		}
 		if command != "" {
@@ -268,11 +268,11 @@ func (s *load) speak(l *letter) (fate, string) {
 	}
 	for _, step := range steps {
 		if _, err := ask(2, step); err != nil {
-			return early(err)
+			return fateBeforeData(err)
 		}
 	}
 	if _, err := ask(354, "DATA"); err != nil {
-		return early(err)
+		return fateBeforeData(err)
 	}
 	w := c.DotWriter()
 	if err := l.write(w, l.content()); err != nil {
@@ -295,7 +295,7 @@ func (s *load) speak(l *letter) (fate, string) {
 }
 
 // fateBeforeData returns the outcome for an error that occurred before the content was sent.
-func early(err error) (fate, string) {
+func fateBeforeData(err error) (fate, string) {
 	var reply *textproto.Error
 	if errors.As(err, &reply) && reply.Code/100 == 5 {
 		return permanent, err.Error()

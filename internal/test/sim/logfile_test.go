@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestPowerLossKeepsWhatALogHasSynced(t *testing.T) {
+func TestPowerLossKeepsSyncedWALData(t *testing.T) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -17,7 +17,7 @@ import (
 )
 
 // maxMembers is the largest cluster that the operator builds.
-const mostMembers = 5
+const maxMembers = 5
 
 // operator makes one membership change at a time while other faults continue, and retries refused commands.
 // The Cluster's owner drives it by calling advance periodically.
@@ -36,22 +36,22 @@ type step func() (done bool)
 // begin starts a change, unless one is in progress.
 func (o *operator) begin(what string, steps ...step) {
 	if o.busy() {
-		o.cluster.log.note("skipping %s: the operator is still trying to %s", what, o.change)
+		o.cluster.log.logf("skipping %s: the operator is still trying to %s", what, o.change)
 		return
 	}
-	o.cluster.log.note("change: %s", what)
+	o.cluster.log.logf("change: %s", what)
 	// Each change first waits for the cluster to settle: a second disk must not be lost before the first one's
 	// replicas are rebuilt.
-	o.change, o.steps = what, slices.Concat([]step{o.rest()}, steps)
+	o.change, o.steps = what, slices.Concat([]step{o.awaitStable()}, steps)
 }
 
 func (o *operator) busy() bool { return len(o.steps) > 0 }
 
 // advance runs the steps that can complete now.
-func (o *operator) look() {
+func (o *operator) advance() {
 	for o.busy() && o.steps[0]() {
 		if o.steps = o.steps[1:]; !o.busy() {
-			o.cluster.log.note("changed: %s", o.change)
+			o.cluster.log.logf("changed: %s", o.change)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func (o *operator) look() {
 func do(f func()) step { return func() bool { f(); return true } }
 
 // awaitStable returns a step that waits until all replicas have been correctly placed for 3 seconds.
-func (o *operator) rest() step {
+func (o *operator) awaitStable() step {
 	const while, interval = 3 * time.Second, 500 * time.Millisecond
 	var since, next time.Time
 	return func() bool {
@@ -69,7 +69,7 @@ func (o *operator) rest() step {
 			return false
 		}
 		next = now.Add(interval)
-		if o.cluster.placed() != nil {
+		if o.cluster.checkPlacement() != nil {
 			since = time.Time{}
 			return false
 		}
@@ -81,7 +81,7 @@ func (o *operator) rest() step {
 }
 
 // command returns a step that runs f on a random member other than except, retrying until it succeeds.
-func (o *operator) order(except string, f func(ctx context.Context, node *cluster.Node) error) step {
+func (o *operator) command(except string, f func(ctx context.Context, node *cluster.Node) error) step {
 	const timeout, pause = 15 * time.Second, time.Second
 	var answer chan error
 	var next time.Time
@@ -91,21 +91,21 @@ func (o *operator) order(except string, f func(ctx context.Context, node *cluste
 			if err == nil {
 				return true
 			}
-			o.cluster.log.note("to %s: %v", o.change, err)
+			o.cluster.log.logf("to %s: %v", o.change, err)
 			answer, next = nil, time.Now().Add(pause)
 		default:
 		}
 		if answer != nil || time.Now().Before(next) {
 			return false
 		}
-		p := o.anyone(except)
-		if p == nil || !p.door.enter() {
+		p := o.randomProcess(except)
+		if p == nil || !p.gate.enter() {
 			return false
 		}
 		asked := make(chan error, 1)
 		answer = asked
 		go func() {
-			defer p.door.inside.Done()
+			defer p.gate.inside.Done()
 			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
 			err := f(ctx, p.node)
@@ -119,7 +119,7 @@ func (o *operator) order(except string, f func(ctx context.Context, node *cluste
 }
 
 // randomProcess returns the process of a random ready member other than except, or nil.
-func (o *operator) anyone(except string) *process {
+func (o *operator) randomProcess(except string) *process {
 	var all []*process
 	for _, name := range o.cluster.names {
 		if p := o.cluster.process(name); p != nil && name != except && p.node.Waiting() == nil {
@@ -137,7 +137,7 @@ func (o *operator) join(name string, witness bool) []step {
 	var m *machine
 	return []step{
 		func() bool {
-			now := o.cluster.newest()
+			now := o.cluster.newestMap()
 			if len(now.Members) == 0 {
 				return false // no running node can supply the member list
 			}
@@ -145,7 +145,7 @@ func (o *operator) join(name string, witness bool) []step {
 			m = o.cluster.enroll(name, now.Addresses(), witness)
 			return true
 		},
-		o.order(name, func(ctx context.Context, node *cluster.Node) error {
+		o.command(name, func(ctx context.Context, node *cluster.Node) error {
 			return node.Join(ctx, control.Member{Name: name, Incarnation: fmt.Sprintf("j%d", o.joined), Address: m.seeds[name], Version: "sim", Level: m.level, Zone: m.zone, Witness: witness})
 		}),
 		do(func() { m.idle = false; o.cluster.Start(name) }),
@@ -163,14 +163,14 @@ func (o *operator) leave(name string) []step {
 	const patience = time.Minute
 	var since time.Time
 	return []step{
-		o.order(name, func(ctx context.Context, node *cluster.Node) error {
+		o.command(name, func(ctx context.Context, node *cluster.Node) error {
 			if _, there := node.Map().Member(name); !there {
 				return nil // an earlier attempt succeeded
 			}
 			return node.Remove(ctx, name, false)
 		}),
 		func() bool {
-			now := o.cluster.newest()
+			now := o.cluster.newestMap()
 			_, there := now.Member(name)
 			since = time.Now()
 			return !there && len(now.Members) > 0
@@ -186,7 +186,7 @@ func (o *operator) leave(name string) []step {
 func (o *operator) grow() { o.begin("have a node join", o.join(o.newName(), false)...) }
 
 // addWitness adds a witness.
-func (o *operator) watch() { o.begin("have a witness join", o.join(o.newName(), true)...) }
+func (o *operator) addWitness() { o.begin("have a witness join", o.join(o.newName(), true)...) }
 
 // upgrade restarts each member with the newest version in turn, then finalizes the upgrade.
 func (o *operator) upgrade() {
@@ -197,13 +197,13 @@ func (o *operator) upgrade() {
 			if m == nil || m.level == event.Newest {
 				return
 			}
-			o.cluster.log.note("%s is upgraded", name)
+			o.cluster.log.logf("%s is upgraded", name)
 			o.cluster.Stop(name)
 			m.level = event.Newest
 			o.cluster.Start(name)
-		}), o.rest())
+		}), o.awaitStable())
 	}
-	o.begin("upgrade all", append(steps, o.order("", func(ctx context.Context, node *cluster.Node) error { return node.FinishUpgrade(ctx) }))...)
+	o.begin("upgrade all", append(steps, o.command("", func(ctx context.Context, node *cluster.Node) error { return node.FinishUpgrade(ctx) }))...)
 }
 
 // shrink removes a member.
@@ -222,15 +222,15 @@ func (o *operator) replace(name string) {
 // die returns a step that kills a node and keeps it from restarting with this disk.
 func (o *operator) die(name string) step {
 	return do(func() {
-		o.cluster.log.note("%s is killed permanently", name)
+		o.cluster.log.logf("%s is killed permanently", name)
 		o.cluster.Crash(name)
 		o.cluster.machines[name].idle = true
 	})
 }
 
 // setShards sets the number of shards that accept mail; 0 means one per member.
-func (o *operator) count(shards int) {
-	o.begin(fmt.Sprintf("have %d shards", shards), o.order("", func(ctx context.Context, node *cluster.Node) error { return node.SetShards(ctx, shards) }))
+func (o *operator) setShards(shards int) {
+	o.begin(fmt.Sprintf("have %d shards", shards), o.command("", func(ctx context.Context, node *cluster.Node) error { return node.SetShards(ctx, shards) }))
 }
 
 // drawChanges generates random membership changes for the given duration.
@@ -245,28 +245,28 @@ func drawChanges(r *rand.Rand, lasts time.Duration) schedule {
 // drawChange generates one change. If the cluster is too small or too large for it when it starts, another is
 // substituted.
 func drawChange(r *rand.Rand, at time.Duration) fault {
-	node, shards := r.IntN(mostMembers), r.IntN(3)
+	node, shards := r.IntN(maxMembers), r.IntN(3)
 	what := []string{"join", "join", "join", "leave", "leave", "wipe", "wipe", "replace", "shards", "shards", "rebuild", "rebuild", "swap", "swap"}[r.IntN(14)]
 	return fault{at: at, name: fmt.Sprintf("change: %s, %s", what, nth(node)), begin: func(c *Cluster, _ *sink) func() {
-		o, name, members := c.operator, c.someone(node), len(c.names)
-		alone := !c.machines[name].witness && len(c.holders()) == 1
+		o, name, members := c.operator, c.memberAt(node), len(c.names)
+		alone := !c.machines[name].witness && len(c.fullMembers()) == 1
 		switch {
-		case what == "shards" && c.newest().WantShards > 0:
-			o.count(0)
+		case what == "shards" && c.newestMap().WantShards > 0:
+			o.setShards(0)
 		case what == "shards":
-			o.count(max(members-1+shards, 1))
-		case what == "leave" && members > 1 && !alone, what == "join" && members >= mostMembers:
+			o.setShards(max(members-1+shards, 1))
+		case what == "leave" && members > 1 && !alone, what == "join" && members >= maxMembers:
 			o.shrink(name)
 		case alone && members > 1: // no other member has the mail
 		case what == "wipe" && members >= 3:
 			o.wipe(name)
 		case what == "rebuild" && members >= 3:
 			o.rebuild(name)
-		case what == "swap" && members == 3 && len(c.holders()) == 3:
-			o.swapWhileDown(name, c.someone(node+1), c.someone(node+2))
+		case what == "swap" && members == 3 && len(c.fullMembers()) == 3:
+			o.swapWhileDown(name, c.memberAt(node+1), c.memberAt(node+2))
 		case what == "replace" && members >= 3:
 			o.replace(name)
-		case members < mostMembers:
+		case members < maxMembers:
 			o.grow()
 		}
 		return nil
@@ -278,7 +278,7 @@ func (c *Cluster) enroll(name string, others map[string]string, witness bool) *m
 	m := &machine{name: name, diskID: c.lineage.newDisk(), idle: true, witness: witness, zone: c.zoneFor(name), level: event.Newest, disk: sim.NewDisk()}
 	m.seeds = maps.Clone(others)
 	m.seeds[name] = name + ":7900"
-	c.log.note("%s is to join", name)
+	c.log.logf("%s is to join", name)
 	c.net.Resume(name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -303,14 +303,14 @@ func (c *Cluster) zoneFor(name string) string {
 }
 
 // fullMembers returns the members that are not witnesses.
-func (c *Cluster) holders() []string {
+func (c *Cluster) fullMembers() []string {
 	return slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return c.machines[name].witness })
 }
 
 // drop stops and forgets a machine that has left the cluster.
 func (c *Cluster) drop(name string) {
 	if c.process(name) != nil {
-		c.log.note("%s has not learned of its removal and is powered off", name)
+		c.log.logf("%s has not learned of its removal and is powered off", name)
 		c.Crash(name)
 	}
 	c.mu.Lock()
@@ -320,7 +320,7 @@ func (c *Cluster) drop(name string) {
 }
 
 // newestMap returns the newest cluster map on any running node, or an empty map.
-func (c *Cluster) newest() (m control.Map) {
+func (c *Cluster) newestMap() (m control.Map) {
 	for _, name := range c.names {
 		if p := c.process(name); p != nil {
 			if other := p.node.Map(); other.Version > m.Version || len(m.Members) == 0 {
@@ -333,8 +333,8 @@ func (c *Cluster) newest() (m control.Map) {
 
 // checkPlacement returns an error unless the cluster matches its map: every running node has the map, and each
 // group's leader sees the right number of replicas, all voters and of current incarnations.
-func (c *Cluster) placed() error {
-	m := c.newest()
+func (c *Cluster) checkPlacement() error {
+	m := c.newestMap()
 	if len(m.Members) == 0 {
 		return errors.New("no node runs")
 	}
@@ -364,7 +364,7 @@ func (c *Cluster) placed() error {
 		}
 	}
 	for _, s := range m.Groups() {
-		if err := whole(m, s, led[s.ID]); err != nil && s.Sealed == 0 {
+		if err := checkGroup(m, s, led[s.ID]); err != nil && s.Sealed == 0 {
 			return fmt.Errorf("group %d: %w", s.ID, err)
 		}
 	}
@@ -374,7 +374,7 @@ func (c *Cluster) placed() error {
 func isWitness(x control.Member) bool { return x.Witness }
 
 // checkGroup returns an error unless the group's replicas, as its leader sees them, match the map.
-func whole(m control.Map, s control.Shard, led cluster.ShardStatus) error {
+func checkGroup(m control.Map, s control.Shard, led cluster.ShardStatus) error {
 	members := m.Members
 	if mail := slices.DeleteFunc(slices.Clone(members), isWitness); s.ID != 0 && len(mail) != 2 {
 		members = mail // only a pair of full members also uses a witness
@@ -400,22 +400,22 @@ func whole(m control.Map, s control.Shard, led cluster.ShardStatus) error {
 
 // awaitSettled waits, after all faults have ended, until the operator's change is complete and all replicas
 // are placed.
-func (c *Cluster) finish() {
+func (c *Cluster) awaitSettled() {
 	const patience = 15 * time.Minute
 	for end := time.Now().Add(patience); !c.log.failed(); time.Sleep(500 * time.Millisecond) {
-		if names := c.Bury(); len(names) > 0 {
+		if names := c.Reap(); len(names) > 0 {
 			c.log.complain("%v exited although all faults had ended", names)
 			return
 		}
-		c.operator.look()
+		c.operator.advance()
 		c.checkIdentities()
-		err := c.placed()
+		err := c.checkPlacement()
 		if c.operator.busy() {
 			err = fmt.Errorf("the operator is still trying to %s: %w", c.operator.change, cmp.Or(err, errors.New("all replicas are placed")))
 		}
 		switch {
 		case err == nil:
-			c.attended()
+			c.checkMembersRunning()
 			return
 		case time.Now().After(end):
 			c.log.complain("the cluster does not settle: %v", err)
@@ -425,13 +425,13 @@ func (c *Cluster) finish() {
 }
 
 // checkMembersRunning records a violation unless the map's members are exactly the running nodes.
-func (c *Cluster) attended() {
+func (c *Cluster) checkMembersRunning() {
 	for _, name := range c.names {
-		if _, is := c.newest().Member(name); !is || c.process(name) == nil {
+		if _, is := c.newestMap().Member(name); !is || c.process(name) == nil {
 			c.log.complain("%s is not on the map or does not run", name)
 		}
 	}
-	if members := c.newest().Members; len(members) != len(c.names) {
+	if members := c.newestMap().Members; len(members) != len(c.names) {
 		c.log.complain("the members are %+v instead of %v", members, c.names)
 	}
 }

@@ -328,10 +328,10 @@ func TestMutations(t *testing.T) {
 			began := time.Now()
 			out, failed := m.try(t, binary, room)
 			if !failed {
-				t.Errorf("no test detected the planted bug:\n%s", end(out))
+				t.Errorf("no test detected the planted bug:\n%s", lastLines(out))
 				return
 			}
-			t.Logf("found in %.1f s:\n%s", time.Since(began).Seconds(), end(out))
+			t.Logf("found in %.1f s:\n%s", time.Since(began).Seconds(), lastLines(out))
 		})
 	}
 }
@@ -344,7 +344,7 @@ func (m mutation) try(t *testing.T, binary, room string) (out string, failed boo
 	b, err := run.CombinedOutput()
 	out = string(b)
 	if !strings.Contains(out, "=== RUN") || strings.Contains(out, "panic: test timed out") {
-		t.Fatalf("the mutant ran no test or timed out: %v\n%s", err, end(out))
+		t.Fatalf("the mutant ran no test or timed out: %v\n%s", err, lastLines(out))
 	}
 	return out, err != nil
 }
@@ -376,7 +376,7 @@ func writeOverlay(t *testing.T, files map[string]string) string {
 }
 
 // lastLines returns the end of a test's output, where the violations are.
-func end(out string) string {
+func lastLines(out string) string {
 	const lines, width = 8, 300
 	all := strings.Split(strings.TrimSpace(out), "\n")
 	all = all[max(0, len(all)-lines):]

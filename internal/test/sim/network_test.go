@@ -52,7 +52,7 @@ func TestCutLinkDeliversWhenHealed(t *testing.T) {
 	})
 }
 
-func TestWhatIsLateArrivesInOrder(t *testing.T) {
+func TestDelayedDataArrivesInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := NewNetwork()
 		near, far := connect(t, n)
@@ -70,7 +70,7 @@ func TestWhatIsLateArrivesInOrder(t *testing.T) {
 	})
 }
 
-func TestEachWriteIsAsLateAsIsSaidOfIt(t *testing.T) {
+func TestDelayAppliesPerWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := NewNetwork()
 		near, far := connect(t, n)
@@ -104,7 +104,7 @@ func TestEachWriteIsAsLateAsIsSaidOfIt(t *testing.T) {
 }
 
 // Latency applies in both directions, and data sent before a crash arrives before the reset.
-func TestALongLinkTellsLate(t *testing.T) {
+func TestLatencyAppliesToDialsDataAndResets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := NewNetwork()
 		n.Lengthen(func(from, to string) time.Duration {
@@ -143,7 +143,7 @@ func TestALongLinkTellsLate(t *testing.T) {
 	})
 }
 
-func TestTheMuteAreHeardWhereTheyWereCalled(t *testing.T) {
+func TestMuteAffectsOnlyDialedConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := NewNetwork()
 		near, far := connect(t, n)
@@ -220,7 +220,7 @@ func TestPausedHostNeitherReadsNorWrites(t *testing.T) {
 	})
 }
 
-func TestWhatRunsOnOfACrashedHostIsCutOff(t *testing.T) {
+func TestCrashedIncarnationCannotDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := NewNetwork()
 		l, _ := n.Host("b").Listen("b:1")

@@ -11,9 +11,9 @@ import (
 
 // inCluster runs f in virtual time on a settled three-node cluster under load. If the run has no violations,
 // it calls then with the result.
-func inCluster(t *testing.T, f func(c *Cluster, k *sink, in *load), then func(log *diary, v verdict), zones ...string) {
+func inCluster(t *testing.T, f func(c *Cluster, k *sink, in *load), then func(log *runLog, v verdict), zones ...string) {
 	t.Parallel()
-	log := newDiary(t)
+	log := newRunLog(t)
 	synctest.Test(t, func(t *testing.T) {
 		log.begin()
 		defer log.report(t)
@@ -31,17 +31,17 @@ func inCluster(t *testing.T, f func(c *Cluster, k *sink, in *load), then func(lo
 func (c *Cluster) settle() {
 	for i, name := range c.names {
 		for shard := cluster.ShardID(i + 1); c.Leader(shard) != name; time.Sleep(500 * time.Millisecond) {
-			_ = c.lead(shard, name) // fails while the node is still starting
+			_ = c.transferLeadership(shard, name) // fails while the node is still starting
 		}
 	}
 	time.Sleep(2 * time.Second) // of virtual time
 }
 
 // transferLeadership moves the shard's leadership to the named node.
-func (c *Cluster) lead(shard cluster.ShardID, name string) error {
+func (c *Cluster) transferLeadership(shard cluster.ShardID, name string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	c.log.note("move shard %d to %s", shard, name)
+	c.log.logf("move shard %d to %s", shard, name)
 	return c.process(name).node.Transfer(ctx, shard, name)
 }
 
@@ -49,24 +49,24 @@ func (c *Cluster) lead(shard cluster.ShardID, name string) error {
 const bootTime = 2 * time.Second
 
 // A graceful restart causes no doubts or duplicates, and only the restarting node refuses mail.
-func TestRestartInGoodOrderCostsNothing(t *testing.T) {
+func TestGracefulRestartCausesNoDuplicates(t *testing.T) {
 	type absence struct{ from, until time.Time }
 	away := map[string]absence{}
 	var from time.Time
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
 		from = time.Now()
 		for _, name := range c.names {
-			c.log.note("stop %s", name)
+			c.log.logf("stop %s", name)
 			stopped := time.Now()
 			c.Stop(name)
-			c.log.note("%s has stopped", name)
+			c.log.logf("%s has stopped", name)
 			time.Sleep(2 * time.Second) // of virtual time
-			c.log.note("start %s", name)
+			c.log.logf("start %s", name)
 			c.Start(name)
 			away[name] = absence{stopped, time.Now().Add(bootTime)}
 			time.Sleep(bootTime + 3*time.Second) // of virtual time
 		}
-	}, func(log *diary, v verdict) {
+	}, func(log *runLog, v verdict) {
 		if v.copies > 0 || len(v.doubts) > 0 {
 			log.complain("%d duplicates, in doubt: %v", v.copies, v.doubts)
 		}
@@ -81,18 +81,18 @@ func TestRestartInGoodOrderCostsNothing(t *testing.T) {
 }
 
 // A planned leadership transfer causes no refusals, doubts or duplicates.
-func TestMovesOfLeadsCostNothing(t *testing.T) {
+func TestLeadershipTransferCausesNoRefusals(t *testing.T) {
 	var from time.Time
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
 		from = time.Now()
 		for i := range 12 {
 			shard, to := cluster.ShardID(1+i%3), c.names[(i+i/3+1)%3]
-			if err := c.lead(shard, to); err != nil {
+			if err := c.transferLeadership(shard, to); err != nil {
 				c.log.complain("move shard %d to %s: %v", shard, to, err)
 			}
 			time.Sleep(time.Second) // of virtual time
 		}
-	}, func(log *diary, v verdict) {
+	}, func(log *runLog, v verdict) {
 		if v.copies > 0 || len(v.doubts) > 0 {
 			log.complain("%d duplicates, in doubt: %v", v.copies, v.doubts)
 		}
@@ -105,7 +105,7 @@ func TestMovesOfLeadsCostNothing(t *testing.T) {
 }
 
 // When one node dies, the others refuse no mail.
-func TestTheOthersGoOnWhenANodeDies(t *testing.T) {
+func TestSurvivingNodesKeepAcceptingMail(t *testing.T) {
 	var from time.Time
 	dead := ""
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
@@ -113,7 +113,7 @@ func TestTheOthersGoOnWhenANodeDies(t *testing.T) {
 		from = time.Now()
 		c.PowerLoss(dead, 0)
 		time.Sleep(10 * time.Second) // of virtual time
-	}, func(log *diary, v verdict) {
+	}, func(log *runLog, v verdict) {
 		for _, l := range v.letters {
 			if l.node != dead && l.at.After(from) && l.fate != acknowledged {
 				log.complain("message %s on %s at %s, %s after it died: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(from), l.fate, l.told)
@@ -124,7 +124,7 @@ func TestTheOthersGoOnWhenANodeDies(t *testing.T) {
 
 // A node that returns after a long absence counts toward the quorum at once: another may die three seconds
 // later.
-func TestANodeThatIsBackCounts(t *testing.T) {
+func TestReturningNodeCountsTowardQuorum(t *testing.T) {
 	var from time.Time
 	dead := ""
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
@@ -136,7 +136,7 @@ func TestANodeThatIsBackCounts(t *testing.T) {
 		from = time.Now()
 		c.Crash(dead)
 		time.Sleep(20 * time.Second)
-	}, func(log *diary, v verdict) {
+	}, func(log *runLog, v verdict) {
 		const takeover = 3 * time.Second
 		for _, l := range v.letters {
 			if l.node != dead && l.at.After(from.Add(takeover)) && (l.fate != acknowledged || l.took > time.Second) {
@@ -148,7 +148,7 @@ func TestANodeThatIsBackCounts(t *testing.T) {
 
 // With high latency, many entries are in flight when a leader dies. None may be acknowledged before a majority
 // has it.
-func TestLeadersDieFarFromTheOthers(t *testing.T) {
+func TestFailoverWithHighLatencyLosesNothing(t *testing.T) {
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
 		c.net.Lengthen(func(from, to string) time.Duration {
 			if from[0] != 'n' || to[0] != 'n' {
@@ -159,13 +159,13 @@ func TestLeadersDieFarFromTheOthers(t *testing.T) {
 		time.Sleep(5 * time.Second) // of virtual time
 		for range 6 {
 			dead := c.Leader(1)
-			c.log.note("power lost on %s", dead)
+			c.log.logf("power lost on %s", dead)
 			c.PowerLoss(dead, 0)
 			time.Sleep(6 * time.Second)
 			c.Start(dead)
 			time.Sleep(6 * time.Second)
 		}
-	}, func(log *diary, v verdict) {
+	}, func(log *runLog, v verdict) {
 		if len(v.letters) == 0 {
 			log.complain("no letter was sent")
 		}

@@ -32,7 +32,7 @@ func (s schedule) String() string {
 }
 
 // drawSchedule generates random faults for the given cluster size and duration.
-func draw(r *rand.Rand, nodes int, lasts time.Duration) schedule {
+func drawSchedule(r *rand.Rand, nodes int, lasts time.Duration) schedule {
 	var s schedule
 	for at := 3 * time.Second; at < lasts; at += between(r, 2*time.Second, 12*time.Second) {
 		f := drawFault(r, nodes)
@@ -76,17 +76,17 @@ func drawFault(r *rand.Rand, nodes int) fault {
 	case 4, 5:
 		return isolate(one(), []string{"out", "in", "both"}[r.IntN(3)])
 	case 6, 7, 8:
-		f := stop("pause the leader", shard, (*Cluster).Pause, (*Cluster).Resume)
+		f := leaderFault("pause the leader", shard, (*Cluster).Pause, (*Cluster).Resume)
 		f.lasts = between(r, 500*time.Millisecond, 9*time.Second)
 		return f
 	case 9:
-		f := stop("hang the disk of the leader", shard, (*Cluster).Hang, (*Cluster).Resume)
+		f := leaderFault("hang the disk of the leader", shard, (*Cluster).Hang, (*Cluster).Resume)
 		f.lasts = between(r, time.Second, 20*time.Second)
 		return f
 	case 10, 11, 12:
-		return stop("kill the leader", shard, (*Cluster).Crash, (*Cluster).Start)
+		return leaderFault("kill the leader", shard, (*Cluster).Crash, (*Cluster).Start)
 	case 13, 14:
-		return stop(fmt.Sprintf("lose power, %d %% kept, on the leader", kept), shard,
+		return leaderFault(fmt.Sprintf("lose power, %d %% kept, on the leader", kept), shard,
 			func(c *Cluster, name string) { c.PowerLoss(name, kept) }, (*Cluster).Start)
 	case 15, 16:
 		return outage(fmt.Sprintf("power lost everywhere, %d %% kept", kept), kept, func(int) int { return 0 })
@@ -95,19 +95,19 @@ func drawFault(r *rand.Rand, nodes int) fault {
 	case 18:
 		a := one()
 		return fault{name: fmt.Sprintf("restart %s gracefully", nth(a)), begin: func(c *Cluster, _ *sink) func() {
-			name := c.someone(a)
+			name := c.memberAt(a)
 			c.Stop(name)
 			return func() { c.Start(name) }
 		}}
 	case 19, 20, 21:
-		return fill(shard, int64(r.IntN(2*floor)))
+		return fillLeaderDisk(shard, int64(r.IntN(2*minFreeBytes)))
 	case 22:
 		return fault{name: "the sinks die", begin: func(_ *Cluster, s *sink) func() {
 			s.close()
 			return func() { _ = s.open() }
 		}}
 	default:
-		return drawMood(r)
+		return drawSinkFault(r)
 	}
 }
 
@@ -117,8 +117,8 @@ func nth(n int) string { return fmt.Sprintf("node #%d", n+1) }
 // cutBetween returns a fault that applies cut to the link between two nodes.
 func cutBetween(what string, a, b int, cut func(n *sim.Network, a, b string)) fault {
 	return fault{name: fmt.Sprintf(what, nth(a), nth(b)), begin: func(c *Cluster, _ *sink) func() {
-		if a, b := c.someone(a), c.someone(b); a != b {
-			c.log.note("they are %s and %s", a, b)
+		if a, b := c.memberAt(a), c.memberAt(b); a != b {
+			c.log.logf("they are %s and %s", a, b)
 			cut(c.net, a, b)
 		}
 		return c.net.Heal
@@ -129,8 +129,8 @@ func cutBetween(what string, a, b int, cut func(n *sim.Network, a, b string)) fa
 // off from the sinks.
 func isolate(node int, way string) fault {
 	return fault{name: fmt.Sprintf("cut %s off, %s", nth(node), way), begin: func(c *Cluster, _ *sink) func() {
-		name := c.someone(node)
-		c.log.note("it is %s", name)
+		name := c.memberAt(node)
+		c.log.logf("it is %s", name)
 		others := slices.Clone(c.names)
 		if way == "both" {
 			others = append(others, "sink1", "sink2")
@@ -151,11 +151,11 @@ func isolate(node int, way string) fault {
 }
 
 // leaderFault returns a fault that applies begin and end to the node that leads a shard when the fault starts.
-func stop(what string, shard int, begin, end func(*Cluster, string)) fault {
+func leaderFault(what string, shard int, begin, end func(*Cluster, string)) fault {
 	return fault{name: fmt.Sprintf("%s of shard #%d", what, shard+1), begin: func(c *Cluster, _ *sink) func() {
 		id := c.shard(shard)
 		name := c.Leader(id)
-		c.log.note("it is %s, of shard %d", name, id)
+		c.log.logf("it is %s, of shard %d", name, id)
 		begin(c, name)
 		return func() { end(c, name) }
 	}}
@@ -163,8 +163,8 @@ func stop(what string, shard int, begin, end func(*Cluster, string)) fault {
 
 // fillLeaderDisk returns a fault that leaves little free space on a leader's disk. The node then gives up
 // leadership and, if almost nothing is left, rejects mail.
-func fill(shard int, room int64) fault {
-	return stop(fmt.Sprintf("%d kB are left on the disk of the leader", room>>10), shard,
+func fillLeaderDisk(shard int, room int64) fault {
+	return leaderFault(fmt.Sprintf("%d kB are left on the disk of the leader", room>>10), shard,
 		func(c *Cluster, name string) {
 			if m := c.machines[name]; m != nil {
 				m.disk.Fill(room)
@@ -203,8 +203,8 @@ func outage(what string, kept int, spared func(nodes int) int) fault {
 	}}
 }
 
-func drawMood(r *rand.Rand) fault {
-	m := calm
+func drawSinkFault(r *rand.Rand) fault {
+	m := normalBehavior
 	what := ""
 	switch r.IntN(4) {
 	case 0:
@@ -217,8 +217,8 @@ func drawMood(r *rand.Rand) fault {
 		m.delay, what = between(r, time.Second, 10*time.Second), "are slow"
 	}
 	return fault{name: fmt.Sprintf("the sinks %s: %+v", what, m), begin: func(_ *Cluster, s *sink) func() {
-		s.setMood(m)
-		return func() { s.setMood(calm) }
+		s.setBehavior(m)
+		return func() { s.setBehavior(normalBehavior) }
 	}}
 }
 
@@ -226,7 +226,7 @@ func drawMood(r *rand.Rand) fault {
 const restartTime = 2 * time.Second
 
 // action is the start or the end of a fault.
-type deed struct {
+type action struct {
 	at   time.Duration
 	what string
 	do   func()
@@ -235,34 +235,34 @@ type deed struct {
 // play injects the faults, and returns when all have ended or a violation is found.
 func (s schedule) play(c *Cluster, k *sink) {
 	began := time.Now()
-	var agenda []deed
-	add := func(d deed) {
-		i, _ := slices.BinarySearchFunc(agenda, d.at+1, func(x deed, at time.Duration) int { return int(x.at - at) })
+	var agenda []action
+	add := func(d action) {
+		i, _ := slices.BinarySearchFunc(agenda, d.at+1, func(x action, at time.Duration) int { return int(x.at - at) })
 		agenda = slices.Insert(agenda, i, d)
 	}
 	for _, f := range s {
-		add(deed{f.at, f.name, func() {
+		add(action{f.at, f.name, func() {
 			end := f.begin(c, k)
 			if end == nil {
 				return
 			}
-			add(deed{time.Since(began) + f.lasts, "end: " + f.name, end})
+			add(action{time.Since(began) + f.lasts, "end: " + f.name, end})
 		}})
 	}
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for len(agenda) > 0 && !c.log.failed() {
-		for _, name := range c.Bury() {
-			c.log.note("%s has exited", name)
-			add(deed{time.Since(began) + restartTime, "start " + name, func() { c.Start(name) }})
+		for _, name := range c.Reap() {
+			c.log.logf("%s has exited", name)
+			add(action{time.Since(began) + restartTime, "start " + name, func() { c.Start(name) }})
 		}
-		c.operator.look()
+		c.operator.advance()
 		c.checkIdentities()
 		if d := agenda[0]; d.at <= time.Since(began) {
 			agenda = agenda[1:]
 			// Skip hung disks: reading a state could block on one, and only this goroutine resumes it.
-			c.log.complainOf(c.countedOn(slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return c.machines[name].disk.Hangs() })))
-			c.log.note("%s", d.what)
+			c.log.complainAll(c.checkCountersOn(slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return c.machines[name].disk.Hangs() })))
+			c.log.logf("%s", d.what)
 			d.do()
 			continue
 		}
@@ -272,14 +272,14 @@ func (s schedule) play(c *Cluster, k *sink) {
 
 // heal ends all remaining faults and restarts stopped nodes.
 func (c *Cluster) heal(k *sink) {
-	c.log.note("heal all")
+	c.log.logf("heal all")
 	c.net.Heal()
-	k.setMood(calm)
+	k.setBehavior(normalBehavior)
 	for _, name := range c.names {
 		c.Resume(name)
 		c.machines[name].disk.Empty()
 	}
-	c.Bury()
+	c.Reap()
 	for _, name := range c.names {
 		c.Start(name)
 	}

@@ -99,7 +99,7 @@ func TestFixedSeedsCoverEveryLayout(t *testing.T) {
 
 func playInVirtualTime(t *testing.T, seed uint64) {
 	began := time.Now()
-	log := newDiary(t)
+	log := newRunLog(t)
 	judged := false
 	defer func() {
 		if judged && log.leftBehind.Load() {
@@ -114,19 +114,19 @@ func playInVirtualTime(t *testing.T, seed uint64) {
 }
 
 // play runs the schedule for one seed.
-func play(t *testing.T, seed uint64, log *diary) {
+func play(t *testing.T, seed uint64, log *runLog) {
 	log.begin()
 	defer log.report(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	l := layoutOf(seed)
 	l.graph = newMailGraph(seed)
-	s := draw(random, l.nodes, *lasting).with(l.changes(random))
+	s := drawSchedule(random, l.nodes, *lasting).with(l.changes(random))
 	if seed%4 != 3 { // otherwise membership does not change
 		s = s.with(drawChanges(random, *lasting))
 	}
 	l.clocks = newClocks(seed, l.nodes)
 	s = s.with(l.clocks.draw(*lasting))
-	log.note("seed %d, %+v; fault schedule, in seconds:\n%s", seed, l, s)
+	log.logf("seed %d, %+v; fault schedule, in seconds:\n%s", seed, l, s)
 	defer func() {
 		if log.failed() {
 			t.Logf("seed %d, %+v; fault schedule, in seconds:\n%s", seed, l, s)
@@ -159,7 +159,7 @@ func distances(seed uint64) func(from, to string) time.Duration {
 }
 
 // runLoad starts a cluster under load, lets f inject faults, heals everything and checks the result.
-func runLoad(t *testing.T, l layout, seed uint64, log *diary, f func(*Cluster, *sink, *load)) verdict {
+func runLoad(t *testing.T, l layout, seed uint64, log *runLog, f func(*Cluster, *sink, *load)) verdict {
 	c := NewCluster(t, l, rand.New(rand.NewPCG(seed, 1)), log)
 	k := newSink(c.net, rand.New(rand.NewPCG(seed, 2)))
 	if err := k.open(); err != nil {
@@ -180,7 +180,7 @@ func runLoad(t *testing.T, l layout, seed uint64, log *diary, f func(*Cluster, *
 	cancel()
 	c.heal(k)
 	<-loaded
-	c.finish()
+	c.awaitSettled()
 	c.graph.checkEarly(c)
 	defer c.graph.check(c)
 	c.clocks.check(c, in, k)
@@ -189,7 +189,7 @@ func runLoad(t *testing.T, l layout, seed uint64, log *diary, f func(*Cluster, *
 
 // verdict summarizes a run without violations.
 type verdict struct {
-	letters []*letter
+	letters []*testMessage
 	copies  int             // duplicates
 	doubts  map[doubted]int // recipients in doubt, and how often
 }
@@ -198,28 +198,28 @@ type verdict struct {
 const drainTime = 15 * time.Minute
 
 // conclude waits for the queue to empty and then checks all invariants.
-func conclude(t *testing.T, c *Cluster, k *sink, letters []*letter) (v verdict) {
+func conclude(t *testing.T, c *Cluster, k *sink, letters []*testMessage) (v verdict) {
 	if c.log.failed() {
 		return v
 	}
 	began := time.Now()
-	err := c.drained(drainTime)
-	c.log.complainOf(c.counted())
+	err := c.awaitEmptyQueue(drainTime)
+	c.log.complainAll(c.checkCounters())
 	if err != nil {
 		c.log.complain("the queue does not empty: %v", err)
 	}
-	c.log.complainOf(c.equal())
+	c.log.complainAll(c.checkReplicasEqual())
 	if c.log.failed() {
 		return v
 	}
 	v.letters = letters
 	for _, name := range c.names {
-		rec, err := c.readWhole(name)
+		rec, err := c.readHistoryWithRetry(name)
 		if err != nil {
 			c.log.complain("read the history on %s: %v", name, err)
 			return v
 		}
-		c.log.complainOf(judge(letters, k, rec, c.log))
+		c.log.complainAll(judge(letters, k, rec, c.log))
 		v.doubts = rec.doubts
 		if c.log.failed() {
 			return v

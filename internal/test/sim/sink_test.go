@@ -24,17 +24,17 @@ type copyOf struct {
 type sink struct {
 	net *sim.Network
 
-	mu      sync.Mutex
-	mood    mood
-	random  *rand.Rand
-	copies  map[copyOf]int
-	reports map[string]int // DSNs, by recipient
-	mangled []string
-	serving sync.WaitGroup
+	mu       sync.Mutex
+	behavior sinkBehavior
+	random   *rand.Rand
+	copies   map[copyOf]int
+	reports  map[string]int // DSNs, by recipient
+	mangled  []string
+	serving  sync.WaitGroup
 }
 
 // sinkBehavior holds the percentages of messages that a sink defers or drops the connection on.
-type mood struct {
+type sinkBehavior struct {
 	deferDot, deferRcpt int
 	// closeLost closes after the end of DATA and discards the message. closeKept closes but keeps it.
 	closeLost, closeKept int
@@ -44,10 +44,10 @@ type mood struct {
 
 // normalBehavior is a healthy sink. It replies with a short delay and defers some recipients, so that
 // deliveries are always in flight and some mail is waiting.
-var calm = mood{delay: 300 * time.Millisecond, deferRcpt: 15}
+var normalBehavior = sinkBehavior{delay: 300 * time.Millisecond, deferRcpt: 15}
 
 func newSink(n *sim.Network, random *rand.Rand) *sink {
-	return &sink{net: n, random: random, mood: calm, copies: map[copyOf]int{}, reports: map[string]int{}}
+	return &sink{net: n, random: random, behavior: normalBehavior, copies: map[copyOf]int{}, reports: map[string]int{}}
 }
 
 // open listens on all hosts of the sink.
@@ -88,10 +88,10 @@ func (s *sink) close() {
 	s.serving.Wait()
 }
 
-func (s *sink) setMood(m mood) {
+func (s *sink) setBehavior(m sinkBehavior) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mood = m
+	s.behavior = m
 }
 
 // count returns the number of distinct message and recipient pairs received.
@@ -102,14 +102,14 @@ func (s *sink) count() int {
 }
 
 // roll returns the current behavior, a random number below 100 and a random reply delay.
-func (s *sink) now() (mood, int, time.Duration) {
+func (s *sink) roll() (sinkBehavior, int, time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var delay time.Duration
-	if s.mood.delay > 0 {
-		delay = time.Duration(s.random.Int64N(int64(s.mood.delay)))
+	if s.behavior.delay > 0 {
+		delay = time.Duration(s.random.Int64N(int64(s.behavior.delay)))
 	}
-	return s.mood, s.random.IntN(100), delay
+	return s.behavior, s.random.IntN(100), delay
 }
 
 // serve runs an SMTP session until the client or the sink's behavior ends it.
@@ -164,7 +164,7 @@ func path(argument string) string {
 }
 
 func (s *sink) rcpt(to string) string {
-	mood, luck, _ := s.now()
+	mood, luck, _ := s.roll()
 	switch {
 	case strings.HasPrefix(to, "nobody"):
 		return "550 5.1.1 no such user"
@@ -182,7 +182,7 @@ func (s *sink) data(c *textproto.Conn, from string, to []string, say func(string
 	if err != nil {
 		return false
 	}
-	mood, luck, delay := s.now()
+	mood, luck, delay := s.roll()
 	if luck < mood.deferDot {
 		return say("451 4.3.0 not now")
 	}
@@ -191,7 +191,7 @@ func (s *sink) data(c *textproto.Conn, from string, to []string, say func(string
 		return false
 	}
 	luck -= mood.closeLost
-	s.take(from, to, string(content))
+	s.record(from, to, string(content))
 	if luck >= 0 && luck < mood.closeKept {
 		return false
 	}
@@ -202,7 +202,7 @@ func (s *sink) data(c *textproto.Conn, from string, to []string, say func(string
 }
 
 // record counts a received message and verifies its checksum.
-func (s *sink) take(from string, to []string, content string) {
+func (s *sink) record(from string, to []string, content string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if from == "" || strings.HasSuffix(from, graphDomain) {

@@ -40,7 +40,7 @@ func (c *Cluster) checkDiskUsage() {
 	c.sendLarge(idle, 0)
 	if len(full) == len(c.names) && len(full) >= 3 && zone == "" && c.random.IntN(2) == 0 {
 		down := full[1]
-		c.log.note("%s is down while disk usage is checked", down)
+		c.log.logf("%s is down while disk usage is checked", down)
 		c.Crash(down)
 		// Data is retained for a replica that has just fallen behind. The bound below has no
 		// term for that, so it applies once the leaders have given up on the replica.
@@ -48,7 +48,7 @@ func (c *Cluster) checkDiskUsage() {
 		time.Sleep(retentionTime)
 		defer func() {
 			c.Start(down)
-			c.finish()
+			c.awaitSettled()
 			c.awaitBaseline("after " + down + " returned")
 		}()
 	}
@@ -61,7 +61,7 @@ func (c *Cluster) checkDiskUsage() {
 			}
 		}
 	}
-	if err := c.drained(drainTime); err != nil {
+	if err := c.awaitEmptyQueue(drainTime); err != nil {
 		c.log.complain("disk usage: the queue does not empty: %v", err)
 	}
 	c.awaitBaseline("with an idle shard")
@@ -76,9 +76,9 @@ func (c *Cluster) inOneZone() bool {
 
 // sendLarge submits a message that takes half a bulk file, and retries until it is accepted.
 func (c *Cluster) sendLarge(node string, number int) {
-	l := &letter{id: fmt.Sprint("usage", number), node: node, size: 500_000, to: []string{"r0@sink1.example"}}
+	l := &testMessage{id: fmt.Sprint("usage", number), node: node, size: 500_000, to: []string{"r0@sink1.example"}}
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
-		if (&load{cluster: c}).hand(l); l.fate == acknowledged {
+		if (&load{cluster: c}).submitDirect(l); l.fate == acknowledged {
 			return
 		}
 		if time.Now().After(end) {

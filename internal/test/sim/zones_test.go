@@ -21,13 +21,13 @@ var zonesOfThree = []string{"a", "a", "b"}
 
 // If the only node of the second zone is partitioned, clients get a 451 at once and no mail is accepted into a
 // single zone (PROTOCOL 49). Queued mail is still delivered, and everything recovers when the zone returns.
-func TestNothingIsTakenInOneZone(t *testing.T) {
+func TestSingleZoneAcceptsNoMail(t *testing.T) {
 	const soon = 8 * time.Second // time to notice the start or end of a partition
 	var cut, healed time.Time
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
 		time.Sleep(10 * time.Second) // of virtual time
 		cut = time.Now()
-		c.log.note("zone b is cut off")
+		c.log.logf("zone b is cut off")
 		c.net.Cut("n1", "n3")
 		c.net.Cut("n2", "n3")
 		time.Sleep(40 * time.Second) // of virtual time
@@ -38,10 +38,10 @@ func TestNothingIsTakenInOneZone(t *testing.T) {
 			c.log.complain("shard 1 reports that it accepts mail")
 		}
 		healed = time.Now()
-		c.log.note("zone b is back")
+		c.log.logf("zone b is back")
 		c.net.Heal()
 		time.Sleep(20 * time.Second) // of virtual time
-	}, func(log *diary, v verdict) {
+	}, func(log *runLog, v verdict) {
 		taken := 0
 		for _, l := range v.letters {
 			inTwo := l.at.After(healed.Add(soon)) || l.at.Before(cut) && l.at.After(cut.Add(-soon)) && l.rest == 0
@@ -63,13 +63,13 @@ func TestNothingIsTakenInOneZone(t *testing.T) {
 
 // Whenever the majority zone is lost, the other zone's disk has every acknowledged message, so the cluster can
 // be recovered from it.
-func TestTheOtherZoneHasAllThatWasAcknowledged(t *testing.T) {
+func TestSurvivingZoneHasAllAcknowledgedMail(t *testing.T) {
 	has := map[mail.MessageID]bool{}
 	var died time.Time
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
 		time.Sleep(10 * time.Second) // of virtual time
 		died = time.Now()
-		c.log.note("zone a dies")
+		c.log.logf("zone a dies")
 		for _, name := range c.names {
 			c.PowerLoss(name, 0)
 		}
@@ -81,11 +81,11 @@ func TestTheOtherZoneHasAllThatWasAcknowledged(t *testing.T) {
 		}
 		defer func() { _ = s.Close() }()
 		for shard := range cluster.ShardID(3) {
-			if err := accepted(s, shard+1, has); err != nil {
+			if err := collectAccepted(s, shard+1, has); err != nil {
 				c.log.complain("read what is left of shard %d: %v", shard+1, err)
 			}
 		}
-	}, func(log *diary, v verdict) {
+	}, func(log *runLog, v verdict) {
 		count := 0
 		for _, l := range v.letters {
 			if l.fate != acknowledged || l.at.Add(l.rest+l.took).After(died) {
@@ -102,7 +102,7 @@ func TestTheOtherZoneHasAllThatWasAcknowledged(t *testing.T) {
 }
 
 // collectAccepted adds the IDs of all messages in the shard's state and log to has.
-func accepted(s *store.Store, shard cluster.ShardID, has map[mail.MessageID]bool) error {
+func collectAccepted(s *store.Store, shard cluster.ShardID, has map[mail.MessageID]bool) error {
 	st, err := s.State(shard, "c1")
 	if err != nil {
 		return err

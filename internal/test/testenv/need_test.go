@@ -29,7 +29,7 @@ func outcomeOf(t *testing.T, f func(testing.TB)) (o *outcome) {
 }
 
 // A missing program or user, or a program without its modules, skips the test or fails it in CI.
-func TestAbsence(t *testing.T) {
+func TestMissingPrerequisiteSkipsOrFailsInCI(t *testing.T) {
 	SkipIfShort(t, "runs sh")
 	for name, f := range map[string]func(testing.TB){
 		"no program": func(t testing.TB) { Program(t, "some-package", "no-such-program") },
@@ -49,7 +49,7 @@ func TestAbsence(t *testing.T) {
 	}
 }
 
-func TestPresence(t *testing.T) {
+func TestInstalledProgramIsFound(t *testing.T) {
 	SkipIfShort(t, "runs sh")
 	o := outcomeOf(t, func(t testing.TB) {
 		if path := Program(t, "dash", "sh", "-c", "exit 0"); !strings.HasSuffix(path, "/sh") {
@@ -61,7 +61,7 @@ func TestPresence(t *testing.T) {
 	}
 }
 
-func TestWhoAsksIsListed(t *testing.T) {
+func TestDependentTestsAreListed(t *testing.T) {
 	SkipIfShort(t, "runs sh")
 	list := filepath.Join(t.TempDir(), "needs")
 	t.Setenv("NEED_LIST", list)

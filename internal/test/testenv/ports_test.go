@@ -6,7 +6,7 @@ import (
 )
 
 // 200 purely random ports would almost certainly include a duplicate.
-func TestAnAddressIsGivenOnce(t *testing.T) {
+func TestAddressesAreUnique(t *testing.T) {
 	given := map[netip.AddrPort]bool{}
 	for range 200 {
 		at := Address(t)

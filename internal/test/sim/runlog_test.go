@@ -21,7 +21,7 @@ import (
 
 // runLog collects a run's log output, the messages logged as unsettled, and the violations found. It is safe
 // for concurrent use.
-type diary struct {
+type runLog struct {
 	mu         sync.Mutex
 	began      time.Time
 	text       bytes.Buffer
@@ -37,18 +37,18 @@ type diary struct {
 
 const (
 	// maxLogBytes limits the log text kept in memory.
-	mostText = 16 << 20
+	maxLogBytes = 16 << 20
 	// maxExcerptLines limits the log lines shown for a failed run.
-	mostLines = 150
+	maxExcerptLines = 150
 	// maxLineBytes limits the length of each line shown.
-	mostLine = 400
+	maxLineBytes = 400
 	// maxComplaints limits the violations shown.
-	mostComplaints = 20
+	maxComplaints = 20
 )
 
 // newRunLog returns the log for a run. With -simlog it also writes a full copy to a file.
-func newDiary(t *testing.T) *diary {
-	d := &diary{unsettled: map[mail.MessageID]bool{}}
+func newRunLog(t *testing.T) *runLog {
+	d := &runLog{unsettled: map[mail.MessageID]bool{}}
 	if *logTo == "" {
 		return d
 	}
@@ -66,34 +66,34 @@ func newDiary(t *testing.T) *diary {
 }
 
 // begin makes the current virtual time the zero of the log's timestamps.
-func (d *diary) begin() { d.began = time.Now() }
+func (d *runLog) begin() { d.began = time.Now() }
 
 // logf writes a line to the log.
-func (d *diary) note(format string, args ...any) {
+func (d *runLog) logf(format string, args ...any) {
 	_, _ = d.Write(fmt.Appendf(nil, "%s --- "+format+"\n", append([]any{d.clock(time.Now())}, args...)...))
 }
 
 // clock formats a time as seconds since the start of the run.
-func (d *diary) clock(at time.Time) string { return fmt.Sprintf("%8.3f", at.Sub(d.began).Seconds()) }
+func (d *runLog) clock(at time.Time) string { return fmt.Sprintf("%8.3f", at.Sub(d.began).Seconds()) }
 
 // complain records a violation, which fails the run.
-func (d *diary) complain(format string, args ...any) {
+func (d *runLog) complain(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	d.note("WRONG: %s", text)
+	d.logf("WRONG: %s", text)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.complaints = append(d.complaints, text)
 }
 
 // complainAll records each of the violations.
-func (d *diary) complainOf(faults []string) {
+func (d *runLog) complainAll(faults []string) {
 	for _, f := range faults {
 		d.complain("%s", f)
 	}
 }
 
 // failed reports whether any violation has been recorded.
-func (d *diary) failed() bool {
+func (d *runLog) failed() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.complaints) > 0
@@ -101,7 +101,7 @@ func (d *diary) failed() bool {
 
 // report fails the test if there were violations. It prints the relevant log lines first and the violations
 // last.
-func (d *diary) report(t *testing.T) {
+func (d *runLog) report(t *testing.T) {
 	if !d.failed() {
 		return
 	}
@@ -113,7 +113,7 @@ func (d *diary) report(t *testing.T) {
 	}
 	t.Logf("of the log (%s):\n%s", where, excerpt(d.text.String(), d.complaints))
 	for i, c := range d.complaints {
-		if i == mostComplaints {
+		if i == maxComplaints {
 			t.Errorf("and %d more", len(d.complaints)-i)
 			break
 		}
@@ -131,7 +131,7 @@ var (
 )
 
 // contextSeconds is how much log is shown before and after each time that a violation mentions.
-const around = 1.5
+const contextSeconds = 1.5
 
 // excerpt returns the log lines about the messages, shards and times that the violations mention, and about
 // injected faults. It keeps only the last maxExcerptLines.
@@ -149,13 +149,13 @@ func excerpt(text string, complaints []string) string {
 	var lines []string
 	for line := range strings.Lines(text) {
 		if concerns(line, words, near) {
-			if len(line) > mostLine {
-				line = line[:mostLine] + "…\n"
+			if len(line) > maxLineBytes {
+				line = line[:maxLineBytes] + "…\n"
 			}
 			lines = append(lines, line)
 		}
 	}
-	if left := len(lines) - mostLines; left > 0 {
+	if left := len(lines) - maxExcerptLines; left > 0 {
 		lines = append([]string{fmt.Sprintf("(%d lines before)\n", left)}, lines[left:]...)
 	}
 	return strings.Join(lines, "")
@@ -176,7 +176,7 @@ func concerns(line string, words []string, near []float64) bool {
 	}
 	at, _ := strconv.ParseFloat(m[1], 64)
 	for _, n := range near {
-		if at > n-around && at < n+around {
+		if at > n-contextSeconds && at < n+contextSeconds {
 			return true
 		}
 	}
@@ -184,45 +184,45 @@ func concerns(line string, words []string, near []float64) bool {
 }
 
 // listen calls f synchronously for each later log record of any node. f must not write to the log.
-func (d *diary) listen(f func(on, shard, message string)) {
+func (d *runLog) listen(f func(on, shard, message string)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.heard = f
 }
 
-func (d *diary) listener() func(on, shard, message string) {
+func (d *runLog) listener() func(on, shard, message string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.heard
 }
 
 // Write implements io.Writer.
-func (d *diary) Write(p []byte) (int, error) {
+func (d *runLog) Write(p []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.copy != nil {
 		_, _ = d.buffered.Write(p)
 	}
-	if d.text.Len()+len(p) > mostText {
-		d.text.Next(mostText / 2)
+	if d.text.Len()+len(p) > maxLogBytes {
+		d.text.Next(maxLogBytes / 2)
 	}
 	return d.text.Write(p)
 }
 
-func (d *diary) isUnsettled(id mail.MessageID) bool {
+func (d *runLog) isUnsettled(id mail.MessageID) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.unsettled[id]
 }
 
-func (d *diary) isLeaderless() bool {
+func (d *runLog) isLeaderless() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.leaderless
 }
 
 // handlerFor returns the log handler for a node.
-func (d *diary) on(name string) slog.Handler {
+func (d *runLog) handlerFor(name string) slog.Handler {
 	text := slog.NewTextHandler(d, &slog.HandlerOptions{
 		ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
 			if len(groups) == 0 && a.Key == slog.TimeKey {
@@ -241,7 +241,7 @@ const differing = "the replicas of a shard differ"
 // listener is a log handler that records unsettled messages and diverged replicas, and notifies the observer.
 type listener struct {
 	slog.Handler
-	diary     *diary
+	diary     *runLog
 	on, shard string
 }
 
