@@ -15,6 +15,6 @@ func (n *node) serveAdmin(ctx context.Context) error {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return n.admin.Serve(ctx, n.adminOptions) })
-	g.Go(func() error { return n.admin.ServeEverybody(ctx, path, n.connectionGuard()) })
+	g.Go(func() error { return n.admin.ServePublic(ctx, path, n.connectionGuard()) })
 	return g.Wait()
 }

@@ -75,7 +75,7 @@ func (n *node) wire() error {
 	n.admin = admin.NewServer(n.cluster, n.queue, n.beginDrain)
 	n.archive = archive.New(n.cluster)
 	n.admin.Offer(n.ca, n.archive.Write)
-	n.admin.Logs(n.log)
+	n.admin.SetLogger(n.log)
 	n.admin.OfferOwn(n.localStatus)
 	n.wireRecords()
 	if err := errors.Join(n.wirePushes(), n.wireCounters()); err != nil {

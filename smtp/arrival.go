@@ -26,7 +26,7 @@ type arrival struct {
 	// Begin starts a new upload. Replace calls it again.
 	Begin func() (Upload, error)
 	// Looks are the running filters, or nil if there are none.
-	Looks *filter.Looks
+	Looks *filter.Scans
 	// First, if not nil, is sent to the filters instead of the first chunk.
 	First []byte
 	// Late withholds the content from the filters until the header has been completed.

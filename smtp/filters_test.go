@@ -22,7 +22,7 @@ type fakeFilter struct {
 	open atomic.Int32 // scans that are not closed
 }
 
-func (f *fakeFilter) Begin(_ context.Context, m *filter.Mail) (filter.Look, error) {
+func (f *fakeFilter) Begin(_ context.Context, m *filter.Mail) (filter.Scan, error) {
 	f.open.Add(1)
 	return &fakeScan{filter: f, mail: m}, nil
 }

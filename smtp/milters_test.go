@@ -75,7 +75,7 @@ func TestMilterStepsMatchPostfix(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Policy = testPolicy(t, `rcpt.address == "yes@them.example"`)
 		f := milter.New(filtertest.Options(t, time.Minute, "127.0.0.1:"+port), t.TempDir())
-		filtertest.Answers(t, f)
+		filtertest.WaitUntilReady(t, f)
 		o.Policy.Looks.Filters = filter.Chain{{Name: "steps", Changes: true, Filter: f}}
 	})
 	if err := os.Remove(file); err != nil {

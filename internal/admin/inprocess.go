@@ -17,10 +17,10 @@ import (
 type callerKey struct{}
 
 // SetLogger sets the logger for requests that are made before Serve, or without it.
-func (s *Server) Logs(log *slog.Logger) { s.log = log }
+func (s *Server) SetLogger(log *slog.Logger) { s.log = log }
 
 // SetLinkMaker sets the function that creates a web UI login link for a user and role. Call it before Serve.
-func (s *Server) Views(link func(name, role string) string) { s.ui.link = link }
+func (s *Server) SetLinkMaker(link func(name, role string) string) { s.ui.link = link }
 
 // Alarms sets the function that supplies the alerts in the cluster status. Call it before Serve.
 func (s *Server) Alarms(all func() []api.Alarm) { s.ui.alarms = all }

@@ -11,7 +11,7 @@ import (
 
 func TestInProcessClientsAreAuthorized(t *testing.T) {
 	h := open(t)
-	h.server.Logs(slog.New(slog.DiscardHandler))
+	h.server.SetLogger(slog.New(slog.DiscardHandler))
 	id := h.submit(t, "b.example")
 	looks, operates := h.server.As("ann", cluster.Look), h.server.As("lena", cluster.Operate)
 	totals, err := looks.Count(t.Context(), api.CountRequest{})

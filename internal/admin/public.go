@@ -60,7 +60,7 @@ const (
 )
 
 // ServePublic serves the mailq API on a socket that every local user can open, until ctx is done.
-func (s *Server) ServeEverybody(ctx context.Context, path string, guard clientlimit.Guard) error {
+func (s *Server) ServePublic(ctx context.Context, path string, guard clientlimit.Guard) error {
 	log := guard.Log
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return fmt.Errorf("cannot create the directory for the mailq socket: %w", err)

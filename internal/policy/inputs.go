@@ -20,7 +20,7 @@ import (
 type Inputs string
 
 // MaxInputs limits the recorded inputs of a message, in octets. Inputs from the envelope do not count.
-const MostInputs = 4 << 10
+const MaxInputs = 4 << 10
 
 // Authors is the pseudo header name under which the addresses in From are recorded.
 const Authors = ":authors"
@@ -42,10 +42,10 @@ func NotKept(err error) bool {
 
 // With returns in with one more input, or unchanged if the result would exceed MaxInputs.
 func (in Inputs) With(name, text string) Inputs {
-	if len(in)+len(name)+len(text) > MostInputs {
+	if len(in)+len(name)+len(text) > MaxInputs {
 		return in
 	}
-	if more := in.WithAll(name, text); len(more) <= MostInputs {
+	if more := in.WithAll(name, text); len(more) <= MaxInputs {
 		return more
 	}
 	return in

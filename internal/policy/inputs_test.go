@@ -25,7 +25,7 @@ func TestInputsRoundTripAnyString(t *testing.T) {
 			t.Fatalf("%q=%q and size=%q are encoded as %q, want valid UTF-8 that decodes to the same values", name, first, second, in)
 		}
 	}
-	if in := Inputs("").With("long", strings.Repeat("%", MostInputs/2)); in != "" {
+	if in := Inputs("").With("long", strings.Repeat("%", MaxInputs/2)); in != "" {
 		t.Errorf("With() kept %d octets, want an oversized input to be dropped", len(in))
 	}
 }

@@ -50,7 +50,7 @@ func (q query) String() string {
 	key, _, _ := strings.Cut(q.key, "\x00")
 	switch q.kind {
 	case queryFind, queryGet:
-		return fmt.Sprintf("lookups.%s.%s(%q)", diagnose.Written(q.source), q.kind, key)
+		return fmt.Sprintf("lookups.%s.%s(%q)", diagnose.QuoteName(q.source), q.kind, key)
 	case queryDNSBL:
 		return fmt.Sprintf("dnsbl(%q, %q)", q.source, key)
 	case queryTakesMail:
@@ -64,7 +64,7 @@ func (q query) String() string {
 	case queryPolicyService:
 		return fmt.Sprintf("policy_service(%q)", q.source)
 	case queryRateUsed:
-		return "rates." + diagnose.Written(q.source) + ".used"
+		return "rates." + diagnose.QuoteName(q.source) + ".used"
 	}
 	return q.kind
 }

@@ -203,7 +203,7 @@ func ldapBackEnd(f *config.File, path string, d config.LoginLDAP, secret string)
 		BindDN: d.BindDN, Password: secret, Base: d.Base, Scope: d.Scope, Filter: o.LDAP.Filter, Attributes: o.LDAP.Attributes, Connections: o.Connections,
 	})
 	if err == nil && d.DN != "" {
-		_, _, err = ldapdir.Name(d.DN, "x@x")
+		_, _, err = ldapdir.ExpandDN(d.DN, "x@x")
 	}
 	if err != nil {
 		return nil, f.Fault(path, err.Error())

@@ -110,7 +110,7 @@ func newWebServer(o Options) (*webui.Server, error) {
 		return dropRemovedMembers(all, o.Cluster.Nodes())
 	})
 	o.Cluster.Handle(callKeys, call.HandlerOf(func(_ context.Context, theirs []access.Key) ([]access.Key, error) {
-		return keys.Hear(dropRemovedMembers(theirs, o.Cluster.Nodes())), nil
+		return keys.Merge(dropRemovedMembers(theirs, o.Cluster.Nodes())), nil
 	}))
 	o.Cluster.Handle(callWhere, call.HandlerOf(func(context.Context, struct{}) (string, error) { return URL(o.File), nil }))
 	door, err := newAuthenticator(o, keys)
@@ -121,7 +121,7 @@ func newWebServer(o Options) (*webui.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	o.Admin.Views(func(name, role string) string { return URL(o.File) + door.Link(name, role) })
+	o.Admin.SetLinkMaker(func(name, role string) string { return URL(o.File) + door.Link(name, role) })
 	here := localSitesHandler(o)
 	elsewhere := &peerURLs{cluster: o.Cluster}
 	server, err := webui.New(webui.Options{

@@ -65,7 +65,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 	defer tick.Stop()
 	for met := false; ; met = true {
 		away := len(w.o.Also())
-		w.Look(time.Now())
+		w.Evaluate(time.Now())
 		bounded, cancel := context.WithTimeout(ctx, fetchTimeout)
 		others := w.o.Others(bounded)
 		cancel()
@@ -163,7 +163,7 @@ func sortAlerts(all []api.Alarm) {
 }
 
 // Evaluate checks the node's metrics against the rules at the time now, and logs the alerts that start or end.
-func (w *Watcher) Look(now time.Time) {
+func (w *Watcher) Evaluate(now time.Time) {
 	families, err := w.o.Gather()
 	if err != nil {
 		w.o.Log.Warn("failed to read the metrics of this node; alerts may be missing", "error", err)

@@ -47,7 +47,7 @@ func watch(t *testing.T) *watched {
 func (w *watched) after(d time.Duration, page string) string {
 	w.t.Helper()
 	w.now, w.page = w.now.Add(d), page
-	w.Look(w.now)
+	w.Evaluate(w.now)
 	var all []string
 	for _, a := range w.All() {
 		all = append(all, a.What)

@@ -8,7 +8,7 @@ import (
 
 // NameHint returns a hint for the unknown dotted name path, such as the closest known name or the members of
 // its group. roots lists the usable first components. alone reports that the name is the whole expression.
-func Name(path, known, roots []string, alone bool) string {
+func NameHint(path, known, roots []string, alone bool) string {
 	name, group := strings.Join(path[:min(Depth(path[0]), len(path))], "."), path[0]
 	if meant := suggestGroup(path, known, roots); meant != "" {
 		return "; did you mean " + meant + "?"
@@ -23,13 +23,13 @@ func Name(path, known, roots []string, alone bool) string {
 			nearest, distance = k, d
 		}
 		if member, ok := strings.CutPrefix(k, group+"."); ok {
-			members = append(members, Written(member))
+			members = append(members, QuoteName(member))
 		}
 	}
 	of, member, inside := strings.Cut(nearest, ".")
 	switch {
 	case inside:
-		return "; did you mean " + of + "." + Written(member) + "?"
+		return "; did you mean " + of + "." + QuoteName(member) + "?"
 	case nearest != "":
 		return "; did you mean " + nearest + "?"
 	case len(path) > 1 && (group == "parts" || group == "fields"):
@@ -57,7 +57,7 @@ func suggestGroup(path, known, roots []string) string {
 	if len(path) == 1 {
 		for _, k := range known {
 			if group, member, ok := strings.Cut(k, "."); ok && member == path[0] && slices.Contains(roots, group) {
-				return group + "." + Written(member)
+				return group + "." + QuoteName(member)
 			}
 		}
 	}
@@ -69,11 +69,11 @@ var groupSynonyms = map[string]string{"recipient": "rcpt", "from": "sender", "ma
 
 // DashHint returns advice to use backticks if path is the start of a known name with a dash, since group.a-b
 // parses as a subtraction. Otherwise it returns "".
-func Dash(path, known []string) string {
+func DashHint(path, known []string) string {
 	if len(path) == 2 {
 		for _, k := range known {
 			if strings.HasPrefix(k, path[0]+"."+path[1]+"-") {
-				return "enclose a name that contains a dash in backticks: " + path[0] + "." + Written(k[len(path[0])+1:])
+				return "enclose a name that contains a dash in backticks: " + path[0] + "." + QuoteName(k[len(path[0])+1:])
 			}
 		}
 	}
@@ -81,8 +81,8 @@ func Dash(path, known []string) string {
 }
 
 // CallError describes the error in calling function on the name path, or returns "" if it finds none.
-func Call(path []string, function string, arguments int, known []string) string {
-	name := strings.Join(append(slices.Clone(path), Written(function)), ".")
+func CallError(path []string, function string, arguments int, known []string) string {
+	name := strings.Join(append(slices.Clone(path), QuoteName(function)), ".")
 	switch {
 	case path[0] == "dns":
 		return "unknown function " + name + "; the only dns function is dns.takes_mail(DOMAIN)"
@@ -99,7 +99,7 @@ func Call(path []string, function string, arguments int, known []string) string 
 }
 
 // QuoteName puts the first component of name in backticks if it contains a dash, as expressions require.
-func Written(name string) string {
+func QuoteName(name string) string {
 	name, rest, more := strings.Cut(name, ".")
 	if strings.Contains(name, "-") {
 		name = "`" + name + "`"

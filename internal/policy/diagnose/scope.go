@@ -95,7 +95,7 @@ func (w *nameWalk) checkCall(e ast.Expr, local []string) (done bool) {
 	case name == operators.Subtract:
 		var path []string
 		path, target = selection(call.Args()[0])
-		what = Dash(path, w.Known)
+		what = DashHint(path, w.Known)
 	case !call.IsMemberFunction():
 		if (name == "dnsbl" || name == "policy_service") && w.queriesForbidden() {
 			what = name + onlyPolicy
@@ -111,7 +111,7 @@ func (w *nameWalk) checkCall(e ast.Expr, local []string) (done bool) {
 	default:
 		var path []string
 		if path, target = selection(call.Target()); target != nil && !slices.Contains(local, path[0]) {
-			what = Call(path, name, len(call.Args()), w.Known)
+			what = CallError(path, name, len(call.Args()), w.Known)
 		}
 		if what == "" {
 			w.walk(call.Target(), local)
@@ -184,7 +184,7 @@ func (w *nameWalk) checkName(root ast.Expr, path []string) {
 	case known || w.isTypeName(group):
 		return
 	default:
-		what = "unknown name " + name + Name(path, w.Known, w.roots(), root.ID() == w.top)
+		what = "unknown name " + name + NameHint(path, w.Known, w.roots(), root.ID() == w.top)
 	}
 	w.addMistake(root, what)
 }

@@ -96,8 +96,8 @@ func (c Chain) callRcptFilters(m *Mail, facts *policy.Facts, ask func(RcptFilter
 
 // Begin prepares to scan a message with the filters whose condition is true. The scans are canceled with ctx,
 // and the caller must close them. An error is a temporary failure.
-func (c Chain) Begin(ctx context.Context, m *Mail, facts *policy.Facts) (*Looks, error) {
-	l := &Looks{ctx: ctx, mail: m}
+func (c Chain) Begin(ctx context.Context, m *Mail, facts *policy.Facts) (*Scans, error) {
+	l := &Scans{ctx: ctx, mail: m}
 	for i := range c {
 		n := &c[i]
 		others, err := n.excludedRecipients(m, facts)

@@ -21,7 +21,7 @@ type fakeFilter struct {
 	mail   *Mail
 }
 
-func (t *fakeFilter) Begin(_ context.Context, m *Mail) (Look, error) {
+func (t *fakeFilter) Begin(_ context.Context, m *Mail) (Scan, error) {
 	t.mail = m
 	t.seen = append(t.seen, "")
 	return &fakeScan{t, nil}, nil

@@ -26,21 +26,21 @@ type Conn struct {
 // Begin starts a new exchange: it resets the timeout, and closes the connection when ctx ends.
 func (c *Conn) Begin(ctx context.Context) {
 	c.left, c.reported = c.server.owner.o.Timeout, false
-	c.Until(ctx)
+	c.BindContext(ctx)
 }
 
 // BindContext closes the connection when ctx ends, replacing the previous context.
-func (c *Conn) Until(ctx context.Context) {
-	c.Rest()
+func (c *Conn) BindContext(ctx context.Context) {
+	c.UnbindContext()
 	c.ctx = ctx
 	c.unbind = context.AfterFunc(ctx, func() { _ = c.conn.Close() })
 }
 
 // ResetTimeout restarts the timeout, for a server that has reported progress.
-func (c *Conn) Busy() { c.left = c.server.owner.o.Timeout }
+func (c *Conn) ResetTimeout() { c.left = c.server.owner.o.Timeout }
 
 // UnbindContext lets the connection outlive its context, until the next Begin.
-func (c *Conn) Rest() {
+func (c *Conn) UnbindContext() {
 	if c.unbind != nil {
 		c.unbind()
 	}
@@ -95,13 +95,13 @@ func (c *Conn) CloseWrite() error {
 }
 
 // ProtocolError returns an error for an invalid response, quoting its beginning.
-func (c *Conn) Nonsense(answer string) error {
+func (c *Conn) ProtocolError(answer string) error {
 	const shown = 100
 	return fmt.Errorf("%s: %w: %.*s", c.server.address, errProtocol, shown, mail.Printable(answer))
 }
 
 // Succeed records that the server handled the request. The connection stays open.
-func (c *Conn) Good() {
+func (c *Conn) Succeed() {
 	if !c.reported {
 		c.reported = true
 		c.server.recordSuccess()
@@ -109,7 +109,7 @@ func (c *Conn) Good() {
 }
 
 // Fail closes the connection and returns err. It records a failure of the server unless the context has ended.
-func (c *Conn) Bad(err error) error {
+func (c *Conn) Fail(err error) error {
 	if !c.reported && c.ctx.Err() == nil {
 		c.reported = true
 		c.server.recordFailure(err, false)
@@ -124,7 +124,7 @@ func (c *Conn) Close() error {
 		c.reported = true
 		c.server.release()
 	}
-	c.Rest()
+	c.UnbindContext()
 	return c.conn.Close()
 }
 

@@ -52,7 +52,7 @@ type Mail struct {
 type Filter interface {
 	// Begin starts scanning a message, whose content is then written to the Scan as it arrives. The Scan is
 	// canceled with ctx. On an error, no scan has started.
-	Begin(ctx context.Context, m *Mail) (Look, error)
+	Begin(ctx context.Context, m *Mail) (Scan, error)
 }
 
 // RcptFilter is a Filter that also runs before the content, while the client waits for the reply to a command.
@@ -69,7 +69,7 @@ type RcptFilter interface {
 
 // Scan is one filter's work on one message, for use by one goroutine. The filter's timeout limits the total
 // time spent waiting in Write and Finish.
-type Look interface {
+type Scan interface {
 	io.Writer
 	// Finish signals the end of the content and waits for the result.
 	Finish(ctx context.Context) (Finding, error)

@@ -28,7 +28,7 @@ func (f *Finding) AddRecipient(a mail.Address) {
 }
 
 // SetRcptParameters sets the RCPT parameters of an added recipient.
-func (f *Finding) With(a mail.Address, parameters string) {
+func (f *Finding) SetRcptParameters(a mail.Address, parameters string) {
 	if f.Parameters.Rcpt == nil {
 		f.Parameters.Rcpt = map[mail.Address]string{}
 	}
@@ -72,7 +72,7 @@ func (f *Finding) merge(name string, next Finding) {
 		f.AddRecipient(a)
 	}
 	for a, text := range next.Parameters.Rcpt {
-		f.With(a, text)
+		f.SetRcptParameters(a, text)
 	}
 	if next.Sender != nil {
 		f.Sender, f.Parameters.Mail = next.Sender, next.Parameters.Mail

@@ -18,7 +18,7 @@ import (
 const maxBuffered = 64 << 10
 
 // Scans runs the filters of a chain on one message. It belongs to one goroutine.
-type Looks struct {
+type Scans struct {
 	ctx  context.Context
 	mail *Mail
 	all  []*activeFilter
@@ -32,7 +32,7 @@ type Looks struct {
 type activeFilter struct {
 	*Named
 	// scan is nil before the scan begins and after it is closed.
-	scan Look
+	scan Scan
 	err  error
 	// tooLarge reports that the message exceeds the filter's size limit.
 	tooLarge bool
@@ -55,7 +55,7 @@ type Findings struct {
 }
 
 // Write passes more content to the filters. It never fails: Finish reports filter errors.
-func (l *Looks) Write(p []byte) (int, error) {
+func (l *Scans) Write(p []byte) (int, error) {
 	l.size += int64(len(p))
 	switch {
 	case len(l.all) == 0:
@@ -79,7 +79,7 @@ func (l *Looks) Write(p []byte) (int, error) {
 
 // streamingFilters returns the filters that see the content as it arrives: all scanners, and the first filter
 // that may modify it.
-func (l *Looks) streamingFilters() []*activeFilter {
+func (l *Scans) streamingFilters() []*activeFilter {
 	some, changed := make([]*activeFilter, 0, len(l.all)), false
 	for _, x := range l.all {
 		if !x.Changes || !changed {
@@ -93,7 +93,7 @@ func (l *Looks) streamingFilters() []*activeFilter {
 // Finish waits for the results after all content has been written. content must return a new reader from the
 // beginning on each call. It is used for filters that run after another, and to retry a failed scan. An error
 // is a temporary failure.
-func (l *Looks) Finish(ctx context.Context, content func() (io.Reader, error)) (*Findings, error) {
+func (l *Scans) Finish(ctx context.Context, content func() (io.Reader, error)) (*Findings, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var mu sync.Mutex
@@ -135,7 +135,7 @@ func (l *Looks) Finish(ctx context.Context, content func() (io.Reader, error)) (
 
 // runModifiers runs the filters that may modify the message in sequence, and reports whether one rejected,
 // deferred or discarded it.
-func (l *Looks) runModifiers(ctx context.Context, content func() (io.Reader, error), found []Finding, out *Findings) bool {
+func (l *Scans) runModifiers(ctx context.Context, content func() (io.Reader, error), found []Finding, out *Findings) bool {
 	first := true
 	for i, x := range l.all {
 		if !x.Changes {
@@ -163,7 +163,7 @@ func (l *Looks) runModifiers(ctx context.Context, content func() (io.Reader, err
 }
 
 // Close aborts unfinished scans and releases replacement bodies.
-func (l *Looks) Close() error {
+func (l *Scans) Close() error {
 	for _, x := range l.all {
 		x.close()
 	}
@@ -205,7 +205,7 @@ func (x *activeFilter) write(size int64, p []byte) {
 
 // finish completes the scan, first starting it if the content was only buffered. After a retryable failure it
 // scans the message once more, possibly on another server.
-func (x *activeFilter) finish(ctx context.Context, l *Looks, content func() (io.Reader, error)) (f Finding) {
+func (x *activeFilter) finish(ctx context.Context, l *Scans, content func() (io.Reader, error)) (f Finding) {
 	if x.tooLarge = x.tooLarge || x.Most > 0 && l.size > x.Most; x.tooLarge {
 		return f
 	}
@@ -223,14 +223,14 @@ func (x *activeFilter) finish(ctx context.Context, l *Looks, content func() (io.
 }
 
 // mailWithSize returns the Mail with Size set, for a scan that begins after the content is complete.
-func (l *Looks) mailWithSize() *Mail {
+func (l *Scans) mailWithSize() *Mail {
 	m := *l.mail
 	m.Size = l.size
 	return &m
 }
 
 // scanWhole runs a complete new scan, reading the message from content.
-func (x *activeFilter) scanWhole(ctx context.Context, l *Looks, m *Mail, content func() (io.Reader, error)) (f Finding) {
+func (x *activeFilter) scanWhole(ctx context.Context, l *Scans, m *Mail, content func() (io.Reader, error)) (f Finding) {
 	r, err := content()
 	if err != nil {
 		x.err = err

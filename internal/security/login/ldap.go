@@ -28,7 +28,7 @@ func (l *LDAP) Check(ctx context.Context, a Attempt) (Answer, error) {
 	if err != nil || entry == "" {
 		return Answer{Why: "user not found in the directory"}, err
 	}
-	fits, err := l.source.Fits(ctx, entry, a.Password)
+	fits, err := l.source.CheckPassword(ctx, entry, a.Password)
 	if err != nil || !fits {
 		return Answer{}, err
 	}
@@ -41,7 +41,7 @@ func (l *LDAP) Check(ctx context.Context, a Attempt) (Answer, error) {
 // findDN returns the DN of the login's entry, or "" if there is none.
 func (l *LDAP) findDN(ctx context.Context, login string) (string, error) {
 	if l.name != "" {
-		dn, ok, err := ldapdir.Name(l.name, login)
+		dn, ok, err := ldapdir.ExpandDN(l.name, login)
 		if err != nil || !ok {
 			return "", err
 		}

@@ -224,12 +224,12 @@ func (b *bars) Tried(_ context.Context, _ netip.Addr, _ string, right bool) {
 // gone.
 func TestSessionsAreValidOnOtherNodes(t *testing.T) {
 	var first, second *Keys
-	first = NewKeys(func(_ context.Context, ours []Key) []Key { return second.Hear(ours) })
+	first = NewKeys(func(_ context.Context, ours []Key) []Key { return second.Merge(ours) })
 	second = NewKeys(func(_ context.Context, ours []Key) []Key {
 		if first == nil {
 			return nil
 		}
-		return first.Hear(ours)
+		return first.Merge(ours)
 	})
 	log := slog.New(slog.DiscardHandler)
 	v, w := &visitor{}, httptest.NewRecorder()
@@ -264,7 +264,7 @@ func (m members) add(name string) *Door {
 	m[name] = NewKeys(func(_ context.Context, ours []Key) (all []Key) {
 		for other, k := range m {
 			if other != name && m[name] != nil {
-				all = append(all, k.Hear(ours)...)
+				all = append(all, k.Merge(ours)...)
 			}
 		}
 		return all
@@ -286,7 +286,7 @@ func TestSessionsOfRemovedMembersAreRejected(t *testing.T) {
 	if who := n1.Who(before.request()); who.Role != Administer {
 		t.Fatalf("Who() with a member's session = %+v, want an admin", who)
 	}
-	for _, key := range all["n1"].Hear(nil) {
+	for _, key := range all["n1"].Merge(nil) {
 		text, err := json.Marshal(key)
 		if err != nil || strings.Contains(string(text), base64.StdEncoding.EncodeToString(all["n1"].own.private[:32])) {
 			t.Errorf("encoded key = %s, %v, want it without the private key", text, err)

@@ -79,7 +79,7 @@ func (k *Keys) Run(ctx context.Context) {
 }
 
 // Merge adds the keys received from another node, and returns all unexpired keys that are known here.
-func (k *Keys) Hear(theirs []Key) []Key {
+func (k *Keys) Merge(theirs []Key) []Key {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
@@ -127,7 +127,7 @@ func (k *Keys) revokeLocked(key Key, more map[string]time.Time, now time.Time) {
 func (k *Keys) exchange(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, fetchInterval)
 	defer cancel()
-	ours := k.Hear(nil)
+	ours := k.Merge(nil)
 	theirs := k.others(ctx, ours)
 	count := map[string]bool{}
 	for _, one := range theirs {
@@ -140,7 +140,7 @@ func (k *Keys) exchange(ctx context.Context) {
 		}
 	}
 	k.mu.Unlock()
-	k.Hear(theirs)
+	k.Merge(theirs)
 }
 
 // signingKeyLocked returns this node's current signing key, generating a new one when rotation is due.

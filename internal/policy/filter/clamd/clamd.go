@@ -33,7 +33,7 @@ func ping(c *filter.Conn) error {
 	}
 	answer, err := readResponse(c)
 	if err == nil && answer != "PONG" {
-		err = c.Nonsense(answer)
+		err = c.ProtocolError(answer)
 	}
 	return err
 }
@@ -42,7 +42,7 @@ func ping(c *filter.Conn) error {
 func readResponse(c *filter.Conn) (string, error) {
 	answer, err := bufio.NewReader(io.LimitReader(c, maxResponseBytes)).ReadString(0)
 	if err == io.EOF {
-		return "", c.Nonsense(answer)
+		return "", c.ProtocolError(answer)
 	}
 	return strings.TrimSpace(strings.TrimSuffix(answer, "\x00")), err
 }
@@ -58,7 +58,7 @@ type scan struct {
 func (f *Filter) Servers() *filter.Servers { return f.servers }
 
 // Begin implements filter.Filter.
-func (f *Filter) Begin(ctx context.Context, _ *filter.Mail) (filter.Look, error) {
+func (f *Filter) Begin(ctx context.Context, _ *filter.Mail) (filter.Scan, error) {
 	c, err := f.servers.Dial(ctx)
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (l *scan) Write(p []byte) (int, error) {
 
 // Finish implements filter.Scan.
 func (l *scan) Finish(ctx context.Context) (filter.Finding, error) {
-	l.conn.Until(ctx)
+	l.conn.BindContext(ctx)
 	_, err := l.out.Write(make([]byte, 4))
 	if err == nil {
 		err = l.out.Flush()
@@ -95,7 +95,7 @@ func (l *scan) Finish(ctx context.Context) (filter.Finding, error) {
 	}
 	answer, err := readResponse(l.conn)
 	if err != nil {
-		return filter.Finding{}, l.conn.Bad(err)
+		return filter.Finding{}, l.conn.Fail(err)
 	}
 	return l.parseResult(answer)
 }
@@ -107,14 +107,14 @@ func (l *scan) parseResult(answer string) (f filter.Finding, err error) {
 	name, virus := strings.CutSuffix(what, " FOUND")
 	switch {
 	case strings.Contains(answer, "size limit exceeded"), virus && strings.HasPrefix(name, "Heuristics.Limits.Exceeded"):
-		l.conn.Good()
+		l.conn.Succeed()
 		return f, fmt.Errorf("%w: it exceeds a limit in clamd.conf, such as StreamMaxLength or MaxScanSize; raise the limit, or set \"size\" or \"on_error: skip\" on the filter", filter.ErrRefused)
 	case virus:
 		f.Found = mail.Printable(name)
 	case what != "OK":
-		return f, l.conn.Bad(l.conn.Nonsense(answer))
+		return f, l.conn.Fail(l.conn.ProtocolError(answer))
 	}
-	l.conn.Good()
+	l.conn.Succeed()
 	return f, nil
 }
 
@@ -126,7 +126,7 @@ func (l *scan) explainWriteError(err error) error {
 			return why
 		}
 	}
-	return l.conn.Bad(err)
+	return l.conn.Fail(err)
 }
 
 // Close implements filter.Scan.

@@ -96,7 +96,7 @@ func TestClamAV(t *testing.T) {
 	}
 	filtertest.Run(t, program, "-c", filepath.Join(dir, "clamd.conf"))
 	f := open(filtertest.Options(t, time.Minute, socket))
-	filtertest.Answers(t, f)
+	filtertest.WaitUntilReady(t, f)
 	base64 := "Subject: a\r\nMIME-Version: 1.0\r\nContent-Type: application/octet-stream\r\nContent-Transfer-Encoding: base64\r\n\r\nLi4ucXVvcnVtdGEtdGVzdC4uLg==\r\n"
 	for content, want := range map[string]string{
 		"Subject: a\r\n\r\nnothing\r\n":       "",

@@ -71,7 +71,7 @@ func (o *output) String() string {
 const startupTimeout = 5 * time.Minute
 
 // WaitUntilReady waits until the filter's server completes a scan.
-func Answers(t testing.TB, f filter.Filter) {
+func WaitUntilReady(t testing.TB, f filter.Filter) {
 	t.Helper()
 	var err error
 	for began := time.Now(); time.Since(began) < startupTimeout; time.Sleep(100 * time.Millisecond) {

@@ -93,7 +93,7 @@ func (f *Filter) Servers() *filter.Servers { return f.servers }
 
 // Begin implements filter.Filter. If the milter rejects a recipient that it has not seen before, the whole
 // message is rejected, because only one reply remains.
-func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Look, error) {
+func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Scan, error) {
 	l := &scan{owner: f, mail: m}
 	t, err := f.withSession(ctx, m.Visit, func(t *session) error {
 		refused, err := t.sendEnvelope(m)
@@ -124,7 +124,7 @@ func (f *Filter) withSession(ctx context.Context, v *filter.Visit, tell func(*se
 				return t, nil
 			}
 			if errors.Is(err, os.ErrDeadlineExceeded) {
-				return nil, t.Bad(err)
+				return nil, t.Fail(err)
 			}
 			_ = t.Conn.Close() // the milter may have closed it long ago
 		}
@@ -139,7 +139,7 @@ func (f *Filter) withSession(ctx context.Context, v *filter.Visit, tell func(*se
 		err = tell(t)
 	}
 	if err != nil {
-		return nil, t.Bad(err)
+		return nil, t.Fail(err)
 	}
 	return t, nil
 }

@@ -49,7 +49,7 @@ func TestLibmilter(t *testing.T) {
 	python, port := testenv.Python(t, "python3-milter", "Milter"), strconv.Itoa(testenv.Port(t))
 	filtertest.Run(t, python, "testdata/changes.py", port)
 	f := New(filtertest.Options(t, time.Minute, "127.0.0.1:"+port), t.TempDir())
-	filtertest.Answers(t, f)
+	filtertest.WaitUntilReady(t, f)
 	text := "Subject: one\r\nX-Old: 1\r\nX-Old: 2\r\n\r\n" + strings.Repeat("a line of text\r\n", 10_000)
 	var v filter.Visit
 	defer v.Close()
@@ -96,7 +96,7 @@ func TestOpenDKIM(t *testing.T) {
 	}
 	filtertest.Run(t, program, "-f", "-x", filepath.Join(dir, "conf"), "-p", "inet:"+port+"@127.0.0.1")
 	f := New(filtertest.Options(t, time.Minute, "127.0.0.1:"+port), t.TempDir())
-	filtertest.Answers(t, f)
+	filtertest.WaitUntilReady(t, f)
 	m := filtertest.Mail()
 	m.Client = filter.Client{Hostname: "relay.corp.example"} // a local client
 	text := "From: Ann  <ann@sender.example>\r\nSubject:  two\r\n\tlines \r\nTo:bob@corp.example\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\n\r\n" + strings.Repeat("a  line of text \r\n", 10_000) + "\r\n"
@@ -122,7 +122,7 @@ func TestRspamd(t *testing.T) {
 end }
 `)
 	f := New(filtertest.Options(t, time.Minute, "127.0.0.1:"+port), t.TempDir())
-	filtertest.Answers(t, f)
+	filtertest.WaitUntilReady(t, f)
 	const head, gtube = "From: ann@sender.example\r\nSubject: lunch\r\n", "XJS*C4JDBQADN1.NSBN3*2IDNEN*GTUBE-STANDARD-ANTI-UBE-TEST-EMAIL*C.34X\r\n"
 	text := head + "X-Old: 1\r\nX-Old: 2\r\n\r\nAt one?\r\n"
 	found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(text))

@@ -77,14 +77,14 @@ func (l *scan) Write(p []byte) (int, error) {
 		}
 		p = l.head[end:]
 		if err := l.sendHeader(l.head[:end]); err != nil {
-			return 0, l.Bad(err)
+			return 0, l.Fail(err)
 		}
 	}
 	for len(p) > 0 && l.skip != cmdBody && !l.done {
 		piece := p[:min(len(p), maxChunkBytes)]
 		p = p[len(piece):]
 		if err := l.sendBodyChunk(piece); err != nil {
-			return 0, l.Bad(err)
+			return 0, l.Fail(err)
 		}
 	}
 	return n, nil
@@ -170,17 +170,17 @@ func (l *scan) sendBodyChunk(p []byte) error {
 
 // Finish implements filter.Scan.
 func (l *scan) Finish(ctx context.Context) (filter.Finding, error) {
-	l.Until(ctx)
+	l.BindContext(ctx)
 	if l.head != nil {
 		if err := l.sendHeader(l.head); err != nil {
-			return filter.Finding{}, l.Bad(err)
+			return filter.Finding{}, l.Fail(err)
 		}
 	}
 	f := filter.Finding{Decision: l.verdict}
 	if !l.done {
 		var err error
 		if f, err = l.endMessage(); err != nil {
-			return filter.Finding{}, l.Bad(err)
+			return filter.Finding{}, l.Fail(err)
 		}
 		l.inMessage = false
 	}
@@ -211,7 +211,7 @@ func (l *scan) endMessage() (f filter.Finding, err error) {
 			continue
 		}
 		if said += len(data) + 1; said > maxChangeBytes {
-			return f, l.Nonsense(fmt.Sprintf("more than %d bytes of modifications", maxChangeBytes))
+			return f, l.ProtocolError(fmt.Sprintf("more than %d bytes of modifications", maxChangeBytes))
 		}
 		known, err := l.recordModification(&f, answer, data)
 		switch {
@@ -236,7 +236,7 @@ func (l *scan) recordModification(f *filter.Finding, answer byte, data []byte) (
 	at := 0
 	if answer == respInsHeader || answer == respChgHeader {
 		if len(data) < 4 {
-			return false, l.Nonsense(errChange.Error())
+			return false, l.ProtocolError(errChange.Error())
 		}
 		at, data = int(min(binary.BigEndian.Uint32(data), maxChangeBytes)), data[4:]
 	}
@@ -244,7 +244,7 @@ func (l *scan) recordModification(f *filter.Finding, answer byte, data []byte) (
 	switch answer {
 	case respAddHeader, respInsHeader, respChgHeader:
 		if len(words) < 2 || !header.IsName(words[0]) {
-			return false, l.Nonsense(errChange.Error())
+			return false, l.ProtocolError(errChange.Error())
 		}
 		e := filter.Edit{Do: filter.Add, At: at, Name: words[0], Value: words[1], Most: maxDataBytes(l.steps)}
 		if l.steps&leadingBlank == 0 && e.Value != "" {
@@ -268,7 +268,7 @@ func (l *scan) recordModification(f *filter.Finding, answer byte, data []byte) (
 	a, err := l.parseAddress(words[0])
 	switch {
 	case err != nil || a.IsNull() && answer != respSender:
-		return false, l.Nonsense("invalid address " + words[0])
+		return false, l.ProtocolError("invalid address " + words[0])
 	case answer == respSender:
 		f.Sender, f.Parameters.Mail = &a, ""
 		if len(words) > 1 {
@@ -281,7 +281,7 @@ func (l *scan) recordModification(f *filter.Finding, answer byte, data []byte) (
 		}
 	default:
 		if f.AddRecipient(a); answer == respAddRcptArgs && len(words) > 1 {
-			f.With(a, words[1])
+			f.SetRcptParameters(a, words[1])
 		}
 	}
 	return true, nil

@@ -48,11 +48,11 @@ func (t *session) negotiate() error {
 		return err
 	}
 	if answer != cmdOffer || len(data) < 12 {
-		return t.Nonsense("no option negotiation; check that the server is a milter")
+		return t.ProtocolError("no option negotiation; check that the server is a milter")
 	}
 	v := binary.BigEndian.Uint32(data)
 	if v < 2 || v > version {
-		return t.Nonsense(fmt.Sprintf("unsupported milter protocol version %d (supported: 2 to %d)", v, version))
+		return t.ProtocolError(fmt.Sprintf("unsupported milter protocol version %d (supported: 2 to %d)", v, version))
 	}
 	t.steps = binary.BigEndian.Uint32(data[8:])
 	if v < 4 {
@@ -72,7 +72,7 @@ func (t *session) parseMacroRequests(data []byte) error {
 		at := stage(binary.BigEndian.Uint32(data))
 		names, rest, ok := strings.Cut(string(data[4:]), "\x00")
 		if !ok {
-			return t.Nonsense("malformed macro list")
+			return t.ProtocolError("malformed macro list")
 		}
 		t.chosen[at] = strings.FieldsFunc(names, func(r rune) bool { return r == ' ' || r == ',' })
 		data = []byte(rest)
@@ -129,7 +129,7 @@ func (t *session) parseResponse(answer byte, text []byte) (response, error) {
 			return response{Decision: d}, nil
 		}
 	}
-	return response{}, t.Nonsense(string(answer) + string(text))
+	return response{}, t.ProtocolError(string(answer) + string(text))
 }
 
 // parseReply parses a 4xx or 5xx reply such as "550 5.7.1 text", joining multiple lines. Percent signs arrive
@@ -284,12 +284,12 @@ func (t *session) beginMessage(m *filter.Mail) error {
 // park records a success and stores the session in the Visit for the client's next command. Without a Visit it
 // closes the session.
 func (t *session) park(f *Filter, m *filter.Mail) {
-	t.Good()
+	t.Succeed()
 	if m.Visit == nil || t.in.Buffered() > 0 { // an extra response would be mistaken for the next one
 		_ = t.Close()
 		return
 	}
-	t.Rest()
+	t.UnbindContext()
 	m.Visit.Keep(f, t)
 }
 

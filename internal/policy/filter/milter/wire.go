@@ -137,14 +137,14 @@ func (w *wire) receive() (answer byte, data []byte, err error) {
 		}
 		n := binary.BigEndian.Uint32(head[:])
 		if n == 0 || n > maxPacketBytes {
-			return 0, nil, w.Nonsense(fmt.Sprintf("invalid packet length %d", n))
+			return 0, nil, w.ProtocolError(fmt.Sprintf("invalid packet length %d", n))
 		}
 		answer, data = head[4], make([]byte, n-1)
 		if _, err := io.ReadFull(w.in, data); err != nil {
 			return 0, nil, explainEOF(err)
 		}
 		if answer == respProgress {
-			w.Busy()
+			w.ResetTimeout()
 		}
 	}
 	return answer, data, nil

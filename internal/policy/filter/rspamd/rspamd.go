@@ -50,7 +50,7 @@ func ping(c *filter.Conn) error {
 		return err
 	}
 	if answer.StatusCode >= http.StatusInternalServerError {
-		return c.Nonsense(answer.Status)
+		return c.ProtocolError(answer.Status)
 	}
 	return nil
 }
@@ -66,7 +66,7 @@ type scan struct {
 func (f *Filter) Servers() *filter.Servers { return f.servers }
 
 // Begin implements filter.Filter.
-func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Look, error) {
+func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Scan, error) {
 	c, err := f.servers.Dial(ctx)
 	if err != nil {
 		return nil, err
@@ -131,7 +131,7 @@ func (l *scan) Write(p []byte) (int, error) {
 
 // Finish implements filter.Scan.
 func (l *scan) Finish(ctx context.Context) (filter.Finding, error) {
-	l.conn.Until(ctx)
+	l.conn.BindContext(ctx)
 	if l.chunks != nil {
 		_ = l.chunks.Close() // Flush reports any error
 		_, _ = l.out.WriteString("\r\n")
@@ -148,7 +148,7 @@ func (l *scan) explainWriteError(err error) error {
 	if _, why := l.readReply(); errors.Is(why, filter.ErrRefused) {
 		return why
 	}
-	return l.conn.Bad(err)
+	return l.conn.Fail(err)
 }
 
 // verdict holds the parts of rspamd's response that we use.
@@ -166,21 +166,21 @@ func (l *scan) readReply() (filter.Finding, error) {
 	all := &io.LimitedReader{R: l.conn, N: maxResponseBytes}
 	answer, err := http.ReadResponse(bufio.NewReader(all), nil)
 	if err != nil {
-		return f, l.conn.Bad(err)
+		return f, l.conn.Fail(err)
 	}
 	if answer.StatusCode == http.StatusRequestEntityTooLarge {
-		l.conn.Good()
+		l.conn.Succeed()
 		return f, fmt.Errorf("%w: it exceeds rspamd's max_message; raise the limit, or set \"size\" or \"on_error: skip\" on the filter", filter.ErrRefused)
 	}
 	var v verdict
 	err = json.NewDecoder(answer.Body).Decode(&v)
 	switch {
 	case v.Error != "" || answer.StatusCode != http.StatusOK:
-		return f, l.conn.Bad(fmt.Errorf("rspamd returned %s: %s", mail.Printable(answer.Status), mail.Printable(v.Error)))
+		return f, l.conn.Fail(fmt.Errorf("rspamd returned %s: %s", mail.Printable(answer.Status), mail.Printable(v.Error)))
 	case err != nil, v.Action == "" && !v.Skipped:
-		return f, l.conn.Bad(errors.Join(l.conn.Nonsense("no verdict"), err))
+		return f, l.conn.Fail(errors.Join(l.conn.ProtocolError("no verdict"), err))
 	}
-	l.conn.Good()
+	l.conn.Succeed()
 	return filter.Finding{Score: v.Score, Found: v.summary()}, nil
 }
 

@@ -99,7 +99,7 @@ func TestRspamd(t *testing.T) {
 	port := strconv.Itoa(testenv.Port(t))
 	filtertest.Rspamd(t, `worker "normal" { bind_socket = "127.0.0.1:`+port+`"; count = 1; }`, "")
 	f := open(filtertest.Options(t, time.Minute, "127.0.0.1:"+port))
-	filtertest.Answers(t, f)
+	filtertest.WaitUntilReady(t, f)
 	const gtube = "XJS*C4JDBQADN1.NSBN3*2IDNEN*GTUBE-STANDARD-ANTI-UBE-TEST-EMAIL*C.34X"
 	for name, content := range map[string]string{
 		"small": "Subject: a\r\nFrom: ann@sender.example\r\n\r\n" + gtube + "\r\n",

@@ -43,7 +43,7 @@ func ping(c *filter.Conn) error {
 	}
 	line, err := bufio.NewReader(io.LimitReader(c, maxResponseBytes)).ReadString('\n')
 	if err != nil || !strings.HasPrefix(line, "SPAMD/") {
-		return errors.Join(err, c.Nonsense(line))
+		return errors.Join(err, c.ProtocolError(line))
 	}
 	return nil
 }
@@ -58,7 +58,7 @@ type scan struct {
 func (f *Filter) Servers() *filter.Servers { return f.servers }
 
 // Begin implements filter.Filter.
-func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Look, error) {
+func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Scan, error) {
 	c, err := f.servers.Dial(ctx)
 	if err != nil {
 		return nil, err
@@ -114,14 +114,14 @@ func sanitizeName(s string) string {
 func (l *scan) Write(p []byte) (int, error) {
 	n, err := l.out.Write(p)
 	if err != nil {
-		return n, l.conn.Bad(err)
+		return n, l.conn.Fail(err)
 	}
 	return n, nil
 }
 
 // Finish implements filter.Scan.
 func (l *scan) Finish(ctx context.Context) (f filter.Finding, err error) {
-	l.conn.Until(ctx)
+	l.conn.BindContext(ctx)
 	if err = l.out.Flush(); err == nil {
 		err = l.conn.CloseWrite()
 	}
@@ -129,9 +129,9 @@ func (l *scan) Finish(ctx context.Context) (f filter.Finding, err error) {
 		f, err = l.readReply()
 	}
 	if err != nil {
-		return filter.Finding{}, l.conn.Bad(err)
+		return filter.Finding{}, l.conn.Fail(err)
 	}
-	l.conn.Good()
+	l.conn.Succeed()
 	return f, nil
 }
 
@@ -150,7 +150,7 @@ func (l *scan) readReply() (f filter.Finding, err error) {
 	lines := strings.Split(head, "\r\n")
 	status := strings.Fields(lines[0])
 	if len(status) < 3 || !strings.HasPrefix(status[0], "SPAMD/") || len(all) == maxResponseBytes {
-		return f, l.conn.Nonsense(lines[0])
+		return f, l.conn.ProtocolError(lines[0])
 	}
 	if strings.Contains(status[2], "TOOBIG") {
 		return f, fmt.Errorf("%w: it exceeds spamd's size limit; set \"size\" or \"on_error: skip\" on the filter", filter.ErrRefused)
@@ -171,7 +171,7 @@ func (l *scan) readReply() (f filter.Finding, err error) {
 		f.Found = mail.Printable(strings.ReplaceAll(strings.TrimSpace(names), ",", " "))
 		return f, nil
 	}
-	return f, l.conn.Nonsense(head)
+	return f, l.conn.ProtocolError(head)
 }
 
 // Close implements filter.Scan.

@@ -74,7 +74,7 @@ func TestSpamAssassin(t *testing.T) {
 	testenv.Root(t, "spamd changes to another user")
 	filtertest.Run(t, program, "--local", "--nouser-config", "--username=nobody", "--max-children=1", "--listen=127.0.0.1:"+port)
 	f := open(filtertest.Options(t, time.Minute, "127.0.0.1:"+port))
-	filtertest.Answers(t, f)
+	filtertest.WaitUntilReady(t, f)
 	const gtube = "XJS*C4JDBQADN1.NSBN3*2IDNEN*GTUBE-STANDARD-ANTI-UBE-TEST-EMAIL*C.34X"
 	for name, content := range map[string]string{
 		"small": "Subject: a\r\nFrom: ann@sender.example\r\n\r\n" + gtube + "\r\n",

@@ -16,7 +16,7 @@ const EntryName = "dn"
 
 // ExpandDN substitutes the escaped key (RFC 4514) into a DN template, with the same placeholders as a filter.
 // ok is false if the key lacks a required part.
-func Name(template, key string) (dn string, ok bool, err error) {
+func ExpandDN(template, key string) (dn string, ok bool, err error) {
 	if dn, ok, err = expand(template, key, ldap.EscapeDN); err != nil || !ok {
 		return "", false, wrapError("dn "+template, err)
 	}
@@ -28,7 +28,7 @@ func Name(template, key string) (dn string, ok bool, err error) {
 
 // CheckPassword reports whether a bind as dn with the password succeeds. An empty password is rejected without
 // a bind, because it would succeed anonymously (RFC 4513, section 5.1.2). An error is a temporary failure.
-func (s *Source) Fits(ctx context.Context, dn, password string) (bool, error) {
+func (s *Source) CheckPassword(ctx context.Context, dn, password string) (bool, error) {
 	if dn == "" || password == "" {
 		return false, nil
 	}

@@ -31,7 +31,7 @@ func TestOnlyTheCorrectPasswordBinds(t *testing.T) {
 	fits := func(o Options, dn, password string) (bool, error) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		return source(t, o).Fits(ctx, dn, password)
+		return source(t, o).CheckPassword(ctx, dn, password)
 	}
 	silence := d.options()
 	silence.Servers = []string{"ldap://" + accept(t, func(c net.Conn) { _, _ = c.Read(make([]byte, 1)); time.Sleep(time.Millisecond) }), "ldap://" + silent(t), d.secure}
@@ -72,7 +72,7 @@ func TestDNTemplateEscapesKey(t *testing.T) {
 		{"uid=%u,ou=%d", "ann", "", false},
 		{"uid=%x", "ann", "", true}, {"%u", "ann", "", true},
 	} {
-		if got, ok, err := Name(x.template, x.key); got != x.want || (err != nil) != x.fails || ok != (x.want != "") {
+		if got, ok, err := ExpandDN(x.template, x.key); got != x.want || (err != nil) != x.fails || ok != (x.want != "") {
 			t.Errorf("case %+v: expanded DN = %q, %t, %v; want %q", x, got, ok, err, x.want)
 		}
 	}
