@@ -48,7 +48,7 @@ type Listener struct {
 type ListenerTLS struct {
 	// Mode is off, offer, require or implicit.
 	Mode string `yaml:"mode"`
-	// Min is 1.2 or 1.3; "" means 1.2.
+	// Min is 1.0, 1.1, 1.2 or 1.3; "" means 1.2.
 	Min string `yaml:"min"`
 	// Ciphers lists TLS 1.2 cipher suites by IANA name; empty means all secure suites.
 	Ciphers []string `yaml:"ciphers"`
