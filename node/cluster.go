@@ -230,10 +230,10 @@ func joinPattern(f *config.File) (*enroll.Pattern, error) {
 	}
 	for _, l := range f.Listeners {
 		more := enroll.Ways(&l)
-		if f.ACME.Signs(l.Certificate) { // other certificates are local files
+		if f.ACME.HasCertificate(l.Certificate) { // other certificates are local files
 			more["certificate"] = strconv.Quote(l.Certificate)
 		}
-		p.Listeners = append(p.Listeners, enroll.Listener{Name: l.Name, Address: l.Address, TLS: l.Security(), Proxy: l.Proxy, Extensions: l.Extensions, More: more})
+		p.Listeners = append(p.Listeners, enroll.Listener{Name: l.Name, Address: l.Address, TLS: l.TLSMode(), Proxy: l.Proxy, Extensions: l.Extensions, More: more})
 	}
 	return p, nil
 }

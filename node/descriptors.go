@@ -21,9 +21,9 @@ func descriptorLimitWarnings(f *config.File, most int64) (warnings []string) {
 	if f.View.Listen != "" {
 		clients += webui.MostConnections
 	}
-	if room := pressure.ForClients(most) - baseDescriptors; room < clients {
+	if room := pressure.ClientThreshold(most) - baseDescriptors; room < clients {
 		warnings = append(warnings, fmt.Sprintf("the limit of %d file descriptors allows only about %d of the configured %d concurrent connections, and further clients will be refused; set LimitNOFILE=%d in the systemd unit or raise ulimit -Hn",
-			most, max(room, 0), clients, pressure.FilesFor(clients+baseDescriptors)))
+			most, max(room, 0), clients, pressure.RequiredFileLimit(clients+baseDescriptors)))
 	}
 	return warnings
 }

@@ -47,7 +47,7 @@ func registerDropWaitMetric(m metric.Meter, folders []*drop.Forwarder) error {
 		metric.WithDescription("How long mail left by the sendmail command has been waiting in a drop directory; by folder"),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			for _, f := range folders {
-				o.Observe(f.Waiting(time.Now()).Seconds(), metric.WithAttributes(attribute.String("folder", string(f.Folder))))
+				o.Observe(f.BacklogAge(time.Now()).Seconds(), metric.WithAttributes(attribute.String("folder", string(f.Folder))))
 			}
 			return nil
 		}))

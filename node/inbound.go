@@ -29,7 +29,7 @@ func listenerOptions(f *config.File, l *config.Listener) smtp.ListenerOptions {
 // toSMTPListener converts a configured listener, without its certificates.
 func toSMTPListener(f *config.File, l *config.Listener) smtp.Listener {
 	x := smtp.Listener{
-		Name: l.Name, Address: l.Address, TLS: smtp.TLSMode(l.Security()), Proxy: l.Proxy, Logins: l.Logins, Own: listenerOptions(f, l),
+		Name: l.Name, Address: l.Address, TLS: smtp.TLSMode(l.TLSMode()), Proxy: l.Proxy, Logins: l.Logins, Own: listenerOptions(f, l),
 		PriorityFrom: l.Priority, Extensions: l.Extensions, Submission: submissionSettings(f, l.Submission),
 	}
 	if r := l.FutureRelease; r != nil {
@@ -99,7 +99,7 @@ func newPolicySources(resolver *dns.Resolver, rewrites rewrite.Rules, routers fu
 		return &f, nil
 	}
 	s := policy.Sources{
-		TakesMail: resolver.TakesMail,
+		TakesMail: resolver.AcceptsMail,
 		Listed:    lists.Listed,
 		Refusal: func(ctx context.Context, facts *policy.Facts) (string, error) {
 			f, err := accepted(facts)

@@ -35,12 +35,12 @@ func openLog(ctx context.Context, o logOptions) (*nodeLog, error) {
 	l, f := &nodeLog{}, o.File
 	t := telemetry.Options{
 		Service: "quorumta", Version: o.Version, Node: f.Node,
-		LogFormat: f.Log.Format, LogLevel: o.Level, LogRanked: outlet.Ranked(f.Log.To),
+		LogFormat: f.Log.Format, LogLevel: o.Level, LogRanked: outlet.NeedsPriority(f.Log.To),
 	}
 	if f.Log.Format == maillog.Exim || f.Log.Format == maillog.Postfix {
 		l.mail = maillog.New(maillog.Options{
 			Format: f.Log.Format, Host: f.Hostname, Bare: t.LogRanked, Level: o.Level, Past: o.Past,
-			Lost: func(events int64) { l.Telemetry.Lose(events) },
+			Lost: func(events int64) { l.Telemetry.CountLostLines(events) },
 		})
 		t.LogHandler = func(put func(slog.Level, []byte), o *slog.HandlerOptions) slog.Handler { return l.mail.Handler(put, o) }
 	}

@@ -61,7 +61,7 @@ func isPrimaryNodeOfHost(f *config.File) bool {
 // hostWarnings returns the warnings that depend on this host: privileges, file descriptor limits, addresses
 // and local mail.
 func hostWarnings(f *config.File) []string {
-	warnings := slices.Concat(privilegeWarnings(f), descriptorLimitWarnings(f, pressure.MostFiles()), listenAddressWarnings(f))
+	warnings := slices.Concat(privilegeWarnings(f), descriptorLimitWarnings(f, pressure.FileLimit()), listenAddressWarnings(f))
 	if len(implicitLocalListener(f)) > 0 {
 		warnings = append(warnings, withoutListener)
 	}

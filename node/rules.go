@@ -97,7 +97,7 @@ func (m *ruleBuilder) compileInto(x *builtRules, f *config.File, around buildEnv
 	if x.Transports, err = rules.Transports(f); err != nil {
 		return err
 	}
-	x.Vars, x.Known = rules.LookAtVars(f), f.Known()
+	x.Vars, x.Known = rules.LookAtVars(f), f.ProviderProfiles()
 	if x.Retry, err = rules.Retry(f); err != nil {
 		return err
 	}

@@ -210,7 +210,7 @@ func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
 		return d, err
 	}
 	facts := s.facts(r.Address)
-	to, accepted, err := s.tx.policy.Returns.In(facts, s.server.o.Now())
+	to, accepted, err := s.tx.policy.Returns.DecodeRecipient(facts, s.server.o.Now())
 	if err != nil {
 		err = s.rejectReturnPath(r.Address, err)
 		s.notifyFiltersOfRejection(*r, facts, err)

@@ -99,7 +99,7 @@ func ReadSecret(path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("cannot read the secret: %w", err)
 	}
-	if textfile.Shared(info) {
+	if textfile.IsExposed(info) {
 		return "", fmt.Errorf("cannot read the secret: %s is readable by other users (mode %o); run chmod 600 on it", path, info.Mode().Perm())
 	}
 	text, err := io.ReadAll(io.LimitReader(f, maxSecretBytes))

@@ -75,7 +75,7 @@ func New(o Options) *Guard {
 // address: IPv4 mapped into IPv6, addresses of a translating gateway, and the unspecified address, which means
 // this machine.
 func (p *Guard) Whose(a netip.AddrPort) (member string, ok bool) {
-	for _, addr := range dns.Reached(a.Addr()) {
+	for _, addr := range dns.EffectiveAddrs(a.Addr()) {
 		if member, ok = p.lookupOwner(netip.AddrPortFrom(addr, a.Port())); ok {
 			return member, true
 		}

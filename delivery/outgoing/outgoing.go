@@ -135,7 +135,7 @@ func (r *Rules) returnPath(l *Letter) (mail.Address, error) {
 	}
 	facts := *l.Facts
 	facts.Sender = sender
-	from, err := r.Returns.Out(&facts, l.ID, l.Forwarded, l.Now)
+	from, err := r.Returns.RewriteSender(&facts, l.ID, l.Forwarded, l.Now)
 	if err != nil {
 		return from, configRefusal(err)
 	}

@@ -112,7 +112,7 @@ func (s *seal) buildSet(ctx context.Context, h header.Header, sums map[canon.For
 	}
 	// Extend the outgoing chain, from which fields may have been removed.
 	out := arc.Read(h)
-	if left, broken := out.Shape(); left != arc.Pass {
+	if left, broken := out.CheckStructure(); left != arc.Pass {
 		found, why = left, broken
 	}
 	set, err := out.Seal(h, found, sums[s.Signature.Canon.Body], s.Servers[0], arc.Results(s.arrived, s.Servers), s.Signature, d.Now)

@@ -46,7 +46,7 @@ func (f *Find) dropIgnored(hosts []Host) (rest []Host, ignored bool) {
 
 // ignores reports whether addr is unroutable or matched by Ignore.
 func (f *Find) ignores(addr netip.Addr) bool {
-	return dns.Nobodys(addr) || f.Ignore != nil && slices.ContainsFunc(dns.Reached(addr), f.Ignore)
+	return dns.IsNonHostAddr(addr) || f.Ignore != nil && slices.ContainsFunc(dns.EffectiveAddrs(addr), f.Ignore)
 }
 
 // dropPlaceholders removes addresses that domain owners publish to mean "no host": unroutable addresses and
@@ -54,8 +54,8 @@ func (f *Find) ignores(addr netip.Addr) bool {
 // hosts.
 func (f *Find) dropPlaceholders(hosts []Host) []Host {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h Host) bool {
-		loopback := slices.ContainsFunc(dns.Reached(h.Addr), netip.Addr.IsLoopback)
-		return dns.Nobodys(h.Addr) || loopback && f.ignores(h.Addr)
+		loopback := slices.ContainsFunc(dns.EffectiveAddrs(h.Addr), netip.Addr.IsLoopback)
+		return dns.IsNonHostAddr(h.Addr) || loopback && f.ignores(h.Addr)
 	})
 }
 

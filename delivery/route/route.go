@@ -131,7 +131,7 @@ type Host struct {
 // Policy adapts a target's TLS policy to this host. An address from /etc/hosts counts as unsigned.
 func (h Host) Policy(of *tlspolicy.Policy) *tlspolicy.Policy {
 	if h.File {
-		return of.Unsigned()
+		return of.WithUnsignedAddress()
 	}
 	return of
 }

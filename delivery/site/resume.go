@@ -31,7 +31,7 @@ func (t *negotiation) clientTLSConfig() *tls.Config {
 	case t.level == legacyTLS:
 		t.allowLegacyTLS(cfg)
 	}
-	if own := way != nil && (way.TLS.Cert != "" || way.TLS.CA != ""); !own && t.rule.Resumes() {
+	if own := way != nil && (way.TLS.Cert != "" || way.TLS.CA != ""); !own && t.rule.AllowsResumption() {
 		cfg.ClientSessionCache = sessionCache{t.set.sessions, t.key}
 	}
 	return cfg

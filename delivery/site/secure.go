@@ -23,7 +23,7 @@ func policyOf(t route.Target) *tlspolicy.Policy {
 	if t.Policy != nil {
 		return t.Policy
 	}
-	return tlspolicy.Only(tlspolicy.Mode(t.TLS))
+	return tlspolicy.ModeOnly(tlspolicy.Mode(t.TLS))
 }
 
 // wantsTLS reports whether the session should use TLS if the server offers it.
@@ -89,7 +89,7 @@ func (t *negotiation) toFailure(err error) *Failure {
 		refusal := policyFailure(t.host, t.rule.Failed(f.Reply.Text))
 		f.Reply, f.Final = refusal.Reply, refusal.Final
 	}
-	f.Demand = t.rule.Raised() && (f.Kind == event.ErrorTLS || f.Kind == event.ErrorTLSRequired)
+	f.Demand = t.rule.StricterThanRouter() && (f.Kind == event.ErrorTLS || f.Kind == event.ErrorTLSRequired)
 	return f
 }
 
@@ -106,7 +106,7 @@ func describeTLS(state *tls.ConnectionState, rule *tlspolicy.Rule) string {
 	if state == nil {
 		return ""
 	}
-	return tls.VersionName(state.Version) + " " + tls.CipherSuiteName(state.CipherSuite) + " " + rule.How()
+	return tls.VersionName(state.Version) + " " + tls.CipherSuiteName(state.CipherSuite) + " " + rule.Verification()
 }
 
 // ipString returns the IP address of a TCP address as text, or "" for other kinds.

@@ -131,7 +131,7 @@ func (t *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 	if err != nil {
 		return nil, t.toFailure(err)
 	}
-	if lack := t.rule.Lacks(conn.Extensions().RequireTLS && conn.TLS() != nil); lack != nil {
+	if lack := t.rule.CheckRequireTLS(conn.Extensions().RequireTLS && conn.TLS() != nil); lack != nil {
 		conn.Quit(ctx)
 		return nil, policyFailure(t.host, lack)
 	}

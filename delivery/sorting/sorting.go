@@ -102,7 +102,7 @@ func (r *Rules) Sort(ctx context.Context, office recipient.Opener, m *state.Mess
 		case route.Expand:
 			all.Expanded = append(all.Expanded, One{n, decision})
 		default:
-			r.TLS.Bogus(decision.Bogus)
+			r.TLS.CountDNSSECFailure(decision.Bogus)
 			handling.Vars = nil // DSNs do not use variables
 			i, ok := endings[handling.Key()]
 			if !ok {

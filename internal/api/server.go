@@ -278,7 +278,7 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 		if at, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 			who.addr = at.Addr().Unmap().WithZone("")
 		}
-		if s.lockedOut(clientlimit.Asking(r), key, who.application) {
+		if s.lockedOut(clientlimit.RequestAddr(r), key, who.application) {
 			s.refuse(w, r, apiErrorf(connect.CodeResourceExhausted, "too many requests with invalid API keys came from your IP address; try again in a few minutes"), 0)
 			return
 		}
@@ -324,16 +324,16 @@ func (s *Server) lockedOut(from netip.Addr, key, application string) bool {
 	if s.o.Guesses == nil || !from.IsValid() {
 		return false
 	}
-	now, client, name := time.Now(), clientlimit.At(from), "application "+application
+	now, client, name := time.Now(), clientlimit.AddrKey(from), "application "+application
 	if application == "" && key != "" {
 		hash := sha256.Sum256([]byte(key))
-		s.o.Guesses.Wrong(client, hex.EncodeToString(hash[:8]), now)
+		s.o.Guesses.RecordWrongKey(client, hex.EncodeToString(hash[:8]), now)
 	}
-	if s.o.Guesses.Barred(client, now) && (application == "" || !s.o.Guesses.Known(client, name)) {
+	if s.o.Guesses.IsLockedOut(client, now) && (application == "" || !s.o.Guesses.IsKnownClient(client, name)) {
 		return true
 	}
 	if application != "" {
-		s.o.Guesses.Tried(client, name, true)
+		s.o.Guesses.RecordResult(client, name, true)
 	}
 	return false
 }
@@ -341,8 +341,8 @@ func (s *Server) lockedOut(from netip.Addr, key, application string) bool {
 // clientsOf returns the names under which a request counts toward concurrency limits: its address and its
 // application, if known.
 func clientsOf(r *http.Request, application string) (all []string) {
-	if at := clientlimit.Asking(r); at.IsValid() {
-		all = append(all, clientlimit.At(at))
+	if at := clientlimit.RequestAddr(r); at.IsValid() {
+		all = append(all, clientlimit.AddrKey(at))
 	}
 	if application != "" {
 		all = append(all, "application "+application)

@@ -223,7 +223,7 @@ func TestInvalidKeysCauseLockout(t *testing.T) {
 		return w.Code
 	}
 	const guesser, stranger = "192.0.2.7", "192.0.2.8"
-	for range 3 * lockout.Most {
+	for range 3 * lockout.MaxFailures {
 		if code := ask(guesser, "old"); code != http.StatusUnauthorized {
 			t.Fatalf("a repeated old key got status %d, want 401", code)
 		}
@@ -231,7 +231,7 @@ func TestInvalidKeysCauseLockout(t *testing.T) {
 	if code := ask(guesser, "right"); code != http.StatusOK {
 		t.Fatalf("a valid key got status %d, want 200", code)
 	}
-	for i := range lockout.Most {
+	for i := range lockout.MaxFailures {
 		ask(guesser, fmt.Sprint("guess ", i))
 	}
 	for _, x := range []struct {

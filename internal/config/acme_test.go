@@ -8,7 +8,7 @@ import (
 // TestInvalidACMESettingsAreRejected checks that errors are found when loading, before the CA is contacted.
 func TestInvalidACMESettingsAreRejected(t *testing.T) {
 	good := "acme: {directory: 'https://ca.example/dir', terms: accepted, certificates: [{name: public, names: [mx1.corp.example]}]}\n"
-	if f, err := Load(writeConfig(t, example+good), ""); err != nil || !f.ACME.Signs("public") || f.ACME.Signs("other") {
+	if f, err := Load(writeConfig(t, example+good), ""); err != nil || !f.ACME.HasCertificate("public") || f.ACME.HasCertificate("other") {
 		t.Fatalf("Load() = %+v, %v; want a file whose only ACME certificate is public", f, err)
 	}
 	for old, x := range map[string]struct{ text, want string }{

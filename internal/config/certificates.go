@@ -44,7 +44,7 @@ func (c *checker) checkCertificates() {
 func (c *checker) checkFile(path, name string) {
 	if info, err := os.Stat(name); err != nil {
 		c.faultAt(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
-	} else if strings.HasSuffix(path, "key") && textfile.Shared(info) {
+	} else if strings.HasSuffix(path, "key") && textfile.IsExposed(info) {
 		c.faultAt(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
 	}
 }
@@ -52,5 +52,5 @@ func (c *checker) checkFile(path, name string) {
 // hasCertificate reports whether a certificate with the given name is configured. The empty name refers to the
 // tls section.
 func (f *File) hasCertificate(name string) bool {
-	return name == "" && f.TLS.Cert != "" || f.ACME.Signs(name) || slices.ContainsFunc(f.Certificates, func(x Certificate) bool { return x.Name == name })
+	return name == "" && f.TLS.Cert != "" || f.ACME.HasCertificate(name) || slices.ContainsFunc(f.Certificates, func(x Certificate) bool { return x.Name == name })
 }

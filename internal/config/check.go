@@ -25,7 +25,7 @@ var nodeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
 
 // faultAt records an error at a key path, unless the value there already failed to decode.
 func (c *checker) faultAt(path, what, hint string) {
-	if !c.Follows(path) {
+	if !c.FailedToDecode(path) {
 		c.FaultAt(path, what, hint)
 	}
 }
@@ -38,7 +38,7 @@ func (c *checker) checkAll() {
 	c.checkHostPort("cluster.listen", f.Cluster.Listen, true)
 	c.checkHostPort("admin.listen", f.Admin.Listen, false)
 	c.checkHostPort("admin.metrics", f.Admin.Metrics, false)
-	for path, hint := range f.Cluster.Unfit(len(f.Listeners) > 0, f.View.Listen != "", f.API.Listen != "") {
+	for path, hint := range f.Cluster.WitnessConflicts(len(f.Listeners) > 0, f.View.Listen != "", f.API.Listen != "") {
 		c.faultAt(path, "a witness (cluster.witness) cannot have SMTP listeners, a web UI or an HTTP API", hint)
 	}
 	c.checkTLSFiles()
@@ -131,7 +131,7 @@ func (c *checker) checkRaftSettings() {
 
 // HasEvenMembers reports whether the number of members is even. Such a cluster tolerates no more failures than
 // one with a member fewer.
-func (f *File) Even() bool { return len(f.Cluster.Members)%2 == 0 }
+func (f *File) HasEvenMembers() bool { return len(f.Cluster.Members)%2 == 0 }
 
 // checkTLSFiles verifies that the cluster and listener certificates exist and that their keys are private.
 func (c *checker) checkTLSFiles() {
@@ -242,7 +242,7 @@ func (c *checker) reportCompileError(path string, err error) {
 func (c *checker) isFollowOnError(what string) bool {
 	name, ok := strings.CutPrefix(what, "unknown name ")
 	group, _, _ := strings.Cut(name, ".")
-	return ok && slices.Contains([]string{"nets", "lists", "lookups"}, group) && c.Follows(group)
+	return ok && slices.Contains([]string{"nets", "lists", "lookups"}, group) && c.FailedToDecode(group)
 }
 
 // checkChoice records an error, with a suggestion, if value is not one of allowed.

@@ -67,7 +67,7 @@ func (c *checker) checkUnixListener(path string, l *Listener) {
 	if len(l.Address) > maxSocketPath {
 		c.faultAt(path+".address", fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", l.Address, len(l.Address), maxSocketPath), "use a shorter directory, such as /run/quorumta")
 	}
-	for key, set := range map[string]bool{"tls": l.Security() != "off", "proxy": l.Proxy != "", "logins": len(l.Logins) > 0} {
+	for key, set := range map[string]bool{"tls": l.TLSMode() != "off", "proxy": l.Proxy != "", "logins": len(l.Logins) > 0} {
 		if set {
 			c.faultAt(path+"."+key, strconv.Quote(key)+" cannot be used on a Unix socket listener", "local clients are identified by their system account, so remove this key")
 		}
@@ -76,13 +76,13 @@ func (c *checker) checkUnixListener(path string, l *Listener) {
 
 // checkListenerTLS validates a listener's TLS settings.
 func (c *checker) checkListenerTLS(path string, l *Listener) {
-	mode := l.Security()
+	mode := l.TLSMode()
 	c.checkChoice(path+".tls.mode", mode, "off", "offer", "require", "implicit")
 	if mode != "off" && c.file.TLS.Cert == "" && !c.file.hasCertificate(l.Certificate) {
 		c.faultAt(path+".tls", "tls: "+mode+" requires a certificate", "add a top-level section tls: {cert: …, key: …}")
 	}
 	if l.TLS != nil {
-		FloorOf(l).CheckServer(sectionChecker{c, path})
+		ListenerTLSMinimum(l).CheckServer(sectionChecker{c, path})
 	}
 	if len(l.Logins) > 0 && mode == "off" {
 		c.faultAt(path+".logins", "\"logins\" requires TLS, because passwords are never accepted over an unencrypted connection", "set tls: require on this listener")
@@ -90,7 +90,7 @@ func (c *checker) checkListenerTLS(path string, l *Listener) {
 }
 
 // ListenerTLSMinimum returns the minimum TLS version and the cipher suites that a listener accepts.
-func FloorOf(l *Listener) *egress.TLS {
+func ListenerTLSMinimum(l *Listener) *egress.TLS {
 	if l.TLS == nil {
 		return &egress.TLS{}
 	}

@@ -25,7 +25,7 @@ func TestListenerTLSAcceptsModeOrMapping(t *testing.T) {
 			continue
 		}
 		l := f.Listeners[0]
-		got := [3]string{l.Security(), "", l.Greeting("mx.example")}
+		got := [3]string{l.TLSMode(), "", l.Greeting("mx.example")}
 		if l.TLS != nil {
 			got[1] = l.TLS.Min
 		}

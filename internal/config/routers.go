@@ -15,7 +15,7 @@ type Router struct {
 	Hosts Hosts  `yaml:"hosts"`
 	MX    *MX    `yaml:"mx"`
 	// WaysOut are the upstreams, in order. Each can have its own transport.
-	WaysOut []WayOut `yaml:"upstreams"`
+	WaysOut []Upstream `yaml:"upstreams"`
 	// Fallback hosts are tried in order if no host from Hosts or MX can be reached.
 	Fallback []string `yaml:"fallback"`
 	// Accept names a transport that needs no hosts.
@@ -212,7 +212,7 @@ func (c *checker) checkRedirect(path string, r *Router) {
 		}
 		if t, ok := c.file.findTransport(name); !ok {
 			c.reportUnknownTransport(path+"."+key, name)
-		} else if t.Hosts() {
+		} else if t.NeedsHosts() {
 			c.faultAt(path+"."+key, "transport "+name+" requires next-hop hosts and cannot be used here", "")
 		}
 	}

@@ -18,7 +18,7 @@ type (
 
 // ProviderProfiles returns the table of provider profiles with the file's known_sites overrides applied. The
 // file must have been validated.
-func (f *File) Known() *providers.Table {
+func (f *File) ProviderProfiles() *providers.Table {
 	table, _ := providers.New(f.KnownSites)
 	return table
 }

@@ -33,7 +33,7 @@ func (f *File) Files() []string {
 
 // FileContaining returns the file that contains the value at a key path, or "" if the value came from an
 // environment variable.
-func (f *File) Holder(path string) string {
+func (f *File) FileContaining(path string) string {
 	_, d, err := parse(f.path)
 	if err != nil {
 		return f.path

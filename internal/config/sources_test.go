@@ -166,7 +166,7 @@ func TestFileFaultNamesIncludedFile(t *testing.T) {
 		if got := f.Fault(at, "odd").Error(); !strings.HasSuffix(got, want) {
 			t.Errorf("Fault(%s) = %s, want suffix %s", at, got, want)
 		}
-		if holder := filepath.Base(f.Holder(at)); !strings.HasPrefix(want, holder+":") {
+		if holder := filepath.Base(f.FileContaining(at)); !strings.HasPrefix(want, holder+":") {
 			t.Errorf("file containing %s = %s, want the file in %s", at, holder, want)
 		}
 	}
@@ -218,7 +218,7 @@ func TestEnvironmentValuesEqualLiterals(t *testing.T) {
 	if shared, err := f.Shared(); err != nil || !strings.Contains(string(shared), "${env.TEST_J}") || strings.Contains(string(shared), "50000000") {
 		t.Errorf("Shared() returned error %v, want unexpanded variables:\n%s", err, shared)
 	}
-	if f.Holder("limits.message") != "" || f.Holder("limits.recipients") != path {
+	if f.FileContaining("limits.message") != "" || f.FileContaining("limits.recipients") != path {
 		t.Error("the source of a value is wrong: want no file for limits.message and the main file for limits.recipients")
 	}
 }

@@ -34,10 +34,10 @@ type (
 )
 
 // NeedsHosts reports whether the transport delivers to next-hop hosts that a router supplies.
-func (t *Transport) Hosts() bool { return t.SMTP != nil || t.LMTP != nil && t.LMTP.Socket == "" }
+func (t *Transport) NeedsHosts() bool { return t.SMTP != nil || t.LMTP != nil && t.LMTP.Socket == "" }
 
 // MaxRecipients returns the maximum number of recipients per delivery, or 0 for no limit.
-func (t *Transport) Recipients() int {
+func (t *Transport) MaxRecipients() int {
 	if t.Pipe != nil || t.HTTP != nil || t.Mbox != nil {
 		return 1
 	}
@@ -207,7 +207,7 @@ func (c *checker) checkRouterTransport(path string, r *Router) {
 		switch {
 		case !ok:
 			c.reportUnknownTransport(path+".transport", r.Transport)
-		case !t.Hosts():
+		case !t.NeedsHosts():
 			c.faultAt(path+".transport", "transport "+r.Transport+" does not deliver to next-hop hosts", "write accept: "+r.Transport+" instead of \"hosts\" or \"mx\"")
 		case t.LMTP != nil && r.MX != nil:
 			c.faultAt(path+".mx", "mx cannot be used with an LMTP transport", "name the LMTP server explicitly, as in hosts: [dovecot.example:24]")
@@ -223,7 +223,7 @@ func (c *checker) checkAcceptRouter(path string, r *Router) {
 	switch {
 	case !ok:
 		c.reportUnknownTransport(path+".accept", r.Accept)
-	case t.Hosts():
+	case t.NeedsHosts():
 		c.faultAt(path+".accept", "transport "+r.Accept+" requires next-hop hosts and cannot be used with \"accept\"", "write hosts: […], transport: "+r.Accept)
 	}
 	if r.Transport != "" {

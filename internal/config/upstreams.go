@@ -6,8 +6,8 @@ import (
 	"strconv"
 )
 
-// WayOut is an upstream: a set of a router's hosts with its own transport.
-type WayOut struct {
+// Upstream is an upstream: a set of a router's hosts with its own transport.
+type Upstream struct {
 	Hosts Hosts `yaml:"hosts"`
 	// Transport and TLS default to the router's.
 	Transport string `yaml:"transport"`
@@ -20,7 +20,7 @@ type WayOut struct {
 const maxWeight = 1_000_000
 
 // UpstreamRouter returns a router that consists only of upstream i and the settings that it inherits from r.
-func (r *Router) WayOut(i int) *Router {
+func (r *Router) UpstreamRouter(i int) *Router {
 	way := &r.WaysOut[i]
 	return &Router{Hosts: way.Hosts, Transport: cmp.Or(way.Transport, r.Transport), TLS: cmp.Or(way.TLS, r.TLS), DANE: r.DANE}
 }
@@ -28,7 +28,7 @@ func (r *Router) WayOut(i int) *Router {
 // checkUpstreams validates each upstream as if it were a router with hosts.
 func (c *checker) checkUpstreams(path string, r *Router) {
 	for i, way := range r.WaysOut {
-		at, one := path+".upstreams["+strconv.Itoa(i)+"]", r.WayOut(i)
+		at, one := path+".upstreams["+strconv.Itoa(i)+"]", r.UpstreamRouter(i)
 		switch {
 		case len(way.Hosts) == 0:
 			c.faultAt(at, "the key \"hosts\" is missing", `for example: {hosts: ["smtp.isp.example:587"], transport: NAME}`)

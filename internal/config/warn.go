@@ -26,7 +26,7 @@ func (f *File) Warnings() []string {
 		}
 	}
 	out = append(out, f.dnsWarnings()...)
-	if w := f.ACME.Unanswered(f.TLS.ACME); w != "" {
+	if w := f.ACME.ChallengeWarning(f.TLS.ACME); w != "" {
 		out = append(out, f.path+": "+w)
 	}
 	out = append(out, f.replyWarnings()...)
@@ -41,7 +41,7 @@ func (f *File) Warnings() []string {
 func (f *File) weakTLSWarnings() (out []string) {
 	for i := range f.Listeners {
 		l := &f.Listeners[i]
-		if weak := FloorOf(l).Weak(); weak != "" {
+		if weak := ListenerTLSMinimum(l).Weak(); weak != "" {
 			out = append(out, fmt.Sprintf("%s: listener %d (%s) accepts %s, which is insecure; use this only for legacy devices, on an address that other clients cannot reach", f.path, i+1, l.Name, weak))
 		}
 	}

@@ -20,7 +20,7 @@ var translated = []struct {
 
 // EffectiveAddrs returns the addresses that a connection to addr may reach: addr itself, unmapped and without
 // a zone, and the IPv4 address embedded in it, if any. Address rules must be applied to each of them.
-func Reached(addr netip.Addr) []netip.Addr {
+func EffectiveAddrs(addr netip.Addr) []netip.Addr {
 	addr = addr.Unmap().WithZone("")
 	all := []netip.Addr{addr}
 	if !addr.Is6() || addr.IsUnspecified() || addr.IsLoopback() {
@@ -38,8 +38,8 @@ func Reached(addr netip.Addr) []netip.Addr {
 
 // IsNonHostAddr reports whether addr cannot belong to a host because it is, or translates to, the unspecified
 // address (which connects to the local machine), a multicast address or the broadcast address.
-func Nobodys(addr netip.Addr) bool {
-	return slices.ContainsFunc(Reached(addr), func(a netip.Addr) bool {
+func IsNonHostAddr(addr netip.Addr) bool {
+	return slices.ContainsFunc(EffectiveAddrs(addr), func(a netip.Addr) bool {
 		return a.IsUnspecified() || a.IsMulticast() || a == netip.AddrFrom4([4]byte{255, 255, 255, 255})
 	})
 }

@@ -27,7 +27,7 @@ func TestEffectiveAddrs(t *testing.T) {
 		"255.255.255.255":   "[255.255.255.255] true",
 	} {
 		a := netip.MustParseAddr(addr)
-		if got := fmt.Sprint(Reached(a), Nobodys(a)); got != want {
+		if got := fmt.Sprint(EffectiveAddrs(a), IsNonHostAddr(a)); got != want {
 			t.Errorf("%s: got %s, want %s", addr, got, want)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 // AcceptsMail reports whether a domain has a mail exchanger or, without MX records, an address (RFC 5321,
 // section 5.1). It is false for a null MX (RFC 7505), and true for the null sender's empty domain and for
 // address literals. Any error wraps ErrTemporary.
-func (r *Resolver) TakesMail(ctx context.Context, domain string) (bool, error) {
+func (r *Resolver) AcceptsMail(ctx context.Context, domain string) (bool, error) {
 	if domain == "" || strings.HasPrefix(domain, "[") {
 		return true, nil
 	}

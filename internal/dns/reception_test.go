@@ -20,7 +20,7 @@ func TestAcceptsMail(t *testing.T) {
 		"null.example": "no", "text.example": "no", "nowhere.example": "no", "not a name": "no", "..": "no",
 		"broken.example": "unknown", "refused.example": "unknown",
 	} {
-		takes, err := r.TakesMail(t.Context(), domain)
+		takes, err := r.AcceptsMail(t.Context(), domain)
 		got := map[bool]string{true: "yes", false: "no"}[takes]
 		if errors.Is(err, ErrTemporary) {
 			got = "unknown"

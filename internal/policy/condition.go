@@ -115,7 +115,7 @@ func (s scope) compileCondition(expr string, groups []string) (*Condition, error
 // check parses and type-checks an expression, and normalizes its comparisons. The result must have type want,
 // unless that is nil. The error is a Faults.
 func (s scope) check(expr string, groups []string, want *cel.Type) (*cel.Ast, error) {
-	expr = string(textfile.Unquoted([]byte(expr))) // it may have been pasted from a web page
+	expr = string(textfile.NormalizeUnquotedSpaces([]byte(expr))) // it may have been pasted from a web page
 	parsed, issues := s.env.Parse(expr)
 	if issues.Err() != nil {
 		return nil, faultsOf(expr, issues)

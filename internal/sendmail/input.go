@@ -23,7 +23,7 @@ type input struct {
 }
 
 // maxHeaderLine is the maximum length of a header line in octets. Unused parts of the buffer cost no memory.
-const maxHeaderLine = submit.MostHeader
+const maxHeaderLine = submit.MaxHeaderSize
 
 // fromLine matches the mbox separator "From ann Sat Dec 19 10:00:00 2026", to which UUCP appends "remote from
 // HOST".
@@ -70,8 +70,8 @@ func (in *input) readHeader() (header.Header, error) {
 			in.r = bufio.NewReader(io.MultiReader(bytes.NewReader(bytes.Clone(raw)), in.r))
 			return end(), nil
 		}
-		if size += len(line); size > submit.MostHeader/2 {
-			return nil, Fail(Data, "the header is larger than %d bytes", submit.MostHeader/2)
+		if size += len(line); size > submit.MaxHeaderSize/2 {
+			return nil, Fail(Data, "the header is larger than %d bytes", submit.MaxHeaderSize/2)
 		}
 	}
 	return end(), nil

@@ -25,7 +25,7 @@ type Account struct {
 }
 
 // ReadMessage reads a message from r and builds its envelope from the command line and, with -t, the header.
-func (c *Call) Message(r io.Reader, caller Account, now time.Time) (*submit.Message, error) {
+func (c *Call) ReadMessage(r io.Reader, caller Account, now time.Time) (*submit.Message, error) {
 	if len(c.Arguments) == 0 && !c.InHeader {
 		return nil, Fail(Usage, "no recipients: list them after the options, or use -t to read them from the header")
 	}

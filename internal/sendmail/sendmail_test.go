@@ -123,7 +123,7 @@ func TestCommandLineSelectsMode(t *testing.T) {
 
 func message(t *testing.T, line, text string) (*submit.Message, error) {
 	t.Helper()
-	return parsed(t, line).Message(strings.NewReader(text), ann, time.Unix(0, 0))
+	return parsed(t, line).ReadMessage(strings.NewReader(text), ann, time.Unix(0, 0))
 }
 
 // TestContentIsNormalized checks that content is preserved with any line endings, with or without a header.

@@ -84,14 +84,14 @@ func (l *lineWriter) enqueue(rank string, p []byte) {
 // scheduleWriteLocked arranges for the buffer to be written after lineDelay.
 func (l *lineWriter) scheduleWriteLocked() {
 	if l.timer == nil {
-		l.timer = time.AfterFunc(lineDelay, l.Hurry)
+		l.timer = time.AfterFunc(lineDelay, l.StartFlush)
 		return
 	}
 	l.timer.Reset(lineDelay)
 }
 
 // StartFlush starts writing the buffered lines without waiting for the result.
-func (l *lineWriter) Hurry() {
+func (l *lineWriter) StartFlush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.startWriteLocked()
@@ -166,7 +166,7 @@ func (l *lineWriter) Flush() {
 }
 
 // CountLost adds n lines that were lost upstream to the dropped count, so that they are reported too.
-func (l *lineWriter) Lose(n int64) {
+func (l *lineWriter) CountLost(n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.dropped += n

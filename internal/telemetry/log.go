@@ -41,7 +41,7 @@ func newLog(o Options) (*slog.Logger, *lineWriter, error) {
 	default:
 		return nil, nil, fmt.Errorf("unknown log format %q: use json or text", o.LogFormat)
 	}
-	log := slog.New(handler{Handler: h, startFlush: to.Hurry, taken: []string{slog.TimeKey, slog.LevelKey, slog.MessageKey, traceKey, spanKey}})
+	log := slog.New(handler{Handler: h, startFlush: to.StartFlush, taken: []string{slog.TimeKey, slog.LevelKey, slog.MessageKey, traceKey, spanKey}})
 	if o.Node != "" {
 		log = log.With("node", o.Node)
 	}

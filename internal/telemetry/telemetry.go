@@ -198,7 +198,7 @@ func aggregation(kind sdkmetric.InstrumentKind) sdkmetric.Aggregation {
 func (t *Telemetry) Log() *slog.Logger { return t.log }
 
 // CountLostLines records log lines that were dropped before they reached the logger.
-func (t *Telemetry) Lose(lines int64) { t.lines.Lose(lines) }
+func (t *Telemetry) CountLostLines(lines int64) { t.lines.CountLost(lines) }
 
 // Tracer returns the tracer for a component.
 func (t *Telemetry) Tracer(room string) trace.Tracer { return t.traces.Tracer("quorumta/" + room) }

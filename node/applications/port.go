@@ -100,7 +100,7 @@ func Open(o Options) (*Port, error) {
 		return nil, err
 	}
 	p := &Port{o: o, keys: keyFile, requests: clientlimit.NewLimit(0)}
-	if l := a.Listener(); l.Security() != "off" {
+	if l := a.Listener(); l.TLSMode() != "off" {
 		if p.tls = o.TLS(l); p.tls == nil {
 			return nil, o.File.Fault("api", "the API port needs a TLS certificate; configure one, or set api.tls to \"off\" if a proxy terminates TLS")
 		}
@@ -144,7 +144,7 @@ func (p *Port) SetLimits(f *config.File) {
 		each = 0
 	}
 	// Allow extra connections, so that a client with too many requests can get an error response.
-	p.bounded.Bound(f.Limits.Connections, each+each/2)
+	p.bounded.SetLimits(f.Limits.Connections, each+each/2)
 }
 
 // About returns the status of each application, sorted by name, or nil if there is no port.

@@ -38,7 +38,7 @@ var errBarred = errors.New("too many failed login attempts")
 func (g *Guard) Check(ctx context.Context, logins []string, name, password string) (string, error) {
 	client := smtp.ClientOf(ctx)
 	barred, err := g.Barred(ctx, client, name)
-	if err == nil && (barred || client.IsValid() && g.guesses.Barred(clientlimit.At(client), time.Now())) {
+	if err == nil && (barred || client.IsValid() && g.guesses.IsLockedOut(clientlimit.AddrKey(client), time.Now())) {
 		err = errBarred
 	}
 	if err != nil {
@@ -52,10 +52,10 @@ func (g *Guard) Check(ctx context.Context, logins []string, name, password strin
 	return who, err
 }
 
-// Holds implements smtp.Accounts.
-func (g *Guard) Holds(ctx context.Context, logins []string, login string, at time.Time) bool {
+// StillValid implements smtp.Accounts.
+func (g *Guard) StillValid(ctx context.Context, logins []string, login string, at time.Time) bool {
 	known, ok := g.Logins.(smtp.Accounts)
-	return !ok || known.Holds(ctx, logins, login, at)
+	return !ok || known.StillValid(ctx, logins, login, at)
 }
 
 // Names implements smtp.Accounts.
@@ -73,7 +73,7 @@ func (g *Guard) Barred(ctx context.Context, client netip.Addr, name string) (boo
 		return false, nil
 	}
 	over, err := g.overLimit(ctx, client, name)
-	if err != nil || !over || !client.IsValid() || !g.guesses.Known(clientlimit.At(client), login.Fold(name)) {
+	if err != nil || !over || !client.IsValid() || !g.guesses.IsKnownClient(clientlimit.AddrKey(client), login.Fold(name)) {
 		return over, err
 	}
 	return g.overLimit(ctx, client, "")
@@ -88,7 +88,7 @@ func (g *Guard) overLimit(ctx context.Context, client netip.Addr, name string) (
 // Tried records the result of a password check.
 func (g *Guard) Tried(ctx context.Context, client netip.Addr, name string, right bool) {
 	if client.IsValid() {
-		g.guesses.Tried(clientlimit.At(client), login.Fold(name), right)
+		g.guesses.RecordResult(clientlimit.AddrKey(client), login.Fold(name), right)
 	}
 	if right || !g.rates.Counts(rates.FailedLogins) {
 		return

@@ -322,8 +322,8 @@ func TestFailedLoginsOfOthersDoNotLockOutKnownClients(t *testing.T) {
 	says("203.0.113.66", "b", "< 535 ")
 	says("203.0.113.66", "right", "< 454 ")
 	says("192.0.2.7", "right", "< 235 ")
-	for range lockout.Most {
-		seen.May("192.0.2.7", time.Now())
+	for range lockout.MaxFailures {
+		seen.BeginAttempt("192.0.2.7", time.Now())
 	}
 	says("192.0.2.7", "right", "< 454 ")
 }
@@ -467,7 +467,7 @@ func TestBytesAreCountedWithoutSIZE(t *testing.T) {
 // accountBackend adds the smtp.Accounts methods to singleUserBackend.
 type accountBackend struct{ singleUserBackend }
 
-func (accountBackend) Holds(_ context.Context, _ []string, login string, _ time.Time) bool {
+func (accountBackend) StillValid(_ context.Context, _ []string, login string, _ time.Time) bool {
 	return login == "ann"
 }
 
@@ -482,7 +482,7 @@ func TestGuardedLoginsExposeAccounts(t *testing.T) {
 	if !ok {
 		t.Fatal("Guarded() does not implement smtp.Accounts")
 	}
-	if !accounts.Holds(t.Context(), nil, "ann", time.Time{}) || accounts.Holds(t.Context(), nil, "bob", time.Time{}) {
+	if !accounts.StillValid(t.Context(), nil, "ann", time.Time{}) || accounts.StillValid(t.Context(), nil, "bob", time.Time{}) {
 		t.Error("Holds() is wrong, want true for ann and false for bob")
 	}
 	if names := accounts.Names(nil, "ann", []string{"corp.example"}); !slices.Equal(names, []string{"ann", "ann@corp.example"}) {

@@ -110,7 +110,7 @@ func Encodings(f *config.File) []string {
 		if err != nil {
 			out = append(out, err.Error())
 		}
-		for _, fault := range textfile.Foreign(text, "") {
+		for _, fault := range textfile.EncodingFaults(text, "") {
 			out = append(out, path+":"+fault.String())
 		}
 	}

@@ -90,7 +90,7 @@ func (c *compiler) compileHosts(f *config.File, r *config.Router) route.Texts {
 	}
 	for i := range f.Transports {
 		t := &f.Transports[i]
-		texts.Transports[t.Name] = route.Carrier{Hosts: t.Hosts(), LMTP: t.LMTP != nil}
+		texts.Transports[t.Name] = route.Carrier{Hosts: t.NeedsHosts(), LMTP: t.LMTP != nil}
 	}
 	return texts
 }
@@ -138,7 +138,7 @@ func compileRouter(f *config.File, r *config.Router, tables map[string]*Table) (
 func hostFinding(f *config.File, r *config.Router) route.Find {
 	out := route.Find{NotFound: route.Action(r.HostFindFailed), Self: route.Action(r.Self), Fallback: r.Fallback}
 	for i, way := range r.WaysOut {
-		one := r.WayOut(i)
+		one := r.UpstreamRouter(i)
 		out.WaysOut = append(out.WaysOut, route.WayOut{
 			Hosts: one.Hosts, Transport: one.Transport, Port: DefaultPort(f, one.Transport), TLS: route.TLSMode(one.TLS),
 			Demand: tlspolicy.Demand{DANE: tlspolicy.Use(one.UsesDANE())}, Weight: way.Weight,

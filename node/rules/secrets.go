@@ -70,7 +70,7 @@ type secretScanner struct {
 
 // warn adds a warning about the secret at path if its file is world-readable.
 func (s *secretScanner) warn(path, what, beside string) {
-	mode, open := s.open[s.f.Holder(path)]
+	mode, open := s.open[s.f.FileContaining(path)]
 	if !open {
 		return
 	}

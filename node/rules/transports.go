@@ -41,7 +41,7 @@ func Transports(f *config.File) (map[string]site.Transport, error) {
 			list[t.Name] = how
 			continue
 		}
-		if t.Hosts() {
+		if t.NeedsHosts() {
 			o := Sessions(f)
 			o.LMTP = true
 			list[t.Name] = site.Transport{SMTP: o}
@@ -53,7 +53,7 @@ func Transports(f *config.File) (map[string]site.Transport, error) {
 			return nil, err
 		}
 		faults = append(faults, found...)
-		list[t.Name] = site.Transport{Local: way, Recipients: t.Recipients(), Verifies: t.LMTP != nil && t.LMTP.Verify}
+		list[t.Name] = site.Transport{Local: way, Recipients: t.MaxRecipients(), Verifies: t.LMTP != nil && t.LMTP.Verify}
 	}
 	if len(faults) > 0 {
 		return nil, faults

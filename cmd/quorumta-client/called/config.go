@@ -72,7 +72,7 @@ func readConfig() (*config, error) {
 	case err != nil:
 		return nil, err
 	default:
-		if err := c.decode(path, textfile.Unquoted(text)); err != nil {
+		if err := c.decode(path, textfile.NormalizeUnquotedSpaces(text)); err != nil {
 			return nil, err
 		}
 	}
@@ -149,7 +149,7 @@ func (c *config) readNodeSockets(path string) error {
 			Queue  string `yaml:"queue"`
 		} `yaml:"admin"`
 	}
-	if err := yaml.Unmarshal(textfile.Unquoted(text), &node); err != nil {
+	if err := yaml.Unmarshal(textfile.NormalizeUnquotedSpaces(text), &node); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	in := func(socket string) string {

@@ -20,7 +20,7 @@ import (
 // deliver reads a message from standard input and submits it to a node. Recipients that fail temporarily are
 // spooled on this host. If only some recipients are rejected, the sender gets a bounce.
 func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
-	m, err := c.Message(p.in, currentAccount(), time.Now())
+	m, err := c.ReadMessage(p.in, currentAccount(), time.Now())
 	if err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
 		return &sendmail.Failure{Status: sendmail.Config, Err: err}
 	}
 	r, err := s.Send(ctx, m)
-	if submit.AtFault(err) {
+	if submit.IsInvalidMessage(err) {
 		return &sendmail.Failure{Status: sendmail.Data, Err: err}
 	}
 	if err != nil {
@@ -49,7 +49,7 @@ func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
 	}
 	// A caller that sees a failure would resend to all recipients, so partial rejections are reported with a
 	// DSN.
-	report := m.Report(r.Refused, strings.ToLower(rand.Text()), s.Host, time.Now())
+	report := m.NewBounce(r.Refused, strings.ToLower(rand.Text()), s.Host, time.Now())
 	if report == nil {
 		return nil
 	}

@@ -61,7 +61,7 @@ func localInputReaders() []reader {
 		}},
 		{name: "sendmail's messages", shapes: append([]string{"To: #@b.example\n", "Bcc: #\n"}, lineShapes...), prefix: "To: a@b.example\n", read: func(s string) {
 			if call, err := sendmail.Parse("sendmail", []string{"-t"}); err == nil {
-				_, _ = call.Message(strings.NewReader(s), sendmail.Account{Name: "a"}, time.Time{})
+				_, _ = call.ReadMessage(strings.NewReader(s), sendmail.Account{Name: "a"}, time.Time{})
 			}
 		}},
 		{name: "letters of applications", shapes: append([]string{"x "}, hostileShapes...), read: func(s string) {

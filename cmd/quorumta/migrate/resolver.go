@@ -73,6 +73,6 @@ func (r *resolver) LookupNamed(ctx context.Context, name string) (host dns.Named
 
 // TakesMail reports whether DNS shows that the domain can receive mail.
 func (r *resolver) TakesMail(ctx context.Context, domain string) (takes bool, err error) {
-	err = r.lookUp(func() error { takes, err = r.Resolver.TakesMail(ctx, domain); return err })
+	err = r.lookUp(func() error { takes, err = r.Resolver.AcceptsMail(ctx, domain); return err })
 	return takes, err
 }

@@ -67,7 +67,7 @@ func (c *knownCmd) loadProviderTable() (*providers.Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f.Known(), nil
+	return f.ProviderProfiles(), nil
 }
 
 // printYAML writes v as YAML, omitting keys with zero values.

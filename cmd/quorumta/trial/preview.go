@@ -55,7 +55,7 @@ func (t *simulator) setUpTracer(f *config.File, log *slog.Logger) error {
 	sites.SetTransports(transports)
 	policies := mtasts.New(mtasts.Options{TXT: t.lookupTXT, Dial: t.resolver.DialContext, Log: log})
 	t.tracer = explain.Tracer{
-		Router: t.table, Known: f.Known(), TLS: &tlspolicy.Checker{Resolver: t.resolver, STS: policies}, Now: time.Now,
+		Router: t.table, Known: f.ProviderProfiles(), TLS: &tlspolicy.Checker{Resolver: t.resolver, STS: policies}, Now: time.Now,
 		Leaving: func(x route.Target, f *policy.Facts) (route.Target, error) { return sites.Leaving(x, f, "") },
 	}
 	if t.tracer.Limits, err = rules.Sites(f, log); err != nil {

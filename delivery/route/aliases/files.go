@@ -276,10 +276,10 @@ func (f *Files) read(u fileKey, info os.FileInfo, before *file) (*file, error) {
 		return before, nil
 	}
 	text = textfile.Decode(text)
-	if textfile.Page(text) {
+	if textfile.IsErrorPage(text) {
 		return nil, errors.New(u.path + ": the file contains a web page instead of aliases; check the job that downloads it")
 	}
-	text = textfile.Blanks(text)
+	text = textfile.NormalizeSpaces(text)
 	faults := encodingFaults(text)
 	x := &file{size: info.Size(), at: info.ModTime()}
 	var more []Fault
@@ -299,7 +299,7 @@ func (f *Files) read(u fileKey, info os.FileInfo, before *file) (*file, error) {
 // encodingFaults returns a fault for lines that are not UTF-8, since their entries can never match.
 func encodingFaults(text []byte) []Fault {
 	var faults []Fault
-	for _, f := range textfile.Foreign(text, "#") {
+	for _, f := range textfile.EncodingFaults(text, "#") {
 		faults = append(faults, Fault{f.Line, f.What})
 	}
 	return faults

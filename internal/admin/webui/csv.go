@@ -107,4 +107,4 @@ func messageRow(v *visit, m *api.Found) []string {
 
 // cell escapes text so that a spreadsheet does not interpret it as a formula, and makes hidden characters
 // visible.
-func cell(text string) string { return textfile.Cell(presenter.Visible(text)) }
+func cell(text string) string { return textfile.EscapeCell(presenter.Visible(text)) }

@@ -232,7 +232,7 @@ func checkSecretFile(c Checker, path, name string) {
 	switch {
 	case err != nil:
 		c.Fault(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
-	case textfile.Shared(info):
+	case textfile.IsExposed(info):
 		c.Fault(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
 	}
 }
@@ -251,11 +251,11 @@ func (t *TLS) check(c Checker) {
 			c.Fault(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 	}
-	t.CheckFloor(c)
+	t.CheckClientMinimum(c)
 }
 
 // CheckClientMinimum validates the minimum TLS version and the cipher suites for outbound connections.
-func (t *TLS) CheckFloor(c Checker) { t.checkVersionAndCiphers(c, nil, "1.2", "1.3") }
+func (t *TLS) CheckClientMinimum(c Checker) { t.checkVersionAndCiphers(c, nil, "1.2", "1.3") }
 
 // CheckServer validates the minimum TLS version and the cipher suites of a listener. Obsolete ones are allowed
 // if named explicitly, because legacy devices need them.

@@ -17,7 +17,7 @@ type WarmUp struct {
 const maxWarmUpUntil = 1_000_000
 
 // WithDefaults returns w with zero fields replaced by their defaults.
-func (w WarmUp) Filled() WarmUp {
+func (w WarmUp) WithDefaults() WarmUp {
 	return WarmUp{FirstDay: cmp.Or(w.FirstDay, 50), Growth: cmp.Or(w.Growth, 1.5), Until: cmp.Or(w.Until, 100_000)}
 }
 
@@ -29,7 +29,7 @@ func (p *Pool) checkWarmUp(c Checker) {
 		if a.WarmUp == nil {
 			continue
 		}
-		path, w := "addresses["+strconv.Itoa(i)+"].warm_up", a.WarmUp.Filled()
+		path, w := "addresses["+strconv.Itoa(i)+"].warm_up", a.WarmUp.WithDefaults()
 		switch fresh++; {
 		case w.FirstDay < 1 || w.FirstDay >= w.Until:
 			c.Fault(path+".first_day", "\"first_day\" must be at least 1 and less than \"until\"", "for example: first_day: 50, until: 100000")

@@ -211,7 +211,7 @@ func checkSecretFile(c Checker, path, name string) {
 	switch {
 	case err != nil:
 		c.Fault(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
-	case textfile.Shared(info):
+	case textfile.IsExposed(info):
 		c.Fault(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
 	}
 }

@@ -45,7 +45,7 @@ func firstMissingFile(files Row) string {
 // to use such a key.
 func exposedKeyFile(files Row) string {
 	path, _ := files.Get("key").(string)
-	if info, err := os.Stat(path); err == nil && textfile.Shared(info) {
+	if info, err := os.Stat(path); err == nil && textfile.IsExposed(info) {
 		return path
 	}
 	return ""

@@ -77,13 +77,13 @@ func (r *reader) parseDocument(f *file, text []byte) *yaml.Node {
 	if f.parent != nil {
 		top = f.path
 	}
-	if foreign := textfile.Foreign(text, ""); len(foreign) > 0 {
+	if foreign := textfile.EncodingFaults(text, ""); len(foreign) > 0 {
 		for _, x := range foreign {
 			r.Fault(strict.Position{File: top, Line: x.Line, Column: 1}, x.What, "")
 		}
 		return nil
 	}
-	text = textfile.Unquoted(text)
+	text = textfile.NormalizeUnquotedSpaces(text)
 	var doc, second yaml.Node
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	if err := decoder.Decode(&doc); err != nil && !errors.Is(err, io.EOF) {

@@ -108,7 +108,7 @@ func (d *Decoder) failDecode(path, what, hint string) {
 
 // FailedToDecode reports whether the value at path, or one inside it, could not be decoded. Further errors
 // about it would be misleading.
-func (d *Decoder) Follows(path string) bool { return d.broken[path] }
+func (d *Decoder) FailedToDecode(path string) bool { return d.broken[path] }
 
 // FaultAt records an error at the value with the given path, or at its nearest ancestor that is in the file.
 func (d *Decoder) FaultAt(path, what, hint string) {

@@ -85,7 +85,7 @@ func (a *ACME) Check(fault func(key, what, hint string)) {
 }
 
 // HasCertificate reports whether the section defines a certificate with that name. a may be nil.
-func (a *ACME) Signs(name string) bool {
+func (a *ACME) HasCertificate(name string) bool {
 	for i := range a.certificates() {
 		if name != "" && a.Certificates[i].Name == name {
 			return true
@@ -104,7 +104,7 @@ func (a *ACME) certificates() []Issued {
 
 // ChallengeWarning returns a warning if ACME is configured but the node has no challenge listener, and ""
 // otherwise.
-func (a *ACME) Unanswered(at Challenges) string {
+func (a *ACME) ChallengeWarning(at Challenges) string {
 	if a == nil || at != (Challenges{}) {
 		return ""
 	}

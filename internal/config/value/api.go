@@ -67,7 +67,7 @@ func (a *API) Check(c Checker, certified bool) {
 	if _, _, err := net.SplitHostPort(a.Listen); err != nil && !strings.HasPrefix(a.Listen, "systemd:") {
 		c.Fault("listen", a.Listen+" is not a valid host:port address", `for example, ":8443" listens on all addresses`)
 	}
-	mode := a.Listener().Security()
+	mode := a.Listener().TLSMode()
 	c.Choice("tls.mode", mode, "implicit", "off")
 	if mode == "implicit" && !certified {
 		c.Fault("", "the HTTP API requires a TLS certificate", "add a top-level section tls: {cert: …, key: …}, set api.certificate, or set api.tls: off behind a proxy that terminates TLS")

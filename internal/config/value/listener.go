@@ -65,7 +65,7 @@ type ListenerLimits struct {
 }
 
 // TLSMode returns the listener's TLS mode, which defaults to "off".
-func (l *Listener) Security() string {
+func (l *Listener) TLSMode() string {
 	if l.TLS == nil || l.TLS.Mode == "" {
 		return "off"
 	}

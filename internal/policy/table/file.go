@@ -163,12 +163,12 @@ func (f *File) read() (*version, error) {
 	if no := checkIsText(text); len(no) > 0 {
 		return nil, (&faults{list: no}).forFile(f.path)
 	}
-	text = textfile.Blanks(text)
+	text = textfile.NormalizeSpaces(text)
 	c, wrong, dead := parse(text, f.o)
 	if wrong.count() > 0 && c.size() == 0 {
 		return nil, wrong.forFile(f.path)
 	}
-	for _, x := range textfile.Foreign(text, "#") { // a legacy encoding, possibly in text that is never used
+	for _, x := range textfile.EncodingFaults(text, "#") { // a legacy encoding, possibly in text that is never used
 		if !slices.ContainsFunc(wrong.list, func(w Fault) bool { return w.Line == x.Line }) {
 			dead.add(x.Line, "%s", x.What)
 		}
@@ -181,11 +181,11 @@ func (f *File) read() (*version, error) {
 
 // checkIsText returns errors if the file as a whole is not a table, but a web page or binary data.
 func checkIsText(text []byte) (no Faults) {
-	if textfile.Page(text) {
+	if textfile.IsErrorPage(text) {
 		return Faults{{Line: 1, What: "the file contains a web page or an HTTP error instead of a table: check the job that downloads it"}}
 	}
 	if bytes.IndexByte(text, 0) >= 0 {
-		for _, x := range textfile.Foreign(text, "") {
+		for _, x := range textfile.EncodingFaults(text, "") {
 			no = append(no, Fault{Line: x.Line, What: x.What})
 		}
 	}

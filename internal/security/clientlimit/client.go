@@ -11,9 +11,9 @@ import (
 
 // ConnKey returns the key that identifies the client of conn: its address as in AddrKey, or its user ID for a
 // Unix socket. It returns "" if neither is available.
-func Of(conn net.Conn) string {
+func ConnKey(conn net.Conn) string {
 	if at, err := netip.ParseAddrPort(conn.RemoteAddr().String()); err == nil {
-		return At(at.Addr())
+		return AddrKey(at.Addr())
 	}
 	c, ok := conn.(syscall.Conn)
 	if !ok {
@@ -34,7 +34,7 @@ func Of(conn net.Conn) string {
 
 // AddrKey returns the client key for an address. IPv6 addresses are grouped by /64, because one machine can
 // use the whole network.
-func At(a netip.Addr) string {
+func AddrKey(a netip.Addr) string {
 	a = a.Unmap().WithZone("")
 	if a.Is6() {
 		if net, err := a.Prefix(64); err == nil {
@@ -47,7 +47,7 @@ func At(a netip.Addr) string {
 // RequestAddr returns the client address of an HTTP request. A plaintext request from loopback is assumed to
 // come from a local proxy, and the last X-Forwarded-For entry is used; the client may have forged earlier
 // ones. It returns the zero Addr if the proxy gives no valid address.
-func Asking(r *http.Request) netip.Addr {
+func RequestAddr(r *http.Request) netip.Addr {
 	at, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
 		return netip.Addr{}

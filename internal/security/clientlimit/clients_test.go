@@ -16,7 +16,7 @@ import (
 // One client cannot use up the capacity of others.
 func TestLimitAppliesPerClient(t *testing.T) {
 	c := NewLimit(2)
-	at := func(a string) string { return At(netip.MustParseAddr(a)) }
+	at := func(a string) string { return AddrKey(netip.MustParseAddr(a)) }
 	first, ok := c.Enter(at("2001:db8::1"))
 	if _, second := c.Enter(at("2001:db8::2")); !ok || !second {
 		t.Fatal("Enter() refused a client within its limit")
@@ -101,7 +101,7 @@ func TestListenerLimitsConnectionsPerClient(t *testing.T) {
 	_ = first.Close()
 	p.dial("127.0.0.1")
 	<-p.taken
-	p.bounded.Bound(10, 2)
+	p.bounded.SetLimits(10, 2)
 	p.dial("127.0.0.1")
 	<-p.taken
 }
@@ -149,7 +149,7 @@ func TestUnixClientIsKeyedByUserID(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if who := Of(c); len(who) < len("account 0") || who[:8] != "account " {
+	if who := ConnKey(c); len(who) < len("account 0") || who[:8] != "account " {
 		t.Errorf("ConnKey() = %q, want \"account UID\"", who)
 	}
 }
@@ -176,7 +176,7 @@ func TestRequestAddrTrustsOnlyLocalProxy(t *testing.T) {
 		if x.tls {
 			r.TLS = &tls.ConnectionState{}
 		}
-		if got := Asking(r).String(); got != x.want {
+		if got := RequestAddr(r).String(); got != x.want {
 			t.Errorf("RequestAddr(%+v) = %s, want %s", x, got, x.want)
 		}
 	}

@@ -59,7 +59,7 @@ func Listen(l net.Listener, o Options) *Listener {
 }
 
 // SetLimits changes the total and per-client limits. Existing connections stay open.
-func (l *Listener) Bound(most, each int) {
+func (l *Listener) SetLimits(most, each int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.o.Most, l.o.Each = most, each
@@ -72,7 +72,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		c := &connection{Conn: conn, from: Of(conn), listener: l}
+		c := &connection{Conn: conn, from: ConnKey(conn), listener: l}
 		if l.o.Crowded != nil && l.o.Crowded(conn) {
 			l.closeExcess(c, "files")
 			continue

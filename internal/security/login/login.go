@@ -105,7 +105,7 @@ func (l *Logins) Set(sources []*Source) {
 
 // WellFormed reports whether name and password are acceptable as credentials. Others never reach a backend,
 // since some backends treat an empty password as an anonymous login.
-func Possible(name, password string) bool {
+func WellFormed(name, password string) bool {
 	return mail.CleanLogin(name) != "" && password != "" && len(name) <= maxCredentialBytes && len(password) <= maxCredentialBytes &&
 		utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl) && !strings.ContainsRune(password, 0)
 }
@@ -122,7 +122,7 @@ type sourceResult struct {
 // or "" if all sources reject them; Names returns the account's other names. A slow or failing source does not
 // block the next, but if no source accepts and any has failed, the result is an error rather than a rejection.
 func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, name, password string) (login string, err error) {
-	if !Possible(name, password) {
+	if !WellFormed(name, password) {
 		l.logResult(ctx, sourceResult{Answer: Answer{Why: "malformed user name or password"}}, client, name)
 		return "", nil
 	}

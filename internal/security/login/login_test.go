@@ -199,7 +199,7 @@ func TestLoginEndsOnPasswordChangeOrExpiry(t *testing.T) {
 		}
 		holds := func(what, login string, at time.Time, want bool) {
 			t.Helper()
-			if got := l.Holds(t.Context(), names, login, at); got != want {
+			if got := l.StillValid(t.Context(), names, login, at); got != want {
 				t.Errorf("%s: StillValid(%s) = %t, want %t", what, login, got, want)
 			}
 		}

@@ -57,7 +57,7 @@ func (p *Passwords) Check(ctx context.Context, a Attempt) (Answer, error) {
 	}
 	stored, unfit := hash.Parse(text, p.o.Plain)
 	if unfit != nil {
-		if err := p.o.Work.Do(ctx, func() { p.decoy.Load().Fits(a.Password) }); err != nil {
+		if err := p.o.Work.Do(ctx, func() { p.decoy.Load().Matches(a.Password) }); err != nil {
 			return Answer{}, err
 		}
 		return Answer{Why: unfit.Error()}, nil
@@ -68,7 +68,7 @@ func (p *Passwords) Check(ctx context.Context, a Attempt) (Answer, error) {
 	}
 	p.decoy.Store(&stored)
 	fits := false
-	if err := p.o.Work.Do(ctx, func() { fits = stored.Fits(a.Password) }); err != nil {
+	if err := p.o.Work.Do(ctx, func() { fits = stored.Matches(a.Password) }); err != nil {
 		return Answer{}, err
 	}
 	if !fits {
@@ -80,12 +80,12 @@ func (p *Passwords) Check(ctx context.Context, a Attempt) (Answer, error) {
 
 // Fingerprint implements fingerprinter with a digest of the stored entry, or a fixed value if the account is
 // disabled.
-func (p *Passwords) Mark(ctx context.Context, login string) (string, error) {
+func (p *Passwords) Fingerprint(ctx context.Context, login string) (string, error) {
 	text, err := p.o.Find(ctx, login)
 	if err != nil || text == "" {
 		return "", err
 	}
-	if err := hash.Barred(text, time.Now()); err != nil {
+	if err := hash.CheckAccountStatus(text, time.Now()); err != nil {
 		return "barred", nil
 	}
 	sum := sha256.Sum256([]byte(text))
@@ -95,7 +95,7 @@ func (p *Passwords) Mark(ctx context.Context, login string) (string, error) {
 // acceptAccount completes a check whose password matched the stored entry text. It rejects disabled accounts
 // and resolves the account name.
 func (p *Passwords) acceptAccount(ctx context.Context, login, text string) (Answer, error) {
-	if err := hash.Barred(text, time.Now()); err != nil {
+	if err := hash.CheckAccountStatus(text, time.Now()); err != nil {
 		return Answer{Why: err.Error()}, nil
 	}
 	x, err := resolveAccount(login, func(name string) (bool, error) {

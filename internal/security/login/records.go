@@ -32,7 +32,7 @@ type authRecord struct {
 // fingerprinter is a backend that can detect password changes.
 type fingerprinter interface {
 	// Fingerprint returns a value that changes with the login's stored password, or "" if none is stored.
-	Mark(ctx context.Context, login string) (string, error)
+	Fingerprint(ctx context.Context, login string) (string, error)
 }
 
 // authRecords remembers which sources authenticated each login, because one source's sender rules do not apply
@@ -91,7 +91,7 @@ func (l *Logins) recordSuccess(ctx context.Context, x sourceResult, written stri
 	}
 	by := authRecord{source: x.Name, account: x.Login, bare: x.Bare, since: time.Now()}
 	if m, ok := x.BackEnd.(fingerprinter); ok {
-		by.fingerprint, _ = m.Mark(ctx, login) // on error, the login expires after loginLifetime
+		by.fingerprint, _ = m.Fingerprint(ctx, login) // on error, the login expires after loginLifetime
 	}
 	l.records.add(login, by)
 	return login
@@ -144,7 +144,7 @@ func (l *Logins) Proven(ctx context.Context, names []string, login, proof string
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	now, err := m.Mark(ctx, login)
+	now, err := m.Fingerprint(ctx, login)
 	return err != nil || hex.EncodeToString([]byte(now)) == mark
 }
 
@@ -156,7 +156,7 @@ func (l *Logins) Accounts(login string, domains []string) []string {
 // StillValid reports whether a login that authenticated at the given time is still valid. It is not if the
 // password has been changed or removed or, for a backend that cannot detect that, after loginLifetime. It
 // returns true if the backend is temporarily failing.
-func (l *Logins) Holds(ctx context.Context, names []string, login string, at time.Time) bool {
+func (l *Logins) StillValid(ctx context.Context, names []string, login string, at time.Time) bool {
 	recent := time.Since(at) < loginLifetime
 	by := l.records.find(login, names)
 	for _, x := range by {
@@ -172,7 +172,7 @@ func (l *Logins) Holds(ctx context.Context, names []string, login string, at tim
 			continue
 		}
 		asking, cancel := context.WithTimeout(ctx, s.Timeout)
-		mark, err := m.Mark(asking, login)
+		mark, err := m.Fingerprint(asking, login)
 		cancel()
 		if err != nil || mark == x.fingerprint && !at.Before(x.since) {
 			return true

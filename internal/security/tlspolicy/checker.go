@@ -55,7 +55,7 @@ func (c *Checker) Policy(ctx context.Context, d Demand) *Policy {
 
 // CountDNSSECFailure records, for TLS reports, that mail for domain is deferred because its MX or address
 // records fail DNSSEC validation. An empty domain is ignored.
-func (c *Checker) Bogus(domain string) {
+func (c *Checker) CountDNSSECFailure(domain string) {
 	if c == nil || c.Count == nil || domain == "" {
 		return
 	}

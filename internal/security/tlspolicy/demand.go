@@ -78,11 +78,11 @@ type Policy struct {
 }
 
 // ModeOnly returns a Policy that applies mode without DANE or MTA-STS.
-func Only(mode Mode) *Policy { return &Policy{Demand: Demand{Mode: mode}} }
+func ModeOnly(mode Mode) *Policy { return &Policy{Demand: Demand{Mode: mode}} }
 
 // WithUnsignedAddress returns a copy of p for a host whose address does not come from DNS. It skips the TLSA
 // lookup, because TLSA records apply only to signed addresses (RFC 7672, section 2.2.2).
-func (p *Policy) Unsigned() *Policy {
+func (p *Policy) WithUnsignedAddress() *Policy {
 	other := *p
 	other.unsigned = true
 	return &other

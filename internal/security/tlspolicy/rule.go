@@ -41,7 +41,7 @@ func (r *Rule) Needed() bool { return r.level > opportunistic }
 
 // StricterThanRouter reports whether the domain or the sender requires more than the router does. A host that
 // fails such a rule may still be usable for other mail.
-func (r *Rule) Raised() bool { return r.level > levels[r.policy.Mode] }
+func (r *Rule) StricterThanRouter() bool { return r.level > levels[r.policy.Mode] }
 
 // Authentic reports whether the server must be authenticated, by WebPKI or DANE.
 func (r *Rule) Authentic() bool { return r.level >= verified }
@@ -65,13 +65,13 @@ func (r *Rule) Config(base *tls.Config) *tls.Config {
 // AllowsResumption reports whether a TLS session may be resumed, in which case the server presents no
 // certificate. For WebPKI, crypto/tls rechecks the original certificate's name and expiry. DANE, and reports
 // on an MTA-STS policy in testing mode, need the current certificate.
-func (r *Rule) Resumes() bool {
+func (r *Rule) AllowsResumption() bool {
 	return r.level == verified || r.level < verified && r.policy.sts == nil
 }
 
 // Verification returns how the server is verified, for the delivery history: "dane", "verified" or
 // "unverified".
-func (r *Rule) How() string {
+func (r *Rule) Verification() string {
 	switch r.level {
 	case authenticated:
 		return "dane"
@@ -83,7 +83,7 @@ func (r *Rule) How() string {
 
 // CheckRequireTLS returns a Refusal if the sender specified REQUIRETLS and the server has not offered that
 // extension over TLS, and nil otherwise.
-func (r *Rule) Lacks(offered bool) *Refusal {
+func (r *Rule) CheckRequireTLS(offered bool) *Refusal {
 	if r.policy.Sender != RequireTLS || offered {
 		return nil
 	}

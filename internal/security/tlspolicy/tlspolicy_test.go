@@ -57,7 +57,7 @@ func TestAllowsResumption(t *testing.T) {
 		{Rule{policy: tested, level: opportunistic}, false},
 		{Rule{policy: tested, level: verified}, true},
 	} {
-		if got := c.rule.Resumes(); got != c.want {
+		if got := c.rule.AllowsResumption(); got != c.want {
 			t.Errorf("AllowsResumption() of %+v = %t, want %t", c.rule, got, c.want)
 		}
 	}
@@ -100,7 +100,7 @@ func TestWithoutAChecker(t *testing.T) {
 	var none *Checker
 	p := none.Policy(t.Context(), Demand{Mode: Require, DANE: DANERequire, STS: true, Domain: "example.com", Secure: true})
 	rule, refusal := p.Host(t.Context(), "mx.example.com", 25)
-	if refusal != nil || !rule.Needed() || rule.Authentic() || rule.Raised() || p.Class(nil) != "" {
+	if refusal != nil || !rule.Needed() || rule.Authentic() || rule.StricterThanRouter() || p.Class(nil) != "" {
 		t.Errorf("Host() = %+v, %+v; want unverified mandatory TLS", rule, refusal)
 	}
 	if cfg := rule.Config(nil); !cfg.InsecureSkipVerify || cfg.ServerName != "mx.example.com" || cfg.MinVersion != tls.VersionTLS12 {
@@ -142,7 +142,7 @@ func TestExplain(t *testing.T) {
 func TestHostsFileAddressSkipsTLSALookup(t *testing.T) {
 	for use, refused := range map[Use]bool{DANEOn: false, DANERequire: true} {
 		p := Policy{Demand: Demand{Mode: Try, DANE: use, Secure: true}, checker: &Checker{}} // a lookup would panic on the nil resolver
-		if _, refusal := p.Unsigned().Host(t.Context(), "hub", 25); (refusal != nil) != refused {
+		if _, refusal := p.WithUnsignedAddress().Host(t.Context(), "hub", 25); (refusal != nil) != refused {
 			t.Errorf("DANE %s: refusal = %+v, want refused = %t", use, refusal, refused)
 		}
 	}

@@ -236,7 +236,7 @@ func TestOnlyOneProcessForwards(t *testing.T) {
 	now := time.Now()
 	down.recordBacklog(true, now)
 	down.recordBacklog(true, now.Add(time.Minute))
-	if waits := down.Waiting(now.Add(time.Hour)); waits != time.Hour {
+	if waits := down.BacklogAge(now.Add(time.Hour)); waits != time.Hour {
 		t.Errorf("backlog age = %v, want 1h", waits)
 	}
 	node := &nodetest.Node{Most: 9}
@@ -254,7 +254,7 @@ func TestOnlyOneProcessForwards(t *testing.T) {
 		t.Errorf("%d left, %d sent, error %v; want 0, 1, nil", left, len(node.Mails()), err)
 	}
 	second.recordBacklog(false, now)
-	if waits := second.Waiting(now); waits != 0 {
+	if waits := second.BacklogAge(now); waits != 0 {
 		t.Errorf("backlog age of an empty directory = %v, want 0", waits)
 	}
 }

@@ -54,7 +54,7 @@ type Forwarder struct {
 
 // BacklogAge returns how long the directory has continuously held mail that could not be forwarded, or 0 if
 // there is none.
-func (f *Forwarder) Waiting(now time.Time) time.Duration {
+func (f *Forwarder) BacklogAge(now time.Time) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.since.IsZero() {
@@ -249,7 +249,7 @@ func (f *Forwarder) forwardMessage(ctx context.Context, name string) (stays bool
 	if w.To = f.pendingRecipients(name, w.To); len(w.To) > 0 {
 		r, err := f.Sender(w.Owner).Send(ctx, &w.Message)
 		log := f.Log.With("file", name, "account", w.Owner, "from", w.From)
-		if err != nil && !submit.AtFault(err) {
+		if err != nil && !submit.IsInvalidMessage(err) {
 			log.Error("failed to read a message in the drop directory", "error", err)
 			return true, nil
 		}
@@ -276,7 +276,7 @@ func (f *Forwarder) forwardMessage(ctx context.Context, name string) (stays bool
 // writeBounce stores a DSN for the rejected recipients in the drop directory. They count as done only once it
 // is on disk.
 func (f *Forwarder) writeBounce(name string, w *Waiting, refused []submit.Refused) {
-	report := w.Report(refused, strings.ToLower(rand.Text()), f.Sender(w.Owner).Host, time.Now())
+	report := w.NewBounce(refused, strings.ToLower(rand.Text()), f.Sender(w.Owner).Host, time.Now())
 	if err := f.Folder.writeMessage(fileHeader{Message: *report, Owner: &w.Owner}); err != nil {
 		f.Log.Error("failed to write a bounce for a rejected message", "file", name, "error", err)
 		return

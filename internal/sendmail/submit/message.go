@@ -14,7 +14,7 @@ import (
 )
 
 // MaxHeaderSize is the maximum header size in octets, the same as on a node.
-const MostHeader = 1 << 20
+const MaxHeaderSize = 1 << 20
 
 // Message is a message from a local program. It is stored in drop directories, so its JSON keys must not
 // change.
@@ -50,7 +50,7 @@ type content struct {
 func (m *Message) prepareContent(domain, host string) (*content, error) {
 	whole := io.NewSectionReader(m.Content, 0, m.Content.Size())
 	r := bufio.NewReader(whole)
-	h, err := header.Read(r, MostHeader)
+	h, err := header.Read(r, MaxHeaderSize)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the header: %w", err)
 	}

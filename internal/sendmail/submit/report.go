@@ -14,7 +14,7 @@ import (
 
 // NewBounce returns a DSN (RFC 3464) with the given ID for the rejected recipients, or nil if m has the null
 // sender.
-func (m *Message) Report(refused []Refused, id, host string, now time.Time) *Message {
+func (m *Message) NewBounce(refused []Refused, id, host string, now time.Time) *Message {
 	if m.From == "" {
 		return nil
 	}
@@ -40,7 +40,7 @@ func (m *Message) Report(refused []Refused, id, host string, now time.Time) *Mes
 		line("Diagnostic-Code: smtp; %s", mail.Printable(r.Reply.String()))
 	}
 	line("\r\n--%s\r\nContent-Type: text/rfc822-headers\r\n", id)
-	if h, err := header.Read(bufio.NewReader(io.NewSectionReader(m.Content, 0, m.Content.Size())), MostHeader); err == nil {
+	if h, err := header.Read(bufio.NewReader(io.NewSectionReader(m.Content, 0, m.Content.Size())), MaxHeaderSize); err == nil {
 		for _, f := range h {
 			if f.Name() != "" && !f.Is("Bcc") && !f.Is("Resent-Bcc") {
 				b.WriteString(string(f))

@@ -52,7 +52,7 @@ type Refused struct {
 
 // IsInvalidMessage reports whether an error from Send is caused by the message itself, so that no node will
 // ever accept it.
-func AtFault(err error) bool {
+func IsInvalidMessage(err error) bool {
 	return errors.Is(err, mail.ErrBadAddress) || errors.Is(err, header.ErrTooLong)
 }
 

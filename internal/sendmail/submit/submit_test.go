@@ -119,7 +119,7 @@ func TestBounceListsRejectedRecipients(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	report := m.Report(got.Refused, "r1", s.Host, time.Unix(0, 0))
+	report := m.NewBounce(got.Refused, "r1", s.Host, time.Unix(0, 0))
 	if got, err := s.Send(t.Context(), report); err != nil || len(got.Taken) != 1 {
 		t.Fatalf("Send(bounce) = %+v, %v; want one accepted recipient", got, err)
 	}
@@ -128,7 +128,7 @@ func TestBounceListsRejectedRecipients(t *testing.T) {
 		!strings.Contains(mail.Text, "Subject: Öl\n") || strings.Contains(mail.Text, "secret") || strings.Contains(mail.Text, "eve") {
 		t.Errorf("bounce = %+v, want a DSN with the original header, without Bcc or body", mail)
 	}
-	if report.Report(got.Refused, "r2", s.Host, time.Unix(0, 0)) != nil {
+	if report.NewBounce(got.Refused, "r2", s.Host, time.Unix(0, 0)) != nil {
 		t.Error("a bounce was generated for a bounce, want nil")
 	}
 }

@@ -22,7 +22,7 @@ const (
 
 // FileLimit returns the process's limit on open file descriptors. Go raises it to the hard RLIMIT_NOFILE at
 // startup.
-func MostFiles() int64 {
+func FileLimit() int64 {
 	var l syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
 		return 1024
@@ -32,15 +32,15 @@ func MostFiles() int64 {
 
 // ClientThreshold returns the number of open file descriptors at which new clients are rejected, given the
 // process limit.
-func ForClients(limit int64) int64 { return limit - min(limit/reservedDivisor, maxReserved) }
+func ClientThreshold(limit int64) int64 { return limit - min(limit/reservedDivisor, maxReserved) }
 
 // RequiredFileLimit returns a process limit whose ClientThreshold is at least open.
-func FilesFor(open int64) int64 {
+func RequiredFileLimit(open int64) int64 {
 	most := open * reservedDivisor / (reservedDivisor - 1)
 	if most/reservedDivisor > maxReserved {
 		most = open + maxReserved
 	}
-	for ForClients(most) < open {
+	for ClientThreshold(most) < open {
 		most++
 	}
 	return most
@@ -59,7 +59,7 @@ type Files struct {
 
 // NewFiles returns a file descriptor monitor and registers its metrics with m.
 func NewFiles(log *slog.Logger, m metric.Meter) (*Files, error) {
-	f := &Files{limit: MostFiles(), log: log, began: time.Now(), count: countFiles}
+	f := &Files{limit: FileLimit(), log: log, began: time.Now(), count: countFiles}
 	f.lastCount.Store(-int64(freshness))
 	_, err := m.Float64ObservableGauge("quorumta_open_files_pressure", metric.WithUnit("1"),
 		metric.WithDescription("Open file descriptors as a fraction of the limit; new clients are rejected above 0.75"),
@@ -92,7 +92,7 @@ func (f *Files) Crowded(conn net.Conn) bool {
 			_ = raw.Control(func(fd uintptr) { number = int64(fd) })
 		}
 	}
-	if number >= ForClients(f.limit) {
+	if number >= ClientThreshold(f.limit) {
 		f.recordCount(number)
 		return true
 	}
@@ -122,7 +122,7 @@ func countFiles() (int64, error) {
 	}
 	d, err := os.Open(folder)
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
-		return MostFiles(), nil
+		return FileLimit(), nil
 	}
 	if err != nil {
 		return 0, err
@@ -135,7 +135,7 @@ func countFiles() (int64, error) {
 // recordCount stores the number of open file descriptors, and logs when a shortage begins or ends.
 func (f *Files) recordCount(open int64) {
 	f.open.Store(open)
-	most := ForClients(f.limit)
+	most := ClientThreshold(f.limit)
 	switch {
 	case open >= most && f.short.CompareAndSwap(false, true):
 		f.log.Warn("running out of file descriptors, rejecting new clients; if this persists, raise LimitNOFILE in the systemd unit or ulimit -n",

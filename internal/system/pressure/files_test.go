@@ -34,8 +34,8 @@ func TestFileShortageHasHysteresis(t *testing.T) {
 
 func TestRequiredFileLimitInvertsThreshold(t *testing.T) {
 	for _, n := range []int64{1, 300, 2500, 24_575, 24_576, 24_577, 100_000} {
-		if most := FilesFor(n); ForClients(most) != n && ForClients(most-1) >= n || ForClients(most) < n {
-			t.Errorf("the limit %d has the client threshold %d, want %d", most, ForClients(most), n)
+		if most := RequiredFileLimit(n); ClientThreshold(most) != n && ClientThreshold(most-1) >= n || ClientThreshold(most) < n {
+			t.Errorf("the limit %d has the client threshold %d, want %d", most, ClientThreshold(most), n)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 var hiddenFormula = regexp.MustCompile(`;([ "']*(?:[=+@|%＝＋－＠]|-[^)]))`)
 
 // EscapeCell returns text on a single line, escaped so that a spreadsheet does not treat it as a formula.
-func Cell(text string) string {
+func EscapeCell(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '

@@ -138,7 +138,7 @@ func errorWithPEMHint(text []byte, why string) error {
 	case strings.Contains(why, ":"):
 	case bytes.Contains(text, []byte("-----BEGIN ")):
 		why += ": a BEGIN line has no matching END line, or the data between them is corrupt"
-	case len(text) > 0 && text[0] == 0x30 && len(Foreign(text, "")) > 0: // ASN.1
+	case len(text) > 0 && text[0] == 0x30 && len(EncodingFaults(text, "")) > 0: // ASN.1
 		why += ": convert a .p12 or .pfx file with openssl pkcs12 -nodes -in FILE -out FILE.pem, or a DER key with openssl pkey -inform der"
 	}
 	return errors.New(why)

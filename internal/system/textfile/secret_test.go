@@ -27,7 +27,7 @@ func TestExposedSecretFilesAreDetected(t *testing.T) {
 		{0o600, 7900}: false, {0o400, 0}: false, {0o640, 7900}: true, {0o604, 0}: true,
 		{0o440, 0}: false, {0o640, 0}: false, {0o660, 0}: true, {0o444, 0}: true,
 	} {
-		if got := textfile.Shared(o); got != shared {
+		if got := textfile.IsExposed(o); got != shared {
 			t.Errorf("file with mode %o and owner %d is exposed: %t, want %t", o.mode, o.user, got, shared)
 		}
 	}

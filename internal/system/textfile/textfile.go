@@ -81,7 +81,7 @@ var blanks = [][]byte{{0xc2, 0x85}, {0xc2, 0xa0}, {0xc2, 0xad}, {0xe1, 0x9a, 0x8
 
 // NormalizeSpaces replaces Unicode white space with ASCII spaces and removes invisible characters. Text pasted
 // from web pages often contains no-break spaces.
-func Blanks(text []byte) []byte {
+func NormalizeSpaces(text []byte) []byte {
 	if !slices.ContainsFunc(blanks, func(b []byte) bool { return bytes.Contains(text, b) }) {
 		return text
 	}
@@ -102,7 +102,7 @@ func Blanks(text []byte) []byte {
 
 // NormalizeUnquotedSpaces applies NormalizeSpaces outside quoted strings, where a no-break space may be
 // intended. Quotes do not span lines, and an apostrophe after a letter or digit is not a quote.
-func Unquoted(text []byte) []byte {
+func NormalizeUnquotedSpaces(text []byte) []byte {
 	if !slices.ContainsFunc(blanks, func(b []byte) bool { return bytes.Contains(text, b) }) {
 		return text
 	}
@@ -113,7 +113,7 @@ func Unquoted(text []byte) []byte {
 			if at < 0 {
 				at = len(line)
 			}
-			out = append(out, Blanks(line[:at])...)
+			out = append(out, NormalizeSpaces(line[:at])...)
 			if line = line[at:]; len(line) == 0 {
 				break
 			}
@@ -132,7 +132,7 @@ var errorPage = regexp.MustCompile(`(?i)^\s*(?:<(?:!doctype|html|head|body|\?xml
 
 // IsErrorPage reports whether text looks like a web server's error page that was downloaded instead of the
 // intended file.
-func Page(text []byte) bool { return errorPage.Match(text[:min(len(text), 1000)]) }
+func IsErrorPage(text []byte) bool { return errorPage.Match(text[:min(len(text), 1000)]) }
 
 // Fault is an encoding error on one line.
 type Fault struct {
@@ -155,7 +155,7 @@ const maxFaults = 20
 
 // EncodingFaults returns the lines of a decoded text that contain invalid UTF-8 or NUL bytes. Lines beyond
 // maxFaults are summarized in one fault. If comment is not empty, lines that start with it are ignored.
-func Foreign(text []byte, comment string) []Fault {
+func EncodingFaults(text []byte, comment string) []Fault {
 	if utf8.Valid(text) && bytes.IndexByte(text, 0) < 0 {
 		return nil
 	}

@@ -46,7 +46,7 @@ func TestUnicodeSpacesAreNormalized(t *testing.T) {
 	for text, want := range map[string]string{
 		"a b\tc\n": "a b\tc\n", "ann\u00a0REJECT\u202fno\u3000x\n\u00a0b": "ann REJECT no x\n b", "a\u200bnn\u00ad": "ann", "\xfc\u00a0\xe4": "\xfc \xe4", "für ➜": "für ➜",
 	} {
-		if got := string(Blanks([]byte(text))); got != want {
+		if got := string(NormalizeSpaces([]byte(text))); got != want {
 			t.Errorf("normalizing %q = %q, want %q", text, got, want)
 		}
 	}
@@ -59,7 +59,7 @@ func TestQuotedSpacesArePreserved(t *testing.T) {
 		`a == "x` + s + `y"` + s + `&& b in` + s + `'x` + s + `y'`: `a == "x` + s + `y" && b in 'x` + s + `y'`,
 		`open "` + s + "x\n" + s + "'":                             "open \" x\n '",
 	} {
-		if got := string(Unquoted([]byte(text))); got != want {
+		if got := string(NormalizeUnquotedSpaces([]byte(text))); got != want {
 			t.Errorf("normalizing %q outside quotes = %q, want %q", text, got, want)
 		}
 	}
@@ -86,18 +86,18 @@ func TestReadRemovesByteOrderMark(t *testing.T) {
 }
 
 func TestEncodingErrorsAreLocated(t *testing.T) {
-	if faults := Foreign([]byte("# Büro\nmüller: anna\n"), ""); faults != nil {
+	if faults := EncodingFaults([]byte("# Büro\nmüller: anna\n"), ""); faults != nil {
 		t.Errorf("faults in valid UTF-8 = %v, want none", faults)
 	}
 	text := []byte("# B\xfcro\nm\xfcller: anna\nb\x00e\x00\n\xe4")
-	got := Foreign(text, "#")
+	got := EncodingFaults(text, "#")
 	if want := []Fault{{2, notUTF8}, {3, zeros}, {4, notUTF8}}; !reflect.DeepEqual(got, want) {
 		t.Errorf("faults = %v, want %v", got, want)
 	}
-	if got := Foreign(text, ""); len(got) != 4 {
+	if got := EncodingFaults(text, ""); len(got) != 4 {
 		t.Errorf("faults including comment lines = %v, want 4", got)
 	}
-	many := Foreign(bytes.Repeat([]byte("\xfc\n"), 1000), "")
+	many := EncodingFaults(bytes.Repeat([]byte("\xfc\n"), 1000), "")
 	if last := many[len(many)-1]; len(many) != maxFaults+1 || last.String() != "1000: 980 more lines up to this one have encoding errors" {
 		t.Errorf("1000 bad lines gave %d faults ending in %s, want maxFaults and a summary", len(many), last)
 	}

@@ -52,7 +52,7 @@ func Check(to string) string {
 }
 
 // NeedsPriority reports whether lines for the destination must start with their syslog priority.
-func Ranked(to string) bool {
+func NeedsPriority(to string) bool {
 	return to == Journal || to == Syslog || strings.Contains(to, "://")
 }
 

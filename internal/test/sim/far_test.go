@@ -34,7 +34,7 @@ func TestDeliveryDoesNotWaitForClaims(t *testing.T) {
 		defer k.close()
 		defer c.Close()
 		c.settle()
-		c.net.Lengthen(func(from, to string) time.Duration {
+		c.net.SetLatency(func(from, to string) time.Duration {
 			if from[0] != 'n' || to[0] != 'n' {
 				return 0
 			}

@@ -119,7 +119,7 @@ func (n *Network) Delay(host string, late func(Sent) time.Duration) {
 // SetLatency sets the one-way latency between hosts. It applies to data, dials and resets, preserves order
 // within a connection, and is not undone by Heal. length must not use the network. It is never called
 // concurrently.
-func (n *Network) Lengthen(length func(from, to string) time.Duration) {
+func (n *Network) SetLatency(length func(from, to string) time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.latency = length

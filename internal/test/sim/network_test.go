@@ -107,7 +107,7 @@ func TestDelayAppliesPerWrite(t *testing.T) {
 func TestLatencyAppliesToDialsDataAndResets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := NewNetwork()
-		n.Lengthen(func(from, to string) time.Duration {
+		n.SetLatency(func(from, to string) time.Duration {
 			if from == "a" {
 				return 10 * time.Millisecond
 			}

@@ -150,7 +150,7 @@ func TestReturningNodeCountsTowardQuorum(t *testing.T) {
 // has it.
 func TestFailoverWithHighLatencyLosesNothing(t *testing.T) {
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
-		c.net.Lengthen(func(from, to string) time.Duration {
+		c.net.SetLatency(func(from, to string) time.Duration {
 			if from[0] != 'n' || to[0] != 'n' {
 				return 0
 			}

@@ -133,7 +133,7 @@ func play(t *testing.T, seed uint64, log *runLog) {
 		}
 	}()
 	runLoad(t, l, seed, log, func(c *Cluster, k *sink, _ *load) {
-		c.net.Lengthen(distances(seed))
+		c.net.SetLatency(distances(seed))
 		s.play(c, k)
 		c.checkUsage = true
 	})

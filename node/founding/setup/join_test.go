@@ -81,7 +81,7 @@ func TestJoinedNodeInheritsClusterSettings(t *testing.T) {
 		if net := f.Listeners[0].Extensions["DSN"]; net == "" || f.Nets[net] == nil {
 			t.Errorf("%s: DSN is offered to %q, want a defined network", address, net)
 		}
-		if l := f.Listeners[1]; l.Security() != "require" || l.TLS.Min != "1.3" || l.Banner != `${hostname} "here"` || l.Limits.Message != 5_000_000 {
+		if l := f.Listeners[1]; l.TLSMode() != "require" || l.TLS.Min != "1.3" || l.Banner != `${hostname} "here"` || l.Limits.Message != 5_000_000 {
 			t.Errorf("listener 1 = %+v, want the member's TLS, banner and size settings", l)
 		} else if s := l.Submission; s == nil || s.Domain != "apps.example" || !s.HideClient || l.Priority != "loopback" || time.Duration(l.FutureRelease.Max) != 720*time.Hour {
 			t.Errorf("submission, priority, release = %+v, %q, %+v; want the member's settings", s, l.Priority, l.FutureRelease)

@@ -56,7 +56,7 @@ func (c Listeners) Listener(l *config.Listener) *tls.Config {
 	if shown == nil {
 		return nil
 	}
-	floor := config.FloorOf(l)
+	floor := config.ListenerTLSMinimum(l)
 	shown.MinVersion, shown.CipherSuites = cmp.Or(floor.Version(), shown.MinVersion), floor.Suites()
 	if c.clients != nil {
 		shown.ClientAuth, shown.ClientCAs = tls.RequestClientCert, c.clients.current()

@@ -115,7 +115,7 @@ func TestObsoleteTLSWorksOnlyWhereEnabled(t *testing.T) {
 			}).Handshake()
 			_ = client.Close()
 			if <-done; (err == nil) != (l == devices) {
-				t.Errorf("handshake with version %x and minimum %q = %v, want success only on the legacy listener", version, config.FloorOf(l).Min, err)
+				t.Errorf("handshake with version %x and minimum %q = %v, want success only on the legacy listener", version, config.ListenerTLSMinimum(l).Min, err)
 			}
 		}
 	}

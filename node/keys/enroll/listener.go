@@ -23,7 +23,7 @@ func Ways(l *config.Listener) map[string]string {
 	put("once", l.Once, l.Once != "") // the legacy name of deduplicate: the joining node may run an older version
 	put("mode", l.Mode, l.Mode != "")
 	if t := l.TLS; t != nil && (t.Min != "" || len(t.Ciphers) > 0) {
-		section := map[string]any{"mode": l.Security()}
+		section := map[string]any{"mode": l.TLSMode()}
 		if t.Min != "" {
 			section["min"] = t.Min
 		}

@@ -94,13 +94,13 @@ func (w *csvWriter) Write(e *api.Numbered) error {
 		value := c.extract(r)
 		switch v := value.(type) {
 		case string:
-			w.cells[i] = textfile.Cell(v)
+			w.cells[i] = textfile.EscapeCell(v)
 		case int64:
 			w.cells[i] = strconv.FormatInt(v, 10)
 		case time.Time:
 			w.cells[i] = formatTimestamp(v)
 		case []string:
-			w.cells[i] = textfile.Cell(strings.Join(v, " "))
+			w.cells[i] = textfile.EscapeCell(strings.Join(v, " "))
 		}
 		if isNull(value) {
 			w.cells[i] = ""

@@ -97,7 +97,7 @@ func TestPasswordLogin(t *testing.T) {
 	if who := d.Who(lena.request()); who.Role != "" {
 		t.Errorf("Who() after a password change = %+v, want no role", who)
 	}
-	for range lockout.Most {
+	for range lockout.MaxFailures {
 		_, _ = login("tom", "wrong")
 	}
 	if _, err = login("lena", "other"); !errors.Is(err, ErrOften) {
@@ -135,10 +135,10 @@ func TestLockoutKeyGroupsClients(t *testing.T) {
 			return lockoutKey(client, name)
 		}
 		now := time.Now()
-		for range lockout.Most {
-			g.May(who(x.a), now)
+		for range lockout.MaxFailures {
+			g.BeginAttempt(who(x.a), now)
 		}
-		if g.May(who(x.b), now) == x.same {
+		if g.BeginAttempt(who(x.b), now) == x.same {
 			t.Errorf("after failed logins by %q, want May(%q) = %t", x.a, x.b, !x.same)
 		}
 	}
@@ -155,15 +155,15 @@ func TestConcurrentGuessesAreLimited(t *testing.T) {
 			return "", nil
 		}})
 		var all sync.WaitGroup
-		for range 3 * lockout.Most {
+		for range 3 * lockout.MaxFailures {
 			all.Go(func() {
 				_ = d.Login(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/login", nil), "lena", "guess")
 			})
 		}
 		synctest.Wait()
 		close(answer)
-		if all.Wait(); asked.Load() != lockout.Most {
-			t.Errorf("%d passwords were tried, want %d", asked.Load(), lockout.Most)
+		if all.Wait(); asked.Load() != lockout.MaxFailures {
+			t.Errorf("%d passwords were tried, want %d", asked.Load(), lockout.MaxFailures)
 		}
 	})
 }
@@ -186,7 +186,7 @@ func TestLockoutIsPerClientAndSharedWithSMTP(t *testing.T) {
 		r.Header.Set("X-Forwarded-For", "192.0.2.7, "+client) // the first address is supplied by the client
 		return d.Login(httptest.NewRecorder(), r, "otto", password)
 	}
-	for range lockout.Most + 1 {
+	for range lockout.MaxFailures + 1 {
 		_ = login("203.0.113.66", "guess")
 	}
 	if err := login("203.0.113.66", "right"); !errors.Is(err, ErrOften) {
@@ -195,7 +195,7 @@ func TestLockoutIsPerClientAndSharedWithSMTP(t *testing.T) {
 	if err := login("192.0.2.7", "right"); err != nil {
 		t.Errorf("Login() by another client = %v, want success", err)
 	}
-	if known.wrong != lockout.Most {
+	if known.wrong != lockout.MaxFailures {
 		t.Errorf("Bars received %d failed logins, want lockout.Most", known.wrong)
 	}
 	known.barred = netip.MustParseAddr("192.0.2.7")

@@ -138,12 +138,12 @@ var (
 
 // Login verifies a name and password, subject to lockouts, and starts a session.
 func (d *Door) Login(w http.ResponseWriter, r *http.Request, name, password string) error {
-	if !login.Possible(name, password) { // hashing a very long password costs as much as many attempts
+	if !login.WellFormed(name, password) { // hashing a very long password costs as much as many attempts
 		return ErrWrong
 	}
-	client, began := clientlimit.Asking(r), time.Now()
+	client, began := clientlimit.RequestAddr(r), time.Now()
 	who := lockoutKey(client, name)
-	if !d.o.Guesses.May(who, began) {
+	if !d.o.Guesses.BeginAttempt(who, began) {
 		return ErrOften
 	}
 	t, err := d.checkUnlessBarred(r.Context(), client, name, password)
@@ -213,5 +213,5 @@ func lockoutKey(client netip.Addr, name string) string {
 	if !client.IsValid() {
 		return "name " + login.Fold(name)
 	}
-	return clientlimit.At(client)
+	return clientlimit.AddrKey(client)
 }

@@ -22,7 +22,7 @@ type Stored struct {
 
 // Matches reports whether password matches the hash, computing the full hash either way. The empty password
 // never matches.
-func (s Stored) Fits(password string) bool {
+func (s Stored) Matches(password string) bool {
 	return s.match != nil && password != "" && s.match(password)
 }
 

@@ -48,10 +48,10 @@ func TestHashesOfRealPrograms(t *testing.T) {
 	for i, text := range written {
 		behind := []string{"", ":1000:1000::/home/ann::", "\n"}[i%3]
 		s, err := Parse(text+behind, false)
-		if err != nil || !s.Fits("open sesame") {
+		if err != nil || !s.Matches("open sesame") {
 			t.Errorf("%s%q: the correct password does not match (Parse error: %v)", text, behind, err)
 		}
-		if s.Fits("open sesamf") || s.Fits("") {
+		if s.Matches("open sesamf") || s.Matches("") {
 			t.Errorf("%s: a wrong password matches", text)
 		}
 	}
@@ -78,7 +78,7 @@ func TestUnusualPasswordsMatchExternalHashes(t *testing.T) {
 			list = append(list, hashed(doveadm, "pw", "-s", name, "-p", word))
 		}
 		for _, text := range list {
-			if s, err := Parse(text, false); err != nil || !s.Fits(word) || s.Fits(word+"x") && !strings.Contains(text, "$2b$") {
+			if s, err := Parse(text, false); err != nil || !s.Matches(word) || s.Matches(word+"x") && !strings.Contains(text, "$2b$") {
 				t.Errorf("want only %q to match %s (Parse error: %v)", word, text, err)
 			}
 		}
@@ -106,7 +106,7 @@ func TestInvalidStoredValuesMatchNoPassword(t *testing.T) {
 				t.Errorf("Parse(%q, %t) error = %v, want %v", text, plain, err, want)
 			}
 			for _, password := range []string{"", text, strings.TrimLeft(text, "!*"), "secret", "*", "x"} {
-				if s.Fits(password) {
+				if s.Matches(password) {
 					t.Errorf("password %q matches %q, want no match", password, text)
 				}
 			}
@@ -119,11 +119,11 @@ func TestPlaintextRequiresOptIn(t *testing.T) {
 		"secret": "secret", "{PLAIN}secret": "secret", "{CLEAR}secret:1000:1000::/home": "secret", "secret::::::": "secret",
 		"se:cret": "se:cret", "{PLAIN}se:cret": "se:cret", "!secret": "!secret", "$ecret": "$ecret", "*": "",
 	} {
-		if s, err := Parse(text, false); !errors.Is(err, ErrPlain) && password != "" && text != "$ecret" || s.Fits(password) {
+		if s, err := Parse(text, false); !errors.Is(err, ErrPlain) && password != "" && text != "$ecret" || s.Matches(password) {
 			t.Errorf("Parse(%q, false) error = %v, want ErrPlain and no match", text, err)
 		}
 		s, _ := Parse(text, true)
-		if s.Fits(password) != (password != "") || s.Fits("secre") || s.Fits("se") || s.Fits("") || s.Fits(password+"x") {
+		if s.Matches(password) != (password != "") || s.Matches("secre") || s.Matches("se") || s.Matches("") || s.Matches(password+"x") {
 			t.Errorf("want only the password %q to match %q", password, text)
 		}
 	}
@@ -135,7 +135,7 @@ func FuzzParse(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if s, err := Parse(text, true); err == nil && (s.match == nil || s.Fits("")) {
+		if s, err := Parse(text, true); err == nil && (s.match == nil || s.Matches("")) {
 			t.Errorf("Parse(%q) succeeded, but the result matches the empty password or nothing", text)
 		}
 	})

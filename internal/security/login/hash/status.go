@@ -16,7 +16,7 @@ var (
 
 // CheckAccountStatus returns an error if the fields after the hash in text forbid logging in. It checks the
 // account and password expiry of shadow(5), and the nologin field of a Dovecot passwd-file.
-func Barred(text string, now time.Time) error {
+func CheckAccountStatus(text string, now time.Time) error {
 	fields := strings.Split(strings.TrimSpace(text), ":")[1:]
 	if len(fields) < 6 {
 		return nil

@@ -17,7 +17,7 @@ func TestCheckAccountStatus(t *testing.T) {
 		"{SHA}x::::::": nil, "{SHA}x:1000:1000::/home/bob::nologin reason=gone": ErrNoLogin, "{SHA}x::::::userdb_quota_rule=*:storage=1G nologin=y": ErrNoLogin,
 		"{SHA}x::::::nologin proxy=y host=192.0.2.1": nil, "{SHA}x::::::userdb_mail=maildir:~/nologin": nil,
 	} {
-		if err := Barred(text, now); !errors.Is(err, want) || (err == nil) != (want == nil) {
+		if err := CheckAccountStatus(text, now); !errors.Is(err, want) || (err == nil) != (want == nil) {
 			t.Errorf("%s: %v, want %v", text, err, want)
 		}
 	}

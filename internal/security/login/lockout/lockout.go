@@ -10,8 +10,8 @@ import (
 
 const (
 	// MaxFailures is the number of failed attempts allowed within window.
-	Most   = 10
-	window = 10 * time.Minute
+	MaxFailures = 10
+	window      = 10 * time.Minute
 	// maxEntries limits the size of each map. evictionSample is the number of entries considered for eviction.
 	maxEntries     = 10_000
 	evictionSample = 16
@@ -33,11 +33,11 @@ type clientAccount struct{ client, name string }
 
 // BeginAttempt reports whether who may attempt a login. An allowed attempt counts as a failure until Forgive
 // is called, so parallel attempts cannot exceed the limit.
-func (t *Table) May(who string, now time.Time) bool {
+func (t *Table) BeginAttempt(who string, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := t.recentLocked(who, now)
-	if len(all) >= Most {
+	if len(all) >= MaxFailures {
 		return false
 	}
 	if t.failures == nil {
@@ -52,21 +52,21 @@ func (t *Table) May(who string, now time.Time) bool {
 
 // RecordWrongKey counts a failure for who, but only once per distinct key within the window: a program that
 // retries an outdated key is not guessing.
-func (t *Table) Wrong(who, key string, now time.Time) {
+func (t *Table) RecordWrongKey(who, key string, now time.Time) {
 	one := who + " " + key
 	t.mu.Lock()
 	repeated := len(t.recentLocked(one, now)) > 0
 	t.mu.Unlock()
-	if !repeated && t.May(one, now) {
-		t.May(who, now)
+	if !repeated && t.BeginAttempt(one, now) {
+		t.BeginAttempt(who, now)
 	}
 }
 
 // IsLockedOut reports whether who has reached the limit of failed attempts.
-func (t *Table) Barred(who string, now time.Time) bool {
+func (t *Table) IsLockedOut(who string, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.recentLocked(who, now)) >= Most
+	return len(t.recentLocked(who, now)) >= MaxFailures
 }
 
 // Forgive removes the attempt that started at began, because it was not a wrong guess.
@@ -114,7 +114,7 @@ func (t *Table) evictLocked(now time.Time) {
 }
 
 // RecordResult records whether client gave the right password for the account name. See IsKnownClient.
-func (t *Table) Tried(client, name string, right bool) {
+func (t *Table) RecordResult(client, name string, right bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !right {
@@ -146,7 +146,7 @@ func (t *Table) addStrikeLocked(at clientAccount) {
 
 // IsKnownClient reports whether the account has logged in from client and has not failed there repeatedly
 // since. Guesses from elsewhere must not lock such a client out.
-func (t *Table) Known(client, name string) bool {
+func (t *Table) IsKnownClient(client, name string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, known := t.knownClients[clientAccount{client, name}]

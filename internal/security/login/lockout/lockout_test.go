@@ -9,20 +9,20 @@ import (
 func TestLockoutAfterMaxFailures(t *testing.T) {
 	var g Table
 	now := time.Unix(1e9, 0)
-	for i := range Most {
-		if !g.May("a", now.Add(time.Duration(i)*time.Second)) {
+	for i := range MaxFailures {
+		if !g.BeginAttempt("a", now.Add(time.Duration(i)*time.Second)) {
 			t.Fatalf("guess %d is refused", i)
 		}
 	}
 	now = now.Add(time.Minute)
-	if g.May("a", now) || !g.Barred("a", now) || g.Barred("b", now) {
+	if g.BeginAttempt("a", now) || !g.IsLockedOut("a", now) || g.IsLockedOut("b", now) {
 		t.Error("want only key a locked out after MaxFailures attempts")
 	}
 	g.Forgive("a", time.Unix(1e9+3, 0))
-	if g.Barred("a", now) || !g.May("a", now) || g.May("a", now) {
+	if g.IsLockedOut("a", now) || !g.BeginAttempt("a", now) || g.BeginAttempt("a", now) {
 		t.Error("Forgive() did not allow exactly one more attempt")
 	}
-	if now = now.Add(window); g.Barred("a", now) {
+	if now = now.Add(window); g.IsLockedOut("a", now) {
 		t.Error("the lockout did not expire")
 	}
 }
@@ -32,15 +32,15 @@ func TestEvictionKeepsLockedOutKeys(t *testing.T) {
 	var g Table
 	now := time.Unix(1e9, 0)
 	for i := range 100 {
-		for range Most {
-			g.May(fmt.Sprint("guilty ", i), now)
+		for range MaxFailures {
+			g.BeginAttempt(fmt.Sprint("guilty ", i), now)
 		}
 	}
 	for i := range 3 * maxEntries {
-		g.May(fmt.Sprint(i), now.Add(time.Duration(i)*time.Millisecond))
+		g.BeginAttempt(fmt.Sprint(i), now.Add(time.Duration(i)*time.Millisecond))
 	}
 	for i := range 100 {
-		if !g.Barred(fmt.Sprint("guilty ", i), now.Add(time.Minute)) {
+		if !g.IsLockedOut(fmt.Sprint("guilty ", i), now.Add(time.Minute)) {
 			t.Errorf("locked-out key %d was evicted", i)
 		}
 	}
@@ -51,26 +51,26 @@ func TestEvictionKeepsLockedOutKeys(t *testing.T) {
 
 func TestKnownClientIsUnaffectedByOtherClients(t *testing.T) {
 	var g Table
-	g.Tried("192.0.2.7", "otto", false)
-	if g.Known("192.0.2.7", "otto") {
+	g.RecordResult("192.0.2.7", "otto", false)
+	if g.IsKnownClient("192.0.2.7", "otto") {
 		t.Error("the client is known before its first login")
 	}
-	g.Tried("192.0.2.7", "otto", true)
+	g.RecordResult("192.0.2.7", "otto", true)
 	for range 100 {
-		g.Tried("203.0.113.66", "otto", false)
+		g.RecordResult("203.0.113.66", "otto", false)
 	}
-	if !g.Known("192.0.2.7", "otto") || g.Known("203.0.113.66", "otto") {
+	if !g.IsKnownClient("192.0.2.7", "otto") || g.IsKnownClient("203.0.113.66", "otto") {
 		t.Error("failures from another client changed which clients are known")
 	}
-	g.Tried("192.0.2.7", "otto", false)
-	if !g.Known("192.0.2.7", "otto") {
+	g.RecordResult("192.0.2.7", "otto", false)
+	if !g.IsKnownClient("192.0.2.7", "otto") {
 		t.Error("the client was forgotten after one failure")
 	}
-	if g.Tried("192.0.2.7", "otto", false); g.Known("192.0.2.7", "otto") {
+	if g.RecordResult("192.0.2.7", "otto", false); g.IsKnownClient("192.0.2.7", "otto") {
 		t.Error("the client is still known after two failures")
 	}
 	for i := range maxEntries + 10 {
-		g.Tried(fmt.Sprint(i), "x", true)
+		g.RecordResult(fmt.Sprint(i), "x", true)
 	}
 	if len(g.knownClients) > maxEntries {
 		t.Errorf("%d clients are known, want at most maxEntries", len(g.knownClients))

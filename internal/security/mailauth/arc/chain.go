@@ -156,7 +156,7 @@ func (c *Chain) Sealer() string {
 
 // CheckStructure returns the chain's status without verifying signatures. Pass means well formed, and why
 // explains a Fail.
-func (c *Chain) Shape() (s Status, why error) {
+func (c *Chain) CheckStructure() (s Status, why error) {
 	switch {
 	case c.broken != nil:
 		return Fail, c.broken
@@ -169,7 +169,7 @@ func (c *Chain) Shape() (s Status, why error) {
 // Verify validates the chain (RFC 8617, section 5.2), given the header and the body hash in the
 // canonicalization that Body returns. why explains a Fail. err is a temporary failure to look up a key.
 func (c *Chain) Verify(ctx context.Context, h header.Header, bodyHash []byte, lookup Lookup, now time.Time) (s Status, why, err error) {
-	if s, why = c.Shape(); s != Pass {
+	if s, why = c.CheckStructure(); s != Pass {
 		return s, why, nil
 	}
 	why = c.verifySignatures(ctx, h, bodyHash, lookup, now)
@@ -194,7 +194,7 @@ func (c *Chain) verifySignatures(ctx context.Context, h header.Header, bodyHash 
 		if s.sealTags["h"] != "" {
 			return fmt.Errorf("%s %d must not have an h= tag", sealName, n) // section 4.1.3
 		}
-		hash := dkim.HashFields(c.sealedFields(n-1, s), dkim.Unsigned(s.seal))
+		hash := dkim.HashFields(c.sealedFields(n-1, s), dkim.StripSignatureValue(s.seal))
 		if err := verifySignature(ctx, s.sealTags, hash, lookup); err != nil {
 			return fmt.Errorf("%s %d: %w", sealName, n, err)
 		}
@@ -234,10 +234,10 @@ func checkMessage(ctx context.Context, s *set, h header.Header, bodyHash []byte,
 	if tags["bh"] != base64.StdEncoding.EncodeToString(bodyHash) {
 		return errors.New("the body has changed")
 	}
-	err := verifySignature(ctx, tags, dkim.Hash(h, names, form.Header, dkim.Unsigned(s.message)), lookup)
+	err := verifySignature(ctx, tags, dkim.Hash(h, names, form.Header, dkim.StripSignatureValue(s.message)), lookup)
 	if !given && errors.Is(err, dkim.ErrBadSignature) {
 		// A signer that omits c= may mean relaxed, as for the seal.
-		return verifySignature(ctx, tags, dkim.Hash(h, names, canon.Relaxed, dkim.Unsigned(s.message)), lookup)
+		return verifySignature(ctx, tags, dkim.Hash(h, names, canon.Relaxed, dkim.StripSignatureValue(s.message)), lookup)
 	}
 	return err
 }

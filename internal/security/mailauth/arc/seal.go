@@ -21,7 +21,7 @@ func (c *Chain) Seal(h header.Header, found Status, bodyHash []byte, authserv st
 	var next set
 	next.results = resultsField(instance, authserv, found, results)
 	var err error
-	if next.message, err = s.Message(h, instance, bodyHash, now); err != nil {
+	if next.message, err = s.ARCMessageSignature(h, instance, bodyHash, now); err != nil {
 		return nil, err
 	}
 	t := dkim.NewTags(sealName)

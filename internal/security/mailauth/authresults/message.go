@@ -145,7 +145,7 @@ func (m *message) verifyDKIM() []Signature {
 			found.Result, found.Reason = TempError, dns.Reason(s.lookupErr)
 		case err == nil:
 			found.Result = Pass
-		case errors.Is(err, dkim.ErrPart):
+		case errors.Is(err, dkim.ErrPartialBody):
 			found.Result, found.Reason = Policy, err.Error()
 		case errors.Is(err, dkim.ErrBadSignature), errors.Is(err, dkim.ErrBodyChanged):
 			found.Result, found.Reason = Fail, err.Error()

@@ -67,7 +67,7 @@ func (s *Signature) Field(h header.Header, bodyHash []byte, now time.Time) (head
 
 // ARCMessageSignature returns the ARC-Message-Signature field (RFC 8617, section 4.1.2). It is like a DKIM
 // signature without v=, and with the instance number in i=. Prefix patterns in Sign never match ARC fields.
-func (s *Signature) Message(h header.Header, instance int, bodyHash []byte, now time.Time) (header.Field, error) {
+func (s *Signature) ARCMessageSignature(h header.Header, instance int, bodyHash []byte, now time.Time) (header.Field, error) {
 	if h.Get("From") == "" {
 		return "", ErrNoAuthor
 	}

@@ -297,7 +297,7 @@ func TestStripSignatureValue(t *testing.T) {
 		"S: b=x;\r\n":                      "S: b=;\r\n",
 		"S: bb=x\r\n":                      "S: bb=x\r\n",
 	} {
-		if got := Unsigned(signed); got != want {
+		if got := StripSignatureValue(signed); got != want {
 			t.Errorf("StripSignatureValue(%q) = %q, want %q", signed, got, want)
 		}
 	}

@@ -142,7 +142,7 @@ func ParseTags(value string) (map[string]string, error) {
 }
 
 // StripSignatureValue returns f with the value of its b= tag removed (RFC 6376, section 3.7).
-func Unsigned(f header.Field) header.Field {
+func StripSignatureValue(f header.Field) header.Field {
 	s := string(f)
 	colon := strings.IndexByte(s, ':')
 	if colon < 0 {

@@ -36,7 +36,7 @@ var (
 	ErrBodyChanged = errors.New("the body has changed")
 	// ErrPartialBody means that a signature with l= does not match the whole body. Either the body has changed
 	// or only part of it is signed, which proves nothing (RFC 6376, section 8.2).
-	ErrPart = errors.New("signature covers only part of the body")
+	ErrPartialBody = errors.New("signature covers only part of the body")
 	// ErrExpired means that the time in x= has passed.
 	ErrExpired = errors.New("signature has expired")
 	// ErrNoKey means that the domain publishes no key for the selector.
@@ -120,7 +120,7 @@ func (s *Received) Verify(h header.Header, bodyHash []byte, records []string, no
 		return ErrExpired
 	}
 	err := ErrNoKey
-	hash := Hash(h, s.names, s.canon.Header, Unsigned(s.field))
+	hash := Hash(h, s.names, s.canon.Header, StripSignatureValue(s.field))
 	for _, record := range records[:min(len(records), maxKeyRecords)] {
 		if err = s.verifyWithRecord(hash, record); err == nil {
 			break
@@ -133,7 +133,7 @@ func (s *Received) Verify(h header.Header, bodyHash []byte, records []string, no
 		return nil
 	}
 	if s.hasBodyLength {
-		return ErrPart
+		return ErrPartialBody
 	}
 	return ErrBodyChanged
 }

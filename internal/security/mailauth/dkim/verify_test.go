@@ -122,7 +122,7 @@ func TestVerifyDkimpy(t *testing.T) {
 	if got := verifyAll(t, []byte(whole), records, time.Now()); len(got) != 1 || got[0] != nil {
 		t.Errorf("results = %v, want one valid signature for:\n%s", got, whole)
 	}
-	if got := verifyAll(t, []byte(whole+"And buy this.\r\n"), records, time.Now()); len(got) != 1 || !errors.Is(got[0], ErrPart) {
+	if got := verifyAll(t, []byte(whole+"And buy this.\r\n"), records, time.Now()); len(got) != 1 || !errors.Is(got[0], ErrPartialBody) {
 		t.Errorf("results after appending to the body = %v, want ErrPartialBody", got)
 	}
 }

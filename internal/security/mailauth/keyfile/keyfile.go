@@ -116,7 +116,7 @@ func (s *Store[T]) readIfChanged(path string, have stamp) (value T, mark stamp, 
 		return value, mark, fmt.Errorf("read the key: %w", err)
 	case !info.Mode().IsRegular():
 		return value, mark, fmt.Errorf("read the key: %s is not a regular file", path)
-	case textfile.Shared(info):
+	case textfile.IsExposed(info):
 		return value, mark, fmt.Errorf("read the key %s (mode %o): %w", path, info.Mode().Perm(), ErrShared)
 	}
 	mark = stamp{info.ModTime(), info.Size()}

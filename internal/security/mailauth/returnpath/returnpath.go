@@ -38,7 +38,7 @@ func (r *Rules) Rewrites() bool { return r != nil && r.SRS != nil }
 // RewriteSender returns the envelope sender for outbound mail from f.Sender. forwarded is set if the recipient
 // results from alias expansion. An address that would become too long is returned unchanged. Errors come from
 // evaluating a condition.
-func (r *Rules) Out(f *policy.Facts, id mail.MessageID, forwarded bool, now time.Time) (mail.Address, error) {
+func (r *Rules) RewriteSender(f *policy.Facts, id mail.MessageID, forwarded bool, now time.Time) (mail.Address, error) {
 	if r == nil || f.Sender.IsNull() {
 		return f.Sender, nil
 	}
@@ -86,7 +86,7 @@ var (
 // DecodeRecipient returns f.Rcpt with any SRS or BATV encoding removed. accepted is set for a valid SRS
 // address, which must be accepted regardless of relay rules. The error is ErrForged, ErrBackscatter or that of
 // a condition.
-func (r *Rules) In(f *policy.Facts, now time.Time) (to mail.Address, accepted bool, err error) {
+func (r *Rules) DecodeRecipient(f *policy.Facts, now time.Time) (to mail.Address, accepted bool, err error) {
 	if r == nil {
 		return f.Rcpt, false, nil
 	}

@@ -61,13 +61,13 @@ func TestRewriteSender(t *testing.T) {
 		{strings.Repeat("x", 60) + "@corp.example", false, strings.Repeat("x", 60) + "@corp.example"},
 		{strings.Repeat("x", 60) + "@x.example", true, strings.Repeat("x", 60) + "@x.example"},
 	} {
-		got, err := r.Out(&policy.Facts{Sender: address(t, c.sender)}, "", c.forwarded, now)
+		got, err := r.RewriteSender(&policy.Facts{Sender: address(t, c.sender)}, "", c.forwarded, now)
 		start, any := strings.CutSuffix(c.want, "…")
 		if err != nil || got.String() != c.want && !(any && strings.HasPrefix(got.String(), start)) {
 			t.Errorf("RewriteSender(%s, forwarded %t) = %s, %v; want %s", c.sender, c.forwarded, got, err, c.want)
 		}
 		var none *Rules
-		if got, err := none.Out(&policy.Facts{Sender: address(t, c.sender)}, "", c.forwarded, now); err != nil || got.String() != c.sender {
+		if got, err := none.RewriteSender(&policy.Facts{Sender: address(t, c.sender)}, "", c.forwarded, now); err != nil || got.String() != c.sender {
 			t.Errorf("RewriteSender() with nil rules = %s, %v; want the sender unchanged", got, err)
 		}
 	}
@@ -75,8 +75,8 @@ func TestRewriteSender(t *testing.T) {
 
 func TestDecodeRecipient(t *testing.T) {
 	r := rules(t)
-	forwarded, _ := r.Out(&policy.Facts{Sender: address(t, "joe@x.example")}, "", true, now)
-	tagged, _ := r.Out(&policy.Facts{Sender: address(t, "joe@corp.example")}, "", false, now)
+	forwarded, _ := r.RewriteSender(&policy.Facts{Sender: address(t, "joe@x.example")}, "", true, now)
+	tagged, _ := r.RewriteSender(&policy.Facts{Sender: address(t, "joe@corp.example")}, "", false, now)
 	for _, c := range []struct {
 		sender, rcpt, to string
 		accepted         bool
@@ -94,16 +94,16 @@ func TestDecodeRecipient(t *testing.T) {
 		{"", "postmaster@corp.example", "postmaster@corp.example", false, nil},
 		{"", "joe@other.example", "joe@other.example", false, nil},
 	} {
-		to, accepted, err := r.In(&policy.Facts{Sender: address(t, c.sender), Rcpt: address(t, c.rcpt)}, now)
+		to, accepted, err := r.DecodeRecipient(&policy.Facts{Sender: address(t, c.sender), Rcpt: address(t, c.rcpt)}, now)
 		if !errors.Is(err, c.err) || accepted != c.accepted || err == nil && to.String() != c.to {
 			t.Errorf("DecodeRecipient(<%s> to %s) = %s, %t, %v; want %s, %t, %v", c.sender, c.rcpt, to, accepted, err, c.to, c.accepted, c.err)
 		}
 	}
 	var none *Rules
-	if to, accepted, err := none.In(&policy.Facts{Rcpt: tagged}, now); to != tagged || accepted || err != nil {
+	if to, accepted, err := none.DecodeRecipient(&policy.Facts{Rcpt: tagged}, now); to != tagged || accepted || err != nil {
 		t.Errorf("DecodeRecipient() with nil rules = %v, %v, %v; want the recipient unchanged", to, accepted, err)
 	}
-	if _, _, err := r.In(&policy.Facts{Rcpt: tagged}, now.AddDate(0, 0, 9)); !errors.Is(err, ErrForged) {
+	if _, _, err := r.DecodeRecipient(&policy.Facts{Rcpt: tagged}, now.AddDate(0, 0, 9)); !errors.Is(err, ErrForged) {
 		t.Errorf("DecodeRecipient() with an expired tag: error = %v, want ErrForged", err)
 	}
 }
