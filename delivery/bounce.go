@@ -63,7 +63,7 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why strin
 }
 
 // awaitNoneInFlight waits up to bounceWait until the message is held and has no recipient in flight.
-func (d *Deliverer) awaitNoneInFlight(ctx context.Context, q *queue.Office, id mail.MessageID) (*state.Message, error) {
+func (d *Deliverer) awaitNoneInFlight(ctx context.Context, q *queue.Leader, id mail.MessageID) (*state.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, bounceWait)
 	defer cancel()
 	tick := time.NewTicker(50 * time.Millisecond)

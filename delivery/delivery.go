@@ -307,7 +307,7 @@ func (d *Deliverer) Run(ctx context.Context) error {
 	chores.Go(func() { d.probeCauses(choring) })
 	chores.Go(func() { d.suspensions.Run(choring) })
 	chores.Go(func() { d.o.Sites.WarmUp.Run(choring) })
-	err := d.o.Queue.Offices(ctx, d.serveShard)
+	err := d.o.Queue.RunLeaders(ctx, d.serveShard)
 
 	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.o.Limits.Drain)
 	defer cancel()

@@ -22,7 +22,7 @@ const maxExpansionBatch = 250
 // expansions batches the alias expansions of one message so that they are committed together.
 type expansions struct {
 	d      *Deliverer
-	office *queue.Office
+	office *queue.Leader
 	m      *state.Message
 	list   []expanded
 	events []event.Event
@@ -39,7 +39,7 @@ type expanded struct {
 
 // expandAll commits the alias expansions of the listed recipients. It reports whether the message should be
 // routed again.
-func (d *Deliverer) expandAll(q *queue.Office, m *state.Message, list []sorting.One) (again bool) {
+func (d *Deliverer) expandAll(q *queue.Leader, m *state.Message, list []sorting.One) (again bool) {
 	if len(list) == 0 {
 		return false
 	}

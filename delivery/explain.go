@@ -95,7 +95,7 @@ func (d *Deliverer) Hops() verify.HopsOptions {
 
 // findMessage returns the active leader of the message's shard and the queued message. Both are nil if this
 // node does not deliver for the shard, and the message is nil if it is not queued.
-func (d *Deliverer) findMessage(id mail.MessageID) (*queue.Office, *state.Message) {
+func (d *Deliverer) findMessage(id mail.MessageID) (*queue.Leader, *state.Message) {
 	for _, q := range d.leaders.all() {
 		if q.Shard() == id.Shard() {
 			m, _ := q.Message(id)
@@ -112,7 +112,7 @@ func (d *Deliverer) lookupOrder(key string) explain.Order {
 }
 
 // retryPlan applies the retry rules to the last failure of recipient n.
-func (d *Deliverer) retryPlan(q *queue.Office, m *state.Message, n uint32) retry.Plan {
+func (d *Deliverer) retryPlan(q *queue.Leader, m *state.Message, n uint32) retry.Plan {
 	rules, r := d.rules.Load(), &m.Recipients[n]
 	v := outcome.Verdict{Recipient: n, What: outcome.Deferred, Kind: r.Error, Reply: r.Reply}
 	a := outcome.Attempt{Message: m}

@@ -20,7 +20,7 @@ import (
 // A recipient whose retry time has run out gets a last attempt, unless the hosts are also past their cutoff;
 // then all mail shares one attempt per interval (Exim's delay_after_cutoff). A message that an operator has
 // retried is always tried.
-func (d *Deliverer) splitByHostFailure(q *queue.Office, m *state.Message, g sorting.Group) (wait []outcome.Verdict, try []uint32) {
+func (d *Deliverer) splitByHostFailure(q *queue.Leader, m *state.Message, g sorting.Group) (wait []outcome.Verdict, try []uint32) {
 	if q.WasRetried(m.Accepted.ID) {
 		return nil, g.Recipients
 	}
@@ -50,7 +50,7 @@ func (d *Deliverer) splitByHostFailure(q *queue.Office, m *state.Message, g sort
 
 // deferIfHostsFailing defers the recipients of g whose hosts are known to be failing, and returns the
 // recipients to try.
-func (d *Deliverer) deferIfHostsFailing(q *queue.Office, m *state.Message, g sorting.Group) []uint32 {
+func (d *Deliverer) deferIfHostsFailing(q *queue.Leader, m *state.Message, g sorting.Group) []uint32 {
 	wait, try := d.splitByHostFailure(q, m, g)
 	if len(wait) > 0 {
 		a := d.workers.NewAttempt(q, m, nil)
@@ -62,7 +62,7 @@ func (d *Deliverer) deferIfHostsFailing(q *queue.Office, m *state.Message, g sor
 }
 
 // makeDue makes recipients due now without consuming a retry step.
-func (d *Deliverer) makeDue(ctx context.Context, q *queue.Office, id mail.MessageID, recipients []uint32) error {
+func (d *Deliverer) makeDue(ctx context.Context, q *queue.Leader, id mail.MessageID, recipients []uint32) error {
 	return d.o.Queue.Resolve(ctx, queue.Outcome{ID: id, Events: []event.Event{&event.Deferred{
 		Recipients: recipients, Attempt: event.Attempt{Node: d.o.Process.Node}, Due: q.Now(),
 	}}})

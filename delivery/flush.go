@@ -80,7 +80,7 @@ func (h hostNames) Any() string {
 
 // flushShard makes the shard's recipients that are waiting for one of hosts due now, and returns the number of
 // messages affected. It stops early if ctx is canceled or leadership ends.
-func (d *Deliverer) flushShard(ctx context.Context, q *queue.Office, hosts hostNames) (int, error) {
+func (d *Deliverer) flushShard(ctx context.Context, q *queue.Leader, hosts hostNames) (int, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(flushConcurrency)
 	flushed := 0
@@ -114,7 +114,7 @@ func (d *Deliverer) flushLatest(ctx context.Context, hosts hostNames) {
 
 // forEachDeferred calls f, in due order, for up to maxFlushed messages that are due in the future and neither
 // held nor suspended. It stops early if ctx is canceled or leadership ends.
-func forEachDeferred(ctx context.Context, q *queue.Office, f func(*state.Message)) {
+func forEachDeferred(ctx context.Context, q *queue.Leader, f func(*state.Message)) {
 	row := state.DueRow{Due: q.Now()}
 	far := row.Due.Add(30 * 24 * time.Hour)
 	for seen := 0; seen < maxFlushed && ctx.Err() == nil && q.Context().Err() == nil; {
@@ -132,7 +132,7 @@ func forEachDeferred(ctx context.Context, q *queue.Office, f func(*state.Message
 }
 
 // recipientsWaitingFor returns the recipients of m that were deferred because of one of hosts.
-func recipientsWaitingFor(q *queue.Office, m *state.Message, hosts hostNames) []uint32 {
+func recipientsWaitingFor(q *queue.Leader, m *state.Message, hosts hostNames) []uint32 {
 	var list []uint32
 	for i := range m.Recipients {
 		r := &m.Recipients[i]

@@ -30,7 +30,7 @@ const (
 
 // gatherDSNs parks a mergeable DSN until its siblings are ready, or merges them. It reports whether m should
 // be sent now, unchanged.
-func (d *Deliverer) gatherDSNs(ctx context.Context, key window.Key, q *queue.Office, m *state.Message) bool {
+func (d *Deliverer) gatherDSNs(ctx context.Context, key window.Key, q *queue.Leader, m *state.Message) bool {
 	if !isMergeableDSN(m) {
 		return true
 	}
@@ -53,7 +53,7 @@ func isMergeableDSN(m *state.Message) bool {
 }
 
 // isBeingTried reports whether the message has a recipient that is in flight or due.
-func isBeingTried(q *queue.Office, id mail.MessageID) bool {
+func isBeingTried(q *queue.Leader, id mail.MessageID) bool {
 	m, ok := q.Message(id)
 	return ok && !m.Held && slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool {
 		return r.Phase == state.InFlight || r.Phase == state.Pending && !r.Due.After(q.Now())
@@ -62,7 +62,7 @@ func isBeingTried(q *queue.Office, id mail.MessageID) bool {
 
 // siblingDSNs returns the other waiting DSNs about the same message and to the same address. first reports
 // whether m is the oldest, which is the one that performs the merge.
-func (d *Deliverer) siblingDSNs(q *queue.Office, key window.Key, m *state.Message) (first bool, others []*state.Message) {
+func (d *Deliverer) siblingDSNs(q *queue.Leader, key window.Key, m *state.Message) (first bool, others []*state.Message) {
 	now := q.Now()
 	for due := m.Accepted.Due.Add(-worker.ReportWait); !due.After(now) && len(others) < maxMergedDSNs; due = due.Add(worker.ReportWait) {
 		// Read the rows that are due in exactly this millisecond.
@@ -91,7 +91,7 @@ func (d *Deliverer) siblingDSNs(q *queue.Office, key window.Key, m *state.Messag
 
 // mergeDSNs replaces the DSNs with a single merged one. It returns false if they cannot be merged and must be
 // sent separately.
-func (d *Deliverer) mergeDSNs(ctx context.Context, q *queue.Office, reports []*state.Message) bool {
+func (d *Deliverer) mergeDSNs(ctx context.Context, q *queue.Leader, reports []*state.Message) bool {
 	first := &reports[0].Accepted
 	slices.SortFunc(reports[1:], func(a, b *state.Message) int { return cmp.Compare(a.Accepted.ID, b.Accepted.ID) })
 	about, history, err := d.o.Queue.Show(ctx, first.Cause)
@@ -143,7 +143,7 @@ func (d *Deliverer) mergeDSNs(ctx context.Context, q *queue.Office, reports []*s
 }
 
 // readDSNContent reads the content of a DSN, which always fits in one event.
-func readDSNContent(q *queue.Office, a *event.Accepted) ([]byte, error) {
+func readDSNContent(q *queue.Leader, a *event.Accepted) ([]byte, error) {
 	r, err := q.Open(a)
 	if err != nil {
 		return nil, err

@@ -25,7 +25,7 @@ type preparation struct {
 	*Deliverer
 	key window.Key
 	// office is the shard's active leader. It is nil if leadership ended during routing.
-	office *queue.Office
+	office *queue.Leader
 	// m is the message, and read is the local time at which it was read.
 	m    *state.Message
 	read time.Time

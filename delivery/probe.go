@@ -64,7 +64,7 @@ func (d *Deliverer) PutOff(m *state.Message, n uint32, kind event.ErrorKind, hos
 // surveyLoop collects the causes that the shard's deferred mail is waiting for, until ctx is canceled. It runs
 // when leadership begins and after operator actions, because a host may have recovered while a message was
 // held.
-func (d *Deliverer) surveyLoop(ctx context.Context, q *queue.Office) {
+func (d *Deliverer) surveyLoop(ctx context.Context, q *queue.Leader) {
 	for first := true; ctx.Err() == nil; first = false {
 		began := d.o.Now()
 		d.findCauses(ctx, q, first)
@@ -78,7 +78,7 @@ func (d *Deliverer) surveyLoop(ctx context.Context, q *queue.Office) {
 
 // findCauses registers the cause that each deferred recipient is waiting for. If learn is set, it also marks
 // the host as failing.
-func (d *Deliverer) findCauses(ctx context.Context, q *queue.Office, learn bool) {
+func (d *Deliverer) findCauses(ctx context.Context, q *queue.Leader, learn bool) {
 	forEachDeferred(ctx, q, func(m *state.Message) {
 		for i := range m.Recipients {
 			r := &m.Recipients[i]

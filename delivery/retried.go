@@ -11,7 +11,7 @@ import (
 
 // handleOperatorRetries clears, on all nodes, the backoff of the hosts that operator-retried messages are
 // waiting for. It runs until ctx is canceled.
-func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *queue.Office) {
+func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *queue.Leader) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -27,7 +27,7 @@ func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *queue.Office) 
 }
 
 // collectHosts adds the names of the hosts that a message is waiting for to hosts.
-func (d *Deliverer) collectHosts(hosts map[string]bool, q *queue.Office, id mail.MessageID) {
+func (d *Deliverer) collectHosts(hosts map[string]bool, q *queue.Leader, id mail.MessageID) {
 	jobs, _ := d.window.Where(window.Key{Office: window.Office{Shard: q.Shard(), Term: q.Term()}, ID: id})
 	for _, j := range jobs {
 		_, names := j.Lane.Site.Names()

@@ -16,15 +16,15 @@ var _ worker.Dispatcher = (*Deliverer)(nil)
 
 // Office implements worker.Dispatcher. It returns the active leader for o, or nil if that leadership has
 // ended.
-func (d *Deliverer) Office(o window.Office) *queue.Office { return d.leaders.get(o) }
+func (d *Deliverer) Office(o window.Office) *queue.Leader { return d.leaders.get(o) }
 
 // MayDeliver implements worker.Dispatcher. It reports whether the store is healthy and the leader's lease is
 // valid.
-func (d *Deliverer) MayDeliver(q *queue.Office) bool { return d.o.May(q.Shard(), q.Term()) }
+func (d *Deliverer) MayDeliver(q *queue.Leader) bool { return d.o.May(q.Shard(), q.Term()) }
 
 // Reroute implements worker.Dispatcher. It routes the recipients again, since addresses may have changed while
 // the job waited, and reports whether all of them still go to s.
-func (d *Deliverer) Reroute(ctx context.Context, q *queue.Office, m *state.Message, recipients []uint32, s *site.Site) (sorting.Group, bool) {
+func (d *Deliverer) Reroute(ctx context.Context, q *queue.Leader, m *state.Message, recipients []uint32, s *site.Site) (sorting.Group, bool) {
 	all := d.routeAll(ctx, q, m, recipients)
 	if len(all.Groups) != 1 || len(all.Ended) > 0 || len(all.Expanded) > 0 {
 		return sorting.Group{}, false

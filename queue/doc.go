@@ -3,7 +3,7 @@
 // shard: the queue finds the leader.
 //
 // A message belongs to one shard. The shard's leader makes all decisions about it and writes them to the
-// shard's Raft log as events, which every replica applies to its state. The type Office represents the shard's
+// shard's Raft log as events, which every replica applies to its state. The type Leader represents the shard's
 // active leader; other nodes forward their proposals to it. A message is "open" while it is queued, and
 // "ended" or "closed" once it has completed.
 //

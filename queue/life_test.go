@@ -24,7 +24,7 @@ type testQueue struct {
 	*Queue
 	faults  *faults
 	t       *testing.T
-	offices chan *Office
+	offices chan *Leader
 	close   func()
 }
 
@@ -46,13 +46,13 @@ func openOn(t *testing.T, fs vfs.FS, shards int, o Options) *testQueue {
 	}
 	o.SpoolDir = t.TempDir()
 	w := &faults{clusterTransport: node}
-	h := &testQueue{Queue: newQueue(node, w, o), faults: w, t: t, offices: make(chan *Office, 16)}
+	h := &testQueue{Queue: newQueue(node, w, o), faults: w, t: t, offices: make(chan *Leader, 16)}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 3)
 	go func() { done <- node.Run(ctx) }()
 	go func() { done <- h.Run(ctx) }()
 	go func() {
-		done <- h.Offices(ctx, func(ctx context.Context, o *Office) {
+		done <- h.RunLeaders(ctx, func(ctx context.Context, o *Leader) {
 			h.offices <- o
 			<-ctx.Done()
 		})
@@ -73,7 +73,7 @@ func openOn(t *testing.T, fs vfs.FS, shards int, o Options) *testQueue {
 }
 
 // awaitLeader returns the next active leader that the queue starts.
-func (h *testQueue) awaitLeader() *Office {
+func (h *testQueue) awaitLeader() *Leader {
 	h.t.Helper()
 	select {
 	case o := <-h.offices:
@@ -122,7 +122,7 @@ func (h *testQueue) submit(body []byte, to ...string) mail.MessageID {
 }
 
 // waitDue waits for due rows.
-func waitDue(t *testing.T, o *Office, n int) []state.DueRow {
+func waitDue(t *testing.T, o *Leader, n int) []state.DueRow {
 	t.Helper()
 	late := time.After(time.Minute)
 	for {

@@ -22,7 +22,7 @@ type shard struct {
 	// recent caches the most recently written rows of the state.
 	recent recent.Rows
 	// applier is owned by the goroutine that applies the log.
-	applier  state.Folder
+	applier  state.Applier
 	notifier notifier
 	// timeline caches the timeline that the state holds. It is nil until it has been read.
 	timeline atomic.Pointer[state.Timeline]
@@ -36,7 +36,7 @@ func (s *shard) Apply(view cluster.View, batch cluster.Batch, e cluster.Entry) [
 			"another member may be running a newer version", e.Index, s.id, err))
 	}
 	rows := s.recent.Entry(e.Index, view, batch, s.q.shards.activeLeader(s.id) != nil)
-	results := s.applier.Fold(rows, rows, e.Index, e.Term, entry)
+	results := s.applier.Apply(rows, rows, e.Index, e.Term, entry)
 	rows.End()
 	records := s.publish(e.Term, entry.Groups, results)
 	records = s.loadTimeline(view).Records(records)

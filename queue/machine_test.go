@@ -79,7 +79,7 @@ func TestSuspendHoldsAllRestoredMail(t *testing.T) {
 		id := mail.NewMessageID(at, 1, [5]byte{n})
 		a := &event.Accepted{ID: id, Envelope: submission("a@b.example").Envelope, Size: 1, Content: []byte("x")}
 		e := event.Entry{Term: 3, Groups: []event.Group{{ID: id, At: at, Events: []event.Event{a}}}}
-		if r := state.Fold(rows, rows, 9, 3, e)[0]; !r.OK() {
+		if r := state.Apply(rows, rows, 9, 3, e)[0]; !r.OK() {
 			t.Fatalf("applying Accepted = %v, want OK", r)
 		}
 		return id

@@ -48,9 +48,9 @@ var (
 	// ErrStale means that the attempt was superseded or the recipient has completed. The final dot must not be
 	// sent.
 	ErrStale = office.ErrStale
-	// ErrNotInOffice means that this node no longer leads the shard in that term. The final dot must not be
+	// ErrLeadershipLost means that this node no longer leads the shard in that term. The final dot must not be
 	// sent.
-	ErrNotInOffice = office.ErrNotInOffice
+	ErrLeadershipLost = office.ErrLeadershipLost
 	// ErrDamaged means that the stored content does not match its digest.
 	ErrDamaged = office.ErrDamaged
 	// ErrTooNew means that a member runs a version without this feature, or that the upgrade has not been
@@ -282,7 +282,7 @@ func (q *Queue) Run(ctx context.Context) error {
 	if q.shards.index != nil {
 		watch.Go(func() { q.shards.index.Run(ctx) })
 	}
-	err := q.shards.runForEachLeader(ctx, func(ctx context.Context, o *Office) { o.Run(ctx) })
+	err := q.shards.runForEachLeader(ctx, func(ctx context.Context, o *Leader) { o.Run(ctx) })
 	watch.Wait()
 	q.shards.close()
 	return err
@@ -308,7 +308,7 @@ func (q *Queue) Await(ctx context.Context) error {
 // 0 if no mail is arriving.
 func (q *Queue) Strain() time.Duration { return q.intake.Strain() }
 
-// Time returns the current time, corrected for jumps of this node's clock. It is comparable with Office.Now.
+// Time returns the current time, corrected for jumps of this node's clock. It is comparable with Leader.Now.
 func (q *Queue) Time() time.Time { return q.clock.Right() }
 
 // ClockTrusted reports whether this node's clock is reliable enough to expire mail. If it is not, Resolve does

@@ -16,7 +16,7 @@ import (
 func (m *member) deliver(stop <-chan struct{}, sent func(mail.MessageID)) {
 	for {
 		m.mu.Lock()
-		offices := slices.Collect(func(yield func(*queue.Office) bool) {
+		offices := slices.Collect(func(yield func(*queue.Leader) bool) {
 			for _, o := range m.offices {
 				if !yield(o) {
 					return

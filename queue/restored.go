@@ -31,7 +31,7 @@ func Suspend(view cluster.View, batch cluster.Batch, index, term uint64, at, bac
 		At:     at.UTC().Truncate(time.Millisecond),
 		Events: []event.Event{&event.Suspended{By: by, Backup: backup.UTC().Truncate(time.Millisecond)}},
 	}}}
-	if r := state.Fold(view, batch, index, term, e)[0]; !r.OK() {
+	if r := state.Apply(view, batch, index, term, e)[0]; !r.OK() {
 		return fmt.Errorf("cannot suspend the restored messages: %s", r)
 	}
 	return nil

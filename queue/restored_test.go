@@ -13,7 +13,7 @@ import (
 )
 
 // restored returns a queue with count messages that are suspended as if restored from a backup.
-func restored(t *testing.T, o Options, count int) (*testQueue, *Office, []mail.MessageID) {
+func restored(t *testing.T, o Options, count int) (*testQueue, *Leader, []mail.MessageID) {
 	h := open(t, 1, o)
 	office := h.awaitLeader()
 	var ids []mail.MessageID

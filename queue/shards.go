@@ -18,7 +18,7 @@ type shards struct {
 
 	mu      sync.Mutex
 	byID    map[uint16]*shard
-	leaders map[uint16]*Office
+	leaders map[uint16]*Leader
 	changed chan struct{} // closed when this node becomes the active leader of a shard
 	closed  bool
 
@@ -34,7 +34,7 @@ type shards struct {
 func (all *shards) open(q *Queue, node clusterTransport) {
 	all.q, all.node = q, node
 	all.byID = map[uint16]*shard{}
-	all.leaders = map[uint16]*Office{}
+	all.leaders = map[uint16]*Leader{}
 	all.changed = make(chan struct{})
 	all.ctx, all.end = context.WithCancel(context.Background())
 	if q.o.IndexDir != "" {
@@ -47,7 +47,7 @@ func (all *shards) close() {
 	all.mu.Lock()
 	all.closed = true
 	left := all.leaders
-	all.leaders = map[uint16]*Office{}
+	all.leaders = map[uint16]*Leader{}
 	all.mu.Unlock()
 	all.end()
 	for _, o := range left {
@@ -111,7 +111,7 @@ func (all *shards) drop(s *shard) {
 }
 
 // activeLeader returns the shard's active leader if it is this node, and otherwise nil.
-func (all *shards) activeLeader(id uint16) *Office {
+func (all *shards) activeLeader(id uint16) *Leader {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return all.leaders[id]
@@ -119,14 +119,14 @@ func (all *shards) activeLeader(id uint16) *Office {
 
 // activeLeaders returns this node's active leaders in shard order, and a channel that is closed when another
 // is added.
-func (all *shards) activeLeaders() ([]*Office, <-chan struct{}) {
+func (all *shards) activeLeaders() ([]*Leader, <-chan struct{}) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	held := make([]*Office, 0, len(all.leaders))
+	held := make([]*Leader, 0, len(all.leaders))
 	for _, o := range all.leaders {
 		held = append(held, o)
 	}
-	slices.SortFunc(held, func(a, b *Office) int { return int(a.Shard()) - int(b.Shard()) })
+	slices.SortFunc(held, func(a, b *Leader) int { return int(a.Shard()) - int(b.Shard()) })
 	return held, all.changed
 }
 
@@ -153,11 +153,11 @@ func (all *shards) stopLeading(id uint16) {
 	}
 }
 
-// Offices calls f in a new goroutine each time this node becomes a shard's active leader, as soon as the
+// RunLeaders calls f in a new goroutine each time this node becomes a shard's active leader, as soon as the
 // shard's mail may be delivered. The context of f ends with the leadership, and f must then return promptly.
-// Offices returns when ctx has ended and every f has returned.
-func (q *Queue) Offices(ctx context.Context, f func(context.Context, *Office)) error {
-	return q.shards.runForEachLeader(ctx, func(ctx context.Context, o *Office) {
+// RunLeaders returns when ctx has ended and every f has returned.
+func (q *Queue) RunLeaders(ctx context.Context, f func(context.Context, *Leader)) error {
+	return q.shards.runForEachLeader(ctx, func(ctx context.Context, o *Leader) {
 		q.unsettled.Recall(ctx, o.Shard())
 		var guard sync.WaitGroup
 		guard.Go(func() { q.unsettled.Guard(ctx, o.Shard()) })
@@ -166,11 +166,11 @@ func (q *Queue) Offices(ctx context.Context, f func(context.Context, *Office)) e
 	})
 }
 
-// runForEachLeader is Offices without first collecting the messages that must be withheld from delivery.
-func (all *shards) runForEachLeader(ctx context.Context, f func(context.Context, *Office)) error {
+// runForEachLeader is RunLeaders without first collecting the messages that must be withheld from delivery.
+func (all *shards) runForEachLeader(ctx context.Context, f func(context.Context, *Leader)) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	given := map[*Office]bool{}
+	given := map[*Leader]bool{}
 	for {
 		held, changed := all.activeLeaders()
 		for o := range given {

@@ -196,7 +196,7 @@ func TestSubmissionAvoidsLeaderlessShard(t *testing.T) {
 // A large message switches shards during the upload and arrives intact.
 func TestLargeMessageSwitchesShardMidUpload(t *testing.T) {
 	h := open(t, 2, Options{})
-	offices := map[uint16]*Office{}
+	offices := map[uint16]*Leader{}
 	for range 2 {
 		o := h.awaitLeader()
 		offices[o.Shard()] = o

@@ -69,7 +69,7 @@ func (s *shard) updateTimeline(e event.Event) {
 // recentSkew returns the largest amount by which the timestamps of the led shards are ahead. It
 // ignores errors that were detected more than a day ago: catching up needs no operator, and can
 // take much longer than an alert should last.
-func (q *Queue) recentSkew(offices []*Office, now time.Time) (skew time.Duration) {
+func (q *Queue) recentSkew(offices []*Leader, now time.Time) (skew time.Duration) {
 	for _, o := range offices {
 		timeline := q.shards.timeline(o.Shard())
 		if at, _ := timeline.Corrected(); now.Sub(at) < 24*time.Hour {

@@ -46,7 +46,7 @@ type member struct {
 	ended sync.WaitGroup
 
 	mu      sync.Mutex
-	offices map[uint16]*queue.Office
+	offices map[uint16]*queue.Leader
 }
 
 // inWorld runs f with three nodes and three shards.
@@ -113,7 +113,7 @@ func (w *world) start(name string) {
 		w.t.Fatal(err)
 	}
 	log := slog.New(slog.NewTextHandler(w.t.Output(), nil)).With("on", name)
-	m := &member{name: name, node: node, disk: disk, offices: map[uint16]*queue.Office{}}
+	m := &member{name: name, node: node, disk: disk, offices: map[uint16]*queue.Leader{}}
 	options := queue.Options{Log: log, SpoolDir: w.t.TempDir(), SubmitWait: w.wait, Tracer: o.Tracer}
 	if w.onRecords != nil {
 		options.Tell = func(records []state.Record, _ []mail.MessageID) { w.onRecords(name, records) }
@@ -127,12 +127,12 @@ func (w *world) start(name string) {
 		}
 	})
 	m.ended.Go(func() { _ = m.queue.Run(ctx) })
-	m.ended.Go(func() { _ = m.queue.Offices(ctx, m.trackLeader) })
+	m.ended.Go(func() { _ = m.queue.RunLeaders(ctx, m.trackLeader) })
 	w.nodes[name] = m
 }
 
 // trackLeader registers an active leader until its leadership ends.
-func (m *member) trackLeader(ctx context.Context, o *queue.Office) {
+func (m *member) trackLeader(ctx context.Context, o *queue.Leader) {
 	m.mu.Lock()
 	m.offices[o.Shard()] = o
 	m.mu.Unlock()
@@ -158,9 +158,9 @@ func (w *world) running() []string {
 }
 
 // awaitLeader waits for the shard to have an active leader on a node that is not in except.
-func (w *world) awaitLeader(shard uint16, except ...string) (*queue.Office, *member) {
+func (w *world) awaitLeader(shard uint16, except ...string) (*queue.Leader, *member) {
 	w.t.Helper()
-	var office *queue.Office
+	var office *queue.Leader
 	var holder *member
 	w.within(30*time.Second, fmt.Sprintf("shard %d has a leader", shard), func() bool {
 		for _, name := range w.running() {
@@ -392,8 +392,8 @@ func TestPartitionedLeaderDoesNotEndData(t *testing.T) {
 			}
 		}
 		heir, m := w.awaitLeader(3, old.name)
-		if err := o.MaySend(held); !errors.Is(err, queue.ErrNotInOffice) {
-			t.Errorf("err = %v, want ErrNotInOffice", err)
+		if err := o.MaySend(held); !errors.Is(err, queue.ErrLeadershipLost) {
+			t.Errorf("err = %v, want ErrLeadershipLost", err)
 		}
 		w.within(5*time.Second, "both are in doubt", func() bool {
 			return slices.Contains(w.kinds(m, early), event.KindDoubted) && slices.Contains(w.kinds(m, late), event.KindDoubted)

@@ -36,7 +36,7 @@ type testServer struct {
 	queue   *queue.Queue
 	server  *smtp.Server
 	ended   chan error
-	offices chan *queue.Office
+	offices chan *queue.Leader
 	log     *logBuffer
 }
 
@@ -68,7 +68,7 @@ func open(t testing.TB, change func(*smtp.Options)) *testServer {
 // openAt is like open, with a queue at the given format version.
 func openAt(t testing.TB, level func() int, change func(*smtp.Options)) *testServer {
 	t.Helper()
-	h := &testServer{t: t, ended: make(chan error, 1), offices: make(chan *queue.Office, 4), log: &logBuffer{}}
+	h := &testServer{t: t, ended: make(chan error, 1), offices: make(chan *queue.Leader, 4), log: &logBuffer{}}
 	h.openQueue(level)
 	o := smtp.Options{
 		Queue:     h.queue,
@@ -111,7 +111,7 @@ func (h *testServer) openQueue(level func() int) {
 	go func() { done <- node.Run(ctx) }()
 	go func() { done <- h.queue.Run(ctx) }()
 	go func() {
-		done <- h.queue.Offices(ctx, func(ctx context.Context, o *queue.Office) {
+		done <- h.queue.RunLeaders(ctx, func(ctx context.Context, o *queue.Leader) {
 			h.offices <- o
 			<-ctx.Done()
 		})

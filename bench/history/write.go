@@ -118,8 +118,8 @@ type streamingState struct {
 	memory.Rows
 	write func(key, value []byte) error
 	// err is the first write error.
-	err    error
-	folder state.Folder
+	err     error
+	applier state.Applier
 }
 
 // Insert implements state.Writer.
@@ -137,7 +137,7 @@ func (p *streamingState) Set(key, value []byte) {
 // applyEvents applies the events of the nth message to a state.
 func (m *messages) applyEvents(n int, into *streamingState) error {
 	for _, group := range m.events(n) {
-		for _, result := range into.folder.Fold(into, into, uint64(n)+1, 1, event.Entry{Term: 1, Groups: []event.Group{group}}) {
+		for _, result := range into.applier.Apply(into, into, uint64(n)+1, 1, event.Entry{Term: 1, Groups: []event.Group{group}}) {
 			if result != state.Applied {
 				return fmt.Errorf("message %d of shard %d was rejected: %v", n, m.shard, result)
 			}

@@ -32,12 +32,12 @@ func TestConnectionHasAtMostTwoUnrecordedClaims(t *testing.T) {
 			t.Fatal(err)
 		}
 		q := queue.New(node, queue.Options{Log: slog.New(slog.DiscardHandler), SpoolDir: t.TempDir()})
-		offices := make(chan *queue.Office, 1)
+		offices := make(chan *queue.Leader, 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { _ = node.Run(ctx) })
 		running.Go(func() { _ = q.Run(ctx) })
-		running.Go(func() { _ = q.Offices(ctx, func(_ context.Context, o *queue.Office) { offices <- o }) })
+		running.Go(func() { _ = q.RunLeaders(ctx, func(_ context.Context, o *queue.Leader) { offices <- o }) })
 		o := <-offices
 		w := worker{Pool: New(Options{Records: ctx, Now: time.Now}), unrecorded: semaphore.NewWeighted(maxUnrecorded)}
 		begin := func() error {
@@ -119,7 +119,7 @@ func TestPrefetchDepthAdaptsAndIsLimited(t *testing.T) {
 // elsewhere is a Dispatcher whose routes have changed.
 type elsewhere struct{ Dispatcher }
 
-func (elsewhere) Reroute(context.Context, *queue.Office, *state.Message, []uint32, *site.Site) (sorting.Group, bool) {
+func (elsewhere) Reroute(context.Context, *queue.Leader, *state.Message, []uint32, *site.Site) (sorting.Group, bool) {
 	return sorting.Group{}, false
 }
 
@@ -141,8 +141,8 @@ func TestPrefetchedTaskIsReroutedAfterLongWait(t *testing.T) {
 // steady is a Dispatcher whose routes have not changed.
 type steady struct{ Dispatcher }
 
-func (steady) MayDeliver(*queue.Office) bool { return true }
-func (steady) Reroute(context.Context, *queue.Office, *state.Message, []uint32, *site.Site) (sorting.Group, bool) {
+func (steady) MayDeliver(*queue.Leader) bool { return true }
+func (steady) Reroute(context.Context, *queue.Leader, *state.Message, []uint32, *site.Site) (sorting.Group, bool) {
 	return sorting.Group{}, true
 }
 
@@ -154,12 +154,12 @@ func TestOperatorActionsApplyToPrefetchedTasks(t *testing.T) {
 			t.Fatal(err)
 		}
 		q := queue.New(node, queue.Options{Log: slog.New(slog.DiscardHandler), SpoolDir: t.TempDir()})
-		offices := make(chan *queue.Office, 1)
+		offices := make(chan *queue.Leader, 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { _ = node.Run(ctx) })
 		running.Go(func() { _ = q.Run(ctx) })
-		running.Go(func() { _ = q.Offices(ctx, func(_ context.Context, o *queue.Office) { offices <- o }) })
+		running.Go(func() { _ = q.RunLeaders(ctx, func(_ context.Context, o *queue.Leader) { offices <- o }) })
 		o := <-offices
 		w := worker{lane: &window.Lane{}, prefetch: &prefetchQueue{}, Pool: New(Options{
 			Dispatcher: steady{}, Queue: q, Records: ctx, Now: time.Now, Suspensions: suspension.NewWatcher(suspension.Options{}),

@@ -32,7 +32,7 @@ type Attempt struct {
 	routeState
 	hostFailover
 	pool       *Pool
-	office     *queue.Office
+	office     *queue.Leader
 	recipients []uint32
 	began      time.Time
 	// form is the message as it is sent, after conversion and signing.
@@ -60,7 +60,7 @@ type claimState struct {
 
 // NewAttempt returns an attempt for the given recipients of m. recipients is nil if the attempt only records
 // outcomes for recipients that are not tried.
-func (p *Pool) NewAttempt(q *queue.Office, m *state.Message, recipients []uint32) *Attempt {
+func (p *Pool) NewAttempt(q *queue.Leader, m *state.Message, recipients []uint32) *Attempt {
 	return &Attempt{
 		pool: p, office: q, recipients: recipients, began: p.o.Now(),
 		Attempt: outcome.Attempt{
@@ -190,7 +190,7 @@ func (a *Attempt) awaitClaim() error {
 }
 
 // errStoreUnhealthy prevents sending a message whose outcome could not be committed.
-var errStoreUnhealthy = fmt.Errorf("%w: this node's storage is unhealthy", queue.ErrNotInOffice)
+var errStoreUnhealthy = fmt.Errorf("%w: this node's storage is unhealthy", queue.ErrLeadershipLost)
 
 // fencingCheck runs right before the final dot. It returns an error unless the claim is committed, this node
 // may still deliver, and the recipients are still to be sent.

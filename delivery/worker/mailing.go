@@ -19,7 +19,7 @@ type mailings struct {
 
 // read returns the message for an attempt on the given recipients. The result is shared and must not be
 // modified. The state of other recipients may be stale.
-func (s *mailings) read(q *queue.Office, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
+func (s *mailings) read(q *queue.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
 	s.mu.Lock()
 	m := s.known[id].Value()
 	s.mu.Unlock()

@@ -28,13 +28,13 @@ import (
 // Dispatcher is the source of the jobs that workers run. Workers call it concurrently.
 type Dispatcher interface {
 	// Office returns the shard's active leader, or nil if that leadership has ended.
-	Office(o window.Office) *queue.Office
+	Office(o window.Office) *queue.Leader
 	// MayDeliver reports whether the leader's store is healthy and its lease is valid. It is called before
 	// each attempt and right before each final dot.
-	MayDeliver(q *queue.Office) bool
+	MayDeliver(q *queue.Leader) bool
 	// Reroute routes the recipients again. It returns false unless all of them still go to s; the job then
 	// ends and they are routed from scratch.
-	Reroute(ctx context.Context, q *queue.Office, m *state.Message, recipients []uint32, s *site.Site) (sorting.Group, bool)
+	Reroute(ctx context.Context, q *queue.Leader, m *state.Message, recipients []uint32, s *site.Site) (sorting.Group, bool)
 	// PutOff reports that a recipient was deferred, and at which host. tried is set if the deferral resulted
 	// from an attempt.
 	PutOff(m *state.Message, n uint32, kind event.ErrorKind, host string, tried bool)
@@ -145,7 +145,7 @@ func (p *Pool) pause(wait time.Duration) bool {
 const LateLease = time.Second
 
 // awaitMayDeliver waits up to LateLease for the leader to be allowed to deliver, and reports whether it is.
-func (p *Pool) awaitMayDeliver(q *queue.Office) bool {
+func (p *Pool) awaitMayDeliver(q *queue.Leader) bool {
 	const glance = LateLease / 4
 	for waited := time.Duration(0); !p.o.Dispatcher.MayDeliver(q); waited += glance {
 		if waited >= LateLease || !p.pause(glance) {
@@ -156,7 +156,7 @@ func (p *Pool) awaitMayDeliver(q *queue.Office) bool {
 }
 
 // toLocalTime converts a time on the shard's clock to the local clock. The zero time is unchanged.
-func (p *Pool) toLocalTime(q *queue.Office, t time.Time) time.Time {
+func (p *Pool) toLocalTime(q *queue.Leader, t time.Time) time.Time {
 	if t.IsZero() {
 		return t
 	}

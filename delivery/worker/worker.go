@@ -263,7 +263,7 @@ func isLocalError(err error) bool {
 // we are shutting down.
 func localCause(err error) outcome.Cause {
 	cause := outcome.Cause{Kind: event.ErrorInternal, Reply: mail.Reply{Text: err.Error()}}
-	if errors.Is(err, queue.ErrStale) || errors.Is(err, queue.ErrNotInOffice) || errors.Is(err, context.Canceled) {
+	if errors.Is(err, queue.ErrStale) || errors.Is(err, queue.ErrLeadershipLost) || errors.Is(err, context.Canceled) {
 		cause.Kind = event.ErrorNone
 	}
 	return cause

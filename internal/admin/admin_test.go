@@ -287,7 +287,7 @@ func (h *testNode) deliver(t *testing.T, id mail.MessageID) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	claimed := make(chan error, 1)
-	err := h.queue.Offices(ctx, func(ctx context.Context, o *queue.Office) {
+	err := h.queue.RunLeaders(ctx, func(ctx context.Context, o *queue.Leader) {
 		if o.Shard() != id.Shard() {
 			<-ctx.Done()
 			return

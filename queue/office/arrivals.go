@@ -46,16 +46,16 @@ func (a *arrivals) take(into []state.DueRow) []state.DueRow {
 
 // Arrived returns a channel that is signaled when Arrivals may have new messages. It must have only one
 // reader.
-func (o *Office) Arrived() <-chan struct{} { return o.arrivals.signal }
+func (o *Leader) Arrived() <-chan struct{} { return o.arrivals.signal }
 
 // Arrivals returns the due index rows of the messages accepted since the last call. They are already
 // committed, and may have completed. Under heavy load some are omitted and must be found in the due index.
 // into, the result of an earlier call, is reused as a buffer.
-func (o *Office) Arrivals(into []state.DueRow) []state.DueRow { return o.arrivals.take(into) }
+func (o *Leader) Arrivals(into []state.DueRow) []state.DueRow { return o.arrivals.take(into) }
 
 // Offer adds messages that were withheld on arrival to Arrivals. It also wakes the delivery scheduler to scan
 // for other mail that can now be sent.
-func (o *Office) Offer(ids []mail.MessageID) {
+func (o *Leader) Offer(ids []mail.MessageID) {
 	now := o.Now()
 	for _, id := range ids {
 		m, open := o.Message(id)

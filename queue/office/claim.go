@@ -20,9 +20,9 @@ var (
 	// ErrStale means that the attempt was superseded or the recipient has completed. The final dot must not be
 	// sent.
 	ErrStale = errors.New("this delivery attempt is obsolete because the message's state has changed since it began")
-	// ErrNotInOffice means that this node no longer leads the shard in that term. The final dot must not be
+	// ErrLeadershipLost means that this node no longer leads the shard in that term. The final dot must not be
 	// sent.
-	ErrNotInOffice = errors.New("this node is no longer the shard's leader")
+	ErrLeadershipLost = errors.New("this node is no longer the shard's leader")
 )
 
 // Claim is the exclusive right to make one delivery attempt for some recipients of a message.
@@ -36,7 +36,7 @@ type Claim struct {
 func (c Claim) Key() attempt.Key { return attempt.Key{ID: c.ID, Number: c.Number} }
 
 // Claim claims recipients of a message as Begin does, and waits until the claim is committed.
-func (o *Office) Claim(ctx context.Context, id mail.MessageID, recipients []uint32) (Claim, error) {
+func (o *Leader) Claim(ctx context.Context, id mail.MessageID, recipients []uint32) (Claim, error) {
 	c, err := o.Begin(id, recipients)
 	if err != nil {
 		return Claim{}, err
@@ -46,10 +46,10 @@ func (o *Office) Claim(ctx context.Context, id mail.MessageID, recipients []uint
 
 // Begin proposes a claim on recipients of a message without waiting for the commit. The caller must call Wait
 // before the final dot. Begin returns ErrStale if a recipient is no longer pending or the message is held, and
-// ErrNotInOffice if this node no longer leads the shard.
-func (o *Office) Begin(id mail.MessageID, recipients []uint32) (*Claiming, error) {
+// ErrLeadershipLost if this node no longer leads the shard.
+func (o *Leader) Begin(id mail.MessageID, recipients []uint32) (*Claiming, error) {
 	if !o.hasLease() {
-		return nil, ErrNotInOffice
+		return nil, ErrLeadershipLost
 	}
 	if o.withheld(id) {
 		return nil, ErrStale
@@ -111,7 +111,7 @@ func (c *Claiming) awaitVerdict(ctx context.Context, limit time.Duration) error 
 	return claimError(<-c.settled)
 }
 
-// claimError converts the verdict on a claim to nil, ErrStale or ErrNotInOffice.
+// claimError converts the verdict on a claim to nil, ErrStale or ErrLeadershipLost.
 func claimError(v batch.Verdict) error {
 	switch {
 	case v.Err == nil && v.Result == state.Applied:
@@ -119,13 +119,13 @@ func claimError(v batch.Verdict) error {
 	case v.Err == nil && v.Result != state.Late:
 		return ErrStale
 	case v.Err == nil:
-		return ErrNotInOffice
+		return ErrLeadershipLost
 	}
-	return fmt.Errorf("%w: %w", ErrNotInOffice, v.Err)
+	return fmt.Errorf("%w: %w", ErrLeadershipLost, v.Err)
 }
 
 // startClaim numbers a claim and passes it to the log writer, which calls finishClaim with the verdict.
-func (o *Office) startClaim(id mail.MessageID, recipients []uint32) (*Claiming, error) {
+func (o *Leader) startClaim(id mail.MessageID, recipients []uint32) (*Claiming, error) {
 	c := &Claiming{settled: make(chan batch.Verdict, 1)}
 	c.claim = Claim{ID: id, Recipients: slices.Clone(recipients)}
 	free := func() (f state.Free, ok bool) {
@@ -151,7 +151,7 @@ func (o *Office) startClaim(id mail.MessageID, recipients []uint32) (*Claiming, 
 
 // finishClaim handles the verdict on a claim: it registers the attempt, or returns the claim if the caller has
 // given up.
-func (o *Office) finishClaim(c *Claiming, v batch.Verdict) {
+func (o *Leader) finishClaim(c *Claiming, v batch.Verdict) {
 	made := v.Err == nil && v.Result == state.Applied
 	wanted := made && c.decided.CompareAndSwap(false, true)
 	if wanted {
@@ -171,7 +171,7 @@ func (o *Office) finishClaim(c *Claiming, v batch.Verdict) {
 }
 
 // returnClaim proposes to make the recipients of an unused claim pending again.
-func (o *Office) returnClaim(c Claim, why string) {
+func (o *Leader) returnClaim(c Claim, why string) {
 	returned := &event.Returned{Number: c.Number, Recipients: c.Recipients, Why: why}
 	o.log.Add(event.Group{ID: c.ID, Events: []event.Event{returned}}, func(batch.Verdict) {})
 }
@@ -179,8 +179,8 @@ func (o *Office) returnClaim(c Claim, why string) {
 // MaySend is the fencing check immediately before the final dot. It returns nil if the claim is current for
 // all its recipients, the message is not held, its client was not told to retry, and the lease is valid. From
 // then on this process tells any new leader that the dot may have been sent. Otherwise it returns ErrStale or
-// ErrNotInOffice. If the server rejected some recipients, pass only the others.
-func (o *Office) MaySend(c Claim) error {
+// ErrLeadershipLost. If the server rejected some recipients, pass only the others.
+func (o *Leader) MaySend(c Claim) error {
 	if o.opt.Unsettled.Has(c.ID) || !o.claimIsCurrent(c) {
 		return ErrStale
 	}
@@ -191,14 +191,14 @@ func (o *Office) MaySend(c Claim) error {
 	// "not sent", and the attempt is revoked; one that asks later is told "sent".
 	if !o.hasLease() {
 		o.opt.Attempts.Unsend(c.Key())
-		return ErrNotInOffice
+		return ErrLeadershipLost
 	}
 	return nil
 }
 
 // claimIsCurrent reports whether, in the latest state, the claim is the current attempt of all its recipients
 // and the message is neither held nor suspended.
-func (o *Office) claimIsCurrent(c Claim) bool {
+func (o *Leader) claimIsCurrent(c Claim) bool {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	return len(c.Recipients) > 0 && state.Current(v, c.ID, c.Number, c.Recipients)

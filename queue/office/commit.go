@@ -32,7 +32,7 @@ func Known(level int, g event.Group) error {
 
 // Propose appends the event groups to the Raft log and returns one verdict per group. The groups may be split
 // across entries. It is safe for concurrent use.
-func (o *Office) Propose(ctx context.Context, groups []event.Group) []batch.Verdict {
+func (o *Leader) Propose(ctx context.Context, groups []event.Group) []batch.Verdict {
 	all := make([]batch.Verdict, len(groups))
 	waiting := make([]<-chan batch.Verdict, len(groups))
 	for i, g := range groups {
@@ -45,12 +45,12 @@ func (o *Office) Propose(ctx context.Context, groups []event.Group) []batch.Verd
 }
 
 // ProposeOne is Propose for one group.
-func (o *Office) ProposeOne(ctx context.Context, g event.Group) batch.Verdict {
+func (o *Leader) ProposeOne(ctx context.Context, g event.Group) batch.Verdict {
 	return awaitVerdict(ctx, o.enqueue(ctx, g))
 }
 
 // enqueue passes a group to the log writer and returns the channel that will receive its verdict.
-func (o *Office) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdict {
+func (o *Leader) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdict {
 	settled := make(chan batch.Verdict, 1)
 	level := o.opt.Level()
 	if err := Known(level, g); err != nil {
@@ -88,7 +88,7 @@ func awaitVerdict(ctx context.Context, settled <-chan batch.Verdict) batch.Verdi
 
 // commit timestamps the groups, commits them as one entry in this leader's term, and delivers their verdicts.
 // The log writer calls it.
-func (o *Office) commit(groups []batch.Waiting) {
+func (o *Leader) commit(groups []batch.Waiting) {
 	if o.opt.Zones != nil {
 		if groups = o.registerZoneWaits(groups); len(groups) == 0 {
 			return
@@ -135,7 +135,7 @@ func (o *Office) commit(groups []batch.Waiting) {
 
 // resultFor returns the result to report to the submitter. A repeated proposal of a withdrawn message is
 // applied as Duplicate, but must be reported as Abandoned.
-func (o *Office) resultFor(g event.Group, r state.Result) state.Result {
+func (o *Leader) resultFor(g event.Group, r state.Result) state.Result {
 	if r == state.Duplicate && isNewMessage(g) && o.wasWithdrawn(g.ID) {
 		return state.Abandoned
 	}
@@ -156,7 +156,7 @@ func withFirstSpan(ctx context.Context, groups []batch.Waiting) context.Context 
 
 // announceArrivals adds the group's new messages, accepted at the given time, to Arrivals. It reports whether
 // the group may have added other rows to the due index.
-func (o *Office) announceArrivals(g event.Group, at time.Time) (others bool) {
+func (o *Leader) announceArrivals(g event.Group, at time.Time) (others bool) {
 	for _, ev := range g.Events {
 		switch ev := ev.(type) {
 		case *event.BodyPart, *event.Renewed, *event.Claimed, *event.Delivered,
@@ -181,7 +181,7 @@ func (o *Office) announceArrivals(g event.Group, at time.Time) (others bool) {
 
 // logApplied logs and counts the events of an applied group that matter to operators, and signals operator
 // actions to the delivery scheduler.
-func (o *Office) logApplied(g event.Group, r state.Result) {
+func (o *Leader) logApplied(g event.Group, r state.Result) {
 	if r != state.Applied {
 		return
 	}
@@ -225,7 +225,7 @@ func (o *Office) logApplied(g event.Group, r state.Result) {
 
 // recipientsInDoubt returns the recipients of an applied Doubted event. With Recalled they are determined when
 // the event is applied, so they are read from the history.
-func (o *Office) recipientsInDoubt(id mail.MessageID, e *event.Doubted) (recipients []uint32) {
+func (o *Leader) recipientsInDoubt(id mail.MessageID, e *event.Doubted) (recipients []uint32) {
 	if !e.Recalled {
 		return e.Recipients
 	}

@@ -42,7 +42,7 @@ type partRef struct {
 }
 
 // Content loads a queued message and returns a reader for its content, as Open does, and the content's size.
-func (o *Office) Content(id mail.MessageID) (io.ReadCloser, int64, error) {
+func (o *Leader) Content(id mail.MessageID) (io.ReadCloser, int64, error) {
 	m, ok := o.Message(id)
 	if !ok {
 		return nil, 0, fmt.Errorf("%w: %s", ErrNotFound, id)
@@ -58,7 +58,7 @@ func (o *Office) Content(id mail.MessageID) (io.ReadCloser, int64, error) {
 // Missing or corrupt content is fetched from another replica. If none has an intact copy, the message is held,
 // never bounced, and the error is ErrDamaged (PROTOCOL 13). After ErrElsewhere, the next attempt reads the
 // intact copy.
-func (o *Office) Open(a *event.Accepted) (io.ReadCloser, error) {
+func (o *Leader) Open(a *event.Accepted) (io.ReadCloser, error) {
 	if a.Parts > 0 {
 		mend := func(given []content.Sum) ([]byte, error) { return o.repairLastPart(a, given) }
 		return o.opt.Digests.Reader(a.Parts, a.Digest, o.partLoader(a), mend), nil
@@ -73,7 +73,7 @@ func (o *Office) Open(a *event.Accepted) (io.ReadCloser, error) {
 
 // partLoader returns a function that loads one part of the message at a time, so that no store snapshot stays
 // open while a slow host receives it.
-func (o *Office) partLoader(a *event.Accepted) func(uint32) ([]byte, error) {
+func (o *Leader) partLoader(a *event.Accepted) func(uint32) ([]byte, error) {
 	there := o.intact.nodeFor(a.ID)
 	return func(n uint32) ([]byte, error) {
 		p := partRef{a.ID, n}
@@ -91,7 +91,7 @@ func (o *Office) partLoader(a *event.Accepted) func(uint32) ([]byte, error) {
 
 // repairLastPart finds a node with an intact copy of the content. It returns that node's last part if the
 // parts already returned were correct, and otherwise ErrElsewhere.
-func (o *Office) repairLastPart(a *event.Accepted, given []content.Sum) ([]byte, error) {
+func (o *Leader) repairLastPart(a *event.Accepted, given []content.Sum) ([]byte, error) {
 	o.opt.Log.Error("message content is corrupt on this node; fetching it from another replica", "id", a.ID)
 	for _, node := range o.opt.Members.Others() {
 		load := func(n uint32) ([]byte, error) { return o.fetchPart(node, partRef{a.ID, n}) }
@@ -135,7 +135,7 @@ func (m *intactCopies) nodeFor(id mail.MessageID) string {
 }
 
 // readPart returns a copy of the part that satisfies good, from the local replica or another one.
-func (o *Office) readPart(p partRef, good func([]byte) bool) ([]byte, bool) {
+func (o *Leader) readPart(p partRef, good func([]byte) bool) ([]byte, bool) {
 	b, found := o.readLocalPart(p)
 	if found && good(b) {
 		return b, true
@@ -153,7 +153,7 @@ func (o *Office) readPart(p partRef, good func([]byte) bool) ([]byte, bool) {
 }
 
 // readLocalPart reads a part from this node's replica.
-func (o *Office) readLocalPart(p partRef) ([]byte, bool) {
+func (o *Leader) readLocalPart(p partRef) ([]byte, bool) {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	return state.Content(v, p.ID, p.N)
@@ -166,7 +166,7 @@ func AskContent(id mail.MessageID, n uint32) []byte {
 }
 
 // fetchPart reads a part from another node's replica.
-func (o *Office) fetchPart(node string, p partRef) ([]byte, error) {
+func (o *Leader) fetchPart(node string, p partRef) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(o.ctx, fetchTimeout)
 	defer cancel()
 	return o.opt.Members.Call(ctx, node, CallContent, AskContent(p.ID, p.N))
@@ -191,7 +191,7 @@ func ServeContent(view func(shard uint16, f func(state.Reader)) error, request [
 
 // holdDamaged holds a message whose content is unreadable and returns ErrDamaged, or returns ErrNotFound if it
 // has completed.
-func (o *Office) holdDamaged(a *event.Accepted) error {
+func (o *Leader) holdDamaged(a *event.Accepted) error {
 	if _, open := o.Message(a.ID); !open {
 		return fmt.Errorf("%w: %s has already completed", ErrNotFound, a.ID)
 	}

@@ -15,7 +15,7 @@ import (
 // therefore proposed only after another zone has the first message.
 
 // findOriginal returns the committed message that the group resubmits, or "".
-func (o *Office) findOriginal(g event.Group) (first mail.MessageID) {
+func (o *Leader) findOriginal(g event.Group) (first mail.MessageID) {
 	key := dedupKey(g)
 	if key == (event.Key{}) {
 		return ""
@@ -37,7 +37,7 @@ func dedupKey(g event.Group) event.Key {
 
 // enqueueResubmission queues a resubmission for the log, in the background, once another zone has the first
 // message.
-func (o *Office) enqueueResubmission(w batch.Waiting, first mail.MessageID) {
+func (o *Leader) enqueueResubmission(w batch.Waiting, first mail.MessageID) {
 	wait := func() {
 		ctx, cancel := context.WithTimeout(o.ctx, zoneTimeout)
 		defer cancel()
@@ -57,7 +57,7 @@ func (o *Office) enqueueResubmission(w batch.Waiting, first mail.MessageID) {
 
 // registerZoneWaits adds the new messages among the groups to the zone wait list. It rejects resubmissions of
 // messages that are still waiting, and returns the other groups.
-func (o *Office) registerZoneWaits(groups []batch.Waiting) []batch.Waiting {
+func (o *Leader) registerZoneWaits(groups []batch.Waiting) []batch.Waiting {
 	return slices.DeleteFunc(groups, func(w batch.Waiting) bool {
 		repeats := isNewMessage(w.Group) && !o.zoneWaits.enter(w.Group.ID, dedupKey(w.Group))
 		if repeats {

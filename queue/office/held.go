@@ -10,7 +10,7 @@ import (
 
 // Held returns the held messages among the next limit queued messages after an ID, in ID order. next is the ID
 // to continue from, or "" at the end. It returns immediately if nothing is held.
-func (o *Office) Held(after mail.MessageID, most int) (held []state.HeldMessage, next mail.MessageID) {
+func (o *Leader) Held(after mail.MessageID, most int) (held []state.HeldMessage, next mail.MessageID) {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	if state.Count(v).Held == 0 {

@@ -62,10 +62,10 @@ func (r *retried) add(id mail.MessageID) {
 
 // Retrying returns a channel that is signaled when Retried may have new messages. It must have only one
 // reader.
-func (o *Office) Retrying() <-chan struct{} { return o.retried.signal }
+func (o *Leader) Retrying() <-chan struct{} { return o.retried.signal }
 
 // Retried returns the messages that an operator has retried since the last call. They are already due.
-func (o *Office) Retried() []mail.MessageID {
+func (o *Leader) Retried() []mail.MessageID {
 	o.retried.mu.Lock()
 	defer o.retried.mu.Unlock()
 	ids := o.retried.ids
@@ -75,7 +75,7 @@ func (o *Office) Retried() []mail.MessageID {
 
 // WasRetried reports whether an operator has just retried the message, in which case it must be tried
 // regardless of its host's status.
-func (o *Office) WasRetried(id mail.MessageID) bool {
+func (o *Leader) WasRetried(id mail.MessageID) bool {
 	o.retried.mu.Lock()
 	defer o.retried.mu.Unlock()
 	at, ok := o.retried.times[id]
@@ -84,10 +84,10 @@ func (o *Office) WasRetried(id mail.MessageID) bool {
 
 // Operated returns a channel that is signaled when a message is held, released, resumed, removed, bounced or
 // edited. It must have only one reader.
-func (o *Office) Operated() <-chan struct{} { return o.retried.operated }
+func (o *Leader) Operated() <-chan struct{} { return o.retried.operated }
 
 // signalOperation signals the Operated channel if the event is one of those actions.
-func (o *Office) signalOperation(ev event.Event) {
+func (o *Leader) signalOperation(ev event.Event) {
 	switch ev.(type) {
 	case *event.Held, *event.Released, *event.Resumed, *event.Removed, *event.Bounced, *event.Edited:
 		select {

@@ -32,7 +32,7 @@ type settling struct {
 }
 
 // settleLoop calls Settle until ctx ends.
-func (o *Office) settleLoop(ctx context.Context) {
+func (o *Leader) settleLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		if !clock.Pause(ctx, o.Settle(ctx)) {
 			return
@@ -44,7 +44,7 @@ func (o *Office) settleLoop(ctx context.Context) {
 // claiming process for their status and records the result (PROTOCOL 33). It returns how long to wait before
 // the next call. New claims can proceed meanwhile, because recipients in flight cannot be claimed. It must be
 // called from one goroutine, as Run does.
-func (o *Office) Settle(ctx context.Context) time.Duration {
+func (o *Leader) Settle(ctx context.Context) time.Duration {
 	wait := idleInterval
 	for p, claims := range o.orphanedClaims() {
 		wait = min(wait, o.settleProcess(ctx, p, claims))
@@ -54,7 +54,7 @@ func (o *Office) Settle(ctx context.Context) time.Duration {
 
 // orphanedClaims returns, by process, the claims of earlier terms and those of this term that this process is
 // not working on.
-func (o *Office) orphanedClaims() map[event.Process][]state.Claim {
+func (o *Leader) orphanedClaims() map[event.Process][]state.Claim {
 	old := map[event.Process][]state.Claim{}
 	o.view(func(r state.Reader) {
 		state.Claims(r, func(c state.Claim) bool {
@@ -71,7 +71,7 @@ func (o *Office) orphanedClaims() map[event.Process][]state.Claim {
 
 // settleProcess asks a process about its claims and resolves those that it will not report itself. It returns
 // how long to wait before the next try.
-func (o *Office) settleProcess(ctx context.Context, p event.Process, claims []state.Claim) time.Duration {
+func (o *Leader) settleProcess(ctx context.Context, p event.Process, claims []state.Claim) time.Duration {
 	known, answered := o.queryProcess(ctx, p, claims)
 	if ctx.Err() != nil {
 		return 0
@@ -120,7 +120,7 @@ func (s *settling) silentFor(p event.Process) time.Duration {
 
 // resolutionEvent returns the event that ends an orphaned claim: Returned if no final dot was sent, and
 // otherwise Doubted.
-func (o *Office) resolutionEvent(c state.Claim, k attempt.Knowledge) event.Event {
+func (o *Leader) resolutionEvent(c state.Claim, k attempt.Knowledge) event.Event {
 	if k == attempt.Unsent {
 		return &event.Returned{Number: c.Number, Recipients: c.Recipients, Why: "the leader changed before it was sent"}
 	}
@@ -131,7 +131,7 @@ func (o *Office) resolutionEvent(c state.Claim, k attempt.Knowledge) event.Event
 
 // queryProcess asks a process for the status of its claims. answered is false if its node does not respond;
 // known is nil if the process has exited.
-func (o *Office) queryProcess(ctx context.Context, p event.Process, claims []state.Claim) (known []attempt.Knowledge, answered bool) {
+func (o *Leader) queryProcess(ctx context.Context, p event.Process, claims []state.Claim) (known []attempt.Knowledge, answered bool) {
 	ask := attempt.Question{Boot: p.Boot}
 	for _, c := range claims {
 		ask.Attempts = append(ask.Attempts, attempt.Named{ID: c.ID, Number: c.Number})
@@ -145,7 +145,7 @@ func (o *Office) queryProcess(ctx context.Context, p event.Process, claims []sta
 }
 
 // Run resolves orphaned claims, deletes expired data and saves the timeline until ctx ends.
-func (o *Office) Run(ctx context.Context) {
+func (o *Leader) Run(ctx context.Context) {
 	o.opt.Log.Info("became the active leader of the shard", "shard", o.shard, "term", o.term)
 	var tasks sync.WaitGroup
 	tasks.Go(func() { o.settleLoop(ctx) })

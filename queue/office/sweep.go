@@ -21,7 +21,7 @@ const (
 
 // sweepLoop periodically deletes expired uploads, retained content and history until ctx ends. It deletes
 // nothing while the clock is untrusted.
-func (o *Office) sweepLoop(ctx context.Context) {
+func (o *Leader) sweepLoop(ctx context.Context) {
 	every := min(o.opt.UploadTimeout/4, sweepInterval)
 	for {
 		// Read the time first, so that Trusted detects any jump that affected it.
@@ -39,7 +39,7 @@ func (o *Office) sweepLoop(ctx context.Context) {
 
 // discardExpiredContent deletes the retained content that has expired at now. It commits one batch at a time,
 // so that mail can flow in between.
-func (o *Office) discardExpiredContent(ctx context.Context, now time.Time) {
+func (o *Leader) discardExpiredContent(ctx context.Context, now time.Time) {
 	for {
 		var before time.Time
 		o.view(func(r state.Reader) {
@@ -66,7 +66,7 @@ func (o *Office) discardExpiredContent(ctx context.Context, now time.Time) {
 }
 
 // Outdated returns the events that delete the uploads and days of history that have expired at now.
-func (o *Office) Outdated(now time.Time) []event.Event {
+func (o *Leader) Outdated(now time.Time) []event.Event {
 	var events []event.Event
 	o.view(func(r state.Reader) {
 		var ids []mail.MessageID

@@ -46,7 +46,7 @@ type shardClock struct {
 // Now returns the shard's wall-clock time. All decisions about what is due must use it, because
 // it agrees with the times that are read from the state even if this node's clock is wrong. It
 // goes back when a clock that was ahead is corrected.
-func (o *Office) Now() time.Time {
+func (o *Leader) Now() time.Time {
 	o.clock.mu.Lock()
 	defer o.clock.mu.Unlock()
 	return o.nowLocked()
@@ -54,11 +54,11 @@ func (o *Office) Now() time.Time {
 
 // Timeline returns the shard's timeline if this leader has changed it. It may be newer than the
 // one in the state.
-func (o *Office) Timeline() *state.Timeline { return o.clock.changed.Load() }
+func (o *Leader) Timeline() *state.Timeline { return o.clock.changed.Load() }
 
 // stamp returns the timestamp of the next entry, which is never below that of an earlier one,
 // and the timeline that it belongs to.
-func (o *Office) stamp() (time.Time, state.Timeline) {
+func (o *Leader) stamp() (time.Time, state.Timeline) {
 	c := &o.clock
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,7 +71,7 @@ func (o *Office) stamp() (time.Time, state.Timeline) {
 
 // releaseTime returns the release time of the message that a group defers, which must not be
 // converted to a timestamp. It returns the zero time if there is none, or nothing is converted.
-func (o *Office) releaseTime(g event.Group, now time.Time, timeline state.Timeline) time.Time {
+func (o *Leader) releaseTime(g event.Group, now time.Time, timeline state.Timeline) time.Time {
 	defers := func(e event.Event) bool { return e.Kind() == event.KindDeferred }
 	if !now.Before(timeline.End()) || !slices.ContainsFunc(g.Events, defers) {
 		return time.Time{}
@@ -84,7 +84,7 @@ func (o *Office) releaseTime(g event.Group, now time.Time, timeline state.Timeli
 
 // nowLocked is Now for callers that hold o.clock.mu. It loads the timeline on first use and corrects it if
 // necessary.
-func (o *Office) nowLocked() time.Time {
+func (o *Leader) nowLocked() time.Time {
 	c := &o.clock
 	if c.loaded.IsZero() {
 		o.view(func(r state.Reader) { c.last, c.timeline = state.LastTime(r), state.TimelineOf(r) })
@@ -112,7 +112,7 @@ func (o *Office) nowLocked() time.Time {
 }
 
 // correctLocked changes the timeline if it contradicts the clock.
-func (o *Office) correctLocked(now time.Time) {
+func (o *Leader) correctLocked(now time.Time) {
 	c := &o.clock
 	idle := now.Sub(c.timeline.Wall(c.last))
 	switch _, step := c.timeline.Corrected(); {
@@ -138,7 +138,7 @@ func (o *Office) correctLocked(now time.Time) {
 // saveTimeline writes the timeline to the log when it has changed, until ctx ends. While
 // timestamps are catching up it also writes it whenever the shard is idle, so that an idle shard
 // is not mistaken for a clock that has skipped ahead.
-func (o *Office) saveTimeline(ctx context.Context) {
+func (o *Leader) saveTimeline(ctx context.Context) {
 	c := &o.clock
 	for ok := true; ok; ok = clock.Pause(ctx, checkInterval) {
 		c.mu.Lock()
@@ -159,7 +159,7 @@ func (o *Office) saveTimeline(ctx context.Context) {
 
 // writeTimeline proposes the timeline's note and reports whether it was applied. It is an ordinary
 // note, so replicas of every version apply it alike.
-func (o *Office) writeTimeline(ctx context.Context, timeline state.Timeline, now time.Time) bool {
+func (o *Leader) writeTimeline(ctx context.Context, timeline state.Timeline, now time.Time) bool {
 	var e event.Event = &event.Unnoted{Key: state.TimelineKey(o.shard)}
 	if value := timeline.Encode(); value != "" {
 		until := timeline.End().Add(o.opt.History + timelineRetention).Truncate(time.Millisecond)

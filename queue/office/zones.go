@@ -125,7 +125,7 @@ type zoneWaiter struct {
 
 // awaitZones waits in the background for a second zone to store the groups of one entry. It then acknowledges
 // them, or withdraws them if no zone did.
-func (o *Office) awaitZones(groups []zoneWaiter) {
+func (o *Leader) awaitZones(groups []zoneWaiter) {
 	wait := func() {
 		ctx, cancel := context.WithTimeout(o.ctx, zoneTimeout)
 		defer cancel()
@@ -155,7 +155,7 @@ func (o *Office) awaitZones(groups []zoneWaiter) {
 // alreadyAttempted reports whether a repeated proposal is for a message that has been tried or has completed.
 // A waiting message cannot be claimed, so it must have been accepted earlier without its submitter learning
 // that.
-func (o *Office) alreadyAttempted(w zoneWaiter) (did bool) {
+func (o *Leader) alreadyAttempted(w zoneWaiter) (did bool) {
 	if w.verdict.Result != state.Duplicate {
 		return false
 	}
@@ -167,14 +167,14 @@ func (o *Office) alreadyAttempted(w zoneWaiter) (did bool) {
 }
 
 // notifySubmitters passes the same verdict to the submitters of all groups.
-func (o *Office) notifySubmitters(groups []zoneWaiter, v batch.Verdict) {
+func (o *Leader) notifySubmitters(groups []zoneWaiter, v batch.Verdict) {
 	for _, w := range groups {
 		o.notifySubmitter(w, v)
 	}
 }
 
 // notifySubmitter passes the verdict to the group's submitter and wakes the delivery scheduler.
-func (o *Office) notifySubmitter(w zoneWaiter, v batch.Verdict) {
+func (o *Leader) notifySubmitter(w zoneWaiter, v batch.Verdict) {
 	o.zoneWaits.leave(w.Group.ID)
 	if o.announceArrivals(w.Group, w.at) || v.Err != nil {
 		o.Wake()
@@ -184,7 +184,7 @@ func (o *Office) notifySubmitter(w zoneWaiter, v batch.Verdict) {
 
 // withdraw removes messages that no other zone has, and reports them as Abandoned. A message stays if a
 // resubmission of it has been acknowledged; its outcome is then reported as unknown.
-func (o *Office) withdraw(groups []zoneWaiter) {
+func (o *Leader) withdraw(groups []zoneWaiter) {
 	for len(groups) > 0 {
 		removals := make([]event.Group, len(groups))
 		for i, w := range groups {
@@ -215,7 +215,7 @@ func unknownVerdict(what string, err error) batch.Verdict {
 }
 
 // wasWithdrawn reports whether the history shows that the message was withdrawn and its client told to retry.
-func (o *Office) wasWithdrawn(id mail.MessageID) (is bool) {
+func (o *Leader) wasWithdrawn(id mail.MessageID) (is bool) {
 	o.view(func(r state.Reader) { is = wasWithdrawn(r, id) })
 	return is
 }

@@ -115,7 +115,7 @@ func (n *nodes) apply(id mail.MessageID, events ...event.Event) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	g := event.Group{ID: id, At: time.Now().UTC().Truncate(time.Millisecond), Events: events}
-	if r := state.Fold(n.state, n.state, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})[0]; r != state.Applied {
+	if r := state.Apply(n.state, n.state, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})[0]; r != state.Applied {
 		n.t.Fatalf("applying the group = %v, want Applied", r)
 	}
 	var told []state.Record
@@ -315,7 +315,7 @@ func TestLargeDueCountIsCached(t *testing.T) {
 			id := mail.NewMessageID(time.Now(), 1, [5]byte{byte(k >> 8), byte(k)})
 			a := &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Content: []byte("x")}
 			g := event.Group{ID: id, At: time.Now().Add(wait), Events: []event.Event{a}}
-			state.Fold(n.state, n.state, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})
+			state.Apply(n.state, n.state, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})
 		}
 		due := func() uint64 { return n.a.Due(1, n.state, time.Now()) }
 		for k := range maxExactDue {

@@ -77,7 +77,7 @@ func (w *world) apply(id mail.MessageID, events ...event.Event) {
 	defer w.mu.Unlock()
 	w.now = w.now.Add(time.Duration(1+w.rand.IntN(2000)) * time.Millisecond)
 	g := event.Group{ID: id, At: w.now, Events: events}
-	if r := state.Fold(w.state, w.state, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})[0]; r != state.Applied {
+	if r := state.Apply(w.state, w.state, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})[0]; r != state.Applied {
 		w.t.Fatalf("applying %v = %v, want Applied", events, r)
 	}
 	var told []state.Record

@@ -89,7 +89,7 @@ func (s *skipper) hold(id mail.MessageID) (event.Group, bool) {
 	applied := false
 	ended := s.try(func() {
 		e := event.Entry{Term: s.term, Groups: []event.Group{g}}
-		applied = state.Fold(s.r, &late, s.index, s.term, e)[0] == state.Applied
+		applied = state.Apply(s.r, &late, s.index, s.term, e)[0] == state.Applied
 	})
 	if !ended || !applied {
 		return g, false

@@ -25,7 +25,7 @@ func newStore(t *testing.T) (*memory.Rows, []mail.MessageID) {
 	for _, id := range ids[:2] {
 		a := &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Content: []byte("x")}
 		e := event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: epoch, Events: []event.Event{a}}}}
-		if r := state.Fold(s, s, 1, 1, e)[0]; r != state.Applied {
+		if r := state.Apply(s, s, 1, 1, e)[0]; r != state.Applied {
 			t.Fatalf("applying Accepted = %v, want Applied", r)
 		}
 	}

@@ -20,8 +20,8 @@ func TestHandlingComesFromAncestors(t *testing.T) {
 		&event.Expanded{Recipient: 23, Into: make([]event.Child, 1)},
 	} {
 		g := event.Group{ID: id, At: epoch, Events: []event.Event{e}}
-		if r := Fold(s, s, uint64(i+1), 1, event.Entry{Term: 1, Groups: []event.Group{g}}); r[0] != Applied {
-			t.Fatalf("Fold() = %v, want Applied", r)
+		if r := Apply(s, s, uint64(i+1), 1, event.Entry{Term: 1, Groups: []event.Group{g}}); r[0] != Applied {
+			t.Fatalf("Apply() = %v, want Applied", r)
 		}
 		checkInvariants(t, s)
 	}
@@ -56,8 +56,8 @@ func TestTreatmentsAreInherited(t *testing.T) {
 		&event.Edited{Add: make([]event.Addition, 1), Count: 4},
 	} {
 		g := event.Group{ID: id, At: epoch, Events: []event.Event{e}}
-		if r := Fold(s, s, uint64(i+1), 1, event.Entry{Term: 1, Groups: []event.Group{g}}); r[0] != Applied {
-			t.Fatalf("Fold() = %v, want Applied", r)
+		if r := Apply(s, s, uint64(i+1), 1, event.Entry{Term: 1, Groups: []event.Group{g}}); r[0] != Applied {
+			t.Fatalf("Apply() = %v, want Applied", r)
 		}
 	}
 	m, _ := Load(s, id)

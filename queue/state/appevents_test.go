@@ -21,7 +21,7 @@ type appShard struct {
 func (f *appShard) fold(at time.Time, id mail.MessageID, events ...event.Event) Result {
 	f.t.Helper()
 	f.index++
-	return Fold(f.s, f.s, f.index, 1, event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: at, Events: events}}})[0]
+	return Apply(f.s, f.s, f.index, 1, event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: at, Events: events}}})[0]
 }
 
 // accept applies an application's message with an idempotency key.

@@ -18,12 +18,12 @@ func BenchmarkFold(b *testing.B) {
 		b.Run(fmt.Sprintf("recipients=%d/attempt=%d", size.recipients, size.attempt), func(b *testing.B) {
 			entries := life(size.recipients, size.attempt)
 			s := &counted{mapStore: mapStore{}}
-			var folder Folder
+			var a Applier
 			b.ReportAllocs()
 			for b.Loop() {
 				for i, e := range entries {
-					if r := folder.Fold(s, s, uint64(i), 1, e); r[0] != Applied {
-						b.Fatalf("Fold() = %v, want Applied", r)
+					if r := a.Apply(s, s, uint64(i), 1, e); r[0] != Applied {
+						b.Fatalf("Apply() = %v, want Applied", r)
 					}
 				}
 				clear(s.mapStore)
@@ -89,7 +89,7 @@ func (void) DeleteRange(_, _ []byte)                        {}
 // rows.
 func BenchmarkLife(b *testing.B) {
 	var rows recent.Rows
-	var folder Folder
+	var a Applier
 	index := uint64(0)
 	entries := life(1, 1)
 	b.ReportAllocs()
@@ -106,8 +106,8 @@ func BenchmarkLife(b *testing.B) {
 				b.Fatal(err)
 			}
 			r := rows.Entry(index, void{}, void{}, true)
-			if r := folder.Fold(r, r, index, 1, decoded); r[0] != Applied {
-				b.Fatalf("Fold() = %v, want Applied", r)
+			if r := a.Apply(r, r, index, 1, decoded); r[0] != Applied {
+				b.Fatalf("Apply() = %v, want Applied", r)
 			}
 			r.End()
 		}

@@ -57,7 +57,7 @@ func TestRandomHistories(t *testing.T) {
 func (h *historian) fold(st step) Result {
 	before := maps.Clone(h.s)
 	entry := event.Entry{Term: st.decided, Groups: []event.Group{st.group}}
-	result := Fold(h.s, h.s, 1, st.term, reencode(h.t, entry))[0]
+	result := Apply(h.s, h.s, 1, st.term, reencode(h.t, entry))[0]
 	if result != Applied && !h.s.equal(before) {
 		h.t.Fatalf("%v has changed the state: %+v", result, st.group)
 	}
@@ -96,7 +96,7 @@ func replay(t *rapid.T, steps []step, rows *recent.Rows) (mapStore, []Result) {
 			index++
 		}
 		remembering := rows.Entry(index, s, s, rapid.Bool().Draw(t, "contents"))
-		results = append(results, Fold(remembering, remembering, index, term, decoded)...)
+		results = append(results, Apply(remembering, remembering, index, term, decoded)...)
 		remembering.End()
 		clear(b)
 		checkMemory(t, s, rows)
@@ -256,7 +256,7 @@ func (h *historian) accepted(id mail.MessageID) *event.Accepted {
 func (h *historian) treatment(recipients int) event.Treatment {
 	t := event.Treatment{Rule: "r", Hold: h.chance(40, "hold by a rule")}
 	if h.chance(50, "variable") {
-		t.Handling.Vars = mail.Vars{{Name: "folder", Text: "junk"}}
+		t.Handling.Vars = mail.Vars{{Name: "a", Text: "junk"}}
 	}
 	if h.chance(70, "some") {
 		t.Recipients = rapid.SliceOfNDistinct(rapid.Uint32Range(0, uint32(recipients-1)), 1, 3, rapid.ID).Draw(h.t, "treated")

@@ -44,8 +44,8 @@ func populated(t *testing.T) (mapStore, []mail.MessageID) {
 	} {
 		g.At = epoch
 		entry := reencode(t, event.Entry{Term: 4, Groups: []event.Group{g}})
-		if r := Fold(s, s, 1, 4, entry); !r[0].OK() {
-			t.Fatalf("Fold() = %v for %+v, want OK", r, g)
+		if r := Apply(s, s, 1, 4, entry); !r[0].OK() {
+			t.Fatalf("Apply() = %v for %+v, want OK", r, g)
 		}
 	}
 	return s, ids
@@ -197,10 +197,10 @@ func TestDuplicateWithFutureIDIsRecognized(t *testing.T) {
 	a := &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}}
 	fold := func(events ...event.Event) Result {
 		g := event.Group{ID: id, At: epoch, Events: events}
-		return Fold(s, s, 1, 1, reencode(t, event.Entry{Term: 1, Groups: []event.Group{g}}))[0]
+		return Apply(s, s, 1, 1, reencode(t, event.Entry{Term: 1, Groups: []event.Group{g}}))[0]
 	}
 	if r := fold(a, &event.Removed{}); r != Applied {
-		t.Fatalf("Fold() = %v, want Applied", r)
+		t.Fatalf("Apply() = %v, want Applied", r)
 	}
 	if r := fold(a); r != Duplicate {
 		t.Errorf("applying Accepted again = %v, want Duplicate", r)
@@ -212,8 +212,8 @@ func TestLongRepliesAreTruncatedOnlyInStatus(t *testing.T) {
 	text := strings.Repeat("x", 5000)
 	failed := &event.Failed{Recipients: []uint32{0}, Attempt: event.Attempt{Reply: mail.Reply{Code: 550, Text: text}}}
 	g := event.Group{ID: ids[1], At: epoch, Events: []event.Event{failed}}
-	if r := Fold(s, s, 1, 4, event.Entry{Term: 4, Groups: []event.Group{g}}); r[0] != Applied {
-		t.Fatalf("Fold() = %v, want Applied", r)
+	if r := Apply(s, s, 1, 4, event.Entry{Term: 4, Groups: []event.Group{g}}); r[0] != Applied {
+		t.Fatalf("Apply() = %v, want Applied", r)
 	}
 	m, _ := Load(s, ids[1])
 	if got := len(m.Recipients[0].Reply.Text); got != roster.MaxReplyText {
@@ -231,7 +231,7 @@ func TestLargeContentIsRefused(t *testing.T) {
 	a := &event.Accepted{ID: ids[0], Size: int64(len(large)), Content: large, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}}
 	for _, e := range []event.Event{a, &event.BodyPart{Content: large}} {
 		g := event.Group{ID: ids[0], At: epoch, Events: []event.Event{e}}
-		if r := Fold(s, s, 1, 4, event.Entry{Term: 4, Groups: []event.Group{g}}); r[0] != Malformed {
+		if r := Apply(s, s, 1, 4, event.Entry{Term: 4, Groups: []event.Group{g}}); r[0] != Malformed {
 			t.Errorf("applying an oversized %v = %v, want Malformed", e.Kind(), r)
 		}
 	}
@@ -251,7 +251,7 @@ func TestDamagedRowsPanic(t *testing.T) {
 	s, ids := populated(t)
 	hold := func(n int, e event.Event) {
 		g := event.Group{ID: ids[n], At: epoch, Events: []event.Event{e}}
-		Fold(s, s, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})
+		Apply(s, s, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})
 	}
 	s.Set(keys.IDKey(keys.Status, ids[1]), []byte{0xff})
 	panics("status", func() { hold(1, &event.Held{}) })
@@ -309,7 +309,7 @@ func FuzzFold(f *testing.F) {
 			return
 		}
 		s, _ := populated(t)
-		if results := Fold(s, s, 9, 4, e); len(results) != len(e.Groups) {
+		if results := Apply(s, s, 9, 4, e); len(results) != len(e.Groups) {
 			t.Fatalf("%d results for %d groups", len(results), len(e.Groups))
 		}
 		checkInvariants(t, s)
@@ -332,8 +332,8 @@ func TestRowsAreFrozen(t *testing.T) {
 		&event.Rerouted{By: "op", Hosts: []string{"h1", "h2"}},
 	} {
 		g := event.Group{ID: ids[0], At: epoch, Events: []event.Event{e}}
-		if r := Fold(s, s, 1, 5, event.Entry{Term: 5, Groups: []event.Group{g}}); r[0] != Applied {
-			t.Fatalf("Fold() = %v for %+v, want Applied", r, e)
+		if r := Apply(s, s, 1, 5, event.Entry{Term: 5, Groups: []event.Group{g}}); r[0] != Applied {
+			t.Fatalf("Apply() = %v for %+v, want Applied", r, e)
 		}
 	}
 	checkGolden(t, s, "rows.golden")
@@ -345,8 +345,8 @@ func TestRowsAreFrozen(t *testing.T) {
 			&event.Accepted{ID: free, Size: 1, Content: []byte("x"), Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}}}},
 	} {
 		g.At = epoch
-		if r := Fold(s, s, 1, 5, event.Entry{Term: 5, Groups: []event.Group{g}}); r[0] != Applied {
-			t.Fatalf("Fold() = %v for %+v, want Applied", r, g)
+		if r := Apply(s, s, 1, 5, event.Entry{Term: 5, Groups: []event.Group{g}}); r[0] != Applied {
+			t.Fatalf("Apply() = %v for %+v, want Applied", r, g)
 		}
 	}
 	checkGolden(t, s, "rows2.golden")
@@ -359,8 +359,8 @@ func TestRowsAreFrozen(t *testing.T) {
 		{Recipient: 3, Router: "nowhere", Nobody: true},
 	} {
 		g := event.Group{ID: ids[0], At: epoch, Events: []event.Event{e}}
-		if r := Fold(s, s, 1, 5, reencode(t, event.Entry{Term: 5, Groups: []event.Group{g}})); r[0] != Applied {
-			t.Fatalf("Fold() = %v for %+v, want Applied", r, e)
+		if r := Apply(s, s, 1, 5, reencode(t, event.Entry{Term: 5, Groups: []event.Group{g}})); r[0] != Applied {
+			t.Fatalf("Apply() = %v for %+v, want Applied", r, e)
 		}
 	}
 	checkGolden(t, s, "rows3.golden")

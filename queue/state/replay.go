@@ -18,7 +18,7 @@ func Then(history []Record, at time.Time) (*Message, bool) {
 		return nil, false
 	}
 	var rows memory.Rows
-	var folder Folder
+	var a Applier
 	for i, r := range history {
 		if r.At.After(at) {
 			break
@@ -27,7 +27,7 @@ func Then(history []Record, at time.Time) (*Message, bool) {
 			r.Event = &event.Accepted{ID: born.ID, Envelope: born.Envelope, Due: born.Due, Treatments: born.Treatments}
 		}
 		group := event.Group{ID: born.ID, At: r.At, Events: []event.Event{r.Event}}
-		folder.Fold(&rows, &rows, uint64(i+1), r.Term, event.Entry{Term: r.Term, Groups: []event.Group{group}})
+		a.Apply(&rows, &rows, uint64(i+1), r.Term, event.Entry{Term: r.Term, Groups: []event.Group{group}})
 	}
 	m, open := Load(&rows, born.ID)
 	if open {

@@ -130,7 +130,7 @@ func (s *script) fold(line string) string {
 	}
 	var out []string
 	changed := false
-	for _, r := range Fold(s.store, s.store, s.index, term, reencode(s.t, entry)) {
+	for _, r := range Apply(s.store, s.store, s.index, term, reencode(s.t, entry)) {
 		out = append(out, r.String())
 		changed = changed || r == Applied || r == Repeated
 	}

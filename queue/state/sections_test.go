@@ -11,12 +11,12 @@ import (
 // A claim that spans sections loses only the recipients that get a result, whether or not their section was
 // read.
 func TestClaimsSpanSections(t *testing.T) {
-	s, folder, id := mapStore{}, new(Folder), messageOf(3)
+	s, a, id := mapStore{}, new(Applier), messageOf(3)
 	fold := func(e event.Event) {
 		t.Helper()
 		g := event.Group{ID: id, At: epoch, Events: []event.Event{e}}
-		if r := folder.Fold(s, s, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})[0]; r != Applied {
-			t.Fatalf("Fold() = %v, want Applied", r)
+		if r := a.Apply(s, s, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})[0]; r != Applied {
+			t.Fatalf("Apply() = %v, want Applied", r)
 		}
 		checkInvariants(t, s)
 	}

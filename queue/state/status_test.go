@@ -37,8 +37,8 @@ func TestSmallMessagesAreServedFromCache(t *testing.T) {
 		s, id := mapStore{}, messageOf(3)
 		accepted := &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, recipients)}}
 		entry := event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: epoch, Events: []event.Event{accepted}}}}
-		if r := Fold(s, s, 1, 1, entry); r[0] != Applied {
-			t.Fatalf("Fold() = %v, want Applied", r)
+		if r := Apply(s, s, 1, 1, entry); r[0] != Applied {
+			t.Fatalf("Apply() = %v, want Applied", r)
 		}
 		m, _ := Load(s, id)
 		memory := &counting{mapStore: s}

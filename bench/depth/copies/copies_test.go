@@ -51,7 +51,7 @@ func (m memory) DeleteRange(lo, hi []byte) {
 
 func (m memory) apply(t *testing.T, groups ...event.Group) {
 	t.Helper()
-	for _, r := range state.Fold(m, m, 1, 4, event.Entry{Term: 4, Groups: groups}) {
+	for _, r := range state.Apply(m, m, 1, 4, event.Entry{Term: 4, Groups: groups}) {
 		if !r.OK() {
 			t.Fatalf("Fold returned %v, want success", r)
 		}

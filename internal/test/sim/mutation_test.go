@@ -157,7 +157,7 @@ var mutations = []mutation{
 	{
 		name: "claim without the term check",
 		plant: []edit{{
-			"queue/state/fold.go",
+			"queue/state/apply.go",
 			"	if f.decided != f.term && slices.ContainsFunc(g.Events, bindsTerm) {",
 			"	if false && slices.ContainsFunc(g.Events, bindsTerm) {",
 		}},

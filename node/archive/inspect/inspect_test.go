@@ -51,7 +51,7 @@ func (s *section) accept(t *testing.T, before time.Duration, to, text string, en
 	}
 	for _, ev := range events {
 		g := event.Group{ID: id, At: made.Add(-before), Events: []event.Event{ev}}
-		if r := state.Fold(&s.rows, &s.rows, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})[0]; r != state.Applied {
+		if r := state.Apply(&s.rows, &s.rows, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})[0]; r != state.Applied {
 			t.Fatalf("applying the event = %v, want Applied", r)
 		}
 	}

@@ -48,7 +48,7 @@ func (r *dataBuilder) bootstrapShard(b shardSeed, cluster string, stream io.Read
 	// The source may itself be restored and still suspended. Resume first, so that the new suspension covers
 	// the mail accepted since.
 	at := b.made.UTC().Truncate(time.Millisecond)
-	results := state.Fold(u, u, index, term, event.Entry{Term: term, Groups: []event.Group{
+	results := state.Apply(u, u, index, term, event.Entry{Term: term, Groups: []event.Group{
 		{At: at, Events: []event.Event{&event.Resumed{By: b.by}}},
 		{At: at, Events: []event.Event{&event.Suspended{By: b.by, Backup: at}}},
 	}})

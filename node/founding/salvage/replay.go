@@ -139,6 +139,6 @@ func applyEntry(u *store.Update, shard uint16, l *raft.Log, m *control.Map) (err
 	if err != nil {
 		return fmt.Errorf("cannot decode log entry %d, which a newer version may have written: %w", l.Index, err)
 	}
-	state.Fold(u, u, l.Index, l.Term, e)
+	state.Apply(u, u, l.Index, l.Term, e)
 	return nil
 }

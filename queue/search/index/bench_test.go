@@ -46,7 +46,7 @@ func fill(b *testing.B, s *shard, count int) {
 func BenchmarkFind(b *testing.B) {
 	rows := &memory.Rows{}
 	id := mail.NewMessageID(time.Now(), 1, [5]byte{})
-	state.Fold(rows, rows, 1, 1, event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: time.Now(), Events: []event.Event{
+	state.Apply(rows, rows, 1, 1, event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: time.Now(), Events: []event.Event{
 		&event.Accepted{ID: id, Size: 1, Content: []byte("x"), Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}},
 	}}}})
 	x := New(Options{Dir: b.TempDir(), FS: vfs.Default, Log: slog.New(slog.DiscardHandler),

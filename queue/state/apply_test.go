@@ -19,7 +19,7 @@ func TestMessageLifecycle(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return Fold(s, s, 1, 2, e)[0]
+		return Apply(s, s, 1, 2, e)[0]
 	}
 	a := &event.Accepted{ID: id, Size: 5, Content: []byte("hello"), Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 2)}}
 	if r := fold(now, a); r != Applied {

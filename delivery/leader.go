@@ -21,31 +21,31 @@ import (
 // leaderSet holds the active shard leaderships that this node is delivering for.
 type leaderSet struct {
 	mu   sync.Mutex
-	held map[window.Office]*queue.Office
+	held map[window.Office]*queue.Leader
 	// paused counts the leaderships whose delivery is paused.
 	paused atomic.Int64
 }
 
 // get returns the active leader for o, or nil if this node has stopped delivering for it.
-func (s *leaderSet) get(o window.Office) *queue.Office {
+func (s *leaderSet) get(o window.Office) *queue.Leader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.held[o]
 }
 
 // all returns the active leaders in no particular order.
-func (s *leaderSet) all() []*queue.Office {
+func (s *leaderSet) all() []*queue.Leader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.held))
 }
 
 // set registers q as the active leader for o.
-func (s *leaderSet) set(o window.Office, q *queue.Office) {
+func (s *leaderSet) set(o window.Office, q *queue.Leader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.held == nil {
-		s.held = map[window.Office]*queue.Office{}
+		s.held = map[window.Office]*queue.Leader{}
 	}
 	s.held[o] = q
 }
@@ -63,7 +63,7 @@ const leasePollInterval = 250 * time.Millisecond
 // serveShard delivers a shard's mail for the duration of one leadership. The queue calls it in its own
 // goroutine. While the leader may not deliver, its jobs are dropped; they are found again in the index when it
 // resumes.
-func (d *Deliverer) serveShard(ctx context.Context, q *queue.Office) {
+func (d *Deliverer) serveShard(ctx context.Context, q *queue.Leader) {
 	d.suspensions.Wait(ctx) // suspended mail must not be sent, so load the suspensions first
 	d.awaitMayDeliver(ctx, q, true, 0)
 	for ctx.Err() == nil {
@@ -82,7 +82,7 @@ func (d *Deliverer) serveShard(ctx context.Context, q *queue.Office) {
 }
 
 // deliverShard delivers a shard's mail until ctx is canceled or the leader may no longer deliver.
-func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Office) {
+func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Leader) {
 	o := window.Office{Shard: q.Shard(), Term: q.Term()}
 	d.leaders.set(o, q)
 	defer d.leaders.remove(o)
@@ -128,7 +128,7 @@ func (d *Deliverer) thawMessage(id mail.MessageID) {
 
 // awaitMayDeliver waits until MayDeliver has returned may continuously for the duration unbroken, or ctx is
 // canceled.
-func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *queue.Office, may bool, unbroken time.Duration) {
+func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *queue.Leader, may bool, unbroken time.Duration) {
 	tick := time.NewTicker(leasePollInterval)
 	defer tick.Stop()
 	since := d.o.Now()

@@ -18,7 +18,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// Options holds the dependencies of an Office. All fields except Zones are required, and the functions must be
+// Options holds the dependencies of an Leader. All fields except Zones are required, and the functions must be
 // safe for concurrent use.
 type Options struct {
 	// Self identifies this process in claims.
@@ -68,9 +68,9 @@ type Counters struct {
 	Claims, Doubted, Damaged metric.Int64Counter
 }
 
-// Office is the shard's active leader: this node's leadership of one shard in one term. The shard's mail is
+// Leader is the shard's active leader: this node's leadership of one shard in one term. The shard's mail is
 // claimed and delivered only through it. Its methods are safe for concurrent use unless documented otherwise.
-type Office struct {
+type Leader struct {
 	opt    *Options
 	shard  uint16
 	term   uint64
@@ -95,8 +95,8 @@ type Office struct {
 }
 
 // New returns the active leader for a shard that this node has started to lead.
-func New(opt *Options, shard uint16, term uint64) *Office {
-	o := &Office{opt: opt, shard: shard, term: term, changed: make(chan struct{})}
+func New(opt *Options, shard uint16, term uint64) *Leader {
+	o := &Leader{opt: opt, shard: shard, term: term, changed: make(chan struct{})}
 	o.arrivals.signal, o.retried.signal = make(chan struct{}, 1), make(chan struct{}, 1)
 	o.retried.operated = make(chan struct{}, 1)
 	o.ctx, o.cancel = context.WithCancel(context.Background())
@@ -105,47 +105,47 @@ func New(opt *Options, shard uint16, term uint64) *Office {
 }
 
 // End ends the leadership and rejects the groups that are waiting for an entry.
-func (o *Office) End() {
+func (o *Leader) End() {
 	o.cancel()
 	o.log.Close()
 }
 
 // view calls f with a view of the shard's current state.
-func (o *Office) view(f func(state.Reader)) {
+func (o *Leader) view(f func(state.Reader)) {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	f(v)
 }
 
 // Context returns a context that is canceled when the leadership ends.
-func (o *Office) Context() context.Context { return o.ctx }
+func (o *Leader) Context() context.Context { return o.ctx }
 
 // Shard returns the ID of the shard.
-func (o *Office) Shard() uint16 { return o.shard }
+func (o *Leader) Shard() uint16 { return o.shard }
 
 // Far reports whether the replicas are so far apart that a claim may take longer than a delivery. It does not
 // block.
-func (o *Office) Far() bool { return o.opt.Shards.RoundTrip(o.shard) >= batch.Far }
+func (o *Leader) Far() bool { return o.opt.Shards.RoundTrip(o.shard) >= batch.Far }
 
 // Term returns the Raft term of this leadership.
-func (o *Office) Term() uint64 { return o.term }
+func (o *Leader) Term() uint64 { return o.term }
 
 // hasLease reports whether this node still leads the shard in the same term, with a valid lease (PROTOCOL 25).
-func (o *Office) hasLease() bool {
+func (o *Leader) hasLease() bool {
 	term, ok := o.opt.Leaders.Term(o.shard)
 	return ok && term == o.term && o.ctx.Err() == nil
 }
 
 // Changed returns a channel that is closed when the due index may have gained rows, or rows have become due
 // earlier. New messages that Arrivals returns do not count.
-func (o *Office) Changed() <-chan struct{} {
+func (o *Leader) Changed() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.changed
 }
 
 // Wake closes the channel from Changed, so that the delivery scheduler rescans the due index.
-func (o *Office) Wake() {
+func (o *Leader) Wake() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	close(o.changed)
@@ -154,7 +154,7 @@ func (o *Office) Wake() {
 
 // Due returns due messages as state.Due does, omitting those that are withheld or being claimed. A message
 // whose claim is just being applied may still be listed; claiming it again returns ErrStale.
-func (o *Office) Due(after state.DueRow, until time.Time, limit int) []state.DueRow {
+func (o *Leader) Due(after state.DueRow, until time.Time, limit int) []state.DueRow {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	var free []state.DueRow
@@ -174,7 +174,7 @@ func (o *Office) Due(after state.DueRow, until time.Time, limit int) []state.Due
 }
 
 // Message returns a queued message of the shard.
-func (o *Office) Message(id mail.MessageID) (*state.Message, bool) {
+func (o *Leader) Message(id mail.MessageID) (*state.Message, bool) {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	return state.Load(v, id)
@@ -182,7 +182,7 @@ func (o *Office) Message(id mail.MessageID) (*state.Message, bool) {
 
 // Same reports whether a message that was loaded earlier is still up to date for the given recipients. Its
 // cost depends on their number, not on the total.
-func (o *Office) Same(m *state.Message, recipients []uint32) bool {
+func (o *Leader) Same(m *state.Message, recipients []uint32) bool {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	return state.Same(v, m, recipients)
@@ -190,7 +190,7 @@ func (o *Office) Same(m *state.Message, recipients []uint32) bool {
 
 // Goes reports whether a message that was loaded earlier is still deliverable: it has not been completed, held
 // or rerouted, and is not waiting for its cause.
-func (o *Office) Goes(m *state.Message) bool {
+func (o *Leader) Goes(m *state.Message) bool {
 	if o.WaitsForCause(m) {
 		return false
 	}
@@ -200,25 +200,25 @@ func (o *Office) Goes(m *state.Message) bool {
 }
 
 // Phase returns the delivery status of recipient n of a queued message.
-func (o *Office) Phase(id mail.MessageID, n uint32) (state.Phase, bool) {
+func (o *Leader) Phase(id mail.MessageID, n uint32) (state.Phase, bool) {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	return state.PhaseOf(v, id, n)
 }
 
 // unclaimable reports whether the message is being claimed or is withheld from delivery.
-func (o *Office) unclaimable(id mail.MessageID) bool {
+func (o *Leader) unclaimable(id mail.MessageID) bool {
 	return o.overlay.has(id) || o.withheld(id)
 }
 
 // withheld reports whether the message must not be sent, because its client has received or may still receive
 // a temporary failure.
-func (o *Office) withheld(id mail.MessageID) bool {
+func (o *Leader) withheld(id mail.MessageID) bool {
 	return o.opt.Unsettled.Has(id) || o.opt.Zones != nil && o.zoneWaits.has(id)
 }
 
 // WaitsForCause reports whether m is the journal report of a withheld message. Both may still be withdrawn
 // (PROTOCOL 53).
-func (o *Office) WaitsForCause(m *state.Message) bool {
+func (o *Leader) WaitsForCause(m *state.Message) bool {
 	return m.Accepted.Journal && o.withheld(m.Accepted.Cause)
 }

@@ -33,7 +33,7 @@ func eventually(t *testing.T, what string, condition func() bool) {
 }
 
 // phase returns the state of recipient n of a queued message.
-func phase(t *testing.T, o *Office, id mail.MessageID, n int) state.Recipient {
+func phase(t *testing.T, o *Leader, id mail.MessageID, n int) state.Recipient {
 	t.Helper()
 	m, ok := o.Message(id)
 	if !ok {
@@ -114,11 +114,11 @@ func TestFormerLeaderCannotClaimOrSend(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.shards.stopLeading(1)
-	if err := o.MaySend(c); !errors.Is(err, ErrNotInOffice) {
-		t.Errorf("MaySend() = %v, want ErrNotInOffice", err)
+	if err := o.MaySend(c); !errors.Is(err, ErrLeadershipLost) {
+		t.Errorf("MaySend() = %v, want ErrLeadershipLost", err)
 	}
-	if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, ErrNotInOffice) {
-		t.Errorf("Claim() = %v, want ErrNotInOffice", err)
+	if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, ErrLeadershipLost) {
+		t.Errorf("Claim() = %v, want ErrLeadershipLost", err)
 	}
 	if k := h.attempts.Query(c.Key()); k != attempt.Unsent {
 		t.Errorf("attempt state after a refused MaySend() = %d, want Unsent", k)
@@ -182,7 +182,7 @@ func TestCanceledClaimIsReturned(t *testing.T) {
 }
 
 // claimFor commits a claim on behalf of the process p.
-func (h *testQueue) claimFor(o *Office, p event.Process, id mail.MessageID) {
+func (h *testQueue) claimFor(o *Leader, p event.Process, id mail.MessageID) {
 	h.t.Helper()
 	claimed := &event.Claimed{Number: 1, Recipients: []uint32{0}, By: p}
 	if v := h.shards.Propose(h.t.Context(), 1, event.Group{ID: id, Events: []event.Event{claimed}}); !v.Result.OK() {
@@ -191,7 +191,7 @@ func (h *testQueue) claimFor(o *Office, p event.Process, id mail.MessageID) {
 }
 
 // settler returns an active leader like o that runs no background tasks.
-func (h *testQueue) settler(o *Office) *Office {
+func (h *testQueue) settler(o *Leader) *Leader {
 	s := office.New(h.Queue.leaderOptions, o.Shard(), o.Term())
 	h.t.Cleanup(s.End)
 	return s

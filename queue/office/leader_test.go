@@ -39,7 +39,7 @@ type shard struct {
 	trusted bool
 	fail    error  // returned by proposals
 	term    uint64 // the term in which entries are committed
-	office  *Office
+	office  *Leader
 }
 
 func newShard(t *testing.T) *shard {
@@ -89,7 +89,7 @@ func (s *shard) Commit(_ context.Context, _ uint16, _ uint64, b []byte) ([]state
 			s.kinds = append(s.kinds, ev.Kind())
 		}
 	}
-	return state.Fold(&s.rows, &s.rows, 1, s.term, e), nil
+	return state.Apply(&s.rows, &s.rows, 1, s.term, e), nil
 }
 
 func (s *shard) view(uint16) View {
@@ -257,8 +257,8 @@ func TestFailedClaimLeavesNoState(t *testing.T) {
 		set   func()
 		wants error
 	}{
-		{func() { s.fail = lost }, ErrNotInOffice},
-		{func() { s.fail, s.term = nil, 2 }, ErrNotInOffice}, // decided in an earlier term
+		{func() { s.fail = lost }, ErrLeadershipLost},
+		{func() { s.fail, s.term = nil, 2 }, ErrLeadershipLost}, // decided in an earlier term
 	} {
 		s.mu.Lock()
 		c.set()
@@ -286,8 +286,8 @@ func TestFailedClaimLeavesNoState(t *testing.T) {
 		t.Error(err)
 	}
 	s.office.End()
-	if _, err := s.office.Claim(t.Context(), id, []uint32{0}); !errors.Is(err, ErrNotInOffice) {
-		t.Errorf("Claim() after End() = %v, want ErrNotInOffice", err)
+	if _, err := s.office.Claim(t.Context(), id, []uint32{0}); !errors.Is(err, ErrLeadershipLost) {
+		t.Errorf("Claim() after End() = %v, want ErrLeadershipLost", err)
 	}
 }
 
@@ -335,8 +335,8 @@ func TestTheDotToAnEarlierHostWasSent(t *testing.T) {
 	s.office.opt.Leaders = notLeader{s}
 	rest := c
 	rest.Recipients = []uint32{1}
-	if err := s.office.MaySend(rest); !errors.Is(err, ErrNotInOffice) {
-		t.Errorf("MaySend() at the next host = %v, want ErrNotInOffice", err)
+	if err := s.office.MaySend(rest); !errors.Is(err, ErrLeadershipLost) {
+		t.Errorf("MaySend() at the next host = %v, want ErrLeadershipLost", err)
 	}
 	if k := s.office.opt.Attempts.Query(c.Key()); k != attempt.Waiting {
 		t.Errorf("Query() = %v, want Waiting: otherwise a new leader would resend without recording a doubt", k)

@@ -8,9 +8,9 @@ import (
 	"quorumta/queue/office"
 )
 
-// Office is the shard's active leader: this node's leadership of one shard in one term, which permits it to
+// Leader is the shard's active leader: this node's leadership of one shard in one term, which permits it to
 // claim and deliver the shard's mail.
-type Office = office.Office
+type Leader = office.Leader
 
 // Claim is the exclusive right to make one delivery attempt.
 type Claim = office.Claim

@@ -11,13 +11,13 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// Fold applies the groups of an entry that was committed at index in term, and returns one result per group.
+// Apply applies the groups of an entry that was committed at index in term, and returns one result per group.
 // It is deterministic and accepts any decodable event. It panics if a stored row is corrupt.
 //
 // A group's time is raised in place to the shard's newest timestamp (PROTOCOL 20). A group touches only the
 // rows of its own message.
-func Fold(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
-	return new(Folder).Fold(r, copyingWriter{w}, index, term, e)
+func Apply(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
+	return new(Applier).Apply(r, copyingWriter{w}, index, term, e)
 }
 
 // copyingWriter copies keys and values, so that the underlying Writer may retain them.
@@ -34,15 +34,15 @@ func (k copyingWriter) Insert(key, value []byte) {
 // Delete implements Writer.
 func (k copyingWriter) Delete(key []byte) { k.Writer.Delete(bytes.Clone(key)) }
 
-// Folder applies consecutive log entries and reuses its buffers between them. It is not safe for concurrent
+// Applier applies consecutive log entries and reuses its buffers between them. It is not safe for concurrent
 // use. The zero value is ready.
-type Folder struct{ f applier }
+type Applier struct{ f applier }
 
-// Ended returns the messages that the last entry completed. The slice is valid until the next Fold.
-func (o *Folder) Ended() []mail.MessageID { return o.f.completed }
+// Ended returns the messages that the last entry completed. The slice is valid until the next Apply.
+func (o *Applier) Ended() []mail.MessageID { return o.f.completed }
 
-// Fold applies an entry like the function Fold, except that the Writer must not retain keys or values.
-func (o *Folder) Fold(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
+// Apply applies an entry like the function Apply, except that the Writer must not retain keys or values.
+func (o *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
 	f := &o.f
 	f.r, f.w, f.decided, f.term, f.shard = r, w, e.Term, term, shard{}
 	f.appEventPosition, f.completed = appEventPosition{index: index}, f.completed[:0]

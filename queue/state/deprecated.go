@@ -1,0 +1,22 @@
+package state
+
+import "quorumta/queue/event"
+
+// Folder is the former name of Applier.
+//
+// Deprecated: Use [Applier].
+type Folder = Applier
+
+// Fold is the former name of Apply.
+//
+// Deprecated: Use [Apply].
+func Fold(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
+	return Apply(r, w, index, term, e)
+}
+
+// Fold is the former name of Apply.
+//
+// Deprecated: Use [Applier.Apply].
+func (o *Applier) Fold(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
+	return o.Apply(r, w, index, term, e)
+}
