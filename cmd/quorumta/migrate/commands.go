@@ -11,8 +11,6 @@ import (
 	"regexp"
 	"strings"
 
-	"go.opentelemetry.io/otel/metric/noop"
-
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
 	"quorumta/internal/config/migrate"
@@ -20,7 +18,6 @@ import (
 	"quorumta/internal/config/migrate/postfix"
 	"quorumta/internal/config/migrate/sendmail"
 	"quorumta/internal/system/textfile"
-	"quorumta/node/rules"
 )
 
 // Commands holds the subcommands of "quorumta import".
@@ -28,7 +25,7 @@ type Commands struct {
 	Postfix  postfixCmd  `cmd:"" help:"Convert a Postfix configuration (main.cf and master.cf)."`
 	Exim     eximCmd     `cmd:"" help:"Convert an Exim configuration."`
 	Sendmail sendmailCmd `cmd:"" help:"Convert a Sendmail configuration (sendmail.mc)."`
-	Compare  compareCmd  `cmd:"" help:"Replay the old mail server's logs against a new configuration and report any differences."`
+	Compare  compareCmd  `cmd:"" help:"Compare a new configuration with the installed old mail server, or with its logs, and report any differences. No mail is sent."`
 }
 
 // output holds the flags that all converters share, such as where to write the configuration and the report.
@@ -155,79 +152,23 @@ func (o *output) writeResult(r *migrate.Result, from string, s console.Streams) 
 		}
 	}
 	r.RemoveUnusableTLS()
-	if err := dropUnsupported(r, node, o.LeaveOut); err != nil {
+	check, err := validate(r, node, cmp.Or(o.Out, "quorumta.yaml"), o.LeaveOut)
+	if err != nil {
 		return err
 	}
 	r.Explain()
 	if err := o.writeFile(o.Report, s.Err, func(w io.Writer) error {
 		if o.JSON {
-			return console.PrintJSON(w, r.Report.Sorted())
+			return console.PrintJSON(w, r.FullReport(check))
 		}
-		return r.Report.Print(w)
+		return r.PrintReport(w, check)
 	}); err != nil {
 		return err
 	}
 	return o.writeFile(o.Out, s.Out, func(w io.Writer) error {
-		_, err := io.WriteString(w, r.Print(from, node))
+		_, err := io.WriteString(w, r.Print(absolutePath(from), node))
 		return err
 	})
-}
-
-// dropUnsupported removes the converted settings that this version cannot load. Unless leaveOut is set, it
-// also removes the rules that defer mail in place of unconvertible restrictions, wherever that does not
-// create an open relay.
-func dropUnsupported(r *migrate.Result, node string, leaveOut bool) error {
-	folder, err := os.MkdirTemp("", "quorumta-import-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(folder)
-	path := filepath.Join(folder, "quorumta.yaml")
-	r.RemoveUnsupported(node, leaveOut, func(text string) []migrate.Fault {
-		var faults config.Faults
-		if err = os.WriteFile(path, []byte(text), 0o600); err != nil {
-			return nil
-		}
-		if _, wrong := config.Load(path, ""); !errors.As(wrong, &faults) {
-			return nil
-		}
-		list := make([]migrate.Fault, len(faults))
-		for i, f := range faults {
-			list[i] = migrate.Fault{Line: f.Line, What: f.What}
-		}
-		return list
-	})
-	if err != nil || leaveOut {
-		return err
-	}
-	r.DropPlaceholders(node, func(text string) bool {
-		open, wrong := isOpenRelay(path, text)
-		return open || wrong != nil
-	})
-	return nil
-}
-
-// isOpenRelay writes the configuration text to path, loads it, and reports whether it lets any client send to
-// any recipient.
-func isOpenRelay(path, text string) (bool, error) {
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		return false, err
-	}
-	f, err := config.Load(path, "")
-	if err != nil {
-		return false, err
-	}
-	tables, err := rules.NewDirectories(noop.NewMeterProvider().Meter(""))
-	if err != nil {
-		return false, err
-	}
-	opened, err := tables.Open(f)
-	if err != nil {
-		return false, err
-	}
-	defer opened.Drop()
-	stage, err := rules.Stage(f, f.Policy.RCPT)
-	return len(rules.Open(f, stage)) > 0, err
 }
 
 // writeFile calls write with a new file at path, or with stream if path is empty. It overwrites an existing

@@ -42,8 +42,8 @@ func TestImportWritesConfigurationAndReport(t *testing.T) {
 	if strings.Contains(out, "n7.example") {
 		t.Errorf("the host name came from the --node file, want the one from main.cf:\n%s", out)
 	}
-	if first, _, _ := strings.Cut(report, "\n"); !strings.HasPrefix(first, path("main.cf")+":3: more open: smtpd_proxy_filter") {
-		t.Errorf("the report begins with %q, want the entry for smtpd_proxy_filter", first)
+	if !strings.HasPrefix(report, "Verdict: not ready") || !strings.Contains(report, "\nCheck: failed\n") || !strings.Contains(report, "\nDecisions:\n"+path("main.cf")+":3: more open: smtpd_proxy_filter") {
+		t.Errorf("want a verdict, a failed check of the incomplete node file, and smtpd_proxy_filter as the first decision:\n%s", report)
 	}
 
 	if _, _, err := run(output{Out: path("there")}); err == nil || !strings.Contains(err.Error(), "--force") {

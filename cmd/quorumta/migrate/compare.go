@@ -18,13 +18,15 @@ import (
 )
 
 // compareCmd implements "quorumta import compare", which tests a new configuration against the old mail
-// server's logs.
+// server or its logs.
 type compareCmd struct {
-	Config string   `required:"" help:"New configuration file to test." placeholder:"FILE" type:"existingfile"`
-	Node   string   `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
-	Logs   []string `arg:"" name:"log" help:"Postfix, Exim or Sendmail log files, oldest first. Rotated and compressed files are supported." type:"existingfile"`
-	Ask    bool     `help:"For each difference, also ask the locally installed Postfix or Exim how it would handle that mail now."`
-	JSON   bool     `name:"json" help:"Print the output as JSON."`
+	Config  string   `required:"" help:"New configuration file to test." placeholder:"FILE" type:"existingfile"`
+	Node    string   `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
+	Logs    []string `arg:"" optional:"" name:"log" help:"Postfix, Exim or Sendmail log files, oldest first. Rotated and compressed files are supported. Default: derive test messages from the old configuration and ask the installed program about them." type:"existingfile"`
+	Old     string   `help:"Configuration file of the old mail server, for a comparison without logs. Default: the file that the new configuration was imported from." placeholder:"FILE" type:"existingfile"`
+	Program string   `help:"Name of the old mail server: postfix, exim or sendmail. Default: inferred from the name of its configuration file." placeholder:"NAME"`
+	Ask     bool     `help:"For each difference from the logs, also ask the locally installed Postfix or Exim how it would handle that mail now."`
+	JSON    bool     `name:"json" help:"Print the output as JSON."`
 }
 
 // comparison is the result of the command. It is also the JSON output.
@@ -68,13 +70,16 @@ type group struct {
 // exitDiffers is the exit status if some results differ or could not be compared, as with diff(1).
 const exitDiffers console.Exit = 1
 
-// Run replays the logs against the configuration and prints the differences.
+// Run replays the logs or probes against the configuration and prints the differences.
 func (c *compareCmd) Run(ctx context.Context, s console.Streams) error {
 	f, err := config.LoadAny(c.Config, c.Node)
 	if err != nil {
 		return err
 	}
-	j, err := newEvaluator(f)
+	if len(c.Logs) == 0 {
+		return c.runProbes(ctx, f, s)
+	}
+	j, err := newEvaluator(f, false)
 	if err != nil {
 		return err
 	}
@@ -237,16 +242,7 @@ func (c *comparison) print(w io.Writer) error {
 		fmt.Fprintf(&b, "%d could not be compared because DNS lookups failed; run the comparison again when DNS is working\n", c.NoDNS)
 	}
 	for _, g := range c.Groups {
-		fmt.Fprintf(&b, "\n%d: %s by the old relay, %s now (%s)\n  %s: %s\n", g.Count, console.OneLine(g.Was), console.OneLine(g.Now), g.By, g.File, console.OneLine(g.Line))
-		if g.Like > 0 {
-			fmt.Fprintf(&b, "  includes %d similar differences for other hosts or addresses\n", g.Like)
-		}
-		if len(g.Hangs) > 0 {
-			fmt.Fprintf(&b, "  the result may depend on %s\n", strings.Join(g.Hangs, ", "))
-		}
-		if g.Asked != "" {
-			fmt.Fprintf(&b, "  current result from the old mail server: %s\n", console.OneLine(g.Asked))
-		}
+		g.print(&b)
 	}
 	b.WriteString("\nContent rules (policy.content, filters) were not compared, because logs do not contain message content.")
 	for _, what := range slices.Sorted(maps.Keys(c.Untold)) {
@@ -261,4 +257,18 @@ func (c *comparison) print(w io.Writer) error {
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// print writes the group and its example as readable text.
+func (g *group) print(b *strings.Builder) {
+	fmt.Fprintf(b, "\n%d: %s by the old relay, %s now (%s)\n  %s: %s\n", g.Count, console.OneLine(g.Was), console.OneLine(g.Now), g.By, g.File, console.OneLine(g.Line))
+	if g.Like > 0 {
+		fmt.Fprintf(b, "  includes %d similar differences for other hosts or addresses\n", g.Like)
+	}
+	if len(g.Hangs) > 0 {
+		fmt.Fprintf(b, "  the result may depend on %s\n", strings.Join(g.Hangs, ", "))
+	}
+	if g.Asked != "" {
+		fmt.Fprintf(b, "  current result from the old mail server: %s\n", console.OneLine(g.Asked))
+	}
 }

@@ -20,6 +20,7 @@ import (
 	"quorumta/delivery/verify"
 	"quorumta/internal/config"
 	"quorumta/internal/config/migrate/logs"
+	"quorumta/internal/config/migrate/probe"
 	"quorumta/internal/dns"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/rewrite"
@@ -28,7 +29,7 @@ import (
 	decide "quorumta/smtp/rules"
 )
 
-// evaluator determines what a configuration would do with a recipient from an old log. It is not safe for
+// evaluator determines what a configuration would do with a probe or a logged recipient. It is not safe for
 // concurrent use.
 type evaluator struct {
 	file     *config.File
@@ -47,8 +48,8 @@ type evaluator struct {
 }
 
 // newEvaluator builds the policy rules, rewrite rules and routers of f. Evaluation performs DNS queries but
-// sends no mail.
-func newEvaluator(f *config.File) (*evaluator, error) {
+// sends no mail. With byName, the routers do not resolve next hops.
+func newEvaluator(f *config.File, byName bool) (*evaluator, error) {
 	j := &evaluator{file: f, unknowns: map[string]bool{}, resolver: &resolver{}}
 	settings, err := rules.DNS(f)
 	if err != nil {
@@ -74,7 +75,11 @@ func newEvaluator(f *config.File) (*evaluator, error) {
 	if j.rewrites, err = rules.Rewrites(f); err != nil {
 		return nil, err
 	}
-	if j.table, err = rules.Routers(f, route.Options{Resolver: j.resolver}, j.opened.Tables, slog.New(slog.DiscardHandler)); err != nil {
+	options := route.Options{Resolver: j.resolver}
+	if byName {
+		options.Resolver = namesOnly{}
+	}
+	if j.table, err = rules.Routers(f, options, j.opened.Tables, slog.New(slog.DiscardHandler)); err != nil {
 		return nil, err
 	}
 	j.sources = j.policySources()
@@ -83,6 +88,9 @@ func newEvaluator(f *config.File) (*evaluator, error) {
 
 // unknownPastDNS labels results that depend on DNS data that may have changed since the log was written.
 const unknownPastDNS = "DNS records as they were at the time"
+
+// unknownRates labels results that depend on how much the client has sent.
+const unknownRates = "rate limits"
 
 // policySources returns stand-ins for the external checks that policy rules can call. They infer the answer
 // from the log where possible; otherwise they return a neutral answer and record it in unknowns.
@@ -127,7 +135,7 @@ func (j *evaluator) policySources() policy.Sources {
 			untold("policy services")
 			return "DUNNO", nil
 		},
-		Used: func(context.Context, string, *policy.Facts) (int64, error) { untold("rate limits"); return 0, nil },
+		Used: func(context.Context, string, *policy.Facts) (int64, error) { untold(unknownRates); return 0, nil },
 	}
 }
 
@@ -215,6 +223,7 @@ func (j *evaluator) evaluate(ctx context.Context, r *logs.Recipient) (result, er
 		}
 	}
 	f.Sender = j.rewriteAddress(f, f.Sender, rewrite.EnvelopeFrom)
+	out.sender = f.Sender.String()
 	for _, x := range to {
 		facts := *f
 		if facts.Rcpt = x.Address; r.Refused == "" {
@@ -299,6 +308,7 @@ func (j *evaluator) routeRecipient(ctx context.Context, out *result, q route.Req
 			out.nextHops[name] = append(out.nextHops[name], hop{})
 		}
 		out.usedDNS = out.usedDNS || !d.Target.Named
+		out.routes = append(out.routes, probe.Route{Address: name, Hop: j.firstHop(d.Target)})
 	case route.Expand:
 		out.by = "router " + d.Router
 		for _, c := range d.Into {
@@ -317,6 +327,22 @@ func (j *evaluator) routeRecipient(ctx context.Context, out *result, q route.Req
 	default:
 		out.by = "router " + d.Router
 		out.failure, out.deferred = d.Reply.String(), d.Kind == route.Defer
+		out.routes = append(out.routes, probe.Route{Hop: map[bool]string{false: probe.Bounced, true: probe.Deferred}[out.deferred]})
 	}
 	return nil
+}
+
+// firstHop returns the first next hop of a target as a value for probe.Route.
+func (j *evaluator) firstHop(t route.Target) string {
+	if slices.ContainsFunc(j.file.Transports, func(x config.Transport) bool { return x.Name == t.Transport && x.Discard != nil }) {
+		return probe.Discarded
+	}
+	if len(t.Hosts) == 0 {
+		return probe.Local
+	}
+	name, port := strings.TrimSuffix(t.Hosts[0].Name, "."), strconv.Itoa(int(t.Hosts[0].Port))
+	if domain, ok := strings.CutSuffix(name, mxSuffix); ok {
+		return probe.MX(domain, port)
+	}
+	return probe.Host(name, port)
 }

@@ -76,3 +76,31 @@ func (r *resolver) TakesMail(ctx context.Context, domain string) (takes bool, er
 	err = r.lookUp(func() error { takes, err = r.Resolver.AcceptsMail(ctx, domain); return err })
 	return takes, err
 }
+
+// mxSuffix marks the host that namesOnly returns as the mail exchanger of a domain.
+const mxSuffix = ".mx.invalid"
+
+// namesOnly is a route.Resolver under which every name exists. It lets routes be compared as they are
+// configured, without DNS.
+type namesOnly struct{}
+
+// LookupMX implements route.Resolver.
+func (namesOnly) LookupMX(_ context.Context, domain string) ([]dns.MX, dns.Origin, error) {
+	return []dns.MX{{Host: domain + mxSuffix}}, dns.Origin{Name: domain}, nil
+}
+
+// LookupHost implements route.Resolver. Nothing connects to the addresses (RFC 5737, RFC 3849).
+func (namesOnly) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Origin, error) {
+	return []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}, dns.Origin{Name: name}, nil
+}
+
+// LookupNamed implements route.Resolver.
+func (n namesOnly) LookupNamed(ctx context.Context, name string) (dns.Named, error) {
+	addrs, _, err := n.LookupHost(ctx, name)
+	return dns.Named{Name: name, Addrs: addrs}, err
+}
+
+// LookupSRV implements route.Resolver.
+func (namesOnly) LookupSRV(_ context.Context, service string) ([]dns.SRV, dns.Origin, error) {
+	return nil, dns.Origin{Name: service}, nil
+}

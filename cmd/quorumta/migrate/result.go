@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config/migrate/logs"
+	"quorumta/internal/config/migrate/probe"
 )
 
 // hop is a next hop. The zero value stands for a local mailbox.
@@ -32,6 +33,9 @@ type result struct {
 	by string
 	// nextHops holds the next hops of each final recipient. It is empty if the mail is not delivered.
 	nextHops map[string][]hop
+	// routes lists what happens to each final recipient, and sender is the rewritten envelope sender.
+	routes []probe.Route
+	sender string
 	// usedDNS is set if the next hops came from DNS.
 	usedDNS bool
 	// failure is the routing error for the recipient or one of its expansions.

@@ -1,0 +1,210 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/config"
+	"quorumta/internal/config/migrate/logs"
+	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/system/textfile"
+)
+
+// openServer returns the installed program with the configuration file at path.
+func openServer(program, path string) (probe.Server, error) {
+	switch program {
+	// Each importer that can query its program has a case here.
+	}
+	return nil, fmt.Errorf("%s cannot be queried about %s; pass its log files instead", program, path)
+}
+
+// generatedFrom matches the first line of an imported configuration.
+var generatedFrom = regexp.MustCompile(`\A# Generated from (.+) by quorumta import\.`)
+
+// oldConfiguration returns the old mail server's name and configuration file.
+func (c *compareCmd) oldConfiguration() (program, path string, err error) {
+	if path = c.Old; path == "" {
+		text, err := textfile.Read(c.Config)
+		if err != nil {
+			return "", "", err
+		}
+		m := generatedFrom.FindSubmatch(text)
+		if m == nil {
+			return "", "", console.UsageError{Text: c.Config + " does not name the file that it was imported from; pass that file with --old, or pass log files"}
+		}
+		path = string(m[1])
+	}
+	switch name := filepath.Base(path); {
+	case c.Program != "":
+		program = c.Program
+	case strings.Contains(name, "main.cf"):
+		program = "postfix"
+	case strings.Contains(name, "sendmail") || strings.HasSuffix(name, ".mc"):
+		program = "sendmail"
+	default:
+		program = "exim"
+	}
+	return program, absolutePath(path), nil
+}
+
+// probed is a probe with both answers.
+type probed struct {
+	probe.Probe
+	was, now probe.Answer
+	// by names the rule or router that decided in the new configuration.
+	by      string
+	outcome probe.Outcome
+}
+
+// askBoth puts the probes to the old server and to the new configuration.
+func askBoth(ctx context.Context, old probe.Server, f *config.File, probes []probe.Probe) ([]probed, error) {
+	j, err := newEvaluator(f, true)
+	if err != nil {
+		return nil, err
+	}
+	defer j.close()
+	answers, err := old.Ask(ctx, probes)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]probed, len(probes))
+	for i, p := range probes {
+		now, by := j.answer(ctx, p)
+		all[i] = probed{p, answers[i], now, by, probe.Compare(answers[i], now)}
+	}
+	return all, ctx.Err()
+}
+
+// answer returns what the configuration does with a probe, and the rule or router that decides it.
+func (j *evaluator) answer(ctx context.Context, p probe.Probe) (probe.Answer, string) {
+	listener := j.listenerAt(p.Listener)
+	if listener == "" {
+		return probe.Answer{Unknown: "the new configuration has no listener at " + p.Listener}, ""
+	}
+	from := logs.From{IP: p.Client.String(), Name: p.Name, Helo: p.Helo, Login: p.Login, Service: listener}
+	now, err := j.evaluate(ctx, &logs.Recipient{Envelope: logs.Envelope{From: from, Sender: p.Sender}, Original: p.Recipient})
+	unknowns := slices.DeleteFunc(now.unknowns, func(what string) bool { return what == unknownPastDNS || what == unknownRates })
+	switch failed := j.resolver.checkAndClearFailed(); {
+	case failed:
+		return probe.Answer{Unknown: "DNS lookups failed"}, ""
+	case len(unknowns) > 0:
+		return probe.Answer{Unknown: "the result depends on " + strings.Join(unknowns, ", ")}, ""
+	case err != nil: // a node would defer the mail
+		return probe.Answer{Reply: "451 4.3.0 " + err.Error()}, "evaluation failed"
+	case now.held:
+		now.routes = []probe.Route{{Hop: probe.Held}}
+	case len(now.routes) == 0:
+		now.routes = []probe.Route{{Hop: probe.Discarded}}
+	}
+	return probe.Answer{Reply: now.reply, Routes: now.routes, Sender: now.sender}, now.by
+}
+
+// listenerAt returns the name of the listener with the given address or, failing that, the same port. If the
+// listeners have been moved for a trial, it falls back to the name that the import gives to a listener on that
+// port.
+func (j *evaluator) listenerAt(address string) string {
+	_, port, _ := net.SplitHostPort(address)
+	for _, fits := range []func(config.Listener) bool{
+		func(l config.Listener) bool { return l.Address == address },
+		func(l config.Listener) bool { return strings.HasSuffix(l.Address, ":"+port) },
+		func(l config.Listener) bool {
+			return l.Name == "port"+port || servicePorts[l.Name] == ":"+port || l.Name == "smtp" && port == "25"
+		},
+	} {
+		if i := slices.IndexFunc(j.file.Listeners, fits); i >= 0 {
+			return j.file.Listeners[i].Name
+		}
+	}
+	return ""
+}
+
+// probeComparison is the result of "import compare" without logs. It is also the JSON output.
+type probeComparison struct {
+	Probes int `json:"probes"`
+	Same   int `json:"same"`
+	// NotCompared counts the probes without two complete answers, by reason.
+	NotCompared map[string]int `json:"not_compared"`
+	// Groups lists the differences, largest group first. Line describes an example.
+	Groups []*group `json:"groups"`
+}
+
+// runProbes compares the new configuration with the installed program, and prints the differences.
+func (c *compareCmd) runProbes(ctx context.Context, f *config.File, s console.Streams) error {
+	program, path, err := c.oldConfiguration()
+	if err != nil {
+		return err
+	}
+	old, err := openServer(program, path)
+	if err != nil {
+		return err
+	}
+	probes := old.Subjects().Probes()
+	if len(probes) == 0 {
+		return errors.New(path + " has no SMTP listener, so there is nothing to compare; pass log files instead")
+	}
+	all, err := askBoth(ctx, old, f, probes)
+	if err != nil {
+		return err
+	}
+	out := summarizeProbes(all, path)
+	if c.JSON {
+		err = console.PrintJSON(s.Out, out)
+	} else {
+		err = out.print(s.Out)
+	}
+	if err == nil && out.Same < out.Probes {
+		return exitDiffers
+	}
+	return err
+}
+
+// summarizeProbes counts the outcomes and groups the differences.
+func summarizeProbes(all []probed, path string) *probeComparison {
+	out := &probeComparison{Probes: len(all), NotCompared: map[string]int{}}
+	groups := map[string]*group{}
+	for _, p := range all {
+		was, now := addressInReply.ReplaceAllString(p.was.String(), ""), p.now.String()
+		switch p.outcome {
+		case probe.Same:
+			out.Same++
+			continue
+		case probe.NotCompared:
+			out.NotCompared[cmp.Or(p.was.Unknown, p.now.Unknown, "the old mail server did not report a route")]++
+			continue
+		case probe.OtherSender:
+			was, now = "sent from "+p.was.Sender, "sent from "+p.now.Sender
+		}
+		name := was + "\x00" + now + "\x00" + p.by
+		if groups[name] == nil {
+			groups[name] = &group{Was: was, Now: now, By: p.by, File: path, Line: p.String()}
+		}
+		groups[name].Count++
+	}
+	out.Groups = summarizeGroups(slices.Collect(maps.Values(groups)))
+	return out
+}
+
+// print writes the comparison as readable text.
+func (c *probeComparison) print(w io.Writer) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "of %d probes, %d would get the same result\n", c.Probes, c.Same)
+	for _, why := range slices.Sorted(maps.Keys(c.NotCompared)) {
+		fmt.Fprintf(&b, "%d could not be compared: %s\n", c.NotCompared[why], console.OneLine(why))
+	}
+	for _, g := range c.Groups {
+		g.print(&b)
+	}
+	b.WriteString("\nContent rules, filters, headers, rate limits and TLS were not compared.\n")
+	_, err := io.WriteString(w, b.String())
+	return err
+}

@@ -1,0 +1,122 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/user"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"go.opentelemetry.io/otel/metric/noop"
+
+	"quorumta/internal/config"
+	"quorumta/internal/config/migrate"
+	"quorumta/node"
+	"quorumta/node/rules"
+)
+
+// scratch is a temporary copy of a generated configuration, on which the importer checks its own output.
+type scratch struct {
+	folder, path string
+	// err is the first failure to write the copy.
+	err error
+}
+
+// newScratch creates the directory for the copy. It has empty stand-ins for the certificates that migrate.Node
+// names, whose absence would hide other errors.
+func newScratch() (*scratch, error) {
+	folder, err := os.MkdirTemp("", "quorumta-import-")
+	if err != nil {
+		return nil, err
+	}
+	s := &scratch{folder: folder, path: filepath.Join(folder, "quorumta.yaml")}
+	s.err = os.Chmod(folder, 0o711) // check reads the file as the node's user
+	for _, name := range []string{"ca.pem", "n1.pem", "n1.key"} {
+		s.err = errors.Join(s.err, os.WriteFile(filepath.Join(folder, name), nil, 0o600))
+	}
+	return s, nil
+}
+
+// validate removes the converted settings that this version cannot load, and runs "quorumta check" on the
+// result, whose messages call the file name. Unless leaveOut is set, it also removes the rules that defer mail
+// in place of unconvertible restrictions, wherever that does not create an open relay.
+func validate(r *migrate.Result, nodeSection, name string, leaveOut bool) (migrate.Check, error) {
+	s, err := newScratch()
+	if err != nil {
+		return migrate.Check{}, err
+	}
+	defer os.RemoveAll(s.folder)
+	r.RemoveUnsupported(nodeSection, leaveOut, s.faults)
+	if !leaveOut {
+		r.DropPlaceholders(nodeSection, s.mayBeOpenRelay)
+	}
+	check := s.check(r.Print("", nodeSection), name)
+	return check, s.err
+}
+
+// nodeUser matches the setting for the account that the node runs as.
+var nodeUser = regexp.MustCompile(`(?m)^user: *"?([\w.-]+)`)
+
+// write replaces the copy with text. It gives the file to the node's user, as the installation does.
+func (s *scratch) write(text string) {
+	_ = os.Remove(s.path) // it may not exist yet
+	if s.err == nil {
+		s.err = os.WriteFile(s.path, []byte(text), 0o600)
+	}
+	if m := nodeUser.FindStringSubmatch(text); m != nil && s.err == nil && os.Geteuid() == 0 {
+		if account, err := user.Lookup(m[1]); err == nil { // check reports an unknown user
+			uid, _ := strconv.Atoi(account.Uid)
+			s.err = os.Chown(s.path, uid, -1)
+		}
+	}
+}
+
+// faults returns the errors that loading text yields.
+func (s *scratch) faults(text string) (list []migrate.Fault) {
+	s.write(text)
+	var faults config.Faults
+	if _, err := config.Load(s.path, ""); errors.As(err, &faults) {
+		for _, f := range faults {
+			list = append(list, migrate.Fault{Line: f.Line, What: f.What})
+		}
+	}
+	return list
+}
+
+// mayBeOpenRelay reports whether text lets any client send to any recipient, or cannot be loaded.
+func (s *scratch) mayBeOpenRelay(text string) bool {
+	s.write(text)
+	f, err := config.Load(s.path, "")
+	if err != nil {
+		return true
+	}
+	tables, err := rules.NewDirectories(noop.NewMeterProvider().Meter(""))
+	if err != nil {
+		return true
+	}
+	opened, err := tables.Open(f)
+	if err != nil {
+		return true
+	}
+	defer opened.Drop()
+	stage, err := rules.Stage(f, f.Policy.RCPT)
+	return err != nil || len(rules.Open(f, stage)) > 0
+}
+
+// check runs "quorumta check" on text. Its messages call the file name.
+func (s *scratch) check(text, name string) migrate.Check {
+	s.write(text)
+	var out strings.Builder
+	err := node.Check(context.Background(), s.path, "", true, &out)
+	if err != nil && !errors.Is(err, node.ErrPrinted) {
+		out.WriteString(err.Error() + "\n")
+	}
+	check := migrate.Check{Passed: err == nil}
+	for line := range strings.Lines(strings.ReplaceAll(out.String(), s.path, name)) {
+		check.Output = append(check.Output, strings.TrimSpace(strings.ReplaceAll(line, s.folder+"/", "")))
+	}
+	return check
+}
