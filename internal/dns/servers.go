@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"net/netip"
-	"os"
 	"regexp"
 	"slices"
 	"sync"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"quorumta/internal/system/filestamp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -44,7 +44,7 @@ type servers struct {
 	mu      sync.Mutex // guards the fields below
 	list    []server
 	options queryOptions
-	changed time.Time // modification time of the file
+	stamp   filestamp.Stamp // of the loaded file
 	checked time.Time
 }
 
@@ -62,11 +62,11 @@ func (s *servers) open(o Options) error {
 	if s.path == "" {
 		s.path = "/etc/resolv.conf"
 	}
-	info, err := os.Stat(s.path)
+	stamp, err := filestamp.Stat(s.path)
 	if err != nil {
 		return fmt.Errorf("cannot find the system's DNS servers (set \"dns.servers\" instead): %w", err)
 	}
-	s.changed, s.checked = info.ModTime(), time.Now()
+	s.stamp, s.checked = stamp, time.Now()
 	s.list, s.options, err = readServers(s.path, s.trust)
 	return err
 }
@@ -90,12 +90,12 @@ func (s *servers) current(now time.Time) []server {
 	if !stale {
 		return list
 	}
-	info, err := os.Stat(s.path)
+	stamp, err := filestamp.Stat(s.path)
 	if err != nil {
 		return list
 	}
 	s.mu.Lock()
-	same := info.ModTime().Equal(s.changed)
+	same := stamp == s.stamp
 	s.mu.Unlock()
 	if same {
 		return list
@@ -106,7 +106,7 @@ func (s *servers) current(now time.Time) []server {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.list, s.options, s.changed = fresh, how, info.ModTime()
+	s.list, s.options, s.stamp = fresh, how, stamp
 	return fresh
 }
 

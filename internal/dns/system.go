@@ -15,6 +15,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"quorumta/internal/system/filestamp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -171,7 +172,7 @@ type systemFile[T any] struct {
 
 type systemText[T any] struct {
 	value   T
-	info    os.FileInfo // nil if the file does not exist
+	stamp   filestamp.Stamp // zero if the file does not exist
 	checked time.Time
 }
 
@@ -183,12 +184,12 @@ func (f *systemFile[T]) open(path string, read func([]byte) T, now time.Time) {
 
 // load reads and parses the file. An unreadable file is treated as empty.
 func (f *systemFile[T]) load(now time.Time) *systemText[T] {
-	info, _ := os.Stat(f.path)
+	stamp, _ := filestamp.Stat(f.path)
 	text, err := textfile.Read(f.path)
 	if err != nil {
 		text = nil
 	}
-	return &systemText[T]{f.read(text), info, now}
+	return &systemText[T]{f.read(text), stamp, now}
 }
 
 // current returns the parsed file, first reloading it if a check is due and it has changed.
@@ -198,15 +199,9 @@ func (f *systemFile[T]) current(now time.Time) T {
 		return known.value
 	}
 	defer f.reading.Unlock()
-	info, _ := os.Stat(f.path)
-	same := known.info == nil && info == nil ||
-		known.info != nil && info != nil && os.SameFile(known.info, info) && known.info.Size() == info.Size() && known.info.ModTime().Equal(info.ModTime())
-	if !same && info != nil {
-		age := now.Sub(info.ModTime())
-		same = age >= 0 && age < systemFileSettle
-	}
-	fresh := &systemText[T]{known.value, known.info, now}
-	if !same {
+	stamp, _ := filestamp.Stat(f.path)
+	fresh := &systemText[T]{known.value, known.stamp, now}
+	if stamp != known.stamp && !stamp.ModifiedWithin(systemFileSettle, now) {
 		fresh = f.load(now)
 	}
 	f.known.Store(fresh)

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"quorumta/internal/config/scope"
+	"quorumta/internal/system/filestamp"
 	"quorumta/node/keys/durable"
 )
 
@@ -79,28 +80,27 @@ func sanitizeWord(name string) string {
 	}, name)
 }
 
-// fileStamp caches the digest of the configuration file by size and modification time.
+// fileStamp caches the digest of the configuration file until the file changes.
 type fileStamp struct {
-	size   int64
-	at     int64
+	stamp  filestamp.Stamp
 	digest string
 }
 
 // fileDiffersFromRunning reports whether the file's shared part differs from the running configuration.
 func (r *Rollout) fileDiffersFromRunning() bool {
-	info, err := os.Stat(r.o.File)
+	stamp, err := filestamp.Stat(r.o.File)
 	if err != nil {
 		return false // a reload reports this error
 	}
 	r.mu.Lock()
 	seen, runs := r.file, r.runs
 	r.mu.Unlock()
-	if seen.digest == "" || seen.size != info.Size() || seen.at != info.ModTime().UnixNano() {
+	if seen.digest == "" || seen.stamp != stamp {
 		_, shared, err := scope.Read(r.o.File)
 		if err != nil {
 			return true
 		}
-		seen = fileStamp{info.Size(), info.ModTime().UnixNano(), shared.Digest}
+		seen = fileStamp{stamp, shared.Digest}
 		r.mu.Lock()
 		r.file = seen
 		r.mu.Unlock()

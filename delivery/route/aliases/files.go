@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/filestamp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -51,8 +52,7 @@ type fileKey struct {
 
 // file is one loaded version of a file.
 type file struct {
-	size     int64
-	at       time.Time
+	stamp    filestamp.Stamp
 	lastUsed time.Time // time of the last use
 	table    *Table
 	text     string // content of an included file
@@ -99,8 +99,8 @@ func (f *Files) Changing(since time.Time) bool {
 	}
 	f.mu.Unlock()
 	for path, x := range used {
-		info, err := os.Stat(path)
-		if !x.replaced.IsZero() && !x.replaced.Before(since) || err == nil && (!x.at.Equal(info.ModTime()) || x.size != info.Size()) {
+		stamp, err := filestamp.Stat(path)
+		if !x.replaced.IsZero() && !x.replaced.Before(since) || err == nil && stamp != x.stamp {
 			return true
 		}
 	}
@@ -197,8 +197,7 @@ func (f *Files) refresh(u fileKey) (*file, *fileLoad, error) {
 	x, r := f.known[u], f.reading[u]
 	if x != nil {
 		x.lastUsed = f.Now()
-		age := x.lastUsed.Sub(info.ModTime())
-		if x.at.Equal(info.ModTime()) && x.size == info.Size() || age >= 0 && age < settleTime {
+		if stamp := filestamp.Of(info); stamp == x.stamp || stamp.ModifiedWithin(settleTime, x.lastUsed) {
 			return x, nil, nil
 		}
 	}
@@ -281,7 +280,7 @@ func (f *Files) read(u fileKey, info os.FileInfo, before *file) (*file, error) {
 	}
 	text = textfile.NormalizeSpaces(text)
 	faults := encodingFaults(text)
-	x := &file{size: info.Size(), at: info.ModTime()}
+	x := &file{stamp: filestamp.Of(info)}
 	var more []Fault
 	if u.list {
 		x.text = string(text)

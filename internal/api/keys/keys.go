@@ -16,13 +16,13 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"quorumta/internal/system/filestamp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -108,8 +108,8 @@ type File struct {
 	mu        sync.Mutex // guards all below
 	known     map[string]string
 	checked   time.Time
-	state     string // modification time and size of the loaded file
-	lastError string // the last error that was logged
+	stamp     filestamp.Stamp // of the loaded file
+	lastError string          // the last error that was logged
 }
 
 // Open loads a key file. Invalid lines are logged and skipped.
@@ -120,19 +120,18 @@ func Open(path string, log *slog.Logger) (*File, error) {
 
 // reload reads the file if it has changed. It fails only if the file is unreadable.
 func (f *File) reload() error {
-	info, err := os.Stat(f.path)
+	stamp, err := filestamp.Stat(f.path)
 	if err != nil {
 		return fmt.Errorf("cannot read the API key file: %w", err)
 	}
-	state := fmt.Sprint(info.ModTime().UnixNano(), " ", info.Size())
-	if state == f.state {
+	if stamp == f.stamp {
 		return nil
 	}
 	text, err := textfile.Read(f.path)
 	if err != nil {
 		return fmt.Errorf("cannot read the API key file: %w", err)
 	}
-	f.state = state
+	f.stamp = stamp
 	if f.known, err = Parse(text); err != nil {
 		f.log.Error("ignoring invalid lines in the API key file; the other keys remain valid", "file", f.path, "error", err)
 	}
@@ -185,7 +184,7 @@ func (f *File) refreshLocked() {
 	case err.Error() == f.lastError: // a file that was being replaced would be back by now
 		if errors.Is(err, fs.ErrNotExist) && f.known != nil {
 			f.log.Error("the API key file is gone; all API requests are rejected until it is restored", "file", f.path)
-			f.known, f.state = nil, ""
+			f.known, f.stamp = nil, filestamp.Stamp{}
 		}
 	default:
 		f.lastError = err.Error()

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"quorumta/internal/system/filestamp"
 )
 
 // Domain is the placeholder in a file path for the domain of the key.
@@ -47,7 +49,7 @@ type cachedFile struct {
 
 // brokenFile holds the stamp and the errors of a file that could not be loaded.
 type brokenFile struct {
-	stamp  stamp
+	stamp  filestamp.Stamp
 	faults Faults
 }
 
@@ -188,7 +190,7 @@ func (d *Domains) cacheLocked(path string, f *File) {
 	d.known[path] = &cachedFile{f, time.Now()}
 	size := int64(0)
 	for _, u := range d.known {
-		size += u.current.Load().stamp.size
+		size += u.current.Load().stamp.Size
 	}
 	if len(d.known) <= maxCachedFiles && size <= maxCachedBytes {
 		return
@@ -204,7 +206,7 @@ func (d *Domains) cacheLocked(path string, f *File) {
 		if len(d.known) <= maxCachedFiles*9/10 && size <= maxCachedBytes*9/10 {
 			return
 		}
-		size -= d.known[other].current.Load().stamp.size
+		size -= d.known[other].current.Load().stamp.Size
 		delete(d.known, other)
 	}
 }
@@ -238,7 +240,7 @@ func (d *Domains) Look() error {
 	}
 	var all Faults
 	for path, f := range files {
-		if gone[path] && f.pending.size == -1 { // missing in two consecutive polls
+		if gone[path] && f.pending.Size == -1 { // missing in two consecutive polls
 			d.mu.Lock()
 			delete(d.known, path)
 			d.mu.Unlock()

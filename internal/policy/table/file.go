@@ -7,9 +7,8 @@ import (
 	"os"
 	"slices"
 	"sync/atomic"
-	"syscall"
-	"time"
 
+	"quorumta/internal/system/filestamp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -24,27 +23,20 @@ type File struct {
 
 	// These belong to the goroutine that calls Look. pending is the stamp of a change that must stay stable
 	// for rounds more polls. refused is the stamp of a rejected version.
-	pending, refused stamp
+	pending, refused filestamp.Stamp
 	rounds           int
 }
 
 // version is one loaded version of a file.
 type version struct {
 	content
-	stamp stamp
+	stamp filestamp.Stamp
 	// ended reports that the file is empty or ends in a newline.
 	ended bool
 	// skipped lists invalid lines and dead lists ineffective ones. unread is the total number of invalid
 	// lines.
 	skipped, dead Faults
 	unread        int
-}
-
-// stamp identifies a version of a file, to detect changes.
-type stamp struct {
-	size  int64
-	at    time.Time
-	inode uint64
 }
 
 // Open loads a table from a file. Errors in the file are a Fault or Faults.
@@ -94,17 +86,17 @@ func (f *File) Look() error {
 	now := f.current.Load()
 	s, err := f.stat()
 	if err != nil {
-		s = stamp{size: -1}
+		s = filestamp.Stamp{Size: -1}
 	}
 	switch {
 	case s == now.stamp:
-		f.pending, f.refused = stamp{}, stamp{}
+		f.pending, f.refused = filestamp.Stamp{}, filestamp.Stamp{}
 		return nil
 	case s == f.refused:
 		return nil
 	case s != f.pending:
 		f.pending, f.rounds = s, 1
-		if s.inode == now.stamp.inode {
+		if s.Inode == now.stamp.Inode {
 			f.rounds = 2
 		}
 		return nil
@@ -116,7 +108,7 @@ func (f *File) Look() error {
 		err = f.reload(now)
 	}
 	if errors.Is(err, errChanging) {
-		f.pending = stamp{}
+		f.pending = filestamp.Stamp{}
 		return nil
 	}
 	if err != nil {
@@ -140,7 +132,7 @@ func (f *File) reload(now *version) error {
 		return Fault{File: f.path, What: "the last line has no newline, so the file may be only partly written"}
 	}
 	f.current.Store(v)
-	f.refused = stamp{}
+	f.refused = filestamp.Stamp{}
 	return nil
 }
 
@@ -193,21 +185,17 @@ func checkIsText(text []byte) (no Faults) {
 }
 
 // stat returns the file's stamp. It fails unless the file is regular and within the size limit.
-func (f *File) stat() (stamp, error) {
+func (f *File) stat() (filestamp.Stamp, error) {
 	info, err := os.Stat(f.path)
 	switch {
 	case err != nil:
-		return stamp{}, f.readError(err)
+		return filestamp.Stamp{}, f.readError(err)
 	case !info.Mode().IsRegular():
-		return stamp{}, Fault{File: f.path, What: "not a regular file"}
+		return filestamp.Stamp{}, Fault{File: f.path, What: "not a regular file"}
 	case info.Size() > maxFileBytes:
-		return stamp{}, Fault{File: f.path, What: fmt.Sprintf("the file is larger than %d bytes", maxFileBytes)}
+		return filestamp.Stamp{}, Fault{File: f.path, What: fmt.Sprintf("the file is larger than %d bytes", maxFileBytes)}
 	}
-	s := stamp{size: info.Size(), at: info.ModTime()}
-	if sys, ok := info.Sys().(*syscall.Stat_t); ok {
-		s.inode = sys.Ino
-	}
-	return s, nil
+	return filestamp.Of(info), nil
 }
 
 // readError converts an I/O error to a Fault for the file.

@@ -9,7 +9,7 @@ import (
 
 // allowedImports lists which of our packages each package may import. A row also covers subpackages that have
 // no row of their own, and a package may always import those. A target that ends in "/" matches everything
-// below that directory.
+// below that directory. Any package may import those in internal/system.
 var allowedImports = map[string][]string{
 	"cmd":                           {"*"},
 	"node":                          {"*"},
@@ -37,7 +37,7 @@ var allowedImports = map[string][]string{
 	"internal/config/migrate":       {"mail"},
 	"internal/telemetry":            {"mail"},
 	"internal/telemetry/maillog":    {"mail", "queue/event", "queue/state", "internal/test/testenv"},
-	"internal/system/pressure":      {},
+	"internal/system":               {},
 	"internal/test/testenv":         {},
 	"internal/security/clientlimit": {},
 	"internal/admin/stats":          {"queue/call", "queue/event", "queue/state", "mail"},
@@ -49,16 +49,11 @@ var allowedImports = map[string][]string{
 	"internal/api":                  {"internal/policy/providers", "queue", "queue/event", "queue/state", "queue/spool", "internal/security/clientlimit", "mail", "mail/header", "internal/admin", "internal/admin/api", "internal/security/login/lockout", "internal/test/testenv"},
 	"internal/test/sim":             {"*"},
 	"internal/test/archtest":        {},
-	"internal/system/textfile":      {},
-	"internal/system/panics":        {},
 
 	"internal/policy/submission":    {"mail", "mail/header"},
 	"internal/policy/policyservice": {"mail", "internal/policy", "internal/test/testenv"},
 	"internal/sendmail":             {"mail", "mail/header", "internal/policy/submission", "internal/test/testenv"},
 }
-
-// common lists the packages that any package may import.
-var common = []string{"internal/system/textfile", "internal/system/panics"}
 
 // importRow returns the row of allowedImports for a package: its own or that of its nearest ancestor.
 func importRow(pkg string) (string, bool) {
@@ -91,7 +86,7 @@ func TestImportsFollowTheTable(t *testing.T) {
 }
 
 func allowed(from, target string) bool {
-	if owner, _ := importRow(target); slices.Contains(common, target) || owner == from {
+	if owner, _ := importRow(target); strings.HasPrefix(target, "internal/system/") || owner == from {
 		return true
 	}
 	for _, a := range allowedImports[from] {

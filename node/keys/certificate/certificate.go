@@ -6,10 +6,10 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
-	"os"
 	"sync"
 	"time"
 
+	"quorumta/internal/system/filestamp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -24,7 +24,7 @@ type Certificate struct {
 
 	mu      sync.Mutex // guards all below
 	pair    *tls.Certificate
-	stamp   [2]time.Time
+	stamp   [2]filestamp.Stamp
 	checked time.Time
 }
 
@@ -34,7 +34,7 @@ const recheck = 10 * time.Second
 // New loads a certificate and its key.
 func New(certFile, keyFile string, log *slog.Logger) (*Certificate, error) {
 	c := &Certificate{certFile: certFile, keyFile: keyFile, log: log}
-	stamp, err := c.modTimes()
+	stamp, err := c.stamps()
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func (c *Certificate) loadIfChanged() *tls.Certificate {
 		return c.pair
 	}
 	c.checked = now
-	stamp, err := c.modTimes()
+	stamp, err := c.stamps()
 	if err == nil && stamp != c.stamp {
 		err = c.loadLocked(stamp)
 		if err == nil {
@@ -82,20 +82,18 @@ func (c *Certificate) loadIfChanged() *tls.Certificate {
 	return c.pair
 }
 
-// modTimes returns the modification times of the certificate and key files.
-func (c *Certificate) modTimes() (stamp [2]time.Time, err error) {
+// stamps returns the stamps of the certificate and key files.
+func (c *Certificate) stamps() (stamp [2]filestamp.Stamp, err error) {
 	for i, name := range []string{c.certFile, c.keyFile} {
-		info, err := os.Stat(name)
-		if err != nil {
+		if stamp[i], err = filestamp.Stat(name); err != nil {
 			return stamp, fmt.Errorf("load certificate: %w", err)
 		}
-		stamp[i] = info.ModTime()
 	}
 	return stamp, nil
 }
 
-// loadLocked loads the pair and records stamp as its modification times.
-func (c *Certificate) loadLocked(stamp [2]time.Time) error {
+// loadLocked loads the pair and records its stamps.
+func (c *Certificate) loadLocked(stamp [2]filestamp.Stamp) error {
 	pair, err := textfile.KeyPair(c.certFile, c.keyFile)
 	if err != nil {
 		return fmt.Errorf("load certificate: %w", err)

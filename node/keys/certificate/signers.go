@@ -3,10 +3,10 @@ package certificate
 import (
 	"crypto/x509"
 	"log/slog"
-	"os"
 	"sync"
 	"time"
 
+	"quorumta/internal/system/filestamp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -18,16 +18,14 @@ type clientCAs struct {
 
 	mu      sync.Mutex // guards all below
 	pool    *x509.CertPool
-	stamp   time.Time
+	stamp   filestamp.Stamp
 	checked time.Time
 }
 
 // newClientCAs loads the CAs in file.
 func newClientCAs(file string, log *slog.Logger) (*clientCAs, error) {
 	s := &clientCAs{file: file, log: log, checked: time.Now()}
-	if info, err := os.Stat(file); err == nil {
-		s.stamp = info.ModTime()
-	}
+	s.stamp, _ = filestamp.Stat(file) // Roots reports the error
 	var err error
 	s.pool, err = textfile.Roots(file)
 	return s, err
@@ -42,8 +40,8 @@ func (s *clientCAs) current() *x509.CertPool {
 		return s.pool
 	}
 	s.checked = now
-	info, err := os.Stat(s.file)
-	if err == nil && info.ModTime().Equal(s.stamp) {
+	stamp, err := filestamp.Stat(s.file)
+	if err == nil && stamp == s.stamp {
 		return s.pool
 	}
 	var text []byte
@@ -54,7 +52,7 @@ func (s *clientCAs) current() *x509.CertPool {
 		s.log.Error("failed to reload the client CA file; still using the previous CAs", "file", s.file, "error", err)
 		return s.pool
 	}
-	s.pool, s.stamp = x509.NewCertPool(), info.ModTime()
+	s.pool, s.stamp = x509.NewCertPool(), stamp
 	if s.pool.AppendCertsFromPEM(text) {
 		s.log.Info("client CA file reloaded", "file", s.file)
 	} else {

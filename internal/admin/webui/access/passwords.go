@@ -10,13 +10,13 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
-	"os"
 	"strings"
 	"sync"
 	"time"
 
 	"quorumta/internal/security/clientlimit"
 	"quorumta/internal/security/login"
+	"quorumta/internal/system/filestamp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -28,8 +28,7 @@ type File struct {
 	log   *slog.Logger // nil disables logging of invalid lines
 
 	mu     sync.Mutex // guards the fields below
-	stamp  time.Time
-	size   int64
+	stamp  filestamp.Stamp
 	hashes map[string]string
 	wrong  error // describes the invalid lines
 }
@@ -102,17 +101,17 @@ func ReadHashes(text []byte) (map[string]string, error) {
 func (f *File) lookupHash(name string) (string, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	info, err := os.Stat(f.path)
+	stamp, err := filestamp.Stat(f.path)
 	if err != nil {
 		return "", fmt.Errorf("cannot read the web UI password file: %w", err)
 	}
-	if f.hashes == nil || !info.ModTime().Equal(f.stamp) || info.Size() != f.size {
+	if f.hashes == nil || stamp != f.stamp {
 		text, err := textfile.Read(f.path)
 		if err != nil {
 			return "", fmt.Errorf("cannot read the web UI password file: %w", err)
 		}
 		f.hashes, f.wrong = ReadHashes(text)
-		f.stamp, f.size = info.ModTime(), info.Size()
+		f.stamp = stamp
 		f.reportLocked()
 	}
 	return f.hashes[login.Fold(name)], nil

@@ -3,10 +3,9 @@ package ldapdir
 import (
 	"crypto/x509"
 	"fmt"
-	"os"
 	"sync"
-	"time"
 
+	"quorumta/internal/system/filestamp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -15,10 +14,9 @@ import (
 type roots struct {
 	path string // "" for none
 
-	mu      sync.Mutex
-	pool    *x509.CertPool
-	changed time.Time
-	size    int64
+	mu    sync.Mutex
+	pool  *x509.CertPool
+	stamp filestamp.Stamp
 }
 
 // current returns the CA certificates, or nil if no file is configured. While the file is unreadable, the last
@@ -29,8 +27,8 @@ func (r *roots) current() (*x509.CertPool, error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	info, err := os.Stat(r.path)
-	if err == nil && r.pool != nil && info.ModTime().Equal(r.changed) && info.Size() == r.size {
+	stamp, err := filestamp.Stat(r.path)
+	if err == nil && r.pool != nil && stamp == r.stamp {
 		return r.pool, nil
 	}
 	var pool *x509.CertPool
@@ -39,7 +37,7 @@ func (r *roots) current() (*x509.CertPool, error) {
 	}
 	switch {
 	case err == nil:
-		r.pool, r.changed, r.size = pool, info.ModTime(), info.Size()
+		r.pool, r.stamp = pool, stamp
 	case r.pool == nil:
 		return nil, fmt.Errorf("cannot read the CA certificates: %w", err)
 	}

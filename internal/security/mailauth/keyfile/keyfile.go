@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/filestamp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -27,14 +28,8 @@ type Store[T any] struct {
 // file is the cache entry for one path.
 type file[T any] struct {
 	value   T
-	stamp   stamp
+	stamp   filestamp.Stamp
 	checked time.Time
-}
-
-// stamp is the modification time and size by which changes are detected.
-type stamp struct {
-	modified time.Time
-	size     int64
 }
 
 // ErrShared means that other users can access the file.
@@ -73,7 +68,7 @@ func (s *Store[T]) refresh(path string, now time.Time) (T, error) {
 	s.mu.Lock()
 	f := s.files[path]
 	switch {
-	case err == nil && mark == (stamp{}) && f != nil: // unchanged
+	case err == nil && mark == (filestamp.Stamp{}) && f != nil: // unchanged
 		f.checked = now
 		value = f.value
 	case err == nil:
@@ -93,18 +88,18 @@ func (s *Store[T]) refresh(path string, now time.Time) (T, error) {
 }
 
 // cachedStamp returns the stamp of the cached file, or the zero stamp.
-func (s *Store[T]) cachedStamp(path string) stamp {
+func (s *Store[T]) cachedStamp(path string) filestamp.Stamp {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if f := s.files[path]; f != nil {
 		return f.stamp
 	}
-	return stamp{}
+	return filestamp.Stamp{}
 }
 
 // readIfChanged checks the file's type and permissions and parses it. If its stamp equals have, it returns the
 // zero stamp without reading.
-func (s *Store[T]) readIfChanged(path string, have stamp) (value T, mark stamp, err error) {
+func (s *Store[T]) readIfChanged(path string, have filestamp.Stamp) (value T, mark filestamp.Stamp, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return value, mark, fmt.Errorf("read the key: %w", err)
@@ -119,9 +114,9 @@ func (s *Store[T]) readIfChanged(path string, have stamp) (value T, mark stamp, 
 	case textfile.IsExposed(info):
 		return value, mark, fmt.Errorf("read the key %s (mode %o): %w", path, info.Mode().Perm(), ErrShared)
 	}
-	mark = stamp{info.ModTime(), info.Size()}
+	mark = filestamp.Of(info)
 	if mark == have {
-		return value, stamp{}, nil
+		return value, filestamp.Stamp{}, nil
 	}
 	text, err := io.ReadAll(io.LimitReader(f, maxSize))
 	if err != nil {
