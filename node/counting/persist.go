@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"quorumta/node/keys/durable"
+	"quorumta/internal/system/atomicfile"
 )
 
 // countsFile, in the data directory, preserves counts across a restart. A single node depends on it; in a
@@ -64,7 +64,7 @@ func (s Shared) save() {
 	var b bytes.Buffer
 	err := s.Counters.Write(&b)
 	if err == nil {
-		err = durable.Replace(filepath.Join(s.dir, kept), b.Bytes())
+		err = atomicfile.Replace(filepath.Join(s.dir, kept), b.Bytes())
 	}
 	if err != nil {
 		s.log.Warn("failed to save rate limit counters; they will be lost on restart", "error", err)

@@ -6,15 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
-	"syscall"
 
 	"quorumta/internal/config/scope"
+	"quorumta/internal/system/atomicfile"
 	"quorumta/internal/system/filestamp"
-	"quorumta/node/keys/durable"
 )
 
 // maxTextBytes limits the size of a decompressed configuration.
@@ -46,28 +43,15 @@ func replaceFile(like, path string, text []byte) error {
 	if err != nil {
 		return err
 	}
-	if real, err := filepath.EvalSymlinks(path); err == nil {
-		path = real
+	owner := info
+	if os.Geteuid() != 0 {
+		owner = nil
 	}
-	fresh := path + ".new"
-	if err := os.Remove(fresh); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	f, err := os.OpenFile(fresh, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	staged, err := atomicfile.Stage(atomicfile.Resolve(path), text, info.Mode().Perm(), owner)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(text)
-	if s, ok := info.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 {
-		err = errors.Join(err, f.Chown(int(s.Uid), int(s.Gid)))
-	}
-	if err = errors.Join(err, f.Chmod(info.Mode().Perm()), f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(fresh))
-	}
-	if err := os.Rename(fresh, path); err != nil {
-		return err
-	}
-	return durable.Names(filepath.Dir(path))
+	return staged.Commit()
 }
 
 // sanitizeWord replaces spaces and control characters, so that name is safe in a YAML comment.

@@ -22,7 +22,7 @@ import (
 	"quorumta/cluster/jsoncall"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/scope"
-	"quorumta/node/keys/durable"
+	"quorumta/internal/system/atomicfile"
 )
 
 const (
@@ -159,7 +159,7 @@ func (r *Rollout) apply(ctx context.Context, x cluster.Item) error {
 	}
 	note, err := json.Marshal(appliedRecord{x.Number, x.Hash, shared.Digest})
 	if err == nil {
-		err = durable.Replace(filepath.Join(r.o.Data, takenFile), note)
+		err = atomicfile.Replace(filepath.Join(r.o.Data, takenFile), note)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot record which configuration the node has applied: %w", err)

@@ -15,8 +15,8 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/value"
+	"quorumta/internal/system/atomicfile"
 	"quorumta/node/keys/authority"
-	"quorumta/node/keys/durable"
 )
 
 type accessCmd struct {
@@ -141,7 +141,7 @@ func writeCredentials(dir string, a *api.Access, key *ecdsa.PrivateKey) error {
 	}
 	err := os.WriteFile(filepath.Join(dir, "ca.pem"), []byte(a.CA), 0o644)
 	if key == nil {
-		return errors.Join(err, durable.Create(filepath.Join(dir, console.TokenFile), []byte(a.Token+"\n")))
+		return errors.Join(err, atomicfile.Create(filepath.Join(dir, console.TokenFile), []byte(a.Token+"\n")))
 	}
 	return errors.Join(err, os.WriteFile(filepath.Join(dir, "admin.pem"), []byte(a.Certificate), 0o644),
 		authority.WriteKey(filepath.Join(dir, "admin.key"), key))

@@ -9,15 +9,14 @@ import (
 	"path/filepath"
 	"time"
 
-	"quorumta/cluster/store/backup"
-
 	"golang.org/x/sys/unix"
 
+	"quorumta/cluster/store/backup"
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
-	"quorumta/node/keys/durable"
+	"quorumta/internal/system/atomicfile"
 )
 
 type backupCmd struct {
@@ -100,7 +99,7 @@ func commitFile(partial, to string) error {
 	if err != nil {
 		return err
 	}
-	return durable.Names(filepath.Dir(to))
+	return atomicfile.SyncDir(filepath.Dir(to))
 }
 
 // verifyBackup reads f from the beginning, verifies it and returns a summary.

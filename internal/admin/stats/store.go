@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"quorumta/internal/system/atomicfile"
 )
 
 // The sources of buckets. All but sourceHour are followed by a shard or process number.
@@ -195,13 +197,8 @@ func (s *store) save(outdated func(bucketID) bool, sources string) (err error) {
 			err = errors.Join(err, e)
 		}
 	}
-	next := filepath.Join(s.dir, "next")
 	for id, one := range fresh {
-		e := os.WriteFile(next, one.data, 0o600)
-		if e == nil {
-			e = os.Rename(next, filepath.Join(s.dir, string(id)))
-		}
-		if e != nil {
+		if e := atomicfile.ReplaceUnsynced(filepath.Join(s.dir, string(id)), one.data); e != nil {
 			return errors.Join(err, fmt.Errorf("write %s: %w", id, e))
 		}
 		s.mu.Lock()

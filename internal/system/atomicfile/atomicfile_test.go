@@ -1,4 +1,4 @@
-package durable_test
+package atomicfile_test
 
 import (
 	"errors"
@@ -7,19 +7,19 @@ import (
 	"path/filepath"
 	"testing"
 
-	"quorumta/node/keys/durable"
+	"quorumta/internal/system/atomicfile"
 )
 
 func TestCreateOverwritesNothingAndReplaceDoes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
-	if err := durable.Create(path, []byte("first")); err != nil {
+	if err := atomicfile.Create(path, []byte("first")); err != nil {
 		t.Fatal(err)
 	}
-	if err := durable.Create(path, []byte("second")); !errors.Is(err, fs.ErrExist) {
+	if err := atomicfile.Create(path, []byte("second")); !errors.Is(err, fs.ErrExist) {
 		t.Errorf("Create() of an existing file = %v, want ErrExist", err)
 	}
 	for _, text := range []string{"a longer third", "short"} {
-		if err := durable.Replace(path, []byte(text)); err != nil {
+		if err := atomicfile.Replace(path, []byte(text)); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(path); err != nil || string(got) != text {

@@ -18,7 +18,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/node/keys/durable"
+	"quorumta/internal/system/atomicfile"
 )
 
 const (
@@ -79,7 +79,7 @@ func Leave(dir, text string) error {
 	if text == "" {
 		return nil
 	}
-	if err := durable.Replace(filepath.Join(dir, file), []byte(text)); err != nil {
+	if err := atomicfile.Replace(filepath.Join(dir, file), []byte(text)); err != nil {
 		return fmt.Errorf("cannot save the previous cluster's configurations and certificates: %w", err)
 	}
 	return nil

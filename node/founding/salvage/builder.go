@@ -15,9 +15,9 @@ import (
 	"quorumta/cluster/identity"
 	"quorumta/cluster/store"
 	"quorumta/internal/config"
+	"quorumta/internal/system/atomicfile"
 	"quorumta/node/founding/inherited"
 	"quorumta/node/founding/setup"
-	"quorumta/node/keys/durable"
 	"quorumta/node/keys/keyring"
 	"quorumta/queue/unsettled"
 )
@@ -98,7 +98,7 @@ func (r *dataBuilder) copyUnsettled() error {
 	if err != nil {
 		return fmt.Errorf("cannot read the list of messages whose clients received a 451 reply: %w", err)
 	}
-	return durable.Create(filepath.Join(r.dir, unsettled.File), text)
+	return atomicfile.Create(filepath.Join(r.dir, unsettled.File), text)
 }
 
 // installData moves the old data aside and the new data into place, resuming an interrupted call. The "id"
@@ -125,7 +125,7 @@ func installData(f *config.File) error {
 		if err := user.TakeIn(data, oldDataDir); err != nil {
 			return fmt.Errorf("cannot make the node's user the owner of the old data: %w", err)
 		}
-		if err := durable.Create(filepath.Join(built, emptied), nil); err != nil {
+		if err := atomicfile.Create(filepath.Join(built, emptied), nil); err != nil {
 			return err
 		}
 	}
@@ -170,7 +170,7 @@ func moveDurably(from, to string, names []string) error {
 		if err := os.Rename(filepath.Join(from, name), filepath.Join(to, name)); err != nil {
 			return err
 		}
-		if err := errors.Join(durable.Names(to), durable.Names(from)); err != nil {
+		if err := errors.Join(atomicfile.SyncDir(to), atomicfile.SyncDir(from)); err != nil {
 			return err
 		}
 	}
@@ -212,7 +212,7 @@ func (r *dataBuilder) writeIdentity(m control.Map) error {
 			return err
 		}
 	}
-	return errors.Join(os.Remove(aside), durable.Names(r.dir))
+	return errors.Join(os.Remove(aside), atomicfile.SyncDir(r.dir))
 }
 
 // abandon removes the build directory. It does nothing after finish.

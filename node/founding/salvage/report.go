@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"quorumta/node/keys/durable"
+	"quorumta/internal/system/atomicfile"
 )
 
 // reportFile records how a data directory was built. It is written before the swap and kept, so that a resumed
@@ -35,7 +35,7 @@ func (r report) write(dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := durable.Replace(filepath.Join(dir, reportFile), append(text, '\n')); err != nil {
+	if err := atomicfile.Replace(filepath.Join(dir, reportFile), append(text, '\n')); err != nil {
 		return fmt.Errorf("cannot write the recovery report: %w", err)
 	}
 	return nil

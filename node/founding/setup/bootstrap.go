@@ -14,7 +14,7 @@ import (
 	"quorumta/cluster/identity"
 	"quorumta/delivery/transport/owner"
 	"quorumta/internal/config"
-	"quorumta/node/keys/durable"
+	"quorumta/internal/system/atomicfile"
 )
 
 // Bootstrap permits a node to bootstrap a new cluster at its next start, in the two situations in which
@@ -34,7 +34,7 @@ func Bootstrap(f *config.File, absent []string) error {
 		return err
 	}
 	path := filepath.Join(dir, FirstStartFile)
-	if err := durable.Replace(path, append(text, '\n')); err != nil {
+	if err := atomicfile.Replace(path, append(text, '\n')); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return giveToNode(f, path)

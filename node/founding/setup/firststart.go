@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 
 	"quorumta/internal/config"
-	"quorumta/node/keys/durable"
+	"quorumta/internal/system/atomicfile"
 )
 
 // FirstStartFile is the file beside a node's configuration that permits a start on an empty data
@@ -45,7 +45,7 @@ func (s FirstStart) Write(dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := durable.Create(filepath.Join(dir, FirstStartFile), append(text, '\n')); err != nil {
+	if err := atomicfile.Create(filepath.Join(dir, FirstStartFile), append(text, '\n')); err != nil {
 		return fmt.Errorf("cannot write first-start.json: %w", err)
 	}
 	return nil
@@ -125,7 +125,7 @@ func KeepFirstStart(dir, data string) error {
 			return nil
 		}
 	}
-	if err = errors.Join(err, durable.Names(data), durable.Names(dir)); err != nil {
+	if err = errors.Join(err, atomicfile.SyncDir(data), atomicfile.SyncDir(dir)); err != nil {
 		return fmt.Errorf("cannot save first-start.json to disk: %w", err)
 	}
 	return nil
@@ -137,7 +137,7 @@ func copyAndRemove(from, to string) error {
 	if err != nil {
 		return err
 	}
-	if err := durable.Replace(to, text); err != nil {
+	if err := atomicfile.Replace(to, text); err != nil {
 		return err
 	}
 	return os.Remove(from)

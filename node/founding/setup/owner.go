@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"quorumta/node/keys/durable"
+	"quorumta/internal/system/atomicfile"
 )
 
 // OwnerFile, in a data directory, holds the SHA-256 of its cluster's CA certificate. A node's name and
@@ -45,7 +45,7 @@ func KeepOwner(data string, ca [32]byte) error {
 // ChangeOwner overwrites the recorded CA of a data directory.
 func ChangeOwner(data string, ca [32]byte) error {
 	path := filepath.Join(data, OwnerFile)
-	if err := durable.Replace(path, []byte(hex.EncodeToString(ca[:])+"\n")); err != nil {
+	if err := atomicfile.Replace(path, []byte(hex.EncodeToString(ca[:])+"\n")); err != nil {
 		return fmt.Errorf("cannot write the CA fingerprint to the data directory: %w", err)
 	}
 	return nil

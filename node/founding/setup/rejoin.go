@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/system/atomicfile"
 	"quorumta/internal/system/textfile"
 	"quorumta/node/keys/authority"
 	"quorumta/node/keys/enroll"
@@ -72,11 +73,9 @@ func applyWithRenewal(ctx context.Context, a enroll.Applicant, f *config.File) (
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the node's certificate: %w", err)
 	}
-	fresh := path + ".new"
-	if file, err := os.OpenFile(fresh, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644); err == nil {
-		a.Renew = file.Close() == nil
-	}
-	defer func() { _ = os.Remove(fresh) }()
+	staged, err := atomicfile.Stage(path, nil, 0o644, nil) // tests whether the file can be replaced
+	defer staged.Discard()
+	a.Renew = err == nil
 	answer, err := applyToAny(ctx, a, f.Cluster.Members)
 	if err != nil && a.Renew && strings.Contains(err.Error(), enroll.NoKey) {
 		a.Renew = false
@@ -85,10 +84,13 @@ func applyWithRenewal(ctx context.Context, a enroll.Applicant, f *config.File) (
 	if err != nil || answer.Certificate == "" {
 		return answer, err
 	}
-	if err := errors.Join(os.WriteFile(fresh, []byte(answer.Certificate), 0o644), giveToNode(f, fresh)); err != nil {
-		return nil, fmt.Errorf("cannot write the node's new certificate; try again: %w", err)
+	if staged, err = atomicfile.Stage(path, []byte(answer.Certificate), 0o644, nil); err == nil {
+		err = giveToNode(f, staged.Name())
 	}
-	if err := os.Rename(fresh, path); err != nil {
+	if err == nil {
+		err = staged.Commit()
+	}
+	if err != nil {
 		return nil, fmt.Errorf("cannot write the node's new certificate; try again: %w", err)
 	}
 	return answer, nil

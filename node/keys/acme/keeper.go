@@ -32,8 +32,8 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
+	"quorumta/internal/system/atomicfile"
 	"quorumta/node/keys/authority"
-	"quorumta/node/keys/durable"
 )
 
 const (
@@ -281,7 +281,7 @@ func (k *Keeper) fetchFromCluster(ctx context.Context, name string) error {
 	k.mu.Unlock()
 	k.o.Log.Info("ACME certificate installed", "name", name, "expires", pair.Leaf.NotAfter)
 	path := k.localPath(name)
-	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), durable.Replace(path, text))
+	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), atomicfile.Replace(path, text))
 }
 
 // orderDue reports whether a certificate is missing, has other names, or has less than a third of its lifetime

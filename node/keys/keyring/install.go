@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
+
+	"quorumta/internal/system/atomicfile"
 )
 
 // ErrNothing is returned by Install if the cluster has issued no credentials to the node.
@@ -31,21 +32,18 @@ func (r *Ring) Install(certFile, keyFile string) (written []string, err error) {
 		files = append(files, file{r.keyFile, g.CAKey, 0o600})
 	}
 	// Stage all files first. If one is read-only, as in a Kubernetes Secret, none is changed.
-	var ready []string
-	defer func() {
-		for _, path := range ready[len(written):] {
-			_ = os.Remove(path + ".new") // the next call also removes it
-		}
-	}()
+	var ready []atomicfile.Staged
 	for _, f := range files {
-		path, err := stageFile(f.path, f.text, f.mode)
+		owner, _ := os.Stat(f.path) // nil for a new file
+		staged, err := atomicfile.Stage(atomicfile.Resolve(f.path), []byte(f.text), f.mode, owner)
 		if err != nil {
 			return nil, fmt.Errorf("cannot install the new certificate files; run the command again: %w", err)
 		}
-		ready = append(ready, path)
+		defer staged.Discard()
+		ready = append(ready, staged)
 	}
-	for i, path := range ready {
-		if err := os.Rename(path+".new", path); err != nil {
+	for i, staged := range ready {
+		if err := staged.Commit(); err != nil {
 			return written, fmt.Errorf("cannot install the new certificate files; run the command again: %w", err)
 		}
 		written = append(written, files[i].path)
@@ -66,28 +64,4 @@ func (r *Ring) Finish(certFile, keyFile string) bool {
 	}
 	_, err := r.Install(certFile, keyFile)
 	return err == nil
-}
-
-// stageFile writes text to path + ".new" with the owner of path, after following symlinks. It returns the
-// resolved path.
-func stageFile(path, text string, mode fs.FileMode) (string, error) {
-	if real, err := filepath.EvalSymlinks(path); err == nil {
-		path = real
-	}
-	fresh := path + ".new"
-	if err := os.Remove(fresh); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", err
-	}
-	f, err := os.OpenFile(fresh, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
-	if err != nil {
-		return "", err
-	}
-	_, err = f.WriteString(text)
-	if before, absent := os.Stat(path); absent == nil && err == nil {
-		err = chownLike(f, before)
-	}
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return "", errors.Join(err, os.Remove(fresh))
-	}
-	return path, nil
 }

@@ -17,8 +17,8 @@ import (
 	"path/filepath"
 	"sync"
 
+	"quorumta/internal/system/atomicfile"
 	"quorumta/node/keys/authority"
-	"quorumta/node/keys/durable"
 )
 
 // File holds the cluster-issued credentials in the data directory.
@@ -185,7 +185,7 @@ func (r *Ring) save(g *issuedCredentials, of *ecdsa.PrivateKey) error {
 	if err != nil {
 		return err
 	}
-	if err := durable.Replace(r.path, append(text, '\n')); err != nil {
+	if err := atomicfile.Replace(r.path, append(text, '\n')); err != nil {
 		return fmt.Errorf("cannot store the new certificate: %w", err)
 	}
 	return nil

@@ -2,10 +2,10 @@ package keyring
 
 import (
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
+
+	"quorumta/internal/system/atomicfile"
 )
 
 // Lend gives a file in the data directory the owner of that directory, since the node may run as another user
@@ -19,14 +19,5 @@ func Lend(data, name string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(chownLike(f, like), f.Close())
-}
-
-// chownLike gives f the owner and group of like.
-func chownLike(f *os.File, like fs.FileInfo) error {
-	s, ok := like.Sys().(*syscall.Stat_t)
-	if !ok {
-		return nil
-	}
-	return f.Chown(int(s.Uid), int(s.Gid))
+	return errors.Join(atomicfile.ChownLike(f, like), f.Close())
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/node/keys/durable"
+	"quorumta/internal/system/atomicfile"
 )
 
 // itemPrefix is the prefix of the cluster items that hold records.
@@ -126,7 +126,7 @@ func (s *store) stageResult(r record) {
 	}
 	text, err := json.Marshal(r)
 	if err == nil {
-		err = errors.Join(os.MkdirAll(s.o.Dir, 0o700), durable.Replace(s.path(), text))
+		err = errors.Join(os.MkdirAll(s.o.Dir, 0o700), atomicfile.Replace(s.path(), text))
 	}
 	if err != nil {
 		s.o.Log.Warn("failed to save a new OAuth refresh token to disk; it exists only in memory until it is replicated", "error", err)
