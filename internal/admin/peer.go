@@ -6,7 +6,7 @@ import (
 	"os/user"
 	"strconv"
 
-	"golang.org/x/sys/unix"
+	"quorumta/internal/system/peercred"
 )
 
 // peerKey is the context key of the authenticated caller's name: a user of the socket, or the name of a
@@ -32,24 +32,11 @@ func withPeer(ctx context.Context, c net.Conn) context.Context {
 	if counted, ok := c.(interface{ NetConn() net.Conn }); ok {
 		c = counted.NetConn()
 	}
-	local, ok := c.(*net.UnixConn)
+	uid, ok := peercred.UID(c)
 	if !ok {
 		return ctx
 	}
-	raw, err := local.SyscallConn()
-	if err != nil {
-		return ctx
-	}
-	var who string
-	err = raw.Control(func(fd uintptr) {
-		if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-			who = userName(strconv.FormatUint(uint64(cred.Uid), 10))
-		}
-	})
-	if err != nil {
-		return ctx
-	}
-	return context.WithValue(ctx, peerKey{}, who)
+	return context.WithValue(ctx, peerKey{}, userName(strconv.FormatUint(uint64(uid), 10)))
 }
 
 // userName returns the login name for uid, or "uid N" if the lookup fails.

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config/diagnostic"
-	"quorumta/internal/policy"
+	"quorumta/internal/system/spelling"
 )
 
 // Fault is a configuration error with its location, and Faults is a list of them in file order.
@@ -18,7 +18,7 @@ type (
 func suggest(word string, known []string) string {
 	best, least := "", 3
 	for _, k := range known {
-		if d := policy.Distance(word, k); d < least {
+		if d := spelling.Distance(word, k); d < least {
 			best, least = k, d
 		}
 	}

@@ -50,6 +50,3 @@ func (s scope) checkNames(parsed *cel.Ast, groups []string) (faults Faults) {
 	}
 	return faults
 }
-
-// Distance returns the Levenshtein distance between a and b, for suggesting a correction of a misspelled name.
-func Distance(a, b string) int { return diagnose.Distance(a, b) }

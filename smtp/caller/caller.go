@@ -14,9 +14,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
+	"quorumta/internal/system/peercred"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
@@ -87,21 +87,10 @@ func Account(conn net.Conn) string {
 	if inside, ok := conn.(Known); ok {
 		return inside.Account
 	}
-	local, ok := conn.(*net.UnixConn)
-	if !ok {
-		return ""
+	if uid, ok := peercred.UID(conn); ok {
+		return Name(uid)
 	}
-	raw, err := local.SyscallConn()
-	if err != nil {
-		return ""
-	}
-	var who *syscall.Ucred
-	if failed := raw.Control(func(fd uintptr) {
-		who, err = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)
-	}); failed != nil || err != nil {
-		return ""
-	}
-	return Name(who.Uid)
+	return ""
 }
 
 // Name returns the lowercase account name for a UID, or the number if it has no name.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"quorumta/internal/system/spelling"
 )
 
 // NameHint returns a hint for the unknown dotted name path, such as the closest known name or the members of
@@ -19,7 +21,7 @@ func NameHint(path, known, roots []string, alone bool) string {
 		if len(path) > 1 && !strings.Contains(k, ".") {
 			continue
 		}
-		if d := Distance(name, k); d < distance {
+		if d := spelling.Distance(name, k); d < distance {
 			nearest, distance = k, d
 		}
 		if member, ok := strings.CutPrefix(k, group+"."); ok {

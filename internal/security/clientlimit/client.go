@@ -6,7 +6,8 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
-	"syscall"
+
+	"quorumta/internal/system/peercred"
 )
 
 // ConnKey returns the key that identifies the client of conn: its address as in AddrKey, or its user ID for a
@@ -15,21 +16,10 @@ func ConnKey(conn net.Conn) string {
 	if at, err := netip.ParseAddrPort(conn.RemoteAddr().String()); err == nil {
 		return AddrKey(at.Addr())
 	}
-	c, ok := conn.(syscall.Conn)
-	if !ok {
-		return ""
+	if uid, ok := peercred.UID(conn); ok {
+		return "account " + strconv.FormatUint(uint64(uid), 10)
 	}
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return ""
-	}
-	name := ""
-	_ = raw.Control(func(fd uintptr) {
-		if who, err := syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED); err == nil {
-			name = "account " + strconv.FormatUint(uint64(who.Uid), 10)
-		}
-	})
-	return name
+	return ""
 }
 
 // AddrKey returns the client key for an address. IPv6 addresses are grouped by /64, because one machine can

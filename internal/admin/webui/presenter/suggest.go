@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"quorumta/internal/system/spelling"
 )
 
 // maxSuggestions limits the suggested names, and maxEdits their edit distance.
@@ -27,7 +29,9 @@ func Alike(typed string, names []string) []string {
 		if times[name]++; times[name] > 1 {
 			continue
 		}
-		far[name] = editDistance([]rune(typed), []rune(name))
+		if longer := utf8.RuneCountInString(name) - utf8.RuneCountInString(typed); max(longer, -longer) <= maxEdits {
+			far[name] = spelling.Distance(typed, name)
+		}
 	}
 	var all []string
 	for name, n := range far {
@@ -40,31 +44,4 @@ func Alike(typed string, names []string) []string {
 		return cmp.Or(cmp.Compare(far[a], far[b]), cmp.Compare(times[b], times[a]), strings.Compare(a, b))
 	})
 	return all[:min(len(all), maxSuggestions)]
-}
-
-// editDistance returns the restricted Damerau-Levenshtein distance between a and b. If their lengths differ by
-// more than maxEdits, it returns maxEdits+1.
-func editDistance(a, b []rune) int {
-	if len(a)-len(b) > maxEdits || len(b)-len(a) > maxEdits {
-		return maxEdits + 1
-	}
-	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
-	for j := range last {
-		last[j] = j
-	}
-	for i := range a {
-		row[0] = i + 1
-		for j := range b {
-			wrong := 1
-			if a[i] == b[j] {
-				wrong = 0
-			}
-			row[j+1] = min(last[j+1]+1, row[j]+1, last[j]+wrong)
-			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
-				row[j+1] = min(row[j+1], before[j-1]+1)
-			}
-		}
-		before, last, row = last, row, before
-	}
-	return last[len(b)]
 }
