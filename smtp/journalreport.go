@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/system/mimeparts"
 	"quorumta/mail"
 	"quorumta/mail/encoded"
 	fields "quorumta/mail/header"
@@ -88,22 +89,23 @@ func (r *journalReport) frame(e *mail.Envelope, report, message mail.MessageID) 
 	} {
 		b.WriteString(string(fields.Folded(f[0], f[1])))
 	}
-	fmt.Fprintf(&b, "X-MS-Journal-Report:\r\n\r\n--%s\r\n", boundary)
-	writeTextPart(&b, r.envelopePart(subject, message))
-	fmt.Fprintf(&b, "\r\n--%s\r\nContent-Type: message/rfc822\r\nContent-Transfer-Encoding: %s\r\n\r\n", boundary, encoding)
-	return queue.Frame{HeaderID: id, Before: b.Bytes(), After: []byte("\r\n--" + boundary + "--\r\n")}
+	b.WriteString("X-MS-Journal-Report:\r\n")
+	parts := mimeparts.Writer{Out: &b, Boundary: boundary}
+	writeTextPart(parts, r.envelopePart(subject, message))
+	parts.Part("message/rfc822", "Content-Transfer-Encoding: "+encoding)
+	return queue.Frame{HeaderID: id, Before: b.Bytes(), After: parts.End()}
 }
 
 // writeTextPart writes a text/plain part. It encodes only 8-bit text, because some archives do not decode the
 // part.
-func writeTextPart(b *bytes.Buffer, text []byte) {
+func writeTextPart(parts mimeparts.Writer, text []byte) {
 	if !hasEightBit(text) {
-		b.WriteString("Content-Type: text/plain; charset=us-ascii\r\nContent-Transfer-Encoding: 7bit\r\n\r\n")
-		b.Write(text)
+		parts.Part("text/plain; charset=us-ascii", "Content-Transfer-Encoding: 7bit")
+		parts.Out.Write(text)
 		return
 	}
-	b.WriteString("Content-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: quoted-printable\r\n\r\n")
-	w := quotedprintable.NewWriter(b)
+	parts.Part("text/plain; charset=utf-8", "Content-Transfer-Encoding: quoted-printable")
+	w := quotedprintable.NewWriter(parts.Out)
 	_, _ = w.Write(text) // writes to memory
 	_ = w.Close()
 }

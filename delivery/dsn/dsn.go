@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/internal/system/mimeparts"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
 	"quorumta/mail/header"
@@ -274,7 +275,7 @@ func (r *report) renderToFit() ([]byte, error) {
 func (r *report) render(d detail) []byte {
 	w := &writer{ascii: !r.utf8}
 	words, status := r.humanReadablePart(d), r.statusPart(d)
-	boundary := r.boundary(words, status)
+	parts := mimeparts.Writer{Out: &w.Buffer, Boundary: r.boundary(words, status)}
 	w.field("Date", r.now.UTC().Format(dateFormat))
 	w.field("From", "Mail Delivery System <MAILER-DAEMON@"+r.Hostname+">")
 	w.field("To", "<"+r.encodeAddress(r.to).String()+">")
@@ -287,23 +288,22 @@ func (r *report) render(d detail) []byte {
 	w.field("Auto-Submitted", "auto-replied")
 	w.field("MIME-Version", "1.0")
 	w.line(`Content-Type: multipart/report; report-type=delivery-status;`)
-	w.line("\t" + `boundary="` + boundary + `"`)
+	w.line("\t" + `boundary="` + parts.Boundary + `"`)
 	if !isASCII(status) || !isASCII(r.returned.text) {
 		w.line("Content-Transfer-Encoding: 8bit") // a part is 8-bit (RFC 2045, section 6.4)
 	}
 	w.line("")
 	w.line("This is a delivery status notification in MIME format (RFC 3464).")
-	w.part(boundary, "text/plain; charset=utf-8", "Notification", words)
+	w.part(parts, "text/plain; charset=utf-8", "Notification", words)
 	statusType := "message/delivery-status"
 	if r.utf8 {
 		statusType = "message/global-delivery-status"
 	}
-	w.part(boundary, statusType, "Delivery report", status)
+	w.part(parts, statusType, "Delivery report", status)
 	if len(r.returned.text) > 0 {
-		w.part(boundary, r.returned.contentType(r.utf8), r.returned.description(), r.returned.text)
+		w.part(parts, r.returned.contentType(r.utf8), r.returned.description(), r.returned.text)
 	}
-	w.line("")
-	w.line("--" + boundary + "--")
+	w.Write(parts.End())
 	return w.Bytes()
 }
 

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"quorumta/internal/system/mimeparts"
 )
 
 // dateFormat is that of RFC 5322, section 3.3.
@@ -54,20 +56,17 @@ func (w *writer) field(name, value string) {
 
 // part writes one MIME part. Non-ASCII plain text is encoded as quoted-printable. Other non-ASCII parts
 // (returned content, and the status part of RFC 6533) stay 8-bit, so the DSN then requires 8BITMIME.
-func (w *writer) part(boundary, contentType, description string, content []byte) {
-	w.line("")
-	w.line("--" + boundary)
-	w.line("Content-Type: " + contentType)
-	w.line("Content-Description: " + description)
+func (w *writer) part(parts mimeparts.Writer, contentType, description string, content []byte) {
+	fields := []string{"Content-Description: " + description}
 	switch {
 	case isASCII(content):
 	case strings.HasPrefix(contentType, "text/plain"):
-		w.line("Content-Transfer-Encoding: quoted-printable")
+		fields = append(fields, "Content-Transfer-Encoding: quoted-printable")
 		content = encodeQuotedPrintable(content)
 	default:
-		w.line("Content-Transfer-Encoding: 8bit")
+		fields = append(fields, "Content-Transfer-Encoding: 8bit")
 	}
-	w.line("")
+	parts.Part(contentType, fields...)
 	w.Write(content)
 	if !bytes.HasSuffix(content, []byte("\r\n")) {
 		w.line("")

@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"quorumta/internal/system/mimeparts"
 	"quorumta/mail"
 	"quorumta/mail/header"
 )
@@ -25,12 +26,13 @@ func (m *Message) NewBounce(refused []Refused, id, host string, now time.Time) *
 	line("Auto-Submitted: auto-replied")
 	line("MIME-Version: 1.0")
 	line("Content-Type: multipart/report; report-type=delivery-status; boundary=%q", id)
-	line("\r\n--%s\r\nContent-Type: text/plain; charset=utf-8\r\n", id)
+	parts := mimeparts.Writer{Out: &b, Boundary: id}
+	parts.Part("text/plain; charset=utf-8")
 	line("Your message could not be delivered to these recipients:\r\n")
 	for _, r := range refused {
 		line("  <%s>: %s", mail.Printable(r.To), mail.Printable(r.Reply.String()))
 	}
-	line("\r\n--%s\r\nContent-Type: message/delivery-status\r\n", id)
+	parts.Part("message/delivery-status")
 	line("Reporting-MTA: dns; %s", host)
 	line("Arrival-Date: %s", m.At.Format(time.RFC1123Z))
 	for _, r := range refused {
@@ -39,7 +41,7 @@ func (m *Message) NewBounce(refused []Refused, id, host string, now time.Time) *
 		line("Status: %s", cmp.Or(r.Reply.Enhanced, "5.0.0"))
 		line("Diagnostic-Code: smtp; %s", mail.Printable(r.Reply.String()))
 	}
-	line("\r\n--%s\r\nContent-Type: text/rfc822-headers\r\n", id)
+	parts.Part("text/rfc822-headers")
 	if h, err := header.Read(bufio.NewReader(io.NewSectionReader(m.Content, 0, m.Content.Size())), MaxHeaderSize); err == nil {
 		for _, f := range h {
 			if f.Name() != "" && !f.Is("Bcc") && !f.Is("Resent-Bcc") {
@@ -47,7 +49,7 @@ func (m *Message) NewBounce(refused []Refused, id, host string, now time.Time) *
 			}
 		}
 	}
-	line("\r\n--%s--", id)
+	b.Write(parts.End())
 	text := bytes.NewReader(b.Bytes())
 	return &Message{ID: id, At: now, To: []string{m.From}, Content: io.NewSectionReader(text, 0, text.Size())}
 }

@@ -6,8 +6,11 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
+
+	"quorumta/internal/system/mimeparts"
 )
 
 // Report is the TLS report for one domain and day (RFC 8460, section 4.4).
@@ -84,15 +87,15 @@ func (r *Report) Message(from, to string, now time.Time) ([]byte, error) {
 	} {
 		b.WriteString(field[0] + ": " + field[1] + "\r\n")
 	}
-	b.WriteString("\r\nThis is a report in MIME format (RFC 8460).\r\n")
-	b.WriteString("--" + boundary + "\r\nContent-Type: text/plain; charset=us-ascii\r\nContent-Transfer-Encoding: 7bit\r\n\r\n" + words)
-	b.WriteString("--" + boundary + "\r\nContent-Type: application/tlsrpt+gzip\r\nContent-Transfer-Encoding: base64\r\n")
-	b.WriteString("Content-Disposition: attachment;\r\n\tfilename=\"" + r.filename() + "\"\r\n\r\n")
-	for encoded := base64.StdEncoding.EncodeToString(compressed); encoded != ""; {
-		n := min(76, len(encoded))
-		b.WriteString(encoded[:n] + "\r\n")
-		encoded = encoded[n:]
+	b.WriteString("\r\nThis is a report in MIME format (RFC 8460).")
+	parts := mimeparts.Writer{Out: &b, Boundary: boundary}
+	parts.Part("text/plain; charset=us-ascii", "Content-Transfer-Encoding: 7bit")
+	b.WriteString(words)
+	parts.Part("application/tlsrpt+gzip", "Content-Transfer-Encoding: base64", "Content-Disposition: attachment;\r\n\tfilename=\""+r.filename()+"\"")
+	for line := range slices.Chunk(base64.StdEncoding.AppendEncode(nil, compressed), 76) {
+		b.Write(line)
+		b.WriteString("\r\n")
 	}
-	b.WriteString("--" + boundary + "--\r\n")
+	b.Write(parts.End())
 	return b.Bytes(), nil
 }
