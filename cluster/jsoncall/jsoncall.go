@@ -14,27 +14,37 @@ type Call func(ctx context.Context, node, method string, request []byte) ([]byte
 func (c Call) Do(ctx context.Context, node, method string, request, answer any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
-		return err
+		return fmt.Errorf("cannot encode the %s request to another node: %w", method, err)
 	}
 	if body, err = c(ctx, node, method, body); err != nil {
 		return err
 	}
-	return json.Unmarshal(body, answer)
+	if body, err = decompress(body); err == nil {
+		err = json.Unmarshal(body, answer)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot decode the response from %s to %s: %w", node, method, err)
+	}
+	return nil
 }
 
-// Handler adapts a typed function to an RPC handler. An empty request decodes as the zero value.
+// Handler adapts a typed function to an RPC handler. An empty request decodes as the zero value, and a very
+// large response is compressed.
 func Handler[Request, Answer any](f func(context.Context, Request) (Answer, error)) func(context.Context, string, []byte) ([]byte, error) {
-	return func(ctx context.Context, _ string, body []byte) ([]byte, error) {
+	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
 		var request Request
 		if len(body) > 0 {
 			if err := json.Unmarshal(body, &request); err != nil {
-				return nil, fmt.Errorf("bad request: %w", err)
+				return nil, fmt.Errorf("cannot decode the request from %s: %w", from, err)
 			}
 		}
 		answer, err := f(ctx, request)
 		if err != nil {
 			return nil, err
 		}
-		return json.Marshal(answer)
+		if body, err = json.Marshal(answer); err != nil || len(body) <= maxUncompressed {
+			return body, err
+		}
+		return compress(body)
 	}
 }

@@ -2,13 +2,13 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/panics"
+	"quorumta/queue/call"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 // members fetch it. Call it before the node runs.
 func (s *Server) OfferOwn(own func() api.Own) {
 	s.own = own
-	s.node.Handle(callOwn, func(context.Context, string, []byte) ([]byte, error) { return json.Marshal(own()) })
+	s.node.Handle(callOwn, call.HandlerOf(func(context.Context, struct{}) (api.Own, error) { return own(), nil }))
 }
 
 // fillLocalStatus concurrently fetches the local status of each live member into nodes. Members that do not
@@ -41,8 +41,7 @@ func (s *Server) fillLocalStatus(ctx context.Context, nodes []api.Node) {
 			x.Own = s.own()
 		case x.Alive:
 			asking.Go(func() {
-				var own api.Own
-				if text, err := s.node.Call(ctx, x.Name, callOwn, nil); err == nil && json.Unmarshal(text, &own) == nil {
+				if own, err := call.Do[struct{}, api.Own](ctx, s.node.Call, x.Name, callOwn, struct{}{}); err == nil {
 					x.Own = own
 				}
 			})
