@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"net/smtp"
 	"strings"
 	"time"
+
+	smtp "github.com/emersion/go-smtp"
 )
 
 // Letter is the envelope and subject of a simulated message.
@@ -57,19 +58,16 @@ func Send(ctx context.Context, node string, l Letter) error {
 		return err
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	c, err := smtp.NewClient(conn, "localhost")
-	if err != nil {
-		return err
-	}
+	c := smtp.NewClient(conn)
 	defer func() { _ = c.Close() }()
 	if err := c.Hello("app1." + Well); err != nil {
 		return err
 	}
-	if err := c.Mail(l.From); err != nil {
+	if err := c.Mail(l.From, nil); err != nil {
 		return err
 	}
 	for _, to := range l.To {
-		if err := c.Rcpt(to); err != nil {
+		if err := c.Rcpt(to, nil); err != nil {
 			return err
 		}
 	}
