@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,6 +19,7 @@ import (
 // fixture is a Mover on n1, with fake groups and reports from the other nodes.
 type fixture struct {
 	ctx     context.Context // canceled when the test function returns
+	mu      sync.Mutex      // held by change, and by callbacks that read what a test changes
 	reports map[string]*peers.Report
 	groups  map[uint16]*lead.Group
 	prefer  map[uint16]string
@@ -29,6 +31,8 @@ type fixture struct {
 }
 
 func (s *fixture) All() (all []lead.Group) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, shard := range slices.Sorted(maps.Keys(s.groups)) {
 		all = append(all, *s.groups[shard])
 	}
@@ -43,6 +47,20 @@ func (s *fixture) Transfer(_ context.Context, shard uint16, id string) error {
 	return nil
 }
 
+// change runs f, which modifies the fixture while other goroutines are running.
+func (s *fixture) change(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+// advance lets virtual time pass and waits until all other goroutines are blocked, so that the test can read
+// the fixture without a lock.
+func advance(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
 // withMover runs f after n2 and n3 have been responsive for a while. n1 leads the given shards.
 func withMover(t *testing.T, shards []uint16, f func(s *fixture)) {
 	t.Helper()
@@ -55,6 +73,8 @@ func withMover(t *testing.T, shards []uint16, f func(s *fixture)) {
 			s.groups[shard] = &lead.Group{Shard: shard, Leads: true, Voters: []string{"n1/i", "n2/i", "n3/i"}}
 		}
 		others := peers.New(func(_ context.Context, name string) (peers.Report, error) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
 			if r := s.reports[name]; r != nil {
 				return *r, nil
 			}
@@ -65,8 +85,12 @@ func withMover(t *testing.T, shards []uint16, f func(s *fixture)) {
 			Self: "n1", Peers: others, Log: slog.New(slog.DiscardHandler),
 			Groups:    s,
 			Preferred: func(shard uint16) string { return s.prefer[shard] },
-			Unfit:     func() bool { return s.full },
-			Leaving:   func(name string) bool { return name == s.leaving },
+			Unfit: func() bool {
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				return s.full
+			},
+			Leaving: func(name string) bool { return name == s.leaving },
 			Ask: func(_ context.Context, node, method string, request, _ any) error {
 				s.noticed = append(s.noticed, fmt.Sprint(request, " ", node))
 				return nil
@@ -75,7 +99,7 @@ func withMover(t *testing.T, shards []uint16, f func(s *fixture)) {
 		ctx, cancel := context.WithCancel(t.Context())
 		s.ctx = ctx
 		go others.Run(ctx)
-		time.Sleep(3 * time.Second)
+		advance(3 * time.Second)
 		f(s)
 		cancel()
 		synctest.Wait()
@@ -115,8 +139,8 @@ func TestDrainSpreadsLeadershipEvenly(t *testing.T) {
 	})
 	withMover(t, []uint16{1}, func(s *fixture) {
 		s.leaving = "n2"
-		s.reports["n3"] = nil
-		time.Sleep(3 * time.Second)
+		s.change(func() { s.reports["n3"] = nil })
+		advance(3 * time.Second)
 		if err := s.mover.Drain(s.ctx); err != nil || !slices.Equal(s.moved, []string{"1 n2/i"}) {
 			t.Errorf("with only the leaving member left, moved %v with error %v, want shard 1 on n2", s.moved, err)
 		}
@@ -126,8 +150,8 @@ func TestDrainSpreadsLeadershipEvenly(t *testing.T) {
 // Drain fails if the other voters are down, but succeeds for a single-voter group.
 func TestDrainFailsOnlyIfOtherVotersAreDown(t *testing.T) {
 	withMover(t, []uint16{1}, func(s *fixture) {
-		s.reports["n2"], s.reports["n3"] = nil, nil
-		time.Sleep(time.Minute)
+		s.change(func() { s.reports["n2"], s.reports["n3"] = nil, nil })
+		advance(time.Minute)
 		if err := s.mover.Drain(s.ctx); err == nil {
 			t.Error("Drain() with all others down succeeded, want an error")
 		}
@@ -141,16 +165,16 @@ func TestDrainFailsOnlyIfOtherVotersAreDown(t *testing.T) {
 // A node that is low on disk space gives up leadership and receives none.
 func TestNodeLowOnSpaceLeadsNothing(t *testing.T) {
 	withMover(t, []uint16{1, 2}, func(s *fixture) {
-		s.reports["n2"].Low = true
-		time.Sleep(time.Second)
+		s.change(func() { s.reports["n2"].Low = true })
+		advance(time.Second)
 		s.prefer[1], s.prefer[2] = "n1", "n2"
 		go s.mover.Run(s.ctx)
-		time.Sleep(5 * time.Second)
+		advance(5 * time.Second)
 		if len(s.moved) > 0 {
 			t.Errorf("moved %v, want no transfer to a node that is low on space", s.moved)
 		}
-		s.full = true
-		time.Sleep(2 * time.Second)
+		s.change(func() { s.full = true })
+		advance(2 * time.Second)
 		if want := []string{"1 n3/i", "2 n3/i"}; !slices.Equal(s.moved, want) {
 			t.Errorf("moved %v, want %v", s.moved, want)
 		}
@@ -166,16 +190,16 @@ func TestPlannedTransferStartsCooldown(t *testing.T) {
 			t.Fatal(err)
 		}
 		go s.mover.Run(s.ctx)
-		time.Sleep(30 * time.Second)
+		advance(30 * time.Second)
 		if want := []string{"2 n3/i"}; !slices.Equal(s.moved, want) {
 			t.Errorf("at first moved %v, want %v", s.moved, want)
 		}
-		s.groups[2].Leads = true // a failover brings it back during its cooldown
-		time.Sleep(20 * time.Second)
+		s.change(func() { s.groups[2].Leads = true }) // a failover brings it back during its cooldown
+		advance(20 * time.Second)
 		if len(s.moved) > 1 {
 			t.Errorf("moved %v within the cooldown, want only the first transfer", s.moved)
 		}
-		time.Sleep(30 * time.Second)
+		advance(30 * time.Second)
 		if want := []string{"2 n3/i", "1 n2/i", "2 n3/i"}; !slices.Equal(s.moved, want) {
 			t.Errorf("after a minute moved %v, want %v", s.moved, want)
 		}
