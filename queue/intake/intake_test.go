@@ -522,13 +522,13 @@ func TestStalledShardLeavesTimeForOthers(t *testing.T) {
 	}{"a part": {event.KindBodyPart, 2 * event.MaxPart}, "all of it": {event.KindAccepted, 10}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				refusals := 0
+				var refusals atomic.Int32
 				s := &shards{verdict: func(shard uint16, ev event.Event) batch.Verdict {
 					if shard == 1 && ev.Kind() == silent.kind {
 						time.Sleep(2500 * time.Millisecond)
 						return batch.Verdict{Err: batch.ErrBusy}
 					}
-					if refusals++; refusals < 3 && shard == 2 {
+					if refusals.Add(1) < 3 && shard == 2 {
 						return batch.Verdict{Err: batch.ErrNoOffice} // it is electing a leader
 					}
 					return batch.Verdict{Result: state.Applied}
