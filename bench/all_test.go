@@ -22,7 +22,7 @@ func TestPublishedRunHasEveryCell(t *testing.T) {
 	if err := checkAllMeasured([]work.Plan{p}, kept); err != nil {
 		t.Error(err)
 	}
-	if err := checkAllMeasured([]work.Plan{p}, kept[1:]); err == nil || !strings.Contains(err.Error(), "10 KB × 50: 2 of 3 rounds") {
+	if err := checkAllMeasured([]work.Plan{p}, kept[1:]); err == nil || !strings.Contains(err.Error(), "10 KB × 50: only 2 of 3 rounds") {
 		t.Errorf("checkAllMeasured without the first result = %v, want an error about 2 of 3 rounds", err)
 	}
 }

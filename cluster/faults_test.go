@@ -364,7 +364,7 @@ func TestPanicInApplyStopsOnlyTheShard(t *testing.T) {
 			w.t.Errorf("Propose() of a panicking entry = %v, want ErrUnknownOutcome", err)
 		}
 		w.within(5*time.Second, "the replica has stopped", func() bool {
-			return strings.Contains(w.node(leader).Status()[0].Stopped, "panicked")
+			return strings.Contains(w.node(leader).Status()[0].Stopped, "internal error")
 		})
 		time.Sleep(5 * time.Second) // the next leader stops too
 		for _, name := range w.names {

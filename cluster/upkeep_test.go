@@ -28,7 +28,7 @@ func TestPoisonEntryCanBeSkipped(t *testing.T) {
 		})
 		w.put(2, "b=1")
 		index := w.node(leader).Status()[0].Applied + 1
-		if !strings.Contains(w.stopped(leader), "panicked") {
+		if !strings.Contains(w.stopped(leader), "internal error") {
 			w.t.Errorf("Stopped = %s, want it to mention the panic", w.stopped(leader))
 		}
 		time.Sleep(time.Second) // until all nodes have the report
