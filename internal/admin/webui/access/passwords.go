@@ -44,13 +44,6 @@ func OpenFile(path string) (*File, error) {
 	return f, err
 }
 
-// Mistakes returns an error that describes the skipped lines, or nil.
-func (f *File) Mistakes() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.wrong
-}
-
 // setLogger sets the logger for invalid lines, and logs the current ones.
 func (f *File) setLogger(log *slog.Logger) {
 	f.mu.Lock()
