@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"quorumta/mail"
@@ -72,4 +75,21 @@ func (r *Result) PrintReport(w io.Writer, check Check) error {
 	}
 	_, err := io.WriteString(w, b.String()+"\n"+lines.summary()+"\n")
 	return err
+}
+
+// tableWarning matches a message of check about a line of a file, and captures the file, line and message.
+var tableWarning = regexp.MustCompile(`^(/[^:]+):(\d+): (.*)$`)
+
+// NoteTableWarnings adds the table lines that check has found invalid or ineffective to the report. name is what
+// check calls the configuration itself.
+func (r *Result) NoteTableWarnings(check Check, name string) {
+	for _, text := range check.Output {
+		if m := tableWarning.FindStringSubmatch(text); m != nil && m[1] != name {
+			l := Line{File: m[1], What: "entry of " + filepath.Base(m[1]), Fate: Partly, Why: m[3]}
+			if l.Line, _ = strconv.Atoi(m[2]); strings.HasSuffix(text, "skipped") {
+				l.Fate, l.Why = Elsewhere, l.Why+", so mail that it matched may be accepted, rejected or routed differently"
+			}
+			r.Note(l)
+		}
+	}
 }

@@ -163,7 +163,7 @@ func (c *conversion) convertContentChecks() {
 	for _, p := range c.allParameters() {
 		for _, name := range []string{"smtpd_data_restrictions", "smtpd_end_of_data_restrictions"} {
 			for _, word := range words(p.value(name)) {
-				if word != "reject_unauth_pipelining" && !strings.HasPrefix(word, "permit") && !strings.Contains(word, ":") {
+				if word = strings.ToLower(word); word != "reject_unauth_pipelining" && !strings.HasPrefix(word, "permit") && !strings.Contains(word, ":") {
 					c.note(p, name, migrate.Open, word+" cannot be converted"+migrate.OmittedAndAccepted)
 				}
 			}

@@ -21,6 +21,8 @@ type key struct {
 	domain string
 	// partial is set if forms does not include the full key.
 	partial bool
+	// noCatchAll omits the form "@domain", but not the bare local part that precedes it.
+	noCatchAll bool
 }
 
 // searchRounds splits the key's forms into the rounds in which Postfix searches a list of tables: the address,
@@ -80,8 +82,6 @@ func (c *conversion) accessKey(fact string) key {
 		k.text = migrate.Member(fact + ".address")
 	case "client.ip":
 		k.text = migrate.Function("string", migrate.Member("client.ip"))
-	case "[client.name, client.ip]":
-		k.text = migrate.Member("client.name")
 	}
 	return k
 }

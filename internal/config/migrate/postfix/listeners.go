@@ -87,7 +87,9 @@ func (c *conversion) listenAddresses(s service) []string {
 		case strings.Contains(on, ":") && !strings.HasPrefix(on, "["):
 			on = "[" + on + "]"
 		}
-		list = append(list, on+":"+port)
+		if !slices.Contains(list, on+":"+port) {
+			list = append(list, on+":"+port)
+		}
 	}
 	return list
 }
@@ -98,9 +100,12 @@ func (c *conversion) configureListener(row migrate.Row, p *parameters) migrate.R
 	switch {
 	case isEnabled(p, "smtpd_tls_wrappermode"):
 		tls = "implicit"
-	case tls == "" && isEnabled(p, "smtpd_enforce_tls"):
+	case !p.isValid("smtpd_tls_security_level"): // never guess the weaker setting
 		tls = "require"
-	case tls == "" && isEnabled(p, "smtpd_use_tls"):
+	case p.value("smtpd_tls_security_level") != "": // it overrides the obsolete parameters
+	case isEnabled(p, "smtpd_enforce_tls"):
+		tls = "require"
+	case isEnabled(p, "smtpd_use_tls"):
 		tls = "offer"
 	}
 	if tls != "" && c.result.Sections.Get("tls") == nil {
@@ -118,22 +123,25 @@ func (c *conversion) configureListener(row migrate.Row, p *parameters) migrate.R
 		case login != "":
 			row = row.With("logins", []string{login})
 			if tls == "offer" && !isEnabled(p, "smtpd_tls_auth_only") {
-				c.note(p, "smtpd_sasl_auth_enable", migrate.Partly, "converted to listeners[].logins, which requires TLS; clients can no longer authenticate over plaintext connections")
+				c.note(p, "smtpd_sasl_auth_enable", migrate.Partly, "converted to listeners[].logins, which requires TLS; clients cannot authenticate over plaintext connections")
 			}
 		}
-		c.note(p, "smtpd_sasl_auth_enable", migrate.Taken, "listeners[].logins")
 	}
+	c.note(p, "smtpd_sasl_auth_enable", migrate.Taken, "listeners[].logins")
 	if words := words(strings.ToUpper(p.value("smtpd_discard_ehlo_keywords"))); len(words) > 0 {
 		extensions := migrate.Row{}
 		for _, name := range []string{"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8"} {
 			if slices.Contains(words, name) {
-				extensions = extensions.With(name, strings.TrimPrefix(c.result.Net("nobody", []string{}).Text, "nets."))
+				extensions = extensions.With(name, c.netName("nobody"))
 			}
 		}
 		if len(extensions) > 0 {
 			row = row.With("extensions", extensions)
 		}
-		c.note(p, "smtpd_discard_ehlo_keywords", migrate.Taken, "converted to listeners[].extensions; of the listed keywords, DSN, CHUNKING, PIPELINING and SMTPUTF8 are not offered")
+		c.note(p, "smtpd_discard_ehlo_keywords", migrate.Taken, "listeners[].extensions")
+		if len(extensions) < len(words) {
+			c.note(p, "smtpd_discard_ehlo_keywords", migrate.Partly, "listeners[].extensions can withhold only DSN, CHUNKING, PIPELINING and SMTPUTF8")
+		}
 	}
 	if s, set := p.find("smtpd_banner"); set && s.text != "$myhostname ESMTP $mail_name" {
 		if banner := strings.TrimSpace(strings.TrimPrefix(p.value("smtpd_banner"), p.value("myhostname"))); strings.Contains(s.text, "$mail_name") || banner == "" || banner == "ESMTP" {
@@ -143,33 +151,65 @@ func (c *conversion) configureListener(row migrate.Row, p *parameters) migrate.R
 			c.note(p, "smtpd_banner", migrate.Taken, "listeners[].banner")
 		}
 	}
-	return c.withSubmission(row, p)
+	return c.withSubmission(c.withClientSettings(row, p), p)
 }
 
-// withSubmission adds submission settings to row, for the clients whose headers cleanup(8) would complete.
+// withClientSettings adds the settings for load balancers and for clients that end lines with a bare LF.
+func (c *conversion) withClientSettings(row migrate.Row, p *parameters) migrate.Row {
+	for _, name := range []string{"smtpd_upstream_proxy_protocol", "postscreen_upstream_proxy_protocol"} {
+		if screened := p.value("#screen") != ""; p.value(name) == "haproxy" && screened == strings.HasPrefix(name, "postscreen") {
+			row = row.With("proxy", c.netName("balancers", "127.0.0.0/8", "::1", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"))
+			c.note(p, name, migrate.Open, "listeners[].proxy needs the addresses of the load balancers, which Postfix does not; nets.balancers has all private networks, so replace them with those addresses")
+		}
+	}
+	const forbid = "smtpd_forbid_bare_newline"
+	if _, set := p.find(forbid + "_exclusions"); set && p.value(forbid+"_exclusions") != p.value("mynetworks") {
+		c.note(p, forbid+"_exclusions", migrate.Partly, "listeners[].bare_lf allows bare line feeds from the clients in mynetworks instead")
+	}
+	c.note(p, forbid+"_exclusions", migrate.Taken, "listeners[].bare_lf")
+	if p.value(forbid) == "reject" {
+		c.note(p, forbid, migrate.Taken, "listeners[].bare_lf")
+	} else {
+		c.note(p, forbid, migrate.Partly, "a bare LF is accepted only from clients in mynetworks; to accept it from others, change listeners[].bare_lf")
+	}
+	return row.With("bare_lf", c.trustedNetName(p))
+}
+
+// checksBareAddresses reports whether a restriction rejects unqualified addresses even from trusted clients.
+func checksBareAddresses(p *parameters) bool {
+	return slices.ContainsFunc(restrictionLists, func(list string) bool {
+		before, _, _ := strings.Cut(strings.ToLower(p.value(list)), "permit_mynetworks")
+		return strings.Contains(before, "reject_non_fqdn_sender") || strings.Contains(before, "reject_non_fqdn_recipient")
+	})
+}
+
+// withSubmission adds submission settings to row. Postfix qualifies the envelope addresses of all clients and
+// completes the headers of some. One setting does both here, so it applies to the trusted clients.
 func (c *conversion) withSubmission(row migrate.Row, p *parameters) migrate.Row {
-	whose := words(p.value("local_header_rewrite_clients"))
+	const whose = "local_header_rewrite_clients"
 	s := migrate.Row{}
-	all := slices.Contains(whose, "static:all") || isEnabled(p, "always_add_missing_headers")
 	hide := c.hidesClients(p)
+	all := slices.Contains(words(p.value(whose)), "static:all") || isEnabled(c.cleanupParameters(p), "always_add_missing_headers") ||
+		hide && c.cleanupParameters(p) != c.cleanupParameters(c.main) // a dedicated cleanup service indicates a submission port
+	c.note(c.cleanupParameters(p), "always_add_missing_headers", migrate.Taken, "converted to listeners[].submission, which also qualifies addresses that have no domain")
 	switch {
-	case all || hide && c.cleanupParameters(p) != c.cleanupParameters(c.main): // a dedicated cleanup service indicates a submission port
-	case slices.Contains(whose, "permit_mynetworks"):
-		s = s.With("from", c.myNetworksName(p))
-	case slices.Contains(whose, "permit_inet_interfaces"):
-		s = s.With("from", strings.TrimPrefix(c.result.Net("machine", []string{"127.0.0.0/8", "::1"}).Text, "nets."))
-	case !slices.Contains(whose, "permit_sasl_authenticated"):
+	case checksBareAddresses(p) && !all && !hide:
+		c.note(p, whose, migrate.Partly, "a listener whose restrictions reject unqualified addresses from all clients has no submission setting, so it qualifies no address and adds no missing headers")
 		return row
+	case checksBareAddresses(p):
+		c.note(p, whose, migrate.Partly, "listeners[].submission qualifies addresses that have no domain before reject_non_fqdn_sender and reject_non_fqdn_recipient see them")
+	case all:
+		c.note(p, whose, migrate.Taken, "listeners[].submission")
+	default:
+		c.note(p, whose, migrate.Partly, "listeners[].submission qualifies addresses that have no domain, and adds missing headers, for all clients in mynetworks; unqualified envelope addresses from other clients are rejected")
+	}
+	if !all {
+		s = s.With("from", c.trustedNetName(p))
 	}
 	if origin := p.value("myorigin"); origin != p.value("myhostname") {
 		s = s.With("domain", origin)
 	}
-	if hide {
-		s = s.With("hide_client", true)
-	}
-	c.note(p, "local_header_rewrite_clients", migrate.Taken, "listeners[].submission")
-	c.note(p, "always_add_missing_headers", migrate.Taken, "converted to listeners[].submission, which also qualifies addresses that have no domain")
-	return append(row, migrate.Key{Name: "submission", Value: s})
+	return append(row, migrate.Key{Name: "submission", Value: s.With("hide_client", hide)})
 }
 
 // addLoginBackend adds the authentication backend of a service, unless it exists, and returns its name. It
@@ -186,18 +226,21 @@ func (c *conversion) addLoginBackend(p *parameters) string {
 		}
 	case "cyrus":
 		row = row.With("name", "saslauthd").With("saslauthd", "/run/saslauthd/mux")
-		c.note(p, "smtpd_sasl_type", migrate.Partly, "converted to a logins backend that uses saslauthd; the Cyrus SASL file "+path+".conf is not read")
+		c.note(p, "smtpd_sasl_type", migrate.Stricter, "converted to a logins backend that uses saslauthd; the Cyrus SASL file "+path+".conf is not read, so if it selects sasldb or another method, users cannot authenticate until you change logins")
 	default:
 		c.note(p, "smtpd_sasl_type", migrate.Stricter, "this SASL type is not supported; users cannot authenticate until you add a backend to logins")
 		return ""
 	}
 	c.note(p, "smtpd_sasl_type", migrate.Taken, "logins")
 	c.note(p, "smtpd_sasl_path", migrate.Taken, "logins")
+	names := migrate.Names{}
 	for _, there := range c.result.Logins {
-		if there.Get("name") == row.Get("name") {
-			return row.Get("name").(string)
+		if there[1] == row[1] {
+			return there.Get("name").(string)
 		}
+		names[there.Get("name").(string)] = 1
 	}
+	row[0].Value = names.New(row.Get("name").(string))
 	c.result.Logins = append(c.result.Logins, row)
 	return row.Get("name").(string)
 }

@@ -20,7 +20,7 @@ type list struct {
 // parseLists parses a domain or network list. The first run that matches determines the result.
 func (c *conversion) parseLists(value string) ([]list, error) {
 	var all []list
-	for _, word := range words(value) {
+	for _, word := range c.inlineListFiles(words(value), 0) {
 		bare, not := strings.CutPrefix(word, "!")
 		if len(all) == 0 || all[len(all)-1].not != not {
 			all = append(all, list{not: not})
@@ -46,6 +46,31 @@ func (c *conversion) parseLists(value string) ([]list, error) {
 	return all, nil
 }
 
+// inlineListFiles replaces the name of each list file that a node could not read correctly with its items. A
+// node reads only the first word of a line, and no references to other files or tables.
+func (c *conversion) inlineListFiles(items []string, depth int) (all []string) {
+	const maxNesting = 5
+	for _, item := range items {
+		var inner []string
+		plain := true
+		if strings.HasPrefix(item, "/") && depth < maxNesting {
+			for _, l := range c.readTable(item) {
+				text, _, _ := strings.Cut(l.text, "#")
+				some := words(text)
+				inner = append(inner, some...)
+				plain = plain && len(some) == 1 && !strings.ContainsAny(text[:1], "/!.") && (!strings.Contains(text, ":") || isNetwork(normalizeNetwork(some[0])))
+			}
+		}
+		if plain {
+			all = append(all, item)
+			continue
+		}
+		c.result.Note(migrate.Line{File: item, Line: 1, What: "list", Fate: migrate.Partly, Why: "its items are copied into the configuration, so later changes to the file have no effect"})
+		all = append(all, c.inlineListFiles(inner, depth+1)...)
+	}
+	return all
+}
+
 // firstMatch returns a condition that the first run for which has is true is not a negated one.
 func firstMatch(all []list, has func(list) migrate.Expression) migrate.Expression {
 	is := migrate.Never()
@@ -61,7 +86,9 @@ func firstMatch(all []list, has func(list) migrate.Expression) migrate.Expressio
 
 // inMyNetworks returns a condition that the client is in mynetworks.
 func (c *conversion) inMyNetworks(p *parameters) migrate.Expression {
-	if _, set := p.find("mynetworks"); !set {
+	if _, set := p.find("mynetworks"); !set && c.main.parsed != nil {
+		c.note(p, "mynetworks", migrate.Open, "Postfix derives these networks from the interfaces of this machine; check that nets.mynetworks is right for the nodes")
+	} else if !set {
 		c.note(p, "mynetworks", migrate.Stricter, "mynetworks is not set, so Postfix derives it from the network interfaces; nets.mynetworks contains only the loopback addresses, so add your networks there")
 	}
 	all, err := c.parseLists(p.value("mynetworks"))
@@ -113,15 +140,23 @@ func (c *conversion) clientInList(l list) migrate.Expression {
 	return is
 }
 
-// myNetworksName returns the name of the first network set generated for mynetworks, or of an empty set if
-// there is none.
-func (c *conversion) myNetworksName(p *parameters) string {
-	for _, part := range strings.Fields(strings.NewReplacer("(", " ", ")", " ").Replace(c.inMyNetworks(p).Text)) {
-		if name, ok := strings.CutPrefix(part, "nets."); ok {
-			return name
+// netName adds a network set, or reuses an identical one, and returns its name.
+func (c *conversion) netName(wanted string, nets ...string) string {
+	return strings.TrimPrefix(c.result.Net(wanted, append([]string{}, nets...)).Text, "nets.")
+}
+
+// trustedNetName returns the name of one network set for mynetworks, for listener settings that accept no
+// condition. If mynetworks needs several sets, it returns the first that is not an exception.
+func (c *conversion) trustedNetName(p *parameters) string {
+	all, _ := c.parseLists(p.value("mynetworks")) // inMyNetworks reports the error
+	for _, l := range slices.DeleteFunc(all, func(l list) bool { return l.not }) {
+		for part := range strings.FieldsSeq(c.clientInList(l).Text) {
+			if name, ok := strings.CutPrefix(part, "nets."); ok {
+				return name
+			}
 		}
 	}
-	return strings.TrimPrefix(c.result.Net("nobody", []string{}).Text, "nets.")
+	return c.netName("machine", "127.0.0.0/8", "::1")
 }
 
 // domainInParameter returns a condition that the domain subject is listed in the named parameter.
@@ -147,12 +182,12 @@ func (c *conversion) domainInParameter(p *parameters, name, subject string) migr
 func (c *conversion) domainInList(l list, name, subject, above string) migrate.Expression {
 	of := migrate.Member(subject)
 	is := migrate.Never()
-	texts := slices.Clone(l.texts)
+	texts := slices.DeleteFunc(slices.Clone(l.texts), func(text string) bool { // these match nothing in Postfix
+		return strings.HasPrefix(text, "*") || strings.HasPrefix(text, ".") && above != ".parents"
+	})
 	if above == "parents" {
-		for _, text := range l.texts {
-			if !strings.HasPrefix(text, ".") {
-				texts = append(texts, "*."+text)
-			}
+		for _, text := range texts {
+			texts = append(texts, "*."+text)
 		}
 	}
 	if len(texts) > 0 {

@@ -9,6 +9,10 @@ import (
 
 // addForwardRouters adds the routers for the .forward files of local accounts.
 func (c *conversion) addForwardRouters(here migrate.Expression) {
+	if c.main.raw("forward_path") == "" {
+		c.noteConverted("forward_path", ".forward files are not read")
+		return
+	}
 	rows, fate, why := c.result.Forwards("forward", here, c.main.value("myorigin"), func(a migrate.Account) string { return a.Home + "/.forward" })
 	for _, row := range rows {
 		c.result.Routers = append(c.result.Routers, c.withSuffixes(row, "\x00"))
@@ -67,7 +71,7 @@ func mailboxCommand(command string) migrate.Row {
 // addVirtualMailboxes adds the routers and transports for virtual_mailbox_domains.
 func (c *conversion) addVirtualMailboxes() {
 	m := c.main
-	here := c.domainInParameter(m, "virtual_mailbox_domains", "rcpt.domain")
+	here := migrate.Or(c.domainInParameter(m, "virtual_mailbox_domains", "rcpt.domain"), c.tableSelects("virtual"))
 	if here.IsNever() {
 		return
 	}

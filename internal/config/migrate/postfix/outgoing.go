@@ -2,6 +2,7 @@ package postfix
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -17,10 +18,14 @@ var tlsModes = map[string]string{
 // securityLevel returns smtp_tls_security_level, or its equivalent according to the obsolete TLS parameters.
 func securityLevel(p *parameters) string {
 	switch level := p.value("smtp_tls_security_level"); {
+	case !p.isValid("smtp_tls_security_level"): // never guess a weaker level
+		return "secure"
 	case level != "":
 		return level
-	case isEnabled(p, "smtp_enforce_tls"):
+	case isEnabled(p, "smtp_enforce_tls") && p.value("smtp_tls_enforce_peername") == "no":
 		return "encrypt"
+	case isEnabled(p, "smtp_enforce_tls"):
+		return "verify"
 	case isEnabled(p, "smtp_use_tls"):
 		return "may"
 	}
@@ -53,8 +58,8 @@ func (c *conversion) addSMTPRouters(name string, when migrate.Expression, settin
 				if tlsModes[level] == tlsModes[securityLevel(c.serviceParameters(transport))] {
 					continue
 				}
-				is := migrate.TestString(said, func(text string) bool { return text == level || strings.HasPrefix(text, level+" ") }, func(e migrate.Expression) migrate.Expression {
-					return e.Call("matches", migrate.Text("^"+level+`(\s|$)`))
+				is := migrate.TestString(said, func(text string) bool { return strings.HasPrefix(strings.ToLower(text)+" ", level+" ") }, func(e migrate.Expression) migrate.Expression {
+					return e.Call("matches", migrate.Text("(?i)^"+level+`(\s|$)`))
 				})
 				if !is.IsNever() {
 					c.addRouter(name+"_"+strings.ReplaceAll(level, "-", "_"), migrate.And(when, is), withSecurityLevel(row, level))
@@ -69,12 +74,20 @@ func (c *conversion) addSMTPRouters(name string, when migrate.Expression, settin
 // policyLevels returns the distinct TLS security levels that appear in the tables listed in value.
 func (c *conversion) policyLevels(value string) (list []string) {
 	for _, spec := range words(value) {
-		texts := c.tableResults(spec)
+		texts := c.allResults(spec)
 		if len(texts) == 0 { // a database can return any level
 			texts = []string{"none", "may", "encrypt", "dane-only", "verify", "secure"}
 		}
 		for _, text := range texts {
-			if level, _ := splitEntry(text); tlsModes[level] != "" && !slices.Contains(list, level) {
+			level, attributes := splitEntry(strings.ToLower(text))
+			if line := c.resultLine("smtp_tls_policy_maps", spec, text); tlsModes[level] == "" {
+				line.Fate, line.Why = migrate.Open, "this is not a TLS security level; smtp_tls_security_level applies instead"
+				c.result.Note(line)
+			} else if attributes != "" || level == "fingerprint" {
+				line.Fate, line.Why = migrate.Partly, "only the level is converted; certificates are verified by name, and attributes such as match are ignored"
+				c.result.Note(line)
+			}
+			if tlsModes[level] != "" && !slices.Contains(list, level) {
 				list = append(list, level)
 			}
 		}
@@ -121,6 +134,7 @@ func (c *conversion) withTransportSettings(r migrate.Row, transport string, hop 
 	}
 	c.note(p, "smtp_tls_security_level", migrate.Taken, "routers[].tls")
 	c.note(p, "smtp_use_tls", migrate.Taken, "routers[].tls")
+	c.note(p, "smtp_enforce_tls", migrate.Taken, "routers[].tls")
 	if c.needsHop || isEnabled(c.main, "smtp_sasl_auth_enable") && c.hasSeveralNextHops() {
 		r = r.With("address_data", hop.Text)
 	}
@@ -155,6 +169,9 @@ func (c *conversion) convertHosts(hops []string) []string {
 // addTableRouters adds a router whose next hop is the table result to. Each custom SMTP transport with a
 // different TLS level gets its own router.
 func (c *conversion) addTableRouters(name, parameter string, when, to migrate.Expression) {
+	if parameter != "transport_maps" && slices.ContainsFunc(words(c.main.value(parameter)), func(spec string) bool { return slices.Contains(c.allResults(spec), "DUNNO") }) {
+		to = to.Call("replaceMatches", migrate.Text("^DUNNO$"), emptyString())
+	}
 	hop := to
 	if strings.HasSuffix(parameter, "transport_maps") { // the result starts with a transport name
 		if slices.ContainsFunc(words(c.main.value(parameter)), func(spec string) bool {
@@ -187,10 +204,10 @@ func convertHost(hop string) string {
 	}
 	name, bracketed := strings.CutPrefix(hop, "[")
 	name = strings.TrimSuffix(name, "]")
-	if ip, ok := strings.CutPrefix(name, "ipv6:"); ok || strings.Contains(name, ":") {
+	if ip, ok := strings.CutPrefix(strings.ToLower(name), "ipv6:"); ok || strings.Contains(name, ":") {
 		name = "[" + ip + "]"
 	}
-	if bracketed {
+	if bracketed || isNetwork(name) {
 		return name + port
 	}
 	return name + port + "/mx"
@@ -211,9 +228,30 @@ func (c *conversion) addOutboundRouters() {
 	c.noteConverted("relay_transport", "not needed: mail for relay_domains is routed like all other mail")
 	if to, ok := c.routingLookup("sender_dependent_default_transport_maps", c.addressKey("sender")); ok {
 		c.scanTransportTables("sender_dependent_default_transport_maps")
+		to = c.withDefaultNextHop("sender_dependent_default_transport_maps", to)
 		c.addTableRouters("by_sender", "sender_dependent_default_transport_maps", migrate.Always(), to)
 	}
 	c.addRoutersForTransport("", "default_transport", migrate.Always())
+}
+
+// withDefaultNextHop returns to, a result of the named parameter's tables, with relayhost added to an SMTP
+// transport that has no next hop.
+func (c *conversion) withDefaultNextHop(name string, to migrate.Expression) migrate.Expression {
+	var bare []string
+	for _, spec := range words(c.main.value(name)) {
+		for _, text := range c.allResults(spec) {
+			if transport, next, _ := strings.Cut(text, ":"); next == "" && c.transportKind(transport) == "smtp" {
+				bare = append(bare, regexp.QuoteMeta(transport))
+			}
+		}
+	}
+	if len(bare) > 0 && c.main.value("sender_dependent_relayhost_maps") != "" {
+		c.note(c.main, name, migrate.Elsewhere, "entries without a next hop do not consult sender_dependent_relayhost_maps; add the next hop to them")
+	}
+	if len(bare) == 0 || c.main.value("relayhost") == "" {
+		return to
+	}
+	return to.Call("replaceMatches", migrate.Text("^("+strings.Join(bare, "|")+"):?$"), migrate.Text("$1:"+c.main.value("relayhost")))
 }
 
 // addRoutersForTransport adds the routers for mail sent through the transport that the named parameter
@@ -260,8 +298,8 @@ func (c *conversion) addSMTPTransport(name string, m *parameters) {
 	s := migrate.Row{}
 	if isEnabled(m, "smtp_sasl_auth_enable") {
 		s = s.With("auth", c.convertRelayAuth(m))
-		c.note(m, "smtp_sasl_auth_enable", migrate.Taken, "transports[].smtp.auth")
 	}
+	c.note(m, "smtp_sasl_auth_enable", migrate.Taken, "transports[].smtp.auth")
 	if family := map[string]string{"ipv4": "4", "ipv6": "6"}[strings.Join(words(m.value("inet_protocols")), " ")]; family != "" {
 		s = s.With("ip", family)
 		c.note(m, "inet_protocols", migrate.Taken, "transports[].smtp.ip")
@@ -372,6 +410,9 @@ func (c *conversion) addFilterRouters() {
 	if !c.filtered {
 		return
 	}
+	if c.main.value("virtual_alias_maps")+c.main.value("always_bcc")+c.main.value("sender_bcc_maps")+c.main.value("recipient_bcc_maps") != "" {
+		c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "content filter", Fate: migrate.Partly, Why: "virtual aliases and BCC copies are applied once, when the filter hands the mail back, and never before it"})
+	}
 	to := migrate.Member("vars." + name)
 	hop, hosts := to.Call("replaceMatches", migrate.Text("^[^:]*:"), emptyString()), []string{to.Template()}
 	for _, s := range c.services {
@@ -380,47 +421,4 @@ func (c *conversion) addFilterRouters() {
 		}
 	}
 	c.addRouter(name, isFound(to), c.withTransportSettings(migrate.Row{}.With("hosts", hosts), "smtp", hop))
-}
-
-// convertRetries converts the backoff times, queue lifetimes and delay_warning_time, if main.cf sets them.
-func (c *conversion) convertRetries() {
-	m := c.main
-	given := false
-	for _, name := range []string{"minimal_backoff_time", "maximal_backoff_time", "maximal_queue_lifetime", "bounce_queue_lifetime"} {
-		_, set := m.find(name)
-		given = given || set
-		c.noteConverted(name, "retry")
-	}
-	value := func(name, otherwise string) string {
-		text := m.value(name)
-		if text == "" {
-			text = otherwise
-		}
-		if last := text[len(text)-1]; last >= '0' && last <= '9' {
-			text += map[bool]string{true: "d", false: "s"}[strings.HasSuffix(name, "_lifetime")]
-		}
-		return text
-	}
-	if given {
-		first, longest, life := value("minimal_backoff_time", "300s"), value("maximal_backoff_time", "4000s"), value("maximal_queue_lifetime", "5d")
-		rows := []migrate.Row{}
-		if reports := value("bounce_queue_lifetime", "5d"); reports != life {
-			rows = append(rows, migrate.Row{}.With("name", "reports").With("if", `sender.address == ""`).With("steps", retrySteps(first, longest, reports)))
-		}
-		rows = append(rows, migrate.Row{}.With("name", "default").With("steps", retrySteps(first, longest, life)))
-		c.result.Sections = c.result.Sections.With("retry", rows)
-	}
-	if warn := value("delay_warning_time", "0h"); strings.Trim(warn, "0smhdw") != "" {
-		c.result.Sections = c.result.Sections.With("dsn", migrate.Row{}.With("warn_after", []string{warn}))
-	}
-	c.noteConverted("delay_warning_time", "dsn.warn_after")
-}
-
-// retrySteps returns a schedule that retries at the interval first until longest has elapsed, and then at the
-// interval longest until life has elapsed.
-func retrySteps(first, longest, life string) []string {
-	if first == longest || life == "0d" {
-		return []string{"F " + life + " " + first}
-	}
-	return []string{"F " + longest + " " + first, "F " + life + " " + longest}
 }

@@ -28,6 +28,8 @@ type parameters struct {
 	hostname string
 	// configDir is the directory that contains main.cf.
 	configDir string
+	// parsed is set for main.cf if postconf has parsed it.
+	parsed *parsed
 }
 
 // logicalLine is a line joined with its continuation lines.
@@ -95,13 +97,39 @@ func (p *parameters) find(name string) (setting, bool) {
 	return setting{name: name}, false
 }
 
-// value returns a parameter's value with all references expanded.
-func (p *parameters) value(name string) string { return p.expand(p.raw(name), 0) }
+// value returns a parameter's value with all references expanded. Keywords are in lowercase.
+func (p *parameters) value(name string) string {
+	text, known := "", false
+	if _, set := p.set[name]; set && p.parsed != nil {
+		text, known = p.parsed.expanded[name]
+	}
+	if !known {
+		text = p.expand(p.raw(name), 0)
+	}
+	if ignoresCase(name) {
+		return strings.ToLower(text)
+	}
+	return text
+}
+
+// root returns the parameters of main.cf.
+func (p *parameters) root() *parameters {
+	for p.parent != nil {
+		p = p.parent
+	}
+	return p
+}
 
 // raw returns a parameter's unexpanded value, or its default.
 func (p *parameters) raw(name string) string {
 	if s, ok := p.find(name); ok {
 		return s.text
+	}
+	// The default of alias_maps includes an NIS table, which Postfix ignores on machines without NIS.
+	if parsed := p.root().parsed; parsed != nil && name != "alias_maps" {
+		if text, known := parsed.raw[name]; known {
+			return text
+		}
 	}
 	switch name {
 	case "myhostname":

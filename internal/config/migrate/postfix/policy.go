@@ -1,6 +1,7 @@
 package postfix
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -17,7 +18,7 @@ var restrictionLists = []string{
 var policyParameters = []string{
 	"smtpd_reject_unlisted_recipient", "mynetworks", "relay_domains", "mydestination", "smtpd_sender_login_maps", "smtpd_sasl_auth_enable", "content_filter",
 	"smtpd_client_restrictions", "smtpd_restriction_classes", "#screen", "receive_override_options",
-	"local_recipient_maps", "relay_recipient_maps", "smtpd_reject_unlisted_sender",
+	"local_recipient_maps", "relay_recipient_maps", "smtpd_reject_unlisted_sender", "smtpd_relay_before_recipient_restrictions",
 }
 
 // relayGuards lists the restrictions of which Postfix requires at least one, to prevent open relaying.
@@ -87,7 +88,7 @@ func (c *conversion) preventsRelaying(p *parameters) bool {
 	is, known := c.relayGuarded[p]
 	if !known {
 		is = slices.ContainsFunc([]string{"smtpd_relay_restrictions", "smtpd_recipient_restrictions"}, func(name string) bool {
-			return slices.ContainsFunc(words(p.value(name)), func(word string) bool { return slices.Contains(relayGuards, word) })
+			return slices.ContainsFunc(words(p.value(name)), func(word string) bool { return slices.Contains(relayGuards, strings.ToLower(word)) })
 		})
 		c.relayGuarded[p] = is
 	}
@@ -100,12 +101,13 @@ func (c *conversion) addGroupRules(p *parameters, here migrate.Expression, suffi
 	steps := [][]migrate.Step{c.screeningSteps(p)}
 	last := ""
 	for _, name := range c.orderedLists(p) {
-		value := strings.Join(words(p.value(name)), " ")
+		value := strings.TrimSpace(p.value(name))
 		if name == "smtpd_relay_restrictions" && !c.preventsRelaying(p) {
 			value = "permit_mynetworks permit_sasl_authenticated defer_unauth_destination"
 			c.note(p, name, migrate.Stricter, "no restriction prevents open relaying, which Postfix itself refuses to run with; the default Postfix relay restrictions are used instead")
 		}
 		if value == "" {
+			c.note(p, name, migrate.Taken, "not needed: the list is empty")
 			continue
 		}
 		list := c.convertRestrictions(p, name, value, 0)
@@ -118,7 +120,7 @@ func (c *conversion) addGroupRules(p *parameters, here migrate.Expression, suffi
 			steps = append(steps, list)
 		}
 	}
-	if slices.ContainsFunc(steps[len(steps)-1], mayDefer) { // Postfix checks for unknown recipients last
+	if slices.ContainsFunc(steps[len(steps)-1], mayDefer) || !c.routedToError().IsNever() { // Postfix checks for unknown recipients last
 		steps = append(steps, nil)
 	}
 	final := steps[len(steps)-1]
@@ -129,7 +131,7 @@ func (c *conversion) addGroupRules(p *parameters, here migrate.Expression, suffi
 		})...)
 	}
 	if isEnabled(p, "smtpd_reject_unlisted_sender") {
-		sender, _ := c.convertRestriction(p, "reject_unlisted_sender", "")
+		sender, _ := c.convertRestriction(p, "reject_unlisted_sender", "", 0)
 		final = append(sender, final...)
 		c.note(p, "smtpd_reject_unlisted_sender", migrate.Taken, "the rule unlisted sender")
 	}
@@ -146,28 +148,44 @@ func (c *conversion) addGroupRules(p *parameters, here migrate.Expression, suffi
 	}
 }
 
-// mayDefer reports whether a step could defer an unknown recipient in one of the server's own domains.
+// mayDefer reports whether a step could defer or discard an unknown recipient in one of the server's own
+// domains.
 func mayDefer(s migrate.Step) bool {
-	return s.Do == "defer" && s.Name != "relay" || strings.HasPrefix(s.Verdict.Text, "policy_service(")
+	return s.Do == "defer" && s.Name != "relay" || s.Verdict.Text != "" && s.Verdict.Text != refusal
 }
 
 // unlistedRecipientSteps returns the steps that reject recipients who are not in the tables of their address
 // class.
 func (c *conversion) unlistedRecipientSteps(p *parameters) []migrate.Step {
 	steps := []migrate.Step{}
-	for _, class := range [][2]string{{"mydestination", "local_recipient"}, {"virtual_alias_domains", "virtual_alias"}, {"virtual_mailbox_domains", "virtual_mailbox"}} {
-		if reply := c.buildReply(p, "unknown_"+class[1]+"_reject_code", ".1.1", "User unknown"); !strings.HasPrefix(reply, "550") {
-			steps = append(steps, reject("unknown "+class[1], migrate.And(c.domainInParameter(p, class[0], "rcpt.domain"), migrate.Not(migrate.Member("rcpt.known"))), reply)...)
+	// The routers are asked only where Postfix would know the answer without DNS.
+	routed := c.routedToError()
+	for _, class := range [][2]string{{"mydestination", "local_recipient"}, {"virtual_alias_domains", "virtual_alias"}} {
+		if class[0] == "mydestination" && !c.routersKnowAccounts(p) {
+			continue
 		}
+		is := c.inAddressClass(p, class[0], "rcpt.domain")
+		if reply := c.buildReply(p, "unknown_"+class[1]+"_reject_code", ".1.1", "User unknown"); !strings.HasPrefix(reply, "550") {
+			steps = append(steps, reject("unknown "+class[1], migrate.And(migrate.And(is, migrate.Not(c.isMapped(p, "rcpt"))), migrate.Not(migrate.Member("rcpt.known"))), reply)...)
+		}
+		routed = migrate.Or(routed, is)
 	}
-	if !c.inAcceptedDomains(p).IsNever() {
-		steps = append(steps, migrate.Step{Name: "unknown", Verdict: migrate.Member(refusal)})
+	if !routed.IsNever() {
+		steps = append(steps, migrate.Step{Name: "unknown", If: migrate.And(routed, migrate.Not(c.isMapped(p, "rcpt"))), Verdict: migrate.Member(refusal)})
 	}
 	for _, class := range addressClasses {
 		steps = append(steps, reject("unknown "+class[2], c.notInTables(p, class, "rcpt"),
 			c.buildReply(p, "unknown_"+strings.ReplaceAll(class[2], " ", "_")+"_reject_code", ".1.1", "User unknown in "+class[2]+" table"))...)
 	}
 	return steps
+}
+
+// routersKnowAccounts reports whether the routers for mydestination reject exactly the recipients that have no
+// account or alias, so that local_recipient_maps needs no rule of its own.
+func (c *conversion) routersKnowAccounts(p *parameters) bool {
+	text := p.raw("local_recipient_maps")
+	return !c.hasMailboxFallback() && p.value("transport_maps") == "" &&
+		(text == "" || len(words(text)) == 2 && strings.Contains(text, "passwd.byname") && strings.Contains(text, "alias_maps"))
 }
 
 // unlistedSenderSteps returns the step that rejects senders who are not in the tables of their address class.
@@ -189,16 +207,16 @@ var addressClasses = [][3]string{
 
 // notInTables returns a condition that the address fact is in a domain of the class but in none of its tables.
 func (c *conversion) notInTables(p *parameters, class [3]string, fact string) migrate.Expression {
-	is := c.domainInParameter(p, class[0], fact+".domain")
+	is := c.inAddressClass(p, class[0], fact+".domain")
 	if is.IsNever() || p.value(class[1]) == "" {
-		if !is.IsNever() && class[0] == "mydestination" && !c.hasMailboxFallback() {
+		if !is.IsNever() && class[0] == "mydestination" && c.routersKnowAccounts(p) {
 			c.note(p, class[1], migrate.Partly, "recipients without an account or alias are rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
 		}
 		c.note(p, class[1], migrate.Taken, "not needed: this parameter does not reject any recipients")
 		return migrate.Never()
 	}
 	if class[0] == "mydestination" {
-		if text := p.raw(class[1]); !c.hasMailboxFallback() && strings.Contains(text, "passwd.byname") && strings.Contains(text, "alias_maps") {
+		if c.routersKnowAccounts(p) {
 			c.note(p, class[1], migrate.Taken, "the routers determine which recipients exist")
 			return migrate.Never()
 		}
@@ -211,33 +229,68 @@ func (c *conversion) notInTables(p *parameters, class [3]string, fact string) mi
 		return migrate.Never()
 	}
 	c.note(p, class[1], migrate.Taken, "the rule unknown "+class[2])
-	if class[0] == "relay_domains" && c.relayDomainsOverlap(p) {
-		is = migrate.And(is, migrate.Not(c.isFinalDestination(p, fact+".domain")))
-	}
-	for _, other := range []string{"virtual_alias_maps", "recipient_canonical_maps", "canonical_maps"} { // smtpd(8) consults these too
-		if led, err := c.inAnyTable(p.value(other), fact); err == nil {
-			known = migrate.Or(known, led)
-		}
-	}
-	return migrate.And(is, migrate.Not(known))
+	return migrate.And(is, migrate.Not(migrate.Or(known, c.isMapped(p, fact))))
 }
 
-// relayDomainsOverlap reports whether a local or virtual domain might also match relay_domains, directly or as
-// a subdomain.
-func (c *conversion) relayDomainsOverlap(p *parameters) bool {
-	var texts [][]string
-	for _, names := range []string{p.value("relay_domains"), p.value("mydestination") + " " + p.value("virtual_alias_domains") + " " + p.value("virtual_mailbox_domains")} {
-		all, err := c.parseLists(names)
-		var some []string
+// isMapped returns a condition that the address fact is in a virtual alias or canonical table, which makes it
+// valid for smtpd(8).
+func (c *conversion) isMapped(p *parameters, fact string) migrate.Expression {
+	is := migrate.Never()
+	for _, name := range []string{"virtual_alias_maps", map[string]string{"rcpt": "recipient", "sender": "sender"}[fact] + "_canonical_maps", "canonical_maps"} {
+		if found, err := c.inAnyTable(p.value(name), fact); err == nil {
+			is = migrate.Or(is, found)
+		}
+	}
+	return is
+}
+
+// routedToError returns a condition that Postfix resolves the recipient to the error or retry transport, which
+// smtpd(8) rejects at once.
+func (c *conversion) routedToError() migrate.Expression {
+	is, _ := c.inAnyTable(c.main.value("relocated_maps"), "rcpt") // convertRouting reports the error
+	is = migrate.Or(is, c.tableSelects("error"))
+	for _, class := range [][2]string{{"default_transport", ""}, {"relay_transport", "relay_domains"}, {"virtual_transport", "virtual_mailbox_domains"}} {
+		switch transport, _, _ := strings.Cut(c.main.value(class[0]), ":"); {
+		case c.transportKind(transport) != "error":
+		case class[1] == "":
+			is = migrate.Or(is, migrate.Not(c.inAcceptedDomains(c.main)))
+		default:
+			is = migrate.Or(is, c.inAddressClass(c.main, class[1], "rcpt.domain"))
+		}
+	}
+	return is
+}
+
+// inAddressClass returns a condition that the domain subject is listed in the named parameter, but not in that
+// of an address class that takes precedence.
+func (c *conversion) inAddressClass(p *parameters, name, subject string) migrate.Expression {
+	is := c.domainInParameter(p, name, subject)
+	order := []string{"mydestination", "virtual_alias_domains", "virtual_mailbox_domains", "relay_domains"}
+	for _, earlier := range order[:slices.Index(order, name)] {
+		if c.mayOverlap(p.value(name), p.value(earlier)) {
+			is = migrate.And(is, migrate.Not(c.domainInParameter(p, earlier, subject)))
+		}
+	}
+	return is
+}
+
+// mayOverlap reports whether a domain in the list inner might also match the list outer, directly or as a
+// subdomain.
+func (c *conversion) mayOverlap(outer, inner string) bool {
+	var texts [2][]string
+	for i, names := range []string{outer, inner} {
+		all, _ := c.parseLists(strings.TrimSpace(names)) // a list with an error matches nothing
 		for _, l := range all {
-			if some = append(some, l.texts...); err != nil || len(l.tables)+len(l.files) > 0 {
+			if len(l.tables)+len(l.files) > 0 {
 				return true
 			}
+			texts[i] = append(texts[i], l.texts...)
 		}
-		texts = append(texts, some)
 	}
-	return slices.ContainsFunc(texts[1], func(here string) bool {
-		return slices.ContainsFunc(texts[0], func(relayed string) bool { return strings.HasSuffix("."+here, "."+strings.TrimPrefix(relayed, ".")) })
+	return slices.ContainsFunc(texts[1], func(in string) bool {
+		return slices.ContainsFunc(texts[0], func(out string) bool {
+			return strings.HasSuffix("."+strings.ToLower(in), "."+strings.ToLower(strings.TrimPrefix(out, ".")))
+		})
 	})
 }
 
@@ -260,10 +313,15 @@ func (c *conversion) inAnyTable(value, fact string) (migrate.Expression, error) 
 // convertRateLimits converts the anvil(8) rate limits, which apply to clients outside mynetworks.
 func (c *conversion) convertRateLimits() {
 	const exceptions = "smtpd_client_event_limit_exceptions"
-	row := migrate.Row{}
+	row, period := migrate.Row{}, c.main.value("anvil_rate_time_unit")
+	if number.MatchString(period) {
+		period += "s"
+	}
+	period = cmp.Or(map[string]string{"60s": "1m"}[period], period)
+	c.noteConverted("anvil_rate_time_unit", "used as the period of the limits in rates")
 	for _, r := range [][2]string{{"smtpd_client_message_rate_limit", "messages"}, {"smtpd_client_recipient_rate_limit", "recipients"}, {"smtpd_client_connection_rate_limit", "connections"}} {
 		if s, set := c.main.find(r[0]); set && c.main.value(r[0]) != "0" {
-			row = row.With(r[1], c.main.value(r[0])+"/1m")
+			row = row.With(r[1], c.main.value(r[0])+"/"+period)
 			c.noteConverted(r[0], "rates")
 			row = row.From(migrate.Line{File: s.file, Line: s.line, What: s.name + " = " + s.text})
 		}

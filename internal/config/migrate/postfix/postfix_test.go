@@ -84,7 +84,7 @@ func TestPostconf(t *testing.T) {
 		}
 		names := append([]string{}, p.order...)
 		for name := range defaults {
-			if name != "mynetworks" && name != "alias_maps" && name != "local_recipient_maps" && name != "virtual_alias_maps" && name != "smtpd_relay_restrictions" {
+			if name != "mynetworks" && name != "forward_path" && name != "alias_maps" && name != "local_recipient_maps" && name != "virtual_alias_maps" && name != "smtpd_relay_restrictions" {
 				names = append(names, name)
 			}
 		}

@@ -52,6 +52,7 @@ func (c *conversion) screeningSteps(p *parameters) []migrate.Step {
 func (c *conversion) contentFilterSteps(p *parameters) []migrate.Step {
 	filter := p.value("content_filter")
 	if filter == "" {
+		c.note(p, "content_filter", migrate.Taken, "this mail bypasses the content filter")
 		return nil
 	}
 	if !strings.Contains(filter, ":") {

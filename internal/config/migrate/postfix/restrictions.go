@@ -21,6 +21,9 @@ func (c *conversion) convertRestrictions(p *parameters, list, value string, dept
 	dry := false
 	for i := 0; i < len(all); i++ {
 		word, argument := all[i], ""
+		if !strings.Contains(word, ":") && !slices.Contains(words(p.value("smtpd_restriction_classes")), word) {
+			word = strings.ToLower(word)
+		}
 		if kind, _, isTable := strings.Cut(word, ":"); isTable && kind != "" { // a bare table takes its lookup key from the list
 			word, argument = "check_"+implicitSubject(list)+"_access", word
 		} else if strings.HasPrefix(word, "check_") || strings.HasPrefix(word, "reject_rhsbl_") || slices.Contains(takesArgument, word) {
@@ -38,7 +41,7 @@ func (c *conversion) convertRestrictions(p *parameters, list, value string, dept
 			steps = append(steps, c.convertRestrictions(p, list, p.value(word), depth+1)...)
 			continue
 		}
-		more, err := c.convertRestriction(p, word, argument)
+		more, err := c.convertRestriction(p, word, argument, depth)
 		if err != nil {
 			more = c.handleUnconvertible(p, list, strings.TrimSpace(word+" "+argument), err)
 		}
@@ -131,7 +134,7 @@ func (c *conversion) buildReply(p *parameters, name, enhanced, text string) stri
 }
 
 // convertRestriction converts one restriction and its argument to steps.
-func (c *conversion) convertRestriction(p *parameters, word, argument string) ([]migrate.Step, error) {
+func (c *conversion) convertRestriction(p *parameters, word, argument string, depth int) ([]migrate.Step, error) {
 	accept := func(name string, when migrate.Expression) ([]migrate.Step, error) {
 		return []migrate.Step{{Name: name, If: when, Do: "accept"}}, nil
 	}
@@ -147,6 +150,8 @@ func (c *conversion) convertRestriction(p *parameters, word, argument string) ([
 			return nil, nil // no client can authenticate
 		}
 		return accept("logins", nonEmpty("client.login"))
+	case "defer_if_permit", "defer_if_reject":
+		return []migrate.Step{{Name: word, Verdict: migrate.Text(strings.ToUpper(word))}}, nil
 	case "permit_tls_all_clientcerts":
 		return accept("certificates", nonEmpty("client.certificate"))
 	case "permit_auth_destination":
@@ -183,7 +188,7 @@ func (c *conversion) convertRestriction(p *parameters, word, argument string) ([
 	}
 	switch {
 	case strings.HasPrefix(word, "check_"):
-		return c.convertAccessCheck(p, word, argument)
+		return c.convertAccessCheck(p, word, argument, depth)
 	case strings.Contains(word, "_rbl_") || strings.Contains(word, "_rhsbl_") || strings.Contains(word, "wl_client"):
 		return c.convertDNSList(p, word, argument)
 	}
@@ -232,192 +237,6 @@ func (c *conversion) convertValidityCheck(p *parameters, word string) ([]migrate
 		return reject("sender not verified", migrate.Not(migrate.Member("sender.verified")), c.buildReply(p, "unverified_sender_reject_code", ".1.8", "The sender address could not be verified")), nil
 	}
 	return nil, fmt.Errorf("%s cannot be converted", word)
-}
-
-// convertAccessCheck converts check_policy_service or a check_*_access restriction.
-func (c *conversion) convertAccessCheck(p *parameters, word, argument string) ([]migrate.Step, error) {
-	if word == "check_policy_service" {
-		address := argument
-		if inner, _, ok := cutBraces(argument); ok {
-			address = words(inner)[0]
-		}
-		address = strings.TrimPrefix(address, "inet:")
-		if path, ok := strings.CutPrefix(address, "unix:"); ok {
-			address = resolvePath(p.value("queue_directory"), path)
-			for _, s := range c.services {
-				if s.kind == "unix" && "private/"+s.name == path {
-					if strings.Contains(strings.Join(s.words, " "), "spf") {
-						return c.replaceSPFService(s), nil
-					}
-					c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Partly,
-						Why: "policy.rcpt queries this policy service at " + address + ", but Postfix is what starts it; run it as a separate service on that socket"})
-				}
-			}
-		}
-		return []migrate.Step{{Name: "policy service", Verdict: migrate.Function("policy_service", migrate.Text(address)), OK: true, Effects: notFinal()}}, nil
-	}
-	t, err := c.convertTable(argument)
-	if err != nil {
-		return nil, err
-	}
-	step := migrate.Step{Name: strings.TrimSuffix(strings.TrimPrefix(word, "check_"), "_access"), OK: true, Effects: notFinal()}
-	switch step.Name {
-	case "client":
-		step.Verdict = t(c.accessKey("[client.name, client.ip]"), emptyString())
-		if c.hasKey(argument, "unknown") { // the key for clients without a host name
-			named := c.accessKey("[client.name, client.ip]")
-			named.whole = migrate.Member(`[client.name == "" ? "unknown" : client.name, client.ip]`)
-			step.Verdict = t(named, emptyString())
-		}
-		if !strings.HasPrefix(step.Verdict.Text, "lookups.") || strings.HasPrefix(argument, "cidr:") {
-			step.Verdict = t(c.accessKey("client.ip"), emptyString())
-			if !strings.HasPrefix(argument, "cidr:") {
-				step.Verdict = t(c.accessKey("client.name"), step.Verdict)
-			}
-		}
-	case "helo":
-		step.Verdict = t(c.accessKey("client.helo"), emptyString())
-	case "sasl":
-		step.Verdict = t(exactKey("client.login"), emptyString())
-	case "sender":
-		step.Verdict = t(c.accessKey("sender"), emptyString())
-	case "recipient":
-		step.Verdict = t(c.accessKey("rcpt"), emptyString())
-	default:
-		return nil, fmt.Errorf("%s cannot be converted", word)
-	}
-	return c.expandTableRestrictions(p, step, append(step.Verdict.Texts(), c.tableResults(argument)...))
-}
-
-// replaceSPFService returns a built-in SPF check to replace a policy service such as policyd-spf that Postfix
-// spawns.
-func (c *conversion) replaceSPFService(s service) []migrate.Step {
-	c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Partly,
-		Why: "replaced by the rule \"SPF\", which rejects mail with an SPF result of fail; the policy service's own settings are not read, and no Received-SPF header is added"})
-	remote := migrate.Not(migrate.Member("client.ip").Call("isLoopback"))
-	return reject("SPF", migrate.And(remote, migrate.Relation(migrate.Member("spf.result"), "==", migrate.Text("fail"))), "550 5.7.23 SPF does not allow ${client.ip} to send mail for ${sender.domain}")
-}
-
-// notFinal returns the setting that leaves acceptance to later rules, so that a verdict such as HOLD does not
-// permit relaying.
-func notFinal() migrate.Row { return migrate.Row{{Name: "final", Value: "false"}} }
-
-// convertSenderLoginCheck converts a reject_*sender_login_mismatch restriction, which ties sender addresses to
-// the users who own them.
-func (c *conversion) convertSenderLoginCheck(p *parameters, word string) ([]migrate.Step, error) {
-	t, err := c.convertTables(p.value("smtpd_sender_login_maps"))
-	if err != nil {
-		return nil, err
-	}
-	owners := t(c.addressKey("sender"), emptyString())
-	login := migrate.Relation(migrate.Member("client.login"), "!=", emptyString())
-	owned := isFound(owners)
-	owns := migrate.Relation(migrate.Member("client.login"), "in", owners.Call("replaceMatches", migrate.Text(`[,\s]+`), migrate.Text(" ")).Call("split", migrate.Text(" ")))
-	var when migrate.Expression
-	switch strings.TrimSuffix(strings.TrimPrefix(word, "reject_"), "sender_login_mismatch") {
-	case "":
-		when = migrate.Or(login, owned)
-	case "authenticated_":
-		when = login
-	case "known_":
-		when = owned
-	case "unauthenticated_":
-		when = migrate.And(migrate.Not(login), owned)
-	default:
-		return nil, fmt.Errorf("%s cannot be converted", word)
-	}
-	c.note(p, "smtpd_sender_login_maps", migrate.Taken, "the rule owner")
-	when = migrate.And(nonEmpty("sender.address"), migrate.And(when, migrate.Not(owns)))
-	return reject("owner", when, "553 5.7.1 You are not authorized to send as ${sender}"), nil
-}
-
-// expandTableRestrictions returns step followed by steps for the table results in texts that name restrictions
-// or classes. Each added step applies only if the table returns that result.
-func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, texts []string) ([]migrate.Step, error) {
-	var more []migrate.Step
-	for _, text := range texts {
-		word, _ := splitEntry(text)
-		c.filtered = c.filtered || strings.EqualFold(word, "FILTER")
-		c.verifies = c.verifies || strings.Contains(text, "reject_unverified_")
-		if word == "" || c.isNativeVerdict(p, text) {
-			continue
-		}
-		when := migrate.Relation(step.Verdict, "==", migrate.Text(text))
-		if _, constants := step.Verdict.Constant(); constants || len(step.Verdict.Texts()) > 0 {
-			when = migrate.EqualFold(step.Verdict, text)
-		}
-		if when.IsNever() {
-			continue
-		}
-		for _, s := range c.convertRestrictions(p, "smtpd_recipient_restrictions", text, 1) {
-			if s.If.Text == "" {
-				s.If = migrate.Always()
-			}
-			s.If = migrate.And(when, s.If)
-			more = append(more, s)
-		}
-		if len(step.Verdict.Texts()) > 0 {
-			step.Verdict = step.Verdict.Replace(text, "")
-			continue
-		}
-		if step.If.Text == "" {
-			step.If = migrate.Always()
-		}
-		step.If = migrate.And(step.If, migrate.Not(when))
-	}
-	return append([]migrate.Step{step}, more...), nil
-}
-
-// isNativeVerdict reports whether a table result can be used as a verdict unchanged: it is an access(5)
-// action, a reply code, or restrictions that do not depend on main.cf.
-func (c *conversion) isNativeVerdict(p *parameters, text string) bool {
-	all := words(text)
-	first := strings.ToUpper(all[0])
-	if slices.Contains(actions, first) || first[0] >= '0' && first[0] <= '9' {
-		return true
-	}
-	return !slices.ContainsFunc(all, func(word string) bool {
-		return strings.Contains(word, ":") || strings.HasPrefix(word, "check_") || slices.Contains(mainCFRestrictions, word) || slices.Contains(words(p.value("smtpd_restriction_classes")), word)
-	})
-}
-
-// actions lists the access(5) actions that a verdict supports.
-var actions = []string{
-	"OK", "DUNNO", "REJECT", "DEFER", "DISCARD", "HOLD", "PERMIT", "PREPEND", "REDIRECT", "BCC", "FILTER", "INFO", "WARN", "DEFER_IF_PERMIT", "DEFER_IF_REJECT",
-}
-
-// mainCFRestrictions lists restrictions whose meaning depends on main.cf.
-var mainCFRestrictions = []string{"permit_mynetworks", "permit_auth_destination", "permit_inet_interfaces", "permit_mx_backup"}
-
-// hasKey reports whether a file-based table contains the given key.
-func (c *conversion) hasKey(spec, name string) bool {
-	kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
-	return kind != "cidr" && !strings.HasPrefix(path, "{") && slices.ContainsFunc(c.readTable(c.resolve(path)), func(l logicalLine) bool {
-		key, _ := splitEntry(l.text)
-		return strings.EqualFold(key, name)
-	})
-}
-
-// tableResults returns the distinct constant results of a file-based table, or nil for any other table.
-func (c *conversion) tableResults(spec string) []string {
-	spec = strings.TrimPrefix(spec, "proxy:")
-	kind, path, _ := strings.Cut(spec, ":")
-	if strings.HasPrefix(path, "{") || !slices.Contains([]string{"hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash", "cidr", "regexp", "pcre"}, kind) {
-		return nil
-	}
-	var list []string
-	for _, l := range c.readTable(c.resolve(strings.TrimSuffix(path, ".db"))) {
-		_, text := splitEntry(l.text)
-		if kind == "regexp" || kind == "pcre" {
-			if m := patternEntry.FindStringSubmatch(l.text); m != nil {
-				text = m[4]
-			}
-		}
-		if text != "" && !slices.Contains(list, text) && !groupReference.MatchString(text) {
-			list = append(list, text)
-		}
-	}
-	return list
 }
 
 // convertDNSList converts a restriction that looks up the client or a domain in a DNS blocklist or allowlist.

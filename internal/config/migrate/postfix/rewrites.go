@@ -1,6 +1,7 @@
 package postfix
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -28,6 +29,9 @@ func targetsForClasses(classes string) []string {
 	return list
 }
 
+// patternTable matches a table whose entries can match any key.
+var patternTable = regexp.MustCompile(`\b(static|regexp|pcre):`)
+
 // convertRewrites converts canonical maps, masquerading and smtp_generic_maps to rewrites.
 func (c *conversion) convertRewrites() {
 	m := c.main
@@ -36,9 +40,14 @@ func (c *conversion) convertRewrites() {
 		{"recipient_canonical_maps", "recipient_canonical_classes"},
 		{"canonical_maps", "canonical_classes"},
 	} {
-		if to := c.rewriteExpression(r[0]); to != "" {
-			c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", strings.TrimSuffix(r[0], "_maps")).With("to", to).With("in", targetsForClasses(m.value(r[1]))))
+		if m.value(r[1]) == "" {
+			c.noteConverted(r[0], "not needed: "+r[1]+" is empty")
+		} else if to := c.rewriteExpression(r[0]); to != "" {
+			c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", strings.TrimSuffix(r[0], "_maps")).With("to", to).With("in", targetsForClasses(m.value(r[1]))).With("repeat", true))
 			c.noteConverted(r[1], "rewrites[].in")
+			if strings.Contains(m.value(r[1]), "envelope_sender") && patternTable.MatchString(m.value(r[0])) {
+				c.note(m, r[0], migrate.Partly, "converted to rewrites, which never change the null sender")
+			}
 		}
 	}
 	c.convertMasquerade()
@@ -68,12 +77,21 @@ func (c *conversion) rewriteExpression(name string) string {
 	}
 	c.noteConverted(name, "rewrites")
 	to := t(c.addressKey("address"), emptyString())
-	if slices.ContainsFunc(words(value), func(spec string) bool {
-		return slices.ContainsFunc(c.tableResults(spec), func(text string) bool { return !strings.Contains(text, "@") })
-	}) { // bare names are qualified with $myorigin
-		to = to.Call("replaceMatches", migrate.Text("^[^@]+$"), migrate.Text("$0@"+c.main.value("myorigin")))
+	if name != "smtp_generic_maps" {
+		to = c.propagateExtension(name, "canonical", "address", to)
 	}
-	return to.Text
+	return c.qualifyResult(name, to).Text
+}
+
+// qualifyResult returns to, a result of the named parameter's tables, with $myorigin appended to a bare name.
+func (c *conversion) qualifyResult(name string, to migrate.Expression) migrate.Expression {
+	if !slices.ContainsFunc(words(c.main.value(name)), func(spec string) bool {
+		texts := append(c.tableResults(spec), to.Texts()...)
+		return len(texts) == 0 || slices.ContainsFunc(texts, func(text string) bool { return text != "" && !strings.Contains(text, "@") })
+	}) {
+		return to
+	}
+	return to.Call("replaceMatches", migrate.Text("^[^@]+$"), migrate.Text("$0@"+c.main.value("myorigin")))
 }
 
 // convertMasquerade adds rewrites that strip subdomains from addresses, according to masquerade_domains.
@@ -83,17 +101,24 @@ func (c *conversion) convertMasquerade() {
 	if names := words(m.value("masquerade_exceptions")); len(names) > 0 {
 		except = migrate.Relation(migrate.Member("address.local"), "in", c.result.List("masquerade_exceptions", names))
 		c.noteConverted("masquerade_exceptions", "rewrites")
+		if strings.ContainsAny(m.value("masquerade_exceptions"), ":/!") {
+			c.note(m, "masquerade_exceptions", migrate.Elsewhere, "only plain user names are converted; other exceptions are masqueraded")
+		}
 	}
 	below := func(domain string) migrate.Expression {
 		return migrate.Member("address.domain").Call("endsWith", migrate.Text("."+strings.ToLower(domain)))
 	}
 	names := migrate.Names{}
-	for _, domain := range words(m.value("masquerade_domains")) {
+	domains := words(m.value("masquerade_domains"))
+	for i, domain := range domains {
 		if kept, ok := strings.CutPrefix(domain, "!"); ok {
 			except = migrate.Or(except, migrate.Or(below(kept), migrate.Relation(migrate.Member("address.domain"), "==", migrate.Text(kept))))
 			continue
 		}
 		when := migrate.And(below(domain), migrate.Not(except))
+		if i+1 < len(domains) { // the first matching domain ends the search
+			except = migrate.Or(except, migrate.Relation(migrate.Member("address.domain"), "==", migrate.Text(domain)))
+		}
 		to := migrate.Join(migrate.Member("address.local"), migrate.Text("@"+domain))
 		c.result.Rewrites = append(c.result.Rewrites,
 			migrate.Row{}.With("name", names.New("masquerade")).Condition(when).With("to", to.Text).With("in", targetsForClasses(m.value("masquerade_classes"))))

@@ -17,34 +17,58 @@ func (c *conversion) convertRouting() {
 	c.addSMTPTransport("smtp", c.serviceParameters("smtp"))
 	c.convertTransports()
 	c.addFilterRouters()
-	if to := m.value("always_bcc"); to != "" {
-		c.addRouter("always_bcc", migrate.Always(), migrate.Row{}.With("copy", migrate.Text(to).Text))
-		c.noteConverted("always_bcc", "the router always_bcc")
-	}
-	for _, bcc := range [][2]string{{"sender_bcc_maps", "sender"}, {"recipient_bcc_maps", "rcpt"}} {
-		if to, ok := c.routingLookup(bcc[0], c.addressKey(bcc[1])); ok {
-			c.addRouter(bcc[0], migrate.Always(), migrate.Row{}.With("copy", to.Text))
-		}
-	}
+	c.addCopyRouter()
+	copies := len(c.result.Routers)
+	c.addVirtualAliases()
 	if to, ok := c.routingLookup("relocated_maps", c.addressKey("rcpt")); ok {
 		moved := migrate.Choice(migrate.Relation(to, "==", emptyString()), emptyString(), migrate.Join(migrate.Text(":fail: 550 5.1.6 User has moved to "), to))
 		c.addRouter("relocated", migrate.Always(), redirect(moved))
 	}
-	c.addVirtualAliases()
-	c.addUnknownUserRouter("virtual alias", c.domainInParameter(m, "virtual_alias_domains", "rcpt.domain"))
+	c.addUnknownUserRouter("virtual alias", c.inAddressClass(m, "virtual_alias_domains", "rcpt.domain"))
 	if to, ok := c.routingLookup("transport_maps", c.transportKey()); ok {
 		c.scanTransportTables("transport_maps")
-		c.addTableRouters("transport", "transport_maps", migrate.Always(), to)
+		c.addTableRouters("transport", "transport_maps", migrate.Not(migrate.Or(c.tableSelects("local"), c.tableSelects("virtual"))), to)
 	}
 	c.addLocalRouters()
 	c.addVirtualMailboxes()
 	c.addOutboundRouters()
+	if m.value("always_bcc")+m.value("sender_bcc_maps")+m.value("recipient_bcc_maps") == "" {
+		return
+	}
+	for i, r := range c.result.Routers { // Postfix copies only the recipients of the original message
+		if r.Get("copy") != nil || r.Get("redirect") != nil {
+			c.result.Routers[i] = r.With("redirect_router", c.result.Routers[copies].Get("name"))
+		}
+	}
+}
+
+// addCopyRouter adds one router for always_bcc and the BCC tables, so that no copy is copied again.
+func (c *conversion) addCopyRouter() {
+	var all []migrate.Expression
+	if to := c.main.value("always_bcc"); to != "" {
+		if !strings.Contains(to, "@") {
+			to += "@" + c.main.value("myorigin")
+		}
+		all = append(all, migrate.Text(to))
+		c.noteConverted("always_bcc", "the router bcc")
+	}
+	for _, bcc := range [][2]string{{"sender_bcc_maps", "sender"}, {"recipient_bcc_maps", "rcpt"}} {
+		if to, ok := c.routingLookup(bcc[0], c.addressKey(bcc[1])); ok {
+			all = append(all, c.qualifyResult(bcc[0], c.propagateExtension(bcc[0], "canonical", bcc[1], to)))
+		}
+	}
+	if len(all) > 1 {
+		all[0] = joinFound(all)
+	}
+	if len(all) > 0 {
+		c.addRouter("bcc", migrate.Always(), migrate.Row{}.With("copy", all[0].Text))
+	}
 }
 
 // routerNames maps a table parameter to the name of the router that uses it.
 var routerNames = map[string]string{
 	"relocated_maps": "relocated", "virtual_alias_maps": "virtual", "transport_maps": "transport", "virtual_mailbox_maps": "mailboxes",
-	"sender_dependent_relayhost_maps": "by_sender", "sender_dependent_default_transport_maps": "by_sender",
+	"sender_bcc_maps": "bcc", "recipient_bcc_maps": "bcc", "sender_dependent_relayhost_maps": "by_sender", "sender_dependent_default_transport_maps": "by_sender",
 }
 
 // routingLookup returns an expression that looks up k in the named parameter's tables, and false if they are
@@ -126,25 +150,33 @@ func (c *conversion) addVirtualAliases() {
 	if !ok {
 		return
 	}
-	r := migrate.Row{}.With("data", c.propagateExtension(to).Text).With("qualify_domain", c.main.value("myorigin"))
+	r := migrate.Row{}.With("data", c.propagateExtension("virtual_alias_maps", "virtual", "rcpt", to).Text).With("qualify_domain", c.main.value("myorigin"))
+	if slices.ContainsFunc(c.result.Rewrites, func(r migrate.Row) bool { return r.Get("transports") == nil }) {
+		r = r.With("rewrite", "false") // Postfix rewrites a recipient only before it expands virtual aliases
+	}
 	c.addRouter("virtual", migrate.Always(), c.withSuffixes(migrate.Row{}.With("redirect", r), "+"))
 }
 
-// propagateExtension returns to, modified to carry the recipient's +extension over to the targets of a virtual
-// alias that matched without it. The extension is untrusted input, so it is propagated only if it cannot add
-// another item to the list.
-func (c *conversion) propagateExtension(to migrate.Expression) migrate.Expression {
+// propagateExtension returns to, the result of looking up the address fact in the tables of parameter, modified
+// to keep the +extension of an address that matched without it. feature is the keyword that enables this. The
+// extension is untrusted input, so it is propagated only if it cannot add another item to a list.
+func (c *conversion) propagateExtension(parameter, feature, fact string, to migrate.Expression) migrate.Expression {
 	const name = "propagate_unmatched_extensions"
-	t, err := c.convertTables(c.main.value("virtual_alias_maps"))
-	if err != nil || !strings.Contains(c.main.value("recipient_delimiter"), "+") || !slices.Contains(words(c.main.value(name)), "virtual") {
+	t, err := c.convertTables(c.main.value(parameter))
+	features := words(c.main.value(name))
+	if err != nil || !strings.Contains(c.main.value("recipient_delimiter"), "+") || !slices.Contains(features, feature) {
 		return to
 	}
-	local := migrate.Member("rcpt.local")
-	plain := t(exactKey(migrate.Member("rcpt.address").Call("replaceMatches", migrate.Text("[+][^@]*@"), migrate.Text("@")).Text), emptyString())
-	is := migrate.And(local.Call("matches", migrate.Text("^[^+]+[+][A-Za-z0-9_.=+-]+$")), migrate.And(migrate.Not(isFound(t(exactKey("rcpt.address"), emptyString()))), isFound(plain)))
+	c.noteConverted(name, "virtual aliases and canonical tables keep the +extension")
+	if slices.ContainsFunc(features, func(f string) bool { return f != "virtual" && f != "canonical" }) {
+		c.note(c.main, name, migrate.Partly, "only virtual aliases and canonical tables keep the +extension")
+	}
+	local, k := migrate.Member(fact+".local"), c.addressKey(fact)
+	k.noCatchAll = true
+	plain := t(k, emptyString())
+	is := migrate.And(local.Call("matches", migrate.Text("^[^+]+[+][A-Za-z0-9_.=+-]+$")), migrate.And(migrate.Not(isFound(t(exactKey(k.text.Text), emptyString()))), isFound(plain)))
 	detail := local.Call("replaceMatches", migrate.Text("^[^+]+"), emptyString())
-	c.note(c.main, name, migrate.Partly, "address extensions (+detail) are propagated only by virtual aliases")
-	return migrate.Choice(is, plain.Call("replace", migrate.Text("@"), migrate.Join(detail, migrate.Text("@"))), to)
+	return migrate.Choice(is, plain.Call("replaceMatches", migrate.Text(`(^|[,\s])([^@,\s]+)`), migrate.Join(migrate.Text("$1$2"), detail)), to)
 }
 
 // addAliasRouters adds a redirect router for each table in alias_maps, keyed by the local part.
@@ -163,7 +195,7 @@ func (c *conversion) addAliasRouters(when migrate.Expression) {
 		default:
 			t, err := c.convertTable(spec)
 			if err != nil {
-				c.note(c.main, "alias_maps", migrate.Partly, err.Error())
+				c.note(c.main, "alias_maps", migrate.Elsewhere, err.Error()+"; the aliases in that table are not expanded")
 				continue
 			}
 			r = r.With("data", t(exactKey("rcpt.local"), emptyString()).Text)
@@ -179,7 +211,10 @@ func (c *conversion) addAliasRouters(when migrate.Expression) {
 func (c *conversion) withAliasTransports(r migrate.Row, path string) migrate.Row {
 	command, file, folder := false, false, false
 	for _, l := range c.readTable(path) {
-		_, items, _ := strings.Cut(l.text, ":")
+		name, items, _ := strings.Cut(l.text, ":")
+		if strings.HasPrefix(strings.ToLower(name), "owner-") {
+			c.result.Note(migrate.Line{File: path, Line: l.line, What: name, Fate: migrate.Partly, Why: "bounces for the members of the list go to the sender, not to this alias; see routers[].errors_to"})
+		}
 		for item := range strings.SplitSeq(items, ",") {
 			item = strings.Trim(strings.TrimSpace(item), `"`)
 			command = command || strings.HasPrefix(item, "|")
@@ -231,12 +266,15 @@ func (c *conversion) hasMailboxFallback() bool {
 // addLocalRouters adds the routers for $mydestination: aliases and .forward files first, then mailboxes.
 func (c *conversion) addLocalRouters() {
 	m := c.main
-	here := c.domainInParameter(m, "mydestination", "rcpt.domain")
+	here := migrate.Or(c.domainInParameter(m, "mydestination", "rcpt.domain"), c.tableSelects("local"))
 	if here.IsNever() {
 		for _, name := range []string{"alias_maps", "local_recipient_maps", "luser_relay"} {
 			c.noteConverted(name, "not needed: mydestination is empty")
 		}
 		return
+	}
+	if kind, _, _ := strings.Cut(m.value("local_transport"), ":"); kind != "local" && !c.tableSelects("local").IsNever() {
+		c.note(m, "transport_maps", migrate.Elsewhere, "entries that select the local transport get local_transport instead")
 	}
 	if text, ok := strings.CutPrefix(m.value("local_transport"), "error:"); ok {
 		c.addRouter("local", here, redirect(migrate.Text(":fail: 550 5.1.1 "+text)))
@@ -312,6 +350,8 @@ func (c *conversion) routeToTransport(router, name string, when migrate.Expressi
 	case kind == "discard":
 		c.addTransport(migrate.Row{}.With("name", "nowhere").With("discard", migrate.Row{}))
 		settings = settings.With("accept", "nowhere")
+	case transport == "retry":
+		settings = redirect(migrate.Text(":defer: 450 4.3.0 " + where))
 	case kind == "error":
 		settings = redirect(migrate.Text(":fail: 550 5.1.1 " + where))
 	default:

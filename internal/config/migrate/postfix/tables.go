@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"quorumta/internal/config/migrate"
 	"quorumta/internal/system/textfile"
@@ -45,6 +47,9 @@ func (c *conversion) convertTables(value string) (table, error) {
 	}, nil
 }
 
+// indexed lists the table types whose source is a text file of keys and values.
+var indexed = []string{"hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash"}
+
 // convertTable converts a table specification of the form type:name.
 func (c *conversion) convertTable(spec string) (table, error) {
 	kind, name, _ := strings.Cut(spec, ":")
@@ -57,6 +62,7 @@ func (c *conversion) convertTable(spec string) (table, error) {
 	case "proxy":
 		return c.convertTable(name)
 	case "hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash":
+		c.noteStaleTable(kind, c.resolve(name))
 		return c.fileTable(name, nil), nil
 	case "regexp", "pcre":
 		if isInline {
@@ -98,6 +104,15 @@ func (c *conversion) fileTable(path string, settings migrate.Row) table {
 	return c.lookupTable(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), append(migrate.Row{}.With("file", path), settings...))
 }
 
+// noteStaleTable reports a table whose source was edited after it was last compiled.
+func (c *conversion) noteStaleTable(kind, path string) {
+	suffix := map[string]string{"hash": ".db", "btree": ".db", "lmdb": ".lmdb", "cdb": ".cdb"}[kind]
+	source, err := os.Stat(path)
+	if compiled, bad := os.Stat(path + suffix); err == nil && bad == nil && source.ModTime().After(compiled.ModTime().Add(time.Minute)) {
+		c.result.Note(migrate.Line{File: path, Line: 1, What: "table", Fate: migrate.Partly, Why: "the file is newer than " + path + suffix + ", so it may have changes that Postfix does not use yet"})
+	}
+}
+
 // accounts maps the names of Postfix's unix: tables to system files.
 var accounts = map[string]string{"passwd.byname": "/etc/passwd", "group.byname": "/etc/group"}
 
@@ -105,7 +120,10 @@ var accounts = map[string]string{"passwd.byname": "/etc/passwd", "group.byname":
 func (c *conversion) lookupTable(name string, settings migrate.Row) table {
 	ask := func(k key, forms []string, otherwise migrate.Expression) migrate.Expression {
 		row, method := settings, "find"
+		forms = slices.DeleteFunc(slices.Clone(forms), func(form string) bool { return k.noCatchAll && form == "@domain" })
 		switch {
+		case k.noCatchAll && len(forms) == 0:
+			return otherwise
 		case k.exact:
 			method = "get"
 		case settings.Get("form") == nil:
@@ -155,10 +173,15 @@ func (c *conversion) unionTable(specs []string) (table, error) {
 		for _, t := range list {
 			answers = append(answers, t(k, emptyString()))
 		}
-		x := migrate.Member("x")
-		all := migrate.List(answers...).Call("filter", x, migrate.Relation(x, "!=", emptyString())).Call("join", migrate.Text(","))
+		all := joinFound(answers)
 		return migrate.Choice(migrate.Relation(all, "==", emptyString()), otherwise, all)
 	}, nil
+}
+
+// joinFound returns the non-empty results, separated by commas.
+func joinFound(results []migrate.Expression) migrate.Expression {
+	x := migrate.Member("x")
+	return migrate.List(results...).Call("filter", x, isFound(x)).Call("join", migrate.Text(","))
 }
 
 // resolve returns the path of a file as Postfix finds it: its processes run in queue_directory.
@@ -181,7 +204,7 @@ func (c *conversion) inlineTable(list []string) table {
 	rows := make([][2]string, len(list))
 	for i, pair := range list {
 		name, text, _ := strings.Cut(pair, "=")
-		rows[i] = [2]string{strings.TrimSpace(name), strings.TrimSpace(text)}
+		rows[i] = [2]string{strings.ToLower(strings.TrimSpace(name)), strings.TrimSpace(text)}
 	}
 	slices.SortStableFunc(rows, func(a, b [2]string) int { return cmp.Or(keyPriority(a[0])-keyPriority(b[0]), len(a[0])-len(b[0])) })
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
@@ -219,6 +242,13 @@ func (c *conversion) keyMatches(k key, name string) migrate.Expression {
 		}
 		return is
 	}
+	isUser := func(name string) migrate.Expression {
+		user := migrate.Member(k.whole.Text + ".local")
+		if strings.Contains(c.main.value("recipient_delimiter"), "+") {
+			return migrate.Or(equal(user, name), user.Call("lowerAscii").Call("startsWith", migrate.Text(name+"+")))
+		}
+		return equal(user, name)
+	}
 	local, domain, hasAt := strings.Cut(name, "@")
 	of, isAddress := k.text, k.text.Text == k.whole.Text+".address"
 	if isAddress {
@@ -235,19 +265,19 @@ func (c *conversion) keyMatches(k key, name string) migrate.Expression {
 		return migrate.Or(equal(k.text, name), k.text.Call("startsWith", migrate.Text(name+".")))
 	case name == "<>" && isAddress:
 		return form("address", equal(k.text, ""))
-	case hasAt && !isAddress:
+	case hasAt && (!isAddress || local == "" && k.noCatchAll):
 		return migrate.Never()
 	case hasAt && local == "":
 		return form("@domain", equal(of, domain))
 	case hasAt && domain == "":
-		return form("local@", equal(migrate.Member(k.whole.Text+".local"), local))
+		return form("local@", isUser(local))
 	case hasAt:
 		plain := k.text.Call("lowerAscii").Call("replaceMatches", migrate.Text(`\+[^@]*@`), migrate.Text("@"))
 		return migrate.Or(form("address", equal(k.text, name)), form("plain", equal(plain, strings.ToLower(name))))
 	case strings.HasPrefix(name, "."):
 		return form(".parents", of.Call("endsWith", migrate.Text(strings.ToLower(name))))
 	case k.domain != "":
-		return form("@domain", migrate.And(equal(migrate.Member(k.whole.Text+".local"), name), c.isLocal(k.domain)))
+		return form("@domain", migrate.And(isUser(name), c.isLocal(k.domain)))
 	}
 	return migrate.Or(form("domain", equal(of, name)), form("parents", of.Call("endsWith", migrate.Text("."+strings.ToLower(name)))))
 }

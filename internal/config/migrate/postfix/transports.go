@@ -1,6 +1,7 @@
 package postfix
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -88,7 +89,7 @@ func (c *conversion) parameterUsesTransport(p *parameters, parameter, transport 
 	if strings.HasSuffix(parameter, "_transport") || parameter == "content_filter" {
 		return named.MatchString(p.value(parameter))
 	}
-	if !strings.HasSuffix(parameter, "transport_maps") && !strings.HasSuffix(parameter, "_restrictions") {
+	if !strings.HasSuffix(parameter, "transport_maps") && !strings.HasSuffix(parameter, "_restrictions") && !slices.Contains(words(p.value("smtpd_restriction_classes")), parameter) {
 		return false
 	}
 	return named.MatchString(p.value(parameter)) || slices.ContainsFunc(words(p.value(parameter)), func(spec string) bool {
@@ -181,6 +182,11 @@ func (c *conversion) convertPipe(s service) (migrate.Row, bool) {
 			p = p.With("user", value)
 		case name == "flags":
 			p, folds = p.With("from_line", strings.Contains(value, "F")), strings.Contains(value, "u")
+			if other := strings.Trim(strings.NewReplacer("F", "", "u", "", "h", "").Replace(value), " "); other != "" && c.usesTransport(s.name) {
+				c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + word, Fate: migrate.Partly, Why: "the flags " + other + " are not converted"})
+			}
+		case ok && c.usesTransport(s.name):
+			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + word, Fate: migrate.LeftOut, Why: "not converted"})
 		}
 	}
 	if len(command) == 0 || p.Get("user") == nil {
@@ -192,30 +198,64 @@ func (c *conversion) convertPipe(s service) (migrate.Row, bool) {
 	return migrate.Row{}.With("name", s.name).With("pipe", append(migrate.Row{{Name: "command", Value: command}}, p...)), true
 }
 
-// scanTransportTables adds the LMTP transports that the named parameter's indexed tables refer to, and reports
-// entries whose transport is unavailable.
+// tableSelects returns a condition that transport_maps gives the recipient a standard transport of the given
+// kind. It is never true if the tables are known to have no such entry.
+func (c *conversion) tableSelects(kind string) migrate.Expression {
+	value := c.main.value("transport_maps")
+	t, err := c.convertTables(value)
+	pattern := regexp.MustCompile("^" + cmp.Or(map[string]string{"error": "(error|retry)"}[kind], kind) + "(:|$)")
+	if err != nil || !c.transportMapsUseDatabase() && !slices.ContainsFunc(words(value), func(spec string) bool {
+		return slices.ContainsFunc(c.allResults(spec), pattern.MatchString)
+	}) {
+		return migrate.Never()
+	}
+	return t(c.transportKey(), emptyString()).Call("matches", migrate.Text(pattern.String()))
+}
+
+// allResults is like tableResults, but also covers inline and static tables.
+func (c *conversion) allResults(spec string) []string {
+	if t, err := c.convertTable(spec); err == nil && (strings.Contains(spec, ":{") || strings.HasPrefix(spec, "static:")) && !strings.Contains(spec, "map:") {
+		return slices.DeleteFunc(t(exactKey("rcpt.address"), emptyString()).Texts(), func(text string) bool { return text == "" })
+	}
+	return c.tableResults(spec)
+}
+
+// scanTransportTables adds the LMTP transports that the named parameter's tables refer to, and reports the
+// results that the routers cannot follow.
 func (c *conversion) scanTransportTables(name string) {
 	for _, spec := range words(c.main.value(name)) {
-		kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
-		if !slices.Contains([]string{"hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash"}, kind) {
-			continue
-		}
-		path = c.resolve(path)
-		for _, l := range c.readTable(path) {
-			_, text := splitEntry(l.text)
-			transport, next, isHop := strings.Cut(text, ":")
-			if isHop && c.transportKind(transport) == "lmtp" {
+		for _, text := range c.allResults(spec) {
+			transport, next, _ := strings.Cut(text, ":")
+			kind, line := c.transportKind(transport), c.resultLine(name, spec, text)
+			if kind == "lmtp" {
 				lmtp := migrate.Row{}
 				if socket, isUnix := strings.CutPrefix(next, "unix:"); isUnix {
 					lmtp = lmtp.With("socket", c.socketPath(transport, socket)).With("verify", c.verifies)
 				}
 				c.addTransport(migrate.Row{}.With("name", transport).With("lmtp", lmtp))
 			}
-			if kind := c.transportKind(transport); !isHop || transport == "" || kind != "" && kind != "local" && kind != "virtual" {
-				continue
+			switch {
+			case text == ":" || text == "DUNNO" && name != "transport_maps":
+			case transport == "":
+				line.Fate, line.Why = migrate.Elsewhere, "an entry without a transport uses smtp, not the transport of the recipient's address class"
+			case name == "transport_maps" && (transport == "local" || transport == "virtual"):
+			case builtIn[transport] == "" && !c.hasTransport(transport) || kind == "local" || kind == "virtual":
+				line.Fate, line.Why = migrate.Stricter, "the transport "+transport+" is not available; mail that matches such an entry is deferred until you define it in transports or change the entry"
 			}
-			c.result.Note(migrate.Line{File: path, Line: l.line, What: l.text, Fate: migrate.Stricter,
-				Why: "the transport " + transport + " is not available; mail that matches this entry is deferred until you define it in transports or change the entry"})
+			if line.Why != "" {
+				c.result.Note(line)
+			}
 		}
 	}
+}
+
+// resultLine returns a report line for the first entry with the given result in a table of the named parameter.
+func (c *conversion) resultLine(name, spec, result string) migrate.Line {
+	_, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
+	for _, l := range c.readTable(c.resolve(path)) {
+		if strings.HasSuffix(l.text, result) {
+			return migrate.Line{File: c.resolve(path), Line: l.line, What: l.text}
+		}
+	}
+	return c.restrictionLine(c.main, name, result)
 }

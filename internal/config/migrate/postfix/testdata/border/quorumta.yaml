@@ -8,7 +8,7 @@ retry:
   - {name: reports, if: 'sender.address == ""', steps: [F 4000s 300s, F 5d 4000s]}
   - {name: default, steps: [F 4000s 300s, F 3d 4000s]}
 dsn: {warn_after: [6h]}
-nets: {machine: [127.0.0.0/8, "::1"], mynetworks: [192.0.2.0/24, "2001:db8:7::/48"]}
+nets: {mynetworks: [192.0.2.0/24, "2001:db8:7::/48"]}
 lists:
   virtual_alias_domains: [alumni.example]
   relay_domains: [uni.example, library.example, "*.uni.example", "*.library.example"]
@@ -16,15 +16,16 @@ lists:
 lookups:
   - {name: senders, file: /etc/postfix/senders, find: [address, plain, domain, parents, local@], optional: true}
   - {name: odd, file: /etc/postfix/odd.cidr, form: nets, optional: true}
-  - {name: people, file: /etc/postfix/people, find: [address, plain, "@domain"], optional: true}
   - {name: alumni, file: /etc/postfix/alumni, find: [address, plain, "@domain"], optional: true}
-  - {name: alumni2, file: /etc/postfix/alumni, optional: true}
+  - {name: people, file: /etc/postfix/people, find: [address, plain, "@domain"], optional: true}
+  - {name: alumni2, file: /etc/postfix/alumni, find: [address, plain], optional: true}
+  - {name: alumni3, file: /etc/postfix/alumni, optional: true}
   - {name: transport, file: /etc/postfix/transport, find: [address, plain, domain, .parents, "*"], optional: true}
 logins:
   - {name: dovecot, dovecot: /var/spool/postfix/private/auth}
 listeners:
-  - {name: smtp, address: ":25", tls: offer, submission: {from: machine, domain: uni.example}}
-  - {name: submission, address: ":587", tls: require, logins: [dovecot], submission: {from: machine, domain: uni.example}}
+  - {name: smtp, address: ":25", tls: offer, bare_lf: mynetworks, submission: {from: mynetworks, domain: uni.example}}
+  - {name: submission, address: ":587", tls: require, logins: [dovecot], bare_lf: mynetworks, submission: {from: mynetworks, domain: uni.example}}
 filters:
   - {name: opendkim, milter: 127.0.0.1:8891}
   - {name: clamav, milter: /var/spool/postfix/clamav/milter.ctl, on_error: skip, timeout: 60s, if: 'client.listener == "smtp"'}
@@ -65,7 +66,9 @@ policy:
       if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b")'
       verdict: 'policy_service("127.0.0.1:10023")'
       final: false
-    - {name: unknown (smtp), if: 'client.listener == "smtp"', verdict: rcpt.refusal}
+    - name: unknown (smtp)
+      if: 'client.listener == "smtp" && rcpt.domain in lists.virtual_alias_domains && lookups.alumni.find(rcpt) == ""'
+      verdict: rcpt.refusal
     - name: unknown relay recipient (smtp)
       if: 'client.listener == "smtp" && rcpt.domain in lists.relay_domains && !(lookups.people.find(rcpt) != "" || lookups.alumni.find(rcpt) != "")'
       do: reject
@@ -83,7 +86,9 @@ policy:
       if: 'client.listener == "submission" && !(client.ip in nets.mynetworks)'
       verdict: lookups.senders.find(sender)
       final: false
-    - {name: unknown (submission), if: 'client.listener == "submission"', verdict: rcpt.refusal}
+    - name: unknown (submission)
+      if: 'client.listener == "submission" && rcpt.domain in lists.virtual_alias_domains && lookups.alumni.find(rcpt) == ""'
+      verdict: rcpt.refusal
     - name: unknown relay recipient (submission)
       if: 'client.listener == "submission" && rcpt.domain in lists.relay_domains && !(lookups.people.find(rcpt) != "" || lookups.alumni.find(rcpt) != "")'
       do: reject
@@ -101,8 +106,9 @@ rewrites:
 routers:
   - name: virtual
     redirect:
-      data: 'rcpt.local.matches("^[^+]+[+][A-Za-z0-9_.=+-]+$") && lookups.alumni2.get(rcpt.address) == "" && lookups.alumni2.get(rcpt.address.replaceMatches("[+][^@]*@", "@")) != "" ? lookups.alumni2.get(rcpt.address.replaceMatches("[+][^@]*@", "@")).replace("@", rcpt.local.replaceMatches("^[^+]+", "") + "@") : lookups.alumni.find(rcpt)'
+      data: 'rcpt.local.matches("^[^+]+[+][A-Za-z0-9_.=+-]+$") && lookups.alumni3.get(rcpt.address) == "" && lookups.alumni2.find(rcpt) != "" ? lookups.alumni2.find(rcpt).replaceMatches(r"(^|[,\s])([^@,\s]+)", "$1$2" + rcpt.local.replaceMatches("^[^+]+", "")) : lookups.alumni.find(rcpt)'
       qualify_domain: uni.example
+      rewrite: false
   - name: unknown_virtual_alias
     if: rcpt.domain in lists.virtual_alias_domains
     redirect: {data: '":fail: 550 5.1.1 User unknown in virtual alias table"'}

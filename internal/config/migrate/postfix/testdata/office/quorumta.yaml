@@ -3,7 +3,7 @@ node: n1
 hostname: mail.office.example
 postmaster: postmaster@mail.office.example
 limits: {message: 10240000}
-nets: {machine: [127.0.0.0/8, "::1"], mynetworks: [10.1.0.0/16, 127.0.0.0/8]}
+nets: {mynetworks: [10.1.0.0/16, 127.0.0.0/8]}
 lists:
   mydestination: [office.example, localhost]
   relay_domains: [office.example, localhost, "*.office.example", "*.localhost"]
@@ -15,26 +15,24 @@ lookups:
   - {name: generic, file: /etc/postfix/generic.regexp, form: patterns, optional: true}
   - {name: sasl_passwd, file: /etc/postfix/sasl_passwd, optional: true}
 listeners:
-  - {name: smtp, address: ":25", submission: {from: machine}}
+  - {name: smtp, address: ":25", bare_lf: mynetworks, submission: {from: mynetworks}}
 policy:
   rcpt:
-    - {name: unknown, verdict: rcpt.refusal}
+    - name: recipient
+      verdict: 'rcpt.address.matches("(?i)^noreply@") ? "550 Nobody reads this" : rcpt.address.matches("(?i)^(.*)-old@") ? rcpt.address.replaceMatches("(?s)^.*?(?:(?i)^(.*)-old@).*$", "REJECT Write to $1") : ""'
+      final: false
+    - name: relay
+      if: '!(client.ip in nets.mynetworks) && !((rcpt.domain in lists.mydestination || rcpt.domain in lists.relay_domains) && !rcpt.local.matches("[@%!]"))'
+      do: reject
+      reply: 554 5.7.1 Relay access denied
     - name: unknown local recipient
       if: 'rcpt.domain in lists.mydestination && !(rcpt.local.lowerAscii() in ["postmaster", "mailer-daemon"]) && !((rcpt.domain in lists.mydestination2 ? lookups.passwd.find(rcpt) : lookups.passwd2.find(rcpt)) != "" || lookups.nobody_has_this_file.find(rcpt) != "" || (rcpt.address == "boss@office.example" ? "ceo@office.example" : "") != "")'
       do: reject
       reply: 550 5.1.1 User unknown in local recipient table
-    - name: recipient
-      verdict: 'rcpt.address.matches("(?i)^noreply@") ? "550 Nobody reads this" : rcpt.address.matches("(?i)^(.*)-old@") ? rcpt.address.replaceMatches("(?s)^.*?(?:(?i)^(.*)-old@).*$", "REJECT Write to $1") : ""'
-      final: false
-    - {name: mynetworks, if: client.ip in nets.mynetworks, do: accept}
-    - name: relay
-      if: '!((rcpt.domain in lists.mydestination || rcpt.domain in lists.relay_domains) && !rcpt.local.matches("[@%!]"))'
-      do: reject
-      reply: 554 5.7.1 Relay access denied
     - {name: rest, do: accept}
 rewrites:
-  - {name: canonical, to: 'address.address == "boss@office.example" ? "ceo@office.example" : ""'}
-  - {name: generic, to: lookups.generic.find(address), transports: [smtp]}
+  - {name: canonical, to: 'address.address == "boss@office.example" ? "ceo@office.example" : ""', repeat: true}
+  - {name: generic, to: 'lookups.generic.find(address).replaceMatches("^[^@]+$", "$0@mail.office.example")', transports: [smtp]}
 transports:
   - name: smtp
     smtp:

@@ -1,0 +1,175 @@
+package postfix
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+var (
+	// restrictingParameter matches the names of parameters that block mail.
+	restrictingParameter = regexp.MustCompile(`^(smtpd_(proxy_filter|tls_req_ccert|sasl_exceptions_networks|etrn_restrictions)|\w+_checks|postscreen_\w+_enable|authorized_submit_users|local_login_sender_maps|smtp_tls_per_site)$`)
+	// routingParameter matches the names of parameters that affect routing.
+	routingParameter = regexp.MustCompile(`^(\w*(transport|command|canonical|alias|generic|bcc|relayhost)_maps|\w+_transport|always_bcc|relayhost|content_filter|smtp_fallback_relay|fallback_relay|defer_transports|forward_path|luser_relay|smtp_tcp_port|myorigin|masquerade_domains)$`)
+	// postfixParameter matches names that Postfix may define, for use without postconf.
+	postfixParameter = regexp.MustCompile(`^(smtpd?|lmtp|local|virtual|relay|default|postscreen|milter|mail|mailbox|message|sender|recipient|address|tls|proxy|fallback|masquerade|alias|bounce|unknown)_|_(maps|checks|limit)$`)
+)
+
+// counterparts lists the keys that can replace parameters that are not converted. The first match applies.
+var counterparts = []struct {
+	name *regexp.Regexp
+	key  string
+}{
+	{regexp.MustCompile(`_(destination|transport)_(concurrency|rate|recipient)_|^initial_destination_concurrency$|^smtp_connection_(cache|reuse)`), "sites"},
+	{regexp.MustCompile(`^smtp_\w+_timeout$`), "transports[].smtp.timeouts"},
+	{regexp.MustCompile(`^smtp_sasl_mechanism_filter$`), "transports[].smtp.auth[].mechanisms"},
+	{regexp.MustCompile(`^smtp_(address_preference|bind_address6)$`), "transports[].smtp.ip and transports[].smtp.source"},
+	{regexp.MustCompile(`^smtp_dns_support_level$`), "dns.trust_ad"},
+	{regexp.MustCompile(`^tls_server_sni_maps$|^smtpd_tls_\w*(cert|key|chain)_files?$`), "certificates"},
+	{regexp.MustCompile(`^(message_size_limit|smtpd_recipient_limit|smtpd_client_connection_count_limit)$`), "listeners[].limits"},
+	{regexp.MustCompile(`_rate_limit$|^anvil_rate_time_unit$`), "rates"},
+	{regexp.MustCompile(`^default_process_limit$`), "limits.connections"},
+	{regexp.MustCompile(`^bounce_|_notice_recipient$`), "dsn"},
+	{regexp.MustCompile(`_checks$|^smtpd_proxy_filter$`), "policy.content and filters"},
+	{regexp.MustCompile(`^relay_clientcerts$|^smtpd_tls_req_ccert$`), "tls.clients and client.certificate"},
+	{regexp.MustCompile(`^defer_transports$`), "quorumta site suspend"},
+	{routingParameter, "routers"},
+}
+
+// notConverted returns the explanation for a parameter that no converter has used.
+func notConverted(name string) string {
+	for _, c := range counterparts {
+		if c.name.MatchString(name) {
+			return "not converted; see " + c.key
+		}
+	}
+	return "not converted"
+}
+
+// reportUnconverted adds a report line for each parameter and service that has none yet, and for each value
+// that was not understood.
+func (c *conversion) reportUnconverted() {
+	mentioned := c.referencedParameters()
+	c.reportParameters(c.main, mentioned)
+	for _, s := range c.services {
+		line := migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Taken}
+		used := builtIn[s.name] != "" || c.usesTransport(s.name) || c.hasTransport(s.name)
+		switch {
+		case s.kind == "inet" && s.text != "smtpd":
+			line.Fate, line.Why = migrate.Stricter, "not converted; nothing listens on this port"
+		case slices.Contains([]string{"smtp", "lmtp", "pipe", "error", "discard", "local", "virtual"}, s.text) && !used:
+			line.Why = "not needed: no parameter or table refers to this transport"
+		case s.text == "spawn" || !slices.Contains(daemons, s.text):
+			line.Fate, line.Why = migrate.LeftOut, "not converted; if this program is still needed, run it as a separate service"
+		default:
+			c.reportParameters(s.options, mentioned)
+			continue
+		}
+		if !slices.ContainsFunc(c.result.Report, func(l migrate.Line) bool { return l.File == s.file && l.What == line.What }) {
+			c.result.Note(line)
+		}
+	}
+}
+
+// daemons lists the programs of Postfix whose work a node does itself.
+var daemons = strings.Fields("anvil bounce cleanup discard dnsblog error flush lmtp local nqmgr oqmgr pickup pipe postlogd postscreen proxymap qmgr scache showq smtp smtpd tlsmgr tlsproxy trivial-rewrite verify virtual")
+
+// reportParameters reports the settings of main.cf or of one service that no converter has used or understood.
+func (c *conversion) reportParameters(p *parameters, mentioned map[string]bool) {
+	for _, name := range p.order {
+		value := p.value(name)
+		why, known := notNeeded[name]
+		differs, conditional := onlyIf[name]
+		switch {
+		case !p.isValid(name):
+			c.note(p, name, migrate.Stricter, "this is not a valid value, so its intent is unknown; correct it and import again")
+		case c.reported[p.set[name]]:
+		case known:
+			c.note(p, name, migrate.Taken, "not needed: "+why)
+		case conditional && slices.Contains(differs.values, strings.ToLower(value)):
+			c.note(p, name, migrate.Taken, "not needed: "+differs.why)
+		case conditional:
+			c.note(p, name, migrate.LeftOut, "not converted: "+differs.why)
+		case mentioned[name] && p.isCustom(name):
+			c.note(p, name, migrate.Taken, "its value is substituted wherever other parameters refer to it")
+		case value == "" && p.inherited(name) == "":
+			c.note(p, name, migrate.Taken, "not needed: the value is empty")
+		case p.parent != nil && value == p.inherited(name) && c.reported[c.main.set[name]]:
+			c.note(p, name, migrate.Taken, "the value is the same as in main.cf")
+		case restrictingParameter.MatchString(name) && value != "" && value != "no":
+			c.note(p, name, migrate.Open, notConverted(name)+migrate.OmittedAndAccepted)
+		case routingParameter.MatchString(name) && value != "no":
+			c.note(p, name, migrate.Elsewhere, notConverted(name))
+		default:
+			c.note(p, name, migrate.LeftOut, notConverted(name))
+		}
+	}
+}
+
+// inherited returns the value that a parameter would have if p did not set it.
+func (p *parameters) inherited(name string) string {
+	if p.parent != nil {
+		return p.parent.value(name)
+	}
+	return defaults[name]
+}
+
+// isCustom reports whether the administrator, and not Postfix, has defined a parameter.
+func (p *parameters) isCustom(name string) bool {
+	if parsed := p.root().parsed; parsed != nil {
+		_, custom := parsed.custom[name]
+		return custom
+	}
+	return !postfixParameter.MatchString(name) && !routingParameter.MatchString(name) && defaults[name] == ""
+}
+
+// reference matches a reference to another parameter, such as $name or ${name}.
+var reference = regexp.MustCompile(`\$[{(]?(\w+)`)
+
+// referencedParameters returns the names of the parameters that other parameters refer to.
+func (c *conversion) referencedParameters() map[string]bool {
+	names := map[string]bool{}
+	for _, p := range c.allParameters() {
+		for _, s := range p.set {
+			for _, m := range reference.FindAllStringSubmatch(s.text, -1) {
+				names[m[1]] = true
+			}
+		}
+	}
+	return names
+}
+
+// reportDefaults reports where the new configuration differs from Postfix's default behavior.
+func (c *conversion) reportDefaults() {
+	m := c.main
+	if c.Master == "" {
+		c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "master.cf", Fate: migrate.Partly, Why: "it was not given, so there is one listener, on port 25, and no custom transport"})
+	}
+	c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "postmaster@" + m.value("myhostname"), Fate: migrate.Partly, Why: "this address is accepted from every client, and its mail goes to the address in the postmaster key"})
+	for _, d := range []struct {
+		name    string
+		differs bool
+		why     string
+	}{
+		{"append_dot_mydomain", isEnabled(m, "append_dot_mydomain"), "mydomain is not appended to domains without a dot"},
+		{"recipient_delimiter", !strings.Contains(m.value("recipient_delimiter"), "+"), "a table entry for user or user@, without a domain, also matches user+detail"},
+		{"smtpd_helo_required", !isEnabled(m, "smtpd_helo_required"), "HELO or EHLO is always required before MAIL"},
+		{"allow_percent_hack", isEnabled(m, "allow_percent_hack") || isEnabled(m, "swap_bangpath"), "local parts of the form user%site and site!user are not rewritten to user@site"},
+		{"smtpd_client_event_limit_exceptions", m.value("smtpd_client_connection_count_limit") != "0", "limits.per_client also applies to the clients in mynetworks"},
+		{"maximal_queue_lifetime", c.result.Sections.Get("retry") == nil, "the default retry schedule differs from that of Postfix; see retry"},
+		{"delay_warning_time", c.result.Sections.Get("dsn") == nil, "senders get a delay warning after four hours; see dsn.warn_after"},
+		{"message_drop_headers", !c.isSet("message_drop_headers"), "Bcc, Content-Length, Resent-Bcc and Return-Path headers are not removed from relayed mail; see policy.content[].headers_remove"},
+	} {
+		if d.differs {
+			c.note(m, d.name, migrate.Partly, d.why)
+		}
+	}
+}
+
+// isSet reports whether main.cf sets a parameter.
+func (c *conversion) isSet(name string) bool {
+	_, set := c.main.find(name)
+	return set
+}

@@ -1,0 +1,77 @@
+package postfix
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/test/testenv"
+)
+
+// convertText converts the text of main.cf and master.cf. postconf may be empty.
+func convertText(t *testing.T, postconf, main, master string) *migrate.Result {
+	t.Helper()
+	dir := t.TempDir()
+	s := Source{Main: filepath.Join(dir, "main.cf"), Master: filepath.Join(dir, "master.cf"), Hostname: "mx.corp.example", Postconf: postconf}
+	for path, text := range map[string]string{s.Main: "compatibility_level = 3.6\nalias_maps =\n" + main + "\n", s.Master: "smtp inet n - n - - smtpd\n" + master + "\n"} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r, err := Convert(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func TestKeywordsIgnoreCase(t *testing.T) {
+	for _, line := range []string{"smtp_tls_security_level = Encrypt", "always_add_missing_headers = Yes", "smtpd_client_restrictions = Permit_Mynetworks, REJECT", "inet_protocols = IPv4"} {
+		got, want := convertText(t, "", line, "").Print("", ""), convertText(t, "", strings.ToLower(line), "").Print("", "")
+		if got != want || got == convertText(t, "", "", "").Print("", "") {
+			t.Errorf("%s yields\n%s\nwant the effect of its lowercase form:\n%s", line, got, want)
+		}
+	}
+}
+
+// A value, override, service or default that is not converted is never reported as converted.
+func TestWhatIsNotUnderstoodIsReported(t *testing.T) {
+	for _, c := range []struct{ main, master, want string }{
+		{main: "smtp_tls_security_level = encrpyt", want: "stricter: smtp_tls_security_level = encrpyt"},
+		{main: "smtpd_sasl_auth_enable = true", want: "stricter: smtpd_sasl_auth_enable = true"},
+		{main: "message_size_limit = 10M", want: "stricter: message_size_limit = 10M"},
+		{main: "smtpd_delay_reject = no", want: "left out: smtpd_delay_reject = no"},
+		{main: "smtp_connect_timeout = 5s", want: "see transports[].smtp.timeouts"},
+		{main: "mailbox_command_maps = hash:/x\nproxy_read_maps = $mailbox_command_maps", want: "goes elsewhere: mailbox_command_maps"},
+		{main: "smtpd_sender_restrictions = check_sender_access inline:{a.example=RJECT}", want: "rject cannot be converted"},
+		{main: "transport_maps = inline:{a.example=nosuch:}", want: "the transport nosuch is not available"},
+		{main: "smtp_tls_policy_maps = inline:{a.example=encrpyt}", want: "not a TLS security level"},
+		{main: "smtpd_sasl_auth_enable = yes", want: "sasldb"},
+		{master: " -o smtpd_upstream_proxy_protocol=haproxy", want: "listeners[].proxy"},
+		{master: "pickup unix n - n 60 1 pickup\n -o receive_override_options=no_milters\n -o myorigin=a.example", want: "goes elsewhere: myorigin = a.example"},
+		{master: "628 inet n - n - - qmqpd", want: "stricter: 628 qmqpd"},
+		{want: "bare LF"},
+	} {
+		report := convertText(t, "", c.main, c.master).Report.Sorted()
+		if !slices.ContainsFunc(report, func(l migrate.Line) bool { return l.Fate != migrate.Taken && strings.Contains(l.String(), c.want) }) {
+			t.Errorf("%s%s: no difference mentions %q in %v", c.main, c.master, c.want, report)
+		}
+	}
+}
+
+// postconf supplies defaults that the built-in parser lacks, and the report names the parser.
+func TestPostconfIsPreferred(t *testing.T) {
+	testenv.SkipIfShort(t, "it runs postconf")
+	const main = "relayhost = [$mail_version.example]"
+	r := convertText(t, testenv.Program(t, "postfix", "postconf"), main, "")
+	version, _, _ := strings.Cut(strings.TrimPrefix(r.Parser, "postconf of Postfix "), ",")
+	if text := r.Print("", ""); !strings.Contains(text, "["+version+".example]") {
+		t.Errorf("the parser is %q, and the next hop lacks its version:\n%s", r.Parser, text)
+	}
+	if r := convertText(t, "/bin/false", main, ""); !strings.HasPrefix(r.Parser, migrate.BuiltInParser+", because postconf failed") {
+		t.Errorf("Parser = %q, want the built-in parser and the reason", r.Parser)
+	}
+}
