@@ -50,7 +50,7 @@ func (c *postfixCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	source := postfix.Source{Main: absolutePath(c.Main), Hostname: host, LeaveOut: c.LeaveOut, Programs: c.sendmailSocket()}
+	source := postfix.Source{Main: absolutePath(c.Main), Hostname: host, Postconf: postfix.FindPostconf(), LeaveOut: c.LeaveOut, Programs: c.sendmailSocket()}
 	if c.Master != "" {
 		source.Master = absolutePath(c.Master)
 	}

@@ -89,3 +89,20 @@ func TestImportKeepsSendmailListener(t *testing.T) {
 		}
 	}
 }
+
+// A table line that a node would skip is a decision in the report, with its file and line.
+func TestImportReportsSkippedTableLines(t *testing.T) {
+	dir := writeGenerated(t, generated{files: map[string]string{
+		"main.cf": "myhostname = hub.test\nmydestination =\nmynetworks = 127.0.0.0/8\ntransport_maps = pcre:@/routes\n",
+		"routes":  "/@a\\.test$/ smtp:[10.0.0.7]\n/^(?!x)/ smtp:[10.0.0.8]\n",
+	}})
+	var report strings.Builder
+	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf")}).Run(console.Streams{Out: new(bytes.Buffer), Err: &report}); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"\nCheck: passed\n", "\nDecisions:\n" + dir + "/routes:2: goes elsewhere"} {
+		if !strings.Contains(report.String(), want) {
+			t.Errorf("%q is missing in\n%s", want, &report)
+		}
+	}
+}

@@ -145,13 +145,35 @@ func (c *comparer) cachedResult(r *logs.Recipient) (*result, error) {
 	return &now, nil
 }
 
+// resultFor is like cachedResult, but recognizes mail that a content filter has handed back. The log does not
+// name the listener that received such mail, so the first one that accepts it without filtering is assumed.
+func (c *comparer) resultFor(r *logs.Recipient) (*result, error) {
+	now, err := c.cachedResult(r)
+	if err != nil || !now.isFilteredBy(r.IP) {
+		return now, err
+	}
+	if was, _ := describeDifference(r, now); was == "" {
+		return now, nil
+	}
+	for _, l := range c.evaluator.file.Listeners {
+		back := *r
+		back.Service = l.Name
+		if other, err := c.cachedResult(&back); err == nil && !l.Local() && other.reply == "" && !other.isFilteredBy(r.IP) {
+			assumed := *other
+			assumed.unknowns = append(slices.Clone(other.unknowns), "the listener that took mail back from the content filter")
+			return &assumed, nil
+		}
+	}
+	return now, nil
+}
+
 // compareRecipient compares the logged outcome for one recipient with the new result, and updates the counts.
 func (c *comparer) compareRecipient(r logs.Recipient) error {
 	if r.Waits {
 		return c.ctx.Err() // a later line has the final outcome
 	}
 	c.Recipients++
-	now, err := c.cachedResult(&r)
+	now, err := c.resultFor(&r)
 	if err != nil {
 		c.Unread++
 		return c.ctx.Err()
@@ -176,14 +198,14 @@ func (c *comparer) findExtraRecipients(all []logs.Recipient) error {
 	got, changed := map[string]bool{}, map[string]bool{}
 	for i := range all {
 		got[strings.ToLower(all[i].To)] = true
-		if now, err := c.cachedResult(&all[i]); err != nil || now.hopsFor(all[i].To) == nil {
+		if now, err := c.resultFor(&all[i]); err != nil || now.hopsFor(all[i].To) == nil {
 			changed[all[i].Original] = true // compareRecipient has already reported this
 		}
 	}
 	for i := range all {
 		if r := &all[i]; !changed[r.Original] {
 			changed[r.Original] = true
-			known, _ := c.cachedResult(r)
+			known, _ := c.resultFor(r)
 			now := *known
 			now.usedDNS = false // the set of recipients does not depend on DNS
 			for _, to := range slices.Sorted(maps.Keys(now.nextHops)) {

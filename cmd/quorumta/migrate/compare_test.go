@@ -103,3 +103,26 @@ func TestCompareWithoutDNS(t *testing.T) {
 		}
 	}
 }
+
+// Mail that a content filter hands back is evaluated on the listener that does not filter.
+func TestCompareBehindContentFilter(t *testing.T) {
+	log := ""
+	for id, hop := range map[string][2]string{"4XyZ12abc": {"pc.a.test[10.0.0.7]", "127.0.0.1[127.0.0.1]:10024"}, "4XyZ13abc": {"localhost[127.0.0.1]", "10.0.0.5[10.0.0.5]:25"}} {
+		for _, record := range []string{"smtpd[1]: ID: client=" + hop[0], "qmgr[2]: ID: from=<a@a.test>, size=9", "smtp[3]: ID: to=<x@far.test>, relay=" + hop[1] + ", status=sent (250 ok)", "qmgr[2]: ID: removed"} {
+			log += "Dec 21 10:00:01 hub postfix/" + strings.Replace(record, "ID", id, 1) + "\n"
+		}
+	}
+	dir := writeGenerated(t, generated{files: map[string]string{
+		"main.cf":   "myhostname = hub.test\nmydestination =\nmynetworks = 127.0.0.0/8 10.0.0.0/8\nrelayhost = [10.0.0.5]\ncontent_filter = smtp:[127.0.0.1]:10024\n",
+		"master.cf": "smtp inet n - n - - smtpd\n127.0.0.1:10025 inet n - n - - smtpd -o content_filter=\n",
+		"mail.log":  log, "ca.pem": "", "n1.pem": "", "n1.key": "",
+	}})
+	var out bytes.Buffer
+	s, path := console.Streams{Out: &out, Err: &out}, filepath.Join(dir, "new.yaml")
+	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), Master: filepath.Join(dir, "master.cf"), output: output{Out: path}}).Run(s); err != nil {
+		t.Fatal(err)
+	}
+	if err := (&compareCmd{Config: path, Logs: []string{filepath.Join(dir, "mail.log")}}).Run(t.Context(), s); err != nil || !strings.Contains(out.String(), "of 2 recipients, 2 would") {
+		t.Errorf("Run() = %v, want no differences:\n%s", err, &out)
+	}
+}

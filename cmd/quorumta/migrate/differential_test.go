@@ -83,7 +83,11 @@ func writeGenerated(t *testing.T, g generated) string {
 	past := time.Now().Add(-time.Hour) // programs wait for a file that has just changed
 	for name, text := range g.files {
 		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, []byte(strings.ReplaceAll(text, "@/", dir+"/")), 0o644); err != nil {
+		mode := os.FileMode(0o644)
+		if filepath.Ext(name) == ".key" {
+			mode = 0o600
+		}
+		if err := os.WriteFile(path, []byte(strings.ReplaceAll(text, "@/", dir+"/")), mode); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.Chtimes(path, past, past); err != nil {

@@ -48,8 +48,8 @@ type evaluator struct {
 }
 
 // newEvaluator builds the policy rules, rewrite rules and routers of f. Evaluation performs DNS queries but
-// sends no mail. With byName, the routers do not resolve next hops.
-func newEvaluator(f *config.File, byName bool) (*evaluator, error) {
+// sends no mail. For probing, blocklists are queried and the routers do not resolve next hops.
+func newEvaluator(f *config.File, probing bool) (*evaluator, error) {
 	j := &evaluator{file: f, unknowns: map[string]bool{}, resolver: &resolver{}}
 	settings, err := rules.DNS(f)
 	if err != nil {
@@ -76,13 +76,15 @@ func newEvaluator(f *config.File, byName bool) (*evaluator, error) {
 		return nil, err
 	}
 	options := route.Options{Resolver: j.resolver}
-	if byName {
+	if probing {
 		options.Resolver = namesOnly{}
 	}
 	if j.table, err = rules.Routers(f, options, j.opened.Tables, slog.New(slog.DiscardHandler)); err != nil {
 		return nil, err
 	}
-	j.sources = j.policySources()
+	if j.sources = j.policySources(); probing { // the old server queries the lists now, too
+		j.sources.Listed = j.resolver.blocklists()
+	}
 	return j, nil
 }
 
@@ -286,13 +288,16 @@ func (j *evaluator) rewriteAddress(f *policy.Facts, a mail.Address, in rewrite.P
 // sortedUnknowns returns, in sorted order, the missing information on which the last result depended.
 func (j *evaluator) sortedUnknowns() []string { return slices.Sorted(maps.Keys(j.unknowns)) }
 
+// maxRouted limits the addresses that are routed for one recipient.
+const maxRouted = 10_000
+
 // errLoop is returned when alias expansion is too deep or too large.
 var errLoop = errors.New("alias loop detected")
 
 // routeRecipient routes a recipient, expanding aliases recursively, and records the next hops or the failure
 // in out.
 func (j *evaluator) routeRecipient(ctx context.Context, out *result, q route.Request, seen map[string]bool) error {
-	if len(q.Ancestors) > 30 || len(seen) > 1000 {
+	if out.routed++; len(q.Ancestors) > 30 || out.routed > maxRouted {
 		return errLoop
 	}
 	d := j.table.Route(ctx, q)
@@ -311,6 +316,7 @@ func (j *evaluator) routeRecipient(ctx context.Context, out *result, q route.Req
 		out.routes = append(out.routes, probe.Route{Address: name, Hop: j.firstHop(d.Target)})
 	case route.Expand:
 		out.by = "router " + d.Router
+		delete(seen, expand.Key(q.Facts.Rcpt, q.Item)) // as on a node, an expanded address may appear again
 		for _, c := range d.Into {
 			key := expand.Key(c.Address, c.Item)
 			if !c.Self && seen[key] {

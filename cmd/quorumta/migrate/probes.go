@@ -16,6 +16,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
 	"quorumta/internal/config/migrate/logs"
+	"quorumta/internal/config/migrate/postfix"
 	"quorumta/internal/config/migrate/probe"
 	"quorumta/internal/system/textfile"
 )
@@ -24,6 +25,8 @@ import (
 func openServer(program, path string) (probe.Server, error) {
 	switch program {
 	// Each importer that can query its program has a case here.
+	case "postfix":
+		return postfix.Open(path)
 	}
 	return nil, fmt.Errorf("%s cannot be queried about %s; pass its log files instead", program, path)
 }

@@ -3,7 +3,9 @@ package migrate
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/netip"
+	"strings"
 	"sync"
 	"time"
 
@@ -75,6 +77,19 @@ func (r *resolver) LookupNamed(ctx context.Context, name string) (host dns.Named
 func (r *resolver) TakesMail(ctx context.Context, domain string) (takes bool, err error) {
 	err = r.lookUp(func() error { takes, err = r.Resolver.AcceptsMail(ctx, domain); return err })
 	return takes, err
+}
+
+// blocklists returns a function that queries DNS blocklists and records failures.
+func (r *resolver) blocklists() func(ctx context.Context, zone, key string) (string, error) {
+	lists := &dns.Lists{Resolver: r.Resolver, Log: slog.New(slog.DiscardHandler)}
+	return func(ctx context.Context, zone, key string) (string, error) {
+		// A list that does not respond lists nobody, so query its zone to notice the failure.
+		name, _, _ := strings.Cut(zone, "=")
+		if _, err := r.TakesMail(ctx, name); err != nil {
+			return "", err
+		}
+		return lists.Listed(ctx, zone, key)
+	}
 }
 
 // mxSuffix marks the host that namesOnly returns as the mail exchanger of a domain.

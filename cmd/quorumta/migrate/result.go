@@ -9,6 +9,7 @@ import (
 
 	"quorumta/internal/config/migrate/logs"
 	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/policy"
 )
 
 // hop is a next hop. The zero value stands for a local mailbox.
@@ -36,6 +37,8 @@ type result struct {
 	// routes lists what happens to each final recipient, and sender is the rewritten envelope sender.
 	routes []probe.Route
 	sender string
+	// routed counts the addresses that have been routed.
+	routed int
 	// usedDNS is set if the next hops came from DNS.
 	usedDNS bool
 	// failure is the routing error for the recipient or one of its expansions.
@@ -62,6 +65,19 @@ func (n *result) hopsFor(to string) []hop {
 		}
 	}
 	return nil
+}
+
+// isFilteredBy reports whether the mail goes to a content filter that may connect from the given IP address.
+func (n *result) isFilteredBy(ip string) bool {
+	if !strings.HasPrefix(n.by, "router "+policy.FilterVar) {
+		return false
+	}
+	for _, hops := range n.nextHops {
+		if slices.ContainsFunc(hops, func(h hop) bool { return h.host == ip }) {
+			return true
+		}
+	}
+	return net.ParseIP(ip).IsLoopback()
 }
 
 // describe returns a phrase for what happens to accepted mail, such as "held" or "sent to HOST".

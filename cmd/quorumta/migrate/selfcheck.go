@@ -54,6 +54,7 @@ func validate(r *migrate.Result, nodeSection, name string, leaveOut bool) (migra
 		r.DropPlaceholders(nodeSection, s.mayBeOpenRelay)
 	}
 	check := s.check(r.Print("", nodeSection), name)
+	r.NoteTableWarnings(check, name)
 	return check, s.err
 }
 
@@ -116,7 +117,11 @@ func (s *scratch) check(text, name string) migrate.Check {
 	}
 	check := migrate.Check{Passed: err == nil}
 	for line := range strings.Lines(strings.ReplaceAll(out.String(), s.path, name)) {
-		check.Output = append(check.Output, strings.TrimSpace(strings.ReplaceAll(line, s.folder+"/", "")))
+		if standIn, ok := strings.CutPrefix(line, s.folder+"/"); ok {
+			file, _, _ := strings.Cut(standIn, " ")
+			line = file + " was not checked; use --node to refer to the certificates that quorumta init has created"
+		}
+		check.Output = append(check.Output, strings.TrimSpace(line))
 	}
 	return check
 }
