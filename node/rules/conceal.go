@@ -46,15 +46,32 @@ func shownKeys() map[string]string {
 // Conceal returns a configuration's text for viewers, without comments and with only the values that are known
 // to be harmless.
 func Conceal(text []byte) ([]byte, error) {
+	root, err := parseRoot(text)
+	if root == nil {
+		return nil, err
+	}
+	concealNode(shownKeys(), root, "")
+	return encodeRoot(root)
+}
+
+// parseRoot parses a configuration and restores the key names that the administrator wrote. It returns nil if
+// the text has only comments.
+func parseRoot(text []byte) (*yaml.Node, error) {
 	var doc yaml.Node
 	if err := yaml.Unmarshal(text, &doc); err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
 	}
 	if len(doc.Content) == 0 {
-		return nil, nil // only comments
+		return nil, nil
 	}
-	root := alias.ToStandard(doc.Content[0], scope.RenamedKeys(text))
-	concealNode(shownKeys(), root, "")
+	return alias.ToStandard(doc.Content[0], scope.RenamedKeys(text)), nil
+}
+
+// encodeRoot reverses parseRoot.
+func encodeRoot(root *yaml.Node) ([]byte, error) {
+	if root == nil {
+		return nil, nil
+	}
 	var out bytes.Buffer
 	e := yaml.NewEncoder(&out)
 	e.SetIndent(2)
@@ -62,21 +79,27 @@ func Conceal(text []byte) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// concealNode hides potential secrets under n, whose key has the given path.
-func concealNode(keys map[string]string, n *yaml.Node, path string) {
-	n.HeadComment, n.LineComment, n.FootComment = "", "", ""
+// keyBelow returns the documented key for the entry name in the section at path.
+func keyBelow(keys map[string]string, path, name string) string {
 	if path == "policy.connect" || path == "policy.content" { // all stages have the same rule keys
 		path = "policy.rcpt"
 	}
+	below := strings.TrimPrefix(path+"."+alias.Standard(path, name), ".")
+	if _, known := keys[below]; !known {
+		return path + ".NAME"
+	}
+	return below
+}
+
+// concealNode hides potential secrets under n, whose key has the given path.
+func concealNode(keys map[string]string, n *yaml.Node, path string) {
+	n.HeadComment, n.LineComment, n.FootComment = "", "", ""
 	switch n.Kind {
 	case yaml.MappingNode:
 		for i := 0; i+1 < len(n.Content); i += 2 {
 			name := n.Content[i]
 			name.HeadComment, name.LineComment, name.FootComment = "", "", ""
-			below := strings.TrimPrefix(path+"."+alias.Standard(path, name.Value), ".")
-			if _, known := keys[below]; !known {
-				below = path + ".NAME"
-			}
+			below := keyBelow(keys, path, name.Value)
 			if name.Value == "include" { // may name files in any list
 				below = "data"
 			}
@@ -107,9 +130,8 @@ func setScalar(n *yaml.Node, text string) {
 var (
 	// envVariable matches an environment variable reference with its optional default.
 	envVariable = regexp.MustCompile(`\$\{env\.([A-Za-z0-9_]+)(:-[^}]*)?\}`)
-	// urlParts matches a URL and captures its scheme, host and port, path and remainder, but not its
-	// credentials.
-	urlParts = regexp.MustCompile(`^([A-Za-z][A-Za-z0-9+.-]*://)(?:[^/?#]*@)?([^/?#@]*)([^?#]*)(.*)$`)
+	// urlParts matches a URL and captures its scheme, credentials, host and port, path and remainder.
+	urlParts = regexp.MustCompile(`^([A-Za-z][A-Za-z0-9+.-]*://)([^/?#]*@)?([^/?#@]*)([^?#]*)(.*)$`)
 	// stringLiteral matches a string in an expression.
 	stringLiteral = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`)
 	// plainWords matches words and paths, plainName an address or domain, plainReply an SMTP reply, and
@@ -120,7 +142,8 @@ var (
 	plainNumber = regexp.MustCompile(`^\d{1,5}[smhdwkKMG]?B?$`)
 )
 
-// displayValue returns value with the parts hidden that the display mode how does not allow.
+// displayValue returns value with the parts hidden that the display mode how does not allow. Whatever it
+// omits leaves a placeholder, so that Redacted recognizes the result.
 func displayValue(how, path, value string) string {
 	if how != "shown" && how != "expression" && how != "url" && how != "host" && how != "program" {
 		return hideValue(value)
@@ -128,13 +151,7 @@ func displayValue(how, path, value string) string {
 	value = hideDefaults(value)
 	switch how {
 	case "expression":
-		all := secretName.MatchString(path) || secretName.MatchString(value)
-		value = stringLiteral.ReplaceAllStringFunc(value, func(text string) string {
-			if inside := text[1 : len(text)-1]; !all && isHarmless(inside) {
-				return text
-			}
-			return text[:1] + hidden + text[:1]
-		})
+		value = concealLiterals(path, value, func(_, _ string) string { return hidden })
 	case "url", "host":
 		m := urlParts.FindStringSubmatch(value)
 		switch {
@@ -142,17 +159,45 @@ func displayValue(how, path, value string) string {
 			return hideValue(value)
 		case m == nil:
 			return value
-		case how == "host" && strings.Trim(m[3], "/") != "":
-			m[3] = "/" + hidden
+		case how == "host" && strings.Trim(m[4], "/") != "":
+			m[4], m[5] = "/"+hidden, ""
 		}
-		value = m[1] + m[2] + m[3]
+		if m[2] != "" {
+			m[2] = hidden + "@"
+		}
+		if m[5] != "" {
+			m[5] = "?" + hidden
+		}
+		value = strings.Join(m[1:], "")
 	case "program":
-		value, _, _ = strings.Cut(value, " ")
+		if program, _, hasArguments := strings.Cut(value, " "); hasArguments {
+			value = program + " " + hidden
+		}
 	}
 	if hasPassword(value) {
 		return hidden
 	}
 	return value
+}
+
+// concealLiterals replaces the content of each string literal in an expression that may be a secret with the
+// result of replace, which receives the text before the literal and the literal's content. before is "" if the
+// expression or its place names a secret.
+func concealLiterals(place, expression string, replace func(before, content string) string) string {
+	secret := secretName.MatchString(place) || secretName.MatchString(expression)
+	var out strings.Builder
+	done := 0
+	for _, at := range stringLiteral.FindAllStringIndex(expression, -1) {
+		before, content := expression[:at[0]], expression[at[0]+1:at[1]-1]
+		if secret {
+			content = replace("", content)
+		} else if !isHarmless(content) {
+			content = replace(before, content)
+		}
+		out.WriteString(expression[done:at[0]+1] + content)
+		done = at[1] - 1
+	}
+	return out.String() + expression[done:]
 }
 
 // hideValue hides a potentially secret value, unless it consists only of environment variable references.

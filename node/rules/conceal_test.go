@@ -74,7 +74,7 @@ unknown: {key: hush}
 		t.Errorf("a secret is shown:\n%s", got)
 	}
 	for _, want := range []string{
-		"hush-hour.example", "name: post", "https://hook.example:8443/(hidden)", "ldaps://ldap.corp.example/x", `X-Site: "${env.SITE}"`, "/usr/bin/filter", "more/*.yaml", "(mail=%s)",
+		"hush-hour.example", "name: post", "https://(hidden)@hook.example:8443/(hidden)", "ldaps://(hidden)@ldap.corp.example/x?(hidden)", `X-Site: "${env.SITE}"`, "/usr/bin/filter", "more/*.yaml", "(mail=%s)",
 		`rcpt.domain == "corp.example" && client.ip in nets.trusted`, "550 5.7.1 not here", "lookups.apps.get(login, ''(hidden)'')", "plain: true", "'mail.corp.example'", "${env.HOST:-(hidden)}.corp.example",
 	} {
 		if !strings.Contains(got, want) {
@@ -96,7 +96,7 @@ func TestConcealAliases(t *testing.T) {
 	for _, names := range [][2]string{{"web", "upstreams"}, {"view", "ways_out"}} {
 		routers := "routers: [{" + names[1] + ": [{hosts: [a.example], password: hush}]}]\n"
 		shown, err := Conceal([]byte(names[0] + `: {listen: ":8443", openid: {issuer: "https://hush:hush@id.example"}}` + "\n" + routers))
-		want := names[0] + `: {listen: ":8443", openid: {issuer: 'https://id.example'}}` + "\n" + strings.Replace(routers, "hush", hidden, 1)
+		want := names[0] + `: {listen: ":8443", openid: {issuer: 'https://(hidden)@id.example'}}` + "\n" + strings.Replace(routers, "hush", hidden, 1)
 		if err != nil || string(shown) != want {
 			t.Errorf("got %v\n%s\nwant\n%s", err, shown, want)
 		}
