@@ -69,6 +69,9 @@ func (s *session) Data(r io.Reader) error {
 	if len(t.envelope.Recipients) == 0 { // rules discarded every recipient
 		return s.discardContent(t, r, head, *buf.bytes, &h)
 	}
+	if h.Over {
+		t.recordAuthor(head)
+	}
 	t.applyRedirects()
 	if err := s.completeHeaderEarly(t, head, h.Over); err != nil {
 		return s.rejectMessage(t, err)

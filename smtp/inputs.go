@@ -1,6 +1,7 @@
 package smtp
 
 import (
+	"bytes"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,6 +29,8 @@ const (
 	inUTF8      = "utf8"      // SMTPUTF8
 	inCert      = "certificate"
 	inAuthors   = "authors" // the From headers
+	inAuthor    = "a"       // the only From address is the envelope sender that the client gave
+	inLogin     = "login"   // how the client authenticated
 	inVerdict   = "verdict" // a filter's name, verdict and reply, one per line
 	inField     = "h:"      // prefix of a header name; "" if absent, otherwise ":" and the value
 	inFilter    = "f:"      // prefix of a filter name; the score, a space and the finding
@@ -46,6 +49,8 @@ type recording struct {
 	named []mail.Address
 	// noted holds the inputs from the header and from filters.
 	noted policy.Inputs
+	// author is the input for the From header as it arrived. It is used unless noted has one.
+	author policy.Inputs
 	// whole is set once all content, of size bytes, has been received.
 	whole bool
 	size  int64
@@ -58,6 +63,12 @@ type recording struct {
 	discarded  bool
 }
 
+// LoginOrigins is an optional interface of Logins that lets authenticated mail be replayed.
+type LoginOrigins interface {
+	// LoginOrigin describes how a login authenticated at one of the backends, or returns "" if that is unknown.
+	LoginOrigin(logins []string, login string) string
+}
+
 // collectInputs returns the inputs of the transaction so far, or of the connection if there is no transaction.
 func (s *session) collectInputs(answers int) policy.Inputs {
 	in, t := s.state.inputs, s.tx
@@ -67,10 +78,18 @@ func (s *session) collectInputs(answers int) policy.Inputs {
 	if s.nameResolved {
 		in = in.With(inName, "")
 	}
+	if origins, ok := s.server.policy.Load().Logins.(LoginOrigins); ok && s.client.Login != "" {
+		if origin := origins.LoginOrigin(s.port.Logins, s.client.Login); origin != "" {
+			in = in.With(inLogin, origin)
+		}
+	}
 	if t == nil {
 		return in
 	}
 	in = t.inquiry.AddAnswers(in.And(t.recorded.noted), answers)
+	if _, noted := t.recorded.noted.Get(inAuthors); !noted && len(in)+len(t.recorded.author) < policy.MaxInputs {
+		in = in.And(t.recorded.author)
+	}
 	if t.recorded.whole {
 		in = in.WithAll(inSize, strconv.FormatInt(t.recorded.size, 10))
 	}
@@ -145,10 +164,40 @@ func (s *session) refusedInputs(told *wire.Refusal, rule string) policy.Inputs {
 	return in
 }
 
+// recordAuthor records the From fields in head, which must contain the whole header. Signing and rewriting rules
+// usually depend on them. It runs for every message, so it does not parse the header.
+func (t *transaction) recordAuthor(head []byte) {
+	var from []byte
+	count, within := 0, false
+	for line := range bytes.Lines(head) {
+		if len(bytes.TrimRight(line, "\r\n")) == 0 {
+			break
+		}
+		if line[0] != ' ' && line[0] != '\t' {
+			name, _, _ := bytes.Cut(line, []byte(":"))
+			if within = bytes.EqualFold(bytes.TrimRight(name, " \t"), []byte("From")); within {
+				count++
+			}
+		}
+		if within {
+			from = append(from, line...)
+		}
+	}
+	_, value, _ := strings.Cut(string(from), ":")
+	value, sender := strings.TrimSpace(value), t.given.String()
+	name, bracketed := strings.CutSuffix(value, "<"+sender+">")
+	if count == 1 && sender != "" && (value == sender || bracketed && !strings.ContainsAny(name, ",<@(:;\\") && strings.Count(name, `"`)%2 == 0) {
+		t.recorded.author = inAuthor + "="
+	} else {
+		t.recorded.author = policy.Inputs("").With(inAuthors, string(from))
+	}
+}
+
 // recordHeaderInputs records the header fields that the configuration reads.
 func (s *session) recordHeaderInputs(t *transaction, m *Mail) {
 	kept := t.policy.Looks.Kept
-	if s.client.Login != "" && len(s.port.Logins) > 0 && !slices.Contains(kept, policy.Authors) {
+	mayDiffer := s.submission != nil || len(t.filters) > 0 // from what recordAuthor saw
+	if (mayDiffer || s.client.Login != "" && len(s.port.Logins) > 0) && !slices.Contains(kept, policy.Authors) {
 		kept = append(slices.Clip(kept), policy.Authors)
 	}
 	if len(kept) == 0 {

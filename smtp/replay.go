@@ -50,6 +50,18 @@ func (m *Recorded) Sender() string {
 	return m.From
 }
 
+// LoginOrigin returns the recorded result of LoginOrigins.LoginOrigin, or "".
+func (m *Recorded) LoginOrigin() string {
+	origin, _ := m.Inputs.Get(inLogin)
+	return origin
+}
+
+// UTF8 reports whether the client used SMTPUTF8.
+func (m *Recorded) UTF8() bool {
+	_, used := m.Inputs.Get(inUTF8)
+	return used
+}
+
 // Replayed is the result of replaying recorded mail under a configuration.
 type Replayed struct {
 	// Named lists the recipients as the client gave them. It has one entry without an address if the
@@ -61,6 +73,8 @@ type Replayed struct {
 	Priority mail.Priority
 	// Rules lists the rules that decided or rewrote something.
 	Rules []string
+	// Archives lists the journal archives that rules name.
+	Archives []mail.Address
 	// Facts describes the message for routers. It is nil unless the message was accepted.
 	Facts *policy.Facts
 	// Unseen is set if the content was never received and might have been rejected.
@@ -163,24 +177,15 @@ func (r *Replayer) intInput(name string) int64 {
 // call.
 func (r *Replayer) Play(ctx context.Context, m *Recorded) *Replayed {
 	r.mail, r.Past = m, policy.Past{Inputs: m.Inputs}
-	out := &Replayed{}
-	to := m.To
-	if named, ok := m.Inputs.Get(inTo); ok {
-		to = strings.Split(named, "\n")
-	}
-	out.Named = make([]Named, max(len(to), 1))
-	for i := range to {
-		out.Named[i].Address = to[i]
-	}
 	p := r.ports[m.Client.Listener]
 	if p == nil {
-		out.applyFinalOutcome(Named{Unknown: "the listener " + m.Client.Listener + ", which is not configured on this node"})
-		return out
+		return m.Ended(Named{Unknown: "the listener " + m.Client.Listener + ", which is not configured on this node"})
 	}
+	out := m.Ended(Named{})
 	s := r.newReplaySession(ctx, p)
 	defer s.state.close()
 	end := r.playConnectAndMail(s)
-	if end.Do == policy.Accept && len(to) > 0 {
+	if end.Do == policy.Accept && len(m.givenRecipients()) > 0 {
 		end = r.playTransaction(s, out)
 	}
 	out.applyFinalOutcome(end)
@@ -191,9 +196,29 @@ func (r *Replayer) Play(ctx context.Context, m *Recorded) *Replayed {
 		out.Rules = t.rules
 		if end.Do == policy.Accept {
 			out.Letter = rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.treated.List}
+			out.Archives = t.archives
 			out.Sender, out.Priority, out.Facts = t.envelope.From, t.envelope.Priority, r.routerFacts(s)
 		}
 	}
+	return out
+}
+
+// givenRecipients returns the recipients as the client gave them.
+func (m *Recorded) givenRecipients() []string {
+	if named, ok := m.Inputs.Get(inTo); ok {
+		return strings.Split(named, "\n")
+	}
+	return m.To
+}
+
+// Ended returns the result of a replay of m in which every recipient has the given outcome.
+func (m *Recorded) Ended(outcome Named) *Replayed {
+	to := m.givenRecipients()
+	out := &Replayed{Named: make([]Named, max(len(to), 1))}
+	for i := range to {
+		out.Named[i].Address = to[i]
+	}
+	out.applyFinalOutcome(outcome)
 	return out
 }
 
@@ -248,8 +273,7 @@ func (r *Replayer) playConnectAndMail(s *session) Named {
 		return acceptedOutcome()
 	}
 	s.client.Helo, s.client.TLS, s.certificate, s.submission = m.Client.Helo, tls, certificate, s.port.submissionRules(s.state.addr)
-	opts := &gosmtp.MailOptions{Size: r.intInput(inAnnounced)}
-	_, opts.UTF8 = in.Get(inUTF8)
+	opts := &gosmtp.MailOptions{Size: r.intInput(inAnnounced), UTF8: m.UTF8()}
 	if opts.Size > s.port.wire.Load().MaxMessage {
 		return tooLargeOutcome()
 	}

@@ -168,11 +168,26 @@ func (r *Replayer) readHeader(what string) (fields.Header, error) {
 // fromHeader returns a header that contains at least the recorded From fields.
 func (r *Replayer) fromHeader() (fields.Header, error) {
 	text, kept := r.Past.Inputs.Get(inAuthors)
+	if _, isSender := r.Past.Inputs.Get(inAuthor); !kept && isSender {
+		return fields.Header{fields.Exact("From", "<"+r.mail.Sender()+">")}, nil
+	}
 	if !kept {
 		return r.readHeader("from")
 	}
 	h, err := fields.Read(bufio.NewReaderSize(strings.NewReader(text), len(text)+1), maxHeaderBytes)
 	return append(fields.Header{}, h...), err
+}
+
+// OutboundHeader returns the header of the mail that was replayed last. If the content is gone, it returns only
+// the From fields, and complete is false.
+func (r *Replayer) OutboundHeader() (h fields.Header, complete bool, err error) {
+	missed := r.Past.Missed
+	defer func() { r.Past.Missed = missed }()
+	if h, err = r.readHeader("the complete header"); err == nil {
+		return h, true, nil
+	}
+	h, err = r.fromHeader()
+	return h, false, err
 }
 
 // matchingFilters returns the filters that would receive the mail.

@@ -145,19 +145,9 @@ func (r *Rules) returnPath(l *Letter) (mail.Address, error) {
 // prepareContent rewrites, edits, signs and seals the content of l.
 func (r *Rules) prepareContent(ctx context.Context, l Letter) (Form, error) {
 	d := draft{Letter: l}
-	var list []plannedSignature
-	var last *seal
-	if r != nil {
-		var err error
-		if err = d.rewriteHeader(ctx, r.Rewrites.Leaving(l.Transport, true)); err != nil {
-			return Form{}, err
-		}
-		if list, err = r.selectSignatures(&d); err != nil {
-			return Form{}, err
-		}
-		if last, err = r.selectSeal(&d); err != nil {
-			return Form{}, err
-		}
+	list, last, err := r.applyRules(ctx, &d)
+	if err != nil {
+		return Form{}, err
 	}
 	edited := len(l.Add)+len(l.Remove) > 0
 	if !edited && len(list) == 0 && last == nil && d.source == nil {
@@ -194,9 +184,23 @@ func (r *Rules) prepareContent(ctx context.Context, l Letter) (Form, error) {
 		f.Content = io.MultiReader(bytes.NewReader(f.head), d.source)
 		return f, nil
 	}
-	var err error
 	f.Content, err = f.Open()
 	return f, err
+}
+
+// applyRules rewrites the addresses in the header of d, and returns the signatures and the seal to add.
+func (r *Rules) applyRules(ctx context.Context, d *draft) (list []plannedSignature, last *seal, err error) {
+	if r == nil {
+		return nil, nil, nil
+	}
+	if err = d.rewriteHeader(ctx, r.Rewrites.Leaving(d.Transport, true)); err != nil {
+		return nil, nil, err
+	}
+	if list, err = r.selectSignatures(d); err != nil {
+		return nil, nil, err
+	}
+	last, err = r.selectSeal(d)
+	return list, last, err
 }
 
 // unmodifiedForm returns the content of l unchanged, preceded by l.Top.

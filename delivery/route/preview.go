@@ -21,6 +21,8 @@ type preview struct {
 	followed map[[2]string]bool
 	// end, if set, receives each final decision, and members stays empty.
 	end func(Request, Decision)
+	// inherited holds the settings of the expansions that led to the current recipient.
+	inherited mail.Handling
 }
 
 // Journals reports whether any router specifies a journal archive.
@@ -49,7 +51,7 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 	d := w.route(ctx)
 	switch {
 	case p.end != nil && (d.Kind != Expand || len(d.Into) == 0):
-		p.end(q, d)
+		p.finish(q, d)
 		return nil
 	case d.Kind == Defer:
 		return fmt.Errorf("<%s>: %s", q.Facts.Rcpt, d.Reply)
@@ -63,7 +65,12 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 	if p.followed == nil {
 		p.followed = map[[2]string]bool{}
 	}
+	above := p.inherited
+	defer func() { p.inherited = above }()
 	for _, c := range d.Into {
+		if p.inherited = above; !c.Self {
+			p.inherited = above.And(d.Handling)
+		}
 		key := [2]string{d.Router, c.Address.Key()}
 		if c.Item != "" { // commands and files are delivered under the alias's address
 			p.addItem(ctx, t, Request{Facts: q.Facts, Ancestors: ancestors, Item: c.Item}, c.Address)
@@ -84,13 +91,19 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 	return nil
 }
 
+// finish reports a final decision, with the settings that the recipient inherits from its expansions.
+func (p *preview) finish(q Request, d Decision) {
+	d.Handling = p.inherited.And(d.Handling)
+	p.end(q, d)
+}
+
 // addItem records a command or file that an alias expands to.
 func (p *preview) addItem(ctx context.Context, t *Table, q Request, alias mail.Address) {
 	if p.end == nil {
 		p.addMember(alias)
 		return
 	}
-	p.end(q, (&walk{Table: t, Request: q, preview: p}).route(ctx))
+	p.finish(q, (&walk{Table: t, Request: q, preview: p}).route(ctx))
 }
 
 // addMember adds a to the members unless it is already listed.

@@ -86,7 +86,7 @@ func (p *Passwords) Fingerprint(ctx context.Context, login string) (string, erro
 		return "", err
 	}
 	if err := hash.CheckAccountStatus(text, time.Now()); err != nil {
-		return "barred", nil
+		return barredFingerprint, nil
 	}
 	sum := sha256.Sum256([]byte(text))
 	return string(sum[:12]), nil

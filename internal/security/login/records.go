@@ -18,6 +18,9 @@ const (
 	loginLifetime = time.Hour
 )
 
+// barredFingerprint is the fingerprint of a disabled account.
+const barredFingerprint = "barred"
+
 // authRecord records that a source authenticated a login.
 type authRecord struct {
 	source string

@@ -1,0 +1,58 @@
+package outgoing
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"fmt"
+	"strings"
+
+	"quorumta/mail"
+)
+
+// ReturnPath returns the reverse-path that Prepare would choose for l. It does not read the content.
+func (r *Rules) ReturnPath(l Letter) (mail.Address, error) { return r.returnPath(&l) }
+
+// Plan describes what Prepare would do to a message's header, apart from Letter.Add and Letter.Remove.
+type Plan struct {
+	// Rewritten lists the fields whose addresses are rewritten, in their new form.
+	Rewritten []string
+	// Signatures describes each DKIM signature and the ARC seal. Equal descriptions mean equal parameters.
+	Signatures []string
+}
+
+// PlanHeader applies the rules to l without signing anything. It reads only the header of l.Content, and only if
+// a rule needs it. Its errors are those of Prepare.
+func (r *Rules) PlanHeader(ctx context.Context, l Letter) (p Plan, err error) {
+	d := draft{Letter: l}
+	list, last, err := r.applyRules(ctx, &d)
+	if err != nil {
+		return p, err
+	}
+	for i, field := range d.arrived {
+		if d.header[i] != field {
+			p.Rewritten = append(p.Rewritten, strings.TrimSpace(string(d.header[i])))
+		}
+	}
+	for i := range list {
+		p.Signatures = append(p.Signatures, "DKIM "+list[i].describe())
+	}
+	if last != nil {
+		p.Signatures = append(p.Signatures, "ARC "+last.plannedSignature.describe()+" servers="+strings.Join(last.Servers, ","))
+	}
+	return p, nil
+}
+
+// describe returns the parameters of the signature, with short hashes of the public key and the header lists.
+func (s *plannedSignature) describe() string {
+	public, _ := x509.MarshalPKIXPublicKey(s.Key.Public()) // the key's type was checked when it was parsed
+	key, form := sha256.Sum256(public), sha256.Sum256(fmt.Append(nil, s.Sign, s.Oversign, s.Canon))
+	text := fmt.Sprintf("d=%s s=%s key=%x headers=%x", s.Domain, s.Selector, key[:4], form[:4])
+	if s.Identity != "" {
+		text += " i=" + s.Identity
+	}
+	if s.Expire > 0 {
+		text += " expire=" + s.Expire.String()
+	}
+	return text
+}

@@ -1,0 +1,30 @@
+package smtp
+
+import (
+	"testing"
+
+	"quorumta/internal/policy"
+	"quorumta/mail"
+)
+
+// The From header is recorded as a flag if it names only the envelope sender, and otherwise in full.
+func TestAuthorIsRecorded(t *testing.T) {
+	for header, same := range map[string]bool{
+		"From: ann@corp.example\r\n":                         true,
+		"from : \"Ann B.\"\r\n <ann@corp.example>\r\n":       true,
+		"From: bob@corp.example\r\n":                         false,
+		"From: bob@corp.example, <ann@corp.example>\r\n":     false,
+		"From: ann@corp.example\r\nFrom: b@corp.example\r\n": false,
+		"": false,
+	} {
+		tx := &transaction{given: mail.Address{Local: "ann", Domain: "corp.example"}}
+		tx.recordAuthor([]byte("Subject: x\r\n From: c@corp.example\r\n" + header + "To: d@corp.example\r\n\r\nFrom: e@corp.example\r\n"))
+		want := policy.Inputs("").With(inAuthors, header)
+		if same {
+			want = policy.Inputs("").With(inAuthor, "")
+		}
+		if tx.recorded.author != want {
+			t.Errorf("recordAuthor() with %q recorded %q, want %q", header, tx.recorded.author, want)
+		}
+	}
+}
