@@ -18,7 +18,9 @@ import (
 // runInbound runs the SMTP server until ctx ends. It also forwards the mail that the sendmail command left in
 // drop directories while no node was accepting it.
 func (n *node) runInbound(ctx context.Context) error {
+	deadline := time.Now().Add(catchUpTimeout)
 	n.awaitLeaders(ctx)
+	n.awaitConfiguration(ctx, deadline)
 	ctx, cancel := context.WithCancel(ctx)
 	var dropped sync.WaitGroup
 	defer dropped.Wait()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
@@ -23,9 +22,6 @@ import (
 	"quorumta/node/rules"
 	"quorumta/smtp"
 )
-
-// previewedKeys are the configuration keys whose changes an impact preview covers.
-var previewedKeys = []string{"nets", "lists", "limits", "filters", "policy", "rates", "priorities", "lookups", "logins", "routers", "rewrites", "srs", "batv", "postmaster"}
 
 // Before a push that needs confirmation, the mail of the last previewWindow is replayed for at most
 // previewTimeLimit.
@@ -45,48 +41,94 @@ func (n *node) previewImpact(ctx context.Context, q api.ForecastRequest, tell fu
 	if q.Until != nil && q.Until.Before(o.Until) {
 		o.Until = q.Until.Time
 	}
-	return n.runPreview(ctx, []byte(q.Text), o)
+	result, err := n.runPreview(ctx, []byte(q.Text), o)
+	if err != nil {
+		return nil, err
+	}
+	return result.Forecast, nil
 }
 
 // previewBeforePush runs a short impact preview of a configuration that is about to be pushed.
-func (n *node) previewBeforePush(ctx context.Context, text []byte) (*api.Forecast, error) {
+func (n *node) previewBeforePush(ctx context.Context, text []byte) (*forecast.Result, error) {
 	now := n.queue.Time()
 	return n.runPreview(ctx, text, forecast.Options{Since: now.Add(-previewWindow), Until: now, Most: previewTimeLimit, Tell: func(*api.ForecastPart) error { return nil }})
 }
 
-// runPreview loads the current configuration and the one with text as its shared part, and compares their
-// results.
-func (n *node) runPreview(ctx context.Context, text []byte, o forecast.Options) (*api.Forecast, error) {
-	today, tomorrow, diff, err := n.pushes.Beside(text)
+// runPreview compares the results of the running configuration and the one with text as its shared part.
+func (n *node) runPreview(ctx context.Context, text []byte, o forecast.Options) (*forecast.Result, error) {
+	diff, omitted, err := n.pushes.Describe(text)
 	if err != nil {
 		return nil, err
 	}
-	var done [2]func()
-	if o.Today, done[0], err = n.newPreviewConfig(today); err != nil {
-		return nil, fmt.Errorf("cannot load this node's current configuration: %w", err)
-	}
-	defer done[0]()
-	if o.Tomorrow, done[1], err = n.newPreviewConfig(tomorrow); err != nil {
+	if o.Today, o.Tomorrow, o.Changes, err = n.compileForReplay(text); err != nil {
 		return nil, err
 	}
-	defer done[1]()
-	o.Queue, o.Refusals = n.queue, n.records.Refusals
+	defer o.Today.Close()
+	defer o.Tomorrow.Close()
+	o.Queue, o.Refusals, o.Earlier = n.queue, n.records.Refusals, n.earlierConfigs()
 	f, err := forecast.Run(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	f.Diff, f.Notes = diff, append(f.Notes, n.previewCaveats(today, tomorrow, o.Since)...)
+	f.Diff, f.Notes = diff, slices.Concat(f.Notes, omitted, n.previewCaveats(o.Today.File, o.Changes, o.Since))
 	return f, nil
 }
 
-// previewCaveats returns notes about what an impact preview does not cover.
-func (n *node) previewCaveats(today, tomorrow *config.File, since time.Time) (notes []string) {
-	all := changedKeys(today, tomorrow)
-	if keys := slices.DeleteFunc(slices.Clone(all), func(key string) bool { return slices.Contains(previewedKeys, key) }); len(keys) > 0 {
-		notes = append(notes, "The preview does not cover changes to these keys: "+strings.Join(keys, ", ")+".")
+// compileForReplay compiles the running configuration and the one with text as its shared part. The caller must
+// close both.
+func (n *node) compileForReplay(text []byte) (running, other *forecast.Configuration, changes forecast.Changes, err error) {
+	c, err := n.pushes.Compare(text)
+	if err != nil {
+		return nil, nil, nil, err
 	}
-	if slices.Contains(all, "rates") || slices.Contains(all, "limits") {
-		notes = append(notes, "Rate limit counters start at zero in the preview. Limits on connections, failed logins and delivery failures are not simulated.")
+	if running, err = n.newPreviewConfig(c.Running); err != nil {
+		return nil, nil, nil, fmt.Errorf("cannot load this node's current configuration: %w", err)
+	}
+	if other, err = n.newPreviewConfig(c.Other); err != nil {
+		running.Close()
+		return nil, nil, nil, err
+	}
+	return running, other, c.Changes, nil
+}
+
+// newAttribution returns the Attribution for the running configuration, which is on trial.
+func (n *node) newAttribution(good []byte) (*forecast.Attribution, error) {
+	running, other, changes, err := n.compileForReplay(good)
+	if err != nil {
+		return nil, err
+	}
+	a, err := forecast.NewAttribution(running, other, changes, n.queue)
+	if err != nil {
+		running.Close()
+		other.Close()
+	}
+	return a, err
+}
+
+// earlierConfigs returns the retained configurations that differ from the running one, with the periods in which
+// they were in effect.
+func (n *node) earlierConfigs() (all []forecast.Earlier) {
+	running := n.pushes.Own().Digest
+	var previous api.Pushed // the zero value stands for the file that the first push replaced
+	for _, next := range append(n.pushes.List(), api.Pushed{At: api.Time{Time: n.queue.Time()}}) {
+		if number := previous.Number; previous.Digest != running && number+next.Number > 0 {
+			all = append(all, forecast.Earlier{From: previous.At.Time, Until: next.At.Time, Open: func(ctx context.Context) (*forecast.Configuration, error) {
+				f, err := n.pushes.LoadEarlier(ctx, number)
+				if err != nil {
+					return nil, err
+				}
+				return n.newPreviewConfig(f)
+			}})
+		}
+		previous = next
+	}
+	return all
+}
+
+// previewCaveats returns notes about the mail that an impact preview does not cover.
+func (n *node) previewCaveats(today *config.File, changes forecast.Changes, since time.Time) (notes []string) {
+	if slices.ContainsFunc(changes, func(s rules.Setting) bool { return s.Section() == "rates" }) {
+		notes = append(notes, "Rate limit counters start at zero in the preview.")
 	}
 	if rules.Discards(today) {
 		notes = append(notes, "Messages that policy rules discarded for all recipients were not recorded and are not included.")
@@ -97,14 +139,14 @@ func (n *node) previewCaveats(today, tomorrow *config.File, since time.Time) (no
 	if kept := time.Duration(n.file.Keep.Refused); n.queue.Time().Sub(since) > kept {
 		notes = append(notes, "Records of rejected mail do not cover the whole period (see keep.refused).")
 	}
-	if today.Digest() != n.pushes.Own().Digest {
-		notes = append(notes, "This node's configuration file has changed since it was last loaded. The preview uses the file on disk.")
+	if n.pushes.Own().Unread {
+		notes = append(notes, "This node's configuration file has changed since it was last loaded. The preview compares with the running configuration.")
 	}
 	return notes
 }
 
-// newPreviewConfig compiles f for a replay, with its own lookup tables. done closes them.
-func (n *node) newPreviewConfig(f *config.File) (c *forecast.Configuration, done func(), err error) {
+// newPreviewConfig compiles f for a replay, with its own lookup tables. The caller must close the result.
+func (n *node) newPreviewConfig(f *config.File) (*forecast.Configuration, error) {
 	m := &ruleBuilder{}
 	around := buildEnv{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
 	made, err := m.build(f, around)
@@ -112,16 +154,15 @@ func (n *node) newPreviewConfig(f *config.File) (c *forecast.Configuration, done
 		m.resolver.Close() // a replay makes no DNS queries
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	done = made.discard
 	p, err := compilePolicy(f)
 	if err == nil {
 		p.Looks.Filters, err = rules.Filters(f, around.log)
 	}
 	if err != nil {
-		done()
-		return nil, nil, err
+		made.discard()
+		return nil, err
 	}
 	made.logins.Lend()
 	p.Logins = m.logins
@@ -129,9 +170,10 @@ func (n *node) newPreviewConfig(f *config.File) (c *forecast.Configuration, done
 	for _, l := range slices.Concat(f.Listeners, n.localListeners) {
 		o.Listeners = append(o.Listeners, toSMTPListener(f, &l))
 	}
-	c = &forecast.Configuration{File: f, SMTP: o, Tables: made.opened.Tables, Sources: func(routers *route.Table) policy.Sources {
+	c := &forecast.Configuration{File: f, SMTP: o, Tables: made.opened.Tables, Logins: m.logins.Logins, Outgoing: made.Outgoing, Close: made.discard}
+	c.Sources = func(routers *route.Table) policy.Sources {
 		return newPolicySources(m.resolver, p.Rewrites, func() *route.Table { return routers }, &callouts{}, around.log)
-	}}
+	}
 	c.Bound = func(p *smtp.Policy, now func() time.Time) error {
 		counters, err := counting.AloneAt(now)
 		if err == nil {
@@ -140,5 +182,5 @@ func (n *node) newPreviewConfig(f *config.File) (c *forecast.Configuration, done
 		p.Rcpt = n.acceptLocalPrograms(p.Rcpt)
 		return err
 	}
-	return c, done, nil
+	return c, nil
 }

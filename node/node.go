@@ -125,7 +125,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	stats := startComponent(ctx, broken, "stats", n.records.Stats.Run)
 	refusals := startComponent(ctx, broken, "refusals", n.records.Refusals.Run)
 	count := startComponent(ctx, broken, "counters", n.counters.Run)
-	deliver := startComponent(ctx, broken, "delivery", n.delivery.Run)
+	deliver := startComponent(ctx, broken, "delivery", n.afterConfiguration(n.delivery.Run))
 	secure := startComponent(ctx, broken, "tls policies", n.security.Run)
 	tables := startComponent(ctx, broken, "tables", func(ctx context.Context) error { return n.directories.Watch(ctx, n.log) })
 	inherit := inherited.New(n.cluster, n.file.Data, n.log)
@@ -137,7 +137,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	steer := startComponent(ctx, broken, "admin", n.serveAdmin)
 	people := startComponent(ctx, broken, "view", n.webUI.Run)
 	receive := startComponent(ctx, broken, "smtp", n.runInbound) // after admin and view, so that both are up once SMTP greets
-	serve := startComponent(ctx, broken, "api", n.applications.Run)
+	serve := startComponent(ctx, broken, "api", n.afterConfiguration(n.applications.Run))
 	watch := startComponent(ctx, broken, "metrics", func(ctx context.Context) error {
 		if metrics == nil {
 			<-ctx.Done()

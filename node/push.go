@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"go.opentelemetry.io/otel/metric"
 
@@ -26,16 +27,19 @@ type pushes struct {
 }
 
 // wirePushes sets up sending and receiving configuration pushes.
-func (n *node) wirePushes() error {
+func (n *node) wirePushes() (err error) {
 	n.pushes.reloadRequests = make(chan chan error)
-	n.pushes.Rollout = rollout.New(rollout.Options{
+	n.pushes.Rollout, err = rollout.New(rollout.Options{
 		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Check: n.checkPushedFile, Reload: n.reloadNow, Log: n.log,
-		Now: n.queue.Time, Foretell: n.previewBeforePush, TakenBack: n.auditRollback,
+		Now: n.queue.Time, Preview: n.previewBeforePush, Attribute: n.newAttribution, RolledBack: n.auditRollback, Reloadable: isReloadable,
 	}, n.file.Digest())
+	if err != nil {
+		return err
+	}
 	n.admin.OfferConfigurations(admin.Configurations{
-		Push: n.pushes.Push, Show: n.pushes.Show, List: n.pushes.List, Forecast: n.previewImpact, Confirm: n.pushes.Confirm, Unconfirmed: n.pushes.Unconfirmed,
+		Push: n.pushes.Push, Show: n.pushes.Show, Diff: n.pushes.Diff, List: n.pushes.List, Forecast: n.previewImpact, Confirm: n.pushes.Confirm, Unconfirmed: n.pushes.Unconfirmed,
 	})
-	_, err := n.telemetry.Meter("config").Int64ObservableGauge("quorumta_config_differs",
+	_, err = n.telemetry.Meter("config").Int64ObservableGauge("quorumta_config_differs",
 		metric.WithDescription("1 if the node's configuration differs from the most recently pushed one"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			differs := int64(0)
@@ -46,6 +50,51 @@ func (n *node) wirePushes() error {
 			return nil
 		}))
 	return err
+}
+
+// loadAtStart loads the configuration with which a node starts: the file at path or, if that holds an
+// unconfirmed push, the last known good configuration.
+func loadAtStart(path, name string) (*config.File, error) {
+	text, err := rollout.LastGood(path)
+	if err != nil {
+		return nil, err
+	}
+	if text == nil {
+		return Load(path, name)
+	}
+	f, err := config.LoadText(text, path, name)
+	if err == nil {
+		err = rules.Check(f)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s holds an unconfirmed configuration, and the last known good one cannot be loaded; to start with the unconfirmed one, delete %[1]s.good: %s", path, err.Error())
+	}
+	return f, nil
+}
+
+// catchUpTimeout is how long a starting node waits for the pushes that it has missed before it handles mail.
+const catchUpTimeout = 3 * time.Second
+
+// awaitConfiguration waits until the node has caught up with the cluster's configuration, or is stopping. It
+// gives up at the deadline, unless the node would then handle mail with an unconfirmed configuration.
+func (n *node) awaitConfiguration(ctx context.Context, deadline time.Time) {
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for !n.pushes.CaughtUp() && !n.draining.Load() && (time.Now().Before(deadline) || n.pushes.RunsUnconfirmed()) {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// afterConfiguration wraps a component that handles mail so that it starts after awaitConfiguration.
+func (n *node) afterConfiguration(run func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		n.awaitConfiguration(ctx, time.Now().Add(catchUpTimeout))
+		return run(ctx)
+	}
 }
 
 // auditRollback records an automatic configuration rollback in the audit log.

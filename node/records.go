@@ -58,13 +58,12 @@ func (n *node) livePeers() []string {
 // recordRefusal adds a rejection to the rejection log and the statistics.
 func (n *node) recordRefusal(r smtp.Refusal) {
 	c := &r.Client
-	if r.Inputs != "" || r.Stage == "auth" {
-		n.pushes.Refused()
-	}
-	n.records.Refusals.Add(rejectlog.Refusal{
+	record := rejectlog.Refusal{
 		Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply, Inputs: string(r.Inputs),
 		Caller: rejectlog.Caller{Client: c.IP, Name: c.Name, Helo: c.Helo, Login: c.Login, App: r.App, Listener: c.Listener},
-	})
+	}
+	n.pushes.Rejected(record)
+	n.records.Refusals.Add(record)
 	names := []stats.Name{stats.NameOf(stats.Client, c.IP), stats.NameOf(stats.Login, c.Login), stats.NameOf(stats.Sender, r.From), stats.NameOf(stats.App, r.App)}
 	for _, to := range r.To {
 		at := strings.LastIndexByte(to, '@')

@@ -13,6 +13,11 @@ import (
 // reloadableKeys are the configuration keys that a reload applies.
 var reloadableKeys = []string{"acme", "nets", "lists", "limits", "filters", "policy", "rates", "priorities", "pools", "lookups", "logins", "transports", "routers", "sites", "known_sites", "retry", "retry_limits", "dsn", "freeze", "rewrites", "dkim", "arc", "srs", "batv", "dns", "tls_reports", "log.level", "drain_grace"}
 
+// isReloadable reports whether a reload applies a change to key, which may be nested at any depth.
+func isReloadable(key string) bool {
+	return slices.ContainsFunc(reloadableKeys, func(k string) bool { return key == k || strings.HasPrefix(key, k+".") })
+}
+
 // bootstrapOnlyKeys are read only at the first start.
 var bootstrapOnlyKeys = []string{"cluster.members", "cluster.shards", "cluster.replicas"}
 

@@ -84,6 +84,7 @@ func (n *node) wire() error {
 	if err := n.wireDelivery(); err != nil {
 		return err
 	}
+	n.logins.Failed = n.pushes.LoginFailed
 	n.wireSites()
 	n.wireExplain()
 	n.wireBounce()

@@ -75,7 +75,7 @@ func TestImpactPreviewInCommandAndWebUI(t *testing.T) {
 		"4 messages and 0 rejections. Of 4 decisions, 3 would change and 1 cannot be predicted.",
 		"2 recipients at bank.example from erp@corp.example would be rejected instead of accepted: rule invoices, instead of rule loopback.",
 		"1 recipient at bank.example from ann@corp.example would go to mx2.bank.example instead of " + tr.Sink.Address() + ": router bank, instead of router smarthost.",
-		`1 recipient at bank.example from bob@corp.example: the history does not record header["x-team"].`, "changes to these keys: freeze.", "name: invoices",
+		`1 recipient at bank.example from bob@corp.example: the history does not record header["x-team"].`, "changes to these keys: freeze.auto_thaw.", "name: invoices",
 	}
 	said := must(t, "cluster", "config", "diff", path, "--since", "1h", "--config", n.Config)
 	v := logInToWeb(t, n.Config)

@@ -14,6 +14,7 @@ import (
 type Configurations struct {
 	Push func(context.Context, api.PushRequest) (*api.PushAnswer, error)
 	Show func(ctx context.Context, number uint64) (*api.ShownConfiguration, error)
+	Diff func(context.Context, api.DiffRequest) (*api.ConfigurationDiff, error)
 	List func() []api.Pushed
 	// Forecast replays past mail through a configuration and reports its progress to the callback.
 	Forecast    func(context.Context, api.ForecastRequest, func(*api.ForecastPart) error) (*api.Forecast, error)
@@ -53,6 +54,19 @@ func (s *Server) showConfiguration(ctx context.Context, q *api.ShowConfiguration
 	}
 	shown, err := s.configurations.Show(ctx, q.Number)
 	return shown, asPreconditionError(err)
+}
+
+// diffConfiguration compares a configuration with a pushed one. It changes nothing and is not audited, but
+// requires the admin role because it reveals whether a secret has been guessed.
+func (s *Server) diffConfiguration(ctx context.Context, q *connect.Request[api.DiffRequest]) (*connect.Response[api.ConfigurationDiff], error) {
+	if s.configurations.Diff == nil {
+		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoConfigurations)
+	}
+	diff, err := s.configurations.Diff(ctx, *q.Msg)
+	if err != nil {
+		return nil, withCode(asPreconditionError(err))
+	}
+	return connect.NewResponse(diff), nil
 }
 
 // confirmConfiguration confirms or rolls back the push that is awaiting confirmation.

@@ -125,6 +125,7 @@ func (s *Server) Handler() http.Handler {
 	unary(s, mux, "ConfigurationPush", s.pushConfiguration)
 	unary(s, mux, "ConfigurationShow", s.showConfiguration)
 	unary(s, mux, "ConfigurationConfirm", s.confirmConfiguration)
+	mux.Handle("/v1/ConfigurationDiff", connect.NewUnaryHandler("/v1/ConfigurationDiff", s.diffConfiguration, api.ServerOptions()...))
 	mux.Handle("/v1/ConfigurationForecast", connect.NewServerStreamHandler("/v1/ConfigurationForecast", s.streamForecast, api.ServerOptions()...))
 	unary(s, mux, "EventPage", s.eventPage)
 	unary(s, mux, "NodeProfile", s.profile)

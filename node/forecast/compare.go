@@ -1,6 +1,7 @@
 package forecast
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,6 +25,18 @@ var verdicts = map[string]string{"accept": "accepted", "hold": "held", "discard"
 
 // isRejected reports whether f rejects or defers the recipient.
 func isRejected(f *api.Fate) bool { return f.Do == "reject" || f.Do == "defer" }
+
+// compareFates returns the differences between two fates. If they cannot be determined, it returns one change
+// of the kind unknown, and lacking names the missing information.
+func compareFates(before, after *fate) (list []change, lacking string) {
+	if lacking = cmp.Or(after.unknown, before.unknown); lacking == "" {
+		list, lacking = compare(&before.Fate, &after.Fate), cmp.Or(after.uncertain, before.uncertain)
+		if lacking == "" || slices.ContainsFunc(list, func(c change) bool { return c.kind != "signature" }) {
+			return list, ""
+		}
+	}
+	return []change{{kind: unknown, what: lacking}}, lacking
+}
 
 // compare returns the differences between two outcomes. Different rule names, router names or reply texts do
 // not count.
@@ -54,11 +67,17 @@ func compare(before, after *api.Fate) (list []change) {
 		same := func(b api.Way) bool {
 			return b.Address == before.To[j].Address && describeRoute(&b) == describeRoute(a)
 		}
-		if !there || slices.ContainsFunc(before.To[j:min(j+maxRoutesPerAddress, len(before.To))], same) {
+		if !there {
 			continue
 		}
-		if c := routeChange(&before.To[j], a); !slices.Contains(list, c) {
-			list = append(list, c)
+		found := []change{routeChange(&before.To[j], a)}
+		if k := slices.IndexFunc(before.To[j:min(j+maxRoutesPerAddress, len(before.To))], same); k >= 0 {
+			found = outboundChanges(&before.To[j+k], a)
+		}
+		for _, c := range found {
+			if !slices.Contains(list, c) && (c.kind != "sender" || before.Sender == after.Sender) {
+				list = append(list, c)
+			}
 		}
 	}
 	if before.Sender != after.Sender {
@@ -72,8 +91,31 @@ func compare(before, after *api.Fate) (list []change) {
 			list = append(list, change{kind: "header", what: "would have different values for the headers " + names})
 		}
 	}
+	if !slices.Equal(before.Journal, after.Journal) {
+		list = append(list, change{kind: "journal", what: "would be journaled to " + joinOr(after.Journal, "no archive") + " instead of " + joinOr(before.Journal, "no archive")})
+	}
 	return list
 }
+
+// outboundChanges returns the differences in how a message leaves by the same route.
+func outboundChanges(before, after *api.Way) (list []change) {
+	if after.Reply != "" {
+		return nil
+	}
+	if before.Sender != after.Sender {
+		list = append(list, change{kind: "sender", what: "would be sent with a different envelope sender"})
+	}
+	if names := differingHeaders(before.Header, after.Header); names != "" {
+		list = append(list, change{kind: "header", what: "would have different addresses in the headers " + names})
+	}
+	if !slices.Equal(before.Signatures, after.Signatures) {
+		list = append(list, change{kind: "signature", what: "would carry " + joinOr(after.Signatures, "no signature") + " instead of " + joinOr(before.Signatures, "no signature")})
+	}
+	return list
+}
+
+// joinOr joins the items with "and", or returns none if there are no items.
+func joinOr(items []string, none string) string { return cmp.Or(strings.Join(items, " and "), none) }
 
 // maxRoutesPerAddress limits how many routes of one address are compared.
 const maxRoutesPerAddress = 8
@@ -116,7 +158,7 @@ func describeRouter(w *api.Way) string {
 // describeRule names the rule or other cause of a verdict for the report.
 func describeRule(f *api.Fate) string {
 	switch {
-	case strings.HasPrefix(f.Rule, "limits."):
+	case strings.HasPrefix(f.Rule, "limits."), strings.HasPrefix(f.Rule, "logins."):
 		return f.Rule
 	case f.Rule != "":
 		return "rule " + f.Rule

@@ -1,10 +1,13 @@
 // Package forecast computes the impact preview of a configuration: it replays recorded mail through the
-// current and the proposed one and reports the differences. It stores and sends nothing. Each Run uses its own
-// pipeline of three goroutines.
+// current and the proposed one and reports the differences. Mail whose recorded result it cannot reproduce is
+// reported as unknown. It stores and sends nothing. Each Run uses its own pipeline of three goroutines.
+//
+// The same replay tells whether a configuration on trial has caused a failure.
 package forecast
 
 import (
 	"context"
+	"io"
 	"reflect"
 	"slices"
 	"time"
@@ -13,24 +16,41 @@ import (
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/config"
 	"quorumta/internal/system/panics"
-	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/smtp"
 )
 
-// Options configures Run. All fields except Details and Most are required.
+// History is the part of *queue.Queue that a replay reads.
+type History interface {
+	Histories(ctx context.Context, s queue.Span, f func(*queue.History) error) (stale []uint16, err error)
+	HasContent(h *queue.History) bool
+	Sent(ctx context.Context, h *queue.History, size int64) (io.Reader, error)
+	Strain() time.Duration
+}
+
+// Options configures Run. All fields except Earlier, Details and Most are required.
 type Options struct {
-	Queue    *queue.Queue
+	Queue    History
 	Refusals *rejectlog.Log
 	// Today is the current configuration, and Tomorrow the proposed one.
 	Today, Tomorrow *Configuration
-	Since, Until    time.Time
+	Changes         Changes
+	// Earlier lists the configurations that preceded Today, oldest first.
+	Earlier      []Earlier
+	Since, Until time.Time
 	// Tell receives progress every second and, with Details, the changed and unknown decisions.
 	Tell    func(*api.ForecastPart) error
 	Details bool
 	// Most limits the duration of the replay; 0 means no limit.
 	Most time.Duration
+}
+
+// Result is the outcome of Run.
+type Result struct {
+	*api.Forecast
+	// NewlyRejected is the share of the accepted recipients that the proposed configuration would reject.
+	NewlyRejected float64
 }
 
 // recorded is a message or rejection passing through both replays.
@@ -44,33 +64,14 @@ type recorded struct {
 	// count is the number of rejections represented. unplayable means that the rule inputs were not recorded.
 	count      int
 	unplayable bool
+	// routes and deliveries are the results of recordedRoutes.
+	routes, deliveries []routed
+	login              recordedLogin
+	// diverged means that the current configuration contradicts the record, and unreproduced that those in effect
+	// at the time do too.
+	diverged, unreproduced bool
 	// fates holds the outcomes under the current and the proposed configuration.
 	fates [2][]fate
-}
-
-// deliveringRouter returns the router that delivered to a recipient according to the history, or "".
-func (m *recorded) deliveringRouter(to mail.Address) string {
-	if m.history == nil {
-		return ""
-	}
-	all := slices.Clip(m.history.Accepted().Envelope.Recipients)
-	for _, r := range m.history.Records {
-		switch e := r.Event.(type) {
-		case *event.Expanded:
-			for i := range e.Into {
-				all = append(all, e.Into[i].Recipient)
-			}
-		case *event.Edited:
-			for i := range e.Add {
-				all = append(all, e.Add[i].Recipient)
-			}
-		case *event.Delivered:
-			if slices.ContainsFunc(e.Recipients, func(n uint32) bool { return int(n) < len(all) && all[n].Address == to }) {
-				return e.Attempt.Router
-			}
-		}
-	}
-	return ""
 }
 
 // run is one preview. Three goroutines pass batches along: one reads the history, one replays the current
@@ -78,25 +79,26 @@ func (m *recorded) deliveringRouter(to mail.Address) string {
 type run struct {
 	Options
 	sides [2]*side
+	// earlier belongs to the goroutine that replays the current configuration.
+	earlier predecessors
 	// tally and lastProgress belong to the last goroutine.
 	tally        tally
 	lastProgress time.Time
 }
 
 // Run replays the mail and returns the differences.
-func Run(ctx context.Context, o Options) (*api.Forecast, error) {
-	r := &run{Options: o, lastProgress: time.Now()}
+func Run(ctx context.Context, o Options) (*Result, error) {
+	r := &run{Options: o, lastProgress: time.Now(), earlier: predecessors{o.Earlier, o.Changes, map[int]*side{}}}
+	defer r.earlier.close()
 	r.tally.keepsDetails = o.Details
-	markChangedFilters(o.Today.File, o.Tomorrow)
-	for i, c := range []*Configuration{o.Today, o.Tomorrow} {
-		var err error
-		if r.sides[i], err = newSide(c, i == 0); err != nil {
-			return nil, err
-		}
+	r.tally.Unevaluated = o.Changes.NotEvaluated()
+	var err error
+	if r.sides, err = newSides(o.Today, o.Tomorrow, o.Changes); err != nil {
+		return nil, err
 	}
 	var missing []string
 	read, played := make(chan []*recorded, batchBuffer), make(chan []*recorded, batchBuffer)
-	err := runConcurrently(ctx,
+	err = runConcurrently(ctx,
 		func(ctx context.Context) (err error) {
 			defer close(read)
 			missing, err = (&reader{Options: o, out: read}).read(ctx)
@@ -113,7 +115,7 @@ func Run(ctx context.Context, o Options) (*api.Forecast, error) {
 	}
 	f := r.tally.result()
 	f.Since, f.Until, f.Notes = api.Time{Time: o.Since}, api.Time{Time: o.Until}, append(f.Notes, missing...)
-	return f, nil
+	return &Result{f, share(r.tally.newlyRejected, r.tally.taken)}, nil
 }
 
 // runConcurrently runs the steps concurrently. The first failure or panic cancels the others.
@@ -151,13 +153,14 @@ func markChangedFilters(today *config.File, c *Configuration) {
 }
 
 // playCurrent replays batches through the current configuration. It runs first, because it provides the
-// greylisting state for the other replay.
+// greylisting and login state for the other replay.
 func (r *run) playCurrent(ctx context.Context, in <-chan []*recorded, out chan<- []*recorded) (err error) {
 	for batch := range in {
 		for _, m := range batch {
-			if m.fates[0], err = r.sides[0].play(ctx, m); err != nil {
+			if m.fates[0], m.diverged, err = r.sides[0].play(ctx, m); err != nil {
 				return err
 			}
+			m.unreproduced = m.diverged && !r.earlier.reproduce(ctx, m)
 		}
 		if err := sendBatch(ctx, out, batch); err != nil {
 			return err
@@ -175,7 +178,7 @@ func (r *run) playProposed(ctx context.Context, in <-chan []*recorded) (err erro
 	for batch := range in {
 		due := time.Since(r.lastProgress) >= time.Second
 		for _, m := range batch {
-			if m.fates[1], err = r.sides[1].play(ctx, m); err != nil {
+			if m.fates[1], _, err = r.sides[1].play(ctx, m); err != nil {
 				return err
 			}
 			r.tally.add(m)

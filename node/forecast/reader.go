@@ -67,9 +67,18 @@ func (r *reader) read(ctx context.Context) (missing []string, err error) {
 
 // addMessage queues an accepted message for replay.
 func (r *reader) addMessage(ctx context.Context, h *queue.History) error {
+	if m := fromHistory(ctx, r.Queue, h); m != nil {
+		return r.add(ctx, m)
+	}
+	return nil
+}
+
+// fromHistory prepares an accepted message for replay. It returns nil if no rule ran on the message. The content
+// is read from q until ctx ends.
+func fromHistory(ctx context.Context, q History, h *queue.History) *recorded {
 	a := h.Accepted()
 	if a.Resent.Of != "" {
-		return nil // no rule ran on it
+		return nil
 	}
 	m := &recorded{history: h, Recorded: smtp.Recorded{
 		At: h.Records[0].At, Node: a.Submitter.Node, Client: a.Client, Stage: "data", From: a.Envelope.From.String(),
@@ -79,15 +88,16 @@ func (r *reader) addMessage(ctx context.Context, h *queue.History) error {
 		m.To[i] = a.Envelope.Recipients[i].Address.String()
 	}
 	switch {
-	case a.Inputs != "" && r.Queue.HasContent(h):
-		m.Content = func(size int64) (io.Reader, error) { return r.Queue.Sent(ctx, h, size) }
+	case a.Inputs != "" && q.HasContent(h):
+		m.Content = func(size int64) (io.Reader, error) { return q.Sent(ctx, h, size) }
 	case a.Inputs != "":
 	case a.Client.Listener == "":
 		m.report = a
 	default:
 		m.unplayable = true
 	}
-	return r.add(ctx, m)
+	m.routes, m.deliveries = m.recordedRoutes()
+	return m
 }
 
 // addRefusal queues a rejection for replay, unless no configuration could have changed it.
@@ -95,12 +105,17 @@ func (r *reader) addRefusal(ctx context.Context, one *rejectlog.Refusal) error {
 	if one.Inputs == "" {
 		return nil
 	}
+	return r.add(ctx, fromRefusal(one))
+}
+
+// fromRefusal prepares a rejection for replay.
+func fromRefusal(one *rejectlog.Refusal) *recorded {
 	m := &recorded{count: one.Count, Recorded: smtp.Recorded{
 		At: one.At, Node: one.Node, Stage: one.Stage, From: one.From, To: one.To, Inputs: policy.Inputs(one.Inputs),
 		Client: event.Client{IP: one.Client, Name: one.Name, Helo: one.Helo, Login: one.Login, Listener: one.Listener},
 	}}
 	m.Refused.Rule, m.Refused.Reply = one.Rule, one.Reply
-	return r.add(ctx, m)
+	return m
 }
 
 // add appends m to the batch. When the batch is full, it sends it and yields to inbound mail if necessary.

@@ -8,10 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/delivery/outgoing"
 	"quorumta/delivery/route"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
+	"quorumta/internal/security/login"
 	"quorumta/mail"
 	"quorumta/node/rules"
 	"quorumta/smtp"
@@ -31,22 +33,53 @@ type Configuration struct {
 	Sources func(*route.Table) policy.Sources
 	// Bound adds rate limits to a policy, with private counters that follow now.
 	Bound func(p *smtp.Policy, now func() time.Time) error
+	// Logins holds its authentication backends, and Outgoing its rules for outbound mail.
+	Logins   *login.Logins
+	Outgoing *outgoing.Rules
+	// Close closes the tables and backends.
+	Close func()
 }
 
 // side replays mail through one configuration.
 type side struct {
 	*smtp.Replayer
+	config  *Configuration
 	routers *route.Table
-	// mail is the mail being replayed. today marks the current configuration.
-	mail  *recorded
-	today bool
+	// backends maps each listener to its authentication backends.
+	backends map[string][]string
+	changes  Changes
+	// handled marks the configuration that is assumed to have handled the mail. It is replayed first.
+	handled bool
+	// plansHeader is set if the configurations differ in the outbound rules that read the header.
+	plansHeader bool
+	// connections is set if limits on connections apply.
+	connections bool
+	// mail is the mail being replayed, and routed holds its routing decisions if handled is set.
+	mail   *recorded
+	routed map[routed]bool
 	// byDNS is set if a router accepted a recipient that it might have declined after a DNS lookup.
 	byDNS bool
 }
 
+// newSides prepares the configuration that handled the mail and another one for a replay.
+func newSides(handled, other *Configuration, changes Changes) (sides [2]*side, err error) {
+	markChangedFilters(handled.File, other)
+	if sides[0], err = newSide(handled, changes, true); err == nil {
+		sides[1], err = newSide(other, changes, false)
+	}
+	return sides, err
+}
+
 // newSide prepares c for a replay, replacing DNS, greylisting and counters with recorded or simulated state.
-func newSide(c *Configuration, today bool) (*side, error) {
-	s, o := &side{today: today}, c.SMTP
+func newSide(c *Configuration, changes Changes, handled bool) (*side, error) {
+	s := &side{
+		config: c, changes: changes, handled: handled, plansHeader: changes.touch("rewrites", "dkim", "arc"),
+		backends: map[string][]string{}, routed: map[routed]bool{},
+	}
+	o := c.SMTP
+	for i := range o.Listeners {
+		s.backends[o.Listeners[i].Name] = o.Listeners[i].Logins
+	}
 	var err error
 	s.routers, err = rules.Routers(c.File, route.Options{Assume: s.assume}, c.Tables, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -58,7 +91,9 @@ func newSide(c *Configuration, today bool) (*side, error) {
 	if err := c.Bound(p, s.now); err != nil {
 		return nil, err
 	}
-	p.Connect = connect // the history does not say which messages shared a connection
+	if p.Connect != nil {
+		p.Connect = connectStage{s, p.Connect, connect}
+	}
 	for i := range rcpt {
 		if g := rcpt[i].Greylist; g != nil {
 			rcpt[i].Greylist = &decide.Greylist{For: g.For, Memory: greylist{s, rcpt[i].Name}}
@@ -76,6 +111,25 @@ func newSide(c *Configuration, today bool) (*side, error) {
 	return s, err
 }
 
+// connectStage applies connection limits only to connections that were rejected, because the history does not
+// say which messages shared a connection.
+type connectStage struct {
+	side *side
+	// limited includes the limits. rules has only the policy rules, and may be nil.
+	limited, rules smtp.Stage
+}
+
+// Decide implements smtp.Stage.
+func (c connectStage) Decide(ctx context.Context, m *smtp.Mail) (smtp.Decision, error) {
+	switch {
+	case c.side.connections && c.side.mail.Stage == "connect":
+		return c.limited.Decide(ctx, m)
+	case c.rules == nil:
+		return smtp.Decision{}, nil
+	}
+	return c.rules.Decide(ctx, m)
+}
+
 // now returns the time of the current mail.
 func (s *side) now() time.Time {
 	if s.mail == nil {
@@ -87,7 +141,7 @@ func (s *side) now() time.Time {
 // assume implements route.Options.Assume. If DNS would choose between routers, the history must show which one
 // delivered.
 func (s *side) assume(a route.Assumption) error {
-	taken := (a.MX || a.MayPass) && s.mail.deliveringRouter(a.Rcpt) == a.Router
+	taken := (a.MX || a.MayPass) && slices.Contains(s.mail.deliveries, routed{a.Rcpt, a.Router})
 	s.byDNS = s.byDNS || a.MX && !taken
 	if a.MayPass && !taken {
 		return s.Past.Miss("the DNS results for the hosts of router " + a.Router)
@@ -114,7 +168,7 @@ func (s *side) withRecordedRefusals(ask func(context.Context, *policy.Facts) (st
 }
 
 // greylist implements decide.Memory for one rule. It infers the state from the recorded outcome, and only for
-// keys that the current configuration queried.
+// keys that the configuration that handled the mail queried.
 type greylist struct {
 	*side
 	rule string
@@ -124,7 +178,7 @@ type greylist struct {
 func (g greylist) Seen(_ context.Context, _, key string, _ time.Duration) (time.Duration, bool, error) {
 	const longAgo = 365 * 24 * time.Hour
 	m := g.mail
-	if g.today {
+	if g.handled {
 		if m.greylisted == nil {
 			m.greylisted = map[string]bool{}
 		}
@@ -144,21 +198,27 @@ func (g greylist) Seen(_ context.Context, _, key string, _ time.Duration) (time.
 type fate struct {
 	api.Fate
 	address, unknown string
+	// uncertain names missing information that could hide a difference between the configurations.
+	uncertain string
 }
 
-// play replays acceptance and routing, and returns a fate for each recipient that the client gave.
-func (s *side) play(ctx context.Context, m *recorded) ([]fate, error) {
+// play replays acceptance and routing, and returns a fate for each recipient that the client gave. For the
+// configuration that handled the mail, differs reports whether the result contradicts the record.
+func (s *side) play(ctx context.Context, m *recorded) (fates []fate, differs bool, err error) {
 	if m.unplayable {
-		return nil, nil
+		return nil, false, nil
 	}
 	s.mail = m
+	clear(s.routed)
 	var p *smtp.Replayed
 	if m.report != nil {
 		p = s.Report(&m.Recorded, m.report)
+	} else if outcome := s.authenticate(ctx, m); outcome != nil {
+		p = m.Ended(*outcome)
 	} else {
 		p = s.Play(ctx, &m.Recorded)
 	}
-	fates := make([]fate, len(p.Named))
+	fates = make([]fate, len(p.Named))
 	first := -1 // first accepted recipient; copies are attributed to it
 	for i, n := range p.Named {
 		f := &fates[i]
@@ -179,10 +239,13 @@ func (s *side) play(ctx context.Context, m *recorded) ([]fate, error) {
 			origin = max(first, 0)
 		}
 		if err := s.route(ctx, p, uint32(i), &fates[origin]); err != nil {
-			return nil, err
+			return nil, false, err
 		}
 	}
-	return fates, ctx.Err()
+	if first >= 0 {
+		fates[first].Journal = appendArchives(fates[first].Journal, p.Archives)
+	}
+	return fates, s.handled && s.contradicts(m, p, fates), ctx.Err()
 }
 
 // route routes recipient n of p, and adds the destinations and header changes to f.
@@ -213,13 +276,32 @@ func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *fate) e
 		default:
 			way.Via = d.Target.Key
 		}
+		if d.Kind == route.Deliver {
+			s.prepareOutbound(ctx, p, &q, &d, &way, f)
+		}
+		if s.handled {
+			s.routed[routed{q.Facts.Rcpt, d.Router}] = true
+		}
 		f.To, f.Header = append(f.To, way), appendHeaderChanges(f.Header, &d.Handling)
 	})
+	if err == nil && s.routers.Journals() {
+		_, archives, _ := s.routers.Preview(ctx, &facts) // Ends has already reported a deferral
+		f.Journal = appendArchives(f.Journal, archives)
+	}
 	if err != nil && ctx.Err() == nil { // the expansion is too large, as it would be in real delivery
 		f.To, err = []api.Way{{Address: facts.Rcpt.String(), Reply: "451 " + err.Error()}}, nil
 	}
 	slices.SortStableFunc(f.To, func(a, b api.Way) int { return strings.Compare(a.Address, b.Address) })
 	return err
+}
+
+// appendArchives adds journal archives to a sorted list, without duplicates.
+func appendArchives(list []string, archives []mail.Address) []string {
+	for _, a := range archives {
+		list = append(list, a.String())
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
 }
 
 // appendHeaderChanges adds the header additions and removals in h to list, without duplicates.

@@ -28,10 +28,11 @@ type tally struct {
 	// details holds the changed or unknown decisions since the last progress report.
 	details      []api.Decision
 	keepsDetails bool
-	// diverged counts mail that the current configuration treats differently than the history shows.
+	// diverged counts mail that an earlier configuration handled, and that the current one treats differently.
 	diverged int
-	// taken and refused count recorded recipients. moved is the net increase in rejections.
-	taken, refused, moved int
+	// taken and refused count recorded recipients. moved is the net increase in rejections, and newlyRejected
+	// counts the accepted recipients that would be rejected.
+	taken, refused, moved, newlyRejected int
 	// delivered and undelivered count recorded first attempts. stuck is the net increase in undelivered ones.
 	delivered, undelivered, stuck int
 }
@@ -94,23 +95,23 @@ func newDecision(m *recorded, to string) api.Decision {
 // countDifferences counts the differences between the fates under the two configurations.
 func (t *tally) countDifferences(m *recorded, before, after []fate) {
 	t.Decisions += len(before)
-	if b := &before[0]; b.unknown == "" && isRejected(&b.Fate) != (m.history == nil) {
+	if m.diverged && !m.unreproduced {
 		t.diverged++
 	}
 	for i := range before {
 		b, a := &before[i], &after[i]
-		lacking := cmp.Or(a.unknown, b.unknown)
-		changes := []change{{kind: unknown, what: lacking}}
-		if lacking == "" {
-			if changes = compare(&b.Fate, &a.Fate); len(changes) == 0 {
-				continue
-			}
+		changes, lacking := compareFates(b, a)
+		if m.unreproduced {
+			changes, lacking = []change{{kind: unknown, what: notReproduced}}, notReproduced
+		}
+		if len(changes) == 0 {
+			continue
 		}
 		d := newDecision(m, b.address)
-		if b.unknown == "" {
+		if b.unknown == "" && !m.unreproduced {
 			d.Before = &b.Fate
 		}
-		if a.unknown == "" {
+		if a.unknown == "" && !m.unreproduced {
 			d.After = &a.Fate
 		}
 		if d.Unknown = lacking; lacking != "" {
@@ -118,6 +119,7 @@ func (t *tally) countDifferences(m *recorded, before, after []fate) {
 		} else {
 			t.Changed++
 			t.moved += boolToInt(isRejected(d.After)) - boolToInt(isRejected(d.Before))
+			t.newlyRejected += boolToInt(m.history != nil && isRejected(d.After) && !isRejected(d.Before))
 			t.stuck += countUndeliverable(d.After) - countUndeliverable(d.Before)
 		}
 		for _, c := range changes {
@@ -128,6 +130,12 @@ func (t *tally) countDifferences(m *recorded, before, after []fate) {
 		}
 	}
 }
+
+// notReproduced takes the place of the missing information if the replay contradicts the record.
+const notReproduced = "the replay cannot reproduce the recorded result, because tables, rate limit counters or a node's own configuration have changed"
+
+// share returns part/all, limited to the range from 0 to 1.
+func share(part, all int) float64 { return min(max(float64(part)/float64(max(all, 1)), 0), 1) }
 
 // boolToInt returns 1 for true and 0 for false.
 func boolToInt(yes bool) int {
@@ -195,13 +203,16 @@ func (t *tally) result() *api.Forecast {
 	}
 	f.Summary = fmt.Sprintf("%s and %s. Of %s, %s would change and %s cannot be predicted.",
 		pluralize(f.Messages, "message"), pluralize(f.Refusals, "rejection"), pluralize(f.Decisions, "decision"), humanize.Comma(int64(f.Changed)), humanize.Comma(int64(f.Unknown)))
-	share := func(part, all int) float64 { return min(max(float64(part)/float64(max(all, 1)), 0), 1) }
+	if n := len(f.Unevaluated); n > 0 {
+		f.Summary += " The preview did not evaluate " + pluralize(n, "changed setting") + "."
+		f.Notes = append(f.Notes, "The preview does not cover changes to these keys: "+strings.Join(f.Unevaluated, ", ")+".")
+	}
 	asked, tried := t.taken+t.refused, t.delivered+t.undelivered
 	f.Before = api.Shares{Refused: share(t.refused, asked), Undelivered: share(t.undelivered, tried)}
 	f.After = api.Shares{Refused: share(t.refused+t.moved, asked), Undelivered: share(t.undelivered+t.stuck, tried)}
 	if t.diverged > 0 {
-		f.Notes = append(f.Notes, fmt.Sprintf("The current configuration already treats %s differently from what the history shows, because rules, tables "+
-			"or rate limit counters have changed. The changes listed are relative to the current configuration.", pluralize(t.diverged, "message")))
+		f.Notes = append(f.Notes, fmt.Sprintf("The current configuration already treats %s differently from the configuration that was in effect at the time. "+
+			"The changes listed are relative to the current configuration.", pluralize(t.diverged, "message")))
 	}
 	return f
 }
@@ -228,6 +239,9 @@ func (e *effect) describe(c change) string {
 	}
 	if e.Messages != e.Decisions && c.kind != unknown {
 		who += " (" + pluralize(e.Messages, "message") + ")"
+	}
+	if c.what == notReproduced {
+		return who + ": " + c.what + "."
 	}
 	if c.kind == unknown {
 		return who + ": the history does not record " + c.what + "."

@@ -10,11 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/aymanbagabas/go-udiff"
-
-	"quorumta/internal/config"
 	"quorumta/internal/config/scope"
-	"quorumta/node/rules"
 )
 
 // checkLocally validates a shared configuration merged with this node's own settings.
@@ -29,7 +25,7 @@ func (r *Rollout) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 	if err != nil {
 		return out, fmt.Errorf("cannot read this node's configuration file: %w", err)
 	}
-	text, first := scope.Merge(node, shared, "as it is being read over")
+	text, first := scope.Merge(node, shared, "the configuration that is being validated")
 	path := r.pushedPath()
 	err = replaceFile(r.o.File, path, text)
 	if err == nil {
@@ -50,33 +46,6 @@ func (r *Rollout) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 // pushedPath returns the path of the temporary merged file that is being validated.
 func (r *Rollout) pushedPath() string {
 	return filepath.Join(filepath.Dir(r.o.File), "."+filepath.Base(r.o.File)+".pushed")
-}
-
-// Beside loads this node's current configuration and the one that pushing text would produce, without writing
-// anything. diff compares their shared parts with secrets hidden. Errors locate positions in text as
-// pushed:LINE:COLUMN.
-func (r *Rollout) Beside(text []byte) (today, tomorrow *config.File, diff string, err error) {
-	shared, err := scope.Parse(text)
-	if err != nil {
-		return nil, nil, "", err
-	}
-	if len(shared.Text) == 0 {
-		return nil, nil, "", errNothingShared
-	}
-	node, own, err := scope.Read(r.o.File)
-	if err == nil {
-		today, err = config.Load(r.o.File, r.o.Node.Name())
-	}
-	if err != nil {
-		return nil, nil, "", fmt.Errorf("cannot read this node's configuration file: %w", err)
-	}
-	merged, first := scope.Merge(node, shared, "as it is being played")
-	if tomorrow, err = config.LoadText(merged, r.pushedPath(), r.o.Node.Name()); err != nil {
-		return nil, nil, "", errors.New(remapPositions(err.Error(), r.pushedPath(), r.o.File, first, node))
-	}
-	before, err := rules.Conceal(own.Text)
-	after, also := rules.Conceal(shared.Text)
-	return today, tomorrow, udiff.Unified("current configuration", "new configuration", string(before), string(after)), errors.Join(err, also)
 }
 
 // checkReplaceable returns an error if no file can be created next to path, after following symlinks.

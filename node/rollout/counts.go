@@ -8,8 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"quorumta/cluster/jsoncall"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/rejectlog"
+	"quorumta/internal/security/login"
+	"quorumta/internal/system/panics"
+	"quorumta/node/forecast"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -17,7 +20,8 @@ import (
 // Failure rate monitoring while a configuration is unconfirmed.
 
 const (
-	methodCounts = "configuration.counts"
+	// maxSuspects limits the failures of each kind that wait to be attributed.
+	maxSuspects = 1024
 	// margin is how far a failure rate may exceed the predicted one.
 	margin = 0.1
 	// minFailures is the number of failures needed for a rollback. They must also exceed the allowed rate by
@@ -31,8 +35,8 @@ const (
 
 // maxFailureRate returns the rate at which a push is rolled back. Whatever the prediction, it never allows
 // losing more than half of the mail that previously got through.
-func maxFailureRate(before, foretold float64) float64 {
-	return math.Round(1000*min(foretold+margin, (1+before)/2)) / 1000
+func maxFailureRate(before, predicted float64) float64 {
+	return math.Round(1000*min(predicted+margin, (1+before)/2)) / 1000
 }
 
 // outcomes counts accepted and rejected recipients, and the results of first delivery attempts.
@@ -41,6 +45,8 @@ type outcomes struct {
 	Refused     int `json:"refused"`
 	Delivered   int `json:"delivered"`
 	Undelivered int `json:"undelivered"`
+	// Attributed means that only failures caused by the configuration are counted. Older versions count all.
+	Attributed bool `json:"attributed,omitempty"`
 }
 
 // add adds more to o.
@@ -64,92 +70,179 @@ func (o outcomes) exceededLimit(most api.Shares) string {
 	return ""
 }
 
-// counts holds this node's recent outcomes while it runs an unconfirmed configuration.
+// counts holds this node's recent outcomes while it runs a configuration on trial.
 type counts struct {
-	// number is the configuration's number, or 0 while nothing is counted.
-	number atomic.Uint64
-
-	mu    sync.Mutex // guards the rest
-	since time.Time
-	last  [steps]struct {
-		step int64
-		outcomes
-	}
+	// current is nil while nothing is counted.
+	current atomic.Pointer[trialMonitor]
 }
 
-// track enables counting if the running configuration, with digest runs, awaits confirmation, and disables it
-// otherwise.
-func (c *counts) track(w provisionalPush, runs string) {
-	number := uint64(0)
-	if w.awaitsConfirmation() && runs == w.Digest {
-		number = w.pushed.Number
+// stop ends the counting, and waits for its goroutines.
+func (c *counts) stop() {
+	if m := c.current.Swap(nil); m != nil {
+		m.cancel()
+		m.workers.Wait()
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.number.Swap(number) != number {
-		clear(c.last[:])
-		c.since = time.Unix(w.Since, 0)
-	}
-}
-
-// addLocked adds more to the current time bucket.
-func (c *counts) addLocked(more outcomes) {
-	now := time.Now().UnixNano() / int64(step)
-	x := &c.last[now%steps]
-	if x.step != now {
-		x.step, x.outcomes = now, outcomes{}
-	}
-	x.add(more)
 }
 
 // recent returns the outcomes of the last minute under the given configuration.
-func (c *counts) recent(_ context.Context, number uint64) (sum outcomes, _ error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, x := range c.last {
-		if c.number.Load() == number && time.Now().UnixNano()/int64(step)-x.step < steps {
+func (c *counts) recent(_ context.Context, number uint64) (outcomes, error) {
+	sum := outcomes{Attributed: true}
+	m := c.current.Load()
+	if m == nil || m.number != number {
+		return sum, nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, x := range m.last {
+		if time.Now().UnixNano()/int64(step)-x.step < steps {
 			sum.add(x.outcomes)
 		}
 	}
 	return sum, nil
 }
 
-// Refused counts a rejection caused by the configuration. It does no I/O.
-func (r *Rollout) Refused() {
-	if c := &r.counts; c.number.Load() != 0 {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.addLocked(outcomes{Refused: 1})
+// suspect is a failure that the configuration on trial may have caused.
+type suspect struct {
+	outcomes
+	caused func(context.Context, *forecast.Attribution) bool
+}
+
+// trialMonitor counts the outcomes of one trial. A failure counts only after a worker has attributed it to the
+// configuration on trial.
+type trialMonitor struct {
+	number uint64
+	since  time.Time
+	// Each kind of failure has its own queue and worker, so that slow checks do not delay the others. A failure
+	// that finds its queue full is not counted.
+	rejections, logins, deliveries chan suspect
+	cancel                         context.CancelFunc
+	workers                        sync.WaitGroup
+
+	mu   sync.Mutex // guards last
+	last [steps]struct {
+		step int64
+		outcomes
+	}
+}
+
+// add adds more to the current time bucket.
+func (m *trialMonitor) add(more outcomes) {
+	now := time.Now().UnixNano() / int64(step)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	x := &m.last[now%steps]
+	if x.step != now {
+		x.step, x.outcomes = now, outcomes{}
+	}
+	x.add(more)
+}
+
+// offer queues a failure for attribution, without blocking.
+func offer(queue chan<- suspect, s suspect) {
+	select {
+	case queue <- s:
+	default:
+	}
+}
+
+// monitor starts or continues counting for the trial in h if wanted is set, and stops it otherwise.
+func (r *Rollout) monitor(ctx context.Context, h *history, wanted bool) {
+	if m := r.counts.current.Load(); wanted && m != nil && m.number == h.newest.Number {
+		return
+	}
+	if r.counts.stop(); !wanted {
+		return
+	}
+	m := &trialMonitor{
+		number: h.newest.Number, since: time.Unix(h.trial.Since, 0),
+		rejections: make(chan suspect, maxSuspects), logins: make(chan suspect, maxSuspects), deliveries: make(chan suspect, maxSuspects),
+	}
+	ctx, m.cancel = context.WithCancel(ctx)
+	good := r.trialGood
+	m.workers.Go(func() { r.attributeFailures(ctx, m, good) })
+	r.counts.current.Store(m)
+}
+
+// attributeFailures counts the queued failures that the configuration on trial has caused, until ctx ends.
+func (r *Rollout) attributeFailures(ctx context.Context, m *trialMonitor, good []byte) {
+	var a *forecast.Attribution
+	open := sync.OnceFunc(func() { // only when needed, since it loads the tables of both configurations
+		var err error
+		if a, err = r.o.Attribute(good); err != nil {
+			r.o.Log.Warn("cannot compare with the last known good configuration; the one on trial will be rolled back only at its deadline", "error", err)
+		}
+	})
+	var all sync.WaitGroup
+	for _, queue := range []chan suspect{m.rejections, m.logins, m.deliveries} {
+		all.Go(func() {
+			for {
+				select {
+				case s := <-queue:
+					_ = panics.Try(r.o.Log, "configuration trial", func() {
+						if open(); a != nil && s.caused(ctx, a) {
+							m.add(s.outcomes)
+						}
+					})
+				case <-ctx.Done():
+					return
+				}
+			}
+		})
+	}
+	if all.Wait(); a != nil {
+		a.Close()
+	}
+}
+
+// Rejected reports a rejection. It does not block.
+func (r *Rollout) Rejected(x rejectlog.Refusal) {
+	if m := r.counts.current.Load(); m != nil && x.Inputs != "" {
+		one := x // allocated only during a trial
+		one.At, one.Node, one.Count = r.o.Now(), r.o.Node.Name(), 1
+		offer(m.rejections, suspect{outcomes{Refused: 1}, func(ctx context.Context, a *forecast.Attribution) bool { return a.CausedRejection(ctx, &one) }})
+	}
+}
+
+// LoginFailed reports credentials that the named backends did not accept. It does not block.
+func (r *Rollout) LoginFailed(backends []string, attempt login.Attempt) {
+	if m := r.counts.current.Load(); m != nil {
+		offer(m.logins, suspect{outcomes{Refused: 1}, func(ctx context.Context, a *forecast.Attribution) bool {
+			return a.CausedLoginFailure(ctx, backends, attempt)
+		}})
 	}
 }
 
 // Folded counts this node's accepted recipients and first attempts among the records of an applied entry. It
-// does no I/O.
+// does not block.
 func (r *Rollout) Folded(records []state.Record) {
-	c := &r.counts
-	if c.number.Load() == 0 {
+	m := r.counts.current.Load()
+	if m == nil {
 		return
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	var more outcomes
 	name := r.o.Node.Name()
 	for i := range records {
-		e := records[i].Event
-		if records[i].ID.Time().Before(c.since) {
+		id, e := records[i].ID, records[i].Event
+		if id.Time().Before(m.since) {
 			continue // a backlog says nothing about the new configuration
 		}
 		if a, ok := e.(*event.Accepted); ok && a.Submitter.Node == name && a.Client.Listener != "" {
 			more.Taken += len(a.Envelope.Recipients)
-		} else if a := event.AttemptOf(e); a != nil && a.Node == name {
+		} else if at := event.AttemptOf(e); at != nil && at.Node == name {
 			delivered, undelivered := event.FirstAttempt(e)
-			more.add(outcomes{Delivered: delivered, Undelivered: undelivered})
+			if more.Delivered += delivered; undelivered > 0 {
+				router, transport := at.Router, at.Transport
+				offer(m.deliveries, suspect{outcomes{Undelivered: undelivered}, func(ctx context.Context, a *forecast.Attribution) bool {
+					return a.CausedDeliveryFailure(ctx, id, router, transport)
+				}})
+			}
 		}
 	}
-	c.addLocked(more)
+	m.add(more)
 }
 
-// clusterOutcomes sums the recent outcomes of all nodes that respond in time.
+// clusterOutcomes sums the recent outcomes of all nodes that respond in time. It ignores older versions, which
+// decide on a rollback by their own counts.
 func (r *Rollout) clusterOutcomes(ctx context.Context, number uint64) (sum outcomes) {
 	ctx, cancel := context.WithTimeout(ctx, watchInterval)
 	defer cancel()
@@ -158,7 +251,7 @@ func (r *Rollout) clusterOutcomes(ctx context.Context, number uint64) (sum outco
 	for _, n := range r.o.Node.Nodes() {
 		asking.Go(func() {
 			var theirs outcomes
-			if n.Alive && jsoncall.Call(r.o.Node.Call).Do(ctx, n.Name, methodCounts, number, &theirs) == nil {
+			if n.Alive && r.call(ctx, n.Name, methodCounts, number, &theirs) == nil && theirs.Attributed {
 				mu.Lock()
 				defer mu.Unlock()
 				sum.add(theirs)

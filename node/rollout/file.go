@@ -77,7 +77,7 @@ func (r *Rollout) fileDiffersFromRunning() bool {
 		return false // a reload reports this error
 	}
 	r.mu.Lock()
-	seen, runs := r.file, r.runs
+	seen, runs := r.file, r.running.Digest
 	r.mu.Unlock()
 	if seen.digest == "" || seen.stamp != stamp {
 		_, shared, err := scope.Read(r.o.File)

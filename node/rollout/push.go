@@ -4,20 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/cluster/jsoncall"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/scope"
-	"quorumta/node/rules"
-)
-
-// RPC methods. Their names and JSON may change only with the cluster's format version.
-const (
-	methodCheck = "configuration.check"
-	methodState = "configuration.state"
 )
 
 const (
@@ -26,8 +19,6 @@ const (
 	// applyTimeout is how long a push waits for the members to apply it.
 	applyTimeout = 30 * time.Second
 )
-
-var errNothingShared = errors.New("nothing to push: the file contains no cluster-wide settings, such as policy or routers")
 
 type (
 	checkRequest struct {
@@ -48,7 +39,7 @@ type (
 func (r *Rollout) state() stateResponse {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := stateResponse{Digest: r.runs}
+	s := stateResponse{Digest: r.running.Digest}
 	if r.failed != nil {
 		s.Error = r.failed.Error()
 	}
@@ -59,8 +50,8 @@ func (r *Rollout) state() stateResponse {
 func (r *Rollout) Own() *api.Configuration {
 	s, unread := r.state(), r.fileDiffersFromRunning()
 	c := &api.Configuration{Digest: s.Digest, Unread: unread, Error: s.Error}
-	for _, x := range r.o.Node.Map().Items {
-		if x.Name == configItem && x.Label == s.Digest {
+	for _, x := range r.history().configs {
+		if x.Label == s.Digest {
 			c.Number = x.Number
 		}
 	}
@@ -70,120 +61,121 @@ func (r *Rollout) Own() *api.Configuration {
 	return c
 }
 
-// List returns the configurations stored in the cluster, oldest first.
-func (r *Rollout) List() []api.Pushed {
-	all := []api.Pushed{}
-	for _, x := range r.o.Node.Map().Items {
-		if x.Name == configItem {
-			all = append(all, toAPIPushed(x))
-		}
-	}
-	return all
-}
-
-// toAPIPushed converts a stored configuration's item to its API form.
-func toAPIPushed(x cluster.Item) api.Pushed {
-	return api.Pushed{Number: x.Number, Digest: x.Label, By: x.By, At: api.Time{Time: time.Unix(x.At, 0)}}
-}
-
-// loadStored returns a stored configuration's item and text. Number 0 means the newest.
-func (r *Rollout) loadStored(ctx context.Context, number uint64) (x cluster.Item, text []byte, err error) {
-	x = r.o.Node.Map().Newest(configItem)
-	for _, other := range r.o.Node.Map().Items {
-		if other.Name == configItem && other.Number == number {
-			x = other
-		}
-	}
-	if x.Number == 0 || number != 0 && x.Number != number {
-		return x, nil, fmt.Errorf("configuration %d does not exist; run quorumta cluster config list to see the retained configurations", number)
-	}
-	content, err := r.o.Node.Content(ctx, x)
-	if err != nil {
-		return x, nil, err
-	}
-	text, err = decompress(content)
-	return x, text, err
-}
-
-// Show returns a stored configuration with its secrets hidden. Number 0 means the newest, or this node's file
-// if none has been pushed.
-func (r *Rollout) Show(ctx context.Context, number uint64) (*api.ShownConfiguration, error) {
-	out := &api.ShownConfiguration{}
-	x, text, err := r.loadStored(ctx, number)
-	if number == 0 && x.Number == 0 {
-		var shared scope.Part
-		_, shared, err = scope.Read(r.o.File)
-		text = shared.Text
-	}
-	if err != nil {
-		return nil, err
-	}
-	if x.Number != 0 {
-		out.Pushed = toAPIPushed(x)
-	}
-	text, err = rules.Conceal(text)
-	out.Text = string(text)
-	return out, err
-}
-
 // Push validates a configuration on all reachable members and, if none finds an error, stores it and waits for
-// them to apply it.
+// them to apply it. A configuration that equals the newest one is not stored again.
 func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer, error) {
-	before, text := r.o.Node.Map().Newest(configItem), []byte(q.Text)
-	if q.Number != 0 {
-		var err error
-		if _, text, err = r.loadStored(ctx, q.Number); err != nil {
+	if !q.Check {
+		if err := r.syncMap(ctx); err != nil {
 			return nil, err
 		}
 	}
-	shared, err := scope.Parse(text)
+	h := r.history()
+	node, shared, err := r.requestedConfig(ctx, h, &q)
 	if err != nil {
 		return nil, err
 	}
-	if len(shared.Text) == 0 {
-		return nil, errNothingShared
-	}
-	text = shared.Text // members that run an older version can read this form
-	content, err := compress(text)
-	if err != nil {
+	out := &api.PushAnswer{Nodes: r.checkOnMembers(ctx, shared.Text)}
+	if out.Notes, err = r.omissions(node, shared); err != nil {
 		return nil, err
 	}
-	out := &api.PushAnswer{Nodes: r.checkOnMembers(ctx, text)}
-	for _, n := range out.Nodes {
-		if n.Wrong || q.Check || n.Stops != "" && !q.Force {
-			return out, nil
-		}
+	if slices.ContainsFunc(out.Nodes, func(n api.PushedNode) bool { return n.Wrong || q.Check || n.Stops != "" && !q.Force }) {
+		return out, nil
 	}
-	x := cluster.Item{Name: configItem, Label: shared.Digest, By: q.By}
-	if err = r.prepareRollback(ctx, &q, text, shared.Digest, before); err == nil {
-		err = r.o.Node.Keep(ctx, x, content, before.Number, retainedConfigs)
-	}
-	if err != nil {
-		if errors.Is(err, cluster.ErrOvertaken) {
-			return nil, errors.New("another configuration was pushed at the same time; review it with quorumta cluster config show, then push again")
-		}
+	if err := r.commit(ctx, h.newest.Number, &q, shared, out); errors.Is(err, cluster.ErrOvertaken) {
+		return nil, errors.New("another configuration was pushed at the same time; review it with quorumta cluster config show, then push again")
+	} else if err != nil {
 		return nil, err
 	}
-	r.awaitApplied(ctx, shared.Digest, before.Number, out)
-	for _, x := range r.pushedAfter(before.Number) {
-		if x.Label == shared.Digest && out.Pushed.Number == 0 {
-			out.Pushed = toAPIPushed(x)
-		}
-	}
-	if q.ConfirmSeconds > 0 {
-		out.Unconfirmed = r.Unconfirmed()
+	r.awaitApplied(ctx, out)
+	if u := r.Unconfirmed(); u != nil && u.Number == out.Pushed.Number {
+		out.Unconfirmed = u
 	}
 	return out, nil
 }
 
-// pushedAfter returns the configurations with a higher number.
-func (r *Rollout) pushedAfter(number uint64) (later []cluster.Item) {
-	for _, x := range r.o.Node.Map().Items {
-		if x.Name == configItem && x.Number > number {
-			later = append(later, x)
+// requestedConfig returns the node-specific and the shared part of the configuration that q asks for.
+func (r *Rollout) requestedConfig(ctx context.Context, h *history, q *api.PushRequest) (node, shared scope.Part, err error) {
+	if q.Number == 0 {
+		return splitPushed([]byte(q.Text))
+	}
+	x, err := h.find(q.Number)
+	if err != nil {
+		return node, shared, err
+	}
+	if h.unconfirmed(x) && !q.Force {
+		return node, shared, fmt.Errorf("configuration %d was never confirmed; choose another number from quorumta cluster config list, or use --force", x.Number)
+	}
+	shared, err = r.loadItem(ctx, x)
+	return node, shared, err
+}
+
+// commit makes shared the newest configuration, and describes it in out. before is the number of the newest one
+// when the push began.
+func (r *Rollout) commit(ctx context.Context, before uint64, q *api.PushRequest, shared scope.Part, out *api.PushAnswer) (err error) {
+	if err := r.syncMap(ctx); err != nil { // validation can take minutes
+		return err
+	}
+	h, x := r.history(), cluster.Item{Name: configItem, Label: shared.Digest, By: q.By}
+	if q.Number != 0 {
+		x.By = rollbackAuthor(q.By, before)
+	}
+	switch open := h.awaitsConfirmation(r.o.Now()); {
+	case h.newest.Number != before:
+		return cluster.ErrOvertaken
+	case !h.onTrial(), open && x.Label == h.newest.Label:
+	case open && q.ConfirmSeconds > 0:
+		return fmt.Errorf("configuration %d is still awaiting confirmation; first run quorumta cluster config confirm or quorumta cluster config rollback", before)
+	default:
+		if h, err = r.endTrial(ctx, h, q.By+" replaced it"); err != nil {
+			return err
 		}
 	}
-	return later
+	if x.Label == h.newest.Label && (r.reapplyOnMembers(ctx, x.Label, out.Nodes) || h.onTrial()) {
+		out.Pushed, out.Unchanged = toAPIPushed(h.newest), h.newest.Number == before
+		return nil
+	}
+	if q.ConfirmSeconds > 0 {
+		err = r.pushOnTrial(ctx, h, q, x, shared)
+	} else {
+		err = r.pushAsGood(ctx, h, x, shared)
+	}
+	if err != nil {
+		return err
+	}
+	if err := r.syncMap(ctx); err != nil {
+		return fmt.Errorf("the configuration was stored, but this node cannot tell whether the members have applied it: %w", err)
+	}
+	out.Pushed = toAPIPushed(r.history().successor(h.newest.Number))
+	return nil
+}
+
+// pushAsGood stores the configuration x without a trial.
+func (r *Rollout) pushAsGood(ctx context.Context, h *history, x cluster.Item, shared scope.Part) error {
+	if t := h.trial; t.State == stateOpen && t.Digest == x.Label { // left by a failed push, and would claim this one
+		t.State = stateConfirmed
+		if err := r.storeTrial(ctx, t.trialLabel, x.By, []byte(stateConfirmed), t.item); err != nil {
+			return err
+		}
+	}
+	return r.storeConfig(ctx, x, shared.Text, h.newest.Number)
+}
+
+// reapplyOnMembers asks the responsive members to apply the newest configuration again, which has this digest.
+// It returns false if a member runs another one and is too old for the request, so that only a new push helps.
+func (r *Rollout) reapplyOnMembers(ctx context.Context, digest string, nodes []api.PushedNode) (enough bool) {
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+	defer cancel()
+	enough = true
+	for _, n := range nodes {
+		if n.Away || !errors.Is(r.call(ctx, n.Name, methodReapply, struct{}{}, &struct{}{}), cluster.ErrNoMethod) {
+			continue // awaitApplied reports other failures
+		}
+		var s stateResponse
+		if r.call(ctx, n.Name, methodState, struct{}{}, &s) == nil && s.Digest != digest {
+			enough = false
+		}
+	}
+	return enough
 }
 
 // checkOnMembers validates text on all live members concurrently.
@@ -203,7 +195,7 @@ func (r *Rollout) checkOnMembers(ctx context.Context, text []byte) []api.PushedN
 		}
 		asking.Go(func() {
 			var c checkResponse
-			err := jsoncall.Call(r.o.Node.Call).Do(ctx, n.Name, methodCheck, checkRequest{text}, &c)
+			err := r.call(ctx, n.Name, methodCheck, checkRequest{text}, &c)
 			switch {
 			case errors.Is(err, cluster.ErrNoMethod):
 				n.Wrong, n.Error = true, "this node runs an older version that does not support configuration pushes; upgrade it first"
@@ -220,9 +212,9 @@ func (r *Rollout) checkOnMembers(ctx context.Context, text []byte) []api.PushedN
 	return nodes
 }
 
-// awaitApplied waits until the responsive members run the push with this digest, which follows number before.
-// A later push or applyTimeout ends the wait.
-func (r *Rollout) awaitApplied(ctx context.Context, digest string, before uint64, out *api.PushAnswer) {
+// awaitApplied waits until the responsive members run the configuration out.Pushed. A later push or
+// applyTimeout ends the wait.
+func (r *Rollout) awaitApplied(ctx context.Context, out *api.PushAnswer) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -235,13 +227,13 @@ func (r *Rollout) awaitApplied(ctx context.Context, digest string, before uint64
 				continue
 			}
 			var s stateResponse
-			err := jsoncall.Call(r.o.Node.Call).Do(ctx, n.Name, methodState, struct{}{}, &s)
-			if n.Runs, n.Error = err == nil && s.Digest == digest, s.Error; n.Runs {
+			err := r.call(ctx, n.Name, methodState, struct{}{}, &s)
+			if n.Runs, n.Error = err == nil && s.Digest == out.Pushed.Digest, s.Error; n.Runs {
 				n.Error = ""
 			}
 			waits = waits || !n.Runs
 		}
-		if pushes := len(r.pushedAfter(before)); !waits && pushes > 0 || pushes > 1 {
+		if !waits || r.history().newest.Number != out.Pushed.Number {
 			return
 		}
 		select {

@@ -4,6 +4,10 @@
 // cluster map. Every node that sees the item replaces the shared part of its file and reloads, so the file
 // always shows what the node runs. A manual edit is reported in the cluster status and is overwritten only by
 // the next push.
+//
+// The history has a last known good configuration and at most one on trial. A node runs the one on trial only
+// before its deadline, and only if the control group's leader has shown since the node started that the trial
+// is still open. Otherwise it runs the last known good one.
 package rollout
 
 import (
@@ -16,21 +20,21 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"quorumta/cluster"
 	"quorumta/cluster/jsoncall"
-	"quorumta/internal/admin/api"
 	"quorumta/internal/config/scope"
 	"quorumta/internal/system/atomicfile"
+	"quorumta/node/forecast"
 )
 
 const (
-	// configItem is the item name of configurations, and retainedConfigs is how many are retained.
-	configItem      = "configuration"
-	retainedConfigs = 10
 	// appliedFile, in the data directory, records the last configuration applied.
-	takenFile = "configuration.json"
+	appliedFile = "configuration.json"
+	// editedSuffix is appended to the name of a manually edited file that a push replaces.
+	editedSuffix = ".before"
 	// Retries back off exponentially from firstPause to longestPause.
 	firstPause   = 5 * time.Second
 	longestPause = 5 * time.Minute
@@ -38,19 +42,23 @@ const (
 
 // Options configures a Rollout. All fields are required.
 type Options struct {
-	Node *cluster.Node
+	Node Cluster
 	// File is the configuration file, and Data the data directory.
 	File, Data string
 	// Check validates a file as the check command does.
 	Check func(ctx context.Context, path string) Findings
 	// Reload reloads the file. After an error the node keeps the old configuration.
 	Reload func(ctx context.Context) error
-	// Foretell replays recent mail through a shared configuration. TakenBack is called on an automatic
-	// rollback.
-	Foretell  func(ctx context.Context, text []byte) (*api.Forecast, error)
-	TakenBack func(ctx context.Context, number uint64, why string)
-	Now       func() time.Time
-	Log       *slog.Logger
+	// Reloadable reports whether a reload applies a change to a key.
+	Reloadable func(key string) bool
+	// Preview replays recent mail through a shared configuration.
+	Preview func(ctx context.Context, text []byte) (*forecast.Result, error)
+	// Attribute compiles the running and the last known good configuration, to find the cause of failures.
+	Attribute func(good []byte) (*forecast.Attribution, error)
+	// RolledBack is called on an automatic rollback.
+	RolledBack func(ctx context.Context, number uint64, why string)
+	Now        func() time.Time
+	Log        *slog.Logger
 }
 
 // Findings are the result of validating a file.
@@ -65,67 +73,167 @@ type Findings struct {
 
 // Rollout is one node's part in configuration pushes. It is safe for concurrent use.
 type Rollout struct {
-	o       Options
+	o Options
+	// started is the node-specific part of the file at startup. A reload does not change these settings.
+	started scope.Part
 	writing sync.Mutex // held while the file or a temporary copy is written
 	counts  counts
+	// reapply asks Run to apply the newest configuration even if it has done so before.
+	reapply  chan struct{}
+	caughtUp atomic.Bool
+
+	// trialNumber is the configuration for which this process wrote the fallback file, or 0, and trialGood the
+	// configuration in that file. Run owns both.
+	trialNumber uint64
+	trialGood   []byte
 
 	mu      sync.Mutex // guards the rest
-	runs    string     // digest of the running configuration
+	running scope.Part // has only a digest if the file changed while it was loaded
 	restart []string   // changed keys that need a restart
 	failed  error      // why the newest push could not be applied
 	file    fileStamp
 }
 
-// New returns a Rollout and registers its RPCs. runs is the digest of the loaded configuration.
-func New(o Options, runs string) *Rollout {
-	r := &Rollout{o: o, runs: runs}
+// New returns a Rollout and registers its RPCs. digest identifies the loaded configuration.
+func New(o Options, digest string) (*Rollout, error) {
+	r := &Rollout{o: o, reapply: make(chan struct{}, 1), running: scope.Part{Digest: digest}}
+	node, shared, err := scope.Read(o.File)
+	if err != nil {
+		return nil, err
+	}
+	if r.started = node; shared.Digest == digest {
+		r.running = shared
+	} else if f, _ := readFallback(o.File); f != nil && f.good.Digest == digest { // Run reports an error
+		r.running = f.good
+	}
 	o.Node.Handle(methodCheck, jsoncall.Handler(r.checkLocally))
 	o.Node.Handle(methodState, jsoncall.Handler(func(context.Context, struct{}) (stateResponse, error) { return r.state(), nil }))
 	o.Node.Handle(methodCounts, jsoncall.Handler(r.counts.recent))
-	return r
+	o.Node.Handle(methodVersion, jsoncall.Handler(r.serveVersion))
+	o.Node.Handle(methodReapply, jsoncall.Handler(r.serveReapply))
+	return r, nil
 }
 
-// Runs records the digest of the running configuration and the changed keys that need a restart.
+// Runs records the digest of the configuration that has just been loaded from the file, and the changed keys
+// that need a restart.
 func (r *Rollout) Runs(digest string, restart []string) {
+	_, shared, err := scope.Read(r.o.File)
+	if err != nil || shared.Digest != digest {
+		shared = scope.Part{Digest: digest}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.runs, r.restart = digest, restart
+	r.running, r.restart = shared, restart
+}
+
+// serveReapply makes Run apply the newest configuration again, which overwrites manual edits.
+func (r *Rollout) serveReapply(context.Context, struct{}) (struct{}, error) {
+	select {
+	case r.reapply <- struct{}{}:
+	default: // already requested
+	}
+	return struct{}{}, nil
+}
+
+// CaughtUp reports whether the node has applied, or failed to apply, the pushes and rollbacks that it missed
+// while it was down.
+func (r *Rollout) CaughtUp() bool { return r.caughtUp.Load() }
+
+// RunsUnconfirmed reports whether the node runs a configuration on trial, as far as it knows. Before CaughtUp,
+// that happens only if an older version applied it, which leaves no fallback file.
+func (r *Rollout) RunsUnconfirmed() bool {
+	h := r.history()
+	return h.onTrial() && r.runningDigest() == h.trial.Digest
 }
 
 // Run applies pushed configurations and performs rollbacks until ctx ends.
 func (r *Rollout) Run(ctx context.Context) error {
-	var watching sync.WaitGroup
-	defer watching.Wait()
-	watching.Go(func() { r.runRollbackWatcher(ctx) })
-	pause := firstPause
-	for {
-		changed := r.o.Node.MapChanged()
-		newest := r.o.Node.Map().Newest(configItem)
-		err := r.apply(ctx, newest)
-		if ctx.Err() != nil {
-			return nil
+	var all sync.WaitGroup
+	defer all.Wait()
+	defer r.counts.stop()
+	all.Go(func() { r.watchTrials(ctx) })
+	syncing := make(chan struct{})
+	all.Go(func() {
+		for ctx.Err() == nil && r.syncMap(ctx) != nil {
 		}
-		r.mu.Lock()
-		again := r.failed != nil && err != nil && r.failed.Error() == err.Error()
-		r.failed = err
-		r.mu.Unlock()
-		var retry <-chan time.Time
+		close(syncing)
+	})
+	for pause, force, unsynced := firstPause, false, syncing; ctx.Err() == nil; {
+		changed, h := r.o.Node.MapChanged(), r.history()
+		open := h.awaitsConfirmation(r.o.Now())
+		err := r.reconcile(ctx, h, unsynced == nil, open, force)
+		if ctx.Err() != nil {
+			break
+		}
+		r.recordFailure(h.newest.Number, err)
+		r.monitor(ctx, h, open && r.trialNumber == h.newest.Number && r.runningDigest() == h.trial.Digest)
+		if unsynced == nil && (open || !r.RunsUnconfirmed()) {
+			r.caughtUp.Store(true)
+		}
+		var retry, deadline <-chan time.Time
 		if err != nil {
-			if !again {
-				r.o.Log.Error("failed to apply the pushed configuration; keeping the current one and retrying",
-					"number", newest.Number, "error", err)
-			}
 			retry, pause = time.After(pause), min(2*pause, longestPause)
 		} else {
-			pause = firstPause
+			pause, force = firstPause, false
+		}
+		if open {
+			deadline = time.After(time.Unix(h.trial.Until, 0).Sub(r.o.Now()))
 		}
 		select {
 		case <-changed:
 		case <-retry:
+		case <-deadline:
+		case <-unsynced:
+			unsynced = nil
+		case <-r.reapply:
+			force = true
 		case <-ctx.Done():
-			return nil
 		}
 	}
+	return nil
+}
+
+// recordFailure stores the result of an attempt to apply a configuration, and logs a new error.
+func (r *Rollout) recordFailure(number uint64, err error) {
+	r.mu.Lock()
+	repeated := r.failed != nil && err != nil && r.failed.Error() == err.Error()
+	r.failed = err
+	r.mu.Unlock()
+	if err != nil && !repeated {
+		r.o.Log.Error("failed to apply the pushed configuration; keeping the current one and retrying", "number", number, "error", err)
+	}
+}
+
+// reconcile makes the node run the configuration that h prescribes. synced means that h is not older than this
+// process, and open that the newest configuration awaits confirmation. force overwrites manual edits.
+func (r *Rollout) reconcile(ctx context.Context, h *history, synced, open, force bool) error {
+	stuck := false // a later good configuration must get through even if the fallback no longer loads
+	if r.trialNumber == 0 || r.trialNumber != h.newest.Number || h.onTrial() && !open {
+		err := r.leaveTrial(ctx)
+		if stuck = err != nil; stuck && (!synced || h.newest.Number == 0 || h.onTrial()) {
+			return err
+		}
+	}
+	last := r.lastApplied()
+	switch {
+	case h.newest.Number == 0, h.onTrial() && !(open && synced):
+		return nil
+	case !synced && h.newest.Number <= last.Number: // the stored map may be older than the file
+		return nil
+	case h.onTrial() && r.trialNumber != h.newest.Number:
+		if err := r.saveFallback(ctx, &h.trial); err != nil {
+			return err
+		}
+	}
+	if force || stuck || last.Number != h.newest.Number || string(last.Hash) != string(h.newest.Hash) {
+		if err := r.apply(ctx, h.newest, last); err != nil {
+			return err
+		}
+	}
+	if stuck || !h.onTrial() && r.trialNumber != 0 {
+		return r.removeFallback()
+	}
+	return nil
 }
 
 // appliedRecord is the content of appliedFile.
@@ -136,35 +244,30 @@ type appliedRecord struct {
 	Digest string `json:"digest"`
 }
 
-// apply writes and loads the configuration x, unless it has already been applied.
-func (r *Rollout) apply(ctx context.Context, x cluster.Item) error {
-	last := r.lastApplied()
-	if x.Number == 0 || last.Number == x.Number && string(last.Hash) == string(x.Hash) {
-		return nil
-	}
-	content, err := r.o.Node.Content(ctx, x)
-	if err != nil {
-		return err
-	}
-	text, err := decompress(content)
-	if err != nil {
-		return err
-	}
-	shared, err := scope.Parse(text)
-	if err != nil {
-		return err
-	}
-	if err := r.writeAndReload(ctx, shared, last, provenance(x)); err != nil {
-		return err
-	}
-	note, err := json.Marshal(appliedRecord{x.Number, x.Hash, shared.Digest})
+// apply writes and loads the configuration x.
+func (r *Rollout) apply(ctx context.Context, x cluster.Item, last appliedRecord) error {
+	shared, err := r.loadItem(ctx, x)
 	if err == nil {
-		err = atomicfile.Replace(filepath.Join(r.o.Data, takenFile), note)
+		err = r.writeAndReload(ctx, shared, last, provenance(x))
+	}
+	if err == nil {
+		err = r.recordApplied(appliedRecord{x.Number, x.Hash, shared.Digest})
+	}
+	if err == nil {
+		r.o.Log.Info("applied the pushed configuration", "number", x.Number, "by", x.By)
+	}
+	return err
+}
+
+// recordApplied writes appliedFile.
+func (r *Rollout) recordApplied(a appliedRecord) error {
+	text, err := json.Marshal(a)
+	if err == nil {
+		err = atomicfile.Replace(filepath.Join(r.o.Data, appliedFile), text)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot record which configuration the node has applied: %w", err)
 	}
-	r.o.Log.Info("applied the pushed configuration", "number", x.Number, "by", x.By)
 	return nil
 }
 
@@ -176,7 +279,7 @@ func provenance(x cluster.Item) string {
 // lastApplied reads appliedFile. If it is missing or unreadable it returns the zero value, so the newest push
 // is applied again.
 func (r *Rollout) lastApplied() (t appliedRecord) {
-	text, err := os.ReadFile(filepath.Join(r.o.Data, takenFile))
+	text, err := os.ReadFile(filepath.Join(r.o.Data, appliedFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return t
 	}
@@ -191,7 +294,7 @@ func (r *Rollout) lastApplied() (t appliedRecord) {
 }
 
 // writeAndReload replaces the shared part of the node's file and reloads, restoring the file if that fails. A
-// manually edited file is first saved with the suffix ".before".
+// manually edited file is first saved with editedSuffix.
 func (r *Rollout) writeAndReload(ctx context.Context, shared scope.Part, last appliedRecord, from string) error {
 	r.writing.Lock()
 	defer r.writing.Unlock()
@@ -205,7 +308,7 @@ func (r *Rollout) writeAndReload(ctx context.Context, shared scope.Part, last ap
 	}
 	if now.Digest != shared.Digest {
 		if now.Digest != last.Digest {
-			if err := replaceFile(r.o.File, r.o.File+".before", before); err != nil {
+			if err := replaceFile(r.o.File, r.o.File+editedSuffix, before); err != nil {
 				return fmt.Errorf("cannot save a copy of the previous configuration file: %w", err)
 			}
 		}
@@ -233,5 +336,15 @@ func (r *Rollout) Differs() bool {
 func (r *Rollout) runningDigest() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.runs
+	return r.running.Digest
+}
+
+// RunningText returns the shared part of the running configuration, which the file may no longer hold.
+func (r *Rollout) RunningText() ([]byte, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.running.Text == nil {
+		return nil, errors.New("this node's configuration file changed while it was being loaded; reload the node")
+	}
+	return r.running.Text, nil
 }

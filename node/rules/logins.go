@@ -31,6 +31,8 @@ type Logins struct {
 	work   *login.Work
 	recent *login.Recent
 	open   map[string]backEnd
+	// Failed, if set, receives the credentials that Check does not accept. Set it before the first Check.
+	Failed func(names []string, a login.Attempt)
 }
 
 // backEnd is an open authentication backend with the settings that it was built from.
@@ -48,7 +50,12 @@ func NewLogins(log *slog.Logger, meter metric.Meter, client func(context.Context
 
 // Check implements smtp.Logins.
 func (l *Logins) Check(ctx context.Context, names []string, name, password string) (string, error) {
-	return l.Logins.Check(ctx, names, l.client(ctx), name, password)
+	client := l.client(ctx)
+	who, err := l.Logins.Check(ctx, names, client, name, password)
+	if who == "" && l.Failed != nil {
+		l.Failed(names, login.Attempt{Login: name, Password: password, Client: client})
+	}
+	return who, err
 }
 
 // OpenedLogins holds the backends of one configuration until Keep or Drop is called. Only the first of these

@@ -2,7 +2,6 @@ package clustering
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -16,6 +15,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/scope"
 	"quorumta/internal/config/value"
+	"quorumta/node/rollout"
 )
 
 type configCmd struct {
@@ -38,11 +38,14 @@ type pushCmd struct {
 
 // Run pushes the cluster-wide part of a configuration file to all nodes.
 func (c *pushCmd) Run(ctx context.Context, s console.Streams) error {
-	_, shared, err := scope.Read(c.File)
+	text, shared, err := readConfig(c.File)
+	if err == nil {
+		err = rollout.RejectRedacted(shared.Text) // older nodes do not check this
+	}
 	if err != nil {
 		return err
 	}
-	q := api.PushRequest{Text: string(shared.Text), Check: c.Check, Force: c.Force, By: console.Whoami()}
+	q := api.PushRequest{Text: text, Check: c.Check, Force: c.Force, By: console.Whoami()}
 	if c.Confirm != "" {
 		within, err := value.ParseDuration(c.Confirm)
 		if err != nil || within < time.Second {
@@ -53,14 +56,20 @@ func (c *pushCmd) Run(ctx context.Context, s console.Streams) error {
 	return push(ctx, &c.Target, s, q, shared)
 }
 
-type rollbackCmd struct {
-	console.Target
-	Number uint64 `arg:"" optional:"" help:"Configuration number, as shown by \"cluster config list\". Default: the one before the latest."`
-	Force  bool   `help:"Apply the configuration even if it would reject all mail."`
+// readConfig reads a configuration file. text is the form to send to a node: the shared part, so that positions
+// in errors refer to it, followed by the node-specific part, so that the node can name changes to it.
+func readConfig(path string) (text string, shared scope.Part, err error) {
+	node, shared, err := scope.Read(path)
+	return string(shared.Text) + string(node.Text), shared, err
 }
 
-// Run rolls back to an earlier configuration. Without a number, it cancels the push that awaits confirmation
-// or, if there is none, pushes the previous configuration again.
+type rollbackCmd struct {
+	console.Target
+	Number uint64 `arg:"" optional:"" help:"Configuration number, as shown by \"cluster config list\". Default: undo the latest push, unless it has already been rolled back."`
+	Force  bool   `help:"Apply the configuration even if it would reject all mail or was never confirmed."`
+}
+
+// Run rolls back to an earlier configuration. Without a number, it undoes the latest push.
 func (c *rollbackCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.Number == 0 {
 		client, err := c.Dial()
@@ -72,14 +81,13 @@ func (c *rollbackCmd) Run(ctx context.Context, s console.Streams) error {
 		if err != nil {
 			return err
 		}
-		if u := status.Unconfirmed; u != nil && u.TakenBack == "" {
-			return confirm(ctx, &c.Target, s, api.ConfirmRequest{Number: u.Number, Back: true, By: console.Whoami()})
+		var reject bool
+		if c.Number, reject, err = rollout.PlanRollback(status.Configurations, status.Unconfirmed); err != nil {
+			return err
 		}
-		all := status.Configurations
-		if len(all) < 2 {
-			return errors.New("there is no earlier pushed configuration to roll back to; to undo the first push, push a node's saved copy: quorumta cluster config push /etc/quorumta/quorumta.yaml.before")
+		if reject {
+			return confirm(ctx, &c.Target, s, api.ConfirmRequest{Number: c.Number, Back: true, By: console.Whoami()})
 		}
-		c.Number = all[len(all)-2].Number
 	}
 	return push(ctx, &c.Target, s, api.PushRequest{Number: c.Number, Force: c.Force, By: console.Whoami()}, scope.Part{})
 }
@@ -148,6 +156,9 @@ func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest)
 	for _, line := range lines {
 		fmt.Fprintf(s.Err, "%s (%s)\n", line, strings.Join(by[line], ", "))
 	}
+	for _, note := range done.Notes {
+		fmt.Fprintln(s.Err, console.OneLine(note))
+	}
 	switch {
 	case wrong:
 		fmt.Fprintln(s.Err, "the push was rejected because of the errors above; all nodes keep their current configuration")
@@ -164,8 +175,13 @@ func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest)
 	case done.Unconfirmed != nil:
 		defer fmt.Fprintln(s.Out, describeUnconfirmed(done.Unconfirmed))
 	}
+	if done.Unchanged {
+		fmt.Fprintf(s.Out, "the cluster-wide settings are the same as in configuration %d, so nothing new was stored\n", done.Pushed.Number)
+	}
 	for _, n := range done.Nodes {
 		switch {
+		case n.Away && done.Unchanged:
+			fmt.Fprintf(s.Err, "%s is not responding; if its file was edited locally, push again when it returns\n", n.Name)
 		case n.Runs:
 			fmt.Fprintf(s.Out, "%s runs configuration %d\n", n.Name, done.Pushed.Number)
 		case n.Away:
@@ -274,7 +290,7 @@ func configWarnings(own api.Own, all []api.Pushed) (warnings []string) {
 	if c.Error != "" {
 		warnings = append(warnings, "cannot apply the latest configuration: "+c.Error)
 	} else if len(all) > 0 && c.Digest != all[len(all)-1].Digest {
-		warnings = append(warnings, fmt.Sprintf("its configuration DIFFERS from the latest pushed configuration (%d) because its file was edited locally", all[len(all)-1].Number))
+		warnings = append(warnings, fmt.Sprintf("its configuration DIFFERS from the latest pushed configuration (%d) because its file was edited locally or it has not caught up yet", all[len(all)-1].Number))
 	}
 	if c.Unread {
 		warnings = append(warnings, "its configuration file has changed but has not been reloaded")

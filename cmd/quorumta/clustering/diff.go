@@ -15,6 +15,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/scope"
+	"quorumta/node/rollout"
 	"quorumta/node/rules"
 )
 
@@ -28,9 +29,9 @@ type diffCmd struct {
 }
 
 // Run prints a diff between a cluster configuration and the file, or an impact preview if --since is set.
-// Secrets are hidden; if only they differ, it says so.
+// Secrets are hidden, but changes to them are marked.
 func (c *diffCmd) Run(ctx context.Context, s console.Streams) error {
-	_, shared, err := scope.Read(c.File)
+	text, shared, err := readConfig(c.File)
 	if err != nil {
 		return err
 	}
@@ -38,37 +39,52 @@ func (c *diffCmd) Run(ctx context.Context, s console.Streams) error {
 	case c.Since != "" && c.Number != 0:
 		return console.UsageError{Text: "--number cannot be combined with --since, which always compares with the node's current configuration"}
 	case c.Since != "":
-		return c.previewImpact(ctx, s, shared)
+		return c.previewImpact(ctx, s, text, shared)
 	case c.Until != "" || c.Details:
 		return console.UsageError{Text: "--until and --details require --since"}
 	}
-	text, err := rules.Conceal(shared.Text)
-	if err != nil {
-		return err
-	}
-	show := func(client *api.Client, ctx context.Context) (*api.ShownConfiguration, error) {
-		return client.ShowConfiguration(ctx, c.Number)
-	}
-	return console.Query(ctx, &c.Target, s, show, func(shown *api.ShownConfiguration) error {
-		name := "current configuration"
-		if shown.Pushed.Number != 0 {
-			name = fmt.Sprint("configuration ", shown.Pushed.Number)
+	compare := func(client *api.Client, ctx context.Context) (*api.ConfigurationDiff, error) {
+		d, err := client.DiffConfiguration(ctx, api.DiffRequest{Text: text, Number: c.Number, Name: c.File})
+		if errors.Is(err, api.ErrDiffUnavailable) {
+			return c.compareConcealed(ctx, client, shared)
 		}
-		changes := udiff.Unified(name, c.File, shown.Text, string(text))
-		if changes == "" && shown.Pushed.Number != 0 && shown.Pushed.Digest != shared.Digest {
-			changes = "only the secrets differ\n"
+		return d, err
+	}
+	return console.Query(ctx, &c.Target, s, compare, func(d *api.ConfigurationDiff) error {
+		_, err := io.WriteString(s.Out, d.Diff)
+		for _, note := range d.Notes {
+			fmt.Fprintln(s.Err, console.OneLine(note))
 		}
-		_, err := io.WriteString(s.Out, changes)
 		return err
 	})
+}
+
+// compareConcealed compares shared with what a viewer may see of the cluster's configuration.
+func (c *diffCmd) compareConcealed(ctx context.Context, client *api.Client, shared scope.Part) (*api.ConfigurationDiff, error) {
+	text, err := rules.Conceal(shared.Text)
+	if err != nil {
+		return nil, err
+	}
+	shown, err := client.ShowConfiguration(ctx, c.Number)
+	if err != nil {
+		return nil, err
+	}
+	d := &api.ConfigurationDiff{
+		ShownConfiguration: *shown, Diff: udiff.Unified(rollout.DiffName(shown.Pushed.Number), c.File, shown.Text, string(text)),
+		Notes: []string{"Hidden values and node-specific settings, such as listeners, were not compared: that requires the admin role and an upgraded node."},
+	}
+	if d.Diff == "" && shown.Pushed.Number != 0 && shown.Pushed.Digest != shared.Digest {
+		d.Diff = "only the secrets differ\n"
+	}
+	return d, nil
 }
 
 // progressEvery is the interval between progress messages during an impact preview.
 const progressEvery = 5 * time.Second
 
-// previewImpact asks the node to replay past mail against the configuration in shared, and prints what would
-// change.
-func (c *diffCmd) previewImpact(ctx context.Context, s console.Streams, shared scope.Part) error {
+// previewImpact asks the node to replay past mail against the configuration in text, and prints what would
+// change. shared is used to map error positions.
+func (c *diffCmd) previewImpact(ctx context.Context, s console.Streams, text string, shared scope.Part) error {
 	since, until, err := console.Between(c.Since, c.Until, time.Now())
 	if err != nil {
 		return err
@@ -81,7 +97,7 @@ func (c *diffCmd) previewImpact(ctx context.Context, s console.Streams, shared s
 	out := bufio.NewWriter(s.Out)
 	lines, told := json.NewEncoder(out), time.Now()
 	var result *api.Forecast
-	err = client.Forecast(ctx, api.ForecastRequest{Text: string(shared.Text), Since: *since, Until: until, Details: c.Details}, func(p *api.ForecastPart) error {
+	err = client.Forecast(ctx, api.ForecastRequest{Text: text, Since: *since, Until: until, Details: c.Details}, func(p *api.ForecastPart) error {
 		if result = p.Forecast; p.Reached != nil && time.Since(told) >= progressEvery {
 			told = time.Now()
 			fmt.Fprintln(s.Err, "replayed mail up to", p.Reached.Local().Format(time.DateTime))
@@ -98,7 +114,11 @@ func (c *diffCmd) previewImpact(ctx context.Context, s console.Streams, shared s
 		err = errors.New(mapPositions(err.Error(), shared))
 	case err == nil && result == nil:
 		err = errors.New("the node stopped before the replay finished; run the command again")
-	case err != nil, c.Details:
+	case err != nil:
+	case c.Details:
+		for _, note := range result.Notes {
+			fmt.Fprintln(s.Err, console.OneLine(note))
+		}
 	case c.JSON:
 		err = console.PrintJSON(out, result)
 	default:

@@ -1,6 +1,11 @@
 package api
 
-import "context"
+import (
+	"context"
+	"errors"
+
+	"connectrpc.com/connect"
+)
 
 // Configuration is a member's report on the shared part of its configuration.
 type Configuration struct {
@@ -30,7 +35,7 @@ type PushRequest struct {
 	Number uint64 `json:"number,omitempty"`
 	// Check only validates the configuration.
 	Check bool `json:"check,omitempty"`
-	// Force pushes it even if it would reject all mail.
+	// Force pushes it even if it would reject all mail, or if Number was never confirmed.
 	Force bool   `json:"force,omitempty"`
 	By    string `json:"by,omitempty"`
 	// ConfirmSeconds, if not 0, rolls the push back unless it is confirmed within that time. It is rolled back
@@ -75,6 +80,10 @@ type PushAnswer struct {
 	Nodes []PushedNode `json:"nodes"`
 	// Unconfirmed is set if the push must be confirmed.
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
+	// Unchanged means that the configuration equals the latest one, which Pushed then describes.
+	Unchanged bool `json:"unchanged,omitempty"`
+	// Notes name the changes that the push leaves out or that need a restart, one sentence each.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // PushedNode is the result of a push on one member.
@@ -103,6 +112,41 @@ type ShowConfigurationRequest struct {
 type ShownConfiguration struct {
 	Pushed Pushed `json:"pushed,omitzero"`
 	Text   string `json:"text"`
+}
+
+// DiffRequest compares the text of a configuration with a pushed one. Number 0 means the newest or, if none has
+// been pushed, the one that the node runs.
+type DiffRequest struct {
+	Text   string `json:"text"`
+	Number uint64 `json:"number,omitempty"`
+	// Name labels Text in the diff.
+	Name string `json:"name,omitempty"`
+}
+
+// ConfigurationDiff is the response to a DiffRequest.
+type ConfigurationDiff struct {
+	// ShownConfiguration is the configuration that the text was compared with.
+	ShownConfiguration
+	// Diff is a unified diff without secrets.
+	Diff string `json:"diff"`
+	// Notes name the changes that a push would leave out or that need a restart, one sentence each.
+	Notes []string `json:"notes,omitempty"`
+}
+
+// ErrDiffUnavailable means that the caller lacks the admin role, or that the node runs an older version.
+var ErrDiffUnavailable = errors.New("comparing secrets and node-specific settings requires the admin role and an upgraded node")
+
+// DiffConfiguration compares a configuration with a pushed one, or returns ErrDiffUnavailable.
+func (c *Client) DiffConfiguration(ctx context.Context, q DiffRequest) (*ConfigurationDiff, error) {
+	var request any = &q
+	a, err := procedureClient(c, "ConfigurationDiff").CallUnary(ctx, connect.NewRequest(&request))
+	switch code := connect.CodeOf(err); {
+	case code == connect.CodePermissionDenied, code == connect.CodeUnimplemented:
+		return nil, ErrDiffUnavailable
+	case err != nil:
+		return nil, explainError(err)
+	}
+	return decodeResponse[ConfigurationDiff](*a.Msg)
 }
 
 // Push makes all members run a configuration.

@@ -42,6 +42,8 @@ type Forecast struct {
 	// Changes is grouped by cause, and Unknowns by the missing information, largest group first.
 	Changes  []Effect `json:"changes"`
 	Unknowns []Effect `json:"unknowns"`
+	// Unevaluated lists the changed settings that may affect mail but that the preview does not evaluate.
+	Unevaluated []string `json:"unevaluated,omitempty"`
 	// Notes say what was not replayed, one sentence each.
 	Notes []string `json:"notes,omitempty"`
 	// Before holds the recorded shares, and After the predicted ones.
@@ -60,7 +62,7 @@ type Shares struct {
 
 // Effect is a group of decisions that change in the same way, or are unpredictable, for the same reason.
 type Effect struct {
-	// Kind is verdict, recipients, route, sender, priority, header or unknown.
+	// Kind is verdict, recipients, route, sender, priority, header, signature, journal or unknown.
 	Kind string `json:"kind"`
 	// Text describes the effect in a sentence.
 	Text      string `json:"text"`
@@ -98,7 +100,11 @@ func (d *Decision) Words(kind string) string {
 	case kind == "verdict" && d.After.Reply != "":
 		text += ": " + d.After.Reply
 	case kind == "sender":
-		text += ": from <" + d.After.Sender + ">"
+		from := d.After.Sender
+		if len(d.After.To) > 0 {
+			from = cmp.Or(d.After.To[0].Sender, from)
+		}
+		text += ": from <" + strings.TrimPrefix(from, "<>") + ">"
 	case kind == "recipients":
 		const few = 3
 		var to []string
@@ -128,6 +134,8 @@ type Fate struct {
 	Rules    []string `json:"rules,omitempty"`
 	Header   []string `json:"header,omitempty"`
 	To       []Way    `json:"to,omitempty"`
+	// Journal lists the archives that receive a journal report.
+	Journal []string `json:"journal,omitempty"`
 }
 
 // Way is a final recipient and its route.
@@ -137,6 +145,12 @@ type Way struct {
 	// Via names the hosts or the transport. Reply is set instead if routing defers or fails the mail.
 	Via   string `json:"via,omitempty"`
 	Reply string `json:"reply,omitempty"`
+	// Sender is the outbound envelope sender if it differs from the accepted one; "<>" is the null sender.
+	Sender string `json:"sender,omitempty"`
+	// Header lists the fields that rewrite rules change, and Signatures the DKIM signatures and the ARC seal.
+	// They are set only if the two configurations differ in these rules.
+	Header     []string `json:"header,omitempty"`
+	Signatures []string `json:"signatures,omitempty"`
 }
 
 // Forecast replays past mail through a configuration, and calls f for each part of the response.

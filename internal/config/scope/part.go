@@ -50,8 +50,13 @@ func Read(path string) (node, shared Part, err error) {
 
 // Parse parses a shared part received from another node. Node-specific keys are dropped.
 func Parse(text []byte) (Part, error) {
-	_, shared, err := splitParts("the shared configuration", text)
+	_, shared, err := Split(text)
 	return shared, err
+}
+
+// Split is like Read for a configuration that was received as text.
+func Split(text []byte) (node, shared Part, err error) {
+	return splitParts("the shared configuration", text)
 }
 
 // splitParts parses text, the content of the file at path, into its node-specific and shared parts.

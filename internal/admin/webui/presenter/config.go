@@ -78,6 +78,8 @@ func ForecastOf(c Clock, f *api.Forecast) Forecast {
 	switch {
 	case f.Changed > 0:
 		out.Headline = Of(Some(uint64(f.Changed), "decision", "decisions"), " would change")
+	case len(f.Unevaluated) > 0:
+		out.Headline = Of("No changes found, but some settings were not evaluated")
 	case f.Decisions == 0:
 		out.Headline = Of("No mail was recorded in this period")
 	case f.Unknown > 0:

@@ -1,0 +1,85 @@
+package forecast
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"slices"
+
+	"quorumta/delivery/outgoing"
+	"quorumta/delivery/route"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
+	"quorumta/internal/policy"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/smtp"
+)
+
+// prepareOutbound applies the outbound rules to a recipient that was routed by d, and adds the results to way
+// and f. It examines the header only if the configurations differ in the rules that read it, because the header
+// of most mail is no longer stored.
+func (s *side) prepareOutbound(ctx context.Context, p *smtp.Replayed, q *route.Request, d *route.Decision, way *api.Way, f *fate) {
+	facts := *q.Facts
+	facts.Data = cmp.Or(d.Handling.Data, facts.Data)
+	l := outgoing.Letter{
+		Facts: s.routers.Seen(d.Router, &facts), From: p.Sender, Now: s.mail.At, Transport: d.Target.Transport, UTF8: s.mail.UTF8(),
+		Forwarded: len(q.Ancestors) > 0 && q.Ancestors[len(q.Ancestors)-1].Address != facts.Rcpt,
+		Delivers: slices.ContainsFunc(s.config.File.Transports, func(t config.Transport) bool {
+			return t.Name == d.Target.Transport && t.SMTP == nil
+		}),
+	}
+	if s.mail.history != nil {
+		l.ID = s.mail.history.Records[0].ID
+	}
+	if d.Handling.Errors != nil {
+		l.From = *d.Handling.Errors
+	}
+	from, err := s.config.Outgoing.ReturnPath(l)
+	if err == nil && from != p.Sender {
+		way.Sender = cmp.Or(from.String(), "<>")
+	}
+	if err == nil && s.plansHeader {
+		err = s.planHeader(ctx, l, way, f)
+	}
+	if missing, ok := errors.AsType[*policy.NotKeptError](err); ok {
+		f.uncertain = missing.What
+	} else if refusal, ok := errors.AsType[*outgoing.Refusal](err); ok {
+		way.Reply = refusal.Reply.String() + ": " + refusal.Err.Error()
+	} else if err != nil {
+		f.uncertain = "a readable header"
+	}
+}
+
+// planHeader adds the rewritten fields and the signatures of l to way.
+func (s *side) planHeader(ctx context.Context, l outgoing.Letter, way *api.Way, f *fate) error {
+	l.Content = &lazyReader{open: func() (io.Reader, error) {
+		h, complete, err := s.OutboundHeader()
+		if !complete && s.changes.touch("rewrites") && s.config.Outgoing.Rewrites.Leaving(l.Transport, true).In(rewrite.Headers&^rewrite.From) {
+			f.uncertain = "the addresses in the header, which rewrite rules need"
+		}
+		return bytes.NewReader(h.Bytes()), err
+	}}
+	plan, err := s.config.Outgoing.PlanHeader(ctx, l)
+	way.Header, way.Signatures = plan.Rewritten, plan.Signatures
+	return err
+}
+
+// lazyReader opens its source on the first Read.
+type lazyReader struct {
+	open   func() (io.Reader, error)
+	source io.Reader
+}
+
+// Read implements io.Reader.
+func (r *lazyReader) Read(p []byte) (int, error) {
+	if r.source == nil {
+		source, err := r.open()
+		if err != nil {
+			return 0, err
+		}
+		r.source = source
+	}
+	return r.source.Read(p)
+}

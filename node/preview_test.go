@@ -1,0 +1,169 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"quorumta/internal/admin/rejectlog"
+	"quorumta/internal/policy"
+	"quorumta/internal/security/login"
+	"quorumta/node/forecast"
+	"quorumta/queue/event"
+)
+
+const (
+	rejectBob   = `rcpt: [{name: r, if: "rcpt.local == 'bob'", do: reject}]`
+	otherRouter = `routers: [{name: other, hosts: [a.example]}]`
+	largerLimit = `limits: {message: 60MB}`
+)
+
+func deliveredBy(router string) event.Event {
+	return &event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Router: router}}
+}
+
+// Mail counts as unknown unless a configuration that was in effect when it arrived reproduces its record.
+func TestPreviewChecksItself(t *testing.T) {
+	t.Parallel()
+	f := newPreviewFixture(t)
+	f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "", deliveredBy("smarthost"))
+	base := func(until time.Duration) func(*forecast.Options) {
+		return func(o *forecast.Options) {
+			o.Earlier = []forecast.Earlier{{Until: time.Now().Add(until), Open: func(context.Context) (*forecast.Configuration, error) { return f.compile(t, ""), nil }}}
+		}
+	}
+	for _, x := range []struct {
+		name, current string
+		edit          func(*forecast.Options)
+		unknown       int
+	}{
+		{"the same result", "dns: {}", nil, 0},
+		{"another verdict", rejectBob, nil, 1},
+		{"another router", otherRouter, nil, 1},
+		{"another alias", `routers: [{name: r, redirect: {files: [aliases]}}]`, nil, 1},
+		{"another sender", `rewrites: [{name: w, to: "'x@corp.example'", in: [envelope_from]}]`, nil, 1},
+		{"a hold", `content: [{name: r, do: hold}]`, nil, 1},
+		{"handled by an earlier configuration", rejectBob, base(0), 0},
+		{"after the earlier configuration", rejectBob, base(-time.Hour), 1},
+	} {
+		if got := f.preview(t, x.current, x.current+", "+largerLimit, x.edit); got.Unknown != x.unknown || got.Changed != 0 {
+			t.Errorf("%s: %s Want %d unknown and no changes", x.name, got.Summary, x.unknown)
+		}
+	}
+}
+
+// The preview covers authenticated mail and outbound changes after the content has been deleted.
+func TestPreviewWithoutContent(t *testing.T) {
+	t.Parallel()
+	const people = `logins: [{name: people, plain: true, password: lookups.hashes.get(login)`
+	f := newPreviewFixture(t)
+	f.writeKeys(t, "a.key")
+	for _, inputs := range []policy.Inputs{"login=people", ""} { // older versions do not record the backend
+		f.history = fakeHistory{}
+		a := f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, inputs)
+		a.Client.Login, a.Client.IP = "ann", "203.0.113.1"
+		for _, x := range []struct {
+			after            string
+			changed, unknown int
+			unevaluated      string
+		}{
+			{largerLimit, 0, 0, ""},
+			{`rcpt: [{name: r, if: "client.login == 'ann'", do: reject}]`, 1, 0, ""},
+			{people + `, senders: "'bob'"}]`, 1, 0, ""},
+			{people + `, senders: address.local}]`, 0, 0, ""},
+			{`lookups: [{name: hashes, file: empty}]`, 1, 0, ""},
+			{`lookups: [{name: hashes, file: other-hashes}]`, 0, 1, ""},
+			{`logins: [{name: people, saslauthd: /run/mux}]`, 0, 1, "logins[people].plain logins[people].saslauthd"},
+			{`dkim: [{name: d, selector: "'s'", key: "'a.key'"}]`, 1, 0, ""},
+			{`dkim: [{name: d, selector: "'s'", key: "'a.key'", if: "from.local == 'bob'"}]`, 0, 0, ""},
+			{`rewrites: [{name: w, to: "'x@corp.example'", in: [from]}]`, 1, 0, ""},
+			{`rewrites: [{name: w, to: "'x@corp.example'", in: [to]}]`, 0, 1, ""},
+			{`limits: {received: 5}`, 0, 0, "limits.received"},
+		} {
+			got := f.preview(t, "", x.after, nil)
+			if listed := strings.Join(slices.Sorted(slices.Values(got.Unevaluated)), " "); got.Changed != x.changed || got.Unknown != x.unknown || listed != x.unevaluated {
+				t.Errorf("inputs %q, %s: %s Not evaluated: %q. Want %+v", inputs, x.after, got.Summary, listed, x)
+			}
+		}
+	}
+}
+
+// attribution returns the Attribution for two variants of previewBase.
+func (f *previewFixture) attribution(t *testing.T, good, trial string) *forecast.Attribution {
+	_, changes := changesBetween(t, trial, good)
+	a, err := forecast.NewAttribution(f.compile(t, trial), f.compile(t, good), changes, &f.history)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(a.Close)
+	return a
+}
+
+// A rejection counts against a configuration on trial only if the last known good one would not have given it.
+func TestRejectionsAreAttributed(t *testing.T) {
+	t.Parallel()
+	const (
+		known, relay, stranger = "198.51.100.7", "192.0.2.9", "203.0.113.1"
+		closed                 = `connect: [{name: r, do: reject}]`
+		limited                = `rates: [{name: r, messages: 1000/1h}]`
+		listed                 = `rcpt: [{name: r, if: "dnsbl('bl.example', client.ip) != ''", do: reject}]`
+	)
+	f := newPreviewFixture(t)
+	f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "").Client.IP = known
+	for _, x := range []struct {
+		name, good, trial, client, stage string
+		caused                           bool
+	}{
+		{"a new rule", "", rejectBob, relay, "rcpt", true},
+		{"relaying denied", "", largerLimit, stranger, "rcpt", false},
+		{"a new rule that only comes first", "", rejectBob, stranger, "rcpt", false},
+		{"an unchanged rule", rejectBob, rejectBob + ", " + largerLimit, relay, "rcpt", false},
+		{"an unchanged rate limit", limited, limited + ", " + largerLimit, relay, "mail", false},
+		{"a lookup that fails under both", listed, listed + ", " + largerLimit, known, "rcpt", false},
+		{"a new lookup that fails", "", listed, relay, "rcpt", true},
+		{"an unrecorded lookup for a known client", listed, rejectBob, known, "rcpt", true},
+		{"an unrecorded lookup for a stranger", listed, rejectBob, stranger, "rcpt", false},
+		{"the connection of a client that may relay", "", closed, relay, "connect", true},
+		{"the connection of a known client", "", closed, known, "connect", true},
+		{"the connection of a stranger", "", closed, stranger, "connect", false},
+	} {
+		r := rejectlog.Refusal{At: time.Now(), Count: 1, Stage: x.stage, Reply: "550 5.7.1 no", Inputs: "tls=false", Caller: rejectlog.Caller{Client: x.client, Listener: "mx"}}
+		if x.stage != "connect" {
+			r.From = "ann@corp.example"
+		}
+		if x.stage == "rcpt" {
+			r.To = []string{"bob@dest.example"}
+		}
+		if got := f.attribution(t, x.good, x.trial).CausedRejection(t.Context(), &r); got != x.caused {
+			t.Errorf("%s: CausedRejection() = %v, want %v", x.name, got, x.caused)
+		}
+	}
+}
+
+func TestLoginAndDeliveryFailuresAreAttributed(t *testing.T) {
+	t.Parallel()
+	f := newPreviewFixture(t)
+	broken := f.attribution(t, "", `lookups: [{name: hashes, file: empty}]`)
+	for password, want := range map[string]bool{"word": true, "guess": false} {
+		if got := broken.CausedLoginFailure(t.Context(), []string{"people"}, login.Attempt{Login: "ann", Password: password}); got != want {
+			t.Errorf("CausedLoginFailure() with password %q = %v, want %v", password, got, want)
+		}
+	}
+	id := f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "").ID
+	for _, x := range []struct {
+		trial, router string
+		caused        bool
+	}{
+		{largerLimit, "smarthost", false},
+		{`routers: [{name: other, if: "rcpt.local == 'eve'", hosts: [a.example]}]`, "smarthost", false},
+		{otherRouter, "other", true},
+		{`transports: [{name: smtp, smtp: {max_rcpt: 1}}]`, "smarthost", true},
+		{`transports: [{name: relay, smtp: {max_rcpt: 1}}]`, "smarthost", false},
+	} {
+		if got := f.attribution(t, "", x.trial).CausedDeliveryFailure(t.Context(), id, x.router, "smtp"); got != x.caused {
+			t.Errorf("%s: CausedDeliveryFailure() = %v, want %v", x.trial, got, x.caused)
+		}
+	}
+}

@@ -1,0 +1,150 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"quorumta/cluster"
+	"quorumta/cluster/control"
+	"quorumta/cluster/jsoncall"
+	"quorumta/internal/config/scope"
+)
+
+// Cluster is the part of *cluster.Node that a Rollout uses.
+type Cluster interface {
+	items
+	members
+	leaders
+}
+
+type (
+	// items stores versioned objects.
+	items interface {
+		Map() control.Map
+		MapChanged() <-chan struct{}
+		Keep(ctx context.Context, x cluster.Item, content []byte, before uint64, most int) error
+		Content(ctx context.Context, x cluster.Item) ([]byte, error)
+	}
+	// members exchanges RPCs.
+	members interface {
+		Name() string
+		Nodes() []cluster.NodeStatus
+		Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
+		Handle(method string, h cluster.Handler)
+	}
+	// leaders reports the leadership of a group.
+	leaders interface {
+		Leader(shard cluster.ShardID) string
+		Term(shard cluster.ShardID) (term uint64, ok bool)
+	}
+)
+
+// RPC methods. Their names and JSON must stay compatible with older versions, which lack the last two.
+const (
+	methodCheck   = "configuration.check"
+	methodState   = "configuration.state"
+	methodCounts  = "configuration.counts"
+	methodMap     = "cluster.map" // served by package cluster
+	methodVersion = "configuration.version"
+	methodReapply = "configuration.reapply"
+)
+
+const (
+	// controlGroup is the Raft group that stores the cluster map.
+	controlGroup = 0
+	// syncTimeout limits syncMap, syncAttemptTimeout one of its attempts, and syncPause separates them.
+	syncTimeout        = 10 * time.Second
+	syncAttemptTimeout = 2 * time.Second
+	syncPause          = 20 * time.Millisecond
+)
+
+// mapVersion is the response to methodVersion, and the part of the response to methodMap that matters here.
+type mapVersion struct {
+	Version uint64 `json:"version"`
+}
+
+// call sends an RPC to a member.
+func (r *Rollout) call(ctx context.Context, node, method string, request, response any) error {
+	return jsoncall.Call(r.o.Node.Call).Do(ctx, node, method, request, response)
+}
+
+// serveVersion returns the version of the cluster map if this node is the control group's active leader, whose
+// map includes every committed change.
+func (r *Rollout) serveVersion(context.Context, struct{}) (mapVersion, error) {
+	if _, ok := r.o.Node.Term(controlGroup); !ok {
+		return mapVersion{}, cluster.ErrNotLeader
+	}
+	return mapVersion{r.o.Node.Map().Version}, nil
+}
+
+// syncMap waits until this node's cluster map includes every change that was committed before the call.
+func (r *Rollout) syncMap(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+	defer cancel()
+	for version := uint64(0); ; {
+		changed := r.o.Node.MapChanged()
+		if version == 0 {
+			version = r.leaderVersion(ctx)
+		}
+		if version != 0 && r.o.Node.Map().Version >= version {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-time.After(syncPause):
+		case <-ctx.Done():
+			return fmt.Errorf("%w: the control group has no quorum; a majority of its members must be running", cluster.ErrNotLeader)
+		}
+	}
+}
+
+// leaderVersion returns the map version of the control group's leader, or 0 if it is unavailable.
+func (r *Rollout) leaderVersion(ctx context.Context) uint64 {
+	leader := r.o.Node.Leader(controlGroup)
+	if leader == "" {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, syncAttemptTimeout)
+	defer cancel()
+	var v mapVersion
+	err := r.call(ctx, leader, methodVersion, struct{}{}, &v)
+	if errors.Is(err, cluster.ErrNoMethod) {
+		err = r.call(ctx, leader, methodMap, struct{}{}, &v)
+	}
+	if err != nil {
+		return 0
+	}
+	return v.Version
+}
+
+// storeConfig stores text as the configuration x, which follows the one with the number before.
+func (r *Rollout) storeConfig(ctx context.Context, x cluster.Item, text []byte, before uint64) error {
+	content, err := compress(text)
+	if err != nil {
+		return err
+	}
+	return r.o.Node.Keep(ctx, x, content, before, retainedConfigs)
+}
+
+// loadItem returns the configuration that is the content of x.
+func (r *Rollout) loadItem(ctx context.Context, x cluster.Item) (scope.Part, error) {
+	content, err := r.o.Node.Content(ctx, x)
+	if err == nil {
+		content, err = decompress(content)
+	}
+	if err != nil {
+		return scope.Part{}, err
+	}
+	return scope.Parse(content)
+}
+
+// textOf returns the text of the configuration x or, if its number is 0, of the one that this node runs.
+func (r *Rollout) textOf(ctx context.Context, x cluster.Item) ([]byte, error) {
+	if x.Number == 0 {
+		return r.RunningText()
+	}
+	shared, err := r.loadItem(ctx, x)
+	return shared.Text, err
+}

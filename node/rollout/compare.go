@@ -1,0 +1,204 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
+	"quorumta/internal/config/scope"
+	"quorumta/node/forecast"
+	"quorumta/node/rules"
+)
+
+// RejectRedacted returns an error if a configuration contains the placeholders that Show puts in the place of
+// secrets.
+func RejectRedacted(text []byte) error {
+	places, err := rules.Redacted(text)
+	if len(places) == 0 {
+		return err
+	}
+	return fmt.Errorf("the file has (hidden) in place of the real values of %s; the output of quorumta cluster config show cannot be pushed, so edit a copy of a node's own file instead", strings.Join(places, ", "))
+}
+
+// splitPushed splits the text of a push into its node-specific and its shared part, and rejects a text that
+// must not be pushed.
+func splitPushed(text []byte) (node, shared scope.Part, err error) {
+	if node, shared, err = scope.Split(text); err != nil {
+		return node, shared, err
+	}
+	if len(shared.Text) == 0 {
+		return node, shared, errors.New("nothing to push: the file contains no cluster-wide settings, such as policy or routers")
+	}
+	return node, shared, RejectRedacted(shared.Text)
+}
+
+// omissions returns notes that name the changes that pushing a file with these parts would not put into effect.
+func (r *Rollout) omissions(node, shared scope.Part) (notes []string, err error) {
+	local, _, err := rules.Changes(r.started.Text, node.Text)
+	if err != nil {
+		return nil, err
+	}
+	present, _, err := rules.Changes(nil, node.Text)
+	if err != nil {
+		return nil, err
+	}
+	has := func(section string) bool {
+		return slices.ContainsFunc(present, func(s rules.Setting) bool { return s.Section() == section })
+	}
+	if !has("cluster") { // this is not a copy of a node's file, so a missing section is no change
+		local = slices.DeleteFunc(local, func(s rules.Setting) bool { return !has(s.Section()) })
+	}
+	if len(local) > 0 {
+		notes = append(notes, fmt.Sprintf("A push leaves out these node-specific settings, which differ from those that %s runs: %s. To change them, edit each node's own file and restart it.",
+			r.o.Node.Name(), strings.Join(rules.Places(local), ", ")))
+	}
+	running, err := r.RunningText()
+	if err != nil {
+		return append(notes, "Some changes may need a restart; see quorumta cluster status."), nil
+	}
+	changed, _, err := rules.Changes(running, shared.Text)
+	if changed = slices.DeleteFunc(changed, func(s rules.Setting) bool { return r.o.Reloadable(s.Key) }); len(changed) > 0 {
+		notes = append(notes, "Changes to these settings take effect only when each node is restarted, and not while the push is unconfirmed: "+strings.Join(rules.Places(changed), ", ")+".")
+	}
+	return notes, err
+}
+
+// Show returns a stored configuration with its secrets hidden. Number 0 means the newest or, if none has been
+// pushed, the one that this node runs.
+func (r *Rollout) Show(ctx context.Context, number uint64) (*api.ShownConfiguration, error) {
+	shown, _, err := r.show(ctx, number)
+	return shown, err
+}
+
+// show is like Show, and also returns the text with its secrets.
+func (r *Rollout) show(ctx context.Context, number uint64) (*api.ShownConfiguration, []byte, error) {
+	x, err := r.history().find(number)
+	if err != nil && number != 0 {
+		return nil, nil, err
+	}
+	text, err := r.textOf(ctx, x)
+	if err != nil {
+		return nil, nil, err
+	}
+	concealed, err := rules.Conceal(text)
+	shown := &api.ShownConfiguration{Text: string(concealed)}
+	if x.Number != 0 {
+		shown.Pushed = toAPIPushed(x)
+	}
+	return shown, text, err
+}
+
+// DiffName returns the label of a stored configuration in a diff. Number 0 stands for the running one.
+func DiffName(number uint64) string {
+	if number == 0 {
+		return "current configuration"
+	}
+	return fmt.Sprint("configuration ", number)
+}
+
+// newName is the default label of the new configuration in a diff.
+const newName = "new configuration"
+
+// Diff compares the text of a configuration with the one that Show selects.
+func (r *Rollout) Diff(ctx context.Context, q api.DiffRequest) (*api.ConfigurationDiff, error) {
+	node, shared, err := scope.Split([]byte(q.Text))
+	if err != nil {
+		return nil, err
+	}
+	shown, text, err := r.show(ctx, q.Number)
+	if err != nil {
+		return nil, err
+	}
+	out := &api.ConfigurationDiff{ShownConfiguration: *shown}
+	if out.Diff, err = rules.Diff(DiffName(shown.Pushed.Number), cmp.Or(q.Name, newName), text, shared.Text); err != nil {
+		return nil, err
+	}
+	if out.Notes, err = r.omissions(node, shared); err != nil {
+		return nil, err
+	}
+	if err := RejectRedacted(shared.Text); err != nil {
+		out.Notes = append(out.Notes, "A push would be rejected: "+err.Error()+".")
+	}
+	return out, nil
+}
+
+// Comparison holds the running configuration and another one, both with this node's own settings.
+type Comparison struct {
+	Running, Other *config.File
+	Changes        forecast.Changes
+}
+
+// Compare loads the running configuration and the one whose shared part is in text, without writing anything.
+// Errors locate positions in text as pushed:LINE:COLUMN.
+func (r *Rollout) Compare(text []byte) (*Comparison, error) {
+	running, err := r.RunningText()
+	if err != nil {
+		return nil, err
+	}
+	c := &Comparison{}
+	var before, after []byte
+	if c.Running, before, err = r.load(running); err != nil {
+		return nil, fmt.Errorf("cannot load this node's current configuration: %w", err)
+	}
+	if c.Other, after, err = r.load(text); err != nil {
+		return nil, err
+	}
+	changed, affected, err := rules.Changes(before, after)
+	c.Changes = append(changed, affected...)
+	return c, err
+}
+
+// Describe returns the diff from the running configuration to text, and notes on the changes that a push of
+// text would not put into effect. It fails if text cannot be pushed.
+func (r *Rollout) Describe(text []byte) (diff string, notes []string, err error) {
+	node, shared, err := splitPushed(text)
+	if err != nil {
+		return "", nil, err
+	}
+	running, err := r.RunningText()
+	if err != nil {
+		return "", nil, err
+	}
+	if diff, err = rules.Diff(DiffName(0), newName, running, shared.Text); err != nil {
+		return "", nil, err
+	}
+	notes, err = r.omissions(node, shared)
+	return diff, notes, err
+}
+
+// load loads the shared part of text together with this node's own settings, and also returns their merged text.
+func (r *Rollout) load(text []byte) (*config.File, []byte, error) {
+	shared, err := scope.Parse(text)
+	if err != nil {
+		return nil, nil, err
+	}
+	merged, first := scope.Merge(r.started, shared, "the configuration that is being compared")
+	f, err := config.LoadText(merged, r.pushedPath(), r.o.Node.Name())
+	if err != nil {
+		return nil, nil, errors.New(remapPositions(err.Error(), r.pushedPath(), r.o.File, first, r.started))
+	}
+	return f, merged, nil
+}
+
+// LoadEarlier loads a stored configuration with this node's own settings. Number 0 means the copy of the file
+// that a push replaced.
+func (r *Rollout) LoadEarlier(ctx context.Context, number uint64) (*config.File, error) {
+	x, err := r.history().find(number)
+	var shared scope.Part
+	switch {
+	case number == 0:
+		_, shared, err = scope.Read(r.o.File + editedSuffix)
+	case err == nil:
+		shared, err = r.loadItem(ctx, x)
+	}
+	if err != nil {
+		return nil, err
+	}
+	f, _, err := r.load(shared.Text)
+	return f, err
+}

@@ -1,0 +1,127 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+
+	"quorumta/internal/config/scope"
+	"quorumta/internal/system/atomicfile"
+)
+
+// Before a node writes a configuration on trial to its file, it saves the last known good one next to it, in
+// the fallback file. With that, it can leave the trial without the cluster: when it starts, and at the deadline.
+
+const (
+	fallbackSuffix = ".good"
+	// fallbackHeader is the first line of the fallback file. It names the digest of the configuration on trial.
+	fallbackHeader = "# The last known good configuration, kept during the trial of %s\n"
+	// fallbackProvenance describes the shared part of a file that was restored from the fallback file.
+	fallbackProvenance = "the last known good configuration"
+)
+
+var fallbackDigest = regexp.MustCompile(`^#.* ([0-9a-f]{64})\n`)
+
+// fallback is the content of the fallback file.
+type fallback struct {
+	trialDigest string
+	good        scope.Part
+}
+
+// readFallback returns the fallback of the configuration file at path, or nil if there is none.
+func readFallback(path string) (*fallback, error) {
+	text, err := os.ReadFile(path + fallbackSuffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the last known good configuration: %w", err)
+	}
+	m := fallbackDigest.FindSubmatch(text)
+	if m == nil {
+		return nil, nil // an administrator's own file
+	}
+	good, err := scope.Parse(text[len(m[0]):])
+	if err != nil {
+		return nil, fmt.Errorf("%s is damaged; delete it: %w", path+fallbackSuffix, err)
+	}
+	return &fallback{string(m[1]), good}, nil
+}
+
+// LastGood returns the text that a starting node must load instead of the file at path, because that file holds
+// an unconfirmed configuration. It returns nil if the file is to be loaded, and changes nothing.
+func LastGood(path string) ([]byte, error) {
+	f, err := readFallback(path)
+	if f == nil {
+		return nil, err
+	}
+	node, shared, err := scope.Read(path)
+	if err != nil || shared.Digest != f.trialDigest {
+		return nil, nil // an administrator has edited the file; loading it reports any error
+	}
+	text, _ := scope.Merge(node, f.good, fallbackProvenance)
+	return text, nil
+}
+
+// saveFallback writes the fallback file for a trial.
+func (r *Rollout) saveFallback(ctx context.Context, t *trial) error {
+	good, err := r.loadItem(ctx, t.item)
+	if err != nil {
+		return err
+	}
+	if own, err := os.ReadFile(r.o.File + fallbackSuffix); err == nil && !fallbackDigest.Match(own) {
+		return fmt.Errorf("cannot save the last known good configuration because %s exists; rename that file", r.o.File+fallbackSuffix)
+	}
+	if err := replaceFile(r.o.File, r.o.File+fallbackSuffix, append(fmt.Appendf(nil, fallbackHeader, t.Digest), good.Text...)); err != nil {
+		return fmt.Errorf("cannot save the last known good configuration: %w", err)
+	}
+	r.trialNumber, r.trialGood = t.pushed.Number, good.Text
+	return nil
+}
+
+// removeFallback deletes the fallback file.
+func (r *Rollout) removeFallback() error {
+	if err := os.Remove(r.o.File + fallbackSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	r.trialNumber, r.trialGood = 0, nil
+	return atomicfile.SyncDir(filepath.Dir(r.o.File))
+}
+
+// leaveTrial returns to the configuration in the fallback file, if there is one. It keeps a manually edited
+// file. The fallback file is deleted last, so that the steps are repeated after a crash.
+func (r *Rollout) leaveTrial(ctx context.Context) error {
+	f, err := readFallback(r.o.File)
+	if f == nil {
+		return err
+	}
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	node, shared, err := scope.Read(r.o.File)
+	if err != nil {
+		return err
+	}
+	if shared.Digest != f.trialDigest && shared.Digest != f.good.Digest {
+		return r.removeFallback()
+	}
+	if shared.Digest != f.good.Digest {
+		text, _ := scope.Merge(node, f.good, fallbackProvenance)
+		if err := replaceFile(r.o.File, r.o.File, text); err != nil {
+			return fmt.Errorf("cannot restore the last known good configuration: %w", err)
+		}
+		r.o.Log.Info("restored the last known good configuration in place of an unconfirmed one")
+	}
+	if r.runningDigest() != f.good.Digest {
+		if err := r.o.Reload(ctx); err != nil {
+			return err
+		}
+	}
+	if err := r.recordApplied(appliedRecord{Digest: f.good.Digest}); err != nil {
+		return err
+	}
+	return r.removeFallback()
+}

@@ -1,0 +1,294 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"quorumta/cluster"
+	"quorumta/cluster/control"
+	"quorumta/cluster/jsoncall"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config/scope"
+	"quorumta/node/forecast"
+)
+
+// fakeCluster runs Rollouts with real files on a real cluster map, without Raft. It needs a synctest bubble.
+type fakeCluster struct {
+	t     *testing.T
+	nodes []*fakeNode
+
+	mu       sync.Mutex // guards the rest, and the state of the nodes
+	m        control.Map
+	contents map[uint64][]byte
+	// skipped is added to the clock. failConfig makes storing the next configuration fail.
+	skipped    time.Duration
+	failConfig bool
+}
+
+// fakeNode implements Cluster for one member.
+type fakeNode struct {
+	*Rollout
+	c          *fakeCluster
+	name, file string
+	// stop is nil while the node is down. m is its copy of the map, which survives a crash.
+	stop     func()
+	m        control.Map
+	changed  chan struct{}
+	handlers map[string]cluster.Handler
+	// loaded lists the configurations that the node has loaded since it started.
+	loaded []int
+}
+
+// sharedText returns the shared part of the configuration with the number c.
+func sharedText(c int) string { return fmt.Sprintf("limits: {received: %d}\n", c) }
+
+// nodeText returns the node-specific part of a file.
+func nodeText(name string) string {
+	return "node: " + name + "\ncluster: {zone: a}\nlisteners: [{name: mx, tls: offer}]\n"
+}
+
+func newFakeCluster(t *testing.T, size int) *fakeCluster {
+	c := &fakeCluster{t: t, m: control.Map{Version: 1, Level: control.CertifiedLevel}, contents: map[uint64][]byte{}}
+	for i := range size {
+		n := &fakeNode{c: c, name: fmt.Sprint("n", i+1), file: filepath.Join(t.TempDir(), "quorumta.yaml"), m: c.m, changed: make(chan struct{})}
+		n.writeFile(nodeText(n.name) + sharedText(0))
+		c.nodes = append(c.nodes, n)
+	}
+	for _, n := range c.nodes {
+		n.start()
+		t.Cleanup(n.crash)
+	}
+	c.settle()
+	return c
+}
+
+// settle lets the nodes finish their work.
+func (c *fakeCluster) settle() {
+	time.Sleep(3 * watchInterval)
+	synctest.Wait()
+}
+
+// skip advances the nodes' clock. Their timers do not notice, so it also wakes the nodes as a new map would.
+func (c *fakeCluster) skip(d time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.skipped += d
+	for _, n := range c.nodes {
+		n.offerLocked(n.m)
+	}
+}
+
+func (c *fakeCluster) now() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Now().Add(c.skipped)
+}
+
+func (c *fakeCluster) failNextConfig() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.failConfig = true
+}
+
+func (c *fakeCluster) hasQuorum() bool { return c.nodes[0].Leader(controlGroup) != "" }
+
+// leaderLocked returns the first running node if a majority runs, and otherwise nil.
+func (c *fakeCluster) leaderLocked() *fakeNode {
+	up := slices.DeleteFunc(slices.Clone(c.nodes), func(n *fakeNode) bool { return n.stop == nil })
+	if 2*len(up) <= len(c.nodes) {
+		return nil
+	}
+	return up[0]
+}
+
+// publishLocked gives the current map to the running nodes, if they have quorum.
+func (c *fakeCluster) publishLocked() {
+	for _, n := range c.nodes {
+		if n.stop != nil && c.leaderLocked() != nil {
+			n.offerLocked(c.m)
+		}
+	}
+}
+
+func (n *fakeNode) offerLocked(m control.Map) {
+	close(n.changed)
+	n.m, n.changed = m, make(chan struct{})
+}
+
+func (n *fakeNode) writeFile(text string) {
+	if err := os.WriteFile(n.file, []byte(text), 0o600); err != nil {
+		n.c.t.Fatal(err)
+	}
+}
+
+var configNumber = regexp.MustCompile(`received: (\d+)`)
+
+// load records that the node runs text, or the file if text is nil, and returns its digest.
+func (n *fakeNode) load(text []byte) (string, error) {
+	if text == nil {
+		text, _ = os.ReadFile(n.file) // Parse reports the error
+	}
+	shared, err := scope.Parse(text)
+	if err != nil {
+		return "", err
+	}
+	number, err := strconv.Atoi(string(configNumber.FindSubmatch(text)[1]))
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	n.loaded = append(n.loaded, number)
+	return shared.Digest, err
+}
+
+func (n *fakeNode) reload(context.Context) error {
+	digest, err := n.load(nil)
+	n.Runs(digest, nil)
+	return err
+}
+
+func (n *fakeNode) loadedConfigs() []int {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	return slices.Clone(n.loaded)
+}
+
+func (n *fakeNode) isUp() bool {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	return n.stop != nil
+}
+
+// start starts the node as Serve does. It runs alone with its stored map before it reaches the others.
+func (n *fakeNode) start() {
+	n.loaded, n.handlers = nil, map[string]cluster.Handler{}
+	text, err := LastGood(n.file)
+	digest, also := n.load(text)
+	if err = errors.Join(err, also); err == nil {
+		n.Rollout, err = New(Options{
+			Node: n, File: n.file, Data: filepath.Dir(n.file), Reload: n.reload, Now: n.c.now, Log: slog.New(slog.DiscardHandler),
+			Check:      func(context.Context, string) Findings { return Findings{} },
+			Reloadable: func(key string) bool { return key == "limits.received" },
+			Preview: func(context.Context, []byte) (*forecast.Result, error) {
+				return &forecast.Result{Forecast: &api.Forecast{}}, nil
+			},
+			RolledBack: func(context.Context, uint64, string) {},
+		}, digest)
+	}
+	if err != nil {
+		n.c.t.Fatal(err)
+	}
+	n.Handle(methodMap, jsoncall.Handler(func(context.Context, struct{}) (control.Map, error) { return n.Map(), nil }))
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { _ = n.Run(ctx) })
+	synctest.Wait()
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	n.stop = func() { cancel(); running.Wait() }
+	n.c.publishLocked()
+}
+
+// crash stops the node if it is running.
+func (n *fakeNode) crash() {
+	n.c.mu.Lock()
+	stop := n.stop
+	n.stop = nil
+	n.c.mu.Unlock()
+	if stop != nil {
+		stop()
+	}
+}
+
+// rollback does what the rollback command does without a number.
+func (n *fakeNode) rollback() error {
+	number, reject, err := PlanRollback(n.List(), n.Unconfirmed())
+	switch {
+	case err != nil:
+	case reject:
+		_, err = n.Confirm(n.c.t.Context(), api.ConfirmRequest{Number: number, Back: true, By: "ann"})
+	default:
+		_, err = n.Push(n.c.t.Context(), api.PushRequest{Number: number, By: "ann"})
+	}
+	return err
+}
+
+func (n *fakeNode) Name() string { return n.name }
+
+func (n *fakeNode) Handle(method string, h cluster.Handler) { n.handlers[method] = h }
+
+func (n *fakeNode) Map() control.Map {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	return n.m
+}
+
+func (n *fakeNode) MapChanged() <-chan struct{} {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	return n.changed
+}
+
+func (n *fakeNode) Keep(_ context.Context, x cluster.Item, content []byte, before uint64, most int) error {
+	c := n.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if n.stop == nil || c.leaderLocked() == nil {
+		return cluster.ErrNotLeader
+	}
+	if x.Name == configItem && c.failConfig {
+		c.failConfig = false
+		return cluster.ErrNotLeader
+	}
+	events, err := c.m.Keep(x, content, before, most, time.Now().Add(c.skipped))
+	if len(events) > 0 {
+		c.m, err = c.m.Apply(c.m.Version+1, control.Change{Base: c.m.Version, Events: events})
+		c.contents[c.m.Version] = content
+		c.publishLocked()
+	}
+	return err
+}
+
+func (n *fakeNode) Content(_ context.Context, x cluster.Item) ([]byte, error) {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	return n.c.contents[x.Number], nil
+}
+
+func (n *fakeNode) Nodes() (all []cluster.NodeStatus) {
+	for _, other := range n.c.nodes {
+		all = append(all, cluster.NodeStatus{Name: other.name, Alive: other.isUp()})
+	}
+	return all
+}
+
+func (n *fakeNode) Call(ctx context.Context, name, method string, request []byte) ([]byte, error) {
+	other := n.c.nodes[slices.IndexFunc(n.c.nodes, func(x *fakeNode) bool { return x.name == name })]
+	if !n.isUp() || !other.isUp() {
+		return nil, cluster.ErrUnreachable
+	}
+	if h := other.handlers[method]; h != nil {
+		return h(ctx, n.name, request)
+	}
+	return nil, cluster.ErrNoMethod
+}
+
+func (n *fakeNode) Leader(cluster.ShardID) string {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	if leader := n.c.leaderLocked(); leader != nil {
+		return leader.name
+	}
+	return ""
+}
+
+func (n *fakeNode) Term(shard cluster.ShardID) (uint64, bool) { return 1, n.Leader(shard) == n.name }

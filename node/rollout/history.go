@@ -1,0 +1,198 @@
+package rollout
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"time"
+
+	"quorumta/cluster"
+	"quorumta/internal/admin/api"
+)
+
+// The history consists of two cluster items, whose names and labels older versions also read and write.
+//
+//   - configItem has a version for each push and rollback. Its label is the configuration's digest.
+//   - trialItem describes the latest trial in its label, and has the last known good configuration as its
+//     content. It is stored before the configuration that it describes. Confirming or rejecting the trial
+//     replaces it, which only one node can do.
+//
+// A trial that is not confirmed is always followed by a rollback, even if another push ends it. Every
+// configuration except the one on trial and those that precede a rollback is therefore known to be good.
+const (
+	configItem      = "configuration"
+	retainedConfigs = 10
+	trialItem       = "configuration to confirm"
+)
+
+// States of a trial.
+const (
+	stateOpen      = ""
+	stateConfirmed = "confirmed"
+	stateRejected  = "back"
+)
+
+// trialLabel is the label of a trialItem.
+type trialLabel struct {
+	// Digest identifies the pushed configuration. After is the number of its predecessor, or 0.
+	Digest string `json:"digest"`
+	After  uint64 `json:"after"`
+	// Since is the time of the push and Until the confirmation deadline, in Unix seconds.
+	Since int64 `json:"since"`
+	Until int64 `json:"until"`
+	// Most holds the failure rates above which it is rolled back immediately. Most.Refused is for older
+	// versions, which count all rejections. MostCaused limits the rejections that the configuration causes.
+	Most       api.Shares `json:"most"`
+	MostCaused float64    `json:"most_caused,omitempty"`
+	State      string     `json:"state,omitempty"`
+	// Why is the reason for the rollback.
+	Why string `json:"why,omitempty"`
+}
+
+// trial is a push that needs or needed confirmation.
+type trial struct {
+	trialLabel
+	// item carries the label. pushed is the configuration, with number 0 if it was never stored.
+	item, pushed cluster.Item
+}
+
+// limits returns the failure rates above which the configuration is rolled back immediately.
+func (t *trial) limits() api.Shares {
+	if t.MostCaused == 0 { // an older version started the trial
+		return t.Most
+	}
+	return api.Shares{Refused: t.MostCaused, Undelivered: t.Most.Undelivered}
+}
+
+// toAPI converts the trial to its API form.
+func (t *trial) toAPI() *api.Unconfirmed {
+	return &api.Unconfirmed{Number: t.pushed.Number, Until: api.Time{Time: time.Unix(t.Until, 0)}, Most: t.limits(), TakenBack: t.Why}
+}
+
+// history is the configuration history in one version of the cluster map.
+type history struct {
+	// configs holds the retained configurations, oldest first. newest is the last of them, or has number 0.
+	configs []cluster.Item
+	newest  cluster.Item
+	// trial is the latest trial, or the zero value.
+	trial trial
+}
+
+// history returns the configuration history as this node knows it.
+func (r *Rollout) history() *history {
+	m, h := r.o.Node.Map(), &history{}
+	for _, x := range m.Items {
+		if x.Name == configItem {
+			h.configs, h.newest = append(h.configs, x), x
+		}
+	}
+	t := &h.trial
+	if t.item = m.Newest(trialItem); t.item.Number == 0 || json.Unmarshal([]byte(t.item.Label), &t.trialLabel) != nil {
+		t.trialLabel = trialLabel{}
+		return h
+	}
+	// Restoring a backup renumbers the items but keeps their order, so the first test does not rely on After.
+	if n := len(h.configs); h.newest.Label == t.Digest && !h.endsWithTrialRollback() && (n == 1 || h.configs[n-2].Number < t.item.Number) {
+		t.pushed = h.newest
+	} else if next := h.successor(t.After); next.Label == t.Digest {
+		t.pushed = next
+	}
+	return h
+}
+
+// endsWithTrialRollback reports whether the newest configuration is the rollback of the latest trial.
+func (h *history) endsWithTrialRollback() bool {
+	return h.trial.State == stateRejected && h.newest.By == h.trial.item.By
+}
+
+// successor returns the first configuration with a higher number, or the zero value.
+func (h *history) successor(number uint64) cluster.Item {
+	for _, x := range h.configs {
+		if x.Number > number {
+			return x
+		}
+	}
+	return cluster.Item{}
+}
+
+// find returns the configuration with the given number. Number 0 means the newest.
+func (h *history) find(number uint64) (cluster.Item, error) {
+	for _, x := range h.configs {
+		if x.Number == number || number == 0 && x.Number == h.newest.Number {
+			return x, nil
+		}
+	}
+	return cluster.Item{}, fmt.Errorf("configuration %d does not exist; run quorumta cluster config list to see the retained configurations", number)
+}
+
+// unconfirmed reports whether x was pushed on trial and has not been confirmed.
+func (h *history) unconfirmed(x cluster.Item) bool {
+	return x.Number != 0 && x.Number == h.trial.pushed.Number && h.trial.State != stateConfirmed
+}
+
+// onTrial reports whether the newest configuration is unconfirmed.
+func (h *history) onTrial() bool { return h.unconfirmed(h.newest) }
+
+// awaitsConfirmation reports whether the newest configuration is on trial and can still be confirmed. Only then
+// may a node run an unconfirmed configuration.
+func (h *history) awaitsConfirmation(now time.Time) bool {
+	return h.onTrial() && h.trial.State == stateOpen && now.Unix() < h.trial.Until
+}
+
+// rollbackNoticeTTL is how long the status reports a rollback.
+const rollbackNoticeTTL = 24 * time.Hour
+
+// Unconfirmed returns the push that awaits confirmation or was recently rolled back, or nil.
+func (r *Rollout) Unconfirmed() *api.Unconfirmed {
+	h := r.history()
+	t := &h.trial
+	justRolledBack := t.pushed.Number != 0 && h.endsWithTrialRollback() && r.o.Now().Sub(time.Unix(h.newest.At, 0)) < rollbackNoticeTTL
+	if !h.onTrial() && !justRolledBack {
+		return nil
+	}
+	return t.toAPI()
+}
+
+// List returns the configurations stored in the cluster, oldest first.
+func (r *Rollout) List() []api.Pushed {
+	all := []api.Pushed{}
+	for _, x := range r.history().configs {
+		all = append(all, toAPIPushed(x))
+	}
+	return all
+}
+
+// toAPIPushed converts a stored configuration's item to its API form.
+func toAPIPushed(x cluster.Item) api.Pushed {
+	return api.Pushed{Number: x.Number, Digest: x.Label, By: x.By, At: api.Time{Time: time.Unix(x.At, 0)}}
+}
+
+// rollbackAuthor returns the author under which a rollback of the numbered configuration is stored. This is
+// what distinguishes a rollback from a push.
+func rollbackAuthor(by string, number uint64) string {
+	return by + ", rolling back " + strconv.FormatUint(number, 10)
+}
+
+// rollbackSuffix matches the end of a rollbackAuthor, including the wording of older versions.
+var rollbackSuffix = regexp.MustCompile(`, (?:rolling|taking) back (\d+)$`)
+
+// PlanRollback decides how to undo the latest push, given the results of List and Unconfirmed. If reject is set,
+// number is the configuration on trial, to be rejected with Confirm. Otherwise it is the configuration to push
+// again. A rollback is never undone, since that would reinstate a bad configuration.
+func PlanRollback(all []api.Pushed, u *api.Unconfirmed) (number uint64, reject bool, err error) {
+	const advice = "so nothing was changed; to go further back, give a number from quorumta cluster config list"
+	switch {
+	case u != nil && u.TakenBack == "":
+		return u.Number, true, nil
+	case u != nil:
+		return 0, false, fmt.Errorf("configuration %d has already been rolled back (%s), %s", u.Number, u.TakenBack, advice)
+	case len(all) < 2:
+		return 0, false, errors.New("there is no earlier pushed configuration to roll back to; to undo the first push, push a node's saved copy: quorumta cluster config push /etc/quorumta/quorumta.yaml.before")
+	}
+	if m := rollbackSuffix.FindStringSubmatch(all[len(all)-1].By); m != nil {
+		return 0, false, fmt.Errorf("configuration %s has already been rolled back, %s", m[1], advice)
+	}
+	return all[len(all)-2].Number, false, nil
+}

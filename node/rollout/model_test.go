@@ -1,0 +1,233 @@
+package rollout
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"quorumta/internal/admin/api"
+)
+
+// model is the specification of the history. Configurations are identified by small numbers; 0 is the one that
+// the nodes start with, and none means that there is no such configuration.
+type model struct {
+	good, trial int
+	// previous is what a rollback returns to if nothing is on trial.
+	previous int
+	// stored counts the entries of the history.
+	stored int
+}
+
+const none = -1
+
+// current returns the configuration that all nodes must run.
+func (m *model) current() int {
+	if m.trial != none {
+		return m.trial
+	}
+	return m.good
+}
+
+// accept makes c the last known good configuration.
+func (m *model) accept(c int, first bool) {
+	if m.previous, m.good, m.trial = m.good, c, none; first {
+		m.previous = none // the nodes' own files are not in the history
+	}
+}
+
+// push reports whether a push succeeds.
+func (m *model) push(c int, confirm bool) bool {
+	switch {
+	case c == m.trial:
+		return true
+	case m.trial != none && confirm:
+		return false
+	}
+	if m.endTrial(); c == m.good && m.stored > 0 {
+		return true
+	}
+	if m.stored++; confirm {
+		m.trial = c
+	} else {
+		m.accept(c, m.stored == 1)
+	}
+	return true
+}
+
+// confirm reports whether a confirmation succeeds.
+func (m *model) confirm() bool {
+	if m.trial == none {
+		return false
+	}
+	m.accept(m.trial, m.stored == 1)
+	return true
+}
+
+// endTrial rolls back the trial, and reports whether there was one.
+func (m *model) endTrial() bool {
+	if m.trial == none {
+		return false
+	}
+	m.trial, m.previous, m.stored = none, none, m.stored+1
+	return true
+}
+
+// rollback reports whether a rollback without a number succeeds.
+func (m *model) rollback() bool {
+	if m.endTrial() {
+		return true
+	}
+	if m.previous == none {
+		return false
+	}
+	m.good, m.previous, m.stored = m.previous, none, m.stored+1
+	return true
+}
+
+// Random pushes, confirmations, rollbacks, timeouts, crashes and restarts leave every node on the configuration
+// that the model predicts. A restarting node never runs a configuration that was on trial unless the trial is
+// still open or was confirmed.
+func TestHistoryMatchesModel(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(16) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := &scenario{fakeCluster: newFakeCluster(t, 3), random: rand.New(rand.NewPCG(seed, 0)), model: model{trial: none, previous: none}, confirmed: map[int]bool{0: true}}
+				for range 40 {
+					s.step()
+					s.check()
+				}
+				s.startAll()
+				s.check()
+			})
+		})
+	}
+}
+
+// scenario drives a cluster and the model through the same steps.
+type scenario struct {
+	*fakeCluster
+	random *rand.Rand
+	model  model
+	// confirmed holds the configurations that have ever been good.
+	confirmed map[int]bool
+	// pushes counts the distinct configurations, and steps describes what has happened.
+	pushes int
+	steps  []string
+}
+
+// trialSeconds is the confirmation timeout. It exceeds any run, so that only the timeout step reaches it.
+const trialSeconds = 24 * 60 * 60
+
+func (s *scenario) startAll() {
+	for _, n := range s.nodes {
+		if !n.isUp() {
+			s.restart(n)
+		}
+	}
+}
+
+// restart starts a node, and checks every configuration that it runs until it is idle.
+func (s *scenario) restart(n *fakeNode) {
+	s.steps = append(s.steps, "restart "+n.name)
+	n.start()
+	s.settle()
+	for i, c := range n.loadedConfigs() {
+		if !s.confirmed[c] && (i == 0 || c != s.model.trial || !s.hasQuorum()) {
+			s.t.Fatalf("%s loaded the unconfirmed configuration %d when it started; model %+v after %q", n.name, c, s.model, s.steps)
+		}
+	}
+}
+
+// step performs one random step.
+func (s *scenario) step() {
+	n := s.nodes[s.random.IntN(len(s.nodes))]
+	switch k := s.random.IntN(12); {
+	case !n.isUp() && k < 8:
+		s.restart(n)
+	case k == 8:
+		s.steps = append(s.steps, "timeout")
+		s.skip(trialSeconds * time.Second)
+		s.model.endTrial()
+	case !n.isUp():
+	case k > 8:
+		s.steps = append(s.steps, "crash "+n.name)
+		n.crash()
+	case !s.hasQuorum():
+	case k < 5:
+		s.push(n)
+	case k == 5:
+		s.steps = append(s.steps, "confirm")
+		_, err := n.Confirm(s.t.Context(), api.ConfirmRequest{By: "ann"})
+		s.expect(err, s.model.confirm())
+	default:
+		s.steps = append(s.steps, "rollback")
+		s.expect(n.rollback(), s.model.rollback())
+	}
+	s.confirmed[s.model.good] = true
+	s.settle()
+}
+
+// push pushes a new or an earlier configuration. Sometimes the node crashes before it has stored the one on trial.
+func (s *scenario) push(n *fakeNode) {
+	c, confirm := s.model.current(), s.random.IntN(2) == 0
+	switch s.random.IntN(5) {
+	case 0: // the same file again
+	case 1:
+		c = s.random.IntN(s.pushes + 1)
+	default:
+		s.pushes++
+		c = s.pushes
+	}
+	q := api.PushRequest{Text: sharedText(c), By: "ann"}
+	if confirm {
+		q.ConfirmSeconds = trialSeconds
+	}
+	s.steps = append(s.steps, fmt.Sprint("push ", c, " ", confirm))
+	if confirm && s.model.trial == none && c != s.model.good && s.random.IntN(5) == 0 {
+		s.steps = append(s.steps, "interrupted")
+		s.failNextConfig()
+		_, err := n.Push(s.t.Context(), q)
+		s.expect(err, false)
+		n.crash()
+		s.skip(maxTrialSetup * time.Second)
+		return
+	}
+	_, err := n.Push(s.t.Context(), q)
+	s.expect(err, s.model.push(c, confirm))
+}
+
+func (s *scenario) expect(err error, success bool) {
+	if (err == nil) != success {
+		s.t.Fatalf("the last step returned %v, want success = %v; model %+v after %q", err, success, s.model, s.steps)
+	}
+}
+
+// check compares the running nodes with the model. Without quorum, they may also run an older good configuration.
+func (s *scenario) check() {
+	for _, n := range s.nodes {
+		if !n.isUp() {
+			continue
+		}
+		loaded := n.loadedConfigs()
+		runs, want := loaded[len(loaded)-1], s.model.current()
+		if runs != want && (s.hasQuorum() || !s.confirmed[runs]) {
+			s.t.Fatalf("%s runs %d, want %d; model %+v after %q", n.name, runs, want, s.model, s.steps)
+		}
+		if !s.hasQuorum() {
+			continue
+		}
+		file, _ := os.ReadFile(n.file)
+		_, err := os.Stat(n.file + fallbackSuffix)
+		if !strings.Contains(string(file), sharedText(want)) || (err == nil) != (s.model.trial != none) || !n.CaughtUp() {
+			s.t.Fatalf("%s: fallback error %v, caught up %v, file:\n%s\nmodel %+v after %q", n.name, err, n.CaughtUp(), file, s.model, s.steps)
+		}
+		if got := len(n.List()); got != min(s.model.stored, retainedConfigs) {
+			s.t.Fatalf("the history has %d entries; model %+v after %q", got, s.model, s.steps)
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package rollout
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"quorumta/cluster"
+	"quorumta/internal/admin/api"
+)
+
+// mustPush pushes text, on trial if seconds is not 0, and lets the nodes apply it.
+func (n *fakeNode) mustPush(text string, seconds int64) *api.PushAnswer {
+	n.c.t.Helper()
+	out, err := n.Push(n.c.t.Context(), api.PushRequest{Text: text, ConfirmSeconds: seconds, By: "ann"})
+	if err != nil {
+		n.c.t.Fatal(err)
+	}
+	n.c.settle()
+	return out
+}
+
+// expectRuns fails unless the nodes run the configuration c.
+func expectRuns(t *testing.T, c int, nodes ...*fakeNode) {
+	t.Helper()
+	for _, n := range nodes {
+		if loaded := n.loadedConfigs(); loaded[len(loaded)-1] != c {
+			t.Fatalf("%s has loaded %v, want %d last", n.name, loaded, c)
+		}
+	}
+}
+
+func TestNodeLeavesTrialAtDeadlineWithoutQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3)
+		c.nodes[0].mustPush(sharedText(1), 10)
+		c.nodes[1].crash()
+		c.nodes[2].crash()
+		expectRuns(t, 1, c.nodes[0])
+		time.Sleep(10 * time.Second)
+		expectRuns(t, 0, c.nodes[0])
+	})
+}
+
+// Pushing the node's own edited file compares with, and rolls back to, what the node was running.
+func TestPushOfOwnFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 1)
+		n := c.nodes[0]
+		text := strings.Replace(nodeText("n1"), "offer", "require", 1) + sharedText(1) + "in_doubt: hold\n"
+		n.writeFile(text)
+		d, err := n.Diff(t.Context(), api.DiffRequest{Text: text})
+		if err != nil || !strings.Contains(d.Diff, "-"+sharedText(0)) {
+			t.Fatalf("Diff() = %+v, %v; want the change to the running configuration", d, err)
+		}
+		for _, notes := range [][]string{d.Notes, n.mustPush(text, 10).Notes} {
+			if len(notes) != 2 || !strings.Contains(notes[0], ": listeners[mx].tls.") || !strings.Contains(notes[1], ": in_doubt.") {
+				t.Errorf("notes = %q, want the listener that is left out and the key that needs a restart", notes)
+			}
+		}
+		time.Sleep(11 * time.Second)
+		expectRuns(t, 0, n)
+		if file, _ := os.ReadFile(n.file); !strings.Contains(string(file), "require") {
+			t.Errorf("the rollback undid the node-specific edit:\n%s", file)
+		}
+	})
+}
+
+// Pushing the same file again still overwrites manual edits, also on a member that runs an older version.
+func TestRepeatedPushOverwritesEdits(t *testing.T) {
+	for _, old := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newFakeCluster(t, 3)
+			leader, other := c.nodes[0], c.nodes[1]
+			if old {
+				delete(leader.handlers, methodVersion)
+				delete(leader.handlers, methodReapply)
+			}
+			other.mustPush(sharedText(1), 0)
+			leader.writeFile(nodeText("n1") + sharedText(2))
+			if err := leader.reload(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if out := other.mustPush(sharedText(1), 0); out.Unchanged == old {
+				t.Errorf("with an older member = %v, Unchanged = %v", old, out.Unchanged)
+			}
+			expectRuns(t, 1, c.nodes...)
+		})
+	}
+}
+
+func TestPushRefusesBadSources(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newFakeCluster(t, 1).nodes[0]
+		n.mustPush(sharedText(1)+"lookups: [{name: t, pairs: a=b}]\n", 0)
+		shown, err := n.Show(t.Context(), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		bad := n.mustPush(sharedText(2), 5).Pushed.Number
+		time.Sleep(6 * time.Second)
+		for want, q := range map[string]api.PushRequest{"lookups[t].pairs": {Text: shown.Text}, "never confirmed": {Number: bad}} {
+			if _, err := n.Push(t.Context(), q); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("Push(%+v) = %v, want an error with %q", q, err, want)
+			}
+		}
+		expectRuns(t, 1, n)
+	})
+}
+
+// A trial survives the renumbering of the items when a backup is restored.
+func TestTrialIsRecognizedAfterRestore(t *testing.T) {
+	n := &fakeNode{c: &fakeCluster{}}
+	n.m.Items = []cluster.Item{
+		{Name: configItem, Number: 2, Label: "good"},
+		{Name: trialItem, Number: 3, Label: `{"digest":"new","after":900}`},
+		{Name: configItem, Number: 4, Label: "new"},
+	}
+	if h := (&Rollout{o: Options{Node: n}}).history(); !h.onTrial() {
+		t.Errorf("history = %+v, want configuration 4 on trial", h)
+	}
+}

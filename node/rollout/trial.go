@@ -1,0 +1,193 @@
+package rollout
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"quorumta/cluster"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config/scope"
+)
+
+// A trial ends in two steps: one node records the decision, and any node that sees a rejection then pushes the
+// last known good configuration. No step depends on the node that started the trial.
+
+const (
+	// watchInterval is how often a node checks whether a push must be rolled back.
+	watchInterval = 500 * time.Millisecond
+	// rollbackStepTimeout limits one step of a rollback, since the leader may have died.
+	rollbackStepTimeout = 2 * time.Second
+	// maxTrialSetup is how many seconds a trial reserves the history for its configuration. A push gives up
+	// after half of that.
+	maxTrialSetup = 30
+)
+
+// storeTrial replaces the item before with one for the label. It fails if another node replaced it first.
+func (r *Rollout) storeTrial(ctx context.Context, l trialLabel, by string, content []byte, before cluster.Item) error {
+	label, err := json.Marshal(l)
+	if err != nil {
+		return err
+	}
+	return r.o.Node.Keep(ctx, cluster.Item{Name: trialItem, Label: string(label), By: by}, content, before.Number, 1)
+}
+
+// pushOnTrial stores a trial, and then the configuration x that it describes. No other trial may be running.
+func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushRequest, x cluster.Item, shared scope.Part) error {
+	if t := &h.trial; t.After == h.newest.Number && t.State == stateOpen && t.Digest != x.Label && r.o.Now().Unix() < t.Since+maxTrialSetup {
+		// Replacing that trial would leave its configuration without a rollback.
+		return fmt.Errorf("another push with --confirm is in progress or has just failed; try again in %d seconds", maxTrialSetup)
+	}
+	good, err := r.textOf(ctx, h.newest)
+	if err == nil {
+		good, err = compress(good)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot save the current configuration for rollback: %w", err)
+	}
+	predicted, err := r.o.Preview(ctx, shared.Text)
+	if err != nil {
+		return fmt.Errorf("cannot replay recent mail through the new configuration: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxTrialSetup*time.Second/2)
+	defer cancel()
+	now := r.o.Now().Unix()
+	l := trialLabel{
+		Digest: x.Label, After: h.newest.Number, Since: now, Until: now + q.ConfirmSeconds, MostCaused: maxFailureRate(0, predicted.NewlyRejected),
+		Most: api.Shares{
+			Refused:     maxFailureRate(predicted.Before.Refused, predicted.After.Refused),
+			Undelivered: maxFailureRate(predicted.Before.Undelivered, predicted.After.Undelivered),
+		},
+	}
+	if err := r.storeTrial(ctx, l, q.By, good, h.trial.item); err != nil {
+		return err
+	}
+	if err := r.syncMap(ctx); err != nil {
+		return err
+	}
+	if r.history().trial.trialLabel != l { // Keep takes a concurrent trial by the same author for a retry
+		return cluster.ErrOvertaken
+	}
+	return r.storeConfig(ctx, x, shared.Text, h.newest.Number)
+}
+
+// Confirm confirms the configuration on trial, or rolls it back if q.Back is set.
+func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Unconfirmed, error) {
+	if err := r.syncMap(ctx); err != nil {
+		return nil, err
+	}
+	h := r.history()
+	t := h.trial
+	switch u := r.Unconfirmed(); {
+	case u != nil && u.TakenBack != "":
+		return nil, fmt.Errorf("configuration %d has already been rolled back: %s", u.Number, u.TakenBack)
+	case !h.onTrial():
+		return nil, errors.New("no configuration is awaiting confirmation")
+	case q.Number != 0 && q.Number != t.pushed.Number:
+		return nil, fmt.Errorf("configuration %d is awaiting confirmation, not %d; review it with quorumta cluster config show", t.pushed.Number, q.Number)
+	case !q.Back && !h.awaitsConfirmation(r.o.Now()):
+		return nil, fmt.Errorf("configuration %d has already been rolled back: %s", t.pushed.Number, notConfirmedInTime)
+	}
+	var err error
+	if q.Back {
+		t.Why = q.By + " requested it"
+		err = r.rejectTrial(ctx, t, t.Why)
+	} else {
+		t.State = stateConfirmed
+		err = r.storeTrial(ctx, t.trialLabel, q.By, []byte(stateConfirmed), t.item)
+	}
+	if errors.Is(err, cluster.ErrOvertaken) {
+		return nil, errors.New("the configuration was confirmed or rolled back at the same moment; run quorumta cluster config list to see the outcome")
+	}
+	return t.toAPI(), err
+}
+
+// rejectTrial records in the cluster that a trial must be rolled back.
+func (r *Rollout) rejectTrial(ctx context.Context, t trial, why string) error {
+	good, err := r.o.Node.Content(ctx, t.item)
+	if err != nil {
+		return err
+	}
+	t.State, t.Why = stateRejected, why
+	return r.storeTrial(ctx, t.trialLabel, rollbackAuthor(r.o.Node.Name(), t.pushed.Number), good, t.item)
+}
+
+// pushLastGood completes the rollback of a rejected trial.
+func (r *Rollout) pushLastGood(ctx context.Context, t trial) error {
+	good, err := r.loadItem(ctx, t.item)
+	if err != nil {
+		return err
+	}
+	return r.storeConfig(ctx, cluster.Item{Name: configItem, Label: good.Digest, By: t.item.By}, good.Text, t.pushed.Number)
+}
+
+// endTrial rolls back the configuration on trial, and returns the resulting history.
+func (r *Rollout) endTrial(ctx context.Context, h *history, why string) (*history, error) {
+	for number := h.newest.Number; h.onTrial() && h.newest.Number == number; h = r.history() {
+		var err error
+		if h.trial.State == stateOpen {
+			err = r.rejectTrial(ctx, h.trial, why)
+		} else {
+			err = r.pushLastGood(ctx, h.trial)
+		}
+		if err == nil || errors.Is(err, cluster.ErrOvertaken) { // another node may have taken the step
+			err = r.syncMap(ctx)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if h.onTrial() {
+		return nil, cluster.ErrOvertaken
+	}
+	return h, nil
+}
+
+// watchTrials rolls back trials when necessary, until ctx ends.
+func (r *Rollout) watchTrials(ctx context.Context) {
+	logged := ""
+	for ctx.Err() == nil {
+		changed := r.o.Node.MapChanged()
+		var again <-chan time.Time
+		if h := r.history(); h.onTrial() {
+			again = time.After(watchInterval)
+			err := r.stepRollback(ctx, h)
+			if err != nil && !errors.Is(err, cluster.ErrOvertaken) && ctx.Err() == nil && err.Error() != logged {
+				logged = err.Error()
+				r.o.Log.Warn("configuration rollback failed; retrying", "number", h.newest.Number, "error", err)
+			}
+		}
+		select {
+		case <-changed:
+		case <-again:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// notConfirmedInTime is the reason for a rollback at the deadline.
+const notConfirmedInTime = "it was not confirmed in time"
+
+// stepRollback performs the next step of a rollback if the deadline has passed, a failure rate is exceeded, or
+// the trial has been rejected.
+func (r *Rollout) stepRollback(ctx context.Context, h *history) error {
+	t, why := h.trial, notConfirmedInTime
+	if h.awaitsConfirmation(r.o.Now()) {
+		if why = r.clusterOutcomes(ctx, t.pushed.Number).exceededLimit(t.limits()); why == "" {
+			return nil
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, rollbackStepTimeout)
+	defer cancel()
+	if t.State == stateRejected {
+		return r.pushLastGood(ctx, t)
+	}
+	err := r.rejectTrial(ctx, t, why)
+	if err == nil {
+		r.o.Log.Warn("rolling back configuration", "number", t.pushed.Number, "why", why)
+		r.o.RolledBack(ctx, t.pushed.Number, why)
+	}
+	return err
+}
