@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"golang.org/x/sync/semaphore"
 )
 
 // Notes is the queue's store of shared key-value entries. It is called concurrently.
@@ -47,12 +48,18 @@ const (
 	// shutdown.
 	writeEvery        = 2 * time.Second
 	finalWriteTimeout = 2 * time.Second
+	// An entry that Take writes includes 1/aheadFraction of the limit in advance, so that most recipients need
+	// no write. Take waits at most aheadTimeout for it, and after a failure assigns no recipient for as long.
+	aheadFraction = 32
+	aheadTimeout  = 3 * time.Second
 )
 
 // Tracker enforces the warm-up limits on one node. It is safe for concurrent use.
 type Tracker struct {
 	o     Options
 	dirty chan struct{} // signals that there are counters to write
+	// writer is held while an entry is written, so that an older value cannot replace a newer one.
+	writer *semaphore.Weighted
 
 	mu sync.Mutex
 	// shares is keyed by address and provider. stale is closed when the shared entries have changed since they
@@ -71,11 +78,15 @@ type state struct {
 	taken map[uint64]bool
 	// fullAt is the limit at which the cluster-wide counter ran out today, or 0.
 	fullAt int
+	// committed is a lower bound on Assigned in this node's entry for today. failedUntil is set when a write has
+	// failed.
+	committed   int
+	failedUntil time.Time
 }
 
 // New returns a Tracker. Its counters are shared with other nodes only while Run is running.
 func New(o Options) *Tracker {
-	return &Tracker{o: o, dirty: make(chan struct{}, 1), shares: map[string]*state{}}
+	return &Tracker{o: o, dirty: make(chan struct{}, 1), writer: semaphore.NewWeighted(1), shares: map[string]*state{}}
 }
 
 func (s Share) key() string { return s.Address + "/" + s.Provider }
@@ -90,11 +101,12 @@ func (t *Tracker) HasRoom(s Share, recipient string) bool {
 }
 
 // Take assigns recipient to the address if the limit allows, and reports whether it is now assigned. A
-// recipient counts only once per day. Take may block on a call to another node.
+// recipient counts only once per day. The count is committed before Take returns, so it survives a crash. Take
+// may block on calls to other nodes.
 func (t *Tracker) Take(ctx context.Context, s Share, recipient string) bool {
 	t.mu.Lock()
 	x, day := t.todayLocked(s)
-	has, room := x != nil && x.alreadyAllowed(day, recipient), x != nil && x.hasRoom(day)
+	has, room := x != nil && x.alreadyAllowed(day, recipient), x != nil && x.hasRoom(day) && !t.o.Now().Before(x.failedUntil)
 	t.mu.Unlock()
 	if has || !room {
 		return has
@@ -102,18 +114,39 @@ func (t *Tracker) Take(ctx context.Context, s Share, recipient string) bool {
 	reserved := t.o.Reserve == nil || t.o.Reserve(ctx, s.key()+"/"+day.Date, day.Limit)
 
 	t.mu.Lock()
-	defer t.mu.Unlock()
 	x, now := t.todayLocked(s)
 	if !reserved && ctx.Err() == nil && now.Date == day.Date {
 		x.fullAt = day.Limit
 	}
 	if !reserved || now.Assigned >= now.Limit {
+		t.mu.Unlock()
 		return false
 	}
-	x.taken[xxhash.Sum64String(recipient)] = true
 	x.own.Assigned++
+	covered := x.own.Assigned <= x.committed
+	t.mu.Unlock()
+	covered = covered || t.writeAhead(ctx, s.key())
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	t.markDirtyLocked(x)
-	return true
+	switch {
+	case x.own.Date != now.Date:
+		return false
+	case covered:
+		x.taken[xxhash.Sum64String(recipient)] = true
+	default:
+		x.own.Assigned--
+		x.failedUntil = t.o.Now().Add(aheadTimeout)
+	}
+	return covered
+}
+
+// writeAhead makes sure that this node's entry covers all recipients assigned so far, and reports success.
+func (t *Tracker) writeAhead(ctx context.Context, key string) bool {
+	ctx, cancel := context.WithTimeout(ctx, aheadTimeout)
+	defer cancel()
+	return t.write(ctx, key, true) == nil
 }
 
 // alreadyAllowed reports whether recipient needs no new reservation: the address is warm, or it was assigned
@@ -162,7 +195,7 @@ func (t *Tracker) todayLocked(s Share) (*state, Day) {
 	}
 	day := x.own.merge(x.others).advanceTo(today, s.Plan)
 	if x.own.Date != day.Date {
-		x.own, x.taken, x.fullAt = Day{Date: day.Date}, map[uint64]bool{}, 0
+		x.own, x.taken, x.fullAt, x.committed = Day{Date: day.Date}, map[uint64]bool{}, 0, 0
 	}
 	x.own.Limit, x.own.Warm = day.Limit, day.Warm
 	return x, day
@@ -245,23 +278,54 @@ func (t *Tracker) Run(ctx context.Context) {
 
 // flush writes the changed counters. Failed writes are retried by the next flush.
 func (t *Tracker) flush(ctx context.Context) {
-	days := map[string]Day{}
+	var keys []string
 	t.mu.Lock()
 	for key, x := range t.shares {
 		if x.unwritten {
-			days[key], x.unwritten = x.own, false
+			keys, x.unwritten = append(keys, key), false
 		}
 	}
 	t.mu.Unlock()
-	for key, day := range days {
-		value, _ := json.Marshal(day) // plain fields cannot fail
-		if err := t.o.Notes.Note(ctx, prefix+key+"/"+t.o.Node, string(value), t.o.Now().Add(noteTTL)); err != nil {
+	for _, key := range keys {
+		if err := t.write(ctx, key, false); err != nil {
 			t.o.Log.WarnContext(ctx, "failed to record IP warm-up counters", "share", key, "error", err)
 			t.mu.Lock()
 			t.markDirtyLocked(t.shares[key])
 			t.mu.Unlock()
 		}
 	}
+}
+
+// write commits this node's entry for a share. If ahead is set, the entry overstates Assigned until the next
+// flush, and nothing is written if it already covers the assigned recipients.
+func (t *Tracker) write(ctx context.Context, key string, ahead bool) error {
+	if err := t.writer.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer t.writer.Release(1)
+	t.mu.Lock()
+	x := t.shares[key]
+	day, covered := x.own, x.own.Assigned <= x.committed
+	if !ahead {
+		x.committed = min(x.committed, day.Assigned) // the write takes back what was not used
+	}
+	t.mu.Unlock()
+	if ahead && covered {
+		return nil
+	}
+	if ahead {
+		day.Assigned = max(day.Assigned, min(day.Assigned+day.Limit/aheadFraction, day.Limit))
+	}
+	value, _ := json.Marshal(day) // plain fields cannot fail
+	if err := t.o.Notes.Note(ctx, prefix+key+"/"+t.o.Node, string(value), t.o.Now().Add(noteTTL)); err != nil {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if x.own.Date == day.Date {
+		x.committed = day.Assigned
+	}
+	return nil
 }
 
 // Status holds the cluster-wide counters of the last day on which an address sent mail to a provider.

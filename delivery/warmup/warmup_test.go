@@ -2,6 +2,7 @@ package warmup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -38,7 +39,10 @@ type cluster struct {
 	changed  chan struct{}
 	reserved map[string]int
 	unknown  bool
-	now      time.Time
+	// writes counts the calls of Note, which fail with broken unless that is nil.
+	writes int
+	broken error
+	now    time.Time
 }
 
 func newCluster() *cluster {
@@ -57,6 +61,9 @@ func (c *cluster) NotesChanged() <-chan struct{} { return c.changed }
 func (c *cluster) NotesKnown() bool              { return !c.unknown }
 
 func (c *cluster) Note(_ context.Context, key, value string, _ time.Time) error {
+	if c.writes++; c.broken != nil {
+		return c.broken
+	}
 	c.notes[key] = value
 	close(c.changed)
 	c.changed = make(chan struct{})
@@ -144,5 +151,44 @@ func TestFutureDatedDayEndsAtNextMidnight(t *testing.T) {
 	c.now = right.AddDate(0, 0, 1)
 	if !n1.HasRoom(share, "b") || !n2.HasRoom(share, "b") {
 		t.Error("HasRoom() = false on the next day, want true")
+	}
+}
+
+func TestCountsSurviveACrashAtAnyPoint(t *testing.T) {
+	s := Share{"192.0.2.1", "gmail", Plan{FirstDay: 320, Growth: 2, Until: 1000}}
+	take := func(x *Tracker, name string, n int) (taken int) {
+		for i := range n {
+			if x.Take(t.Context(), s, fmt.Sprint(name, i)) {
+				taken++
+			}
+		}
+		return taken
+	}
+	for before := 0; before <= 320; before += 7 {
+		c := newCluster()
+		n1 := c.start("n1")
+		take(n1, "a", before/2)
+		n1.flush(t.Context())
+		take(n1, "b", before-before/2)
+		if c.writes > 3+before/10 {
+			t.Errorf("%d recipients took %d writes, want about one for every ten", before, c.writes)
+		}
+		clear(c.reserved) // all nodes are killed
+		if total := before + take(c.start("n2"), "c", 400); total > 320 || total < 310 {
+			t.Errorf("%d recipients were assigned with a crash after %d, want 310 to 320", total, before)
+		}
+	}
+}
+
+func TestUncommittedRecipientIsNotAssigned(t *testing.T) {
+	c := newCluster()
+	n1 := c.start("n1")
+	c.broken = errors.New("no quorum")
+	if n := offer(t, n1, "a", 5); n != 0 || c.writes != 1 {
+		t.Errorf("took %d with %d failed writes, want 0 with 1", n, c.writes)
+	}
+	c.broken, c.now = nil, c.now.Add(aheadTimeout)
+	if n := offer(t, n1, "a", 5); n != 5 {
+		t.Errorf("took %d once writes worked again, want 5", n)
 	}
 }
