@@ -127,7 +127,7 @@ type Limits struct {
 	Idle time.Duration
 	// Patience is how long a job waits for a failing destination before its recipients are deferred with the
 	// destination's error (default 15 min). Until then it is retried within seconds or minutes, so that a
-	// restart of the next hop does not cost a full retry interval.
+	// restart of the next hop does not cost a full retry interval. A retry rule with an early cutoff shortens it.
 	Patience time.Duration
 	// Drain is how long attempts in flight may continue during shutdown (default 30 s).
 	Drain time.Duration
@@ -220,7 +220,7 @@ func New(o Options) (*Deliverer, error) {
 		o:     o,
 		sites: site.New(o.Sites),
 		window: window.New(window.Limits{
-			Jobs: o.Limits.Window, Connections: o.Limits.Connections, Patience: o.Limits.Patience, Pressed: o.Pressed,
+			Jobs: o.Limits.Window, Connections: o.Limits.Connections, Pressed: o.Pressed,
 		}, o.Now),
 		routingLimits: routingLimits{routing: semaphore.NewWeighted(int64(o.Limits.Routing)), gate: newGate(max(1, o.Limits.Routing/16), max(1, o.Limits.Routing*3/4))},
 	}

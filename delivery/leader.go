@@ -154,6 +154,12 @@ const (
 	maxStartsPause    = 100 * time.Millisecond
 )
 
+// patience returns how long a job may wait for a failing destination. A waiting job cannot expire, so the time is
+// at most a quarter of any retry rule's last cutoff.
+func (d *Deliverer) patience() time.Duration {
+	return min(d.o.Limits.Patience, d.rules.Load().Retry.ShortestCutoff()/4)
+}
+
 // dispatch runs the periodic work until ctx is canceled. It starts workers for lanes that may connect again,
 // diverts jobs to other upstreams, defers jobs that have waited too long, and reroutes messages whose alarm
 // has fired.
@@ -168,7 +174,7 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 		case <-d.o.Queue.Granted():
 		case <-tick.C:
 			d.divertJobs()
-			for _, j := range d.window.Impatient(200) {
+			for _, j := range d.window.Impatient(200, d.patience()) {
 				d.recorders.Go(func() { d.workers.Postpone(j) })
 			}
 			if keys := d.window.Rung(); len(keys) > 0 {

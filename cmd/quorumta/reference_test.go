@@ -263,16 +263,17 @@ func writeKnownSites(b *strings.Builder) {
 		fmt.Fprintf(b, "| `%s` | %s | %d | %d | %d | %d × | %s |\n",
 			p.Name, strings.Join(p.Hosts, ", "), p.Connections, p.MessagesPerMinute, p.MessagesPerConnection, p.GrowsTo, strings.Join(sources, " "))
 	}
-	b.WriteString("\n### Reply categories\n\n| Category (`means`) | Description | Default action (`do`) |\n| --- | --- | --- |\n")
+	b.WriteString("\n### Reply categories\n\n| Category (`means`) | Description | Default `scope` | Default action (`do`) |\n| --- | --- | --- | --- |\n")
 	for _, m := range providers.Meanings {
-		fmt.Fprintf(b, "| `%s` | %s | `%s` |\n", m.Name, m.Text, m.Do)
+		fmt.Fprintf(b, "| `%s` | %s | `%s` | `%s` |\n", m.Name, m.Text, m.Scope, m.Do)
 	}
-	b.WriteString("\n### Reply actions\n\nRegardless of the action, a 5xx reply to a message bounces the recipient and a 4xx reply leads to a retry.\n\n| Action (`do`) | Effect |\n| --- | --- |\n")
+	b.WriteString("\n### Reply actions\n\nRegardless of the action, a 4xx reply leads to a retry. A 5xx reply bounces the recipient, unless its rule is `temporary` or the message is split.\n\n| Action (`do`) | Effect |\n| --- | --- |\n")
 	for _, a := range providers.Actions {
 		fmt.Fprintf(b, "| `%s` | %s |\n", a.Name, a.Text)
 	}
-	b.WriteString("\n### Reply rules\n\nThe first rule that matches a reply applies.\n\n| Rule | Provider | Category | Action | Note |\n| --- | --- | --- | --- | --- |\n")
+	b.WriteString("\n### Reply rules\n\nThe first rule that matches a reply applies.\n\n| Rule | Provider | Category | Scope | Action | Temporary | Note |\n| --- | --- | --- | --- | --- | --- | --- |\n")
 	for _, r := range table.Rows() {
-		fmt.Fprintf(b, "| `%s` | %s | `%s` | `%s` | %s |\n", r.Name, cmp.Or(r.Provider, "any host"), r.Means, r.Do, cell(r.Note))
+		temporary := map[bool]string{true: "yes"}[r.Temporary]
+		fmt.Fprintf(b, "| `%s` | %s | `%s` | `%s` | `%s` | %s | %s |\n", r.Name, cmp.Or(r.Provider, "any host"), r.Means, r.Scope, r.Do, temporary, cell(r.Note))
 	}
 }

@@ -53,6 +53,9 @@ type Choice struct {
 	// HasRoom reports whether an address being warmed up has quota left for the recipient. If nil, it always
 	// has.
 	HasRoom func(*Address) bool
+	// Paused reports whether the destination takes no mail from an address being warmed up. The argument is the
+	// address's part of Way.Key. Paused may be nil.
+	Paused func(wayKey string) bool
 }
 
 // pick is like choose, but skips addresses that are in c.Avoid or have used up their warm-up quota. If none

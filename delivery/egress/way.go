@@ -64,11 +64,16 @@ type Way struct {
 	From4, From6 netip.Addr
 	// Pooled is the chosen pool address, or nil without a pool.
 	Pooled *Address
+	// HasFallback is set if Pooled is being warmed up and this node has an established address in the same pool.
+	HasFallback bool
 	// Login is the login for the first host that has one, or nil.
 	Login *Login
 	// byHost holds the login for each host if they differ between hosts.
 	byHost map[string]*Login
 }
+
+// PoolKey starts the part of Way.Key that names a pool address.
+const PoolKey = " pool="
 
 // ErrNoAddress means that this node has neither the configured source address nor any address of the pool.
 var ErrNoAddress = errors.New("no source IP address is available for the outbound connection")
@@ -194,14 +199,16 @@ func (s *Settings) selectFromPool(w *Way, name string, id mail.MessageID, c Choi
 	if !ok {
 		return fmt.Errorf("unknown pool %s", name)
 	}
+	usable := func(a *Address) bool {
+		return a.allowedOn(s.Node) && !slices.ContainsFunc(a.Addrs, func(addr netip.Addr) bool { return !s.canSendFrom(addr) })
+	}
+	key := func(a *Address) string { return PoolKey + name + "/" + a.Name }
 	chosen := pool.pick(id, c, func(a *Address) bool {
-		for _, addr := range a.Addrs {
-			if !s.canSendFrom(addr) {
-				return false
-			}
-		}
-		return a.allowedOn(s.Node)
+		return usable(a) && (a.WarmUp == nil || c.Paused == nil || !c.Paused(key(a)))
 	})
+	if chosen == nil {
+		chosen = pool.pick(id, c, usable)
+	}
 	if chosen == nil {
 		return fmt.Errorf("%w: node %s has no address in pool %s", ErrNoAddress, s.Node, name)
 	}
@@ -209,7 +216,8 @@ func (s *Settings) selectFromPool(w *Way, name string, id mail.MessageID, c Choi
 		w.setSource(addr)
 	}
 	w.Name, w.Pooled = chosen.Helo, chosen
-	w.Key = " pool=" + name + "/" + chosen.Name
+	w.Key = key(chosen)
+	w.HasFallback = chosen.WarmUp != nil && slices.ContainsFunc(pool.Addresses, func(a Address) bool { return a.WarmUp == nil && usable(&a) })
 	return nil
 }
 

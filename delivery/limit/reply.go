@@ -44,4 +44,6 @@ type Learnt struct {
 	Avoid       []string
 	// Scale multiplies the limits of a provider profile.
 	Scale float64
+	// Suspended is set if the key is the site.AddressKey of a suspended destination.
+	Suspended bool
 }

@@ -10,6 +10,7 @@ import (
 	"quorumta/delivery/thaw"
 	"quorumta/delivery/transport"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/providers"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -114,6 +115,9 @@ func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 			return
 		}
 		v.Until = plan.Until
+		if soon := now.Add(soonDelay(a.Message.Recipients[v.Recipient].Tries)); v.Soon && soon.Before(v.Due) {
+			v.Due = soon
+		}
 		if !v.Wait.IsZero() {
 			v.Due = v.Wait
 			if v.Due.After(v.Until) {
@@ -123,6 +127,13 @@ func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 		a.countWarnings(v, r.warnings(plan), now)
 		a.applyDeliverBy(v, now)
 	}
+}
+
+// soonDelay returns the delay before a recipient is retried ahead of its retry rule. It doubles with each
+// deferral, so that a host that keeps deferring is soon tried only as often as the rule says.
+func soonDelay(tries uint32) time.Duration {
+	const maxDoublings = 20 // avoids overflow
+	return time.Second << min(tries, maxDoublings)
 }
 
 // warnings returns the delay warning schedule of p, or the default.
@@ -139,7 +150,7 @@ func (a *Attempt) Error(v *Verdict, now time.Time) retry.Error {
 	rcpt := &a.Message.Recipients[v.Recipient]
 	e := retry.Error{
 		Recipient: rcpt.Address, Sender: a.Message.Accepted.Envelope.From,
-		Kind: v.Kind, Reply: v.Reply, MX: a.MX, Unread: v.Unread,
+		Kind: v.Kind, Reply: v.Reply, MX: a.MX, MailboxFull: v.Class.Means == providers.MailboxFull, Unread: v.Unread,
 		FirstFailed: rcpt.FirstFailed, Now: now,
 	}
 	class := retry.ClassOf(v.Kind)
@@ -149,7 +160,7 @@ func (a *Attempt) Error(v *Verdict, now time.Time) retry.Error {
 	if retry.ClassOf(rcpt.Error) == class {
 		e.Since = rcpt.FirstFailed
 	}
-	if a.Since != nil {
+	if a.Since != nil && (class != retry.Address || v.AboutAddress()) {
 		if since := a.Since(class, v.Recipient); !since.IsZero() && (e.Since.IsZero() || since.Before(e.Since)) {
 			e.Since = since
 		}

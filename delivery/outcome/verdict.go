@@ -2,11 +2,10 @@ package outcome
 
 import (
 	"errors"
-	"regexp"
-	"strings"
 	"time"
 
 	"quorumta/delivery/transport"
+	"quorumta/internal/policy/providers"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -31,27 +30,43 @@ type Verdict struct {
 	What      What
 	Kind      event.ErrorKind
 	Reply     mail.Reply
+	// Class is the classification of Reply. It is zero unless a host rejected the recipient.
+	Class providers.Class
+	// Soon is set if a deferred recipient need not wait for the next retry step, because it can be sent as soon
+	// as a limit allows, or from another source address.
+	Soon bool
 	// Router is set if routing ended without a destination.
 	Router string
-	// Expired and Due are set by the retry rules for deferred and in-doubt recipients.
+	// Expired is set if the retry rules have run out.
 	Expired bool
-	Due     time.Time
-	// Until is when a further failure becomes permanent. Rule names the retry rule.
-	Until time.Time
-	Rule  string
+	nextAttempt
 	// Wait, unless zero, means that the recipient was not attempted because its host is known to be failing.
 	// It is the host's next retry time.
 	Wait time.Time
-	// Next is the next retry time of the failing host or address, for all mail that waits for it, or zero if
-	// unknown. Past is set once its last cutoff has passed.
-	Next time.Time
-	Past bool
 	// Overdue is set if the sender's DELIVERBY deadline has passed.
 	Overdue bool
 	// Unread is how long a full mailbox has not been read.
 	Unread time.Duration
 	// warnings is the number of delay warnings due by now.
 	warnings uint32
+}
+
+// nextAttempt is the schedule of a recipient that stays in the queue.
+type nextAttempt struct {
+	Due time.Time
+	// Until is when a further failure becomes permanent. Rule names the retry rule.
+	Until time.Time
+	Rule  string
+	// Next is the next retry time of the failing host or address, for all mail that waits for it, or zero if
+	// unknown. Past is set once its last cutoff has passed.
+	Next time.Time
+	Past bool
+}
+
+// AboutAddress reports whether the verdict may count against the recipient's address, which has its own retry
+// clock. A reply to RCPT can also be about the sender or about us.
+func (v *Verdict) AboutAddress() bool {
+	return v.Class.Scope == "" || v.Class.Scope == providers.ScopeRecipient || v.Class.Scope == providers.ScopeMessage
 }
 
 // Word returns the verdict's name in logs and metrics.
@@ -78,40 +93,76 @@ type Cause struct {
 	Reply mail.Reply
 }
 
+// Classifier classifies a reply that caused an error of the given kind.
+type Classifier func(event.ErrorKind, mail.Reply) providers.Class
+
 // Judge returns a verdict for each recipient of a transaction. res and err are the results of Conn.Send, and
-// cause classifies err. For a local interruption, ErrorNone means that nothing went wrong.
-func Judge(recipients []uint32, res transport.Result, err error, cause Cause) []Verdict {
+// cause classifies err. For a local interruption, ErrorNone means that nothing went wrong. Judge is the only
+// place where the replies of a transaction are classified.
+func Judge(recipients []uint32, res transport.Result, err error, cause Cause, classify Classifier) []Verdict {
 	verdicts := make([]Verdict, len(recipients))
-	taken := 0
-	for i := range recipients {
-		if res.Rcpts[i].Positive() {
-			taken++
-		}
-	}
 	for i, n := range recipients {
-		v := judgeOne(&res, i, taken, err, cause)
+		v := judgeOne(&res, i, err, cause)
 		v.Recipient = n
 		if res.Unread != nil {
 			v.Unread = res.Unread[i]
 		}
+		if v.What == Deferred || v.What == Failed {
+			if v.Class = classify(v.Kind, v.Reply); v.Class.Temporary {
+				v.What = Deferred
+			}
+			v.Soon = v.Class.Limit()
+		}
 		verdicts[i] = v
 	}
+	split(verdicts, &res)
 	return verdicts
 }
 
+// split returns the recipients that exceed the host's limit per transaction to the queue, so that they are sent
+// at once in a smaller one. Either the host accepted the message for others (RFC 5321, section 4.5.3.1.10), or
+// it rejected the whole message and the caller must lower the limit, as RecipientLimit says.
+func split(verdicts []Verdict, res *transport.Result) {
+	whole := RecipientLimit(verdicts) > 0
+	for i := range verdicts {
+		v := &verdicts[i]
+		excess := v.Class.Means == providers.TooManyRecipients
+		atRcpt := isRejection(res.Rcpts[i])
+		switch {
+		case excess && whole:
+			v.What = Returned
+		case atRcpt && res.Worked() && (excess || v.Class.Do == providers.NewConnection):
+			v.What, v.Kind, v.Soon = Returned, event.ErrorNone, false
+		case atRcpt && excess && res.Accepted():
+			v.What = Deferred // whatever happened to the others, this recipient has not been tried
+		}
+	}
+}
+
+// RecipientLimit returns how many recipients to try per transaction if the host rejected a whole message for
+// having too many, and otherwise 0. The limit is half of those rejected. A single recipient cannot be split off.
+func RecipientLimit(verdicts []Verdict) int {
+	rejected := 0
+	for i := range verdicts {
+		if v := &verdicts[i]; v.Class.Means == providers.TooManyRecipients && v.Kind != event.ErrorRecipient && v.Kind != event.ErrorNone {
+			rejected++
+		}
+	}
+	if rejected < 2 {
+		return 0
+	}
+	return (rejected + 1) / 2
+}
+
 // judgeOne returns the verdict for recipient i, based on the first rejection that applies to it or else on the
-// final reply. taken is the number of accepted RCPT commands.
-func judgeOne(res *transport.Result, i, taken int, err error, cause Cause) Verdict {
+// final reply.
+func judgeOne(res *transport.Result, i int, err error, cause Cause) Verdict {
 	var e *transport.Error
 	ours := errors.As(err, &e) && e.Ours
 	rcpt, final := res.Rcpts[i], res.FinalOf(i)
 	switch {
 	case isRejection(res.Mail):
 		return rejectionVerdict(res.Mail, event.ErrorSender)
-	case isRejection(rcpt) && wantsFewerRecipients(rcpt) && taken > 0 && res.Worked():
-		// The server accepted the message for others but wants fewer recipients per transaction (RFC 5321,
-		// section 4.5.3.1.10). Retry the rest immediately.
-		return Verdict{What: Returned, Reply: rcpt}
 	case isRejection(rcpt):
 		return rejectionVerdict(rcpt, event.ErrorRecipient)
 	case final.Positive():
@@ -138,30 +189,12 @@ func isRejection(r mail.Reply) bool {
 	return r.Code != 0 && r.Code != 421 && r.Code != 354 && !r.Positive()
 }
 
-// isTooManyCode reports whether a reply to RCPT is 452, or a 552 that must be treated as 452 (RFC 5321,
-// section 4.5.3.1.10).
-func isTooManyCode(r mail.Reply) bool {
-	return r.Code == 452 || r.Code == 552 && (r.Enhanced == "" || r.Enhanced == "5.5.3")
-}
-
-// mailboxFullPattern matches the lowercase text of replies about a full mailbox.
-var mailboxFullPattern = regexp.MustCompile(`full|quota|space|storage|mailbox`)
-
-// wantsFewerRecipients reports whether a reply to RCPT means "too many recipients": a temporary failure with
-// enhanced code X.5.3 (RFC 3463, section 3.6), or a 452 without an enhanced code whose text does not suggest a
-// full mailbox.
-func wantsFewerRecipients(r mail.Reply) bool {
-	if _, detail, _ := strings.Cut(r.Enhanced, "."); detail != "" {
-		return detail == "5.3" && (r.Code/100 == 4 || isTooManyCode(r))
-	}
-	return isTooManyCode(r) && !mailboxFullPattern.MatchString(strings.ToLower(r.Text))
-}
-
-// rejectionVerdict returns the verdict for a negative reply: Failed for 5xx, except a 552 that means too many
-// recipients, and otherwise Deferred.
+// rejectionVerdict returns the verdict for a negative reply: Failed for 5xx, and otherwise Deferred. A 552 reply
+// to RCPT counts as 452 (RFC 5321, section 4.5.3.1.10), unless its enhanced code gives another reason.
 func rejectionVerdict(r mail.Reply, kind event.ErrorKind) Verdict {
 	v := Verdict{What: Deferred, Kind: kind, Reply: r}
-	if r.Permanent() && !(kind == event.ErrorRecipient && isTooManyCode(r)) {
+	like452 := kind == event.ErrorRecipient && r.Code == 552 && (r.Enhanced == "" || r.Enhanced == "5.5.3")
+	if r.Permanent() && !like452 {
 		v.What = Failed
 	}
 	return v

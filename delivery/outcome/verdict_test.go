@@ -6,11 +6,21 @@ import (
 	"io"
 	"testing"
 
+	"quorumta/delivery/site"
 	"quorumta/delivery/transport"
+	"quorumta/internal/policy/providers"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
+
+// classifier returns a Classifier with the built-in rules, for a host that the operator has configured.
+func classifier() Classifier {
+	table := providers.Default()
+	return func(kind event.ErrorKind, r mail.Reply) providers.Class {
+		return table.Classify(providers.Source{Relay: true, Stage: site.StageOf(kind)}, r)
+	}
+}
 
 func TestJudge(t *testing.T) {
 	ok, later, never := mail.Reply{Code: 250}, mail.Reply{Code: 450}, mail.Reply{Code: 550}
@@ -55,7 +65,7 @@ func TestJudge(t *testing.T) {
 		"strange reply":      {res: transport.Result{Mail: ok, Rcpts: two(mail.Reply{Code: 350}, ok), Data: goOn, Final: ok, Dot: true}, want: [2]What{Deferred, Delivered}, kind: [2]event.ErrorKind{event.ErrorRecipient, 0}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := Judge([]uint32{3, 7}, c.res, c.err, c.cause)
+			got := Judge([]uint32{3, 7}, c.res, c.err, c.cause, classifier())
 			for i, v := range got {
 				if v.What != c.want[i] || v.Kind != c.kind[i] || v.Recipient != []uint32{3, 7}[i] {
 					t.Errorf("Judge()[%d] = %+v, want result %v and kind %v", i, v, c.want[i], c.kind[i])

@@ -121,18 +121,11 @@ func (p Pattern) matches(e *Error) bool {
 		// A DNS failure has the code 4.4.3 (RFC 3463, section 3.5).
 		return e.Kind == event.ErrorRouting && e.Reply.Enhanced == "4.4.3"
 	case p.kinds[0] == event.ErrorQuota:
-		return e.isMailboxFull() && e.Unread >= p.unread
+		return (e.Kind == event.ErrorQuota || e.MailboxFull) && e.Unread >= p.unread
 	case !slices.Contains(p.kinds, e.Kind):
 		return false
 	}
 	return (p.lookup == anyLookup || e.MX == (p.lookup == byMX)) && (p.digits == "" || codeMatches(p.digits, e.code()))
-}
-
-// isMailboxFull reports whether e is a local quota error or has the enhanced code X.2.2 (RFC 3463, section
-// 3.3).
-func (e *Error) isMailboxFull() bool {
-	_, detail, _ := strings.Cut(e.Reply.Enhanced, ".")
-	return e.Kind == event.ErrorQuota || detail == "2.2"
 }
 
 // code returns the reply code as three digits. A 5xx reply that was treated as temporary counts as 4xx, as 552

@@ -44,7 +44,7 @@ func TestPatternsMatchErrorsByName(t *testing.T) {
 		"greylisted":                {Error{Kind: event.ErrorRecipient, Reply: code(451, "4.7.1")}, "rcpt_4xx rcpt_4x1 recipient"},
 		"too many":                  {Error{Kind: event.ErrorRecipient, Reply: code(452, "4.5.3")}, "rcpt_4xx rcpt_452 recipient"},
 		"552 that stands for 452":   {Error{Kind: event.ErrorRecipient, Reply: code(552, "5.5.3")}, "rcpt_4xx rcpt_452 recipient"},
-		"a full mailbox elsewhere":  {Error{Kind: event.ErrorRecipient, Reply: code(452, "4.2.2")}, "rcpt_4xx rcpt_452 quota recipient"},
+		"a full mailbox elsewhere":  {Error{Kind: event.ErrorRecipient, Reply: code(452, "4.2.2"), MailboxFull: true}, "rcpt_4xx rcpt_452 quota recipient"},
 		"a full mailbox of ours":    {Error{Kind: event.ErrorQuota, Unread: day}, "quota"},
 		"one that nobody reads":     {Error{Kind: event.ErrorQuota, Unread: 8 * day}, "quota quota_7d"},
 		"a sender refused for now":  {Error{Kind: event.ErrorSender, Reply: code(450, "")}, "mail_4xx mail_45x sender"},

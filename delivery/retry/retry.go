@@ -97,8 +97,9 @@ type Error struct {
 	Reply mail.Reply
 	// MX is set if the host was found through MX records.
 	MX bool
-	// Unread is how long a full mailbox has not been read.
-	Unread time.Duration
+	// MailboxFull is set if Reply reports a full mailbox, and Unread is how long that has not been read.
+	MailboxFull bool
+	Unread      time.Duration
 	// Since is when the host, message or address first failed, even if for other mail. It is zero on the first
 	// failure.
 	Since time.Time
@@ -124,6 +125,17 @@ type Plan struct {
 	Until time.Time
 	// Warnings is the rule's delay warning schedule; nil means the global one.
 	Warnings Warnings
+}
+
+// ShortestCutoff returns the earliest last cutoff of all rules that have steps, including the default one.
+func (r *Rules) ShortestCutoff() time.Duration {
+	shortest := defaultSteps[len(defaultSteps)-1].Cutoff
+	for i := range r.rules {
+		if steps := r.rules[i].Steps; len(steps) > 0 {
+			shortest = min(shortest, steps[len(steps)-1].Cutoff)
+		}
+	}
+	return shortest
 }
 
 // Plan returns when the recipient is due again, or that it has expired.

@@ -108,7 +108,7 @@ func (s *Site) resolveLimitsLocked(origin Origin) {
 		site, address = now.find(p)
 	}
 	key, learnt := "site/"+p.Key, now.learnt(s.key)
-	reader := &replyMatcher{table: now.known, provider: now.known.ProviderOf(p.Hosts...), named: s.target.Named}
+	reader := &replyMatcher{table: now.known, provider: now.known.ProviderOf(p.Hosts...), relay: s.target.Named && len(s.target.Hosts) > 0}
 	if site == nil { // an operator's rule replaces all limits of the provider profile
 		if site = ProviderRule(reader.provider, s.target, learnt.Scale); site != nil {
 			key, reader.scaled = providerKey(s.key), true
@@ -316,7 +316,8 @@ func (a *limiter) take(recipients int, now time.Time, patience time.Duration) (t
 	return a.pace.Take(t.rule, t.rateShare(), recipients, now, patience)
 }
 
-// Await calls Take and sleeps for the returned duration. It returns false if Take does or ctx is canceled.
+// Await calls Take and sleeps for the returned duration. It returns false, with nothing reserved, if Take does
+// or ctx is canceled.
 func (s *Site) Await(ctx context.Context, recipients int, patience time.Duration) bool {
 	wait, ok := s.Take(recipients, patience)
 	if !ok || wait == 0 {
@@ -328,6 +329,7 @@ func (s *Site) Await(ctx context.Context, recipients int, patience time.Duration
 	case <-timer.C:
 		return true
 	case <-ctx.Done():
+		s.Return(recipients)
 		return false
 	}
 }
@@ -403,6 +405,7 @@ func (s *Site) Recipients(most int) int {
 	s.mu.Lock()
 	target := s.target
 	s.mu.Unlock()
+	most = s.AcceptedRecipients(most)
 	if how, ok := s.set.transport(target); ok && how.Recipients > 0 {
 		most = min(most, how.Recipients)
 	}

@@ -1,6 +1,7 @@
 package site
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"testing"
@@ -159,4 +160,22 @@ func TestLimitIsSharedAcrossTLSPolicies(t *testing.T) {
 	if begun != 3 {
 		t.Errorf("%d connections, want 3", begun)
 	}
+}
+
+func TestCanceledAwaitReleasesItsReservation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		set := New(Options{})
+		set.SetRules(func(limit.Place) (site, address *limit.Rule) { return &limit.Rule{MessagesPerMinute: 10}, nil })
+		s := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
+		s.Take(1, time.Hour)
+		before := s.Status().Used[0].Wait
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if s.Await(ctx, 1, time.Hour) {
+			t.Fatal("Await() = true with a canceled context")
+		}
+		if after := s.Status().Used[0].Wait; after != before {
+			t.Errorf("the next message waits %v, want %v as before", after, before)
+		}
+	})
 }

@@ -121,7 +121,7 @@ func (c *connector) tryHosts(ctx context.Context, hosts []route.Host) (transport
 		}
 		last = failure
 		final = final && last.Final
-		if failure.Reply.Transient() && c.Match(failure.Reply).Do.Slows() {
+		if class := c.Classify(failure.Kind, failure.Reply); class.Temporary && class.Do.Slows() {
 			failure.Alone = true
 			break // the destination's other hosts would reply the same
 		}

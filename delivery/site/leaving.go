@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"quorumta/delivery/egress"
 	"quorumta/delivery/route"
@@ -44,6 +45,7 @@ func (s *Set) chooseEgress(t route.Target, f *policy.Facts, id mail.MessageID, h
 	r := s.rules.Load()
 	learnt := r.learnt(t.Key)
 	choice := egress.Choice{Pool: learnt.Pool, Avoid: learnt.Avoid}
+	choice.Paused = func(wayKey string) bool { return s.addressPaused(AddressKey(t.Key + wayKey)) }
 	if s.o.WarmUp != nil {
 		choice.HasRoom = func(a *egress.Address) bool {
 			return hasRoom(shareOf(a, r.known.ProviderOf(hostNames(t.Hosts)...).Name))
@@ -56,6 +58,45 @@ func (s *Set) chooseEgress(t route.Target, f *policy.Facts, id mail.MessageID, h
 	t.Way, t.Key = way, t.Key+way.Key
 	return t, nil
 }
+
+// AddressKey returns the part of a destination key that names the hosts and the pool address, in lowercase, or ""
+// if the destination uses no pool. Destinations that differ only in login or TLS policy share it.
+func AddressKey(key string) string {
+	hosts, rest, ok := strings.Cut(key, egress.PoolKey)
+	if !ok {
+		return ""
+	}
+	address, _, _ := strings.Cut(rest, " ")
+	return strings.ToLower(hosts + egress.PoolKey + address)
+}
+
+// addressPaused reports whether a destination with the given AddressKey is suspended or backing off.
+func (s *Set) addressPaused(key string) bool {
+	if x, ok := s.backoffs.Load(key); ok {
+		if _, _, waits := x.(*Site).Suspended(); waits {
+			return true
+		}
+	}
+	return s.rules.Load().learnt(key).Suspended
+}
+
+// noteBackoffLocked lets addressPaused find the destination if its source address is being warmed up.
+func (s *Site) noteBackoffLocked() {
+	if w := s.target.Way; w != nil && w.Pooled != nil && w.Pooled.WarmUp != nil {
+		s.set.backoffs.Store(AddressKey(s.key), s)
+	}
+}
+
+// HasFallback reports whether the source address is being warmed up and an established one can send instead.
+func (s *Site) HasFallback() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.target.Way != nil && s.target.Way.HasFallback
+}
+
+// Yields reports whether the destination's mail should be routed again, because its source address is paused and
+// has a fallback.
+func (s *Site) Yields() bool { return s.HasFallback() && s.set.addressPaused(AddressKey(s.key)) }
 
 // shareOf returns the warm-up quota of a source address at a provider.
 func shareOf(a *egress.Address, provider string) warmup.Share {

@@ -9,6 +9,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/internal/policy/providers"
 	"quorumta/mail"
+	"quorumta/queue/event"
 )
 
 // providerState holds the destination's provider profile and tracks whether its limits are too tight.
@@ -25,15 +26,16 @@ type providerState struct {
 type replyMatcher struct {
 	table    *providers.Table
 	provider providers.Provider
-	// named is set if the operator configured the hosts, and scaled if the provider's limits apply.
-	named, scaled bool
-	// last caches the latest match, because one attempt looks up the same reply several times.
+	// relay is set if the operator configured the hosts, and scaled if the provider's limits apply.
+	relay, scaled bool
+	// last caches the latest match, because the recipients of a message often get the same reply.
 	last atomic.Pointer[matched]
 }
 
 type matched struct {
+	kind  event.ErrorKind
 	reply mail.Reply
-	row   providers.Row
+	class providers.Class
 }
 
 // ProviderRule returns a provider's limits for a target, multiplied by scale (0 means 1), or nil if there are
@@ -58,18 +60,31 @@ func providerKey(site string) string { return "known/" + site }
 // Provider returns the name of the provider that operates all of the destination's hosts, or "".
 func (s *Site) Provider() string { return s.matcher.Load().provider.Name }
 
-// Match returns the provider profile row that matches a reply, or the zero Row.
-func (s *Site) Match(reply mail.Reply) providers.Row {
+// Classify returns the classification of a reply that caused an error of the given kind.
+func (s *Site) Classify(kind event.ErrorKind, reply mail.Reply) providers.Class {
 	r := s.matcher.Load()
-	if last := r.last.Load(); last != nil && last.reply == reply {
-		return last.row
+	if last := r.last.Load(); last != nil && last.kind == kind && last.reply == reply {
+		return last.class
 	}
-	row := r.table.Match(r.provider.Name, reply)
-	if row.Do == providers.Pause && r.named && row.Provider != "" {
-		row.Do = providers.Slow // never pause a configured host, since all mail may depend on it
+	c := r.table.Classify(providers.Source{Provider: r.provider.Name, Relay: r.relay, Stage: StageOf(kind)}, reply)
+	if c.Do == providers.Pause && r.relay && c.Rule.Provider != "" {
+		c.Do = providers.Slow // never pause a configured host, since all mail may depend on it
 	}
-	r.last.Store(&matched{reply, row})
-	return row
+	r.last.Store(&matched{kind, reply, c})
+	return c
+}
+
+// StageOf returns the stage of the session at which an error of the given kind occurs.
+func StageOf(kind event.ErrorKind) providers.Stage {
+	switch kind {
+	case event.ErrorSender:
+		return providers.AtMail
+	case event.ErrorRecipient:
+		return providers.AtRcpt
+	case event.ErrorContent:
+		return providers.AtData
+	}
+	return providers.AtSession
 }
 
 // GrowsTo returns the maximum factor by which the provider's limits may grow, or 0 if they do not apply.

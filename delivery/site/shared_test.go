@@ -66,7 +66,7 @@ func (w *town) add(name string) {
 	})
 	n.site = sites.Site(route.Target{Key: "big", Named: true, Hosts: []route.Host{{Name: "mx", Addr: netip.MustParseAddr("192.0.2.1")}}})
 	n.window = window.New(window.Limits{
-		Jobs: 4000, Connections: 100, Patience: time.Minute, Pressed: func() bool { return false },
+		Jobs: 4000, Connections: 100, Pressed: func() bool { return false },
 	}, time.Now)
 	w.nodes = append(w.nodes, n)
 }

@@ -118,6 +118,8 @@ type Set struct {
 	evictAt int
 	allowed map[string]*limiter
 	began   time.Time
+	// backoffs maps the AddressKey of an address being warmed up to the *Site at which it last backed off.
+	backoffs sync.Map
 }
 
 // New returns an empty Set.
@@ -201,6 +203,7 @@ func (s *Set) evictLocked() {
 		if x.isEvictable(now) {
 			delete(s.sites, key)
 			delete(s.allowed, providerKey(key))
+			s.backoffs.CompareAndDelete(AddressKey(key), x)
 		}
 	}
 	s.evictAt = 2 * len(s.sites) // avoids a full scan per new destination when few can be evicted
@@ -381,7 +384,8 @@ func (s *Site) Refused(f Failure) (suspended bool) {
 		s.reduceLimitLocked(s.open + 1)
 		return false
 	}
-	if s.active > 1 && s.Match(f.Reply).Do == providers.FewerConnections { // other connections are being opened
+	tooMany := s.Classify(f.Kind, f.Reply).Do == providers.FewerConnections
+	if s.active > 1 && tooMany { // other connections are being opened
 		s.reduceLimitLocked(s.active)
 		if end := now.Add(closeDelay); end.After(s.until) {
 			s.until = end
@@ -397,7 +401,8 @@ func (s *Site) Refused(f Failure) (suspended bool) {
 	s.until = now.Add(backoff(s.failures, s.set.o.Suspend, s.set.o.SuspendMost))
 	s.failures++
 	s.limit, s.reached = s.set.o.Initial, false
-	if s.Match(f.Reply).Do != providers.FewerConnections {
+	s.noteBackoffLocked()
+	if !tooMany {
 		s.refused = 0 // earlier refusals were the start of this outage, not a concurrency limit
 	}
 	return true

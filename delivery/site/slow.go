@@ -1,6 +1,10 @@
 package site
 
-import "time"
+import (
+	"time"
+
+	"quorumta/internal/policy/providers"
+)
 
 // throttleState records how a destination has throttled us.
 type throttleState struct {
@@ -13,6 +17,13 @@ type throttleState struct {
 	exceed  time.Time
 	// opened counts all connections ever established.
 	opened uint64
+	// accepted is when the destination last accepted a message. broken is set if the last transaction ended with
+	// a timeout or a lost connection.
+	accepted time.Time
+	broken   bool
+	// maxRecipients is the learned limit on recipients per transaction, which applies until maxRecipientsUntil.
+	maxRecipients      int
+	maxRecipientsUntil time.Time
 }
 
 const (
@@ -20,11 +31,16 @@ const (
 	reducedLimitTTL = time.Minute
 	// closeDelay is how long a host may take to notice that a connection has closed.
 	closeDelay = 500 * time.Millisecond
+	// ratePause is the first backoff after a destination that was accepting mail reports a limit. It is enough for
+	// a limit on messages per second.
+	ratePause = time.Second
+	// recipientLimitTTL is how long a learned limit on recipients per transaction applies.
+	recipientLimitTTL = time.Hour
 )
 
 // Slow records that the destination is throttling us. It backs off exponentially, is then probed with one
-// connection, and its connection limit is halved.
-func (s *Site) Slow(f Failure) {
+// connection, and its connection limit is halved. c is the classification of the reply.
+func (s *Site) Slow(f Failure, c providers.Class) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
@@ -34,7 +50,12 @@ func (s *Site) Slow(f Failure) {
 	if s.failures+s.refusals == 0 {
 		s.since = now
 	}
-	s.pausedUntil = now.Add(backoff(s.refusals, s.set.o.Suspend, s.set.o.SuspendMost))
+	wait := backoff(s.refusals, s.set.o.Suspend, s.set.o.SuspendMost)
+	if c.Limit() && c.Means != providers.Quota && s.refusals == 0 && now.Sub(s.accepted) < s.set.o.Suspend {
+		wait = min(wait, ratePause)
+	}
+	s.pausedUntil = now.Add(wait)
+	s.noteBackoffLocked()
 	s.refusals++
 	s.last = f
 	s.limit = max(1, s.limit/2)
@@ -88,8 +109,8 @@ func (s *Site) reduceLimitLocked(refused int) {
 func (s *Site) Worked() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refusals = 0
 	now := s.set.o.Now()
+	s.refusals, s.accepted = 0, now
 	switch {
 	case s.limit >= s.maxConcurrencyLocked() || now.Before(s.growAfter):
 	case s.refused == 0 || s.limit+1 < s.refused:
@@ -98,6 +119,40 @@ func (s *Site) Worked() {
 		s.limit++
 		s.refused, s.exceed = s.limit+1, now.Add(reducedLimitTTL)
 	}
+}
+
+// SetBroken records whether the last transaction ended with a timeout or a lost connection.
+func (s *Site) SetBroken(broken bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.broken = broken
+}
+
+// StuckSince reports whether the destination is failing or breaks off transactions, and has accepted no message
+// since t. Unlike Failing, it covers a host that greets and then hangs.
+func (s *Site) StuckSince(t time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return (s.failures+s.refusals > 0 || s.broken) && s.accepted.Before(t)
+}
+
+// LimitRecipients records that the destination should get at most n recipients per transaction.
+func (s *Site) LimitRecipients(n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now := s.set.o.Now(); n <= s.maxRecipients || !now.Before(s.maxRecipientsUntil) {
+		s.maxRecipients, s.maxRecipientsUntil = n, now.Add(recipientLimitTTL)
+	}
+}
+
+// AcceptedRecipients returns how many of n recipients fit in one transaction, according to LimitRecipients.
+func (s *Site) AcceptedRecipients(n int) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.maxRecipients > 0 && s.set.o.Now().Before(s.maxRecipientsUntil) {
+		return min(n, s.maxRecipients)
+	}
+	return n
 }
 
 // backoffEndLocked returns the time before which no connection may be opened.

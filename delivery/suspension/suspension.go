@@ -2,10 +2,12 @@ package suspension
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"quorumta/delivery/site"
 	"quorumta/mail"
 )
 
@@ -129,6 +131,8 @@ type table struct {
 	lessons map[string][]Lesson
 	// reroutes holds the routing overrides by domain.
 	reroutes map[string]Note
+	// addresses holds the expiries of the suspensions of destinations that use a pool, by site.AddressKey.
+	addresses map[string][]time.Time
 }
 
 // List holds the current suspensions, lessons and routing overrides. While it is empty, a query costs one
@@ -145,7 +149,7 @@ type List struct {
 // Set replaces the contents of the list with notes. It returns the earliest expiry, or the zero time if none
 // expires.
 func (b *List) Set(notes []Note) (ends time.Time) {
-	o := &table{about: map[Subject]map[string]time.Time{}, lessons: map[string][]Lesson{}, reroutes: map[string]Note{}}
+	o := &table{about: map[Subject]map[string]time.Time{}, lessons: map[string][]Lesson{}, reroutes: map[string]Note{}, addresses: map[string][]time.Time{}}
 	for _, n := range notes {
 		switch s, name, ok := Parse(n.Key); {
 		case ok:
@@ -153,6 +157,9 @@ func (b *List) Set(notes []Note) (ends time.Time) {
 				o.about[s] = map[string]time.Time{}
 			}
 			o.about[s][Name(s, name)] = n.Until
+			if s == OfSite {
+				o.indexAddress(name, n.Until)
+			}
 		case strings.HasPrefix(n.Key, Lessons):
 			var l Lesson
 			if json.Unmarshal([]byte(n.Value), &l) != nil || l.Site == "" {
@@ -160,6 +167,9 @@ func (b *List) Set(notes []Note) (ends time.Time) {
 			}
 			l.Until = n.Until
 			o.lessons[l.Site] = append(o.lessons[l.Site], l)
+			if l.Suspend {
+				o.indexAddress(l.Site, n.Until)
+			}
 		case strings.HasPrefix(n.Key, Reroutes):
 			o.reroutes[strings.TrimPrefix(n.Key, Reroutes)] = n
 		default:
@@ -174,6 +184,19 @@ func (b *List) Set(notes []Note) (ends time.Time) {
 	}
 	b.now.Store(o)
 	return ends
+}
+
+// indexAddress adds the suspension of a destination to o.addresses if the destination uses a pool.
+func (o *table) indexAddress(key string, until time.Time) {
+	if key = site.AddressKey(key); key != "" {
+		o.addresses[key] = append(o.addresses[key], until)
+	}
+}
+
+// addressSuspended reports whether a destination with the given site.AddressKey is suspended.
+func (b *List) addressSuspended(key string, now time.Time) bool {
+	o := b.now.Load()
+	return o != nil && slices.ContainsFunc(o.addresses[key], func(until time.Time) bool { return until.IsZero() || now.Before(until) })
 }
 
 // None reports whether the list is empty.

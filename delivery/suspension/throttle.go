@@ -34,20 +34,11 @@ const (
 	maxThrottledSites = 1000
 )
 
-// Heed applies adaptive throttling to a destination's replies, and shares the result with all nodes. The
-// operator's patterns take precedence over the provider profiles, and the first reply that matches one ends
-// the processing.
-func (w *Watcher) Heed(s *site.Site, replies ...mail.Reply) {
-	var last mail.Reply
-	for _, r := range replies {
-		if r == last {
-			continue
-		}
-		last = r
-		if w.applyRulePattern(s, r) {
-			return
-		}
-		w.applyProviderProfile(s, r)
+// Heed applies adaptive throttling to a destination's reply, classified as c, and shares the result with all
+// nodes. The operator's patterns take precedence over the provider profiles.
+func (w *Watcher) Heed(s *site.Site, r mail.Reply, c providers.Class) {
+	if !w.applyRulePattern(s, r) {
+		w.applyProviderProfile(s, r, c)
 	}
 }
 
@@ -70,23 +61,22 @@ func (w *Watcher) applyRulePattern(s *site.Site, r mail.Reply) bool {
 
 // applyProviderProfile applies the action that the provider profiles specify for r: pause, lower the limits,
 // or avoid the source address.
-func (w *Watcher) applyProviderProfile(s *site.Site, r mail.Reply) {
-	row := s.Match(r)
-	if row.Do == "" || !w.canThrottle(s) {
+func (w *Watcher) applyProviderProfile(s *site.Site, r mail.Reply, c providers.Class) {
+	if c.Rule == nil || !w.canThrottle(s) {
 		return
 	}
-	about := Lesson{Site: s.Key(), Rule: "known:" + row.Name, Pattern: row.Match, Reply: r.String()}
-	if row.Do == providers.Pause {
+	about := Lesson{Site: s.Key(), Rule: "known:" + c.Rule.Name, Pattern: c.Rule.Match, Reply: r.String()}
+	if c.Do == providers.Pause {
 		l := about
 		l.Suspend = true
 		w.publishLesson(l, pauseFor, pauseFor/2)
 	}
-	if (row.Do.Slows() || row.Do == providers.FewerConnections) && s.GrowsTo() > 0 {
+	if (c.Do.Slows() || c.Do == providers.FewerConnections) && s.GrowsTo() > 0 {
 		l := about
 		l.Scale = max(w.scale(s)/2, minScale)
 		w.publishLesson(l, scaleFor, lowerEvery)
 	}
-	if row.Do == providers.OtherAddress && s.Address() != "" {
+	if c.Do == providers.OtherAddress && s.Address() != "" {
 		l := about
 		l.Site, l.Avoid = s.Place(), s.Address()
 		w.publishLesson(l, avoidFor, avoidFor/2)

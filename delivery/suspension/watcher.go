@@ -125,11 +125,13 @@ func sleepOrChange(ctx context.Context, d time.Duration, changed <-chan struct{}
 	}
 }
 
-// Learnt returns the combined effect of the lessons for a destination key or a Site.Place key.
+// Learnt returns the combined effect of the lessons for a destination key, a Site.Place key or a
+// site.AddressKey.
 func (w *Watcher) Learnt(key string) (l limit.Learnt) {
 	if w.known.None() {
 		return l
 	}
+	l.Suspended = w.known.addressSuspended(key, w.o.Now())
 	for _, one := range w.known.Lessons(key, w.o.Now()) {
 		l.Connections = max(l.Connections, one.Connections)
 		l.Factor = max(l.Factor, one.Factor)

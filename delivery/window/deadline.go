@@ -55,3 +55,20 @@ func (w *Window) withdrawLocked(late map[Key]bool) {
 		}
 	}
 }
+
+// takeYieldingLocked removes the waiting jobs that another source address should send, and returns their
+// messages.
+func (w *Window) takeYieldingLocked() (keys []Key) {
+	for _, l := range w.lanes {
+		if l.queue.len() == 0 || !l.Site.Yields() {
+			continue
+		}
+		l.queue.filter(func(j *Job) bool {
+			keys = append(keys, j.Key)
+			w.waiting--
+			w.doneLocked(j)
+			return false
+		})
+	}
+	return keys
+}

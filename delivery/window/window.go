@@ -15,8 +15,6 @@ type Limits struct {
 	Jobs int
 	// Connections is the maximum number of workers across all lanes.
 	Connections int
-	// Patience is how long a job waits for a failing destination.
-	Patience time.Duration
 	// Pressed reports memory pressure, which reduces the workers to an eighth. It is called often, with the
 	// window's lock held.
 	Pressed func() bool
@@ -323,7 +321,8 @@ func (w *Window) doneLocked(j *Job) {
 	w.removeIfIdleLocked(j.Key, e)
 }
 
-// Rung removes the alarms and deadlines that have expired and returns their messages.
+// Rung returns the messages that must be routed again: those whose alarm or deadline has expired, and those
+// that were waiting for a paused source address.
 func (w *Window) Rung() []Key {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -336,21 +335,18 @@ func (w *Window) Rung() []Key {
 		keys = append(keys, a.key)
 		return true
 	})
-	return append(keys, w.takeOverdueLocked(now)...)
+	return slices.Concat(keys, w.takeOverdueLocked(now), w.takeYieldingLocked())
 }
 
-// Impatient removes and returns up to n jobs that have waited for a failing destination for longer than
-// Limits.Patience.
-func (w *Window) Impatient(n int) []*Job {
+// Impatient removes and returns up to n jobs that have waited for longer than patience, during which their
+// destination has been failing.
+func (w *Window) Impatient(n int, patience time.Duration) []*Job {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var list []*Job
-	before := w.now().Add(-w.limits.Patience)
+	before := w.now().Add(-patience)
 	for _, l := range w.lanes {
-		if l.queue.len() == 0 {
-			continue
-		}
-		if _, failing := l.Site.Failing(); !failing {
+		if l.queue.len() == 0 || !l.Site.StuckSince(before) {
 			continue
 		}
 		old := l.queue.takeOlderThan(before, n-len(list))

@@ -62,7 +62,7 @@ type lanes struct {
 
 func newLanes(jobs int) lanes {
 	l := lanes{
-		Window: New(Limits{Jobs: jobs, Connections: 500, Patience: 15 * time.Minute, Pressed: func() bool { return false }}, time.Now),
+		Window: New(Limits{Jobs: jobs, Connections: 500, Pressed: func() bool { return false }}, time.Now),
 		o:      Office{1, 1},
 		sites:  site.New(site.Options{}),
 	}
@@ -231,11 +231,11 @@ func TestImpatientReturnsOnlyJobsOfFailingSites(t *testing.T) {
 		}
 		s := l.site("x")
 		time.Sleep(16 * time.Minute)
-		if len(l.Impatient(100)) != 0 {
+		if len(l.Impatient(100, 15*time.Minute)) != 0 {
 			t.Error("Impatient() returned jobs of a destination that is only slow")
 		}
 		s.Refused(site.Failure{Host: "x"})
-		if got := l.Impatient(6); len(got) != 6 || l.Load().Waiting != 2 {
+		if got := l.Impatient(6, 15*time.Minute); len(got) != 6 || l.Load().Waiting != 2 {
 			t.Errorf("Impatient(6) returned %d jobs with load %+v, want 6 and 2 waiting", len(got), l.Load())
 		}
 	})

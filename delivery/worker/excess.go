@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"slices"
 
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
@@ -10,15 +11,29 @@ import (
 	"quorumta/mail"
 )
 
-// providerAction returns the action that the provider profiles prescribe if the host deferred all recipients,
-// and "" otherwise.
-func (w *worker) providerAction(verdicts []outcome.Verdict) providers.Action {
+// widestDeferral returns the deferral that affects the most mail: the first that is about all mail for the
+// destination, or else the first. It is zero if there is none. all reports whether every recipient was deferred.
+func widestDeferral(verdicts []outcome.Verdict) (widest outcome.Verdict, all bool) {
+	all = true
 	for i := range verdicts {
-		if verdicts[i].What != outcome.Deferred {
-			return ""
+		switch v := &verdicts[i]; {
+		case v.What != outcome.Deferred:
+			all = false
+		case widest.What == 0 || isWide(v.Class) && !isWide(widest.Class):
+			widest = *v
 		}
 	}
-	return w.lane.Site.Match(verdicts[0].Reply).Do
+	return widest, all
+}
+
+// isWide reports whether a reply calls for an action on the connection or the destination.
+func isWide(c providers.Class) bool { return c.Limit() || c.Do.Slows() }
+
+// blamesHost reports whether a session that ended with err counts as a failure of the host. It does not if the
+// host explained the end with a reply that is handled otherwise.
+func blamesHost(err error, c providers.Class) bool {
+	explained := c.Do.SparesOtherHosts() || c.Scope == providers.ScopeSender || c.Scope == providers.ScopeRecipient || c.Means == providers.TooManyRecipients
+	return err != nil && !isLocalError(err) && !explained
 }
 
 // isOneTooMany reports whether the host complained about too many connections while more than one was open, so
@@ -27,10 +42,19 @@ func isOneTooMany(do providers.Action, open int) bool {
 	return (do == providers.FewerConnections || do == providers.FewerOrNextHost) && open > 1
 }
 
-// slowDown makes the destination back off if the provider action indicates throttling.
-func (w *worker) slowDown(do providers.Action, a *Attempt, refused outcome.Verdict) {
-	if do.Slows() || do == providers.FewerConnections || do == providers.FewerOrNextHost {
-		w.lane.Site.Slow(site.Failure{Kind: refused.Kind, Host: a.Host, IP: a.IP, Reply: refused.Reply})
+// slowDown makes the destination back off if the deferral indicates throttling.
+func (w *worker) slowDown(a *Attempt, refused *outcome.Verdict) {
+	if do := refused.Class.Do; do.Slows() || do == providers.FewerConnections || do == providers.FewerOrNextHost {
+		w.lane.Site.Slow(site.Failure{Kind: refused.Kind, Host: a.Host, IP: a.IP, Reply: refused.Reply}, refused.Class)
+	}
+}
+
+// hastenIfYielding marks deferred recipients for an early retry if they can be sent from another source address.
+func (w *worker) hastenIfYielding(verdicts []outcome.Verdict) {
+	for i := range verdicts {
+		if v := &verdicts[i]; v.What == outcome.Deferred && !v.Class.Scope.Narrow() && w.lane.Site.HasFallback() {
+			v.Soon = true
+		}
 	}
 }
 
@@ -52,7 +76,7 @@ func (w *worker) dropExcessConnection(ctx context.Context, a *Attempt, j *window
 // learnFrom feeds the replies of an attempt into the metrics, IP warm-up and adaptive throttling.
 func (w *worker) learnFrom(verdicts []outcome.Verdict) {
 	s, delivered, blamed := w.lane.Site, 0, 0
-	var refusals []mail.Reply
+	var last mail.Reply
 	for i := range verdicts {
 		v := &verdicts[i]
 		if v.What == outcome.Delivered {
@@ -61,16 +85,40 @@ func (w *worker) learnFrom(verdicts []outcome.Verdict) {
 		if v.Reply.Code < 400 {
 			continue
 		}
-		refusals = append(refusals, v.Reply)
-		means := s.Match(v.Reply).Means
-		w.o.Meters.Refused(s.Provider(), means)
-		if means.Blames() {
+		w.o.Meters.Refused(s.Provider(), v.Class.Means)
+		if v.Class.Blames() {
 			blamed++
+		}
+		if v.Reply != last {
+			last = v.Reply
+			w.o.Suspensions.Heed(s, v.Reply, v.Class)
 		}
 	}
 	s.CountReplies(delivered, blamed)
-	w.o.Suspensions.Heed(s, refusals...)
 	if delivered > 0 {
 		w.o.Suspensions.Delivered(s)
 	}
+}
+
+// sameVerdict returns an identical verdict for each recipient.
+func sameVerdict(recipients []uint32, what outcome.What, why site.Failure) []outcome.Verdict {
+	verdicts := make([]outcome.Verdict, len(recipients))
+	for i, n := range recipients {
+		verdicts[i] = outcome.Verdict{Recipient: n, What: what, Kind: why.Kind, Reply: why.Reply}
+	}
+	return verdicts
+}
+
+// siteVerdicts is like sameVerdict for a failure of the destination s, and classifies the reply.
+func siteVerdicts(s *site.Site, recipients []uint32, what outcome.What, why site.Failure) []outcome.Verdict {
+	verdicts, class := sameVerdict(recipients, what, why), s.Classify(why.Kind, why.Reply)
+	for i := range verdicts {
+		verdicts[i].Class, verdicts[i].Soon = class, class.Limit()
+	}
+	return verdicts
+}
+
+// endsSession reports whether the host said that the session has reached a limit.
+func endsSession(verdicts []outcome.Verdict) bool {
+	return slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.Class.Do == providers.NewConnection })
 }

@@ -74,7 +74,7 @@ func (a *Attempt) rememberFailures(verdicts []outcome.Verdict, r *retry.Rules) {
 			}
 			a.failed = nil // record each host only once
 		case retry.Address:
-			if v.Kind != event.ErrorRouting { // a DNS failure is not specific to the address
+			if v.Kind != event.ErrorRouting && v.AboutAddress() { // a DNS failure is not specific to the address
 				known.Failed(failures.Recipient(r, a.Message, v.Recipient), v.Kind, v.Reply)
 			}
 		}

@@ -78,7 +78,7 @@ func (w *worker) splitDeferred(verdicts []outcome.Verdict) (rest []uint32, done 
 			done = append(done, *v)
 			continue
 		}
-		if pattern, _ := w.lane.Site.Heard(v.Reply); pattern != nil || w.lane.Site.Match(v.Reply).Do.SparesOtherHosts() {
+		if pattern, _ := w.lane.Site.Heard(v.Reply); pattern != nil || v.Class.Do.SparesOtherHosts() {
 			return nil, nil
 		}
 		rest = append(rest, v.Recipient)

@@ -2,14 +2,12 @@ package worker
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
-	"quorumta/queue/event"
 )
 
 // FirstUsable returns the index of the first destination that is neither suspended nor down, or -1. A
@@ -21,9 +19,9 @@ func (p *Pool) FirstUsable(sites []*site.Site) int {
 }
 
 // rerouteTime returns when a job that was not tried should be routed again: now if its destination is
-// suspended and it has other upstreams, and otherwise the zero time.
+// suspended and it has other upstreams or source addresses, and otherwise the zero time.
 func (p *Pool) rerouteTime(j *window.Job) time.Time {
-	if j.WaysOut != nil && p.o.Suspensions.Waits(j.Lane.Site) {
+	if j.WaysOut != nil && p.o.Suspensions.Waits(j.Lane.Site) || j.Lane.Site.Yields() {
 		return p.o.Now()
 	}
 	return time.Time{}
@@ -48,7 +46,7 @@ func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdic
 	var open []*outcome.Verdict
 	refused, final := false, false
 	for i := range verdicts {
-		if v := &verdicts[i]; v.What == outcome.Deferred || v.What == outcome.Failed && !aboutRecipient(v) {
+		if v := &verdicts[i]; v.What == outcome.Deferred || v.What == outcome.Failed && !v.Class.RejectsRecipient() {
 			open = append(open, v)
 			final = final || v.What == outcome.Failed
 			refused = refused || v.What == outcome.Failed || retry.ClassOf(v.Kind) != retry.Host
@@ -91,14 +89,6 @@ func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdic
 	}
 	h.ways, h.to = &ways, others[next]
 	return h
-}
-
-// aboutRecipient reports whether a permanent rejection concerns the address or its mailbox (RFC 3463, sections
-// 3.2 and 3.3), so that another upstream would reply the same. X.1.7 and X.1.8 concern the sender.
-func aboutRecipient(v *outcome.Verdict) bool {
-	code := v.Reply.Enhanced
-	return v.Kind == event.ErrorRecipient && code != "5.1.7" && code != "5.1.8" &&
-		(strings.HasPrefix(code, "5.1.") || strings.HasPrefix(code, "5.2."))
 }
 
 // handOver passes recipients to the next upstream. Their verdicts must already be committed.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.opentelemetry.io/otel/codes"
@@ -224,27 +225,31 @@ func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
 		if isLocalError(err) && !res.Dot {
 			cause = localCause(err)
 		}
-		verdicts := outcome.Judge(a.recipients, res, err, cause)
-		do := w.providerAction(verdicts)
-		closed := reused && err != nil && !res.Dot && !isLocalError(err) && !do.SparesOtherHosts()
-		if closed || w.carried > 0 && do == providers.NewConnection {
+		verdicts := outcome.Judge(a.recipients, res, err, cause, w.lane.Site.Classify)
+		refused, all := widestDeferral(verdicts)
+		do := refused.Class.Do
+		atFault := blamesHost(err, w.lane.Site.Classify(cause.Kind, cause.Reply)) && !(all && do.SparesOtherHosts())
+		if reused && atFault && !res.Dot || all && w.carried > 0 && do == providers.NewConnection {
 			w.sent = false
 			w.disconnect()
 			continue
 		}
-		if open := most(); isOneTooMany(do, open) {
+		if n := outcome.RecipientLimit(verdicts); n > 0 {
+			w.lane.Site.LimitRecipients(n)
+		}
+		if open := most(); all && isOneTooMany(do, open) {
 			w.dropExcessConnection(ctx, a, j, verdicts, open, err != nil)
 			return false
 		}
 		if moved = !isLocalError(err) && w.tryNextHost(ctx, a, res, err != nil, verdicts); moved {
 			continue
 		}
-		w.updateSiteHealth(err, failure, res, do)
-		w.slowDown(do, a, verdicts[0])
-		if err != nil && !isLocalError(err) && !do.SparesOtherHosts() {
+		w.updateSiteHealth(err, failure, res, atFault)
+		w.slowDown(a, &refused)
+		if atFault {
 			a.failed = a.peerKeys(a.Host, a.IP)
 		}
-		if a.detour {
+		if a.detour || endsSession(verdicts) {
 			w.disconnect()
 		}
 		a.traceOutcome(ctx, verdicts)
@@ -303,11 +308,11 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 	a.failed = a.failedHostKeys(failure)
 	trace.SpanFromContext(ctx).SetStatus(codes.Error, failure.Reply.Text)
 	if what == outcome.Returned && !a.begun {
-		w.o.Suspensions.Heed(w.lane.Site, failure.Reply)
+		w.o.Suspensions.Heed(w.lane.Site, failure.Reply, w.lane.Site.Classify(failure.Kind, failure.Reply))
 		w.o.Window.Requeue(j)
 		return false
 	}
-	verdicts := sameVerdict(a.recipients, what, *failure)
+	verdicts := siteVerdicts(w.lane.Site, a.recipients, what, *failure)
 	a.traceOutcome(ctx, verdicts)
 	w.waitForRecord(w.recordAsync(a, j, verdicts))
 	return false
@@ -323,15 +328,6 @@ func (w *worker) waitForRecord(recorded <-chan struct{}) {
 	case <-timer.C:
 	case <-w.work.Done():
 	}
-}
-
-// sameVerdict returns an identical verdict for each recipient.
-func sameVerdict(recipients []uint32, what outcome.What, why site.Failure) []outcome.Verdict {
-	verdicts := make([]outcome.Verdict, len(recipients))
-	for i, n := range recipients {
-		verdicts[i] = outcome.Verdict{Recipient: n, What: what, Kind: why.Kind, Reply: why.Reply}
-	}
-	return verdicts
 }
 
 // send runs the mail transaction while the claim is being committed.
@@ -350,8 +346,8 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 		return untriedResult(a), &transport.Error{Phase: transport.PhaseMail, Err: fmt.Errorf("cannot read the content of the message: %w", err), Ours: true}
 	}
 	defer func() { _ = content.Close() }()
-	if peer.Recipients > 0 && !a.begun {
-		a.recipients = a.recipients[:min(peer.Recipients, len(a.recipients))]
+	if n := len(a.recipients); n > 1 && !a.begun {
+		a.recipients = a.recipients[:w.lane.Site.AcceptedRecipients(min(n, cmp.Or(peer.Recipients, n)))]
 	}
 	if err := w.claim(ctx, a); err != nil {
 		return untriedResult(a), &transport.Error{Phase: transport.PhaseMail, Err: err, Ours: true}
@@ -429,7 +425,10 @@ func (w *worker) claim(ctx context.Context, a *Attempt) error {
 
 // updateSiteHealth reports the transaction's success or failure to the destination, and closes the connection
 // if it cannot be reused.
-func (w *worker) updateSiteHealth(err error, failure site.Failure, res transport.Result, do providers.Action) {
+func (w *worker) updateSiteHealth(err error, failure site.Failure, res transport.Result, atFault bool) {
+	if !isLocalError(err) {
+		w.lane.Site.SetBroken(atFault && w.carried == 0)
+	}
 	switch {
 	case err == nil && w.conn == nil: // tryNextHost disconnected and reached no other host
 	case err == nil:
@@ -442,7 +441,7 @@ func (w *worker) updateSiteHealth(err error, failure site.Failure, res transport
 		}
 	default:
 		w.disconnect()
-		if w.carried == 0 && !isLocalError(err) && !do.SparesOtherHosts() {
+		if w.carried == 0 && atFault {
 			w.lane.Site.Refused(failure)
 		}
 	}
@@ -453,12 +452,13 @@ func (w *worker) updateSiteHealth(err error, failure site.Failure, res transport
 func (w *worker) recordAsync(a *Attempt, j *window.Job, verdicts []outcome.Verdict) (recorded <-chan struct{}) {
 	done := make(chan struct{})
 	w.learnFrom(verdicts)
+	w.hastenIfYielding(verdicts)
 	onward := w.planHandover(a, j, verdicts)
 	w.o.Recorders.Go(func() {
 		defer close(done)
 		again := a.Record(verdicts)
 		w.handOver(j, onward)
-		if !again.IsZero() {
+		if !again.IsZero() && !slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.Soon }) { // an early retry waits for the backoff
 			w.lane.Site.Wanted(w.toLocalTime(a.office, again))
 		}
 		w.unrecorded.Release(a.weight)
@@ -483,6 +483,6 @@ func (p *Pool) Postpone(j *window.Job) {
 	}
 	a.setHost(why)
 	a.hosts, a.ownClock = j.Lane.Site.Hosts(), j.WaysOut != nil
-	again := a.Record(sameVerdict(a.recipients, outcome.Deferred, why))
+	again := a.Record(siteVerdicts(j.Lane.Site, a.recipients, outcome.Deferred, why))
 	p.o.Window.Done(j, p.toLocalTime(a.office, again))
 }

@@ -11,7 +11,6 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue"
-	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
@@ -243,7 +242,7 @@ func activeWebhooks(applications []string, hooks []queue.Note) (theirs []queue.N
 // autoSuppress suppresses the recipients of an event that shows an unknown mailbox or a complaint. It
 // implements follower.handle.
 func (s *Server) autoSuppress(ctx context.Context, t *queue.Told) (string, error) {
-	if !s.suppresses(t.Event().Event) {
+	if !suppresses(s.o.Known(), t.Event().Event) {
 		return "", nil
 	}
 	for _, e := range toEvents(t) {
@@ -272,19 +271,4 @@ func (s *Server) autoSuppress(ctx context.Context, t *queue.Told) (string, error
 		}
 	}
 	return "", nil
-}
-
-// suppresses reports whether an event should cause its recipients to be suppressed.
-func (s *Server) suppresses(e event.Event) bool {
-	switch e := e.(type) {
-	case *event.Failed:
-		return isUnknownMailbox(s.o.Known(), e)
-	case *event.BounceReceived:
-		// A bounce does not show which command was rejected, so 5.1.0, 5.1.7 and 5.1.8 may refer to the
-		// sender. A failure for one member of a list says nothing about the list.
-		return e.Final == "" && slices.Contains([]string{"5.1.1", "5.1.2", "5.1.3", "5.1.6", "5.1.10", "5.2.1"}, e.Reply.Enhanced)
-	case *event.ComplaintReceived:
-		return true
-	}
-	return false
 }

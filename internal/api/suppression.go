@@ -135,16 +135,24 @@ func EndSuppression(ctx context.Context, q *queue.Queue, application, address, b
 	return q.Unnote(ctx, suppressionKey(application, who.Address), by, "")
 }
 
-// isUnknownMailbox reports whether a failure means that the mailbox does not exist, rather than that the
-// message or sender was rejected. A reply that no provider profile matches is classified by its status code
-// (RFC 3463).
-func isUnknownMailbox(table *providers.Table, f *event.Failed) bool {
-	r := f.Attempt.Reply
-	if !r.Permanent() || f.Error != event.ErrorRecipient {
-		return false
+// suppresses reports whether an event should cause its recipients to be suppressed: it is a complaint, or shows
+// that the mailbox does not exist.
+func suppresses(table *providers.Table, e event.Event) bool {
+	missing := func(host string, stage providers.Stage, r mail.Reply) bool {
+		return table.Classify(providers.Source{Provider: table.ProviderOf(host).Name, Relay: true, Stage: stage}, r).Do == providers.Suppress
 	}
-	if row := table.Match(table.ProviderOf(f.Attempt.Host).Name, r); row.Name != "" {
-		return row.Do == providers.Suppress
+	switch e := e.(type) {
+	case *event.Failed:
+		return e.Error == event.ErrorRecipient && missing(e.Attempt.Host, providers.AtRcpt, e.Attempt.Reply)
+	case *event.BounceReceived:
+		r := e.Reply
+		if r.Code == 0 && strings.HasPrefix(r.Enhanced, "5.") { // the bounce has a status but quotes no reply
+			r.Code = 550
+		}
+		// A failure for one member of a list says nothing about the list.
+		return e.Final == "" && missing("", providers.AnyStage, r)
+	case *event.ComplaintReceived:
+		return true
 	}
-	return r.Enhanced == "" || strings.HasPrefix(r.Enhanced, "5.1.") || r.Enhanced == "5.2.1"
+	return false
 }

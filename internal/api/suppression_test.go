@@ -35,7 +35,11 @@ func TestOnlyUnknownMailboxesAreSuppressed(t *testing.T) {
 		want        bool
 	}{
 		{"mx.example", "550 5.1.1 no", true},
-		{"mx.example", "550 no", true},
+		{"mx.example", "550 no", false},
+		{"mx.example", "550 No such user here", true},
+		{"mx.example", "530 Authentication required", false},
+		{"mx.example", "550 5.1.1 192.0.2.1 has sent to too many recipients this hour", false},
+		{"mx.example", "554 5.7.1 This IP is blocked: too many invalid recipients", false},
 		{microsoft, "550 5.4.1 Recipient address rejected: Access denied", true},
 		{"mx.example", "550 5.4.1 Recipient address rejected: Access denied", false},
 		{"mx.example", "450 4.1.1 user unknown", false},
@@ -44,8 +48,14 @@ func TestOnlyUnknownMailboxesAreSuppressed(t *testing.T) {
 		{"mx.example", "552 mailbox full", false},
 	} {
 		reply, _ := providers.ParseReply(c.reply)
-		if got := isUnknownMailbox(table, &event.Failed{Error: event.ErrorRecipient, Attempt: event.Attempt{Host: c.host, Reply: reply}}); got != c.want {
-			t.Errorf("isUnknownMailbox(%s, %s) = %v, want %v", c.host, c.reply, got, c.want)
+		if got := suppresses(table, &event.Failed{Error: event.ErrorRecipient, Attempt: event.Attempt{Host: c.host, Reply: reply}}); got != c.want {
+			t.Errorf("suppresses(%s from %s) = %v, want %v", c.reply, c.host, got, c.want)
+		}
+		if suppresses(table, &event.Failed{Error: event.ErrorSender, Attempt: event.Attempt{Host: c.host, Reply: reply}}) {
+			t.Errorf("suppresses(%s to MAIL) = true, want false", c.reply)
+		}
+		if got := suppresses(table, &event.BounceReceived{Reply: reply}); got != c.want && c.host != microsoft {
+			t.Errorf("suppresses(a bounce with %s) = %v, want %v", c.reply, got, c.want)
 		}
 	}
 }

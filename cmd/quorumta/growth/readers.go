@@ -54,7 +54,7 @@ func allReaders() []reader {
 		{name: "search words", shapes: hostileShapes, read: func(s string) { _, _ = words.Parse(s, time.Time{}) }},
 		{name: "replies of hosts", shapes: append([]string{"too many ", `"a"@`, "a@b "}, hostileShapes...), prefix: "421 4.7.0 ", read: func(s string) {
 			reply, _ := providers.ParseReply(s)
-			table.Match("gmail", reply)
+			table.Classify(providers.Source{Provider: "gmail", Relay: true}, reply)
 		}},
 		{name: "verdicts", shapes: hostileShapes, prefix: "550 5.7.1 ", read: func(s string) { _, _, _ = policy.ParseVerdict(s) }},
 		{name: "MTA-STS records", shapes: hostileShapes, prefix: "v=STSv1; id=", read: func(s string) { _, _ = mtasts.ParseRecord([]string{s, s}) }},

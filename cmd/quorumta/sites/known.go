@@ -42,14 +42,16 @@ func (c *knownCmd) Run(s console.Streams) error {
 	if !ok {
 		return console.UsageError{Text: "the reply must begin with an SMTP reply code, for example '421 4.7.28 Too fast'"}
 	}
-	row := table.Match(table.ProviderOf(c.Host).Name, reply)
-	switch {
-	case row.Name == "":
+	class := table.Classify(providers.Source{Provider: table.ProviderOf(c.Host).Name, Relay: true}, reply)
+	if class.Rule == nil {
 		return errors.New("no rule matches this reply, so only its reply code determines the outcome; you can add a rule under \"known_sites.replies\" in the configuration")
-	case c.JSON:
+	}
+	row := *class.Rule
+	row.Do = class.Do
+	if c.JSON {
 		return console.PrintJSON(s.Out, row)
 	}
-	fmt.Fprintf(s.Out, "rule %s, for %s\nmeaning %s: %s\naction %s: %s\n", row.Name, cmp.Or(row.Provider, "any host"), row.Means, row.Means.Text(), row.Do, row.Do.Text())
+	fmt.Fprintf(s.Out, "rule %s, for %s\nmeaning %s: %s\nscope %s\naction %s: %s\n", row.Name, cmp.Or(row.Provider, "any host"), row.Means, row.Means.Text(), row.Scope, row.Do, row.Do.Text())
 	if row.Note != "" {
 		fmt.Fprintln(s.Out, row.Note)
 	}

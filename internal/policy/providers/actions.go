@@ -5,15 +5,18 @@ type Meaning string
 
 // The meanings that code refers to. Meanings lists all.
 const (
-	TooFast    Meaning = "too_fast"
-	Reputation Meaning = "reputation"
-	Listed     Meaning = "listed"
-	Policy     Meaning = "policy"
+	TooFast            Meaning = "too_fast"
+	Quota              Meaning = "quota"
+	TooManyConnections Meaning = "too_many_connections"
+	TooManyMessages    Meaning = "too_many_messages"
+	TooManyRecipients  Meaning = "too_many_recipients"
+	Reputation         Meaning = "reputation"
+	Listed             Meaning = "listed"
+	Policy             Meaning = "policy"
+	MailboxBusy        Meaning = "mailbox_busy"
+	MailboxFull        Meaning = "mailbox_full"
+	NoSuchAddress      Meaning = "no_such_address"
 )
-
-// Blames reports whether the host objects to us or our mail, as opposed to a problem with a recipient or with
-// the host.
-func (m Meaning) Blames() bool { return m == TooFast || m == Reputation || m == Listed || m == Policy }
 
 // Action is the response to a classified reply.
 type Action string
@@ -39,26 +42,28 @@ func (a Action) Slows() bool { return a == Slow || a == Pause }
 // reply.
 func (a Action) SparesOtherHosts() bool { return a.Slows() || a == FewerConnections || a == Wait }
 
-// Meanings lists all meanings with their default actions.
+// Meanings lists all meanings with their default scopes and actions.
 var Meanings = []struct {
-	Name Meaning
-	Do   Action
-	Text string
+	Name  Meaning
+	Scope Scope
+	Do    Action
+	Text  string
 }{
-	{TooFast, Slow, "the sending rate is too high"},
-	{"too_many_connections", FewerConnections, "too many connections are open"},
-	{"too_many_messages", NewConnection, "too many messages were sent on one connection"},
-	{"too_many_recipients", Retry, "the message has too many recipients"},
-	{"busy", FewerOrNextHost, "the host is overloaded"},
-	{"greylisted", Retry, "the host is greylisting the message"},
-	{"later", Wait, "the host deferred the message without giving a reason"},
-	{"trouble", Retry, "the host has an internal error"},
-	{Reputation, Slow, "the source IP address or the sender's domain has a poor reputation"},
-	{Listed, OtherAddress, "the source IP address or a domain is on a blocklist"},
-	{Policy, Retry, "the message violates a policy on authentication, DNS, TLS, content or size, or a recipient's own rule"},
-	{"mailbox_busy", Retry, "the recipient is receiving too much mail"},
-	{"mailbox_full", Retry, "the recipient's mailbox is full"},
-	{"no_such_address", Suppress, "the recipient does not exist or is disabled"},
+	{TooFast, ScopeAccount, Slow, "the sending rate is too high"},
+	{Quota, ScopeAccount, Slow, "a sending quota is used up; applies only to hosts that a router names"},
+	{TooManyConnections, ScopeConnection, FewerConnections, "too many connections are open"},
+	{TooManyMessages, ScopeConnection, NewConnection, "the session is too long or has too many messages"},
+	{TooManyRecipients, ScopeMessage, Retry, "the message has too many recipients, and is split"},
+	{"busy", ScopeConnection, FewerOrNextHost, "the host is overloaded"},
+	{"greylisted", ScopeMessage, Retry, "the host is greylisting the message"},
+	{"later", ScopeMessage, Wait, "the host deferred the message without giving a reason"},
+	{"trouble", ScopeMessage, Retry, "the host has an internal error"},
+	{Reputation, ScopeIP, Slow, "the source IP address or the sender's domain has a poor reputation"},
+	{Listed, ScopeIP, OtherAddress, "the source IP address or a domain is on a blocklist"},
+	{Policy, ScopeMessage, Retry, "the message violates a policy on authentication, DNS, TLS, content or size, or a recipient's own rule"},
+	{MailboxBusy, ScopeRecipient, Retry, "the recipient is receiving too much mail"},
+	{MailboxFull, ScopeRecipient, Retry, "the recipient's mailbox is full"},
+	{NoSuchAddress, ScopeRecipient, Suppress, "the recipient does not exist or is disabled"},
 }
 
 // Actions lists all actions with their descriptions.
@@ -71,14 +76,14 @@ var Actions = []struct {
 	{NewConnection, "resend immediately on a new connection"},
 	{FewerConnections, "reduce the site's connections and resend on a remaining one; halve a provider's limits"},
 	{FewerOrNextHost, "reduce the site's connections; if only one is left, try the next host and then back off"},
-	{Slow, "back off on this node for 5 s, 10 s, … up to 5 min, until the site accepts a message; halve a provider's limits"},
+	{Slow, "back off on this node for up to 5 min at a time, until the site accepts a message; halve a provider's limits"},
 	{Pause, "like `slow`, and pause delivery to the site on all nodes for 10 min"},
 	{OtherAddress, "like `retry`, and use the pool's other source addresses for this site for an hour"},
 	{GiveUp, "bounce the recipient; after a 4xx reply, like `retry`"},
 	{Suppress, "like `give_up`, and suppress the recipient if `api.suppress` is set"},
 }
 
-// forReplyClass adjusts the action to a permanent or temporary reply. Only the reply code decides whether the
+// forReplyClass adjusts the action to a permanent or temporary reply. The action never decides whether the
 // recipient fails.
 func (a Action) forReplyClass(permanent bool) Action {
 	switch {
@@ -90,11 +95,28 @@ func (a Action) forReplyClass(permanent bool) Action {
 	return a
 }
 
-// defaultAction returns the default action for m, or "" if m is unknown.
-func defaultAction(m Meaning) Action {
+// defaultScope returns the default scope for m, or "" if m is unknown.
+func defaultScope(m Meaning) Scope {
 	for _, x := range Meanings {
 		if x.Name == m {
+			return x.Scope
+		}
+	}
+	return ""
+}
+
+// defaultAction returns the default action for m, or "" if m is unknown. In a narrow scope, it is one that leaves
+// other mail alone.
+func defaultAction(m Meaning, s Scope) Action {
+	for _, x := range Meanings {
+		switch {
+		case x.Name != m:
+		case !s.Narrow() || x.Scope.Narrow():
 			return x.Do
+		case x.Do.SparesOtherHosts():
+			return Wait
+		default:
+			return Retry
 		}
 	}
 	return ""

@@ -165,11 +165,12 @@ func (b *builder) addRows(base, changes []Row) {
 }
 
 // withOverrides returns r with the fields that are set in by, and with by's Off. A new meaning resets the
-// action.
+// scope, the action and Temporary.
 func (r Row) withOverrides(by Row) Row {
 	if by.Means != "" && by.Means != r.Means {
-		r.Means, r.Do = by.Means, ""
+		r.Means, r.Scope, r.Do, r.Temporary = by.Means, "", "", false
 	}
+	r.Scope, r.Temporary = cmp.Or(by.Scope, r.Scope), by.Temporary || r.Temporary
 	r.Provider, r.Do, r.Note = cmp.Or(by.Provider, r.Provider), cmp.Or(by.Do, r.Do), cmp.Or(by.Note, r.Note)
 	r.Match, r.Also, r.Unless = cmp.Or(by.Match, r.Match), cmp.Or(by.Also, r.Also), cmp.Or(by.Unless, r.Unless)
 	r.Off = by.Off
@@ -194,7 +195,9 @@ func (b *builder) addRow(path string, r Row) {
 	b.checkChoice(path+".means", string(r.Means), meanings)
 	b.checkChoice(path+".do", string(r.Do), actions)
 	b.checkChoice(path+".provider", r.Provider, providers)
-	r.Do = cmp.Or(r.Do, defaultAction(r.Means))
+	b.checkChoice(path+".scope", string(r.Scope), scopeNames)
+	r.Scope = cmp.Or(r.Scope, defaultScope(r.Means))
+	r.Do = cmp.Or(r.Do, defaultAction(r.Means, r.Scope))
 	b.table.rows = append(b.table.rows, compiledRow{
 		r, b.compilePattern(path+".match", r.Match), b.compilePattern(path+".also", r.Also), b.compilePattern(path+".unless", r.Unless),
 	})

@@ -36,9 +36,12 @@ type Row struct {
 	Also   string  `yaml:"also" json:"also,omitempty"`
 	Unless string  `yaml:"unless" json:"unless,omitempty"`
 	Means  Meaning `yaml:"means" json:"means"`
-	// Do is the action. "" selects the default for the meaning.
-	Do   Action `yaml:"do" json:"do"`
-	Note string `yaml:"note" json:"note,omitempty"`
+	// Scope is what the reply is about, and Do is the action. "" selects the default for the meaning.
+	Scope Scope  `yaml:"scope" json:"scope"`
+	Do    Action `yaml:"do" json:"do"`
+	// Temporary makes a 5xx reply defer the recipient instead of failing it.
+	Temporary bool   `yaml:"temporary" json:"temporary,omitempty"`
+	Note      string `yaml:"note" json:"note,omitempty"`
 	// Off disables the rule.
 	Off bool `yaml:"off" json:"-"`
 }
@@ -84,24 +87,6 @@ func (p *Provider) ownsHost(host string) bool {
 		front, ok := strings.CutSuffix(host, domain)
 		return ok && (front == "" || strings.HasSuffix(front, "."))
 	})
-}
-
-// Match returns the first rule that matches a reply from a host of provider, which may be "". Its Do is
-// adjusted to the reply's class. It returns the zero Row if none matches or the reply is not 4xx or 5xx.
-func (t *Table) Match(provider string, r mail.Reply) Row {
-	if !r.Transient() && !r.Permanent() {
-		return Row{}
-	}
-	line := normalizeReply(r)
-	for i := range t.rows {
-		c := &t.rows[i]
-		if (c.Provider == "" || c.Provider == provider) && c.matches(line) {
-			row := c.Row
-			row.Do = row.Do.forReplyClass(r.Permanent())
-			return row
-		}
-	}
-	return Row{}
 }
 
 // matches reports whether line satisfies the rule's three patterns.

@@ -1,7 +1,7 @@
-# The known sites. The form is that of the section known_sites of the configuration.
+# The provider profiles and reply rules, in the format of the known_sites section of the configuration.
 #
-# The limits are our own choice, but for those that a comment gives as the provider's.
-# They are where a site begins: its replies move them.
+# The limits are our own choice, unless a comment attributes them to the provider. They are initial
+# values, which adaptive throttling adjusts.
 providers:
   - name: gmail
     hosts: [google.com, googlemail.com]
@@ -75,9 +75,9 @@ providers:
       - https://www.suped.com/email-deliverability/answers/what-causes-bounces-from-barracuda-based-domains-and-how-to-resolve-them
       - https://luxsci.com/blog/?p=16857
 
-# The first row that fits counts. A provider has rows only where those for any host would be
-# wrong, or too mild. A row that pauses or slows a provider begins with a code that its
-# customers cannot choose: they can write texts of their own.
+# The first matching rule applies. A provider has rules only where the general ones would be wrong
+# or too mild. A rule that pauses or slows a provider starts with a code that the provider's customers
+# cannot choose, because they can write their own reply texts.
 replies:
   - {name: gmail-customer-rule, provider: gmail, match: '\bgcdp\b', means: policy, note: The recipient's organization has a rule that rejects the message.}
   - name: gmail-domain-rate
@@ -85,12 +85,13 @@ replies:
     match: '^4.. 4\.7\.(0|28) '
     also: '(rate|amount|quota).*(dkim|spf|url|sending) domain|same message-id'
     means: too_fast
-    do: wait
+    scope: sender
     note: One sender domain exceeds its rate limit. Other senders are not affected.
   - name: gmail-address-rate
     provider: gmail
     match: '^(4.. 4\.7\.28 |4.. 4\.7\.0 .*unusual rate|5.. 5\.7\.28 )'
     means: too_fast
+    scope: ip
     do: pause
     note: The source IP address is sending more mail than Gmail expects.
   - name: gmail-address-reputation
@@ -102,7 +103,7 @@ replies:
     provider: gmail
     match: 'reputation of the sending domain'
     means: reputation
-    do: wait
+    scope: sender
     note: One sender has a poor reputation at Gmail. Other senders are not affected.
   - name: gmail-requirements
     provider: gmail
@@ -118,6 +119,7 @@ replies:
     match: '^4.. (4\.7\.(6[5-9]\d) |rp-00[12])'
     unless: 'number of connections'
     means: too_fast
+    scope: ip
     do: pause
     note: The source IP address has reached the rate limit for its reputation.
   - {name: microsoft-connections, provider: microsoft, match: '^4.. (4\.7\.6\d\d .*number of connections|rp-003)', means: too_many_connections}
@@ -125,6 +127,7 @@ replies:
     provider: microsoft
     match: '^4.. 4\.7\.5\d\d '
     means: too_fast
+    scope: ip
     note: The reply says busy, but Microsoft is throttling an IP address whose volume has increased.
   - name: microsoft-listed
     provider: microsoft
@@ -149,10 +152,11 @@ replies:
     provider: yahoo
     match: '^4.. \S+ \[(ip)?tss?\d+\]'
     means: too_fast
+    scope: ip
     do: pause
     note: The source IP address has a higher volume or more complaints than Yahoo expects.
 
-  - {name: apple-volume, provider: apple, match: '^4.. 4\.7\.1 .*excessive volume', means: too_fast}
+  - {name: apple-volume, provider: apple, match: '^4.. 4\.7\.1 .*excessive volume', means: too_fast, scope: ip}
   - {name: apple-filter, provider: apple, match: '\[(cs|hm|bs)\d+\]', means: policy, note: Apple's filter rejected the content or the sender.}
 
   - name: gmx-temporary-block
@@ -160,11 +164,11 @@ replies:
     match: '^421 .*policy (violations|restrictions)'
     means: reputation
     note: The source IP address is temporarily blocked, often for sending to too many unknown recipients.
-  - {name: gmx-no-recipient, provider: gmx, match: '^550 .*mailbox unavailable', unless: 'policy|dns|spf|listed', means: no_such_address}
+  - {name: gmx-no-recipient, provider: gmx, match: '^550 .*mailbox unavailable', unless: 'policy|dns|spf|listed|limit|sender|authenticat|\bip\b|size|quota|storage', means: no_such_address}
 
   - {name: orange-connections, provider: orange, match: '^4.*\bofr\d*_104\b', means: too_many_connections}
   - {name: orange-session, provider: orange, match: '^4.*\bofr\d*_109\b', means: too_many_messages}
-  - {name: orange-later, provider: orange, match: '^4.*\bofr\d*_(105|99\d)\b', means: too_fast, note: 'Orange is throttling the source IP address, often for hours.'}
+  - {name: orange-later, provider: orange, match: '^4.*\bofr\d*_(105|99\d)\b', means: too_fast, scope: ip, note: 'Orange is throttling the source IP address, often for hours.'}
   - {name: orange-listed, provider: orange, match: '\bofr\d*_10[1-3]\b', means: listed}
   - {name: orange-policy, provider: orange, match: '\bofr\d*_(107|20\d|5\d\d)\b', means: policy, note: 'The message failed a PTR, EHLO, authentication or content check.'}
 
@@ -181,48 +185,113 @@ replies:
   - {name: barracuda-no-recipient, provider: barracuda, match: '^550 permanent failure.*:550 5\.(1\.10?|4\.1) ', means: no_such_address, note: Barracuda is relaying the reply of its customer's server.}
   - {name: barracuda-busy, provider: barracuda, match: '^4.. server too busy', means: busy}
 
-  # Any host. First come replies about one recipient or one message: they must not slow a site.
-  # The codes are those of RFC 3463.
+  # Any host. Replies about one recipient or one sender come first, because they must not slow a site.
+  # The codes are those of RFC 3463. In a reply, "@" stands for a mail address.
   - {name: greylisting, match: '^4.*gr[ae]y-?\s?list', means: greylisted}
-  - {name: recipient-rate, match: 'receiving mail (too|at a rate)|recipient thread limit|^... .\.2\.12[12] ', means: mailbox_busy}
+  - name: recipient-rate
+    match: 'receiv(ing|ed) (\S+ )?(too (many|much|fast|quick)|at a rate)|recipient thread limit|^... .\.2\.12[12] |(mailbox|maildrop|user|recipient)( is)?( temporarily| currently)? (busy|in use|throttled|rate.?limited)|^4.*mailbox.{0,20}locked|(too many|too much|\brate|limit).{0,40}\b(for|to) (this|that|the|one|a single) (recipient|mailbox)\b|(receiving|incoming|inbound|mailbox|per.recipient) (rate|limit)'
+    unless: '\bsender[ :]|\bip\b'
+    means: mailbox_busy
+  - name: sender-quota
+    match: &quota '(daily|hourly|weekly|monthly|24.?h(ou)?r).{0,40}(quota|limit|allowance)|(quota|limit|too many|max).{0,60}(\b(per|a|the) (hour|day|month)|today|24.?h(ou)?r|this month)|(send(ing)?|submission|relay(ing)?|outgoing( mail)?|outbound) ?(quota|limits? (is |has been |was )?(exceeded|reached))|(exceeded|reached|over).{0,30}(send(ing)?|submission|relay) limit|message count quota|credits? (exceeded|exhausted)|(out of|insufficient) credits|^5.. 5\.(1\.90|7\.23[23]) '
+    also: '@|\bsender[ :]|for user|\bdomain \S+ has'
+    unless: &notQuota 'size|bytes|storage|mailbox (is )?full|per (second|minute|message|connection|session)|(\bip\b|\d\.\d+\.\d+\.\d).*hour|hour.*\bip\b'
+    means: quota
+    scope: sender
+    temporary: true
+    note: One sender has used up its quota. Other senders are not affected.
+  - name: account-quota
+    match: *quota
+    unless: *notQuota
+    means: quota
+    temporary: true
+    note: Our account has used up its quota. Mail waits until the host accepts it again.
   - name: mailbox-full
-    match: '^... .\.2\.2 |over ?quota|(mailbox|inbox|mail folder) (is )?full|out of storage|exceeded storage|mailbox size limit'
+    match: '^... .\.2\.2 |over ?(the |its |their )?quota|(mailbox|inbox|mail ?folder|maildir|account|user) (is )?full|full mailbox|out of storage|exceed\w* (\w+ )?(storage|quota)|quota (is )?(exceed|full|violation)|mailbox (size|quota|storage)|(mailbox|user|recipient).{0,30}(space|storage)'
     means: mailbox_full
-  - {name: sender-address, match: '^... .\.1\.[78] |^5.*sender( address)? (rejected|blocked|denied|verify)', unless: 'blocked using|listed', means: policy}
-  - {name: bad-address, match: '^5.. 5\.(1\.([1-36]|10)|2\.1) ', means: no_such_address}
-  - {name: content, match: '^... (.\.6\.\d+|.\.2\.3|5\.3\.4) ', means: policy}
-  - {name: no-reverse-dns, match: '\(dns:nr\)', means: policy, note: The source IP address has no PTR record.}
+  - name: sender-rate
+    match: &rateWords 'rate.?limit|\brate\b|too (fast|quick|frequent)|too much mail|too many (messages|e?-?mails)|throttl|slow down|limit (exceeded|reached)'
+    also: '\bsender[ :,]|ratelimit "|(for|from|per|this|your) (this |the |your )?(user|sender|domain)\b|(user|domain) (rate|is sending|has (sent|exceeded))|(sending|dkim|spf) domain'
+    unless: 'thread limit|\bip\b|size|connection|session'
+    means: too_fast
+    scope: sender
+    note: One sender exceeds its rate limit. Other senders are not affected.
+  - name: sender-address
+    match: '^... .\.1\.[78] |\bsender(.s)?( e?-?mail)?( address| domain)?( @)?( is| was)? (rejected|refused|blocked|denied|verif|not\b|unknown|invalid|does)|(invalid|unknown|bad|unverified|unauthori[sz]ed|unroute?able) (sender|from\b|mail from|return.path)|(domain of|verify) sender|sendasdenied|to send as|not owned by|address is not verified|\b(from|return.path) (address|domain)'
+    unless: 'blocked using|\blisted'
+    means: policy
+    scope: sender
+  - name: login-or-relay
+    match: '^53[0458] (5\.7\.\d+ |\D)|^... .\.7\.8 |auth\w* (is )?(required|needed)|(must|please|need to) (be |first )?(authenticat|log ?in)|client.{0,20}not authenticated|\brelay(ing)?( access| is| mail)? (denied|not (permitted|allowed)|prohibited)|(unable to|not (permitted|allowed) to|do not|don.t|cannot|can.t|no) relay|rcpthosts|\byour account\b.{0,40}(disabled|suspended|locked|blocked|inactive)'
+    unless: 'dmarc|\bspf\b|dkim'
+    means: policy
+    scope: account
+    note: The host requires a login, or does not relay our mail.
+  - name: bad-address
+    match: '^5.. 5\.1\.([1-36]|10) '
+    # Hosts also use the codes and phrases for a missing mailbox when they reject the client or the message.
+    unless: &notMailbox '\b(ip|rate|spam|virus|sender|helo|ehlo|ptr|rdns|spf|dkim|dmarc|rbl|dnsbl|login|sasl|tls|abuse|relaying|denied|banned|listed|client)[ :;,.)\]]|\b(ip|spam|sender|denied|banned|listed)$|too many|limit|blocked|bl[ao]ck.?list|spamhaus|reputation|reverse|authenticat|authori[sz]|\bpolic(y|ies)|not (allowed|permitted)|prohibit|unsolicited|temporar|try again later|\byour (account|host|server|address|domain)'
+    means: no_such_address
+  - {name: content, match: '^... (.\.6\.\d+|.\.2\.3|5\.3\.4) |message (is )?too (large|big)|message size', means: policy}
+  - {name: no-reverse-dns, match: '\(dns:nr\)|^5.*(\b(ptr|rdns)\b|reverse (dns|hostname|lookup))', unless: 'spamhaus|bl[ao]ck.?list', means: policy, scope: ip, note: The source IP address has no PTR record.}
   - name: address-trouble
     match: '^4.. 4\.[12]\.\d+ '
     unless: '^4.. 4\.1\.0 .*rate limit'
     means: trouble
+    scope: recipient
     note: One mail address has a temporary problem.
-
-  - name: rate
-    match: '^4.*(too (fast|quick|frequent)|too much mail|rate.?limit|\brates?\b.{0,30}(limit|exceed|unusual|high)|(unusual|high|sending|message|connection|submission|exceed\w*).{0,20}\brate\b|throttl|slow down|(per|an|each|this|last) (second|minute|hour|day)\b|(unexpected|unusual|high|excessive) (volume|number|amount)|\[tss?\d+\])'
+  - name: address-rate
+    match: *rateWords
+    also: '@|recipient address rejected'
+    unless: '\bip\b|\d\.\d+\.\d+\.\d|client host|(per|a) second|size|connection|session|(postmaster|contact) '
     means: too_fast
-  - {name: session-code, match: '^4.. 4\.4\.5 ', means: too_many_messages}
+    scope: message
+    note: The rate limit is for the address that the reply names. Other mail is not affected.
+
+  # Limits on all of our mail.
+  - name: rate
+    match: '^4.*(too (fast|quick|frequent)|too much mail|rate.?limit|\brates?\b.{0,30}(limit|exceed|unusual|high)|(unusual|high|sending|message|connection|submission|exceed\w*).{0,20}\brate\b|throttl|slow down|(per|an?|each|this|last) (second|minute|hour|day)\b|(unexpected|unusual|high|excessive) (volume|number|amount)|\[tss?\d+\])'
+    unless: '(in|wait|after) an? (second|minute|hour|day)\b'
+    means: too_fast
+  - name: short-term-rate
+    match: '^5.*((too many|rate|limit|exceed|max).{0,50}\b(per|a|each) (second|minute)\b|(sending|submission) rate.{0,30}exceed|sending too (fast|quick)|slow down)'
+    means: too_fast
+    temporary: true
+  - {name: session-code, match: '^4.. 4\.4\.5 ', unless: 'connections|sessions', means: too_many_messages}
   - name: session
-    match: '^4.*\b(messages?|e?-?mails?|transactions?|recipients?)\b.{0,40}\b(connection|session)\b'
+    match: '\b(messages?|e?-?mails?|transactions?|recipients?|commands)\b.{0,40}\b(per|in|for|on|this|one) (\w+ )?(connection|session)\b|^4.*\b(messages?|e?-?mails?|transactions?|recipients?)\b.{0,40}\b(connection|session)\b'
     also: 'too many|maximum|\bmax\b|limit|enough|exceed|reached'
+    unless: 'invalid|unknown|size'
+    means: too_many_messages
+    temporary: true
+  - name: session-length
+    match: '^4.*((session|connection) (duration|length|lifetime|time limit|(is |has been )?(open )?too long)|max\w* (session|connection) time|timeout waiting for (client|data from client))'
     means: too_many_messages
   - name: connections
-    match: '^4.*(too many.{0,40}\b(connections|sessions)\b|(concurrent|simultaneous|parallel|open).{0,20}\b(connections?|sessions?|deliver)|\b(connections?|sessions?)\b.{0,30}(limit|exceed|maximum)|(limit|maximum|max).{0,30}\b(connections|sessions)\b)'
+    match: '^4.*(too many.{0,40}\b(connections|sessions)\b|(concurrent|simultaneous|parallel|open).{0,20}\b(connections?|sessions?|deliver)|\b(connections?|sessions?)\b.{0,30}(limit|exceed|maximum)|(limit|maximum|max).{0,30}\b(connections|sessions)\b|thread limit)|^5.*(too many (\w+ ){0,2}(connections|sessions)\b|(concurrent|simultaneous) (connections|sessions)|connection limit)'
     means: too_many_connections
+    temporary: true
   - {name: busy, match: '^4.. 4\.3\.2 ', means: busy}
-  - {name: recipients, match: '^... .\.5\.3 |^.52 too many recipients', means: too_many_recipients}
+  - name: recipients
+    match: '^... .\.5\.3 |too many (recipients|rcpts?|addresses)|recipients? (count|number|limit)|(number|count|max\w*|limit) (of )?(allowed |\d+ )?(recipients|rcpts)|more than \d+ recipients|domains per transaction'
+    unless: 'recipients from|invalid|unknown|\bhour|\bday\b|daily'
+    means: too_many_recipients
   - {name: many-messages, match: '^4.. 4\.7\.\d+ .*too many.{0,30}\b(messages|e?-?mails|recipients|requests|attempts)\b', means: too_fast}
 
-  # Block lists: https://postmaster.orange.fr and https://hardwaresecrets.com/understanding-email-bounce-messages/4/
+  # Blocklists: https://postmaster.orange.fr and https://hardwaresecrets.com/understanding-email-bounce-messages/4/
   - name: domain-listed
     match: '\b(dbl|surbl|uribl)\b|(domain|sender address|url|uri)\b.{0,40}(bl[ao]ck.?listed|blocked using)'
     means: listed
-    do: retry
+    scope: message
     note: A domain in the message is on a blocklist. Changing the source IP address does not help.
   - name: address-listed
-    match: 'spamhaus|spamcop|abusix|cloudmark|sorbs|uceprotect|barracuda ?(central|reputation)|barracudanetworks\.com/reputation|mail-abuse\.com|(ipcheck|support|prs)\.proofpoint\.com|\b(dnsbl|rbl)\b|(blocked|listed|deferred) using|\b(ip|host|network|server)\b.{0,80}\b(bl[ao]ck.?list|banned)'
+    match: 'spamhaus|spamcop|abusix|cloudmark|sorbs|uceprotect|barracuda ?(central|reputation)|barracudanetworks\.com/reputation|mail-abuse\.com|(ipcheck|support|prs)\.proofpoint\.com|\b(dnsbl|rbl)\b|(blocked|listed|deferred) using|\b(ip|host|network|server)\b.{0,80}\b(bl[ao]ck.?list|banned)|\b(your|this|sending) ip\b.{0,40}blocked'
     means: listed
     note: The source IP address is on a blocklist.
+  - name: long-term-rate
+    match: '^5.*(rate.?limit|too much mail|too many (\w+ )?(messages|e?-?mails|recipients)|throttl)'
+    means: too_fast
+    do: give_up
 
   - {name: closing-for-now, match: '^421 4\.7\.\d+ .*later', means: too_fast}
   - {name: policy-later, match: '^4.. 4\.7\.\d+ .*later', means: later}
@@ -232,11 +301,18 @@ replies:
     means: later
 
   - {name: poor-reputation, match: 'reputation', means: reputation, do: retry}
+  - {name: client-host, match: '^5.*(client host|helo command) .{0,60}(rejected|blocked)', means: policy, scope: ip}
   - name: unknown-recipient
-    match: '^5.*((user|recipient|mailbox|address|account)\b.{0,30}(unknown|not found|not exist|n.t exist|disabled|deactivated|inactive)|(unknown|invalid|no such|inactive) (user|recipient|mailbox|e?-?mail address)|user doesn.t have an? )'
-    unless: 'sender|\bptr\b|reverse|\bhelo\b'
+    match: '^5.*((user|recipient|mailbox|address|account)\b.{0,30}(unknown|not found|not exist|n.t exist|disabled|deactivated|inactive|discontinued|no longer)|(unknown|invalid|no such|inactive|non-?existent|not a valid) (local )?(user|recipient|mailbox|account|e?-?mail address)|user doesn.t have an? |no mailbox here|unroute?able address|account that you tried to reach)'
+    unless: *notMailbox
     means: no_such_address
   - name: rules
-    match: '^... .\.7\.\d+ |polic(y|ies)|\b(spf|dkim|dmarc|ptr|rdns|spam|virus|unsolicited|blocked)\b|reverse (dns|hostname)|not allowed|relay(ing)? (access )?denied'
+    match: '^... .\.7\.\d+ |polic(y|ies)|\b(spf|dkim|dmarc|ptr|rdns|spam|virus|unsolicited|blocked)\b|reverse (dns|hostname)|not allowed|administrative prohibition'
     means: policy
+  - name: recipient-rejected
+    match: '^5.. 5\.[12]\.\d+ '
+    unless: *notMailbox
+    means: policy
+    scope: recipient
+    note: The host rejects the recipient, but does not say that the mailbox is missing.
   - {name: host-trouble, match: '^4.. 4\.[34]\.\d+ |^4.*(problem|fail|error|unavailable|not available|maintenance)', means: trouble}

@@ -20,14 +20,14 @@ func table(t *testing.T, s Settings) *Table {
 	return table
 }
 
-// match returns the rule that matches a reply from a host.
-func match(t *testing.T, table *Table, host, line string) Row {
+// match classifies a reply from a host.
+func match(t *testing.T, table *Table, host, line string) Class {
 	t.Helper()
 	reply, ok := ParseReply(line)
 	if !ok {
 		t.Fatalf("ParseReply(%q) failed", line)
 	}
-	return table.Match(table.ProviderOf(host).Name, reply)
+	return table.Classify(Source{Provider: table.ProviderOf(host).Name}, reply)
 }
 
 // The file passes the validation for operators' settings, and each provider has limits and sources.
@@ -63,7 +63,7 @@ func TestRealReplies(t *testing.T) {
 			if row := match(t, all, parts[0], parts[2]); string(row.Means) == parts[1] {
 				understood++
 			} else {
-				t.Errorf("rule %q gives the unexpected meaning %q for: %s", row.Name, row.Means, line)
+				t.Errorf("rule %q gives the unexpected meaning %q for: %s", ruleName(row), row.Means, line)
 			}
 		}
 		t.Logf("%s: %d of %d are understood", name, understood, replies)
@@ -113,8 +113,8 @@ func TestActionsForGenericReplies(t *testing.T) {
 		{mail.Reply{Code: 452, Enhanced: "4.4.5"}, NewConnection},
 		{mail.Reply{Code: 250, Text: "no rate limit"}, ""},
 	} {
-		if got := all.Match("", c.reply); got.Do != c.want {
-			t.Errorf("Match(%s) = %q by rule %q, want %q", c.reply, got.Do, got.Name, c.want)
+		if got := all.Classify(Source{}, c.reply); got.Do != c.want {
+			t.Errorf("Classify(%s) = %q by rule %q, want %q", c.reply, got.Do, ruleName(got), c.want)
 		}
 	}
 }
@@ -154,7 +154,7 @@ func TestUntrustedTextCannotTriggerThrottling(t *testing.T) {
 		"550 5.7.1 421 4.7.28 unusual rate, listed at spamhaus - gcdp ID - gsmtp",
 	} {
 		if row := match(t, all, "aspmx.l.google.com", line); row.Do != Retry && row.Do != GiveUp {
-			t.Errorf("Match(%s) = %s by rule %s, want retry or give_up", line, row.Do, row.Name)
+			t.Errorf("Classify(%s) = %s by rule %s, want retry or give_up", line, row.Do, ruleName(row))
 		}
 	}
 }
@@ -177,7 +177,7 @@ func TestSettingsOverrideBuiltInTable(t *testing.T) {
 		"none":            {Settings{Use: "none"}, ""},
 	} {
 		if row := match(t, table(t, c.settings), gmail, fast); row.Do != c.want {
-			t.Errorf("%s: action = %q by rule %q, want %q", name, row.Do, row.Name, c.want)
+			t.Errorf("%s: action = %q by rule %q, want %q", name, row.Do, ruleName(row), c.want)
 		}
 	}
 	p := table(t, Settings{Providers: []Provider{{Name: "yahoo", Connections: 3}}}).ProviderOf("mta5.am0.yahoodns.net")
@@ -196,6 +196,7 @@ func TestSettingsErrorsHavePaths(t *testing.T) {
 		"replies[0]":            {Replies: []Row{{Name: "gmail-rat", Do: Wait}}},
 		"replies[0].match":      {Replies: []Row{{Name: "rate", Match: "("}}},
 		"replies[0].do":         {Replies: []Row{{Name: "rate", Do: "drop"}}},
+		"replies[0].scope":      {Replies: []Row{{Name: "rate", Scope: "world"}}},
 		"replies[0].means":      {Replies: []Row{{Name: "a", Match: "a", Means: "fast"}}},
 		"replies[0].provider":   {Replies: []Row{{Name: "a", Match: "a", Means: TooFast, Provider: "google"}}},
 	} {

@@ -1,0 +1,150 @@
+package providers
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/mail"
+)
+
+// Scope is what a reply is about. It determines which other mail the reply may affect.
+type Scope string
+
+// The scopes.
+const (
+	ScopeRecipient  Scope = "recipient"
+	ScopeMessage    Scope = "message"
+	ScopeSender     Scope = "sender"
+	ScopeConnection Scope = "connection"
+	ScopeAccount    Scope = "account"
+	ScopeIP         Scope = "ip"
+)
+
+// scopeNames lists the values that a rule's scope may have.
+var scopeNames = []string{"recipient", "message", "sender", "connection", "account", "ip"}
+
+// Narrow reports whether replies of this scope say nothing about other mail for the same destination.
+func (s Scope) Narrow() bool { return s == ScopeRecipient || s == ScopeMessage || s == ScopeSender }
+
+// Stage is the point in an SMTP session at which a reply arrived.
+type Stage uint8
+
+// The stages.
+const (
+	// AnyStage is for a reply without its command, such as one quoted in a bounce.
+	AnyStage Stage = iota
+	// AtSession is the greeting, EHLO, STARTTLS, AUTH, or a 421 reply that interrupts a transaction.
+	AtSession
+	AtMail
+	// AtRcpt is RCPT, or an LMTP server's reply for one recipient.
+	AtRcpt
+	// AtData is DATA or the end of the content.
+	AtData
+)
+
+// Source describes where a reply came from.
+type Source struct {
+	// Provider is the provider that operates the host, or "".
+	Provider string
+	// Relay is set if the operator configured the host, so that we may have an account there.
+	Relay bool
+	Stage Stage
+}
+
+// Class is the classification of a negative reply. Retries, throttling, failover, suppression and warm-up all
+// act on it. The zero Class stands for a positive reply or none.
+type Class struct {
+	// Rule is the rule that matched, or nil. It must not be modified.
+	Rule *Row
+	// Means and Do are "" if the reply is not recognized.
+	Means Meaning
+	Scope Scope
+	Do    Action
+	// Temporary is set for a 4xx reply, and for a 5xx reply that reports a limit that will pass.
+	Temporary bool
+}
+
+// Limit reports whether the reply is about a limit on all of our mail to the destination. The message itself is
+// acceptable, and can be sent as soon as the limit allows.
+func (c Class) Limit() bool {
+	return c.Temporary && !c.Scope.Narrow() && c.Do != Wait && c.Do != Retry &&
+		slices.Contains([]Meaning{TooFast, Quota, TooManyConnections, TooManyMessages}, c.Means)
+}
+
+// Blames reports whether the host objects to us or to the content of our mail, as opposed to a problem with
+// one address or with the host.
+func (c Class) Blames() bool {
+	return c.Scope != ScopeRecipient && c.Scope != ScopeSender && slices.Contains([]Meaning{TooFast, Reputation, Listed, Policy}, c.Means)
+}
+
+// RejectsRecipient reports whether the reply is recognized as being about the recipient, so that it would be the
+// same by any route.
+func (c Class) RejectsRecipient() bool { return c.Means != "" && c.Scope == ScopeRecipient }
+
+// Classify returns the classification of a reply: by the first rule that matches, or else by its status code.
+// An unrecognized reply gets the narrowest scope that its stage allows.
+func (t *Table) Classify(from Source, r mail.Reply) Class {
+	if !r.Transient() && !r.Permanent() {
+		return Class{}
+	}
+	c := Class{Scope: ScopeRecipient, Temporary: r.Transient()}
+	if c.Rule = t.findRow(from, r); c.Rule != nil {
+		c.Means, c.Scope, c.Do = c.Rule.Means, c.Rule.Scope, c.Rule.Do
+		c.Temporary = c.Temporary || c.Rule.Temporary && c.Do != GiveUp && c.Do != Suppress
+	} else if c.Means = t.meaningOfCode(from.Stage, r); c.Means != "" {
+		c.Scope = defaultScope(c.Means)
+		c.Do = defaultAction(c.Means, c.Scope)
+	}
+	c = c.adjustTo(from)
+	if c.Do != "" {
+		c.Do = c.Do.forReplyClass(!c.Temporary)
+	}
+	return c
+}
+
+// findRow returns the first rule that matches r, or nil.
+func (t *Table) findRow(from Source, r mail.Reply) *Row {
+	line := normalizeReply(r)
+	for i := range t.rows {
+		c := &t.rows[i]
+		// At a host where we have no account, a quota is the recipient's.
+		if (c.Provider == "" || c.Provider == from.Provider) && (c.Means != Quota || from.Relay) && c.matches(line) {
+			return &c.Row
+		}
+	}
+	return nil
+}
+
+// meaningOfCode returns the meanings that delivery relies on even if the rules are disabled, or "". See RFC 3463
+// and RFC 5321, section 4.5.3.1.10.
+func (t *Table) meaningOfCode(stage Stage, r mail.Reply) Meaning {
+	_, detail, _ := strings.Cut(r.Enhanced, ".")
+	switch {
+	case detail == "2.2":
+		return MailboxFull
+	case detail == "5.3", detail == "" && stage == AtRcpt && (r.Code == 452 || r.Code == 552):
+		return TooManyRecipients
+	case r.Enhanced == "5.1.1" && !slices.ContainsFunc(t.rows, func(c compiledRow) bool { return c.Means == NoSuchAddress }):
+		return NoSuchAddress // otherwise the rules have found that the text contradicts the code
+	}
+	return ""
+}
+
+// adjustTo corrects a scope that is impossible for the source of the reply.
+func (c Class) adjustTo(from Source) Class {
+	switch {
+	case c.Scope == ScopeAccount && !from.Relay: // the host knows us only by our address
+		c.Scope = ScopeIP
+	case from.Stage == AtSession && (c.Scope == ScopeMessage || c.Scope == ScopeRecipient && c.Means != MailboxBusy && c.Means != MailboxFull):
+		c.Scope = ScopeConnection
+	case c.Scope != ScopeRecipient:
+	case from.Stage == AtMail && c.Means != "": // the only address that the host has seen is the sender's
+		c.Scope = ScopeSender
+	case from.Stage == AtMail || from.Stage == AtData: // the reply does not say which recipient
+		c.Scope = ScopeMessage
+	}
+	if c.Do == Suppress && c.Scope != ScopeRecipient {
+		c.Do = GiveUp
+	}
+	return c
+}

@@ -1,0 +1,109 @@
+package providers
+
+import (
+	"strings"
+	"testing"
+)
+
+// ruleName returns the name of the rule behind c, or "".
+func ruleName(c Class) string {
+	if c.Rule == nil {
+		return ""
+	}
+	return c.Rule.Name
+}
+
+func TestScopes(t *testing.T) {
+	all := table(t, Settings{})
+	rcpt, data, mx := Source{Relay: true, Stage: AtRcpt}, Source{Relay: true, Stage: AtData}, Source{Stage: AtRcpt}
+	for _, c := range []struct {
+		from    Source
+		scope   Scope
+		do      Action
+		replies string
+	}{
+		{rcpt, ScopeRecipient, Suppress, `550 5.1.1 <a@b.example>: Recipient address rejected: User unknown in relay recipient table
+			550 No such user here
+			550 Unrouteable address
+			550 5.2.1 The email account that you tried to reach is disabled.
+			550 5.1.10 RESOLVER.ADR.RecipientNotFound; Recipient not found by SMTP address lookup`},
+		{rcpt, ScopeRecipient, GiveUp, `552 5.2.2 Quota exceeded (mailbox for user is full)
+			550 5.2.1 The user you are trying to contact is receiving mail at a rate that prevents additional messages
+			550 5.1.0 Address rejected.`},
+		{rcpt, ScopeRecipient, Retry, `450 4.7.1 Rate limit exceeded for this recipient
+			450 Mailbox busy, slow down`},
+		{rcpt, ScopeRecipient, "", `550 no
+			550 5.1.1 Access denied`},
+		{data, ScopeMessage, "", "554 no"},
+		{data, ScopeMessage, GiveUp, "550 5.1.1 User unknown"},
+		{Source{Stage: AtSession}, ScopeConnection, "", "554 no"},
+		{Source{Stage: AtMail}, ScopeSender, GiveUp, "550 5.1.1 User unknown"},
+		{rcpt, ScopeMessage, Wait, "450 4.7.1 <a@b.example>: Recipient address rejected: Rate limit reached"},
+		{rcpt, ScopeSender, Wait, `450 4.7.1 <a@b.example>: Sender address rejected: rate limit exceeded
+			451 4.7.1 Ratelimit "from" exceeded
+			450 4.7.1 Too many messages from this sender, slow down
+			550 5.4.5 Daily SMTP relay limit exceeded for user.
+			554 5.7.1 <a@b.example>: Sender address rejected: daily quota exceeded`},
+		{rcpt, ScopeSender, GiveUp, `550 5.1.0 <a@b.example>: Sender address rejected: User unknown in virtual mailbox table
+			501 5.1.0 Invalid Sender
+			550 Sender verify failed
+			554 5.2.252 SendAsDenied; a@b.example not allowed to send as c@d.example`},
+		{data, ScopeAccount, Slow, `550 5.4.5 Daily user sending quota exceeded.
+			550 5.7.1 Daily SMTP relay limit exceeded for customer.
+			554 5.2.0 STOREDRV.Submission.Exception:SubmissionQuotaExceededException; the sender's submission quota was exceeded
+			454 Throttling failure: Daily message quota exceeded.
+			550 User has exceeded its 24-hour sending limit.
+			451 Authentication failed: Maximum credits exceeded
+			454 Throttling failure: Maximum sending rate exceeded.
+			550 5.7.0 Too many emails per second`},
+		{mx, ScopeRecipient, "", "550 Daily limit exceeded"},
+		{rcpt, ScopeAccount, GiveUp, `530 Authentication required
+			550 relay not permitted
+			550 5.1.1 Relaying denied
+			550 Your account has been disabled`},
+		{mx, ScopeIP, GiveUp, `550 relay not permitted
+			550 5.1.1 192.0.2.1 has sent to too many recipients this hour
+			554 5.7.1 Client host rejected: cannot find your reverse hostname`},
+		{mx, ScopeIP, OtherAddress, `554 5.7.1 This IP is blocked for now: too many invalid recipients
+			550 5.1.1 Client host [192.0.2.1] blocked using zen.spamhaus.org`},
+		{data, ScopeConnection, FewerConnections, `432 4.3.2 STOREDRV.ClientSubmit; sender thread limit exceeded
+			554 Too many concurrent connections`},
+		{data, ScopeConnection, NewConnection, `552 Too many messages in this session
+			421 4.4.1 Connection timed out. Total session duration: 00:10:00`},
+	} {
+		for line := range strings.Lines(c.replies) {
+			reply, _ := ParseReply(line)
+			if got := all.Classify(c.from, reply); got.Scope != c.scope || got.Do != c.do {
+				t.Errorf("Classify(%+v, %s) = %s and %q by rule %q, want %s and %q", c.from, reply, got.Scope, got.Do, ruleName(got), c.scope, c.do)
+			}
+		}
+	}
+}
+
+func TestBuiltInRulesStayWithinTheirScope(t *testing.T) {
+	for _, r := range table(t, Settings{}).Rows() {
+		wide := r.Do != Retry && r.Do != Wait && r.Do != GiveUp && r.Do != Suppress
+		if wide && r.Scope.Narrow() || r.Do == Suppress && r.Scope != ScopeRecipient || r.Do == OtherAddress && r.Scope != ScopeIP {
+			t.Errorf("rule %s has the action %s in scope %s", r.Name, r.Do, r.Scope)
+		}
+	}
+}
+
+func TestSettingsChangeScopeAndPermanence(t *testing.T) {
+	for _, c := range []struct {
+		settings  Settings
+		reply     string
+		do        Action
+		temporary bool
+	}{
+		{Settings{Replies: []Row{{Name: "rate", Scope: ScopeSender}}}, "450 rate limit exceeded", Wait, true},
+		{Settings{Replies: []Row{{Name: "mine", Match: "E17", Means: Quota, Temporary: true}}}, "550 E17", Slow, true},
+		{Settings{Replies: []Row{{Name: "account-quota", Do: GiveUp}}}, "550 daily quota exceeded", GiveUp, false},
+		{Settings{Use: "none"}, "550 5.1.1 no", Suppress, false},
+	} {
+		reply, _ := ParseReply(c.reply)
+		if got := table(t, c.settings).Classify(Source{Relay: true}, reply); got.Do != c.do || got.Temporary != c.temporary {
+			t.Errorf("with %+v, Classify(%s) = %+v, want action %s and temporary %t", c.settings, reply, got, c.do, c.temporary)
+		}
+	}
+}
