@@ -165,6 +165,12 @@ func TestSecondClusterStopsWhenTheFirstReturns(t *testing.T) {
 		w.wantExit(w.nodes["n1"], "original cluster is still running")
 		w.put(1, "second=1")
 		w.awaitKey("n2", "first")
+
+		// The reason survives a power loss, so that the node accepts no mail while the others are unreachable.
+		w.nodes["n1"].fs = w.nodes["n1"].fs.CrashClone(vfs.CrashCloneCfg{})
+		if _, err := cluster.Open(w.options(w.nodes["n1"])); !errors.Is(err, cluster.ErrClone) {
+			w.t.Errorf("Open() after the stop = %v, want ErrClone", err)
+		}
 	})
 }
 

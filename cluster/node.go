@@ -107,6 +107,9 @@ func Open(o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	if member := n.identity.DuplicateOf(); member != "" {
+		return nil, n.secondClusterError(member)
+	}
 	n.controller = n.newController()
 	m, err := n.firstMap()
 	if err != nil {

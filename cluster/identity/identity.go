@@ -51,6 +51,10 @@ type record struct {
 	// until they have agreed.
 	Restores string `json:"restores,omitempty"`
 
+	// DuplicateOf names the member that revealed that this directory holds a second cluster, bootstrapped from
+	// the same files as that member's.
+	DuplicateOf string `json:"duplicate_of,omitempty"`
+
 	// Departed lists the Raft IDs that this node has seen leave the map, oldest first.
 	Departed []string `json:"departed,omitempty"`
 
@@ -197,6 +201,22 @@ func (i *Identity) ConfirmRestores(list string) error {
 	})
 }
 
+// DuplicateOf returns the member that MarkDuplicate recorded, or "".
+func (i *Identity) DuplicateOf() string {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.id.DuplicateOf
+}
+
+// MarkDuplicate durably records that this directory holds a second copy of the cluster to which member belongs.
+func (i *Identity) MarkDuplicate(member string) error {
+	return i.update(func(id *record) bool {
+		first := id.DuplicateOf == ""
+		id.DuplicateOf = member
+		return first
+	})
+}
+
 // maxDeparted limits the list of departed members.
 const maxDeparted = 256
 
@@ -244,7 +264,8 @@ func (i *Identity) update(f func(*record) bool) error {
 		return err
 	}
 	i.mu.Lock()
-	i.id.Replicas, i.id.Admitted, i.id.Departed, i.id.Restores = id.Replicas, id.Admitted, id.Departed, id.Restores // the other fields never change
+	i.id.Replicas, i.id.Admitted, i.id.Departed, i.id.Restores = id.Replicas, id.Admitted, id.Departed, id.Restores
+	i.id.DuplicateOf = id.DuplicateOf // the other fields never change
 	i.mu.Unlock()
 	return nil
 }
