@@ -62,5 +62,8 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, why str
 		if !clock.Pause(ctx, wait) {
 			return fmt.Errorf("%w: shard %d is not responding: %w", ErrUnavailable, id.Shard(), v.Error())
 		}
+		if err := q.awaitLeader(ctx, id.Shard()); err != nil {
+			return err
+		}
 	}
 }

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
+	"quorumta/internal/system/panics"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/clock"
@@ -133,6 +135,9 @@ const (
 const (
 	// operationTimeout limits how long an operation is retried.
 	operationTimeout = 30 * time.Second
+	// leaderTimeout is how long an operation waits for an election before it concludes that the shard has no
+	// quorum.
+	leaderTimeout = 5 * time.Second
 	// operationPageSize is how many messages OperateAll handles at a time.
 	operationPageSize = batch.MostGroups
 )
@@ -209,8 +214,8 @@ func (q *Queue) commitOperation(ctx context.Context, g event.Group, tried bool) 
 	return fmt.Errorf("the shard rejected the operation on %s with result %d", g.ID, result)
 }
 
-// proposeUntilDefinite calls propose, with backoff, until it returns a definite result or operationTimeout
-// passes. unknown is true if an earlier try may also have been committed.
+// proposeUntilDefinite calls propose, with backoff, until it returns a definite result, operationTimeout
+// passes or the shard stays without a leader. unknown is true if an earlier try may also have been committed.
 func (q *Queue) proposeUntilDefinite(ctx context.Context, shard uint16, propose func(context.Context) batch.Verdict) (result state.Result, unknown bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
@@ -223,7 +228,23 @@ func (q *Queue) proposeUntilDefinite(ctx context.Context, shard uint16, propose 
 		if !clock.Pause(ctx, wait) {
 			return 0, unknown, fmt.Errorf("%w: shard %d is not responding: %w", ErrUnavailable, shard, v.Error())
 		}
+		if err := q.awaitLeader(ctx, shard); err != nil {
+			return 0, unknown, err
+		}
 	}
+}
+
+// awaitLeader waits up to leaderTimeout for the shard to have a leader. It returns ErrUnavailable if none
+// appears.
+func (q *Queue) awaitLeader(ctx context.Context, shard uint16) error {
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	for q.members.Leader(shard) == "" {
+		if !clock.Pause(ctx, 20*time.Millisecond) {
+			return fmt.Errorf("%w: shard %d has no leader; start the nodes that are down", ErrUnavailable, shard)
+		}
+	}
+	return nil
 }
 
 // OperateAll performs an operation on all selected messages and returns their number.
@@ -248,20 +269,27 @@ func (q *Queue) operateAll(ctx context.Context, s Selection, events []event.Even
 			return done, errors.Join(err, errors.Join(slices.Collect(maps.Values(failed))...))
 		}
 		byShard := map[uint16][]event.Group{}
+		for _, shard := range page.Stale {
+			byShard[shard] = nil // without a leader, even an empty list may be incomplete
+		}
 		for _, m := range page.Messages {
 			id := m.Accepted.ID
 			byShard[id.Shard()] = append(byShard[id.Shard()], event.Group{ID: id, Events: events})
 		}
-		for shard, groups := range byShard {
-			if failed[shard] != nil {
-				continue
-			}
-			n, err := q.operatePage(ctx, shard, groups)
-			done += n
-			if err != nil {
-				failed[shard] = err
-			}
+		maps.DeleteFunc(byShard, func(shard uint16, _ []event.Group) bool { return failed[shard] != nil })
+		var mu sync.Mutex // guards done and failed
+		var shards panics.Group
+		for shard, groups := range byShard { // concurrently, so that the timeouts do not add up
+			shards.Go(func() {
+				n, err := q.operatePage(ctx, shard, groups)
+				mu.Lock()
+				defer mu.Unlock()
+				if done += n; err != nil {
+					failed[shard] = err
+				}
+			})
 		}
+		shards.Wait()
 		if cursor = page.Cursor; cursor == "" {
 			return done, errors.Join(slices.Collect(maps.Values(failed))...)
 		}
@@ -271,6 +299,9 @@ func (q *Queue) operateAll(ctx context.Context, s Selection, events []event.Even
 // operatePage proposes an operation for several messages of one shard and returns how many succeeded. Those
 // with an unknown outcome are retried one by one.
 func (q *Queue) operatePage(ctx context.Context, shard uint16, groups []event.Group) (int, error) {
+	if err := q.awaitLeader(ctx, shard); err != nil || len(groups) == 0 {
+		return 0, err
+	}
 	done := 0
 	for i, v := range q.shards.proposeAll(ctx, shard, groups) {
 		if !v.Definite() {

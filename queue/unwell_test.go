@@ -1,6 +1,7 @@
 package queue_test
 
 import (
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"quorumta/internal/test/sim"
 	"quorumta/mail"
+	"quorumta/queue"
 	"quorumta/queue/state"
 )
 
@@ -93,5 +95,37 @@ func TestClientsWaitForALeader(t *testing.T) {
 			time.Sleep(3 * time.Second)
 		})
 		w.checkAcceptedOnce(w.nodes["n2"], taken)
+	})
+}
+
+// Operations give up after one election timeout, however many shards are affected and even if nothing matches.
+func TestOperationsFailSoonWithoutQuorum(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		time.Sleep(5 * time.Second) // virtual time: let each node lead a shard
+		var id mail.MessageID
+		for _, m := range w.nodes {
+			var err error
+			if id, err = w.trySubmit(m, 10); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Second)
+		w.kill("n2")
+		w.kill("n3")
+		q := w.nodes["n1"].queue
+		retryAll := func(s queue.Selection) error {
+			_, err := q.OperateAll(t.Context(), queue.ActRetry, s, "op", "")
+			return err
+		}
+		for i, operate := range []func() error{
+			func() error { return retryAll(queue.Selection{}) },
+			func() error { return retryAll(queue.Selection{Domain: "none.example"}) },
+			func() error { return q.Operate(t.Context(), queue.ActHold, id, "op", "") },
+		} {
+			began := time.Now()
+			if err := operate(); !errors.Is(err, queue.ErrUnavailable) || time.Since(began) > 15*time.Second {
+				t.Errorf("operation %d = %v after %v of virtual time, want ErrUnavailable within 15s", i, err, time.Since(began))
+			}
+		}
 	})
 }
