@@ -40,7 +40,9 @@ func TestSuspendedMailWaitsUntilResumed(t *testing.T) {
 		name    string
 		change  func(*queue.Submission)
 	}{
-		{suspension.OfSite, "", nil},
+		{suspension.OfSite, "HOST", nil},
+		{suspension.OfSite, "HOST:25", nil},
+		{suspension.OfSite, "[HOST.]:25", nil},
 		{suspension.OfDomain, "A.example", nil},
 		{suspension.OfSender, "sender@sender.example", nil},
 		{suspension.OfSender, "sender.example", nil},
@@ -52,7 +54,7 @@ func TestSuspendedMailWaitsUntilResumed(t *testing.T) {
 				h := open(t, nil)
 				a, b := h.remote("a.example"), h.remote("b.example")
 				if tt.subject == suspension.OfSite {
-					tt.name = siteOf(h, "1@a.example")
+					tt.name = strings.Replace(tt.name, "HOST", siteOf(h, "1@a.example"), 1)
 				}
 				h.suspend(tt.subject, tt.name)
 				before := len(a.got())

@@ -2,6 +2,8 @@ package site
 
 import (
 	"context"
+	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -372,11 +374,15 @@ func (s *Site) Place() string {
 	return PlaceOf(s.target, Origin{}).Key
 }
 
-// Names returns the destination's key and host names.
+// Names returns the destination's key and the names of its hosts, first alone and then as host:port.
 func (s *Site) Names() (key string, hosts []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.key, hostNames(s.target.Hosts)
+	hosts = hostNames(s.target.Hosts)
+	for _, h := range s.target.Hosts {
+		hosts = append(hosts, net.JoinHostPort(h.Name, strconv.Itoa(int(h.Port))))
+	}
+	return s.key, hosts
 }
 
 // scarceIdle is the idle timeout under a cluster-wide connection limit, where another node may be waiting for

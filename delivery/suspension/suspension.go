@@ -2,6 +2,7 @@ package suspension
 
 import (
 	"encoding/json"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,7 +17,7 @@ type Subject string
 
 // The subjects.
 const (
-	OfSite   Subject = "site"   // by destination key or host name
+	OfSite   Subject = "site"   // by destination key, host name or host:port
 	OfSender Subject = "sender" // an address or a whole domain
 	OfDomain Subject = "domain" // the recipient's domain
 	OfLogin  Subject = "login"
@@ -39,7 +40,7 @@ func Key(s Subject, name string) string {
 }
 
 // Name returns the canonical form of name: normalized for a sender, domain or login, and otherwise lowercase
-// without a trailing dot.
+// without a trailing dot or the brackets that a host may have in the configuration.
 func Name(s Subject, name string) string {
 	switch s {
 	case OfSender, OfDomain:
@@ -47,7 +48,14 @@ func Name(s Subject, name string) string {
 	case OfLogin:
 		return mail.FoldLogin(name)
 	}
-	return strings.ToLower(strings.TrimSuffix(name, "."))
+	name = strings.ToLower(name)
+	if strings.ContainsAny(name, " ,|") { // a destination key
+		return strings.TrimSuffix(name, ".")
+	}
+	if host, port, err := net.SplitHostPort(name); err == nil {
+		return net.JoinHostPort(strings.TrimSuffix(host, "."), port)
+	}
+	return strings.TrimSuffix(strings.Trim(name, "[]"), ".")
 }
 
 // Parse is the inverse of Key.

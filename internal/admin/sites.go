@@ -45,7 +45,7 @@ func (s *Server) siteList(_ context.Context, q *api.SitesRequest) (*api.Sites, e
 	var keys []string
 	for _, x := range s.sites.All() {
 		named := strings.EqualFold(x.Key, q.Name) || x.Place != "" && strings.EqualFold(x.Place, q.Name) || slices.ContainsFunc(x.Hosts, func(h string) bool { return strings.EqualFold(h, q.Name) })
-		if named || q.Name == "" || strings.EqualFold(x.Provider, q.Name) {
+		if named || hasHost(x.Key, q.Name) || q.Name == "" || strings.EqualFold(x.Provider, q.Name) {
 			out.Sites = append(out.Sites, x)
 			keys = append(keys, x.Key, cmp.Or(x.Place, x.Key))
 		}
@@ -79,13 +79,13 @@ func (s *Server) warmUps(name string, sites []api.Site) []api.WarmUp {
 	})
 }
 
-// hasHost reports whether a destination key contains host. This lets a node find throttling entries for
-// destinations that it has not contacted itself.
+// hasHost reports whether a destination key contains host, which may have a port. This lets a node find
+// throttling entries for destinations that it has not contacted itself.
 func hasHost(key, host string) bool {
 	hosts, _, _ := strings.Cut(key, " ")
 	return slices.ContainsFunc(strings.FieldsFunc(hosts, func(r rune) bool { return r == ',' || r == '|' }), func(h string) bool {
 		name, _, err := net.SplitHostPort(h)
-		return err == nil && strings.EqualFold(name, host)
+		return err == nil && (strings.EqualFold(name, host) || strings.EqualFold(h, host))
 	})
 }
 
@@ -126,12 +126,15 @@ func (s *Server) suspendOrResume(ctx context.Context, q *api.OrderRequest) (*api
 	var ends []string
 	hosts := map[string]bool{}
 	if q.Subject == "site" {
-		name := strings.ToLower(strings.TrimSuffix(q.Name, "."))
+		_, name, _ := s.sites.Parse(key)
 		list, err := s.siteList(ctx, &api.SitesRequest{Name: name})
 		if err != nil {
 			return nil, err
 		}
 		hosts[name] = true
+		if host, _, err := net.SplitHostPort(name); err == nil && !strings.Contains(name, " ") {
+			hosts[host] = true // failures are tracked by host name
+		}
 		for _, x := range list.Sites {
 			for _, host := range x.Hosts {
 				hosts[strings.ToLower(host)] = true

@@ -5,11 +5,13 @@ package sites
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/delivery/suspension"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/value"
 )
@@ -120,7 +122,7 @@ func formatRestrictions(x api.Site) string {
 // says otherwise.
 type subject struct {
 	console.Target
-	Name   string `arg:"" help:"Destination (as shown by \"site list\") or host name. If you use --sender, --domain or --login, give an address, domain or user name instead."`
+	Name   string `arg:"" help:"Destination (as shown by \"site list\") or host name, with or without a port. If you use --sender, --domain or --login, give an address, domain or user name instead."`
 	Sender bool   `help:"Treat <name> as a sender address or sender domain." xor:"subject"`
 	Domain bool   `help:"Treat <name> as a recipient domain." xor:"subject"`
 	Login  bool   `help:"Treat <name> as an authenticated user." xor:"subject"`
@@ -148,11 +150,22 @@ func (c *subject) sendOrder(ctx context.Context, s console.Streams, q api.OrderR
 	if err != nil {
 		return err
 	}
+	if q.Subject == "site" && !q.End && !matchesDestination(ctx, client, c.Name) {
+		fmt.Fprintf(s.Err, "warning: %s matches no destination that this node is using, so the suspension may have no effect; "+
+			"quorumta site list shows their names, and --domain selects a recipient domain\n", c.Name)
+	}
 	if c.JSON {
 		return console.PrintJSON(s.Out, api.Done{Count: n})
 	}
 	fmt.Fprintf(s.Out, "%s %s: %s (%d)\n", q.Subject, c.Name, done, n)
 	return nil
+}
+
+// matchesDestination reports whether a suspension of name applies to one of the node's destinations. It returns
+// true if that is unknown. Provider names select destinations in "site show", but not in a suspension.
+func matchesDestination(ctx context.Context, client *api.Client, name string) bool {
+	all, err := client.Sites(ctx, suspension.Name(suspension.OfSite, name))
+	return err != nil || slices.ContainsFunc(all.Sites, func(x api.Site) bool { return !strings.EqualFold(x.Provider, name) })
 }
 
 type suspendCmd struct {
