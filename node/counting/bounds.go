@@ -32,7 +32,7 @@ func Bound(p *smtp.Policy, f *config.File, by Shared) (err error) {
 		for _, l := range f.Listeners {
 			logins[l.Name] = len(l.Logins) > 0
 		}
-		p.Connect = connectionLimitStage{p.Connect, p.Rates, logins}
+		p.Connect = connectionLimitStage{p.Connect, p.Rates, by, logins}
 	}
 	if p.Rates.Counts(rates.Recipients) {
 		p.Rcpt = recipientLimitStage{p.Rcpt, p.Rates}
@@ -44,6 +44,7 @@ func Bound(p *smtp.Policy, f *config.File, by Shared) (err error) {
 type connectionLimitStage struct {
 	next  smtp.Stage // nil if there are no connect rules
 	rates *rates.Table
+	known Shared
 	// logins marks the listeners that offer AUTH.
 	logins map[string]bool
 }
@@ -53,6 +54,9 @@ func (c connectionLimitStage) Decide(ctx context.Context, m *smtp.Mail) (d smtp.
 	var notes []decide.Note
 	if c.logins[m.Facts.Listener] {
 		d.Decision, _, notes, err = c.rates.Count(ctx, rates.FailedLogins, 0, m.Facts)
+		if d.Do != "" && c.known.isKnownAddress(ctx, m.Facts.ClientIP) {
+			d.Decision = policy.Decision{} // the client may be exempt, which Guard decides once it has the account
+		}
 	}
 	if err == nil && d.Do == "" {
 		var more []decide.Note

@@ -20,21 +20,22 @@ import (
 type Guard struct {
 	smtp.Logins
 	rates   *rates.Table
+	known   Shared
 	guesses *lockout.Table
 	name    func(context.Context, netip.Addr) (string, error)
 	log     *slog.Logger
 }
 
-// Guarded returns a Guard that applies the limits in t and the lockout table g to l. name looks up a client's
-// name.
-func Guarded(l smtp.Logins, t *rates.Table, g *lockout.Table, name func(context.Context, netip.Addr) (string, error), log *slog.Logger) *Guard {
-	return &Guard{l, t, g, name, log}
+// Guarded returns a Guard that applies the limits in t and the lockout table g to l. known records successful
+// logins, and name looks up a client's name.
+func Guarded(l smtp.Logins, t *rates.Table, known Shared, g *lockout.Table, name func(context.Context, netip.Addr) (string, error), log *slog.Logger) *Guard {
+	return &Guard{l, t, known, g, name, log}
 }
 
 // errBarred is returned after too many failed logins.
 var errBarred = errors.New("too many failed login attempts")
 
-// Check implements smtp.Logins.
+// Check implements smtp.Logins. A wrong password counts once, however often the client repeats it.
 func (g *Guard) Check(ctx context.Context, logins []string, name, password string) (string, error) {
 	client := smtp.ClientOf(ctx)
 	barred, err := g.Barred(ctx, client, name)
@@ -46,7 +47,7 @@ func (g *Guard) Check(ctx context.Context, logins []string, name, password strin
 		return "", err
 	}
 	who, err := g.Logins.Check(ctx, logins, name, password)
-	if err == nil {
+	if err == nil && (who != "" || !g.guesses.RecordWrongPassword(clientlimit.AddrKey(client), login.Fold(name), password)) {
 		g.Tried(ctx, client, name, who != "")
 	}
 	return who, err
@@ -73,10 +74,7 @@ func (g *Guard) Barred(ctx context.Context, client netip.Addr, name string) (boo
 		return false, nil
 	}
 	over, err := g.overLimit(ctx, client, name)
-	if err != nil || !over || !client.IsValid() || !g.guesses.IsKnownClient(clientlimit.AddrKey(client), login.Fold(name)) {
-		return over, err
-	}
-	return g.overLimit(ctx, client, "")
+	return over && !g.known.isExempt(ctx, client, name), err
 }
 
 // overLimit reports whether a failed-login limit is reached for the client and name.
@@ -87,14 +85,33 @@ func (g *Guard) overLimit(ctx context.Context, client netip.Addr, name string) (
 
 // Tried records the result of a password check.
 func (g *Guard) Tried(ctx context.Context, client netip.Addr, name string, right bool) {
-	if client.IsValid() {
-		g.guesses.RecordResult(clientlimit.AddrKey(client), login.Fold(name), right)
-	}
-	if right || !g.rates.Counts(rates.FailedLogins) {
+	if !g.rates.Counts(rates.FailedLogins) {
 		return
+	}
+	if right {
+		g.recordSuccess(ctx, client, name)
+		return
+	}
+	if client.IsValid() {
+		g.known.recordStrike(ctx, client, name)
 	}
 	if err := g.rates.Note(ctx, rates.FailedLogins, 1, g.loginFacts(ctx, client, name)); err != nil {
 		g.log.ErrorContext(ctx, "failed to count a failed login for rate limiting", "client", client.String(), "login", name, "error", err)
+	}
+}
+
+// recordSuccess exempts the account from the limits at client. Its failures are not forgiven while the address
+// is over a limit, or a guesser at that address would get new attempts with every login of the real client.
+func (g *Guard) recordSuccess(ctx context.Context, client netip.Addr, name string) {
+	if !client.IsValid() {
+		return
+	}
+	g.known.recordLogin(ctx, client, name)
+	if !g.known.hasStrikes(ctx, client, name, 1) {
+		return
+	}
+	if over, err := g.overLimit(ctx, client, ""); err == nil && !over {
+		g.known.clearStrikes(ctx, client, name)
 	}
 }
 

@@ -280,7 +280,7 @@ func TestFailedLoginsBlockClient(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.ip, failed_logins: 2/1h}]\n")
 	r := newTestServer(t, f)
 	r.policy.Connect.(connectionLimitStage).logins["submission"] = true
-	r.policy.Logins = Guarded(singleUserBackend{}, r.policy.Rates, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
+	r.policy.Logins = Guarded(singleUserBackend{}, r.policy.Rates, r.by, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
 	auth := func(password string) string {
 		return "AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00ann\x00"+password))
 	}
@@ -304,7 +304,7 @@ func TestFailedLoginsOfOthersDoNotLockOutKnownClients(t *testing.T) {
 	r := newTestServer(t, f)
 	r.policy.Connect.(connectionLimitStage).logins["submission"] = true
 	var seen lockout.Table
-	r.policy.Logins = Guarded(singleUserBackend{}, r.policy.Rates, &seen, nil, slog.New(slog.DiscardHandler))
+	r.policy.Logins = Guarded(singleUserBackend{}, r.policy.Rates, r.by, &seen, nil, slog.New(slog.DiscardHandler))
 	auth := func(password string) string {
 		return "AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00ann\x00"+password))
 	}
@@ -477,7 +477,7 @@ func (accountBackend) Names(_ []string, login string, domains []string) []string
 
 // TestGuardedLoginsExposeAccounts checks that the rate-limiting wrapper forwards smtp.Accounts.
 func TestGuardedLoginsExposeAccounts(t *testing.T) {
-	var guarded smtp.Logins = Guarded(accountBackend{}, nil, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
+	var guarded smtp.Logins = Guarded(accountBackend{}, nil, Shared{}, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
 	accounts, ok := guarded.(smtp.Accounts)
 	if !ok {
 		t.Fatal("Guarded() does not implement smtp.Accounts")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -103,7 +104,7 @@ func (s Shared) listCounts(ctx context.Context, q api.RatesRequest) (*api.Rates,
 	if err != nil {
 		out.Silent = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
-	for _, x := range list {
+	for _, x := range slices.DeleteFunc(list, isKnownLoginCount) {
 		n := api.RateCount{Key: x.Name, Used: x.Used, PerSeconds: int64(x.Per.Seconds()), Until: api.Time{Time: x.Until}}
 		n.Rate = x.Set
 		if i := strings.LastIndexByte(x.Set, '.'); i >= 0 {

@@ -23,6 +23,8 @@ const (
 // fewest failures, so that a flood of other keys cannot lift a lockout. The zero value is ready, and it is
 // safe for concurrent use.
 type Table struct {
+	repeats repeats
+
 	mu       sync.Mutex // guards the fields below
 	failures map[string][]time.Time
 	// knownClients holds the clients from which each account has logged in, with the number of failures since.
