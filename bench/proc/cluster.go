@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -377,6 +378,7 @@ func (n *Node) editConfig(o Options) error {
 		return fmt.Errorf("read the configuration of %s: %w", n.Name, err)
 	}
 	if o.Hosts != nil {
+		text = LocalPaths(text)
 		text = bytes.Replace(text, []byte("127.0.0.1:9125"), []byte(n.Metrics), 1)
 	}
 	if o.Smarthost == "" { // the test's mail hosts have private addresses
@@ -386,6 +388,13 @@ func (n *Node) editConfig(o Options) error {
 		text = o.Edit(n.Name, text)
 	}
 	return os.WriteFile(n.Config, text, 0o644)
+}
+
+// LocalPaths moves a node's data and sockets from the system directories to the directory of its
+// configuration, because simulated hosts share one file system.
+func LocalPaths(config []byte) []byte {
+	config = regexp.MustCompile(`(?m)^  queue: /run/quorumta/.*\n`).ReplaceAll(config, nil)
+	return regexp.MustCompile(`(?m)^(data: |  socket: )/(var/lib|run)/quorumta/`).ReplaceAll(config, []byte("$1"))
 }
 
 // KeepLog sets cluster.log_keep to size, unless the configuration has inherited a value.

@@ -23,6 +23,7 @@ import (
 
 	"quorumta/bench/load"
 	"quorumta/bench/netns"
+	"quorumta/bench/proc"
 	"quorumta/bench/trial"
 	"quorumta/cluster/wire"
 	"quorumta/internal/admin/api"
@@ -84,7 +85,7 @@ func (c *isolatedCluster) serve(name, config string) {
 	c.t.Helper()
 	text, err := os.ReadFile(config)
 	if err == nil && !strings.Contains(string(text), "drain_grace") {
-		err = os.WriteFile(config, shortDrain("", text), 0o600)
+		err = os.WriteFile(config, shortDrain("", proc.LocalPaths(text)), 0o600)
 	}
 	if err != nil {
 		c.t.Fatal(err)

@@ -22,8 +22,8 @@ import (
 const (
 	account     = "quorumta"
 	settingsDir = "/etc/quorumta"
-	stateDir    = "/var/lib/quorumta"
-	runtimeDir  = "/run/quorumta"
+	stateDir    = setup.StateDir
+	runtimeDir  = setup.RunDir
 	aliasesFile = "/etc/aliases"
 )
 

@@ -205,6 +205,7 @@ func (j joined) writeConfig(n Node, hostname, path string) error {
 	}
 	page.ACME = !j.Witness && !isLoopback(n.Host) && strings.Contains("\n"+p.Shared, "\nacme:")
 	j.Home.setPaths(&page)
+	moveDataOutOfEtc(&page, j.Dir)
 	for _, name := range slices.Sorted(maps.Keys(j.Answer.Members)) {
 		page.Members = append(page.Members, member{name, j.Answer.Members[name]})
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"quorumta/cluster/control"
 	"quorumta/node/keys/authority"
@@ -30,6 +31,20 @@ func (h Home) setPaths(page *nodeSettings) {
 	if h.State != "" {
 		page.Data = filepath.Join(h.State, "data")
 		page.Socket, page.Queue = filepath.Join(h.Run, "admin.sock"), filepath.Join(h.Run, "queue")
+	}
+}
+
+// The directories of a packaged installation.
+const (
+	StateDir = "/var/lib/quorumta"
+	RunDir   = "/run/quorumta"
+)
+
+// moveDataOutOfEtc gives a node whose directory is below /etc a data directory under StateDir, unless it has
+// one. /etc is for configuration, and tools such as etckeeper would copy the queue.
+func moveDataOutOfEtc(page *nodeSettings, dir string) {
+	if abs, err := filepath.Abs(dir); err == nil && page.Data == "" && strings.HasPrefix(abs+"/", "/etc/") {
+		page.Data = filepath.Join(StateDir, page.Name)
 	}
 }
 

@@ -57,6 +57,8 @@ type Node struct {
 	SMTP    int
 	Admin   int
 	Metrics int
+	// OwnHost is set if no other node shares the host.
+	OwnHost bool
 }
 
 // ErrExists is wrapped by Write if a path that it would create exists.
@@ -80,7 +82,7 @@ func OnHosts(hosts map[string]string, names []string, port int) []Node {
 	var nodes []Node
 	for _, name := range names {
 		nodes = append(nodes, Node{
-			Name: name, Host: hosts[name],
+			Name: name, Host: hosts[name], OwnHost: true,
 			Cluster: port, SMTP: 25, Admin: port + 80, Metrics: 9125,
 		})
 	}
@@ -166,8 +168,13 @@ func (p Plan) writeAdmin(ca *authority.Authority) error {
 
 // writeConfig renders the configuration of node n to path.
 func (p Plan) writeConfig(n Node, path string) error {
+	page := p.nodeSettings(n)
+	if n.OwnHost && !isLoopback(n.Host) { // the directory will become /etc/quorumta on that host
+		Home{State: StateDir, Run: RunDir}.setPaths(&page)
+	}
+	moveDataOutOfEtc(&page, p.Dir)
 	return render(path, "quorumta.yaml.tmpl", map[string]any{
-		"Head": p.nodeSettings(n), "Plan": p, "Loopback": isLoopback(n.Host), "SMTP": p.smtpAddress(n),
+		"Head": page, "Plan": p, "Loopback": isLoopback(n.Host), "SMTP": p.smtpAddress(n),
 	})
 }
 

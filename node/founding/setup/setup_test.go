@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -258,5 +259,30 @@ func TestASingleNodeMayHaveMailboxes(t *testing.T) {
 	}
 	if r := f.Routers; len(r) != 5 || r[0].Name != "aliases" || r[1].Name != "accounts" {
 		t.Errorf("routers = %+v, want 5, starting with aliases and accounts", r)
+	}
+}
+
+// The directory of a node with its own host becomes /etc/quorumta, which is no place for a queue. Nodes that
+// share a host must not share a data directory.
+func TestQueueIsNotInEtc(t *testing.T) {
+	for host, want := range map[string]string{"192.0.2.1": "/var/lib/quorumta/data", "mx.corp.example": "/var/lib/quorumta/data", "127.0.0.2": ""} {
+		p := plan(t)
+		p.Nodes = OnHosts(map[string]string{"n1": host}, []string{"n1"}, 7900)
+		if err := Write(p); err != nil {
+			t.Fatal(err)
+		}
+		f, err := config.Load(filepath.Join(p.Dir, "n1", "quorumta.yaml"), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if want = cmp.Or(want, filepath.Join(p.Dir, "n1", "data")); f.Data != want {
+			t.Errorf("the node on %s keeps its queue in %s, want %s", host, f.Data, want)
+		}
+	}
+	for dir, want := range map[string]string{"/etc/quorumta": "/var/lib/quorumta/n2", "/etc": "/var/lib/quorumta/n2", "/etcetera": "", "/srv/etc/q": ""} {
+		page := nodeSettings{Name: "n2"}
+		if moveDataOutOfEtc(&page, dir); page.Data != want {
+			t.Errorf("data for a cluster in %s = %q, want %q", dir, page.Data, want)
+		}
 	}
 }
