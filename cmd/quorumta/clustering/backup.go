@@ -1,12 +1,16 @@
 package clustering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -21,7 +25,7 @@ import (
 
 type backupCmd struct {
 	console.Target
-	File string `arg:"" help:"Output file. It must not already exist."`
+	File string `arg:"" help:"Output file. It must not already exist. Use - to write to standard output."`
 	Rate string `help:"Maximum amount of data to transfer per second, such as 512KB or 20MB. Default: unlimited." placeholder:"SIZE"`
 }
 
@@ -52,6 +56,9 @@ func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 			return console.UsageError{Text: "--rate " + c.Rate + ": " + err.Error()}
 		}
 	}
+	if c.File == "-" {
+		return c.stream(ctx, s, int64(rate))
+	}
 	if _, err := os.Lstat(c.File); !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s already exists; choose a different file name", c.File)
 	}
@@ -69,23 +76,61 @@ func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 		return fmt.Errorf("cannot create the backup file: %w", err)
 	}
 	defer func() { _ = os.Remove(partial) }()
-	err = client.Backup(ctx, f, int64(rate), func(p api.Progress) {
-		fmt.Fprintf(s.Err, "%s shard %d (%d of %d) from %s: %d bytes\n", time.Now().UTC().Format(time.TimeOnly), p.Shard, p.Nth, p.Of, p.Node, p.Bytes)
-	})
+	err = client.Backup(ctx, f, int64(rate), progressPrinter(s.Err))
 	if err = errors.Join(err, f.Sync()); err != nil {
 		return errors.Join(fmt.Errorf("backup failed: %w", err), f.Close())
 	}
-	done, err := verifyBackup(f, c.File)
+	done, err := verifyBackup(io.NewSectionReader(f, 0, math.MaxInt64), c.File)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("backup failed: %w", err)
 	}
 	if err := commitFile(partial, c.File); err != nil {
 		return fmt.Errorf("cannot rename the finished backup to its final name: %w", err)
 	}
-	if c.JSON {
-		return console.PrintJSON(s.Out, done)
+	return c.printSummary(s.Out, done)
+}
+
+// stream writes the backup to standard output and verifies it on the way, without touching the disk. The
+// summary goes to standard error.
+func (c *backupCmd) stream(ctx context.Context, s console.Streams, rate int64) error {
+	if s.Binary == nil {
+		return console.UsageError{Text: "cannot write a backup to a terminal; redirect standard output to a file or a pipe"}
 	}
-	_, err = fmt.Fprintf(s.Out, "%s: %d shards, %d bytes, verified\n", c.File, len(done.Shards), done.Bytes)
+	client, err := c.Dial()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	r, w := io.Pipe()
+	var verifying sync.WaitGroup
+	var done *backupSummary
+	var damage error
+	verifying.Go(func() {
+		done, damage = verifyBackup(r, c.File)
+		_ = r.CloseWithError(damage)
+	})
+	err = client.Backup(ctx, io.MultiWriter(s.Binary, w), rate, progressPrinter(s.Err))
+	_ = w.Close()
+	verifying.Wait()
+	if err = cmp.Or(err, damage); err != nil {
+		return fmt.Errorf("backup failed; discard the output: %w", err)
+	}
+	return c.printSummary(s.Err, done)
+}
+
+// progressPrinter returns a function that prints the progress of a backup to w.
+func progressPrinter(w io.Writer) func(api.Progress) {
+	return func(p api.Progress) {
+		fmt.Fprintf(w, "%s shard %d (%d of %d) from %s: %d bytes\n", time.Now().UTC().Format(time.TimeOnly), p.Shard, p.Nth, p.Of, p.Node, p.Bytes)
+	}
+}
+
+// printSummary prints the summary of a verified backup to w.
+func (c *backupCmd) printSummary(w io.Writer, done *backupSummary) error {
+	if c.JSON {
+		return console.PrintJSON(w, done)
+	}
+	_, err := fmt.Fprintf(w, "%s: %d shards, %d bytes, verified\n", c.File, len(done.Shards), done.Bytes)
 	return err
 }
 
@@ -102,22 +147,45 @@ func commitFile(partial, to string) error {
 	return atomicfile.SyncDir(filepath.Dir(to))
 }
 
-// verifyBackup reads f from the beginning, verifies it and returns a summary.
-func verifyBackup(f *os.File, name string) (*backupSummary, error) {
-	size, err := f.Seek(0, 2)
-	if err == nil {
-		_, err = f.Seek(0, 0)
-	}
+// byteCounter is a writer that counts and discards its input.
+type byteCounter int64
+
+// Write implements io.Writer.
+func (n *byteCounter) Write(b []byte) (int, error) {
+	*n += byteCounter(len(b))
+	return len(b), nil
+}
+
+// verifyBackup reads a backup to its end, verifies it and returns a summary.
+func verifyBackup(r io.Reader, name string) (*backupSummary, error) {
+	var size byteCounter
+	h, sections, err := backup.Verify(io.TeeReader(r, &size))
 	if err != nil {
 		return nil, err
 	}
-	h, sections, err := backup.Verify(f)
-	if err != nil {
-		return nil, err
-	}
-	out := &backupSummary{File: name, Cluster: h.Cluster, Made: api.Time{Time: h.Made}, Bytes: size, Shards: []section{}}
+	out := &backupSummary{File: name, Cluster: h.Cluster, Made: api.Time{Time: h.Made}, Bytes: int64(size), Shards: []section{}}
 	for _, x := range sections {
 		out.Shards = append(out.Shards, section{ID: x.Shard, Applied: x.Applied, Bytes: x.Size, SHA256: fmt.Sprintf("%x", x.Digest)})
 	}
 	return out, nil
+}
+
+// seekableInput returns a path from which the named backup can be read more than once. For "-" it copies
+// standard input to a temporary file that has no name, and so disappears with the process. The caller must
+// call release.
+func seekableInput(name string) (path string, release func(), err error) {
+	if name != "-" {
+		return name, func() {}, nil
+	}
+	f, err := os.CreateTemp("", "quorumta-backup")
+	if err != nil {
+		return "", nil, fmt.Errorf("cannot create a temporary file for standard input: %w", err)
+	}
+	if err = os.Remove(f.Name()); err == nil {
+		_, err = io.Copy(f, os.Stdin)
+	}
+	if err != nil {
+		return "", nil, errors.Join(fmt.Errorf("cannot copy standard input to %s (set TMPDIR to use another directory): %w", os.TempDir(), err), f.Close())
+	}
+	return fmt.Sprintf("/proc/self/fd/%d", f.Fd()), func() { _ = f.Close() }, nil
 }

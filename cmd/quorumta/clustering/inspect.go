@@ -13,13 +13,18 @@ import (
 )
 
 type inspectCmd struct {
-	File string `arg:"" help:"Backup file, as written by \"cluster backup\"." type:"existingfile"`
+	File string `arg:"" help:"Backup file, as written by \"cluster backup\", or - for standard input." type:"existingfile"`
 	JSON bool   `help:"Print the output as JSON." name:"json"`
 }
 
 // Run verifies a backup file and prints a summary of its contents.
 func (c *inspectCmd) Run(ctx context.Context, s console.Streams) error {
-	b, err := inspect.Open(c.File)
+	path, release, err := seekableInput(c.File)
+	if err != nil {
+		return err
+	}
+	defer release()
+	b, err := inspect.Open(path)
 	if err != nil {
 		return err
 	}

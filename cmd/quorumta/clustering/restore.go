@@ -10,7 +10,7 @@ import (
 )
 
 type restoreCmd struct {
-	File   string `arg:"" help:"Backup file, as written by \"cluster backup\"." type:"existingfile"`
+	File   string `arg:"" help:"Backup file, as written by \"cluster backup\", or - for standard input." type:"existingfile"`
 	Config string `help:"Configuration file of the node to restore onto. Use either a new node that has never been started or a standalone node that has lost its data." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
@@ -21,7 +21,12 @@ func (c *restoreCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	r, err := salvage.Restore(f, c.File, console.Version(), func(what string) { fmt.Fprintln(s.Err, what) })
+	path, release, err := seekableInput(c.File)
+	if err != nil {
+		return err
+	}
+	defer release()
+	r, err := salvage.Restore(f, path, console.Version(), func(what string) { fmt.Fprintln(s.Err, what) })
 	if err != nil {
 		return err
 	}
