@@ -183,8 +183,10 @@ func (p *port) sendConnectionRejection(conn net.Conn, why error) {
 func (p *port) openConnection(conn net.Conn) (c *wire.Conn, over func()) {
 	conn, err := p.readProxyHeader(conn)
 	if err != nil {
-		p.server.metrics.Connection(p.Name, resultLabel(err))
-		p.server.o.Log.Warn("missing or invalid PROXY header from a load balancer", "listener", p.Name, "client", conn.RemoteAddr().String(), "error", err)
+		if !errors.Is(err, caller.ErrHealthCheck) {
+			p.server.metrics.Connection(p.Name, resultLabel(err))
+			p.server.o.Log.Warn("missing or invalid PROXY header from a load balancer", "listener", p.Name, "client", conn.RemoteAddr().String(), "error", err)
+		}
 		_ = conn.Close()
 		return nil, nil
 	}
@@ -206,6 +208,9 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, over func()) {
 	}
 	c = wire.NewConn(withConnState(p.server.abortCtx, v), spoken, p.wire.Load())
 	c.Identify(client.Account)
+	if state := caller.BalancerTLS(conn); state != nil {
+		c.AssumeTLS(state)
+	}
 	if p.Own.BareLF != "" && p.server.policy.Load().Env.In(addr, p.Own.BareLF) {
 		c.Mend()
 	}

@@ -90,6 +90,12 @@ func tlsNames(s *tls.ConnectionState) (both, cipher string) {
 	if s == nil {
 		return "", ""
 	}
+	switch { // a load balancer need not report the details
+	case s.Version == 0:
+		return "TLS", ""
+	case s.CipherSuite == 0:
+		return tls.VersionName(s.Version), ""
+	}
 	cipher = tls.CipherSuiteName(s.CipherSuite)
 	return tls.VersionName(s.Version) + " " + cipher, cipher
 }

@@ -84,7 +84,7 @@ func (c *checker) checkListenerTLS(path string, l *Listener) {
 	if l.TLS != nil {
 		ListenerTLSMinimum(l).CheckServer(sectionChecker{c, path})
 	}
-	if len(l.Logins) > 0 && mode == "off" {
+	if len(l.Logins) > 0 && mode == "off" && l.Proxy == "" { // a load balancer may terminate TLS
 		c.faultAt(path+".logins", "\"logins\" requires TLS, because passwords are never accepted over an unencrypted connection", "set tls: require on this listener")
 	}
 }

@@ -3,7 +3,11 @@ package wire
 import (
 	"context"
 	"crypto/tls"
+	"errors"
+	"io"
+	"log/slog"
 	"net"
+	"syscall"
 	"time"
 
 	gosmtp "github.com/emersion/go-smtp"
@@ -51,14 +55,30 @@ func (c *Conn) handshake(conn *tls.Conn) bool {
 	defer cancel()
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	if err := conn.HandshakeContext(ctx); err != nil {
-		c.o.log().Info("tls handshake failed", "client", conn.RemoteAddr().String(), "error", err)
+		level := slog.LevelInfo
+		if implicit := c.current.verb == ""; implicit && isHealthCheck(conn, err) {
+			level = slog.LevelDebug
+		}
+		c.o.log().Log(c.ctx, level, "tls handshake failed", "client", conn.RemoteAddr().String(), "error", err)
 		return false
 	}
 	_ = conn.SetDeadline(time.Time{})
 	state := conn.ConnectionState()
-	c.tls = &state
-	c.in.logins = c.authAvailable()
+	c.AssumeTLS(&state)
 	return true
+}
+
+// isHealthCheck reports whether a handshake failed as it does when a load balancer checks the port. A TCP check
+// closes the connection without sending anything, and a TLS check resets it as soon as it has a response.
+func isHealthCheck(conn *tls.Conn, err error) bool {
+	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.EOF) && conn.ConnectionState().Version == 0
+}
+
+// AssumeTLS treats the connection as encrypted. Call it before Serve if a load balancer terminates the client's
+// TLS session.
+func (c *Conn) AssumeTLS(state *tls.ConnectionState) {
+	c.tls = state
+	c.in.logins = c.authAvailable()
 }
 
 // Refuse sends a 421 reply and closes conn, within timeout. Only a *tls.Conn can block, for its handshake; a
