@@ -8,6 +8,7 @@ image:
 imagePullSecrets: []
 
 # Number of nodes. It must be odd and match the number that init generated.
+# A new cluster of five or more nodes keeps five replicas of each shard, and a smaller one three.
 nodes: 3
 # If true, the nodes never bootstrap a new cluster, even when all their volumes are empty.
 # Any "helm upgrade" has the same effect.

@@ -14,6 +14,9 @@ data:
     data: /var/lib/quorumta/data
     cluster:
       listen: ":7900"
+      {{- if ge (int .Values.nodes) 5 }}
+      replicas: 5 # as quorumta init sets it; tolerates the loss of any two nodes
+      {{- end }}
       members:
         {{- range $i := until (int .Values.nodes) }}
         {{ $.Release.Name }}-{{ $i }}: {{ include "quorumta.member" (dict "release" $.Release "ordinal" $i) | quote }}

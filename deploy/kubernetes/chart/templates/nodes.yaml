@@ -82,8 +82,9 @@ spec:
             failureThreshold: 3
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
-            periodSeconds: 2
+            periodSeconds: 1
             timeoutSeconds: 2
+            failureThreshold: 2 # /readyz itself waits out an election
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
