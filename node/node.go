@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +17,7 @@ import (
 	"quorumta/internal/security/clientlimit"
 	"quorumta/mail"
 	"quorumta/node/founding/inherited"
+	"quorumta/node/readiness"
 	"quorumta/queue"
 	"quorumta/queue/state"
 )
@@ -122,6 +122,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	cluster := startComponent(ctx, broken, "cluster", n.cluster.Run)
 	queue := startComponent(ctx, broken, "queue", n.queue.Run)
 	n.awaitMembership(ctx)
+	ready := startComponent(ctx, broken, "readiness", n.readiness.Run)
 	stats := startComponent(ctx, broken, "stats", n.records.Stats.Run)
 	refusals := startComponent(ctx, broken, "refusals", n.records.Refusals.Run)
 	count := startComponent(ctx, broken, "counters", n.counters.Run)
@@ -143,7 +144,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 			<-ctx.Done()
 			return nil
 		}
-		return n.telemetry.Serve(ctx, metrics, n.ready)
+		return n.telemetry.Serve(ctx, metrics, n.readiness.Err)
 	})
 	n.log.Info("node started", "version", n.version, "cluster", n.cluster.ClusterID(), "listeners", fmt.Sprint(n.smtp.Addresses()))
 	for _, w := range hostWarnings(n.file) {
@@ -167,6 +168,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	take.stop()
 	refusals.stop()
 	stats.stop()
+	ready.stop()
 	queue.stop()
 	count.stop()
 	cluster.stop()
@@ -285,15 +287,18 @@ func (n *node) beginDrain() {
 	}
 }
 
-// ready returns why the node is not ready, or nil. It backs /readyz.
-func (n *node) ready() error {
-	switch {
-	case n.draining.Load():
-		return errors.New("draining")
-	case !n.cluster.Healthy():
-		return errors.New("the disk is slow or has failed")
+// observeReadiness returns the current state on which the node's readiness depends.
+func (n *node) observeReadiness() readiness.Observation {
+	o := readiness.Observation{Draining: n.draining.Load(), SlowDisk: !n.cluster.Healthy(), Waiting: n.cluster.Waiting(), Queue: n.queue.Ready()}
+	if o.Queue == nil {
+		return o
 	}
-	return cmp.Or(n.cluster.Waiting(), n.queue.Ready())
+	for _, member := range n.cluster.Nodes() {
+		if o.Members++; member.Alive {
+			o.Reachable++
+		}
+	}
+	return o
 }
 
 // exitOnStorageFailure exits the process after a disk failure, since nothing may be acknowledged any more. It

@@ -37,7 +37,7 @@ func (n *node) runWatchdog(ctx context.Context) error {
 	for {
 		select {
 		case <-tick.C:
-			_ = n.ready() // only checks that the call returns
+			n.readiness.Check() // only checks that the call returns
 			n.notifySystemd("WATCHDOG=1")
 		case <-ctx.Done():
 			return nil

@@ -29,6 +29,7 @@ import (
 	"quorumta/node/keys/certificate"
 	"quorumta/node/keys/exchange"
 	"quorumta/node/keys/tokens"
+	"quorumta/node/readiness"
 	"quorumta/node/security"
 	"quorumta/node/viewing"
 	"quorumta/queue"
@@ -54,6 +55,8 @@ type node struct {
 // inbound holds the components that accept mail.
 type inbound struct {
 	smtp *smtp.Server
+	// readiness decides whether the node should be given new mail.
+	readiness *readiness.Monitor
 	// localListeners holds the listener that the node adds for local programs, if any.
 	localListeners []config.Listener
 	// listenerCerts are the certificates presented to mail clients. acmeCerts manages those issued through

@@ -28,6 +28,7 @@ import (
 	"quorumta/node/applications"
 	"quorumta/node/archive"
 	"quorumta/node/keys/certificate"
+	"quorumta/node/readiness"
 	"quorumta/node/rules"
 	"quorumta/node/security"
 	"quorumta/node/viewing"
@@ -88,10 +89,13 @@ func (n *node) wire() error {
 	n.wireSites()
 	n.wireExplain()
 	n.wireBounce()
+	var err error
+	if n.readiness, err = readiness.New(n.observeReadiness, n.telemetry.Meter("node")); err != nil {
+		return err
+	}
 	if err := n.wireSMTP(); err != nil {
 		return err
 	}
-	var err error
 	n.webUI, err = viewing.New(viewing.Options{
 		File: n.file, Cluster: n.cluster, Admin: n.admin, Shown: n.listenerCerts.Server(n.file.View.Certificate), Logins: n.logins.Logins,
 		Ports: n.connectionGuard(), Guesses: &n.lockouts, Bars: func() access.Bars { return n.loginGuard.Load() },
@@ -230,6 +234,7 @@ func (n *node) wireSMTP() error {
 		Reverse:    n.resolver.LookupAddr,
 		Pressed:    n.memory.Short,
 		Crowded:    n.files.Crowded,
+		Unready:    n.readiness.RejectsConnections,
 		Refused:    n.recordRefusal,
 		Now:        n.queue.Time,
 		Log:        n.log,

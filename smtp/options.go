@@ -57,6 +57,9 @@ type Options struct {
 	// Crowded, if not nil, reports whether the process has too many open file descriptors to serve a new
 	// connection, which then gets 421 4.3.2.
 	Crowded func(net.Conn) bool
+	// Unready, if not nil, reports whether network clients should get 421 4.3.2 instead of a greeting, because
+	// this node cannot accept mail. It is called concurrently.
+	Unready func() bool
 	// Refused, if not nil, is called for each rejection. It is called concurrently and must not block.
 	Refused func(Refusal)
 	// Now is the wall clock; nil means time.Now.
@@ -275,6 +278,9 @@ func (o *Options) normalize() error {
 	}
 	if o.Crowded == nil {
 		o.Crowded = func(net.Conn) bool { return false }
+	}
+	if o.Unready == nil {
+		o.Unready = func() bool { return false }
 	}
 	if o.Refused == nil {
 		o.Refused = func(Refusal) {}

@@ -220,18 +220,18 @@ func TestLostQuorumDefersMail(t *testing.T) {
 	}
 	defer func() { _ = c.Close() }()
 	w := beginData(t, c)
+	other, err := smtp.Dial(survivor.SMTP) // later connections get 421
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = other.Close() }()
 	for _, n := range tr.Cluster.Nodes[1:] {
 		n.Kill()
 	}
 	killed := time.Now()
 	waitFor(t, "MAIL to be refused", func(context.Context) bool {
-		other, err := smtp.Dial(survivor.SMTP)
-		if err != nil {
-			return false
-		}
-		defer func() { _ = other.Close() }()
-		err = other.Mail("a@b.example")
-		return err != nil && strings.HasPrefix(err.Error(), "451")
+		err := other.Mail("a@b.example")
+		return other.Reset() == nil && err != nil && strings.HasPrefix(err.Error(), "451")
 	})
 	if _, err := fmt.Fprint(w, "X-Bench-ID: late-1\r\nSubject: late\r\n\r\nlate\r\n"); err != nil {
 		t.Fatal(err)

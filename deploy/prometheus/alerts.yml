@@ -28,6 +28,14 @@ groups:
           summary: "Shard {{ $labels.shard }} has no leader: its mail is delayed"
           description: "Restore quorum: start the nodes that are down, or repair the network between them. No mail is lost."
           see: "docs/troubleshooting.md#no-quorum"
+      - alert: QuorumtaNodeNotReady
+        expr: quorumta_not_ready{reason!~"draining|disk_full|slow_disk"} > 0
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "The node is running but cannot accept mail: {{ $labels.reason }}"
+          description: "Its clients are told to try another node. Check that it can reach the other nodes on the cluster port; its /readyz gives the details."
+          see: "docs/troubleshooting.md#no-quorum"
       - alert: QuorumtaOneZone
         expr: quorumta_raft_one_zone > 0
         for: 10s

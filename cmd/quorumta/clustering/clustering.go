@@ -127,8 +127,8 @@ func formatHeartbeat(sh api.Shard) string {
 	return (time.Duration(sh.HeartbeatMS) * time.Millisecond).String()
 }
 
-// printNodes prints the node table, followed by warnings about witnesses, certificates and configurations, and
-// the state of OAuth tokens.
+// printNodes prints the node table, followed by warnings about readiness, witnesses, certificates and
+// configurations, and the state of OAuth tokens.
 func printNodes(w io.Writer, status *api.Status, now time.Time) {
 	fmt.Fprintln(w, "NODE\tADDRESS\tALIVE\tLEADS SHARDS\tVERSION\tCONFIG\tCERT EXPIRES")
 	for _, n := range status.Nodes {
@@ -153,6 +153,9 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 	}
 	var all []string
 	for _, n := range status.Nodes {
+		if n.NotReady.RejectsMail() {
+			all = append(all, n.Name+": not ready: "+console.OneLine(n.NotReady.Detail))
+		}
 		if len(n.Lacking) > 0 {
 			all = append(all, fmt.Sprintf("%s: this witness no longer has the log entries needed by %s; keep the other full nodes running until replication has caught up", n.Name, strings.Join(n.Lacking, " and ")))
 		}
@@ -267,10 +270,22 @@ func (c *drainCmd) Run(ctx context.Context, s console.Streams) error {
 	if err := client.Drain(ctx, c.Node, c.Force); err != nil {
 		return err
 	}
-	fmt.Fprintln(s.Out, c.Node, "is draining")
-	if c.Wait == 0 {
-		return nil
+	progress := s.Out
+	if c.JSON {
+		progress = io.Discard
 	}
+	fmt.Fprintln(progress, c.Node, "is draining")
+	if c.Wait != 0 {
+		err = c.awaitExit(ctx, client, progress)
+	}
+	if err == nil && c.JSON {
+		return console.PrintJSON(s.Out, api.Done{Count: 1})
+	}
+	return err
+}
+
+// awaitExit waits up to --wait for the draining node to exit.
+func (c *drainCmd) awaitExit(ctx context.Context, client *api.Client, progress io.Writer) error {
 	waiting, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
 	tick := time.NewTicker(200 * time.Millisecond)
@@ -281,7 +296,7 @@ func (c *drainCmd) Run(ctx context.Context, s console.Streams) error {
 			return nil // assume that the queried node is the one that exited
 		}
 		if err == nil && !isAlive(status.Nodes, c.Node) {
-			fmt.Fprintln(s.Out, c.Node, "is gone")
+			fmt.Fprintln(progress, c.Node, "is gone")
 			return nil
 		}
 		select {

@@ -115,6 +115,19 @@ func TestDashboardQueriesAreValid(t *testing.T) {
 	}
 }
 
+// One scrape job may cover other programs too, whose generic series must not be counted as nodes.
+func TestDashboardShowsOnlyNodes(t *testing.T) {
+	text, err := os.ReadFile(filepath.Join(deploy, "dashboard.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, expr := range regexp.MustCompile(`"expr": .*`).FindAllString(string(text), -1) {
+		if !strings.Contains(strings.ToLower(expr), "quorumta") {
+			t.Errorf("%s also matches targets that are not nodes", expr)
+		}
+	}
+}
+
 var metric = regexp.MustCompile(`\bquorumta_[a-z0-9_]+`)
 
 // Renaming a metric must not break alerts or panels. docs/reference.md lists the existing metrics, and another

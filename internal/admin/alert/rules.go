@@ -13,6 +13,14 @@ var Rules = []Rule{
 		See:  "no-quorum",
 	},
 	{
+		Name: "QuorumtaNodeNotReady", Urgent: true, For: 30 * time.Second,
+		// A drain is intended, and disks have their own alerts.
+		When: Condition{Metric: "quorumta_not_ready", Where: []Match{{Label: "reason", Values: []string{"draining", "disk_full", "slow_disk"}, Not: true}}, Is: Above},
+		What: "The node is running but cannot accept mail: {reason}",
+		Do:   "Its clients are told to try another node. Check that it can reach the other nodes on the cluster port; its /readyz gives the details.",
+		See:  "no-quorum",
+	},
+	{
 		Name: "QuorumtaOneZone", Urgent: true, For: 10 * time.Second,
 		When: Condition{Metric: "quorumta_raft_one_zone", Is: Above},
 		What: "New mail is being deferred: no replica in another zone is up to date",

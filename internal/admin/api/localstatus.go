@@ -14,6 +14,21 @@ type Own struct {
 	Tokens []OAuthToken `json:"tokens,omitempty"`
 	// Configuration is nil if the member does not report it.
 	Configuration *Configuration `json:"configuration,omitempty"`
+	// NotReady is nil if the member is ready for mail, or runs a version that does not report this.
+	NotReady *NotReady `json:"not_ready,omitempty"`
+}
+
+// NotReady describes why a member's /readyz fails.
+type NotReady struct {
+	// Reason is starting, no_quorum, no_shard, disk_full, slow_disk or draining.
+	Reason string `json:"reason"`
+	Detail string `json:"detail"`
+}
+
+// RejectsMail reports whether the member defers all new mail. A member that is draining or has a slow disk
+// still accepts the mail that reaches it.
+func (n *NotReady) RejectsMail() bool {
+	return n != nil && n.Reason != "draining" && n.Reason != "slow_disk"
 }
 
 // Certificate is the expiry status of a certificate.

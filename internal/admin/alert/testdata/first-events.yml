@@ -11,7 +11,18 @@ tests:
       - {series: 'up{job="quorumta", instance="n1"}', values: '1x60'}
       - {series: 'up{job="quorumta", instance="n2"}', values: '1x60'}
       - {series: 'up{job="quorumta", instance="n3"}', values: '1x20 0x40'}
+      - {series: 'quorumta_not_ready{job="quorumta", instance="n1", reason="no_quorum"}', values: '0x20 1x40'}
+      - {series: 'quorumta_not_ready{job="quorumta", instance="n2", reason="draining"}', values: '1x60'}
     alert_rule_test:
+      - {eval_time: 5m, alertname: QuorumtaNodeNotReady, exp_alerts: []}
+      - eval_time: 12m
+        alertname: QuorumtaNodeNotReady
+        exp_alerts:
+          - exp_labels: {severity: page, job: quorumta, instance: n1, reason: no_quorum}
+            exp_annotations:
+              summary: "The node is running but cannot accept mail: no_quorum"
+              description: "Its clients are told to try another node. Check that it can reach the other nodes on the cluster port; its /readyz gives the details."
+              see: docs/troubleshooting.md#no-quorum
       - {eval_time: 5m, alertname: QuorumtaUnsettled, exp_alerts: []}
       - eval_time: 12m
         alertname: QuorumtaUnsettled

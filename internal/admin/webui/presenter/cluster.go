@@ -74,6 +74,8 @@ func NodesOf(c Clock, s *api.Status) []Node {
 			row.State = State("Disk full/failed")
 		case n.SlowDisk:
 			row.State = State("Slow disk/deferred")
+		case n.NotReady != nil:
+			row.State = State("Not ready/failed")
 		}
 		row.Stop = stopVerdict(s, n)
 		rows = append(rows, row)

@@ -59,7 +59,12 @@ func TestOverviewHeadlineReportsMailFlow(t *testing.T) {
 	stuck.Alarms = []api.Alarm{{Name: "QuorumtaMailDoesNotMove", What: "Mail does not move", Urgent: true}}
 	alone := cluster("n3", "")
 	alone.Shards[0].OneZone, alone.Shards[1].OneZone = true, true
+	full := cluster("", "")
+	for i := range full.Nodes {
+		full.Nodes[i].NotReady = &api.NotReady{Reason: "disk_full", Detail: "the disks are full"}
+	}
 	for want, s := range map[string]*api.Status{
+		"The cluster is not accepting new mail: the disks are full":                   full,
 		"The cluster is not accepting new mail: it cannot replicate to a second zone": alone,
 		"Mail is flowing.": cluster("", ""), "The cluster is not accepting mail: n2 and n3 are down": headless, "Mail in shard 2 is delayed: n2 is down": one,
 		"Mail is being accepted, but delivery is stalled": stuck, "Mail status is unknown: the cluster is not responding": nil,
@@ -68,6 +73,15 @@ func TestOverviewHeadlineReportsMailFlow(t *testing.T) {
 		if got := o.Headline.String(); got != want {
 			t.Errorf("OverviewOf().Headline = %q, want %q", got, want)
 		}
+	}
+}
+
+func TestOverviewShowsNodeThatIsNotReady(t *testing.T) {
+	s := cluster("", "")
+	s.Nodes[2].NotReady = &api.NotReady{Reason: "starting", Detail: "waiting"}
+	o := OverviewOf(noon(), &Known{Status: s, Totals: &api.Totals{}})
+	if first := o.Nodes[0]; first.Name != "n3" || first.State.Word() != "Not ready" || o.Headline.String() != "Mail is flowing." {
+		t.Errorf("first row = %+v under %q, want n3 not ready while mail is flowing", first, o.Headline)
 	}
 }
 

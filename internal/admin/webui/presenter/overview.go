@@ -171,6 +171,8 @@ func overviewHeadline(k *Known, todo int) Line {
 		return Of("Mail in shards ", joinList(9, stuck), " is delayed", downNodesSuffix(gone))
 	case alone == led:
 		return Of("The cluster is not accepting new mail: it cannot replicate to a second zone")
+	case commonRejection(k.Status.Nodes) != "":
+		return Of("The cluster is not accepting new mail: ", Visible(commonRejection(k.Status.Nodes)))
 	case late:
 		return Of("Mail is being accepted, but delivery is stalled")
 	case todo == 0:
@@ -179,6 +181,20 @@ func overviewHeadline(k *Known, todo int) Line {
 		return Of("Mail is flowing. 1 issue needs attention.")
 	}
 	return Of("Mail is flowing. ", todo, " issues need attention.")
+}
+
+// commonRejection returns one node's reason for rejecting mail if all live nodes reject it, and otherwise "".
+func commonRejection(nodes []api.Node) (reason string) {
+	for _, n := range nodes {
+		switch {
+		case !n.Alive || n.Witness:
+		case n.NotReady.RejectsMail():
+			reason = n.NotReady.Detail
+		default:
+			return ""
+		}
+	}
+	return reason
 }
 
 // downNodesSuffix returns a clause such as ": n1 is down", or nil if no node is.
