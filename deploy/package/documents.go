@@ -110,11 +110,11 @@ func writeCompressed(path string, text []byte) error {
 	return errors.Join(z.Close(), os.WriteFile(path, b.Bytes(), 0o644))
 }
 
-// stageDocs assembles the files for /usr/share/doc: the manual, examples and Prometheus files for the node,
-// and a changelog and copyright file for both packages.
+// stageDocs assembles the files for /usr/share/doc: the manual, examples, Prometheus and HAProxy files for
+// the node, and a changelog and copyright file for both packages.
 func (j *job) stageDocs() error {
 	doc := filepath.Join(j.Stage, "doc/quorumta")
-	for from, to := range map[string]string{"docs": ".", "deploy/examples": "examples", "deploy/prometheus": "prometheus"} {
+	for from, to := range map[string]string{"docs": ".", "deploy/examples": "examples", "deploy/prometheus": "prometheus", "deploy/haproxy": "haproxy"} {
 		if err := os.CopyFS(filepath.Join(doc, to), os.DirFS(filepath.Join(j.Root, from))); err != nil {
 			return err
 		}
