@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/codes"
 
 	"quorumta/internal/policy/rewrite"
+	"quorumta/internal/policy/submission"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/smtp/watch"
@@ -56,6 +57,9 @@ func (s *session) Data(r io.Reader) error {
 	t := s.tx
 	buf := getBuffer(&s.server.chunkPool)
 	defer buf.release()
+	if s.submission != nil {
+		r = submission.SeparateBody(r)
+	}
 	var h watch.Header
 	s.server.throttle(s.conn.Context())
 	head, err := readHead(r, *buf.bytes, &h)

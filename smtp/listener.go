@@ -211,8 +211,12 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, over func()) {
 	if state := caller.BalancerTLS(conn); state != nil {
 		c.AssumeTLS(state)
 	}
-	if p.Own.BareLF != "" && p.server.policy.Load().Env.In(addr, p.Own.BareLF) {
+	bareLF := p.Own.BareLF != "" && p.server.policy.Load().Env.In(addr, p.Own.BareLF)
+	if bareLF {
 		c.Mend()
+	}
+	if bareLF || p.submissionRules(addr) != nil {
+		c.Tolerate()
 	}
 	if err := p.server.registerClient(c, client, most); err != nil {
 		p.rejectConnection(conn, err, true)

@@ -172,7 +172,7 @@ type ListenerOptions struct {
 	// Greeting is the text of the 220 reply. It begins with a host name and contains the word ESMTP.
 	Greeting string
 	// BareLF names the network whose clients may end lines with a bare LF. Their input is normalized before it
-	// is parsed.
+	// is parsed. Like clients of Listener.Submission, they may also send malformed commands.
 	BareLF string
 	// Once names the network whose resubmitted messages are deduplicated. Mail from authenticated clients is
 	// deduplicated too, unless Once is "off".
@@ -214,7 +214,7 @@ type Limits struct {
 	// Idle is the idle timeout (default 300 s).
 	Idle time.Duration
 	// Errors is the number of 5xx replies since the last accepted message that closes a connection (default
-	// 20).
+	// 20). Accepted recipients raise it for their transaction.
 	Errors int
 }
 

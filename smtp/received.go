@@ -45,9 +45,9 @@ func receivedField(hostname string, c event.Client, e *mail.Envelope, cipher str
 	return []byte(b.String())
 }
 
-// asciiHelo returns the client's HELO name in ASCII, or "unknown" if it cannot be converted.
+// asciiHelo returns the client's HELO name in ASCII, or "unknown" if it has none or it cannot be converted.
 func asciiHelo(helo string) string {
-	if a := (mail.Address{Local: "x", Domain: helo}).InASCII(); a.ASCII() {
+	if a := (mail.Address{Local: "x", Domain: helo}).InASCII(); a.ASCII() && helo != "" {
 		return a.Domain
 	}
 	return "unknown"

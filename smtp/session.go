@@ -114,6 +114,7 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions) error 
 		s.server.metrics.Refused(s.conn.Context(), "syntax")
 		return badSender.reply()
 	}
+	sender, utf8 := encodeUndeclared(sender, opts.UTF8)
 	s.nameErr = nil
 	s.setLogin(s.conn.Login()) // the client may have authenticated since EHLO
 	s.client.Protocol = protocolName(s.extended, opts.UTF8, s.client.TLS != "", s.client.Login != "")
@@ -123,7 +124,7 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions) error 
 			Return:   parameter.Return(opts.Return),
 			EnvID:    opts.EnvelopeID,
 			EightBit: opts.Body == gosmtp.Body8BitMIME,
-			UTF8:     opts.UTF8,
+			UTF8:     utf8,
 			// RFC 8689, section 4.1: this must be stored with the message.
 			RequireTLS: opts.RequireTLS,
 			Priority:   s.conn.Wishes().Priority,
@@ -150,6 +151,16 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions) error 
 	return err
 }
 
+// encodeUndeclared handles a non-ASCII address in a transaction without SMTPUTF8, which tolerated clients may
+// send. It returns the address in ASCII if possible, and whether the transaction needs SMTPUTF8.
+func encodeUndeclared(a mail.Address, declared bool) (_ mail.Address, utf8 bool) {
+	if declared {
+		return a, true
+	}
+	a = a.InASCII()
+	return a, !a.ASCII()
+}
+
 // Rcpt implements go-smtp's Session.
 func (s *session) Rcpt(to string, opts *gosmtp.RcptOptions) error {
 	address, err := mail.ParseAddress(s.qualifyRecipient(to))
@@ -157,6 +168,16 @@ func (s *session) Rcpt(to string, opts *gosmtp.RcptOptions) error {
 		s.server.metrics.Refused(s.conn.Context(), "syntax")
 		return badRecipient.reply()
 	}
+	declared := s.tx.envelope.UTF8
+	address, s.tx.envelope.UTF8 = encodeUndeclared(address, declared)
+	if err = s.admitRecipient(address, opts); err != nil {
+		s.tx.envelope.UTF8 = declared
+	}
+	return err
+}
+
+// admitRecipient checks a recipient, and adds it to the transaction or returns its rejection.
+func (s *session) admitRecipient(address mail.Address, opts *gosmtp.RcptOptions) error {
 	recipient := newRecipient(address, opts)
 	d := Decision{Decision: policy.Decision{Rule: "postmaster", Do: policy.Accept}}
 	if s.isPostmaster(address) {

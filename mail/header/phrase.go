@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"quorumta/mail"
+	"quorumta/mail/encoded"
 )
 
 // Named formats an address with an optional display name (RFC 5322, section 3.4).
@@ -27,6 +28,13 @@ func Phrase(name string) string {
 		return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(name) + `"`
 	}
 	return name
+}
+
+// DisplayName returns the text of a malformed mailbox as a name for Named: decoded, and without quotes, angle
+// brackets and surrounding separators.
+func DisplayName(text string) string {
+	text = strings.NewReplacer(`\"`, "", `"`, "", "<", " ", ">", " ").Replace(encoded.Unlabelled(text))
+	return strings.Trim(encoded.Words(text), " \t,;")
 }
 
 func isASCII(s string) bool {

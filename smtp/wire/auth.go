@@ -34,6 +34,7 @@ type identity struct {
 	since       time.Time // time of a password login, or zero
 	failures    int       // failed logins
 	allowBareLF bool      // lines may end with a bare LF
+	tolerant    bool      // malformed commands are repaired
 }
 
 // Login returns the authenticated user, or "". Neither RSET nor EHLO clears it.
@@ -60,8 +61,9 @@ func (c *Conn) auth(arg string) {
 		c.replyStatus(530, 5, 7, 0, "Send STARTTLS first")
 	case c.tls == nil:
 		c.replyStatus(538, 5, 7, 11, "Authentication requires TLS")
-	case c.session == nil || !c.hello.extended:
+	case !c.hello.extended && !c.tolerant:
 		c.replyStatus(503, 5, 5, 1, "Send EHLO first")
+	case !c.ensureSession():
 	case c.login != "":
 		c.replyStatus(503, 5, 5, 1, "Already authenticated")
 	case c.tx.open:

@@ -51,10 +51,16 @@ func isHTTPVerb(verb string) bool {
 	return false
 }
 
+const (
+	// helloSpecials are the characters that would corrupt a Received header.
+	helloSpecials = " ()<>@,;\\\""
+	maxHelloName  = 255
+)
+
 // parseHelloName validates the argument of EHLO or HELO. It allows names that are invalid in DNS, which are
 // common, but not characters that would corrupt a Received header.
 func parseHelloName(arg string) (string, bool) {
-	if arg == "" || len(arg) > 255 || strings.ContainsAny(arg, " ()<>@,;\\\"") {
+	if arg == "" || len(arg) > maxHelloName || strings.ContainsAny(arg, helloSpecials) {
 		return "", false
 	}
 	return arg, true

@@ -178,6 +178,9 @@ func (c *Conn) readCommand() (command, error) {
 		line, err := c.in.readLine(c.o.MaxCommand)
 		var cmd command
 		if err == nil {
+			if c.tolerant {
+				line = repairCommand(line)
+			}
 			cmd, err = parseCommand(line)
 		}
 		switch err {
@@ -234,9 +237,16 @@ func (c *Conn) reply(code int, enhanced gosmtp.EnhancedCode, text string) {
 	if code < 500 || c.closing {
 		return
 	}
-	if c.errors++; c.o.MaxErrors > 0 && c.errors >= c.o.MaxErrors {
+	if c.errors++; c.tooManyErrors() {
 		c.reply(421, gosmtp.EnhancedCode{4, 7, 0}, "Too many errors, closing")
 	}
+}
+
+// tooManyErrors reports whether the client has reached the error limit. Every two recipients that the current
+// transaction has accepted raise it by one, because a long list has some outdated addresses, whereas a client
+// that guesses addresses is mostly wrong.
+func (c *Conn) tooManyErrors() bool {
+	return c.o.MaxErrors > 0 && c.errors >= c.o.MaxErrors+c.tx.recipients/2
 }
 
 // replyStatus is reply with the enhanced status code given as three numbers.

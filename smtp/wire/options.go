@@ -55,8 +55,8 @@ type Options struct {
 	MaxCommand int
 	// MaxLine is the maximum length of a content line, including CRLF.
 	MaxLine int
-	// MaxErrors is the number of 5xx replies since the last accepted message that closes the connection. Zero
-	// means no limit.
+	// MaxErrors is the number of 5xx replies since the last accepted message that closes the connection.
+	// Accepted recipients raise it for their transaction. Zero means no limit.
 	MaxErrors int
 	// Idle is the timeout for a command or for the next bytes of content.
 	Idle time.Duration

@@ -26,7 +26,7 @@ var stages = map[string]string{
 // reportRefusal passes a rejection to Options.Refused. It ignores follow-up errors, such as those for RCPT and
 // DATA pipelined after a rejected MAIL.
 func (c *Conn) reportRefusal(code int, enhanced gosmtp.EnhancedCode, text string) {
-	tooMany := c.o.MaxErrors > 0 && c.errors >= c.o.MaxErrors // the command's own reply was already reported
+	tooMany := code == 421 && c.tooManyErrors() // the command's own reply was already reported
 	if code < 400 || code == 503 || tooMany || c.o.Refused == nil {
 		return
 	}
@@ -38,7 +38,7 @@ func (c *Conn) reportRefusal(code int, enhanced gosmtp.EnhancedCode, text string
 		r.Reply = fmt.Sprintf("%d %d.%d.%d %s", code, enhanced[0], enhanced[1], enhanced[2], text)
 	}
 	if keyword := map[string]string{"mail": "FROM:", "rcpt": "TO:"}[r.Stage]; keyword != "" {
-		switch address, _, ok := cutPath(c.current.arg, keyword); {
+		switch address, _, ok := c.cutPath(c.current.arg, keyword); {
 		case !ok:
 			r.Address = c.current.arg
 		case address == "":

@@ -32,7 +32,7 @@ func (c *Conn) handle(cmd command) {
 	case "NOOP":
 		c.replyStatus(250, 2, 0, 0, "Ok")
 	case "QUIT":
-		if c.requireNoArgument(cmd) {
+		if c.tolerant || c.requireNoArgument(cmd) {
 			c.replyStatus(221, 2, 0, 0, "Bye")
 			c.closing = true
 		}
@@ -83,25 +83,36 @@ func (c *Conn) requireNoArgument(cmd command) bool {
 
 // handleHello handles EHLO and HELO by starting a new session.
 func (c *Conn) handleHello(cmd command) {
+	if c.tolerant {
+		cmd.arg = repairHelloName(cmd.arg)
+	}
 	name, ok := parseHelloName(cmd.arg)
 	if !ok {
 		c.replyStatus(501, 5, 5, 4, cmd.verb+" requires a domain or an address literal")
 		return
 	}
-	c.reset()
-	c.logout()
-	c.hello = hello{name: name, extended: cmd.verb == "EHLO"}
-	session, err := c.o.Backend.NewSession(c)
-	if err != nil {
-		c.replyError(err)
+	if !c.startSession(hello{name: name, extended: cmd.verb == "EHLO"}) {
 		return
 	}
-	c.session = session
 	if !c.hello.extended {
 		c.reply(250, gosmtp.NoEnhancedCode, c.o.Hostname)
 		return
 	}
 	c.reply(250, gosmtp.NoEnhancedCode, c.o.Hostname+"\n"+strings.Join(c.extensions(), "\n"))
+}
+
+// startSession replaces the session with a new one. If it returns false, the reply has been sent.
+func (c *Conn) startSession(h hello) bool {
+	c.reset()
+	c.logout()
+	c.hello = h
+	session, err := c.o.Backend.NewSession(c)
+	if err != nil {
+		c.replyError(err)
+		return false
+	}
+	c.session = session
+	return true
 }
 
 // extensions returns the extension lines of the EHLO reply.
@@ -136,7 +147,7 @@ func (c *Conn) extensions() []string {
 // offers returns the client-specific extensions for this connection.
 func (c *Conn) offers() parameter.Offers {
 	offers := c.o.offers(c.ctx)
-	offers.Auth = c.authAvailable()
+	offers.Auth = c.authAvailable() || c.tolerant
 	if c.allowBareLF {
 		offers.Withheld = append(offers.Withheld, "CHUNKING") // normalization would break its byte counts
 	}
@@ -147,8 +158,7 @@ func (c *Conn) offers() parameter.Offers {
 func (c *Conn) mail(arg string) {
 	c.tx.announced = 0
 	switch {
-	case c.session == nil:
-		c.replyStatus(503, 5, 5, 1, "Send EHLO first")
+	case !c.ensureSession():
 		return
 	case c.o.RequireTLS && c.tls == nil:
 		c.replyStatus(530, 5, 7, 0, "Send STARTTLS first")
@@ -157,7 +167,7 @@ func (c *Conn) mail(arg string) {
 		c.replyStatus(503, 5, 5, 1, "A mail transaction is already in progress")
 		return
 	}
-	from, rest, ok := cutPath(arg, "FROM:")
+	from, rest, ok := c.cutPath(arg, "FROM:")
 	if !ok {
 		c.replyStatus(501, 5, 5, 4, "Syntax: MAIL FROM:<address> [parameters]")
 		return
@@ -172,7 +182,7 @@ func (c *Conn) mail(arg string) {
 	case opts.RequireTLS && (c.tls == nil || !c.o.mayRequireTLS()):
 		c.replyError(parameter.Unknown())
 		return
-	case !opts.UTF8 && !isASCII(arg):
+	case !opts.UTF8 && c.lacksSMTPUTF8(from, rest, offers):
 		c.replyError(needsUTF8.reply())
 		return
 	case opts.Size > c.o.MaxMessage:
@@ -195,7 +205,7 @@ func (c *Conn) rcpt(arg string) {
 		c.replyStatus(503, 5, 5, 1, "Send MAIL first")
 		return
 	}
-	to, rest, ok := cutPath(arg, "TO:")
+	to, rest, ok := c.cutPath(arg, "TO:")
 	if !ok || to == "" {
 		c.replyStatus(501, 5, 5, 4, "Syntax: RCPT TO:<address> [parameters]")
 		return
@@ -209,7 +219,7 @@ func (c *Conn) rcpt(arg string) {
 	case refused != nil:
 		c.replyError(refused)
 		return
-	case !c.tx.utf8 && !isASCII(arg):
+	case !c.tx.utf8 && c.lacksSMTPUTF8(to, rest, c.tx.offers):
 		c.replyError(needsUTF8.reply())
 		return
 	}
@@ -219,6 +229,12 @@ func (c *Conn) rcpt(arg string) {
 	}
 	c.tx.recipients++
 	c.replyStatus(250, 2, 1, 5, "Ok")
+}
+
+// lacksSMTPUTF8 reports whether MAIL or RCPT must be rejected because the transaction did not declare SMTPUTF8.
+// A tolerated client may omit the parameter unless the extension is withheld from it.
+func (c *Conn) lacksSMTPUTF8(address, parameters string, offers parameter.Offers) bool {
+	return !isASCII(parameters) || !isASCII(address) && (!c.tolerant || offers.Withholds("SMTPUTF8"))
 }
 
 // requireRecipients reports whether the transaction is ready for content, and replies with an error if not.

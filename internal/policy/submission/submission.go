@@ -20,7 +20,7 @@ type Rules struct {
 	HideClient bool
 	// Remove lists the header fields to remove. A name may end in *.
 	Remove []string
-	// Bare leaves unqualified addresses in the header for the next program to complete.
+	// Bare leaves unqualified addresses and a malformed From in the header for the next program to complete.
 	Bare bool
 }
 
@@ -58,7 +58,7 @@ func isValidAddress(address string) bool {
 	return err == nil
 }
 
-// Header returns a copy of h with fields removed, addresses qualified and missing fields added.
+// Header returns a copy of h with fields removed, From repaired, addresses qualified and missing fields added.
 func (r *Rules) Header(h header.Header, o Origin) header.Header {
 	var out header.Header
 	prefix := ""
@@ -68,6 +68,9 @@ func (r *Rules) Header(h header.Header, o Origin) header.Header {
 		}
 		if strings.HasPrefix(strings.ToLower(f.Name()), "resent-") {
 			prefix = "Resent-"
+		}
+		if f.Is("From") && !r.Bare {
+			f = r.repairAuthor(f, o)
 		}
 		out = append(out, r.qualifyField(f, o.UTF8))
 	}
@@ -79,17 +82,7 @@ func (r *Rules) Header(h header.Header, o Origin) header.Header {
 func (r *Rules) missingFields(h header.Header, prefix string, o Origin) []header.Field {
 	var add []header.Field
 	if h.Get(prefix+"From") == "" {
-		from := o.From
-		if from.IsNull() {
-			from.Local = "MAILER-DAEMON"
-		}
-		if from.Domain == "" && !r.Bare {
-			from.Domain = r.Domain
-		}
-		if !o.UTF8 {
-			from = from.InASCII()
-		}
-		add = append(add, header.Make(prefix+"From", header.Named(o.Name, from)))
+		add = append(add, header.Make(prefix+"From", header.Named(o.Name, r.defaultAuthor(o))))
 	}
 	if h.Get(prefix+"Date") == "" {
 		add = append(add, header.Make(prefix+"Date", o.At.Format("Mon, 2 Jan 2006 15:04:05 -0700")))
@@ -98,6 +91,21 @@ func (r *Rules) missingFields(h header.Header, prefix string, o Origin) []header
 		add = append(add, header.Make(prefix+"Message-ID", "<"+o.ID+"@"+r.Domain+">"))
 	}
 	return add
+}
+
+// defaultAuthor returns the author of a message whose header names none: its envelope sender.
+func (r *Rules) defaultAuthor(o Origin) mail.Address {
+	from := o.From
+	if from.IsNull() {
+		from.Local = "MAILER-DAEMON"
+	}
+	if from.Domain == "" && !r.Bare {
+		from.Domain = r.Domain
+	}
+	if !o.UTF8 {
+		from = from.InASCII()
+	}
+	return from
 }
 
 // insertFields adds Resent- fields at the start of the header, and other fields at the end. They go before any

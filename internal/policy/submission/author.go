@@ -1,0 +1,83 @@
+package submission
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/mail"
+	"quorumta/mail/header"
+)
+
+// maxAuthorBytes is the length of the longest From value that is repaired.
+const maxAuthorBytes = 900
+
+// The syntax of RFC 5322, section 3.4, for a value without quoted strings and comments. Domains are optional.
+const (
+	wordSyntax    = `[^\s<>()\[\]:;@\\,"]+`
+	phraseSyntax  = `(?:` + wordSyntax + `|\s)*`
+	domainSyntax  = `(?:@(?:` + wordSyntax + `|\[[^\]\s]*\]))`
+	addressSyntax = wordSyntax + domainSyntax + `?`
+	mailboxSyntax = `\s*(?:` + addressSyntax + `|` + phraseSyntax + `<\s*` + addressSyntax + `\s*>)\s*`
+	listSyntax    = mailboxSyntax + `(?:,` + mailboxSyntax + `)*`
+)
+
+var (
+	quotedOrComment = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\((?:[^()\\]|\\.|\([^()]*\))*\)`)
+	// validAuthors also matches a group (RFC 6854).
+	validAuthors = regexp.MustCompile(`^(?:` + listSyntax + `|` + phraseSyntax + `:(?:` + listSyntax + `|\s*);\s*)$`)
+	// bracketedAddress and bareAddress find an address in malformed text. It is their first group.
+	bracketedAddress = regexp.MustCompile(`<\s*([^<>]*?)\s*>`)
+	bareAddress      = regexp.MustCompile(`(` + wordSyntax + domainSyntax + `)`)
+	spacedAtSign     = regexp.MustCompile(`\s*@\s*`)
+)
+
+// repairAuthor returns the From field f in valid syntax. Devices put unquoted names there, or nothing but a
+// name. The last address in a malformed value becomes the author, or else the sender does, and the remaining
+// text becomes the display name. A valid field is unchanged.
+func (r *Rules) repairAuthor(f header.Field, o Origin) header.Field {
+	value := f.Text()
+	if len(value) > maxAuthorBytes || hasValidAuthors(value) {
+		return f
+	}
+	name, author := r.cutAuthor(spacedAtSign.ReplaceAllString(value, "@"))
+	if author.IsNull() {
+		name, author = value, r.defaultAuthor(o)
+	}
+	if !o.UTF8 {
+		author = author.InASCII()
+	}
+	if !o.UTF8 && !author.ASCII() {
+		return f
+	}
+	return header.Make(f.Name(), header.Named(header.DisplayName(name), author)).Folded()
+}
+
+// hasValidAuthors reports whether value is a list of authors that lacks at most their domains.
+func hasValidAuthors(value string) bool {
+	masked := quotedOrComment.ReplaceAllStringFunc(value, func(text string) string {
+		if text[0] == '"' {
+			return "q"
+		}
+		return " "
+	})
+	if first, _, several := strings.Cut(masked, ","); several && !strings.ContainsAny(first, "@<:") {
+		return false // "Miller, Ann" is a name, not two local users
+	}
+	return validAuthors.MatchString(masked) &&
+		!slices.ContainsFunc(header.Mailboxes(value), func(m header.Mailbox) bool { return !isValidAddress(m.Address(value)) })
+}
+
+// cutAuthor returns the last valid address in value, preferably one in angle brackets, and the text around it.
+// The address is null if there is none.
+func (r *Rules) cutAuthor(value string) (rest string, author mail.Address) {
+	for _, pattern := range []*regexp.Regexp{bracketedAddress, bareAddress} {
+		for _, at := range slices.Backward(pattern.FindAllStringSubmatchIndex(value, -1)) {
+			text := r.Sender(strings.TrimSuffix(value[at[2]:at[3]], "."))
+			if a, err := mail.ParseAddress(text); err == nil && a.Domain != "" {
+				return value[:at[0]] + " " + value[at[1]:], a
+			}
+		}
+	}
+	return value, mail.Address{}
+}

@@ -1,0 +1,97 @@
+package submission
+
+import (
+	"bufio"
+	"bytes"
+	"io"
+	"regexp"
+
+	"quorumta/mail/header"
+)
+
+// maxPeek is how much of a line is examined to decide whether it starts a header field.
+const maxPeek = 1000
+
+// mboxLine matches the line that precedes a message in an mbox file.
+var mboxLine = regexp.MustCompile(`^>*From \S+ +(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) `)
+
+// SeparateBody returns a reader of content whose header is well formed. As in Postfix, the first line that is not
+// part of a header field starts the body and gets an empty line before it, and a leading mbox line becomes
+// X-Mailbox-Line. Other content is unchanged. Lines must end with CRLF.
+//
+// This changes the content, not just the header, so that filters, signatures and later hosts all agree on where
+// the body starts.
+func SeparateBody(content io.Reader) io.Reader {
+	return &separator{src: content, in: bufio.NewReader(content), first: true}
+}
+
+// separator implements SeparateBody.
+type separator struct {
+	src io.Reader
+	in  *bufio.Reader
+	// insert is returned before any more content, and err after all of it.
+	insert string
+	err    error
+
+	first   bool // no line has been examined
+	midLine bool // the current header line has been examined
+	inBody  bool
+}
+
+// Read implements io.Reader.
+func (s *separator) Read(p []byte) (int, error) {
+	if !s.inBody && !s.midLine {
+		s.examineLine()
+	}
+	switch {
+	case s.insert != "":
+		n := copy(p, s.insert)
+		s.insert = s.insert[n:]
+		return n, nil
+	case s.in.Buffered() == 0 && s.err != nil:
+		return 0, s.err
+	case s.inBody && s.in.Buffered() == 0:
+		return s.src.Read(p)
+	case s.inBody:
+		return s.in.Read(p)
+	}
+	line := s.peekLine()
+	if len(line) == 0 {
+		return 0, s.err
+	}
+	n := copy(p, line)
+	s.midLine = n == 0 || line[n-1] != '\n'
+	return s.in.Discard(n)
+}
+
+// examineLine decides whether the next line belongs to the header, and what to insert before it.
+func (s *separator) examineLine() {
+	line := s.peekLine()
+	name, _, colon := bytes.Cut(line, []byte(":"))
+	switch {
+	case len(line) == 0, string(line) == "\r\n":
+		s.inBody = true
+	case !s.first && (line[0] == ' ' || line[0] == '\t'):
+	case colon && header.IsName(string(bytes.TrimRight(name, " \t"))):
+	case s.first && mboxLine.Match(line):
+		s.insert = "X-Mailbox-Line: "
+	default:
+		s.insert, s.inBody = "\r\n", true
+	}
+	s.first, s.midLine = false, true
+}
+
+// peekLine returns up to maxPeek bytes of the current line without consuming them. It returns less than that only
+// at the end of the line, or after it has set s.err.
+func (s *separator) peekLine() []byte {
+	for {
+		b, _ := s.in.Peek(min(s.in.Buffered(), maxPeek)) // these bytes are buffered
+		if i := bytes.IndexByte(b, '\n'); i >= 0 {
+			return b[:i+1]
+		}
+		if len(b) == maxPeek || s.err != nil {
+			return b
+		}
+		_, s.err = s.in.Peek(len(b) + 1)
+	}
+}
