@@ -82,12 +82,18 @@ func (d *draft) rewriteHeader(ctx context.Context, rules rewrite.Rules) error {
 
 // rewriteSender returns the envelope sender after the rewrite rules of the letter's transport. The global
 // rules were already applied at acceptance.
+//
+// Our own DSNs get the sender that a rule fixes for all mail, because a provider that accepts only that address
+// rejects the null sender. The queue still has the null sender, so their failure causes no further DSN. Other
+// hosts' DSNs keep the null sender; otherwise a bounce of a bounce could loop through this relay.
 func (r *Rules) rewriteSender(l *Letter) (mail.Address, error) {
-	rules := r.Rewrites.Leaving(l.Transport, false)
-	if !rules.In(rewrite.EnvelopeFrom) {
-		return l.From, nil
+	var steps []rewrite.Step
+	var err error
+	if l.From.IsNull() && l.Facts.Report && !l.Delivers {
+		steps, err = r.Rewrites.Leaving(l.Transport, true).Supply(l.Facts, rewrite.EnvelopeFrom, l.UTF8)
+	} else {
+		steps, err = r.Rewrites.Leaving(l.Transport, false).Rewrite(l.Facts, l.From, rewrite.EnvelopeFrom, l.UTF8)
 	}
-	steps, err := rules.Rewrite(l.Facts, l.From, rewrite.EnvelopeFrom, l.UTF8)
 	if err != nil {
 		return l.From, configRefusal(err)
 	}

@@ -60,3 +60,31 @@ func TestAddressesAreRewrittenBeforeSigning(t *testing.T) {
 		t.Errorf("Prepare() with an invalid rewrite = %v, want a 4.3.5 Refusal naming the rule", err)
 	}
 }
+
+// A rule with a fixed result gives a sender to our own DSNs and an author to a From without an address.
+func TestFixedRuleSuppliesMissingAddresses(t *testing.T) {
+	const ours = `"relay@" + "corp.example"`
+	for name, c := range map[string]struct {
+		condition, to    string
+		transports       []string
+		report, delivers bool
+		sender, from     string
+	}{
+		"own DSN":           {to: ours, report: true, sender: "relay@corp.example", from: "Floor 2 <relay@corp.example>"},
+		"by name":           {condition: `sender.address == ""`, to: ours, transports: []string{"smtp"}, report: true, sender: "relay@corp.example", from: "Floor 2 <relay@corp.example>"},
+		"another's DSN":     {to: ours, from: "Floor 2 <relay@corp.example>"},
+		"final delivery":    {to: ours, report: true, delivers: true, from: "Floor 2 <relay@corp.example>"},
+		"other transport":   {to: ours, transports: []string{"other"}, report: true, from: "Floor 2"},
+		"excluded":          {condition: "!message.report", to: ours, report: true, from: "Floor 2"},
+		"derived result":    {to: `"x-" + address.local + "@corp.example"`, report: true, from: "Floor 2"},
+		"only a new domain": {to: `"@corp.example"`, report: true, from: "Floor 2"},
+	} {
+		r := &Rules{Rewrites: rewriting(t, c.condition, c.to)}
+		r.Rewrites[0].In, r.Rewrites[0].Transports = rewrite.From|rewrite.EnvelopeFrom, c.transports
+		l := (&store{content: "From: Floor 2\r\n\r\nx\r\n"}).letter()
+		l.Facts.Sender, l.Facts.Report, l.Delivers, l.Transport = mail.Address{}, c.report, c.delivers, "smtp"
+		if f, got := prepare(t, r, l); f.From.String() != c.sender || got != "From: "+c.from+"\r\n\r\nx\r\n" {
+			t.Errorf("%s: got <%s> %q, want <%s> and From: %s", name, f.From, got, c.sender, c.from)
+		}
+	}
+}

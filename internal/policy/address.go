@@ -84,6 +84,15 @@ func (t *AddressText) Marked(f *AddressFacts) (string, error) {
 	return evalString(t.marking, t.source, (*addressActivation)(f))
 }
 
+// Constant returns the result of an expression that needs no variable or lookup, and false for any other.
+func (t *AddressText) Constant() (string, bool) {
+	if t.program.hasLookups {
+		return "", false
+	}
+	text, err := evalString(t.program, t.source, interpreter.EmptyActivation())
+	return text, err == nil
+}
+
 // addressVariables returns the variables that AddressFacts provides.
 func addressVariables() []variable {
 	list := []variable{

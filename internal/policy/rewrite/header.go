@@ -79,11 +79,13 @@ type editor struct {
 func (e *editor) rewriteField(f header.Field) (header.Field, error) {
 	value := f.Value()
 	before := strings.IndexByte(string(f), ':') + 1
+	found := false
 	for _, m := range header.Mailboxes(value) {
 		a, err := mail.ParseAddress(m.Address(value))
 		if err != nil || a.Domain == "" {
 			continue
 		}
+		found = true
 		steps, err := e.rules.Rewrite(e.facts, a, e.in, e.utf8)
 		if err != nil {
 			return f, err
@@ -103,8 +105,35 @@ func (e *editor) rewriteField(f header.Field) (header.Field, error) {
 			e.replace(string(f), before, m, a, phrase)
 		}
 	}
+	if !found && e.in == From {
+		return e.supplyAuthor(f)
+	}
 	e.out.WriteString(string(f)[e.copied:])
 	return header.Field(e.out.String()), nil
+}
+
+// supplyAuthor returns the From field f, which has no valid address, with the one that a rule supplies. Its text
+// becomes the display name.
+func (e *editor) supplyAuthor(f header.Field) (header.Field, error) {
+	steps, err := e.rules.Supply(e.facts, From, e.utf8)
+	if err != nil {
+		return f, err
+	}
+	text := f.Text()
+	name, author := header.DisplayName(text[:min(len(text), maxMailboxLength)]), mail.Address{}
+	for _, s := range steps {
+		if s.Phrase != nil {
+			name = *s.Phrase
+		}
+		if s.Phrase != nil || s.Address != author {
+			e.by = append(e.by, s.Rule)
+		}
+		author = s.Address
+	}
+	if author.IsNull() {
+		return f, nil
+	}
+	return header.Make(f.Name(), header.Named(name, author)).Folded(), nil
 }
 
 // maxLine is the line length limit without CRLF (RFC 5322, section 2.1.1).

@@ -130,6 +130,29 @@ const maxRepeats = 10
 // the new address. utf8 allows UTF-8 in the result (RFC 6531). The null address is never rewritten, and only
 // the envelope sender can be rewritten to it, with "<>". The error is an *Error.
 func (rules Rules) Rewrite(f *policy.Facts, a mail.Address, in Place, utf8 bool) ([]Step, error) {
+	if a.IsNull() {
+		return nil, nil
+	}
+	return rules.run(f, a, in, utf8)
+}
+
+// Supply is like Rewrite for a place that has no address. A rule that returns a fixed address supplies one, and
+// rules that would derive their result from the missing address are skipped.
+func (rules Rules) Supply(f *policy.Facts, in Place, utf8 bool) ([]Step, error) {
+	return rules.run(f, mail.Address{}, in, utf8)
+}
+
+// needsAddress reports whether the rule is useless without an address to rewrite.
+func (r *Rule) needsAddress() bool {
+	if r.To == nil {
+		return false
+	}
+	text, constant := r.To.Constant()
+	return !constant || strings.IndexByte(strings.TrimSpace(text), '@') <= 0
+}
+
+// run implements Rewrite and, if a is null, Supply.
+func (rules Rules) run(f *policy.Facts, a mail.Address, in Place, utf8 bool) ([]Step, error) {
 	var steps []Step
 	now := policy.AddressFacts{Facts: f, Address: a}
 	for i := range rules {
@@ -138,7 +161,7 @@ func (rules Rules) Rewrite(f *policy.Facts, a mail.Address, in Place, utf8 bool)
 			continue
 		}
 		fitted := false
-		for n := 0; r.In&in != 0 && n <= maxRepeats && !now.Address.IsNull(); n++ {
+		for n := 0; r.In&in != 0 && n <= maxRepeats && (!now.Address.IsNull() || a.IsNull() && !r.needsAddress()); n++ {
 			step, ok, err := r.apply(&now, in, utf8)
 			if err != nil {
 				return nil, &Error{Rule: r.Name, Address: now.Address, Err: err}
