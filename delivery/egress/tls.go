@@ -19,6 +19,8 @@ type TLS struct {
 	// Ciphers lists the allowed TLS 1.2 cipher suites; nil means Go's defaults. TLS 1.3 suites are not
 	// configurable.
 	Ciphers []uint16
+	// Implicit starts TLS before the greeting on every port (RFC 8314).
+	Implicit bool
 }
 
 // Apply reads the configured files and applies the settings to cfg.

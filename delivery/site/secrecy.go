@@ -24,7 +24,7 @@ func (t *negotiation) weakestLevel() tlsLevel {
 	switch {
 	case t.rule.Authentic() || !t.rule.Wanted():
 		return modernTLS
-	case t.rule.Needed() || t.host.Port == smtps:
+	case t.rule.Needed() || t.host.Port == smtps || t.usesImplicitTLS():
 		return legacyTLS
 	}
 	return plaintext

@@ -29,6 +29,12 @@ func policyOf(t route.Target) *tlspolicy.Policy {
 // wantsTLS reports whether the session should use TLS if the server offers it.
 func (t *negotiation) wantsTLS() bool { return t.rule.Wanted() && t.level < plaintext }
 
+// usesImplicitTLS reports whether the session starts with a TLS handshake. A transport that is configured for
+// that never uses plaintext, whatever the policy allows.
+func (t *negotiation) usesImplicitTLS() bool {
+	return t.target.Way != nil && t.target.Way.TLS.Implicit || t.host.Port == smtps && t.wantsTLS()
+}
+
 // startTLS issues STARTTLS if the policy calls for it and the session is not yet encrypted.
 func (t *negotiation) startTLS(ctx context.Context, conn *smtpc.Conn) error {
 	switch {

@@ -111,7 +111,7 @@ type negotiation struct {
 // greet reads the greeting, sends EHLO, negotiates TLS and authenticates. No message data is sent before that.
 func (t *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failure) {
 	t.ends = tlspolicy.Ends{Here: ipString(nc.LocalAddr()), There: t.host.Addr.String()}
-	if t.wantsTLS() && t.host.Port == smtps {
+	if t.usesImplicitTLS() {
 		tc, err := t.handshake(ctx, nc)
 		if err != nil {
 			_ = nc.Close()

@@ -169,6 +169,26 @@ func TestLoginRequiresVerifiedTLSByDefault(t *testing.T) {
 	}
 }
 
+// A transport with implicit TLS uses it on any port and under any policy, and never falls back to plaintext.
+func TestImplicitTLSOnAnyPort(t *testing.T) {
+	cfg, _ := authority(t, "them.example")
+	for _, mode := range []route.TLSMode{route.TLSOff, route.TLSTry, route.TLSRequire} {
+		for _, server := range []*tls.Config{cfg, nil} {
+			n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": authServer(server, make(chan string, 64))}}
+			h := host("them.example", "192.0.2.1", 0)
+			h.Port = 2465
+			s := siteWithEgress(t, newSet(n), egress.Settings{TLS: egress.TLS{Implicit: true}}, target(mode, h))
+			conn, failure := s.Connect(t.Context(), nil)
+			if (failure == nil) != (server != nil) {
+				t.Errorf("tls: %v, server with TLS %v: Connect() failure = %+v", mode, server != nil, failure)
+			}
+			if failure == nil {
+				conn.Leave(t.Context())
+			}
+		}
+	}
+}
+
 // Each EHLO name gets its own destination, with separate backoff.
 func TestEgressSettingsSeparateSites(t *testing.T) {
 	env, err := policy.NewEnv(nil, nil)

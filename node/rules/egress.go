@@ -18,7 +18,7 @@ import (
 func smtpTransport(f *config.File, s *keys.SMTP) (site.Transport, error) {
 	out := &egress.Settings{
 		Family: egress.Family(s.IP), Pools: addressPools(f),
-		TLS:     egress.TLS{Cert: s.TLS.Cert, Key: s.TLS.Key, CA: s.TLS.CA, Min: s.TLS.Version(), Ciphers: s.TLS.Suites()},
+		TLS:     egress.TLS{Cert: s.TLS.Cert, Key: s.TLS.Key, CA: s.TLS.CA, Min: s.TLS.Version(), Ciphers: s.TLS.Suites(), Implicit: s.TLS.Implicit},
 		Proxy:   egress.Proxy{Version: s.Proxy.Version, Server: parseServer(s.Proxy.Server)},
 		Connect: time.Duration(s.Timeouts.Connect),
 		Limits:  egress.Limits{Messages: s.Messages, Recipients: s.Recipients, OneDomain: s.MultiDomain != nil && !*s.MultiDomain},

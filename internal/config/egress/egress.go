@@ -78,6 +78,8 @@ type TLS struct {
 	Min string `yaml:"min"`
 	// Ciphers lists TLS 1.2 cipher suites by IANA name.
 	Ciphers []string `yaml:"ciphers"`
+	// Implicit starts TLS before the greeting on every port, not only on 465.
+	Implicit bool `yaml:"implicit"`
 }
 
 // Socks is a SOCKS5 server.

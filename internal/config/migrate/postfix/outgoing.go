@@ -120,8 +120,8 @@ func (c *conversion) withTransportSettings(r migrate.Row, transport string, hop 
 		r = r.With("transport", transport)
 	}
 	level := securityLevel(p)
-	if isEnabled(p, "smtp_tls_wrappermode") {
-		c.note(p, "smtp_tls_wrappermode", migrate.Partly, "implicit TLS is used on port 465 only")
+	if builtIn[transport] != "" && isEnabled(p, "smtp_tls_wrappermode") != isEnabled(c.serviceParameters("smtp"), "smtp_tls_wrappermode") {
+		c.note(p, "smtp_tls_wrappermode", migrate.Partly, "the service "+transport+" shares the transport smtp, whose tls.implicit setting applies instead; port 465 always uses implicit TLS")
 	}
 	if tls := tlsModes[level]; tls != "try" {
 		r = r.With("tls", tls)
@@ -314,6 +314,10 @@ func (c *conversion) addSMTPTransport(name string, m *parameters) {
 	if tls.Get("cert") != nil && tls.Get("key") == nil {
 		tls = tls.With("key", tls.Get("cert"))
 	}
+	if isEnabled(m, "smtp_tls_wrappermode") {
+		tls = tls.With("implicit", true)
+	}
+	c.note(m, "smtp_tls_wrappermode", migrate.Taken, "transports[].smtp.tls.implicit")
 	if len(tls) > 0 {
 		s = s.With("tls", tls)
 	}
