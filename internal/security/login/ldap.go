@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"quorumta/internal/policy/lookup/ldapdir"
+	"quorumta/mail"
 )
 
 // LDAP is a backend that checks a password by binding as the user's directory entry.
@@ -22,8 +23,9 @@ func NewLDAP(source *ldapdir.Source, name string) *LDAP { return &LDAP{source, n
 // Close implements BackEnd.
 func (l *LDAP) Close() error { return l.source.Close() }
 
-// Check implements BackEnd.
+// Check implements BackEnd. It normalizes the name as the directory does (RFC 4518).
 func (l *LDAP) Check(ctx context.Context, a Attempt) (Answer, error) {
+	a.Login = mail.CleanLogin(a.Login)
 	entry, err := l.findDN(ctx, a.Login)
 	if err != nil || entry == "" {
 		return Answer{Why: "user not found in the directory"}, err

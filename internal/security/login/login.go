@@ -21,8 +21,7 @@ import (
 
 // Attempt is one authentication attempt.
 type Attempt struct {
-	// Login is the name that the client sent, trimmed and in lowercase, so that all backends see the same
-	// name.
+	// Login is the name exactly as the client sent it, because an external backend may be case-sensitive.
 	Login    string
 	Password string
 	// Client is the client's IP address, or the zero Addr if it has none.
@@ -126,7 +125,7 @@ func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, n
 		l.logResult(ctx, sourceResult{Answer: Answer{Why: "malformed user name or password"}}, client, name)
 		return "", nil
 	}
-	a := Attempt{Login: mail.CleanLogin(name), Password: password, Client: client}
+	a := Attempt{Login: name, Password: password, Client: client}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // cancel the checks that are still running
 	sources, errs := l.orderedSources(names, time.Now())
@@ -143,7 +142,7 @@ func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, n
 		select {
 		case x := <-answers:
 			running--
-			l.logResult(ctx, x, client, a.Login)
+			l.logResult(ctx, x, client, mail.CleanLogin(name))
 			if x.Login != "" {
 				return l.recordSuccess(ctx, x, a.Login), nil
 			}

@@ -88,8 +88,10 @@ func TestCheckCombinesBackendResults(t *testing.T) {
 		want            string
 		fails           bool
 	}{
-		"first":           {[]backEnd{ann, bob}, "Ann", "secret", "ann", false},
-		"second":          {[]backEnd{ann, bob}, "BOB", "sesame", "bob", false},
+		"as typed":        {[]backEnd{knows("Scanner", "x")}, "Scanner", "x", "scanner", false},
+		"other case":      {[]backEnd{knows("Scanner", "x")}, "scanner", "x", "", false},
+		"first":           {[]backEnd{ann, bob}, "ann", "secret", "ann", false},
+		"second":          {[]backEnd{ann, bob}, "bob", "sesame", "bob", false},
 		"wrong":           {[]backEnd{ann, bob}, "bob", "secret", "", false},
 		"first is away":   {[]backEnd{away, bob}, "bob", "sesame", "bob", false},
 		"last is away":    {[]backEnd{bob, away}, "bob", "sesame", "bob", false},

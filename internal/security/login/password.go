@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/internal/security/login/hash"
+	"quorumta/mail"
 )
 
 // Passwords is a backend that checks password hashes stored in lookup tables.
@@ -51,6 +52,7 @@ func (p *Passwords) Close() error { return nil }
 // Check implements BackEnd. An unknown login takes as long as a wrong password, so that timing does not reveal
 // which logins exist.
 func (p *Passwords) Check(ctx context.Context, a Attempt) (Answer, error) {
+	a.Login = mail.CleanLogin(a.Login) // Find evaluates an expression, in which client.login is normalized
 	text, err := p.o.Find(ctx, a.Login)
 	if err != nil {
 		return Answer{}, fmt.Errorf("cannot look up the password: %w", err)
