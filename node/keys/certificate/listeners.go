@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"log/slog"
 	"path/filepath"
+	"slices"
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
@@ -74,7 +75,8 @@ func (c Listeners) Clients() *x509.CertPool {
 
 // Server returns a TLS configuration that presents the named certificate, or nil if there is none. If a client
 // requests a name (SNI) that this certificate lacks, it gets the first one that has it. Mail servers request
-// the MX host name, if any, and most verify nothing.
+// the MX host name, if any, and most verify nothing. A client that cannot use a certificate's key type gets
+// another certificate, so an RSA one can back up an ECDSA one.
 func (c Listeners) Server(name string) *tls.Config {
 	own := c.named[name]
 	if own == nil {
@@ -82,23 +84,39 @@ func (c Listeners) Server(name string) *tls.Config {
 	}
 	config := own.serverConfig()
 	config.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-		pair := own.Get()
-		if hello.ServerName == "" || pair.Leaf.VerifyHostname(hello.ServerName) == nil {
-			return pair, nil
-		}
-		for _, other := range c.all {
-			if p := other.Get(); p.Leaf.VerifyHostname(hello.ServerName) == nil {
-				return p, nil
-			}
-		}
-		if c.issued != nil {
-			if p := c.issued.For(hello.ServerName); p != nil {
-				return p, nil
-			}
-		}
-		return pair, nil
+		return c.choose(own.Get(), hello), nil
 	}
 	return config
+}
+
+// choose returns the certificate for a client. Among the certificates that it can use, the first one for the
+// requested name is best, then own, then one for the same host as own. Any other still beats a failed handshake.
+func (c Listeners) choose(own *tls.Certificate, hello *tls.ClientHelloInfo) *tls.Certificate {
+	if own == nil {
+		return nil
+	}
+	anyName := *hello
+	anyName.ServerName = ""
+	usable := func(p *tls.Certificate) bool { return p != nil && anyName.SupportsCertificate(p) == nil }
+	if (hello.ServerName == "" || own.Leaf.VerifyHostname(hello.ServerName) == nil) && usable(own) {
+		return own
+	}
+	candidates := []*tls.Certificate{own}
+	for _, other := range c.all {
+		candidates = append(candidates, other.Get())
+	}
+	if c.issued != nil && hello.ServerName != "" {
+		candidates = append(candidates, c.issued.For(hello.ServerName))
+	}
+	candidates = slices.DeleteFunc(candidates, func(p *tls.Certificate) bool { return !usable(p) })
+	for _, name := range append([]string{hello.ServerName}, own.Leaf.DNSNames...) {
+		for _, p := range candidates {
+			if p.Leaf.VerifyHostname(name) == nil {
+				return p
+			}
+		}
+	}
+	return append(candidates, own)[0]
 }
 
 // List returns the expiry time of each certificate, by file or configured name.

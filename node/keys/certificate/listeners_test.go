@@ -203,3 +203,38 @@ func presentedName(t *testing.T, config *tls.Config, asked string) string {
 	}
 	return cert.DNSNames[0]
 }
+
+// A client gets a certificate whose key type it supports, preferably for the right host.
+func TestCertificateMatchesClientKeyTypes(t *testing.T) {
+	private, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, f := t.TempDir(), &config.File{}
+	f.TLS.Cert, f.TLS.Key = selfSigned(t, dir, "ecdsa", "mx.example")
+	for _, name := range []string{"other.example", "mx.example"} {
+		cert, key := signedBy(t, private, dir, name, name)
+		f.Certificates = append(f.Certificates, config.Certificate{Name: name, Cert: cert, Key: key})
+	}
+	listeners, err := ForListeners(f, nil, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for suite, want := range map[uint16]x509.PublicKeyAlgorithm{
+		tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256: x509.ECDSA, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256: x509.RSA,
+	} {
+		for _, name := range []string{"", "mx.example", "unknown.example"} {
+			near, far := net.Pipe()
+			var server sync.WaitGroup
+			server.Go(func() { _ = tls.Server(far, listeners.Server("")).Handshake() })
+			client := tls.Client(near, &tls.Config{ServerName: name, InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{suite}})
+			if err := client.Handshake(); err != nil {
+				t.Errorf("%v client asking for %q: %v", want, name, err)
+			} else if got := client.ConnectionState().PeerCertificates[0]; got.PublicKeyAlgorithm != want || got.DNSNames[0] != "mx.example" {
+				t.Errorf("%v client asking for %q got a %v certificate for %v", want, name, got.PublicKeyAlgorithm, got.DNSNames)
+			}
+			_ = near.Close()
+			server.Wait()
+		}
+	}
+}
