@@ -33,8 +33,10 @@ type remote struct {
 	noEDNS bool
 	// signed names get the AD bit if the query requests it.
 	signed map[string]bool
-	// lower lowercases the question in UDP responses.
-	lower bool
+	// changeCase, if set, is applied to the question in UDP responses.
+	changeCase func(string) string
+	// brokenTCP closes TCP connections without a response.
+	brokenTCP bool
 	// forger sets the AD bit on every response.
 	forger bool
 }
@@ -43,13 +45,16 @@ func (z *remote) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 	z.asked.Add(1)
 	overTCP := w.RemoteAddr().Network() == "tcp"
 	if overTCP {
-		z.tcp.Add(1)
+		if z.tcp.Add(1); z.brokenTCP {
+			_ = w.Close()
+			return
+		}
 	}
 	m := new(dns.Msg)
 	m.SetReply(q)
 	name := strings.ToLower(q.Question[0].Name)
-	if z.lower && !overTCP {
-		m.Question[0].Name = name
+	if z.changeCase != nil && !overTCP {
+		m.Question[0].Name = z.changeCase(name)
 	}
 	if z.silent[name] || z.mute != 0 && z.mute == q.Question[0].Qtype {
 		if z.passedOver != nil {

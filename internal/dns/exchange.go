@@ -28,6 +28,12 @@ func (r *Resolver) queryServers(ctx context.Context, s *Settings, q question) (m
 		faults = faults[:0]
 		for _, server := range turns {
 			m, err := r.queryServer(ctx, how.timeout, server, q, try > 0)
+			if errors.Is(err, errCaseMismatch) { // the random port and ID still protect the query
+				server.ignoresCase = true
+				if m, err = r.queryServer(ctx, how.timeout, server, q, try > 0); err == nil {
+					s.order.noteIgnoresCase(server, time.Now())
+				}
+			}
 			if err == nil {
 				s.order.noteReply(server)
 				return m, server.trusted, nil
@@ -55,7 +61,10 @@ func (r *Resolver) queryServers(ctx context.Context, s *Settings, q question) (m
 // need DO would report every answer as insecure.
 func (r *Resolver) queryServer(ctx context.Context, timeout time.Duration, to server, q question, plain bool) (*dns.Msg, error) {
 	m := new(dns.Msg)
-	m.SetQuestion(randomizeCase(q.name), q.qtype)
+	m.SetQuestion(q.name, q.qtype)
+	if !to.ignoresCase {
+		m.Question[0].Name = randomizeCase(q.name)
+	}
 	m.AuthenticatedData = to.trusted
 	if !plain || to.trusted {
 		m.SetEdns0(udpSize, to.trusted)
@@ -75,13 +84,17 @@ func (r *Resolver) queryServer(ctx context.Context, timeout time.Duration, to se
 }
 
 // exchangeWithFallback sends m over UDP, and again over TCP if the response is truncated or changes the case
-// of the name.
+// of the name. If TCP fails in the second case, the error wraps errCaseMismatch.
 func (r *Resolver) exchangeWithFallback(ctx context.Context, timeout time.Duration, to server, m *dns.Msg) (*dns.Msg, error) {
 	m.Id = dns.Id()
 	reply, err := r.exchange(ctx, timeout, to, "udp", m)
-	if err == nil && reply.Truncated || errors.Is(err, errCaseMismatch) {
+	mismatch := errors.Is(err, errCaseMismatch)
+	if err == nil && reply.Truncated || mismatch {
 		m.Id = dns.Id()
 		reply, err = r.exchange(ctx, timeout, to, "tcp", m)
+	}
+	if mismatch && err != nil {
+		return nil, fmt.Errorf("%w, and TCP failed: %w", errCaseMismatch, err)
 	}
 	return reply, err
 }
@@ -137,7 +150,10 @@ func (r *Resolver) exchange(ctx context.Context, timeout time.Duration, to serve
 		if err != nil {
 			return nil, timeoutOr(ctx, err)
 		}
-		if err = checkReply(reply, m, network); err == nil || network == "tcp" || errors.Is(err, errCaseMismatch) {
+		if err = checkReply(reply, m, network); errors.Is(err, errCaseMismatch) && to.ignoresCase {
+			err = nil
+		}
+		if err == nil || network == "tcp" || errors.Is(err, errCaseMismatch) {
 			return reply, err
 		}
 	}
@@ -153,7 +169,7 @@ func timeoutOr(ctx context.Context, err error) error {
 
 // checkReply returns an error unless reply is a response to the query m. Over UDP the name must keep our
 // randomized case, which an off-path attacker would have to guess. A server that changes the case is queried
-// over TCP.
+// over TCP if it can be.
 func checkReply(reply, m *dns.Msg, network string) error {
 	if reply.Id != m.Id || !reply.Response || reply.Opcode != m.Opcode {
 		return errors.New("reply is not a response to the query")

@@ -13,11 +13,32 @@ import (
 // A server that does not preserve the case of the name is queried over TCP, where spoofing is impractical.
 func TestCaseMismatchFallsBackToTCP(t *testing.T) {
 	z := testZone()
-	z.lower = true
+	z.changeCase = strings.ToLower
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}})
 	name := strings.Repeat("abcdefgh.", 8) + "two.example" // stays all lowercase with probability 2^-74
 	if _, _, err := r.LookupMX(t.Context(), name); !errors.Is(err, ErrNotFound) || z.tcp.Load() != 1 {
 		t.Errorf("LookupMX() error = %v with %d TCP queries, want ErrNotFound and 1", err, z.tcp.Load())
+	}
+}
+
+// A server that changes the case and has no TCP still works, and is then queried only once per lookup.
+func TestCaseMismatchWithoutTCP(t *testing.T) {
+	for _, change := range []func(string) string{strings.ToLower, strings.ToUpper} {
+		z := testZone()
+		z.brokenTCP, z.changeCase = true, change
+		r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}})
+		for _, letters := range []string{"abcdefgh.", "ijklmnop."} {
+			z.asked.Store(0)
+			if _, _, err := r.LookupMX(t.Context(), strings.Repeat(letters, 8)+"two.example"); !errors.Is(err, ErrNotFound) {
+				t.Fatalf("LookupMX() error = %v, want ErrNotFound", err)
+			}
+		}
+		if n := z.asked.Load(); n != 1 {
+			t.Errorf("the second lookup took %d queries, want 1", n)
+		}
+		if mx, _, err := r.LookupMX(t.Context(), "two.example"); err != nil || len(mx) != 2 {
+			t.Errorf("LookupMX() = %v, %v; want two hosts", mx, err)
+		}
 	}
 }
 

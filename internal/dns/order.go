@@ -9,6 +9,9 @@ import (
 // failurePenalty is how long a failed server is tried last when rotation is enabled.
 const failurePenalty = 30 * time.Second
 
+// ignoreCaseFor is how long a server is queried without case randomization before it is tested again.
+const ignoreCaseFor = 15 * time.Minute
+
 // serverOrder decides which server to query first. Normally that is the one that answered last, so that a dead
 // server costs one timeout rather than one per query. With rotation, servers take turns and those that failed
 // recently come last.
@@ -17,6 +20,8 @@ type serverOrder struct {
 	preferred string
 	turn      int
 	failures  map[string]time.Time
+	// ignoringCase holds when each server was found to need ignoresCase.
+	ignoringCase map[string]time.Time
 }
 
 // arrange returns the servers in the order in which to query them.
@@ -29,6 +34,10 @@ func (o *serverOrder) arrange(servers []server, rotate bool, now time.Time) []se
 		o.turn = first + 1
 	}
 	turns := slices.Concat(servers[first:], servers[:first])
+	for i := range turns {
+		at, ok := o.ignoringCase[turns[i].address]
+		turns[i].ignoresCase = ok && now.Sub(at) < ignoreCaseFor
+	}
 	if rotate {
 		slices.SortStableFunc(turns, func(a, b server) int { return o.penaltyLocked(a, now) - o.penaltyLocked(b, now) })
 	}
@@ -59,4 +68,14 @@ func (o *serverOrder) noteFailure(s server, now time.Time) {
 		o.failures = map[string]time.Time{}
 	}
 	o.failures[s.address] = now
+}
+
+// noteIgnoresCase records that s answers only queries without case randomization.
+func (o *serverOrder) noteIgnoresCase(s server, now time.Time) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.ignoringCase == nil {
+		o.ignoringCase = map[string]time.Time{}
+	}
+	o.ignoringCase[s.address] = now
 }

@@ -33,6 +33,8 @@ type server struct {
 	address string // host:port
 	// trusted is set if the server's AD bit is trusted.
 	trusted bool
+	// ignoresCase is set if the server changes the letter case of names and cannot be queried over TCP.
+	ignoresCase bool
 }
 
 // servers is the list of resolvers to query. If any is trusted, the untrusted ones are never used. Otherwise
@@ -122,7 +124,7 @@ func preferTrusted(list []server) []server {
 // newServer returns the server at addr, marked as trusted if the trust setting covers it.
 func newServer(addr netip.AddrPort, trust Trust) server {
 	trusted := trust == TrustAll || trust == TrustLoopback && addr.Addr().Unmap().IsLoopback()
-	return server{addr.String(), trusted}
+	return server{address: addr.String(), trusted: trusted}
 }
 
 // Upper limits for the options in resolv.conf, as in the C library.
