@@ -35,6 +35,8 @@ type key struct {
 	account string // service account from a Google key file
 	// certificate is nil if the key is registered without one.
 	certificate *x509.Certificate
+	// digest is the SHA-256 hash of the key's PEM text.
+	digest [sha256.Size]byte
 }
 
 // readKey reads a private key in PEM, or the JSON key of a Google service account.
@@ -58,7 +60,7 @@ func readKey(c Client) (*key, error) {
 	if err != nil {
 		return nil, fmt.Errorf("key_file: %s %w", c.KeyFile, err)
 	}
-	k, header := &key{account: account.Email}, (&jose.SignerOptions{}).WithType("JWT")
+	k, header := &key{account: account.Email, digest: sha256.Sum256(text)}, (&jose.SignerOptions{}).WithType("JWT")
 	if id := cmp.Or(c.KeyID, account.KeyID); id != "" {
 		header.WithHeader("kid", id)
 	}

@@ -128,3 +128,17 @@ func (c *Credentials) Name() string {
 	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
 	return fmt.Sprintf("%x", sum[:10])
 }
+
+// Digest returns a hash of everything that the token server checks. Unlike Name, it changes with the client
+// secret or key. It reveals no secret.
+func (c *Credentials) Digest() string {
+	h := sha256.New()
+	_, _ = fmt.Fprintf(h, "%q", []string{c.Name(), c.URL, c.Scope, c.KeyID, c.secret}) // a hash never fails
+	if c.key != nil {
+		h.Write(c.key.digest[:])
+		if c.key.certificate != nil {
+			h.Write(c.key.certificate.Raw)
+		}
+	}
+	return fmt.Sprintf("%x", h.Sum(nil)[:10])
+}

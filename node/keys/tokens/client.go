@@ -29,6 +29,8 @@ const (
 	firstPause   = time.Second
 	lastPause    = 5 * time.Second
 	longestPause = time.Minute
+	// retestInterval is how often a node retries changed credentials that have failed while others' work.
+	retestInterval = 5 * time.Minute
 	// stopGrace is how long a stopping node may take to finish a request and save its result.
 	stopGrace = 5 * time.Second
 )
@@ -43,6 +45,9 @@ type status struct {
 	// rejected is the Serial of a token that a next hop rejected on this node. retry skips the backoff.
 	rejected uint64
 	retry    bool
+	// testError is the error that this node's changed credentials got. It remains even if another node renews
+	// the token.
+	testError string
 }
 
 // problem returns why the token cannot be renewed, or "".
@@ -50,7 +55,7 @@ func (s *status) problem() string {
 	if err := cmp.Or(s.unreadable, s.trouble); err != nil {
 		return err.Error()
 	}
-	return s.Error
+	return cmp.Or(s.Error, s.testError)
 }
 
 // client keeps one OAuth token fresh.
@@ -65,6 +70,10 @@ type client struct {
 	store  *store
 	turn   turn
 	turnAt time.Time
+	// digest and testAt also belong to run. digest identifies the credentials last read. Unless they are known
+	// to work, testAt is when to request a token with them; otherwise it is zero.
+	digest string
+	testAt time.Time
 
 	statusMu sync.Mutex // guards the rest
 	status   status
@@ -125,9 +134,13 @@ func (c *client) step(ctx, work context.Context) (wait time.Duration, err error)
 		return pollInterval, c.store.save(work)
 	case unreadable != nil:
 		return pollInterval, nil
-	case c.turn != turn{} && c.turn == c.store.committed.Turn && time.Since(c.turnAt) < turnStart:
+	}
+	c.scheduleTest(credentials.Digest())
+	if (c.turn != turn{}) && c.turn == c.store.committed.Turn && time.Since(c.turnAt) < turnStart {
 		c.turn = turn{}
-		c.store.stageResult(c.requestToken(work, credentials))
+		result := c.requestToken(work, credentials)
+		c.finishTest(result.Error)
+		c.store.stageResult(result)
 		c.publish()
 		return pollInterval, c.store.save(work)
 	}
@@ -138,6 +151,36 @@ func (c *client) step(ctx, work context.Context) (wait time.Duration, err error)
 		return wait, nil
 	}
 	return pollInterval, c.takeTurn(ctx, r)
+}
+
+// scheduleTest makes the token due if the credentials have changed, so that a mistake is reported while the old
+// token still has time left. Credentials that obtained the current token need no test.
+func (c *client) scheduleTest(digest string) {
+	r := &c.store.committed
+	changed := digest != c.digest
+	switch {
+	case digest == r.Credentials, c.digest == "" && r.Credentials == "":
+		c.finishTest("")
+	case changed:
+		c.testAt = time.Now()
+		c.updateStatus(func(s *status) { s.testError = "" })
+	}
+	if changed && c.digest != "" { // not at startup, or a crash loop would bypass the backoff
+		c.updateStatus(func(s *status) { s.retry = true })
+	}
+	c.digest = digest
+}
+
+// finishTest records the result of a pending test of the credentials. failure is "" if they work.
+func (c *client) finishTest(failure string) {
+	if c.testAt.IsZero() {
+		return
+	}
+	c.testAt = time.Time{}
+	if failure != "" {
+		c.testAt = time.Now().Add(retestInterval)
+	}
+	c.updateStatus(func(s *status) { s.testError = failure })
 }
 
 // publish copies the newest record to the status. The cluster's record may lag briefly after this node has
@@ -171,7 +214,7 @@ func (c *client) untilDue(r *record, retry bool) time.Duration {
 		return r.Pause + r.Pause/4 - age // let others go first, in case the problem is local
 	case r.Error != "":
 		return r.Pause - age
-	case r.Rejected || r.Access == "":
+	case r.Rejected || r.Access == "", !c.testAt.IsZero() && !time.Now().Before(c.testAt):
 		return 0
 	}
 	half := r.Requested.Add(r.Expires.Sub(r.Requested) / 2)
@@ -206,7 +249,10 @@ func (c *client) requestToken(ctx context.Context, credentials *oauth.Credential
 	c.requests.Add(ctx, 1, metric.WithAttributes(attribute.String("token", c.name), attribute.String("result", result)))
 	if err == nil {
 		c.o.Log.Info("OAuth token renewed", "token", c.name, "expires", now.Add(token.Life), "rejected", r.Rejected)
-		return record{Serial: r.Serial + 1, Access: token.Access, Refresh: token.Refresh, Requested: now, Expires: now.Add(token.Life), Replacement: r.Rejected}
+		return record{
+			Serial: r.Serial + 1, Access: token.Access, Refresh: token.Refresh, Requested: now, Expires: now.Add(token.Life),
+			Credentials: c.digest, Replacement: r.Rejected,
+		}
 	}
 	if r.Refresh != token.Refresh {
 		r.Serial, r.Refresh = r.Serial+1, token.Refresh

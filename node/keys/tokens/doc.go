@@ -7,8 +7,8 @@
 // token and writes the result. If it dies, another node takes over. No node is special, so nodes that lack the
 // client or cannot read its files do not block renewal.
 //
-// A token is due after half of its lifetime, or when a next hop rejects it. After a failed request the old
-// token stays in use, and all nodes observe the same backoff.
+// A token is due after half of its lifetime, when a next hop rejects it, or when a node's credentials change.
+// After a failed request the old token stays in use, and all nodes observe the same backoff.
 //
 // A server may rotate the refresh token on each request. The new one is first written to this node's disk, and
 // stays there until the cluster has stored it. It is lost only if the response is lost, or if this node is

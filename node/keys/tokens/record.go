@@ -25,6 +25,8 @@ type record struct {
 	Refresh   string    `json:"refresh,omitempty"`
 	Requested time.Time `json:"requested,omitzero"`
 	Expires   time.Time `json:"expires,omitzero"`
+	// Credentials is the Digest of the credentials that obtained Access. Older versions omit it.
+	Credentials string `json:"credentials,omitempty"`
 	// Rejected means that a next hop rejected Access. Replacement means that Access replaced a rejected token.
 	Rejected    bool `json:"rejected,omitempty"`
 	Replacement bool `json:"replacement,omitempty"`

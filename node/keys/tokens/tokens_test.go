@@ -284,3 +284,42 @@ func TestReplacedRefreshTokenFileIsUsed(t *testing.T) {
 		b.requireValidToken(k)
 	})
 }
+
+// A changed client secret is tested at once, also after a restart. The node that has a wrong one keeps
+// reporting it while another node renews the token.
+func TestChangedSecretIsTested(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newFixture(t)
+		b.server.Secret, b.server.Life = "right", time.Hour
+		setSecret := func(node, secret string) {
+			b.client = oauth.Client{URL: b.client.URL, Grant: oauth.ClientCredentials, ID: "id", SecretFile: filepath.Join(b.dir, node+".secret")}
+			if err := os.WriteFile(b.client.SecretFile, []byte(secret), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		requireError := func(k *Keeper, failing bool) {
+			t.Helper()
+			time.Sleep(2 * checkInterval)
+			if b.requireValidToken(k); strings.Contains(k.List()[0].Error, "wrong secret") != failing {
+				t.Fatalf("%s reports %q, want failing = %v", k.o.Name, k.List()[0].Error, failing)
+			}
+		}
+		setSecret("n1", "right")
+		one, _ := b.start("n1", 0)
+		setSecret("n2", "right")
+		two, stop := b.start("n2", 0)
+		requireError(two, false)
+		b.requests(1, 1)
+		setSecret("n2", "mistyped")
+		requireError(two, true)
+		requireError(one, false)
+		stop()
+		two, _ = b.start("n2", 0)
+		requireError(two, true)
+		setSecret("n2", "right")
+		requireError(two, false)
+		if _, granted := b.server.Requests(); granted > 4 {
+			t.Errorf("%d tokens were issued, want at most 4", granted)
+		}
+	})
+}
