@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"quorumta/mail"
@@ -130,17 +132,33 @@ func (x recipientIndex) find(r feedback.Recipient) (n uint32, forwarded, ok bool
 	return 0, false, false
 }
 
+// hidesRecipient reports whether a complaint names no recipient, or only redacted ones.
+func (x recipientIndex) hidesRecipient(r *feedback.Report) bool {
+	return !slices.ContainsFunc(r.Recipients, func(to feedback.Recipient) bool {
+		_, _, known := x.find(to)
+		return known || !to.MayBeRedacted()
+	})
+}
+
+// onlyCandidate returns the recipient who must have made a complaint that hides its author, or nil if several
+// could have. A redacted address still has its domain.
+func (x recipientIndex) onlyCandidate(r *feedback.Report) []uint32 {
+	var candidates []uint32
+	for key, n := range x.byAddress {
+		if len(x.byAddress) == 1 || len(r.Recipients) == 1 && strings.HasSuffix(key, "@"+r.Recipients[0].Address.Domain) {
+			candidates = append(candidates, n)
+		}
+	}
+	if len(candidates) != 1 {
+		return nil
+	}
+	return candidates
+}
+
 // feedbackEvents converts a bounce or complaint report to events about the message's recipients.
 func feedbackEvents(r *feedback.Report, source event.FeedbackSource, x recipientIndex) (events []event.Event) {
-	if r.Complaint != "" && len(r.Recipients) == 0 && len(x.byAddress) > 0 {
-		// Providers redact the complainant. If there is only one recipient, it must be that one.
-		e := &event.ComplaintReceived{Type: r.Complaint, Source: source}
-		if len(x.byAddress) == 1 {
-			for _, n := range x.byAddress {
-				e.Recipients = []uint32{n}
-			}
-		}
-		return []event.Event{e}
+	if r.Complaint != "" && len(x.byAddress) > 0 && x.hidesRecipient(r) {
+		return []event.Event{&event.ComplaintReceived{Recipients: x.onlyCandidate(r), Type: r.Complaint, Source: source}}
 	}
 	for _, to := range r.Recipients {
 		switch n, forwarded, ok := x.find(to); {

@@ -13,7 +13,7 @@ import (
 
 // mayBeFeedback reports whether a message may be a bounce or a complaint and should be parsed as one.
 func mayBeFeedback(t *transaction, h *watch.Header) bool {
-	return t.given.IsNull() || strings.EqualFold(t.given.Local, "mailer-daemon") || h.Report()
+	return t.given.IsNull() || strings.EqualFold(t.given.Local, "mailer-daemon") || h.Report() || feedback.IsComplaintSubject(h.Subject())
 }
 
 // recordFeedback adds a bounce or complaint to the history of the message that it refers to (PROTOCOL 54). It

@@ -150,3 +150,39 @@ func TestFeedbackWaitsForTheUpgrade(t *testing.T) {
 		t.Error("no feedback was recorded after the upgrade")
 	}
 }
+
+// A complaint reaches its recipient if the provider redacts the address or attaches only the message.
+func TestComplaintWithHiddenRecipient(t *testing.T) {
+	h := open(t, nil)
+	c := h.dialAndGreet()
+	arf := func(to string) func(mail.MessageID) string {
+		return func(id mail.MessageID) string {
+			return report(id, "feedback-report", "Feedback-Type: abuse\r\nOriginal-Rcpt-To: "+to+"\r\n")
+		}
+	}
+	attached := func(subject string) func(mail.MessageID) string {
+		return func(id mail.MessageID) string {
+			return "Subject: " + subject + "\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\nContent-Type: message/rfc822\r\n\r\n" +
+				"X-HmXmrOriginalRecipient: bob@example.org\r\nReceived: by relay1.example.com id " + string(id) + "; now\r\n\r\n--b--\r\n"
+		}
+	}
+	const hash = "5f0c1be2a4d39c7781e6b0aa94d2c3f1"
+	for i, x := range []struct {
+		to   []string
+		text func(mail.MessageID) string
+		want string
+	}{
+		{[]string{"ann"}, arf(hash + "@example.org"), "abuse [0]"},
+		{[]string{"ann"}, arf("rZ8cqXWGiKHzhz1MsFRGTysHia4=@example.org"), "abuse [0]"},
+		{[]string{"ann"}, arf("a***@example.org"), "abuse [0]"},
+		{[]string{"ann", "bob"}, arf(hash + "@example.org"), "abuse []"},
+		{[]string{"ann", hash}, arf(hash + "@example.org"), "abuse [1]"},
+		{[]string{"ann", "bob"}, attached("complaint about message from 192.0.2.1"), "abuse [1]"},
+		{[]string{"ann", "bob"}, attached("Fwd: complaint about message from 192.0.2.1"), ""},
+	} {
+		id := h.submitAndDeliver(c, len(x.to), x.to...)
+		if c.sendAccepted("desk@provider.example", "abuse@example.org", x.text(id)); h.feedbackOf(id) != x.want {
+			t.Errorf("case %d: feedback = %q, want %q", i, h.feedbackOf(id), x.want)
+		}
+	}
+}

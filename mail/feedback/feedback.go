@@ -53,6 +53,26 @@ type Recipient struct {
 	Reply mail.Reply
 }
 
+// digest matches a local-part that looks like a hash in hexadecimal or base64, and mask one that is blanked out.
+var (
+	digest = regexp.MustCompile(`^[0-9A-Za-z+/_-]{16,}=*$`)
+	mask   = regexp.MustCompile(`(?i)xxx|\*|\.\.\.|###|hidden|removed|undisclosed|anonymi[sz]ed`)
+)
+
+// MayBeRedacted reports whether the address looks like a provider's substitute for the real one (RFC 6590,
+// section 3).
+func (r Recipient) MayBeRedacted() bool {
+	local := r.Address.Local
+	return mask.MatchString(local) || digest.MatchString(local) && strings.ContainsAny(local, "0123456789=")
+}
+
+// IsComplaintSubject reports whether subject marks a complaint that consists only of the attached message, as in
+// Microsoft's Junk Mail Reporting Program.
+func IsComplaintSubject(subject string) bool {
+	const prefix = "complaint about message from "
+	return len(subject) > len(prefix) && strings.EqualFold(subject[:len(prefix)], prefix)
+}
+
 // Read parses a message as a bounce or complaint. It returns nil for anything else, including delay warnings,
 // success notifications and automatic replies. It fails only if r does.
 func Read(r io.Reader) (*Report, error) {
@@ -70,6 +90,8 @@ func Read(r io.Reader) (*Report, error) {
 	switch {
 	case p.feedback != "":
 		report = parseComplaint(p.feedback, p.returnedHeader())
+	case p.returned != "" && IsComplaintSubject(top.Header.Get("Subject")):
+		report = parseComplaint("Feedback-Type: abuse\n", p.returnedHeader())
 	case p.status != "":
 		report = parseDSN(p.status, p.text)
 	default:
