@@ -28,3 +28,19 @@ func TestBOMIsIgnoredAndInvalidUTF8IsReported(t *testing.T) {
 		t.Errorf("reported errors = %q, want one about UTF-8 in line 3", told)
 	}
 }
+
+func TestSpreadsheetLinesAreReported(t *testing.T) {
+	for line, want := range map[string]int{
+		"info, ann": 1, "info;ann bob": 1, "info,:fail: gone": 1, `"info","ann, bob"`: 1, "info ; ann": 1, `"a,b": ann, bob`: 0,
+	} {
+		if table, faults := ParseTable(line + "\n"); len(faults) != want || table.unread != want {
+			t.Errorf("%q gives the errors %v, want %d", line, faults, want)
+		}
+	}
+}
+
+func TestQuotedListIsReported(t *testing.T) {
+	if _, faults := ParseTable("staff\t\"ann@corp.example, bob@corp.example\"\n"); len(faults) != 1 {
+		t.Errorf("errors = %v, want one", faults)
+	}
+}

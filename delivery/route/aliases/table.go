@@ -170,8 +170,12 @@ func cutKey(text string) (key, items string, err error) {
 	if end < 0 {
 		return "", "", fmt.Errorf("%q: expected an entry of the form name: targets", shorten(text))
 	}
-	key += rest[:end]
+	unquoted := rest[:end]
+	key += unquoted
 	rest = strings.TrimLeft(rest[end:], " \t")
+	if strings.ContainsAny(unquoted, ",;") || strings.IndexAny(rest, ",;") == 0 {
+		return "", "", fmt.Errorf("%q: separate the name from its targets with a colon, not a comma or semicolon", shorten(text))
+	}
 	if after, colon := strings.CutPrefix(rest, ":"); colon && !startsWithDirective(rest) {
 		rest = after
 	}

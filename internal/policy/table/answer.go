@@ -98,7 +98,7 @@ func (f *faults) add(line int, format string, args ...any) {
 }
 
 // refusing matches lines that appear to reject or exclude mail, even if they are invalid.
-var refusing = regexp.MustCompile(`(?i)^\s*(?:!|if\s)|[\s:](?:error:|(?:reject|defer\w*|discard|hold|[45]\d\d)(?:\s|$))`)
+var refusing = regexp.MustCompile(`(?i)^\s*(?:!|if\s)|[\s:,;"](?:error:|(?:reject|defer\w*|discard|hold|[45]\d\d)(?:[\s,;"]|$))`)
 
 // addSkipped records an invalid line, and whether it appears to reject mail.
 func (f *faults) addSkipped(line int, text []byte, err error) {

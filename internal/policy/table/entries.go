@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"hash/maphash"
 	"math/bits"
@@ -86,16 +87,12 @@ func parseEntries(text []byte, o Options, wrong, dead *faults) content {
 			wrong.addSkipped(lineOf(begin), entry, errContinues)
 			continue
 		}
-		raw, _, err := splitEntry(entry, o.Tag)
+		raw, value, err := splitEntry(entry, o.Tag)
 		if err == nil {
-			err = validateKey(raw, o.Form)
+			err = cmp.Or(checkSeparator(entry, raw, value, o), validateKey(raw, o.Form))
 		}
-		switch {
-		case err != nil:
-		case o.Single && raw[0] == '!':
+		if err == nil && o.Single && raw[0] == '!' {
 			err = errExcludes
-		case !o.Single && o.Form == Nets && bytes.IndexByte(raw, ',') >= 0:
-			err = errComma
 		}
 		if err != nil {
 			wrong.addSkipped(lineOf(begin), entry, err)
@@ -103,6 +100,9 @@ func parseEntries(text []byte, o Options, wrong, dead *faults) content {
 		}
 		if why := wrongFormHint(raw); why != "" && o.Form == Keys {
 			dead.add(lineOf(begin), "%s", why)
+		}
+		if !o.Single && isQuotedCell(entry, value) {
+			dead.add(lineOf(begin), "the quotes are part of the value; remove them if a spreadsheet added them")
 		}
 		key, ok := e.indexKey(room[:0], raw)
 		if !ok {
@@ -119,7 +119,6 @@ var (
 	errContinues = errors.New("the line starts with whitespace, but there is no previous entry to continue")
 	errNotUTF8   = errors.New("the key is not valid UTF-8: save the file as UTF-8")
 	errExcludes  = errors.New("lists do not support ! exclusions: write !(… in lists.NAME) in the condition instead")
-	errComma     = errors.New("separate the key from its value with whitespace, not a comma")
 	errMarkup    = errors.New("the line contains HTML, not a table entry")
 )
 

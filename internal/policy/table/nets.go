@@ -21,6 +21,9 @@ type nets struct {
 func parseNets(text []byte, o Options, wrong, dead *faults) content {
 	if hasConditions(text) {
 		return parseRules(text, o.Single, wrong, func(pattern, _ string) (matcher, error) {
+			if err := checkSeparator([]byte(pattern), []byte(pattern), nil, o); err != nil {
+				return nil, err
+			}
 			p, err := parseNetwork(pattern)
 			return networkMatcher{p}, err
 		})

@@ -40,11 +40,13 @@ type content interface {
 func parse(text []byte, o Options) (c content, wrong, dead faults) {
 	switch o.Form {
 	case Nets:
-		return parseNets(text, o, &wrong, &dead), wrong, dead
+		c = parseNets(text, o, &wrong, &dead)
 	case Patterns:
-		return parsePatterns(text, &wrong), wrong, dead
+		c = parsePatterns(text, &wrong)
+	default:
+		c = parseEntries(text, o, &wrong, &dead)
 	}
-	return parseEntries(text, o, &wrong, &dead), wrong, dead
+	return c, wrong, dead
 }
 
 // Pairs builds a table from text such as "a.example=mail.a.example b.example=…". A colon may replace the

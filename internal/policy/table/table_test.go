@@ -241,7 +241,7 @@ func TestInvalidLinesAreSkipped(t *testing.T) {
 			"# ip_prefix,alpha2code,region,city,postal_code\n10.1.0.0/16,US,US-CA,Los Angeles,\n2001:db8::/32,CH,,,\n10.2.0.7,,,,\n", "", Options{Form: Nets, Single: true},
 			map[string]string{"10.1.1.1": "Angeles,", "2001:db8::1": "", "10.2.0.7": "", "10.3.0.1": "-"},
 		},
-		"networks with texts behind commas": {"10.1.0.0/16,REJECT\n10.2.0.0/16 REJECT\n", "1-", Options{Form: Nets}, map[string]string{"10.1.1.1": "-", "10.2.0.1": "REJECT"}},
+		"networks with texts behind commas": {"10.1.0.0/16,REJECT\n10.2.0.0/16 REJECT\n", "1!", Options{Form: Nets}, map[string]string{"10.1.1.1": "-", "10.2.0.1": "REJECT"}},
 		"a set with exclusions": {
 			"10.1.0.0/16\n!10.2.0.1/16\n  10.3.0.0/16\n", "2!", Options{Form: Nets, Single: true}, map[string]string{"10.1.1.1": "", "10.3.1.1": "", "10.2.0.1": "-"},
 		},

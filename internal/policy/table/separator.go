@@ -1,0 +1,70 @@
+package table
+
+import (
+	"bytes"
+	"errors"
+)
+
+// Spreadsheets save columns separated by commas or semicolons. Such a line would be a key that never matches.
+var (
+	errColumns = errors.New("separate the key from its value with whitespace, not a comma or semicolon; quote a key that contains one")
+	errSeveral = errors.New("write one entry per line, without commas or semicolons; quote an entry that contains one")
+)
+
+// checkSeparator returns an error if an entry appears to have columns separated by commas or semicolons. key and
+// value are the results of splitEntry.
+func checkSeparator(entry, key, value []byte, o Options) error {
+	switch {
+	case o.Form == Nets && o.Single:
+		if hasSecondNetwork(entry) {
+			return errSeveral
+		}
+	case !hasColumns(entry, key, value, o):
+	case o.Single:
+		return errSeveral
+	default:
+		return errColumns
+	}
+	return nil
+}
+
+// hasColumns reports whether a comma or semicolon is in or directly after the key of an entry.
+func hasColumns(entry, key, value []byte, o Options) bool {
+	if entry[0] == '"' {
+		inside, after, _ := cutQuoted(entry)
+		if len(after) == 0 { // a spreadsheet quotes a whole line if that is one cell
+			return !o.Single && bytes.ContainsAny(inside, ",;\t")
+		}
+		key, _, _ = bytes.Cut(after, []byte(" "))
+		key, _, _ = bytes.Cut(key, []byte("\t"))
+		key, _, _ = bytes.Cut(key, []byte(":"))
+	}
+	if at := bytes.IndexAny(key, ",;"); at >= 0 {
+		// Certificate subjects contain commas, and patterns have a warning of their own.
+		return bytes.IndexByte(key[:at], '=') < 0 && key[0] != '/'
+	}
+	// In lists and network tables, a semicolon after white space starts a comment.
+	return len(value) > 0 && (value[0] == ',' || value[0] == ';' && !o.Single && o.Form != Nets)
+}
+
+// hasSecondNetwork reports whether another network follows the first in a line of a network list. Other
+// columns are ignored there, as in providers' feeds (RFC 8805).
+func hasSecondNetwork(entry []byte) bool {
+	_, rest, _ := bytes.Cut(entry, []byte(","))
+	second, _, _ := bytes.Cut(rest, []byte(","))
+	if second = bytes.Trim(second, " \t\""); bytes.Count(second, []byte(".")) < 3 && bytes.IndexByte(second, ':') < 0 {
+		return false
+	}
+	_, err := parseNetwork(string(second))
+	return err == nil && !bytes.ContainsAny(entry[:len(entry)-len(rest)], "#;")
+}
+
+// isQuotedCell reports whether value follows a tab and is one quoted string, as spreadsheets write a cell that
+// contains a comma. The quotes of an alias item such as "|command" are intended.
+func isQuotedCell(entry, value []byte) bool {
+	if len(value) < 3 || value[0] != '"' || entry[len(entry)-len(value)-1] != '\t' || bytes.IndexByte([]byte("|/:"), value[1]) >= 0 {
+		return false
+	}
+	_, rest, ok := cutQuoted(value)
+	return ok && len(rest) == 0
+}
