@@ -54,7 +54,6 @@ func newMailing(q *Batch, hostname string, maxSize int64, now time.Time) (*maili
 		Batch: q, headers: map[string]*template{},
 		subject: parseTemplate("subject", q.Subject, &budget), text: parseTemplate("text", q.Text, &budget), html: parseTemplate("html", q.HTML, &budget),
 	}
-	m.html.html = true
 	for name, text := range q.Headers {
 		m.headers[name] = parseTemplate(fmt.Sprintf("headers.%.100s", name), text, &budget)
 	}

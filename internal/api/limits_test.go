@@ -67,7 +67,6 @@ func TestTemplates(t *testing.T) {
 		}
 		budget := maxPlaceholders
 		parsed := parseTemplate("html", text, &budget)
-		parsed.html = true
 		want := placeholder.ReplaceAllStringFunc(text, func(m string) string { return html.EscapeString(values[strings.Trim(m, "{ }")]) })
 		if size, err := parsed.size(values); err != nil || size != int64(len(want)) || parsed.expand(values) != want {
 			t.Fatalf("template %q expands to %q with size %d, error %v; want %q", text, parsed.expand(values), size, err, want)

@@ -59,7 +59,7 @@ func writeFailure(w http.ResponseWriter, status int, f *Failure) {
 var plainErrors = map[int]Failure{
 	http.StatusNotFound:             {"not_found", "no such method; GET /v1/openapi.json lists all methods"},
 	http.StatusMethodNotAllowed:     {"invalid_argument", "API methods must be called with POST"},
-	http.StatusUnsupportedMediaType: {"invalid_argument", "unsupported content type; send Content-Type: application/json"},
+	http.StatusUnsupportedMediaType: {"invalid_argument", "unsupported content type or charset; encode the request as UTF-8 and send Content-Type: application/json"},
 }
 
 // jsonErrors is a ResponseWriter that rewrites plainErrors as JSON.

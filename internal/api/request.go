@@ -32,6 +32,10 @@ type request[Q any] struct {
 // ReadJSON implements admin.JSONReader. Time and memory are proportional to the size of the text.
 func (r *request[Q]) ReadJSON(text []byte) {
 	text = bytes.TrimPrefix(text, []byte("\ufeff"))
+	if err := admin.CheckUTF8(text); err != nil {
+		r.err = Invalid(err)
+		return
+	}
 	if !json.Valid(text) {
 		r.err = syntaxError(text)
 		return

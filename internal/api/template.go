@@ -2,9 +2,9 @@ package api
 
 import (
 	"fmt"
-	"html"
 	"strings"
 
+	"quorumta/internal/api/compose"
 	"quorumta/mail"
 )
 
@@ -17,26 +17,36 @@ const (
 
 // template is a field of a batch in which {{name}} stands for a value of the recipient.
 type template struct {
-	// field names it in errors. Values are escaped if html is set.
+	// field names it in errors.
 	field string
-	html  bool
-	// pieces alternate between literal text and the name of a value.
-	pieces []string
-	// literal is the length of the literal text, and uses counts the placeholders by name.
+	// texts holds the literal text before each of the placeholders, and after the last.
+	texts        []string
+	placeholders []placeholder
+	// literal is the length of the literal text, and uses counts equal placeholders.
 	literal int64
 	uses    []placeholderUse
 }
 
+// placeholder stands for the named value of a recipient.
+type placeholder struct {
+	name string
+	escaping
+}
+
 type placeholderUse struct {
-	name  string
+	placeholder
 	count int64
 }
 
 // parseTemplate parses a field. It subtracts its placeholders from *budget, and stops as soon as
-// that is negative.
+// that is negative. The name of the field determines how values are escaped.
 func parseTemplate(field, text string, budget *int) *template {
-	t, index := &template{field: field}, map[string]int{}
-	from := 0
+	t, index := &template{field: field}, map[placeholder]int{}
+	from, escape := 0, verbatim
+	if field == "html" {
+		escape = inHTML
+	}
+	hasLinks := compose.HasLinks(strings.TrimPrefix(field, "headers."))
 	for at := 0; *budget >= 0; {
 		i := strings.Index(text[at:], "{{")
 		if i < 0 {
@@ -48,16 +58,21 @@ func parseTemplate(field, text string, budget *int) *template {
 			at++
 			continue
 		}
-		if _, known := index[name]; !known {
-			index[name], t.uses = len(t.uses), append(t.uses, placeholderUse{name: name})
+		if hasLinks {
+			escape = linkEscaping(escape, text[from:at])
 		}
-		t.uses[index[name]].count++
-		t.pieces, t.literal = append(t.pieces, text[from:at], name), t.literal+int64(at-from)
+		p := placeholder{name, escape}
+		if _, known := index[p]; !known {
+			index[p] = len(t.uses)
+			t.uses = append(t.uses, placeholderUse{placeholder: p})
+		}
+		t.uses[index[p]].count++
+		t.texts, t.placeholders, t.literal = append(t.texts, text[from:at]), append(t.placeholders, p), t.literal+int64(at-from)
 		at += length
 		from = at
 		*budget--
 	}
-	t.pieces, t.literal = append(t.pieces, text[from:]), t.literal+int64(len(text)-from)
+	t.texts, t.literal = append(t.texts, text[from:]), t.literal+int64(len(text)-from)
 	return t
 }
 
@@ -89,31 +104,23 @@ func (t *template) size(values map[string]string) (int64, error) {
 		if !ok {
 			return 0, fmt.Errorf("values: %s is missing, but %s contains {{%s}}", use.name, mail.Printable(t.field), use.name)
 		}
-		length := len(value)
-		if t.html { // as html.EscapeString does
-			length += 3*(strings.Count(value, "<")+strings.Count(value, ">")) +
-				4*(strings.Count(value, "&")+strings.Count(value, "'")+strings.Count(value, `"`))
-		}
-		size += use.count * int64(length)
+		size += use.count * int64(use.length(value))
 	}
 	return size, nil
 }
 
 // expand returns the text with the values filled in.
 func (t *template) expand(values map[string]string) string {
-	if len(t.pieces) == 1 {
-		return t.pieces[0]
+	if len(t.placeholders) == 0 {
+		return t.texts[0]
 	}
 	var b strings.Builder
 	size, _ := t.size(values) // checked with the whole batch
 	b.Grow(int(size))
-	for i, piece := range t.pieces {
-		if i%2 == 1 {
-			if piece = values[piece]; t.html {
-				piece = html.EscapeString(piece)
-			}
-		}
-		b.WriteString(piece)
+	for i, p := range t.placeholders {
+		b.WriteString(t.texts[i])
+		p.write(&b, values[p.name])
 	}
+	b.WriteString(t.texts[len(t.placeholders)])
 	return b.String()
 }

@@ -8,6 +8,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
+	"unicode/utf16"
+	"unicode/utf8"
 
 	"connectrpc.com/connect"
 )
@@ -100,10 +103,51 @@ func (c codec) Unmarshal(b []byte, v any) error {
 	}
 	d := json.NewDecoder(bytes.NewReader(b))
 	if c.strict {
+		if err := CheckUTF8(b); err != nil {
+			return err
+		}
 		d.DisallowUnknownFields()
 	}
 	if err := d.Decode(v); err != nil {
 		return fmt.Errorf("invalid JSON: %w", err)
 	}
 	return nil
+}
+
+// CheckUTF8 returns an error if a JSON request has bytes that are not UTF-8, or an escape for half of a UTF-16
+// surrogate pair. Package json would silently replace both with U+FFFD.
+func CheckUTF8(text []byte) error {
+	if !utf8.Valid(text) {
+		at := 0
+		for r, size := utf8.DecodeRune(text); r != utf8.RuneError || size > 1; r, size = utf8.DecodeRune(text[at:]) {
+			at += size
+		}
+		return fmt.Errorf("the request is not valid UTF-8 at byte %d; encode it as UTF-8", at+1)
+	}
+	for at := 0; at < len(text); at += 2 {
+		i := bytes.IndexByte(text[at:], '\\')
+		if i < 0 {
+			break
+		}
+		at += i
+		if first := escapedSurrogate(text[at:]); first != 0 {
+			if utf16.DecodeRune(first, escapedSurrogate(text[at+6:])) == utf8.RuneError {
+				return fmt.Errorf("the request has half of a surrogate pair (%s) at byte %d, which has no UTF-8 form; check whether a string was truncated", text[at:at+6], at+1)
+			}
+			at += 6
+		}
+	}
+	return nil
+}
+
+// escapedSurrogate returns the value of the \uXXXX escape at the start of text if it is a surrogate, and otherwise 0.
+func escapedSurrogate(text []byte) rune {
+	if len(text) < 6 || text[0] != '\\' || text[1] != 'u' || text[2] != 'd' && text[2] != 'D' {
+		return 0
+	}
+	n, err := strconv.ParseUint(string(text[2:6]), 16, 16)
+	if err != nil || !utf16.IsSurrogate(rune(n)) {
+		return 0
+	}
+	return rune(n)
 }

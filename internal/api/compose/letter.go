@@ -66,6 +66,22 @@ func (f *Field) Check() error {
 	return nil
 }
 
+// HasLinks reports whether the named header field contains URLs in angle brackets (RFC 2369, RFC 5064).
+func HasLinks(name string) bool {
+	name = strings.ToLower(name)
+	return strings.HasPrefix(name, "list-") || name == "archived-at"
+}
+
+// encodedValue returns the field's value in ASCII. URLs are percent-encoded, because mail clients do not decode
+// encoded words in them (RFC 2047, section 5).
+func (f *Field) encodedValue() string {
+	if HasLinks(f.Name) {
+		ascii, _ := header.Make(f.Name, f.Value).ASCII() // only address fields can lose information
+		return ascii.Text()
+	}
+	return mime.QEncoding.Encode("utf-8", f.Value)
+}
+
 // Write writes the MIME message to w, with CRLF line endings.
 func (l *Letter) Write(w io.Writer) error {
 	var h mail.Header
@@ -74,7 +90,7 @@ func (l *Letter) Write(w io.Writer) error {
 		h.AddRaw([]byte(header.Folded(name, value))) // the library is slow to fold long fields
 	}
 	for i := len(l.Fields) - 1; i >= 0; i-- { // the field set last is written first
-		set(l.Fields[i].Name, mime.QEncoding.Encode("utf-8", l.Fields[i].Value))
+		set(l.Fields[i].Name, l.Fields[i].encodedValue())
 	}
 	for _, list := range []struct {
 		name string
