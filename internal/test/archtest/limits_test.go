@@ -123,9 +123,11 @@ func rawText(g *ast.CommentGroup) string {
 }
 
 // constant reports whether the initial value is of the allowed kinds; the name
-// of an error of another package counts as an error.
+// of another error counts as an error.
 func constant(e ast.Expr) bool {
 	switch e := e.(type) {
+	case *ast.Ident:
+		return strings.HasPrefix(e.Name, "Err")
 	case *ast.SelectorExpr:
 		return strings.HasPrefix(e.Sel.Name, "Err")
 	case *ast.CompositeLit:

@@ -1,4 +1,4 @@
-// Package mtasts discovers, fetches and caches MTA-STS policies (RFC 8461). A TXT record announces the policy
+// Package mtasts fetches and caches MTA-STS policies (RFC 8461). A TXT record announces the policy
 // ID, and the policy is fetched over HTTPS and cached for its max_age.
 //
 // Only a new policy fetched over HTTPS replaces a cached one before it expires. Otherwise an attacker who can
