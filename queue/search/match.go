@@ -10,21 +10,28 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// matches reports whether the message satisfies all terms of q.
-func (m *message) matches(q words.Query, now time.Time) bool {
-	if m.last.Before(q.Touched) {
-		return false
+// match reports whether the message satisfies all terms of q, and returns the recipients that q is about.
+// Terms about delivery are tested on those recipients only.
+func (m *message) match(q words.Query, now time.Time) (about selection, ok bool) {
+	fails := func(delivery bool) bool {
+		return slices.ContainsFunc(q.Terms, func(t words.Term) bool {
+			return isAboutDelivery(t.Kind) == delivery && m.matchesTerm(&t, about, now) == t.Not
+		})
 	}
-	for i := range q.Terms {
-		if t := &q.Terms[i]; m.matchesTerm(t, now) == t.Not {
-			return false
-		}
+	if m.last.Before(q.Touched) || fails(false) {
+		return nil, false
 	}
-	return true
+	about = m.selectRecipients(q)
+	return about, (about == nil || slices.Contains(about, true)) && !fails(true)
+}
+
+// isAboutDelivery reports whether terms of a kind can hold for one recipient of a message and not for another.
+func isAboutDelivery(k words.Kind) bool {
+	return k == words.Is || k == words.Host || k == words.Reply || k == words.Text
 }
 
 // matchesTerm reports whether the message matches t, ignoring t.Not.
-func (m *message) matchesTerm(t *words.Term, now time.Time) bool {
+func (m *message) matchesTerm(t *words.Term, about selection, now time.Time) bool {
 	client := &m.accepted.Client
 	switch t.Kind {
 	case words.Accepted:
@@ -36,13 +43,13 @@ func (m *message) matchesTerm(t *words.Term, now time.Time) bool {
 	case words.Address:
 		return m.matchesSender(t.Text) || m.matchesRecipient(t.Text) || words.PlainID(m.accepted.HeaderID) == t.Text
 	case words.Place:
-		return m.matchesSender(t.Text) || m.matchesRecipient(t.Text) || m.matchesHost(t.Text) || matchesClient(client, t.Text)
+		return m.matchesSender(t.Text) || m.matchesRecipient(t.Text) || m.matchesHost(t.Text, nil) || matchesClient(client, t.Text)
 	case words.To:
 		return m.matchesRecipient(t.Text)
 	case words.From:
 		return m.matchesSender(t.Text)
 	case words.Host:
-		return m.matchesHost(t.Text)
+		return m.matchesHost(t.Text, about)
 	case words.Client:
 		return matchesClient(client, t.Text)
 	case words.Login:
@@ -57,12 +64,11 @@ func (m *message) matchesTerm(t *words.Term, now time.Time) bool {
 	case words.Subject:
 		return words.Within(words.Plain(m.subject()), t.Text)
 	case words.Reply:
-		return m.hasReply(t.Text)
+		return m.hasReply(t.Text, about)
 	case words.Text:
-		return words.Within(words.Plain(m.subject()), t.Text) || m.hasReply(t.Text)
+		return words.Within(words.Plain(m.subject()), t.Text) || m.hasReply(t.Text, about)
 	case words.Is:
-		name, _ := m.state(now)
-		return words.IsIn(name, t.Text)
+		return words.IsIn(m.status(about, now).name, t.Text)
 	}
 	return false
 }
@@ -75,9 +81,9 @@ func (m *message) matchesRecipient(text string) bool {
 	return slices.ContainsFunc(m.recipients, func(p recipient) bool { return words.Names(p.address, text) })
 }
 
-// matchesHost reports whether any attempt went to the host that text names.
-func (m *message) matchesHost(text string) bool {
-	return slices.ContainsFunc(m.attempts, func(a attempt) bool { return a.isAt(text) })
+// matchesHost reports whether any attempt for the selected recipients went to the host that text names.
+func (m *message) matchesHost(text string, about selection) bool {
+	return slices.ContainsFunc(m.attempts, func(a attempt) bool { return a.isAt(text) && about.hasAny(a.recipients) })
 }
 
 // isAt reports whether the attempt went to the given IP address, host name or a name under it.
@@ -89,21 +95,20 @@ func matchesClient(c *event.Client, text string) bool {
 	return c.IP == text || words.Below(mail.Fold(c.Name), text) || words.Below(mail.Fold(c.Helo), text)
 }
 
-// hasReply reports whether any attempt's reply contains the words in text.
-func (m *message) hasReply(text string) bool {
+// hasReply reports whether any reply for the selected recipients contains the words in text.
+func (m *message) hasReply(text string, about selection) bool {
 	return slices.ContainsFunc(m.attempts, func(a attempt) bool {
-		return words.Within(words.Plain(a.Reply.String()), text)
+		return about.hasAny(a.recipients) && words.Within(words.Plain(a.Reply.String()), text)
 	})
 }
 
-// lastAttempt returns the latest attempt that is relevant to q, or nil. If q names recipients, only attempts
-// for them count. Attempts at a host that q names are preferred.
-func (m *message) lastAttempt(q words.Query) *attempt {
+// lastAttempt returns the latest attempt for the selected recipients, or nil. Attempts at a host that q names
+// are preferred.
+func (m *message) lastAttempt(q words.Query, about selection) *attempt {
 	var anywhere *attempt
-	named := slices.ContainsFunc(m.recipients, func(p recipient) bool { return p.namedBy(q) })
 	for i := len(m.attempts) - 1; i >= 0; i-- {
 		a := &m.attempts[i]
-		if named && !slices.ContainsFunc(a.recipients, func(n uint32) bool { return m.namedOrExpanded(n, q) }) {
+		if !about.hasAny(a.recipients) {
 			continue
 		}
 		if !slices.ContainsFunc(q.Terms, func(t words.Term) bool { return t.Kind == words.Host && !t.Not && !a.isAt(t.Text) }) {
@@ -112,21 +117,6 @@ func (m *message) lastAttempt(q words.Query) *attempt {
 		anywhere = cmp.Or(anywhere, a)
 	}
 	return anywhere
-}
-
-// namedOrExpanded reports whether q names recipient n, or a recipient that n was expanded from.
-func (m *message) namedOrExpanded(n uint32, q words.Query) bool {
-	for int(n) < len(m.recipients) {
-		p := &m.recipients[n]
-		if p.namedBy(q) {
-			return true
-		}
-		if p.parent == 0 || p.parent > n {
-			break
-		}
-		n = p.parent - 1
-	}
-	return false
 }
 
 // namedBy reports whether q names the recipient.

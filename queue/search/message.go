@@ -13,7 +13,7 @@ import (
 // Found is one message in a list of search results.
 type Found struct {
 	ID mail.MessageID `json:"id"`
-	// At is the acceptance time, and State is one of words.States.
+	// At is the acceptance time. State is one of words.States, for the recipients that the query is about.
 	At      time.Time `json:"at"`
 	State   string    `json:"state"`
 	From    string    `json:"from"`
@@ -22,7 +22,7 @@ type Found struct {
 	// envelope recipients.
 	To         []string `json:"to"`
 	Recipients int      `json:"recipients"`
-	// Host, Reply and Replied describe the last attempt. Next is the time of the next one.
+	// Host, Reply and Replied describe the last attempt that explains State. Next is the time of the next one.
 	Host    string    `json:"host,omitempty"`
 	Reply   string    `json:"reply,omitempty"`
 	Replied time.Time `json:"replied,omitzero"`
@@ -159,29 +159,36 @@ var failureStates = []struct {
 	name  string
 }{{state.Failed, words.Failed}, {state.Expired, words.Expired}, {state.Bounced, words.Bounced}, {state.Removed, words.Removed}}
 
-// state returns the message's state at now and the time of its next attempt.
-func (m *message) state(now time.Time) (name string, next time.Time) {
-	if m.open != nil {
-		return Standing(m.open, m.inDoubt(), now)
-	}
-	for _, end := range failureStates {
-		for i := range m.recipients {
-			if m.recipients[i].phase == end.phase {
-				return end.name, next
-			}
-		}
-	}
-	return words.Delivered, next
+// status is the state of some recipients of a message.
+type status struct {
+	// name is one of words.States, and next the time of the next attempt.
+	name string
+	next time.Time
+	// cause holds the recipients that determine the state.
+	cause selection
 }
 
-// inDoubt reports whether a recipient that is still queued may already have received the message.
-func (m *message) inDoubt() bool {
-	for i := range m.recipients {
-		if m.recipients[i].doubt && m.recipients[i].phase.Open() {
-			return true
+// status returns the state of the selected recipients at now: that of the queued ones if there are any, and
+// otherwise the worst outcome.
+func (m *message) status(about selection, now time.Time) status {
+	if queued, ok := m.filter(about, m.isQueued); ok {
+		part, doubts := *m.open, false
+		part.Recipients = nil
+		for n := range queued {
+			if queued[n] {
+				part.Recipients = append(part.Recipients, m.open.Recipients[n])
+				doubts = doubts || m.recipients[n].doubt
+			}
+		}
+		name, next := Standing(&part, doubts, now)
+		return status{name, next, queued}
+	}
+	for _, end := range failureStates {
+		if failed, ok := m.filter(about, func(n int) bool { return m.recipients[n].phase == end.phase }); ok {
+			return status{name: end.name, cause: failed}
 		}
 	}
-	return false
+	return status{name: words.Delivered, cause: about}
 }
 
 // Standing returns the state of a queued message at now, one of words.States, and the time of its next
@@ -209,20 +216,22 @@ func Standing(m *state.Message, doubts bool, now time.Time) (name string, next t
 	return words.Due, next
 }
 
-// result returns the message as a search result, listing the recipients that q names first.
-func (m *message) result(q words.Query, now time.Time) Found {
+// result returns the message as a search result. Its state and last attempt are those of the selected
+// recipients, and the recipients that q names are listed first.
+func (m *message) result(q words.Query, about selection, now time.Time) Found {
 	f := Found{
 		ID: m.accepted.ID, At: m.at, From: m.accepted.Envelope.From.String(), Subject: m.subject(),
 		Recipients: len(m.accepted.Envelope.Recipients), To: []string{},
 	}
-	f.State, f.Next = m.state(now)
+	s := m.status(about, now)
+	f.State, f.Next = s.name, s.next
 	if tags := m.accepted.Application.Tags; len(tags) > 0 {
 		f.Tags = make(map[string]string, len(tags))
 		for _, tag := range tags {
 			f.Tags[tag.Name] = tag.Text
 		}
 	}
-	if last := m.lastAttempt(q); last != nil {
+	if last := m.lastAttempt(q, s.cause); last != nil {
 		f.Replied = last.at
 		if f.Host = last.Host; f.Host == "" {
 			f.Host = last.IP

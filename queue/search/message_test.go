@@ -29,11 +29,66 @@ func TestResultShowsSubjectAndRelevantReply(t *testing.T) {
 		"rückrufсчет": "mx.b.example", "to:a.example": "mx.a.example", "host:mx.a.example": "mx.a.example", "to:c.example": "",
 	} {
 		q, err := words.Parse(query, time.Now())
-		if err != nil || !m.matches(q, time.Now()) {
+		about, ok := m.match(q, time.Now())
+		if err != nil || !ok {
 			t.Fatalf("query %s does not match the message; parse error: %v", query, err)
 		}
-		if f := m.result(q, time.Now()); f.Host != host || f.Subject != "Rückrufсчёт" {
+		if f := m.result(q, about, time.Now()); f.Host != host || f.Subject != "Rückrufсчёт" {
 			t.Errorf("query %s: result() = %+v, want host %q and the decoded subject", query, f, host)
+		}
+	}
+}
+
+// Terms about delivery apply to the recipients that the query names, not to the others of the message.
+func TestStateAndReplyBelongToNamedRecipients(t *testing.T) {
+	now := time.Now()
+	var to []mail.Recipient
+	for _, domain := range []string{"bank.example", "campus.example", "gone.example", "list.example"} {
+		to = append(to, mail.Recipient{Address: mail.Address{Local: "x", Domain: domain}})
+	}
+	at := func(host string, code int, text string) event.Attempt {
+		return event.Attempt{Host: host, Reply: mail.Reply{Code: code, Text: text}}
+	}
+	m, _ := summarize([]state.Record{
+		{Event: &event.Accepted{Envelope: mail.Envelope{From: mail.Address{Local: "a", Domain: "shop.example"}, Recipients: to}}},
+		{Event: &event.Expanded{Recipient: 3, Into: []event.Child{{Recipient: mail.Recipient{Address: mail.Address{Local: "y", Domain: "home.example"}}}}}},
+		{Event: &event.Deferred{Recipients: []uint32{1}, Error: event.ErrorRefused, Attempt: at("old.example", 0, "connection refused")}},
+		{Event: &event.Deferred{Recipients: []uint32{1}, Error: event.ErrorRecipient, Attempt: at("mx.campus.example", 452, "full")}},
+		{Event: &event.Failed{Recipients: []uint32{2}, Attempt: at("mx.gone.example", 550, "unknown")}},
+		{Event: &event.Delivered{Recipients: []uint32{4}, Attempt: at("mx.home.example", 250, "home")}},
+		{Event: &event.Delivered{Recipients: []uint32{0}, Attempt: at("mx.bank.example", 250, "ok")}},
+	})
+	m.open = &state.Message{Recipients: []state.Recipient{
+		{Phase: state.Delivered}, {Phase: state.Pending, Due: now.Add(time.Hour)}, {Phase: state.Failed}, {Phase: state.Expanded}, {Phase: state.Delivered},
+	}}
+	for query, want := range map[string]string{
+		"is:deferred":                         "deferred 452 full",
+		"shop.example is:open":                "deferred 452 full",
+		"to:bank.example":                     "delivered 250 ok",
+		"x@bank.example is:delivered":         "delivered 250 ok",
+		"to:bank.example is:open":             "",
+		"bank.example is:deferred":            "",
+		"to:bank.example reply:full":          "",
+		"to:bank.example host:campus.example": "",
+		"host:mx.bank.example is:open":        "",
+		"to:gone.example is:failed":           "failed 550 unknown",
+		"to:list.example":                     "delivered 250 home",
+		"to:bank.example to:campus.example":   "deferred 452 full",
+		"host:old.example":                    "deferred connection refused",
+		"host:old.example is:open":            "",
+		"host:mx.campus.example is:open":      "deferred 452 full",
+	} {
+		q, err := words.Parse(query, now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := ""
+		if about, ok := m.match(q, now); ok {
+			f := m.result(q, about, now)
+			got = f.State + " " + f.Reply
+		}
+		if got != want {
+			t.Errorf("query %s found %q, want %q", query, got, want)
 		}
 	}
 }

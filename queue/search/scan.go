@@ -349,7 +349,8 @@ func (s *scan) checkHistory(history []state.Record, open *state.Message) {
 	if !ok {
 		return
 	}
-	if m.open = open; m.matches(s.req.Query, s.now) {
-		s.found = append(s.found, m.result(s.req.Query, s.now))
+	m.open = open
+	if about, ok := m.match(s.req.Query, s.now); ok {
+		s.found = append(s.found, m.result(s.req.Query, about, s.now))
 	}
 }

@@ -41,7 +41,8 @@ type Found struct {
 	// At is when it was accepted.
 	At Time `json:"at"`
 	// State is due, deferred, sending, in doubt or held for a queued message. For a completed one it is the
-	// worst outcome of any recipient: delivered, failed, expired, bounced or removed.
+	// worst outcome of any recipient: delivered, failed, expired, bounced or removed. If the query names
+	// recipients or hosts, State, Reply and Next describe only the matching recipients.
 	State string `json:"state"`
 	// From is the envelope sender, or "" for a DSN.
 	From    string `json:"from"`
