@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/cluster/control"
@@ -54,7 +55,7 @@ func (n *Node) servePing(ctx context.Context, r pingRequest) (pingResponse, erro
 	caller := wire.CallerID(ctx)
 	clone := n.isClone(ctx, caller, r)
 	if clone {
-		n.health.clones.Add(ctx, 1)
+		n.health.clones.Add(ctx, 1, metric.WithAttributes(attribute.String("member", control.NameOf(caller))))
 		n.o.Log.Error("rejected a second process that uses the name of a running member", "member", control.NameOf(caller))
 	}
 	return pingResponse{Report: n.report(), Clone: clone}, nil
@@ -77,10 +78,10 @@ func (n *Node) isClone(ctx context.Context, caller string, r pingRequest) bool {
 	return id == caller || r.New && n.Map().Current(id)
 }
 
-// newCloneCounter creates the counter at zero, so that an alert sees its first increase.
+// newCloneCounter creates the counter at zero, so that the metric exists before the first clone.
 func newCloneCounter(meter metric.Meter) (metric.Int64Counter, error) {
 	counter, err := meter.Int64Counter("quorumta_raft_rejected_clones",
-		metric.WithDescription("Times that this node rejected a second process using the name of a running member"))
+		metric.WithDescription("Times that this node rejected a second process using the name of a running member; by member"))
 	if err == nil {
 		counter.Add(context.Background(), 0)
 	}

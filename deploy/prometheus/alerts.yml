@@ -114,8 +114,8 @@ groups:
         expr: increase(quorumta_raft_rejected_clones_total[10m]) > 0 or (quorumta_raft_rejected_clones_total > 0 unless quorumta_raft_rejected_clones_total offset 10m)
         labels: {severity: page}
         annotations:
-          summary: "A second process tried to use the name of a running node"
-          description: "Find the copy and make sure that it does not start again. The log names the node."
+          summary: "A second process tried to use the name of the running node {{ $labels.member }}"
+          description: "Find the copy and make sure that it does not start again."
           see: "docs/troubleshooting.md#a-node-was-cloned"
       - alert: QuorumtaReplicasDiffer
         expr: quorumta_raft_digest_differs > 0

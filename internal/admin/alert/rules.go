@@ -92,10 +92,10 @@ var Rules = []Rule{
 		See:  "a-disk-is-slow-or-failing",
 	},
 	{
-		Name: "QuorumtaNodeCloned", Urgent: true,
+		Name: "QuorumtaNodeCloned", Urgent: true, Common: true,
 		When: Condition{Metric: "quorumta_raft_rejected_clones_total", Is: Grew},
-		What: "A second process tried to use the name of a running node",
-		Do:   "Find the copy and make sure that it does not start again. The log names the node.",
+		What: "A second process tried to use the name of the running node {member}",
+		Do:   "Find the copy and make sure that it does not start again.",
 		See:  "a-node-was-cloned",
 	},
 	{

@@ -250,3 +250,13 @@ func TestLeaderlessControlGroupRaisesNoShardAlert(t *testing.T) {
 		t.Errorf("alerts = %+v, want only one, for shard 1", all)
 	}
 }
+
+func TestCloneAlertNamesTheClone(t *testing.T) {
+	w := watch(t)
+	const none = "# TYPE quorumta_raft_rejected_clones_total counter\nquorumta_raft_rejected_clones_total 0\n"
+	w.after(0, none)
+	got := w.after(evalInterval, none+"quorumta_raft_rejected_clones_total{member=\"n3\"} 1\n")
+	if !strings.HasSuffix(got, "node n3") || w.All()[0].Node != "" {
+		t.Errorf("alerts = %+v, want one that names n3 and not the observing node", w.All())
+	}
+}
