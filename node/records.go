@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -63,6 +64,7 @@ func (n *node) recordRefusal(r smtp.Refusal) {
 		Caller: rejectlog.Caller{Client: c.IP, Name: c.Name, Helo: c.Helo, Login: c.Login, App: r.App, Listener: c.Listener},
 	}
 	n.pushes.Rejected(record)
+	record.Login = cmp.Or(c.Login, r.User) // only for searches, since it may be unverified
 	n.records.Refusals.Add(record)
 	names := []stats.Name{stats.NameOf(stats.Client, c.IP), stats.NameOf(stats.Login, c.Login), stats.NameOf(stats.Sender, r.From), stats.NameOf(stats.App, r.App)}
 	for _, to := range r.To {

@@ -380,3 +380,19 @@ func TestPerListenerOptionsApply(t *testing.T) {
 	usual.command("DATA", "354")
 	usual.command("Subject: x\n\nhello\r\n.", "550 5.5.2")
 }
+
+// The record of a failed login has the user name, but does not treat the client as logged in.
+func TestFailedLoginIsRecordedByName(t *testing.T) {
+	refusals := make(chan smtp.Refusal, 2)
+	h := open(t, func(o *smtp.Options) {
+		o.TLS, o.Policy.Logins, o.Refused = serverTLS(t), fakeLogins{}, func(r smtp.Refusal) { refusals <- r }
+		o.Listeners = []smtp.Listener{{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}}}
+	})
+	c := h.dialTLS(&tls.Config{})
+	c.command("EHLO x", "250")
+	c.command(plain("ann", "outdated"), "535")
+	c.command("AUTH CRAM-MD5", "504")
+	if first, second := <-refusals, <-refusals; first.User != "ann" || first.Client.Login != "" || second.User != "" {
+		t.Errorf("refusals = %+v and %+v, want the user name in the first only, and no login", first, second)
+	}
+}

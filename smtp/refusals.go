@@ -20,6 +20,8 @@ type Refusal struct {
 	Client event.Client
 	// App is the API application that sent the message, or "" for an SMTP client.
 	App string
+	// User is the user name of a failed login. Unlike Client.Login, it has not been verified.
+	User string
 	// From is "<>" for the null sender and "" before MAIL. To lists the first recipients.
 	From string
 	To   []string
@@ -33,7 +35,7 @@ type Refusal struct {
 // reportRefusal adds session details to a rejection and passes it to Options.Refused.
 func (p *port) reportRefusal(c *wire.Conn, told wire.Refusal) {
 	v := connStateFrom(c.Context())
-	r := Refusal{Stage: told.Stage, Reply: told.Reply, App: v.app.Event().Name, Rule: v.refusedBy}
+	r := Refusal{Stage: told.Stage, Reply: told.Reply, App: v.app.Event().Name, Rule: v.refusedBy, User: told.User}
 	v.refusedBy = ""
 	s, ok := c.Session().(*session)
 	if !ok {

@@ -31,6 +31,7 @@ type identity struct {
 	login string
 	// mechanism is the SASL mechanism used (RFC 4422).
 	mechanism   string
+	claimed     string    // the user name given to the current AUTH command
 	since       time.Time // time of a password login, or zero
 	failures    int       // failed logins
 	allowBareLF bool      // lines may end with a bare LF
@@ -52,8 +53,9 @@ func (c *Conn) Identify(login string) { c.login, c.mechanism = login, external }
 // authAvailable reports whether AUTH is offered. It requires TLS.
 func (c *Conn) authAvailable() bool { return c.o.Login != nil && c.tls != nil }
 
-// auth handles AUTH (RFC 4954). The client's credentials never appear in logs or replies.
+// auth handles AUTH (RFC 4954). The client's password never appears in logs or replies.
 func (c *Conn) auth(arg string) {
+	c.claimed = ""
 	switch {
 	case c.o.Login == nil:
 		c.replyStatus(502, 5, 5, 1, "Command not implemented")
@@ -107,6 +109,7 @@ func (c *Conn) authExternal(initial string) {
 	switch {
 	case !ok:
 	case as != "" && !strings.EqualFold(as, login): // acting as another user is not supported
+		c.claimed = login
 		c.rejectLogin()
 	default:
 		c.login = login
@@ -129,7 +132,7 @@ func (c *Conn) readCredentials(initial string) (name, password string, ok bool) 
 			return "", "", false
 		}
 		if parts[0] != "" && !strings.EqualFold(parts[0], parts[1]) {
-			return "", "", true
+			return parts[1], "", true
 		}
 		return parts[1], parts[2], true
 	case "LOGIN":
@@ -186,6 +189,9 @@ func (c *Conn) checkPassword(name, password string) {
 	if c.out.flush() != nil {
 		c.closing = true
 		return
+	}
+	if isValidUserName(name) {
+		c.claimed = name
 	}
 	login, err := "", error(nil)
 	if isValidUserName(name) && password != "" && !strings.Contains(password, "\x00") {

@@ -14,6 +14,8 @@ type Refusal struct {
 	// Address is the path of MAIL or RCPT as the client wrote it, or "<>" for the null sender.
 	Address string
 	Reply   string
+	// User is the unverified user name of a failed login, or "".
+	User string
 	// Size is the size announced by MAIL, or the limit that the content exceeded, or 0.
 	Size int64
 }
@@ -48,6 +50,8 @@ func (c *Conn) reportRefusal(code int, enhanced gosmtp.EnhancedCode, text string
 		}
 	}
 	switch {
+	case r.Stage == "auth":
+		r.User = c.claimed
 	case r.Stage == "mail":
 		r.Size = c.tx.announced
 	case r.Stage == "data" && text == tooBig.reply().Message:

@@ -3,6 +3,7 @@ package rejectlog
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -75,6 +76,9 @@ func (l *Log) Add(r Refusal) {
 		return
 	}
 	k := groupKey{client: r.Client, login: r.Login, from: r.From, rule: r.Rule, stage: r.Stage}
+	if r.Stage == "auth" {
+		k.login = strings.Clone(k.login[:min(len(k.login), maxTextBytes)]) // the client chooses the name and its length
+	}
 	copy(k.code[:], r.Reply)
 	l.mu.Lock()
 	defer l.mu.Unlock()

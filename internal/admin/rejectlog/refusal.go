@@ -38,7 +38,8 @@ type Refusal struct {
 	Inputs string `json:"inputs,omitempty"`
 }
 
-// Caller identifies the rejected client, as far as it was known.
+// Caller identifies the rejected client, as far as it was known. At the auth stage, Login is the name that it
+// failed to log in with.
 type Caller struct {
 	Client   string `json:"client,omitempty"`
 	Name     string `json:"name,omitempty"`
