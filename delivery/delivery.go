@@ -283,7 +283,9 @@ func (d *Deliverer) SetRules(r Rules) {
 	if r.Known != nil {
 		d.sites.SetKnown(r.Known)
 	}
-	d.rules.Store(&r)
+	if old := d.rules.Swap(&r); old != nil && !r.Router.SameNextHops(old.Router) {
+		d.sites.Supersede()
+	}
 	d.workers.SetRules(worker.Rules{Router: r.Router, Outgoing: r.Outgoing, Rules: r.outcomes()})
 	d.meters.Expect(slices.Collect(maps.Keys(r.Transports))...)
 	d.failures.Expire(r.Retry.Options().Remember)

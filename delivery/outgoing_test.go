@@ -22,6 +22,7 @@ import (
 	"quorumta/internal/security/mailauth/keyfile"
 	"quorumta/internal/security/mailauth/returnpath"
 	"quorumta/internal/security/mailauth/srs"
+	"quorumta/queue/event"
 )
 
 // signing returns rules that DKIM-sign mail matching condition, and a function that verifies a signature and
@@ -118,6 +119,13 @@ func TestMissingSigningKeyDefersMessage(t *testing.T) {
 		h.waitFor("it is deferred", func() bool { return strings.Contains(h.history(id), "deferred[0] 451") })
 		if len(a.got()) != 0 {
 			t.Fatal("the message was sent without its signature")
+		}
+		m, _, err := h.Show(t.Context(), id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r := m.Recipients[0]; r.Host != "" || r.Error != event.ErrorInternal || !strings.HasSuffix(r.Reply.Text, "the signing key is missing") || strings.Contains(r.Reply.Text, "nowhere") {
+			t.Errorf("recipient = %+v, want a local error that names neither a host nor the file", r)
 		}
 		h.rules(func(r *Rules) { r.Outgoing = rules })
 		h.waitEmpty()

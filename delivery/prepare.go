@@ -182,6 +182,7 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 	for part := range slices.Chunk(g.Recipients, each) {
 		j := job
 		j.Recipients = part
+		s.RecordWaiting(p.m, part[0])
 		if p.window.Add(&j, s) {
 			p.workers.Start(j.Lane)
 		}

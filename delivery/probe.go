@@ -176,6 +176,7 @@ func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.G
 			d.markRecovered(due.Cause)
 			return
 		}
+		s.RecordWaiting(m, due.Recipient)
 		if failure != nil && (failure.Reply.Code != 0 || retry.ClassOf(failure.Kind) != retry.Host || failure.Kind == event.ErrorAuth) {
 			why = hostRefuses
 		}

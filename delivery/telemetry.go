@@ -2,6 +2,9 @@ package delivery
 
 import (
 	"quorumta/delivery/meters"
+	"quorumta/delivery/site"
+	"quorumta/mail"
+	"quorumta/queue/state"
 )
 
 // currentLoad returns the current values of the load gauges.
@@ -13,12 +16,20 @@ func (d *Deliverer) currentLoad() meters.Load {
 	}
 }
 
-// failingSites returns the failing destinations for the metrics.
+// Stale reports whether a destination's last failure no longer matters to the mail that this node delivers.
+func (d *Deliverer) Stale(s *site.Site) bool {
+	return s.Stale(func(id mail.MessageID) *state.Message {
+		_, m := d.findMessage(id)
+		return m
+	})
+}
+
+// failingSites returns the failing destinations for the metrics, except for stale ones.
 func (d *Deliverer) failingSites() []meters.Failing {
 	var list []meters.Failing
 	waiting, now := d.window.Waiting(), d.o.Now()
 	for _, s := range d.sites.All() {
-		if since, ok := s.FailingSince(); ok {
+		if since, ok := s.FailingSince(); ok && !d.Stale(s) {
 			list = append(list, meters.Failing{Site: s.Key(), Named: s.Named(), Since: now.Sub(since), Waiting: waiting[s.Key()]})
 		}
 	}

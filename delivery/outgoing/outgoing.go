@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"time"
 
 	"quorumta/internal/policy"
@@ -99,6 +100,16 @@ func (r *Refusal) Unwrap() error { return r.Err }
 // that is fixed.
 func configRefusal(err error) error {
 	return &Refusal{mail.Reply{Code: 451, Enhanced: "4.3.5", Text: "temporary failure preparing the message for delivery"}, err}
+}
+
+// signingRefusal is like configRefusal for a DKIM or ARC signature. The reply may reach the sender in a DSN,
+// so it names the rule but not the key file.
+func signingRefusal(rule string, err error) error {
+	why := "the signing key or its settings are invalid"
+	if errors.Is(err, fs.ErrNotExist) {
+		why = "the signing key is missing"
+	}
+	return &Refusal{mail.Reply{Code: 451, Enhanced: "4.3.5", Text: "cannot sign the message (" + rule + "): " + why}, err}
 }
 
 // maxHeader is the size of the largest header that can be modified or signed.

@@ -120,7 +120,7 @@ func (s *seal) buildSet(ctx context.Context, h header.Header, sums map[canon.For
 	case errors.Is(err, dkim.ErrNoAuthor): // From was removed
 		return nil, nil
 	case err != nil:
-		return nil, configRefusal(fmt.Errorf("arc %s: %w", s.plannedSignature.name, err))
+		return nil, signingRefusal(s.plannedSignature.name, err)
 	}
 	d.broken = why
 	return set, nil

@@ -79,7 +79,7 @@ func (s *Signer) planSignature(d *draft) (plannedSignature, bool, error) {
 		return c, false, d.err
 	}
 	if err != nil {
-		return c, false, configRefusal(fmt.Errorf("%s: %w", s.Name, err))
+		return c, false, signingRefusal(s.Name, err)
 	}
 	return c, holds, nil
 }
@@ -161,7 +161,7 @@ func (d *draft) sign(ctx context.Context, list []plannedSignature, s *seal, f *F
 	for i := range list {
 		field, err := list[i].Field(d.header, sums[list[i].Canon.Body], d.Now)
 		if err != nil {
-			return nil, configRefusal(fmt.Errorf("dkim %s: %w", list[i].name, err))
+			return nil, signingRefusal(list[i].name, err)
 		}
 		fields = append(fields, field)
 	}

@@ -47,7 +47,7 @@ func (s *Site) resume(hosts map[string]bool) {
 	if !s.matchesLocked(hosts) {
 		return
 	}
-	s.failures, s.refusals = 0, 0
+	s.failures, s.refusals, s.history.superseded = 0, 0, true
 	s.until, s.pausedUntil = time.Time{}, time.Time{}
 	c := connector{Site: s, target: s.target}
 	for _, h := range s.target.Hosts {

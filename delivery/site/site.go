@@ -234,7 +234,7 @@ type Site struct {
 	begins       []*limiters
 }
 
-// outage is the connection failure state of a destination.
+// outage is the failure state of a destination.
 type outage struct {
 	// failures counts consecutive connection failures. No connection is made before the time until.
 	failures int
@@ -247,6 +247,8 @@ type outage struct {
 	back   time.Time
 	// reached is set if a connection has succeeded and none has failed since.
 	reached bool
+	// history is used only to report the destination's state.
+	history history
 }
 
 // Key returns the key of the destination's target.

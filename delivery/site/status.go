@@ -1,6 +1,7 @@
 package site
 
 import (
+	"slices"
 	"time"
 
 	"quorumta/delivery/limit"
@@ -25,6 +26,8 @@ type Status struct {
 	Since time.Time
 	Why   Failure
 	Used  []Used
+	// Outcomes is what it has recently done with recipients.
+	Outcomes Outcomes
 }
 
 // Used is this node's usage of one rule for a destination or source address.
@@ -56,7 +59,8 @@ func (s *Site) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x := Status{Key: s.key, Place: PlaceOf(s.target, Origin{}).Key, Hosts: hostNames(s.target.Hosts), Connections: s.active, Limit: s.limit}
-	x.Provider = s.Provider()
+	x.Provider, x.Outcomes = s.Provider(), s.history.Outcomes
+	x.Outcomes.Domains, x.Outcomes.Replies = slices.Clone(x.Outcomes.Domains), slices.Clone(x.Outcomes.Replies)
 	if until := s.backoffEndLocked(); s.set.o.Now().Before(until) {
 		x.Suspended = until
 	}

@@ -39,6 +39,8 @@ type Attempt struct {
 	form outgoing.Form
 	// damaged is set if the stored content differs from what was accepted.
 	damaged bool
+	// unsent is set if the message could not be prepared, so that the host has not seen it.
+	unsent bool
 
 	spanContext trace.SpanContext
 	claimState

@@ -226,6 +226,10 @@ func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
 			cause = localCause(err)
 		}
 		verdicts := outcome.Judge(a.recipients, res, err, cause, w.lane.Site.Classify)
+		if a.unsent {
+			w.recordUnsent(ctx, a, j, verdicts)
+			return true
+		}
 		refused, all := widestDeferral(verdicts)
 		do := refused.Class.Do
 		atFault := blamesHost(err, w.lane.Site.Classify(cause.Kind, cause.Reply)) && !(all && do.SparesOtherHosts())
@@ -392,7 +396,7 @@ func (w *worker) prepareFailureResult(ctx context.Context, a *Attempt, err error
 	var refusal *outgoing.Refusal
 	if errors.As(err, &refusal) {
 		w.o.Log.ErrorContext(ctx, "failed to prepare the message for delivery", "id", a.Message.Accepted.ID, "error", err)
-		res.Mail = refusal.Reply
+		res.Mail, a.unsent = refusal.Reply, true
 		return res, nil
 	}
 	a.damaged = errors.Is(err, queue.ErrDamaged)
@@ -451,8 +455,11 @@ func (w *worker) updateSiteHealth(err error, failure site.Failure, res transport
 // finished.
 func (w *worker) recordAsync(a *Attempt, j *window.Job, verdicts []outcome.Verdict) (recorded <-chan struct{}) {
 	done := make(chan struct{})
-	w.learnFrom(verdicts)
-	w.hastenIfYielding(verdicts)
+	if !a.unsent {
+		w.learnFrom(verdicts)
+		w.updateSiteStatus(a, j, verdicts)
+		w.hastenIfYielding(verdicts)
+	}
 	onward := w.planHandover(a, j, verdicts)
 	w.o.Recorders.Go(func() {
 		defer close(done)
@@ -482,6 +489,7 @@ func (p *Pool) Postpone(j *window.Job) {
 		a.Handling = *j.Handling
 	}
 	a.setHost(why)
+	j.Lane.Site.RecordWaiting(a.Message, a.recipients[0])
 	a.hosts, a.ownClock = j.Lane.Site.Hosts(), j.WaysOut != nil
 	again := a.Record(siteVerdicts(j.Lane.Site, a.recipients, outcome.Deferred, why))
 	p.o.Window.Done(j, p.toLocalTime(a.office, again))

@@ -1,0 +1,172 @@
+package site
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/state"
+)
+
+// Outcomes is what a destination has recently done with its recipients, as seen by this node.
+type Outcomes struct {
+	// Delivered is the time of the last delivery, or zero.
+	Delivered time.Time
+	// Undelivered counts the recipients that were deferred or rejected after that, the first of them at Since.
+	// Domains lists up to maxDomains of their domains.
+	Undelivered int
+	Since       time.Time
+	Domains     []string
+	// Replies holds the latest failures of each kind, newest first.
+	Replies []Undelivered
+}
+
+// Undelivered describes recipients that a destination has deferred or rejected for the same reason.
+type Undelivered struct {
+	// Why and At describe the last of Count failures.
+	Why   Failure
+	At    time.Time
+	Count int
+	// Permanent is set for a rejection. PassedOn is set if another upstream may have taken the recipient.
+	Permanent, PassedOn bool
+	// Mailbox is set if the failure concerns only the recipient.
+	Mailbox bool
+}
+
+const (
+	// Limits on the domains, replies and waiting recipients that a destination remembers.
+	maxDomains = 4
+	maxReplies = 4
+	maxWaiters = 32
+	// failureTTL is how long a failure that left no mail waiting is still reported.
+	failureTTL = time.Hour
+)
+
+// history is the record behind a destination's Outcomes. The Site's mutex guards it.
+type history struct {
+	Outcomes
+	// address is the last undelivered recipient.
+	address mail.Address
+	// superseded is set if an operator has changed the routing or resumed the destination since the last
+	// failure.
+	superseded bool
+	// waiters is a sample of the recipients that are waiting for the destination.
+	waiters []waiter
+}
+
+// waiter identifies a queued recipient and the failure that it was last known to have.
+type waiter struct {
+	id mail.MessageID
+	n  uint32
+	// failed is its LastFailed when it was sampled, and reply the reply that may have been committed since.
+	failed time.Time
+	reply  mail.Reply
+}
+
+// isWaiting reports whether the recipient is still queued in m, which may be nil, and has not been deferred
+// elsewhere since it was sampled.
+func (w *waiter) isWaiting(m *state.Message) bool {
+	if m == nil || int(w.n) >= len(m.Recipients) {
+		return false
+	}
+	r := &m.Recipients[w.n]
+	return r.Phase.Open() && (r.LastFailed.Equal(w.failed) || r.Reply.Code == w.reply.Code && strings.HasPrefix(w.reply.Text, r.Reply.Text)) // stored replies are truncated
+}
+
+// RecordDelivery records that the destination has accepted a message.
+func (s *Site) RecordDelivery() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := &s.history
+	h.Delivered, h.Undelivered, h.Since, h.Domains = s.set.o.Now(), 0, time.Time{}, nil
+}
+
+// RecordFailure records that the destination has deferred or rejected recipient n of m. It fills in the time
+// and count of u.
+func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h, address := &s.history, m.Recipients[n].Address
+	u.At, u.Count = s.set.o.Now(), 1
+	if h.Undelivered == 0 {
+		h.Since = u.At
+	}
+	if h.Undelivered == 0 || address != h.address || !u.Mailbox { // one bad mailbox counts once
+		h.Undelivered++
+	}
+	if domain := mail.Fold(address.Domain); len(h.Domains) < maxDomains && !slices.Contains(h.Domains, domain) {
+		h.Domains = append(h.Domains, strings.Clone(domain))
+	}
+	h.address, h.superseded = mail.Address{Local: strings.Clone(address.Local), Domain: strings.Clone(address.Domain)}, false
+	if i := slices.IndexFunc(h.Replies, u.isLike); i >= 0 {
+		u.Count += h.Replies[i].Count
+		h.Replies = slices.Delete(h.Replies, i, i+1)
+	}
+	h.Replies = slices.Insert(h.Replies[:min(len(h.Replies), maxReplies-1)], 0, u)
+	if !u.Permanent {
+		h.addWaiter(m, n, u.Why.Reply)
+	}
+}
+
+// isLike reports whether two failures have the same kind and codes.
+func (u Undelivered) isLike(o Undelivered) bool {
+	return u.Why.Kind == o.Why.Kind && u.Why.Reply.Code == o.Why.Reply.Code && u.Why.Reply.Enhanced == o.Why.Reply.Enhanced
+}
+
+// RecordWaiting records that recipient n of m is waiting for the destination, if that is failing.
+func (s *Site) RecordWaiting(m *state.Message, n uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failures+s.refusals > 0 {
+		s.history.addWaiter(m, n, s.last.Reply)
+	}
+}
+
+// addWaiter adds a recipient to the sample, which holds one recipient per message. In a full sample it
+// replaces a random one.
+func (h *history) addWaiter(m *state.Message, n uint32, reply mail.Reply) {
+	i := slices.IndexFunc(h.waiters, func(w waiter) bool { return w.id == m.Accepted.ID })
+	if i < 0 && len(h.waiters) < maxWaiters {
+		i, h.waiters = len(h.waiters), append(h.waiters, waiter{})
+	} else if i < 0 {
+		i = rand.IntN(maxWaiters)
+	}
+	h.waiters[i] = waiter{mail.MessageID(strings.Clone(string(m.Accepted.ID))), n, m.Recipients[n].LastFailed, reply}
+}
+
+// Supersede marks the failures of all destinations as predating the current routers.
+func (s *Set) Supersede() {
+	for _, one := range s.All() {
+		one.mu.Lock()
+		one.history.superseded = true
+		one.mu.Unlock()
+	}
+}
+
+// Stale reports whether the destination's last attempt failed but no longer matters, because no mail is
+// waiting for it. A failure that leaves no mail behind, such as a rejection, matters for failureTTL unless it
+// is superseded. find returns a queued message, or nil; it is called without locks.
+func (s *Site) Stale(find func(mail.MessageID) *state.Message) bool {
+	s.mu.Lock()
+	h := &s.history
+	matters := s.failures+s.refusals+h.Undelivered == 0
+	if h.Undelivered > 0 && !h.superseded {
+		last := &h.Replies[0]
+		matters = (last.Permanent || last.PassedOn) && s.set.o.Now().Sub(last.At) < failureTTL
+	}
+	waiters := slices.Clone(h.waiters)
+	s.mu.Unlock()
+	if matters {
+		return false
+	}
+	first := slices.IndexFunc(waiters, func(w waiter) bool { return w.isWaiting(find(w.id)) })
+	if first >= 0 {
+		waiters = waiters[:first]
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h.waiters = slices.DeleteFunc(h.waiters, func(w waiter) bool { return slices.Contains(waiters, w) })
+	return len(h.waiters) == 0
+}

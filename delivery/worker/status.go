@@ -1,0 +1,46 @@
+package worker
+
+import (
+	"context"
+
+	"quorumta/delivery/outcome"
+	"quorumta/delivery/site"
+	"quorumta/delivery/window"
+	"quorumta/internal/policy/providers"
+	"quorumta/queue/event"
+)
+
+// updateSiteStatus reports the verdicts of an attempt to its destination, which shows them to operators.
+func (w *worker) updateSiteStatus(a *Attempt, j *window.Job, verdicts []outcome.Verdict) {
+	delivered := false
+	for i := range verdicts {
+		switch v := &verdicts[i]; v.What {
+		case outcome.Delivered:
+			delivered = true
+		case outcome.Deferred, outcome.Doubted, outcome.Failed:
+			w.lane.Site.RecordFailure(a.Message, v.Recipient, site.Undelivered{
+				Why: site.Failure{Kind: v.Kind, Host: a.Host, Reply: v.Reply}, Permanent: v.What == outcome.Failed, PassedOn: j.WaysOut != nil,
+				Mailbox: v.Class.Scope == providers.ScopeRecipient || v.Kind == event.ErrorQuota,
+			})
+		}
+	}
+	if delivered {
+		w.lane.Site.RecordDelivery()
+	}
+}
+
+// recordUnsent records the verdicts for a message that could not be prepared. They are attributed to this
+// node, and neither name the host nor affect it.
+func (w *worker) recordUnsent(ctx context.Context, a *Attempt, j *window.Job, verdicts []outcome.Verdict) {
+	a.Host, a.IP, a.TLS = "", "", ""
+	for i := range verdicts {
+		v := &verdicts[i]
+		v.Kind, v.Class, v.Soon = event.ErrorInternal, providers.Class{}, false
+	}
+	w.sent = false
+	if a.detour {
+		w.disconnect()
+	}
+	a.traceOutcome(ctx, verdicts)
+	w.recordAsync(a, j, verdicts)
+}
