@@ -38,6 +38,9 @@ func (s *Server) chartSpan(last string) (stats.Span, error) {
 // chart returns mail counts over time, for all mail or for one domain, host, client, login, sender or
 // application.
 func (s *Server) chart(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
+	if q.Last == api.LastLive && s.records.Stats != nil {
+		return s.liveChart(ctx, q)
+	}
 	span, err := s.chartSpan(q.Last)
 	if err != nil {
 		return nil, err
@@ -62,6 +65,26 @@ func (s *Server) chart(ctx context.Context, q *api.ChartRequest) (*api.Chart, er
 		total.Add(r)
 	}
 	out.Total = countsOf(&total)
+	return out, nil
+}
+
+// liveChart returns the counts of all mail for each second of the last 15 minutes.
+func (s *Server) liveChart(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
+	if q.Of != "" || q.Name != "" {
+		return nil, invalid("the period %s is available only for all mail; use hour, day or week", api.LastLive)
+	}
+	seconds, now, err := s.records.Stats.Live(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := &api.Chart{StepSeconds: 1, AsOf: api.Time{Time: now}, Points: make([]api.Point, len(seconds))}
+	for i, t := range seconds {
+		out.Points[i] = api.Point{
+			At: api.Time{Time: time.Unix(now.Unix()-int64(len(seconds)-1-i), 0)}, NewLeaders: t.NewLeaders,
+			Counts: api.Counts{Recipients: t.Accepted, Delivered: t.Delivered, Deferred: t.Deferred, Failed: t.Failed, Refused: t.Refused},
+		}
+		out.Total.AddFlow(&out.Points[i].Counts)
+	}
 	return out, nil
 }
 

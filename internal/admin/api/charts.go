@@ -7,9 +7,13 @@ type ChartRequest struct {
 	// Of is domain, host, client, login, sender or app, and Name selects one. Omit both for all mail.
 	Of   string `json:"of,omitempty"`
 	Name string `json:"name,omitempty"`
-	// Last is hour (by the minute), day or week (by the hour); "" means day.
+	// Last is hour (by the minute), day or week (by the hour); "" means day. For all mail it may also be
+	// LastLive.
 	Last string `json:"last,omitempty"`
 }
+
+// LastLive selects the last 15 minutes, by the second. Its points count only recipients and rejections.
+const LastLive = "15m"
 
 // Chart holds mail counts over time.
 type Chart struct {
@@ -30,6 +34,8 @@ type Point struct {
 	// Queue is the number of queued messages; for an hour, the maximum of its minutes. It is nil if there was
 	// no sample.
 	Queue *uint64 `json:"queue,omitempty"`
+	// NewLeaders counts the shards that handled their first mail under a new leader. Only LastLive has it.
+	NewLeaders uint64 `json:"new_leaders,omitempty"`
 }
 
 // Counts holds the mail statistics of one period.
@@ -52,6 +58,12 @@ type Counts struct {
 	// and so on.
 	HalfWithinMS int64 `json:"half_within_ms,omitempty"`
 	MostWithinMS int64 `json:"most_within_ms,omitempty"`
+}
+
+// AddFlow adds the recipients and rejections of o to c.
+func (c *Counts) AddFlow(o *Counts) {
+	c.Recipients, c.Delivered, c.Deferred = c.Recipients+o.Recipients, c.Delivered+o.Delivered, c.Deferred+o.Deferred
+	c.Failed, c.Refused = c.Failed+o.Failed, c.Refused+o.Refused
 }
 
 // TopRequest requests a ranking of senders or destinations.

@@ -36,6 +36,13 @@ func (k *Keeper) Handlers() map[string]call.Handler {
 			k.countPending(true)
 			return k.store.weights(from), nil
 		}),
+		callSeconds: call.HandlerOf(func(ctx context.Context, from int64) (tallies, error) {
+			if err := k.waitLoaded(ctx); err != nil {
+				return nil, err
+			}
+			k.countPending(false)
+			return k.live.ownFrom(from), nil
+		}),
 		callBuckets: call.HandlerOf(func(_ context.Context, ids []bucketID) (map[bucketID][]byte, error) {
 			sheets := map[bucketID][]byte{}
 			for _, id := range ids[:min(len(ids), copyAtOnce)] {

@@ -7,6 +7,8 @@
 // the other. Nodes copy buckets from each other, so losing a node loses no bucket that was copied. The minutes
 // of each hour are summed into an hourly bucket.
 //
+// For the last 15 minutes, the totals of all mail are also counted per second, in memory.
+//
 // None of this is part of the replicated state, and mail never waits for it. A Keeper is safe for concurrent
 // use.
 package stats

@@ -40,6 +40,7 @@ const (
 type Keeper struct {
 	o     Options
 	store *store
+	live  *live
 	// loaded is closed once the files have been loaded.
 	loaded chan struct{}
 
@@ -59,7 +60,7 @@ type Keeper struct {
 // New returns a Keeper. Its files are not loaded until Run.
 func New(o Options) *Keeper {
 	s := newStore(o.Dir)
-	return &Keeper{o: o, store: s, counter: counter{store: s}, loaded: make(chan struct{}), applied: map[uint16][]entry{}, refused: map[int64]*bucket{}}
+	return &Keeper{o: o, store: s, live: newLive(), counter: counter{store: s}, loaded: make(chan struct{}), applied: map[uint16][]entry{}, refused: map[int64]*bucket{}}
 }
 
 // Folded queues the records of an applied log entry for counting. They are read later, and are not modified.
@@ -74,7 +75,9 @@ func (k *Keeper) Folded(shard uint16, index uint64, records []state.Record) {
 
 // Refused counts one rejection, for all mail and under each nonempty name.
 func (k *Keeper) Refused(names ...Name) {
-	minute := minuteOf(k.o.Now())
+	now := k.o.Now()
+	minute := minuteOf(now)
+	k.live.refused(k.o.Process, now.Unix())
 	k.refusing.Lock()
 	defer k.refusing.Unlock()
 	s := k.refused[minute]
@@ -124,15 +127,18 @@ func (k *Keeper) countLoop(ctx context.Context) {
 func (k *Keeper) countPending(flush bool) {
 	k.counting.Lock()
 	defer k.counting.Unlock()
-	now := minuteOf(k.o.Now())
+	at := k.o.Now()
+	now := minuteOf(at)
 	k.mu.Lock()
 	folded := k.applied
 	k.applied, k.waiting = map[uint16][]entry{}, 0
 	k.mu.Unlock()
 	for shard, entries := range folded {
+		k.live.count(shard, entries, at.Unix())
 		k.counter.count(shard, entries, hourOf(now)-minutesKept, func(f func(state.Reader)) error { return k.o.View(shard, f) })
 	}
 	if flush {
+		k.live.expire(at.Unix())
 		k.counter.flush(now)
 		k.flushRefused(now)
 	}

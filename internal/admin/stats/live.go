@@ -1,0 +1,210 @@
+package stats
+
+import (
+	"context"
+	"maps"
+	"strconv"
+	"sync"
+	"time"
+
+	"quorumta/queue/call"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+const (
+	// LiveSpan is the period for which counts per second are kept.
+	LiveSpan    = 15 * time.Minute
+	liveSeconds = int64(LiveSpan / time.Second)
+	// callSeconds is the RPC that returns a node's own counts from a given second on.
+	callSeconds = "stats.seconds"
+	// liveTimeout is how long a query waits for other nodes. It is short because one of them may have just
+	// failed.
+	liveTimeout = 250 * time.Millisecond
+	// recopySeconds is how many seconds are copied from a node again, because they may have been incomplete.
+	recopySeconds = 10
+)
+
+// Tally holds the counts of all mail in one second. All but Refused count recipients.
+type Tally struct {
+	Accepted  uint64 `json:"a,omitempty"`
+	Delivered uint64 `json:"d,omitempty"`
+	Deferred  uint64 `json:"w,omitempty"`
+	Failed    uint64 `json:"f,omitempty"`
+	Refused   uint64 `json:"r,omitempty"`
+	// NewLeaders counts the shards that recorded their first event under a new leader.
+	NewLeaders uint64 `json:"l,omitempty"`
+}
+
+// combine returns the result of applying f to each pair of counts.
+func (t Tally) combine(o Tally, f func(a, b uint64) uint64) Tally {
+	return Tally{
+		f(t.Accepted, o.Accepted), f(t.Delivered, o.Delivered), f(t.Deferred, o.Deferred),
+		f(t.Failed, o.Failed), f(t.Refused, o.Refused), f(t.NewLeaders, o.NewLeaders),
+	}
+}
+
+func plus(a, b uint64) uint64    { return a + b }
+func greater(a, b uint64) uint64 { return max(a, b) }
+
+// tallies holds counts by Unix second and source. As with buckets, all replicas of a shard count the same
+// records, so two versions of a source are combined by taking the greater counts.
+type tallies map[int64]map[string]Tally
+
+// update combines the stored counts of a second and source with t.
+func (all tallies) update(second int64, source string, t Tally, f func(a, b uint64) uint64) {
+	if all[second] == nil {
+		all[second] = map[string]Tally{}
+	}
+	all[second][source] = all[second][source].combine(t, f)
+}
+
+// live counts mail per second, in memory only. It is safe for concurrent use.
+type live struct {
+	mu sync.Mutex // guards the fields below
+	// own holds what this process has counted, and copied what other nodes have.
+	own, copied tallies
+	// last holds the position of the last record counted in each shard.
+	last map[uint16]position
+	// copiedAt holds the second of the last successful copy from each node.
+	copiedAt map[string]int64
+}
+
+// position identifies a record's place in a shard's log.
+type position struct {
+	index, term uint64
+	at          time.Time
+}
+
+func newLive() *live {
+	return &live{own: tallies{}, copied: tallies{}, last: map[uint16]position{}, copiedAt: map[string]int64{}}
+}
+
+// count adds the records of a shard's entries, except for entries that are being applied a second time.
+func (l *live) count(shard uint16, entries []entry, now int64) {
+	source := sourceMail + strconv.Itoa(int(shard))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	last := l.last[shard]
+	for _, e := range entries {
+		if len(e.records) == 0 || e.index <= last.index && !e.records[0].At.After(last.at) {
+			continue
+		}
+		for i := range e.records {
+			r := &e.records[i]
+			t := tallyOf(r)
+			if last.term != 0 && r.Term > last.term {
+				t.NewLeaders = 1
+			}
+			last = position{e.index, r.Term, r.At}
+			if t != (Tally{}) && isLive(r.At.Unix(), now) {
+				l.own.update(r.At.Unix(), source, t, plus)
+			}
+		}
+	}
+	l.last[shard] = last
+}
+
+// tallyOf returns the counts of one record.
+func tallyOf(r *state.Record) Tally {
+	switch e := r.Event.(type) {
+	case *event.Accepted:
+		return Tally{Accepted: uint64(len(e.Envelope.Recipients))}
+	case *event.Delivered:
+		return Tally{Delivered: uint64(len(e.Recipients))}
+	case *event.Deferred:
+		if isCounted(e) {
+			return Tally{Deferred: uint64(len(e.Recipients))}
+		}
+	}
+	return Tally{Failed: uint64(completedRecipients(r.Event))}
+}
+
+// isLive reports whether a second is worth keeping at now. Another node's clock may be slightly ahead.
+func isLive(second, now int64) bool { return second > now-liveSeconds && second <= now+60 }
+
+// refused counts one rejection by the given process.
+func (l *live) refused(process uint64, now int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.own.update(now, sourceRefused+strconv.FormatUint(process, 10), Tally{Refused: 1}, plus)
+}
+
+// expire deletes the seconds that are no longer live.
+func (l *live) expire(now int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, all := range []tallies{l.own, l.copied} {
+		maps.DeleteFunc(all, func(second int64, _ map[string]Tally) bool { return !isLive(second, now) })
+	}
+}
+
+// ownFrom returns a copy of this process's counts from the given second on.
+func (l *live) ownFrom(from int64) tallies {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	some := tallies{}
+	for second, sources := range l.own {
+		if second >= from {
+			some[second] = maps.Clone(sources)
+		}
+	}
+	return some
+}
+
+// copyFrom fetches the counts that a node has made since the last copy.
+func (l *live) copyFrom(ctx context.Context, rpc call.Func, node string, now int64) {
+	l.mu.Lock()
+	from := min(l.copiedAt[node], now) - recopySeconds
+	l.mu.Unlock()
+	theirs, err := call.Do[int64, tallies](ctx, rpc, node, callSeconds, from)
+	if err != nil {
+		return // the node is down, or runs an older version
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.copiedAt[node] = now
+	for second, sources := range theirs {
+		for source, t := range sources {
+			l.copied.update(second, source, t, greater)
+		}
+	}
+}
+
+// total returns the sum of all sources for a second.
+func (l *live) total(second int64) (sum Tally) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	own, copied := l.own[second], l.copied[second]
+	for source, t := range own {
+		sum = sum.combine(t.combine(copied[source], greater), plus)
+	}
+	for source, t := range copied {
+		if _, counted := own[source]; !counted {
+			sum = sum.combine(t, plus)
+		}
+	}
+	return sum
+}
+
+// Live returns the cluster's counts for each second of LiveSpan, oldest first, and the time of the query. The
+// last second is incomplete.
+func (k *Keeper) Live(ctx context.Context) ([]Tally, time.Time, error) {
+	if err := k.waitLoaded(ctx); err != nil {
+		return nil, time.Time{}, err
+	}
+	now := k.o.Now()
+	ctx, cancel := context.WithTimeout(ctx, liveTimeout)
+	defer cancel()
+	var all sync.WaitGroup
+	for _, node := range k.o.Others() {
+		all.Go(func() { k.live.copyFrom(ctx, k.o.Call, node, now.Unix()) })
+	}
+	k.countPending(false)
+	all.Wait()
+	seconds := make([]Tally, liveSeconds)
+	for i := range seconds {
+		seconds[i] = k.live.total(now.Unix() - liveSeconds + 1 + int64(i))
+	}
+	return seconds, now, nil
+}

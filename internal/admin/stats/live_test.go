@@ -1,0 +1,46 @@
+package stats
+
+import (
+	"testing"
+	"time"
+)
+
+// Replicas count the same records, so the cluster's counts are those of the most complete one, even after it
+// has failed.
+func TestLiveCountsEachRecordOnce(t *testing.T) {
+	w := newWorld(t, "n1", "n2")
+	apply := func(node string, term uint64, entries []entry) {
+		for _, e := range entries {
+			for i := range e.records {
+				e.records[i].Term = term
+			}
+			w.keepers[node].Folded(1, e.index, e.records)
+		}
+	}
+	last := func(node string, ago int) Tally {
+		seconds, _, err := w.keepers[node].Live(t.Context())
+		w.must(err)
+		return seconds[len(seconds)-1-ago]
+	}
+	first := w.sent(1, "ann@shop.example", 0)
+	apply("n1", 1, first)
+	apply("n1", 1, first) // applied again after a restart of the replica
+	apply("n2", 1, first[:1])
+	w.keepers["n1"].Refused()
+	w.keepers["n2"].Refused()
+	want := Tally{Accepted: 2, Delivered: 1, Failed: 1, Refused: 2}
+	if got := last("n2", 0); got != want {
+		t.Errorf("the current second = %+v, want %+v", got, want)
+	}
+	delete(w.keepers, "n1")
+	w.now = w.now.Add(3 * time.Second)
+	apply("n2", 2, w.sent(2, "ann@shop.example", 0)[:1])
+	if before, gap, after := last("n2", 3), last("n2", 1), last("n2", 0); before != want || gap != (Tally{}) || after != (Tally{Accepted: 2, NewLeaders: 1}) {
+		t.Errorf("the seconds around a failover = %+v, %+v, %+v; want the earlier counts, a gap and a new leader", before, gap, after)
+	}
+	w.now = w.now.Add(LiveSpan)
+	k := w.keepers["n2"]
+	if k.countPending(true); len(k.live.own)+len(k.live.copied) > 0 {
+		t.Errorf("%d seconds remain after LiveSpan, want none", len(k.live.own)+len(k.live.copied))
+	}
+}
