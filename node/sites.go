@@ -6,6 +6,7 @@ import (
 
 	"quorumta/delivery/explain"
 	"quorumta/delivery/route"
+	"quorumta/delivery/site"
 	"quorumta/delivery/suspension"
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/api"
@@ -60,10 +61,32 @@ func (n *node) listSites() []api.Site {
 		if !s.Suspended.IsZero() || !s.Since.IsZero() {
 			x.Failing, x.Why = &api.Time{Time: s.Since}, explain.Failure(s.Why.Host, s.Why.Reply)
 		}
+		x.Recent = apiOutcomes(&s)
+		x.Recent.Stale, x.Recent.Configured = n.delivery.Stale(one), one.Named()
 		list = append(list, x)
 	}
 	slices.SortFunc(list, func(a, b api.Site) int { return strings.Compare(a.Key, b.Key) })
 	return list
+}
+
+// apiOutcomes converts a destination's recent outcomes to their API form.
+func apiOutcomes(s *site.Status) *api.SiteOutcomes {
+	o := &s.Outcomes
+	out := &api.SiteOutcomes{Undelivered: o.Undelivered, Domains: o.Domains, Error: s.Why.Kind.String()}
+	if !o.Delivered.IsZero() {
+		out.Delivered = &api.Time{Time: o.Delivered}
+	}
+	if !o.Since.IsZero() {
+		out.Since = &api.Time{Time: o.Since}
+	}
+	for _, u := range o.Replies {
+		r := api.SiteReply{Host: u.Why.Host, Reply: u.Why.Reply.Text, Error: u.Why.Kind.String(), Permanent: u.Permanent, At: api.Time{Time: u.At}, Count: u.Count}
+		if u.Why.Reply.Code != 0 {
+			r.Reply = u.Why.Reply.String()
+		}
+		out.Replies = append(out.Replies, r)
+	}
+	return out
 }
 
 // listWarmUps returns the progress of IP warm-ups in API form.

@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,6 +53,30 @@ func (s *Server) auditRequest(ctx context.Context, method string, request, answe
 		addResult(&a, answer)
 	}
 	s.Audit(ctx, a)
+}
+
+// maxDeniedRequest is the maximum number of bytes of a denied request that are read for its audit record.
+const maxDeniedRequest = 16 << 10
+
+// auditDenied adds a request for which the caller lacks the role to the audit log. It includes the details
+// only for operator actions, because an admin's requests may contain secrets.
+func (s *Server) auditDenied(r *http.Request, who caller, need cluster.Role) {
+	method := strings.TrimPrefix(r.URL.Path, "/v1/")
+	if _, listed := requiredRoles[method]; !listed && commands[method] == "" {
+		method = "an admin request" // the caller chooses the path
+	}
+	var request []byte
+	if need == cluster.Operate {
+		request, _ = io.ReadAll(io.LimitReader(r.Body, maxDeniedRequest)) // a partial request yields no details
+	}
+	a := describeRequest(method, request)
+	if method == "QueueAct" && !slices.Contains([]string{"queue hold", "queue release", "queue retry", "queue remove"}, a.What) {
+		a.What = "queue"
+	}
+	if method == "AccessGrant" { // only the request tells a token from a certificate
+		a.What = "grant access"
+	}
+	s.Audit(r.Context(), audit.Denial(a, who.name, api.RoleName(string(need))))
 }
 
 // Audit adds an action to the audit log, if there is one. The action need not have come through this API.

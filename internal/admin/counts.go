@@ -81,7 +81,7 @@ func (s *Server) backlog(ctx context.Context, q *api.BacklogRequest) (*api.Backl
 	for _, b := range domains[:min(len(domains), cmp.Or(q.Limit, 100))] {
 		out.Domains = append(out.Domains, api.Waiting{
 			Domain: b.Domain, Recipients: b.Recipients, Held: b.Held, Oldest: api.Time{Time: b.Oldest}, Next: optionalTime(b.Next),
-			Host: b.Host, Reply: b.Reply, Replied: optionalTime(b.Replied),
+			Host: b.Host, Reply: b.Reply, Replied: optionalTime(b.Replied), Error: b.Error.String(), Deferred: b.Deferred,
 		})
 	}
 	return out, nil

@@ -25,10 +25,16 @@ func (s *Server) SetLinkMaker(link func(name, role string) string) { s.ui.link =
 // Alarms sets the function that supplies the alerts in the cluster status. Call it before Serve.
 func (s *Server) Alarms(all func() []api.Alarm) { s.ui.alarms = all }
 
-// uiHooks connects the server to the web UI and the alert watcher. link and alarms may be nil.
+// SetSiteCollector sets the function that returns every node's LocalSites, by node name. Call it before Serve.
+func (s *Server) SetSiteCollector(collect func(ctx context.Context, name string) map[string]*api.Sites) {
+	s.ui.sites = collect
+}
+
+// uiHooks connects the server to the web UI and the alert watcher. Its functions may be nil.
 type uiHooks struct {
 	link   func(name, role string) string
 	alarms func() []api.Alarm
+	sites  func(ctx context.Context, name string) map[string]*api.Sites
 	// handler serves the clients returned by As. It is built once, because the web UI calls As for every page.
 	once    sync.Once
 	handler http.Handler

@@ -124,3 +124,13 @@ func (r *refusalEvents) streamOnly(ctx context.Context, follow bool) error {
 	}
 	return err
 }
+
+// RecordFailedLogin adds a failed web UI login to the rejection log, where failed SMTP logins are too. name is
+// the unverified user name.
+func (s *Server) RecordFailedLogin(client, name, why string) {
+	if s.records.Refusals != nil {
+		s.records.Refusals.Add(rejectlog.Refusal{
+			Stage: "auth", Caller: rejectlog.Caller{Client: client, Login: name, Listener: "web"}, Reply: "web UI: " + why,
+		})
+	}
+}

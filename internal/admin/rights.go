@@ -79,8 +79,10 @@ func (s *Server) authorize(next http.Handler, open *connTracker) http.Handler {
 			s.log.WarnContext(r.Context(), "operator refused", "method", r.URL.Path, "by", who.name, "role", string(who.role), "needed", string(need), "peer", r.RemoteAddr)
 			err := connect.NewError(connect.CodePermissionDenied,
 				fmt.Errorf("permission denied for %s: this action requires the %q role, which a cluster administrator can grant", who.name, api.RoleName(string(need))))
-			if who.role == "" {
+			if who.role == "" { // anybody can cause this, so it is only logged
 				w.Header().Set("Connection", "close")
+			} else {
+				s.auditDenied(r, who, need)
 			}
 			if err := refusals.Write(w, r, err); err != nil {
 				s.log.Debug("failed to send a permission error to an admin client", "err", err)

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"quorumta/internal/admin/api"
 	"quorumta/queue"
@@ -35,36 +36,72 @@ type Sites struct {
 // OfferSites enables the procedures for destinations. Call it before Serve.
 func (s *Server) OfferSites(sites Sites) { s.sites = sites }
 
-// siteList returns the destinations, suspensions, throttling entries, warm-ups and routing overrides that
-// match the requested name, or all of them.
-func (s *Server) siteList(_ context.Context, q *api.SitesRequest) (*api.Sites, error) {
+// peerSitesTimeout is how long a list of destinations waits for the other nodes.
+const peerSitesTimeout = time.Second
+
+// siteList returns this node's state for the destinations that match the requested name, and their combined
+// state on all nodes.
+func (s *Server) siteList(ctx context.Context, q *api.SitesRequest) (*api.Sites, error) {
+	out := s.LocalSites(q.Name)
+	if s.ui.sites != nil {
+		ctx, cancel := context.WithTimeout(ctx, peerSitesTimeout)
+		defer cancel()
+		out.Cluster = api.MergeSites(s.ui.sites(ctx, q.Name))
+	}
+	return out, nil
+}
+
+// LocalSites returns this node's destinations, and the suspensions, throttling entries, warm-ups and routing
+// overrides, that match name. It returns all of them if name is "".
+func (s *Server) LocalSites(name string) *api.Sites {
 	out := &api.Sites{Orders: []api.Order{}, Lessons: []api.Lesson{}, Sites: []api.Site{}}
 	if s.sites.All == nil {
-		return out, nil
+		return out
 	}
+	reroutes := s.reroutes("")
 	var keys []string
 	for _, x := range s.sites.All() {
-		named := strings.EqualFold(x.Key, q.Name) || x.Place != "" && strings.EqualFold(x.Place, q.Name) || slices.ContainsFunc(x.Hosts, func(h string) bool { return strings.EqualFold(h, q.Name) })
-		if named || hasHost(x.Key, q.Name) || q.Name == "" || strings.EqualFold(x.Provider, q.Name) {
+		if name == "" || isCalled(&x, name) {
+			if isRerouted(&x, reroutes) {
+				x.Recent.Stale = true
+			}
 			out.Sites = append(out.Sites, x)
 			keys = append(keys, x.Key, cmp.Or(x.Place, x.Key))
 		}
 	}
 	for _, n := range s.queue.Notes(s.sites.Orders) {
-		subject, name, ok := s.sites.Parse(n.Key)
-		if ok && (q.Name == "" || strings.EqualFold(name, q.Name)) {
+		subject, about, ok := s.sites.Parse(n.Key)
+		if ok && (name == "" || strings.EqualFold(about, name)) {
 			out.Orders = append(out.Orders, api.Order{
-				Subject: subject, Name: name, By: n.By, Why: n.Why, At: api.Time{Time: n.At}, Until: optionalTime(n.Until),
+				Subject: subject, Name: about, By: n.By, Why: n.Why, At: api.Time{Time: n.At}, Until: optionalTime(n.Until),
 			})
 		}
 	}
 	for _, n := range s.queue.Notes(s.sites.Lessons) {
-		if q.Name == "" || slices.Contains(keys, lessonSite(n)) || hasHost(lessonSite(n), q.Name) {
+		if name == "" || slices.Contains(keys, lessonSite(n)) || hasHost(lessonSite(n), name) {
 			out.Lessons = append(out.Lessons, api.Lesson{Lesson: json.RawMessage(n.Value), At: api.Time{Time: n.At}, Until: optionalTime(n.Until)})
 		}
 	}
-	out.WarmUps, out.Reroutes = s.warmUps(q.Name, out.Sites), s.reroutes(q.Name)
-	return out, nil
+	out.WarmUps, out.Reroutes = s.warmUps(name, out.Sites), s.reroutes(name)
+	return out
+}
+
+// isCalled reports whether name is a destination's key, its provider, or one of its hosts with or without the
+// port.
+func isCalled(x *api.Site, name string) bool {
+	names := append([]string{x.Key, x.Place, x.Provider}, x.Hosts...)
+	return hasHost(x.Key, name) || slices.ContainsFunc(names, func(one string) bool { return strings.EqualFold(one, name) })
+}
+
+// isRerouted reports whether all domains that a destination has been rejecting were rerouted after its last
+// rejection.
+func isRerouted(x *api.Site, reroutes []api.Reroute) bool {
+	last := x.LastFailure()
+	return last != nil && last.Permanent && !slices.ContainsFunc(x.Recent.Domains, func(domain string) bool {
+		return !slices.ContainsFunc(reroutes, func(r api.Reroute) bool {
+			return strings.EqualFold(r.Domain, domain) && r.At != nil && r.At.After(last.At.Time)
+		})
+	})
 }
 
 // warmUps returns the warm-ups whose address or provider is name, or whose provider serves one of the sites.
@@ -127,10 +164,7 @@ func (s *Server) suspendOrResume(ctx context.Context, q *api.OrderRequest) (*api
 	hosts := map[string]bool{}
 	if q.Subject == "site" {
 		_, name, _ := s.sites.Parse(key)
-		list, err := s.siteList(ctx, &api.SitesRequest{Name: name})
-		if err != nil {
-			return nil, err
-		}
+		list := s.LocalSites(name)
 		hosts[name] = true
 		if host, _, err := net.SplitHostPort(name); err == nil && !strings.Contains(name, " ") {
 			hosts[host] = true // failures are tracked by host name

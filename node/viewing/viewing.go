@@ -78,7 +78,8 @@ func (r *Rooms) Run(ctx context.Context) error {
 
 // New creates the components and registers their RPCs. The cluster must not be running yet.
 func New(o Options) (*Rooms, error) {
-	o.Cluster.Handle(callSites, call.HandlerOf(localSitesHandler(o)))
+	o.Cluster.Handle(callSites, call.HandlerOf(func(_ context.Context, name string) (*api.Sites, error) { return o.Admin.LocalSites(name), nil }))
+	o.Admin.SetSiteCollector(siteCollector(o))
 	o.Cluster.Handle(callApps, call.HandlerOf(func(context.Context, struct{}) ([]api.Application, error) { return o.Applications(), nil }))
 	r := &Rooms{alarms: newAlertWatcher(o)}
 	if o.File.View.Listen == "" {
@@ -122,20 +123,10 @@ func newWebServer(o Options) (*webui.Server, error) {
 		return nil, err
 	}
 	o.Admin.SetLinkMaker(func(name, role string) string { return URL(o.File) + door.Link(name, role) })
-	here := localSitesHandler(o)
 	elsewhere := &peerURLs{cluster: o.Cluster}
 	server, err := webui.New(webui.Options{
 		Node: o.File.Node, Listen: f.Listen, TLS: shown, Door: door, Keys: keys, Guard: o.Ports, Log: o.Log, Elsewhere: elsewhere.current, Forecast: o.Admin.Forecast,
-		Sites: func(ctx context.Context, name string) map[string]*api.Sites {
-			all := callOthers[string, *api.Sites](ctx, o.Cluster, callSites, name)
-			for _, n := range o.Cluster.Nodes() {
-				if _, answered := all[n.Name]; !answered {
-					all[n.Name] = nil
-				}
-			}
-			all[o.Cluster.Name()], _ = here(ctx, name)
-			return all
-		},
+		Sites: siteCollector(o), Records: o.Admin,
 		Apps: func(ctx context.Context) []api.Application { return clusterApplications(ctx, o) },
 		Unsuppress: func(ctx context.Context, application, address, by string) error {
 			err := o.Unsuppress(ctx, application, address, by)
@@ -190,10 +181,18 @@ func clusterApplications(ctx context.Context, o Options) (all []api.Application)
 	return all
 }
 
-// localSitesHandler returns a function that queries this node's destinations.
-func localSitesHandler(o Options) func(context.Context, string) (*api.Sites, error) {
-	return func(ctx context.Context, name string) (*api.Sites, error) {
-		return o.Admin.As("the view", cluster.Look).Sites(ctx, name)
+// siteCollector returns a function that queries every node for the destinations that match a name. The value
+// is nil for a node that does not respond.
+func siteCollector(o Options) func(context.Context, string) map[string]*api.Sites {
+	return func(ctx context.Context, name string) map[string]*api.Sites {
+		all := callOthers[string, *api.Sites](ctx, o.Cluster, callSites, name)
+		for _, n := range o.Cluster.Nodes() {
+			if _, answered := all[n.Name]; !answered {
+				all[n.Name] = nil
+			}
+		}
+		all[o.Cluster.Name()] = o.Admin.LocalSites(name)
+		return all
 	}
 }
 

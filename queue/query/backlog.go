@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
@@ -33,12 +34,16 @@ type Backlog struct {
 	Host    string    `json:"host,omitempty"`
 	Reply   string    `json:"reply,omitempty"`
 	Replied time.Time `json:"replied,omitzero"`
+	// Error is the kind of that failure. Deferred counts the recipients that have failed and will be retried.
+	Error    event.ErrorKind `json:"error,omitempty"`
+	Deferred int             `json:"deferred,omitempty"`
 }
 
 // add merges o into b.
 func (b *Backlog) add(o *Backlog) {
 	b.Recipients += o.Recipients
 	b.Held += o.Held
+	b.Deferred += o.Deferred
 	if b.Oldest.IsZero() || o.Oldest.Before(b.Oldest) {
 		b.Oldest = o.Oldest
 	}
@@ -46,7 +51,7 @@ func (b *Backlog) add(o *Backlog) {
 		b.Next = o.Next
 	}
 	if o.Replied.After(b.Replied) {
-		b.Host, b.Reply, b.Replied = o.Host, o.Reply, o.Replied
+		b.Host, b.Reply, b.Replied, b.Error = o.Host, o.Reply, o.Replied, o.Error
 	}
 }
 
@@ -141,7 +146,7 @@ func addToBacklog(m *state.Message, domains map[string]*Backlog) {
 		if !r.Phase.Open() {
 			continue
 		}
-		one := Backlog{Domain: mail.Fold(r.Address.Domain), Recipients: 1, Oldest: m.At, Host: r.Host, Replied: r.LastFailed}
+		one := Backlog{Domain: mail.Fold(r.Address.Domain), Recipients: 1, Oldest: m.At, Host: r.Host, Replied: r.LastFailed, Error: r.Error}
 		if r.Reply.Text != "" || r.Reply.Code != 0 {
 			if one.Reply = r.Reply.Text; r.Reply.Code != 0 {
 				one.Reply = r.Reply.String()
@@ -151,6 +156,9 @@ func addToBacklog(m *state.Message, domains map[string]*Backlog) {
 			one.Held = 1
 		} else if r.Phase == state.Pending {
 			one.Next = r.Due
+		}
+		if one.Held == 0 && r.Error != event.ErrorNone {
+			one.Deferred = 1
 		}
 		if b := domains[one.Domain]; b != nil {
 			b.add(&one)

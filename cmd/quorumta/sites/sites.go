@@ -5,6 +5,7 @@ package sites
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -58,7 +59,7 @@ func printSites(ctx context.Context, s console.Streams, t console.Target, name s
 	if t.JSON {
 		return console.PrintJSON(s.Out, all)
 	}
-	if name != "" && len(all.Orders)+len(all.Reroutes)+len(all.Lessons)+len(all.Sites)+len(all.WarmUps) == 0 {
+	if name != "" && len(all.Orders)+len(all.Reroutes)+len(all.Lessons)+len(all.Sites)+len(all.Cluster)+len(all.WarmUps) == 0 {
 		return fmt.Errorf("this node has no deliveries, suspensions or throttling for %s; run quorumta site list to see the known destinations", console.OneLine(name))
 	}
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
@@ -74,10 +75,44 @@ func printSites(ctx context.Context, s console.Streams, t console.Target, name s
 	for _, x := range all.WarmUps {
 		fmt.Fprintf(w, "warm-up %s at %s\t%s\t\n", x.Address, x.Provider, formatWarmUp(x))
 	}
-	for _, x := range all.Sites {
-		fmt.Fprintf(w, "%s\t%d of %d connections, %d waiting%s\t%s\n", console.OneLine(x.Key), x.Connections, x.Limit, x.Waiting, formatRestrictions(x), console.OneLine(x.Why))
-	}
+	printDestinations(w, all, name != "")
 	return w.Flush()
+}
+
+// printDestinations prints a line for each destination that any node knows. The connections and limits are
+// those of this node, and the state is that of the cluster. Idle destinations are printed only with idle.
+func printDestinations(w io.Writer, all *api.Sites, idle bool) {
+	list := all.Cluster
+	if len(list) == 0 { // the node runs an older version
+		list = all.Sites
+	}
+	local := map[string]api.Site{}
+	for _, x := range all.Sites {
+		local[x.Key] = x
+	}
+	for i := range list {
+		x := &list[i]
+		if x.State() == api.SiteIdle && !idle {
+			continue
+		}
+		usage := "used by other nodes"
+		if here, ok := local[x.Key]; ok {
+			usage = fmt.Sprintf("%d of %d connections, %d waiting%s", here.Connections, here.Limit, here.Waiting, formatRestrictions(here))
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\n", console.OneLine(x.Key), usage, console.OneLine(formatState(x)))
+	}
+}
+
+// formatState returns a destination's state, followed by the failure that explains it.
+func formatState(x *api.Site) string {
+	state, why := x.State(), x.Why
+	if last := x.LastFailure(); why == "" && last != nil && state != api.SiteWorks {
+		why = strings.TrimPrefix(last.Host+": "+last.Reply, ": ")
+	}
+	if x.Recent == nil {
+		return why
+	}
+	return strings.TrimSuffix(string(state)+": "+why, ": ")
 }
 
 // formatUntil returns " until TIME", or "" if t is nil.

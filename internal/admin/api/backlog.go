@@ -32,6 +32,10 @@ type Waiting struct {
 	Host    string `json:"host,omitempty"`
 	Reply   string `json:"reply,omitempty"`
 	Replied *Time  `json:"replied,omitempty"`
+	// Error is the kind of the last failure. Deferred counts the recipients that have failed and will be
+	// retried.
+	Error    string `json:"error,omitempty"`
+	Deferred int    `json:"deferred,omitempty"`
 }
 
 // OutcomesRequest requests counts of delivery outcomes.

@@ -11,9 +11,9 @@ type Sites struct {
 	// cluster-wide.
 	Orders  []Order  `json:"orders"`
 	Lessons []Lesson `json:"lessons"`
-	// Sites lists the responding node's destinations that have mail or connections, or that were requested by
-	// name.
-	Sites []Site `json:"sites"`
+	// Sites lists the responding node's destinations, and Cluster combines those of all responding nodes.
+	Sites   []Site `json:"sites"`
+	Cluster []Site `json:"cluster,omitempty"`
 	// Reroutes lists the routing overrides for domains.
 	Reroutes []Reroute `json:"reroutes,omitempty"`
 	// WarmUps is the cluster-wide progress of IP addresses being warmed up.
@@ -92,6 +92,8 @@ type Site struct {
 	Failing *Time `json:"failing,omitempty"`
 	// Ordered means that its mail is suspended by an operator or by adaptive throttling.
 	Ordered bool `json:"ordered,omitempty"`
+	// Recent is what it has recently done with recipients. Older versions omit it.
+	Recent *SiteOutcomes `json:"recent,omitempty"`
 }
 
 // SitesRequest requests all destinations, or those whose key, host or provider is Name.

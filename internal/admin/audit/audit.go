@@ -34,8 +34,16 @@ type Act struct {
 	Count   int      `json:"count,omitempty"`
 	// Error is why the action was rejected or failed.
 	Error string `json:"error,omitempty"`
+	// Denied is set if the user lacked the role for the action.
+	Denied bool `json:"denied,omitempty"`
 	// Until is the time of the last action in a burst.
 	Until time.Time `json:"until,omitzero"`
+}
+
+// Denial returns a as the record of an action that the user by attempted without the required role.
+func Denial(a Act, by, role string) Act {
+	a.By, a.Denied, a.Error = by, true, "permission denied: this action requires the "+role+" role"
+	return a
 }
 
 // Notes is the queue's store of shared key-value entries.
@@ -47,11 +55,12 @@ type Notes interface {
 }
 
 // Key prefixes. Actions on mail have their own size budget, so that a script that performs many of them cannot
-// evict other records.
+// evict other records. So have denied actions, which any user can cause.
 const (
 	prefix       = "audit/"
 	mailPrefix   = prefix + "mail/"
 	othersPrefix = prefix + "other/"
+	deniedPrefix = prefix + "denied/"
 )
 
 const (
@@ -59,6 +68,8 @@ const (
 	// oldest are evicted first.
 	Kept     = 400 * 24 * time.Hour
 	maxBytes = 1_500_000
+	// maxDeniedBytes is the corresponding limit for about 1,000 denied actions.
+	maxDeniedBytes = maxBytes / 5
 	// Limits on the affected items in a record, and on the bytes of each string.
 	maxTouched   = 20
 	maxTextBytes = 500
@@ -121,8 +132,11 @@ func (t *Trail) write(ctx context.Context, b *burst) {
 	}
 }
 
-// categoryPrefix returns the key prefix for a: one for queue commands, and one for all other actions.
+// categoryPrefix returns the key prefix for a: one each for denied actions, queue commands and all others.
 func categoryPrefix(a *Act) string {
+	if a.Denied {
+		return deniedPrefix
+	}
 	if strings.HasPrefix(a.What, "queue ") {
 		return mailPrefix
 	}
@@ -134,12 +148,15 @@ func categoryPrefix(a *Act) string {
 func (t *Trail) mergeOrCreate(a Act) *burst {
 	a.At, a.Node = t.now().UTC().Truncate(time.Millisecond), t.node
 	a.Touched = slices.Clone(a.Touched[:min(len(a.Touched), maxTouched)])
-	for _, text := range append([]*string{&a.By, &a.How, &a.Why, &a.Error}, pointers(a.Touched)...) {
+	for _, text := range append([]*string{&a.By, &a.What, &a.How, &a.Why, &a.Error}, pointers(a.Touched)...) {
 		if len(*text) > maxTextBytes {
 			*text = strings.ToValidUTF8((*text)[:maxTextBytes], "") + "…"
 		}
 	}
 	k := burstKey{a.By, a.What, a.How, a.Why, a.Error}
+	if a.Denied { // a user cannot multiply records by varying the request
+		k.how, k.why = "", ""
+	}
 	if len(a.Touched) == 1 {
 		k.failure = strings.ReplaceAll(a.Error, a.Touched[0], "")
 	}
@@ -151,15 +168,18 @@ func (t *Trail) mergeOrCreate(a Act) *burst {
 		}
 	}
 	b := t.bursts[k]
-	if b == nil || len(a.Touched) != 1 || slices.Contains(b.act.Touched, a.Touched[0]) {
+	repeats := b != nil && slices.ContainsFunc(a.Touched, func(item string) bool { return slices.Contains(b.act.Touched, item) })
+	if b == nil || !a.Denied && (len(a.Touched) != 1 || repeats) {
 		b = &burst{key: fmt.Sprintf("%s%013d-%.8s", categoryPrefix(&a), a.At.UnixMilli(), rand.Text()), act: a}
-		if categoryPrefix(&a) == mailPrefix && len(a.Touched) == 1 {
+		if a.Denied || categoryPrefix(&a) == mailPrefix && len(a.Touched) == 1 {
 			t.bursts[k] = b
 		}
 		return b
 	}
 	b.act.Until, b.act.Count = a.At, b.act.Count+a.Count
-	b.act.Touched = append(b.act.Touched, a.Touched[:min(len(a.Touched), maxTouched-len(b.act.Touched))]...)
+	if !repeats {
+		b.act.Touched = append(b.act.Touched, a.Touched[:min(len(a.Touched), maxTouched-len(b.act.Touched))]...)
+	}
 	if !b.changed {
 		b.changed = true
 		time.AfterFunc(recordTimeout, func() { t.write(context.Background(), b) })
@@ -183,13 +203,16 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// evictOldest deletes the oldest records under a key prefix until they fit in maxBytes.
+// evictOldest deletes the oldest records under a key prefix until they fit in its budget.
 func (t *Trail) evictOldest(ctx context.Context, room string) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	total := 0
+	total, limit := 0, maxBytes
+	if room == deniedPrefix {
+		limit = maxDeniedBytes
+	}
 	for _, n := range slices.Backward(t.entries(room)) {
-		if total += len(n.Key) + len(n.Value); total > maxBytes && t.notes.Unnote(ctx, n.Key, "", "") != nil {
+		if total += len(n.Key) + len(n.Value); total > limit && t.notes.Unnote(ctx, n.Key, "", "") != nil {
 			return // the next action continues the eviction
 		}
 	}

@@ -95,3 +95,28 @@ func TestMailActionsDoNotEvictOtherRecords(t *testing.T) {
 		}
 	})
 }
+
+// Any user can cause denied actions, so they share records and never evict the others.
+func TestDeniedActionsCannotFloodTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, _, b := trails()
+		here.Add(t.Context(), Act{By: "lena", What: "queue remove"})
+		deny := func(i int) {
+			here.Add(t.Context(), Denial(Act{What: "queue remove", How: fmt.Sprint(i), Why: strings.Repeat("x", maxTextBytes)}, "eve", "operator"))
+		}
+		for i := range 1000 {
+			deny(i)
+		}
+		if n := len(here.List(time.Time{}, time.Time{})); n != 2 {
+			t.Errorf("the log has %d records after a burst of denied actions, want 2", n)
+		}
+		for i := range 600 {
+			time.Sleep(2 * burstGap)
+			deny(i)
+		}
+		all := here.List(time.Time{}, time.Time{})
+		if oldest := all[len(all)-1]; oldest.By != "lena" || len(b.values) > maxDeniedBytes/maxTextBytes {
+			t.Errorf("the log has %d records, the oldest by %s; want fewer, and the oldest by lena", len(b.values), oldest.By)
+		}
+	})
+}

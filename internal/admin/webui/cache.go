@@ -24,6 +24,9 @@ type cacheEntry struct {
 	result any
 	// next is the earliest time of the next refresh.
 	next time.Time
+	// began is when the last refresh started, and took the duration of the last one that finished.
+	began time.Time
+	took  time.Duration
 	// refreshed is closed when the refresh in progress completes. It is nil if there is none.
 	refreshed chan struct{}
 }
@@ -58,7 +61,7 @@ func (s *queryCache) shutdown() {
 type pace int
 
 const (
-	// seldom is for slow queries whose results rarely change.
+	// seldom is for queries that are slow if the queue is large.
 	seldom pace = iota
 	// often is for data that the overview requires. It comes from other nodes, which may be slow under full
 	// load.
@@ -78,7 +81,23 @@ var paces = map[pace]cachePolicy{
 	counts: {fresh: 10 * time.Second, good: 10 * time.Second, maxWait: pageTimeout, kept: 20 * time.Second},
 }
 
+// policy returns the entry's cache policy. A seldom query that is quick, or has not run yet, is repeated
+// sooner and waited for, so that pages do not lag behind the command line.
+func (r *cacheEntry) policy(p pace) cachePolicy {
+	t := paces[p]
+	if p == seldom && r.took < quickQuery {
+		t.fresh = max(time.Second, restFactor*r.took)
+		t.good, t.maxWait = max(t.fresh, paces[often].good), max(t.maxWait, quickWait-time.Since(r.began))
+	}
+	return t
+}
+
 const (
+	// A query is quick if it takes less than quickQuery. It is repeated after restFactor times its duration,
+	// and pages wait for it until quickWait after it began.
+	quickQuery = 250 * time.Millisecond
+	restFactor = 50
+	quickWait  = 500 * time.Millisecond
 	// retryDelay is how long to wait before repeating a failed query.
 	retryDelay = time.Second
 	// maxCacheEntries is the size above which the cache is cleared.
@@ -89,16 +108,15 @@ const (
 // no result is available in time; a late one appears on the next page view. The result is shared by all users
 // and must not be modified.
 func cached[A any](s *Server, v *visit, key string, p pace, query func(context.Context) (*A, error)) *A {
-	t := paces[p]
 	s.cache.mu.Lock()
 	r := s.cache.entryLocked(key)
 	before, _ := r.result.(*A)
 	age := time.Since(r.at)
 	if r.refreshed == nil && !time.Now().Before(r.next) && !s.cache.closed {
-		r.refreshed = make(chan struct{})
-		s.cache.running.Go(func() { refreshEntry(s, v, key, t.fresh, r, query) })
+		r.refreshed, r.began = make(chan struct{}), time.Now()
+		s.cache.running.Go(func() { refreshEntry(s, v, key, p, r, query) })
 	}
-	coming := r.refreshed
+	coming, t := r.refreshed, r.policy(p)
 	s.cache.mu.Unlock()
 	good := t.good
 	if v.isLiveUpdate() {
@@ -124,7 +142,7 @@ func cached[A any](s *Server, v *visit, key string, p pace, query func(context.C
 }
 
 // refreshEntry runs a query and stores its result in r.
-func refreshEntry[A any](s *Server, v *visit, key string, fresh time.Duration, r *cacheEntry, query func(context.Context) (*A, error)) {
+func refreshEntry[A any](s *Server, v *visit, key string, p pace, r *cacheEntry, query func(context.Context) (*A, error)) {
 	ctx, cancel := s.backgroundContext(v, pageTimeout)
 	defer cancel()
 	var answer *A
@@ -137,8 +155,9 @@ func refreshEntry[A any](s *Server, v *visit, key string, fresh time.Duration, r
 	now := time.Now()
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()
+	r.took = now.Sub(r.began)
 	if r.next = now.Add(retryDelay); answer != nil { // on failure, keep the previous result
-		r.at, r.result, r.next = now, answer, now.Add(fresh)
+		r.at, r.result, r.next = now, answer, now.Add(r.policy(p).fresh)
 	}
 	close(r.refreshed)
 	r.refreshed = nil

@@ -9,6 +9,7 @@ import (
 
 	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/admin/webui/templates"
+	"quorumta/internal/security/clientlimit"
 )
 
 // loginForm is the template data of the login page.
@@ -72,6 +73,9 @@ func (s *Server) showLogin(w http.ResponseWriter, r *http.Request) {
 func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	name, to := r.PostFormValue("name"), localPath(r.PostFormValue("to"))
 	if err := s.o.Door.Login(w, r, name, r.PostFormValue("password")); err != nil {
+		if s.o.Records != nil {
+			s.o.Records.RecordFailedLogin(clientlimit.RequestAddr(r).String(), name, err.Error())
+		}
 		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: to, Name: name, Mistake: sentence(err.Error())})
 		return
 	}

@@ -1,6 +1,7 @@
 package webui
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/audit"
 	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/admin/webui/presenter"
 	"quorumta/internal/admin/webui/templates"
@@ -69,6 +71,9 @@ func (s *Server) requireRole(role string, next handler) http.Handler {
 			s.serveUnauthenticated(w, r, who)
 			return
 		case !who.May(role):
+			if r.Method == http.MethodPost && s.o.Records != nil {
+				s.o.Records.Audit(r.Context(), audit.Denial(describeAction(r), who.Name, roleNames[role]))
+			}
 			v := &visit{Request: r, who: who, clock: clockOf(r), w: w}
 			s.writePage(v, problem(http.StatusForbidden, "Permission denied", "This page requires the "+roleNames[role]+" role. Your role is "+roleNames[who.Role]+"."))
 			return
@@ -77,6 +82,28 @@ func (s *Server) requireRole(role string, next handler) http.Handler {
 		defer cancel()
 		next(&visit{Request: r.WithContext(ctx), who: who, api: s.o.As(who.Name, who.Role), clock: clockOf(r), w: w})
 	})
+}
+
+// routeCommands maps the routes of actions to the command names that appear in the audit log.
+var routeCommands = map[string]string{
+	"POST /message/{id}/resend": "queue resend", "POST /site/{name}/reroute": "site reroute", "POST /node/{name}/stop": "cluster drain",
+	"POST /app/{name}/lift": "lift", "POST /config/try": "cluster config preview", "POST /config/try/{id}": "cluster config push",
+	"POST /config/confirm": "cluster config confirm",
+}
+
+// describeAction returns the audit record for the action that r requests, without its user and result.
+func describeAction(r *http.Request) audit.Act {
+	a := audit.Act{What: cmp.Or(routeCommands[r.Pattern], r.Pattern), How: "in the web UI"}
+	if _, known := messageActions[r.PathValue("act")]; known {
+		a.What = "queue " + r.PathValue("act")
+	}
+	if order := r.PathValue("order"); order == "suspend" || order == "resume" {
+		a.What = "site " + order
+	}
+	if target := cmp.Or(r.PathValue("name"), r.PathValue("id")); target != "" {
+		a.Touched = []string{target}
+	}
+	return a
 }
 
 // partKey is the context key of the buffer that receives a page's main content during a live update.

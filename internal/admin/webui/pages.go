@@ -2,6 +2,7 @@ package webui
 
 import (
 	"net/http"
+	"net/netip"
 	"strconv"
 	"strings"
 
@@ -124,22 +125,23 @@ func (s *Server) sitesPage(v *visit) (page, error) {
 // sitePage shows the state of one destination or recipient domain.
 func (s *Server) sitePage(v *visit) (page, error) {
 	k := presenter.SiteKnown{Name: v.PathValue("name")}
-	k.Nodes = s.sitesByNode(v, k.Name)
-	k.Term, k.Backlog = presenter.Term("to", k.Name), s.backlog(v)
-	k.Open = s.search(v, k.Term+" is:open")
-	if k.Nodes.Known() && (k.Open == nil || len(k.Open.Messages) == 0) { // a host, rather than a domain with queued mail
-		k.Term = presenter.Term("host", k.Name)
+	k.Nodes, k.Backlog = s.sitesByNode(v, k.Name), s.backlog(v)
+	if _, err := netip.ParseAddr(k.Name); err != nil && !strings.ContainsAny(k.Name, " :") { // it may be a domain
+		k.Term = presenter.Term("to", k.Name)
+		k.Open, k.Latest, k.Outcomes = s.search(v, k.Term+" is:open"), s.search(v, k.Term+" since:1d"), s.outcomes(v, k.Name)
+	}
+	if k.Term == "" || k.Nodes.Known() && !hasMessages(k.Open) && !hasMessages(k.Latest) {
+		k.UseHost(s.allSites(v))
 		k.Open = s.search(v, k.Term+" is:open")
+	} else if hasMessages(k.Open) {
+		s.resolveDomainSite(v, &k)
 	}
-	if !strings.ContainsAny(k.Name, " :") {
-		k.Outcomes = s.outcomes(v, k.Name)
-	}
-	k.Day = s.chart(v, api.ChartRequest{Of: k.Of(), Name: k.Name}, seldom)
-	if !k.Nodes.Known() && k.Open != nil && len(k.Open.Messages) > 0 {
-		s.resolveDomainSite(v, &k) // a domain that shares a destination with others
-	}
+	k.Day = s.chart(v, k.ChartRequest(), seldom)
 	return page{name: "site", title: presenter.Visible(k.Name), here: "Destinations", main: presenter.SiteOf(v.clock, &k, v.canOperate()), live: true}, nil
 }
+
+// hasMessages reports whether a search is available and has found anything.
+func hasMessages(s *api.Search) bool { return s != nil && len(s.Messages) > 0 }
 
 // clusterPage shows the nodes, shards and alerts.
 func (s *Server) clusterPage(v *visit) (page, error) {

@@ -28,6 +28,7 @@ func (s *Server) overviewData(v *visit) *presenter.Known {
 	all.Go(func() { k.Held = s.search(v, "is:held") })
 	all.Go(func() { k.Backlog = s.backlog(v) })
 	all.Go(func() { k.Day = s.chart(v, api.ChartRequest{}, seldom) })
+	all.Go(func() { k.Live = s.chart(v, api.ChartRequest{Last: api.LastLive}, often) })
 	all.Wait()
 	return k
 }
@@ -166,11 +167,12 @@ func (s *Server) addRouteFacts(v *visit, m *presenter.Message) {
 	if words := tlsPolicyLabels[r.TLS]; words != "" {
 		m.Route = append(m.Route, presenter.Fact{Word: "TLS", Text: presenter.Of(words)})
 	}
-	if name := r.Site; name != "" {
-		if len(r.Hosts) > 0 {
-			name = r.Hosts[0].Name
+	if r.Site != "" {
+		site := api.Site{Key: r.Site}
+		for _, h := range r.Hosts {
+			site.Hosts = append(site.Hosts, h.Name)
 		}
-		m.Route = append(m.Route, presenter.Fact{Word: "Destination", Text: presenter.Of(presenter.Leading(presenter.SiteURL(name), presenter.SiteName(r.Site, nil)))})
+		m.Route = append(m.Route, presenter.Fact{Word: "Destination", Text: presenter.Of(presenter.SiteLink(&site, nil))})
 	}
 }
 

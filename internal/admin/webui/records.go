@@ -36,10 +36,15 @@ func statsUnavailable() page {
 // chartsPage shows the charts for all mail or for one name.
 func (s *Server) chartsPage(v *visit) (page, error) {
 	q := api.ChartRequest{Of: v.FormValue("of"), Name: v.FormValue("name"), Last: cmp.Or(v.FormValue("last"), "day")}
-	if !slices.Contains(countedLast, q.Last) || (q.Of == "") != (q.Name == "") || q.Of != "" && !slices.Contains(countedBy, q.Of) {
+	live := q == api.ChartRequest{Last: api.LastLive}
+	if !live && !slices.Contains(countedLast, q.Last) || (q.Of == "") != (q.Name == "") || q.Of != "" && !slices.Contains(countedBy, q.Of) {
 		return noSuchPage(), nil
 	}
-	data := s.chart(v, q, counts)
+	pace := counts
+	if live {
+		pace = often
+	}
+	data := s.chart(v, q, pace)
 	if data == nil {
 		return statsUnavailable(), nil
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/audit"
 	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/admin/webui/templates"
 	"quorumta/internal/security/clientlimit"
@@ -42,9 +43,19 @@ type Options struct {
 	Work func(ctx context.Context, node, id string) (*Work, error)
 	// Forecast replays recorded mail through a configuration and reports its progress to the callback.
 	Forecast func(context.Context, api.ForecastRequest, func(*api.ForecastPart) error) (*api.Forecast, error)
+	// Records receives denied actions and failed logins. It may be nil.
+	Records Recorder
 	// Guard holds the limits shared with the node's other listeners. The zero value shares none.
 	Guard clientlimit.Guard
 	Log   *slog.Logger
+}
+
+// Recorder stores the events that do not pass through the admin API.
+type Recorder interface {
+	// Audit adds an action to the audit log.
+	Audit(context.Context, audit.Act)
+	// RecordFailedLogin adds a failed login to the rejection log.
+	RecordFailedLogin(client, name, why string)
 }
 
 // Server serves the web UI.

@@ -52,7 +52,7 @@ func AuditOf(c Clock, day, words string, all *api.Audit) Audit {
 	if all.More {
 		out.On = []Button{{Name: "Show older", To: page(day) + "&before=" + escape(all.Acts[len(all.Acts)-1].At.UTC().Format(TimeInURL))}}
 	}
-	out.Note = Of("The audit log is replicated to all nodes and cannot be edited. Entries are retained for 400 days, up to about 5,000 actions on messages and 5,000 other actions.")
+	out.Note = Of("The audit log is replicated to all nodes and cannot be edited. Entries are retained for 400 days, up to about 5,000 actions on messages, 5,000 other actions and 1,000 denied ones.")
 	if len(all.Missing) > 0 {
 		out.Note = Of("Results may be incomplete: ", Named(strings.Join(all.Missing, "; ")), ". ", out.Note)
 	}

@@ -23,14 +23,15 @@ type Chart struct {
 	Width int
 	// Bars, Open and Line are SVG paths. Open is the last bar, whose interval is incomplete.
 	Bars, Open, Line string
-	// Midnights is the SVG path of the day separators.
-	Midnights string
+	// Midnights is the SVG path of the day separators, and LeaderChanges that of the steps in which a shard got
+	// a new leader.
+	Midnights, LeaderChanges string
 	// Names holds the legend for the bars and the line.
 	Names []string
 	Steps []Step
 }
 
-// Step is one minute or hour with its values, for the table and the tooltip.
+// Step is one interval with its values, for the table and the tooltip.
 type Step struct {
 	X      int
 	At     string
@@ -150,9 +151,17 @@ func (f *frame) axis() (list []string) {
 		return list
 	}
 	for i := range 5 {
-		list = append(list, f.clock.timeOfDay(f.points[0].At.Add(f.step*time.Duration(i*f.slots/4))))
+		list = append(list, f.format(f.points[0].At.Add(f.step*time.Duration(i*f.slots/4)), f.clock.timeOfDay))
 	}
 	return list
+}
+
+// format formats t with seconds if the steps are shorter than a minute, and with otherwise if not.
+func (f *frame) format(t time.Time, otherwise func(time.Time) string) string {
+	if f.step < time.Minute {
+		return f.clock.Exactly(t)
+	}
+	return otherwise(t)
 }
 
 // draw builds a chart with the first series as bars and the second, if any, as a line.
@@ -173,7 +182,7 @@ func (f *frame) draw(title string, scaled func(least, most uint64) scale, all ..
 	chart.Scale = sc.marks
 	var bars, line strings.Builder
 	for i, drawing := 0, false; i < len(f.points); i++ {
-		step := Step{X: i * stepWidth, At: f.clock.At(f.points[i].At.Time)}
+		step := Step{X: i * stepWidth, At: f.format(f.points[i].At.Time, f.clock.At)}
 		if i == len(f.points)-1 {
 			step.At, chart.Bars = step.At+", so far", bars.String()
 		}
@@ -196,6 +205,10 @@ func (f *frame) draw(title string, scaled func(least, most uint64) scale, all ..
 			if k == 1 {
 				drawing = n > 0
 			}
+		}
+		if n := f.points[i].NewLeaders; n > 0 {
+			step.Tip += "\nNew leader for " + Some(n, "shard", "shards")
+			chart.LeaderChanges += fmt.Sprintf("M%d -8V100", step.X)
 		}
 		chart.Steps = append(chart.Steps, step)
 	}
@@ -235,8 +248,13 @@ func (f *frame) describeTotals(all ...series) string {
 // countChart builds a chart of counts per step on a linear scale.
 func (f *frame) countChart(title string, all ...series) *Chart {
 	unit := " per hour"
-	if f.step == time.Minute {
+	switch {
+	case f.step == time.Minute:
 		unit = " per minute"
+	case f.step == time.Second:
+		unit = " per second"
+	case f.step < time.Minute:
+		unit = fmt.Sprintf(" per %.0f seconds", f.step.Seconds())
 	}
 	chart := f.draw(title+unit, linearScale, all...)
 	chart.Sentence = f.describeTotals(all...)

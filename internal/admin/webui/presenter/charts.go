@@ -2,6 +2,7 @@ package presenter
 
 import (
 	"net/url"
+	"slices"
 
 	"quorumta/internal/admin/api"
 )
@@ -62,6 +63,15 @@ func ChartsOf(c Clock, q api.ChartRequest, data *api.Chart, may bool) Charts {
 		} else if may {
 			out.Acts = append(out.Acts, suspendButtons(term)...)
 		}
+	}
+	if q.Of == "" {
+		out.Spans = slices.Insert(out.Spans, 0, Filter{Name: "15 minutes", To: ChartsURL("", "", api.LastLive), Here: q.Last == api.LastLive})
+	}
+	if q.Last == api.LastLive {
+		out.Headline, out.Charts = Of("All mail in the last 15 minutes"), liveCharts(c, data)
+		out.Acts[0].To = TopURL(api.TopRequest{By: "sender", Last: "hour"})
+		out.Note = Of("Data as of ", c.Exactly(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress.")
+		return out
 	}
 	f := frameOf(c, data)
 	out.Charts = []*Chart{f.queueChart(), f.flowChart(q.Of), f.countChart("Deferred and failed recipients", deferrals, failures), f.latencyChart(&data.Total)}

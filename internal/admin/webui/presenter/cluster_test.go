@@ -138,7 +138,7 @@ func TestDestinationsAreMergedAcrossNodes(t *testing.T) {
 	for _, x := range SitesOf(noon(), all, nil, true).Todo {
 		todo = append(todo, x.What.String()+x.Text.String())
 	}
-	want := "mx.x.example is refusing connections. At least 7 messages are queued. Next attempt at 12:06.|Mail to destination mx.x.example has been suspended by tom since 9:00: they move"
+	want := "mx.x.example is refusing connections. At least 7 messages are queued. Next attempt at 12:06. Last error: connection refused|Mail to destination mx.x.example has been suspended by tom since 9:00: they move"
 	if got := strings.Join(todo, "|"); got != want {
 		t.Errorf("SitesOf().Todo = %q, want %q", got, want)
 	}

@@ -339,10 +339,11 @@ func waitHeadline(c Clock, r *api.Recipient, who Line) Line {
 // backoffReason explains why a destination is backing off, given its last error.
 func backoffReason(why string) string {
 	why = strings.TrimPrefix(why, "a connection attempt is in progress; last error: ")
-	if _, reply, _ := strings.Cut(why, ": "); code.MatchString(reply) {
+	_, reply, _ := strings.Cut(why, ": ")
+	if code.MatchString(reply) {
 		return Why("", reply)
 	}
-	return "the server " + describeFailure(why)
+	return "the server " + describeFailure("", reply)
 }
 
 // otherOutcomes says how many other recipients were delivered or failed.

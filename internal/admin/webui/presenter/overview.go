@@ -1,11 +1,11 @@
 package presenter
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
+	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
 )
 
@@ -16,9 +16,10 @@ type Known struct {
 	Status *api.Status
 	Totals *api.Totals
 	Sites  Everywhere
-	// Backlog is the queued mail by domain, and Day the statistics of the last 24 hours.
-	Backlog *api.Backlog
-	Day     *api.Chart
+	// Backlog is the queued mail by domain, Day the statistics of the last 24 hours and Live those of the last
+	// 15 minutes.
+	Backlog   *api.Backlog
+	Day, Live *api.Chart
 	// Held and Doubts are search results for held and in-doubt messages.
 	Held, Doubts *api.Search
 }
@@ -34,6 +35,7 @@ type Overview struct {
 	// Nowhere is a note on the backlog table, such as that it is empty or incomplete.
 	Nowhere  string
 	Day      *Chart
+	Live     []*Chart
 	Outcomes []Outcome
 	Nodes    []Node
 	// Stop says whether a node can be stopped safely.
@@ -47,7 +49,9 @@ type Figure struct{ Word, Number, Small, To string }
 type WaitingRow struct {
 	Name                     Line
 	Recipients, Oldest, Next string
-	Reply                    Line
+	// Source says where the reply came from, if not from a remote host.
+	Reply  Line
+	Source string
 }
 
 // Outcome is a sentence about one kind of delivery outcome.
@@ -61,8 +65,13 @@ const fewSites = 5
 
 // OverviewOf builds the overview, which says whether mail is flowing and what needs attention.
 func OverviewOf(c Clock, k *Known) Overview {
-	o := Overview{Todo: issues(c, k)}
-	o.Headline = overviewHeadline(k, len(o.Todo))
+	sites := k.Sites.merged()
+	blocked, retried := backlogIssues(c, sites.Sites, k.Backlog)
+	o := Overview{Todo: issues(c, k, sites, blocked), Live: liveFlowCharts(c, k.Live)}
+	if o.Headline = outageHeadline(k); o.Headline == nil {
+		o.Headline = flowHeadline(isDeliveryStopped(sites.Sites, k.Backlog), len(o.Todo), len(retried) > 0)
+	}
+	o.Todo = append(o.Todo, retried...)
 	if k.Status != nil {
 		o.Nodes = NodesOf(c, k.Status)
 		o.Stop = Of(ClusterOf(c, k.Status, false).Headline, ". ", To("/cluster", "View cluster"))
@@ -89,9 +98,13 @@ func backlogRows(c Clock, b *api.Backlog) (rows []WaitingRow, nowhere string) {
 			rows = append(rows, remainingDomainsRow(c, b))
 			break
 		}
-		rows = append(rows, WaitingRow{
+		row := WaitingRow{
 			Name: Of(Leading(SiteURL(w.Domain), w.Domain)), Recipients: Count(uint64(w.Recipients)), Oldest: c.Ago(w.Oldest.Time), Next: c.formatDue(w.Next), Reply: replyLine(w.Reply),
-		})
+		}
+		if isLocalKind(w.Error) {
+			row.Source = fromThisRelay
+		}
+		rows = append(rows, row)
 	}
 	switch {
 	case len(b.Missing) > 0:
@@ -138,9 +151,9 @@ func replyLine(reply string) Line {
 	return Of(replyText("", reply))
 }
 
-// overviewHeadline says whether mail is flowing. It is if every shard has a leader, some shard accepts mail
-// and no mail has been due for long.
-func overviewHeadline(k *Known, todo int) Line {
+// outageHeadline says why the cluster is not accepting or delivering mail. It returns nil if every shard has a
+// leader, some shard accepts mail and no mail has been due for long.
+func outageHeadline(k *Known) Line {
 	if k.Status == nil {
 		return Of("Mail status is unknown: the cluster is not responding")
 	}
@@ -175,12 +188,27 @@ func overviewHeadline(k *Known, todo int) Line {
 		return Of("The cluster is not accepting new mail: ", Visible(commonRejection(k.Status.Nodes)))
 	case late:
 		return Of("Mail is being accepted, but delivery is stalled")
-	case todo == 0:
-		return Of("Mail is flowing.")
-	case todo == 1:
-		return Of("Mail is flowing. 1 issue needs attention.")
 	}
-	return Of("Mail is flowing. ", todo, " issues need attention.")
+	return nil
+}
+
+// flowHeadline returns the headline for a cluster that accepts mail. stopped is whether problems keep all mail
+// from being delivered, and deferrals whether remote hosts have deferred some.
+func flowHeadline(stopped bool, issues int, deferrals bool) Line {
+	switch {
+	case stopped:
+		return Of("Mail is being accepted, but not delivered. ", needAttention(issues), ".")
+	case issues > 0:
+		return Of("Mail is flowing. ", needAttention(issues), ".")
+	case deferrals:
+		return Of("Mail is flowing. Some recipients are deferred.")
+	}
+	return Of("Mail is flowing.")
+}
+
+// needAttention words a number of issues as "2 issues need attention".
+func needAttention(n int) string {
+	return Some(uint64(n), "issue needs", "issues need") + " attention"
 }
 
 // commonRejection returns one node's reason for rejecting mail if all live nodes reject it, and otherwise "".
@@ -208,19 +236,20 @@ func downNodesSuffix(gone []Piece) Line {
 	return Of(": ", joinList(9, gone), " are down")
 }
 
-// issues lists what needs attention: alerts, failing or suspended destinations, and in-doubt or held messages.
-func issues(c Clock, k *Known) (all []Todo) {
+// issues lists what needs attention: alerts, destinations with problems, the given issues of the backlog,
+// suspensions, and in-doubt or held messages.
+func issues(c Clock, k *Known, sites *api.Sites, backlog []Todo) (all []Todo) {
 	if k.Status != nil {
-		for _, a := range k.Status.Alarms {
-			if slices.Contains([]string{"QuorumtaNextHostAway", "QuorumtaSiteFails", "QuorumtaMailIsOld"}, a.Name) {
+		for _, a := range alert.Merge(k.Status.Alarms) {
+			if isAboutProblem(&a, sites.Sites) {
 				continue // its destination is reported below
 			}
 			t := alertTodo(c, k.Status, &a)
-			t.Text, t.Link = Of(t.Text, " ", t.Do), Of(To("/cluster", "View cluster"))
+			t.Link = Of(To("/cluster", "View cluster"))
 			all = append(all, t)
 		}
 	}
-	all = append(all, siteIssues(c, k.Sites.merged(), k.Backlog, k.May)...)
+	all = slices.Concat(all, siteIssues(c, sites.Sites, k.Backlog), backlog, orderIssues(c, sites, k.May))
 	if d := k.Doubts; d != nil && len(d.Messages) > 0 {
 		all = append(all, Todo{
 			Class: "doubt", What: Of(resultCount(d), " in doubt"), Text: Of(": a node stopped during delivery, so the outcome is unknown. Another attempt may create duplicates."),
@@ -228,7 +257,7 @@ func issues(c Clock, k *Known) (all []Todo) {
 		})
 	}
 	if h := k.Held; h != nil && len(h.Messages) > 0 {
-		t := Todo{Class: "held", What: Of(resultCount(h), " on hold"), Text: Of("."), Link: Of(To(SearchURL("is:held"), "View messages"))}
+		t := Todo{Class: "held", What: Of(resultCount(h), " on hold"), Text: Of("."), Do: Of("Held mail stays queued until it is released or removed."), Link: Of(To(SearchURL("is:held"), "View messages"))}
 		if h.Cursor == "" {
 			t.Text = Of(". ", heldSince(c, h))
 		} else if k.Totals != nil && k.Totals.Held > 1 { // the search results are incomplete
@@ -258,114 +287,6 @@ func resultCount(s *api.Search) string {
 		return "1 message is"
 	}
 	return Messages(n) + " are"
-}
-
-// soleDomain returns the recipient domain that a destination is failing for, or "" unless there is exactly
-// one. Users know the domain better than its hosts.
-func soleDomain(s *api.Site, b *api.Backlog) (domain string) {
-	if b == nil {
-		return ""
-	}
-	for _, w := range b.Domains {
-		if w.Reply == "" || !slices.Contains(s.Hosts, w.Host) || !strings.HasSuffix(s.Why, w.Reply) {
-			continue
-		}
-		if domain != "" {
-			return ""
-		}
-		domain = w.Domain
-	}
-	return domain
-}
-
-// siteIssues lists the failing destinations, largest backlog first, followed by suspensions and routing
-// overrides. may is whether the user can perform actions.
-func siteIssues(c Clock, s *api.Sites, b *api.Backlog, may bool) (all []Todo) {
-	known := s.Sites
-	sites := slices.DeleteFunc(slices.Clone(known), func(s api.Site) bool { return !isFailing(&s) })
-	slices.SortStableFunc(sites, func(a, b api.Site) int { return cmp.Compare(b.Waiting, a.Waiting) })
-	for i, s := range sites {
-		if i == fewSites {
-			all = append(all, Todo{Class: "deferred", What: Of(Count(uint64(len(sites)-i)), " more destinations are failing"), Text: Of("."), Link: Of(To("/sites", "View destinations"))})
-			break
-		}
-		name, page := SiteName(s.Key, s.Hosts), sitePage(s.Key, s.Hosts)
-		if domain := soleDomain(&s, b); domain != "" {
-			name, page = domain, SiteURL(domain)
-		}
-		t := Todo{Class: "deferred", What: Of(Named(name), " ", describeFailure(s.Why)), Link: Of(To(page, "View destination"))}
-		if s.Failing != nil {
-			t.Text = Of(" (", c.Since(s.Failing.Time), ")")
-		}
-		t.Text = Of(t.Text, ". ")
-		switch n := queuedRecipients(&s, known, b); {
-		case n > 0:
-			t.Text = Of(t.Text, "Mail for ", Some(n, "recipient", "recipients"), " is queued. ")
-		case s.Waiting == 1:
-			t.Text = Of(t.Text, "1 message is queued. ")
-		case s.Waiting > 1:
-			t.Text = Of(t.Text, "At least ", Messages(uint64(s.Waiting)), " are queued. ") // a node counts only its active queue
-		}
-		if s.Suspended != nil {
-			t.Text = Of(t.Text, "Next attempt ", c.In(s.Suspended.Time), ".")
-		}
-		all = append(all, t)
-	}
-	for _, o := range s.Orders {
-		t := Todo{Class: "held", What: Of(cmp.Or(subjectLabels[o.Subject].words, "Mail to destination "), Named(o.Name), " has been suspended"), Text: Of(" by ", Named(o.By), " ", c.Since(o.At.Time), "."), Link: Of(To(SiteURL(o.Name), "View destination"))}
-		switch {
-		case o.Subject == "site" || o.Subject == "domain" && !may:
-		case may:
-			t.Link = Of(To(OrderURL(o.Subject, o.Name, "resume"), "Resume…"))
-		default:
-			t.Link = Of(To(SearchURL(Term(map[string]string{"login": "login", "sender": "from"}[o.Subject], o.Name)+" is:open"), "View messages"))
-		}
-		if o.Why != "" {
-			t.Text = Of(" by ", Named(o.By), " ", c.Since(o.At.Time), ": ", Quoted(o.Why))
-		}
-		all = append(all, t)
-	}
-	return append(all, rerouteIssues(c, s)...)
-}
-
-// rerouteIssues returns an issue for each routing override.
-func rerouteIssues(c Clock, s *api.Sites) (all []Todo) {
-	for i := range s.Reroutes {
-		r := &s.Reroutes[i]
-		all = append(all, Todo{
-			Class: "held", What: Of("Mail to ", Named(r.Domain), " has been rerouted"), Text: Of(" ", describeReroute(c, r)), Link: Of(To(SiteURL(r.Domain), "View destination")),
-		})
-	}
-	return all
-}
-
-// describeReroute describes a routing override: its hosts, author, period and reason.
-func describeReroute(c Clock, r *api.Reroute) Line {
-	l := Of("to ", Named(strings.Join(r.Hosts, ", ")), " by ", Named(r.By))
-	if r.At != nil {
-		l = Of(l, " ", c.Since(r.At.Time))
-	}
-	if r.Until != nil {
-		l = Of(l, ", until ", c.At(r.Until.Time))
-	}
-	if r.Why != "" {
-		l = Of(l, ": ", Quoted(r.Why))
-	}
-	return l
-}
-
-// describeFailure turns a destination's last error, "host: reply", into a phrase such as "is not responding".
-func describeFailure(why string) string {
-	_, reply, _ := strings.Cut(why, ": ")
-	switch {
-	case strings.Contains(reply, "refused"):
-		return "is refusing connections"
-	case strings.Contains(reply, "timeout"), strings.Contains(reply, "timed out"):
-		return "is not responding"
-	case code.MatchString(reply):
-		return "is not accepting mail: " + Why("", reply)
-	}
-	return "is unreachable"
 }
 
 // missingDataNotes says which shards or nodes did not respond, so that partial numbers are not mistaken for

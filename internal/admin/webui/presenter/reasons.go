@@ -15,7 +15,7 @@ var statusReasons = map[string]string{
 	"4.1": "the host is not responding", "4.2": "the connection was lost", "4.4": "no route to the destination", "4.5": "the server is busy", "4.7": "the delivery time limit was exceeded",
 	"5.3": "too many recipients", "6.1": "the server does not support this content type",
 	"7.0": "refused by the server’s policy", "7.1": "refused by the server’s policy", "7.5": "a cryptographic check failed",
-	"7.23": "SPF does not allow this sender", "7.26": "the message is not authenticated", "7.28": "the server is rate limiting mail",
+	"7.8": "the server rejected the relay credentials", "7.23": "SPF does not allow this sender", "7.26": "the message is not authenticated", "7.28": "the server is rate limiting mail",
 }
 
 // errorReasons maps error kinds to reasons, for failures without a usable reply.
@@ -29,6 +29,9 @@ var enhanced = regexp.MustCompile(`^[245]\d\d[- ][245]\.(\d{1,3}\.\d{1,3})\b`)
 
 // Why returns a short reason for a failure, given the API's error kind and the server's reply.
 func Why(kind, reply string) string {
+	if kind == "internal" && code.MatchString(reply) { // the reply is our own
+		return "this relay could not prepare the message"
+	}
 	if m := enhanced.FindStringSubmatch(reply); m != nil {
 		if why := statusReasons[m[1]]; why != "" {
 			return why
@@ -44,6 +47,36 @@ func Why(kind, reply string) string {
 		return "the server reported a temporary failure"
 	}
 	return "delivery failed"
+}
+
+// fromThisRelay marks a reply that looks like a remote host's but is not.
+const fromThisRelay = "From this relay, not from a remote host"
+
+// isLocalKind reports whether errors of a kind arise before any host is involved.
+func isLocalKind(kind string) bool { return kind == "internal" || kind == "routing" }
+
+// isRemoteKind reports whether errors of a kind are a host's answer to one message or recipient.
+func isRemoteKind(kind string) bool {
+	return kind == "sender" || kind == "recipient" || kind == "content" || kind == "quota"
+}
+
+// advice returns the next step for mail that is deferred with the given error kind and reply.
+func advice(kind, reply string) string {
+	switch {
+	case kind == "auth_failed":
+		return "Correct the user name and password for this host in the configuration and reload it, then retry the queued mail."
+	case kind == "tls" || kind == "tls_required":
+		return "Check the host’s STARTTLS support and certificate against the router’s tls setting, then retry the queued mail."
+	case kind == "internal":
+		return "Fix the file or setting that the node’s log names, then retry the queued mail."
+	case kind == "routing":
+		return "Run quorumta test address with one of the recipients, and fix the router, table or DNS record that it names."
+	case Why(kind, reply) == errorReasons["quota"]:
+		return "Ask the recipient to free up space. Delivery is retried automatically."
+	case code.MatchString(reply):
+		return "Delivery is retried automatically. If the reply persists, contact the host’s administrator or reroute its mail."
+	}
+	return "Check that the host is running and reachable, or reroute its mail. Delivery resumes automatically."
 }
 
 var code = regexp.MustCompile(`^[2-5]\d\d\b`)

@@ -4,101 +4,13 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"quorumta/internal/admin/api"
 )
-
-// Sites is the data of the destinations page.
-type Sites struct {
-	Headline Line
-	Todo     []Todo
-	Rows     []SiteRow
-	Note     Line
-}
-
-// SiteRow is one destination in the list.
-type SiteRow struct {
-	Name, Why                   Line
-	State                       State
-	Waiting, Connections, Rules string
-}
-
-// SitesOf builds the list of active destinations, failing ones first. b may be nil. may is whether the user
-// can perform actions.
-func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
-	s := all.merged()
-	out := Sites{Todo: siteIssues(c, s, b, may)}
-	out.Headline = Of("All destinations are reachable")
-	if n := len(out.Todo); n == 1 {
-		out.Headline = Of("1 issue needs attention")
-	} else if n > 1 {
-		out.Headline = Of(n, " issues need attention")
-	}
-	sites := slices.Clone(s.Sites)
-	slices.SortStableFunc(sites, func(a, b api.Site) int {
-		if isFailing(&a) != isFailing(&b) {
-			if isFailing(&a) {
-				return -1
-			}
-			return 1
-		}
-		return cmp.Compare(b.Waiting, a.Waiting)
-	})
-	for i := range sites {
-		x := &sites[i]
-		state, why := siteState(c, x)
-		waits := Messages(uint64(x.Waiting))
-		if n := queuedRecipients(x, s.Sites, b); n > 0 {
-			waits = Some(n, "recipient", "recipients")
-		} else if x.Waiting > 1 { // a node counts only its active queue
-			waits = "at least " + waits
-		}
-		out.Rows = append(out.Rows, SiteRow{
-			Name: Of(Leading(sitePage(x.Key, x.Hosts), SiteName(x.Key, x.Hosts))), State: state, Why: why, Waiting: waits,
-			Connections: formatConnections(x), Rules: strings.Join(x.Rules, ", "),
-		})
-	}
-	out.Note = Of(all.unresponsiveNote(), " A destination (a “site” in the configuration and on the command line) is a set of next hops with a port, TLS policy and source address. Only destinations with queued mail or open connections are listed.", backlogAgeNote(c, b))
-	return out
-}
-
-// siteState returns a destination's state and, if it is failing, a phrase with the relevant time.
-func siteState(c Clock, x *api.Site) (State, Line) {
-	switch {
-	case x.Ordered:
-		return State("Suspended/held"), nil
-	case x.Suspended != nil:
-		return State("Failing/failed"), Of(", next attempt ", c.In(x.Suspended.Time))
-	case isFailing(x):
-		return State("Failing/failed"), Of(" ", c.Since(x.Failing.Time))
-	}
-	return State("Works/delivered"), nil
-}
-
-// formatConnections formats a destination's connections as "N of LIMIT".
-func formatConnections(x *api.Site) string {
-	return Count(uint64(x.Connections)) + " of " + Count(uint64(x.Limit))
-}
-
-// SiteName returns a display name for a destination: its first two hosts, without the rest of its key.
-func SiteName(key string, hosts []string) string {
-	if first, _, _ := strings.Cut(key, " "); len(hosts) < 2 && first != "accept" {
-		hosts = strings.FieldsFunc(first, func(r rune) bool { return r == ',' || r == '|' })
-		for i := range hosts {
-			hosts[i] = strings.TrimSuffix(hosts[i], ":25")
-		}
-	}
-	if len(hosts) > 2 {
-		return strings.Join(hosts[:2], ", ") + ", …"
-	}
-	return strings.Join(hosts, ", ")
-}
 
 // Site is the data of one destination's page.
 type Site struct {
@@ -124,14 +36,18 @@ type Replies struct {
 	Last        string
 }
 
-// Host is one host of a destination.
+// Host is one host of a destination, or one of several destinations on a host.
 type Host struct {
-	Name  string
+	Name  Line
 	State State
 }
 
 // Limit is one node's connections and queued mail for a destination.
-type Limit struct{ Node, Connections, Waiting, Gone string }
+type Limit struct {
+	Node, Connections, Waiting, Gone string
+	// Site names the destination if the page has several.
+	Site Line
+}
 
 // SiteKnown is the input of a destination's page.
 type SiteKnown struct {
@@ -141,19 +57,72 @@ type SiteKnown struct {
 	// Nodes is each node's state for it, and Open the search result for its queued mail.
 	Nodes Everywhere
 	Open  *api.Search
-	// Outcomes is set if the name is a domain. Backlog covers all domains.
+	// host is the host in Term, if it has one. only is set if other destinations use that host too.
+	host string
+	only *api.Site
+	// Latest and Outcomes are set if the name is a domain. Latest is the search result for its mail of the last
+	// day. Backlog covers all domains.
+	Latest   *api.Search
 	Outcomes *api.OutcomeList
 	Backlog  *api.Backlog
 	// Day holds the statistics of the last 24 hours.
 	Day *api.Chart
 }
 
+// UseHost makes the page describe the destinations in k.Nodes instead of a domain. all holds every
+// destination.
+func (k *SiteKnown) UseHost(all Everywhere) {
+	k.host, k.Latest, k.Outcomes = k.Name, nil, nil
+	if sites := k.Nodes.merged().Sites; len(sites) > 0 {
+		x := &sites[0]
+		if len(x.Hosts) > 0 && !slices.Contains(x.Hosts, k.Name) { // the name is a key, a provider or a host with a port
+			k.host = x.Hosts[0]
+			if last := x.LastFailure(); last != nil {
+				k.host = cmp.Or(last.Host, k.host)
+			}
+		}
+		if len(sites) == 1 && sharesHost(x, all.merged().Sites) {
+			k.only = x
+		}
+	}
+	k.Term = Term("host", k.host)
+}
+
+// ChartRequest returns the request for the page's chart.
+func (k *SiteKnown) ChartRequest() api.ChartRequest {
+	return api.ChartRequest{Of: k.Of(), Name: cmp.Or(k.host, k.Name), Last: "day"}
+}
+
 // Of returns "domain" or "host", depending on how the name is interpreted.
 func (k *SiteKnown) Of() string {
-	if strings.HasPrefix(k.Term, "host:") {
+	if k.host != "" {
 		return "host"
 	}
 	return "domain"
+}
+
+// ownMail returns a copy of k without the queued mail of other destinations on the same host. The history
+// records hosts without ports, so that mail is recognized by its replies.
+func (k *SiteKnown) ownMail() *SiteKnown {
+	if k.only == nil || k.Open == nil {
+		return k
+	}
+	own, open := *k, *k.Open
+	open.Messages = slices.DeleteFunc(slices.Clone(open.Messages), func(m api.Found) bool { return !hasGiven(k.only, m.Reply) })
+	if len(open.Messages) == 0 {
+		open.Cursor = ""
+	}
+	own.Open, own.Backlog, own.Day = &open, nil, nil
+	return &own
+}
+
+// openQuery returns the search query for the queued mail on the page.
+func (k *SiteKnown) openQuery() string {
+	query := k.Term + " is:open"
+	if k.only != nil && k.Open != nil && len(k.Open.Messages) > 0 {
+		query += replyTerms(address.ReplaceAllString(k.Open.Messages[0].Reply, "…@…"))
+	}
+	return query
 }
 
 // backlogTotal sums the backlog of the domain, or of the domains that were last attempted at the host.
@@ -163,7 +132,7 @@ func (k *SiteKnown) backlogTotal() (sum api.Waiting) {
 	}
 	host := k.Of() == "host"
 	for _, w := range k.Backlog.Domains {
-		if host && strings.EqualFold(w.Host, k.Name) || !host && strings.EqualFold(w.Domain, k.Name) {
+		if host && strings.EqualFold(w.Host, k.host) || !host && strings.EqualFold(w.Domain, k.Name) {
 			if sum.Recipients == 0 || w.Oldest.Before(sum.Oldest.Time) {
 				sum.Oldest = w.Oldest
 			}
@@ -173,11 +142,11 @@ func (k *SiteKnown) backlogTotal() (sum api.Waiting) {
 	return sum
 }
 
-// idleHeadline returns the headline for a destination without queued mail. It says that mail is accepted only
-// if the latest hour with attempts had deliveries.
-func idleHeadline(k *SiteKnown) Line {
+// idleHeadline returns the headline for a page without queued mail or a failing destination. It says that mail
+// is accepted only if recent mail was delivered.
+func idleHeadline(k *SiteKnown, name Piece, sites []api.Site) Line {
 	if k.Open == nil || len(k.Open.Missing) > 0 {
-		return Of("Information about ", Named(k.Name), " is currently incomplete")
+		return Of("Information about ", name, " is currently incomplete")
 	}
 	var last api.Outcomes
 	if k.Outcomes != nil {
@@ -185,75 +154,114 @@ func idleHeadline(k *SiteKnown) Line {
 			last = cmp.Or(h.Outcomes, last)
 		}
 	}
-	switch {
-	case last.Delivered > 0:
-		return Of(Named(k.Name), " is accepting mail")
-	case last.Failed+last.Expired > 0:
-		return Of("Recent mail to ", Named(k.Name), " failed")
+	hostIs := func(state api.SiteState) bool {
+		return k.Of() == "host" && slices.ContainsFunc(sites, func(x api.Site) bool { return x.State() == state })
 	}
-	return Of("No mail is queued for ", Named(k.Name))
+	switch run := failedRun(k.Latest); {
+	case hostIs(api.SiteRejecting), run >= api.ProblemRun, last.Delivered == 0 && last.Failed+last.Expired+uint64(run) > 0:
+		return Of("Recent mail to ", name, " failed")
+	case hostIs(api.SiteWorks), last.Delivered > 0:
+		return Of(name, " is accepting mail")
+	}
+	return Of("No mail is queued for ", name)
+}
+
+// failedRun returns how many of the newest messages in a search result, which may be nil, have failed since
+// the last one that was delivered.
+func failedRun(s *api.Search) (n int) {
+	for i := 0; s != nil && i < len(s.Messages) && s.Messages[i].State != "delivered"; i++ {
+		if hasFailedState(&s.Messages[i]) {
+			n++
+		}
+	}
+	return n
+}
+
+// hasFailedState reports whether a message was rejected or has expired.
+func hasFailedState(m *api.Found) bool { return m.State == "failed" || m.State == "expired" }
+
+// pageProblem returns the destination whose problem the page reports, or nil. A domain is affected if its
+// destination is failing, but not by replies to the recipients of other domains.
+func pageProblem(k *SiteKnown, sites []api.Site) *api.Site {
+	for i := range sites {
+		if x := &sites[i]; isFailing(x) || k.Of() == "host" && x.IsProblem() {
+			return x
+		}
+	}
+	return nil
 }
 
 // SiteOf builds a destination's page. may is whether the user can perform actions.
 func SiteOf(c Clock, k *SiteKnown, may bool) Site {
-	out := Site{Headline: idleHeadline(k)}
-	n := uint64(0)
-	var oldest time.Time
-	if k.Open != nil {
-		n = uint64(len(k.Open.Messages))
-		if n > 0 {
-			oldest = k.Open.Messages[n-1].At.Time
-		}
-	}
-	var rests *api.Site
+	k = k.ownMail()
 	all := k.Nodes.merged()
 	all.Orders = slices.DeleteFunc(slices.Clone(all.Orders), func(o api.Order) bool { return o.Subject != "site" && o.Subject != "domain" })
-	out.Limits = limitRows(k.Nodes)
-	for i := range all.Sites {
-		x := &all.Sites[i]
-		if isFailing(x) && rests == nil {
-			rests = x
-		}
-		for _, h := range x.Hosts {
-			state, _ := siteState(c, x)
-			out.Hosts = append(out.Hosts, Host{Name: h, State: state})
-		}
-		if len(x.Rules) > 0 {
-			out.Rules = Of("Limits set by rules: ", Named(strings.Join(x.Rules, ", ")), ".")
-		}
+	name, problem := Named(k.Name), pageProblem(k, all.Sites)
+	if len(all.Sites) == 1 && all.Sites[0].Key == k.Name {
+		name = Named(hostList(&all.Sites[0]))
 	}
-	out.Replies, out.Silent = groupReplies(c, k), Of("No queued mail has been deferred by this destination.")
-	if k.Open != nil && k.Open.Cursor != "" {
-		out.Sample = "Based on the latest " + Messages(n) + "."
+	out := Site{Headline: idleHeadline(k, name, all.Sites), Limits: limitRows(k.Nodes, all.Sites), Orders: describeOrders(c, all)}
+	out.Hosts, out.Rules = hostRows(c, all.Sites)
+	n := uint64(0)
+	var oldest time.Time
+	if k.Open != nil && len(k.Open.Messages) > 0 {
+		n = uint64(len(k.Open.Messages))
+		oldest = k.Open.Messages[n-1].At.Time
+	}
+	deferrals := groupReplies(c, k.Open, k.Term+" is:open", deferred, func(*api.Found) bool { return true })
+	out.Replies, out.Silent = append(deferrals, rejectionRows(c, k, all.Sites)...), Of("No mail has recently been deferred or rejected here.")
+	if k.Open != nil && k.Open.Cursor != "" || k.Latest != nil && k.Latest.Cursor != "" {
+		out.Sample = "Based on the latest 100 messages."
 	}
 	switch {
 	case len(all.Orders) > 0:
-		out.Headline = Of("Mail to ", Named(k.Name), " is suspended")
-	case len(all.Reroutes) > 0 && rests == nil:
-		out.Headline = Of("Mail to ", Named(k.Name), " is rerouted")
-	case rests != nil:
-		out.Headline = Of(Named(k.Name), " ", describeFailure(rests.Why))
-		if rests.Failing != nil {
-			out.Headline = Of(out.Headline, " (", c.Since(rests.Failing.Time), ")")
+		out.Headline = Of("Mail to ", name, " is suspended")
+	case len(all.Reroutes) > 0 && problem == nil:
+		out.Headline = Of("Mail to ", name, " is rerouted")
+	case problem != nil:
+		if k.Of() == "host" && len(all.Sites) > 1 {
+			name = Named(siteName(problem, all.Sites))
 		}
-	case n > 0 && len(out.Replies) == 0:
-		out.Headline = Of("Mail is being delivered to ", Named(k.Name))
+		out.Headline = Of(name, " ", describeProblem(problem), " (", c.Since(problemStart(problem)), ")")
+	case n > 0 && len(deferrals) == 0:
+		out.Headline = Of("Mail is being delivered to ", name)
 	case n > 0:
-		out.Headline = Of("Mail waits for ", Named(k.Name))
+		out.Headline = Of("Mail waits for ", name)
 	}
-	if rests != nil {
-		host, reply, _ := strings.Cut(rests.Why, ": ")
-		out.Silent = Of("No host is available. The last attempt, at ", Named(host), ", failed: ", replyText("", reply), ".")
+	var failing *api.Site
+	if problem != nil && isFailing(problem) {
+		host, reply, _ := strings.Cut(problem.Why, ": ")
+		failing, out.Silent = problem, Of("No host is available. The last attempt, at ", Named(host), ", failed: ", replyText("", reply), ".")
 	}
-	out.More = siteDetails(c, k, n, oldest, rests)
-	out.Acts = siteButtons(k, len(all.Orders) > 0, n, may)
-	out.Day = dayChart(c, k.Of(), k.Day)
-	out.Orders = describeOrders(c, all)
+	if out.More = siteDetails(c, k, n, oldest, failing); problem != nil {
+		out.More = Of(out.More, " ", siteAdvice(problem))
+	}
+	out.Acts, out.Day = siteButtons(k, len(all.Orders) > 0, n, may), dayChart(c, k.Of(), k.Day)
 	return out
 }
 
+// hostRows returns the hosts of a single destination, or a link to each of several, and a sentence about the
+// rules that limit them.
+func hostRows(c Clock, sites []api.Site) (rows []Host, rules Line) {
+	for i := range sites {
+		x := &sites[i]
+		state, _ := siteState(c, x)
+		if len(sites) > 1 || len(x.Hosts) < 2 {
+			rows = append(rows, Host{Of(SiteLink(x, sites)), state})
+		} else {
+			for _, h := range x.Hosts {
+				rows = append(rows, Host{Of(Named(h)), state})
+			}
+		}
+		if len(x.Rules) > 0 {
+			rules = Of("Limits set by rules: ", Named(strings.Join(x.Rules, ", ")), ".")
+		}
+	}
+	return rows, rules
+}
+
 // limitRows returns a row for each node that uses the destination or did not respond.
-func limitRows(nodes Everywhere) (rows []Limit) {
+func limitRows(nodes Everywhere, all []api.Site) (rows []Limit) {
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
 		if nodes[node] == nil {
 			rows = append(rows, Limit{Node: node, Gone: "not responding"})
@@ -261,14 +269,18 @@ func limitRows(nodes Everywhere) (rows []Limit) {
 		}
 		for i := range nodes[node].Sites {
 			x := &nodes[node].Sites[i]
-			rows = append(rows, Limit{Node: node, Connections: formatConnections(x), Waiting: Count(uint64(x.Waiting))})
+			row := Limit{Node: node, Connections: formatConnections(x), Waiting: Count(uint64(x.Waiting))}
+			if len(all) > 1 {
+				row.Site = Of(Named(siteName(x, all)))
+			}
+			rows = append(rows, row)
 		}
 	}
 	return rows
 }
 
 // siteDetails says how much mail is queued for a destination and when it is tried next.
-func siteDetails(c Clock, k *SiteKnown, n uint64, oldest time.Time, rests *api.Site) Line {
+func siteDetails(c Clock, k *SiteKnown, n uint64, oldest time.Time, failing *api.Site) Line {
 	l := Of("No messages are queued for this destination.")
 	if n > 0 {
 		waits := " waits"
@@ -284,14 +296,14 @@ func siteDetails(c Clock, k *SiteKnown, n uint64, oldest time.Time, rests *api.S
 		}
 	} else if k.Open == nil || len(k.Open.Missing) > 0 {
 		l = Of("The amount of queued mail is currently unknown.")
-	} else if rests != nil && rests.Waiting > 0 {
+	} else if failing != nil && failing.Waiting > 0 {
 		l = Of("Mail is queued but has not been attempted yet.")
 	}
 	if k.Open != nil && len(k.Open.Missing) > 0 {
 		l = Of(l, " Results may be incomplete: ", Named(strings.Join(k.Open.Missing, "; ")), ".")
 	}
-	if rests != nil && rests.Suspended != nil {
-		l = Of(l, " One message will be tried ", c.In(rests.Suspended.Time), "; if it succeeds, the rest follow.")
+	if failing != nil && failing.Suspended != nil {
+		l = Of(l, " One message will be tried ", c.In(failing.Suspended.Time), "; if it succeeds, the rest follow.")
 	}
 	return l
 }
@@ -299,7 +311,7 @@ func siteDetails(c Clock, k *SiteKnown, n uint64, oldest time.Time, rests *api.S
 // siteButtons returns the actions and links of a destination's page.
 func siteButtons(k *SiteKnown, ordered bool, n uint64, may bool) (acts []Button) {
 	name := k.Name
-	query := escape(k.Term + " is:open")
+	query := escape(k.openQuery())
 	if may {
 		if n > 0 {
 			acts = append(acts, Button{Name: "Retry now…", To: "/act/retry?q=" + query})
@@ -321,72 +333,7 @@ func siteButtons(k *SiteKnown, ordered bool, n uint64, may bool) (acts []Button)
 	case n > 0:
 		acts = append(acts, Button{Name: "View " + Messages(n), To: "/messages?q=" + query})
 	}
-	return append(acts, Button{Name: "Charts", To: ChartsURL(k.Of(), name, "day")})
-}
-
-// groupReplies groups the queued messages by their last reply, ignoring addresses in it, largest group first.
-func groupReplies(c Clock, k *SiteKnown) (rows []Replies) {
-	if k.Open == nil {
-		return nil
-	}
-	type group struct {
-		reply string
-		n     uint64
-		last  time.Time
-		hosts []string
-	}
-	groups := map[string]*group{}
-	for i := range k.Open.Messages {
-		m := &k.Open.Messages[i]
-		if m.Reply == "" {
-			continue
-		}
-		alike := address.ReplaceAllString(m.Reply, "…@…")
-		g := groups[alike]
-		if g == nil {
-			g = &group{reply: m.Reply}
-			groups[alike] = g
-		} else if g.reply != m.Reply {
-			g.reply = alike
-		}
-		g.n++
-		if m.Replied != nil && m.Replied.After(g.last) {
-			g.last = m.Replied.Time
-		}
-		if m.Host != "" && !slices.Contains(g.hosts, m.Host) {
-			g.hosts = append(g.hosts, m.Host)
-		}
-	}
-	var all []*group
-	for _, g := range groups {
-		all = append(all, g)
-	}
-	slices.SortFunc(all, func(a, b *group) int { return cmp.Or(cmp.Compare(b.n, a.n), strings.Compare(a.reply, b.reply)) })
-	for _, g := range all {
-		var hosts []Piece
-		for _, h := range g.hosts {
-			hosts = append(hosts, Named(h))
-		}
-		query := SearchURL(k.Term + " is:open" + replyTerms(g.reply))
-		rows = append(rows, Replies{State: deferred, Text: Of(replyText("", g.reply)), Hosts: joinList(fewNames, hosts), Times: Of(To(query, Count(g.n))), Last: c.At(g.last)})
-	}
-	return rows
-}
-
-// address matches email addresses in a reply.
-var address = regexp.MustCompile(`[^\s<>@"'(\[:;,]+@[^\s<>@"')\]:;,]+`)
-
-// replyTerms returns search terms that find a reply again: the first words before and after its first masked
-// address.
-func replyTerms(reply string) (terms string) {
-	parts := strings.Split(reply, "…@…")
-	for _, part := range parts[:min(len(parts), 2)] {
-		words := strings.Fields(part)
-		if first := strings.Join(words[:min(len(words), 6)], " "); strings.ContainsFunc(first, unicode.IsLetter) || code.MatchString(first) {
-			terms += " " + Term("reply", first)
-		}
-	}
-	return terms
+	return append(acts, Button{Name: "Charts", To: ChartsURL(k.Of(), k.ChartRequest().Name, "day")})
 }
 
 // describeOrders describes a destination's suspensions, routing overrides and adaptive throttling.

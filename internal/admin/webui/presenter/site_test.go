@@ -46,7 +46,7 @@ func TestRepliesThatDifferByAnAddressAreOneRow(t *testing.T) {
 	for _, reply := range []string{"450 4.2.0 <ann@x.example>: Greylisted", "450 4.2.0 <bob@x.example>: Greylisted", "452 4.2.2 <eve@x.example>: Full"} {
 		k.Open.Messages = append(k.Open.Messages, api.Found{Reply: reply})
 	}
-	rows := groupReplies(noon(), k)
+	rows := SiteOf(noon(), k, true).Replies
 	if len(rows) != 2 || rows[0].Text.String() != "450 4.2.0 <…@…>: Greylisted" || rows[1].Text.String() != "452 4.2.2 <eve@x.example>: Full" {
 		t.Fatalf("groupReplies() = %+v, want the two greylisting replies merged", rows)
 	}

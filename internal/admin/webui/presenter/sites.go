@@ -13,10 +13,9 @@ import (
 // Everywhere maps node names to their destination state. The value is nil for a node that did not respond.
 type Everywhere map[string]*api.Sites
 
-// merged combines the state of all nodes, summing the connections and queued mail of each destination.
+// merged combines the state of all nodes, as api.MergeSites does.
 func (e Everywhere) merged() *api.Sites {
-	out := &api.Sites{}
-	places, works := map[string]int{}, map[string]bool{}
+	out := &api.Sites{Sites: api.MergeSites(e)}
 	for _, node := range slices.Sorted(maps.Keys(e)) {
 		s := e[node]
 		if s == nil {
@@ -31,48 +30,82 @@ func (e Everywhere) merged() *api.Sites {
 		if len(out.Lessons) == 0 {
 			out.Lessons = s.Lessons
 		}
-		for _, x := range s.Sites {
-			works[x.Key] = works[x.Key] || !isFailing(&x) && x.Connections > 0
-			i, known := places[x.Key]
-			if !known {
-				places[x.Key] = len(out.Sites)
-				out.Sites = append(out.Sites, x)
-				continue
-			}
-			all := &out.Sites[i]
-			all.Connections, all.Limit, all.Waiting = all.Connections+x.Connections, all.Limit+x.Limit, all.Waiting+x.Waiting
-			all.Ordered = all.Ordered || x.Ordered
-			if x.Suspended != nil && (all.Suspended == nil || x.Suspended.Before(all.Suspended.Time)) {
-				all.Suspended, all.Why = x.Suspended, x.Why
-			}
-			all.Failing, all.Why = earlier(all.Failing, x.Failing), cmp.Or(all.Why, x.Why)
-		}
-	}
-	for i := range out.Sites {
-		if x := &out.Sites[i]; works[x.Key] && x.Suspended == nil {
-			x.Failing, x.Why = nil, "" // stale state of a node that has not tried it since
-		}
 	}
 	return out
 }
 
-// isFailing reports whether a destination is backing off or has not been reached since it did.
-func isFailing(x *api.Site) bool { return x.Suspended != nil || x.Failing != nil }
+// isFailing reports whether no session can be opened with a destination for which mail is waiting.
+func isFailing(x *api.Site) bool {
+	return (x.Suspended != nil || x.Failing != nil) && (x.Recent == nil || !x.Recent.Stale)
+}
 
-// sitePage returns the path of a destination's page, named after its first host.
-func sitePage(key string, hosts []string) string {
-	if len(hosts) > 0 && hosts[0] != "" {
-		return SiteURL(hosts[0])
+// siteName returns a display name for a destination: its first two hosts, with their ports unless those are
+// 25. If one of the others has the same name, it returns the whole key.
+func siteName(x *api.Site, others []api.Site) string {
+	name := hostList(x)
+	for i := range others {
+		if others[i].Key != x.Key && hostList(&others[i]) == name {
+			return x.Key
+		}
 	}
-	return SiteURL(key)
+	return name
+}
+
+// hostList formats the first two hosts of a destination.
+func hostList(x *api.Site) string {
+	first, _, _ := strings.Cut(x.Key, " ")
+	if first == "accept" { // a transport without hosts
+		return cmp.Or(strings.Join(x.Hosts, ", "), x.Key)
+	}
+	hosts := strings.FieldsFunc(first, func(r rune) bool { return r == ',' || r == '|' })
+	for i := range hosts {
+		hosts[i] = strings.TrimSuffix(hosts[i], ":25")
+	}
+	if len(hosts) > 2 {
+		return strings.Join(hosts[:2], ", ") + ", …"
+	}
+	return strings.Join(hosts, ", ")
+}
+
+// sharesHost reports whether one of the others is a different destination with a host in common.
+func sharesHost(x *api.Site, others []api.Site) bool {
+	return slices.ContainsFunc(others, func(o api.Site) bool {
+		return o.Key != x.Key && slices.ContainsFunc(o.Hosts, func(h string) bool { return slices.Contains(x.Hosts, h) })
+	})
+}
+
+// sitePage returns the path of a destination's page. It is named after the first host if that identifies the
+// destination, and after the key if not.
+func sitePage(x *api.Site, others []api.Site) string {
+	if len(x.Hosts) > 0 && x.Hosts[0] != "" && !strings.Contains(hostList(x), ":") && !sharesHost(x, others) {
+		return SiteURL(x.Hosts[0])
+	}
+	return SiteURL(x.Key)
+}
+
+// SiteLink returns a link to a destination's page. others lists the destinations to distinguish it from.
+func SiteLink(x *api.Site, others []api.Site) Piece {
+	return Leading(sitePage(x, others), siteName(x, others))
 }
 
 // queuedRecipients returns the number of queued recipients whose domain was last attempted at x. It returns 0
-// if that is unknown or less than x's active queue. If several destinations share a host, the mail belongs to
-// the one that fails with the same reply, or else to the one that works.
+// if that is unknown or less than x's active queue.
 func queuedRecipients(x *api.Site, all []api.Site, b *api.Backlog) (recipients uint64) {
-	if b == nil {
+	for _, w := range waitingAt(x, all, b) {
+		recipients += uint64(w.Recipients)
+	}
+	if recipients < uint64(x.Waiting) {
 		return 0
+	}
+	return recipients
+}
+
+// waitingAt returns the domains of a backlog, which may be nil, that were last attempted at x. If several
+// destinations share a host, a domain belongs to the one that has given its reply, or else to the one that is
+// not failing.
+func waitingAt(x *api.Site, all []api.Site, b *api.Backlog) (domains []api.Waiting) {
+	if b == nil {
+		return nil
 	}
 	for _, w := range b.Domains {
 		if !slices.Contains(x.Hosts, w.Host) {
@@ -80,18 +113,23 @@ func queuedRecipients(x *api.Site, all []api.Site, b *api.Backlog) (recipients u
 		}
 		there := slices.DeleteFunc(slices.Clone(all), func(s api.Site) bool { return !slices.Contains(s.Hosts, w.Host) })
 		if len(there) > 1 {
-			explains := func(s api.Site) bool { return isFailing(&s) && strings.HasSuffix(s.Why, w.Reply) }
-			failing := slices.ContainsFunc(there, explains)
-			there = slices.DeleteFunc(there, func(s api.Site) bool { return failing && !explains(s) || !failing && isFailing(&s) })
+			given := slices.ContainsFunc(there, func(s api.Site) bool { return hasGiven(&s, w.Reply) })
+			there = slices.DeleteFunc(there, func(s api.Site) bool { return given && !hasGiven(&s, w.Reply) || !given && isFailing(&s) })
+		}
+		if len(there) > 1 { // several have given the same reply
+			there = slices.DeleteFunc(there, func(s api.Site) bool { return s.Recent == nil || !slices.Contains(s.Recent.Domains, w.Domain) })
 		}
 		if len(there) == 1 && there[0].Key == x.Key {
-			recipients += uint64(w.Recipients)
+			domains = append(domains, w)
 		}
 	}
-	if recipients < uint64(x.Waiting) {
-		return 0
-	}
-	return recipients
+	return domains
+}
+
+// hasGiven reports whether a destination has recently failed with this reply or a similar one.
+func hasGiven(x *api.Site, reply string) bool {
+	return reply != "" && isFailing(x) && strings.HasSuffix(x.Why, reply) ||
+		x.Recent != nil && slices.ContainsFunc(x.Recent.Replies, func(r api.SiteReply) bool { return api.SimilarReplies(r.Reply, reply) })
 }
 
 // backlogAgeNote says when a backlog was counted, or returns nil if that was less than five seconds ago.

@@ -152,6 +152,9 @@ func (t *timelineBuilder) describeAttempt(about Line, e *api.Event) Line {
 	if e.Attempted == nil {
 		return about
 	}
+	if e.Error == "internal" && code.MatchString(e.Reply) {
+		return Of(about, ": not sent, because ", Why(e.Error, e.Reply), ": ", Quoted(e.Reply))
+	}
 	if h := attemptHost(e); h != "" {
 		return Of(about, " at ", Named(h), ": ", replyText(e.Error, e.Reply))
 	}

@@ -1,0 +1,214 @@
+package api
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"time"
+)
+
+// SiteOutcomes is what a destination has recently done with its recipients.
+type SiteOutcomes struct {
+	// Delivered is the time of the last delivery.
+	Delivered *Time `json:"delivered,omitempty"`
+	// Undelivered counts the recipients that were deferred or rejected after that, the first of them at Since.
+	// Domains lists a few of their domains.
+	Undelivered int      `json:"undelivered,omitempty"`
+	Since       *Time    `json:"since,omitempty"`
+	Domains     []string `json:"domains,omitempty"`
+	// Replies holds the latest failures of each kind, newest first.
+	Replies []SiteReply `json:"replies,omitempty"`
+	// Error is the kind of the error in Site.Why.
+	Error string `json:"error,omitempty"`
+	// Stale means that the last attempt failed but no longer matters: its mail has left the queue or now goes
+	// elsewhere.
+	Stale bool `json:"stale,omitempty"`
+	// Configured means that a router names the hosts, as opposed to an MX record.
+	Configured bool `json:"configured,omitempty"`
+}
+
+// SiteReply is the last of Count similar failures at a destination.
+type SiteReply struct {
+	Host  string `json:"host,omitempty"`
+	Reply string `json:"reply"`
+	// Error is the kind of error. Permanent is set for a rejection.
+	Error     string `json:"error,omitempty"`
+	Permanent bool   `json:"permanent,omitempty"`
+	At        Time   `json:"at"`
+	Count     int    `json:"count"`
+}
+
+// SiteState summarizes a destination. The command line and the web UI both show it.
+type SiteState string
+
+// The states of a destination.
+const (
+	SiteSuspended SiteState = "suspended"      // by an operator or by adaptive throttling
+	SiteFailing   SiteState = "failing"        // no session could be opened, or it is throttling us
+	SiteRejecting SiteState = "rejecting mail" // its last recipients were rejected
+	SiteDeferring SiteState = "deferring mail" // its last recipients were deferred
+	SiteWorks     SiteState = "works"          // its last recipients were delivered
+	SiteUntried   SiteState = "no result yet"  // no attempt has finished
+	SiteIdle      SiteState = "idle"           // its last failure is stale
+)
+
+const (
+	// ProblemRun is the number of consecutive undelivered recipients that make a destination a problem.
+	ProblemRun = 3
+	// deliveryGrace is how long after a delivery a shorter run does not change a destination's state.
+	deliveryGrace = time.Minute
+)
+
+// State returns the destination's state.
+func (x *Site) State() SiteState {
+	r := x.Recent
+	switch {
+	case x.Ordered:
+		return SiteSuspended
+	case r != nil && r.Stale:
+		return SiteIdle
+	case x.Suspended != nil || x.Failing != nil:
+		return SiteFailing
+	case r == nil || r.Delivered == nil && x.LastFailure() == nil:
+		return SiteUntried
+	}
+	switch last := x.LastFailure(); {
+	case last == nil, r.Undelivered < ProblemRun && r.Delivered != nil && last.At.Sub(r.Delivered.Time) < deliveryGrace:
+		return SiteWorks
+	case last.Permanent:
+		return SiteRejecting
+	}
+	return SiteDeferring
+}
+
+// IsProblem reports whether the destination needs attention: it is failing, or has not accepted any of its
+// last ProblemRun recipients.
+func (x *Site) IsProblem() bool {
+	s := x.State()
+	return s == SiteFailing || (s == SiteRejecting || s == SiteDeferring) && x.Recent.Undelivered >= ProblemRun
+}
+
+// LastFailure returns the last deferral or rejection, or nil if mail has been delivered since.
+func (x *Site) LastFailure() *SiteReply {
+	if r := x.Recent; r != nil && r.Undelivered > 0 && len(r.Replies) > 0 {
+		return &r.Replies[0]
+	}
+	return nil
+}
+
+// MergeSites combines the destinations of several nodes, sorted by key. It sums their connections and waiting
+// jobs, and ignores failures that are stale or that a later delivery on another node has outdated. nodes may
+// have nil values, and is not modified.
+func MergeSites(nodes map[string]*Sites) []Site {
+	byKey := map[string][]Site{}
+	for _, node := range slices.Sorted(maps.Keys(nodes)) {
+		if s := nodes[node]; s != nil {
+			for _, x := range s.Sites {
+				byKey[x.Key] = append(byKey[x.Key], x)
+			}
+		}
+	}
+	var all []Site
+	for _, key := range slices.Sorted(maps.Keys(byKey)) {
+		all = append(all, mergeSite(byKey[key]))
+	}
+	return all
+}
+
+// mergeSite combines the views that several nodes have of one destination.
+func mergeSite(views []Site) Site {
+	all := views[0]
+	all.Connections, all.Limit, all.Waiting = 0, 0, 0
+	all.Suspended, all.Failing, all.Why, all.Recent = nil, nil, "", mergeOutcomes(views)
+	for i := range views {
+		x := &views[i]
+		all.Connections, all.Limit, all.Waiting = all.Connections+x.Connections, all.Limit+x.Limit, all.Waiting+x.Waiting
+		all.Ordered = all.Ordered || x.Ordered
+		if x.Suspended == nil && x.Failing == nil || x.Recent != nil && x.Recent.Stale && !all.Recent.Stale {
+			continue
+		}
+		if x.Recent == nil && x.Suspended == nil && slices.ContainsFunc(views, isConnected) {
+			continue // an older version, which does not report that its state is stale
+		}
+		all.Suspended, all.Failing, all.Why = earlier(all.Suspended, x.Suspended), earlier(all.Failing, x.Failing), cmp.Or(all.Why, x.Why)
+		if x.Recent != nil {
+			all.Recent.Error = cmp.Or(all.Recent.Error, x.Recent.Error)
+		}
+	}
+	return all
+}
+
+// isConnected reports whether a node has connections to a destination and does not consider it failing.
+func isConnected(x Site) bool { return x.Connections > 0 && x.Suspended == nil && x.Failing == nil }
+
+// mergeOutcomes combines the outcomes that several nodes have seen at one destination. It returns nil if none
+// of them reports any.
+func mergeOutcomes(views []Site) *SiteOutcomes {
+	if !slices.ContainsFunc(views, func(x Site) bool { return x.Recent != nil }) {
+		return nil
+	}
+	all := &SiteOutcomes{}
+	for i := range views {
+		if r := views[i].Recent; r != nil && r.Delivered != nil && (all.Delivered == nil || r.Delivered.After(all.Delivered.Time)) {
+			all.Delivered = r.Delivered
+		}
+	}
+	stale, current := false, false
+	for i := range views {
+		x, last := &views[i], views[i].LastFailure()
+		latest := last != nil && (all.Delivered == nil || last.At.After(all.Delivered.Time))
+		if x.Recent == nil {
+			current = true
+			continue
+		}
+		all.Configured = all.Configured || x.Recent.Configured
+		all.addReplies(x.Recent.Replies)
+		switch {
+		case x.Recent.Stale:
+			stale = stale || latest || all.Delivered == nil
+		case latest:
+			all.Undelivered, all.Since = all.Undelivered+x.Recent.Undelivered, earlier(all.Since, x.Recent.Since)
+			all.Domains = append(all.Domains, x.Recent.Domains...)
+			current = true
+		case x.Suspended != nil || x.Failing != nil:
+			current = true
+		}
+	}
+	slices.Sort(all.Domains)
+	all.Domains, all.Stale = slices.Compact(all.Domains), stale && !current
+	return all
+}
+
+// addReplies merges another node's replies into o.Replies.
+func (o *SiteOutcomes) addReplies(replies []SiteReply) {
+	for _, r := range replies {
+		i := slices.IndexFunc(o.Replies, func(old SiteReply) bool { return old.Error == r.Error && SimilarReplies(old.Reply, r.Reply) })
+		switch {
+		case i < 0:
+			o.Replies = append(o.Replies, r)
+		case r.At.After(o.Replies[i].At.Time):
+			r.Count += o.Replies[i].Count
+			o.Replies[i] = r
+		default:
+			o.Replies[i].Count += r.Count
+		}
+	}
+	slices.SortStableFunc(o.Replies, func(a, b SiteReply) int { return b.At.Compare(a.At.Time) })
+}
+
+// replyCodes matches the code and enhanced code at the start of an SMTP reply.
+var replyCodes = regexp.MustCompile(`^[2-5]\d\d\b(?:[- ][245]\.\d+\.\d+)?`)
+
+// SimilarReplies reports whether two SMTP replies have the same codes, or two errors the same text.
+func SimilarReplies(a, b string) bool {
+	return cmp.Or(replyCodes.FindString(a), a) == cmp.Or(replyCodes.FindString(b), b)
+}
+
+// earlier returns the earlier of two optional times.
+func earlier(a, b *Time) *Time {
+	if a == nil || b != nil && b.Before(a.Time) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,41 @@
+package api
+
+import (
+	"testing"
+	"time"
+)
+
+func TestStateOfMergedDestination(t *testing.T) {
+	at := func(minute int64) *Time { return &Time{Time: time.Unix(60*minute, 0)} }
+	delivered := func(minute int64) Site { return Site{Recent: &SiteOutcomes{Delivered: at(minute)}} }
+	rejected := func(n int, minute int64) Site {
+		return Site{Recent: &SiteOutcomes{Undelivered: n, Since: at(minute), Replies: []SiteReply{{Reply: "550 no", Permanent: true, At: *at(minute), Count: n}}}}
+	}
+	down := func(stale bool) Site {
+		return Site{Failing: at(1), Suspended: at(9), Why: "mx: connection refused", Recent: &SiteOutcomes{Stale: stale}}
+	}
+	for name, x := range map[string]struct {
+		nodes   []Site
+		state   SiteState
+		problem bool
+	}{
+		"connected only":                  {[]Site{{Connections: 1, Recent: &SiteOutcomes{}}}, SiteUntried, false},
+		"one rejection":                   {[]Site{rejected(1, 5)}, SiteRejecting, false},
+		"one rejection among deliveries":  {[]Site{delivered(5), rejected(1, 5)}, SiteWorks, false},
+		"rejections add up":               {[]Site{delivered(1), rejected(1, 5), rejected(2, 6)}, SiteRejecting, true},
+		"a later delivery elsewhere":      {[]Site{rejected(40, 5), delivered(6)}, SiteWorks, false},
+		"mail waits on one node":          {[]Site{down(true), down(false), delivered(6)}, SiteFailing, true},
+		"no mail waits":                   {[]Site{down(true), down(true)}, SiteIdle, false},
+		"a node has not tried it since":   {[]Site{down(true), delivered(6)}, SiteWorks, false},
+		"an older version":                {[]Site{{Failing: at(1)}, down(true)}, SiteFailing, true},
+		"an older version is out of date": {[]Site{{Failing: at(1)}, {Connections: 1}}, SiteUntried, false},
+	} {
+		nodes := map[string]*Sites{"down": nil}
+		for i, one := range x.nodes {
+			nodes[string(rune('a'+i))] = &Sites{Sites: []Site{one}}
+		}
+		if all := MergeSites(nodes); len(all) != 1 || all[0].State() != x.state || all[0].IsProblem() != x.problem {
+			t.Errorf("%s: MergeSites() = %+v in state %q, want %q and problem %v", name, all, all[0].State(), x.state, x.problem)
+		}
+	}
+}

@@ -1,0 +1,34 @@
+package admin
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"quorumta/cluster"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/audit"
+)
+
+func TestDeniedRequestsAreAudited(t *testing.T) {
+	h, log := open(t), slog.New(slog.DiscardHandler)
+	s := &Server{node: h.node, queue: h.queue, log: log, records: Records{Audit: audit.New("n1", h.queue, time.Now, log)}}
+	viewer, id := s.As("watcher", cluster.Look), h.submit(t, "to.example")
+	_, _ = viewer.Act(t.Context(), api.ActRequest{Act: api.ActRemove, ID: id, By: "lena", Why: "tidy"})
+	_, _ = viewer.Grant(t.Context(), api.AccessRequest{Name: "secret", Role: "admin"})
+	_, _ = s.As("nobody", "").Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id})
+	found := map[string]audit.Act{}
+	wait(t, func() bool {
+		for _, a := range s.records.Audit.List(time.Time{}, time.Time{}) {
+			found[a.What] = a
+		}
+		return len(found) >= 2
+	})
+	if a := found["queue remove"]; a.By != "watcher" || a.Why != "tidy" || len(a.Touched) != 1 || a.Count != 0 || !strings.Contains(a.Error, "operator role") {
+		t.Errorf("record of the removal = %+v, want a denial for watcher with the message and reason", a)
+	}
+	if a := found["grant access"]; len(found) != 2 || a.By != "watcher" || len(a.Touched) > 0 {
+		t.Errorf("records = %+v, want the grant without its details, and nothing for the unknown caller", found)
+	}
+}

@@ -1,0 +1,237 @@
+package presenter
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/internal/admin/api"
+)
+
+// siteIssues lists the destinations that have a problem, largest backlog first. b may be nil.
+func siteIssues(c Clock, known []api.Site, b *api.Backlog) (all []Todo) {
+	sites := problemSites(known)
+	slices.SortStableFunc(sites, func(a, b api.Site) int { return cmp.Compare(b.Waiting, a.Waiting) })
+	for i := range sites {
+		if i == fewSites {
+			return append(all, Todo{Class: "deferred", What: Of(Count(uint64(len(sites)-i)), " more destinations have problems"), Text: Of("."), Link: Of(To("/sites", "View destinations"))})
+		}
+		all = append(all, siteIssue(c, &sites[i], known, b))
+	}
+	return all
+}
+
+// problemSites returns the destinations that have a problem.
+func problemSites(all []api.Site) []api.Site {
+	return slices.DeleteFunc(slices.Clone(all), func(x api.Site) bool { return !x.IsProblem() })
+}
+
+// siteIssue describes the problem of a destination, its effect and the next step.
+func siteIssue(c Clock, x *api.Site, known []api.Site, b *api.Backlog) Todo {
+	name, page := Of(Named(siteName(x, known))), sitePage(x, known)
+	if domain := soleDomain(x, known, b); domain != "" && x.Recent != nil && x.Recent.Configured {
+		name = Of(name, " (next hop for ", Named(domain), ")")
+	} else if domain != "" { // users know the domain better than its MX hosts
+		name, page = Of(Named(domain)), SiteURL(domain)
+	}
+	t := Todo{Class: "deferred", What: Of(name, " ", describeProblem(x)), Do: siteAdvice(x), Link: Of(To(page, "View destination"))}
+	if t.Text = Of(". "); x.Failing != nil || x.Suspended == nil {
+		t.Text = Of(" (", c.Since(problemStart(x)), "). ")
+	}
+	if x.State() == api.SiteRejecting {
+		t.Class, t.Text = "failed", Of(t.Text, "It has accepted none of its last ", Count(uint64(x.Recent.Undelivered)), " recipients. ")
+	}
+	switch n := queuedRecipients(x, known, b); {
+	case n > 0:
+		t.Text = Of(t.Text, "Mail for ", Some(n, "recipient", "recipients"), " is queued. ")
+	case x.Waiting == 1:
+		t.Text = Of(t.Text, "1 message is queued. ")
+	case x.Waiting > 1:
+		t.Text = Of(t.Text, "At least ", Messages(uint64(x.Waiting)), " are queued. ") // a node counts only its active queue
+	}
+	if x.Suspended != nil {
+		t.Text = Of(t.Text, "Next attempt ", c.In(x.Suspended.Time), ". ")
+	}
+	if _, reply := lastFailure(x); code.MatchString(reply) {
+		t.Text = Of(t.Text, "Last reply: ", Quoted(reply))
+	} else if reply != "" {
+		t.Text = Of(t.Text, "Last error: ", Quoted(reply))
+	}
+	return t
+}
+
+// soleDomain returns the recipient domain that a destination's problem affects, or "" unless there is exactly
+// one.
+func soleDomain(x *api.Site, known []api.Site, b *api.Backlog) string {
+	var domains []string
+	if x.Recent != nil {
+		domains = slices.Clone(x.Recent.Domains)
+	}
+	for _, w := range waitingAt(x, known, b) {
+		if hasGiven(x, w.Reply) && !slices.Contains(domains, w.Domain) {
+			domains = append(domains, w.Domain)
+		}
+	}
+	if len(domains) != 1 {
+		return ""
+	}
+	return domains[0]
+}
+
+// lastFailure returns the kind and text of the failure that explains a destination's state, if there is one.
+func lastFailure(x *api.Site) (kind, reply string) {
+	if isFailing(x) {
+		if x.Recent != nil {
+			kind = x.Recent.Error
+		}
+		_, reply, _ = strings.Cut(x.Why, ": ")
+	} else if last := x.LastFailure(); last != nil {
+		kind, reply = last.Error, last.Reply
+	}
+	return kind, reply
+}
+
+// problemStart returns when a destination stopped accepting mail, or the zero time if it has not.
+func problemStart(x *api.Site) time.Time {
+	start := x.Failing
+	if x.Recent != nil && start == nil {
+		start = x.Recent.Since
+	}
+	if start = cmp.Or(start, x.Suspended); start == nil {
+		return time.Time{}
+	}
+	return start.Time
+}
+
+// describeProblem returns a phrase such as "is rejecting mail" for a destination that has a problem.
+func describeProblem(x *api.Site) string {
+	switch kind, reply := lastFailure(x); {
+	case isFailing(x):
+		return describeFailure(kind, reply)
+	case x.State() == api.SiteRejecting:
+		return "is rejecting mail"
+	}
+	return "is deferring mail"
+}
+
+// describeFailure returns a phrase such as "is not responding" for a failure to open a session. kind may be "".
+func describeFailure(kind, reply string) string {
+	switch {
+	case kind == "auth_failed":
+		return "does not accept the relay credentials"
+	case kind == "tls" || kind == "tls_required":
+		return "does not meet the TLS policy"
+	case code.MatchString(reply):
+		return "is not accepting mail: " + Why("", reply)
+	case strings.Contains(reply, "refused"):
+		return "is refusing connections"
+	case strings.Contains(reply, "timeout"), strings.Contains(reply, "timed out"):
+		return "is not responding"
+	case kind == "lost":
+		return "is closing connections"
+	}
+	return "is unreachable"
+}
+
+// siteAdvice returns the next step for a destination that has a problem.
+func siteAdvice(x *api.Site) Line {
+	if x.State() == api.SiteRejecting {
+		return Of("These recipients bounce. To keep further mail queued, suspend or reroute the destination. Then fix the cause that the reply names, and resume it.")
+	}
+	return Of(advice(lastFailure(x)))
+}
+
+// isAboutProblem reports whether an alert only repeats the problem of one of the destinations.
+func isAboutProblem(a *api.Alarm, sites []api.Site) bool {
+	return (a.Name == "QuorumtaNextHostAway" || a.Name == "QuorumtaSiteFails") &&
+		slices.ContainsFunc(sites, func(x api.Site) bool { return x.IsProblem() && strings.Contains(a.What, x.Key) })
+}
+
+// backlogIssues describes the deferred mail that no destination's problem explains, grouped by reason. Mail in
+// blocked could not be offered to a host and needs attention. Mail in retried was deferred by one. b may be
+// nil.
+func backlogIssues(c Clock, sites []api.Site, b *api.Backlog) (blocked, retried []Todo) {
+	if b == nil {
+		return nil, nil
+	}
+	explained := map[string]bool{}
+	for _, x := range problemSites(sites) {
+		for _, w := range waitingAt(&x, sites, b) {
+			explained[w.Domain] = true
+		}
+	}
+	var reasons []string
+	groups := map[string][]api.Waiting{}
+	for _, w := range b.Domains {
+		if w.Deferred == 0 || explained[w.Domain] {
+			continue
+		}
+		why := Why(w.Error, w.Reply)
+		if groups[why] == nil {
+			reasons = append(reasons, why)
+		}
+		groups[why] = append(groups[why], w)
+	}
+	for _, why := range reasons {
+		switch group := groups[why]; {
+		case !isRemoteKind(group[0].Error):
+			blocked = append(blocked, backlogIssue(c, why, group))
+		case len(retried) < fewNames:
+			retried = append(retried, backlogIssue(c, why, group))
+		}
+	}
+	return blocked, retried
+}
+
+// backlogIssue describes domains whose mail is deferred for the same reason, largest first.
+func backlogIssue(c Clock, why string, group []api.Waiting) Todo {
+	var domains []Piece
+	var next *api.Time
+	recipients := uint64(0)
+	for _, w := range group {
+		domains, next, recipients = append(domains, Named(w.Domain)), earlier(next, w.Next), recipients+uint64(w.Deferred)
+	}
+	first := &group[0]
+	t := Todo{Class: "deferred", What: Of("Mail to ", joinList(fewNames, domains), " is deferred: ", why), Do: Of(advice(first.Error, first.Reply))}
+	t.Text = Of(". ", Some(recipients, "recipient is", "recipients are"), " waiting. ")
+	if next != nil && next.After(c.Now) {
+		t.Text = Of(t.Text, "Next attempt ", c.In(next.Time), ". ")
+	}
+	if isRemoteKind(first.Error) {
+		t.Text = Of(t.Text, "Last reply: ", Quoted(first.Reply))
+	} else {
+		t.Text = Of(t.Text, "Last error: ", Quoted(first.Reply))
+	}
+	query := "is:open"
+	if len(group) == 1 {
+		query = Term("to", first.Domain) + " is:open"
+	}
+	t.Link = Of(To(SearchURL(query), "View messages"))
+	return t
+}
+
+// isDeliveryStopped reports whether nothing has been delivered since the start of a problem that can affect
+// all mail: one at a configured next hop, at several MX hosts, or on this relay. b may be nil.
+func isDeliveryStopped(sites []api.Site, b *api.Backlog) bool {
+	var start, delivered *api.Time
+	problems := len(problemSites(sites))
+	for i := range sites {
+		x := &sites[i]
+		if x.Recent == nil {
+			return false // an older version does not report deliveries
+		}
+		if d := x.Recent.Delivered; d != nil && (delivered == nil || d.After(delivered.Time)) {
+			delivered = d
+		}
+		if x.IsProblem() && (x.Recent.Configured || problems >= api.ProblemRun) {
+			start = earlier(start, &api.Time{Time: problemStart(x)})
+		}
+	}
+	for i := 0; b != nil && i < len(b.Domains); i++ {
+		if w := &b.Domains[i]; w.Deferred > 0 && w.Error == "internal" {
+			start = earlier(start, &w.Oldest)
+		}
+	}
+	return start != nil && (delivered == nil || delivered.Before(start.Time))
+}

@@ -1,0 +1,102 @@
+package presenter
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"quorumta/internal/admin/api"
+)
+
+// rejectionRows returns the recent rejections of a domain's recipients, or those by a host's destinations.
+func rejectionRows(c Clock, k *SiteKnown, sites []api.Site) (rows []Replies) {
+	if k.Of() == "domain" {
+		return groupReplies(c, k.Latest, k.Term+" since:1d", hasFailed, hasFailedState)
+	}
+	for i := range sites {
+		if sites[i].Recent == nil {
+			continue
+		}
+		for _, r := range sites[i].Recent.Replies {
+			if r.Permanent {
+				query := SearchURL(k.Term + " is:failed" + replyTerms(address.ReplaceAllString(r.Reply, "…@…")))
+				rows = append(rows, Replies{
+					State: hasFailed, Text: Of(replyText(r.Error, r.Reply)), Hosts: Of(Named(siteName(&sites[i], sites))), Times: Of(To(query, Count(uint64(r.Count)))), Last: c.At(r.At.Time),
+				})
+			}
+		}
+	}
+	return rows
+}
+
+// groupReplies groups the wanted messages of a search result by their last reply, ignoring addresses in it,
+// largest group first. found may be nil. query is the search that produced it.
+func groupReplies(c Clock, found *api.Search, query string, state State, wanted func(*api.Found) bool) (rows []Replies) {
+	if found == nil {
+		return nil
+	}
+	type group struct {
+		reply string
+		n     uint64
+		last  time.Time
+		hosts []string
+	}
+	groups := map[string]*group{}
+	for i := range found.Messages {
+		m := &found.Messages[i]
+		if m.Reply == "" || !wanted(m) {
+			continue
+		}
+		alike := address.ReplaceAllString(m.Reply, "…@…")
+		g := groups[alike]
+		if g == nil {
+			g = &group{reply: m.Reply}
+			groups[alike] = g
+		} else if g.reply != m.Reply {
+			g.reply = alike
+		}
+		g.n++
+		if m.Replied != nil && m.Replied.After(g.last) {
+			g.last = m.Replied.Time
+		}
+		if m.Host != "" && !slices.Contains(g.hosts, m.Host) {
+			g.hosts = append(g.hosts, m.Host)
+		}
+	}
+	var all []*group
+	for _, g := range groups {
+		all = append(all, g)
+	}
+	slices.SortFunc(all, func(a, b *group) int { return cmp.Or(cmp.Compare(b.n, a.n), strings.Compare(a.reply, b.reply)) })
+	for _, g := range all {
+		var hosts []Piece
+		for _, h := range g.hosts {
+			hosts = append(hosts, Named(h))
+		}
+		row := Replies{State: state, Text: Of(replyText("", g.reply)), Hosts: joinList(fewNames, hosts), Times: Of(To(SearchURL(query+replyTerms(g.reply)), Count(g.n))), Last: c.At(g.last)}
+		if len(hosts) == 0 {
+			row.Hosts = Of(fromThisRelay)
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// address matches email addresses in a reply.
+var address = regexp.MustCompile(`[^\s<>@"'(\[:;,]+@[^\s<>@"')\]:;,]+`)
+
+// replyTerms returns search terms that find a reply again: the first words before and after its first masked
+// address.
+func replyTerms(reply string) (terms string) {
+	parts := strings.Split(reply, "…@…")
+	for _, part := range parts[:min(len(parts), 2)] {
+		words := strings.Fields(part)
+		if first := strings.Join(words[:min(len(words), 6)], " "); strings.ContainsFunc(first, unicode.IsLetter) || code.MatchString(first) {
+			terms += " " + Term("reply", first)
+		}
+	}
+	return terms
+}

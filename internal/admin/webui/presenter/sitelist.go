@@ -1,0 +1,85 @@
+package presenter
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/admin/api"
+)
+
+// Sites is the data of the destinations page.
+type Sites struct {
+	Headline Line
+	Todo     []Todo
+	Rows     []SiteRow
+	Note     Line
+}
+
+// SiteRow is one destination in the list. Reply is the failure that explains its state, if any.
+type SiteRow struct {
+	Name, Why, Reply            Line
+	State                       State
+	Waiting, Connections, Rules string
+}
+
+// SitesOf builds the list of destinations, those with problems first. b may be nil. may is whether the user
+// can perform actions.
+func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
+	s := all.merged()
+	out := Sites{Todo: slices.Concat(siteIssues(c, s.Sites, b), orderIssues(c, s, may))}
+	out.Headline = Of("No destination needs attention")
+	if len(out.Todo) > 0 {
+		out.Headline = Of(needAttention(len(out.Todo)))
+	}
+	sites := slices.DeleteFunc(slices.Clone(s.Sites), func(x api.Site) bool { return x.State() == api.SiteIdle })
+	slices.SortStableFunc(sites, func(a, b api.Site) int {
+		if a.IsProblem() != b.IsProblem() {
+			if a.IsProblem() {
+				return -1
+			}
+			return 1
+		}
+		return cmp.Compare(b.Waiting, a.Waiting)
+	})
+	for i := range sites {
+		x := &sites[i]
+		state, why := siteState(c, x)
+		waits := Messages(uint64(x.Waiting))
+		if n := queuedRecipients(x, s.Sites, b); n > 0 {
+			waits = Some(n, "recipient", "recipients")
+		} else if x.Waiting > 1 { // a node counts only its active queue
+			waits = "at least " + waits
+		}
+		row := SiteRow{Name: Of(SiteLink(x, sites)), State: state, Why: why, Waiting: waits, Connections: formatConnections(x), Rules: strings.Join(x.Rules, ", ")}
+		if kind, reply := lastFailure(x); reply != "" && x.State() != api.SiteWorks {
+			row.Reply = Of(replyText(kind, reply))
+		}
+		out.Rows = append(out.Rows, row)
+	}
+	out.Note = Of(all.unresponsiveNote(), " A destination (a “site” in the configuration and on the command line) is a set of next hops with a port, TLS policy and source address. Its state shows what happened to its latest recipients.", backlogAgeNote(c, b))
+	return out
+}
+
+// siteStates maps the states of a destination to their labels.
+var siteStates = map[api.SiteState]State{
+	api.SiteSuspended: "Suspended/held", api.SiteFailing: "Failing/failed", api.SiteRejecting: "Rejecting mail/failed", api.SiteDeferring: "Deferring mail/deferred",
+	api.SiteWorks: "Works/delivered", api.SiteUntried: "No result yet/plain", api.SiteIdle: "Idle/plain",
+}
+
+// siteState returns a destination's state and, if it is not working, a phrase with the relevant time.
+func siteState(c Clock, x *api.Site) (State, Line) {
+	switch state := x.State(); {
+	case state == api.SiteFailing && x.Suspended != nil:
+		return siteStates[state], Of(", next attempt ", c.In(x.Suspended.Time))
+	case state == api.SiteFailing || state == api.SiteRejecting || state == api.SiteDeferring:
+		return siteStates[state], Of(" ", c.Since(problemStart(x)))
+	default:
+		return siteStates[state], nil
+	}
+}
+
+// formatConnections formats a destination's connections as "N of LIMIT".
+func formatConnections(x *api.Site) string {
+	return Count(uint64(x.Connections)) + " of " + Count(uint64(x.Limit))
+}
