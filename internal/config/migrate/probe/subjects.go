@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -17,6 +18,8 @@ type Subjects struct {
 	Domains   []string
 	Addresses []string
 	Networks  []netip.Prefix
+	// Sender, if set, is the sender of the probes that do not vary it. The default has a domain that is not in DNS.
+	Sender string
 }
 
 var (
@@ -102,7 +105,7 @@ func (s Subjects) Probes() []Probe {
 	if len(s.Addresses) > 0 {
 		targets = append(targets, s.Addresses[0])
 	}
-	outside := Probe{Listener: s.Listeners[0], Client: netip.MustParseAddr(outsideClient), Name: outsideHost, Helo: outsideHost, Sender: outsideSender}
+	outside := Probe{Listener: s.Listeners[0], Client: netip.MustParseAddr(outsideClient), Name: outsideHost, Helo: outsideHost, Sender: cmp.Or(s.Sender, outsideSender)}
 	inside := outside
 	inside.Client, inside.Name = netip.MustParseAddr("127.0.0.1"), "localhost"
 	var all []Probe

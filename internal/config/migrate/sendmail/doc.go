@@ -1,3 +1,7 @@
 // Package sendmail converts sendmail.mc, or the settings recognizable in a generated sendmail.cf, to a
-// quorumta configuration. Rewriting rule sets are not converted. Calls to Convert share no state.
+// quorumta configuration, and queries an installed Sendmail.
+//
+// The generated rules and routers follow the standard rule sets in Sendmail's proto.m4. A macro call or table
+// line counts as converted only if a converter claims it; all others are reported. Calls to Convert share no
+// state.
 package sendmail

@@ -1,0 +1,293 @@
+package mc
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"quorumta/internal/system/textfile"
+)
+
+// Limits that stop recursive definitions and includes.
+const (
+	maxExpansions = 20_000
+	maxExpanded   = 8 << 20
+	maxNesting    = 100
+)
+
+// input is a file or an expansion that remains to be read, with its location.
+type input struct {
+	text, file string
+	line       int
+	isFile     bool
+}
+
+// interpreter implements the subset of m4 that .mc files commonly use. It records the calls of all other macros
+// without expanding them.
+type interpreter struct {
+	// inputs is a stack. The last one is read first.
+	inputs  []input
+	defined map[string]string
+	calls   []Call
+	// comments is set while # starts a comment, which is until Sendmail's macros are loaded. discard is set
+	// after divert(-1).
+	comments, discard           bool
+	expansions, expanded, depth int
+	err                         error
+}
+
+// newInterpreter returns an interpreter with the defaults of Sendmail's macros that arguments refer to.
+func newInterpreter() *interpreter {
+	return &interpreter{defined: map[string]string{"MAIL_SETTINGS_DIR": "/etc/mail/", "DATABASE_MAP_TYPE": "hash"}}
+}
+
+// interpret returns the calls in the .mc file at path, whose content is text.
+func interpret(path, text string) ([]Call, error) {
+	p := newInterpreter()
+	p.inputs, p.comments = []input{{text + "\n", path, 1, true}}, includesMacros.MatchString(text)
+	var line strings.Builder
+	var start input
+	for at := p.top(); at != nil; at = p.top() {
+		if line.Len() == 0 {
+			start = *at
+		}
+		token, _ := p.next()
+		for part := range strings.Lines(token) {
+			if !p.discard {
+				line.WriteString(part)
+			}
+			if strings.HasSuffix(part, "\n") {
+				if isSetting(line.String()) {
+					p.calls = append(p.calls, parseLine(strings.TrimRight(line.String(), "\r\n"), start.file, start.line, true))
+				}
+				line.Reset()
+			}
+		}
+	}
+	if p.err != nil {
+		return nil, fmt.Errorf("%s:%d: %w", start.file, start.line, p.err)
+	}
+	return p.expandArguments(), nil
+}
+
+// expandArguments returns the calls after expanding the macros in their values, as m4 does when it uses them.
+func (p *interpreter) expandArguments() []Call {
+	for _, c := range p.calls {
+		for i := range c.Args {
+			if i == 0 && (c.Name == "define" || c.Name == "undefine" || c.Name == Unread) {
+				continue
+			}
+			value := &interpreter{defined: p.defined, inputs: []input{{text: c.Args[i]}}}
+			var b strings.Builder
+			for value.top() != nil {
+				token, _ := value.next()
+				b.WriteString(token)
+			}
+			if value.err == nil && len(value.calls) == 0 {
+				c.Args[i] = b.String()
+			}
+		}
+	}
+	return p.calls
+}
+
+// top returns the input that is read next, or nil at the end or after an error.
+func (p *interpreter) top() *input {
+	for len(p.inputs) > 0 && p.err == nil {
+		if in := &p.inputs[len(p.inputs)-1]; in.text != "" {
+			return in
+		}
+		p.inputs = p.inputs[:len(p.inputs)-1]
+	}
+	return nil
+}
+
+// peek returns the next byte, or 0 at the end.
+func (p *interpreter) peek() byte {
+	if in := p.top(); in != nil {
+		return in.text[0]
+	}
+	return 0
+}
+
+// take consumes and returns the bytes for which more returns true.
+func (p *interpreter) take(more func(c byte) bool) string {
+	var b strings.Builder
+	for in := p.top(); in != nil && more(in.text[0]); in = p.top() {
+		if b.WriteByte(in.text[0]); in.text[0] == '\n' && in.isFile {
+			in.line++
+		}
+		in.text = in.text[1:]
+	}
+	return b.String()
+}
+
+// takeByte consumes and returns the next byte.
+func (p *interpreter) takeByte() string {
+	n := 0
+	return p.take(func(byte) bool { n++; return n == 1 })
+}
+
+// isNameByte reports whether c can be part of a macro name.
+func isNameByte(c byte) bool {
+	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
+}
+
+// next consumes a token and returns its output. punctuation is set for a single unquoted byte.
+func (p *interpreter) next() (text string, punctuation bool) {
+	switch c := p.peek(); {
+	case c == '`':
+		depth := 0
+		text = p.take(func(c byte) bool {
+			if c == '`' {
+				depth++
+			} else if c == '\'' {
+				depth--
+			}
+			return depth > 0
+		})
+		if p.takeByte() == "" {
+			p.err = errors.New("a quoted string is not closed")
+		}
+		return text[1:], false
+	case c == '#' && p.comments:
+		return p.take(func(c byte) bool { return c != '\n' }), false
+	case isNameByte(c) && c > '9':
+		at := *p.top()
+		return p.call(p.take(isNameByte), at), false
+	}
+	return p.takeByte(), true
+}
+
+// arguments consumes and returns the arguments of a call, or nil if it has none.
+func (p *interpreter) arguments() (args []string) {
+	if p.peek() != '(' {
+		return nil
+	}
+	if p.depth++; p.depth > maxNesting {
+		p.err = errors.New("macro calls are nested too deeply")
+	}
+	defer func() { p.depth-- }()
+	for separator := p.takeByte(); separator != ")"; {
+		p.take(func(c byte) bool { return c == ' ' || c == '\t' || c == '\n' })
+		var b strings.Builder
+		for open := 0; ; {
+			if p.top() == nil {
+				p.err = errors.Join(p.err, errors.New("an argument list is not closed"))
+				return append(args, "")
+			}
+			token, punctuation := p.next()
+			if punctuation && open == 0 && (token == "," || token == ")") {
+				separator = token
+				break
+			}
+			if b.WriteString(token); punctuation {
+				open += strings.Count(token, "(") - strings.Count(token, ")")
+			}
+		}
+		args = append(args, b.String())
+	}
+	return args
+}
+
+var (
+	// builtIn matches the m4 macros that are recognized only with arguments.
+	builtIn = regexp.MustCompile(`^(ifdef|ifelse|defn|divert|pushdef|popdef|changequote|changecom|eval|e?syscmd|undivert)$`)
+	// parameter matches a reference to an argument in a definition.
+	parameter = regexp.MustCompile(`\$\d`)
+)
+
+// call processes the word name, which starts at the given location. It returns the word unless it is a macro.
+func (p *interpreter) call(name string, at input) string {
+	definition, isDefined := p.defined[name]
+	switch {
+	case name == "dnl":
+		p.take(func(c byte) bool { return c != '\n' })
+		p.takeByte()
+	case isDefined:
+		args := append([]string{name}, p.arguments()...)
+		p.push(at, parameter.ReplaceAllStringFunc(definition, func(ref string) string {
+			if i, _ := strconv.Atoi(ref[1:]); i < len(args) {
+				return args[i]
+			}
+			return ""
+		}))
+	case IsSection(name):
+		p.discard, p.calls = false, append(p.calls, newCall(name, nil, at.file, at.line))
+	case p.peek() == '(' && (publicMacro.MatchString(name) || builtIn.MatchString(name)):
+		p.apply(newCall(name, p.arguments(), at.file, at.line), at)
+	default:
+		return name
+	}
+	return ""
+}
+
+// push makes text the next input.
+func (p *interpreter) push(at input, text string) {
+	at.text = text
+	at.isFile = false
+	p.pushInput(at)
+}
+
+// pushInput makes in the next input, unless a limit is exceeded.
+func (p *interpreter) pushInput(in input) {
+	p.expansions++
+	if p.expanded += len(in.text); p.expansions > maxExpansions || p.expanded > maxExpanded {
+		p.err = errors.New("a macro or an included file is recursive")
+	}
+	p.inputs = append(p.inputs, in)
+}
+
+// apply executes the call if it is one of the implemented macros, and records it if it may be a setting.
+func (p *interpreter) apply(c Call, at input) {
+	args := append(slices.Clone(c.Args), "", "", "")
+	definition, isDefined := p.defined[args[0]]
+	switch c.Name {
+	case "divert":
+		p.discard = strings.HasPrefix(c.Arg(0), "-")
+		return
+	case "defn":
+		p.push(at, "`"+definition+"'")
+		return
+	case "ifdef":
+		p.push(at, map[bool]string{true: args[1], false: args[2]}[isDefined])
+		return
+	case "ifelse":
+		for args = c.Args; len(args) > 5 && args[0] != args[1]; {
+			args = args[3:]
+		}
+		if args = append(slices.Clone(args), "", "", ""); len(c.Args) > 2 {
+			p.push(at, map[bool]string{true: args[2], false: args[3]}[args[0] == args[1]])
+		}
+		return
+	case "define":
+		p.defined[args[0]] = args[1]
+	case "undefine":
+		delete(p.defined, args[0])
+	case "include", "sinclude":
+		if err := p.include(c.Arg(0), at); err != nil && c.Name == "include" {
+			c.Name, c.Args = Unread, []string{err.Error()}
+		}
+	}
+	p.calls = append(p.calls, c)
+}
+
+// include makes a file the next input. For Sendmail's macros, it applies only their effect on the syntax.
+func (p *interpreter) include(path string, at input) error {
+	if filepath.Base(path) == "cf.m4" {
+		p.comments, p.discard = false, false
+		return nil
+	}
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(filepath.Dir(at.file), path)
+	}
+	text, err := textfile.Read(path)
+	if err == nil {
+		p.pushInput(input{string(text), path, 1, true})
+	}
+	return err
+}

@@ -1,0 +1,60 @@
+package sendmail
+
+import (
+	"regexp"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+var (
+	// genericsKey and genericsValue match the entries of the genericstable that are converted.
+	genericsKey   = regexp.MustCompile(`^([\w.=-]+(@[\w.-]+)?|@[\w.-]+)$`)
+	genericsValue = regexp.MustCompile(`^([\w.+=-]+|%1)@[\w.-]+$`)
+)
+
+// convertRewrites converts the genericstable and masquerading to rewrites.
+func (c *conversion) convertRewrites() {
+	places := []string{"from", "sender", "reply_to"}
+	if c.feature("allmasquerade", "recipient headers are rewritten like sender headers") {
+		places = []string{"headers"}
+	}
+	if c.feature("masquerade_envelope", "the envelope sender is rewritten like sender headers") {
+		places = append(places, "envelope_from")
+	}
+	add := func(name string, when, to migrate.Expression) {
+		if !when.IsNever() {
+			c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", name).Condition(when).With("to", to.Text).With("in", places).With("stop", true))
+		}
+	}
+	local := migrate.Member("address.local")
+	generic := c.class("GENERICS_DOMAIN", "generics")
+	matches := c.contains
+	if c.feature("generics_entire_domain", "the genericstable also applies to subdomains") {
+		matches = c.covers
+	}
+	if t := c.openTable("genericstable", "genericstable", migrate.Elsewhere, "rewrites"); t.path != "" && !generic.isEmpty() {
+		c.checkEntries(t.entries, genericsKey, genericsValue, migrate.Elsewhere)
+		found := c.result.FileLookup(t.path, migrate.Key{Name: "find", Value: []string{"address", "plain", "@domain", "local"}}).Call("find", migrate.Member("address"))
+		add("genericstable", migrate.And(matches(generic, "address.domain"), migrate.Relation(found, "!=", migrate.Text(""))), found.Call("replace", migrate.Text("%1"), local))
+	}
+	masqueraded, exceptions, exposed := c.class("MASQUERADE_DOMAIN", "masqueraded"), c.class("MASQUERADE_EXCEPTION", "unmasqueraded"), c.class("EXPOSED_USER", "exposed")
+	entire, limited := c.feature("masquerade_entire_domain", "masquerading also applies to subdomains"), c.feature("limited_masquerade", "local domains are not masqueraded")
+	as, call := c.define("MASQUERADE_NAME")
+	if as = c.expandHost(as); !hostName.MatchString(as) {
+		if as != "" {
+			c.note(call, migrate.Elsewhere, "addresses are not masqueraded, because "+as+" is not a domain")
+		}
+		return
+	}
+	if matches = c.contains; entire {
+		matches = c.covers
+	}
+	when := matches(masqueraded, "address.domain")
+	if !limited {
+		when = migrate.Or(c.contains(c.local, "address.domain"), when)
+	}
+	when = migrate.And(when, migrate.Not(migrate.Or(c.covers(exceptions, "address.domain"), c.contains(exposed, "address.local"))))
+	add("masquerade", when, migrate.Join(local, migrate.Text("@"+strings.ToLower(as))))
+	c.note(call, migrate.Taken, "rewrites")
+}

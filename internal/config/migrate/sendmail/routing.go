@@ -1,0 +1,156 @@
+package sendmail
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/sendmail/mc"
+)
+
+// addRouter appends a router, unless it never applies.
+func (c *conversion) addRouter(name string, when migrate.Expression, keys migrate.Row) {
+	if !when.IsNever() {
+		c.result.Routers = append(c.result.Routers, append(migrate.Row{}.With("name", name).Condition(when), keys...))
+	}
+}
+
+// redirectTo returns the keys of a router that redirects to the alias item data.
+func redirectTo(data migrate.Expression) migrate.Row {
+	return migrate.Row{}.With("redirect", migrate.Row{}.With("data", data.Text))
+}
+
+// withDetail returns the router keys with those that make it ignore a +detail.
+func withDetail(keys migrate.Row) migrate.Row {
+	return keys.With("suffix", []string{"+*"}).With("suffix_optional", true)
+}
+
+var (
+	// virtualKey and virtualValue match the entries of the virtusertable that are converted.
+	virtualKey   = regexp.MustCompile(`^([\w.=-]+(\+[\w.=-]+)?)?@[\w.-]+$`)
+	virtualValue = regexp.MustCompile(`^([\w.+=-]+(@[\w.-]+)?|%1@[\w.-]+|(?i:error):.*)$`)
+	// mailerKey and mailerValue match the entries of the mailertable that are converted.
+	mailerKey   = regexp.MustCompile(`^[\w.-]+$`)
+	mailerValue = regexp.MustCompile(`^((e?smtp|relay):(\[[\w.-]+\]|[\w.-]+)|error:.+)$`)
+)
+
+// convertRouting generates the routers in the order of Sendmail's rule set 0, and the final policy rules.
+func (c *conversion) convertRouting() {
+	local := c.contains(c.local, "rcpt.domain")
+	verified := local // Sendmail does not verify other recipients
+	if c.feature("redirect", "the router moved") {
+		moved := migrate.Member("rcpt.domain").Call("endsWith", migrate.Text(".redirect"))
+		reply := migrate.Member("rcpt.address").Call("replaceMatches", migrate.Text(`(?i)\.redirect$`), migrate.Text(""))
+		c.addRouter("moved", moved, redirectTo(migrate.Join(migrate.Text(":fail: 551 5.1.1 The user has moved to "), reply)))
+	}
+	qualify := c.host
+	if t := c.openTable("virtusertable", "virtusertable", migrate.Elsewhere, "the router virtual"); t.path != "" {
+		c.checkEntries(t.entries, virtualKey, virtualValue, migrate.Elsewhere)
+		when := migrate.Or(local, c.contains(c.virtual, "rcpt.domain"))
+		verified = when
+		// Sendmail does not look up a bare user name in this table, so it must not be qualified with a domain that is.
+		if slices.ContainsFunc(t.entries, func(e entry) bool { return strings.HasSuffix(strings.ToLower(e.key), "@"+c.host) }) {
+			qualify = "localhost"
+		}
+		name := strings.TrimPrefix(c.result.FileLookup(t.path).Text, "lookups.")
+		c.addRouter("virtual", when, migrate.Row{}.With("redirect", migrate.Row{}.With("lookups", []string{name}).With("qualify_domain", qualify)))
+	}
+	c.convertAliases(local, qualify)
+	hubs := c.convertLocalDelivery(local, qualify)
+	t := c.openTable("mailertable", "mailertable", migrate.Elsewhere, "the router mailertable")
+	if t.path != "" {
+		c.checkEntries(t.entries, mailerKey, mailerValue, migrate.Elsewhere)
+		next := c.result.FileLookup(t.path, migrate.Key{Name: "find", Value: []string{"domain", ".parents", "*"}}).Call("find", migrate.Member("rcpt.domain"))
+		c.addRouter("mailertable", migrate.Always(), migrate.Row{}.With("hosts", []string{next.Template()}))
+		verified = migrate.Or(verified, next.Call("startsWith", migrate.Text("error:")))
+	}
+	if smart, call := c.define("SMART_HOST"); smart != "" {
+		c.addRouter("smarthost", migrate.Always(), c.convertHosts(call, "smarthost"))
+	} else {
+		c.addRouter("internet", migrate.Always(), migrate.Row{{Name: "mx", Value: migrate.Row{}}})
+	}
+	c.result.Routers = append(c.result.Routers, hubs...) // reached only through redirect_router
+	c.reportMailerPorts(t.entries)
+	c.addRule("unknown", verified, migrate.Row{}.With("verdict", "rcpt.refusal"))
+	c.addRule("rest", migrate.Always(), migrate.Row{}.With("do", "accept"))
+	c.noteDefault("canonification", migrate.Partly, "domains in addresses are not replaced by their canonical DNS names, and routing characters (% and !) in local parts are not interpreted")
+}
+
+var (
+	// nextHop matches the value of SMART_HOST or MAIL_HUB, and captures the mailer and the hosts.
+	nextHop = regexp.MustCompile(`^(?:(e?smtp|smtp8|relay):\s*)?((?:\[[\w.-]+\]|\w[\w-]*\.[\w.-]+|[\w-]+$)(?::(?:\[[\w.-]+\]|\w[\w-]*\.[\w.-]+))*)$`)
+	// mailerArguments matches the arguments of an SMTP mailer, and captures the port.
+	mailerArguments = regexp.MustCompile(`^(?:TCP|IPC) \$h(?: (\d+))?$`)
+)
+
+// convertHosts returns the keys of the named router for the next hop that call defines. If that cannot be
+// converted, the router defers its mail.
+func (c *conversion) convertHosts(call *mc.Call, router string) migrate.Row {
+	m := nextHop.FindStringSubmatch(c.expandHost(call.Arg(1)))
+	if m == nil {
+		c.note(call, migrate.Stricter, "this form of next hop is not converted; its mail is deferred (451) until you set hosts in the router "+router)
+		return redirectTo(migrate.Text(":defer: 451 4.3.5 " + router + " has not been migrated yet"))
+	}
+	port := ""
+	arguments, argumentsCall := c.define(strings.ToUpper(cmp.Or(m[1], "relay")) + "_MAILER_ARGS")
+	if a := mailerArguments.FindStringSubmatch(arguments); a != nil {
+		port = strings.TrimSuffix(":"+a[1], ":")
+		c.note(argumentsCall, migrate.Taken, "sets the port of the router "+router)
+	}
+	var hosts []string
+	for host := range strings.SplitSeq(m[2], ":") {
+		if host[0] == '[' {
+			hosts = append(hosts, strings.Trim(host, "[]")+port)
+		} else {
+			hosts = append(hosts, strings.TrimSuffix(host, ".")+port+"/mx")
+		}
+	}
+	c.note(call, migrate.Taken, "the router "+router)
+	return migrate.Row{}.With("hosts", hosts)
+}
+
+// reportMailerPorts reports each SMTP mailer that has its own port and is used by a router that ignores it.
+func (c *conversion) reportMailerPorts(mailertable []entry) {
+	smart, _ := c.define("SMART_HOST")
+	for _, mailer := range []string{"smtp", "esmtp", "smtp8", "relay"} {
+		arguments, call := c.define(strings.ToUpper(mailer) + "_MAILER_ARGS")
+		m := mailerArguments.FindStringSubmatch(arguments)
+		switch {
+		case m == nil:
+		case m[1] != "" && m[1] != "25" && (smart == "" && mailer == "esmtp" || slices.ContainsFunc(mailertable, func(e entry) bool { return strings.HasPrefix(e.value, mailer+":") })):
+			c.note(call, migrate.Elsewhere, "the routers mailertable and internet use port 25 instead; add the port to their hosts")
+		case !c.reported[call]:
+			c.note(call, migrate.Taken, "not needed: no mail uses this mailer with another port")
+		}
+	}
+}
+
+// authInfoValue matches credentials whose fields are all converted or have no effect on PLAIN and LOGIN.
+var authInfoValue = regexp.MustCompile(`^("[UIPM]:[^"]*"\s*)+$`)
+
+// convertAuthInfo adds an SMTP transport that authenticates with the AuthInfo entries of the authinfo table or
+// the access database.
+func (c *conversion) convertAuthInfo() {
+	t, order := c.access, byDomain
+	if c.last("FEATURE", "authinfo") != nil {
+		t, order = c.openTable("authinfo", "authinfo", migrate.Stricter, "transports[].smtp.auth"), []string{"domain"}
+	}
+	entries := slices.DeleteFunc(slices.Clone(t.entries), func(e entry) bool { return !strings.HasPrefix(strings.ToLower(e.key), "authinfo:") })
+	if len(entries) == 0 && (t.path == c.access.path || t.path == "" || migrate.FileMayExist(t.path)) {
+		return
+	}
+	c.checkEntries(entries, regexp.MustCompile(`^\w+:([\w.-]*[A-Za-z])?$`), authInfoValue, migrate.Stricter)
+	key := []migrate.Expression{migrate.Member("site.hosts")}
+	if slices.ContainsFunc(entries, func(e entry) bool { return strings.EqualFold(e.key, "AuthInfo:") }) { // the default entry
+		key = append(key, c.result.Lookup("default_login", migrate.Row{}.With("file", t.path)).Call("get", migrate.Text("AuthInfo")))
+	}
+	found := c.result.Lookup("authinfo", migrate.Row{}.With("file", t.path).With("tag", "AuthInfo:").With("find", order)).Call("find", key...)
+	// I: is the name that logs in, and defaults to U:.
+	user := found.Call("replaceMatches", migrate.Text(`^.*"I:([^"]*)".*$|^.*"U:([^"]*)".*$`), migrate.Text("$1$2"))
+	password := found.Call("replaceMatches", migrate.Text(`^.*"P:([^"]*)".*$`), migrate.Text("$1"))
+	auth := migrate.Row{}.With("user", user.Template()).With("password", password.Template()).With("over", "tls").With("per_host", true)
+	c.result.Transports = append(c.result.Transports, migrate.Row{}.With("name", "smtp").With("smtp", migrate.Row{}.With("auth", auth)))
+	c.noteDefault("AuthInfo", migrate.Partly, "mail is deferred if a host with credentials does not offer both TLS and AUTH, and M: is ignored; see transports[].smtp.auth")
+}

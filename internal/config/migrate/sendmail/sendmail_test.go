@@ -1,0 +1,98 @@
+package sendmail
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"quorumta/internal/config/migrate"
+)
+
+// convertFiles writes files, in which "@/" stands for their directory, and converts sendmail.mc without m4.
+func convertFiles(t *testing.T, files map[string]string) (*migrate.Result, error) {
+	t.Helper()
+	dir := t.TempDir()
+	for name, text := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(strings.ReplaceAll(text, "@/", dir+"/")), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return Convert(Source{Path: filepath.Join(dir, "sendmail.mc"), Hostname: "relay.corp.example"})
+}
+
+// A setting or table line that no converter understands in full is reported as a decision, with its location.
+func TestUnsupportedSettingsAreDecisions(t *testing.T) {
+	for _, c := range []struct{ setting, table string }{
+		{"FEATURE(`ldap_routing')", ""},
+		{"HACK(`cssubdomain')", ""},
+		{"DOMAIN(`corp')", ""},
+		{"define(`confLOCAL_MAILER', `cyrusv2')", ""},
+		{"define(`confFALLBACK_MX', `mx.example')", ""},
+		{"define(`confDOMAIN_NAME', `$k')", ""},
+		{"define(`SMART_HOST', `uucp-new:gate')", ""},
+		{"define(`SMART_HOST', `[smtp.example]:587')", ""},
+		{"define(`ESMTP_MAILER_ARGS', `TCP $h 587')", ""},
+		{"include(`@/missing.m4')", ""},
+		{"DAEMON_OPTIONS(`Port=smtp, M=f')", ""},
+		{"FEATURE(`access_db', `LDAP')", ""},
+		{"FEATURE(`access_db', `hash @/access', `relaytofulladdress')", ""},
+		{"R$+ <@ old.example.>\t$#error $: gone", ""},
+		{"FEATURE(`access_db', `hash @/table')", "TLS_Srv:bank.example VERIFY"},
+		{"FEATURE(`access_db', `hash @/table')", "Connect:10.1 RELAY # office"},
+		{"FEATURE(`access_db', `hash @/table')", "Connect:IPv6:2001:db8 REJECT"},
+		{"FEATURE(`mailertable', `hash @/table')", "a.example local:ann"},
+		{"FEATURE(`virtusertable', `hash @/table')", "ann+*@corp.example ann%3"},
+		{"define(`ALIAS_FILE', `@/table')", `help: "|/bin/ticket"`},
+	} {
+		r, err := convertFiles(t, map[string]string{"sendmail.mc": "MAILER(smtp)\n" + c.setting + "\n", "table": "# A table.\n" + c.table + "\n", "access": ""})
+		if err != nil {
+			t.Fatal(err)
+		}
+		file := map[bool]string{true: "sendmail.mc", false: "table"}[c.table == ""]
+		if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool {
+			return filepath.Base(l.File) == file && l.Line == 2 && slices.Contains([]migrate.Fate{migrate.Elsewhere, migrate.Open, migrate.Stricter}, l.Fate)
+		}) {
+			t.Errorf("%s %s: the report has no decision for %s:2: %v", c.setting, c.table, file, r.Report)
+		}
+	}
+}
+
+func TestBuiltInParserFollowsM4(t *testing.T) {
+	for text, want := range map[string]string{
+		"divert(-1)\ndefine(`SMART_HOST', `[a.example]')":                                                  "a.example",
+		"include(`/x/cf.m4')\n# define(`SMART_HOST', `[a.example]')":                                       "a.example",
+		"# define(`SMART_HOST', `[a.example]')\ninclude(`/x/cf.m4')":                                       "",
+		"dnl define(`SMART_HOST', `[a.example]')":                                                          "",
+		"define(`SMART_HOST', `[a.example]')undefine(`SMART_HOST')":                                        "",
+		"ifdef(`X', `define(`SMART_HOST', `[a.example]')', `define(`SMART_HOST', `[b.example]')')":         "b.example",
+		"define(`X', 2)ifelse(X, 1, `', X, 2, `define(`SMART_HOST',dnl\n`[b.example]')', `')":              "b.example",
+		"define(`VIA', `define(`SMART_HOST', `[$1.DOM]')')VIA(a)define(`DOM', `example')":                  "a.example",
+		"define(`SMART_HOST', `[a.example]')define(`SMART_HOST', defn(`SMART_HOST')`:[b.example]')dnl end": "a.example b.example",
+	} {
+		r, err := convertFiles(t, map[string]string{"sendmail.mc": text})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if hosts, _ := r.Routers[len(r.Routers)-1].Get("hosts").([]string); strings.Join(hosts, " ") != want {
+			t.Errorf("%s: the smart host is %q, want %q", text, hosts, want)
+		}
+	}
+	for _, text := range []string{"define(`A', `A A')A", "include(`sendmail.mc')", "FEATURE(`a", "FEATURE(a", strings.Repeat("A1(", 1000)} {
+		if _, err := convertFiles(t, map[string]string{"sendmail.mc": text}); err == nil || !strings.Contains(err.Error(), "sendmail.mc:1: ") {
+			t.Errorf("%.30s: Convert() = %v, want an error with the location", text, err)
+		}
+	}
+}
+
+func TestReportOmitsCredentials(t *testing.T) {
+	r, err := convertFiles(t, map[string]string{"sendmail.mc": "FEATURE(`authinfo', `hash @/logins')", "logins": `AuthInfo:a.example "U:ann" "P=c2VjcmV0"`})
+	if err != nil {
+		t.Fatal(err)
+	}
+	i := slices.IndexFunc(r.Report, func(l migrate.Line) bool { return strings.HasPrefix(l.What, "AuthInfo:a.example") })
+	if i < 0 || strings.Contains(r.Report[i].What+r.Report[i].Why, "c2VjcmV0") {
+		t.Errorf("want the entry reported without its password: %v", r.Report)
+	}
+}

@@ -1,0 +1,114 @@
+package sendmail
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/sendmail/mc"
+)
+
+// settingKind describes the calls that have one outcome. pattern matches the variable of a define call,
+// "FEATURE name", "MAILER name" or the name of another macro.
+type settingKind struct {
+	pattern *regexp.Regexp
+	fate    migrate.Fate
+	why     string
+}
+
+// kind returns a settingKind for the alternatives in pattern.
+func kind(pattern string, fate migrate.Fate, why string) settingKind {
+	return settingKind{regexp.MustCompile("^(" + pattern + ")$"), fate, why}
+}
+
+// unclaimedKinds classifies the calls that no converter has claimed. The first match applies.
+var unclaimedKinds = []settingKind{
+	kind(`s?include|VERSIONID|confCF_VERSION|_USE_ETC_MAIL_|_FFR_(MILTER|MAIL_MACRO)|DEBIAN_MTA|DATABASE_MAP_TYPE`, migrate.Taken, "not needed: it affects only how sendmail.cf is built"),
+	kind(`MAILER (e?smtp|local|procmail)`, migrate.Taken, "not needed: routers and transports determine how mail is delivered"),
+	kind(`MAIL_FILTER|INPUT_MAIL_FILTER`, migrate.Taken, "not needed: the milter is not among the input filters"),
+	kind(`FEATURE (nocanonify|always_add_domain|nouucp|smrsh)`, migrate.Partly, "not converted: addresses are qualified but never canonicalized, UUCP is not supported, and aliases run no commands"),
+	kind(`FEATURE promiscuous_relay`, migrate.Stricter, "an open relay is never generated; list the networks that may relay in nets, and accept them in policy.rcpt"),
+	kind(`FEATURE (relay_\w+|loose_relay_check|accept_unqualified_senders)`, migrate.Stricter, "not converted, so relaying and sender checks may give different results; edit policy.rcpt"),
+	kind(`FEATURE (greet_pause|ratecontrol|conncontrol)|conf(CONNECTION_RATE_\w+|BAD_RCPT_\w+|MAX_DAEMON_CHILDREN)`, migrate.LeftOut, "not converted; see rates, limits and the delay of policy.connect rules"),
+	kind(`FEATURE (badmx|block_bad_helo|require_rdns|rhsbl|compat_check|mtamark|lookupdotdomain|(enh)?dnsbl)`, migrate.Open, "not converted"+migrate.OmittedAndAccepted),
+	kind(`FEATURE local_(procmail|lmtp)|(LOCAL|PROCMAIL|USENET|UUCP)_(MAILER|SHELL)_\w+`, migrate.LeftOut, "not converted; the transport accounts delivers local mail"),
+	kind(`STATUS_FILE|HELP_FILE|QUEUE_DIR|MSP_QUEUE_DIR|UUCP_MAILER_MAX|FEATURE use_ct_file|`+
+		`conf(EBINDIR|PID_FILE|CONTROL_SOCKET_NAME|PROCESS_TITLE_PREFIX|HOST_STATUS_DIRECTORY|DEAD_LETTER_DROP|\w+_FILE_MODE|SAFE_QUEUE|SAFE_FILE_ENV|DONT_BLAME_SENDMAIL|`+
+		`TRUSTED_USERS?|CT_FILE|DEF_USER_ID|RUN_AS_USER|(MILTER_)?LOG_LEVEL|(QUEUE|REFUSE|DELAY)_LA|MAX_RUNNERS_PER_QUEUE|MAX_QUEUE_\w+|MIN_QUEUE_AGE|QUEUE_SORT_ORDER|MCI_\w+|`+
+		`MIN_FREE_BLOCKS|SHARED_MEMORY_\w+|SEPARATE_PROC|ALIAS_WAIT|AUTO_REBUILD|CHECK_ALIASES|WORK_\w+|CHECKPOINT_INTERVAL|DONT_PROBE_INTERFACES|BIND_OPTS|ME_TOO)`,
+		migrate.LeftOut, "not converted: it concerns Sendmail's own files, processes and queue runs"),
+	kind(`conf(TO_\w+|SMTP_LOGIN_MSG|PRIVACY_FLAGS|RECEIVED_HEADER|MUST_QUOTE_CHARS|MAX_(MIME_)?HEADERS?_LENGTH|RRT_IMPLIES_DSN|REJECT_NUL|NO_RCPT_ACTION|DEF_CHAR_SET|HELO_NAME|MAILER_NAME|`+
+		`AUTH_\w+|CACERT\w*|CLIENT_(CERT|KEY)|SERVER_KEY|CRL\w*|TLS_SRV_OPTIONS|CIPHER_LIST|\w+_SSL_OPTIONS|DH_PARAMETERS|MILTER_MACROS_\w+|DOUBLE_BOUNCE_ADDRESS|COPY_ERRORS_TO|TRY_NULL_MX_LIST|MIME_FORMAT_ERRORS|ALLOW_BOGUS_HELO)|_REC_\w+`,
+		migrate.LeftOut, "not converted; quorumta's default applies"),
+	kind(`conf(MAX_MESSAGE_SIZE|MAX_RCPTS_PER_MESSAGE)`, migrate.Stricter, "the value is not converted; the default in limits applies"),
+}
+
+// unknownEffect is the explanation for a setting that is not recognized.
+const unknownEffect = "not converted; check whether it affects which mail is accepted or where it goes"
+
+// sendmailVariable matches the names of the m4 variables that Sendmail's macros may read.
+var sendmailVariable = regexp.MustCompile(`^(conf\w+|_\w+_|\w+_(MAILER_\w+|RELAY|MAP|MAP_OPT|TO)|SMART_HOST|MAIL_HUB|LDAP\w+)$`)
+
+// reportUnconverted adds a report line for each call that has none yet.
+func (c *conversion) reportUnconverted() {
+	for i := range c.Calls {
+		if call := &c.Calls[i]; !c.reported[call] {
+			fate, why := c.classify(call)
+			c.note(call, fate, why)
+		}
+	}
+	c.noteDefault("postmaster", migrate.Partly, "mail for the postmaster is always accepted, whatever the rules say")
+	if len(c.all("MAILER", "smtp")) == 0 && len(c.all(mc.RuleSets)) == 0 {
+		c.noteDefault("MAILER(`smtp')", migrate.Elsewhere, "Sendmail has no SMTP mailer, but the routers deliver to remote hosts")
+	}
+	if call := c.all("FEATURE", "msp"); call != nil {
+		c.note(call[0], migrate.Elsewhere, "this file configures Sendmail's submission program; import sendmail.mc instead")
+	}
+}
+
+// classify returns the outcome for a call that no converter has claimed.
+func (c *conversion) classify(call *mc.Call) (migrate.Fate, string) {
+	name := call.Name
+	switch name {
+	case "define":
+		name = call.Arg(0)
+	case "FEATURE", "MAILER":
+		name += " " + call.Arg(0)
+	case mc.Unread:
+		return migrate.Elsewhere, "the settings in this file are missing: " + call.Arg(0)
+	case mc.RuleSets:
+		return migrate.Elsewhere, "the standard rule sets are assumed, so features that consist only of rules, such as blocklists and envelope masquerading, are missing; import sendmail.mc if you have it"
+	case mc.RawLine:
+		if len(c.all(mc.RuleSets)) > 0 || harmlessLine.MatchString(call.Text) {
+			return migrate.LeftOut, "this line in sendmail.cf syntax is not converted"
+		}
+		return migrate.Elsewhere, "this line in sendmail.cf syntax is " + unknownEffect
+	case "OSTYPE", "DOMAIN":
+		if c.Expanded {
+			return migrate.Taken, "the settings in its file are reported separately"
+		} else if name == "OSTYPE" {
+			return migrate.LeftOut, "its file is not read; set the paths of tables explicitly if they are not in /etc/mail"
+		}
+		return migrate.Elsewhere, "its file is not read, so its settings are missing; import on a machine that has m4 and Sendmail's macros"
+	case "MODIFY_MAILER_FLAGS":
+		name = call.Arg(0) + "_MAILER_FLAGS"
+	}
+	if i := slices.IndexFunc(unclaimedKinds, func(k settingKind) bool { return k.pattern.MatchString(name) }); i >= 0 {
+		return unclaimedKinds[i].fate, unclaimedKinds[i].why
+	}
+	switch {
+	case mc.IsSection(name):
+		return migrate.Taken, "the lines that follow it are reported separately"
+	case strings.HasPrefix(call.Text, "undefine"):
+		return migrate.Taken, "not needed: the setting is off"
+	case name == "confUSERDB_SPEC" && strings.HasPrefix(call.Arg(1), "/") && !migrate.FileMayExist(call.Arg(1)):
+		return migrate.Partly, "the user database does not exist, so it is not used"
+	case call.Name == "define" && !sendmailVariable.MatchString(name):
+		return migrate.Taken, "not a Sendmail setting; the macro is expanded where it is used"
+	}
+	return migrate.Elsewhere, unknownEffect
+}
+
+// harmlessLine matches the options that select ciphers and protocol versions.
+var harmlessLine = regexp.MustCompile(`^O (CipherList|\w+SSLOptions|DHParameters)\b`)
