@@ -1,7 +1,6 @@
 package exim
 
 import (
-	"errors"
 	"strings"
 
 	"quorumta/internal/config/migrate"
@@ -60,15 +59,19 @@ func (s scope) requiredFiles(t expansion.Text, ofAccounts bool) (migrate.Express
 		_, fixed := constant(m)
 		var e migrate.Expression
 		switch bare := strings.TrimLeft(sample, "!+ "); {
-		case known && !strings.HasPrefix(bare, "/"):
+		case known && !strings.Contains(bare, "/"):
 			continue // this item is the user who must be able to read the files
 		case fixed:
 			e = s.fileExists(bare)
 		case known && ofAccounts:
 			e = s.accountsWithFile(m)
 		default:
-			unknown = errors.New("a file name that depends on the message cannot be converted")
-			continue
+			var err error
+			sample, m[0].Text = m[0].Text, strings.TrimLeft(m[0].Text, "!+ ")
+			if e, err = s.compileExists(m); err != nil {
+				unknown = err
+				continue
+			}
 		}
 		if strings.HasPrefix(sample, "!") {
 			e = migrate.Not(e)

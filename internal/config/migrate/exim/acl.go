@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"quorumta/internal/config/migrate"
-	"quorumta/internal/config/migrate/exim/expansion"
 	"quorumta/internal/config/migrate/exim/settings"
 )
 
@@ -118,7 +117,7 @@ func (c *conversion) convertStatements(a *settings.ACL, stage string) []migrate.
 		rates := slices.DeleteFunc(slices.Clone(s.Said), func(o settings.Option) bool { return !isRate(o) })
 		for _, o := range append(slices.DeleteFunc(slices.Clone(s.Said), isRate), rates...) {
 			if err := b.addOption(o); err != nil {
-				b.failures = append(b.failures, conversionFailure{o, err})
+				b.failures, c.caveats = append(b.failures, conversionFailure{o, err}), nil
 			}
 		}
 		more := b.finish()
@@ -337,6 +336,8 @@ func (b *stepBuilder) applyModifier(o settings.Option) (bool, error) {
 				b.note(o, migrate.Partly, err.Error()+"; the header is not added")
 			} else if fieldName.MatchString(e.Template()) {
 				b.appendEffect("headers_add", e.Text)
+			} else if e.Template() != "" {
+				b.note(o, migrate.Partly, "a line that does not start with a header name is not added")
 			}
 		}
 	case "remove_header":
@@ -345,8 +346,8 @@ func (b *stepBuilder) applyModifier(o settings.Option) (bool, error) {
 		b.applyControl(o)
 	case "log_message", "logwrite", "log_reject_target":
 		b.noteConverted(o, "not needed: the log and the message history record the name of the rule instead")
-	case "continue", "queue":
-		b.note(o, migrate.LeftOut, migrate.NoEffect)
+	case "continue", "queue", "udpsend":
+		b.note(o, migrate.LeftOut, "this modifier is not converted")
 	default:
 		return false, nil
 	}
@@ -391,42 +392,4 @@ func replyTemplate(do string, e migrate.Expression) string {
 		return "451 4.7.1 " + text
 	}
 	return "550 5.7.1 " + text
-}
-
-// applyControl converts the control modifier.
-func (b *stepBuilder) applyControl(o settings.Option) {
-	word, _, _ := strings.Cut(o.Value, "/")
-	switch word {
-	case "submission":
-		s := migrate.Row{}
-		for _, said := range b.Said {
-			if said.Name != "hosts" || said.Not {
-				continue
-			}
-			if t, err := expansion.Parse(said.Value); err == nil {
-				if e, err := b.scope().matchList(hosts, migrate.Member("client.ip"), t); err == nil && strings.HasPrefix(e.Text, "client.ip in nets.") {
-					s = s.With("from", strings.TrimPrefix(e.Text, "client.ip in nets."))
-				}
-			}
-		}
-		_, ofLogins := settings.Get(b.Said, "authenticated")
-		if b.submission == nil || b.submission.Get("from") != nil && len(s) == 0 && !ofLogins {
-			b.submission = s
-		}
-		b.noteConverted(o, "listeners[].submission")
-	case "freeze":
-		hold := migrate.Row{{Name: "final", Value: "false"}} // holding mail does not accept it
-		if b.stage != "rcpt" {
-			hold = nil
-		}
-		if len(b.failures) == 0 {
-			b.extra = append(b.extra, migrate.Step{Name: b.step.Name + " freeze", If: b.when, Do: "hold", Effects: hold, GoesOn: true})
-		}
-	case "fakereject", "fakedefer":
-		b.note(o, migrate.Partly, "the client receives a success reply instead of the fake error")
-	case "dmarc_disable_verify", "dkim_disable_verify", "no_enforce_sync", "enforce_sync", "no_delay_flush", "no_callout_flush", "queue_only", "no_multiline_responses":
-		b.noteConverted(o, "not needed: it does not affect which mail is accepted or how it is routed")
-	default:
-		b.note(o, migrate.LeftOut, migrate.NoEffect)
-	}
 }

@@ -44,6 +44,9 @@ func (b *stepBuilder) convertCondition(o settings.Option) (migrate.Expression, e
 		}
 		return migrate.Relation(migrate.Member("client.login"), "!=", migrate.Text("")), nil
 	case "encrypted":
+		if o.Value != "*" {
+			return migrate.Expression{}, errors.New("rules cannot test the cipher")
+		}
 		return migrate.Member("client.tls"), nil
 	case "verify":
 		return b.convertVerify(o)
@@ -76,6 +79,9 @@ func (b *stepBuilder) convertGenericCondition(o settings.Option, s scope) (migra
 	t, err := expansion.Parse(o.Value)
 	if err != nil {
 		return migrate.Expression{}, err
+	}
+	if t.CanFail() { // Exim then ignores the condition
+		return migrate.Expression{}, errors.New("a condition with a forced failure cannot be converted")
 	}
 	e, err := s.compileBool(t)
 	if err != nil || b.Verb != "deny" || !o.Not || len(b.result.Logins) == 0 {
@@ -115,6 +121,9 @@ func (b *stepBuilder) convertVerify(o settings.Option) (migrate.Expression, erro
 	what, options, _ := strings.Cut(o.Value, "/")
 	callout := strings.Contains(options, "callout")
 	b.skipOnError = b.skipOnError || callout && strings.Contains(options, "defer_ok") && b.Verb != "accept"
+	if strings.Contains(options, "success_on_redirect") || strings.Contains(options, "use_sender") || strings.Contains(options, "random") || strings.Contains(options, "postmaster") {
+		b.caveat("the options of the verification are not converted")
+	}
 	switch what = strings.TrimSpace(what); what {
 	case "recipient":
 		if callout {
@@ -134,6 +143,9 @@ func (b *stepBuilder) convertVerify(o settings.Option) (migrate.Expression, erro
 		}
 		return migrate.Expression{}, nil
 	case "sender":
+		if len(b.file.Rows["rewrite"]) > 0 {
+			b.caveat("the sender is verified after the rewrite rules for recipients, whereas Exim applies those for senders")
+		}
 		if callout {
 			return migrate.Member("sender.verified"), nil
 		}
@@ -143,6 +155,7 @@ func (b *stepBuilder) convertVerify(o settings.Option) (migrate.Expression, erro
 	case "reverse_host_lookup":
 		return migrate.Relation(migrate.Member("client.name"), "!=", migrate.Text("")), nil
 	case "helo":
+		b.caveat("the HELO name must equal the client's verified name; Exim also accepts its IP address, or any name that resolves to it")
 		return migrate.Relation(migrate.Member("client.helo"), "==", migrate.Member("client.name")), nil
 	}
 	return migrate.Expression{}, fmt.Errorf("verify = %s cannot be converted", o.Value)
@@ -151,13 +164,16 @@ func (b *stepBuilder) convertVerify(o settings.Option) (migrate.Expression, erro
 // convertDNSLists converts the dnslists condition, which looks up the client or a given key in DNS lists.
 func (b *stepBuilder) convertDNSLists(o settings.Option) (migrate.Expression, error) {
 	is := migrate.Never()
+	if !strings.Contains(o.Value, "+defer_unknown") {
+		b.caveat("mail is deferred if a DNS list cannot be queried; set on_error: skip to ignore the rule instead")
+	}
 	for _, member := range split(o.Value, ':') {
 		zone, key, keyed := strings.Cut(member, "/")
 		if strings.HasPrefix(zone, "+") { // an option for how to treat failed lookups
 			continue
 		}
 		zone, replies, picked := strings.Cut(zone, "=")
-		if strings.ContainsAny(zone, "&!,$") || strings.HasPrefix(replies, "=") {
+		if strings.ContainsAny(zone, "&!,$< ") || strings.HasPrefix(key, "<") || strings.HasPrefix(replies, "=") {
 			return is, fmt.Errorf("this form of DNS list entry cannot be converted (%s)", member)
 		}
 		about := migrate.Member("client.ip")
@@ -240,6 +256,9 @@ func (b *stepBuilder) convertNestedACL(o settings.Option) (migrate.Expression, e
 		s := &stepBuilder{conversion: b.conversion, Statement: a.Statements[i], stage: b.stage, when: migrate.Always(), open: migrate.Always()}
 		for _, said := range s.Said {
 			if modifier, _ := s.applyModifier(said); modifier {
+				if !strings.HasPrefix(said.Name, "log") {
+					s.note(said, migrate.LeftOut, "modifiers in a nested ACL are not converted")
+				}
 				continue
 			}
 			e, err := s.convertCondition(said)
@@ -252,14 +271,14 @@ func (b *stepBuilder) convertNestedACL(o settings.Option) (migrate.Expression, e
 			s.addCondition(said, e)
 			s.noteConverted(said, "policy."+b.stage)
 		}
-		if s.beforeEndpass != nil {
-			return is, fmt.Errorf("the nested ACL %s uses endpass, which cannot be converted", name)
+		if s.beforeEndpass != nil || s.Verb == "defer" || s.Verb == "discard" || len(s.extra) > 0 || s.usesRouterVerdict {
+			return is, fmt.Errorf("the nested ACL %s cannot be converted, because it does more than accept or deny", name)
 		}
 		b.noteConverted(settings.Option{Line: s.Line}, "inlined in the rule that calls the ACL "+name)
 		switch s.Verb {
-		case "accept", "discard":
+		case "accept":
 			is = migrate.Or(s.when, is)
-		case "deny", "defer", "drop":
+		case "deny", "drop":
 			is = migrate.And(migrate.Not(s.when), is)
 		case "require":
 			is = migrate.And(s.when, is)

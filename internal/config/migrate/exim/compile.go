@@ -143,7 +143,10 @@ func (s scope) compileVariable(name string) (migrate.Expression, error) {
 		return s.receivedPort(), nil
 	case "received_ip_address", "interface_address":
 		return s.receivedAddress()
+	case "original_local_part", "original_domain":
+		s.caveat("$" + name + " refers to the current recipient, also after a redirection")
 	case "sender_host_authenticated":
+		s.caveat(`$sender_host_authenticated is "login" for every authenticator`)
 		return migrate.Choice(migrate.Relation(migrate.Member("client.login"), "!=", migrate.Text("")), migrate.Text("login"), migrate.Text("")), nil
 	case "home":
 		return s.result.Home(), nil
@@ -207,7 +210,13 @@ func (s scope) compileOperator(n expansion.Node) (migrate.Expression, error) {
 			return e.Call("replaceMatches", migrate.Text("^.*@|^[^@]*$"), migrate.Text("")), nil
 		}
 		return e.Call("replaceMatches", migrate.Text("@[^@]*$"), migrate.Text("")), nil
-	case "quote", "quote_local_part", "expand", "utf8clean", "address":
+	case "expand":
+		if text, known := e.Constant(); known {
+			return s.compileString(text)
+		}
+		s.caveat("the result of ${expand:…} is not expanded again, so it must not contain $ or backslashes")
+		return e, nil
+	case "quote", "quote_local_part", "utf8clean", "address":
 		return e, nil
 	}
 	return e, fmt.Errorf("the operator ${%s:…} cannot be converted", n.Name)
@@ -235,19 +244,33 @@ func (s scope) compileIf(n expansion.Node) (migrate.Expression, error) {
 	if err != nil {
 		return c, err
 	}
-	yes := s
-	if groups != nil {
-		yes.groups = groups
-	}
-	yes.value = s.value
+	yes, no := s.branchScopes(n.Condition, groups)
 	if len(n.Arguments) == 0 {
 		return migrate.Choice(c, migrate.Text("true"), migrate.Text("")), nil
 	}
-	then, otherwise, err := s.compileBranches(n, 0, yes)
+	if c.IsAlways() { // the other branch need not be convertible
+		n.Arguments = n.Arguments[:1]
+	} else if c.IsNever() {
+		n.Arguments = append([]expansion.Text{nil}, n.Arguments[1:]...)
+	}
+	then, otherwise, err := no.compileBranches(n, 0, yes)
 	if err != nil {
 		return c, err
 	}
 	return simplifyChoice(c, then, otherwise), nil
+}
+
+// branchScopes returns the scopes for the branches of a condition. The captures of a match are available only in
+// the branch that is taken if the pattern matches.
+func (s scope) branchScopes(c *expansion.Condition, groups func(int) migrate.Expression) (yes, no scope) {
+	matched := s
+	if groups != nil {
+		matched.groups = groups
+	}
+	if c.Not {
+		return s, matched
+	}
+	return matched, s
 }
 
 // lookupGet matches an expression that starts with an exact-key lookup.
@@ -326,6 +349,7 @@ func (s scope) compileSubstitution(n expansion.Node) (migrate.Expression, error)
 	if err != nil {
 		return subject, err
 	}
+	subject = lowerLocalPart(subject)
 	pattern, ok := constant(n.Arguments[1])
 	if !ok {
 		return subject, fmt.Errorf("${sg…} cannot be converted because its pattern is not constant")
@@ -361,7 +385,7 @@ func (s scope) compileExtract(n expansion.Node) (migrate.Expression, error) {
 	if number, ok := constant(n.Arguments[0]); ok && len(n.Arguments) >= 3 {
 		i, err := strconv.Atoi(number)
 		separator, known := constant(n.Arguments[1])
-		if err != nil || i < 1 || !known || separator == "" {
+		if err != nil || i < 1 || !known || len(separator) != 1 {
 			return migrate.Expression{}, fmt.Errorf("${extract{%s}…} cannot be converted", number)
 		}
 		e, err := s.compile(n.Arguments[2])
@@ -371,8 +395,12 @@ func (s scope) compileExtract(n expansion.Node) (migrate.Expression, error) {
 		field := migrate.Join(e, migrate.Text(strings.Repeat(separator[:1], i))).Call("split", migrate.Text(separator[:1])).Index(i - 1)
 		yes := s
 		yes.value = field
-		then, _, err := s.compileBranches(n, 3, yes)
-		return then, err
+		then, otherwise, err := s.compileBranches(n, 3, yes)
+		if err != nil || len(n.Arguments) == 3 {
+			return then, err
+		}
+		fields := migrate.Function("size", e.Call("split", migrate.Text(separator)))
+		return migrate.Choice(migrate.Relation(fields, ">=", migrate.Member(number)), then, otherwise), nil
 	}
 	if len(n.Arguments) < 2 {
 		return migrate.Expression{}, fmt.Errorf("${extract…} is missing an argument")

@@ -1,6 +1,7 @@
 package exim
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -36,10 +37,7 @@ func (s scope) compileBool(t expansion.Text) (migrate.Expression, error) {
 		if err != nil {
 			return c, err
 		}
-		yes := s
-		if groups != nil {
-			yes.groups = groups
-		}
+		yes, no := s.branchScopes(n.Condition, groups)
 		then, otherwise := migrate.Always(), migrate.Never()
 		if len(n.Arguments) > 0 {
 			if then, err = yes.compileBool(n.Arguments[0]); err != nil {
@@ -47,7 +45,7 @@ func (s scope) compileBool(t expansion.Text) (migrate.Expression, error) {
 			}
 		}
 		if len(n.Arguments) > 1 {
-			if otherwise, err = s.compileBool(n.Arguments[1]); err != nil {
+			if otherwise, err = no.compileBool(n.Arguments[1]); err != nil {
 				return c, err
 			}
 		}
@@ -75,9 +73,12 @@ func (s scope) compileCondition(c *expansion.Condition) (e migrate.Expression, g
 			e = migrate.Never()
 		}
 		for _, inner := range c.Inner {
-			one, _, err := s.compileCondition(inner)
+			one, captures, err := s.compileCondition(inner)
 			if err != nil {
 				return e, nil, err
+			}
+			if captures != nil && c.Name == "and" && !inner.Not {
+				groups, s.groups = captures, captures
 			}
 			if c.Name == "or" {
 				e = migrate.Or(e, one)
@@ -108,6 +109,7 @@ func (s scope) compileMatch(c *expansion.Condition) (e migrate.Expression, group
 	if err != nil {
 		return subject, nil, err
 	}
+	subject = lowerLocalPart(subject)
 	pattern, ok := constant(c.Arguments[1])
 	if !ok {
 		return subject, nil, fmt.Errorf("the match condition cannot be converted because its pattern is not constant")
@@ -120,6 +122,14 @@ func (s scope) compileMatch(c *expansion.Condition) (e migrate.Expression, group
 	}, nil
 }
 
+// lowerLocalPart returns e in lowercase if it is the recipient's local part, as Exim's $local_part is.
+func lowerLocalPart(e migrate.Expression) migrate.Expression {
+	if e.Text == "rcpt.local" {
+		return lower(e)
+	}
+	return e
+}
+
 // compileSimpleCondition converts any condition other than and, or and match.
 func (s scope) compileSimpleCondition(c *expansion.Condition) (migrate.Expression, error) {
 	if len(c.Arguments) == 0 {
@@ -130,8 +140,8 @@ func (s scope) compileSimpleCondition(c *expansion.Condition) (migrate.Expressio
 			return migrate.Not(takes), nil
 		}
 	}
-	if path, known := constant(c.Arguments[0]); c.Name == "exists" && known {
-		return s.fileExists(strings.TrimSpace(path)), nil
+	if c.Name == "exists" {
+		return s.compileExists(c.Arguments[0])
 	}
 	if bound, known := constant(c.Arguments[len(c.Arguments)-1]); known && c.Name == "<" && bound == "0" && isVariable(c.Arguments[0], "local_user_uid") {
 		return migrate.Never(), nil // user IDs are never negative
@@ -178,6 +188,25 @@ func (s scope) compileSimpleCondition(c *expansion.Condition) (migrate.Expressio
 // isVariable reports whether t consists only of the named variable.
 func isVariable(t expansion.Text, name string) bool {
 	return len(t) == 1 && t[0].Kind == expansion.Variable && t[0].Name == name
+}
+
+// compileExists returns a condition that the file at path exists. A name that depends on the message is looked up
+// in the directory that precedes its first variable.
+func (s scope) compileExists(path expansion.Text) (migrate.Expression, error) {
+	if text, known := constant(path); known {
+		return s.fileExists(strings.TrimSpace(text)), nil
+	}
+	start := strings.TrimSpace(path[0].Text)
+	cut := strings.LastIndexByte(start, '/')
+	rest, err := s.compile(path[1:])
+	if err != nil {
+		return rest, err
+	}
+	name := migrate.Join(migrate.Text(start[cut+1:]), rest)
+	if cut < 1 || start[0] != '/' || strings.Contains("/"+name.Template(), "/.") || strings.HasSuffix(name.Template(), "/") {
+		return name, errors.New("a file name that depends on the message is converted only if it is below a fixed directory and not hidden")
+	}
+	return s.inDirectory(start[:cut], name), nil
 }
 
 // fileExists returns a constant condition for whether path exists at import time, and records that assumption

@@ -1,9 +1,9 @@
 package exim
 
 import (
-	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"quorumta/internal/config/migrate"
@@ -21,6 +21,8 @@ type Source struct {
 	LeaveOut bool
 	// Programs is the socket for the sendmail command, or empty if the node has none.
 	Programs string
+	// Program is the path of Exim, or empty to use the built-in parser.
+	Program string
 }
 
 // conversion holds the state of one call to Convert.
@@ -45,18 +47,32 @@ type conversion struct {
 	data map[string]func() migrate.Expression
 	// owners maps each option line to the name of its driver or the verb of its ACL statement.
 	owners map[settings.Line]string
-	// depth is the nesting depth of the ACL being converted.
+	// depth is the nesting depth of the ACL or named list being converted.
 	depth int
+	// caveats holds the differences in the option being converted. They are reported with its outcome.
+	caveats []string
 }
 
 // Convert reads an Exim configuration and returns the equivalent configuration with its import report.
 func Convert(s Source) (*migrate.Result, error) {
-	f, err := settings.Read(s.Path)
+	c, err := convert(s)
+	if err != nil {
+		return nil, err
+	}
+	return c.result, nil
+}
+
+// convert runs a conversion and returns its state.
+func convert(s Source) (*conversion, error) {
+	f, err := settings.Read(s.Path, s.Program)
 	if err != nil {
 		return nil, err
 	}
 	c := &conversion{Source: s, file: f, result: &migrate.Result{}, knownVars: map[string]migrate.Expression{}, failedVars: map[string]error{}, reported: map[settings.Line]bool{}, fileChecks: map[string]bool{}, skippedDrivers: map[settings.Line]bool{}}
 	c.owners = lineOwners(f)
+	if c.result.Parser = s.Program + " -bP"; f.Fallback != "" {
+		c.result.Parser = migrate.BuiltInParser + ", because " + f.Fallback
+	}
 	c.convertGeneral()
 	c.convertAuthenticators()
 	c.convertACLs()
@@ -67,7 +83,7 @@ func Convert(s Source) (*migrate.Result, error) {
 	c.convertRouters()
 	c.convertRetries()
 	c.reportUnconverted()
-	return c.result, nil
+	return c, nil
 }
 
 // lineOwners maps each option line to the name of its router or transport, or to the verb of its ACL
@@ -98,11 +114,27 @@ func (c *conversion) note(o settings.Option, fate migrate.Fate, why string) {
 	}
 	c.reported[o.Line] = true
 	c.result.Note(migrate.Line{File: o.File, Line: o.No, What: o.Text, Fate: fate, Why: why, Of: c.owners[o.Line]})
+	c.noteCaveats(o)
 }
 
-// noteConverted reports an option as fully converted, unless it is unset or already reported.
+// caveat records a difference in the option being converted.
+func (c *conversion) caveat(why string) { c.caveats = append(c.caveats, why) }
+
+// noteCaveats reports the recorded differences for an option.
+func (c *conversion) noteCaveats(o settings.Option) {
+	all := c.caveats
+	c.caveats = nil
+	for _, why := range all {
+		c.note(o, migrate.Partly, why)
+	}
+}
+
+// noteConverted reports an option as converted, with any caveats, unless it is unset or already reported.
 func (c *conversion) noteConverted(o settings.Option, why string) {
-	if o.File != "" && !c.reported[o.Line] {
+	if o.File == "" {
+		return
+	}
+	if c.noteCaveats(o); !c.reported[o.Line] {
 		c.note(o, migrate.Taken, why)
 	}
 }
@@ -122,6 +154,9 @@ func (c *conversion) hostnameOption(name string) migrate.Expression {
 	value, set := c.option(name)
 	if name == "primary_hostname" && !set {
 		return migrate.Member("hostname")
+	}
+	if !set && name == "qualify_recipient" {
+		return c.hostnameOption("qualify_domain")
 	}
 	if !set {
 		return c.hostnameOption("primary_hostname")
@@ -153,11 +188,11 @@ func (c *conversion) convertGeneral() {
 	name := c.Hostname
 	for _, option := range []string{"primary_hostname", "smtp_active_hostname"} {
 		if o, ok := settings.Get(c.file.Main, option); ok {
-			if e, err := c.defaultScope().compileString(o.Value); err == nil {
+			if e, err := c.defaultScope().compileString(o.Value); err == nil && isStatic(e) {
 				name = e.Template()
 				c.noteConverted(o, "hostname")
 			} else {
-				c.note(o, migrate.LeftOut, err.Error())
+				c.note(o, migrate.LeftOut, "the host name is not converted, because it is not constant")
 			}
 		}
 	}
@@ -187,7 +222,12 @@ func (c *conversion) convertGeneral() {
 		for _, asked := range []string{"tls_verify_hosts", "tls_try_verify_hosts"} {
 			ca, has := settings.Get(c.file.Main, "tls_verify_certificates")
 			if o, ok := settings.Get(c.file.Main, asked); ok && has && o.Value != "" {
-				tls = tls.With("clients", ca.Value)
+				if !strings.HasPrefix(ca.Value, "/") {
+					break
+				}
+				if tls = tls.With("clients", ca.Value); asked == "tls_verify_hosts" {
+					c.note(o, migrate.Open, "clients are asked for a certificate, but not required to have one; test client.certificate in policy.rcpt")
+				}
 				c.noteConverted(o, "tls.clients")
 				c.noteConverted(ca, "tls.clients")
 				break
@@ -198,24 +238,38 @@ func (c *conversion) convertGeneral() {
 	if freeze := c.freezeSettings(); len(freeze) > 0 {
 		r = r.With("freeze", freeze)
 	}
-	limits := migrate.Row{}
+	c.result.Sections = r.With("limits", c.convertLimits())
+}
+
+// isStatic reports whether e depends on nothing but environment variables.
+func isStatic(e migrate.Expression) bool {
+	return !strings.Contains(envReference.ReplaceAllString(e.Template(), ""), "${")
+}
+
+// limitValue matches a positive number with an optional size suffix, or an environment variable.
+var limitValue = regexp.MustCompile(`^([1-9]\d*[KkMmGg]?|\$\{env\.\w+\}\w*)$`)
+
+// convertLimits returns the limits section, or nil if no limit is set.
+func (c *conversion) convertLimits() (limits migrate.Row) {
 	for _, l := range [][2]string{{"message_size_limit", "message"}, {"recipients_max", "recipients"}, {"smtp_accept_max", "connections"}, {"smtp_accept_max_per_host", "per_client"}, {"received_headers_max", "received"}} {
 		o, ok := settings.Get(c.file.Main, l[0])
-		if !ok || o.Value == "0" {
+		if !ok {
 			continue
 		}
 		e, err := c.defaultScope().compileString(o.Value)
-		if err != nil {
-			c.note(o, migrate.LeftOut, err.Error())
+		value := e.Template()
+		if err != nil || !limitValue.MatchString(value) {
+			c.note(o, migrate.LeftOut, "only a constant limit other than 0 is converted; the default of limits."+l[1]+" applies")
 			continue
 		}
-		limits = limits.With(l[1], convertSize(e.Template()))
+		if n, err := strconv.Atoi(value); err == nil && l[1] == "recipients" && n < 100 {
+			value = "100"
+			c.caveat("limits.recipients is set to its minimum of 100")
+		}
+		limits = limits.With(l[1], convertSize(value))
 		c.noteConverted(o, "limits."+l[1])
 	}
-	if len(limits) > 0 {
-		r = r.With("limits", limits)
-	}
-	c.result.Sections = r
+	return limits
 }
 
 // staticPath returns the file that an option names. If the value is an expansion, it returns the last literal
@@ -256,96 +310,4 @@ func convertSize(text string) string {
 		return text
 	}
 	return m[1] + strings.ToUpper(m[2]) + "B"
-}
-
-// notNeeded maps main options that need no further conversion to their explanation in the report.
-var notNeeded = map[string]string{
-	"exim_path": "quorumta is a single binary", "exim_user": "the user key sets the account that the node runs as", "exim_group": "the user key sets the account that the node runs as",
-	"spool_directory": "the queue is stored in the directory set by the data key", "log_file_path": "the log is written to standard error", "pid_file_path": "the service manager tracks the process, so there is no PID file",
-	"log_selector": "every step of a message is logged", "syslog_timestamp": "the log is written to standard error", "write_rejectlog": "the log is written to standard error",
-	"disable_ipv6": "transports[].smtp.ip selects the IP version", "rfc1413_hosts": "ident (RFC 1413) lookups are never made", "rfc1413_query_timeout": "ident (RFC 1413) lookups are never made",
-	"never_users": "each pipe and mailbox transport specifies its own user", "keep_environment": "only environment variables that the configuration refers to are read",
-	"add_environment": "only environment variables that the configuration refers to are read", "host_lookup": "the client's host name is looked up when a rule needs it",
-	"daemon_smtp_ports": "listeners", "local_interfaces": "listeners", "tls_on_connect_ports": "listeners[].tls", "tls_advertise_hosts": "listeners[].tls",
-	"auth_advertise_hosts": "listeners[].logins", "pipelining_connect_advertise_hosts": "early pipelining is not offered",
-	"sender_unqualified_hosts": "listeners[].submission qualifies addresses that have no domain", "recipient_unqualified_hosts": "listeners[].submission qualifies addresses that have no domain",
-	"helo_allow_chars": "any name is accepted in HELO", "smtp_banner": "the greeting contains only the host name", "smtp_enforce_sync": "clients that send commands out of turn are always rejected",
-	"openssl_options": "clients must use TLS 1.2 or later by default", "tls_require_ciphers": "weak ciphers are disabled by default", "gnutls_compat_mode": "weak ciphers are disabled by default",
-	"gecos_pattern": "full names from the password file are not used", "gecos_name": "full names from the password file are not used", "local_sender_retain": "users who submit mail may set the sender address",
-	"untrusted_set_sender": "users who submit mail may set the sender address", "local_from_check": "logins[].senders controls which sender addresses each user may use",
-	"prdr_enable": "each recipient is accepted or rejected separately", "dns_dnssec_ok": "DNSSEC is configured with dns.trust_ad", "split_spool_directory": "the queue is stored in the directory set by the data key",
-	"smtp_return_error_details": "a rejection uses the reply text of its rule", "accept_8bitmime": "8BITMIME is always offered", "trusted_users": "the listeners and logins sections control who may submit mail",
-}
-
-// ignoredDriverOptions lists the router and transport options that need no conversion.
-var ignoredDriverOptions = []string{
-	"debug_print", "driver", "verify_only", "expn", "multi_domain", "delivery_date_add", "envelope_to_add", "return_path_add", "maildir_format",
-	"mode", "directory_mode", "mode_fail_narrower", "create_directory", "return_output", "return_fail_output", "log_output", "check_ancestor",
-	"retry_use_local_part", "same_domain_copy_routing", "repeat_use", "hosts_try_fastopen", "hosts_try_chunking", "hosts_try_prdr", "dnssec_request_domains", "group", "message_prefix", "message_suffix",
-}
-
-// routingOptions lists options that affect where mail is delivered.
-var routingOptions = []string{
-	"system_filter", "hold_domains", "queue_only", "queue_domains", "queue_smtp_domains", "percent_hack_domains", "errors_to", "address_data",
-	"redirect_router", "pass_router", "fallback_hosts", "hosts", "widen_domains", "check_srv", "shadow_transport", "transport_filter", "return_path",
-}
-
-// reportIgnored reports an option that was not converted, with an outcome that reflects the consequence.
-func (c *conversion) reportIgnored(o settings.Option) {
-	switch {
-	case slices.Contains(routingOptions, o.Name):
-		c.note(o, migrate.Elsewhere, migrate.NoEffect)
-	case strings.HasPrefix(o.Name, "acl_") && !strings.Contains(o.Name, "quit") || o.Name == "host_reject_connection" || o.Name == "helo_verify_hosts":
-		c.note(o, migrate.Open, "there is no equivalent setting"+migrate.OmittedAndAccepted)
-	default:
-		c.note(o, migrate.LeftOut, migrate.NoEffect)
-	}
-}
-
-// reportUnconverted adds a report line for each option, list and section that has none yet, and for each file
-// whose existence was tested.
-func (c *conversion) reportUnconverted() {
-	for _, o := range c.file.Main {
-		switch {
-		case c.reported[o.Line]:
-		case notNeeded[o.Name] != "":
-			c.noteConverted(o, notNeeded[o.Name])
-		case o.Value == "" || o.Value == "false":
-			c.noteConverted(o, "not needed: the option is disabled, which is the default in quorumta")
-		default:
-			c.reportIgnored(o)
-		}
-	}
-	for _, l := range c.file.Lists {
-		if !c.reported[l.Line] {
-			c.noteConverted(l, "not needed: no converted setting refers to this list")
-		}
-	}
-	for _, path := range slices.Sorted(maps.Keys(c.fileChecks)) {
-		is := map[bool]string{true: "exists", false: "does not exist"}[c.fileChecks[path]]
-		c.result.Note(migrate.Line{File: path, Line: 1, What: "exists", Fate: migrate.Partly, Why: "the file " + is + " at import time, and the generated rules assume that this does not change"})
-	}
-	for _, all := range c.file.Drivers {
-		for _, d := range all {
-			for _, o := range d.Options {
-				switch {
-				case c.reported[o.Line] || c.skippedDrivers[d.Line]:
-				case o.Name == "verify" && o.Value == "false":
-					c.note(o, migrate.Partly, "the router is also used for address verification")
-				case slices.Contains(ignoredDriverOptions, o.Name) || o.Name == "verify":
-					c.noteConverted(o, "not needed: it does not affect routing")
-				default:
-					c.reportIgnored(o)
-				}
-			}
-		}
-	}
-	for section, rows := range c.file.Rows {
-		if slices.Contains([]string{"rewrite", "retry"}, section) {
-			continue
-		}
-		for _, l := range rows {
-			c.note(settings.Option{Line: l}, migrate.LeftOut, "the section "+section+" is not converted")
-		}
-	}
 }

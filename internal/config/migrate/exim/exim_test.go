@@ -51,7 +51,7 @@ func TestConvertMatchesGoldenFiles(t *testing.T) {
 // TestOptions checks that main options, after macro expansion, have the values that exim -bP prints.
 func TestOptions(t *testing.T) {
 	exim := testenv.Program(t, "exim4-daemon-heavy", "exim4")
-	f, err := settings.Read("testdata/hosting.conf")
+	f, err := settings.Read("testdata/hosting.conf", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestExpansionsCompileToExpressions(t *testing.T) {
 		`${lc:$domain}x`:                        `rcpt.domain.lowerAscii() + "x"`,
 		`${if eq{$domain}{a.example}{yes}{no}}`: `rcpt.domain == "a.example" ? "yes" : "no"`,
 		`${if and{{def:authenticated_id}{!eq{$domain}{x}}}{1}}`:                 `client.login != "" && rcpt.domain != "x" ? "1" : ""`,
-		`${if match{$local_part}{^(.*)-list}{$1}{no}}`:                          `rcpt.local.matches("^(.*)-list") ? rcpt.local.replaceMatches("(?s)^.*?(?:^(.*)-list).*$", "$1") : "no"`,
+		`${if match{$local_part}{^(.*)-list}{$1}{no}}`:                          `rcpt.local.lowerAscii().matches("^(.*)-list") ? rcpt.local.lowerAscii().replaceMatches("(?s)^.*?(?:^(.*)-list).*$", "$1") : "no"`,
 		`${sg{$domain}{[.]example\$}{.test}}`:                                   `rcpt.domain.replaceMatches("[.]example$", ".test")`,
 		`${extract{2}{:}{$sender_helo_name}}`:                                   `(client.helo + "::").split(":")[1]`,
 		`${env{HOME}}`:                                                          `env.HOME`,

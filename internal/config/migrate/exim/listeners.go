@@ -109,6 +109,8 @@ func (c *conversion) convertListeners() {
 		case wanted:
 			row = row.With("tls", "offer")
 		}
+		// Like Exim, the listener accepts bare line feeds.
+		row = row.With("bare_lf", strings.TrimPrefix(c.result.Net("everyone", []string{"0.0.0.0/0", "::/0"}).Text, "nets."))
 		c.result.Listeners = append(c.result.Listeners, row.With("logins", c.listenerLogins(row.Get("tls") != nil)).With("submission", c.submission))
 	}
 }

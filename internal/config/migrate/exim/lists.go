@@ -1,14 +1,15 @@
 package exim
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 
 	"quorumta/internal/config/migrate"
 	"quorumta/internal/config/migrate/exim/expansion"
-	"quorumta/internal/system/textfile"
 )
 
 // listType is the type of the items in an Exim list.
@@ -92,12 +93,59 @@ func (s scope) matchList(of listType, subject migrate.Expression, t expansion.Te
 
 // matchListAs is like matchList, but stores the constant items under name, if it is not empty.
 func (s scope) matchListAs(of listType, subject migrate.Expression, t expansion.Text, name string) (migrate.Expression, error) {
+	if slices.ContainsFunc(t, func(n expansion.Node) bool { return n.Kind == expansion.Choice }) {
+		if e, err := s.compile(t); err == nil { // Exim expands a list before it splits it
+			if text, known := e.Constant(); known {
+				t = literal(text)
+			}
+		}
+	}
 	list, separator := splitItems(t)
-	is := migrate.Never()
 	null := migrate.Never()
-	if _, rest := cutSeparator(t); of == addresses && len(rest) > 0 && strings.HasPrefix(strings.TrimSpace(rest[0].Text), string(separator)) {
+	if _, rest := cutSeparator(t); of == addresses && len(rest) > 0 && emptyItem(separator).MatchString(rest[0].Text) {
 		null = migrate.Relation(subject, "==", migrate.Text("")) // an empty item matches the null sender
 	}
+	is, err := s.matchItems(of, subject, s.inlineFiles(of, list), separator, name)
+	return migrate.Or(null, is), err
+}
+
+// emptyItem returns a pattern that matches a list with an empty item.
+func emptyItem(separator byte) *regexp.Regexp {
+	quoted := regexp.QuoteMeta(string(separator))
+	return regexp.MustCompile(`(^\s*|` + quoted + `\s+)` + quoted)
+}
+
+// literal returns an expansion that consists of text.
+func literal(text string) expansion.Text {
+	return expansion.Text{{Kind: expansion.Literal, Text: text}}
+}
+
+// inlineFiles replaces each file in a list with its items, if it has patterns, exclusions or other items that
+// nets and lists do not support.
+func (s scope) inlineFiles(of listType, list []expansion.Text) (all []expansion.Text) {
+	for _, m := range list {
+		text, _ := constant(m)
+		path, negated := strings.CutPrefix(text, "!")
+		if path = strings.TrimSpace(path); strings.HasPrefix(path, "/") {
+			if items, plain := readListFile(of, path); !plain {
+				for _, item := range items {
+					if bare, not := strings.CutPrefix(item, "!"); negated {
+						item = map[bool]string{true: bare, false: "!" + bare}[not]
+					}
+					all = append(all, literal(item))
+				}
+				s.result.Note(migrate.Line{File: path, Line: 1, What: "list", Fate: migrate.Partly, Why: "the file has patterns or exclusions, so its items are copied into the conditions that use it; later changes to it have no effect"})
+				continue
+			}
+		}
+		all = append(all, m)
+	}
+	return all
+}
+
+// matchItems returns a condition that subject is in a list with the given items.
+func (s scope) matchItems(of listType, subject migrate.Expression, list []expansion.Text, separator byte, name string) (migrate.Expression, error) {
+	is := migrate.Never()
 	var constants []string
 	flush := func() {
 		if len(constants) > 0 {
@@ -111,7 +159,9 @@ func (s scope) matchListAs(of listType, subject migrate.Expression, t expansion.
 		if m[0].Kind == expansion.Literal {
 			if bare, ok := strings.CutPrefix(m[0].Text, "!"); ok {
 				negated = true
-				m = append(expansion.Text{{Kind: expansion.Literal, Text: strings.TrimSpace(bare)}}, m[1:]...)
+				if m = m[1:]; strings.TrimSpace(bare) != "" || len(m) == 0 {
+					m = append(literal(strings.TrimSpace(bare)), m...)
+				}
 			}
 		}
 		if fixed, ok := s.staticItem(of, m, separator, name != ""); ok && !negated {
@@ -126,18 +176,24 @@ func (s scope) matchListAs(of listType, subject migrate.Expression, t expansion.
 		if err != nil {
 			return fits, err
 		}
-		if !negated {
+		switch {
+		case !negated:
 			is = migrate.Or(fits, is)
-			continue
+		case i == len(list)-1:
+			is = migrate.Not(fits)
+		default:
+			is = migrate.And(migrate.Not(fits), is)
 		}
-		if i == len(list)-1 {
-			is = migrate.Always()
+		if text, _ := constant(m); of == hosts && needsName.MatchString(text) { // without a name, Exim abandons the list
+			is = migrate.And(migrate.Relation(migrate.Member("client.name"), "!=", migrate.Text("")), is)
 		}
-		is = migrate.And(migrate.Not(fits), is)
 	}
 	flush()
-	return migrate.Or(null, is), nil
+	return is, nil
 }
+
+// needsName matches the items of a host list that are compared with the client's host name.
+var needsName = regexp.MustCompile(`^(\*.|\^|(partial\S*|lsearch\S*|n?wildlsearch|dbm|cdb)\s*;)`)
 
 // staticItem returns the text of a list item that can be stored in lists or nets: a plain literal, or a
 // template that depends only on environment variables.
@@ -155,13 +211,12 @@ func (s scope) staticItem(of listType, m expansion.Text, separator byte, named b
 			return "", true
 		}
 		special := strings.HasPrefix(text, "/") || strings.ContainsAny(text, "+^@;") && of != addresses || text == "*" || strings.HasPrefix(text, "+") || strings.HasPrefix(text, "^") || strings.Contains(text, ";") || text == "@" || strings.HasPrefix(text, "@[") || strings.HasPrefix(text, "@@")
-		if of == hosts && !isNet(text) || of == addresses && !oneAddress.MatchString(text) {
+		if strings.Contains(text, "*") && (of != domains || !plainItems[domains].MatchString(text)) || of == hosts && !isNet(text) || of == addresses && !oneAddress.MatchString(text) {
 			return "", false
 		}
 		return text, !special
 	}
-	template := e.Template()
-	return template, !strings.Contains(envReference.ReplaceAllString(template, ""), "${")
+	return e.Template(), isStatic(e)
 }
 
 var (
@@ -223,9 +278,17 @@ func (s scope) matchItem(of listType, subject migrate.Expression, m expansion.Te
 		all := e.Call("lowerAscii").Call("replaceMatches", migrate.Text(`[\s,:]+`), migrate.Text(" ")).Call("split", migrate.Text(" "))
 		return migrate.And(migrate.Relation(subject, "!=", migrate.Text("")), migrate.Relation(subject, "in", all)), nil
 	}
+	if !ok && (m[0].Kind == expansion.Literal && strings.ContainsAny(m[0].Text, "*^;/+") || slices.ContainsFunc(m, func(n expansion.Node) bool { return n.Kind > expansion.Operator && n.Name != "env" })) {
+		return e, errors.New("a list item that is computed from the message cannot be converted")
+	}
 	if !ok {
 		return migrate.Relation(subject, "==", e), nil
 	}
+	return s.matchText(of, subject, text)
+}
+
+// matchText returns a condition that subject matches a constant list item.
+func (s scope) matchText(of listType, subject migrate.Expression, text string) (migrate.Expression, error) {
 	kind, path, isTable := strings.Cut(text, ";")
 	if strings.HasPrefix(text, "/") { // a file of list items
 		kind, path, isTable = "file", text, true
@@ -233,6 +296,8 @@ func (s scope) matchItem(of listType, subject migrate.Expression, m expansion.Te
 	switch {
 	case text == "*":
 		return migrate.Always(), nil
+	case text == "" && of == addresses:
+		return migrate.Relation(subject, "==", migrate.Text("")), nil
 	case text == "":
 		return migrate.Never(), nil
 	case of == hosts && isNet(text):
@@ -242,46 +307,55 @@ func (s scope) matchItem(of listType, subject migrate.Expression, m expansion.Te
 	case strings.HasPrefix(text, "^"):
 		pattern, err := goPattern("(?i)" + text)
 		return patternSubject(subject).Call("matches", migrate.Text(pattern)), err
-	case isTable:
-		return s.inTable(of, subject, strings.TrimPrefix(kind, "@@"), strings.TrimSpace(path))
-	case strings.HasPrefix(text, "@mx_"):
-		return e, fmt.Errorf("the list item %s cannot be converted", text)
+	case isTable && (!strings.Contains(kind, "@") || strings.HasSuffix(kind, "*@")):
+		return s.inTable(of, subject, strings.TrimSpace(kind), strings.TrimSpace(path))
+	case strings.HasPrefix(text, "@mx_") || strings.HasPrefix(text, "@@"):
+		return subject, fmt.Errorf("the list item %s cannot be converted", text)
 	case text == "@" && of == domains:
 		return migrate.Relation(subject, "==", s.hostnameOption("primary_hostname")), nil
 	case of == addresses && strings.HasSuffix(subject.Text, ".address"):
 		return s.matchAddress(strings.TrimSuffix(subject.Text, ".address"), text)
-	case of == hosts && (text == "@" || text == "@[]"):
-		return migrate.Relation(typedValue(subject), "in", s.result.Net("machine", []string{"127.0.0.0/8", "::1"})), nil
-	case text == "localhost" && of == hosts:
-		return migrate.Relation(typedValue(subject), "in", s.result.Net("machine", []string{"127.0.0.0/8", "::1"})), nil
+	case of == hosts && (text == "@" || text == "@[]" || text == "localhost"):
+		if text != "localhost" {
+			s.caveat(text + " matches only the loopback addresses; add the machine's other addresses to nets")
+		}
+		return migrate.Relation(typedValue(subject), "in", s.result.Net("machine", []string{"127.0.0.1", "::1"})), nil
 	case of == domains || of == localParts:
 		if below, wild := strings.CutPrefix(text, "*"); wild {
-			return subject.Call("endsWith", migrate.Text(below)), nil
+			return lower(subject).Call("endsWith", lower(migrate.Text(below))), nil
 		}
 		return migrate.Relation(subject, "==", migrate.Text(text)), nil
 	case of == hosts:
 		if below, wild := strings.CutPrefix(text, "*"); wild {
-			return migrate.Member("client.name").Call("endsWith", migrate.Text(below)), nil
+			return migrate.Member("client.name").Call("endsWith", lower(migrate.Text(below))), nil
 		}
+		s.caveat(text + " matches only clients with that verified reverse DNS name, whereas Exim looks up its addresses")
 		return migrate.Relation(migrate.Member("client.name"), "==", migrate.Text(text)), nil
 	}
-	return e, fmt.Errorf("the list item %s cannot be converted", text)
+	return subject, fmt.Errorf("the list item %s cannot be converted", text)
 }
 
 // matchAddress returns a condition that the address fact matches a pattern such as "ann@corp.example",
 // "*-list@*.example" or a bare domain.
 func (s scope) matchAddress(fact, pattern string) (migrate.Expression, error) {
 	local, domain, whole := strings.Cut(pattern, "@")
-	is := migrate.Always()
 	if !whole {
-		domain = pattern
-	} else if local != "" && local != "*" {
-		var err error
-		if is, err = s.matchItem(localParts, migrate.Member(fact+".local"), expansion.Text{{Kind: expansion.Literal, Text: local}}); err != nil {
-			return is, err
-		}
+		local, domain = "*", pattern
 	}
-	at, err := s.matchItem(domains, migrate.Member(fact+".domain"), expansion.Text{{Kind: expansion.Literal, Text: domain}})
+	is := migrate.Relation(migrate.Member(fact+".local"), "==", migrate.Text(local))
+	if suffix, wild := strings.CutPrefix(local, "*"); wild && suffix != "" {
+		is = lower(migrate.Member(fact+".local")).Call("endsWith", lower(migrate.Text(suffix)))
+	} else if wild {
+		is = migrate.Always()
+	}
+	domain, negated := strings.CutPrefix(domain, "!")
+	at, err := s.matchText(domains, migrate.Member(fact+".domain"), domain)
+	if negated {
+		at = migrate.Not(at)
+	}
+	if is.IsAlways() && (negated || !plainItems[domains].MatchString(domain)) { // the null sender has no domain to match
+		is = migrate.Relation(migrate.Member(fact+".address"), "!=", migrate.Text(""))
+	}
 	return migrate.And(is, at), err
 }
 
@@ -296,12 +370,13 @@ func patternSubject(subject migrate.Expression) migrate.Expression {
 
 // inTable returns a condition that subject is a key in the file at path, for the lookup type how.
 func (s scope) inTable(of listType, subject migrate.Expression, how, path string) (migrate.Expression, error) {
-	if of == hosts && (how == "net-lsearch" || how == "file") || how == "net-iplsearch" || how == "iplsearch" {
+	if of == hosts && (how == "net-lsearch" || how == "file") || how == "net-iplsearch" {
 		return migrate.Relation(migrate.Member("client.ip"), "in", s.result.Net("hosts", migrate.Row{}.With("file", path))), nil
 	}
 	if strings.HasPrefix(how, "dsearch") {
-		return hasExactKey(s.directoryLookup(path), subject), nil
+		return s.inDirectory(path, subject), nil
 	}
+	subject = patternSubject(subject)
 	if how != "file" {
 		s.recordLookupData(of, subject, func(otherwise migrate.Expression) migrate.Expression {
 			table, method, err := s.addFileLookup(how, path, subject)
@@ -311,12 +386,12 @@ func (s scope) inTable(of listType, subject migrate.Expression, how, path string
 			return table.Call(method, subject, otherwise)
 		})
 	}
-	if of == addresses && (how == "file" || how == "lsearch") {
+	if of == addresses && how == "file" {
 		name := strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt")
 		return migrate.Relation(typedValue(subject), "in", s.result.Lookup(name, migrate.Row{}.With("file", path).With("find", []string{"address", "@domain", "domain", ".parents"}))), nil
 	}
-	if of == domains && how == "lsearch" || how == "file" {
-		return s.applyFileExclusions(of, subject, path, migrate.Relation(subject, "in", s.result.List(strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt"), migrate.Row{}.With("file", path))))
+	if how == "file" {
+		return migrate.Relation(subject, "in", s.result.List(strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt"), migrate.Row{}.With("file", path))), nil
 	}
 	table, method, err := s.addFileLookup(how, path, subject)
 	if err != nil {
@@ -344,27 +419,6 @@ func (s scope) recordLookupData(of listType, subject migrate.Expression, text fu
 	}
 }
 
-// applyFileExclusions narrows the condition is by the negated ("!") lines of the list file at path.
-func (s scope) applyFileExclusions(of listType, subject migrate.Expression, path string, is migrate.Expression) (migrate.Expression, error) {
-	text, err := textfile.Read(path)
-	if err != nil {
-		return is, nil
-	}
-	for line := range strings.Lines(string(text)) {
-		bare, not := strings.CutPrefix(strings.TrimSpace(line), "!")
-		if !not {
-			continue
-		}
-		fits, err := s.matchItem(of, subject, expansion.Text{{Kind: expansion.Literal, Text: strings.TrimSpace(bare)}})
-		if err != nil {
-			return fits, err
-		}
-		is = migrate.And(migrate.Not(fits), is)
-		s.result.Note(migrate.Line{File: path, Line: 1, What: strings.TrimSpace(line), Fate: migrate.Partly, Why: "this exclusion is copied into the conditions that use the list; if you change it in the file, change those conditions too"})
-	}
-	return is, nil
-}
-
 // matchNamedList returns a condition that subject is in the named list, as referenced by "+name".
 func (s scope) matchNamedList(of listType, subject migrate.Expression, name string) (migrate.Expression, error) {
 	for _, l := range s.file.Lists {
@@ -375,8 +429,19 @@ func (s scope) matchNamedList(of listType, subject migrate.Expression, name stri
 		if err != nil {
 			return migrate.Expression{}, err
 		}
+		if s.depth++; s.depth > maxDepth {
+			err = fmt.Errorf("%s %s is recursive", listKeywords[of], name)
+		}
+		defer func() { s.depth-- }()
+		is := migrate.Never()
+		if err == nil {
+			is, err = s.matchListAs(of, subject, t, name)
+		}
+		if err != nil {
+			s.note(l, migrate.LeftOut, err.Error())
+		}
 		s.noteConverted(l, "converted to an entry in nets or lists, or inlined in the conditions that use it")
-		return s.matchListAs(of, subject, t, name)
+		return is, err
 	}
 	return migrate.Expression{}, fmt.Errorf("%s %s is not defined", listKeywords[of], name)
 }

@@ -10,38 +10,47 @@ import (
 	"quorumta/internal/config/migrate/exim/expansion"
 )
 
+// fileLookupType matches the single-key lookup types that can be converted.
+var fileLookupType = regexp.MustCompile(`^((partial[0-2]?-)?(lsearch|dbm|dbmnz|cdb)(\*@?)?|n?wildlsearch|iplsearch)$`)
+
 // addFileLookup adds a lookup for the file at path with the Exim lookup type how. method is "get" for exact
 // keys, or "find" if partial keys are tried too.
 func (c *conversion) addFileLookup(how, path string, key migrate.Expression) (table migrate.Expression, method string, err error) {
-	how, _, _ = strings.Cut(how, ",")
+	if how = strings.TrimSuffix(how, ",cache=no"); !fileLookupType.MatchString(how) {
+		return table, "", fmt.Errorf("the lookup type %s cannot be converted (define the table in lookups)", how)
+	}
 	path = strings.TrimSuffix(path, ".db")
 	if !filepath.IsAbs(path) {
 		return table, "", fmt.Errorf("the lookup file %q is not an absolute path", path)
 	}
 	row := migrate.Row{}.With("file", path)
-	switch {
-	case how == "lsearch" || how == "dbm" || how == "dbmnz" || how == "cdb":
-		method = "get"
-	case how == "lsearch*@" || how == "lsearch*":
-		forms := []string{"domain", "*"} // the key is a domain or a local part
-		if typedValue(key).Text != key.Text || strings.Contains(key.Text, `"@`) {
-			forms = []string{"address", "@domain", "*"}
-			if how == "lsearch*" {
-				forms = []string{"address", "*"}
-			}
-		}
-		method, row = "find", row.With("find", forms)
-	case strings.HasPrefix(how, "partial"):
-		method, row = "find", row.With("find", []string{"domain", ".domain", ".parents"})
-	case how == "wildlsearch" || how == "nwildlsearch":
-		method, row = "find", row.With("find", []string{"address", "domain", ".parents", "*"})
-	case how == "iplsearch" || strings.HasPrefix(how, "net"):
-		method, row = "find", row.With("form", "nets")
-	default:
-		return table, "", fmt.Errorf("the lookup type %s cannot be converted (define the table in lookups)", how)
+	forms, isAddress := []string{"domain"}, typedValue(key).Text != key.Text || strings.Contains(key.Text, `"@`)
+	if isAddress {
+		forms = []string{"address"}
 	}
-	if strings.Contains(how, "*") {
-		method = "find"
+	wild, partial := strings.HasSuffix(how, "wildlsearch"), strings.HasPrefix(how, "partial")
+	if isAddress && (wild || strings.HasSuffix(how, "*@")) {
+		forms = append(forms, "@domain")
+	}
+	if partial && !isAddress {
+		forms = append(forms, ".domain")
+	}
+	if wild || partial {
+		forms = append(forms, ".parents")
+	}
+	if wild || strings.Contains(how, "*") || strings.HasPrefix(how, "partial0") {
+		forms = append(forms, "*")
+	}
+	switch method = "find"; {
+	case how == "iplsearch":
+		row = row.With("form", "nets")
+	case len(forms) > 1:
+		row = row.With("find", forms)
+	default:
+		method = "get"
+	}
+	if err := c.checkKeys(how, path); err != nil {
+		return table, "", err
 	}
 	name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 	return c.result.Lookup(name, row), method, nil
@@ -64,7 +73,11 @@ func (s scope) compileLookup(n expansion.Node) (migrate.Expression, error) {
 		if err != nil {
 			return key, err
 		}
-		return s.compileLookupBranches(n, 2, key, hasExactKey(s.directoryLookup(path), key))
+		found := key
+		if strings.Contains(n.How, "ret=full") {
+			found = migrate.Join(migrate.Text(strings.TrimSpace(path)+"/"), key)
+		}
+		return s.compileLookupBranches(n, 2, found, s.inDirectory(path, key))
 	}
 	key, err := s.compile(n.Arguments[0])
 	if err != nil {
@@ -84,11 +97,12 @@ func (s scope) compileLookup(n expansion.Node) (migrate.Expression, error) {
 	return s.compileLookupBranches(n, 2, table.Call(method, key), hasExactKey(table, key))
 }
 
-// directoryLookup returns a lookup for dsearch: its keys are the file names in a directory, and each maps to
-// itself.
-func (s scope) directoryLookup(path string) migrate.Expression {
-	path = strings.TrimSpace(path)
-	return s.result.Lookup(filepath.Base(path), migrate.Row{}.With("folder", path))
+// inDirectory returns a condition that the directory at path has a file with the given name.
+func (s scope) inDirectory(path string, name migrate.Expression) migrate.Expression {
+	if path = strings.TrimSpace(path); !migrate.FileMayExist(path) {
+		return s.fileExists(path)
+	}
+	return hasExactKey(s.result.Lookup(filepath.Base(path), migrate.Row{}.With("folder", path)), name)
 }
 
 // compilePerDomainLookup converts a lookup in a file that is named after the recipient's domain, such as

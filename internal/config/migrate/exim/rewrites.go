@@ -1,6 +1,7 @@
 package exim
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -17,7 +18,7 @@ var rewriteFlags = []struct{ flags, in string }{
 }
 
 // rewriteRule matches a rewrite rule: pattern, replacement and optional flags.
-var rewriteRule = regexp.MustCompile(`^("(?:[^"\\]|\\.)*"|\S+)\s+("(?:[^"\\]|\\.)*"|\S+)(?:\s+(\w+))?$`)
+var rewriteRule = regexp.MustCompile(`^("(?:[^"\\]|\\.)*"|\S+)\s+("(?:[^"\\]|\\.)*"|\S+)(?:\s+([EFThfsrtcbSwqR\s]+))?$`)
 
 // convertRewrites converts the rewrite section.
 func (c *conversion) convertRewrites() {
@@ -36,10 +37,10 @@ func (c *conversion) convertRewrites() {
 func (c *conversion) convertRewrite(l settings.Line) (migrate.Row, error) {
 	m := rewriteRule.FindStringSubmatch(l.Text)
 	if m == nil {
-		return nil, fmt.Errorf("expected a pattern, a replacement and optional flags")
+		return nil, fmt.Errorf("expected a pattern, a replacement and optional flags other than Q")
 	}
 	s := scope{conversion: c, names: map[string]migrate.Expression{"local_part": migrate.Member("address.local"), "domain": migrate.Member("address.domain")}}
-	pattern, err := s.compileString(settings.Unquote(m[1]))
+	pattern, err := c.withConstantNames(s).compileString(settings.Unquote(m[1]))
 	if err != nil {
 		return nil, err
 	}
@@ -78,50 +79,36 @@ func (s *scope) compileRewritePattern(pattern migrate.Expression) (migrate.Expre
 	if strings.HasPrefix(text, "^") {
 		e, err := goPattern("(?i)" + text)
 		s.groups = func(n int) migrate.Expression {
-			return migrate.Member("address.address").Call("replaceMatches", migrate.Text(e), migrate.Text(fmt.Sprintf("$%d", n)))
+			return migrate.Member("address.address").Call("replaceMatches", migrate.Text("(?:"+e+").*"), migrate.Text(fmt.Sprintf("$%d", n)))
 		}
 		return migrate.Member("address.address").Call("matches", migrate.Text(e)), err
 	}
-	local, domain, ok := strings.Cut(text, "@")
-	if !ok || strings.Contains(text, ";") || strings.Contains(strings.TrimPrefix(local, "*"), "*") {
+	local, domain, whole := strings.Cut(text, "@")
+	if !whole {
+		local, domain = "*", text
+	}
+	if strings.HasPrefix(text, "+") || strings.HasPrefix(text, "!") || strings.ContainsAny(text, ";^") {
 		return pattern, fmt.Errorf("the pattern %s cannot be converted", text)
 	}
-	when := migrate.Always()
-	stars := []migrate.Expression{}
-	if below, wild := strings.CutPrefix(local, "*"); !wild {
-		when = migrate.Relation(migrate.Member("address.local"), "==", migrate.Text(local))
-	} else {
-		stars = append(stars, migrate.Member("address.local"))
-		if below != "" {
-			when = migrate.Member("address.local").Call("endsWith", migrate.Text(below))
+	var stars []migrate.Expression
+	for _, part := range [][2]string{{local, "address.local"}, {domain, "address.domain"}} {
+		if suffix, wild := strings.CutPrefix(part[0], "*"); wild && suffix != "" {
+			stars = append(stars, migrate.Member(part[1]).Call("replaceMatches", migrate.Text("(?i)"+regexp.QuoteMeta(suffix)+"$"), migrate.Text("")))
+		} else if wild {
+			stars = append(stars, migrate.Member(part[1]))
 		}
 	}
-	switch below, wild := strings.CutPrefix(domain, "*"); {
-	case domain == "*":
-		stars = append(stars, migrate.Member("address.domain"))
-	case wild:
-		when = migrate.And(when, migrate.Member("address.domain").Call("endsWith", migrate.Text(below)))
-		stars = append(stars, migrate.Member("address.domain").Call("replace", migrate.Text(below), migrate.Text("")))
-	case strings.HasPrefix(domain, "+"):
-		t, err := expansion.Parse(domain)
-		if err != nil {
-			return when, err
-		}
-		is, err := s.matchList(domains, migrate.Member("address.domain"), t)
-		if err != nil {
-			return is, err
-		}
-		when = migrate.And(when, is)
-	default:
-		when = migrate.And(when, migrate.Relation(migrate.Member("address.domain"), "==", migrate.Text(domain)))
-	}
+	when, err := s.matchAddress("address", local+"@"+domain)
 	s.groups = func(n int) migrate.Expression {
 		if n >= 1 && n <= len(stars) {
 			return stars[n-1]
 		}
+		if n > 0 {
+			return migrate.Text("")
+		}
 		return migrate.Member("address.address")
 	}
-	return when, nil
+	return when, err
 }
 
 // retryRule matches a retry rule: pattern, error and schedule.
@@ -137,7 +124,10 @@ func (c *conversion) convertRetries() {
 			continue
 		}
 		row := migrate.Row{}.With("name", fmt.Sprintf("retry %d", l.No))
-		t, err := expansion.Parse(m[1])
+		t, err := expansion.Parse(strings.TrimPrefix(m[1], "*@"))
+		if err == nil && strings.Contains(strings.TrimPrefix(m[1], "*@"), "@") {
+			err = errors.New("a retry rule for an address cannot be converted; the remaining retry rules apply")
+		}
 		if err == nil {
 			var is migrate.Expression
 			if is, err = c.defaultScope().matchList(domains, migrate.Member("rcpt.domain"), t); err == nil {

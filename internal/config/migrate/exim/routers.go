@@ -21,7 +21,7 @@ func (c *conversion) convertRouters() {
 		c.data = map[string]func() migrate.Expression{}
 		rows, err := c.convertRouter(d)
 		if err != nil {
-			c.skippedDrivers[d.Line] = true
+			c.skippedDrivers[d.Line], c.caveats = true, nil
 			rows = c.placeholderRouter(d, err)
 		}
 		if slices.ContainsFunc(rows, func(r migrate.Row) bool { return strings.Contains(fmt.Sprint(r.Get("if")), "header[") }) {
@@ -63,12 +63,15 @@ func (c *conversion) convertRouter(d settings.Driver) ([]migrate.Row, error) {
 		c.skippedDrivers[d.Line] = true
 		return nil, nil
 	}
-	base := c.withAffixes(d, migrate.Row{}.With("name", d.Name).Condition(when))
+	base := slices.Clip(c.withAffixes(d, migrate.Row{}.With("name", d.Name).Condition(when)))
 	unseen, _ := settings.Get(d.Options, "unseen")
 	var rows []migrate.Row
 	switch kind.Value {
 	case "dnslookup":
 		rows = []migrate.Row{base.With("mx", migrate.Row{})}
+		if more, _ := settings.Get(d.Options, "more"); more.Value != "false" { // Exim offers an unknown domain to the next router
+			rows[0] = rows[0].With("host_find_failed", "decline")
+		}
 	case "ipliteral":
 		literal := migrate.Member("rcpt.domain").Call("startsWith", migrate.Text("["))
 		rows = []migrate.Row{migrate.Row{}.With("name", d.Name).Condition(migrate.And(literal, when)).With("mx", migrate.Row{})}
@@ -112,7 +115,18 @@ func (c *conversion) convertRouter(d settings.Driver) ([]migrate.Row, error) {
 		}
 		all = append(all, more...)
 	}
-	return all, nil
+	return append(all, c.unmatchedRouteList(d, base, all)...), nil
+}
+
+// unmatchedRouteList returns a router that fails the addresses which match no rule of a route_list, if d has
+// no_more and its rows do not cover them.
+func (c *conversion) unmatchedRouteList(d settings.Driver, base migrate.Row, rows []migrate.Row) []migrate.Row {
+	more, _ := settings.Get(d.Options, "more")
+	if _, has := settings.Get(d.Options, "route_list"); !has || more.Value != "false" || slices.ContainsFunc(rows, func(r migrate.Row) bool { return r.Get("if") == base.Get("if") }) {
+		return nil
+	}
+	row := append(migrate.Row{}.With("name", d.Name+"_unmatched"), base[1:]...)
+	return []migrate.Row{row.With("redirect", migrate.Row{}.With("data", migrate.Text(":fail: 550 5.1.2 Unrouteable address").Text))}
 }
 
 // withAffixes returns row with the local part prefixes and suffixes of router d.
@@ -198,30 +212,21 @@ func (c *conversion) applyGenericOptions(d settings.Driver, row migrate.Row) ([]
 		}
 	}
 	if o, ok := settings.Get(d.Options, "self"); ok {
-		c.noteConverted(o, "not needed: quorumta never sends mail to its own listeners")
+		c.note(o, migrate.Partly, "mail is sent to other services on this machine, but never to the node's own listeners; see routers[].self")
 	}
 	if o, ok := settings.Get(d.Options, "host_find_failed"); ok && slices.Contains([]string{"fail", "defer", "pass", "decline"}, o.Value) {
 		row = row.With("host_find_failed", o.Value)
 		c.noteConverted(o, "routers[].host_find_failed")
 	}
-	if o, ok := settings.Get(d.Options, "ignore_target_hosts"); ok {
-		nets := []string{}
-		if t, err := expansion.Parse(o.Value); err == nil {
-			list, _ := splitItems(t)
-			for _, m := range list {
-				if text, known := constant(m); known && isNet(text) {
-					nets = append(nets, text)
-				} else {
-					c.note(o, migrate.Partly, "only literal IP addresses and networks are copied to routers[].ignore_target_hosts")
-				}
-			}
-		}
-		row = row.With("ignore_target_hosts", []string{strings.TrimPrefix(c.result.Net("ignored", nets).Text, "nets.")})
-		c.noteConverted(o, "routers[].ignore_target_hosts")
+	if o, ok := settings.Get(d.Options, "ignore_target_hosts"); ok && row.Get("redirect") == nil {
+		row = row.With("ignore_target_hosts", c.ignoredHosts(o))
 	}
 	o, ok := settings.Get(d.Options, "transport")
-	if !ok {
+	if row.Get("redirect") != nil {
 		return []migrate.Row{row}, nil
+	}
+	if !ok {
+		return nil, errors.New("a router without a transport option cannot be converted")
 	}
 	e, err := s.compileString(o.Value)
 	if err != nil {
@@ -245,6 +250,25 @@ func (c *conversion) applyGenericOptions(d settings.Driver, row migrate.Row) ([]
 		rows = append(rows, more...)
 	}
 	return rows, nil
+}
+
+// ignoredHosts returns the value of routers[].ignore_target_hosts for the Exim option of that name.
+func (c *conversion) ignoredHosts(o settings.Option) []string {
+	var nets []string
+	t, _ := expansion.Parse(o.Value) // convertPrecondition has parsed it
+	list, _ := splitItems(t)
+	for _, m := range list {
+		if text, known := constant(m); known && isNet(text) {
+			nets = append(nets, text)
+		} else {
+			c.caveat("only literal IP addresses and networks are copied to routers[].ignore_target_hosts")
+		}
+	}
+	c.noteConverted(o, "routers[].ignore_target_hosts")
+	if nets == nil {
+		return nil
+	}
+	return []string{strings.TrimPrefix(c.result.Net("ignored", nets).Text, "nets.")}
 }
 
 // narrowRouter returns row with the additional condition is. If i is not 0, the name gets the suffix i+1. A
@@ -284,11 +308,14 @@ func (c *conversion) convertManualRoute(d settings.Driver, base migrate.Row, whe
 		}
 		hops := []string{convertHostExpression(undoubleColons(e)).Template()}
 		if text, known := e.Constant(); known {
-			list, _ := cutHostList(text)
-			if hops, err = c.convertHostList(list); err != nil {
+			if text == "" {
+				return nil, nil // the router always declines
+			}
+			if hops, err = c.convertRoute(text); err != nil {
 				return nil, err
 			}
 		}
+		c.checkValues(o.Value, func(value string) bool { return !plainRoute.MatchString(value) }, "only host names, IPv4 addresses and ports are converted in a table of routes; rewrite the entry")
 		c.noteConverted(o, "routers[].hosts")
 		return []migrate.Row{base.With("hosts", hops)}, nil
 	}
@@ -312,13 +339,7 @@ func (c *conversion) convertManualRoute(d settings.Driver, base migrate.Row, whe
 		if err != nil {
 			return nil, err
 		}
-		list, after := strings.TrimSpace(rest), ""
-		if quoted, ok := strings.CutPrefix(list, `"`); ok {
-			list, after, _ = strings.Cut(quoted, `"`)
-		} else if !strings.Contains(list, "${") {
-			list, after = cutHostList(list)
-		}
-		hops, err := c.convertHostList(list)
+		hops, err := c.convertRoute(rest)
 		if err != nil {
 			return nil, err
 		}
@@ -332,13 +353,33 @@ func (c *conversion) convertManualRoute(d settings.Driver, base migrate.Row, whe
 				row = append(row, k)
 			}
 		}
-		if slices.ContainsFunc(strings.Fields(after), c.hasTransport) {
-			return nil, errors.New("a route_list rule that names a transport cannot be converted")
-		}
 		rows = append(rows, row.With("hosts", hops))
 	}
 	c.noteConverted(o, "routers[].hosts")
 	return rows, nil
+}
+
+// plainRoute matches the values in a table of routes that convertHostExpression supports.
+var plainRoute = regexp.MustCompile(`^"?[\w.-]+(::\d+)?(:[\w.-]+(::\d+)?)*"?(\s+(byname|bydns|no_randomize))*$`)
+
+// convertRoute converts a host list that is followed by options to items of routers[].hosts.
+func (c *conversion) convertRoute(text string) ([]string, error) {
+	list, after := strings.TrimSpace(text), ""
+	if quoted, ok := strings.CutPrefix(list, `"`); ok {
+		list, after, _ = strings.Cut(quoted, `"`)
+	} else if !strings.Contains(list, "${") && !strings.HasPrefix(list, "<") {
+		list, after = cutHostList(list)
+	}
+	for _, option := range strings.Fields(after) {
+		switch option {
+		case "byname", "bydns", "no_randomize":
+		case "randomize", "ipv4_only", "ipv4_prefer":
+			c.caveat("the option " + option + " is not converted")
+		default:
+			return nil, errors.New("a route that names a transport cannot be converted")
+		}
+	}
+	return c.convertHostList(list)
 }
 
 // cutField splits text at the first white space.
@@ -387,6 +428,8 @@ func (c *conversion) convertHostList(list string) ([]string, error) {
 			return nil, err
 		}
 		switch text, known := e.Constant(); {
+		case known && text == "+":
+			c.caveat("the hosts are tried in order")
 		case known:
 			hops = append(hops, byMX.ReplaceAllString(text, "$1/mx"))
 		case strings.Contains(e.Text, "env."):
@@ -407,69 +450,4 @@ func undoubleColons(e migrate.Expression) migrate.Expression {
 		return migrate.Member(bare)
 	}
 	return e
-}
-
-// convertRedirect returns the redirect settings for a redirect router.
-func (c *conversion) convertRedirect(d settings.Driver) (migrate.Row, error) {
-	r := migrate.Row{}
-	if o, ok := settings.Get(d.Options, "file"); ok {
-		return nil, fmt.Errorf("a per-recipient file (file = %s) cannot be converted", o.Value)
-	}
-	o, ok := settings.Get(d.Options, "data")
-	if !ok {
-		return nil, fmt.Errorf("the redirect router has no data option")
-	}
-	t, err := expansion.Parse(o.Value)
-	if err != nil {
-		return nil, err
-	}
-	if path, ok := aliasFile(t); ok && migrate.FileMayExist(path) {
-		r = r.With("files", []string{path}).With("key", "rcpt.local")
-	} else {
-		e, err := c.defaultScope().compile(t)
-		if err != nil {
-			return nil, err
-		}
-		if strings.Contains(e.Text, "header[") {
-			return nil, errors.New("redirect addresses taken from a header cannot be converted, because the sender controls them")
-		}
-		r = r.With("data", e.Text)
-	}
-	c.noteConverted(o, "routers[].redirect")
-	if domain, ok := settings.Get(d.Options, "qualify_domain"); ok {
-		r = r.With("qualify_domain", domain.Value)
-		c.noteConverted(domain, "routers[].redirect.qualify_domain")
-	} else if keep, ok := settings.Get(d.Options, "qualify_preserve_domain"); !ok || keep.Value == "false" {
-		r = r.With("qualify_domain", c.qualifyDomain())
-	} else {
-		c.noteConverted(keep, "addresses without a domain are qualified with the recipient's domain")
-	}
-	for _, name := range []string{"pipe_transport", "file_transport"} {
-		t, ok := settings.Get(d.Options, name)
-		if !ok {
-			continue
-		}
-		if c.hasTransport(t.Value) {
-			r = r.With(name, t.Value)
-			c.noteConverted(t, "routers[].redirect."+name)
-		} else {
-			c.note(t, migrate.Stricter, "the transport "+t.Value+" cannot be converted; mail for aliases that need it is deferred")
-		}
-	}
-	for _, name := range []string{"allow_fail", "allow_defer", "check_ancestor", "directory_transport"} {
-		if o, ok := settings.Get(d.Options, name); ok {
-			c.noteConverted(o, "not needed: aliases always support this")
-		}
-	}
-	return r, nil
-}
-
-// aliasFile returns FILE if t is exactly ${lookup{$local_part}lsearch{FILE}}.
-func aliasFile(t expansion.Text) (string, bool) {
-	if len(t) != 1 || t[0].Name != "lookup" || t[0].How != "lsearch" || len(t[0].Arguments) != 2 {
-		return "", false
-	}
-	key := t[0].Arguments[0]
-	path, ok := constant(t[0].Arguments[1])
-	return path, ok && len(key) == 1 && key[0].Kind == expansion.Variable && key[0].Name == "local_part"
 }

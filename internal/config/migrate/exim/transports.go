@@ -24,7 +24,10 @@ func (c *conversion) convertTransports() {
 			c.noteConverted(protocol, "transports[].lmtp")
 		case kind.Value == "smtp":
 			row = row.With("smtp", c.convertSMTPTransport(d))
-		case kind.Value == "lmtp":
+			if port, _ := settings.Get(d.Options, "port"); protocol.Value == "smtp" || protocol.Value == "smtps" && cmp.Or(ports[port.Value], port.Value, "465") == "465" {
+				c.noteConverted(protocol, "port 465 uses implicit TLS, and other ports use STARTTLS")
+			}
+		case kind.Value == "lmtp" && slices.ContainsFunc(d.Options, func(o settings.Option) bool { return o.Name == "socket" && !strings.Contains(o.Value, "$") }):
 			o, _ := settings.Get(d.Options, "socket")
 			row = row.With("lmtp", migrate.Row{}.With("socket", o.Value))
 			c.noteConverted(o, "transports[].lmtp.socket")
@@ -177,7 +180,7 @@ func (c *conversion) convertAppendfile(d settings.Driver, row migrate.Row) migra
 func (c *conversion) convertSMTPTransport(d settings.Driver) migrate.Row {
 	s := migrate.Row{}
 	s0 := c.defaultScope()
-	if ca, ok := settings.Get(d.Options, "tls_verify_certificates"); ok && ca.Value != "system" {
+	if ca, ok := settings.Get(d.Options, "tls_verify_certificates"); ok && strings.HasPrefix(ca.Value, "/") && !strings.Contains(ca.Value, "$") {
 		s = s.With("tls", migrate.Row{}.With("ca", ca.Value))
 		c.noteConverted(ca, "transports[].smtp.tls.ca")
 	}
@@ -249,7 +252,20 @@ func (c *conversion) convertDKIM(d settings.Driver) {
 		c.note(key, migrate.LeftOut, err.Error()+"; mail is sent unsigned until you configure the dkim section")
 		return
 	}
-	row = row.With("key", path.Text).With("optional", optional)
+	signs := migrate.Always() // Exim does not sign if one of these is empty
+	for _, e := range []migrate.Expression{of, s.names["dkim_selector"], path} {
+		if _, known := e.Constant(); !known && !optional || e.Text == of.Text && !known {
+			signs = migrate.And(signs, migrate.Relation(e, "!=", migrate.Text("")))
+		}
+	}
+	row = append(row[:1:1].Condition(signs), row[1:]...).With("key", path.Text).With("optional", optional)
+	if slices.ContainsFunc(c.file.Drivers["transports"], func(other settings.Driver) bool {
+		kind, _ := settings.Get(other.Options, "driver")
+		_, signed := settings.Get(other.Options, "dkim_domain")
+		return kind.Value == "smtp" && !signed
+	}) {
+		c.caveat("mail is also signed if it leaves through another transport")
+	}
 	c.result.Sections = c.result.Sections.With("dkim", []migrate.Row{row})
 	for _, o := range []settings.Option{key, selector, domain} {
 		c.noteConverted(o, "dkim")

@@ -4,6 +4,8 @@ package expansion
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -35,6 +37,11 @@ type Node struct {
 
 // Text is a sequence of nodes.
 type Text []Node
+
+// CanFail reports whether t contains a forced failure.
+func (t Text) CanFail() bool {
+	return slices.ContainsFunc(t, func(n Node) bool { return n.fails || slices.ContainsFunc(n.Arguments, Text.CanFail) })
+}
 
 // Condition is the condition of ${if …}. Inner holds the operands of "and" and "or".
 type Condition struct {
@@ -121,6 +128,11 @@ func (p *parser) parseEscape(b *strings.Builder) {
 	case 't':
 		b.WriteByte('\t')
 	default:
+		if value, _, tail, err := strconv.UnquoteChar(p.in[p.at-1:], 0); err == nil && (c == 'x' || c >= '0' && c <= '3') {
+			b.WriteByte(byte(value))
+			p.at = len(p.in) - len(tail)
+			return
+		}
 		b.WriteByte(c)
 	}
 	p.at++

@@ -141,5 +141,5 @@ func (r *reader) define(m macro) {
 			return
 		}
 	}
-	r.macros = append(r.macros, m)
+	r.macros, r.outline = append(r.macros, m), append(r.outline, m.name+" = "+m.text)
 }

@@ -1,6 +1,6 @@
 // Package settings parses an Exim configuration into options, named lists, ACLs and drivers. It expands macros
-// and follows includes and conditionals, but leaves string expansions to package expansion. Calls to Read
-// share no state.
+// and follows includes and conditionals, with the help of Exim if it is installed, but leaves string expansions
+// to package expansion. Calls to Read share no state.
 package settings
 
 import (
@@ -60,6 +60,12 @@ type File struct {
 	Drivers map[string][]Driver
 	// Rows holds the lines of all other sections, such as rewrite and retry.
 	Rows map[string][]Line
+	// Lines holds all logical lines.
+	Lines []Line
+	// Fallback is the reason why Exim did not parse the file, or "" if it did.
+	Fallback string
+	// section is the section of the line being added.
+	section string
 }
 
 // macro is an Exim macro definition.
@@ -67,9 +73,12 @@ type macro struct{ name, text string }
 
 // reader holds the parser state across included files.
 type reader struct {
-	File
-	macros  []macro
-	section string
+	lines  []Line
+	macros []macro
+	// knowsBuild is set if macros includes those of the installed Exim.
+	knowsBuild bool
+	// outline holds the macro definitions and .include lines that make up the configuration.
+	outline []string
 	// skips is the stack of enclosing .ifdef conditionals.
 	skips []skip
 }
@@ -77,23 +86,53 @@ type reader struct {
 // skip is the state of one .ifdef: whether lines are being skipped, and whether a branch has been taken.
 type skip struct{ out, taken bool }
 
-// Read parses the configuration file at path and the files that it includes.
-func Read(path string) (*File, error) {
-	r := &reader{File: File{Drivers: map[string][]Driver{}, Rows: map[string][]Line{}}}
-	debian, err := r.readDebian(path)
-	if !debian {
-		err = r.include(path, 0)
+// Read parses the configuration file at path and the files that it includes. program is the path of Exim, or ""
+// if it is not installed.
+func Read(path, program string) (*File, error) {
+	f := &File{Drivers: map[string][]Driver{}, Rows: map[string][]Line{}, Fallback: "Exim is not installed"}
+	if program != "" {
+		var err error
+		if f.Lines, err = readWithExim(program, path); err != nil {
+			f.Fallback = err.Error()
+		} else {
+			f.Fallback = ""
+		}
 	}
-	if err != nil {
-		return nil, err
+	if f.Fallback != "" {
+		r := &reader{}
+		if err := r.read(path); err != nil {
+			return nil, err
+		}
+		f.Lines = r.lines
 	}
-	return &r.File, nil
+	directory := strings.NewReplacer("${config_dir}", filepath.Dir(path), "$config_dir", filepath.Dir(path))
+	for i := range f.Lines {
+		l := &f.Lines[i]
+		l.Text = directory.Replace(l.Text)
+		if words := strings.Fields(l.Text); len(words) == 2 && words[0] == "begin" {
+			f.section = words[1]
+		} else if err := f.addToSection(*l); err != nil {
+			return nil, err
+		}
+	}
+	return f, nil
+}
+
+// read collects the logical lines of the configuration at path.
+func (r *reader) read(path string) error {
+	if debian, err := r.readDebian(path); debian {
+		return err
+	}
+	return r.include(path, 0)
 }
 
 // include parses the file at path, which is depth levels of .include deep.
 func (r *reader) include(path string, depth int) error {
 	if depth > 10 {
 		return fmt.Errorf("%s: .include is nested too deeply; check for files that include each other", path)
+	}
+	if depth == 0 {
+		r.outline = append(r.outline, ".include "+path)
 	}
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -139,8 +178,8 @@ var (
 	definition = regexp.MustCompile(`^([A-Z_][A-Za-z0-9_]*)\s*(==?)\s*(.*)$`)
 	// directive matches a conditional or include directive.
 	directive = regexp.MustCompile(`^\.(ifdef|ifndef|elifdef|elifndef|else|endif|include|include_if_exists)\b\s*(.*)$`)
-	// builtIn matches the macros that advertise Exim's build features. The parser assumes a GnuTLS build with
-	// all features.
+	// builtIn matches the macros that advertise Exim's build features. Without Exim, the parser assumes a GnuTLS
+	// build with all features.
 	builtIn = regexp.MustCompile(`\b_(HAVE|OPT|DRIVER)_`)
 	// header matches the line that names a driver or an ACL.
 	header = regexp.MustCompile(`^([\w.-]+)\s*:$`)
@@ -152,7 +191,7 @@ var (
 	namedList = regexp.MustCompile(`^(domainlist|hostlist|addresslist|localpartlist)(?:_cache)?\s+(\w+)\s*=\s*(.*)$`)
 )
 
-// parseLine processes one logical line: a directive, a macro definition, a section start or a setting.
+// parseLine processes one logical line: a directive, a macro definition or any other line.
 func (r *reader) parseLine(l Line, depth int) error {
 	if m := directive.FindStringSubmatch(l.Text); m != nil {
 		return r.applyDirective(m[1], m[2], l, depth)
@@ -171,15 +210,10 @@ func (r *reader) parseLine(l Line, depth int) error {
 		r.macros = append(r.macros, macro{m[1], text})
 		return nil
 	}
-	l.Text = strings.TrimSpace(r.expand(l.Text))
-	if l.Text == "" {
-		return nil
+	if l.Text = strings.TrimSpace(r.expand(l.Text)); l.Text != "" && l.Text[0] != '#' {
+		r.lines = append(r.lines, l)
 	}
-	if section, ok := strings.CutPrefix(l.Text, "begin "); ok {
-		r.section = strings.TrimSpace(section)
-		return nil
-	}
-	return r.addToSection(l)
+	return nil
 }
 
 // expand substitutes the macros in text.
@@ -193,7 +227,7 @@ func (r *reader) expand(text string) string {
 // applyDirective processes .ifdef, .include and the related directives.
 func (r *reader) applyDirective(word, argument string, l Line, depth int) error {
 	defined := func() bool {
-		return r.expand(argument) != argument || builtIn.MatchString(argument) && argument != "_HAVE_OPENSSL"
+		return r.expand(argument) != argument || !r.knowsBuild && builtIn.MatchString(argument) && argument != "_HAVE_OPENSSL"
 	}
 	n := len(r.skips) - 1
 	outer := n >= 0 && r.skips[n].out
@@ -232,47 +266,47 @@ func (r *reader) applyDirective(word, argument string, l Line, depth int) error 
 }
 
 // addToSection parses a line according to the current section and stores it.
-func (r *reader) addToSection(l Line) error {
+func (f *File) addToSection(l Line) error {
 	wrong := func() error {
-		return fmt.Errorf("%s:%d: cannot parse %q in the %s section", l.File, l.No, l.Text, r.section)
+		return fmt.Errorf("%s:%d: cannot parse %q in the %s section", l.File, l.No, l.Text, f.section)
 	}
-	switch r.section {
+	switch f.section {
 	case "":
-		l.Text = strings.TrimPrefix(l.Text, "hide ")
-		if m := namedList.FindStringSubmatch(l.Text); m != nil {
-			r.Lists = append(r.Lists, Option{Name: m[2], Value: Unquote(m[3]), Line: l})
+		if m := namedList.FindStringSubmatch(strings.TrimPrefix(l.Text, "hide ")); m != nil {
+			l.Text = m[0]
+			f.Lists = append(f.Lists, Option{Name: m[2], Value: Unquote(m[3]), Line: l})
 			return nil
 		}
-		r.Main = append(r.Main, parseOption(l))
+		f.Main = append(f.Main, parseOption(l))
 	case "acl":
-		return r.parseACLLine(l, wrong)
+		return f.parseACLLine(l, wrong)
 	case "routers", "transports", "authenticators":
 		if m := header.FindStringSubmatch(l.Text); m != nil {
-			r.Drivers[r.section] = append(r.Drivers[r.section], Driver{Name: m[1], Line: l})
+			f.Drivers[f.section] = append(f.Drivers[f.section], Driver{Name: m[1], Line: l})
 			return nil
 		}
-		all := r.Drivers[r.section]
+		all := f.Drivers[f.section]
 		if len(all) == 0 {
 			return wrong()
 		}
 		d := &all[len(all)-1]
 		d.Options = append(d.Options, parseOption(l))
 	default:
-		r.Rows[r.section] = append(r.Rows[r.section], l)
+		f.Rows[f.section] = append(f.Rows[f.section], l)
 	}
 	return nil
 }
 
 // parseACLLine parses and stores a line of the acl section. wrong returns the error for invalid syntax.
-func (r *reader) parseACLLine(l Line, wrong func() error) error {
+func (f *File) parseACLLine(l Line, wrong func() error) error {
 	if m := header.FindStringSubmatch(l.Text); m != nil {
-		r.ACLs = append(r.ACLs, ACL{Name: m[1]})
+		f.ACLs = append(f.ACLs, ACL{Name: m[1]})
 		return nil
 	}
-	if len(r.ACLs) == 0 {
+	if len(f.ACLs) == 0 {
 		return wrong()
 	}
-	a := &r.ACLs[len(r.ACLs)-1]
+	a := &f.ACLs[len(f.ACLs)-1]
 	rest := l.Text
 	if m := verb.FindStringSubmatch(l.Text); m != nil {
 		a.Statements = append(a.Statements, Statement{Verb: m[1], Line: l})
@@ -300,8 +334,14 @@ func (r *reader) parseACLLine(l Line, wrong func() error) error {
 func parseOption(l Line) Option {
 	name, value, ok := strings.Cut(l.Text, "=")
 	name = strings.TrimSpace(strings.TrimPrefix(name, "hide "))
-	if ok {
-		return Option{Name: name, Value: Unquote(strings.TrimSpace(value)), Line: l}
+	if name == "daemon_smtp_port" {
+		name += "s"
+	}
+	if value = strings.TrimSpace(value); ok {
+		if truth := map[string]string{"yes": "true", "true": "true", "no": "false", "false": "false"}[strings.ToLower(value)]; truth != "" && name != "data" {
+			value = truth
+		}
+		return Option{Name: name, Value: Unquote(value), Line: l}
 	}
 	for _, no := range []string{"no_", "not_"} {
 		if bare, off := strings.CutPrefix(name, no); off {

@@ -11,29 +11,31 @@ nets:
   hosts: [203.0.113.0/24]
   relay_from: [127.0.0.1, "::1", 192.0.2.0/24]
   hosts2: []
+  everyone: [0.0.0.0/0, "::/0"]
   ignored: [0.0.0.0, 127.0.0.0/8]
-lists: {domains: [], relay_to: [partner.example, "*.partner.example"]}
+lists: {relay_to: [partner.example, "*.partner.example"]}
 lookups:
   - {name: passwd, file: /etc/exim4/passwd, optional: true}
+  - {name: domains, file: /etc/exim4/domains, optional: true}
   - {name: blocked, file: /etc/exim4/blocked, optional: true}
   - {name: aliases, file: /etc/exim4/aliases, find: [address, "@domain", "*"], optional: true}
   - {name: boxes, file: /etc/exim4/boxes, optional: true}
 logins:
   - {name: staff, password: lookups.passwd.get(login)}
 listeners:
-  - {name: port25, address: ":25", tls: offer, logins: [staff], submission: {from: relay_from}}
-  - {name: port465, address: ":465", tls: implicit, logins: [staff], submission: {from: relay_from}}
-  - {name: port587, address: ":587", tls: offer, logins: [staff], submission: {from: relay_from}}
+  - {name: port25, address: ":25", tls: offer, bare_lf: everyone, logins: [staff], submission: {from: relay_from}}
+  - {name: port465, address: ":465", tls: implicit, bare_lf: everyone, logins: [staff], submission: {from: relay_from}}
+  - {name: port587, address: ":587", tls: offer, bare_lf: everyone, logins: [staff], submission: {from: relay_from}}
 policy:
   connect:
     - {name: drop 28, if: client.ip in nets.hosts, do: reject, reply: 550 5.7.1 Too many of you}
   rcpt:
     - {name: deny 33, if: 'sender.domain == "spam.example" || sender.address.matches("(?i)^bounce-[0-9]+@")', do: reject}
     - name: deny 38
-      if: '(rcpt.domain == hostname || rcpt.domain in lists.domains) && (rcpt.local.matches("(?i)^[.]") || rcpt.local.matches("(?i)^.*[@%!/|]"))'
+      if: '(rcpt.domain == hostname || lookups.domains.get(rcpt.domain, "?") != "?") && (rcpt.local.matches("(?i)^[.]") || rcpt.local.matches("(?i)^.*[@%!/|]"))'
       do: reject
       reply: 550 5.7.1 Restricted characters in address
-    - {name: accept 41, if: 'rcpt.local == "postmaster" && (rcpt.domain == hostname || rcpt.domain in lists.domains)', do: accept}
+    - {name: accept 41, if: 'rcpt.local == "postmaster" && (rcpt.domain == hostname || lookups.domains.get(rcpt.domain, "?") != "?")', do: accept}
     - {name: require 43, if: "!sender.known", do: reject, reply: 550 5.7.1 Your domain takes no mail}
     - {name: accept 45, if: client.ip in nets.relay_from, do: accept}
     - {name: accept 47, if: 'client.login != ""', do: accept}
@@ -42,7 +44,7 @@ policy:
       do: reject
     - {name: deny 53, if: 'lookups.blocked.get(sender.address, "?") != "?"', do: reject}
     - name: require 55
-      if: "!(rcpt.domain == hostname || rcpt.domain in lists.domains || rcpt.domain in lists.relay_to)"
+      if: '!(rcpt.domain == hostname || lookups.domains.get(rcpt.domain, "?") != "?" || rcpt.domain in lists.relay_to)'
       do: reject
       reply: 550 5.7.1 relay not permitted
     - {name: deny 57, do: defer, reply: 451 4.7.1 Try again later}
@@ -55,7 +57,7 @@ transports:
   - {name: dovecot, lmtp: {socket: /run/dovecot/lmtp}}
 routers:
   - name: remote
-    if: "!(rcpt.domain == hostname || rcpt.domain in lists.domains)"
+    if: '!(rcpt.domain == hostname || lookups.domains.get(rcpt.domain, "?") != "?")'
     mx: {}
     more: false
     ignore_target_hosts: [ignored]

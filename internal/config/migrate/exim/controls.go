@@ -1,0 +1,75 @@
+package exim
+
+import (
+	"regexp"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/exim/settings"
+)
+
+// applyControl converts the control modifier.
+func (b *stepBuilder) applyControl(o settings.Option) {
+	switch word, _, _ := strings.Cut(o.Value, "/"); word {
+	case "submission":
+		b.applySubmission(o)
+	case "freeze":
+		hold := migrate.Row{{Name: "final", Value: "false"}} // holding mail does not accept it
+		if b.stage != "rcpt" {
+			hold = nil
+		}
+		if len(b.failures) == 0 {
+			b.extra = append(b.extra, migrate.Step{Name: b.step.Name + " freeze", If: b.when, Do: "hold", Effects: hold, GoesOn: true})
+		}
+	case "fakereject", "fakedefer":
+		b.note(o, migrate.Partly, "the client receives a success reply instead of the fake error")
+	case "dmarc_disable_verify", "dkim_disable_verify", "enforce_sync", "no_delay_flush", "no_callout_flush", "no_multiline_responses":
+		b.noteConverted(o, "not needed: it does not affect which mail is accepted or how it is routed")
+	case "queue", "queue_only", "caseful_local_part":
+		b.note(o, migrate.Elsewhere, unknownEffect)
+	default:
+		b.note(o, migrate.LeftOut, notConverted)
+	}
+}
+
+// applySubmission converts "control = submission". A listener can select submissions only by network.
+func (b *stepBuilder) applySubmission(o settings.Option) {
+	s := migrate.Row{}.With("from", b.netMatching(b.when))
+	_, ofLogins := settings.Get(b.Said, "authenticated")
+	if b.submission == nil || b.submission.Get("from") != nil && len(s) == 0 && !ofLogins {
+		b.submission = s
+	}
+	if from := b.submission.Get("from"); from != s.Get("from") {
+		b.caveat("only mail from the clients in listeners[].submission.from is treated as a submission")
+	} else if from == nil && !b.when.IsAlways() {
+		b.caveat("mail from all clients is treated as a submission; set listeners[].submission.from to restrict that")
+	}
+	if strings.Contains(o.Value, "=") {
+		b.caveat("the domain and name options are not converted")
+	}
+	b.noteConverted(o, "listeners[].submission")
+}
+
+// inNet matches a condition that the client is in a network set.
+var inNet = regexp.MustCompile(`^client\.ip in nets\.(\w+)$`)
+
+// netMatching returns the name of a network set that holds exactly the clients that meet the condition, or "".
+func (c *conversion) netMatching(condition migrate.Expression) string {
+	var union []string
+	terms := strings.Split(condition.Text, " || ")
+	for _, term := range terms {
+		m := inNet.FindStringSubmatch(term)
+		if m == nil {
+			return ""
+		}
+		if len(terms) == 1 {
+			return m[1]
+		}
+		members, isInline := c.result.Nets.Get(m[1]).([]string)
+		if !isInline {
+			return ""
+		}
+		union = append(union, members...)
+	}
+	return strings.TrimPrefix(c.result.Net("submitters", union).Text, "nets.")
+}

@@ -1,0 +1,110 @@
+package exim
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/exim/expansion"
+	"quorumta/internal/config/migrate/exim/settings"
+)
+
+// convertRedirect returns the redirect settings for a redirect router.
+func (c *conversion) convertRedirect(d settings.Driver) (migrate.Row, error) {
+	r := migrate.Row{}
+	if o, ok := settings.Get(d.Options, "file"); ok {
+		return nil, fmt.Errorf("a per-recipient file (file = %s) cannot be converted", o.Value)
+	}
+	o, ok := settings.Get(d.Options, "data")
+	if !ok {
+		return nil, errors.New("the redirect router has no data option")
+	}
+	t, err := expansion.Parse(o.Value)
+	if err != nil {
+		return nil, err
+	}
+	if path, ok := aliasFile(t); ok && migrate.FileMayExist(path) {
+		r = r.With("files", []string{path}).With("key", "rcpt.local")
+	} else {
+		e, err := c.defaultScope().compile(t)
+		if err != nil {
+			return nil, err
+		}
+		if strings.Contains(e.Text, "header[") {
+			return nil, errors.New("redirect addresses taken from a header cannot be converted, because the sender controls them")
+		}
+		r = r.With("data", e.Text)
+	}
+	c.noteConverted(o, "routers[].redirect")
+	domain, err := c.redirectDomain(d)
+	if err != nil {
+		return nil, err
+	}
+	r = r.With("qualify_domain", domain)
+	for _, name := range []string{"pipe_transport", "file_transport"} {
+		t, ok := settings.Get(d.Options, name)
+		if !ok {
+			continue
+		}
+		if c.hasTransport(t.Value) {
+			r = r.With(name, t.Value)
+			c.noteConverted(t, "routers[].redirect."+name)
+		} else {
+			c.note(t, migrate.Stricter, "the transport "+t.Value+" cannot be converted; mail for aliases that need it is deferred")
+		}
+	}
+	for _, item := range []string{"fail", "defer"} {
+		allowed, _ := settings.Get(d.Options, "allow_"+item)
+		if c.noteConverted(allowed, "not needed: aliases always support this"); allowed.Value != "true" && item == "fail" {
+			const why = "without allow_fail, Exim defers the mail for :fail:, but now it is rejected"
+			c.checkValues(o.Value, func(value string) bool { return strings.Contains(value, ":fail:") }, why)
+			if strings.Contains(o.Value, ":fail:") {
+				c.note(o, migrate.Stricter, why)
+			}
+		}
+	}
+	for _, name := range []string{"check_ancestor", "directory_transport"} {
+		o, _ := settings.Get(d.Options, name)
+		c.noteConverted(o, "not needed: aliases always support this")
+	}
+	return r, nil
+}
+
+// redirectDomain returns the domain with which a redirect router qualifies addresses, or "" for the recipient's.
+func (c *conversion) redirectDomain(d settings.Driver) (string, error) {
+	if keep, _ := settings.Get(d.Options, "qualify_preserve_domain"); keep.Value == "true" {
+		c.noteConverted(keep, "addresses without a domain are qualified with the recipient's domain")
+		return "", nil
+	}
+	o, ok := settings.Get(d.Options, "qualify_domain")
+	if !ok {
+		return c.qualifyDomain(), nil
+	}
+	e, err := c.withConstantNames(c.defaultScope()).compileString(o.Value)
+	if err != nil || !isStatic(e) && e.Text != "rcpt.domain" {
+		return "", errors.New("qualify_domain cannot be converted because it is not constant")
+	}
+	c.noteConverted(o, "routers[].redirect.qualify_domain")
+	return strings.TrimPrefix(e.Template(), "${rcpt.domain}"), nil
+}
+
+// withConstantNames returns a copy of s in which the variables for the server's own names are literals.
+func (c *conversion) withConstantNames(s scope) scope {
+	s.names = map[string]migrate.Expression{}
+	for _, name := range []string{"primary_hostname", "qualify_domain", "qualify_recipient"} {
+		if host, _ := c.result.Sections.Get("hostname").(string); c.hostnameOption(name).Text == "hostname" && !strings.Contains(host, "$") {
+			s.names[name] = migrate.Text(host)
+		}
+	}
+	return s
+}
+
+// aliasFile returns FILE if t is exactly ${lookup{$local_part}lsearch{FILE}}.
+func aliasFile(t expansion.Text) (string, bool) {
+	if len(t) != 1 || t[0].Name != "lookup" || t[0].How != "lsearch" || len(t[0].Arguments) != 2 {
+		return "", false
+	}
+	path, ok := constant(t[0].Arguments[1])
+	return path, ok && isVariable(t[0].Arguments[0], "local_part")
+}

@@ -1,0 +1,108 @@
+package exim
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/test/testenv"
+)
+
+// convertFiles writes files, in which "@/" stands for their directory, and converts exim.conf.
+func convertFiles(t *testing.T, program string, files map[string]string) *migrate.Result {
+	t.Helper()
+	dir := t.TempDir()
+	for name, text := range files {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(strings.ReplaceAll(text, "@/", dir+"/")), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r, err := Convert(Source{Path: filepath.Join(dir, "exim.conf"), Hostname: "relay.corp.example", Program: program})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// A setting or table line that is not converted in full is reported with its location. Each case names it last.
+func TestDifferencesAreReported(t *testing.T) {
+	const (
+		acl    = "acl_smtp_rcpt = r\nbegin acl\nr:\n deny\n"
+		router = "begin transports\nt:\n driver = smtp\nbegin routers\nr:\n transport = t\n driver = manualroute\n"
+		routes = router + " route_list = * a.example\n"
+	)
+	for _, c := range []struct{ text, table string }{
+		{"some_future_option = false", ""},
+		{"sender_unqualified_hosts = 10.0.0.0/8", ""},
+		{"tls_advertise_hosts = !10.0.0.0/8", ""},
+		{"message_size_limit = 0", ""},
+		{"recipients_max = 5", ""},
+		{"queue_only", ""},
+		{acl + " hosts = gate.example", ""},
+		{acl + " encrypted = TLS1.3:*", ""},
+		{acl + " condition = ${if eq{$domain}{a}{no}fail}", ""},
+		{acl + " control = queue_only", ""},
+		{routes + " no_verify", ""},
+		{routes + " more = ${if eq{$domain}{a}}", ""},
+		{routes + " caseful_local_part", ""},
+		{router + " route_list = * a.example:b.example randomize", ""},
+		{"begin rewrite\n*@a.example $1 FQ", ""},
+		{"begin retry\nann@a.example * F,1h,1m", ""},
+		{router + " route_data = ${lookup{$domain}lsearch{@/table}}", "a.example: b.example/MX"},
+		{router + " route_data = ${lookup{$domain}wildlsearch{@/table}}", `^a\.: b.example`},
+		{router + " route_data = ${lookup{$domain}wildlsearch{@/table}}", "*.example: b.example\na.example: c.example"},
+	} {
+		file, text := "exim.conf", c.text
+		if c.table != "" {
+			file, text = "table", c.table
+		}
+		r := convertFiles(t, "", map[string]string{"exim.conf": c.text, "table": c.table})
+		if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool {
+			return filepath.Base(l.File) == file && l.Line == strings.Count(text, "\n")+1 && l.Fate != migrate.Taken && strings.Contains(text, l.What)
+		}) {
+			t.Errorf("the last line of %q is not reported: %v", text, r.Report)
+		}
+	}
+}
+
+// The installed Exim decides which features exist, and the built-in parser takes over if it rejects the file.
+func TestInstalledEximParsesTheFile(t *testing.T) {
+	exim := testenv.Program(t, "exim4-daemon-light", "exim4")
+	files := map[string]string{
+		"exim.conf": "# A comment.\n.include @/more.conf\n",
+		"more.conf": ".ifdef _HAVE_NO_SUCH_FEATURE\nprimary_hostname = a.example\n.else\nprimary_hostname = b.example\n.endif\n",
+	}
+	r := convertFiles(t, exim, files)
+	if l := r.Report[0]; r.Parser != exim+" -bP" || r.Sections.Get("hostname") != "b.example" || filepath.Base(l.File) != "more.conf" || l.Line != 4 {
+		t.Errorf("parser %q, host name %v, report %v; want exim -bP and b.example from more.conf:4", r.Parser, r.Sections.Get("hostname"), l)
+	}
+	files["exim.conf"] += "no_such_option = 1\n"
+	if r := convertFiles(t, exim, files); !strings.HasPrefix(r.Parser, migrate.BuiltInParser) || !strings.Contains(r.Parser, "no_such_option") {
+		t.Errorf("parser = %q, want the built-in parser and Exim's error", r.Parser)
+	}
+}
+
+// A file name that contains a variable is looked up at run time, and $1 outlasts a match that fails.
+func TestFileTestsAndCaptures(t *testing.T) {
+	r := convertFiles(t, "", map[string]string{"lists/dev/settings": "", "exim.conf": `begin routers
+lists:
+  driver = redirect
+  require_files = @/lists/$local_part/settings
+  data = ann@a.example
+begin rewrite
+*@a.example "${if !match{$domain}{b}{$1@c.example}fail}" F
+`})
+	text := r.Print("", "")
+	for _, want := range []string{`lookups.lists.get(rcpt.local + "/settings", "?") != "?"`, `? address.local + "@c.example"`} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%s is missing in\n%s", want, text)
+		}
+	}
+}

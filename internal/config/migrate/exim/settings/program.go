@@ -1,0 +1,105 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// listTimeout limits a run of exim -bP.
+const listTimeout = 20 * time.Second
+
+// concealed is what Exim prints instead of a hidden value if the caller is not one of its administrators.
+const concealed = "<value not displayable>"
+
+// readWithExim returns the logical lines of the configuration at path as the installed Exim sees them. The
+// built-in parser supplies their locations, which Exim does not print.
+func readWithExim(program, path string) ([]Line, error) {
+	dir, err := os.MkdirTemp("", "quorumta-import-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	// Without these options, Exim would write a warning or an error to its own logs.
+	quiet := []string{"log_file_path = " + dir + "/%slog", "keep_environment ="}
+	macros, err := list(program, dir, quiet, "macros")
+	if err != nil {
+		return nil, err
+	}
+	r := &reader{knowsBuild: true}
+	for _, line := range macros {
+		name, text, _ := strings.Cut(line, "=")
+		r.macros = append(r.macros, macro{name, text})
+	}
+	if err := r.read(path); err != nil {
+		return nil, err
+	}
+	quiet = slices.DeleteFunc(quiet, func(option string) bool {
+		name, _, _ := strings.Cut(option, " ")
+		return slices.ContainsFunc(r.lines, func(l Line) bool { return parseOption(l).Name == name })
+	})
+	listing, err := list(program, dir, append(quiet, r.outline...), "config")
+	if err != nil {
+		return nil, err
+	}
+	listing = slices.DeleteFunc(listing, func(line string) bool { return line[0] == '#' || definition.MatchString(line) })
+	if len(listing) < len(quiet) {
+		return nil, errors.New("exim -bP config printed nothing")
+	}
+	return locate(listing[len(quiet):], r.lines, path), nil
+}
+
+// configurationError matches Exim's description of an error in its configuration.
+var configurationError = regexp.MustCompile(`Exim configuration error(.*\n.*)`)
+
+// list runs exim -bP what on a configuration that consists of lines, and returns the non-empty output lines.
+func list(program, dir string, lines []string, what string) (listing []string, err error) {
+	path := filepath.Join(dir, "exim.conf")
+	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), listTimeout)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, program, "-C", path, "-bP", what).Output()
+	var failed *exec.ExitError
+	if errors.As(err, &failed) {
+		if m := configurationError.FindSubmatch(failed.Stderr); m != nil {
+			return nil, fmt.Errorf("the installed Exim reports an error %s", strings.Join(strings.Fields(string(m[1])), " "))
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("exim -bP failed: %w", err)
+	}
+	for line := range strings.Lines(string(out)) {
+		if line = strings.TrimSpace(line); line != "" {
+			listing = append(listing, line)
+		}
+	}
+	return listing, nil
+}
+
+// locate returns the lines of Exim's listing with the locations of the same lines in parsed. It prefers the text
+// in parsed, because the listing collapses white space and may conceal values.
+func locate(listing []string, parsed []Line, path string) (lines []Line) {
+	compact := func(text string) string { return strings.Join(strings.Fields(text), "") }
+	at := Line{File: path, No: 1}
+	for _, text := range listing {
+		want, isConcealed := strings.CutSuffix(text, concealed)
+		want = compact(want)
+		at.Text = text
+		if i := slices.IndexFunc(parsed, func(l Line) bool {
+			return compact(l.Text) == want || isConcealed && strings.HasPrefix(compact(l.Text), want)
+		}); i >= 0 {
+			at, parsed = parsed[i], parsed[i+1:]
+		}
+		lines = append(lines, at)
+	}
+	return lines
+}
