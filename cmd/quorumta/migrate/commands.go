@@ -72,7 +72,7 @@ func (c *eximCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	result, err := exim.Convert(exim.Source{Path: absolutePath(c.Config), Hostname: host, LeaveOut: c.LeaveOut, Programs: c.sendmailSocket()})
+	result, err := exim.Convert(exim.Source{Path: absolutePath(c.Config), Hostname: host, LeaveOut: c.LeaveOut, Programs: c.sendmailSocket(), Program: exim.FindProgram()})
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (c *sendmailCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	result, err := sendmail.Convert(sendmail.Source{Path: absolutePath(c.Config), Hostname: host, Programs: c.sendmailSocket()})
+	result, err := sendmail.Convert(sendmail.Source{Path: absolutePath(c.Config), Hostname: host, Programs: c.sendmailSocket(), M4: sendmail.FindM4()})
 	if err != nil {
 		return err
 	}

@@ -15,18 +15,23 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
+	"quorumta/internal/config/migrate/exim"
 	"quorumta/internal/config/migrate/logs"
 	"quorumta/internal/config/migrate/postfix"
 	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/config/migrate/sendmail"
 	"quorumta/internal/system/textfile"
 )
 
 // openServer returns the installed program with the configuration file at path.
 func openServer(program, path string) (probe.Server, error) {
 	switch program {
-	// Each importer that can query its program has a case here.
 	case "postfix":
 		return postfix.Open(path)
+	case "exim":
+		return exim.Open(path)
+	case "sendmail":
+		return sendmail.Open(path)
 	}
 	return nil, fmt.Errorf("%s cannot be queried about %s; pass its log files instead", program, path)
 }
