@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"quorumta/mail"
 )
 
 const (
@@ -29,7 +31,10 @@ type lineWriter struct {
 	onDropped func(n int64)
 	// onError reports the first of a run of write errors. If it is nil, the lost lines are only counted.
 	onError func(error)
-	failing bool // the last write failed; owned by the writing goroutine
+	// The writing goroutine owns failing, which is set if the last write failed, and escaped, the batch as it
+	// is written.
+	failing bool
+	escaped bytes.Buffer
 
 	mu      sync.Mutex
 	waiting []byte
@@ -107,6 +112,7 @@ func (l *lineWriter) startWriteLocked() {
 
 // writeLoop writes batches until the buffer is empty.
 func (l *lineWriter) writeLoop() {
+	escaped := &l.escaped
 	for {
 		l.mu.Lock()
 		text := l.waiting
@@ -119,7 +125,9 @@ func (l *lineWriter) writeLoop() {
 		l.waiting, l.spare = l.spare[:0], nil
 		l.mu.Unlock()
 
-		_, err := l.to.Write(text)
+		escaped.Reset()
+		_, _ = mail.Terminal(escaped).Write(text) // lines may contain untrusted input
+		written, err := l.to.Write(escaped.Bytes())
 		if err != nil && l.onError != nil && !l.failing {
 			l.onError(err)
 		}
@@ -129,7 +137,7 @@ func (l *lineWriter) writeLoop() {
 		l.spare = text[:0]
 		lost := l.unreported
 		if err != nil { // the destination is gone or unavailable
-			n := int64(bytes.Count(text, []byte("\n")))
+			n := int64(bytes.Count(escaped.Bytes()[written:], []byte("\n")))
 			l.dropped += n
 			if l.onError != nil {
 				l.unreported += n

@@ -9,8 +9,6 @@ import (
 	"slices"
 
 	"go.opentelemetry.io/otel/trace"
-
-	"quorumta/mail"
 )
 
 // timeFormat is RFC 3339 with milliseconds; times are in UTC.
@@ -22,7 +20,7 @@ func newLog(o Options) (*slog.Logger, *lineWriter, error) {
 	if o.LogTo != nil {
 		out = o.LogTo
 	}
-	to := newLineWriter(mail.Terminal(out)) // lines may contain untrusted input
+	to := newLineWriter(out)
 	to.journal = o.LogRanked || o.LogTo == nil && isJournalStream(os.Stderr, os.Getenv)
 	if o.LogTo != nil {
 		to.onError = func(err error) {

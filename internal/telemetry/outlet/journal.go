@@ -27,7 +27,7 @@ func (*journal) Reopen() {}
 // Write implements io.Writer.
 func (j *journal) Write(p []byte) (int, error) {
 	late := time.Now().Add(retryTimeout)
-	err := j.forEachLine(p, func(l line) error {
+	return j.forEachLine(p, func(l line) error {
 		entry := encodeJournalEntry(l)
 		for {
 			err := j.send(entry)
@@ -40,10 +40,6 @@ func (j *journal) Write(p []byte) (int, error) {
 			time.Sleep(retryInterval)
 		}
 	})
-	if err != nil {
-		return 0, err
-	}
-	return len(p), nil
 }
 
 // send writes one entry, connecting first if necessary. After an error the next call reconnects.

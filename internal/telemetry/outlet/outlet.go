@@ -89,8 +89,9 @@ type line struct {
 // mailFacility is the syslog facility LOG_MAIL.
 const mailFacility = 2
 
-// forEachLine parses the priority and tag of each line in text and calls f, stopping at the first error.
-func (o Options) forEachLine(text []byte, f func(line) error) error {
+// forEachLine parses the priority and tag of each line in text and calls f, stopping at the first error. It
+// returns the number of bytes in the lines before that error, as io.Writer requires.
+func (o Options) forEachLine(text []byte, f func(line) error) (n int, err error) {
 	for one := range bytes.Lines(text) {
 		l := line{severity: 6, program: defaultProgram, pid: fmt.Sprint(os.Getpid()), text: bytes.TrimSuffix(one, []byte("\n"))}
 		if len(l.text) > 3 && l.text[0] == '<' && l.text[2] == '>' {
@@ -102,8 +103,9 @@ func (o Options) forEachLine(text []byte, f func(line) error) error {
 			}
 		}
 		if err := f(l); err != nil {
-			return err
+			return n, err
 		}
+		n += len(one)
 	}
-	return nil
+	return n, nil
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -218,4 +219,19 @@ func TestDestinationNamesAreValidated(t *testing.T) {
 			t.Errorf("Check(%q) = %q, want valid: %t", to, wrong, good)
 		}
 	}
+}
+
+// As io.Writer requires, a failed write reports the bytes that were written, not the lines.
+func TestFailedSyslogWriteCountsBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, server := net.Pipe()
+		go func() {
+			_, _ = server.Read(make([]byte, 1024))
+			_ = server.Close()
+		}()
+		s := &syslog{network: "unix", address: filepath.Join(t.TempDir(), "absent"), conn: client}
+		if n, err := s.Write([]byte("<6>first\n<6>second\n")); n != len("<6>first\n") || err == nil {
+			t.Errorf("Write() = %d, %v; want the length of the first line and an error", n, err)
+		}
+	})
 }

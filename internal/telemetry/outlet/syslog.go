@@ -37,13 +37,11 @@ func (*syslog) Reopen() {}
 // Write implements io.Writer.
 func (s *syslog) Write(p []byte) (int, error) {
 	late := time.Now().Add(retryTimeout)
-	done := 0
-	err := s.forEachLine(p, func(l line) error {
+	return s.forEachLine(p, func(l line) error {
 		s.formatLine(l, time.Now())
 		for {
 			err := s.send()
 			if err == nil {
-				done++
 				return nil
 			}
 			if time.Now().After(late) {
@@ -52,10 +50,6 @@ func (s *syslog) Write(p []byte) (int, error) {
 			time.Sleep(retryInterval)
 		}
 	})
-	if err != nil {
-		return done, err
-	}
-	return len(p), nil
 }
 
 // formatLine formats a line as a syslog message in s.buf.
