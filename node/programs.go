@@ -12,6 +12,7 @@ import (
 	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/system/pressure"
+	"quorumta/internal/telemetry"
 	"quorumta/node/sockets"
 	"quorumta/smtp"
 )
@@ -58,10 +59,11 @@ func isPrimaryNodeOfHost(f *config.File) bool {
 	return err == nil && who.Owns(info)
 }
 
-// hostWarnings returns the warnings that depend on this host: privileges, file descriptor limits, addresses
-// and local mail.
+// hostWarnings returns the warnings that depend on this host: privileges, file descriptor limits, addresses,
+// the trace exporter and local mail.
 func hostWarnings(f *config.File) []string {
-	warnings := slices.Concat(privilegeWarnings(f), descriptorLimitWarnings(f, pressure.FileLimit()), listenAddressWarnings(f))
+	warnings := slices.Concat(privilegeWarnings(f), descriptorLimitWarnings(f, pressure.FileLimit()), listenAddressWarnings(f),
+		telemetry.PlaintextWarnings(os.Getenv))
 	if len(implicitLocalListener(f)) > 0 {
 		warnings = append(warnings, withoutListener)
 	}

@@ -17,19 +17,20 @@ func (t *Telemetry) Gather() ([]*dto.MetricFamily, error) { return t.registry.Ga
 
 // Handler returns the HTTP handler for the monitoring endpoints:
 //
-//	/metrics  Prometheus text format
+//	/metrics  Prometheus text format, or OpenMetrics with exemplars if the scraper requests it
 //	/healthz  200 while the process runs
 //	/readyz   200 if ready returns nil, otherwise 503 with the reason
 //
 // ready is called for every request to /readyz and must be safe for concurrent use.
 func (t *Telemetry) Handler(ready func() error) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(t.registry, promhttp.HandlerOpts{
+	mux.Handle("GET /metrics", withStableBounds(promhttp.HandlerFor(t.registry, promhttp.HandlerOpts{
 		// One metric that cannot be collected must not hide the others.
 		ErrorHandling:       promhttp.ContinueOnError,
 		MaxRequestsInFlight: 4,
 		Timeout:             10 * time.Second,
-	}))
+		EnableOpenMetrics:   true,
+	})))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		writePlainText(w, http.StatusOK, "ok")
 	})

@@ -13,10 +13,12 @@ import (
 	"strings"
 	"time"
 
+	"go.opentelemetry.io/contrib/propagators/autoprop"
 	"go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetricgrpc"
 	"go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetrichttp"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
+	"go.opentelemetry.io/otel/propagation"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
@@ -92,16 +94,35 @@ func (s envSettings) keyword(name string) string {
 	return strings.ToLower(strings.TrimSpace(s.getenv(name)))
 }
 
+// exporterSetting returns the name and keyword of a signal's OTLP exporter variable, or of the variable for all
+// signals if that one is not set.
+func (s envSettings) exporterSetting(signal, key string) (name, value string) {
+	name = "OTEL_EXPORTER_OTLP_" + signal + "_" + key
+	if v := s.keyword(name); v != "" {
+		return name, v
+	}
+	name = "OTEL_EXPORTER_OTLP_" + key
+	return name, s.keyword(name)
+}
+
+// propagator returns the propagators that OTEL_PROPAGATORS lists. The default is W3C Trace Context.
+func (s envSettings) propagator() propagation.TextMapPropagator {
+	names := strings.FieldsFunc(s.keyword("OTEL_PROPAGATORS"), func(r rune) bool { return r == ',' || r == ' ' })
+	if len(names) == 0 {
+		return propagation.TraceContext{}
+	}
+	p, err := autoprop.TextMapPropagator(names...)
+	if err != nil {
+		s.warn("OTEL_PROPAGATORS: " + err.Error() + "; expected tracecontext, baggage, b3, b3multi, jaeger, xray, ottrace or none")
+	}
+	if p == nil {
+		return propagation.TraceContext{}
+	}
+	return p
+}
+
 // signalProtocol returns the export protocol for a signal ("TRACES" or "METRICS"), or exportNone.
 func (s envSettings) signalProtocol(signal string) protocol {
-	specific := func(key string) (name, value string) {
-		name = "OTEL_EXPORTER_OTLP_" + signal + "_" + key
-		if v := s.keyword(name); v != "" {
-			return name, v
-		}
-		name = "OTEL_EXPORTER_OTLP_" + key
-		return name, s.keyword(name)
-	}
 	wanted, none := false, false
 	for word := range strings.SplitSeq(s.keyword("OTEL_"+signal+"_EXPORTER"), ",") {
 		switch word = strings.TrimSpace(word); word {
@@ -120,7 +141,7 @@ func (s envSettings) signalProtocol(signal string) protocol {
 			s.warn("OTEL_" + signal + "_EXPORTER=" + word + ": expected otlp or none; ignoring it")
 		}
 	}
-	_, endpoint := specific("ENDPOINT")
+	_, endpoint := s.exporterSetting(signal, "ENDPOINT")
 	if !wanted && (none || endpoint == "") {
 		return exportNone
 	}
@@ -128,7 +149,7 @@ func (s envSettings) signalProtocol(signal string) protocol {
 	if isHTTPEndpoint(endpoint) {
 		usual = exportHTTP
 	}
-	switch name, p := specific("PROTOCOL"); protocol(p) {
+	switch name, p := s.exporterSetting(signal, "PROTOCOL"); protocol(p) {
 	case exportGRPC, exportHTTP:
 		return protocol(p)
 	case "http/json":
@@ -147,13 +168,19 @@ func isHTTPEndpoint(endpoint string) bool {
 	return err == nil && (u.Port() == "4318" || strings.Trim(u.Path, "/") != "")
 }
 
+// lacksScheme reports whether an endpoint has the form host:port.
+func lacksScheme(endpoint string) bool {
+	_, _, err := net.SplitHostPort(endpoint)
+	return err == nil && !strings.Contains(endpoint, "/")
+}
+
 // addEndpointSchemes prefixes endpoint variables of the form host:port with http://. The exporters would
 // otherwise read the host as the scheme and send nothing.
 func (s envSettings) addEndpointSchemes() {
 	for _, signal := range []string{"", "TRACES_", "METRICS_"} {
 		name := "OTEL_EXPORTER_OTLP_" + signal + "ENDPOINT"
 		v := strings.TrimSpace(s.getenv(name))
-		if _, _, err := net.SplitHostPort(v); err != nil || strings.Contains(v, "/") {
+		if !lacksScheme(v) {
 			continue
 		}
 		s.warn(fmt.Sprintf("%s=%s: expected a URL; using http://%s", name, v, v))

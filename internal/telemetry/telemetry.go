@@ -21,6 +21,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
+
+	"quorumta/internal/system/tracing"
 )
 
 // Options identifies the process and configures logging. The export of spans and metrics is configured only
@@ -57,6 +59,8 @@ type Telemetry struct {
 	metrics  meterProvider
 	registry *prometheus.Registry
 	exports  exports
+	// propagator reads and writes the trace context of API requests and messages.
+	propagator propagation.TextMapPropagator
 }
 
 // meterProvider abstracts the SDK's provider. Using the concrete type would make every importer recompile the
@@ -74,7 +78,7 @@ var secondBounds = []float64{
 }
 
 // Start creates the logger and the trace and metric providers. It honors OTEL_SDK_DISABLED, OTEL_SERVICE_NAME,
-// OTEL_RESOURCE_ATTRIBUTES, OTEL_TRACES_SAMPLER and its argument, OTEL_TRACES_EXPORTER and
+// OTEL_RESOURCE_ATTRIBUTES, OTEL_PROPAGATORS, OTEL_TRACES_SAMPLER and its argument, OTEL_TRACES_EXPORTER and
 // OTEL_METRICS_EXPORTER (otlp or none), and all OTEL_EXPORTER_OTLP_ variables with their per-signal forms. The
 // protocol is grpc (the default) or http/protobuf. Nothing is exported unless an endpoint is set or the
 // exporter is named. Unsupported settings are ignored with a warning, and an unreachable collector is not an
@@ -88,11 +92,11 @@ func Start(ctx context.Context, o Options) (*Telemetry, error) {
 	if o.Getenv == nil {
 		o.Getenv = os.Getenv
 	}
-	logOTelDiagnostics(log) // also covers the variables that the providers read themselves
+	diagnostics := logOTelDiagnostics(log) // also covers the variables that the providers read themselves
 	environment := envSettings{o.Getenv, func(what string) { log.Warn(what) }}
 	environment.unsetInvalidNumbers()
 	environment.addEndpointSchemes()
-	t.exports = environment.readExports()
+	t.exports, t.propagator = environment.readExports(), environment.propagator()
 	who := newResource(ctx, o, log)
 	if err := t.startTraces(ctx, who, batchOptions(o.Getenv)); err != nil {
 		return nil, err
@@ -100,6 +104,7 @@ func Start(ctx context.Context, o Options) (*Telemetry, error) {
 	if err := t.startMetrics(ctx, who); err != nil {
 		return nil, errors.Join(err, t.traces.Shutdown(ctx))
 	}
+	diagnostics.enable()
 	return t, nil
 }
 
@@ -132,7 +137,7 @@ func (t *Telemetry) startTraces(ctx context.Context, who *resource.Resource, bat
 		return fmt.Errorf("cannot create the trace exporter: %w", err)
 	}
 	if exporter == nil {
-		// Do not record spans that are not exported. Trace contexts are still propagated.
+		// Do not record spans that are not exported. New traces still get IDs for the log.
 		options = append(options, sdktrace.WithSampler(sdktrace.NeverSample()))
 	} else {
 		options = append(options, sdktrace.WithBatcher(exporter, batches...))
@@ -201,18 +206,29 @@ func (t *Telemetry) Log() *slog.Logger { return t.log }
 func (t *Telemetry) CountLostLines(lines int64) { t.lines.CountLost(lines) }
 
 // Tracer returns the tracer for a component.
-func (t *Telemetry) Tracer(room string) trace.Tracer { return t.traces.Tracer("quorumta/" + room) }
+func (t *Telemetry) Tracer(component string) trace.Tracer {
+	tracer := t.traces.Tracer("quorumta/" + component)
+	if t.exports.traces == exportNone {
+		return tracing.Passthrough{Tracer: tracer}
+	}
+	return tracer
+}
+
+// Propagator returns the formats in which trace context is exchanged with other systems.
+func (t *Telemetry) Propagator() propagation.TextMapPropagator { return t.propagator }
 
 // Meter returns the meter for a component. Instruments are named quorumta_<component>_… and use base units.
 // The Prometheus exporter appends _seconds, _bytes and _total where they are missing.
-func (t *Telemetry) Meter(room string) metric.Meter { return t.metrics.Meter("quorumta/" + room) }
+func (t *Telemetry) Meter(component string) metric.Meter {
+	return t.metrics.Meter("quorumta/" + component)
+}
 
 // Install sets the global logger, providers and propagator. Main calls it once.
 func (t *Telemetry) Install() {
 	slog.SetDefault(t.log)
 	otel.SetTracerProvider(t.traces)
 	otel.SetMeterProvider(t.metrics)
-	otel.SetTextMapPropagator(propagation.TraceContext{})
+	otel.SetTextMapPropagator(t.propagator)
 }
 
 // Flush writes the buffered log lines, and exports pending spans and metrics until ctx is done.

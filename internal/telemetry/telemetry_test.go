@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/propagation"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	"google.golang.org/grpc"
@@ -184,7 +185,7 @@ func TestInvalidEnvironmentOnlyWarns(t *testing.T) {
 		"OTEL_TRACES_SAMPLER=sometimes", "OTEL_TRACES_SAMPLER_ARG=half", "OTEL_RESOURCE_ATTRIBUTES=a", "OTEL_RESOURCE_ATTRIBUTES=a=%zz",
 		"OTEL_TRACES_EXPORTER=jaeger", "OTEL_EXPORTER_OTLP_PROTOCOL=avian", "OTEL_EXPORTER_OTLP_ENDPOINT=:// no url", "OTEL_EXPORTER_OTLP_HEADERS=x",
 		"OTEL_EXPORTER_OTLP_TIMEOUT=soon", "OTEL_EXPORTER_OTLP_COMPRESSION=brotli", "OTEL_EXPORTER_OTLP_CERTIFICATE=/no/such/file",
-		"OTEL_BSP_MAX_QUEUE_SIZE=-3", "OTEL_METRIC_EXPORT_INTERVAL=x", "OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT=x",
+		"OTEL_PROPAGATORS=pigeon", "OTEL_BSP_MAX_QUEUE_SIZE=-3", "OTEL_METRIC_EXPORT_INTERVAL=x", "OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT=x",
 	} {
 		for _, protocol := range []string{"http/protobuf", "grpc"} {
 			t.Run(kv+" "+protocol, func(t *testing.T) {
@@ -295,12 +296,10 @@ func TestLogLinesCarryNodeAndTraceIDs(t *testing.T) {
 	clearOTelEnv(t)
 	var b bytes.Buffer
 	tel := start(t, Options{Service: "quorumta", Node: "n2", LogTo: &b, LogLevel: slog.LevelInfo})
-	p, ok := ParseTraceparent("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
-	if !ok {
-		t.Fatal("ParseTraceparent() rejected a valid value")
-	}
+	carrier := propagation.MapCarrier{"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}
+	traced := tel.Propagator().Extract(t.Context(), carrier)
 	tel.Log().With("id", "m1").DebugContext(t.Context(), "not this")
-	tel.Log().With("id", "m1").InfoContext(p.Context(t.Context()), "accepted", "due", time.Unix(0, 0))
+	tel.Log().With("id", "m1").InfoContext(traced, "accepted", "due", time.Unix(0, 0))
 	if err := tel.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -319,28 +318,6 @@ func TestLogLinesCarryNodeAndTraceIDs(t *testing.T) {
 	}
 	if _, err := Start(t.Context(), Options{LogFormat: "xml"}); err == nil {
 		t.Error("Start() with an unknown log format succeeded, want an error")
-	}
-}
-
-func TestTraceparentIsParsedStrictly(t *testing.T) {
-	const good = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-	p, ok := ParseTraceparent(good)
-	if !ok || p.String() != good {
-		t.Fatalf("ParseTraceparent() = %v, %v; want the original value and true", p, ok)
-	}
-	if FromContext(p.Context(t.Context())) != p || FromContext(t.Context()).String() != "" {
-		t.Error("the traceparent does not survive a round trip through a context")
-	}
-	for s, want := range map[string]bool{
-		"": false, good[:54]: false, good + "-x": false, "01" + good[2:] + "-x": true, "01" + good[2:] + "x": false,
-		"ff" + good[2:]: false, strings.ToUpper(good): false,
-		"00-00000000000000000000000000000000-b7ad6b7169203331-01": false,
-		"00-0af7651916cd43dd8448eb211c80319c-0000000000000000-01": false,
-		"00-0af7651916cd43dd8448eb211c8031zz-b7ad6b7169203331-01": false,
-	} {
-		if _, ok := ParseTraceparent(s); ok != want {
-			t.Errorf("ParseTraceparent(%q) ok = %t, want %t", s, ok, want)
-		}
 	}
 }
 
