@@ -12,6 +12,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
+	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 	"golang.org/x/sync/semaphore"
@@ -57,8 +58,7 @@ type Options struct {
 	// Failures is the cluster-wide table of failing hosts. Run exchanges it with other nodes. If nil, a
 	// node-local table is used.
 	Failures *failures.Table
-	// Sites holds the EHLO name, TLS roots, timeouts and limits for destinations. Its clock and tracer default
-	// to Now and Tracer.
+	// Sites holds the EHLO name, TLS roots, timeouts and limits for destinations. Its clock defaults to Now.
 	Sites  site.Options
 	Limits Limits
 	// Reserve is passed to warmup.Options. It is nil on a standalone node.
@@ -73,6 +73,8 @@ type Options struct {
 	Now func() time.Time
 	// Log receives delivery outcomes. It defaults to slog.Default.
 	Log *slog.Logger
+	// Propagator writes the trace context for routers that pass it on; nil means W3C Trace Context.
+	Propagator propagation.TextMapPropagator
 	// Tracer and Meter default to no-op implementations.
 	Tracer trace.Tracer
 	Meter  metric.Meter
@@ -181,9 +183,6 @@ func (o Options) withDefaults() Options {
 	if o.Sites.Now == nil {
 		o.Sites.Now = o.Now
 	}
-	if o.Sites.Tracer == nil {
-		o.Sites.Tracer = o.Tracer
-	}
 	return o
 }
 
@@ -249,7 +248,7 @@ func New(o Options) (*Deliverer, error) {
 		Suspensions: d.suspensions, Failures: o.Failures, Meters: d.meters,
 		Recorders: &d.recorders, Records: d.records,
 		Idle: o.Limits.Idle, Messages: o.Limits.Messages,
-		Now: o.Now, Log: o.Log, Tracer: o.Tracer,
+		Now: o.Now, Log: o.Log, Tracer: o.Tracer, Propagator: o.Propagator,
 	})
 	d.SetRules(o.Rules)
 	d.o.Rules = Rules{} // do not keep the initial rules alive after a reload; they may be large

@@ -50,10 +50,10 @@ func (d *Deliverer) splitByHostFailure(q *queue.Leader, m *state.Message, g sort
 
 // deferIfHostsFailing defers the recipients of g whose hosts are known to be failing, and returns the
 // recipients to try.
-func (d *Deliverer) deferIfHostsFailing(q *queue.Leader, m *state.Message, g sorting.Group) []uint32 {
-	wait, try := d.splitByHostFailure(q, m, g)
+func (p *preparation) deferIfHostsFailing(g sorting.Group) []uint32 {
+	wait, try := p.splitByHostFailure(p.office, p.m, g)
 	if len(wait) > 0 {
-		a := d.workers.NewAttempt(q, m, nil)
+		a := p.newAttempt()
 		a.SetRoute(g.Router, g.Target, &g.Handling)
 		a.Host, a.IP = g.Target.Hosts[0].Name, g.Target.Hosts[0].Addr.String()
 		a.Record(wait)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/recipient"
@@ -36,6 +37,8 @@ type preparation struct {
 	// suspended counts the recipients blocked by a suspension, and by is the suspended destination, if any.
 	suspended int
 	by        *site.Site
+	// span is the span of the routing.
+	span trace.SpanContext
 }
 
 // prepare routes the due recipients of m and creates their jobs. It reports whether the message must be routed
@@ -72,7 +75,7 @@ func (p *preparation) run(ctx context.Context) (again bool) {
 	p.due = p.suspensions.Free(p.m, p.due)
 	p.suspended = asked - len(p.due)
 
-	places := p.routeAll(ctx, p.office, p.m, p.due)
+	places := p.routeTraced(ctx)
 	if ctx.Err() != nil {
 		return false
 	}
@@ -113,7 +116,7 @@ func (p *preparation) recordUnrouted(ended []sorting.Ended) {
 	for _, e := range ended {
 		// Split the recipients so that each DSN stays small enough to send.
 		for part := range slices.Chunk(e.List, p.o.Limits.Recipients) {
-			a := p.workers.NewAttempt(p.office, p.m, nil)
+			a := p.newAttempt()
 			a.Handling = e.Handling
 			a.Record(unroutedVerdicts(part))
 		}
@@ -139,7 +142,7 @@ func (p *preparation) expand(ctx context.Context, list []sorting.One) (again boo
 	if len(list) == 0 {
 		return false
 	}
-	_, span := p.workers.NewAttempt(p.office, p.m, nil).ChildSpan(ctx, "delivery.expand")
+	_, span := p.newAttempt().ChildSpan(ctx, "delivery.expand")
 	defer span.End()
 	span.SetAttributes(attribute.Int("quorumta.recipients", len(list)))
 	return p.expandAll(p.office, p.m, list)
@@ -160,11 +163,11 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 		return
 	}
 	if p.office != nil && ways == nil {
-		g.Recipients = p.deferIfHostsFailing(p.office, p.m, *g)
+		g.Recipients = p.deferIfHostsFailing(*g)
 	}
 	job := window.Job{
 		Key: p.key, Sender: p.m.Accepted.Envelope.From.String(), Priority: p.m.Accepted.Envelope.Priority,
-		Accepted: p.m.At, Deadline: p.deadline, WaysOut: ways,
+		Accepted: p.m.At, Deadline: p.deadline, WaysOut: ways, Routed: window.Routed{Span: p.span, At: time.Now()},
 	}
 	if len(p.m.Recipients) <= p.o.Limits.Recipients { // waiting jobs must not keep large messages in memory
 		job.Plan = &window.Plan{Message: p.m, Target: g.Target, Router: g.Router, At: p.read}

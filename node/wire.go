@@ -157,6 +157,8 @@ func (n *node) wireDelivery() error {
 		Log:       n.log,
 		Tracer:    n.telemetry.Tracer("delivery"),
 		Meter:     n.telemetry.Meter("delivery"),
+
+		Propagator: n.telemetry.Propagator(),
 	})
 	if err != nil {
 		return err
@@ -239,6 +241,7 @@ func (n *node) wireSMTP() error {
 		Now:        n.queue.Time,
 		Log:        n.log,
 		Tracer:     n.telemetry.Tracer("smtp"),
+		Propagator: n.telemetry.Propagator(),
 		Meter:      n.telemetry.Meter("smtp"),
 	}
 	if err := n.wireACME(); err != nil {
@@ -259,6 +262,7 @@ func (n *node) wireSMTP() error {
 	n.applications, err = applications.Open(applications.Options{
 		File: f, Node: n.cluster, Queue: n.queue, Admin: n.admin, Logins: n.logins, Connect: n.smtp.Connect, Env: n.env.Load,
 		Known: n.delivery.Known, TLS: n.listenerCerts.Listener, Guard: n.connectionGuard(), Guesses: &n.lockouts, Log: n.log, Meter: n.telemetry.Meter("api"),
+		Tracer: n.telemetry.Tracer("api"), Propagator: n.telemetry.Propagator(),
 	})
 	return err
 }

@@ -39,6 +39,7 @@ func (q *Queue) newLeaderOptions() *office.Options {
 		HoldDoubts:    q.o.HoldDoubts,
 		Counters:      q.meters.offices,
 		Log:           q.o.Log,
+		Tracer:        q.o.Tracer,
 	}
 	if q.members.node.AcrossZones() {
 		o.Zones = q.members.node

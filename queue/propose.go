@@ -135,7 +135,7 @@ func (all *shards) servePropose(ctx context.Context, from string, request []byte
 	}
 	result := repeatVerdict(batch.Verdict{Err: batch.ErrNoOffice}, len(reply))
 	if o := all.activeLeader(entry.Groups[0].ID.Shard()); o != nil {
-		result = o.Propose(ctx, entry.Groups)
+		result = all.proposeForwarded(ctx, o, from, entry.Groups)
 	}
 	for i, v := range result {
 		switch {

@@ -14,7 +14,7 @@ func (s *session) clientName() (string, error) {
 	if s.nameResolved || s.nameErr != nil {
 		return s.client.Name, s.nameErr
 	}
-	ctx, cancel := context.WithTimeout(s.conn.Context(), reverseTimeout)
+	ctx, cancel := context.WithTimeout(s.tracedContext(), reverseTimeout)
 	defer cancel()
 	name, err := s.server.o.Reverse(ctx, s.state.addr)
 	if err != nil {

@@ -54,7 +54,7 @@ const loggedRecipients = 20
 // Data implements go-smtp's Session. On success it returns a 250 reply with the queue ID as an SMTPError,
 // which the interface allows.
 func (s *session) Data(r io.Reader) error {
-	t := s.tx
+	t, began := s.tx, time.Now()
 	buf := getBuffer(&s.server.chunkPool)
 	defer buf.release()
 	if s.submission != nil {
@@ -63,7 +63,7 @@ func (s *session) Data(r io.Reader) error {
 	var h watch.Header
 	s.server.throttle(s.conn.Context())
 	head, err := readHead(r, *buf.bytes, &h)
-	s.startTrace(t, h.Traceparent)
+	s.startTrace(t, traceFields{head, h.Traceparent}, began)
 	if err != nil {
 		return s.rejectMessage(t, err)
 	}
@@ -156,6 +156,7 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuf
 		case err == nil && h.Received > s.server.limits.Load().Received:
 			err = looping.reply()
 		case err == io.EOF:
+			t.trace.endReceive()
 			buf.release() // filters and the commit may be slow
 			submission, err := s.prepareSubmission(t, upload, h)
 			if err != nil {
@@ -217,7 +218,7 @@ func (s *session) beginUpload(t *transaction, head []byte, fingerprint *queue.Fi
 	}}
 	chain, err := s.filterChain(t)
 	if err == nil && len(chain) > 0 {
-		a.Looks, err = chain.Begin(t.trace.ctx, s.filterMail(t), s.facts(mail.Address{}))
+		a.Looks, err = chain.Begin(t.trace.receiveContext(), s.filterMail(t), s.facts(mail.Address{}))
 		a.First, a.Late = t.withCompletedHeader(head), s.submission != nil && t.completed == nil
 	}
 	if err != nil {
@@ -258,6 +259,7 @@ func (s *session) rejectMessage(t *transaction, err error) error {
 		}
 		s.server.o.Log.WarnContext(t.trace.ctx, "not accepted", "client", s.client.IP,
 			"from", t.envelope.From.String(), "error", err)
+		t.trace.span.RecordError(err)
 	}
 	t.trace.span.SetStatus(codes.Error, told.Message)
 	s.server.metrics.Refused(t.trace.ctx, reason)

@@ -11,6 +11,7 @@ import (
 
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/filter"
+	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 	fields "quorumta/mail/header"
 	"quorumta/mail/parts"
@@ -39,15 +40,15 @@ func (r *rejection) Unwrap() error { return r.SMTPError }
 // runStage runs a policy stage, records its verdict and applies its delay. The rejection is nil only if the
 // mail may proceed.
 func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *rejection) {
-	t, ctx := s.tx, s.conn.Context()
+	t, ctx := s.tx, s.tracedContext()
 	if t.trace != nil {
 		ctx = t.trace.ctx
 	}
 	if t.policy.Explain != nil {
 		m.told = func(x rules.Step) { t.policy.Explain(name, x) }
 	}
-	began, asked := s.server.o.Now(), time.Now()
-	d, err := s.decideWithTimeout(ctx, stage, m)
+	asked := time.Now()
+	d, span, err := s.decideTraced(ctx, name, stage, m)
 	if err == nil {
 		instead := d.IfTaken
 		if name == stageRcpt { // a recipient that no rule accepts is rejected
@@ -62,7 +63,7 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *reject
 		// An address that was just added to a table must not be rejected permanently.
 		d.Do, d.Reply = policy.Defer, mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "a table is being updated, try again later: " + d.Reply.Text}
 	}
-	s.traceVerdict(verdict{stage: name, rule: d.Rule, do: d.Do, err: err, began: began, ended: s.server.o.Now()})
+	endStageSpan(span, &d, err)
 	if err != nil {
 		return Decision{}, s.stageFailure(name, err)
 	}
@@ -121,6 +122,7 @@ func (s *session) delay(ctx context.Context, most time.Duration) {
 		return
 	}
 	s.tx.delayed += most
+	defer tracing.Waited(ctx, "policy.delay", time.Now())
 	timer := time.NewTimer(most)
 	defer timer.Stop()
 	select {

@@ -102,8 +102,8 @@ func TestTraceContextOfTrustedClientsIsContinued(t *testing.T) {
 				t.Errorf("span %s belongs to another trace", s.Name())
 			}
 		}
-		if strings.Join(names, " ") != "policy.rcpt smtp.transaction" {
-			t.Errorf("spans = %v, want policy.rcpt and smtp.transaction", names)
+		if strings.Join(names, " ") != "policy.rcpt smtp.receive smtp.transaction" {
+			t.Errorf("spans = %v, want policy.rcpt, smtp.receive and smtp.transaction", names)
 		}
 	}
 }

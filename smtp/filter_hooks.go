@@ -17,7 +17,7 @@ func (s *session) filterRecipient(to mail.Recipient, facts *policy.Facts) error 
 	var d policy.Decision
 	chain, err := s.filterChain(s.tx)
 	if err == nil && len(chain) > 0 {
-		d, err = chain.Rcpt(s.conn.Context(), s.filterMail(s.tx), facts, to)
+		d, err = chain.Rcpt(s.tracedContext(), s.filterMail(s.tx), facts, to)
 	}
 	if err == nil && d.Do != "" {
 		err = normalizeDecision(stageRcpt, &d)
@@ -41,7 +41,7 @@ func (s *session) notifyFiltersOfRejection(to mail.Recipient, facts *policy.Fact
 	told, ok := why.(*gosmtp.SMTPError)
 	chain, err := s.filterChain(s.tx)
 	if err == nil && ok && len(chain) > 0 {
-		err = chain.Refused(s.conn.Context(), s.filterMail(s.tx), facts, to, fromSMTPError(told))
+		err = chain.Refused(s.tracedContext(), s.filterMail(s.tx), facts, to, fromSMTPError(told))
 	}
 	if err != nil {
 		s.server.o.Log.Debug("failed to notify a filter of a rejected recipient", "client", s.client.IP, "error", err)

@@ -60,5 +60,5 @@ func (s *session) newInquiry(p *Policy) *policy.Inquiry {
 	if s.tx != nil && s.tx.senderAuth != nil {
 		sources.SPF = func(ctx context.Context, _ *policy.Facts) (string, error) { return s.tx.senderAuth.SPF(ctx), nil }
 	}
-	return policy.NewInquiry(s.conn.Context(), min(p.StageTime, reverseTimeout), &sources)
+	return policy.NewInquiry(s.tracedContext(), min(p.StageTime, reverseTimeout), &sources)
 }

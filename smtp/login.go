@@ -107,7 +107,7 @@ func (s *session) checkLoginValid() error {
 	if at.IsZero() || !ok {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(s.conn.Context(), sendAsTimeout)
+	ctx, cancel := context.WithTimeout(s.tracedContext(), sendAsTimeout)
 	defer cancel()
 	if known.StillValid(ctx, s.port.Logins, s.client.Login, at) {
 		return nil
@@ -137,7 +137,7 @@ func (s *session) authorizeAddresses(why refusal, addresses ...mail.Address) *re
 	if s.client.Login == "" || known == nil || len(s.port.Logins) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(s.conn.Context(), sendAsTimeout)
+	ctx, cancel := context.WithTimeout(s.tracedContext(), sendAsTimeout)
 	defer cancel()
 	for _, a := range addresses {
 		may, err := known.MaySend(ctx, s.port.Logins, s.client.Login, a)

@@ -13,6 +13,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 	metricnoop "go.opentelemetry.io/otel/metric/noop"
+	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
@@ -69,6 +70,8 @@ type Options struct {
 	// Tracer and Meter are optional.
 	Tracer trace.Tracer
 	Meter  metric.Meter
+	// Propagator reads trace context from the header of trusted mail; nil means W3C Trace Context.
+	Propagator propagation.TextMapPropagator
 }
 
 // Policy holds the rules for inbound mail. Server.SetPolicy replaces it.

@@ -13,7 +13,7 @@ import (
 // countMessage counts a message and its announced size against the rate limits. It returns a rejection if one
 // is exceeded.
 func (s *session) countMessage() error {
-	t, ctx := s.tx, s.conn.Context()
+	t, ctx := s.tx, s.tracedContext()
 	if t.policy.Rates == nil {
 		return nil
 	}
@@ -27,7 +27,7 @@ func (s *session) countActualSize(t *transaction) error {
 	if t.size <= t.announced || !t.policy.Rates.Counts(rates.Bytes) {
 		return nil
 	}
-	ctx := s.conn.Context()
+	ctx := s.tracedContext()
 	t.policy.Rates.Settle(ctx, t.counted, 0)
 	d, size, notes, err := t.policy.Rates.Count(ctx, rates.Bytes, t.size, s.facts(mail.Address{}))
 	t.counted = size

@@ -304,7 +304,7 @@ func (r *Replayer) playMail(s *session, from string, opts *gosmtp.MailOptions) N
 	if again && before.Do != policy.Accept {
 		return Named{Decision: before}
 	}
-	err := s.beginTransaction(from, opts)
+	err := s.beginTransaction(from, opts, nil)
 	if err == nil && !again {
 		err = s.countMessage()
 	}

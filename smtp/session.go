@@ -12,6 +12,7 @@ import (
 	"quorumta/internal/policy/rewrite"
 	"quorumta/internal/policy/submission"
 	"quorumta/internal/security/mailauth/returnpath"
+	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/smtp/rules"
@@ -51,10 +52,11 @@ type transaction struct {
 	rules     []string
 	// given is the sender as the client gave it. named records whether each recipient was rewritten, to detect
 	// duplicates.
-	given    mail.Address
-	named    map[recipientKey]bool
-	began    time.Time
-	verdicts []verdict
+	given mail.Address
+	named map[recipientKey]bool
+	began time.Time
+	// pending collects the steps before trace is set. It is nil if this node records no spans.
+	pending *tracing.Pending
 	policyState
 	trace    *transactionSpan // nil until the header has been read
 	accepted bool
@@ -93,19 +95,21 @@ func newSession(p *port, c *wire.Conn, v *connState) *session {
 
 // Mail implements go-smtp's Session.
 func (s *session) Mail(from string, opts *gosmtp.MailOptions) error {
-	err := s.beginTransaction(from, opts)
+	pending := s.newPendingSpan()
+	err := s.beginTransaction(from, opts, pending)
 	if err == nil {
 		err = s.countMessage()
 	}
 	if err != nil {
 		s.tx = nil
+		s.traceRejectedMail(pending, err)
 	}
 	return err
 }
 
 // beginTransaction starts a transaction, and validates, authorizes and rewrites its sender.
-func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions) error {
-	if err := s.server.o.Store.Await(s.conn.Context()); err != nil {
+func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pending *tracing.Pending) error {
+	if err := s.server.o.Store.Await(tracing.With(s.conn.Context(), pending)); err != nil {
 		s.server.metrics.Refused(s.conn.Context(), "unavailable")
 		return queueReply(err)
 	}
@@ -135,6 +139,7 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions) error 
 		release:     s.conn.Wishes().Release,
 		policy:      s.server.policy.Load(),
 		began:       s.server.o.Now(),
+		pending:     pending,
 		policyState: policyState{treated: rules.Treated{List: s.state.treatments()}},
 	}
 	if s.conn.Wishes().QueueOnly {
@@ -311,11 +316,11 @@ func (s *session) Reset() {
 	s.tx = nil
 	s.correctCountedSize(t)
 	if t.trace == nil {
-		s.startTrace(t, "")
+		s.startTrace(t, nil, time.Time{})
 	}
 	took := s.server.o.Now().Sub(t.began)
 	s.server.metrics.Transaction(t.trace.ctx, took, t.accepted, t.size)
-	t.trace.span.End()
+	t.trace.end()
 }
 
 // Logout implements go-smtp's Session.

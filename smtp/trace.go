@@ -5,94 +5,138 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/policy"
+	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
 
-// maxTracedVerdicts limits the verdicts buffered until a transaction's span starts.
-const maxTracedVerdicts = 100
-
 // transactionSpan is the span of a transaction. Only the header can name its parent, so it starts once the
-// header has been read and is backdated to MAIL.
+// header has been read and is backdated to MAIL. Until then, transaction.pending collects its steps.
 type transactionSpan struct {
 	ctx  context.Context
 	span trace.Span
+	// receive covers the transfer of the content, from DATA to the final dot.
+	receive trace.Span
 }
 
-// verdict is a stage's decision, buffered until its span can be created.
-type verdict struct {
-	stage        string
-	rule         string
-	do           policy.Verdict
-	err          error
-	began, ended time.Time
-}
-
-// traceVerdict emits the span of a verdict, or buffers it until the transaction's span has started.
-func (s *session) traceVerdict(v verdict) {
-	switch t := s.tx; {
-	case s.state.replayed:
-	case t.trace != nil:
-		s.emitVerdictSpan(t.trace.ctx, v)
-	case len(t.verdicts) < maxTracedVerdicts:
-		t.verdicts = append(t.verdicts, v)
-	}
-}
-
-// Span names of verdicts. Dashboards depend on them.
+// Span names of stages. Dashboards depend on them.
 const (
 	spanRcpt    = "policy.rcpt"
 	spanContent = "policy.content"
 )
 
-// emitVerdictSpan creates and ends the span of a verdict.
-func (s *session) emitVerdictSpan(ctx context.Context, v verdict) {
-	name := spanRcpt
-	if v.stage == stageContent {
-		name = spanContent
+// newPendingSpan returns the stand-in for the span of a new transaction, or nil if this node records no spans.
+func (s *session) newPendingSpan() *tracing.Pending {
+	if s.state.replayed || !tracing.Enabled(s.server.o.Tracer) {
+		return nil
 	}
-	_, span := s.server.o.Tracer.Start(ctx, name, trace.WithTimestamp(v.began),
-		trace.WithAttributes(attribute.String("rule", v.rule), attribute.String("verdict", string(v.do))))
-	if v.err != nil {
-		span.SetStatus(codes.Error, v.err.Error())
-	}
-	span.End(trace.WithTimestamp(v.ended))
+	return tracing.NewPending()
 }
 
-// startTrace starts the smtp.transaction span. It honors traceparent only from trusted clients, since others
-// could join unrelated traces or force sampling.
-func (s *session) startTrace(t *transaction, traceparent string) {
+// tracedContext returns the connection's context, with the transaction's span if that is being recorded.
+func (s *session) tracedContext() context.Context {
+	switch t := s.tx; {
+	case t == nil:
+		return s.conn.Context()
+	case t.trace != nil:
+		return tracing.With(s.conn.Context(), t.trace.span)
+	default:
+		return tracing.With(s.conn.Context(), t.pending)
+	}
+}
+
+// decideTraced runs decideWithTimeout within the span of a stage, which the caller must pass to endStageSpan.
+func (s *session) decideTraced(ctx context.Context, name string, stage Stage, m *Mail) (Decision, trace.Span, error) {
+	spanName := spanRcpt
+	if name == stageContent {
+		spanName = spanContent
+	}
+	ctx, span := tracing.Start(ctx, spanName)
+	if span.IsRecording() {
+		before := s.tx.inquiry.Within(ctx)
+		defer s.tx.inquiry.Within(before)
+	}
+	d, err := s.decideWithTimeout(ctx, stage, m)
+	return d, span, err
+}
+
+// endStageSpan ends the span of a stage with its verdict or error.
+func endStageSpan(span trace.Span, d *Decision, err error) {
+	if span.IsRecording() {
+		span.SetAttributes(attribute.String("rule", d.Rule), attribute.String("verdict", string(d.Do)))
+	}
+	tracing.End(span, err)
+}
+
+// remoteParent returns the span of the API call or the trusted client that submitted the message, if there is
+// one. Other clients could join unrelated traces or force sampling. header is nil if there is no content.
+func (s *session) remoteParent(t *transaction, header propagation.TextMapCarrier) trace.SpanContext {
+	if app := s.state.app; app != nil && app.Span.IsValid() {
+		return app.Span
+	}
+	if header == nil || t.policy.Trusted == "" || !t.policy.Env.In(s.state.addr, t.policy.Trusted) {
+		return trace.SpanContext{}
+	}
+	return tracing.Extract(s.server.o.Propagator, header)
+}
+
+// startTrace starts the smtp.transaction span and exports the steps that have preceded it. If there is
+// content, header is its header and dataAt is when its transfer began.
+func (s *session) startTrace(t *transaction, header propagation.TextMapCarrier, dataAt time.Time) {
 	ctx := s.conn.Context()
-	if traceparent != "" && t.policy.Trusted != "" && t.policy.Env.In(s.state.addr, t.policy.Trusted) {
-		carrier := propagation.MapCarrier{"traceparent": traceparent}
-		ctx = propagation.TraceContext{}.Extract(ctx, carrier)
+	if parent := s.remoteParent(t, header); parent.IsValid() {
+		ctx = trace.ContextWithSpanContext(ctx, parent)
 	}
 	ctx, span := s.server.o.Tracer.Start(ctx, "smtp.transaction",
-		trace.WithTimestamp(t.began),
-		trace.WithSpanKind(trace.SpanKindServer))
-	t.trace = &transactionSpan{ctx, span}
+		trace.WithTimestamp(t.pending.Began()), trace.WithSpanKind(trace.SpanKindServer))
+	t.trace = &transactionSpan{ctx: ctx, span: span}
+	t.pending.Resolve(span)
 	if !span.IsRecording() {
-		t.verdicts = nil
 		return
 	}
 	span.SetAttributes(
 		attribute.String("client.address", s.client.IP),
 		attribute.String("smtp.listener", s.client.Listener),
 		attribute.Int("smtp.recipients", len(t.envelope.Recipients)))
-	for _, v := range t.verdicts {
-		s.emitVerdictSpan(ctx, v)
+	if header != nil {
+		_, t.trace.receive = tracing.StartAt(ctx, "smtp.receive", dataAt)
 	}
-	t.verdicts = nil
+}
+
+// traceRejectedMail records a transaction that ended at MAIL.
+func (s *session) traceRejectedMail(pending *tracing.Pending, err error) {
+	if pending != nil {
+		t := &transaction{pending: pending}
+		s.startTrace(t, nil, time.Time{})
+		tracing.End(t.trace.span, err)
+	}
+}
+
+// receiveContext returns the context for work that happens during the content transfer.
+func (t *transactionSpan) receiveContext() context.Context { return tracing.With(t.ctx, t.receive) }
+
+// endReceive ends the span of the content transfer, if it is running.
+func (t *transactionSpan) endReceive() {
+	if t.receive != nil {
+		t.receive.End()
+		t.receive = nil
+	}
+}
+
+// end ends the transaction's span.
+func (t *transactionSpan) end() {
+	t.endReceive()
+	t.span.End()
 }
 
 // setMessageID adds the queue ID to the span.
 func (t *transactionSpan) setMessageID(id mail.MessageID) {
-	t.span.SetAttributes(attribute.String("quorumta.message.id", string(id)), attribute.String("message.id", string(id)))
+	if t.span.IsRecording() {
+		t.span.SetAttributes(attribute.String("quorumta.message.id", string(id)), attribute.String("message.id", string(id)))
+	}
 }
 
 // eventTrace returns the span context in the form stored in events.

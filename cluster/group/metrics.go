@@ -81,9 +81,9 @@ func newInstruments(m metric.Meter, shard uint16) (*instruments, error) {
 	return i, nil
 }
 
-// recordCommit records the latency of one proposal.
-func (i *instruments) recordCommit(d time.Duration) {
-	i.commit.Record(context.Background(), d.Seconds(), i.shard)
+// recordCommit records the latency of one proposal. A sampled span in ctx becomes its exemplar.
+func (i *instruments) recordCommit(ctx context.Context, d time.Duration) {
+	i.commit.Record(ctx, d.Seconds(), i.shard)
 }
 
 // recordApply records the duration and size of one applied batch.

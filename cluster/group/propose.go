@@ -47,7 +47,7 @@ func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result
 	if !ok {
 		return nil, fmt.Errorf("%w: the shard has stopped", ErrUnknownOutcome)
 	}
-	g.metrics.recordCommit(time.Since(start))
+	g.metrics.recordCommit(ctx, time.Since(start))
 	return done.Results, nil
 }
 

@@ -183,7 +183,7 @@ func (p *Port) Handle(method string, h Handler) {
 	c.handlers[method] = h
 	unary := connect.NewUnaryHandler(prefix+method,
 		func(ctx context.Context, r *connect.Request[wrapperspb.BytesValue]) (*connect.Response[wrapperspb.BytesValue], error) {
-			answer, err := h(ctx, callerName(ctx), r.Msg.GetValue())
+			answer, err := h(extractTrace(ctx, r.Header()), callerName(ctx), r.Msg.GetValue())
 			if err != nil {
 				// CodeAborted distinguishes a handler's error from a transport error.
 				said := connect.NewError(connect.CodeAborted, err)
@@ -292,6 +292,7 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 	r := connect.NewRequest(wrapperspb.Bytes(request))
 	r.Header().Set(clusterHeader, p.o.Cluster)
 	r.Header().Set(fromHeader, p.o.Self)
+	injectTrace(ctx, r.Header())
 	answer, err := c.clientFor(node, method).CallUnary(ctx, r)
 	switch {
 	case err == nil:

@@ -5,9 +5,9 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
-	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/delivery/transport"
+	"quorumta/internal/system/tracing"
 )
 
 // localConn wraps the connection of a transport that has no hosts.
@@ -24,7 +24,8 @@ func (c *localConn) Leave(ctx context.Context) {
 
 // openLocal implements Connect for a transport that has no hosts.
 func (s *Site) openLocal(ctx context.Context, name string, how transport.Opener) (transport.Conn, *Failure) {
-	ctx, span := s.set.o.Tracer.Start(ctx, "connect", trace.WithAttributes(attribute.String("quorumta.transport", name)))
+	ctx, span := tracing.Start(ctx, "connect")
+	span.SetAttributes(attribute.String("quorumta.transport", name))
 	defer span.End()
 	conn, err := how.Open(ctx)
 	if err != nil {

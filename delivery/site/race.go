@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/codes"
-	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/delivery/route"
+	"quorumta/internal/system/tracing"
 )
 
 func dialTCP(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
@@ -53,7 +53,8 @@ type dialResult struct {
 // (RFC 8305). It returns the first connection and the index of its address, or the first error. All dials have
 // finished when it returns.
 func (c *connector) dialRace(ctx context.Context, hosts []route.Host) (net.Conn, int, error) {
-	ctx, span := c.set.o.Tracer.Start(ctx, "connect", trace.WithAttributes(hostAttribute(hosts[0])))
+	ctx, span := tracing.Start(ctx, "connect")
+	span.SetAttributes(hostAttribute(hosts[0]))
 	defer span.End()
 	dialCtx, cancel := context.WithCancel(ctx)
 	defer cancel()

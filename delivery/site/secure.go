@@ -14,6 +14,7 @@ import (
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
 	"quorumta/internal/security/tlspolicy"
+	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -47,7 +48,7 @@ func (t *negotiation) startTLS(ctx context.Context, conn *smtpc.Conn) error {
 		t.reportTLSResult(ctx, nil, tlspolicy.ErrNotOffered)
 		return nil
 	}
-	within, span := t.set.o.Tracer.Start(ctx, "tls")
+	within, span := tracing.Start(ctx, "tls")
 	defer span.End()
 	err := conn.StartTLS(within, t.clientTLSConfig())
 	if err != nil {
@@ -59,7 +60,7 @@ func (t *negotiation) startTLS(ctx context.Context, conn *smtpc.Conn) error {
 
 // handshake performs the handshake for implicit TLS.
 func (t *negotiation) handshake(ctx context.Context, nc net.Conn) (net.Conn, error) {
-	ctx, span := t.set.o.Tracer.Start(ctx, "tls")
+	ctx, span := tracing.Start(ctx, "tls")
 	defer span.End()
 	limit := cmp.Or(t.how.SMTP.Timeouts.TLS, time.Minute)
 	tc, err := smtpc.Handshake(ctx, nc, t.clientTLSConfig(), limit)

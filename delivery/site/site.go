@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
-	"go.opentelemetry.io/otel/trace/noop"
 
 	"quorumta/delivery/egress"
 	"quorumta/delivery/route"
@@ -51,7 +50,7 @@ type Options struct {
 	Dial egress.Dialer
 	// Now defaults to time.Now.
 	Now func() time.Time
-	// Tracer creates the connect and tls spans. It defaults to a no-op tracer.
+	// Tracer is ignored. The connect and tls spans are children of the caller's span, so a probe has none.
 	Tracer trace.Tracer
 }
 
@@ -79,9 +78,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
-	}
-	if o.Tracer == nil {
-		o.Tracer = noop.NewTracerProvider().Tracer("")
 	}
 	return o
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"net"
+	"time"
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
 	"quorumta/internal/security/tlspolicy"
+	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -36,6 +38,7 @@ func (c *connector) getToken(ctx context.Context, h route.Host) *Failure {
 	if name == "" {
 		return nil
 	}
+	defer tracing.Waited(ctx, "oauth.token", time.Now())
 	err := errors.New("tokens can only be obtained by a running node")
 	if c.set.o.Tokens != nil {
 		if c.token, err = c.set.o.Tokens.Token(ctx, name); err == nil {

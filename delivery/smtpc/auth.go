@@ -29,8 +29,10 @@ type login struct {
 // Auth authenticates (RFC 4954) with the best mechanism that both sides support. host is the server's
 // "name:port". On failure it returns a *transport.Error with PhaseAuth and closes the connection, so that no
 // mail is sent unauthenticated.
-func (c *Conn) Auth(ctx context.Context, who sasl.Login, host string) error {
+func (c *Conn) Auth(ctx context.Context, who sasl.Login, host string) (failure error) {
 	c.watchContext(ctx)
+	span := c.startStep("smtp.auth")
+	defer func() { endStep(span, mail.Reply{}, failure) }() // unlike the replies, the error is redacted
 	name, x, err := sasl.Choose(who, c.ext.Auth, c.tls, host)
 	if err != nil {
 		return c.fail(transport.PhaseAuth, mail.Reply{}, err)

@@ -56,7 +56,7 @@ func (c *Conn) resyncBeforeBDAT(m *transport.Message) error {
 	if !c.used || !c.useBDAT(m) {
 		return nil
 	}
-	reply, lines, err := c.commandLines(c.helloCommand(), c.o.Timeouts.Hello)
+	reply, lines, err := c.commandStep("smtp.hello", c.helloCommand(), c.o.Timeouts.Hello)
 	if err == nil && isRejection(reply) {
 		c.ext.Chunking = false // the rest of the session state is unchanged
 		return nil
@@ -78,10 +78,12 @@ func (c *Conn) resyncBeforeBDAT(m *transport.Message) error {
 func (c *Conn) sendBDAT(m *transport.Message, content io.Reader, res *transport.Result) error {
 	w := chunkWriter{c: c, buf: make([]byte, 0, chunkSize)}
 	out := lineWriter{w: &w}
+	span := c.startStep("smtp.content")
 	var err error
 	if res.Sent, err = out.copyFrom(content, c.contentBuffer()); err == nil {
 		err = w.finish()
 	}
+	endStep(span, w.refused, err)
 	switch {
 	case w.broken != nil:
 		return w.broken

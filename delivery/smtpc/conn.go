@@ -72,7 +72,7 @@ func Greet(ctx context.Context, nc net.Conn, o Options) (*Conn, error) {
 	c := &Conn{o: o}
 	c.attach(nc)
 	c.watchContext(ctx)
-	reply, _, err := c.read(o.Timeouts.Greeting)
+	reply, err := c.readStep("smtp.greeting", o.Timeouts.Greeting)
 	if err != nil || !reply.Positive() {
 		return nil, c.fail(transport.PhaseGreeting, reply, err)
 	}
@@ -261,9 +261,9 @@ func (c *Conn) fail(phase transport.Phase, reply mail.Reply, err error) *transpo
 // hello sends EHLO or LHLO, falling back from EHLO to HELO, and stores the server's capabilities.
 func (c *Conn) hello() error {
 	c.ext = Extensions{}
-	reply, lines, err := c.commandLines(c.helloCommand(), c.o.Timeouts.Hello)
+	reply, lines, err := c.commandStep("smtp.hello", c.helloCommand(), c.o.Timeouts.Hello)
 	if err == nil && reply.Permanent() && !c.o.LMTP {
-		if reply, err = c.command("HELO "+c.o.Hostname, c.o.Timeouts.Hello); err == nil {
+		if reply, _, err = c.commandStep("smtp.hello", "HELO "+c.o.Hostname, c.o.Timeouts.Hello); err == nil {
 			lines = nil
 		}
 	}

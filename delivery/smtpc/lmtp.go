@@ -15,7 +15,7 @@ func (c *Conn) readLMTPReplies(res *transport.Result) error {
 		if !rcpt.Positive() {
 			continue
 		}
-		reply, _, err := c.read(c.o.Timeouts.Dot)
+		reply, err := c.readStep("smtp.dot", c.o.Timeouts.Dot)
 		if err != nil {
 			return c.fail(transport.PhaseDot, mail.Reply{}, err)
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
+	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 )
 
@@ -93,7 +94,7 @@ func (c *Conn) abortTransaction(res *transport.Result, first bool) error {
 	if first {
 		return nil
 	}
-	reply, err := c.command("RSET", c.o.Timeouts.Hello)
+	reply, _, err := c.commandStep("smtp.rset", "RSET", c.o.Timeouts.Hello)
 	if err == nil && reply.Positive() {
 		c.needsReset = false
 		return nil
@@ -219,7 +220,7 @@ func (c *Conn) sendEnvelope(m *transport.Message, chunked bool, res *transport.R
 			return c.fail(steps[0].phase, c.readPartingReply(), err)
 		}
 		for _, s := range steps[:n] {
-			reply, _, err := c.read(c.timeoutFor(s.phase))
+			reply, err := c.readStep(s.spanName(), c.timeoutFor(s.phase))
 			*s.into = reply
 			if err != nil || reply.Code == 421 {
 				return c.fail(s.phase, reply, err)
@@ -260,9 +261,11 @@ func (c *Conn) timeoutFor(p transport.Phase) time.Duration {
 func (c *Conn) sendData(m *transport.Message, content io.Reader, res *transport.Result) error {
 	var err error
 	out := lineWriter{w: c.w, dots: true}
+	span := c.startStep("smtp.content")
 	c.listens = true
 	res.Sent, err = out.copyFrom(content, c.contentBuffer())
 	c.listens = false
+	endStep(span, mail.Reply{}, err)
 	switch {
 	case err == nil:
 		return c.endMessage(m, res, ".")
@@ -282,7 +285,10 @@ func (c *Conn) endMessage(m *transport.Message, res *transport.Result, word stri
 	res.Dot = true
 	_, _ = c.w.WriteString(word) // Flush reports any error
 	_, _ = c.w.WriteString("\r\n")
-	if err := c.w.Flush(); err != nil {
+	began := time.Now()
+	err := c.w.Flush()
+	tracing.Waited(c.ctx, "smtp.content", began) // the end of the content was still buffered
+	if err != nil {
 		// A failed write has not sent its last byte.
 		res.Dot = false
 		return c.handleInterruption(res, err)
@@ -293,8 +299,7 @@ func (c *Conn) endMessage(m *transport.Message, res *transport.Result, word stri
 		}
 		return c.checkNoExtraReplies(res)
 	}
-	var err error
-	if res.Final, _, err = c.read(c.o.Timeouts.Dot); err != nil {
+	if res.Final, err = c.readStep("smtp.dot", c.o.Timeouts.Dot); err != nil {
 		return c.fail(transport.PhaseDot, mail.Reply{}, err)
 	}
 	if res.Final.Code == 421 {

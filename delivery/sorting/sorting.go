@@ -5,6 +5,8 @@ package sorting
 import (
 	"context"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
 	"quorumta/internal/policy"
@@ -80,8 +82,10 @@ type groupKey struct {
 func (r *Rules) Sort(ctx context.Context, office recipient.Opener, m *state.Message, recipients []uint32) (all Places) {
 	groups, endings := map[groupKey]int{}, map[string]int{}
 	fields := recipient.Header(office, &m.Accepted)
+	span := trace.SpanFromContext(ctx)
 	for _, n := range recipients {
 		q := recipient.Request(m, n, fields)
+		q.Facts.Span = span
 		if r.Hosts != nil {
 			q.Hosts = r.Hosts(m, n)
 		}

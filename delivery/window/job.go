@@ -3,6 +3,8 @@ package window
 import (
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/mail"
@@ -40,10 +42,18 @@ type Job struct {
 	Deadline time.Time
 	// WaysOut lists the job's upstreams. If nil, only the lane's destination can be used.
 	WaysOut *WaysOut
+	// Routed connects the job to the trace of its routing.
+	Routed Routed
 	// Lane is set by Add.
 	Lane *Lane
 	// since is when the job started waiting, and arrived is when it entered this lane.
 	since, arrived time.Time
+}
+
+// Routed is the span in which a job was routed, and the time at which that ended.
+type Routed struct {
+	Span trace.SpanContext
+	At   time.Time
 }
 
 // Plan is a snapshot of a message and its routing result.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/codes"
-	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/delivery/outcome"
@@ -18,6 +17,7 @@ import (
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/transport"
 	"quorumta/internal/policy"
+	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/state"
@@ -42,7 +42,9 @@ type Attempt struct {
 	// unsent is set if the message could not be prepared, so that the host has not seen it.
 	unsent bool
 
-	spanContext trace.SpanContext
+	// spanContext is the attempt's span, and routeSpan that of the routing which led to it. Each is invalid if
+	// there is none.
+	spanContext, routeSpan trace.SpanContext
 	claimState
 }
 
@@ -86,50 +88,6 @@ func (a *Attempt) SetRoute(router string, t route.Target, handling *mail.Handlin
 // setHost stores the host name and IP address at which the attempt failed.
 func (a *Attempt) setHost(where site.Failure) { a.Host, a.IP = where.Host, where.IP }
 
-// startSpan starts the attempt's span. A recent message continues its own trace; an older one gets a new trace
-// that links to it.
-func (a *Attempt) startSpan(ctx context.Context) (context.Context, trace.Span) {
-	parent := acceptSpanContext(a.Message)
-	options := []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindClient)}
-	switch {
-	case !parent.IsValid():
-	case a.office.Now().Sub(a.Message.At) <= traceAge:
-		ctx = trace.ContextWithRemoteSpanContext(ctx, parent)
-	default:
-		options = append(options, trace.WithLinks(trace.Link{SpanContext: parent}))
-	}
-	ctx, span := a.pool.o.Tracer.Start(ctx, "delivery.attempt", options...)
-	a.spanContext = span.SpanContext()
-	if span.IsRecording() {
-		span.SetAttributes(messageAttributes(a.Message, a.office.Shard())...)
-	}
-	return ctx, span
-}
-
-// startSubspan starts a child of the span in ctx. If that span is not being recorded, it returns the span
-// itself, since ending it has no effect.
-func (p *Pool) startSubspan(ctx context.Context, name string) (context.Context, trace.Span) {
-	if whole := trace.SpanFromContext(ctx); !whole.IsRecording() {
-		return ctx, whole
-	}
-	return p.o.Tracer.Start(ctx, name)
-}
-
-// traceparent returns the traceparent header to prepend for a trusted host (W3C Trace Context, section 3.2),
-// or "". Receivers use the topmost header, as with Received, so existing ones are kept.
-func (a *Attempt) traceparent() string {
-	if !a.traced {
-		return ""
-	}
-	carrier := propagation.MapCarrier{}
-	propagation.TraceContext{}.Inject(trace.ContextWithSpanContext(context.Background(), a.spanContext), carrier)
-	value := carrier.Get("traceparent")
-	if value == "" {
-		return ""
-	}
-	return "traceparent: " + value + "\r\n"
-}
-
 // remainingDeadline returns the time left until the DELIVERBY deadline, or nil if the message has none.
 func (a *Attempt) remainingDeadline() *transport.Deadline {
 	by := a.Message.Accepted.Envelope.DeliverBy
@@ -147,12 +105,14 @@ func (a *Attempt) overdue() bool {
 
 // prepareContent converts, rewrites and signs the content for peer, and stores the result in a.form.
 func (a *Attempt) prepareContent(ctx context.Context, content io.Reader, peer transport.Peer) error {
+	defer tracing.Waited(ctx, "delivery.prepare", time.Now())
 	accepted := &a.Message.Accepted
 	l := outgoing.Letter{
 		ID: accepted.ID, Content: content, Open: a.Content, Size: accepted.Size,
-		Facts: a.Facts(0), From: a.Envelope().From, Forwarded: sorting.Forwarded(a.Message, a.recipients[0]), Delivers: a.Delivers, Top: a.traceparent(),
+		Facts: a.Facts(0), From: a.Envelope().From, Forwarded: sorting.Forwarded(a.Message, a.recipients[0]), Delivers: a.Delivers, Top: a.traceFields(),
 		Add: a.Handling.Add, Remove: a.Handling.Remove, UTF8: accepted.Envelope.UTF8, Now: a.pool.o.Now(), Transport: a.Transport,
 	}
+	l.Facts.Span = trace.SpanFromContext(ctx)
 	l.Edit(accepted.Header)
 	err := l.Fit(peer.SevenBit, a.way.Conversion())
 	if err == nil {
@@ -176,17 +136,22 @@ func (a *Attempt) beginClaim() {
 	a.begun = true
 	_, a.claimSpan = a.ChildSpan(a.pool.o.Records, "queue.claim")
 	a.claiming, a.refusal = a.office.Begin(a.Message.Accepted.ID, a.recipients)
+	if a.refusal != nil {
+		tracing.End(a.claimSpan, a.refusal)
+	}
 }
 
 // awaitClaim waits for the proposed claim, if there is one, and returns its error.
 func (a *Attempt) awaitClaim() error {
 	if a.claiming != nil {
 		a.claim, a.refusal = a.claiming.Wait(a.pool.o.Records, claimTimeout)
-		a.claiming = nil
 		if a.refusal != nil {
 			a.claimSpan.SetStatus(codes.Error, a.refusal.Error())
 		}
-		a.claimSpan.End()
+		if a.claimSpan.IsRecording() { // the claim may have been committed long before it was needed
+			a.claimSpan.End(trace.WithTimestamp(a.claiming.SettledAt()))
+		}
+		a.claiming = nil
 	}
 	return a.refusal
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
 
@@ -40,7 +41,7 @@ type Dispatcher interface {
 	PutOff(m *state.Message, n uint32, kind event.ErrorKind, host string, tried bool)
 }
 
-// Options configures a Pool. All fields are required.
+// Options configures a Pool. All fields except Propagator are required.
 type Options struct {
 	Dispatcher Dispatcher
 	// Process identifies this run of the node in claims.
@@ -62,6 +63,8 @@ type Options struct {
 	Now      func() time.Time
 	Log      *slog.Logger
 	Tracer   trace.Tracer
+	// Propagator writes the trace context for the next hop; nil means W3C Trace Context.
+	Propagator propagation.TextMapPropagator
 }
 
 // Rules is the reloadable configuration for attempts.

@@ -33,6 +33,7 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 		log.DebugContext(a.pool.o.Records, "claim refused", "id", id, "error", err)
 		return a.office.Now().Add(time.Second)
 	}
+	a.traceUntried(verdicts)
 	now, rules := a.office.Now(), a.pool.rules.Load()
 	a.Took = a.pool.o.Now().Sub(a.began)
 	a.rememberFailures(verdicts, rules.Retry)

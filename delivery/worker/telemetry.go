@@ -1,47 +1,108 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"maps"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/delivery/meters"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/transport"
+	"quorumta/delivery/window"
+	"quorumta/internal/system/tracing"
 	"quorumta/mail"
+	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/state"
 )
 
-// traceAge is how long attempts stay in the trace that accepted the message. Samplers cannot handle traces
-// that last for days.
-const traceAge = 10 * time.Minute
+// ContinueTrace makes the span in which the message was routed the parent of the attempt's spans, unless the
+// message is recent enough to continue the trace that accepted it.
+func (a *Attempt) ContinueTrace(routing trace.SpanContext) { a.routeSpan = routing }
 
-// acceptSpanContext returns the context of the span that accepted m.
-func acceptSpanContext(m *state.Message) trace.SpanContext {
-	t := m.Accepted.Trace
-	return trace.NewSpanContext(trace.SpanContextConfig{
-		TraceID: t.TraceID, SpanID: t.SpanID, TraceFlags: trace.TraceFlags(t.Flags), Remote: true,
-	})
+// continueJobTrace is ContinueTrace for the attempt of a job. A job that has waited too long starts a new trace.
+func (a *Attempt) continueJobTrace(j *window.Job) {
+	if time.Since(j.Routed.At) <= queue.TraceAge {
+		a.routeSpan = j.Routed.Span
+	}
 }
 
-// messageAttributes returns the span attributes of a message. It repeats the client and acceptance time
-// because the accepting process may have died before exporting its spans. Older dashboards query message.id.
-func messageAttributes(m *state.Message, shard uint16) []attribute.KeyValue {
-	a := &m.Accepted
-	return []attribute.KeyValue{
-		attribute.String("quorumta.message.id", string(a.ID)),
-		attribute.String("message.id", string(a.ID)),
-		attribute.Int64("quorumta.message.size", a.Size),
-		attribute.String("quorumta.message.accepted", m.At.UTC().Format(time.RFC3339Nano)),
-		attribute.String("client.address", a.Client.IP),
-		attribute.Int("quorumta.shard", int(shard)),
+// startMessageSpan starts a span at the top level of the work on the message.
+func (a *Attempt) startMessageSpan(ctx context.Context, name string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
+	if a.routeSpan.IsValid() && !a.office.InTrace(a.Message) {
+		ctx = trace.ContextWithSpanContext(ctx, a.routeSpan)
 	}
+	return a.office.StartSpan(ctx, a.pool.o.Tracer, a.Message, name, options...)
+}
+
+// startSpan starts the attempt's span, and records how long its job has waited for the destination.
+func (a *Attempt) startSpan(ctx context.Context, j *window.Job) (context.Context, trace.Span) {
+	a.continueJobTrace(j)
+	within, span := a.startMessageSpan(ctx, "delivery.attempt", trace.WithSpanKind(trace.SpanKindClient))
+	a.spanContext = span.SpanContext()
+	if !span.IsRecording() {
+		return within, span
+	}
+	if doubts := a.Message.Recipients[a.recipients[0]].Doubts; doubts > 0 { // this may be a duplicate
+		span.SetAttributes(attribute.Int64("quorumta.attempts_in_doubt", int64(doubts)))
+	}
+	a.traceJobWait(ctx, j)
+	return within, span
+}
+
+// minJobWait is the shortest wait for a destination that gets a span.
+const minJobWait = 5 * time.Millisecond
+
+// traceJobWait records the time that a job has spent in the active queue, waiting for a connection, a rate
+// limit or the end of a backoff. The attempt must have its span.
+func (a *Attempt) traceJobWait(ctx context.Context, j *window.Job) {
+	waited := time.Since(j.Routed.At)
+	if !a.spanContext.IsSampled() || j.Routed.At.IsZero() || waited < minJobWait {
+		return
+	}
+	if !a.routeSpan.IsValid() {
+		a.routeSpan = a.spanContext // the attempt may have started a new trace
+	}
+	_, span := a.startMessageSpan(ctx, "delivery.wait", trace.WithTimestamp(time.Now().Add(-min(waited, queue.TraceAge))))
+	span.SetAttributes(attribute.Float64("quorumta.wait.seconds", waited.Seconds()))
+	span.End()
+	j.Routed.At = time.Now() // the job may have to wait again
+}
+
+// traceUntried gives verdicts that were reached without a delivery, for example because routing failed or the
+// host is known to be down, a span in place of the attempt's.
+func (a *Attempt) traceUntried(verdicts []outcome.Verdict) {
+	if a.spanContext.IsValid() {
+		return
+	}
+	ctx, span := a.startMessageSpan(a.pool.o.Records, "delivery.outcome")
+	a.spanContext = span.SpanContext()
+	a.traceOutcome(ctx, verdicts)
+	span.End()
+}
+
+// traceFields returns the header fields that pass the trace context to a trusted host, or "". Receivers use
+// the topmost fields, as with Received, so existing ones are kept.
+func (a *Attempt) traceFields() string {
+	if !a.traced {
+		return ""
+	}
+	carrier := propagation.MapCarrier{}
+	tracing.Inject(a.pool.o.Propagator, a.spanContext, carrier)
+	var fields strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(carrier)) {
+		fields.WriteString(name + ": " + carrier[name] + "\r\n")
+	}
+	return fields.String()
 }
 
 // traceOutcome records the attempt's outcome on the span in ctx. The worst verdict determines the status.
@@ -61,7 +122,7 @@ func (a *Attempt) traceOutcome(ctx context.Context, verdicts []outcome.Verdict) 
 		}
 	}
 	span.SetAttributes(
-		attribute.String("quorumta.router", a.Router), attribute.String("quorumta.transport", a.Transport),
+		attribute.String("quorumta.router", cmp.Or(worst.Router, a.Router)), attribute.String("quorumta.transport", a.Transport),
 		attribute.String("server.address", a.Host), attribute.String("network.peer.address", a.IP),
 		attribute.Int("quorumta.recipients", len(verdicts)), attribute.Int("quorumta.recipients.delivered", delivered),
 		attribute.String("quorumta.outcome", worst.Word()), attribute.Bool("quorumta.in_doubt", worst.What == outcome.Doubted),
@@ -106,21 +167,18 @@ func traceReplies(span trace.Span, res *transport.Result) {
 	traceReply(span, last, event.ErrorNone, last.Code >= 400)
 }
 
-// ChildSpan starts a span under the attempt's span or, without one, under the span that accepted a recent
-// message. If neither exists it starts no span, since a trace of only a commit is useless.
+// ChildSpan starts a span under the attempt's span or, without one, at the top level of the work on the
+// message. It starts no span if that would begin a new trace, since a trace of only a commit is useless.
 func (a *Attempt) ChildSpan(ctx context.Context, name string) (context.Context, trace.Span) {
-	above := a.spanContext
-	if !above.IsValid() && a.office.Now().Sub(a.Message.At) <= traceAge {
-		above = acceptSpanContext(a.Message)
+	switch {
+	case a.spanContext.IsValid():
+		ctx, span := a.pool.o.Tracer.Start(trace.ContextWithSpanContext(ctx, a.spanContext), name)
+		a.office.DescribeSpan(span, a.Message)
+		return ctx, span
+	case a.routeSpan.IsValid() || a.office.InTrace(a.Message):
+		return a.startMessageSpan(ctx, name)
 	}
-	if !above.IsValid() {
-		return ctx, trace.SpanFromContext(ctx)
-	}
-	ctx, span := a.pool.o.Tracer.Start(trace.ContextWithSpanContext(ctx, above), name)
-	if span.IsRecording() {
-		span.SetAttributes(messageAttributes(a.Message, a.office.Shard())...)
-	}
-	return ctx, span
+	return ctx, trace.SpanFromContext(context.Background())
 }
 
 // startResolveSpan starts the span for committing an outcome and returns a function that ends it. The DSN, if
@@ -184,4 +242,17 @@ func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 			slog.String("rule", v.Rule),
 		)
 	}
+}
+
+// traceWait records that a task has just waited for a connection, after its attempt began.
+func (t task) traceWait(waited time.Duration) {
+	if t.span.IsRecording() {
+		tracing.Waited(trace.ContextWithSpan(context.Background(), t.span), "delivery.wait", time.Now().Add(-waited))
+	}
+}
+
+// fencingCheckTraced runs fencingCheck, and records the time for which it kept the server waiting.
+func (w *worker) fencingCheckTraced(ctx context.Context, a *Attempt) error {
+	defer tracing.Waited(ctx, "queue.fence", time.Now())
+	return w.fencingCheck(a)
 }

@@ -21,6 +21,7 @@ import (
 	"quorumta/delivery/window"
 	"quorumta/internal/policy/providers"
 	"quorumta/internal/system/panics"
+	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -101,11 +102,13 @@ func (w *worker) runTask(t task) (connected bool) {
 		w.putBack(t)
 		return true
 	default:
+		t.traceWait(w.o.Now().Sub(t.attempt.began))
 		t.attempt.began = w.o.Now()
 	}
 	defer t.span.End()
 	if wait := yieldTime(w.o.Queue.Strain(), t.attempt.Message.At, w.lane.Site.Back().Add(-window.Unnoticed)); wait > 0 {
 		w.pause(wait)
+		t.traceWait(wait)
 	}
 	return w.deliver(trace.ContextWithSpan(w.work, t.span), t.attempt, t.job)
 }
@@ -132,8 +135,8 @@ func (p *Pool) prepareTask(j *window.Job) (t task) {
 		return task{}
 	}
 	a.ownClock = j.WaysOut != nil
-	ctx, span := a.startSpan(p.work)
-	if plan != nil && !span.IsRecording() { // reroute when tracing, so that the trace shows the routing time
+	ctx, span := a.startSpan(p.work, j)
+	if plan != nil {
 		a.SetRoute(plan.Router, plan.Target, j.Handling)
 	} else if !p.reroute(ctx, a, j.Lane.Site) {
 		span.End()
@@ -197,7 +200,7 @@ func (p *Pool) readJob(j *window.Job, plan *window.Plan) *Attempt {
 // reroute routes the attempt again, since addresses may have changed while the job waited. It returns false if
 // the recipients no longer go to s.
 func (p *Pool) reroute(ctx context.Context, a *Attempt, s *site.Site) bool {
-	ctx, span := p.startSubspan(ctx, "delivery.route")
+	ctx, span := tracing.Start(ctx, "delivery.route")
 	defer span.End()
 	g, ok := p.o.Dispatcher.Reroute(ctx, a.office, a.Message, a.recipients, s)
 	if ok {
@@ -364,14 +367,14 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	if a.form.BrokenChain != nil {
 		w.o.Log.InfoContext(ctx, "ARC chain validation failed; sealing the message with cv=fail", "id", a.Message.Accepted.ID, "error", a.form.BrokenChain)
 	}
-	ctx, span := w.startSubspan(ctx, "smtp.data")
+	ctx, span := tracing.Start(ctx, "smtp.data")
 	defer span.End()
 	e := a.Envelope()
 	w.message = transport.Message{
 		ID: a.Message.Accepted.ID, From: a.form.From, Return: e.Return, EnvID: e.EnvID, EightBit: e.EightBit, UTF8: e.UTF8,
 		RequireTLS: e.RequireTLS, Priority: e.Priority, DeliverBy: a.remainingDeadline(),
 		Size: a.form.Size, Content: a.form.Content, Again: a,
-		BeforeDot:  func() error { return w.fencingCheck(a) },
+		BeforeDot:  func() error { return w.fencingCheckTraced(ctx, a) },
 		Recipients: w.message.Recipients[:0],
 	}
 	for _, n := range a.recipients {
@@ -412,6 +415,7 @@ func untriedResult(a *Attempt) transport.Result {
 // done.
 func (w *worker) claim(ctx context.Context, a *Attempt) error {
 	if a.weight == 0 {
+		defer tracing.Waited(ctx, "queue.backpressure", time.Now())
 		takes := int64(2)
 		if a.office.Far() {
 			takes = 1
@@ -475,22 +479,4 @@ func (w *worker) recordAsync(a *Attempt, j *window.Job, verdicts []outcome.Verdi
 		w.o.Window.Done(j, w.toLocalTime(a.office, again))
 	})
 	return done
-}
-
-// Postpone defers the recipients of a job that has waited too long for a failing destination.
-func (p *Pool) Postpone(j *window.Job) {
-	a := p.readJob(j, nil)
-	if a == nil {
-		p.o.Window.Done(j, time.Time{})
-		return
-	}
-	why, _ := j.Lane.Site.Failing()
-	if j.Handling != nil {
-		a.Handling = *j.Handling
-	}
-	a.setHost(why)
-	j.Lane.Site.RecordWaiting(a.Message, a.recipients[0])
-	a.hosts, a.ownClock = j.Lane.Site.Hosts(), j.WaysOut != nil
-	again := a.Record(siteVerdicts(j.Lane.Site, a.recipients, outcome.Deferred, why))
-	p.o.Window.Done(j, p.toLocalTime(a.office, again))
 }

@@ -18,11 +18,14 @@ import (
 	"connectrpc.com/connect"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
 
 	admin "quorumta/internal/admin/api"
 	"quorumta/internal/policy/providers"
 	"quorumta/internal/security/clientlimit"
 	"quorumta/internal/security/login/lockout"
+	"quorumta/internal/system/tracing"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
@@ -63,6 +66,9 @@ type Options struct {
 	Applications func() []string
 	Log          *slog.Logger
 	Meter        metric.Meter
+	// Tracer is optional. Propagator reads the trace context of requests; nil means W3C Trace Context.
+	Tracer     trace.Tracer
+	Propagator propagation.TextMapPropagator
 }
 
 // Client describes the application that submits a message.
@@ -73,6 +79,8 @@ type Client struct {
 	Fingerprint *queue.Fingerprint
 	// Resubmitted says that a message with this key was accepted before, so rate limits do not apply.
 	Resubmitted bool
+	// Span is the span of the request. It is invalid if the request has no trace context.
+	Span trace.SpanContext
 }
 
 // sizeLimits holds the admission control and handlers for one message size limit.
@@ -178,6 +186,7 @@ func unary[Q, A any](s *Server, mux *http.ServeMux, maxBytes int64, method strin
 	}
 	mux.Handle(procedure, admin.BoundedBy(maxBytes, connect.NewUnaryHandler(procedure,
 		func(ctx context.Context, q *connect.Request[request[Q]]) (*connect.Response[A], error) {
+			ctx, span := s.startSpan(ctx, method, q.Header())
 			var a *A
 			err := unknownKey() // the key may have been revoked during a slow upload
 			if callerOf(ctx).keyValid() {
@@ -189,6 +198,7 @@ func unary[Q, A any](s *Server, mux *http.ServeMux, maxBytes int64, method strin
 				err = toAPIError(err)
 			}
 			s.countRequest(ctx, method, err)
+			tracing.End(span, err)
 			if err != nil {
 				return nil, err
 			}

@@ -8,9 +8,10 @@ import (
 	"github.com/miekg/dns"
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
+
+	"quorumta/internal/system/tracing"
 )
 
 type metrics struct {
@@ -48,19 +49,34 @@ func newMetrics(meter metric.Meter, size func() int) (m metrics, err error) {
 
 func (m metrics) close() { _ = m.gauge.Unregister() }
 
-// record observes the latency of a lookup and adds a span to the caller's trace.
-func (m metrics) record(ctx context.Context, q question, err error, hit bool, took time.Duration) {
-	if above := trace.SpanFromContext(ctx); above.IsRecording() {
-		_, span := above.TracerProvider().Tracer("quorumta/dns").Start(ctx, "dns",
-			trace.WithTimestamp(time.Now().Add(-took)), trace.WithSpanKind(trace.SpanKindClient),
-			trace.WithAttributes(
-				attribute.String("dns.question.name", q.name), attribute.String("dns.question.type", dns.TypeToString[q.qtype]),
-				attribute.String("quorumta.dns.result", resultName(err)), attribute.Bool("quorumta.dns.cached", hit)))
-		if err != nil && resultName(err) == "temporary" {
-			span.SetStatus(codes.Error, err.Error())
-		}
-		span.End()
+// traceLookup adds a lookup that has just ended to the caller's trace. A cache hit is only an event, of which a
+// span keeps a limited number, because routing a long list makes thousands. It gets a span if it failed or
+// waited for another caller's query.
+func traceLookup(ctx context.Context, q question, err error, hit bool, took time.Duration) {
+	parent := trace.SpanFromContext(ctx)
+	if !parent.IsRecording() {
+		return
 	}
+	result := resultName(err)
+	attributes := []attribute.KeyValue{
+		attribute.String("dns.question.name", q.name), attribute.String("dns.question.type", dns.TypeToString[q.qtype]),
+		attribute.String("quorumta.dns.result", result), attribute.Bool("quorumta.dns.cached", hit),
+	}
+	if result != "temporary" && result != "bogus" {
+		err = nil
+	}
+	if hit && err == nil && took < time.Millisecond {
+		parent.AddEvent("dns", trace.WithAttributes(attributes...))
+		return
+	}
+	_, span := tracing.StartClient(ctx, "dns", time.Now().Add(-took))
+	span.SetAttributes(attributes...)
+	tracing.End(span, err)
+}
+
+// record observes the latency of a lookup and adds it to the caller's trace.
+func (m metrics) record(ctx context.Context, q question, err error, hit bool, took time.Duration) {
+	traceLookup(ctx, q, err, hit, took)
 	m.duration.Record(ctx, took.Seconds(), metric.WithAttributes(
 		attribute.String("type", dns.TypeToString[q.qtype]),
 		attribute.String("result", resultName(err)),

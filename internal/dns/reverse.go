@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"time"
 
 	"github.com/miekg/dns"
 )
@@ -94,7 +95,9 @@ func (r *Resolver) resolvesTo(ctx context.Context, name string, addr netip.Addr)
 
 // lookupForClient answers q through the cache for client-supplied names.
 func (r *Resolver) lookupForClient(ctx context.Context, q question) answer {
-	a, _ := r.clients.get(ctx, q)
+	start := time.Now()
+	a, hit := r.clients.get(ctx, q)
+	traceLookup(ctx, q, a.err, hit, time.Since(start))
 	if isContextError(a.err) && !errors.Is(a.err, ErrTemporary) {
 		a.err = fmt.Errorf("%w: %w", ErrTemporary, a.err)
 	}

@@ -8,6 +8,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/ext"
 	"cel.dev/cel-go/interpreter"
+	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/internal/policy/taintflow"
 	"quorumta/mail"
@@ -41,6 +42,8 @@ type Facts struct {
 type Fields struct {
 	// Inquiry runs and caches slow queries.
 	Inquiry *Inquiry
+	// Span, if not nil, is the parent span of slow queries that are made without an Inquiry.
+	Span trace.Span
 	// Certificate is the name in the client certificate, if the listener trusts it, for client.certificate.
 	Certificate string
 	// Logins lists all names of the authenticated account, the primary name first. It is nil if Login is the

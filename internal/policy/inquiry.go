@@ -7,6 +7,10 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+
+	"quorumta/internal/system/tracing"
 )
 
 // Sources holds the functions that answer slow queries. An expression fails if it needs one that is nil.
@@ -121,7 +125,7 @@ func (i *Inquiry) resolve(q query, a *resolver) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(i.ctx, i.timeout)
 	defer cancel()
-	x := a.execute(ctx, q)
+	x := a.executeTraced(ctx, q)
 	took := time.Since(began)
 	asked := Asked{Question: q.String(), Answer: x.text, Err: x.err, Took: took, question: q}
 	x.err = a.env.outages.wrapError(x.err, whom, took)
@@ -137,4 +141,19 @@ func (i *Inquiry) resolve(q query, a *resolver) {
 		asked.Answer = formatForTrace(x.value)
 	}
 	i.asked = append(i.asked, asked)
+}
+
+// executeTraced runs execute within a span. A table records its own, and only if it has to query its source.
+// The key is left out, since it is often a person's address.
+func (a *resolver) executeTraced(ctx context.Context, q query) queryResult {
+	if q.kind == queryFind || q.kind == queryGet {
+		return a.execute(ctx, q)
+	}
+	ctx, span := tracing.Start(ctx, "policy.query")
+	if span.IsRecording() {
+		span.SetAttributes(attribute.String("quorumta.query", q.kind), attribute.String("quorumta.query.source", q.source))
+	}
+	x := a.execute(ctx, q)
+	tracing.End(span, x.err)
+	return x
 }

@@ -14,6 +14,7 @@ import (
 	"cel.dev/cel-go/ext"
 
 	"quorumta/internal/policy/diagnose"
+	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 )
 
@@ -119,7 +120,11 @@ func (p *program) evalWithLookups(vars cel.Activation) (ref.Val, error) {
 			return value, err
 		}
 		if a.inquiry == nil {
-			a.inquiry = NewInquiry(context.Background(), defaultLookupTimeout, nil)
+			ctx := context.Background()
+			if a.facts != nil {
+				ctx = tracing.With(ctx, a.facts.Span)
+			}
+			a.inquiry = NewInquiry(ctx, defaultLookupTimeout, nil)
 		}
 		a.inquiry.resolve(a.pending[waits.IDs()[0]-1], &a)
 		a.pending = a.pending[:0]

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/cluster"
 	"quorumta/internal/admin"
@@ -53,9 +55,11 @@ type Options struct {
 	TLS   func(*config.Listener) *tls.Config
 	Guard clientlimit.Guard
 	// Guesses tracks the node's failed logins.
-	Guesses *lockout.Table
-	Log     *slog.Logger
-	Meter   metric.Meter
+	Guesses    *lockout.Table
+	Log        *slog.Logger
+	Meter      metric.Meter
+	Tracer     trace.Tracer
+	Propagator propagation.TextMapPropagator
 }
 
 // Port is the HTTP API listener. A nil Port is valid and means that the node has none.
@@ -110,7 +114,7 @@ func Open(o Options) (*Port, error) {
 		Hostname: o.File.Hostname, MaxMessage: int64(o.File.Limits.Message), History: time.Duration(o.File.Keep.History), Suppress: time.Duration(a.Suppress),
 		Known: o.Known, Guesses: o.Guesses, Log: o.Log, Meter: o.Meter, Spool: filepath.Join(o.File.Data, "spool"),
 	}
-	s.Enter = p.requests.Enter
+	s.Enter, s.Tracer, s.Propagator = p.requests.Enter, o.Tracer, o.Propagator
 	if net := a.Webhooks.Allow; net != "" {
 		s.Webhooks.Allowed = func(a netip.Addr) bool { return o.Env().In(a, net) }
 	}
@@ -176,7 +180,7 @@ func (p *Port) connect(c api.Client) (net.Conn, error) {
 		p.o.Logins.Certified([]string{rules.Applications}, c.Name)
 	}
 	return p.o.Connect(p.o.File.API.Listener().Name, caller.Known{
-		Account: c.Name, Addr: c.Addr, Application: &caller.Application{Application: c.Application, Fingerprint: c.Fingerprint, Resubmitted: c.Resubmitted},
+		Account: c.Name, Addr: c.Addr, Application: &caller.Application{Application: c.Application, Fingerprint: c.Fingerprint, Resubmitted: c.Resubmitted, Span: c.Span},
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"quorumta/internal/system/tracing"
 	"quorumta/queue/clock"
 )
 
@@ -40,6 +41,7 @@ func (o *outage) end() {
 // lasted moveTimeout it fails immediately, so that clients can try another node. It returns ErrUnavailable or
 // ErrDiskFull.
 func (n *Intake) Ready(ctx context.Context) (shard uint16, err error) {
+	defer tracing.Waited(ctx, "queue.await_leader", time.Now())
 	for {
 		shard, err = n.o.Place(nil)
 		if !errors.Is(err, ErrUnavailable) {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/mail"
 	"quorumta/queue/batch"
@@ -68,6 +68,7 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 	a.Treatments, a.Application, a.Resent = s.Treatments, s.Application, s.Resent
 	if u.n.o.Level() >= event.KeptContent {
 		a.Keep, a.Inputs = u.n.o.KeepContent, s.Inputs
+		a.SetTraceState(trace.SpanContextFromContext(u.ctx).TraceState().String())
 	}
 	if u.fingerprint != nil && u.n.canDeduplicate() {
 		a.Key = u.fingerprint.Key()
@@ -81,18 +82,14 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 	return a
 }
 
-// commitAccepted commits a message and its reports. While the outcome is unknown it repeats the proposal,
+// proposeAccepted commits a message and its reports. While the outcome is unknown it repeats the proposal,
 // which the shard recognizes by submitter and digest (PROTOCOL 19). It returns errElsewhere if the shard
 // certainly did not accept it, and ErrUnsettled if that stays unknown.
-func (n *Intake) commitAccepted(ctx context.Context, a *event.Accepted, reports ...*event.Accepted) error {
+func (n *Intake) proposeAccepted(ctx context.Context, a *event.Accepted, reports ...*event.Accepted) error {
 	g, size := event.Group{ID: a.ID, Events: []event.Event{a}}, len(a.Content)
 	for _, r := range reports {
 		g.Events, size = append(g.Events, r), size+len(r.Content)
 	}
-	ctx, span := n.o.Tracer.Start(ctx, "raft.commit")
-	defer span.End()
-	span.SetAttributes(attribute.String("quorumta.message.id", string(a.ID)), attribute.String("message.id", string(a.ID)),
-		attribute.Int("quorumta.shard", int(a.ID.Shard())), attribute.Int("shard", int(a.ID.Shard())))
 	waiting, cancel := context.WithTimeout(ctx, n.o.SubmitWait)
 	defer cancel()
 	leave, err := n.whole.acquireWithin(waiting, a.ID.Shard(), size, n.o.SubmitWait/2)
@@ -112,6 +109,7 @@ func (n *Intake) commitAccepted(ctx context.Context, a *event.Accepted, reports 
 			return fmt.Errorf("%w: %w", errElsewhere, v.Error())
 		}
 		unknown = unknown || !repeats
+		traceRetry(ctx, v.Error())
 		if clock.Pause(waiting, wait) {
 			continue
 		}

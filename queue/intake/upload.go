@@ -9,10 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
-	"go.opentelemetry.io/otel/trace"
-
+	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/clock"
@@ -46,7 +43,6 @@ type Upload struct {
 	n      *Intake
 	ctx    context.Context
 	cancel context.CancelFunc
-	span   trace.Span
 	began  time.Time
 	prefix func(mail.MessageID) []byte
 
@@ -110,7 +106,6 @@ func (n *Intake) BeginOnce(ctx context.Context, f *Fingerprint, prefix func(mail
 		shard = home
 	}
 	u := &Upload{n: n, prefix: prefix, avoid: map[uint16]bool{}, mute: map[uint16]bool{}, began: time.Now(), spool: n.spool.Create(), fingerprint: f}
-	ctx, u.span = n.o.Tracer.Start(ctx, "queue.submit")
 	u.ctx, u.cancel = context.WithCancel(ctx)
 	if err := u.startOnShard(shard); err != nil {
 		u.end(err)
@@ -211,6 +206,7 @@ func (u *Upload) feed(content []byte) error {
 
 // flush proposes the current part, after waiting for capacity.
 func (u *Upload) flush() error {
+	defer tracing.Waited(u.ctx, "queue.write", time.Now())
 	p := u.at
 	select {
 	case p.slots <- struct{}{}:
@@ -341,7 +337,7 @@ func (f feeder) Write(b []byte) (int, error) {
 func (u *Upload) Commit(s Submission) (mail.MessageID, error) {
 	err := u.err
 	if err == nil {
-		err = u.commit(s)
+		err = u.commitTraced(s)
 	}
 	u.end(err)
 	if err != nil {
@@ -426,12 +422,6 @@ func (u *Upload) end(err error) {
 	}
 	u.n.blocks.put(u.at.landed)
 	u.at.landed = nil
-	u.span.SetAttributes(attribute.String("quorumta.message.id", string(u.at.id)), attribute.String("message.id", string(u.at.id)),
-		attribute.Int64("quorumta.message.size", u.at.size), attribute.Int64("message.size", u.at.size))
-	if err != nil && !errors.Is(err, context.Canceled) {
-		u.span.SetStatus(codes.Error, err.Error())
-	}
-	u.span.End()
 	u.n.meters.observeSubmission(u.ctx, time.Since(u.began), err)
 }
 
@@ -445,8 +435,9 @@ func (u *Upload) discard() {
 		return
 	}
 	p.discarded = true
+	parent := context.WithoutCancel(u.ctx)
 	u.n.o.Spawn(func(closing context.Context) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(u.ctx), abandonTimeout)
+		ctx, cancel := context.WithTimeout(parent, abandonTimeout)
 		defer cancel()
 		abandoned := event.Group{ID: p.id, Events: []event.Event{&event.Abandoned{Submitter: p.submitter}}}
 		// It may share an entry with a part, and fail with it.

@@ -63,6 +63,8 @@ type Claiming struct {
 	// decided is set by whichever happens first: the caller gives up, or is granted the attempt.
 	decided atomic.Bool
 	settled chan batch.Verdict
+	// settledAt is the time of the verdict in Unix nanoseconds, or 0 before it.
+	settledAt atomic.Int64
 	// more is true if other recipients of the message are pending.
 	more bool
 	// known is true once err holds the result of Wait.
@@ -82,6 +84,15 @@ func (c *Claiming) Wait(ctx context.Context, limit time.Duration) (Claim, error)
 		return Claim{}, c.err
 	}
 	return c.claim, nil
+}
+
+// SettledAt returns when the claim was committed or refused, which may be long before Wait is called. It
+// returns the zero time if that has not happened.
+func (c *Claiming) SettledAt() time.Time {
+	if at := c.settledAt.Load(); at != 0 {
+		return time.Unix(0, at)
+	}
+	return time.Time{}
 }
 
 // awaitVerdict waits for the claim's verdict, or abandons the claim when ctx ends or limit passes.
@@ -167,6 +178,7 @@ func (o *Leader) finishClaim(c *Claiming, v batch.Verdict) {
 	if !made || c.more {
 		o.Wake() // the message is visible in the due index again
 	}
+	c.settledAt.Store(time.Now().UnixNano())
 	c.settled <- v
 }
 

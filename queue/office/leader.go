@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/mail"
 	"quorumta/queue/attempt"
@@ -18,7 +19,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// Options holds the dependencies of an Leader. All fields except Zones are required, and the functions must be
+// Options holds the dependencies of an Leader. All fields except Zones and Tracer are required, and the functions must be
 // safe for concurrent use.
 type Options struct {
 	// Self identifies this process in claims.
@@ -48,6 +49,7 @@ type Options struct {
 	KeepContent func(shard uint16) time.Duration
 	Counters    Counters
 	Log         *slog.Logger
+	Tracer      trace.Tracer
 }
 
 // Unsettled is the set of messages that this process must not claim, because their clients are waiting for a

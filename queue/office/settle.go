@@ -84,6 +84,7 @@ func (o *Leader) settleProcess(ctx context.Context, p event.Process, claims []st
 	}
 	wait := idleInterval
 	var groups []event.Group
+	var ended []state.Claim
 	for i, c := range claims {
 		k := attempt.Lost
 		if known != nil {
@@ -94,13 +95,15 @@ func (o *Leader) settleProcess(ctx context.Context, p event.Process, claims []st
 			continue
 		}
 		groups = append(groups, event.Group{ID: c.ID, Events: []event.Event{o.resolutionEvent(c, k)}})
+		ended = append(ended, c)
 	}
 	for some := range slices.Chunk(groups, batch.MostGroups) {
-		for _, v := range o.Propose(ctx, some) {
+		for _, v := range o.proposeResolutions(ctx, some, ended) {
 			if !v.Definite() {
 				wait = min(wait, retryInterval)
 			}
 		}
+		ended = ended[len(some):]
 	}
 	return wait
 }

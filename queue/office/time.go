@@ -41,6 +41,8 @@ type shardClock struct {
 	// loaded is when the state was read, on the monotonic clock. resumed is the wall-clock time
 	// of the newest entry at that moment.
 	loaded, resumed time.Time
+	// inherited is the wall-clock time of the newest entry of earlier leaders, or zero.
+	inherited time.Time
 }
 
 // Now returns the shard's wall-clock time. All decisions about what is due must use it, because
@@ -89,6 +91,7 @@ func (o *Leader) nowLocked() time.Time {
 	if c.loaded.IsZero() {
 		o.view(func(r state.Reader) { c.last, c.timeline = state.LastTime(r), state.TimelineOf(r) })
 		c.loaded, c.resumed = time.Now(), c.timeline.Wall(c.last)
+		c.inherited = c.resumed
 	}
 	now, confidence := o.opt.Clock.Read()
 	switch {

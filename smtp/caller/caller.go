@@ -16,6 +16,8 @@ import (
 	"strings"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"quorumta/internal/system/peercred"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -65,6 +67,8 @@ type Application struct {
 	Fingerprint *queue.Fingerprint
 	// Resubmitted says that a message with this key was accepted before.
 	Resubmitted bool
+	// Span is the span of the API call. It is invalid if the caller sent no trace context.
+	Span trace.SpanContext
 }
 
 // Event returns the application as it is stored with the message. It returns the zero value if a is nil.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"quorumta/internal/policy"
 	"quorumta/mail"
@@ -43,12 +44,12 @@ func (n *Named) applies(facts *policy.Facts) (bool, error) {
 // Rcpt passes a new recipient to each RcptFilter and returns the first rejection or deferral. m.Visit must be
 // set. An error is a temporary failure.
 func (c Chain) Rcpt(ctx context.Context, m *Mail, facts *policy.Facts, to mail.Recipient) (policy.Decision, error) {
-	return c.callRcptFilters(m, facts, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.Rcpt(ctx, m, to) })
+	return c.callRcptFilters(ctx, m, facts, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.Rcpt(ctx, m, to) })
 }
 
 // Refused notifies each RcptFilter of a recipient that was rejected elsewhere.
 func (c Chain) Refused(ctx context.Context, m *Mail, facts *policy.Facts, to mail.Recipient, reply mail.Reply) error {
-	_, err := c.callRcptFilters(m, facts, func(f RcptFilter, m *Mail) (none policy.Decision, err error) {
+	_, err := c.callRcptFilters(ctx, m, facts, func(f RcptFilter, m *Mail) (none policy.Decision, err error) {
 		return none, f.Refused(ctx, m, to, reply)
 	})
 	return err
@@ -56,11 +57,11 @@ func (c Chain) Refused(ctx context.Context, m *Mail, facts *policy.Facts, to mai
 
 // Unknown passes an unknown SMTP command to each RcptFilter. The results are as for Rcpt.
 func (c Chain) Unknown(ctx context.Context, m *Mail, facts *policy.Facts, command string) (policy.Decision, error) {
-	return c.callRcptFilters(m, facts, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.Unknown(ctx, m, command) })
+	return c.callRcptFilters(ctx, m, facts, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.Unknown(ctx, m, command) })
 }
 
 // callRcptFilters calls each applicable RcptFilter in order, until one rejects, defers or fails without Skip.
-func (c Chain) callRcptFilters(m *Mail, facts *policy.Facts, ask func(RcptFilter, *Mail) (policy.Decision, error)) (none policy.Decision, err error) {
+func (c Chain) callRcptFilters(ctx context.Context, m *Mail, facts *policy.Facts, ask func(RcptFilter, *Mail) (policy.Decision, error)) (none policy.Decision, err error) {
 	for i := range c {
 		n := &c[i]
 		f, ok := n.Filter.(RcptFilter)
@@ -78,7 +79,9 @@ func (c Chain) callRcptFilters(m *Mail, facts *policy.Facts, ask func(RcptFilter
 		if err != nil {
 			return none, err
 		}
+		began := time.Now()
 		d, err := ask(f, m.withoutRecipients(others))
+		n.traceCall(ctx, "envelope", began, d.Do, err)
 		if err != nil {
 			n.meter.count(outcomeError)
 		}

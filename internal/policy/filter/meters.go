@@ -93,8 +93,9 @@ func (m *meter) count(outcome string) {
 	}
 }
 
-// countResult records the outcome of a scan and the time since began.
-func (x *activeFilter) countResult(began time.Time, f *Finding) {
+// countResult records the outcome of a scan and the time since began, in the metrics and the trace.
+func (x *activeFilter) countResult(ctx context.Context, began time.Time, f *Finding) {
+	x.traceCall(ctx, "content", began, f.Decision.Do, x.err)
 	switch {
 	case x.meter == nil || errors.Is(x.err, context.Canceled):
 		return // metrics are disabled, or the result is not needed
@@ -108,5 +109,5 @@ func (x *activeFilter) countResult(began time.Time, f *Finding) {
 	default:
 		x.meter.count(outcomeNone)
 	}
-	x.meter.meters.took.Record(context.Background(), time.Since(began).Seconds(), x.meter.name)
+	x.meter.meters.took.Record(ctx, time.Since(began).Seconds(), x.meter.name)
 }

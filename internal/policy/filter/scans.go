@@ -66,13 +66,17 @@ func (l *Scans) Write(p []byte) (int, error) {
 	case !l.begun:
 		l.begun = true
 		for _, x := range l.streamingFilters() {
+			began := time.Now()
 			x.begin(l.ctx, l.mail)
 			x.write(l.size, l.held)
+			x.traceTransfer(l.ctx, began)
 		}
 		l.held = nil
 	}
 	for _, x := range l.streamingFilters() {
+		began := time.Now()
 		x.write(l.size, p)
+		x.traceTransfer(l.ctx, began)
 	}
 	return len(p), nil
 }
@@ -109,7 +113,7 @@ func (l *Scans) Finish(ctx context.Context, content func() (io.Reader, error)) (
 			scanners.Go(func() {
 				began := time.Now()
 				found[i] = x.finish(ctx, l, again)
-				x.countResult(began, &found[i])
+				x.countResult(ctx, began, &found[i])
 			})
 		}
 	}
@@ -148,7 +152,7 @@ func (l *Scans) runModifiers(ctx context.Context, content func() (io.Reader, err
 			found[i] = x.scanWhole(ctx, l, out.All.applyToMail(l.mail), out.All.applyToContent(content))
 		}
 		first = false
-		x.countResult(began, &found[i])
+		x.countResult(ctx, began, &found[i])
 		if x.err != nil && !x.Skip {
 			return false
 		}

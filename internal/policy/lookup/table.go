@@ -12,6 +12,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/sync/singleflight"
+
+	"quorumta/internal/system/tracing"
 )
 
 // Source is an external directory. It must be safe for concurrent use.
@@ -131,6 +133,17 @@ func (t *Table) lookupKey(ctx context.Context, key string) ([]string, error) {
 		t.count(ctx, "kept")
 		return a.values, nil
 	}
+	ctx, span := tracing.Start(ctx, "lookup")
+	values, err := t.awaitQuery(ctx, key)
+	if span.IsRecording() {
+		span.SetAttributes(attribute.String("quorumta.lookup", t.o.Name), attribute.Bool("quorumta.lookup.found", len(values) > 0))
+	}
+	tracing.End(span, err)
+	return values, err
+}
+
+// awaitQuery starts a query for the key, unless one is running, and waits for its result.
+func (t *Table) awaitQuery(ctx context.Context, key string) ([]string, error) {
 	asking := t.flight.DoChan(key, func() (any, error) {
 		// Other callers may still be waiting for this query after ctx has ended.
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), t.o.Timeout)

@@ -7,6 +7,7 @@ package tracing
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/codes"
@@ -55,7 +56,8 @@ func start(ctx context.Context, name string, began time.Time, kind trace.SpanKin
 // End ends the span, with the status Error if err is not nil.
 func End(span trace.Span, err error) {
 	if err != nil && span.IsRecording() {
-		span.SetStatus(codes.Error, err.Error())
+		// Errors may quote a peer, and OTLP rejects a whole batch for one string that is not UTF-8.
+		span.SetStatus(codes.Error, strings.ToValidUTF8(err.Error(), "\uFFFD"))
 	}
 	span.End()
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/net/idna"
+
+	"quorumta/internal/system/tracing"
 )
 
 const (
@@ -145,6 +147,7 @@ func (s *Source) cachedPolicy(ctx context.Context, domain, id string) (Remembere
 // after a failure. If the fetching caller gives up, a waiting caller takes over. seen is the cached entry that
 // the caller found.
 func (s *Source) fetchOnce(ctx context.Context, domain, id string, seen Remembered) (Remembered, error) {
+	defer tracing.Waited(ctx, "mta_sts.fetch", time.Now())
 	for {
 		s.mu.Lock()
 		if last, ok := s.failures[domain]; ok && last.id == id && s.o.Now().Sub(last.at) < fetchBackoff {

@@ -1,0 +1,30 @@
+package worker
+
+import (
+	"time"
+
+	"quorumta/delivery/outcome"
+	"quorumta/delivery/window"
+)
+
+// Postpone defers the recipients of a job that has waited too long for a failing destination.
+func (p *Pool) Postpone(j *window.Job) {
+	a := p.readJob(j, nil)
+	if a == nil {
+		p.o.Window.Done(j, time.Time{})
+		return
+	}
+	why, _ := j.Lane.Site.Failing()
+	if j.Handling != nil {
+		a.Handling = *j.Handling
+	}
+	a.setHost(why)
+	j.Lane.Site.RecordWaiting(a.Message, a.recipients[0])
+	a.continueJobTrace(j)
+	a.hosts, a.ownClock = j.Lane.Site.Hosts(), j.WaysOut != nil
+	verdicts := siteVerdicts(j.Lane.Site, a.recipients, outcome.Deferred, why)
+	a.traceUntried(verdicts)
+	a.traceJobWait(p.o.Records, j)
+	again := a.Record(verdicts)
+	p.o.Window.Done(j, p.toLocalTime(a.office, again))
+}
