@@ -79,7 +79,10 @@ func generatePostfix(r *rand.Rand) generated {
 		excuse{"also matches user\\+detail", func(p probed) bool { return strings.Contains(p.Sender+p.Recipient, "+") }},
 		excuse{"never change the null sender", func(p probed) bool { return p.Sender == "" && p.was.Sender != "" }},
 		excuse{"^REDIRECT", func(p probed) bool {
-			return strings.Contains(p.was.String(), "trap@") && strings.Contains(p.now.String(), "trap@")
+			return p.outcome == probe.OtherRoute && strings.Contains(p.now.String(), "trap@")
+		}},
+		excuse{"^DEFER_IF_PERMIT", func(p probed) bool {
+			return strings.HasPrefix(p.was.Reply, "450 4.7.1") && strings.HasPrefix(p.by, "rule unknown")
 		}},
 		excuse{"^content filter", func(p probed) bool { return p.outcome == probe.OtherRoute && p.by == "router access_filter" }},
 		excuse{"entries without a next hop", func(p probed) bool { return p.by == "router by_sender" }})
@@ -131,6 +134,12 @@ func (g *postfixGenerator) addRestrictions() {
 		g.maybe(2, "smtpd_"+list+"_restrictions", strings.Join(g.some(checks...), ", "))
 	}
 	g.maybe(2, "smtpd_relay_restrictions", "permit_mynetworks, reject_unauth_destination", "permit_mynetworks permit_auth_destination Reject", checks[1]+" permit_mynetworks defer_unauth_destination")
+	if g.IntN(3) == 0 {
+		g.files["mx.pem"], g.files["mx.key"] = "", ""
+		maps.Copy(g.main, map[string]string{"smtpd_sasl_auth_enable": "yes", "smtpd_sasl_type": "dovecot", "smtpd_tls_security_level": "may", "smtpd_tls_cert_file": "@/mx.pem", "smtpd_tls_key_file": "@/mx.key"})
+		g.master += "submission inet n - n - - smtpd\n  -o smtpd_client_restrictions=" + g.pick("permit_sasl_authenticated,reject", "reject_sender_login_mismatch") + "\n"
+		g.main["smtpd_sender_login_maps"] = g.table("owners", "ben@branch.example ben@branch.example", "@corp.example ann@far.example, news@mx.corp.example")
+	}
 	g.maybe(8, "unknown_local_recipient_reject_code", "450")
 	if g.IntN(3) == 0 {
 		g.master += "2525 inet n - n - - smtpd\n  -o " + g.pick("smtpd_relay_restrictions=permit_mynetworks,reject", "mynetworks=10.9.0.0/24", "smtpd_client_restrictions=", "{ smtpd_sender_restrictions = inside_only }") + "\n"

@@ -99,6 +99,9 @@ func (j *evaluator) answer(ctx context.Context, p probe.Probe) (probe.Answer, st
 	if listener == "" {
 		return probe.Answer{Unknown: "the new configuration has no listener at " + p.Listener}, ""
 	}
+	if p.Login != "" && slices.ContainsFunc(j.file.Listeners, func(l config.Listener) bool { return l.Name == listener && len(l.Logins) == 0 }) {
+		return probe.Answer{Reply: "502 5.5.1 AUTH is not offered"}, "listener " + listener
+	}
 	from := logs.From{IP: p.Client.String(), Name: p.Name, Helo: p.Helo, Login: p.Login, Service: listener}
 	now, err := j.evaluate(ctx, &logs.Recipient{Envelope: logs.Envelope{From: from, Sender: p.Sender}, Original: p.Recipient})
 	unknowns := slices.DeleteFunc(now.unknowns, func(what string) bool { return what == unknownPastDNS || what == unknownRates })
@@ -181,7 +184,8 @@ func summarizeProbes(all []probed, path string) *probeComparison {
 	out := &probeComparison{Probes: len(all), NotCompared: map[string]int{}}
 	groups := map[string]*group{}
 	for _, p := range all {
-		was, now := addressInReply.ReplaceAllString(p.was.String(), ""), p.now.String()
+		p.was.Reply = addressInReply.ReplaceAllString(p.was.Reply, "") // so that similar rejections form a group
+		was, now := p.was.String(), p.now.String()
 		switch p.outcome {
 		case probe.Same:
 			out.Same++

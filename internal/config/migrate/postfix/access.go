@@ -127,8 +127,8 @@ func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, t
 	for _, text := range texts {
 		word, _ := splitEntry(text)
 		c.filtered = c.filtered || strings.EqualFold(word, "FILTER")
-		if strings.EqualFold(word, "REDIRECT") {
-			c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "REDIRECT in access tables", Fate: migrate.Partly, Why: "it replaces only the current recipient, and aliases, BCC copies and content filters still apply"})
+		if why := inexactActions[strings.ToUpper(word)]; why != "" {
+			c.result.Note(migrate.Line{File: c.Main, Line: 1, What: strings.ToUpper(word) + " in access tables", Fate: migrate.Partly, Why: why})
 		}
 		c.verifies = c.verifies || strings.Contains(text, "reject_unverified_")
 		if word == "" || isNativeVerdict(text) {
@@ -177,6 +177,12 @@ var replyCode = regexp.MustCompile(`^[45]\d\d$`)
 // actions lists the access(5) actions that a verdict supports.
 var actions = []string{
 	"OK", "DUNNO", "REJECT", "DEFER", "DISCARD", "HOLD", "PERMIT", "PREPEND", "REDIRECT", "BCC", "FILTER", "INFO", "WARN", "DEFER_IF_PERMIT", "DEFER_IF_REJECT",
+}
+
+// inexactActions says how some of the actions differ from those of Postfix.
+var inexactActions = map[string]string{
+	"REDIRECT":        "it replaces only the current recipient, and aliases, BCC copies and content filters still apply",
+	"DEFER_IF_PERMIT": "an unknown recipient is rejected instead of being deferred",
 }
 
 // hasKey reports whether a file-based table contains the given key.

@@ -213,6 +213,10 @@ func (c *conversion) addContentRule(name string, here migrate.Expression, row he
 		other := migrate.Join(migrate.Text("Content-Type: "), migrate.Member("p.type"), migrate.Text(`; name="`), migrate.Member("p.name"), migrate.Text(`"`))
 		attached := migrate.And(migrate.And(nonEmpty("p.name"), nonEmpty("p.type")), migrate.Or(row.matches(field), row.matches(other)))
 		is = migrate.Or(is, migrate.Member("parts").Call("exists", migrate.Member("p"), attached))
+	} else if mime && (row.action == "IGNORE" || row.action == "REPLACE") {
+		line.Fate, line.Why = migrate.LeftOut, "the headers of MIME parts are not changed"
+		c.result.Note(line)
+		return
 	} else if mime {
 		line.Fate, line.Why = migrate.Open, "only MIME header checks that match attachment file names can be converted"+migrate.OmittedAndAccepted
 		c.result.Note(line)

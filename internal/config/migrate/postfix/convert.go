@@ -57,6 +57,7 @@ func Convert(s Source) (*migrate.Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.repairValues()
 	c.readOrigin()
 	c.convertGeneral()
 	c.convertListeners()
@@ -108,19 +109,21 @@ func (c *conversion) readOrigin() {
 		c.note(c.main, "myorigin", migrate.Elsewhere, "the file is missing or empty, so addresses without a domain get myhostname")
 		s.text = c.main.value("myhostname")
 	}
-	c.main.set["myorigin"], c.reported[s] = s, true
-	if c.main.parsed != nil {
-		c.main.parsed.expanded = nil // those values have the path wherever they refer to myorigin
-	}
+	c.main.replace(s)
+	c.reported[s] = true
 }
 
 // convertGeneral converts the node-wide settings: host name, postmaster, TLS and limits.
 func (c *conversion) convertGeneral() {
 	m := c.main
-	r := migrate.Row{}.With("hostname", m.value("myhostname")).With("postmaster", "postmaster@"+m.value("myorigin"))
+	home := m.value("myorigin")
+	if slices.Contains(words(m.value("mydestination")), m.value("myhostname")) { // mail for postmaster@myhostname stays local
+		home = m.value("myhostname")
+	}
+	r := migrate.Row{}.With("hostname", m.value("myhostname")).With("postmaster", "postmaster@"+home)
 	c.noteConverted("myhostname", "hostname")
 	c.noteConverted("mydomain", "its value is substituted wherever other parameters refer to it")
-	c.noteConverted("myorigin", "used in the postmaster address and as the domain of listeners[].submission")
+	c.noteConverted("myorigin", "appended to addresses that have no domain")
 	if cert := m.value("smtpd_tls_cert_file"); cert != "" && cert != "none" {
 		key := m.value("smtpd_tls_key_file")
 		tls := migrate.Row{}.With("cert", c.resolve(cert)).With("key", c.resolve(key))

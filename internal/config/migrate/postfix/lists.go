@@ -1,6 +1,7 @@
 package postfix
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -110,7 +111,9 @@ func (c *conversion) clientInList(l list) migrate.Expression {
 	is := migrate.Never()
 	nets, names := []string{}, []string{}
 	for _, text := range l.texts {
-		switch {
+		switch net, err := netip.ParsePrefix(withPrefixLength(text)); {
+		case isNetwork(text) && (err != nil || net != net.Masked()):
+			c.result.Note(migrate.Line{File: c.Main, Line: max(c.main.set["mynetworks"].line, 1), What: "mynetworks: " + text, Fate: migrate.Stricter, Why: "this is not a valid network, so it is omitted"})
 		case isNetwork(text):
 			nets = append(nets, text)
 		case text == "localhost":

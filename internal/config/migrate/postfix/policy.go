@@ -166,7 +166,7 @@ func (c *conversion) unlistedRecipientSteps(p *parameters) []migrate.Step {
 		}
 		is := c.inAddressClass(p, class[0], "rcpt.domain")
 		if reply := c.buildReply(p, "unknown_"+class[1]+"_reject_code", ".1.1", "User unknown"); !strings.HasPrefix(reply, "550") {
-			steps = append(steps, reject("unknown "+class[1], migrate.And(migrate.And(is, migrate.Not(c.isMapped(p, "rcpt"))), migrate.Not(migrate.Member("rcpt.known"))), reply)...)
+			steps = append(steps, reject("unknown "+class[1], migrate.And(migrate.And(is, migrate.Not(migrate.Or(c.isMapped(p, "rcpt"), c.routedToError()))), migrate.Not(migrate.Member("rcpt.known"))), reply)...)
 		}
 		routed = migrate.Or(routed, is)
 	}
@@ -184,7 +184,7 @@ func (c *conversion) unlistedRecipientSteps(p *parameters) []migrate.Step {
 // account or alias, so that local_recipient_maps needs no rule of its own.
 func (c *conversion) routersKnowAccounts(p *parameters) bool {
 	text := p.raw("local_recipient_maps")
-	return !c.hasMailboxFallback() && p.value("transport_maps") == "" &&
+	return !c.hasMailboxFallback() && p.value("transport_maps") == "" && !strings.Contains(p.value("masquerade_classes"), "envelope_recipient") &&
 		(text == "" || len(words(text)) == 2 && strings.Contains(text, "passwd.byname") && strings.Contains(text, "alias_maps"))
 }
 

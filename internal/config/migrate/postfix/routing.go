@@ -54,7 +54,7 @@ func (c *conversion) addCopyRouter() {
 	}
 	for _, bcc := range [][2]string{{"sender_bcc_maps", "sender"}, {"recipient_bcc_maps", "rcpt"}} {
 		if to, ok := c.routingLookup(bcc[0], c.addressKey(bcc[1])); ok {
-			all = append(all, c.qualifyResult(bcc[0], c.propagateExtension(bcc[0], "canonical", bcc[1], to)))
+			all = append(all, c.qualifyResult(bcc[0], to))
 		}
 	}
 	if len(all) > 1 {
@@ -268,7 +268,7 @@ func (c *conversion) addLocalRouters() {
 	m := c.main
 	here := migrate.Or(c.domainInParameter(m, "mydestination", "rcpt.domain"), c.tableSelects("local"))
 	if here.IsNever() {
-		for _, name := range []string{"alias_maps", "local_recipient_maps", "luser_relay"} {
+		for _, name := range []string{"alias_maps", "local_recipient_maps", "luser_relay", "local_transport", "mailbox_transport", "mailbox_command", "home_mailbox"} {
 			c.noteConverted(name, "not needed: mydestination is empty")
 		}
 		return

@@ -257,6 +257,8 @@ func (c *conversion) keyMatches(k key, name string) migrate.Expression {
 	switch {
 	case k.exact && k.whole.Text != k.text.Text: // k is a list of hosts
 		return migrate.Relation(migrate.Text(name), "in", k.whole)
+	case k.exact && hasAt && strings.HasSuffix(k.text.Text, ".domain"): // a domain would equal "@domain"
+		return migrate.Never()
 	case k.exact:
 		return equal(k.text, name)
 	case name == "*":

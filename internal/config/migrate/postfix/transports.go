@@ -2,6 +2,7 @@ package postfix
 
 import (
 	"cmp"
+	"os/user"
 	"regexp"
 	"slices"
 	"strings"
@@ -44,6 +45,8 @@ func (c *conversion) convertTransports() {
 		case "pipe":
 			if row, ok := c.convertPipe(s); !c.usesTransport(s.name) && !(ok && isInstalled(row)) {
 				note(migrate.LeftOut, "the service's user or command does not exist on this machine; if transport_maps refers to the service, that mail is deferred")
+			} else if ok && !userExists(row) {
+				note(migrate.Stricter, "the service's user does not exist on this machine; its mail is deferred until you create the user and import again")
 			} else if ok {
 				c.addTransport(row)
 				note(migrate.Taken, "the transport "+s.name)
@@ -65,9 +68,14 @@ func (c *conversion) transportMapsUseDatabase() bool {
 
 // isInstalled reports whether the user and the program of a pipe transport exist on this machine.
 func isInstalled(transport migrate.Row) bool {
-	pipe := transport.Get("pipe").(migrate.Row)
-	user, _, _ := strings.Cut(pipe.Get("user").(string), ":")
-	return migrate.FileMayExist(pipe.Get("command").([]string)[0]) && slices.ContainsFunc(migrate.Accounts(), func(a migrate.Account) bool { return a.Name == user })
+	return migrate.FileMayExist(transport.Get("pipe").(migrate.Row).Get("command").([]string)[0]) && userExists(transport)
+}
+
+// userExists reports whether the user of a pipe transport exists on this machine.
+func userExists(transport migrate.Row) bool {
+	name, _, _ := strings.Cut(transport.Get("pipe").(migrate.Row).Get("user").(string), ":")
+	_, err := user.Lookup(name)
+	return err == nil
 }
 
 // usesTransport reports whether any parameter, or any table that selects transports, refers to the named

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"quorumta/internal/config/migrate"
 )
 
 // keywords lists the values of the parameters that hold one keyword. Postfix ignores their case.
@@ -41,6 +43,7 @@ var (
 	// durations.
 	numericParameter = regexp.MustCompile(`_(reject_code|size_limit|recipient_limit|count_limit|rate_limit|dnsbl_threshold)$|^hopcount_limit$`)
 	timeParameter    = regexp.MustCompile(`_(backoff_time|queue_lifetime|warning_time)$`)
+	hostName         = regexp.MustCompile(`^[\w-]+(\.[\w-]+)*$`)
 	number           = regexp.MustCompile(`^-?\d+$`)
 	duration         = regexp.MustCompile(`^\d+[smhdw]?$`)
 )
@@ -58,6 +61,8 @@ func (p *parameters) isValid(name string) bool {
 		return slices.Contains(keywords[name], value)
 	case keywordLists[name] != nil:
 		return !slices.ContainsFunc(words(value), func(word string) bool { return !slices.Contains(keywordLists[name], word) })
+	case name == "myhostname" || name == "mydomain" || name == "myorigin":
+		return hostName.MatchString(value) || name == "myorigin" && strings.HasPrefix(value, "/")
 	case booleanParameter.MatchString(name):
 		return value == "yes" || value == "no"
 	case numericParameter.MatchString(name):
@@ -66,4 +71,32 @@ func (p *parameters) isValid(name string) bool {
 		return duration.MatchString(strings.TrimSpace(value))
 	}
 	return true
+}
+
+// repairValues reports the main.cf settings that no configuration can be built on, and repairs them:
+// Postfix has no comments at the end of a line, and rejects an invalid host name.
+func (c *conversion) repairValues() {
+	m := c.main
+	for _, name := range m.order {
+		s := m.set[name]
+		if before, _, found := strings.Cut(s.text, " #"); found && !strings.Contains(before, "{") && !strings.HasSuffix(name, "_command") && name != "smtpd_banner" {
+			c.note(m, name, migrate.Elsewhere, "Postfix reads the text after # as part of the value; the import ignores it, so check the result")
+			s.text = strings.TrimSpace(before)
+			m.replace(s)
+		}
+		if strings.HasPrefix(name, "my") && name != "mynetworks_style" && !m.isValid(name) {
+			c.note(m, name, migrate.Elsewhere, "this is not a valid host name, so the default is used")
+			s.text = map[string]string{"myhostname": c.Hostname, "mydomain": "localdomain", "myorigin": "$myhostname"}[name]
+			m.replace(s)
+			c.reported[s] = true
+		}
+	}
+}
+
+// replace changes a main.cf setting. From then on, the built-in parser expands all values.
+func (p *parameters) replace(s setting) {
+	p.set[s.name] = s
+	if p.parsed != nil {
+		p.parsed.expanded = nil
+	}
 }

@@ -102,8 +102,9 @@ func (s Subjects) Probes() []Probe {
 	}
 	domains, addresses := distinct(append(slices.Clone(s.Domains), outsideDomain)), s.addresses()
 	targets := []string{outsideRecipient, "root@" + domains[0]}
-	if len(s.Addresses) > 0 {
-		targets = append(targets, s.Addresses[0])
+	// Many servers exempt postmaster from their rules, so it would hide their effect.
+	if i := slices.IndexFunc(s.Addresses, func(a string) bool { return !strings.HasPrefix(a, "postmaster@") }); i >= 0 {
+		targets = append(targets, s.Addresses[i])
 	}
 	outside := Probe{Listener: s.Listeners[0], Client: netip.MustParseAddr(outsideClient), Name: outsideHost, Helo: outsideHost, Sender: cmp.Or(s.Sender, outsideSender)}
 	inside := outside

@@ -42,7 +42,11 @@ func Ask(ctx context.Context, c Config, probes []probe.Probe) ([]probe.Answer, e
 	if err := x.await(ctx, x.isIdle); err != nil {
 		return nil, err
 	}
-	messages := x.parseLog()
+	lines := x.log.lines()
+	if len(lines) == 0 { // every message would look discarded
+		return nil, x.failure(errors.New("its log is empty"))
+	}
+	messages := x.parseLog(lines)
 	for i, id := range ids {
 		if id != "" {
 			answers[i] = x.follow(messages, id)
@@ -124,9 +128,9 @@ var (
 )
 
 // parseLog returns the logged messages by queue ID.
-func (x *instance) parseLog() map[string]message {
+func (x *instance) parseLog(lines []string) map[string]message {
 	all := map[string]message{}
-	for _, line := range x.log.lines() {
+	for _, line := range lines {
 		if r := senderRecord.FindStringSubmatch(line); r != nil {
 			m := all[r[1]]
 			m.sender = r[2]

@@ -49,8 +49,7 @@ type instance struct {
 }
 
 // forced holds the settings that isolate the instance. They override main.cf and master.cf. %[1]s is the
-// instance's directory. SASL stays enabled for the restrictions that test it, but is never offered, so no
-// backend is contacted.
+// instance's directory.
 const forced = `queue_directory = %[1]s/queue
 data_directory = %[1]s/data
 maillog_file = %[1]s/log
@@ -94,12 +93,15 @@ smtpd_error_sleep_time = 0
 smtpd_tls_security_level = none
 smtpd_tls_wrappermode = no
 smtpd_tls_req_ccert = no
-smtpd_tls_auth_only = yes
+smtpd_tls_auth_only = no
+smtpd_sasl_path = private/probe-auth
+smtpd_sasl_security_options = noanonymous
 smtpd_sasl_type = dovecot
 `
 
 // internalServices is the part of master.cf that does not depend on the configuration. The instance receives
-// its own log, so postlogd is absent.
+// its own log, so postlogd is absent. probe-auth only sends Dovecot's greeting, because smtpd honors a login from
+// XCLIENT only while SASL works.
 const internalServices = `qmgr unix n - n 300 1 qmgr
 rewrite unix - - n - - trivial-rewrite
 bounce unix - - n - 0 bounce
@@ -108,14 +110,15 @@ trace unix - - n - 0 bounce
 verify unix - - n - 1 verify
 flush unix n - n - 0 flush
 proxymap unix - - n - - proxymap
+probe-auth unix - n n - 0 spawn user=nobody argv=/bin/sh -c { printf 'VERSION\t1\t0\nMECH\tPLAIN\nDONE\n'; exec cat >/dev/null }
 ` + accounts + ` unix - - n - 2 discard -o syslog_name=` + accounts + "\n"
 
 // accounts names the transport that stands in for the mailboxes of local accounts.
 const accounts = "probe-accounts"
 
 var (
-	// policyService matches a check_policy_service restriction with its argument.
-	policyService = regexp.MustCompile(`(?i)check_policy_service[\s,]+(\{[^}]*\}|[^\s,]+)`)
+	// policyService matches a restriction that asks a policy service or another mail server.
+	policyService = regexp.MustCompile(`(?i)check_policy_service[\s,]+(\{[^}]*\}|[^\s,]+)|reject_unverified_(sender|recipient)\b`)
 	// configDirectory matches a reference to config_directory, and unwanted a setting that would point the
 	// instance at the real configuration or slow it down.
 	configDirectory = regexp.MustCompile(`\$(config_directory\b|\{config_directory\}|\(config_directory\))`)

@@ -11,10 +11,14 @@ import (
 type mailLog struct {
 	conn *net.UnixConn
 	path string
-	// snapshots carries the lines received so far, in response to an empty datagram. It is closed when the
+	// snapshots carries the lines received so far, in response to snapshotRequest. It is closed when the
 	// goroutine ends.
 	snapshots chan []string
 }
+
+// snapshotRequest is the datagram that asks for the lines. It is not empty, because an empty write fails
+// instead of waiting when the socket is busy.
+const snapshotRequest = "\x00"
 
 // listenForLog starts receiving log records on the datagram socket at path.
 func listenForLog(path string) (*mailLog, error) {
@@ -39,7 +43,7 @@ func (l *mailLog) receive() {
 		switch line := string(buffer[:max(n, 0)]); {
 		case err != nil:
 			return
-		case n == 0:
+		case line == snapshotRequest:
 			l.snapshots <- all
 		case !strings.Contains(line, "overriding earlier entry"):
 			all = append(all, line)
@@ -54,7 +58,7 @@ func (l *mailLog) lines() []string {
 		return nil
 	}
 	defer conn.Close()
-	if _, err := conn.Write(nil); err != nil {
+	if _, err := conn.Write([]byte(snapshotRequest)); err != nil {
 		return nil
 	}
 	return <-l.snapshots
