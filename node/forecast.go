@@ -19,6 +19,7 @@ import (
 	"quorumta/node/applications"
 	"quorumta/node/counting"
 	"quorumta/node/forecast"
+	"quorumta/node/rollout"
 	"quorumta/node/rules"
 	"quorumta/smtp"
 )
@@ -49,9 +50,13 @@ func (n *node) previewImpact(ctx context.Context, q api.ForecastRequest, tell fu
 }
 
 // previewBeforePush runs a short impact preview of a configuration that is about to be pushed.
-func (n *node) previewBeforePush(ctx context.Context, text []byte) (*forecast.Result, error) {
+func (n *node) previewBeforePush(ctx context.Context, text []byte) (f *api.Forecast, newlyRejected float64, err error) {
 	now := n.queue.Time()
-	return n.runPreview(ctx, text, forecast.Options{Since: now.Add(-previewWindow), Until: now, Most: previewTimeLimit, Tell: func(*api.ForecastPart) error { return nil }})
+	result, err := n.runPreview(ctx, text, forecast.Options{Since: now.Add(-previewWindow), Until: now, Most: previewTimeLimit, Tell: func(*api.ForecastPart) error { return nil }})
+	if err != nil {
+		return nil, 0, err
+	}
+	return result.Forecast, result.NewlyRejected, nil
 }
 
 // runPreview compares the results of the running configuration and the one with text as its shared part.
@@ -92,7 +97,7 @@ func (n *node) compileForReplay(text []byte) (running, other *forecast.Configura
 }
 
 // newAttribution returns the Attribution for the running configuration, which is on trial.
-func (n *node) newAttribution(good []byte) (*forecast.Attribution, error) {
+func (n *node) newAttribution(good []byte) (rollout.Attribution, error) {
 	running, other, changes, err := n.compileForReplay(good)
 	if err != nil {
 		return nil, err
@@ -101,8 +106,9 @@ func (n *node) newAttribution(good []byte) (*forecast.Attribution, error) {
 	if err != nil {
 		running.Close()
 		other.Close()
+		return nil, err
 	}
-	return a, err
+	return a, nil
 }
 
 // earlierConfigs returns the retained configurations that differ from the running one, with the periods in which

@@ -11,19 +11,8 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/scope"
-	"quorumta/node/forecast"
 	"quorumta/node/rules"
 )
-
-// RejectRedacted returns an error if a configuration contains the placeholders that Show puts in the place of
-// secrets.
-func RejectRedacted(text []byte) error {
-	places, err := rules.Redacted(text)
-	if len(places) == 0 {
-		return err
-	}
-	return fmt.Errorf("the file has (hidden) in place of the real values of %s; the output of quorumta cluster config show cannot be pushed, so edit a copy of a node's own file instead", strings.Join(places, ", "))
-}
 
 // splitPushed splits the text of a push into its node-specific and its shared part, and rejects a text that
 // must not be pushed.
@@ -34,7 +23,7 @@ func splitPushed(text []byte) (node, shared scope.Part, err error) {
 	if len(shared.Text) == 0 {
 		return node, shared, errors.New("nothing to push: the file contains no cluster-wide settings, such as policy or routers")
 	}
-	return node, shared, RejectRedacted(shared.Text)
+	return node, shared, rules.RejectRedacted(shared.Text)
 }
 
 // omissions returns notes that name the changes that pushing a file with these parts would not put into effect.
@@ -93,14 +82,6 @@ func (r *Rollout) show(ctx context.Context, number uint64) (*api.ShownConfigurat
 	return shown, text, err
 }
 
-// DiffName returns the label of a stored configuration in a diff. Number 0 stands for the running one.
-func DiffName(number uint64) string {
-	if number == 0 {
-		return "current configuration"
-	}
-	return fmt.Sprint("configuration ", number)
-}
-
 // newName is the default label of the new configuration in a diff.
 const newName = "new configuration"
 
@@ -115,13 +96,13 @@ func (r *Rollout) Diff(ctx context.Context, q api.DiffRequest) (*api.Configurati
 		return nil, err
 	}
 	out := &api.ConfigurationDiff{ShownConfiguration: *shown}
-	if out.Diff, err = rules.Diff(DiffName(shown.Pushed.Number), cmp.Or(q.Name, newName), text, shared.Text); err != nil {
+	if out.Diff, err = rules.Diff(shown.Pushed.DiffName(), cmp.Or(q.Name, newName), text, shared.Text); err != nil {
 		return nil, err
 	}
 	if out.Notes, err = r.omissions(node, shared); err != nil {
 		return nil, err
 	}
-	if err := RejectRedacted(shared.Text); err != nil {
+	if err := rules.RejectRedacted(shared.Text); err != nil {
 		out.Notes = append(out.Notes, "A push would be rejected: "+err.Error()+".")
 	}
 	return out, nil
@@ -130,7 +111,8 @@ func (r *Rollout) Diff(ctx context.Context, q api.DiffRequest) (*api.Configurati
 // Comparison holds the running configuration and another one, both with this node's own settings.
 type Comparison struct {
 	Running, Other *config.File
-	Changes        forecast.Changes
+	// Changes holds both results of rules.Changes.
+	Changes []rules.Setting
 }
 
 // Compare loads the running configuration and the one whose shared part is in text, without writing anything.
@@ -164,7 +146,7 @@ func (r *Rollout) Describe(text []byte) (diff string, notes []string, err error)
 	if err != nil {
 		return "", nil, err
 	}
-	if diff, err = rules.Diff(DiffName(0), newName, running, shared.Text); err != nil {
+	if diff, err = rules.Diff(api.Pushed{}.DiffName(), newName, running, shared.Text); err != nil {
 		return "", nil, err
 	}
 	notes, err = r.omissions(node, shared)

@@ -12,7 +12,7 @@ import (
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/security/login"
 	"quorumta/internal/system/panics"
-	"quorumta/node/forecast"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -101,10 +101,19 @@ func (c *counts) recent(_ context.Context, number uint64) (outcomes, error) {
 	return sum, nil
 }
 
+// Attribution determines whether the configuration on trial has caused a failure. It must be safe for concurrent
+// use.
+type Attribution interface {
+	CausedRejection(ctx context.Context, r *rejectlog.Refusal) bool
+	CausedLoginFailure(ctx context.Context, backends []string, a login.Attempt) bool
+	CausedDeliveryFailure(ctx context.Context, id mail.MessageID, router, transport string) bool
+	Close()
+}
+
 // suspect is a failure that the configuration on trial may have caused.
 type suspect struct {
 	outcomes
-	caused func(context.Context, *forecast.Attribution) bool
+	caused func(context.Context, Attribution) bool
 }
 
 // trialMonitor counts the outcomes of one trial. A failure counts only after a worker has attributed it to the
@@ -165,7 +174,7 @@ func (r *Rollout) monitor(ctx context.Context, h *history, wanted bool) {
 
 // attributeFailures counts the queued failures that the configuration on trial has caused, until ctx ends.
 func (r *Rollout) attributeFailures(ctx context.Context, m *trialMonitor, good []byte) {
-	var a *forecast.Attribution
+	var a Attribution
 	open := sync.OnceFunc(func() { // only when needed, since it loads the tables of both configurations
 		var err error
 		if a, err = r.o.Attribute(good); err != nil {
@@ -199,14 +208,14 @@ func (r *Rollout) Rejected(x rejectlog.Refusal) {
 	if m := r.counts.current.Load(); m != nil && x.Inputs != "" {
 		one := x // allocated only during a trial
 		one.At, one.Node, one.Count = r.o.Now(), r.o.Node.Name(), 1
-		offer(m.rejections, suspect{outcomes{Refused: 1}, func(ctx context.Context, a *forecast.Attribution) bool { return a.CausedRejection(ctx, &one) }})
+		offer(m.rejections, suspect{outcomes{Refused: 1}, func(ctx context.Context, a Attribution) bool { return a.CausedRejection(ctx, &one) }})
 	}
 }
 
 // LoginFailed reports credentials that the named backends did not accept. It does not block.
 func (r *Rollout) LoginFailed(backends []string, attempt login.Attempt) {
 	if m := r.counts.current.Load(); m != nil {
-		offer(m.logins, suspect{outcomes{Refused: 1}, func(ctx context.Context, a *forecast.Attribution) bool {
+		offer(m.logins, suspect{outcomes{Refused: 1}, func(ctx context.Context, a Attribution) bool {
 			return a.CausedLoginFailure(ctx, backends, attempt)
 		}})
 	}
@@ -232,7 +241,7 @@ func (r *Rollout) Folded(records []state.Record) {
 			delivered, undelivered := event.FirstAttempt(e)
 			if more.Delivered += delivered; undelivered > 0 {
 				router, transport := at.Router, at.Transport
-				offer(m.deliveries, suspect{outcomes{Undelivered: undelivered}, func(ctx context.Context, a *forecast.Attribution) bool {
+				offer(m.deliveries, suspect{outcomes{Undelivered: undelivered}, func(ctx context.Context, a Attribution) bool {
 					return a.CausedDeliveryFailure(ctx, id, router, transport)
 				}})
 			}

@@ -17,7 +17,8 @@ import (
 // the fallback file. With that, it can leave the trial without the cluster: when it starts, and at the deadline.
 
 const (
-	fallbackSuffix = ".good"
+	// FallbackSuffix turns the name of a configuration file into that of its fallback file.
+	FallbackSuffix = ".before-trial"
 	// fallbackHeader is the first line of the fallback file. It names the digest of the configuration on trial.
 	fallbackHeader = "# The last known good configuration, kept during the trial of %s\n"
 	// fallbackProvenance describes the shared part of a file that was restored from the fallback file.
@@ -34,7 +35,7 @@ type fallback struct {
 
 // readFallback returns the fallback of the configuration file at path, or nil if there is none.
 func readFallback(path string) (*fallback, error) {
-	text, err := os.ReadFile(path + fallbackSuffix)
+	text, err := os.ReadFile(path + FallbackSuffix)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -47,7 +48,7 @@ func readFallback(path string) (*fallback, error) {
 	}
 	good, err := scope.Parse(text[len(m[0]):])
 	if err != nil {
-		return nil, fmt.Errorf("%s is damaged; delete it: %w", path+fallbackSuffix, err)
+		return nil, fmt.Errorf("%s is damaged; delete it: %w", path+FallbackSuffix, err)
 	}
 	return &fallback{string(m[1]), good}, nil
 }
@@ -73,10 +74,10 @@ func (r *Rollout) saveFallback(ctx context.Context, t *trial) error {
 	if err != nil {
 		return err
 	}
-	if own, err := os.ReadFile(r.o.File + fallbackSuffix); err == nil && !fallbackDigest.Match(own) {
-		return fmt.Errorf("cannot save the last known good configuration because %s exists; rename that file", r.o.File+fallbackSuffix)
+	if own, err := os.ReadFile(r.o.File + FallbackSuffix); err == nil && !fallbackDigest.Match(own) {
+		return fmt.Errorf("cannot save the last known good configuration because %s exists; rename that file", r.o.File+FallbackSuffix)
 	}
-	if err := replaceFile(r.o.File, r.o.File+fallbackSuffix, append(fmt.Appendf(nil, fallbackHeader, t.Digest), good.Text...)); err != nil {
+	if err := replaceFile(r.o.File, r.o.File+FallbackSuffix, append(fmt.Appendf(nil, fallbackHeader, t.Digest), good.Text...)); err != nil {
 		return fmt.Errorf("cannot save the last known good configuration: %w", err)
 	}
 	r.trialNumber, r.trialGood = t.pushed.Number, good.Text
@@ -85,7 +86,7 @@ func (r *Rollout) saveFallback(ctx context.Context, t *trial) error {
 
 // removeFallback deletes the fallback file.
 func (r *Rollout) removeFallback() error {
-	if err := os.Remove(r.o.File + fallbackSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(r.o.File + FallbackSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	r.trialNumber, r.trialGood = 0, nil

@@ -20,7 +20,6 @@ import (
 	"quorumta/cluster/jsoncall"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/scope"
-	"quorumta/node/forecast"
 )
 
 // fakeCluster runs Rollouts with real files on a real cluster map, without Raft. It needs a synctest bubble.
@@ -178,8 +177,8 @@ func (n *fakeNode) start() {
 			Node: n, File: n.file, Data: filepath.Dir(n.file), Reload: n.reload, Now: n.c.now, Log: slog.New(slog.DiscardHandler),
 			Check:      func(context.Context, string) Findings { return Findings{} },
 			Reloadable: func(key string) bool { return key == "limits.received" },
-			Preview: func(context.Context, []byte) (*forecast.Result, error) {
-				return &forecast.Result{Forecast: &api.Forecast{}}, nil
+			Preview: func(context.Context, []byte) (*api.Forecast, float64, error) {
+				return &api.Forecast{}, 0, nil
 			},
 			RolledBack: func(context.Context, uint64, string) {},
 		}, digest)
@@ -211,7 +210,7 @@ func (n *fakeNode) crash() {
 
 // rollback does what the rollback command does without a number.
 func (n *fakeNode) rollback() error {
-	number, reject, err := PlanRollback(n.List(), n.Unconfirmed())
+	number, reject, err := api.PlanRollback(n.List(), n.Unconfirmed())
 	switch {
 	case err != nil:
 	case reject:

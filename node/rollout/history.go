@@ -2,10 +2,7 @@ package rollout
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"regexp"
-	"strconv"
 	"time"
 
 	"quorumta/cluster"
@@ -167,32 +164,4 @@ func (r *Rollout) List() []api.Pushed {
 // toAPIPushed converts a stored configuration's item to its API form.
 func toAPIPushed(x cluster.Item) api.Pushed {
 	return api.Pushed{Number: x.Number, Digest: x.Label, By: x.By, At: api.Time{Time: time.Unix(x.At, 0)}}
-}
-
-// rollbackAuthor returns the author under which a rollback of the numbered configuration is stored. This is
-// what distinguishes a rollback from a push.
-func rollbackAuthor(by string, number uint64) string {
-	return by + ", rolling back " + strconv.FormatUint(number, 10)
-}
-
-// rollbackSuffix matches the end of a rollbackAuthor, including the wording of older versions.
-var rollbackSuffix = regexp.MustCompile(`, (?:rolling|taking) back (\d+)$`)
-
-// PlanRollback decides how to undo the latest push, given the results of List and Unconfirmed. If reject is set,
-// number is the configuration on trial, to be rejected with Confirm. Otherwise it is the configuration to push
-// again. A rollback is never undone, since that would reinstate a bad configuration.
-func PlanRollback(all []api.Pushed, u *api.Unconfirmed) (number uint64, reject bool, err error) {
-	const advice = "so nothing was changed; to go further back, give a number from quorumta cluster config list"
-	switch {
-	case u != nil && u.TakenBack == "":
-		return u.Number, true, nil
-	case u != nil:
-		return 0, false, fmt.Errorf("configuration %d has already been rolled back (%s), %s", u.Number, u.TakenBack, advice)
-	case len(all) < 2:
-		return 0, false, errors.New("there is no earlier pushed configuration to roll back to; to undo the first push, push a node's saved copy: quorumta cluster config push /etc/quorumta/quorumta.yaml.before")
-	}
-	if m := rollbackSuffix.FindStringSubmatch(all[len(all)-1].By); m != nil {
-		return 0, false, fmt.Errorf("configuration %s has already been rolled back, %s", m[1], advice)
-	}
-	return all[len(all)-2].Number, false, nil
 }

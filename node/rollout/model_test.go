@@ -222,7 +222,7 @@ func (s *scenario) check() {
 			continue
 		}
 		file, _ := os.ReadFile(n.file)
-		_, err := os.Stat(n.file + fallbackSuffix)
+		_, err := os.Stat(n.file + FallbackSuffix)
 		if !strings.Contains(string(file), sharedText(want)) || (err == nil) != (s.model.trial != none) || !n.CaughtUp() {
 			s.t.Fatalf("%s: fallback error %v, caught up %v, file:\n%s\nmodel %+v after %q", n.name, err, n.CaughtUp(), file, s.model, s.steps)
 		}

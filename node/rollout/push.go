@@ -117,7 +117,7 @@ func (r *Rollout) commit(ctx context.Context, before uint64, q *api.PushRequest,
 	}
 	h, x := r.history(), cluster.Item{Name: configItem, Label: shared.Digest, By: q.By}
 	if q.Number != 0 {
-		x.By = rollbackAuthor(q.By, before)
+		x.By = api.RollbackAuthor(q.By, before)
 	}
 	switch open := h.awaitsConfirmation(r.o.Now()); {
 	case h.newest.Number != before:

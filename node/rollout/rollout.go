@@ -25,9 +25,9 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/jsoncall"
+	"quorumta/internal/admin/api"
 	"quorumta/internal/config/scope"
 	"quorumta/internal/system/atomicfile"
-	"quorumta/node/forecast"
 )
 
 const (
@@ -51,10 +51,11 @@ type Options struct {
 	Reload func(ctx context.Context) error
 	// Reloadable reports whether a reload applies a change to a key.
 	Reloadable func(key string) bool
-	// Preview replays recent mail through a shared configuration.
-	Preview func(ctx context.Context, text []byte) (*forecast.Result, error)
+	// Preview replays recent mail through a shared configuration. newlyRejected is the share of the accepted
+	// recipients that it would reject.
+	Preview func(ctx context.Context, text []byte) (f *api.Forecast, newlyRejected float64, err error)
 	// Attribute compiles the running and the last known good configuration, to find the cause of failures.
-	Attribute func(good []byte) (*forecast.Attribution, error)
+	Attribute func(good []byte) (Attribution, error)
 	// RolledBack is called on an automatic rollback.
 	RolledBack func(ctx context.Context, number uint64, why string)
 	Now        func() time.Time

@@ -47,7 +47,7 @@ func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 	if err != nil {
 		return fmt.Errorf("cannot save the current configuration for rollback: %w", err)
 	}
-	predicted, err := r.o.Preview(ctx, shared.Text)
+	predicted, newlyRejected, err := r.o.Preview(ctx, shared.Text)
 	if err != nil {
 		return fmt.Errorf("cannot replay recent mail through the new configuration: %w", err)
 	}
@@ -55,7 +55,7 @@ func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 	defer cancel()
 	now := r.o.Now().Unix()
 	l := trialLabel{
-		Digest: x.Label, After: h.newest.Number, Since: now, Until: now + q.ConfirmSeconds, MostCaused: maxFailureRate(0, predicted.NewlyRejected),
+		Digest: x.Label, After: h.newest.Number, Since: now, Until: now + q.ConfirmSeconds, MostCaused: maxFailureRate(0, newlyRejected),
 		Most: api.Shares{
 			Refused:     maxFailureRate(predicted.Before.Refused, predicted.After.Refused),
 			Undelivered: maxFailureRate(predicted.Before.Undelivered, predicted.After.Undelivered),
@@ -111,7 +111,7 @@ func (r *Rollout) rejectTrial(ctx context.Context, t trial, why string) error {
 		return err
 	}
 	t.State, t.Why = stateRejected, why
-	return r.storeTrial(ctx, t.trialLabel, rollbackAuthor(r.o.Node.Name(), t.pushed.Number), good, t.item)
+	return r.storeTrial(ctx, t.trialLabel, api.RollbackAuthor(r.o.Node.Name(), t.pushed.Number), good, t.item)
 }
 
 // pushLastGood completes the rollback of a rejected trial.

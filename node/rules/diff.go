@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -256,4 +257,14 @@ func Redacted(text []byte) ([]string, error) {
 		}
 	}
 	return Places(found), err
+}
+
+// RejectRedacted returns an error if a configuration contains the placeholders that Conceal puts in the place of
+// secrets.
+func RejectRedacted(text []byte) error {
+	places, err := Redacted(text)
+	if len(places) == 0 {
+		return err
+	}
+	return fmt.Errorf("the file has (hidden) in place of the real values of %s; the output of quorumta cluster config show cannot be pushed, so edit a copy of a node's own file instead", strings.Join(places, ", "))
 }

@@ -15,7 +15,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/scope"
 	"quorumta/internal/config/value"
-	"quorumta/node/rollout"
+	"quorumta/node/rules"
 )
 
 type configCmd struct {
@@ -40,7 +40,7 @@ type pushCmd struct {
 func (c *pushCmd) Run(ctx context.Context, s console.Streams) error {
 	text, shared, err := readConfig(c.File)
 	if err == nil {
-		err = rollout.RejectRedacted(shared.Text) // older nodes do not check this
+		err = rules.RejectRedacted(shared.Text) // older nodes do not check this
 	}
 	if err != nil {
 		return err
@@ -82,7 +82,7 @@ func (c *rollbackCmd) Run(ctx context.Context, s console.Streams) error {
 			return err
 		}
 		var reject bool
-		if c.Number, reject, err = rollout.PlanRollback(status.Configurations, status.Unconfirmed); err != nil {
+		if c.Number, reject, err = api.PlanRollback(status.Configurations, status.Unconfirmed); err != nil {
 			return err
 		}
 		if reject {

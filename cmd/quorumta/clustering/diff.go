@@ -15,7 +15,6 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/scope"
-	"quorumta/node/rollout"
 	"quorumta/node/rules"
 )
 
@@ -70,7 +69,7 @@ func (c *diffCmd) compareConcealed(ctx context.Context, client *api.Client, shar
 		return nil, err
 	}
 	d := &api.ConfigurationDiff{
-		ShownConfiguration: *shown, Diff: udiff.Unified(rollout.DiffName(shown.Pushed.Number), c.File, shown.Text, string(text)),
+		ShownConfiguration: *shown, Diff: udiff.Unified(shown.Pushed.DiffName(), c.File, shown.Text, string(text)),
 		Notes: []string{"Hidden values and node-specific settings, such as listeners, were not compared: that requires the admin role and an upgraded node."},
 	}
 	if d.Diff == "" && shown.Pushed.Number != 0 && shown.Pushed.Digest != shared.Digest {

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"connectrpc.com/connect"
 )
@@ -27,6 +28,14 @@ type Pushed struct {
 	Digest string `json:"digest"`
 	By     string `json:"by"`
 	At     Time   `json:"at"`
+}
+
+// DiffName returns the label of p in a diff. The zero value stands for the configuration that a node runs.
+func (p Pushed) DiffName() string {
+	if p.Number == 0 {
+		return "current configuration"
+	}
+	return fmt.Sprint("configuration ", p.Number)
 }
 
 // PushRequest makes all members run a configuration: either Text, or the earlier one with that Number.

@@ -1,0 +1,36 @@
+package api
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+)
+
+// RollbackAuthor returns the author under which a rollback of the numbered configuration is stored. This is
+// what distinguishes a rollback from a push.
+func RollbackAuthor(by string, number uint64) string {
+	return by + ", rolling back " + strconv.FormatUint(number, 10)
+}
+
+// rollbackSuffix matches the end of a RollbackAuthor, including the wording of older versions.
+var rollbackSuffix = regexp.MustCompile(`, (?:rolling|taking) back (\d+)$`)
+
+// PlanRollback decides how to undo the latest push, given Status.Configurations and Status.Unconfirmed. If
+// reject is set, number is the configuration on trial, to be rejected with Confirm. Otherwise it is the
+// configuration to push again. A rollback is never undone, since that would reinstate a bad configuration.
+func PlanRollback(all []Pushed, u *Unconfirmed) (number uint64, reject bool, err error) {
+	const advice = "so nothing was changed; to go further back, give a number from quorumta cluster config list"
+	switch {
+	case u != nil && u.TakenBack == "":
+		return u.Number, true, nil
+	case u != nil:
+		return 0, false, fmt.Errorf("configuration %d has already been rolled back (%s), %s", u.Number, u.TakenBack, advice)
+	case len(all) < 2:
+		return 0, false, errors.New("there is no earlier pushed configuration to roll back to; to undo the first push, push a node's saved copy: quorumta cluster config push /etc/quorumta/quorumta.yaml.before")
+	}
+	if m := rollbackSuffix.FindStringSubmatch(all[len(all)-1].By); m != nil {
+		return 0, false, fmt.Errorf("configuration %s has already been rolled back, %s", m[1], advice)
+	}
+	return all[len(all)-2].Number, false, nil
+}
