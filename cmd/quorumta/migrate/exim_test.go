@@ -21,7 +21,7 @@ func generateExim(r *rand.Rand) generated {
 	text := "SMARTHOST = smtp.isp.example\n" + c.lines(2, "primary_hostname = mail.corp.example", "qualify_domain = corp.example", "daemon_smtp_ports = 25 : 587") +
 		"domainlist local_domains = " + list("@", "corp.example", "@/domains", "lsearch;@/domains") + " : corp.example\n" +
 		"domainlist relay_domains = " + list("branch.example", "*.branch.example", "!sub.branch.example", "*branch.example", "partial-lsearch;@/routes") + "\n" +
-		"hostlist relay_hosts = " + list("localhost", "10.1.0.0/16", "!10.1.255.0/24", "@/hosts", "*.friend.example", "net-iplsearch;@/nets") + "\n" +
+		"hostlist relay_hosts = " + list("localhost", "10.1.0.1/16", "!10.1.255.0/24", "@/hosts", "*.friend.example", "net-iplsearch;@/nets") + "\n" +
 		"acl_smtp_rcpt = rcpt\n" + c.lines(1, "acl_smtp_mail = mail") +
 		"begin acl\nmail:\n  deny senders = " + list("*@spam.example", "@/senders") + "\n  accept\nrcpt:\n  accept hosts = :\n" + generateStatements(c, list) +
 		"begin routers\n" + generateRouters(c) + `begin transports
@@ -47,7 +47,7 @@ begin retry
 	return generated{excuses: []excuse{rewritten}, files: map[string]string{
 		"exim.conf":   text,
 		"domains":     c.lines(2, "shop.example", "*.shop.example", "# none"),
-		"hosts":       c.lines(2, "192.168.7.0/24", "!192.168.7.255", "172.16.0.9 # printer"),
+		"hosts":       c.lines(2, "192.168.7.1/24", "!192.168.7.255", "172.16.0.9 # printer"),
 		"nets":        "192.168.9.0/24: office\n",
 		"senders":     c.lines(2, "ann@spam.example", "*@junk.example", "junk.example", `^unlisted.*@sub\.`, "!ann@junk.example"),
 		"senders.map": "ann: ann.lee@public.example\n",

@@ -214,7 +214,7 @@ func (s scope) staticItem(of listType, m expansion.Text, separator byte, named b
 		if strings.Contains(text, "*") && (of != domains || !plainItems[domains].MatchString(text)) || of == hosts && !isNet(text) || of == addresses && !oneAddress.MatchString(text) {
 			return "", false
 		}
-		return text, !special
+		return maskNet(text), !special
 	}
 	return e.Template(), isStatic(e)
 }
@@ -235,6 +235,14 @@ func isNet(text string) bool {
 	}
 	_, err := netip.ParsePrefix(text)
 	return err == nil
+}
+
+// maskNet clears the host bits if text is a CIDR prefix. Exim ignores them, but nets rejects them.
+func maskNet(text string) string {
+	if net, err := netip.ParsePrefix(text); err == nil {
+		return net.Masked().String()
+	}
+	return text
 }
 
 // matchConstants returns a condition that subject is one of the static items in list, adding an entry to nets
@@ -301,7 +309,7 @@ func (s scope) matchText(of listType, subject migrate.Expression, text string) (
 	case text == "":
 		return migrate.Never(), nil
 	case of == hosts && isNet(text):
-		return migrate.Relation(typedValue(subject), "in", s.result.Net("hosts", []string{text})), nil
+		return migrate.Relation(typedValue(subject), "in", s.result.Net("hosts", []string{maskNet(text)})), nil
 	case strings.HasPrefix(text, "+"):
 		return s.matchNamedList(of, subject, text[1:])
 	case strings.HasPrefix(text, "^"):
@@ -371,6 +379,9 @@ func patternSubject(subject migrate.Expression) migrate.Expression {
 // inTable returns a condition that subject is a key in the file at path, for the lookup type how.
 func (s scope) inTable(of listType, subject migrate.Expression, how, path string) (migrate.Expression, error) {
 	if of == hosts && (how == "net-lsearch" || how == "file") || how == "net-iplsearch" {
+		if err := s.checkKeys(how, path); err != nil {
+			return subject, err
+		}
 		return migrate.Relation(migrate.Member("client.ip"), "in", s.result.Net("hosts", migrate.Row{}.With("file", path))), nil
 	}
 	if strings.HasPrefix(how, "dsearch") {

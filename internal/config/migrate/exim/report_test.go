@@ -54,6 +54,8 @@ func TestDifferencesAreReported(t *testing.T) {
 		{routes + " caseful_local_part", ""},
 		{router + " route_list = * a.example:b.example randomize", ""},
 		{"begin rewrite\n*@a.example $1 FQ", ""},
+		{"begin retry\n* refused_A F,1h,1m", ""},
+		{acl + " hosts = net-iplsearch;@/table", "10.1.2.3/8: office"},
 		{"begin retry\nann@a.example * F,1h,1m", ""},
 		{router + " route_data = ${lookup{$domain}lsearch{@/table}}", "a.example: b.example/MX"},
 		{router + " route_data = ${lookup{$domain}wildlsearch{@/table}}", `^a\.: b.example`},

@@ -111,15 +111,15 @@ func (s *scope) compileRewritePattern(pattern migrate.Expression) (migrate.Expre
 	return when, err
 }
 
-// retryRule matches a retry rule: pattern, error and schedule.
-var retryRule = regexp.MustCompile(`^(\S+)\s+(\S+)\s+(?:senders=\S+\s+)?([FGH].*)$`)
+// retryRule matches a retry rule: pattern, error and schedule. It accepts the error names that both programs have.
+var retryRule = regexp.MustCompile(`^(\S+)\s+(\*|(?:mail|rcpt|data)_4[\dx]{2}|lost_connection|refused|timeout(?:_connect)?|lookup|auth_failed|tls_required|quota)\s+([FGH].*)$`)
 
 // convertRetries converts the retry section, whose schedules need only a change of punctuation.
 func (c *conversion) convertRetries() {
 	var rows []migrate.Row
 	for _, l := range c.file.Rows["retry"] {
 		m := retryRule.FindStringSubmatch(l.Text)
-		if m == nil || strings.Contains(l.Text, "senders=") {
+		if m == nil {
 			c.note(settings.Option{Line: l}, migrate.LeftOut, "this retry rule cannot be converted; the remaining retry rules apply")
 			continue
 		}

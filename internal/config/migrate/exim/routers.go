@@ -259,7 +259,7 @@ func (c *conversion) ignoredHosts(o settings.Option) []string {
 	list, _ := splitItems(t)
 	for _, m := range list {
 		if text, known := constant(m); known && isNet(text) {
-			nets = append(nets, text)
+			nets = append(nets, maskNet(text))
 		} else {
 			c.caveat("only literal IP addresses and networks are copied to routers[].ignore_target_hosts")
 		}

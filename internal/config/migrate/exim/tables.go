@@ -54,7 +54,7 @@ func (c *conversion) checkKeys(how, path string) error {
 		wild := strings.HasSuffix(how, "wildlsearch")
 		switch {
 		case wild && !wildcardKey.MatchString(e.key), strings.HasPrefix(how, "partial") && !partialKey.MatchString(e.key),
-			strings.Contains(how, "*@") && e.key != "" && e.key[0] == '@':
+			maskNet(e.key) != e.key, how == "net-lsearch" && strings.Contains(e.key, "/"), strings.Contains(how, "*@") && e.key != "" && e.key[0] == '@':
 			c.noteEntry(path, e, migrate.Elsewhere, "this form of key is not converted, so the entry may match different mail; rewrite it")
 		case wild:
 			for _, suffix := range suffixes {
@@ -101,7 +101,7 @@ func readListFile(of listType, path string) (items []string, plain bool) {
 	plain = true
 	for line := range strings.Lines(string(text)) {
 		if item := strings.TrimSpace(comment.ReplaceAllString(line, "")); item != "" {
-			items, plain = append(items, item), plain && plainItems[of].MatchString(item)
+			items, plain = append(items, item), plain && plainItems[of].MatchString(item) && maskNet(item) == item
 		}
 	}
 	return items, plain
