@@ -58,6 +58,9 @@ func sloppyDialogue(random *rand.Rand, n int) (lines []string, strict bool) {
 	path := func(local string) string {
 		address := local + pick("@"+smtptest.Domain, "", "@them.example.", " @ them.example")
 		address = pick("", " ", "\t", "(Ann) ") + address + pick("", " ", " (Ann)", "\t", ",")
+		if !strings.Contains(address, "@") { // Postfix can make the comma part of an unqualified local-part
+			address = strings.Replace(address, ",", " ", 1)
+		}
 		return fmt.Sprintf(pick("<%s>", "<<%s>>", "<Ann <%s>>", `<"Miller, Ann" <%s>>`, "<Büro <%s> >", "<[PROD] a@b.example <%s>>", `"Ann"<%s>`, "<%s>>", "<%s>;", "<%s", "<<%s>", "<%s..>"), address)
 	}
 	if hello := pick("EHLO app.example", "", "HELO my printer", "EHLO (none)", "EHLO a@b", "EHLO\tapp", " HELO app"); hello != "" {
