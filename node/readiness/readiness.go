@@ -65,6 +65,8 @@ type Monitor struct {
 	observe func() Observation
 	// unavailable is set while the latest observation found no shard that accepts mail, or there is none yet.
 	unavailable atomic.Bool
+	// running is set during Run. Metrics are exported once more at exit, when the node's stores are closed.
+	running atomic.Bool
 
 	mu sync.Mutex // guards the fields below
 	// lastAvailable is the latest time at which a shard accepted mail, and lastFast the latest at which the
@@ -84,6 +86,8 @@ func New(observe func() Observation, meter metric.Meter) (*Monitor, error) {
 
 // Run checks the node periodically until ctx ends, so that grace periods start on time.
 func (m *Monitor) Run(ctx context.Context) error {
+	m.running.Store(true)
+	defer m.running.Store(false)
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
@@ -164,6 +168,9 @@ func (m *Monitor) record(o Observation) (outage *Problem, slow bool) {
 
 // export reports one series per reason, so that alerts need not handle absent series.
 func (m *Monitor) export(_ context.Context, o metric.Int64Observer) error {
+	if !m.running.Load() {
+		return nil
+	}
 	p := m.Check()
 	for _, reason := range []Reason{Starting, NoQuorum, NoShard, DiskFull, SlowDisk, Draining} {
 		var value int64

@@ -55,6 +55,7 @@ func runSteps(t *testing.T, steps []step) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	go func() { _ = m.Run(ctx) }()
+	synctest.Wait()
 	for i, s := range steps {
 		state.Store(&s.state)
 		time.Sleep(s.lasts)
