@@ -2,6 +2,7 @@ package admin
 
 import (
 	"maps"
+	"strings"
 	"testing"
 
 	"quorumta/internal/admin/api"
@@ -13,8 +14,10 @@ func TestResumeRetriesTheDestination(t *testing.T) {
 	var tried map[string]bool
 	rest := &api.Time{}
 	h.server.OfferSites(Sites{
-		Key:   func(subject, name string) (string, bool) { return "suspend/" + subject + "/" + name, true },
-		Parse: func(string) (string, string, bool) { return "", "", false },
+		Key: func(subject, name string) (string, bool) {
+			return "suspend/" + subject + "/" + strings.ToLower(strings.TrimSuffix(name, ".")), true
+		},
+		Parse: func(key string) (string, string, bool) { return strings.Cut(strings.TrimPrefix(key, "suspend/"), "/") },
 		All: func() []api.Site {
 			return []api.Site{{Key: "mx.example", Hosts: []string{"A.mx.example", "b.mx.example"}, Suspended: rest}, {Key: "other.example", Hosts: []string{"other.example"}, Suspended: rest}}
 		},
