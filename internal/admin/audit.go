@@ -79,6 +79,16 @@ func (s *Server) auditDenied(r *http.Request, who caller, need cluster.Role) {
 	s.Audit(r.Context(), audit.Denial(a, who.name, api.RoleName(string(need))))
 }
 
+// RecordDenial adds an action that the web UI has denied to the audit log. role is the required role, and
+// target may be "".
+func (s *Server) RecordDenial(ctx context.Context, user, command, target, role string) {
+	a := audit.Act{What: command, How: "in the web UI"}
+	if target != "" {
+		a.Touched = []string{target}
+	}
+	s.Audit(ctx, audit.Denial(a, user, role))
+}
+
 // Audit adds an action to the audit log, if there is one. The action need not have come through this API.
 func (s *Server) Audit(ctx context.Context, a audit.Act) {
 	if s.records.Audit != nil {

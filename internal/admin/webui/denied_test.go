@@ -8,15 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/admin/audit"
 	"quorumta/internal/admin/webui/access"
 )
 
 // recorded is a Recorder that keeps a line for each record.
 type recorded []string
 
-func (r *recorded) Audit(_ context.Context, a audit.Act) {
-	*r = append(*r, strings.Join(slices.Concat([]string{a.By, a.What}, a.Touched, []string{a.Error}), "|"))
+func (r *recorded) RecordDenial(_ context.Context, user, command, target, role string) {
+	*r = append(*r, strings.Join([]string{user, command, target, role}, "|"))
 }
 
 func (r *recorded) RecordFailedLogin(client, name, _ string) { *r = append(*r, client+"|"+name) }
@@ -33,11 +32,7 @@ func TestDeniedActionsAndFailedLoginsAreRecorded(t *testing.T) {
 		}
 		v.Handler().ServeHTTP(httptest.NewRecorder(), r)
 	}
-	const denied = "|permission denied: this action requires the "
-	want := recorded{
-		"lena|queue remove" + denied + "operator role", "lena|site suspend|x.example" + denied + "operator role",
-		"lena|cluster config confirm" + denied + "admin role", "192.0.2.1|ann",
-	}
+	want := recorded{"lena|queue remove||operator", "lena|site suspend|x.example|operator", "lena|cluster config confirm||admin", "192.0.2.1|ann"}
 	if !slices.Equal(got, want) {
 		t.Errorf("records = %q, want %q", got, want)
 	}

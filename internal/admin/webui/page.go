@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/admin/audit"
 	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/admin/webui/presenter"
 	"quorumta/internal/admin/webui/templates"
@@ -72,7 +71,7 @@ func (s *Server) requireRole(role string, next handler) http.Handler {
 			return
 		case !who.May(role):
 			if r.Method == http.MethodPost && s.o.Records != nil {
-				s.o.Records.Audit(r.Context(), audit.Denial(describeAction(r), who.Name, roleNames[role]))
+				s.o.Records.RecordDenial(r.Context(), who.Name, commandName(r), cmp.Or(r.PathValue("name"), r.PathValue("id")), roleNames[role])
 			}
 			v := &visit{Request: r, who: who, clock: clockOf(r), w: w}
 			s.writePage(v, problem(http.StatusForbidden, "Permission denied", "This page requires the "+roleNames[role]+" role. Your role is "+roleNames[who.Role]+"."))
@@ -91,19 +90,15 @@ var routeCommands = map[string]string{
 	"POST /config/confirm": "cluster config confirm",
 }
 
-// describeAction returns the audit record for the action that r requests, without its user and result.
-func describeAction(r *http.Request) audit.Act {
-	a := audit.Act{What: cmp.Or(routeCommands[r.Pattern], r.Pattern), How: "in the web UI"}
+// commandName returns the name under which the action that r requests appears in the audit log.
+func commandName(r *http.Request) string {
 	if _, known := messageActions[r.PathValue("act")]; known {
-		a.What = "queue " + r.PathValue("act")
+		return "queue " + r.PathValue("act")
 	}
 	if order := r.PathValue("order"); order == "suspend" || order == "resume" {
-		a.What = "site " + order
+		return "site " + order
 	}
-	if target := cmp.Or(r.PathValue("name"), r.PathValue("id")); target != "" {
-		a.Touched = []string{target}
-	}
-	return a
+	return cmp.Or(routeCommands[r.Pattern], r.Pattern)
 }
 
 // partKey is the context key of the buffer that receives a page's main content during a live update.

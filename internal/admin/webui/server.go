@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/admin/audit"
 	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/admin/webui/templates"
 	"quorumta/internal/security/clientlimit"
@@ -52,8 +51,8 @@ type Options struct {
 
 // Recorder stores the events that do not pass through the admin API.
 type Recorder interface {
-	// Audit adds an action to the audit log.
-	Audit(context.Context, audit.Act)
+	// RecordDenial adds an action for which the user lacks the role to the audit log. target may be "".
+	RecordDenial(ctx context.Context, user, command, target, role string)
 	// RecordFailedLogin adds a failed login to the rejection log.
 	RecordFailedLogin(client, name, why string)
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
 )
 
@@ -145,7 +144,7 @@ func ClusterOf(c Clock, s *api.Status, may bool) Cluster {
 	default:
 		out.Headline = Of("No node is responding")
 	}
-	for _, a := range alert.Merge(s.Alarms) {
+	for _, a := range s.Alarms {
 		out.Alarms = append(out.Alarms, alertTodo(c, s, &a))
 	}
 	for _, z := range s.Zones {
@@ -165,7 +164,7 @@ func alertTodo(c Clock, s *api.Status, a *api.Alarm) Todo {
 	}
 	t.Text = Of(" (", c.Since(a.Since.Time))
 	if a.Node != "" && a.Name != NodeGone && len(s.Nodes) > 1 {
-		t.Text = Of(t.Text, ", reported by ", strings.ReplaceAll(a.Node, " ", ", "))
+		t.Text = Of(t.Text, ", reported by ", a.Node)
 	}
 	t.Text = Of(t.Text, ").")
 	return t

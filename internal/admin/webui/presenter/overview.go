@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
 )
 
@@ -240,7 +239,7 @@ func downNodesSuffix(gone []Piece) Line {
 // suspensions, and in-doubt or held messages.
 func issues(c Clock, k *Known, sites *api.Sites, backlog []Todo) (all []Todo) {
 	if k.Status != nil {
-		for _, a := range alert.Merge(k.Status.Alarms) {
+		for _, a := range k.Status.Alarms {
 			if isAboutProblem(&a, sites.Sites) {
 				continue // its destination is reported below
 			}
