@@ -196,7 +196,7 @@ func TestOverviewReportsReplies(t *testing.T) {
 		command:  "site list", says: "rejecting mail: 127.0.0.1: " + blocked,
 		inspect: func() {
 			o.awaitPage("/site/big.example", []string{"Recent mail to big.example failed", blocked})
-			o.awaitPage("/sites", []string{"Rejecting mail"}, "Works")
+			o.awaitPage("/sites", []string{big.address + "\tRejecting mail"})
 		},
 		repair: func() { big.reply("RCPT", ""); o.mail(sender, "user@big.example") },
 	}, trouble{
@@ -269,7 +269,7 @@ func TestOverviewReportsFullDisk(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to mount a small file system")
 	dir := t.TempDir()
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=256m"); err != nil {
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=400m"); err != nil {
 		testenv.Absent(t, "needs to mount a tmpfs: "+err.Error())
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
