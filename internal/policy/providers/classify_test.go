@@ -31,9 +31,11 @@ func TestScopes(t *testing.T) {
 			550 5.2.1 The user you are trying to contact is receiving mail at a rate that prevents additional messages
 			550 5.1.0 Address rejected.`},
 		{rcpt, ScopeRecipient, Retry, `450 4.7.1 Rate limit exceeded for this recipient
-			450 Mailbox busy, slow down`},
+			450 Mailbox busy, slow down
+			450 4.2.1 The user has exceeded the daily limit`},
 		{rcpt, ScopeRecipient, "", `550 no
-			550 5.1.1 Access denied`},
+			550 5.1.1 Access denied
+			550 5.1.1 Not accepted because of the preferences of the user`},
 		{data, ScopeMessage, "", "554 no"},
 		{data, ScopeMessage, GiveUp, "550 5.1.1 User unknown"},
 		{Source{Stage: AtSession}, ScopeConnection, "", "554 no"},
@@ -52,6 +54,7 @@ func TestScopes(t *testing.T) {
 			550 5.7.1 Daily SMTP relay limit exceeded for customer.
 			554 5.2.0 STOREDRV.Submission.Exception:SubmissionQuotaExceededException; the sender's submission quota was exceeded
 			454 Throttling failure: Daily message quota exceeded.
+			550 Message quota exceeded
 			550 User has exceeded its 24-hour sending limit.
 			451 Authentication failed: Maximum credits exceeded
 			454 Throttling failure: Maximum sending rate exceeded.
@@ -67,7 +70,8 @@ func TestScopes(t *testing.T) {
 		{mx, ScopeIP, OtherAddress, `554 5.7.1 This IP is blocked for now: too many invalid recipients
 			550 5.1.1 Client host [192.0.2.1] blocked using zen.spamhaus.org`},
 		{data, ScopeConnection, FewerConnections, `432 4.3.2 STOREDRV.ClientSubmit; sender thread limit exceeded
-			554 Too many concurrent connections`},
+			554 Too many concurrent connections
+			421 Too many connections from address 192.0.2.1`},
 		{data, ScopeConnection, NewConnection, `552 Too many messages in this session
 			421 4.4.1 Connection timed out. Total session duration: 00:10:00`},
 	} {

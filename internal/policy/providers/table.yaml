@@ -193,9 +193,9 @@ replies:
     unless: '\bsender[ :]|\bip\b'
     means: mailbox_busy
   - name: sender-quota
-    match: &quota '(daily|hourly|weekly|monthly|24.?h(ou)?r).{0,40}(quota|limit|allowance)|(quota|limit|too many|max).{0,60}(\b(per|a|the) (hour|day|month)|today|24.?h(ou)?r|this month)|(send(ing)?|submission|relay(ing)?|outgoing( mail)?|outbound) ?(quota|limits? (is |has been |was )?(exceeded|reached))|(exceeded|reached|over).{0,30}(send(ing)?|submission|relay) limit|message count quota|credits? (exceeded|exhausted)|(out of|insufficient) credits|^5.. 5\.(1\.90|7\.23[23]) '
+    match: &quota '(daily|hourly|weekly|monthly|24.?h(ou)?r).{0,40}(quota|limit|allowance)|(quota|limit|too many|max).{0,60}(\b(per|a|the) (hour|day|month)|today|24.?h(ou)?r|this month)|(send(ing)?|submission|relay(ing)?|outgoing( mail)?|outbound) ?(quota|limits? (is |has been |was )?(exceeded|reached))|(exceeded|reached|over).{0,30}(send(ing)?|submission|relay) limit|(message( count)?|your) quota|credits? (exceeded|exhausted)|(out of|insufficient) credits|^5.. 5\.(1\.90|7\.23[23]) '
     also: '@|\bsender[ :]|for user|\bdomain \S+ has'
-    unless: &notQuota 'size|bytes|storage|mailbox (is )?full|per (second|minute|message|connection|session)|(\bip\b|\d\.\d+\.\d+\.\d).*hour|hour.*\bip\b'
+    unless: &notQuota '^4.. 4\.2\.[12] |receiv(e|ing)|incoming|size|bytes|storage|mailbox (is )?full|per (second|minute|message|connection|session)|(\bip\b|\d\.\d+\.\d+\.\d).*hour|hour.*\bip\b'
     means: quota
     scope: sender
     temporary: true
@@ -218,7 +218,7 @@ replies:
     note: One sender exceeds its rate limit. Other senders are not affected.
   - name: sender-address
     match: '^... .\.1\.[78] |\bsender(.s)?( e?-?mail)?( address| domain)?( @)?( is| was)? (rejected|refused|blocked|denied|verif|not\b|unknown|invalid|does)|(invalid|unknown|bad|unverified|unauthori[sz]ed|unroute?able) (sender|from\b|mail from|return.path)|(domain of|verify) sender|sendasdenied|to send as|not owned by|address is not verified|\b(from|return.path) (address|domain)'
-    unless: 'blocked using|\blisted'
+    unless: 'blocked using|\blisted|connections'
     means: policy
     scope: sender
   - name: login-or-relay
@@ -230,7 +230,7 @@ replies:
   - name: bad-address
     match: '^5.. 5\.1\.([1-36]|10) '
     # Hosts also use the codes and phrases for a missing mailbox when they reject the client or the message.
-    unless: &notMailbox '\b(ip|rate|spam|virus|sender|helo|ehlo|ptr|rdns|spf|dkim|dmarc|rbl|dnsbl|login|sasl|tls|abuse|relaying|denied|banned|listed|client)[ :;,.)\]]|\b(ip|spam|sender|denied|banned|listed)$|too many|limit|blocked|bl[ao]ck.?list|spamhaus|reputation|reverse|authenticat|authori[sz]|\bpolic(y|ies)|not (allowed|permitted)|prohibit|unsolicited|temporar|try again later|\byour (account|host|server|address|domain)'
+    unless: &notMailbox '\b(ip|rate|spam|virus|sender|helo|ehlo|ptr|rdns|spf|dkim|dmarc|rbl|dnsbl|login|sasl|tls|abuse|relaying|denied|banned|listed|client)[ :;,.)\]]|\b(ip|spam|sender|denied|banned|listed)$|too many|limit|blocked|bl[ao]ck.?list|spamhaus|reputation|reverse|authenticat|authori[sz]|\bpolic(y|ies)|not (allowed|permitted)|prohibit|preferences|unsolicited|temporar|try again later|\byour (account|host|server|address|domain)'
     means: no_such_address
   - {name: content, match: '^... (.\.6\.\d+|.\.2\.3|5\.3\.4) |message (is )?too (large|big)|message size', means: policy}
   - {name: no-reverse-dns, match: '\(dns:nr\)|^5.*(\b(ptr|rdns)\b|reverse (dns|hostname|lookup))', unless: 'spamhaus|bl[ao]ck.?list', means: policy, scope: ip, note: The source IP address has no PTR record.}
@@ -285,7 +285,7 @@ replies:
     scope: message
     note: A domain in the message is on a blocklist. Changing the source IP address does not help.
   - name: address-listed
-    match: 'spamhaus|spamcop|abusix|cloudmark|sorbs|uceprotect|barracuda ?(central|reputation)|barracudanetworks\.com/reputation|mail-abuse\.com|(ipcheck|support|prs)\.proofpoint\.com|\b(dnsbl|rbl)\b|(blocked|listed|deferred) using|\b(ip|host|network|server)\b.{0,80}\b(bl[ao]ck.?list|banned)|\b(your|this|sending) ip\b.{0,40}blocked'
+    match: 'spamhaus|spamcop|abusix|cloudmark|sorbs|uceprotect|barracuda ?(central|reputation)|barracudanetworks\.com/reputation|mail-abuse\.com|(ipcheck|support|prs)\.proofpoint\.com|\b(dnsbl|rbl)\b|(blocked|listed|deferred) using|\b(ip|host|network|server)\b.{0,80}\b(bl[ao]ck.?list|banned)|\b(your|this|sending) ip\b.{0,40}blocked|banned (sending )?ip\b'
     means: listed
     note: The source IP address is on a blocklist.
   - name: long-term-rate
