@@ -44,7 +44,11 @@ begin retry
 	rewritten := excuse{"verify = sender: .*rewrite rules", func(p probed) bool {
 		return strings.Contains(p.Sender, "old.example") || strings.HasPrefix(p.Sender, "ann@")
 	}}
-	return generated{excuses: []excuse{rewritten}, files: map[string]string{
+	// The catch-all entry for shop.example can lead back to itself.
+	looped := excuse{"^alias loops", func(p probed) bool {
+		return strings.HasSuffix(p.Recipient, "@shop.example") && strings.HasPrefix(p.was.Reply, "5") && p.now.String() == "accepted (bounced)"
+	}}
+	return generated{excuses: []excuse{rewritten, looped}, files: map[string]string{
 		"exim.conf":   text,
 		"domains":     c.lines(2, "shop.example", "*.shop.example", "# none"),
 		"hosts":       c.lines(2, "192.168.7.1/24", "!192.168.7.255", "172.16.0.9 # printer"),

@@ -129,6 +129,9 @@ func (c *conversion) reportDefaults() {
 		c.result.Note(migrate.Line{File: c.Path, Line: 1, What: what + " (default)", Fate: migrate.Partly, Why: why})
 	}
 	note("postmaster", "mail for the postmaster is always accepted, whatever the rules say")
+	if slices.ContainsFunc(c.result.Routers, func(r migrate.Row) bool { return r.Get("redirect") != nil }) {
+		note("alias loops", "a recipient whose alias leads back to itself counts as verified, so its mail is accepted and may bounce")
+	}
 	var accepted []string
 	for _, o := range [][2]string{{"helo_accept_junk_hosts", "malformed HELO names"}, {"allow_domain_literals", "addresses with an IP address as their domain"}} {
 		if value, _ := c.option(o[0]); !isTrue(value) {
