@@ -81,20 +81,20 @@ func askBoth(ctx context.Context, old probe.Server, f *config.File, probes []pro
 		return nil, err
 	}
 	defer j.close()
-	answers, err := old.Ask(ctx, probes)
+	answers, err := old.Query(ctx, probes)
 	if err != nil {
 		return nil, err
 	}
 	all := make([]probed, len(probes))
 	for i, p := range probes {
-		now, by := j.answer(ctx, p)
+		now, by := j.evaluateProbe(ctx, p)
 		all[i] = probed{p, answers[i], now, by, probe.Compare(answers[i], now)}
 	}
 	return all, ctx.Err()
 }
 
-// answer returns what the configuration does with a probe, and the rule or router that decides it.
-func (j *evaluator) answer(ctx context.Context, p probe.Probe) (probe.Answer, string) {
+// evaluateProbe returns what the configuration does with a probe, and the rule or router that decides it.
+func (j *evaluator) evaluateProbe(ctx context.Context, p probe.Probe) (probe.Answer, string) {
 	listener := j.listenerAt(p.Listener)
 	if listener == "" {
 		return probe.Answer{Unknown: "the new configuration has no listener at " + p.Listener}, ""

@@ -104,7 +104,7 @@ func (s *Server) Subjects() probe.Subjects {
 	return all
 }
 
-// run is one call to Ask.
+// run is one call to Query.
 type run struct {
 	*Server
 	config string
@@ -112,9 +112,9 @@ type run struct {
 	senders map[string]string
 }
 
-// Ask implements probe.Server. It simulates SMTP sessions (-bh), routes the accepted recipients (-bt) and
+// Query implements probe.Server. It simulates SMTP sessions (-bh), routes the accepted recipients (-bt) and
 // rewrites their senders (-brw).
-func (s *Server) Ask(ctx context.Context, probes []probe.Probe) ([]probe.Answer, error) {
+func (s *Server) Query(ctx context.Context, probes []probe.Probe) ([]probe.Answer, error) {
 	dir, err := os.MkdirTemp("", "quorumta-compare-")
 	if err != nil {
 		return nil, err

@@ -71,9 +71,9 @@ func Open(path string) (probe.Server, error) {
 	return s, nil
 }
 
-// Ask implements probe.Server.
-func (s *server) Ask(ctx context.Context, probes []probe.Probe) ([]probe.Answer, error) {
-	return instance.Ask(ctx, s.config, probes)
+// Query implements probe.Server.
+func (s *server) Query(ctx context.Context, probes []probe.Probe) ([]probe.Answer, error) {
+	return instance.Query(ctx, s.config, probes)
 }
 
 // tableFile matches a reference to a list file or a text table, and captures the path.

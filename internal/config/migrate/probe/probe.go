@@ -15,9 +15,9 @@ import (
 type Server interface {
 	// Subjects returns the names and addresses that the configuration mentions.
 	Subjects() Subjects
-	// Ask returns one answer for each probe, in order. It must not send or deliver mail, or change the server's
+	// Query returns one answer for each probe, in order. It must not send or deliver mail, or change the server's
 	// queue. It returns an error only if the program cannot be asked at all.
-	Ask(ctx context.Context, probes []Probe) ([]Answer, error)
+	Query(ctx context.Context, probes []Probe) ([]Answer, error)
 }
 
 // Probe is a message with one recipient, offered over an unencrypted connection.

@@ -88,9 +88,9 @@ var bareKey = regexp.MustCompile(`^([\w+-]+)(:\s|\s+\S)`)
 // probeRules is appended to sendmail.cf, because test mode cannot pass the two arguments of check_relay.
 const probeRules = "\nSProbeRelay\nR$*\t$@ $>check_relay $&{client_name} $| $&{client_addr}\n"
 
-// Ask implements probe.Server. It runs the check rule sets and parses the recipients in address test mode (-bt),
+// Query implements probe.Server. It runs the check rule sets and parses the recipients in address test mode (-bt),
 // and expands the local ones with -bv.
-func (s *Server) Ask(ctx context.Context, probes []probe.Probe) ([]probe.Answer, error) {
+func (s *Server) Query(ctx context.Context, probes []probe.Probe) ([]probe.Answer, error) {
 	dir, err := os.MkdirTemp("", "quorumta-compare-")
 	if err != nil {
 		return nil, err

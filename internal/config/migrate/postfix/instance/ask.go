@@ -24,8 +24,8 @@ const (
 	queueTimeout = 5 * time.Minute
 )
 
-// Ask starts an instance, offers it the probes, and returns its replies and routes.
-func Ask(ctx context.Context, c Config, probes []probe.Probe) ([]probe.Answer, error) {
+// Query starts an instance, offers it the probes, and returns its replies and routes.
+func Query(ctx context.Context, c Config, probes []probe.Probe) ([]probe.Answer, error) {
 	x, err := start(c)
 	if err != nil {
 		return nil, err
