@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 
 	"quorumta/node"
 )
@@ -26,4 +27,13 @@ func (c *checkCmd) Run(ctx context.Context, s streams) error {
 	}
 	_, err = fmt.Fprintln(s.Out, c.Config, "is fine")
 	return err
+}
+
+// passesCheck implements migrate.Checker.
+func passesCheck(path string, w io.Writer) bool {
+	err := node.Check(context.Background(), path, "", true, w)
+	if err != nil && !errors.Is(err, node.ErrPrinted) {
+		fmt.Fprintln(w, err)
+	}
+	return err == nil
 }

@@ -92,7 +92,7 @@ func run(ctx context.Context, args []string, s streams) int {
 		kong.Vars{"version": "quorumta " + version()},
 		kong.Writers(s.Out, s.Err),
 		kong.BindTo(ctx, (*context.Context)(nil)),
-		kong.Bind(s),
+		kong.Bind(s, migrate.Checker(passesCheck)),
 		kong.IgnoreFields(unusedCommandPatterns(args)...),
 	)
 	if err != nil {

@@ -45,7 +45,7 @@ type postfixCmd struct {
 }
 
 // Run converts a Postfix configuration and writes the result and the report.
-func (c *postfixCmd) Run(s console.Streams) error {
+func (c *postfixCmd) Run(s console.Streams, checker Checker) error {
 	host, err := os.Hostname()
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func (c *postfixCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	return c.writeResult(result, c.Main, s)
+	return c.writeResult(result, c.Main, s, checker)
 }
 
 type eximCmd struct {
@@ -67,7 +67,7 @@ type eximCmd struct {
 }
 
 // Run converts an Exim configuration and writes the result and the report.
-func (c *eximCmd) Run(s console.Streams) error {
+func (c *eximCmd) Run(s console.Streams, checker Checker) error {
 	host, err := os.Hostname()
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func (c *eximCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	return c.writeResult(result, c.Config, s)
+	return c.writeResult(result, c.Config, s, checker)
 }
 
 type sendmailCmd struct {
@@ -85,7 +85,7 @@ type sendmailCmd struct {
 }
 
 // Run converts a Sendmail configuration and writes the result and the report.
-func (c *sendmailCmd) Run(s console.Streams) error {
+func (c *sendmailCmd) Run(s console.Streams, checker Checker) error {
 	host, err := os.Hostname()
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func (c *sendmailCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	return c.writeResult(result, c.Config, s)
+	return c.writeResult(result, c.Config, s, checker)
 }
 
 // absolutePath makes path absolute, so that it stays valid wherever the configuration is written. It returns
@@ -134,7 +134,7 @@ func (o *output) sendmailSocket() string {
 
 // writeResult writes the password files, the report and the converted configuration. The report comes before
 // the configuration, so that on a terminal the configuration is printed last.
-func (o *output) writeResult(r *migrate.Result, from string, s console.Streams) error {
+func (o *output) writeResult(r *migrate.Result, from string, s console.Streams, checker Checker) error {
 	node := migrate.Node
 	if o.Node != "" {
 		text, err := textfile.Read(o.Node)
@@ -152,7 +152,7 @@ func (o *output) writeResult(r *migrate.Result, from string, s console.Streams) 
 		}
 	}
 	r.RemoveUnusableTLS()
-	check, err := validate(r, node, cmp.Or(o.Out, "quorumta.yaml"), o.LeaveOut)
+	check, err := validate(r, checker, node, cmp.Or(o.Out, "quorumta.yaml"), o.LeaveOut)
 	if err != nil {
 		return err
 	}

@@ -2,13 +2,21 @@ package migrate
 
 import (
 	"bytes"
+	"context"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/node"
 )
+
+// passesCheck implements Checker.
+func passesCheck(path string, w io.Writer) bool {
+	return node.Check(context.Background(), path, "", true, w) == nil
+}
 
 // An existing file is overwritten only with --force, and the report goes to the requested place.
 func TestImportWritesConfigurationAndReport(t *testing.T) {
@@ -26,7 +34,7 @@ func TestImportWritesConfigurationAndReport(t *testing.T) {
 	run := func(o output) (string, string, error) {
 		var out, err bytes.Buffer
 		c := postfixCmd{Main: path("main.cf"), output: o}
-		failed := c.Run(console.Streams{Out: &out, Err: &err})
+		failed := c.Run(console.Streams{Out: &out, Err: &err}, passesCheck)
 		return out.String(), err.String(), failed
 	}
 
@@ -74,11 +82,13 @@ func TestImportKeepsSendmailListener(t *testing.T) {
 	}
 	for node, socket := range map[string]string{"": "/run/quorumta/sendmail", path("n1.yaml"): "/run/mail/in"} {
 		o := output{Node: node}
-		for _, c := range []interface{ Run(console.Streams) error }{
+		for _, c := range []interface {
+			Run(console.Streams, Checker) error
+		}{
 			&postfixCmd{Main: path("main.cf"), output: o}, &eximCmd{Config: path("exim.conf"), output: o}, &sendmailCmd{Config: path("sendmail.mc"), output: o},
 		} {
 			var out, report bytes.Buffer
-			if err := c.Run(console.Streams{Out: &out, Err: &report}); err != nil {
+			if err := c.Run(console.Streams{Out: &out, Err: &report}, passesCheck); err != nil {
 				t.Fatal(err)
 			}
 			for _, want := range []string{"{name: local, address: " + socket + ", submission: {", "  rcpt:\n    - {name: programs, if: 'client.listener == \"local\" && client.login != \"\"', do: accept}"} {
@@ -97,7 +107,7 @@ func TestImportReportsSkippedTableLines(t *testing.T) {
 		"routes":  "/@a\\.test$/ smtp:[10.0.0.7]\n/^(?!x)/ smtp:[10.0.0.8]\n",
 	}})
 	var report strings.Builder
-	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf")}).Run(console.Streams{Out: new(bytes.Buffer), Err: &report}); err != nil {
+	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf")}).Run(console.Streams{Out: new(bytes.Buffer), Err: &report}, passesCheck); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"\nCheck: passed\n", "\nDecisions:\n" + dir + "/routes:2: goes elsewhere"} {

@@ -119,7 +119,7 @@ func TestCompareBehindContentFilter(t *testing.T) {
 	}})
 	var out bytes.Buffer
 	s, path := console.Streams{Out: &out, Err: &out}, filepath.Join(dir, "new.yaml")
-	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), Master: filepath.Join(dir, "master.cf"), output: output{Out: path}}).Run(s); err != nil {
+	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), Master: filepath.Join(dir, "master.cf"), output: output{Out: path}}).Run(s, passesCheck); err != nil {
 		t.Fatal(err)
 	}
 	if err := (&compareCmd{Config: path, Logs: []string{filepath.Join(dir, "mail.log")}}).Run(t.Context(), s); err != nil || !strings.Contains(out.String(), "of 2 recipients, 2 would") {

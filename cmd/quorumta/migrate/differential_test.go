@@ -112,11 +112,13 @@ func importAndProbe(t *testing.T, program, path string) (report migrate.Report, 
 	}
 	o := output{Out: filepath.Join(dir, "new.yaml"), JSON: true}
 	var text strings.Builder
-	err := map[string]interface{ Run(console.Streams) error }{
+	err := map[string]interface {
+		Run(console.Streams, Checker) error
+	}{
 		"postfix":  &postfixCmd{Main: path, Master: filepath.Join(filepath.Dir(path), "master.cf"), output: o},
 		"exim":     &eximCmd{Config: path, output: o},
 		"sendmail": &sendmailCmd{Config: path, output: o},
-	}[program].Run(console.Streams{Out: io.Discard, Err: &text})
+	}[program].Run(console.Streams{Out: io.Discard, Err: &text}, passesCheck)
 	if err != nil {
 		t.Fatalf("import failed: %v", err)
 	}

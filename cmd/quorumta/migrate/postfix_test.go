@@ -190,7 +190,7 @@ func TestCompareAsksInstalledPostfix(t *testing.T) {
 		"ca.pem":  "", "n1.pem": "", "n1.key": "",
 	}})
 	path := filepath.Join(dir, "new.yaml")
-	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), output: output{Out: path}}).Run(console.Streams{Out: io.Discard, Err: io.Discard}); err != nil {
+	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), output: output{Out: path}}).Run(console.Streams{Out: io.Discard, Err: io.Discard}, passesCheck); err != nil {
 		t.Fatal(err)
 	}
 	compare := func(wantErr error, want string) {

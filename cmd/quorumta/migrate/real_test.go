@@ -85,10 +85,10 @@ func importConfig(t *testing.T, server *smtptest.Server) string {
 	path := filepath.Join(folder, "new.yaml")
 	var out bytes.Buffer
 	s, o := console.Streams{Out: &out, Err: &out}, output{Out: path}
-	err := (&eximCmd{Config: server.Config, output: o}).Run(s)
+	err := (&eximCmd{Config: server.Config, output: o}).Run(s, passesCheck)
 	if filepath.Base(server.Config) == "main.cf" {
 		_ = os.Remove(path)
-		err = (&postfixCmd{Main: server.Config, output: o}).Run(s)
+		err = (&postfixCmd{Main: server.Config, output: o}).Run(s, passesCheck)
 	}
 	if err != nil {
 		t.Fatalf("import failed: %v: %s", err, out.String())
@@ -133,6 +133,7 @@ func checkDifferences(t *testing.T, text string, want ...string) {
 	t.Helper()
 	got := differences(text)
 	slices.Sort(got)
+	slices.Sort(want)
 	if !slices.Equal(got, want) {
 		t.Errorf("found\n%s\nwant\n%s\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"), text)
 	}

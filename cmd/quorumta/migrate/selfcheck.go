@@ -1,8 +1,8 @@
 package migrate
 
 import (
-	"context"
 	"errors"
+	"io"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -14,9 +14,12 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/migrate"
-	"quorumta/node"
 	"quorumta/node/rules"
 )
+
+// Checker runs "quorumta check" on the file at path, writes its messages to w, and reports whether it passes.
+// The main package supplies it.
+type Checker func(path string, w io.Writer) bool
 
 // scratch is a temporary copy of a generated configuration, on which the importer checks its own output.
 type scratch struct {
@@ -43,7 +46,7 @@ func newScratch() (*scratch, error) {
 // validate removes the converted settings that this version cannot load, and runs "quorumta check" on the
 // result, whose messages call the file name. Unless leaveOut is set, it also removes the rules that defer mail
 // in place of unconvertible restrictions, wherever that does not create an open relay.
-func validate(r *migrate.Result, nodeSection, name string, leaveOut bool) (migrate.Check, error) {
+func validate(r *migrate.Result, checker Checker, nodeSection, name string, leaveOut bool) (migrate.Check, error) {
 	s, err := newScratch()
 	if err != nil {
 		return migrate.Check{}, err
@@ -53,7 +56,7 @@ func validate(r *migrate.Result, nodeSection, name string, leaveOut bool) (migra
 	if !leaveOut {
 		r.DropPlaceholders(nodeSection, s.mayBeOpenRelay)
 	}
-	check := s.check(r.Print("", nodeSection), name)
+	check := s.check(checker, r.Print("", nodeSection), name)
 	r.NoteTableWarnings(check, name)
 	return check, s.err
 }
@@ -108,14 +111,10 @@ func (s *scratch) mayBeOpenRelay(text string) bool {
 }
 
 // check runs "quorumta check" on text. Its messages call the file name.
-func (s *scratch) check(text, name string) migrate.Check {
+func (s *scratch) check(checker Checker, text, name string) migrate.Check {
 	s.write(text)
 	var out strings.Builder
-	err := node.Check(context.Background(), s.path, "", true, &out)
-	if err != nil && !errors.Is(err, node.ErrPrinted) {
-		out.WriteString(err.Error() + "\n")
-	}
-	check := migrate.Check{Passed: err == nil}
+	check := migrate.Check{Passed: checker(s.path, &out)}
 	for line := range strings.Lines(strings.ReplaceAll(out.String(), s.path, name)) {
 		if standIn, ok := strings.CutPrefix(line, s.folder+"/"); ok {
 			file, _, _ := strings.Cut(standIn, " ")

@@ -74,7 +74,10 @@ func (c *conversion) reportUnconverted() {
 }
 
 // daemons lists the programs of Postfix whose work a node does itself.
-var daemons = strings.Fields("anvil bounce cleanup discard dnsblog error flush lmtp local nqmgr oqmgr pickup pipe postlogd postscreen proxymap qmgr scache showq smtp smtpd tlsmgr tlsproxy trivial-rewrite verify virtual")
+var daemons = []string{
+	"anvil", "bounce", "cleanup", "discard", "dnsblog", "error", "flush", "lmtp", "local", "nqmgr", "oqmgr", "pickup", "pipe", "postlogd",
+	"postscreen", "proxymap", "qmgr", "scache", "showq", "smtp", "smtpd", "tlsmgr", "tlsproxy", "trivial-rewrite", "verify", "virtual",
+}
 
 // reportParameters reports the settings of main.cf or of one service that no converter has used or understood.
 func (c *conversion) reportParameters(p *parameters, mentioned map[string]bool) {
@@ -147,7 +150,7 @@ func (c *conversion) reportDefaults() {
 	if c.Master == "" {
 		c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "master.cf", Fate: migrate.Partly, Why: "it was not given, so there is one listener, on port 25, and no custom transport"})
 	}
-	c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "postmaster@" + m.value("myhostname"), Fate: migrate.Partly, Why: "this address is accepted from every client, and its mail goes to the address in the postmaster key"})
+	c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "postmaster@" + m.value("myhostname"), Fate: migrate.Partly, Why: "this address is accepted from every client and bypasses rules and content_filter; its mail goes to the address in the postmaster key"})
 	for _, d := range []struct {
 		name    string
 		differs bool
