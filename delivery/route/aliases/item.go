@@ -70,9 +70,6 @@ var directives = []struct {
 // errTooMany means that a list exceeds the recipient limit of a message.
 var errTooMany = fmt.Errorf("the alias has more than %d items", maxItems)
 
-// errQuotedList rejects a list that a spreadsheet has quoted, which would otherwise be one undeliverable address.
-var errQuotedList = errors.New("remove the quotes around the list of addresses")
-
 // Parse parses a list of items. Text with taint markers (policy.Text) can never be more than part of one item.
 // The error is a *Mistake or reports too many items.
 func Parse(list string) ([]Item, error) {
@@ -224,9 +221,6 @@ func parseItem(s string) ([]Item, error) {
 			return one(parseNonAddress(inside))
 		}
 		if at := strings.LastIndexByte(inside, '@'); at >= 0 {
-			if strings.Contains(inside[:at], "@") && strings.ContainsAny(inside[:at], ",;") && !strings.Contains(inside, "<") {
-				return nil, errQuotedList
-			}
 			// The quotes enclose the whole item, not a local-part.
 			a, err := parseAddress(inside)
 			if err != nil && at > 0 {

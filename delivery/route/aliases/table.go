@@ -64,8 +64,10 @@ func ParseTable(text string) (*Table, []Fault) {
 			return true
 		}
 		t.places = append(t.places, place{maphash.String(t.seed, key), uint32(at), uint32(line)})
-		if _, err := Parse(items); err != nil {
+		if parsed, err := Parse(items); err != nil {
 			fault(line, err.Error()) // mail to this alias is deferred
+		} else if slices.ContainsFunc(parsed, isQuotedList) {
+			fault(line, "a quoted list of addresses counts as one address; remove the quotes")
 		}
 		return true
 	}, unread)
@@ -82,6 +84,11 @@ func ParseTable(text string) (*Table, []Fault) {
 	}
 	sortByLine(faults)
 	return t, faults
+}
+
+// isQuotedList reports whether an item looks like several addresses that a spreadsheet has quoted as one cell.
+func isQuotedList(i Item) bool {
+	return strings.Contains(i.Address.Local, "@") && strings.ContainsAny(i.Address.Local, ",;")
 }
 
 // Find returns the entry for a key that was normalized with Fold.
