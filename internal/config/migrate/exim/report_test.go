@@ -108,3 +108,14 @@ begin rewrite
 		}
 	}
 }
+
+func TestSMTPSBecomesImplicitTLS(t *testing.T) {
+	for protocol, want := range map[string]bool{"smtps": true, "smtp": false} {
+		text := "begin transports\nt:\n driver = smtp\n port = 2465\n protocol = " + protocol +
+			"\nbegin routers\nr:\n transport = t\n driver = manualroute\n route_list = * a.example\n"
+		got := convertFiles(t, "", map[string]string{"exim.conf": text}).Print("exim.conf", "node: n1\n")
+		if strings.Contains(got, "implicit: true") != want || !strings.Contains(got, "a.example:2465") {
+			t.Errorf("protocol = %s gives\n%s", protocol, got)
+		}
+	}
+}

@@ -24,8 +24,8 @@ func (c *conversion) convertTransports() {
 			c.noteConverted(protocol, "transports[].lmtp")
 		case kind.Value == "smtp":
 			row = row.With("smtp", c.convertSMTPTransport(d))
-			if port, _ := settings.Get(d.Options, "port"); protocol.Value == "smtp" || protocol.Value == "smtps" && cmp.Or(ports[port.Value], port.Value, "465") == "465" {
-				c.noteConverted(protocol, "port 465 uses implicit TLS, and other ports use STARTTLS")
+			if protocol.Value == "smtp" || protocol.Value == "smtps" {
+				c.noteConverted(protocol, "transports[].smtp.tls.implicit")
 			}
 		case kind.Value == "lmtp" && slices.ContainsFunc(d.Options, func(o settings.Option) bool { return o.Name == "socket" && !strings.Contains(o.Value, "$") }):
 			o, _ := settings.Get(d.Options, "socket")
@@ -180,9 +180,16 @@ func (c *conversion) convertAppendfile(d settings.Driver, row migrate.Row) migra
 func (c *conversion) convertSMTPTransport(d settings.Driver) migrate.Row {
 	s := migrate.Row{}
 	s0 := c.defaultScope()
+	tls := migrate.Row{}
 	if ca, ok := settings.Get(d.Options, "tls_verify_certificates"); ok && strings.HasPrefix(ca.Value, "/") && !strings.Contains(ca.Value, "$") {
-		s = s.With("tls", migrate.Row{}.With("ca", ca.Value))
+		tls = tls.With("ca", ca.Value)
 		c.noteConverted(ca, "transports[].smtp.tls.ca")
+	}
+	if protocol, _ := settings.Get(d.Options, "protocol"); protocol.Value == "smtps" {
+		tls = tls.With("implicit", true)
+	}
+	if len(tls) > 0 {
+		s = s.With("tls", tls)
 	}
 	for _, o := range [][2]string{{"helo_data", "helo"}, {"interface", "source"}} {
 		if said, ok := settings.Get(d.Options, o[0]); ok {
