@@ -1,4 +1,4 @@
-// Package office implements the leader of a shard. An Leader is the shard's active leader: one node's
+// Package office implements the leader of a shard. A Leader is the shard's active leader: one node's
 // leadership in one term. Only it may decide what happens to the shard's mail.
 //
 // It writes proposals to the shard's log (commit.go), claims recipients for delivery and makes the fencing

@@ -19,7 +19,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// Options holds the dependencies of an Leader. All fields except Zones and Tracer are required, and the functions must be
+// Options holds the dependencies of a Leader. All fields except Zones and Tracer are required, and the functions must be
 // safe for concurrent use.
 type Options struct {
 	// Self identifies this process in claims.
