@@ -7,11 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/testenv"
-
 	"quorumta/bench/floor"
 	"quorumta/bench/subject"
 	"quorumta/bench/work"
+	"quorumta/internal/test/testenv"
 )
 
 // TestMain lets the baseline relay run its nodes from the test binary.
@@ -65,6 +64,7 @@ func TestFloorCommand(t *testing.T) {
 
 // With Plan.Then, a cell is repeated at a fraction of the relay rate and reported separately.
 func TestCellIsRepeatedAtReducedRate(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	p := smallest("").plan()
 	p.Dir, p.Kinds, p.Then, p.Of = t.TempDir(), []subject.Kind{floor.Kind(false)}, 0.1, "floor"
 	all, err := work.Compare(t.Context(), p)

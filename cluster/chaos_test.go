@@ -11,11 +11,13 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/internal/test/testenv"
 )
 
 // Under load, a seeded schedule cuts links, pauses and kills nodes, and transfers leadership. No shard ever
 // has two active leaders, no acknowledged entry is lost, and all replicas end up equal.
 func TestRandomFaultsLoseNoEntries(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			inWorld(t, 3, 2, func(w *world) { (&chaos{world: w, rand: rand.New(rand.NewPCG(seed, 7)), value: "1"}).run() })
@@ -25,6 +27,7 @@ func TestRandomFaultsLoseNoEntries(t *testing.T) {
 
 // The same schedule runs with two nodes in another zone, which fetch large entries from each other.
 func TestRandomFaultsAcrossZonesLoseNoEntries(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for seed := range uint64(1) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			inZones(t, []string{"a", "b", "b"}, 2, func(w *world) {

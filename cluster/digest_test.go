@@ -9,6 +9,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/test/sim"
+	"quorumta/internal/test/testenv"
 )
 
 // stopped returns why the node's replica of shard 1 has stopped, or "".
@@ -79,6 +80,7 @@ func TestDeliveryPausesWhileNoMajorityAgrees(t *testing.T) {
 // The running digest misses a replica that returns the same results but writes different data. Comparing
 // complete states finds it.
 func TestScrubFindsDivergedState(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	tune := func(_ string, o *cluster.Options) { o.Scrub = 10 * time.Minute }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
 		w.put(1, "a=1")

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/internal/test/sim"
+	"quorumta/internal/test/testenv"
 )
 
 // memDisk is a simulated disk, whose syncs are cheaper than those of vfs.MemFS.
@@ -143,6 +144,7 @@ func TestFollowerWithHungDiskDoesNotBlockCommits(t *testing.T) {
 
 // A storage failover that stalls a majority of the disks must not fail those nodes.
 func TestNodesSurviveStallOfMostDisks(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		disks["n1"].Hang()
 		disks["n2"].Hang()
@@ -164,6 +166,7 @@ func TestNodesSurviveStallOfMostDisks(t *testing.T) {
 // Leadership moves away from a node whose disk is much slower than the others, and returns when it has
 // recovered.
 func TestLeadershipMovesAwayFromSlowDisk(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		for _, d := range disks {
 			d.Slow(2 * time.Millisecond)

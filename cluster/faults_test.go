@@ -12,11 +12,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/cluster"
+	"quorumta/internal/test/testenv"
 )
 
 // A dead leader is replaced within about a second, without waiting for Raft's timeout of one to two seconds
 // (PROTOCOL 26).
 func TestDeadLeaderIsReplacedQuickly(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	var gaps []time.Duration
 	for range 10 {
 		inWorld(t, 3, 1, func(w *world) {

@@ -13,6 +13,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/internal/test/testenv"
 )
 
 // join adds a node with an empty disk through an existing member, and starts it.
@@ -211,6 +212,7 @@ func (tr *traffic) end(longest time.Duration, mayFail bool) {
 
 // A cluster grows from one node to five and shrinks to three under load.
 func TestGrowAndShrink(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	inWorld(t, 1, 0, func(w *world) {
 		w.put(1, "first=1")
 		tr := w.traffic()

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/internal/test/testenv"
 )
 
 // certificates returns a TLS configuration for each name, all issued by one CA.
@@ -121,6 +122,7 @@ func awaitLeader(t testing.TB, nodes map[string]*cluster.Node, shard cluster.Sha
 
 // Replication and RPCs work over TCP and TLS, in real time and on a real disk.
 func TestClusterWorksOverTCPAndTLS(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	names := []string{"n1", "n2", "n3"}
 	nodes := startRealNodes(t, certificates(t, names), names)
 	node, term := awaitLeader(t, nodes, 1)

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/cluster"
+	"quorumta/internal/test/testenv"
 )
 
 // randomText returns incompressible text of about the given size.
@@ -111,6 +112,7 @@ func TestSpaceComesBackWithAStoppedShard(t *testing.T) {
 // A witness retains what a replica is missing for as long as that replica is down, and
 // nothing once all replicas have applied it (PROTOCOL 48).
 func TestAWitnessRetainsOnlyWhatIsMissing(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	withWitness(t, nil, func(w *world) {
 		w.awaitErased(w.passThrough(1), "n1", "n2", "w")
 		first := w.leader(1)

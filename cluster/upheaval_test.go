@@ -10,11 +10,13 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/internal/test/testenv"
 )
 
 // Under load, a seeded schedule makes members join, leave, lose power and lose their disks. No acknowledged
 // entry is lost, no shard has two active leaders, and placement converges.
 func TestRandomMembershipChangesLoseNoEntries(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			tune := func(_ string, o *cluster.Options) { o.SnapshotBytes, o.TrailingBytes = 16<<10, 4<<10 }

@@ -10,6 +10,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/internal/test/testenv"
 )
 
 // withWitness runs f with two full nodes and a witness.
@@ -26,6 +27,7 @@ func withWitness(t *testing.T, tune func(name string, o *cluster.Options), f fun
 
 // Two nodes and a witness survive the loss of any one, without losing acknowledged entries (PROTOCOL 48).
 func TestTwoNodesAndWitnessSurviveAnyOneFailure(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	withWitness(t, nil, func(w *world) {
 		if len(w.nodes["w"].regs) > 0 {
 			w.t.Error("the witness has state machines, want none")
@@ -92,6 +94,7 @@ func TestWitnessNeverServesItsEmptyState(t *testing.T) {
 // A witness can be replaced, gives up its replicas when a third full node joins, and cannot turn into a full
 // node.
 func TestAWitnessIsReplaced(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	withWitness(t, nil, func(w *world) {
 		tr := w.traffic()
 		w.joinAs("v", true)

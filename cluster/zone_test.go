@@ -11,6 +11,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/test/sim"
+	"quorumta/internal/test/testenv"
 )
 
 // inZones is like inWorld, with one node per element of zones.
@@ -33,6 +34,7 @@ func noise(size int) string {
 // With two replicas in each of two zones and one in a third, an entry is sent to each other zone only once.
 // Every replica receives it even if its zone's carrier dies.
 func TestEntriesGoToEachZoneOnce(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	zones := []string{"a", "a", "b", "b", "c"}
 	inZones(t, zones, 1, func(w *world) {
 		var mu sync.Mutex

@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"quorumta/delivery/retry"
+	"quorumta/internal/test/testenv"
 	"quorumta/queue"
 )
 
 // A clock that jumps and returns does not make a host's failures look days old. Deferred mail is neither
 // bounced nor retried hours late.
 func TestClockJumpsCauseNoBounces(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for name, jump := range map[string]time.Duration{"a day back": -24 * time.Hour, "six days ahead": 6 * 24 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
 	"quorumta/internal/dns"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 )
@@ -132,6 +133,7 @@ func TestDeliverByReturnModeBouncesAtDeadline(t *testing.T) {
 // In by-mode N, the sender gets one delay warning at the deadline, and the message is still delivered (RFC
 // 2852).
 func TestDeliverByNotifyModeWarnsAtDeadline(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for name, c := range deadlines {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -169,6 +171,7 @@ func TestDeliverByNotifyModeWarnsAtDeadline(t *testing.T) {
 
 // A deadline warning respects NOTIFY, but is sent even for mail whose ordinary delay warnings are suppressed.
 func TestDeadlineWarningRespectsNotify(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Rules.Warnings = retry.Warnings{time.Hour} })
 		a, sender := h.remote("a.example"), h.remote("sender.example")

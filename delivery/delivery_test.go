@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"quorumta/delivery/route"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -76,6 +77,7 @@ func TestRecipientsHaveTheirOwnReplies(t *testing.T) {
 }
 
 func TestDeferred(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for name, reply := range map[string]func(string) string{
 		"MAIL": once("MAIL", "451 4.3.0 later"),
 		"DATA": once("DATA", "451 4.3.0 later"),
@@ -125,6 +127,7 @@ func TestFailingDestinationsDoNotDelayOthers(t *testing.T) {
 
 // Mail for a destination that is down gets a delay warning and finally expires, although it is never claimed.
 func TestWaitingMailExpires(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
 			o.Retry = every(t, 15*time.Minute, 2*time.Hour)
@@ -154,6 +157,7 @@ func TestWaitingMailExpires(t *testing.T) {
 
 // A held message is not sent even if it is already in a per-destination queue. It is sent once released.
 func TestHeldWhileWaiting(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		a := h.remote("a.example")

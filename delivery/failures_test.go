@@ -9,6 +9,7 @@ import (
 
 	"quorumta/delivery/failures"
 	"quorumta/delivery/retry"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -23,6 +24,7 @@ func (r *remote) refusedConnections() int {
 // New mail does not connect to a host that is known to be down. One message probes it when a retry is due, and
 // on success all waiting mail is delivered at once.
 func TestMailWaitsForABadHost(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Rules.Retry = every(t, 2*time.Hour, 96*time.Hour) })
 		dead := h.remote("dead.example")
@@ -123,6 +125,7 @@ func TestRecoveryReportEndsBackoff(t *testing.T) {
 // Mail for a host that has been down beyond the rule's cutoff fails at once, except for one probe per
 // interval. With TryAfterCutoff, each message is tried once.
 func TestMailFailsAtOnceAfterHostCutoff(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for _, each := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			h := open(t, func(o *Options) {
@@ -154,6 +157,7 @@ func TestMailFailsAtOnceAfterHostCutoff(t *testing.T) {
 // The retry time is tracked per address across messages. Each new message is tried once, and a success resets
 // the time.
 func TestRetryTimeIsTrackedPerAddress(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Rules.Retry = every(t, 20*time.Minute, time.Hour) })
 		a := h.remote("a.example")
@@ -187,6 +191,7 @@ func TestRetryTimeIsTrackedPerAddress(t *testing.T) {
 // A message that reaches its own cutoff gets a last attempt, even if its host is known to be down and no retry
 // is due.
 func TestExpiringMessageGetsLastAttempt(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		book := failures.New(failures.Options{Name: "n1"})
 		h := open(t, func(o *Options) {

@@ -15,6 +15,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
 	"quorumta/internal/dns"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 )
@@ -64,6 +65,7 @@ func smart(t *testing.T, r route.Resolver, host string) *route.Table {
 // Queued mail is delivered soon after the smarthost recovers, without new mail to trigger it, however it
 // recovers and even if this node restarted meanwhile.
 func TestMailIsDeliveredWhenHostRecovers(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	const many = 20
 	for name, c := range map[string]struct {
 		away func(h *testNode, r *renamed)
@@ -123,6 +125,7 @@ func TestMailIsDeliveredWhenHostRecovers(t *testing.T) {
 
 // An operator's retry connects at once, even to a host that is known to be down.
 func TestOperatorRetryIgnoresBackoff(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for _, away := range []time.Duration{time.Minute, time.Hour} {
 		for _, all := range []bool{false, true} {
 			t.Run(fmt.Sprint(away, ", all ", all), func(t *testing.T) {
@@ -180,6 +183,7 @@ func (s *lateNames) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.
 
 // If a domain's DNS is slow, new mail does not wait until the whole backlog has been routed.
 func TestNewMailIsRoutedAheadOfBacklog(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	const many = 1000
 	synctest.Test(t, func(t *testing.T) {
 		names := &lateNames{testNet: &testNet{remotes: map[string]*remote{}}}

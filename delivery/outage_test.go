@@ -15,6 +15,7 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/internal/dns"
+	"quorumta/internal/test/testenv"
 )
 
 // trouble is the kind of failure that affects many domains.
@@ -86,6 +87,7 @@ func (o *outage) dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error
 // Mail for a healthy host is not delayed while many domains are down or recovering. Time is virtual, so the
 // test measures waiting rather than machine speed.
 func TestMassOutageDoesNotDelayHealthyHost(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	const many = 400
 	for name, trouble := range map[string]trouble{"refused": refusing, "silent": silent, "without names": unnamed} {
 		t.Run(name, func(t *testing.T) {

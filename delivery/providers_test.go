@@ -19,6 +19,7 @@ import (
 	"quorumta/delivery/warmup"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/providers"
+	"quorumta/internal/test/testenv"
 )
 
 // In these tests each domain is its own mail host, and nothing leaves the process.
@@ -109,6 +110,7 @@ func TestYahooGetsTwentyMessagesAConnection(t *testing.T) {
 }
 
 func TestRepliesAdjustProviderLimits(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
 			o.Known, _ = providers.New(providers.Settings{Providers: []providers.Provider{{Name: "gmail", MessagesPerMinute: 8, GrowsTo: 2}}})

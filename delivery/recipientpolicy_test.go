@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/delivery/thaw"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -17,6 +18,7 @@ import (
 // unless the transport uses them. A recipient held by a rule waits for an operator, even when the relay lifts
 // its own hold.
 func TestPerRecipientPolicyActions(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for name, test := range map[string]struct {
 		vars func(string) bool
 		want []string

@@ -8,12 +8,14 @@ import (
 
 	"quorumta/delivery/explain"
 	"quorumta/delivery/retry"
+	"quorumta/internal/test/testenv"
 	"quorumta/queue"
 )
 
 // A scheduled message is first tried at its release time, from which warnings and expiry are counted (RFC
 // 4865). Explain reports the wait.
 func TestRelease(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
 			o.Rules.Retry = every(t, 10*time.Minute, 100*time.Minute)

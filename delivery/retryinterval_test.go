@@ -6,12 +6,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/internal/test/testenv"
 	"quorumta/queue"
 )
 
 // With a one-minute retry interval, a message is tried once a minute, whichever command the host defers and
 // whatever other mail it has. A host that refuses connections gets one attempt a minute.
 func TestShortIntervalsAreKept(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for _, verb := range []string{"RCPT", "MAIL", "DATA", "connection"} {
 		for _, crowd := range []int{0, 20} {
 			t.Run(verb, func(t *testing.T) {

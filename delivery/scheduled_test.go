@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/delivery/suspension"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -98,6 +99,7 @@ func TestRetrySendsQueueOnlyMail(t *testing.T) {
 // PROTOCOL 59: whatever state two upstreams are in, neither is offered a message in a loop, and a
 // message that the suspended one could take is delivered when the suspension ends.
 func TestUpstreamsAreNotTriedInALoop(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	states := []string{"suspended", "down", "421 4.3.2 busy", "451 4.3.0 later", "550 5.7.1 no"}
 	for _, a := range states {
 		for _, b := range states {

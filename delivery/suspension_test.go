@@ -13,6 +13,7 @@ import (
 	"quorumta/delivery/limit"
 	"quorumta/delivery/suspension"
 	"quorumta/internal/policy"
+	"quorumta/internal/test/testenv"
 	"quorumta/queue"
 )
 
@@ -151,6 +152,7 @@ func TestMatchingReplySuspendsDestination(t *testing.T) {
 // A matching reply moves the destination's mail, including queued mail, to another pool for the configured
 // time. Other destinations keep their pool.
 func TestMatchingReplySwitchesPool(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		env, err := policy.NewEnv(nil, nil)
 		if err != nil {

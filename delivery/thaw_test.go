@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/delivery/thaw"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/state"
@@ -32,6 +33,7 @@ func (h *testNode) message(id mail.MessageID) *state.Message {
 // A failed DSN is frozen. When an operator releases it, it is retried, frozen again and finally dropped at its
 // time limit.
 func TestFrozenReports(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
 			o.Rules.Freeze = thaw.Freeze{Reports: true, IgnoreAfter: 24 * time.Hour, EndAfter: 2 * time.Hour, ThawAfter: 10 * time.Minute}

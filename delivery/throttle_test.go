@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/delivery/route"
+	"quorumta/internal/test/testenv"
 )
 
 // twoHosts routes all mail to one destination with two hosts.
@@ -143,6 +144,7 @@ func TestRateLimitReplySlowsDestination(t *testing.T) {
 
 // A full mailbox is retried later, unlike a recipient that exceeds the per-transaction limit.
 func TestFullMailboxIsNotRetriedAtOnce(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for answer, later := range map[string]bool{
 		"452 4.2.2 The recipient's inbox is out of storage space.": true,
 		"452 mailbox full": true, "452 4.3.1 no room": true,

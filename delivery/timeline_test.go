@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/search/words"
@@ -52,6 +53,7 @@ func (h *testNode) checkVisible(id mail.MessageID) {
 // PROTOCOL 20: once a clock that was ahead is corrected, retries, scheduled mail, expiry, TTLs and
 // retention follow the right time.
 func TestRecoveryFromAClockThatWasAhead(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for name, ahead := range map[string]time.Duration{"eight hours": 8 * time.Hour, "a year": 365 * 24 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { recoverFromClockError(t, ahead) })
@@ -103,6 +105,7 @@ func recoverFromClockError(t *testing.T, ahead time.Duration) {
 
 // PROTOCOL 20: history is not kept until the wall clock has reached the day of its timestamps.
 func TestRetentionAfterAClockThatWasAhead(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.remote("a.example")

@@ -16,6 +16,7 @@ import (
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/suspension"
 	"quorumta/internal/policy"
+	"quorumta/internal/test/testenv"
 )
 
 // twoProviders starts a test node with the upstreams first.example and second.example, each with its own
@@ -72,6 +73,7 @@ func eachOnce(t *testing.T, want int, hosts ...*remote) {
 // Whatever fails at the first upstream, all mail uses the second within the timeout that detects it, and the
 // first again after it recovers. The retry rule would bounce any deferred message.
 func TestSecondProviderTakesOver(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	replies := func(prefix, reply string) func(*remote) { return func(r *remote) { r.reply = always(prefix, reply) } }
 	for name, c := range map[string]struct {
 		breaks func(*remote)

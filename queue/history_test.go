@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 )
@@ -13,6 +14,7 @@ import (
 // A client that polls the nodes in turn gets each record once, including from nodes without a replica, within
 // one millisecond, in the middle of a long history, and while a node dies.
 func TestNewsReturnsEachRecordOnce(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	inWorldOf(t, []string{"n1", "n2", "n3", "n4"}, 2, func(t *testing.T, w *world) {
 		since, marks, got := time.Now(), map[uint16]queue.Mark{}, map[string]int{}
 		asked := 0

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue/attempt"
 	"quorumta/queue/event"
@@ -199,6 +200,7 @@ func (h *testQueue) settler(o *Leader) *Leader {
 
 // PROTOCOL 33, case by case.
 func TestLeaderResolvesClaimsOfOtherProcesses(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	there := event.Process{Node: "n2", Boot: 7}
 	answer := func(boot uint64, k ...attempt.Knowledge) func(string, string, []byte) ([]byte, error) {
 		return func(node, method string, request []byte) ([]byte, error) {

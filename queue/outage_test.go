@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -15,6 +16,7 @@ import (
 // A node is partitioned for longer than its clients wait, and the others deliver the message that it
 // submitted. The client gets 451 and will resubmit, so the delivered recipients are recorded as in doubt.
 func TestDeliveryAfter451IsRecordedAsInDoubt(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	inWorldWithWait(t, []string{"n1", "n2", "n3"}, 1, 2*time.Second, func(t *testing.T, w *world) {
 		time.Sleep(5 * time.Second) // virtual time: let leadership settle
 		o, leader := w.awaitLeader(1)

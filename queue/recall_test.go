@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/state"
@@ -44,6 +45,7 @@ func (m *member) deliver(stop <-chan struct{}, sent func(mail.MessageID)) {
 // A leader stops responding after committing messages without acknowledging them, and a successor takes over
 // just as the submitter gives up. Every reply to a client must be true.
 func TestMessageDeferredDuringFailoverIsNotSent(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for _, heirGoesOn := range []time.Duration{2800 * time.Millisecond, 3 * time.Second, 3200 * time.Millisecond, 3400 * time.Millisecond} {
 		t.Run(heirGoesOn.String(), func(t *testing.T) { giveUpDuringFailover(t, heirGoesOn) })
 	}

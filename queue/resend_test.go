@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -36,6 +37,7 @@ func (h *testQueue) submitAndBounce(s Submission) mail.MessageID {
 
 // PROTOCOL 55.
 func TestRetainedContentExpires(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for name, level := range map[string]int{"in time": event.Newest, "at once before the upgrade is finished": event.KeptContent - 1} {
 		t.Run(name, func(t *testing.T) {
 			keep := time.Second

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/test/testenv"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -27,6 +28,7 @@ func TestClockJumpDoesNotDelayMail(t *testing.T) {
 
 // PROTOCOL 20: a clock that jumps ahead causes no bounces, delay warnings or pruning until it is corrected.
 func TestClockJumpDoesNotExpireOrPrune(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	var ahead, readings atomic.Int64
 	h := open(t, 1, Options{UploadTimeout: 4 * time.Second, Now: func() time.Time {
 		readings.Add(1)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -135,6 +136,7 @@ func TestPersistentUnknownOutcomeReturnsErrUnsettled(t *testing.T) {
 
 // A message that got 451 is not delivered when its shard recovers, even if it was committed.
 func TestAnUnsettledMessageIsNeverSent(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for _, committed := range []bool{true, false} {
 		h := open(t, 1, Options{SubmitWait: 100 * time.Millisecond})
 		o := h.awaitLeader()
@@ -263,6 +265,7 @@ func chunks(b []byte, n int) func(func([]byte) bool) {
 }
 
 func TestSubmissionFailsWithoutUsableShard(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	h := open(t, 2, Options{})
 	h.awaitLeader()
 	h.awaitLeader()

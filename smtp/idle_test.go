@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/smtp"
@@ -20,6 +21,7 @@ import (
 // An idle connection, with its goroutine and session, uses under 16 KB. The clients run in a separate process,
 // so that their memory does not count.
 func TestIdleConnectionsAreCheap(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	const connections, most = 1000, 16 << 10
 	if address := os.Getenv("IDLE_CLIENTS_OF"); address != "" {
 		idle(t, connections, address, os.Getenv("IDLE_CLIENTS_TLS") != "")

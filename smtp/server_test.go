@@ -15,6 +15,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 	"github.com/google/go-cmp/cmp"
 
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/smtp"
@@ -384,6 +385,7 @@ func TestConnectionLimits(t *testing.T) {
 
 // This holds for the total and the per-address limit. A client that stalls is disconnected.
 func TestConnectionRejectionIsSentOverTLS(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	h := open(t, func(o *smtp.Options) {
 		o.TLS, o.Listeners[0].TLS = serverTLS(t), smtp.TLSImplicit
 		o.Limits.PerClient, o.Limits.Connections = 1, 3

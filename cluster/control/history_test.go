@@ -11,6 +11,7 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/reconcile"
+	"quorumta/internal/test/testenv"
 )
 
 // history simulates a cluster randomly. Nodes join, leave, die and return with or without their data, and
@@ -32,6 +33,7 @@ type history struct {
 }
 
 func TestRandomHistoriesKeepInvariantsAndConverge(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for seed := range uint64(30) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			h := &history{

@@ -16,6 +16,7 @@ import (
 
 	"quorumta/cluster/store"
 	"quorumta/internal/test/sim"
+	"quorumta/internal/test/testenv"
 )
 
 // load proposes entries of 50 kB, numbered from from up to to.
@@ -35,6 +36,7 @@ func (b *testReplica) loaded(i int) bool {
 // A large snapshot is fetched before Raft installs it, even if the link is cut, the follower restarts, or the
 // leader compacts its log meanwhile (PROTOCOL 5).
 func TestLargeStateIsFetched(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for _, trouble := range []string{"none", "cut", "restart", "growth"} {
 		synctest.Test(t, func(t *testing.T) {
 			net, names := sim.NewNetwork(), []string{"n1", "n2"}

@@ -22,6 +22,7 @@ import (
 	"quorumta/cluster/store"
 	"quorumta/cluster/wire"
 	"quorumta/internal/test/sim"
+	"quorumta/internal/test/testenv"
 )
 
 // testMachine stores each entry's data as a key. Some special entries make it panic or stall.
@@ -252,6 +253,7 @@ func (b *testReplica) put(key string) error {
 // A leader or follower can be reopened at any time, with proposals in flight, and leaks no futures or
 // goroutines (PROTOCOL 8). synctest detects any leak.
 func TestReopenUnderLoad(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/internal/test/sim"
+	"quorumta/internal/test/testenv"
 )
 
 // setLatencyWithJitter delays all traffic by way, plus a random amount up to jitter.
@@ -71,6 +72,7 @@ func TestFarReplicasKeepTheirLeader(t *testing.T) {
 
 // No two replicas ever have a valid lease at once, whatever the changes in latency, partitions and restarts.
 func TestNoTwoLeasesRun(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()

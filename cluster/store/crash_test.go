@@ -18,11 +18,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
+
+	"quorumta/internal/test/testenv"
 )
 
 // Power fails at many points of a history. No synced data is lost, the log has no gaps, and the state matches
 // its applied index.
 func TestCrashLosesNothingSynced(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
 	defer func() { shut(t, s) }()
@@ -152,6 +155,7 @@ func restoreReceived(st *State, n *Snapshots) error {
 // Power fails at each write of a snapshot installation. Afterward the state is the old or the new one, or can
 // be restored from the received data.
 func TestCrashWhileInstalling(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	b, want := streamOf(t, 100, 1)
 	power := newPowerCuts()
 	s := open(t, power.fs)

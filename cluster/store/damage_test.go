@@ -16,6 +16,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
+
+	"quorumta/internal/test/testenv"
 )
 
 // image holds the contents of a store's files, by path.
@@ -322,6 +324,7 @@ func judge(t testing.TB, img image, want contents, file string, d damage) (refus
 // Whichever byte of any file is flipped, zeroed or cut off, a read returns what was written or an error that
 // names the file.
 func TestDamageIsNeverServed(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	closed, crashed := storedBefore(t)
 	want, err := read(t, closed.disk(t))
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
+
+	"quorumta/internal/test/testenv"
 )
 
 // replica holds all parts of one shard.
@@ -148,6 +150,7 @@ func TestViewsOutliveTheDrop(t *testing.T) {
 // Power fails at each write of a Drop. The replica is then intact, gone, or refused, for example because its
 // log is below its mark. Another Drop completes the deletion.
 func TestCrashWhileDropping(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	power := newPowerCuts()
 	s := open(t, power.fs)
 	replicaOf(t, s, 1).fill(t)

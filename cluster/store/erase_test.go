@@ -17,6 +17,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
+
+	"quorumta/internal/test/testenv"
 )
 
 // markerLength is the length of the random prefix by which a value is found in files.
@@ -131,6 +133,7 @@ func reclaimFor(s *Store, d time.Duration, compactLogs func()) {
 // Deleted content of every size leaves all files, wherever flushes, compactions and open views
 // have left it, and the content next to it stays intact.
 func TestDeletedContentLeavesEveryFile(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for seed := range uint64(6) {
 		synctest.Test(t, func(t *testing.T) {
 			fs, r := vfs.NewMem(), rand.New(rand.NewPCG(seed, 0))

@@ -13,6 +13,7 @@ import (
 
 	"quorumta/cluster/store/backup"
 	"quorumta/cluster/store/stream"
+	"quorumta/internal/test/testenv"
 )
 
 // founding returns the bootstrap parameters of another cluster.
@@ -97,6 +98,7 @@ func TestBootstrapFromBackup(t *testing.T) {
 
 // Power fails at each write of Found. The shard is then complete, refused or empty, and can be restored again.
 func TestCrashWhileBootstrapping(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	b, want := streamOf(t, 100, 1)
 	power := newPowerCuts()
 	s := open(t, power.fs)

@@ -12,6 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"quorumta/internal/test/testenv"
 )
 
 // check compares a log with what it should hold.
@@ -76,6 +78,7 @@ func TestLogKeepsEveryField(t *testing.T) {
 }
 
 func TestLogRandomHistories(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { randomHistory(t, seed) })
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
+
+	"quorumta/internal/test/testenv"
 )
 
 // options returns the options of a test store that must not fail.
@@ -111,6 +113,7 @@ func TestMemoryIsBounded(t *testing.T) {
 
 // On a full disk the ballast is deleted and the write succeeds.
 func TestFullDiskUsesBallast(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	mem := vfs.NewMem()
 	var full atomic.Bool
 	o := options(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {

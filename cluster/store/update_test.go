@@ -8,6 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"quorumta/internal/test/testenv"
 )
 
 // modelled pairs a state with a map of its expected rows.
@@ -64,6 +66,7 @@ func (m *modelled) update() {
 
 // Readers see all committed changes, whether they are buffered or in Pebble.
 func TestUpdatesMatchModel(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	rapid.Check(t, func(rt *rapid.T) {
 		m := &modelled{t: rt, fs: vfs.NewMem(), want: map[string]string{}}
 		m.s = open(t, m.fs)

@@ -12,12 +12,14 @@ import (
 	"github.com/alecthomas/kong"
 
 	"quorumta/cmd/quorumta/messages"
+	"quorumta/internal/test/testenv"
 )
 
 // TestDocumentedCommands checks every quorumta command on every page against the real command
 // line. Commands in code blocks must parse. Commands in running text are often incomplete, so
 // only their subcommands and flags must exist.
 func TestDocumentedCommands(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	t.Parallel()
 	total := 0
 	for _, pattern := range []string{"../../*.md", "../../docs/*.md", "../../docs/internals/*.md"} {

@@ -8,6 +8,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/test/testenv"
 )
 
 // runLine runs a command line in this process.
@@ -63,6 +64,7 @@ func TestHelpFitsOnAScreen(t *testing.T) {
 
 // Every command has help, which documents the standard names only.
 func TestHelpCommand(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	t.Parallel()
 	parser, err := kong.New(new(cli), kong.Vars{"version": ""})
 	if err != nil {

@@ -6,11 +6,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"quorumta/internal/test/testenv"
 )
 
 // With the manual's hosting panel example, a suspended account learns the reason, and a domain's mail is sent
 // from its own IP address.
 func TestPanelExample(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/operations.md")
 	if err != nil {

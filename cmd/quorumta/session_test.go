@@ -5,10 +5,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"quorumta/internal/test/testenv"
 )
 
 // "test session" shows the result of each rule and gives the same replies as a node.
 func TestSessionShowsRules(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	t.Parallel()
 	dir, file, text := initSingleNode(t)
 	at := strings.Index(text, "policy:")

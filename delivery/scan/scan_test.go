@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue/state"
 )
@@ -255,6 +256,7 @@ func TestRowDueDuringPauseIsFoundWithoutSweep(t *testing.T) {
 
 // New mail must not wait for it.
 func TestSweepIsThrottledWhileActiveQueueIsFull(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	scanned(t, func(x *index) {
 		x.cost.Store(int64(10 * time.Microsecond))
 		x.full.Store(true)

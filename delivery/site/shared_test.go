@@ -15,6 +15,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue/call"
 	"quorumta/queue/permits"
@@ -192,6 +193,7 @@ func (w *town) move(shard uint16, to *node) {
 
 // With a move every three seconds, the nodes must still use 95% of the rate.
 func TestSharedLimitsHoldAndAreUsedWhileLeadersMove(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		w := &town{ctx: ctx, leaders: make([]lead, 4)}

@@ -22,6 +22,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
 	"quorumta/internal/security/login/lockout"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/node/dialogue"
 	"quorumta/node/rules"
@@ -277,6 +278,7 @@ func TestConcurrentConnectionsAreLimited(t *testing.T) {
 
 // TestFailedLoginsBlockClient checks that the client can neither log in nor connect, while others can.
 func TestFailedLoginsBlockClient(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.ip, failed_logins: 2/1h}]\n")
 	r := newTestServer(t, f)
 	r.policy.Connect.(connectionLimitStage).logins["submission"] = true

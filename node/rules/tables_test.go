@@ -16,6 +16,7 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 )
 
@@ -126,6 +127,7 @@ func TestRedirectsUnderstandVirtualTables(t *testing.T) {
 
 // TestWatchReloadsChangedTables also checks that invalid changes are logged.
 func TestWatchReloadsChangedTables(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	dir := t.TempDir()
 	f := loaded(t, dir, map[string]string{"quorumta.yaml": withTables, "x": "x", "nets": "", "list": "", "virtual": "ann@corp.example old\n", "shapes": ""})
 	d, err := NewDirectories(noop.NewMeterProvider().Meter(""))

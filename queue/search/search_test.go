@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/feed"
@@ -277,6 +278,7 @@ var testQueries = []string{
 // The index finds the same messages as a scan of the history: while mail arrives, after a restart with and
 // without missed records, after a day has expired, and after it is deleted.
 func TestIndexMatchesHistoryScan(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	w := newWorld(t)
 	for range 700 {
 		w.addMessage()

@@ -13,11 +13,14 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"quorumta/internal/test/testenv"
 )
 
 // Synced data survives repeated power failures, with new and recycled WALs, whether or not there was space for
 // the zeros.
 func TestSyncedDataSurvivesPowerFailures(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	var reused, cramped atomic.Int64
 	for seed := range uint64(12) {
 		random := rand.New(rand.NewPCG(seed, 1))

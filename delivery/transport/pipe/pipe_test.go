@@ -15,6 +15,7 @@ import (
 	"quorumta/delivery/transport"
 	"quorumta/delivery/transport/owner"
 	"quorumta/internal/policy"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 )
 
@@ -155,6 +156,7 @@ func TestUnreadInputAndLargeOutputAreHandled(t *testing.T) {
 
 // The delivery is then in doubt.
 func TestTimeoutOrShutdownKillsProcessGroup(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for name, ours := range map[string]bool{"time": false, "end": true} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

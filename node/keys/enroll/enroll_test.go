@@ -24,6 +24,7 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/cluster/wire"
 	"quorumta/internal/admin/token"
+	"quorumta/internal/test/testenv"
 	"quorumta/node/keys/authority"
 	"quorumta/node/keys/keyring"
 )
@@ -208,6 +209,7 @@ func TestTokenAdmitsExactlyOneNode(t *testing.T) {
 }
 
 func TestInvalidJoinRequestsAreRejected(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	c := newFakeCluster(t)
 	other, foreign := c.authority("other")
 	if err := other.Issue(c.dir, control.Certificate{Name: "stranger"}, []string{"n1"}, time.Now()); err != nil {
@@ -242,6 +244,7 @@ func TestInvalidJoinRequestsAreRejected(t *testing.T) {
 }
 
 func TestWipedNodeRejoinsWithCertificate(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	c := newFakeCluster(t)
 	if err := c.ca.Issue(c.dir, control.Certificate{Name: "n3", Incarnation: "first"}, []string{"n3"}, time.Now()); err != nil {
 		t.Fatal(err)

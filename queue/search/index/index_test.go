@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/feed"
@@ -71,6 +72,7 @@ func (s *shard) mustIndex(t *testing.T, r *state.Record) {
 
 // Memory does not grow with the recipients of messages.
 func TestBulkMailUsesBoundedMemory(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	x, _ := startIndex(t, vfs.Default)
 	s := x.shard(1)
 	s.mu.Lock()

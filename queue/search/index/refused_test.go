@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"quorumta/internal/test/testenv"
 	"quorumta/queue/feed"
 	"quorumta/queue/state"
 	"quorumta/queue/state/memory"
@@ -29,6 +30,7 @@ func refusing(n int64) (fs vfs.FS, refused func() bool) {
 
 // Whichever write fails, the index recovers or is rebuilt.
 func TestIndexSurvivesAnyFailedWrite(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for n := int64(1); ; n++ {
 		if !survives(t, n) {
 			t.Logf("%d writes", n-1)

@@ -163,6 +163,7 @@ func serve(t *testing.T, as *syscall.SysProcAttr, dir, name string, args ...stri
 }
 
 func TestPostgreSQL(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
 	if len(found) == 0 {
 		testenv.Absent(t, "needs the Debian package postgresql")
