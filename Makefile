@@ -52,13 +52,14 @@ lint:
 	go run -tags $(TAGS) honnef.co/go/tools/cmd/staticcheck -tags $(TAGS),mutations $(PACKAGES)
 
 # A node that is killed cannot report a race through its exit status, so all reports go to files.
+# The detector slows the long simulations down by a factor of 15 or more; TESTFLAGS=-short=false includes them.
 race: PACKAGES := ./cluster/... ./queue/... ./delivery/... ./smtp/... ./node/...
 race:
 	$(call binary,-race)
 	mkdir -m 1777 "$$dir/races"
 	export GORACE=log_path=$$dir/races/report
 	status=0
-	$(TEST) -race $(PACKAGES) $(TESTFLAGS) || status=1
+	$(TEST) -race -short $(PACKAGES) $(TESTFLAGS) || status=1
 	go run -tags $(TAGS) ./bench faults --binary "$$QUORUMTA_BIN" --plain --fault kill-leader || status=1
 	[ -z "$$(ls "$$dir/races")" ] || { cat "$$dir"/races/*; status=1; }
 	exit $$status
