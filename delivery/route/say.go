@@ -47,7 +47,7 @@ func (s *Say) eval(f *policy.Facts) (mail.Handling, error) {
 			continue
 		}
 		if name, _, _ := strings.Cut(text, ":"); policy.Foreign(name) {
-			return h, fmt.Errorf("headers_add: the header name %q must not be taken from the message", policy.Plain(name))
+			return h, fmt.Errorf("headers_add: the header name %q is built from message data, which is not allowed; use a fixed name", policy.Plain(name))
 		}
 		text = policy.Plain(text)
 		if err := CheckField(text); err != nil {

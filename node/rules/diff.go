@@ -266,5 +266,5 @@ func RejectRedacted(text []byte) error {
 	if len(places) == 0 {
 		return err
 	}
-	return fmt.Errorf("the file has (hidden) in place of the real values of %s; the output of quorumta cluster config show cannot be pushed, so edit a copy of a node's own file instead", strings.Join(places, ", "))
+	return fmt.Errorf(`these settings contain the placeholder "(hidden)": %s; "quorumta cluster config show" hides secrets, so edit and push a copy of a node's configuration file instead`, strings.Join(places, ", "))
 }

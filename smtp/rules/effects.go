@@ -106,7 +106,7 @@ func (x *Field) eval(f *policy.Facts) (string, error) {
 	name, _, ok := strings.Cut(text, ":")
 	switch {
 	case policy.Foreign(name):
-		return "", fmt.Errorf("the header name %q must not be taken from the message", policy.Plain(name))
+		return "", fmt.Errorf("the header name %q is built from message data, which is not allowed; use a fixed name", policy.Plain(name))
 	case !ok || !header.IsName(name):
 		return "", fmt.Errorf("%q: expected Name: value", policy.Plain(text))
 	}

@@ -45,7 +45,7 @@ func (b *stepBuilder) convertCondition(o settings.Option) (migrate.Expression, e
 		return migrate.Relation(migrate.Member("client.login"), "!=", migrate.Text("")), nil
 	case "encrypted":
 		if o.Value != "*" {
-			return migrate.Expression{}, errors.New("rules cannot test the cipher")
+			return migrate.Expression{}, errors.New("quorumta's policy rules cannot match a specific TLS cipher")
 		}
 		return migrate.Member("client.tls"), nil
 	case "verify":
