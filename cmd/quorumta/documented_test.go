@@ -64,8 +64,10 @@ func TestDocumentedCommandsFindsErrors(t *testing.T) {
 // documentationParser returns the real parser, except that files need not exist.
 func documentationParser(t *testing.T) *kong.Kong {
 	t.Helper()
-	parser, err := kong.New(new(cli), kong.Vars{"version": ""}, kong.NoDefaultHelp(),
-		kong.NamedMapper("existingfile", kong.NewRegistry().RegisterDefaults().ForNamedType("path", nil)))
+	mappers := kong.NewRegistry().RegisterDefaults()
+	anyPath := mappers.ForNamedType("path", nil)
+	mappers.RegisterName("existingfile", anyPath) // for the elements of a list
+	parser, err := kong.New(new(cli), kong.Vars{"version": ""}, kong.NoDefaultHelp(), kong.NamedMapper("existingfile", anyPath))
 	if err != nil {
 		t.Fatal(err)
 	}
