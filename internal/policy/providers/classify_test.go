@@ -54,6 +54,9 @@ func TestScopes(t *testing.T) {
 			550 5.7.1 Daily SMTP relay limit exceeded for customer.
 			554 5.2.0 STOREDRV.Submission.Exception:SubmissionQuotaExceededException; the sender's submission quota was exceeded
 			454 Throttling failure: Daily message quota exceeded.
+			554 5.7.0 The limit on the number of outgoing messages was exceeded
+			554 5.7.1 Data command rejected: only 25 messages per day
+			450 Your account has reached its email quota
 			550 Message quota exceeded
 			550 User has exceeded its 24-hour sending limit.
 			451 Authentication failed: Maximum credits exceeded

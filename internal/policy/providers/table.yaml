@@ -193,7 +193,7 @@ replies:
     unless: '\bsender[ :]|\bip\b'
     means: mailbox_busy
   - name: sender-quota
-    match: &quota '(daily|hourly|weekly|monthly|24.?h(ou)?r).{0,40}(quota|limit|allowance)|(quota|limit|too many|max).{0,60}(\b(per|a|the) (hour|day|month)|today|24.?h(ou)?r|this month)|(send(ing)?|submission|relay(ing)?|outgoing( mail)?|outbound) ?(quota|limits? (is |has been |was )?(exceeded|reached))|(exceeded|reached|over).{0,30}(send(ing)?|submission|relay) limit|(message( count)?|your) quota|credits? (exceeded|exhausted)|(out of|insufficient) credits|^5.. 5\.(1\.90|7\.23[23]) '
+    match: &quota '(daily|hourly|weekly|monthly|24.?h(ou)?r).{0,40}(quota|limit|allowance)|(quota|limit|too many|max).{0,60}(\b(per|a|the) (hour|day|month)|today|24.?h(ou)?r|this month)|(send(ing)?|submission|relay(ing)?|outgoing( mail)?|outbound) ?(quota|limits? (is |has been |was )?(exceeded|reached))|(exceeded|reached|over).{0,30}(send(ing)?|submission|relay) limit|limit on .{0,30}(outgoing|outbound|sent) (messages|e?-?mails)|\d (messages|e?-?mails|recipients) (per|a) (hour|day|month)|your account .{0,30}e?-?mail quota|(message( count)?|your) quota|credits? (exceeded|exhausted)|(out of|insufficient) credits|^5.. 5\.(1\.90|7\.23[23]) '
     also: '@|\bsender[ :]|for user|\bdomain \S+ has'
     unless: &notQuota '^4.. 4\.2\.[12] |receiv(e|ing)|incoming|size|bytes|storage|mailbox (is )?full|per (second|minute|message|connection|session)|(\bip\b|\d\.\d+\.\d+\.\d).*hour|hour.*\bip\b'
     means: quota
