@@ -84,12 +84,13 @@ func (d *draft) rewriteHeader(ctx context.Context, rules rewrite.Rules) error {
 // rules were already applied at acceptance.
 //
 // Our own DSNs get the sender that a rule fixes for all mail, because a provider that accepts only that address
-// rejects the null sender. The queue still has the null sender, so their failure causes no further DSN. Other
-// hosts' DSNs keep the null sender; otherwise a bounce of a bounce could loop through this relay.
+// rejects the null sender. The queue still has the null sender, so their failure causes no further DSN. Double
+// bounces and other hosts' DSNs keep the null sender. Otherwise the provider could bounce them to that address,
+// and its bounce could fail here and cause the next double bounce.
 func (r *Rules) rewriteSender(l *Letter) (mail.Address, error) {
 	var steps []rewrite.Step
 	var err error
-	if l.From.IsNull() && l.Facts.Report && !l.Delivers {
+	if l.From.IsNull() && l.Facts.Report && !l.DoubleBounce && !l.Delivers {
 		steps, err = r.Rewrites.Leaving(l.Transport, true).Supply(l.Facts, rewrite.EnvelopeFrom, l.UTF8)
 	} else {
 		steps, err = r.Rewrites.Leaving(l.Transport, false).Rewrite(l.Facts, l.From, rewrite.EnvelopeFrom, l.UTF8)

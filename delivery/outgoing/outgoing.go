@@ -46,6 +46,8 @@ type Letter struct {
 	// Delivers is set for final delivery, where nobody checks SPF or bounces to the reverse-path. The Returns
 	// rules are then skipped.
 	Delivers bool
+	// DoubleBounce is set for a DSN about a message with the null sender.
+	DoubleBounce bool
 	// Top holds header fields that precede all others and are not signed.
 	Top string
 	// Add lists header fields to append, as "Name: value". Remove lists the names of fields to delete; a

@@ -68,10 +68,12 @@ func TestFixedRuleSuppliesMissingAddresses(t *testing.T) {
 		condition, to    string
 		transports       []string
 		report, delivers bool
+		double           bool
 		sender, from     string
 	}{
 		"own DSN":           {to: ours, report: true, sender: "relay@corp.example", from: "Floor 2 <relay@corp.example>"},
 		"by name":           {condition: `sender.address == ""`, to: ours, transports: []string{"smtp"}, report: true, sender: "relay@corp.example", from: "Floor 2 <relay@corp.example>"},
+		"double bounce":     {to: ours, report: true, double: true, from: "Floor 2 <relay@corp.example>"},
 		"another's DSN":     {to: ours, from: "Floor 2 <relay@corp.example>"},
 		"final delivery":    {to: ours, report: true, delivers: true, from: "Floor 2 <relay@corp.example>"},
 		"other transport":   {to: ours, transports: []string{"other"}, report: true, from: "Floor 2"},
@@ -83,6 +85,7 @@ func TestFixedRuleSuppliesMissingAddresses(t *testing.T) {
 		r.Rewrites[0].In, r.Rewrites[0].Transports = rewrite.From|rewrite.EnvelopeFrom, c.transports
 		l := (&store{content: "From: Floor 2\r\n\r\nx\r\n"}).letter()
 		l.Facts.Sender, l.Facts.Report, l.Delivers, l.Transport = mail.Address{}, c.report, c.delivers, "smtp"
+		l.DoubleBounce = c.double
 		if f, got := prepare(t, r, l); f.From.String() != c.sender || got != "From: "+c.from+"\r\n\r\nx\r\n" {
 			t.Errorf("%s: got <%s> %q, want <%s> and From: %s", name, f.From, got, c.sender, c.from)
 		}
