@@ -112,7 +112,7 @@ func (l localReplicas) Replicas() (all []replicas.Replica) {
 // Open implements replicas.Node.
 func (l localReplicas) Open(s control.Shard) error { return localOf(l.node).openGroup(s) }
 
-// Close implements replicas.Node.
+// Close implements replicas.Node. It closes this node's replica of the shard, and reports whether it was open.
 func (l localReplicas) Close(shard uint16) bool {
 	_, open := localOf(l.node).replicas.Remove(shard)
 	return open

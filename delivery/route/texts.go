@@ -224,7 +224,7 @@ func (s *hostEval) isTransportName(name string) bool {
 }
 
 // selectTransport resolves a transport name from a template and returns its default port. "" means the
-// router's transport. So do other MTAs' names for SMTP, if that transport speaks SMTP.
+// router's transport. If that uses SMTP, it also stands in for undefined names such as "esmtp" and "relay".
 func (s *hostEval) selectTransport(name string) (Carrier, uint16, error) {
 	own, ok := s.Find.Texts.Transports[s.Transport]
 	if !ok {

@@ -21,7 +21,8 @@ func (s *Set) Assign(ctx context.Context, t route.Target, f *policy.Facts, id ma
 	return s.chooseEgress(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.Take(ctx, share, string(id)+f.Rcpt.Key()) })
 }
 
-// Leaving is like Assign but does not count against warm-up quotas. It is for callers that send no mail.
+// Leaving returns t with the source address, proxy and credentials that a delivery would use. Unlike Assign,
+// it does not count against warm-up quotas, so it suits callers that send no mail.
 func (s *Set) Leaving(t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error) {
 	return s.chooseEgress(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.HasRoom(share, string(id)+f.Rcpt.Key()) })
 }

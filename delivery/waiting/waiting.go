@@ -137,11 +137,11 @@ func (l *List) Take(n int, now time.Time) []Due {
 	return list
 }
 
-// Still records that c persists. The interval to the next check starts at least and doubles up to longest, but
+// Still records that c persists. The interval to the next check starts at shortest and doubles up to longest, but
 // is never below the cause's backoff.
-func (l *List) Still(c Cause, least, longest time.Duration, now time.Time) {
+func (l *List) Still(c Cause, shortest, longest time.Duration, now time.Time) {
 	l.finishCheck(c, func(x *cause) {
-		x.wait = min(max(2*x.wait, least), longest)
+		x.wait = min(max(2*x.wait, shortest), longest)
 		x.next = now.Add(max(x.wait, x.backoff))
 	})
 }

@@ -215,7 +215,8 @@ func (t *Tracker) stateLocked(key string) *state {
 	return t.shares[key]
 }
 
-// refreshLocked rereads the shared entries if they have changed, and reports whether they have been loaded.
+// refreshLocked rereads the replicated warm-up counts if they have changed, and reports whether they have
+// been loaded.
 func (t *Tracker) refreshLocked() bool {
 	select {
 	case <-t.stale:

@@ -53,7 +53,7 @@ func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, r
 		recipients: recipientCache{queue: s.queue, known: map[mail.MessageID][]string{}},
 	}
 	if c.refused = s.newRefusalEvents(req, send); req.Refused {
-		return c.refused.streamOnly(ctx, req.Follow)
+		return c.refused.streamRejections(ctx, req.Follow)
 	}
 	var follow follower
 	if req.Follow {

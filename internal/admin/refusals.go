@@ -101,9 +101,9 @@ func (r *refusalEvents) sendNew(ctx context.Context) error {
 	return r.sendBefore(ctx, time.Time{})
 }
 
-// streamOnly serves a request for rejections only. Unless it is following, it returns an error at the end if a
+// streamRejections streams rejections, without other events. Unless follow is set, it returns an error at the end if a
 // node did not respond.
-func (r *refusalEvents) streamOnly(ctx context.Context, follow bool) error {
+func (r *refusalEvents) streamRejections(ctx context.Context, follow bool) error {
 	if r.reader == nil {
 		return invalid("rejected mail has no message ID, so an ID cannot be combined with a request for rejections")
 	}

@@ -16,7 +16,7 @@ func Words(text string) string { return decodeWords(text, false) }
 // on this point.
 func Joined(text string) string { return decodeWords(text, true) }
 
-// decodeWords implements Words and, if join is set, Joined.
+// decodeWords decodes the RFC 2047 encoded words in text, as Joined does if join is set, and otherwise as Words.
 func decodeWords(text string, join bool) string {
 	if !strings.Contains(text, "=?") {
 		return text

@@ -138,7 +138,7 @@ func (s *scanner) endMailbox() {
 	s.whole, s.inside, s.behind, s.state = span{}, span{}, span{}, before
 }
 
-// emit records a mailbox if its address is nonempty and of the kind being searched for.
+// emit records a mailbox if its address is nonempty, and has or lacks a domain as s.domain requires.
 func (s *scanner) emit(whole, address span) {
 	if address.start < address.end && strings.Contains(s.value[address.start:address.end], "@") == s.domain {
 		s.found = append(s.found, Mailbox{whole.start, whole.end, address.start, address.end})

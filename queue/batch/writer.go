@@ -145,8 +145,8 @@ func (w *Writer) Enqueue(g Waiting) error {
 	return nil
 }
 
-// startLocked starts an entry now, or later by timer, if the concurrency limit allows. It returns false if no
-// goroutine can be started, in which case the groups would wait forever.
+// startLocked proposes the pending groups as one log entry, now or by timer, if the concurrency limit allows.
+// It returns false if no goroutine can be started, in which case the groups would wait forever.
 func (w *Writer) startLocked() bool {
 	way, most := w.roundTrip(), w.atOnce
 	if way >= Far {

@@ -87,7 +87,7 @@ func (t Timeline) Correct(last, now time.Time) Timeline {
 // Revoke returns the timeline without its newest correction.
 func (t Timeline) Revoke() Timeline { return Timeline{t.corrections[:max(len(t.corrections)-1, 0)]} }
 
-// newest returns the newest correction, or one that changes nothing.
+// newest returns the latest clock correction, or one that changes nothing if there is none.
 func (t Timeline) newest() correction {
 	if len(t.corrections) == 0 {
 		return correction{}

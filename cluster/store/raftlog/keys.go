@@ -21,7 +21,7 @@ const (
 	indexLen  = prefixLen + 8
 )
 
-// nameKey returns the key for a name of the given kind.
+// nameKey returns a Pebble key that consists of the shard number, the kind of record and the record's name.
 func nameKey(shard uint16, kind byte, name []byte) []byte {
 	b := append(binary.BigEndian.AppendUint16(nil, shard), kind)
 	return append(b, name...)

@@ -25,7 +25,8 @@ func Append(b []byte, shard uint16, kind byte, name []byte) []byte {
 	return append(b, name...)
 }
 
-// Name returns the Pebble key for a name of the given shard and kind.
+// Name returns the Pebble key of a state row: the shard number, the kind (Local or Shared) and the row's own
+// key, name.
 func Name(shard uint16, kind byte, name []byte) []byte {
 	return Append(make([]byte, 0, PrefixLen+len(name)), shard, kind, name)
 }
