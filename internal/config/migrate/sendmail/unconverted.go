@@ -52,14 +52,15 @@ var sendmailVariable = regexp.MustCompile(`^(conf\w+|_\w+_|\w+_(MAILER_\w+|RELAY
 
 // reportUnconverted adds a report line for each call that has none yet.
 func (c *conversion) reportUnconverted() {
+	isCF := len(c.all(mc.RuleSets)) > 0
 	for i := range c.Calls {
 		if call := &c.Calls[i]; !c.reported[call] {
-			fate, why := c.classify(call)
+			fate, why := c.classify(call, isCF)
 			c.note(call, fate, why)
 		}
 	}
 	c.noteDefault("postmaster", migrate.Partly, "mail for the postmaster is always accepted, whatever the rules say")
-	if len(c.all("MAILER", "smtp")) == 0 && len(c.all(mc.RuleSets)) == 0 {
+	if len(c.all("MAILER", "smtp")) == 0 && !isCF {
 		c.noteDefault("MAILER(`smtp')", migrate.Elsewhere, "Sendmail has no SMTP mailer, but the routers deliver to remote hosts")
 	}
 	if call := c.all("FEATURE", "msp"); call != nil {
@@ -67,8 +68,8 @@ func (c *conversion) reportUnconverted() {
 	}
 }
 
-// classify returns the outcome for a call that no converter has claimed.
-func (c *conversion) classify(call *mc.Call) (migrate.Fate, string) {
+// classify returns the outcome for a call that no converter has claimed. isCF is set for a sendmail.cf file.
+func (c *conversion) classify(call *mc.Call, isCF bool) (migrate.Fate, string) {
 	name := call.Name
 	switch name {
 	case "define":
@@ -80,7 +81,7 @@ func (c *conversion) classify(call *mc.Call) (migrate.Fate, string) {
 	case mc.RuleSets:
 		return migrate.Elsewhere, "the standard rule sets are assumed, so features that consist only of rules, such as blocklists and envelope masquerading, are missing; import sendmail.mc if you have it"
 	case mc.RawLine:
-		if len(c.all(mc.RuleSets)) > 0 || harmlessLine.MatchString(call.Text) {
+		if isCF || harmlessLine.MatchString(call.Text) {
 			return migrate.LeftOut, "this line in sendmail.cf syntax is not converted"
 		}
 		return migrate.Elsewhere, "this line in sendmail.cf syntax is " + unknownEffect
