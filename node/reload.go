@@ -41,11 +41,11 @@ func (n *node) reload() error {
 	for _, w := range append(f.Warnings(), hostWarnings(f)...) {
 		n.log.Warn(w)
 	}
-	n.log.Info("configuration reloaded", "changed", strings.Join(taken, " "))
-	n.pushes.Runs(f.Digest(), fixed)
 	if len(fixed) > 0 {
 		n.log.Warn("some configuration changes require a restart", "keys", strings.Join(fixed, " "))
 	}
+	n.log.Info("configuration reloaded", "changed", strings.Join(taken, " "))
+	n.pushes.Runs(f.Digest(), fixed)
 	return nil
 }
 
