@@ -305,5 +305,5 @@ func TestAnotherClustersDiskIsRefused(t *testing.T) {
 	if err := errors.Join(os.Rename(data[0], aside), os.Rename(data[1], data[0])); err != nil {
 		t.Fatal(err)
 	}
-	mustFail(t, 1, "another CA", "serve", "--config", configs[0])
+	mustFail(t, 1, "a cluster with a CA other than", "serve", "--config", configs[0])
 }

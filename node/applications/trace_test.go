@@ -53,6 +53,18 @@ func (r *traceReceiver) named(name string) *otlp.Span {
 	return nil
 }
 
+// parent returns the parent of the first span with the given name, or nil. Names alone do not identify it,
+// because a job that is requeued has more than one delivery.attempt.
+func (r *traceReceiver) parent(name string) *otlp.Span {
+	child := r.named(name)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if i := slices.IndexFunc(r.spans, func(s *otlp.Span) bool { return bytes.Equal(s.GetSpanId(), child.GetParentSpanId()) }); i >= 0 {
+		return r.spans[i]
+	}
+	return nil
+}
+
 // run serves OTLP until the test ends, and returns the endpoint.
 func (r *traceReceiver) run(t *testing.T) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -121,16 +133,16 @@ func TestTraceOfAnAPICallEndToEnd(t *testing.T) {
 		"queue.wait": "smtp.transaction", "delivery.route": "smtp.transaction", "delivery.attempt": "smtp.transaction",
 		"smtp.dot": "smtp.data", "smtp.data": "delivery.attempt", "queue.resolve": "delivery.attempt",
 	} {
-		waitFor(t, child+" and "+parent+" are exported", func() bool { return receiver.named(child) != nil && receiver.named(parent) != nil })
+		waitFor(t, child+" and "+parent+" are exported", func() bool { return receiver.parent(child) != nil })
 		s := receiver.named(child)
-		if hex.EncodeToString(s.GetTraceId()) != traceID || s.GetTraceState() != state || !bytes.Equal(s.GetParentSpanId(), receiver.named(parent).GetSpanId()) {
+		if hex.EncodeToString(s.GetTraceId()) != traceID || s.GetTraceState() != state || receiver.parent(child).GetName() != parent {
 			t.Errorf("%s = %v, want a child of %s with the caller's trace ID and tracestate", child, s, parent)
 		}
 	}
 	if got := hex.EncodeToString(receiver.named("api.MessageSend").GetParentSpanId()); got != callerID {
 		t.Errorf("the parent of the API span is %s, want %s", got, callerID)
 	}
-	attempt := fmt.Sprintf("%s-%x-", traceID, receiver.named("delivery.attempt").GetSpanId())
+	attempt := fmt.Sprintf("%s-%x-", traceID, receiver.parent("smtp.data").GetSpanId())
 	if want := "b3: " + attempt + "1\r\ntraceparent: 00-" + attempt + "01\r\ntracestate: " + state + "\r\n"; hop.countOccurrences(want) != 1 {
 		t.Errorf("the next hop got %q, want the fields %q", hop.got, want)
 	}

@@ -135,7 +135,7 @@ func TestOfferedNames(t *testing.T) {
 				add("attribute", args[0])
 			case of == "slog" && len(args) == 2:
 				add("log key", args[0])
-			case name == "Start" && len(args) > 1:
+			case slices.Contains([]string{"Start", "StartClient", "startMessageSpan"}, name) && len(args) > 1:
 				add("span", args[1])
 			case slices.Contains([]string{"Getenv", "LookupEnv"}, name):
 				add("environment", args[0])
