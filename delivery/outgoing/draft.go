@@ -90,7 +90,7 @@ func (d *draft) rewriteHeader(ctx context.Context, rules rewrite.Rules) error {
 func (r *Rules) rewriteSender(l *Letter) (mail.Address, error) {
 	var steps []rewrite.Step
 	var err error
-	if l.From.IsNull() && l.Facts.Report && !l.DoubleBounce && !l.Delivers {
+	if l.From.IsNull() && l.Facts.Report && !l.stored.doubleBounce && !l.Delivers {
 		steps, err = r.Rewrites.Leaving(l.Transport, true).Supply(l.Facts, rewrite.EnvelopeFrom, l.UTF8)
 	} else {
 		steps, err = r.Rewrites.Leaving(l.Transport, false).Rewrite(l.Facts, l.From, rewrite.EnvelopeFrom, l.UTF8)

@@ -14,7 +14,7 @@ func (l *Letter) Edit(edits []mail.HeaderEdit) {
 		return
 	}
 	stored := l.Open
-	l.stored = stored
+	l.stored.open = stored
 	l.Content = header.Edited(l.Content, edits)
 	l.Size += header.Grown(edits)
 	l.Open = func() (io.ReadCloser, error) {

@@ -33,8 +33,8 @@ func (l *Letter) Fit(sevenBit bool, how egress.Convert) error {
 		return conversionFailure(how, err)
 	}
 	if plan != nil {
-		if l.stored == nil {
-			l.stored = l.Open
+		if l.stored.open == nil {
+			l.stored.open = l.Open
 		}
 		l.Content, l.Open, l.Size = plan.Reader(l.Content), convertedOpener(plan, l.Open), plan.Size()
 	}

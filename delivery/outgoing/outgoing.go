@@ -46,8 +46,6 @@ type Letter struct {
 	// Delivers is set for final delivery, where nobody checks SPF or bounces to the reverse-path. The Returns
 	// rules are then skipped.
 	Delivers bool
-	// DoubleBounce is set for a DSN about a message with the null sender.
-	DoubleBounce bool
 	// Top holds header fields that precede all others and are not signed.
 	Top string
 	// Add lists header fields to append, as "Name: value". Remove lists the names of fields to delete; a
@@ -59,9 +57,18 @@ type Letter struct {
 	// Transport names the transport, since rules can be restricted to some.
 	Transport string
 
-	// stored opens the original content if Edit or Fit has changed it. Otherwise it is nil.
-	stored func() (io.ReadCloser, error)
+	stored storedMessage
 }
+
+// storedMessage describes a letter as it is in the queue.
+type storedMessage struct {
+	// open opens the original content if Edit or Fit has changed it. Otherwise it is nil.
+	open         func() (io.ReadCloser, error)
+	doubleBounce bool
+}
+
+// SetDoubleBounce records whether the letter is a DSN about a message with the null sender.
+func (l *Letter) SetDoubleBounce(is bool) { l.stored.doubleBounce = is }
 
 // Form is the final form of a message, ready to send.
 type Form struct {

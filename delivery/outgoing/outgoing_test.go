@@ -451,12 +451,12 @@ func TestSealCoversConvertedMessage(t *testing.T) {
 			if err := l.Fit(true, c.how); err != nil {
 				t.Fatal(err)
 			}
-			if lost := errors.New("lost"); l.stored == nil {
+			if lost := errors.New("lost"); l.stored.open == nil {
 				t.Error("Fit() did not convert the message")
 			} else {
 				for _, after := range []int{0, len(arrived) - 3} {
 					l.Content, _ = l.Open()
-					l.stored = func() (io.ReadCloser, error) {
+					l.stored.open = func() (io.ReadCloser, error) {
 						return io.NopCloser(io.MultiReader(strings.NewReader(arrived[:after]), iotest.ErrReader(lost))), nil
 					}
 					if _, err := r.Prepare(t.Context(), l); !errors.Is(err, lost) {

@@ -85,7 +85,7 @@ func TestFixedRuleSuppliesMissingAddresses(t *testing.T) {
 		r.Rewrites[0].In, r.Rewrites[0].Transports = rewrite.From|rewrite.EnvelopeFrom, c.transports
 		l := (&store{content: "From: Floor 2\r\n\r\nx\r\n"}).letter()
 		l.Facts.Sender, l.Facts.Report, l.Delivers, l.Transport = mail.Address{}, c.report, c.delivers, "smtp"
-		l.DoubleBounce = c.double
+		l.SetDoubleBounce(c.double)
 		if f, got := prepare(t, r, l); f.From.String() != c.sender || got != "From: "+c.from+"\r\n\r\nx\r\n" {
 			t.Errorf("%s: got <%s> %q, want <%s> and From: %s", name, f.From, got, c.sender, c.from)
 		}

@@ -61,14 +61,14 @@ func (r *Rules) selectSeal(d *draft) (*seal, error) {
 // it rereads the stored original: a seal attests to the chain's validity on arrival (RFC 8617, section 5.1),
 // before our changes.
 func (s *seal) readArrivedChain(d *draft) error {
-	if d.stored == nil {
+	if d.stored.open == nil {
 		if d.arrived != nil {
 			s.arrived = d.arrived
 		}
 		s.chain = arc.Read(s.arrived)
 		return nil
 	}
-	content, err := d.stored()
+	content, err := d.stored.open()
 	if err != nil {
 		return err
 	}

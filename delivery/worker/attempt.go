@@ -111,8 +111,8 @@ func (a *Attempt) prepareContent(ctx context.Context, content io.Reader, peer tr
 		ID: accepted.ID, Content: content, Open: a.Content, Size: accepted.Size,
 		Facts: a.Facts(0), From: a.Envelope().From, Forwarded: sorting.Forwarded(a.Message, a.recipients[0]), Delivers: a.Delivers, Top: a.traceFields(),
 		Add: a.Handling.Add, Remove: a.Handling.Remove, UTF8: accepted.Envelope.UTF8, Now: a.pool.o.Now(), Transport: a.Transport,
-		DoubleBounce: accepted.IsDoubleBounce(),
 	}
+	l.SetDoubleBounce(accepted.IsDoubleBounce())
 	l.Facts.Span = trace.SpanFromContext(ctx)
 	l.Edit(accepted.Header)
 	err := l.Fit(peer.SevenBit, a.way.Conversion())
