@@ -174,7 +174,7 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 		case <-d.o.Queue.Granted():
 		case <-tick.C:
 			d.divertJobs()
-			for _, j := range d.window.Impatient(200, d.patience()) {
+			for _, j := range d.window.TakeStuck(200, d.patience()) {
 				d.recorders.Go(func() { d.workers.Postpone(j) })
 			}
 			if keys := d.window.Rung(); len(keys) > 0 {

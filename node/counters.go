@@ -18,7 +18,7 @@ func (n *node) wireCounters() (err error) {
 // installLoginGuard wraps the node's logins in the failed-login limits of t, and shares the guard with the web
 // UI.
 func (n *node) installLoginGuard(t *rates.Table) smtp.Logins {
-	g := counting.Guarded(n.logins, t, n.counters, &n.lockouts, n.resolver.LookupAddr, n.log)
+	g := counting.NewGuard(n.logins, t, n.counters, &n.lockouts, n.resolver.LookupAddr, n.log)
 	n.loginGuard.Store(g)
 	return g
 }

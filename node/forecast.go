@@ -71,7 +71,7 @@ func (n *node) runPreview(ctx context.Context, text []byte, o forecast.Options) 
 	defer o.Today.Close()
 	defer o.Tomorrow.Close()
 	o.Queue, o.Refusals, o.Earlier = n.queue, n.records.Refusals, n.earlierConfigs()
-	f, err := forecast.Run(ctx, o)
+	f, err := forecast.Replay(ctx, o)
 	if err != nil {
 		return nil, err
 	}

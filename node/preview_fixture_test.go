@@ -156,7 +156,7 @@ func (f *previewFixture) preview(t *testing.T, before, after string, edit func(*
 	if _, o.Changes = changesBetween(t, before, after); edit != nil {
 		edit(&o)
 	}
-	result, err := forecast.Run(t.Context(), o)
+	result, err := forecast.Replay(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}

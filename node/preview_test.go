@@ -105,7 +105,7 @@ func (f *previewFixture) attribution(t *testing.T, good, trial string) *forecast
 func TestRejectionsAreAttributed(t *testing.T) {
 	t.Parallel()
 	const (
-		known, relay, stranger = "198.51.100.7", "192.0.2.9", "203.0.113.1"
+		known, relay, outsider = "198.51.100.7", "192.0.2.9", "203.0.113.1"
 		closed                 = `connect: [{name: r, do: reject}]`
 		limited                = `rates: [{name: r, messages: 1000/1h}]`
 		listed                 = `rcpt: [{name: r, if: "dnsbl('bl.example', client.ip) != ''", do: reject}]`
@@ -117,17 +117,17 @@ func TestRejectionsAreAttributed(t *testing.T) {
 		caused                           bool
 	}{
 		{"a new rule", "", rejectBob, relay, "rcpt", true},
-		{"relaying denied", "", largerLimit, stranger, "rcpt", false},
-		{"a new rule that only comes first", "", rejectBob, stranger, "rcpt", false},
+		{"relaying denied", "", largerLimit, outsider, "rcpt", false},
+		{"a new rule that only comes first", "", rejectBob, outsider, "rcpt", false},
 		{"an unchanged rule", rejectBob, rejectBob + ", " + largerLimit, relay, "rcpt", false},
 		{"an unchanged rate limit", limited, limited + ", " + largerLimit, relay, "mail", false},
 		{"a lookup that fails under both", listed, listed + ", " + largerLimit, known, "rcpt", false},
 		{"a new lookup that fails", "", listed, relay, "rcpt", true},
 		{"an unrecorded lookup for a known client", listed, rejectBob, known, "rcpt", true},
-		{"an unrecorded lookup for a stranger", listed, rejectBob, stranger, "rcpt", false},
+		{"an unrecorded lookup for an untrusted client", listed, rejectBob, outsider, "rcpt", false},
 		{"the connection of a client that may relay", "", closed, relay, "connect", true},
 		{"the connection of a known client", "", closed, known, "connect", true},
-		{"the connection of a stranger", "", closed, stranger, "connect", false},
+		{"the connection of an untrusted client", "", closed, outsider, "connect", false},
 	} {
 		r := rejectlog.Refusal{At: time.Now(), Count: 1, Stage: x.stage, Reply: "550 5.7.1 no", Inputs: "tls=false", Caller: rejectlog.Caller{Client: x.client, Listener: "mx"}}
 		if x.stage != "connect" {

@@ -29,7 +29,7 @@ type pushes struct {
 // wirePushes sets up sending and receiving configuration pushes.
 func (n *node) wirePushes() (err error) {
 	n.pushes.reloadRequests = make(chan chan error)
-	n.pushes.Rollout, err = rollout.New(rollout.Options{
+	n.pushes.Rollout, err = rollout.Open(rollout.Options{
 		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Check: n.checkPushedFile, Reload: n.reloadNow, Log: n.log,
 		Now: n.queue.Time, Preview: n.previewBeforePush, Attribute: n.newAttribution, RolledBack: n.auditRollback, Reloadable: isReloadable,
 	}, n.file.Digest())

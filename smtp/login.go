@@ -76,9 +76,9 @@ func (p *port) certificateLogin(state *tls.ConnectionState) string {
 
 // Accounts is an optional interface of Logins that provides account details.
 type Accounts interface {
-	// StillValid reports whether a login made at the given time is still valid. It is not if the password has since
+	// Holds reports whether a login made at the given time is still valid. It is not if the password has since
 	// been changed or revoked.
-	StillValid(ctx context.Context, logins []string, login string, at time.Time) bool
+	Holds(ctx context.Context, logins []string, login string, at time.Time) bool
 	// Names returns all names of a login's account, the primary name first. domains are the relay's domains.
 	Names(logins []string, login string, domains []string) []string
 }
@@ -109,7 +109,7 @@ func (s *session) checkLoginValid() error {
 	}
 	ctx, cancel := context.WithTimeout(s.tracedContext(), sendAsTimeout)
 	defer cancel()
-	if known.StillValid(ctx, s.port.Logins, s.client.Login, at) {
+	if known.Holds(ctx, s.port.Logins, s.client.Login, at) {
 		return nil
 	}
 	s.server.o.Log.Info("login is no longer valid; closing the session", "client", s.client.IP, "login", s.client.Login, "since", at)

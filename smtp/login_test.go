@@ -94,8 +94,8 @@ type revocableLogins struct {
 	gone *atomic.Bool
 }
 
-// StillValid reports whether a login is still valid.
-func (p revocableLogins) StillValid(context.Context, []string, string, time.Time) bool {
+// Holds reports whether a login is still valid.
+func (p revocableLogins) Holds(context.Context, []string, string, time.Time) bool {
 	return !p.gone.Load()
 }
 

@@ -30,37 +30,37 @@ type Verdict struct {
 	What      What
 	Kind      event.ErrorKind
 	Reply     mail.Reply
+	// Router is set if routing ended without a destination.
+	Router string
+	// Expired and Due are set by the retry rules for deferred and in-doubt recipients.
+	Expired bool
+	Due     time.Time
+	// Until is when a further failure becomes permanent. Rule names the retry rule.
+	Until time.Time
+	Rule  string
+	// Wait, unless zero, means that the recipient was not attempted because its host is known to be failing.
+	// It is the host's next retry time.
+	Wait time.Time
+	// Next is the next retry time of the failing host or address, for all mail that waits for it, or zero if
+	// unknown. Past is set once its last cutoff has passed.
+	Next time.Time
+	Past bool
+	// Overdue is set if the sender's DELIVERBY deadline has passed.
+	Overdue bool
+	// Unread is how long a full mailbox has not been read.
+	Unread time.Duration
+	assessment
+}
+
+// assessment holds what has been concluded from a verdict's reply and from the message's age.
+type assessment struct {
 	// Class is the classification of Reply. It is zero unless a host rejected the recipient.
 	Class providers.Class
 	// Soon is set if a deferred recipient need not wait for the next retry step, because it can be sent as soon
 	// as a limit allows, or from another source address.
 	Soon bool
-	// Router is set if routing ended without a destination.
-	Router string
-	// Expired is set if the retry rules have run out.
-	Expired bool
-	nextAttempt
-	// Wait, unless zero, means that the recipient was not attempted because its host is known to be failing.
-	// It is the host's next retry time.
-	Wait time.Time
-	// Overdue is set if the sender's DELIVERBY deadline has passed.
-	Overdue bool
-	// Unread is how long a full mailbox has not been read.
-	Unread time.Duration
 	// warnings is the number of delay warnings due by now.
 	warnings uint32
-}
-
-// nextAttempt is the schedule of a recipient that stays in the queue.
-type nextAttempt struct {
-	Due time.Time
-	// Until is when a further failure becomes permanent. Rule names the retry rule.
-	Until time.Time
-	Rule  string
-	// Next is the next retry time of the failing host or address, for all mail that waits for it, or zero if
-	// unknown. Past is set once its last cutoff has passed.
-	Next time.Time
-	Past bool
 }
 
 // AboutAddress reports whether the verdict may count against the recipient's address, which has its own retry
@@ -96,10 +96,10 @@ type Cause struct {
 // Classifier classifies a reply that caused an error of the given kind.
 type Classifier func(event.ErrorKind, mail.Reply) providers.Class
 
-// Judge returns a verdict for each recipient of a transaction. res and err are the results of Conn.Send, and
-// cause classifies err. For a local interruption, ErrorNone means that nothing went wrong. Judge is the only
+// JudgeWith returns a verdict for each recipient of a transaction. res and err are the results of Conn.Send, and
+// cause classifies err. For a local interruption, ErrorNone means that nothing went wrong. JudgeWith is the only
 // place where the replies of a transaction are classified.
-func Judge(recipients []uint32, res transport.Result, err error, cause Cause, classify Classifier) []Verdict {
+func JudgeWith(recipients []uint32, res transport.Result, err error, cause Cause, classify Classifier) []Verdict {
 	verdicts := make([]Verdict, len(recipients))
 	for i, n := range recipients {
 		v := judgeOne(&res, i, err, cause)

@@ -39,8 +39,9 @@ const (
 )
 
 // Slow records that the destination is throttling us. It backs off exponentially, is then probed with one
-// connection, and its connection limit is halved. c is the classification of the reply.
-func (s *Site) Slow(f Failure, c providers.Class) {
+// connection, and its connection limit is halved.
+func (s *Site) Slow(f Failure) {
+	c := s.Classify(f.Kind, f.Reply)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()

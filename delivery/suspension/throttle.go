@@ -34,9 +34,9 @@ const (
 	maxThrottledSites = 1000
 )
 
-// Heed applies adaptive throttling to a destination's reply, classified as c, and shares the result with all
+// HeedClassified applies adaptive throttling to a destination's reply, classified as c, and shares the result with all
 // nodes. The operator's patterns take precedence over the provider profiles.
-func (w *Watcher) Heed(s *site.Site, r mail.Reply, c providers.Class) {
+func (w *Watcher) HeedClassified(s *site.Site, r mail.Reply, c providers.Class) {
 	if !w.applyRulePattern(s, r) {
 		w.applyProviderProfile(s, r, c)
 	}

@@ -15,6 +15,8 @@ type Limits struct {
 	Jobs int
 	// Connections is the maximum number of workers across all lanes.
 	Connections int
+	// Patience is how long Impatient lets a job wait for a failing destination.
+	Patience time.Duration
 	// Pressed reports memory pressure, which reduces the workers to an eighth. It is called often, with the
 	// window's lock held.
 	Pressed func() bool
@@ -338,9 +340,9 @@ func (w *Window) Rung() []Key {
 	return slices.Concat(keys, w.takeOverdueLocked(now), w.takeYieldingLocked())
 }
 
-// Impatient removes and returns up to n jobs that have waited for longer than patience, during which their
+// TakeStuck removes and returns up to n jobs that have waited for longer than patience, during which their
 // destination has been failing.
-func (w *Window) Impatient(n int, patience time.Duration) []*Job {
+func (w *Window) TakeStuck(n int, patience time.Duration) []*Job {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var list []*Job

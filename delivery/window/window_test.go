@@ -231,12 +231,12 @@ func TestImpatientReturnsOnlyJobsOfFailingSites(t *testing.T) {
 		}
 		s := l.site("x")
 		time.Sleep(16 * time.Minute)
-		if len(l.Impatient(100, 15*time.Minute)) != 0 {
-			t.Error("Impatient() returned jobs of a destination that is only slow")
+		if len(l.TakeStuck(100, 15*time.Minute)) != 0 {
+			t.Error("TakeStuck() returned jobs of a destination that is only slow")
 		}
 		s.Refused(site.Failure{Host: "x"})
-		if got := l.Impatient(6, 15*time.Minute); len(got) != 6 || l.Load().Waiting != 2 {
-			t.Errorf("Impatient(6) returned %d jobs with load %+v, want 6 and 2 waiting", len(got), l.Load())
+		if got := l.TakeStuck(6, 15*time.Minute); len(got) != 6 || l.Load().Waiting != 2 {
+			t.Errorf("TakeStuck(6) returned %d jobs with load %+v, want 6 and 2 waiting", len(got), l.Load())
 		}
 	})
 }

@@ -45,7 +45,7 @@ func isOneTooMany(do providers.Action, open int) bool {
 // slowDown makes the destination back off if the deferral indicates throttling.
 func (w *worker) slowDown(a *Attempt, refused *outcome.Verdict) {
 	if do := refused.Class.Do; do.Slows() || do == providers.FewerConnections || do == providers.FewerOrNextHost {
-		w.lane.Site.Slow(site.Failure{Kind: refused.Kind, Host: a.Host, IP: a.IP, Reply: refused.Reply}, refused.Class)
+		w.lane.Site.Slow(site.Failure{Kind: refused.Kind, Host: a.Host, IP: a.IP, Reply: refused.Reply})
 	}
 }
 
@@ -91,7 +91,7 @@ func (w *worker) learnFrom(verdicts []outcome.Verdict) {
 		}
 		if v.Reply != last {
 			last = v.Reply
-			w.o.Suspensions.Heed(s, v.Reply, v.Class)
+			w.o.Suspensions.HeedClassified(s, v.Reply, v.Class)
 		}
 	}
 	s.CountReplies(delivered, blamed)

@@ -228,7 +228,7 @@ func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
 		if isLocalError(err) && !res.Dot {
 			cause = localCause(err)
 		}
-		verdicts := outcome.Judge(a.recipients, res, err, cause, w.lane.Site.Classify)
+		verdicts := outcome.JudgeWith(a.recipients, res, err, cause, w.lane.Site.Classify)
 		if a.unsent {
 			w.recordUnsent(ctx, a, j, verdicts)
 			return true
@@ -315,7 +315,7 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 	a.failed = a.failedHostKeys(failure)
 	trace.SpanFromContext(ctx).SetStatus(codes.Error, failure.Reply.Text)
 	if what == outcome.Returned && !a.begun {
-		w.o.Suspensions.Heed(w.lane.Site, failure.Reply, w.lane.Site.Classify(failure.Kind, failure.Reply))
+		w.o.Suspensions.HeedClassified(w.lane.Site, failure.Reply, w.lane.Site.Classify(failure.Kind, failure.Reply))
 		w.o.Window.Requeue(j)
 		return false
 	}

@@ -26,9 +26,9 @@ type Guard struct {
 	log     *slog.Logger
 }
 
-// Guarded returns a Guard that applies the limits in t and the lockout table g to l. known records successful
+// NewGuard returns a Guard that applies the limits in t and the lockout table g to l. known records successful
 // logins, and name looks up a client's name.
-func Guarded(l smtp.Logins, t *rates.Table, known Shared, g *lockout.Table, name func(context.Context, netip.Addr) (string, error), log *slog.Logger) *Guard {
+func NewGuard(l smtp.Logins, t *rates.Table, known Shared, g *lockout.Table, name func(context.Context, netip.Addr) (string, error), log *slog.Logger) *Guard {
 	return &Guard{l, t, known, g, name, log}
 }
 
@@ -53,10 +53,10 @@ func (g *Guard) Check(ctx context.Context, logins []string, name, password strin
 	return who, err
 }
 
-// StillValid implements smtp.Accounts.
-func (g *Guard) StillValid(ctx context.Context, logins []string, login string, at time.Time) bool {
+// Holds implements smtp.Accounts.
+func (g *Guard) Holds(ctx context.Context, logins []string, login string, at time.Time) bool {
 	known, ok := g.Logins.(smtp.Accounts)
-	return !ok || known.StillValid(ctx, logins, login, at)
+	return !ok || known.Holds(ctx, logins, login, at)
 }
 
 // Names implements smtp.Accounts.

@@ -47,6 +47,9 @@ func isKnownLoginCount(x counters.Item) bool { return strings.HasPrefix(x.Set, k
 
 // recordLogin records a successful login. If that fails, the account is merely not exempt.
 func (s Shared) recordLogin(ctx context.Context, client netip.Addr, name string) {
+	if s.Counters == nil {
+		return
+	}
 	for _, key := range []counters.Key{addressKey(client), accountKey(knownAccounts, client, name)} {
 		_, _ = s.Counters.Add(ctx, key, 1, knownFor, outOfReach)
 	}
@@ -82,6 +85,9 @@ func (s Shared) isExempt(ctx context.Context, client netip.Addr, name string) bo
 
 // hasCount reports whether a counter has reached n within the window.
 func (s Shared) hasCount(ctx context.Context, key counters.Key, window time.Duration, n int64) bool {
+	if s.Counters == nil {
+		return false
+	}
 	used, err := s.Get(ctx, key, window)
 	return err == nil && used >= n
 }

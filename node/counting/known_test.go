@@ -35,7 +35,7 @@ func newSharedAddress(t *testing.T) *sharedAddress {
 	r.policy.Connect.(connectionLimitStage).logins["submission"] = true
 	a := &sharedAddress{nodes: [2]testServer{r, r}}
 	for i := range a.nodes {
-		a.nodes[i].policy.Logins = Guarded(anyUserBackend{}, r.policy.Rates, r.by, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
+		a.nodes[i].policy.Logins = NewGuard(anyUserBackend{}, r.policy.Rates, r.by, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
 	}
 	return a
 }

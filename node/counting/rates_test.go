@@ -282,7 +282,7 @@ func TestFailedLoginsBlockClient(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.ip, failed_logins: 2/1h}]\n")
 	r := newTestServer(t, f)
 	r.policy.Connect.(connectionLimitStage).logins["submission"] = true
-	r.policy.Logins = Guarded(singleUserBackend{}, r.policy.Rates, r.by, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
+	r.policy.Logins = NewGuard(singleUserBackend{}, r.policy.Rates, r.by, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
 	auth := func(password string) string {
 		return "AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00ann\x00"+password))
 	}
@@ -306,7 +306,7 @@ func TestFailedLoginsOfOthersDoNotLockOutKnownClients(t *testing.T) {
 	r := newTestServer(t, f)
 	r.policy.Connect.(connectionLimitStage).logins["submission"] = true
 	var seen lockout.Table
-	r.policy.Logins = Guarded(singleUserBackend{}, r.policy.Rates, r.by, &seen, nil, slog.New(slog.DiscardHandler))
+	r.policy.Logins = NewGuard(singleUserBackend{}, r.policy.Rates, r.by, &seen, nil, slog.New(slog.DiscardHandler))
 	auth := func(password string) string {
 		return "AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00ann\x00"+password))
 	}
@@ -469,7 +469,7 @@ func TestBytesAreCountedWithoutSIZE(t *testing.T) {
 // accountBackend adds the smtp.Accounts methods to singleUserBackend.
 type accountBackend struct{ singleUserBackend }
 
-func (accountBackend) StillValid(_ context.Context, _ []string, login string, _ time.Time) bool {
+func (accountBackend) Holds(_ context.Context, _ []string, login string, _ time.Time) bool {
 	return login == "ann"
 }
 
@@ -479,12 +479,12 @@ func (accountBackend) Names(_ []string, login string, domains []string) []string
 
 // TestGuardedLoginsExposeAccounts checks that the rate-limiting wrapper forwards smtp.Accounts.
 func TestGuardedLoginsExposeAccounts(t *testing.T) {
-	var guarded smtp.Logins = Guarded(accountBackend{}, nil, Shared{}, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
+	var guarded smtp.Logins = NewGuard(accountBackend{}, nil, Shared{}, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
 	accounts, ok := guarded.(smtp.Accounts)
 	if !ok {
-		t.Fatal("Guarded() does not implement smtp.Accounts")
+		t.Fatal("NewGuard() does not implement smtp.Accounts")
 	}
-	if !accounts.StillValid(t.Context(), nil, "ann", time.Time{}) || accounts.StillValid(t.Context(), nil, "bob", time.Time{}) {
+	if !accounts.Holds(t.Context(), nil, "ann", time.Time{}) || accounts.Holds(t.Context(), nil, "bob", time.Time{}) {
 		t.Error("Holds() is wrong, want true for ann and false for bob")
 	}
 	if names := accounts.Names(nil, "ann", []string{"corp.example"}); !slices.Equal(names, []string{"ann", "ann@corp.example"}) {

@@ -1,6 +1,6 @@
 // Package forecast computes the impact preview of a configuration: it replays recorded mail through the
 // current and the proposed one and reports the differences. Mail whose recorded result it cannot reproduce is
-// reported as unknown. It stores and sends nothing. Each Run uses its own pipeline of three goroutines.
+// reported as unknown. It stores and sends nothing. Each Replay uses its own pipeline of three goroutines.
 //
 // The same replay tells whether a configuration on trial has caused a failure.
 package forecast
@@ -29,7 +29,7 @@ type History interface {
 	Strain() time.Duration
 }
 
-// Options configures Run. All fields except Earlier, Details and Most are required.
+// Options configures Replay. All fields except Earlier, Details and Most are required.
 type Options struct {
 	Queue    History
 	Refusals *rejectlog.Log
@@ -46,7 +46,7 @@ type Options struct {
 	Most time.Duration
 }
 
-// Result is the outcome of Run.
+// Result is the outcome of Replay.
 type Result struct {
 	*api.Forecast
 	// NewlyRejected is the share of the accepted recipients that the proposed configuration would reject.
@@ -86,8 +86,8 @@ type run struct {
 	lastProgress time.Time
 }
 
-// Run replays the mail and returns the differences.
-func Run(ctx context.Context, o Options) (*Result, error) {
+// Replay replays the mail and returns the differences.
+func Replay(ctx context.Context, o Options) (*Result, error) {
 	r := &run{Options: o, lastProgress: time.Now(), earlier: predecessors{o.Earlier, o.Changes, map[int]*side{}}}
 	defer r.earlier.close()
 	r.tally.keepsDetails = o.Details

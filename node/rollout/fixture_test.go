@@ -173,7 +173,7 @@ func (n *fakeNode) start() {
 	text, err := LastGood(n.file)
 	digest, also := n.load(text)
 	if err = errors.Join(err, also); err == nil {
-		n.Rollout, err = New(Options{
+		n.Rollout, err = Open(Options{
 			Node: n, File: n.file, Data: filepath.Dir(n.file), Reload: n.reload, Now: n.c.now, Log: slog.New(slog.DiscardHandler),
 			Check:      func(context.Context, string) Findings { return Findings{} },
 			Reloadable: func(key string) bool { return key == "limits.received" },

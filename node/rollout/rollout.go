@@ -40,7 +40,7 @@ const (
 	longestPause = 5 * time.Minute
 )
 
-// Options configures a Rollout. All fields are required.
+// Options configures a Rollout. All fields are required, except the last two.
 type Options struct {
 	Node Cluster
 	// File is the configuration file, and Data the data directory.
@@ -60,6 +60,10 @@ type Options struct {
 	RolledBack func(ctx context.Context, number uint64, why string)
 	Now        func() time.Time
 	Log        *slog.Logger
+
+	// Foretell and TakenBack are used only by New, in place of a nil Preview and RolledBack.
+	Foretell  func(ctx context.Context, text []byte) (*api.Forecast, error)
+	TakenBack func(ctx context.Context, number uint64, why string)
 }
 
 // Findings are the result of validating a file.
@@ -95,24 +99,38 @@ type Rollout struct {
 	file    fileStamp
 }
 
-// New returns a Rollout and registers its RPCs. digest identifies the loaded configuration.
-func New(o Options, digest string) (*Rollout, error) {
-	r := &Rollout{o: o, reapply: make(chan struct{}, 1), running: scope.Part{Digest: digest}}
-	node, shared, err := scope.Read(o.File)
-	if err != nil {
+// Open returns a Rollout and registers its RPCs. digest identifies the loaded configuration.
+func Open(o Options, digest string) (*Rollout, error) {
+	r := &Rollout{o: o, reapply: make(chan struct{}, 1)}
+	if err := r.readStarted(digest); err != nil {
 		return nil, err
+	}
+	r.register()
+	return r, nil
+}
+
+// readStarted reads the configuration with which the node has started. After an error, only its digest is known.
+func (r *Rollout) readStarted(digest string) error {
+	r.running = scope.Part{Digest: digest}
+	node, shared, err := scope.Read(r.o.File)
+	if err != nil {
+		return err
 	}
 	if r.started = node; shared.Digest == digest {
 		r.running = shared
-	} else if f, _ := readFallback(o.File); f != nil && f.good.Digest == digest { // Run reports an error
+	} else if f, _ := readFallback(r.o.File); f != nil && f.good.Digest == digest { // Run reports an error
 		r.running = f.good
 	}
-	o.Node.Handle(methodCheck, jsoncall.Handler(r.checkLocally))
-	o.Node.Handle(methodState, jsoncall.Handler(func(context.Context, struct{}) (stateResponse, error) { return r.state(), nil }))
-	o.Node.Handle(methodCounts, jsoncall.Handler(r.counts.recent))
-	o.Node.Handle(methodVersion, jsoncall.Handler(r.serveVersion))
-	o.Node.Handle(methodReapply, jsoncall.Handler(r.serveReapply))
-	return r, nil
+	return nil
+}
+
+// register serves the RPCs of the other nodes' rollouts.
+func (r *Rollout) register() {
+	r.o.Node.Handle(methodCheck, jsoncall.Handler(r.checkLocally))
+	r.o.Node.Handle(methodState, jsoncall.Handler(func(context.Context, struct{}) (stateResponse, error) { return r.state(), nil }))
+	r.o.Node.Handle(methodCounts, jsoncall.Handler(r.counts.recent))
+	r.o.Node.Handle(methodVersion, jsoncall.Handler(r.serveVersion))
+	r.o.Node.Handle(methodReapply, jsoncall.Handler(r.serveReapply))
 }
 
 // Runs records the digest of the configuration that has just been loaded from the file, and the changed keys

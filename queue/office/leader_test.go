@@ -336,7 +336,7 @@ func TestTheDotToAnEarlierHostWasSent(t *testing.T) {
 	rest := c
 	rest.Recipients = []uint32{1}
 	if err := s.office.MaySend(rest); !errors.Is(err, ErrLeadershipLost) {
-		t.Errorf("MaySend() at the next host = %v, want ErrLeadershipLost", err)
+		t.Errorf("MaySend() at the next hop = %v, want ErrLeadershipLost", err)
 	}
 	if k := s.office.opt.Attempts.Query(c.Key()); k != attempt.Waiting {
 		t.Errorf("Query() = %v, want Waiting: otherwise a new leader would resend without recording a doubt", k)

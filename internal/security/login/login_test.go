@@ -201,8 +201,8 @@ func TestLoginEndsOnPasswordChangeOrExpiry(t *testing.T) {
 		}
 		holds := func(what, login string, at time.Time, want bool) {
 			t.Helper()
-			if got := l.StillValid(t.Context(), names, login, at); got != want {
-				t.Errorf("%s: StillValid(%s) = %t, want %t", what, login, got, want)
+			if got := l.Holds(t.Context(), names, login, at); got != want {
+				t.Errorf("%s: Holds(%s) = %t, want %t", what, login, got, want)
 			}
 		}
 		ann, bob := enter("ann", "secret"), enter("bob", "sesame")

@@ -156,10 +156,10 @@ func (l *Logins) Accounts(login string, domains []string) []string {
 	return l.Names(slices.Collect(maps.Keys(*l.sources.Load())), Fold(login), domains)
 }
 
-// StillValid reports whether a login that authenticated at the given time is still valid. It is not if the
+// Holds reports whether a login that authenticated at the given time is still valid. It is not if the
 // password has been changed or removed or, for a backend that cannot detect that, after loginLifetime. It
 // returns true if the backend is temporarily failing.
-func (l *Logins) StillValid(ctx context.Context, names []string, login string, at time.Time) bool {
+func (l *Logins) Holds(ctx context.Context, names []string, login string, at time.Time) bool {
 	recent := time.Since(at) < loginLifetime
 	by := l.records.find(login, names)
 	for _, x := range by {

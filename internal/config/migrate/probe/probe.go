@@ -129,8 +129,8 @@ const (
 	OtherSender
 )
 
-// Compare compares the old server's answer with the new configuration's. Rejecting mail that used to be
-// accepted and then bounced counts as the same result.
+// Compare compares the old server's answer with the new configuration's. A rejection matches an acceptance
+// by the old server that ends in a bounce.
 func Compare(was, now Answer) Outcome {
 	class := func(a Answer) string { return a.Reply[:min(1, len(a.Reply))] }
 	switch {
