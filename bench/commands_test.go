@@ -1,12 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"quorumta/bench/depth"
 	"quorumta/bench/floor"
 	"quorumta/bench/subject"
 	"quorumta/bench/work"
@@ -47,9 +49,12 @@ func readReport(t *testing.T, out string) work.Report {
 }
 
 // The baseline relay delivers every message once and reports its cost.
-func TestFloorCommand(t *testing.T) {
+func TestBaselineRelayDeliversAndReportsCost(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "floor")
-	if err := (&floorCmd{gridFlags: smallest(out)}).Run(t.Context()); err != nil {
+	flags := smallest(out)
+	p := flags.plan()
+	p.Kinds = []subject.Kind{floor.Kind(false)}
+	if err := flags.compare(t.Context(), p); err != nil {
 		t.Fatal(err)
 	}
 	r := readReport(t, out)
@@ -90,12 +95,15 @@ func TestCommandsOnOneNode(t *testing.T) {
 			t.Errorf("relay result = %+v, want accepted mail delivered exactly once", r)
 		}
 	})
-	t.Run("accept", func(t *testing.T) {
-		if err := (&acceptCmd{clusterFlags: one, gridFlags: smallest(out)}).Run(t.Context()); err != nil {
+	t.Run("held", func(t *testing.T) { // as in bench peers --held
+		flags := smallest(out)
+		p := flags.plan()
+		p.Kinds, p.Held = one.kinds(), true
+		if err := flags.compare(t.Context(), p); err != nil {
 			t.Fatal(err)
 		}
 		if r := readReport(t, out).Results[0]; r.Accepted == 0 || r.Delivered != 0 || r.AcceptRate <= 0 {
-			t.Errorf("accept result = %+v, want accepted mail and no deliveries", r)
+			t.Errorf("held result = %+v, want accepted mail and no deliveries", r)
 		}
 	})
 	t.Run("submit", func(t *testing.T) {
@@ -121,17 +129,11 @@ func TestCommandsOnOneNode(t *testing.T) {
 		}
 	})
 	t.Run("recovery", func(t *testing.T) {
-		c := recoveryCmd{clusterFlags: one, Queued: 50, Size: 1000, Sessions: 5, Rounds: 1, Drain: time.Minute, Out: out + "r"}
-		if err := c.Run(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		var r recoveryReport
-		text, err := os.ReadFile(out + "r.json")
-		if err != nil || json.Unmarshal(text, &r) != nil {
-			t.Fatalf("cannot read the recovery report: %v: %s", err, text)
-		}
-		if len(r.Recoveries) != 1 || r.Recoveries[0].Delivered != 50 || r.Recoveries[0].Accepted < 0 {
-			t.Errorf("recoveries = %+v, want one with 50 deliveries and an accepted probe", r.Recoveries)
+		retrySoon := func(config []byte) []byte { return bytes.Replace(config, []byte("F 2h 15m"), []byte("F 2h 2s"), 1) }
+		r, err := depth.Recover(t.Context(), subject.Quorumta("quorumta-1", one.optionsFor(1, retrySoon)),
+			depth.RecoveryOptions{Dir: t.TempDir(), Queued: 50, Size: 1000, Sessions: 5, Drain: time.Minute})
+		if err != nil || r.Delivered != 50 || r.Accepted < 0 {
+			t.Errorf("Recover = %+v, %v, want 50 deliveries and an accepted probe", r, err)
 		}
 	})
 }

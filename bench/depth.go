@@ -11,9 +11,7 @@ import (
 
 	"quorumta/bench/depth"
 	"quorumta/bench/measure"
-	"quorumta/bench/peers"
 	"quorumta/bench/plot"
-	"quorumta/bench/subject"
 	"quorumta/bench/work"
 )
 
@@ -78,86 +76,4 @@ func (c *depthCmd) Run(ctx context.Context) error {
 		Title: "Throughput of new mail by queue size", XLabel: "messages queued", YLabel: "messages/s", LogX: true,
 		Series: []plot.Series{accept, relay},
 	}))
-}
-
-// recoveryCmd implements "bench recovery".
-type recoveryCmd struct {
-	clusterFlags
-	Peer     []string      `help:"Mail server to compare with. Repeatable." enum:"postfix,exim,exim-queue,opensmtpd,haraka,chasquid"`
-	Rooms    string        `help:"Directory in which the other servers are installed; see bench peers." type:"path"`
-	Queued   int64         `help:"Number of queued messages." default:"20000"`
-	Size     int           `help:"Message size in bytes." default:"10000"`
-	Sessions int           `help:"Number of sessions that fill the queue." default:"50"`
-	Rounds   int           `help:"Number of rounds." default:"3"`
-	Drain    time.Duration `help:"Timeout for delivering all messages." default:"5m"`
-	Dir      string        `help:"Directory for data." type:"path"`
-	Out      string        `help:"Path prefix for the JSON report, NAME.json." type:"path"`
-}
-
-// recoveryReport is the JSON output of "bench recovery".
-type recoveryReport struct {
-	Command    string           `json:"command"`
-	Started    time.Time        `json:"started"`
-	Machine    measure.Host     `json:"machine"`
-	Recoveries []depth.Recovery `json:"recoveries"`
-}
-
-// Run kills and restarts each subject with a full queue.
-func (c *recoveryCmd) Run(ctx context.Context) error {
-	dir, remove, err := makeWorkDir(c.Dir)
-	if err != nil {
-		return err
-	}
-	defer remove()
-	kinds, err := c.kinds(ctx)
-	if err != nil {
-		return err
-	}
-	report := recoveryReport{Command: strings.Join(os.Args[1:], " "), Started: time.Now().UTC(), Machine: measure.ThisHost()}
-	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "subject\tround\tqueued\taccepting s\tready s\tfirst delivery s\tall delivered s\tdelivered\tduplicates\t")
-	for round := range c.Rounds {
-		for _, k := range kinds {
-			r, err := depth.Recover(ctx, k, depth.RecoveryOptions{Dir: dir, Queued: c.Queued, Size: c.Size, Sessions: c.Sessions, Drain: c.Drain})
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			if err != nil {
-				fmt.Fprintf(os.Stderr, "skipping %s: %v\n", k.Name, err)
-				continue
-			}
-			r.Round = round + 1
-			fmt.Fprintf(w, "%s\t%d\t%d\t%.2f\t%.2f\t%.2f\t%.2f\t%d\t%d\t\n", r.Subject, r.Round, r.Queued, r.Accepted, r.Ready, r.First, r.All, r.Delivered, r.Copies)
-			report.Recoveries = append(report.Recoveries, r)
-		}
-	}
-	return errors.Join(w.Flush(), writeReport(c.Out, report))
-}
-
-// kinds returns the subjects: clusters with a short retry interval, and the selected other MTAs.
-func (c *recoveryCmd) kinds(ctx context.Context) ([]subject.Kind, error) {
-	var out []subject.Kind
-	for _, n := range c.Nodes {
-		o := c.options(n)
-		edit := o.Edit
-		o.Edit = func(node string, config []byte) []byte {
-			if edit != nil {
-				config = edit(node, config)
-			}
-			return []byte(strings.Replace(string(config), "F 2h 15m", "F 2h 2s", 1))
-		}
-		out = append(out, subject.Quorumta(fmt.Sprintf("quorumta-%d", n), o))
-	}
-	rooms, err := installDir(c.Rooms)
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range c.Peer {
-		k, err := peers.Install(ctx, rooms, name)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, k)
-	}
-	return out, nil
 }

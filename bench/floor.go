@@ -4,22 +4,7 @@ import (
 	"context"
 
 	"quorumta/bench/floor"
-	"quorumta/bench/subject"
 )
-
-// floorCmd implements "bench floor".
-type floorCmd struct {
-	gridFlags
-	Held bool `help:"Measure only acceptance, without delivery."`
-}
-
-// Run measures the minimal baseline relay of package floor.
-func (c *floorCmd) Run(ctx context.Context) error {
-	p := c.plan()
-	p.Held = c.Held
-	p.Kinds = []subject.Kind{floor.Kind(c.Held)}
-	return c.compare(ctx, p)
-}
 
 // floorNodeCmd runs one process of the baseline relay.
 type floorNodeCmd struct {

@@ -59,18 +59,15 @@ type cli struct {
 
 // performanceCommands measure speed and cost.
 type performanceCommands struct {
-	Memory   memoryCmd   `cmd:"" help:"Measure the memory used by a large message and by idle connections."`
-	Backlog  backlogCmd  `cmd:"" help:"Queue mail for hosts that refuse connections or do not respond, then drain the queue."`
-	Accept   acceptCmd   `cmd:"" help:"Measure how fast clusters accept mail, without delivery."`
-	Relay    relayCmd    `cmd:"" help:"Measure end-to-end relay throughput."`
-	Floor    floorCmd    `cmd:"" help:"Measure a minimal relay with the same durability guarantee: three synced logs and nothing else."`
-	Cost     costCmd     `cmd:"" help:"Measure the cost of a message on each node: CPU time, writes, syncs, network traffic and allocations."`
-	Scale    scaleCmd    `cmd:"" help:"Measure the cost of a message in clusters of 1 to 9 nodes."`
-	Depth    depthCmd    `cmd:"" help:"Measure the throughput of new mail with 1,000 to 10 million queued messages."`
-	Recovery recoveryCmd `cmd:"" help:"Measure the recovery time after a server with a full queue is killed and restarted."`
-	Peers    peersCmd    `cmd:"" help:"Run the same workloads alternately on quorumta clusters and on other mail servers."`
-	Far      farCmd      `cmd:"" help:"Measure relay throughput with high latency between nodes."`
-	Submit   submitCmd   `cmd:"" help:"Compare with Postfix, with TLS and authentication for every session, and 200 rules with ten tables for every recipient."`
+	Memory  memoryCmd  `cmd:"" help:"Measure the memory used by a large message and by idle connections."`
+	Backlog backlogCmd `cmd:"" help:"Queue mail for hosts that refuse connections or do not respond, then drain the queue."`
+	Relay   relayCmd   `cmd:"" help:"Measure end-to-end relay throughput."`
+	Cost    costCmd    `cmd:"" help:"Measure the cost of a message on each node: CPU time, writes, syncs, network traffic and allocations."`
+	Scale   scaleCmd   `cmd:"" help:"Measure the cost of a message in clusters of 1 to 9 nodes."`
+	Depth   depthCmd   `cmd:"" help:"Measure the throughput of new mail with 1,000 to 10 million queued messages."`
+	Peers   peersCmd   `cmd:"" help:"Run the same workloads alternately on quorumta clusters and on other mail servers."`
+	Far     farCmd     `cmd:"" help:"Measure relay throughput with high latency between nodes."`
+	Submit  submitCmd  `cmd:"" help:"Compare with Postfix, with TLS and authentication for every session, and 200 rules with ten tables for every recipient."`
 
 	Checked checkedCmd `cmd:"" help:"Run the submit workload with SPF, DKIM, DMARC, a milter, signing and outbound TLS, compared with Postfix and its filters."`
 
