@@ -32,10 +32,10 @@ const (
 	equalShare = 0.7
 )
 
-// fullLoad returns the cell (workload) in which all other MTAs are measured.
+// fullLoad returns the reference cell (workload), in which a single node is measured too.
 func fullLoad() work.Cell { return work.Cell{Size: 10_000, Sessions: 50, PerConnection: 100} }
 
-// otherCells returns the remaining workloads, in which only Postfix and chasquid are compared.
+// otherCells returns the workloads with other message sizes and numbers of sessions.
 func otherCells() (cells []work.Cell) {
 	for _, sessions := range []int{1, 10, 200, 1000} {
 		for _, carry := range []int{1, 100} {
@@ -124,7 +124,7 @@ func (c *peersCmd) allPlans(ctx context.Context, rooms string, site *checked.Sit
 	}
 	full := c.shortPlan(with(peers.Names()...), "")
 	full.Kinds = append(full.Kinds, subject.Quorumta("quorumta-1", c.options(1)))
-	rest := c.shortPlan(with("postfix", "chasquid"), "")
+	rest := c.shortPlan(with(peers.Names()...), "")
 	rest.Cells = otherCells()
 	equal := c.shortPlan(with("postfix"), "equal load")
 	equal.Share, equal.Of = equalShare, "postfix"

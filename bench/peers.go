@@ -23,7 +23,7 @@ type peersCmd struct {
 	clusterFlags
 	gridFlags
 	allFlags
-	Peer    []string `help:"Mail server to compare with (default: all). Repeatable." enum:"postfix,exim,exim-queue,opensmtpd,haraka,chasquid"`
+	Peer    []string `help:"Mail server to compare with (default: all). Repeatable." enum:"postfix,chasquid"`
 	Rooms   string   `help:"Directory in which the other servers are installed and kept; must not be under /usr, /etc, /var or /run." type:"path"`
 	Share   float64  `help:"Offer every server this fraction (such as 0.7) of the maximum acceptance rate of --of; 0 means as fast as possible." default:"0"`
 	Of      string   `help:"Server whose maximum rate --share refers to." default:"postfix"`

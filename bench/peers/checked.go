@@ -17,7 +17,7 @@ func InstallChecked(ctx context.Context, dir string, site *checked.Site) (subjec
 	if err != nil {
 		return subject.Kind{}, err
 	}
-	r, err := openSandbox(ctx, filepath.Join(dir, "postfix-checked"), installScript,
+	r, err := openSandbox(ctx, filepath.Join(dir, "postfix-checked"),
 		"postfix", "dovecot-core", "opendkim", "opendmarc", "postfix-policyd-spf-python")
 	if err != nil {
 		return subject.Kind{}, err

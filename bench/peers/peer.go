@@ -20,7 +20,7 @@ import (
 var config embed.FS
 
 // names lists the supported MTAs, in table order.
-var names = []string{"postfix", "exim", "exim-queue", "opensmtpd", "haraka", "chasquid"}
+var names = []string{"postfix", "chasquid"}
 
 // Names returns the names of the supported MTAs.
 func Names() []string { return append([]string(nil), names...) }
@@ -30,7 +30,6 @@ type settings struct {
 	Dir              string
 	Host, Port       string
 	HopHost, HopPort string
-	QueueOnly        bool
 	// Site enables rules, TLS and authentication. If it is nil, all mail from loopback is accepted.
 	Site *submission.Site
 	// Checks, if not nil, also enables the checks of package checked.
@@ -77,24 +76,16 @@ func Install(ctx context.Context, dir, name string) (subject.Kind, error) {
 	}
 	switch name {
 	case "postfix":
-		return installDebian(ctx, dir, name, "postfix", newPostfix)
-	case "exim":
-		return installDebian(ctx, dir, name, "exim4-daemon-heavy", newExim)
-	case "exim-queue":
-		return installDebian(ctx, dir, name, "exim4-daemon-heavy", newQueueOnlyExim)
-	case "opensmtpd":
-		return installDebian(ctx, dir, name, "opensmtpd", newOpenSMTPD)
+		return installDebian(ctx, dir, name, newPostfix)
 	case "chasquid":
-		return installDebian(ctx, dir, name, "chasquid", newChasquid)
-	case "haraka":
-		return installHaraka(ctx, dir)
+		return installDebian(ctx, dir, name, newChasquid)
 	}
 	return subject.Kind{}, fmt.Errorf("unknown peer %q; choose from %v", name, names)
 }
 
-// installDebian installs an MTA from a Debian package. setUp configures each instance.
-func installDebian(ctx context.Context, dir, name, packet string, setUp func(*sandbox, subject.Place) (subject.Subject, error)) (subject.Kind, error) {
-	r, err := openSandbox(ctx, filepath.Join(dir, packet), installScript, packet)
+// installDebian installs an MTA from the Debian package of the same name. setUp configures each instance.
+func installDebian(ctx context.Context, dir, name string, setUp func(*sandbox, subject.Place) (subject.Subject, error)) (subject.Kind, error) {
+	r, err := openSandbox(ctx, filepath.Join(dir, name), name)
 	if err != nil {
 		return subject.Kind{}, err
 	}

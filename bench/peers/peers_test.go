@@ -101,7 +101,7 @@ func TestUnknownPeerIsRejected(t *testing.T) {
 
 // A sandbox cannot be inside a directory that it overlays.
 func TestSandboxUnderOverlayIsRejected(t *testing.T) {
-	if _, err := openSandbox(t.Context(), "/var/tmp/rooms", installScript, "none"); err == nil {
+	if _, err := openSandbox(t.Context(), "/var/tmp/rooms", "none"); err == nil {
 		t.Error("openSandbox under /var succeeded, want an error")
 	}
 }

@@ -29,7 +29,7 @@ const installed = "installed"
 
 // openSandbox opens the sandbox in dir and runs the install script for packages, unless that was done before.
 // It requires root and Debian.
-func openSandbox(ctx context.Context, dir string, install string, packages ...string) (*sandbox, error) {
+func openSandbox(ctx context.Context, dir string, packages ...string) (*sandbox, error) {
 	for _, top := range []string{"/usr/", "/etc/", "/var/", "/run/"} {
 		if strings.HasPrefix(dir, top) {
 			return nil, fmt.Errorf("%s is under %s, which the sandboxes overlay; choose another directory for --rooms", dir, top)
@@ -43,7 +43,7 @@ func openSandbox(ctx context.Context, dir string, install string, packages ...st
 	if _, err := os.Stat(mark); err == nil {
 		return r, nil
 	}
-	cmd := r.command(append([]string{"sh", "-c", install, "install"}, packages...)...)
+	cmd := r.command(append([]string{"sh", "-c", installScript, "install"}, packages...)...)
 	log := filepath.Join(dir, "install.txt")
 	out, err := os.Create(log)
 	if err != nil {

@@ -16,7 +16,7 @@ func InstallSubmission(ctx context.Context, dir string, site *submission.Site) (
 	if err != nil {
 		return subject.Kind{}, err
 	}
-	r, err := openSandbox(ctx, filepath.Join(dir, "postfix-dovecot"), installScript, "postfix", "dovecot-core")
+	r, err := openSandbox(ctx, filepath.Join(dir, "postfix-dovecot"), "postfix", "dovecot-core")
 	if err != nil {
 		return subject.Kind{}, err
 	}
