@@ -93,7 +93,6 @@ func (f *File) Env() *policy.Env { return f.env }
 // Sections whose types are defined in package value.
 type (
 	Cluster       = value.Cluster
-	Triple        = value.Triple
 	Pair          = value.Pair
 	Admin         = value.Admin
 	Keep          = value.Keep

@@ -11,7 +11,6 @@ const (
 	Data        Status = 65 // invalid message or address
 	NoUser      Status = 67 // the recipient was rejected
 	Unavailable Status = 69 // the relay rejected the message permanently
-	CannotKeep  Status = 73 // the message cannot be written to disk
 	InOut       Status = 74 // standard input or output failed
 	Later       Status = 75 // temporary failure
 	Config      Status = 78 // the configuration cannot be read

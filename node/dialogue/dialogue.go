@@ -42,7 +42,7 @@ func Play(ctx context.Context, o smtp.Options, c Client, in *bufio.Reader, out i
 	defer ours.Close()
 	door := &singleConnListener{conns: make(chan net.Conn, 1), gone: make(chan struct{}), addr: c.Addr}
 	door.conns <- connWithAddr{theirs, c.Addr}
-	o.Store = &store{out: out, hostname: o.Hostname}
+	o.Store = &store{out: out}
 	o.Listen = func(string) (net.Listener, error) { return door, nil }
 	p := &player{conn: ours, in: in, out: out}
 	if c.TLS {

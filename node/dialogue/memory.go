@@ -24,8 +24,7 @@ import (
 
 // store is an smtp.Store that prints what would be committed.
 type store struct {
-	out      io.Writer
-	hostname string
+	out io.Writer
 }
 
 // Await implements smtp.Store.
@@ -41,17 +40,14 @@ func (*store) MayEditHeader() error { return nil }
 const trialID mail.MessageID = "00000000000000000000"
 
 // Begin implements smtp.Store.
-func (s *store) Begin(_ context.Context, _ *queue.Fingerprint, received func(mail.MessageID) []byte) (smtp.Upload, error) {
-	u := &upload{store: s}
-	u.received = len(received(trialID))
-	return u, nil
+func (s *store) Begin(_ context.Context, _ *queue.Fingerprint, _ func(mail.MessageID) []byte) (smtp.Upload, error) {
+	return &upload{store: s}, nil
 }
 
 // upload is a message in memory.
 type upload struct {
 	*store
-	content  bytes.Buffer
-	received int // length of our Received header
+	content bytes.Buffer
 }
 
 // Write implements io.Writer.

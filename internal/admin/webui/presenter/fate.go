@@ -33,8 +33,6 @@ func (f *fate) open() bool {
 type fates struct {
 	all []*fate
 	by  map[string]*fate
-	// held is the event of the current hold, if any.
-	held *api.Event
 }
 
 // fatesOf replays a message's history to find the state of each recipient.
@@ -83,10 +81,6 @@ var stateAfter = map[string]string{
 // apply updates the fates from one event, and returns the recipients whose delivery outcome it changed.
 func (f *fates) apply(e *api.Event) []*fate {
 	switch e.Event {
-	case "held":
-		f.held = e
-	case "released", "resumed":
-		f.held = nil
 	case "removed", "bounced":
 		return f.endAll(e)
 	case "expanded":
@@ -118,7 +112,6 @@ func (f *fates) endAll(e *api.Event) (ended []*fate) {
 			ended = append(ended, one)
 		}
 	}
-	f.held = nil
 	return ended
 }
 

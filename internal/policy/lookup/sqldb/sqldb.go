@@ -17,9 +17,6 @@ import (
 	"quorumta/internal/policy/lookup"
 )
 
-// Drivers maps the driver names in the configuration to those of the libraries.
-var Drivers = map[string]string{"postgres": "pgx", "mysql": "mysql", "sqlite": "sqlite"}
-
 const (
 	// maxRows limits the size of a result.
 	maxRows = 100_000
@@ -31,7 +28,7 @@ const (
 
 // Options configures a Source.
 type Options struct {
-	// Driver is a key of Drivers, and DSN is the connection string for its library.
+	// Driver is postgres, mysql or sqlite, and DSN is the connection string for its library.
 	Driver, DSN string
 	// Query has one parameter for each of Args, which are key, local or domain. The default is the key alone.
 	// The first column is the result.

@@ -28,10 +28,13 @@ var rows = [][2]string{
 	{`back\slash@corp.example`, "back@corp.example"},
 }
 
+// drivers maps the driver names in the configuration to those of the libraries.
+var drivers = map[string]string{"postgres": "pgx", "mysql": "mysql", "sqlite": "sqlite"}
+
 // check fills a database and looks up keys, some of which contain SQL syntax.
 func check(t *testing.T, o Options, bind func(int) string) {
 	t.Helper()
-	db, err := sql.Open(Drivers[o.Driver], o.DSN)
+	db, err := sql.Open(drivers[o.Driver], o.DSN)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,12 +1,10 @@
 package authresults
 
-// Result names (RFC 8601, section 2.7). Each method uses a subset.
+// Result names (RFC 8601, section 2.7), except those that only SPF uses. Each method uses a subset.
 const (
 	None      = "none"
 	Pass      = "pass"
 	Fail      = "fail"
-	SoftFail  = "softfail"
-	Neutral   = "neutral"
 	Policy    = "policy"
 	TempError = "temperror"
 	PermError = "permerror"
