@@ -49,7 +49,7 @@ func (n *Node) Content(ctx context.Context, x Item) ([]byte, error) {
 	if err == nil && whole(content) {
 		return content, nil
 	}
-	return nil, fmt.Errorf("%s %d: %w", x.Name, x.Number, errors.Join(ErrNoContent, err))
+	return nil, fmt.Errorf("cannot fetch %s version %d: %w", x.Name, x.Number, errors.Join(ErrNoContent, err))
 }
 
 // localContent returns the content of the item with the given number from this node's replica of the control

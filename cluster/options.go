@@ -124,7 +124,7 @@ func (o *Options) applyDefaults() error {
 		o.Listen = ""
 	}
 	if _, ok := o.Members[o.Name]; !ok {
-		return fmt.Errorf("node %q is not among the members", o.Name)
+		return fmt.Errorf("node %q is not listed as a member of the cluster", o.Name)
 	}
 	if o.Log == nil {
 		o.Log = slog.Default()

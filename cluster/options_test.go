@@ -30,7 +30,7 @@ func TestInvalidOptionsAreRejected(t *testing.T) {
 		"-1 bytes":     func(o *cluster.Options) { o.TrailingBytes = -1 },
 		"shards -1":    func(o *cluster.Options) { o.Shards = -1 },
 		"shards 5000":  func(o *cluster.Options) { o.Shards = 5000 },
-		"among the me": func(o *cluster.Options) { o.Members, o.ClusterID = map[string]string{"n2": "", "n3": ""}, "c" },
+		"not listed a": func(o *cluster.Options) { o.Members, o.ClusterID = map[string]string{"n2": "", "n3": ""}, "c" },
 	} {
 		o := cluster.Options{Name: "n1", FS: vfs.NewMem()}
 		tune(&o)

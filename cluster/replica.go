@@ -57,7 +57,7 @@ func (n *local) prepareGroup(s control.Shard) (spec group.Options, err error) {
 		return spec, errors.Join(err, n.identity.Set(identity.Damaged, s.ID))
 	}
 	if err != nil {
-		return spec, fmt.Errorf("open shard %d: %w", s.ID, err)
+		return spec, fmt.Errorf("shard %d failed to start: %w", s.ID, err)
 	}
 	if stage != identity.Founding {
 		return spec, nil

@@ -35,7 +35,7 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why strin
 	case q == nil:
 		return ErrElsewhere
 	case m == nil:
-		return fmt.Errorf("%w open: %s", queue.ErrNotFound, id)
+		return fmt.Errorf("%w in the queue: %s", queue.ErrNotFound, id)
 	case m.Accepted.Envelope.From.IsNull():
 		return fmt.Errorf("%w: %s has no sender to bounce to; use queue remove instead", queue.ErrRefused, id)
 	}
@@ -71,7 +71,7 @@ func (d *Deliverer) awaitNoneInFlight(ctx context.Context, q *queue.Leader, id m
 	for {
 		m, ok := q.Message(id)
 		if !ok {
-			return nil, fmt.Errorf("%w open: %s", queue.ErrNotFound, id)
+			return nil, fmt.Errorf("%w in the queue: %s", queue.ErrNotFound, id)
 		}
 		if m.Held && !slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return r.Phase == state.InFlight }) {
 			return m, nil

@@ -56,7 +56,7 @@ func (n *node) bounce(ctx context.Context, id mail.MessageID, by, why string) er
 	a, err := call.Do[bounceRequest, bounceResponse](ctx, n.cluster.Call, leader, callBounce, bounceRequest{id, by, why})
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: forward request to %s: %w", queue.ErrUnavailable, leader, err)
+		return fmt.Errorf("%w: cannot forward the request to %s: %w", queue.ErrUnavailable, leader, err)
 	case a.NotFound:
 		return fmt.Errorf("%w in the queue: %s", queue.ErrNotFound, id)
 	case a.Refused != "":

@@ -66,7 +66,7 @@ func Check(ctx context.Context, path, name string, force bool, w io.Writer) erro
 		return ErrPrinted
 	}
 	if f.HasEvenMembers() && !force && willBootstrap(f) {
-		return fmt.Errorf("%s: a cluster of %d members tolerates no more failures than one of %d; use an odd number of members, or pass --force", path, len(f.Cluster.Members), len(f.Cluster.Members)-1)
+		return fmt.Errorf("%s: a cluster of %d members tolerates no more node failures than a cluster of %d; use an odd number of members, or pass --force", path, len(f.Cluster.Members), len(f.Cluster.Members)-1)
 	}
 	return nil
 }

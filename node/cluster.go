@@ -213,7 +213,7 @@ func joinPattern(f *config.File) (*enroll.Pattern, error) {
 	for _, name := range f.Files() { // their contents are merged into one file
 		info, err := os.Stat(name)
 		if err != nil {
-			return nil, fmt.Errorf("read configuration: %w", err)
+			return nil, fmt.Errorf("cannot read the configuration: %w", err)
 		}
 		mode &= info.Mode().Perm()
 	}

@@ -75,7 +75,7 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 			continue
 		case v.Definite() && v.Result == state.Malformed:
 			q.markAttemptsLost(g)
-			return fmt.Errorf("cannot record the outcome of %s: the events are inconsistent with the message's state", g.ID)
+			return fmt.Errorf("cannot record the delivery outcome of %s: it is inconsistent with the message's state in the queue", g.ID)
 		case v.Definite():
 			q.endAttempts(g)
 			return nil
@@ -86,7 +86,7 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 		}
 		if !clock.Pause(ctx, wait) {
 			q.markAttemptsLost(g)
-			return fmt.Errorf("cannot record the outcome of %s: %w (last attempt: %v, result %d)", g.ID, ctx.Err(), v.Err, v.Result)
+			return fmt.Errorf("cannot record the delivery outcome of %s: %w (last error: %v, internal result code %d)", g.ID, ctx.Err(), v.Err, v.Result)
 		}
 	}
 }

@@ -165,7 +165,7 @@ func (s *session) authorizeAuthors(m *Mail) error {
 	case errors.Is(err, fields.ErrTooLong):
 		return longHeader.reply()
 	case err != nil:
-		return fmt.Errorf("read From: %w", err)
+		return fmt.Errorf("cannot read the From header: %w", err)
 	}
 	list := fromAddresses(h)
 	if len(list) > maxAuthors {

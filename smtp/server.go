@@ -53,7 +53,7 @@ func New(o Options) (*Server, error) {
 	}
 	m, err := newMeters(o.Meter)
 	if err != nil {
-		return nil, fmt.Errorf("smtp metrics: %w", err)
+		return nil, fmt.Errorf("cannot create the SMTP metrics: %w", err)
 	}
 	s := &Server{
 		o: o, metrics: m,

@@ -181,7 +181,7 @@ func (m Map) Trust(before, authorities [][]byte) ([]Event, error) {
 	case slices.EqualFunc(authorities, m.Authorities, bytes.Equal):
 		return nil, nil
 	case !slices.EqualFunc(before, m.Authorities, bytes.Equal):
-		return nil, errors.New("the trusted CAs have changed: another CA rotation is in progress")
+		return nil, errors.New("the list of trusted CAs has just changed because another CA rotation is in progress; wait for it to finish")
 	}
 	return []Event{{Kind: Trusted, Authorities: authorities}}, nil
 }

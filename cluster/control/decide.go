@@ -21,22 +21,22 @@ var ErrToken = errors.New("the join token is unknown, used or expired: create a 
 // is idempotent.
 func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
 	if x.Name == "" || strings.ContainsAny(x.Name, "/ ") || x.Incarnation == "" || x.Address == "" {
-		return nil, fmt.Errorf("cannot join %q: a member needs an incarnation, an address, and a name without slashes or spaces", x.Name)
+		return nil, fmt.Errorf("node %q cannot join: a member needs an incarnation ID, an address, and a name without slashes or spaces", x.Name)
 	}
 	if x.Level < m.Level {
-		return nil, fmt.Errorf("cannot join %s: its version of quorumta is too old: it supports format version %d, but the cluster uses %d", x.Name, x.Level, m.Level)
+		return nil, fmt.Errorf("node %s cannot join: its version of quorumta is too old (it supports format version %d, but the cluster uses %d); upgrade the node", x.Name, x.Level, m.Level)
 	}
 	if x.Witness && m.Level == 0 {
-		return nil, fmt.Errorf("cannot join %s: a witness can join only after all initial members have started: %w", x.Name, ErrFounding)
+		return nil, fmt.Errorf("node %s cannot join as a witness until all initial members have started: %w", x.Name, ErrFounding)
 	}
 	if x.Witness && m.Level < CertifiedLevel {
-		return nil, fmt.Errorf("cannot join %s: a witness requires format version %d: check quorumta cluster upgrade status, and finish the upgrade", x.Name, CertifiedLevel)
+		return nil, fmt.Errorf("node %s cannot join: a witness requires format version %d; check quorumta cluster upgrade status, and finish the upgrade", x.Name, CertifiedLevel)
 	}
 	x.Leaving = false
 	x = m.stripUnsupported(x)
 	for _, other := range m.Members {
 		if other.Name != x.Name && other.Address == x.Address {
-			return nil, fmt.Errorf("cannot join %s: %s already has the address %s", x.Name, other.Name, x.Address)
+			return nil, fmt.Errorf("node %s cannot join: %s already has the address %s", x.Name, other.Name, x.Address)
 		}
 	}
 	old, has := m.Member(x.Name)
@@ -44,13 +44,13 @@ func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
 	case has && old == x:
 		return nil, nil
 	case has && old.Incarnation == x.Incarnation && old.Leaving:
-		return nil, fmt.Errorf("cannot join %s: the node is leaving the cluster; wait until it has left, then join with an empty data directory", x.Name)
+		return nil, fmt.Errorf("node %s cannot join while it is leaving the cluster; wait until it has left, then join with an empty data directory", x.Name)
 	case has && old.Witness != x.Witness:
-		return nil, fmt.Errorf("cannot join %s: the existing member with this name is %s: remove it first with quorumta cluster remove, or choose another name", x.Name, old.kind())
+		return nil, fmt.Errorf("node %s cannot join: the existing member with this name is %s; remove it first with quorumta cluster remove, or choose another name", x.Name, old.kind())
 	case has && old.Incarnation == x.Incarnation:
 		return []Event{{Kind: Announced, Member: &x}}, nil
 	case has && alive(x.Name):
-		return nil, fmt.Errorf("cannot join %s: a member with this name is alive: stop it first, or choose another name", x.Name)
+		return nil, fmt.Errorf("node %s cannot join: a member with this name is alive; stop it first, or choose another name", x.Name)
 	}
 	return []Event{{Kind: Joined, Member: &x}}, nil
 }
@@ -94,7 +94,7 @@ func (m Map) Remove(name string, force bool, alive func(name string) bool) ([]Ev
 	x, has := m.Member(name)
 	switch {
 	case !has:
-		return nil, fmt.Errorf("remove %s: no such member", name)
+		return nil, fmt.Errorf("cannot remove %s: no such member", name)
 	case x.Leaving:
 		return nil, nil
 	}
@@ -111,11 +111,11 @@ func (m Map) Remove(name string, force bool, alive func(name string) bool) ([]Ev
 	}
 	switch {
 	case remain == 0:
-		return nil, fmt.Errorf("remove %s: it is the last member", name)
+		return nil, fmt.Errorf("cannot remove %s: it is the last member", name)
 	case mail == 0:
-		return nil, fmt.Errorf("remove %s: it is the last member with a queue; a witness cannot replace it", name)
+		return nil, fmt.Errorf("cannot remove %s: it is the last member with a queue; a witness cannot replace it", name)
 	case !force && 2*live <= remain:
-		return nil, fmt.Errorf("remove %s: of the %d remaining members only %d are alive, which is not a majority: start the others first, or use --force", name, remain, live)
+		return nil, fmt.Errorf("cannot remove %s: of the %d remaining members only %d are alive, which is not a majority; start the others first, or use --force", name, remain, live)
 	}
 	return []Event{{Kind: Leaving, Name: name}}, nil
 }
@@ -146,7 +146,7 @@ func (m Map) Upgrade() ([]Event, error) {
 // skipping a valid entry loses mail.
 func (m Map) Skip(shard ShardID, index uint64, force bool, stopped map[string]uint64) ([]Event, error) {
 	if _, has := m.Shard(shard); !has || shard == 0 {
-		return nil, fmt.Errorf("skip: there is no shard %d", shard)
+		return nil, fmt.Errorf("there is no shard %d; quorumta cluster status lists the shards", shard)
 	}
 	if m.Skipped(shard, index) {
 		return nil, nil
@@ -159,9 +159,9 @@ func (m Map) Skip(shard ShardID, index uint64, force bool, stopped map[string]ui
 	}
 	switch {
 	case !seen && len(at) == 0:
-		return nil, fmt.Errorf("skip: no reachable replica of shard %d has stopped at an entry; to skip entry %d anyway, use --force", shard, index)
+		return nil, fmt.Errorf("no reachable replica of shard %d has stopped at a log entry; to skip entry %d anyway, use --force", shard, index)
 	case !seen:
-		return nil, fmt.Errorf("skip: no replica of shard %d has stopped at entry %d (stopped: %s); to skip entry %d anyway, use --force",
+		return nil, fmt.Errorf("no replica of shard %d has stopped at entry %d (stopped: %s); to skip entry %d anyway, use --force",
 			shard, index, strings.Join(at, ", "), index)
 	}
 	return []Event{{Kind: Skipped, Shard: shard, Index: index}}, nil

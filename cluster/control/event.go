@@ -68,11 +68,11 @@ type Change struct {
 
 var (
 	// ErrStale means that the map has changed since the decision, which must be made again.
-	ErrStale = errors.New("the cluster map was changed concurrently")
+	ErrStale = errors.New("another operation changed the cluster map (membership and shard placement) at the same time; try again")
 	// ErrUnknown means that a newer version wrote the change. The replica must stop.
 	ErrUnknown = errors.New("this version does not support a change to the cluster map: upgrade quorumta on this node")
 	// errInconsistent means that an event is invalid for the map on which it claims to be based.
-	errInconsistent = errors.New("the event is inconsistent with the cluster map")
+	errInconsistent = errors.New("the requested change conflicts with the current cluster map (membership and shard placement)")
 )
 
 // Encode returns the change as a log entry.

@@ -93,7 +93,7 @@ func (c *Controller) decideAndCommit(ctx context.Context, decision func(control.
 			return err
 		}
 		if m.Version == 0 && first.Version > 0 {
-			return fmt.Errorf("the control group's state is empty, but the cluster map has version %d", first.Version)
+			return fmt.Errorf("this node's cluster data is inconsistent: its replica of the control group is empty, but its cluster map already has version %d", first.Version)
 		}
 		events, err := []control.Event{{Kind: control.Founded, Map: &first}}, error(nil)
 		if m.Version > 0 {

@@ -55,7 +55,7 @@ func (c *Counters) List(ctx context.Context, set, name string, most int) ([]Item
 			ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 			defer cancel()
 			if err := c.call.Do(ctx, m.Name, methodList, q, &lists[i]); err != nil {
-				errs[i] = fmt.Errorf("read rate limit counters from member %s: %w", m.Name, err)
+				errs[i] = fmt.Errorf("cannot read the rate limit counters from member %s: %w", m.Name, err)
 			}
 		})
 	}

@@ -204,7 +204,7 @@ func (c *Comparer) At(ctx context.Context, r CheckpointRequest) (Replica, error)
 		case err == nil:
 			return found, nil
 		case ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded):
-			return found, fmt.Errorf("the replica did not reach the checkpoint: %w", err)
+			return found, fmt.Errorf("the replica did not reach the log entry at which checksums are compared: %w", err)
 		case c.hasPassed(r):
 			return Replica{Passed: true, Error: "the replica installed a snapshot past the checkpoint"}, nil
 		}

@@ -43,7 +43,7 @@ func (s sharedSnapshots) Pin(ctx context.Context, index uint64) ([]byte, int64, 
 	}
 	if m.Header.Applied < index {
 		s.pins.Release(s.shard, m.ID)
-		return nil, 0, fmt.Errorf("the state of shard %d ends at log entry %d, before its snapshot at entry %d", s.shard, m.Header.Applied, index)
+		return nil, 0, fmt.Errorf("the replica of shard %d is inconsistent: its data ends at log entry %d, but its snapshot was taken at entry %d", s.shard, m.Header.Applied, index)
 	}
 	encoded, err := m.Encode()
 	return encoded, m.Size(), err
@@ -85,7 +85,7 @@ func (s sharedSnapshots) Take(sink raft.SnapshotSink, manifest []byte) error {
 	}
 	taker, ok := sink.(snapshot.Taker)
 	if !ok {
-		return fmt.Errorf("snapshot sink %T does not support downloaded snapshots", sink)
+		return fmt.Errorf("internal error: a downloaded snapshot cannot be stored in a destination of type %T", sink)
 	}
 	if err := s.state.Foreign(m.Header); err != nil {
 		return fmt.Errorf("cannot install the downloaded snapshot: %w", err)

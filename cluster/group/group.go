@@ -212,7 +212,7 @@ func (g *Group) runReplica(ctx context.Context) error {
 	r, err := g.open()
 	opened()
 	if err != nil {
-		return fmt.Errorf("open shard %d: %w", g.o.Shard, err)
+		return fmt.Errorf("shard %d failed to start: %w", g.o.Shard, err)
 	}
 	g.mu.Lock()
 	g.current = r

@@ -163,7 +163,7 @@ func (g *Group) Transfer(ctx context.Context, to raft.ServerID) error {
 		r.requestReopen("leadership was offered to " + string(to) + ", which did not take it")
 	}
 	if err != nil {
-		return fmt.Errorf("cannot transfer shard %d to %s: %w", g.o.Shard, to, err)
+		return fmt.Errorf("cannot transfer the leadership of shard %d to %s: %w", g.o.Shard, to, err)
 	}
 	return nil
 }

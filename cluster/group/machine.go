@@ -35,14 +35,14 @@ type Machine interface {
 // Errors returned by the methods of Group.
 var (
 	// ErrNotLeader means that nothing was proposed. Retry at the leader, or use another shard.
-	ErrNotLeader = errors.New("not the leader of the shard")
+	ErrNotLeader = errors.New("the node is not the leader of the shard")
 	// ErrUnknownOutcome means that the entry may or may not commit. Query the same shard until the outcome is
 	// known (PROTOCOL 19).
 	ErrUnknownOutcome = errors.New("the commit outcome is unknown")
 	// ErrTooLarge means that the entry exceeds MaxEntry and was not proposed.
 	ErrTooLarge = errors.New("the Raft log entry exceeds the limit of 1 MiB")
 	// ErrRefused means that the change is invalid for the shard's current configuration and was not proposed.
-	ErrRefused = errors.New("refused")
+	ErrRefused = errors.New("the change to the shard was refused")
 	// ErrStopped means that this node's replica of the shard has stopped. Status reports the reason.
 	ErrStopped = errors.New("stopped")
 )

@@ -119,13 +119,13 @@ func (g *Group) restoreReceived() error {
 	id, index, _, ok := g.o.Snapshots.Received()
 	if !ok {
 		if g.o.State.Restoring() {
-			return fmt.Errorf("a restore was interrupted and its snapshot is missing: %w", errRejoin)
+			return fmt.Errorf("a restore from a snapshot was interrupted, and the snapshot is missing: %w", errRejoin)
 		}
 		return nil
 	}
 	_, r, err := g.o.Snapshots.Open(id)
 	if err != nil {
-		return fold.Unrestorable(fmt.Errorf("open received snapshot: %w", err))
+		return fold.Unrestorable(fmt.Errorf("cannot open the received snapshot: %w", err))
 	}
 	err = errors.Join(g.o.State.Restore(r), r.Close())
 	g.fsm.Replaced()

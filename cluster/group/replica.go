@@ -135,7 +135,7 @@ func (g *Group) open() (*replica, error) {
 	if r.raft, err = raft.NewRaft(config, g.fsm, log, g.o.Entries, r.agent.Store(), r.trans); err != nil {
 		r.agent.Close()
 		_ = r.trans.Close()
-		return nil, fmt.Errorf("start Raft: %w", err)
+		return nil, fmt.Errorf("cannot start Raft: %w", err)
 	}
 	started.Store(r.raft)
 	r.registerHandler(stream)

@@ -68,7 +68,7 @@ func (r *replica) handleSuccession(ctx context.Context, leader raft.ServerID, re
 		return json.Marshal(own)
 	}
 	if !own.Able {
-		return nil, fmt.Errorf("this replica cannot take over leadership: it is not a follower of %s in term %d, or is not eligible", leader, term)
+		return nil, fmt.Errorf("this replica cannot take over leadership from %s in Raft term %d: it is not following that leader, or is not eligible to lead", leader, term)
 	}
 	return nil, r.trans.Campaign(ctx, term)
 }

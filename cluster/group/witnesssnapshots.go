@@ -18,7 +18,7 @@ import (
 
 // errWitnessHasNoState is returned when a snapshot is requested from a witness. It must come from another
 // replica.
-var errWitnessHasNoState = errors.New("a witness cannot send a snapshot; bring back an up-to-date replica")
+var errWitnessHasNoState = errors.New("a witness holds no queue, so it cannot send a snapshot to another replica; start a node that has an up-to-date replica")
 
 const (
 	// maxHeaderBytes exceeds the size of any snapshot stream header.

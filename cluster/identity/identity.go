@@ -83,7 +83,7 @@ func Open(o Owner) (*Identity, error) {
 	text, sealed, err := i.readFile("id")
 	if err == nil {
 		if err := json.Unmarshal(text, &i.id); err != nil {
-			return nil, fmt.Errorf("read identity %s: %w", i.path("id"), err)
+			return nil, fmt.Errorf("cannot read the node's identity file %s: %w", i.path("id"), err)
 		}
 		if !sealed && i.id.Shards == 0 {
 			return nil, checksumError(i.path("id"))
@@ -93,7 +93,7 @@ func Open(o Owner) (*Identity, error) {
 		return i, i.checkOwner()
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read identity: %w", err)
+		return nil, fmt.Errorf("cannot read the node's identity file: %w", err)
 	}
 	if names, err := o.FS.List(o.Dir); err == nil && slices.Contains(names, "log") {
 		return nil, fmt.Errorf("%s contains data but no id file: restore the file, or empty the directory and rejoin with quorumta cluster join", o.Dir)
@@ -160,7 +160,7 @@ func (i *Identity) checkOwner() error {
 	case id.Witness && !o.Witness:
 		return fmt.Errorf("%s belongs to a witness and holds no queue: set cluster.witness: true, or remove %s from the cluster and add it again with an empty directory", o.Dir, o.Name)
 	case o.Incarnation != "" && o.Incarnation != id.Incarnation:
-		return fmt.Errorf("%s belongs to a different incarnation of %s than the configuration: use the matching directory, or empty it and rejoin", o.Dir, o.Name)
+		return fmt.Errorf("%s belongs to another node that was also named %s, not to the one in this configuration: use the matching directory, or empty it and rejoin", o.Dir, o.Name)
 	}
 	return nil
 }
@@ -277,7 +277,7 @@ func (i *Identity) write(id record) error {
 		return err
 	}
 	if err := i.replaceFile("id", append(text, '\n')); err != nil {
-		return fmt.Errorf("write identity: %w", err)
+		return fmt.Errorf("cannot write the node's identity file: %w", err)
 	}
 	return nil
 }

@@ -136,7 +136,7 @@ func TestOpenRejectsAnotherOwnersDirectory(t *testing.T) {
 	}{
 		{func(o *Owner) { o.Name = "n2" }, "belongs to node n1"},
 		{func(o *Owner) { o.Cluster = "c2" }, "belongs to cluster c1"},
-		{func(o *Owner) { o.Incarnation = "i2" }, "different incarnation"},
+		{func(o *Owner) { o.Incarnation = "i2" }, "another node that was also named"},
 		{func(o *Owner) { o.FS, o.Cluster = vfs.NewMem(), "" }, "cluster join"},
 	} {
 		o := owner(files)

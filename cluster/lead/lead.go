@@ -260,7 +260,7 @@ func (m *Mover) Drain(ctx context.Context) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("drain: this node still leads %d shards: %w", left, errors.Join(err, ctx.Err()))
+			return fmt.Errorf("the drain is incomplete because this node still leads %d shards: %w", left, errors.Join(err, ctx.Err()))
 		}
 	}
 }

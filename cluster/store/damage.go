@@ -126,7 +126,7 @@ func (s *Store) verifyShard(shard uint16) error {
 		if err == nil {
 			continue
 		}
-		err = fmt.Errorf("shard %d: verify %s: %w", shard, part.what, s.withDamagedPath(part.what, err))
+		err = fmt.Errorf("shard %d failed the integrity check of its %s: %w", shard, part.what, s.withDamagedPath(part.what, err))
 		if isCorruption(err) {
 			err = errors.Join(fmt.Errorf("%w: %w", ErrDamaged, err), s.recordDamage(shard, err))
 		}

@@ -103,7 +103,7 @@ func (s *Store) flushLog() error {
 	s.erasure.switching.Store(nil)
 	close(switched)
 	if err != nil {
-		return s.fail(fmt.Errorf("flush log: %w", err))
+		return s.fail(fmt.Errorf("cannot flush the Raft log to disk: %w", err))
 	}
 	select {
 	case <-done:

@@ -21,7 +21,7 @@ func (s *Store) openLarge() error {
 		return err
 	}
 	if s.large, err = rows.Open(s.state, files); err != nil {
-		return fmt.Errorf("read state: %w", s.withDamagedPath("state", err))
+		return fmt.Errorf("error reading the shard's data: %w", s.withDamagedPath("state", err))
 	}
 	return nil
 }
@@ -66,7 +66,7 @@ func (s *Store) shards() (all []shardData, complete bool, err error) {
 		return nil
 	}
 	if err := errors.Join(rows.Shards(s.log, add), rows.Shards(s.state, add)); err != nil {
-		return nil, false, fmt.Errorf("list shards: %w", err)
+		return nil, false, fmt.Errorf("cannot list the shards in the data directory: %w", err)
 	}
 	slices.Sort(ids)
 	complete = true

@@ -66,7 +66,7 @@ func (s *Store) openPebble(what string, o *pebble.Options, manifest uint16, wal 
 	number, bytes := m.Value()
 	known := filesystem.Known{Manifest: filesystem.Length{Number: number, Bytes: int64(bytes)}, WAL: wal}
 	if err := filesystem.Check(s.o.FS, dir, known); err != nil {
-		return nil, fmt.Errorf("open %s: %w", what, err)
+		return nil, fmt.Errorf("cannot open the %s database: %w", what, err)
 	}
 	o.FS = filesystem.Watch(o.FS, func(l filesystem.Length) { m.Raise(l.Number, uint64(l.Bytes)) })
 	db, err := s.openOrGiveUp(dir, o)
@@ -74,7 +74,7 @@ func (s *Store) openPebble(what string, o *pebble.Options, manifest uint16, wal 
 		return nil, inUseError(s.o.Dir)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open %s in %s: %w", what, dir, s.withDamagedPath(what, err))
+		return nil, fmt.Errorf("cannot open the %s database in %s: %w", what, dir, s.withDamagedPath(what, err))
 	}
 	return db, nil
 }
@@ -160,11 +160,11 @@ func (s *Store) closePebble(what string, db *pebble.DB) (err error) {
 	// After a failed read, Pebble may panic because it thinks that a reader is still open.
 	defer func() {
 		if p := recover(); p != nil {
-			err = errors.Join(fmt.Errorf("close %s: %v", what, p), s.Err())
+			err = errors.Join(fmt.Errorf("cannot close the %s database: %v", what, p), s.Err())
 		}
 	}()
 	if err := db.Close(); err != nil {
-		return fmt.Errorf("close %s: %w", what, err)
+		return fmt.Errorf("cannot close the %s database: %w", what, err)
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func (s *Store) Snapshots(shard uint16, state *State) (*Snapshots, error) {
 		err = s.checkNoSnapshotNeeded(shard, state)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open snapshots of shard %d: %w", shard, err)
+		return nil, fmt.Errorf("cannot open the snapshots of shard %d: %w", shard, err)
 	}
 	return n, nil
 }
@@ -47,7 +47,7 @@ func (s *Store) openSnapshots(shard uint16, state *State) (*Snapshots, error) {
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open snapshots of shard %d: %w", shard, err)
+		return nil, fmt.Errorf("cannot open the snapshots of shard %d: %w", shard, err)
 	}
 	return n, nil
 }

@@ -44,11 +44,11 @@ func (s *Store) State(shard uint16, cluster string) (*State, error) {
 		}
 		st = &State{store: s, shard: shard}
 		if err := st.loadHead(cluster); err != nil {
-			return nil, fmt.Errorf("open state of shard %d: %w", shard, err)
+			return nil, fmt.Errorf("cannot open the data of shard %d: %w", shard, err)
 		}
 	}
 	if has := st.head.Load().Cluster; has != cluster {
-		return nil, fmt.Errorf("open state of shard %d: %w (cluster %q, not %q)", shard, ErrForeign, has, cluster)
+		return nil, fmt.Errorf("cannot open the data of shard %d: %w (cluster %q, not %q)", shard, ErrForeign, has, cluster)
 	}
 	s.states[shard] = st
 	return st, nil
@@ -143,7 +143,7 @@ func (st *State) resolveRow(row []byte) ([]byte, bool) {
 	}
 	v, err := st.store.large.Value(row)
 	if err != nil {
-		panic(st.store.failRead("state", st.shard, fmt.Errorf("read state: %w", err)))
+		panic(st.store.failRead("state", st.shard, fmt.Errorf("error reading the shard's data: %w", err)))
 	}
 	return v, true
 }
@@ -168,7 +168,7 @@ func (st *State) snapshot() (*pebble.Snapshot, *rows.Head, error) {
 func mustGet(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
 	v, ok, err := s.large.Get(r, key)
 	if err != nil {
-		panic(s.failRead("state", rows.ShardOf(key), fmt.Errorf("read state: %w", err)))
+		panic(s.failRead("state", rows.ShardOf(key), fmt.Errorf("error reading the shard's data: %w", err)))
 	}
 	return v, ok
 }
@@ -177,6 +177,6 @@ func mustGet(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
 // mustGet does.
 func mustScan(s *Store, r pebble.Reader, from, to []byte, f func(key, value []byte) bool) {
 	if err := s.large.Scan(r, from, to, f); err != nil {
-		panic(s.failRead("state", rows.ShardOf(from), fmt.Errorf("read state: %w", err)))
+		panic(s.failRead("state", rows.ShardOf(from), fmt.Errorf("error reading the shard's data: %w", err)))
 	}
 }

@@ -21,7 +21,7 @@ import (
 var (
 	// ErrDead means that an earlier write, sync or read has failed. The process must exit; its data is checked
 	// again at the next start.
-	ErrDead = errors.New("the store has failed; restart the node")
+	ErrDead = errors.New("the node's storage has failed; restart the node")
 	// ErrForeign means that the data belongs to another cluster or shard. The node needs its own data
 	// directory.
 	ErrForeign = errors.New("the data directory belongs to another cluster or shard")
@@ -197,7 +197,7 @@ func (s *Store) FlushState() error {
 	}
 	done, err := s.state.AsyncFlush()
 	if err != nil {
-		return s.fail(fmt.Errorf("flush state: %w", err))
+		return s.fail(fmt.Errorf("cannot flush the state database to disk: %w", err))
 	}
 	select {
 	case <-done:
@@ -355,10 +355,10 @@ func (s *Store) path(names ...string) string {
 func (s *Store) syncDir(dir string) error {
 	d, err := s.o.FS.OpenDir(dir)
 	if err != nil {
-		return fmt.Errorf("sync directory: %w", err)
+		return fmt.Errorf("cannot flush a directory to disk: %w", err)
 	}
 	if err := errors.Join(d.Sync(), d.Close()); err != nil {
-		return fmt.Errorf("sync directory %s: %w", dir, err)
+		return fmt.Errorf("cannot flush the directory %s to disk: %w", dir, err)
 	}
 	return nil
 }

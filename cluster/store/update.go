@@ -99,7 +99,7 @@ func (u *Update) indexedBatch() *pebble.Batch {
 // must fails the store and panics on err, which an in-memory batch should never return.
 func (u *Update) must(err error) {
 	if err != nil {
-		panic(u.state.store.fail(fmt.Errorf("write state: %w", err)))
+		panic(u.state.store.fail(fmt.Errorf("error writing the shard's data: %w", err)))
 	}
 }
 
@@ -193,7 +193,7 @@ func (st *State) writeChangesLocked() error {
 		err = refs.Write(batch, st.shard, h.Applied)
 	}
 	if err != nil {
-		return errors.Join(st.store.fail(fmt.Errorf("write state: %w", err)), batch.Close())
+		return errors.Join(st.store.fail(fmt.Errorf("error writing the shard's data: %w", err)), batch.Close())
 	}
 	if err := st.writeLocked(batch, h); err != nil {
 		return err
@@ -222,7 +222,7 @@ func (st *State) writeLocked(batch *pebble.Batch, h rows.Head) error {
 		return errors.Join(fmt.Errorf("shard %d: %w", st.shard, ErrDropped), batch.Close())
 	}
 	if err := h.Write(batch, st.shard); err != nil {
-		return errors.Join(st.store.fail(fmt.Errorf("write state: %w", err)), batch.Close())
+		return errors.Join(st.store.fail(fmt.Errorf("error writing the shard's data: %w", err)), batch.Close())
 	}
 	return st.store.commit("write state", batch, pebble.NoSync)
 }

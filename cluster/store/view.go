@@ -75,7 +75,7 @@ func (v *View) header() stream.Header {
 // WriteTo writes the view as a snapshot stream (package stream). Size returns its exact length in advance.
 func (v *View) WriteTo(w io.Writer) (int64, error) {
 	if v.snap == nil {
-		return 0, fmt.Errorf("shard %d: the state is being restored", v.shard)
+		return 0, fmt.Errorf("shard %d is unavailable while its data is being restored from a snapshot", v.shard)
 	}
 	out := stream.NewWriter(w, v.header())
 	err := v.eachPair(nil, out.Pair)
@@ -84,7 +84,7 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 		err = closing
 	}
 	if err != nil {
-		return n, fmt.Errorf("write snapshot stream of shard %d: %w", v.shard, err)
+		return n, fmt.Errorf("cannot write a snapshot of shard %d: %w", v.shard, err)
 	}
 	return n, nil
 }
@@ -93,7 +93,7 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 // from. See package transfer.
 func (v *View) WriteFrames(w io.Writer, from []byte) error {
 	if v.snap == nil {
-		return fmt.Errorf("shard %d: the state is being restored", v.shard)
+		return fmt.Errorf("shard %d is unavailable while its data is being restored from a snapshot", v.shard)
 	}
 	out := stream.Resume(w)
 	if err := v.eachPair(from, out.Pair); err != nil {
@@ -111,7 +111,7 @@ func (v *View) eachPair(from []byte, f func(key, value []byte) error) error {
 			value, err = v.store.large.Files.Stored(ref)
 		}
 		if err != nil {
-			return v.store.failRead("state", v.shard, fmt.Errorf("read state: %w", err))
+			return v.store.failRead("state", v.shard, fmt.Errorf("error reading the shard's data: %w", err))
 		}
 		return f(it.Key()[rows.PrefixLen:], value)
 	})
@@ -139,7 +139,7 @@ func (v *View) walk(lo []byte, f func(*pebble.Iterator) error) (err error) {
 		return err == nil
 	})
 	if failed != nil {
-		err = errors.Join(err, v.store.failRead("state", v.shard, fmt.Errorf("read state: %w", failed)))
+		err = errors.Join(err, v.store.failRead("state", v.shard, fmt.Errorf("error reading the shard's data: %w", failed)))
 	}
 	return err
 }
@@ -161,7 +161,7 @@ func (v *View) Close() {
 		return
 	}
 	if err := v.snap.Close(); err != nil {
-		_ = v.store.fail(fmt.Errorf("close view: %w", err))
+		_ = v.store.fail(fmt.Errorf("cannot close a read snapshot of the database: %w", err))
 	}
 	v.snap = nil
 	v.store.large.Readers.Leave(v.epoch)

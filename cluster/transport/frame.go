@@ -34,13 +34,13 @@ const (
 	maxEntries = 1024
 )
 
-var errMalformed = errors.New("malformed frame")
+var errMalformed = errors.New("malformed message from another node")
 
 // readFrame reads a plain frame and returns its body. It rejects an extended frame.
 func readFrame(r io.Reader) ([]byte, error) {
 	frame, formed, err := readAnyFrame(r)
 	if formed {
-		return nil, fmt.Errorf("%w: a Raft message from another node has an unexpected encoding field", errMalformed)
+		return nil, fmt.Errorf("%w: the Raft message has an unexpected encoding field", errMalformed)
 	}
 	return frame, err
 }
@@ -229,7 +229,7 @@ func (f *fieldReader) readBytes(n uint64) []byte {
 // finish returns an error if a field was missing or unread bytes remain.
 func (f *fieldReader) finish() error {
 	if f.short || len(f.rest) > 0 {
-		return fmt.Errorf("%w: the fields do not match the frame length", errMalformed)
+		return fmt.Errorf("%w: its contents do not match its declared length", errMalformed)
 	}
 	return nil
 }

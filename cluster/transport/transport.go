@@ -22,9 +22,9 @@ const (
 )
 
 var (
-	errSilent   = errors.New("request not sent: this node's disk is slow")
-	errPassive  = errors.New("request not sent: this node is not accepting leadership")
-	errResigned = errors.New("request not sent: this node has offered leadership to another node")
+	errSilent   = errors.New("the Raft request was not sent because this node's disk is slow")
+	errPassive  = errors.New("the Raft request was not sent because this node is not accepting leadership")
+	errResigned = errors.New("the Raft request was not sent because this node has offered leadership to another node")
 )
 
 // Stream connects the replicas of a shard. Closing it closes its connections.

@@ -310,7 +310,7 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
 		return nil, fmt.Errorf("%w: %w: %w", ErrUnreachable, ErrNoMethod, err)
 	}
-	return nil, fmt.Errorf("%w: call %s on %s: %w", ErrUnreachable, method, node, err)
+	return nil, fmt.Errorf("%w: the %s request to %s failed: %w", ErrUnreachable, method, node, err)
 }
 
 // callLocal runs a method on this node without using the network.

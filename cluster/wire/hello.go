@@ -79,7 +79,7 @@ func readHello(r io.Reader) (h hello, err error) {
 	}
 	size := binary.BigEndian.Uint16(head[1:])
 	if head[0] != helloVersion || size > helloLimit {
-		return h, errors.New("unsupported handshake version or length")
+		return h, errors.New("the other node sent a handshake with an unsupported version or length")
 	}
 	body := make([]byte, size)
 	if _, err := io.ReadFull(r, body); err != nil {

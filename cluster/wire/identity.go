@@ -113,7 +113,7 @@ func (p *Port) dial(ctx context.Context, name, protocol string, wrap func(net.Co
 	secure := tls.Client(conn, c)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
-		return nil, fmt.Errorf("dial %s at %s: %w", name, below.dialed, err)
+		return nil, fmt.Errorf("the TLS handshake with %s at %s failed: %w", name, below.dialed, err)
 	}
 	return secure, nil
 }
@@ -130,7 +130,7 @@ func Own(config *tls.Config) (c control.Certificate, err error) {
 	leaf := pair.Leaf
 	if leaf == nil {
 		if len(pair.Certificate) == 0 {
-			return c, errors.New("no certificate")
+			return c, errors.New("this node has no cluster certificate")
 		}
 		if leaf, err = x509.ParseCertificate(pair.Certificate[0]); err != nil {
 			return c, err

@@ -79,7 +79,7 @@ func serverCertificate(c *tls.Config, hello *tls.ClientHelloInfo) (*tls.Certific
 		}
 	}
 	if len(c.Certificates) == 0 {
-		return nil, errors.New("no certificate")
+		return nil, errors.New("this node has no cluster certificate")
 	}
 	return &c.Certificates[0], nil
 }
@@ -125,13 +125,13 @@ func (p *Port) serveJoin(ctx context.Context, conn net.Conn) {
 // *JoinError.
 func Join(ctx context.Context, network Network, address string, pin [32]byte, request []byte) (answer []byte, err error) {
 	if len(request) > maxJoinRequest {
-		return nil, fmt.Errorf("join: a request of %d bytes is longer than %d", len(request), maxJoinRequest)
+		return nil, fmt.Errorf("the join request has %d bytes, but the limit is %d", len(request), maxJoinRequest)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*joinTimeout)
 	defer cancel()
 	plain, err := network.Dial(ctx, address)
 	if err != nil {
-		return nil, fmt.Errorf("join: %w", err)
+		return nil, fmt.Errorf("the connection for the join request failed: %w", err)
 	}
 	defer plain.Close()
 	defer context.AfterFunc(ctx, func() { _ = plain.SetDeadline(time.Now()) })()
@@ -142,19 +142,19 @@ func Join(ctx context.Context, network Network, address string, pin [32]byte, re
 		VerifyPeerCertificate: func(chain [][]byte, _ [][]*x509.Certificate) error { return verifyPinnedChain(chain, pin) },
 	})
 	if err := conn.HandshakeContext(ctx); err != nil {
-		return nil, fmt.Errorf("join at %s: %w", address, err)
+		return nil, fmt.Errorf("the join request to %s failed: %w", address, err)
 	}
 	if _, err := conn.Write(appendFrame(nil, request)); err != nil {
-		return nil, fmt.Errorf("join at %s: %w", address, err)
+		return nil, fmt.Errorf("the join request to %s failed: %w", address, err)
 	}
 	var verdict [1]byte
 	if _, err := io.ReadFull(conn, verdict[:]); err != nil {
-		return nil, fmt.Errorf("join at %s: no response, try again: %w", address, err)
+		return nil, fmt.Errorf("%s did not respond to the join request; try again: %w", address, err)
 	}
 	answer, err = readFrame(conn, maxJoinResponse)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("join at %s: %w", address, err)
+		return nil, fmt.Errorf("the join request to %s failed: %w", address, err)
 	case verdict[0] != joined:
 		return nil, &JoinError{string(answer)}
 	}

@@ -129,7 +129,7 @@ func (l *Layer) dial(address raft.ServerAddress, timeout time.Duration, appends 
 	if err := sendHello(conn, h); err != nil {
 		stop()
 		_ = conn.Close()
-		return nil, fmt.Errorf("dial %s for shard %d: %w", peer, l.shard, err)
+		return nil, fmt.Errorf("cannot connect to %s for shard %d: %w", peer, l.shard, err)
 	}
 	stop()
 	s := l.track(&stream{Conn: conn, below: counted, layer: l, peer: peer})

@@ -122,7 +122,7 @@ func (p *Port) Run(ctx context.Context) error {
 	}
 	l, err := p.o.Network.Listen(p.o.Listen)
 	if err != nil {
-		return fmt.Errorf("open the cluster port: %w", err)
+		return fmt.Errorf("cannot open the cluster port: %w", err)
 	}
 	var running sync.WaitGroup
 	served := newConnQueue(l.Addr())
@@ -133,7 +133,7 @@ func (p *Port) Run(ctx context.Context) error {
 	p.calls.close()
 	running.Wait()
 	if err != nil {
-		return fmt.Errorf("close the cluster port: %w", err)
+		return fmt.Errorf("cannot close the cluster port: %w", err)
 	}
 	return nil
 }

@@ -161,7 +161,7 @@ func (p *Port) SetMembers(members map[string]string) {
 func (p *Port) connect(ctx context.Context, name string) (*memberConn, error) {
 	address, ok := p.roster.address(name)
 	if !ok {
-		return nil, fmt.Errorf("cannot dial %s: no such member", name)
+		return nil, fmt.Errorf("cannot connect to %s: no such member", name)
 	}
 	conn, err := p.o.Network.Dial(ctx, address)
 	if err != nil {
@@ -170,7 +170,7 @@ func (p *Port) connect(ctx context.Context, name string) (*memberConn, error) {
 	h := p.roster.track(conn, name, address)
 	if now, _ := p.roster.address(name); now != address {
 		_ = h.Close()
-		return nil, fmt.Errorf("cannot dial %s: its address has changed", name)
+		return nil, fmt.Errorf("cannot connect to %s: its address has changed", name)
 	}
 	return h, nil
 }

@@ -142,7 +142,7 @@ type detail struct {
 var details = []detail{{800, 100, true}, {160, 30, true}, {0, 10, false}}
 
 // errTooLarge means that the DSN does not fit into one event even at the lowest level of detail.
-var errTooLarge = errors.New("build DSN: too many recipients for one DSN")
+var errTooLarge = errors.New("the delivery status notification is too large because it lists too many recipients")
 
 // Build returns a DSN about rcpts, for use in queue.Outcome.Report. to is the Addressee that the recipients
 // share. content is the original message; it is read only as far as it is returned, and may be empty.
@@ -166,7 +166,7 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 		return nil, nil // the common case; avoid reading the content
 	}
 	if r.returned, err = r.readReturned(content); err != nil {
-		return nil, fmt.Errorf("build DSN for %s: %w", m.Accepted.ID, err)
+		return nil, fmt.Errorf("the DSN for %s could not be built: %w", m.Accepted.ID, err)
 	}
 	r.header = header.Texts(r.returned.text)
 	for _, status := range rcpts {

@@ -50,12 +50,12 @@ func (b *Builder) Join(about *event.Accepted, at time.Time, to mail.Address, rep
 		r.now = b.Now()
 	}
 	if len(reports) == 0 {
-		return nil, 0, fmt.Errorf("merge DSNs for %s: no DSNs to merge", about.ID)
+		return nil, 0, fmt.Errorf("internal error: there are no DSNs to merge for %s", about.ID)
 	}
 	for ; n < len(reports); n++ {
 		parsed, err := parseDSN(reports[n])
 		if n == 0 && err != nil {
-			return nil, 0, fmt.Errorf("read DSN for %s: %w", about.ID, err)
+			return nil, 0, fmt.Errorf("cannot merge the DSNs for %s: %w", about.ID, err)
 		}
 		if err != nil || n > 0 && len(r.rcpts)+len(parsed.rcpts) > maxMerged {
 			break
@@ -98,11 +98,11 @@ func parseDSN(text []byte) (parsedDSN, error) {
 	var t parsedDSN
 	m, err := netmail.ReadMessage(bytes.NewReader(text))
 	if err != nil {
-		return t, fmt.Errorf("parse header: %w", err)
+		return t, fmt.Errorf("the DSN has an invalid header: %w", err)
 	}
 	_, parameters, err := mime.ParseMediaType(m.Header.Get("Content-Type"))
 	if err != nil {
-		return t, fmt.Errorf("parse Content-Type: %w", err)
+		return t, fmt.Errorf("the DSN has an invalid Content-Type: %w", err)
 	}
 	for parts := multipart.NewReader(m.Body, parameters["boundary"]); ; {
 		part, err := parts.NextRawPart()
@@ -110,11 +110,11 @@ func parseDSN(text []byte) (parsedDSN, error) {
 			break
 		}
 		if err != nil {
-			return t, fmt.Errorf("parse MIME parts: %w", err)
+			return t, fmt.Errorf("the DSN has an invalid MIME structure: %w", err)
 		}
 		body, err := io.ReadAll(part)
 		if err != nil {
-			return t, fmt.Errorf("read MIME part: %w", err)
+			return t, fmt.Errorf("error reading a MIME part of the DSN: %w", err)
 		}
 		switch kind := part.Header.Get("Content-Type"); kind {
 		case "message/delivery-status", "message/global-delivery-status":
@@ -141,7 +141,7 @@ func (t *parsedDSN) parseStatusPart(part []byte) error {
 		fields, err := textproto.NewReader(bufio.NewReader(io.MultiReader(
 			bytes.NewReader(group), strings.NewReader("\r\n\r\n")))).ReadMIMEHeader()
 		if err != nil {
-			return fmt.Errorf("parse status fields: %w", err)
+			return fmt.Errorf("the DSN has invalid status fields: %w", err)
 		}
 		if i == 0 { // per-message fields
 			t.envID = fields.Get("Original-Envelope-Id")
@@ -149,7 +149,7 @@ func (t *parsedDSN) parseStatusPart(part []byte) error {
 		}
 		to, err := mail.ParseAddress(typedValue(fields.Get("Final-Recipient")))
 		if err != nil || to.IsNull() {
-			return fmt.Errorf("parse Final-Recipient: %w", errors.Join(err, errNotDSN))
+			return fmt.Errorf("the DSN has an invalid Final-Recipient field: %w", errors.Join(err, errNotDSN))
 		}
 		r := mail.Recipient{Address: to}
 		if kind, address, ok := strings.Cut(fields.Get("Original-Recipient"), ";"); ok {

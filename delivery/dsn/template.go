@@ -43,7 +43,7 @@ func NewTemplates(dir fs.FS) (*Templates, error) {
 	t := &Templates{sets: map[string]map[string]*template.Template{}}
 	own, err := fs.Sub(builtinTemplates, "words")
 	if err != nil {
-		return nil, fmt.Errorf("read built-in DSN templates: %w", err)
+		return nil, fmt.Errorf("cannot read the built-in DSN templates: %w", err)
 	}
 	if err := t.loadDir(own); err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func NewTemplates(dir fs.FS) (*Templates, error) {
 func (t *Templates) loadDir(dir fs.FS) error {
 	languages, err := fs.ReadDir(dir, ".")
 	if err != nil {
-		return fmt.Errorf("read DSN templates: %w", err)
+		return fmt.Errorf("cannot read the DSN templates: %w", err)
 	}
 	var faults []error
 	for _, language := range languages {

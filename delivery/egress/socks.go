@@ -125,7 +125,7 @@ func readSocksReply(nc net.Conn) error {
 	case head[0] != socksVersion:
 		return errors.New("the server is not a SOCKS5 proxy")
 	case code >= len(reasons):
-		return fmt.Errorf("SOCKS error %d", code)
+		return fmt.Errorf("the SOCKS proxy returned error code %d", code)
 	case code != 0:
 		return errors.New(reasons[code])
 	}

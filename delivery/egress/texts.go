@@ -41,7 +41,7 @@ func (l *Login) resolve(f *policy.Facts) (who *Login, apart string, err error) {
 	}
 	made := *l
 	if made.User, err = l.Texts.User.Eval(f); err != nil {
-		return nil, "", fmt.Errorf("user: %w", err)
+		return nil, "", fmt.Errorf("SMTP AUTH user: %w", err)
 	}
 	if made.User = strings.TrimSpace(made.User); made.User == "" {
 		return nil, "", nil
@@ -50,7 +50,7 @@ func (l *Login) resolve(f *policy.Facts) (who *Login, apart string, err error) {
 		return &made, "", nil
 	}
 	if made.password, err = l.Texts.Password.Eval(f); err != nil {
-		return nil, "", fmt.Errorf("password: %w", err)
+		return nil, "", fmt.Errorf("SMTP AUTH password: %w", err)
 	}
 	if made.password == "" {
 		return nil, "", fmt.Errorf("user %s: %w", made.User, errNoPassword)

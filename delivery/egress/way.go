@@ -197,7 +197,7 @@ func (s *Settings) selectSource(w *Way, f *policy.Facts, id mail.MessageID, c Ch
 func (s *Settings) selectFromPool(w *Way, name string, id mail.MessageID, c Choice) error {
 	pool, ok := s.Pools[name]
 	if !ok {
-		return fmt.Errorf("unknown pool %s", name)
+		return fmt.Errorf("unknown source address pool %s", name)
 	}
 	usable := func(a *Address) bool {
 		return a.allowedOn(s.Node) && !slices.ContainsFunc(a.Addrs, func(addr netip.Addr) bool { return !s.canSendFrom(addr) })

@@ -76,7 +76,7 @@ func TestWayEvaluatesSettings(t *testing.T) {
 		"odd.example":   {fault: "neither a host name"},
 		"gone.example":  {fault: "192.0.2.9 is not an address of node n1"},
 		"bad.example":   {fault: "not an address"},
-		"none.example":  {fault: "unknown pool nothing"},
+		"none.example":  {fault: "unknown source address pool nothing"},
 		"lost.example":  {fault: "node n1 has no address in pool lost"},
 	} {
 		w, err := s.Way(from(domain), "m1", Choice{})

@@ -47,7 +47,7 @@ func (e endpoint) String() string {
 // parseGroup parses a non-empty group of hosts with a default port.
 func parseGroup(group []string, port uint16) ([]endpoint, error) {
 	if len(group) == 0 {
-		return nil, errors.New("a host group is empty")
+		return nil, errors.New("a group in the router's host list is empty")
 	}
 	var endpoints []endpoint
 	for _, text := range group {

@@ -302,7 +302,7 @@ func TestNewRejectsInvalidRouters(t *testing.T) {
 		"one of hosts":                 {Name: "r"},
 		"hosts, mx, accept and":        {Name: "r", MX: true, Hosts: [][]string{{"a"}}},
 		"mx, accept and redirect must": {Name: "r", MX: true, Accept: "boxes"},
-		"a host group is empty":        {Name: "r", Hosts: [][]string{{}}},
+		"host list is empty":           {Name: "r", Hosts: [][]string{{}}},
 		"a port from 1 to 65535":       {Name: "r", Hosts: [][]string{{"a:99999"}}},
 		"closing bracket":              {Name: "r", Hosts: [][]string{{"[::1"}}},
 		"expected an IP address":       {Name: "r", Hosts: [][]string{{"[mail]:25"}}},

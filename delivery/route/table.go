@@ -148,7 +148,7 @@ func New(o Options) (*Table, error) {
 	var faults []error
 	for i, r := range o.Routers {
 		if _, taken := t.index[r.Name]; r.Name == "" || taken {
-			faults = append(faults, fmt.Errorf("router %d: the name %q is empty or already in use", i+1, r.Name))
+			faults = append(faults, fmt.Errorf("router number %d: the name %q is empty or already in use", i+1, r.Name))
 		}
 		t.index[r.Name] = i
 		checked, err := newRouter(r)

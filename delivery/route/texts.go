@@ -124,7 +124,7 @@ func (s *hostEval) evalFallback() error {
 	s.domain = false
 	groups, err := s.evalGroups(list)
 	if err == nil && (s.ended != nil || s.domain || s.transport != "" && s.transport != s.Transport) {
-		err = errors.New("fallback: an expression may only yield hosts, not another transport or action")
+		err = errors.New("fallback: the expression must return host names, not a transport or an action")
 	}
 	s.fallback, s.Find.Fallback = groups, nil
 	for _, group := range groups {

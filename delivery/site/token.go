@@ -39,7 +39,7 @@ func (c *connector) getToken(ctx context.Context, h route.Host) *Failure {
 		return nil
 	}
 	defer tracing.Waited(ctx, "oauth.token", time.Now())
-	err := errors.New("tokens can only be obtained by a running node")
+	err := errors.New("OAuth tokens can be obtained only by a running node")
 	if c.set.o.Tokens != nil {
 		if c.token, err = c.set.o.Tokens.Token(ctx, name); err == nil {
 			return nil

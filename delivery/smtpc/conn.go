@@ -114,7 +114,7 @@ func Handshake(ctx context.Context, nc net.Conn, cfg *tls.Config, limit time.Dur
 	}
 	tc := tls.Client(newSocket(nc), cfg)
 	if err := tc.HandshakeContext(ctx); err != nil {
-		return nil, fmt.Errorf("TLS handshake: %w", err)
+		return nil, fmt.Errorf("TLS handshake failed: %w", err)
 	}
 	return tc, nil
 }

@@ -30,7 +30,7 @@ func Refusal(ctx context.Context, table *route.Table, facts *policy.Facts) (stri
 // cannot be determined this way.
 func resolveRecipient(ctx context.Context, table *route.Table, facts *policy.Facts) (route.Decision, *policy.Facts, error) {
 	if table == nil {
-		return route.Decision{}, nil, errors.New("the routers have not been loaded yet")
+		return route.Decision{}, nil, errors.New("cannot verify the address because the routers have not been loaded yet")
 	}
 	usedContent := false // whether a router used the content, which is not available yet
 	f := *facts

@@ -26,7 +26,7 @@ func (j *job) buildManPages() error {
 	}
 	if out, err := exec.Command(filepath.Join(j.Stage, "quorumta"), "manual", share).CombinedOutput(); err != nil {
 		if j.Program == "" {
-			return fmt.Errorf("quorumta manual: %w: %s", err, out)
+			return fmt.Errorf("the command quorumta manual failed: %w: %s", err, out)
 		}
 		fmt.Fprintln(os.Stderr, "package: the binary given by --program cannot generate man pages, so the package will not include them")
 	}

@@ -79,13 +79,13 @@ func (j *job) readGitMetadata() error {
 	if os.Getenv("DEBEMAIL") == "" {
 		who, err := j.runCommand("git", "log", "-1", "--format=%an <%ae>")
 		if err != nil {
-			return fmt.Errorf("read the Git history: %w", err)
+			return fmt.Errorf("cannot read the Git history: %w", err)
 		}
 		j.Maintainer = who
 	}
 	out, err := j.runCommand("git", "log", "-1", "--format=%ct %h")
 	if err != nil {
-		return fmt.Errorf("read the Git history: %w", err)
+		return fmt.Errorf("cannot read the Git history: %w", err)
 	}
 	seconds, hash, _ := strings.Cut(out, " ")
 	at, err := strconv.ParseInt(seconds, 10, 64)

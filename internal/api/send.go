@@ -331,7 +331,7 @@ func parseMailbox(path, text string) (mailbox, error) {
 	}
 	address, err := mail.ParseAddress(shown.Address)
 	if err == nil && address.Domain == "" {
-		err = errors.New("no domain")
+		err = errors.New("the address has no domain")
 	}
 	if err != nil {
 		return mailbox{}, invalid("%s: %w", path, fmt.Errorf("invalid address: %w", err))

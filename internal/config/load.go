@@ -22,7 +22,7 @@ import (
 func Load(path, node string) (*File, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
-		return nil, fmt.Errorf("read configuration: %w", err)
+		return nil, fmt.Errorf("cannot read the configuration: %w", err)
 	}
 	return LoadText(text, path, node)
 }
@@ -69,7 +69,7 @@ func parse(path string) (*File, *strict.Decoder, error) {
 func readTree(path string) (*source.Tree, *strict.Decoder, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read configuration: %w", err)
+		return nil, nil, fmt.Errorf("cannot read the configuration: %w", err)
 	}
 	d := newDecoder(path)
 	return source.Read(d, text), d, nil

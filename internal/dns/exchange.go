@@ -16,7 +16,7 @@ import (
 const udpSize = 1232
 
 // errCaseMismatch means that a response did not preserve the letter case of the query name.
-var errCaseMismatch = errors.New("response changed the case of the query name")
+var errCaseMismatch = errors.New("the DNS response changed the letter case of the query name")
 
 // queryServers tries each server in turn, for the configured number of rounds, and returns the first usable
 // response. trusted reports whether that server's AD bit can be trusted.
@@ -172,18 +172,18 @@ func timeoutOr(ctx context.Context, err error) error {
 // over TCP if it can be.
 func checkReply(reply, m *dns.Msg, network string) error {
 	if reply.Id != m.Id || !reply.Response || reply.Opcode != m.Opcode {
-		return errors.New("reply is not a response to the query")
+		return errors.New("the DNS server's reply is not a response to the query")
 	}
 	if len(reply.Question) == 0 && reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError {
 		return nil // a server that cannot parse the question cannot echo it
 	}
 	if len(reply.Question) != 1 {
-		return errors.New("response does not have exactly one question")
+		return errors.New("the DNS response does not have exactly one question")
 	}
 	is, want := reply.Question[0], m.Question[0]
 	switch {
 	case is.Qtype != want.Qtype || is.Qclass != want.Qclass || !strings.EqualFold(is.Name, want.Name):
-		return errors.New("response does not match the query")
+		return errors.New("the DNS response does not match the query")
 	case is.Name != want.Name && network == "udp":
 		return errCaseMismatch
 	}

@@ -137,11 +137,11 @@ const (
 func readServers(path string, trust Trust) ([]server, queryOptions, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
-		return nil, queryOptions{}, fmt.Errorf("read DNS servers: %w", err)
+		return nil, queryOptions{}, fmt.Errorf("cannot read the list of DNS servers: %w", err)
 	}
 	config, err := dns.ClientConfigFromReader(bytes.NewReader(text))
 	if err != nil {
-		return nil, queryOptions{}, fmt.Errorf("read DNS servers from %s: %w", path, err)
+		return nil, queryOptions{}, fmt.Errorf("cannot read the list of DNS servers from %s: %w", path, err)
 	}
 	how := queryOptions{
 		timeout: min(time.Duration(config.Timeout)*time.Second, maxTimeout), tries: min(config.Attempts, maxTries),
@@ -151,7 +151,7 @@ func readServers(path string, trust Trust) ([]server, queryOptions, error) {
 	for _, text := range config.Servers {
 		addr, err := netip.ParseAddr(text)
 		if err != nil {
-			return nil, how, fmt.Errorf("read DNS servers from %s: %w", path, err)
+			return nil, how, fmt.Errorf("cannot read the list of DNS servers from %s: %w", path, err)
 		}
 		list = append(list, newServer(netip.AddrPortFrom(addr, 53), trust))
 	}

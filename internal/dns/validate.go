@@ -10,11 +10,11 @@ import (
 // Reasons to discard a response. A referral or an unrelated answer proves nothing about the name, and must not
 // cause a bounce.
 var (
-	errTruncated        = errors.New("response is truncated even over TCP")
-	errEmpty            = errors.New("response contains an empty record")
-	errUnrelated        = errors.New("response answers a different query")
-	errReferral         = errors.New("server returned a referral and does not offer recursion")
-	errNotAuthoritative = errors.New("negative response from a server that is neither recursive nor authoritative")
+	errTruncated        = errors.New("the DNS response is truncated even over TCP")
+	errEmpty            = errors.New("the DNS response contains an empty record")
+	errUnrelated        = errors.New("the DNS response answers a different query")
+	errReferral         = errors.New("the DNS server returned a referral and does not offer recursion")
+	errNotAuthoritative = errors.New("a negative DNS response came from a server that is neither recursive nor authoritative")
 )
 
 // validateResponse returns nil if m has records or a CNAME for q, or is a credible negative answer. Otherwise

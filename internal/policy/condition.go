@@ -88,11 +88,11 @@ func (c *Condition) eval(vars cel.Activation) (bool, error) {
 	}
 	value, err := c.program.eval(vars)
 	if err != nil {
-		return false, fmt.Errorf("evaluate %q: %w", c.source, err)
+		return false, fmt.Errorf("cannot evaluate %q: %w", c.source, err)
 	}
 	result, ok := value.(types.Bool)
 	if !ok {
-		return false, fmt.Errorf("evaluate %q: the result has type %v, expected a boolean", c.source, value.Type())
+		return false, fmt.Errorf("cannot evaluate %q: the result has type %v, expected a boolean", c.source, value.Type())
 	}
 	return bool(result), nil
 }

@@ -39,7 +39,7 @@ const maxQueries = 100
 
 var (
 	errTooManyQueries = fmt.Errorf("the expression needs more than %d external lookups", maxQueries)
-	errNoSource       = errors.New("this lookup is not available in this context")
+	errNoSource       = errors.New("the expression uses a lookup that is not available in this context")
 )
 
 // query is the cache key of a result: the kind of query, the table, list or service that answers it, and the

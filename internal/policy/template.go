@@ -151,7 +151,7 @@ func (p part) value(f *Facts, program *program) (string, error) {
 	}
 	value, err := program.eval((*activation)(f))
 	if err != nil {
-		return "", fmt.Errorf("evaluate %q: %w", p.source, err)
+		return "", fmt.Errorf("cannot evaluate %q: %w", p.source, err)
 	}
 	return formatValue(value)
 }

@@ -108,11 +108,11 @@ func (t *Text) Marked(f *Facts) (string, error) {
 func evalString(p *program, source string, vars cel.Activation) (string, error) {
 	value, err := p.eval(vars)
 	if err != nil {
-		return "", fmt.Errorf("evaluate %q: %w", source, err)
+		return "", fmt.Errorf("cannot evaluate %q: %w", source, err)
 	}
 	text, ok := value.(types.String)
 	if !ok {
-		return "", fmt.Errorf("evaluate %q: the result has type %v, expected a string", source, value.Type())
+		return "", fmt.Errorf("cannot evaluate %q: the result has type %v, expected a string", source, value.Type())
 	}
 	return string(text), nil
 }

@@ -69,7 +69,7 @@ func (t *Telemetry) Serve(ctx context.Context, l net.Listener, ready func() erro
 	})
 	err := s.Serve(l)
 	if stop() || !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("serving metrics: %w", err)
+		return fmt.Errorf("cannot serve metrics: %w", err)
 	}
 	return <-closed
 }

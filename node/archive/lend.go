@@ -113,7 +113,7 @@ func (s *lendings) release(id string) {
 	s.mu.Unlock()
 	if l != nil {
 		l.expire.Stop()
-		_ = l.pipe.CloseWithError(errors.New("the backup reader has disconnected")) // never fails
+		_ = l.pipe.CloseWithError(errors.New("the node that requested the backup has disconnected")) // never fails
 	}
 }
 

@@ -59,7 +59,7 @@ func Conceal(text []byte) ([]byte, error) {
 func parseRoot(text []byte) (*yaml.Node, error) {
 	var doc yaml.Node
 	if err := yaml.Unmarshal(text, &doc); err != nil {
-		return nil, fmt.Errorf("read configuration: %w", err)
+		return nil, fmt.Errorf("cannot read the configuration: %w", err)
 	}
 	if len(doc.Content) == 0 {
 		return nil, nil

@@ -201,7 +201,7 @@ func (d *Directories) openTable(key string, l lookups.Lookup, single bool) (dire
 	if path != "" {
 		text, err := textfile.Read(path)
 		if err != nil {
-			return x, fmt.Errorf("read credentials file: %w", err)
+			return x, fmt.Errorf("cannot read the credentials file: %w", err)
 		}
 		x.secret = strings.TrimRight(string(text), "\r\n")
 	}

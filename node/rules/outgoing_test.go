@@ -71,7 +71,7 @@ func TestSRSAndBATVSecretsAreLoaded(t *testing.T) {
 		t.Errorf("SRS, BATV = %+v, %+v; want the configured secrets and the defaults", r.SRS, r.BATV)
 	}
 	for change, want := range map[string]string{
-		"secret: none": "6:36: read the key", "secret: open": "chmod 600", "secret: empty": "the file contains no secret", "keys: {3: open}": "chmod 600",
+		"secret: none": "6:36: cannot read the key", "secret: open": "chmod 600", "secret: empty": "the file contains no secret", "keys: {3: open}": "chmod 600",
 	} {
 		key, _, _ := strings.Cut(change, ":")
 		_, after, _ := strings.Cut(text, key+":")
@@ -99,7 +99,7 @@ func TestConstantKeyFilesAreValidatedOnLoad(t *testing.T) {
 		`"good.pem"`:           ``,
 		`from.domain + ".pem"`: ``, // known only per message
 		`"` + filepath.Join(dir, "good.pem") + `"`: ``,
-		`"none.pem"`:    `quorumta.yaml:6:41: read the key`,
+		`"none.pem"`:    `quorumta.yaml:6:41: cannot read the key`,
 		`"open.pem"`:    `chmod 600`,
 		`"short.pem"`:   `the RSA key has 1024 bits`,
 		`"../good.pem"`: `must not contain a .. element`,

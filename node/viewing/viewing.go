@@ -223,7 +223,7 @@ func webTLSConfig(o Options) (*tls.Config, error) {
 	}
 	first, err := textfile.Roots(o.File.Cluster.TLS.CA) // used until the CA is rotated
 	if err != nil {
-		return nil, fmt.Errorf("load cluster CA for the web UI: %w", err)
+		return nil, fmt.Errorf("cannot load the cluster CA for the web UI: %w", err)
 	}
 	base := o.Shown.Clone()
 	base.ClientAuth, base.ClientCAs = tls.VerifyClientCertIfGiven, first
@@ -276,7 +276,7 @@ func newOpenIDProvider(f *config.View) (*access.OpenID, error) {
 	if f.OpenID.SecretFile != "" {
 		text, err := textfile.Read(f.OpenID.SecretFile)
 		if err != nil {
-			return nil, fmt.Errorf("read OpenID client secret: %w", err)
+			return nil, fmt.Errorf("cannot read the OpenID client secret: %w", err)
 		}
 		p.Secret = strings.TrimSpace(string(text))
 	}
@@ -284,7 +284,7 @@ func newOpenIDProvider(f *config.View) (*access.OpenID, error) {
 	if f.OpenID.CA != "" {
 		roots, err := textfile.Roots(f.OpenID.CA)
 		if err != nil {
-			return nil, fmt.Errorf("load CA certificates for the OpenID provider: %w", err)
+			return nil, fmt.Errorf("cannot load the CA certificates for the OpenID provider: %w", err)
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}

@@ -43,7 +43,7 @@ const (
 // Errors for groups that were not proposed.
 var (
 	// ErrNotProposed means that nothing was proposed, so another shard may be tried.
-	ErrNotProposed = errors.New("not proposed")
+	ErrNotProposed = errors.New("the write to the queue was not attempted")
 	// ErrNoOffice is an ErrNotProposed: the shard has no known active leader.
 	ErrNoOffice = fmt.Errorf("%w: the shard has no leader", ErrNotProposed)
 	// ErrBusy is an ErrNotProposed: too many groups are waiting.
@@ -72,7 +72,7 @@ func (v Verdict) Error() error {
 	if v.Err != nil {
 		return v.Err
 	}
-	return fmt.Errorf("the write was rejected by the shard with result code %d", v.Result)
+	return fmt.Errorf("the queue did not apply the change, for example because the shard's leader changed in the meantime (internal result code %d)", v.Result)
 }
 
 // Waiting is a group that waits for an entry. Settled is called once with the verdict, from any goroutine, and

@@ -22,7 +22,7 @@ func Encode(e Entry) []byte { return codec.Encode(&e, 64+256*len(e.Groups), desc
 func Decode(b []byte) (Entry, error) {
 	var e Entry
 	if err := codec.Decode(b, &e, describeEntry); err != nil {
-		return Entry{}, fmt.Errorf("decode entry: %w", err)
+		return Entry{}, fmt.Errorf("invalid Raft log entry: %w", err)
 	}
 	return e, nil
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // errNotKept means that the content did not fit in memory and spooling it failed.
-var errNotKept = errors.New("cannot read the received message back; check the spool directory")
+var errNotKept = errors.New("cannot read the received message from the spool; check the spool directory")
 
 // Content returns a reader over everything written so far, without the prefix and without copying. It may be
 // called repeatedly. The reader is valid until the next Write, Commit or Abort.

@@ -117,7 +117,7 @@ func (c *Claiming) awaitVerdict(ctx context.Context, limit time.Duration) error 
 	case <-late:
 	}
 	if c.decided.CompareAndSwap(false, true) {
-		return fmt.Errorf("cannot start delivering %s: failed while waiting for this node's claim to the delivery attempt to be committed: %w", c.claim.ID, why)
+		return fmt.Errorf("cannot start delivering %s: the start of the attempt could not be recorded in the replicated queue: %w", c.claim.ID, why)
 	}
 	return claimError(<-c.settled)
 }

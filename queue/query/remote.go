@@ -96,7 +96,7 @@ func (a *Asker) serveRead(_ context.Context, r readRequest) (ticket, error) {
 	}
 	number, pieces, ok := a.readers.begin()
 	if !ok {
-		return ticket{}, errors.New("too many history readers are open on this node")
+		return ticket{}, errors.New("too many message history queries are running on this node; try again later")
 	}
 	s := a.openLocal(r)
 	running := a.o.Spawn(func(ctx context.Context) {
@@ -203,7 +203,7 @@ func (a *Asker) serveNext(ctx context.Context, t ticket) (chunk, error) {
 }
 
 // errReaderClosed means that a reader has ended, for example because it was idle or its node stopped.
-var errReaderClosed = errors.New("the history reader has been closed")
+var errReaderClosed = errors.New("the message history query has already been closed")
 
 // remote is a source that another node reads on this node's behalf.
 type remote struct {
@@ -220,14 +220,14 @@ func (a *Asker) openRemote(ctx context.Context, r readRequest) (source, error) {
 	if leader := a.o.Leaders.Leader(r.Shard); slices.Contains(nodes, leader) {
 		nodes = append([]string{leader}, nodes...)
 	}
-	err := errors.New("no other node is known that could answer the query")
+	err := errors.New("no other node is available to answer the query")
 	for _, node := range nodes {
 		var t ticket
 		if t, err = queryNode[readRequest, ticket](ctx, a, node, callRead, r); err == nil {
 			return &remote{asker: a, node: node, ticket: t}, nil
 		}
 	}
-	return nil, fmt.Errorf("this node has no replica, and no other node can serve the history: %w", err)
+	return nil, fmt.Errorf("this node has no replica of the shard, and no other node can provide its message history: %w", err)
 }
 
 // history calls f for each record of the existing history. It returns false if f does or an error occurs.

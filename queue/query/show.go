@@ -60,12 +60,12 @@ func (a *Asker) History(ctx context.Context, id mail.MessageID) (records []state
 func (a *Asker) show(ctx context.Context, req showRequest) (*state.Message, []state.Record, bool, error) {
 	s, stale, err := queryLeader(ctx, a, req.shardID(), callShow, a.serveShow, req)
 	if err != nil {
-		return nil, nil, stale, fmt.Errorf("show %s: %w", req.ID, err)
+		return nil, nil, stale, fmt.Errorf("cannot show %s: %w", req.ID, err)
 	}
 	records := make([]state.Record, len(s.History))
 	for i, b := range s.History {
 		if records[i], err = decodeRecord(b); err != nil {
-			return nil, nil, stale, fmt.Errorf("show %s: %w", req.ID, err)
+			return nil, nil, stale, fmt.Errorf("cannot show %s: %w", req.ID, err)
 		}
 	}
 	return s.Message, records, stale, nil
@@ -84,7 +84,7 @@ func decodeRecord(b []byte) (state.Record, error) {
 		return state.Record{}, err
 	}
 	if len(e.Groups) != 1 || len(e.Groups[0].Events) != 1 {
-		return state.Record{}, errors.New("invalid history record: expected exactly one event")
+		return state.Record{}, errors.New("a record in the message history is invalid: it must contain exactly one event")
 	}
 	g := e.Groups[0]
 	return state.Record{ID: g.ID, At: g.At, Term: e.Term, Event: g.Events[0]}, nil

@@ -50,11 +50,11 @@ func (r *Room) open() (*os.File, error) {
 	}
 	f, err := os.CreateTemp(r.dir, "upload-*")
 	if err != nil {
-		return nil, fmt.Errorf("create spool file: %w", err)
+		return nil, fmt.Errorf("cannot create a spool file: %w", err)
 	}
 	if err := os.Remove(f.Name()); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("unlink spool file: %w", err)
+		return nil, fmt.Errorf("cannot unlink the spool file: %w", err)
 	}
 	return f, nil
 }
@@ -75,7 +75,7 @@ func (s *File) Add(part []byte) (err error) {
 	n, err := s.f.WriteAt(part, s.size)
 	s.size += int64(n)
 	if err != nil {
-		return fmt.Errorf("write spool file: %w", err)
+		return fmt.Errorf("cannot write the spool file: %w", err)
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 var (
 	errDraining = errors.New("the server is draining")
 	errSlow     = errors.New("the client is too slow")
-	errUnread   = errors.New("the session accepted a message without reading all of it")
+	errUnread   = errors.New("internal error: the SMTP session accepted a message without reading all of it")
 	errNoTLS    = errors.New("the TLS handshake failed")
 )
 

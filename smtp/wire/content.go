@@ -7,7 +7,7 @@ import (
 )
 
 // errTooMuch means that a rejected message continues far beyond the size limit. The connection is closed.
-var errTooMuch = errors.New("the client keeps sending a rejected message")
+var errTooMuch = errors.New("the client keeps sending data for a message that has been rejected")
 
 // lineStart says whether the scan is at the start of a line, and how the previous line ended.
 type lineStart uint8

@@ -122,13 +122,13 @@ func (f *Fetcher) serve(request []byte, call callFunc, start func(func(context.C
 	switch kind, body := request[0], request[1:]; {
 	case kind == kindFetch:
 		if !IsManifest(body) {
-			return nil, errors.New("the snapshot transfer request has no manifest")
+			return nil, errors.New("the snapshot transfer request has no manifest (list of chunks)")
 		}
 		return json.Marshal(f.fetch(bytes.Clone(body), call, start))
 	case kind == kindChunk && len(body) == 20:
 		return f.chunks.Chunk([16]byte(body[:16]), int(binary.BigEndian.Uint32(body[16:])))
 	}
-	return nil, fmt.Errorf("unknown request type %q", request[0])
+	return nil, fmt.Errorf("another node sent a snapshot transfer request of unknown type %q", request[0])
 }
 
 // fetch starts or resumes a download and returns its progress. Two leaders, or two goroutines of one, may
@@ -229,7 +229,7 @@ func (f *Fetcher) take(manifest []byte, use func() error) error {
 	f.mu.Lock()
 	if f.manifestHash != sha256.Sum256(manifest) || !f.status.Done || f.taking {
 		f.mu.Unlock()
-		return errors.New("the shard's snapshot was not fetched by the node that needs it")
+		return errors.New("cannot install the shard's snapshot: this node has not finished downloading it, or is already installing it")
 	}
 	f.status, f.taking = progress{}, true
 	f.mu.Unlock()

@@ -125,7 +125,7 @@ func (s *Sink) Write(b []byte) (int, error) {
 	switch {
 	case len(s.head) < 4: // too short to identify
 	case len(s.head) > maxManifestBytes:
-		return 0, errors.New("the snapshot manifest is too long")
+		return 0, errors.New("the snapshot's manifest (list of chunks) exceeds the size limit")
 	case !IsManifest(s.head):
 		s.isStream = true
 		if _, err := s.SnapshotSink.Write(s.head); err != nil {

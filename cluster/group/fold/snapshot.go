@@ -63,7 +63,7 @@ type metadataSnapshot struct{ fsm *FSM }
 func (m metadataSnapshot) Persist(sink raft.SnapshotSink) error {
 	s, ok := sink.(Labelled)
 	if !ok {
-		return fmt.Errorf("snapshot sink %T has no snapshot metadata", sink)
+		return fmt.Errorf("internal error: the destination of a received snapshot (type %T) has no snapshot metadata", sink)
 	}
 	index, term := s.Label()
 	m.fsm.mu.Lock()

@@ -74,7 +74,7 @@ func (in *Reader) readMetadata() (string, error) {
 	}
 	n := binary.BigEndian.Uint32(length)
 	if n > maxMetadata {
-		return "", fmt.Errorf("the metadata has %d bytes, but the limit is %d", n, maxMetadata)
+		return "", fmt.Errorf("the backup's metadata has %d bytes, but the limit is %d", n, maxMetadata)
 	}
 	b, err := in.readChecked(nil, int(n))
 	return string(b), err
@@ -100,7 +100,7 @@ func (in *Reader) readChecked(before []byte, n int) ([]byte, error) {
 		return nil, err
 	}
 	if binary.BigEndian.Uint32(b[n:]) != crc32.Update(crc32.Checksum(before, castagnoli), castagnoli, b[:n]) {
-		return nil, errors.New("checksum mismatch")
+		return nil, errors.New("the data does not match its checksum")
 	}
 	return b[:n], nil
 }

@@ -80,11 +80,11 @@ type Writer struct {
 func NewWriter(ctx context.Context, w io.Writer, o Options) *Writer {
 	out := &Writer{w: throttle.NewWriter(ctx, w, o.Rate), hash: sha256.New(), cluster: o.Cluster}
 	if len(o.Cluster) > math.MaxUint16 {
-		out.err = fmt.Errorf("write backup: invalid cluster ID length %d", len(o.Cluster))
+		out.err = fmt.Errorf("cannot write the backup: the cluster ID has an invalid length (%d bytes)", len(o.Cluster))
 		return out
 	}
 	if len(o.Kept) > maxMetadata {
-		out.err = fmt.Errorf("write backup: the metadata has %d bytes, and the limit is %d", len(o.Kept), maxMetadata)
+		out.err = fmt.Errorf("cannot write the backup: its metadata has %d bytes, but the limit is %d", len(o.Kept), maxMetadata)
 		return out
 	}
 	version := uint16(plainVersion)
@@ -204,7 +204,7 @@ func (w *Writer) Close() ([]Section, error) {
 	w.write(b)
 	w.write(w.hash.Sum(nil))
 	if w.err != nil {
-		return nil, fmt.Errorf("write backup: %w", w.err)
+		return nil, fmt.Errorf("error writing the backup: %w", w.err)
 	}
 	return w.sections, nil
 }

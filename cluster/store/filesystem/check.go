@@ -63,14 +63,14 @@ func checkManifest(fs vfs.FS, dir string, synced Length) error {
 	}
 	if name == "" {
 		if synced.Number > 0 {
-			return fmt.Errorf("%s: no MANIFEST is marked as the current one: %w", dir, ErrDamaged)
+			return fmt.Errorf("%s: none of the database's MANIFEST files is marked as current: %w", dir, ErrDamaged)
 		}
 		return nil // a new store
 	}
 	path := fs.PathJoin(dir, name)
 	number, err := strconv.ParseUint(strings.TrimPrefix(name, manifestPrefix), 10, 64)
 	if err != nil {
-		return fmt.Errorf("%s is not the name of a MANIFEST: %w", path, ErrDamaged)
+		return fmt.Errorf("%s is not a valid name for a database MANIFEST file: %w", path, ErrDamaged)
 	}
 	m, err := scanRecords(fs, path, 0)
 	switch {
@@ -79,7 +79,7 @@ func checkManifest(fs vfs.FS, dir string, synced Length) error {
 	case m.good == 0:
 		return fmt.Errorf("%s has no valid first record: %w", path, ErrDamaged)
 	case number == synced.Number && m.good < synced.Bytes:
-		return fmt.Errorf("%s has %d valid bytes, but %d were synced: %w", path, m.good, synced.Bytes, ErrDamaged)
+		return fmt.Errorf("%s contains only %d valid bytes, although %d had been written to disk: %w", path, m.good, synced.Bytes, ErrDamaged)
 	}
 	// Anything torn beyond that was still being written at the crash, so nothing depends on it.
 	return nil
@@ -110,7 +110,7 @@ func checkWALs(fs vfs.FS, dir string, since uint64) error {
 		case f.damaged:
 			return fmt.Errorf("%s is unreadable from byte %d onward: %w", path, f.good, ErrDamaged)
 		case f.good > 0 && open != "":
-			return fmt.Errorf("%s was closed but has no trailer: %w", open, ErrDamaged)
+			return fmt.Errorf("%s lacks the end marker that was written when the file was closed: %w", open, ErrDamaged)
 		case !f.closed:
 			open = path
 		}
@@ -153,7 +153,7 @@ func scanRecords(fs vfs.FS, path string, number uint64) (found recordScan, err e
 	case errors.Is(err, record.ErrInvalidChunk), errors.Is(err, record.ErrZeroedChunk):
 		found.damaged = true
 	default:
-		return found, fmt.Errorf("read %s: %w", path, err)
+		return found, fmt.Errorf("error reading %s: %w", path, err)
 	}
 	return found, nil
 }

@@ -44,14 +44,14 @@ func (w *WALs) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (v
 func (w *WALs) Erase(flush func() error) error {
 	paths, err := w.retire()
 	if err != nil {
-		return fmt.Errorf("list WAL files: %w", err)
+		return fmt.Errorf("cannot list the write-ahead log files: %w", err)
 	}
 	if err := flush(); err != nil {
 		return err
 	}
 	for _, path := range paths {
 		if err := w.removeIfPresent(path); err != nil {
-			return fmt.Errorf("cannot remove obsolete WAL: %w", err)
+			return fmt.Errorf("cannot remove an obsolete write-ahead log file: %w", err)
 		}
 	}
 	return nil

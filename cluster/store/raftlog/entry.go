@@ -54,7 +54,7 @@ func dataChecksum(l *raft.Log) uint64 {
 }
 
 // ErrDecode means that the bytes are not an entry, or were written by a newer version.
-var ErrDecode = errors.New("log entry cannot be decoded")
+var ErrDecode = errors.New("a Raft log entry cannot be decoded")
 
 // encodedSize returns the length of the entry when encoded with inline data.
 func encodedSize(l *raft.Log) int {

@@ -24,14 +24,14 @@ func (l *Log) Inline(selected func(Ref) bool) (copied int64, err error) {
 	for {
 		next, err := l.findOldest(from)
 		if err != nil {
-			return copied, l.o.Fail(fmt.Errorf("read log: %w", err))
+			return copied, l.o.Fail(fmt.Errorf("error reading the Raft log: %w", err))
 		}
 		if !next.found || !selected(next.ref) {
 			return copied, nil
 		}
 		data, err := l.o.Bulk.Read(next.ref)
 		if err != nil {
-			return copied, l.o.Fail(fmt.Errorf("shard %d: read entry %d: %w", l.shard, next.index, err))
+			return copied, l.o.Fail(fmt.Errorf("shard %d: error reading Raft log entry %d: %w", l.shard, next.index, err))
 		}
 		if err := l.inlineEntry(next.index, next.ref, data); err != nil {
 			return copied, err
@@ -54,7 +54,7 @@ func (l *Log) inlineEntry(index uint64, ref Ref, data []byte) error {
 		err = errors.Join(decode(row, index, &entry), closer.Close())
 	}
 	if err != nil {
-		return l.o.Fail(fmt.Errorf("shard %d: read entry %d: %w", l.shard, index, err))
+		return l.o.Fail(fmt.Errorf("shard %d: error reading Raft log entry %d: %w", l.shard, index, err))
 	}
 	if !apart || now != ref {
 		return nil

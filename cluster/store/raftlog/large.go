@@ -56,7 +56,7 @@ func (l *Log) storeLarge(logs []*raft.Log, again bool) (pending, error) {
 	}
 	refs, synced, err := l.o.Bulk.Append(data, sums, again)
 	if err != nil {
-		return r, l.o.Fail(fmt.Errorf("shard %d: append to log: %w", l.shard, err))
+		return r, l.o.Fail(fmt.Errorf("shard %d: cannot append to the Raft log: %w", l.shard, err))
 	}
 	r.refs = make(map[uint64]Ref, len(refs))
 	for i, ref := range refs {
@@ -64,7 +64,7 @@ func (l *Log) storeLarge(logs []*raft.Log, again bool) (pending, error) {
 	}
 	r.synced = func() error {
 		if err := synced(); err != nil {
-			return l.o.Fail(fmt.Errorf("shard %d: append to log: %w", l.shard, err))
+			return l.o.Fail(fmt.Errorf("shard %d: cannot append to the Raft log: %w", l.shard, err))
 		}
 		return nil
 	}
@@ -101,7 +101,7 @@ func (l *Log) trimTornTail() error {
 	from, to := bounds(l.shard, kindEntry)
 	it, err := l.o.DB.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
-		return l.o.Fail(fmt.Errorf("read log: %w", err))
+		return l.o.Fail(fmt.Errorf("error reading the Raft log: %w", err))
 	}
 	var first, last uint64 // the range to delete
 	seen := 0
@@ -157,7 +157,7 @@ func (l *Log) OldestRef() (r Ref, ok bool, err error) {
 	}
 	now, err := l.findOldest(known.index) // includes entries whose deletion is in progress
 	if err != nil {
-		return r, false, l.o.Fail(fmt.Errorf("read log: %w", err))
+		return r, false, l.o.Fail(fmt.Errorf("error reading the Raft log: %w", err))
 	}
 	now.cuts = known.cuts
 	l.mu.Lock()

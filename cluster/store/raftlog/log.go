@@ -65,7 +65,7 @@ var (
 	ErrDropped = errors.New("the shard's data has been deleted")
 
 	// ErrDamaged means that the data on disk differs from what was written.
-	ErrDamaged = errors.New("the log is damaged")
+	ErrDamaged = errors.New("the Raft log is damaged")
 
 	// raft compares this text.
 	errNotFound = errors.New("not found")
@@ -79,7 +79,7 @@ const pointDeletes = 64
 func Open(shard uint16, o Options) (*Log, error) {
 	l := &Log{o: o, shard: shard, rewriting: make(chan struct{}, 1)}
 	if err := errors.Join(l.trimTornTail(), l.load(), l.loadBallots()); err != nil {
-		return nil, fmt.Errorf("open log of shard %d: %w", shard, err)
+		return nil, fmt.Errorf("cannot open the log of shard %d: %w", shard, err)
 	}
 	return l, nil
 }
@@ -110,7 +110,7 @@ func (l *Log) loadBounds() error {
 	from, to := bounds(l.shard, kindEntry)
 	it, err := l.o.DB.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
-		return l.o.Fail(fmt.Errorf("read log: %w", err))
+		return l.o.Fail(fmt.Errorf("error reading the Raft log: %w", err))
 	}
 	if it.First() {
 		l.first = keyIndex(it.Key())
@@ -120,7 +120,7 @@ func (l *Log) loadBounds() error {
 		l.last = keyIndex(it.Key())
 	}
 	if err = errors.Join(err, it.Close()); err != nil {
-		return l.o.Fail(fmt.Errorf("read log: %w", err))
+		return l.o.Fail(fmt.Errorf("error reading the Raft log: %w", err))
 	}
 	if l.last == 0 {
 		return nil
@@ -150,13 +150,13 @@ func (l *Log) totalSizeAt(point sizePoint, last uint64) (uint64, error) {
 func (l *Log) scan(lo, hi []byte, f func(*pebble.Iterator) error) error {
 	it, err := l.o.DB.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
 	if err != nil {
-		return l.o.Fail(fmt.Errorf("read log: %w", err))
+		return l.o.Fail(fmt.Errorf("error reading the Raft log: %w", err))
 	}
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		err = f(it)
 	}
 	if err = errors.Join(err, it.Close()); err != nil {
-		return l.o.Fail(fmt.Errorf("read log: %w", err))
+		return l.o.Fail(fmt.Errorf("error reading the Raft log: %w", err))
 	}
 	return nil
 }
@@ -243,7 +243,7 @@ func (l *Log) read(index uint64, log *raft.Log) error {
 		return raft.ErrLogNotFound
 	}
 	if err != nil {
-		return l.o.Fail(fmt.Errorf("shard %d: read entry %d: %w", l.shard, index, err))
+		return l.o.Fail(fmt.Errorf("shard %d: error reading Raft log entry %d: %w", l.shard, index, err))
 	}
 	return nil
 }
@@ -272,7 +272,7 @@ func (l *Log) appendEntries(logs []*raft.Log, again bool, commit func(b *pebble.
 
 	for _, e := range logs {
 		if last != 0 && e.Index != last+1 {
-			return fmt.Errorf("shard %d: log entry %d does not follow entry %d; the replica must be reopened", l.shard, e.Index, last)
+			return fmt.Errorf("shard %d: cannot append Raft log entry %d because the log ends at entry %d; the replica must be reopened", l.shard, e.Index, last)
 		}
 		last = e.Index
 	}
@@ -322,7 +322,7 @@ func (l *Log) publish(logs []*raft.Log, points []sizePoint, total uint64) {
 // commit commits a batch unless the shard was dropped.
 func (l *Log) commit(what string, batch *pebble.Batch, o *pebble.WriteOptions) error {
 	if l.dropped.Load() {
-		return errors.Join(fmt.Errorf("shard %d: %s: %w", l.shard, what, ErrDropped), batch.Close())
+		return errors.Join(fmt.Errorf("shard %d: cannot %s: %w", l.shard, what, ErrDropped), batch.Close())
 	}
 	return l.o.Commit(what, batch, o)
 }

@@ -23,13 +23,13 @@ func (l *Log) loadBallots() error {
 		return nil
 	}
 	if err != nil {
-		return l.o.Fail(fmt.Errorf("shard %d: read term or vote: %w", l.shard, err))
+		return l.o.Fail(fmt.Errorf("shard %d: error reading the stored Raft term or vote: %w", l.shard, err))
 	}
 	if len(v) == 8 {
 		l.ballots.n = binary.BigEndian.Uint64(v)
 	}
 	if err := closer.Close(); err != nil {
-		return l.o.Fail(fmt.Errorf("shard %d: read term or vote: %w", l.shard, err))
+		return l.o.Fail(fmt.Errorf("shard %d: error reading the stored Raft term or vote: %w", l.shard, err))
 	}
 	return nil
 }
@@ -58,7 +58,7 @@ func (l *Log) Guarded() (bool, error) {
 		err = closer.Close()
 	}
 	if err != nil {
-		return false, l.o.Fail(fmt.Errorf("shard %d: read log: %w", l.shard, err))
+		return false, l.o.Fail(fmt.Errorf("shard %d: error reading the Raft log: %w", l.shard, err))
 	}
 	return true, nil
 }
@@ -111,11 +111,11 @@ func (l *Log) Get(key []byte) ([]byte, error) {
 		return nil, errNotFound
 	}
 	if err != nil {
-		return nil, l.o.Fail(fmt.Errorf("shard %d: read term or vote: %w", l.shard, err))
+		return nil, l.o.Fail(fmt.Errorf("shard %d: error reading the stored Raft term or vote: %w", l.shard, err))
 	}
 	v = append([]byte{}, v...)
 	if err := closer.Close(); err != nil { // v is invalid in that case
-		return nil, l.o.Fail(fmt.Errorf("shard %d: read term or vote: %w", l.shard, err))
+		return nil, l.o.Fail(fmt.Errorf("shard %d: error reading the stored Raft term or vote: %w", l.shard, err))
 	}
 	return v, nil
 }
@@ -132,7 +132,7 @@ func (l *Log) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(v) != 8 {
-		return 0, l.o.Fail(fmt.Errorf("shard %d: %q has %d bytes instead of 8", l.shard, key, len(v)))
+		return 0, l.o.Fail(fmt.Errorf("shard %d: the stored Raft value %q is damaged: it has %d bytes instead of 8", l.shard, key, len(v)))
 	}
 	return binary.BigEndian.Uint64(v), nil
 }

@@ -16,7 +16,7 @@ import (
 const unsyncedLimit = 256 << 10
 
 // ErrStopped means that Settle was canceled.
-var ErrStopped = errors.New("the wait for the log sync was canceled")
+var ErrStopped = errors.New("the wait for the Raft log to be written to disk was canceled")
 
 // StoreSoon appends entries without waiting for their sync. They are readable when it returns. Another
 // goroutine calls done once they are synced, or never if the sync fails, which is fatal. Until then, Synced
@@ -30,7 +30,7 @@ func (l *Log) StoreSoon(logs []*raft.Log, done func()) error {
 	// Only a leader appends this way, and it soon reads these entries again.
 	err := l.appendEntries(logs, true, func(b *pebble.Batch, data func() error) error {
 		if l.dropped.Load() {
-			return errors.Join(fmt.Errorf("shard %d: append to log: %w", l.shard, ErrDropped), b.Close(), data())
+			return errors.Join(fmt.Errorf("shard %d: cannot append to the Raft log: %w", l.shard, ErrDropped), b.Close(), data())
 		}
 		s := spanOf(logs)
 		l.unsynced.add(s)

@@ -46,7 +46,7 @@ func openDir(fs vfs.FS, path string) (*dir, error) {
 // Remove durably deletes a shard's snapshot directory.
 func Remove(fs vfs.FS, path string) error {
 	if err := fs.RemoveAll(path); err != nil {
-		return fmt.Errorf("remove snapshots: %w", err)
+		return fmt.Errorf("cannot remove the snapshots: %w", err)
 	}
 	return syncDir(fs, fs.PathDir(path))
 }
@@ -199,10 +199,10 @@ func (d *dir) OpenData(id string) (data, error) {
 func syncDir(fs vfs.FS, path string) error {
 	d, err := fs.OpenDir(path)
 	if err != nil {
-		return fmt.Errorf("sync directory: %w", err)
+		return fmt.Errorf("cannot flush a directory to disk: %w", err)
 	}
 	if err := errors.Join(d.Sync(), d.Close()); err != nil {
-		return fmt.Errorf("sync directory %s: %w", path, err)
+		return fmt.Errorf("cannot flush the directory %s to disk: %w", path, err)
 	}
 	return nil
 }

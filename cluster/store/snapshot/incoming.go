@@ -25,7 +25,7 @@ func (d *dir) Receive(id string, verify func(io.Reader) error) (*incoming, error
 	path := d.file(id + dataSuffix)
 	f, err := d.fs.Create(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
-		return nil, fmt.Errorf("receive snapshot: %w", err)
+		return nil, fmt.Errorf("cannot store the incoming snapshot: %w", err)
 	}
 	r, w := io.Pipe()
 	in := &incoming{
@@ -48,12 +48,12 @@ func (d *dir) Receive(id string, verify func(io.Reader) error) (*incoming, error
 func (in *incoming) Write(b []byte) (int, error) {
 	// Verify first, because the file's Write may modify b.
 	if _, err := in.pipe.Write(b); err != nil {
-		return 0, fmt.Errorf("receive snapshot: %w", err)
+		return 0, fmt.Errorf("cannot store the incoming snapshot: %w", err)
 	}
 	n, err := in.file.Write(b)
 	in.size += int64(n)
 	if err != nil {
-		return n, fmt.Errorf("receive snapshot: %w", err)
+		return n, fmt.Errorf("cannot store the incoming snapshot: %w", err)
 	}
 	return n, nil
 }
@@ -63,7 +63,7 @@ func (in *incoming) Verdict() (int64, error) {
 	_ = in.pipe.Close() // never fails
 	in.pipe = nil
 	if err := <-in.result; err != nil {
-		return 0, fmt.Errorf("receive snapshot: %w", err)
+		return 0, fmt.Errorf("cannot store the incoming snapshot: %w", err)
 	}
 	return in.size, nil
 }
@@ -74,7 +74,7 @@ func (in *incoming) Finish() error {
 	f := in.file
 	in.file = nil
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("sync snapshot: %w", err)
+		return fmt.Errorf("cannot flush the snapshot to disk: %w", err)
 	}
 	return syncDir(in.dir.fs, in.dir.path)
 }

@@ -33,7 +33,7 @@ func (s *sink) ID() string { return s.label.ID() }
 // Write implements raft.SnapshotSink. It fails as soon as the stream turns out to be invalid.
 func (s *sink) Write(b []byte) (int, error) {
 	if s.closed {
-		return 0, errors.New("the snapshot is closed")
+		return 0, errors.New("cannot write to a snapshot that has already been closed")
 	}
 	if len(b) == 0 {
 		return 0, nil
@@ -53,7 +53,7 @@ func (s *sink) Write(b []byte) (int, error) {
 // Take implements Taker.
 func (s *sink) Take(h Header, size int64) error {
 	if s.closed || s.data != nil || size <= 0 {
-		return errors.New("the snapshot already has data, or the download is empty")
+		return errors.New("cannot use the downloaded snapshot: it is empty, or other data has already been written in its place")
 	}
 	if n := s.snapshots.dir.Fetched(); n != size {
 		return fmt.Errorf("the downloaded snapshot has %d bytes, expected %d", n, size)
@@ -88,7 +88,7 @@ func (s *sink) Close() error {
 func (s *sink) closeMarker() error {
 	state := s.snapshots.o.State
 	if durable := state.Durable(); state.Restoring() || durable < s.label.Index {
-		return fmt.Errorf("shard %d: cannot take a snapshot at entry %d: the state is durable only up to %d", s.snapshots.o.Shard, s.label.Index, durable)
+		return fmt.Errorf("shard %d: cannot take a snapshot at log entry %d: the data has been written to disk only up to entry %d", s.snapshots.o.Shard, s.label.Index, durable)
 	}
 	s.label.Lineage = state.Lineage()
 	return s.snapshots.saveLabel(s.label)

@@ -161,16 +161,16 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if l.Kind == Received {
 		f, err := s.dir.OpenData(id)
 		if err != nil {
-			return nil, nil, fmt.Errorf("open snapshot: %w", err)
+			return nil, nil, fmt.Errorf("cannot open the snapshot: %w", err)
 		}
 		return meta, f, nil
 	}
 	now, err := s.o.Live()
 	if err != nil {
-		return nil, nil, fmt.Errorf("open snapshot: %w", err)
+		return nil, nil, fmt.Errorf("cannot open the snapshot: %w", err)
 	}
 	if now.Applied < l.Index {
-		err := fmt.Errorf("the state of shard %d ends at log entry %d, before its snapshot at entry %d", s.o.Shard, now.Applied, l.Index)
+		err := fmt.Errorf("the replica of shard %d is inconsistent: its data ends at log entry %d, but its snapshot was taken at entry %d", s.o.Shard, now.Applied, l.Index)
 		return nil, nil, errors.Join(err, now.Close())
 	}
 	meta.Size = now.Size

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrBad means that the data is not a stream, or is truncated or damaged. Fetch it again.
-var ErrBad = errors.New("bad snapshot stream")
+var ErrBad = errors.New("the snapshot data is invalid")
 
 // Reader reads a stream and returns only data whose checksum it has verified. All of its own errors wrap
 // ErrBad.

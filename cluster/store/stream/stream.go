@@ -49,7 +49,7 @@ type Header struct {
 // Encode returns the header as it appears in a stream.
 func (h Header) Encode() ([]byte, error) {
 	if len(h.Cluster) > math.MaxUint16 {
-		return nil, fmt.Errorf("invalid cluster ID length %d", len(h.Cluster))
+		return nil, fmt.Errorf("the snapshot's cluster ID has an invalid length (%d bytes)", len(h.Cluster))
 	}
 	b := append(make([]byte, 0, headerFixed+len(h.Cluster)+sumSize), magic...)
 	b = binary.BigEndian.AppendUint16(b, version)
@@ -167,7 +167,7 @@ func (w *Writer) write(b []byte) {
 // Pair writes a pair, whose key must be greater than the previous one. It does not retain key or value.
 func (w *Writer) Pair(key, value []byte) error {
 	if w.err == nil && pairSize(len(key), len(value)) > frameMax-frameFull {
-		w.err = fmt.Errorf("key %q has a value of %d bytes, which exceeds the limit of a snapshot stream", key, len(value))
+		w.err = fmt.Errorf("the value of database key %q is too large for a snapshot (%d bytes)", key, len(value))
 	}
 	if w.err != nil {
 		return w.err

@@ -25,7 +25,7 @@ type Download struct {
 func Resume(fs vfs.FS, path string, m *Manifest) (*Download, error) {
 	d := &Download{fs: fs, path: path, manifest: m}
 	if err := d.open(); err != nil {
-		return nil, fmt.Errorf("resume transfer: %w", err)
+		return nil, fmt.Errorf("cannot resume the snapshot download: %w", err)
 	}
 	return d, nil
 }
@@ -71,14 +71,14 @@ func (d *Download) Add(b []byte) error {
 	}
 	c := d.manifest.Chunks[i]
 	if int64(len(b)) != c.Size || sha256.Sum256(b) != c.Digest {
-		return fmt.Errorf("%w: chunk %d differs from the manifest", ErrBad, i)
+		return fmt.Errorf("%w: chunk %d does not match the snapshot's manifest", ErrBad, i)
 	}
 	if _, err := d.file.WriteAt(b, d.size); err != nil {
-		return fmt.Errorf("write chunk %d to %s: %w", i, d.path, err)
+		return fmt.Errorf("cannot write snapshot chunk %d to %s: %w", i, d.path, err)
 	}
 	// Sync incrementally, because one large sync at the end would delay the log's syncs.
 	if _, err := d.file.SyncTo(d.size + c.Size); err != nil {
-		return fmt.Errorf("sync %s: %w", d.path, err)
+		return fmt.Errorf("cannot flush %s to disk: %w", d.path, err)
 	}
 	d.have++
 	d.size += c.Size
@@ -97,7 +97,7 @@ func (d *Download) Finish() error {
 	f := d.file
 	d.file = nil
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("sync %s: %w", d.path, err)
+		return fmt.Errorf("cannot flush %s to disk: %w", d.path, err)
 	}
 	return nil
 }

@@ -78,7 +78,7 @@ func (m *Manifest) Encode() ([]byte, error) {
 		return nil, err
 	}
 	if len(m.Chunks) > (ManifestMost-fixed-len(header)-8)/chunkHead {
-		return nil, fmt.Errorf("the state has %d chunks, which exceeds the limit of a manifest", len(m.Chunks))
+		return nil, fmt.Errorf("the shard's data is too large to transfer as a snapshot (%d chunks)", len(m.Chunks))
 	}
 	b := binary.BigEndian.AppendUint16([]byte(magic), version)
 	b = append(b, m.ID[:]...)

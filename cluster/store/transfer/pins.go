@@ -15,7 +15,7 @@ import (
 )
 
 // ErrReleased means that the view has expired or been replaced. Request a new manifest.
-var ErrReleased = errors.New("the snapshot has been released; restart the transfer")
+var ErrReleased = errors.New("the sending node no longer has this snapshot, so the transfer must start over")
 
 const (
 	// Idle is how long a view stays pinned without a chunk request.
@@ -122,7 +122,7 @@ func (p *Pins) buildManifest(ctx context.Context, n *pin, rate int64, open func(
 	n.view, n.chunker = view, cut
 	switch {
 	case err != nil:
-		n.err = fmt.Errorf("cannot measure the state of shard %d: %w", n.shard, err)
+		n.err = fmt.Errorf("cannot determine the size of shard %d: %w", n.shard, err)
 		p.releaseLocked(n)
 	case n.released: // meanwhile
 		n.err = ErrReleased

@@ -33,7 +33,7 @@ type pushCmd struct {
 	File    string `arg:"" help:"Configuration file to push. Node-specific settings in it are ignored." type:"existingfile"`
 	Check   bool   `help:"Validate the configuration on all nodes without applying it."`
 	Force   bool   `help:"Apply the configuration even if it would reject all mail."`
-	Confirm string `help:"Roll back automatically unless you run \"cluster config confirm\" within this time, such as 10m. The cluster rolls back sooner if it rejects or defers much more mail than expected, judging by the last hour's traffic." placeholder:"DURATION"`
+	Confirm string `help:"Roll back automatically unless you run \"cluster config confirm\" within this time, such as 10m. The rollback happens sooner if the cluster rejects or defers much more mail than the last hour's traffic predicts." placeholder:"DURATION"`
 }
 
 // Run pushes the cluster-wide part of a configuration file to all nodes.
@@ -65,8 +65,8 @@ func readConfig(path string) (text string, shared scope.Part, err error) {
 
 type rollbackCmd struct {
 	console.Target
-	Number uint64 `arg:"" optional:"" help:"Configuration number, as shown by \"cluster config list\". Default: undo the latest push, unless it has already been rolled back."`
-	Force  bool   `help:"Apply the configuration even if it would reject all mail or was never confirmed."`
+	Number uint64 `arg:"" optional:"" help:"Number of the configuration to roll back to, as shown by \"cluster config list\". Default: undo the latest push, unless it has already been rolled back."`
+	Force  bool   `help:"Override two safety checks: roll back even to a configuration that would reject all mail, or to one that was pushed with --confirm but never confirmed."`
 }
 
 // Run rolls back to an earlier configuration. Without a number, it undoes the latest push.

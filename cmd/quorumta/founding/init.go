@@ -35,9 +35,9 @@ type Command struct {
 	Smarthost  string   `help:"Relay all outbound mail through this smarthost, like Postfix's relayhost. Default: deliver to MX hosts." placeholder:"HOST:PORT"`
 	Trust      []string `help:"Allow clients in this network to relay, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
 	Domain     string   `help:"Domain to append to each node's name to form its host name." default:"localdomain"`
-	Postmaster string   `help:"Forward mail for local accounts, such as cron output for root, to this address. By default, a standalone node installed from the package delivers this mail to /var/mail. That default does not apply if you use both --dir and --smarthost." placeholder:"ADDRESS"`
+	Postmaster string   `help:"Forward mail for local accounts, such as cron output for root, to this address. Default: a standalone node installed from the package delivers this mail to /var/mail, unless you use both --dir and --smarthost." placeholder:"ADDRESS"`
 	Signed     bool     `help:"Obtain the SMTP server's TLS certificate from Let's Encrypt, and accept their terms of service. Port 80 must be reachable at each node's host name." name:"letsencrypt"`
-	Force      bool     `help:"Allow an even number of nodes, although it tolerates no more failures than one node fewer."`
+	Force      bool     `help:"Allow an even number of nodes. An odd number is recommended: for example, a cluster of four nodes survives only one node failure, the same as a cluster of three."`
 	Joining
 	JSON bool `help:"With --join: print the output as JSON." name:"json"`
 }

@@ -97,7 +97,7 @@ func (c *holdCmd) Run(ctx context.Context, s console.Streams) error {
 
 type releaseCmd struct {
 	actionArgs
-	Restored  bool     `help:"Resume delivery of mail that was paused by \"cluster restore\" or \"recover\". This applies to all such mail unless you select specific messages. It does not take messages off hold."`
+	Restored  bool     `help:"Resume delivery of the mail that \"cluster restore\" or \"recover\" paused: all of it, or only the messages that you select. Messages that are on hold stay on hold."`
 	Recipient []string `help:"Release only this recipient, which a policy rule has put on hold. Requires exactly one message ID. Can be repeated." placeholder:"ADDRESS"`
 }
 

@@ -24,7 +24,7 @@ type Events struct {
 	Sender    string `help:"Show only events for mail from this address or domain. Use <> for the null sender." placeholder:"ADDRESS"`
 
 	Deliveries bool `help:"Show only the outcome of each delivery attempt. The output has the same fields as a cPanel delivery report." xor:"only"`
-	Refused    bool `help:"Show only rejected mail. Without this flag, rejections are listed along with other events if you use --since, --until, --recipient or --sender." xor:"only"`
+	Refused    bool `help:"Show only rejected mail. By default, rejections appear (among the other events) only if you use --since, --until, --recipient or --sender." xor:"only"`
 
 	Format string `help:"Export the events as a table for tools such as DuckDB or Spark, in this format: parquet, csv or json. Rows are unsorted; each has a unique event number." enum:",parquet,csv,json" default:""`
 }

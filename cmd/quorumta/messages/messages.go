@@ -43,7 +43,7 @@ type Record struct {
 
 // selection holds the flags that select messages.
 type selection struct {
-	State  string `help:"Select messages in this state: due, deferred, held, restored, in_flight or pending. Due messages are ready for an attempt, in_flight ones are being delivered, and restored ones are paused after a restore or recovery. The pending state covers both due and deferred messages." enum:",due,deferred,held,restored,in_flight,in flight,in-flight,pending" default:""`
+	State  string `help:"Select messages in this state: due (ready for a delivery attempt), deferred, pending (due or deferred), held, in_flight (being delivered) or restored (paused after a restore or recovery)." enum:",due,deferred,held,restored,in_flight,in flight,in-flight,pending" default:""`
 	Domain string `help:"Select messages that have a recipient in this domain."`
 	Sender string `help:"Select messages from this sender address or domain."`
 	Age    string `help:"Select messages that are at least this old, such as 90s, 15m, 4h or 7d." placeholder:"AGE"`

@@ -22,10 +22,10 @@ import (
 type compareCmd struct {
 	Config  string   `required:"" help:"New configuration file to test." placeholder:"FILE" type:"existingfile"`
 	Node    string   `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting, or else the first node listed."`
-	Logs    []string `arg:"" optional:"" name:"log" help:"Postfix, Exim or Sendmail log files, oldest first. Rotated and compressed files are supported. Default: derive test messages from the old configuration and ask the installed program about them." type:"existingfile"`
+	Logs    []string `arg:"" optional:"" name:"log" help:"Postfix, Exim or Sendmail log files, oldest first. Rotated and compressed files are supported. Without log files, the command generates test messages from the old configuration and checks how the installed mail server would handle them." type:"existingfile"`
 	Old     string   `help:"Configuration file of the old mail server, for a comparison without logs. Default: the file that the new configuration was imported from." placeholder:"FILE" type:"existingfile"`
 	Program string   `help:"Name of the old mail server: postfix, exim or sendmail. Default: inferred from the name of its configuration file." placeholder:"NAME"`
-	Ask     bool     `help:"For each difference from the logs, also ask the locally installed Postfix or Exim how it would handle that mail now."`
+	Ask     bool     `help:"Whenever the new configuration would handle a message differently than the logs show, also check how the locally installed Postfix or Exim would handle it now."`
 	JSON    bool     `name:"json" help:"Print the output as JSON."`
 }
 

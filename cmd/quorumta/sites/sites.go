@@ -157,7 +157,7 @@ func formatRestrictions(x api.Site) string {
 // says otherwise.
 type subject struct {
 	console.Target
-	Name   string `arg:"" help:"Destination (as shown by \"site list\") or host name, with or without a port. If you use --sender, --domain or --login, give an address, domain or user name instead."`
+	Name   string `arg:"" help:"Destination to suspend or resume: a name from \"site list\", or a host name with an optional port. With --sender, this is a sender address or domain; with --domain, a recipient domain; with --login, a user name."`
 	Sender bool   `help:"Treat <name> as a sender address or sender domain." xor:"subject"`
 	Domain bool   `help:"Treat <name> as a recipient domain." xor:"subject"`
 	Login  bool   `help:"Treat <name> as an authenticated user." xor:"subject"`

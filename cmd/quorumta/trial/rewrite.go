@@ -16,7 +16,7 @@ import (
 // rewriteCmd implements "quorumta test rewrite", the equivalent of Exim's -brw.
 type rewriteCmd struct {
 	Address string `arg:"" help:"Email address to rewrite."`
-	In      string `help:"Show how the address is rewritten in only this header or part of the envelope: from, sender, reply_to, to, cc, bcc, envelope_from, envelope_to or smtp (the address as given in the SMTP command). Default: all of them." placeholder:"PLACE"`
+	In      string `help:"Show the rewritten address for only one header or envelope field: from, sender, reply_to, to, cc, bcc, envelope_from, envelope_to or smtp (the address as given in the SMTP command). Default: all of them." placeholder:"PLACE"`
 	UTF8    bool   `help:"Treat the message as sent with SMTPUTF8." name:"utf8"`
 	messageFlags
 	Config string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`

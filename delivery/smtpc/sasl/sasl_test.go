@@ -132,7 +132,7 @@ func TestScramRejectsBadServerMessages(t *testing.T) {
 		"not our nonce":        {[]string{"r=x,s=c2FsdA==,i=4096"}, "nonce"},
 		"junk":                 {[]string{"hello %s"}, ""},
 		"a server without key": {[]string{"r=%s,s=c2FsdA==,i=4096", "v=AAAA"}, ""},
-		"worked, without word": {[]string{"r=%s,s=c2FsdA==,i=4096"}, "has not proved"},
+		"worked, without word": {[]string{"r=%s,s=c2FsdA==,i=4096"}, "did not prove"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, x, err := Choose(Login{User: "user", Password: "pencil"}, []string{"SCRAM-SHA-256"}, nil, "")

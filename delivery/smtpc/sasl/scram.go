@@ -15,7 +15,7 @@ import (
 const maxIterations = 1_000_000
 
 // errNoBinding means that the session provides no channel binding.
-var errNoBinding = errors.New("no channel binding")
+var errNoBinding = errors.New("the TLS session does not support SCRAM channel binding")
 
 // exchange is a SCRAM exchange (RFC 5802).
 type exchange struct {
@@ -35,7 +35,7 @@ func newScram(l Login, name string, offered []string, state *tls.ConnectionState
 		client, err = hash.NewClientUnprepped(l.User, l.Password, "")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("begin %s: %w", name, err)
+		return nil, fmt.Errorf("cannot start %s authentication: %w", name, err)
 	}
 	binding, bound := bindingOf(state)
 	switch plus := strings.HasSuffix(name, "-PLUS"); {
@@ -87,7 +87,7 @@ func (x *exchange) step(challenge string) ([]byte, error) {
 // Done implements Exchange.
 func (x *exchange) Done() error {
 	if !x.conversation.Valid() {
-		return errors.New("the server has not proved that it knows the password")
+		return errors.New("SCRAM authentication failed: the server did not prove that it knows the password")
 	}
 	return nil
 }

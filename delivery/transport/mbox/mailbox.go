@@ -102,7 +102,7 @@ func (b *mailbox) lock() error {
 		return errLocked
 	}
 	if err != nil {
-		return fmt.Errorf("lock %s: %w", b.path, err)
+		return fmt.Errorf("cannot lock %s: %w", b.path, err)
 	}
 	return b.createLockFile()
 }

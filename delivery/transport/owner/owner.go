@@ -190,7 +190,7 @@ func (o Owner) setFileCredentials() error {
 	gid, _ := unix.SetfsgidRetGid(-1)
 	uid, _ := unix.SetfsuidRetUid(-1)
 	if uid != o.uid || gid != o.gid {
-		return errors.New("switch to user " + o.Name + ": not permitted")
+		return errors.New("cannot switch to user " + o.Name + ": not permitted")
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ func (o Owner) Start(cmd *exec.Cmd, gain bool) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: o.Credential()}
 	return onOwnThread(func() error {
 		if err := o.dropInheritable(gain); err != nil {
-			return fmt.Errorf("drop privileges: %w", err)
+			return fmt.Errorf("cannot drop privileges: %w", err)
 		}
 		return cmd.Start()
 	})

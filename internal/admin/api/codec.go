@@ -132,7 +132,7 @@ func CheckUTF8(text []byte) error {
 		at += i
 		if first := escapedSurrogate(text[at:]); first != 0 {
 			if utf16.DecodeRune(first, escapedSurrogate(text[at+6:])) == utf8.RuneError {
-				return fmt.Errorf("the request has half of a surrogate pair (%s) at byte %d, which has no UTF-8 form; check whether a string was truncated", text[at:at+6], at+1)
+				return fmt.Errorf("the request contains an incomplete surrogate pair (%s) at byte %d, which cannot be converted to UTF-8; check whether a string was truncated", text[at:at+6], at+1)
 			}
 			at += 6
 		}

@@ -143,7 +143,7 @@ type ConfigurationDiff struct {
 }
 
 // ErrDiffUnavailable means that the caller lacks the admin role, or that the node runs an older version.
-var ErrDiffUnavailable = errors.New("comparing secrets and node-specific settings requires the admin role and an upgraded node")
+var ErrDiffUnavailable = errors.New("secrets and node-specific settings can be compared only by a user with the admin role, and only on a node that has been upgraded")
 
 // DiffConfiguration compares a configuration with a pushed one, or returns ErrDiffUnavailable.
 func (c *Client) DiffConfiguration(ctx context.Context, q DiffRequest) (*ConfigurationDiff, error) {

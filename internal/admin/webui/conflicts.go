@@ -41,7 +41,7 @@ func checkUnchanged(ctx context.Context, v *visit, id mail.MessageID) error {
 	}
 	for _, e := range slices.Backward(show.History) {
 		if e.At.After(seen) && slices.Contains(decisions, e.Event) {
-			return fmt.Errorf("%s by %s after you opened the form", e.Event, e.By)
+			return fmt.Errorf("the message was changed after you opened the form (%s by %s)", e.Event, e.By)
 		}
 	}
 	return nil

@@ -43,7 +43,7 @@ type Part struct {
 func Read(path string) (node, shared Part, err error) {
 	text, err := textfile.Read(path)
 	if err != nil {
-		return node, shared, fmt.Errorf("read configuration: %w", err)
+		return node, shared, fmt.Errorf("cannot read the configuration: %w", err)
 	}
 	return splitParts(path, text)
 }
@@ -70,7 +70,7 @@ func splitParts(path string, text []byte) (node, shared Part, err error) {
 		return node, shared, d.Faults.Sorted()
 	}
 	if tree.Root == nil || tree.Root.Kind != yaml.MappingNode {
-		return node, shared, errors.New("read configuration: the file contains no settings")
+		return node, shared, errors.New("cannot use the configuration: the file contains no settings")
 	}
 	if node, err = encode(d, selectKeys(tree.Root, true), nil); err != nil {
 		return node, shared, err
@@ -113,7 +113,7 @@ func encode(d *strict.Decoder, n *yaml.Node, renamed []string) (p Part, err erro
 	}
 	var again yaml.Node
 	if err := yaml.Unmarshal(p.written, &again); err != nil || len(again.Content) == 0 {
-		return p, fmt.Errorf("encode shared configuration: the result is not valid YAML: %w", err)
+		return p, fmt.Errorf("cannot extract the cluster-wide settings: the result is not valid YAML: %w", err)
 	}
 	p.recordOrigins(d, n, again.Content[0])
 	return p, nil
@@ -125,7 +125,7 @@ func marshal(n *yaml.Node) ([]byte, error) {
 	e := yaml.NewEncoder(&out)
 	e.SetIndent(2)
 	if err := errors.Join(e.Encode(n), e.Close()); err != nil {
-		return nil, fmt.Errorf("encode shared configuration: %w", err)
+		return nil, fmt.Errorf("cannot extract the cluster-wide settings: %w", err)
 	}
 	return out.Bytes(), nil
 }

@@ -68,7 +68,7 @@ type conn struct {
 func (c *Client) Query(ctx context.Context, servers string, attributes []Attribute) (string, error) {
 	list := c.orderServers(strings.FieldsFunc(servers, func(r rune) bool { return r == ' ' || r == ',' }))
 	if len(list) == 0 {
-		return "", errors.New("no server address given")
+		return "", errors.New("no address is configured for the policy service")
 	}
 	var failures []error
 	for i, server := range list {
@@ -223,7 +223,7 @@ func (x *conn) readReply() (string, error) {
 	for left := maxResponseBytes; ; {
 		line, err := x.r.ReadSlice('\n')
 		if left -= len(line); left < 0 || errors.Is(err, bufio.ErrBufferFull) {
-			return "", errors.New("response is too long")
+			return "", errors.New("the policy service's response is too long")
 		}
 		if errors.Is(err, io.EOF) {
 			return "", errors.New("connection closed without a response")

@@ -118,7 +118,7 @@ var (
 	errKey       = errors.New("the key is missing before the colon")
 	errContinues = errors.New("the line starts with whitespace, but there is no previous entry to continue")
 	errNotUTF8   = errors.New("the key is not valid UTF-8: save the file as UTF-8")
-	errExcludes  = errors.New("lists do not support ! exclusions: write !(… in lists.NAME) in the condition instead")
+	errExcludes  = errors.New("a list cannot contain entries negated with !; negate the rule's condition instead, as in !(… in lists.NAME)")
 	errMarkup    = errors.New("the line contains HTML, not a table entry")
 )
 

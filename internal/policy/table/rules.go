@@ -130,7 +130,7 @@ func parseRule(l string, compile func(pattern, flags string) (matcher, error)) (
 	}
 	switch {
 	case r.end > 0 && text != "":
-		return r, errors.New("unexpected text after the pattern of an if: do not indent the lines between if and endif")
+		return r, errors.New("unexpected text after the pattern of an \"if\" line: do not indent the lines between if and endif")
 	case r.end > 0:
 		return r, nil
 	}

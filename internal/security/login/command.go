@@ -53,7 +53,7 @@ func (c *Command) verify(ctx context.Context, a Attempt) (Answer, error) {
 	case c.slots <- struct{}{}:
 		defer func() { <-c.slots }()
 	case <-ctx.Done():
-		return Answer{}, fmt.Errorf("%s: too many logins are waiting for the command", c.line[0])
+		return Answer{}, fmt.Errorf("%s: too many logins are waiting for this authentication command", c.line[0])
 	}
 	cmd := &exec.Cmd{Path: c.line[0], Args: c.line, Dir: "/", WaitDelay: waitDelay}
 	cmd.Env = []string{"PATH=/usr/local/bin:/usr/bin:/bin"}
@@ -62,7 +62,7 @@ func (c *Command) verify(ctx context.Context, a Attempt) (Answer, error) {
 	}
 	cmd.Stdin = strings.NewReader(a.Login + "\n" + a.Password + "\n")
 	if err := c.start(cmd); err != nil {
-		return Answer{}, fmt.Errorf("run %s: %w", c.line[0], err)
+		return Answer{}, fmt.Errorf("cannot run %s: %w", c.line[0], err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) })
 	err := cmd.Wait()

@@ -266,7 +266,7 @@ func (l *Logins) logResult(ctx context.Context, x sourceResult, client netip.Add
 func (l *Logins) MaySend(ctx context.Context, names []string, login string, a mail.Address) (bool, error) {
 	by := l.records.find(login, names)
 	if len(by) == 0 {
-		return false, fmt.Errorf("the record of which backend authenticated %s is no longer available; the client must log in again", login)
+		return false, fmt.Errorf("cannot check the sender address because it is no longer known which backend authenticated %s; the client must log in again", login)
 	}
 	var errs []error
 	for _, x := range by {
@@ -280,7 +280,7 @@ func (l *Logins) MaySend(ctx context.Context, names []string, login string, a ma
 			return true, nil
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("login %s: look up the owners of %s: %w", x.source, a, err))
+			errs = append(errs, fmt.Errorf("login %s: cannot look up the owners of %s: %w", x.source, a, err))
 		}
 	}
 	return false, errors.Join(errs...)

@@ -151,7 +151,7 @@ func (r *Rule) stsOutcome(state *tls.ConnectionState, err error, roots *x509.Cer
 // level.
 func (r *Rule) Verify(state *tls.ConnectionState, roots *x509.CertPool) error {
 	if len(state.PeerCertificates) == 0 || r.host == "" {
-		return errors.New("no certificate, or no host name to verify it against")
+		return errors.New("cannot verify the server: it presented no certificate, or there is no host name to check the certificate against")
 	}
 	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), CurrentTime: r.policy.checker.now(), DNSName: r.host}
 	for _, c := range state.PeerCertificates[1:] {

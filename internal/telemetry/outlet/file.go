@@ -43,7 +43,7 @@ func openForAppend(path string) (*os.File, error) {
 		f, err = os.OpenFile(path, how, newFileMode)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open the log: %w", err)
+		return nil, fmt.Errorf("cannot open the log: %w", err)
 	}
 	return f, nil
 }

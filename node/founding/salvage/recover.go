@@ -240,7 +240,7 @@ func (r *dataBuilder) recoverShard(from *store.Store, cluster string, m control.
 		_ = w.CloseWithError(err) // never fails
 	}()
 	err = r.bootstrapShard(b, r.owner.Cluster, in)
-	_ = in.CloseWithError(errors.New("the recovery stopped reading the snapshot")) // never fails
+	_ = in.CloseWithError(errors.New("the recovery stopped before it had read the whole snapshot")) // never fails
 	return out, err
 }
 
@@ -251,7 +251,7 @@ func exportItems(from *store.Store, old *identity.Identity, before *control.Map)
 		return "", nil
 	}
 	if old.Stage(0) != identity.Held {
-		return "", errors.New("this node has no replica of the control group")
+		return "", errors.New("this node has no replica of the control group, which stores the cluster's membership and configuration")
 	}
 	o, err := openShard(from, 0, old.Cluster())
 	if err == nil {

@@ -35,7 +35,7 @@ func Bootstrap(f *config.File, absent []string) error {
 	}
 	path := filepath.Join(dir, FirstStartFile)
 	if err := atomicfile.Replace(path, append(text, '\n')); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+		return fmt.Errorf("cannot write %s: %w", path, err)
 	}
 	return giveToNode(f, path)
 }

@@ -125,7 +125,7 @@ func (j joined) write() (config string, err error) {
 	}
 	for name, text := range map[string]string{"ca.pem": j.Answer.CA, n.Name + ".pem": j.Answer.Certificate} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
-			return "", fmt.Errorf("write %s: %w", name, err)
+			return "", fmt.Errorf("cannot write %s: %w", name, err)
 		}
 	}
 	if err := authority.WriteKey(filepath.Join(dir, n.Name+".key"), j.Key); err != nil {

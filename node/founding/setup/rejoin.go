@@ -38,7 +38,7 @@ func Rejoin(ctx context.Context, f *config.File, version string, level int) (*Ad
 	}
 	key, ok := pair.PrivateKey.(crypto.Signer)
 	if !ok {
-		return nil, fmt.Errorf("%s is not a signing key", f.Cluster.TLS.Key)
+		return nil, fmt.Errorf("%s does not contain a private key that can be used for signing", f.Cluster.TLS.Key)
 	}
 	ca, err := authority.ReadCertificate(f.Cluster.TLS.CA)
 	if err != nil {
@@ -99,8 +99,7 @@ func applyWithRenewal(ctx context.Context, a enroll.Applicant, f *config.File) (
 // requireEmptyNode fails if the node has data or a pending first-start file.
 func requireEmptyNode(f *config.File, dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, FirstStartFile)); err == nil {
-		return fmt.Errorf("%s exists: run quorumta serve, and the node joins its cluster by itself. "+
-			"If the cluster was restored or recovered since init wrote the file, remove it and run this command again", filepath.Join(dir, FirstStartFile))
+		return fmt.Errorf("%s exists, so the node will join its cluster automatically when you run quorumta serve. If the cluster was restored or recovered after quorumta init wrote this file, remove the file and run this command again", filepath.Join(dir, FirstStartFile))
 	}
 	if existingData(f) != "" {
 		return fmt.Errorf("%s contains a node's data, so the node does not need to rejoin: run quorumta serve. "+

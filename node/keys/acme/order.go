@@ -122,7 +122,7 @@ func (o *order) obtainCertificate(ctx context.Context, names []string) ([]byte, 
 func (o *order) authorize(ctx context.Context, url string) error {
 	z, err := o.client.GetAuthorization(ctx, url)
 	if err != nil {
-		return fmt.Errorf("fetch ACME authorization: %w", err)
+		return fmt.Errorf("cannot fetch the ACME authorization: %w", err)
 	}
 	if z.Status == acme.StatusValid {
 		return nil

@@ -201,11 +201,11 @@ func NewKey() (*ecdsa.PrivateKey, error) {
 func WriteKey(path string, key crypto.Signer) error {
 	text, err := KeyPEM(key)
 	if err != nil {
-		return fmt.Errorf("encode %s: %w", path, err)
+		return fmt.Errorf("cannot encode the private key for %s: %w", path, err)
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+		return fmt.Errorf("cannot write %s: %w", path, err)
 	}
 	_, err = f.Write(text)
 	return errors.Join(err, f.Close())

@@ -86,7 +86,7 @@ func (c *Certificate) loadIfChanged() *tls.Certificate {
 func (c *Certificate) stamps() (stamp [2]filestamp.Stamp, err error) {
 	for i, name := range []string{c.certFile, c.keyFile} {
 		if stamp[i], err = filestamp.Stat(name); err != nil {
-			return stamp, fmt.Errorf("load certificate: %w", err)
+			return stamp, fmt.Errorf("cannot load the certificate: %w", err)
 		}
 	}
 	return stamp, nil
@@ -96,7 +96,7 @@ func (c *Certificate) stamps() (stamp [2]filestamp.Stamp, err error) {
 func (c *Certificate) loadLocked(stamp [2]filestamp.Stamp) error {
 	pair, err := textfile.KeyPair(c.certFile, c.keyFile)
 	if err != nil {
-		return fmt.Errorf("load certificate: %w", err)
+		return fmt.Errorf("cannot load the certificate: %w", err)
 	}
 	c.pair, c.stamp, c.checked = &pair, stamp, time.Now()
 	return nil
@@ -120,7 +120,7 @@ func (c *Certificate) serverConfig() *tls.Config {
 func (c *Certificate) Mutual(caFile string) (*tls.Config, error) {
 	pool, err := textfile.Roots(caFile)
 	if err != nil {
-		return nil, fmt.Errorf("load cluster CA: %w", err)
+		return nil, fmt.Errorf("cannot load the cluster CA: %w", err)
 	}
 	config := c.serverConfig()
 	config.MinVersion = tls.VersionTLS13

@@ -82,7 +82,7 @@ func (d *Registrar) Handle(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, known
 	}
 	d.Log.Error("failed to admit a node", "error", err)
-	return nil, errors.New("this member cannot admit a node at the moment; see its log. Try again, or join at another member")
+	return nil, errors.New("this member cannot admit a node at the moment (see its log); try again, or join through another member")
 }
 
 // processRequest authenticates a join request, admits the node and returns the answer.

@@ -101,7 +101,7 @@ func (e *Exchange) Handle() {
 // handleBegin generates this node's key for a rotation, once it trusts the new CA.
 func (e *Exchange) handleBegin(_ context.Context, b beginRequest) (beginResponse, error) {
 	if !slices.ContainsFunc(e.Node.Authorities(), func(der []byte) bool { return string(der) == string(b.Trusting) }) {
-		return beginResponse{}, errors.New("this node has not yet received the cluster map that trusts the new CA")
+		return beginResponse{}, errors.New("this node has not yet been told to trust the new CA")
 	}
 	key, err := e.Ring.Begin()
 	return beginResponse{Key: key, Hosts: e.nextHosts(), Signs: e.Ring.Signs()}, err
@@ -238,7 +238,7 @@ func (e *Exchange) reissueAll(ctx context.Context, ca *authority.Authority, memb
 func (e *Exchange) checkNoNewMembers(members []control.Member) error {
 	for _, x := range e.Node.Map().Members {
 		if !slices.ContainsFunc(members, func(y control.Member) bool { return x.RaftID() == y.RaftID() }) {
-			return fmt.Errorf("%s joined during the rotation", x.Name)
+			return fmt.Errorf("node %s joined the cluster during the CA rotation", x.Name)
 		}
 	}
 	return nil

@@ -169,7 +169,7 @@ func (e *Exchange) requestCertificate(ctx context.Context, c certifyRequest) (si
 func (e *Exchange) handleCertify(_ context.Context, from string, body []byte) ([]byte, error) {
 	var c certifyRequest
 	if err := json.Unmarshal(body, &c); err != nil {
-		return nil, fmt.Errorf("bad request: %w", err)
+		return nil, fmt.Errorf("cannot decode the certificate request from another node: %w", err)
 	}
 	public, err := x509.ParsePKIXPublicKey(c.Key)
 	if err != nil {
@@ -217,7 +217,7 @@ func (e *Exchange) Renew(ctx context.Context, node string) (*api.Renewed, error)
 		if x.Alive {
 			err = e.call(ctx, x.Name, methodRenew, struct{}{}, &l)
 		} else {
-			err = errors.New("not responding; it will renew its certificate itself when it is back")
+			err = errors.New("the node is not responding; it will renew its certificate automatically when it is back")
 		}
 		if c.Expires = (api.Time{Time: l.Expires}); err != nil {
 			c.Error = err.Error()

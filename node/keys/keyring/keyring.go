@@ -159,7 +159,7 @@ func (r *Ring) Adopt(cert, ca, caKey string) error {
 	next, current := r.next, r.current
 	r.mu.Unlock()
 	if next == nil {
-		return errors.New("no key has been generated for the certificate: start the rotation again")
+		return errors.New("this node has not generated a key for the new certificate: start the rotation again")
 	}
 	g := &issuedCredentials{Replaces: current[:], Certificate: cert, CA: ca, CAKey: caKey}
 	if err := r.save(g, next); err != nil {

@@ -123,7 +123,7 @@ func (f *Fields) Refuse(err error) {
 
 // failMalformed stops decoding with an ErrMalformed about field n.
 func (f *Fields) failMalformed(n Number, what string) {
-	f.Refuse(fmt.Errorf("field %d: %s: %w", n, what, ErrMalformed))
+	f.Refuse(fmt.Errorf("cannot decode field %d: %s: %w", n, what, ErrMalformed))
 }
 
 // checkEnd fails decoding if any input is left.
@@ -135,7 +135,7 @@ func (f *Fields) checkEnd() {
 		f.failMalformed(n, "unknown, repeated or out of order")
 		return
 	}
-	f.Refuse(fmt.Errorf("corrupt field tag: %w", ErrMalformed))
+	f.Refuse(fmt.Errorf("a stored record has a corrupt field tag: %w", ErrMalformed))
 }
 
 // consumeTag consumes the tag of field n and returns true if that field comes next.

@@ -154,7 +154,7 @@ func (k *Keys) signingKeyLocked(now time.Time) Key {
 	return k.own
 }
 
-var errUnsigned = errors.New("the token has expired or was not signed by a node of this cluster")
+var errUnsigned = errors.New("the login token has expired or was not issued by this cluster; log in again")
 
 // seal returns v as a signed token that is valid only for the given purpose.
 func (k *Keys) seal(purpose string, v any) string {

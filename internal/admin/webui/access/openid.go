@@ -64,7 +64,7 @@ func (o *OpenID) config(ctx context.Context) (*oauth2.Config, *oidc.Provider, er
 		// The provider keeps this context for later requests.
 		p, err := oidc.NewProvider(oidc.ClientContext(context.WithoutCancel(ctx), o.Client), o.Issuer)
 		if err != nil {
-			return nil, nil, fmt.Errorf("cannot discover OpenID provider %s: %w", o.Issuer, err)
+			return nil, nil, fmt.Errorf("cannot fetch the configuration of OpenID provider %s: %w", o.Issuer, err)
 		}
 		o.provider = p
 	}
@@ -110,7 +110,7 @@ func (d *Door) Back(w http.ResponseWriter, r *http.Request) (to string, err erro
 	case unsure != nil:
 		return "", unsure
 	case t.Chosen:
-		return "", fmt.Errorf("%s: %w; because users can choose this name at the OpenID provider, web.roles must list it as %s%s", t.Name, ErrNoRole, userPrefix, t.Name)
+		return "", fmt.Errorf("%s: %w. The entry must be written as %s%s, because the OpenID provider lets users choose their own names", t.Name, ErrNoRole, userPrefix, t.Name)
 	default:
 		return "", fmt.Errorf("%s: %w", t.Name, ErrNoRole)
 	}
@@ -139,7 +139,7 @@ func (o *OpenID) identify(ctx context.Context, code string, e *authState) (t tic
 	}
 	said := claims{}
 	if err := id.Claims(&said); err != nil {
-		return t, nil, fmt.Errorf("parse the claims from OpenID provider %s: %w", o.Name(), err)
+		return t, nil, fmt.Errorf("cannot parse the claims from OpenID provider %s: %w", o.Name(), err)
 	}
 	name, groups := cmp.Or(o.NameClaim, emailClaim), cmp.Or(o.GroupClaim, "groups")
 	if said.incomplete(name, groups) && provider.UserInfoEndpoint() != "" {

@@ -93,7 +93,7 @@ func Open() (*Book, error) {
 		"stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 	}).ParseFS(files, "frame.html", "parts.html")
 	if err != nil {
-		return nil, fmt.Errorf("parse web UI templates: %w", err)
+		return nil, fmt.Errorf("cannot parse the web UI templates: %w", err)
 	}
 	for _, e := range entries {
 		name := strings.TrimSuffix(e.Name(), ".html")
@@ -105,7 +105,7 @@ func Open() (*Book, error) {
 			page, err = page.ParseFS(files, e.Name())
 		}
 		if err != nil {
-			return nil, fmt.Errorf("parse page template %s: %w", name, err)
+			return nil, fmt.Errorf("cannot parse the web UI page template %s: %w", name, err)
 		}
 		b.pages[name] = page
 	}
@@ -124,11 +124,11 @@ func (b *Book) Main(name string, data any) ([]byte, error) { return b.execute(na
 func (b *Book) execute(page, part string, data any) ([]byte, error) {
 	t := b.pages[page]
 	if t == nil {
-		return nil, fmt.Errorf("unknown page template %s", page)
+		return nil, fmt.Errorf("internal error: unknown web UI page template %s", page)
 	}
 	var out bytes.Buffer
 	if err := t.ExecuteTemplate(&out, part, data); err != nil {
-		return nil, fmt.Errorf("render page %s: %w", page, err)
+		return nil, fmt.Errorf("cannot render the web UI page %s: %w", page, err)
 	}
 	return out.Bytes(), nil
 }

@@ -204,7 +204,7 @@ func (s scope) compileExists(path expansion.Text) (migrate.Expression, error) {
 	}
 	name := migrate.Join(migrate.Text(start[cut+1:]), rest)
 	if cut < 1 || start[0] != '/' || strings.Contains("/"+name.Template(), "/.") || strings.HasSuffix(name.Template(), "/") {
-		return name, errors.New("a file name that depends on the message is converted only if it is below a fixed directory and not hidden")
+		return name, errors.New("a file name that depends on the message can be converted only if the file is in a fixed directory tree and is not a hidden file")
 	}
 	return s.inDirectory(start[:cut], name), nil
 }

@@ -441,7 +441,7 @@ func (s scope) matchNamedList(of listType, subject migrate.Expression, name stri
 			return migrate.Expression{}, err
 		}
 		if s.depth++; s.depth > maxDepth {
-			err = fmt.Errorf("%s %s is recursive", listKeywords[of], name)
+			err = fmt.Errorf("%s %s refers to itself", listKeywords[of], name)
 		}
 		defer func() { s.depth-- }()
 		is := migrate.Never()

@@ -25,7 +25,7 @@ func parseClientSend(value string) ([]expansion.Text, error) {
 			if n := member[0]; testsTLS(n.Condition) && len(n.Arguments) == 1 {
 				member = n.Arguments[0]
 			} else if slices.ContainsFunc(n.Arguments[0], func(n expansion.Node) bool { return strings.Contains(n.Text, "^") }) {
-				return nil, errors.New("a client_send that chooses between credentials cannot be converted")
+				return nil, errors.New("a client_send option that chooses between several credentials cannot be converted")
 			}
 		}
 		if len(member) == 0 {
@@ -145,7 +145,7 @@ func (c *conversion) verifiesAnyHost(o settings.Option) bool {
 // clientCredentials returns the credentials from the first convertible client_send option. secured is set if
 // they are sent only over TLS.
 func (c *conversion) clientCredentials() (login migrate.Row, user migrate.Expression, secured bool, err error) {
-	err = errors.New("no authenticator has client_send")
+	err = errors.New("no authenticator has a client_send option, so there are no credentials to convert")
 	for _, d := range c.file.Drivers["authenticators"] {
 		o, ok := settings.Get(d.Options, "client_send")
 		if !ok {
@@ -174,7 +174,7 @@ func (c *conversion) clientCredentials() (login migrate.Row, user migrate.Expres
 		}
 		condition, _ := settings.Get(d.Options, "client_condition")
 		if secured = strings.Contains(o.Value+condition.Value, "_cipher"); condition.Value != "" && !strings.Contains(condition.Value, "_cipher") {
-			return nil, user, false, errors.New("a client_condition that tests anything other than TLS cannot be converted")
+			return nil, user, false, errors.New("a client_condition option that tests anything other than TLS cannot be converted")
 		}
 		c.noteConverted(condition, "transports[].smtp.auth.over")
 		c.noteConverted(o, "transports[].smtp.auth")

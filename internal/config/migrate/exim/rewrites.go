@@ -37,7 +37,7 @@ func (c *conversion) convertRewrites() {
 func (c *conversion) convertRewrite(l settings.Line) (migrate.Row, error) {
 	m := rewriteRule.FindStringSubmatch(l.Text)
 	if m == nil {
-		return nil, fmt.Errorf("expected a pattern, a replacement and optional flags other than Q")
+		return nil, fmt.Errorf("a rewrite rule can be converted only if it has a pattern and a replacement, and does not use the Q flag")
 	}
 	s := scope{conversion: c, names: map[string]migrate.Expression{"local_part": migrate.Member("address.local"), "domain": migrate.Member("address.domain")}}
 	pattern, err := c.withConstantNames(s).compileString(settings.Unquote(m[1]))
@@ -126,7 +126,7 @@ func (c *conversion) convertRetries() {
 		row := migrate.Row{}.With("name", fmt.Sprintf("retry %d", l.No))
 		t, err := expansion.Parse(strings.TrimPrefix(m[1], "*@"))
 		if err == nil && strings.Contains(strings.TrimPrefix(m[1], "*@"), "@") {
-			err = errors.New("a retry rule for an address cannot be converted; the remaining retry rules apply")
+			err = errors.New("a retry rule for a specific address cannot be converted; the remaining retry rules apply")
 		}
 		if err == nil {
 			var is migrate.Expression

@@ -99,7 +99,7 @@ func (c *conversion) convertRouter(d settings.Driver) ([]migrate.Row, error) {
 	}
 	if unseen.Value == "true" {
 		if kind.Value == "redirect" {
-			return nil, errors.New("an unseen redirect router that uses an alias file cannot be converted")
+			return nil, errors.New("a redirect router that combines the unseen option with an alias file cannot be converted")
 		}
 		for i := range rows {
 			rows[i] = rows[i].With("unseen", true)

@@ -380,7 +380,7 @@ func (c *conversion) pipeTable(specs []string) (table, error) {
 		list = append(list, t)
 	}
 	if len(list) == 0 {
-		return nil, fmt.Errorf("pipemap lists no tables")
+		return nil, fmt.Errorf("the pipemap table does not list any tables")
 	}
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
 		there := migrate.Always()

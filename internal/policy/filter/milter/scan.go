@@ -229,7 +229,7 @@ func (l *scan) endMessage() (f filter.Finding, err error) {
 }
 
 // errChange reports a modification request with missing arguments.
-var errChange = errors.New("incomplete modification request")
+var errChange = errors.New("the milter sent an incomplete modification request")
 
 // recordModification adds a modification request to f. It returns false if the response is of another kind.
 func (l *scan) recordModification(f *filter.Finding, answer byte, data []byte) (bool, error) {

@@ -59,7 +59,7 @@ func parseServerURL(server string) (scheme, network, at string, err error) {
 		port = map[string]string{"ldap": ldap.DefaultLdapPort, "ldaps": ldap.DefaultLdapsPort}[u.Scheme]
 	}
 	if port == "" {
-		return "", "", "", fmt.Errorf("unknown scheme %q", u.Scheme)
+		return "", "", "", fmt.Errorf("unknown LDAP URL scheme %q", u.Scheme)
 	}
 	return u.Scheme, "tcp", net.JoinHostPort(u.Hostname(), port), nil
 }

@@ -117,7 +117,7 @@ func expand(text, key string, escape func(string) string) (out string, ok bool, 
 			}
 			b.WriteString(escape(part))
 		default:
-			return "", false, errors.New("% must be followed by s, u, d or another %")
+			return "", false, errors.New("a % sign must be followed by s, u, d or another %")
 		}
 		text = after[1:]
 	}

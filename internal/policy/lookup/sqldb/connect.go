@@ -32,7 +32,7 @@ func newConnector(name, dsn string) (driver.Connector, error) {
 	case "sqlite":
 		return &sqliteConnector{dsn: dsn, path: sqlitePath(dsn)}, nil
 	}
-	return nil, fmt.Errorf("unknown driver %q", name)
+	return nil, fmt.Errorf("unknown database driver %q", name)
 }
 
 // postgres connects to PostgreSQL. It parses the DSN for each connection, so that renewed certificate and
@@ -99,7 +99,7 @@ func (f *sqliteConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	asked, ok := c.(queryConn)
 	pooled, too := c.(pooledConn)
 	if !ok || !too {
-		return nil, fmt.Errorf("unexpected driver connection type %T", c)
+		return nil, fmt.Errorf("internal error: the database driver returned a connection of unexpected type %T", c)
 	}
 	if !strings.Contains(f.dsn, "busy_timeout") {
 		if _, err := asked.ExecContext(ctx, "PRAGMA busy_timeout = "+busyTimeout, nil); err != nil {

@@ -187,7 +187,7 @@ func (c *Chain) Verify(ctx context.Context, h header.Header, bodyHash []byte, lo
 func (c *Chain) verifySignatures(ctx context.Context, h header.Header, bodyHash []byte, lookup Lookup, now time.Time) error {
 	last := &c.sets[len(c.sets)-1]
 	if err := checkMessage(ctx, last, h, bodyHash, lookup, now); err != nil {
-		return fmt.Errorf("%s %d: %w", messageName, len(c.sets), err)
+		return fmt.Errorf("cannot fetch %s version %d: %w", messageName, len(c.sets), err)
 	}
 	for n := len(c.sets); n > 0; n-- {
 		s := &c.sets[n-1]
@@ -196,7 +196,7 @@ func (c *Chain) verifySignatures(ctx context.Context, h header.Header, bodyHash 
 		}
 		hash := dkim.HashFields(c.sealedFields(n-1, s), dkim.StripSignatureValue(s.seal))
 		if err := verifySignature(ctx, s.sealTags, hash, lookup); err != nil {
-			return fmt.Errorf("%s %d: %w", sealName, n, err)
+			return fmt.Errorf("cannot fetch %s version %d: %w", sealName, n, err)
 		}
 	}
 	return nil

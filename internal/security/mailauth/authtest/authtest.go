@@ -103,7 +103,7 @@ func runChild(path string) error {
 		return err
 	}
 	if err := unix.Mount(resolv, "/etc/resolv.conf", "", unix.MS_BIND, ""); err != nil {
-		return fmt.Errorf("put resolv.conf in place: %w", err)
+		return fmt.Errorf("cannot install the test resolv.conf: %w", err)
 	}
 	if out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)

@@ -30,13 +30,13 @@ func ParseKey(text []byte) (*Key, error) {
 		case "RSA PRIVATE KEY":
 			key, err := x509.ParsePKCS1PrivateKey(block.Bytes)
 			if err != nil {
-				return nil, fmt.Errorf("PKCS #1: %w", err)
+				return nil, fmt.Errorf("invalid PKCS #1 private key: %w", err)
 			}
 			return newKey(key)
 		case "PRIVATE KEY":
 			key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 			if err != nil {
-				return nil, fmt.Errorf("PKCS #8: %w", err)
+				return nil, fmt.Errorf("invalid PKCS #8 private key: %w", err)
 			}
 			return newKey(key)
 		}
@@ -73,7 +73,7 @@ func (k *Key) Sign(hash []byte) ([]byte, error) {
 	}
 	signature, err := k.private.Sign(nil, hash, kind)
 	if err != nil {
-		return nil, fmt.Errorf("sign: %w", err)
+		return nil, fmt.Errorf("cannot create the signature: %w", err)
 	}
 	return signature, nil
 }

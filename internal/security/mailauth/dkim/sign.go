@@ -104,10 +104,10 @@ func (s *Signature) addCommonTags(t *Tags, names []string, bodyHash []byte, now 
 // expressions.
 func (s *Signature) validate() error {
 	if !IsDomain(s.Domain) {
-		return fmt.Errorf("sign: %q is not a valid domain", s.Domain)
+		return fmt.Errorf("cannot sign the message: %q is not a valid domain", s.Domain)
 	}
 	if !IsDomain(s.Selector) {
-		return fmt.Errorf("sign: %q is not a valid selector", s.Selector)
+		return fmt.Errorf("cannot sign the message: %q is not a valid selector", s.Selector)
 	}
 	if s.Identity == "" {
 		return nil
@@ -115,7 +115,7 @@ func (s *Signature) validate() error {
 	_, domain, ok := cutLast(s.Identity, "@")
 	domain = strings.ToLower(domain)
 	if !ok || domain != s.Domain && !strings.HasSuffix(domain, "."+s.Domain) || !IsDomain(domain) {
-		return fmt.Errorf("sign: the identity %q is not within %s (RFC 6376, section 3.5)", s.Identity, s.Domain)
+		return fmt.Errorf("cannot sign the message: the identity %q is not within the domain %s (RFC 6376, section 3.5)", s.Identity, s.Domain)
 	}
 	return nil
 }

@@ -102,17 +102,17 @@ func (s *Store[T]) cachedStamp(path string) filestamp.Stamp {
 func (s *Store[T]) readIfChanged(path string, have filestamp.Stamp) (value T, mark filestamp.Stamp, err error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return value, mark, fmt.Errorf("read the key: %w", err)
+		return value, mark, fmt.Errorf("cannot read the key: %w", err)
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	switch {
 	case err != nil:
-		return value, mark, fmt.Errorf("read the key: %w", err)
+		return value, mark, fmt.Errorf("cannot read the key: %w", err)
 	case !info.Mode().IsRegular():
-		return value, mark, fmt.Errorf("read the key: %s is not a regular file", path)
+		return value, mark, fmt.Errorf("cannot read the key: %s is not a regular file", path)
 	case textfile.IsExposed(info):
-		return value, mark, fmt.Errorf("read the key %s (mode %o): %w", path, info.Mode().Perm(), ErrShared)
+		return value, mark, fmt.Errorf("cannot use the key %s (mode %o): %w", path, info.Mode().Perm(), ErrShared)
 	}
 	mark = filestamp.Of(info)
 	if mark == have {
@@ -120,10 +120,10 @@ func (s *Store[T]) readIfChanged(path string, have filestamp.Stamp) (value T, ma
 	}
 	text, err := io.ReadAll(io.LimitReader(f, maxSize))
 	if err != nil {
-		return value, mark, fmt.Errorf("read the key: %w", err)
+		return value, mark, fmt.Errorf("cannot read the key: %w", err)
 	}
 	if value, err = s.parse(textfile.Decode(text)); err != nil {
-		return value, mark, fmt.Errorf("read the key %s: %w", path, err)
+		return value, mark, fmt.Errorf("cannot read the key %s: %w", path, err)
 	}
 	return value, mark, nil
 }

@@ -25,8 +25,8 @@ type piece struct {
 }
 
 var (
-	errMacro     = errors.New("invalid macro")
-	errCharacter = errors.New("invalid character")
+	errMacro     = errors.New("invalid SPF macro")
+	errCharacter = errors.New("invalid character in the SPF record")
 	errDomain    = errors.New("invalid domain name")
 )
 

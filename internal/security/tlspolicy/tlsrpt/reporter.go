@@ -281,7 +281,7 @@ func (o Options) post(ctx context.Context, url string, r *Report) error {
 	defer func() { _ = resp.Body.Close() }()
 	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 4096))
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("post a TLS report: %s returned HTTP %d", url, resp.StatusCode)
+		return fmt.Errorf("cannot post a TLS report: %s returned HTTP %d", url, resp.StatusCode)
 	}
 	return nil
 }

@@ -173,7 +173,7 @@ func (c Config) masterCF() string {
 // start creates the instance's directory and starts master(8). The caller must call stop.
 func start(c Config) (x *instance, err error) {
 	if os.Geteuid() != 0 {
-		return nil, errors.New("querying Postfix requires root")
+		return nil, errors.New("querying Postfix requires root privileges; run the command as root")
 	}
 	x = &instance{Config: c, exited: make(chan struct{})}
 	if x.dir, err = os.MkdirTemp("", "quorumta-postfix-"); err != nil {
@@ -245,7 +245,7 @@ func (x *instance) await(ctx context.Context, done func() bool) error {
 		select {
 		case <-tick.C:
 		case <-x.exited:
-			return x.failure(errors.New("it has exited; syslog may have the reason"))
+			return x.failure(errors.New("Postfix exited unexpectedly; check syslog for the reason"))
 		case <-ctx.Done():
 			return x.failure(ctx.Err())
 		}

@@ -75,7 +75,7 @@ type limitedText struct {
 func (l *limitedText) Write(p []byte) (int, error) {
 	if l.Len() > 32<<20 {
 		l.cancel()
-		return 0, errors.New("too much output")
+		return 0, errors.New("m4 produced too much output")
 	}
 	return l.Builder.Write(p)
 }
