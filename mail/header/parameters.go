@@ -1,13 +1,11 @@
 package header
 
 import (
-	"cmp"
 	"fmt"
-	"net/url"
-	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"quorumta/mail/internal/filename"
 )
 
 // Parameter is a name=text parameter of a field such as Content-Type.
@@ -19,69 +17,117 @@ type Parameter struct {
 	start, end int
 }
 
+// Split selects where a parameter ends. Mail clients differ on this point if a field is malformed.
+type Split uint8
+
+const (
+	// SplitWords also ends a parameter at a closing quote, at a comment, and where the next parameter seems to
+	// start. It reads filename=a b=c.exe as two parameters.
+	SplitWords Split = iota
+	// SplitSemicolons ends a parameter only at a semicolon. It reads filename=a b=c.exe as one parameter.
+	SplitSemicolons
+)
+
 // Parameters parses a value such as that of Content-Type into its lowercased first token and its parameters.
 // Like mail clients, it tolerates comments, missing semicolons or quotes, and duplicates.
-func Parameters(value string) (first string, list []Parameter) {
-	at := skipSeparators(value, 0)
-	end := at
-	for end < len(value) && strings.IndexByte(" \t\r\n;(", value[end]) < 0 {
-		end++
+func Parameters(value string) (first string, list []Parameter) { return SplitWords.Parameters(value) }
+
+// Parameters is like the function Parameters, but ends parameters according to s. SplitSemicolons lists a quoted
+// parameter once for each text that mail clients derive from it. Parsing takes linear time.
+func (s Split) Parameters(value string) (first string, list []Parameter) {
+	start, stops, white := 0, "; \t", " \t"
+	if s == SplitWords {
+		start, stops, white = skipSeparators(value, 0), "; \t\r\n(", " \t\r\n"
 	}
-	first = strings.ToLower(value[at:end])
-	for at = skipSeparators(value, end); at < len(value); at = skipSeparators(value, at) {
-		p := Parameter{start: at}
-		for at < len(value) && strings.IndexByte("=; \t\r\n", value[at]) < 0 {
-			at++
-		}
-		p.Name = strings.ToLower(value[p.start:at])
-		if at = skipWhite(value, at); at == len(value) || value[at] != '=' {
+	at := skipUntil(value, start, stops)
+	first = strings.ToLower(value[start:at])
+	for at < len(value) {
+		var p Parameter
+		p.Name, p.start, at = s.parseName(value, at)
+		if at == len(value) || value[at] != '=' {
 			continue // a word that is not a parameter
 		}
-		at = skipWhite(value, at+1)
-		p.Text, p.end = parameterText(value, at)
+		at = len(value) - len(strings.TrimLeft(value[at+1:], white))
+		var others []string
+		if strings.HasPrefix(value[at:], `"`) {
+			p.Text, others, p.end = s.parseQuoted(value, at)
+		} else {
+			p.Text, p.end = s.parseUnquoted(value, at)
+		}
 		list, at = append(list, p), p.end
+		for _, p.Text = range others {
+			list = append(list, p)
+		}
 	}
 	return first, list
 }
 
-// ParameterOf returns the value of the first parameter with the given name, joining and decoding RFC 2231
-// segments. It returns "" if there is none.
-func ParameterOf(list []Parameter, name string) string {
-	var pieces []Parameter
-	for _, p := range list {
-		switch base, _, inPieces := strings.Cut(p.Name, "*"); {
-		case base != name:
-		case !inPieces:
-			return p.Text
-		default:
-			pieces = append(pieces, p)
-		}
+// parseName returns the next lowercased parameter name, its offset, and the offset at which "=" must follow.
+func (s Split) parseName(value string, at int) (name string, start, next int) {
+	if s == SplitWords {
+		start = skipSeparators(value, at)
+		end := skipUntil(value, start, "=; \t\r\n")
+		return strings.ToLower(value[start:end]), start, skipWhite(value, end)
 	}
-	return joinSegments(pieces)
+	if value[at] == ';' {
+		at++
+	}
+	next = skipUntil(value, at, "=;")
+	name = strings.ToLower(strings.TrimSpace(value[at:next]))
+	return name[strings.LastIndexAny(name, " \t)")+1:], at, next
 }
 
-// joinSegments sorts, decodes and concatenates a parameter's segments, such as "name*1*" (RFC 2231, sections 3
-// and 4).
-func joinSegments(pieces []Parameter) string {
-	number := func(p Parameter) int {
-		n, _ := strconv.Atoi(strings.Trim(p.Name[strings.IndexByte(p.Name, '*'):], "*"))
-		return n
-	}
-	slices.SortStableFunc(pieces, func(a, b Parameter) int { return cmp.Compare(number(a), number(b)) })
-	var b strings.Builder
-	for i, p := range pieces {
-		text := p.Text
-		if strings.HasSuffix(p.Name, "*") {
-			if parts := strings.SplitN(text, "'", 3); i == 0 && len(parts) == 3 {
-				text = parts[2]
-			}
-			if plain, err := url.PathUnescape(text); err == nil {
-				text = plain
-			}
+// parseUnquoted returns an unquoted parameter value, which may contain spaces, and its end offset.
+func (s Split) parseUnquoted(value string, at int) (text string, end int) {
+	if s == SplitSemicolons {
+		end = skipUntil(value, at, ";")
+		text = strings.TrimSpace(value[at:end])
+		if i := strings.IndexByte(text, '('); i > 0 && strings.HasSuffix(text, ")") { // a comment
+			text = strings.TrimSpace(text[:i])
 		}
-		b.WriteString(text)
+		return text, end
 	}
-	return b.String()
+	for word := at; ; {
+		end = skipUntil(value, word, "; \t\r\n")
+		word = skipWhite(value, end)
+		stop := skipUntil(value, word, "=; \t\r\n")
+		if word == len(value) || value[word] == ';' || value[word] == '(' || stop > word && strings.HasPrefix(value[stop:], "=") {
+			return value[at:end], end
+		}
+	}
+}
+
+// parseQuoted returns a quoted parameter value, the other texts that mail clients derive from it, and its end
+// offset.
+func (s Split) parseQuoted(value string, at int) (text string, others []string, end int) {
+	var b strings.Builder
+	for end = at + 1; end < len(value) && value[end] != '"'; end++ {
+		if value[end] == '\\' && end+1 < len(value) {
+			end++
+		}
+		b.WriteByte(value[end])
+	}
+	text, inside := b.String(), value[at+1:end]
+	if end = min(end+1, len(value)); s == SplitWords {
+		return text, nil, end
+	}
+	// Some clients treat a backslash literally. That matters only if the result has a file name extension.
+	if literal, _, _ := strings.Cut(inside, `"`); inside != text && filename.Extension(literal) != "" {
+		others = append(others, literal)
+	}
+	semicolon := skipUntil(value, end, ";")
+	if after := strings.TrimSpace(value[end:semicolon]); after != "" && after[0] != '(' {
+		others = append(others, text+strings.ReplaceAll(after, `"`, ""))
+	}
+	return text, others, semicolon
+}
+
+// skipUntil returns the offset of the next byte that is in stops, or len(s).
+func skipUntil(s string, at int, stops string) int {
+	for at < len(s) && strings.IndexByte(stops, s[at]) < 0 {
+		at++
+	}
+	return at
 }
 
 // skipSeparators returns the offset after any white space, separators and comments.
@@ -107,61 +153,28 @@ func skipWhite(s string, at int) int {
 	return at
 }
 
-// parameterText parses a parameter value and returns it with its end offset. An unquoted value may contain
-// spaces, and ends at a semicolon, a comment or the next parameter.
-func parameterText(s string, at int) (text string, end int) {
-	if at < len(s) && s[at] == '"' {
-		end = skipQuoted(s, at, '"')
-		text = strings.TrimSuffix(s[at+1:end], `"`)
-		if strings.IndexByte(text, '\\') < 0 {
-			return text, end
-		}
-		var b strings.Builder
-		for i := 0; i < len(text); i++ {
-			if text[i] == '\\' && i+1 < len(text) {
-				i++
-			}
-			b.WriteByte(text[i])
-		}
-		return b.String(), end
-	}
-	for end = at; end < len(s) && s[end] != ';'; end++ {
-		if strings.IndexByte(" \t\r\n", s[end]) < 0 {
-			continue
-		}
-		rest := strings.TrimLeft(s[end:], " \t\r\n")
-		if i := strings.IndexAny(rest, "=; \t\r\n"); strings.HasPrefix(rest, "(") || i > 0 && rest[i] == '=' {
-			break
-		}
-	}
-	text = strings.TrimRight(s[at:end], " \t\r\n")
-	return text, at + len(text)
-}
-
 // parametersASCII converts a parameterized value to ASCII, encoding non-ASCII parameters according to RFC
 // 2231.
 func parametersASCII(value string) string {
 	_, list := Parameters(value)
-	var b strings.Builder
-	done, at := map[string]bool{}, 0
+	byName, needsEncoding := map[string][]Parameter{}, map[string]bool{}
 	for _, p := range list {
-		b.WriteString(toASCII(value[at:p.start]))
+		name := parseSegment(p).name
+		byName[name] = append(byName[name], p)
+		needsEncoding[name] = needsEncoding[name] || !isASCII(p.Text)
+	}
+	var b strings.Builder
+	at := 0
+	for _, p := range list {
+		switch name := parseSegment(p).name; {
+		case !needsEncoding[name]:
+			b.WriteString(toASCII(value[at:p.end]))
+		case p == byName[name][0]:
+			b.WriteString(toASCII(value[at:p.start]) + encodeParameter(toASCII(name), ParameterOf(byName[name], name)))
+		default: // This segment was written with the first, so drop its separator too.
+			b.WriteString(toASCII(strings.TrimRight(value[at:p.start], "; \t\r\n")))
+		}
 		at = p.end
-		base, _, _ := strings.Cut(p.Name, "*")
-		all := slices.DeleteFunc(slices.Clone(list), func(q Parameter) bool { other, _, _ := strings.Cut(q.Name, "*"); return other != base })
-		if !slices.ContainsFunc(all, func(q Parameter) bool { return !isASCII(q.Text) }) {
-			b.WriteString(toASCII(value[p.start:p.end]))
-			continue
-		}
-		if !done[base] {
-			done[base] = true
-			b.WriteString(encodeParameter(toASCII(base), ParameterOf(all, base)))
-			continue
-		}
-		// This segment was written with the first, so drop its separator too.
-		before := strings.TrimRight(b.String(), "; \t\r\n")
-		b.Reset()
-		b.WriteString(before)
 	}
 	b.WriteString(toASCII(value[at:]))
 	return b.String()

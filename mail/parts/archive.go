@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"strings"
+
+	"quorumta/mail/internal/filename"
 )
 
 // maxDirectory is how many bytes of an archive's end are retained. The zip directory is stored there, and this
@@ -81,7 +83,7 @@ func (a *archive) addFiles(s *Summary) error {
 			continue
 		}
 		name := strings.ToValidUTF8(f.Name, "?")
-		if err := s.add(Part{Name: name, Extension: extension(name), Size: int64(min(f.UncompressedSize64, 1<<62))}); err != nil {
+		if err := s.add(Part{Name: name, Extension: filename.Extension(name), Size: int64(min(f.UncompressedSize64, 1<<62))}); err != nil {
 			return err
 		}
 	}

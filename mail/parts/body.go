@@ -5,6 +5,8 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"slices"
+
+	"quorumta/mail/internal/filename"
 )
 
 // body consumes the content of a part and removes its transfer encoding.
@@ -25,7 +27,7 @@ type body struct {
 
 // newBody returns a body for a part of m whose first entry in the summary has the index part.
 func newBody(m *message, k partInfo, part int) *body {
-	b := &body{summary: m.summary, info: k, part: part, archive: archive{named: slices.ContainsFunc(k.names, func(name string) bool { return extension(name) == "zip" })}}
+	b := &body{summary: m.summary, info: k, part: part, archive: archive{named: slices.ContainsFunc(k.names, func(name string) bool { return filename.Extension(name) == "zip" })}}
 	if k.isMessage() {
 		b.message = newMessage(m.summary, m.depth+len(m.open)+encodedDepth)
 	}

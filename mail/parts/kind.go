@@ -1,9 +1,9 @@
 package parts
 
 import (
+	"slices"
 	"strings"
 
-	"quorumta/mail/encoded"
 	"quorumta/mail/header"
 )
 
@@ -11,8 +11,11 @@ import (
 type partInfo struct {
 	// media is the media type, such as "text/plain".
 	media string
-	// boundary is the multipart boundary, or "" for other types.
-	boundary string
+	// boundaries lists the readings of a multipart's boundary, and is empty for other types. It stops growing
+	// once it exceeds maxReadings.
+	boundaries []string
+	// ambiguous is set if mail clients may disagree about the boundary, or may not find one.
+	ambiguous bool
 	// encoding is "base64", "quoted-printable" or "" for none.
 	encoding string
 	// names has a name for each extension that the part may be opened with, "" if it has
@@ -32,22 +35,19 @@ func parsePartInfo(h header.Header, digest bool) partInfo {
 	if digest {
 		k.media = "message/rfc822"
 	}
-	var names []string
 	for i, f := range h.All("Content-Type") {
-		media, p := parseParameters(f.Text())
-		if boundary := p.get("boundary"); strings.HasPrefix(media, "multipart/") && boundary != "" && k.boundary == "" {
-			k.media, k.boundary = media, boundary
-		} else if i == 0 && strings.Contains(media, "/") {
+		text := strings.TrimSpace(f.Text())
+		media, list := header.Parameters(text)
+		first := len(k.boundaries) == 0
+		if strings.HasPrefix(media, "multipart/") {
+			k.addBoundaries(text, list)
+		}
+		if first && len(k.boundaries) > 0 || i == 0 && strings.Contains(media, "/") {
 			k.media = media
 		}
-		names = append(names, fileNames(f.Text(), "name", "filename")...)
 	}
-	var disposed []string
-	for _, f := range h.All("Content-Disposition") {
-		disposed = append(disposed, fileNames(f.Text(), "filename", "name")...)
-	}
-	k.names = uniqueByExtension(append(disposed, names...))
-	encoding, _ := parseParameters(h.Get("Content-Transfer-Encoding").Text())
+	k.names = fileNames(h)
+	encoding, _ := header.Parameters(strings.TrimSpace(h.Get("Content-Transfer-Encoding").Text()))
 	encoding = strings.Trim(encoding, `"`)
 	if encoding == "base64" || encoding == "quoted-printable" {
 		k.encoding = encoding
@@ -55,19 +55,24 @@ func parsePartInfo(h header.Header, digest bool) partInfo {
 	return k
 }
 
-// fileNames returns all interpretations of the given file name parameters in a field. Some mail clients decode
-// encoded words before parsing parameters, and others afterward.
-func fileNames(text string, parameter ...string) []string {
-	var names []string
-	_, list := parseParameters(text)
-	for _, name := range parameter {
-		names = append(names, list.decodedValues(name)...)
+// addBoundaries adds the readings of the boundary in the Content-Type value text, whose parameters are list.
+func (k *partInfo) addBoundaries(text string, list []header.Parameter) {
+	media, bySemicolons := header.SplitSemicolons.Parameters(text)
+	if !strings.HasPrefix(media, "multipart/") || header.ParameterOf(bySemicolons, "boundary") == "" {
+		k.ambiguous = true
 	}
-	if plain := encoded.Words(text); plain != text {
-		_, list = parseParameters(plain)
-		for _, name := range parameter {
-			names = append(names, list.decodedValues(name)...)
-		}
+	k.addBoundary(header.ParameterOf(list, "boundary"))
+	for _, r := range append(header.ParameterReadings(list, "boundary"), header.ParameterReadings(bySemicolons, "boundary")...) {
+		k.addBoundary(r.Text)
+		k.addBoundary(r.Raw)
 	}
-	return names
+}
+
+// addBoundary adds one reading of the boundary. Trailing white space is not part of it (RFC 2046, section 5.1.1).
+func (k *partInfo) addBoundary(boundary string) {
+	boundary = strings.TrimRight(boundary, " \t\r\n")
+	if boundary != "" && len(k.boundaries) <= maxReadings && !slices.Contains(k.boundaries, boundary) {
+		k.boundaries = append(k.boundaries, boundary)
+	}
+	k.ambiguous = k.ambiguous || boundary == "" || len(k.boundaries) > 1
 }

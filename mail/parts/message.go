@@ -2,9 +2,11 @@ package parts
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 
 	"quorumta/mail/header"
+	"quorumta/mail/internal/filename"
 )
 
 // maxPiece is the size at which an incomplete line is processed. Boundary lines are shorter.
@@ -33,11 +35,17 @@ type message struct {
 
 // level is an open multipart or embedded message.
 type level struct {
-	// boundary is the delimiter including its leading "--", or "" for a message.
-	boundary string
+	// boundaries lists the readings of a multipart's boundary, and is empty for a message. used is the reading
+	// that has appeared in the body, if any.
+	boundaries []string
+	used       string
+	// closed is set after the closing boundary. Only a level with several readings stays in the list then, so
+	// that the other readings are still detected.
+	closed bool
 	// digest is set if parts without a type are messages (RFC 2046, section 5.1.5).
 	digest bool
-	// For a message, part is its index in Summary.Parts and began is the offset of its header.
+	// part is the index in Summary.Parts of a message or an ambiguous multipart, and began is the offset of a
+	// message's header.
 	part  int
 	began int64
 }
@@ -113,7 +121,11 @@ func (m *message) recordLineLength() {
 // dispatch handles a piece as a boundary, body content or header text. first is set at the start of a line.
 func (m *message) dispatch(piece []byte, first bool) error {
 	if first && len(piece) > 2 && piece[0] == '-' && piece[1] == '-' {
-		if at, last := m.matchBoundary(piece); at >= 0 {
+		at, last, err := m.matchBoundary(piece)
+		if err != nil {
+			return err
+		}
+		if at >= 0 {
 			return m.handleBoundary(at, last)
 		}
 	}
@@ -132,36 +144,47 @@ func (m *message) dispatch(piece []byte, first bool) error {
 	return nil
 }
 
-// matchBoundary returns the level whose boundary is on the line, or -1, and whether it is the closing
-// boundary.
-func (m *message) matchBoundary(line []byte) (at int, last bool) {
-	line = bytes.TrimRight(line, " \t\r\n")
+// matchBoundary returns the level whose boundary is on the line, or -1, and whether it is the closing boundary.
+// It fails if a multipart uses two readings of its boundary, because either could hide the parts of the other.
+func (m *message) matchBoundary(line []byte) (at int, last bool, err error) {
+	line = bytes.TrimRight(line[len("--"):], " \t\r\n")
 	for at = len(m.open) - 1; at >= 0; at-- {
-		b := m.open[at].boundary
-		if b == "" || !bytes.HasPrefix(line, []byte(b)) {
-			continue
+		l, matched := &m.open[at], false
+		for _, b := range l.boundaries {
+			rest, ok := bytes.CutPrefix(line, []byte(b))
+			if !ok || len(rest) > 0 && string(rest) != "--" {
+				continue
+			}
+			if l.used != "" && l.used != b {
+				return -1, false, malformed("a multipart uses two different boundaries")
+			}
+			l.used, matched, last = b, !l.closed, len(rest) > 0
 		}
-		switch string(line[len(b):]) {
-		case "":
-			return at, false
-		case "--":
-			return at, true
+		if matched {
+			return at, last, nil
 		}
 	}
-	return -1, false
+	return -1, false, nil
 }
 
 // handleBoundary closes everything inside level at, and then starts the next part or, if last is set, closes
 // the level too.
 func (m *message) handleBoundary(at int, last bool) error {
-	if !last {
-		at++
-	}
-	if err := m.closeLevels(at); err != nil {
+	preamble := m.body != nil && len(m.body.info.boundaries) > 0 && at == len(m.open)-1
+	if err := m.closeLevels(at + 1); err != nil {
 		return err
 	}
-	if !last {
+	l, s := &m.open[at], m.summary
+	if preamble && !last && l.part == len(s.Parts)-1 && s.Parts[l.part].Name == "" {
+		s.Parts = s.Parts[:l.part] // the ambiguous multipart has parts, and no name or files of its own
+	}
+	switch {
+	case !last:
 		m.head = []byte{}
+	case len(l.boundaries) > 1:
+		l.closed = true
+	default:
+		m.open = m.open[:at]
 	}
 	return nil
 }
@@ -181,7 +204,7 @@ func (m *message) closeLevels(to int) error {
 		m.body = nil
 	}
 	for _, l := range m.open[to:] {
-		if l.boundary == "" {
+		if len(l.boundaries) == 0 {
 			m.summary.Parts[l.part].Size = max(0, m.read-int64(m.ended)-l.began)
 		}
 	}
@@ -212,16 +235,22 @@ func (m *message) endHeader(line int64) error {
 	if m.depth+len(m.open) >= maxDepth {
 		return malformed("MIME parts are nested more than %d levels deep", maxDepth)
 	}
-	if len(k.boundary) > maxBoundary {
+	if slices.ContainsFunc(k.boundaries, func(b string) bool { return len(b) > maxBoundary }) {
 		return malformed("a MIME boundary is longer than %d bytes", maxBoundary)
 	}
-	if k.boundary != "" {
-		m.open = append(m.open, level{boundary: "--" + k.boundary, digest: k.media == "multipart/digest"})
-		return nil
+	if len(k.boundaries) > maxReadings {
+		return malformed("a multipart declares more than %d boundaries", maxReadings)
 	}
 	at := len(m.summary.Parts)
+	if len(k.boundaries) > 0 {
+		m.open = append(m.open, level{boundaries: k.boundaries, digest: k.media == "multipart/digest", part: at})
+		if !k.ambiguous {
+			return nil
+		}
+		// A mail client that finds no boundary offers the multipart as a file, so its preamble is read as one.
+	}
 	for _, name := range k.names {
-		if err := m.summary.add(Part{Name: name, Extension: extension(name), Type: k.media}); err != nil {
+		if err := m.summary.add(Part{Name: name, Extension: filename.Extension(name), Type: k.media}); err != nil {
 			return err
 		}
 	}

@@ -1,9 +1,60 @@
 package parts
 
 import (
+	"slices"
 	"strings"
-	"unicode"
+
+	"quorumta/mail/encoded"
+	"quorumta/mail/header"
+	"quorumta/mail/internal/filename"
 )
+
+// fileNames returns a name for each extension that the part with the header h may be opened with, or a single ""
+// if it has no name.
+func fileNames(h header.Header) []string {
+	var names []string
+	for _, split := range []header.Split{header.SplitSemicolons, header.SplitWords} {
+		var found []string
+		for _, f := range h.All("Content-Disposition") {
+			found = append(found, namesInField(split, f.Text(), "filename", "name")...)
+		}
+		for _, f := range h.All("Content-Type") {
+			found = append(found, namesInField(split, f.Text(), "name", "filename")...)
+		}
+		// SplitWords shortens filename=report (1).pdf to "report", which must not count as a second file.
+		named := slices.ContainsFunc(names, func(name string) bool { return name != "" })
+		names = append(names, slices.DeleteFunc(found, func(name string) bool { return named && filename.Extension(name) == "" })...)
+	}
+	return uniqueByExtension(names)
+}
+
+// namesInField returns all interpretations of the given parameters in a field value. Some mail clients decode
+// encoded words before parsing parameters, and others afterward.
+func namesInField(split header.Split, value string, parameters ...string) []string {
+	var names []string
+	for _, text := range slices.Compact([]string{value, encoded.Words(value)}) {
+		_, list := split.Parameters(strings.TrimSpace(text))
+		for _, parameter := range parameters {
+			for _, r := range header.ParameterReadings(list, parameter) {
+				names = append(names, decodeName(r)...)
+			}
+		}
+	}
+	return names
+}
+
+// decodeName returns the possible UTF-8 forms of a file name. Encoded words and stray percent escapes are invalid
+// here but common, and some mail clients decode them.
+func decodeName(r header.Reading) []string {
+	text := encoded.Text(r.Charset, r.Text)
+	names := []string{encoded.Words(text)}
+	for _, other := range []string{encoded.Joined(text), encoded.Percent(names[0])} {
+		if other != names[0] {
+			names = append(names, strings.ToValidUTF8(other, "?"))
+		}
+	}
+	return names
+}
 
 // uniqueByExtension returns the first name with each extension, or a single "" if there are no names. It also
 // considers names truncated at a NUL, as some programs do.
@@ -13,7 +64,7 @@ func uniqueByExtension(names []string) []string {
 	for _, name := range names {
 		short, _, cut := strings.Cut(name, "\x00")
 		for _, name := range []string{name, short} {
-			if x := extension(name); name != "" && !there[x] {
+			if x := filename.Extension(name); name != "" && !there[x] {
 				there[x] = true
 				list = append(list, name)
 			}
@@ -26,23 +77,4 @@ func uniqueByExtension(names []string) []string {
 		return []string{""}
 	}
 	return list
-}
-
-// extension returns the lowercase text after the last dot of a file name. It ignores invisible characters, and
-// the trailing characters that mail clients and file systems drop.
-func extension(name string) string {
-	name = strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) || unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) {
-			return -1
-		}
-		return r
-	}, name)
-	name = strings.TrimRight(name, `/\."'<>|*?:,;`)
-	name = name[strings.LastIndexAny(name, `/\`)+1:]
-	dot := strings.LastIndexByte(name, '.')
-	if dot < 0 {
-		return ""
-	}
-	x, _, _ := strings.Cut(name[dot+1:], ":") // an NTFS alternate data stream: "a.exe::$DATA"
-	return strings.ToLower(x)
 }

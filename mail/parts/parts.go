@@ -11,7 +11,8 @@ import (
 	"quorumta/mail/header"
 )
 
-// Part is a non-multipart MIME part, or a file in a zip archive.
+// Part is a non-multipart MIME part, or a file in a zip archive. A multipart is listed only if a mail client might
+// not find its boundary and would then offer it as a file.
 type Part struct {
 	// Name is the file name, if any. Extension is its lowercase extension: "exe" for "a.EXE.".
 	Name      string `cel:"name"`
@@ -45,6 +46,8 @@ const (
 	// characters (RFC 2046, section 5.1.1).
 	maxHeader   = 1 << 20
 	maxBoundary = 1000
+	// maxReadings limits the readings of one boundary, each of which is compared with the lines of the body.
+	maxReadings = 8
 	// maxParts limits the parts of a message, including files in archives.
 	maxParts = 20_000
 	// maxDepth limits nesting, with ample room for repeatedly forwarded messages.

@@ -180,6 +180,7 @@ func TestForbiddenNames(t *testing.T) {
 		`Content-Disposition: attachment; filename*01="exe"; filename*00="a."`,
 		`Content-Disposition: attachment; filename*0=a.txt; filename*0=a.exe`,
 		`Content-Disposition: attachment; filename*0=a.exe; filename*0=a.txt`,
+		`Content-Disposition: attachment; filename*0=a.txt; filename*0="a.e\xe"`,
 		`Content-Disposition: attachment; filename*0=a.exe; filename*2=.txt`,
 		`Content-Disposition: attachment; filename*=utf-8''%zz%a%2Eexe`,
 		`Content-Disposition: attachment; filename*=a%2Eexe`,
