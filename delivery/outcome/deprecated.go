@@ -1,6 +1,7 @@
 package outcome
 
 import (
+	"quorumta/delivery/site"
 	"quorumta/delivery/transport"
 	"quorumta/internal/policy/providers"
 	"quorumta/mail"
@@ -12,11 +13,6 @@ import (
 // Deprecated: Use [JudgeWith].
 func Judge(recipients []uint32, res transport.Result, err error, cause Cause) []Verdict {
 	return JudgeWith(recipients, res, err, cause, func(kind event.ErrorKind, r mail.Reply) providers.Class {
-		stages := map[event.ErrorKind]providers.Stage{event.ErrorSender: providers.AtMail, event.ErrorRecipient: providers.AtRcpt, event.ErrorContent: providers.AtData}
-		stage, ok := stages[kind]
-		if !ok {
-			stage = providers.AtSession
-		}
-		return providers.Default().Classify(providers.Source{Stage: stage}, r)
+		return providers.Default().Classify(providers.Source{Stage: site.StageOf(kind)}, r)
 	})
 }
