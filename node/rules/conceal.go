@@ -127,6 +127,9 @@ func setScalar(n *yaml.Node, text string) {
 	}
 }
 
+// operand matches part of an expression that has no comparison, conditional or unclosed call.
+const operand = `([\w\s."+]|\([^()]*\))*`
+
 var (
 	// envVariable matches an environment variable reference with its optional default.
 	envVariable = regexp.MustCompile(`\$\{env\.([A-Za-z0-9_]+)(:-[^}]*)?\}`)
@@ -134,6 +137,10 @@ var (
 	urlParts = regexp.MustCompile(`^([A-Za-z][A-Za-z0-9+.-]*://)([^/?#]*@)?([^/?#@]*)([^?#]*)(.*)$`)
 	// stringLiteral matches a string in an expression.
 	stringLiteral = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`)
+	// resultStart and resultEnd match the text around a literal in a result: the whole expression or a branch of a
+	// conditional, which may be a concatenation or a list.
+	resultStart = regexp.MustCompile(`(^|[?:])\s*(\[(\s*""\s*,)*|` + operand + `\+)?\s*$`)
+	resultEnd   = regexp.MustCompile(`^\s*((,\s*""\s*)*\]|\+` + operand + `)?\s*($|:|\)\s*($|:))`)
 	// plainWords matches words and paths, plainName an address or domain, plainReply an SMTP reply, and
 	// plainNumber a number.
 	plainWords  = regexp.MustCompile(`^[\pL ./_@*:,;<>-]*$`)
@@ -145,13 +152,13 @@ var (
 // displayValue returns value with the parts hidden that the display mode how does not allow. Whatever it
 // omits leaves a placeholder, so that Redacted recognizes the result.
 func displayValue(how, path, value string) string {
-	if how != "shown" && how != "expression" && how != "url" && how != "host" && how != "program" {
+	if how != "shown" && !isExpression(how) && how != "url" && how != "host" && how != "program" {
 		return hideValue(value)
 	}
 	value = hideDefaults(value)
 	switch how {
-	case "expression":
-		value = concealLiterals(path, value, func(_, _ string) string { return hidden })
+	case "expression", "result":
+		value = concealLiterals(how, path, value, func(_, _ string) string { return hidden })
 	case "url", "host":
 		m := urlParts.FindStringSubmatch(value)
 		switch {
@@ -180,10 +187,13 @@ func displayValue(how, path, value string) string {
 	return value
 }
 
+// isExpression reports whether a display mode is for expressions.
+func isExpression(how string) bool { return how == "expression" || how == "result" }
+
 // concealLiterals replaces the content of each string literal in an expression that may be a secret with the
 // result of replace, which receives the text before the literal and the literal's content. before is "" if the
-// expression or its place names a secret.
-func concealLiterals(place, expression string, replace func(before, content string) string) string {
+// expression or its place names a secret. how is the display mode.
+func concealLiterals(how, place, expression string, replace func(before, content string) string) string {
 	secret := secretName.MatchString(place) || secretName.MatchString(expression)
 	var out strings.Builder
 	done := 0
@@ -191,13 +201,19 @@ func concealLiterals(place, expression string, replace func(before, content stri
 		before, content := expression[:at[0]], expression[at[0]+1:at[1]-1]
 		if secret {
 			content = replace("", content)
-		} else if !isHarmless(content) {
+		} else if !isHarmless(content) && !(how == "result" && isResult(before, expression[at[1]:])) {
 			content = replace(before, content)
 		}
 		out.WriteString(expression[done:at[0]+1] + content)
 		done = at[1] - 1
 	}
 	return out.String() + expression[done:]
+}
+
+// isResult reports whether the literal between two parts of an expression goes into its result, as opposed to
+// being compared or passed to a function.
+func isResult(before, after string) bool {
+	return resultStart.MatchString(stringLiteral.ReplaceAllString(before, `""`)) && resultEnd.MatchString(stringLiteral.ReplaceAllString(after, `""`))
 }
 
 // hideValue hides a potentially secret value, unless it consists only of environment variable references.

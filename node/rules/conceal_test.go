@@ -23,7 +23,7 @@ func TestEveryKeyIsShownOrHidden(t *testing.T) {
 			continue
 		}
 		key = strings.TrimSpace(key)
-		if !slices.Contains([]string{"shown", "expression", "url", "host", "program", "hidden", "section"}, how) || sides[key] {
+		if !slices.Contains([]string{"shown", "expression", "result", "url", "host", "program", "hidden", "section"}, how) || sides[key] {
 			t.Errorf("shown.txt: %q is not a valid mode, or %s is listed twice", how, key)
 		}
 		sides[key] = true
@@ -106,6 +106,28 @@ func TestConcealAliases(t *testing.T) {
 		}
 		if shown, err := Conceal(shared.Text); err != nil || string(shown) != strings.Replace(routers, "hush", hidden, 1) {
 			t.Errorf("a pushed configuration is shown as %v\n%s", err, shown)
+		}
+	}
+}
+
+// Values that are public by nature are visible in show and diff, but not what their expressions compare.
+func TestPublicResultsAreShown(t *testing.T) {
+	for _, x := range [][2]string{
+		{`dkim: [{selector: '"s2026"'}]`, "s2026"},
+		{`dkim: [{key: '"dkim2/" + from.domain.lowerAscii() + ".key2"'}]`, `"dkim2/" + from.domain.lowerAscii() + ".key2"`},
+		{`arc: [{selector: 'vars.a == "hush1" ? "s1" : "hush2" == vars.b ? "s2" : "s3"'}]`, `"s1" : "(hidden)" == vars.b ? "s2" : "s3"`},
+		{`arc: [{selector: '"hush1" + vars.a == vars.b + "hush2" ? lookups.a.get(vars.a + "hush3") : "s3"'}]`, "s3"},
+		{`routers: [{hosts: 'vars.a in ["hush1", "hush2"] ? ["mx1:2525", "mx2:2525"] : []'}]`, `["mx1:2525", "mx2:2525"]`},
+		{`routers: [{hosts: 'vars.token != "" ? "hush" : ""'}]`, hidden},
+		{`rates: [{messages: 'client.login == "" ? "100/1h" : "500/1h"'}]`, `"100/1h" : "500/1h"`},
+		{`transports: [{smtp: {auth: {user: hush, oauth: {tenant: t1, client_id: c1, key_id: k1}}}}]`, "tenant: t1, client_id: c1, key_id: k1"},
+	} {
+		shown, err := Conceal([]byte(x[0]))
+		diff, diffErr := Diff("a", "b", []byte("{}"), []byte(x[0]))
+		for _, got := range []string{string(shown), diff} {
+			if err != nil || diffErr != nil || !strings.Contains(got, x[1]) || strings.Contains(got, "hush") {
+				t.Errorf("got errors %v, %v and %s, want %s and no secret", err, diffErr, got, x[1])
+			}
 		}
 	}
 }

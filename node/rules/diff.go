@@ -211,8 +211,8 @@ func Diff(beforeName, afterName string, before, after []byte) (string, error) {
 				continue
 			}
 			was := old.find(x.id)
-			if v.keys[x.Key] == "expression" && !hasPassword(x.text) {
-				setScalar(x.node, displayChangedExpression(x, was))
+			if how := v.keys[x.Key]; isExpression(how) && !hasPassword(x.text) {
+				setScalar(x.node, displayChangedExpression(how, x, was))
 			}
 			if v == fresh && was != nil && was.node.Value == x.node.Value {
 				setScalar(x.node, strings.ReplaceAll(x.node.Value, hidden, hiddenAndChanged))
@@ -230,9 +230,9 @@ func Diff(beforeName, afterName string, before, after []byte) (string, error) {
 // patternCall matches the text before the argument of a function that takes a pattern.
 var patternCall = regexp.MustCompile(`\.(matches|startsWith|endsWith|contains)\(\s*[rR]?$`)
 
-// displayChangedExpression returns the expression x for a diff. was is its old version, or nil.
-func displayChangedExpression(x, was *settingValue) string {
-	return concealLiterals(x.Place, hideDefaults(x.text), func(before, content string) string {
+// displayChangedExpression returns the expression x for a diff, in the display mode how. was is its old version, or nil.
+func displayChangedExpression(how string, x, was *settingValue) string {
+	return concealLiterals(how, x.Place, hideDefaults(x.text), func(before, content string) string {
 		switch {
 		case patternCall.MatchString(before):
 			return content
