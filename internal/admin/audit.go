@@ -231,22 +231,28 @@ func (s *Server) auditList(_ context.Context, q *api.AuditRequest) (*api.Audit, 
 	}
 	wanted := strings.Fields(words.Plain(q.Words))
 	for _, a := range s.records.Audit.List(timeOrZero(q.Since), timeOrZero(q.Until)) {
-		if len(wanted) > 0 {
-			text := words.Plain(strings.Join(append([]string{a.By, a.What, a.How, a.Why, a.Error}, a.Touched...), " "))
-			if slices.ContainsFunc(wanted, func(w string) bool { return !words.Within(text, w) }) {
-				continue
-			}
+		act := api.AuditedAct{
+			At: api.Time{Time: a.At}, Until: optionalTime(a.Until), Node: a.Node, By: a.By, What: a.What, How: a.How, Why: a.Why,
+			Touched: a.Touched, Count: a.Count, Error: a.Error,
+		}
+		if len(wanted) > 0 && !containsWords(&act, wanted) {
+			continue
 		}
 		if n := len(out.Acts); n >= cmp.Or(q.Limit, 100) && !a.At.Equal(out.Acts[n-1].At.Time) { // the next page is requested by time, so never split equal times
 			out.More = true
 			break
 		}
-		out.Acts = append(out.Acts, api.AuditedAct{
-			At: api.Time{Time: a.At}, Until: optionalTime(a.Until), Node: a.Node, By: a.By, What: a.What, How: a.How, Why: a.Why,
-			Touched: a.Touched, Count: a.Count, Error: a.Error,
-		})
+		out.Acts = append(out.Acts, act)
 	}
 	return out, nil
+}
+
+// containsWords reports whether a record has all the words, which are in plain form. A command is found under its
+// stored and its documented name, and a rollback also by the wording of the web UI and the status.
+func containsWords(a *api.AuditedAct, wanted []string) bool {
+	command := strings.Replace(a.Command(), "rollback", "rollback roll rolled back", 1)
+	text := words.Plain(strings.Join(append([]string{a.By, a.What, command, a.How, a.Why, a.Error}, a.Touched...), " "))
+	return !slices.ContainsFunc(wanted, func(w string) bool { return !words.Within(text, w) })
 }
 
 // timeOrZero returns the time in t, or the zero time if t is nil. It is the inverse of optionalTime.

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,31 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/audit"
 )
+
+// Every kind of rollback is found by its name, and keeps its stored command.
+func TestRollbacksAreFoundInAuditLog(t *testing.T) {
+	h, log := open(t), slog.New(slog.DiscardHandler)
+	s := &Server{node: h.node, queue: h.queue, log: log, records: Records{Audit: audit.New("n1", h.queue, time.Now, log)}}
+	pushed := &api.PushAnswer{Pushed: api.Pushed{Number: 5}}
+	s.auditRequest(t.Context(), "ConfigurationPush", api.PushRequest{Text: "a", ConfirmSeconds: 60}, pushed, nil)
+	s.auditRequest(t.Context(), "ConfigurationConfirm", api.ConfirmRequest{Number: 5}, &api.Unconfirmed{Number: 5}, nil)
+	s.auditRequest(t.Context(), "ConfigurationPush", api.PushRequest{Number: 3, Force: true}, pushed, nil)
+	s.auditRequest(t.Context(), "ConfigurationConfirm", api.ConfirmRequest{Back: true}, &api.Unconfirmed{Number: 5, TakenBack: "requested"}, nil)
+	s.auditRequest(t.Context(), "ConfigurationConfirm", api.ConfirmRequest{Back: true}, nil, errNoConfigurations)
+	for _, words := range []string{"rollback", "rolled back", "cluster config back"} {
+		found, err := s.auditList(t.Context(), &api.AuditRequest{Words: words})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var stored []string
+		for _, a := range found.Acts {
+			stored = append(stored, strings.TrimPrefix(a.What, "cluster config "))
+		}
+		if slices.Sort(stored); strings.Join(stored, " ") != "back confirm push" {
+			t.Errorf("a search for %q found %+v, want the three rollbacks", words, found.Acts)
+		}
+	}
+}
 
 func TestDeniedRequestsAreAudited(t *testing.T) {
 	h, log := open(t), slog.New(slog.DiscardHandler)

@@ -63,7 +63,7 @@ func printAuditLog(s console.Streams, all *api.Audit, now time.Time) error {
 	}
 	for i := range all.Acts {
 		a := &all.Acts[i]
-		what, touched := a.What, strings.Join(a.Touched[:min(len(a.Touched), 2)], ", ")
+		what, touched := a.Command(), strings.Join(a.Touched[:min(len(a.Touched), 2)], ", ")
 		if a.How != "" {
 			what += " (" + a.How + ")"
 		}

@@ -1,6 +1,10 @@
 package api
 
-import "context"
+import (
+	"context"
+	"slices"
+	"strings"
+)
 
 // AuditRequest queries the audit log.
 type AuditRequest struct {
@@ -38,6 +42,23 @@ type AuditedAct struct {
 	Count   int      `json:"count,omitempty"`
 	// Error is why the action was rejected or failed.
 	Error string `json:"error,omitempty"`
+}
+
+// Command returns the documented name of the command that the record describes. What keeps the former name of a
+// renamed command, and names the request that carried out a rollback.
+func (a *AuditedAct) Command() string {
+	has := func(prefix string) bool {
+		return slices.ContainsFunc(strings.Split(a.How, "; "), func(field string) bool { return strings.HasPrefix(field, prefix) })
+	}
+	switch {
+	case a.What == "cluster config back", a.What == "cluster config push" && has("number "), a.What == "cluster config confirm" && has("back"):
+		return "cluster config rollback"
+	case a.What == "cluster certificate exchange":
+		return "cluster certificate rotate"
+	case a.What == "view":
+		return "web"
+	}
+	return a.What
 }
 
 // Audit returns the matching records of the audit log.

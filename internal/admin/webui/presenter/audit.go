@@ -74,10 +74,12 @@ var pastTense = map[string]string{
 
 // auditRow formats one audit record.
 func auditRow(c Clock, a *api.AuditedAct) AuditRow {
-	row := AuditRow{Time: c.Exactly(a.At.Time), Node: a.Node, Who: Of(Named(a.By)), What: Of(Quoted(a.What))}
+	row := AuditRow{Time: c.Exactly(a.At.Time), Node: a.Node, Who: Of(Named(a.By)), What: Of(Quoted(a.Command()))}
 	switch verb := pastTense[a.What]; {
 	case a.What == "site reroute" && a.How == "" && a.Error == "":
 		row.What = Of("Restored normal routing for")
+	case a.What == "cluster config push" && a.Command() != a.What && a.Error == "":
+		row.What = Of("Rolled back to an earlier configuration, now stored as")
 	case verb != "" && (a.Error == "" || a.Count > 0):
 		row.What = Of(verb)
 	}
