@@ -187,3 +187,26 @@ func TestSuspendFormOffersLikelyScopeFirst(t *testing.T) {
 		}
 	}
 }
+
+// After a user has resumed mail on this node, a node that has not applied that yet does not bring the suspension
+// back.
+func TestPagesShowThisNodesSuspensions(t *testing.T) {
+	v := visiting(t, access.Operate, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write([]byte(`{}`))
+	}, nil)
+	defer v.cache.shutdown()
+	for _, suspendedOn := range []string{"n1", "n2"} {
+		v.o.Sites = func(context.Context, string) map[string]*api.Sites {
+			all := map[string]*api.Sites{"n1": {}, "n2": {}, "n3": nil}
+			all[suspendedOn].Orders = []api.Order{{Subject: "domain", Name: "away.example", By: "lena", Why: "they move"}}
+			return all
+		}
+		v.cache.invalidate()
+		for _, path := range []string{"/site/away.example", "/sites"} {
+			if page := v.open(path).Body.String(); strings.Contains(page, "they move") != (suspendedOn == "n1") {
+				t.Errorf("%s on n1 is wrong if only %s has the suspension:\n%s", path, suspendedOn, page)
+			}
+		}
+	}
+}

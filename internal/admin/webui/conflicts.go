@@ -53,7 +53,7 @@ func (s *Server) conflictingOrder(v *visit, o orderTarget) *api.Order {
 	if !ok {
 		return nil
 	}
-	for _, sites := range s.sitesByNode(v, o.name) {
+	for _, sites := range s.querySites(v, o.name) {
 		if sites == nil {
 			continue
 		}

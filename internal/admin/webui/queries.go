@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,7 +44,7 @@ func (s *Server) allSites(v *visit) presenter.Everywhere {
 	all := cached(s, v, "sites", often, func(ctx context.Context) (*presenter.Everywhere, error) {
 		ctx, cancel := context.WithTimeout(ctx, nodesTimeout)
 		defer cancel()
-		all := presenter.Everywhere(s.o.Sites(ctx, ""))
+		all := s.withLocalOrders(s.o.Sites(ctx, ""), "")
 		return &all, nil
 	})
 	if all == nil {
@@ -131,9 +132,31 @@ const nodesTimeout = 500 * time.Millisecond
 
 // sitesByNode queries all nodes for the destinations that match name, or for all if name is "".
 func (s *Server) sitesByNode(v *visit, name string) presenter.Everywhere {
+	return s.withLocalOrders(s.querySites(v, name), name)
+}
+
+// querySites returns the unchanged responses of all nodes about the destinations that match name.
+func (s *Server) querySites(v *visit, name string) presenter.Everywhere {
 	ctx, cancel := context.WithTimeout(v.Context(), nodesTimeout)
 	defer cancel()
 	return s.o.Sites(ctx, name)
+}
+
+// withLocalOrders replaces the other nodes' suspensions, routing overrides and throttling entries for name with
+// this node's. They are replicated asynchronously, so only this node is sure to reflect what a user has just done
+// here.
+func (s *Server) withLocalOrders(all presenter.Everywhere, name string) presenter.Everywhere {
+	local := all[s.o.Node]
+	for _, other := range all {
+		if local == nil || other == nil || other == local {
+			continue
+		}
+		other.Orders, other.Reroutes = slices.Clip(local.Orders), local.Reroutes
+		if name == "" || len(local.Sites) > 0 { // a node may not find the entries of a destination that it has not used
+			other.Lessons = local.Lessons
+		}
+	}
+	return all
 }
 
 // addRouteFacts adds the router, hosts, TLS policy and destination of the first routed recipient to m.

@@ -52,7 +52,8 @@
 
   // busy: somebody reads closely, points at something that can be clicked, or types.
   let over = null, waiting = null, asof = null;
-  main.addEventListener("pointerover", (e) => { over = e.target.closest("a, button, summary, input, textarea, select"); });
+  // A pointer that rests where it clicked on the previous page does not count, so it must have moved.
+  main.addEventListener("pointermove", (e) => { over = e.target.closest("a, button, summary, input, textarea, select"); });
   main.addEventListener("pointerleave", () => { over = null; show(); });
   main.addEventListener("pointerout", () => { over = null; });
   const busy = () => {
