@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
@@ -108,6 +109,9 @@ func (n *node) newAttribution(good []byte) (rollout.Attribution, error) {
 		other.Close()
 		return nil, err
 	}
+	if all := n.pushes.List(); len(all) > 0 {
+		a.Pushed = all[len(all)-1].At.Add(time.Second) // the time is truncated to seconds
+	}
 	return a, nil
 }
 
@@ -118,7 +122,8 @@ func (n *node) earlierConfigs() (all []forecast.Earlier) {
 	var previous api.Pushed // the zero value stands for the file that the first push replaced
 	for _, next := range append(n.pushes.List(), api.Pushed{At: api.Time{Time: n.queue.Time()}}) {
 		if number := previous.Number; previous.Digest != running && number+next.Number > 0 {
-			all = append(all, forecast.Earlier{From: previous.At.Time, Until: next.At.Time, Open: func(ctx context.Context) (*forecast.Configuration, error) {
+			rolledBack := strings.HasSuffix(next.By, api.RollbackAuthor("", number))
+			all = append(all, forecast.Earlier{From: previous.At.Time, Until: next.At.Time, RolledBack: rolledBack, Open: func(ctx context.Context) (*forecast.Configuration, error) {
 				f, err := n.pushes.LoadEarlier(ctx, number)
 				if err != nil {
 					return nil, err

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/policy"
 	"quorumta/internal/security/login"
+	"quorumta/mail"
 	"quorumta/node/forecast"
 	"quorumta/queue/event"
 )
@@ -90,6 +92,26 @@ func TestPreviewWithoutContent(t *testing.T) {
 	}
 }
 
+// Failures whose cause has gone are not part of the failure rate that a trial tolerates.
+func TestPreviewOmitsPastFaults(t *testing.T) {
+	t.Parallel()
+	retried := &event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Number: 2, Router: "smarthost"}}
+	for _, x := range []struct {
+		kind       event.ErrorKind
+		rolledBack bool
+		want       float64
+	}{{event.ErrorRecipient, false, 1}, {event.ErrorRecipient, true, 0}, {event.ErrorAuth, false, 0}, {event.ErrorInternal, false, 0}} {
+		f := newPreviewFixture(t)
+		f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "", &event.Deferred{Recipients: []uint32{0}, Error: x.kind}, retried)
+		got := f.preview(t, "", largerLimit, func(o *forecast.Options) {
+			o.Earlier = []forecast.Earlier{{Until: time.Now(), RolledBack: x.rolledBack}}
+		})
+		if got.Before.Undelivered != x.want {
+			t.Errorf("%+v: the failure rate is %v", x, got.Before.Undelivered)
+		}
+	}
+}
+
 // attribution returns the Attribution for two variants of previewBase.
 func (f *previewFixture) attribution(t *testing.T, good, trial string) *forecast.Attribution {
 	_, changes := changesBetween(t, trial, good)
@@ -138,6 +160,106 @@ func TestRejectionsAreAttributed(t *testing.T) {
 		}
 		if got := f.attribution(t, x.good, x.trial).CausedRejection(t.Context(), &r); got != x.caused {
 			t.Errorf("%s: CausedRejection() = %v, want %v", x.name, got, x.caused)
+		}
+	}
+}
+
+// Only the mail that was accepted before the push decides whether an outsider's rejections count.
+func TestOutsidersCannotCauseRollback(t *testing.T) {
+	t.Parallel()
+	const (
+		spammer, failure = "203.0.113.1", "451 4.3.5 Temporary policy failure"
+		ours             = `{name: ours, if: "rcpt.domain == 'dest.example'", do: accept}`
+		good             = "rcpt: [" + ours + "]"
+	)
+	block := func(condition string) string {
+		return `rcpt: [{name: r, if: "` + condition + `", do: reject}, ` + ours + "]"
+	}
+	for _, x := range []struct {
+		name, trial, reply string
+		// The spammer and another outsider had this many messages accepted.
+		spam, other, counted int
+	}{
+		{"a blocked new client", block("string(client.ip) == '" + spammer + "'"), "", 0, 5, 0},
+		{"a blocked client that sent all mail", block("string(client.ip) == '" + spammer + "'"), "", 30, 0, 0},
+		{"a blocked sender that sent all mail", block("sender.local == 'spam'"), "", 30, 0, 0},
+		{"a closed mailbox that got most mail", block("rcpt.local == 'old'"), "", 30, 1, 0},
+		{"a closed mailbox without earlier mail", block("rcpt.local == 'old'"), "", 0, 0, 0},
+		{"a new block list", block("dnsbl('bl.example', client.ip) != ''"), "", 30, 0, 0},
+		{"a new rate limit", good + ", rates: [{name: r, messages: 1/1h}]", "", 30, 30, 0},
+		{"a failing lookup for a new client", block("dnsbl('bl.example', client.ip) != ''"), failure, 0, 5, 0},
+		{"a failing lookup for a known client", block("dnsbl('bl.example', client.ip) != ''"), failure, 3, 5, 3},
+		{"a misspelled domain", strings.Replace(good, "dest.", "dset.", 1), "", 0, 5, 20},
+		{"a misspelled domain behind a gateway", strings.Replace(good, "dest.", "dset.", 1), "", 5, 0, 20},
+		{"a rule that rejects everything", block("true"), "", 5, 5, 20},
+	} {
+		f := newPreviewFixture(t)
+		for range x.spam {
+			f.history.add(t, "spam@junk.example", []string{"old@dest.example"}, "").Client.IP = spammer
+		}
+		for range x.other {
+			f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "").Client.IP = "198.51.100.7"
+		}
+		a, counted := f.attribution(t, good, x.trial), 0
+		for range 20 {
+			r := rejectlog.Refusal{
+				At: time.Now(), Count: 1, Stage: "rcpt", From: "spam@junk.example", To: []string{"old@dest.example"}, Reply: cmp.Or(x.reply, "550 5.7.1 no"),
+				Inputs: "tls=false", Caller: rejectlog.Caller{Client: spammer, Listener: "mx"},
+			}
+			if a.CausedRejection(t.Context(), &r) {
+				counted++
+			}
+		}
+		if counted != x.counted {
+			t.Errorf("%s: %d of 20 rejections count, want %d", x.name, counted, x.counted)
+		}
+	}
+}
+
+// An outsider cannot cause a rollback by writing to addresses that bounce.
+func TestOutsidersDeliveryFailures(t *testing.T) {
+	t.Parallel()
+	const good = `rcpt: [{name: ours, if: "rcpt.domain == 'dest.example'", do: accept}]`
+	for _, x := range []struct {
+		to     string
+		kind   event.ErrorKind
+		caused bool
+	}{{"nobody", event.ErrorRecipient, false}, {"bob", event.ErrorContent, false}, {"bob", event.ErrorRecipient, true}, {"nobody", event.ErrorAuth, true}} {
+		f := newPreviewFixture(t)
+		f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "", deliveredBy("smarthost"))
+		failed := &event.Failed{Recipients: []uint32{0}, Attempt: event.Attempt{Router: "smarthost"}, Error: x.kind}
+		m := f.history.add(t, "spam@junk.example", []string{x.to + "@dest.example"}, "", failed)
+		m.Client.IP = "203.0.113.1"
+		f.history.messages[0].Records[0].ID = mail.NewMessageID(time.Now().Add(-2*time.Minute), 1, [5]byte{})
+		a := f.attribution(t, good, good+`, transports: [{name: smtp, smtp: {max_rcpt: 1}}]`)
+		if got := a.CausedDeliveryFailure(t.Context(), m.ID, "smarthost", "smtp"); got != x.caused {
+			t.Errorf("CausedDeliveryFailure() for %+v = %v", x, got)
+		}
+	}
+}
+
+// A missing signing key is named by the preview and counts against a configuration on trial, even if the replay
+// cannot reproduce the message.
+func TestMissingKeyIsTheCause(t *testing.T) {
+	t.Parallel()
+	const signs = `dkim: [{name: d, selector: "'s'", key: "from.domain + '.key'"}]`
+	f := newPreviewFixture(t)
+	failed := &event.Deferred{Recipients: []uint32{0}, Attempt: event.Attempt{Router: "smarthost"}, Error: event.ErrorInternal}
+	m := f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "", failed)
+	for _, before := range []string{"", strings.Replace(signs, "'s'", "'old'", 1), rejectBob} {
+		got := f.preview(t, before, signs, nil)
+		text := strings.Join(got.Notes, "\n")
+		for _, e := range got.Changes {
+			text += e.Text
+		}
+		if strings.Count(text, "the signing key is missing") != 1 || !strings.Contains(text, "corp.example.key") {
+			t.Errorf("the preview of a change from %q does not name the missing key once: %s", before, text)
+		}
+	}
+	for _, inputs := range []string{m.Inputs, ""} {
+		m.Inputs = inputs
+		if !f.attribution(t, "", signs).CausedDeliveryFailure(t.Context(), m.ID, "smarthost", "smtp") {
+			t.Errorf("with the inputs %q, the missing key does not count", inputs)
 		}
 	}
 }

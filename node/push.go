@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/node/rollout"
 	"quorumta/node/rules"
+	"quorumta/queue/event"
 )
 
 // pushes holds the node's state for cluster-wide configuration pushes.
@@ -32,6 +34,7 @@ func (n *node) wirePushes() (err error) {
 	n.pushes.Rollout, err = rollout.Open(rollout.Options{
 		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Check: n.checkPushedFile, Reload: n.reloadNow, Log: n.log,
 		Now: n.queue.Time, Preview: n.previewBeforePush, Attribute: n.newAttribution, RolledBack: n.auditRollback, Reloadable: isReloadable,
+		Blocked: n.countBlocked,
 	}, n.file.Digest())
 	if err != nil {
 		return err
@@ -95,6 +98,21 @@ func (n *node) afterConfiguration(run func(context.Context) error) func(context.
 		n.awaitConfiguration(ctx, time.Now().Add(catchUpTimeout))
 		return run(ctx)
 	}
+}
+
+// countBlocked implements rollout.Options.Blocked. A host refuses sessions if authentication or TLS fails, or if
+// its greeting is a permanent error.
+func (n *node) countBlocked(hosts []string, since time.Time) (blocked int) {
+	all, waiting, _ := n.delivery.Sites()
+	for _, one := range all {
+		s := one.Status()
+		kind := s.Why.Kind
+		refuses := kind == event.ErrorAuth || kind == event.ErrorTLS || kind == event.ErrorTLSRequired || kind == event.ErrorGreeting && s.Why.Reply.Permanent()
+		if refuses && !s.Since.Before(since) && slices.Contains(hosts, s.Why.Host) {
+			blocked += waiting[s.Key]
+		}
+	}
+	return blocked
 }
 
 // auditRollback records an automatic configuration rollback in the audit log.

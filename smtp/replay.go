@@ -62,6 +62,31 @@ func (m *Recorded) UTF8() bool {
 	return used
 }
 
+// Probe returns a record of the client and sender of m naming only the given recipient.
+func (m *Recorded) Probe(to string) Recorded {
+	return Recorded{At: m.At, Node: m.Node, Client: m.Client, Stage: "rcpt", From: m.Sender(), To: []string{to}, Inputs: m.keptInputs(inTLS, inCert, inUTF8)}
+}
+
+// Anonymous returns a record with the recipients and the size of m, but another client address and sender, and no
+// content.
+func (m *Recorded) Anonymous(ip, from string) Recorded {
+	client := event.Client{IP: ip, Helo: "probe.example", Listener: m.Client.Listener, TLS: m.Client.TLS}
+	return Recorded{
+		At: m.At, Node: m.Node, Client: client, Stage: m.Stage, From: from, To: m.givenRecipients(), Stored: m.Stored,
+		Inputs: m.keptInputs(inTLS, inUTF8, inSize),
+	}
+}
+
+// keptInputs returns the named inputs of m.
+func (m *Recorded) keptInputs(names ...string) (kept policy.Inputs) {
+	for _, name := range names {
+		if value, ok := m.Inputs.Get(name); ok {
+			kept = kept.With(name, value)
+		}
+	}
+	return kept
+}
+
 // Replayed is the result of replaying recorded mail under a configuration.
 type Replayed struct {
 	// Named lists the recipients as the client gave them. It has one entry without an address if the

@@ -3,32 +3,28 @@ package forecast
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"quorumta/delivery/retry"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/security/login"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/event"
 )
 
-const (
-	// Clients are known if their mail was accepted within knownClientWindow. Reading them stops after
-	// maxKnownClients of them or knownClientTimeout.
-	knownClientWindow  = time.Hour
-	maxKnownClients    = 100_000
-	knownClientTimeout = 2 * time.Second
-	// probeRecipient stands in for the recipient of a client that was rejected before it named one. Only a
-	// client that may relay can send to it.
-	probeRecipient = "someone@relay-probe.example"
-	// historyTimeout limits reading the history of one message.
-	historyTimeout = 5 * time.Second
-)
+// historyTimeout limits reading the history of one message.
+const historyTimeout = 5 * time.Second
 
 // Attribution determines whether the configuration on trial has caused a failure, by replaying it through that
 // configuration and the last known good one. It is safe for concurrent use.
 type Attribution struct {
+	// Pushed is the time of the push. It defaults to the time of NewAttribution, and must not change after first use.
+	Pushed time.Time
+
 	queue                History
 	changes, unevaluated Changes
 
@@ -36,8 +32,12 @@ type Attribution struct {
 	trial, good *side
 	// latest is the time of the latest replay, which must not decrease.
 	latest time.Time
-	// known holds the addresses of known clients. It is nil until it is needed.
-	known map[string]bool
+	// baseline is nil until it is needed.
+	baseline *baseline
+	// relays holds the addresses of clients that are known to be allowed to relay.
+	relays map[string]bool
+	// probes counts the anonymous replays, so that each has its own sender.
+	probes int
 }
 
 // NewAttribution returns an Attribution, which takes ownership of both configurations if it succeeds.
@@ -49,7 +49,9 @@ func NewAttribution(trial, good *Configuration, changes Changes, q History) (*At
 	for _, s := range sides {
 		s.connections = true // so that a lowered limit is recognized as the cause
 	}
-	return &Attribution{queue: q, changes: changes, unevaluated: changes.unevaluated(), trial: sides[0], good: sides[1]}, nil
+	return &Attribution{
+		Pushed: time.Now(), queue: q, changes: changes, unevaluated: changes.unevaluated(), trial: sides[0], good: sides[1], relays: map[string]bool{},
+	}, nil
 }
 
 // Close closes both configurations.
@@ -73,8 +75,9 @@ func (a *Attribution) replayLocked(ctx context.Context, m *recorded) (trial, goo
 // accepts reports whether a fate is known and not a rejection.
 func accepts(f fate) bool { return f.Do != "" && !isRejected(&f.Fate) }
 
-// CausedRejection reports whether the last known good configuration would have accepted the rejected mail. If the
-// record does not say, the rejection counts only for a client whose mail that configuration did accept.
+// CausedRejection reports whether the last known good configuration would have accepted the rejected mail. An
+// outsider's rejection counts only if the configuration on trial fails most of the baseline, or if it is an
+// internal failure and the client has had no more of them than it had recipients in the baseline.
 func (a *Attribution) CausedRejection(ctx context.Context, r *rejectlog.Refusal) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -83,36 +86,21 @@ func (a *Attribution) CausedRejection(ctx context.Context, r *rejectlog.Refusal)
 	switch {
 	case err != nil, accepts(trial[0]): // the replay does not explain the rejection, as with an unchanged rate limit
 		return false
-	case good[0].Do == "":
-		return trial[0].Do != "" && a.isKnownLocked(ctx, r)
-	case !slices.ContainsFunc(good, accepts):
+	case good[0].Do == "" && trial[0].Do == "", good[0].Do != "" && !slices.ContainsFunc(good, accepts):
 		return false
-	case len(m.To) > 0, a.isKnownLocked(ctx, r):
+	case a.isTrustedLocked(ctx, m):
 		return true
 	}
-	m.Stage, m.To = "rcpt", []string{probeRecipient}
-	good, _, err = a.good.play(ctx, m)
-	return err == nil && accepts(good[0])
-}
-
-// isKnownLocked reports whether the rejected client has authenticated, or has recently had mail accepted.
-func (a *Attribution) isKnownLocked(ctx context.Context, r *rejectlog.Refusal) bool {
-	if a.known == nil && r.Login == "" {
-		a.known = map[string]bool{}
-		ctx, cancel := context.WithTimeout(ctx, knownClientTimeout)
-		defer cancel()
-		// After an error, the clients that have been read will have to do.
-		_, _ = a.queue.Histories(ctx, queue.Span{From: queue.FirstID(r.At.Add(-knownClientWindow))}, func(h *queue.History) error {
-			if c := &h.Accepted().Client; c.Listener != "" {
-				a.known[c.IP] = true
-			}
-			if len(a.known) >= maxKnownClients {
-				return queue.ErrEnough
-			}
-			return nil
-		})
+	b := a.baselineLocked(ctx)
+	c := b.clients[clientKey(r.Client)]
+	switch {
+	case b.broken: // if the record does not show that the mail would have been accepted, the client must be known
+		return c != nil || good[0].Do != "" && len(m.To) > 0
+	case c == nil, c.counted >= c.accepted, !strings.HasPrefix(r.Reply, "451 4.3."):
+		return false
 	}
-	return r.Login != "" || a.known[r.Client]
+	c.counted++
+	return true
 }
 
 // CausedLoginFailure reports whether the last known good configuration accepts credentials that the named
@@ -127,22 +115,41 @@ func (a *Attribution) CausedLoginFailure(ctx context.Context, backends []string,
 }
 
 // CausedDeliveryFailure reports whether the last known good configuration would have delivered a message
-// differently, for which an attempt with the named router and transport has failed.
+// differently, for which an attempt with the named router and transport has failed. An outsider's message counts
+// only if the host failed, the recipient had mail delivered in the baseline, or the configuration on trial fails
+// most of the baseline. Bounces do not count, since outsiders can choose their recipients.
 func (a *Attribution) CausedDeliveryFailure(ctx context.Context, id mail.MessageID, router, transport string) bool {
-	if a.unevaluated.touch("routers["+router+"]", "transports["+transport+"]", "pools", "dns") {
-		return true
-	}
+	unevaluated := a.unevaluated.touch("routers["+router+"]", "transports["+transport+"]", "pools", "dns")
 	m := a.readMessage(ctx, id)
-	if m == nil || m.unplayable {
-		return a.changes.touch("routers")
+	if m == nil {
+		return unevaluated || a.changes.touch("routers")
 	}
+	kind, to, recorded := firstFailure(m.history, router)
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	switch {
+	case m.report != nil, !unevaluated && !a.deliversDifferentlyLocked(ctx, m, router, kind):
+		return false
+	case recorded && retry.ClassOf(kind) == retry.Host, a.isTrustedLocked(ctx, m):
+		return true
+	}
+	b := a.baselineLocked(ctx)
+	addressed := kind == event.ErrorSender || kind == event.ErrorRecipient // by the next hop, not by a router
+	return b.broken || addressed && slices.ContainsFunc(to, func(r mail.Address) bool { return b.delivered[r] })
+}
+
+// deliversDifferentlyLocked reports whether the configurations differ in how m leaves by the router. If the replay
+// cannot tell, it reports whether they differ in the settings that can cause a failure of this kind.
+func (a *Attribution) deliversDifferentlyLocked(ctx context.Context, m *recorded, router string, kind event.ErrorKind) bool {
+	suspect := a.changes.touch("routers") || kind == event.ErrorInternal && a.changes.touch("dkim", "arc", "rewrites", "srs", "batv")
+	if m.unplayable {
+		return suspect
+	}
 	trial, good, err := a.replayLocked(ctx, m)
 	for i := 0; err == nil && i < len(trial); i++ {
 		t, g := &trial[i], &good[i]
-		if t.unknown != "" || g.unknown != "" {
-			if a.changes.touch("routers") {
+		if t.unknown != "" || g.unknown != "" || kind == event.ErrorInternal && (t.uncertain != "" || !accepts(*t)) {
+			if suspect {
 				return true
 			}
 		} else if slices.ContainsFunc(t.To, func(w api.Way) bool { return w.Router == router }) && len(compare(&g.Fate, &t.Fate)) > 0 {

@@ -139,6 +139,9 @@ func routeChange(before, after *api.Way) change {
 		c.what = "would go to " + after.Via + " instead of " + before.Via
 	case before.Reply == "":
 		c.what = "would " + describeRoute(after) + " instead of going to " + before.Via
+		if after.Via != "" { // the outbound rules failed, not the router
+			c.before, c.after = "", after.Reply
+		}
 	case after.Reply == "":
 		c.what = "would not " + describeRoute(before) + ", but go to " + after.Via
 	default:

@@ -90,7 +90,7 @@ type run struct {
 func Replay(ctx context.Context, o Options) (*Result, error) {
 	r := &run{Options: o, lastProgress: time.Now(), earlier: predecessors{o.Earlier, o.Changes, map[int]*side{}}}
 	defer r.earlier.close()
-	r.tally.keepsDetails = o.Details
+	r.tally.keepsDetails, r.tally.earlier = o.Details, o.Earlier
 	r.tally.Unevaluated = o.Changes.NotEvaluated()
 	var err error
 	if r.sides, err = newSides(o.Today, o.Tomorrow, o.Changes); err != nil {

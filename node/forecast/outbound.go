@@ -47,6 +47,7 @@ func (s *side) prepareOutbound(ctx context.Context, p *smtp.Replayed, q *route.R
 		f.uncertain = missing.What
 	} else if refusal, ok := errors.AsType[*outgoing.Refusal](err); ok {
 		way.Reply = refusal.Reply.String() + ": " + refusal.Err.Error()
+		f.fault = way.Reply
 	} else if err != nil {
 		f.uncertain = "a readable header"
 	}

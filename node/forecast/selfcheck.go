@@ -93,6 +93,8 @@ func (s *side) contradicts(m *recorded, p *smtp.Replayed, fates []fate) bool {
 // Earlier is a configuration that was in effect before the current one.
 type Earlier struct {
 	From, Until time.Time
+	// RolledBack is set if a rollback ended it.
+	RolledBack bool
 	// Open compiles it. The caller closes the result.
 	Open func(context.Context) (*Configuration, error)
 }

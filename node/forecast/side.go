@@ -200,6 +200,8 @@ type fate struct {
 	address, unknown string
 	// uncertain names missing information that could hide a difference between the configurations.
 	uncertain string
+	// fault is why the outbound rules cannot prepare the message, such as a missing signing key.
+	fault string
 }
 
 // play replays acceptance and routing, and returns a fate for each recipient that the client gave. For the

@@ -11,6 +11,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/state"
 )
 
 const (
@@ -28,6 +29,7 @@ type tally struct {
 	// details holds the changed or unknown decisions since the last progress report.
 	details      []api.Decision
 	keepsDetails bool
+	earlier      []Earlier
 	// diverged counts mail that an earlier configuration handled, and that the current one treats differently.
 	diverged int
 	// taken and refused count recorded recipients. moved is the net increase in rejections, and newlyRejected
@@ -35,6 +37,8 @@ type tally struct {
 	taken, refused, moved, newlyRejected int
 	// delivered and undelivered count recorded first attempts. stuck is the net increase in undelivered ones.
 	delivered, undelivered, stuck int
+	// faults holds up to maxNames+1 failures of the proposed outbound rules that no listed change names.
+	faults []string
 }
 
 // effect aggregates the decisions with the same change.
@@ -45,13 +49,24 @@ type effect struct {
 	last             *recorded
 }
 
-// countMessage counts an accepted message, its recipients and its first attempts.
+// countMessage counts an accepted message, its recipients and its first attempts. It omits attempts that say
+// nothing about the current configuration, because they would raise the failure rate that a trial tolerates: those
+// under a configuration that was rolled back, and those that failed for a local cause that has been repaired.
 func (t *tally) countMessage(h *queue.History) {
 	t.Messages++
 	if a := h.Accepted(); a.Client.Listener != "" {
 		t.taken += len(a.Envelope.Recipients)
 	}
+	repaired := slices.ContainsFunc(h.Records, func(r state.Record) bool { _, ok := r.Event.(*event.Delivered); return ok })
 	for _, r := range h.Records {
+		if d, ok := r.Event.(*event.Deferred); ok && repaired && (d.Error == event.ErrorInternal || d.Error == event.ErrorAuth) {
+			continue
+		}
+		if slices.ContainsFunc(t.earlier, func(e Earlier) bool {
+			return e.RolledBack && !r.At.Before(e.From) && r.At.Before(e.Until.Add(applyDelay))
+		}) {
+			continue
+		}
 		delivered, undelivered := event.FirstAttempt(r.Event)
 		t.delivered, t.undelivered = t.delivered+delivered, t.undelivered+undelivered
 	}
@@ -103,6 +118,9 @@ func (t *tally) countDifferences(m *recorded, before, after []fate) {
 		changes, lacking := compareFates(b, a)
 		if m.unreproduced {
 			changes, lacking = []change{{kind: unknown, what: notReproduced}}, notReproduced
+		}
+		if a.fault != "" && !slices.ContainsFunc(changes, func(c change) bool { return c.after == a.fault }) {
+			t.faults = appendName(t.faults, a.fault)
 		}
 		if len(changes) == 0 {
 			continue
@@ -206,6 +224,9 @@ func (t *tally) result() *api.Forecast {
 	if n := len(f.Unevaluated); n > 0 {
 		f.Summary += " The preview did not evaluate " + pluralize(n, "changed setting") + "."
 		f.Notes = append(f.Notes, "The preview does not cover changes to these keys: "+strings.Join(f.Unevaluated, ", ")+".")
+	}
+	for _, fault := range t.faults {
+		f.Notes = append(f.Notes, "The new configuration cannot prepare some of this mail for delivery, so the preview does not show how it would be sent: "+fault+".")
 	}
 	asked, tried := t.taken+t.refused, t.delivered+t.undelivered
 	f.Before = api.Shares{Refused: share(t.refused, asked), Undelivered: share(t.undelivered, tried)}

@@ -4,9 +4,12 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/rejectlog"
@@ -45,13 +48,15 @@ type outcomes struct {
 	Refused     int `json:"refused"`
 	Delivered   int `json:"delivered"`
 	Undelivered int `json:"undelivered"`
+	// Logins is how many of Refused are failed logins.
+	Logins int `json:"logins,omitempty"`
 	// Attributed means that only failures caused by the configuration are counted. Older versions count all.
 	Attributed bool `json:"attributed,omitempty"`
 }
 
 // add adds more to o.
 func (o *outcomes) add(more outcomes) {
-	o.Taken, o.Refused = o.Taken+more.Taken, o.Refused+more.Refused
+	o.Taken, o.Refused, o.Logins = o.Taken+more.Taken, o.Refused+more.Refused, o.Logins+more.Logins
 	o.Delivered, o.Undelivered = o.Delivered+more.Delivered, o.Undelivered+more.Undelivered
 }
 
@@ -63,11 +68,25 @@ func (o outcomes) exceededLimit(most api.Shares) string {
 	}
 	switch {
 	case exceeds(o.Refused, o.Taken, most.Refused):
-		return fmt.Sprintf("%d of %d recipients were rejected, above the limit of %.0f%%", o.Refused, o.Refused+o.Taken, 100*most.Refused)
+		return o.describeRejections() + fmt.Sprintf(", above the limit of %.0f%%", 100*most.Refused)
 	case exceeds(o.Undelivered, o.Delivered, most.Undelivered):
 		return fmt.Sprintf("%d of %d first delivery attempts were deferred or failed, above the limit of %.0f%%", o.Undelivered, o.Undelivered+o.Delivered, 100*most.Undelivered)
 	}
 	return ""
+}
+
+// describeRejections says how many logins failed and how many recipients were rejected.
+func (o outcomes) describeRejections() string {
+	rejected := o.Refused - o.Logins
+	text := fmt.Sprintf("%d of %d recipients were rejected", rejected, rejected+o.Taken)
+	if o.Logins == 0 {
+		return text
+	}
+	logins := english.Plural(o.Logins, "login", "") + " failed"
+	if rejected > 0 {
+		logins += " and " + text
+	}
+	return fmt.Sprintf("%s, a failure rate of %.0f%%", logins, 100*float64(o.Refused)/float64(o.Refused+o.Taken))
 }
 
 // counts holds this node's recent outcomes while it runs a configuration on trial.
@@ -84,7 +103,8 @@ func (c *counts) stop() {
 	}
 }
 
-// recent returns the outcomes of the last minute under the given configuration.
+// recent returns the outcomes of the last minute under the given configuration. A host that refuses the session is
+// tried with only a few messages, so those that wait for it count as deferred.
 func (c *counts) recent(_ context.Context, number uint64) (outcomes, error) {
 	sum := outcomes{Attributed: true}
 	m := c.current.Load()
@@ -92,11 +112,15 @@ func (c *counts) recent(_ context.Context, number uint64) (outcomes, error) {
 		return sum, nil
 	}
 	m.mu.Lock()
-	defer m.mu.Unlock()
 	for _, x := range m.last {
 		if time.Now().UnixNano()/int64(step)-x.step < steps {
 			sum.add(x.outcomes)
 		}
+	}
+	hosts := slices.Clone(m.failedHosts)
+	m.mu.Unlock()
+	if m.blocked != nil && len(hosts) > 0 {
+		sum.Undelivered += m.blocked(hosts, m.since)
 	}
 	return sum, nil
 }
@@ -121,14 +145,18 @@ type suspect struct {
 type trialMonitor struct {
 	number uint64
 	since  time.Time
+	// blocked is Options.Blocked.
+	blocked func(hosts []string, since time.Time) int
 	// Each kind of failure has its own queue and worker, so that slow checks do not delay the others. A failure
 	// that finds its queue full is not counted.
 	rejections, logins, deliveries chan suspect
 	cancel                         context.CancelFunc
 	workers                        sync.WaitGroup
 
-	mu   sync.Mutex // guards last
-	last [steps]struct {
+	mu sync.Mutex // guards the rest
+	// failedHosts holds up to maxSuspects hosts at which the configuration has caused a failure.
+	failedHosts []string
+	last        [steps]struct {
 		step int64
 		outcomes
 	}
@@ -144,6 +172,15 @@ func (m *trialMonitor) add(more outcomes) {
 		x.step, x.outcomes = now, outcomes{}
 	}
 	x.add(more)
+}
+
+// addFailedHost records that the configuration has caused a failure at host.
+func (m *trialMonitor) addFailedHost(host string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if host != "" && len(m.failedHosts) < maxSuspects && !slices.Contains(m.failedHosts, host) {
+		m.failedHosts = append(m.failedHosts, host)
+	}
 }
 
 // offer queues a failure for attribution, without blocking.
@@ -163,7 +200,7 @@ func (r *Rollout) monitor(ctx context.Context, h *history, wanted bool) {
 		return
 	}
 	m := &trialMonitor{
-		number: h.newest.Number, since: time.Unix(h.trial.Since, 0),
+		number: h.newest.Number, since: time.Unix(h.trial.Since, 0), blocked: r.o.Blocked,
 		rejections: make(chan suspect, maxSuspects), logins: make(chan suspect, maxSuspects), deliveries: make(chan suspect, maxSuspects),
 	}
 	ctx, m.cancel = context.WithCancel(ctx)
@@ -215,7 +252,7 @@ func (r *Rollout) Rejected(x rejectlog.Refusal) {
 // LoginFailed reports credentials that the named backends did not accept. It does not block.
 func (r *Rollout) LoginFailed(backends []string, attempt login.Attempt) {
 	if m := r.counts.current.Load(); m != nil {
-		offer(m.logins, suspect{outcomes{Refused: 1}, func(ctx context.Context, a Attribution) bool {
+		offer(m.logins, suspect{outcomes{Refused: 1, Logins: 1}, func(ctx context.Context, a Attribution) bool {
 			return a.CausedLoginFailure(ctx, backends, attempt)
 		}})
 	}
@@ -240,9 +277,13 @@ func (r *Rollout) Folded(records []state.Record) {
 		} else if at := event.AttemptOf(e); at != nil && at.Node == name {
 			delivered, undelivered := event.FirstAttempt(e)
 			if more.Delivered += delivered; undelivered > 0 {
-				router, transport := at.Router, at.Transport
+				router, transport, host := at.Router, at.Transport, at.Host
 				offer(m.deliveries, suspect{outcomes{Undelivered: undelivered}, func(ctx context.Context, a Attribution) bool {
-					return a.CausedDeliveryFailure(ctx, id, router, transport)
+					caused := a.CausedDeliveryFailure(ctx, id, router, transport)
+					if caused {
+						m.addFailedHost(host)
+					}
+					return caused
 				}})
 			}
 		}

@@ -26,3 +26,17 @@ func TestFailureRatesTriggerRollback(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackReasonNamesLogins(t *testing.T) {
+	for want, o := range map[string]outcomes{
+		"12 of 15 recipients were rejected, above":                                     {Refused: 12, Taken: 3},
+		"12 logins failed, a failure rate of 80%, above":                               {Refused: 12, Logins: 12, Taken: 3},
+		"1 login failed and 11 of 14 recipients were rejected, a failure rate of 80%,": {Refused: 12, Logins: 1, Taken: 3},
+	} {
+		var sum outcomes
+		sum.add(o)
+		if got := sum.exceededLimit(api.Shares{Refused: margin}); !strings.HasPrefix(got, want) {
+			t.Errorf("reason for %+v = %q, want %q", o, got, want)
+		}
+	}
+}

@@ -40,7 +40,7 @@ const (
 	longestPause = 5 * time.Minute
 )
 
-// Options configures a Rollout. All fields are required, except the last two.
+// Options configures a Rollout. All fields are required, except Blocked and the last two.
 type Options struct {
 	Node Cluster
 	// File is the configuration file, and Data the data directory.
@@ -56,6 +56,9 @@ type Options struct {
 	Preview func(ctx context.Context, text []byte) (f *api.Forecast, newlyRejected float64, err error)
 	// Attribute compiles the running and the last known good configuration, to find the cause of failures.
 	Attribute func(good []byte) (Attribution, error)
+	// Blocked returns how many deliveries on this node wait for those of the hosts that are reachable, but began
+	// to refuse sessions after the given time.
+	Blocked func(hosts []string, since time.Time) int
 	// RolledBack is called on an automatic rollback.
 	RolledBack func(ctx context.Context, number uint64, why string)
 	Now        func() time.Time

@@ -247,7 +247,7 @@ func describeUnconfirmed(u *api.Unconfirmed) string {
 	if u.TakenBack != "" {
 		return fmt.Sprintf("configuration %d was ROLLED BACK: %s", u.Number, console.OneLine(u.TakenBack))
 	}
-	return fmt.Sprintf("configuration %d will be rolled back at %s, or sooner if more than %.0f%% of recipients are rejected or %.0f%% of first delivery attempts fail\n"+
+	return fmt.Sprintf("configuration %d will be rolled back at %s, or sooner if more than %.0f%% of recipients and logins are rejected or %.0f%% of first delivery attempts fail\n"+
 		"    to keep it: quorumta cluster config confirm", u.Number, u.Until.Local().Format(time.DateTime), 100*u.Most.Refused, 100*u.Most.Undelivered)
 }
 

@@ -30,7 +30,7 @@ func ConfigurationsOf(c Clock, status *api.Status) Configurations {
 		out.Headline, out.More = Of("Configuration ", u.Number, " was rolled back"), Of("Reason: ", Named(u.TakenBack), ".")
 	case u != nil:
 		out.Headline, out.Waits = Of("Configuration ", u.Number, " is awaiting confirmation"), u.Number
-		out.More = Of(fmt.Sprintf("Unless you confirm it, it is rolled back %s. It is rolled back sooner if more than %.0f%% of recipients are rejected or more than %.0f%% of first delivery attempts fail.",
+		out.More = Of(fmt.Sprintf("Unless you confirm it, it is rolled back %s. It is rolled back sooner if more than %.0f%% of recipients and logins are rejected or more than %.0f%% of first delivery attempts fail.",
 			c.In(u.Until.Time), 100*u.Most.Refused, 100*u.Most.Undelivered))
 	}
 	for _, p := range slices.Backward(status.Configurations) {
