@@ -48,7 +48,7 @@ func TestConcurrentChangesAreNotOverwritten(t *testing.T) {
 	}
 	done := send(http.MethodPost, "/act/remove").Header().Get("Location")
 	s.works.going.Wait()
-	if page := send(http.MethodGet, done).Body.String(); !strings.Contains(page, "Removed: 1 message") || !strings.Contains(page, "released by tom after") {
+	if page := send(http.MethodGet, done).Body.String(); !strings.Contains(page, "Removed: 1 message") || !strings.Contains(page, "after you opened the form (released by tom)") {
 		t.Errorf("result page = %s, want 1 message removed and the other reported as released by tom", page)
 	}
 	if w := send(http.MethodPost, "/site/x.example/resume"); w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), "tom suspended") {
