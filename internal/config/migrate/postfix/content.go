@@ -136,6 +136,13 @@ func (c *conversion) convertContentChecks() {
 	names := migrate.Names{}
 	for _, name := range []string{"header_checks", "mime_header_checks"} {
 		for _, g := range c.groupByChecks(name) {
+			if name == "mime_header_checks" && g.alike == g.p.value("header_checks") { // the default
+				if g.alike != "" {
+					c.note(g.p, name, migrate.Partly, "header_checks applies to the main header and to attachment file names, but not to other headers of MIME parts or attached messages")
+				}
+				c.note(g.p, name, migrate.Taken, "the value is the same as that of header_checks")
+				continue
+			}
 			here := migrate.Always()
 			if len(g.listeners) < len(c.result.Listeners) {
 				here = onListeners(g.listeners)

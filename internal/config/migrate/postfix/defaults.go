@@ -30,6 +30,7 @@ var defaults = map[string]string{
 	"message_size_limit":                        "10240000",
 	"milter_content_timeout":                    "300s",
 	"milter_default_action":                     "tempfail",
+	"mime_header_checks":                        "$header_checks",
 	"mydestination":                             "$myhostname, localhost.$mydomain, localhost",
 	"mynetworks":                                "127.0.0.0/8 [::1]/128",
 	"myorigin":                                  "$myhostname",

@@ -1,6 +1,7 @@
 package postfix
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -24,6 +25,10 @@ func (c *conversion) convertListeners() {
 			continue
 		}
 		addresses := c.listenAddresses(s)
+		if len(addresses) == 0 {
+			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " smtpd", Fate: migrate.Stricter, Why: "the listener is omitted because it has no valid address and port; add it to listeners"})
+			continue
+		}
 		name := names.New(listenerName(s.name))
 		c.services[i].text, c.services[i].kind = "smtpd", "inet"
 		c.services[i].options.set["#listener"] = setting{name: "#listener", text: name}
@@ -65,7 +70,10 @@ func listenerName(service string) string {
 	return "port" + service[strings.LastIndexByte(service, ':')+1:]
 }
 
-// listenAddresses returns the host:port addresses that a service listens on.
+// listenHost matches a host name or IP address that a service can listen on.
+var listenHost = regexp.MustCompile(`^([\w.-]+|\[[\w:.%]+\])$`)
+
+// listenAddresses returns the host:port addresses that a service listens on. It omits invalid ones.
 func (c *conversion) listenAddresses(s service) []string {
 	host, port := "", s.name
 	if i := strings.LastIndexByte(s.name, ':'); i >= 0 {
@@ -73,6 +81,9 @@ func (c *conversion) listenAddresses(s service) []string {
 	}
 	if ports[port] != "" {
 		port = ports[port]
+	}
+	if !number.MatchString(port) || host != "" && !listenHost.MatchString(host) {
+		return nil
 	}
 	if host != "" {
 		return []string{host + ":" + port}
@@ -83,11 +94,16 @@ func (c *conversion) listenAddresses(s service) []string {
 		case on == "all":
 			return []string{":" + port}
 		case on == "loopback-only" || on == "localhost":
+			if s.options.value("inet_protocols") != "ipv4" {
+				c.note(s.options, "inet_interfaces", migrate.Partly, on+" becomes 127.0.0.1; add a listener if clients connect to ::1")
+			}
 			on = "127.0.0.1"
 		case strings.Contains(on, ":") && !strings.HasPrefix(on, "["):
 			on = "[" + on + "]"
 		}
-		if !slices.Contains(list, on+":"+port) {
+		if !listenHost.MatchString(on) {
+			c.note(s.options, "inet_interfaces", migrate.Stricter, on+" is not a host name or IP address, so nothing listens there; see listeners[].address")
+		} else if !slices.Contains(list, on+":"+port) {
 			list = append(list, on+":"+port)
 		}
 	}
@@ -143,7 +159,7 @@ func (c *conversion) configureListener(row migrate.Row, p *parameters) migrate.R
 			c.note(p, "smtpd_discard_ehlo_keywords", migrate.Partly, "listeners[].extensions can withhold only DSN, CHUNKING, PIPELINING and SMTPUTF8")
 		}
 	}
-	if s, set := p.find("smtpd_banner"); set && s.text != "$myhostname ESMTP $mail_name" {
+	if s, set := p.find("smtpd_banner"); set {
 		if banner := strings.TrimSpace(strings.TrimPrefix(p.value("smtpd_banner"), p.value("myhostname"))); strings.Contains(s.text, "$mail_name") || banner == "" || banner == "ESMTP" {
 			c.note(p, "smtpd_banner", migrate.Taken, "the greeting contains only the host name")
 		} else {

@@ -151,6 +151,7 @@ func (c *conversion) reportDefaults() {
 		c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "master.cf", Fate: migrate.Partly, Why: "it was not given, so there is one listener, on port 25, and no custom transport"})
 	}
 	c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "postmaster@" + m.value("myhostname"), Fate: migrate.Partly, Why: "this address is accepted from every client and bypasses rules and content_filter; its mail goes to the address in the postmaster key"})
+	c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "user@[ADDRESS]", Fate: migrate.Partly, Why: "Postfix treats the IP addresses in inet_interfaces and proxy_interfaces as local domains; here mail for them is relayed or rejected like mail for any other domain"})
 	for _, d := range []struct {
 		name    string
 		differs bool
@@ -160,10 +161,11 @@ func (c *conversion) reportDefaults() {
 		{"recipient_delimiter", !strings.Contains(m.value("recipient_delimiter"), "+"), "a table entry for user or user@, without a domain, also matches user+detail"},
 		{"smtpd_helo_required", !isEnabled(m, "smtpd_helo_required"), "HELO or EHLO is always required before MAIL"},
 		{"allow_percent_hack", isEnabled(m, "allow_percent_hack") || isEnabled(m, "swap_bangpath"), "local parts of the form user%site and site!user are not rewritten to user@site"},
+		{"resolve_dequoted_address", m.value("resolve_dequoted_address") != "no", `a quoted local part such as "user@site" is not treated as an address`},
 		{"smtpd_client_event_limit_exceptions", m.value("smtpd_client_connection_count_limit") != "0", "limits.per_client also applies to the clients in mynetworks"},
 		{"maximal_queue_lifetime", c.result.Sections.Get("retry") == nil, "the default retry schedule differs from that of Postfix; see retry"},
 		{"delay_warning_time", c.result.Sections.Get("dsn") == nil, "senders get a delay warning after four hours; see dsn.warn_after"},
-		{"message_drop_headers", !c.isSet("message_drop_headers"), "Bcc, Content-Length, Resent-Bcc and Return-Path headers are not removed from relayed mail; see policy.content[].headers_remove"},
+		{"message_drop_headers", !c.isSet("message_drop_headers") && m.value("message_drop_headers") == "", "Bcc, Content-Length, Resent-Bcc and Return-Path headers are not removed from relayed mail; see policy.content[].headers_remove"},
 	} {
 		if d.differs {
 			c.note(m, d.name, migrate.Partly, d.why)

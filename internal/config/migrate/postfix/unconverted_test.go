@@ -55,7 +55,13 @@ func TestWhatIsNotUnderstoodIsReported(t *testing.T) {
 		{master: "628 inet n - n - - qmqpd", want: "stricter: 628 qmqpd"},
 		{main: "myhostname = a.example # ours", want: "the text after #"},
 		{main: "mynetworks = 10.1.2.3/8", want: "not a valid network"},
+		{main: "inet_interfaces = 127.0.0.1, 192.168.0.0/24", want: "192.168.0.0/24 is not a host name or IP address"},
+		{main: "inet_interfaces = loopback-only", want: "::1"},
+		{master: "nosuchport inet n - n - - smtpd", want: "stricter: nosuchport smtpd"},
+		{main: "header_checks = regexp:{ {/^Subject: x/ REJECT} }", want: "partly: mime_header_checks"},
 		{want: "bare LF"},
+		{want: "user@[ADDRESS]"},
+		{want: "resolve_dequoted_address"},
 	} {
 		report := convertText(t, "", c.main, c.master).Report.Sorted()
 		if !slices.ContainsFunc(report, func(l migrate.Line) bool { return l.Fate != migrate.Taken && strings.Contains(l.String(), c.want) }) {
@@ -75,5 +81,16 @@ func TestPostconfIsPreferred(t *testing.T) {
 	}
 	if r := convertText(t, "/bin/false", main, ""); !strings.HasPrefix(r.Parser, migrate.BuiltInParser+", because postconf failed") {
 		t.Errorf("Parser = %q, want the built-in parser and the reason", r.Parser)
+	}
+}
+
+// The report does not list a difference for a default of postconf that has been converted.
+func TestConvertedDefaultsAreNotReported(t *testing.T) {
+	testenv.SkipIfShort(t, "it runs postconf")
+	const main = "mynetworks = 127.0.0.0/8\nsmtpd_banner = $myhostname ESMTP $mail_name\nheader_checks = regexp:{ {/^Subject: x/ REJECT} }"
+	for _, l := range convertText(t, testenv.Program(t, "postfix", "postconf"), main, "").Report.Sorted() {
+		if l.Fate != migrate.Taken && (l.Fate != migrate.Partly || strings.HasPrefix(l.What, "message_drop_headers")) {
+			t.Errorf("the report has %v", l)
+		}
 	}
 }
