@@ -48,7 +48,7 @@ type evaluator struct {
 }
 
 // newEvaluator builds the policy rules, rewrite rules and routers of f. Evaluation performs DNS queries but
-// sends no mail. For probing, blocklists are queried and the routers do not resolve next hops.
+// sends no mail. For probing, blocklists and SPF are queried and the routers do not resolve next hops.
 func newEvaluator(f *config.File, probing bool) (*evaluator, error) {
 	j := &evaluator{file: f, unknowns: map[string]bool{}, resolver: &resolver{}}
 	settings, err := rules.DNS(f)
@@ -82,8 +82,8 @@ func newEvaluator(f *config.File, probing bool) (*evaluator, error) {
 	if j.table, err = rules.Routers(f, options, j.opened.Tables, slog.New(slog.DiscardHandler)); err != nil {
 		return nil, err
 	}
-	if j.sources = j.policySources(); probing { // the old server queries the lists now, too
-		j.sources.Listed = j.resolver.blocklists()
+	if j.sources = j.policySources(); probing { // the old server makes these queries now, too
+		j.sources.Listed, j.sources.SPF = j.resolver.blocklists(), j.resolver.checkSPF
 	}
 	return j, nil
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"quorumta/internal/dns"
+	"quorumta/internal/policy"
+	"quorumta/internal/security/mailauth/authresults"
 )
 
 // maxFailureTime is how long DNS queries may keep failing before the resolver stops sending them. Otherwise
@@ -90,6 +92,17 @@ func (r *resolver) blocklists() func(ctx context.Context, zone, key string) (str
 		}
 		return lists.Listed(ctx, zone, key)
 	}
+}
+
+// checkSPF returns the SPF result for the client and sender, and records a DNS failure.
+func (r *resolver) checkSPF(ctx context.Context, f *policy.Facts) (result string, err error) {
+	err = r.lookUp(func() error {
+		if result = authresults.New(authresults.Options{Resolver: r.Resolver}).SPF(ctx, f.ClientIP, f.Helo, f.Sender).Result; result == authresults.TempError {
+			return dns.ErrTemporary
+		}
+		return nil
+	})
+	return result, err
 }
 
 // mxSuffix marks the host that namesOnly returns as the mail exchanger of a domain.

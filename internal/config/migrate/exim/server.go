@@ -73,7 +73,7 @@ func (s *Server) Subjects() probe.Subjects {
 	for _, e := range s.c.endpoints() {
 		all.Listeners = append(all.Listeners, e.host+":"+e.port)
 	}
-	if len(s.c.result.Logins) > 0 {
+	if o, set := settings.Get(s.c.file.Main, "auth_advertise_hosts"); len(s.c.result.Logins) > 0 && (!set || o.Value != "") {
 		all.Authenticating = all.Listeners[:min(1, len(all.Listeners))]
 	}
 	read := map[string]bool{}
@@ -152,7 +152,7 @@ func (r *run) writeConfig(ctx context.Context, dir string) error {
 	spool := filepath.Join(dir, "spool")
 	own := []string{
 		"spool_directory = " + spool, "log_file_path = " + spool + "/%slog", "keep_environment =", "smtp_accept_max_nonmail = 1000000",
-		"smtp_accept_max_per_connection = 0", "smtp_max_synprot_errors = 0", "smtp_enforce_sync = false",
+		"smtp_accept_max_per_connection = 0", "smtp_max_synprot_errors = 1000000", "smtp_enforce_sync = false",
 	}
 	var b strings.Builder
 	if _, set := r.c.option("keep_environment"); set {

@@ -35,7 +35,7 @@ func TestCompareNeverCountsAMissingAnswerAsAMatch(t *testing.T) {
 
 func TestProbesCoverEachSubjectAndItsNearMisses(t *testing.T) {
 	s := Subjects{Listeners: []string{":25", ":587"}}
-	s.Scan("domains = corp.example\n# comment.example\nnets = 10.1.0.0/16 [2001:db8::]/64\n192.0.2 REJECT\n/^ann@shop\\.example$/ smtp:[hub.example]:26\nabuse@ OK\n")
+	s.Scan("domains = corp.example\n# comment.example\nnets = 10.1.0.0/16 [2001:db8::]/64\n192.0.2 REJECT\n/^ann@shop\\.example$/ smtp:[hub.example]:26\nabuse@ OK\nbind = 0.0.0.0\n")
 	var seen []string
 	for _, p := range s.Probes() {
 		seen = append(seen, p.Listener, p.Client.String(), "to "+p.Recipient, "from "+p.Sender)
@@ -47,6 +47,9 @@ func TestProbesCoverEachSubjectAndItsNearMisses(t *testing.T) {
 		if !slices.Contains(seen, want) {
 			t.Errorf("no probe has %s", want)
 		}
+	}
+	if slices.Contains(seen, "0.0.0.1") {
+		t.Error("a probe has an impossible client address")
 	}
 	if slices.Contains(seen, "to unlisted-user@comment.example") {
 		t.Error("a probe was derived from a comment")

@@ -155,6 +155,9 @@ func (s Subjects) addresses() (all []string) {
 	return all
 }
 
+// thisNetwork holds the addresses that no client can have (RFC 1122, section 3.2.1.3).
+var thisNetwork = netip.MustParsePrefix("0.0.0.0/8")
+
 // clients returns the last address of each network and the first one after it.
 func (s Subjects) clients() (all []netip.Addr) {
 	for _, net := range distinct(s.Networks) {
@@ -164,7 +167,7 @@ func (s Subjects) clients() (all []netip.Addr) {
 		}
 		last, _ := netip.AddrFromSlice(bytes)
 		for _, addr := range []netip.Addr{last, last.Next()} {
-			if addr.IsGlobalUnicast() || addr.IsLoopback() {
+			if addr.IsGlobalUnicast() && !thisNetwork.Contains(addr) || addr.IsLoopback() {
 				all = append(all, addr)
 			}
 		}
