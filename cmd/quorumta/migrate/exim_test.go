@@ -44,9 +44,10 @@ begin retry
 	rewritten := excuse{"verify = sender: .*rewrite rules", func(p probed) bool {
 		return strings.Contains(p.Sender, "old.example") || strings.HasPrefix(p.Sender, "ann@")
 	}}
-	// The catch-all entry for shop.example can lead back to itself.
+	// The catch-all entry for shop.example leads back to itself if its target keeps the domain.
+	loops := strings.Contains(text, "qualify_preserve_domain") || strings.Contains(text, "qualify_domain = $domain")
 	looped := excuse{"^alias loops", func(p probed) bool {
-		return strings.HasSuffix(p.Recipient, "@shop.example") && strings.HasPrefix(p.was.Reply, "5") && p.now.String() == "accepted (bounced)"
+		return loops && strings.HasSuffix(p.Recipient, "@shop.example") && strings.HasPrefix(p.was.Reply, "5") && p.now.String() == "accepted (bounced)"
 	}}
 	return generated{excuses: []excuse{rewritten, looped}, files: map[string]string{
 		"exim.conf":   text,

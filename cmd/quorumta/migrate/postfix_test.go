@@ -79,7 +79,9 @@ func generatePostfix(r *rand.Rand) generated {
 		excuse{"also matches user\\+detail", func(p probed) bool { return strings.Contains(p.Sender+p.Recipient, "+") }},
 		excuse{"never change the null sender", func(p probed) bool { return p.Sender == "" && p.was.Sender != "" }},
 		excuse{"^REDIRECT", func(p probed) bool {
-			return p.outcome == probe.OtherRoute && strings.Contains(p.now.String(), "trap@")
+			// Postfix bypasses the content filter, so the target may end up deferred, bounced or discarded.
+			redirected := strings.Contains(p.was.String(), "trap@") || p.by == "router access_filter"
+			return p.outcome == probe.OtherRoute && redirected && strings.Contains(p.now.String(), "trap@")
 		}},
 		excuse{"^DEFER_IF_PERMIT", func(p probed) bool {
 			return strings.HasPrefix(p.was.Reply, "450 4.7.1") && strings.HasPrefix(p.by, "rule unknown")
