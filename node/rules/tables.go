@@ -163,7 +163,8 @@ type lineSkipper interface{ Skipped() table.Faults }
 // Dead returns warnings about invalid or unreachable table lines, and about empty tables.
 func Dead(f *config.File) []string {
 	var out []string
-	note := func(t table.Table, err error) {
+	note := func(l *lookups.Lookup, single bool) {
+		t, err := openLocalTable(l, single)
 		if err != nil {
 			return // reported elsewhere
 		}
@@ -179,23 +180,25 @@ func Dead(f *config.File) []string {
 		for _, x := range file.Dead() {
 			out = append(out, x.Error())
 		}
-		if file.Size() == 0 {
+		if file.Size() == 0 && l.Tag != "" {
+			out = append(out, file.Path()+": the table has no entries for the tag "+l.Tag)
+		} else if file.Size() == 0 {
 			out = append(out, file.Path()+": the table has no entries")
 		}
 	}
 	for i := range f.Lookups {
 		if l := &f.Lookups[i]; l.File != "" {
-			note(openLocalTable(l, false))
+			note(l, false)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Nets)) {
 		if file := f.Nets[name].File; file != "" {
-			note(openLocalTable(&lookups.Lookup{File: file, Form: "nets"}, true))
+			note(&lookups.Lookup{File: file, Form: "nets"}, true)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Lists)) {
 		if file := f.Lists[name].File; file != "" {
-			note(openLocalTable(&lookups.Lookup{File: file}, true))
+			note(&lookups.Lookup{File: file}, true)
 		}
 	}
 	return out
