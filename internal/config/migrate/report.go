@@ -45,9 +45,6 @@ type Line struct {
 // Report lists the outcome for each line of the source configuration.
 type Report []Line
 
-// NoEffect is the explanation for a setting that is ignored.
-const NoEffect = "there is no equivalent setting, so it is ignored"
-
 // hidden replaces a secret in the report.
 const hidden = "(hidden)"
 

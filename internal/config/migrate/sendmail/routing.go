@@ -75,7 +75,7 @@ func (c *conversion) convertRouting() {
 	c.reportMailerPorts(t.entries)
 	c.addRule("unknown", verified, migrate.Row{}.With("verdict", "rcpt.refusal"))
 	c.addRule("rest", migrate.Always(), migrate.Row{}.With("do", "accept"))
-	c.noteDefault("canonification", migrate.Partly, "domains in addresses are not replaced by their canonical DNS names, and routing characters (% and !) in local parts are not interpreted")
+	c.noteDefault("canonification", migrate.Partly, "domains in addresses are not replaced by their canonical DNS names, nor localhost by the host name, and routing characters (% and !) in local parts are not interpreted")
 }
 
 var (

@@ -32,7 +32,7 @@ var unclaimedKinds = []settingKind{
 	kind(`FEATURE (relay_\w+|loose_relay_check|accept_unqualified_senders)`, migrate.Stricter, "not converted, so relaying and sender checks may give different results; edit policy.rcpt"),
 	kind(`FEATURE (greet_pause|ratecontrol|conncontrol)|conf(CONNECTION_RATE_\w+|BAD_RCPT_\w+|MAX_DAEMON_CHILDREN)`, migrate.LeftOut, "not converted; see rates, limits and the delay of policy.connect rules"),
 	kind(`FEATURE (badmx|block_bad_helo|require_rdns|rhsbl|compat_check|mtamark|lookupdotdomain|(enh)?dnsbl)`, migrate.Open, "not converted"+migrate.OmittedAndAccepted),
-	kind(`FEATURE local_(procmail|lmtp)|(LOCAL|PROCMAIL|USENET|UUCP)_(MAILER|SHELL)_\w+`, migrate.LeftOut, "not converted; the transport accounts delivers local mail"),
+	kind(`FEATURE local_(procmail|lmtp)|(LOCAL|PROCMAIL|USENET|UUCP)_(MAILER|SHELL)_\w+`, migrate.LeftOut, "not converted; local mail is appended to /var/mail/NAME, without a delivery agent"),
 	kind(`STATUS_FILE|HELP_FILE|QUEUE_DIR|MSP_QUEUE_DIR|UUCP_MAILER_MAX|FEATURE use_ct_file|`+
 		`conf(EBINDIR|PID_FILE|CONTROL_SOCKET_NAME|PROCESS_TITLE_PREFIX|HOST_STATUS_DIRECTORY|DEAD_LETTER_DROP|\w+_FILE_MODE|SAFE_QUEUE|SAFE_FILE_ENV|DONT_BLAME_SENDMAIL|`+
 		`TRUSTED_USERS?|CT_FILE|DEF_USER_ID|RUN_AS_USER|(MILTER_)?LOG_LEVEL|(QUEUE|REFUSE|DELAY)_LA|MAX_RUNNERS_PER_QUEUE|MAX_QUEUE_\w+|MIN_QUEUE_AGE|QUEUE_SORT_ORDER|MCI_\w+|`+
