@@ -86,7 +86,7 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 		}
 		if !clock.Pause(ctx, wait) {
 			q.markAttemptsLost(g)
-			return fmt.Errorf("cannot record the delivery outcome of %s: %w (last error: %v, internal result code %d)", g.ID, ctx.Err(), v.Err, v.Result)
+			return fmt.Errorf("cannot record the delivery outcome of %s: %w (last error: %v, result: %s)", g.ID, ctx.Err(), v.Err, v.Result)
 		}
 	}
 }

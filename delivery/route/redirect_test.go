@@ -327,12 +327,12 @@ func TestRouterSetsHandling(t *testing.T) {
 		t.Error("Seen() for an unknown router changed the variables")
 	}
 	for name, say := range map[string]Say{
-		"errors_to: \"no\" is not": {Errors: text(t, `"no"`)},
-		"more than one line":       {Add: []*policy.Text{text(t, `"X: a\r\nBcc: b"`)}},
-		"expected Name: value":     {Add: []*policy.Text{text(t, `"X Y: a"`)}},
-		"address_data":             {Data: text(t, `rcpt.domain.split(".")[9]`)},
-		"headers_add: evaluate":    {Add: []*policy.Text{text(t, `rcpt.domain.split(".")[9]`)}},
-		"errors_to: evaluate":      {Errors: text(t, `rcpt.domain.split(".")[9]`)},
+		"errors_to: \"no\" is not":     {Errors: text(t, `"no"`)},
+		"more than one line":           {Add: []*policy.Text{text(t, `"X: a\r\nBcc: b"`)}},
+		"expected Name: value":         {Add: []*policy.Text{text(t, `"X Y: a"`)}},
+		"address_data":                 {Data: text(t, `rcpt.domain.split(".")[9]`)},
+		"headers_add: cannot evaluate": {Add: []*policy.Text{text(t, `rcpt.domain.split(".")[9]`)}},
+		"errors_to: cannot evaluate":   {Errors: text(t, `rcpt.domain.split(".")[9]`)},
 	} {
 		d := table(t, Router{Name: "r", Accept: "lmtp", Say: say}).Route(t.Context(), Request{Facts: facts("a@b.example")})
 		if d.Kind != Defer || d.Reply.Enhanced != "4.3.5" || !strings.Contains(d.Reply.Text, name) {

@@ -138,11 +138,11 @@ func (n *Intake) handleAcceptResult(ctx context.Context, g event.Group, r state.
 		if unknown && r == state.Missing {
 			return n.abandon(ctx, g)
 		}
-		return fmt.Errorf("%w: the queue rejected the message because of a bug (internal result code %d)", errElsewhere, r)
+		return fmt.Errorf("%w: the queue rejected the message because of a bug (result: %s)", errElsewhere, r)
 	}
 	n.o.Log.Error("the queue rejected a submitted message; this is a bug",
 		"id", g.ID, "result", uint8(r))
-	return fmt.Errorf("%w: the queue rejected the message because of a bug (internal result code %d)", ErrUnavailable, r)
+	return fmt.Errorf("%w: the queue rejected the message because of a bug (result: %s)", ErrUnavailable, r)
 }
 
 // errAbandoned is an errElsewhere: the shard has recorded that it rejects the message, even if an earlier

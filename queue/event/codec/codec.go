@@ -123,7 +123,7 @@ func (f *Fields) Refuse(err error) {
 
 // failMalformed stops decoding with an ErrMalformed about field n.
 func (f *Fields) failMalformed(n Number, what string) {
-	f.Refuse(fmt.Errorf("cannot decode field %d: %s: %w", n, what, ErrMalformed))
+	f.Refuse(fmt.Errorf("field %d: %s: %w", n, what, ErrMalformed))
 }
 
 // checkEnd fails decoding if any input is left.
