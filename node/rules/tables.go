@@ -201,7 +201,12 @@ func Dead(f *config.File) []string {
 			note(&lookups.Lookup{File: file}, true)
 		}
 	}
-	return out
+	seen := map[string]bool{} // several lookups may read the same file
+	return slices.DeleteFunc(out, func(warning string) bool {
+		repeated := seen[warning]
+		seen[warning] = true
+		return repeated
+	})
 }
 
 // pollInterval is how often Watch checks the table files.

@@ -10,7 +10,10 @@ import (
 	"testing"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/config"
+	"quorumta/internal/config/migrate"
 	"quorumta/node"
+	"quorumta/node/rules"
 )
 
 // passesCheck implements Checker.
@@ -114,5 +117,23 @@ func TestImportReportsSkippedTableLines(t *testing.T) {
 		if !strings.Contains(report.String(), want) {
 			t.Errorf("%q is missing in\n%s", want, &report)
 		}
+	}
+}
+
+// A table that several lookups read is reported as empty only once.
+func TestEmptyTableIsReportedOnce(t *testing.T) {
+	dir := writeGenerated(t, generated{files: map[string]string{"access": "", "ca.pem": "", "n1.pem": "", "n1.key": "",
+		"new.yaml": migrate.Node + `hostname: hub.test
+postmaster: ann@hub.test
+listeners: [{name: smtp, address: ":25"}]
+lookups: [{name: a, file: access, tag: "To:"}, {name: b, file: access, tag: "To:"}]
+routers: [{name: internet, mx: {}}]
+`}})
+	f, err := config.LoadAny(filepath.Join(dir, "new.yaml"), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := rules.Dead(f); len(got) != 1 {
+		t.Errorf("Dead() = %q, want one warning", got)
 	}
 }
