@@ -102,11 +102,14 @@ func locateRow(text string, line int) position {
 	return at
 }
 
+// aboutEnvironment matches an error that the administrator corrects by setting an environment variable.
+var aboutEnvironment = regexp.MustCompile(`\benv\.|environment variable \w+ is not set`)
+
 // removeFaultyRow removes the rule, rate limit or section at the given position, or replaces the rule with a
 // placeholder. It reports whether it changed anything.
 func (r *Result) removeFaultyRow(at position, f Fault, leaveOut bool) bool {
 	rows := map[string]*[]Row{"connect": &r.Connect, "rcpt": &r.Rcpt, "content": &r.Content, "rates": &r.Rates}[at.section]
-	if rows == nil || strings.Contains(f.What, "env.") || at.row >= len(*rows) {
+	if rows == nil || aboutEnvironment.MatchString(f.What) || at.row >= len(*rows) {
 		return false
 	}
 	if at.row < 0 {

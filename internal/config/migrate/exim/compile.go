@@ -309,14 +309,7 @@ func (s scope) compileItem(n expansion.Node) (migrate.Expression, error) {
 			return s.compileSubstitution(n)
 		}
 	case "env":
-		name, ok := constant(n.Arguments[0])
-		if !ok {
-			return wrong("cannot be converted because its variable name is not constant")
-		}
-		yes := s
-		yes.value = migrate.Member("env." + name)
-		then, _, err := s.compileBranches(n, 1, yes)
-		return then, err
+		return s.compileEnvironment(n)
 	case "extract":
 		return s.compileExtract(n)
 	}

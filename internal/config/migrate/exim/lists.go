@@ -93,6 +93,7 @@ func (s scope) matchList(of listType, subject migrate.Expression, t expansion.Te
 
 // matchListAs is like matchList, but stores the constant items under name, if it is not empty.
 func (s scope) matchListAs(of listType, subject migrate.Expression, t expansion.Text, name string) (migrate.Expression, error) {
+	t = s.inlineEnvironment(t)
 	if slices.ContainsFunc(t, func(n expansion.Node) bool { return n.Kind == expansion.Choice }) {
 		if e, err := s.compile(t); err == nil { // Exim expands a list before it splits it
 			if text, known := e.Constant(); known {

@@ -78,7 +78,7 @@ func TestDifferencesAreReported(t *testing.T) {
 func TestInstalledEximParsesTheFile(t *testing.T) {
 	exim := testenv.Program(t, "exim4-daemon-light", "exim4")
 	files := map[string]string{
-		"exim.conf": "# A comment.\n.include @/more.conf\n",
+		"exim.conf": "# A comment.\n.include @/more.conf\nlog_selector = +all\n",
 		"more.conf": ".ifdef _HAVE_NO_SUCH_FEATURE\nprimary_hostname = a.example\n.else\nprimary_hostname = b.example\n.endif\n",
 	}
 	r := convertFiles(t, exim, files)
@@ -117,5 +117,41 @@ func TestSMTPSBecomesImplicitTLS(t *testing.T) {
 		if strings.Contains(got, "implicit: true") != want || !strings.Contains(got, "a.example:2465") {
 			t.Errorf("protocol = %s gives\n%s", protocol, got)
 		}
+	}
+}
+
+// Defaults and Exim's list syntax in environment variables are converted, and the line that uses them is reported.
+func TestEnvironmentVariables(t *testing.T) {
+	t.Setenv("IMPORT_NETS", "10.0.0.0/8:127.0.0.1")
+	t.Setenv("IMPORT_NAME", "a.example")
+	const acl = "acl_smtp_rcpt = r\nbegin acl\nr:\n deny\n "
+	for text, want := range map[string]string{
+		"message_size_limit = ${env{IMPORT_UNSET}{$value}{1M}}":     "message: 1MB",
+		"primary_hostname = ${env{IMPORT_NAME}{$value}{b.example}}": "${env.IMPORT_NAME}",
+		"primary_hostname = mx${env{IMPORT_UNSET}{2}}.example":      "hostname: mx.example",
+		acl + "hosts = ${env{IMPORT_NETS}{$value}{}}":               "[10.0.0.0/8, 127.0.0.1]",
+		acl + "domains = ${env{IMPORT_UNSET}{$value}{a : b}}":       "[a, b]",
+		acl + "domains = ${env{IMPORT_NAME}}":                       "rcpt.domain == env.IMPORT_NAME",
+	} {
+		r := convertFiles(t, "", map[string]string{"exim.conf": text})
+		if got := r.Print("", ""); !strings.Contains(got, want) {
+			t.Errorf("%q gives\n%s\nwant %s", text, got, want)
+		}
+		if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool {
+			return l.Fate != migrate.Taken && strings.Contains(l.Why, "variable IMPORT_")
+		}) {
+			t.Errorf("the variable in %q is not reported: %v", text, r.Report)
+		}
+	}
+}
+
+// If Exim fails for a reason other than the configuration, the report quotes its message.
+func TestEximFailureHasItsReason(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "exim")
+	if err := os.WriteFile(program, []byte("#!/bin/sh\necho 'no spool directory' >&2\nexit 1\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if r := convertFiles(t, program, map[string]string{"exim.conf": ""}); !strings.Contains(r.Parser, "no spool directory") {
+		t.Errorf("parser = %q, want Exim's message", r.Parser)
 	}
 }

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -28,9 +30,12 @@ func readWithExim(program, path string) ([]Line, error) {
 	}
 	defer os.RemoveAll(dir)
 	// Without these options, Exim would write a warning or an error to its own logs.
-	quiet := []string{"log_file_path = " + dir + "/%slog", "keep_environment ="}
+	quiet := []string{"log_file_path = " + dir + "/log/%s", "keep_environment ="}
 	macros, err := list(program, dir, quiet, "macros")
 	if err != nil {
+		return nil, err
+	}
+	if err := createLogDirectory(program, dir, quiet); err != nil {
 		return nil, err
 	}
 	r := &reader{knowsBuild: true}
@@ -56,6 +61,24 @@ func readWithExim(program, path string) ([]Line, error) {
 	return locate(listing[len(quiet):], r.lines, path), nil
 }
 
+// createLogDirectory creates dir/log for Exim's user. With log_selector = +arguments, Exim fails if it cannot log.
+func createLogDirectory(program, dir string, quiet []string) error {
+	path := filepath.Join(dir, "log")
+	if err := os.Mkdir(path, 0o700); err != nil || os.Geteuid() != 0 {
+		return err
+	}
+	listing, err := list(program, dir, quiet, "exim_user")
+	if err != nil {
+		return err
+	}
+	account, err := user.Lookup(strings.TrimPrefix(strings.Join(listing, ""), "exim_user = "))
+	if err != nil {
+		return nil // most configurations log nothing here
+	}
+	uid, _ := strconv.Atoi(account.Uid)
+	return errors.Join(os.Chmod(dir, 0o711), os.Chown(path, uid, -1))
+}
+
 // configurationError matches Exim's description of an error in its configuration.
 var configurationError = regexp.MustCompile(`Exim configuration error(.*\n.*)`)
 
@@ -72,6 +95,9 @@ func list(program, dir string, lines []string, what string) (listing []string, e
 	if errors.As(err, &failed) {
 		if m := configurationError.FindSubmatch(failed.Stderr); m != nil {
 			return nil, fmt.Errorf("the installed Exim reports an error %s", strings.Join(strings.Fields(string(m[1])), " "))
+		}
+		if why := strings.Fields(string(failed.Stderr)); len(why) > 0 {
+			err = fmt.Errorf("%w: %s", err, strings.Join(why, " "))
 		}
 	}
 	if err != nil {
