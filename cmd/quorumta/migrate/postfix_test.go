@@ -208,3 +208,17 @@ func TestCompareAsksInstalledPostfix(t *testing.T) {
 	edit(t, path, "10.0.0.0/14", "10.1.0.0/16", "  rcpt:\n", "  rcpt:\n    - {name: ask, verdict: 'policy_service(\"127.0.0.1:9\")'}\n")
 	compare(exitDiffers, "could not be compared: the result depends on policy services")
 }
+
+// If smtpd cannot start, the comparison ends with Postfix's reason.
+func TestCompareReportsFatalPostfixError(t *testing.T) {
+	testenv.Root(t, "Postfix runs its parts as users of their own")
+	testenv.Program(t, "postfix", "postconf")
+	dir := writeGenerated(t, generated{files: map[string]string{"main.cf": "myhostname = mx.corp.example\nalias_maps =\nsmtpd_relay_restrictions = permit\n"}})
+	old, err := openServer("postfix", filepath.Join(dir, "main.cf"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := old.Query(t.Context(), old.Subjects().Probes()); err == nil || !strings.Contains(err.Error(), "smtpd_relay_restrictions") {
+		t.Errorf("Query() = %v, want an error about smtpd_relay_restrictions", err)
+	}
+}

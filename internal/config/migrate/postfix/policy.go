@@ -34,6 +34,8 @@ type listenerGroup struct {
 	p         *parameters
 	listeners []string
 	alike     string
+	// others holds the settings of the services that share the rules generated from p.
+	others []*parameters
 }
 
 // convertPolicy groups the listeners by their restrictions, and generates policy.rcpt rules for each group.
@@ -56,6 +58,8 @@ func (c *conversion) convertPolicy() {
 		if i < 0 {
 			i = len(groups)
 			groups = append(groups, &listenerGroup{p: s.options, alike: alike})
+		} else {
+			groups[i].others = append(groups[i].others, s.options)
 		}
 		groups[i].listeners = append(groups[i].listeners, strings.Fields(listener)...)
 	}
@@ -65,6 +69,22 @@ func (c *conversion) convertPolicy() {
 			here, suffix = onListeners(g.listeners), " ("+strings.Join(g.listeners, ", ")+")"
 		}
 		c.addGroupRules(g.p, here, suffix)
+		c.noteSharedSettings(g)
+	}
+}
+
+// noteSharedSettings reports the settings that were converted for the first service of a group as converted for
+// the others too.
+func (c *conversion) noteSharedSettings(g *listenerGroup) {
+	for _, name := range slices.Concat(restrictionLists, policyParameters, words(g.p.value("smtpd_restriction_classes"))) {
+		if first, set := g.p.find(name); !c.reported[first] && (set || !slices.Contains(restrictionLists, name)) {
+			continue
+		}
+		for _, p := range g.others {
+			if s, own := p.set[name]; own && s.file != "" && !c.reported[s] {
+				c.note(p, name, migrate.Taken, "the value is the same as for the listener "+g.listeners[0]+", whose rules and report entries apply")
+			}
+		}
 	}
 }
 

@@ -95,7 +95,7 @@ func (c *conversion) reportParameters(p *parameters, mentioned map[string]bool) 
 			c.note(p, name, migrate.Taken, "not needed: "+differs.why)
 		case conditional:
 			c.note(p, name, migrate.LeftOut, "not converted: "+differs.why)
-		case mentioned[name] && p.isCustom(name):
+		case mentioned[name] && p.isCustom(name), name == "virtual_maps" && p.parent == nil && !c.isSet("virtual_alias_maps"):
 			c.note(p, name, migrate.Taken, "its value is substituted wherever other parameters refer to it")
 		case value == "" && p.inherited(name) == "":
 			c.note(p, name, migrate.Taken, "not needed: the value is empty")

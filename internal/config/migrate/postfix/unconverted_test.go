@@ -94,3 +94,14 @@ func TestConvertedDefaultsAreNotReported(t *testing.T) {
 		}
 	}
 }
+
+// A setting that takes effect through another listener's rules or another parameter's default counts as converted.
+func TestIndirectlyConvertedSettingsAreTaken(t *testing.T) {
+	const options = " inet n - n - - smtpd\n -o smtpd_client_restrictions=permit_mynetworks,reject\n -o smtpd_recipient_restrictions=\n"
+	r := convertText(t, "", "virtual_maps = inline:{a@a.example=b@b.example}\nsmtpd_recipient_restrictions = reject_unauth_destination", "submission"+options+"smtps"+options)
+	for _, l := range r.Report {
+		if l.Fate != migrate.Taken && (strings.Contains(l.What, "_restrictions") || strings.HasPrefix(l.What, "virtual_maps")) {
+			t.Errorf("%v; want it to be taken", l)
+		}
+	}
+}

@@ -1,9 +1,11 @@
 package instance
 
 import (
+	"context"
 	"errors"
 	"net"
 	"os"
+	"regexp"
 	"strings"
 )
 
@@ -14,7 +16,13 @@ type mailLog struct {
 	// snapshots carries the lines received so far, in response to snapshotRequest. It is closed when the
 	// goroutine ends.
 	snapshots chan []string
+	// broken ends once a daemon that SMTP sessions depend on has logged a fatal error.
+	broken     context.Context
+	markBroken context.CancelFunc
 }
+
+// sessionFailure matches a fatal error after which master(8) leaves clients waiting instead of disconnecting them.
+var sessionFailure = regexp.MustCompile(`/(smtpd|cleanup|trivial-rewrite|proxymap)\[\d+\]: fatal: `)
 
 // snapshotRequest is the datagram that asks for the lines. It is not empty, because an empty write fails
 // instead of waiting when the socket is busy.
@@ -30,6 +38,7 @@ func listenForLog(path string) (*mailLog, error) {
 		return nil, errors.Join(err, conn.Close())
 	}
 	l := &mailLog{conn: conn, path: path, snapshots: make(chan []string, 1)}
+	l.broken, l.markBroken = context.WithCancel(context.Background())
 	go l.receive()
 	return l, nil
 }
@@ -46,7 +55,9 @@ func (l *mailLog) receive() {
 		case line == snapshotRequest:
 			l.snapshots <- all
 		case !strings.Contains(line, "overriding earlier entry"):
-			all = append(all, line)
+			if all = append(all, line); sessionFailure.MatchString(line) {
+				l.markBroken()
+			}
 		}
 	}
 }

@@ -66,6 +66,7 @@ func (x *instance) offer(ctx context.Context, p probe.Probe) (a probe.Answer, id
 	}
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
+	defer context.AfterFunc(x.log.broken, cancel)()
 	conn, err := x.dial(ctx, service)
 	if err != nil {
 		return a, "", err
