@@ -75,7 +75,8 @@ func (c *conversion) convertRouting() {
 	c.reportMailerPorts(t.entries)
 	c.addRule("unknown", verified, migrate.Row{}.With("verdict", "rcpt.refusal"))
 	c.addRule("rest", migrate.Always(), migrate.Row{}.With("do", "accept"))
-	c.noteDefault("canonification", migrate.Partly, "domains in addresses are not replaced by their canonical DNS names, nor localhost by the host name, and routing characters (% and !) in local parts are not interpreted")
+	c.noteDefault("canonification", migrate.Partly, "domains in addresses are not replaced by their canonical DNS names, nor localhost by the host name, and routing characters (%, ! and a quoted @) in local parts are not interpreted")
+	c.noteDefault("user@[ADDRESS]", migrate.Partly, "Sendmail sends mail for an address literal with its esmtp mailer, also to a smarthost; here it is routed like mail for any other remote domain")
 }
 
 var (
