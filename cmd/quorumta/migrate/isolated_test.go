@@ -29,8 +29,8 @@ mount --bind /mnt/resolv.conf /etc/resolv.conf
 TMPDIR=/mnt exec "$@"`
 
 // isolated runs body in a copy of the test process that has its own network, with serveDNS as its resolver. Exim
-// and Sendmail query DNS for nearly every address, and cannot be given another server.
-func isolated(t *testing.T, body func()) {
+// and Sendmail query DNS for nearly every address, and cannot be given another server. env adds to its environment.
+func isolated(t *testing.T, body func(), env ...string) {
 	t.Helper()
 	if os.Getenv(isolatedVariable) != "" {
 		serveDNS(t)
@@ -41,7 +41,7 @@ func isolated(t *testing.T, body func()) {
 	testenv.Program(t, "iproute2", "ip")
 	cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "--net", "--uts", "/bin/sh", "-c", isolation, "sh", os.Args[0],
 		"-test.run=^"+t.Name()+"$", fmt.Sprint("-configurations=", *configurations), fmt.Sprint("-first-seed=", *firstSeed), "-test.v")
-	cmd.Env = append(os.Environ(), isolatedVariable+"=1")
+	cmd.Env = append(append(os.Environ(), env...), isolatedVariable+"=1")
 	out, err := cmd.CombinedOutput()
 	for line := range strings.Lines(string(out)) {
 		if !strings.HasPrefix(line, "=== ") && !strings.Contains(line, "--- PASS") {
