@@ -23,6 +23,20 @@ const (
 // ErrElsewhere means that this node does not lead the message's shard or may not deliver at the moment.
 var ErrElsewhere = errors.New("another node is the shard's leader")
 
+// bounceRefusal is a queue.ErrRefused that says why a message cannot be bounced.
+type bounceRefusal struct {
+	id     mail.MessageID
+	reason string
+}
+
+// Error implements error.
+func (e *bounceRefusal) Error() string {
+	return fmt.Sprintf("cannot bounce message %s: %s", e.id, e.reason)
+}
+
+// Unwrap returns queue.ErrRefused.
+func (e *bounceRefusal) Unwrap() error { return queue.ErrRefused }
+
 // Bounce returns a message to its sender at an operator's request. It holds the message so that no new attempt
 // starts, then completes it and queues the required DSNs.
 //
@@ -37,7 +51,7 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why strin
 	case m == nil:
 		return fmt.Errorf("%w in the queue: %s", queue.ErrNotFound, id)
 	case m.Accepted.Envelope.From.IsNull():
-		return fmt.Errorf("%w: %s has no sender to bounce to; use queue remove instead", queue.ErrRefused, id)
+		return &bounceRefusal{id, "it has no sender to bounce to; use quorumta queue remove instead"}
 	}
 	if err := d.o.Queue.Operate(ctx, queue.ActHold, id, by, "about to be bounced"); err != nil {
 		return err
@@ -52,7 +66,7 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why strin
 	case err != nil:
 		return err
 	case len(reports) > maxBounces:
-		return fmt.Errorf("%w: %s has too many recipients to bounce; use queue remove and notify the sender yourself", queue.ErrRefused, id)
+		return &bounceRefusal{id, "it has too many recipients; use quorumta queue remove and notify the sender yourself"}
 	}
 	if err := d.o.Queue.Bounce(ctx, id, reports, by, why); err != nil {
 		return err
@@ -78,7 +92,7 @@ func (d *Deliverer) awaitNoneInFlight(ctx context.Context, q *queue.Leader, id m
 		}
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: %s has a delivery in progress; it is now held, so run queue bounce again shortly", queue.ErrRefused, id)
+			return nil, &bounceRefusal{id, "it has a delivery in progress; the message is now held, so run quorumta queue bounce again shortly"}
 		case <-tick.C:
 		}
 	}

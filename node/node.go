@@ -96,7 +96,7 @@ func startComponent(ctx context.Context, broken chan<- error, name string, f fun
 		r.err = f(ctx)
 		if r.err != nil && ctx.Err() == nil {
 			select {
-			case broken <- fmt.Errorf("%s: %w", name, r.err):
+			case broken <- fmt.Errorf("the node's %s component failed: %w", name, r.err):
 			default: // the first failure is enough
 			}
 		}

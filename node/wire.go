@@ -52,7 +52,7 @@ func (n *node) wire() error {
 	n.grace.Store(int64(n.file.DrainGrace))
 	spool := filepath.Join(n.file.Data, "spool")
 	if err := os.MkdirAll(spool, 0o700); err != nil {
-		return fmt.Errorf("cannot create the spool: %w", err)
+		return fmt.Errorf("cannot create the spool directory: %w", err)
 	}
 	n.queue = queue.New(n.cluster, queue.Options{
 		SubmitWait:  time.Duration(n.file.SubmitWait),

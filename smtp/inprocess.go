@@ -27,5 +27,5 @@ func (s *Server) Connect(listener string, who caller.Known) (net.Conn, error) {
 		go p.serve(who)
 		return theirs, nil
 	}
-	return nil, errors.New("unknown listener " + listener)
+	return nil, errors.New("no listener is named " + listener)
 }

@@ -248,7 +248,7 @@ func (o *Options) normalize() error {
 		o.Store = queueStore{o.Queue}
 	}
 	if o.Store == nil || o.Policy.Env == nil || o.Hostname == "" {
-		return errors.New("smtp: Queue, Policy.Env and Hostname are required")
+		return errors.New("internal error: the SMTP server was created without a queue, policy environment or host name")
 	}
 	for i := range o.Listeners {
 		l := &o.Listeners[i]
@@ -260,10 +260,10 @@ func (o *Options) normalize() error {
 				l.Config = o.TLS
 			}
 			if l.Config == nil {
-				return fmt.Errorf("listener %s: tls: %s needs a certificate", l.Name, l.TLS)
+				return fmt.Errorf("listener %s: TLS mode %q needs a certificate; set tls.cert and tls.key", l.Name, l.TLS)
 			}
 		default:
-			return fmt.Errorf("listener %s: tls: invalid value %q; expected off, offer, require or implicit", l.Name, l.TLS)
+			return fmt.Errorf(`listener %s: invalid TLS mode %q; expected "off", "offer", "require" or "implicit"`, l.Name, l.TLS)
 		}
 	}
 	o.Limits = o.Limits.withDefaults()

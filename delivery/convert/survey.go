@@ -154,7 +154,7 @@ var (
 	ErrSealed = errors.New("the MIME part that needs conversion to 7-bit is signed, and converting it would break the signature")
 	// ErrFixed means that a part has 8-bit content, but its media type or transfer encoding does not allow
 	// re-encoding.
-	ErrFixed = errors.New("a part has 8-bit content that cannot be encoded")
+	ErrFixed = errors.New("a MIME part has 8-bit content, but its type or transfer encoding does not allow conversion to 7-bit")
 )
 
 // change is the conversion applied to one MIME entity.

@@ -166,7 +166,7 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 		return nil, nil // the common case; avoid reading the content
 	}
 	if r.returned, err = r.readReturned(content); err != nil {
-		return nil, fmt.Errorf("the DSN for %s could not be built: %w", m.Accepted.ID, err)
+		return nil, fmt.Errorf("cannot build the DSN for message %s: %w", m.Accepted.ID, err)
 	}
 	r.header = header.Texts(r.returned.text)
 	for _, status := range rcpts {

@@ -91,7 +91,7 @@ type parsedDSN struct {
 }
 
 // errNotDSN is returned for a message that is not a DSN built by this package.
-var errNotDSN = errors.New("not a delivery status notification")
+var errNotDSN = errors.New("the message is not a valid delivery status notification")
 
 // parseDSN parses a DSN that Build or Join produced.
 func parseDSN(text []byte) (parsedDSN, error) {
@@ -114,7 +114,7 @@ func parseDSN(text []byte) (parsedDSN, error) {
 		}
 		body, err := io.ReadAll(part)
 		if err != nil {
-			return t, fmt.Errorf("error reading a MIME part of the DSN: %w", err)
+			return t, fmt.Errorf("cannot read a MIME part of the DSN: %w", err)
 		}
 		switch kind := part.Header.Get("Content-Type"); kind {
 		case "message/delivery-status", "message/global-delivery-status":
@@ -149,7 +149,7 @@ func (t *parsedDSN) parseStatusPart(part []byte) error {
 		}
 		to, err := mail.ParseAddress(typedValue(fields.Get("Final-Recipient")))
 		if err != nil || to.IsNull() {
-			return fmt.Errorf("the DSN has an invalid Final-Recipient field: %w", errors.Join(err, errNotDSN))
+			return fmt.Errorf("%w: its Final-Recipient field %q contains no valid address", errNotDSN, fields.Get("Final-Recipient"))
 		}
 		r := mail.Recipient{Address: to}
 		if kind, address, ok := strings.Cut(fields.Get("Original-Recipient"), ";"); ok {

@@ -92,23 +92,23 @@ const maxSecretBytes = 16 << 10
 func ReadSecret(path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return "", fmt.Errorf("cannot read the secret: %w", err)
+		return "", fmt.Errorf("cannot read the password or token file: %w", err)
 	}
 	defer func() { _ = f.Close() }()
 	info, err := f.Stat()
 	if err != nil {
-		return "", fmt.Errorf("cannot read the secret: %w", err)
+		return "", fmt.Errorf("cannot read the password or token file: %w", err)
 	}
 	if textfile.IsExposed(info) {
-		return "", fmt.Errorf("cannot read the secret: %s is readable by other users (mode %o); run chmod 600 on it", path, info.Mode().Perm())
+		return "", fmt.Errorf("the password or token file %s is readable by other users (mode %o); run chmod 600 on it", path, info.Mode().Perm())
 	}
 	text, err := io.ReadAll(io.LimitReader(f, maxSecretBytes))
 	if err != nil {
-		return "", fmt.Errorf("cannot read the secret: %w", err)
+		return "", fmt.Errorf("cannot read the password or token file: %w", err)
 	}
 	line, _, _ := strings.Cut(string(textfile.Decode(text)), "\n")
 	if line = strings.TrimSuffix(line, "\r"); line == "" {
-		return "", fmt.Errorf("cannot read the secret: %s is empty", path)
+		return "", fmt.Errorf("the first line of the password or token file %s is empty", path)
 	}
 	return line, nil
 }

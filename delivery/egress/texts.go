@@ -53,7 +53,7 @@ func (l *Login) resolve(f *policy.Facts) (who *Login, apart string, err error) {
 		return nil, "", fmt.Errorf("SMTP AUTH password: %w", err)
 	}
 	if made.password == "" {
-		return nil, "", fmt.Errorf("user %s: %w", made.User, errNoPassword)
+		return nil, "", fmt.Errorf("SMTP AUTH user %s: %w", made.User, errNoPassword)
 	}
 	return &made, l.Texts.passwordSuffix(made.User, made.password), nil
 }

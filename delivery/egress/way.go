@@ -89,17 +89,17 @@ func (s *Settings) Way(f *policy.Facts, id mail.MessageID, c Choice) (*Way, erro
 	}
 	helo, err := s.Helo.Eval(f)
 	if err != nil {
-		return nil, fmt.Errorf("helo: %w", err)
+		return nil, fmt.Errorf("cannot determine the HELO name: %w", err)
 	}
 	if helo != "" {
 		if !Heloable(helo) {
-			return nil, fmt.Errorf("helo: %q is neither a host name nor an address literal", helo)
+			return nil, fmt.Errorf("the HELO name %q is neither a host name nor an address literal", helo)
 		}
 		w.Name = helo
 		w.Key += " helo=" + helo
 	}
 	if err := s.selectLogins(w, f); err != nil {
-		return nil, fmt.Errorf("auth: %w", err)
+		return nil, fmt.Errorf("cannot select the relay credentials: %w", err)
 	}
 	return w, nil
 }
@@ -172,7 +172,7 @@ func (w *Way) LoginAt(host string) *Login {
 func (s *Settings) selectSource(w *Way, f *policy.Facts, id mail.MessageID, c Choice) error {
 	name, err := s.Pool.Eval(f)
 	if err != nil {
-		return fmt.Errorf("pool: %w", err)
+		return fmt.Errorf("cannot select the source address pool: %w", err)
 	}
 	if name != "" {
 		return s.selectFromPool(w, name, id, c)
@@ -183,7 +183,7 @@ func (s *Settings) selectSource(w *Way, f *policy.Facts, id mail.MessageID, c Ch
 	}
 	addr, err := netip.ParseAddr(text)
 	if err != nil {
-		return fmt.Errorf("source: %q is not an address", text)
+		return fmt.Errorf("the source address %q is not an IP address", text)
 	}
 	if !s.canSendFrom(addr) {
 		return fmt.Errorf("%w: %s is not an address of node %s", ErrNoAddress, addr, s.Node)
@@ -197,7 +197,7 @@ func (s *Settings) selectSource(w *Way, f *policy.Facts, id mail.MessageID, c Ch
 func (s *Settings) selectFromPool(w *Way, name string, id mail.MessageID, c Choice) error {
 	pool, ok := s.Pools[name]
 	if !ok {
-		return fmt.Errorf("unknown source address pool %s", name)
+		return fmt.Errorf("unknown source address pool %q", name)
 	}
 	usable := func(a *Address) bool {
 		return a.allowedOn(s.Node) && !slices.ContainsFunc(a.Addrs, func(addr netip.Addr) bool { return !s.canSendFrom(addr) })

@@ -75,8 +75,8 @@ func TestWayEvaluatesSettings(t *testing.T) {
 		"login.example": {key: " helo=out.login.example auth=0:me", name: "out.login.example", login: true},
 		"odd.example":   {fault: "neither a host name"},
 		"gone.example":  {fault: "192.0.2.9 is not an address of node n1"},
-		"bad.example":   {fault: "not an address"},
-		"none.example":  {fault: "unknown source address pool nothing"},
+		"bad.example":   {fault: "not an IP address"},
+		"none.example":  {fault: `unknown source address pool "nothing"`},
 		"lost.example":  {fault: "node n1 has no address in pool lost"},
 	} {
 		w, err := s.Way(from(domain), "m1", Choice{})

@@ -88,7 +88,7 @@ func (c Client) Load() (*Credentials, error) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}}
 	if c.CAFile != "" {
 		if transport.TLSClientConfig.RootCAs, err = textfile.Roots(c.CAFile); err != nil {
-			return nil, fmt.Errorf("ca: %w", err)
+			return nil, fmt.Errorf("cannot read the CA certificates for the OAuth provider: %w", err)
 		}
 	}
 	x.Transport = transport

@@ -40,7 +40,7 @@ func (r *Rules) selectSeal(d *draft) (*seal, error) {
 		s := &r.Seal[i]
 		c, ok, err := s.planSignature(d)
 		if err != nil {
-			return nil, fmt.Errorf("arc: %w", err)
+			return nil, fmt.Errorf("cannot prepare the ARC seal: %w", err)
 		}
 		if !ok {
 			continue

@@ -55,7 +55,7 @@ func (r *Rules) selectSignatures(d *draft) ([]plannedSignature, error) {
 	for i := range r.Sign {
 		c, ok, err := r.Sign[i].planSignature(d)
 		if err != nil {
-			return nil, fmt.Errorf("dkim: %w", err)
+			return nil, fmt.Errorf("cannot prepare the DKIM signature: %w", err)
 		}
 		if ok {
 			list = append(list, c)
@@ -113,7 +113,7 @@ func (s *Signer) evaluate(f *policy.Facts) (plannedSignature, bool, error) {
 	}
 	// d= must be in ASCII, like the DNS name (RFC 6376, section 3.5).
 	if c.Domain, err = (mail.Address{Local: "x", Domain: strings.ToLower(domain)}).HostName(); err != nil {
-		return c, false, fmt.Errorf("domain %q: %w", domain, err)
+		return c, false, fmt.Errorf("invalid signing domain %q: %w", domain, err)
 	}
 	if c.Selector, err = s.Selector.Eval(f); err != nil {
 		return c, false, err
@@ -127,11 +127,11 @@ func (s *Signer) evaluate(f *policy.Facts) (plannedSignature, bool, error) {
 // cannot escape its directory.
 func (s *Signer) ReadKey(path string) (*dkim.Key, error) {
 	if path == "" {
-		return nil, fmt.Errorf("the key file name is empty: %w", fs.ErrNotExist)
+		return nil, fmt.Errorf("the signing key's file name is empty: %w", fs.ErrNotExist)
 	}
 	for part := range strings.SplitSeq(path, "/") {
 		if part == ".." {
-			return nil, fmt.Errorf("the key path %q must not contain a .. element", path)
+			return nil, fmt.Errorf(`the signing key's path %q must not contain a ".." component`, path)
 		}
 	}
 	if !filepath.IsAbs(path) {

@@ -96,11 +96,11 @@ func ParsePattern(s string) (Pattern, error) {
 	case quota && strings.HasPrefix(rest, "_"):
 		unread, err := parseDuration(rest[1:])
 		if err != nil {
-			return Pattern{}, fmt.Errorf("retry error %q: %w", s, err)
+			return Pattern{}, fmt.Errorf("invalid error name %q: %w", s, err)
 		}
 		return Pattern{name: s, kinds: []event.ErrorKind{event.ErrorQuota}, unread: unread}, nil
 	}
-	return Pattern{}, fmt.Errorf("unknown retry error %q; expected one of %s", s, strings.Join(PatternNames(), ", "))
+	return Pattern{}, fmt.Errorf("unknown error name %q for a retry rule; expected one of %s", s, strings.Join(PatternNames(), ", "))
 }
 
 // PatternNames returns the valid error names, sorted.

@@ -24,12 +24,12 @@ type Affix struct {
 func (a *Affix) validate() error {
 	for _, p := range a.Prefixes {
 		if text := strings.TrimPrefix(p, "*"); text == "" || strings.Contains(text, "*") {
-			return fmt.Errorf("prefix %q: expected a string with an optional leading *", p)
+			return fmt.Errorf("invalid prefix %q: it needs some fixed text, and * is allowed only at the start", p)
 		}
 	}
 	for _, s := range a.Suffixes {
 		if text := strings.TrimSuffix(s, "*"); text == "" || strings.Contains(text, "*") {
-			return fmt.Errorf("suffix %q: expected a string with an optional trailing *", s)
+			return fmt.Errorf("invalid suffix %q: it needs some fixed text, and * is allowed only at the end", s)
 		}
 	}
 	if a.PrefixOptional && len(a.Prefixes) == 0 || a.SuffixOptional && len(a.Suffixes) == 0 {

@@ -77,7 +77,7 @@ func (f *Find) validate() error {
 		switch a {
 		case "", ActFail, ActDefer, ActPass, ActDecline:
 		default:
-			return fmt.Errorf("invalid value %q; expected fail, defer, pass or decline", a)
+			return fmt.Errorf(`invalid router action %q; expected "fail", "defer", "pass" or "decline"`, a)
 		}
 	}
 	return nil

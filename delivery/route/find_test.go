@@ -117,7 +117,7 @@ func TestShuffleFollowsSRVWeights(t *testing.T) {
 
 func TestNewRejectsInvalidFindFlowAndAffix(t *testing.T) {
 	for want, r := range map[string]Router{
-		"expected fail":                  {Name: "r", MX: true, Find: Find{Self: "send"}},
+		`expected "fail"`:                {Name: "r", MX: true, Find: Find{Self: "send"}},
 		"cannot be used for an MX":       {Name: "r", Hosts: [][]string{{"192.0.2.1/mx"}}},
 		"not the name of a later router": {Name: "r", MX: true, Flow: Flow{Pass: "r"}},
 		"unknown router":                 {Name: "r", MX: true, Flow: Flow{Redirect: "x"}},

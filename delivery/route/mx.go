@@ -93,7 +93,7 @@ func (t *Table) lookupMailHosts(ctx context.Context, r *router, domain string) (
 	switch {
 	case err == nil:
 	case implicit && matchesDomain(f.MXDomains, domain):
-		return nil, f.domainNotFound(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" has no MX"))
+		return nil, f.domainNotFound(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" has no MX record"))
 	case implicit:
 		list = []dns.MX{{Host: canonicalHost(domain)}}
 	case errors.Is(err, dns.ErrNullMX):
@@ -122,9 +122,9 @@ func (t *Table) lookupSRV(ctx context.Context, r *router, domain string) (*mailH
 	case errors.Is(err, dns.ErrNotFound), errors.Is(err, dns.ErrNoData):
 		return nil, Decision{}
 	case errors.Is(err, dns.ErrNoService):
-		return nil, failed(r.Name, 556, "5.1.10", "domain "+domain+" does not offer this service (SRV)")
+		return nil, failed(r.Name, 556, "5.1.10", "domain "+domain+" does not accept mail (its SRV record says that the service is unavailable)")
 	case err != nil:
-		return nil, r.Find.Timeout.override(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the SRV of "+domain))
+		return nil, r.Find.Timeout.override(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the SRV record of "+domain))
 	}
 	found := mailHosts{service: true, origin: origin}
 	for i, srv := range list {
@@ -145,7 +145,7 @@ func (t *Table) routeByLiteral(r *router, domain string) Decision {
 	}
 	addr, err := netip.ParseAddr(text)
 	if err != nil || !strings.HasSuffix(domain, "]") {
-		return failed(r.Name, 550, "5.1.2", "not a usable address literal")
+		return failed(r.Name, 550, "5.1.2", "the address literal is not a valid IP address")
 	}
 	addr = addr.Unmap().WithZone("")
 	target := r.newTarget(siteKey(&r.Router, [][]endpoint{{{name: addr.String(), port: r.Port}}}))

@@ -54,7 +54,7 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 		p.finish(q, d)
 		return nil
 	case d.Kind == Defer:
-		return fmt.Errorf("<%s>: %s", q.Facts.Rcpt, d.Reply)
+		return fmt.Errorf("the routing of <%s> was deferred: %s", q.Facts.Rcpt, d.Reply)
 	case len(p.followed) > maxPreviewed:
 		return fmt.Errorf("<%s>: the alias expands to more than %d addresses", q.Facts.Rcpt, maxPreviewed)
 	case d.Kind != Expand || len(d.Into) == 0:

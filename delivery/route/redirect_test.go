@@ -329,7 +329,7 @@ func TestRouterSetsHandling(t *testing.T) {
 	for name, say := range map[string]Say{
 		"errors_to: \"no\" is not":     {Errors: text(t, `"no"`)},
 		"more than one line":           {Add: []*policy.Text{text(t, `"X: a\r\nBcc: b"`)}},
-		"expected Name: value":         {Add: []*policy.Text{text(t, `"X Y: a"`)}},
+		`expected "Name: value"`:       {Add: []*policy.Text{text(t, `"X Y: a"`)}},
 		"address_data":                 {Data: text(t, `rcpt.domain.split(".")[9]`)},
 		"headers_add: cannot evaluate": {Add: []*policy.Text{text(t, `rcpt.domain.split(".")[9]`)}},
 		"errors_to: cannot evaluate":   {Errors: text(t, `rcpt.domain.split(".")[9]`)},

@@ -299,15 +299,15 @@ func TestLocalTransportHasOneKeyForAllRouters(t *testing.T) {
 
 func TestNewRejectsInvalidRouters(t *testing.T) {
 	for want, r := range map[string]Router{
-		"one of hosts":                 {Name: "r"},
-		"hosts, mx, accept and":        {Name: "r", MX: true, Hosts: [][]string{{"a"}}},
-		"mx, accept and redirect must": {Name: "r", MX: true, Accept: "boxes"},
+		`one of "hosts"`:               {Name: "r"},
+		`"mx", "accept" and`:           {Name: "r", MX: true, Hosts: [][]string{{"a"}}},
+		`"accept" and "redirect" must`: {Name: "r", MX: true, Accept: "boxes"},
 		"host list is empty":           {Name: "r", Hosts: [][]string{{}}},
 		"a port from 1 to 65535":       {Name: "r", Hosts: [][]string{{"a:99999"}}},
 		"closing bracket":              {Name: "r", Hosts: [][]string{{"[::1"}}},
 		"expected an IP address":       {Name: "r", Hosts: [][]string{{"[mail]:25"}}},
 		"after the colon":              {Name: "r", Hosts: [][]string{{"[::1]25"}}},
-		`tls: invalid value "maybe"`:   {Name: "r", MX: true, TLS: "maybe"},
+		`invalid TLS mode "maybe"`:     {Name: "r", MX: true, TLS: "maybe"},
 		"is empty or already in use":   {MX: true},
 		"name, name:port or [addr":     {Name: "r", Hosts: [][]string{{"a b"}}},
 	} {

@@ -34,7 +34,7 @@ func (s *Say) eval(f *policy.Facts) (mail.Handling, error) {
 		}
 		a, err := policy.ParseAddress(text)
 		if err != nil || a.Domain == "" && !a.IsNull() {
-			return h, fmt.Errorf("errors_to: %q is not an address", policy.Plain(text))
+			return h, fmt.Errorf("errors_to: %q is not a valid mail address", policy.Plain(text))
 		}
 		h.Errors = &a
 	}
@@ -67,7 +67,7 @@ func (s *Say) eval(f *policy.Facts) (mail.Handling, error) {
 func CheckField(text string) error {
 	name, _, ok := strings.Cut(text, ":")
 	if !ok || !isFieldName(name) {
-		return fmt.Errorf("%q: expected Name: value", text)
+		return fmt.Errorf(`invalid header %q; expected "Name: value"`, text)
 	}
 	if strings.ContainsAny(text, "\r\n\x00") {
 		return fmt.Errorf("header %s has more than one line", name)

@@ -179,14 +179,14 @@ func (t *Table) linkRouters() error {
 		if name := r.Flow.Pass; name != "" {
 			n, ok := t.index[name]
 			if !ok || n <= i {
-				faults = append(faults, fmt.Errorf("router %s: pass_router: %s is not the name of a later router", r.Name, name))
+				faults = append(faults, fmt.Errorf("router %s: pass_router: %q is not the name of a later router", r.Name, name))
 			}
 			r.next = n
 		}
 		if name := r.Flow.Redirect; name != "" {
 			n, ok := t.index[name]
 			if !ok {
-				faults = append(faults, fmt.Errorf("router %s: redirect_router: unknown router %s", r.Name, name))
+				faults = append(faults, fmt.Errorf("router %s: redirect_router: unknown router %q", r.Name, name))
 			}
 			r.first = n
 		}
@@ -208,7 +208,7 @@ func newRouter(r Router) (router, error) {
 	switch r.TLS {
 	case TLSOff, TLSTry, TLSRequire, TLSVerify:
 	default:
-		return router{}, fmt.Errorf("tls: invalid value %q; expected off, try, require or verify", r.TLS)
+		return router{}, fmt.Errorf(`invalid TLS mode %q; expected "off", "try", "require" or "verify"`, r.TLS)
 	}
 	kinds := 0
 	for _, is := range []bool{r.MX, len(r.Hosts) > 0, len(r.Find.WaysOut) > 0, r.Accept != "", r.Redirect != nil} {
@@ -217,7 +217,7 @@ func newRouter(r Router) (router, error) {
 		}
 	}
 	if kinds != 1 && !r.onlyJournals() {
-		return router{}, errors.New("exactly one of hosts, mx, accept and redirect must be set")
+		return router{}, errors.New(`exactly one of "hosts", "upstreams", "mx", "accept" and "redirect" must be set`)
 	}
 	if err := errors.Join(r.Find.validate(), r.Affix.validate()); err != nil {
 		return router{}, err

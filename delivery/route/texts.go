@@ -77,7 +77,7 @@ func (w *walk) evalHostTemplates(ctx context.Context, r *router, f *policy.Facts
 	}
 	switch {
 	case errors.Is(err, nexthop.ErrForeign):
-		return nil, failed(r.Name, 550, "5.1.2", "the address does not yield a valid next hop")
+		return nil, failed(r.Name, 550, "5.1.2", "the next hop derived from the address is not a valid host name")
 	case err != nil:
 		return nil, deferred(r.Name, "4.3.5", "router "+r.Name+": "+policy.Plain(err.Error()))
 	case s.ended != nil:
@@ -124,7 +124,7 @@ func (s *hostEval) evalFallback() error {
 	s.domain = false
 	groups, err := s.evalGroups(list)
 	if err == nil && (s.ended != nil || s.domain || s.transport != "" && s.transport != s.Transport) {
-		err = errors.New("fallback: the expression must return host names, not a transport or an action")
+		err = errors.New(`the "fallback" expression must return host names, not a transport or an action`)
 	}
 	s.fallback, s.Find.Fallback = groups, nil
 	for _, group := range groups {
@@ -172,7 +172,7 @@ func (s *hostEval) evalHost(host string) ([]endpoint, error) {
 	}
 	hop, err := nexthop.Parse(text)
 	if err != nil {
-		return nil, fmt.Errorf("%q: %w", text, err)
+		return nil, fmt.Errorf("next hop %q: %w", text, err)
 	}
 	switch {
 	case hop.Reply.Code >= 500:
@@ -187,7 +187,7 @@ func (s *hostEval) evalHost(host string) ([]endpoint, error) {
 	}
 	carrier, port, err := s.selectTransport(hop.Transport)
 	if err != nil {
-		return nil, fmt.Errorf("%q: %w", text, err)
+		return nil, fmt.Errorf("next hop %q: %w", text, err)
 	}
 	s.domain = s.domain || hop.Transport != "" && carrier.Hosts && len(hop.Hosts) == 0
 	var found []endpoint
@@ -196,7 +196,7 @@ func (s *hostEval) evalHost(host string) ([]endpoint, error) {
 			continue // the transport name is repeated before each host
 		}
 		if h.Leads && s.isTransportName(strings.ToLower(h.Name)) {
-			return nil, fmt.Errorf("%q: transport %s must come before all hosts", text, h.Name)
+			return nil, fmt.Errorf("next hop %q: the transport %q must come before all hosts", text, h.Name)
 		}
 		if h.Port == 0 {
 			h.Port = port
@@ -240,14 +240,14 @@ func (s *hostEval) selectTransport(name string) (Carrier, uint16, error) {
 	} else {
 		// Postfix's master.cf has services such as smtp-amavis that differ only in their settings.
 		if name != "esmtp" && name != "relay" && (!strings.HasPrefix(name, "smtp") || name == "smtps") {
-			return own, 0, fmt.Errorf("unknown transport %s; add it to transports or correct the table", name)
+			return own, 0, fmt.Errorf(`unknown transport %q; add it to the "transports" section or correct the table`, name)
 		}
 		if name = s.Transport; own.LMTP {
 			name, named, port = "smtp", Carrier{Hosts: true}, 25
 		}
 	}
 	if s.transport != "" && s.transport != name {
-		return own, 0, fmt.Errorf("the hosts of a router must share one transport, but found %s and %s; use upstreams for several transports", s.transport, name)
+		return own, 0, fmt.Errorf(`the hosts of a router must share one transport, but they use %q and %q; set "upstreams" to use several transports`, s.transport, name)
 	}
 	s.transport = name
 	return named, port, nil

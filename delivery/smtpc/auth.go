@@ -41,7 +41,7 @@ func (c *Conn) Auth(ctx context.Context, who sasl.Login, host string) (failure e
 	reply, lines, err := l.sendAuth(name)
 	for n := 0; err == nil && reply.Code == 334; n++ {
 		if n == maxChallenges {
-			return c.fail(transport.PhaseAuth, mail.Reply{}, fmt.Errorf("%w: too many AUTH challenges", transport.ErrProtocol))
+			return c.fail(transport.PhaseAuth, mail.Reply{}, fmt.Errorf("%w: it sent too many AUTH challenges", transport.ErrProtocol))
 		}
 		reply, lines, err = l.respond(lines[0])
 	}

@@ -144,5 +144,5 @@ func (s *lineWriter) finish() error {
 // sourceError wraps a local failure, such as an error reading the content.
 type sourceError struct{ err error }
 
-func (e sourceError) Error() string { return "reading the content: " + e.err.Error() }
+func (e sourceError) Error() string { return "cannot read the message content: " + e.err.Error() }
 func (e sourceError) Unwrap() error { return e.err }

@@ -54,7 +54,7 @@ func resolveRecipient(ctx context.Context, table *route.Table, facts *policy.Fac
 		}
 		switch d.Kind {
 		case route.Defer:
-			return route.Decision{}, nil, fmt.Errorf("<%s>: %s", f.Rcpt, d.Reply)
+			return route.Decision{}, nil, fmt.Errorf("the routing of <%s> was deferred: %s", f.Rcpt, d.Reply)
 		case route.Expand:
 		default:
 			return d, &f, nil

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"time"
 
@@ -157,8 +156,16 @@ func (a *Attempt) awaitClaim() error {
 	return a.refusal
 }
 
-// errStoreUnhealthy prevents sending a message whose outcome could not be committed.
-var errStoreUnhealthy = fmt.Errorf("%w: this node's storage is unhealthy", queue.ErrLeadershipLost)
+// unhealthyStoreError prevents sending a message whose outcome could not be committed.
+type unhealthyStoreError struct{}
+
+// Error implements error.
+func (unhealthyStoreError) Error() string {
+	return "the delivery was stopped because this node's storage is unhealthy or its leader lease has expired"
+}
+
+// Unwrap returns queue.ErrLeadershipLost, because the attempt ends in the same way.
+func (unhealthyStoreError) Unwrap() error { return queue.ErrLeadershipLost }
 
 // fencingCheck runs right before the final dot. It returns an error unless the claim is committed, this node
 // may still deliver, and the recipients are still to be sent.
@@ -167,7 +174,7 @@ func (a *Attempt) fencingCheck() error {
 		return err
 	}
 	if !a.pool.o.Dispatcher.MayDeliver(a.office) {
-		return errStoreUnhealthy
+		return unhealthyStoreError{}
 	}
 	if !a.office.Goes(a.Message) {
 		return queue.ErrStale

@@ -145,7 +145,7 @@ func (m *message) dispatch(piece []byte, first bool) error {
 }
 
 // matchBoundary returns the level whose boundary is on the line, or -1, and whether it is the closing boundary.
-// It fails if a multipart uses two readings of its boundary, because either could hide the parts of the other.
+// It fails if a multipart section uses two readings of its boundary, because either could hide the parts of the other.
 func (m *message) matchBoundary(line []byte) (at int, last bool, err error) {
 	line = bytes.TrimRight(line[len("--"):], " \t\r\n")
 	for at = len(m.open) - 1; at >= 0; at-- {
@@ -156,7 +156,7 @@ func (m *message) matchBoundary(line []byte) (at int, last bool, err error) {
 				continue
 			}
 			if l.used != "" && l.used != b {
-				return -1, false, malformed("a multipart uses two different boundaries")
+				return -1, false, malformed("a multipart section uses two different boundaries")
 			}
 			l.used, matched, last = b, !l.closed, len(rest) > 0
 		}
@@ -239,7 +239,7 @@ func (m *message) endHeader(line int64) error {
 		return malformed("a MIME boundary is longer than %d bytes", maxBoundary)
 	}
 	if len(k.boundaries) > maxReadings {
-		return malformed("a multipart declares more than %d boundaries", maxReadings)
+		return malformed("a multipart section declares more than %d boundaries", maxReadings)
 	}
 	at := len(m.summary.Parts)
 	if len(k.boundaries) > 0 {

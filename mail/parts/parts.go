@@ -34,7 +34,7 @@ type Summary struct {
 
 // ErrMalformed means that the MIME structure cannot be parsed, for example because it is nested too deeply.
 // The error is permanent, so the message is rejected rather than deferred.
-var ErrMalformed = errors.New("the content cannot be parsed")
+var ErrMalformed = errors.New("the message content cannot be parsed")
 
 // malformed returns an error that wraps ErrMalformed with a formatted reason.
 func malformed(what string, a ...any) error {

@@ -123,7 +123,7 @@ func (a *Archive) openSource(ctx context.Context, shard uint16) (*source, error)
 func (a *Archive) openSourceAt(ctx context.Context, shard uint16, leader string) (*source, error) {
 	switch leader {
 	case "":
-		return nil, fmt.Errorf("%w: the shard has no leader", cluster.ErrNotLeader)
+		return nil, fmt.Errorf("%w, and no other leader is known", cluster.ErrNotLeader)
 	case a.node.Name():
 		view, done, err := a.pin(ctx, shard)
 		if err != nil {
@@ -162,7 +162,7 @@ func (a *Archive) snapshotAfterBarrier(ctx context.Context, shard uint16) (backu
 	s, ok := view.(backup.Source)
 	if !ok {
 		done()
-		return nil, nil, errors.New("this node's storage does not support backups")
+		return nil, nil, errors.New("internal error: the shard's storage cannot provide a snapshot for the backup")
 	}
 	return s, done, nil
 }

@@ -131,7 +131,7 @@ func (s *lendings) releaseAll() {
 // handleRead returns the next chunk of a snapshot, and releases it at the end or on error.
 func (a *Archive) handleRead(_ context.Context, _ string, body []byte) ([]byte, error) {
 	if len(body) != idSize+8 {
-		return nil, errors.New("malformed backup request: wrong length")
+		return nil, errors.New("internal error: another node's request for backup data has the wrong length")
 	}
 	id, offset := string(body[:idSize]), int64(binary.BigEndian.Uint64(body[idSize:]))
 	a.lendings.mu.Lock()
@@ -159,7 +159,7 @@ func (l *lending) readAt(offset int64) ([]byte, error) {
 		}
 	case l.offset:
 	default:
-		return nil, fmt.Errorf("backup data was requested out of order: offset %d instead of %d", offset, l.offset)
+		return nil, fmt.Errorf("internal error: another node requested backup data out of order (offset %d instead of %d)", offset, l.offset)
 	}
 	part := make([]byte, chunkSize)
 	n, err := io.ReadFull(l.pipe, part)

@@ -3,7 +3,6 @@ package rollout
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"quorumta/cluster"
@@ -79,6 +78,17 @@ func (r *Rollout) serveVersion(context.Context, struct{}) (mapVersion, error) {
 	return mapVersion{r.o.Node.Map().Version}, nil
 }
 
+// noQuorumError is a cluster.ErrNotLeader for a control group whose leader did not respond in time.
+type noQuorumError struct{}
+
+// Error implements error.
+func (noQuorumError) Error() string {
+	return "the control group, which stores the cluster's configuration, has no quorum; a majority of its members must be running"
+}
+
+// Unwrap returns cluster.ErrNotLeader.
+func (noQuorumError) Unwrap() error { return cluster.ErrNotLeader }
+
 // syncMap waits until this node's cluster map includes every change that was committed before the call.
 func (r *Rollout) syncMap(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
@@ -95,7 +105,7 @@ func (r *Rollout) syncMap(ctx context.Context) error {
 		case <-changed:
 		case <-time.After(syncPause):
 		case <-ctx.Done():
-			return fmt.Errorf("%w: the control group has no quorum; a majority of its members must be running", cluster.ErrNotLeader)
+			return noQuorumError{}
 		}
 	}
 }

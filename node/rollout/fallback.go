@@ -48,7 +48,7 @@ func readFallback(path string) (*fallback, error) {
 	}
 	good, err := scope.Parse(text[len(m[0]):])
 	if err != nil {
-		return nil, fmt.Errorf("%s is damaged; delete it: %w", path+FallbackSuffix, err)
+		return nil, fmt.Errorf("%s is damaged (%w); delete it", path+FallbackSuffix, err)
 	}
 	return &fallback{string(m[1]), good}, nil
 }

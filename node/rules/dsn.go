@@ -37,14 +37,14 @@ func Reports(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 	for _, l := range d.Language {
 		rule := dsn.Rule{Name: l.Name, Use: l.Use}
 		if rule.If, err = f.Env().ReportCondition(l.If); err != nil {
-			return nil, fmt.Errorf("dsn.language %s: %w", l.Name, err)
+			return nil, fmt.Errorf("dsn.language rule %s: %w", l.Name, err)
 		}
 		b.Rules.Languages = append(b.Rules.Languages, rule)
 	}
 	for _, s := range d.Suppress {
 		rule := dsn.Rule{Name: s.Name}
 		if rule.If, err = f.Env().ReportCondition(s.If); err != nil {
-			return nil, fmt.Errorf("dsn.suppress %s: %w", s.Name, err)
+			return nil, fmt.Errorf("dsn.suppress rule %s: %w", s.Name, err)
 		}
 		b.Rules.Suppress = append(b.Rules.Suppress, rule)
 	}

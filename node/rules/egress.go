@@ -80,13 +80,13 @@ func loginTemplates(f *config.File, l *keys.Login) (*egress.Texts, error) {
 	var texts egress.Texts
 	var err error
 	if texts.User, err = f.Env().Template(l.User); err != nil {
-		return nil, fmt.Errorf("auth: user: %w", err)
+		return nil, fmt.Errorf("auth.user: %w", err)
 	}
 	if l.Password == "" {
 		return &texts, nil
 	}
 	if texts.Password, err = f.Env().Template(l.Password); err != nil {
-		return nil, fmt.Errorf("auth: password: %w", err)
+		return nil, fmt.Errorf("auth.password: %w", err)
 	}
 	return &texts, nil
 }

@@ -102,7 +102,7 @@ func TestConstantKeyFilesAreValidatedOnLoad(t *testing.T) {
 		`"none.pem"`:    `quorumta.yaml:6:41: cannot read the key`,
 		`"open.pem"`:    `chmod 600`,
 		`"short.pem"`:   `the RSA key has 1024 bits`,
-		`"../good.pem"`: `must not contain a .. element`,
+		`"../good.pem"`: `must not contain a ".." component`,
 	} {
 		f := load(t, dir, `dkim: [{name: x, selector: '"s"', key: '`+key+"'}]\n")
 		_, err := Outgoing(f, Keys(slog.New(slog.DiscardHandler)), nil)

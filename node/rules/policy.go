@@ -65,7 +65,7 @@ func compileEffects(env *policy.Env, r *config.Rule, groups []string) (e decide.
 	for _, name := range r.Names() {
 		to, err := env.Template(r.Set[name], groups...)
 		if err != nil {
-			return e, fmt.Errorf("set %s: %w", name, err)
+			return e, fmt.Errorf("cannot set the variable %s: %w", name, err)
 		}
 		e.Set = append(e.Set, decide.Setting{Name: name, To: to})
 	}

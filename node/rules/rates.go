@@ -17,7 +17,7 @@ func Rates(f *config.File, counters rates.Counters, open *rates.Open) (*rates.Ta
 	for i := range f.Rates {
 		r, err := compileRate(f.Env(), &f.Rates[i])
 		if err != nil {
-			return nil, fmt.Errorf("rate %s: %w", f.Rates[i].Name, err)
+			return nil, fmt.Errorf("rate limit %s: %w", f.Rates[i].Name, err)
 		}
 		t.Rates = append(t.Rates, r)
 	}
@@ -32,7 +32,7 @@ func compileRate(env *policy.Env, r *value.Rate) (x rates.Rate, err error) {
 		return x, err
 	}
 	if x.Per, err = config.RateKey(env, r); err != nil {
-		return x, fmt.Errorf("per: %w", err)
+		return x, fmt.Errorf(`invalid "per" setting: %w`, err)
 	}
 	for _, l := range r.Limits() {
 		text, err := env.Template(l.Text, groups...)

@@ -219,7 +219,7 @@ func webTLSConfig(o Options) (*tls.Config, error) {
 	case o.File.View.TLS == "off":
 		return nil, nil
 	case o.Shown == nil:
-		return nil, o.File.Fault("web", "the web UI has no TLS certificate")
+		return nil, o.File.Fault("web", `the web UI has no TLS certificate; configure one, or set web.tls to "off" if a proxy on this host terminates TLS`)
 	}
 	first, err := textfile.Roots(o.File.Cluster.TLS.CA) // used until the CA is rotated
 	if err != nil {

@@ -21,7 +21,7 @@ func (t *Table) Outcome(ctx context.Context, failed bool, f *policy.Facts) error
 			_, err = t.add(ctx, counted{x.set, x.key, 1, x.Per}, -1)
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("rate %s: %w", r.Name, err))
+			errs = append(errs, fmt.Errorf("rate limit %s: %w", r.Name, err))
 		}
 	}
 	return errors.Join(errs...)

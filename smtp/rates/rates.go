@@ -106,7 +106,7 @@ func (t *Table) Count(ctx context.Context, what What, n int64, f *policy.Facts) 
 			notes = append(notes, rules.Note{Rule: r.Name, Err: err})
 		case err != nil:
 			t.Settle(ctx, done, 0)
-			return d, nil, notes, fmt.Errorf("rate %s: %w", r.Name, err)
+			return d, nil, notes, fmt.Errorf("rate limit %s: %w", r.Name, err)
 		case d.Do == "":
 			done = append(done, x...)
 		case r.Try:
@@ -252,7 +252,7 @@ func (t *Table) Note(ctx context.Context, what What, n int64, f *policy.Facts) e
 			_, err = t.add(ctx, counted{x.set, x.key, n, x.Per}, -1)
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("rate %s: %w", r.Name, err))
+			errs = append(errs, fmt.Errorf("rate limit %s: %w", r.Name, err))
 		}
 	}
 	return errors.Join(errs...)

@@ -25,7 +25,7 @@ func (r *Rule) evalVerdict(f *policy.Facts, a *ruleResult) error {
 	a.note, a.warn = x.Note, x.Warn
 	if x.Field != "" {
 		if name, _, ok := strings.Cut(x.Field, ":"); !ok || !header.IsName(name) {
-			return fmt.Errorf("%q: expected PREPEND Name: value", text)
+			return fmt.Errorf(`invalid action %q; expected "PREPEND Name: value"`, text)
 		}
 		a.effects.Handling.Add = append(a.effects.Handling.Add, x.Field)
 	}

@@ -49,7 +49,7 @@ func (e *Effects) eval(f *policy.Facts) (said Said, delay time.Duration, err err
 	for _, s := range e.Set {
 		text, err := s.To.Marked(f)
 		if err != nil {
-			return said, 0, fmt.Errorf("set %s: %w", s.Name, err)
+			return said, 0, fmt.Errorf("cannot set the variable %s: %w", s.Name, err)
 		}
 		h.Vars = h.Vars.With(s.Name, text)
 	}
@@ -108,7 +108,7 @@ func (x *Field) eval(f *policy.Facts) (string, error) {
 	case policy.Foreign(name):
 		return "", fmt.Errorf("the header name %q is built from message data, which is not allowed; use a fixed name", policy.Plain(name))
 	case !ok || !header.IsName(name):
-		return "", fmt.Errorf("%q: expected Name: value", policy.Plain(text))
+		return "", fmt.Errorf(`invalid header %q; expected "Name: value"`, policy.Plain(text))
 	}
 	return policy.Plain(replaceControls(text)), nil
 }

@@ -44,7 +44,7 @@ func (g *Greylist) decide(f *policy.Facts) (policy.Decision, error) {
 	key := greylistKey(f)
 	age, known, err := g.Memory.Seen(ctx, GreylistSet, key, pendingTTL)
 	if err != nil {
-		return policy.Decision{}, fmt.Errorf("greylist: %w", err)
+		return policy.Decision{}, fmt.Errorf("cannot look up the greylisting record: %w", err)
 	}
 	if !known || age < g.For {
 		left := max(g.For-max(age, 0), time.Second).Round(time.Second)

@@ -124,7 +124,7 @@ func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *pol
 	case strings.HasPrefix(word, "permit") && last:
 		return x, true, nil // mail continues with the next rule whether or not it matches
 	case !ok || rs == nil:
-		return x, false, fmt.Errorf("%s is not supported in a table; write a policy rule instead", word)
+		return x, false, fmt.Errorf("the restriction %q is not supported in a table; write a policy rule instead", word)
 	case r.If == "":
 		return x, false, nil
 	}
@@ -141,7 +141,7 @@ func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *pol
 // evalCondition evaluates expr, compiling and caching it on first use.
 func (rs *Restrictions) evalCondition(expr string, f *policy.Facts) (bool, error) {
 	if rs == nil {
-		return false, fmt.Errorf("%s cannot be evaluated at this stage of the SMTP session", expr)
+		return false, fmt.Errorf("the restriction's condition %q cannot be evaluated at this stage of the SMTP session", expr)
 	}
 	rs.mu.Lock()
 	c := rs.compiled[expr]

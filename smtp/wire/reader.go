@@ -24,7 +24,7 @@ var (
 	errBareCR   = errors.New("line contains a bare CR")
 	errNUL      = errors.New("line contains a NUL byte")
 	errTooLong  = errors.New("a line is too long")
-	errEndless  = errors.New("line has no terminator")
+	errEndless  = errors.New("a line is too long and has no line ending")
 	errNoBuffer = errors.New("the read buffer of the SMTP connection is full")
 )
 

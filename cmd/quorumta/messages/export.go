@@ -62,7 +62,7 @@ func forEachEvent(ctx context.Context, client *api.Client, q api.EventPageReques
 			return err
 		}
 		if len(page.Missing) > 0 {
-			return fmt.Errorf("%w: the export is incomplete: %s", api.ErrNoMajority, strings.Join(page.Missing, "; "))
+			return fmt.Errorf("the export is incomplete because %w (%s)", api.ErrNoMajority, strings.Join(page.Missing, "; "))
 		}
 		for i := range page.Events {
 			if err := f(&page.Events[i]); err != nil {

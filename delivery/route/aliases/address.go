@@ -30,7 +30,7 @@ func parseAddress(s string) (mail.Address, error) {
 func parseLocalPart(local string) (mail.Address, error) {
 	a, err := policy.ParseAddress(local + "@unqualified.invalid")
 	if err == nil && a.Local == "" {
-		err = errors.New("the local-part is empty")
+		err = errors.New("the local part of the address is empty")
 	}
 	return mail.Address{Local: a.Local}, err
 }

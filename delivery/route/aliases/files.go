@@ -190,7 +190,7 @@ func (f *Files) refresh(u fileKey) (*file, *fileLoad, error) {
 	case !info.Mode().IsRegular():
 		return nil, nil, fmt.Errorf("%s: not a regular file", u.path)
 	case info.Size() > most:
-		return nil, nil, fmt.Errorf("%s: larger than %d bytes", u.path, most)
+		return nil, nil, fmt.Errorf("%s: the file is larger than the limit of %d bytes", u.path, most)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

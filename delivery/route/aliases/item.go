@@ -304,13 +304,13 @@ func parseNonAddress(s string) (Item, error) {
 	text = strings.TrimSpace(text)
 	switch {
 	case !ok:
-		return Item{}, errors.New("unknown directive; expected :include:, :fail:, :defer:, :unknown: or :blackhole: here")
+		return Item{}, errors.New("unknown directive; expected :include:, :fail:, :defer:, :unknown: or :blackhole:")
 	case kind == Include:
 		if inside, quoted := unquote(text); quoted {
 			text = inside
 		}
 		if !strings.HasPrefix(text, "/") {
-			return Item{}, errors.New("expected an absolute path")
+			return Item{}, errors.New("expected an absolute path after :include:")
 		}
 		path, err := policy.Path(text)
 		return Item{Kind: Include, Text: path}, err

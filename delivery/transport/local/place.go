@@ -46,7 +46,7 @@ func parsePath(marked string) (string, error) {
 		return "", ErrAddress
 	}
 	if !filepath.IsAbs(text) || filepath.Clean(text) != strings.TrimSuffix(text, "/") {
-		return "", fmt.Errorf("%w: %q is not a clean absolute path", ErrSetup, text)
+		return "", fmt.Errorf(`%w: the mailbox path %q must be absolute and contain no ".", ".." or empty components`, ErrSetup, text)
 	}
 	return filepath.Clean(text), nil
 }

@@ -32,7 +32,7 @@ func asMailboxOwner(box string, f func(*os.Root) error) error {
 	}
 	who, err := owner.Lookup(name)
 	if err != nil {
-		return fmt.Errorf("%w: %s: %w; set \"user: NAME\" on the transport", local.ErrSetup, at, err)
+		return fmt.Errorf("%w: cannot deliver as the owner of %s: %w; set \"user: NAME\" on the transport", local.ErrSetup, at, err)
 	}
 	found, err := os.OpenRoot(at)
 	if err != nil {

@@ -1,6 +1,7 @@
 package maildir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -85,7 +86,7 @@ func openRegularFile(root *os.Root, name string, flag int) (*os.File, error) {
 	}
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		_ = f.Close()
-		return nil, fmt.Errorf("%s is not a regular file: %w", name, errors.Join(err, fs.ErrInvalid))
+		return nil, fmt.Errorf("%s in the mailbox must be a regular file: %w", name, cmp.Or(err, fs.ErrInvalid))
 	}
 	return f, nil
 }

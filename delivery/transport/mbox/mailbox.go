@@ -93,7 +93,7 @@ func (b *mailbox) lock() error {
 		return err
 	}
 	if s := info.Sys().(*syscall.Stat_t); !info.Mode().IsRegular() || s.Nlink > 1 || int(s.Uid) != b.who.UID() {
-		return fmt.Errorf("%w: %s must be a regular file without hard links that is owned by %s; check it and fix the owner with chown", local.ErrSetup, b.path, b.who)
+		return fmt.Errorf("%w: %s must be a regular file, be owned by %s and have no other hard links; check it and fix the owner with chown", local.ErrSetup, b.path, b.who)
 	}
 	// Use an open file description lock, since this process may have the file open twice.
 	whole := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}

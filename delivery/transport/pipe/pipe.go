@@ -169,10 +169,10 @@ func (c *conn) runAsUser(f *policy.Facts) (owner.Owner, error) {
 	}
 	name, err := c.o.Account.Eval(f)
 	if err != nil {
-		return owner.Owner{}, fmt.Errorf("account: %w", err)
+		return owner.Owner{}, fmt.Errorf("cannot determine the account that runs the command: %w", err)
 	}
 	if strings.Trim(name, "+-0123456789") == "" || strings.Contains(name, ":") {
-		return owner.Owner{}, fmt.Errorf("account: %q is not a valid account name", name)
+		return owner.Owner{}, fmt.Errorf("cannot run the command as %q: not a valid account name", name)
 	}
 	who, err := owner.Lookup(name)
 	switch {

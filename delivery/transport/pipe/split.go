@@ -23,7 +23,7 @@ func splitCommand(line string) ([]string, error) {
 		words, s = append(words, word), rest
 	}
 	if len(words) == 0 || !strings.HasPrefix(words[0], "/") {
-		return nil, fmt.Errorf("alias command %q must begin with the path of a program", line)
+		return nil, fmt.Errorf("alias command %q must begin with the absolute path of a program", line)
 	}
 	return words, nil
 }
@@ -34,7 +34,7 @@ func nextWord(s string) (first, rest string, err error) {
 	case '\'':
 		end := strings.IndexByte(s[1:], '\'')
 		if end < 0 {
-			return "", "", fmt.Errorf("missing closing quote: %s", s)
+			return "", "", fmt.Errorf("missing closing quote in the command: %s", s)
 		}
 		return s[1 : 1+end], s[2+end:], nil
 	case '"':
@@ -48,7 +48,7 @@ func nextWord(s string) (first, rest string, err error) {
 			}
 			b.WriteByte(s[i])
 		}
-		return "", "", fmt.Errorf("missing closing quote: %s", s)
+		return "", "", fmt.Errorf("missing closing quote in the command: %s", s)
 	}
 	end := strings.IndexAny(s, " \t")
 	if end < 0 {

@@ -132,13 +132,13 @@ func (b *Backup) Text(ctx context.Context, id mail.MessageID, to io.Writer) erro
 		err = replicas{b}.View(id.Shard(), func(r state.Reader) {
 			var ok bool
 			if text, ok = state.Content(r, id, n); !ok {
-				err = fmt.Errorf("%w: content of message %s is missing part %d", backup.ErrBad, id, n)
+				err = fmt.Errorf("part %d of the content of message %s is missing: %w", n, id, backup.ErrBad)
 			}
 		})
 		return text, err
 	}
 	in := b.digests.Reader(max(a.Parts, 1), a.Digest, part, func([]content.Sum) ([]byte, error) {
-		return nil, fmt.Errorf("%w: the content of message %s does not match its checksum", backup.ErrBad, id)
+		return nil, fmt.Errorf("the content of message %s does not match its checksum: %w", id, backup.ErrBad)
 	})
 	_, err = io.Copy(to, header.Edited(in, a.Header))
 	return errors.Join(err, in.Close())
@@ -183,7 +183,7 @@ func (r replicas) View(shard uint16, f func(state.Reader)) (err error) {
 		case nil:
 		case error:
 			if errors.Is(p, stream.ErrBad) {
-				err = fmt.Errorf("%w: shard %d: %w", backup.ErrBad, shard, p)
+				err = fmt.Errorf("cannot read shard %d (%w): %w", shard, p, backup.ErrBad)
 				return
 			}
 			err = fmt.Errorf("cannot read shard %d; the backup may need a newer version of quorumta: %w", shard, p)

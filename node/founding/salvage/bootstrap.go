@@ -53,7 +53,7 @@ func (r *dataBuilder) bootstrapShard(b shardSeed, cluster string, stream io.Read
 		{At: at, Events: []event.Event{&event.Suspended{By: b.by, Backup: at}}},
 	}})
 	if !results[1].OK() {
-		return fmt.Errorf("cannot suspend delivery for the mail in shard %d: %s", b.shard.ID, results[1])
+		return fmt.Errorf("internal error: cannot suspend delivery for the mail in shard %d (result: %s)", b.shard.ID, results[1])
 	}
 	u.Commit(index, term, st.Chain())
 	return r.store.FlushState()

@@ -93,18 +93,18 @@ const replayBatch = 4 << 20
 func (o *oldShard) replay(m *control.Map) (count uint64, err error) {
 	applied, _ := o.state.Applied()
 	if label, _ := o.snaps.Label(); applied < label {
-		return 0, fmt.Errorf("this replica cannot be recovered: its state ends at entry %d, before the snapshot at entry %d; run the recovery on another surviving node", applied, label)
+		return 0, fmt.Errorf("this replica cannot be recovered: its data ends at Raft log entry %d, before its snapshot at entry %d; run the recovery on another surviving node", applied, label)
 	}
 	end, _ := o.log.Tail()
 	if first, err := o.log.FirstIndex(); err != nil || (end > applied && first > applied+1) {
-		return 0, errors.Join(err, fmt.Errorf("log entries are missing: the log begins at entry %d, but the state ends at entry %d", first, applied))
+		return 0, errors.Join(err, fmt.Errorf("Raft log entries are missing: the log begins at entry %d, but the replica's data ends at entry %d", first, applied))
 	}
 	u := o.state.Update()
 	defer func() { u.Discard() }()
 	var l raft.Log
 	for index := applied + 1; index <= end; index++ {
 		if err := o.log.GetLog(index, &l); err != nil {
-			return count, fmt.Errorf("cannot read log entry %d: %w", index, err)
+			return count, fmt.Errorf("cannot read Raft log entry %d: %w", index, err)
 		}
 		if l.Type == raft.LogCommand && len(l.Data) > 0 {
 			if err := applyEntry(u, o.id, &l, m); err != nil {
@@ -124,7 +124,7 @@ func (o *oldShard) replay(m *control.Map) (count uint64, err error) {
 func applyEntry(u *store.Update, shard uint16, l *raft.Log, m *control.Map) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("cannot apply log entry %d: %v", l.Index, r)
+			err = fmt.Errorf("cannot apply Raft log entry %d: %v", l.Index, r)
 		}
 	}()
 	if shard == 0 {
@@ -137,7 +137,7 @@ func applyEntry(u *store.Update, shard uint16, l *raft.Log, m *control.Map) (err
 	}
 	e, err := event.Decode(l.Data)
 	if err != nil {
-		return fmt.Errorf("cannot decode log entry %d, which a newer version may have written: %w", l.Index, err)
+		return fmt.Errorf("cannot decode Raft log entry %d, which a newer version may have written: %w", l.Index, err)
 	}
 	state.Apply(u, u, l.Index, l.Term, e)
 	return nil

@@ -79,7 +79,7 @@ func (s FirstStart) checkAbsent() error {
 		}
 	}
 	if 2*len(s.Absent) >= len(s.Incarnations) {
-		return fmt.Errorf("--without %s: a majority of the initial members (%s) is required", strings.Join(s.Absent, ","), initial)
+		return fmt.Errorf("--without %s leaves too few nodes: a majority of the initial members (%s) is required", strings.Join(s.Absent, ","), initial)
 	}
 	return nil
 }

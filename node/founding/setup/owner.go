@@ -24,7 +24,7 @@ func CheckOwner(data string, ca [32]byte) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("cannot read the CA fingerprint of the data directory: %w", err)
+		return fmt.Errorf("cannot read the CA fingerprint stored in the data directory: %w", err)
 	}
 	if strings.TrimSpace(string(text)) == hex.EncodeToString(ca[:]) {
 		return nil

@@ -158,10 +158,10 @@ func writeMailCertificate(dir, hostname, host string, now time.Time) error {
 func (p Plan) writeAdmin(ca *authority.Authority) error {
 	dir := filepath.Join(p.Dir, "admin")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("cannot create the administrator's directory: %w", err)
+		return fmt.Errorf("cannot create the directory for the admin credentials: %w", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "ca.pem"), ca.PEM(), 0o644); err != nil {
-		return fmt.Errorf("cannot write the administrator's CA: %w", err)
+		return fmt.Errorf("cannot write the CA certificate to the admin credentials directory: %w", err)
 	}
 	return ca.Issue(dir, control.Certificate{Name: authority.Administrator}, []string{authority.Administrator}, p.Now)
 }

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -86,7 +85,7 @@ func (a *responder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (a *responder) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c, ok := a.find(func(c *challenge) bool { return c.Name != "" && strings.EqualFold(c.Name, hello.ServerName) })
 	if !ok {
-		return nil, errors.New("no pending ACME challenge for this name")
+		return nil, errors.New("no ACME challenge is pending for the requested host name")
 	}
 	key, err := x509.ParsePKCS8PrivateKey(c.Key)
 	return &tls.Certificate{Certificate: [][]byte{c.Certificate}, PrivateKey: key}, err
@@ -123,7 +122,7 @@ func listen(address string, log *slog.Logger) net.Listener {
 	}
 	l, err := net.Listen("tcp", address)
 	if err != nil {
-		log.Error("cannot listen for ACME challenges", "error", fmt.Errorf("listen: %w", err))
+		log.Error("cannot listen for ACME challenges", "error", err)
 		return nil
 	}
 	return clientlimit.Listen(l, clientlimit.Options{Name: "acme", Most: maxConnections, Guard: clientlimit.Guard{Log: log}})

@@ -97,7 +97,7 @@ func (o *order) obtainCertificate(ctx context.Context, names []string) ([]byte, 
 	}
 	ready, err := o.client.WaitOrder(ctx, placed.URI)
 	if err != nil {
-		return nil, fmt.Errorf("failed while waiting for the ACME order: %w", err)
+		return nil, fmt.Errorf("the ACME order did not become ready: %w", err)
 	}
 	key, err := authority.NewKey()
 	if err != nil {

@@ -61,7 +61,7 @@ func New(now time.Time) (*Authority, error) {
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("cannot read the CA: %w", err)
+		return nil, fmt.Errorf("internal error: cannot parse the newly created CA certificate: %w", err)
 	}
 	return &Authority{cert: cert, key: key}, nil
 }
@@ -92,7 +92,7 @@ func Parse(cert, key []byte) (*Authority, error) {
 func fromKeyPair(pair tls.Certificate) (*Authority, error) {
 	key, ok := pair.PrivateKey.(crypto.Signer)
 	if !ok || !pair.Leaf.IsCA {
-		return nil, errors.New("not a CA certificate")
+		return nil, errors.New("the certificate is not a CA certificate")
 	}
 	return &Authority{cert: pair.Leaf, key: key}, nil
 }
@@ -183,7 +183,7 @@ func (a *Authority) Issue(dir string, who control.Certificate, hosts []string, n
 // Save writes ca.pem and ca.key to dir. Anyone who has the key can create members.
 func (a *Authority) Save(dir string) error {
 	if err := os.WriteFile(filepath.Join(dir, "ca.pem"), a.PEM(), 0o644); err != nil {
-		return fmt.Errorf("cannot write the CA: %w", err)
+		return fmt.Errorf("cannot write the CA certificate: %w", err)
 	}
 	return WriteKey(filepath.Join(dir, "ca.key"), a.key)
 }

@@ -128,7 +128,7 @@ func (d *Registrar) validateApplicant(r *Request, key crypto.PublicKey) error {
 		return d.verifyCertificate(r, key)
 	}
 	if len(r.Secret) != token.SecretSize {
-		return refuse("the request has neither a token nor a certificate")
+		return refuse("the join request has neither a token nor a certificate")
 	}
 	if m.Name == "" {
 		m.Name = firstFreeName(d.Roster.Members())
@@ -165,7 +165,7 @@ func (d *Registrar) verifyCertificate(r *Request, key crypto.PublicKey) error {
 		return refuse("the certificate was not issued by this cluster's CA, or has expired: join with a token (quorumta cluster token)")
 	}
 	if own, ok := cert.PublicKey.(interface{ Equal(crypto.PublicKey) bool }); !ok || !own.Equal(key) {
-		return refuse("the request is not signed with the certificate's key")
+		return refuse("the join request is not signed with the certificate's key")
 	}
 	if cert.Subject.CommonName != r.Member.Name || r.Member.Name == authority.Administrator {
 		return refuse("the certificate belongs to %q, not to %q: use the node's own certificate", cert.Subject.CommonName, r.Member.Name)
@@ -190,7 +190,7 @@ func (d *Registrar) signAndAdmit(ctx context.Context, r Request, key crypto.Publ
 	}
 	if err != nil {
 		d.Log.Error("cannot sign the certificate of a joining node", "error", err)
-		return refuse("%s, because it cannot read the file: join at another member; the token is still valid", NoKey)
+		return refuse("%s, because it cannot read the key file; join through another member; the token is still valid", NoKey)
 	}
 	host, _, _ := net.SplitHostPort(r.Member.Address)
 	says, now := control.Certificate{Name: r.Member.Name, Incarnation: r.Member.Incarnation}, d.Now()
@@ -217,14 +217,14 @@ func (d *Registrar) signAndAdmit(ctx context.Context, r Request, key crypto.Publ
 // redirect returns the refusal of a member without the CA key, which says where to join instead.
 func (d *Registrar) redirect(ctx context.Context) error {
 	if d.Signers == nil {
-		return refuse("%s: join at another member; the token is still valid", NoKey)
+		return refuse("%s: join through another member; the token is still valid", NoKey)
 	}
 	if names := d.Signers(ctx); len(names) > 0 {
 		return refuse("%s: use --join %s (%s); the token is still valid", NoKey, d.Roster.Members()[names[0]], names[0])
 	}
-	return refuse("%s, and neither has any other running member. Copy ca.key to a member, set cluster.tls.ca_key and restart it. "+
+	return refuse("%s, and no other running member has one. Copy ca.key to a member, set cluster.tls.ca_key and restart it. "+
 		"If the key is lost, remove the dead nodes (quorumta cluster remove NODE), create a new CA (quorumta cluster certificate rotate), "+
-		"and join with a new token at the member where you ran that command", NoKey)
+		"and join with a new token through the member where you ran that command", NoKey)
 }
 
 // asRefusal passes a cluster error on to the joining node, which either is authenticated or learns only that

@@ -116,7 +116,7 @@ func (r Request) verifyProof() (crypto.PublicKey, error) {
 		return nil, fmt.Errorf("the join request has no valid signature: %w", err)
 	}
 	if csr.Subject.SerialNumber != r.Member.Incarnation || r.Member.Incarnation == "" {
-		return nil, errors.New("the join request was signed for another node with the same name (its incarnation ID differs)")
+		return nil, errors.New("the join request was signed for another node with the same name")
 	}
 	return csr.PublicKey, nil
 }

@@ -101,7 +101,7 @@ func (e *Exchange) Handle() {
 // handleBegin generates this node's key for a rotation, once it trusts the new CA.
 func (e *Exchange) handleBegin(_ context.Context, b beginRequest) (beginResponse, error) {
 	if !slices.ContainsFunc(e.Node.Authorities(), func(der []byte) bool { return string(der) == string(b.Trusting) }) {
-		return beginResponse{}, errors.New("this node has not yet been told to trust the new CA")
+		return beginResponse{}, errors.New("this node does not trust the new CA yet")
 	}
 	key, err := e.Ring.Begin()
 	return beginResponse{Key: key, Hosts: e.nextHosts(), Signs: e.Ring.Signs()}, err
@@ -172,7 +172,7 @@ func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 		return nil, fmt.Errorf("%w; both the old and the new CA remain trusted: run the rotation again", err)
 	}
 	if err := e.Node.Trust(ctx, both, [][]byte{ca.DER()}); err != nil {
-		return nil, fmt.Errorf("every member has its new certificate, but the old CA is still trusted: run the rotation again: %w", err)
+		return nil, fmt.Errorf("every member has its new certificate, but the old CA is still trusted (%w); run the rotation again", err)
 	}
 	return out, nil
 }
@@ -186,7 +186,7 @@ func (e *Exchange) requireAllAlive(m control.Map) ([]control.Member, error) {
 		}
 	}
 	if len(absent) > 0 {
-		return nil, fmt.Errorf("%s is not responding and would be locked out: start it, or remove it with quorumta cluster remove, and run the rotation again",
+		return nil, fmt.Errorf("members that are not responding would be locked out (%s): start them, or remove them with quorumta cluster remove, and run the rotation again",
 			strings.Join(absent, ", "))
 	}
 	return m.Members, nil

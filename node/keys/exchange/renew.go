@@ -178,7 +178,7 @@ func (e *Exchange) handleCertify(_ context.Context, from string, body []byte) ([
 	m := e.Node.Map()
 	who, has := m.Member(from)
 	if !has {
-		return nil, fmt.Errorf("%s is not a member", from)
+		return nil, fmt.Errorf("cannot issue a certificate to %s, which is not a member of the cluster", from)
 	}
 	ca, err := e.signer()
 	if errors.Is(err, keyring.ErrNoKey) {

@@ -66,7 +66,7 @@ func (s *Shop) request(ctx context.Context, addr, method string, params map[stri
 	defer func() { _ = a.Body.Close() }()
 	if a.StatusCode != http.StatusOK {
 		text, _ := io.ReadAll(io.LimitReader(a.Body, 1000))
-		return fmt.Errorf("%s: %s: %s", method, a.Status, text)
+		return fmt.Errorf("the demo's API request %s failed with status %s: %s", method, a.Status, text)
 	}
 	return nil
 }

@@ -164,7 +164,7 @@ func (w *parquetWriter) Write(e *api.Numbered) error {
 				w.values = append(w.values, parquet.ByteArrayValue([]byte(text)).Level(min(n, 1), 1, i))
 			}
 		default:
-			return errors.New("the column " + c.Name + " has a value of an unsupported type")
+			return errors.New("internal error: cannot write the Parquet column " + c.Name + " because its value has an unsupported type")
 		}
 	}
 	_, err := w.file.WriteRows([]parquet.Row{w.values})
