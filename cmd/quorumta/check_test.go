@@ -54,11 +54,11 @@ func TestCheckFindsStartupErrors(t *testing.T) {
 		"not a host":         {`"127.0.0.1:2525"`, `"a..b:25"`, "is not a valid host"},
 		"an empty zone":      {"routers:", "dns: {zones: {corp.example: {file: empty.zone}}}\nrouters:", "empty.zone has no record"},
 		"a DSN": {"routers:", "lookups:\n  - {name: people, sql: {driver: postgres, dsn: 'postgres://h:port/db', query: 'select $1'}}\nrouters:",
-			"invalid dsn"},
+			"invalid connection string"},
 		"a filter": {"routers:", "lookups:\n  - {name: people, ldap: {servers: ['ldap://127.0.0.1'], base: 'dc=example', filter: '(mail=%s', attributes: [mail]}}\nrouters:",
 			"lookup people: filter (mail=%s"},
 		"a base": {"routers:", "lookups:\n  - {name: people, ldap: {servers: ['ldap://127.0.0.1'], base: people, filter: '(mail=%s)', attributes: [mail]}}\nrouters:",
-			`base "people" is not a distinguished name`},
+			`base "people" is not a valid distinguished name`},
 		"a client's certificate": {"routers:", "transports:\n  - {name: smtp, smtp: {tls: {cert: mx.pem, key: n1.key}}}\nrouters:", "cannot use the certificate"},
 	} {
 		t.Run(name, func(t *testing.T) {

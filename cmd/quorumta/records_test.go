@@ -102,7 +102,7 @@ func TestRejectionsStatisticsAndAuditLogAreRecorded(t *testing.T) {
 	}; !slices.Equal(acts, want) {
 		t.Errorf("audit log = %q, want %q", acts, want)
 	}
-	if _, said, _ := command(t, "search", "is:refused", "--config", second.Config); !strings.Contains(said, "may be incomplete: rejections recorded by n1") {
+	if _, said, _ := command(t, "search", "is:refused", "--config", second.Config); !strings.Contains(said, "may be incomplete: cannot list the rejections recorded by n1") {
 		t.Errorf("search is:refused printed %s, want a warning about the dead node", said)
 	}
 	eventually(t, second, "events", "--since", "1h")

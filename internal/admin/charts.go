@@ -47,7 +47,7 @@ func (s *Server) chart(ctx context.Context, q *api.ChartRequest) (*api.Chart, er
 	}
 	kind, ok := stats.KindOf(q.Of)
 	if !ok || (q.Of == "") != (q.Name == "") {
-		return nil, invalid("invalid chart subject; omit it to chart all mail, or give a domain, host, client, login, sender or app together with its name")
+		return nil, invalid("invalid chart filter; give both a type (domain, host, client, login, sender or app) and a name, or neither to chart all mail")
 	}
 	series, err := s.records.Stats.Series(ctx, stats.NameOf(kind, q.Name), span)
 	if err != nil {
@@ -71,7 +71,7 @@ func (s *Server) chart(ctx context.Context, q *api.ChartRequest) (*api.Chart, er
 // liveChart returns the counts of all mail for each second of the last 15 minutes.
 func (s *Server) liveChart(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
 	if q.Of != "" || q.Name != "" {
-		return nil, invalid("the period %s is available only for all mail; use hour, day or week", api.LastLive)
+		return nil, invalid("the period %q is available only in the chart of all mail; use hour, day or week", api.LastLive)
 	}
 	seconds, now, err := s.records.Stats.Live(ctx)
 	if err != nil {

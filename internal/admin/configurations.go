@@ -39,7 +39,7 @@ func (s *Server) pushConfiguration(ctx context.Context, q *api.PushRequest) (*ap
 		return nil, invalid("specify either the text of a configuration or the number of an earlier one, but not both")
 	}
 	if q.ConfirmSeconds < 0 || q.ConfirmSeconds > maxConfirmSeconds {
-		return nil, invalid("the confirmation timeout must not be negative or longer than 7 days")
+		return nil, invalid("the confirmation timeout must be between 0 and 7 days")
 	}
 	by := *q
 	by.By = actorName(ctx, q.By)

@@ -44,7 +44,7 @@ func (s *Server) createJoinToken(ctx context.Context, q *api.TokenRequest) (*api
 	}
 	t := token.Token{CA: ca}
 	if copy(t.Secret[:], secret) != len(t.Secret) {
-		return nil, fmt.Errorf("cannot create a token: the generated secret has an unexpected length (%d bytes)", len(secret))
+		return nil, fmt.Errorf("cannot create a token: internal error: the generated secret has an unexpected length (%d bytes)", len(secret))
 	}
 	return &api.Token{Token: t.String(), Expires: api.Time{Time: expires}}, nil
 }
@@ -116,7 +116,7 @@ func (s *Server) skipEntry(ctx context.Context, q *api.SkipRequest) (*api.Done, 
 		return nil, invalid("shard %d does not exist; run quorumta cluster status to list the shards", q.Shard)
 	}
 	if q.Index == 0 {
-		return nil, invalid("specify the index of the entry to skip; it is in the log of the node whose replica stopped")
+		return nil, invalid("specify the index of the Raft log entry to skip; the node whose replica stopped has logged it")
 	}
 	if err := s.node.Skip(ctx, q.Shard, q.Index, q.Force); err != nil {
 		return nil, fmt.Errorf("cannot skip entry %d of shard %d: %w", q.Index, q.Shard, err)

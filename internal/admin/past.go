@@ -33,7 +33,7 @@ func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.List, err
 		return nil, err
 	}
 	if q.Restored {
-		return nil, invalid("the restored state is not recorded in the history, so it cannot be selected for a past time; omit either the state or the time")
+		return nil, invalid("the state \"restored\" cannot be selected for a past time, because the history does not record it; omit either the state or the time")
 	}
 	if _, err := mail.ParseMessageID(q.Cursor); q.Cursor != "" && err != nil {
 		return nil, invalid("invalid cursor %q; use the cursor returned with the previous page", q.Cursor)

@@ -21,7 +21,7 @@ func (s *Server) profile(ctx context.Context, q *api.ProfileRequest) (*api.Profi
 	}
 	var cpu bytes.Buffer
 	if err := pprof.StartCPUProfile(&cpu); err != nil {
-		return nil, fmt.Errorf("another CPU profile is being recorded; try again when it has finished: %w", err)
+		return nil, fmt.Errorf("another CPU profile is being recorded (%w); try again when it has finished", err)
 	}
 	timer := time.NewTimer(duration)
 	defer timer.Stop()

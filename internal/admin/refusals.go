@@ -120,7 +120,7 @@ func (r *refusalEvents) streamRejections(ctx context.Context, follow bool) error
 		return nil
 	}
 	for _, node := range slices.Sorted(maps.Keys(r.reader.Missing)) {
-		err = errors.Join(err, refused("the list is missing the %v", r.reader.Missing[node]))
+		err = errors.Join(err, refused("the list is incomplete: %v", r.reader.Missing[node]))
 	}
 	return err
 }

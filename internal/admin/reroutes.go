@@ -29,7 +29,7 @@ func (s *Server) checkHosts(hosts []string) error {
 			continue
 		}
 		if err := s.sites.CheckHost(host); err != nil {
-			return invalid("%s: %v", host, err)
+			return invalid("%v", err)
 		}
 	}
 	return nil

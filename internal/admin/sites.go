@@ -147,7 +147,7 @@ func (s *Server) suspendOrResume(ctx context.Context, q *api.OrderRequest) (*api
 	}
 	key, ok := s.sites.Key(q.Subject, q.Name)
 	if !ok || q.Name == "" {
-		return nil, invalid("cannot suspend or resume %q; specify a site, sender, domain or login together with its name", q.Subject)
+		return nil, invalid("cannot suspend or resume %q; give both a type (site, sender, domain or login) and a name", q.Subject)
 	}
 	if !q.End {
 		n := queue.Note{Key: key, By: by, Why: q.Why}

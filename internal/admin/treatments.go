@@ -39,7 +39,7 @@ func toAPITreatments(list []event.Treatment, to []string) []api.Treatment {
 // releaseRecipients releases individual recipients that a policy rule has put on hold.
 func (s *Server) releaseRecipients(ctx context.Context, act queue.Act, id mail.MessageID, to []string, by string) (*api.Done, error) {
 	if act != queue.ActRelease {
-		return nil, invalid("recipients can be specified only for release, not for %q", act)
+		return nil, invalid("recipients can be specified only for the action \"release\", not for %q", act)
 	}
 	var list []mail.Address
 	for _, text := range to {

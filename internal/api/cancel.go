@@ -30,7 +30,7 @@ func (s *Server) cancel(ctx context.Context, q *Cancel) (*Cancelled, error) {
 	case shown.Message.State != "ended":
 		return nil, apiErrorf(connect.CodeUnavailable, "the message is cancelled, but a delivery attempt is still in progress; retry the request to see who received it")
 	case !slices.ContainsFunc(shown.History, func(e Event) bool { return e.Event.Event == "removed" }):
-		return nil, apiErrorf(connect.CodeFailedPrecondition, "the message cannot be cancelled because it has already completed; MessageShow reports the outcome")
+		return nil, apiErrorf(connect.CodeFailedPrecondition, "the message cannot be cancelled because it has already left the queue; call MessageShow to see the outcome")
 	}
 	return &Cancelled{TooLate: possiblyDelivered(shown.History)}, nil
 }

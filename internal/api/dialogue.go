@@ -81,7 +81,7 @@ var (
 func (d dialogue) readReply(about string, class int) (string, error) {
 	code, text, err := d.ReadResponse(0)
 	if err != nil {
-		return "", fmt.Errorf("the relay closed the internal SMTP session: %w", err)
+		return "", fmt.Errorf("cannot submit the message: the node's SMTP server did not reply: %w", err)
 	}
 	r := mail.Reply{Code: code, Text: text}
 	if m := enhanced.FindStringSubmatch(text); m != nil {
@@ -96,7 +96,7 @@ func (d dialogue) readReply(about string, class int) (string, error) {
 // exchange sends a command and reads its reply.
 func (d dialogue) exchange(about string, class int, format string, args ...any) (string, error) {
 	if err := d.PrintfLine(format, args...); err != nil {
-		return "", fmt.Errorf("cannot write to the internal SMTP session: %w", err)
+		return "", fmt.Errorf("cannot pass the message to the node's SMTP server: %w", err)
 	}
 	return d.readReply(about, class)
 }
@@ -165,11 +165,11 @@ func (d dialogue) transact(name string, p *submission) (string, error) {
 	w := d.DotWriter()
 	for _, piece := range p.content {
 		if _, err := w.Write(piece); err != nil {
-			return "", fmt.Errorf("cannot write to the internal SMTP session: %w", err)
+			return "", fmt.Errorf("cannot pass the message to the node's SMTP server: %w", err)
 		}
 	}
 	if err := w.Close(); err != nil {
-		return "", fmt.Errorf("cannot write to the internal SMTP session: %w", err)
+		return "", fmt.Errorf("cannot pass the message to the node's SMTP server: %w", err)
 	}
 	return d.readReply("", 2)
 }

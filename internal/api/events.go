@@ -51,7 +51,7 @@ func parseCursor(cursor string) (positions, error) {
 		var shard uint16
 		var at queue.Place
 		if n, err := fmt.Sscanf(one, "%d.%d.%d.%d", &shard, &at.Day, &at.Index, &at.N); n != 4 || err != nil {
-			return nil, invalid("cursor: invalid cursor; use the cursor from a previous response")
+			return nil, invalid("cursor: invalid value; use the cursor from a previous response")
 		}
 		p[shard] = at
 	}

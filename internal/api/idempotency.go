@@ -36,7 +36,7 @@ func (s *Server) findOriginal(ctx context.Context, c *Client) (*event.Accepted, 
 			return s.checkSameContent(ctx, c, id)
 		}
 		if time.Now().After(deadline) || s.o.Queue.Await(ctx) != nil || !pause(ctx, lookupPause) {
-			return nil, apiErrorf(connect.CodeUnavailable, "cannot look up the idempotency key; retry the request: %w", err)
+			return nil, apiErrorf(connect.CodeUnavailable, "cannot look up the idempotency key (%w); retry the request", err)
 		}
 	}
 }
@@ -56,7 +56,7 @@ func (s *Server) checkSameContent(ctx context.Context, c *Client, id mail.Messag
 	}
 	original, ok := history[0].Event.(*event.Accepted)
 	if ok && original.Application.Said != c.Said {
-		return nil, apiErrorf(connect.CodeAlreadyExists, "this idempotency key was already used for a different message, %s; use a new key", id)
+		return nil, apiErrorf(connect.CodeAlreadyExists, "this idempotency key was already used for a different message (%s); use a new key", id)
 	}
 	return original, nil
 }

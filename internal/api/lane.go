@@ -19,7 +19,7 @@ import (
 const maxRefused = 100_000
 
 // errRefused means that the webhook endpoint responded but rejected the event.
-var errRefused = errors.New("refused")
+var errRefused = errors.New("the webhook endpoint rejected the event")
 
 // lane is the queue of one message's pending events.
 type lane struct {

@@ -33,7 +33,7 @@ func TestLimitsApplyBeforeWork(t *testing.T) {
 		"messages total more than 1073741824":    all + `,"html":"` + strings.Repeat("{{a}}", maxPlaceholders) + `"`,
 		"the headers of the first":               all + `,"text":"x","reply_to":[` + many(`"a@x.example"`, 1000) + `]`,
 		"tags.a: expected a string":              `"tags":{"a":` + strings.Repeat("[", 5000) + strings.Repeat("]", 5000) + `}`,
-		"recipients[999].values: a is missing":   strings.Replace(all, `u999@x.example","values":{"a"`, `u999@x.example","values":{"b"`, 1) + `,"text":"` + strings.Repeat("{{a}}", 5000) + `"`,
+		`recipients[999].values: "a" is missing`: strings.Replace(all, `u999@x.example","values":{"a"`, `u999@x.example","values":{"b"`, 1) + `,"text":"` + strings.Repeat("{{a}}", 5000) + `"`,
 		"recipients[999].to: an earlier":         strings.Replace(all, "u999@", "u0@", 1) + `,"text":"` + strings.Repeat("{{a}}", 5000) + `"`,
 		"recipients[0].to: the address is too l": `"text":"x","recipients":[{"to":"` + strings.Repeat("(", 1e6) + `"}]`,
 	} {

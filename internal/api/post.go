@@ -157,7 +157,7 @@ func (p *webhookSender) send(ctx context.Context, e *Event) (answer string, err 
 	answer = mail.Printable(a.Status[:min(len(a.Status), maxResponseText)])
 	if a.StatusCode/100 != 2 {
 		result = "refused"
-		return answer, fmt.Errorf("%w: the webhook endpoint responded with %s", errRefused, answer)
+		return answer, fmt.Errorf("%w with HTTP status %s", errRefused, answer)
 	}
 	result = "taken"
 	return answer, nil

@@ -301,7 +301,7 @@ func (q *Send) checkRawOnly() error {
 		"headers": len(q.Headers) > 0, "reply_to": len(q.ReplyTo) > 0,
 	} {
 		if set {
-			return invalid("%s: cannot be combined with raw, which is the complete message; remove %s", name, name)
+			return invalid("%s: cannot be combined with \"raw\", which holds the complete message; remove %q", name, name)
 		}
 	}
 	return nil
@@ -325,7 +325,7 @@ func parseMailbox(path, text string) (mailbox, error) {
 	shown, err := netmail.ParseAddress(text)
 	if err != nil {
 		if !strings.Contains(text, "@") {
-			return mailbox{}, invalid("%s: no domain", path)
+			return mailbox{}, invalid("%s: the address has no domain", path)
 		}
 		return mailbox{}, invalid("%s: invalid address; use the form maria@campus.example or Maria <maria@campus.example>", path)
 	}
@@ -334,7 +334,7 @@ func parseMailbox(path, text string) (mailbox, error) {
 		err = errors.New("the address has no domain")
 	}
 	if err != nil {
-		return mailbox{}, invalid("%s: %w", path, fmt.Errorf("invalid address: %w", err))
+		return mailbox{}, invalid("%s: %w", path, err)
 	}
 	address = address.InASCII()
 	return mailbox{recipient{address, path}, &netmail.Address{Name: shown.Name, Address: address.String()}}, nil

@@ -102,7 +102,7 @@ func (t *template) size(values map[string]string) (int64, error) {
 	for _, use := range t.uses {
 		value, ok := values[use.name]
 		if !ok {
-			return 0, fmt.Errorf("values: %s is missing, but %s contains the placeholder {{%s}}", use.name, mail.Printable(t.field), use.name)
+			return 0, fmt.Errorf("values: %q is missing, but the field %q contains the placeholder {{%s}}", use.name, mail.Printable(t.field), use.name)
 		}
 		size += use.count * int64(use.length(value))
 	}

@@ -13,10 +13,10 @@ func TestInvalidACMESettingsAreRejected(t *testing.T) {
 	}
 	for old, x := range map[string]struct{ text, want string }{
 		"https://ca":         {"http://ca", "the HTTPS URL"},
-		"terms: accepted, ":  {"", "set terms: accepted"},
+		"terms: accepted, ":  {"", `set "terms: accepted"`},
 		"[mx1.corp.example]": {"['*.corp.example']", "wildcards are not supported"},
-		"name: public":       {"name: ''", "name is missing"},
-		"terms: accepted":    {"terms: accepted, account: {id: x}", "id and key_file"},
+		"name: public":       {"name: ''", `"name" is missing`},
+		"terms: accepted":    {"terms: accepted, account: {id: x}", `"id" and "key_file"`},
 	} {
 		_, err := Load(writeConfig(t, example+strings.Replace(good, old, x.text, 1)), "")
 		if err == nil || !strings.Contains(err.Error(), x.want) {

@@ -9,8 +9,8 @@ import (
 // requires a name.
 func TestLoadAnyAcceptsFileWithoutNodeName(t *testing.T) {
 	path := writeConfig(t, strings.Replace(example, "node: n1\n", "", 1))
-	if _, err := Load(path, ""); err == nil || !strings.Contains(err.Error(), "node is missing") {
-		t.Errorf("Load() without a node name = %v, want \"node is missing\"", err)
+	if _, err := Load(path, ""); err == nil || !strings.Contains(err.Error(), `"node" is missing`) {
+		t.Errorf("Load() without a node name = %v, want an error about the missing key", err)
 	}
 	for said, want := range map[string]string{"": "n1", "n2": "n2"} {
 		if f, err := LoadAny(path, said); err != nil || f.Node != want {

@@ -25,7 +25,7 @@ func (c *checker) checkCertificates() {
 		path := "certificates[" + strconv.Itoa(i) + "]"
 		c.checkUniqueName(path, x.Name, names)
 		if x.Cert == "" || x.Key == "" {
-			c.faultAt(path, "a certificate requires both cert and key", "for example: {name: partners, cert: partners.pem, key: partners.key}")
+			c.faultAt(path, "a certificate requires both \"cert\" and \"key\"", "for example: {name: partners, cert: partners.pem, key: partners.key}")
 			continue
 		}
 		c.checkFile(path+".cert", x.Cert)

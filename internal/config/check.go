@@ -84,15 +84,15 @@ func (c *checker) checkAll() {
 func (c *checker) checkIdentity() {
 	f := c.file
 	if f.Node == "" {
-		c.faultAt("node", "node is missing", "set it in the file, as in node: n1, or pass --node n1")
+		c.faultAt("node", "the key \"node\" is missing", "set it in the file, as in node: n1, or pass --node n1")
 	}
 	if f.Hostname == "" {
-		c.faultAt("hostname", "hostname is missing", "set it to the name that this node's IP address resolves to")
+		c.faultAt("hostname", "the key \"hostname\" is missing", "set it to the name that this node's IP address resolves to")
 	} else if !value.IsHostName(f.Hostname) {
 		c.faultAt("hostname", strconv.Quote(f.Hostname)+" is not a valid host name", "")
 	}
 	if f.Postmaster == (Address{}) {
-		c.faultAt("postmaster", "postmaster is missing", "set it to an address that a person reads, as RFC 5321 requires")
+		c.faultAt("postmaster", "the key \"postmaster\" is missing", "set it to an address that a person reads, as RFC 5321 requires")
 	}
 	if len(f.Cluster.Members) == 0 {
 		c.faultAt("cluster.members", "cluster.members is missing", "list all nodes, including this one, as in members: {n1: 10.0.0.1:7900, …}")
@@ -138,10 +138,10 @@ func (c *checker) checkTLSFiles() {
 	f := c.file
 	t := f.Cluster.TLS
 	if t.CA == "" || t.Cert == "" || t.Key == "" {
-		c.faultAt("cluster.tls", "cluster.tls requires ca, cert and key", "quorumta init generates these files")
+		c.faultAt("cluster.tls", "cluster.tls requires \"ca\", \"cert\" and \"key\"", "quorumta init generates these files")
 	}
 	if (f.TLS.Cert == "") != (f.TLS.Key == "") {
-		c.faultAt("tls", "tls requires both cert and key", "")
+		c.faultAt("tls", "the \"tls\" section requires both \"cert\" and \"key\"", "")
 	}
 	for path, name := range map[string]string{
 		"cluster.tls.ca": t.CA, "cluster.tls.cert": t.Cert, "cluster.tls.key": t.Key, "cluster.tls.ca_key": t.CAKey,
@@ -202,7 +202,7 @@ func (f *File) Fault(path, what string) error {
 func (c *checker) checkUniqueName(path, name string, seen map[string]bool) {
 	switch {
 	case name == "":
-		c.faultAt(path, "name is missing", "give each entry in this list a unique name")
+		c.faultAt(path, "the key \"name\" is missing", "give each entry in this list a unique name")
 	case seen[name]:
 		c.faultAt(path+".name", "the name "+name+" is used more than once in this list", "")
 	}

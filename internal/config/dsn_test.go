@@ -40,7 +40,7 @@ func TestDSNSettingsAreValidated(t *testing.T) {
 		"  templates: nowhere\n":                                             "cannot read the directory",
 		"  language: [{name: x, use: fr}]\n":                                 `"fr" is not a valid value`,
 		"  suppress: [{name: all}]\n":                                        "would suppress every bounce",
-		"  suppress: [{if: 'true'}]\n":                                       "name is missing",
+		"  suppress: [{if: 'true'}]\n":                                       `"name" is missing`,
 		"  double_bounce: away\n":                                            `"away" is not a valid value`,
 		"  suppress: [{name: a, if: 'true'}, {name: a, if: 'reply.code'}]\n": "the name a is used more than once",
 	} {

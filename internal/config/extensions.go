@@ -59,7 +59,7 @@ func (c *checker) checkPriorities() {
 		c.checkUniqueName(path, r.Name, names)
 		c.checkCondition(path+".if", r.If, PriorityConditions()...)
 		if r.Priority < -9 || r.Priority > 9 {
-			c.faultAt(path+".priority", "priority must be between -9 and 9", "the default is 0")
+			c.faultAt(path+".priority", "\"priority\" must be between -9 and 9", "the default is 0")
 		}
 	}
 }

@@ -28,7 +28,7 @@ func TestFiltersAreChecked(t *testing.T) {
 		{`name: virus`, `name: spam`, "the name spam is used more than once"},
 		{`name: virus`, `name: my virus`, "cannot be used as a name in expressions"},
 		{`rspamd:`, `rspamc:`, "did you mean rspamd?"},
-		{`spamd: "127.0.0.1:783", `, ``, "a filter requires exactly one of rspamd, spamd, clamd and milter"},
+		{`spamd: "127.0.0.1:783", `, ``, `a filter requires exactly one of "rspamd", "spamd", "clamd" and "milter"`},
 		{`spamd: "127.0.0.1:783"`, `spamd: "127.0.0.1:783", clamd: /run/x`, "a filter requires exactly one of"},
 		{`spamd: "127.0.0.1:783"`, `spamd: 127.0.0.1`, "is not a valid host:port"},
 		{`http://127.0.0.1:11333`, `127.0.0.1:11333`, "is not a valid rspamd URL"},

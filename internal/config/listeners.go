@@ -79,13 +79,13 @@ func (c *checker) checkListenerTLS(path string, l *Listener) {
 	mode := l.TLSMode()
 	c.checkChoice(path+".tls.mode", mode, "off", "offer", "require", "implicit")
 	if mode != "off" && c.file.TLS.Cert == "" && !c.file.hasCertificate(l.Certificate) {
-		c.faultAt(path+".tls", "tls: "+mode+" requires a certificate", "add a top-level section tls: {cert: …, key: …}")
+		c.faultAt(path+".tls", "TLS mode "+strconv.Quote(mode)+" needs a certificate", "set tls.cert and tls.key at the top level of the file")
 	}
 	if l.TLS != nil {
 		ListenerTLSMinimum(l).CheckServer(sectionChecker{c, path})
 	}
 	if len(l.Logins) > 0 && mode == "off" && l.Proxy == "" { // a load balancer may terminate TLS
-		c.faultAt(path+".logins", "\"logins\" requires TLS, because passwords are never accepted over an unencrypted connection", "set tls: require on this listener")
+		c.faultAt(path+".logins", "\"logins\" requires TLS, because passwords are never accepted over an unencrypted connection", "set \"tls: require\" on this listener")
 	}
 }
 

@@ -31,7 +31,7 @@ func Load(path, node string) (*File, error) {
 func LoadText(text []byte, path, node string) (*File, error) {
 	absolute, err := filepath.Abs(path)
 	if err != nil {
-		return nil, fmt.Errorf("cannot resolve configuration path: %w", err)
+		return nil, fmt.Errorf("cannot determine the absolute path of the configuration file: %w", err)
 	}
 	faults := newDecoder(path)
 	f := decode(source.Read(faults, text), faults)

@@ -77,7 +77,7 @@ func (c *checker) checkLogins() {
 			c.reportCompileError(path+".senders", err)
 		}
 		if time.Duration(l.Timeout) > time.Minute {
-			c.faultAt(path+".timeout", "timeout must be at most 1m", "use a shorter timeout, because SMTP clients may not wait longer")
+			c.faultAt(path+".timeout", "\"timeout\" must be at most 1m", "use a shorter timeout, because SMTP clients may not wait longer")
 		}
 	}
 }
@@ -111,7 +111,7 @@ func (c *checker) checkLoginBackend(path string, l Login) {
 	case l.Saslauthd != "":
 		c.checkServiceSockets(path+".saslauthd", []string{l.Saslauthd})
 	case l.Certificate && c.file.TLS.Clients == "":
-		c.faultAt(path+".certificate", "certificate authentication requires tls.clients", "set tls: {clients: ca.pem} to the CA that signs your client certificates")
+		c.faultAt(path+".certificate", "certificate authentication requires tls.clients", "set it to a PEM file with the CA that signs your client certificates")
 	case l.Command != nil && (len(l.Command) == 0 || !filepath.IsAbs(l.Command[0])):
 		c.faultAt(path+".command", "\"command\" must start with the absolute path of a program", "no shell is used, so write it as command: [/usr/local/bin/check-password, argument]")
 	}

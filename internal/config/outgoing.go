@@ -117,7 +117,7 @@ func contentGroups() []string { return []string{"client", "sender", "message", "
 // checkRequiredExpression compiles the mandatory string expression under key and records any errors.
 func (c *checker) checkRequiredExpression(path, key, expr string) {
 	if expr == "" {
-		c.faultAt(path, key+" is missing", `the value is an expression, so write a constant with inner quotes, as in '"text"'`)
+		c.faultAt(path, "the key "+strconv.Quote(key)+" is missing", `the value is an expression, so write a constant with inner quotes, as in '"text"'`)
 		return
 	}
 	c.checkStringExpression(path+"."+key, expr, contentGroups()...)
@@ -142,7 +142,7 @@ func (c *checker) checkSignedHeaders(path string, names []string) {
 		case bad:
 			c.faultAt(at, strconv.Quote(name)+" is not a valid header name", "use a header name, or a prefix such as Name-*")
 		case containsFold(unsignableHeaders, name):
-			c.faultAt(at, name+" cannot be signed because it changes in transit", "remove it from the list (see RFC 6376, section 5.4.1)")
+			c.faultAt(at, "the header "+name+" cannot be signed because it changes in transit", "remove it from the list (see RFC 6376, section 5.4.1)")
 		}
 	}
 }

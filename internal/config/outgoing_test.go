@@ -23,8 +23,8 @@ func TestInvalidSigningSettingsAreRejected(t *testing.T) {
 		t.Errorf("DKIM = %+v, want the 2 configured signatures", f.DKIM)
 	}
 	for _, c := range []struct{ name, old, new, want string }{
-		{"no selector", `selector: '"e2026"', `, ``, `selector is missing; the value is an expression`},
-		{"no key", `, key: '"e.pem"'`, ``, `key is missing`},
+		{"no selector", `selector: '"e2026"', `, ``, `"selector" is missing; the value is an expression`},
+		{"no key", `, key: '"e.pem"'`, ``, `"key" is missing`},
 		{"bare text", `'"e2026"'`, `e2026`, `:31: unknown name e2026`},
 		{"recipient", `'"e.pem"'`, `rcpt.domain`, `rcpt.domain is not available here; you can use only client, sender, message, from, nets and lists`},
 		{"not a text", `domain: from.domain`, `domain: message.size`, `the expression returns an integer, but a string is required`},
@@ -33,7 +33,7 @@ func TestInvalidSigningSettingsAreRejected(t *testing.T) {
 		{"trace field", `Comments`, `Received`, `Received cannot be signed`},
 		{"field name", `Comments`, `"Comments:"`, `is not a valid header name`},
 		{"twice", `name: ed25519`, `name: rsa`, `the name rsa is used more than once`},
-		{"seal without a domain", `domain: '"corp.example"', `, ``, `domain is missing`},
+		{"seal without a domain", `domain: '"corp.example"', `, ``, `"domain" is missing`},
 		{"seal's server", `server: mx.corp.example`, `server: "mx; arc=pass"`, `is not a valid server name`},
 		{"seal's field", `DKIM-Signatures`, `ARC-Seal`, `ARC-Seal cannot be signed`},
 		{"no domain", `domain: srs.example.com, `, ``, `srs.domain is missing`},

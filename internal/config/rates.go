@@ -52,7 +52,7 @@ func (c *checker) checkRates() {
 		path, groups := "rates["+strconv.Itoa(i)+"]", RateFacts(r)
 		c.checkUniqueName(path, r.Name, names)
 		if len(r.Limits()) == 0 {
-			c.faultAt(path, "the rate limit does not limit anything", "set messages, recipients, bytes, connections, failed_logins or failures, as in messages: 100/1h")
+			c.faultAt(path, "this entry in \"rates\" sets no limit", "set messages, recipients, bytes, connections, failed_logins or failures, as in messages: 100/1h")
 		}
 		c.checkCondition(path+".if", r.If, groups...)
 		if c.file.env != nil {

@@ -20,7 +20,7 @@ func TestInvalidRewritesAreRejected(t *testing.T) {
 		t.Errorf("Rewrites = %+v, want the 3 configured rules", f.Rewrites)
 	}
 	for _, c := range []struct{ name, old, new, want string }{
-		{"no name", `name: named, `, ``, `name is missing`},
+		{"no name", `name: named, `, ``, `"name" is missing`},
 		{"twice", `name: named`, `name: keep`, `the name keep is used more than once`},
 		{"nothing to do", `, stop: true`, ``, `the key "to" is missing; set "to" to an expression`},
 		{"place", `[from, `, `[form, `, `"form" is not a valid value for "in"; did you mean from?`},

@@ -145,7 +145,7 @@ func (c *checker) checkRouterHosts(path string, r *Router) {
 	c.checkChoice(path+".host_find_failed", r.HostFindFailed, "", "fail", "defer", "pass", "decline")
 	c.checkChoice(path+".self", r.Self, "", "fail", "defer", "pass", "decline")
 	if found := len(r.IgnoreTargetHosts) > 0 || r.HostFindFailed != "" || r.Self != "" || r.PassOnTimeout; found && r.MX == nil && len(r.Hosts)+len(r.WaysOut) == 0 {
-		c.faultAt(path, "this router does not look up hosts", "remove ignore_target_hosts, host_find_failed, \"self\" and pass_on_timeout")
+		c.faultAt(path, "this router has host lookup settings, but no \"hosts\", \"mx\" or \"upstreams\"", "remove \"ignore_target_hosts\", \"host_find_failed\", \"self\" and \"pass_on_timeout\"")
 	}
 	c.checkReferences(path+".ignore_target_hosts", "net", r.IgnoreTargetHosts, func(n string) bool { return c.file.Nets[n] != nil })
 	if r.MX == nil {
@@ -213,7 +213,7 @@ func (c *checker) checkRedirect(path string, r *Router) {
 		if t, ok := c.file.findTransport(name); !ok {
 			c.reportUnknownTransport(path+"."+key, name)
 		} else if t.NeedsHosts() {
-			c.faultAt(path+"."+key, "transport "+name+" requires next-hop hosts and cannot be used here", "")
+			c.faultAt(path+"."+key, "transport "+name+" requires next-hop hosts and cannot be used as "+key, "")
 		}
 	}
 }
@@ -247,7 +247,7 @@ func (c *checker) checkHandling(path string, r *Router) {
 	}
 	for key, missing := range map[string]bool{"prefix": r.PrefixOptional && len(r.Prefix) == 0, "suffix": r.SuffixOptional && len(r.Suffix) == 0} {
 		if missing {
-			c.faultAt(path+"."+key+"_optional", key+"_optional requires "+key, "")
+			c.faultAt(path+"."+key+"_optional", strconv.Quote(key+"_optional")+" requires "+strconv.Quote(key), "")
 		}
 	}
 }

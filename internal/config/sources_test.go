@@ -133,7 +133,7 @@ func TestSectionInTwoFilesIsRejected(t *testing.T) {
 	if err == nil {
 		t.Fatal("Load() succeeded, want errors for duplicate sections")
 	}
-	for _, want := range []string{"b.more:2:1: log is already defined at ", "quorumta.yaml:31; define", "b.more:3:1: freeze is already defined at ", "a.more:1; define", "c.more:1:1: this included file must contain top-level sections"} {
+	for _, want := range []string{"b.more:2:1: the section \"log\" is already defined at ", "quorumta.yaml:31; define", "b.more:3:1: the section \"freeze\" is already defined at ", "a.more:1; define", "c.more:1:1: this included file must contain top-level sections"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("Load() = %v, want an error containing %s", err, want)
 		}
@@ -228,7 +228,7 @@ func TestEnvironmentValuesEqualLiterals(t *testing.T) {
 func TestEnvironmentValuesStayLiteralAndConcealed(t *testing.T) {
 	for name, x := range map[string]struct{ old, text, value, want string }{
 		"not set":       {"hostname: relay1.example.com", "hostname: relay-${env.NOT_SET}", "", "quorumta.yaml:2:17: the environment variable NOT_SET is not set; set it in the node's environment, or give a default with ${env.NOT_SET:-DEFAULT}"},
-		"empty":         {"hostname: relay1.example.com", "hostname: ${env.TEST}", "", "quorumta.yaml:2:11: ${env.TEST} is empty: hostname is missing"},
+		"empty":         {"hostname: relay1.example.com", "hostname: ${env.TEST}", "", "quorumta.yaml:2:11: ${env.TEST} is empty: the key \"hostname\" is missing"},
 		"empty size":    {"message: 50MB", `message: "${env.TEST}"`, "", "${env.TEST} is empty; expected a size"},
 		"a size":        {"message: 50MB", `message: "${env.TEST}"`, "5 sesame", `"${env.TEST}" is not a valid value; expected a size such as 512, 50KB`},
 		"a choice":      {"level: debug", `level: "${env.TEST}"`, "loud", `"${env.TEST}" is not a valid value`},

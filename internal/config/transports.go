@@ -79,7 +79,7 @@ func (c *checker) checkTransports() {
 		c.checkUniqueName(path, t.Name, names)
 		switch kinds := t.kinds(); {
 		case t.Name == "smtp" && t.SMTP == nil:
-			c.faultAt(path+".name", "the name smtp is reserved for the default SMTP transport", "choose another name, or use smtp: {…} to configure the default transport")
+			c.faultAt(path+".name", "the name \"smtp\" is reserved for the default SMTP transport", "choose another name, or use smtp: {…} to configure the default transport")
 		case len(kinds) == 0:
 			c.faultAt(path, "the transport has no delivery method", "add one of "+transportExamples)
 		case len(kinds) > 1:
@@ -210,7 +210,7 @@ func (c *checker) checkRouterTransport(path string, r *Router) {
 		case !t.NeedsHosts():
 			c.faultAt(path+".transport", "transport "+r.Transport+" does not deliver to next-hop hosts", "write accept: "+r.Transport+" instead of \"hosts\" or \"mx\"")
 		case t.LMTP != nil && r.MX != nil:
-			c.faultAt(path+".mx", "mx cannot be used with an LMTP transport", "name the LMTP server explicitly, as in hosts: [dovecot.example:24]")
+			c.faultAt(path+".mx", "\"mx\" cannot be used with an LMTP transport", "name the LMTP server explicitly, as in hosts: [dovecot.example:24]")
 		case t.LMTP != nil:
 			c.checkLMTPPort(path, r)
 		}

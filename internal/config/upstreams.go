@@ -44,7 +44,7 @@ func (c *checker) checkUpstreams(path string, r *Router) {
 			c.checkRouterTLS(at, one)
 		}
 		if way.Weight < 0 || way.Weight > maxWeight {
-			c.faultAt(at+".weight", "weight must be between 1 and "+strconv.Itoa(maxWeight), "remove it to try this upstream in list order")
+			c.faultAt(at+".weight", "\"weight\" must be between 1 and "+strconv.Itoa(maxWeight), "remove it to try this upstream in list order")
 		}
 	}
 }

@@ -1,7 +1,7 @@
 package config
 
 import (
-	"fmt"
+	"errors"
 
 	"quorumta/mail"
 )
@@ -13,7 +13,7 @@ type Address mail.Address
 func (a *Address) Parse(s string) error {
 	v, err := mail.ParseAddress(s)
 	if err != nil || v.Domain == "" {
-		return fmt.Errorf("%q is not a valid email address with a domain", s)
+		return errors.New("expected an email address with a domain, such as ann@corp.example")
 	}
 	*a = Address(v)
 	return nil

@@ -77,7 +77,7 @@ func (c Clients) Names(ctx context.Context, addr netip.Addr) ([]string, error) {
 func queryRecords[T dns.RR](ctx context.Context, r *Resolver, name string, qtype uint16) ([]T, error) {
 	fqdn, ok := escapeName(name)
 	if !ok {
-		return nil, fmt.Errorf("%q is not a valid domain name: %w", name, ErrNotFound)
+		return nil, fmt.Errorf("%w: %q is not a valid domain name", ErrNotFound, name)
 	}
 	a := r.lookupForClient(ctx, question{fqdn, qtype})
 	if a.err != nil {

@@ -31,7 +31,7 @@ var (
 	// ErrNullMX means that the domain does not accept mail (RFC 7505).
 	ErrNullMX = errors.New("domain does not accept mail (null MX)")
 	// ErrNoService means that the domain explicitly does not offer the service (RFC 2782, a target of ".").
-	ErrNoService = errors.New("service is not offered (SRV target is the root)")
+	ErrNoService = errors.New("the domain does not offer this service (its SRV target is \".\")")
 	// ErrTemporary means that every server failed, refused, timed out or sent an unusable response. Retry
 	// later.
 	ErrTemporary = errors.New("temporary DNS failure")

@@ -94,7 +94,7 @@ func (r *Resolver) exchangeWithFallback(ctx context.Context, timeout time.Durati
 		reply, err = r.exchange(ctx, timeout, to, "tcp", m)
 	}
 	if mismatch && err != nil {
-		return nil, fmt.Errorf("%w, and TCP failed: %w", errCaseMismatch, err)
+		return nil, fmt.Errorf("%w, and the retry over TCP failed: %w", errCaseMismatch, err)
 	}
 	return reply, err
 }
@@ -178,7 +178,7 @@ func checkReply(reply, m *dns.Msg, network string) error {
 		return nil // a server that cannot parse the question cannot echo it
 	}
 	if len(reply.Question) != 1 {
-		return errors.New("the DNS response does not have exactly one question")
+		return errors.New("the DNS response is malformed: its question section must have exactly one entry")
 	}
 	is, want := reply.Question[0], m.Question[0]
 	switch {

@@ -20,13 +20,13 @@ func toFQDN(name string) (string, error) {
 		}
 		var err error
 		if ascii, err = idna.Lookup.ToASCII(ascii); err != nil {
-			return "", fmt.Errorf("%q is not a valid domain name: %w", name, ErrNotFound)
+			return "", fmt.Errorf("%w: %q is not a valid domain name", ErrNotFound, name)
 		}
 		break
 	}
 	labels, ok := dns.IsDomainName(ascii)
 	if !ok || labels == 0 || len(ascii) > 253 || strings.HasSuffix(ascii, ".") || strings.ContainsFunc(ascii, needsEscape) {
-		return "", fmt.Errorf("%q is not a valid domain name: %w", name, ErrNotFound)
+		return "", fmt.Errorf("%w: %q is not a valid domain name", ErrNotFound, name)
 	}
 	return ascii + ".", nil
 }

@@ -60,7 +60,7 @@ func (r *Resolver) query(ctx context.Context, q question) answer {
 		}
 		name = found.end
 	}
-	return answer{err: fmt.Errorf("CNAME chain is longer than %d: %w", maxAliases, ErrTemporary), ttl: failureTTL}
+	return answer{err: fmt.Errorf("%w: the CNAME chain has more than %d records", ErrTemporary, maxAliases), ttl: failureTTL}
 }
 
 // wireSize returns the total size of the records in wire format.

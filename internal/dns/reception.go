@@ -97,7 +97,7 @@ func (l *Lists) Listed(ctx context.Context, zone, key string) (string, error) {
 	zone = strings.Trim(strings.TrimSpace(zone), ".")
 	name, err := toFQDN(listName(key) + "." + zone)
 	if err != nil {
-		return "", fmt.Errorf("DNSBL %s: %q does not form a valid query name", zone, key)
+		return "", fmt.Errorf("cannot query DNSBL %s for %q: the resulting DNS name is invalid", zone, key)
 	}
 	if l.inBackoff(zone) {
 		return "", nil

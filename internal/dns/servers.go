@@ -66,7 +66,7 @@ func (s *servers) open(o Options) error {
 	}
 	stamp, err := filestamp.Stat(s.path)
 	if err != nil {
-		return fmt.Errorf("cannot find the system's DNS servers (set \"dns.servers\" instead): %w", err)
+		return fmt.Errorf("cannot find the system's DNS servers (%w); list them in dns.servers", err)
 	}
 	s.stamp, s.checked = stamp, time.Now()
 	s.list, s.options, err = readServers(s.path, s.trust)

@@ -117,7 +117,7 @@ func New(n Names) (*Env, error) {
 	})
 	base, err := cel.NewEnv(options...)
 	if err != nil {
-		return nil, fmt.Errorf("cannot initialize the expression language: %w", err)
+		return nil, fmt.Errorf("internal error: cannot initialize the expression language: %w", err)
 	}
 	for _, s := range []struct {
 		into      *scope
@@ -187,7 +187,7 @@ func (e *Env) newScope(base *cel.Env, names []string, variables []variable) (sco
 	s.names = append(s.names, "hostname", "zone")
 	var err error
 	if s.env, err = base.Extend(options...); err != nil {
-		return scope{}, fmt.Errorf("cannot initialize the expression language: %w", err)
+		return scope{}, fmt.Errorf("internal error: cannot initialize the expression language: %w", err)
 	}
 	return s, nil
 }

@@ -19,7 +19,7 @@ type opaque struct {
 
 // ConvertToNative implements ref.Val.
 func (o opaque) ConvertToNative(t reflect.Type) (any, error) {
-	return nil, fmt.Errorf("%v %s cannot be converted to Go type %v", o.typ, o.name, t)
+	return nil, fmt.Errorf("internal error while evaluating an expression: %v %s cannot be converted to Go type %v", o.typ, o.name, t)
 }
 
 // ConvertToType implements ref.Val.

@@ -97,7 +97,7 @@ func (c *Call) setSender(m *submit.Message, first string, caller Account) error 
 		}
 		list := parseAddressList(given)
 		if len(list) != 1 {
-			return Fail(Data, "-f %q is not a valid address", given)
+			return Fail(Data, "the sender %q given with -f is not a valid address", given)
 		}
 		m.From = list[0]
 	case c.uucp && first != "":

@@ -330,13 +330,13 @@ func (h *apiCluster) checkInvalidRequests(id string) {
 	h.keys["stranger"] = "qk1.nonsense"
 	h.expectStatus("stranger", "MessageShow", `{"id":"`+id+`"}`, http.StatusUnauthorized, "unauthenticated")
 	for body, words := range map[string]string{
-		`{"from":"a@x.example","to":["b@y.example","maria"],"text":"x"}`:                                 "to[1]: no domain",
+		`{"from":"a@x.example","to":["b@y.example","maria"],"text":"x"}`:                                 "to[1]: the address has no domain",
 		`{"from":"a@x.example","to":["b@y.example"],"text":"x","subjct":"x"}`:                            "subjct",
 		`{"from":"a@x.example","to":[],"text":"x"}`:                                                      "to: at least one recipient is required",
 		`{"from":"a@x.example","to":["b@y.example"]}`:                                                    "empty",
 		`{"from":"a@x.example","to":["b@y.example"],"text":"x","headers":{"Bcc":"c@y.example"}}`:         "headers.Bcc",
 		`{"from":"a@x.example","to":["b@y.example"],"text":"x","headers":{"X":"1\r\nBcc: c@y.example"}}`: "headers.X",
-		`{"from":"a@x.example","to":["b@y.example"],"text":"x","raw":"eA=="}`:                            "cannot be combined with raw",
+		`{"from":"a@x.example","to":["b@y.example"],"text":"x","raw":"eA=="}`:                            "which holds the complete message",
 		`{"from":"a@x.example","to":["b@y.example"],"raw":"eDogeA0KDQphDWINCg=="}`:                       "CR",
 	} {
 		h.expectStatus("shop", "MessageSend", body, http.StatusBadRequest, "invalid_argument", words)

@@ -24,8 +24,8 @@ func TestBatchAndScheduledSending(t *testing.T) {
 	h := startAPICluster(t, 1, "")
 	must[struct{}](h, "shop", "SuppressionAdd", `{"address":"max@y.example"}`)
 	for change, words := range map[[2]string]string{
-		{`"name":"Max"`, `"nam":"Max"`}: "recipients[1].values: name is missing", {"max@", "ann@"}: "recipients[1].to: an earlier",
-		{"max@y.example", "max"}: "recipients[1].to: no domain", {"iVBORw==", "-"}: `attachments[0].data: expected base64`,
+		{`"name":"Max"`, `"nam":"Max"`}: `recipients[1].values: \"name\" is missing`, {"max@", "ann@"}: "recipients[1].to: an earlier",
+		{"max@y.example", "max"}: "recipients[1].to: the address has no domain", {"iVBORw==", "-"}: `attachments[0].data: expected base64`,
 	} {
 		h.expectStatus("shop", "MessageSendBatch", strings.Replace(batch, change[0], change[1], 1), http.StatusBadRequest, words)
 	}
@@ -41,7 +41,7 @@ func TestBatchAndScheduledSending(t *testing.T) {
 		t.Errorf("delivered %q, want one personalized message for Ann and none for max", h.got)
 	}
 	h.expectStatus("crm", "MessageCount", `{}`, http.StatusOK, `"groups":[]`)
-	h.expectStatus("shop", "MessageCancel", `{"id":"`+first.Results[0].ID+`"}`, http.StatusBadRequest, "has already completed")
+	h.expectStatus("shop", "MessageCancel", `{"id":"`+first.Results[0].ID+`"}`, http.StatusBadRequest, "has already left the queue")
 	h.checkScheduledMail()
 }
 

@@ -374,7 +374,7 @@ func TestInvalidRatesAreRejected(t *testing.T) {
 	dir := t.TempDir()
 	load(t, dir, "")
 	for text, want := range map[string]string{
-		`{name: a}`:                                                 "the rate limit does not limit anything",
+		`{name: a}`:                                                 "sets no limit",
 		`{name: a, messages: 100}`:                                  "use the form COUNT/PERIOD",
 		`{name: a, messages: 100/90d}`:                              "the period must be between 1s and 31d",
 		`{name: a, messages: many/1h}`:                              "expected a number",

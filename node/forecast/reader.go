@@ -60,7 +60,7 @@ func (r *reader) read(ctx context.Context) (missing []string, err error) {
 		missing = append(missing, "The most recent mail may be missing: cannot reach a leader for shards "+strings.Trim(fmt.Sprint(stale), "[]")+".")
 	}
 	for _, node := range slices.Sorted(maps.Keys(refused.Missing)) {
-		missing = append(missing, "Missing: "+refused.Missing[node].Error()+".")
+		missing = append(missing, "Some rejections are missing: "+refused.Missing[node].Error()+".")
 	}
 	return missing, sendBatch(ctx, r.out, r.batch)
 }

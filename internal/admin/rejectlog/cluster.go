@@ -35,7 +35,7 @@ func (l *Log) searchNode(ctx context.Context, node string, alive bool, q request
 	case node == l.o.Node:
 		a, err = l.searchLocal(ctx, q)
 	case !alive:
-		return a, fmt.Errorf("rejections recorded by %s, which is down", node)
+		return a, fmt.Errorf("cannot list the rejections recorded by %s, which is down", node)
 	default:
 		a, err = call.Do[request, response](ctx, l.o.Call, node, callFind, q)
 	}
@@ -43,7 +43,7 @@ func (l *Log) searchNode(ctx context.Context, node string, alive bool, q request
 	case errors.Is(err, call.ErrNoMethod):
 		return response{Off: true}, nil
 	case err != nil:
-		return a, fmt.Errorf("rejections recorded by %s: %w", node, err)
+		return a, fmt.Errorf("cannot list the rejections recorded by %s: %w", node, err)
 	}
 	return a, nil
 }

@@ -199,7 +199,7 @@ func (s *store) save(outdated func(bucketID) bool, sources string) (err error) {
 	}
 	for id, one := range fresh {
 		if e := atomicfile.ReplaceUnsynced(filepath.Join(s.dir, string(id)), one.data); e != nil {
-			return errors.Join(err, fmt.Errorf("cannot write %s: %w", id, e))
+			return errors.Join(err, fmt.Errorf("cannot write the statistics file %s: %w", id, e))
 		}
 		s.mu.Lock()
 		if s.buckets[id].weight == one.weight {

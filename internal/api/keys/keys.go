@@ -74,7 +74,7 @@ func Parse(text []byte) (map[string]string, error) {
 		}
 		sum, err := parseLine(words)
 		if other := all[sum]; err == nil && other != "" && other != words[0] {
-			err = fmt.Errorf("%s has the same key as %s", words[0], other)
+			err = fmt.Errorf("application %s has the same key as application %s", words[0], other)
 		}
 		if err != nil {
 			wrong = append(wrong, fmt.Errorf("line %d: %w", n, err))

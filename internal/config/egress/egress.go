@@ -162,7 +162,7 @@ func (s *SMTP) Check(c Checker) {
 	for i := range s.Auth {
 		s.Auth[i].check(c, "auth["+strconv.Itoa(i)+"]", s.TLS.Cert != "")
 		if s.Auth[i].OAuth != nil && slices.ContainsFunc(s.Auth, func(l Login) bool { return l.PerHost }) {
-			c.Fault("auth["+strconv.Itoa(i)+"]", "per_host and oauth cannot be used in the same transport", "define a separate transport for each provider and list them in the router's upstreams")
+			c.Fault("auth["+strconv.Itoa(i)+"]", "\"per_host\" and \"oauth\" cannot be used in the same transport", "define a separate transport for each provider and list them in the router's upstreams")
 		}
 	}
 	for path, expr := range map[string]string{"helo": s.Helo, "source": s.Source, "pool": s.Pool} {
@@ -216,7 +216,7 @@ func (l *Login) check(c Checker, path string, certificate bool) {
 	case secrets == 0 && !(external && certificate):
 		c.Fault(path, "this auth entry has no password or token", "set password_file, token_file, oauth or password, or use a client certificate with tls: {cert: …, key: …} and mechanisms: [EXTERNAL]")
 	case l.User == "" && !external:
-		c.Fault(path, "user is missing", "set it to the user name for SMTP AUTH")
+		c.Fault(path, "the key \"user\" is missing", "set it to the user name for SMTP AUTH")
 	}
 	checkSecretFile(c, path+".password_file", l.PasswordFile)
 	checkSecretFile(c, path+".token_file", l.TokenFile)
@@ -242,7 +242,7 @@ func checkSecretFile(c Checker, path, name string) {
 // check validates the TLS settings of an SMTP transport.
 func (t *TLS) check(c Checker) {
 	if (t.Cert == "") != (t.Key == "") {
-		c.Fault("tls", "a client certificate requires both cert and key", "")
+		c.Fault("tls", "a client certificate requires both \"cert\" and \"key\"", "")
 	}
 	checkSecretFile(c, "tls.key", t.Key)
 	for path, name := range map[string]string{"tls.cert": t.Cert, "tls.ca": t.CA} {
@@ -338,7 +338,7 @@ func (s *Socks) check(c Checker, path string) {
 		c.Fault(path, "SOCKS authentication requires both \"user\" and \"password_file\"", "")
 	}
 	if s.Weight < 0 {
-		c.Fault(path+".weight", "weight must be at least 1", "")
+		c.Fault(path+".weight", "\"weight\" must be at least 1", "")
 	}
 	checkSecretFile(c, path+".password_file", s.PasswordFile)
 }
@@ -370,7 +370,7 @@ func (p *Pool) Check(c Checker) {
 		path := "addresses[" + strconv.Itoa(i) + "]"
 		switch {
 		case a.Name == "":
-			c.Fault(path, "name is missing", "give each address in the pool a unique name")
+			c.Fault(path, "the key \"name\" is missing", "give each address in the pool a unique name")
 		case seen[a.Name]:
 			c.Fault(path+".name", "the name "+a.Name+" is used more than once in this list", "")
 		}
@@ -398,7 +398,7 @@ func (a *Address) check(c Checker, path string) {
 		c.Fault(path, "the key \"source\" is missing", "for example: source: [192.0.2.10]")
 	}
 	if a.Weight < 0 {
-		c.Fault(path+".weight", "weight must be at least 1", "")
+		c.Fault(path+".weight", "\"weight\" must be at least 1", "")
 	}
 	if a.Helo != "" && (strings.ContainsFunc(a.Helo, func(r rune) bool { return r <= ' ' || r >= 0x7f }) || len(a.Helo) > 253) {
 		c.Fault(path+".helo", strconv.Quote(a.Helo)+" is not a valid host name", "")

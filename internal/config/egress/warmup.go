@@ -39,7 +39,7 @@ func (p *Pool) checkWarmUp(c Checker) {
 			c.Fault(path+".growth", "\"growth\" must be greater than 1 and at most 10", "for example: growth: 1.5")
 		case fresh == len(p.Addresses):
 			c.Fault(path, "every address in the pool has warm_up set, so none can send the mail that exceeds the warm-up limits",
-				"add an established address, or replace warm_up with a sites rule that has per: address")
+				"add an established address, or replace warm_up with a rule under \"sites\" that has \"per: address\"")
 		}
 	}
 }

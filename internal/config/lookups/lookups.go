@@ -130,7 +130,7 @@ func (l *Lookup) Check(c Checker) {
 		c.Fault("find", "\"find\" cannot be combined with \"form\", \"folder\" or \"subdomains\"", "remove \"find\" or the conflicting key (to match subdomains, add \"parents\" to \"find\")")
 	}
 	if time.Duration(l.Timeout) > time.Minute {
-		c.Fault("timeout", "timeout must be at most 1m", "use a shorter timeout, because slow lookups hold up other mail")
+		c.Fault("timeout", "\"timeout\" must be at most 1m", "use a shorter timeout, because slow lookups hold up other mail")
 	}
 	if l.Connections < 0 {
 		c.Fault("connections", "\"connections\" must be at least 1", "")
@@ -141,11 +141,11 @@ func (l *Lookup) Check(c Checker) {
 func (s *SQL) check(c Checker) {
 	c.Choice("sql.driver", s.Driver, "postgres", "mysql", "sqlite")
 	if (s.DSN == "") == (s.DSNFile == "") {
-		c.Fault("sql", "sql requires exactly one of dsn and dsn_file", "use dsn_file if the connection string contains a password")
+		c.Fault("sql", "\"sql\" requires exactly one of \"dsn\" and \"dsn_file\"", "use dsn_file if the connection string contains a password")
 	}
 	checkSecretFile(c, "sql.dsn_file", s.DSNFile)
 	if s.Query == "" {
-		c.Fault("sql.query", "query is missing", "for example: select goto from alias where address = $1 (use ? instead of $1 for mysql and sqlite)")
+		c.Fault("sql.query", "the key \"query\" is missing", "for example: select goto from alias where address = $1 (use ? instead of $1 for mysql and sqlite)")
 	}
 	if strings.Contains(s.Query, "%s") || strings.Contains(s.Query, "%u") {
 		c.Fault("sql.query", "the query must use SQL parameters instead of %s or %u", "write $1 (postgres) or ? (mysql, sqlite) without quotes, and use args: [local, domain] to pass parts of the key")
@@ -167,7 +167,7 @@ func (l *LDAP) check(c Checker) {
 			continue
 		}
 		if l.StartTLS && scheme != "ldap" {
-			c.Fault("ldap.starttls", "starttls applies only to ldap:// servers", "")
+			c.Fault("ldap.starttls", "\"starttls\" applies only to ldap:// servers", "")
 		}
 	}
 	if (l.BindDN == "") != (l.PasswordFile == "") {

@@ -69,9 +69,9 @@ func checkTableFile(c Checker, path, name string) {
 	kind := typePrefix.FindStringSubmatch(name)
 	switch {
 	case err != nil && kind != nil && forms[kind[1]] != "":
-		c.Fault(path, "the table type prefix "+kind[1]+": is not supported", "write file: "+kind[2]+", form: "+forms[kind[1]])
+		c.Fault(path, "the table type prefix \""+kind[1]+":\" is not supported", "write file: "+kind[2]+", form: "+forms[kind[1]])
 	case err != nil && kind != nil:
-		c.Fault(path, "the table type prefix "+kind[1]+": is not supported", "write file: "+kind[2]+" (the source text file, not the compiled database)")
+		c.Fault(path, "the table type prefix \""+kind[1]+":\" is not supported", "write file: "+kind[2]+" (the source text file, not the compiled database)")
 	case err != nil && strings.Contains(name, "${"):
 		c.Fault(path, "cannot read "+name, "the only variable allowed in this path is ${domain}")
 	case err != nil:

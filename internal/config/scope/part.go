@@ -113,7 +113,7 @@ func encode(d *strict.Decoder, n *yaml.Node, renamed []string) (p Part, err erro
 	}
 	var again yaml.Node
 	if err := yaml.Unmarshal(p.written, &again); err != nil || len(again.Content) == 0 {
-		return p, fmt.Errorf("cannot extract the cluster-wide settings: the result is not valid YAML: %w", err)
+		return p, fmt.Errorf("internal error: cannot extract the cluster-wide settings: the result is not valid YAML: %w", err)
 	}
 	p.recordOrigins(d, n, again.Content[0])
 	return p, nil

@@ -175,7 +175,7 @@ func (r *reader) expandSectionIncludes(root *yaml.Node, f *file) {
 		for i := 0; i+1 < len(other.Content); i += 2 {
 			name := other.Content[i]
 			if have := keyIndex(root, name.Value); have >= 0 && r.Files[root.Content[have]] != r.Files[name] {
-				r.Fault(r.At(name), name.Value+" is already defined at "+r.location(root.Content[have]), `define each section in one file, and use "- include: …" to add list entries from other files`)
+				r.Fault(r.At(name), "the section "+strconv.Quote(name.Value)+" is already defined at "+r.location(root.Content[have]), `define each section in one file, and use "- include: …" to add list entries from other files`)
 				continue
 			}
 			root.Content = append(root.Content, name, other.Content[i+1])

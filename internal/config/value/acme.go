@@ -63,10 +63,10 @@ func (a *ACME) Check(fault func(key, what, hint string)) {
 		fault("directory", "acme.directory must be the HTTPS URL of an ACME directory", "for Let's Encrypt, use https://acme-v02.api.letsencrypt.org/directory")
 	}
 	if a.Terms != "accepted" {
-		fault("terms", "the CA's terms of service have not been accepted", "read them, then set terms: accepted")
+		fault("terms", "the CA's terms of service have not been accepted", "read them, then set \"terms: accepted\"")
 	}
 	if a.Account != nil && (a.Account.ID == "" || a.Account.KeyFile == "") {
-		fault("account", "acme.account requires both id and key_file", "use the external account binding credentials issued by the CA")
+		fault("account", "acme.account requires both \"id\" and \"key_file\"", "use the external account binding credentials issued by the CA")
 	}
 	if len(a.Certificates) == 0 {
 		fault("certificates", "acme.certificates is missing", "for example: certificates: [{name: mx, names: [mx1.corp.example]}]")

@@ -70,7 +70,7 @@ func (a *API) Check(c Checker, certified bool) {
 	mode := a.Listener().TLSMode()
 	c.Choice("tls.mode", mode, "implicit", "off")
 	if mode == "implicit" && !certified {
-		c.Fault("", "the HTTP API requires a TLS certificate", "add a top-level section tls: {cert: …, key: …}, set api.certificate, or set api.tls: off behind a proxy that terminates TLS")
+		c.Fault("", "the HTTP API requires a TLS certificate", "add a top-level section tls: {cert: …, key: …}, set api.certificate, or set \"tls: off\" in the api section if it is behind a proxy that terminates TLS")
 	}
 	if a.Keys == "" {
 		c.Fault("", "api.keys is missing", "set it to the API key file, which you can create with quorumta api key NAME --add FILE")

@@ -72,7 +72,7 @@ var rspamdURL = regexp.MustCompile(`^https?://[^/?#@]+/?$`)
 func (f *Filter) Fault() (key, what, hint string) {
 	kind := f.Kind()
 	if kind == "" {
-		return "", "a filter requires exactly one of rspamd, spamd, clamd and milter",
+		return "", "a filter requires exactly one of \"rspamd\", \"spamd\", \"clamd\" and \"milter\"",
 			`for example: rspamd: "http://127.0.0.1:11333", or milter: "127.0.0.1:8891"`
 	}
 	for _, s := range f.Servers() {

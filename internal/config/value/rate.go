@@ -13,7 +13,7 @@ import (
 // Reply is an SMTP reply written as "550 5.7.1 text".
 type Reply mail.Reply
 
-var errReply = errors.New("use a 4xx or 5xx code, an enhanced status code and a text, as in 550 5.7.1 Access denied")
+var errReply = errors.New("expected a 4xx or 5xx code, an enhanced status code and text, as in \"550 5.7.1 Access denied\"")
 
 // Parse sets r from a 4xx or 5xx code, an enhanced status code and a text.
 func (r *Reply) Parse(s string) error {

@@ -69,9 +69,9 @@ func (v *View) Check(fault func(key, what, hint string), certified bool) {
 	case v.Listen == "":
 		return
 	case v.TLS == "off" && !isLoopback(v.Listen):
-		fault("tls", "the web UI allows tls: off only on a loopback address, to protect passwords", "set listen: 127.0.0.1:PORT, or remove tls: off")
+		fault("tls", "the web UI allows \"tls: off\" only on a loopback address, to protect passwords", "set \"listen: 127.0.0.1:PORT\", or remove \"tls: off\"")
 	case v.TLS != "off" && !certified:
-		fault("listen", "the web UI requires a TLS certificate", "add a top-level section tls: {cert: …, key: …}, or listen on a loopback address and set tls: off in this section")
+		fault("listen", "the web UI requires a TLS certificate", "add a top-level section tls: {cert: …, key: …}, or listen on a loopback address and set \"tls: off\" in this section")
 	}
 	if u, err := url.Parse(v.URL); v.URL != "" && (!isHTTPURL(v.URL) || err != nil || strings.Trim(u.Path, "/") != "") {
 		fault("url", strconv.Quote(v.URL)+" is not a valid URL for the web UI", "use a URL without a path, such as https://mail.example:8443 (the web UI needs its own host name or port)")
@@ -84,7 +84,7 @@ func (v *View) Check(fault func(key, what, hint string), certified bool) {
 			fault("openid.client_id", "client_id is missing", "set it to the client ID under which the web UI is registered with the provider")
 		}
 		if v.URL == "" {
-			fault("url", "OpenID Connect requires the url of the web UI", "set url: https://mail.example:8443, and register https://mail.example:8443/login/openid/back as the redirect URI with the provider")
+			fault("url", "OpenID Connect requires the URL of the web UI", "set url: https://mail.example:8443, and register https://mail.example:8443/login/openid/back as the redirect URI with the provider")
 		}
 	}
 	if r := v.Roles; (v.Passwords != "" || v.Logins != nil || v.OpenID != nil) && len(r.Look)+len(r.Operate)+len(r.Administer) == 0 {

@@ -21,6 +21,6 @@ func (c *Cluster) CheckZone(k Checker) {
 	}
 	k.Choice("acknowledge", c.Acknowledge, "majority", "zones")
 	if c.AcrossZones() && c.Zone == "" {
-		k.Fault("acknowledge", "cluster.acknowledge: zones requires cluster.zone", "set the zone of each node, as in zone: fra")
+		k.Fault("acknowledge", "\"acknowledge: zones\" requires cluster.zone", "set the zone of each node, as in zone: fra")
 	}
 }

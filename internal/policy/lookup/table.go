@@ -25,7 +25,7 @@ type Source interface {
 }
 
 // errRefused marks an error response from a working directory.
-var errRefused = errors.New("refused")
+var errRefused = errors.New("query failed")
 
 // Refused marks err as the response of a working directory, so that it does not cause a backoff for other
 // keys.

@@ -73,7 +73,7 @@ func (b *builder) addFault(path, what, hint string) {
 func (b *builder) checkName(path, name string, seen map[string]bool) {
 	switch {
 	case name == "":
-		b.addFault(path, "name is missing", "run \"quorumta site known\" to list the built-in names")
+		b.addFault(path, "the key \"name\" is missing", "run \"quorumta site known\" to list the built-in names")
 	case seen[name]:
 		b.addFault(path+".name", "the name "+name+" is used twice", "")
 	}

@@ -115,7 +115,7 @@ func parseEntries(text []byte, o Options, wrong, dead *faults) content {
 }
 
 var (
-	errKey       = errors.New("the key is missing before the colon")
+	errKey       = errors.New("the line has no key before the colon")
 	errContinues = errors.New("the line starts with whitespace, but there is no previous entry to continue")
 	errNotUTF8   = errors.New("the key is not valid UTF-8: save the file as UTF-8")
 	errExcludes  = errors.New("a list cannot contain entries negated with !; negate the rule's condition instead, as in !(… in lists.NAME)")

@@ -45,7 +45,7 @@ func compilePattern(source, flags string) (matcher, error) {
 			begin = !begin
 		case 'E', 'X': // already the behavior here
 		default:
-			return nil, fmt.Errorf("unsupported pattern flag %c: the supported flags are i, m, s, U, A and E", f)
+			return nil, fmt.Errorf("unsupported pattern flag %q: the supported flags are i, m, s, U, A and E", f)
 		}
 	}
 	set := ""

@@ -166,9 +166,9 @@ func cutPattern(l string) (pattern, flags, text string, err error) {
 		}
 	}
 	if c != '/' && c != '!' {
-		return "", "", "", errors.New("enclose the pattern in slashes: /pattern/ value")
+		return "", "", "", errors.New("the pattern has no delimiters: enclose it in slashes, as in /pattern/ value")
 	}
-	return "", "", "", fmt.Errorf("the pattern has no closing %c", c)
+	return "", "", "", fmt.Errorf("the pattern has no closing delimiter %q", c)
 }
 
 // parseReplacement splits a value at its group references $1, ${1} or $(1). $$ is a literal $.

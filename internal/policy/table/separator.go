@@ -7,8 +7,8 @@ import (
 
 // Spreadsheets save columns separated by commas or semicolons. Such a line would be a key that never matches.
 var (
-	errColumns = errors.New("separate the key from its value with whitespace, not a comma or semicolon; quote a key that contains one")
-	errSeveral = errors.New("write one entry per line, without commas or semicolons; quote an entry that contains one")
+	errColumns = errors.New("separate the key from its value with whitespace, not a comma or semicolon; quote a key that contains either character")
+	errSeveral = errors.New("write one entry per line, without commas or semicolons; quote an entry that contains either character")
 )
 
 // checkSeparator returns an error if an entry appears to have columns separated by commas or semicolons. key and

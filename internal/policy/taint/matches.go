@@ -106,7 +106,7 @@ func replaceMatches(text string, pattern *regexp.Regexp, by string) (string, err
 			}
 		}
 		if last = m[1]; b.Len() > maxResultBytes {
-			return "", fmt.Errorf("the result of %s is longer than %d bytes", MatchesReplaced, maxResultBytes)
+			return "", fmt.Errorf("the result of %s() is longer than %d bytes", MatchesReplaced, maxResultBytes)
 		}
 	}
 	return b.String() + text[at[last]:], nil

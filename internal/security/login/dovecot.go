@@ -143,7 +143,7 @@ func parseReply(fields []string, a Attempt) (Answer, error) {
 	case fields[0] == "OK":
 		return Answer{Login: a.Login}, nil
 	case fields[0] != "FAIL":
-		return Answer{}, fmt.Errorf("Dovecot asked for more than a password, which is not supported: %s", fields[0])
+		return Answer{}, fmt.Errorf("Dovecot asked for more than a password, which is not supported (it replied %s)", fields[0])
 	case has("temp") || code == "temp_fail":
 		return Answer{}, errors.New("temporary failure in Dovecot (see its log)" + why)
 	case strings.HasPrefix(code, "mech_"):

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	errClosed = errors.New("the connection is closed")
+	errClosed = errors.New("the connection to Dovecot has been closed")
 	// errEnded means that the server closed the connection.
 	errEnded = errors.New("the connection closed before Dovecot responded")
 )
@@ -95,7 +95,7 @@ func (c *dovecotConn) handshake() error {
 	if err := c.lines.Err(); err != nil {
 		return err
 	}
-	return fmt.Errorf("not a Dovecot client authentication socket (use the socket of Dovecot's \"unix_listener auth-client\"): %w", io.ErrUnexpectedEOF)
+	return fmt.Errorf("the server did not complete Dovecot's client handshake (%w); use the socket of Dovecot's \"unix_listener auth-client\"", io.ErrUnexpectedEOF)
 }
 
 // readResponses passes each response to the waiting request until the connection closes.

@@ -223,7 +223,7 @@ func (s *Source) verify(ctx context.Context, a Attempt) sourceResult {
 		x.Login = Fold(x.Login)
 		s.failed.Store(0)
 	case ctx.Err() == nil:
-		x.Answer, x.err = Answer{}, fmt.Errorf("login %s: %w", s.Name, x.err)
+		x.Answer, x.err = Answer{}, fmt.Errorf("authentication backend %s: %w", s.Name, x.err)
 		s.failed.Store(time.Now().UnixNano())
 	}
 	return x
@@ -266,7 +266,7 @@ func (l *Logins) logResult(ctx context.Context, x sourceResult, client netip.Add
 func (l *Logins) MaySend(ctx context.Context, names []string, login string, a mail.Address) (bool, error) {
 	by := l.records.find(login, names)
 	if len(by) == 0 {
-		return false, fmt.Errorf("cannot check the sender address because it is no longer known which backend authenticated %s; the client must log in again", login)
+		return false, fmt.Errorf("cannot check the sender address because this node no longer knows which backend authenticated %s; the client must log in again", login)
 	}
 	var errs []error
 	for _, x := range by {
@@ -280,7 +280,7 @@ func (l *Logins) MaySend(ctx context.Context, names []string, login string, a ma
 			return true, nil
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("login %s: cannot look up the owners of %s: %w", x.source, a, err))
+			errs = append(errs, fmt.Errorf("authentication backend %s: cannot look up the users who may send from %s: %w", x.source, a, err))
 		}
 	}
 	return false, errors.Join(errs...)

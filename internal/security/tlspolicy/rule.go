@@ -133,7 +133,7 @@ func (r *Rule) Count(ends Ends, state *tls.ConnectionState, err error, roots *x5
 }
 
 // errHostNotAllowed means that the host matches no mx pattern of the MTA-STS policy.
-var errHostNotAllowed = errors.New("host not in the policy")
+var errHostNotAllowed = errors.New("the MX host is not listed in the MTA-STS policy")
 
 // stsOutcome returns the error, if any, that MTA-STS finds in a session. This lets reports cover policies that
 // are in testing mode or that DANE overrides.

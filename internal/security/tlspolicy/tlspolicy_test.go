@@ -84,7 +84,7 @@ func TestErrorsMapToReportResults(t *testing.T) {
 		{fmt.Errorf("%w: %w", mtasts.ErrWebPKI, x509.UnknownAuthorityError{}), tlsrpt.STSWebPKIInvalid, "policy host"},
 		{mtasts.ErrBadPolicy, tlsrpt.STSPolicyInvalid, "invalid"},
 		{mtasts.ErrBadRecord, tlsrpt.STSPolicyInvalid, "record"},
-		{errHostNotAllowed, tlsrpt.ValidationFailure, "host not in the policy"},
+		{errHostNotAllowed, tlsrpt.ValidationFailure, "the MX host is not listed in the MTA-STS policy"},
 		{fmt.Errorf("handshake: %w", tls.AlertError(70)), tlsrpt.ValidationFailure, "TLS alert 70"},
 		{errors.New(strings.Repeat("x", 500)), tlsrpt.ValidationFailure, "xxx"},
 	} {

@@ -33,7 +33,7 @@ type Waiting struct {
 }
 
 // ErrNoMessage is returned for a file that is not a valid message file. The condition is permanent.
-var ErrNoMessage = errors.New("not a quorumta-client message file")
+var ErrNoMessage = errors.New("the file is not a message saved by quorumta-client")
 
 // fileHeader is the JSON first line of a message file. The content follows it.
 type fileHeader struct {

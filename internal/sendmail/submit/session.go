@@ -98,7 +98,7 @@ func (s *session) handshake(n *Node, host string) error {
 	}
 	secured := tls.Client(deadlineConn{s.conn}, n.TLS)
 	if err := secured.Handshake(); err != nil {
-		return fmt.Errorf("STARTTLS: %w", err)
+		return fmt.Errorf("STARTTLS failed: %w", err)
 	}
 	s.conn, s.text = secured, textproto.NewConn(secured)
 	return s.hello(host)

@@ -35,7 +35,7 @@ func (j *journal) Write(p []byte) (int, error) {
 				return nil
 			}
 			if time.Now().After(late) {
-				return fmt.Errorf("systemd journal at %s: %w", j.socket, err)
+				return fmt.Errorf("cannot write to the systemd journal at %s: %w", j.socket, err)
 			}
 			time.Sleep(retryInterval)
 		}

@@ -45,7 +45,7 @@ func (s *syslog) Write(p []byte) (int, error) {
 				return nil
 			}
 			if time.Now().After(late) {
-				return fmt.Errorf("syslog at %s: %w", s.address, err)
+				return fmt.Errorf("cannot send to syslog at %s: %w", s.address, err)
 			}
 			time.Sleep(retryInterval)
 		}

@@ -108,7 +108,7 @@ func TestJoinedNodeInheritsClusterSettings(t *testing.T) {
 // TestJoinedNodeInheritsAcknowledgeSetting checks that a node without a zone cannot start if mail must be
 // stored in two zones.
 func TestJoinedNodeInheritsAcknowledgeSetting(t *testing.T) {
-	for zone, want := range map[string]string{"ber": "", "": "cluster.acknowledge: zones requires cluster.zone"} {
+	for zone, want := range map[string]string{"ber": "", "": `"acknowledge: zones" requires cluster.zone`} {
 		p := plan(t)
 		if err := Write(p); err != nil {
 			t.Fatal(err)
@@ -185,7 +185,7 @@ func TestOversizedConfigurationIsReportedMissing(t *testing.T) {
 	if err != nil || !strings.Contains(string(text), "from another node") {
 		t.Errorf("configuration = %s, %v; want a hint to copy from another node", text, err)
 	}
-	if _, err := config.Load(path, ""); err == nil || !strings.Contains(err.Error(), "postmaster is missing") {
+	if _, err := config.Load(path, ""); err == nil || !strings.Contains(err.Error(), `"postmaster" is missing`) {
 		t.Errorf("Load() = %v, want an error that postmaster is missing", err)
 	}
 }

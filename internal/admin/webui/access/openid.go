@@ -110,7 +110,7 @@ func (d *Door) Back(w http.ResponseWriter, r *http.Request) (to string, err erro
 	case unsure != nil:
 		return "", unsure
 	case t.Chosen:
-		return "", fmt.Errorf("%s: %w. The entry must be written as %s%s, because the OpenID provider lets users choose their own names", t.Name, ErrNoRole, userPrefix, t.Name)
+		return "", fmt.Errorf("%s: %w as %s%s (the prefix is required because the OpenID provider lets users choose their own names)", t.Name, ErrNoRole, userPrefix, t.Name)
 	default:
 		return "", fmt.Errorf("%s: %w", t.Name, ErrNoRole)
 	}

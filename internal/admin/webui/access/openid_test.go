@@ -131,7 +131,7 @@ func TestOpenID(t *testing.T) {
 		{groups: "project.roles", said: claim{"email": "tom@corp.example", "project.roles": claim{"staff": claim{}}}, role: Look},
 
 		// A user named like a group does not get its role, nor a group named like a user.
-		{name: "preferred_username", said: claim{"preferred_username": "staff", "groups": []string{}}, err: "must be written as user:staff"},
+		{name: "preferred_username", said: claim{"preferred_username": "staff", "groups": []string{}}, err: "add it to web.roles as user:staff"},
 		{name: "preferred_username", said: claim{"preferred_username": "Staff", "groups": []string{}}, err: "has no role"},
 		{name: "preferred_username", said: claim{"preferred_username": "mail-admins", "groups": []string{}}, err: "has no role"},
 		{name: "preferred_username", said: claim{"preferred_username": "lena@corp.example", "groups": []string{}}, err: "has no role"},

@@ -93,7 +93,7 @@ func Open() (*Book, error) {
 		"stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 	}).ParseFS(files, "frame.html", "parts.html")
 	if err != nil {
-		return nil, fmt.Errorf("cannot parse the web UI templates: %w", err)
+		return nil, fmt.Errorf("internal error: cannot parse the web UI templates: %w", err)
 	}
 	for _, e := range entries {
 		name := strings.TrimSuffix(e.Name(), ".html")
@@ -105,7 +105,7 @@ func Open() (*Book, error) {
 			page, err = page.ParseFS(files, e.Name())
 		}
 		if err != nil {
-			return nil, fmt.Errorf("cannot parse the web UI page template %s: %w", name, err)
+			return nil, fmt.Errorf("internal error: cannot parse the web UI page template %s: %w", name, err)
 		}
 		b.pages[name] = page
 	}

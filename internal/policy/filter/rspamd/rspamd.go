@@ -178,7 +178,7 @@ func (l *scan) readReply() (filter.Finding, error) {
 	case v.Error != "" || answer.StatusCode != http.StatusOK:
 		return f, l.conn.Fail(fmt.Errorf("rspamd returned %s: %s", mail.Printable(answer.Status), mail.Printable(v.Error)))
 	case err != nil, v.Action == "" && !v.Skipped:
-		return f, l.conn.Fail(errors.Join(l.conn.ProtocolError("no verdict"), err))
+		return f, l.conn.Fail(errors.Join(l.conn.ProtocolError("rspamd returned no action for the message"), err))
 	}
 	l.conn.Succeed()
 	return filter.Finding{Score: v.Score, Found: v.summary()}, nil

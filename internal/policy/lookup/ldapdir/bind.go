@@ -18,10 +18,10 @@ const EntryName = "dn"
 // ok is false if the key lacks a required part.
 func ExpandDN(template, key string) (dn string, ok bool, err error) {
 	if dn, ok, err = expand(template, key, ldap.EscapeDN); err != nil || !ok {
-		return "", false, wrapError("dn "+template, err)
+		return "", false, wrapError("invalid DN template "+template, err)
 	}
 	if _, err = ldap.ParseDN(dn); err != nil {
-		return "", false, wrapError("dn "+template, err)
+		return "", false, wrapError("invalid DN template "+template, err)
 	}
 	return dn, true, nil
 }
@@ -86,7 +86,7 @@ func classifyBindError(ctx context.Context, server string, err error) error {
 		}
 	}
 	if err = classifyError(ctx, err); lookup.IsRefused(err) {
-		return lookup.Refused(fmt.Errorf("%s does not permit this type of bind: %w", server, err))
+		return fmt.Errorf("%s does not permit this type of bind: %w", server, err)
 	}
 	return fmt.Errorf("%s: %w", server, err)
 }

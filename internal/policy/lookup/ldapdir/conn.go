@@ -121,7 +121,7 @@ func (s *Source) startSession(ctx context.Context, c *conn, config *tls.Config, 
 	c.SetTimeout(timeLeft(ctx))
 	if s.o.StartTLS {
 		if err := c.StartTLS(config); err != nil {
-			return fmt.Errorf("STARTTLS: %w", err)
+			return fmt.Errorf("STARTTLS failed: %w", err)
 		}
 	}
 	if name != "" {
@@ -190,7 +190,7 @@ func classifyError(ctx context.Context, err error) error {
 	case ldap.LDAPResultUnavailable, ldap.LDAPResultBusy, ldap.LDAPResultReferral:
 		return err
 	case ldap.LDAPResultSizeLimitExceeded:
-		return lookup.Refused(fmt.Errorf("the server truncated the result; raise its size limit (OpenLDAP: limits … size.prtotal=unlimited): %w", err))
+		return lookup.Refused(fmt.Errorf("the LDAP server truncated the result (%w); raise its size limit (in OpenLDAP, size.prtotal in the \"limits\" directive)", err))
 	}
 	return lookup.Refused(err)
 }
@@ -269,7 +269,7 @@ func (c *conn) attributeValues(ctx context.Context, entry *ldap.Entry, name stri
 			return nil, err
 		}
 		if len(found.Entries) != 1 {
-			return nil, fmt.Errorf("%s was deleted while its values were being read", entry.DN)
+			return nil, fmt.Errorf("the LDAP entry %s was deleted while its values were being read", entry.DN)
 		}
 		entry = found.Entries[0]
 	}

@@ -80,10 +80,10 @@ func (s *Source) Close() error {
 func (s *Source) expandFilter(key string) (text string, ok bool, err error) {
 	text, ok, err = expand(s.o.Filter, key, ldap.EscapeFilter)
 	if err != nil || !ok {
-		return "", false, wrapError("filter "+s.o.Filter, err)
+		return "", false, wrapError("invalid LDAP filter "+s.o.Filter, err)
 	}
 	if _, err := ldap.CompileFilter(text); err != nil {
-		return "", false, wrapError("filter "+s.o.Filter, err)
+		return "", false, wrapError("invalid LDAP filter "+s.o.Filter, err)
 	}
 	return text, true, nil
 }

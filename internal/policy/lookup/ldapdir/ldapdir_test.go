@@ -242,7 +242,7 @@ func TestSlapdFailuresAreErrors(t *testing.T) {
 		want   string
 	}{
 		"password":  {func(o *Options) { o.Password = "wrong" }, "Invalid Credentials"},
-		"anonymous": {func(o *Options) { o.BindDN = "" }, "refused: "},
+		"anonymous": {func(o *Options) { o.BindDN = "" }, "query failed: "},
 		"roots":     {func(o *Options) { o.Servers, o.TLS = []string{d.secure}, &tls.Config{} }, "certificate"},
 		"away":      {func(o *Options) { o.Servers = []string{"ldap://" + testenv.Address(t).String()} }, "connection refused"},
 	} {

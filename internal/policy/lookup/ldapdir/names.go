@@ -9,7 +9,7 @@ import (
 // CheckNames returns an error if base is not a valid distinguished name.
 func CheckNames(base string) error {
 	if _, err := ldap.ParseDN(base); err != nil {
-		return fmt.Errorf("base %q is not a distinguished name such as ou=people,dc=corp,dc=example: %w", base, err)
+		return fmt.Errorf("the search base %q is not a valid distinguished name (%w); use a form such as ou=people,dc=corp,dc=example", base, err)
 	}
 	return nil
 }

@@ -20,11 +20,11 @@ func CheckDSN(driver, dsn string) error {
 	switch driver {
 	case "postgres":
 		if _, err := pgconn.ParseConfig(dsn); err != nil {
-			return fmt.Errorf("invalid dsn (expected postgres://user:password@host/database): %w", redactDSN(dsn, err))
+			return fmt.Errorf("invalid connection string (expected postgres://user:password@host/database): %w", redactDSN(dsn, err))
 		}
 	case "mysql":
 		if _, err := mysql.ParseDSN(dsn); err != nil {
-			return fmt.Errorf("invalid dsn (expected user:password@tcp(host:3306)/database): %w", redactDSN(dsn, err))
+			return fmt.Errorf("invalid connection string (expected user:password@tcp(host:3306)/database): %w", redactDSN(dsn, err))
 		}
 	case "sqlite":
 		path, options, _ := strings.Cut(strings.TrimPrefix(dsn, "file:"), "?")

@@ -167,7 +167,7 @@ func TestLockedSQLiteFileIsAwaitedUntilDeadline(t *testing.T) {
 		}
 	}
 	exec("BEGIN EXCLUSIVE")
-	if _, err := lookUp(t, s, "a@corp.example", 100*time.Millisecond); err == nil || strings.HasPrefix(err.Error(), "refused: ") {
+	if _, err := lookUp(t, s, "a@corp.example", 100*time.Millisecond); err == nil || strings.HasPrefix(err.Error(), "query failed: ") {
 		t.Errorf("Lookup() while locked: error = %v, want a failure that is not a refusal", err)
 	}
 	time.AfterFunc(200*time.Millisecond, func() { _, _ = writer.ExecContext(context.Background(), "COMMIT") })

@@ -79,7 +79,7 @@ func check(t *testing.T, o Options, bind func(int) string) {
 	}
 	broken := o
 	broken.Query = "SELECT nonsense FROM nowhere WHERE x = " + bind(1)
-	if _, err := ask(broken, "x"); err == nil || !strings.HasPrefix(err.Error(), "refused: ") {
+	if _, err := ask(broken, "x"); err == nil || !strings.HasPrefix(err.Error(), "query failed: ") {
 		t.Errorf("invalid query: error = %v, want a refusal", err)
 	}
 	if o.Driver == "sqlite" {
@@ -87,7 +87,7 @@ func check(t *testing.T, o Options, bind func(int) string) {
 	}
 	away := o
 	away.DSN = strings.NewReplacer("sock", "none").Replace(o.DSN)
-	if _, err := ask(away, "x"); err == nil || strings.HasPrefix(err.Error(), "refused: ") {
+	if _, err := ask(away, "x"); err == nil || strings.HasPrefix(err.Error(), "query failed: ") {
 		t.Errorf("unreachable database: error = %v, want a failure that is not a refusal", err)
 	}
 }

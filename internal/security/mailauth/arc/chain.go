@@ -65,7 +65,7 @@ func Read(h header.Header) Chain {
 	for i := 1; i <= c.highest; i++ {
 		s := found[i]
 		if s == nil || s.results == "" || s.message == "" || s.seal == "" {
-			c.broken = fmt.Errorf("ARC set %d is incomplete", i)
+			c.broken = fmt.Errorf("ARC set i=%d is incomplete: one of its three headers is missing", i)
 			return c
 		}
 		want := Pass
@@ -76,7 +76,7 @@ func Read(h header.Header) Chain {
 		if cv == Fail && i == c.highest {
 			c.broken = errFailed
 		} else if cv != want {
-			c.broken = fmt.Errorf("ARC seal %d has cv=%s", i, cv)
+			c.broken = fmt.Errorf("ARC-Seal i=%d has chain status cv=%s instead of cv=%s", i, cv, want)
 		}
 		c.sets = append(c.sets, *s)
 	}
@@ -84,7 +84,7 @@ func Read(h header.Header) Chain {
 }
 
 // errFailed means that an earlier relay has already sealed the chain as failed.
-var errFailed = errors.New("the last ARC seal has cv=fail")
+var errFailed = errors.New("an earlier relay marked the ARC chain as failed (cv=fail)")
 
 // addField parses an ARC header field into its set in found. It ignores other fields.
 func (c *Chain) addField(f header.Field, found map[int]*set) error {
@@ -118,7 +118,7 @@ func (c *Chain) addField(f header.Field, found map[int]*set) error {
 		field, into = &s.results, &s.resultsTags
 	}
 	if *field != "" {
-		return fmt.Errorf("%s %d appears twice", name, i)
+		return fmt.Errorf("the header %s appears twice with i=%d", name, i)
 	}
 	*field, *into = f, tags
 	return nil
@@ -138,7 +138,7 @@ func (c *Chain) Body() (canon.Form, bool) {
 type Lookup func(ctx context.Context, name string) ([]string, error)
 
 // ErrNoRecord is returned by a Lookup for a name without records.
-var ErrNoRecord = errors.New("record not found")
+var ErrNoRecord = errors.New("public key not found in DNS")
 
 // temporary marks an error as a temporary lookup failure.
 type temporary struct{ error }
@@ -187,16 +187,16 @@ func (c *Chain) Verify(ctx context.Context, h header.Header, bodyHash []byte, lo
 func (c *Chain) verifySignatures(ctx context.Context, h header.Header, bodyHash []byte, lookup Lookup, now time.Time) error {
 	last := &c.sets[len(c.sets)-1]
 	if err := checkMessage(ctx, last, h, bodyHash, lookup, now); err != nil {
-		return fmt.Errorf("cannot fetch %s version %d: %w", messageName, len(c.sets), err)
+		return fmt.Errorf("cannot verify %s i=%d: %w", messageName, len(c.sets), err)
 	}
 	for n := len(c.sets); n > 0; n-- {
 		s := &c.sets[n-1]
 		if s.sealTags["h"] != "" {
-			return fmt.Errorf("%s %d must not have an h= tag", sealName, n) // section 4.1.3
+			return fmt.Errorf("%s i=%d must not have an h= tag", sealName, n) // section 4.1.3
 		}
 		hash := dkim.HashFields(c.sealedFields(n-1, s), dkim.StripSignatureValue(s.seal))
 		if err := verifySignature(ctx, s.sealTags, hash, lookup); err != nil {
-			return fmt.Errorf("cannot fetch %s version %d: %w", sealName, n, err)
+			return fmt.Errorf("cannot verify %s i=%d: %w", sealName, n, err)
 		}
 	}
 	return nil
@@ -221,7 +221,7 @@ func checkMessage(ctx context.Context, s *set, h header.Header, bodyHash []byte,
 	fields, named := tags["h"]
 	names := strings.Split(fields, ":")
 	if !ok || given && c == "" || !named || slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, sealName) }) {
-		return errors.New("invalid c= or h= tag") // section 4.1.2
+		return errors.New("invalid canonicalization (c=) or list of signed headers (h=)") // section 4.1.2
 	}
 	if _, part := tags["l"]; part {
 		return errors.New("signature covers only part of the body")
@@ -232,7 +232,7 @@ func checkMessage(ctx context.Context, s *set, h header.Header, bodyHash []byte,
 		}
 	}
 	if tags["bh"] != base64.StdEncoding.EncodeToString(bodyHash) {
-		return errors.New("the body has changed")
+		return errors.New("the body has changed since it was signed")
 	}
 	err := verifySignature(ctx, tags, dkim.Hash(h, names, form.Header, dkim.StripSignatureValue(s.message)), lookup)
 	if !given && errors.Is(err, dkim.ErrBadSignature) {
@@ -245,11 +245,11 @@ func checkMessage(ctx context.Context, s *set, h header.Header, bodyHash []byte,
 // verifySignature verifies the b= tag over hash, using the DNS key that d= and s= name.
 func verifySignature(ctx context.Context, tags map[string]string, hash []byte, lookup Lookup) error {
 	if !dkim.IsDomain(strings.ToLower(tags["d"])) || !dkim.IsDomain(strings.ToLower(tags["s"])) {
-		return errors.New("invalid d= or s= tag")
+		return errors.New("invalid signing domain (d=) or selector (s=)")
 	}
 	if t, ok := tags["t"]; ok {
 		if _, err := strconv.ParseUint(t, 10, 64); err != nil {
-			return errors.New("invalid t= tag")
+			return errors.New("invalid timestamp (t=)")
 		}
 	}
 	records, err := lookup(ctx, dkim.RecordName(tags["s"], tags["d"]))

@@ -55,7 +55,7 @@ func newKey(private any) (*Key, error) {
 	case ed25519.PrivateKey:
 		return &Key{key, "ed25519-sha256"}, nil
 	}
-	return nil, fmt.Errorf("a DKIM key must be RSA or Ed25519, not %T", private)
+	return nil, fmt.Errorf("a DKIM key must be RSA or Ed25519, but this key has the type %T", private)
 }
 
 // Algorithm returns the value of the a= tag: "rsa-sha256" or "ed25519-sha256".

@@ -21,7 +21,7 @@ type PublicKey struct {
 }
 
 // ErrRevoked means that the record has an empty p= tag (RFC 6376, section 3.6.1).
-var ErrRevoked = errors.New("the key was revoked")
+var ErrRevoked = errors.New("the signing domain has revoked the key")
 
 // minVerifyRSABits is the minimum size of a key accepted for verification (RFC 8301, section 3.2).
 const minVerifyRSABits = 1024
@@ -42,14 +42,14 @@ func ParseRecord(text string) (*PublicKey, error) {
 		return nil, fmt.Errorf("invalid key record: unsupported version %q", v)
 	}
 	if h, ok := tags["h"]; ok && !slices.Contains(strings.Split(h, ":"), "sha256") {
-		return nil, errors.New("invalid key record: h= does not allow SHA-256")
+		return nil, errors.New("invalid key record: its hash algorithms (h=) do not include SHA-256")
 	}
 	if s, ok := tags["s"]; ok && !slices.ContainsFunc(strings.Split(s, ":"), func(of string) bool { return of == "*" || of == "email" }) {
-		return nil, errors.New("invalid key record: s= does not allow email")
+		return nil, errors.New("invalid key record: its service types (s=) do not include email")
 	}
 	p, ok := tags["p"]
 	if !ok {
-		return nil, errors.New("invalid key record: p= is missing")
+		return nil, errors.New("invalid key record: the public key (p=) is missing")
 	}
 	if p == "" {
 		return nil, ErrRevoked
@@ -91,10 +91,10 @@ func parseRSA(data []byte) (*PublicKey, error) {
 	}
 	public, ok := key.(*rsa.PublicKey)
 	if !ok || public.N.BitLen() < minVerifyRSABits {
-		return nil, errors.New("the key is not RSA or is too short")
+		return nil, fmt.Errorf("the public key is not an RSA key of at least %d bits", minVerifyRSABits)
 	}
 	if public.N.BitLen() > maxVerifyRSABits {
-		return nil, errors.New("the DKIM public key is too long")
+		return nil, fmt.Errorf("the public key is longer than %d bits", maxVerifyRSABits)
 	}
 	return &PublicKey{key: public, algorithm: "rsa-sha256"}, nil
 }

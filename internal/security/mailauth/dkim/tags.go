@@ -122,7 +122,7 @@ func HashFields(fields []header.Field, seal header.Field) []byte {
 var tagName = regexp.MustCompile(`^[A-Za-z][0-9A-Za-z_]*$`)
 
 // errTags means that a tag list is malformed.
-var errTags = errors.New("malformed tag list")
+var errTags = errors.New("malformed tag=value list")
 
 // ParseTags parses a tag list (RFC 6376, section 3.2), removing all whitespace from the values.
 func ParseTags(value string) (map[string]string, error) {
@@ -134,7 +134,7 @@ func ParseTags(value string) (map[string]string, error) {
 			return nil, errTags
 		}
 		if _, twice := tags[name]; twice {
-			return nil, fmt.Errorf("%w: %s appears twice", errTags, name)
+			return nil, fmt.Errorf("%w: the tag %s= appears twice", errTags, name)
 		}
 		tags[name] = strings.Join(strings.Fields(v), "")
 	}

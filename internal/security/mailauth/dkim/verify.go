@@ -33,7 +33,7 @@ type Received struct {
 // Verification failures (RFC 6376, section 3.9).
 var (
 	// ErrBodyChanged means that the body hash does not match.
-	ErrBodyChanged = errors.New("the body has changed")
+	ErrBodyChanged = errors.New("the body has changed since it was signed")
 	// ErrPartialBody means that a signature with l= does not match the whole body. Either the body has changed
 	// or only part of it is signed, which proves nothing (RFC 6376, section 8.2).
 	ErrPartialBody = errors.New("signature covers only part of the body")
@@ -59,7 +59,7 @@ func Parse(f header.Field) (*Received, error) {
 	_, s.hasBodyLength = tags["l"]
 	for _, name := range []string{"v", "a", "b", "bh", "d", "h", "s"} {
 		if tags[name] == "" {
-			return s, fmt.Errorf("missing %s= tag", name)
+			return s, fmt.Errorf("the signature has no %s= tag", name)
 		}
 	}
 	var ok bool
@@ -70,9 +70,9 @@ func Parse(f header.Field) (*Received, error) {
 	case tags["v"] != "1":
 		return s, errors.New("unknown signature version")
 	case !slices.Contains(algorithms, s.Algorithm):
-		return s, errors.New("unknown or weak algorithm")
+		return s, errors.New("unknown or weak signature algorithm (a=)")
 	case !IsDomain(s.Domain) || !IsDomain(s.Selector) || !strings.Contains(s.Domain, "."):
-		return s, errors.New("invalid d= or s= tag")
+		return s, errors.New("invalid signing domain (d=) or selector (s=)")
 	case tags["q"] != "" && !slices.Contains(strings.Split(tags["q"], ":"), "dns/txt"):
 		return s, errors.New("unsupported query method (q=)")
 	}
@@ -101,7 +101,7 @@ func (s *Received) parseExpiry(made, expires string) error {
 	}
 	s.expires = x
 	if t, err := strconv.ParseInt(made, 10, 64); made != "" && (err != nil || t >= x) {
-		return errors.New("signature expires before its timestamp")
+		return errors.New("the signature's timestamp (t=) is invalid or not before its expiration time (x=)")
 	}
 	return nil
 }
@@ -145,7 +145,7 @@ func (s *Received) verifyWithRecord(hash []byte, record string) error {
 		return err
 	}
 	if key.strict && s.identity != s.Domain {
-		return errors.New("key does not allow subdomains")
+		return errors.New("the key record (t=s) does not allow a subdomain in the identity (i=)")
 	}
 	return key.Verify(s.Algorithm, hash, s.Value)
 }

@@ -194,8 +194,8 @@ func TestOversizedKeyIsRejected(t *testing.T) {
 	long := rsa.PublicKey{E: 65537}
 	long.N = new(big.Int).SetBytes(modulus)
 	_, err := ParseRecord("p=" + base64.StdEncoding.EncodeToString(x509.MarshalPKCS1PublicKey(&long)))
-	if err == nil || !strings.Contains(err.Error(), "too long") {
-		t.Errorf("ParseRecord() error = %v, want \"too long\"", err)
+	if err == nil || !strings.Contains(err.Error(), "is longer than") {
+		t.Errorf("ParseRecord() error = %v, want an error about the key length", err)
 	}
 }
 

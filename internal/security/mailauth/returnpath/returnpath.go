@@ -45,7 +45,7 @@ func (r *Rules) RewriteSender(f *policy.Facts, id mail.MessageID, forwarded bool
 	if forwarded && r.SRS != nil {
 		holds, err := r.SRSIf.Eval(f)
 		if err != nil {
-			return f.Sender, fmt.Errorf("srs: %w", err)
+			return f.Sender, fmt.Errorf("srs.if: %w", err)
 		}
 		if holds {
 			a, _ := r.SRS.Forward(f.Sender, now) // unchanged if it would be too long
@@ -57,7 +57,7 @@ func (r *Rules) RewriteSender(f *policy.Facts, id mail.MessageID, forwarded bool
 	}
 	holds, err := r.BATVIf.Eval(f)
 	if err != nil {
-		return f.Sender, fmt.Errorf("batv: %w", err)
+		return f.Sender, fmt.Errorf("batv.if: %w", err)
 	}
 	if !holds {
 		return f.Sender, nil
@@ -78,7 +78,7 @@ func (r *Rules) Message(to mail.Address, now time.Time) mail.MessageID {
 // Errors with which DecodeRecipient rejects a recipient.
 var (
 	// ErrForged means that the recipient looks like an SRS or BATV address but is invalid or expired.
-	ErrForged = errors.New("no mail was sent from this address")
+	ErrForged = errors.New("the recipient is an invalid or expired SRS or BATV address")
 	// ErrBackscatter means that a bounce is addressed to an untagged address.
 	ErrBackscatter = errors.New("the bounce is addressed to a sender without a valid BATV tag")
 )
@@ -111,7 +111,7 @@ func (r *Rules) DecodeRecipient(f *policy.Facts, now time.Time) (to mail.Address
 	holds, err := r.Check.Eval(f)
 	switch {
 	case err != nil:
-		return f.Rcpt, false, fmt.Errorf("batv: %w", err)
+		return f.Rcpt, false, fmt.Errorf("batv.check: %w", err)
 	case holds && batv.Tagged(f.Rcpt):
 		return f.Rcpt, false, ErrForged
 	case holds:

@@ -72,7 +72,7 @@ func (r *record) setModifier(name, value string) error {
 		return err
 	}
 	if *into != nil {
-		return fmt.Errorf("%s appears twice", name)
+		return fmt.Errorf("the modifier %s= appears twice", name)
 	}
 	var err error
 	*into, err = parseDomain(value)
@@ -153,7 +153,7 @@ func (d *directive) cutPrefixLengths(rest string) (string, error) {
 func parsePrefixLength(s string, limit int) (int, error) {
 	n, err := strconv.Atoi(s)
 	if err != nil || n > limit || s != strconv.Itoa(n) {
-		return 0, fmt.Errorf("invalid prefix length %s", s)
+		return 0, fmt.Errorf("invalid prefix length %q", s)
 	}
 	return n, nil
 }

@@ -196,7 +196,7 @@ func isNegative(err error) bool {
 // countLookupTerm counts a term that needs DNS, and fails once the limit is exceeded.
 func (e *evaluation) countLookupTerm() error {
 	if e.terms++; e.terms > maxLookupTerms {
-		return permanentError(fmt.Sprintf("more than %d terms require DNS lookups", maxLookupTerms))
+		return permanentError(fmt.Sprintf("the SPF record needs more than %d DNS lookups", maxLookupTerms))
 	}
 	return nil
 }
@@ -209,7 +209,7 @@ func (e *evaluation) checkLookup(found int, err error) error {
 	}
 	if found == 0 {
 		if e.voids++; e.voids > maxVoidLookups {
-			return permanentError(fmt.Sprintf("more than %d void DNS lookups", maxVoidLookups))
+			return permanentError(fmt.Sprintf("more than %d DNS lookups for the SPF record found nothing (void lookups)", maxVoidLookups))
 		}
 	}
 	return nil

@@ -19,9 +19,9 @@ const fetchTimeout = time.Minute
 // Errors from fetching a policy.
 var (
 	// ErrFetch means that the policy host is unreachable or does not serve the file.
-	ErrFetch = errors.New("MTA-STS policy cannot be fetched")
+	ErrFetch = errors.New("cannot fetch the MTA-STS policy")
 	// ErrWebPKI means that the policy host's certificate is not valid.
-	ErrWebPKI = errors.New("certificate of the MTA-STS policy host is not valid")
+	ErrWebPKI = errors.New("the certificate of the MTA-STS policy host is not valid")
 )
 
 // fetcher downloads policy files.

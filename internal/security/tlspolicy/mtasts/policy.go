@@ -86,11 +86,11 @@ func ParsePolicy(file []byte) (Policy, error) {
 	}
 	for _, key := range []string{"version", "mode", "max_age"} {
 		if !seen[key] {
-			return p, fmt.Errorf("%w: %s is missing", ErrBadPolicy, key)
+			return p, fmt.Errorf("%w: the field %q is missing", ErrBadPolicy, key)
 		}
 	}
 	if p.Mode != None && len(p.MX) == 0 {
-		return p, fmt.Errorf("%w: mx is missing", ErrBadPolicy)
+		return p, fmt.Errorf("%w: the field \"mx\" is missing", ErrBadPolicy)
 	}
 	return p, nil
 }

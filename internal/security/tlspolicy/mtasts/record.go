@@ -10,7 +10,7 @@ import (
 // Errors from ParseRecord.
 var (
 	// ErrNoRecord means that the domain has no MTA-STS record, or more than one (RFC 8461, section 3.1).
-	ErrNoRecord = errors.New("no MTA-STS record")
+	ErrNoRecord = errors.New("no usable MTA-STS record")
 	// ErrBadRecord means that the record is malformed. It counts as no record, but is reported to the domain's
 	// owner.
 	ErrBadRecord = errors.New("MTA-STS record is invalid")
@@ -38,7 +38,7 @@ func ParseRecord(texts []string) (id string, err error) {
 		}
 	}
 	if n != 1 {
-		return "", fmt.Errorf("%w (%d found)", ErrNoRecord, n)
+		return "", fmt.Errorf("%w: expected exactly one, found %d", ErrNoRecord, n)
 	}
 	fields := strings.Split(record, ";")
 	if last := len(fields) - 1; strings.Trim(fields[last], " \t") == "" {
@@ -48,16 +48,16 @@ func ParseRecord(texts []string) (id string, err error) {
 		name, value, ok := strings.Cut(strings.Trim(field, " \t"), "=")
 		switch {
 		case !ok || !fieldName.MatchString(name) || !recordValue.MatchString(value):
-			return "", fmt.Errorf("%w: field %.40q", ErrBadRecord, field)
+			return "", fmt.Errorf("%w: the field %.40q is malformed", ErrBadRecord, field)
 		case name != "id" || id != "": // only the first id counts
 		case !recordID.MatchString(value):
-			return "", fmt.Errorf("%w: id %.40q", ErrBadRecord, value)
+			return "", fmt.Errorf("%w: the policy ID %.40q is malformed", ErrBadRecord, value)
 		default:
 			id = value
 		}
 	}
 	if id == "" {
-		return "", fmt.Errorf("%w: it has no id", ErrBadRecord)
+		return "", fmt.Errorf("%w: it has no \"id\" field", ErrBadRecord)
 	}
 	return id, nil
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrNoRecord means that the domain does not have exactly one valid TLSRPT record (RFC 8460, section 3).
-var ErrNoRecord = errors.New("no TLSRPT record")
+var ErrNoRecord = errors.New("no usable TLSRPT record")
 
 var (
 	extensionName  = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,31}$`)
@@ -37,7 +37,7 @@ func ParseRecord(texts []string) (Record, error) {
 		}
 	}
 	if n != 1 {
-		return Record{}, fmt.Errorf("%w (%d found)", ErrNoRecord, n)
+		return Record{}, fmt.Errorf("%w: expected exactly one, found %d", ErrNoRecord, n)
 	}
 	if last := len(fields) - 1; strings.Trim(fields[last], " \t") == "" {
 		fields = fields[:last]
@@ -48,18 +48,18 @@ func ParseRecord(texts []string) (Record, error) {
 		name, value, ok := strings.Cut(strings.Trim(field, " \t"), "=")
 		switch {
 		case !ok:
-			return Record{}, fmt.Errorf("%w: field %.40q", ErrNoRecord, field)
+			return Record{}, fmt.Errorf("%w: the field %.40q is malformed", ErrNoRecord, field)
 		case name == "rua" && !seen:
 			seen = true
 			if err := r.addDestinations(value); err != nil {
 				return Record{}, err
 			}
 		case name != "rua" && (!extensionName.MatchString(name) || !extensionValue.MatchString(value)):
-			return Record{}, fmt.Errorf("%w: field %.40q", ErrNoRecord, field)
+			return Record{}, fmt.Errorf("%w: the field %.40q is malformed", ErrNoRecord, field)
 		}
 	}
 	if len(r.Mail)+len(r.HTTPS) == 0 {
-		return Record{}, fmt.Errorf("%w: no usable rua destination", ErrNoRecord)
+		return Record{}, fmt.Errorf("%w: it has no mailto: or https: report destination (rua=)", ErrNoRecord)
 	}
 	return r, nil
 }
@@ -69,7 +69,7 @@ func (r *Record) addDestinations(value string) error {
 	for text := range strings.SplitSeq(value, ",") {
 		u, err := url.Parse(strings.Trim(text, " \t"))
 		if err != nil || u.Scheme == "" {
-			return fmt.Errorf("%w: invalid rua destination %.60q", ErrNoRecord, text)
+			return fmt.Errorf("%w: the report destination (rua=) %.60q is invalid", ErrNoRecord, text)
 		}
 		if len(r.Mail)+len(r.HTTPS) == maxDestinations {
 			continue
@@ -78,16 +78,16 @@ func (r *Record) addDestinations(value string) error {
 		case "mailto":
 			address, err := url.PathUnescape(u.Opaque)
 			if err != nil {
-				return fmt.Errorf("%w: invalid rua destination %.60q", ErrNoRecord, text)
+				return fmt.Errorf("%w: the report destination (rua=) %.60q is invalid", ErrNoRecord, text)
 			}
 			parsed, err := mail.ParseAddress("<" + address + ">")
 			if err != nil || strings.ContainsAny(address, "<>\r\n") {
-				return fmt.Errorf("%w: invalid rua destination %.60q", ErrNoRecord, text)
+				return fmt.Errorf("%w: the report destination (rua=) %.60q is invalid", ErrNoRecord, text)
 			}
 			r.Mail = append(r.Mail, parsed.Address)
 		case "https":
 			if u.Host == "" {
-				return fmt.Errorf("%w: invalid rua destination %.60q", ErrNoRecord, text)
+				return fmt.Errorf("%w: the report destination (rua=) %.60q is invalid", ErrNoRecord, text)
 			}
 			r.HTTPS = append(r.HTTPS, u.String())
 		}

@@ -37,15 +37,15 @@ type DateRange struct {
 func (r *Report) Compressed() ([]byte, error) {
 	text, err := json.Marshal(r)
 	if err != nil {
-		return nil, fmt.Errorf("cannot write a TLS report: %w", err)
+		return nil, fmt.Errorf("internal error: cannot encode a TLS report: %w", err)
 	}
 	var out bytes.Buffer
 	z := gzip.NewWriter(&out)
 	if _, err := z.Write(text); err != nil {
-		return nil, fmt.Errorf("cannot compress a TLS report: %w", err)
+		return nil, fmt.Errorf("internal error: cannot compress a TLS report: %w", err)
 	}
 	if err := z.Close(); err != nil {
-		return nil, fmt.Errorf("cannot compress a TLS report: %w", err)
+		return nil, fmt.Errorf("internal error: cannot compress a TLS report: %w", err)
 	}
 	return out.Bytes(), nil
 }
