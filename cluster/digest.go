@@ -93,7 +93,7 @@ func (c comparedReplicas) Stop(shard uint16, why error) {
 		return
 	}
 	if err := c.node.identity.Set(identity.Wrong, shard); err != nil {
-		c.node.fatal(fmt.Errorf("cannot record that the replica of shard %d is inconsistent: %w", shard, err))
+		c.node.fatal(fmt.Errorf("cannot mark this node's replica of shard %d as inconsistent on disk: %w", shard, err))
 		return
 	}
 	r.Stop(why)

@@ -92,19 +92,19 @@ func (n *Node) Accepting(shard ShardID) error {
 	s, ok := n.clusterMap.Now().Shard(shard)
 	switch {
 	case !ok || shard == 0:
-		return fmt.Errorf("%w: %d", ErrNoSuchShard, shard)
+		return fmt.Errorf("shard %d: %w", shard, ErrNoSuchShard)
 	case s.Retiring:
-		return fmt.Errorf("%w: %d", ErrRetires, shard)
+		return fmt.Errorf("shard %d: %w", shard, ErrRetires)
 	case n.failure() != nil || n.Waiting() != nil:
-		return fmt.Errorf("%w: %w", ErrNotLeader, cmp.Or(n.failure(), n.Waiting(), ErrStarting))
+		return fmt.Errorf("%w%.0w", cmp.Or(n.failure(), n.Waiting(), ErrStarting), ErrNotLeader)
 	case n.disk.Slow() && n.Leader(shard) == n.o.Name: // other shards need not wait for this disk
-		return fmt.Errorf("%w: this node's disk is slow", ErrNotLeader)
+		return fmt.Errorf("this node's disk is too slow to accept mail for the shard%.0w", ErrNotLeader)
 	}
 	if err := cmp.Or(n.checkLeaderReachable(shard), n.checkSecondZone(shard)); err != nil || n.o.FreeDisk == 0 {
 		return err
 	}
 	if roomy, full := n.countReplicasWithSpace(s); roomy <= len(s.Replicas)/2 && len(full) > 0 {
-		return fmt.Errorf("%w: on %s", ErrDiskFull, strings.Join(full, " and "))
+		return fmt.Errorf("%w (%s)", ErrDiskFull, strings.Join(full, " and "))
 	}
 	return nil
 }
@@ -161,7 +161,7 @@ func (n *Node) checkLeaderReachable(shard ShardID) error {
 	leader := n.Leader(shard)
 	if leader != n.o.Name {
 		if !n.isResponsive(leader) {
-			return fmt.Errorf("%w: no leader is reachable", ErrNotLeader)
+			return fmt.Errorf("the shard has no reachable leader%.0w", ErrNotLeader)
 		}
 		return nil
 	}
@@ -170,7 +170,7 @@ func (n *Node) checkLeaderReachable(shard ShardID) error {
 		return err
 	}
 	if _, ok := r.Term(); !ok {
-		return fmt.Errorf("%w: the leader is not active yet, or its lease has expired", ErrNotLeader)
+		return fmt.Errorf("this node leads the shard, but is still taking over or has lost contact with a quorum%.0w", ErrNotLeader)
 	}
 	return nil
 }

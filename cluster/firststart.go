@@ -66,7 +66,7 @@ func (n *Node) confirmRestore(ctx context.Context) error {
 		return err
 	}
 	if id, _ := n.identity.Restore(); !agreed.Includes(id) {
-		err = fmt.Errorf("the cluster has already started without the backup in %s, which is out of date. "+
+		err = fmt.Errorf("the backup restored into %s is out of date, because the cluster has already started without it. "+
 			"Move that directory away, then run quorumta cluster join: the node gets its data from the other members", n.o.Dir)
 		n.shutDown(err)
 		return err

@@ -54,7 +54,7 @@ func (n *Node) shutDown(err error) {
 // failure returns an error wrapping ErrStopped once fatal or shutDown has been called, and nil before.
 func (n *Node) failure() error {
 	if err := n.health.failed.Load(); err != nil {
-		return fmt.Errorf("%w: %w", ErrStopped, *err)
+		return fmt.Errorf("this node has stopped: %w%.0w", *err, ErrStopped)
 	}
 	return nil
 }

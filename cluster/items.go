@@ -57,7 +57,7 @@ func (n *Node) Content(ctx context.Context, x Item) ([]byte, error) {
 func (n *Node) localContent(number string) ([]byte, error) {
 	id, err := strconv.ParseUint(number, 10, 64)
 	if err != nil {
-		return nil, fmt.Errorf("cannot parse the version number of a cluster object (configuration, certificate or token): %w", err)
+		return nil, fmt.Errorf("the request for a stored configuration, certificate or token has an invalid version number: %w", err)
 	}
 	view, done, err := n.View(0)
 	if err != nil {

@@ -66,7 +66,7 @@ func leadershipStatus(r *replica) lead.Group {
 func (n *Node) Transfer(ctx context.Context, shard ShardID, to string) error {
 	leader := n.Leader(shard)
 	if leader == "" {
-		return fmt.Errorf("cannot transfer the leadership of shard %d: %w: the shard has no leader", shard, ErrNotLeader)
+		return fmt.Errorf("cannot transfer the leadership of shard %d: the shard has no leader%.0w", shard, ErrNotLeader)
 	}
 	if leader == to {
 		return nil

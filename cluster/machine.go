@@ -76,7 +76,7 @@ var (
 	// ErrDiskFull means that too few of the shard's replicas have the minimum free space.
 	ErrDiskFull = errors.New("too many replicas of the shard are on nodes that have a full disk")
 	// ErrRetires means that the shard accepts no new mail and will be deleted. It wraps ErrNotLeader.
-	ErrRetires = fmt.Errorf("%w: the shard is retiring (being emptied for removal)", ErrNotLeader)
+	ErrRetires = fmt.Errorf("the shard accepts no new mail because it is retiring (being emptied for removal)%.0w", ErrNotLeader)
 )
 
 // remoteErrors lists the errors that still match with errors.Is after a handler on another node has returned

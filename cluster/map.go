@@ -46,7 +46,7 @@ func (n *Node) storedMap() (control.Map, error) {
 			return control.Map{}, nil
 		}
 		if incarnation == "" {
-			return control.Map{}, fmt.Errorf("cannot bootstrap the cluster: member %s has no incarnation ID", name)
+			return control.Map{}, fmt.Errorf("internal error: cannot bootstrap the cluster because the ID of initial member %s is unknown", name)
 		}
 		x := control.Member{Name: name, Incarnation: incarnation, Address: n.o.Members[name]}
 		if name == n.o.Name {

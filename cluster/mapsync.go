@@ -72,7 +72,7 @@ func (n *Node) receiveMap(from control.Certificate, member bool, text []byte) er
 	}
 	own := n.Map()
 	if !member && (!m.Admits(from) || !own.MayHaveJoinedLater(from) || n.identity.HasLeft(from.Name+"/"+from.Incarnation)) {
-		return errors.New("the certificate belongs to a former member")
+		return errors.New("the membership update was rejected because the sender's certificate belongs to a former member")
 	}
 	switch {
 	case len(own.Members) == 1 && own.Current(n.identity.RaftID()) && !sameCluster(own, m):

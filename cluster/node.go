@@ -250,7 +250,7 @@ func (n *Node) ClusterID() string { return n.identity.Cluster() }
 func (n *local) group(shard ShardID) (*replica, error) {
 	r, open := n.replicas.Get(shard)
 	if !open {
-		return nil, fmt.Errorf("%w: %d", ErrNoSuchShard, shard)
+		return nil, fmt.Errorf("shard %d: %w", shard, ErrNoSuchShard)
 	}
 	return r, nil
 }
@@ -259,7 +259,7 @@ func (n *local) group(shard ShardID) (*replica, error) {
 // it is a witness and therefore has no state.
 func (n *local) statefulReplica(shard ShardID) (*replica, error) {
 	if n.selfIsWitness(shard) {
-		return nil, fmt.Errorf("%w: %d (a witness holds no queue)", ErrNoSuchShard, shard)
+		return nil, fmt.Errorf("shard %d: %w (a witness holds no queue)", shard, ErrNoSuchShard)
 	}
 	return n.group(shard)
 }
@@ -301,10 +301,10 @@ func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []b
 		return nil, err
 	}
 	if err := n.failure(); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrNotLeader, err)
+		return nil, fmt.Errorf("%w%.0w", err, ErrNotLeader)
 	}
 	if s, ok := n.clusterMap.Now().Shard(shard); ok && s.Sealed != 0 {
-		return nil, fmt.Errorf("%w: shard %d has been emptied and removed", ErrNotLeader, shard)
+		return nil, fmt.Errorf("shard %d has been emptied and removed%.0w", shard, ErrNotLeader)
 	}
 	if above := trace.SpanContextFromContext(ctx); !above.IsValid() || above.IsRemote() {
 		return g.Propose(ctx, term, data) // no local parent span, as for a batch: a new span would be an orphan

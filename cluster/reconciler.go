@@ -97,7 +97,7 @@ func (n *Node) executeStep(ctx context.Context, shard ShardID, step reconcile.St
 	case reconcile.Transfer:
 		return n.mover.Move(ctx, r.shard, nameOf(id))
 	}
-	return fmt.Errorf("internal error: unknown replica action %d", step.Action)
+	return fmt.Errorf("internal error: cannot add or remove a replica: unknown action %d", step.Action)
 }
 
 // replicaReport returns the status of a replica that this node reports to the other members.

@@ -186,7 +186,7 @@ func (n *Node) recordStage(s control.Shard) (identity.Stage, error) {
 	case stage == identity.None || stage == identity.Gone:
 		stage = identity.Blank
 	case stage == identity.Dropping:
-		return stage, fmt.Errorf("the previous replica of shard %d has not been deleted yet", s.ID)
+		return stage, fmt.Errorf("cannot create a replica of shard %d until this node has deleted its previous one", s.ID)
 	}
 	return stage, n.identity.Set(stage, s.ID)
 }

@@ -14,7 +14,7 @@ import (
 
 // ErrOneZone means that new mail must be stored in two zones, but no replica in another zone is keeping up
 // with the leader. It wraps ErrNotLeader.
-var ErrOneZone = fmt.Errorf("%w: no replica in another zone is up to date", ErrNotLeader)
+var ErrOneZone = fmt.Errorf("new mail must be stored in two zones, but no replica in another zone is up to date%.0w", ErrNotLeader)
 
 // AcrossZones reports whether new mail is acknowledged only after replicas in two zones have stored it.
 func (n *Node) AcrossZones() bool { return n.o.AcrossZones }
@@ -83,7 +83,7 @@ func (n *Node) checkSecondZone(shard ShardID) error {
 		alone = at.Office.OneZone
 	}
 	if alone {
-		return fmt.Errorf("%w: shard %d", ErrOneZone, shard)
+		return fmt.Errorf("shard %d: %w", shard, ErrOneZone)
 	}
 	return nil
 }

@@ -36,5 +36,5 @@ func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, reports []*event.
 	case result == state.Unknown, result == state.Stale:
 		return fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
 	}
-	return fmt.Errorf("cannot bounce %s: the queue did not apply the change (result: %s); check the message with quorumta queue show, then try again", id, result)
+	return fmt.Errorf("cannot bounce %s: the queue did not apply the change (result %q); check the message with quorumta queue show, then try again", id, result)
 }

@@ -14,7 +14,7 @@ import (
 func (m *members) Call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 	answer, err := m.clusterTransport.Call(ctx, node, method, request)
 	if errors.Is(err, cluster.ErrNoMethod) {
-		err = fmt.Errorf("%w: %w", call.ErrNoMethod, err)
+		err = fmt.Errorf("%w%.0w", err, call.ErrNoMethod)
 	}
 	return answer, err
 }

@@ -29,7 +29,7 @@ func (q *Queue) confirmFromHistory(ctx context.Context, id mail.MessageID, act e
 			}
 		}
 	}
-	return fmt.Errorf("%w in the queue: %s left the queue in the meantime; run 'quorumta queue show' for its history", ErrNotFound, id)
+	return fmt.Errorf("%w: %s left the queue in the meantime; run 'quorumta queue show' for its history", ErrNotFound, id)
 }
 
 // equalEvents reports whether two events have the same encoding.

@@ -54,7 +54,7 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, why str
 		case v.Definite() && v.Result.OK():
 			return nil
 		case v.Definite() && v.Result != state.Stale && v.Result != state.Unknown:
-			return fmt.Errorf("cannot edit %s: the queue did not apply the change (result: %s); check the message with quorumta queue show, then try again", id, v.Result)
+			return fmt.Errorf("cannot edit %s: the queue did not apply the change (result %q); check the message with quorumta queue show, then try again", id, v.Result)
 		case !v.Definite() && !v.NotProposed() && since == 0:
 			since, tried = len(m.Recipients), fact
 		}

@@ -68,7 +68,7 @@ func (q *Queue) recordFeedback(ctx context.Context, id mail.MessageID, r *feedba
 			case v.Definite() && v.Result == state.Applied:
 				return true, len(g.Events), nil
 			case v.Definite() && v.Result == state.Malformed:
-				return false, 0, errors.New("internal error: the queue rejected the bounce or complaint record as malformed")
+				return false, 0, errors.New("internal error: the queue rejected the bounce or complaint as malformed")
 			}
 		}
 		if !clock.Pause(ctx, wait) {

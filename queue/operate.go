@@ -156,7 +156,7 @@ func (a Act) events(by, why string) ([]event.Event, error) {
 	case ActResume:
 		return []event.Event{&event.Resumed{By: by}}, nil
 	}
-	return nil, fmt.Errorf("unknown operation %q", a)
+	return nil, fmt.Errorf("unknown queue operation %q", a)
 }
 
 // Operate performs an operation on a message and records the operator and the reason. An operation that
@@ -211,7 +211,7 @@ func (q *Queue) commitOperation(ctx context.Context, g event.Group, tried bool) 
 	case result == state.Unknown:
 		return fmt.Errorf("%w in the queue: %s", ErrNotFound, g.ID)
 	}
-	return fmt.Errorf("the queue did not apply the change to message %s (result: %s); check the message with quorumta queue show, then try again", g.ID, result)
+	return fmt.Errorf("the queue did not apply the change to message %s (result %q); check the message with quorumta queue show, then try again", g.ID, result)
 }
 
 // proposeUntilDefinite calls propose, with backoff, until it returns a definite result, operationTimeout

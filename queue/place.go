@@ -2,6 +2,7 @@ package queue
 
 import (
 	"errors"
+	"fmt"
 
 	"quorumta/cluster"
 )
@@ -44,7 +45,7 @@ func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
 	if full > 0 && full == taking {
 		return 0, ErrDiskFull
 	}
-	return 0, ErrUnavailable
+	return 0, fmt.Errorf("%w: no shard is accepting mail", ErrUnavailable)
 }
 
 // ledElsewhere is the rank of a shard that another node leads. If that node is in another zone, the rank is

@@ -157,7 +157,7 @@ func (all *shards) servePropose(ctx context.Context, from string, request []byte
 // decodeVerdicts decodes the response of servePropose for n groups.
 func decodeVerdicts(reply []byte, n int) []batch.Verdict {
 	if len(reply) != n {
-		return repeatVerdict(batch.Verdict{Err: fmt.Errorf("internal error: the shard returned %d results for %d groups of queue events", len(reply), n)}, n)
+		return repeatVerdict(batch.Verdict{Err: fmt.Errorf("internal error: the shard returned %d results for a batch of %d queue updates", len(reply), n)}, n)
 	}
 	all := make([]batch.Verdict, n)
 	for i, b := range reply {

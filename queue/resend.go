@@ -96,7 +96,7 @@ func (q *Queue) copyContent(ctx context.Context, to *Upload, a *event.Accepted) 
 		}
 	}
 	if hash.Sum() != a.Digest {
-		return fmt.Errorf("%w: %s; try again on another node", ErrDamaged, a.ID)
+		return fmt.Errorf("cannot resend %s: %w; try again on another node", a.ID, ErrDamaged)
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 		}
 		if !clock.Pause(ctx, wait) {
 			q.markAttemptsLost(g)
-			return fmt.Errorf("cannot record the delivery outcome of %s: %w (last error: %v, result: %s)", g.ID, ctx.Err(), v.Err, v.Result)
+			return fmt.Errorf("cannot record the delivery outcome of %s: %w (last error: %v)", g.ID, ctx.Err(), v.Error())
 		}
 	}
 }
@@ -107,7 +107,7 @@ func (q *Queue) outcomeGroup(outcome Outcome) (event.Group, error) {
 	}
 	if outcome.Report != nil {
 		if len(outcome.Report.Content) > event.MaxPart {
-			return g, fmt.Errorf("cannot record the outcome of %s: its DSN is too large (%d bytes); the limit is %d",
+			return g, fmt.Errorf("cannot record the delivery outcome of %s: its DSN is too large (%d bytes); the limit is %d",
 				outcome.ID, len(outcome.Report.Content), event.MaxPart)
 		}
 		g.Events = append(g.Events, q.completeDSN(outcome))

@@ -32,7 +32,7 @@ func Suspend(view cluster.View, batch cluster.Batch, index, term uint64, at, bac
 		Events: []event.Event{&event.Suspended{By: by, Backup: backup.UTC().Truncate(time.Millisecond)}},
 	}}}
 	if r := state.Apply(view, batch, index, term, e)[0]; !r.OK() {
-		return fmt.Errorf("cannot suspend the restored messages: %s", r)
+		return fmt.Errorf("internal error: cannot suspend the restored messages (result %q)", r)
 	}
 	return nil
 }

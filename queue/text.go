@@ -20,7 +20,7 @@ func (q *Queue) Text(ctx context.Context, id mail.MessageID, most int) (text []b
 		return nil, false, err
 	}
 	if m == nil {
-		return nil, false, fmt.Errorf("%w: %s has completed, and content can be shown only for queued messages", ErrNotFound, id)
+		return nil, false, fmt.Errorf("%w: %s has left the queue, and content can be shown only for queued messages", ErrNotFound, id)
 	}
 	a := &m.Accepted
 	parts := max(a.Parts, 1)

@@ -177,7 +177,7 @@ func (m Map) Trust(before, authorities [][]byte) ([]Event, error) {
 	case m.requireCertifiedLevel() != nil:
 		return nil, m.requireCertifiedLevel()
 	case len(authorities) == 0 || len(authorities) > maxAuthorities:
-		return nil, fmt.Errorf("cannot trust %d CAs: the number must be from 1 to %d", len(authorities), maxAuthorities)
+		return nil, fmt.Errorf("cannot trust %d CAs: the cluster must trust from 1 to %d CAs", len(authorities), maxAuthorities)
 	case slices.EqualFunc(authorities, m.Authorities, bytes.Equal):
 		return nil, nil
 	case !slices.EqualFunc(before, m.Authorities, bytes.Equal):

@@ -21,7 +21,7 @@ var ErrToken = errors.New("the join token is unknown, used or expired: create a 
 // is idempotent.
 func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
 	if x.Name == "" || strings.ContainsAny(x.Name, "/ ") || x.Incarnation == "" || x.Address == "" {
-		return nil, fmt.Errorf("node %q cannot join: a member needs an incarnation ID, an address, and a name without slashes or spaces", x.Name)
+		return nil, fmt.Errorf("node %q cannot join: its join request must have a node ID, an address, and a name without slashes or spaces", x.Name)
 	}
 	if x.Level < m.Level {
 		return nil, fmt.Errorf("node %s cannot join: its version of quorumta is too old (it supports format version %d, but the cluster uses %d); upgrade the node", x.Name, x.Level, m.Level)
@@ -62,7 +62,7 @@ func (m Map) Announce(x Member) ([]Event, error) {
 	old, has := m.Member(x.Name)
 	switch {
 	case !has || old.Incarnation != x.Incarnation:
-		return nil, fmt.Errorf("%s is not a member of this cluster", x.RaftID())
+		return nil, fmt.Errorf("node %s is not a member of this cluster; it may have been removed or replaced", x.RaftID())
 	case !x.differs(old):
 		return nil, nil
 	}
@@ -159,7 +159,7 @@ func (m Map) Skip(shard ShardID, index uint64, force bool, stopped map[string]ui
 	}
 	switch {
 	case !seen && len(at) == 0:
-		return nil, fmt.Errorf("no reachable replica of shard %d has stopped at a log entry; to skip entry %d anyway, use --force", shard, index)
+		return nil, fmt.Errorf("no reachable replica of shard %d has stopped at a log entry that it cannot apply; to skip entry %d anyway, use --force", shard, index)
 	case !seen:
 		return nil, fmt.Errorf("no replica of shard %d has stopped at entry %d (stopped: %s); to skip entry %d anyway, use --force",
 			shard, index, strings.Join(at, ", "), index)

@@ -52,7 +52,7 @@ func TestJoinAndRemoveAreValidated(t *testing.T) {
 	}{
 		{"a new one", "", join(m, member("n4", "d", 2), dead(""))},
 		{"a bad name", "without slash", join(m, member("n/4", "d", 2), dead(""))},
-		{"without an incarnation", "an incarnation", join(m, member("n4", "", 2), dead(""))},
+		{"without an incarnation", "a node ID", join(m, member("n4", "", 2), dead(""))},
 		{"an address that is taken", "n1 already has the address", join(m, taken, dead(""))},
 		{"a name that is alive", "alive", join(m, member("n2", "x", 2), dead(""))},
 		{"a name that is dead", "", join(m, member("n2", "x", 2), dead("n2"))},

@@ -70,7 +70,7 @@ var (
 	// ErrStale means that the map has changed since the decision, which must be made again.
 	ErrStale = errors.New("another operation changed the cluster map (membership and shard placement) at the same time; try again")
 	// ErrUnknown means that a newer version wrote the change. The replica must stop.
-	ErrUnknown = errors.New("this version does not support a change to the cluster map: upgrade quorumta on this node")
+	ErrUnknown = errors.New("the cluster's membership or settings were changed in a way that this version does not support; upgrade quorumta on this node")
 	// errInconsistent means that an event is invalid for the map on which it claims to be based.
 	errInconsistent = errors.New("the requested change conflicts with the current cluster map (membership and shard placement)")
 )
@@ -136,7 +136,7 @@ func (m *Map) applyEvent(e Event, index uint64) error {
 	case Kept, Dropped:
 		return m.applyItem(e, index)
 	default:
-		return fmt.Errorf("%w: %q", ErrUnknown, e.Kind)
+		return fmt.Errorf("%w (type of change: %q)", ErrUnknown, e.Kind)
 	}
 	return nil
 }

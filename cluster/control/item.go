@@ -29,7 +29,7 @@ type Item struct {
 }
 
 // ErrOvertaken means that another version of the item was stored concurrently.
-var ErrOvertaken = errors.New("another version of this configuration, certificate or token was stored concurrently")
+var ErrOvertaken = errors.New("another operation stored a new version of this configuration, certificate or token at the same time")
 
 // Newest returns the newest item with the name. Its Number is 0 if there is none.
 func (m Map) Newest(name string) (newest Item) {

@@ -250,7 +250,7 @@ func (m Map) clone() Map {
 func (m Map) Encode() []byte {
 	text, err := json.Marshal(m)
 	if err != nil {
-		panic("control: a map cannot be encoded: " + err.Error())
+		panic("internal error: cannot encode the cluster map: " + err.Error())
 	}
 	return text
 }
@@ -258,7 +258,7 @@ func (m Map) Encode() []byte {
 // DecodeMap parses the output of Encode.
 func DecodeMap(text []byte) (m Map, err error) {
 	if err := json.Unmarshal(text, &m); err != nil {
-		return m, fmt.Errorf("cannot decode the cluster map: %w", err)
+		return m, fmt.Errorf("cannot decode the cluster map (membership and shard placement): %w", err)
 	}
 	return m, nil
 }

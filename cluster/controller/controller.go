@@ -86,14 +86,14 @@ func (c *Controller) decideAndCommit(ctx context.Context, decision func(control.
 	for {
 		term, ok := c.o.Group.Term()
 		if !ok {
-			return fmt.Errorf("cannot manage the cluster from this node: %w", c.o.NotLeader)
+			return fmt.Errorf("cannot change the cluster's membership or settings: this node is not the leader of the control group%.0w", c.o.NotLeader)
 		}
 		m, first := c.o.Group.Map(), c.o.First()
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		if m.Version == 0 && first.Version > 0 {
-			return fmt.Errorf("this node's cluster data is inconsistent: its replica of the control group is empty, but its cluster map already has version %d", first.Version)
+			return fmt.Errorf("this node's data is inconsistent: it has version %d of the cluster's membership list, but the Raft log that stores the list is empty", first.Version)
 		}
 		events, err := []control.Event{{Kind: control.Founded, Map: &first}}, error(nil)
 		if m.Version > 0 {
@@ -109,7 +109,7 @@ func (c *Controller) decideAndCommit(ctx context.Context, decision func(control.
 		}
 		folded, err := c.o.Group.Propose(ctx, term, change)
 		if err != nil {
-			return fmt.Errorf("cannot manage the cluster from this node: %w", err)
+			return fmt.Errorf("cannot commit a change to the cluster's membership or settings: %w", err)
 		}
 		if !folded {
 			continue // the map has changed since the decision

@@ -101,7 +101,7 @@ func (c *Controller) execute(ctx context.Context, o Order) error {
 			}
 			return m.Keep(*o.Item, o.Content, o.Index, o.Count, time.Now())
 		}
-		return nil, fmt.Errorf("the leader of the control group does not support the command %q: upgrade that node first", o.Act)
+		return nil, fmt.Errorf("the node that manages the cluster (the control group's leader) does not support the command %q; upgrade that node first", o.Act)
 	})
 }
 
@@ -120,7 +120,7 @@ func (c *Controller) Order(ctx context.Context, o Order) error {
 		select {
 		case <-time.After(orderPause):
 		case <-ctx.Done():
-			return fmt.Errorf("%w: the control group has no quorum; a majority of its members must be running (%w)", c.o.NotLeader, last)
+			return fmt.Errorf("cannot change the cluster's membership or settings: the control group has no quorum; a majority of its members must be running (last error: %w)%.0w", last, c.o.NotLeader)
 		}
 	}
 }

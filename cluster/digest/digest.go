@@ -161,7 +161,7 @@ func (c *Comparer) compareOnce(ctx context.Context, r Request, within time.Durat
 			continue
 		}
 		if v.Gone {
-			d.Replicas[i] = Replica{Node: v.Node, Error: "the node has been replaced by a new incarnation"}
+			d.Replicas[i] = Replica{Node: v.Node, Error: "the node has been replaced by a new node with the same name"}
 			continue
 		}
 		asking.Go(func() {
@@ -204,7 +204,7 @@ func (c *Comparer) At(ctx context.Context, r CheckpointRequest) (Replica, error)
 		case err == nil:
 			return found, nil
 		case ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded):
-			return found, fmt.Errorf("the replica did not reach the log entry at which checksums are compared: %w", err)
+			return found, fmt.Errorf("cannot compare checksums because the replica did not reach the leader's log position: %w", err)
 		case c.hasPassed(r):
 			return Replica{Passed: true, Error: "the replica installed a snapshot past the checkpoint"}, nil
 		}

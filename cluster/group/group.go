@@ -234,7 +234,7 @@ func (g *Group) replica() (*replica, error) {
 	case g.stopped != nil:
 		return nil, fmt.Errorf("%w: %w", ErrStopped, g.stopped)
 	case g.current == nil:
-		return nil, fmt.Errorf("%w: the replica is not open", ErrNotLeader)
+		return nil, fmt.Errorf("this node's replica of the shard is not running%.0w", ErrNotLeader)
 	}
 	return g.current, nil
 }

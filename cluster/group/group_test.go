@@ -512,7 +512,7 @@ func TestLostStateDoesNotStart(t *testing.T) {
 		}
 		lost := newInitialMember(t, net, "n1", []string{"n1"}, empty.fs)
 		lost.run()
-		wait(t, "it stops", func() bool { return strings.Contains(lost.g.Status().Stopped, "the state ends at") })
+		wait(t, "it stops", func() bool { return strings.Contains(lost.g.Status().Stopped, "the replica's data ends at") })
 		if err := lost.g.Err(); !errors.Is(err, store.ErrDamaged) {
 			t.Errorf("Err() = %v, want ErrDamaged", err)
 		}

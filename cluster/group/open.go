@@ -14,7 +14,7 @@ import (
 )
 
 // errRejoin is wrapped by every error that bars a replica from voting. The replica must rejoin as a new one.
-var errRejoin = fmt.Errorf("the replica is not a voting member of the shard: %w", store.ErrDamaged)
+var errRejoin = fmt.Errorf("%w before it can vote again", store.ErrDamaged)
 
 // Bootstrap writes a shard's initial Raft configuration. Every initial member must write the same one. It
 // completes an interrupted earlier attempt.
@@ -75,12 +75,12 @@ func (g *Group) prepare() (blank bool, err error) {
 	}
 	have := journal.Position{Term: lastTerm, Index: last}.Later(journal.Position{Term: labelTerm, Index: label})
 	if mark := journal.MarkOf(g.o.Mark); have.Compare(mark) < 0 {
-		return false, fmt.Errorf("the log ends at entry %d of term %d, although entry %d of term %d had been written to disk: %w",
+		return false, fmt.Errorf("the Raft log ends at entry %d of term %d, although entry %d of term %d had been written to disk: %w",
 			have.Index, have.Term, mark.Index, mark.Term, errRejoin)
 	}
 	// The state may be ahead of the log: a received snapshot can be newer than its metadata says.
 	if applied, _ := g.o.State.Applied(); applied < label {
-		return false, fmt.Errorf("the state ends at log entry %d, before the replica's snapshot at entry %d: %w", applied, label, errRejoin)
+		return false, fmt.Errorf("the replica's data ends at log entry %d, but its snapshot was taken at entry %d: %w", applied, label, errRejoin)
 	}
 	return blank, g.dropDivergedLog(label, labelTerm)
 }
@@ -133,7 +133,7 @@ func (g *Group) restoreReceived() error {
 		err = g.o.Snapshots.Restored(id)
 	}
 	if err != nil {
-		return fold.Unrestorable(fmt.Errorf("cannot restore received snapshot at entry %d: %w", index, err))
+		return fold.Unrestorable(fmt.Errorf("cannot restore the received snapshot (log entry %d): %w", index, err))
 	}
 	return nil
 }
@@ -156,7 +156,7 @@ func (g *Group) dropDivergedLog(label, term uint64) error {
 	}
 	g.o.Log.Info("discarding a Raft log that is inconsistent with the snapshot", "shard", g.o.Shard, "label", label, "term", term)
 	if err := g.o.Mark.Lower(term, label); err != nil {
-		return fmt.Errorf("cannot update the record of the last synced log entry: %w", err)
+		return fmt.Errorf("cannot discard a Raft log that is inconsistent with the snapshot: %w", err)
 	}
 	return log.Drop()
 }

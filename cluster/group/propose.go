@@ -20,12 +20,12 @@ const enqueueTimeout = 2 * time.Second
 // span in ctx is sampled, followers record child spans.
 func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result, error) {
 	if len(data) > MaxEntry {
-		return nil, fmt.Errorf("%w: %d bytes", ErrTooLarge, len(data))
+		return nil, fmt.Errorf("%w (it has %d bytes)", ErrTooLarge, len(data))
 	}
 	release := func() {}
 	if n := int64(len(data)); n >= largeEntry {
 		if err := g.inFlight.Acquire(ctx, n); err != nil {
-			return nil, fmt.Errorf("%w: too many writes are waiting to be committed: %w", ErrNotLeader, err)
+			return nil, fmt.Errorf("too many writes are waiting to be committed: %w%.0w", err, ErrNotLeader)
 		}
 		release = func() { g.inFlight.Release(n) }
 	}
@@ -45,7 +45,7 @@ func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result
 	}
 	done, ok := answer.(fold.Folded)
 	if !ok {
-		return nil, fmt.Errorf("%w: the shard has stopped", ErrUnknownOutcome)
+		return nil, fmt.Errorf("%w: this node's replica of the shard has stopped", ErrUnknownOutcome)
 	}
 	g.metrics.recordCommit(ctx, time.Since(start))
 	return done.Results, nil
@@ -102,7 +102,7 @@ func (g *Group) Barrier(ctx context.Context) error {
 }
 
 // errClosing means that the replica is closing and nothing was submitted to Raft.
-var errClosing = errors.New("the replica is closing")
+var errClosing = errors.New("this node's replica of the shard is shutting down")
 
 // await calls start and waits until the returned future completes or ctx is done. It returns the entry's index
 // if the future has one.

@@ -107,7 +107,7 @@ func (f follower) Term() (uint64, error) {
 	// A closing replica must not promise anything for its successor, which has already started with other
 	// timeouts.
 	if now, err := f.g.replica(); err != nil || now != f.replica {
-		return 0, fmt.Errorf("%w: the replica is closing", ErrNotLeader)
+		return 0, fmt.Errorf("this node's replica of the shard is shutting down%.0w", ErrNotLeader)
 	}
 	return f.raft.CurrentTerm(), nil
 }

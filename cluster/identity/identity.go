@@ -96,7 +96,7 @@ func Open(o Owner) (*Identity, error) {
 		return nil, fmt.Errorf("cannot read the node's identity file: %w", err)
 	}
 	if names, err := o.FS.List(o.Dir); err == nil && slices.Contains(names, "log") {
-		return nil, fmt.Errorf("%s contains data but no id file: restore the file, or empty the directory and rejoin with quorumta cluster join", o.Dir)
+		return nil, fmt.Errorf("%s contains data but no id file, which identifies the node: restore the file, or empty the directory and rejoin with quorumta cluster join", o.Dir)
 	}
 	if o.Alone {
 		o.Cluster, o.Incarnation = rand.Text(), rand.Text()
@@ -305,7 +305,7 @@ func (i *Identity) KeepMap(text []byte) error {
 	i.files.Lock()
 	defer i.files.Unlock()
 	if err := i.replaceFile("map", text); err != nil {
-		return fmt.Errorf("cannot write the cluster map: %w", err)
+		return fmt.Errorf("cannot write the cluster map (membership and shard placement) to disk: %w", err)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ type Call func(ctx context.Context, node, method string, request []byte) ([]byte
 func (c Call) Do(ctx context.Context, node, method string, request, answer any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
-		return fmt.Errorf("cannot encode the %s request to another node: %w", method, err)
+		return fmt.Errorf("internal error: cannot encode the %q request to another node: %w", method, err)
 	}
 	if body, err = c(ctx, node, method, body); err != nil {
 		return err
@@ -23,7 +23,7 @@ func (c Call) Do(ctx context.Context, node, method string, request, answer any) 
 		err = json.Unmarshal(body, answer)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot decode the response from %s to %s: %w", node, method, err)
+		return fmt.Errorf("cannot decode the response of node %s to the %q request: %w", node, method, err)
 	}
 	return nil
 }
@@ -35,7 +35,7 @@ func Handler[Request, Answer any](f func(context.Context, Request) (Answer, erro
 		var request Request
 		if len(body) > 0 {
 			if err := json.Unmarshal(body, &request); err != nil {
-				return nil, fmt.Errorf("cannot decode the request from %s: %w", from, err)
+				return nil, fmt.Errorf("cannot decode the request from node %s: %w", from, err)
 			}
 		}
 		answer, err := f(ctx, request)

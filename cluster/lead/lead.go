@@ -197,7 +197,7 @@ func (m *Mover) transfer(ctx context.Context, shard uint16, to string, first fun
 	}
 	id := m.voterID(g, to)
 	if id == "" {
-		return fmt.Errorf("%s is not a voting replica of shard %d", to, shard)
+		return fmt.Errorf("%s cannot become the leader because it is not a voting replica of shard %d", to, shard)
 	}
 	if !m.moves.begin(shard) {
 		return fmt.Errorf("a leadership transfer for shard %d is already in progress", shard)
@@ -260,7 +260,7 @@ func (m *Mover) Drain(ctx context.Context) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("the drain is incomplete because this node still leads %d shards: %w", left, errors.Join(err, ctx.Err()))
+			return fmt.Errorf("the drain is incomplete because this node still leads %d of the shards: %w", left, errors.Join(err, ctx.Err()))
 		}
 	}
 }

@@ -23,7 +23,7 @@ const (
 )
 
 // ErrMalformed means that the input is not the output of Pack, or has the wrong length.
-var ErrMalformed = errors.New("cannot decompress data")
+var ErrMalformed = errors.New("cannot decompress the data from another node")
 
 // Packer compresses and decompresses data. It is safe for concurrent use, and allocates its buffers on first
 // use.

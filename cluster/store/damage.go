@@ -20,7 +20,7 @@ var ErrDamaged = errors.New("this replica is damaged and must be rebuilt from th
 
 // ErrForgotten is an ErrDamaged for a log that has lost a synced term or vote, so that the replica could vote
 // twice.
-var ErrForgotten = fmt.Errorf("a recorded leader election vote is missing from the Raft log: %w", ErrDamaged)
+var ErrForgotten = fmt.Errorf("the Raft log has lost a leader election vote that had been written to disk: %w", ErrDamaged)
 
 // unknownShard is the name of the damage record for damage that cannot be attributed to a shard.
 const unknownShard = "unknown"
@@ -61,7 +61,7 @@ func (s *Store) failRead(what string, shard uint16, err error) error {
 // has already been recorded, because a refused shard's files remain until it is dropped. If the damaged table
 // spans several shards, the next start determines which one is affected.
 func (s *Store) failBackground(what string, err error) {
-	err = s.withDamagedPath(what, fmt.Errorf("%s: a background storage operation failed: %w", what, err))
+	err = s.withDamagedPath(what, fmt.Errorf("a background flush or compaction of the %s database failed: %w", what, err))
 	if !isCorruption(err) {
 		_ = s.fail(err)
 		return
@@ -126,7 +126,7 @@ func (s *Store) verifyShard(shard uint16) error {
 		if err == nil {
 			continue
 		}
-		err = fmt.Errorf("shard %d failed the integrity check of its %s: %w", shard, part.what, s.withDamagedPath(part.what, err))
+		err = fmt.Errorf("shard %d failed the integrity check of the %s database: %w", shard, part.what, s.withDamagedPath(part.what, err))
 		if isCorruption(err) {
 			err = errors.Join(fmt.Errorf("%w: %w", ErrDamaged, err), s.recordDamage(shard, err))
 		}

@@ -22,11 +22,11 @@ type damageRecords struct {
 func (n damageRecords) write(name, text string) error {
 	f, err := n.fs.Create(n.path(name), vfs.WriteCategoryUnspecified)
 	if err != nil {
-		return fmt.Errorf("cannot write the record of a damaged replica: %w", err)
+		return fmt.Errorf("cannot write the file that marks a replica as damaged: %w", err)
 	}
 	_, err = f.Write([]byte(text))
 	if err = errors.Join(err, f.Sync(), f.Close(), n.sync()); err != nil {
-		return fmt.Errorf("cannot write the record of a damaged replica: %w", err)
+		return fmt.Errorf("cannot write the file that marks a replica as damaged: %w", err)
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func (n damageRecords) remove(name string) error {
 		return nil
 	}
 	if err := errors.Join(n.fs.Remove(n.path(name)), n.sync()); err != nil {
-		return fmt.Errorf("cannot remove the record of a damaged replica: %w", err)
+		return fmt.Errorf("cannot remove the file that marks a replica as damaged: %w", err)
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func (s *Store) deleteShardKeys(what string, db *pebble.DB, shard uint16, o *peb
 	if err := batch.DeleteRange(from, to, nil); err != nil {
 		return errors.Join(err, batch.Close())
 	}
-	return s.commit("drop "+what, batch, o)
+	return s.commit("delete a shard from the "+what+" database", batch, o)
 }
 
 // excise immediately removes a shard's deleted keys from the database's files, which frees the space and keeps

@@ -165,7 +165,7 @@ func (s *Store) touchBottomLevel(db *pebble.DB, keys pebble.KeyRange) error {
 	for _, table := range levels[len(levels)-1] {
 		key := slices.MaxFunc([][]byte{keys.Start, table.Smallest.UserKey}, bytes.Compare)
 		key = slices.Concat(key, make([]byte, 8), []byte(rand.Text())) // sorts before the next real key
-		if err := s.runCommitStep("mark table for compaction", func() error { return db.Delete(key, pebble.NoSync) }); err != nil {
+		if err := s.runCommitStep("mark a database file for compaction", func() error { return db.Delete(key, pebble.NoSync) }); err != nil {
 			return err
 		}
 	}

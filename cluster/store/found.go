@@ -68,7 +68,7 @@ func (s *Store) bootstrapFromStream(shard uint16, f Founding, r io.Reader) error
 	case err != nil:
 		return err
 	case h.Shard != shard:
-		return fmt.Errorf("the snapshot belongs to shard %d: %w", h.Shard, ErrForeign)
+		return fmt.Errorf("%w: the snapshot belongs to shard %d", ErrForeign, h.Shard)
 	}
 	index, term := max(h.Applied, 1), max(h.Term, 1)
 	now := rows.Head{Cluster: f.Cluster, Lineage: f.Lineage, Applied: index, Term: term, Chain: h.Chain}

@@ -170,7 +170,7 @@ func (s *Store) removeEmpty(ctx context.Context, files []uint64) error {
 	if err := s.FlushState(); err != nil {
 		return err
 	}
-	if err := s.runCommitStep("sync log", func() error { return s.log.LogData([]byte("cut"), pebble.Sync) }); err != nil {
+	if err := s.runCommitStep("flush the Raft log to disk", func() error { return s.log.LogData([]byte("cut"), pebble.Sync) }); err != nil {
 		return err
 	}
 	if !s.awaitReaders(ctx) {
@@ -198,5 +198,5 @@ func (o lockableState) Write(b *pebble.Batch) error {
 	if o.dropped.Load() {
 		return b.Close()
 	}
-	return o.store.commit("write state", b, pebble.NoSync)
+	return o.store.commit("write the shard's data", b, pebble.NoSync)
 }

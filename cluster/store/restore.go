@@ -64,7 +64,7 @@ func (st *State) replace(in *stream.Reader, now rows.Head) error {
 // Foreign returns ErrForeign if the stream belongs to another shard or cluster.
 func (st *State) Foreign(h stream.Header) error {
 	if cluster := st.head.Load().Cluster; h.Shard != st.shard || h.Cluster != cluster {
-		return fmt.Errorf("the snapshot belongs to shard %d of cluster %q, not to shard %d of cluster %q: %w", h.Shard, h.Cluster, st.shard, cluster, ErrForeign)
+		return fmt.Errorf("%w: the snapshot belongs to shard %d of cluster %q, not to shard %d of cluster %q", ErrForeign, h.Shard, h.Cluster, st.shard, cluster)
 	}
 	return nil
 }
@@ -100,7 +100,7 @@ func (st *State) writePairs(in *stream.Reader) error {
 		if st.dropped.Load() {
 			return errors.Join(ErrDropped, b.Close())
 		}
-		return st.store.commit("restore state", b, pebble.NoSync)
+		return st.store.commit("restore the shard's data", b, pebble.NoSync)
 	}
 	err := in.Body(func(key, value []byte) error {
 		if batch == nil {

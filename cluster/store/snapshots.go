@@ -98,7 +98,7 @@ func (s *Store) checkNoSnapshotNeeded(shard uint16, state *State) error {
 		return err
 	}
 	if first, _ := l.FirstIndex(); first > 1 {
-		return fmt.Errorf("the log begins at entry %d, and the snapshot before it is missing from %s: %w",
+		return fmt.Errorf("the Raft log begins at entry %d, but the snapshot of the earlier entries is missing from %s: %w",
 			first, s.snapshotDir(shard), ErrDamaged)
 	}
 	return nil

@@ -48,7 +48,7 @@ func (s *Store) State(shard uint16, cluster string) (*State, error) {
 		}
 	}
 	if has := st.head.Load().Cluster; has != cluster {
-		return nil, fmt.Errorf("cannot open the data of shard %d: %w (cluster %q, not %q)", shard, ErrForeign, has, cluster)
+		return nil, fmt.Errorf("cannot open the data of shard %d: %w: the data directory belongs to cluster %q, not %q", shard, ErrForeign, has, cluster)
 	}
 	s.states[shard] = st
 	return st, nil

@@ -24,7 +24,7 @@ var (
 	ErrDead = errors.New("the node's storage has failed; restart the node")
 	// ErrForeign means that the data belongs to another cluster or shard. The node needs its own data
 	// directory.
-	ErrForeign = errors.New("the data directory belongs to another cluster or shard")
+	ErrForeign = errors.New("wrong cluster or shard")
 )
 
 // Recent log entries get 1/recentShare of Options.MemoryBytes. The rest, at least minCache, goes to Pebble's
@@ -275,11 +275,11 @@ func (s *Store) runCommitStep(what string, step func() error) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			s.wedged.Store(true)
-			err = s.fail(fmt.Errorf("%s: %v", what, r))
+			err = s.fail(fmt.Errorf("cannot %s: %v", what, r))
 		}
 	}()
 	if err := step(); err != nil {
-		return s.fail(fmt.Errorf("%s: %w", what, err))
+		return s.fail(fmt.Errorf("cannot %s: %w", what, err))
 	}
 	return s.Err()
 }
@@ -337,7 +337,7 @@ func (s *Store) Mark(shard uint16) (*Mark, error) {
 		return nil, err
 	}
 	if has, want := l.Ballots(), m.Ballots(); has < want {
-		return nil, fmt.Errorf("shard %d: %d leader election records were written, but only %d are in %s: %w", shard, want, has, s.path("log"), ErrForgotten)
+		return nil, fmt.Errorf("shard %d: expected %d saved votes and Raft terms, but found only %d in %s: %w", shard, want, has, s.path("log"), ErrForgotten)
 	}
 	l.CountBallots(m.CountBallots)
 	if expected {

@@ -151,5 +151,5 @@ func (l pebbleLog) Errorf(format string, args ...any) {
 
 // Fatalf implements pebble.Logger.
 func (l pebbleLog) Fatalf(format string, args ...any) {
-	_ = l.store.fail(fmt.Errorf("%s: "+format, append([]any{l.what}, args...)...))
+	_ = l.store.fail(fmt.Errorf("fatal error in the %s database: "+format, append([]any{l.what}, args...)...))
 }

@@ -120,7 +120,7 @@ func (u *Update) Commit(index, term uint64, chain [32]byte) {
 	defer st.mu.Unlock()
 	h := *st.head.Load()
 	if index < h.Applied {
-		panic(fmt.Sprintf("store: shard %d: entry %d is committed after %d", st.shard, index, h.Applied))
+		panic(fmt.Sprintf("internal error: shard %d applied log entry %d after entry %d", st.shard, index, h.Applied))
 	}
 	h.Applied, h.Term, h.Chain = index, term, chain
 	u.end()
@@ -224,5 +224,5 @@ func (st *State) writeLocked(batch *pebble.Batch, h rows.Head) error {
 	if err := h.Write(batch, st.shard); err != nil {
 		return errors.Join(st.store.fail(fmt.Errorf("error writing the shard's data: %w", err)), batch.Close())
 	}
-	return st.store.commit("write state", batch, pebble.NoSync)
+	return st.store.commit("write the shard's data", batch, pebble.NoSync)
 }

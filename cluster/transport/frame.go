@@ -34,13 +34,13 @@ const (
 	maxEntries = 1024
 )
 
-var errMalformed = errors.New("malformed message from another node")
+var errMalformed = errors.New("malformed Raft message from another node")
 
 // readFrame reads a plain frame and returns its body. It rejects an extended frame.
 func readFrame(r io.Reader) ([]byte, error) {
 	frame, formed, err := readAnyFrame(r)
 	if formed {
-		return nil, fmt.Errorf("%w: the Raft message has an unexpected encoding field", errMalformed)
+		return nil, fmt.Errorf("%w: it uses an unexpected encoding", errMalformed)
 	}
 	return frame, err
 }
@@ -54,7 +54,7 @@ func readAnyFrame(r io.Reader) (frame []byte, formed bool, err error) {
 	n := binary.BigEndian.Uint32(length[:])
 	formed = n&extendedBit != 0
 	if n &^= extendedBit; n > frameLimit {
-		return nil, false, fmt.Errorf("%w: %d bytes", errMalformed, n)
+		return nil, false, fmt.Errorf("%w: its size (%d bytes) exceeds the limit", errMalformed, n)
 	}
 	frame = make([]byte, n)
 	_, err = io.ReadFull(r, frame)
@@ -108,7 +108,7 @@ func (f *fieldReader) readRequest(absent []omittedEntry) (*raft.AppendEntriesReq
 	}
 	count := f.readUvarint()
 	if count > maxEntries {
-		return nil, fmt.Errorf("%w: %d entries", errMalformed, count)
+		return nil, fmt.Errorf("%w: it has too many log entries (%d)", errMalformed, count)
 	}
 	entries, lengths := make([]raft.Log, count), make([]uint64, count)
 	for i := range entries {

@@ -25,7 +25,7 @@ const (
 	maxCacheBytes = 8 * appendLimit
 )
 
-var errNotThere = errors.New("the log entries have not arrived from the other replica")
+var errNotThere = errors.New("the replica that was asked to relay the log entries has not received them")
 
 // entryCache holds received entries that are not in the log yet, so that neighbors can fetch them.
 type entryCache struct {

@@ -36,10 +36,10 @@ var (
 	ErrUnreachable = errors.New("node not reachable")
 	// ErrNoMethod means that the node lacks the method, perhaps because it runs an older version. The error
 	// also matches ErrUnreachable.
-	ErrNoMethod = errors.New("the node does not support this RPC")
+	ErrNoMethod = errors.New("the node does not support this RPC; it may be running an older version")
 	// ErrForeign means that the node does not recognize the caller as a member of its cluster. The error also
 	// matches ErrUnreachable.
-	ErrForeign = errors.New("not recognized as a cluster member")
+	ErrForeign = errors.New("this node is not recognized as a cluster member")
 )
 
 // Handler serves an RPC. from is the name in the caller's certificate.
@@ -236,7 +236,7 @@ func CallerID(ctx context.Context) string {
 func (c *rpcEndpoint) requireMember(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !c.beginHandler() {
-			http.Error(w, "closing", http.StatusServiceUnavailable)
+			http.Error(w, "the node is shutting down", http.StatusServiceUnavailable)
 			return
 		}
 		defer c.handling.Done()
@@ -266,7 +266,7 @@ func (c *rpcEndpoint) requireMember(h http.Handler) http.Handler {
 			level = slog.LevelInfo
 		}
 		c.port.o.Log.Log(r.Context(), level, "cluster call refused", "peer", r.RemoteAddr, "from", id, "reason", why.String())
-		err := connect.NewError(connect.CodePermissionDenied, fmt.Errorf("%s rejected %s: %s", c.port.o.Self, id, why))
+		err := connect.NewError(connect.CodePermissionDenied, fmt.Errorf("node %s rejected a request from %s: %s", c.port.o.Self, id, why.explain()))
 		if c.port.o.Refusal != nil && why == foreignNode && r.Header.Get(clusterHeader) == c.port.o.Cluster {
 			err.Meta().Set(refusalHeader, c.port.o.Refusal(nameOf(id)))
 		}
@@ -287,7 +287,7 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 		return c.callLocal(ctx, method, request)
 	}
 	if _, ok := p.roster.address(node); !ok {
-		return nil, fmt.Errorf("%w: %q is not a member", ErrUnreachable, node)
+		return nil, fmt.Errorf("%w: %q is not a member of the cluster", ErrUnreachable, node)
 	}
 	r := connect.NewRequest(wrapperspb.Bytes(request))
 	r.Header().Set(clusterHeader, p.o.Cluster)
@@ -306,11 +306,11 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 		if errors.As(err, &e) && e.Meta().Get(refusalHeader) != "" && p.o.Refused != nil {
 			p.o.Refused(e.Meta().Get(refusalHeader))
 		}
-		return nil, fmt.Errorf("%w: %w: %w", ErrUnreachable, ErrForeign, err)
+		return nil, fmt.Errorf("%w: %w%.0w", ErrForeign, err, ErrUnreachable)
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
-		return nil, fmt.Errorf("%w: %w: %w", ErrUnreachable, ErrNoMethod, err)
+		return nil, fmt.Errorf("%w (%w)%.0w", ErrNoMethod, err, ErrUnreachable)
 	}
-	return nil, fmt.Errorf("%w: the %s request to %s failed: %w", ErrUnreachable, method, node, err)
+	return nil, fmt.Errorf("%w: the %q request to %s failed: %w", ErrUnreachable, method, node, err)
 }
 
 // callLocal runs a method on this node without using the network.
@@ -319,7 +319,7 @@ func (c *rpcEndpoint) callLocal(ctx context.Context, method string, request []by
 	h := c.handlers[method]
 	c.mu.Unlock()
 	if h == nil {
-		return nil, fmt.Errorf("%w: %w: %q", ErrUnreachable, ErrNoMethod, method)
+		return nil, fmt.Errorf("%w (method %q)%.0w", ErrNoMethod, method, ErrUnreachable)
 	}
 	self := caller{name: nameOf(c.port.o.Self), id: c.port.o.Self}
 	answer, err := h(context.WithValue(ctx, callerKey{}, self), self.name, request)

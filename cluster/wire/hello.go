@@ -45,7 +45,7 @@ const (
 	shardClosed    verdict = 3
 )
 
-// String describes the verdict for logs, errors and metric labels.
+// String describes the verdict for logs and metric labels.
 func (v verdict) String() string {
 	switch v {
 	case welcome:
@@ -58,6 +58,19 @@ func (v verdict) String() string {
 		return "shard not open"
 	}
 	return fmt.Sprintf("verdict %d", byte(v))
+}
+
+// explain describes the verdict for an error message.
+func (v verdict) explain() string {
+	switch v {
+	case foreignCluster:
+		return "the two nodes belong to different clusters"
+	case foreignNode:
+		return "one of the two nodes is not the member that the other expects; it may have just joined, or been removed or replaced"
+	case shardClosed:
+		return "its replica of the shard is not running"
+	}
+	return v.String()
 }
 
 // writeHello encodes and writes a hello.
@@ -144,7 +157,7 @@ func sendHello(conn net.Conn, h hello) error {
 		return err
 	}
 	if v := verdict(answer[0]); v != welcome {
-		return fmt.Errorf("refused: %s", v)
+		return fmt.Errorf("the other node refused the connection: %s", v.explain())
 	}
 	return nil
 }

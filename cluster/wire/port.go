@@ -234,7 +234,7 @@ func (p *Port) rejectNonMember(ctx context.Context, conn net.Conn, protocol stri
 	case says.Incarnation != "" && !says.Person && time.Since(time.Unix(says.Issued, 0)).Abs() <= churnGrace:
 		why = isNew
 	}
-	p.reject(conn, why, fmt.Errorf("the peer presented the certificate %q, issued %v", shown.Subject, shown.NotBefore.UTC()))
+	p.reject(conn, why, fmt.Errorf("the peer's certificate (%q, issued %v) does not belong to a current cluster member", shown.Subject, shown.NotBefore.UTC()))
 }
 
 // Reasons for rejecting a node that was removed recently, and one whose certificate was issued recently, which

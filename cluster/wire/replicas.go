@@ -39,19 +39,19 @@ func (p *Port) serveReplica(ctx context.Context, _ string, b []byte) ([]byte, er
 	shard, length := binary.BigEndian.Uint16(b), int(binary.BigEndian.Uint16(b[2:]))
 	to, request := string(b[4:4+length]), b[4+length:]
 	if to != p.o.Self {
-		return nil, fmt.Errorf("the request is for %s, but this node is %s", to, p.o.Self)
+		return nil, fmt.Errorf("the request is addressed to node %s, but this node is %s", to, p.o.Self)
 	}
 	p.mu.Lock()
 	l := p.layers[shard]
 	p.mu.Unlock()
 	if l == nil {
-		return nil, fmt.Errorf("shard %d: %s", shard, shardClosed)
+		return nil, fmt.Errorf("this node's replica of shard %d is not running", shard)
 	}
 	l.mu.Lock()
 	serve := l.serve
 	l.mu.Unlock()
 	if serve == nil {
-		return nil, fmt.Errorf("shard %d: %s", shard, shardClosed)
+		return nil, fmt.Errorf("this node's replica of shard %d is not running", shard)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -208,11 +208,11 @@ func TestLayersCarryRaft(t *testing.T) {
 			t.Fatalf("read %q, %v, want hi", got, err)
 		}
 		for address, want := range map[raft.ServerAddress]verdict{"b/old": foreignNode} {
-			if _, err := near.Dial(address, time.Second); err == nil || !strings.Contains(err.Error(), want.String()) {
+			if _, err := near.Dial(address, time.Second); err == nil || !strings.Contains(err.Error(), want.explain()) {
 				t.Errorf("Dial(%s) = %v, want an error containing %q", address, err, want)
 			}
 		}
-		if _, err := a.Open(8, func(string) {}).Dial("b/i", time.Second); err == nil || !strings.Contains(err.Error(), shardClosed.String()) {
+		if _, err := a.Open(8, func(string) {}).Dial("b/i", time.Second); err == nil || !strings.Contains(err.Error(), shardClosed.explain()) {
 			t.Errorf("Dial() for a shard that is not open = %v, want shardClosed", err)
 		}
 		_ = near.Close()

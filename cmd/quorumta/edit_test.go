@@ -38,7 +38,7 @@ func TestRecipientsAreEdited(t *testing.T) {
 	})
 	waitFor(t, "all members to support queue edit", func(context.Context) bool {
 		_, said, status := command(t, append([]string{"queue", "edit", id, "--add", "b@them.example", "--add", "c@them.example", "--why", "they asked"}, config...)...)
-		if status != 0 && !strings.Contains(said, "not all members support") {
+		if status != 0 && !strings.Contains(said, "format version does not support") {
 			t.Fatal(said)
 		}
 		return status == 0

@@ -282,8 +282,8 @@ func TestOldIncarnationsAndUsedTokensAreRejected(t *testing.T) {
 	}
 	old := serve(t, third.Config)
 	_ = old.cmd.Wait()
-	if old.cmd.ProcessState.ExitCode() == 0 || !strings.Contains(old.log.String(), "incarnation") {
-		t.Errorf("an old incarnation did not fail with an incarnation error: %s", old.log.String())
+	if old.cmd.ProcessState.ExitCode() == 0 || !strings.Contains(old.log.String(), "replaced this one") {
+		t.Errorf("an old incarnation did not fail as replaced: %s", old.log.String())
 	}
 	mustFail(t, 2, "68 characters", "init", "--join", clusterAddress(t, first), "--token", "qt1.short", "--dir", elsewhere)
 	must(t, "init", "--join", clusterAddress(t, first), "--token", token, "--dir", elsewhere, "--port", port)

@@ -149,7 +149,7 @@ func checkReplicasEqual(t *testing.T, flags ...string) {
 	var status int
 	for end := time.Now().Add(waitTimeout); time.Now().Before(end); {
 		out, errs, status = command(t, append([]string{"cluster", "digest"}, flags...)...)
-		if !strings.Contains(out, "did not reach the log entry at which checksums are compared") {
+		if !strings.Contains(out, "the replica did not reach the leader's log position") {
 			break
 		}
 	}

@@ -72,7 +72,7 @@ func (v Verdict) Error() error {
 	if v.Err != nil {
 		return v.Err
 	}
-	return fmt.Errorf("the queue did not apply the change, for example because the shard's leader changed in the meantime (result: %s)", v.Result)
+	return fmt.Errorf("the queue did not apply the change, for example because the shard's leader changed in the meantime (result %q)", v.Result)
 }
 
 // Waiting is a group that waits for an entry. Settled is called once with the verdict, from any goroutine, and

@@ -10,7 +10,7 @@ import (
 
 // ErrUnknownKind is returned for an event of a later format version. The replica must stop and be upgraded; it
 // must not skip the event.
-var ErrUnknownKind = errors.New("unknown event type, written by a newer version; upgrade this node")
+var ErrUnknownKind = errors.New("a newer version of quorumta wrote a queue event of an unknown type; upgrade this node")
 
 // Encode returns the encoding of an entry, which entry.proto describes. Times are truncated to milliseconds,
 // and an empty list decodes as nil.
@@ -48,7 +48,7 @@ func Describe(f *codec.Fields, e *Event) {
 	}
 	n := f.Next()
 	if n <= 0 || int(n) >= len(kinds) || kinds[n].make == nil {
-		f.Refuse(fmt.Errorf("event %d: %w", n, ErrUnknownKind))
+		f.Refuse(fmt.Errorf("%w (event type %d)", ErrUnknownKind, n))
 		return
 	}
 	*e = kinds[n].make()
@@ -62,7 +62,7 @@ func describeMessageID(f *codec.Fields, n codec.Number, id *mail.MessageID) {
 		return
 	}
 	if canonical, err := mail.ParseMessageID(string(*id)); err != nil || canonical != *id {
-		f.Refuse(fmt.Errorf("field %d: %w: %w", n, codec.ErrMalformed, mail.ErrBadID))
+		f.Refuse(fmt.Errorf("%w: field %d is %w", codec.ErrMalformed, n, mail.ErrBadID))
 	}
 }
 
@@ -74,7 +74,7 @@ func describeMessageIDs(f *codec.Fields, n codec.Number, ids *[]mail.MessageID) 
 	}
 	for _, id := range *ids {
 		if canonical, err := mail.ParseMessageID(string(id)); err != nil || canonical != id {
-			f.Refuse(fmt.Errorf("field %d: %w: %w", n, codec.ErrMalformed, mail.ErrBadID))
+			f.Refuse(fmt.Errorf("%w: field %d is %w", codec.ErrMalformed, n, mail.ErrBadID))
 		}
 	}
 }

@@ -26,7 +26,7 @@ func (r Refusal) Error() string { return string(r) }
 // The refusals.
 const (
 	// ErrUnavailable means that no shard accepts mail; nothing was proposed (451 4.3.0).
-	ErrUnavailable Refusal = "no shard is accepting mail"
+	ErrUnavailable Refusal = "the queue is unavailable"
 	// ErrDiskFull means that no shard has enough disk space (452 4.3.1).
 	ErrDiskFull Refusal = "no shard has enough free disk space to accept mail"
 	// ErrUnsettled means that the commit outcome is unknown, or the message was recorded as abandoned (451

@@ -31,7 +31,7 @@ type Frame struct {
 // mayJournal returns ErrJournal until the cluster's format version allows journal reports.
 func (n *Intake) mayJournal() error {
 	if event.LevelOf(&event.Accepted{Journal: true}) > n.o.Level() {
-		return fmt.Errorf("%w: not all members support this yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrJournal)
+		return fmt.Errorf("%w: the cluster's format version does not support journaling yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrJournal)
 	}
 	return nil
 }

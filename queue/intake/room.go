@@ -15,7 +15,7 @@ import (
 const maxInFlightBytes = 4 << 20
 
 // errNoRoom is an errElsewhere: nothing was proposed, and the shard's leader may hang.
-var errNoRoom = fmt.Errorf("%w: too much data is waiting to be committed to the shard", errElsewhere)
+var errNoRoom = fmt.Errorf("%w: too much data is waiting to be committed", errElsewhere)
 
 // inFlightLimiter limits the bytes in flight to each shard.
 type inFlightLimiter struct {
@@ -49,7 +49,7 @@ func (r *inFlightLimiter) acquireWithin(ctx context.Context, shard uint16, bytes
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if leave, err = r.acquire(ctx, shard, bytes); err != nil {
-		return nil, fmt.Errorf("%w: %d: %w", errNoRoom, shard, err)
+		return nil, fmt.Errorf("%w (shard %d): %w", errNoRoom, shard, err)
 	}
 	return leave, nil
 }

@@ -138,16 +138,16 @@ func (n *Intake) handleAcceptResult(ctx context.Context, g event.Group, r state.
 		if unknown && r == state.Missing {
 			return n.abandon(ctx, g)
 		}
-		return fmt.Errorf("%w: the queue rejected the message because of a bug (result: %s)", errElsewhere, r)
+		return fmt.Errorf("%w: its queue ID is already in use, or part of its content is missing (result %q)", errElsewhere, r)
 	}
 	n.o.Log.Error("the queue rejected a submitted message; this is a bug",
 		"id", g.ID, "result", uint8(r))
-	return fmt.Errorf("%w: the queue rejected the message because of a bug (result: %s)", ErrUnavailable, r)
+	return fmt.Errorf("%w: internal error: storing the message had the unexpected result %q", ErrUnavailable, r)
 }
 
 // errAbandoned is an errElsewhere: the shard has recorded that it rejects the message, even if an earlier
 // proposal commits late.
-var errAbandoned = fmt.Errorf("%w: the submission was aborted", errElsewhere)
+var errAbandoned = fmt.Errorf("%w: the submission was aborted because its commit could not be confirmed", errElsewhere)
 
 // abandon resolves an unknown commit outcome by proposing Abandoned; whichever event commits first wins. It
 // returns nil if the message was accepted, errAbandoned if not, and ErrUnsettled on timeout.

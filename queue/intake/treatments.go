@@ -139,7 +139,7 @@ func (n *Intake) normalize(s Submission) (Submission, error) {
 		return s, err
 	}
 	if event.LevelOf(&event.Accepted{Treatments: s.Treatments}) > n.o.Level() {
-		return s, fmt.Errorf("%w: not all members support this yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrTreatments)
+		return s, fmt.Errorf("%w: the cluster's format version does not support them yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrTreatments)
 	}
 	return s, nil
 }

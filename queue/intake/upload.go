@@ -33,10 +33,10 @@ const (
 )
 
 // errElsewhere means that this shard certainly has not accepted the message, so another may.
-var errElsewhere = errors.New("the message must be retried on another shard")
+var errElsewhere = errors.New("the chosen shard did not accept the message")
 
 // errOver: the upload was committed or aborted.
-var errOver = errors.New("the upload of the message to the queue has already finished")
+var errOver = errors.New("internal error: cannot write or commit a message whose submission has already finished")
 
 // Upload is a message that is being received. It is not safe for concurrent use.
 type Upload struct {
@@ -395,7 +395,7 @@ func (u *Upload) commit(s Submission) error {
 // finalError returns the error for a message that no shard accepted.
 func (u *Upload) finalError(err error) error {
 	if errors.Is(err, errAbandoned) {
-		return fmt.Errorf("%w: the submission was aborted", ErrUnsettled)
+		return fmt.Errorf("the submission was aborted because its commit could not be confirmed%.0w", ErrUnsettled)
 	}
 	if _, now := u.n.o.Place(nil); now != nil {
 		return now

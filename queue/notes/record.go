@@ -113,11 +113,11 @@ func (b *Board) propose(ctx context.Context, o *localWrite) error {
 			case v.Result == state.Conflict:
 				g.ID = b.o.Draw(shard)
 			default:
-				return fmt.Errorf("%w: %s", ErrTooLong, v.Result)
+				return fmt.Errorf("%w (result %q)", ErrTooLong, v.Result)
 			}
 		}
 		if !clock.Pause(ctx, wait) {
-			return fmt.Errorf("%w: shard %d", ErrHere, shard)
+			return fmt.Errorf("%w (shard %d)", ErrHere, shard)
 		}
 	}
 }

@@ -18,7 +18,7 @@ import (
 
 // ErrTooNew means that an event needs a format version that the cluster does not allow yet. Nothing was
 // proposed.
-var ErrTooNew = fmt.Errorf("%w: not all members support this yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", batch.ErrNotProposed)
+var ErrTooNew = fmt.Errorf("%w: the cluster's format version does not support this operation yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", batch.ErrNotProposed)
 
 // Known returns ErrTooNew if an event in the group needs a format version above level.
 func Known(level int, g event.Group) error {
@@ -105,7 +105,7 @@ func (o *Leader) commit(groups []batch.Waiting) {
 	results, err := o.opt.Shards.Commit(ctx, o.shard, o.term, event.Encode(entry))
 	cancel()
 	if err == nil && len(results) != len(groups) {
-		err = fmt.Errorf("internal error: the shard returned %d results for %d groups of queue events", len(results), len(groups))
+		err = fmt.Errorf("internal error: the shard returned %d results for a batch of %d queue updates", len(results), len(groups))
 	}
 	due := err != nil
 	var far []zoneWaiter

@@ -103,7 +103,7 @@ func (o *Leader) repairLastPart(a *event.Accepted, given []content.Sum) ([]byte,
 		if slices.Equal(sums[:len(given)], given) {
 			return last, nil
 		}
-		return nil, fmt.Errorf("%w: message %s is intact on %s", ErrElsewhere, a.ID, node)
+		return nil, fmt.Errorf("message %s: %w, but intact on %s", a.ID, ErrElsewhere, node)
 	}
 	return nil, o.holdDamaged(a)
 }
@@ -193,11 +193,11 @@ func ServeContent(view func(shard uint16, f func(state.Reader)) error, request [
 // has completed.
 func (o *Leader) holdDamaged(a *event.Accepted) error {
 	if _, open := o.Message(a.ID); !open {
-		return fmt.Errorf("%w: %s has already completed", ErrNotFound, a.ID)
+		return fmt.Errorf("%w: %s has already left the queue", ErrNotFound, a.ID)
 	}
 	o.opt.Counters.Damaged.Add(o.ctx, 1)
 	o.opt.Log.Error("message content is corrupt on every reachable replica; the message has been put on hold", "id", a.ID)
 	held := &event.Held{By: "quorumta", Why: "the stored content is damaged"}
 	o.log.Add(event.Group{ID: a.ID, Events: []event.Event{held}}, func(batch.Verdict) {})
-	return fmt.Errorf("%w: message %s", ErrDamaged, a.ID)
+	return fmt.Errorf("message %s: %w", a.ID, ErrDamaged)
 }

@@ -131,7 +131,7 @@ func (o *Leader) awaitZones(groups []zoneWaiter) {
 		defer cancel()
 		taken, err := o.opt.Zones.AwaitZones(ctx, o.shard, o.term)
 		if err = errors.Join(err, o.ctx.Err()); err != nil {
-			o.notifySubmitters(groups, unknownVerdict("wait for replication to a second zone", err))
+			o.notifySubmitters(groups, unknownVerdict("cannot confirm that the message was replicated to a second zone", err))
 			return
 		}
 		var left []zoneWaiter
@@ -148,7 +148,7 @@ func (o *Leader) awaitZones(groups []zoneWaiter) {
 		o.withdraw(left)
 	}
 	if len(groups) > 0 && !o.opt.Spawn(wait) {
-		o.notifySubmitters(groups, batch.Verdict{Err: errors.New("the queue is closed")})
+		o.notifySubmitters(groups, batch.Verdict{Err: errors.New("the queue shut down before the message was replicated to a second zone")})
 	}
 }
 

@@ -180,7 +180,7 @@ func dropExpiredPositions(after map[uint16]state.Place, shards []uint16, respons
 	for i, id := range shards {
 		if _, known := after[id]; known && responses[i].Forgotten {
 			delete(after, id)
-			err = fmt.Errorf("%w; the oldest retained record is from %s", ErrForgotten, state.Place{Day: responses[i].Since}.Start().Format(time.DateOnly))
+			err = fmt.Errorf("%w; the oldest retained event is from %s", ErrForgotten, state.Place{Day: responses[i].Since}.Start().Format(time.DateOnly))
 		}
 	}
 	return err
@@ -193,7 +193,7 @@ func (t *appEventsResponse) events(shard uint16, application string) ([]Told, er
 		for _, row := range rows {
 			rec, err := decodeRecord(row)
 			if err != nil {
-				return nil, fmt.Errorf("history of %s: %w", id, err)
+				return nil, fmt.Errorf("cannot read the history of message %s: %w", id, err)
 			}
 			histories[id] = append(histories[id], rec)
 		}

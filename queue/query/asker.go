@@ -109,7 +109,7 @@ func leaderOnly[Q request, R any](a *Asker, serve func(context.Context, Q) (R, e
 }
 
 // ErrNoMap means that this node has joined the cluster but has not yet received the list of shards.
-var ErrNoMap = errors.New("this node has not received the cluster map yet; try again in a moment, or use another node")
+var ErrNoMap = errors.New("this node has not received the cluster map (membership and shard placement) yet; try again in a moment, or use another node")
 
 // ErrNoReplica means that no node with a replica of the shard responds.
 var ErrNoReplica = errors.New("no leader or replica is reachable; start the nodes that are down")
@@ -162,7 +162,7 @@ func queryLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method s
 			return r, true, nil
 		}
 	}
-	return r, true, fmt.Errorf("%w: shard %d: %w", ErrNoReplica, shard, err)
+	return r, true, fmt.Errorf("shard %d: %w (last error: %w)", shard, ErrNoReplica, err)
 }
 
 // queryNode makes one RPC to node, limited to queryTimeout.

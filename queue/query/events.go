@@ -17,9 +17,9 @@ import (
 // catchUpTimeout is how long this node waits for its replica to catch up with the leader.
 const catchUpTimeout = 8 * time.Second
 
-// ErrIncomplete means that the newest records may be missing, because the replica is behind the leader or no
+// ErrIncomplete means that the newest events may be missing, because the replica is behind the leader or no
 // leader is reachable.
-var ErrIncomplete = errors.New("the newest records may be missing because this node's replica is behind or the shard has no leader; try again, or use another node")
+var ErrIncomplete = errors.New("the newest events may be missing because this node's replica is behind or the shard has no leader; try again, or use another node")
 
 // source supplies a shard's records from a local or remote replica. It is not safe for concurrent use.
 type source interface {

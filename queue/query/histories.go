@@ -169,11 +169,11 @@ func queryReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method 
 			return r, nil
 		}
 	}
-	return r, fmt.Errorf("%w: shard %d: %w", ErrNoReplica, shard, err)
+	return r, fmt.Errorf("shard %d: %w (last error: %w)", shard, ErrNoReplica, err)
 }
 
 // ErrEnough can be returned by the callback of Histories to stop early without an error.
-var ErrEnough = errors.New("enough")
+var ErrEnough = errors.New("the scan of the message history was stopped early")
 
 // Histories calls f for each message in s, in ID order. It prefers local replicas, and holds no snapshot
 // between pages. stale lists the shards whose newest records may be missing.

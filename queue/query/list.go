@@ -104,7 +104,7 @@ func (a *Asker) compile(s Selection, now time.Time) (func(*state.Message) (bool,
 		}
 		var err error
 		if condition, err = a.o.Filter(s.If); err != nil {
-			return nil, fmt.Errorf("expression %q: %w", s.If, err)
+			return nil, fmt.Errorf("invalid filter expression %q: %w", s.If, err)
 		}
 	}
 	return func(m *state.Message) (bool, error) {

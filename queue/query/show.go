@@ -84,7 +84,7 @@ func decodeRecord(b []byte) (state.Record, error) {
 		return state.Record{}, err
 	}
 	if len(e.Groups) != 1 || len(e.Groups[0].Events) != 1 {
-		return state.Record{}, errors.New("a record in the message history is invalid: it must contain exactly one event")
+		return state.Record{}, errors.New("the message history is damaged: an entry does not contain exactly one event")
 	}
 	g := e.Groups[0]
 	return state.Record{ID: g.ID, At: g.At, Term: e.Term, Event: g.Events[0]}, nil

@@ -186,7 +186,7 @@ func (f *applier) releaseClaims(d *draft, sum roster.Summary) {
 			key := f.key.Numbered(keys.Claim, d.id, number)
 			row, ok := f.r.Get(key)
 			if !ok {
-				panic("state: a claim of " + string(d.id) + " is missing")
+				panic("internal error: a delivery attempt of message " + string(d.id) + " is missing from the queue's database")
 			}
 			mustRead(key, codec.Get(&f.in, row, &f.claim, describeClaim))
 		}

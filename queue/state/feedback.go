@@ -148,7 +148,7 @@ func (f *applier) openRecordRows(d *draft) [][]byte {
 func (f *applier) recordRow(id mail.MessageID, n uint32) []byte {
 	row, ok := f.r.Get(f.key.Record(id, n))
 	if !ok {
-		panic("state: a record of " + string(id) + " is missing")
+		panic("internal error: a history entry of message " + string(id) + " is missing from the queue's database")
 	}
 	return row
 }

@@ -91,7 +91,7 @@ func (l *loaded) message(s *shard) *Message {
 func assemble(r Reader, id mail.MessageID, rows [][]byte) *loaded {
 	st := decodeRow(keys.IDKey(keys.Status, id), rows[0], describeStatus)
 	if rows[1] == nil {
-		panic("state: the birth of " + string(id) + " is missing")
+		panic("internal error: the envelope of message " + string(id) + " is missing from the queue's database")
 	}
 	birth := decodeRow(keys.IDKey(keys.Message, id), rows[1], describeRecord)
 	l := &loaded{free: st.free, Message: Message{

@@ -168,6 +168,6 @@ func decodeRow[T any](key, row []byte, describe func(*codec.Fields, *T)) T {
 // mustRead panics if decoding the row with the given key failed.
 func mustRead(key []byte, err error) {
 	if err != nil {
-		panic(fmt.Sprintf("state: row %q cannot be read: %v", key, err))
+		panic(fmt.Sprintf("internal error: row %q of the queue's database cannot be read: %v", key, err))
 	}
 }

@@ -163,7 +163,7 @@ func (f *applier) lookupID(id mail.MessageID) (identity, bool) {
 	case *event.Noted, *event.Unnoted:
 		return identity{}, true
 	}
-	panic("state: the history of " + string(id) + " does not begin with its birth")
+	panic("internal error: the history of message " + string(id) + " does not begin with its acceptance")
 }
 
 // findClosedHistory returns a completed message's records and the day that they are stored under. That day is

@@ -194,9 +194,9 @@ func (a *Agent) awaitFetch(peer raft.ServerID, args *raft.InstallSnapshotRequest
 		}
 		switch {
 		case !a.o.Leads(args.Term):
-			return errors.New("this node is no longer the leader")
+			return errors.New("the transfer was canceled because this node is no longer the shard's leader")
 		case !a.o.Member(peer):
-			return fmt.Errorf("%s is no longer a member", peer)
+			return fmt.Errorf("the transfer was canceled because %s is no longer a member of the shard", peer)
 		}
 	}
 }

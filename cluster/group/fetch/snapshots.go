@@ -119,7 +119,7 @@ func (s *Sink) Write(b []byte) (int, error) {
 	}
 	// Only received snapshots have data. This runs in Raft's main loop, so no append can intervene.
 	if s.agent.o.Outdated(s.index, s.term) {
-		return 0, fmt.Errorf("the snapshot at entry %d of term %d was rejected: this replica is further ahead, or its disk is too full", s.index, s.term)
+		return 0, fmt.Errorf("this replica rejected the snapshot (log entry %d, Raft term %d) because it already has that data, or its disk is too full", s.index, s.term)
 	}
 	s.head = append(s.head, b...)
 	switch {
@@ -145,7 +145,7 @@ func (s *Sink) Close() error {
 	}
 	// This comes last, because a replica that is recorded as started but holds nothing is treated as damaged.
 	if err := s.agent.o.Begin(); err != nil {
-		return errors.Join(fmt.Errorf("cannot record that the replica has started: %w", err), s.Cancel())
+		return errors.Join(fmt.Errorf("cannot mark the new replica as initialized on disk: %w", err), s.Cancel())
 	}
 	return s.SnapshotSink.Close()
 }

@@ -104,7 +104,7 @@ func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	answers := make([]any, len(logs))
 	if err := f.o.Durable(logs[len(logs)-1].Index); err != nil {
-		f.fail(fmt.Errorf("failed while waiting for the Raft log: %w", err))
+		f.fail(fmt.Errorf("cannot apply Raft log entries that have not been written to disk: %w", err))
 		return answers
 	}
 	f.recordConfigurations(logs)

@@ -13,7 +13,7 @@ import (
 // Snapshot implements raft.FSM.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	if f.failed.Load() {
-		return nil, errors.New("the shard has stopped")
+		return nil, errors.New("cannot take a snapshot because this node's replica of the shard has stopped")
 	}
 	return metadataSnapshot{f}, nil
 }
@@ -63,7 +63,7 @@ type metadataSnapshot struct{ fsm *FSM }
 func (m metadataSnapshot) Persist(sink raft.SnapshotSink) error {
 	s, ok := sink.(Labelled)
 	if !ok {
-		return fmt.Errorf("internal error: the destination of a received snapshot (type %T) has no snapshot metadata", sink)
+		return fmt.Errorf("internal error: cannot save a snapshot: its destination (type %T) has no snapshot metadata", sink)
 	}
 	index, term := s.Label()
 	m.fsm.mu.Lock()

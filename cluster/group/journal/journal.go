@@ -94,7 +94,7 @@ var _ raft.MonotonicLogStore = (*Journal)(nil)
 
 // ErrRests means that the replica accepts no entries until its disk has free space. It falls behind as if it
 // were down, and catches up later.
-var ErrRests = errors.New("the disk is nearly full: this replica accepts no entries while the others have a quorum")
+var ErrRests = errors.New("the disk is nearly full, so this replica stores no new Raft log entries as long as the other replicas form a quorum")
 
 // StoreLog implements raft.LogStore.
 func (j *Journal) StoreLog(log *raft.Log) error { return j.StoreLogs([]*raft.Log{log}) }
@@ -108,7 +108,7 @@ func (j *Journal) StoreLog(log *raft.Log) error { return j.StoreLogs([]*raft.Log
 // the truncated entries still exist, and after an error it would reject everything that follows.
 func (j *Journal) StoreLogs(logs []*raft.Log) error {
 	if err := j.Begin(); err != nil {
-		return fmt.Errorf("cannot record that the replica has started: %w", err)
+		return fmt.Errorf("cannot mark the new replica as initialized on disk: %w", err)
 	}
 	leads := j.Leads()
 	if !leads && !j.replaces && j.pausedForSpace() {
@@ -163,7 +163,7 @@ func (j *Journal) DeleteRange(lo, hi uint64) error {
 	}
 	if remains.Compare(MarkOf(j.Mark)) < 0 {
 		if err := j.Mark.Lower(remains.Term, remains.Index); err != nil {
-			return fmt.Errorf("cannot update the record of the last synced log entry: %w", err)
+			return fmt.Errorf("cannot truncate the Raft log: %w", err)
 		}
 	}
 	err := j.Log.DeleteRange(lo, hi)

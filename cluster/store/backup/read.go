@@ -36,7 +36,7 @@ type Reader struct {
 
 // badf returns a formatted error that wraps ErrBad.
 func badf(format string, args ...any) error {
-	return fmt.Errorf("%w: %w", ErrBad, fmt.Errorf(format, args...))
+	return fmt.Errorf("%w (%w)", ErrBad, fmt.Errorf(format, args...))
 }
 
 // NewReader reads and checks the backup's header.
@@ -44,10 +44,10 @@ func NewReader(r io.Reader) (*Reader, error) {
 	in := &Reader{r: bufio.NewReaderSize(r, 64<<10), hash: sha256.New()}
 	fixed := make([]byte, headerFixed)
 	if err := in.readFull(fixed); err != nil {
-		return nil, badf("header: %w", err)
+		return nil, badf("cannot read the header: %w", err)
 	}
 	if string(fixed[:4]) != magic {
-		return nil, badf("the data does not begin with %s", magic)
+		return nil, badf("the file does not begin with the backup signature %q", magic)
 	}
 	v := binary.BigEndian.Uint16(fixed[4:])
 	if v != plainVersion && v != keptVersion {
@@ -55,7 +55,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	}
 	b, err := in.readChecked(fixed, int(binary.BigEndian.Uint16(fixed[headerFixed-2:])))
 	if err != nil {
-		return nil, badf("header: %w", err)
+		return nil, badf("cannot read the header: %w", err)
 	}
 	in.header = Header{Cluster: string(b), Made: time.Unix(0, int64(binary.BigEndian.Uint64(fixed[6:]))).UTC()}
 	if v == keptVersion {
@@ -144,12 +144,12 @@ func (in *Reader) Next() (io.Reader, error) {
 func (in *Reader) checkTrailer() error {
 	count := make([]byte, 4)
 	if err := in.readFull(count); err != nil {
-		return badf("trailer: %w", err)
+		return badf("cannot read the trailer: %w", err)
 	}
 	sum := in.hash.Sum(nil)
 	digest := make([]byte, len(sum))
 	if err := in.readFull(digest); err != nil {
-		return badf("trailer: %w", err)
+		return badf("cannot read the trailer: %w", err)
 	}
 	switch n := binary.BigEndian.Uint32(count); {
 	case n != in.sections:
@@ -188,7 +188,7 @@ func Verify(r io.Reader) (Header, []Section, error) {
 		case err != nil:
 			return Header{}, nil, badf("section %d: %v", in.sections, err)
 		case section.Cluster != in.header.Cluster || hasShard(sections, section.Shard):
-			return Header{}, nil, badf("section %d is unexpected at this position", in.sections)
+			return Header{}, nil, badf("section %d belongs to another cluster or repeats a shard", in.sections)
 		}
 		section.Size = size
 		sections = append(sections, section)

@@ -146,7 +146,7 @@ func (w *Writer) add(source Source) (Section, error) {
 	case section.Cluster != w.cluster:
 		return section, fmt.Errorf("the shard belongs to cluster %q, but the backup belongs to cluster %q", section.Cluster, w.cluster)
 	case hasShard(w.sections, section.Shard):
-		return section, errors.New("the shard is already in the backup")
+		return section, errors.New("internal error: the shard was added to the backup twice")
 	}
 	section.Size = size
 	return section, nil

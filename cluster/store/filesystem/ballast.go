@@ -116,7 +116,7 @@ func (b *Ballast) remove() error {
 		return nil // there is none
 	}
 	if err := b.o.FS.Remove(b.o.Path); err != nil {
-		return fmt.Errorf("cannot remove the ballast file: %w", err)
+		return fmt.Errorf("cannot remove the ballast file, which reserves disk space for emergencies: %w", err)
 	}
 	return nil
 }

@@ -104,7 +104,7 @@ func inlineSize(b []byte) int {
 // reference.
 func decode(b []byte, index uint64, l *raft.Log) error {
 	if len(b) < fixed {
-		return fmt.Errorf("%w: entry %d has %d bytes", ErrDecode, index, len(b))
+		return fmt.Errorf("%w: entry %d is too short (%d bytes)", ErrDecode, index, len(b))
 	}
 	if b[0] != inline && b[0] != apart {
 		return fmt.Errorf("%w: entry %d has version %d, which requires a newer version of quorumta", ErrDecode, index, b[0])

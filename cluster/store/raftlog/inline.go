@@ -64,7 +64,7 @@ func (l *Log) inlineEntry(index uint64, ref Ref, data []byte) error {
 	if err := (pending{}).set(batch, l.shard, &entry); err != nil {
 		return errors.Join(err, batch.Close())
 	}
-	if err := l.commit("move log entry", batch, pebble.NoSync); err != nil {
+	if err := l.commit("move a Raft log entry", batch, pebble.NoSync); err != nil {
 		return err
 	}
 	l.mu.Lock()

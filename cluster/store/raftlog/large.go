@@ -117,7 +117,7 @@ func (l *Log) trimTornTail() error {
 		seen, last, err = seen+n, max(last, keyIndex(it.Key())), failed
 	}
 	if err = errors.Join(err, it.Error(), it.Close()); err != nil {
-		return l.o.Fail(fmt.Errorf("cannot read the end of the log: %w", err))
+		return l.o.Fail(fmt.Errorf("cannot read the end of the Raft log: %w", err))
 	}
 	if first == 0 {
 		return nil

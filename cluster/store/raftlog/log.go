@@ -259,7 +259,7 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 	}
 	defer l.writes.Start()()
 	return l.appendEntries(logs, false, func(b *pebble.Batch, data func() error) error {
-		return errors.Join(l.commit("append to log", b, pebble.Sync), data())
+		return errors.Join(l.commit("append to the Raft log", b, pebble.Sync), data())
 	})
 }
 
@@ -345,7 +345,7 @@ func (l *Log) DeleteRange(lo, hi uint64) error {
 	case hi == last:
 		return l.cutTail(lo, hi)
 	}
-	return fmt.Errorf("shard %d: log entries %d to %d cannot be deleted from the middle of the log (entries %d to %d)", l.shard, lo, hi, first, last)
+	return fmt.Errorf("internal error: cannot delete entries %d to %d from the middle of the Raft log of shard %d (entries %d to %d)", lo, hi, l.shard, first, last)
 }
 
 // Drop durably deletes all entries. It is used when they conflict with a snapshot.
@@ -362,7 +362,7 @@ func (l *Log) Drop() error {
 			return errors.Join(err, batch.Close())
 		}
 	}
-	return l.commit("drop log", batch, pebble.Sync)
+	return l.commit("delete the Raft log", batch, pebble.Sync)
 }
 
 // clearLocked resets the in-memory state to that of an empty log.
@@ -428,7 +428,7 @@ func (l *Log) delete(lo, hi uint64, o *pebble.WriteOptions) error {
 	if err := l.addDeletes(batch, lo, hi); err != nil {
 		return errors.Join(err, batch.Close())
 	}
-	return l.commit("compact log", batch, o)
+	return l.commit("compact the Raft log", batch, o)
 }
 
 // addDeletes adds the deletion of the entries and size points in [lo, hi] to the batch.

@@ -70,7 +70,7 @@ func (l *Log) Guard() error {
 	if err := batch.Set(nameKey(l.shard, kindGuard, nil), nil, nil); err != nil {
 		return errors.Join(err, batch.Close())
 	}
-	return l.commit("write the record that guards the log's high-water mark", batch, pebble.Sync)
+	return l.commit("initialize the detection of lost Raft log entries", batch, pebble.Sync)
 }
 
 // Raft writes a vote in two steps: the term, and then the candidate.
@@ -94,7 +94,7 @@ func (l *Log) Set(key, value []byte) error {
 	if err != nil {
 		return errors.Join(err, batch.Close())
 	}
-	if err := l.commit("write term or vote", batch, pebble.Sync); err != nil {
+	if err := l.commit("write the Raft term or vote", batch, pebble.Sync); err != nil {
 		return err
 	}
 	l.ballots.n = n

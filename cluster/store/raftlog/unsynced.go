@@ -34,7 +34,7 @@ func (l *Log) StoreSoon(logs []*raft.Log, done func()) error {
 		}
 		s := spanOf(logs)
 		l.unsynced.add(s)
-		err := l.o.Soon("append to log", b, func(err error) {
+		err := l.o.Soon("append to the Raft log", b, func(err error) {
 			err = errors.Join(err, data())
 			stop()
 			if err == nil {

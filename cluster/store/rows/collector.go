@@ -20,7 +20,7 @@ type State interface {
 }
 
 // ErrInUse is returned for a bulk file that has live values which may not be moved.
-var ErrInUse = errors.New("the message data file is still in use")
+var ErrInUse = errors.New("cannot reclaim the space of a message data file that is still in use")
 
 // Shards calls f for each shard that has keys in db.
 func Shards(db *pebble.DB, f func(shard uint16) error) error {

@@ -84,9 +84,9 @@ func (h Head) encode() []byte {
 func decodeHead(b []byte) (Head, error) {
 	switch {
 	case len(b) > 0 && b[0] != headVersion:
-		return Head{}, fmt.Errorf("the state has version %d, but this binary reads version %d; start the version that wrote it", b[0], headVersion)
+		return Head{}, fmt.Errorf("the shard's data has version %d, but this binary reads only version %d; run the version of quorumta that wrote the data", b[0], headVersion)
 	case len(b) < headFixed:
-		return Head{}, fmt.Errorf("the header record of the shard's state (%d bytes) cannot be decoded", len(b))
+		return Head{}, fmt.Errorf("the shard's data is damaged: its header is too short (%d bytes)", len(b))
 	}
 	h := Head{Applied: binary.BigEndian.Uint64(b[1:]), Term: binary.BigEndian.Uint64(b[9:]), Cluster: string(b[headFixed:])}
 	copy(h.Chain[:], b[17:])

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrDamaged means that a bulk file is missing or differs from what was appended.
-var ErrDamaged = errors.New("a record in a message data file is damaged")
+var ErrDamaged = errors.New("stored message data is damaged")
 
 // Ref locates a value in a bulk file. Its layout must never change:
 //
@@ -62,7 +62,7 @@ func sliceRef(r Ref, whole, piece []byte) (Ref, bool) {
 // verifyChecksum returns ErrDamaged if b does not match the checksum in r.
 func verifyChecksum(r Ref, b []byte) error {
 	if xxhash.Sum64(b) != SumOf(r) {
-		return fmt.Errorf("%w: %d bytes at offset %d of file %s", ErrDamaged, len(b), offsetOf(r), fileName(FileOf(r)))
+		return fmt.Errorf("%w: checksum mismatch in the %d bytes at offset %d of file %s", ErrDamaged, len(b), offsetOf(r), fileName(FileOf(r)))
 	}
 	return nil
 }

@@ -33,13 +33,13 @@ func (s *sink) ID() string { return s.label.ID() }
 // Write implements raft.SnapshotSink. It fails as soon as the stream turns out to be invalid.
 func (s *sink) Write(b []byte) (int, error) {
 	if s.closed {
-		return 0, errors.New("cannot write to a snapshot that has already been closed")
+		return 0, errors.New("internal error: cannot write to a snapshot that has already been closed")
 	}
 	if len(b) == 0 {
 		return 0, nil
 	}
 	if s.fetched > 0 {
-		return 0, errors.New("cannot write to a snapshot that has already been downloaded")
+		return 0, errors.New("internal error: cannot write to a snapshot that has already been downloaded")
 	}
 	if s.data == nil {
 		var err error
@@ -53,7 +53,7 @@ func (s *sink) Write(b []byte) (int, error) {
 // Take implements Taker.
 func (s *sink) Take(h Header, size int64) error {
 	if s.closed || s.data != nil || size <= 0 {
-		return errors.New("cannot use the downloaded snapshot: it is empty, or other data has already been written in its place")
+		return errors.New("internal error: cannot install a downloaded snapshot that is empty, or whose destination is closed or in use")
 	}
 	if n := s.snapshots.dir.Fetched(); n != size {
 		return fmt.Errorf("the downloaded snapshot has %d bytes, expected %d", n, size)
@@ -105,7 +105,7 @@ func (s *sink) closeReceived() error {
 	}
 	h := s.header
 	if h.Applied < s.label.Index {
-		return fmt.Errorf("cannot receive the snapshot at log entry %d: %w: its data ends at entry %d", s.label.Index, ErrBehind, h.Applied)
+		return fmt.Errorf("cannot install the received snapshot: %w (the data ends at log entry %d instead of %d)", ErrBehind, h.Applied, s.label.Index)
 	}
 	finish := func() error { return s.snapshots.dir.Take(s.ID()) }
 	if s.data != nil {

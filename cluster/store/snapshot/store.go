@@ -14,7 +14,7 @@ import (
 var (
 	// ErrLineage means that the state and its snapshot come from different histories of the shard. Delete the
 	// replica's data and let it rejoin as new.
-	ErrLineage = errors.New("the state and its snapshot come from different backups; empty the node's data directory and run quorumta cluster join")
+	ErrLineage = errors.New("the shard's data and its snapshot come from different backups; empty the node's data directory and run quorumta cluster join")
 	// ErrBehind means that a received stream's applied index is lower than its label's.
 	ErrBehind = errors.New("the snapshot data is older than its metadata")
 )
@@ -124,7 +124,7 @@ func (s *Store) awaitsRestore(l *Label) bool {
 // whose stream is verified as it is written.
 func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	if version != 1 {
-		return nil, fmt.Errorf("unsupported snapshot version %d", version)
+		return nil, fmt.Errorf("cannot create a snapshot: Raft snapshot version %d is not supported", version)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -210,7 +210,7 @@ func (s *Store) Restored(id string) error {
 	case l.Kind == Marker:
 		return nil
 	case s.awaitsRestore(l) || s.o.State.Durable() < l.Index:
-		return fmt.Errorf("shard %d: snapshot %s has not been restored", s.o.Shard, id)
+		return fmt.Errorf("shard %d: cannot delete snapshot %s before it has been fully restored", s.o.Shard, id)
 	}
 	m := *l
 	m.Kind, m.Size = Marker, 0

@@ -57,7 +57,7 @@ func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 	for {
 		n, err := r.ReadAt(look[:min(int64(len(look)), max(size-at, 0))], at)
 		if n < 4 {
-			return nil, badf("the data ends after %d frames: %w", len(x.frames), err)
+			return nil, badf("it ends unexpectedly after %d blocks: %w", len(x.frames), err)
 		}
 		length := binary.BigEndian.Uint32(look)
 		switch end := at + 4 + int64(length) + sumSize; {
@@ -66,7 +66,7 @@ func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 		case length == 0:
 			return x, nil
 		case length > frameMax || end > size:
-			return nil, badf("frame %d is truncated", len(x.frames)+1)
+			return nil, badf("block %d is truncated", len(x.frames)+1)
 		}
 		f := frame{at: at + 4, n: length}
 		if f.key, err = x.firstKey(look[4:n], f); err != nil {
@@ -86,7 +86,7 @@ func (x *Index) firstKey(look []byte, f frame) ([]byte, error) {
 	key := make([]byte, n)
 	if copy(key, look[w:]) < len(key) {
 		if _, err := x.r.ReadAt(key, f.at+int64(w)); err != nil {
-			return nil, badf("a key is truncated: %w", err)
+			return nil, badf("a database key is truncated: %w", err)
 		}
 	}
 	return key, nil
@@ -160,11 +160,11 @@ func (x *Index) loadFrame(nth int) (*decodedFrame, error) {
 	f := x.frames[nth]
 	b := make([]byte, 4+int(f.n)+sumSize)
 	if _, err := x.r.ReadAt(b, f.at-4); err != nil {
-		return nil, badf("frame %d: %w", nth+1, err)
+		return nil, badf("cannot read block %d: %w", nth+1, err)
 	}
 	end := len(b) - sumSize
 	if binary.BigEndian.Uint32(b[end:]) != crc32.Checksum(b[:end], castagnoli) {
-		return nil, badf("frame %d has a wrong checksum", nth+1)
+		return nil, badf("block %d does not match its checksum", nth+1)
 	}
 	r := &decodedFrame{nth: nth, bytes: len(b)}
 	in := &Reader{digest: NewDigest()}

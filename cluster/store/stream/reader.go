@@ -38,11 +38,11 @@ func badf(format string, args ...any) error {
 func (r *Reader) readChecked(what string, before []byte, n int) ([]byte, error) {
 	r.part.Reset()
 	if _, err := io.CopyN(&r.part, r.r, int64(n)+sumSize); err != nil {
-		return nil, badf("%s is truncated: %w", what, err)
+		return nil, badf("the %s is truncated: %w", what, err)
 	}
 	b := r.part.Bytes()
 	if binary.BigEndian.Uint32(b[n:]) != crc32.Update(crc32.Checksum(before, castagnoli), castagnoli, b[:n]) {
-		return nil, badf("%s has a wrong checksum", what)
+		return nil, badf("the %s does not match its checksum", what)
 	}
 	return b[:n], nil
 }
@@ -51,10 +51,10 @@ func (r *Reader) readChecked(what string, before []byte, n int) ([]byte, error) 
 func (r *Reader) Header() (Header, error) {
 	b := make([]byte, headerFixed)
 	if _, err := io.ReadFull(r.r, b); err != nil {
-		return Header{}, badf("header is truncated: %w", err)
+		return Header{}, badf("the header is truncated: %w", err)
 	}
 	if string(b[:4]) != magic {
-		return Header{}, badf("the data does not begin with %s", magic)
+		return Header{}, badf("it does not begin with the signature %q", magic)
 	}
 	if v := binary.BigEndian.Uint16(b[4:]); v != version {
 		return Header{}, badf("the data has version %d, but this binary reads version %d", v, version)
@@ -86,9 +86,9 @@ func (r *Reader) Body(f func(key, value []byte) error) error {
 			return r.checkTrailer(length[:])
 		}
 		if n > frameMax {
-			return badf("invalid frame size of %d bytes", n)
+			return badf("a block has an invalid size (%d bytes)", n)
 		}
-		b, err := r.readChecked("frame", length[:], int(n))
+		b, err := r.readChecked("current block", length[:], int(n))
 		if err != nil {
 			return err
 		}
@@ -119,7 +119,7 @@ func (r *Reader) parseFrame(b []byte, f func(key, value []byte) error) error {
 		}
 		key, value := pair[0], pair[1]
 		if r.pairs > 0 && bytes.Compare(key, r.last) <= 0 {
-			return badf("the keys are not in ascending order")
+			return badf("its database keys are not in ascending order")
 		}
 		r.last = append(r.last[:0], key...)
 		r.pairs++

@@ -60,7 +60,7 @@ func (c *chunker) endChunk() {
 func firstKey(frame []byte) ([]byte, error) {
 	length, n := binary.Uvarint(frame[4:])
 	if n <= 0 || length > uint64(len(frame)-4-n) {
-		return nil, errors.New("a record in the snapshot has no key")
+		return nil, errors.New("cannot split the snapshot into chunks: a database key is truncated")
 	}
 	return bytes.Clone(frame[4+n:][:length]), nil
 }
@@ -86,7 +86,7 @@ func (c *chunker) regenerate(view View, i int) ([]byte, error) {
 		_, _ = b.Write(c.tail) // always fits
 	}
 	if sha256.Sum256(b.Bytes()) != chunk.Digest {
-		return nil, fmt.Errorf("snapshot chunk %d has changed since it was first read; the state's files may be damaged", i)
+		return nil, fmt.Errorf("snapshot chunk %d has changed since it was first read; the shard's database files may be damaged", i)
 	}
 	return b.Bytes(), nil
 }

@@ -67,7 +67,7 @@ func (d *Download) Next() (i int, ok bool) {
 func (d *Download) Add(b []byte) error {
 	i, ok := d.Next()
 	if !ok {
-		return fmt.Errorf("%w: all chunks have already been received", ErrBad)
+		return fmt.Errorf("%w: an extra chunk arrived after the download was complete", ErrBad)
 	}
 	c := d.manifest.Chunks[i]
 	if int64(len(b)) != c.Size || sha256.Sum256(b) != c.Digest {

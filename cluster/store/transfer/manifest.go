@@ -102,7 +102,7 @@ func Decode(b []byte) (*Manifest, error) {
 	case n < fixed || len(b) > ManifestMost || !IsManifest(b):
 		return nil, fmt.Errorf("%w: the data (%d bytes) is not a snapshot manifest", ErrBad, len(b))
 	case binary.BigEndian.Uint32(b[n:]) != crc32.Checksum(b[:n], castagnoli):
-		return nil, fmt.Errorf("%w: the manifest has a wrong checksum", ErrBad)
+		return nil, fmt.Errorf("%w: the manifest (list of chunks) does not match its checksum", ErrBad)
 	case binary.BigEndian.Uint16(b[4:]) != version:
 		return nil, fmt.Errorf("%w: the manifest requires a newer version of quorumta", ErrBad)
 	}
@@ -110,7 +110,7 @@ func Decode(b []byte) (*Manifest, error) {
 	rest := b[fixed:n]
 	length := int(binary.BigEndian.Uint32(b[22:]))
 	if length > len(rest)-4 {
-		return nil, fmt.Errorf("%w: the manifest is truncated", ErrBad)
+		return nil, fmt.Errorf("%w: the manifest (list of chunks) is truncated", ErrBad)
 	}
 	var err error
 	if m.Header, err = stream.NewReader(bytes.NewReader(rest[:length])).Header(); err != nil {
@@ -118,12 +118,12 @@ func Decode(b []byte) (*Manifest, error) {
 	}
 	count, chunks := binary.BigEndian.Uint32(rest[length:]), rest[length+4:]
 	if uint64(len(chunks)) != uint64(count)*chunkHead {
-		return nil, fmt.Errorf("%w: the manifest lists %d chunks, which does not match its size of %d bytes", ErrBad, count, len(chunks))
+		return nil, fmt.Errorf("%w: the manifest announces %d chunks, but its list of chunks has the wrong size (%d bytes)", ErrBad, count, len(chunks))
 	}
 	for ; len(chunks) > 0; chunks = chunks[chunkHead:] {
 		c := Chunk{Size: int64(binary.BigEndian.Uint32(chunks)), Digest: [32]byte(chunks[4:])}
 		if c.Size == 0 || c.Size > maxChunk {
-			return nil, fmt.Errorf("%w: invalid chunk size of %d bytes", ErrBad, c.Size)
+			return nil, fmt.Errorf("%w: a chunk has an invalid size (%d bytes)", ErrBad, c.Size)
 		}
 		m.Chunks = append(m.Chunks, c)
 	}

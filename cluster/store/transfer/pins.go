@@ -151,7 +151,7 @@ func (p *Pins) Chunk(shard uint16, id ID, i int) ([]byte, error) {
 	}
 	if i < 0 || i >= len(n.chunker.chunks) {
 		p.mu.Unlock()
-		return nil, fmt.Errorf("%w: there is no chunk %d", ErrBad, i)
+		return nil, fmt.Errorf("%w: the requested chunk %d does not exist", ErrBad, i)
 	}
 	n.users++
 	p.served = time.Now()

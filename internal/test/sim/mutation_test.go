@@ -167,8 +167,8 @@ var mutations = []mutation{
 		name: "vote answered before it is synced",
 		plant: []edit{{
 			"cluster/store/raftlog/stable.go",
-			`l.commit("write term or vote", batch, pebble.Sync)`,
-			`l.commit("write term or vote", batch, pebble.NoSync)`,
+			`l.commit("write the Raft term or vote", batch, pebble.Sync)`,
+			`l.commit("write the Raft term or vote", batch, pebble.NoSync)`,
 		}},
 		run: "^TestVotesAreKept$",
 	},

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrMalformed is wrapped by decoding errors: the input is not a canonical encoding.
-var ErrMalformed = errors.New("malformed encoding")
+var ErrMalformed = errors.New("malformed queue data")
 
 // Number is a field number, starting at 1. It is never reused with another meaning.
 type Number = protowire.Number
@@ -123,7 +123,7 @@ func (f *Fields) Refuse(err error) {
 
 // failMalformed stops decoding with an ErrMalformed about field n.
 func (f *Fields) failMalformed(n Number, what string) {
-	f.Refuse(fmt.Errorf("field %d: %s: %w", n, what, ErrMalformed))
+	f.Refuse(fmt.Errorf("%w: field %d %s", ErrMalformed, n, what))
 }
 
 // checkEnd fails decoding if any input is left.
@@ -132,10 +132,10 @@ func (f *Fields) checkEnd() {
 		return
 	}
 	if n := f.Next(); n != 0 {
-		f.failMalformed(n, "unknown, repeated or out of order")
+		f.failMalformed(n, "is unknown, repeated or out of order")
 		return
 	}
-	f.Refuse(fmt.Errorf("a stored record has a corrupt field tag: %w", ErrMalformed))
+	f.Refuse(fmt.Errorf("%w: a field tag is corrupt", ErrMalformed))
 }
 
 // consumeTag consumes the tag of field n and returns true if that field comes next.
@@ -148,7 +148,7 @@ func (f *Fields) consumeTag(n Number, want protowire.Type) bool {
 		return false
 	}
 	if size != protowire.SizeTag(n) || kind != want {
-		f.failMalformed(n, "wrong type")
+		f.failMalformed(n, "has the wrong type")
 		return false
 	}
 	f.b = f.b[size:]
@@ -169,7 +169,7 @@ func (f *Fields) varint(n Number, v uint64) uint64 {
 	}
 	v = f.readVarint(n)
 	if v == 0 {
-		f.failMalformed(n, "zero")
+		f.failMalformed(n, "must not be zero")
 	}
 	return v
 }
@@ -178,7 +178,7 @@ func (f *Fields) varint(n Number, v uint64) uint64 {
 func (f *Fields) readVarint(n Number) uint64 {
 	v, size := protowire.ConsumeVarint(f.b)
 	if size < 0 || size != protowire.SizeVarint(v) {
-		f.failMalformed(n, "invalid varint")
+		f.failMalformed(n, "contains an invalid number")
 		return 0
 	}
 	f.b = f.b[size:]
@@ -193,7 +193,7 @@ func (f *Fields) readLengthPrefixed(n Number) []byte {
 		return nil
 	}
 	if size > uint64(len(f.b)) {
-		f.failMalformed(n, "truncated")
+		f.failMalformed(n, "is truncated")
 		return nil
 	}
 	v := f.b[:size]

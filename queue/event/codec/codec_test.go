@@ -180,7 +180,7 @@ func TestLongValuesAreWrittenAsShortOnes(t *testing.T) {
 func TestErrorsNameTheField(t *testing.T) {
 	var v everything
 	err := Decode([]byte{0x82, 0x01, 2, 0x18, 1}, &v, describe)
-	if want := "field 16: field 3: unknown, repeated or out of order: malformed encoding"; err == nil || err.Error() != want || !errors.Is(err, ErrMalformed) {
+	if want := "malformed queue data: field 3 is unknown, repeated or out of order (inside field 16)"; err == nil || err.Error() != want || !errors.Is(err, ErrMalformed) {
 		t.Errorf("Decode() = %v, want %q", err, want)
 	}
 	if err := Decode(nil, &v, describe); err == nil || err.Error() != "field 18 is missing" {
@@ -197,23 +197,23 @@ func TestMalformedInputIsRejected(t *testing.T) {
 		b    []byte
 		says string
 	}{
-		{number(2, 1<<32), "field 2: the value has more than 32 bits"},
-		{number(5, 256), "field 5: unknown value"},
-		{number(6, 2), "field 6: unknown value"},
-		{number(1, 0), "field 1: zero"},
-		{number(8, maxMillis+1), "field 8: time out of range"},
-		{number(15, 4), "field 15: unknown value"},
-		{bytesOf(10), "field 10: empty"},
-		{bytesOf(11, 1, 2, 3), "field 11: not 4 bytes"},
-		{bytesOf(11, 0, 0, 0, 0), "field 11: not 4 bytes long, or all zeros"},
-		{bytesOf(12, protowire.AppendVarint(nil, 1<<32)...), "field 12: the value has more than 32 bits"},
-		{bytesOf(12, 0x80), "field 12: invalid varint"},
-		{bytesOf(16), "field 16: empty"},
-		{bytesOf(1, 1), "field 1: wrong type"},
-		{append(tag(10, protowire.BytesType), 5, 1), "field 10: truncated"},
-		{append(tag(7, protowire.Fixed64Type), make([]byte, 8)...), "field 7: zero or truncated"},
-		{append(tag(1, protowire.VarintType), 0x81, 0x00), "field 1: invalid varint"},
-		{[]byte{0xff}, "corrupt field tag"},
+		{number(2, 1<<32), "field 2 has a value of more than 32 bits"},
+		{number(5, 256), "field 5 has an unknown value"},
+		{number(6, 2), "field 6 has an unknown value"},
+		{number(1, 0), "field 1 must not be zero"},
+		{number(8, maxMillis+1), "field 8 has a time that is out of range"},
+		{number(15, 4), "field 15 has an unknown value"},
+		{bytesOf(10), "field 10 is empty"},
+		{bytesOf(11, 1, 2, 3), "field 11 is not 4 bytes"},
+		{bytesOf(11, 0, 0, 0, 0), "field 11 is not 4 bytes long, or is all zeros"},
+		{bytesOf(12, protowire.AppendVarint(nil, 1<<32)...), "field 12 has a value of more than 32 bits"},
+		{bytesOf(12, 0x80), "field 12 contains an invalid number"},
+		{bytesOf(16), "field 16 is empty"},
+		{bytesOf(1, 1), "field 1 has the wrong type"},
+		{append(tag(10, protowire.BytesType), 5, 1), "field 10 is truncated"},
+		{append(tag(7, protowire.Fixed64Type), make([]byte, 8)...), "field 7 is zero or truncated"},
+		{append(tag(1, protowire.VarintType), 0x81, 0x00), "field 1 contains an invalid number"},
+		{[]byte{0xff}, "a field tag is corrupt"},
 	} {
 		var v everything
 		err := Decode(c.b, &v, describeOptional)

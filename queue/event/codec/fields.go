@@ -22,7 +22,7 @@ func (f *Fields) Uint64(n Number, v *uint64) {
 func (f *Fields) Uint32(n Number, v *uint32) {
 	x := f.varint(n, uint64(*v))
 	if x > math.MaxUint32 {
-		f.failMalformed(n, "the value has more than 32 bits")
+		f.failMalformed(n, "has a value of more than 32 bits")
 		return
 	}
 	*v = uint32(x)
@@ -61,7 +61,7 @@ func (f *Fields) Fixed64(n Number, v *uint64) {
 	}
 	x, size := protowire.ConsumeFixed64(f.b)
 	if size < 0 || x == 0 {
-		f.failMalformed(n, "zero or truncated")
+		f.failMalformed(n, "is zero or truncated")
 		return
 	}
 	*v, f.b = x, f.b[size:]
@@ -75,7 +75,7 @@ func (f *Fields) Time(n Number, v *time.Time) {
 	switch {
 	case !f.reading || ms == 0:
 	case ms > maxMillis:
-		f.failMalformed(n, "time out of range")
+		f.failMalformed(n, "has a time that is out of range")
 	default:
 		*v = time.UnixMilli(int64(ms)).UTC()
 	}
@@ -113,7 +113,7 @@ func (f *Fields) readBytes(n Number) []byte {
 	}
 	b := f.readLengthPrefixed(n)
 	if len(b) == 0 {
-		f.failMalformed(n, "empty")
+		f.failMalformed(n, "is empty")
 		return nil
 	}
 	return b
@@ -133,7 +133,7 @@ func (f *Fields) Array(n Number, array []byte) {
 		return
 	}
 	if len(v) != len(array) || allZero(v) {
-		f.failMalformed(n, fmt.Sprintf("not %d bytes long, or all zeros", len(array)))
+		f.failMalformed(n, fmt.Sprintf("is not %d bytes long, or is all zeros", len(array)))
 		return
 	}
 	copy(array, v)
@@ -171,7 +171,7 @@ func (f *Fields) Uint32s(n Number, v *[]uint32) {
 	for len(f.b) > 0 && f.err == nil {
 		x := f.readVarint(n)
 		if x > math.MaxUint32 {
-			f.failMalformed(n, "the value has more than 32 bits")
+			f.failMalformed(n, "has a value of more than 32 bits")
 		}
 		*v = append(*v, uint32(x))
 	}
@@ -227,7 +227,7 @@ func Strings[T ~string | ~[]byte](f *Fields, n Number, v *[]T) {
 func Enum[T ~uint8](f *Fields, n Number, v *T, limit T) {
 	x := f.varint(n, uint64(*v))
 	if f.reading && x > uint64(limit) {
-		f.failMalformed(n, "unknown value")
+		f.failMalformed(n, "has an unknown value")
 		return
 	}
 	*v = T(x)
@@ -241,7 +241,7 @@ func Message[T any](f *Fields, n Number, v *T, describe func(*Fields, *T)) {
 		}
 		body := f.readLengthPrefixed(n)
 		if f.err == nil && len(body) == 0 {
-			f.failMalformed(n, "empty")
+			f.failMalformed(n, "is empty")
 		}
 		f.decodeNested(n, body, func(sub *Fields) { describe(sub, v) })
 		return
@@ -325,6 +325,6 @@ func (f *Fields) decodeNested(n Number, body []byte, describe func(*Fields)) {
 	f.checkEnd()
 	f.b = rest
 	if f.err != nil {
-		f.err = fmt.Errorf("field %d: %w", n, f.err)
+		f.err = fmt.Errorf("%w (inside field %d)", f.err, n)
 	}
 }

@@ -87,7 +87,7 @@ func (s segment) encode() []byte {
 	return append(append(b, s.oldest...), s.newest...)
 }
 
-var errRow = errors.New("a row of the search index is corrupt")
+var errRow = errors.New("an entry in the search index is corrupt")
 
 // decodeSegment decodes the key and value of a segment's metadata row.
 func decodeSegment(k, v []byte) (s segment, err error) {

@@ -137,7 +137,7 @@ func parseKeyed(w word, now time.Time) (Term, error) {
 		return Term{}, syntaxErrorf("unknown search key %q%s The keys are %s. To search for text that contains a colon, put it in quotation marks", w.key, hintOrPeriod(hint), strings.Join(keys, ", "))
 	}
 	if strings.TrimSpace(w.text) == "" {
-		return Term{}, syntaxErrorf("%s: needs a value directly after the colon, as in %s", w.key, examples[w.key])
+		return Term{}, syntaxErrorf("the search key %q needs a value directly after the colon, as in %s", w.key, examples[w.key])
 	}
 	switch kind := Kind(w.key); kind {
 	case To, From, Host, Client:
@@ -238,7 +238,7 @@ func parseUnkeyed(w word) (Term, error) {
 		inner, ok = strings.CutSuffix(inner, ">")
 		switch {
 		case !ok:
-			return Term{}, syntaxErrorf("%s is missing the closing >", text)
+			return Term{}, syntaxErrorf("%q is missing the closing \">\"", text)
 		case inner == "":
 			return Term{Kind: From, Text: "<>"}, nil
 		}

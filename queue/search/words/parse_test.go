@@ -95,7 +95,7 @@ func TestParseErrorsExplainTheProblem(t *testing.T) {
 		"since:9:30:99":           "invalid time",
 		`"mailbox is full`:        "missing closing quotation mark",
 		`"!!!"`:                   "no letter and no digit",
-		"<a@x.example":            "missing the closing >",
+		"<a@x.example":            `missing the closing ">"`,
 		"a@b@c":                   "more than one @",
 		"12-16..12-14":            "ends before it begins",
 		strings.Repeat("a", 3000): "2000 characters",

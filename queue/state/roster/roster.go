@@ -186,10 +186,10 @@ func (l *Roster) readRow(prefix byte, n uint32, get func(row []byte) error) {
 	key := keys.NumberedKey(prefix, l.id, n)
 	row, ok := l.rows.Rows.Get(key)
 	if !ok {
-		panic("state: recipients of " + string(l.id) + " are missing")
+		panic("internal error: recipients of message " + string(l.id) + " are missing from the queue's database")
 	}
 	if err := get(row); err != nil {
-		panic(fmt.Sprintf("state: row %q cannot be read: %v", key, err))
+		panic(fmt.Sprintf("internal error: row %q of the queue's database cannot be read: %v", key, err))
 	}
 }
 
