@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/delivery/egress"
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
@@ -42,6 +43,7 @@ func TestNarrowRepliesDoNotDelayOtherMail(t *testing.T) {
 		{"MAIL FROM:<bulk", "550 5.4.5 Daily SMTP relay limit exceeded for user"},
 		{"RCPT TO:<busy", "450 4.7.1 <bulk@sender.example>: Sender address rejected: rate limit exceeded"},
 		{"RCPT TO:<busy", "450 4.7.1 <busy@there.example>: Recipient address rejected: rate limit exceeded"},
+		{"RCPT TO:<busy", "450 4.7.1 Rate limit exceeded"},
 		{"RCPT TO:<busy", "421 Mailbox is busy, slow down"},
 	} {
 		t.Run(c.reply, func(t *testing.T) {
@@ -93,6 +95,28 @@ func TestUsedUpQuotaPausesTheRoute(t *testing.T) {
 			})
 		})
 	}
+}
+
+// At a smarthost where we log in, the user whose quota is used up is our account.
+func TestQuotaOfOurLoginPausesTheRoute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		login := egress.Login{User: "me@site.example", Over: egress.OverClear, Optional: true}
+		h := openWithEgress(t, &egress.Settings{Logins: []egress.Login{login}}, nil)
+		r, refused := h.smarthost(), 0
+		r.toMail = func(string) string {
+			r.change(func(*remote) { refused++ })
+			return "550 User me@site.example has exceeded its 24-hour sending limit"
+		}
+		h.submitMany(0, 100)
+		time.Sleep(time.Hour)
+		r.change(func(r *remote) {
+			if r.toMail = nil; refused == 0 || refused > 50 {
+				t.Errorf("%d refusals within an hour, want 1 to 50", refused)
+			}
+		})
+		h.waitEmpty()
+		eachOnce(t, 100, r)
+	})
 }
 
 func TestLimitPerSecondOnlySlowsDelivery(t *testing.T) {

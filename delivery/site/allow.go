@@ -111,6 +111,9 @@ func (s *Site) resolveLimitsLocked(origin Origin) {
 	}
 	key, learnt := "site/"+p.Key, now.learnt(s.key)
 	reader := &replyMatcher{table: now.known, provider: now.known.ProviderOf(p.Hosts...), relay: s.target.Named && len(s.target.Hosts) > 0}
+	if way := s.target.Way; way != nil && way.Login != nil {
+		reader.login = way.Login.User
+	}
 	if site == nil { // an operator's rule replaces all limits of the provider profile
 		if site = ProviderRule(reader.provider, s.target, learnt.Scale); site != nil {
 			key, reader.scaled = providerKey(s.key), true

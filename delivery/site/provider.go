@@ -28,6 +28,8 @@ type replyMatcher struct {
 	provider providers.Provider
 	// relay is set if the operator configured the hosts, and scaled if the provider's limits apply.
 	relay, scaled bool
+	// login is the user name for SMTP AUTH, or "".
+	login string
 	// last caches the latest match, because the recipients of a message often get the same reply.
 	last atomic.Pointer[matched]
 }
@@ -66,7 +68,7 @@ func (s *Site) Classify(kind event.ErrorKind, reply mail.Reply) providers.Class 
 	if last := r.last.Load(); last != nil && last.kind == kind && last.reply == reply {
 		return last.class
 	}
-	c := r.table.Classify(providers.Source{Provider: r.provider.Name, Relay: r.relay, Stage: StageOf(kind)}, reply)
+	c := r.table.Classify(providers.Source{Provider: r.provider.Name, Relay: r.relay, Login: r.login, Stage: StageOf(kind)}, reply)
 	if c.Do == providers.Pause && r.relay && c.Rule.Provider != "" {
 		c.Do = providers.Slow // never pause a configured host, since all mail may depend on it
 	}

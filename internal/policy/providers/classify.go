@@ -1,6 +1,7 @@
 package providers
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -48,6 +49,8 @@ type Source struct {
 	Provider string
 	// Relay is set if the operator configured the host, so that we may have an account there.
 	Relay bool
+	// Login is the user name with which we log in to the host, or "".
+	Login string
 	Stage Stage
 }
 
@@ -95,7 +98,7 @@ func (t *Table) Classify(from Source, r mail.Reply) Class {
 		c.Scope = defaultScope(c.Means)
 		c.Do = defaultAction(c.Means, c.Scope)
 	}
-	c = c.adjustTo(from)
+	c = c.attributeLimit(from, r).adjustTo(from)
 	if c.Do != "" {
 		c.Do = c.Do.forReplyClass(!c.Temporary)
 	}
@@ -105,10 +108,15 @@ func (t *Table) Classify(from Source, r mail.Reply) Class {
 // findRow returns the first rule that matches r, or nil.
 func (t *Table) findRow(from Source, r mail.Reply) *Row {
 	line := normalizeReply(r)
+	var missed *regexp.Regexp // consecutive rules can share a costly pattern
 	for i := range t.rows {
 		c := &t.rows[i]
 		// At a host where we have no account, a quota is the recipient's.
-		if (c.Provider == "" || c.Provider == from.Provider) && (c.Means != Quota || from.Relay) && c.matches(line) {
+		switch {
+		case c.Provider != "" && c.Provider != from.Provider, c.Means == Quota && !from.Relay, c.match == missed:
+		case !c.match.MatchString(line):
+			missed = c.match
+		case (c.also == nil || c.also.MatchString(line)) && (c.unless == nil || !c.unless.MatchString(line)):
 			return &c.Row
 		}
 	}
@@ -128,6 +136,48 @@ func (t *Table) meaningOfCode(stage Stage, r mail.Reply) Meaning {
 		return NoSuchAddress // otherwise the rules have found that the text contradicts the code
 	}
 	return ""
+}
+
+var (
+	// namesSender matches a reply that explicitly attributes a limit to the envelope. Rspamd names the limit.
+	namesSender = regexp.MustCompile(`(?i)sender address|\b(this|per|each|envelope)[ -]sender|from address|ratelimit "(from|sender|to|rcpt|bounce)`)
+	// bareRate matches a reply that reports a rate limit without any hint of whose it is.
+	bareRate = regexp.MustCompile(`(?i)^4\d\d (4\.\d+\.\d+ )?(error: )?rate.?limit(ed| exceeded| reached| hit)?\W*((please )?(try|retry)( again)? later\W*)?$`)
+)
+
+// attributeLimit decides whose limit a reply reports if the wording leaves that open. A host counts the mail of
+// a client that has logged in against its account, and calls that account the user, sender or domain. It leaves
+// alone the rules that the operator has added or given another action.
+func (c Class) attributeLimit(from Source, r mail.Reply) Class {
+	if c.Rule == nil {
+		return c
+	}
+	loggedIn := from.Relay && from.Login != ""
+	account := Class{Rule: c.Rule, Means: c.Means, Scope: ScopeAccount, Do: Slow, Temporary: true}
+	switch name := c.Rule.Name; {
+	case !loggedIn:
+		// In reply to RCPT, the limit may be that of one mailbox.
+		if name == "rate" && c.Do == Slow && from.Stage == AtRcpt && bareRate.MatchString(normalizeReply(r)) {
+			c.Scope, c.Do = ScopeMessage, Wait
+		}
+	case name == "mailbox-full" && c.Do == Retry && from.Stage == AtMail: // the host has seen no recipient yet
+		account.Means = Quota
+		return account
+	case c.Do == Wait && (name == "sender-quota" || name == "sender-rate" || name == "address-rate"):
+		mayBeRecipient := name == "address-rate" && from.Stage == AtRcpt
+		if !mayBeRecipient && (namesAddress(r, from.Login) || !namesSender.MatchString(normalizeReply(r))) {
+			return account
+		}
+		c.Temporary = true
+	}
+	return c
+}
+
+// namesAddress reports whether the reply contains the mail address.
+func namesAddress(r mail.Reply, address string) bool {
+	return slices.ContainsFunc(plainAddress.FindAllString(r.Text, -1), func(found string) bool {
+		return strings.EqualFold(strings.Trim(found, `.'"[]`), address)
+	})
 }
 
 // adjustTo corrects a scope that is impossible for the source of the reply.

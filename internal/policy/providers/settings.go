@@ -14,7 +14,10 @@ import (
 )
 
 //go:embed table.yaml
-var builtIn []byte
+var tableFile string
+
+// builtIn returns table.yaml with its concepts expanded.
+func builtIn() []byte { return []byte(expandConcepts(tableFile)) }
 
 // Settings is the known_sites section of the configuration. table.yaml has the same format.
 type Settings struct {
@@ -41,10 +44,10 @@ func Default() *Table {
 // New builds the table for the given settings. It must not be used if any faults are returned.
 func New(s Settings) (*Table, []Fault) {
 	var base Settings
-	if err := yaml.Unmarshal(builtIn, &base); err != nil {
+	if err := yaml.Unmarshal(builtIn(), &base); err != nil {
 		panic("providers: table.yaml: " + err.Error())
 	}
-	var b builder
+	b := builder{patterns: map[string]*regexp.Regexp{}}
 	if !slices.Contains([]string{"", "all", "general", "none"}, s.Use) {
 		b.addFault("use", fmt.Sprintf("invalid value %q", s.Use), "use all, general or none")
 	}
@@ -63,6 +66,8 @@ func New(s Settings) (*Table, []Fault) {
 type builder struct {
 	table  Table
 	faults []Fault
+	// patterns holds the compiled expressions, which rules share.
+	patterns map[string]*regexp.Regexp
 }
 
 func (b *builder) addFault(path, what, hint string) {
@@ -213,12 +218,13 @@ func (b *builder) checkChoice(path, value string, allowed []string) {
 // compilePattern compiles a case-insensitive regular expression. It returns nil for "", and records an error
 // if it is invalid.
 func (b *builder) compilePattern(path, expression string) *regexp.Regexp {
-	if expression == "" {
-		return nil
+	if p := b.patterns[expression]; p != nil || expression == "" {
+		return p
 	}
 	p, err := regexp.Compile("(?i)" + expression)
 	if err != nil {
 		b.addFault(path, fmt.Sprintf("invalid reply pattern %q", expression), `use a regular expression such as '^421 .*too many'`)
 	}
+	b.patterns[expression] = p
 	return p
 }

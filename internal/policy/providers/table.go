@@ -89,11 +89,6 @@ func (p *Provider) ownsHost(host string) bool {
 	})
 }
 
-// matches reports whether line satisfies the rule's three patterns.
-func (c *compiledRow) matches(line string) bool {
-	return c.match.MatchString(line) && (c.also == nil || c.also.MatchString(line)) && (c.unless == nil || !c.unless.MatchString(line))
-}
-
 // Replies echo addresses, which untrusted clients choose, so words in them must not match a rule.
 var (
 	quotedAddress = regexp.MustCompile(`"(?:[^"\\]|\\.)*"@`)

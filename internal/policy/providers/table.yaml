@@ -77,7 +77,8 @@ providers:
 
 # The first matching rule applies. A provider has rules only where the general ones would be wrong
 # or too mild. A rule that pauses or slows a provider starts with a code that the provider's customers
-# cannot choose, because they can write their own reply texts.
+# cannot choose, because they can write their own reply texts. A name between percent signs stands for
+# the synonyms of a concept in words.go.
 replies:
   - {name: gmail-customer-rule, provider: gmail, match: '\bgcdp\b', means: policy, note: The recipient's organization has a rule that rejects the message.}
   - name: gmail-domain-rate
@@ -189,17 +190,23 @@ replies:
   # The codes are those of RFC 3463. In a reply, "@" stands for a mail address.
   - {name: greylisting, match: '^4.*gr[ae]y-?\s?list', means: greylisted}
   - name: recipient-rate
-    match: 'receiv(ing|ed) (\S+ )?(too (many|much|fast|quick)|at a rate)|recipient thread limit|^... .\.2\.12[12] |(mailbox|maildrop|user|recipient)( is)?( temporarily| currently)? (busy|in use|throttled|rate.?limited)|^4.*mailbox.{0,20}locked|(too many|too much|\brate|limit).{0,40}\b(for|to) (this|that|the|one|a single) (recipient|mailbox)\b|(receiving|incoming|inbound|mailbox|per.recipient) (rate|limit)'
+    match: 'receiv(ing|ed) (\S+ )?(too (many|much|fast|quick)|at a rate)|recipient thread limit|recipient( @)? (has (exceeded|reached)|frequency)|^... .\.2\.12[12] |(mailbox|maildrop|user|recipient)( is)?( temporarily| currently)? (busy|in use|throttled|rate.?limited)|^4.*mailbox.{0,20}locked|(too many|too much|\brate|limit).{0,40}\b(for|to) (this|that|the|one|a single) (recipient|mailbox)\b|(receiving|incoming|inbound|mailbox|per.recipient) (rate|limit)'
     unless: '\bsender[ :]|\bip\b'
     means: mailbox_busy
+  - name: quota-code
+    match: 'storedrv\.submission.*(quota|throttle)|\b(mi:s(tc|fq)|rp:[qt]rc)\b'
+    means: quota
+    temporary: true
+    note: Microsoft 365 or NetEase reports that our account has used up a quota.
+  - {name: login-rate, match: 'sasl login name rejected.*(%excess%|too fast)', means: too_fast, temporary: true}
   - name: sender-quota
-    match: &quota '(daily|hourly|weekly|monthly|24.?h(ou)?r).{0,40}(quota|limit|allowance)|(quota|limit|too many|max).{0,60}(\b(per|a|the) (hour|day|month)|today|24.?h(ou)?r|this month)|(send(ing)?|submission|relay(ing)?|outgoing( mail)?|outbound) ?(quota|limits? (is |has been |was )?(exceeded|reached))|(exceeded|reached|over).{0,30}(send(ing)?|submission|relay) limit|limit on .{0,30}(outgoing|outbound|sent) (messages|e?-?mails)|\d (messages|e?-?mails|recipients) (per|a) (hour|day|month)|your account .{0,30}e?-?mail quota|(message( count)?|your) quota|credits? (exceeded|exhausted)|(out of|insufficient) credits|^5.. 5\.(1\.90|7\.23[23]) '
-    also: '@|\bsender[ :]|for user|\bdomain \S+ has'
-    unless: &notQuota '^4.. 4\.2\.[12] |receiv(e|ing)|incoming|size|bytes|storage|mailbox (is )?full|per (second|minute|message|connection|session)|(\bip\b|\d\.\d+\.\d+\.\d).*hour|hour.*\bip\b'
+    match: &quota '(%period%).{0,60}(%excess%)|(%excess%).{0,80}(%period%)|(%sendingAllowance%).{0,40}(%spent%)|(%spent%).{0,40}(%sendingAllowance%)|(send(ing)?|submission|relay(ing)?|outgoing( mail)?|outbound|message( count)?|your) ?quota|\d (%mail%) (per|a) (hour|day|month)|your account .{0,30}e?-?mail quota|(not allowed|unable) to send: .{0,30}(%allowance%)|policy rejection.{0,5}quota|^5.. 5\.(1\.90|7\.23[236]) '
+    also: '@|\bsender[ :]|for user|\bdomain \S+ (has|is)'
+    unless: &notQuota '^4.. 4\.2\.[12] |receiv(e|ing)|incoming|inbound|size|bytes|\d ?[kmg]b\b|storage|\bdisk|attachment|line length|\bhops?\b|(mail|in)box (is )?(full|quota)|(box|user|recipient) (is )?over ?quota|%moment%|per (e?-?mail|message|transaction|connection|session)|concurrent|simultaneous|(\bip\b|\d\.\d+\.\d+\.\d).*hour|hour.*\bip\b'
     means: quota
     scope: sender
     temporary: true
-    note: One sender has used up its quota. Other senders are not affected.
+    note: One sender has used up its quota. If we are logged in, it is usually the quota of our account.
   - name: account-quota
     match: *quota
     unless: *notQuota
@@ -210,12 +217,12 @@ replies:
     match: '^... .\.2\.2 |over ?(the |its |their )?quota|(mailbox|inbox|mail ?folder|maildir|account|user) (is )?full|full mailbox|out of storage|exceed\w* (\w+ )?(storage|quota)|quota (is )?(exceed|full|violation)|mailbox (size|quota|storage)|(mailbox|user|recipient).{0,30}(space|storage)'
     means: mailbox_full
   - name: sender-rate
-    match: &rateWords 'rate.?limit|\brate\b|too (fast|quick|frequent)|too much mail|too many (messages|e?-?mails)|throttl|slow down|limit (exceeded|reached)'
-    also: '\bsender[ :,]|ratelimit "|(for|from|per|this|your) (this |the |your )?(user|sender|domain)\b|(user|domain) (rate|is sending|has (sent|exceeded))|(sending|dkim|spf) domain'
+    match: &rateWords 'rate.?limit|\brate\b|too (fast|quick|frequent)|frequency|too much mail|too many (messages|e?-?mails)|throttl|slow down|limit (exceeded|reached)'
+    also: '\bsender[ :,]|ratelimit "|(for|from|per|this|your) (this |the |your )?(user|sender|domain)\b|(user|domain)( @)? (rate|frequency|is sending|has (sent|exceeded))|(sending|dkim|spf) domain'
     unless: 'thread limit|\bip\b|size|connection|session'
     means: too_fast
     scope: sender
-    note: One sender exceeds its rate limit. Other senders are not affected.
+    note: One sender exceeds its rate limit. If we are logged in, it is usually the limit of our account.
   - name: sender-address
     match: '^... .\.1\.[78] |\bsender(.s)?( e?-?mail)?( address| domain)?( @)?( is| was)? (rejected|refused|blocked|denied|verif|not\b|unknown|invalid|does)|(invalid|unknown|bad|unverified|unauthori[sz]ed|unroute?able) (sender|from\b|mail from|return.path)|(domain of|verify) sender|sendasdenied|to send as|not owned by|address is not verified|\b(from|return.path) (address|domain)'
     unless: 'blocked using|\blisted|connections'
@@ -250,17 +257,17 @@ replies:
 
   # Limits on all of our mail.
   - name: rate
-    match: '^4.*(too (fast|quick|frequent)|too much mail|rate.?limit|\brates?\b.{0,30}(limit|exceed|unusual|high)|(unusual|high|sending|message|connection|submission|exceed\w*).{0,20}\brate\b|throttl|slow down|(per|an?|each|this|last) (second|minute|hour|day)\b|(unexpected|unusual|high|excessive) (volume|number|amount)|\[tss?\d+\])'
+    match: '^4.*(too (fast|quick|frequent)|frequency|\bhl:ifc\b|(%excess%).{0,50}(%moment%)|too much mail|rate.?limit|\brates?\b.{0,30}(limit|exceed|unusual|high)|(unusual|high|sending|message|connection|submission|exceed\w*).{0,20}\brate\b|throttl|slow down|(per|an?|each|this|last) (second|minute|hour|day)\b|(unexpected|unusual|high|excessive) (volume|number|amount)|\[tss?\d+\])'
     unless: '(in|wait|after) an? (second|minute|hour|day)\b'
     means: too_fast
   - name: short-term-rate
-    match: '^5.*((too many|rate|limit|exceed|max).{0,50}\b(per|a|each) (second|minute)\b|(sending|submission) rate.{0,30}exceed|sending too (fast|quick)|slow down)'
+    match: '^5.*((%excess%|rate).{0,50}(%moment%|\ba (second|minute)\b)|(%moment%).{0,30}(%excess%)|(sending|submission) rate.{0,30}exceed|(sending|connecting) too (fast|quick|frequent|often)|(connection|\bip) (frequency|rate)|slow down)'
     means: too_fast
     temporary: true
-  - {name: session-code, match: '^4.. 4\.4\.5 ', unless: 'connections|sessions', means: too_many_messages}
+  - {name: session-code, match: '^4.. 4\.4\.5 ', unless: 'connections|sessions|\bdisk|storage', means: too_many_messages}
   - name: session
-    match: '\b(messages?|e?-?mails?|transactions?|recipients?|commands)\b.{0,40}\b(per|in|for|on|this|one) (\w+ )?(connection|session)\b|^4.*\b(messages?|e?-?mails?|transactions?|recipients?)\b.{0,40}\b(connection|session)\b'
-    also: 'too many|maximum|\bmax\b|limit|enough|exceed|reached'
+    match: '\b(messages?|e?-?mails?|transactions?|recipients?|commands)\b.{0,40}\b(per|in|for|on|this|one) (\w+ )?(connection|session)\b|^4.*\b(messages?|e?-?mails?|transactions?|recipients?)\b.{0,40}\b(connection|session)\b|\b(mi:dmc|rp:drc)\b'
+    also: '%excess%|enough|reached|mi:dmc|rp:drc'
     unless: 'invalid|unknown|size'
     means: too_many_messages
     temporary: true
@@ -268,15 +275,15 @@ replies:
     match: '^4.*((session|connection) (duration|length|lifetime|time limit|(is |has been )?(open )?too long)|max\w* (session|connection) time|timeout waiting for (client|data from client))'
     means: too_many_messages
   - name: connections
-    match: '^4.*(too many.{0,40}\b(connections|sessions)\b|(concurrent|simultaneous|parallel|open).{0,20}\b(connections?|sessions?|deliver)|\b(connections?|sessions?)\b.{0,30}(limit|exceed|maximum)|(limit|maximum|max).{0,30}\b(connections|sessions)\b|thread limit)|^5.*(too many (\w+ ){0,2}(connections|sessions)\b|(concurrent|simultaneous) (connections|sessions)|connection limit)'
+    match: '^4.*(too many.{0,40}\b(connections|sessions)\b|(concurrent|simultaneous|parallel|open).{0,20}\b(connections?|sessions?|deliver)|\b(connections?|sessions?)\b.{0,30}(limit|exceed|maximum)|(limit|maximum|max).{0,30}\b(connections|sessions)\b|thread limit|\bhl:icc\b)|^5.*((%excess%) (\w+ ){0,3}(connections|sessions)\b|(concurrent|simultaneous|parallel) (\w+ )?(connection|session)|connections? (count )?(limit|exceed))'
     means: too_many_connections
     temporary: true
   - {name: busy, match: '^4.. 4\.3\.2 ', means: busy}
   - name: recipients
-    match: '^... .\.5\.3 |too many (recipients|rcpts?|addresses)|recipients? (count|number|limit)|(number|count|max\w*|limit) (of )?(allowed |\d+ )?(recipients|rcpts)|more than \d+ recipients|domains per transaction'
-    unless: 'recipients from|invalid|unknown|\bhour|\bday\b|daily'
+    match: '^... .\.5\.3 |too many (recipients|rcpts?|addresses)|recipients? (count|number|limit)|(number|count|max\w*|limit) (of )?(allowed |\d+ )?(recipients|rcpts)|more than \d+ recipients|domains per transaction|\brp:rcl\b'
+    unless: 'too many (messages|e?-?mails)|recipients from|invalid|unknown|\bhour|\bday\b|daily'
     means: too_many_recipients
-  - {name: many-messages, match: '^4.. 4\.7\.\d+ .*too many.{0,30}\b(messages|e?-?mails|recipients|requests|attempts)\b', means: too_fast}
+  - {name: many-messages, match: '^4.. 4\.7\.\d+ .*too many.{0,30}\b(messages|e?-?mails|recipients|requests|attempts)\b|^4.*(too many (messages|e?-?mails|requests)|limit.{0,40}from your (host|ip|server))', unless: 'mailbox|queue', means: too_fast}
 
   # Blocklists: https://postmaster.orange.fr and https://hardwaresecrets.com/understanding-email-bounce-messages/4/
   - name: domain-listed
@@ -288,6 +295,12 @@ replies:
     match: 'spamhaus|spamcop|abusix|cloudmark|sorbs|uceprotect|barracuda ?(central|reputation)|barracudanetworks\.com/reputation|mail-abuse\.com|(ipcheck|support|prs)\.proofpoint\.com|\b(dnsbl|rbl)\b|(blocked|listed|deferred) using|\b(ip|host|network|server)\b.{0,80}\b(bl[ao]ck.?list|banned)|\b(your|this|sending) ip\b.{0,40}blocked|banned (sending )?ip\b'
     means: listed
     note: The source IP address is on a blocklist.
+  - name: account-rate
+    match: '^5.*(rate.?limit|\brate\b.{0,20}exceed|frequency limit|too much mail|too many (\w+ )?(messages|e?-?mails|requests)|throttl|unusual sending)'
+    unless: 'receiv(e|ing)|incoming|inbound|mailbox'
+    means: quota
+    temporary: true
+    note: Our account has reached a limit for an unspecified period.
   - name: long-term-rate
     match: '^5.*(rate.?limit|too much mail|too many (\w+ )?(messages|e?-?mails|recipients)|throttl)'
     means: too_fast

@@ -33,7 +33,7 @@ func match(t *testing.T, table *Table, host, line string) Class {
 // The file passes the validation for operators' settings, and each provider has limits and sources.
 func TestBuiltInTableIsValid(t *testing.T) {
 	var s Settings
-	d := yaml.NewDecoder(bytes.NewReader(builtIn))
+	d := yaml.NewDecoder(bytes.NewReader(builtIn()))
 	d.KnownFields(true)
 	if err := d.Decode(&s); err != nil {
 		t.Fatal(err)

@@ -1,0 +1,24 @@
+package providers
+
+import "strings"
+
+// concepts lists the synonyms from which the built-in rules for limits are composed, so that a rule states which
+// ideas a reply must combine rather than how one provider words it. An entry may use those before it.
+var concepts = [][2]string{
+	{"%mail%", `e?-?mails?|messages?|msgs?|recipients?|rcpts?|sends|relays`},
+	{"%sending%", `send(ing)?|sent|submissions?|relay(ing|s)?|outgoing|outbound|smtp|plan|trial|subscription|tier`},
+	{"%allowance%", `quota|limits?|allowance|allotment|allocation|threshold|\bcap\b|credits`},
+	{"%spent%", `exceed|reach|exhaust|surpass|deplet|\b(over|hit|used|above|out of|insufficient|not enough|no more)\b`},
+	{"%excess%", `%allowance%|exceed|too (many|much)|\bmax(imum)?\b|more than|\bonly \d`},
+	{"%period%", `\b(daily|hourly|weekly|monthly|today)|\b(hour|day|week|month)[ -](limit|quota)|\b24.?h(\b|ou?r|r)|(\b(per|each|every|this|the|last|past) |/ ?)(\d+ )?(hour|hr|day|week|month)s?\b|(%mail%) (sent )?(an?|in|within) (an? |one |\d+ )?(hour|day|week|month)`},
+	{"%moment%", `(\b(per|each|every|last|past) |/ ?)(\d+ )?(sec|min)(ond|ute)?s?\b|(%mail%|connections?) (sent )?(an?|in|within) (an? |one |\d+ )?(second|minute)`},
+	{"%sendingAllowance%", `(%sending%)[ _-]?((%mail%|volume|count)[ _-]?)?(%allowance%)|(%allowance%) (on|of|for) .{0,30}(%sending%) (%mail%)|(%allowance%) (on|of|for) sending|(message( count)?|your( e?-?mail)?) quota|(message count|your( e?-?mail)?) (limit|allowance)|\bcredits\b|\bcredit (limit|balance)`},
+}
+
+// expandConcepts replaces the name of each concept in text with its synonyms.
+func expandConcepts(text string) string {
+	for i := len(concepts) - 1; i >= 0; i-- {
+		text = strings.ReplaceAll(text, concepts[i][0], concepts[i][1])
+	}
+	return text
+}
