@@ -218,6 +218,9 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, over func()) {
 	if bareLF || p.submissionRules(addr) != nil {
 		c.Tolerate()
 	}
+	if c.Tolerant() && v.app == nil { // the API rejects content rather than alter it
+		c.RepairContent()
+	}
 	if err := p.server.registerClient(c, client, most); err != nil {
 		p.rejectConnection(conn, err, true)
 		return nil, nil

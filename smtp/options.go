@@ -212,7 +212,8 @@ type Limits struct {
 	Received int
 	// CommandLine is the maximum length of a command in bytes (default 2048).
 	CommandLine int
-	// LineIn is the maximum length of a content line in bytes (default 1 MB).
+	// LineIn is the maximum length of a content line in bytes (default 1 MB). It does not apply to tolerated
+	// SMTP clients.
 	LineIn int
 	// Idle is the idle timeout (default 300 s).
 	Idle time.Duration

@@ -36,6 +36,7 @@ type identity struct {
 	failures    int       // failed logins
 	allowBareLF bool      // lines may end with a bare LF
 	tolerant    bool      // malformed commands are repaired
+	repairs     bool      // bare CR and NUL in content are repaired
 }
 
 // Login returns the authenticated user, or "". Neither RSET nor EHLO clears it.
@@ -152,7 +153,7 @@ func (c *Conn) readSASLResponse(initial, challenge string) (string, bool) {
 	case "":
 		c.reply(334, gosmtp.NoEnhancedCode, base64.StdEncoding.EncodeToString([]byte(challenge)))
 		c.startTimeout(false)
-		line, err := c.in.readLine(maxAuthLine)
+		line, _, err := c.readLine(maxAuthLine)
 		switch err {
 		case nil:
 		case errTooLong:

@@ -46,7 +46,7 @@ func (c *Conn) bdat(arg string) {
 	}
 	c.in.useLargeBuffer()
 	r.beginChunk(size, last)
-	err := requireFullRead(c.session.Data(r), r.last && r.left == 0)
+	err := requireFullRead(c.session.Data(c.contentForSession(r, &r.validator)), r.last && r.left == 0)
 	c.current = currentCommand{verb: "DOT"}
 	switch broken := r.discardRest(); {
 	case r.err == errReset:

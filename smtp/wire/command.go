@@ -11,6 +11,8 @@ import (
 type command struct {
 	verb string // in upper case
 	arg  string // without surrounding spaces
+	// doubledCR is set if the line of a tolerated client ended with CR CR LF.
+	doubledCR bool
 }
 
 // Errors for command lines that are rejected regardless of their verb.

@@ -175,13 +175,14 @@ func (c *Conn) readCommand() (command, error) {
 	c.in.releaseLargeBuffer()
 	for !c.closing {
 		c.current = currentCommand{verb: "?"}
-		line, err := c.in.readLine(c.o.MaxCommand)
+		line, doubledCR, err := c.readLine(c.o.MaxCommand)
 		var cmd command
 		if err == nil {
 			if c.tolerant {
 				line = repairCommand(line)
 			}
 			cmd, err = parseCommand(line)
+			cmd.doubledCR = doubledCR
 		}
 		switch err {
 		case nil:

@@ -30,6 +30,8 @@ type contentValidator struct {
 	cr    bool // the previous byte was CR
 	at    lineStart
 	fault fault
+	// repaired is set if a contentRepairer follows, so that bare CR and NUL are not faults.
+	repaired bool
 }
 
 // newContentValidator returns a validator with the given limits on content size and line length.
@@ -145,7 +147,7 @@ func (g *contentValidator) checkEnd() {
 
 // fail records f unless there is an earlier fault.
 func (g *contentValidator) fail(f fault) {
-	if g.fault == noFault {
+	if g.fault == noFault && !(g.repaired && (f == bareCR || f == nul)) {
 		g.fault = f
 	}
 }
@@ -175,6 +177,9 @@ type dotReader struct {
 	validator contentValidator
 	done      bool
 	err       error // connection error, or the reply to SMTP smuggling
+	// doubledCR is set if the DATA command ended with CR CR LF. Only then does "." CR CR LF end the content. From any
+	// other client, that sequence could be part of a message written by a third party.
+	doubledCR bool
 }
 
 // newDotReader returns a dotReader with the given limits on content size and line length.
@@ -247,16 +252,18 @@ func (d *dotReader) handleDot() bool {
 	if d.err = unexpectedEOF(d.in.ensureBuffered(2)); d.err != nil {
 		return true
 	}
-	if d.in.buffered()[1] == '\r' {
-		if d.err = unexpectedEOF(d.in.ensureBuffered(3)); d.err != nil {
+	end := 1 // index of the first byte after the dot and the CRs of a line ending
+	for d.in.buffered()[end] == '\r' && (end == 1 || end == 2 && d.doubledCR) {
+		end++
+		if d.err = unexpectedEOF(d.in.ensureBuffered(end + 1)); d.err != nil {
 			return true
 		}
 	}
 	b = d.in.buffered()
-	strict := b[1] == '\r' && b[2] == '\n'
+	strict := end > 1 && b[end] == '\n'
 	switch {
 	case strict && at == afterCRLF:
-		d.in.advance(3)
+		d.in.advance(end + 1)
 		d.in.releaseLargeBuffer() // the session now waits for its commit
 		d.done = true
 		d.validator.checkEnd()

@@ -234,17 +234,18 @@ func (r *reader) skipLine(limit int) error {
 	return errEndless
 }
 
-// checkLine strips the final CRLF from b, and rejects bare LF, bare CR and NUL.
+// checkLine strips the final CRLF from b, and rejects bare LF, bare CR and NUL. With errBareCR and errNUL it also
+// returns the line.
 func checkLine(b []byte) ([]byte, error) {
 	if len(b) < 2 || b[len(b)-2] != '\r' {
 		return nil, errBareLF
 	}
 	b = b[:len(b)-2]
 	if bytes.IndexByte(b, '\r') >= 0 {
-		return nil, errBareCR
+		return b, errBareCR
 	}
 	if bytes.IndexByte(b, 0) >= 0 {
-		return nil, errNUL
+		return b, errNUL
 	}
 	return b, nil
 }

@@ -1,22 +1,69 @@
 package wire
 
 import (
+	"bytes"
+	"cmp"
 	"slices"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"quorumta/mail"
 )
 
 // Tolerate makes the connection accept the malformed commands that devices and scripts send, and that Postfix
-// accepts by default. It does not change how lines or content end. It must be called before Serve.
+// accepts by default. It does not change which content is accepted. It must be called before Serve.
 func (c *Conn) Tolerate() { c.tolerant = true }
 
-// repairCommand normalizes the white space of a command line, and replaces invalid UTF-8 with U+FFFD. That
-// character is harmless in a host name or display name, and repairPath rejects it in an address.
+// Tolerant reports whether Tolerate has been called.
+func (c *Conn) Tolerant() bool { return c.tolerant }
+
+// readLine reads a command or a SASL response. For a tolerated client it allows CR and NUL, removes them from the
+// end of the line, and reports whether the line ended with CR CR LF.
+func (c *Conn) readLine(limit int) (line []byte, doubledCR bool, err error) {
+	line, err = c.in.readLine(limit)
+	if c.tolerant && (err == errBareCR || err == errNUL) {
+		return bytes.TrimRight(line, "\r\x00"), bytes.HasSuffix(line, []byte("\r")), nil
+	}
+	return line, false, err
+}
+
+// repairCommand normalizes the white space of a command line, and replaces invalid UTF-8 and control characters
+// with U+FFFD. That character is harmless in a host name or display name, and repairPath rejects it in an address.
 func repairCommand(line []byte) []byte {
-	s := strings.ToValidUTF8(string(line), string(utf8.RuneError))
-	return []byte(strings.TrimLeft(strings.ReplaceAll(s, "\t", " "), " "))
+	return bytes.TrimLeft(bytes.Map(func(r rune) rune {
+		switch {
+		case r == '\t' || r == '\r':
+			return ' '
+		case unicode.IsControl(r):
+			return utf8.RuneError
+		}
+		return r
+	}, bytes.ToValidUTF8(line, []byte(string(utf8.RuneError)))), " ")
+}
+
+// repairParameters returns the ESMTP parameters in s without repetitions. It also corrects the values that Postfix
+// accepts although they are invalid: an unencoded "=" in xtext, an empty AUTH, and empty or repeated NOTIFY items.
+func repairParameters(s string) string {
+	words := slices.Compact(strings.Fields(s))
+	for i, word := range words {
+		keyword, value, valued := strings.Cut(word, "=")
+		if !valued {
+			continue
+		}
+		switch strings.ToUpper(keyword) {
+		case "AUTH":
+			value = cmp.Or(strings.ReplaceAll(value, "=", "+3D"), "<>")
+		case "ENVID", "ORCPT":
+			value = strings.ReplaceAll(value, "=", "+3D")
+		case "NOTIFY":
+			items := strings.FieldsFunc(strings.ToUpper(value), func(r rune) bool { return r == ',' })
+			slices.Sort(items)
+			value = strings.Join(slices.Compact(items), ",")
+		}
+		words[i] = keyword + "=" + value
+	}
+	return strings.Join(words, " ")
 }
 
 // repairHelloName replaces the characters that parseHelloName rejects with "?", as Postfix does.
@@ -64,7 +111,7 @@ func repairPath(s string) (mailbox, rest string, ok bool) {
 	if end <= 0 {
 		return "", "", false
 	}
-	rest = strings.Join(slices.Compact(strings.Fields(s[end:])), " ")
+	rest = repairParameters(s[end:])
 	mask = mask[:end]
 	start := strings.LastIndexByte(mask, '<') + 1
 	if n := strings.IndexByte(mask[start:], '>'); n >= 0 {

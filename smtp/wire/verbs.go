@@ -21,7 +21,7 @@ func (c *Conn) handle(cmd command) {
 	case "RCPT":
 		c.rcpt(cmd.arg)
 	case "DATA":
-		c.data(cmd.arg)
+		c.data(cmd)
 	case "BDAT":
 		c.bdat(cmd.arg)
 	case "RSET":
@@ -251,12 +251,8 @@ func (c *Conn) requireRecipients() bool {
 }
 
 // data handles the DATA command and the content that follows.
-func (c *Conn) data(arg string) {
-	if arg != "" {
-		c.replyStatus(501, 5, 5, 4, "DATA takes no argument")
-		return
-	}
-	if !c.requireRecipients() {
+func (c *Conn) data(cmd command) {
+	if !c.requireNoArgument(cmd) || !c.requireRecipients() {
 		return
 	}
 	c.reply(354, gosmtp.NoEnhancedCode, "End data with <CR><LF>.<CR><LF>")
@@ -264,7 +260,8 @@ func (c *Conn) data(arg string) {
 	c.startTimeout(true)
 	c.current = currentCommand{verb: "DOT"}
 	d := newDotReader(&c.in, c.o.MaxMessage, c.o.MaxLine)
-	err := requireFullRead(c.session.Data(d), d.done)
+	d.doubledCR = cmd.doubledCR && c.repairs
+	err := requireFullRead(c.session.Data(c.contentForSession(d, &d.validator)), d.done)
 	if broken := d.discardRest(); broken != nil {
 		c.abortContent(broken, d.validator.fault)
 		return
