@@ -60,6 +60,7 @@ func (s *session) Data(r io.Reader) error {
 	if s.submission != nil {
 		r = submission.SeparateBody(r)
 	}
+	r = s.markLongLines(t, r)
 	var h watch.Header
 	s.server.throttle(s.conn.Context())
 	head, err := readHead(r, *buf.bytes, &h)

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
 	"quorumta/internal/policy/submission"
 	"quorumta/mail"
 	"quorumta/mail/header"
+	"quorumta/queue/event"
 	"quorumta/smtp"
 	"quorumta/smtp/smtptest"
 )
@@ -69,6 +71,10 @@ func sloppyDialogue(random *rand.Rand, n int) (lines []string, strict bool) {
 	lines = append(lines, pick("MAIL FROM:", "MAIL\tFROM:", " mail from:")+path("ann")+pick("", " AUTH=<>", " SIZE=9 SIZE=9", " X=1"))
 	lines = append(lines, "RCPT TO:"+path(fmt.Sprint("u", n)), "DATA")
 	pieces := []string{"Subject: x", "X-Job : 7", "", "the text", "  indented", "\tTo: a@b.example", "no field: text", "Büro: 2", ": x"}
+	if random.IntN(4) == 0 {
+		pieces, strict = append(pieces, "X-Job: 8\r", "\r", "10%\r20%", "a\r.\rb\r\r"), false
+		lines[len(lines)-1] += "\r"
+	}
 	var content strings.Builder
 	if random.IntN(10) == 0 {
 		content.WriteString("From ann@them.example Mon Mar  2 08:00:00 2026\r\nSubject: mbox\r\n")
@@ -141,6 +147,21 @@ func TestToleranceDependsOnClient(t *testing.T) {
 			if _, stored := h.message(idOf(t, reply)); !strings.HasPrefix(stored, "Received: from unknown (") || !strings.Contains(stored, "boss@") {
 				t.Errorf("stored content is\n%s\nwant an unknown client and the whole text", stored)
 			}
+		}
+	}
+}
+
+// Long lines are marked for repair only in the mail of trusted clients.
+func TestLongLinesOfTrustedClientsAreMarked(t *testing.T) {
+	for _, c := range []struct {
+		from   string
+		length int
+		want   bool
+	}{{"loopback", 998, false}, {"loopback", 999, true}, {"loopback", 1_100_000, true}, {"nobody", 999, false}} {
+		h := openSubmission(t, func(o *smtp.Options) { o.Listeners[0].Submission.From = c.from })
+		id := h.dialAndGreet().send("Subject: x\r\n\r\n" + strings.Repeat("x", c.length) + "\r\n")
+		if got := slices.Contains(h.accepted(id).Rules, event.LongLines); got != c.want {
+			t.Errorf("with submission from %s, a line of %d octets is marked = %t, want %t", c.from, c.length, got, c.want)
 		}
 	}
 }

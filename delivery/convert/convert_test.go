@@ -148,7 +148,12 @@ func TestConversions(t *testing.T) {
 			want: Want{Lines: true}, in: "Subject: " + word + "\n\nhi\n",
 			out: "Subject: " + word[:984] + "\n" + word[984:] + "\n\nhi\n",
 		},
-		"long word": {want: Want{Lines: true}, in: "Subject: " + long + "\n\nhi\n", out: "Subject:\n " + long + "\n\nhi\n"},
+		"long word": {want: Want{Lines: true}, in: "Subject: " + long + "\n\nhi\n", out: "Subject:\n " + long[:997] + "\n " + long[997:] + "\n\nhi\n"},
+		"long list": {
+			want: Want{Lines: true}, in: "To:" + strings.Repeat("a@b.example,", 100) + "\n\nhi\n",
+			out: "To:" + strings.Repeat("a@b.example,", 82) + "\n " + strings.Repeat("a@b.example,", 18) + "\n\nhi\n",
+		},
+		"long ASCII": {want: Want{Lines: true}, in: "\n" + long + "\n", out: "MIME-Version: 1.0\nContent-Transfer-Encoding: quoted-printable\n\nxxx", contains: true},
 		"long base64": {
 			want: Want{Lines: true}, in: "Content-Transfer-Encoding: base64\n\n" + strings.Repeat("QUJD", 300) + "\n",
 			out: "\n" + strings.Repeat("QUJD", 300)[:75] + "\nDQUJD", contains: true,

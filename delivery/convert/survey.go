@@ -175,6 +175,7 @@ const (
 // Plan lists the conversion for each part of a message.
 type Plan struct {
 	want    Want
+	parts   []part
 	changes []change
 	size    int64
 }
@@ -191,7 +192,7 @@ func (s *Survey) Plan(w Want) (*Plan, error) {
 	if w.SevenBit && s.signed {
 		return nil, ErrSealed
 	}
-	p := &Plan{want: w, changes: make([]change, len(s.parts)), size: s.size}
+	p := &Plan{want: w, parts: s.parts, changes: make([]change, len(s.parts)), size: s.size}
 	for i := range s.parts {
 		x := &s.parts[i]
 		eight, long := w.SevenBit && x.eight, w.Lines && x.long

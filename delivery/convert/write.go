@@ -7,6 +7,7 @@ import (
 	"io"
 	"mime/quotedprintable"
 	"strings"
+	"unicode/utf8"
 
 	"quorumta/mail/header"
 )
@@ -78,7 +79,7 @@ func (c *reader) writeHeader(e *entity) {
 		encoding = "7bit" // the content is 7-bit after conversion
 	}
 	if encoding != "" {
-		raw = withTransferEncoding(e, encoding)
+		raw = withTransferEncoding(e, encoding, c.change == toQuoted && !c.plan.parts[c.n-1].eight)
 	}
 	if !e.signed && (c.plan.want.SevenBit && c.n > 1 || c.plan.want.Header && c.n == 1) {
 		raw = asciiHeader(raw)
@@ -88,13 +89,13 @@ func (c *reader) writeHeader(e *entity) {
 		return
 	}
 	for line := range bytes.Lines(raw) {
-		c.writeFolded(line)
+		c.writeFolded(bytes.Clone(line))
 	}
 }
 
 // withTransferEncoding returns the header of e with its Content-Transfer-Encoding replaced. A non-MIME message
-// also gets MIME-Version and, if it has no Content-Type, the charset unknown-8bit (RFC 1428).
-func withTransferEncoding(e *entity, encoding string) []byte {
+// also gets MIME-Version and, unless it is ASCII or has a Content-Type, the charset unknown-8bit (RFC 1428).
+func withTransferEncoding(e *entity, encoding string, ascii bool) []byte {
 	var out []byte
 	label := []byte("Content-Transfer-Encoding: " + encoding + "\r\n")
 	if start, end := findField(e.raw, "Content-Transfer-Encoding"); start < end {
@@ -113,26 +114,44 @@ func withTransferEncoding(e *entity, encoding string) []byte {
 		return out
 	}
 	more := []byte("MIME-Version: 1.0\r\n")
-	if _, ok := fieldValue(e.raw, "Content-Type"); !ok {
+	if _, ok := fieldValue(e.raw, "Content-Type"); !ok && !ascii {
 		more = append(more, "Content-Type: text/plain; charset=unknown-8bit\r\n"...)
 	}
 	at := bytes.Index(out, label)
 	return append(append(append([]byte{}, out[:at]...), more...), out[at:]...)
 }
 
-// writeFolded writes a header line, folding it at white space if it is too long (RFC 5322, section 2.2.3). A
-// line without white space is written unchanged.
+// writeFolded writes a header line, folding it at white space if it is too long (RFC 5322, section 2.2.3). If there
+// is none, it inserts a space after a comma or semicolon or, like Postfix, at the limit. It modifies line.
 func (c *reader) writeFolded(line []byte) {
 	for len(bytes.TrimRight(line, "\r\n")) > MaxLine {
 		at := bytes.LastIndexAny(line[1:MaxLine], " \t") + 1
-		if at <= 0 || len(bytes.Trim(line[:at], " \t")) == 0 {
-			break
+		insert := len(bytes.Trim(line[:at], " \t")) == 0
+		if insert {
+			at = splitPoint(line)
 		}
 		c.out.Write(line[:at])
 		c.out.WriteString("\r\n")
+		if insert {
+			at--
+			line[at] = ' '
+		}
 		line = line[at:]
 	}
 	c.out.Write(line)
+}
+
+// splitPoint returns the offset at which to split an overlong header line that cannot be folded. It is at least 2,
+// so that the rest is shorter even with a space before it.
+func splitPoint(line []byte) int {
+	if at := bytes.LastIndexAny(line[:MaxLine], ",;"); at > 0 {
+		return at + 1
+	}
+	at := MaxLine
+	for at > MaxLine-utf8.UTFMax && !utf8.RuneStart(line[at]) {
+		at--
+	}
+	return at
 }
 
 // text writes a piece of a body with the current conversion applied.

@@ -24,7 +24,8 @@ const (
 // Lines is the policy for lines longer than 998 octets (RFC 5321, section 4.5.3.1.6).
 type Lines string
 
-// The Lines policies. The default, "", is LinesLeave.
+// The Lines policies. The default, "", is LinesRepair for unsigned mail from trusted clients, and otherwise
+// LinesLeave.
 const (
 	LinesLeave  Lines = "leave"
 	LinesRepair Lines = "repair"

@@ -1,13 +1,16 @@
 package outgoing
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"quorumta/delivery/convert"
 	"quorumta/delivery/egress"
 	"quorumta/mail"
+	"quorumta/mail/header"
 )
 
 // Fit converts 8-bit content and overlong lines as how specifies, or returns a *Refusal if the message cannot
@@ -16,8 +19,9 @@ import (
 func (l *Letter) Fit(sevenBit bool, how egress.Convert) error {
 	eight := sevenBit && how.EightBit != egress.EightBitLeave
 	long := how.LongLines == egress.LinesRepair || how.LongLines == egress.LinesRefuse
-	if !eight && !long {
-		return nil
+	byDefault, err := l.repairsByDefault(how)
+	if err != nil || !eight && !long && !byDefault {
+		return err
 	}
 	survey, err := l.survey()
 	switch {
@@ -28,7 +32,12 @@ func (l *Letter) Fit(sevenBit bool, how egress.Convert) error {
 	case eight && how.EightBit == egress.EightBitRefuse && survey.EightBit:
 		return permanentRefusal("5.6.3", "the message has 8-bit content, which the server does not accept")
 	}
-	plan, err := survey.Plan(convert.Want{SevenBit: eight, Header: eight && !l.UTF8, Lines: how.LongLines == egress.LinesRepair})
+	want := convert.Want{SevenBit: eight, Header: eight && !l.UTF8, Lines: byDefault || how.LongLines == egress.LinesRepair}
+	plan, err := survey.Plan(want)
+	if err != nil && byDefault { // the server may accept the long lines
+		want.Lines = false
+		plan, err = survey.Plan(want)
+	}
 	if err != nil {
 		return conversionFailure(how, err)
 	}
@@ -39,6 +48,29 @@ func (l *Letter) Fit(sevenBit bool, how egress.Convert) error {
 		l.Content, l.Open, l.Size = plan.Reader(l.Content), convertedOpener(plan, l.Open), plan.Size()
 	}
 	return nil
+}
+
+// repairsByDefault reports whether overlong lines are to be repaired although the transport does not say so. A
+// message that keeps a DKIM or ARC signature is left alone: the repair would certainly break the signature, whereas
+// the server may accept the lines.
+func (l *Letter) repairsByDefault(how egress.Convert) (bool, error) {
+	if how.LongLines != "" || !l.stored.longLines || l.Delivers {
+		return false, nil
+	}
+	content, err := l.Open()
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = content.Close() }()
+	h, err := header.Read(bufio.NewReader(content), maxHeader)
+	if errors.Is(err, header.ErrTooLong) {
+		return false, nil
+	}
+	removed := header.Select(l.Remove)
+	signed := slices.ContainsFunc(h, func(f header.Field) bool {
+		return (f.Is("DKIM-Signature") || f.Is("ARC-Message-Signature")) && !removed(f)
+	})
+	return !signed, err
 }
 
 // survey scans the content for 8-bit data and overlong lines.

@@ -65,10 +65,15 @@ type storedMessage struct {
 	// open opens the original content if Edit or Fit has changed it. Otherwise it is nil.
 	open         func() (io.ReadCloser, error)
 	doubleBounce bool
+	longLines    bool
 }
 
 // SetDoubleBounce records whether the letter is a DSN about a message with the null sender.
 func (l *Letter) SetDoubleBounce(is bool) { l.stored.doubleBounce = is }
+
+// SetLongLines records whether the letter came from a trusted client and has overlong lines, which Fit then
+// repairs by default.
+func (l *Letter) SetLongLines(has bool) { l.stored.longLines = has }
 
 // Form is the final form of a message, ready to send.
 type Form struct {

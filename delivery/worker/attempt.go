@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"io"
+	"slices"
 	"time"
 
 	"go.opentelemetry.io/otel/codes"
@@ -19,6 +20,7 @@ import (
 	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
@@ -112,6 +114,7 @@ func (a *Attempt) prepareContent(ctx context.Context, content io.Reader, peer tr
 		Add: a.Handling.Add, Remove: a.Handling.Remove, UTF8: accepted.Envelope.UTF8, Now: a.pool.o.Now(), Transport: a.Transport,
 	}
 	l.SetDoubleBounce(accepted.IsDoubleBounce())
+	l.SetLongLines(slices.Contains(accepted.Rules, event.LongLines))
 	l.Facts.Span = trace.SpanFromContext(ctx)
 	l.Edit(accepted.Header)
 	err := l.Fit(peer.SevenBit, a.way.Conversion())

@@ -58,6 +58,10 @@ func (a *Accepted) IsDoubleBounce() bool {
 // "sendmail -odq". Its Due is no promise to the sender, so a retry may send it earlier.
 const QueueOnly = "(queue only)"
 
+// LongLines in Accepted.Rules marks a message from a trusted client that has lines longer than 998
+// octets. They are repaired on delivery unless the transport specifies otherwise.
+const LongLines = "(long lines)"
+
 // NotBefore returns the release time that the sender requested (RFC 4865), or the zero time if
 // there is none. Nothing may be done with the message before then (PROTOCOL 59).
 func (a *Accepted) NotBefore() time.Time {
