@@ -98,6 +98,9 @@ func (w *walker) step() error {
 		}
 		return err
 	}
+	if errors.Is(err, bufio.ErrBufferFull) && line[len(line)-1] == '\r' && w.in.UnreadByte() == nil {
+		line = line[:len(line)-1] // keep CRLF in one piece
+	}
 	first := !w.inLine
 	w.inLine = !ended
 	text := line
