@@ -141,6 +141,8 @@ func (t *Table) meaningOfCode(stage Stage, r mail.Reply) Meaning {
 var (
 	// namesSender matches a reply that explicitly attributes a limit to the envelope. Rspamd names the limit.
 	namesSender = regexp.MustCompile(`(?i)sender address|\b(this|per|each|envelope)[ -]sender|from address|ratelimit "(from|sender|to|rcpt|bounce)`)
+	// namesUser matches a reply that attributes a limit to a mail address.
+	namesUser = regexp.MustCompile(`(?i)\b(user|sender) <?@`)
 	// bareRate matches a reply that reports a rate limit without any hint of whose it is.
 	bareRate = regexp.MustCompile(`(?i)^4\d\d (4\.\d+\.\d+ )?(error: )?rate.?limit(ed| exceeded| reached| hit)?\W*((please )?(try|retry)( again)? later\W*)?$`)
 )
@@ -165,7 +167,9 @@ func (c Class) attributeLimit(from Source, r mail.Reply) Class {
 		return account
 	case c.Do == Wait && (name == "sender-quota" || name == "sender-rate" || name == "address-rate"):
 		mayBeRecipient := name == "address-rate" && from.Stage == AtRcpt
-		if !mayBeRecipient && (namesAddress(r, from.Login) || !namesSender.MatchString(normalizeReply(r))) {
+		line := normalizeReply(r)
+		oneSender := namesSender.MatchString(line) || strings.Contains(from.Login, "@") && namesUser.MatchString(line)
+		if !mayBeRecipient && (namesAddress(r, from.Login) || !oneSender) {
 			return account
 		}
 		c.Temporary = true

@@ -27,7 +27,6 @@ var (
 func TestLimitsOfOurAccount(t *testing.T) {
 	all := table(t, Settings{})
 	checkScope(t, all, loggedIn, inTransaction, ScopeAccount, true, `550 User me@site.example has exceeded its 24-hour sending limit. Messages to 25 recipients out of 25
-		550 User other@site.example has exceeded its 24-hour sending limit
 		550 5.4.5 Daily SMTP relay limit exceeded for user.
 		554 5.7.1 <ME@site.example>: Sender address rejected: daily quota exceeded
 		450 4.7.1 <me@site.example>: Sender address rejected: rate limit exceeded
@@ -66,6 +65,7 @@ func TestLimitsOfOurAccount(t *testing.T) {
 func TestOtherLimitsStayNarrow(t *testing.T) {
 	all, rcpt, data := table(t, Settings{}), []Stage{AtRcpt}, []Stage{AtData}
 	checkScope(t, all, loggedIn, inTransaction, ScopeSender, true, `450 4.7.1 <bulk@site.example>: Sender address rejected: rate limit exceeded
+		550 User other@site.example has exceeded its 24-hour sending limit
 		554 5.7.1 <bulk@site.example>: Sender address rejected: daily quota exceeded`)
 	checkScope(t, all, Source{Relay: true}, inTransaction, ScopeSender, true, "550 User a@site.example has exceeded its 24-hour sending limit")
 	checkScope(t, all, loggedIn, rcpt, ScopeRecipient, false, `552 5.2.2 Quota exceeded
