@@ -153,7 +153,7 @@ func (c *Conn) readSASLResponse(initial, challenge string) (string, bool) {
 	case "":
 		c.reply(334, gosmtp.NoEnhancedCode, base64.StdEncoding.EncodeToString([]byte(challenge)))
 		c.startTimeout(false)
-		line, _, err := c.readLine(maxAuthLine)
+		line, err := c.trimLine(c.in.readLine(maxAuthLine))
 		switch err {
 		case nil:
 		case errTooLong:

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -175,29 +176,43 @@ func (c *Conn) readCommand() (command, error) {
 	c.in.releaseLargeBuffer()
 	for !c.closing {
 		c.current = currentCommand{verb: "?"}
-		line, doubledCR, err := c.readLine(c.o.MaxCommand)
-		var cmd command
-		if err == nil {
-			if c.tolerant {
-				line = repairCommand(line)
-			}
-			cmd, err = parseCommand(line)
-			cmd.doubledCR = doubledCR
-		}
+		cmd, err := c.parseLine(c.in.readLine(c.o.MaxCommand))
 		switch err {
 		case nil:
 			c.current = currentCommand{verbLabel(cmd.verb), cmd.arg}
 			return cmd, nil
-		case errTooLong:
-			c.replyStatus(500, 5, 5, 2, fmt.Sprintf("Line too long: at most %d octets", c.o.MaxCommand))
-		case errBareLF, errBareCR, errNUL, errControl, errNotUTF8:
-			c.replyStatus(500, 5, 5, 2, "Syntax error: "+err.Error())
+		case errTooLong, errBareLF, errBareCR, errNUL, errControl, errNotUTF8:
+			c.rejectLine(err)
 		default:
 			return command{}, err
 		}
 		c.startTimeout(false)
 	}
 	return command{}, io.EOF
+}
+
+// parseLine returns the command in a result of readLine. Like rejectLine, it is separate from readCommand so that
+// its frame is not on the stack of an idle connection, which would then need a stack of twice the size.
+func (c *Conn) parseLine(line []byte, err error) (command, error) {
+	doubledCR := bytes.HasSuffix(line, []byte("\r"))
+	if line, err = c.trimLine(line, err); err != nil {
+		return command{}, err
+	}
+	if c.tolerant {
+		line = repairCommand(line)
+	}
+	cmd, err := parseCommand(line)
+	cmd.doubledCR = doubledCR
+	return cmd, err
+}
+
+// rejectLine replies to a malformed command line.
+func (c *Conn) rejectLine(err error) {
+	text := "Syntax error: " + err.Error()
+	if err == errTooLong {
+		text = fmt.Sprintf("Line too long: at most %d octets", c.o.MaxCommand)
+	}
+	c.replyStatus(500, 5, 5, 2, text)
 }
 
 // handleReadError queues a final reply for a read error if the client can still receive one, and reports

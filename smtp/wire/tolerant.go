@@ -18,14 +18,13 @@ func (c *Conn) Tolerate() { c.tolerant = true }
 // Tolerant reports whether Tolerate has been called.
 func (c *Conn) Tolerant() bool { return c.tolerant }
 
-// readLine reads a command or a SASL response. For a tolerated client it allows CR and NUL, removes them from the
-// end of the line, and reports whether the line ended with CR CR LF.
-func (c *Conn) readLine(limit int) (line []byte, doubledCR bool, err error) {
-	line, err = c.in.readLine(limit)
+// trimLine takes a result of readLine. For a tolerated client it allows CR and NUL, and removes them from the end
+// of the line.
+func (c *Conn) trimLine(line []byte, err error) ([]byte, error) {
 	if c.tolerant && (err == errBareCR || err == errNUL) {
-		return bytes.TrimRight(line, "\r\x00"), bytes.HasSuffix(line, []byte("\r")), nil
+		return bytes.TrimRight(line, "\r\x00"), nil
 	}
-	return line, false, err
+	return line, err
 }
 
 // repairCommand normalizes the white space of a command line, and replaces invalid UTF-8 and control characters
