@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 )
 
@@ -30,12 +31,17 @@ type Survey struct {
 type part struct {
 	media, encoding string
 	leaf, signed    bool
+	// plain is set for a whole message without any MIME header field.
+	plain bool
 	// eight reports 8-bit content in the body, and eightHeader in the header (unless that is the top-level
 	// header). long and longHeader report overlong lines.
 	eight, eightHeader, long, longHeader bool
 	// octets is the body size. escaped counts the octets that quoted-printable expands to three.
 	octets, escaped int64
 }
+
+// mimeFields are the header fields that show that a message uses MIME.
+var mimeFields = []string{"MIME-Version", "Content-Type", "Content-Transfer-Encoding"}
 
 // surveyor is the visitor that builds a Survey.
 type surveyor struct {
@@ -95,6 +101,10 @@ func (c *statsReader) Read(p []byte) (int, error) {
 // entity starts a new part and checks its header.
 func (v *surveyor) entity(e *entity) {
 	p := part{media: e.media, encoding: e.encoding, leaf: e.leaf, signed: e.signed}
+	p.plain = len(v.s.parts) == 0 && !slices.ContainsFunc(mimeFields, func(name string) bool {
+		start, end := findField(e.raw, name)
+		return start < end
+	})
 	for line := range bytes.Lines(e.raw) {
 		p.longHeader = p.longHeader || len(bytes.TrimRight(line, "\r\n")) > MaxLine
 	}
@@ -146,6 +156,9 @@ type Want struct {
 	SevenBit, Header bool
 	// Lines requires breaking overlong lines, except in signed parts.
 	Lines bool
+	// KeepPlain makes Lines break the lines of a non-MIME message with CRLF and a space, as Postfix does, instead
+	// of encoding the message. Its readers may be programs that do not decode MIME.
+	KeepPlain bool
 }
 
 // Reasons why a message cannot be converted.
@@ -170,6 +183,8 @@ const (
 	wrapBase64
 	// toFields encodes a body that consists of header-like fields, one field at a time.
 	toFields
+	// breakLines inserts CRLF and a space into overlong lines.
+	breakLines
 )
 
 // Plan lists the conversion for each part of a message.
@@ -208,6 +223,9 @@ func (s *Survey) Plan(w Want) (*Plan, error) {
 		if p.changes[i] = x.change(); p.changes[i] == unchanged && eight {
 			return nil, ErrFixed
 		}
+		if w.KeepPlain && x.plain && !eight {
+			p.changes[i] = breakLines
+		}
 		p.size += x.growth(p.changes[i])
 	}
 	return p, nil
@@ -242,7 +260,7 @@ func (x *part) growth(c change) int64 {
 	switch c {
 	case unchanged:
 		return 0
-	case wrapBase64:
+	case wrapBase64, breakLines:
 		return x.octets / 20
 	case toBase64:
 		return x.octets/3*4 + x.octets/28 - x.octets + 100

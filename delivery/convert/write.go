@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
+	"math/bits"
 	"mime/quotedprintable"
 	"strings"
 	"unicode/utf8"
@@ -175,6 +176,8 @@ func (c *reader) text(piece []byte, first, last bool) {
 		_, _ = c.body.Write(piece)
 	case c.change == wrapQuoted || c.change == wrapBase64:
 		c.writeWrapped(piece)
+	case c.change == breakLines:
+		c.writeBroken(piece)
 	default:
 		c.out.Write(piece)
 	}
@@ -222,6 +225,23 @@ func (c *reader) writeWrapped(piece []byte) {
 		default:
 			c.out.WriteByte('?') // equally invalid in base64, but 7-bit
 		}
+		c.column++
+	}
+}
+
+// writeBroken writes text, and continues it after CRLF and a space where a line would exceed MaxLine. It does not
+// split a UTF-8 sequence.
+func (c *reader) writeBroken(piece []byte) {
+	for _, b := range piece {
+		size := 1
+		if b >= 0xc0 {
+			size = bits.LeadingZeros8(^b)
+		}
+		if c.column+size > MaxLine {
+			c.out.WriteString("\r\n ")
+			c.column = 1
+		}
+		c.out.WriteByte(b)
 		c.column++
 	}
 }

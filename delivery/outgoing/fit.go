@@ -32,7 +32,9 @@ func (l *Letter) Fit(sevenBit bool, how egress.Convert) error {
 	case eight && how.EightBit == egress.EightBitRefuse && survey.EightBit:
 		return permanentRefusal("5.6.3", "the message has 8-bit content, which the server does not accept")
 	}
-	want := convert.Want{SevenBit: eight, Header: eight && !l.UTF8, Lines: byDefault || how.LongLines == egress.LinesRepair}
+	want := convert.Want{
+		SevenBit: eight, Header: eight && !l.UTF8, Lines: byDefault || how.LongLines == egress.LinesRepair, KeepPlain: byDefault,
+	}
 	plan, err := survey.Plan(want)
 	if err != nil && byDefault { // the server may accept the long lines
 		want.Lines = false
