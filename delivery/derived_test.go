@@ -76,6 +76,29 @@ func TestBounceChainsEnd(t *testing.T) {
 	}
 }
 
+// A DSN that left with a rewritten sender and is handed back causes a double bounce, which keeps the null sender.
+func TestReinjectedBounceWithSender(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := open(t, nil)
+		h.remote("no.example").reply = always("RCPT", "550 5.1.1 unknown")
+		filter, sender, id := h.remote("filter.example"), address("relay@filter.example"), "<1@app.example>"
+		for i, wantDouble := range []bool{false, true} {
+			h.submit(func(s *queue.Submission) { s.Envelope.From, s.HeaderID = sender, id }, "x@no.example")
+			h.waitEmpty()
+			if len(filter.got()) != i+1 {
+				t.Fatalf("the filter received %d messages, want %d", len(filter.got()), i+1)
+			}
+			m, err := netmail.ReadMessage(strings.NewReader(filter.got()[i].content))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if id = m.Header.Get("Message-ID"); strings.HasPrefix(id, "<double-bounce.") != wantDouble {
+				t.Errorf("DSN %d has the Message-ID %s, want double bounce = %t", i, id, wantDouble)
+			}
+		}
+	})
+}
+
 // A double bounce that a content filter hands back is still recognized.
 func TestReinjectedDoubleBounce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"quorumta/internal/policy/submission"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/event"
 	"quorumta/smtp/watch"
 )
 
@@ -282,7 +283,7 @@ func (s *session) recordAccepted(t *transaction, id mail.MessageID) {
 		slog.String("tls", s.client.TLS),
 		slog.Int64("size", t.size),
 		slog.Int("shard", int(id.Shard())),
-		slog.String("rule", strings.Join(t.rules, ",")),
+		slog.String("rule", strings.Join(event.RuleNames(t.rules), ",")),
 	}
 	if s.client.Login != "" {
 		attrs = append(attrs, slog.String("login", s.client.Login))

@@ -113,6 +113,7 @@ func (s *session) discardContent(t *transaction, r io.Reader, head, buf []byte, 
 func (s *session) acknowledgeDiscarded(t *transaction) error {
 	t.accepted = true
 	s.server.o.Log.InfoContext(t.trace.ctx, "discarded", "client", s.client.IP, "helo", s.client.Helo,
-		"from", t.envelope.From.String(), "to", formatRecipients(t.envelope.Recipients), "size", t.size, "rule", strings.Join(t.rules, ","))
+		"from", t.envelope.From.String(), "to", formatRecipients(t.envelope.Recipients), "size", t.size,
+		"rule", strings.Join(event.RuleNames(t.rules), ","))
 	return &gosmtp.SMTPError{Code: 250, EnhancedCode: gosmtp.EnhancedCode{2, 0, 0}, Message: "Ok"}
 }

@@ -331,6 +331,7 @@ func (r *report) subjectField() string {
 
 // newMessageID returns a Message-ID for the DSN. It is unique because a message gets at most one DSN of each
 // kind at a time.
+// Accepted.Derive recognizes this format.
 func (r *report) newMessageID() string {
 	return fmt.Sprintf("<%s.%d.%d@%s>", r.m.Accepted.ID, r.kind, r.now.UnixMicro(), sanitize(r.Hostname, true, 255))
 }

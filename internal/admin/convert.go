@@ -198,7 +198,7 @@ func acceptanceDetails(e *event.Accepted) *api.Born {
 		From: e.Envelope.From.String(), To: envelopeRecipients(e.Envelope), Size: e.Size, Priority: int(e.Envelope.Priority),
 		Digest: formatDigest(e.Digest), HeaderID: e.HeaderID, Subject: encoded.Words(e.Subject),
 		Caller:  api.Caller{Client: e.Client.IP, Helo: e.Client.Helo, Protocol: e.Client.Protocol, Login: e.Client.Login},
-		Decided: api.Decided{Rules: e.Rules, ResentOf: e.Resent.Of}, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
+		Decided: api.Decided{Rules: event.RuleNames(e.Rules), ResentOf: e.Resent.Of}, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
 		DeliverBy: optionalTime(e.Envelope.DeliverBy.At), Return: e.Envelope.DeliverBy.Return,
 	}
 	for _, edit := range e.Header {

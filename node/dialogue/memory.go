@@ -19,6 +19,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/event"
 	"quorumta/smtp"
 )
 
@@ -62,7 +63,7 @@ func (*upload) Abort() {}
 // Commit implements smtp.Upload by printing the envelope and the actions of rules.
 func (u *upload) Commit(s queue.Submission) (mail.MessageID, error) {
 	say := func(format string, a ...any) { _, _ = fmt.Fprintf(u.out, "  "+format+"\n", a...) }
-	say("accepted: from <%s>, %d bytes, by %s", s.Envelope.From, u.content.Len(), strings.Join(s.Rules, ", "))
+	say("accepted: from <%s>, %d bytes, by %s", s.Envelope.From, u.content.Len(), strings.Join(event.RuleNames(s.Rules), ", "))
 	for i, r := range s.Envelope.Recipients {
 		say("to <%s>", r.Address)
 		for _, t := range s.Treatments {

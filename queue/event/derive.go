@@ -23,12 +23,20 @@ const (
 // survives a content filter or another relay that hands the message back.
 const doubleBounceID = "<double-bounce."
 
+// isDSNID reports whether id has the format of the Message-ID of our other DSNs, "<queueID.kind.microseconds@host>".
+func isDSNID(id string) bool {
+	local, _, _ := strings.Cut(id, "@")
+	f := strings.Split(local, ".")
+	return len(f) == 3 && len(f[0]) > 16 && len(f[1]) == 1 && len(f[2]) >= 15 && strings.Trim(f[1]+f[2], "0123456789") == ""
+}
+
 // Derive completes draft as a message generated from a. It is the only constructor of derived
 // messages (PROTOCOL 58): it records the origin and passes on REQUIRETLS (RFC 8689, section 5).
 //
 // It returns nil for a DSN about a double bounce, which ends every chain of DSNs: a DSN has the
-// null sender, and a DSN about a message with the null sender is a double bounce. The caller must
-// write the returned HeaderID into the Message-ID header of a DSN.
+// null sender, and a DSN about a message with the null sender is a double bounce. So is a DSN about
+// one of our DSNs that left with a rewritten sender and came back. The caller must write the returned
+// HeaderID into the Message-ID header of a DSN.
 func (a *Accepted) Derive(how Derivation, draft Accepted) *Accepted {
 	draft.Envelope.RequireTLS = a.Envelope.RequireTLS
 	switch how {
@@ -36,7 +44,7 @@ func (a *Accepted) Derive(how Derivation, draft Accepted) *Accepted {
 		if a.IsDoubleBounce() {
 			return nil
 		}
-		if a.Envelope.From.IsNull() {
+		if a.Envelope.From.IsNull() || isDSNID(a.HeaderID) {
 			draft.HeaderID = doubleBounceID + strings.TrimPrefix(draft.HeaderID, "<")
 		}
 		draft.Cause, draft.Trace = a.ID, a.Trace
@@ -61,6 +69,15 @@ const QueueOnly = "(queue only)"
 // LongLines in Accepted.Rules marks a message from a trusted client that has lines longer than 998
 // octets. They are repaired on delivery unless the transport specifies otherwise.
 const LongLines = "(long lines)"
+
+// RuleNames returns the names of the policy rules in rules, without the markers QueueOnly and LongLines.
+func RuleNames(rules []string) []string {
+	isMarker := func(name string) bool { return name == QueueOnly || name == LongLines }
+	if !slices.ContainsFunc(rules, isMarker) {
+		return rules
+	}
+	return slices.DeleteFunc(slices.Clone(rules), isMarker)
+}
 
 // NotBefore returns the release time that the sender requested (RFC 4865), or the zero time if
 // there is none. Nothing may be done with the message before then (PROTOCOL 59).
