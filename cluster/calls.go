@@ -34,6 +34,7 @@ func (n *Node) registerHandlers() {
 	n.Handle(methodContent, func(_ context.Context, _ string, body []byte) ([]byte, error) { return n.localContent(string(body)) })
 	n.Handle(methodReleased, jsoncall.Handler(n.serveReleased))
 	n.Handle(methodStanding, jsoncall.Handler(n.serveStanding))
+	n.Handle(methodPromises, jsoncall.Handler(n.servePromises))
 	n.Handle(lead.MethodTransfer, jsoncall.Handler(n.mover.Here))
 	n.Handle(lead.MethodNotice, jsoncall.Handler(n.mover.Notice))
 	n.Handle(digest.MethodCompare, jsoncall.Handler(n.digests.Compare))

@@ -169,7 +169,7 @@ func (n *Node) checkLeaderReachable(shard ShardID) error {
 	if err != nil {
 		return err
 	}
-	if _, ok := r.Term(); !ok {
+	if !r.MayPropose() {
 		return fmt.Errorf("this node leads the shard, but is still taking over or has lost contact with a quorum%.0w", ErrNotLeader)
 	}
 	return nil

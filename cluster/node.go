@@ -82,6 +82,9 @@ const (
 	// adaptiveTimeoutLevel is the first format version in which a leader may request a longer heartbeat
 	// timeout from its followers. An older version would forget its promise after a restart.
 	adaptiveTimeoutLevel = 7
+	// earlyElectionLevel is the first format version in which a leader may be elected while an earlier lease is
+	// valid. An older version would not wait for that lease.
+	earlyElectionLevel = 10
 )
 
 // newNode creates the parts of a node that need no disk access.
@@ -280,8 +283,8 @@ func (n *Node) Leader(shard ShardID) string {
 	return leader
 }
 
-// Term returns the term in which this node is the shard's active leader: Lead has been called and the lease is
-// valid. Otherwise ok is false. It is also false while the shard's replicas are known to differ and no
+// Term returns the term in which this node is the shard's active leader: Lead has been called and its lease is
+// the only valid one. Otherwise ok is false. It is also false while the shard's replicas are known to differ and no
 // majority agrees (PROTOCOL 23); proposals are still accepted then, but nothing may be delivered.
 func (n *Node) Term(shard ShardID) (term uint64, ok bool) {
 	g, err := localOf(n).group(shard)

@@ -147,6 +147,8 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 		Connect:       func(lost func(string)) *wire.Layer { return n.port.Open(shard, lost) },
 		Framed:        func() bool { return n.clusterMap.Now().Level >= framedLevel },
 		Peers:         groupPeers{n.Node},
+		Promises:      groupPeers{n.Node}.promises(shard),
+		Early:         func() bool { return n.clusterMap.Now().Level >= earlyElectionLevel },
 		Heartbeat:     n.o.Heartbeat,
 		MostHeartbeat: n.o.maxHeartbeat,
 		Patient:       func() bool { return n.clusterMap.Now().Level >= adaptiveTimeoutLevel },

@@ -19,7 +19,7 @@ import (
 )
 
 // newest is the newest format version.
-const newest = 7
+const newest = 10
 
 // world is a simulated cluster in one synctest bubble.
 type world struct {

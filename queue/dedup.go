@@ -149,6 +149,7 @@ func (h *ownerShards) First(ctx context.Context, shard uint16, key event.Key) (m
 	}
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
+	defer h.q.shards.watchLeader(shard, leader, cancel)()
 	return call.Do[dedupRequest, mail.MessageID](ctx, h.q.members.Call, leader, callFirst, ask)
 }
 

@@ -25,6 +25,7 @@ func (q *Queue) newLeaderOptions() *office.Options {
 		Shards:        &q.shards,
 		Members:       q.members,
 		Leaders:       q.members,
+		Exclusive:     q.node.AwaitExclusive,
 		View:          q.shards.cachedView,
 		Spawn:         q.shards.spawn,
 		Unsettled:     q.unsettled,

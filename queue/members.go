@@ -41,7 +41,8 @@ func (m *members) Others() []string {
 
 // Alive reports whether the member has responded recently. It implements call.Members.
 func (m *members) Alive(name string) bool {
-	return slices.ContainsFunc(m.node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == name && n.Alive })
+	return !m.node.Suspects(name) &&
+		slices.ContainsFunc(m.node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == name && n.Alive })
 }
 
 // Shards returns the IDs of the cluster's shards. It implements call.Leaders.

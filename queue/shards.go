@@ -161,7 +161,9 @@ func (q *Queue) RunLeaders(ctx context.Context, f func(context.Context, *Leader)
 		q.unsettled.Recall(ctx, o.Shard())
 		var guard sync.WaitGroup
 		guard.Go(func() { q.unsettled.Guard(ctx, o.Shard()) })
-		f(ctx, o)
+		if q.node.AwaitExclusive(ctx, o.Shard(), o.Term()) == nil {
+			f(ctx, o)
+		}
 		guard.Wait() // ctx has ended
 	})
 }

@@ -130,7 +130,8 @@ func (g *Group) reconfigure(ctx context.Context, next func([]raft.Server) ([]raf
 	if err != nil {
 		return err
 	}
-	if !r.isActiveLeader(r.activeTerm.Load()) {
+	// An earlier lease is known to have ended only through the voters that sustained it.
+	if term := r.activeTerm.Load(); !r.isActiveLeader(term) || !r.isExclusive(term) {
 		return ErrNotLeader
 	}
 	servers, base, settled := g.Configuration()

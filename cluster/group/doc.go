@@ -2,14 +2,14 @@
 //
 // A Group outlives its replica: Run opens a replica, serves it, and closes it when it must be reopened
 // (PROTOCOL 6, 8, 29) or the node stops. The node is the active leader from the time a barrier of its term has
-// been applied until the first sign that it has lost leadership. The lease is the period in which no other
-// node can become the leader; it is computed from the send times of acknowledged appends. The methods of Group
-// are safe for concurrent use.
+// been applied until the first sign that it has lost leadership. The lease is the period in which no later
+// leader delivers mail; it is computed from the send times of acknowledged appends, and a new leader waits for
+// it to end (exclusive.go). The methods of Group are safe for concurrent use.
 //
 // Package transport has some of the guards. The others are listed here, and each has a test that fails without
 // it:
 //
-//   - A dead leader is replaced immediately (failover.go).
+//   - A failed leader is replaced without a random timeout (election.go, failover.go).
 //   - A leader whose disk stalls offers leadership to another replica (resign.go, succession.go).
 //   - A replica that has lost the end of its log does not vote (open.go).
 //   - Installing a snapshot over a longer log reopens the replica (open.go).

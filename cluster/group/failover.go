@@ -12,6 +12,9 @@ import (
 	"quorumta/cluster/transport"
 )
 
+// Until every member supports early elections (election.go), a leader whose process has exited is replaced as
+// soon as its lease has ended.
+
 const (
 	// standingTimeout limits probing the leader, and polling other replicas that probe it. It allows for more
 	// than two round trips between distant nodes.
@@ -75,9 +78,7 @@ func (r *replica) runFailover(ctx context.Context, leader raft.ServerID) bool {
 		if !ok {
 			return false
 		}
-		select {
-		case <-time.After(time.Until(o.at)):
-		case <-ctx.Done():
+		if !pause(ctx, time.Until(o.at)) {
 			return false
 		}
 		if _, now := r.raft.LeaderWithID(); now != leader && now != "" {
@@ -199,9 +200,7 @@ func (r *replica) refusesConnections(ctx context.Context, leader raft.ServerID) 
 		if r.g.o.Peers.Refused(ctx, leader) {
 			return true
 		}
-		select {
-		case <-time.After(probePause):
-		case <-ctx.Done():
+		if !pause(ctx, probePause) {
 			return false
 		}
 	}

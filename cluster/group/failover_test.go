@@ -61,12 +61,13 @@ func (g *testPeers) kill(net *sim.Network, b *testReplica, closing int) {
 	b.stop = nil
 }
 
-// withPeers runs f with three running replicas that share a testPeers.
+// withPeers runs f with three running replicas that share a testPeers. They do not elect early.
 func withPeers(t *testing.T, f func(t *testing.T, net *sim.Network, g *testPeers)) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		g := &testPeers{all: all}
 		for _, b := range all {
 			b.o.Peers = g
+			b.older.Store(true)
 			var err error
 			if b.g, err = New(b.o); err != nil {
 				t.Fatal(err)

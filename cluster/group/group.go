@@ -69,6 +69,10 @@ type Options struct {
 	// Framed reports whether every member supports our own AppendEntries framing (see transport.Options).
 	Framed func() bool
 	Peers  Peers
+	// Promises calls Group.Promises on another voter. Early reports whether every member supports that, so that
+	// a failed leader may be replaced before its lease has ended (PROTOCOL 26). Both may be nil.
+	Promises func(ctx context.Context, voter raft.ServerID, term uint64) (Promises, error)
+	Early    func() bool
 	// Heartbeat is Raft's heartbeat and election timeout, the minimum time that a follower waits for an
 	// unresponsive leader. A leader may request up to MostHeartbeat (PROTOCOL 50) once Patient reports that
 	// every member supports such requests.

@@ -92,7 +92,9 @@ type testReplica struct {
 	passive bool
 	// unassigned makes Options.Assigned return false.
 	unassigned atomic.Bool
-	stop       func()
+	// older makes Options.Early return false.
+	older atomic.Bool
+	stop  func()
 }
 
 // inBubble runs f in virtual time with the replicas of one shard, none of which is running yet.
@@ -156,6 +158,7 @@ func newMember(t *testing.T, net *sim.Network, name string, names, founders []st
 		Connect: func(lost func(string)) *wire.Layer { return b.port.Open(1, lost) }, Framed: func() bool { return true },
 		Excused: func() bool { return false }, Passive: func() bool { return b.passive }, Log: log, Meter: meter,
 	}
+	b.connectPromises()
 	b.o.Entries, err = b.store.Log(1)
 	must(err)
 	b.o.State, err = b.store.State(1, "c")

@@ -19,6 +19,7 @@ const proposalDrainTimeout = 100 * time.Millisecond
 // leadershipLoop calls the machine's Lead and Unlead as leadership changes, until ctx is done. It must receive
 // every value from notify, or Raft's main loop would block.
 func (r *replica) leadershipLoop(ctx context.Context) {
+	defer r.endExclusivity()
 	defer r.deactivateLeadership()
 	var reached chan barrier
 	var reclaimed time.Time
@@ -31,15 +32,19 @@ func (r *replica) leadershipLoop(ctx context.Context) {
 			}
 			reached = nil
 			r.setTimeouts(unscaled)
+			r.endExclusivity()
 			if won {
 				reached = r.startBarrier(ctx)
+			}
+			if term := r.raft.CurrentTerm(); won && r.isRaftLeader(term) {
+				r.startExclusivity(ctx, term) // without waiting for the barrier, since the old leader may be shutting down
 			}
 		case b := <-reached:
 			reached = nil
 			if b.err == nil && r.g.isWitness() {
 				r.helpers.Go(func() { r.transferFromWitness(ctx, b.term) })
 			} else if b.err == nil {
-				r.activateLeadership(b.term)
+				r.activateLeadership(ctx, b.term)
 			} else if r.raft.State() == raft.Leader && ctx.Err() == nil {
 				r.g.o.Log.Info("cannot become the active leader yet", "shard", r.g.o.Shard, "err", b.err)
 				reached = r.startBarrier(ctx)
@@ -87,13 +92,14 @@ func (r *replica) startBarrier(ctx context.Context) chan barrier {
 
 // activateLeadership makes this node the active leader and calls Lead, unless it has already lost leadership
 // of the term.
-func (r *replica) activateLeadership(term uint64) {
+func (r *replica) activateLeadership(ctx context.Context, term uint64) {
 	if !r.isRaftLeader(term) || r.lease.Over(term) {
 		return
 	}
 	// All configurations before the term's barrier are committed, and only the active leader proposes new
 	// ones.
 	r.change.updateLease(r)
+	r.startExclusivity(ctx, term)
 	r.activeTerm.Store(term)
 	r.g.metrics.countLeadership()
 	r.g.o.Log.Info("leads", "shard", r.g.o.Shard, "term", term)
@@ -116,14 +122,21 @@ func (r *replica) isRaftLeader(term uint64) bool {
 }
 
 // Term returns the term in which this node is the active leader. ok is true only if it has applied all entries
-// of earlier terms and its lease is valid.
+// of earlier terms and its lease is the only valid one.
 func (g *Group) Term() (term uint64, ok bool) {
 	r, err := g.replica()
 	if err != nil {
 		return 0, false
 	}
 	term = r.activeTerm.Load()
-	return term, term != 0 && r.isRaftLeader(term) && r.lease.Runs(term, time.Now())
+	return term, r.isActiveLeader(term) && r.isExclusive(term)
+}
+
+// MayPropose reports whether this node is the active leader and has a valid lease. Unlike Term, it does not
+// require earlier leases to have ended.
+func (g *Group) MayPropose() bool {
+	r, err := g.replica()
+	return err == nil && r.isActiveLeader(r.activeTerm.Load())
 }
 
 // Leader returns the Raft ID of the leader as far as this node knows, or "". It does not return this node

@@ -66,7 +66,7 @@ func newInstruments(m metric.Meter, shard uint16) (*instruments, error) {
 	i.apply = histogram("quorumta_raft_apply_seconds", "Histogram: time to apply a batch of Raft entries; by shard")
 	i.entries = counter("quorumta_raft_entries_applied", "Raft log entries applied; by shard")
 	i.offices = counter("quorumta_raft_offices", "Number of times this node became the active leader; by shard")
-	i.takeover = counter("quorumta_raft_takeovers", "Failover elections started before the heartbeat timeout because the leader was known to be down; by shard")
+	i.takeover = counter("quorumta_raft_takeovers", "Failover elections started before the heartbeat timeout because the leader was down or did not respond; by shard")
 	i.resigns = counter("quorumta_raft_resignations", "Number of times this node stepped down as leader because its disk stalled; by shard")
 	i.reopens = counter("quorumta_raft_reopens", "Number of times a replica was closed and reopened without restarting the node; by shard")
 	i.skips = counter("quorumta_raft_entries_skipped", "Raft log entries skipped with quorumta cluster skip; by shard")

@@ -123,11 +123,11 @@ func TestLeaderToleratesShortSilence(t *testing.T) {
 	})
 }
 
-// A leader that was paused for almost a second regains leadership, because its followers are still waiting for
-// it.
+// A leader that was paused for almost a second regains leadership if its followers are still waiting for it.
 func TestPausedLeaderRegainsLeadership(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		for _, b := range all {
+			b.older.Store(true) // or they would elect another leader
 			b.run()
 		}
 		first := leader(t, all)

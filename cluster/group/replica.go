@@ -32,15 +32,13 @@ type replica struct {
 	trans *transport.Transport
 	agent *fetch.Agent // transfers snapshots
 	tenure
-	grace time.Time // no vote is granted before this time
+	following
 
-	notify     chan bool          // from Raft: leadership won or lost
-	reopen     chan string        // reasons to reopen the replica
-	lost       chan raft.ServerID // peers whose connection broke
-	activeTerm atomic.Uint64      // the term in which Lead was called, or 0
+	notify     chan bool     // from Raft: leadership won or lost
+	reopen     chan string   // reasons to reopen the replica
+	activeTerm atomic.Uint64 // the term in which Lead was called, or 0
 	transfers  futures.Transfers
-	failover   atomic.Pointer[failover] // the fast failover in progress
-	change     configChange             // the configuration change in progress
+	change     configChange // the configuration change in progress
 
 	futures futures.Futures
 	helpers sync.WaitGroup // this replica's goroutines
@@ -51,7 +49,17 @@ type tenure struct {
 	lease           *transport.Lease
 	timeoutRequests *patience.Leader
 	// resigned receives the term in which leadership was offered to another replica because of a stalled disk.
-	resigned chan uint64
+	resigned    chan uint64
+	exclusivity atomic.Pointer[exclusivity] // nil unless this replica is the leader
+}
+
+// following holds what a replica owes its leaders, and what it knows about their failure.
+type following struct {
+	grace     time.Time // no vote is granted before this time
+	promises  promiseLedger
+	lost      chan raft.ServerID        // peers whose connection broke
+	suspicion atomic.Pointer[suspicion] // the latest one, which may have ended
+	failover  atomic.Pointer[failover]  // the failover in progress, while elections cannot be early
 }
 
 // raftConfig returns the hashicorp/raft configuration for a group.
@@ -82,13 +90,13 @@ func (g *Group) open() (*replica, error) {
 	config.HeartbeatTimeout = g.promise.Kept()
 	config.ElectionTimeout = config.HeartbeatTimeout
 	r := &replica{
-		g:      g,
-		reopen: make(chan string, 1),
-		lost:   make(chan raft.ServerID, 1),
-		notify: make(chan bool, 1),
-		grace:  time.Now().Add(config.HeartbeatTimeout),
-		tenure: tenure{lease: transport.NewLease(config.LeaderLeaseTimeout, g.o.Self), resigned: make(chan uint64, 1)},
+		g:         g,
+		reopen:    make(chan string, 1),
+		notify:    make(chan bool, 1),
+		following: following{lost: make(chan raft.ServerID, 1), grace: time.Now().Add(config.HeartbeatTimeout)},
+		tenure:    tenure{lease: transport.NewLease(config.LeaderLeaseTimeout, g.o.Self), resigned: make(chan uint64, 1)},
 	}
+	r.promises.extend("", r.grace)
 	config.NotifyCh = r.notify
 	begin := func() error { return nil }
 	if blank && g.o.Joined != nil {
@@ -113,6 +121,7 @@ func (g *Group) open() (*replica, error) {
 		Ahead:     g.witnessIsAhead,
 		Patience:  r.heartbeatTimeout,
 		Grace:     r.grace,
+		Promising: r.recordPromise,
 		Blank:     g.isBlank,
 		Member:    r.isMember,
 		Holds:     g.hasEntry,
@@ -187,7 +196,7 @@ func (r *replica) campaignIfSoleVoter() {
 	}
 }
 
-// connectionLost signals the main loop that a peer's connection has broken. It does not block.
+// connectionLost signals watchLeader that a peer's connection has broken. It does not block.
 func (r *replica) connectionLost(peer string) {
 	select {
 	case r.lost <- raft.ServerID(peer):
@@ -210,6 +219,7 @@ func (r *replica) run(ctx context.Context) error {
 	defer cancel()
 	r.helpers.Go(func() { r.leadershipLoop(ctx) })
 	r.helpers.Go(func() { r.watchDisk(ctx) })
+	r.helpers.Go(func() { r.watchLeader(ctx) })
 	r.helpers.Go(func() { r.negotiateTimeoutLoop(ctx) })
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
@@ -224,8 +234,6 @@ func (r *replica) run(ctx context.Context) error {
 			return err
 		case <-r.g.halted:
 			return r.g.halt
-		case peer := <-r.lost:
-			r.startFailover(ctx, peer)
 		case <-tick.C:
 			r.runPeriodicChecks()
 			if now := r.g.o.Entries.Size(); now-size >= r.g.o.SnapshotBytes {

@@ -27,9 +27,13 @@ import (
 //
 //	'H'  can the replica take over? The response is a successor in JSON
 //	'O'  take over now; the response is empty
+//	'L'  does the replica lead in the term? The response is a Boolean in JSON (election.go)
+//	'S'  does the replica suspect the term's leader? The response is a successor in JSON (election.go)
 const (
 	querySuccessor   = 'H'
 	offerLead        = 'O'
+	queryLeader      = 'L'
+	querySuspicion   = 'S'
 	successionLength = 9
 )
 
@@ -52,7 +56,7 @@ type successor struct {
 
 // isSuccession reports whether request is a succession request.
 func isSuccession(request []byte) bool {
-	return len(request) == successionLength && (request[0] == querySuccessor || request[0] == offerLead)
+	return len(request) == successionLength && slices.Contains([]byte{querySuccessor, offerLead, queryLeader, querySuspicion}, request[0])
 }
 
 // successionRequest encodes a succession request.
@@ -63,11 +67,15 @@ func successionRequest(kind byte, term uint64) []byte {
 // handleSuccession serves a request for which isSuccession is true.
 func (r *replica) handleSuccession(ctx context.Context, leader raft.ServerID, request []byte) ([]byte, error) {
 	term := binary.BigEndian.Uint64(request[1:])
-	own := r.asSuccessor(leader, term)
-	if request[0] == querySuccessor {
-		return json.Marshal(own)
+	switch request[0] {
+	case queryLeader:
+		return json.Marshal(r.isRaftLeader(term))
+	case querySuspicion:
+		return json.Marshal(r.asSuspecting(term))
+	case querySuccessor:
+		return json.Marshal(r.asSuccessor(leader, term))
 	}
-	if !own.Able {
+	if !r.asSuccessor(leader, term).Able {
 		return nil, fmt.Errorf("this replica cannot take over leadership from %s in Raft term %d: it is not following that leader, or is not eligible to lead", leader, term)
 	}
 	return nil, r.trans.Campaign(ctx, term)
@@ -87,7 +95,23 @@ func (r *replica) asSuccessor(leader raft.ServerID, term uint64) successor {
 // pollSuccessors queries the voters, which must not include this node, and returns those that could succeed
 // it. They are sorted by longest log first, with draining voters last.
 func (r *replica) pollSuccessors(ctx context.Context, term uint64, voters []raft.ServerID) []successor {
-	ctx, cancel := context.WithTimeout(ctx, successionTimeout)
+	able := r.pollVoters(ctx, successionRequest(querySuccessor, term), voters, successionTimeout)
+	slices.SortFunc(able, func(a, b successor) int {
+		return cmp.Or(cmp.Compare(boolToInt(a.Draining), boolToInt(b.Draining)), compareCandidates(a, b))
+	})
+	return able
+}
+
+// compareCandidates orders replicas by their claim to win an election: the longest log first, and among equal
+// logs the draining voters last.
+func compareCandidates(a, b successor) int {
+	at, bt := journal.Position{Term: a.Term, Index: a.Index}, journal.Position{Term: b.Term, Index: b.Index}
+	return cmp.Or(bt.Compare(at), cmp.Compare(boolToInt(a.Draining), boolToInt(b.Draining)), cmp.Compare(b.id, a.id))
+}
+
+// pollVoters sends a request to the voters, and returns the responses that arrive in time and have Able set.
+func (r *replica) pollVoters(ctx context.Context, request []byte, voters []raft.ServerID, within time.Duration) []successor {
+	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	var mu sync.Mutex
 	var able []successor
@@ -95,7 +119,7 @@ func (r *replica) pollSuccessors(ctx context.Context, term uint64, voters []raft
 	for _, id := range voters {
 		asking.Go(func() {
 			s := successor{id: id}
-			answer, err := r.agent.Call(ctx, string(id), successionRequest(querySuccessor, term))
+			answer, err := r.agent.Call(ctx, string(id), request)
 			if err == nil {
 				err = json.Unmarshal(answer, &s)
 			}
@@ -108,16 +132,6 @@ func (r *replica) pollSuccessors(ctx context.Context, term uint64, voters []raft
 		})
 	}
 	asking.Wait()
-	slices.SortFunc(able, func(a, b successor) int {
-		if a.Draining != b.Draining {
-			if a.Draining {
-				return 1
-			}
-			return -1
-		}
-		at, bt := journal.Position{Term: a.Term, Index: a.Index}, journal.Position{Term: b.Term, Index: b.Index}
-		return cmp.Or(bt.Compare(at), cmp.Compare(b.id, a.id))
-	})
 	return able
 }
 

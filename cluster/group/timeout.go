@@ -55,7 +55,8 @@ func (r *replica) negotiateTimeoutLoop(ctx context.Context) {
 			return
 		}
 		term := r.activeTerm.Load()
-		if term == 0 || !r.isRaftLeader(term) || !r.g.o.Patient() {
+		// A follower that restarts knows only its latest timeout, so that must cover every valid lease.
+		if term == 0 || !r.isRaftLeader(term) || !r.isExclusive(term) || !r.g.o.Patient() {
 			continue
 		}
 		if term != led {

@@ -16,8 +16,8 @@ var errNotOffered = errors.New("this node did not start an election, because the
 
 // campaigns limits a leadership offer to one term. The recipient requests votes with Raft's transfer flag,
 // which makes voters ignore their promise to the current leader. That is safe in the term that follows the
-// offering leader's, because it gave up its lease first. It is unsafe in any other term, because a leader
-// elected meanwhile relies on that promise.
+// offering leader's, because it gave up its lease first. In any other term it would depose a leader that was
+// elected meanwhile, and that may rely on the promise.
 type campaigns struct {
 	offers chan offer // received by dispatchLoop
 	// granted is the only term in which vote requests may carry the transfer flag.
@@ -32,8 +32,9 @@ type offer struct {
 	taken chan error // receives the result; buffered
 }
 
-// Campaign starts an election immediately, because the leader of term has given up its lease and offered
-// leadership to this node. It returns ErrLate if there may already be another leader.
+// Campaign starts an election immediately, without a pre-vote. Either the leader of term must have given up its
+// lease, or every later leader must wait for that lease to end (PROTOCOL 26). It returns ErrLate if there may
+// already be another leader.
 func (t *Transport) Campaign(ctx context.Context, term uint64) error {
 	o := offer{term, make(chan error, 1)}
 	select {
@@ -74,6 +75,9 @@ func (t *Transport) observeRequest(rpc raft.RPC) {
 	switch req := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		t.campaigns.leaderTerm = max(t.campaigns.leaderTerm, req.Term)
+		if t.o.Promising != nil && req.Term >= t.o.Term() {
+			t.o.Promising(raft.ServerID(req.ID))
+		}
 	case *raft.InstallSnapshotRequest:
 		t.campaigns.leaderTerm = max(t.campaigns.leaderTerm, req.Term)
 	case *raft.RequestPreVoteRequest:

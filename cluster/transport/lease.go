@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Lease tracks how long no other node can become the leader (PROTOCOL 25). A follower that acknowledged an
-// append sent at time t grants no vote before t plus its heartbeat timeout, of which 20% is reserved for clock
+// Lease tracks how long no later leader can deliver mail (PROTOCOL 25). A follower that acknowledged an append
+// sent at time t upholds that for 80% of its heartbeat timeout from t, and somewhat longer to allow for clock
 // drift. The lease counts from the send time on the monotonic clock, so a response that was buffered while the
 // process was paused renews nothing. It is safe for concurrent use.
 type Lease struct {

@@ -56,6 +56,9 @@ type Options struct {
 	// Grace is the time before which no vote is granted, because the node may have made a promise to a leader
 	// before it restarted (PROTOCOL 25).
 	Grace time.Time
+	// Promising is called with the sender of each append that may renew a lease, before it is acknowledged. It
+	// may be nil.
+	Promising func(leader raft.ServerID)
 	// Blank reports whether the replica is still empty. It then has no configuration against which to check a
 	// candidate, and grants no vote.
 	Blank func() bool

@@ -56,7 +56,8 @@ func (k Kind) String() string {
 //     header edits, per-recipient policy actions and deduplication keys.
 //   - 8 adds journal reports, and bounces and complaints in the history.
 //   - 9 adds retained content and recorded policy inputs.
-const Newest = 9
+//   - 10 adds no events. A failed leader is replaced before its lease has ended (PROTOCOL 26).
+const Newest = 10
 
 // KeptContent is the first format version that allows Accepted.Keep, Accepted.Resent, Accepted.Inputs and
 // Discarded.

@@ -106,7 +106,7 @@ func (u *Upload) findInFormerOwners() (bool, error) {
 func (u *Upload) resolveDuplicate(key event.Key) error {
 	ctx, cancel := context.WithTimeout(u.ctx, u.n.o.SubmitWait)
 	defer cancel()
-	for wait := 20 * time.Millisecond; ; wait = min(2*wait, 500*time.Millisecond) {
+	for began := time.Now(); ; {
 		first, err := u.n.o.Homes.First(ctx, u.at.shard, key)
 		switch {
 		case err == nil && first == "":
@@ -117,7 +117,7 @@ func (u *Upload) resolveDuplicate(key event.Key) error {
 			u.n.meters.repeated.Add(u.ctx, 1)
 			u.n.o.Log.Info("deduplicated a resubmitted message", "id", first)
 			return nil
-		case !clock.Pause(ctx, wait):
+		case !clock.Pause(ctx, retryDelay(began)):
 			return fmt.Errorf("%w: cannot look up the ID of the original message: %w", ErrUnavailable, err)
 		}
 	}

@@ -99,7 +99,7 @@ func (n *Intake) proposeAccepted(ctx context.Context, a *event.Accepted, reports
 	defer leave()
 	defer n.o.Clients.Await(a.ID)()
 	unknown := false
-	for wait := 20 * time.Millisecond; ; wait = min(2*wait, 500*time.Millisecond) {
+	for began := time.Now(); ; {
 		v := n.o.Shards.Propose(waiting, a.ID.Shard(), g)
 		repeats := errors.Is(v.Err, batch.ErrRepeats)
 		switch {
@@ -110,7 +110,7 @@ func (n *Intake) proposeAccepted(ctx context.Context, a *event.Accepted, reports
 		}
 		unknown = unknown || !repeats
 		traceRetry(ctx, v.Error())
-		if clock.Pause(waiting, wait) {
+		if clock.Pause(waiting, retryDelay(began)) {
 			continue
 		}
 		err := errElsewhere
@@ -122,6 +122,12 @@ func (n *Intake) proposeAccepted(ctx context.Context, a *event.Accepted, reports
 		}
 		return err
 	}
+}
+
+// retryDelay returns the pause before a proposal that was first made at began is repeated. It adds at most a
+// tenth to the time that a client waits for a failover.
+func retryDelay(began time.Time) time.Duration {
+	return min(max(time.Since(began)/10, 20*time.Millisecond), 500*time.Millisecond)
 }
 
 // handleAcceptResult converts the definite result of an Accepted to an error. unknown means that an earlier
@@ -156,7 +162,7 @@ func (n *Intake) abandon(ctx context.Context, g event.Group) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(abandonTimeout, n.o.SubmitWait))
 	defer cancel()
 	abandoned := &event.Abandoned{Submitter: a.Submitter}
-	for wait := 20 * time.Millisecond; ; wait = min(2*wait, 500*time.Millisecond) {
+	for began := time.Now(); ; {
 		v := n.o.Shards.Propose(ctx, a.ID.Shard(), event.Group{ID: a.ID, Events: []event.Event{abandoned}})
 		if v.Definite() && v.Result.OK() {
 			n.o.Log.Warn("abandoned", "id", a.ID, "from", a.Envelope.From.String(), "client", a.Client.IP)
@@ -171,7 +177,7 @@ func (n *Intake) abandon(ctx context.Context, g event.Group) error {
 				return errAbandoned
 			}
 		}
-		if !clock.Pause(ctx, wait) {
+		if !clock.Pause(ctx, retryDelay(began)) {
 			n.meters.unsettled.Add(ctx, 1)
 			n.o.Log.Error("unsettled", "id", a.ID, "from", a.Envelope.From.String(), "client", a.Client.IP, "error", v.Err)
 			n.o.Clients.Keep(a)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -57,6 +58,12 @@ func (o *Leader) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdic
 		settled <- batch.Verdict{Err: err}
 		return settled
 	}
+	if o.opt.Exclusive != nil && slices.ContainsFunc(g.Events, stopsDelivery) {
+		if err := o.opt.Exclusive(ctx, o.shard, o.term); err != nil {
+			settled <- batch.Verdict{Err: fmt.Errorf("%w: %w", batch.ErrNoOffice, err)}
+			return settled
+		}
+	}
 	if o.retriesScheduled(g) {
 		settled <- batch.Verdict{Result: state.Stale}
 		return settled
@@ -74,6 +81,16 @@ func (o *Leader) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdic
 		settled <- batch.Verdict{Err: err}
 	}
 	return settled
+}
+
+// stopsDelivery reports whether an event promises that mail is not sent. An earlier leader whose lease is
+// still valid would not see it (PROTOCOL 25).
+func stopsDelivery(ev event.Event) bool {
+	switch ev.Kind() {
+	case event.KindHeld, event.KindRemoved, event.KindBounced, event.KindSuspended:
+		return true
+	}
+	return false
 }
 
 // awaitVerdict returns the verdict from settled, or one with an error if ctx ends first.

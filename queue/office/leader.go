@@ -19,8 +19,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// Options holds the dependencies of a Leader. All fields except Zones and Tracer are required, and the functions must be
-// safe for concurrent use.
+// Options holds the dependencies of a Leader. All fields except Exclusive, Zones and Tracer are required, and
+// the functions must be safe for concurrent use.
 type Options struct {
 	// Self identifies this process in claims.
 	Self event.Process
@@ -28,6 +28,8 @@ type Options struct {
 	Shards  batch.Shards
 	Members call.Members
 	Leaders call.Leaders
+	// Exclusive waits until no leader before term can deliver the shard's mail.
+	Exclusive func(ctx context.Context, shard uint16, term uint64) error
 	// View opens a view of the local replica, which is empty if there is none.
 	View func(shard uint16) View
 	// Spawn starts a goroutine, or returns false during shutdown.

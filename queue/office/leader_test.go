@@ -357,3 +357,13 @@ func TestAHeldMessageIsNotSent(t *testing.T) {
 		t.Errorf("MaySend() = %v, want ErrStale", err)
 	}
 }
+
+// A hold is not committed while an earlier leader may still send the message (PROTOCOL 25).
+func TestHoldWaitsForEarlierLeases(t *testing.T) {
+	s := newShard(t)
+	s.office.opt.Exclusive = func(context.Context, uint16, uint64) error { return context.DeadlineExceeded }
+	v := s.office.ProposeOne(t.Context(), event.Group{Events: []event.Event{&event.Held{By: "test"}}})
+	if !v.NotProposed() || len(s.kinds) != 0 {
+		t.Errorf("ProposeOne(Held) = %+v and committed %v, want nothing proposed", v, s.kinds)
+	}
+}

@@ -108,6 +108,25 @@ var mutations = []mutation{
 		run:  "^TestNoTwoLeasesRun$",
 	},
 	{
+		name: "a leader that was elected early delivers before the earlier lease has ended",
+		plant: []edit{{
+			"cluster/group/exclusive.go",
+			"expired = time.After(time.Until(end))",
+			"expired = time.After(0 * time.Until(end))",
+		}},
+		run: "^TestEarlyElectionLeavesOneDeliveringLeader$",
+	},
+	{
+		name: "a reopened replica forgets that it may sustain a lease",
+		plant: []edit{{
+			"cluster/group/replica.go",
+			`r.promises.extend("", r.grace)`,
+			`r.promises.extend("", time.Now())`,
+		}},
+		room: "cluster/group",
+		run:  "^TestReopenedReplicaReportsUnknownPromises$",
+	},
+	{
 		name: "less patience asked for before the lease is shorter",
 		plant: []edit{{
 			"cluster/group/patience/leader.go",

@@ -258,6 +258,7 @@ func (s schedule) play(c *Cluster, k *sink) {
 		}
 		c.operator.advance()
 		c.checkIdentities()
+		c.checkExclusiveLeaders()
 		if d := agenda[0]; d.at <= time.Since(began) {
 			agenda = agenda[1:]
 			// Skip hung disks: reading a state could block on one, and only this goroutine resumes it.

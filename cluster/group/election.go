@@ -1,0 +1,173 @@
+package group
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Followers that agree that their leader has failed elect another one at once, although its lease may still be
+// valid (PROTOCOL 26). A wrong suspicion costs only an election: the winner waits for that lease before it
+// delivers anything (exclusive.go).
+
+const (
+	// silenceShare and probeShare are percentages of the heartbeat timeout. A leader is probed after it has
+	// been silent for the first, and has failed if it does not respond within the second. The probe tells a
+	// silent leader from a follower that was too busy to read.
+	silenceShare = 35
+	probeShare   = 30
+	// settleTime is how long a suspect's last appends may take to reach the log. Positions that are compared
+	// earlier could make two replicas campaign.
+	settleTime = 25 * time.Millisecond
+	// pollPause separates two polls of the other voters.
+	pollPause = 10 * time.Millisecond
+)
+
+// suspicion is a follower's finding that the leader of a term has failed.
+type suspicion struct {
+	leader raft.ServerID
+	term   uint64
+	// contact is Raft's last contact at that time. An append or a granted vote changes it, which ends the
+	// suspicion.
+	contact time.Time
+	at      time.Time
+	// responded is set if the node responded that it no longer leads.
+	responded bool
+}
+
+// electsEarly reports whether every member waits for earlier leases when it becomes the leader.
+func (g *Group) electsEarly() bool { return g.o.Early != nil && g.o.Early() }
+
+// shareOfTimeout returns a percentage of this replica's heartbeat timeout.
+func (r *replica) shareOfTimeout(percent time.Duration) time.Duration {
+	return r.g.promise.Kept() * percent / 100
+}
+
+// watchLeader checks the leader whenever its connection breaks or it falls silent, and replaces it if it has
+// failed. It returns when ctx is done.
+func (r *replica) watchLeader(ctx context.Context) {
+	for {
+		limit := r.shareOfTimeout(silenceShare)
+		wait := time.Until(r.raft.LastContact().Add(limit))
+		if wait <= 0 {
+			wait = limit / 4
+		}
+		var lost raft.ServerID
+		select {
+		case lost = <-r.lost:
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return
+		}
+		if !r.g.electsEarly() {
+			if lost != "" {
+				r.startFailover(ctx, lost)
+			}
+		} else if s := r.checkLeader(ctx, lost); s != nil {
+			r.suspicion.Store(s)
+			r.replaceLeader(ctx, s)
+		}
+	}
+}
+
+// checkLeader returns a suspicion if the leader has failed, and otherwise nil. lost is the peer whose connection
+// has just broken, or "".
+func (r *replica) checkLeader(ctx context.Context, lost raft.ServerID) *suspicion {
+	s := &suspicion{term: r.raft.CurrentTerm(), contact: r.raft.LastContact()}
+	if _, s.leader = r.raft.LeaderWithID(); s.leader == "" || s.leader == r.g.o.Self {
+		return nil
+	}
+	silent := time.Since(s.contact) >= r.shareOfTimeout(silenceShare)
+	if !silent && lost != s.leader || !slices.Contains(r.voters(), r.g.o.Self) {
+		return nil
+	}
+	within, cancel := context.WithTimeout(ctx, r.shareOfTimeout(probeShare))
+	defer cancel()
+	switch {
+	case silent:
+		var leads bool
+		response, err := r.agent.Call(within, string(s.leader), successionRequest(queryLeader, s.term))
+		if s.responded = err == nil; s.responded && (json.Unmarshal(response, &leads) != nil || leads) {
+			return nil
+		}
+	case r.refusesConnections(within, s.leader):
+		for time.Since(s.contact) < settleTime && pause(ctx, settleTime-time.Since(s.contact)) {
+			s.contact = r.raft.LastContact()
+		}
+		s.contact = r.raft.LastContact()
+	default:
+		return nil
+	}
+	if _, now := r.raft.LeaderWithID(); now != s.leader || !r.stillSuspects(s) {
+		return nil
+	}
+	s.at = time.Now()
+	return s
+}
+
+// stillSuspects reports whether no leader has been in contact, and no candidate has got this replica's vote,
+// since the suspicion arose.
+func (r *replica) stillSuspects(s *suspicion) bool {
+	return r.raft.LastContact().Equal(s.contact) && r.raft.State() != raft.Leader && r.raft.CurrentTerm() <= s.term+1
+}
+
+// asSuspecting reports whether this replica suspects the leader of term and could vote, and where its log ends.
+func (r *replica) asSuspecting(term uint64) successor {
+	s := r.suspicion.Load()
+	if s == nil || s.term != term || !r.stillSuspects(s) || r.g.DiskAge() > maxHealthyDiskAge {
+		return successor{}
+	}
+	at := r.lastPosition()
+	return successor{Able: true, Draining: r.g.avoidsLeadership(), Term: at.Term, Index: at.Index, id: r.g.o.Self}
+}
+
+// replaceLeader polls the other voters until a majority shares the suspicion, and campaigns if this replica is
+// the best candidate among them. It gives up when the suspicion ends, or after a heartbeat timeout, when Raft
+// holds its own election.
+func (r *replica) replaceLeader(ctx context.Context, s *suspicion) {
+	ctx, cancel := context.WithTimeout(ctx, r.g.promise.Kept())
+	defer cancel()
+	voters := r.voters()
+	others := slices.DeleteFunc(slices.Clone(voters), func(id raft.ServerID) bool { return id == r.g.o.Self || id == s.leader })
+	for r.stillSuspects(s) {
+		agreeing := r.pollVoters(ctx, successionRequest(querySuspicion, s.term), others, r.shareOfTimeout(probeShare))
+		own := r.asSuspecting(s.term)
+		best := !slices.ContainsFunc(agreeing, func(other successor) bool { return compareCandidates(other, own) < 0 })
+		if own.Able && best && len(agreeing) >= len(voters)/2 && r.raft.State() == raft.Follower {
+			err := r.trans.Campaign(ctx, r.raft.CurrentTerm())
+			r.g.o.Log.Info("the leader is down; starting an election", "shard", r.g.o.Shard, "leader", s.leader, "best", true, "err", err)
+			r.g.metrics.countFailover()
+			return
+		}
+		if !pause(ctx, pollPause) {
+			return
+		}
+	}
+}
+
+// Suspect returns the leader that has failed to respond to this replica within the last two heartbeat
+// timeouts, or "".
+func (g *Group) Suspect() raft.ServerID {
+	r, err := g.replica()
+	if err != nil {
+		return ""
+	}
+	s := r.suspicion.Load()
+	if s == nil || s.responded || time.Since(s.at) > 2*g.promise.Kept() || g.Leader() == s.leader {
+		return ""
+	}
+	return s.leader
+}
+
+// pause waits for d, and returns false if ctx is done first.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
