@@ -39,6 +39,8 @@ type faultsClusterFlags struct {
 	For   time.Duration `help:"Duration of the load in each round (default 15s, or 2m with --month)."`
 	Rate  float64       `help:"Messages per second (default 50, or 150 with --month)."`
 	Plain bool          `help:"Run without network namespaces and dedicated file systems, and skip the faults that need them."`
+	Leads int           `help:"Before a leader fails, make it lead this many shards (default: leave leadership as it is)."`
+	Login bool          `help:"Make the clients authenticate over TLS."`
 }
 
 // faultsReport is the output of --json.
@@ -63,7 +65,7 @@ func (c *faultsCmd) Run(ctx context.Context) error {
 	}
 	report, err := faults.Run(ctx, faults.Options{
 		Binary: c.Binary, Old: c.Old, Dir: c.Dir, Nodes: c.Nodes, Faults: c.Fault, Repeat: c.Repeat, Seed: c.Seed,
-		For: c.For, Rate: c.Rate, Plain: c.Plain, Month: c.Month, Away: c.Away,
+		For: c.For, Rate: c.Rate, Plain: c.Plain, Leads: c.Leads, Login: c.Login, Month: c.Month, Away: c.Away,
 	}, func(line string) { fmt.Fprintln(os.Stderr, line) })
 	if len(report.Results) > 0 {
 		err = errors.Join(err, c.report(os.Stdout, report))

@@ -106,7 +106,7 @@ const (
 
 // nodeLags keeps a node down until a shard's log has been compacted, so that it needs a snapshot.
 func nodeLags(ctx context.Context, r *round) (err error) {
-	v, err := r.pickFollower(ctx)
+	v, err := r.pickLeaderOf(ctx, 0)
 	if err != nil {
 		return err
 	}

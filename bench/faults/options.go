@@ -37,6 +37,10 @@ type Options struct {
 	// Plain runs everything on loopback, without namespaces, disk images or a resolver, and skips the faults
 	// that need them.
 	Plain bool
+	// Leads, if positive, is how many shards a failing leader is made to lead beforehand.
+	Leads int
+	// Login makes the clients authenticate over TLS, which also deduplicates their messages.
+	Login bool
 
 	// deduplicate enables deduplication of resubmitted messages.
 	deduplicate bool

@@ -37,7 +37,7 @@ func killLeader(ctx context.Context, r *round) error {
 
 // killFollower kills a random node after transferring its shard leaderships.
 func killFollower(ctx context.Context, r *round) error {
-	v, err := r.pickFollower(ctx)
+	v, err := r.pickLeaderOf(ctx, 0)
 	if err != nil {
 		return err
 	}

@@ -29,6 +29,9 @@ type Result struct {
 	// delivered mail from a victim's shard, or negative if none did. Both are in seconds.
 	Gap      float64 `json:"gap_s"`
 	Takeover float64 `json:"takeover_s"`
+	// Wait is the longest time that a client of a surviving node spent on one message during the fault, in
+	// seconds. It is 0 or negative if no leader failed.
+	Wait float64 `json:"wait_s"`
 	// Restarted lists the nodes that had exited and were restarted.
 	Restarted []string `json:"restarted,omitempty"`
 	// Problem explains why the cluster did not recover or could not be queried.
@@ -113,8 +116,8 @@ func (r Result) line() string {
 	if !r.OK() {
 		word = "NOT OK"
 	}
-	text := fmt.Sprintf("%s: %s: acknowledged %d, lost %d, duplicates %d (%d not in doubt), 4xx %d, 5xx %d, gap %.2f s, failover %s, %.0f s",
-		r.Fault, word, r.Acknowledged, r.Lost, r.SecondCopies, r.OutsideDoubt, r.Transient, r.Permanent, r.Gap, formatSeconds(r.Takeover), r.Took)
+	text := fmt.Sprintf("%s: %s: acknowledged %d, lost %d, duplicates %d (%d not in doubt), 4xx %d, 5xx %d, gap %.2f s, wait %s, failover %s, %.0f s",
+		r.Fault, word, r.Acknowledged, r.Lost, r.SecondCopies, r.OutsideDoubt, r.Transient, r.Permanent, r.Gap, formatSeconds(r.Wait), formatSeconds(r.Takeover), r.Took)
 	for _, more := range []string{r.Note, strings.Join(r.Alarms, " "), r.Problem, strings.Join(r.Unmet, "; ")} {
 		if more != "" {
 			text += ": " + more
@@ -142,14 +145,14 @@ func (r Report) Print(w io.Writer) error {
 	sorted := slices.Clone(r.Results)
 	slices.SortStableFunc(sorted, func(a, b Result) int { return cmp.Compare(a.Fault, b.Fault) })
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "FAULT\tVICTIM\tACKNOWLEDGED\tLOST\t4XX\t5XX\tUNKNOWN\tDUPLICATES\tNOT IN DOUBT\tIN DOUBT\tDIFFERENCES\tGAP\tFAILOVER")
+	fmt.Fprintln(t, "FAULT\tVICTIM\tACKNOWLEDGED\tLOST\t4XX\t5XX\tUNKNOWN\tDUPLICATES\tNOT IN DOUBT\tIN DOUBT\tDIFFERENCES\tGAP\tFAILOVER\tWAIT")
 	for _, f := range sorted {
 		if f.Skipped != "" {
 			fmt.Fprintf(t, "%s\tskipped: %s\n", f.Fault, strings.ReplaceAll(f.Skipped, "\n", "; "))
 			continue
 		}
-		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%.2f s\t%s\n", f.Fault, f.Victim, f.Acknowledged, f.Lost,
-			f.Transient, f.Permanent, f.Unknown, f.SecondCopies, f.OutsideDoubt, f.InDoubt, f.Differences, f.Gap, formatSeconds(f.Takeover))
+		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%.2f s\t%s\t%s\n", f.Fault, f.Victim, f.Acknowledged, f.Lost,
+			f.Transient, f.Permanent, f.Unknown, f.SecondCopies, f.OutsideDoubt, f.InDoubt, f.Differences, f.Gap, formatSeconds(f.Takeover), formatSeconds(f.Wait))
 	}
 	if err := t.Flush(); err != nil {
 		return err

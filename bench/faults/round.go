@@ -49,6 +49,7 @@ type round struct {
 
 	// The remaining fields belong to the round's goroutine.
 	fault  takeover.Fault
+	ended  time.Time // when the fault was reverted
 	victim []string
 	note   string // becomes Result.Note
 	// endLoad stops the clients and waits for them. It is idempotent.
@@ -68,7 +69,7 @@ func (b *testbed) runRound(ctx context.Context, f fault, random *rand.Rand) Resu
 	recovering, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	r := &round{testbed: b, random: random, began: time.Now()}
-	result := Result{Fault: f.name, Takeover: -1}
+	result := Result{Fault: f.name, Takeover: -1, Wait: -1}
 	err := r.run(recovering, f, &result)
 	if err == nil {
 		// Reading the whole history may be slow, and does not count as recovery time.
@@ -100,6 +101,7 @@ func (r *round) run(ctx context.Context, f fault, result *Result) error {
 	err = r.wait(ctx, r.o.before())
 	if err == nil {
 		err = f.strike(ctx, r)
+		r.ended = time.Now()
 	}
 	if err == nil {
 		err = r.restartStopped(ctx, result)
@@ -118,14 +120,14 @@ func (r *round) run(ctx context.Context, f fault, result *Result) error {
 func (r *round) startLoad(ctx context.Context) (ended func() (hasty, patient load.Report), err error) {
 	hasty, err := r.trial.NewLoad(load.Options{
 		Sessions: clients, Rate: r.o.Rate * (1 - patientShare), ConnectTimeout: shortTimeout, CommandTimeout: shortTimeout, DotTimeout: shortTimeout,
-		Size: r.o.messageSize(), Record: r.record,
+		Size: r.o.messageSize(), Record: r.record, Dial: r.dial,
 	})
 	if err != nil {
 		return nil, err
 	}
 	patient, err := r.trial.NewLoad(load.Options{
 		Sessions: patientClients, Rate: r.o.Rate * patientShare, ConnectTimeout: shortTimeout, CommandTimeout: shortTimeout, DotTimeout: longTimeout,
-		Size: r.o.messageSize(), Record: r.record,
+		Size: r.o.messageSize(), Record: r.record, Dial: r.dial,
 	})
 	if err != nil {
 		return nil, err
@@ -208,6 +210,7 @@ func (r *round) judge(ctx context.Context, result *Result) error {
 	}
 	if len(r.fault.Shards) > 0 {
 		result.Takeover = r.fault.Takeover(r.trial.Sink, acked)
+		result.Wait = r.fault.LongestWait(records, r.ended)
 	}
 	for _, m := range r.members {
 		for _, word := range forbidden {
@@ -255,8 +258,11 @@ func (r *round) injectFault(ctx context.Context, act func() error, victims ...*m
 	return errors.Join(err, r.setSinkMode(sink.Mode{Delay: sink.Duration(hopDelay)}))
 }
 
-// pickLeader returns a random member that leads a shard.
+// pickLeader returns a random member that leads a shard, or as many shards as Options.Leads asks for.
 func (r *round) pickLeader(ctx context.Context) (*member, error) {
+	if r.o.Leads > 0 {
+		return r.pickLeaderOf(ctx, r.o.Leads)
+	}
 	var s proc.Status
 	if err := r.trial.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
 		return nil, err
@@ -276,19 +282,24 @@ func (r *round) pickLeader(ctx context.Context) (*member, error) {
 	return leaders[r.random.IntN(len(leaders))], nil
 }
 
-// pickFollower picks a random member and transfers its shard leaderships to another.
-func (r *round) pickFollower(ctx context.Context) (*member, error) {
+// pickLeaderOf picks a random member and transfers leaderships so that it leads count shards, or all if there
+// are fewer.
+func (r *round) pickLeaderOf(ctx context.Context, count int) (*member, error) {
 	i := r.random.IntN(len(r.members))
 	m, heir := r.members[i], r.members[(i+1)%len(r.members)]
 	var s proc.Status
 	if err := r.trial.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
 		return nil, err
 	}
-	for _, shard := range s.Shards {
-		if shard.Leader != m.Name {
+	for n, shard := range s.Shards {
+		to := heir
+		if n < count {
+			to = m
+		}
+		if (shard.Leader == m.Name) == (to == m) {
 			continue
 		}
-		if out, err := heir.Command(ctx, "cluster", "transfer", fmt.Sprint(shard.ID), heir.Name); err != nil {
+		if out, err := to.Command(ctx, "cluster", "transfer", fmt.Sprint(shard.ID), to.Name); err != nil {
 			return nil, fmt.Errorf("%w: %s", err, out)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -19,6 +20,7 @@ import (
 	"quorumta/bench/netns"
 	"quorumta/bench/proc"
 	"quorumta/bench/sink"
+	"quorumta/bench/submission"
 	"quorumta/bench/trial"
 )
 
@@ -32,6 +34,9 @@ type testbed struct {
 	former  []*member
 	names   *inject.Names // nil without namespaces
 	trial   *trial.Trial
+	// accounts and dial are nil unless the clients log in.
+	accounts *submission.Site
+	dial     func(ctx context.Context, address string) (net.Conn, error)
 	// doubts is the number of recipients in doubt before this round.
 	doubts int64
 	// logRead is how many bytes of each node's log earlier rounds have read.
@@ -72,6 +77,13 @@ func newTestbed(ctx context.Context, o Options, dir string) (*testbed, error) {
 func (b *testbed) start(ctx context.Context) error {
 	if err := os.MkdirAll(b.dir, 0o755); err != nil {
 		return err
+	}
+	if b.o.Login {
+		var err error
+		if b.accounts, err = submission.New(b.dir); err != nil {
+			return err
+		}
+		b.dial = b.accounts.Dial
 	}
 	for i := 1; i <= b.o.Nodes; i++ {
 		b.members = append(b.members, &member{name: "n" + strconv.Itoa(i)})
@@ -159,6 +171,9 @@ func (b *testbed) configure(node string, config []byte) []byte {
 	}
 	if b.o.Nodes >= 5 && !bytes.Contains(config, []byte("replicas:")) { // older versions of init leave the default of 3
 		config = bytes.Replace(config, []byte("\ncluster:\n"), []byte("\ncluster:\n  replicas: 5\n"), 1)
+	}
+	if b.accounts != nil {
+		config = b.accounts.Configure(config)
 	}
 	if b.o.deduplicate {
 		config = enableDeduplication(config)

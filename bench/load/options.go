@@ -82,6 +82,9 @@ type Record struct {
 	// To lists all recipients, and Refused those that were refused.
 	To      []string `json:"to"`
 	Refused []string `json:"refused,omitempty"`
+	// Began is when the first attempt started, and First is its target.
+	Began time.Time `json:"began,omitzero"`
+	First string    `json:"first,omitempty"`
 	// Sent is when the final dot was written, or zero if it was not.
 	Sent time.Time `json:"sent,omitzero"`
 	// At is when the outcome became known.

@@ -32,7 +32,7 @@ func (s *session) run(ctx context.Context) {
 // send offers message n to the targets in turn until its outcome is known, and records it.
 func (s *session) send(ctx context.Context, n int64) {
 	m := s.load.content.message(s.load.run, n)
-	rec := Record{ID: m.id, To: m.to}
+	rec := Record{ID: m.id, To: m.to, Began: time.Now(), First: s.load.targets[s.at].address}
 	for {
 		rec.Tries++
 		t := s.load.targets[s.at]

@@ -14,15 +14,16 @@ import (
 // round.
 func Markdown(w io.Writer, reports ...faults.Report) error {
 	text := []string{heading(reports), "",
-		"| fault | description | rounds | not ok | acknowledged | lost | 4xx | 5xx | unknown | duplicates | not in doubt | differences | gap, s: median / worst | failover, s: median / p99 / worst |",
-		"| --- | --- | --: | --: | --: | --: | --: | --: | --: | --: | --: | --: | --- | --- |"}
+		"| fault | description | rounds | not ok | acknowledged | lost | 4xx | 5xx | unknown | duplicates | not in doubt | differences | gap, s: median / worst | failover, s: median / p99 / worst | wait, s: median / worst |",
+		"| --- | --- | --: | --: | --: | --: | --: | --: | --: | --: | --: | --: | --- | --- | --- |"}
 	all := Row{Fault: "all"}
 	for _, r := range Of(reports...) {
-		text = append(text, fmt.Sprintf("| `%s` | %s | %s | %s | %s |", r.Fault, faults.About(r.Fault), r.counts(),
-			r.Gap.join(r.Gap.Median, r.Gap.Worst), r.Takeover.join(r.Takeover.Median, r.Takeover.P99, r.Takeover.Worst)))
+		text = append(text, fmt.Sprintf("| `%s` | %s | %s | %s | %s | %s |", r.Fault, faults.About(r.Fault), r.counts(),
+			r.Gap.join(r.Gap.Median, r.Gap.Worst), r.Takeover.join(r.Takeover.Median, r.Takeover.P99, r.Takeover.Worst),
+			r.Wait.join(r.Wait.Median, r.Wait.Worst)))
 		all.add(r)
 	}
-	text = append(text, fmt.Sprintf("| **all** | | %s | | |", all.counts()))
+	text = append(text, fmt.Sprintf("| **all** | | %s | | | |", all.counts()))
 	if all.NotOK > 0 {
 		text = append(text, "")
 	}

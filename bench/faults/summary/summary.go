@@ -25,6 +25,8 @@ type Row struct {
 	// Gap is the longest time without a 250. Takeover is the failover time, over the rounds that had one.
 	Gap      Times `json:"gap_s"`
 	Takeover Times `json:"takeover_s"`
+	// Wait is the longest wait of one client, over the rounds in which a leader failed.
+	Wait Times `json:"wait_s"`
 }
 
 // Times are quantiles, in seconds.
@@ -73,7 +75,7 @@ func Of(reports ...faults.Report) []Row {
 // newRow aggregates the results of one fault.
 func newRow(name string, results []faults.Result) Row {
 	row := Row{Fault: name, Rounds: len(results)}
-	var gaps, takeovers []float64
+	var gaps, takeovers, waits []float64
 	for _, r := range results {
 		row.Acknowledged += r.Acknowledged
 		row.Lost += r.Lost
@@ -96,19 +98,23 @@ func newRow(name string, results []faults.Result) Row {
 		if r.Takeover >= 0 {
 			takeovers = append(takeovers, r.Takeover)
 		}
+		if r.Wait > 0 {
+			waits = append(waits, r.Wait)
+		}
 	}
-	row.Gap, row.Takeover = NewTimes(gaps), NewTimes(takeovers)
+	row.Gap, row.Takeover, row.Wait = NewTimes(gaps), NewTimes(takeovers), NewTimes(waits)
 	return row
 }
 
 // Print writes a table of the times for a terminal.
 func Print(w io.Writer, rows []Row) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "FAULT\tROUNDS\tNOT OK\t4XX\tGAP\tP99\tWORST\tFAILOVER\tP99\tWORST\tSEEN")
+	fmt.Fprintln(t, "FAULT\tROUNDS\tNOT OK\t4XX\tGAP\tP99\tWORST\tFAILOVER\tP99\tWORST\tSEEN\tWAIT\tWORST")
 	for _, r := range rows {
-		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d\n", r.Fault, r.Rounds, r.NotOK, r.Transient,
+		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\n", r.Fault, r.Rounds, r.NotOK, r.Transient,
 			r.Gap.seconds(r.Gap.Median), r.Gap.seconds(r.Gap.P99), r.Gap.seconds(r.Gap.Worst),
-			r.Takeover.seconds(r.Takeover.Median), r.Takeover.seconds(r.Takeover.P99), r.Takeover.seconds(r.Takeover.Worst), r.Takeover.Count)
+			r.Takeover.seconds(r.Takeover.Median), r.Takeover.seconds(r.Takeover.P99), r.Takeover.seconds(r.Takeover.Worst), r.Takeover.Count,
+			r.Wait.seconds(r.Wait.Median), r.Wait.seconds(r.Wait.Worst))
 	}
 	return t.Flush()
 }

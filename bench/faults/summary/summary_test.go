@@ -32,7 +32,7 @@ func TestQuantiles(t *testing.T) {
 func twoReports() []faults.Report {
 	return []faults.Report{
 		{Seed: 1, Nodes: 3, Rate: 50, For: 15, Results: []faults.Result{
-			{Fault: "kill-leader", Gap: 0.2, Takeover: 1, Outcome: faults.Outcome{Acknowledged: 1200, SecondCopies: 2}},
+			{Fault: "kill-leader", Gap: 0.2, Takeover: 1, Wait: 0.5, Outcome: faults.Outcome{Acknowledged: 1200, SecondCopies: 2}},
 			{Fault: "cut-off", Gap: 0.1, Takeover: -1, Outcome: faults.Outcome{Acknowledged: 900}},
 			{Fault: "disk-full", Skipped: "no disks", Takeover: -1},
 		}},
@@ -67,8 +67,8 @@ func TestMarkdown(t *testing.T) {
 	}
 	for _, want := range []string{
 		"3 nodes; seeds 1, 2; 50 messages per second; rounds of 15 s.\n",
-		"| `kill-leader` | SIGKILL to a node that leads a shard | 3 | 1 | 2,210 | 0 | 0 | 0 | 0 | 3 | 0 | 0 | 0.30 / 0.40 | 1.50 / 2.00 / 2.00 |\n",
-		"| 0.10 / 0.10 | – |\n",
+		"| `kill-leader` | SIGKILL to a node that leads a shard | 3 | 1 | 2,210 | 0 | 0 | 0 | 0 | 3 | 0 | 0 | 0.30 / 0.40 | 1.50 / 2.00 / 2.00 | 0.50 / 0.50 |\n",
+		"| 0.10 / 0.10 | – | – |\n",
 		"| **all** | | 4 | 1 | 3,110 |",
 		"- seed 2, `kill-leader`: no leader\n",
 	} {

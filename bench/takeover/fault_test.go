@@ -1,0 +1,24 @@
+package takeover
+
+import (
+	"testing"
+	"time"
+
+	"quorumta/bench/load"
+	"quorumta/bench/proc"
+)
+
+// Only messages that were offered to a surviving node during the fault count.
+func TestLongestWait(t *testing.T) {
+	at := func(second int64) time.Time { return time.Unix(second, 0) }
+	f := Fault{Victims: []*proc.Node{{SMTP: "victim"}}, At: at(100)}
+	records := []load.Record{
+		{First: "other", Began: at(90), At: at(99)},
+		{First: "other", Began: at(99), At: at(102)},
+		{First: "victim", Began: at(101), At: at(108)},
+		{First: "other", Began: at(111), At: at(119)},
+	}
+	if got := f.LongestWait(records, at(110)); got != 3 {
+		t.Errorf("LongestWait() = %v, want 3", got)
+	}
+}
