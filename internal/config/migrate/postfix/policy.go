@@ -185,6 +185,9 @@ func (c *conversion) unlistedRecipientSteps(p *parameters) []migrate.Step {
 			continue
 		}
 		is := c.inAddressClass(p, class[0], "rcpt.domain")
+		if class[0] == "mydestination" && !is.IsNever() {
+			c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "aliases for unknown users", Fate: migrate.Partly, Why: "a local recipient whose aliases lead only to a user that does not exist is rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it"})
+		}
 		if reply := c.buildReply(p, "unknown_"+class[1]+"_reject_code", ".1.1", "User unknown"); !strings.HasPrefix(reply, "550") {
 			steps = append(steps, reject("unknown "+class[1], migrate.And(migrate.And(is, migrate.Not(migrate.Or(c.isMapped(p, "rcpt"), c.routedToError()))), migrate.Not(migrate.Member("rcpt.known"))), reply)...)
 		}
