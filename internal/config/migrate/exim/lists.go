@@ -303,6 +303,8 @@ func (s scope) matchText(of listType, subject migrate.Expression, text string) (
 		kind, path, isTable = "file", text, true
 	}
 	switch {
+	case text == "*" && subject.Text == "sender.address": // only an empty item or a regular expression matches the null sender
+		return migrate.Relation(subject, "!=", migrate.Text("")), nil
 	case text == "*":
 		return migrate.Always(), nil
 	case text == "" && of == addresses:

@@ -185,7 +185,7 @@ func (c *conversion) clientCredentials() (login migrate.Row, user migrate.Expres
 // allHostsInList returns a condition that every next hop is in the host list value, so that the password is
 // sent to no other host.
 func (c *conversion) allHostsInList(value string, user migrate.Expression) (migrate.Expression, error) {
-	if value == "*" || value == "$host" || value == "$host_address" {
+	if isEveryHost(value) {
 		return migrate.Always(), nil
 	}
 	names, known := c.hostNames(value, 0)
@@ -214,9 +214,17 @@ func (c *conversion) allHostsInList(value string, user migrate.Expression) (migr
 	return migrate.Member(nextHosts).Call("all", h, is), nil
 }
 
+// isEveryHost reports whether a host list of an smtp transport matches whichever host it connects to.
+func isEveryHost(value string) bool {
+	return value == "*" || value == "$host" || value == "$host_address"
+}
+
 // hostNames returns the items of a host list, keeping any "!" and "*". known is false if the list has items
 // other than names, such as networks or lookups.
 func (c *conversion) hostNames(value string, depth int) (names []string, known bool) {
+	if isEveryHost(value) {
+		return []string{"*"}, true
+	}
 	t, err := expansion.Parse(value)
 	if err != nil || depth > maxDepth {
 		return nil, false

@@ -25,6 +25,7 @@ func (c *conversion) withTransportPort(row migrate.Row, transport string) migrat
 		o.Value = ports[o.Value]
 	}
 	if !ok || o.Value == "25" {
+		c.noteConverted(o, "not needed: it is the default")
 		return slices.Clip(row)
 	}
 	row = slices.Clone(row)

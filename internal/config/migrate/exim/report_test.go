@@ -123,6 +123,7 @@ func TestSMTPSBecomesImplicitTLS(t *testing.T) {
 // Defaults and Exim's list syntax in environment variables are converted, and the line that uses them is reported.
 func TestEnvironmentVariables(t *testing.T) {
 	t.Setenv("IMPORT_NETS", "10.0.0.0/8:127.0.0.1")
+	t.Setenv("IMPORT_HOSTS", "a.example::587:b.example")
 	t.Setenv("IMPORT_NAME", "a.example")
 	const acl = "acl_smtp_rcpt = r\nbegin acl\nr:\n deny\n "
 	for text, want := range map[string]string{
@@ -131,7 +132,8 @@ func TestEnvironmentVariables(t *testing.T) {
 		"primary_hostname = mx${env{IMPORT_UNSET}{2}}.example":      "hostname: mx.example",
 		acl + "hosts = ${env{IMPORT_NETS}{$value}{}}":               "[10.0.0.0/8, 127.0.0.1]",
 		acl + "domains = ${env{IMPORT_UNSET}{$value}{a : b}}":       "[a, b]",
-		acl + "domains = ${env{IMPORT_NAME}}":                       "rcpt.domain == env.IMPORT_NAME",
+		"begin transports\nt:\n driver = smtp\nbegin routers\nr:\n transport = t\n driver = manualroute\n route_list = * ${env{IMPORT_HOSTS}}": "hosts: [a.example:587, b.example]",
+		acl + "domains = ${env{IMPORT_NAME}}": "rcpt.domain == env.IMPORT_NAME",
 	} {
 		r := convertFiles(t, "", map[string]string{"exim.conf": text})
 		if got := r.Print("", ""); !strings.Contains(got, want) {
@@ -153,5 +155,23 @@ func TestEximFailureHasItsReason(t *testing.T) {
 	}
 	if r := convertFiles(t, program, map[string]string{"exim.conf": ""}); !strings.Contains(r.Parser, "no spool directory") {
 		t.Errorf("parser = %q, want Exim's message", r.Parser)
+	}
+}
+
+// A route without hosts defers its mail, and $host_address in a transport's host list matches every host.
+func TestRoutesToSmarthosts(t *testing.T) {
+	const text = "begin transports\nt:\n driver = smtp\n port = 25\n hosts_require_tls = $host_address\nbegin routers\nr:\n transport = t\n driver = manualroute\n route_list = "
+	for route, want := range map[string]string{"* a.example": "tls: require", "a.example": ":defer: 451"} {
+		r := convertFiles(t, "", map[string]string{"exim.conf": text + route})
+		if got := r.Print("", ""); !strings.Contains(got, want) || r.Report.Count(migrate.Elsewhere)+r.Report.Count(migrate.Open) > 0 {
+			t.Errorf("route_list = %s gives\n%s\n%v\nwant %s", route, got, r.Report, want)
+		}
+	}
+}
+
+func TestWildcardDoesNotMatchNullSender(t *testing.T) {
+	got := convertFiles(t, "", map[string]string{"exim.conf": "acl_smtp_rcpt = r\nbegin acl\nr:\n deny senders = *\n"}).Print("", "")
+	if !strings.Contains(got, `sender.address != ""`) {
+		t.Errorf("senders = * gives\n%s", got)
 	}
 }

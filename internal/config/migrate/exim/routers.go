@@ -247,9 +247,19 @@ func (c *conversion) applyGenericOptions(d settings.Driver, row migrate.Row) ([]
 		if err != nil {
 			return nil, err
 		}
+		if slices.ContainsFunc(more, hasNoDestination) {
+			return nil, errors.New("a route without hosts cannot be converted")
+		}
 		rows = append(rows, more...)
 	}
 	return rows, nil
+}
+
+// hasNoDestination reports whether a router lacks all the keys that say where its mail goes.
+func hasNoDestination(row migrate.Row) bool {
+	return !slices.ContainsFunc(row, func(k migrate.Key) bool {
+		return slices.Contains([]string{"hosts", "mx", "upstreams", "accept", "redirect", "copy"}, k.Name)
+	})
 }
 
 // ignoredHosts returns the value of routers[].ignore_target_hosts for the Exim option of that name.
@@ -420,7 +430,7 @@ func (c *conversion) convertHostList(list string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, _ := splitItems(t)
+	all, _ := splitItems(c.defaultScope().inlineEnvironment(t))
 	var hops []string
 	for _, m := range all {
 		e, err := c.defaultScope().compile(m)
