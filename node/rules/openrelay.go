@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
@@ -12,8 +13,8 @@ import (
 	decide "quorumta/smtp/rules"
 )
 
-// outsiders are documentation addresses (RFC 5737, RFC 3849). At least one should be outside all configured
-// networks.
+// outsiders are documentation addresses (RFC 5737, RFC 3849). At least one should be outside all the
+// networks that the rules refer to.
 var outsiders = []netip.Addr{
 	netip.MustParseAddr("192.0.2.77"), netip.MustParseAddr("198.51.100.77"), netip.MustParseAddr("203.0.113.77"), netip.MustParseAddr("2001:db8::77"),
 }
@@ -21,9 +22,13 @@ var outsiders = []netip.Addr{
 // Open returns a warning for each listener that is an open relay, naming the rule. It assumes that DNS,
 // routers and callouts all favor the untrusted client.
 func Open(f *config.File, rcpt []decide.Rule) []string {
+	var conditions strings.Builder // a network that no rule refers to, such as one for bare_lf, trusts nobody
+	for _, r := range slices.Concat(f.Policy.Connect, f.Policy.RCPT) {
+		fmt.Fprintln(&conditions, r.If, r.Verdict, r.Set)
+	}
 	from := slices.IndexFunc(outsiders, func(a netip.Addr) bool {
 		for name := range f.Nets {
-			if f.Env().In(a, name) {
+			if strings.Contains(conditions.String(), name) && f.Env().In(a, name) {
 				return false
 			}
 		}

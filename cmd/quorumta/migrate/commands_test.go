@@ -137,3 +137,22 @@ routers: [{name: internet, mx: {}}]
 		t.Errorf("Dead() = %q, want one warning", got)
 	}
 }
+
+// The import keeps the placeholder for a restriction that alone prevents open relaying, and makes a decision of a
+// configuration that already is an open relay.
+func TestImportGuardsAgainstOpenRelay(t *testing.T) {
+	const routers = " accept\nbegin routers\nmx:\n driver = dnslookup\n transport = t\nbegin transports\nt:\n driver = smtp\n"
+	for statement, want := range map[string]string{
+		" deny condition = ${perl{is_stranger}}\n": "is deferred (451)",
+		"": "more open: policy.rcpt: the rules let any client send to any recipient",
+	} {
+		dir := writeGenerated(t, generated{files: map[string]string{"exim.conf": "primary_hostname = hub.test\nacl_smtp_rcpt = r\nbegin acl\nr:\n" + statement + routers}})
+		var report strings.Builder
+		if err := (&eximCmd{Config: filepath.Join(dir, "exim.conf")}).Run(console.Streams{Out: io.Discard, Err: &report}, passesCheck); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(report.String(), want) {
+			t.Errorf("%q is missing in\n%s", want, &report)
+		}
+	}
+}

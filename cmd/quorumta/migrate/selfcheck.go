@@ -58,6 +58,9 @@ func validate(r *migrate.Result, checker Checker, nodeSection, name string, leav
 	}
 	check := s.check(checker, r.Print("", nodeSection), name)
 	r.NoteTableWarnings(check, name)
+	if check.Passed && s.mayBeOpenRelay(r.Print("", nodeSection)) {
+		r.Note(migrate.Line{File: name, Line: 1, What: "policy.rcpt", Fate: migrate.Open, Why: "the rules let any client send to any recipient; unless a firewall keeps untrusted clients out, restrict them to trusted networks or authenticated users"})
+	}
 	return check, s.err
 }
 
