@@ -47,6 +47,7 @@ var releases = []release{
 	{"level 6", "compat/testdata/stored.zip", "compat/testdata/stored.txt", false},
 	{"level 7", "compat/testdata/stored-7.zip", "compat/testdata/stored-7.txt", true},
 	{"level 8", "compat/testdata/stored-8.zip", "compat/testdata/stored-8.txt", true},
+	{"level 9", "compat/testdata/stored-9.zip", "compat/testdata/stored-9.txt", true},
 }
 
 // eachRelease runs a test on the stored data of each release.
