@@ -245,7 +245,7 @@ func (x *instance) await(ctx context.Context, done func() bool) error {
 		select {
 		case <-tick.C:
 		case <-x.exited:
-			return x.failure(errors.New("Postfix exited unexpectedly; check syslog for the reason"))
+			return x.failure(errors.New("the Postfix instance exited unexpectedly; check syslog for the reason"))
 		case <-ctx.Done():
 			return x.failure(ctx.Err())
 		}

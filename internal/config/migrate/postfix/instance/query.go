@@ -44,7 +44,7 @@ func Query(ctx context.Context, c Config, probes []probe.Probe) ([]probe.Answer,
 	}
 	lines := x.log.lines()
 	if len(lines) == 0 { // every message would look discarded
-		return nil, x.failure(errors.New("Postfix wrote nothing to its log"))
+		return nil, x.failure(errors.New("the Postfix instance wrote nothing to its log"))
 	}
 	messages := x.parseLog(lines)
 	for i, id := range ids {
