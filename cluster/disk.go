@@ -158,18 +158,14 @@ func (n *Node) pausedForSpace(shard ShardID) bool {
 // checkLeaderReachable returns an error unless, as far as this node knows, the shard has a leader that can
 // propose entries now.
 func (n *Node) checkLeaderReachable(shard ShardID) error {
-	leader := n.Leader(shard)
-	if leader != n.o.Name {
-		if !n.isResponsive(leader) {
+	r, open := localOf(n).replicas.Get(shard)
+	if leader := n.Leader(shard); leader != n.o.Name {
+		if !n.isResponsive(leader) || open && r.LeaderFailed() {
 			return fmt.Errorf("the shard has no reachable leader%.0w", ErrNotLeader)
 		}
 		return nil
 	}
-	r, err := localOf(n).group(shard)
-	if err != nil {
-		return err
-	}
-	if !r.MayPropose() {
+	if !open || !r.MayPropose() {
 		return fmt.Errorf("this node leads the shard, but is still taking over or has lost contact with a quorum%.0w", ErrNotLeader)
 	}
 	return nil

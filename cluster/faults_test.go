@@ -69,7 +69,7 @@ func TestReturningFollowerIsReplicatedWithoutBackoff(t *testing.T) {
 	})
 }
 
-// A partitioned leader's lease ends before another can be elected. It then rejects proposals, and those in
+// A partitioned leader's lease ends before another may deliver. It then rejects proposals, and those in
 // flight have an unknown outcome.
 func TestPartitionedLeaderLosesLeaseBeforeFailover(t *testing.T) {
 	// A split vote needs a second election. That is rare, and hardly ever happens twice.

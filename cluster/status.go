@@ -42,6 +42,17 @@ func (n *Node) Nodes() (nodes []NodeStatus) {
 	return nodes
 }
 
+// Reachable counts the members that have responded within the last second, including this node, and all
+// members. It notices a partition sooner than NodeStatus.Alive.
+func (n *Node) Reachable() (reachable, members int) {
+	for _, member := range n.Nodes() {
+		if members++; member.Alive && (member.Name == n.o.Name || !n.peers.Overdue(member.Name)) {
+			reachable++
+		}
+	}
+	return reachable, members
+}
+
 // members returns the members in the cluster map, or those in the options if there is no map yet.
 func (n *Node) members() []control.Member {
 	if c := n.clusterMap.Now(); len(c.Members) > 0 {

@@ -290,13 +290,8 @@ func (n *node) beginDrain() {
 // observeReadiness returns the current state on which the node's readiness depends.
 func (n *node) observeReadiness() readiness.Observation {
 	o := readiness.Observation{Draining: n.draining.Load(), SlowDisk: !n.cluster.Healthy(), Waiting: n.cluster.Waiting(), Queue: n.queue.Ready()}
-	if o.Queue == nil {
-		return o
-	}
-	for _, member := range n.cluster.Nodes() {
-		if o.Members++; member.Alive {
-			o.Reachable++
-		}
+	if o.Queue != nil {
+		o.Reachable, o.Members = n.cluster.Reachable()
 	}
 	return o
 }

@@ -148,6 +148,16 @@ func (r *replica) replaceLeader(ctx context.Context, s *suspicion) {
 	}
 }
 
+// LeaderFailed reports whether this replica suspects its leader and has heard from no successor.
+func (g *Group) LeaderFailed() bool {
+	r, err := g.replica()
+	if err != nil {
+		return false
+	}
+	s := r.suspicion.Load()
+	return s != nil && r.stillSuspects(s)
+}
+
 // Suspect returns the leader that has failed to respond to this replica within the last two heartbeat
 // timeouts, or "".
 func (g *Group) Suspect() raft.ServerID {

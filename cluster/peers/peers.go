@@ -142,6 +142,12 @@ func (p *Peers) Get(name string) (o Peer, alive bool) {
 	return o, !o.Answered.IsZero() && time.Since(o.Answered) < aliveFor
 }
 
+// Overdue reports whether a member has not responded for two poll intervals.
+func (p *Peers) Overdue(name string) bool {
+	o, _ := p.Get(name)
+	return time.Since(o.Answered) >= 2*interval
+}
+
 // Leader returns the live member that reports being the shard's active leader in the highest term, and its
 // replica's status. leader is "" if there is none.
 func (p *Peers) Leader(shard uint16) (leader string, at Replica) {
