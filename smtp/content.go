@@ -210,7 +210,7 @@ func (s *session) diffHeader(from, to fields.Header) ([]mail.HeaderEdit, error) 
 		return nil, nil
 	}
 	if len(edits) > maxEdits {
-		return nil, fmt.Errorf("%w: it needs %d changes, but the limit is %d", fields.ErrTooLong, len(edits), maxEdits)
+		return nil, fmt.Errorf("%w: editing it would take %d changes, but the limit is %d", fields.ErrTooLong, len(edits), maxEdits)
 	}
 	added := 0
 	for _, x := range edits {

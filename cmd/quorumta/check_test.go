@@ -49,7 +49,7 @@ func TestCheckFindsStartupErrors(t *testing.T) {
 	write("mixed.pem", node+mx)
 	for name, x := range map[string]struct{ old, text, want string }{
 		"another's key":      {"cert: mx.pem, key: mx.key", "cert: n1.pem, key: mx.key", "n1.pem with the key " + dir + "/mx.key: "},
-		"the wrong order":    {"cert: mx.pem, key: mx.key", "cert: mixed.pem, key: mx.key", "the certificate for the key " + dir + "/mx.key is at position 2 in the file"},
+		"the wrong order":    {"cert: mx.pem, key: mx.key", "cert: mixed.pem, key: mx.key", "the key " + dir + "/mx.key matches certificate number 2 in this file"},
 		"the cluster's, too": {"cert: n1.pem", "cert: mx.pem", "mx.pem with the key " + dir + "/n1.key: "},
 		"not a host":         {`"127.0.0.1:2525"`, `"a..b:25"`, "is not a valid host"},
 		"an empty zone":      {"routers:", "dns: {zones: {corp.example: {file: empty.zone}}}\nrouters:", "empty.zone has no record"},

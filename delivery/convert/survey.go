@@ -164,7 +164,7 @@ type Want struct {
 // Reasons why a message cannot be converted.
 var (
 	// ErrSealed means that a part that needs conversion is signed.
-	ErrSealed = errors.New("the MIME part that needs conversion to 7-bit is signed, and converting it would break the signature")
+	ErrSealed = errors.New("a signed MIME part has 8-bit content, and converting it to 7-bit would break the signature")
 	// ErrFixed means that a part has 8-bit content, but its media type or transfer encoding does not allow
 	// re-encoding.
 	ErrFixed = errors.New("a MIME part has 8-bit content, but its type or transfer encoding does not allow conversion to 7-bit")

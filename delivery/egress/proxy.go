@@ -48,7 +48,7 @@ func (w *Way) proxyHeader(nc net.Conn, to netip.AddrPort) (*proxyproto.Header, e
 		source = netip.AddrPortFrom(own, source.Port())
 	}
 	if source.Addr().Unmap().Is4() != to.Addr().Unmap().Is4() {
-		return nil, fmt.Errorf("cannot send the PROXY protocol header: no source address is configured in the address family of %s", to.Addr())
+		return nil, fmt.Errorf("cannot send the PROXY protocol header: no source address is configured with the same IP version as the destination %s", to.Addr())
 	}
 	h.SourceAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(source.Addr().Unmap(), source.Port()))
 	return h, nil

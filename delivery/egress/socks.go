@@ -67,7 +67,7 @@ func (s *Socks) connect(nc net.Conn, to netip.AddrPort) error {
 		return err
 	}
 	if chosen[0] != socksVersion || chosen[1] != method {
-		return errors.New("the proxy requires an authentication method that is not configured")
+		return errors.New("the proxy did not accept the authentication method; check whether it needs a user name and password")
 	}
 	if method == socksPassword {
 		if err := s.login(nc); err != nil {

@@ -33,7 +33,7 @@ func (a *Affix) validate() error {
 		}
 	}
 	if a.PrefixOptional && len(a.Prefixes) == 0 || a.SuffixOptional && len(a.Suffixes) == 0 {
-		return errors.New("a local-part prefix or suffix is marked optional, but none is configured")
+		return errors.New("prefix_optional or suffix_optional is set, but the router has no corresponding prefix or suffix")
 	}
 	return nil
 }

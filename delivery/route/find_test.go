@@ -121,7 +121,7 @@ func TestNewRejectsInvalidFindFlowAndAffix(t *testing.T) {
 		"cannot be used for an MX":       {Name: "r", Hosts: [][]string{{"192.0.2.1/mx"}}},
 		"not the name of a later router": {Name: "r", MX: true, Flow: Flow{Pass: "r"}},
 		"unknown router":                 {Name: "r", MX: true, Flow: Flow{Redirect: "x"}},
-		"marked optional":                {Name: "r", MX: true, Affix: Affix{SuffixOptional: true}},
+		"suffix_optional is set":         {Name: "r", MX: true, Affix: Affix{SuffixOptional: true}},
 		"suffix":                         {Name: "r", MX: true, Affix: Affix{Suffixes: []string{"*+*"}}},
 		"prefix":                         {Name: "r", MX: true, Affix: Affix{Prefixes: []string{"*"}}},
 	} {

@@ -77,7 +77,7 @@ func (w *walk) evalHostTemplates(ctx context.Context, r *router, f *policy.Facts
 	}
 	switch {
 	case errors.Is(err, nexthop.ErrForeign):
-		return nil, failed(r.Name, 550, "5.1.2", "the next hop derived from the address is not a valid host name")
+		return nil, failed(r.Name, 550, "5.1.2", "the next hop was built from the address and is not a valid host name")
 	case err != nil:
 		return nil, deferred(r.Name, "4.3.5", "router "+r.Name+": "+policy.Plain(err.Error()))
 	case s.ended != nil:

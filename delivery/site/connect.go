@@ -66,7 +66,7 @@ func (s *Site) connect(ctx context.Context, policy *tlspolicy.Policy, choose fun
 	}
 	hosts := c.candidates(choose(c.target.Hosts))
 	if len(hosts) == 0 {
-		return nil, localFailure("no host has an address that transport " + c.target.Transport + " can reach from this node")
+		return nil, localFailure("transport " + c.target.Transport + " cannot reach any IP address of the destination from this node")
 	}
 	if failure := c.getToken(ctx, hosts[0]); failure != nil {
 		s.markUnreachable()

@@ -66,7 +66,7 @@ func (c *Conn) resyncBeforeBDAT(m *transport.Message) error {
 	}
 	ext := parseExtensions(lines[1:])
 	if !ext.Chunking {
-		return c.fail(transport.PhaseMail, mail.Reply{}, fmt.Errorf("%w: its reply to a second %s no longer advertises CHUNKING: %q", transport.ErrProtocol, c.helloCommand(), truncate(reply.Text, 80)))
+		return c.fail(transport.PhaseMail, mail.Reply{}, fmt.Errorf("%w: it no longer advertises CHUNKING after a second %s: %q", transport.ErrProtocol, c.helloCommand(), truncate(reply.Text, 80)))
 	}
 	c.ext = ext
 	c.used, c.needsReset = false, false // EHLO has reset the session

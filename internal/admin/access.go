@@ -134,7 +134,7 @@ func (s *Server) rotateCA(ctx context.Context, q *api.ExchangeRequest) (*api.Exc
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoAuthority)
 	}
 	if _, member := s.node.Map().Member(q.Name); len(q.Key) > 0 && (member || q.Name == "") {
-		return nil, invalid("%q cannot be used as an administrator name because it is empty or the name of a node; choose another with --name", q.Name)
+		return nil, invalid("invalid administrator name %q: it must not be empty or the name of a node; choose another with --name", q.Name)
 	}
 	out, err := s.authority.Exchange(ctx)
 	if err != nil || len(q.Key) == 0 {

@@ -71,7 +71,7 @@ func (s *Server) chart(ctx context.Context, q *api.ChartRequest) (*api.Chart, er
 // liveChart returns the counts of all mail for each second of the last 15 minutes.
 func (s *Server) liveChart(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
 	if q.Of != "" || q.Name != "" {
-		return nil, invalid("the period %q is available only in the chart of all mail; use hour, day or week", api.LastLive)
+		return nil, invalid("the period %q cannot be combined with a filter; remove the filter, or use hour, day or week", api.LastLive)
 	}
 	seconds, now, err := s.records.Stats.Live(ctx)
 	if err != nil {

@@ -87,7 +87,7 @@ func (s *Server) Forecast(ctx context.Context, q api.ForecastRequest, progress f
 	case s.configurations.Forecast == nil:
 		return nil, errNoConfigurations
 	case q.Since.IsZero() || q.Since.Unix() < 0 || q.Until != nil && !q.Since.Before(q.Until.Time):
-		return nil, errors.New("the replay needs a start time (since) that is earlier than its end time (until)")
+		return nil, errors.New("cannot replay past mail: the start time (since) must be set and must be earlier than the end time (until)")
 	}
 	return s.configurations.Forecast(ctx, q, progress)
 }

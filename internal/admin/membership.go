@@ -116,7 +116,7 @@ func (s *Server) skipEntry(ctx context.Context, q *api.SkipRequest) (*api.Done, 
 		return nil, invalid("shard %d does not exist; run quorumta cluster status to list the shards", q.Shard)
 	}
 	if q.Index == 0 {
-		return nil, invalid("specify the index of the Raft log entry to skip; the node whose replica stopped has logged it")
+		return nil, invalid("specify the index of the Raft log entry to skip; you can find it in the log of the node where the replica stopped")
 	}
 	if err := s.node.Skip(ctx, q.Shard, q.Index, q.Force); err != nil {
 		return nil, fmt.Errorf("cannot skip entry %d of shard %d: %w", q.Index, q.Shard, err)

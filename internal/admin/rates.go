@@ -33,7 +33,7 @@ func (s *Server) rateReset(ctx context.Context, q *api.RateResetRequest) (*api.D
 		return nil, invalid("the request must name a user in its \"by\" field, for the audit log")
 	}
 	if q.Key == "" {
-		return nil, invalid("specify the key whose counters to reset; run quorumta rate list to see the current keys")
+		return nil, invalid("specify which rate limit key to reset; run quorumta rate list to see the current keys")
 	}
 	return partialResult(s.rates.Reset(ctx, q.Rate, q.Key))
 }

@@ -105,7 +105,7 @@ func (r *refusalEvents) sendNew(ctx context.Context) error {
 // node did not respond.
 func (r *refusalEvents) streamRejections(ctx context.Context, follow bool) error {
 	if r.reader == nil {
-		return invalid("rejected mail has no message ID, so an ID cannot be combined with a request for rejections")
+		return invalid("cannot list rejections by message ID, because rejected mail has no ID; omit the ID")
 	}
 	err := r.sendBefore(ctx, time.Time{})
 	for follow && err == nil {

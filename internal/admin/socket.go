@@ -27,7 +27,7 @@ func ClearSocket(path, name string) error {
 		_ = c.Close()
 		return fmt.Errorf("the %s %s is in use by another process; check whether the node is already running", name, path)
 	case !errors.Is(err, syscall.ECONNREFUSED): // another socket type, or another user's socket
-		return fmt.Errorf("the %s %s was not replaced because it may be in use: %w", name, path, err)
+		return fmt.Errorf("cannot replace the existing %s %s, because another process may be using it: %w", name, path, err)
 	}
 	if err := os.Remove(path); err != nil {
 		return fmt.Errorf("cannot remove the stale %s: %w", name, err)

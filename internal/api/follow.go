@@ -122,7 +122,7 @@ func (f *follower) read(ctx context.Context) bool {
 	}
 	told, err := f.readEvents(ctx, f.application, f.at, since, 100)
 	if errors.Is(err, queue.ErrForgotten) {
-		f.s.o.Log.WarnContext(ctx, "skipping webhook events that expired from the history before they could be delivered", "application", f.application, "webhook", f.name, "error", err)
+		f.s.o.Log.WarnContext(ctx, "skipping webhook events: they expired from the history before they could be delivered", "application", f.application, "webhook", f.name, "error", err)
 		return true
 	}
 	if f.logReadState(ctx, err); err != nil {

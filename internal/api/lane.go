@@ -145,7 +145,7 @@ func (f *follower) reloadHistory(ctx context.Context, l *lane) error {
 	}
 	for i := range l.events {
 		if l.events[i].Record >= len(history) {
-			return fmt.Errorf("cannot send the event to the webhook: it is missing from the history of message %s, which has only %d records", l.id, len(history))
+			return fmt.Errorf("cannot call the webhook: the event is missing from the history of message %s (the history has only %d records)", l.id, len(history))
 		}
 		l.events[i].History = history
 	}

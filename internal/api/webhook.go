@@ -128,7 +128,7 @@ func (s *Server) initCheckpoint(ctx context.Context, application, name string, n
 		err = s.storeJSON(ctx, progressPrefix+application+"/"+name, progress{Since: now, Cursor: positions(at).String()})
 	}
 	if err != nil {
-		s.o.Log.InfoContext(ctx, "cannot determine where a new webhook starts; its first events are delayed while today's history is scanned", "application", application, "webhook", name, "error", err)
+		s.o.Log.InfoContext(ctx, "cannot record the starting position of a new webhook; its first events are delayed while today's history is scanned", "application", application, "webhook", name, "error", err)
 	}
 }
 

@@ -63,7 +63,7 @@ func (f *File) resolverWarnings() []string {
 	if f.DNS.TrustAD != nil || len(near) == 0 || len(far) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s: dns.servers: %s will never be queried, because only resolvers trusted for DNSSEC are used (here %s); remove the unused servers or set dns.trust_ad",
+	return []string{fmt.Sprintf("%s: dns.servers: %s will never be queried, because %s is trusted for DNSSEC and only trusted resolvers are used; remove the unused servers or set dns.trust_ad",
 		f.path, strings.Join(far, ", "), near[0])}
 }
 

@@ -117,7 +117,7 @@ func contentGroups() []string { return []string{"client", "sender", "message", "
 // checkRequiredExpression compiles the mandatory string expression under key and records any errors.
 func (c *checker) checkRequiredExpression(path, key, expr string) {
 	if expr == "" {
-		c.faultAt(path, "the key "+strconv.Quote(key)+" is missing", `the value is an expression, so write a constant with inner quotes, as in '"text"'`)
+		c.faultAt(path, "the key "+strconv.Quote(key)+" is missing", `set it to an expression; a fixed string needs two pairs of quotes, as in '"text"'`)
 		return
 	}
 	c.checkStringExpression(path+"."+key, expr, contentGroups()...)

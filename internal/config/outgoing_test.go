@@ -23,7 +23,7 @@ func TestInvalidSigningSettingsAreRejected(t *testing.T) {
 		t.Errorf("DKIM = %+v, want the 2 configured signatures", f.DKIM)
 	}
 	for _, c := range []struct{ name, old, new, want string }{
-		{"no selector", `selector: '"e2026"', `, ``, `"selector" is missing; the value is an expression`},
+		{"no selector", `selector: '"e2026"', `, ``, `"selector" is missing; set it to an expression`},
 		{"no key", `, key: '"e.pem"'`, ``, `"key" is missing`},
 		{"bare text", `'"e2026"'`, `e2026`, `:31: unknown name e2026`},
 		{"recipient", `'"e.pem"'`, `rcpt.domain`, `rcpt.domain is not available here; you can use only client, sender, message, from, nets and lists`},

@@ -77,13 +77,13 @@ func (c *checker) checkSiteReplies(path string, list []SiteReply) {
 			c.faultAt(at+".for", `the key "for" is missing`, "add the duration of the action, such as \"for: 30m\"")
 		}
 		if (r.Do == "connections") != (r.To > 0) {
-			c.faultAt(at+".to", `"do: connections" requires a positive "to", and no other action accepts "to"`, "for example: do: connections, to: 2")
+			c.faultAt(at+".to", `"do: connections" requires a positive number in "to"; other actions must not set "to"`, "for example: do: connections, to: 2")
 		}
 		if known := slices.ContainsFunc(c.file.Pools, func(p egress.Pool) bool { return p.Name == r.Pool }); (r.Do == "pool") != (r.Pool != "") || r.Pool != "" && !known {
-			c.faultAt(at+".pool", `"do: pool" requires a "pool" that is defined under "pools", and no other action accepts "pool"`, "for example: do: pool, pool: NAME")
+			c.faultAt(at+".pool", `"do: pool" requires "pool" to name an entry in "pools"; other actions must not set "pool"`, "for example: do: pool, pool: NAME")
 		}
 		if (r.Do == "slow") != (r.Factor > 0) || r.Factor >= 1 {
-			c.faultAt(at+".factor", `"do: slow" requires a "factor" between 0 and 1, and no other action accepts "factor"`, "for example: do: slow, factor: 0.5")
+			c.faultAt(at+".factor", `"do: slow" requires a "factor" between 0 and 1; other actions must not set "factor"`, "for example: do: slow, factor: 0.5")
 		}
 	}
 }

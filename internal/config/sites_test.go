@@ -30,9 +30,9 @@ sites:
 		"{name: a, conections: 2}":                                            "connections",
 		"{if: 'router == \"x\"', connections: 2}":                             "name",
 		"{name: a}\n  - {name: a}":                                            "a",
-		"{name: a, replies: [{match: x, do: pool, pool: none, for: 1h}]}":     `that is defined under "pools"`,
-		"{name: a, replies: [{match: x, do: pool, for: 1h}]}":                 `that is defined under "pools"`,
-		"{name: a, replies: [{match: x, do: suspend, pool: spare, for: 1h}]}": `no other action accepts "pool"`,
+		"{name: a, replies: [{match: x, do: pool, pool: none, for: 1h}]}":     `to name an entry in "pools"`,
+		"{name: a, replies: [{match: x, do: pool, for: 1h}]}":                 `to name an entry in "pools"`,
+		"{name: a, replies: [{match: x, do: suspend, pool: spare, for: 1h}]}": `other actions must not set "pool"`,
 		"{name: a, if: 'site.key', connections: 2}":                           "a boolean is required",
 	} {
 		_, err := Load(writeConfig(t, example+"\nsites:\n  - "+bad+"\n"), "")

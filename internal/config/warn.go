@@ -19,7 +19,7 @@ func (f *File) Warnings() []string {
 		for _, balancers := range f.loadBalancerNets() {
 			for _, name := range slices.Sorted(maps.Keys(f.Nets)) {
 				if name != balancers && !f.isOnlyIgnoredTarget(name) && prefixesOverlap(f.Nets[name].List, f.Nets[balancers].List) {
-					out = append(out, fmt.Sprintf("%s: listener %d (%s) does not use the PROXY protocol, and nets.%s overlaps nets.%s, so every client that connects through a load balancer would appear trusted; set proxy: %s",
+					out = append(out, fmt.Sprintf("%s: listener %d (%s) does not use the PROXY protocol, and nets.%s overlaps nets.%s, so all clients behind a load balancer would appear trusted; set proxy: %s",
 						f.path, i+1, l.Name, name, balancers, balancers))
 				}
 			}

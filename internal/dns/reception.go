@@ -109,7 +109,7 @@ func (l *Lists) Listed(ctx context.Context, zone, key string) (string, error) {
 	code, other := findListingCode(a.records, counts)
 	if code == "" {
 		if other != "" && !filtered {
-			l.warn(zone, "ignoring a DNSBL that refuses your queries or whose domain has changed owner; query it through your own resolver, with an access key if required, or remove it", "answer", other)
+			l.warn(zone, "ignoring a DNSBL: either it refuses your queries, or its domain has a new owner; query it through your own resolver, with an access key if required, or remove it", "answer", other)
 		}
 		return "", nil
 	}

@@ -14,7 +14,7 @@ var (
 	errEmpty            = errors.New("the DNS response contains an empty record")
 	errUnrelated        = errors.New("the DNS response answers a different query")
 	errReferral         = errors.New("the DNS server returned a referral and does not offer recursion")
-	errNotAuthoritative = errors.New("a negative DNS response came from a server that is neither recursive nor authoritative")
+	errNotAuthoritative = errors.New("the DNS server reported no records, but it is neither recursive nor authoritative")
 )
 
 // validateResponse returns nil if m has records or a CNAME for q, or is a credible negative answer. Otherwise

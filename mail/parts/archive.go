@@ -14,7 +14,7 @@ import (
 const maxDirectory = 1 << 20
 
 // errDirectoryTooLarge means that the zip directory starts before the retained bytes.
-var errDirectoryTooLarge = errors.New("the list of files in the attached archive is too large")
+var errDirectoryTooLarge = errors.New("the attached archive's file list is too large to inspect")
 
 // archive lists the files in a streamed zip archive, retaining only its end.
 type archive struct {

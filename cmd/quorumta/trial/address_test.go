@@ -227,7 +227,7 @@ func TestAddressShowsOnlyHostsOfTransportFamily(t *testing.T) {
 	for to, want := range map[string]struct {
 		text   string
 		status int
-	}{"x@far.example": {"[192.0.2.1]:25", 0}, "six@far.example": {"defers: 451 4.3.5 no host has an address", 1}} {
+	}{"x@far.example": {"[192.0.2.1]:25", 0}, "six@far.example": {"defers: 451 4.3.5 transport out cannot reach any IP address", 1}} {
 		var out bytes.Buffer
 		err := (&addressCmd{Address: to, Config: path}).Run(t.Context(), console.Streams{Out: &out, Err: t.Output()})
 		if got := out.String(); console.Status(err) != want.status || !strings.Contains(got, want.text) || strings.Contains(got, "[2001:db8::") {

@@ -315,7 +315,7 @@ func parseNonAddress(s string) (Item, error) {
 		path, err := policy.Path(text)
 		return Item{Kind: Include, Text: path}, err
 	case kind == Blackhole && text != "":
-		return Item{}, errors.New("only a comma may follow :blackhole: in an alias")
+		return Item{}, errors.New("unexpected text after :blackhole:, which takes no argument")
 	}
 	return Item{Kind: kind, Text: cleanReplyText(text)}, nil
 }

@@ -19,7 +19,7 @@ func (t *Table) Notes(owned bool) []Fault {
 			}
 		}
 		if items, err := Parse(e.Items); err == nil && len(items) == 1 && (items[0].Kind == Fail || items[0].Kind == Defer) && !strings.HasPrefix(strings.TrimLeft(e.Items, ` "`), ":") {
-			notes = append(notes, Fault{e.Line, fmt.Sprintf("%s: addresses listed before :fail: or :defer: receive no mail, although Exim would deliver to them", key)})
+			notes = append(notes, Fault{e.Line, fmt.Sprintf("%s: this alias contains :fail: or :defer:, so its other addresses receive no mail; Exim would deliver to those listed before the directive", key)})
 		}
 	}
 	if sortByLine(owners); len(owners) > 0 {

@@ -45,7 +45,7 @@ func checkSymlinkOwner(box string) error {
 	if s, ok := info.Sys().(*syscall.Stat_t); ok && s.Uid == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %s is a symbolic link that root does not own, so it is not followed; if you trust the link, run \"chown -h root\" on it", local.ErrSetup, box)
+	return fmt.Errorf("%w: the symbolic link %s was not followed because root does not own it; if you trust the link, run \"chown -h root\" on it", local.ErrSetup, box)
 }
 
 // mkdirAllSynced creates a directory and its parents if they are missing, and syncs them so that they survive

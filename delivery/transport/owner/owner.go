@@ -71,7 +71,7 @@ func (o Owner) Permitted() error {
 	if o.Self() || canSwitchUser() {
 		return nil
 	}
-	return fmt.Errorf("the node lacks permission to deliver as %s; if the top-level \"user\" key is set, restart the node, otherwise grant the node CAP_SETUID and CAP_SETGID", o.Name)
+	return fmt.Errorf("the node lacks permission to deliver as %s; if the top-level \"user\" key is set, restart the node; otherwise, grant the node CAP_SETUID and CAP_SETGID", o.Name)
 }
 
 // nodeUser returns the user that runs the node, with its groups from the system database, which may differ

@@ -10,7 +10,7 @@ import (
 )
 
 // errDash means that untrusted input would be parsed as a command-line option.
-var errDash = errors.New("cannot pass an address that begins with a dash to a command, which could mistake it for an option")
+var errDash = errors.New("the address begins with a dash, so the command could mistake it for an option")
 
 // optionLiteral matches string literals in an expression that look like a command-line option.
 var optionLiteral = regexp.MustCompile(`"(--?[A-Za-z0-9][^"]*)"|'(--?[A-Za-z0-9][^']*)'`)

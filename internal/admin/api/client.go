@@ -254,7 +254,7 @@ func explainError(err error) error {
 	}
 	switch {
 	case errors.Is(err, syscall.EPIPE), errors.Is(err, syscall.ECONNRESET), errors.Is(err, net.ErrClosed):
-		return fmt.Errorf("the node closed the connection (%s); either it is shutting down, or your certificate does not grant access and a cluster administrator must issue a new one", remote.Message())
+		return fmt.Errorf("the node closed the connection (%s); it may be shutting down; if not, your certificate does not grant access, so ask a cluster administrator for a new one", remote.Message())
 	case remote.Code() != connect.CodeUnavailable:
 		return errors.New(remote.Message())
 	case connect.IsWireError(err):

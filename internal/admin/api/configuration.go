@@ -143,7 +143,7 @@ type ConfigurationDiff struct {
 }
 
 // ErrDiffUnavailable means that the caller lacks the admin role, or that the node runs an older version.
-var ErrDiffUnavailable = errors.New("secrets and node-specific settings can be compared only by a user with the admin role, and only on a node that has been upgraded")
+var ErrDiffUnavailable = errors.New("cannot compare secrets and node-specific settings: either you lack the admin role, or the node runs an older version")
 
 // DiffConfiguration compares a configuration with a pushed one, or returns ErrDiffUnavailable.
 func (c *Client) DiffConfiguration(ctx context.Context, q DiffRequest) (*ConfigurationDiff, error) {

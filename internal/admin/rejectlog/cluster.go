@@ -35,7 +35,7 @@ func (l *Log) searchNode(ctx context.Context, node string, alive bool, q request
 	case node == l.o.Node:
 		a, err = l.searchLocal(ctx, q)
 	case !alive:
-		return a, fmt.Errorf("cannot list the rejections recorded by %s, which is down", node)
+		return a, fmt.Errorf("cannot list the rejections recorded by %s: the node is down", node)
 	default:
 		a, err = call.Do[request, response](ctx, l.o.Call, node, callFind, q)
 	}

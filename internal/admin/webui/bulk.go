@@ -203,7 +203,7 @@ func (s *Server) progressPage(v *visit) (page, error) {
 	}
 	switch {
 	case err != nil:
-		return problem(http.StatusServiceUnavailable, "The node that runs this action is not responding", "Only "+node+" can report the progress. The history of each message shows whether the action was applied."), nil
+		return problem(http.StatusServiceUnavailable, "Cannot show the progress of this action", "The action was started on "+node+", which is not responding. The history of each message shows whether the action was applied."), nil
 	case work == nil:
 		return problem(http.StatusNotFound, "The result of this action is no longer available", "The history of each message shows whether the action was applied."), nil
 	}

@@ -38,7 +38,7 @@ func (s *Server) streamUpdates(w http.ResponseWriter, r *http.Request) {
 		defer func() { <-s.streams }()
 	default:
 		w.Header().Set("Retry-After", "60")
-		http.Error(w, "live updates are unavailable because this node has too many pages open", http.StatusServiceUnavailable)
+		http.Error(w, "live updates are unavailable because too many web UI pages are connected to this node", http.StatusServiceUnavailable)
 		return
 	}
 	out := http.NewResponseController(w)

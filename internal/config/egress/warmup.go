@@ -38,7 +38,7 @@ func (p *Pool) checkWarmUp(c Checker) {
 		case !(w.Growth > 1 && w.Growth <= 10):
 			c.Fault(path+".growth", "\"growth\" must be greater than 1 and at most 10", "for example: growth: 1.5")
 		case fresh == len(p.Addresses):
-			c.Fault(path, "every address in the pool has warm_up set, so none can send the mail that exceeds the warm-up limits",
+			c.Fault(path, "every address in the pool has warm_up set, so mail over the daily limits has no address to use",
 				"add an established address, or replace warm_up with a rule under \"sites\" that has \"per: address\"")
 		}
 	}

@@ -136,7 +136,7 @@ func (r *reader) expandListIncludes(n *yaml.Node, f *file) {
 			r.expandListIncludes(row, f)
 			continue
 		case len(row.Content) > 2:
-			r.Fault(r.At(row.Content[at]), "\"include\" must be the only key in its list entry", "the entries of the included files replace this entry")
+			r.Fault(r.At(row.Content[at]), "\"include\" must be the only key in its list entry", "move the other keys to a separate list entry")
 			row.Content = slices.Delete(row.Content, at, at+2)
 			continue
 		}

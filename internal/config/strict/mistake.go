@@ -134,7 +134,7 @@ func (s *source) findQuoteMistake(string) (Mistake, bool) {
 		case end > n:
 			return mistakeAt(n, open, "the closing quote is missing on this line", "")
 		default:
-			return mistakeAt(n, index+1, "unexpected text after the closing quote", `enclose the whole value in a kind of quote that it does not contain: '…' or "…"`)
+			return mistakeAt(n, index+1, "unexpected text after the closing quote", `quote the whole value: use '…' if it contains double quotes, or "…" if it contains single quotes`)
 		}
 	}
 	return Mistake{}, false

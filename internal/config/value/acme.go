@@ -108,5 +108,5 @@ func (a *ACME) ChallengeWarning(at Challenges) string {
 	if a == nil || at != (Challenges{}) {
 		return ""
 	}
-	return `acme is configured, but this node does not answer ACME challenges, so validation fails for names that resolve to it; add tls: {acme: {http: ":80"}}`
+	return `acme is configured, but this node does not answer ACME challenges, so validation fails for any name that points to this node; add tls: {acme: {http: ":80"}}`
 }

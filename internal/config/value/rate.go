@@ -121,7 +121,7 @@ func parseFailureLimit(text string) (b Bound, err error) {
 
 // failureLimitError returns the error for a malformed failure limit.
 func failureLimitError(text string) error {
-	return fmt.Errorf("invalid failure limit %q: use the form 30%% of 50/1h (allowed share of failures, minimum number of recipients, period)", text)
+	return fmt.Errorf("invalid failure limit %q: use the form 30%% of 50/1h, which triggers when over 30%% of at least 50 recipients fail within an hour", text)
 }
 
 // ParseRate parses a count and period such as "100/1h" or "50MB/1d". For "unlimited/1h" the count is -1.

@@ -128,7 +128,7 @@ func (f *Finding) applyToContent(content func() (io.Reader, error)) func() (io.R
 		}
 		other, err := body()
 		if err != nil {
-			return nil, fmt.Errorf("cannot read the replacement message body that a filter supplied: %w", err)
+			return nil, fmt.Errorf("cannot read the replacement message body from a filter: %w", err)
 		}
 		return io.MultiReader(head, &autoCloser{other}), nil
 	}

@@ -47,7 +47,7 @@ func (c *Command) Check(ctx context.Context, a Attempt) (Answer, error) {
 // and 1 rejects. The output is discarded because it may contain the password.
 func (c *Command) verify(ctx context.Context, a Attempt) (Answer, error) {
 	if strings.ContainsAny(a.Password, "\r\n") {
-		return Answer{Why: "a password that contains a line break cannot be passed to a command"}, nil
+		return Answer{Why: "the password contains a line break, so it cannot be passed to a command"}, nil
 	}
 	select {
 	case c.slots <- struct{}{}:

@@ -266,7 +266,7 @@ func (l *Logins) logResult(ctx context.Context, x sourceResult, client netip.Add
 func (l *Logins) MaySend(ctx context.Context, names []string, login string, a mail.Address) (bool, error) {
 	by := l.records.find(login, names)
 	if len(by) == 0 {
-		return false, fmt.Errorf("cannot check the sender address because this node no longer knows which backend authenticated %s; the client must log in again", login)
+		return false, fmt.Errorf("cannot check the sender address: this node no longer knows which backend authenticated %s; the client must log in again", login)
 	}
 	var errs []error
 	for _, x := range by {

@@ -105,7 +105,7 @@ func (p *Passwords) acceptAccount(ctx context.Context, login, text string) (Answ
 		return other == text, err
 	})
 	if err != nil {
-		return Answer{}, fmt.Errorf("cannot look up the account's other names: %w", err)
+		return Answer{}, fmt.Errorf("cannot check whether other forms of the login name refer to the same account: %w", err)
 	}
 	return x, nil
 }

@@ -45,7 +45,7 @@ func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
 		return pair, fmt.Errorf("%s: %w", keyFile, why)
 	}
 	if n := matchingCertPosition(cert, key); n > 1 {
-		return pair, fmt.Errorf("%s: the certificate for the key %s is at position %d in the file: put it first, followed by the intermediate certificates", certFile, keyFile, n)
+		return pair, fmt.Errorf("%s: the key %s matches certificate number %d in this file; put that certificate first, followed by the intermediate certificates", certFile, keyFile, n)
 	}
 	return pair, fmt.Errorf("cannot use the certificate %s with the key %s: %w", certFile, keyFile, err)
 }

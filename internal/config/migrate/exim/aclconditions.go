@@ -40,7 +40,7 @@ func (b *stepBuilder) convertCondition(o settings.Option) (migrate.Expression, e
 			_, client := settings.Get(d.Options, "client_send")
 			return !client && !slices.Contains(split(o.Value, ':'), d.Name)
 		}) {
-			return migrate.Expression{}, errors.New("a condition on which authenticator the client used cannot be converted")
+			return migrate.Expression{}, errors.New("the condition cannot be converted because it tests for a specific authenticator")
 		}
 		return migrate.Relation(migrate.Member("client.login"), "!=", migrate.Text("")), nil
 	case "encrypted":
@@ -81,7 +81,7 @@ func (b *stepBuilder) convertGenericCondition(o settings.Option, s scope) (migra
 		return migrate.Expression{}, err
 	}
 	if t.CanFail() { // Exim then ignores the condition
-		return migrate.Expression{}, errors.New("a condition that uses a forced expansion failure (fail) cannot be converted")
+		return migrate.Expression{}, errors.New("the condition cannot be converted because it uses a forced expansion failure (fail)")
 	}
 	e, err := s.compileBool(t)
 	if err != nil || b.Verb != "deny" || !o.Not || len(b.result.Logins) == 0 {

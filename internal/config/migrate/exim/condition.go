@@ -204,7 +204,7 @@ func (s scope) compileExists(path expansion.Text) (migrate.Expression, error) {
 	}
 	name := migrate.Join(migrate.Text(start[cut+1:]), rest)
 	if cut < 1 || start[0] != '/' || strings.Contains("/"+name.Template(), "/.") || strings.HasSuffix(name.Template(), "/") {
-		return name, errors.New("a file name that depends on the message can be converted only if the file is in a fixed directory tree and is not a hidden file")
+		return name, errors.New("the file name cannot be converted: it depends on the message, so it must start with a fixed absolute directory and must not name a hidden file")
 	}
 	return s.inDirectory(start[:cut], name), nil
 }

@@ -112,7 +112,7 @@ func (s scope) parameterizeQuery(t expansion.Text, apart bool) (text string, key
 		marks[values[1-at]], marks[values[at]] = migrate.MarkLocal, migrate.MarkDomain
 		key = migrate.Join(mergeAddresses([]migrate.Expression{byText[values[1-at]], migrate.Text("@"), byText[values[at]]})...)
 	default:
-		return "", key, errors.New("the query cannot be converted because it must use either one variable, or a local part and a domain")
+		return "", key, errors.New("the query cannot be converted: only queries with one variable, or with a local part and a domain, are supported")
 	}
 	var b strings.Builder
 	for _, part := range parts {

@@ -81,7 +81,7 @@ func (c *conversion) receivedAddress() (migrate.Expression, error) {
 	address := migrate.Text("")
 	for _, e := range slices.Backward(c.endpoints()) {
 		if e.host == "" {
-			return address, errors.New("the local IP address of a connection is available only if local_interfaces lists each address")
+			return address, errors.New("the connection's local IP address is unknown because a listener is bound to all addresses; list each address in local_interfaces")
 		}
 		address = migrate.Choice(migrate.Relation(migrate.Member("client.listener"), "==", migrate.Text(e.name)), migrate.Text(strings.Trim(e.host, "[]")), address)
 	}

@@ -288,7 +288,7 @@ func (s scope) matchItem(of listType, subject migrate.Expression, m expansion.Te
 		return migrate.And(migrate.Relation(subject, "!=", migrate.Text("")), migrate.Relation(subject, "in", all)), nil
 	}
 	if !ok && (m[0].Kind == expansion.Literal && strings.ContainsAny(m[0].Text, "*^;/+") || slices.ContainsFunc(m, func(n expansion.Node) bool { return n.Kind > expansion.Operator && n.Name != "env" })) {
-		return e, errors.New("a list item that is computed from the message cannot be converted")
+		return e, errors.New("the list item cannot be converted because it depends on the message")
 	}
 	if !ok {
 		return migrate.Relation(subject, "==", e), nil

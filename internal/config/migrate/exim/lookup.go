@@ -17,7 +17,7 @@ var fileLookupType = regexp.MustCompile(`^((partial[0-2]?-)?(lsearch|dbm|dbmnz|c
 // keys, or "find" if partial keys are tried too.
 func (c *conversion) addFileLookup(how, path string, key migrate.Expression) (table migrate.Expression, method string, err error) {
 	if how = strings.TrimSuffix(how, ",cache=no"); !fileLookupType.MatchString(how) {
-		return table, "", fmt.Errorf("the lookup type %s cannot be converted (define the table in lookups)", how)
+		return table, "", fmt.Errorf("the lookup type %s cannot be converted; add the table to the lookups section by hand", how)
 	}
 	path = strings.TrimSuffix(path, ".db")
 	if !filepath.IsAbs(path) {

@@ -25,7 +25,7 @@ func parseClientSend(value string) ([]expansion.Text, error) {
 			if n := member[0]; testsTLS(n.Condition) && len(n.Arguments) == 1 {
 				member = n.Arguments[0]
 			} else if slices.ContainsFunc(n.Arguments[0], func(n expansion.Node) bool { return strings.Contains(n.Text, "^") }) {
-				return nil, errors.New("a client_send option that chooses between several credentials cannot be converted")
+				return nil, errors.New("client_send cannot be converted because it chooses between several credentials")
 			}
 		}
 		if len(member) == 0 {
@@ -174,7 +174,7 @@ func (c *conversion) clientCredentials() (login migrate.Row, user migrate.Expres
 		}
 		condition, _ := settings.Get(d.Options, "client_condition")
 		if secured = strings.Contains(o.Value+condition.Value, "_cipher"); condition.Value != "" && !strings.Contains(condition.Value, "_cipher") {
-			return nil, user, false, errors.New("a client_condition option that tests anything other than TLS cannot be converted")
+			return nil, user, false, errors.New("client_condition cannot be converted because it tests something other than TLS")
 		}
 		c.noteConverted(condition, "transports[].smtp.auth.over")
 		c.noteConverted(o, "transports[].smtp.auth")

@@ -32,7 +32,7 @@ func (c *conversion) convertRedirect(d settings.Driver) (migrate.Row, error) {
 			return nil, err
 		}
 		if strings.Contains(e.Text, "header[") {
-			return nil, errors.New("redirect addresses taken from a header cannot be converted, because the sender controls them")
+			return nil, errors.New("the redirect cannot be converted because it takes addresses from a header, which the sender controls")
 		}
 		r = r.With("data", e.Text)
 	}

@@ -99,7 +99,7 @@ func (c *conversion) convertRouter(d settings.Driver) ([]migrate.Row, error) {
 	}
 	if unseen.Value == "true" {
 		if kind.Value == "redirect" {
-			return nil, errors.New("a redirect router that combines the unseen option with an alias file cannot be converted")
+			return nil, errors.New("the redirect router cannot be converted because it combines the unseen option with an alias file")
 		}
 		for i := range rows {
 			rows[i] = rows[i].With("unseen", true)
@@ -386,7 +386,7 @@ func (c *conversion) convertRoute(text string) ([]string, error) {
 		case "randomize", "ipv4_only", "ipv4_prefer":
 			c.caveat("the option " + option + " is not converted")
 		default:
-			return nil, errors.New("a route that names a transport cannot be converted")
+			return nil, errors.New("the route cannot be converted because it names a transport")
 		}
 	}
 	return c.convertHostList(list)

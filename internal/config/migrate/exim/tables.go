@@ -24,7 +24,7 @@ var entryLine = regexp.MustCompile(`^("[^"]*"|[^\s:#][^\s:]*)\s*:?\s*(.*?)\s*$`)
 func readEntries(path string) (entries []entry, err error) {
 	text, _ := textfile.Read(path)
 	if bytes.IndexByte(text, 0) >= 0 {
-		return nil, fmt.Errorf("the database %s cannot be read; define a table in lookups for the text file that it was built from", path)
+		return nil, fmt.Errorf("cannot read %s because it is a compiled database; add its source text file to the lookups section", path)
 	}
 	for i, line := range strings.Split(string(text), "\n") {
 		if m := entryLine.FindStringSubmatch(line); m != nil {

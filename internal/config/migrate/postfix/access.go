@@ -35,7 +35,7 @@ func (c *conversion) convertAccessCheck(p *parameters, word, argument string, de
 		return []migrate.Step{{Name: "policy service", Verdict: migrate.Function("policy_service", migrate.Text(address)), OK: true, Effects: notFinal()}}, nil
 	}
 	if depth > maxTableNesting {
-		return nil, fmt.Errorf("the access tables and restriction classes that refer to %s are nested too deeply", argument)
+		return nil, fmt.Errorf("cannot convert %s: access tables and restriction classes are nested too deeply", argument)
 	}
 	t, err := c.convertTable(argument)
 	if err != nil {

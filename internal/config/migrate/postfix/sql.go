@@ -69,7 +69,7 @@ func (c *conversion) restrictToDomains(t table, domains string) (table, error) {
 func databaseSettings(kind string, get func(string) string) (migrate.Row, error) {
 	for _, name := range []string{"special_result_attribute", "terminal_result_attribute", "leaf_result_attribute", "option_file"} {
 		if get(name) != "" {
-			return nil, fmt.Errorf("%s has no equivalent in lookups", name)
+			return nil, fmt.Errorf("the table setting %s has no equivalent in quorumta", name)
 		}
 	}
 	query := cmp.Or(get("query"), get("query_filter"))

@@ -93,7 +93,7 @@ func (c *conversion) convertTable(spec string) (table, error) {
 		}
 		return nil, fmt.Errorf("the table %s is not supported", spec)
 	case "memcache", "tcp", "socketmap", "nis", "environ", "fail", "randmap":
-		return nil, fmt.Errorf("the table type %s cannot be converted (define the table in lookups)", kind)
+		return nil, fmt.Errorf("the table type %s cannot be converted; add the table to the lookups section by hand", kind)
 	}
 	return nil, fmt.Errorf("invalid table %q: expected type:name", spec)
 }

@@ -24,7 +24,7 @@ type body struct {
 	afterCR  bool // the last byte was a CR, which an LF may follow
 }
 
-var errBody = errors.New("the replacement message body that the milter sent is too large")
+var errBody = errors.New("the milter's replacement message body is too large")
 
 // add appends a chunk and converts bare CR and LF to CRLF, so that the next hop cannot read the body as two
 // messages.
@@ -54,14 +54,14 @@ func (b *body) add(p []byte) error {
 func (b *body) flush() (err error) {
 	if b.file == nil {
 		if b.file, err = os.CreateTemp(b.dir, "body-*"); err != nil {
-			return fmt.Errorf("cannot store the replacement message body that the milter sent: %w", err)
+			return fmt.Errorf("cannot store the milter's replacement message body: %w", err)
 		}
 		if err = os.Remove(b.file.Name()); err != nil {
-			return fmt.Errorf("cannot store the replacement message body that the milter sent: %w", err)
+			return fmt.Errorf("cannot store the milter's replacement message body: %w", err)
 		}
 	}
 	if _, err = b.file.Write(b.buffered); err != nil {
-		return fmt.Errorf("cannot store the replacement message body that the milter sent: %w", err)
+		return fmt.Errorf("cannot store the milter's replacement message body: %w", err)
 	}
 	b.buffered = b.buffered[:0]
 	return nil

@@ -216,7 +216,7 @@ func (c *conn) searchEntries(ctx context.Context, o *Options, filter string) ([]
 		next, ok := ldap.FindControl(found.Controls, ldap.ControlTypePaging).(*ldap.ControlPaging)
 		if !ok || len(next.Cookie) == 0 {
 			if len(all) == 0 && elsewhere != "" && o.Whole {
-				return nil, lookup.Refused(fmt.Errorf("no entry found, but the server refers part of the search to %s; query a server that holds the whole tree (Active Directory: the global catalog, port 3268), or set ignore_referrals", elsewhere))
+				return nil, lookup.Refused(fmt.Errorf("no entry found, but the server refers part of the search to %s; set ignore_referrals, or query a server that holds the whole tree, such as Active Directory's global catalog on port 3268", elsewhere))
 			}
 			return all, nil
 		}

@@ -116,7 +116,7 @@ func (s *server) acquireSlot(ctx context.Context) (leave func(), err error) {
 	case s.slots <- struct{}{}:
 		return func() { <-s.slots }, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%s: gave up waiting for a free connection, because all connections are in use: %w", s.url, ctx.Err())
+		return nil, fmt.Errorf("%s: all connections are in use, and none became free in time: %w", s.url, ctx.Err())
 	}
 }
 

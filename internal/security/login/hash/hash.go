@@ -12,7 +12,7 @@ var (
 	ErrLocked  = errors.New("the account is locked")
 	ErrUnknown = errors.New("the stored hash has an unknown format")
 	ErrPlain   = errors.New("the stored password is plaintext; replace it with a hash, or set \"plain: true\" for this authentication backend")
-	ErrCostly  = errors.New("the stored hash exceeds the time or memory limit for a login; rehash it with a lower cost")
+	ErrCostly  = errors.New("the stored hash needs too much time or memory to verify; hash the password again with a lower cost")
 )
 
 // Stored is a parsed password hash. The zero value matches no password.

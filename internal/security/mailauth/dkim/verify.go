@@ -145,7 +145,7 @@ func (s *Received) verifyWithRecord(hash []byte, record string) error {
 		return err
 	}
 	if key.strict && s.identity != s.Domain {
-		return errors.New("the key record (t=s) does not allow a subdomain in the identity (i=)")
+		return errors.New("the identity (i=) is in a subdomain, but the key record forbids subdomains (t=s)")
 	}
 	return key.Verify(s.Algorithm, hash, s.Value)
 }

@@ -80,7 +80,7 @@ var (
 	// ErrForged means that the recipient looks like an SRS or BATV address but is invalid or expired.
 	ErrForged = errors.New("the recipient is an invalid or expired SRS or BATV address")
 	// ErrBackscatter means that a bounce is addressed to an untagged address.
-	ErrBackscatter = errors.New("the bounce is addressed to a sender without a valid BATV tag")
+	ErrBackscatter = errors.New("the bounce's recipient address has no valid BATV tag")
 )
 
 // DecodeRecipient returns f.Rcpt with any SRS or BATV encoding removed. accepted is set for a valid SRS

@@ -125,7 +125,7 @@ func verifyChain(chain, anchors []*x509.Certificate, now time.Time) *Error {
 	case err == nil:
 		return nil
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return &Error{Result: ResultExpired, Text: "a certificate below the TLSA trust anchor is expired or not yet valid", Err: err}
+		return &Error{Result: ResultExpired, Text: "a certificate in the server's chain is expired or not yet valid", Err: err}
 	}
 	return &Error{Result: ResultTrust, Text: "the certificate chain does not lead to the TLSA trust anchor", Err: err}
 }
