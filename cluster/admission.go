@@ -45,7 +45,7 @@ func (n *Node) handleRejection(what string) {
 // or "" if the node has been removed.
 func (n *Node) shutDownAsRemoved(incarnation string) {
 	if incarnation != "" {
-		n.shutDown(fmt.Errorf("%w: a newer node (ID %s) has joined as %s and replaced this one (ID %s), so the data in %s is obsolete: "+
+		n.shutDown(fmt.Errorf("%w: another node (ID %s) has joined as %s and replaced this node (ID %s). The data in %s is obsolete: "+
 			"start the newer node instead, or empty the directory and run quorumta cluster join --config FILE",
 			ErrRemoved, incarnation, n.o.Name, n.identity.Incarnation(), n.o.Dir))
 		return

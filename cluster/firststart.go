@@ -66,8 +66,8 @@ func (n *Node) confirmRestore(ctx context.Context) error {
 		return err
 	}
 	if id, _ := n.identity.Restore(); !agreed.Includes(id) {
-		err = fmt.Errorf("the backup restored into %s is out of date, because the cluster has already started without it. "+
-			"Move that directory away, then run quorumta cluster join: the node gets its data from the other members", n.o.Dir)
+		err = fmt.Errorf("the restored data in %s is out of date: the cluster has already started without it. "+
+			"Move that directory away, then run quorumta cluster join to copy the data from the other members", n.o.Dir)
 		n.shutDown(err)
 		return err
 	}
@@ -178,8 +178,8 @@ func (n *Node) requestMap(ctx context.Context) error {
 	if len(reasons) > 0 {
 		return errors.Join(reasons...)
 	}
-	return errors.New("this node is waiting for a response from a member of the existing cluster: check the addresses in cluster.members and the network. " +
-		"(It does not start a new cluster, because cluster.members lists nodes that quorumta init did not create.)")
+	return errors.New("this node is waiting for a member of the existing cluster to respond; check the network and the addresses in cluster.members. " +
+		"This node expects an existing cluster: either it was set up to join one, or nodes were added to cluster.members after quorumta init")
 }
 
 // replaceIncarnation asks the control group to replace the member of this node's name with this
@@ -189,7 +189,7 @@ func (n *Node) replaceIncarnation(ctx context.Context, m control.Map) error {
 		return fmt.Errorf("%s has been removed from the cluster: add it again with a join token (quorumta cluster token)", n.o.Name)
 	}
 	if n.Leader(0) == "" {
-		return errors.New("the cluster already exists; waiting for a quorum of its other members to admit this node, whose data directory is empty")
+		return errors.New("this node has an empty data directory and is waiting for the existing cluster to admit it; a majority of the members must be running")
 	}
 	if err := n.Join(ctx, n.member()); err != nil {
 		return fmt.Errorf("waiting to join the existing cluster with an empty data directory: %w", err)

@@ -57,7 +57,7 @@ func (n *Node) Content(ctx context.Context, x Item) ([]byte, error) {
 func (n *Node) localContent(number string) ([]byte, error) {
 	id, err := strconv.ParseUint(number, 10, 64)
 	if err != nil {
-		return nil, fmt.Errorf("the request for a stored configuration, certificate or token has an invalid version number: %w", err)
+		return nil, fmt.Errorf("another node requested a configuration, certificate or token with an invalid version number: %w", err)
 	}
 	view, done, err := n.View(0)
 	if err != nil {

@@ -74,9 +74,9 @@ var (
 	// ErrRemoved is returned by Run when the node is no longer a member.
 	ErrRemoved = errors.New("this node is no longer a cluster member")
 	// ErrDiskFull means that too few of the shard's replicas have the minimum free space.
-	ErrDiskFull = errors.New("too many replicas of the shard are on nodes that have a full disk")
+	ErrDiskFull = errors.New("the disk is full on too many of the shard's nodes; free some disk space")
 	// ErrRetires means that the shard accepts no new mail and will be deleted. It wraps ErrNotLeader.
-	ErrRetires = fmt.Errorf("the shard accepts no new mail because it is retiring (being emptied for removal)%.0w", ErrNotLeader)
+	ErrRetires = fmt.Errorf("the shard accepts no new mail because it is being emptied for removal%.0w", ErrNotLeader)
 )
 
 // remoteErrors lists the errors that still match with errors.Is after a handler on another node has returned

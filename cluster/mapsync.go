@@ -86,7 +86,7 @@ func (n *Node) receiveMap(from control.Certificate, member bool, text []byte) er
 // secondClusterError explains why this node must not run, given a member of the original cluster (PROTOCOL 60).
 func (n *Node) secondClusterError(member string) error {
 	return fmt.Errorf("%w: %s bootstrapped a new cluster in the empty directory %s, but %s reported that the original cluster is still running. "+
-		"1. If this node has accepted mail, run quorumta recover --config FILE --deliver --i-know-what-may-be-lost (which affects only this node), start the node and wait until its queue is empty. "+
+		"1. If this node has accepted mail, run quorumta recover --config FILE --deliver --i-know-what-may-be-lost; this affects only this node. Then start the node and wait until its queue is empty. "+
 		"2. Stop the node and move its data directory aside. 3. Join %[2]s to the original cluster with a token from quorumta cluster token", ErrClone, n.o.Name, n.o.Dir, member)
 }
 

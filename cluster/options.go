@@ -162,7 +162,7 @@ func (o *Options) applyDefaults() error {
 		return fmt.Errorf("invalid number of shards %d: use 1 to %d, or 0 for one per member", o.Shards, control.LastShard)
 	}
 	if !slices.Contains([]int{0, 1, 3, 5}, o.Replication) {
-		return fmt.Errorf("invalid number of replicas %d: use 1, 3 or 5 (an even number tolerates no more failures than the odd number below it)", o.Replication)
+		return fmt.Errorf("invalid number of replicas %d: use 1, 3 or 5; an even number adds no fault tolerance", o.Replication)
 	}
 	if o.Witness && (!o.Joining && len(o.Incarnations) > 0 || o.FirstStart != nil && len(o.FirstStart.Initial) > 0) {
 		return errInitialWitness

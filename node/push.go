@@ -70,7 +70,7 @@ func loadAtStart(path, name string) (*config.File, error) {
 		err = rules.Check(f)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s holds an unconfirmed configuration, and the last known good one cannot be loaded (delete %s to start with the unconfirmed one): %s", path, path+rollout.FallbackSuffix, err.Error())
+		return nil, fmt.Errorf("%s holds an unconfirmed configuration, and the last known good one cannot be loaded. To start with the unconfirmed configuration, delete %s. The error was: %s", path, path+rollout.FallbackSuffix, err.Error())
 	}
 	return f, nil
 }

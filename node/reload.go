@@ -53,7 +53,7 @@ func (n *node) reload() error {
 func (n *node) applyConfig(f *config.File) error {
 	for i, l := range n.file.Listeners {
 		if l.Proxy != "" && f.Nets[l.Proxy] == nil {
-			return fmt.Errorf("listener %d (%s) accepts the PROXY protocol from the network %s, which the new configuration removes; restart the node to apply this change", i+1, l.Name, l.Proxy)
+			return fmt.Errorf("listener %d (%s) still uses the network %s for the PROXY protocol, but the new configuration removes that network; restart the node to apply this change", i+1, l.Name, l.Proxy)
 		}
 	}
 	if faults := rules.Foreign(f, permissionDeniedText); len(faults) > 0 {

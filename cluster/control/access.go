@@ -117,7 +117,7 @@ func (m Map) Revoke(name, by string, now time.Time) ([]Event, error) {
 		events = append(events, Event{Kind: Revoked, Access: &Access{Name: name, Given: now.Unix() + 1, By: by}})
 	}
 	if len(events) == 0 {
-		return nil, fmt.Errorf("%q has no access to revoke: see quorumta cluster access list", name)
+		return nil, fmt.Errorf("cannot revoke %q: no certificate or token has this name; run quorumta cluster access list to see the names", name)
 	}
 	return events, nil
 }
@@ -181,7 +181,7 @@ func (m Map) Trust(before, authorities [][]byte) ([]Event, error) {
 	case slices.EqualFunc(authorities, m.Authorities, bytes.Equal):
 		return nil, nil
 	case !slices.EqualFunc(before, m.Authorities, bytes.Equal):
-		return nil, errors.New("the list of trusted CAs has just changed because another CA rotation is in progress; wait for it to finish")
+		return nil, errors.New("another CA rotation is in progress and has just changed the list of trusted CAs; wait for it to finish")
 	}
 	return []Event{{Kind: Trusted, Authorities: authorities}}, nil
 }

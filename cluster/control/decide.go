@@ -113,9 +113,9 @@ func (m Map) Remove(name string, force bool, alive func(name string) bool) ([]Ev
 	case remain == 0:
 		return nil, fmt.Errorf("cannot remove %s: it is the last member", name)
 	case mail == 0:
-		return nil, fmt.Errorf("cannot remove %s: it is the last member with a queue; a witness cannot replace it", name)
+		return nil, fmt.Errorf("cannot remove %s: it is the last full node, and witnesses cannot hold the queue; add another full node first", name)
 	case !force && 2*live <= remain:
-		return nil, fmt.Errorf("cannot remove %s: of the %d remaining members only %d are alive, which is not a majority; start the others first, or use --force", name, remain, live)
+		return nil, fmt.Errorf("cannot remove %s: %d members would remain, but only %d of them are alive, which is not a majority; start the others first, or use --force", name, remain, live)
 	}
 	return []Event{{Kind: Leaving, Name: name}}, nil
 }
@@ -159,7 +159,7 @@ func (m Map) Skip(shard ShardID, index uint64, force bool, stopped map[string]ui
 	}
 	switch {
 	case !seen && len(at) == 0:
-		return nil, fmt.Errorf("no reachable replica of shard %d has stopped at a log entry that it cannot apply; to skip entry %d anyway, use --force", shard, index)
+		return nil, fmt.Errorf("there is nothing to skip: no reachable replica of shard %d is stuck at a Raft log entry; to skip entry %d anyway, use --force", shard, index)
 	case !seen:
 		return nil, fmt.Errorf("no replica of shard %d has stopped at entry %d (stopped: %s); to skip entry %d anyway, use --force",
 			shard, index, strings.Join(at, ", "), index)

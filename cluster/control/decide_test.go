@@ -140,7 +140,7 @@ func TestSkipRequiresStoppedReplicaOrForce(t *testing.T) {
 		force   bool
 		refusal string // "" if the skip is accepted
 	}{
-		{nil, false, "no reachable replica of shard 1 has stopped"},
+		{nil, false, "no reachable replica of shard 1 is stuck"},
 		{map[string]uint64{"n3": 8, "n2": 9}, false, "has stopped at entry 7 (stopped: n2 at entry 9, n3 at entry 8)"},
 		{map[string]uint64{"n3": 7, "n2": 9}, false, ""},
 		{nil, true, ""},

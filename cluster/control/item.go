@@ -53,7 +53,7 @@ func (m Map) Keep(x Item, content []byte, before uint64, most int, now time.Time
 	case m.requireCertifiedLevel() != nil:
 		return nil, m.requireCertifiedLevel()
 	case x.Name == "" || most < 1:
-		return nil, errors.New("internal error: a configuration, certificate or token cannot be stored without a name and a number of versions to retain")
+		return nil, errors.New("internal error: cannot store a configuration, certificate or token: its name or retention count is missing")
 	case len(content) > MostItem:
 		return nil, fmt.Errorf("%s is %d bytes long, but the cluster can store at most %d", x.Name, len(content), MostItem)
 	case newest.Number != before && bytes.Equal(newest.Hash, hash) && newest.By == x.By:

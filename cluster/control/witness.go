@@ -14,7 +14,7 @@ func (m Member) kind() string {
 	if m.Witness {
 		return "a witness"
 	}
-	return "no witness"
+	return "a full node"
 }
 
 // fullMembers returns the members that are not witnesses.

@@ -101,7 +101,7 @@ func (c *Controller) execute(ctx context.Context, o Order) error {
 			}
 			return m.Keep(*o.Item, o.Content, o.Index, o.Count, time.Now())
 		}
-		return nil, fmt.Errorf("the node that manages the cluster (the control group's leader) does not support the command %q; upgrade that node first", o.Act)
+		return nil, fmt.Errorf("the leader of the control group is too old to support the command %q; upgrade all nodes, then try again", o.Act)
 	})
 }
 

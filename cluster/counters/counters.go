@@ -211,7 +211,7 @@ func (c *Counters) callOwner(ctx context.Context, o op) (opResult, error) {
 	return c.executeLocally(ctx, []op{o})[0], ctx.Err()
 }
 
-var errShort = errors.New("another node sent an incomplete response to a request for its rate limit counters")
+var errShort = errors.New("cannot read another node's rate limit counters: its response is incomplete")
 
 // opBatcher returns the batcher for operations sent to an owner.
 func (c *Counters) opBatcher(node string) *batcher[op, opResult] {

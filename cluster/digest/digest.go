@@ -206,7 +206,7 @@ func (c *Comparer) At(ctx context.Context, r CheckpointRequest) (Replica, error)
 		case ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded):
 			return found, fmt.Errorf("cannot compare checksums because the replica did not reach the leader's log position: %w", err)
 		case c.hasPassed(r):
-			return Replica{Passed: true, Error: "the replica installed a snapshot past the checkpoint"}, nil
+			return Replica{Passed: true, Error: "the replica was not compared because it installed a newer snapshot during the check"}, nil
 		}
 	}
 }

@@ -96,7 +96,7 @@ func (g *Group) AddVoter(ctx context.Context, id raft.ServerID) error {
 	return g.reconfigure(ctx, func(servers []raft.Server) ([]raft.Server, error) {
 		i := slices.IndexFunc(servers, hasID(id))
 		if i < 0 {
-			return nil, fmt.Errorf("%w: %s has no replica of shard %d yet, and a replica must be added as a non-voter before it can vote", ErrRefused, id, g.o.Shard)
+			return nil, fmt.Errorf("%w: %s has no replica of shard %d yet; a new replica must start as a non-voter", ErrRefused, id, g.o.Shard)
 		}
 		servers[i].Suffrage = raft.Voter
 		return servers, nil

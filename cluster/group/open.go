@@ -75,7 +75,7 @@ func (g *Group) prepare() (blank bool, err error) {
 	}
 	have := journal.Position{Term: lastTerm, Index: last}.Later(journal.Position{Term: labelTerm, Index: label})
 	if mark := journal.MarkOf(g.o.Mark); have.Compare(mark) < 0 {
-		return false, fmt.Errorf("the Raft log ends at entry %d of term %d, although entry %d of term %d had been written to disk: %w",
+		return false, fmt.Errorf("the Raft log has lost entries: it ends at entry %d of term %d, although entry %d of term %d had been written to disk: %w",
 			have.Index, have.Term, mark.Index, mark.Term, errRejoin)
 	}
 	// The state may be ahead of the log: a received snapshot can be newer than its metadata says.

@@ -68,7 +68,7 @@ func (g *Group) Resume() error {
 	case g.halt != nil:
 		return fmt.Errorf("%w permanently: %w", ErrStopped, g.halt)
 	case g.stopped == nil:
-		return errors.New("cannot resume this node's replica of the shard: it has not stopped on a log entry")
+		return errors.New("cannot resume this node's replica of the shard: it is not stuck at a Raft log entry")
 	}
 	select {
 	case g.wake <- struct{}{}:

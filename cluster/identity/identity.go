@@ -96,7 +96,7 @@ func Open(o Owner) (*Identity, error) {
 		return nil, fmt.Errorf("cannot read the node's identity file: %w", err)
 	}
 	if names, err := o.FS.List(o.Dir); err == nil && slices.Contains(names, "log") {
-		return nil, fmt.Errorf("%s contains data but no id file, which identifies the node: restore the file, or empty the directory and rejoin with quorumta cluster join", o.Dir)
+		return nil, fmt.Errorf("%s contains data, but the node's identity file \"id\" is missing: restore the file, or empty the directory and rejoin with quorumta cluster join", o.Dir)
 	}
 	if o.Alone {
 		o.Cluster, o.Incarnation = rand.Text(), rand.Text()
@@ -107,7 +107,7 @@ func Open(o Owner) (*Identity, error) {
 	if o.Cluster == "" || o.Incarnation == "" {
 		return nil, fmt.Errorf("the data directory %s is empty, but this node has run before. Check that its disk is mounted. "+
 			"If the data is lost, rejoin the cluster with quorumta cluster join --config FILE. "+
-			"If this was the only node, restore a backup, or start with an empty queue after quorumta cluster bootstrap --config FILE", o.Dir)
+			"If this was the only node, restore a backup, or run quorumta cluster bootstrap --config FILE to start with an empty queue", o.Dir)
 	}
 	i.fresh = true
 	i.id = record{Cluster: o.Cluster, Node: o.Name, Incarnation: o.Incarnation, Replicas: map[uint16]Stage{}, Witness: o.Witness}
@@ -160,7 +160,7 @@ func (i *Identity) checkOwner() error {
 	case id.Witness && !o.Witness:
 		return fmt.Errorf("%s belongs to a witness and holds no queue: set cluster.witness: true, or remove %s from the cluster and add it again with an empty directory", o.Dir, o.Name)
 	case o.Incarnation != "" && o.Incarnation != id.Incarnation:
-		return fmt.Errorf("%s belongs to another node that was also named %s, not to the one in this configuration: use the matching directory, or empty it and rejoin", o.Dir, o.Name)
+		return fmt.Errorf("%s belongs to a different node with the same name, %s: use this node's own data directory, or empty this one and rejoin", o.Dir, o.Name)
 	}
 	return nil
 }

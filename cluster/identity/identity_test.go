@@ -136,7 +136,7 @@ func TestOpenRejectsAnotherOwnersDirectory(t *testing.T) {
 	}{
 		{func(o *Owner) { o.Name = "n2" }, "belongs to node n1"},
 		{func(o *Owner) { o.Cluster = "c2" }, "belongs to cluster c1"},
-		{func(o *Owner) { o.Incarnation = "i2" }, "another node that was also named"},
+		{func(o *Owner) { o.Incarnation = "i2" }, "a different node with the same name"},
 		{func(o *Owner) { o.FS, o.Cluster = vfs.NewMem(), "" }, "cluster join"},
 	} {
 		o := owner(files)
@@ -149,7 +149,7 @@ func TestOpenRejectsAnotherOwnersDirectory(t *testing.T) {
 	if err := bare.MkdirAll("data/log", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(owner(bare)); err == nil || !strings.Contains(err.Error(), "no id file") {
+	if _, err := Open(owner(bare)); err == nil || !strings.Contains(err.Error(), `identity file "id" is missing`) {
 		t.Errorf("Open() of data without an id file = %v, want an error that says so", err)
 	}
 }

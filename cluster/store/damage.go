@@ -20,7 +20,7 @@ var ErrDamaged = errors.New("this replica is damaged and must be rebuilt from th
 
 // ErrForgotten is an ErrDamaged for a log that has lost a synced term or vote, so that the replica could vote
 // twice.
-var ErrForgotten = fmt.Errorf("the Raft log has lost a leader election vote that had been written to disk: %w", ErrDamaged)
+var ErrForgotten = fmt.Errorf("this node's saved vote in a leader election is missing from the Raft log: %w", ErrDamaged)
 
 // unknownShard is the name of the damage record for damage that cannot be attributed to a shard.
 const unknownShard = "unknown"

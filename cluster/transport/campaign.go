@@ -9,10 +9,10 @@ import (
 )
 
 // ErrLate means that the term in which leadership was offered has ended.
-var ErrLate = errors.New("the offer to take over leadership has expired because a new Raft term has begun")
+var ErrLate = errors.New("the leadership transfer has expired because a new Raft term has begun")
 
 // errNotOffered blocks a vote request that claims a leadership transfer in a term for which none was offered.
-var errNotOffered = errors.New("this node did not start an election, because the leader has not offered it leadership in this Raft term")
+var errNotOffered = errors.New("this node refused to start an election: the leader has not offered it leadership in this Raft term")
 
 // campaigns limits a leadership offer to one term. The recipient requests votes with Raft's transfer flag,
 // which makes voters ignore their promise to the current leader. That is safe in the term that follows the

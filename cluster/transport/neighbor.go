@@ -25,7 +25,7 @@ const (
 	maxCacheBytes = 8 * appendLimit
 )
 
-var errNotThere = errors.New("the replica that was asked to relay the log entries has not received them")
+var errNotThere = errors.New("the other replica cannot forward the Raft log entries because it does not have them")
 
 // entryCache holds received entries that are not in the log yet, so that neighbors can fetch them.
 type entryCache struct {

@@ -23,7 +23,7 @@ const (
 
 var (
 	errPipelineEnded = errors.New("an earlier attempt to replicate log entries failed")
-	errNear          = fmt.Errorf("the replication pipeline was closed because the follower's latency is now low enough without it%.0w", net.ErrClosed) // wraps net.ErrClosed so that it is logged as routine
+	errNear          = fmt.Errorf("pipelined replication is no longer needed because the latency to the follower is now low%.0w", net.ErrClosed) // wraps net.ErrClosed so that it is logged as routine
 )
 
 // pipeline sends appends to a distant follower without waiting for earlier responses. The follower processes

@@ -105,7 +105,7 @@ func (p *Port) dial(ctx context.Context, name, protocol string, wrap func(net.Co
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		reached := control.ReadCertificate(s.PeerCertificates[0])
 		if reached.Name != name || !p.roster.assignOwner(below, reached, s.PeerCertificates[0]) {
-			return fmt.Errorf("%s presented a certificate for %q, issued %v, which is not the current certificate of %s",
+			return fmt.Errorf("%s presented the wrong certificate (name %q, issued %v); expected the current certificate of %s",
 				below.dialed, reached.Name, time.Unix(reached.Issued, 0).UTC(), name)
 		}
 		return nil

@@ -282,7 +282,7 @@ func TestOldIncarnationsAndUsedTokensAreRejected(t *testing.T) {
 	}
 	old := serve(t, third.Config)
 	_ = old.cmd.Wait()
-	if old.cmd.ProcessState.ExitCode() == 0 || !strings.Contains(old.log.String(), "replaced this one") {
+	if old.cmd.ProcessState.ExitCode() == 0 || !strings.Contains(old.log.String(), "replaced this node") {
 		t.Errorf("an old incarnation did not fail as replaced: %s", old.log.String())
 	}
 	mustFail(t, 2, "68 characters", "init", "--join", clusterAddress(t, first), "--token", "qt1.short", "--dir", elsewhere)
@@ -305,5 +305,5 @@ func TestAnotherClustersDiskIsRefused(t *testing.T) {
 	if err := errors.Join(os.Rename(data[0], aside), os.Rename(data[1], data[0])); err != nil {
 		t.Fatal(err)
 	}
-	mustFail(t, 1, "a cluster with a CA other than", "serve", "--config", configs[0])
+	mustFail(t, 1, "its CA does not match cluster.tls.ca", "serve", "--config", configs[0])
 }

@@ -29,7 +29,7 @@ func (c *recoverCmd) Run(s streams) error {
 		if err := c.printStoredShards(s, f); err != nil {
 			return err
 		}
-		return usageError{Text: "nothing was changed: this node may be missing accepted mail and records of completed deliveries. " +
+		return usageError{Text: "nothing was changed. Recovery can lose or duplicate mail, because this node's data may be out of date. " +
 			"Restore quorum by restarting the other nodes if you can. If they are permanently lost, add --i-know-what-may-be-lost"}
 	}
 	r, err := salvage.Recover(f, version(), c.Deliver, func(what string) { fmt.Fprintln(s.Err, what) })

@@ -68,7 +68,7 @@ func TestRebuiltNodeWaitsForQuorumAndRejoins(t *testing.T) {
 	if err := n2.Start(); err != nil {
 		t.Fatal(err)
 	}
-	awaitLog(t, n2, "waiting for a quorum of its other members")
+	awaitLog(t, n2, "waiting for the existing cluster to admit it")
 	restart(t, n1)
 	awaitLog(t, n2, "joined the cluster with an empty data directory")
 	awaitMembership(t, n3.Config, 3, 3, 3)
@@ -98,7 +98,7 @@ func TestBootstrapWithoutAMissingMember(t *testing.T) {
 	}
 	awaitLog(t, n1, "waiting for n3")
 	mustFail(t, 1, "majority", "cluster", "bootstrap", "--config", n1.Config, "--without", "n2,n3")
-	mustFail(t, 1, "other than this node", "cluster", "bootstrap", "--config", n1.Config, "--without", "n1")
+	mustFail(t, 1, "must not be this node", "cluster", "bootstrap", "--config", n1.Config, "--without", "n1")
 	must(t, "cluster", "bootstrap", "--config", n1.Config, "--without", "n3")
 	n1.Kill()
 	restart(t, n1)

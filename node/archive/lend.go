@@ -131,7 +131,7 @@ func (s *lendings) releaseAll() {
 // handleRead returns the next chunk of a snapshot, and releases it at the end or on error.
 func (a *Archive) handleRead(_ context.Context, _ string, body []byte) ([]byte, error) {
 	if len(body) != idSize+8 {
-		return nil, errors.New("internal error: another node's request for backup data has the wrong length")
+		return nil, errors.New("internal error: another node sent a backup request of the wrong length")
 	}
 	id, offset := string(body[:idSize]), int64(binary.BigEndian.Uint64(body[idSize:]))
 	a.lendings.mu.Lock()

@@ -99,7 +99,7 @@ func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 		err = r.storeTrial(ctx, t.trialLabel, q.By, []byte(stateConfirmed), t.item)
 	}
 	if errors.Is(err, cluster.ErrOvertaken) {
-		return nil, errors.New("the configuration was confirmed or rolled back at the same moment; run quorumta cluster config list to see the outcome")
+		return nil, errors.New("another operation has just confirmed or rolled back the configuration; run quorumta cluster config list to see the outcome")
 	}
 	return t.toAPI(), err
 }

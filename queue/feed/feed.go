@@ -16,10 +16,10 @@ const (
 )
 
 // ErrBehind means that the follower fell behind and lost records.
-var ErrBehind = errors.New("the live stream of queue events was closed because its reader fell too far behind; start following again")
+var ErrBehind = errors.New("stopped following queue events because the client read them too slowly; start following again")
 
 // ErrClosed means that the feed has ended on this node.
-var ErrClosed = errors.New("the live stream of queue events was closed because this node no longer has a replica of the shard; start following again")
+var ErrClosed = errors.New("stopped following queue events because this node no longer has a replica of the shard; start following again")
 
 // Feed delivers records to followers in the order of Publish. It is safe for concurrent use.
 type Feed[R any] struct {

@@ -110,7 +110,7 @@ func (u *Upload) resolveDuplicate(key event.Key) error {
 		first, err := u.n.o.Homes.First(ctx, u.at.shard, key)
 		switch {
 		case err == nil && first == "":
-			return fmt.Errorf("%w: it was submitted before, but the deduplication period ended while it was being checked", errElsewhere)
+			return fmt.Errorf("%w: the message is a duplicate, but the record of the original expired during the check", errElsewhere)
 		case err == nil:
 			u.discard()
 			u.first, u.fingerprint.repeated = first, true

@@ -148,7 +148,7 @@ func (n *Intake) handleAcceptResult(ctx context.Context, g event.Group, r state.
 	}
 	n.o.Log.Error("the queue rejected a submitted message; this is a bug",
 		"id", g.ID, "result", uint8(r))
-	return fmt.Errorf("%w: internal error: storing the message had the unexpected result %q", ErrUnavailable, r)
+	return fmt.Errorf("%w: internal error: the queue returned the unexpected result %q for the message", ErrUnavailable, r)
 }
 
 // errAbandoned is an errElsewhere: the shard has recorded that it rejects the message, even if an earlier

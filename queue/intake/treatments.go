@@ -62,7 +62,7 @@ func compactTreatments(said []event.Treatment, gone []uint32, recipients int) ([
 		size += n
 	}
 	if size > maxTreatmentBytes {
-		return nil, fmt.Errorf("%w: the actions that policy rules set for this message take %d bytes, but the limit is %d", ErrTreatments, size, maxTreatmentBytes)
+		return nil, fmt.Errorf("%w: the policy actions for this message need %d bytes of storage, but the limit is %d", ErrTreatments, size, maxTreatmentBytes)
 	}
 	return b.list, nil
 }
@@ -107,7 +107,7 @@ func treatmentSize(t *event.Treatment) (int, error) {
 		text := len(mail.Unmarked(v.Text)) // without taint markers
 		switch {
 		case len(v.Name) > maxVarName:
-			return 0, fmt.Errorf("%w: rule %s sets a variable whose name is %d bytes long, but the limit is %d", ErrTreatments, t.Rule, len(v.Name), maxVarName)
+			return 0, fmt.Errorf("%w: rule %s uses a variable name that is too long (%d bytes); the limit is %d", ErrTreatments, t.Rule, len(v.Name), maxVarName)
 		case text > maxVarText:
 			return 0, fmt.Errorf("%w: rule %s sets %s to a string of %d bytes, but the limit is %d", ErrTreatments, t.Rule, v.Name, text, maxVarText)
 		}

@@ -56,10 +56,10 @@ func TestUnstorableTreatmentsAreRejected(t *testing.T) {
 	}{
 		"":                   {[]event.Treatment{{Rule: "r"}}, 6},
 		"finish the upgrade": {[]event.Treatment{{Hold: true}}, 6},
-		"rule r sets a variable whose name is 65 bytes long": {[]event.Treatment{{Rule: "r", Handling: sets(long[:65], "")}}, 7},
-		"rule r sets v to a string of 4097 bytes":            {[]event.Treatment{{Rule: "r", Handling: sets("v", long+"x")}}, 7},
-		"the limit is 65536":                                 {many, 7},
-		"recipient 1, but":                                   {[]event.Treatment{{Hold: true, Recipients: []uint32{1}}}, 7},
+		"rule r uses a variable name that is too long (65 bytes)": {[]event.Treatment{{Rule: "r", Handling: sets(long[:65], "")}}, 7},
+		"rule r sets v to a string of 4097 bytes":                 {[]event.Treatment{{Rule: "r", Handling: sets("v", long+"x")}}, 7},
+		"the limit is 65536":                                      {many, 7},
+		"recipient 1, but":                                        {[]event.Treatment{{Hold: true, Recipients: []uint32{1}}}, 7},
 	} {
 		s := &shards{verdict: applied}
 		o := s.options(t)

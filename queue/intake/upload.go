@@ -36,7 +36,7 @@ const (
 var errElsewhere = errors.New("the chosen shard did not accept the message")
 
 // errOver: the upload was committed or aborted.
-var errOver = errors.New("internal error: cannot write or commit a message whose submission has already finished")
+var errOver = errors.New("internal error: cannot write or commit the message: its submission has already finished")
 
 // Upload is a message that is being received. It is not safe for concurrent use.
 type Upload struct {

@@ -15,7 +15,7 @@ import (
 var (
 	// ErrHere means that the owner shard is unavailable. Until it responds, the entry is in effect on this
 	// node only.
-	ErrHere = errors.New("the change applies only on this node for now; it will reach the other nodes when the shard that stores it is available")
+	ErrHere = errors.New("the change applies only on this node for now; the other nodes will get it when its shard is available again")
 	// ErrNoRoom means that the shard is full, or too many local writes are pending. The entry has no effect.
 	ErrNoRoom = errors.New("the cluster's key-value store is full")
 	// ErrTooLong means that the key or value is too long. The entry has no effect.

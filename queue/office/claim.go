@@ -19,7 +19,7 @@ import (
 var (
 	// ErrStale means that the attempt was superseded or the recipient has completed. The final dot must not be
 	// sent.
-	ErrStale = errors.New("this delivery attempt is obsolete because the message's state has changed since it began")
+	ErrStale = errors.New("this delivery attempt is obsolete: the message's state changed after the attempt began")
 	// ErrLeadershipLost means that this node no longer leads the shard in that term. The final dot must not be
 	// sent.
 	ErrLeadershipLost = errors.New("this node is no longer the shard's leader")
@@ -117,7 +117,7 @@ func (c *Claiming) awaitVerdict(ctx context.Context, limit time.Duration) error 
 	case <-late:
 	}
 	if c.decided.CompareAndSwap(false, true) {
-		return fmt.Errorf("cannot start delivering %s: the start of the attempt could not be recorded in the replicated queue: %w", c.claim.ID, why)
+		return fmt.Errorf("cannot start delivering %s: the queue could not record the attempt: %w", c.claim.ID, why)
 	}
 	return claimError(<-c.settled)
 }

@@ -149,7 +149,7 @@ func (h *History) UnmarshalJSON(text []byte) error {
 		h.Records[i], err = decodeRecord(e.Records[i])
 	}
 	if err == nil && !isMessage(h.Records) {
-		err = errors.New("the message's history is invalid: it does not begin with the acceptance of the message")
+		err = errors.New("the message's history is invalid: the first event must record that the message was accepted")
 	}
 	return err
 }

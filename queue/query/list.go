@@ -100,7 +100,7 @@ func (a *Asker) compile(s Selection, now time.Time) (func(*state.Message) (bool,
 	condition := func(*state.Message) (bool, error) { return true, nil }
 	if s.If != "" {
 		if a.o.Filter == nil {
-			return nil, errors.New("filter expressions are not supported here: this queue listing can select messages only by fixed criteria, such as state")
+			return nil, errors.New("this queue listing does not support filter expressions; select messages by other criteria, such as state")
 		}
 		var err error
 		if condition, err = a.o.Filter(s.If); err != nil {

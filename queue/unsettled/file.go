@@ -32,7 +32,7 @@ func (l *List) Resume() error {
 	}
 	f, err := os.OpenFile(l.o.File, os.O_RDONLY|os.O_CREATE, 0o600)
 	if err != nil {
-		return fmt.Errorf("cannot open the list of messages that got a 451 reply: %w", err)
+		return fmt.Errorf("cannot open the file that lists inbound messages with an unconfirmed commit: %w", err)
 	}
 	defer func() { _ = f.Close() }()
 	dir, err := os.Open(filepath.Dir(l.o.File))
@@ -40,7 +40,7 @@ func (l *List) Resume() error {
 		err = errors.Join(dir.Sync(), dir.Close()) // the file may be new
 	}
 	if err != nil {
-		return fmt.Errorf("cannot sync the list of messages that got a 451 reply: %w", err)
+		return fmt.Errorf("cannot sync the file that lists inbound messages with an unconfirmed commit: %w", err)
 	}
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, 1<<30) // a corrupt file may have no newlines

@@ -119,7 +119,7 @@ func (s *Sink) Write(b []byte) (int, error) {
 	}
 	// Only received snapshots have data. This runs in Raft's main loop, so no append can intervene.
 	if s.agent.o.Outdated(s.index, s.term) {
-		return 0, fmt.Errorf("this replica rejected the snapshot (log entry %d, Raft term %d) because it already has that data, or its disk is too full", s.index, s.term)
+		return 0, fmt.Errorf("this replica rejected the snapshot (log entry %d, Raft term %d): either it already has that data or its disk is too full", s.index, s.term)
 	}
 	s.head = append(s.head, b...)
 	switch {

@@ -94,7 +94,7 @@ var _ raft.MonotonicLogStore = (*Journal)(nil)
 
 // ErrRests means that the replica accepts no entries until its disk has free space. It falls behind as if it
 // were down, and catches up later.
-var ErrRests = errors.New("the disk is nearly full, so this replica stores no new Raft log entries as long as the other replicas form a quorum")
+var ErrRests = errors.New("the disk is nearly full, so this replica has stopped storing new Raft log entries; free some disk space on its node")
 
 // StoreLog implements raft.LogStore.
 func (j *Journal) StoreLog(log *raft.Log) error { return j.StoreLogs([]*raft.Log{log}) }

@@ -29,7 +29,7 @@ const (
 const key = "Patience"
 
 // ErrLate means that a request is from another term, or that a newer one has been received.
-var ErrLate = errors.New("a request to change the heartbeat timeout was ignored because it is out of date")
+var ErrLate = errors.New("ignored an outdated request to change the heartbeat timeout")
 
 // request is a leader's request for a heartbeat timeout.
 type request struct {

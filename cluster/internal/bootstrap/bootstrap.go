@@ -210,14 +210,14 @@ func explain(failures map[string]error) error {
 		}
 	}
 	if len(silent) > 0 {
-		reasons = append(reasons, fmt.Errorf("waiting for %s: a node with a new data directory must reach an existing cluster, or all initial members of a new one. "+
-			"If this cluster has never run, quorumta cluster bootstrap --without NODE starts it without a missing member", strings.Join(silent, ", ")))
+		reasons = append(reasons, fmt.Errorf("waiting for %s: this node has a new data directory, so it must reach either an existing cluster or all initial members of a new cluster. "+
+			"If this cluster has never run, you can start it without a missing member: run quorumta cluster bootstrap --without NODE", strings.Join(silent, ", ")))
 	}
 	return errors.Join(reasons...)
 }
 
 // Rejected returns the error for a member that does not accept this node's RPCs.
 func Rejected(by string) error {
-	return fmt.Errorf("%s rejects this node: it belongs to another cluster, or this node was removed or replaced. "+
+	return fmt.Errorf("%s rejects this node: either the two nodes belong to different clusters, or this node was removed or replaced. "+
 		"If that persists, stop this node, empty its data directory and add it with a join token (quorumta cluster token)", by)
 }

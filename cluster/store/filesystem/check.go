@@ -110,7 +110,7 @@ func checkWALs(fs vfs.FS, dir string, since uint64) error {
 		case f.damaged:
 			return fmt.Errorf("%s is unreadable from byte %d onward: %w", path, f.good, ErrDamaged)
 		case f.good > 0 && open != "":
-			return fmt.Errorf("%s lacks the end marker that was written when the file was closed: %w", open, ErrDamaged)
+			return fmt.Errorf("%s is truncated: its end marker is missing: %w", open, ErrDamaged)
 		case !f.closed:
 			open = path
 		}

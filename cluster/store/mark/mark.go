@@ -41,7 +41,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // ErrDamaged means that a shard's mark is missing or unreadable, so the loss of its log's tail could go
 // unnoticed. The replica must rejoin as new.
-var ErrDamaged = errors.New("the file that tracks how much data is safely on disk is damaged or incomplete; empty the node's data directory and run quorumta cluster join")
+var ErrDamaged = errors.New("this file is damaged or incomplete, so the node cannot detect lost disk writes; empty the node's data directory and run quorumta cluster join")
 
 // Options configures a File. Every field is required.
 type Options struct {
@@ -87,7 +87,7 @@ func (v value) less(w value) bool {
 func Open(o Options) (*File, error) {
 	f, err := o.FS.OpenReadWrite(o.Path, vfs.WriteCategoryUnspecified)
 	if err != nil {
-		return nil, fmt.Errorf("cannot open the file that tracks how much data is safely on disk: %w", err)
+		return nil, fmt.Errorf("cannot open the high-water mark file, which the node uses to detect lost disk writes: %w", err)
 	}
 	m := &File{
 		o:     o,
@@ -163,12 +163,12 @@ func (f *File) syncLocked(values map[*Mark]value) error {
 	for m, v := range values {
 		m.seq++
 		if _, err := f.file.WriteAt(encode(m.shard, m.seq, v), slotOffset(m.shard, m.seq)); err != nil {
-			f.failed = f.o.Fail(fmt.Errorf("cannot write the file that tracks how much data is safely on disk: %w", err))
+			f.failed = f.o.Fail(fmt.Errorf("cannot write the high-water mark file, which the node uses to detect lost disk writes: %w", err))
 			return f.failed
 		}
 	}
 	if err := f.file.SyncData(); err != nil {
-		f.failed = f.o.Fail(fmt.Errorf("cannot sync the file that tracks how much data is safely on disk: %w", err))
+		f.failed = f.o.Fail(fmt.Errorf("cannot sync the high-water mark file, which the node uses to detect lost disk writes: %w", err))
 		return f.failed
 	}
 	f.mu.Lock()
@@ -254,7 +254,7 @@ func (m *Mark) loadLocked() (found bool, err error) {
 		b := make([]byte, size)
 		n, err := m.file.file.ReadAt(b, slotOffset(m.shard, slot))
 		if err != nil && !errors.Is(err, io.EOF) {
-			return false, m.file.o.Fail(fmt.Errorf("cannot read the file that tracks how much data is safely on disk: %w", err))
+			return false, m.file.o.Fail(fmt.Errorf("cannot read the high-water mark file, which the node uses to detect lost disk writes: %w", err))
 		}
 		seq, v, ok := decode(b[:n], m.shard)
 		switch {
@@ -286,12 +286,12 @@ func (f *File) Drop(shard uint16) error {
 	}
 	for slot := range uint64(2) {
 		if _, err := f.file.WriteAt(make([]byte, size), slotOffset(shard, slot)); err != nil {
-			f.failed = f.o.Fail(fmt.Errorf("cannot remove a shard from the file that tracks how much data is safely on disk: %w", err))
+			f.failed = f.o.Fail(fmt.Errorf("cannot remove a shard from the high-water mark file, which the node uses to detect lost disk writes: %w", err))
 			return f.failed
 		}
 	}
 	if err := f.file.SyncData(); err != nil {
-		f.failed = f.o.Fail(fmt.Errorf("cannot sync the file that tracks how much data is safely on disk: %w", err))
+		f.failed = f.o.Fail(fmt.Errorf("cannot sync the high-water mark file, which the node uses to detect lost disk writes: %w", err))
 	}
 	return f.failed
 }

@@ -16,7 +16,7 @@ import (
 const unsyncedLimit = 256 << 10
 
 // ErrStopped means that Settle was canceled.
-var ErrStopped = errors.New("the wait for the Raft log to be written to disk was canceled")
+var ErrStopped = errors.New("stopped waiting for the Raft log to be written to disk")
 
 // StoreSoon appends entries without waiting for their sync. They are readable when it returns. Another
 // goroutine calls done once they are synced, or never if the sync fails, which is fatal. Until then, Synced

@@ -121,7 +121,7 @@ func eachListedKey(list []byte, f func(key []byte) error) error {
 	for len(list) > 0 {
 		n, size := binary.Uvarint(list)
 		if size <= 0 || n > uint64(len(list)-size) {
-			return fmt.Errorf("%w: the index of a data file's contents is invalid", ErrDamaged)
+			return fmt.Errorf("%w: a data file has an invalid index", ErrDamaged)
 		}
 		end := size + int(n)
 		if err := f(list[size:end]); err != nil {

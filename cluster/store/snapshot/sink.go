@@ -53,7 +53,7 @@ func (s *sink) Write(b []byte) (int, error) {
 // Take implements Taker.
 func (s *sink) Take(h Header, size int64) error {
 	if s.closed || s.data != nil || size <= 0 {
-		return errors.New("internal error: cannot install a downloaded snapshot that is empty, or whose destination is closed or in use")
+		return errors.New("internal error: cannot install the downloaded snapshot: it is empty, or its destination is closed or in use")
 	}
 	if n := s.snapshots.dir.Fetched(); n != size {
 		return fmt.Errorf("the downloaded snapshot has %d bytes, expected %d", n, size)

@@ -16,7 +16,7 @@ var (
 	// replica's data and let it rejoin as new.
 	ErrLineage = errors.New("the shard's data and its snapshot come from different backups; empty the node's data directory and run quorumta cluster join")
 	// ErrBehind means that a received stream's applied index is lower than its label's.
-	ErrBehind = errors.New("the snapshot data is older than its metadata")
+	ErrBehind = errors.New("the snapshot is incomplete")
 )
 
 // State is the part of store.State that snapshots need.

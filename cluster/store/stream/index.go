@@ -57,7 +57,7 @@ func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 	for {
 		n, err := r.ReadAt(look[:min(int64(len(look)), max(size-at, 0))], at)
 		if n < 4 {
-			return nil, badf("it ends unexpectedly after %d blocks: %w", len(x.frames), err)
+			return nil, badf("the data ends unexpectedly after %d blocks: %w", len(x.frames), err)
 		}
 		length := binary.BigEndian.Uint32(look)
 		switch end := at + 4 + int64(length) + sumSize; {

@@ -118,7 +118,7 @@ func Decode(b []byte) (*Manifest, error) {
 	}
 	count, chunks := binary.BigEndian.Uint32(rest[length:]), rest[length+4:]
 	if uint64(len(chunks)) != uint64(count)*chunkHead {
-		return nil, fmt.Errorf("%w: the manifest announces %d chunks, but its list of chunks has the wrong size (%d bytes)", ErrBad, count, len(chunks))
+		return nil, fmt.Errorf("%w: the manifest should list %d chunks, but has the wrong size (%d bytes)", ErrBad, count, len(chunks))
 	}
 	for ; len(chunks) > 0; chunks = chunks[chunkHead:] {
 		c := Chunk{Size: int64(binary.BigEndian.Uint32(chunks)), Digest: [32]byte(chunks[4:])}

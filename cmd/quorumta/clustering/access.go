@@ -157,7 +157,7 @@ type rotateCmd struct {
 // Run rotates the cluster CA. With --dir, it also writes a new administrator certificate.
 func (c *rotateCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.Admin != "" && c.Dir == "" {
-		return console.UsageError{Text: "--dir is required with --admin: the certificate in " + c.Credentials + " stops working after the rotation, so you need a directory for its replacement"}
+		return console.UsageError{Text: "--dir is required with --admin: the certificate in " + c.Credentials + " will stop working after the rotation, and the new one is written to --dir"}
 	}
 	request := api.ExchangeRequest{By: console.Whoami()}
 	var key *ecdsa.PrivateKey

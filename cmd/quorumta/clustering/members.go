@@ -111,9 +111,9 @@ func (c *removeCmd) Run(ctx context.Context, s console.Streams) error {
 		case <-tick.C:
 		case <-waiting.Done():
 			if err != nil && status == nil {
-				return fmt.Errorf("the removal of %s has started, but the node that this command was querying stopped responding; run quorumta cluster status on another node to check progress: %w", c.Node, err)
+				return fmt.Errorf("the removal of %s has started, but this command lost its connection; run quorumta cluster status on another node to check progress: %w", c.Node, err)
 			}
-			return fmt.Errorf("%s has not left after %v; the removal continues, and quorumta cluster status shows which replicas the node still holds", c.Node, c.Wait)
+			return fmt.Errorf("%s has not left after %v; the removal continues; run quorumta cluster status to see the node's remaining replicas", c.Node, c.Wait)
 		}
 	}
 }

@@ -122,7 +122,7 @@ func describeFaultTolerance(nodes, tolerated int) string {
 func (c *Command) checkPublicHostnames(names []string) error {
 	for _, name := range names {
 		if c.Signed && (strings.HasSuffix(name, ".localdomain") || strings.HasSuffix(name, ".local")) {
-			return console.UsageError{Text: fmt.Sprintf("--letsencrypt needs a public host name, which %s is not; set your domain with --domain", name)}
+			return console.UsageError{Text: fmt.Sprintf("--letsencrypt cannot be used because %s is not a public host name; set your domain with --domain", name)}
 		}
 	}
 	return nil

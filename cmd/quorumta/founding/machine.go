@@ -45,13 +45,13 @@ func systemAliasesPath() string {
 // requires root and the installed package.
 func (c *Command) setUpLocalNode(ctx context.Context, s console.Streams) error {
 	if len(c.Node) > 0 {
-		return console.UsageError{Text: "--node requires --dir, the directory to write the files for each node to"}
+		return console.UsageError{Text: "--node requires --dir, the output directory for the nodes' files"}
 	}
 	if !isPackageInstalled() {
 		return console.UsageError{Text: "--dir is required because the package is not installed: this machine has no user named " + account}
 	}
 	if os.Geteuid() != 0 {
-		return console.UsageError{Text: "setting up this machine's node in /etc/quorumta requires root; use sudo, or use --dir to write the files elsewhere"}
+		return console.UsageError{Text: "only root can set up a node in /etc/quorumta; use sudo, or use --dir to write the files elsewhere"}
 	}
 	if c.Join != "" || c.Token != "" {
 		return c.join(ctx, s)

@@ -38,7 +38,7 @@ func measureCost(do func()) cost {
 func sumCounters(file []byte) (total uint64, err error) {
 	const head, segment, kind, varints = 32, 16, 24, 2
 	if len(file) < head+segment || string(file[:4]) != "\x00cwm" || file[kind] != varints {
-		return 0, errors.New("internal error: cannot parse the coverage counter file that this version of Go writes")
+		return 0, errors.New("internal error: Go's coverage counter file has an unsupported format")
 	}
 	functions := binary.LittleEndian.Uint64(file[head:])
 	tables := binary.LittleEndian.Uint32(file[head+8:]) + binary.LittleEndian.Uint32(file[head+12:])

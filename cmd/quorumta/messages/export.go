@@ -23,7 +23,7 @@ func (c *Events) export(ctx context.Context, s console.Streams, client *api.Clie
 	case c.Follow:
 		return console.UsageError{Text: "--format cannot be combined with --follow; to keep a copy up to date, see \"Export the history\" in docs/operations.md"}
 	case c.ID != "" || c.Recipient != "" || c.Sender != "" || c.Deliveries:
-		return console.UsageError{Text: "--format exports all events between --since and --until and cannot be combined with --id, --recipient, --sender or --deliveries; filter the exported table instead"}
+		return console.UsageError{Text: "--format cannot be combined with --id, --recipient, --sender or --deliveries; export all events in the time range, then filter the exported table"}
 	case c.Format == "parquet" && s.Binary == nil:
 		return console.UsageError{Text: "cannot write Parquet data to a terminal; redirect the output, for example with > events.parquet"}
 	}

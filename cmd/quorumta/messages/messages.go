@@ -133,7 +133,7 @@ func staleShardsError(stale []uint16) error {
 	if len(stale) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w, so some messages are shown from this node's copy and may be out of date (cannot reach a leader for shards %s)", api.ErrNoMajority, strings.Trim(fmt.Sprint(stale), "[]"))
+	return fmt.Errorf("%w, so the output may be out of date; these shards have no reachable leader: %s", api.ErrNoMajority, strings.Trim(fmt.Sprint(stale), "[]"))
 }
 
 // failoverWait is how long a command waits for shards to elect a new leader.

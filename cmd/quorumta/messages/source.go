@@ -74,7 +74,7 @@ func copyContent(ctx context.Context, from reader, id mail.MessageID, to io.Writ
 		return err
 	}
 	if !c.Whole {
-		return fmt.Errorf("message %s is larger than the %d bytes that a node can return; run quorumta cluster backup and read it from the backup with --backup", id, len(c.Text))
+		return fmt.Errorf("message %s is too large to fetch from a node (the limit is %d bytes); run quorumta cluster backup, then read the message with --backup FILE", id, len(c.Text))
 	}
 	_, err = to.Write(c.Text)
 	return err

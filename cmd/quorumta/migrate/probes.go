@@ -33,7 +33,7 @@ func openServer(program, path string) (probe.Server, error) {
 	case "sendmail":
 		return sendmail.Open(path)
 	}
-	return nil, fmt.Errorf("%s cannot be queried about %s; pass its log files instead", program, path)
+	return nil, fmt.Errorf("unknown mail server \"%s\": cannot read %s; set --program to postfix, exim or sendmail", program, path)
 }
 
 // generatedFrom matches the first line of an imported configuration.
@@ -48,7 +48,7 @@ func (c *compareCmd) oldConfiguration() (program, path string, err error) {
 		}
 		m := generatedFrom.FindSubmatch(text)
 		if m == nil {
-			return "", "", console.UsageError{Text: c.Config + " does not name the file that it was imported from; pass that file with --old, or pass log files"}
+			return "", "", console.UsageError{Text: c.Config + " does not say where it was imported from; pass the old mail server's configuration file with --old, or pass log files"}
 		}
 		path = string(m[1])
 	}

@@ -125,7 +125,7 @@ func (b *Backup) Text(ctx context.Context, id mail.MessageID, to io.Writer) erro
 		return err
 	}
 	if m == nil {
-		return fmt.Errorf("%w: %s was already completed when the backup was made, so its content is not available", queue.ErrNotFound, id)
+		return fmt.Errorf("%w: %s had already left the queue when the backup was made, so its content is not available", queue.ErrNotFound, id)
 	}
 	a := &m.Accepted
 	part := func(n uint32) (text []byte, err error) {

@@ -96,7 +96,7 @@ func (r *dataBuilder) copyUnsettled() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("cannot read the list of messages whose clients received a 451 reply: %w", err)
+		return fmt.Errorf("cannot read the file that lists inbound messages with an unconfirmed commit: %w", err)
 	}
 	return atomicfile.Create(filepath.Join(r.dir, unsettled.File), text)
 }

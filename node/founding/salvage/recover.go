@@ -266,7 +266,7 @@ func exportItems(from *store.Store, old *identity.Identity, before *control.Map)
 		if content, ok := controller.Content(view, x.Number); ok {
 			return content, nil
 		}
-		return nil, fmt.Errorf("the cluster's stored item %q (version %d) is missing from the recovered data", x.Name, x.Number)
+		return nil, fmt.Errorf("the recovered data lacks the configuration, certificate or token %q (version %d)", x.Name, x.Number)
 	})
 }
 

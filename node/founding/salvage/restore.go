@@ -108,7 +108,7 @@ func resumeRestore(f *config.File, r report, head backup.Header, told func(strin
 	case out == nil:
 		return nil, Check(f.Data)
 	case out.From != head.Cluster || !out.Made.Equal(head.Made):
-		return nil, fmt.Errorf("an earlier restore of a different backup (cluster %s, created %s) was interrupted in its final step; run the restore again with that backup to finish it",
+		return nil, fmt.Errorf("an earlier restore was interrupted in its final step, and it used a different backup (cluster %s, created %s); run the restore again with that backup to finish it",
 			out.From, out.Made.Format(time.RFC3339))
 	}
 	told("resuming an earlier restore that was interrupted in its final step")

@@ -75,7 +75,7 @@ func (s FirstStart) checkAbsent() error {
 	}
 	for _, name := range s.Absent {
 		if _, listed := s.Incarnations[name]; !listed || name == s.Node {
-			return fmt.Errorf("--without %s: name an initial member other than this node (the initial members are %s)", name, initial)
+			return fmt.Errorf("--without %s: the node must be an initial member, and must not be this node; the initial members are %s", name, initial)
 		}
 	}
 	if 2*len(s.Absent) >= len(s.Incarnations) {

@@ -113,7 +113,7 @@ func (j joined) write() (config string, err error) {
 		dir = filepath.Join(j.Dir, fmt.Sprintf("%s-%d", j.Answer.Name, i))
 	}
 	if j.Witness && !j.Answer.Witness {
-		return "", fmt.Errorf("the member that you contacted does not support witnesses and added this node as a full node: run quorumta cluster remove %s, and finish the upgrade before you try again", j.Answer.Name)
+		return "", fmt.Errorf("this node was added as a full node because the other member is too old to support witnesses; run quorumta cluster remove %s, finish upgrading the cluster, then try again", j.Answer.Name)
 	}
 	n, err := j.planNode()
 	if err != nil {

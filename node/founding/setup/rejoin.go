@@ -59,7 +59,7 @@ func Rejoin(ctx context.Context, f *config.File, version string, level int) (*Ad
 		Incarnations: map[string]string{f.Node: a.Member.Incarnation},
 	}
 	if err := errors.Join(first.Write(dir), giveToNode(f, filepath.Join(dir, FirstStartFile))); err != nil {
-		return nil, fmt.Errorf("the cluster has readmitted %s, but preparing its first start failed; try again: %w", f.Node, err)
+		return nil, fmt.Errorf("the cluster has readmitted %s, but first-start.json could not be set up; try again: %w", f.Node, err)
 	}
 	return &Admission{
 		Node: f.Node, Incarnation: a.Member.Incarnation, Cluster: answer.Cluster, Config: f.Path(), Members: answer.Members,

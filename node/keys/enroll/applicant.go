@@ -85,7 +85,7 @@ func (a *Applicant) completeAddress(ctx context.Context, cluster string) error {
 	}
 	a.Member.Address = net.JoinHostPort(host, port)
 	if a.Member.Address == cluster {
-		return fmt.Errorf("%s is the address of the member that you are joining: choose another --port for this node", cluster)
+		return fmt.Errorf("this node cannot use the address %s, which belongs to the member named in --join: choose another --port for this node", cluster)
 	}
 	return nil
 }

@@ -224,7 +224,7 @@ func TestInvalidJoinRequestsAreRejected(t *testing.T) {
 		"cluster token":                        func(a *Applicant) { a.Secret[0]++ },
 		`"admin" is reserved`:                  func(a *Applicant) { a.Member.Name = "admin" },
 		"letters, digits":                      func(a *Applicant) { a.Member.Name = "n/1" },
-		"reach this one":                       func(a *Applicant) { a.Member.Address = "0.0.0.0:7904" },
+		"other nodes can reach":                func(a *Applicant) { a.Member.Address = "0.0.0.0:7904" },
 		"n1 is the name of another":            func(a *Applicant) { a.Member.Address = "n1:7904" },
 		"this machine's own address":           func(a *Applicant) { a.Member.Address = "N1.:7904" },
 		"admin is the name of another":         func(a *Applicant) { a.Member.Address = "admin:7904" },

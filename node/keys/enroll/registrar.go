@@ -120,7 +120,7 @@ func (d *Registrar) validateApplicant(r *Request, key crypto.PublicKey) error {
 	if host, port, err := net.SplitHostPort(m.Address); err != nil || host == "" || port == "0" {
 		return refuse("invalid node address %q: expected host:port", m.Address)
 	} else if ip, err := netip.ParseAddr(host); err == nil && ip.IsUnspecified() {
-		return refuse("%s is a wildcard address: use --host with the address at which the other nodes can reach this one", host)
+		return refuse("%s is a wildcard address: set --host to an address that the other nodes can reach", host)
 	} else if other := d.conflictingName(host, m.Name); other != "" {
 		return refuse("%s is the name of another member: use --host with this machine's own address", other)
 	}
@@ -224,7 +224,7 @@ func (d *Registrar) redirect(ctx context.Context) error {
 	}
 	return refuse("%s, and no other running member has one. Copy ca.key to a member, set cluster.tls.ca_key and restart it. "+
 		"If the key is lost, remove the dead nodes (quorumta cluster remove NODE), create a new CA (quorumta cluster certificate rotate), "+
-		"and join with a new token through the member where you ran that command", NoKey)
+		"then get a new token and join through the member that created the CA", NoKey)
 }
 
 // asRefusal passes a cluster error on to the joining node, which either is authenticated or learns only that

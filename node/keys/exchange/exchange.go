@@ -186,7 +186,7 @@ func (e *Exchange) requireAllAlive(m control.Map) ([]control.Member, error) {
 		}
 	}
 	if len(absent) > 0 {
-		return nil, fmt.Errorf("members that are not responding would be locked out (%s): start them, or remove them with quorumta cluster remove, and run the rotation again",
+		return nil, fmt.Errorf("these members are not responding and would be locked out: %s. Start them, or remove them with quorumta cluster remove; then run the rotation again",
 			strings.Join(absent, ", "))
 	}
 	return m.Members, nil

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrNothing is returned by Install if the cluster has issued no credentials to the node.
-var ErrNothing = errors.New("nothing to install: the files named in the configuration already contain the current certificate")
+var ErrNothing = errors.New("nothing to install: the node's certificate files are already up to date")
 
 // Install writes the cluster-issued credentials to the configured files, so that they survive the loss of the
 // data directory. It returns the files written. It can be repeated after an interruption, and is safe while

@@ -60,7 +60,7 @@ func (r *Ring) InstallRenewed(certFile, keyFile string) error {
 func (r *Ring) isCurrentCA(given, ca string) (bool, error) {
 	block, _ := pem.Decode([]byte(ca))
 	if block == nil {
-		return false, errors.New("the CA certificate that came with the node's new certificate is not valid PEM")
+		return false, errors.New("the renewal returned a CA certificate that is not valid PEM")
 	}
 	if own, _ := pem.Decode([]byte(given)); own != nil {
 		return bytes.Equal(own.Bytes, block.Bytes), nil

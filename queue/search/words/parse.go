@@ -37,7 +37,7 @@ func Parse(text string, now time.Time) (Query, error) {
 		return q, err
 	}
 	if len(list) > maxWords {
-		return q, syntaxErrorf("a search is limited to %d words; put a phrase in quotation marks to make it count as one", maxWords)
+		return q, syntaxErrorf("a search is limited to %d words; a phrase in quotation marks counts as one word", maxWords)
 	}
 	for len(list) > 0 {
 		t, used, err := parseTerm(list, now)
