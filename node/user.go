@@ -54,8 +54,8 @@ func switchUser(f *config.File) error {
 	if who.Self() {
 		return nil
 	}
-	if err := who.Permitted(); err != nil {
-		return f.Fault("user", err.Error())
+	if who.Permitted() != nil {
+		return f.Fault("user", fmt.Sprintf("cannot switch to %s; start the node as root or as that user", who))
 	}
 	if err := chownNodeFiles(f, who); err != nil {
 		return fmt.Errorf("cannot transfer ownership of the node's files to %s: %w", who, err)

@@ -153,7 +153,7 @@ func (i *Identity) checkOwner() error {
 	case id.Node != o.Name:
 		return fmt.Errorf("%s belongs to node %s, but this node is %s: give each node its own data directory", o.Dir, id.Node, o.Name)
 	case o.Cluster != "" && o.Cluster != id.Cluster:
-		return fmt.Errorf("%s belongs to cluster %s, but first-start.json is for cluster %s: use the matching files, or empty the directory and rejoin",
+		return fmt.Errorf("%s belongs to cluster %s, but first-start.json is for cluster %s; reinstall the files that quorumta init generated for the directory's cluster, or empty the directory and rejoin",
 			o.Dir, id.Cluster, o.Cluster)
 	case o.Witness && !id.Witness:
 		return fmt.Errorf("%s belongs to a full node and cannot be used by a witness: remove %s from the cluster, and add the witness with an empty directory", o.Dir, o.Name)

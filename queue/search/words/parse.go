@@ -205,7 +205,7 @@ func addressTerm(kind Kind, text string) (Term, error) {
 func textTerm(kind Kind, text string) (Term, error) {
 	plain := Plain(text)
 	if plain == "" {
-		return Term{}, syntaxErrorf("cannot search for %q: it contains no letter and no digit", text)
+		return Term{}, syntaxErrorf("cannot search for %q: it contains no letters or digits", text)
 	}
 	return Term{Kind: kind, Text: plain}, nil
 }

@@ -94,7 +94,7 @@ func TestParseErrorsExplainTheProblem(t *testing.T) {
 		"since:soon":              "an age (2d",
 		"since:9:30:99":           "invalid time",
 		`"mailbox is full`:        "missing closing quotation mark",
-		`"!!!"`:                   "no letter and no digit",
+		`"!!!"`:                   "no letters or digits",
 		"<a@x.example":            `missing the closing ">"`,
 		"a@b@c":                   "more than one @",
 		"12-16..12-14":            "ends before it begins",
