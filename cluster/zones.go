@@ -82,10 +82,13 @@ func (n *Node) checkSecondZone(shard ShardID) error {
 	} else if _, at := n.peers.Leader(shard); at.Office != nil {
 		alone = at.Office.OneZone
 	}
-	if alone {
-		return fmt.Errorf("shard %d: %w", shard, ErrOneZone)
+	switch {
+	case !alone:
+		return nil
+	case n.clusterMap.Now().Level < zonedLevel:
+		return fmt.Errorf("shard %d: %w; the nodes' zones are unknown until you run 'quorumta cluster upgrade finish'", shard, ErrOneZone)
 	}
-	return nil
+	return fmt.Errorf("shard %d: %w", shard, ErrOneZone)
 }
 
 // watchZones logs and counts the shards led by this node that cannot accept mail for lack of a second zone,

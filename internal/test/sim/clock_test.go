@@ -143,7 +143,7 @@ func (k *clocks) check(c *Cluster, in *load, sink *sink) {
 	node, release := c.names[0], time.Now().Add(10*time.Second)
 	l := submitProbe(in, node, release, time.Minute)
 	if l == nil {
-		c.log.complain("CLOCK: %s accepts no mail although all faults have ended", node)
+		c.log.complain("CLOCK: %s accepts no mail although all faults have ended: %s", node, in.letters[len(in.letters)-1].told)
 		return
 	}
 	q := c.process(node).queue

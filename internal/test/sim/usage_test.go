@@ -67,10 +67,14 @@ func (c *Cluster) checkDiskUsage() {
 	c.awaitBaseline("with an idle shard")
 }
 
-// inOneZone reports whether mail must reach two zones and only one is left. The cluster is then right
-// to reject all mail.
+// inOneZone reports whether mail must reach two zones and only one is left, or the upgrade to a format version
+// that records zones was skipped. The cluster is then right to reject all mail.
 func (c *Cluster) inOneZone() bool {
 	zone := c.machines[c.names[0]].zone
+	const zonedLevel = 7
+	if p := c.process(c.names[0]); zone != "" && p != nil && p.node.Map().Level < zonedLevel {
+		return true
+	}
 	return zone != "" && !slices.ContainsFunc(c.names, func(name string) bool { return c.machines[name].zone != zone })
 }
 
