@@ -102,11 +102,18 @@ func (r *Rollout) requestedConfig(ctx context.Context, h *history, q *api.PushRe
 	if err != nil {
 		return node, shared, err
 	}
-	if h.unconfirmed(x) && !q.Force {
+	if (h.unconfirmed(x) || r.failedEarlierTrial(h, x)) && !q.Force {
 		return node, shared, fmt.Errorf("configuration %d was never confirmed; choose another number from quorumta cluster config list, or use --force", x.Number)
 	}
 	shared, err = r.loadItem(ctx, x)
 	return node, shared, err
+}
+
+// failedEarlierTrial reports whether x was rolled back while on trial. The history describes only the latest
+// trial, but the rollback of a trial is stored under the name of a node, and any other under that of a user.
+func (r *Rollout) failedEarlierTrial(h *history, x cluster.Item) bool {
+	by := api.RolledBackBy(h.successor(x.Number).By)
+	return by != "" && slices.ContainsFunc(r.o.Node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == by })
 }
 
 // commit makes shared the newest configuration, and describes it in out. before is the number of the newest one

@@ -122,3 +122,28 @@ func TestTrialIsRecognizedAfterRestore(t *testing.T) {
 		t.Errorf("history = %+v, want configuration 4 on trial", h)
 	}
 }
+
+// A later trial does not make an unconfirmed configuration a valid target for a rollback.
+func TestRollbackRefusesEarlierTrial(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newFakeCluster(t, 1).nodes[0]
+		n.mustPush(sharedText(1), 0)
+		undone := n.mustPush(sharedText(2), 0).Pushed.Number
+		if err := n.rollback(); err != nil {
+			t.Fatal(err)
+		}
+		bad := n.mustPush(sharedText(3), 5).Pushed.Number
+		time.Sleep(6 * time.Second)
+		n.mustPush(sharedText(4), 5)
+		time.Sleep(6 * time.Second)
+		if _, err := n.Push(t.Context(), api.PushRequest{Number: bad, By: "ann"}); err == nil || !strings.Contains(err.Error(), "never confirmed") {
+			t.Errorf("rollback to an unconfirmed configuration = %v, want a refusal", err)
+		}
+		expectRuns(t, 1, n)
+		for _, q := range []api.PushRequest{{Number: undone, By: "ann"}, {Number: bad, Force: true, By: "ann"}} {
+			if _, err := n.Push(t.Context(), q); err != nil {
+				t.Errorf("Push(%+v) = %v, want success", q, err)
+			}
+		}
+	})
+}

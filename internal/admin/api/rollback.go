@@ -16,6 +16,14 @@ func RollbackAuthor(by string, number uint64) string {
 // rollbackSuffix matches the end of a RollbackAuthor, including the wording of older versions.
 var rollbackSuffix = regexp.MustCompile(`, (?:rolling|taking) back (\d+)$`)
 
+// RolledBackBy returns the user or node in a RollbackAuthor, or "" if author is that of a push.
+func RolledBackBy(author string) string {
+	if at := rollbackSuffix.FindStringIndex(author); at != nil {
+		return author[:at[0]]
+	}
+	return ""
+}
+
 // PlanRollback decides how to undo the latest push, given Status.Configurations and Status.Unconfirmed. If
 // reject is set, number is the configuration on trial, to be rejected with Confirm. Otherwise it is the
 // configuration to push again. A rollback is never undone, since that would reinstate a bad configuration.
