@@ -79,6 +79,9 @@ func apiOutcomes(s *site.Status) *api.SiteOutcomes {
 	if !o.Since.IsZero() {
 		out.Since = &api.Time{Time: o.Since}
 	}
+	for _, at := range o.Times {
+		out.Times = append(out.Times, api.Time{Time: at})
+	}
 	for _, u := range o.Replies {
 		r := api.SiteReply{Host: u.Why.Host, Reply: u.Why.Reply.Text, Error: u.Why.Kind.String(), Permanent: u.Permanent, At: api.Time{Time: u.At}, Count: u.Count}
 		if u.Why.Reply.Code != 0 {

@@ -61,6 +61,7 @@ func (s *Site) Status() Status {
 	x := Status{Key: s.key, Place: PlaceOf(s.target, Origin{}).Key, Hosts: hostNames(s.target.Hosts), Connections: s.active, Limit: s.limit}
 	x.Provider, x.Outcomes = s.Provider(), s.history.Outcomes
 	x.Outcomes.Domains, x.Outcomes.Replies = slices.Clone(x.Outcomes.Domains), slices.Clone(x.Outcomes.Replies)
+	x.Outcomes.Times = slices.Clone(x.Outcomes.Times)
 	if until := s.backoffEndLocked(); s.set.o.Now().Before(until) {
 		x.Suspended = until
 	}

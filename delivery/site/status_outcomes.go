@@ -19,6 +19,8 @@ type Outcomes struct {
 	Undelivered int
 	Since       time.Time
 	Domains     []string
+	// Times holds the times of the last maxTimes of those recipients, oldest first.
+	Times []time.Time
 	// Replies holds the latest failures of each kind, newest first.
 	Replies []Undelivered
 }
@@ -36,8 +38,9 @@ type Undelivered struct {
 }
 
 const (
-	// Limits on the domains, replies and waiting recipients that a destination remembers.
+	// Limits on the domains, times, replies and waiting recipients that a destination remembers.
 	maxDomains = 4
+	maxTimes   = 8
 	maxReplies = 4
 	maxWaiters = 32
 	// failureTTL is how long a failure that left no mail waiting is still reported.
@@ -80,7 +83,7 @@ func (s *Site) RecordDelivery() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := &s.history
-	h.Delivered, h.Undelivered, h.Since, h.Domains = s.set.o.Now(), 0, time.Time{}, nil
+	h.Delivered, h.Undelivered, h.Since, h.Domains, h.Times = s.set.o.Now(), 0, time.Time{}, nil, nil
 }
 
 // RecordFailure records that the destination has deferred or rejected recipient n of m. It fills in the time
@@ -95,6 +98,7 @@ func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
 	}
 	if h.Undelivered == 0 || address != h.address || !u.Mailbox { // one bad mailbox counts once
 		h.Undelivered++
+		h.Times = append(h.Times[max(0, len(h.Times)-maxTimes+1):], u.At)
 	}
 	if domain := mail.Fold(address.Domain); len(h.Domains) < maxDomains && !slices.Contains(h.Domains, domain) {
 		h.Domains = append(h.Domains, strings.Clone(domain))

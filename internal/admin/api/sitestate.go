@@ -17,6 +17,8 @@ type SiteOutcomes struct {
 	Undelivered int      `json:"undelivered,omitempty"`
 	Since       *Time    `json:"since,omitempty"`
 	Domains     []string `json:"domains,omitempty"`
+	// Times holds the times of the last few of those recipients on one node, oldest first. Older versions omit it.
+	Times []Time `json:"times,omitempty"`
 	// Replies holds the latest failures of each kind, newest first.
 	Replies []SiteReply `json:"replies,omitempty"`
 	// Error is the kind of the error in Site.Why.
@@ -168,7 +170,8 @@ func mergeOutcomes(views []Site) *SiteOutcomes {
 		case x.Recent.Stale:
 			stale = stale || latest || all.Delivered == nil
 		case latest:
-			all.Undelivered, all.Since = all.Undelivered+x.Recent.Undelivered, earlier(all.Since, x.Recent.Since)
+			count, since := x.Recent.undeliveredAfter(all.Delivered)
+			all.Undelivered, all.Since = all.Undelivered+count, earlier(all.Since, since)
 			all.Domains = append(all.Domains, x.Recent.Domains...)
 			current = true
 		case x.Suspended != nil || x.Failing != nil:
@@ -178,6 +181,19 @@ func mergeOutcomes(views []Site) *SiteOutcomes {
 	slices.Sort(all.Domains)
 	all.Domains, all.Stale = slices.Compact(all.Domains), stale && !current
 	return all
+}
+
+// undeliveredAfter returns how many of a node's undelivered recipients are known to have followed a delivery on
+// any node, and the time of the first. The node's last failure must be later than delivered, which may be nil.
+func (o *SiteOutcomes) undeliveredAfter(delivered *Time) (count int, since *Time) {
+	if delivered == nil || len(o.Times) == 0 || o.Since != nil && o.Since.After(delivered.Time) {
+		return o.Undelivered, o.Since
+	}
+	first := slices.IndexFunc(o.Times, func(at Time) bool { return at.After(delivered.Time) })
+	if first < 0 { // the same mailbox has failed again
+		return 1, &o.Replies[0].At
+	}
+	return len(o.Times) - first, &o.Times[first]
 }
 
 // addReplies merges another node's replies into o.Replies.

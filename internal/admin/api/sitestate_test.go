@@ -11,6 +11,14 @@ func TestStateOfMergedDestination(t *testing.T) {
 	rejected := func(n int, minute int64) Site {
 		return Site{Recent: &SiteOutcomes{Undelivered: n, Since: at(minute), Replies: []SiteReply{{Reply: "550 no", Permanent: true, At: *at(minute), Count: n}}}}
 	}
+	rejectedAt := func(minutes ...int64) Site {
+		x := rejected(len(minutes), minutes[len(minutes)-1])
+		x.Recent.Since = at(minutes[0])
+		for _, minute := range minutes {
+			x.Recent.Times = append(x.Recent.Times, *at(minute))
+		}
+		return x
+	}
 	down := func(stale bool) Site {
 		return Site{Failing: at(1), Suspended: at(9), Why: "mx: connection refused", Recent: &SiteOutcomes{Stale: stale}}
 	}
@@ -24,6 +32,8 @@ func TestStateOfMergedDestination(t *testing.T) {
 		"one rejection among deliveries":  {[]Site{delivered(5), rejected(1, 5)}, SiteWorks, false},
 		"rejections add up":               {[]Site{delivered(1), rejected(1, 5), rejected(2, 6)}, SiteRejecting, true},
 		"a later delivery elsewhere":      {[]Site{rejected(40, 5), delivered(6)}, SiteWorks, false},
+		"a run that a delivery has ended": {[]Site{rejectedAt(1, 2, 3, 6), delivered(4)}, SiteRejecting, false},
+		"a new run after a delivery":      {[]Site{rejectedAt(1, 5, 6), rejectedAt(2, 7), delivered(4)}, SiteRejecting, true},
 		"mail waits on one node":          {[]Site{down(true), down(false), delivered(6)}, SiteFailing, true},
 		"no mail waits":                   {[]Site{down(true), down(true)}, SiteIdle, false},
 		"a node has not tried it since":   {[]Site{down(true), delivered(6)}, SiteWorks, false},
