@@ -66,10 +66,14 @@ func (s *Server) auditDenied(r *http.Request, who caller, need cluster.Role) {
 		method = "an admin request" // the caller chooses the path
 	}
 	var request []byte
+	body := io.LimitReader(r.Body, maxDeniedRequest)
 	if need == cluster.Operate {
-		request, _ = io.ReadAll(io.LimitReader(r.Body, maxDeniedRequest)) // a partial request yields no details
+		request, _ = io.ReadAll(body) // a partial request yields no details
 	}
 	a := describeRequest(method, request)
+	if isRollback(method, body) {
+		a.What = "cluster config back"
+	}
 	if method == "QueueAct" && !slices.Contains([]string{"queue hold", "queue release", "queue retry", "queue remove"}, a.What) {
 		a.What = "queue"
 	}
@@ -77,6 +81,19 @@ func (s *Server) auditDenied(r *http.Request, who caller, need cluster.Role) {
 		a.What = "grant access"
 	}
 	s.Audit(r.Context(), audit.Denial(a, who.name, api.RoleName(string(need))))
+}
+
+// isRollback reports whether a request rolls back a configuration. It reads body only for the procedures that can.
+func isRollback(method string, body io.Reader) bool {
+	switch method {
+	case "ConfigurationPush":
+		var q api.PushRequest
+		return json.NewDecoder(body).Decode(&q) == nil && q.Number != 0
+	case "ConfigurationConfirm":
+		var q api.ConfirmRequest
+		return json.NewDecoder(body).Decode(&q) == nil && q.Back
+	}
+	return false
 }
 
 // RecordDenial adds an action that the web UI has denied to the audit log. role is the required role, and
@@ -104,6 +121,7 @@ var commands = map[string]string{
 	"QueueResume": "queue release --restored", "QueueContent": "read content", "SiteReroute": "site reroute", "RateReset": "rate reset",
 	"AccessGrant": "cluster certificate issue", "AccessRevoke": "cluster access revoke", "AuthorityExchange": "cluster certificate exchange",
 	"CertificateRenew": "cluster certificate renew", "ConfigurationPush": "cluster config push", "ConfigurationConfirm": "cluster config confirm", "NodeProfile": "cluster profile", "ViewLink": "view",
+	"ConfigurationForecast": "cluster config diff --since",
 }
 
 // describeRequest converts a procedure name and its JSON request into an audit record, worded like the
@@ -157,6 +175,8 @@ func formatField(key string, value any) string {
 		return strings.ReplaceAll(key, "_", " ")
 	case key == "subject":
 		return "type " + formatValue(value)
+	case key == "role":
+		return "role " + api.RoleName(formatValue(value))
 	case key == "until":
 		if t, err := time.Parse(time.RFC3339, formatValue(value)); err == nil {
 			return "until " + t.UTC().Format("2006-01-02 15:04 UTC")

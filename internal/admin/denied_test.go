@@ -58,3 +58,27 @@ func TestDeniedRequestsAreAudited(t *testing.T) {
 		t.Errorf("records = %+v, want the grant without its details, and nothing for the unknown caller", found)
 	}
 }
+
+// A denied request is recorded under the command that the user ran.
+func TestDeniedConfigurationCommandsAreNamed(t *testing.T) {
+	h, log := open(t), slog.New(slog.DiscardHandler)
+	s := &Server{node: h.node, queue: h.queue, log: log, records: Records{Audit: audit.New("n1", h.queue, time.Now, log)}}
+	_, _ = s.As("a", cluster.Look).Push(t.Context(), api.PushRequest{Text: "secret"})
+	_, _ = s.As("b", cluster.Look).Push(t.Context(), api.PushRequest{Number: 3})
+	_, _ = s.As("c", cluster.Look).Confirm(t.Context(), api.ConfirmRequest{Number: 3})
+	_, _ = s.As("d", cluster.Look).Confirm(t.Context(), api.ConfirmRequest{Back: true})
+	_ = s.As("e", cluster.Look).Forecast(t.Context(), api.ForecastRequest{}, func(*api.ForecastPart) error { return nil })
+	want := map[string]string{"a": "push", "b": "back", "c": "confirm", "d": "back", "e": "diff --since"}
+	wait(t, func() bool { return len(s.records.Audit.List(time.Time{}, time.Time{})) == len(want) })
+	for _, a := range s.records.Audit.List(time.Time{}, time.Time{}) {
+		if a.What != "cluster config "+want[a.By] || a.How != "" {
+			t.Errorf("record = %+v, want cluster config %s without details", a, want[a.By])
+		}
+	}
+}
+
+func TestAuditUsesDocumentedRoleNames(t *testing.T) {
+	if a := describeRequest("AccessGrant", []byte(`{"name":"ann","role":"look"}`)); a.How != "role viewer" {
+		t.Errorf("details = %q, want role viewer", a.How)
+	}
+}
