@@ -37,3 +37,16 @@ func TestDeniedActionsAndFailedLoginsAreRecorded(t *testing.T) {
 		t.Errorf("records = %q, want %q", got, want)
 	}
 }
+
+func TestFailedLoginFromUnknownAddress(t *testing.T) {
+	v, got := visiting(t, access.Look, func(http.ResponseWriter, *http.Request) {}, nil), recorded{}
+	defer v.cache.shutdown()
+	v.o.Records = &got
+	r := httptest.NewRequest(http.MethodPost, "/login", strings.NewReader("name=ann&password=outdated"))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	r.RemoteAddr = "127.0.0.1:4000"
+	v.Handler().ServeHTTP(httptest.NewRecorder(), r)
+	if want := (recorded{"unknown|ann"}); !slices.Equal(got, want) {
+		t.Errorf("records = %q, want %q", got, want)
+	}
+}

@@ -74,7 +74,11 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	name, to := r.PostFormValue("name"), localPath(r.PostFormValue("to"))
 	if err := s.o.Door.Login(w, r, name, r.PostFormValue("password")); err != nil {
 		if s.o.Records != nil {
-			s.o.Records.RecordFailedLogin(clientlimit.RequestAddr(r).String(), name, err.Error())
+			client := "unknown" // a local proxy has not passed on the address
+			if addr := clientlimit.RequestAddr(r); addr.IsValid() {
+				client = addr.String()
+			}
+			s.o.Records.RecordFailedLogin(client, name, err.Error())
 		}
 		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: to, Name: name, Mistake: sentence(err.Error())})
 		return
