@@ -27,3 +27,11 @@ func TestStepPanicReachesCaller(t *testing.T) {
 	}()
 	_ = runConcurrently(t.Context(), blockUntilCanceled, func(context.Context) error { panic("as told") })
 }
+
+func TestEffectWithoutRecipientNamesNoEmptyDomain(t *testing.T) {
+	e := effect{domains: []string{"", "dest.example"}}
+	e.Decisions, e.Messages = 2, 2
+	if got, want := e.describe(change{what: "would be rejected"}), "2 recipients would be rejected."; got != want {
+		t.Errorf("describe() = %q, want %q", got, want)
+	}
+}

@@ -252,7 +252,7 @@ func (e *effect) describe(c change) string {
 	switch {
 	case slices.Equal(e.domains, []string{""}):
 		who = pluralize(e.Decisions, "attempt")
-	case len(e.domains) <= maxNames:
+	case len(e.domains) <= maxNames && !slices.Contains(e.domains, ""): // an attempt may have no recipient
 		who += " at " + strings.Join(slices.Sorted(slices.Values(e.domains)), ", ")
 	}
 	if len(e.senders) == 1 && e.senders[0] != "" {
