@@ -199,23 +199,29 @@ type listCmd struct {
 
 // Run lists the pushed configurations, newest first.
 func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
-	return console.Query(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error {
-		w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
-		fmt.Fprintln(w, "NUMBER\tPUSHED\tBY\tACTIVE ON")
-		for _, p := range slices.Backward(status.Configurations) {
-			var nodes []string
-			for _, n := range status.Nodes {
-				if n.Configuration != nil && n.Configuration.Number == p.Number {
-					nodes = append(nodes, n.Name)
-				}
+	return console.Query(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error { return printConfigurations(s, status) })
+}
+
+// printConfigurations prints the configuration history, with a warning if the node cannot know that it is current.
+func printConfigurations(s console.Streams, status *api.Status) error {
+	if status.Control.Leader == "" {
+		fmt.Fprintln(s.Err, "this node has no contact with a quorum, so the list may lack later pushes, confirmations and rollbacks")
+	}
+	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(w, "NUMBER\tPUSHED\tBY\tACTIVE ON")
+	for _, p := range slices.Backward(status.Configurations) {
+		var nodes []string
+		for _, n := range status.Nodes {
+			if n.Configuration != nil && n.Configuration.Number == p.Number {
+				nodes = append(nodes, n.Name)
 			}
-			fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", p.Number, p.At.Format(time.DateTime), console.OneLine(p.By), strings.Join(nodes, " "))
 		}
-		if status.Unconfirmed != nil {
-			fmt.Fprintln(w, "\n"+describeUnconfirmed(status.Unconfirmed))
-		}
-		return w.Flush()
-	})
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", p.Number, p.At.Format(time.DateTime), console.OneLine(p.By), strings.Join(nodes, " "))
+	}
+	if status.Unconfirmed != nil {
+		fmt.Fprintln(w, "\n"+describeUnconfirmed(status.Unconfirmed))
+	}
+	return w.Flush()
 }
 
 type confirmCmd struct {
