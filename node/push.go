@@ -11,6 +11,8 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/delivery/retry"
+	"quorumta/delivery/site"
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/audit"
 	"quorumta/internal/config"
@@ -34,7 +36,7 @@ func (n *node) wirePushes() (err error) {
 	n.pushes.Rollout, err = rollout.Open(rollout.Options{
 		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Check: n.checkPushedFile, Reload: n.reloadNow, Log: n.log,
 		Now: n.queue.Time, Preview: n.previewBeforePush, Attribute: n.newAttribution, RolledBack: n.auditRollback, Reloadable: isReloadable,
-		Blocked: n.countBlocked,
+		Blocked: n.countBlocked, Unreachable: n.countUnreachable,
 	}, n.file.Digest())
 	if err != nil {
 		return err
@@ -100,19 +102,32 @@ func (n *node) afterConfiguration(run func(context.Context) error) func(context.
 	}
 }
 
-// countBlocked implements rollout.Options.Blocked. A host refuses sessions if authentication or TLS fails, or if
-// its greeting is a permanent error.
-func (n *node) countBlocked(hosts []string, since time.Time) (blocked int) {
+// countBlocked implements rollout.Options.Blocked.
+func (n *node) countBlocked(hosts []string, since time.Time) int {
+	return n.countWaiting(hosts, since, refusesSession)
+}
+
+// countUnreachable implements rollout.Options.Unreachable.
+func (n *node) countUnreachable(hosts []string, since time.Time) int {
+	return n.countWaiting(hosts, since, func(why site.Failure) bool { return !refusesSession(why) && retry.ClassOf(why.Kind) == retry.Host })
+}
+
+// refusesSession reports whether a failure is one of authentication or TLS, or a permanent error in the greeting.
+func refusesSession(why site.Failure) bool {
+	kind := why.Kind
+	return kind == event.ErrorAuth || kind == event.ErrorTLS || kind == event.ErrorTLSRequired || kind == event.ErrorGreeting && why.Reply.Permanent()
+}
+
+// countWaiting returns how many deliveries wait for destinations that began to fail after the given time, at one
+// of the hosts and for a matching reason.
+func (n *node) countWaiting(hosts []string, since time.Time, matches func(site.Failure) bool) (count int) {
 	all, waiting, _ := n.delivery.Sites()
 	for _, one := range all {
-		s := one.Status()
-		kind := s.Why.Kind
-		refuses := kind == event.ErrorAuth || kind == event.ErrorTLS || kind == event.ErrorTLSRequired || kind == event.ErrorGreeting && s.Why.Reply.Permanent()
-		if refuses && !s.Since.Before(since) && slices.Contains(hosts, s.Why.Host) {
-			blocked += waiting[s.Key]
+		if s := one.Status(); matches(s.Why) && !s.Since.Before(since) && slices.Contains(hosts, s.Why.Host) {
+			count += waiting[s.Key]
 		}
 	}
-	return blocked
+	return count
 }
 
 // auditRollback records an automatic configuration rollback in the audit log.

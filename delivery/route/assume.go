@@ -19,8 +19,8 @@ type Assumption struct {
 	MX, MayPass bool
 }
 
-// assumeHosts returns a router's decision without looking up its hosts. The target is Named, and its Key is a
-// description for humans.
+// assumeHosts returns a router's decision without looking up its hosts. The target is Named, its Key is a
+// description for humans, and its Hosts have no addresses.
 func (w *walk) assumeHosts(r *router, rcpt mail.Address) Decision {
 	if err := w.assume(Assumption{r.Name, rcpt, r.MX, r.Find.mayPass()}); err != nil {
 		return deferred(r.Name, "4.3.5", err.Error())
@@ -29,7 +29,20 @@ func (w *walk) assumeHosts(r *router, rcpt mail.Address) Decision {
 	if via == "" { // the router was built by evalHostTemplates
 		via = r.describe()
 	}
-	return Decision{Kind: Deliver, Router: r.Name, Target: Target{Key: via, Transport: r.Transport, Named: true}}
+	return Decision{Kind: Deliver, Router: r.Name, Target: Target{Key: via, Hosts: r.unresolvedHosts(), Transport: r.Transport, Named: true}}
+}
+
+// unresolvedHosts returns the names and ports of the router's hosts, including those of its upstreams.
+func (r *router) unresolvedHosts() (hosts []Host) {
+	for i := range r.waysOut {
+		hosts = append(hosts, r.waysOut[i].unresolvedHosts()...)
+	}
+	for _, group := range slices.Concat(r.groups, r.fallback) {
+		for _, e := range group {
+			hosts = append(hosts, Host{Name: e.name, Port: e.port})
+		}
+	}
+	return hosts
 }
 
 // describe returns a human-readable list of the router's hosts, with any non-default transport and TLS mode.

@@ -138,6 +138,30 @@ func (a *Attribution) CausedDeliveryFailure(ctx context.Context, id mail.Message
 	return b.broken || addressed && slices.ContainsFunc(to, func(r mail.Address) bool { return b.delivered[r] })
 }
 
+// ChangedNextHop reports whether the named router sends a recipient of the message to hosts that the last known
+// good configuration would not have used for it. It returns false if the replay cannot tell, or if that
+// configuration would not have delivered to the recipient either.
+func (a *Attribution) ChangedNextHop(ctx context.Context, id mail.MessageID, router string) bool {
+	m := a.readMessage(ctx, id)
+	if m == nil || m.unplayable {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	trial, good, err := a.replayLocked(ctx, m)
+	for i := 0; err == nil && i < len(trial); i++ {
+		g := &good[i]
+		hops := slices.DeleteFunc(trial[i].hops, func(h nextHop) bool { return h.router != router })
+		usedBefore := func(h nextHop) bool {
+			return slices.ContainsFunc(g.hops, func(old nextHop) bool { return old.host == h.host && old.port == h.port })
+		}
+		if g.unknown == "" && countUndeliverable(&g.Fate) < len(g.To) && len(hops) > 0 && !slices.ContainsFunc(hops, usedBefore) {
+			return true
+		}
+	}
+	return false
+}
+
 // deliversDifferentlyLocked reports whether the configurations differ in how m leaves by the router. If the replay
 // cannot tell, it reports whether they differ in the settings that can cause a failure of this kind.
 func (a *Attribution) deliversDifferentlyLocked(ctx context.Context, m *recorded, router string, kind event.ErrorKind) bool {

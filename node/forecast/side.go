@@ -202,6 +202,14 @@ type fate struct {
 	uncertain string
 	// fault is why the outbound rules cannot prepare the message, such as a missing signing key.
 	fault string
+	// hops lists the hosts that routers name for the recipient.
+	hops []nextHop
+}
+
+// nextHop is a host that a router names, in lowercase.
+type nextHop struct {
+	router, host string
+	port         uint16
 }
 
 // play replays acceptance and routing, and returns a fate for each recipient that the client gave. For the
@@ -277,6 +285,9 @@ func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *fate) e
 			way.Via = "transport " + d.Target.Transport
 		default:
 			way.Via = d.Target.Key
+			for _, h := range d.Target.Hosts {
+				f.hops = append(f.hops, nextHop{d.Router, strings.ToLower(h.Name), h.Port})
+			}
 		}
 		if d.Kind == route.Deliver {
 			s.prepareOutbound(ctx, p, &q, &d, &way, f)

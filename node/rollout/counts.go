@@ -103,8 +103,8 @@ func (c *counts) stop() {
 	}
 }
 
-// recent returns the outcomes of the last minute under the given configuration. A host that refuses the session is
-// tried with only a few messages, so those that wait for it count as deferred.
+// recent returns the outcomes of the last minute under the given configuration. A host that refuses the session or
+// is unreachable is tried with only a few messages, so those that wait for it count as deferred.
 func (c *counts) recent(_ context.Context, number uint64) (outcomes, error) {
 	sum := outcomes{Attributed: true}
 	m := c.current.Load()
@@ -117,10 +117,13 @@ func (c *counts) recent(_ context.Context, number uint64) (outcomes, error) {
 			sum.add(x.outcomes)
 		}
 	}
-	hosts := slices.Clone(m.failedHosts)
+	hosts, newHosts := slices.Clone(m.failedHosts), slices.Clone(m.newHosts)
 	m.mu.Unlock()
 	if m.blocked != nil && len(hosts) > 0 {
 		sum.Undelivered += m.blocked(hosts, m.since)
+	}
+	if m.unreachable != nil && len(newHosts) > 0 {
+		sum.Undelivered += m.unreachable(newHosts, m.since)
 	}
 	return sum, nil
 }
@@ -134,6 +137,11 @@ type Attribution interface {
 	Close()
 }
 
+// nextHopAttribution is an Attribution that can also compare next hops.
+type nextHopAttribution interface {
+	ChangedNextHop(ctx context.Context, id mail.MessageID, router string) bool
+}
+
 // suspect is a failure that the configuration on trial may have caused.
 type suspect struct {
 	outcomes
@@ -145,8 +153,8 @@ type suspect struct {
 type trialMonitor struct {
 	number uint64
 	since  time.Time
-	// blocked is Options.Blocked.
-	blocked func(hosts []string, since time.Time) int
+	// blocked is Options.Blocked, and unreachable is Options.Unreachable.
+	blocked, unreachable func(hosts []string, since time.Time) int
 	// Each kind of failure has its own queue and worker, so that slow checks do not delay the others. A failure
 	// that finds its queue full is not counted.
 	rejections, logins, deliveries chan suspect
@@ -154,9 +162,10 @@ type trialMonitor struct {
 	workers                        sync.WaitGroup
 
 	mu sync.Mutex // guards the rest
-	// failedHosts holds up to maxSuspects hosts at which the configuration has caused a failure.
-	failedHosts []string
-	last        [steps]struct {
+	// failedHosts holds up to maxSuspects hosts at which the configuration has caused a failure. newHosts holds
+	// those of them to which the last known good configuration would not have sent the mail.
+	failedHosts, newHosts []string
+	last                  [steps]struct {
 		step int64
 		outcomes
 	}
@@ -174,12 +183,12 @@ func (m *trialMonitor) add(more outcomes) {
 	x.add(more)
 }
 
-// addFailedHost records that the configuration has caused a failure at host.
-func (m *trialMonitor) addFailedHost(host string) {
+// addHost adds host to list, which is failedHosts or newHosts.
+func (m *trialMonitor) addHost(list *[]string, host string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if host != "" && len(m.failedHosts) < maxSuspects && !slices.Contains(m.failedHosts, host) {
-		m.failedHosts = append(m.failedHosts, host)
+	if host != "" && len(*list) < maxSuspects && !slices.Contains(*list, host) {
+		*list = append(*list, host)
 	}
 }
 
@@ -200,7 +209,7 @@ func (r *Rollout) monitor(ctx context.Context, h *history, wanted bool) {
 		return
 	}
 	m := &trialMonitor{
-		number: h.newest.Number, since: time.Unix(h.trial.Since, 0), blocked: r.o.Blocked,
+		number: h.newest.Number, since: time.Unix(h.trial.Since, 0), blocked: r.o.Blocked, unreachable: r.o.Unreachable,
 		rejections: make(chan suspect, maxSuspects), logins: make(chan suspect, maxSuspects), deliveries: make(chan suspect, maxSuspects),
 	}
 	ctx, m.cancel = context.WithCancel(ctx)
@@ -279,11 +288,14 @@ func (r *Rollout) Folded(records []state.Record) {
 			if more.Delivered += delivered; undelivered > 0 {
 				router, transport, host := at.Router, at.Transport, at.Host
 				offer(m.deliveries, suspect{outcomes{Undelivered: undelivered}, func(ctx context.Context, a Attribution) bool {
-					caused := a.CausedDeliveryFailure(ctx, id, router, transport)
-					if caused {
-						m.addFailedHost(host)
+					if !a.CausedDeliveryFailure(ctx, id, router, transport) {
+						return false
 					}
-					return caused
+					m.addHost(&m.failedHosts, host)
+					if hops, ok := a.(nextHopAttribution); ok && hops.ChangedNextHop(ctx, id, router) {
+						m.addHost(&m.newHosts, host)
+					}
+					return true
 				}})
 			}
 		}

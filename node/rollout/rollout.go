@@ -40,7 +40,7 @@ const (
 	longestPause = 5 * time.Minute
 )
 
-// Options configures a Rollout. All fields are required, except Blocked and the last two.
+// Options configures a Rollout. All fields are required, except Blocked, Unreachable and the last two.
 type Options struct {
 	Node Cluster
 	// File is the configuration file, and Data the data directory.
@@ -59,6 +59,8 @@ type Options struct {
 	// Blocked returns how many deliveries on this node wait for those of the hosts that are reachable, but began
 	// to refuse sessions after the given time.
 	Blocked func(hosts []string, since time.Time) int
+	// Unreachable is like Blocked, for hosts that do not accept connections or do not complete a session.
+	Unreachable func(hosts []string, since time.Time) int
 	// RolledBack is called on an automatic rollback.
 	RolledBack func(ctx context.Context, number uint64, why string)
 	Now        func() time.Time

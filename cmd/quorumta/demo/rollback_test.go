@@ -3,6 +3,7 @@ package demo
 import (
 	"bytes"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -19,9 +20,13 @@ func TestUndeliverableTrialIsRolledBack(t *testing.T) {
 		routeTo("isp", isp.address, ", transport: isp")))
 	good, err := os.ReadFile(o.node.Config)
 	o.must(err)
+	closed, err := net.Listen("tcp", "127.0.0.1:0")
+	o.must(err)
+	o.must(closed.Close())
 	for _, bad := range [][]byte{
 		bytes.Replace(good, []byte("password: right"), []byte("password: wrong"), 1), // first, so that no authenticated session is open
 		fmt.Appendf(bytes.Clone(good), `dkim: [{name: ours, selector: '"s1"', key: '"%s/" + from.domain + ".key"'}]`, dir),
+		bytes.Replace(good, []byte(isp.address), []byte(closed.Addr().String()), 1),
 	} {
 		file := filepath.Join(filepath.Dir(o.node.Config), "next.yaml")
 		o.must(os.WriteFile(file, bad, 0o600))
