@@ -244,7 +244,7 @@ func TestEgressSettingsSeparateSites(t *testing.T) {
 			t.Errorf("site %q: backing off = %v, want true only for one.example", s.Key(), dead)
 		}
 	}
-	if _, err := set.Leaving(x, &policy.Facts{ClientName: "no name"}, "m1"); err == nil || !strings.Contains(err.Error(), "transport out: helo") {
+	if _, err := set.Leaving(x, &policy.Facts{ClientName: "no name"}, "m1"); err == nil || !strings.Contains(err.Error(), "transport out: the HELO name") {
 		t.Errorf("Leaving() with an invalid EHLO name = %v, want an error naming the transport", err)
 	}
 }
