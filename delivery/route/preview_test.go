@@ -31,7 +31,7 @@ func TestPreviewListsFinalRecipientsAndArchives(t *testing.T) {
 		"x@missing.example":     "[x@missing.example] [s@archive.example] <nil>", // DNS is not queried
 		"maybe@two.example":     "[maybe@two.example] [maybe@archive.example] <nil>",
 		"maybe@missing.example": "[maybe@missing.example] [s@archive.example] <nil>",
-		"later@corp.example":    "[] [] <later@corp.example>: 451 4.3.0 not now",
+		"later@corp.example":    "[] [] the routing of <later@corp.example> was deferred: 451 4.3.0 not now",
 	} {
 		if got := fmt.Sprintln(all.Preview(t.Context(), facts(to))); got != want+"\n" {
 			t.Errorf("Preview(%s) = %s, want %s", to, got, want)
