@@ -249,6 +249,8 @@ func (c *conversion) scanTransportTables(name string) {
 			case name == "transport_maps" && (transport == "local" || transport == "virtual"):
 			case builtIn[transport] == "" && !c.hasTransport(transport) || kind == "local" || kind == "virtual":
 				line.Fate, line.Why = migrate.Stricter, "the transport "+transport+" is not available; mail that matches such an entry is deferred until you define it in transports or change the entry"
+			case kind == "smtp" && strings.ContainsAny(next, "%@/<>*"):
+				line.Fate, line.Why = migrate.Stricter, next+" is not a valid next hop; mail that matches this entry is deferred until you correct it"
 			}
 			if line.Why != "" {
 				c.result.Note(line)

@@ -54,6 +54,7 @@ func TestWhatIsNotUnderstoodIsReported(t *testing.T) {
 		{master: "pickup unix n - n 60 1 pickup\n -o receive_override_options=no_milters\n -o myorigin=a.example", want: "goes elsewhere: myorigin = a.example"},
 		{main: "mydestination = a.example", want: "aliases for unknown users"},
 		{main: "virtual_mailbox_domains = a.example\nvirtual_uid_maps = static:54321", want: "create the account"},
+		{main: "transport_maps = inline:{a.example=smtp:[%HOST%]:26}", want: "is not a valid next hop"},
 		{master: "628 inet n - n - - qmqpd", want: "stricter: 628 qmqpd"},
 		{main: "myhostname = a.example # ours", want: "the text after #"},
 		{main: "mynetworks = 10.1.2.3/8", want: "not a valid network"},
