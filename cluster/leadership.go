@@ -58,7 +58,7 @@ func (n *Node) newMover() *lead.Mover {
 // leadershipStatus describes a replica for package lead.
 func leadershipStatus(r *replica) lead.Group {
 	s := r.Status()
-	return lead.Group{Shard: r.shard, Leads: s.Leads, Commit: s.Commit, Voters: idStrings(s.Voters)}
+	return lead.Group{Shard: r.shard, Leads: s.Leads, Commit: s.Commit, Voters: idStrings(s.Voters), Term: s.Term}
 }
 
 // Transfer transfers the shard's leadership to the named node, which must be an up-to-date voter. It can be

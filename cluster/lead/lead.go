@@ -73,6 +73,7 @@ type Group struct {
 	Leads  bool // this node is the active leader
 	Commit uint64
 	Voters []string // Raft IDs
+	Term   uint64
 }
 
 // Request asks a shard's leader to transfer leadership.
@@ -121,6 +122,11 @@ func (m *Mover) rebalance(ctx context.Context, g Group) {
 		to = m.evacuationTarget(g)
 	}
 	if to == "" || to == m.o.Self || !m.isEligible(to, g) {
+		return
+	}
+	// A leader that has just failed still counts as alive, but has not reported the new term. A transfer to it
+	// would block the shard until it times out.
+	if o, _ := m.o.Peers.Get(to); o.Report.Shards[g.Shard].Term < g.Term {
 		return
 	}
 	move := m.Move

@@ -208,3 +208,22 @@ func TestPlannedTransferStartsCooldown(t *testing.T) {
 		}
 	})
 }
+
+// After a failover, the shard returns to its preferred leader only when that node has reported the new term.
+func TestLeadershipDoesNotReturnToFailedLeader(t *testing.T) {
+	withMover(t, []uint16{1}, func(s *fixture) {
+		s.change(func() { s.groups[1].Term, s.prefer[1], s.reports["n2"] = 2, "n2", nil })
+		go s.mover.Run(s.ctx)
+		advance(time.Minute)
+		if len(s.moved) > 0 {
+			t.Fatalf("transfers = %v, want none while n2 is down", s.moved)
+		}
+		s.change(func() {
+			s.reports["n2"] = &peers.Report{Boot: 2, Incarnation: "i", Shards: map[uint16]peers.Replica{1: {Term: 2}}}
+		})
+		advance(time.Minute)
+		if want := []string{"1 n2/i"}; !slices.Equal(s.moved, want) {
+			t.Errorf("transfers = %v, want %v", s.moved, want)
+		}
+	})
+}
