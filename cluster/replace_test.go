@@ -75,7 +75,7 @@ func TestAWipedNodeRejoins(t *testing.T) {
 			w.t.Fatal("the old incarnation is still running, want it to stop")
 		}
 		old.stop = nil
-		if !errors.Is(old.ending, cluster.ErrRemoved) || !strings.Contains(old.ending.Error(), "replaced this one (ID in3") {
+		if !errors.Is(old.ending, cluster.ErrRemoved) || !strings.Contains(old.ending.Error(), "replaced this node (ID in3") {
 			w.t.Errorf("Run() of the old incarnation = %v, want ErrRemoved naming the replacement", old.ending)
 		}
 		w.start("n3") // and again, now that it has stored the map

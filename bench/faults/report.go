@@ -29,9 +29,6 @@ type Result struct {
 	// delivered mail from a victim's shard, or negative if none did. Both are in seconds.
 	Gap      float64 `json:"gap_s"`
 	Takeover float64 `json:"takeover_s"`
-	// Wait is the longest time that a client of a surviving node spent on one message during the fault, in
-	// seconds. It is 0 or negative if no leader failed.
-	Wait float64 `json:"wait_s"`
 	// Restarted lists the nodes that had exited and were restarted.
 	Restarted []string `json:"restarted,omitempty"`
 	// Problem explains why the cluster did not recover or could not be queried.
@@ -63,6 +60,9 @@ type Outcome struct {
 	SecondCopies int64 `json:"second_copies"`
 	OutsideDoubt int64 `json:"second_copies_outside_doubt"`
 	InDoubt      int64 `json:"in_doubt"`
+	// Wait is the longest time that a client of a surviving node spent on one message during the fault, in
+	// seconds. It is 0 or negative if no leader failed.
+	Wait float64 `json:"wait_s"`
 }
 
 // OK reports whether the cluster recovered and met all guarantees and expectations.

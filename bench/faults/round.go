@@ -69,7 +69,7 @@ func (b *testbed) runRound(ctx context.Context, f fault, random *rand.Rand) Resu
 	recovering, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	r := &round{testbed: b, random: random, began: time.Now()}
-	result := Result{Fault: f.name, Takeover: -1, Wait: -1}
+	result := Result{Fault: f.name, Takeover: -1, Outcome: Outcome{Wait: -1}}
 	err := r.run(recovering, f, &result)
 	if err == nil {
 		// Reading the whole history may be slow, and does not count as recovery time.

@@ -32,7 +32,7 @@ func TestQuantiles(t *testing.T) {
 func twoReports() []faults.Report {
 	return []faults.Report{
 		{Seed: 1, Nodes: 3, Rate: 50, For: 15, Results: []faults.Result{
-			{Fault: "kill-leader", Gap: 0.2, Takeover: 1, Wait: 0.5, Outcome: faults.Outcome{Acknowledged: 1200, SecondCopies: 2}},
+			{Fault: "kill-leader", Gap: 0.2, Takeover: 1, Outcome: faults.Outcome{Wait: 0.5, Acknowledged: 1200, SecondCopies: 2}},
 			{Fault: "cut-off", Gap: 0.1, Takeover: -1, Outcome: faults.Outcome{Acknowledged: 900}},
 			{Fault: "disk-full", Skipped: "no disks", Takeover: -1},
 		}},
