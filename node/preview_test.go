@@ -56,6 +56,41 @@ func TestPreviewChecksItself(t *testing.T) {
 	}
 }
 
+// Mail counts as unknown if its router now gives another host, as after an edit to a table.
+func TestPreviewChecksHosts(t *testing.T) {
+	t.Parallel()
+	const current = `lookups: [{name: hashes, file: hashes}, {name: routes, file: routes}], routers: [{name: table, hosts: ["${lookups.routes.find(rcpt)}"]}]`
+	first := []uint32{0}
+	delivered := func(host string) event.Event {
+		return &event.Delivered{Recipients: first, Attempt: event.Attempt{Router: "table", Host: host}}
+	}
+	deferred := &event.Deferred{Recipients: first, Attempt: event.Attempt{Router: "table", Host: "old.example"}, Error: event.ErrorRefused}
+	for _, x := range []struct {
+		name, entry string
+		events      []event.Event
+		unknown     int
+	}{
+		{"the same host", "[new.example]", []event.Event{delivered("new.example")}, 0},
+		{"another host", "[new.example]", []event.Event{delivered("old.example")}, 1},
+		{"deferred by another host", "[new.example]", []event.Event{deferred}, 1},
+		{"delivered after the edit", "[new.example]", []event.Event{deferred, delivered("new.example")}, 0},
+		{"rerouted", "[new.example]", []event.Event{&event.Rerouted{Hosts: []string{"old.example"}}, delivered("old.example")}, 0},
+		{"completed by the search list", "[new]", []event.Event{delivered("new.corp.example")}, 0},
+		{"an MX host", "new.example", []event.Event{delivered("mx.else.example")}, 0},
+	} {
+		f := newPreviewFixture(t)
+		f.write(t, "routes", []byte("dest.example smtp:"+x.entry+"\n"))
+		f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "", x.events...)
+		got := f.preview(t, current, current+", "+largerLimit, nil)
+		if got.Unknown != x.unknown || got.Changed != 0 {
+			t.Errorf("%s: %s Want %d unknown and no changes", x.name, got.Summary, x.unknown)
+		}
+		if notes := strings.Join(got.Notes, "\n"); !strings.Contains(notes, "Router table computes its hosts") || strings.Contains(notes, "smarthost") {
+			t.Errorf("%s: notes = %q, want one about the ports of router table only", x.name, notes)
+		}
+	}
+}
+
 // The preview covers authenticated mail and outbound changes after the content has been deleted.
 func TestPreviewWithoutContent(t *testing.T) {
 	t.Parallel()

@@ -65,8 +65,9 @@ type recorded struct {
 	count      int
 	unplayable bool
 	// routes and deliveries are the results of recordedRoutes.
-	routes, deliveries []routed
-	login              recordedLogin
+	routes     []attempted
+	deliveries []routed
+	login      recordedLogin
 	// diverged means that the current configuration contradicts the record, and unreproduced that those in effect
 	// at the time do too.
 	diverged, unreproduced bool
@@ -114,7 +115,7 @@ func Replay(ctx context.Context, o Options) (*Result, error) {
 		return nil, err
 	}
 	f := r.tally.result()
-	f.Since, f.Until, f.Notes = api.Time{Time: o.Since}, api.Time{Time: o.Until}, append(f.Notes, missing...)
+	f.Since, f.Until, f.Notes = api.Time{Time: o.Since}, api.Time{Time: o.Until}, slices.Concat(f.Notes, missing, computedHostsNotes(o.Today.File))
 	return &Result{f, share(r.tally.newlyRejected, r.tally.taken)}, nil
 }
 

@@ -2,11 +2,15 @@ package forecast
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"quorumta/delivery/route"
+	"quorumta/internal/config"
 	"quorumta/mail"
+	"quorumta/node/rules"
 	"quorumta/queue/event"
 	"quorumta/smtp"
 )
@@ -21,21 +25,33 @@ type routed struct {
 	router string
 }
 
-// recordedRoutes returns the routing decisions that the history shows, and those that led to a delivery. It
-// omits recipients that an operator added.
-func (m *recorded) recordedRoutes() (all, delivered []routed) {
+// attempted is a recorded routing decision and the host that was tried, in lowercase, or "" if it is not to be
+// compared.
+type attempted struct {
+	routed
+	host string
+}
+
+// recordedRoutes returns the last routing decision that the history shows for each recipient, and those that led
+// to a delivery. It omits recipients that an operator added.
+func (m *recorded) recordedRoutes() (all []attempted, delivered []routed) {
 	if m.history == nil {
 		return nil, nil
 	}
 	recipients := slices.Clip(m.history.Accepted().Envelope.Recipients)
-	edited := false
-	add := func(list []routed, numbers []uint32, router string) []routed {
+	edited, rerouted := false, false
+	last := map[uint32]attempted{}
+	add := func(numbers []uint32, a *event.Attempt, decided bool) {
 		for _, n := range numbers {
-			if int(n) < len(recipients) {
-				list = append(list, routed{recipients[n].Address, router})
+			delete(last, n)
+			if decided && !edited && int(n) < len(recipients) {
+				x := attempted{routed: routed{recipients[n].Address, a.Router}}
+				if !rerouted {
+					x.host = strings.ToLower(a.Host)
+				}
+				last[n] = x
 			}
 		}
-		return list
 	}
 	for _, r := range m.history.Records {
 		switch e := r.Event.(type) {
@@ -48,17 +64,54 @@ func (m *recorded) recordedRoutes() (all, delivered []routed) {
 			for i := range e.Add {
 				recipients = append(recipients, e.Add[i].Recipient)
 			}
+		case *event.Rerouted:
+			rerouted = true
+		case *event.Deferred:
+			if e.Attempt.Router != "" && e.Attempt.Host != "" {
+				add(e.Recipients, &e.Attempt, true)
+			}
 		case *event.Delivered:
-			if delivered = add(delivered, e.Recipients, e.Attempt.Router); !edited && e.Attempt.Router != "" {
-				all = add(all, e.Recipients, e.Attempt.Router)
+			add(e.Recipients, &e.Attempt, e.Attempt.Router != "")
+			for _, n := range e.Recipients {
+				if int(n) < len(recipients) {
+					delivered = append(delivered, routed{recipients[n].Address, e.Attempt.Router})
+				}
 			}
 		case *event.Failed:
-			if !edited && (e.Attempt.Router != "" || e.Error == event.ErrorRouting) {
-				all = add(all, e.Recipients, e.Attempt.Router)
-			}
+			add(e.Recipients, &e.Attempt, e.Attempt.Router != "" || e.Error == event.ErrorRouting)
 		}
 	}
-	return all, delivered
+	return slices.Collect(maps.Values(last)), delivered
+}
+
+// anyHost stands for the hosts of a target that its router does not name.
+const anyHost = ""
+
+// possibleHosts returns the names of the hosts that a target may deliver to, in lowercase. A replay does not
+// look up MX records; the target's description says whether there are any.
+func possibleHosts(t *route.Target) (names []string) {
+	if len(t.Hosts) == 0 || strings.Contains(t.Key, "their MX") || strings.Contains(t.Key, "/mx") {
+		return []string{anyHost}
+	}
+	for _, h := range t.Hosts {
+		names = append(names, strings.ToLower(h.Name))
+	}
+	return names
+}
+
+// usedHost reports whether the attempt may have gone to the named host, which the resolver's search list may have
+// completed.
+func (a attempted) usedHost(name string) bool {
+	return name == anyHost || a.host == "" || a.host == name || strings.HasPrefix(a.host, name+".")
+}
+
+// computedHostsNotes says what the self-check cannot detect in the routers of f.
+func computedHostsNotes(f *config.File) (notes []string) {
+	for _, name := range rules.ComputedHosts(f) {
+		notes = append(notes, "Router "+name+" computes its hosts, and the preview uses the tables as they are now. "+
+			"It did not evaluate past table edits that changed only a port or an MX name, because the history does not record those.")
+	}
+	return notes
 }
 
 // contradicts reports whether a replay differs from the record. A replay with an unknown result does not.
@@ -87,7 +140,7 @@ func (s *side) contradicts(m *recorded, p *smtp.Replayed, fates []fate) bool {
 	if slices.ContainsFunc(fates, func(f fate) bool { return f.unknown != "" }) {
 		return false
 	}
-	return slices.ContainsFunc(m.routes, func(r routed) bool { return !s.routed[r] })
+	return slices.ContainsFunc(m.routes, func(a attempted) bool { return !slices.ContainsFunc(s.routed[a.routed], a.usedHost) })
 }
 
 // Earlier is a configuration that was in effect before the current one.

@@ -54,9 +54,9 @@ type side struct {
 	plansHeader bool
 	// connections is set if limits on connections apply.
 	connections bool
-	// mail is the mail being replayed, and routed holds its routing decisions if handled is set.
+	// mail is the mail being replayed, and routed holds its routing decisions with their hosts if handled is set.
 	mail   *recorded
-	routed map[routed]bool
+	routed map[routed][]string
 	// byDNS is set if a router accepted a recipient that it might have declined after a DNS lookup.
 	byDNS bool
 }
@@ -74,7 +74,7 @@ func newSides(handled, other *Configuration, changes Changes) (sides [2]*side, e
 func newSide(c *Configuration, changes Changes, handled bool) (*side, error) {
 	s := &side{
 		config: c, changes: changes, handled: handled, plansHeader: changes.touch("rewrites", "dkim", "arc"),
-		backends: map[string][]string{}, routed: map[routed]bool{},
+		backends: map[string][]string{}, routed: map[routed][]string{},
 	}
 	o := c.SMTP
 	for i := range o.Listeners {
@@ -293,7 +293,8 @@ func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *fate) e
 			s.prepareOutbound(ctx, p, &q, &d, &way, f)
 		}
 		if s.handled {
-			s.routed[routed{q.Facts.Rcpt, d.Router}] = true
+			key := routed{q.Facts.Rcpt, d.Router}
+			s.routed[key] = append(s.routed[key], possibleHosts(&d.Target)...)
 		}
 		f.To, f.Header = append(f.To, way), appendHeaderChanges(f.Header, &d.Handling)
 	})

@@ -33,6 +33,16 @@ func KeptFields(f *config.File) (names []string) {
 	return slices.Compact(names)
 }
 
+// ComputedHosts returns the names of the routers in f whose hosts contain expressions.
+func ComputedHosts(f *config.File) (routers []string) {
+	for i := range f.Routers {
+		if r := &f.Routers[i]; containsText(reflect.ValueOf([]any{r.Hosts, r.Fallback, r.WaysOut}), "${") {
+			routers = append(routers, r.Name)
+		}
+	}
+	return routers
+}
+
 // Discards reports whether any rule or rate in f mentions discarding mail.
 func Discards(f *config.File) bool {
 	return containsText(reflect.ValueOf([]any{f.Policy, f.Rates}), "discard")
