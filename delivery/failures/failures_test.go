@@ -212,14 +212,20 @@ func TestNamedPrefersAddressWithMatchingReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Options{Name: "n1"})
 		refused := func(port string) mail.Reply { return mail.Reply{Text: "dial tcp 192.0.2.1:" + port + ": refused"} }
+		busy := mail.Reply{Code: 421, Text: "busy"}
+		b.Failed(Host("mx", "192.0.2.1:587"), event.ErrorGreeting, busy)
+		b.Failed(Host("mx", "192.0.2.1:588"), event.ErrorGreeting, busy)
 		for _, port := range []string{"25", "26"} {
 			b.Failed(Host("mx", "192.0.2.1:"+port), event.ErrorRefused, refused(port))
 			b.Failed(Name("mx"), event.ErrorRefused, refused(port))
 			time.Sleep(time.Second)
 		}
-		for reply, want := range map[mail.Reply]string{refused("25"): "mx 192.0.2.1:25", refused("26"): "mx 192.0.2.1:26", {Text: "else"}: "mx 192.0.2.1:26"} {
-			if _, address, ok := b.Named("MX", reply); !ok || address != want {
-				t.Errorf("Named(%s) = %s, %v, want %s", reply, address, ok, want)
+		for reply, want := range map[mail.Reply]string{
+			refused("25"): "mx 192.0.2.1:25", refused("26"): "mx 192.0.2.1:26", {Text: "read tcp 192.0.2.9:4000->192.0.2.1:25: i/o timeout"}: "mx 192.0.2.1:25",
+			refused("27"): "", {Text: "else"}: "", busy: "", // no port, or more than one, has failed in this way
+		} {
+			if _, address, ok := b.Named("MX", reply); ok != (want != "") || address != want {
+				t.Errorf("Named(%s) = %q, %v, want %q", reply, address, ok, want)
 			}
 		}
 	})

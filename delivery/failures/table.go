@@ -1,8 +1,8 @@
 package failures
 
 import (
-	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -25,6 +25,9 @@ func Name(host string) Key { return Host(host, "") }
 func (k Key) isNameOnly() bool {
 	return strings.HasPrefix(string(k), "host ") && strings.HasSuffix(string(k), " ")
 }
+
+// port returns the port in a key that Host has made from an address.
+func (k Key) port() string { return string(k[strings.LastIndexByte(string(k), ':')+1:]) }
 
 // Address returns the key for a recipient, combined with a sender unless that is empty.
 func Address(rcpt, sender string) Key { return Key("rcpt " + rcpt + " " + sender) }
@@ -228,32 +231,57 @@ func (b *Table) Together(keys []Key) (f Failure, ok bool) {
 	return f, len(keys) > 0
 }
 
-// Named returns the failure of a host by name, and the host name with its address. Among the host's addresses
-// it prefers those whose last reply matches reply, and then the most recent failure.
+// Named returns the failure of a host that explains reply, and the host name with its address. Queued mail does
+// not record ports, so it goes by the reply: an identical one, or else a similar one, and then the most recent.
+// ok is false if no failure fits, or if those at several ports fit equally well.
 func (b *Table) Named(host string, reply mail.Reply) (f Failure, address string, ok bool) {
 	prefix := "host " + strings.ToLower(host) + " "
 	rank := func(e Entry) int {
+		same := e.Reply.Code == reply.Code && e.Reply.Text == reply.Text[:min(len(reply.Text), maxText)]
 		switch {
+		case !same && !similarReplies(e.Reply, reply):
+			return 0
 		case e.Key.isNameOnly(): // has no address
 			return 1
-		case e.Reply.Text != reply.Text[:min(len(reply.Text), maxText)]:
+		case !same:
 			return 2
 		}
 		return 3
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now, best := b.nowLocked(), Entry{}
+	now, best, bestRank := b.nowLocked(), Entry{}, 0
 	for key := range b.entries {
 		if !strings.HasPrefix(string(key), prefix) {
 			continue
 		}
-		e, bad := b.getLocked(key, now)
-		if bad && (!ok || cmp.Or(cmp.Compare(rank(e), rank(best)), e.Last.Compare(best.Last)) > 0) {
-			best, ok = e, true
+		e, failing := b.getLocked(key, now)
+		switch r := rank(e); {
+		case !failing || r == 0 || r < bestRank:
+		case r > bestRank:
+			best, bestRank, ok = e, r, true
+		case key.port() != best.Key.port():
+			ok = false
+		case e.Last.After(best.Last):
+			best = e
 		}
 	}
-	return best.Failure, strings.TrimSpace(strings.TrimPrefix(string(best.Key), "host ")), ok
+	if !ok {
+		return Failure{}, "", false
+	}
+	return best.Failure, strings.TrimSpace(strings.TrimPrefix(string(best.Key), "host ")), true
+}
+
+// remotePort matches the remote address in the text of a network error, and captures its port.
+var remotePort = regexp.MustCompile(`\btcp \S+:(\d+):`)
+
+// similarReplies reports whether two replies have the same codes, or two network errors name the same port.
+func similarReplies(a, b mail.Reply) bool {
+	if a.Code != 0 || b.Code != 0 {
+		return a.Code == b.Code && a.Enhanced == b.Enhanced
+	}
+	x, y := remotePort.FindStringSubmatch(a.Text), remotePort.FindStringSubmatch(b.Text)
+	return x != nil && y != nil && x[1] == y[1]
 }
 
 // Len returns the number of failing host addresses and recipients, including expired entries not yet evicted.
