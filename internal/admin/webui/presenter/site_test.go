@@ -110,3 +110,21 @@ func TestBacklogIsAttributedToOneDestination(t *testing.T) {
 		t.Errorf("queuedRecipients() = %d (failing), %d (working), %d (alone), want 900, 7 and 907", failing, working, alone)
 	}
 }
+
+// A destination with a problem is not credited with mail that another port of its host has deferred, even if no
+// node knows that port.
+func TestBacklogOfAnotherPortIsNotAttributed(t *testing.T) {
+	all := []api.Site{{
+		Key: "mx:25 smtp try", Hosts: []string{"mx"}, Failing: &api.Time{}, Why: "mx: dial tcp 192.0.2.1:25: connection refused",
+		Recent: &api.SiteOutcomes{Error: "refused"},
+	}}
+	b := &api.Backlog{Domains: []api.Waiting{
+		{Host: "mx", Error: "refused", Reply: "dial tcp 192.0.2.1:25: connection refused", Recipients: 1},
+		{Host: "mx", Error: "refused", Reply: "dial tcp 192.0.2.2:25: connection refused", Recipients: 2},
+		{Host: "mx", Error: "refused", Reply: "dial tcp 192.0.2.1:26: connection refused", Recipients: 10},
+		{Host: "mx", Error: "recipient", Reply: "450 4.7.1 greylisted", Recipients: 100},
+	}}
+	if got := queuedRecipients(&all[0], all, b); got != 3 {
+		t.Errorf("queuedRecipients() = %d, want 3", got)
+	}
+}

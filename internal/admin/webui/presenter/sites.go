@@ -3,6 +3,7 @@ package presenter
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -108,10 +109,10 @@ func waitingAt(x *api.Site, all []api.Site, b *api.Backlog) (domains []api.Waiti
 		return nil
 	}
 	for _, w := range b.Domains {
-		if !slices.Contains(x.Hosts, w.Host) {
+		if !mayHaveDeferred(x, &w) {
 			continue
 		}
-		there := slices.DeleteFunc(slices.Clone(all), func(s api.Site) bool { return !slices.Contains(s.Hosts, w.Host) })
+		there := slices.DeleteFunc(slices.Clone(all), func(s api.Site) bool { return !mayHaveDeferred(&s, &w) })
 		if len(there) > 1 {
 			given := slices.ContainsFunc(there, func(s api.Site) bool { return hasGiven(&s, w.Reply) })
 			there = slices.DeleteFunc(there, func(s api.Site) bool { return given && !hasGiven(&s, w.Reply) || !given && isFailing(&s) })
@@ -124,6 +125,34 @@ func waitingAt(x *api.Site, all []api.Site, b *api.Backlog) (domains []api.Waiti
 		}
 	}
 	return domains
+}
+
+// remotePort matches the remote address in the text of a network error, and captures its port.
+var remotePort = regexp.MustCompile(`\btcp \S+:(\d+):`)
+
+// mayHaveDeferred reports whether a domain's last attempt may have been at x. The host alone does not show that:
+// the backlog has no ports, and after a restart no node may know the destination that was tried.
+func mayHaveDeferred(x *api.Site, w *api.Waiting) bool {
+	replied := code.MatchString(w.Reply)
+	switch port := remotePort.FindStringSubmatch(w.Reply); {
+	case !slices.Contains(x.Hosts, w.Host):
+		return false
+	case hasGiven(x, w.Reply):
+		return true
+	case !replied && port != nil && !usesPort(x, port[1]):
+		return false
+	case x.Recent == nil || !x.IsProblem():
+		return true
+	}
+	return slices.Contains(x.Recent.Domains, w.Domain) || !replied && isFailing(x) && x.Recent.Error == w.Error
+}
+
+// usesPort reports whether one of a destination's hosts has the port.
+func usesPort(x *api.Site, port string) bool {
+	hosts, _, _ := strings.Cut(x.Key, " ")
+	return slices.ContainsFunc(strings.FieldsFunc(hosts, func(r rune) bool { return r == ',' || r == '|' }), func(host string) bool {
+		return strings.HasSuffix(strings.TrimSuffix(host, "/mx"), ":"+port)
+	})
 }
 
 // hasGiven reports whether a destination has recently failed with this reply or a similar one.
