@@ -65,10 +65,10 @@ const fewSites = 5
 // OverviewOf builds the overview, which says whether mail is flowing and what needs attention.
 func OverviewOf(c Clock, k *Known) Overview {
 	sites := k.Sites.merged()
-	blocked, retried := backlogIssues(c, sites.Sites, k.Backlog)
+	blocked, retried := backlogIssues(c, sites.Sites, k)
 	o := Overview{Todo: issues(c, k, sites, blocked), Live: liveFlowCharts(c, k.Live)}
 	if o.Headline = outageHeadline(k); o.Headline == nil {
-		o.Headline = flowHeadline(isDeliveryStopped(sites.Sites, k.Backlog), len(o.Todo), len(retried) > 0)
+		o.Headline = flowHeadline(isDeliveryStopped(sites.Sites, k), len(o.Todo), len(retried) > 0)
 	}
 	o.Todo = append(o.Todo, retried...)
 	if k.Status != nil {
@@ -248,7 +248,7 @@ func issues(c Clock, k *Known, sites *api.Sites, backlog []Todo) (all []Todo) {
 			all = append(all, t)
 		}
 	}
-	all = slices.Concat(all, siteIssues(c, sites.Sites, k.Backlog), backlog, orderIssues(c, sites, k.May))
+	all = slices.Concat(all, siteIssues(c, sites.Sites, k.Backlog, k.Status), backlog, orderIssues(c, sites, k.May))
 	if d := k.Doubts; d != nil && len(d.Messages) > 0 {
 		all = append(all, Todo{
 			Class: "doubt", What: Of(resultCount(d), " in doubt"), Text: Of(": a node stopped during delivery, so the outcome is unknown. Another attempt may create duplicates."),

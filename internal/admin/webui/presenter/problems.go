@@ -9,15 +9,21 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// siteIssues lists the destinations that have a problem, largest backlog first. b may be nil.
-func siteIssues(c Clock, known []api.Site, b *api.Backlog) (all []Todo) {
+// siteIssues lists the destinations that have a problem, largest backlog first. b and s may be nil.
+func siteIssues(c Clock, known []api.Site, b *api.Backlog, s *api.Status) (all []Todo) {
 	sites := problemSites(known)
 	slices.SortStableFunc(sites, func(a, b api.Site) int { return cmp.Compare(b.Waiting, a.Waiting) })
 	for i := range sites {
 		if i == fewSites {
 			return append(all, Todo{Class: "deferred", What: Of(Count(uint64(len(sites)-i)), " more destinations have problems"), Text: Of("."), Link: Of(To("/sites", "View destinations"))})
 		}
-		all = append(all, siteIssue(c, &sites[i], known, b))
+		t := siteIssue(c, &sites[i], known, b)
+		if last := sites[i].LastFailure(); last != nil && !last.Permanent {
+			if number := rolledBackConfig(s, last.Error, &last.At); number != 0 {
+				t.Do = retryAdvice(number)
+			}
+		}
+		all = append(all, t)
 	}
 	return all
 }
@@ -149,9 +155,9 @@ func isAboutProblem(a *api.Alarm, sites []api.Site) bool {
 }
 
 // backlogIssues describes the deferred mail that no destination's problem explains, grouped by reason. Mail in
-// blocked could not be offered to a host and needs attention. Mail in retried was deferred by one. b may be
-// nil.
-func backlogIssues(c Clock, sites []api.Site, b *api.Backlog) (blocked, retried []Todo) {
+// blocked could not be offered to a host and needs attention. Mail in retried was deferred by one.
+func backlogIssues(c Clock, sites []api.Site, k *Known) (blocked, retried []Todo) {
+	b := k.Backlog
 	if b == nil {
 		return nil, nil
 	}
@@ -161,13 +167,13 @@ func backlogIssues(c Clock, sites []api.Site, b *api.Backlog) (blocked, retried 
 			explained[w.Domain] = true
 		}
 	}
-	var reasons []string
-	groups := map[string][]api.Waiting{}
+	var reasons []backlogReason
+	groups := map[backlogReason][]api.Waiting{}
 	for _, w := range b.Domains {
 		if w.Deferred == 0 || explained[w.Domain] {
 			continue
 		}
-		why := Why(w.Error, w.Reply)
+		why := backlogReason{Why(w.Error, w.Reply), rolledBackConfig(k.Status, w.Error, w.Replied)}
 		if groups[why] == nil {
 			reasons = append(reasons, why)
 		}
@@ -176,16 +182,23 @@ func backlogIssues(c Clock, sites []api.Site, b *api.Backlog) (blocked, retried 
 	for _, why := range reasons {
 		switch group := groups[why]; {
 		case !isRemoteKind(group[0].Error):
-			blocked = append(blocked, backlogIssue(c, why, group))
+			blocked = append(blocked, backlogIssue(c, why, group, k.May))
 		case len(retried) < fewNames:
-			retried = append(retried, backlogIssue(c, why, group))
+			retried = append(retried, backlogIssue(c, why, group, k.May))
 		}
 	}
 	return blocked, retried
 }
 
-// backlogIssue describes domains whose mail is deferred for the same reason, largest first.
-func backlogIssue(c Clock, why string, group []api.Waiting) Todo {
+// backlogReason is why mail is deferred. rolledBack is the result of rolledBackConfig.
+type backlogReason struct {
+	text       string
+	rolledBack uint64
+}
+
+// backlogIssue describes domains whose mail is deferred for the same reason, largest first. may is whether the
+// user can perform actions.
+func backlogIssue(c Clock, why backlogReason, group []api.Waiting, may bool) Todo {
 	var domains []Piece
 	var next *api.Time
 	recipients := uint64(0)
@@ -193,7 +206,7 @@ func backlogIssue(c Clock, why string, group []api.Waiting) Todo {
 		domains, next, recipients = append(domains, Named(w.Domain)), earlier(next, w.Next), recipients+uint64(w.Deferred)
 	}
 	first := &group[0]
-	t := Todo{Class: "deferred", What: Of("Mail to ", joinList(fewNames, domains), " is deferred: ", why), Do: Of(advice(first.Error, first.Reply))}
+	t := Todo{Class: "deferred", What: Of("Mail to ", joinList(fewNames, domains), " is deferred: ", why.text), Do: Of(advice(first.Error, first.Reply))}
 	t.Text = Of(". ", Some(recipients, "recipient is", "recipients are"), " waiting. ")
 	if next != nil && next.After(c.Now) {
 		t.Text = Of(t.Text, "Next attempt ", c.In(next.Time), ". ")
@@ -208,12 +221,19 @@ func backlogIssue(c Clock, why string, group []api.Waiting) Todo {
 		query = Term("to", first.Domain) + " is:open"
 	}
 	t.Link = Of(To(SearchURL(query), "View messages"))
+	if why.rolledBack != 0 {
+		t.What, t.Do = Of("Mail to ", joinList(fewNames, domains), " is waiting for a retry"), retryAdvice(why.rolledBack)
+		if may {
+			t.Link = Of(To("/act/retry?q="+escape(query), "Retry now…"))
+		}
+	}
 	return t
 }
 
 // isDeliveryStopped reports whether nothing has been delivered since the start of a problem that can affect
-// all mail: one at a configured next hop, at several MX hosts, or on this relay. b may be nil.
-func isDeliveryStopped(sites []api.Site, b *api.Backlog) bool {
+// all mail: one at a configured next hop, at several MX hosts, or on this relay.
+func isDeliveryStopped(sites []api.Site, k *Known) bool {
+	b := k.Backlog
 	var start, delivered *api.Time
 	problems := len(problemSites(sites))
 	for i := range sites {
@@ -229,7 +249,7 @@ func isDeliveryStopped(sites []api.Site, b *api.Backlog) bool {
 		}
 	}
 	for i := 0; b != nil && i < len(b.Domains); i++ {
-		if w := &b.Domains[i]; w.Deferred > 0 && w.Error == "internal" {
+		if w := &b.Domains[i]; w.Deferred > 0 && w.Error == "internal" && rolledBackConfig(k.Status, w.Error, w.Replied) == 0 {
 			start = earlier(start, &w.Oldest)
 		}
 	}

@@ -27,7 +27,7 @@ type SiteRow struct {
 // can perform actions.
 func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
 	s := all.merged()
-	out := Sites{Todo: slices.Concat(siteIssues(c, s.Sites, b), orderIssues(c, s, may))}
+	out := Sites{Todo: slices.Concat(siteIssues(c, s.Sites, b, nil), orderIssues(c, s, may))}
 	out.Headline = Of("No destination needs attention")
 	if len(out.Todo) > 0 {
 		out.Headline = Of(needAttention(len(out.Todo)))
