@@ -80,7 +80,9 @@ func open(t *testing.T) *testNode {
 		}
 		return true
 	})
-	wait(t, func() bool { _, err := os.Stat(h.socket); return err == nil })
+	// The socket file exists before the server listens on it and sets its mode, so wait for a response.
+	wait(t, func() bool { _, err := h.client.Status(t.Context()); return err == nil })
+	h.client.Close()
 	return h
 }
 
