@@ -24,7 +24,7 @@ func TestDialVerifiesMemberName(t *testing.T) {
 		a := open(t, n, "a", "c", ca.config("a"))
 		open(t, n, "b", "c", ca.issue(pkix.Name{CommonName: "guest"}, "guest", "b"))
 		_, err := a.Call(t.Context(), "b", "echo", []byte("x"))
-		if !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), `certificate for "guest"`) {
+		if !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), `wrong certificate (name "guest"`) {
 			t.Errorf("Call() that reaches another node = %v, want ErrUnreachable naming its certificate", err)
 		}
 		if _, err := a.Open(7, func(string) {}).Dial("b/i", time.Second); err == nil {
