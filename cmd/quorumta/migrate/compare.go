@@ -104,7 +104,7 @@ func (c *compareCmd) Run(ctx context.Context, s console.Streams) error {
 	} else {
 		err = out.print(s.Out)
 	}
-	if err == nil && len(out.Groups)+out.NoDNS > 0 {
+	if err == nil && len(out.Groups)+out.NoDNS+out.Unread+out.Headless > 0 {
 		return exitDiffers
 	}
 	return err
@@ -263,6 +263,12 @@ func (c *comparison) print(w io.Writer) error {
 	if c.NoDNS > 0 {
 		fmt.Fprintf(&b, "%d could not be compared because DNS lookups failed; run the comparison again when DNS is working\n", c.NoDNS)
 	}
+	if c.Unread > 0 {
+		fmt.Fprintf(&b, "%d could not be compared because a logged address is invalid or has no domain\n", c.Unread)
+	}
+	if c.Headless > 0 {
+		fmt.Fprintf(&b, "%d more could not be compared because their messages arrived before these logs begin\n", c.Headless)
+	}
 	for _, g := range c.Groups {
 		g.print(&b)
 	}
@@ -271,12 +277,6 @@ func (c *comparison) print(w io.Writer) error {
 		fmt.Fprintf(&b, " %d results depend on %s.", c.Untold[what], what)
 	}
 	b.WriteString("\n")
-	if c.Unread > 0 {
-		fmt.Fprintf(&b, "%d log lines were skipped because they contain invalid addresses.\n", c.Unread)
-	}
-	if c.Headless > 0 {
-		fmt.Fprintf(&b, "%d recipients were skipped because their messages arrived before these logs begin.\n", c.Headless)
-	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -126,3 +126,21 @@ func TestCompareBehindContentFilter(t *testing.T) {
 		t.Errorf("Run() = %v, want no differences:\n%s", err, &out)
 	}
 }
+
+// A recipient that is skipped makes the comparison fail, even if all others match.
+func TestCompareWithSkippedRecipients(t *testing.T) {
+	lines := strings.SplitAfter(postfixLog, "\n")
+	matching := strings.Join(lines[:3], "")
+	for want, more := range map[string]string{
+		"is invalid or has no domain": strings.Replace(lines[2], "info@ours.test", "root", 1),
+		"before these logs begin":     lines[7],
+	} {
+		dir := writeGenerated(t, generated{files: map[string]string{"new.yaml": newConfig, "mail.log": matching + more, "ca.pem": "", "n1.pem": "", "n1.key": ""}})
+		var out bytes.Buffer
+		c := compareCmd{Config: filepath.Join(dir, "new.yaml"), Logs: []string{filepath.Join(dir, "mail.log")}}
+		err := c.Run(t.Context(), console.Streams{Out: &out, Err: &out})
+		if text := out.String(); !errors.Is(err, exitDiffers) || !strings.Contains(text, want) || strings.Contains(text, "by the old relay") {
+			t.Errorf("Run() = %v: %s; want exitDiffers, %q and no differences", err, text, want)
+		}
+	}
+}
