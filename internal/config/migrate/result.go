@@ -92,6 +92,14 @@ func (r *Result) List(wanted string, value any) Expression {
 	return r.addNamed(&r.Lists, "lists.", wanted, value)
 }
 
+// WithBareLF makes a listener accept bare line feeds from all clients, as the old program does, and reports what
+// else that tolerates. path is the program's configuration file.
+func (r *Result) WithBareLF(listener Row, program, path string) Row {
+	r.Note(Line{File: path, Line: 1, What: "bare line feeds (default)", Fate: Partly, Why: "as in " + program + ", all clients may send them, but listeners[].bare_lf also lets all clients omit HELO " +
+		"and send malformed commands, envelopes and content that " + program + " may reject (see \"What listeners tolerate\" in docs/configuration.md); to prevent that, set bare_lf to your own network"})
+	return listener.With("bare_lf", strings.TrimPrefix(r.Net("everyone", []string{"0.0.0.0/0", "::/0"}).Text, "nets."))
+}
+
 // FileMayExist reports whether path exists, or is a template (such as one file per domain) that cannot be
 // checked.
 func FileMayExist(path string) bool {
@@ -125,8 +133,24 @@ func (r *Result) Print(source, node string) string {
 	if !strings.HasSuffix(node, "\n") {
 		b.WriteByte('\n')
 	}
-	r.tree().print(&b)
+	for _, k := range r.tree() {
+		if k.Name == "routers" && slices.ContainsFunc(r.Transports, authenticates) {
+			b.WriteString(credentialsComment)
+		}
+		writeKey(&b, k, "", "")
+	}
 	return b.String()
+}
+
+// credentialsComment precedes the routers if a transport has credentials.
+const credentialsComment = `# If you change a router's hosts, also update transports[].smtp.auth and the router's address_data, if any.
+# They select the password, so the new host may otherwise receive the password of the old one.
+`
+
+// authenticates reports whether a transport has credentials for its next hops.
+func authenticates(transport Row) bool {
+	smtp, _ := transport.Get("smtp").(Row)
+	return smtp.Get("auth") != nil
 }
 
 // tree returns all sections except the node section, in output order.

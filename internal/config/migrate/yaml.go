@@ -58,13 +58,6 @@ func isEmpty(value any) bool {
 	return false
 }
 
-// print writes the keys of the row as top-level YAML sections.
-func (r Row) print(b *strings.Builder) {
-	for _, k := range r {
-		writeKey(b, k, "", "")
-	}
-}
-
 // writeKey writes a key and its value, in flow style if that is readable and in block style otherwise.
 func writeKey(b *strings.Builder, k Key, lead, indent string) {
 	if k.Name == "" {

@@ -198,18 +198,7 @@ func (c *conversion) convertGeneral() {
 	}
 	r := migrate.Row{}.With("hostname", name)
 	c.result.Sections = r
-	domain := name
-	if o, ok := settings.Get(c.file.Main, "qualify_domain"); ok {
-		if e, err := c.defaultScope().compileString(o.Value); err == nil {
-			domain = strings.ReplaceAll(e.Template(), "${hostname}", name)
-		}
-	}
-	r = r.With("postmaster", "postmaster@"+domain)
-	for _, option := range []string{"qualify_domain", "qualify_recipient"} {
-		if o, ok := settings.Get(c.file.Main, option); ok {
-			c.noteConverted(o, "used in the postmaster address and to qualify addresses that have no domain")
-		}
-	}
+	r = r.With("postmaster", "postmaster@"+c.convertQualifyDomain(name))
 	if cert, ok := settings.Get(c.file.Main, "tls_certificate"); ok {
 		tls := migrate.Row{}.With("cert", c.staticPath(cert))
 		c.noteConverted(cert, "tls.cert")
@@ -239,6 +228,27 @@ func (c *conversion) convertGeneral() {
 		r = r.With("freeze", freeze)
 	}
 	c.result.Sections = r.With("limits", c.convertLimits())
+}
+
+// convertQualifyDomain returns the value of qualify_domain, which defaults to hostname.
+func (c *conversion) convertQualifyDomain(hostname string) string {
+	domain := hostname
+	if o, ok := settings.Get(c.file.Main, "qualify_domain"); ok {
+		e, err := c.defaultScope().compileString(o.Value)
+		if err != nil {
+			c.note(o, migrate.Elsewhere, "the value cannot be converted, so addresses without a domain get the host name")
+		} else {
+			domain = strings.ReplaceAll(e.Template(), "${hostname}", hostname)
+		}
+		c.noteConverted(o, "used in the postmaster address and to qualify addresses that have no domain")
+	}
+	if o, ok := settings.Get(c.file.Main, "qualify_recipient"); ok {
+		if o.Value != domain {
+			c.note(o, migrate.Elsewhere, "it qualifies only the targets of aliases; submitted recipients without a domain get "+domain+", because listeners[].submission.domain applies to both senders and recipients")
+		}
+		c.noteConverted(o, "used to qualify addresses that have no domain")
+	}
+	return domain
 }
 
 // isStatic reports whether e depends on nothing but environment variables.

@@ -94,6 +94,13 @@ func (c *conversion) convertListeners() {
 		c.submission = c.submission.With("hide_client", true)
 		c.noteConverted(o, "converted to submission.hide_client, which omits the submitting client from the Received header")
 	}
+	if c.submission != nil {
+		if domain := c.submissionDomain(); domain != c.result.Sections.Get("hostname") {
+			c.submission = c.submission.With("domain", domain)
+		}
+		c.result.Note(migrate.Line{File: c.Path, Line: 1, What: "submissions (default)", Fate: migrate.Partly,
+			Why: "envelope addresses without a domain get @" + c.submissionDomain() + " if listeners[].submission applies to the client; Exim rejects them, except from sender_unqualified_hosts and recipient_unqualified_hosts"})
+	}
 	implicit := c.optionItems("tls_on_connect_ports", "")
 	offered, set := settings.Get(c.file.Main, "tls_advertise_hosts")
 	hasCertificate, wanted := c.result.Sections.Get("tls") != nil, !set || offered.Value != ""
@@ -109,10 +116,15 @@ func (c *conversion) convertListeners() {
 		case wanted:
 			row = row.With("tls", "offer")
 		}
-		// Like Exim, the listener accepts bare line feeds.
-		row = row.With("bare_lf", strings.TrimPrefix(c.result.Net("everyone", []string{"0.0.0.0/0", "::/0"}).Text, "nets."))
+		row = c.result.WithBareLF(row, "Exim", c.Path)
 		c.result.Listeners = append(c.result.Listeners, row.With("logins", c.listenerLogins(row.Get("tls") != nil)).With("submission", c.submission))
 	}
+}
+
+// submissionDomain returns the converted qualify_domain, which is the domain of the postmaster address.
+func (c *conversion) submissionDomain() string {
+	_, domain, _ := strings.Cut(c.result.Sections.Get("postmaster").(string), "@")
+	return domain
 }
 
 // addLocalListener adds the listener for the sendmail command, and exempts its mail from the rules and filters
@@ -121,8 +133,7 @@ func (c *conversion) addLocalListener() {
 	if c.Programs == "" {
 		return
 	}
-	_, domain, _ := strings.Cut(c.result.Sections.Get("postmaster").(string), "@")
-	c.result.ListenForPrograms(c.Programs, domain)
+	c.result.ListenForPrograms(c.Programs, c.submissionDomain())
 	c.result.AcceptPrograms()
 	c.result.Filters = migrate.ExceptLocalListener(c.result.Filters)
 	if len(c.result.Content) > 0 {

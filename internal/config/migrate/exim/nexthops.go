@@ -3,6 +3,7 @@ package exim
 import (
 	"errors"
 	"path"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -12,14 +13,15 @@ import (
 )
 
 // parseClientSend returns the user name and password in client_send: "^user^password" for PLAIN, or ": user :
-// password" for LOGIN.
+// password" for LOGIN. A doubled caret or colon is a literal one.
 func parseClientSend(value string) ([]expansion.Text, error) {
-	t, err := expansion.Parse(strings.ReplaceAll(value, "^^", "\x00"))
+	t, err := expansion.Parse(value)
 	if err != nil {
 		return nil, err
 	}
 	list, _ := splitItems(t)
 	var fields []expansion.Text
+	items := 0
 	for _, member := range list {
 		if len(member) == 1 && member[0].Kind == expansion.Choice && len(member[0].Arguments) > 0 {
 			if n := member[0]; testsTLS(n.Condition) && len(n.Arguments) == 1 {
@@ -31,13 +33,14 @@ func parseClientSend(value string) ([]expansion.Text, error) {
 		if len(member) == 0 {
 			continue
 		}
+		items++
 		fields = append(fields, nil)
 		for _, n := range member {
 			if n.Kind != expansion.Literal {
 				fields[len(fields)-1] = append(fields[len(fields)-1], removeCaretEscaping(n))
 				continue
 			}
-			for i, piece := range strings.Split(n.Text, "^") {
+			for i, piece := range strings.Split(strings.ReplaceAll(n.Text, "^^", "\x00"), "^") {
 				if i > 0 {
 					fields = append(fields, nil)
 				}
@@ -50,6 +53,10 @@ func parseClientSend(value string) ([]expansion.Text, error) {
 	if len(fields) < 2 {
 		return nil, errors.New("client_send does not contain a user name and a password")
 	}
+	// PLAIN has a single item with three fields, of which the first is the authorization identity (RFC 4616).
+	if len(fields) > items && (items > 1 || len(fields) != 3 || fields[0] != nil && !reflect.DeepEqual(fields[0], fields[1])) {
+		return nil, errors.New("client_send is not of the form ^user^password; a caret or colon in either must be doubled")
+	}
 	return fields[len(fields)-2:], nil
 }
 
@@ -60,13 +67,15 @@ func testsTLS(c *expansion.Condition) bool {
 	})
 }
 
-// removeCaretEscaping strips from n the ${sg…} calls that double carets for client_send.
+// removeCaretEscaping strips from n the ${sg…} calls that double carets for client_send, and undoubles the
+// carets in its literals.
 func removeCaretEscaping(n expansion.Node) expansion.Node {
 	if n.Name == "sg" && len(n.Arguments) == 3 && len(n.Arguments[0]) == 1 {
-		if with, known := constant(n.Arguments[2]); known && with == "\x00" {
+		if with, known := constant(n.Arguments[2]); known && with == "^^" {
 			return removeCaretEscaping(n.Arguments[0][0])
 		}
 	}
+	n.Text = strings.ReplaceAll(n.Text, "^^", "^")
 	for i, t := range n.Arguments {
 		n.Arguments[i] = slices.Clone(t)
 		for j := range t {
@@ -175,6 +184,9 @@ func (c *conversion) clientCredentials() (login migrate.Row, user migrate.Expres
 		condition, _ := settings.Get(d.Options, "client_condition")
 		if secured = strings.Contains(o.Value+condition.Value, "_cipher"); condition.Value != "" && !strings.Contains(condition.Value, "_cipher") {
 			return nil, user, false, errors.New("client_condition cannot be converted because it tests something other than TLS")
+		}
+		if !strings.Contains(o.Value, "{^^}") { // the expansion does not double the carets itself
+			c.checkValues(o.Value, func(value string) bool { return strings.Contains(value, "^^") }, "Exim sends ^^ in credentials as ^, but now both carets are sent; remove one")
 		}
 		c.noteConverted(condition, "transports[].smtp.auth.over")
 		c.noteConverted(o, "transports[].smtp.auth")

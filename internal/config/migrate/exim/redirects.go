@@ -54,21 +54,26 @@ func (c *conversion) convertRedirect(d settings.Driver) (migrate.Row, error) {
 			c.note(t, migrate.Stricter, "the transport "+t.Value+" cannot be converted; mail for aliases that need it is deferred")
 		}
 	}
-	for _, item := range []string{"fail", "defer"} {
-		allowed, _ := settings.Get(d.Options, "allow_"+item)
-		if c.noteConverted(allowed, "not needed: aliases always support this"); allowed.Value != "true" && item == "fail" {
-			const why = "without allow_fail, Exim defers the mail for :fail:, but now it is rejected"
-			c.checkValues(o.Value, func(value string) bool { return strings.Contains(value, ":fail:") }, why)
-			if strings.Contains(o.Value, ":fail:") {
-				c.note(o, migrate.Stricter, why)
-			}
-		}
+	if allowed, _ := settings.Get(d.Options, "allow_fail"); allowed.Value != "true" {
+		c.reportAliasItem(o, ":fail:", migrate.Stricter, "without allow_fail, Exim defers the mail for :fail:, but now it is rejected")
 	}
-	for _, name := range []string{"check_ancestor", "directory_transport"} {
+	if files, _ := settings.Get(d.Options, "file_transport"); files.Value == "" {
+		c.reportAliasItem(o, "/dev/null", migrate.Elsewhere, "without file_transport, Exim does not deliver to /dev/null and reports an error, but now the mail is discarded")
+	}
+	for _, name := range []string{"allow_fail", "allow_defer", "check_ancestor", "directory_transport"} {
 		o, _ := settings.Get(d.Options, name)
 		c.noteConverted(o, "not needed: aliases always support this")
 	}
 	return r, nil
+}
+
+// reportAliasItem reports each use of item in a redirect router's data option and in the files that it names.
+// fate applies to a use in the option itself.
+func (c *conversion) reportAliasItem(data settings.Option, item string, fate migrate.Fate, why string) {
+	c.checkValues(data.Value, func(value string) bool { return strings.Contains(value, item) }, why)
+	if strings.Contains(data.Value, item) {
+		c.note(data, fate, why)
+	}
 }
 
 // redirectDomain returns the domain with which a redirect router qualifies addresses, or "" for the recipient's.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/probe"
 	"quorumta/internal/test/testenv"
 )
 
@@ -31,12 +32,18 @@ func convertFiles(t *testing.T, program string, files map[string]string) *migrat
 	return r
 }
 
+// login is a configuration with a smarthost that ends before the value of client_send.
+const login = "begin routers\nr:\n transport = t\n driver = manualroute\n route_list = * a.example\nbegin transports\nt:\n driver = smtp\n hosts_require_auth = *\n" +
+	"begin authenticators\na:\n driver = plaintext\n client_send = "
+
 // A setting or table line that is not converted in full is reported with its location. Each case names it last.
 func TestDifferencesAreReported(t *testing.T) {
 	const (
 		acl    = "acl_smtp_rcpt = r\nbegin acl\nr:\n deny\n"
 		router = "begin transports\nt:\n driver = smtp\nbegin routers\nr:\n transport = t\n driver = manualroute\n"
 		routes = router + " route_list = * a.example\n"
+
+		redirect = "begin routers\nr:\n driver = redirect\n data = "
 	)
 	for _, c := range []struct{ text, table string }{
 		{"some_future_option = false", ""},
@@ -45,6 +52,11 @@ func TestDifferencesAreReported(t *testing.T) {
 		{"message_size_limit = 0", ""},
 		{"recipients_max = 5", ""},
 		{"queue_only", ""},
+		{"qualify_recipient = a.example", ""},
+		{"qualify_domain = ${run{/bin/hostname}}", ""},
+		{redirect + "/dev/null", ""},
+		{redirect + "${lookup{$local_part}lsearch{@/table}}", "trash: /dev/null"},
+		{login + "^ann^${lookup{ann}lsearch{@/table}}", "ann: pa^^ss"},
 		{acl + " hosts = gate.example", ""},
 		{acl + " encrypted = TLS1.3:*", ""},
 		{acl + " condition = ${if eq{$domain}{a}{no}fail}", ""},
@@ -173,5 +185,57 @@ func TestWildcardDoesNotMatchNullSender(t *testing.T) {
 	got := convertFiles(t, "", map[string]string{"exim.conf": "acl_smtp_rcpt = r\nbegin acl\nr:\n deny senders = *\n"}).Print("", "")
 	if !strings.Contains(got, `sender.address != ""`) {
 		t.Errorf("senders = * gives\n%s", got)
+	}
+}
+
+// Doubled carets and colons in client_send are literal, and a value with stray ones yields no credentials.
+func TestClientSendEscapes(t *testing.T) {
+	for value, want := range map[string]string{
+		"^ann^pa^^ss":        "pa^ss",
+		"^ann^p^^a^^^^ss^^":  "p^a^^ss^",
+		"^ann^pa::ss":        "pa:ss",
+		"<; ^ann^pa:s;;s":    "pa:s;s",
+		"ann^ann^pass":       "pass",
+		": ann : pa^^s::s":   "pa^s:s",
+		"^ann^pa:ss":         "",
+		"^ann^pa^ss":         "",
+		"admin^ann^password": "",
+	} {
+		r := convertFiles(t, "", map[string]string{"exim.conf": login + value})
+		auth, _ := r.Transports[0].Get("smtp").(migrate.Row).Get("auth").(migrate.Row)
+		if want == "" && (auth != nil || r.Report.Count(migrate.Stricter) == 0) || want != "" && (auth.Get("user") != "ann" || auth.Get("password") != want) {
+			t.Errorf("client_send = %s gives %v, want the password %q: %v", value, auth, want, r.Report)
+		}
+		if warned := strings.Contains(r.Print("", ""), "password of the old one.\nrouters:"); warned != (want != "") {
+			t.Errorf("client_send = %s: the routers have a comment about passwords: %t", value, warned)
+		}
+	}
+}
+
+// Submissions get qualify_domain, and the report says what the listeners accept although Exim does not.
+func TestListenerToleranceIsReported(t *testing.T) {
+	r := convertFiles(t, "", map[string]string{"exim.conf": "qualify_domain = corp.example\nacl_smtp_rcpt = r\nbegin acl\nr:\n accept hosts = 127.0.0.1\n control = submission\n"})
+	if got := r.Listeners[0].Get("submission").(migrate.Row).Get("domain"); got != "corp.example" {
+		t.Errorf("submission.domain = %v, want corp.example", got)
+	}
+	for _, want := range []string{"without a domain get @corp.example", "omit HELO"} {
+		if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool { return l.Fate != migrate.Taken && strings.Contains(l.Why, want) }) {
+			t.Errorf("no difference mentions %q in %v", want, r.Report)
+		}
+	}
+}
+
+// An alias for /dev/null discards mail in Exim only if the router has a file_transport.
+func TestNullAliasNeedsFileTransport(t *testing.T) {
+	for option, want := range map[string]int{"": 1, " file_transport = t\n": 0} {
+		r := convertFiles(t, "", map[string]string{"aliases": "both: ann,\n  /dev/null\n", "exim.conf": "begin routers\nr:\n driver = redirect\n data = ${lookup{$local_part}lsearch{@/aliases}}\n" + option})
+		if got := r.Report.Count(migrate.Elsewhere); got != want {
+			t.Errorf("%q: %d lines say that mail goes elsewhere, want %d: %v", option, got, want, r.Report)
+		}
+	}
+	for next, want := range map[string]string{"  transport = t": probe.Discarded, "*** Error in setting up pipe, file, or autoreply:": probe.Deferred} {
+		if got := new(Server).parseRoutes("a@b.example -> /dev/null\n" + next); got.Routes[0].Hop != want {
+			t.Errorf("%q: parseRoutes() = %v, want %s", next, got, want)
+		}
 	}
 }

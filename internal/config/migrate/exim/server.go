@@ -334,10 +334,10 @@ func (s *Server) parseRoutes(out string) (a probe.Answer) {
 	for i, line := range lines[:len(lines)-1] {
 		if m := finalLine.FindStringSubmatch(line); m != nil {
 			hop := map[string]string{"": probe.Local, "is undeliverable": probe.Bounced, "cannot be resolved at this time": probe.Deferred, "discarded": probe.Discarded}[m[2]+m[3]]
-			if strings.HasSuffix(line, "-> /dev/null") {
-				hop = probe.Discarded
-			} else if hop == probe.Local && strings.Contains(line, "***") { // no transport, or a forbidden one
+			if hop == probe.Local && (strings.Contains(line, "***") || strings.HasPrefix(lines[i+1], "***")) { // forbidden, or no transport
 				hop = probe.Deferred
+			} else if strings.HasSuffix(line, "-> /dev/null") {
+				hop = probe.Discarded
 			}
 			a.Routes = append(a.Routes, probe.Route{Hop: hop})
 		} else if m := routerLine.FindStringSubmatch(line); m != nil {

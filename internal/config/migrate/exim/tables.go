@@ -10,7 +10,7 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// entry is the first line of an entry in a lookup file.
+// entry is an entry in a lookup file, with the number of its first line.
 type entry struct {
 	key, value string
 	line       int
@@ -29,6 +29,9 @@ func readEntries(path string) (entries []entry, err error) {
 	for i, line := range strings.Split(string(text), "\n") {
 		if m := entryLine.FindStringSubmatch(line); m != nil {
 			entries = append(entries, entry{strings.Trim(m[1], `"`), m[2], i + 1})
+		} else if more := strings.TrimSpace(line); more != "" && line[0] != '#' && len(entries) > 0 { // a continuation line
+			last := &entries[len(entries)-1]
+			last.value = strings.TrimSpace(last.value + " " + more)
 		}
 	}
 	return entries, nil

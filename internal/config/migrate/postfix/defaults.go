@@ -126,6 +126,12 @@ var notNeeded = map[string]string{
 	"milter_command_timeout":              "filters[].timeout limits the total time spent waiting for a milter",
 }
 
+// Descriptions of the protocol checks that a listener relaxes for some clients.
+const (
+	exceptTolerated = ", except from the clients that listeners[].bare_lf or listeners[].submission applies to, such as those in mynetworks"
+	heloRequired    = "HELO or EHLO is required before MAIL" + exceptTolerated
+)
+
 // onlyIf maps parameters that have no setting to the values that match what a node always does, and to a
 // description of that behavior.
 var onlyIf = map[string]struct {
@@ -143,7 +149,7 @@ var onlyIf = map[string]struct {
 	"smtp_tls_CApath":                 {[]string{"", "/etc/ssl/certs", "/etc/ssl/certs/", "/etc/pki/tls/certs"}, "the system CA certificates are used unless transports[].smtp.tls.ca is set"},
 	"smtpd_delay_reject":              {[]string{"yes"}, "client, HELO and sender restrictions are evaluated at RCPT time"},
 	"smtpd_forbid_unauth_pipelining":  {[]string{"yes"}, "clients that send commands out of turn are always rejected"},
-	"smtpd_helo_required":             {[]string{"yes"}, "HELO or EHLO is always required before MAIL"},
+	"smtpd_helo_required":             {nil, heloRequired},
 	"smtpd_sasl_authenticated_header": {[]string{"no"}, "the Received header never includes the authenticated user name"},
 	"smtpd_sasl_local_domain":         {[]string{""}, "the user name is used exactly as the client sends it"},
 	"smtpd_sasl_security_options":     {[]string{"noanonymous"}, "PLAIN and LOGIN are offered, only over TLS"},
@@ -151,6 +157,6 @@ var onlyIf = map[string]struct {
 	"smtpd_tls_auth_only":             {[]string{"yes"}, "SMTP AUTH is offered only over TLS"},
 	"smtputf8_enable":                 {[]string{"yes"}, "SMTPUTF8 is offered unless listeners[].extensions disables it"},
 	"soft_bounce":                     {[]string{"no"}, "permanent errors are never turned into temporary ones"},
-	"strict_rfc821_envelopes":         {[]string{"yes"}, "envelope addresses are parsed according to RFC 5321"},
+	"strict_rfc821_envelopes":         {nil, "envelope addresses must conform to RFC 5321" + exceptTolerated},
 	"swap_bangpath":                   {[]string{"no"}, "site!user is never rewritten"},
 }

@@ -191,11 +191,11 @@ func (c *conversion) withClientSettings(row migrate.Row, p *parameters) migrate.
 	return row.With("bare_lf", c.trustedNetName(p))
 }
 
-// checksBareAddresses reports whether a restriction rejects unqualified addresses even from trusted clients.
-func checksBareAddresses(p *parameters) bool {
+// appliesToTrusted reports whether a restriction is evaluated even for trusted clients.
+func appliesToTrusted(p *parameters, restriction string) bool {
 	return slices.ContainsFunc(restrictionLists, func(list string) bool {
 		before, _, _ := strings.Cut(strings.ToLower(p.value(list)), "permit_mynetworks")
-		return strings.Contains(before, "reject_non_fqdn_sender") || strings.Contains(before, "reject_non_fqdn_recipient")
+		return strings.Contains(before, restriction)
 	})
 }
 
@@ -208,11 +208,20 @@ func (c *conversion) withSubmission(row migrate.Row, p *parameters) migrate.Row 
 	all := slices.Contains(words(p.value(whose)), "static:all") || isEnabled(c.cleanupParameters(p), "always_add_missing_headers") ||
 		hide && c.cleanupParameters(p) != c.cleanupParameters(c.main) // a dedicated cleanup service indicates a submission port
 	c.note(c.cleanupParameters(p), "always_add_missing_headers", migrate.Taken, "converted to listeners[].submission, which also qualifies addresses that have no domain")
+	senders, recipients := appliesToTrusted(p, "reject_non_fqdn_sender"), appliesToTrusted(p, "reject_non_fqdn_recipient")
 	switch {
-	case checksBareAddresses(p) && !all && !hide:
+	case senders != recipients && !all && !hide:
+		restriction, command := "reject_non_fqdn_sender", "RCPT TO:<root>"
+		if recipients {
+			restriction, command = "reject_non_fqdn_recipient", "MAIL FROM:<root>"
+		}
+		c.note(p, whose, migrate.Stricter, command+" and other addresses without a domain are rejected (501) even from mynetworks, although Postfix qualifies them, and missing headers are not added; "+
+			"listeners[].submission would do both, but is omitted because it also qualifies the addresses that "+restriction+" rejects")
+		return row
+	case senders && recipients && !all && !hide:
 		c.note(p, whose, migrate.Partly, "a listener whose restrictions reject unqualified addresses from all clients has no submission setting, so it qualifies no address and adds no missing headers")
 		return row
-	case checksBareAddresses(p):
+	case senders || recipients:
 		c.note(p, whose, migrate.Partly, "listeners[].submission qualifies addresses that have no domain before reject_non_fqdn_sender and reject_non_fqdn_recipient see them")
 	case all:
 		c.note(p, whose, migrate.Taken, "listeners[].submission")

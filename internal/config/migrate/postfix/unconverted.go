@@ -159,7 +159,7 @@ func (c *conversion) reportDefaults() {
 	}{
 		{"append_dot_mydomain", isEnabled(m, "append_dot_mydomain"), "mydomain is not appended to domains without a dot"},
 		{"recipient_delimiter", !strings.Contains(m.value("recipient_delimiter"), "+"), "a table entry for user or user@, without a domain, also matches user+detail"},
-		{"smtpd_helo_required", !isEnabled(m, "smtpd_helo_required"), "HELO or EHLO is always required before MAIL"},
+		{"smtpd_helo_required", !isEnabled(m, "smtpd_helo_required"), heloRequired},
 		{"allow_percent_hack", isEnabled(m, "allow_percent_hack") || isEnabled(m, "swap_bangpath"), "local parts of the form user%site and site!user are not rewritten to user@site"},
 		{"resolve_dequoted_address", m.value("resolve_dequoted_address") != "no", `a quoted local part such as "user@site" is not treated as an address`},
 		{"smtpd_client_event_limit_exceptions", m.value("smtpd_client_connection_count_limit") != "0", "limits.per_client also applies to the clients in mynetworks"},

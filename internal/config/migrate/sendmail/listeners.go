@@ -105,7 +105,7 @@ func (c *conversion) addListener(l listener) {
 	case hasCertificate && !strings.Contains(l.flags, "S"):
 		row = row.With("tls", "offer")
 	}
-	row = row.With("bare_lf", strings.TrimPrefix(c.result.Net("everyone", []string{"0.0.0.0/0", "::/0"}).Text, "nets."))
+	row = c.result.WithBareLF(row, "Sendmail", c.Path)
 	c.result.Listeners = append(c.result.Listeners, row.With("submission", migrate.Row{}.With("from", strings.TrimPrefix(c.machine().Text, "nets."))))
 }
 

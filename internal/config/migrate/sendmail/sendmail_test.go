@@ -96,3 +96,13 @@ func TestReportOmitsCredentials(t *testing.T) {
 		t.Errorf("want the entry reported without its password: %v", r.Report)
 	}
 }
+
+func TestListenerToleranceIsReported(t *testing.T) {
+	r, err := convertFiles(t, map[string]string{"sendmail.mc": "MAILER(smtp)"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool { return l.Fate != migrate.Taken && strings.Contains(l.Why, "omit HELO") }) {
+		t.Errorf("no difference mentions that clients may omit HELO: %v", r.Report)
+	}
+}

@@ -43,6 +43,8 @@ transports:
         optional: true
         per_host: true
   - {name: mailboxes, lmtp: {socket: /var/spool/postfix/private/dovecot-lmtp}}
+# If you change a router's hosts, also update transports[].smtp.auth and the router's address_data, if any.
+# They select the password, so the new host may otherwise receive the password of the old one.
 routers:
   - name: aliases
     if: rcpt.domain in lists.mydestination
