@@ -56,7 +56,7 @@ func TestCheckFindsStartupErrors(t *testing.T) {
 		"a DSN": {"routers:", "lookups:\n  - {name: people, sql: {driver: postgres, dsn: 'postgres://h:port/db', query: 'select $1'}}\nrouters:",
 			"invalid connection string"},
 		"a filter": {"routers:", "lookups:\n  - {name: people, ldap: {servers: ['ldap://127.0.0.1'], base: 'dc=example', filter: '(mail=%s', attributes: [mail]}}\nrouters:",
-			"lookup people: filter (mail=%s"},
+			"lookup people: invalid LDAP filter (mail=%s"},
 		"a base": {"routers:", "lookups:\n  - {name: people, ldap: {servers: ['ldap://127.0.0.1'], base: people, filter: '(mail=%s)', attributes: [mail]}}\nrouters:",
 			`base "people" is not a valid distinguished name`},
 		"a client's certificate": {"routers:", "transports:\n  - {name: smtp, smtp: {tls: {cert: mx.pem, key: n1.key}}}\nrouters:", "cannot use the certificate"},

@@ -55,7 +55,10 @@ func TestRecipientsAreEdited(t *testing.T) {
 	edit(2, "--host nobody:x", "reroute", id, "--host", "nobody:x")
 	edit(1, "no such message", "edit", "000"+id[3:], "--drop", "b@them.example")
 	queue("reroute", id, "--host", server.Address, "--why", "the host is gone")
-	queue("retry", id)
+	// A probe of the new host may have triggered the delivery already.
+	if _, stderr, status := command(t, append([]string{"queue", "retry", id}, config...)...); status != 0 && !strings.Contains(stderr, "no such message in the queue") {
+		t.Fatalf("queue retry: status %d: %s", status, stderr)
+	}
 	var to []string
 	for _, text := range server.Arrivals(t, 2) {
 		for line := range strings.Lines(text) {

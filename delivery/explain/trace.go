@@ -122,7 +122,7 @@ func (t *Tracer) traceTarget(ctx context.Context, out Trace, target route.Target
 	hosts := len(target.Hosts)
 	target.Hosts = slices.DeleteFunc(slices.Clone(target.Hosts), func(h route.Host) bool { return !target.Way.Reaches(h.Addr) })
 	if hosts > 0 && len(target.Hosts) == 0 {
-		out.Result, out.Reply = results[route.Defer], "451 4.3.5 no host has an address that transport "+target.Transport+" can reach from this node"
+		out.Result, out.Reply = results[route.Defer], "451 4.3.5 transport "+target.Transport+" cannot reach any IP address of the destination from this node"
 		return out
 	}
 	target.Secure(ctx, t.TLS, e)
