@@ -95,7 +95,7 @@ func TestParseItems(t *testing.T) {
 		`a, :blackhole:, b`:                   `blackhole`,
 		`a, :unknown:, b`:                     `a@?; b@?`,
 		`:unknown: who?, :unknown:`:           `unknown`,
-		`:blackhole: a`:                       `!only a comma`,
+		`:blackhole: a`:                       `!unexpected text after :blackhole:`,
 		`:wrong: x`:                           `!unknown directive`,
 		`"a`:                                  `!missing closing quote`,
 		`a (b`:                                `!missing closing parenthesis`,
@@ -301,7 +301,7 @@ func TestIncludes(t *testing.T) {
 func TestNotesDescribeDifferencesFromPostfixAndExim(t *testing.T) {
 	table, _ := ParseTable("a: b\nowner-a: boss\nowner-none: boss\nx: y, :fail: gone\nz: :fail: gone, ask y\nc: d\nowner-c: boss\nq: \":defer: later\"\n")
 	for owned, want := range map[bool]string{
-		false: "2: bounces for a go to the sender; Postfix sends them to owner-a (likewise for 1 more). ", true: "4: x: addresses listed before",
+		false: "2: bounces for a go to the sender; Postfix sends them to owner-a (likewise for 1 more). ", true: "4: x: this alias contains :fail: or :defer:",
 	} {
 		notes := table.Notes(owned)
 		if len(notes) == 0 || !strings.HasPrefix(notes[0].String(), want) || len(notes) != map[bool]int{false: 2, true: 1}[owned] {

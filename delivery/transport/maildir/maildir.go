@@ -160,7 +160,7 @@ func (c *conn) writeTemp(ctx context.Context, m *transport.Message, i int, l *pe
 	})
 	if fault != nil {
 		l.name = ""
-		return fmt.Errorf("delivery as user %s failed: %w", c.o.Owner, fault), nil
+		return fmt.Errorf("delivery as %s failed: %w", c.o.Owner, fault), nil
 	}
 	l.size, l.virtual, fault = local.Letter(f, m, i, content)
 	if fault == nil {

@@ -130,7 +130,7 @@ func (c *conn) openMailbox(ctx context.Context, path string) (*mailbox, error) {
 			return b, nil
 		}
 		if !errors.Is(err, errLocked) {
-			return nil, fmt.Errorf("delivery as user %s failed: %w", who, err)
+			return nil, fmt.Errorf("delivery as %s failed: %w", who, err)
 		}
 		select {
 		case <-time.After(pause):

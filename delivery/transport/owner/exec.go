@@ -17,7 +17,7 @@ func (o Owner) Exec(program string, args, env []string, keep []uintptr, gain boo
 	if err := o.switchPermanently(keep, gain); err != nil {
 		return fmt.Errorf("cannot switch to user %s: %w", o, err)
 	}
-	return fmt.Errorf("cannot execute %s as user %s: %w", program, o, syscall.Exec(program, args, env))
+	return fmt.Errorf("cannot execute %s as %s: %w", program, o, syscall.Exec(program, args, env))
 }
 
 // switchPermanently sets this thread's user and groups to the owner's, and prepares the capabilities in keep

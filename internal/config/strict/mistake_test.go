@@ -27,7 +27,7 @@ func TestFindMistakeLocatesSyntaxErrors(t *testing.T) {
 		"a colon at the end":     {"  - {name: out, hosts: [a, ::1:25:]}\n", "7:34: a value that ends with a colon must be quoted inside […]"},
 		"a comma":                {"  - {name: out hosts: [a]}\n", `7:21: this entry contains a second ": "; add the missing comma`},
 		"behind quotes in []":    {"  - {name: out, headers_add: [\"a\" + sender.address]}\n", "7:35: unexpected text after a closing quote or bracket"},
-		"behind quotes":          {"  - name: out\n    if: \"x\" in rcpt.domain\n", "8:12: unexpected text after the closing quote; enclose the whole value"},
+		"behind quotes":          {"  - name: out\n    if: \"x\" in rcpt.domain\n", "8:12: unexpected text after the closing quote; quote the whole value"},
 		"a quote not closed":     {"  - name: \"out\n    hosts: [\"a\"]\n", "7:11: the closing quote is missing"},
 		"a colon in a text":      {"  - name: out\n    if: rcpt.local == \"a: b\"\n", `8:9: the unquoted value contains ": "`},
 		"no colon":               {"  - name out\n    hosts: [a]\n", "7:5: a colon is missing; write key: value"},
