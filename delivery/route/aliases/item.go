@@ -304,13 +304,13 @@ func parseNonAddress(s string) (Item, error) {
 	text = strings.TrimSpace(text)
 	switch {
 	case !ok:
-		return Item{}, errors.New("unknown directive; expected :include:, :fail:, :defer:, :unknown: or :blackhole:")
+		return Item{}, errors.New("unknown directive; only :include:, :fail:, :defer:, :unknown: and :blackhole: are supported")
 	case kind == Include:
 		if inside, quoted := unquote(text); quoted {
 			text = inside
 		}
 		if !strings.HasPrefix(text, "/") {
-			return Item{}, errors.New("expected an absolute path after :include:")
+			return Item{}, errors.New("expected an absolute path in the :include: directive")
 		}
 		path, err := policy.Path(text)
 		return Item{Kind: Include, Text: path}, err

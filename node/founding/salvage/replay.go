@@ -97,7 +97,7 @@ func (o *oldShard) replay(m *control.Map) (count uint64, err error) {
 	}
 	end, _ := o.log.Tail()
 	if first, err := o.log.FirstIndex(); err != nil || (end > applied && first > applied+1) {
-		return 0, errors.Join(err, fmt.Errorf("Raft log entries are missing: the log begins at entry %d, but the replica's data ends at entry %d", first, applied))
+		return 0, errors.Join(err, fmt.Errorf("the Raft log is incomplete: it begins at entry %d, but the replica's data ends at entry %d", first, applied))
 	}
 	u := o.state.Update()
 	defer func() { u.Discard() }()
