@@ -104,9 +104,9 @@ func TestBacklogAndOutcomesAreCounted(t *testing.T) {
 		t.Errorf("largest backlog = %+v, want two.example with 2 recipients and its times", d)
 	}
 	var o *api.OutcomeList
-	wait(t, func() bool { // until the index is ready
+	wait(t, func() bool { // until the index, which is updated in the background, has the attempt
 		o, err = h.client.Outcomes(ctx, api.OutcomesRequest{Limit: 10})
-		return err != nil || len(o.Missing) == 0
+		return err != nil || len(o.Missing) == 0 && len(o.Domains) > 0
 	})
 	if err != nil || len(o.Hours) != 24 || len(o.Domains) != 1 || o.Domains[0].Domain != "one.example" {
 		t.Fatalf("Outcomes() = %+v, %v, want 24 hours and only one.example", o, err)
