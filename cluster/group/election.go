@@ -34,7 +34,7 @@ type suspicion struct {
 	// suspicion.
 	contact time.Time
 	at      time.Time
-	// responded is set if the node responded that it no longer leads.
+	// responded is set if the node answered the probe, and said that it is not the leader.
 	responded bool
 }
 
