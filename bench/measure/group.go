@@ -116,7 +116,10 @@ func (g *Group) processTree() []int {
 			}
 		}
 	}
-	return pids
+	return slices.DeleteFunc(pids, func(pid int) bool {
+		s, err := readStat(pid)
+		return err != nil || s.zombie
+	})
 }
 
 // killTimeout is how long processes may take to exit after SIGKILL. One that is in a large sync on a slow disk

@@ -48,7 +48,7 @@ func TestGroupWithoutControlGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitFor(t, func() bool { return len(g.PIDs()) == 3 })
-	go func() { _ = cmd.Wait() }()
+	defer func() { _ = cmd.Wait() }() // until then it is a zombie, for which Close must not wait
 	if err := g.Close(); err != nil {
 		t.Fatal(err)
 	}

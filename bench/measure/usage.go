@@ -88,10 +88,11 @@ func Self() time.Duration {
 	return s.cpu
 }
 
-// stat holds two values from /proc/PID/stat: the parent PID, and the CPU time including waited-for children.
+// stat holds values from /proc/PID/stat.
 type stat struct {
 	parent int
-	cpu    time.Duration
+	cpu    time.Duration // including waited-for children
+	zombie bool          // it has exited, but its parent has not waited for it
 }
 
 // tick is USER_HZ, 100 on every Linux that Go runs on.
@@ -110,7 +111,7 @@ func readStat(pid int) (stat, error) {
 	if len(fields) < 15 {
 		return stat{}, errShortStat
 	}
-	var s stat
+	s := stat{zombie: fields[0] == "Z"}
 	s.parent, _ = strconv.Atoi(fields[1])
 	for _, f := range fields[11:15] { // utime stime cutime cstime
 		n, _ := strconv.ParseInt(f, 10, 64)
