@@ -70,8 +70,9 @@ func TestOtherFamilyIsTriedOnlyAfterPreferredFails(t *testing.T) {
 func authServer(cfg *tls.Config, said chan<- string, answers ...string) func(net.Conn) {
 	return func(c net.Conn) {
 		defer func() { _ = c.Close() }()
+		c = withBuffer(c) // a TLS client writes before it reads the greeting
 		if cfg != nil {
-			c = tls.Server(withBuffer(c), cfg)
+			c = tls.Server(c, cfg)
 		}
 		_, _ = io.WriteString(c, "220 hi\r\n")
 		r := bufio.NewReader(c)
