@@ -40,7 +40,8 @@ type peerHeartbeats struct {
 	heard    time.Time // the last response, or the term's first heartbeat
 	inFlight int       // heartbeats in flight
 	// took holds the latencies of the last responses, newest last; 0 means no sample.
-	took [latencySamples]time.Duration
+	took    [latencySamples]time.Duration
+	sampled time.Time // when the newest of them arrived
 }
 
 // begin registers a heartbeat that is about to be sent. It returns false if too many are in flight or the
@@ -74,8 +75,13 @@ func (all *heartbeats) end(peer raft.ServerID, sent time.Time, err error) {
 	defer all.running.Done()
 	p := all.peers[peer]
 	p.inFlight--
-	if err == nil {
-		p.heard = time.Now()
+	if err != nil {
+		return
+	}
+	p.heard = time.Now()
+	// One stall delays all heartbeats in flight. If each were a sample, it would look like a slow link.
+	if !sent.Before(p.sampled) {
+		p.sampled = p.heard
 		copy(p.took[:], p.took[1:])
 		p.took[latencySamples-1] = max(p.heard.Sub(sent), 1)
 	}
