@@ -73,7 +73,7 @@ func TryApart(t *testing.T, maxAttempts int, play func()) (dump string, finished
 // appends it to the file that SIM_RETRY_LOG names, which the Makefile prints.
 func reportStall(t *testing.T, n, maxAttempts int) {
 	t.Helper()
-	line := fmt.Sprintf("STALLED %s: attempt %d of %d abandoned, because the store held a mutex while its disk hung", t.Name(), n, maxAttempts)
+	line := fmt.Sprintf("STALLED %s: attempt %d of %d abandoned, because the store held a mutex while its disk was hung or full", t.Name(), n, maxAttempts)
 	t.Log(line)
 	path := os.Getenv("SIM_RETRY_LOG")
 	if path == "" {

@@ -166,7 +166,7 @@ func leaderFault(what string, shard int, begin, end func(*Cluster, string)) faul
 func fillLeaderDisk(shard int, room int64) fault {
 	return leaderFault(fmt.Sprintf("%d kB are left on the disk of the leader", room>>10), shard,
 		func(c *Cluster, name string) {
-			if m := c.machines[name]; m != nil {
+			if m := c.machines[name]; m != nil && !*sleepless {
 				m.disk.Fill(room)
 			}
 		},

@@ -19,7 +19,7 @@ var (
 	first     = flag.Uint64("seed", 1, "first seed to run instead of the fixed ones")
 	lasting   = flag.Duration("lasting", 60*time.Second, "virtual time of faults in a schedule")
 	logTo     = flag.String("simlog", "", "existing directory for the full log of each run")
-	sleepless = flag.Bool("sleepless", false, "disable disk hangs")
+	sleepless = flag.Bool("sleepless", false, "disable hung and full disks")
 )
 
 // Under any faults, no acknowledged message is lost, no refused message is delivered, every duplicate is
@@ -30,18 +30,18 @@ func TestSchedules(t *testing.T) {
 	for _, seed := range selectedSeeds() {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			t.Parallel()
-			// Some schedules stall whenever their disks hang. The second subtest runs their other
-			// faults. It also runs if -run excludes the first, as it does in its child process.
+			// Some schedules stall whenever their disks hang or fill up. The second subtest runs their
+			// other faults. It also runs if -run excludes the first, as it does in its child process.
 			finished := false
 			t.Run("all faults", func(t *testing.T) {
 				if _, finished = sim.TryApart(t, 2, func() { playInVirtualTime(t, seed) }); !finished {
-					t.Skip("virtual time stalls when this schedule's disks hang")
+					t.Skip("virtual time stalls when this schedule's disks hang or fill up")
 				}
 			})
 			if finished {
 				return
 			}
-			t.Run("without disk hangs", func(t *testing.T) {
+			t.Run("without blocked disks", func(t *testing.T) {
 				sim.Apart(t, func() {
 					*sleepless = true
 					playInVirtualTime(t, seed)
