@@ -37,6 +37,9 @@ func (all *shards) Propose(ctx context.Context, shard uint16, g event.Group) bat
 	if o := all.activeLeader(shard); o != nil {
 		return o.ProposeOne(ctx, g)
 	}
+	if sharesRPC(ctx, g) {
+		return all.forward(ctx, shard, g)
+	}
 	return all.proposeAll(ctx, shard, []event.Group{g})[0]
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"quorumta/cluster"
+	"quorumta/queue/batch"
 	"quorumta/queue/office"
 	"quorumta/queue/search/index"
 )
@@ -21,6 +22,8 @@ type shards struct {
 	leaders map[uint16]*Leader
 	changed chan struct{} // closed when this node becomes the active leader of a shard
 	closed  bool
+	// forwarders batch new mail for shards that other nodes lead.
+	forwarders map[uint16]*batch.Writer
 
 	index *index.Index // nil if there is no search index
 
@@ -35,6 +38,7 @@ func (all *shards) open(q *Queue, node clusterTransport) {
 	all.q, all.node = q, node
 	all.byID = map[uint16]*shard{}
 	all.leaders = map[uint16]*Leader{}
+	all.forwarders = map[uint16]*batch.Writer{}
 	all.changed = make(chan struct{})
 	all.ctx, all.end = context.WithCancel(context.Background())
 	if q.o.IndexDir != "" {
