@@ -35,6 +35,13 @@ type Emptier interface {
 	Empty(view View) bool
 }
 
+// Checksummer is a Machine with data that nodes without a replica cache. The leader's status reports carry
+// its checksum, so that these nodes need not poll for changes.
+type Checksummer interface {
+	// Checksum returns a checksum of that data, or 0 if it is unknown. It is called often, from any goroutine.
+	Checksum() uint64
+}
+
 // Closer is a Machine that is notified when this node's replica is deleted.
 type Closer interface {
 	// Close is called once, after the last Apply and Unlead. If the shard is opened again later, it gets a new

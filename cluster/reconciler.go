@@ -120,6 +120,9 @@ func (n *local) replicaReport(r *replica, c *mapSnapshot) peers.Replica {
 	if shard.Sealed == r.sealed {
 		at.Sealed = r.sealed
 	}
+	if m, ok := r.machine.(Checksummer); ok && s.Leads {
+		at.Checksum = m.Checksum()
+	}
 	if _, holds := r.Term(); !holds {
 		return at
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 // shard applies the log of one shard to this node's replica. It implements cluster.Machine, which the cluster
-// calls for each committed entry and on leadership changes. It also has the four optional methods Skipped,
-// Restored, Empty and Close.
+// calls for each committed entry and on leadership changes. It also has the optional methods Skipped,
+// Restored, Empty, Checksum and Close.
 type shard struct {
 	q    *Queue
 	id   uint16
@@ -141,6 +141,9 @@ func (s *shard) Restored() {
 // Empty reports whether the shard has no messages, uploads or history left. It is called while the shard is
 // being retired.
 func (s *shard) Empty(view cluster.View) bool { return state.Empty(view) }
+
+// Checksum returns the checksum of the shard's shared key-value entries. It implements cluster.Checksummer.
+func (s *shard) Checksum() uint64 { return s.q.notes.Checksum(s.id) }
 
 // Close is called, after Unlead, when this node no longer has a replica of the shard. It closes the history
 // feed.

@@ -45,6 +45,9 @@ func (m *members) Alive(name string) bool {
 		slices.ContainsFunc(m.node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == name && n.Alive })
 }
 
+// Holders returns the other members that may have a shard's data. It implements call.Placement.
+func (m *members) Holders(shard uint16) []string { return m.node.Holders(shard) }
+
 // Shards returns the IDs of the cluster's shards. It implements call.Leaders.
 func (m *members) Shards() []uint16 { return m.node.Shards() }
 

@@ -28,6 +28,7 @@ func (q *Queue) newNotes() *notes.Board {
 		Draw:     q.newMessageID,
 		Known:    q.checkFormatVersion,
 		Clock:    q.clock,
+		Reported: q.node.LeaderChecksum,
 	})
 }
 

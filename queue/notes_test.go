@@ -149,3 +149,23 @@ func TestSharedEntriesReachNodesWithoutReplica(t *testing.T) {
 		}
 	})
 }
+
+// A node without a replica knows which nodes have one, and learns of changed entries without polling them.
+func TestNodesWithoutReplicaFollowTheLeader(t *testing.T) {
+	inWorldOf(t, []string{"n1", "n2", "n3", "n4", "n5"}, 1, func(t *testing.T, w *world) {
+		outsiders := slices.DeleteFunc(slices.Clone(w.names), func(name string) bool { return len(w.nodes[name].queue.Hosted()) > 0 })
+		m := w.nodes[outsiders[0]]
+		w.within(3*time.Second, "the leader reports a checksum", func() bool { return m.node.LeaderChecksum(1) != 0 })
+		if got := m.node.Holders(1); len(got) != 3 || got[0] != m.node.Leader(1) || slices.Contains(got, outsiders[1]) {
+			t.Errorf("Holders = %v, want the three replicas, leader first", got)
+		}
+		before := m.node.LeaderChecksum(1)
+		if err := w.nodes[outsiders[1]].queue.Note(t.Context(), "key", "x", time.Time{}); err != nil {
+			t.Fatal(err)
+		}
+		w.within(1200*time.Millisecond, "the entry arrives", func() bool {
+			_, ok := m.queue.Noted("key")
+			return ok && m.node.LeaderChecksum(1) != before
+		})
+	})
+}

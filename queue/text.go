@@ -46,7 +46,7 @@ func (q *Queue) readPart(ctx context.Context, a *event.Accepted, n uint32) ([]by
 	if b, err := office.ServeContent(q.shards.View, ask); err == nil && good(b) {
 		return b, nil
 	}
-	for _, node := range q.members.Others() {
+	for _, node := range q.members.Holders(a.ID.Shard()) {
 		if b, err := q.members.Call(ctx, node, office.CallContent, ask); err == nil && good(b) {
 			return b, nil
 		}

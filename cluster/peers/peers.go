@@ -139,8 +139,11 @@ func (p *Peers) Get(name string) (o Peer, alive bool) {
 	if known := p.others[name]; known != nil {
 		o = known.Peer
 	}
-	return o, !o.Answered.IsZero() && time.Since(o.Answered) < aliveFor
+	return o, o.alive()
 }
+
+// alive reports whether the member has responded recently.
+func (o *Peer) alive() bool { return !o.Answered.IsZero() && time.Since(o.Answered) < aliveFor }
 
 // Overdue reports whether a member has not responded for two poll intervals.
 func (p *Peers) Overdue(name string) bool {
@@ -151,9 +154,10 @@ func (p *Peers) Overdue(name string) bool {
 // Leader returns the live member that reports being the shard's active leader in the highest term, and its
 // replica's status. leader is "" if there is none.
 func (p *Peers) Leader(shard uint16) (leader string, at Replica) {
-	for _, name := range p.Names() {
-		o, alive := p.Get(name)
-		if r := o.Report.Shards[shard]; alive && r.Leads && (leader == "" || r.Term > at.Term) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for name, o := range p.others {
+		if r := o.Report.Shards[shard]; r.Leads && o.alive() && (leader == "" || r.Term > at.Term) {
 			leader, at = name, r
 		}
 	}

@@ -50,6 +50,9 @@ type Replica struct {
 	Lost bool `json:"lost,omitempty"`
 	// Lacking lists the Raft IDs of voters that need entries that this witness has discarded.
 	Lacking []string `json:"lacking,omitempty"`
+	// Checksum covers the data that nodes without a replica cache. Only a leader reports it, and older
+	// versions do not.
+	Checksum uint64 `json:"checksum,omitempty"`
 	// Office is set while the node is the shard's active leader.
 	Office *Office `json:"office,omitempty"`
 }

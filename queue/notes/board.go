@@ -20,7 +20,8 @@ import (
 // Note is a shared key-value entry.
 type Note = state.Note
 
-// Options configures a Board. Every field is required, and the functions must be safe for concurrent use.
+// Options configures a Board. Every field but Reported is required, and the functions must be safe for
+// concurrent use.
 type Options struct {
 	Members  call.Members
 	Leaders  call.Leaders
@@ -32,6 +33,9 @@ type Options struct {
 	Known func(event.Group) error
 	// Clock supplies the time. Expired entries are deleted only while it is trusted.
 	Clock *clock.Watch
+	// Reported returns the latest Checksum of a shard's leader, or 0 if it is unknown. Without one, the leader
+	// is polled.
+	Reported func(shard uint16) uint64
 }
 
 // Replicas gives access to this node's replicas. It must be safe for concurrent use.
@@ -61,6 +65,7 @@ type shardCache struct {
 	// notes are as the shard stores them. timeline, which is one of them, converts their times.
 	notes    map[string]Note
 	timeline state.Timeline
+	sum      uint64 // always checksum(notes)
 	// read is set once all entries have been loaded. watched counts the loads in progress, and touched lists
 	// the keys applied meanwhile, which may be newer than the load.
 	read    bool
@@ -184,10 +189,14 @@ func (b *Board) Fold(shard uint16, at time.Time, e event.Event) {
 	if !s.read || s.watched > 0 {
 		s.touched[n.Key] = true
 	}
+	if old, ok := s.notes[n.Key]; ok {
+		s.sum -= hashEntry(old)
+	}
 	if ends {
 		delete(s.notes, n.Key)
 	} else {
 		s.notes[n.Key] = n
+		s.sum += hashEntry(n)
 	}
 	s.timeline = timelineIn(s.notes, shard)
 	if o := b.own[n.Key]; o != nil && o.isConfirmedBy(&n, ends) {
@@ -210,7 +219,7 @@ func (o *localWrite) isConfirmedBy(n *Note, ends bool) bool {
 func (b *Board) cacheLocked(shard uint16) *shardCache {
 	s := b.shards[shard]
 	if s == nil {
-		s = &shardCache{notes: map[string]Note{}, touched: map[string]bool{}}
+		s = &shardCache{notes: map[string]Note{}, sum: checksum(nil), touched: map[string]bool{}}
 		b.shards[shard] = s
 	}
 	return s
@@ -263,7 +272,7 @@ func (b *Board) replaceEntries(shard uint16, read map[string]Note) {
 		}
 	}
 	same := maps.Equal(s.notes, read)
-	s.notes, s.timeline, s.read = read, timelineIn(read, shard), true
+	s.notes, s.timeline, s.sum, s.read = read, timelineIn(read, shard), checksum(read), true
 	s.clearTouchedLocked()
 	if !same {
 		b.signalChangeLocked()

@@ -111,3 +111,53 @@ func TestDependenciesAreNotCalledUnderLock(t *testing.T) {
 		}
 	}
 }
+
+// An unchanged shard costs no RPC, unless its leader reports no checksum.
+func TestOnlyChangedShardsAreFetched(t *testing.T) {
+	entries, fetches := []wireNote(nil), 0
+	b := newBoard(&fakeCluster{shards: []uint16{1}, onCall: func(string) {}, call: func() listResponse {
+		fetches++
+		return listResponse{Same: entries == nil, Notes: entries}
+	}})
+	expect := func(want int, value string) {
+		t.Helper()
+		fetches = 0
+		for range 3 {
+			b.refresh(t.Context())
+		}
+		if n, _ := b.Get("key"); fetches != want || n.Value != value {
+			t.Errorf("got %q after %d fetches, want %q after %d", n.Value, fetches, value, want)
+		}
+	}
+	b.o.Reported = func(uint16) uint64 { return checksum(decodeNotes(entries)) }
+	expect(1, "")
+	entries = []wireNote{{Key: []byte("key"), Value: []byte("x")}}
+	expect(1, "x")
+	expect(0, "x")
+	entries[0].Value = []byte("y")
+	expect(1, "y")
+	b.o.Reported = func(uint16) uint64 { return 0 }
+	expect(3, "y")
+}
+
+func TestUnchangedShardIsNotScanned(t *testing.T) {
+	scans := 0
+	b := newBoard(&fakeCluster{shards: []uint16{1}, here: 1, onCall: func(what string) {
+		if what == "View" {
+			scans++
+		}
+	}})
+	b.refresh(t.Context())
+	now := time.Now()
+	for _, e := range []event.Event{
+		&event.Noted{Key: "a", Value: "x"}, &event.Noted{Key: "b"}, &event.Noted{Key: "a", Value: "y"},
+		&event.Unnoted{Key: "b"}, &event.Unnoted{Key: "c"},
+	} {
+		b.Fold(1, now, e)
+	}
+	scans = 0
+	sum := checksum(map[string]Note{"a": {Key: "a", Value: "y", At: now}})
+	if r, err := b.serveList(t.Context(), listRequest{1, sum}); err != nil || !r.Same || scans != 0 {
+		t.Errorf("got %+v, %v after %d scans, want an unchanged shard without a scan", r, err, scans)
+	}
+}

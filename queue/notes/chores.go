@@ -2,7 +2,6 @@ package notes
 
 import (
 	"context"
-	"hash/fnv"
 	"maps"
 	"strings"
 	"sync"
@@ -16,9 +15,9 @@ import (
 
 const (
 	callNotes = "queue.notes"
-	// pollInterval is how often this node polls other shards and retries its own writes. tidyEvery is how
+	// pollInterval is how often this node checks other shards and retries its own writes. tidyEvery is how
 	// often a leader looks for expired or misplaced entries.
-	pollInterval = time.Second
+	pollInterval = 500 * time.Millisecond
 	soon         = 100 * time.Millisecond // until all shards are loaded
 	tidyEvery    = 10 * time.Second
 	// tryTime limits one poll, and each retry of local writes.
@@ -57,6 +56,9 @@ func (b *Board) Handlers() map[string]call.Handler {
 
 // serveList returns a shard's entries to another node, unless its copy is current.
 func (b *Board) serveList(_ context.Context, q listRequest) (listResponse, error) {
+	if b.o.Leaders.Led(q.Shard) && q.Sum != 0 && q.Sum == b.Checksum(q.Shard) {
+		return listResponse{Same: true}, nil
+	}
 	here, err := b.readReplica(q.Shard)
 	if err != nil {
 		return listResponse{}, err
@@ -87,17 +89,6 @@ func (b *Board) readReplica(shard uint16) (map[string]Note, error) {
 	return here, err
 }
 
-// checksum returns an order-independent checksum of the entries.
-func checksum(all map[string]Note) uint64 {
-	total := uint64(1)
-	for key, n := range all {
-		h := fnv.New64a()
-		_, _ = h.Write([]byte(key + "\x00" + n.Value))
-		total += mix(h.Sum64() ^ uint64(n.At.UnixMilli())<<20 ^ uint64(n.Until.UnixMilli()))
-	}
-	return total
-}
-
 // Run keeps the board up to date until ctx ends.
 func (b *Board) Run(ctx context.Context) {
 	tick := time.NewTicker(pollInterval)
@@ -122,8 +113,8 @@ func (b *Board) Run(ctx context.Context) {
 	}
 }
 
-// refresh loads unread local replicas, polls other nodes for the remaining shards, and drops shards that no
-// longer exist.
+// refresh loads unread local replicas, fetches the remaining shards if they have changed, and drops shards that
+// no longer exist.
 func (b *Board) refresh(ctx context.Context) {
 	shards := b.o.Leaders.Shards()
 	known := map[uint16]bool{}
@@ -131,7 +122,9 @@ func (b *Board) refresh(ctx context.Context) {
 	for _, shard := range shards {
 		known[shard] = true
 		if !b.o.Replicas.Here(shard) {
-			asking.Go(func() { b.fetch(ctx, shard) })
+			if !b.matchesLeader(shard) {
+				asking.Go(func() { b.fetch(ctx, shard) })
+			}
 			continue
 		}
 		led := b.o.Leaders.Led(shard)
@@ -163,15 +156,12 @@ func (b *Board) refresh(ctx context.Context) {
 func (b *Board) fetch(ctx context.Context, shard uint16) {
 	defer b.beginLoad(shard)()
 	b.mu.Lock()
-	known := checksum(b.cacheLocked(shard).notes)
+	known := b.cacheLocked(shard).sum
 	b.mu.Unlock()
-	nodes, leader, began := b.o.Members.Others(), b.o.Leaders.Leader(shard), b.o.Clock.Now()
-	if leader != "" {
-		nodes = append([]string{leader}, nodes...)
-	}
+	leader, began := b.o.Leaders.Leader(shard), b.o.Clock.Now()
 	ctx, cancel := context.WithTimeout(ctx, tryTime)
 	defer cancel()
-	for _, node := range nodes {
+	for _, node := range call.Holders(b.o.Members, shard) {
 		a, err := call.Do[listRequest, listResponse](ctx, b.o.Members.Call, node, callNotes, listRequest{shard, known})
 		if err != nil {
 			continue

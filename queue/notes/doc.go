@@ -2,7 +2,8 @@
 // suspensions, destination state and fetched policies. An entry is called a note.
 //
 // A key's hash selects its owner shard. Every node caches all entries: it sees those of its own replicas as
-// they are applied and polls for the others every second, so reads never block.
+// they are applied, and fetches the others within a second when their leader reports a new checksum. Reads
+// therefore never block.
 //
 // If the owner shard is unavailable, a write takes effect on the local node, which reports that and commits it
 // later. The newest committed write wins. A Board is safe for concurrent use.

@@ -13,6 +13,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue/batch"
+	"quorumta/queue/call"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -93,7 +94,7 @@ func (o *Leader) partLoader(a *event.Accepted) func(uint32) ([]byte, error) {
 // parts already returned were correct, and otherwise ErrElsewhere.
 func (o *Leader) repairLastPart(a *event.Accepted, given []content.Sum) ([]byte, error) {
 	o.opt.Log.Error("message content is corrupt on this node; fetching it from another replica", "id", a.ID)
-	for _, node := range o.opt.Members.Others() {
+	for _, node := range call.Holders(o.opt.Members, o.shard) {
 		load := func(n uint32) ([]byte, error) { return o.fetchPart(node, partRef{a.ID, n}) }
 		sums, last, ok := content.Verify(a.Parts, a.Digest, load)
 		if !ok {
@@ -144,7 +145,7 @@ func (o *Leader) readPart(p partRef, good func([]byte) bool) ([]byte, bool) {
 		return nil, false
 	}
 	o.opt.Log.Error("message content is missing or corrupt on this node; fetching it from another replica", "id", p.ID, "part", p.N, "found", found)
-	for _, node := range o.opt.Members.Others() {
+	for _, node := range call.Holders(o.opt.Members, o.shard) {
 		if b, err := o.fetchPart(node, p); err == nil && good(b) {
 			return b, true
 		}

@@ -157,7 +157,7 @@ func queryLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method s
 	if r, err = local(ctx, req); err == nil || a.hasReplica(shard) {
 		return r, !led, err
 	}
-	for _, node := range a.o.Members.Others() {
+	for _, node := range call.Holders(a.o.Members, shard) {
 		if r, there := queryNode[Q, R](ctx, a, node, method+anyReplica, req); there == nil {
 			return r, true, nil
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/call"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
@@ -160,11 +161,7 @@ func queryReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method 
 	if r, err = local(ctx, req); err == nil || a.hasReplica(shard) {
 		return r, err
 	}
-	nodes := a.o.Members.Others()
-	if leader := a.o.Leaders.Leader(shard); slices.Contains(nodes, leader) {
-		nodes = append([]string{leader}, nodes...)
-	}
-	for _, node := range nodes {
+	for _, node := range call.Holders(a.o.Members, shard) {
 		if r, err = queryNode[Q, R](ctx, a, node, method, req); err == nil {
 			return r, nil
 		}

@@ -216,12 +216,8 @@ type remote struct {
 // openRemote starts a reader on another node: the leader if it is reachable, otherwise any node with a
 // replica.
 func (a *Asker) openRemote(ctx context.Context, r readRequest) (source, error) {
-	nodes := a.o.Members.Others()
-	if leader := a.o.Leaders.Leader(r.Shard); slices.Contains(nodes, leader) {
-		nodes = append([]string{leader}, nodes...)
-	}
 	err := errors.New("no other node is available to answer the query")
-	for _, node := range nodes {
+	for _, node := range call.Holders(a.o.Members, r.Shard) {
 		var t ticket
 		if t, err = queryNode[readRequest, ticket](ctx, a, node, callRead, r); err == nil {
 			return &remote{asker: a, node: node, ticket: t}, nil
