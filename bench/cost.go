@@ -11,7 +11,6 @@ import (
 
 	"quorumta/bench/cost"
 	"quorumta/bench/measure"
-	"quorumta/bench/plot"
 	"quorumta/bench/work"
 )
 
@@ -89,47 +88,4 @@ func (c *costCmd) drawCosts(reports []cost.Report) error {
 		draw(c.Out, "cpu", barChart(medians, "CPU time per message, all nodes", "ms", work.Result.CPU)),
 		draw(c.Out, "written", barChart(medians, "Bytes written per byte accepted, all nodes", "bytes", work.Result.Written)),
 	)
-}
-
-// scaleCmd implements "bench scale".
-type scaleCmd struct {
-	Binary string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
-	Nodes  []int         `help:"Cluster sizes to measure. Each has 3 replicas, or 1 for a single node." default:"1,3,5,7,9"`
-	Rate   float64       `help:"Messages per second, the same for every cluster." default:"200"`
-	Size   int           `help:"Message size in bytes." default:"10000"`
-	For    time.Duration `help:"Duration of the load on each cluster." default:"10s"`
-	Rounds int           `help:"Number of rounds." default:"3"`
-	Dir    string        `help:"Directory for data." type:"path"`
-	Out    string        `help:"Path prefix for the JSON report and plot: NAME.json and NAME-….svg." type:"path"`
-}
-
-// Run measures clusters of increasing size under the same load.
-func (c *scaleCmd) Run(ctx context.Context) error {
-	all := costCmd{
-		clusterFlags: clusterFlags{Binary: c.Binary, Nodes: c.Nodes},
-		gridFlags: gridFlags{Sizes: []int{c.Size}, Sessions: []int{50}, Carry: []int{100}, Rate: c.Rate, For: c.For,
-			Warm: 2 * time.Second, Drain: 30 * time.Second, Rounds: c.Rounds, Dir: c.Dir, Out: c.Out},
-		Idle: 3 * time.Second, NoSyncs: true,
-	}
-	report, err := all.measure(ctx)
-	if len(report.Reports) == 0 {
-		return err
-	}
-	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "nodes\tround\taccept/s\tdot p50 ms\tp99\tCPU ms/message\tidle part\tper node\twritten/byte\tsent/byte\t")
-	sum, each := plot.Series{Name: "all nodes", Dots: true}, plot.Series{Name: "each node", Dots: true}
-	for _, r := range report.Reports {
-		nodes := float64(len(r.Nodes))
-		idle := r.Sum.Idle / r.Result.AcceptRate
-		fmt.Fprintf(w, "%.0f\t%d\t%.0f\t%.1f\t%.1f\t%.2f\t%.2f\t%.3f\t%.1f\t%.2f\t\n", nodes, r.Result.Round, r.Result.AcceptRate,
-			r.Result.Latency.P50, r.Result.Latency.P99, r.Sum.CPU, idle, r.Sum.CPU/nodes, r.Sum.Written, r.Sum.Sent)
-		if r.Result.Round == 1 {
-			sum.Points = append(sum.Points, plot.Point{X: nodes, Y: r.Sum.CPU})
-			each.Points = append(each.Points, plot.Point{X: nodes, Y: r.Sum.CPU / nodes})
-		}
-	}
-	return errors.Join(err, w.Flush(), writeReport(c.Out, report), draw(c.Out, "cpu", plot.Lines{
-		Title: fmt.Sprintf("CPU time per message, %s, %.0f/s", work.Size(int64(c.Size)), c.Rate), XLabel: "nodes", YLabel: "ms",
-		Series: []plot.Series{sum, each},
-	}))
 }

@@ -63,7 +63,7 @@ type performanceCommands struct {
 	Backlog backlogCmd `cmd:"" help:"Queue mail for hosts that refuse connections or do not respond, then drain the queue."`
 	Relay   relayCmd   `cmd:"" help:"Measure end-to-end relay throughput."`
 	Cost    costCmd    `cmd:"" help:"Measure the cost of a message on each node: CPU time, writes, syncs, network traffic and allocations."`
-	Scale   scaleCmd   `cmd:"" help:"Measure the cost of a message in clusters of 1 to 9 nodes."`
+	Scale   scaleCmd   `cmd:"" help:"Measure the cost of a message in clusters of 3 to 15 nodes."`
 	Depth   depthCmd   `cmd:"" help:"Measure the throughput of new mail with 1,000 to 10 million queued messages."`
 	Peers   peersCmd   `cmd:"" help:"Run the same workloads alternately on quorumta clusters and on other mail servers."`
 	Far     farCmd     `cmd:"" help:"Measure relay throughput with high latency between nodes."`

@@ -27,6 +27,8 @@ type Options struct {
 	Idle time.Duration
 	// NoSyncs skips the second run, which counts syncs under strace.
 	NoSyncs bool
+	// NoAllocations skips counting allocations, which waits for each node to update its runtime metrics.
+	NoAllocations bool
 }
 
 // Node is the resource usage of one node.
@@ -114,12 +116,12 @@ func measureCluster(ctx context.Context, o Options, traced bool) (report Report,
 		return report, err
 	}
 	if o.Work.Warm > 0 {
-		if _, err := work.Run(ctx, "warm-up", c, hop, o.Cell, work.Options{For: o.Work.Warm}); err != nil {
+		if _, err := work.Run(ctx, "warm-up", c, hop, o.Cell, work.Options{For: o.Work.Warm, Dial: o.Work.Dial}); err != nil {
 			return report, err
 		}
 		o.Work.Warm = 0
 	}
-	b := sampler{c: c, dir: dir, traced: traced}
+	b := sampler{c: c, dir: dir, traced: traced, allocations: !traced && !o.NoAllocations}
 	before, err := b.read(ctx)
 	if err != nil {
 		return report, err
@@ -144,9 +146,10 @@ func traceFile(dir, node string) string { return filepath.Join(dir, node+".strac
 
 // sampler reads the counters that work.Run does not.
 type sampler struct {
-	c      *subject.Cluster
-	dir    string
-	traced bool
+	c           *subject.Cluster
+	dir         string
+	traced      bool
+	allocations bool
 }
 
 // reading is one sample of the counters of all nodes.
@@ -160,9 +163,11 @@ type reading struct {
 func (b sampler) read(ctx context.Context) (r reading, err error) {
 	var addresses []string
 	for _, n := range b.c.Nodes {
-		page, err := freshPage(ctx, n.Metrics)
-		if err != nil {
-			return r, err
+		var page measure.Page
+		if b.allocations {
+			if page, err = freshPage(ctx, n.Metrics); err != nil {
+				return r, err
+			}
 		}
 		r.pages = append(r.pages, page)
 		addresses = append(addresses, n.Cluster)
