@@ -68,25 +68,26 @@ const anyReplica = ".any"
 
 // Handlers returns the RPC handlers that other nodes call, by method name.
 func (a *Asker) Handlers() map[string]call.Handler {
-	return map[string]call.Handler{
-		callList:               call.HandlerOf(leaderOnly(a, a.serveList)),
-		callCount:              call.HandlerOf(leaderOnly(a, a.serveCount)),
-		callShow:               call.HandlerOf(leaderOnly(a, a.serveShow)),
-		callList + anyReplica:  call.HandlerOf(a.serveList),
-		callCount + anyReplica: call.HandlerOf(a.serveCount),
-		callShow + anyReplica:  call.HandlerOf(a.serveShow),
-		callAges:               call.HandlerOf(leaderOnly(a, a.serveAges)),
-		callAges + anyReplica:  call.HandlerOf(a.serveAges),
-		callTold:               call.HandlerOf(leaderOnly(a, a.serveAppEvents)),
-		callTold + anyReplica:  call.HandlerOf(a.serveAppEvents),
-		callPast:               call.HandlerOf(a.serveHistories),
-		callNews:               call.HandlerOf(a.serveNews),
-		callRead:               call.HandlerOf(a.serveRead),
-		callNext:               call.HandlerOf(a.serveNext),
-		callSearch:             call.HandlerOf(a.serveSearch),
-		callBacklog:            call.HandlerOf(a.serveBacklog),
-		callOutcomes:           call.HandlerOf(a.serveOutcomes),
+	handlers := map[string]call.Handler{
+		callPast: call.HandlerOf(a.serveHistories),
+		callNews: call.HandlerOf(a.serveNews),
+		callRead: call.HandlerOf(a.serveRead),
+		callNext: call.HandlerOf(a.serveNext),
 	}
+	addLeaderQuery(handlers, callList, leaderOnly(a, a.serveList), a.serveList)
+	addLeaderQuery(handlers, callCount, leaderOnly(a, a.serveCount), a.serveCount)
+	addLeaderQuery(handlers, callShow, leaderOnly(a, a.serveShow), a.serveShow)
+	addLeaderQuery(handlers, callAges, leaderOnly(a, a.serveAges), a.serveAges)
+	addLeaderQuery(handlers, callTold, leaderOnly(a, a.serveAppEvents), a.serveAppEvents)
+	addLeaderQuery(handlers, callSearch, a.serveSearch, a.serveSearch)
+	addLeaderQuery(handlers, callBacklog, a.serveBacklog, a.serveBacklog)
+	addLeaderQuery(handlers, callOutcomes, a.serveOutcomes, a.serveOutcomes)
+	return handlers
+}
+
+// addLeaderQuery registers both methods that queryLeader calls: the leader's, and the fallback on any replica.
+func addLeaderQuery[Q, R any](handlers map[string]call.Handler, method string, leader, replica func(context.Context, Q) (R, error)) {
+	handlers[method], handlers[method+anyReplica] = call.HandlerOf(leader), call.HandlerOf(replica)
 }
 
 // request is a query addressed to one shard.
