@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -63,20 +64,23 @@ type outage struct{ since, last time.Time }
 // Home returns the owner shard of a fingerprint and whether it accepts mail now. It returns 0 if no shard can
 // be the owner at present. It implements intake.Homes.
 func (h *ownerShards) Home(f *Fingerprint) (shard uint16, ready bool) {
+	var awaited uint16
 	for _, id := range f.Homes(h.q.members.Shards()) {
 		err := h.q.members.Accepting(id)
 		switch {
 		case err == nil:
 			h.clearOutage(id)
-			return id, true
+			return cmp.Or(awaited, id), awaited == 0
 		case errors.Is(err, cluster.ErrRetires), errors.Is(err, cluster.ErrNoSuchShard): // skipped permanently
-		case errors.Is(err, cluster.ErrNotLeader) && (f.Named() || h.shouldWait(id)): // or it has only one zone
+		case errors.Is(err, cluster.ErrNotLeader) && f.Named(): // or it has only one zone
 			return id, false
+		case errors.Is(err, cluster.ErrNotLeader) && h.shouldWait(id):
+			awaited = cmp.Or(awaited, id) // continue, so that the timeouts of its substitutes run concurrently
 		case f.Named():
 			return 0, false // temporarily out of disk space; a retry would not look for the message elsewhere
 		}
 	}
-	return 0, false
+	return awaited, false
 }
 
 // Earlier looks for the fingerprint in its former owner shards and returns the first message found, or "".
