@@ -3,6 +3,7 @@ package viewing
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,7 +22,7 @@ func newAlertWatcher(o Options) *alert.Watcher {
 	c, away := o.Cluster, downSince{}
 	w := alert.New(alert.Options{
 		Node: c.Name(), Gather: o.Gather, Log: o.Log,
-		Also: func() []api.Alarm { return away.alarms(c.Nodes(), time.Now()) },
+		Also: func() []api.Alarm { return away.alarms(c.Nodes(), c.Status(), time.Now()) },
 		Others: func(ctx context.Context) (all []api.Alarm) {
 			for _, theirs := range callOthers[struct{}, []api.Alarm](ctx, c, callAlarms, struct{}{}) {
 				all = append(all, theirs...)
@@ -42,7 +43,7 @@ const restartGrace = 5 * time.Minute
 type downSince map[string]time.Time
 
 // alarms returns an alert for each unresponsive member, with the consequences for quorum.
-func (m downSince) alarms(nodes []cluster.NodeStatus, now time.Time) (all []api.Alarm) {
+func (m downSince) alarms(nodes []cluster.NodeStatus, shards []cluster.ShardStatus, now time.Time) (all []api.Alarm) {
 	var dead, alive []string
 	expected, leaving := map[string]bool{}, map[string]bool{}
 	for _, n := range nodes {
@@ -66,6 +67,8 @@ func (m downSince) alarms(nodes []cluster.NodeStatus, now time.Time) (all []api.
 			a.Urgent, a.Do = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx). Restart the node."
 		case expected[name]:
 			continue
+		case slices.ContainsFunc(shards, func(s cluster.ShardStatus) bool { return !slices.Contains(alive, s.Leader) }):
+			a.Do = "Some shards have no leader, so their mail is not being delivered. Run quorumta cluster status to see which, and restart their nodes."
 		case leaving[name]:
 			a.Do = fmt.Sprintf("Its work has moved to %s, and it is being removed. Run quorumta cluster status to see its remaining replicas.", joinNames(alive))
 		case spare == 0:

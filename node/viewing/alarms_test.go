@@ -31,11 +31,11 @@ func TestPlannedAbsenceRaisesNoAlert(t *testing.T) {
 		{"two were stopped, and mail waits", []cluster.NodeStatus{well[0], node("n2", false, true), node("n3", false, true)}, 0, 2},
 	} {
 		m := downSince{}
-		m.alarms(c.nodes, now)
-		if all := m.alarms(c.nodes, now.Add(c.after)); len(all) != c.want {
+		m.alarms(c.nodes, nil, now)
+		if all := m.alarms(c.nodes, nil, now.Add(c.after)); len(all) != c.want {
 			t.Errorf("%s: %d alarms, want %d", c.name, len(all), c.want)
 		}
-		if m.alarms(well, now); m["n2"] != (time.Time{}) {
+		if m.alarms(well, nil, now); m["n2"] != (time.Time{}) {
 			t.Errorf("%s: a node that has returned is still recorded as down", c.name)
 		}
 	}
@@ -44,7 +44,18 @@ func TestPlannedAbsenceRaisesNoAlert(t *testing.T) {
 // The alert for a dead node that is being removed must not suggest restarting it.
 func TestAlertForLeavingNodeSuggestsNoRestart(t *testing.T) {
 	nodes := []cluster.NodeStatus{{Name: "n1", Alive: true}, {Name: "n2", Alive: true}, {Name: "n3", Boot: 1, Leaving: true}}
-	if all := (downSince{}).alarms(nodes, time.Now()); len(all) != 1 || strings.Contains(all[0].Do, "Restart") {
+	if all := (downSince{}).alarms(nodes, nil, time.Now()); len(all) != 1 || strings.Contains(all[0].Do, "Restart") {
 		t.Errorf("alarms() = %+v, want one alert that does not suggest a restart", all)
+	}
+}
+
+// With fewer replicas than nodes, a shard can lose its quorum although most nodes are up.
+func TestAlertDoesNotClaimAFailoverForLeaderlessShards(t *testing.T) {
+	nodes := []cluster.NodeStatus{{Name: "n1", Boot: 1}, {Name: "n2", Boot: 1}, {Name: "n3", Alive: true}, {Name: "n4", Alive: true}, {Name: "n5", Alive: true}}
+	for leader, want := range map[string]string{"": "no leader", "n1": "no leader", "n3": "has moved"} {
+		all := downSince{}.alarms(nodes, []cluster.ShardStatus{{ID: 1, Leader: leader}}, time.Now())
+		if len(all) != 2 || !strings.Contains(all[0].Do, want) {
+			t.Errorf("leader %q: alarms() = %+v, want two alerts that say %q", leader, all, want)
+		}
 	}
 }
