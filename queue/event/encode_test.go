@@ -446,3 +446,16 @@ func TestDeliverBy(t *testing.T) {
 		t.Errorf("LevelOf() = %d, want 3", level)
 	}
 }
+
+// A bulk operation proposes one event to several shards at once. The race detector reports any write to it.
+func TestConcurrentEncoding(t *testing.T) {
+	for _, k := range allKinds() {
+		entry, encoded := full(k), make(chan []byte)
+		for range 2 {
+			go func() { encoded <- Encode(entry) }()
+		}
+		if first, second := <-encoded, <-encoded; !bytes.Equal(first, second) {
+			t.Errorf("%v was encoded as %x and as %x", k, first, second)
+		}
+	}
+}

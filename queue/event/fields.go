@@ -330,6 +330,9 @@ func describePriority(f *codec.Fields, n codec.Number, p *mail.Priority) {
 		x = byte(-2**p - 1)
 	}
 	codec.Enum(f, n, &x, byte(2*mail.HighestPriority))
+	if !f.Reading() {
+		return
+	}
 	*p = mail.Priority(x / 2)
 	if x%2 == 1 {
 		*p = -*p - 1

@@ -11,12 +11,15 @@ import (
 // maxMillis is the latest time that can be encoded. Message IDs also have 48 bits for the time.
 const maxMillis = 1<<48 - 1
 
-// Uint64 encodes or decodes field n as a varint.
-func (f *Fields) Uint64(n Number, v *uint64) {
-	if x := f.varint(n, *v); f.reading {
-		*v = x
+// assign stores a decoded value. Encoding must not write, because several goroutines may encode the same event.
+func assign[T any](f *Fields, v *T, decoded T) {
+	if f.reading {
+		*v = decoded
 	}
 }
+
+// Uint64 encodes or decodes field n as a varint.
+func (f *Fields) Uint64(n Number, v *uint64) { assign(f, v, f.varint(n, *v)) }
 
 // Uint32 encodes or decodes field n as a varint of at most 32 bits.
 func (f *Fields) Uint32(n Number, v *uint32) {
@@ -25,14 +28,14 @@ func (f *Fields) Uint32(n Number, v *uint32) {
 		f.failMalformed(n, "has a value of more than 32 bits")
 		return
 	}
-	*v = uint32(x)
+	assign(f, v, uint32(x))
 }
 
 // Int64 encodes or decodes field n as a two's complement varint.
-func (f *Fields) Int64(n Number, v *int64) { *v = int64(f.varint(n, uint64(*v))) }
+func (f *Fields) Int64(n Number, v *int64) { assign(f, v, int64(f.varint(n, uint64(*v)))) }
 
 // Int encodes or decodes field n like Int64.
-func (f *Fields) Int(n Number, v *int) { *v = int(f.varint(n, uint64(*v))) }
+func (f *Fields) Int(n Number, v *int) { assign(f, v, int(f.varint(n, uint64(*v)))) }
 
 // Byte encodes or decodes field n as a varint of at most 8 bits.
 func (f *Fields) Byte(n Number, v *byte) { Enum(f, n, v, math.MaxUint8) }
@@ -44,7 +47,7 @@ func (f *Fields) Bool(n Number, v *bool) {
 		x = 1
 	}
 	Enum(f, n, &x, 1)
-	*v = x == 1
+	assign(f, v, x == 1)
 }
 
 // Fixed64 encodes or decodes field n as eight bytes, which suits random numbers.
@@ -83,7 +86,7 @@ func (f *Fields) Time(n Number, v *time.Time) {
 
 // Duration encodes or decodes field n as an Int64 of nanoseconds.
 func (f *Fields) Duration(n Number, v *time.Duration) {
-	*v = time.Duration(f.varint(n, uint64(*v)))
+	assign(f, v, time.Duration(f.varint(n, uint64(*v))))
 }
 
 // Bytes encodes or decodes field n as a byte slice. A decoded slice shares memory with the input.
@@ -230,7 +233,7 @@ func Enum[T ~uint8](f *Fields, n Number, v *T, limit T) {
 		f.failMalformed(n, "has an unknown value")
 		return
 	}
-	*v = T(x)
+	assign(f, v, T(x))
 }
 
 // Message encodes or decodes a nested struct. An empty struct is omitted.
