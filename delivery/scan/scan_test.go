@@ -288,6 +288,7 @@ func TestArrivalsOvertakeBacklog(t *testing.T) {
 	scanned(t, func(x *index) {
 		const each = time.Millisecond // duration of one Take
 		for name, due := range map[string]time.Duration{"newest": 0, "swept": -time.Hour} {
+			synctest.Wait() // a sweep at this instant would take the backlog at no cost
 			x.cost.Store(0)
 			began := time.Now()
 			x.mu.Lock()

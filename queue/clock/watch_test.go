@@ -75,6 +75,7 @@ func TestAClockIsComparedBeforeItIsTrusted(t *testing.T) {
 			w.Run(ctx)
 		}()
 		time.Sleep(time.Minute) // virtual time: no node responds
+		synctest.Wait()         // a round starts at this very instant
 		if w.Trusted() {
 			t.Error("trusted without a comparison")
 		}

@@ -59,6 +59,7 @@ func TestOld451IsEventuallyRecordedAsInDoubt(t *testing.T) {
 			t.Errorf("the file is empty or unreadable while the message is queued: %v", err)
 		}
 		time.Sleep(4 * time.Hour)
+		synctest.Wait()
 		if doubted != 1 {
 			t.Errorf("Doubted was committed %d times, want once", doubted)
 		}
