@@ -57,7 +57,7 @@ race: PACKAGES := ./cluster/... ./queue/... ./delivery/... ./smtp/... ./node/...
 race:
 	$(call binary,-race)
 	mkdir -m 1777 "$$dir/races"
-	export GORACE=log_path=$$dir/races/report
+	export GORACE="log_path=$$dir/races/report atexit_sleep_ms=0"
 	status=0
 	$(TEST) -race -short $(PACKAGES) $(TESTFLAGS) || status=1
 	go run -tags $(TAGS) ./bench faults --binary "$$QUORUMTA_BIN" --plain --fault kill-leader || status=1

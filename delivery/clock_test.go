@@ -78,6 +78,7 @@ func TestFutureShardTimeCausesNoBounces(t *testing.T) {
 // A node starts with a clock that is days behind, and a host defers mail before it is corrected. Later mail
 // still gets its retries, because the host has not really been failing for days.
 func TestClockCorrectionCausesNoBounces(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		a, sender := h.remote("a.example"), h.remote("sender.example")

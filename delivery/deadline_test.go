@@ -100,6 +100,7 @@ var deadlines = map[string]struct {
 // In by-mode R, a message is bounced at its deadline whatever it is waiting for, and the DSN says so (RFC
 // 2852).
 func TestDeliverByReturnModeBouncesAtDeadline(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for name, c := range deadlines {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -267,6 +268,7 @@ func (n slowNames) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.O
 // A message that is past its deadline and waiting for a routing slot does not block other mail for its
 // destination.
 func TestPassedDeadlineDoesNotBlockOtherMail(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Limits.Routing = 1 })
 		table, err := route.New(route.Options{Hostname: "us.example", Resolver: slowNames{h.testNet}, Routers: []route.Router{{Name: "internet", MX: true}}})

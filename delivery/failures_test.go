@@ -58,6 +58,7 @@ func TestMailWaitsForABadHost(t *testing.T) {
 // When any node finds that a host has recovered, this node retries the mail for that host at once, but not
 // mail for other hosts.
 func TestRecoveryReportRetriesOnlyThatHost(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		book := failures.New(failures.Options{Name: "n1"})
 		h := open(t, func(o *Options) {

@@ -231,6 +231,7 @@ func TestNewMailIsRoutedAheadOfBacklog(t *testing.T) {
 // Mail deferred before its destination was suspended is tried as soon as the suspension ends, even if the
 // retry request arrives before the end has propagated.
 func TestResumedMailIsTried(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Rules.Retry = every(t, 2*time.Hour, 96*time.Hour) })
 		a := h.remote("a.example")
@@ -271,6 +272,7 @@ func smartHostDown(t *testing.T, messages int, away time.Duration) (*testNode, *
 // Mail that was held while its host recovered is delivered as soon as it is released, and does not delay other
 // mail.
 func TestReleasedMailIsDeliveredToRecoveredHost(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	const many = 6
 	for _, free := range []int{0, many - 1} {
 		t.Run(fmt.Sprint("all but ", free), func(t *testing.T) {
@@ -305,6 +307,7 @@ func TestReleasedMailIsDeliveredToRecoveredHost(t *testing.T) {
 // A message that arrives after its host has recovered, but before the relay has noticed, does not wait behind
 // the backlog.
 func TestNewMailAfterRecoveryOvertakesBacklog(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for _, away := range []time.Duration{time.Minute, 20 * time.Minute} { // the backlog is still due, or already deferred
 		t.Run(away.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { testMailAfterTheReturn(t, away) })

@@ -11,10 +11,12 @@ import (
 
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
+	"quorumta/internal/test/testenv"
 )
 
 // Recipients that a host defers, and only those, are tried at the next host at once (RFC 5321, section 5.1).
 func TestNextHost(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	partly := func(line string) string {
 		if strings.HasPrefix(line, "RCPT TO:<2@") {
 			return "451 4.7.1 greylisted"
@@ -97,6 +99,7 @@ func TestNextHostHasLimits(t *testing.T) {
 
 // A reply that matches a configured pattern does not cause the other hosts to be tried.
 func TestPatternMatchSkipsNextHost(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {

@@ -49,6 +49,7 @@ func (h *testNode) limitsOf(host string) limit.Rule {
 // A provider that rate-limits for 15 minutes gets few attempts in that time, even with retries every minute.
 // Afterward it receives all the mail.
 func TestProviderRateLimitReducesAttempts(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for name, c := range map[string]struct{ host, verb, reply string }{
 		"Gmail at the dot":      {gmail, ".", gmailRate},
 		"Yahoo at MAIL":         {yahoo, "MAIL", yahooRate},

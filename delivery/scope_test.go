@@ -14,6 +14,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
 	"quorumta/delivery/warmup"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 )
@@ -68,6 +69,7 @@ func TestNarrowRepliesDoNotDelayOtherMail(t *testing.T) {
 }
 
 func TestUsedUpQuotaPausesTheRoute(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for _, command := range []string{"MAIL", "RCPT", "DATA", "."} {
 		t.Run(command, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -99,6 +101,7 @@ func TestUsedUpQuotaPausesTheRoute(t *testing.T) {
 
 // At a smarthost where we log in, the user whose quota is used up is our account.
 func TestQuotaOfOurLoginPausesTheRoute(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		login := egress.Login{User: "me@site.example", Over: egress.OverClear, Optional: true}
 		h := openWithEgress(t, &egress.Settings{Logins: []egress.Login{login}}, nil)
@@ -159,6 +162,7 @@ func TestConnectionLimitOnOnlyConnectionIsRetriedSoon(t *testing.T) {
 }
 
 func TestEndlessLimitStillExpiresMail(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Retry = every(t, 15*time.Minute, time.Hour) })
 		h.remote("there.example").reply = always("MAIL", "450 4.7.1 rate limit exceeded")
@@ -236,6 +240,7 @@ func TestOnlyRejectedRecipientsSkipTheNextUpstream(t *testing.T) {
 }
 
 func TestMailForHangingHostExpiresOnSchedule(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	for _, command := range []string{"EHLO", "MAIL", "DATA", "."} {
 		t.Run(command, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

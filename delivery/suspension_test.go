@@ -115,6 +115,7 @@ func TestSuspendedRecipientDoesNotDelayOthers(t *testing.T) {
 
 // A reply that matches a destination's pattern triggers the configured action for the configured time.
 func TestMatchingReplySuspendsDestination(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {

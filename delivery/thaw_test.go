@@ -64,6 +64,7 @@ func TestFrozenReports(t *testing.T) {
 
 // A DSN that fails after IgnoreAfter is discarded. An operator's hold is never lifted automatically.
 func TestIgnoredReports(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
 			o.Rules.Freeze = thaw.Freeze{Reports: true, IgnoreAfter: 30 * time.Minute, EndAfter: time.Minute, ThawAfter: time.Minute}
@@ -89,6 +90,7 @@ func TestIgnoredReports(t *testing.T) {
 
 // A message with a sender that the relay itself held is retried after ThawAfter.
 func TestThaw(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Rules.Freeze = thaw.Freeze{ThawAfter: time.Hour} })
 		a := h.remote("a.example")
