@@ -39,6 +39,7 @@ type Guard struct {
 	distrust   time.Duration // monotonic reading at which the probation ends
 	jumps      int           // jumps detected so far
 	asked      int           // the value of jumps at BeginCompare
+	checked    int           // the value of jumps at the last comparison with a majority
 }
 
 // Tick records simultaneous readings of the wall clock and the monotonic clock. It returns how far the wall
@@ -95,6 +96,7 @@ func (g *Guard) Compare(ahead []time.Duration, members int) time.Duration {
 	if 2*len(all) <= members || g.asked != g.jumps {
 		return g.offset
 	}
+	g.checked = g.jumps
 	if g.alone = len(ahead) == 0; g.alone { // no other clock confirms or contradicts this one
 		g.confidence, g.off = Confirmed, false
 		return 0
@@ -130,6 +132,13 @@ func (g *Guard) Confidence() Confidence {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.confidence
+}
+
+// needsComparison reports whether the time is unconfirmed, or no majority has responded since the last jump.
+func (g *Guard) needsComparison() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.confidence != Confirmed || g.checked != g.jumps
 }
 
 // Trusted reports whether the clock may be used to expire mail at the given monotonic reading. It does not

@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// compareInterval is how often clocks are compared. retryInterval applies until the time is confirmed.
+	// compareInterval is how often clocks are compared. retryInterval applies until the time is confirmed, and
+	// after a jump.
 	compareInterval = 10 * time.Second
 	retryInterval   = 250 * time.Millisecond
 )
@@ -113,7 +114,7 @@ func (w *Watch) Run(ctx context.Context) {
 // waitForNextRound blocks until the next comparison is due, the clock jumps or ctx ends.
 func (w *Watch) waitForNextRound(ctx context.Context) {
 	interval := compareInterval
-	if w.Guard.Confidence() != Confirmed {
+	if w.Guard.needsComparison() {
 		interval = retryInterval
 	}
 	timer := time.NewTimer(interval)

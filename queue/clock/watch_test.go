@@ -135,3 +135,36 @@ func TestJumpDuringComparisonIsDetected(t *testing.T) {
 		}
 	})
 }
+
+// A node that was partitioned while all clocks were corrected follows them as soon as it is back. It could
+// otherwise become a leader and move its shard back to the wrong time.
+func TestFailedComparisonAfterJumpIsRetriedSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var partitioned atomic.Bool
+		var step atomic.Int64
+		now := func() time.Time { return time.Now().Add(time.Duration(step.Load())) }
+		w := NewWatch(Options{
+			Now:    now,
+			Others: func() []string { return []string{"n2", "n3"} },
+			Ask: func(context.Context, string) (time.Time, error) {
+				if partitioned.Load() {
+					return time.Time{}, errors.New("unreachable")
+				}
+				return now(), nil
+			},
+			Observe: func(time.Duration) {},
+			Log:     slog.New(slog.DiscardHandler),
+		})
+		go w.Run(t.Context())
+		synctest.Wait()
+		partitioned.Store(true)
+		step.Store(int64(time.Hour))
+		w.checkForJump()
+		synctest.Wait()
+		partitioned.Store(false)
+		time.Sleep(2 * retryInterval)
+		if got := w.Right(); !got.Equal(now()) {
+			t.Errorf("Right() = %v, want %v", got, now())
+		}
+	})
+}
