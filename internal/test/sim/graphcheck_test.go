@@ -93,7 +93,8 @@ func checkTiming(history []state.Record) []string {
 	for _, r := range history[1:] {
 		switch r.Event.(type) {
 		case *event.Claimed, *event.Expanded, *event.Failed:
-			if accepted.Cause == "" && r.At.Before(accepted.Due) {
+			// Timestamps that advance at half speed have a resolution of 2 ms, and are rounded down.
+			if accepted.Cause == "" && accepted.Due.Sub(r.At) > time.Millisecond {
 				return []string{fmt.Sprintf("EARLY: %s was %s %v before its release time", r.ID, r.Event.Kind(), accepted.Due.Sub(r.At))}
 			}
 		}
