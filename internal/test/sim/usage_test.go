@@ -98,6 +98,9 @@ func (c *Cluster) inOneZone() bool {
 	if p := c.process(c.names[0]); zone != "" && p != nil && p.node.Map().Level < zonedLevel {
 		return true
 	}
+	if zone != "" && len(c.fullMembers()) == 1 {
+		return true // a witness replicates no shard of a sole full member
+	}
 	return zone != "" && !slices.ContainsFunc(c.names, func(name string) bool { return c.machines[name].zone != zone })
 }
 
