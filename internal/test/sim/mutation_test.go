@@ -224,8 +224,8 @@ var mutations = []mutation{
 		name: "a message submitted again taken by another shard while its own has no second zone",
 		plant: []edit{{
 			"queue/dedup.go",
-			"		case errors.Is(err, cluster.ErrNotLeader) && (f.Named() || h.shouldWait(id)):",
-			"		case errors.Is(err, cluster.ErrOneZone) && !f.Named():\n		case errors.Is(err, cluster.ErrNotLeader) && (f.Named() || h.shouldWait(id)):",
+			"		case errors.Is(err, cluster.ErrNotLeader) && h.shouldWait(id):",
+			"		case errors.Is(err, cluster.ErrOneZone) && !f.Named():\n		case errors.Is(err, cluster.ErrNotLeader) && h.shouldWait(id):",
 		}},
 		room: "queue",
 		run:  "^TestAHomeIsWaitedFor$",
