@@ -233,7 +233,7 @@ func (c *Cluster) Stop(name string) {
 	defer cancel()
 	_ = p.smtp.Drain(ctx) // the only error is a timeout
 	p.gate.drain()
-	if !p.components[1].stopAndWait(p) {
+	if !c.stopAndWait(name, p.components[1]) {
 		c.Crash(name)
 		return
 	}
@@ -241,7 +241,7 @@ func (c *Cluster) Stop(name string) {
 	defer cancel()
 	_ = p.node.Drain(ctx) // on failure the others hold an election
 	for _, r := range p.components {
-		if !r.stopAndWait(p) {
+		if !c.stopAndWait(name, r) {
 			c.Crash(name)
 			return
 		}
@@ -260,20 +260,27 @@ func (c *Cluster) Stop(name string) {
 	c.net.Crash(name) // close the process's pooled connections
 }
 
-// stopAndWait stops the component and waits for it. It returns false if the process has failed fatally,
-// because with a hung disk the component would never finish.
-func (r *component) stopAndWait(p *process) bool {
+// stopTimeout is how long a component may take to stop before its process is killed, as a supervisor would do.
+const stopTimeout = 2 * time.Minute
+
+// stopAndWait stops a node's component and waits for it. It returns false if the process has failed fatally or
+// does not stop in time, which only a hung or full disk excuses.
+func (c *Cluster) stopAndWait(name string, r *component) bool {
 	r.stop()
-	for {
+	for end := time.Now().Add(stopTimeout); time.Now().Before(end); {
 		select {
 		case <-r.ended:
 			return true
 		case <-time.After(100 * time.Millisecond): // of virtual time
-			if p.fatal.Load() != nil {
+			if c.process(name).fatal.Load() != nil {
 				return false
 			}
 		}
 	}
+	if disk := c.machines[name].disk; !disk.Hangs() && !disk.Filled() {
+		c.log.complain("%s of %s does not stop", r.name, name)
+	}
+	return false
 }
 
 // removed reports whether the process has exited because its node was removed from the cluster.
