@@ -149,6 +149,11 @@ func TestLeaderToleratesSilenceUpToAgreedTimeout(t *testing.T) {
 		at := leader(t, all)
 		wait(t, "patience for 400 ms", func() bool { return allHaveTimeout(all, 5*time.Second) })
 		time.Sleep(5 * time.Second)
+		for _, b := range without(all, at) {
+			if r, err := b.g.replica(); err != nil || r.raft.ReloadableConfig().HeartbeatTimeout != 5*time.Second {
+				t.Errorf("Raft on %s does not use the timeout that was promised (error: %v)", b.name, err)
+			}
+		}
 		for range 5 {
 			for _, b := range all {
 				if b != at {

@@ -95,7 +95,7 @@ var mutations = []mutation{
 			"func (f follower) Wait() {}",
 		}},
 		room: "cluster/group",
-		run:  "^TestNoTwoLeasesRun$",
+		run:  "^TestLeaderToleratesSilenceUpToAgreedTimeout$",
 	},
 	{
 		name: "patience that a restart forgets",
