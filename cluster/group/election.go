@@ -3,10 +3,14 @@ package group
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"quorumta/cluster/wire"
 )
 
 // Followers that agree that their leader has failed elect another one at once, although its lease may still be
@@ -89,7 +93,7 @@ func (r *replica) checkLeader(ctx context.Context, lost raft.ServerID) *suspicio
 	switch {
 	case silent:
 		var leads bool
-		response, err := r.agent.Call(within, string(s.leader), successionRequest(queryLeader, s.term))
+		response, err := r.probeLeader(within, s)
 		if s.responded = err == nil; s.responded && (json.Unmarshal(response, &leads) != nil || leads) {
 			return nil
 		}
@@ -106,6 +110,17 @@ func (r *replica) checkLeader(ctx context.Context, lost raft.ServerID) *suspicio
 	}
 	s.at = time.Now()
 	return s
+}
+
+// probeLeader asks a silent leader whether it still leads. A broken connection is not a response, so it retries
+// until ctx is done, unless the leader's port is closed.
+func (r *replica) probeLeader(ctx context.Context, s *suspicion) ([]byte, error) {
+	for {
+		response, err := r.agent.Call(ctx, string(s.leader), successionRequest(queryLeader, s.term))
+		if !errors.Is(err, wire.ErrUnreachable) || errors.Is(err, syscall.ECONNREFUSED) || !pause(ctx, probePause) {
+			return response, err
+		}
+	}
 }
 
 // stillSuspects reports whether no leader has been in contact, and no candidate has got this replica's vote,
