@@ -1,0 +1,35 @@
+package group
+
+import (
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+)
+
+// termKey is the key under which Raft stores its current term.
+const termKey = "CurrentTerm"
+
+// stableStore keeps Raft from panicking when it cannot save its term, so that the node exits with the disk's
+// error instead of a stack trace. Raft is told that the write succeeded, but only after the replica has been
+// disconnected. No other node therefore hears from it in the unsaved term, and it cannot vote for itself.
+type stableStore struct {
+	raft.StableStore
+	// disconnect closes all of the replica's connections before it returns, and schedules its shutdown.
+	disconnect func(error)
+	failure    atomic.Pointer[error]
+}
+
+// SetUint64 implements raft.StableStore. Raft also uses it for the first step of saving a vote.
+func (s *stableStore) SetUint64(key []byte, value uint64) error {
+	isTerm := string(key) == termKey
+	if failure := s.failure.Load(); failure != nil && !isTerm {
+		return *failure
+	}
+	err := s.StableStore.SetUint64(key, value)
+	if err == nil || !isTerm {
+		return err
+	}
+	s.failure.Store(&err)
+	s.disconnect(err)
+	return nil
+}
