@@ -62,6 +62,23 @@ func (g *Group) CompactLog() {
 	}
 }
 
+// releaseInstalledSnapshot closes the view of a snapshot transfer once all other replicas have reached it.
+// CompactLog alone would be too late: it runs only between reclaim passes, and a pass waits for open views.
+func (r *replica) releaseInstalledSnapshot() {
+	g := r.g
+	if !g.chunks.pins.Pinned(g.o.Shard) {
+		return
+	}
+	slowest := uint64(math.MaxUint64)
+	for _, s := range r.latestServers() {
+		if s.ID != g.o.Self {
+			applied, _ := g.o.Applied(s.ID) // 0 if unknown
+			slowest = min(slowest, applied)
+		}
+	}
+	g.chunks.pins.ReleaseUpTo(g.o.Shard, slowest)
+}
+
 // firstNeeded returns the first entry that another replica may still need. That is the last
 // one it has applied, against which the leader checks its log.
 func (g *Group) firstNeeded(replicas []raft.Server) uint64 {

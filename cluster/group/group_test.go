@@ -172,6 +172,7 @@ func newMember(t *testing.T, net *sim.Network, name string, names, founders []st
 	}
 	b.o.Assigned = func(raft.ServerID) bool { return !b.unassigned.Load() }
 	b.o.Joining = func() bool { return !slices.Contains(founders, name) }
+	b.o.Applied = func(raft.ServerID) (uint64, bool) { return 0, false }
 	b.g, err = New(b.o)
 	must(err)
 	return b

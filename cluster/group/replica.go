@@ -254,6 +254,7 @@ func (r *replica) runPeriodicChecks() {
 	r.campaignIfSoleVoter()
 	r.updateRoundTrip()
 	r.watchWitness()
+	r.releaseInstalledSnapshot()
 	r.g.metrics.updateGauges(r)
 }
 

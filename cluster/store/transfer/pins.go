@@ -178,6 +178,13 @@ func (p *Pins) Release(shard uint16, id ID) {
 	}
 }
 
+// Pinned reports whether a view of the shard is pinned.
+func (p *Pins) Pinned(shard uint16) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.pins[shard] != nil
+}
+
 // ReleaseUpTo releases the shard's pin if its view has applied no more than index.
 func (p *Pins) ReleaseUpTo(shard uint16, index uint64) {
 	p.mu.Lock()

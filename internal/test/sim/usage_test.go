@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"quorumta/cluster"
 )
 
 // The bound on disk usage, scaled to the simulation's stores, whose bulk files take 1 MiB.
@@ -57,7 +55,6 @@ func (c *Cluster) checkDiskUsage() {
 	for i := 1; i <= 14 && !c.log.failed(); i++ {
 		c.sendLarge(busy, i)
 		time.Sleep(500 * time.Millisecond)
-		c.awaitReplicasOf(busy)
 		for _, name := range c.names {
 			if used := c.bytesIn(name, "bulk"); used > maxBulk && c.process(name) != nil {
 				c.log.complain("disk usage: %s has %d bytes of bulk files next to an idle shard", name, used)
@@ -68,26 +65,6 @@ func (c *Cluster) checkDiskUsage() {
 		c.log.complain("disk usage: the queue does not empty: %v", err)
 	}
 	c.awaitBaseline("with an idle shard")
-}
-
-// awaitReplicasOf waits until all running replicas have applied what the node has. One large message exceeds the
-// simulation's log retention, so a distant follower may need a snapshot. Its transfer pins the leader's files, and
-// maxBulk has no term for a replica that lags.
-func (c *Cluster) awaitReplicasOf(node string) {
-	end := time.Now().Add(retentionTime)
-	for _, own := range c.process(node).node.Status() {
-		behind := func(s cluster.ShardStatus) bool { return s.ID == own.ID && s.Applied < own.Applied }
-		for _, name := range c.names {
-			p := c.process(name)
-			for p != nil && slices.Contains(p.queue.Hosted(), own.ID) && slices.ContainsFunc(p.node.Status(), behind) {
-				if time.Now().After(end) {
-					c.log.complain("disk usage: %s does not catch up with shard %d", name, own.ID)
-					return
-				}
-				time.Sleep(100 * time.Millisecond)
-			}
-		}
-	}
 }
 
 // inOneZone reports whether mail must reach two zones and only one is left, or the upgrade to a format version
