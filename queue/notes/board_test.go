@@ -81,6 +81,17 @@ func TestFetchDoesNotOverwriteNewerChanges(t *testing.T) {
 	}
 }
 
+// An event is folded before it is written, so a new leader's replica may lack an entry that its cache has.
+func TestNewLeaderKeepsFoldedEntries(t *testing.T) {
+	b := newBoard(&fakeCluster{shards: []uint16{1}, here: 1, onCall: func(string) {}})
+	b.replaceEntries(1, map[string]Note{})
+	b.Fold(1, time.Now(), &event.Noted{Key: "new", Value: "y"})
+	b.refresh(t.Context())
+	if _, ok := b.Get("new"); !ok || !b.Known() {
+		t.Errorf("the entry was found: %t, Known() = %t; want both", ok, b.Known())
+	}
+}
+
 // A board's dependencies call it while holding their own locks, so calling them under the board's lock could
 // deadlock.
 func TestDependenciesAreNotCalledUnderLock(t *testing.T) {

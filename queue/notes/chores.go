@@ -131,16 +131,19 @@ func (b *Board) refresh(ctx context.Context) {
 		b.mu.Lock()
 		read, sure := b.cacheLocked(shard).read, b.cacheLocked(shard).sure
 		b.mu.Unlock()
-		if !read || !sure && led {
+		// Once loaded, Fold keeps the cache current. A second load could miss an event that has been folded
+		// but not yet written.
+		if !read {
 			end := b.beginLoad(shard)
-			if all, err := b.readReplica(shard); err == nil {
+			all, err := b.readReplica(shard)
+			if read = err == nil; read {
 				b.replaceEntries(shard, all)
-				sure = sure || led && b.o.Leaders.Led(shard)
-				b.markCurrent(shard, sure)
 			}
 			end()
 		}
-		if !sure && !led { // this replica may be behind
+		if led {
+			b.markCurrent(shard, read && b.o.Leaders.Led(shard))
+		} else if !sure { // this replica may be behind
 			asking.Go(func() { b.fetch(ctx, shard) })
 		}
 	}
@@ -152,7 +155,7 @@ func (b *Board) refresh(ctx context.Context) {
 	}
 }
 
-// fetch loads a shard's entries from its leader or, failing that, from any replica.
+// fetch loads a shard's entries from its leader. Without a local replica, it falls back to any other.
 func (b *Board) fetch(ctx context.Context, shard uint16) {
 	defer b.beginLoad(shard)()
 	b.mu.Lock()
@@ -162,6 +165,9 @@ func (b *Board) fetch(ctx context.Context, shard uint16) {
 	ctx, cancel := context.WithTimeout(ctx, tryTime)
 	defer cancel()
 	for _, node := range call.Holders(b.o.Members, shard) {
+		if node != leader && b.o.Replicas.Here(shard) {
+			continue // it may be further behind than this node
+		}
 		a, err := call.Do[listRequest, listResponse](ctx, b.o.Members.Call, node, callNotes, listRequest{shard, known})
 		if err != nil {
 			continue
