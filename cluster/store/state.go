@@ -24,6 +24,8 @@ type State struct {
 	head    atomic.Pointer[rows.Head] // replaced under mu
 	durable uint64                    // applied index at the last flush; guarded by store.mu
 
+	spare atomic.Pointer[rows.Writes] // the last update's emptied list, for the next one
+
 	mu sync.Mutex // serializes commits and guards the fields below
 	// changes are buffered and not yet in Pebble. ahead means that the head in Pebble is out of date; see
 	// writeChanges.

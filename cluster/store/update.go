@@ -16,9 +16,11 @@ type Ref = rows.Ref
 // Update is a batch of changes to a State, which reads its own writes. It is used by one goroutine and ends
 // with Commit or Discard.
 type Update struct {
-	state   *State
+	state *State
+	// changes holds what was written before the last Get, and writes what was written since.
 	changes rows.Changes
-	// batch replaces changes after the first Scan or DeleteRange. It is nil before that.
+	writes  rows.Writes
+	// batch replaces both after the first Scan or DeleteRange. It is nil before that.
 	batch *pebble.Batch
 	refs  rows.References // bulk file references in batch
 	data  *rows.Data      // data of the entry being applied; nil if unknown
@@ -27,7 +29,13 @@ type Update struct {
 }
 
 // Update starts a batch of changes.
-func (st *State) Update() *Update { return &Update{state: st, epoch: st.store.large.Readers.Enter()} }
+func (st *State) Update() *Update {
+	u := &Update{state: st, epoch: st.store.large.Readers.Enter()}
+	if spare := st.spare.Swap(nil); spare != nil {
+		u.writes = *spare
+	}
+	return u
+}
 
 // From declares that subsequent values may be slices of data, the entry stored at the bulk file location at
 // (zero if none). Large slices are then stored by reference instead of being written again. data must not be
@@ -39,6 +47,7 @@ func (u *Update) Get(key []byte) ([]byte, bool) {
 	if u.batch != nil {
 		return mustGet(u.state.store, u.batch, rows.Name(u.state.shard, rows.Shared, key))
 	}
+	u.writes.MoveTo(&u.changes)
 	if row, changed := u.changes.Get(key); changed {
 		return u.state.resolveRow(row)
 	}
@@ -61,7 +70,7 @@ func (u *Update) Insert(key, value []byte) { u.set(key, value, true) }
 // set implements Set and, if fresh is true, Insert.
 func (u *Update) set(key, value []byte, fresh bool) {
 	if u.batch == nil {
-		u.changes.Set(key, value, fresh, u.data)
+		u.writes.Set(key, value, fresh, u.data)
 		return
 	}
 	value = u.refs.Row(u.state.store.large, key, value, u.data)
@@ -71,7 +80,7 @@ func (u *Update) set(key, value []byte, fresh bool) {
 // Delete deletes a key.
 func (u *Update) Delete(key []byte) {
 	if u.batch == nil {
-		u.changes.Delete(key)
+		u.writes.Delete(key)
 		return
 	}
 	u.must(u.batch.Delete(rows.Name(u.state.shard, rows.Shared, key), nil))
@@ -91,6 +100,7 @@ func (u *Update) indexedBatch() *pebble.Batch {
 	if u.batch == nil {
 		_ = u.state.writeChanges() // if the store is dead, the update has no effect anyway
 		u.batch = u.state.store.state.NewIndexedBatch()
+		u.writes.MoveTo(&u.changes)
 		u.must(u.changes.Write(u.state.store.large, u.batch, u.state.shard, &u.refs))
 	}
 	return u.batch
@@ -108,7 +118,7 @@ func (u *Update) Len() int {
 	if u.batch != nil {
 		return u.batch.Len()
 	}
-	return u.changes.Size()
+	return u.changes.Size() + u.writes.Size()
 }
 
 // Commit makes the batch visible atomically with the applied index and term and with chain, the running digest
@@ -133,6 +143,8 @@ func (u *Update) Commit(index, term uint64, chain [32]byte) {
 	}
 	if st.advanceLocked(h) == nil {
 		st.changes.Append(&u.changes)
+		u.writes.MoveTo(&st.changes)
+		st.spare.Store(new(u.writes))
 	}
 	st.changes.Release(st.store.large.Files)
 	st.changes.Shed(st.store.large, st.store.o.MemoryBytes/heldShare/max(st.store.logCount.Load(), 1))

@@ -43,7 +43,10 @@ type Data struct {
 
 // Set buffers a row's new value. fresh means that the key does not exist in the state. A large value is not
 // copied if it is a slice of d, which may be nil.
-func (c *Changes) Set(key, value []byte, fresh bool, d *Data) {
+func (c *Changes) Set(key, value []byte, fresh bool, d *Data) { c.put(key, newChange(value, fresh, d)) }
+
+// newChange returns the change that Set buffers.
+func newChange(value []byte, fresh bool, d *Data) change {
 	n := change{fresh: fresh}
 	inside := false
 	if d != nil && len(value) >= minReferenced {
@@ -54,7 +57,7 @@ func (c *Changes) Set(key, value []byte, fresh bool, d *Data) {
 	} else {
 		n.row = append(make([]byte, 0, len(value)), value...) // never nil
 	}
-	c.put(key, n)
+	return n
 }
 
 // Delete buffers the deletion of a row.
@@ -156,7 +159,7 @@ func (c *Changes) Shed(r *Rows, room int64) {
 
 // Append merges later into c and empties later.
 func (c *Changes) Append(later *Changes) {
-	if len(c.last) == 0 {
+	if len(c.last) == 0 && len(later.last) > 0 {
 		*c, *later = *later, *c
 		return
 	}
