@@ -35,7 +35,7 @@ func (s *shard) Apply(view cluster.View, batch cluster.Batch, e cluster.Entry) [
 		panic(fmt.Sprintf("queue: entry %d of shard %d cannot be decoded: %v; "+
 			"another member may be running a newer version", e.Index, s.id, err))
 	}
-	rows := s.recent.Entry(e.Index, view, batch, s.q.shards.activeLeader(s.id) != nil)
+	rows := s.recent.Entry(e.Index, view, batch, false) // the store already holds recent content, without a copy
 	results := s.applier.Apply(rows, rows, e.Index, e.Term, entry)
 	rows.End()
 	records := s.publish(e.Term, entry.Groups, results)

@@ -10,6 +10,7 @@ package batch
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -33,6 +34,9 @@ const (
 	// minBatchSize of them.
 	maxBatchDelay = 5 * time.Millisecond
 	minBatchSize  = 16
+	// After an entry with minYieldSize groups, the goroutines that are ready to run go first, so that their
+	// groups share the next entry. This saves syncs on a busy CPU, and delays nothing on an idle one.
+	minYieldSize = 4
 	// Far is the round-trip time from which entries are pipelined: one starts every 1/entriesPerRoundTrip of a
 	// round trip, with at most maxPipelined in flight.
 	Far                 = 2 * time.Millisecond
@@ -221,6 +225,9 @@ func (w *Writer) writeLoop() {
 			return
 		}
 		w.commit(batch)
+		if len(batch) >= minYieldSize {
+			runtime.Gosched()
+		}
 	}
 }
 
