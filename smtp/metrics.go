@@ -3,6 +3,7 @@ package smtp
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync"
 	"time"
 
@@ -16,14 +17,13 @@ import (
 type meters struct {
 	open        metric.Int64UpDownCounter
 	connections metric.Int64Counter
-	replies     metric.Int64Counter
 	refused     metric.Int64Counter
 	limited     metric.Int64Counter
 	verdicts    metric.Int64Counter
 	feedback    metric.Int64Counter
 	size        metric.Int64Histogram
 	duration    metric.Float64Histogram
-	labels      replyLabels
+	replies     replyCounts
 	// success and refusal are the attributes of accepted and other transactions.
 	success, refusal []metric.RecordOption
 }
@@ -32,7 +32,7 @@ type meters struct {
 func newMeters(m metric.Meter) (*meters, error) {
 	var errs [9]error
 	x := &meters{
-		labels:  replyLabels{made: map[replyKey][]metric.AddOption{}},
+		replies: replyCounts{counts: map[replyKey]int64{}},
 		success: acceptedLabel(true),
 		refusal: acceptedLabel(false),
 	}
@@ -40,8 +40,9 @@ func newMeters(m metric.Meter) (*meters, error) {
 		metric.WithDescription("Open client connections"))
 	x.connections, errs[1] = m.Int64Counter("quorumta_smtp_connections",
 		metric.WithDescription("Inbound connections: served, or the reason for rejection (connections, per_client, memory, files, draining, proxy); by listener, result"))
-	x.replies, errs[2] = m.Int64Counter("quorumta_smtp_replies",
-		metric.WithDescription("SMTP replies sent; DOT is the reply to the end of DATA; by command, class"))
+	_, errs[2] = m.Int64ObservableCounter("quorumta_smtp_replies",
+		metric.WithDescription("SMTP replies sent; DOT is the reply to the end of DATA; by command, class"),
+		metric.WithInt64Callback(x.replies.export))
 	x.refused, errs[3] = m.Int64Counter("quorumta_smtp_refused",
 		metric.WithDescription("Rejected senders, recipients and messages: policy, policy_error, rate, return_path, content, syntax, login, unavailable, cut_off; by reason"))
 	x.size, errs[4] = m.Int64Histogram("quorumta_smtp_message_size_bytes", metric.WithUnit("By"),
@@ -68,7 +69,7 @@ func newMeters(m metric.Meter) (*meters, error) {
 func (x *meters) initCounters() {
 	for _, verb := range []string{"MAIL", "RCPT", "DATA"} {
 		for _, class := range []int{2, 4, 5} {
-			x.replies.Add(context.Background(), 0, x.labels.attributes(replyKey{verb, class})...)
+			x.replies.add(replyKey{verb, class}, 0)
 		}
 	}
 	for _, reason := range []string{"policy", "policy_error", "rate", "return_path", "content", "syntax", "login", "unavailable", "cut_off"} {
@@ -96,37 +97,31 @@ type replyKey struct {
 	class int
 }
 
-// replyLabels caches the attributes of the reply counter, which cost more to build than the count itself. It
-// has one entry per verb and class.
-type replyLabels struct {
-	mu   sync.RWMutex
-	made map[replyKey][]metric.AddOption
+// replyCounts counts replies outside the metrics SDK, in which they took 1% of a node's CPU time.
+type replyCounts struct {
+	mu     sync.Mutex
+	counts map[replyKey]int64
 }
 
-// attributes returns the cached attributes for k, building them on first use.
-func (l *replyLabels) attributes(k replyKey) []metric.AddOption {
-	l.mu.RLock()
-	options := l.made[k]
-	l.mu.RUnlock()
-	if options != nil {
-		return options
+func (r *replyCounts) add(k replyKey, n int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.counts[k] += n
+}
+
+// export implements metric.Int64Callback.
+func (r *replyCounts) export(_ context.Context, o metric.Int64Observer) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for k, n := range r.counts {
+		o.Observe(n, metric.WithAttributes(attribute.String("command", k.verb), attribute.String("class", strconv.Itoa(k.class)+"yz")))
 	}
-	const classes = "012345"
-	class := "?"
-	if k.class < len(classes) {
-		class = classes[k.class:k.class+1] + "yz"
-	}
-	options = []metric.AddOption{metric.WithAttributeSet(attribute.NewSet(
-		attribute.String("command", k.verb), attribute.String("class", class)))}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.made[k] = options
-	return options
+	return nil
 }
 
 // Reply implements wire.Options.Observe.
 func (x *meters) Reply(verb string, code int) {
-	x.replies.Add(context.Background(), 1, x.labels.attributes(replyKey{verb, code / 100})...)
+	x.replies.add(replyKey{verb, code / 100}, 1)
 }
 
 // Refused counts a rejected sender, recipient or message.
