@@ -52,7 +52,8 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 	if len(elsewhere) > 0 {
 		queued := s.queuedPerShard(ctx)
 		for _, i := range elsewhere {
-			out.Shards[i].Queued = queued[out.Shards[i].ID]
+			count, known := queued[out.Shards[i].ID]
+			out.Shards[i].Queued, out.Shards[i].QueuedUnknown = count, !known
 		}
 	}
 	for _, z := range s.node.Zones() {

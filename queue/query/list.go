@@ -294,15 +294,23 @@ func (a *Asker) serveCount(_ context.Context, req countRequest) (countResponse, 
 // Count returns the number of queued messages in all shards, by state.
 func (a *Asker) Count(ctx context.Context) (Totals, error) {
 	var t Totals
-	responses, stale, err := queryAllShards(ctx, a, callCount, a.serveCount, func(shard uint16) countRequest { return countRequest{shard} })
-	t.Stale, t.Shards = stale, map[uint16]uint64{}
-	for i, shard := range a.o.Leaders.Shards() {
-		if i < len(responses) {
-			t.Shards[shard] = responses[i].Total
+	local := func(ctx context.Context, req countRequest) (*countResponse, error) {
+		c, err := a.serveCount(ctx, req)
+		if err != nil {
+			return nil, err
 		}
+		return &c, nil
 	}
-	for _, c := range responses {
-		t.add(c.Totals)
+	responses, stale, err := queryAllShards(ctx, a, callCount, local, func(shard uint16) countRequest { return countRequest{shard} })
+	t.Stale, t.Shards = stale, map[uint16]uint64{}
+	shards := a.o.Leaders.Shards()
+	for i, c := range responses {
+		if c == nil { // no replica responded, so its count is unknown
+			continue
+		}
+		if t.add(c.Totals); i < len(shards) {
+			t.Shards[shards[i]] = c.Total
+		}
 	}
 	return t, err
 }

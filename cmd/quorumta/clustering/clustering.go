@@ -87,7 +87,7 @@ func printStatus(s console.Streams, status *api.Status) error {
 		if leader == "" {
 			leader = "none"
 		}
-		fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%d\t%d\t%s\t%s\n", sh.ID, leader, sh.Term, sh.Commit, sh.Applied, sh.Queued, formatReplicas(sh), formatHeartbeat(sh))
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", sh.ID, leader, formatCounts(sh), formatReplicas(sh), formatHeartbeat(sh))
 		if sh.Stopped != "" {
 			fmt.Fprintf(w, "\tSTOPPED ON THIS NODE: %s\n", sh.Stopped)
 		}
@@ -117,6 +117,19 @@ func printStatus(s console.Streams, status *api.Status) error {
 		return nil
 	}
 	return fmt.Errorf("%w: this node sees no leader for any shard, so no mail is being accepted or delivered; start the nodes that are down", api.ErrNoMajority)
+}
+
+// formatCounts formats a shard's term, commit index, applied index and queue size, with "-" for those that are
+// unknown.
+func formatCounts(sh api.Shard) string {
+	position, queued := "-\t-\t-", "-"
+	if sh.Term > 0 || sh.Applied > 0 {
+		position = fmt.Sprintf("%d\t%d\t%d", sh.Term, sh.Commit, sh.Applied)
+	}
+	if !sh.QueuedUnknown {
+		queued = fmt.Sprint(sh.Queued)
+	}
+	return position + "\t" + queued
 }
 
 // formatHeartbeat formats the shard's heartbeat timeout, or returns "-" if it is unknown.

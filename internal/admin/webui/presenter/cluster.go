@@ -173,6 +173,9 @@ func alertTodo(c Clock, s *api.Status, a *api.Alarm) Todo {
 // shardRow returns the table row of a shard, naming the replicas that are down or lagging.
 func shardRow(s *api.Status, sh *api.Shard) Shard {
 	row := Shard{ID: sh.ID, Leader: sh.Leader, Messages: Count(sh.Queued)}
+	if sh.QueuedUnknown {
+		row.Messages = "unknown"
+	}
 	gone := map[string]bool{}
 	for _, n := range s.Nodes {
 		gone[n.Name] = !n.Alive
