@@ -73,12 +73,28 @@ func (m downSince) alarms(nodes []cluster.NodeStatus, shards []cluster.ShardStat
 			a.Do = fmt.Sprintf("Its work has moved to %s, and it is being removed. Run quorumta cluster status to see its remaining replicas.", joinNames(alive))
 		case spare == 0:
 			a.Do = fmt.Sprintf("Its work has moved to %s. If one more node fails, the cluster loses quorum and stops accepting mail. Restart the node.", joinNames(alive))
+		case slices.ContainsFunc(shards, func(s cluster.ShardStatus) bool { return hasNoSpareVoter(s, alive) }):
+			a.Do = fmt.Sprintf("Its work has moved to %s. If one more node fails, some shards may lose quorum and stop delivering their mail. Restart the node.", joinNames(alive))
 		default:
 			a.Do = fmt.Sprintf("Its work has moved to %s. Restart the node.", joinNames(alive))
 		}
 		all = append(all, a)
 	}
 	return all
+}
+
+// hasNoSpareVoter reports whether the shard needs all of its live voters for a quorum.
+func hasNoSpareVoter(s cluster.ShardStatus, alive []string) bool {
+	voters, up := 0, 0
+	for _, r := range s.Replicas {
+		if !r.Voter {
+			continue
+		}
+		if voters++; slices.Contains(alive, r.Node) {
+			up++
+		}
+	}
+	return up == voters/2+1
 }
 
 // joinNames joins names as "a, b and c".

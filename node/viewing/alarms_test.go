@@ -59,3 +59,17 @@ func TestAlertDoesNotClaimAFailoverForLeaderlessShards(t *testing.T) {
 		}
 	}
 }
+
+func TestAlertWarnsOfAShardWithoutASpareVoter(t *testing.T) {
+	nodes := []cluster.NodeStatus{{Name: "n1", Boot: 1}, {Name: "n2", Alive: true}, {Name: "n3", Alive: true}, {Name: "n4", Alive: true}, {Name: "n5", Alive: true}}
+	for replicas, want := range map[int]bool{3: true, 5: false} {
+		shard := cluster.ShardStatus{ID: 1, Leader: "n2"}
+		for _, n := range nodes[:replicas] {
+			shard.Replicas = append(shard.Replicas, cluster.ReplicaStatus{Node: n.Name, Voter: true})
+		}
+		all := downSince{}.alarms(nodes, []cluster.ShardStatus{shard}, time.Now())
+		if len(all) != 1 || strings.Contains(all[0].Do, "one more node") != want {
+			t.Errorf("%d replicas: alarms() = %+v, want a warning about the next failure: %t", replicas, all, want)
+		}
+	}
+}
