@@ -23,7 +23,7 @@ type scaleCmd struct {
 	Binary   string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
 	Nodes    []int         `help:"Cluster sizes to measure. Each node leads one shard." default:"3,5,9,15"`
 	Replicas int           `help:"Replicas per shard, if there are enough nodes." default:"3"`
-	PerShard float64       `help:"Messages per second for each shard." default:"15"`
+	PerShard float64       `help:"Messages per second for each shard." default:"5"`
 	Rate     float64       `help:"Messages per second for the whole cluster, instead of --per-shard."`
 	Login    bool          `help:"Use the workload of \"bench submit\", with cluster-wide rate limits for each account."`
 	NoSyncs  bool          `help:"Skip the second run under strace that counts syncs."`
@@ -62,9 +62,8 @@ func (c *scaleCmd) measure(ctx context.Context) (reports []cost.Report, err erro
 			if err != nil {
 				return reports, err
 			}
-			if got := r.Result; got.Refused > 0 || !got.Complete() {
-				return reports, fmt.Errorf("%d nodes accepted %d messages, rejected %d, delivered %d and duplicated %d; try a lower rate",
-					nodes, got.Accepted, got.Refused, got.Delivered, got.Copies)
+			if err := checkKeptUp(r.Result); err != nil {
+				return reports, fmt.Errorf("%d nodes: %w; try a lower rate", nodes, err)
 			}
 			fmt.Fprintf(os.Stderr, "round %d, %d nodes: %.2f ms\n", round, nodes, r.Sum.CPU)
 			r.Result.Round = round
@@ -72,6 +71,18 @@ func (c *scaleCmd) measure(ctx context.Context) (reports []cost.Report, err erro
 		}
 	}
 	return reports, nil
+}
+
+// checkKeptUp returns an error unless the cluster relayed the load that was offered. Costs at different loads
+// are not comparable.
+func checkKeptUp(got work.Result) error {
+	if got.Refused > 0 || !got.Complete() {
+		return fmt.Errorf("%d messages were accepted, %d rejected, %d delivered and %d duplicated", got.Accepted, got.Refused, got.Delivered, got.Copies)
+	}
+	if got.AcceptRate < 0.9*got.Cell.Rate {
+		return fmt.Errorf("only %.0f of %.0f messages per second were accepted", got.AcceptRate, got.Cell.Rate)
+	}
+	return nil
 }
 
 // replicasSetting matches the line with which init gives a large cluster five replicas.
