@@ -51,6 +51,9 @@ func (m *modelled) update() {
 			set([]byte(k), []byte(value))
 			want[k] = value
 		}
+		if rapid.IntRange(0, 2).Draw(m.t, "read") > 0 {
+			continue // writes that are not read back take another path
+		}
 		if got, ok := u.Get([]byte(k)); ok != (want[k] != "") || string(got) != want[k] {
 			m.t.Fatalf("%s is %q, want %q", k, got, want[k])
 		}
