@@ -352,3 +352,14 @@ func TestNodeWithoutMapDoesNotReportEmptyQueue(t *testing.T) {
 		t.Errorf("Events() = %v, want ErrNoMap", err)
 	}
 }
+
+// A shard without a reachable replica must not look empty.
+func TestCountOmitsUnreachableShards(t *testing.T) {
+	n := newNodes(t, t.Context())
+	for _, n.down = range []bool{false, true} {
+		totals, err := n.b.Count(t.Context())
+		if _, counted := totals.Shards[1]; counted == n.down || (err != nil) != n.down {
+			t.Errorf("with the replica down = %t, Count() = %v, %v", n.down, totals.Shards, err)
+		}
+	}
+}
