@@ -141,11 +141,7 @@ func (g *Group) open() (*replica, error) {
 	log := &journal.Journal{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: g.pausedForSpace, Needed: g.witnessRetention(&started),
 		Folded: g.o.State.Applied, Uncache: g.o.Entries.Uncache,
 		Installed: func() { r.requestReopen("a snapshot was installed over a longer log") }, Leads: func() bool { return isLeader(started.Load()) }}
-	stable := &stableStore{StableStore: g.o.Entries, disconnect: func(err error) {
-		_ = stream.Close()
-		g.Stop(err)
-	}}
-	if r.raft, err = raft.NewRaft(config, g.fsm, log, stable, r.agent.Store(), r.trans); err != nil {
+	if r.raft, err = raft.NewRaft(config, g.fsm, log, g.newStableStore(stream), r.agent.Store(), r.trans); err != nil {
 		r.agent.Close()
 		_ = r.trans.Close()
 		return nil, fmt.Errorf("cannot start Raft: %w", err)

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"io"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -17,6 +18,14 @@ type stableStore struct {
 	// disconnect closes all of the replica's connections before it returns, and schedules its shutdown.
 	disconnect func(error)
 	failure    atomic.Pointer[error]
+}
+
+// newStableStore returns the stable store of a replica with the given connections.
+func (g *Group) newStableStore(connections io.Closer) *stableStore {
+	return &stableStore{StableStore: g.o.Entries, disconnect: func(err error) {
+		_ = connections.Close()
+		g.Stop(err)
+	}}
 }
 
 // SetUint64 implements raft.StableStore. Raft also uses it for the first step of saving a vote.
