@@ -297,7 +297,6 @@ func TestPipelineEndsWhenLatencyDrops(t *testing.T) {
 		if _, err := p.AppendEntries(entries(0, 1, 10), &raft.AppendEntriesResponse{}); err != nil {
 			t.Fatal(err)
 		}
-		go func() { <-p.Consumer() }()
 		from.rtts.mu.Lock()
 		from.rtts.peers = nil
 		from.rtts.mu.Unlock()
@@ -308,6 +307,9 @@ func TestPipelineEndsWhenLatencyDrops(t *testing.T) {
 		}
 		if took := time.Since(start); took != time.Second {
 			t.Errorf("AppendEntries() returned after %s, want 1s for the pending response", took)
+		}
+		if err := (<-p.Consumer()).Error(); err != nil {
+			t.Errorf("the pending append failed: %v", err)
 		}
 	})
 }
