@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"quorumta/delivery/outcome"
@@ -37,6 +38,7 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	now, rules := a.office.Now(), a.pool.rules.Load()
 	a.Took = a.pool.o.Now().Sub(a.began)
 	a.rememberFailures(verdicts, rules.Retry)
+	a.returnIfRerouted(verdicts)
 	a.Since = a.firstFailure(rules.Retry)
 	a.Pause = a.pool.stalls.pause(&a.Attempt, verdicts)
 	again = rules.Schedule(&a.Attempt, verdicts, now)
@@ -70,6 +72,21 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 		a.hold(thaw.Holder, "stored content is damaged")
 	}
 	return again
+}
+
+// returnIfRerouted turns deferrals and failures into Returned verdicts if an operator has rerouted the message
+// during the attempt. The old route must neither bounce the message nor override the operator's retry.
+func (a *Attempt) returnIfRerouted(verdicts []outcome.Verdict) {
+	negative := func(v outcome.Verdict) bool { return v.What == outcome.Deferred || v.What == outcome.Failed }
+	if !slices.ContainsFunc(verdicts, negative) || !a.office.Rerouted(a.Message) {
+		return
+	}
+	for i, v := range verdicts {
+		if negative(v) {
+			why := mail.Reply{Text: "the message was rerouted during the attempt, which ended with: " + v.Reply.String()}
+			verdicts[i] = outcome.Verdict{Recipient: v.Recipient, What: outcome.Returned, Reply: why}
+		}
+	}
 }
 
 // recordInDoubt marks the attempt as in doubt when no other outcome can be recorded. Otherwise its recipients

@@ -203,6 +203,13 @@ func (o *Leader) Goes(m *state.Message) bool {
 	return state.Goes(v, m)
 }
 
+// Rerouted reports whether an operator has rerouted a message since it was loaded.
+func (o *Leader) Rerouted(m *state.Message) bool {
+	v := o.opt.View(o.shard)
+	defer v.Close()
+	return state.Rerouted(v, m)
+}
+
 // Phase returns the delivery status of recipient n of a queued message.
 func (o *Leader) Phase(id mail.MessageID, n uint32) (state.Phase, bool) {
 	v := o.opt.View(o.shard)

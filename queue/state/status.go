@@ -62,6 +62,12 @@ func Goes(r Reader, m *Message) bool {
 	return ok && !st.held && !s.suspends(st.free) && slices.Equal(st.hosts, m.Hosts)
 }
 
+// Rerouted reports whether a message that was loaded earlier is still queued and has been rerouted since.
+func Rerouted(r Reader, m *Message) bool {
+	st, _, ok := loadStatus(r, m.Accepted.ID)
+	return ok && !slices.Equal(st.hosts, m.Hosts)
+}
+
 // PhaseOf returns the phase of recipient n of a queued message.
 func PhaseOf(r Reader, id mail.MessageID, n uint32) (Phase, bool) {
 	st, _, ok := loadStatus(r, id)
