@@ -60,9 +60,12 @@ func (m downSince) alarms(nodes []cluster.NodeStatus, shards []cluster.ShardStat
 		leaving[n.Name] = n.Leaving
 	}
 	need := (len(dead)+len(alive))/2 + 1
+	led := func(s cluster.ShardStatus) bool { return s.ID != 0 && slices.Contains(alive, s.Leader) }
 	for _, name := range dead {
 		a := api.Alarm{Name: "QuorumtaNodeDown", What: "Node " + name + " is gone", See: "a-node-is-down"}
 		switch spare := len(alive) - need; {
+		case spare < 0 && slices.ContainsFunc(shards, led):
+			a.Urgent, a.Do = true, "Most nodes are down, so some shards have no quorum and their mail is not being delivered. The other shards accept new mail. Restart the node."
 		case spare < 0:
 			a.Urgent, a.Do = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx). Restart the node."
 		case expected[name]:

@@ -73,3 +73,14 @@ func TestAlertWarnsOfAShardWithoutASpareVoter(t *testing.T) {
 		}
 	}
 }
+
+// With fewer replicas than nodes, a shard can keep its quorum although most nodes are down.
+func TestAlertClaimsAnOutageOnlyIfNoShardHasALeader(t *testing.T) {
+	nodes := []cluster.NodeStatus{{Name: "n1", Boot: 1}, {Name: "n2", Boot: 1}, {Name: "n3", Boot: 1}, {Name: "n4", Alive: true}, {Name: "n5", Alive: true}}
+	for leader, want := range map[string]bool{"": true, "n1": true, "n4": false} {
+		all := downSince{}.alarms(nodes, []cluster.ShardStatus{{ID: 1}, {ID: 2, Leader: leader}}, time.Now())
+		if len(all) != 3 || !all[0].Urgent || strings.Contains(all[0].Do, "4xx") != want {
+			t.Errorf("leader %q: alarms() = %+v, want three critical alerts that mention 4xx: %t", leader, all, want)
+		}
+	}
+}
