@@ -60,6 +60,8 @@ var (
 	ErrNoMap = query.ErrNoMap
 	// ErrNoReplica means that no node with a replica of the shard responds.
 	ErrNoReplica = query.ErrNoReplica
+	// ErrIncomplete means that a history may lack its newest events.
+	ErrIncomplete = query.ErrIncomplete
 )
 
 // Options configures a Queue.

@@ -148,17 +148,20 @@ func unary[Q, A any](s *Server, mux *http.ServeMux, method string, f func(contex
 		}, api.ServerOptions()...))
 }
 
-// withCode wraps err with the matching Connect code, unless it already has one.
+// withCode wraps err with the matching Connect code, unless it already has one. The code of a failed RPC to
+// another node does not count, because the client would see only that RPC's error.
 func withCode(err error) error {
 	var already *connect.Error
 	code := connect.CodeInternal
 	switch {
+	case errors.Is(err, cluster.ErrUnreachable), errors.Is(err, queue.ErrIncomplete):
+		code = connect.CodeUnavailable
 	case errors.As(err, &already):
 		return err
 	case errors.Is(err, queue.ErrNotFound):
 		code = connect.CodeNotFound
 	case errors.Is(err, queue.ErrUnavailable), errors.Is(err, queue.ErrUnsettled), errors.Is(err, queue.ErrDiskFull), errors.Is(err, queue.ErrNoMap), errors.Is(err, queue.ErrNoReplica), errors.Is(err, queue.ErrNoteHere),
-		errors.Is(err, cluster.ErrNotLeader), errors.Is(err, cluster.ErrUnknownOutcome), errors.Is(err, cluster.ErrUnreachable), errors.Is(err, context.DeadlineExceeded):
+		errors.Is(err, cluster.ErrNotLeader), errors.Is(err, cluster.ErrUnknownOutcome), errors.Is(err, context.DeadlineExceeded):
 		code = connect.CodeUnavailable
 	case errors.Is(err, queue.ErrStale), errors.Is(err, queue.ErrTooNew), errors.Is(err, queue.ErrRefused), errors.Is(err, queue.ErrNotResent):
 		code = connect.CodeFailedPrecondition

@@ -27,7 +27,7 @@ type Client struct {
 
 // ErrNoMajority is wrapped by errors that occur because the cluster cannot currently reach a decision. The
 // same request may succeed later.
-var ErrNoMajority = errors.New("the cluster has no quorum or is still electing a leader")
+var ErrNoMajority = errors.New("the cluster has no quorum or is still electing a leader, or a node is unreachable")
 
 // DialSocket returns a client for the admin socket at path. It connects on first use.
 func DialSocket(path string) *Client {
