@@ -65,14 +65,11 @@ func TestBackupThroughPipes(t *testing.T) {
 	if status != 0 || !strings.Contains(summary, "verified") {
 		t.Fatalf("cluster backup - exited with status %d: %s", status, summary)
 	}
-	for input, want := range map[string]string{backup: "1 queued messages", backup[:len(backup)-1]: "exit status 1"} {
+	for input, want := range map[string]string{backup: "1 queued messages", backup[:len(backup)-1]: "standard input: the backup is damaged"} {
 		inspect := exec.CommandContext(t.Context(), binary, "cluster", "inspect", "-")
 		inspect.Stdin = strings.NewReader(input)
-		out, err := inspect.Output()
-		if err != nil {
-			out = []byte(err.Error())
-		}
-		if !strings.Contains(string(out), want) {
+		out, err := inspect.CombinedOutput()
+		if !strings.Contains(string(out), want) || (err == nil) != (input == backup) {
 			t.Errorf("cluster inspect of %d of %d bytes: %s, want %q", len(input), len(backup), out, want)
 		}
 	}

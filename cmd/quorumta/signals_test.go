@@ -140,27 +140,42 @@ func metricsOf(t *testing.T, n *proc.Node) string {
 	return string(text)
 }
 
-// A node that is serving a backup still exits cleanly and in time, and the backup command fails.
-func TestNodeStopsCleanlyDuringBackup(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, proc.Options{Nodes: 1, Smarthost: "127.0.0.1:9"})
-	n := c.Nodes[0]
+// startSlowBackup starts a node and a backup command that takes over a minute to write file.
+func startSlowBackup(t *testing.T) (n *proc.Node, reader *exec.Cmd, file string) {
+	t.Helper()
+	n = startCluster(t, proc.Options{Nodes: 1, Smarthost: "127.0.0.1:9"}).Nodes[0]
 	large := strings.Repeat(strings.Repeat("0123456789", 7)+"\r\n", 40_000)
 	for range 3 {
 		if err := submit(n.SMTP, "me@client.example", "a@last.example", "Subject: x\r\n\r\n"+large); err != nil {
 			t.Fatal(err)
 		}
 	}
-	file := filepath.Join(t.TempDir(), "backup")
-	reader := exec.Command(binary, "cluster", "backup", file, "--rate", "100KB", "--config", n.Config)
+	file = filepath.Join(t.TempDir(), "backup")
+	reader = exec.Command(binary, "cluster", "backup", file, "--rate", "100KB", "--config", n.Config)
 	if err := reader.Start(); err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = reader.Process.Kill() }()
+	t.Cleanup(func() { _ = reader.Process.Kill() })
 	waitFor(t, "the backup to begin", func(context.Context) bool {
 		info, err := os.Stat(file + ".partial")
 		return err == nil && info.Size() > 0
 	})
+	return n, reader, file
+}
+
+func TestInterruptedBackupIsAuditedAsFailed(t *testing.T) {
+	t.Parallel()
+	n, reader, _ := startSlowBackup(t)
+	_, _ = reader.Process.Kill(), reader.Wait()
+	waitFor(t, "the audit log to show the failure", func(context.Context) bool {
+		return strings.Contains(must(t, "audit", "backup", "--config", n.Config), ", failed: ")
+	})
+}
+
+// A node that is serving a backup still exits cleanly and in time, and the backup command fails.
+func TestNodeStopsCleanlyDuringBackup(t *testing.T) {
+	t.Parallel()
+	n, reader, file := startSlowBackup(t)
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := n.Stop(ctx); err != nil {

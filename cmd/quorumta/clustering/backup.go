@@ -10,6 +10,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -188,4 +189,12 @@ func seekableInput(name string) (path string, release func(), err error) {
 		return "", nil, errors.Join(fmt.Errorf("cannot copy standard input to %s (set TMPDIR to use another directory): %w", os.TempDir(), err), f.Close())
 	}
 	return fmt.Sprintf("/proc/self/fd/%d", f.Fd()), func() { _ = f.Close() }, nil
+}
+
+// withInputName replaces the temporary path from seekableInput with "standard input" in an error.
+func withInputName(err error, name, path string) error {
+	if name == path {
+		return err
+	}
+	return errors.New(strings.ReplaceAll(err.Error(), path, "standard input"))
 }

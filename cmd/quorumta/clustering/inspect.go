@@ -26,7 +26,7 @@ func (c *inspectCmd) Run(ctx context.Context, s console.Streams) error {
 	defer release()
 	b, err := inspect.Open(path)
 	if err != nil {
-		return err
+		return withInputName(err, c.File, path)
 	}
 	defer b.Close()
 	all, err := b.Summary(ctx)

@@ -28,7 +28,7 @@ func (c *restoreCmd) Run(s console.Streams) error {
 	defer release()
 	r, err := salvage.Restore(f, path, console.Version(), func(what string) { fmt.Fprintln(s.Err, what) })
 	if err != nil {
-		return err
+		return withInputName(err, c.File, path)
 	}
 	if c.JSON {
 		return console.PrintJSON(s.Out, r)
