@@ -105,6 +105,10 @@ func TestRejectionsStatisticsAndAuditLogAreRecorded(t *testing.T) {
 	if _, said, _ := command(t, "search", "is:refused", "--config", second.Config); !strings.Contains(said, "may be incomplete: cannot list the rejections recorded by n1") {
 		t.Errorf("search is:refused printed %s, want a warning about the dead node", said)
 	}
+	waitFor(t, "top to warn about the dead node", func(context.Context) bool {
+		_, said, _ := command(t, "top", "--config", second.Config)
+		return strings.Contains(said, "these nodes are down: n1")
+	})
 	eventually(t, second, "events", "--since", "1h")
 	mustFail(t, 1, "rejections recorded by n1", "events", "--refused", "--config", second.Config)
 }

@@ -134,6 +134,11 @@ func (s *Server) top(ctx context.Context, q *api.TopRequest) (*api.Top, error) {
 		return nil, err
 	}
 	out := &api.Top{Rows: []api.TopRow{}, Since: api.Time{Time: totals.Since}, AsOf: api.Time{Time: totals.AsOf}, Partial: totals.Partial}
+	for _, n := range s.node.Nodes() {
+		if !n.Alive {
+			out.Down = append(out.Down, n.Name)
+		}
+	}
 	for name, r := range totals.Now {
 		row := api.TopRow{Name: name, Counts: countsOf(r)}
 		if totals.Before != nil {

@@ -149,7 +149,11 @@ func printSearchResult(s console.Streams, found *api.Search, now time.Time) erro
 		if len(found.Understood) > 0 {
 			looked = strings.Join(found.Understood, ", and ")
 		}
-		fmt.Fprintf(s.Err, "no messages found; searched for %s; %s\n", looked, since)
+		scope := ""
+		if len(found.Missing) > 0 {
+			scope = " in the available data"
+		}
+		fmt.Fprintf(s.Err, "no messages found%s; searched for %s; %s\n", scope, looked, since)
 	}
 	return nil
 }

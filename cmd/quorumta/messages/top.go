@@ -34,6 +34,9 @@ func (c *Top) Run(ctx context.Context, s console.Streams) error {
 	if c.JSON {
 		return console.PrintJSON(s.Out, top)
 	}
+	if len(top.Down) > 0 {
+		defer fmt.Fprintln(s.Err, "the counts may be too low, because these nodes are down:", strings.Join(top.Down, ", "))
+	}
 	if len(top.Rows) == 0 {
 		fmt.Fprintf(s.Err, "no mail was recorded for any %s since %s\n", c.By, formatShortTime(top.Since.Local(), time.Now()))
 		return nil

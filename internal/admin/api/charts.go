@@ -87,6 +87,8 @@ type Top struct {
 	// Names is the number of names before the limit was applied. Partial is as in Chart.
 	Names   int  `json:"names"`
 	Partial bool `json:"partial,omitempty"`
+	// Down lists the members that are unresponsive. Mail that only they have counted is not included.
+	Down []string `json:"down,omitempty"`
 }
 
 // TopRow holds the counts of one name. Before covers the previous hour or day, and is absent for a week.
