@@ -52,12 +52,12 @@ func (f Fault) Takeover(s *sink.Sink, acked map[string]load.Record) float64 {
 
 // LongestWait returns the most seconds that one message took from its first attempt to its outcome, among those
 // in progress between the fault and until. It leaves out messages that were first offered to a victim, because
-// they wait for their client's timeout. It is negative if there was no message.
+// they wait for their client's timeout, and those without a start time. It is negative if there was no message.
 func (f Fault) LongestWait(records []load.Record, until time.Time) float64 {
 	longest := -1.0
 	for _, r := range records {
 		toVictim := slices.ContainsFunc(f.Victims, func(v *proc.Node) bool { return v.SMTP == r.First })
-		if !toVictim && r.At.After(f.At) && r.Began.Before(until) {
+		if !toVictim && !r.Began.IsZero() && r.At.After(f.At) && r.Began.Before(until) {
 			longest = max(longest, r.At.Sub(r.Began).Seconds())
 		}
 	}

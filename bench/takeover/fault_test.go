@@ -17,6 +17,7 @@ func TestLongestWait(t *testing.T) {
 		{First: "other", Began: at(99), At: at(102)},
 		{First: "victim", Began: at(101), At: at(108)},
 		{First: "other", Began: at(111), At: at(119)},
+		{At: at(105)},
 	}
 	if got := f.LongestWait(records, at(110)); got != 3 {
 		t.Errorf("LongestWait() = %v, want 3", got)
