@@ -145,7 +145,7 @@ func (st *State) resolveRow(row []byte) ([]byte, bool) {
 	}
 	v, err := st.store.large.Value(row)
 	if err != nil {
-		panic(st.store.failRead("state", st.shard, fmt.Errorf("error reading the shard's data: %w", err)))
+		panic(st.store.awaitFatal(st.store.failRead("state", st.shard, fmt.Errorf("error reading the shard's data: %w", err))))
 	}
 	return v, true
 }
@@ -170,7 +170,7 @@ func (st *State) snapshot() (*pebble.Snapshot, *rows.Head, error) {
 func mustGet(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
 	v, ok, err := s.large.Get(r, key)
 	if err != nil {
-		panic(s.failRead("state", rows.ShardOf(key), fmt.Errorf("error reading the shard's data: %w", err)))
+		panic(s.awaitFatal(s.failRead("state", rows.ShardOf(key), fmt.Errorf("error reading the shard's data: %w", err))))
 	}
 	return v, ok
 }
@@ -179,6 +179,6 @@ func mustGet(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
 // mustGet does.
 func mustScan(s *Store, r pebble.Reader, from, to []byte, f func(key, value []byte) bool) {
 	if err := s.large.Scan(r, from, to, f); err != nil {
-		panic(s.failRead("state", rows.ShardOf(from), fmt.Errorf("error reading the shard's data: %w", err)))
+		panic(s.awaitFatal(s.failRead("state", rows.ShardOf(from), fmt.Errorf("error reading the shard's data: %w", err))))
 	}
 }

@@ -86,9 +86,10 @@ type Store struct {
 
 // failure records that the store has failed.
 type failure struct {
-	cause  atomic.Pointer[error] // why the store is dead; nil until then
-	dead   chan struct{}         // closed when cause is set
-	wedged atomic.Bool           // a commit panicked, so Pebble's lock is never released
+	cause   atomic.Pointer[error] // why the store is dead; nil until then
+	dead    chan struct{}         // closed when cause is set
+	handled chan struct{}         // closed when Options.Fatal has returned
+	wedged  atomic.Bool           // a commit panicked, so Pebble's lock is never released
 }
 
 // openShards holds the logs and states that have been opened.
@@ -122,7 +123,7 @@ func Open(o Options) (*Store, error) {
 	}
 	s := &Store{
 		o:          o,
-		failure:    failure{dead: make(chan struct{})},
+		failure:    failure{dead: make(chan struct{}), handled: make(chan struct{})},
 		openShards: openShards{states: map[uint16]*State{}, logs: map[uint16]*Log{}},
 	}
 	for _, dir := range []string{"log", "state", "bulk", "snapshots", "marks", "damaged"} {
@@ -231,10 +232,18 @@ func (s *Store) Err() error {
 func (s *Store) fail(err error) error {
 	if s.cause.CompareAndSwap(nil, &err) {
 		close(s.dead)
+		defer close(s.handled)
 		s.o.Log.Error("storage failed; the node must stop", "err", err)
 		s.o.Fatal(err)
 	}
 	return s.Err()
+}
+
+// awaitFatal waits until Options.Fatal has returned, and returns err, which must come from fail. Code that is
+// about to panic calls it, so that it does not crash a process that another goroutine is already shutting down.
+func (s *Store) awaitFatal(err error) error {
+	<-s.handled
+	return err
 }
 
 // commit commits a batch and closes it.

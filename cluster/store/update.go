@@ -109,7 +109,7 @@ func (u *Update) indexedBatch() *pebble.Batch {
 // must fails the store and panics on err, which an in-memory batch should never return.
 func (u *Update) must(err error) {
 	if err != nil {
-		panic(u.state.store.fail(fmt.Errorf("error writing the shard's data: %w", err)))
+		panic(u.state.store.awaitFatal(u.state.store.fail(fmt.Errorf("error writing the shard's data: %w", err))))
 	}
 }
 

@@ -31,7 +31,7 @@ func (st *State) View() *View {
 	v := &View{store: st.store, state: st, shard: st.shard, snap: snap, epoch: epoch}
 	switch {
 	case err != nil:
-		panic(st.store.fail(err))
+		panic(st.store.awaitFatal(st.store.fail(err)))
 	case h == nil: // new
 		h = &rows.Head{Cluster: st.head.Load().Cluster}
 	case h.Restoring:
