@@ -15,7 +15,8 @@ type Options struct {
 	Binary string
 	// Old is an older binary to upgrade from. If it is empty, that fault is skipped.
 	Old string
-	// Dir receives configurations and logs, and is kept. The default is a temporary directory.
+	// Dir receives configurations and logs, and is kept. The default is a temporary directory, which is kept
+	// until the next run only if a round fails.
 	Dir string
 	// Month runs the scenario described in month.go. Faults then selects among its rounds.
 	Month bool

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 )
 
-// Run injects the faults in turn, passes progress lines to logLine, and always cleans up. The error reports a
-// failure of the test environment or of ctx. Failures of the cluster are in the report.
+// Run injects the faults in turn, passes progress lines to logLine, and stops all that it started. The error
+// reports a failure of the test environment or of ctx. Failures of the cluster are in the report.
 func Run(ctx context.Context, o Options, logLine func(string)) (report Report, err error) {
 	o = o.withDefaults()
 	report = Report{Seed: o.Seed, Nodes: o.Nodes, Rate: o.Rate, For: o.For.Seconds()}
@@ -26,7 +26,13 @@ func Run(ctx context.Context, o Options, logLine func(string)) (report Report, e
 		if dir, err = os.MkdirTemp("", fmt.Sprintf("%s%d-", tempPrefix, os.Getpid())); err != nil {
 			return report, err
 		}
-		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+		defer func() {
+			if report.OK() {
+				err = errors.Join(err, os.RemoveAll(dir))
+			} else {
+				logLine("the nodes' logs stay in " + dir + " until the next run")
+			}
+		}()
 	}
 	if dir, err = filepath.Abs(dir); err != nil {
 		return report, err
