@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"time"
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/disk"
@@ -160,7 +161,8 @@ func (n *Node) pausedForSpace(shard ShardID) bool {
 func (n *Node) checkLeaderReachable(shard ShardID) error {
 	r, open := localOf(n).replicas.Get(shard)
 	if leader := n.Leader(shard); leader != n.o.Name {
-		if !n.isResponsive(leader) || open && r.LeaderFailed() {
+		// A replica that has just started suspects its leader late or not at all, so silence counts too.
+		if !n.isResponsive(leader) || open && (r.LeaderFailed() || r.Silent(time.Second) && n.peers.Overdue(leader)) {
 			return fmt.Errorf("the shard has no reachable leader%.0w", ErrNotLeader)
 		}
 		return nil

@@ -33,3 +33,26 @@ func TestPartitionedNodeNoticesWithinOneSecond(t *testing.T) {
 		})
 	}
 }
+
+// A node that has just restarted may know the leader only from a status poll, or still have a long heartbeat
+// timeout. It must notice a partition as soon as any other node.
+func TestRestartedNodeNoticesPartitionWithinOneSecond(t *testing.T) {
+	inWorld(t, 3, 1, func(w *world) {
+		w.put(1, "a=1")
+		w.within(20*time.Second, "n1 leads", func() bool { return w.leader(1) == "n1" })
+		w.kill("n3")
+		time.Sleep(3 * time.Second)
+		w.start("n3")
+		for deadline := time.Now().Add(10 * time.Second); w.node("n3").Accepting(1) != nil; time.Sleep(time.Millisecond) {
+			if time.Now().After(deadline) {
+				w.t.Fatal("n3 does not accept mail after its restart")
+			}
+		}
+		w.net.Cut("n3", "n1")
+		w.net.Cut("n3", "n2")
+		time.Sleep(time.Second + 10*time.Millisecond) // packets in flight still arrive
+		if w.node("n3").Accepting(1) == nil {
+			w.t.Error("Accepting() = nil a second after the partition, want an error")
+		}
+	})
+}

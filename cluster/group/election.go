@@ -173,6 +173,12 @@ func (g *Group) LeaderFailed() bool {
 	return s != nil && r.stillSuspects(s)
 }
 
+// Silent reports whether this replica has not heard from a leader for at least d.
+func (g *Group) Silent(d time.Duration) bool {
+	r, err := g.replica()
+	return err == nil && time.Since(r.raft.LastContact()) >= d
+}
+
 // Suspect returns the leader that has failed to respond to this replica within the last two heartbeat
 // timeouts, or "".
 func (g *Group) Suspect() raft.ServerID {
