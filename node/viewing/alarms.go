@@ -65,7 +65,7 @@ func (m downSince) alarms(nodes []cluster.NodeStatus, shards []cluster.ShardStat
 		a := api.Alarm{Name: "QuorumtaNodeDown", What: "Node " + name + " is gone", See: "a-node-is-down"}
 		switch spare := len(alive) - need; {
 		case spare < 0 && slices.ContainsFunc(shards, led):
-			a.Urgent, a.Do = true, "Most nodes are down, so some shards have no quorum and their mail is not being delivered. The other shards accept new mail. Restart the node."
+			a.Urgent, a.Do = true, "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one, and restart the node."
 		case spare < 0:
 			a.Urgent, a.Do = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx). Restart the node."
 		case expected[name]:

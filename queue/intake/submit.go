@@ -179,7 +179,7 @@ func (n *Intake) abandon(ctx context.Context, g event.Group) error {
 		}
 		if !clock.Pause(ctx, retryDelay(began)) {
 			n.meters.unsettled.Add(ctx, 1)
-			n.o.Log.Error("unsettled", "id", a.ID, "from", a.Envelope.From.String(), "client", a.Client.IP, "error", fmt.Errorf("cannot withdraw the message: %w", v.Err))
+			n.o.Log.Error("unsettled", "id", a.ID, "from", a.Envelope.From.String(), "client", a.Client.IP, "step", "withdrawing the message", "error", v.Err)
 			n.o.Clients.Keep(a)
 			return ErrUnsettled
 		}
