@@ -57,8 +57,7 @@ func (g *testPeers) kill(net *sim.Network, b *testReplica, closing int) {
 	g.dead, g.closing = b.o.Self, closing
 	g.mu.Unlock()
 	net.Crash(b.name)
-	b.stop()
-	b.stop = nil
+	b.halt()
 }
 
 // withPeers runs f with three running replicas that share a testPeers. They do not elect early.

@@ -111,6 +111,10 @@ func inBubble(t *testing.T, count int, f func(t *testing.T, net *sim.Network, al
 			all = append(all, newInitialMember(t, net, name, names, vfs.NewCrashableMem()))
 		}
 		f(t, net, all)
+		// A running replica may read the state of the others, so no store closes before all have stopped.
+		for _, b := range all {
+			b.halt()
+		}
 		for _, b := range all {
 			b.end()
 		}
@@ -178,7 +182,7 @@ func newMember(t *testing.T, net *sim.Network, name string, names, founders []st
 	return b
 }
 
-// run starts the replica and its port. end stops them.
+// run starts the replica and its port.
 func (b *testReplica) run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -198,11 +202,17 @@ func (b *testReplica) run() {
 	}
 }
 
-func (b *testReplica) end() {
+// halt stops the replica and its port, if they are running.
+func (b *testReplica) halt() {
 	if b.stop != nil {
 		b.stop()
 		b.stop = nil
 	}
+}
+
+// end stops the replica and closes its store.
+func (b *testReplica) end() {
+	b.halt()
 	if b.store != nil {
 		if err := b.store.Close(); err != nil {
 			b.t.Error(err)

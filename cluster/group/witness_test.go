@@ -36,9 +36,6 @@ func withWitness(t *testing.T, f func(t *testing.T, net *sim.Network, g *testPee
 // applied implements Options.Applied by reading the other replica's state.
 func (g *testPeers) applied(id raft.ServerID) (uint64, bool) {
 	i := slices.IndexFunc(g.all, func(b *testReplica) bool { return b.o.Self == id })
-	if g.all[i].store == nil {
-		return 0, false
-	}
 	index, _ := g.all[i].o.State.Applied()
 	return index, true
 }
