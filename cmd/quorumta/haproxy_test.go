@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"quorumta/bench/netns"
+	"quorumta/bench/proc"
 	"quorumta/bench/sink"
 	"quorumta/bench/trial"
 	"quorumta/internal/test/testenv"
@@ -172,7 +173,7 @@ func (c *balancedCluster) acceptedCount() int {
 }
 
 // outage runs fail, waits until HAProxy avoids node i and mail flows without it, and then runs repair and waits
-// for the node's return. It returns the periods that end when fail has returned, and when HAProxy has reacted.
+// for the cluster to recover. It returns the periods that end when fail has returned, and when HAProxy has reacted.
 func (c *balancedCluster) outage(i int, fail, repair func() error) (failing, undetected period) {
 	c.t.Helper()
 	began := time.Now()
@@ -188,7 +189,27 @@ func (c *balancedCluster) outage(i int, fail, repair func() error) (failing, und
 		c.t.Fatal(err)
 	}
 	c.awaitState(i, "UP")
+	c.awaitRecovery(c.Cluster.Nodes[(i+1)%len(c.Cluster.Nodes)])
+	c.t.Logf("node %d failed at %s and had recovered at %s", i+1, began.UTC().Format(time.StampMilli), time.Now().UTC().Format(time.StampMilli))
 	return failing, undetected
+}
+
+// awaitRecovery waits until every node sees that all replicas have caught up with survivor. A node is ready as
+// soon as it reaches one peer, so a fault that followed at once could leave it without a quorum.
+func (c *balancedCluster) awaitRecovery(survivor *proc.Node) {
+	c.t.Helper()
+	var then proc.Status
+	if err := survivor.Query(c.t.Context(), &then, "cluster", "status"); err != nil {
+		c.t.Fatal(err)
+	}
+	nodes := c.Cluster.Nodes
+	for _, observer := range nodes {
+		waitFor(c.t, observer.Name+" to see all replicas catch up", func(ctx context.Context) bool {
+			var now proc.Status
+			return observer.Query(ctx, &now, "cluster", "status") == nil && now.Missing(len(nodes), len(nodes)) == "" &&
+				!slices.ContainsFunc(nodes, func(n *proc.Node) bool { return now.Behind(then, n.Name) != "" })
+		})
+	}
 }
 
 // Each node in turn is restarted, killed, and partitioned from the other nodes but not from HAProxy. A restart
