@@ -13,7 +13,7 @@ func TestPublishedRunHasEveryCell(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := work.Plan{Rounds: 3, Cells: otherCells()}
+	p := work.Plan{Rounds: 4, Cells: otherCells()}
 	for _, with := range []string{"", "equal load", "rules and logins", "everything on"} {
 		c := fullLoad()
 		c.With = with
@@ -22,7 +22,7 @@ func TestPublishedRunHasEveryCell(t *testing.T) {
 	if err := checkAllMeasured([]work.Plan{p}, kept); err != nil {
 		t.Error(err)
 	}
-	if err := checkAllMeasured([]work.Plan{p}, kept[1:]); err == nil || !strings.Contains(err.Error(), "10 KB × 50: only 2 of 3 rounds") {
-		t.Errorf("checkAllMeasured without the first result = %v, want an error about 2 of 3 rounds", err)
+	if err := checkAllMeasured([]work.Plan{p}, kept[1:]); err == nil || !strings.Contains(err.Error(), "10 KB × 50: only 3 of 4 rounds") {
+		t.Errorf("checkAllMeasured without the first result = %v, want an error about 3 of 4 rounds", err)
 	}
 }
