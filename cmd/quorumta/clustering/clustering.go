@@ -213,9 +213,14 @@ func leaderlessShards(shards []api.Shard) (ids []uint16) {
 }
 
 // formatReplicas lists a shard's replicas with their applied indexes, marking those that are catching up or
-// leaving.
+// leaving. If no replica is known, as for a leaderless shard on other nodes, it lists the assigned nodes.
 func formatReplicas(sh api.Shard) string {
 	var out []string
+	if len(sh.Replicas) == 0 {
+		for _, node := range sh.Wanted {
+			out = append(out, node+"@?")
+		}
+	}
 	for _, r := range sh.Replicas {
 		text := fmt.Sprintf("%s@%d", r.Node, r.Applied)
 		if !r.Voter {

@@ -17,3 +17,11 @@ func TestUnknownCountsAreNotShownAsZero(t *testing.T) {
 		}
 	}
 }
+
+// The operator of a leaderless shard must learn which nodes to restart, even from a node without a replica.
+func TestUnknownReplicasAreNamed(t *testing.T) {
+	shard := api.Shard{Wanted: []string{"n2", "n3", "n4"}}
+	if got, want := formatReplicas(shard), "n2@? n3@? n4@?"; got != want {
+		t.Errorf("formatReplicas(%+v) = %q, want %q", shard, got, want)
+	}
+}
