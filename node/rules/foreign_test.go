@@ -2,6 +2,7 @@ package rules
 
 import (
 	"os"
+	"os/user"
 	"strings"
 	"testing"
 
@@ -10,11 +11,15 @@ import (
 
 // TestTransportsForOtherUsersRequireRoot checks that only an unprivileged process gets errors for them.
 func TestTransportsForOtherUsersRequireRoot(t *testing.T) {
-	f := load(t, t.TempDir(), `transports:
-  - {name: a, maildir: {path: '"/m"', user: nobody}}
-  - {name: b, pipe: {command: [/bin/true], user: nobody}}
+	other := "nobody"
+	if me, err := user.Current(); err == nil && me.Username == other {
+		other = "daemon"
+	}
+	f := load(t, t.TempDir(), strings.ReplaceAll(`transports:
+  - {name: a, maildir: {path: '"/m"', user: OTHER}}
+  - {name: b, pipe: {command: [/bin/true], user: OTHER}}
   - {name: c, lmtp: {}}
-`)
+`, "OTHER", other))
 	if _, err := Transports(f); err != nil {
 		t.Errorf("Transports() = %v, want nil regardless of privileges", err)
 	}
@@ -25,7 +30,7 @@ func TestTransportsForOtherUsersRequireRoot(t *testing.T) {
 		}
 		return
 	}
-	if len(found) != 2 || !strings.Contains(found.Error(), "user nobody") {
-		t.Errorf("Foreign() without root = %v, want 2 errors about user nobody", found)
+	if len(found) != 2 || !strings.Contains(found.Error(), "user "+other) {
+		t.Errorf("Foreign() without root = %v, want 2 errors about user %s", found, other)
 	}
 }

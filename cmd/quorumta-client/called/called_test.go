@@ -64,8 +64,8 @@ func TestCommandLine(t *testing.T) {
 		out, err string
 	}{
 		{"/usr/sbin/sendmail -i bob@x.example", text, 0, "", ""},
-		{"sendmail -i bob@x.example nobody@x.example", text, 0, "", ""},
-		{"sendmail -i nobody@x.example", text, 67, "", "sendmail: <nobody@x.example>: 550 5.1.1 nobody has that name\n"},
+		{"sendmail -i bob@x.example no@x.example", text, 0, "", ""},
+		{"sendmail -i no@x.example", text, 67, "", "sendmail: <no@x.example>: 550 5.1.1 nobody has that name\n"},
 		{"sendmail -i bob@", text, 67, "", "501 5.1.3"},
 		{"sendmail -i -f a..b@@ bob", text, 65, "", "not a mail address"},
 		{"sendmail -i", text, 64, "", "no recipients"},
@@ -75,7 +75,7 @@ func TestCommandLine(t *testing.T) {
 		{"newaliases", "", 0, "", ""},
 		{"exim -N bob", text, 0, "", "delivery bypassed by -N option\n"},
 		{"sendmail -bv bob@x.example", "", 0, "bob@x.example is accepted\n", ""},
-		{"sendmail -bv bob nobody later", "", 2, "nobody is rejected: 550 5.1.1 nobody has that name\nlater cannot be verified now", "some addresses"},
+		{"sendmail -bv bob no later", "", 2, "no is rejected: 550 5.1.1 nobody has that name\nlater cannot be verified now", "some addresses"},
 		{"sendmail -bs", "EHLO x\r\nMAIL FROM:<a@x>\r\nRCPT TO:<c@x.example>\r\nDATA\r\nSubject: x\r\n\r\n..\r\n.\r\nQUIT\r\n", 0, "\r\n221 ", ""},
 	} {
 		status, out, said := h.call(x.line, x.in)

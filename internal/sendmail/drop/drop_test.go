@@ -198,7 +198,7 @@ func TestAccountsDoNotWaitForEachOther(t *testing.T) {
 // deferred.
 func TestPartialForwardDoesNotDuplicate(t *testing.T) {
 	f := Folder(t.TempDir())
-	put(t, f, newMessage("bob", "later", "nobody"))
+	put(t, f, newMessage("bob", "later", "no"))
 	node := &nodetest.Node{Most: 9}
 	for range 3 {
 		if _, err := forwarder(t, f, node).Once(t.Context()); err != nil { // a new forwarder, as after a restart

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// Node is a fake SMTP server. It rejects recipients that start with "no", defers those that start with
+// Node is a fake SMTP server. It rejects the local part "no", defers recipients that start with
 // "later", and accepts the rest. Like a real node, and unlike go-smtp's server, it accepts addresses without a
 // domain.
 type Node struct {
@@ -99,7 +99,7 @@ func (n *Node) serve(c *textproto.Conn) {
 // rcptReply returns the reply to RCPT, given the number of recipients already accepted.
 func (n *Node) rcptReply(to string, have int) string {
 	switch {
-	case strings.HasPrefix(to, "<no"):
+	case strings.HasPrefix(to, "<no@"), strings.HasPrefix(to, "<no>"):
 		return "550-5.1.1 nobody has\r\n550 5.1.1 that name"
 	case strings.HasPrefix(to, "<later"):
 		return "451 4.7.1 later"
