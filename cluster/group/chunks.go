@@ -45,6 +45,9 @@ func (s sharedSnapshots) Pin(ctx context.Context, index uint64) ([]byte, int64, 
 		s.pins.Release(s.shard, m.ID)
 		return nil, 0, fmt.Errorf("the replica of shard %d is inconsistent: its data ends at log entry %d, but its snapshot was taken at entry %d", s.shard, m.Header.Applied, index)
 	}
+	if m.Size() <= fetch.MaxUnchunked {
+		s.pins.Release(s.shard, m.ID) // an open view blocks the reclaimer
+	}
 	encoded, err := m.Encode()
 	return encoded, m.Size(), err
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"quorumta/cluster/group/fetch"
+	"quorumta/cluster/store/transfer"
 	"quorumta/internal/test/sim"
 )
 
@@ -22,7 +24,7 @@ func TestInstalledSnapshotIsReleasedWithoutCompaction(t *testing.T) {
 		if err := l.put("key"); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := l.g.chunks.Pin(t.Context(), 1); err != nil {
+		if _, err := l.g.chunks.pins.Pin(t.Context(), 1, 1, 0, func() transfer.View { return l.g.View() }); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -33,6 +35,27 @@ func TestInstalledSnapshotIsReleasedWithoutCompaction(t *testing.T) {
 		time.Sleep(2 * watchInterval)
 		if l.g.chunks.pins.Pinned(1) {
 			t.Error("the snapshot is still pinned after the followers have reached it")
+		}
+	})
+}
+
+// Raft sends a small snapshot from a view of its own. A pin would block the reclaimer until every follower has
+// caught up, which never happens while one of them is down or needs one snapshot after another.
+func TestSmallSnapshotLeavesNoPin(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*testReplica) {
+		for _, b := range all {
+			b.run()
+		}
+		l := leader(t, all)
+		if err := l.put("key"); err != nil {
+			t.Fatal(err)
+		}
+		_, size, err := l.g.chunks.Pin(t.Context(), 1)
+		if err != nil || size == 0 || size > fetch.MaxUnchunked {
+			t.Fatalf("Pin() = %d bytes, %v; want a small snapshot", size, err)
+		}
+		if l.g.chunks.pins.Pinned(1) {
+			t.Error("the view is still pinned, although no follower will fetch it")
 		}
 	})
 }

@@ -55,7 +55,7 @@ func IsManifest(b []byte) bool { return bytes.HasPrefix(b, []byte(magic)) }
 // Chunks is the storage for both sides of a chunked transfer. It must be safe for concurrent use.
 type Chunks interface {
 	// Pin pins a view of the state that has applied at least index, and returns its manifest and the size of
-	// its data.
+	// its data. A view of at most MaxUnchunked bytes is only measured, since no follower will fetch it.
 	Pin(ctx context.Context, index uint64) (manifest []byte, size int64, err error)
 	// Chunk returns chunk i of the view pinned under id.
 	Chunk(id [16]byte, i int) ([]byte, error)
