@@ -22,19 +22,22 @@ import (
 	"quorumta/internal/sendmail"
 	"quorumta/internal/sendmail/drop"
 	"quorumta/internal/sendmail/submit"
+	"quorumta/internal/system/version"
 	"quorumta/mail"
 )
 
 const usage = `usage: quorumta-client sendmail [OPTIONS] [RECIPIENT …] <MESSAGE
        quorumta-client forward
        quorumta-client postfix [DIRECTORY]
+       quorumta-client version
 
 sendmail  Submit a message from standard input. You can also run this program through a
           link named sendmail, mailq, newaliases, rmail, runq or exim.
 forward   Run in the foreground and send the mail spooled on this host to the nodes.
           Use this on a host that has no node of its own.
 postfix   Submit the mail left in the queue of a stopped Postfix.
-          DIRECTORY defaults to /var/spool/postfix.`
+          DIRECTORY defaults to /var/spool/postfix.
+version   Print the version.`
 
 // program holds the standard streams and the configuration of one invocation.
 type program struct {
@@ -80,6 +83,10 @@ var commandNames = []string{"sendmail", "mailq", "newaliases", "rmail", "runq", 
 // dispatch parses the arguments of the named command, reads the configuration if needed, and runs the selected
 // mode.
 func (p *program) dispatch(ctx context.Context, name string, args []string) (err error) {
+	if name == "version" || name == "--version" {
+		_, err = fmt.Fprintln(p.out, "quorumta-client", version.String())
+		return err
+	}
 	if name != "forward" && name != "postfix" && !slices.Contains(commandNames, name) {
 		return sendmail.Fail(sendmail.Usage, "%s", usage)
 	}

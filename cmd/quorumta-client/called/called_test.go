@@ -72,6 +72,7 @@ func TestCommandLine(t *testing.T) {
 		{"sendmail -Z bob", text, 64, "", "unknown option -Z"},
 		{"quorumta-client sendmail -v bob@x.example", text, 0, "1 recipients accepted", ""},
 		{"quorumta-client", "", 64, "", "usage"},
+		{"quorumta-client version", "", 0, "quorumta-client ", ""},
 		{"newaliases", "", 0, "", ""},
 		{"exim -N bob", text, 0, "", "delivery bypassed by -N option\n"},
 		{"sendmail -bv bob@x.example", "", 0, "bob@x.example is accepted\n", ""},

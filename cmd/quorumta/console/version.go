@@ -1,27 +1,6 @@
 package console
 
-import (
-	"cmp"
-	"runtime/debug"
-)
+import "quorumta/internal/system/version"
 
-var (
-	// release is the version of a release build. deploy/build sets it with the linker's -X flag.
-	release string
-)
-
-// Version returns the release version, or the module version for other builds. The commit
-// follows if the binary was built in a Git checkout.
-func Version() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return cmp.Or(release, "unknown")
-	}
-	version := cmp.Or(release, info.Main.Version)
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
-			return version + " " + s.Value[:12]
-		}
-	}
-	return version
-}
+// Version returns the version of the running binary.
+func Version() string { return version.String() }
