@@ -15,18 +15,17 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"quorumta/internal/test/testenv"
 )
 
-// need skips the test if missing is not nil, or fails it when running as root in CI.
+// need skips the test if missing is not nil, or fails it in CI.
 func need(t *testing.T, missing error) {
 	t.Helper()
-	if missing == nil {
-		return
+	testenv.Root(t, "it injects faults through the kernel")
+	if missing != nil {
+		testenv.Absent(t, missing.Error())
 	}
-	if os.Getenv("CI") == "true" && os.Geteuid() == 0 {
-		t.Fatal(missing)
-	}
-	t.Skip(missing)
 }
 
 func newDisk(t *testing.T) *Disk {

@@ -12,6 +12,8 @@ import (
 
 	"github.com/alecthomas/kong"
 	"golang.org/x/sys/unix"
+
+	"quorumta/internal/test/testenv"
 )
 
 // TestMain lets the shaper process run from the test binary.
@@ -35,15 +37,13 @@ type lab struct {
 
 func newLab(t *testing.T) lab {
 	t.Helper()
+	testenv.Root(t, "it creates network namespaces")
 	if err := Available(); err != nil {
-		if os.Getenv("CI") == "true" && os.Geteuid() == 0 {
-			t.Fatal(err)
-		}
-		t.Skip(err)
+		testenv.Absent(t, err.Error())
 	}
 	l, err := New(t.Context(), []string{"a", "b"})
 	if errors.Is(err, os.ErrPermission) {
-		t.Skip(err)
+		testenv.Absent(t, err.Error())
 	}
 	if err != nil {
 		t.Fatal(err)

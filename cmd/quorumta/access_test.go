@@ -41,17 +41,23 @@ type isolatedCluster struct {
 // namespaceMu is held by the test that is using the network namespaces.
 var namespaceMu sync.Mutex
 
+// requireNamespaces skips the test if network namespaces cannot be created, or fails it in CI.
+func requireNamespaces(t *testing.T) {
+	t.Helper()
+	testenv.Root(t, "it creates network namespaces")
+	if err := netns.Available(); err != nil {
+		testenv.Absent(t, err.Error())
+	}
+}
+
 func startIsolatedCluster(t *testing.T, names ...string) *isolatedCluster {
 	t.Helper()
-	testenv.SkipIfShort(t, "starts nodes")
-	if err := netns.Available(); err != nil {
-		t.Skip(err)
-	}
+	requireNamespaces(t)
 	namespaceMu.Lock() // the namespace names are per process
 	t.Cleanup(namespaceMu.Unlock)
 	lab, err := netns.New(t.Context(), append(names, "outside"))
 	if errors.Is(err, os.ErrPermission) {
-		t.Skip(err)
+		testenv.Absent(t, err.Error())
 	}
 	if err != nil {
 		t.Fatal(err)

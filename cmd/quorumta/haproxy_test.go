@@ -82,15 +82,12 @@ type balancedCluster struct {
 // startBalancedCluster runs the nodes and HAProxy with the shipped configuration until the test ends.
 func startBalancedCluster(t *testing.T) *balancedCluster {
 	haproxy := testenv.Program(t, "haproxy", "haproxy")
-	testenv.SkipIfShort(t, "starts nodes")
-	if err := netns.Available(); err != nil {
-		t.Skip(err)
-	}
+	requireNamespaces(t)
 	namespaceMu.Lock()
 	t.Cleanup(namespaceMu.Unlock)
 	lab, err := netns.New(t.Context(), []string{"n1", "n2", "n3", "lb"})
 	if errors.Is(err, os.ErrPermission) {
-		t.Skip(err)
+		testenv.Absent(t, err.Error())
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -70,9 +70,7 @@ func privatePEM(t *testing.T, key any) string {
 // then rejects the relay, and mail fails over to Google.
 func TestProvidersRecipe(t *testing.T) {
 	t.Parallel()
-	if err := netns.Available(); err != nil {
-		t.Skip(err)
-	}
+	requireNamespaces(t)
 	w := newWorld(t)
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {

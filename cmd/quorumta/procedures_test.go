@@ -123,9 +123,7 @@ func (w *world) collectSpans() *spans {
 // diagnoses and traces a deferred message, replaces a dead node, and restores a backup.
 func TestManualProcedures(t *testing.T) {
 	t.Parallel()
-	if err := netns.Available(); err != nil {
-		t.Skip(err)
-	}
+	requireNamespaces(t)
 	testenv.Program(t, "swaks", "swaks")
 	haproxy := testenv.Program(t, "haproxy", "haproxy")
 	w := newWorld(t)
@@ -187,9 +185,7 @@ func TestManualProcedures(t *testing.T) {
 // TestGettingStarted runs the tutorial, and waits wherever a reader would.
 func TestGettingStarted(t *testing.T) {
 	t.Parallel()
-	if err := netns.Available(); err != nil {
-		t.Skip(err)
-	}
+	requireNamespaces(t)
 	testenv.Program(t, "curl", "curl")
 	const page = "getting-started.md"
 	const failedOver = "until ./quorumta cluster status --config /tmp/q/n2/quorumta.yaml | grep '^n1 .* no ' && " +

@@ -422,9 +422,7 @@ func (w *world) configure(sections string) {
 // TestRecipes runs docs/recipes.md verbatim on machines with their own names and addresses.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
-	if err := netns.Available(); err != nil {
-		t.Skip(err)
-	}
+	requireNamespaces(t)
 	testenv.Program(t, "swaks", "swaks")
 	all := recipes(t)
 	for i := 1; i < len(all); {

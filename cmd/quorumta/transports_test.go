@@ -19,9 +19,7 @@ import (
 // Routers deliver mail to Maildir, mbox, pipe, HTTP and discard transports, and the results are recorded.
 func TestLocalTransports(t *testing.T) {
 	t.Parallel()
-	if os.Getuid() != 0 {
-		t.Skip("needs root: commands do not run as the node's own user then")
-	}
+	testenv.Root(t, "commands do not run as the node's own user")
 	dir := t.TempDir()
 	testenv.Reach(t, dir)
 	nobody, err := user.Lookup("nobody")

@@ -96,9 +96,7 @@ func TestLinksInsideMailboxAreNotFollowed(t *testing.T) {
 }
 
 func TestOnlyRootOwnedMailboxLinkIsFollowed(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.Root(t, "it creates links owned by different users")
 	dir, away := t.TempDir(), t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "them.example"), 0o700); err != nil {
 		t.Fatal(err)

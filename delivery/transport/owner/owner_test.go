@@ -14,9 +14,7 @@ import (
 )
 
 func TestDoSwitchesUserOnlyForItsFunction(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.Root(t, "it switches users")
 	nobody, err := Lookup("nobody")
 	if err != nil {
 		t.Fatal(err)

@@ -259,9 +259,7 @@ func script(t *testing.T, text string) string {
 
 // It must still be able to read the message.
 func TestCommandRunsAsConfiguredUser(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.Root(t, "it runs a command as another user")
 	o := shell(t, `test "$(id -u):$(id -G):$USER:$LOGNAME" = "$1" && grep -q '^x$' || exit 1`, "65534:65534:nobody:nobody")
 	var err error
 	if o.Owner, err = owner.Lookup("nobody"); err != nil {

@@ -16,6 +16,7 @@ import (
 
 	"quorumta/delivery/transport/owner"
 	"quorumta/internal/policy"
+	"quorumta/internal/test/testenv"
 )
 
 // asNode is the environment variable that makes the test binary act as a privileged node. Its value is the
@@ -51,9 +52,7 @@ func TestNodeWithRights(t *testing.T) {
 // TestNoRights checks that a command inherits no capabilities, open files or extra groups from a privileged
 // node.
 func TestNoRights(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.Root(t, "it drops privileges")
 	self, err := os.ReadFile(os.Args[0])
 	if err != nil {
 		t.Fatal(err)
