@@ -15,6 +15,7 @@ TEST := go test -tags $(TAGS) -count=1 -p 2 -timeout 60m
 
 PACKAGES := ./...
 TESTFLAGS :=
+FUZZ := Fuzz
 FUZZTIME := 30s
 SEEDS := 100
 SEED := $(shell date +%s)
@@ -70,13 +71,16 @@ mutations:
 
 # go test can fuzz only one target at a time.
 fuzz:
-	status=0
-	for package in $$(go list -tags $(TAGS) -f '{{.Dir}}' $(PACKAGES)); do
-		for target in $$(grep -ohsP '^func \KFuzz\w*' "$$package"/*_test.go); do
+	status=0 targets=0
+	packages=$$(go list -tags $(TAGS) -f '{{.Dir}}' $(PACKAGES))
+	for package in $$packages; do
+		for target in $$(grep -ohsP '^func \KFuzz\w*' "$$package"/*_test.go | grep -E '$(FUZZ)'); do
 			echo "$$target in $$package"
+			targets=$$((targets + 1))
 			go test -tags $(TAGS) -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$$package" || status=1
 		done
 	done
+	[ $$targets -gt 0 ] || { echo "no fuzz target matches '$(FUZZ)' in $(PACKAGES)" >&2; exit 1; }
 	exit $$status
 
 long:
