@@ -1,14 +1,19 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"io"
+	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store/rows"
 )
@@ -47,4 +52,43 @@ func TestFailedReadsWaitForFatal(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Pebble panics in a background goroutine if it sees an error at the end of a blob file. That must not happen
+// however long the process takes to exit, and neither Close nor Open may wait for the flush.
+func TestFailureAtTheEndOfABlobFileDoesNotPanic(t *testing.T) {
+	mem := vfs.NewCrashableMem()
+	var failing atomic.Bool
+	breakBlobSyncs := errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if failing.Load() && op.Kind == errorfs.OpFileSyncData && strings.HasSuffix(op.Path, ".blob") {
+			return syscall.EIO
+		}
+		return nil
+	})
+	o := options(t, errorfs.Wrap(mem, breakBlobSyncs))
+	o.Fatal = func(error) {}
+	s := openWith(t, o)
+	entry := &raft.Log{Index: 1, Term: 1, Data: bytes.Repeat([]byte("x"), 2*separateFrom)}
+	if err := logOf(t, s).StoreLog(entry); err != nil {
+		t.Fatal(err)
+	}
+	failing.Store(true)
+	if err := s.flushLog(); !errors.Is(err, syscall.EIO) {
+		t.Errorf("flushLog() = %v, want EIO", err)
+	}
+	if err := s.Close(); !errors.Is(err, ErrAbandoned) {
+		t.Errorf("Close() = %v, want ErrAbandoned", err)
+	}
+
+	o.FS = errorfs.Wrap(mem.CrashClone(vfs.CrashCloneCfg{}), breakBlobSyncs)
+	if _, err := Open(o); !errors.Is(err, ErrNoFlush) {
+		t.Errorf("Open() on the failing disk = %v, want ErrNoFlush", err)
+	}
+
+	s = open(t, mem.CrashClone(vfs.CrashCloneCfg{}))
+	defer shut(t, s)
+	var got raft.Log
+	if err := logOf(t, s).GetLog(1, &got); err != nil || !bytes.Equal(got.Data, entry.Data) {
+		t.Errorf("GetLog() after a restart = %d bytes, %v; want the entry", len(got.Data), err)
+	}
 }

@@ -115,8 +115,12 @@ func (s *Store) openOrGiveUp(dir string, o *pebble.Options) (*pebble.DB, error) 
 		o.FileCache.Unref()
 		done <- result{db, err}
 	}()
-	r := <-done
-	return r.db, r.err
+	select {
+	case r := <-done:
+		return r.db, r.err
+	case <-s.wedged:
+		return nil, fmt.Errorf("%w: %w", ErrNoFlush, s.Err())
+	}
 }
 
 // Raise upgrades both databases to the file format of the given cluster format version, which older binaries
@@ -135,11 +139,31 @@ func (s *Store) Raise(level int) error {
 	return nil
 }
 
+// ErrAbandoned means that the store has failed in a way that prevents closing its databases. The directory stays
+// locked until the process exits.
+var ErrAbandoned = errors.New("the databases cannot be closed after the storage failure")
+
 // closePebbles closes whatever openPebbles has opened, even if that failed.
 func (s *Store) closePebbles() (err error) {
-	if s.wedged.Load() { // closing would block forever
-		return errors.Join(s.Err(), s.files.Close())
+	closed := make(chan error, 1)
+	select {
+	case <-s.wedged:
+	default:
+		go func() { closed <- s.closeDatabases() }()
 	}
+	select {
+	case err = <-closed:
+	case <-s.wedged: // closing would block forever
+		err = errors.Join(ErrAbandoned, s.Err())
+	}
+	if s.files != nil {
+		err = errors.Join(err, s.files.Close())
+	}
+	return err
+}
+
+// closeDatabases closes both databases and the bulk files, as far as they are open.
+func (s *Store) closeDatabases() (err error) {
 	if s.state != nil {
 		err = s.closePebble("state", s.state)
 	}
@@ -148,9 +172,6 @@ func (s *Store) closePebbles() (err error) {
 	}
 	if s.large != nil {
 		err = errors.Join(err, s.large.Files.Close())
-	}
-	if s.files != nil {
-		err = errors.Join(err, s.files.Close())
 	}
 	return err
 }

@@ -89,7 +89,10 @@ type failure struct {
 	cause   atomic.Pointer[error] // why the store is dead; nil until then
 	dead    chan struct{}         // closed when cause is set
 	handled chan struct{}         // closed when Options.Fatal has returned
-	wedged  atomic.Bool           // a commit panicked, so Pebble's lock is never released
+	// wedged is closed by wedge when a database can no longer be closed: a commit has panicked with Pebble's
+	// lock held, or a flush or compaction will never end.
+	wedged chan struct{}
+	wedge  func()
 }
 
 // openShards holds the logs and states that have been opened.
@@ -121,9 +124,13 @@ func Open(o Options) (*Store, error) {
 	if o.Level == nil {
 		o.Level = func() int { return math.MaxInt }
 	}
+	wedged := make(chan struct{})
 	s := &Store{
-		o:          o,
-		failure:    failure{dead: make(chan struct{}), handled: make(chan struct{})},
+		o: o,
+		failure: failure{
+			dead: make(chan struct{}), handled: make(chan struct{}),
+			wedged: wedged, wedge: sync.OnceFunc(func() { close(wedged) }),
+		},
 		openShards: openShards{states: map[uint16]*State{}, logs: map[uint16]*Log{}},
 	}
 	for _, dir := range []string{"log", "state", "bulk", "snapshots", "marks", "damaged"} {
@@ -283,7 +290,7 @@ func (s *Store) runCommitStep(what string, step func() error) (err error) {
 	// A commit that runs between a failed sync and its Fatalf panics.
 	defer func() {
 		if r := recover(); r != nil {
-			s.wedged.Store(true)
+			s.wedge()
 			err = s.fail(fmt.Errorf("cannot %s: %v", what, r))
 		}
 	}()

@@ -54,7 +54,12 @@ const (
 
 // commonOptions returns the options shared by both databases. what is "log" or "state".
 func (s *Store) commonOptions(what string, blobs *blobRewrites) *pebble.Options {
-	failed := func(err error) { s.failBackground(what, err) }
+	failed := func(err error) {
+		if errors.Is(err, filesystem.ErrUnfinishedBlob) {
+			defer s.wedge() // afterward, so that those who give up find the cause in Err
+		}
+		s.failBackground(what, err)
+	}
 	o := &pebble.Options{
 		FS:                          filesystem.ReportBlobs(s.o.FS, failed),
 		Cache:                       s.cache,

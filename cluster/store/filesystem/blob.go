@@ -1,19 +1,25 @@
 package filesystem
 
 import (
+	"errors"
+	"fmt"
+	"runtime"
 	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// blobFailureDelay is how long a failed blob file write is blocked, while the node shuts down. Pebble v2.1.7
-// panics on an error at the end of the file, because blob.FileWriter.Close aborts a file that it has just
-// finished.
+// blobFailureDelay is how long a failed blob file write is blocked, because Pebble retries it at once.
 const blobFailureDelay = 10 * time.Second
 
+// ErrUnfinishedBlob marks a failure at the end of a blob file. Pebble v2.1.7 panics on such an error, because
+// blob.FileWriter.Close aborts a file that it has just finished. The failed call therefore never returns, and
+// the database cannot be closed.
+var ErrUnfinishedBlob = errors.New("cannot finish a blob file")
+
 // ReportBlobs returns a file system that calls failed when writing a blob file fails, before Pebble sees the
-// error.
+// error. See also ErrUnfinishedBlob.
 func ReportBlobs(fs vfs.FS, failed func(error)) vfs.FS { return blobReportingFS{fs, failed} }
 
 type blobReportingFS struct {
@@ -54,11 +60,30 @@ func (b reportingBlobFile) SyncData() error { return b.report(b.File.SyncData())
 // Close implements vfs.File.
 func (b reportingBlobFile) Close() error { return b.report(b.File.Close()) }
 
-// report passes a non-nil err to the callback and sleeps for blobFailureDelay. It returns err.
+// report passes a non-nil err to the callback, and returns it after blobFailureDelay if Pebble can handle it.
 func (b reportingBlobFile) report(err error) error {
-	if err != nil {
-		b.failed(err)
-		time.Sleep(blobFailureDelay)
+	if err == nil {
+		return nil
 	}
+	if finishing() {
+		b.failed(fmt.Errorf("%w: %w", ErrUnfinishedBlob, err))
+		select {}
+	}
+	b.failed(err)
+	time.Sleep(blobFailureDelay)
 	return err
+}
+
+// finishing reports whether Pebble's Writable.Finish is among the callers. Nothing else distinguishes the last
+// write to a file from the others.
+func finishing() bool {
+	var callers [32]uintptr
+	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
+	for more := true; more; {
+		var frame runtime.Frame
+		if frame, more = frames.Next(); strings.HasSuffix(frame.Function, "Writable).Finish") {
+			return true
+		}
+	}
+	return false
 }

@@ -5,7 +5,7 @@
 //   - Reserve keeps spare file descriptors for when clients have used up the rest.
 //   - Ballast.FS deletes a reserved file when the disk is full, and retries.
 //   - TimeReads detects hung reads.
-//   - ReportBlobs reports a failed blob file write before Pebble panics.
+//   - ReportBlobs reports a failed blob file write, and keeps Pebble from panicking.
 //   - ForgetBlobs evicts rarely read files from the page cache (log only).
 //   - TimeSyncs measures WAL syncs (log only).
 //   - WriteAhead makes WAL syncs cheaper (log only).

@@ -254,8 +254,12 @@ func (c *Cluster) Stop(name string) {
 		return
 	}
 	c.machines[name].run.Store(nil)
-	if err := p.node.Close(); err != nil && p.fatal.Load() == nil {
+	switch err := p.node.Close(); {
+	case err != nil && p.fatal.Load() == nil:
 		c.log.complain("close %s: %v", name, err)
+	case errors.Is(err, store.ErrAbandoned): // the process exits, which releases its lock
+		c.log.leftBehind.Store(true)
+		c.machines[name].disk = c.machines[name].disk.PowerLoss(100, c.random)
 	}
 	c.net.Crash(name) // close the process's pooled connections
 }
@@ -324,6 +328,9 @@ func (c *Cluster) kill(name string, kept int) {
 		p.gate.drain()
 		if err := p.node.Close(); err != nil { // that disk is never read again
 			c.log.logf("the dead %s was closed: %v", name, err)
+			if errors.Is(err, store.ErrAbandoned) {
+				c.log.leftBehind.Store(true)
+			}
 		}
 	})
 }

@@ -3,7 +3,6 @@ package sim_test
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"quorumta/cluster"
@@ -14,7 +13,7 @@ import (
 func inCluster(t *testing.T, f func(c *Cluster, k *sink, in *load), then func(log *runLog, v verdict), zones ...string) {
 	t.Parallel()
 	log := newRunLog(t)
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, log, func(t *testing.T) {
 		log.begin()
 		defer log.report(t)
 		v := runLoad(t, layout{nodes: 3, zones: zones}, 1, log, func(c *Cluster, k *sink, in *load) {

@@ -100,6 +100,12 @@ func TestFixedSeedsCoverEveryLayout(t *testing.T) {
 func playInVirtualTime(t *testing.T, seed uint64) {
 	began := time.Now()
 	log := newRunLog(t)
+	inVirtualTime(t, log, func(t *testing.T) { play(t, seed, log) })
+	t.Logf("in %.1f s", time.Since(began).Seconds())
+}
+
+// inVirtualTime runs f in a synctest bubble. Only an abandoned store may leave goroutines behind.
+func inVirtualTime(t *testing.T, log *runLog, f func(*testing.T)) {
 	judged := false
 	defer func() {
 		if judged && log.leftBehind.Load() {
@@ -107,10 +113,9 @@ func playInVirtualTime(t *testing.T, seed uint64) {
 		}
 	}()
 	synctest.Test(t, func(t *testing.T) {
-		play(t, seed, log)
+		f(t)
 		judged = true
 	})
-	t.Logf("in %.1f s", time.Since(began).Seconds())
 }
 
 // play runs the schedule for one seed.
