@@ -96,10 +96,14 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 	if addr, err := netip.ParseAddr(name); err == nil {
 		return endpoint{name: unspecifiedToLoopback(addr).String(), port: port}, nil
 	}
-	named := !strings.HasSuffix(name, ".")
+	// Validate the encoding first, because lowercasing replaces invalid bytes.
+	named, valid := !strings.HasSuffix(name, "."), utf8.ValidString(name)
 	name = canonicalHost(name)
-	if strings.ContainsAny(name, " \t/@:,[]%") || strings.Contains("."+name+".", "..") || !utf8.ValidString(name) {
+	if !valid || strings.ContainsAny(name, " \t/@:,[]%") || strings.Contains("."+name+".", "..") {
 		return endpoint{}, fmt.Errorf("host %q: expected name, name:port or [address]:port", text)
+	}
+	if addr, err := netip.ParseAddr(name); err == nil { // an IPv4 address with a trailing dot
+		name, named = unspecifiedToLoopback(addr).String(), false
 	}
 	return endpoint{name: name, port: port, named: named}, nil
 }

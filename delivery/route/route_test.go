@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"quorumta/internal/dns"
 	"quorumta/internal/policy"
@@ -318,7 +319,7 @@ func TestNewRejectsInvalidRouters(t *testing.T) {
 }
 
 func FuzzEndpoint(f *testing.F) {
-	for _, s := range []string{"a:25", "[::1]:25", "::1", "a", "[", ":", "[]:1", "1.2.3.4:0"} {
+	for _, s := range []string{"a:25", "[::1]:25", "::1", "a", "[", ":", "[]:1", "1.2.3.4:0", "a.", "0.0.0.0.", "a\xc2"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
@@ -326,7 +327,11 @@ func FuzzEndpoint(f *testing.F) {
 		if err != nil {
 			return
 		}
+		if strings.ContainsRune(e.name, utf8.RuneError) && !strings.ContainsAny(s, "%") && !strings.Contains(s, string(utf8.RuneError)) {
+			t.Fatalf("parseEndpoint(%q) accepted invalid UTF-8 as %q", s, e.name)
+		}
 		again, err := parseEndpoint(e.String(), 1)
+		again.named = e.named // a trailing dot changes how a name is resolved, but not its destination
 		if err != nil || again != e {
 			t.Fatalf("parseEndpoint(%q) = %v, but its String() parses as %v, %v", s, e, again, err)
 		}
