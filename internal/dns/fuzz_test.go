@@ -39,7 +39,8 @@ func FuzzTextOctets(f *testing.F) {
 	f.Add([]byte("v=STSv1; \"\\\x00\xff\\032"))
 	f.Fuzz(func(t *testing.T, octets []byte) {
 		octets = octets[:min(len(octets), 255)]
-		wire := append([]byte{0, 0, 16, 0, 1, 0, 0, 0, 0, 0, byte(len(octets) + 1), byte(len(octets))}, octets...)
+		size := len(octets) + 1
+		wire := append([]byte{0, 0, 16, 0, 1, 0, 0, 0, 0, byte(size >> 8), byte(size), byte(len(octets))}, octets...)
 		record, _, err := dns.UnpackRR(wire, 0)
 		if err != nil {
 			t.Fatal(err)
