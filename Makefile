@@ -69,7 +69,8 @@ mutations:
 	$(scratch)
 	go test -tags $(TAGS),mutations -count=1 -timeout 60m -run '^TestMutations$$' ./internal/test/sim $(TESTFLAGS)
 
-# go test can fuzz only one target at a time.
+# go test can fuzz only one target at a time. By default it spends up to a minute on minimizing each
+# interesting input, which is longer than the run.
 fuzz:
 	status=0 targets=0
 	packages=$$(go list -tags $(TAGS) -f '{{.Dir}}' $(PACKAGES))
@@ -77,7 +78,7 @@ fuzz:
 		for target in $$(grep -ohsP '^func \KFuzz\w*' "$$package"/*_test.go | grep -E '$(FUZZ)'); do
 			echo "$$target in $$package"
 			targets=$$((targets + 1))
-			go test -tags $(TAGS) -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$$package" || status=1
+			go test -tags $(TAGS) -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1s "$$package" || status=1
 		done
 	done
 	[ $$targets -gt 0 ] || { echo "no fuzz target matches '$(FUZZ)' in $(PACKAGES)" >&2; exit 1; }
