@@ -6,8 +6,10 @@ import (
 	"runtime/debug"
 )
 
-// release is the version of a release build. deploy/build sets it with the linker's -X flag.
-var release string
+var (
+	// release is the version of a release build. deploy/build sets it with the linker's -X flag.
+	release string
+)
 
 // String returns the release version, or the module version for other builds. The commit
 // follows if the binary was built in a Git checkout.
