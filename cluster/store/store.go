@@ -89,8 +89,8 @@ type failure struct {
 	cause   atomic.Pointer[error] // why the store is dead; nil until then
 	dead    chan struct{}         // closed when cause is set
 	handled chan struct{}         // closed when Options.Fatal has returned
-	// wedged is closed by wedge when a database can no longer be closed: a commit has panicked with Pebble's
-	// lock held, or a flush or compaction will never end.
+	// wedge closes wedged. It is called if closing a database would block forever, because a panicking commit
+	// holds Pebble's lock or a flush or compaction cannot end.
 	wedged chan struct{}
 	wedge  func()
 }
