@@ -18,6 +18,10 @@ import (
 // hosts matches the host list of the smarthost router that init generates.
 var hosts = regexp.MustCompile(`(name: smarthost, hosts: )\[[^\]]*\]`)
 
+// reloadResult matches the log line that ends a reload. It is anchored to the start of the message, because
+// the alert for an earlier failed reload has similar wording and can be logged at any time.
+var reloadResult = regexp.MustCompile(`"msg":"configuration (reloaded"|reload failed;)`)
+
 // reload edits a node's configuration, sends SIGHUP and waits for the result. It returns what the node logged
 // meanwhile.
 func reload(t *testing.T, n *proc.Node, edit func(string) string) string {
@@ -36,7 +40,7 @@ func reload(t *testing.T, n *proc.Node, edit func(string) string) string {
 	var said string
 	waitFor(t, "the node to have reloaded", func(context.Context) bool {
 		said = strings.TrimPrefix(logOf(t, n), before)
-		return strings.Contains(said, `"configuration reloaded"`) || strings.Contains(said, "configuration reload failed")
+		return reloadResult.MatchString(said)
 	})
 	return said
 }
