@@ -17,7 +17,11 @@ const (
 )
 
 // controlMachine is the state machine of the control group. It applies changes to the cluster map.
-type controlMachine struct{ node *Node }
+type controlMachine struct {
+	node *Node
+	// applied is the map that the last entry produced, or nil once it is published.
+	applied *control.Map
+}
 
 // Apply implements Machine.
 func (c *controlMachine) Apply(view View, batch Batch, entry Entry) []Result {
@@ -25,8 +29,17 @@ func (c *controlMachine) Apply(view View, batch Batch, entry Entry) []Result {
 	if !ok {
 		return []Result{resultRejected}
 	}
-	c.node.clusterMap.Offer(m)
+	c.applied = &m
 	return []Result{resultApplied}
+}
+
+// Publish implements fold.Publisher. A map is published only after it is stored, so that the content of the
+// items it lists can be read.
+func (c *controlMachine) Publish() {
+	if c.applied != nil {
+		c.node.clusterMap.Offer(*c.applied)
+		c.applied = nil
+	}
 }
 
 // Lead implements Machine.

@@ -168,7 +168,7 @@ func (f *FSM) applyLogs(logs []*raft.Log, answers []any) (err error) {
 		switch place, isCheckpoint := checkpoint.In(l); {
 		case f.o.Machine == nil:
 		case isCheckpoint:
-			u.Commit(applied, term, chain)
+			f.commit(u, applied, term, chain)
 			f.Digests.Note(place, applied, chain, func() checkpoint.View { return f.o.State.View() })
 			u, pending = f.o.State.Update(), false
 		case l.Type == raft.LogCommand:
@@ -187,8 +187,16 @@ func (f *FSM) applyLogs(logs []*raft.Log, answers []any) (err error) {
 		u.Discard()
 		return nil
 	}
-	u.Commit(applied, term, chain)
+	f.commit(u, applied, term, chain)
 	return nil
+}
+
+// commit stores an update, and then lets the machine publish its effects.
+func (f *FSM) commit(u *store.Update, applied, term uint64, chain [32]byte) {
+	u.Commit(applied, term, chain)
+	if p, ok := f.o.Machine.(Publisher); ok {
+		p.Publish()
+	}
 }
 
 // extendDigest returns the running digest after an entry (PROTOCOL 23), the SHA-256 of:

@@ -50,6 +50,13 @@ type Skipper interface {
 	Skipped(view View, batch Batch, entry Entry) []Result
 }
 
+// Publisher is a Machine that announces the effects of entries outside the state. It must not do so in Apply,
+// because other goroutines cannot read the effects until their batch is stored.
+type Publisher interface {
+	// Publish is called from the goroutine that calls Apply, once all effects so far are visible in new views.
+	Publish()
+}
+
 // Restorer is a Machine that is notified when a snapshot has replaced its state, so that it can invalidate its
 // caches.
 type Restorer interface {

@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
+
+	"quorumta/cluster/control"
+	"quorumta/cluster/controller"
+	"quorumta/cluster/group/fold"
+	"quorumta/cluster/store"
+)
+
+// observedMachine calls observe after each entry, before its batch is stored.
+type observedMachine struct {
+	*controlMachine
+	observe func()
+}
+
+func (m observedMachine) Apply(view View, batch Batch, entry Entry) []Result {
+	defer m.observe()
+	return m.controlMachine.Apply(view, batch, entry)
+}
+
+// Whoever sees a new map may read the content of its items immediately, so the map must not be ahead of the
+// stored state.
+func TestMapIsPublishedOnlyAfterItIsStored(t *testing.T) {
+	log := slog.New(slog.DiscardHandler)
+	s, err := store.Open(store.Options{Dir: "d", FS: vfs.NewMem(), MemoryBytes: 8 << 20, Log: log, Fatal: func(err error) { t.Error(err) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	state, err := s.State(0, "c1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	first := control.Found([]control.Member{{Name: "n1", Incarnation: "i1"}}, 1, 1)
+	change, err := control.Change{Events: []control.Event{{Kind: control.Founded, Map: &first}}}.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	node := &Node{clusterMap: newMapCache(control.Map{})}
+	requireVersion := func(when string, want uint64) {
+		view := state.View()
+		defer view.Close()
+		if published, stored := node.Map().Version, controller.Read(view).Version; published != want || stored != want {
+			t.Errorf("%s, version %d is published and version %d is stored, want %d for both", when, published, stored, want)
+		}
+	}
+	fold.New(fold.Options{
+		Machine: observedMachine{&controlMachine{node: node}, func() { requireVersion("during the batch", 0) }},
+		State:   state,
+		Durable: func(uint64) error { return nil },
+		Kept:    func(*raft.Log) (ref store.Ref, kept bool) { return ref, false },
+		Applied: func(time.Duration, int) {},
+		Log:     log,
+	}).Apply(&raft.Log{Index: 1, Term: 1, Type: raft.LogCommand, Data: change})
+	requireVersion("after the batch", 1)
+}
