@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"quorumta/cluster/control"
@@ -30,7 +31,9 @@ func (n *Node) Keep(ctx context.Context, x Item, content []byte, before uint64, 
 	return n.controller.Order(ctx, controller.Order{Act: controller.Keep, Item: &x, Content: content, Index: before, Count: most})
 }
 
-// Content returns an item's content from this node or another one, after verifying its hash.
+// Content returns an item's content from this node or another one, after verifying its hash. Every error wraps
+// ErrNoContent. It also wraps ErrOvertaken if a newer version has replaced the item, which can happen at any time
+// after the caller has read the map. MapChanged then announces the newer version.
 func (n *Node) Content(ctx context.Context, x Item) ([]byte, error) {
 	number := strconv.FormatUint(x.Number, 10)
 	whole := func(content []byte) bool {
@@ -39,17 +42,22 @@ func (n *Node) Content(ctx context.Context, x Item) ([]byte, error) {
 	}
 	content, err := n.localContent(number)
 	for _, other := range n.Nodes() {
-		if err == nil && whole(content) {
-			return content, nil
+		if err == nil && whole(content) || errors.Is(err, ErrOvertaken) {
+			break
 		}
 		if other.Alive && other.Name != n.o.Name {
 			content, err = n.Call(ctx, other.Name, methodContent, []byte(number))
 		}
 	}
-	if err == nil && whole(content) {
+	switch {
+	case err == nil && whole(content):
 		return content, nil
+	case errors.Is(err, ErrOvertaken):
+		err = fmt.Errorf("%w%.0w", ErrOvertaken, ErrNoContent)
+	case !errors.Is(err, ErrNoContent):
+		err = errors.Join(ErrNoContent, err)
 	}
-	return nil, fmt.Errorf("cannot fetch %s version %d: %w", x.Name, x.Number, errors.Join(ErrNoContent, err))
+	return nil, fmt.Errorf("cannot fetch %s version %d: %w", x.Name, x.Number, err)
 }
 
 // localContent returns the content of the item with the given number from this node's replica of the control
@@ -64,9 +72,12 @@ func (n *Node) localContent(number string) ([]byte, error) {
 		return nil, err
 	}
 	defer done()
-	content, ok := controller.Content(view, id)
-	if !ok {
-		return nil, ErrNoContent
+	if content, ok := controller.Content(view, id); ok {
+		return append([]byte(nil), content...), nil
 	}
-	return append([]byte(nil), content...), nil
+	// Use the replica's map, because the node's copy may still list the item.
+	if m := controller.Read(view); m.Version > id && !slices.ContainsFunc(m.Items, func(x Item) bool { return x.Number == id }) {
+		return nil, ErrOvertaken
+	}
+	return nil, ErrNoContent
 }

@@ -14,13 +14,12 @@ import (
 	"quorumta/cluster"
 	"quorumta/cluster/store/backup"
 	"quorumta/internal/admin/api"
-	"quorumta/node/founding/inherited"
 )
 
-// maxTries is the number of attempts to pin a shard, whose leader may change.
+// maxTries is the number of attempts to pin a shard, whose leader may change, or to read the stored items.
 const maxTries = 5
 
-// tryPause is the wait for a new leader between attempts.
+// tryPause is the wait for a new leader or cluster map between attempts.
 const tryPause = 2 * time.Second
 
 // Archive writes backups, and serves the shards that this node leads to backups on other nodes.
@@ -68,7 +67,7 @@ func (a *Archive) addPin() error {
 // Write writes a backup to w at up to rate bytes per second (0 means unlimited). It fails with
 // cluster.ErrNotLeader if a shard has no leader.
 func (a *Archive) Write(ctx context.Context, w io.Writer, rate int64, told func(api.Progress)) error {
-	kept, err := inherited.Encode(a.node.Map(), func(x cluster.Item) ([]byte, error) { return a.node.Content(ctx, x) })
+	kept, err := encodeItems(ctx, a.node)
 	if err != nil {
 		return err
 	}

@@ -240,7 +240,9 @@ func (k *Keeper) reconcile(ctx context.Context, wanted *config.ACME) {
 	}
 	for _, x := range wanted.Certificates {
 		if err := k.fetchFromCluster(ctx, x.Name); err != nil {
-			k.o.Log.Warn("failed to fetch an ACME certificate that another node ordered", "name", x.Name, "error", err)
+			if !errors.Is(err, cluster.ErrOvertaken) { // the next map lists a newer certificate
+				k.o.Log.Warn("failed to fetch an ACME certificate that another node ordered", "name", x.Name, "error", err)
+			}
 			continue
 		}
 		if k.o.Node.Leader(0) == k.o.Node.Name() && k.orderDue(x, time.Now()) {

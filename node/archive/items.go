@@ -1,0 +1,36 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"quorumta/cluster"
+	"quorumta/cluster/control"
+	"quorumta/node/founding/inherited"
+)
+
+// itemSource is the part of a cluster.Node that serves stored items.
+type itemSource interface {
+	Map() control.Map
+	MapChanged() <-chan struct{}
+	Content(context.Context, cluster.Item) ([]byte, error)
+}
+
+// encodeItems returns the cluster's stored items in the backup's format. If an item is replaced while they are
+// being read, as when an OAuth token is renewed, it starts again with the next map.
+func encodeItems(ctx context.Context, node itemSource) (string, error) {
+	for try := 1; ; try++ {
+		changed := node.MapChanged()
+		text, err := inherited.Encode(node.Map(), func(x cluster.Item) ([]byte, error) { return node.Content(ctx, x) })
+		if !errors.Is(err, cluster.ErrOvertaken) || try == maxTries {
+			return text, err
+		}
+		select {
+		case <-changed:
+		case <-time.After(tryPause):
+		case <-ctx.Done():
+			return "", ctx.Err()
+		}
+	}
+}

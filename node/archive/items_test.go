@@ -1,0 +1,44 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"quorumta/cluster"
+	"quorumta/cluster/control"
+	"quorumta/node/founding/inherited"
+)
+
+// renewingSource has one item, which is replaced just before each read until it reaches the version final.
+type renewingSource struct{ number, final uint64 }
+
+func (s *renewingSource) Map() control.Map {
+	return control.Map{Items: []cluster.Item{{Name: "oauth/out", Number: s.number}}}
+}
+
+func (s *renewingSource) MapChanged() <-chan struct{} { return nil }
+
+func (s *renewingSource) Content(_ context.Context, x cluster.Item) ([]byte, error) {
+	s.number = min(s.number+1, s.final)
+	if x.Number != s.number {
+		return nil, cluster.ErrOvertaken
+	}
+	return []byte("token"), nil
+}
+
+func TestBackupRereadsReplacedItems(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		text, err := encodeItems(t.Context(), &renewingSource{number: 1, final: maxTries})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if names, err := inherited.Names(text); err != nil || names["oauth/out"] != 1 {
+			t.Errorf("the backup has the items %v (%v), want one token", names, err)
+		}
+		if _, err := encodeItems(t.Context(), &renewingSource{number: 1, final: maxTries + 1}); !errors.Is(err, cluster.ErrOvertaken) {
+			t.Errorf("encodeItems() with an item that keeps changing = %v, want ErrOvertaken", err)
+		}
+	})
+}
