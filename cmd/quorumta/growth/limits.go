@@ -54,7 +54,7 @@ func limits() []limit {
 		{name: "rspamd's answer", maxBytes: 1 << 20, prefix: "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + `{"action":"reject","symbols":{`, shape: `"A":{},`, suffix: `"B":{}}}`, read: fromRspamd},
 		{name: "a policy service's answer", maxBytes: 16 << 10, shape: "action=a\n", suffix: "\n", read: fromPolicyService},
 		{name: "a policy service's line", maxBytes: 4 << 10, prefix: "action=", shape: "a", suffix: "\n\n", read: fromPolicyService},
-		{name: "Dovecot's line", maxBytes: 16 << 10, prefix: "VERSION\t1\t1\n", shape: "a", suffix: "\nMECH\tPLAIN\nDONE\nFAIL\t1\n", read: fromDovecot},
+		{name: "Dovecot's line", maxBytes: 16 << 10, prefix: "VERSION\t1\t1\n", shape: "a", suffix: "\nMECH\tPLAIN\nDONE\n", read: fromDovecot},
 		{name: "a request", maxBytes: 1 << 20, prefix: `{"query":"`, shape: "a", suffix: `"}`, read: serveRequest},
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"encoding/binary"
 	"io"
@@ -39,7 +40,7 @@ func replyReaders() []reader {
 		{name: "clamd's answers", shapes: hostileShapes, prefix: "stream: ", suffix: " FOUND\x00", read: read(fromClamd)},
 		{name: "rspamd's answers", shapes: []string{`"#":{"score":1},`, `"#":{"score":1,"options":["#"]},`, `"":{},`}, prefix: "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + `{"action":"reject","symbols":{`, suffix: `"a":{}}}`, read: read(fromRspamd)},
 		{name: "answers of policy services", shapes: append([]string{"#=#\n", "action=#\n"}, hostileShapes...), prefix: "action=", suffix: "\n\n", read: read(fromPolicyService)},
-		{name: "Dovecot's answers", shapes: []string{"MECH\t#\n", "\t", "#\t", "#\n", "MECH\tPLAIN\nDONE\n", "OK\t1\t#\n", "FAIL\t1\t#=#\n"}, prefix: "VERSION\t1\t1\n", suffix: "\nMECH\tPLAIN\nDONE\nFAIL\t1\n", read: read(fromDovecot)},
+		{name: "Dovecot's answers", shapes: []string{"MECH\t#\n", "\t", "#\t", "#\n", "MECH\tPLAIN\nDONE\n", "OK\t1\t#\n", "FAIL\t1\t#=#\n"}, prefix: "VERSION\t1\t1\n", suffix: "\nMECH\tPLAIN\nDONE\n", read: read(fromDovecot)},
 		{name: "saslauthd's answers", shapes: hostileShapes, prefix: "\xff\xffNO ", read: read(fromSaslauthd)},
 		{name: "answers of the DNS", shapes: []string{"b MX 1 #.\n", "b MX 1 #.example.\n", "b MX 1 #.example.\n#.example. A 192.0.2.1\n", "b TXT #\n", "b TXT # # #\n"}, read: fromDNS},
 	}
@@ -99,9 +100,19 @@ func fromPolicyService(script io.Reader) error {
 	})
 }
 
-// fromDovecot attempts a login against a Dovecot server that sends the given bytes.
+// fromDovecot attempts a login against a Dovecot server that sends the given bytes, and rejects the login once
+// it is requested. The client reads in the background and would discard an earlier response.
 func fromDovecot(script io.Reader) error {
-	return withScriptedSocket(script, func(path string) error {
+	serve := func(c net.Conn) {
+		_, _ = io.Copy(c, script) // the client may disconnect early
+		for lines := bufio.NewScanner(c); lines.Scan(); {
+			if strings.HasPrefix(lines.Text(), "AUTH\t") {
+				_, _ = io.WriteString(c, "FAIL\t1\n")
+				return
+			}
+		}
+	}
+	return withSocket(serve, func(path string) error {
 		d := login.NewDovecot([]string{path})
 		defer func() { _ = d.Close() }()
 		_, err := d.Check(context.Background(), login.Attempt{Login: "a", Password: "b"})
@@ -119,7 +130,13 @@ func fromSaslauthd(script io.Reader) error {
 
 // withScriptedSocket calls query with the path of a temporary Unix socket whose server sends script to its
 // client.
-func withScriptedSocket(script io.Reader, query func(path string) error) (err error) {
+func withScriptedSocket(script io.Reader, query func(path string) error) error {
+	return withSocket(func(c net.Conn) { _, _ = io.Copy(c, script) }, query) // the client may disconnect early
+}
+
+// withSocket calls query with the path of a temporary Unix socket. Its server calls serve for each client, and
+// then closes its side of the connection.
+func withSocket(serve func(net.Conn), query func(path string) error) (err error) {
 	withTempDir(func(dir string) {
 		path := filepath.Join(dir, "socket")
 		l, e := net.Listen("unix", path)
@@ -133,7 +150,7 @@ func withScriptedSocket(script io.Reader, query func(path string) error) (err er
 				if err != nil {
 					return
 				}
-				_, _ = io.Copy(c, script) // the client may disconnect early
+				serve(c)
 				_ = c.(*net.UnixConn).CloseWrite()
 				_, _ = io.Copy(io.Discard, c)
 				_ = c.Close()
