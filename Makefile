@@ -54,13 +54,19 @@ lint:
 
 # A node that is killed cannot report a race through its exit status, so all reports go to files.
 # The detector slows the long simulations down by a factor of 15 or more; TESTFLAGS=-short=false includes them.
+# Tests that use synctest run on one CPU, because the detector can crash if two timers of one bubble fire in
+# parallel (see https://go.dev/issue/78156). It finds unsynchronized accesses on one CPU as well.
 race: PACKAGES := ./cluster/... ./queue/... ./delivery/... ./smtp/... ./node/...
 race:
 	$(call binary,-race)
 	mkdir -m 1777 "$$dir/races"
 	export GORACE="log_path=$$dir/races/report atexit_sleep_ms=0"
 	status=0
-	$(TEST) -race -short $(PACKAGES) $(TESTFLAGS) || status=1
+	tests=$$(go list -tags $(TAGS) -test -f '{{.ImportPath}} {{join .Deps " "}}' $(PACKAGES))
+	serial=$$(awk 'sub(/\.test$$/, "", $$1) && / testing\/synctest / { print $$1 }' <<<"$$tests")
+	parallel=$$(awk 'sub(/\.test$$/, "", $$1) && !/ testing\/synctest / { print $$1 }' <<<"$$tests")
+	[ -z "$$serial" ] || $(TEST) -race -short -cpu 1 $$serial $(TESTFLAGS) || status=1
+	[ -z "$$parallel" ] || $(TEST) -race -short $$parallel $(TESTFLAGS) || status=1
 	go run -tags $(TAGS) ./bench faults --binary "$$QUORUMTA_BIN" --plain --fault kill-leader || status=1
 	[ -z "$$(ls "$$dir/races")" ] || { cat "$$dir"/races/*; status=1; }
 	exit $$status
