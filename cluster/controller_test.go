@@ -25,7 +25,7 @@ func (m observedMachine) Apply(view View, batch Batch, entry Entry) []Result {
 	return m.controlMachine.Apply(view, batch, entry)
 }
 
-// Whoever sees a new map may read the content of its items immediately, so the map must not be ahead of the
+// A caller that sees a new map may read the content of its items immediately, so the map must not be ahead of the
 // stored state.
 func TestMapIsPublishedOnlyAfterItIsStored(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
