@@ -31,6 +31,9 @@ const (
 	longestPause = time.Minute
 	// retestInterval is how often a node retries changed credentials that have failed while others' work.
 	retestInterval = 5 * time.Minute
+	// logDelay is how long an error from the cluster must persist to be logged. A restarted node cannot read
+	// its token until it has caught up.
+	logDelay = 5 * time.Second
 	// stopGrace is how long a stopping node may take to finish a request and save its result.
 	stopGrace = 5 * time.Second
 )
@@ -90,18 +93,24 @@ func (c *client) run(ctx context.Context) {
 	work, giveUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer giveUp()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, giveUp) })()
+	var failingSince time.Time
+	logged := false
 	for ctx.Err() == nil {
-		changed := c.o.Cluster.MapChanged()
+		changed, began := c.o.Cluster.MapChanged(), time.Now()
 		wait, err := c.step(ctx, work)
 		if errors.Is(err, cluster.ErrOvertaken) {
 			err = nil // another node was faster
 		}
-		c.updateStatus(func(s *status) {
-			if err != nil && s.trouble == nil && ctx.Err() == nil && !errors.Is(err, control.ErrFounding) {
-				c.o.Log.Warn("OAuth token renewal is temporarily unavailable", "token", c.name, "error", err)
-			}
-			s.trouble = err
-		})
+		c.updateStatus(func(s *status) { s.trouble = err })
+		switch {
+		case err == nil, errors.Is(err, control.ErrFounding):
+			failingSince, logged = time.Time{}, false
+		case failingSince.IsZero():
+			failingSince = began
+		case !logged && time.Since(failingSince) >= logDelay && ctx.Err() == nil:
+			c.o.Log.Warn("OAuth token renewal is temporarily unavailable", "token", c.name, "error", err)
+			logged = true
+		}
 		timer := time.NewTimer(min(wait, checkInterval))
 		select {
 		case <-changed:

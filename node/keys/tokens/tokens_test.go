@@ -37,6 +37,16 @@ type fixture struct {
 	node   *cluster.Node
 	stop   func() // stops the cluster
 	dead   sync.Map
+	// outages counts the warnings that renewal is unavailable.
+	outages atomic.Int64
+}
+
+// Write receives the keepers' log.
+func (b *fixture) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), "renewal is temporarily unavailable") {
+		b.outages.Add(1)
+	}
+	return b.t.Output().Write(line)
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -91,7 +101,7 @@ func (b *fixture) start(name string, skew time.Duration) (k *Keeper, stop func()
 			_, dead := b.dead.Load(name)
 			return !dead
 		},
-		Now: func() time.Time { return time.Now().Add(skew) }, Log: slog.New(slog.NewTextHandler(b.t.Output(), nil)), Meter: noop.Meter{},
+		Now: func() time.Time { return time.Now().Add(skew) }, Log: slog.New(slog.NewTextHandler(b, nil)), Meter: noop.Meter{},
 	})
 	if err != nil {
 		b.t.Fatal(err)
@@ -320,6 +330,44 @@ func TestChangedSecretIsTested(t *testing.T) {
 		requireError(two, false)
 		if _, granted := b.server.Requests(); granted > 4 {
 			t.Errorf("%d tokens were issued, want at most 4", granted)
+		}
+	})
+}
+
+// A restarted node cannot read its token until it has caught up, so only an error that persists is logged.
+func TestOnlyPersistentClusterErrorIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newFixture(t)
+		k, _ := b.start("n1", 0)
+		b.requireValidToken(k)
+		time.Sleep(pollInterval) // until the token is stored
+		credentials, err := b.client.Load()
+		if err != nil {
+			t.Fatal(err)
+		}
+		name := itemPrefix + credentials.Name()
+		readable, err := b.node.Content(t.Context(), b.node.Map().Newest(name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		storeFor := func(content []byte, d time.Duration) {
+			if err := b.node.Keep(t.Context(), cluster.Item{Name: name}, content, b.node.Map().Newest(name).Number, 1); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(d)
+		}
+		for _, x := range []struct {
+			outage time.Duration
+			total  int64
+		}{{2 * time.Second, 0}, {20 * time.Second, 1}, {2 * time.Second, 1}, {20 * time.Second, 2}} {
+			storeFor([]byte("unreadable"), x.outage)
+			if k.List()[0].Error == "" {
+				t.Errorf("List() shows no error after %v", x.outage)
+			}
+			storeFor(readable, 10*time.Second)
+			if got := b.outages.Load(); got != x.total {
+				t.Fatalf("%d warnings after an outage of %v, want %d", got, x.outage, x.total)
+			}
 		}
 	})
 }
