@@ -63,8 +63,10 @@ func New(o Options) *Watcher {
 func (w *Watcher) Run(ctx context.Context) error {
 	tick := time.NewTicker(evalInterval)
 	defer tick.Stop()
+	away := 0
 	for met := false; ; met = true {
-		away := len(w.o.Also())
+		before := away
+		away = len(w.o.Also())
 		w.Evaluate(time.Now())
 		bounded, cancel := context.WithTimeout(ctx, fetchTimeout)
 		others := w.o.Others(bounded)
@@ -72,7 +74,11 @@ func (w *Watcher) Run(ctx context.Context) error {
 		w.mu.Lock()
 		w.others = others
 		w.mu.Unlock()
-		if !w.waitForNext(ctx, tick.C, met, away) {
+		next := tick.C
+		if met && away != before { // the other nodes may not have noticed the change yet
+			next = time.After(debounceSeconds * time.Second)
+		}
+		if !w.waitForNext(ctx, next, met, away) {
 			return nil
 		}
 	}

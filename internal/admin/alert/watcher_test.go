@@ -155,6 +155,31 @@ func TestNodeDownIsReportedPromptly(t *testing.T) {
 	})
 }
 
+// Another node may clear its alert slightly later than this one. The copy of that alert must not remain until
+// the next regular evaluation.
+func TestOtherNodesAlertsAreRefetchedAfterNodeReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const returns = 2*evalInterval + time.Second
+		w, began := watch(t), time.Now()
+		downUntil := func(end time.Duration) []api.Alarm {
+			if time.Since(began) < end {
+				return []api.Alarm{{Name: "QuorumtaNodeDown", What: "Node n2 is gone"}}
+			}
+			return nil
+		}
+		w.o.Also = func() []api.Alarm { return downUntil(returns) }
+		w.o.Others = func(context.Context) []api.Alarm { return downUntil(returns + (debounceSeconds+1)*time.Second) }
+		ctx, end := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer end()
+		go func() { _ = w.Run(ctx) }()
+		time.Sleep(returns + 8*time.Second)
+		if all := w.All(); len(all) != 0 {
+			t.Errorf("alerts 8 s after the node returned = %v, want none", all)
+		}
+	})
+}
+
 // A member that is unresponsive for two seconds, as during a reconnect, raises no alert, even if a regular
 // evaluation is due then.
 func TestBriefOutageRaisesNoAlert(t *testing.T) {
