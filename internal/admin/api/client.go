@@ -252,9 +252,14 @@ func explainError(err error) error {
 	if !errors.As(err, &remote) {
 		return err
 	}
+	const interrupted = "the node closed the connection (%s); it may have stopped, and any requested change may or may not have been applied"
+	var op *net.OpError
+	closed := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
 	switch {
-	case errors.Is(err, syscall.EPIPE), errors.Is(err, syscall.ECONNRESET), errors.Is(err, net.ErrClosed):
-		return fmt.Errorf("the node closed the connection (%s); it may be shutting down; if not, your certificate does not grant access, so ask a cluster administrator for a new one", remote.Message())
+	case errors.Is(err, io.ErrUnexpectedEOF), closed && errors.As(err, &op) && op.Net == "unix":
+		return fmt.Errorf(interrupted, remote.Message())
+	case closed:
+		return fmt.Errorf(interrupted+"; if it is still running, your certificate does not grant access, so ask a cluster administrator for a new one", remote.Message())
 	case remote.Code() != connect.CodeUnavailable:
 		return errors.New(remote.Message())
 	case connect.IsWireError(err):

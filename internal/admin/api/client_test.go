@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -51,6 +52,36 @@ func TestClosedConnectionIsExplained(t *testing.T) {
 			if !strings.Contains(got, "the node closed the connection") || !strings.Contains(got, "a cluster administrator") || strings.Contains(got, "quorumta cluster") {
 				t.Errorf("explainError(%v, code %v) = %s, want it to explain the closed connection", err, code, got)
 			}
+		}
+	}
+}
+
+// If a node dies during a request, the outcome is unknown, and neither the address nor a certificate is at fault.
+func TestInterruptedRequestIsExplained(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "s")
+	l, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		if kind := r.Header.Get("Content-Type"); strings.Contains(kind, "connect+") { // a stream
+			w.Header().Set("Content-Type", kind)
+			_, _ = w.Write([]byte{0, 0}) // part of a message header
+			_ = http.NewResponseController(w).Flush()
+		}
+		panic(http.ErrAbortHandler)
+	})}}
+	s.Start()
+	defer s.Close()
+	c := DialSocket(socket)
+	defer c.Close()
+	_, unary := c.Push(t.Context(), PushRequest{})
+	streaming := c.Backup(t.Context(), io.Discard, 0, func(Progress) {})
+	reset := explainError(connect.NewError(connect.CodeUnavailable, &net.OpError{Op: "read", Net: "unix", Err: syscall.ECONNRESET}))
+	for _, err := range []error{unary, streaming, reset} {
+		if err == nil || !strings.Contains(err.Error(), "may or may not have been applied") || strings.Contains(err.Error(), "certificate") {
+			t.Errorf("error = %v, want it to say that the outcome is unknown", err)
 		}
 	}
 }
