@@ -240,7 +240,11 @@ func (r *Rollout) awaitApplied(ctx context.Context, out *api.PushAnswer) {
 			}
 			waits = waits || !n.Runs
 		}
-		if !waits || r.history().newest.Number != out.Pushed.Number {
+		if !waits {
+			return
+		}
+		if newest := r.history().newest; newest.Number != out.Pushed.Number {
+			out.ReplacedBy = new(toAPIPushed(newest))
 			return
 		}
 		select {

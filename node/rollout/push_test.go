@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"context"
 	"os"
 	"strings"
 	"testing"
@@ -89,6 +90,29 @@ func TestRepeatedPushOverwritesEdits(t *testing.T) {
 			expectRuns(t, 1, c.nodes...)
 		})
 	}
+}
+
+// A member that already runs a later configuration will never run this one, so the result names the later one.
+func TestPushReportsItsReplacement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3)
+		if out := c.nodes[0].mustPush(sharedText(1), 0); out.ReplacedBy != nil {
+			t.Errorf("ReplacedBy = %+v without a later push", out.ReplacedBy)
+		}
+		var later *api.PushAnswer
+		last := c.nodes[2]
+		state := last.handlers[methodState]
+		last.handlers[methodState] = func(ctx context.Context, from string, request []byte) ([]byte, error) {
+			if from == "n1" && later == nil {
+				later = c.nodes[1].mustPush(sharedText(3), 0)
+			}
+			return state(ctx, from, request)
+		}
+		if out := c.nodes[0].mustPush(sharedText(2), 0); out.ReplacedBy == nil || out.ReplacedBy.Number != later.Pushed.Number {
+			t.Errorf("ReplacedBy = %+v, want %+v", out.ReplacedBy, later.Pushed)
+		}
+		expectRuns(t, 3, c.nodes...)
+	})
 }
 
 func TestPushRefusesBadSources(t *testing.T) {

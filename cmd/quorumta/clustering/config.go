@@ -172,6 +172,10 @@ func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest)
 	case done.Unconfirmed != nil && done.Unconfirmed.TakenBack != "":
 		fmt.Fprintln(s.Err, describeUnconfirmed(done.Unconfirmed))
 		return nil
+	case done.ReplacedBy != nil:
+		fmt.Fprintf(s.Err, "configuration %d was stored, but configuration %d (%s) replaced it before all nodes had applied it; review it with quorumta cluster config show\n",
+			done.Pushed.Number, done.ReplacedBy.Number, console.OneLine(done.ReplacedBy.By))
+		return nil
 	case done.Unconfirmed != nil:
 		defer fmt.Fprintln(s.Out, describeUnconfirmed(done.Unconfirmed))
 	}
