@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +48,10 @@ type fakeNode struct {
 	handlers map[string]cluster.Handler
 	// loaded lists the configurations that the node has loaded since it started.
 	loaded []int
+	// lacksContent, if not nil, is called with the cluster's lock held and makes Content fail.
+	lacksContent func() bool
+	// log receives the node's errors.
+	log bytes.Buffer
 }
 
 // sharedText returns the shared part of the configuration with the number c.
@@ -174,7 +179,8 @@ func (n *fakeNode) start() {
 	digest, also := n.load(text)
 	if err = errors.Join(err, also); err == nil {
 		n.Rollout, err = Open(Options{
-			Node: n, File: n.file, Data: filepath.Dir(n.file), Reload: n.reload, Now: n.c.now, Log: slog.New(slog.DiscardHandler),
+			Node: n, File: n.file, Data: filepath.Dir(n.file), Reload: n.reload, Now: n.c.now,
+			Log:        slog.New(slog.NewTextHandler(&n.log, &slog.HandlerOptions{Level: slog.LevelError})),
 			Check:      func(context.Context, string) Findings { return Findings{} },
 			Reloadable: func(key string) bool { return key == "limits.received" },
 			Preview: func(context.Context, []byte) (*api.Forecast, float64, error) {
@@ -260,6 +266,9 @@ func (n *fakeNode) Keep(_ context.Context, x cluster.Item, content []byte, befor
 func (n *fakeNode) Content(_ context.Context, x cluster.Item) ([]byte, error) {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
+	if n.lacksContent != nil && n.lacksContent() {
+		return nil, cluster.ErrNoContent
+	}
 	return n.c.contents[x.Number], nil
 }
 

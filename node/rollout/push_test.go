@@ -115,6 +115,30 @@ func TestPushReportsItsReplacement(t *testing.T) {
 	})
 }
 
+// The stored map of a restarted node can list a configuration that only its peers have. That is an error only if
+// the node still cannot fetch it after reaching them.
+func TestMissingContentIsLoggedOnlyAfterReachingPeers(t *testing.T) {
+	for _, lost := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newFakeCluster(t, 3)
+			n := c.nodes[2]
+			n.crash()
+			c.nodes[0].mustPush(sharedText(1), 0)
+			c.mu.Lock()
+			n.m, n.lacksContent = c.m, func() bool { return lost || n.stop == nil }
+			c.mu.Unlock()
+			n.start()
+			c.settle()
+			if strings.Contains(n.log.String(), "failed to apply") != lost {
+				t.Errorf("with lost content = %v, log = %q", lost, &n.log)
+			}
+			if !lost {
+				expectRuns(t, 1, n)
+			}
+		})
+	}
+}
+
 func TestPushRefusesBadSources(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeCluster(t, 1).nodes[0]

@@ -189,7 +189,9 @@ func (r *Rollout) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		r.recordFailure(h.newest.Number, err)
+		if unsynced == nil || !errors.Is(err, cluster.ErrNoContent) { // a starting node may not have reached its peers
+			r.recordFailure(h.newest.Number, err)
+		}
 		r.monitor(ctx, h, open && r.trialNumber == h.newest.Number && r.runningDigest() == h.trial.Digest)
 		if unsynced == nil && (open || !r.RunsUnconfirmed()) {
 			r.caughtUp.Store(true)
