@@ -173,7 +173,7 @@ func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest)
 		fmt.Fprintln(s.Err, describeUnconfirmed(done.Unconfirmed))
 		return nil
 	case done.ReplacedBy != nil:
-		fmt.Fprintf(s.Err, "configuration %d was stored, but configuration %d (%s) replaced it before all nodes had applied it; review it with quorumta cluster config show\n",
+		fmt.Fprintf(s.Err, "configuration %d was stored, but configuration %d (%s) has already replaced it; review it with quorumta cluster config show\n",
 			done.Pushed.Number, done.ReplacedBy.Number, console.OneLine(done.ReplacedBy.By))
 		return nil
 	case done.Unconfirmed != nil:

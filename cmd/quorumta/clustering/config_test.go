@@ -25,7 +25,7 @@ func TestReplacedPushDoesNotPromiseToBeApplied(t *testing.T) {
 		Pushed: api.Pushed{Number: 7}, ReplacedBy: &api.Pushed{Number: 9, By: "bob"},
 		Nodes: []api.PushedNode{{Name: "n1"}, {Name: "n2", Runs: true}, {Name: "n3", Away: true}},
 	}
-	const want = "configuration 7 was stored, but configuration 9 (bob) replaced it before all nodes had applied it; review it with quorumta cluster config show\n"
+	const want = "configuration 7 was stored, but configuration 9 (bob) has already replaced it; review it with quorumta cluster config show\n"
 	if err := printPushResult(console.Streams{Out: &out, Err: &out}, done, api.PushRequest{}); err != nil || out.String() != want {
 		t.Errorf("output = %q, error = %v; want %q", &out, err, want)
 	}

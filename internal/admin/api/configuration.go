@@ -91,7 +91,8 @@ type PushAnswer struct {
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 	// Unchanged means that the configuration equals the latest one, which Pushed then describes.
 	Unchanged bool `json:"unchanged,omitempty"`
-	// ReplacedBy is set if a later push or rollback was stored before all responsive members ran this one.
+	// ReplacedBy is set if a later push or rollback ended the wait for the members. Those without Runs may
+	// have applied this configuration briefly.
 	ReplacedBy *Pushed `json:"replaced_by,omitempty"`
 	// Notes name the changes that the push leaves out or that need a restart, one sentence each.
 	Notes []string `json:"notes,omitempty"`
