@@ -37,13 +37,14 @@ type Options struct {
 // return once they and all earlier writes are synced. Entries passed to or returned by it must not be
 // modified.
 type Log struct {
-	o        Options
-	shard    uint16
-	appended atomic.Int64
-	writes   Stopwatch
-	dropped  atomic.Bool // dropped is set by Retire
-	ballots  ballots
-	unsynced unsynced
+	o         Options
+	shard     uint16
+	appended  atomic.Int64
+	writes    Stopwatch
+	dropped   atomic.Bool // dropped is set by Retire
+	ballots   ballots
+	unsynced  unsynced
+	committed commitNote
 	// rewriting is a lock that serializes deletions and Inline. It is held during their writes.
 	rewriting chan struct{}
 
@@ -78,7 +79,7 @@ const pointDeletes = 64
 // Open opens the log of a shard.
 func Open(shard uint16, o Options) (*Log, error) {
 	l := &Log{o: o, shard: shard, rewriting: make(chan struct{}, 1)}
-	if err := errors.Join(l.trimTornTail(), l.load(), l.loadBallots()); err != nil {
+	if err := errors.Join(l.trimTornTail(), l.load(), l.loadBallots(), l.loadCommitted()); err != nil {
 		return nil, fmt.Errorf("cannot open the log of shard %d: %w", shard, err)
 	}
 	return l, nil
@@ -280,7 +281,10 @@ func (l *Log) appendEntries(logs []*raft.Log, again bool, commit func(b *pebble.
 	if err != nil {
 		return err
 	}
-	batch := l.o.DB.NewBatchWithSize(rows.bytes)
+	batch := l.o.DB.NewBatchWithSize(rows.bytes + committedBytes)
+	if err := l.addCommitted(batch); err != nil {
+		return errors.Join(err, batch.Close())
+	}
 	var points []sizePoint
 	before := total
 	for _, e := range logs {
