@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/digest"
-	"quorumta/cluster/identity"
 )
 
 // ShardDigest is the result of comparing the replicas of a shard.
@@ -92,10 +91,8 @@ func (c comparedReplicas) Stop(shard uint16, why error) {
 	if !open {
 		return
 	}
-	if err := c.node.identity.Set(identity.Wrong, shard); err != nil {
-		c.node.fatal(fmt.Errorf("cannot mark this node's replica of shard %d as inconsistent on disk: %w", shard, err))
-		return
-	}
+	why = asDiverged(why)
+	c.node.recordDisqualified(shard, why)
 	r.Stop(why)
 }
 

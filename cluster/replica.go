@@ -91,11 +91,29 @@ func (n *local) addReplica(spec group.Options, sealed uint64) error {
 	if err != nil {
 		return fmt.Errorf("cannot create the metrics of shard %d: %w", spec.Shard, err)
 	}
-	if n.identity.Stage(spec.Shard) == identity.Wrong {
-		g.Stop(digest.ErrWrong)
+	switch n.identity.Stage(spec.Shard) {
+	case identity.Wrong:
+		g.Stop(asDiverged(digest.ErrWrong))
+	case identity.Damaged:
+		g.Stop(store.ErrDamaged)
 	}
 	n.replicas.Add(&replica{g, spec.Shard, machine, sealed})
 	return nil
+}
+
+// asDiverged returns an error with the text of why that matches group.ErrDiverged.
+func asDiverged(why error) error { return fmt.Errorf("%w%.0w", why, group.ErrDiverged) }
+
+// recordDisqualified durably records that a replica must not start again. One that has diverged keeps its data
+// for the operator, and one that was only rolled back is rebuilt.
+func (n *Node) recordDisqualified(shard ShardID, why error) {
+	stage := identity.Damaged
+	if errors.Is(why, group.ErrDiverged) {
+		stage = identity.Wrong
+	}
+	if err := n.identity.Set(stage, shard); err != nil {
+		n.fatal(fmt.Errorf("cannot mark this node's replica of shard %d as inconsistent on disk: %w", shard, err))
+	}
 }
 
 // localReplicas adapts this node to replicas.Node.
@@ -143,6 +161,7 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 		Failed:        n.failure,
 		Joining:       func() bool { return n.identity.Stage(shard) == identity.Blank },
 		Joined:        func() error { return n.identity.Set(identity.Held, shard) },
+		Disqualified:  func(why error) { n.recordDisqualified(shard, why) },
 		Assigned:      func(id raft.ServerID) bool { return n.assigned(shard, id) },
 		Connect:       func(lost func(string)) *wire.Layer { return n.port.Open(shard, lost) },
 		Framed:        func() bool { return n.clusterMap.Now().Level >= framedLevel },

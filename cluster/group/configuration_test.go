@@ -292,7 +292,7 @@ func TestInvalidAndRepeatedConfigurationChanges(t *testing.T) {
 func TestJoinedIsCalledBeforeFirstEntry(t *testing.T) {
 	inGrowingGroup(t, 2, 1, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		joiner := all[1]
-		joiner.stop()
+		joiner.stopGroup()
 		joiner.o.Joining = func() bool { return false }
 		var err error
 		if joiner.g, err = New(joiner.o); err != nil {
@@ -300,7 +300,7 @@ func TestJoinedIsCalledBeforeFirstEntry(t *testing.T) {
 		}
 		joiner.run()
 		wait(t, "it stops", func() bool { return errors.Is(joiner.g.Err(), store.ErrDamaged) })
-		joiner.stop()
+		joiner.stopGroup()
 		var noted atomic.Int32
 		var fails atomic.Bool
 		fails.Store(true)
@@ -341,7 +341,7 @@ func TestReturningReplicaGetsSnapshotWithoutBackoff(t *testing.T) {
 	for away := 60 * time.Second; away < 70*time.Second; away += 2 * time.Second {
 		inGrowingGroup(t, 2, 1, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 			founder, joiner := all[0], all[1]
-			joiner.stop()
+			joiner.stopGroup()
 			var fails atomic.Bool
 			fails.Store(true)
 			joiner.o.Joined = func() error {
@@ -350,7 +350,7 @@ func TestReturningReplicaGetsSnapshotWithoutBackoff(t *testing.T) {
 				}
 				return nil
 			}
-			founder.stop()
+			founder.stopGroup()
 			founder.o.TrailingBytes = 1
 			for _, b := range all {
 				var err error
@@ -372,7 +372,7 @@ func TestReturningReplicaGetsSnapshotWithoutBackoff(t *testing.T) {
 			r.snapshot()
 			reconfigure(t, all, "add", func(g *Group) error { return g.AddNonvoter(context.Background(), joiner.o.Self) })
 			time.Sleep(100 * time.Millisecond)
-			joiner.stop()
+			joiner.stopGroup()
 			time.Sleep(away)
 			fails.Store(false)
 			start := time.Now()

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 
 	"quorumta/cluster/group/fetch"
 	"quorumta/cluster/group/fold"
+	"quorumta/cluster/group/internal/history"
 	"quorumta/cluster/group/patience"
 	"quorumta/cluster/store"
 	"quorumta/cluster/wire"
@@ -60,6 +62,9 @@ type Options struct {
 	// Joined is called before such a replica stores its first entry or snapshot. It must durably record that
 	// an empty log now means data loss. It may be nil if that has already been recorded.
 	Joined func() error
+	// Disqualified is called when the replica has stopped because it has diverged (ErrDiverged) or was rolled
+	// back (store.ErrDamaged). It must durably record that the replica may not start again. It may be nil.
+	Disqualified func(why error)
 	// Assigned reports whether the cluster map assigns the shard to a node (PROTOCOL 56). Nil means to no
 	// node.
 	Assigned func(raft.ServerID) bool
@@ -130,6 +135,11 @@ type Group struct {
 	timing
 	progress
 
+	history      *history.History
+	observed     history.Peers
+	catchingUp   atomic.Bool           // see catchingUpKey
+	disqualified atomic.Pointer[error] // set by disqualify
+
 	mu      sync.Mutex    // guards the rest
 	current *replica      // nil while no replica is open
 	stopped error         // why the replica has stopped, or nil
@@ -148,7 +158,12 @@ func New(o Options) (*Group, error) {
 	if err != nil {
 		return nil, err
 	}
+	h, err := history.Open(o.Entries, o.State, o.Snapshots)
+	if err != nil {
+		return nil, err
+	}
 	g := &Group{
+		history:  h,
 		o:        o,
 		metrics:  m,
 		timing:   timing{promise: promise},
@@ -164,16 +179,30 @@ func New(o Options) (*Group, error) {
 		Machine:   o.Machine,
 		State:     o.State,
 		Snapshots: o.Snapshots,
-		Flush:     o.Flush,
+		Flush:     g.flushForSnapshot,
 		Skip:      o.Skip,
 		Poison:    o.Poison,
 		Durable:   o.Entries.Await,
 		Kept:      o.Entries.RefOf,
-		Applied:   m.recordApply,
+		Applied:   g.recordApplied,
 		Skipped:   m.countSkip,
 		Log:       o.Log,
 	})
 	return g, nil
+}
+
+// flushForSnapshot makes everything durable that must outlive the entries that a snapshot covers.
+func (g *Group) flushForSnapshot() error {
+	if err := g.history.Save(); err != nil {
+		return err
+	}
+	return g.o.Flush()
+}
+
+// recordApplied is called after each batch of entries has been applied.
+func (g *Group) recordApplied(took time.Duration, entries int) {
+	g.o.Entries.NoteCommitted(g.o.State.Applied())
+	g.metrics.recordApply(took, entries)
 }
 
 // Run keeps a replica open until ctx is done, and returns when all the group's goroutines have stopped. A
@@ -182,6 +211,8 @@ func New(o Options) (*Group, error) {
 func (g *Group) Run(ctx context.Context) {
 	defer g.fsm.Digests.Clear()
 	defer g.chunks.Close()
+	defer g.metrics.setDiverged(false)
+	g.metrics.setDiverged(false)
 	for ctx.Err() == nil {
 		again := g.runReplica(ctx)
 		if again == nil {
@@ -189,6 +220,7 @@ func (g *Group) Run(ctx context.Context) {
 		}
 		var reopen *reopenError
 		if !errors.As(again, &reopen) {
+			g.reportDisqualified(again)
 			g.waitForResume(ctx, again)
 			continue
 		}
@@ -226,7 +258,7 @@ func (g *Group) runReplica(ctx context.Context) error {
 	g.current = nil
 	g.mu.Unlock()
 	r.close()
-	return err
+	return cmp.Or(g.disqualification(), err) // it must be recorded even if the node is stopping
 }
 
 // replica returns the open replica. It returns ErrStopped if the replica has stopped, and ErrNotLeader while

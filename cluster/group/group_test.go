@@ -95,6 +95,8 @@ type testReplica struct {
 	// older makes Options.Early return false.
 	older atomic.Bool
 	stop  func()
+	// stopGroup stops the replica but not its port, which cannot be started again.
+	stopGroup func()
 }
 
 // inBubble runs f in virtual time with the replicas of one shard, none of which is running yet.
@@ -182,11 +184,18 @@ func newMember(t *testing.T, net *sim.Network, name string, names, founders []st
 	return b
 }
 
-// run starts the replica and its port.
+// run starts the replica, and its port unless that is running.
 func (b *testReplica) run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { b.g.Run(ctx) })
+	b.stopGroup = func() {
+		cancel()
+		running.Wait()
+	}
+	if b.stop != nil {
+		return
+	}
 	portCtx, closePort := context.WithCancel(context.Background())
 	var port sync.WaitGroup
 	port.Go(func() {
@@ -195,8 +204,7 @@ func (b *testReplica) run() {
 		}
 	})
 	b.stop = func() {
-		cancel()
-		running.Wait()
+		b.stopGroup()
 		closePort()
 		port.Wait()
 	}

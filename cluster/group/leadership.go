@@ -33,7 +33,9 @@ func (r *replica) leadershipLoop(ctx context.Context) {
 			reached = nil
 			r.setTimeouts(unscaled)
 			r.endExclusivity()
-			if won {
+			if term := r.raft.CurrentTerm(); won && r.g.isWitness() {
+				r.helpers.Go(func() { r.transferFromWitness(ctx, term) })
+			} else if won {
 				reached = r.startBarrier(ctx)
 			}
 			if term := r.raft.CurrentTerm(); won && r.isRaftLeader(term) {
@@ -41,9 +43,7 @@ func (r *replica) leadershipLoop(ctx context.Context) {
 			}
 		case b := <-reached:
 			reached = nil
-			if b.err == nil && r.g.isWitness() {
-				r.helpers.Go(func() { r.transferFromWitness(ctx, b.term) })
-			} else if b.err == nil {
+			if b.err == nil {
 				r.activateLeadership(ctx, b.term)
 			} else if r.raft.State() == raft.Leader && ctx.Err() == nil {
 				r.g.o.Log.Info("cannot become the active leader yet", "shard", r.g.o.Shard, "err", b.err)

@@ -27,6 +27,8 @@ type instruments struct {
 	lag      metric.Int64Gauge
 	lacking  metric.Int64Gauge
 	timeouts
+
+	witnessLeading, diverged, rolledBack metric.Int64Gauge
 }
 
 // timeouts holds the gauges for the adaptive heartbeat timeout (PROTOCOL 50).
@@ -75,6 +77,9 @@ func newInstruments(m metric.Meter, shard uint16) (*instruments, error) {
 	i.leader = gauge("quorumta_raft_has_leader", "1 while this node knows the shard's leader; by shard")
 	i.lag = gauge("quorumta_raft_apply_lag_entries", "Raft log entries that are committed but not yet applied on this node; by shard")
 	i.lacking = gauge("quorumta_raft_witness_lacking", "Replicas that still need log entries that this witness has already discarded; by shard")
+	i.witnessLeading = gauge("quorumta_raft_witness_leading", "1 while this witness has the newest log and has not handed leadership to a full replica; by shard")
+	i.diverged = gauge("quorumta_raft_diverged", "1 while this node's replica is stopped because it differs from the others; by shard")
+	i.rolledBack = gauge("quorumta_raft_rolled_back", "1 for an hour after this node's replica returned with fewer entries than it had acknowledged; by shard")
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("cannot register metrics: %w", err)
 	}
@@ -97,6 +102,14 @@ func (i *instruments) countFailover()    { i.takeover.Add(context.Background(), 
 func (i *instruments) countResignation() { i.resigns.Add(context.Background(), 1, i.shard) }
 func (i *instruments) countSkip()        { i.skips.Add(context.Background(), 1, i.shard) }
 func (i *instruments) countReopen()      { i.reopens.Add(context.Background(), 1, i.shard) }
+
+func (i *instruments) setDiverged(is bool) {
+	i.diverged.Record(context.Background(), boolToInt(is), i.shard)
+}
+
+func (i *instruments) setRolledBack(is bool) {
+	i.rolledBack.Record(context.Background(), boolToInt(is), i.shard)
+}
 
 // updateGauges sets the gauges from the replica's current state.
 func (i *instruments) updateGauges(r *replica) {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/group/fetch"
@@ -16,6 +16,7 @@ import (
 	"quorumta/cluster/group/journal"
 	"quorumta/cluster/group/patience"
 	"quorumta/cluster/transport"
+	"quorumta/cluster/wire"
 )
 
 const (
@@ -39,6 +40,10 @@ type replica struct {
 	activeTerm atomic.Uint64 // the term in which Lead was called, or 0
 	transfers  futures.Transfers
 	change     configChange // the configuration change in progress
+
+	opened  chan struct{}   // closed once raft is set
+	closing context.Context // done once the replica begins to close
+	cancel  context.CancelFunc
 
 	futures futures.Futures
 	helpers sync.WaitGroup // this replica's goroutines
@@ -83,6 +88,9 @@ func raftConfig(o Options) *raft.Config {
 // open checks the stores and starts a Raft instance on them.
 func (g *Group) open() (*replica, error) {
 	blank, err := g.prepare()
+	if err == nil {
+		err = g.loadCatchingUp(blank)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -91,11 +99,13 @@ func (g *Group) open() (*replica, error) {
 	config.ElectionTimeout = config.HeartbeatTimeout
 	r := &replica{
 		g:         g,
+		opened:    make(chan struct{}),
 		reopen:    make(chan string, 1),
 		notify:    make(chan bool, 1),
 		following: following{lost: make(chan raft.ServerID, 1), grace: time.Now().Add(config.HeartbeatTimeout)},
 		tenure:    tenure{lease: transport.NewLease(config.LeaderLeaseTimeout, g.o.Self), resigned: make(chan uint64, 1)},
 	}
+	r.closing, r.cancel = context.WithCancel(context.Background())
 	r.promises.extend("", r.grace)
 	config.NotifyCh = r.notify
 	begin := func() error { return nil }
@@ -111,7 +121,28 @@ func (g *Group) open() (*replica, error) {
 	}, stream)
 	r.timeoutRequests = patience.NewLeader(r.lease, r.agent.Call, transport.Timeout)
 	var started atomic.Pointer[raft.Raft] // requests may arrive before NewRaft returns
-	r.trans = transport.New(transport.Options{
+	r.trans = r.newTransport(stream, &started, config.Logger)
+	log := &journal.Journal{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: g.pausedForSpace, Needed: g.witnessRetention(&started),
+		Folded: g.o.State.Applied, Uncache: g.o.Entries.Uncache,
+		Installed: func() { r.requestReopen("a snapshot was installed over a longer log") }, Leads: func() bool { return isLeader(started.Load()) }}
+	if r.raft, err = raft.NewRaft(config, g.fsm, g.logStore(log), g.newStableStore(stream), r.agent.Store(), r.trans); err != nil {
+		r.cancel()
+		r.agent.Close()
+		_ = r.trans.Close()
+		return nil, fmt.Errorf("cannot start Raft: %w", err)
+	}
+	started.Store(r.raft)
+	close(r.opened)
+	r.registerHandler(stream)
+	r.campaignIfSoleVoter()
+	return r, nil
+}
+
+// newTransport starts the replica's transport. started holds the Raft instance once there is one.
+func (r *replica) newTransport(stream *wire.Layer, started *atomic.Pointer[raft.Raft], log hclog.Logger) *transport.Transport {
+	g := r.g
+	storedTerm, _ := g.o.Entries.GetUint64([]byte(termKey)) // 0 if it is missing; a read error fails the store
+	return transport.New(transport.Options{
 		Stream:    stream,
 		Framed:    g.o.Framed,
 		Lease:     r.lease,
@@ -130,26 +161,15 @@ func (g *Group) open() (*replica, error) {
 		Settle:    g.o.Entries.Settle,
 		Entry:     g.o.Entries.GetLog,
 		Committed: func() uint64 { return commitOf(started.Load()) },
+		Guard:     guard{r, started, storedTerm},
 		Zones:     stream,
 		Send:      g.snapshotSender(r.agent),
 		Traced:    g.startAppendSpans,
-		Log:       config.Logger,
+		Log:       log,
 		NewVoter: func(id raft.ServerID, term, index uint64) bool {
 			return r.mayBeNewVoter(started.Load(), id, journal.Position{Term: term, Index: index})
 		},
 	})
-	log := &journal.Journal{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: g.pausedForSpace, Needed: g.witnessRetention(&started),
-		Folded: g.o.State.Applied, Uncache: g.o.Entries.Uncache,
-		Installed: func() { r.requestReopen("a snapshot was installed over a longer log") }, Leads: func() bool { return isLeader(started.Load()) }}
-	if r.raft, err = raft.NewRaft(config, g.fsm, log, g.newStableStore(stream), r.agent.Store(), r.trans); err != nil {
-		r.agent.Close()
-		_ = r.trans.Close()
-		return nil, fmt.Errorf("cannot start Raft: %w", err)
-	}
-	started.Store(r.raft)
-	r.registerHandler(stream)
-	r.campaignIfSoleVoter()
-	return r, nil
 }
 
 // onceSuccessful returns a function that calls f until f has succeeded once, and does nothing afterward.
@@ -190,7 +210,7 @@ func commitOf(r *raft.Raft) uint64 {
 // campaignIfSoleVoter makes the only voter of a group elect itself without waiting for the election timeout.
 // It does so by shortening the timeouts, which makes Raft check its timers.
 func (r *replica) campaignIfSoleVoter() {
-	if r.raft.State() == raft.Follower && slices.Equal(r.voters(), []raft.ServerID{r.g.o.Self}) {
+	if r.raft.State() == raft.Follower && r.isSoleVoter() {
 		r.setTimeouts(func(d time.Duration) time.Duration { return d + time.Millisecond })
 		r.setTimeouts(unscaled)
 	}
@@ -221,6 +241,8 @@ func (r *replica) run(ctx context.Context) error {
 	r.helpers.Go(func() { r.watchDisk(ctx) })
 	r.helpers.Go(func() { r.watchLeader(ctx) })
 	r.helpers.Go(func() { r.negotiateTimeoutLoop(ctx) })
+	r.helpers.Go(func() { r.compareLoop(ctx) })
+	r.helpers.Go(func() { r.saveCommittedLoop(ctx) })
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
 	size := r.g.o.Entries.Size()
@@ -304,11 +326,12 @@ func (r *replica) close() {
 			}
 		}
 	}()
+	r.cancel()
 	r.helpers.Wait()
 	r.agent.Close()
 	applied, _ := r.g.o.State.Applied()
 	label, _ := r.g.o.Snapshots.Label()
-	if applied > label && !r.g.fsm.Failed() && r.g.o.Failed() == nil {
+	if applied > label && !r.g.fsm.Failed() && r.g.disqualification() == nil && r.g.o.Failed() == nil {
 		r.snapshot() // leaves less to replay at the next start
 	}
 	r.futures.Close()

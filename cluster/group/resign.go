@@ -32,6 +32,9 @@ func (r *replica) registerHandler(stream raft.StreamLayer) {
 		if isSuccession(request) {
 			return r.handleSuccession(ctx, raft.ServerID(from), request)
 		}
+		if len(request) > 0 && request[0] == queryHistory {
+			return r.handleComparison(raft.ServerID(from), request)
+		}
 		if patience.Concerns(request) {
 			return nil, r.g.promise.Handle(ctx, follower{r}, request)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/group/fetch"
+	"quorumta/cluster/group/journal"
 	"quorumta/cluster/transport"
 )
 
@@ -46,12 +47,13 @@ func (g *Group) witnessIsAhead(term, index uint64) bool {
 	return g.isWitness() && (lastTerm > term || lastTerm == term && last > index)
 }
 
-// transferFromWitness offers leadership to each responsive voter in turn until this witness is no longer the
-// leader in term. The witness was elected because its log was the longest, and all of it is now committed.
+// transferFromWitness offers leadership in turn to each voter that has received this witness's whole log, until
+// the witness is no longer the leader in term. It does not wait for a commit, because the rest of a quorum may
+// need a snapshot, which only the next leader can send.
 func (r *replica) transferFromWitness(ctx context.Context, term uint64) {
 	jammed := transferWatchdog{time.Now()}
 	for turn := 0; r.isRaftLeader(term) && ctx.Err() == nil; turn++ {
-		if heirs := r.responsiveVoters(term); len(heirs) > 0 {
+		if heirs := r.upToDateVoters(term); len(heirs) > 0 {
 			to := heirs[turn%len(heirs)]
 			r.transfers.Begin(0) // a witness proposes nothing
 			_, err := r.await(ctx, func() raft.Future { return r.raft.LeadershipTransferToServer(to, raft.ServerAddress(to)) })
@@ -83,15 +85,60 @@ func (j *transferWatchdog) isStuck(err error, patience time.Duration) bool {
 	return time.Since(j.lastUnblocked) > patience
 }
 
-// responsiveVoters returns the other voters that have responded within the heartbeat timeout, most recent
-// first.
-func (r *replica) responsiveVoters(term uint64) []raft.ServerID {
+// upToDateVoters returns the other voters that have this leader's whole log and have responded within the
+// heartbeat timeout, most recent first.
+func (r *replica) upToDateVoters(term uint64) []raft.ServerID {
+	last, _ := r.g.o.Entries.Tail()
 	heard := r.lease.Contacts(term)
 	ids := slices.DeleteFunc(r.voters(), func(id raft.ServerID) bool {
-		return id == r.g.o.Self || time.Since(heard[id]) > r.heartbeatTimeout()
+		return id == r.g.o.Self || time.Since(heard[id]) > r.heartbeatTimeout() || !r.lease.Progress.Have(term, last, []raft.ServerID{id})
 	})
 	slices.SortFunc(ids, func(a, b raft.ServerID) int { return heard[b].Compare(heard[a]) })
 	return ids
+}
+
+// witnessLog is a witness's log store. Raft reads the entry before those that it sends, only for its term, and
+// demands a snapshot if that entry is missing. A witness has no snapshot to send, and its log may start
+// directly after one that it received, so it supplies that term itself.
+type witnessLog struct {
+	*journal.Journal
+	g *Group
+}
+
+// logStore returns the log store to give to Raft.
+func (g *Group) logStore(j *journal.Journal) raft.LogStore {
+	if g.isWitness() {
+		return witnessLog{j, g}
+	}
+	return j
+}
+
+// GetLog implements raft.LogStore.
+func (l witnessLog) GetLog(index uint64, entry *raft.Log) error {
+	err := l.Journal.GetLog(index, entry)
+	if !errors.Is(err, raft.ErrLogNotFound) {
+		return err
+	}
+	if before, ok := l.g.entryBeforeLog(); ok && before.Index == index {
+		*entry = raft.Log{Index: index, Term: before.Term, Type: raft.LogNoop}
+		return nil
+	}
+	return err
+}
+
+// entryBeforeLog returns the position of the entry before the log's first, if it is known. Raft never sends that
+// entry, because it first looks for the one before it. Entry 1 has no predecessor, and is therefore excluded.
+func (g *Group) entryBeforeLog() (before journal.Position, ok bool) {
+	first, _ := g.o.Entries.FirstIndex()
+	label, term := g.o.Snapshots.Label()
+	switch {
+	case first <= 2:
+		return before, false
+	case first == label+1:
+		return journal.Position{Term: term, Index: label}, true
+	}
+	term, ok = g.history.TermBefore(first)
+	return journal.Position{Term: term, Index: first - 1}, ok
 }
 
 // witnessFirstNeeded returns the first entry that a witness must retain: the lowest applied index of the other
@@ -122,17 +169,28 @@ func (g *Group) trailingEntries() uint64 {
 	return g.o.Entries.EntriesWithin(g.o.TrailingBytes)
 }
 
-// strandedVoters returns the voters that need entries that this witness has already discarded. If all other
+// strandedVoters returns the voters that need entries from before this witness's log. If all other
 // replicas fail, these still hold mail but cannot become the leader.
 func (r *replica) strandedVoters() (ids []raft.ServerID) {
 	if !r.g.isWitness() {
 		return nil
 	}
 	first, _ := r.g.o.Entries.FirstIndex()
+	if first <= max(r.g.confirmed.Load(), 1) {
+		return nil
+	}
 	for _, id := range r.voters() {
-		if applied, known := r.g.o.Applied(id); id != r.g.o.Self && known && applied < first && first > max(r.g.confirmed.Load(), 1) {
-			ids = append(ids, id)
+		applied, known := r.g.o.Applied(id)
+		if id == r.g.o.Self || !known || applied >= first {
+			continue
 		}
+		// A replica that has the entry just before the log needs only that entry's term.
+		if max(applied, r.g.confirmed.Load()) == first-1 {
+			if _, ok := r.g.entryBeforeLog(); ok {
+				continue
+			}
+		}
+		ids = append(ids, id)
 	}
 	return ids
 }
@@ -154,9 +212,10 @@ func (r *replica) watchWitness() {
 	lacking := r.strandedVoters()
 	r.g.metrics.lacking.Record(context.Background(), int64(len(lacking)), r.g.metrics.shard)
 	if len(lacking) > 0 && !slices.Equal(lacking, t.lacking) {
-		log.Warn("this witness has compacted its log at cluster.log_keep, past entries that some replicas are missing; restart the nodes of those replicas while an up-to-date replica is running", "lacking", lacking)
+		log.Warn("this witness lacks entries that some replicas are missing, because they exceed cluster.log_keep or because it never received them; restart the nodes of those replicas while an up-to-date replica is running", "lacking", lacking)
 	}
 	t.lacking = lacking
+	r.g.metrics.witnessLeading.Record(context.Background(), boolToInt(r.raft.State() == raft.Leader), r.g.metrics.shard)
 	switch {
 	case r.raft.State() != raft.Leader:
 		t.since, t.stuck = time.Time{}, false

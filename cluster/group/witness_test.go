@@ -3,6 +3,7 @@ package group
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -16,11 +17,17 @@ import (
 // withWitness runs f with a shard of two full replicas and a witness.
 func withWitness(t *testing.T, f func(t *testing.T, net *sim.Network, g *testPeers, full []*testReplica, w *testReplica)) {
 	t.Helper()
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
+	withWitnessAmong(t, 3, f)
+}
+
+// withWitnessAmong runs f with a shard of count replicas, of which the last is a witness.
+func withWitnessAmong(t *testing.T, count int, f func(t *testing.T, net *sim.Network, g *testPeers, full []*testReplica, w *testReplica)) {
+	t.Helper()
+	inBubble(t, count, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		g := &testPeers{all: all}
 		for i, b := range all {
 			b.o.Peers = g
-			if b.o.Applied = g.applied; i == 2 {
+			if b.o.Applied = g.applied; i == count-1 {
 				b.o.Machine, b.o.TrailingBytes = nil, 8<<20
 			}
 			var err error
@@ -29,7 +36,7 @@ func withWitness(t *testing.T, f func(t *testing.T, net *sim.Network, g *testPee
 			}
 			b.run()
 		}
-		f(t, net, g, all[:2], all[2])
+		f(t, net, g, all[:count-1], all[count-1])
 	})
 }
 
@@ -189,6 +196,102 @@ func TestAWitnessKeepsTheEndOfTheLog(t *testing.T) {
 		first.load(160, 360) // exceed the witness's limit
 		if begin, lacking := cut(w), w.g.Status().Lacking; begin <= has || !slices.Equal(lacking, []raft.ServerID{other.o.Self}) {
 			t.Errorf("the witness's log starts at %d, the other replica applied %d and Lacking = %v, want a gap that is reported", begin, has, lacking)
+		}
+	})
+}
+
+// isolate cuts a replica off from all others.
+func isolate(net *sim.Network, all []*testReplica, b *testReplica) {
+	for _, other := range except(all, b) {
+		net.Cut(b.name, other.name)
+	}
+}
+
+// compact takes a snapshot of each replica, and deletes all earlier entries.
+func compact(t *testing.T, replicas ...*testReplica) {
+	t.Helper()
+	time.Sleep(time.Second)
+	for _, b := range replicas {
+		b.g.mustReplica(t).snapshot()
+		if err := b.g.deleteBefore(math.MaxUint64); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// A witness that was away gets a snapshot, so its log starts directly after the end of the other replica's. It
+// hands that log over even after it has taken a snapshot of its own (PROTOCOL 48).
+func TestWitnessHandsOverTheLogAfterItsSnapshot(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		// newTerm makes the witness's first entry start a term. older removes what older versions did not store.
+		newTerm, older bool
+	}{{"same term", false, false}, {"new term", true, false}, {"older data, same term", false, true}, {"older data, new term", true, true}} {
+		t.Run(c.name, func(t *testing.T) {
+			withWitness(t, func(t *testing.T, net *sim.Network, g *testPeers, full []*testReplica, w *testReplica) {
+				first := leader(t, full)
+				other := except(full, first)[0]
+				w.stopGroup()
+				first.putAll("a", "b", "c")
+				compact(t, full...)
+				end, _ := other.o.Entries.Tail()
+				w.restart()
+				wait(t, "the witness has the snapshot", func() bool { label, _ := w.o.Snapshots.Label(); return label == end })
+				other.stopGroup()
+				if c.newTerm {
+					first.g.Reopen("test")
+					time.Sleep(time.Second)
+				}
+				leader(t, full).putAll("only", "copy")
+				time.Sleep(time.Second)
+				w.g.mustReplica(t).snapshot()
+				if begin, _ := w.o.Entries.FirstIndex(); begin != end+1 {
+					t.Fatalf("the witness's log starts at %d, want %d", begin, end+1)
+				}
+				if lacking := w.g.Status().Lacking; len(lacking) > 0 {
+					t.Errorf("Lacking = %v, want none", lacking)
+				}
+				g.kill(net, first, 0)
+				w.stopGroup()
+				if c.older {
+					if err := w.o.Entries.Set([]byte("TermStarts"), []byte("[]")); err != nil {
+						t.Fatal(err)
+					}
+				}
+				w.restart()
+				if before, ok := w.g.entryBeforeLog(); !c.older && (!ok || before.Index != end) {
+					t.Errorf("entryBeforeLog() = %v, %t, want entry %d without help from a peer", before, ok, end)
+				}
+				other.restart()
+				if now := leader(t, full); !now.has("only") || !now.has("copy") {
+					t.Error("acknowledged entries are missing")
+				}
+			})
+		})
+	}
+}
+
+// With five replicas, the quorum may include one that needs a snapshot. The witness then cannot commit, and
+// must hand over to a replica that can send it.
+func TestWitnessHandsOverBeforeItCanCommit(t *testing.T) {
+	withWitnessAmong(t, 5, func(t *testing.T, net *sim.Network, g *testPeers, full []*testReplica, w *testReplica) {
+		first := leader(t, full)
+		rest := except(full, first)
+		second, recent, stale := rest[0], rest[1], rest[2]
+		stale.stopGroup()
+		w.stopGroup()
+		first.putAll("a", "b", "c")
+		compact(t, first, second, recent)
+		w.restart()
+		wait(t, "the witness has the snapshot", func() bool { label, _ := w.o.Snapshots.Label(); return label > 3 })
+		recent.stopGroup()
+		first.putAll("only")
+		second.stopGroup()
+		g.kill(net, first, 0)
+		recent.restart()
+		stale.restart()
+		if !leader(t, rest).has("only") {
+			t.Error("an acknowledged entry is missing")
 		}
 	})
 }

@@ -17,7 +17,7 @@ const (
 	Blank Stage = "blank"
 	// Held means that the node has a replica. If its data is missing, it has been lost.
 	Held Stage = "held"
-	// Wrong means that the replica differed from a majority of the replicas. It is never started again.
+	// Wrong means that the replica differed from a majority of the replicas, or from its leader. It is never started again.
 	Wrong Stage = "wrong"
 	// Damaged means that the replica is unusable. It is deleted once it has been removed from the shard's
 	// configuration, and then rebuilt.

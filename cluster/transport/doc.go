@@ -9,6 +9,7 @@
 //   - Appends are pipelined over slow links (PROTOCOL 51), are limited in bytes, and commit nothing beyond
 //     their last entry.
 //   - Votes are withheld after a restart.
+//   - Replicas with different histories exchange no entries, snapshots or votes (Guard).
 //   - A leader with a slow disk stops sending (hashicorp/raft#503).
 //   - A draining node lets others campaign first.
 //   - A node that is offered leadership campaigns at once (Campaign), and only in the term for which that is

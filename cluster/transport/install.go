@@ -24,7 +24,11 @@ type Standing interface {
 // delayed in the same way. data is closed before that, because it pins data that the state has deleted.
 func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	t.contacts.recordTerm(args.Term)
-	sent, err := t.o.Send(id, args, data)
+	var sent io.Reader
+	err := t.o.Guard.BeforeSend(id, true)
+	if err == nil {
+		sent, err = t.o.Send(id, args, data)
+	}
 	if err == nil {
 		err = t.checkMaySend(args.Term)
 	}
@@ -107,7 +111,8 @@ func (t *Transport) skipRedundantSnapshot(rpc raft.RPC) bool {
 
 // stripCompactedEntries removes the entries covered by this replica's snapshot from an append whose previous
 // entry has been compacted. Raft would fail to find that entry and reject the append, however far back the
-// leader went. The entries are committed, so they need no comparison (PROTOCOL 5).
+// leader went. The entries are committed, and the guard has compared them with the replica's history
+// (PROTOCOL 5, 63).
 func (t *Transport) stripCompactedEntries(rpc raft.RPC) raft.RPC {
 	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if !ok || req.PrevLogEntry == 0 && len(req.Entries) == 0 {

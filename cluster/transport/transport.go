@@ -79,6 +79,8 @@ type Options struct {
 	Committed func() uint64
 	// Entry reads an entry of the log.
 	Entry func(index uint64, entry *raft.Log) error
+	// Guard checks requests against the replica's history. Nil means that all are allowed.
+	Guard Guard
 	// Zones identifies peers in other zones. Nil means that there are none.
 	Zones Zones
 	// Send is called before a snapshot is sent. It returns the body to send instead of data, which may be a
@@ -118,6 +120,9 @@ var (
 
 // New starts a transport. The caller must call Close.
 func New(o Options) *Transport {
+	if o.Guard == nil {
+		o.Guard = noGuard{}
+	}
 	t := &Transport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Logger:  o.Log,
@@ -162,8 +167,16 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if isHeartbeat(args) {
 		return t.sendHeartbeat(id, target, args, resp)
 	}
+	if err := t.o.Guard.BeforeSend(id, false); err != nil {
+		t.delayFailure(id, args.Term)
+		return err
+	}
+	if err := t.checkMaySend(args.Term); err != nil { // this node may have resigned while waiting
+		return err
+	}
 	sent := time.Now()
 	if err := t.exchange(&t.links, id, target, args, resp); err != nil {
+		t.o.Guard.AfterAppend(id, args, nil)
 		t.windows.recordFailure(id, size, err)
 		t.delayFailure(id, args.Term)
 		return err
@@ -182,6 +195,9 @@ func (t *Transport) recordReply(id raft.ServerID, args *raft.AppendEntriesReques
 	now := time.Now()
 	t.rtts.record(id, now.Sub(sent), now)
 	t.contacts.recordReply(id)
+	if !isHeartbeat(args) {
+		t.o.Guard.AfterAppend(id, args, resp)
+	}
 	if resp.Success && resp.Term == args.Term {
 		t.o.Lease.confirm(args.Term, id, sent)
 		t.o.Lease.Progress.recordAccepted(id, args, now)
@@ -301,15 +317,30 @@ func (t *Transport) dispatchLoop() {
 	}
 }
 
-// dispatch passes a request to Raft, except for votes that must be withheld, redundant snapshots, and appends
-// to a log that cannot be synced.
+// dispatch passes a request to Raft, except for those that the guard rejects, votes that must be withheld,
+// redundant snapshots, and appends to a log that cannot be synced.
 func (t *Transport) dispatch(rpc raft.RPC) {
+	if err := t.o.Guard.CheckRequest(rpc); err != nil {
+		t.reject(rpc, err)
+		return
+	}
 	if t.withholdVote(rpc) || t.skipRedundantSnapshot(rpc) || !t.syncBeforeAppend(rpc) {
 		return
 	}
 	t.observeRequest(rpc)
 	t.admitNewVoter(rpc)
 	t.forward(t.stripCompactedEntries(rpc))
+}
+
+// reject responds to a request with an error. A snapshot's body is read first, because the connection's next
+// request follows it.
+func (t *Transport) reject(rpc raft.RPC, err error) {
+	t.running.Go(func() {
+		if rpc.Reader != nil {
+			_, _ = io.Copy(io.Discard, rpc.Reader)
+		}
+		rpc.Respond(nil, err)
+	})
 }
 
 // syncBeforeAppend waits for the log to be synced if rpc is an append, which could otherwise acknowledge
@@ -341,19 +372,19 @@ func (t *Transport) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.LocalAddr()), Addr: []byte(t.LocalAddr())}
 }
 
-// withholdVote denies a vote or pre-vote request during the grace period or while the replica is empty, and
+// withholdVote denies a vote or pre-vote request during the grace period or unless mayVote allows it, and
 // reports whether it did.
 func (t *Transport) withholdVote(rpc raft.RPC) bool {
 	grace := time.Now().Before(t.o.Grace)
 	switch req := rpc.Command.(type) {
 	case *raft.RequestVoteRequest:
 		// In a transfer, the leader itself releases this replica from its promise.
-		if grace = grace && !req.LeadershipTransfer; !grace && !t.o.Blank() {
+		if grace = grace && !req.LeadershipTransfer; !grace && t.mayVote(req.ID, req.LastLogIndex, req.LastLogTerm) {
 			return false
 		}
 		rpc.Respond(&raft.RequestVoteResponse{RPCHeader: t.header(), Term: req.Term}, nil)
 	case *raft.RequestPreVoteRequest:
-		if !grace && !t.o.Blank() {
+		if !grace && t.mayVote(req.ID, req.LastLogIndex, req.LastLogTerm) {
 			return false
 		}
 		rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: t.header(), Term: req.Term}, nil)
@@ -361,6 +392,12 @@ func (t *Transport) withholdVote(rpc raft.RPC) bool {
 		return false
 	}
 	return true
+}
+
+// mayVote reports whether the replica has data, and its guard accepts a candidate whose log ends at index and
+// term.
+func (t *Transport) mayVote(candidate []byte, index, term uint64) bool {
+	return !t.o.Blank() && t.o.Guard.MayVote(raft.ServerID(candidate), index, term)
 }
 
 // Close implements raft.WithClose. It closes every connection.

@@ -15,6 +15,9 @@ import (
 //	to      the recipient's Raft ID
 const replicaMethod = "cluster.replica"
 
+// minChunkBytes is the size from which a response is counted as a snapshot chunk. Other responses are short.
+const minChunkBytes = 1 << 10
+
 // Serve sets the handler for requests from the shard's other replicas. Its from argument is a Raft ID, whose
 // incarnation is not authenticated. Its context is canceled when the layer closes.
 func (l *Layer) Serve(h Handler) {
@@ -57,8 +60,8 @@ func (p *Port) serveReplica(ctx context.Context, _ string, b []byte) ([]byte, er
 	defer cancel()
 	defer context.AfterFunc(l.ctx, cancel)()
 	answer, err := serve(ctx, CallerID(ctx), request)
-	if s := p.traffic.forPeer(nameOf(CallerID(ctx))); s != nil {
-		s.chunks.Add(int64(len(answer))) // snapshot chunks are nearly all of this traffic
+	if s := p.traffic.forPeer(nameOf(CallerID(ctx))); s != nil && len(answer) >= minChunkBytes {
+		s.chunks.Add(int64(len(answer)))
 	}
 	return answer, err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/group/checkpoint"
+	"quorumta/cluster/group/internal/history"
 	"quorumta/cluster/store"
 	"quorumta/cluster/store/rows"
 )
@@ -158,6 +159,10 @@ func (f *FSM) applyLogs(logs []*raft.Log, answers []any) (err error) {
 	chain := f.o.State.Chain()
 	pending := false
 	for i, l := range logs {
+		if l.Index <= applied && l.Term > term {
+			u.Discard()
+			return fmt.Errorf("%w: entry %d of term %d is new, but its data already reaches entry %d of term %d", history.ErrDiverged, l.Index, l.Term, applied, term)
+		}
 		if l.Index <= applied {
 			continue // replayed; its effects are already in the state
 		}

@@ -106,6 +106,27 @@ var Rules = []Rule{
 		See:  "replicas-differ",
 	},
 	{
+		Name: "QuorumtaReplicaDiverged", Urgent: true,
+		When: Condition{Metric: "quorumta_raft_diverged", Is: Above},
+		What: "The replica of shard {shard} has stopped because it differs from the others",
+		Do:   "Keep its data, which may be the only copy of some messages. Stop the node, move its data directory aside and rejoin, then salvage the mail from the old directory.",
+		See:  "replicas-differ",
+	},
+	{
+		Name: "QuorumtaNodeRolledBack", Urgent: true,
+		When: Condition{Metric: "quorumta_raft_rolled_back", Is: Above},
+		What: "The node's disk was rolled back: its replica of shard {shard} had lost acknowledged entries",
+		Do:   "Start all other nodes. The replica does not vote until it has been rebuilt from them, which happens automatically if they have a quorum.",
+		See:  "a-machine-was-restored-from-a-disk-snapshot",
+	},
+	{
+		Name: "QuorumtaWitnessCannotHandOver", Urgent: true, For: 10 * time.Second,
+		When: Condition{Metric: "quorumta_raft_witness_leading", Is: Above},
+		What: "Shard {shard} is waiting: the running nodes need older entries than the witness has",
+		Do:   "Start the node that had the shard's newest data, and keep the witness's data directory: it holds mail that the running nodes lack.",
+		See:  "no-quorum",
+	},
+	{
 		Name: "QuorumtaCertificateExpires",
 		When: Condition{Metric: "quorumta_raft_certificate_expiry_seconds", Is: Below, Limit: 23 * 86400},
 		What: "The node's certificate expires within 23 days and has not been renewed",

@@ -1,0 +1,164 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"quorumta/cluster/group/internal/history"
+	"quorumta/cluster/group/journal"
+	"quorumta/cluster/transport"
+)
+
+// ErrDiverged means that the replica's entries contradict those of the others, as they do after disks have been
+// rolled back (PROTOCOL 63). It may hold the only copy of some messages, so it must be neither resumed nor
+// rebuilt.
+var ErrDiverged = history.ErrDiverged
+
+// errRolledBack means that the replica has fewer committed entries than it has acknowledged.
+var errRolledBack = errors.New("this node's disk has been rolled back")
+
+// rollbackAlertFor is how long the metric reports a rollback, which the rebuild would otherwise soon hide.
+const rollbackAlertFor = time.Hour
+
+// guard implements transport.Guard for one open replica.
+type guard struct {
+	r *replica
+	// started is the replica's Raft instance. Requests may arrive while it is still nil.
+	started *atomic.Pointer[raft.Raft]
+	// storedTerm is the current term that was on disk when the replica was opened.
+	storedTerm uint64
+}
+
+var _ transport.Guard = guard{}
+
+// CheckRequest implements transport.Guard. It stops the replica if the leader's entries contradict its own.
+// That needs no cooperation from the leader, which may be an older version.
+func (d guard) CheckRequest(rpc raft.RPC) error {
+	g := d.r.g
+	if err := g.disqualification(); err != nil {
+		return err
+	}
+	var leader []byte
+	var term uint64
+	var conflict error
+	switch req := rpc.Command.(type) {
+	case *raft.AppendEntriesRequest:
+		leader, term, conflict = req.ID, req.Term, g.checkAppend(req)
+	case *raft.InstallSnapshotRequest:
+		leader, term, conflict = req.ID, req.Term, g.history.Check(history.Entry{Index: req.LastLogIndex, Term: req.LastLogTerm})
+	}
+	// A deposed leader may lack committed entries. The terms are read last, so that they cover what was compared.
+	if conflict == nil || term < max(d.storedTerm, termOf(d.started.Load()), g.history.Committed().Term) {
+		return nil
+	}
+	g.disqualify(divergedFrom(raft.ServerID(leader), conflict))
+	return g.disqualification()
+}
+
+// checkAppend returns an error if an append contradicts this replica's history. Otherwise it records what the
+// append shows of the leader, whose commit index is never beyond its synced entries.
+func (g *Group) checkAppend(req *raft.AppendEntriesRequest) error {
+	if req.PrevLogEntry == 0 && len(req.Entries) == 0 { // a heartbeat
+		return nil
+	}
+	if err := g.history.Check(history.Entry{Index: req.PrevLogEntry, Term: req.PrevLogTerm}); err != nil {
+		return err
+	}
+	known := max(g.history.Stored(), g.history.Committed().Index)
+	for _, l := range req.Entries {
+		if l.Index > known {
+			break
+		}
+		if err := g.history.Check(history.EntryOf(l)); err != nil {
+			return err
+		}
+	}
+	g.observed.RecordStored(raft.ServerID(req.ID), req.LeaderCommitIndex)
+	return nil
+}
+
+// MayVote implements transport.Guard. A candidate that lacks a committed entry can win only with the vote of a
+// replica that has been rolled back, so refusing it never delays a legitimate election.
+func (d guard) MayVote(candidate raft.ServerID, index, term uint64) bool {
+	g := d.r.g
+	committed := g.observed.LastCommitted(g.history.Committed())
+	end := journal.Position{Term: term, Index: index}
+	return !g.observed.Conflicts(candidate) && end.Compare(journal.Position{Term: committed.Term, Index: committed.Index}) >= 0
+}
+
+// BeforeSend implements transport.Guard. It compares histories with the peer, unless they agreed recently. A
+// snapshot overwrites the peer's data, so it always needs a comparison.
+func (d guard) BeforeSend(peer raft.ServerID, snapshot bool) error {
+	g := d.r.g
+	if !snapshot && g.observed.Agrees(peer) {
+		return nil
+	}
+	if err := d.r.compareBeforeSend(peer); err != nil {
+		return fmt.Errorf("cannot compare Raft logs with %s: %w", peer, err)
+	}
+	if g.observed.Conflicts(peer) {
+		return fmt.Errorf("the Raft log of %s contradicts this replica's", peer)
+	}
+	return g.disqualification()
+}
+
+// AfterAppend implements transport.Guard. A follower that may have restarted, or that has lost entries, is
+// compared again before it gets more.
+func (d guard) AfterAppend(peer raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+	observed := &d.r.g.observed
+	switch {
+	case resp != nil && resp.Success:
+		observed.RecordStored(peer, args.LeaderCommitIndex) // which is never beyond the append's last entry
+		observed.Extend(peer)
+	case resp == nil || resp.LastLog < observed.Stored(peer):
+		observed.Expire(peer)
+	}
+}
+
+// divergedFrom returns the reason for stopping a replica whose history conflicts with a peer's.
+func divergedFrom(peer raft.ServerID, conflict error) error {
+	return fmt.Errorf("%w, probably because disks were restored from snapshots (compared with %s, %w). It may hold the only copy of some messages: "+
+		"stop the node, move its data directory aside, run quorumta cluster join, start the node, then run quorumta queue salvage on the old directory",
+		ErrDiverged, peer, conflict)
+}
+
+// rolledBack returns the reason for stopping a replica that a peer has seen with more entries than it has.
+func rolledBack(peer raft.ServerID, acknowledged, stored uint64) error {
+	return fmt.Errorf("%w: the Raft log ends at entry %d, although %s has seen it reach entry %d: %w", errRolledBack, stored, peer, acknowledged, errRejoin)
+}
+
+// disqualify stops the replica. From now on it responds to no Raft request, even before it has closed.
+func (g *Group) disqualify(why error) {
+	if g.disqualified.CompareAndSwap(nil, &why) {
+		g.Stop(why)
+	}
+}
+
+// disqualification returns the reason passed to disqualify, or nil.
+func (g *Group) disqualification() error {
+	if why := g.disqualified.Load(); why != nil {
+		return *why
+	}
+	return nil
+}
+
+// reportDisqualified has the node record that the replica has diverged or was rolled back, and sets the
+// metrics. It ignores other reasons for stopping.
+func (g *Group) reportDisqualified(why error) {
+	switch {
+	case errors.Is(why, ErrDiverged):
+		g.metrics.setDiverged(true)
+	case errors.Is(why, errRolledBack):
+		g.metrics.setRolledBack(true)
+		time.AfterFunc(rollbackAlertFor, func() { g.metrics.setRolledBack(false) })
+	default:
+		return
+	}
+	if g.o.Disqualified != nil {
+		g.o.Disqualified(why)
+	}
+}
