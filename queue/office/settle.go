@@ -29,6 +29,8 @@ const (
 type settling struct {
 	// silentSince records when each process first failed to respond.
 	silentSince map[event.Process]time.Time
+	// exclusive is set once all earlier leases are known to have ended.
+	exclusive bool
 }
 
 // settleLoop calls Settle until ctx ends.
@@ -75,6 +77,15 @@ func (o *Leader) settleProcess(ctx context.Context, p event.Process, claims []st
 	known, answered := o.queryProcess(ctx, p, claims)
 	if ctx.Err() != nil {
 		return 0
+	}
+	// While its lease is valid, an earlier leader can still begin an attempt whose claim it did not yet know to
+	// be committed. Its "not sent" is final only if the query was made after that lease had ended.
+	if slices.Contains(known, attempt.Unsent) && o.opt.Exclusive != nil && !o.settling.exclusive {
+		if o.opt.Exclusive(ctx, o.shard, o.term) != nil {
+			return retryInterval
+		}
+		o.settling.exclusive = true
+		return o.settleProcess(ctx, p, claims)
 	}
 	if !answered && o.settling.silentFor(p) < maxSilence {
 		return retryInterval
