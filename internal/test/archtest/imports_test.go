@@ -48,6 +48,7 @@ var allowedImports = map[string][]string{
 	"internal/admin/webui":          {"internal/admin/api", "internal/security/clientlimit", "internal/security/login", "internal/security/login/lockout", "mail", "internal/test/testenv"},
 	"internal/api":                  {"internal/policy/providers", "queue", "queue/event", "queue/state", "queue/spool", "internal/security/clientlimit", "mail", "mail/header", "internal/admin", "internal/admin/api", "internal/security/login/lockout", "internal/test/testenv"},
 	"internal/test/sim":             {"*"},
+	"internal/test/models":          {"internal/test/testenv"},
 	"internal/test/archtest":        {},
 
 	"internal/policy/submission":    {"mail", "mail/header"},
