@@ -101,7 +101,7 @@ func childArgs(t *testing.T) []string {
 	return args
 }
 
-// runAttempt runs the test once in a child process. still is set if the process stopped using CPU time; out
+// runAttempt runs the test once in a child process. still is set if the process stalled; out
 // then contains its goroutine dump.
 func runAttempt(t *testing.T, n int) (out string, still bool, err error) {
 	t.Helper()
@@ -114,21 +114,18 @@ func runAttempt(t *testing.T, n int) (out string, still bool, err error) {
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
-	const stallTimeout = 30 * time.Second
-	ticker := time.NewTicker(stallTimeout)
+	ticker := time.NewTicker(sampleInterval)
 	defer ticker.Stop()
-	used := cpuTime(cmd.Process.Pid)
+	watch := stallWatch{pid: cmd.Process.Pid}
 	for {
 		select {
 		case err := <-ended:
 			return text.String(), still, err
 		case <-ticker.C:
-			now := cpuTime(cmd.Process.Pid)
-			if now == used && now != "" && !still {
+			if !still && watch.sample() {
 				still = true
 				_ = cmd.Process.Signal(syscall.SIGQUIT) // dump the goroutines and exit
 			}
-			used = now
 		}
 	}
 }
@@ -140,20 +137,6 @@ var diskWait = regexp.MustCompile(`sim\.\(\*Disk\)\.wait|filesystem\.(retryWhile
 // including after a Cond.Wait, or one of ours that orders writes.
 var diskLock = regexp.MustCompile(`\n\s*sync\.\(\*Mutex\)\.Lock\(.*\n.*\n(\s*sync\.\(\*Cond\)\.Wait\(.*\n.*\n)?` +
 	`\s*(github\.com/cockroachdb/pebble/v2|quorumta/cluster/(store|group/fold))\b`)
-
-// cpuTime returns a process's CPU time as an opaque string, or "" if it is unknown. The value stays the same
-// only if the process is idle.
-func cpuTime(pid int) string {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return ""
-	}
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(fields) < 13 {
-		return ""
-	}
-	return fields[11] + " " + fields[12] // utime and stime
-}
 
 // unexpectedLockWaiters returns the goroutines in a dump that wait for a mutex that must not be held while a
 // disk hangs. Virtual time advances only when all goroutines are durably blocked, and waiting for a mutex does
