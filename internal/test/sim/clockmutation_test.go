@@ -4,14 +4,16 @@ package sim_test
 
 // The planted bugs for PROTOCOL 20.
 func init() {
-	args := []string{"-seed", "3", "-seeds", "1", "-lasting", "10s"}
+	args := shortSchedule(3, "10s")
 	mutations = append(mutations, mutation{
-		name:  "timestamps from the future are not corrected",
-		plant: []edit{{"queue/office/time.go", "	case idle < -maxSkew:", "	case false:"}},
-		run:   "^TestSchedules$", args: args,
+		name:      "timestamps from the future are not corrected",
+		violation: "CLOCK: ",
+		plant:     []edit{{"queue/office/time.go", "	case idle < -maxSkew:", "	case false:"}},
+		run:       "^TestSchedules$", args: args,
 	}, mutation{
-		name:  "a release time is read as a timestamp",
-		plant: []edit{{"queue/state/timeline.go", "	m.At = t.Wall(m.At)\n", "	m.At, m.Accepted.Due = t.Wall(m.At), t.dueWall(m.Accepted.Due)\n"}, {"queue/state/query.go", "catchingUp && scheduledAfter(r, k, until) || f(k)", "catchingUp && false || f(k)"}},
-		run:   "^TestSchedules$", args: args,
+		name:      "a release time is read as a timestamp",
+		violation: "CLOCK: scheduled message|EARLY: ",
+		plant:     []edit{{"queue/state/timeline.go", "	m.At = t.Wall(m.At)\n", "	m.At, m.Accepted.Due = t.Wall(m.At), t.dueWall(m.Accepted.Due)\n"}, {"queue/state/query.go", "catchingUp && scheduledAfter(r, k, until) || f(k)", "catchingUp && false || f(k)"}},
+		run:       "^TestSchedules$", args: args,
 	})
 }

@@ -2,19 +2,7 @@
 
 package sim_test
 
-import (
-	"cmp"
-	"encoding/json"
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
-	"testing"
-	"time"
-
-	"quorumta/internal/test/testenv"
-)
+import "fmt"
 
 // edit replaces text that occurs exactly once in a file of the module. A bug's edit must lie within one
 // function.
@@ -28,6 +16,14 @@ type mutation struct {
 	// run selects the tests that must detect it, and args are their flags.
 	run  string
 	args []string
+	// violation is a regular expression for the failure that the bug must cause. Other failures do not count.
+	violation string
+}
+
+// shortSchedule returns the flags that run only the random faults of one seed. Blocked disks are left out,
+// because they can stall virtual time.
+func shortSchedule(seed int, lasting string) []string {
+	return []string{"-seed", fmt.Sprint(seed), "-seeds", "1", "-lasting", lasting, "-sleepless", "-noincident"}
 }
 
 // preparations add declarations that bugs need outside a function body. They do not change behavior.
@@ -55,7 +51,8 @@ var mutations = []mutation{
 	{
 		// Two defenses: a stale leader has no lease, so its proposal never reaches Raft. The second defense
 		// matters only if the process pauses between that check and Raft, which cannot happen in virtual time.
-		name: "asynchronous heartbeats",
+		name:      "asynchronous heartbeats",
+		violation: "replicas of .* differ",
 		plant: append([]edit{{
 			"cluster/group/propose.go",
 			"	if err == nil && (!r.isActiveLeader(term) || !r.transfers.Propose()) {",
@@ -64,13 +61,15 @@ var mutations = []mutation{
 		run: "^TestNothingIsWrittenInAnothersTerm$",
 	},
 	{
-		name:  "asynchronous heartbeats, alone",
-		plant: asynchronous,
-		room:  "cluster/transport",
-		run:   "^TestHeartbeatsGoThroughTheMainLoop$",
+		name:      "asynchronous heartbeats, alone",
+		violation: "answered beside the main loop",
+		plant:     asynchronous,
+		room:      "cluster/transport",
+		run:       "^TestHeartbeatsGoThroughTheMainLoop$",
 	},
 	{
-		name: "an empty disk takes its old incarnation",
+		name:      "an empty disk takes its old incarnation",
+		violation: "is a member again after losing its data",
 		plant: []edit{{
 			"cluster/identity/identity.go",
 			"		o.Incarnation = NewIncarnation()\n",
@@ -79,7 +78,8 @@ var mutations = []mutation{
 		run: "^TestRebuiltMachineJoinsAsNewIncarnation$",
 	},
 	{
-		name: "a pushed map is ignored",
+		name:      "a pushed map is ignored",
+		violation: "UNAVAILABLE: ",
 		plant: []edit{{
 			"cluster/mapsync.go",
 			`	case member || n.Leader(0) == "":`,
@@ -88,7 +88,8 @@ var mutations = []mutation{
 		run: "^TestReturningNodeFormsQuorumWithNewMember$",
 	},
 	{
-		name: "patience that is promised and not kept",
+		name:      "patience that is promised and not kept",
+		violation: "does not use the timeout that was promised",
 		plant: []edit{{
 			"cluster/group/timeout.go",
 			"func (f follower) Wait() { f.setTimeouts(unscaled) }",
@@ -98,7 +99,8 @@ var mutations = []mutation{
 		run:  "^TestLeaderToleratesSilenceUpToAgreedTimeout$",
 	},
 	{
-		name: "patience that a restart forgets",
+		name:      "patience that a restart forgets",
+		violation: "are valid at the same time",
 		plant: []edit{{
 			"cluster/group/replica.go",
 			"config.HeartbeatTimeout = g.promise.Kept()",
@@ -108,7 +110,8 @@ var mutations = []mutation{
 		run:  "^TestNoTwoLeasesRun$",
 	},
 	{
-		name: "a leader that was elected early delivers before the earlier lease has ended",
+		name:      "a leader that was elected early delivers before the earlier lease has ended",
+		violation: "TWO LEADERS: ",
 		plant: []edit{{
 			"cluster/group/exclusive.go",
 			"expired = time.After(time.Until(end))",
@@ -117,7 +120,8 @@ var mutations = []mutation{
 		run: "^TestEarlyElectionLeavesOneDeliveringLeader$",
 	},
 	{
-		name: "a reopened replica forgets that it may sustain a lease",
+		name:      "a reopened replica forgets that it may sustain a lease",
+		violation: "for an unknown leader",
 		plant: []edit{{
 			"cluster/group/replica.go",
 			`r.promises.extend("", r.grace)`,
@@ -127,7 +131,8 @@ var mutations = []mutation{
 		run:  "^TestReopenedReplicaReportsUnknownPromises$",
 	},
 	{
-		name: "less patience asked for before the lease is shorter",
+		name:      "less patience asked for before the lease is shorter",
+		violation: "but the follower waits only",
 		plant: []edit{{
 			"cluster/group/patience/leader.go",
 			"	l.lease.Shorten(length)\n",
@@ -137,17 +142,19 @@ var mutations = []mutation{
 		run:  "^TestLeaderCountsOnWhatIsKept$",
 	},
 	{
-		name: "fold reads the clock",
+		name:      "fold reads the clock",
+		violation: "replicas of .* differ",
 		plant: []edit{{
 			"queue/state/draft.go",
 			"d.records = append(d.records, f.encodeRecord(at, &f.bare))",
 			"d.records = append(d.records, f.encodeRecord(time.Now(), &f.bare))",
 		}},
 		run:  "^TestSchedules$",
-		args: []string{"-seeds", "1", "-lasting", "20s"},
+		args: shortSchedule(1, "10s"),
 	},
 	{
-		name: "log cut before the state is flushed",
+		name:      "log cut before the state is flushed",
+		violation: `data ends at log entry \d+, but its snapshot`,
 		plant: []edit{{
 			"cluster/group/fold/snapshot.go",
 			"	return m.fsm.o.Flush()\n",
@@ -160,7 +167,8 @@ var mutations = []mutation{
 		run: "^TestStatesSurvivePowerLoss$",
 	},
 	{
-		name: "an idle shard pins the content files of the others",
+		name:      "an idle shard pins the content files of the others",
+		violation: "disk usage: .* bytes of bulk files",
 		plant: []edit{{
 			"cluster/group/compact.go",
 			"applied > label && !r.hasPendingSnapshot() {",
@@ -171,10 +179,11 @@ var mutations = []mutation{
 			"		case !moveEntries || file > 0:\n",
 		}},
 		run:  "^TestSchedules$",
-		args: []string{"-seeds", "1", "-lasting", "10s"},
+		args: shortSchedule(1, "10s"),
 	},
 	{
-		name: "claim without the term check",
+		name:      "claim without the term check",
+		violation: `was decided in term \d+ and committed in term`,
 		plant: []edit{{
 			"queue/state/apply.go",
 			"	if f.decided != f.term && slices.ContainsFunc(g.Events, bindsTerm) {",
@@ -183,7 +192,8 @@ var mutations = []mutation{
 		run: "^TestOldDecisionsAreRefused$",
 	},
 	{
-		name: "vote answered before it is synced",
+		name:      "vote answered before it is synced",
+		violation: "replicas of .* differ",
 		plant: []edit{{
 			"cluster/store/raftlog/stable.go",
 			`l.commit("write the Raft term or vote", batch, pebble.Sync)`,
@@ -192,7 +202,8 @@ var mutations = []mutation{
 		run: "^TestVotesAreKept$",
 	},
 	{
-		name: "snapshot without its applied index",
+		name:      "snapshot without its applied index",
+		violation: "replicas of .* differ",
 		plant: []edit{{
 			"cluster/store/snapshots.go",
 			"	now.Header = snapshotHeader(view.header())\n",
@@ -201,17 +212,19 @@ var mutations = []mutation{
 		run: "^TestSnapshotsAreNotFoldedAgain$",
 	},
 	{
-		name: "body dropped while a recipient is open",
+		name:      "body dropped while a recipient is open",
+		violation: "has no content",
 		plant: []edit{{
 			"queue/state/draft.go",
 			"	f.shard.counts.add(d.st.counts(sum, f.shard.era))\n",
 			"	f.shard.counts.add(d.st.counts(sum, f.shard.era))\n	if !d.isNew() && sum.Flying == 0 {\n		for n := range d.st.parts {\n			f.w.Delete(f.key.Numbered(keys.Content, d.id, n))\n		}\n	}\n",
 		}},
 		run:  "^TestSchedules$",
-		args: []string{"-seeds", "1"},
+		args: shortSchedule(1, "10s"),
 	},
 	{
-		name: "entries deleted while the disk has no room for those that replace them",
+		name:      "entries deleted while the disk has no room for those that replace them",
+		violation: "waiting for: the replica has what the others have",
 		plant: []edit{{
 			"cluster/group/journal/journal.go",
 			"		if j.pausedForSpace() {\n			return ErrRests\n		}\n		j.replaces = true\n",
@@ -221,7 +234,8 @@ var mutations = []mutation{
 		run:  "^TestEntriesAreReplacedWhenThereIsRoom$",
 	},
 	{
-		name: "a message submitted again taken by another shard while its own has no second zone",
+		name:      "a message submitted again taken by another shard while its own has no second zone",
+		violation: "want to wait for shard",
 		plant: []edit{{
 			"queue/dedup.go",
 			"		case errors.Is(err, cluster.ErrNotLeader) && h.shouldWait(id):",
@@ -231,7 +245,8 @@ var mutations = []mutation{
 		run:  "^TestAHomeIsWaitedFor$",
 	},
 	{
-		name: "a failed withdrawal reported as a message that was not proposed",
+		name:      "a failed withdrawal reported as a message that was not proposed",
+		violation: "want an unknown outcome",
 		plant: []edit{{
 			"queue/office/zones.go",
 			`fmt.Errorf("%s: %v", what, err)`,
@@ -241,7 +256,8 @@ var mutations = []mutation{
 		run:  "^TestWhatWasNotWithdrawnWasProposed$",
 	},
 	{
-		name: "a message submitted again proposed while the first may still be withdrawn",
+		name:      "a message submitted again proposed while the first may still be withdrawn",
+		violation: "want (Abandoned and )?ErrRepeats",
 		plant: []edit{{
 			"queue/office/commit.go",
 			`if first := o.findOriginal(w.Group); first != "" {`,
@@ -251,7 +267,8 @@ var mutations = []mutation{
 		run:  "^TestWhatNobodyWasToldOfIsWithdrawn$",
 	},
 	{
-		name: "a message sent that was held after its claim",
+		name:      "a message sent that was held after its claim",
+		violation: "want ErrStale",
 		plant: []edit{{
 			"queue/state/query.go",
 			"	if !ok || st.held || s.suspends(st.free) {",
@@ -261,7 +278,8 @@ var mutations = []mutation{
 		run:  "^TestAHeldMessageIsNotSent$",
 	},
 	{
-		name: "the dot to an earlier host forgotten",
+		name:      "the dot to an earlier host forgotten",
+		violation: "would resend without recording a doubt",
 		plant: []edit{{
 			"queue/attempt/table.go",
 			"		e.dots--\n",
@@ -271,7 +289,15 @@ var mutations = []mutation{
 		run:  "^TestTheDotToAnEarlierHostWasSent$",
 	},
 	{
-		name: "reports ended for a joint one that is not on record",
+		name:      "a claim returned while the lease of its leader may be valid",
+		violation: "dot sent = true: committed",
+		plant:     []edit{{"queue/office/settle.go", "&& !o.settling.exclusive {", "&& false {"}},
+		room:      "queue/office",
+		run:       "^TestClaimIsNotReturnedWhileItsLeaseMayBeValid$",
+	},
+	{
+		name:      "reports ended for a joint one that is not on record",
+		violation: "a DSN was removed without being merged",
 		plant: []edit{{
 			"delivery/gather.go",
 			"	if err != nil || !replaced {",
@@ -281,7 +307,8 @@ var mutations = []mutation{
 		run:  "^TestReportsStayWithoutAJointOne$",
 	},
 	{
-		name: "the vote of an earlier term counted in the next",
+		name:      "the vote of an earlier term counted in the next",
+		violation: "granted to a candidate that lacks an entry",
 		plant: []edit{{
 			"cluster/store/raftlog/stable.go",
 			"	if string(key) == voteTerm {",
@@ -291,7 +318,8 @@ var mutations = []mutation{
 		run:  "^TestAVoteThatWasCutOffIsNone$",
 	},
 	{
-		name: "an answer that counts for the next append, too",
+		name:      "an answer that counts for the next append, too",
+		violation: "an unacknowledged append was reported",
 		plant: []edit{{
 			"cluster/transport/serve.go",
 			"		for range together {\n",
@@ -301,7 +329,8 @@ var mutations = []mutation{
 		run:  "^TestAnAnswerCountsForOneAppend$",
 	},
 	{
-		name: "an append that is sent again taken for the next one",
+		name:      "an append that is sent again taken for the next one",
+		violation: "Raft received the range",
 		plant: []edit{{
 			"cluster/transport/serve.go",
 			"next.PrevLogEntry != end.Index || ",
@@ -311,7 +340,8 @@ var mutations = []mutation{
 		run:  "^TestWhatIsSentAgainStandsAlone$",
 	},
 	{
-		name: "a refused append taken for a stored one",
+		name:      "a refused append taken for a stored one",
+		violation: "want a failure",
 		plant: []edit{{
 			"cluster/transport/pipeline.go",
 			"	if *f.resp = resp; !resp.Success || resp.Term != f.args.Term {",
@@ -320,87 +350,4 @@ var mutations = []mutation{
 		room: "cluster/transport",
 		run:  "^TestAFailedAppendEndsThePipeline$",
 	},
-}
-
-// tries is the number of runs in which a bug must be detected once. The seed does not control interleavings:
-// for example, an unsynced vote survives 1 time in 12 because another shard syncs in time.
-const tries = "6"
-
-// The tests detect every planted bug.
-func TestMutations(t *testing.T) {
-	overlay, dir := writeOverlay(t, plantAll(t)), t.TempDir()
-	binaries := map[string]string{}
-	for _, m := range mutations {
-		t.Run(m.name, func(t *testing.T) {
-			room := filepath.Join(moduleRoot, cmp.Or(m.room, "internal/test/sim"))
-			if binaries[room] == "" {
-				binary := filepath.Join(dir, fmt.Sprintf("%d.test", len(binaries)))
-				build := exec.Command("go", "test", testenv.TagsFlag(), "-c", "-overlay", overlay, "-o", binary, ".")
-				build.Dir = room
-				if b, err := build.CombinedOutput(); err != nil {
-					t.Fatalf("build the mutant: %v\n%s", err, b)
-				}
-				binaries[room] = binary
-			}
-			binary := binaries[room]
-			t.Parallel()
-			began := time.Now()
-			out, failed := m.try(t, binary, room)
-			if !failed {
-				t.Errorf("no test detected the planted bug:\n%s", lastLines(out))
-				return
-			}
-			t.Logf("found in %.1f s:\n%s", time.Since(began).Seconds(), lastLines(out))
-		})
-	}
-}
-
-// try runs the tests with the bug enabled, and reports whether one failed.
-func (m mutation) try(t *testing.T, binary, room string) (out string, failed bool) {
-	t.Helper()
-	run := exec.Command(binary, append([]string{"-test.run", m.run, "-test.v", "-test.failfast", "-test.count", tries, "-test.timeout", "5m"}, m.args...)...)
-	run.Dir, run.Env = room, append(os.Environ(), bugVariable+"="+m.name)
-	b, err := run.CombinedOutput()
-	out = string(b)
-	if !strings.Contains(out, "=== RUN") || strings.Contains(out, "panic: test timed out") {
-		t.Fatalf("the mutant ran no test or timed out: %v\n%s", err, lastLines(out))
-	}
-	return out, err != nil
-}
-
-// writeOverlay writes the files and returns the path of the JSON file for -overlay.
-func writeOverlay(t *testing.T, files map[string]string) string {
-	t.Helper()
-	root, err := filepath.Abs(moduleRoot)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir, replaced := t.TempDir(), map[string]string{}
-	for name, text := range files {
-		edited := filepath.Join(dir, strings.ReplaceAll(name, "/", "_"))
-		if err := os.WriteFile(edited, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		replaced[filepath.Join(root, name)] = edited
-	}
-	b, err := json.Marshal(map[string]any{"Replace": replaced})
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(dir, "overlay.json")
-	if err := os.WriteFile(file, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return file
-}
-
-// lastLines returns the end of a test's output, where the violations are.
-func lastLines(out string) string {
-	const lines, width = 8, 300
-	all := strings.Split(strings.TrimSpace(out), "\n")
-	all = all[max(0, len(all)-lines):]
-	for i, line := range all {
-		all[i] = line[:min(len(line), width)]
-	}
-	return strings.Join(all, "\n")
 }
