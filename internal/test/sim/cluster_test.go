@@ -44,6 +44,8 @@ type Cluster struct {
 	graph    *mailGraph
 	lineage  lineage
 
+	invariants invariants
+
 	mu       sync.Mutex // guards the fields below; only the owner writes, and it reads without the lock
 	names    []string   // current, joining and leaving members
 	machines map[string]*machine
@@ -68,6 +70,8 @@ type machine struct {
 	level   int    // newest format version that its binary supports
 	idle    bool   // must not be started, yet or ever again
 	disk    *sim.Disk
+	earlier diskImage               // the disk at some moment among the faults
+	torn    bool                    // it is restored from a file copy, so it may fail to start or run
 	run     atomic.Pointer[process] // nil while the node is down
 }
 
@@ -123,6 +127,7 @@ func NewCluster(t *testing.T, l layout, random *rand.Rand, log *runLog) *Cluster
 	c := &Cluster{t: t, random: random, clocks: l.clocks, net: sim.NewNetwork(), log: log, machines: map[string]*machine{}}
 	c.operator = &operator{cluster: c, random: rand.New(rand.NewPCG(random.Uint64(), 0)), named: l.nodes}
 	c.graph = l.graph
+	c.invariants.probes = map[cluster.ShardID]probe{}
 	seeds := map[string]string{}
 	for i := range l.nodes {
 		name := fmt.Sprintf("n%d", i+1)
@@ -192,6 +197,11 @@ func (c *Cluster) Start(name string) {
 			c.log.leftBehind.Store(true)
 			m.disk = m.disk.PowerLoss(100, c.random)
 		}
+		return
+	}
+	if isObsolete(err) || err != nil && m.torn {
+		c.log.logf("%s refuses to start: %v", name, err)
+		m.idle = true
 		return
 	}
 	if err != nil {
@@ -287,15 +297,14 @@ func (c *Cluster) stopAndWait(name string, r *component) bool {
 	return false
 }
 
-// removed reports whether the process has exited because its node was removed from the cluster.
+// removed reports whether the process has exited because its node is no longer a member.
 func (p *process) removed() bool {
-	inner := p.components[len(p.components)-1]
-	select {
-	case <-inner.ended:
-		return errors.Is(inner.err, cluster.ErrRemoved)
-	default:
-		return false
-	}
+	return p.exited() && isObsolete(p.components[len(p.components)-1].err)
+}
+
+// isObsolete reports whether a node has failed because it was removed or its data directory is obsolete.
+func isObsolete(err error) bool {
+	return errors.Is(err, cluster.ErrRemoved) || errors.Is(err, cluster.ErrClone)
 }
 
 // Crash kills the node's process. Unsynced writes survive.

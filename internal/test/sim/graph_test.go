@@ -28,6 +28,7 @@ type mailGraph struct {
 	copyTo  mail.Address
 	text    strings.Builder // describes the routers
 	sending sync.WaitGroup
+	cancel  context.CancelFunc // ends the load
 	// submitted counts the graph's messages, and rejected the recipients of DSNs that were rejected.
 	submitted, rejected atomic.Int64
 }
@@ -134,6 +135,7 @@ func (g *mailGraph) start(ctx context.Context, c *Cluster) {
 	if g == nil {
 		return
 	}
+	ctx, g.cancel = context.WithCancel(ctx)
 	c.log.logf("mail graph, with copy_to <%s>:\n%s", g.copyTo, g.text.String())
 	g.sending.Go(func() {
 		for i := 0; ; i++ {
@@ -158,6 +160,13 @@ func (g *mailGraph) start(ctx context.Context, c *Cluster) {
 			})
 		}
 	})
+}
+
+// stop ends the graph's load early.
+func (g *mailGraph) stop() {
+	if g != nil {
+		g.cancel()
+	}
 }
 
 // drawScript returns what a client and an operator do with the i-th message.

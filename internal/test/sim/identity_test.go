@@ -80,8 +80,13 @@ func (c *Cluster) checkIdentities() {
 // rebuild gives a member an empty disk and starts it with its original files. The operator does
 // nothing else.
 func (o *operator) rebuild(name string) {
+	o.begin("rebuild "+name, slices.Concat([]step{o.die(name)}, o.startEmpty(name))...)
+}
+
+// startEmpty returns the steps that start a stopped node on an empty disk and wait until it is a member.
+func (o *operator) startEmpty(name string) []step {
 	c := o.cluster
-	o.begin("rebuild "+name, o.die(name), do(func() {
+	return []step{do(func() {
 		m := c.machines[name]
 		m.disk, m.diskID, m.idle, m.first.Absent = sim.NewDisk(), c.lineage.newDisk(), false, nil
 		if len(m.first.Initial) == 1 { // the manual requires this once a single node has been joined by others
@@ -94,7 +99,7 @@ func (o *operator) rebuild(name string) {
 	}), func() bool {
 		p := c.process(name)
 		return p != nil && p.node.Waiting() == nil
-	})
+	}}
 }
 
 // swapWhileDown replaces the member old while away is down, and then leaves away and the new member
@@ -195,7 +200,7 @@ func (c *Cluster) finishChange() {
 	for end := time.Now().Add(time.Minute); c.operator.busy() && !c.log.failed(); time.Sleep(100 * time.Millisecond) {
 		c.Reap()
 		c.operator.advance()
-		c.checkIdentities()
+		c.checkInvariants()
 		if time.Now().After(end) {
 			c.log.complain("the operator cannot %s: %v", c.operator.change, c.checkPlacement())
 		}

@@ -267,6 +267,9 @@ func judge(letters []*testMessage, k *sink, rec *record, log *runLog) (faults []
 			fmt.Sprintf(format, args...))
 	}
 	for _, l := range letters {
+		if l.fate != permanent && log.mayBeRolledBack(l) {
+			continue
+		}
 		births := rec.queueIDs[l.id]
 		if l.again { // a message that got a 451 and was removed has been resubmitted
 			births = slices.DeleteFunc(slices.Clone(births), func(id mail.MessageID) bool { return rec.removed[id] })
@@ -298,15 +301,15 @@ func judge(letters []*testMessage, k *sink, rec *record, log *runLog) (faults []
 			blame(l, "it arrived and the history does not know it")
 		}
 		if len(births) == 1 {
-			faults = append(faults, judgeCopies(l, k, rec, id)...)
+			faults = append(faults, judgeCopies(l, k, rec, id, log.precedesRollback(l))...)
 		}
 	}
 	return append(faults, k.mangled...)
 }
 
 // judgeCopies checks that each recipient of an accepted message got at least one copy, and no more than its
-// doubts explain.
-func judgeCopies(l *testMessage, k *sink, rec *record, id mail.MessageID) (faults []string) {
+// doubts explain. A rollback can undo the record of a delivery, so it excuses duplicates.
+func judgeCopies(l *testMessage, k *sink, rec *record, id mail.MessageID, rolledBack bool) (faults []string) {
 	for _, to := range l.to {
 		copies, most := k.copies[copyOf{l.id, to}], 1+rec.doubts[doubted{id, to}]
 		if strings.HasPrefix(to, "nobody") {
@@ -318,7 +321,7 @@ func judgeCopies(l *testMessage, k *sink, rec *record, id mail.MessageID) (fault
 		switch {
 		case copies == 0 && !rec.removed[id]:
 			faults = append(faults, fmt.Sprintf("LOST: message %s (%s, %s) never reached %s", l.id, id, l.fate, to))
-		case copies > most:
+		case copies > most && !rolledBack:
 			faults = append(faults, fmt.Sprintf("COPIES: message %s (%s, %s) arrived %d times at %s, but the history explains at most %d", l.id, id, l.fate, copies, to, most))
 		}
 	}

@@ -24,11 +24,13 @@ type layout struct {
 	// late starts the last initial member some seconds after the others, and absent lets them
 	// bootstrap without it.
 	late, absent bool
+	// incident follows the random faults.
+	incident incident
 }
 
 // layoutOf returns the layout for a seed. The periods are coprime, so every combination eventually occurs.
 func layoutOf(seed uint64) layout {
-	l := layout{nodes: initialMembers(seed), again: seed%4 == 3}
+	l := layout{nodes: initialMembers(seed), again: seed%4 == 3, incident: incidents[seed%uint64(len(incidents))]}
 	if seed%3 == 1 && l.nodes > 1 {
 		l.zones = [][]string{{"a", "b", "b", "a", "c"}, {"a", "b", "c", "a", "b"}}[seed/3%2][:l.nodes]
 	}

@@ -80,6 +80,7 @@ type load struct {
 	random  *rand.Rand
 	every   time.Duration
 	rests   atomic.Bool // pauses submissions
+	light   atomic.Bool // skips three of four submissions
 	again   bool        // some messages are resubmitted
 	// upgraded is set if the cluster started with an older version.
 	upgraded bool
@@ -91,10 +92,10 @@ type load struct {
 func (s *load) run(ctx context.Context) {
 	tick := time.NewTicker(s.every)
 	defer tick.Stop()
-	for {
+	for n := 0; ; n++ {
 		select {
 		case <-tick.C:
-			if s.rests.Load() {
+			if s.rests.Load() || s.light.Load() && n%4 != 0 {
 				continue
 			}
 			l := s.draw()
@@ -174,7 +175,7 @@ func (s *load) resubmit(l *testMessage) {
 	}
 	first := l.queued
 	next()
-	if l.fate == acknowledged && l.queued != first && !l.keyless && !s.cluster.log.isLeaderless() {
+	if l.fate == acknowledged && l.queued != first && !l.keyless && !s.cluster.log.isLeaderless() && !s.cluster.log.precedesRollback(l) {
 		s.cluster.log.complain("message %s is %s, and then %s on %s", l.id, first, l.queued, l.node)
 	}
 	l.fate, l.queued = acknowledged, first

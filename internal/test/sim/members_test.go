@@ -408,7 +408,7 @@ func (c *Cluster) awaitSettled() {
 			return
 		}
 		c.operator.advance()
-		c.checkIdentities()
+		c.checkInvariants()
 		err := c.checkPlacement()
 		if c.operator.busy() {
 			err = fmt.Errorf("the operator is still trying to %s: %w", c.operator.change, cmp.Or(err, errors.New("all replicas are placed")))

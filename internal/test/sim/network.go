@@ -143,6 +143,18 @@ func (n *Network) Heal() {
 	n.wakeAllLocked()
 }
 
+// Healthy reports whether no link is cut, and no host is muted, delayed or paused.
+func (n *Network) Healthy() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, paused := range n.paused {
+		if paused {
+			return false
+		}
+	}
+	return len(n.cut)+len(n.mute)+len(n.late) == 0
+}
+
 // Pause suspends the host's traffic until Resume, like SIGSTOP. Unlike those of a stopped process, its timers
 // keep running.
 func (n *Network) Pause(host string) { n.setPaused(host, true) }

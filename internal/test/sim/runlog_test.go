@@ -29,8 +29,10 @@ type runLog struct {
 	buffered   *bufio.Writer
 	unsettled  map[mail.MessageID]bool
 	leaderless bool // deduplication was suspended at some point
-	complaints []string
-	heard      func(on, shard, message string) // observer set by listen; may be nil
+	// The history between rolledBackTo and rolledBackAt was lost when a majority of the disks were rolled back.
+	rolledBackTo, rolledBackAt time.Time
+	complaints                 []string
+	heard                      func(on, shard, message string) // observer set by listen; may be nil
 	// leftBehind is set if a store was abandoned, whose goroutines never exit.
 	leftBehind atomic.Bool
 }
@@ -219,6 +221,28 @@ func (d *runLog) isLeaderless() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.leaderless
+}
+
+// recordRollback records that a majority of the disks are now being rolled back, at most as far as to.
+func (d *runLog) recordRollback(to time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.rolledBackTo, d.rolledBackAt = to, time.Now()
+}
+
+// precedesRollback reports whether the message was submitted before a majority of the disks were rolled back.
+func (d *runLog) precedesRollback(l *testMessage) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !d.rolledBackAt.IsZero() && !l.at.After(d.rolledBackAt)
+}
+
+// mayBeRolledBack reports whether a rollback of a majority may have undone the message's acceptance.
+func (d *runLog) mayBeRolledBack(l *testMessage) bool {
+	precedes := d.precedesRollback(l)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return precedes && !l.at.Add(l.rest+l.took).Before(d.rolledBackTo)
 }
 
 // handlerFor returns the log handler for a node.

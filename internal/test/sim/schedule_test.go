@@ -257,8 +257,7 @@ func (s schedule) play(c *Cluster, k *sink) {
 			add(action{time.Since(began) + restartTime, "start " + name, func() { c.Start(name) }})
 		}
 		c.operator.advance()
-		c.checkIdentities()
-		c.checkExclusiveLeaders()
+		c.checkInvariants()
 		if d := agenda[0]; d.at <= time.Since(began) {
 			agenda = agenda[1:]
 			// Skip hung disks: reading a state could block on one, and only this goroutine resumes it.

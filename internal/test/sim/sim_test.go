@@ -7,6 +7,7 @@ import (
 	"hash/fnv"
 	"math/rand/v2"
 	"reflect"
+	"runtime/debug"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,12 +16,20 @@ import (
 )
 
 var (
-	seeds     = flag.Int("seeds", 4, "number of consecutive seeds to run instead of the fixed ones")
-	first     = flag.Uint64("seed", 1, "first seed to run instead of the fixed ones")
-	lasting   = flag.Duration("lasting", 60*time.Second, "virtual time of faults in a schedule")
-	logTo     = flag.String("simlog", "", "existing directory for the full log of each run")
-	sleepless = flag.Bool("sleepless", false, "disable hung and full disks")
+	seeds      = flag.Int("seeds", 4, "number of consecutive seeds to run instead of the fixed ones")
+	first      = flag.Uint64("seed", 1, "first seed to run instead of the fixed ones")
+	lasting    = flag.Duration("lasting", 60*time.Second, "virtual time of faults in a schedule")
+	logTo      = flag.String("simlog", "", "existing directory for the full log of each run")
+	sleepless  = flag.Bool("sleepless", false, "disable hung and full disks")
+	noIncident = flag.Bool("noincident", false, "end a schedule after its random faults")
 )
+
+// TestMain trades memory for a fifth of the simulations' CPU time.
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400)
+	debug.SetMemoryLimit(3 << 30)
+	m.Run()
+}
 
 // Under any faults, no acknowledged message is lost, no refused message is delivered, every duplicate is
 // recorded as in doubt, and all replicas are equal. A seed reproduces the fault schedule but not the
@@ -130,16 +139,19 @@ func play(t *testing.T, seed uint64, log *runLog) {
 		s = s.with(drawChanges(random, *lasting))
 	}
 	l.clocks = newClocks(seed, l.nodes)
-	s = s.with(l.clocks.draw(*lasting))
+	s = s.with(l.clocks.draw(*lasting)).with(drawSnapshots(random, *lasting))
 	log.logf("seed %d, %+v; fault schedule, in seconds:\n%s", seed, l, s)
 	defer func() {
 		if log.failed() {
 			t.Logf("seed %d, %+v; fault schedule, in seconds:\n%s", seed, l, s)
 		}
 	}()
-	runLoad(t, l, seed, log, func(c *Cluster, k *sink, _ *load) {
+	runLoad(t, l, seed, log, func(c *Cluster, k *sink, in *load) {
 		c.net.SetLatency(distances(seed))
 		s.play(c, k)
+		if !*noIncident {
+			l.incident.play(c, k, in)
+		}
 		c.checkUsage = true
 	})
 }
