@@ -285,7 +285,7 @@ func (d *Deliverer) SetRules(r Rules) {
 	if old := d.rules.Swap(&r); old != nil && !r.Router.SameNextHops(old.Router) {
 		d.sites.Supersede()
 	}
-	d.workers.SetRules(worker.Rules{Router: r.Router, Outgoing: r.Outgoing, Rules: r.outcomes()})
+	d.workers.SetRules(worker.Rules{Router: r.Router, Outgoing: r.Outgoing, Known: r.Known, Rules: r.outcomes()})
 	d.meters.Expect(slices.Collect(maps.Keys(r.Transports))...)
 	d.failures.Expire(r.Retry.Options().Remember)
 }

@@ -21,6 +21,7 @@ import (
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/suspension"
 	"quorumta/delivery/window"
+	"quorumta/internal/policy/providers"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -72,6 +73,8 @@ type Rules struct {
 	Router *route.Table
 	// Outgoing transforms outbound messages. It may be nil.
 	Outgoing *outgoing.Rules
+	// Known classifies the stored replies of earlier attempts. It may be nil.
+	Known *providers.Table
 	// Rules turns verdicts into events.
 	outcome.Rules
 }

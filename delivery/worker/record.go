@@ -11,6 +11,7 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/thaw"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/providers"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
 	"quorumta/queue"
@@ -63,7 +64,7 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	}
 	a.logOutcome(verdicts, now)
 	if rules.Tried != nil {
-		a.reportTried(rules.Tried, verdicts)
+		a.reportTried(rules.Tried, rules.Known, verdicts)
 	}
 	if a.damaged {
 		// A damaged message must neither be sent nor bounced (PROTOCOL 13).
@@ -116,19 +117,35 @@ func (p *Pool) releaseClaimAfterPanic(a *Attempt) {
 }
 
 // reportTried calls tried for each recipient that was delivered or rejected and had not been rejected before.
-// Host failures are skipped because they say nothing about the sender.
-func (a *Attempt) reportTried(tried func(context.Context, *policy.Facts, bool), verdicts []outcome.Verdict) {
-	refused := func(kind event.ErrorKind) bool {
-		class := retry.ClassOf(kind)
-		return class == retry.Message || class == retry.Address
-	}
+// Host failures and replies about all of our mail are skipped, because they say nothing about the sender.
+func (a *Attempt) reportTried(tried func(context.Context, *policy.Facts, bool), known *providers.Table, verdicts []outcome.Verdict) {
 	for i := range verdicts {
 		v := &verdicts[i]
-		failed := (v.What == outcome.Failed || v.What == outcome.Deferred) && refused(v.Kind)
-		if (failed || v.What == outcome.Delivered) && !refused(a.Message.Recipients[v.Recipient].Error) {
+		failed := (v.What == outcome.Failed || v.What == outcome.Deferred) && isRejectionKind(v.Kind) && v.Class.FaultsSubmitter()
+		if (failed || v.What == outcome.Delivered) && !a.wasRejected(known, v.Recipient) {
 			tried(a.pool.o.Records, recipient.Facts(a.Message, v.Recipient), failed)
 		}
 	}
+}
+
+// wasRejected reports whether the previous attempt for recipient n counted as a failure in reportTried. known
+// may be nil.
+func (a *Attempt) wasRejected(known *providers.Table, n uint32) bool {
+	r := &a.Message.Recipients[n]
+	if !isRejectionKind(r.Error) || known == nil {
+		return isRejectionKind(r.Error)
+	}
+	from := providers.Source{Provider: known.ProviderOf(r.Host).Name, Relay: !a.MX, Stage: site.StageOf(r.Error)}
+	if a.way != nil && a.way.Login != nil {
+		from.Login = a.way.Login.User
+	}
+	return known.Classify(from, r.Reply).FaultsSubmitter()
+}
+
+// isRejectionKind reports whether errors of this kind concern a message or an address, as opposed to a host.
+func isRejectionKind(kind event.ErrorKind) bool {
+	class := retry.ClassOf(kind)
+	return class == retry.Message || class == retry.Address
 }
 
 // ReportWait is the longest time a DSN waits to be merged with others about the same message.

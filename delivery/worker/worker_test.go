@@ -50,7 +50,7 @@ func TestOnlyFirstHostReplyCountsForSenderFailureRate(t *testing.T) {
 		got := ""
 		a.reportTried(func(_ context.Context, _ *policy.Facts, failed bool) {
 			got += map[bool]string{true: "refused", false: "taken"}[failed]
-		}, []outcome.Verdict{c.verdict})
+		}, nil, []outcome.Verdict{c.verdict})
 		if got != c.want {
 			t.Errorf("%s: reported %q, want %q", name, got, c.want)
 		}

@@ -77,7 +77,11 @@ func parseFailure(group, reasons map[string]string) (Recipient, bool) {
 	if r.Address.IsNull() || !strings.HasPrefix(strings.ToLower(group["action"]), "fail") {
 		return r, false
 	}
-	r.Reply = parseReply(cmp.Or(stripType(group["diagnostic-code"]), reasons[r.Address.Key()]), group["status"])
+	diagnostic, status := group["diagnostic-code"], group["status"]
+	if kind, reply, _ := strings.Cut(diagnostic, ";"); strings.EqualFold(strings.TrimSpace(kind), "smtp") && strings.TrimSpace(reply) != "" && strings.HasPrefix(status, "5.1.") {
+		status = "" // a reply is quoted, even if it lacks a code
+	}
+	r.Reply = parseReply(cmp.Or(stripType(diagnostic), reasons[r.Address.Key()]), status)
 	return r, true
 }
 
@@ -92,21 +96,23 @@ func stripType(value string) string {
 var (
 	// replyCode matches the start of a quoted reply. enhancedCode matches a status code (RFC 3463) that is not
 	// part of an IP address.
-	replyCode    = regexp.MustCompile(`(?:^|[:(]\s*|<<< )([45][0-9][0-9])[ -]+(?:#?[45]\.[0-9]{1,3}\.[0-9]{1,3}\s+)?`)
+	replyCode    = regexp.MustCompile(`(?:^|[:(]\s*|(?:<<<|said|replied|responded|error) )([45][0-9][0-9])[ -]+(?:#?[45]\.[0-9]{1,3}\.[0-9]{1,3}\s+)?`)
 	enhancedCode = regexp.MustCompile(`(?:^|[\s(#-])([45]\.[0-9]{1,3}\.[0-9]{1,3})(?:$|[\s):,;])`)
 	// noMailbox matches the ways in which servers without status codes express 5.1.1.
 	noMailbox = regexp.MustCompile(`(?i)user unknown|unknown user|no such (?:user|mailbox|recipient)|no mailbox here|unrouteable address|(?:mailbox|user|account) (?:does not|doesn't) exist`)
 )
 
-// parseReply extracts an SMTP reply from a failure reason and an optional Status field.
+// parseReply extracts an SMTP reply from a failure reason and an optional Status field. If the reason quotes a
+// reply, nothing else is used: Sendmail and some gateways report any 550 reply to RCPT as 5.1.1, "User unknown".
 func parseReply(reason, status string) mail.Reply {
 	reason = sanitize(reason, maxParagraph)
 	r := mail.Reply{Text: reason}
 	if m := replyCode.FindStringSubmatchIndex(reason); m != nil {
 		r.Code, _ = strconv.Atoi(reason[m[2]:m[3]])
 		r.Text = reason[m[1]:]
+		status, reason = "", reason[m[2]:]
 	}
-	// Exim writes the status 5.0.0 for all failures, and quotes the server's own in the reason.
+	// Exim writes the status 5.0.0 for all failures.
 	for _, text := range []string{status, reason} {
 		if m := enhancedCode.FindStringSubmatch(text); m != nil && (r.Enhanced == "" || r.Enhanced == "5.0.0") {
 			r.Enhanced = m[1]

@@ -10,6 +10,8 @@ const (
 	TooManyConnections Meaning = "too_many_connections"
 	TooManyMessages    Meaning = "too_many_messages"
 	TooManyRecipients  Meaning = "too_many_recipients"
+	Later              Meaning = "later"
+	Trouble            Meaning = "trouble"
 	Reputation         Meaning = "reputation"
 	Listed             Meaning = "listed"
 	Policy             Meaning = "policy"
@@ -56,8 +58,8 @@ var Meanings = []struct {
 	{TooManyRecipients, ScopeMessage, Retry, "the message has too many recipients, and is split"},
 	{"busy", ScopeConnection, FewerOrNextHost, "the host is overloaded"},
 	{"greylisted", ScopeMessage, Retry, "the host is greylisting the message"},
-	{"later", ScopeMessage, Wait, "the host deferred the message without giving a reason"},
-	{"trouble", ScopeMessage, Retry, "the host has an internal error"},
+	{Later, ScopeMessage, Wait, "the host deferred the message without giving a reason"},
+	{Trouble, ScopeMessage, Retry, "the host has an internal error"},
 	{Reputation, ScopeIP, Slow, "the source IP address or the sender's domain has a poor reputation"},
 	{Listed, ScopeIP, OtherAddress, "the source IP address or a domain is on a blocklist"},
 	{Policy, ScopeMessage, Retry, "the message violates a policy on authentication, DNS, TLS, content or size, or a recipient's own rule"},

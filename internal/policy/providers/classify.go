@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"quorumta/mail"
 )
@@ -80,6 +81,19 @@ func (c Class) Blames() bool {
 	return c.Scope != ScopeRecipient && c.Scope != ScopeSender && slices.Contains([]Meaning{TooFast, Reputation, Listed, Policy}, c.Means)
 }
 
+// FaultsSubmitter reports whether the reply counts against whoever submitted the message: it is about the
+// message or one of its addresses, and reports neither a sending limit nor a problem of the host. That is
+// assumed of a failure without a reply.
+func (c Class) FaultsSubmitter() bool {
+	switch c.Means {
+	case TooFast, Quota, TooManyRecipients, Later:
+		return false
+	case Trouble:
+		return c.Scope == ScopeRecipient
+	}
+	return c.Scope == "" || c.Scope.Narrow()
+}
+
 // RejectsRecipient reports whether the reply is recognized as being about the recipient, so that it would be the
 // same by any route.
 func (c Class) RejectsRecipient() bool { return c.Means != "" && c.Scope == ScopeRecipient }
@@ -133,10 +147,16 @@ func (t *Table) meaningOfCode(stage Stage, r mail.Reply) Meaning {
 	case detail == "5.3", detail == "" && stage == AtRcpt && (r.Code == 452 || r.Code == 552):
 		return TooManyRecipients
 	case r.Enhanced == "5.1.1" && !slices.ContainsFunc(t.rows, func(c compiledRow) bool { return c.Means == NoSuchAddress }):
-		return NoSuchAddress // otherwise the rules have found that the text contradicts the code
+		// If there are such rules, they have found that the text contradicts the code.
+		if !contradictsMissingMailbox().MatchString(normalizeReply(r)) {
+			return NoSuchAddress
+		}
 	}
 	return ""
 }
+
+// contradictsMissingMailbox returns notMailbox in compiled form.
+var contradictsMissingMailbox = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile("(?i)" + notMailbox) })
 
 var (
 	// namesSender matches a reply that explicitly attributes a limit to the envelope. Rspamd names the limit.

@@ -114,3 +114,63 @@ func TestSettingsChangeScopeAndPermanence(t *testing.T) {
 		}
 	}
 }
+
+// The expected scopes are model-labelled.
+func TestProviderRepliesKeepTheirScope(t *testing.T) {
+	all := table(t, Settings{})
+	for _, c := range []struct {
+		from  Source
+		scope Scope
+		do    Action
+		reply string
+	}{
+		{Source{Provider: "apple", Stage: AtSession}, ScopeRecipient, Retry, "421 4.7.1 Messages to a@b.example deferred due to excessive volume. Try again later"},
+		{Source{Stage: AtSession}, ScopeRecipient, Retry, "421 4.7.0 Too many messages to <a@b.example>, try again later"},
+		{Source{Provider: "apple", Stage: AtSession}, ScopeIP, Slow, "421 4.7.1 Messages from 192.0.2.1 deferred due to excessive volume"},
+		{Source{Provider: "gmail", Relay: true, Stage: AtRcpt}, ScopeAccount, Slow, "450 4.2.1 Peak SMTP relay limit exceeded for this customer"},
+		{Source{Relay: true, Stage: AtRcpt}, ScopeAccount, Slow, "450 4.2.1 Peak SMTP relay limit exceeded for customer"},
+		{Source{Provider: "microsoft", Stage: AtRcpt}, ScopeIP, Slow, "451 4.7.850 Access denied, please try again later"},
+		{Source{Provider: "microsoft", Stage: AtRcpt}, ScopeRecipient, GiveUp, "550 5.7.703 Messages to a@b.example are blocked by your organization using Tenant Allow Block List"},
+		{Source{Provider: "microsoft", Stage: AtRcpt}, ScopeRecipient, Suppress, "550 5.7.504 a@b.example: Recipient address rejected: Access denied"},
+		{Source{Provider: "yahoo", Stage: AtSession}, ScopeIP, Pause, "421 [TSS04] Messages from 192.0.2.1 temporarily deferred"},
+		{Source{Provider: "yahoo", Stage: AtMail}, ScopeIP, OtherAddress, "553 [TSS09] All messages from 192.0.2.1 will be permanently deferred"},
+		{Source{Provider: "gmx", Stage: AtRcpt}, ScopeRecipient, Suppress, "550 Requested action not taken: mailbox unavailable For explanation visit https://postmaster.gmx.net/case?c=r1601&i=ip&v=192.0.2.1"},
+	} {
+		reply, _ := ParseReply(c.reply)
+		if got := all.Classify(c.from, reply); got.Scope != c.scope || got.Do != c.do {
+			t.Errorf("Classify(%+v, %s) = %s and %q by rule %q, want %s and %q", c.from, reply, got.Scope, got.Do, ruleName(got), c.scope, c.do)
+		}
+	}
+}
+
+// A reply that is not clearly about the mailbox neither suppresses the recipient nor keeps the message from the
+// next upstream.
+func TestSuppressionNeedsEvidence(t *testing.T) {
+	all := table(t, Settings{})
+	for _, r := range all.Rows() {
+		if r.Do == Suppress && !strings.Contains(r.Unless, notMailbox) {
+			t.Errorf("rule %s suppresses recipients, but its \"unless\" lacks notMailbox", r.Name)
+		}
+	}
+	for _, c := range []struct {
+		table    *Table
+		provider string
+		reply    string
+	}{
+		{all, "", "525 5.7.13 User account disabled"},
+		{all, "", "550 5.7.13 User unknown"},
+		{all, "", "550 5.7.1 Account disabled"},
+		{all, "", "535 Invalid user"},
+		{all, "", "550 5.1.1 User not found, please retry later"},
+		{all, "gmx", "550 Requested action not taken: mailbox unavailable Failure sending mail. Try again later"},
+		{all, "gmx", "550 Requested action not taken: mailbox unavailable Some reason that nobody has seen yet"},
+		{all, "microsoft", "550 5.5.0 Requested action not taken: mailbox unavailable, try again later"},
+		{all, "barracuda", "550 permanent failure for one or more recipients (a@b.example:550 5.1.1 Sender unknown)"},
+		{table(t, Settings{Use: "none"}), "", "550 5.1.1 Temporary lookup failure"},
+	} {
+		reply, _ := ParseReply(c.reply)
+		if got := c.table.Classify(Source{Provider: c.provider, Relay: true, Stage: AtRcpt}, reply); got.Do == Suppress || got.RejectsRecipient() {
+			t.Errorf("Classify(%s) = %+v by rule %q, want no verdict on the recipient", reply, got, ruleName(got))
+		}
+	}
+}

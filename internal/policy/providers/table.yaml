@@ -126,7 +126,7 @@ replies:
   - {name: microsoft-connections, provider: microsoft, match: '^4.. (4\.7\.6\d\d .*number of connections|rp-003)', means: too_many_connections}
   - name: microsoft-server-busy
     provider: microsoft
-    match: '^4.. 4\.7\.5\d\d '
+    match: '^4.. 4\.7\.(5\d|8[5-9])\d '
     means: too_fast
     scope: ip
     note: The reply says busy, but Microsoft is throttling an IP address whose volume has increased.
@@ -135,29 +135,31 @@ replies:
     match: '^5.. (5\.7\.(6[0-4]\d|511) |(sc|ou|dy)-00\d)|^5.. 5\.7\.1 unfortunately, messages from'
     means: listed
     note: The source IP address or its network is on Microsoft's blocklist.
+  - {name: microsoft-tenant-block, provider: microsoft, match: '^5.. 5\.7\.703 ', means: policy, scope: recipient, note: One organization's block list rejects the message.}
   - {name: microsoft-distrust, provider: microsoft, match: '^5.. 5\.7\.(50[1-3]|7[0-4]\d) ', means: reputation, do: give_up}
   - name: microsoft-no-recipient
     provider: microsoft
-    match: '^5.. (5\.4\.1 .*recipient address rejected|5\.5\.0 .*mailbox unavailable)'
+    match: '^5.. (5\.(4\.1|7\.504) .*recipient address rejected|5\.5\.0 .*mailbox unavailable)'
+    unless: '%notMailbox%'
     means: no_such_address
     note: The recipient is not in the directory, although the status code suggests another cause.
 
   - name: yahoo-blocked
     provider: yahoo
-    match: '^4.. \S+ \[tss?0[39]\]'
+    match: '^4.. (\S+ )?\[tss?0[39]\]'
     means: reputation
     do: pause
     note: Yahoo is deferring all mail from the source IP address for an extended period.
-  - {name: yahoo-refused, provider: yahoo, match: '^5.. \S+ \[(tss?\d+|bl\d+)\]', means: listed, note: Yahoo has blocked the source IP address.}
+  - {name: yahoo-refused, provider: yahoo, match: '^5.. (\S+ )?\[(tss?\d+|bl\d+)\]', means: listed, note: Yahoo has blocked the source IP address.}
   - name: yahoo-volume
     provider: yahoo
-    match: '^4.. \S+ \[(ip)?tss?\d+\]'
+    match: '^4.. (\S+ )?\[(ip)?tss?\d+\]'
     means: too_fast
     scope: ip
     do: pause
     note: The source IP address has a higher volume or more complaints than Yahoo expects.
 
-  - {name: apple-volume, provider: apple, match: '^4.. 4\.7\.1 .*excessive volume', means: too_fast, scope: ip}
+  - {name: apple-volume, provider: apple, match: '^4.. 4\.7\.1 .*excessive volume', unless: '\bto <?@', means: too_fast, scope: ip}
   - {name: apple-filter, provider: apple, match: '\[(cs|hm|bs)\d+\]', means: policy, note: Apple's filter rejected the content or the sender.}
 
   - name: gmx-temporary-block
@@ -165,7 +167,12 @@ replies:
     match: '^421 .*policy (violations|restrictions)'
     means: reputation
     note: The source IP address is temporarily blocked, often for sending to too many unknown recipients.
-  - {name: gmx-no-recipient, provider: gmx, match: '^550 .*mailbox unavailable', unless: 'policy|dns|spf|listed|limit|sender|authenticat|\bip\b|size|quota|storage', means: no_such_address}
+  - name: gmx-no-recipient
+    provider: gmx
+    # GMX starts every rejection with these words, and adds the reason unless the mailbox is missing.
+    match: '^550 .*mailbox unavailable\W*((550.)?for explanation visit \S+)?$'
+    unless: '%notMailbox%'
+    means: no_such_address
 
   - {name: orange-connections, provider: orange, match: '^4.*\bofr\d*_104\b', means: too_many_connections}
   - {name: orange-session, provider: orange, match: '^4.*\bofr\d*_109\b', means: too_many_messages}
@@ -183,14 +190,14 @@ replies:
     match: '^550 permanent failure.*blocked\)'
     means: policy
     note: The message was rejected by Barracuda's filter or by a rule of the recipient's organization.
-  - {name: barracuda-no-recipient, provider: barracuda, match: '^550 permanent failure.*:550 5\.(1\.10?|4\.1) ', means: no_such_address, note: Barracuda is relaying the reply of its customer's server.}
+  - {name: barracuda-no-recipient, provider: barracuda, match: '^550 permanent failure.*:550 5\.(1\.10?|4\.1) ', unless: '%notMailbox%', means: no_such_address, note: Barracuda is relaying the reply of its customer's server.}
   - {name: barracuda-busy, provider: barracuda, match: '^4.. server too busy', means: busy}
 
   # Any host. Replies about one recipient or one sender come first, because they must not slow a site.
   # The codes are those of RFC 3463. In a reply, "@" stands for a mail address.
   - {name: greylisting, match: '^4.*gr[ae]y-?\s?list', means: greylisted}
   - name: recipient-rate
-    match: 'receiv(ing|ed) (\S+ )?(too (many|much|fast|quick)|at a rate)|recipient thread limit|recipient( @)? (has (exceeded|reached)|frequency)|^... .\.2\.12[12] |(mailbox|maildrop|user|recipient)( is)?( temporarily| currently)? (busy|in use|throttled|rate.?limited)|^4.*mailbox.{0,20}locked|(too many|too much|\brate|limit).{0,40}\b(for|to) (this|that|the|one|a single) (recipient|mailbox)\b|(receiving|incoming|inbound|mailbox|per.recipient) (rate|limit)'
+    match: 'receiv(ing|ed) (\S+ )?(too (many|much|fast|quick)|at a rate)|recipient thread limit|recipient( @)? (has (exceeded|reached)|frequency)|^... .\.2\.12[12] |(mailbox|maildrop|user|recipient)( is)?( temporarily| currently)? (busy|in use|throttled|rate.?limited)|^4.*mailbox.{0,20}locked|(too many|too much|\brate|limit).{0,40}\b(for|to) (this|that|the|one|a single) (recipient|mailbox)\b|^4.*((messages|mail) to <?@.{0,40}(volume|\brate\b|too many)|too (many|much) (messages|e?-?mails?)( sent)? to <?@)|(receiving|incoming|inbound|mailbox|per.recipient) (rate|limit)'
     unless: '\bsender[ :]|\bip\b'
     means: mailbox_busy
   - name: quota-code
@@ -199,6 +206,11 @@ replies:
     temporary: true
     note: Microsoft 365 or NetEase reports that our account has used up a quota.
   - {name: login-rate, match: 'sasl login name rejected.*(%excess%|too fast)', means: too_fast, temporary: true}
+  - name: relay-rate
+    match: '^4.. 4\.2\.1 .*((%sendingAllowance%)|(sending|submission|relay) rate|sending too (fast|quick))'
+    unless: 'receiv|recipient|mailbox|\bsender[ :]|@'
+    means: too_fast
+    note: Our account has reached a short-term limit, although the status code is that of a mailbox.
   - name: sender-quota
     match: &quota '(%period%).{0,60}(%excess%)|(%excess%).{0,80}(%period%)|(%sendingAllowance%).{0,40}(%spent%)|(%spent%).{0,40}(%sendingAllowance%)|(send(ing)?|submission|relay(ing)?|outgoing( mail)?|outbound|message( count)?|your) ?quota|\d (%mail%) (per|a) (hour|day|month)|your account .{0,30}e?-?mail quota|(not allowed|unable) to send: .{0,30}(%allowance%)|policy rejection.{0,5}quota|^5.. 5\.(1\.90|7\.23[236]) '
     also: '@|\bsender[ :]|for user|\bdomain \S+ (has|is)'
@@ -236,8 +248,7 @@ replies:
     note: The host requires a login, or does not relay our mail.
   - name: bad-address
     match: '^5.. 5\.1\.([1-36]|10) '
-    # Hosts also use the codes and phrases for a missing mailbox when they reject the client or the message.
-    unless: &notMailbox '\b(ip|rate|spam|virus|sender|helo|ehlo|ptr|rdns|spf|dkim|dmarc|rbl|dnsbl|login|sasl|tls|abuse|relaying|denied|banned|listed|client)[ :;,.)\]]|\b(ip|spam|sender|denied|banned|listed)$|too many|limit|blocked|bl[ao]ck.?list|spamhaus|reputation|reverse|authenticat|authori[sz]|\bpolic(y|ies)|not (allowed|permitted)|prohibit|preferences|unsolicited|temporar|try again later|\byour (account|host|server|address|domain)'
+    unless: &notMailbox '%notMailbox%|\bdenied([ :;,.)\]]|$)'
     means: no_such_address
   - {name: content, match: '^... (.\.6\.\d+|.\.2\.3|5\.3\.4) |message (is )?too (large|big)|message size', means: policy}
   - {name: no-reverse-dns, match: '\(dns:nr\)|^5.*(\b(ptr|rdns)\b|reverse (dns|hostname|lookup))', unless: 'spamhaus|bl[ao]ck.?list', means: policy, scope: ip, note: The source IP address has no PTR record.}
