@@ -78,7 +78,7 @@ func readTree(path string) (*source.Tree, *strict.Decoder, error) {
 // newDecoder returns a strict decoder for the configuration file at path.
 func newDecoder(path string) *strict.Decoder {
 	return &strict.Decoder{
-		File: path, Where: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Suggest: suggest,
+		File: path, Where: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Ignored: map[string]string{}, Suggest: suggest,
 		Environment: strict.NewEnvironment(os.LookupEnv, formOf), StandardName: alias.Standard,
 	}
 }
@@ -90,7 +90,7 @@ func decode(tree *source.Tree, d *strict.Decoder) *File {
 		return nil
 	}
 	f := defaults()
-	f.sources = sources{files: tree.Files, includeWarnings: tree.Idle, environment: d.Environment}
+	f.sources = sources{files: tree.Files, includeWarnings: tree.Idle, ignored: d.Ignored, environment: d.Environment}
 	if tree.Root != nil {
 		f.digest = scope.Digest(tree.Root)
 		d.Decode(tree.Root, reflect.ValueOf(f).Elem(), "")

@@ -14,6 +14,8 @@ type sources struct {
 	files []string
 	// includeWarnings holds warnings about include patterns that are probably misspelled.
 	includeWarnings []string
+	// ignored explains, by key path, which values were read only in part.
+	ignored map[string]string
 	// digest is the hash of the cluster-wide part.
 	digest      string
 	environment *strict.Environment

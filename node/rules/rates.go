@@ -1,12 +1,15 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/table"
 	"quorumta/mail"
 	"quorumta/smtp/rates"
 )
@@ -45,6 +48,9 @@ func compileRate(env *policy.Env, r *value.Rate) (x rates.Rate, err error) {
 				return rates.Bound{}, err
 			}
 			b, err := l.Parse(said)
+			if !text.Constant() { // a constant has been reported by config.File.Warnings
+				err = cmp.Or(err, l.CheckWhole(said))
+			}
 			return rates.Bound(b), err
 		}
 		if text.Constant() {
@@ -59,4 +65,58 @@ func compileRate(env *policy.Env, r *value.Rate) (x rates.Rate, err error) {
 		}
 	}
 	return x, nil
+}
+
+// limitLookup matches a limit that takes a table's value unchanged. It captures the text before the expression,
+// the table's name, the default value and the text after the expression.
+var limitLookup = regexp.MustCompile("^([^$]*)\\$\\{\\s*lookups\\.(`[^`]+`|\\w+)\\.(?:get|find)\\((?:[^()]|\\([^()]*\\))*?(?:,\\s*['\"]([^'\"]+)['\"])?\\s*\\)\\s*\\}([^$]*)$")
+
+// maxLimitWarnings limits the warnings about the values of one table.
+const maxLimitWarnings = 20
+
+// unusableLimits returns warnings about table values that rate limits cannot use.
+func unusableLimits(f *config.File) (out []string) {
+	for i := range f.Rates {
+		r := &f.Rates[i]
+		for _, l := range r.Limits() {
+			m := limitLookup.FindStringSubmatch(l.Text)
+			if m == nil {
+				continue
+			}
+			check := func(text string) error {
+				_, err := l.Parse(m[1] + text + m[4])
+				if err = cmp.Or(err, l.CheckWhole(m[1]+text+m[4])); err != nil {
+					return fmt.Errorf("rate limit %s cannot use this value: %w", r.Name, err)
+				}
+				return nil
+			}
+			if err := check(m[3]); m[3] != "" && err != nil {
+				out = append(out, f.Fault(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error()).Error())
+			}
+			out = append(out, invalidValues(f, strings.Trim(m[2], "`"), check)...)
+		}
+	}
+	return out
+}
+
+// invalidValues returns a warning for each value of the named local table for which check fails.
+func invalidValues(f *config.File, name string, check func(text string) error) (out []string) {
+	for i := range f.Lookups {
+		l := &f.Lookups[i]
+		if l.Name != name || l.File == "" && l.Pairs == nil {
+			continue
+		}
+		t, err := openLocalTable(l, false)
+		if err != nil {
+			continue // reported elsewhere
+		}
+		for a := range table.Values(t) {
+			if err := check(a.Text); err != nil && len(out) == maxLimitWarnings {
+				return append(out, cmp.Or(a.File, f.Path())+": further values are invalid too")
+			} else if err != nil {
+				out = append(out, tableWarning(f, fmt.Sprintf("lookups[%d]", i), table.Fault{File: a.File, Line: a.Line, What: err.Error()}))
+			}
+		}
+	}
+	return out
 }

@@ -160,10 +160,10 @@ func tableFaults(f *config.File, path string, err error) error {
 // lineSkipper is a table that skips invalid lines.
 type lineSkipper interface{ Skipped() table.Faults }
 
-// Dead returns warnings about invalid or unreachable table lines, and about empty tables.
+// Dead returns warnings about table lines that are invalid, unreachable or partly ignored, and about empty tables.
 func Dead(f *config.File) []string {
 	var out []string
-	note := func(l *lookups.Lookup, single bool) {
+	note := func(l *lookups.Lookup, single bool, path string) {
 		t, err := openLocalTable(l, single)
 		if err != nil {
 			return // reported elsewhere
@@ -173,12 +173,14 @@ func Dead(f *config.File) []string {
 				out = append(out, x.Error()+"; the line is skipped")
 			}
 		}
+		if d, ok := t.(interface{ Dead() table.Faults }); ok {
+			for _, x := range d.Dead() {
+				out = append(out, tableWarning(f, path, x))
+			}
+		}
 		file, ok := t.(*table.File)
 		if !ok {
 			return
-		}
-		for _, x := range file.Dead() {
-			out = append(out, x.Error())
 		}
 		if file.Size() == 0 && l.Tag != "" {
 			out = append(out, file.Path()+": the table has no entries for the tag "+l.Tag)
@@ -187,26 +189,35 @@ func Dead(f *config.File) []string {
 		}
 	}
 	for i := range f.Lookups {
-		if l := &f.Lookups[i]; l.File != "" {
-			note(l, false)
+		if l := &f.Lookups[i]; l.File != "" || l.Pairs != nil {
+			note(l, false, fmt.Sprintf("lookups[%d]", i))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Nets)) {
 		if file := f.Nets[name].File; file != "" {
-			note(&lookups.Lookup{File: file, Form: "nets"}, true)
+			note(&lookups.Lookup{File: file, Form: "nets"}, true, "nets."+name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Lists)) {
 		if file := f.Lists[name].File; file != "" {
-			note(&lookups.Lookup{File: file}, true)
+			note(&lookups.Lookup{File: file}, true, "lists."+name)
 		}
 	}
+	out = append(out, unusableLimits(f)...)
 	seen := map[string]bool{} // several lookups may read the same file
 	return slices.DeleteFunc(out, func(warning string) bool {
 		repeated := seen[warning]
 		seen[warning] = true
 		return repeated
 	})
+}
+
+// tableWarning formats a fault in the table that the configuration defines at path.
+func tableWarning(f *config.File, path string, x table.Fault) string {
+	if x.File != "" {
+		return x.Error()
+	}
+	return f.Fault(path+".pairs", fmt.Sprintf("pair %d: %s", x.Line, x.What)).Error()
 }
 
 // pollInterval is how often Watch checks the table files.

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -204,4 +205,30 @@ func opened(t *testing.T, f *config.File) *Opened {
 	}
 	t.Cleanup(o.Drop)
 	return o
+}
+
+// A value that a rate limit cannot take as written is named by check, and is never rounded down.
+func TestUnusableLimitInTable(t *testing.T) {
+	f := loaded(t, t.TempDir(), map[string]string{
+		"x": "x", "nets": "10.0.0.0/8\n", "list": "a\n", "virtual": "a 1500\nb 1.500\nc 1,500\nd unlimited\n", "shapes": "/^a/ 2.000\n", "later": "a 1\na 2\n",
+		"quorumta.yaml": withTables + `  - {name: pairs, pairs: "a=1 a=2 b=0.5"}
+  - {name: later, file: later, optional: true}
+rates:
+  - {name: r, per: sender, messages: "${lookups.virtual.get(sender.local.lowerAscii(), '1.000')}/1h", recipients: "${lookups.shapes.get(sender)}/1h"}
+  - {name: s, per: sender, messages: "${lookups.pairs.find(sender)}/1h"}
+  - {name: t, per: sender, messages: "${sender.local}/1h"}
+`,
+	})
+	got := Dead(f)
+	want := []string{"pair 2: duplicate key", "later:2: duplicate key", `"1.000"`, "virtual:2: ", "virtual:3: ", "shapes:1: ", "pair 3: "}
+	if !slices.EqualFunc(got, want, strings.Contains) {
+		t.Errorf("Dead() = %q, want %q", got, want)
+	}
+	limits, err := Rates(f, nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if b, err := limits.Rates[2].Limits[0].Of(&policy.Facts{Sender: mail.Address{Local: "1.500", Domain: "a.example"}}); err == nil {
+		t.Errorf("the limit 1.500/1h is %+v, want an error", b)
+	}
 }

@@ -25,6 +25,11 @@ type scalar interface {
 	Parse(s string) error
 }
 
+// lenient is implemented by scalars that accept some texts only by ignoring a part of them.
+type lenient interface {
+	CheckWhole(s string) error
+}
+
 // grouped is implemented by lists whose entries are strings or lists of strings.
 type grouped interface {
 	SetGroups(groups [][]string)
@@ -50,6 +55,8 @@ type Decoder struct {
 	Where map[string]Position
 	// Faults holds the errors found so far.
 	Faults diagnostic.Faults
+	// Ignored maps the path of each value that was read only in part to an explanation.
+	Ignored map[string]string
 	// Suggest returns a hint for an unknown word, given the known ones.
 	Suggest func(word string, known []string) string
 	// Files maps each node from an included file to that file's name.
@@ -304,6 +311,12 @@ func (d *Decoder) decodeScalar(n *yaml.Node, s scalar, path string) {
 	}
 	if err := s.Parse(text); err != nil {
 		d.failDecode(path, strconv.Quote(text)+" is not a valid value", err.Error())
+		return
+	}
+	if l, ok := s.(lenient); ok && d.Ignored != nil {
+		if err := l.CheckWhole(text); err != nil {
+			d.Ignored[path] = err.Error()
+		}
 	}
 }
 

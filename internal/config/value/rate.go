@@ -3,6 +3,7 @@ package value
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -26,6 +27,17 @@ func (r *Reply) Parse(s string) error {
 		return errReply
 	}
 	*r = Reply(mail.Reply{Code: code, Enhanced: fields[1], Text: fields[2]})
+	return nil
+}
+
+// statusCode matches an enhanced status code (RFC 3463, section 2).
+var statusCode = regexp.MustCompile(`^\d\.\d+\.\d+$`)
+
+// CheckWhole returns an error if part of the parsed reply is ignored.
+func (r *Reply) CheckWhole(string) error {
+	if !statusCode.MatchString(r.Enhanced) {
+		return fmt.Errorf("%q is not an enhanced status code, so it is not sent as written; use three numbers, such as 5.7.1", r.Enhanced)
+	}
 	return nil
 }
 
@@ -97,6 +109,15 @@ func (l Limit) Parse(text string) (b Bound, err error) {
 		return Bound{}, fmt.Errorf("invalid connection limit %q: use a number of concurrent connections, such as 5, or a rate, such as 60/1m", text)
 	}
 	return b, nil
+}
+
+// CheckWhole returns an error if Parse ignores part of text.
+func (Limit) CheckWhole(text string) error {
+	count, _, _ := strings.Cut(text, "/")
+	if _, least, ok := strings.Cut(count, "of"); ok {
+		count = least
+	}
+	return new(Size).CheckWhole(strings.TrimSpace(count))
 }
 
 // parseFailureLimit parses "30% of 50/1h": 30% of recipients may fail within an hour, once there are at least

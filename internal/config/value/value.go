@@ -67,6 +67,16 @@ func (b *Size) Parse(s string) error {
 	return err
 }
 
+// CheckWhole returns an error if s has decimals but no unit, so that Parse drops them. Spreadsheets in many
+// languages write 1500 as 1.500.
+func (*Size) CheckWhole(s string) error {
+	number := strings.TrimSuffix(s, "B")
+	if n, err := strconv.ParseFloat(number, 64); err == nil && (strings.Contains(number, ".") || n != math.Trunc(n)) {
+		return fmt.Errorf("%q would be read as %d; write a whole number, without a thousands separator", s, int64(n))
+	}
+	return nil
+}
+
 // String formats the size with the largest unit that divides it exactly.
 func (b Size) String() string {
 	for _, unit := range []struct {
@@ -105,5 +115,13 @@ func (p *Prefix) Parse(s string) error {
 		return fmt.Errorf("%s has host bits set: use %s for the network or %s/%d for the single address", s, v.Masked(), v.Addr(), v.Addr().BitLen())
 	}
 	*p = Prefix(v)
+	return nil
+}
+
+// CheckWhole returns an error if s has an IPv6 zone, which Parse drops.
+func (*Prefix) CheckWhole(s string) error {
+	if strings.Contains(s, "%") {
+		return fmt.Errorf("the zone in %s is ignored, so the entry matches on every interface", s)
+	}
 	return nil
 }

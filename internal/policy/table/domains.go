@@ -104,6 +104,26 @@ func (d *Domains) Skipped() (all Faults) {
 	return all
 }
 
+// Dead is like File.Dead for the files that are loaded.
+func (d *Domains) Dead() (all Faults) {
+	for _, f := range d.loadedFiles() {
+		if len(all) < maxBrokenFiles {
+			all = append(all, f.Dead()...)
+		}
+	}
+	return all
+}
+
+// loadedFiles returns the cached files, ordered by path.
+func (d *Domains) loadedFiles() (files []*File) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, path := range slices.Sorted(maps.Keys(d.known)) {
+		files = append(files, d.known[path].File)
+	}
+	return files
+}
+
 // retryBroken reloads the broken files that have changed.
 func (d *Domains) retryBroken() {
 	d.mu.Lock()

@@ -100,6 +100,8 @@ func parseEntries(text []byte, o Options, wrong, dead *faults) content {
 		}
 		if why := wrongFormHint(raw); why != "" && o.Form == Keys {
 			dead.add(lineOf(begin), "%s", why)
+		} else if why := ignoredPart(raw, value, o); why != "" {
+			dead.add(lineOf(begin), "%s", why)
 		}
 		if !o.Single && isQuotedCell(entry, value) {
 			dead.add(lineOf(begin), "the quotes are part of the value; remove them if a spreadsheet added them")

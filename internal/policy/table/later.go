@@ -49,6 +49,14 @@ func (l *Later) Skipped() Faults {
 	return nil
 }
 
+// Dead is like File.Dead.
+func (l *Later) Dead() Faults {
+	if f := l.file.Load(); f != nil {
+		return f.Dead()
+	}
+	return nil
+}
+
 // Fresh implements Table.
 func (l *Later) Fresh() bool {
 	if f := l.file.Load(); f != nil {

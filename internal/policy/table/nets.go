@@ -20,13 +20,19 @@ type nets struct {
 // parseNets parses a file of networks. A file with conditions or negations is evaluated line by line.
 func parseNets(text []byte, o Options, wrong, dead *faults) content {
 	if hasConditions(text) {
-		return parseRules(text, o.Single, wrong, func(pattern, _ string) (matcher, error) {
+		rs := parseRules(text, o.Single, wrong, func(pattern, _ string) (matcher, error) {
 			if err := checkSeparator([]byte(pattern), []byte(pattern), nil, o); err != nil {
 				return nil, err
 			}
 			p, err := parseNetwork(pattern)
 			return networkMatcher{p}, err
 		})
+		for _, r := range rs {
+			if why := ignoredPart([]byte(r.source), []byte(r.literal), o); why != "" {
+				dead.add(r.line, "%s", why)
+			}
+		}
+		return rs
 	}
 	n := &nets{}
 	e := parseEntries(text, o, wrong, dead).(*entries)

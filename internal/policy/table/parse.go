@@ -67,11 +67,11 @@ func Pairs(text string, o Options) (Table, error) {
 	if len(wrong.list) > 0 {
 		return nil, wrong.forFile("pairs")
 	}
-	c, wrong, _ := parse([]byte(b.String()), o)
+	c, wrong, dead := parse([]byte(b.String()), o)
 	if len(wrong.list) > 0 {
 		return nil, wrong.forFile("pairs")
 	}
-	return constant{c}, nil
+	return constant{c, dead.forFile("")}, nil
 }
 
 // quoteKey quotes a key, so that none of its characters is parsed as a separator or a comment.
@@ -80,7 +80,13 @@ func quoteKey(key string) string {
 }
 
 // constant is a table without a file.
-type constant struct{ content }
+type constant struct {
+	content
+	dead Faults
+}
+
+// Dead is like File.Dead. The faults name no file, and count each pair as a line.
+func (c constant) Dead() Faults { return c.dead }
 
 // Lookup implements Table.
 func (c constant) Lookup(q Question) (Answer, bool, error) {

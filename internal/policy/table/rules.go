@@ -50,7 +50,7 @@ func hasConditions(text []byte) bool {
 
 // parseRules parses a file of ordered rules, using compile to build each matcher. If single is true, each line
 // is an entry, even if it starts with white space.
-func parseRules(text []byte, single bool, wrong *faults, compile func(pattern, flags string) (matcher, error)) content {
+func parseRules(text []byte, single bool, wrong *faults, compile func(pattern, flags string) (matcher, error)) rules {
 	var rs rules
 	var open []int
 	number, counted := 1, 0
