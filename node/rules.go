@@ -111,8 +111,11 @@ func (m *ruleBuilder) compileInto(x *builtRules, f *config.File, around buildEnv
 		return err
 	}
 	x.Warnings, x.Freeze = rules.Warnings(f.DSN.WarnAfter), freezeSettings(f)
-	x.DSN, err = rules.Reports(f, around.log)
-	return err
+	if x.DSN, err = rules.Reports(f, around.log); err != nil {
+		return err
+	}
+	x.DSN.Signs = x.Outgoing.SignsReport
+	return nil
 }
 
 // installDeliveryRules compiles the delivery rules of f, switches the node's resolver, tables and routers to

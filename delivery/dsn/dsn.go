@@ -74,8 +74,11 @@ func (k Kind) String() string {
 
 // Builder builds the DSNs of one node. It is safe for concurrent use.
 type Builder struct {
-	// Hostname appears in From (MAILER-DAEMON@hostname) and Reporting-MTA.
+	// Hostname appears in Reporting-MTA.
 	Hostname string
+	// Signs, unless nil, reports whether a DSN with the given From address gets a DKIM signature that is aligned
+	// with it.
+	Signs func(author mail.Address) bool
 	// Postmaster is the contact address in the text (default postmaster@hostname) and the recipient of double
 	// bounces.
 	Postmaster mail.Address
@@ -277,7 +280,7 @@ func (r *report) render(d detail) []byte {
 	words, status := r.humanReadablePart(d), r.statusPart(d)
 	parts := mimeparts.Writer{Out: &w.Buffer, Boundary: r.boundary(words, status)}
 	w.field("Date", r.now.UTC().Format(dateFormat))
-	w.field("From", "Mail Delivery System <MAILER-DAEMON@"+r.Hostname+">")
+	w.field("From", "Mail Delivery System <"+r.author().String()+">")
 	w.field("To", "<"+r.encodeAddress(r.to).String()+">")
 	w.field("Subject", r.subjectField())
 	w.field("Message-ID", r.messageID)

@@ -64,6 +64,23 @@ func (r *Rules) selectSignatures(d *draft) ([]plannedSignature, error) {
 	return list, nil
 }
 
+// SignsReport reports whether one of our DSNs with the given From address would get a signature of the author's
+// domain or of a domain above it. A rule that fails, for example because its key is missing, signs nothing.
+func (r *Rules) SignsReport(author mail.Address) bool {
+	author.Domain = strings.ToLower(author.Domain)
+	facts := &policy.Facts{Report: true, Recipients: 1}
+	facts.Author = func() mail.Address { return author }
+	for i := range r.Sign {
+		if holds, err := r.Sign[i].If.Eval(facts); err != nil || !holds {
+			continue
+		}
+		if c, ok, err := r.Sign[i].evaluate(facts); err == nil && ok && strings.HasSuffix("."+author.Domain, "."+c.Domain) {
+			return true
+		}
+	}
+	return false
+}
+
 // planSignature returns the signature for d, or false if the signer does not apply.
 func (s *Signer) planSignature(d *draft) (plannedSignature, bool, error) {
 	facts := d.facts()
