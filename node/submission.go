@@ -13,7 +13,11 @@ func submissionSettings(f *config.File, s *config.Submission) *smtp.Submission {
 	if s == nil {
 		return nil
 	}
+	remove := s.HeadersRemove
+	if remove == nil { // an empty list removes nothing
+		remove = submission.BlindCopyFields()
+	}
 	return &smtp.Submission{From: s.From, Rules: submission.Rules{
-		Domain: cmp.Or(s.Domain, f.Hostname), HideClient: s.HideClient, Remove: s.HeadersRemove,
+		Domain: cmp.Or(s.Domain, f.Hostname), HideClient: s.HideClient, Remove: remove,
 	}}
 }

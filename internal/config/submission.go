@@ -1,10 +1,13 @@
 package config
 
 import (
+	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"quorumta/internal/config/value"
+	"quorumta/mail/header"
 )
 
 // Submission configures how a listener completes submitted messages.
@@ -22,6 +25,22 @@ func (c *checker) checkSubmission(path string, s *Submission) {
 		c.faultAt(path+".domain", strconv.Quote(s.Domain)+" is not a valid domain", "set it to the domain to append to unqualified addresses")
 	}
 	c.checkRemovedHeaders(path+".headers_remove", s.HeadersRemove)
+}
+
+// blindCopyWarnings warns about listeners whose headers_remove list leaves blind recipients in the header. An
+// empty list is taken as a deliberate choice.
+func (f *File) blindCopyWarnings() (out []string) {
+	for i, l := range f.Listeners {
+		if l.Submission == nil || len(l.Submission.HeadersRemove) == 0 {
+			continue
+		}
+		kept := slices.DeleteFunc([]string{"Bcc", "Resent-Bcc"}, func(name string) bool { return header.Make(name, "x").Among(l.Submission.HeadersRemove) })
+		if names := strings.Join(kept, " and "); names != "" {
+			what := fmt.Sprintf("listener %s does not remove %s, so recipients can see who received a blind copy; add %s to headers_remove", l.Name, names, names)
+			out = append(out, f.Fault(fmt.Sprintf("listeners[%d].submission.headers_remove", i), what).Error())
+		}
+	}
+	return out
 }
 
 // checkRemovedHeaders validates the names in a headers_remove list.

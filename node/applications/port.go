@@ -83,7 +83,7 @@ func Listener(f *config.File) []smtp.Listener {
 	}
 	l := smtp.Listener{
 		Name: f.API.Listener().Name, Address: sockets.Inside, TLS: smtp.TLSOff, Hold: api.LongestWait,
-		Submission: &smtp.Submission{Rules: submission.Rules{Domain: f.Hostname, HideClient: true, Remove: []string{"Bcc", "Resent-Bcc"}}},
+		Submission: &smtp.Submission{Rules: submission.Rules{Domain: f.Hostname, HideClient: true, Remove: submission.BlindCopyFields()}},
 		Own:        smtp.ListenerOptions{PerClient: math.MaxInt}, // the API port applies its own limits
 	}
 	if f.API.Senders != "" {

@@ -8,7 +8,7 @@ type Submission struct {
 	Domain string `yaml:"domain"`
 	// HideClient leaves name and address of the client out of our Received field.
 	HideClient bool `yaml:"hide_client"`
-	// HeadersRemove lists headers to remove, as in routers.
+	// HeadersRemove lists headers to remove, as in routers. If it is nil, Bcc and Resent-Bcc are removed.
 	HeadersRemove []string `yaml:"headers_remove"`
 	// Drop is the directory where the sendmail command leaves mail while no node is available.
 	Drop string `yaml:"drop"`

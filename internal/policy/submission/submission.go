@@ -24,6 +24,9 @@ type Rules struct {
 	Bare bool
 }
 
+// BlindCopyFields returns the header fields that name blind recipients (RFC 5322, sections 3.6.3 and 3.6.6).
+func BlindCopyFields() []string { return []string{"Bcc", "Resent-Bcc"} }
+
 // Origin holds information about a message that is not in its content.
 type Origin struct {
 	// From is the envelope sender, and Name the display name or "".

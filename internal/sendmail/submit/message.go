@@ -63,7 +63,7 @@ func (m *Message) prepareContent(domain, host string) (*content, error) {
 	if err != nil {
 		return nil, err
 	}
-	rules := submission.Rules{Domain: domain, Bare: domain == "", Remove: []string{"Bcc", "Resent-Bcc"}}
+	rules := submission.Rules{Domain: domain, Bare: domain == "", Remove: submission.BlindCopyFields()}
 	if rules.Bare {
 		rules.Domain = host
 	}

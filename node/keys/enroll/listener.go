@@ -67,7 +67,7 @@ func submissionSection(s *value.Submission) map[string]any {
 	if s.HideClient {
 		section["hide_client"] = true
 	}
-	if len(s.HeadersRemove) > 0 {
+	if s.HeadersRemove != nil {
 		section["headers_remove"] = s.HeadersRemove
 	}
 	return section
