@@ -147,7 +147,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 		return n.telemetry.Serve(ctx, metrics, n.readiness.Err)
 	})
 	n.log.Info("node started", "version", n.version, "cluster", n.cluster.ClusterID(), "listeners", fmt.Sprint(n.smtp.Addresses()))
-	for _, w := range hostWarnings(n.file) {
+	for _, w := range append(n.file.Warnings(), hostWarnings(n.file)...) {
 		n.log.Warn(w)
 	}
 	n.notifySystemd("READY=1")

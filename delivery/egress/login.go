@@ -14,6 +14,8 @@ import (
 
 // Login holds the credentials for SMTP AUTH at a next hop.
 type Login struct {
+	// Hosts, unless empty, lists the only hosts that receive the credentials, as patterns of package hostpattern.
+	Hosts []string
 	// If, unless nil, is the condition under which the login is used for a recipient.
 	If   *policy.Condition
 	User string
@@ -52,8 +54,8 @@ const (
 
 // Reasons for not attempting authentication.
 var (
-	errClear      = errors.New("credentials were not sent because the connection is unencrypted; use TLS with a verified certificate, or change \"auth.over\"")
-	errUnverified = errors.New("credentials were not sent because the server's certificate was not verified; set \"tls: verify\" on the router, or change \"auth.over\"")
+	errClear      = errors.New("credentials were not sent because the connection is unencrypted")
+	errUnverified = errors.New("credentials were not sent because the server's certificate was not verified")
 )
 
 // May returns an error if Over forbids sending the credentials on a connection that is encrypted and verified
@@ -62,11 +64,20 @@ func (l *Login) May(encrypted, verified bool) error {
 	switch {
 	case l.Over == OverClear:
 	case !encrypted:
-		return errClear
+		return l.withRemedy(errClear)
 	case l.Over != OverTLS && !verified:
-		return errUnverified
+		return l.withRemedy(errUnverified)
 	}
 	return nil
+}
+
+// withRemedy adds advice to a reason for not sending the credentials. Unless they name their hosts, this server
+// may not be meant to receive them, and verifying its certificate would hand them over.
+func (l *Login) withRemedy(reason error) error {
+	if len(l.Hosts) == 0 {
+		return fmt.Errorf(`%w; they may belong to another server, so first list the servers that they belong to in "auth.hosts"`, reason)
+	}
+	return fmt.Errorf(`%w; set "tls: verify" on the router`, reason)
 }
 
 // Credentials returns the SASL credentials, reading the password and token files if they are configured.

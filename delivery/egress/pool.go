@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"quorumta/delivery/warmup"
+	"quorumta/internal/system/hostpattern"
 	"quorumta/mail"
 )
 
@@ -56,6 +57,9 @@ type Choice struct {
 	// Paused reports whether the destination takes no mail from an address being warmed up. The argument is the
 	// address's part of Way.Key. Paused may be nil.
 	Paused func(wayKey string) bool
+	// Hosts lists the destination's hosts, for logins that name theirs. If it is nil, only the host names in
+	// the policy variables are known.
+	Hosts []hostpattern.Host
 }
 
 // pick is like choose, but skips addresses that are in c.Avoid or have used up their warm-up quota. If none

@@ -1,7 +1,6 @@
 package egress
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -24,7 +23,7 @@ type Settings struct {
 	// yields "", no pool is used.
 	Pool  *policy.Text
 	Pools map[string]Pool
-	// Logins are checked in order, and the first whose condition matches is used.
+	// Logins are checked in order, and the first whose hosts and condition match is used.
 	Logins []Login
 	Family Family
 	Socks  []Socks
@@ -68,8 +67,8 @@ type Way struct {
 	HasFallback bool
 	// Login is the login for the first host that has one, or nil.
 	Login *Login
-	// byHost holds the login for each host if they differ between hosts.
-	byHost map[string]*Login
+	// byHost holds the login for each host, if logins are selected per host. Port 0 stands for any port.
+	byHost map[hostPort]*Login
 }
 
 // PoolKey starts the part of Way.Key that names a pool address.
@@ -98,73 +97,10 @@ func (s *Settings) Way(f *policy.Facts, id mail.MessageID, c Choice) (*Way, erro
 		w.Name = helo
 		w.Key += " helo=" + helo
 	}
-	if err := s.selectLogins(w, f); err != nil {
+	if err := s.selectLogins(w, f, c.Hosts); err != nil {
 		return nil, fmt.Errorf("cannot select the relay credentials: %w", err)
 	}
 	return w, nil
-}
-
-// selectLogins sets the logins of w for the hosts in f and extends w.Key. If all hosts use the same login, the
-// key omits the host names, so that the destination stays the same when its hosts change.
-func (s *Settings) selectLogins(w *Way, f *policy.Facts) (err error) {
-	var key string
-	if len(f.Hosts) < 2 || !slices.ContainsFunc(s.Logins, func(l Login) bool { return l.PerHost }) {
-		w.Login, key, err = s.matchLogin(f)
-		w.Key += key
-		return err
-	}
-	byHost, named, alike := map[string]*Login{}, "", true
-	for i, host := range slices.Sorted(slices.Values(f.Hosts)) {
-		alone := *f
-		alone.Hosts = []string{host}
-		l, own, err := s.matchLogin(&alone)
-		if err != nil {
-			return err
-		}
-		alike, key = alike && (i == 0 || own == key), own
-		if l != nil {
-			byHost[host], named = l, named+own+" at "+host
-		}
-	}
-	for _, host := range f.Hosts {
-		w.Login = cmp.Or(w.Login, byHost[host])
-	}
-	if !alike {
-		w.byHost, key = byHost, named
-	}
-	w.Key += key
-	return nil
-}
-
-// matchLogin returns the first login whose condition matches f, and its contribution to Way.Key. The login is
-// nil if no authentication applies.
-func (s *Settings) matchLogin(f *policy.Facts) (*Login, string, error) {
-	for i := range s.Logins {
-		takes, err := s.Logins[i].If.Eval(f)
-		if err != nil {
-			return nil, "", err
-		}
-		if !takes {
-			continue
-		}
-		l, apart, err := s.Logins[i].resolve(f)
-		if err != nil || l == nil {
-			return nil, "", err
-		}
-		return l, fmt.Sprintf(" auth=%d:%s%s", i, l.User, apart), nil
-	}
-	return nil, "", nil
-}
-
-// LoginAt returns the login to use at host, or nil. w may be nil.
-func (w *Way) LoginAt(host string) *Login {
-	switch {
-	case w == nil:
-		return nil
-	case w.byHost != nil:
-		return w.byHost[host]
-	}
-	return w.Login
 }
 
 // selectSource sets the source addresses of w from the Pool expression or, failing that, the Source

@@ -32,6 +32,8 @@ type endpoint struct {
 	weight int
 	// named is set if the operator configured the name. It is then resolved the way the system would.
 	named bool
+	// alias and template become the fields of the same names in Host.
+	alias, template string
 }
 
 func (e endpoint) String() string {
@@ -176,6 +178,7 @@ func (t *Table) expandMX(ctx context.Context, groups [][]endpoint) (all [][]endp
 				default:
 					found = groupByPreference(list, e.port)
 				}
+				markExchangers(found, e)
 			}
 			for i, rank := range found {
 				if i == len(ranks) {
@@ -187,6 +190,15 @@ func (t *Table) expandMX(ctx context.Context, groups [][]endpoint) (all [][]endp
 		all = append(all, ranks...)
 	}
 	return all, secure, reason
+}
+
+// markExchangers records in each endpoint that it is a mail exchanger of the configured endpoint of.
+func markExchangers(ranks [][]endpoint, of endpoint) {
+	for _, rank := range ranks {
+		for i := range rank {
+			rank[i].alias, rank[i].template = of.name+"/mx", of.template
+		}
+	}
 }
 
 // newTarget returns a Target with the router's settings and no hosts.
@@ -264,8 +276,11 @@ func (t *Table) resolveHosts(ctx context.Context, groups [][]endpoint) ([]Host, 
 		case reason == nil && len(f.Addrs) == 0:
 			reason = dns.ErrNotFound
 		}
+		if f.Name != f.name {
+			f.alias = f.name
+		}
 		for _, addr := range f.Addrs[:min(len(f.Addrs), maxAddresses)] {
-			hosts = append(hosts, Host{Name: f.Name, Addr: addr.Unmap(), Port: f.port, Group: f.group, File: f.File})
+			hosts = append(hosts, Host{Name: f.Name, Addr: addr.Unmap(), Port: f.port, Group: f.group, File: f.File, Alias: f.alias, Template: f.template})
 		}
 	}
 	return hosts, reason

@@ -126,6 +126,10 @@ type Host struct {
 	Group int
 	// File is set if the address comes from /etc/hosts, so DNSSEC does not cover it.
 	File bool
+	// Alias is the configured name that led to Name, if it differs: "name/mx" for a mail exchanger of name, or
+	// a short name that the resolver completed. Template is the router's entry that yielded the host, if that
+	// contains expressions. Credentials can name their hosts by either.
+	Alias, Template string
 }
 
 // Policy adapts a target's TLS policy to this host. An address from /etc/hosts counts as unsigned.

@@ -205,7 +205,7 @@ func (s *hostEval) evalHost(host string) ([]endpoint, error) {
 		if err != nil {
 			return nil, err
 		}
-		e.mx = h.MX && !carrier.LMTP
+		e.mx, e.template = h.MX && !carrier.LMTP, host
 		e.named = false // part of the name may come from the message
 		found = append(found, e)
 	}

@@ -12,6 +12,7 @@ import (
 	"quorumta/delivery/warmup"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/providers"
+	"quorumta/internal/system/hostpattern"
 	"quorumta/mail"
 )
 
@@ -46,6 +47,9 @@ func (s *Set) chooseEgress(t route.Target, f *policy.Facts, id mail.MessageID, h
 	r := s.rules.Load()
 	learnt := r.learnt(t.Key)
 	choice := egress.Choice{Pool: learnt.Pool, Avoid: learnt.Avoid}
+	for _, h := range t.Hosts {
+		choice.Hosts = append(choice.Hosts, hostpattern.Host{Name: h.Name, Port: h.Port, Alias: h.Alias, Template: h.Template})
+	}
 	choice.Paused = func(wayKey string) bool { return s.addressPaused(AddressKey(t.Key + wayKey)) }
 	if s.o.WarmUp != nil {
 		choice.HasRoom = func(a *egress.Address) bool {

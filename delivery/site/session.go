@@ -135,7 +135,7 @@ func (t *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 		conn.Quit(ctx)
 		return nil, policyFailure(t.host, lack)
 	}
-	if l := way.LoginAt(t.host.Name); l != nil {
+	if l := way.LoginFor(t.host.Name, t.host.Port); l != nil {
 		if failure := t.login(ctx, conn, l); failure != nil {
 			return nil, failure
 		}

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"quorumta/internal/policy"
 )
 
 // Warnings returns messages about settings that are valid but probably unintended. Each starts with a file
@@ -31,10 +33,32 @@ func (f *File) Warnings() []string {
 	}
 	out = append(out, f.replyWarnings()...)
 	out = append(out, f.weakTLSWarnings()...)
+	out = append(out, f.ignoredWarnings()...)
+	out = append(out, f.credentialWarnings()...)
+	out = append(out, f.blindCopyWarnings()...)
 	for i := range out {
 		out[i] = f.environment.Conceal(out[i])
 	}
 	return append(out, f.includeWarnings...)
+}
+
+// ignoredWarnings warns about values of which a part is ignored.
+func (f *File) ignoredWarnings() (out []string) {
+	for _, path := range slices.Sorted(maps.Keys(f.ignored)) {
+		out = append(out, f.Fault(path, f.ignored[path]).Error())
+	}
+	for i := range f.Rates {
+		for _, l := range f.Rates[i].Limits() {
+			text := l.Text
+			if t, err := f.Env().Template(text); err == nil && HasExpression(text) && !strings.Contains(text, "lookups.") {
+				text, _ = t.Eval(&policy.Facts{}) // for environment variables; a failure leaves nothing to check
+			}
+			if err := l.CheckWhole(text); err != nil {
+				out = append(out, f.Fault(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error()).Error())
+			}
+		}
+	}
+	return out
 }
 
 // weakTLSWarnings warns about listeners that accept obsolete TLS versions or cipher suites.

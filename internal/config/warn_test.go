@@ -22,3 +22,22 @@ func TestIgnoredTargetNetworkDoesNotWarn(t *testing.T) {
 		}
 	}
 }
+
+func TestIgnoredPartOfAValueIsNamed(t *testing.T) {
+	t.Setenv("QUOTA", "2.000")
+	for setting, want := range map[string]string{
+		`rates: [{name: r, messages: 1.500/1h}]`:                              `"1.500" would be read as 1;`,
+		`rates: [{name: r, messages: "${env.QUOTA}/1h"}]`:                     "would be read as 2;",
+		`rates: [{name: r, failures: 30% of 1.000/1h}]`:                       "would be read as 1;",
+		`rates: [{name: r, bytes: 1.5GB/1h, messages: 1500/1h}]`:              "",
+		`limits: {message: 1.5MB}`:                                            "",
+		`dsn: {max_body: 50000.5}`:                                            "would be read as 50000;",
+		`nets: {link: ["fe80::1%eth0"]}`:                                      "the zone in fe80::1%eth0 is ignored",
+		`policy: {rcpt: [{name: r, do: reject, reply: 550 5.7.x No thanks}]}`: "is not an enhanced status code",
+	} {
+		got := warningsFor(t, setting+"\nrouters: [{name: r, mx: {}}]")
+		if !strings.Contains(got, want) || strings.Contains(got, ".yaml:6:") != (want != "") {
+			t.Errorf("%s: warnings %q, want %q on line 6", setting, got, want)
+		}
+	}
+}

@@ -45,7 +45,7 @@ func compileEgressExpressions(f *config.File, s *keys.SMTP, out *egress.Settings
 			return fmt.Errorf("auth: %w", err)
 		}
 		l := egress.Login{
-			If: c, User: x.User, PasswordFile: x.PasswordFile, TokenFile: x.TokenFile, Mechanisms: x.Mechanisms, Over: egress.Trust(x.Over), Optional: x.Optional, PerHost: x.PerHost,
+			Hosts: x.Hosts, If: c, User: x.User, PasswordFile: x.PasswordFile, TokenFile: x.TokenFile, Mechanisms: x.Mechanisms, Over: egress.Trust(x.Over), Optional: x.Optional, PerHost: x.PerHost,
 		}
 		if l.Texts, err = loginTemplates(f, &x); err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -26,18 +27,20 @@ import (
 
 // Command implements "quorumta init".
 type Command struct {
-	Dir        string   `help:"Output directory. Each node gets its own subdirectory. By default, the command sets up the local node in /etc/quorumta; the quorumta package must be installed for this."`
-	Nodes      int      `help:"Number of nodes to set up, all on one host. To put each node on its own host, use --node instead." default:"3"`
-	Host       string   `help:"Address of this host. Default: 127.0.0.1. With --join, the default is the local address used to reach the cluster."`
-	Port       int      `help:"Port for traffic between nodes. When the nodes share one host, node N uses PORT+N for this traffic, PORT+100+N for SMTP, PORT+200+N for administration and PORT+300+N for metrics." default:"7900" placeholder:"PORT"`
-	Node       []string `help:"Name and address of a node. The address is an IP address or a fully qualified host name. Repeat the flag for each node." placeholder:"NAME=ADDRESS"`
-	Zone       []string `help:"Availability zone of all nodes (ZONE) or of one node (NAME=ZONE). Replicas are spread across zones. Can be repeated." placeholder:"ZONE"`
-	Smarthost  string   `help:"Relay all outbound mail through this smarthost, like Postfix's relayhost. Default: deliver to MX hosts." placeholder:"HOST:PORT"`
-	Trust      []string `help:"Allow clients in this network to relay, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
-	Domain     string   `help:"Domain to append to each node's name to form its host name." default:"localdomain"`
-	Postmaster string   `help:"Forward mail for local accounts, such as cron output for root, to this address. Default: a standalone node installed from the package delivers this mail to /var/mail, unless you use both --dir and --smarthost." placeholder:"ADDRESS"`
-	Signed     bool     `help:"Obtain the SMTP server's TLS certificate from Let's Encrypt, and accept their terms of service. Port 80 must be reachable at each node's host name." name:"letsencrypt"`
-	Force      bool     `help:"Allow an even number of nodes. An odd number is recommended: for example, a cluster of four nodes survives only one node failure, the same as a cluster of three."`
+	Dir                   string   `help:"Output directory. Each node gets its own subdirectory. By default, the command sets up the local node in /etc/quorumta; the quorumta package must be installed for this."`
+	Nodes                 int      `help:"Number of nodes to set up, all on one host. To put each node on its own host, use --node instead." default:"3"`
+	Host                  string   `help:"Address of this host. Default: 127.0.0.1. With --join, the default is the local address used to reach the cluster."`
+	Port                  int      `help:"Port for traffic between nodes. When the nodes share one host, node N uses PORT+N for this traffic, PORT+100+N for SMTP, PORT+200+N for administration and PORT+300+N for metrics." default:"7900" placeholder:"PORT"`
+	Node                  []string `help:"Name and address of a node. The address is an IP address or a fully qualified host name. Repeat the flag for each node." placeholder:"NAME=ADDRESS"`
+	Zone                  []string `help:"Availability zone of all nodes (ZONE) or of one node (NAME=ZONE). Replicas are spread across zones. Can be repeated." placeholder:"ZONE"`
+	Smarthost             string   `help:"Relay all outbound mail through this smarthost, like Postfix's relayhost. Default: deliver to MX hosts." placeholder:"HOST:PORT"`
+	SmarthostUser         string   `help:"With --smarthost: user name for SMTP AUTH. The credentials are sent only to the smarthost, and only after its certificate has been verified." placeholder:"USER"`
+	SmarthostPasswordFile string   `help:"With --smarthost-user: file that contains the password. It is copied to each node's directory." placeholder:"FILE"`
+	Trust                 []string `help:"Allow clients in this network to relay, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
+	Domain                string   `help:"Domain to append to each node's name to form its host name." default:"localdomain"`
+	Postmaster            string   `help:"Forward mail for local accounts, such as cron output for root, to this address. Default: a standalone node installed from the package delivers this mail to /var/mail, unless you use both --dir and --smarthost." placeholder:"ADDRESS"`
+	Signed                bool     `help:"Obtain the SMTP server's TLS certificate from Let's Encrypt, and accept their terms of service. Port 80 must be reachable at each node's host name." name:"letsencrypt"`
+	Force                 bool     `help:"Allow an even number of nodes. An odd number is recommended: for example, a cluster of four nodes survives only one node failure, the same as a cluster of three."`
 	Joining
 	JSON bool `help:"With --join: print the output as JSON." name:"json"`
 }
@@ -57,6 +60,8 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 		return console.UsageError{Text: "--witness is for a node that joins a running cluster; add --join HOST:PORT and --token TOKEN"}
 	case c.Postmaster != "" && !isPlainAddress(c.Postmaster):
 		return console.UsageError{Text: fmt.Sprintf("--postmaster %s: not a valid email address; use a form such as ops@corp.example", c.Postmaster)}
+	case c.SmarthostUser+c.SmarthostPasswordFile != "" && (c.Smarthost == "" || c.SmarthostUser == "" || c.SmarthostPasswordFile == "" || c.Join != ""):
+		return console.UsageError{Text: "--smarthost-user and --smarthost-password-file require each other and --smarthost, and cannot be combined with --join"}
 	case c.Dir == "":
 		return c.setUpLocalNode(ctx, s)
 	case c.Postmaster != "" && c.Join != "":
@@ -79,6 +84,9 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	p := setup.Plan{Dir: c.Dir, Nodes: nodes, Domain: c.Domain, Smarthost: c.Smarthost, Postmaster: c.Postmaster, Trust: trusted, Signed: c.Signed, Now: time.Now()}
+	if p.Login, err = c.smarthostLogin(); err != nil {
+		return err
+	}
 	if len(nodes) == 1 && c.Smarthost == "" && c.Postmaster == "" && isPackageInstalled() { // otherwise mail from cron could not be delivered
 		p.Mailboxes, p.Aliases = true, systemAliasesPath()
 	}
@@ -95,6 +103,21 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 	}
 	_, err = fmt.Fprintln(s.Err, describeFaultTolerance(len(nodes), p.Bears()))
 	return err
+}
+
+// smarthostLogin returns the credentials that the flags give for the smarthost, or nil.
+func (c *Command) smarthostLogin() (*setup.Login, error) {
+	if c.SmarthostUser == "" {
+		return nil, nil
+	}
+	password, err := os.ReadFile(c.SmarthostPasswordFile)
+	if err != nil {
+		return nil, fmt.Errorf("--smarthost-password-file: %w", err)
+	}
+	if first, _, _ := strings.Cut(string(password), "\n"); strings.TrimSpace(first) == "" {
+		return nil, fmt.Errorf("--smarthost-password-file: the first line of %s is empty", c.SmarthostPasswordFile)
+	}
+	return &setup.Login{User: c.SmarthostUser, Password: password}, nil
 }
 
 // isPlainAddress reports whether text is an email address with a domain that can be quoted in a configuration

@@ -134,7 +134,11 @@ func chownNodeFiles(m setup.Machine) error {
 		return err
 	}
 	n := m.Nodes[0].Name
-	return who.TakeIn(m.Dir, "quorumta.yaml", setup.FirstStartFile, "ca.pem", "ca.key", n+".pem", n+".key", "mx.pem", "mx.key")
+	files := []string{"quorumta.yaml", setup.FirstStartFile, "ca.pem", "ca.key", n + ".pem", n + ".key", "mx.pem", "mx.key"}
+	if m.Login != nil {
+		files = append(files, setup.SmarthostPasswordFile)
+	}
+	return who.TakeIn(m.Dir, files...)
 }
 
 // planLocalNode returns the setup plan for this machine, built from the flags, the host name and the system's
@@ -157,6 +161,9 @@ func (c *Command) planLocalNode() (setup.Machine, error) {
 			Domain: c.Domain, Smarthost: c.Smarthost, Postmaster: c.Postmaster, Trust: trusted, Signed: c.Signed, Now: time.Now(),
 		},
 		Hostname: name, User: account, Home: setup.Home{State: stateDir, Run: runtimeDir},
+	}
+	if m.Login, err = c.smarthostLogin(); err != nil {
+		return setup.Machine{}, err
 	}
 	if m.Nodes[0].Zone, err = singleNodeZone(c.Zone); err != nil {
 		return setup.Machine{}, err

@@ -23,8 +23,8 @@ lists: {senders: "${env.RELAY_SENDERS}"}
 lookups: [{name: apps, pairs: "${env.RELAY_LOGINS:-}"}]
 logins: [{name: apps, password: lookups.apps.get(login), plain: true}]
 listeners:
-  - {name: inside, address: ":25", submission: {hide_client: true, headers_remove: [Received, Bcc, X-Originating-IP]}}
-  - {name: logins, address: ":587", tls: require, logins: [apps], submission: {hide_client: true, headers_remove: [Received, Bcc, X-Originating-IP]}}
+  - {name: inside, address: ":25", submission: {hide_client: true, headers_remove: [Received, Bcc, Resent-Bcc, X-Originating-IP]}}
+  - {name: logins, address: ":587", tls: require, logins: [apps], submission: {hide_client: true, headers_remove: [Received, Bcc, Resent-Bcc, X-Originating-IP]}}
 limits: {message: "${env.RELAY_SIZE:-20MB}"}
 policy:
   rcpt:
@@ -32,5 +32,5 @@ policy:
     - {name: senders, if: '!(sender.domain in lists.senders)', do: reject, reply: "550 5.7.1 ${sender.domain} is not in RELAY_SENDERS"}
     - {name: nowhere, if: '!dns.takes_mail(rcpt.domain)', do: reject, reply: "550 5.1.2 ${rcpt.domain} does not accept mail"}
     - {name: rest, do: accept}
-transports: [{name: provider, smtp: {auth: {user: "${env.RELAY_USER}", password_file: "${env.RELAY_SECRET}"}}}]
+transports: [{name: provider, smtp: {auth: {hosts: ["${env.RELAY_PROVIDER}"], user: "${env.RELAY_USER}", password_file: "${env.RELAY_SECRET}"}}}]
 routers: [{name: provider, hosts: ["${env.RELAY_PROVIDER}"], transport: provider, tls: verify}]

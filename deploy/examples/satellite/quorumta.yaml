@@ -11,14 +11,14 @@ cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem,
 hostname: loom4.mill.example
 postmaster: admins@mill.example
 nets: {host: [127.0.0.0/8, "::1"]}
-listeners: [{name: host, address: "127.0.0.1:25", submission: {headers_remove: [X-PHP-*]}}]
+listeners: [{name: host, address: "127.0.0.1:25", submission: {headers_remove: [Bcc, Resent-Bcc, X-PHP-*]}}]
 limits: {message: 20MB}                 # the smarthosts' size limit
 lookups: [{name: senders, file: senders}]
 policy: {rcpt: [{name: host, if: client.ip in nets.host, do: accept}]}
 rewrites:
   - {name: senders, to: lookups.senders.find(address), in: [envelope_from, from, reply_to, sender]}
   - {name: errors, if: address.domain == hostname, to: '"admins@mill.example"', in: [envelope_from]}
-transports: [{name: login, smtp: {auth: {user: loom4, password_file: smarthost.secret}}}]
+transports: [{name: login, smtp: {auth: {hosts: [out1.mill.example, out2.mill.example], user: loom4, password_file: smarthost.secret}}}]
 routers:
   - {name: aliases, if: 'rcpt.domain in [hostname, "localhost"]', redirect: {files: [aliases]}}
   - {name: accounts, if: 'rcpt.domain in [hostname, "localhost"]', redirect: {data: '"admins@mill.example"'}}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config/value"
+	"quorumta/internal/system/hostpattern"
 	"quorumta/internal/system/textfile"
 )
 
@@ -42,7 +43,7 @@ type SMTP struct {
 	Keepalive *bool `yaml:"keepalive"`
 }
 
-// Logins lists relay credentials. The first entry whose condition matches is used. A single entry may be
+// Logins lists relay credentials. The first entry whose hosts and condition match is used. A single entry may be
 // written without the list.
 type Logins []Login
 
@@ -51,9 +52,11 @@ func (Logins) Alone() {}
 
 // Login holds the credentials for SMTP AUTH at a next hop. User and Password are templates.
 type Login struct {
-	If       string `yaml:"if"`
-	User     string `yaml:"user"`
-	Password string `yaml:"password"`
+	// Hosts lists the only hosts that receive the credentials. Without it, every host of the transport does.
+	Hosts    []string `yaml:"hosts"`
+	If       string   `yaml:"if"`
+	User     string   `yaml:"user"`
+	Password string   `yaml:"password"`
 	// PasswordFile and TokenFile hold the password or access token on their first line.
 	PasswordFile string `yaml:"password_file"`
 	TokenFile    string `yaml:"token_file"`
@@ -198,6 +201,7 @@ func (l *Login) check(c Checker, path string, certificate bool) {
 	if l.If != "" {
 		c.Condition(path+".if", l.If)
 	}
+	l.checkHosts(c, path+".hosts")
 	c.Choice(path+".over", l.Over, "", "verified", "tls", "clear")
 	external := len(l.Mechanisms) > 0
 	for i, name := range l.Mechanisms {
@@ -222,6 +226,25 @@ func (l *Login) check(c Checker, path string, certificate bool) {
 	checkSecretFile(c, path+".token_file", l.TokenFile)
 	if l.OAuth != nil {
 		l.OAuth.check(c, path+".oauth", l)
+	}
+}
+
+// checkHosts validates the hosts that an auth entry names.
+func (l *Login) checkHosts(c Checker, path string) {
+	if l.Hosts != nil && len(l.Hosts) == 0 {
+		c.Fault(path, "\"hosts\" is empty", "list the servers that these credentials belong to")
+	}
+	for i, entry := range l.Hosts {
+		if hostpattern.Parse(entry).Template != "" {
+			continue
+		}
+		name, wildcard := strings.CutPrefix(strings.ToLower(entry), "*.")
+		if !wildcard {
+			name = strings.TrimSuffix(name, "/mx")
+		}
+		if err := value.CheckHost(name); err != nil {
+			c.Fault(path+"["+strconv.Itoa(i)+"]", strconv.Quote(entry)+" is not a valid host", "write it as in the router's hosts, or as *.DOMAIN")
+		}
 	}
 }
 

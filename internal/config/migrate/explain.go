@@ -113,6 +113,12 @@ func withoutSecrets(row Row) Row {
 	for i, k := range shown {
 		if inner, ok := k.Value.(Row); ok {
 			shown[i].Value = withoutSecrets(inner)
+		} else if rows, ok := k.Value.([]Row); ok {
+			masked := make([]Row, len(rows))
+			for j := range rows {
+				masked[j] = withoutSecrets(rows[j])
+			}
+			shown[i].Value = masked
 		} else if k.Name == "password" || k.Name == "dsn" || k.Name == "user" && row.Get("password") != nil {
 			shown[i].Value = hidden
 		}

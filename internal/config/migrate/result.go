@@ -142,21 +142,10 @@ func (r *Result) Print(source, node string) string {
 	return b.String()
 }
 
-// credentialsComment precedes the routers if a transport has credentials.
-const credentialsComment = `# If you change a router's hosts, also update transports[].smtp.auth and the router's address_data, if any.
-# They select the password, so the new host may otherwise receive the password of the old one.
-`
-
-// authenticates reports whether a transport has credentials for its next hops.
-func authenticates(transport Row) bool {
-	smtp, _ := transport.Get("smtp").(Row)
-	return smtp.Get("auth") != nil
-}
-
 // tree returns all sections except the node section, in output order.
 func (r *Result) tree() Row {
 	return slices.Clone(r.Sections).With("nets", r.Nets).With("lists", r.Lists).With("lookups", r.Lookups).With("logins", r.Logins).
 		With("listeners", r.Listeners).With("rates", r.Rates).With("filters", r.Filters).
 		With("policy", Row(nil).With("connect", r.Connect).With("rcpt", r.Rcpt).With("content", r.Content)).
-		With("rewrites", r.Rewrites).With("transports", r.Transports).With("routers", r.Routers)
+		With("rewrites", r.Rewrites).With("transports", r.transportsWithBoundCredentials()).With("routers", r.Routers)
 }

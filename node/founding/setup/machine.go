@@ -79,6 +79,7 @@ func (m Machine) Write() (config string, err error) {
 		ca.Issue(m.Dir, control.Certificate{Name: n.Name, Incarnation: first.Incarnations[n.Name]}, []string{n.Name, n.Host, m.Hostname}, m.Now),
 		writeMailCertificate(m.Dir, m.Hostname, n.Host, m.Now),
 		first.Write(m.Dir),
+		m.Login.writePassword(m.Dir),
 		m.writeAdmin(ca),
 	)
 	if err != nil {

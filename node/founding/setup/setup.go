@@ -33,6 +33,8 @@ type Plan struct {
 	Domain string
 	// Smarthost is the host:port that receives all mail; "" means MX delivery.
 	Smarthost string
+	// Login holds the credentials for Smarthost, or is nil.
+	Login *Login
 	// Postmaster receives mail for local accounts. Without it, a Machine delivers that mail to mailboxes and
 	// other nodes route it normally.
 	Postmaster string
@@ -138,7 +140,7 @@ func (p Plan) writeNode(n Node, ca *authority.Authority, first FirstStart) error
 	if err := writeMailCertificate(dir, p.hostname(n), n.Host, p.Now); err != nil {
 		return err
 	}
-	if err := first.Write(dir); err != nil {
+	if err := errors.Join(first.Write(dir), p.Login.writePassword(dir)); err != nil {
 		return err
 	}
 	return p.writeConfig(n, filepath.Join(dir, configFile))

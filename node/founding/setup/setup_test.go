@@ -286,3 +286,24 @@ func TestQueueIsNotInEtc(t *testing.T) {
 		}
 	}
 }
+
+func TestSmarthostCredentialsNameTheirHost(t *testing.T) {
+	p := plan(t)
+	p.Smarthost, p.Login = "smtp.isp.example:587", &Login{User: `CORP\relay`, Password: []byte("sesame\n")}
+	m := Machine{Plan: p, Hostname: "mx1.corp.example", Home: Home{State: "/var/lib/q", Run: "/run/q"}, User: "root"}
+	m.Dir, m.Nodes = t.TempDir(), MachineNode("127.0.0.1", 7900)
+	machine, err := m.Write()
+	if err = errors.Join(err, Write(p)); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{machine, filepath.Join(p.Dir, "n1", configFile)} {
+		f, err := config.Load(path, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		own, last := f.Transports[len(f.Transports)-1], f.Routers[len(f.Routers)-1]
+		if l := own.SMTP.Auth[0]; len(l.Hosts) != 1 || l.Hosts[0] != p.Smarthost || l.User != p.Login.User || last.Transport != own.Name || last.TLS != "verify" {
+			t.Errorf("%s has the credentials %+v and the router %+v", path, l, last)
+		}
+	}
+}

@@ -135,7 +135,11 @@ func (c *conversion) convertRelayAuth(d settings.Driver) migrate.Row {
 	if optional {
 		c.note(options[0], migrate.Partly, "converted to transports[].smtp.auth; "+withoutLogin[over]+"; mail is deferred if the credentials are rejected")
 	}
-	return append(migrate.Row{}.Condition(when), login...).With("over", over).With("optional", optional).With("per_host", true)
+	auth := append(migrate.Row{}.Condition(when), login...).With("over", over).With("optional", optional).With("per_host", true)
+	if !strings.Contains(when.Text+user.Text, "site.hosts") {
+		return auth.ForRouterHosts(nil)
+	}
+	return auth
 }
 
 // withoutLogin explains, for each value of auth.over, when optional authentication is skipped.

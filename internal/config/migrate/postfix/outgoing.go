@@ -348,11 +348,28 @@ func (c *conversion) convertRelayAuth(m *parameters) migrate.Row {
 	c.note(m, "smtp_sasl_password_maps", migrate.Taken, "transports[].smtp.auth")
 	hops := c.connectedNextHop(m)
 	all := migrate.Relation(migrate.Member("site.hosts"), "+", migrate.List(hops))
-	login := t(key{whole: all, text: hops, exact: true}, emptyString())
+	byHop := t(key{whole: all, text: hops, exact: true}, emptyString())
+	followsHop := strings.Contains(byHop.Text, "rcpt.data")
 	if isEnabled(m, "smtp_sender_dependent_authentication") {
-		login = t(c.addressKey("sender"), login)
 		c.note(m, "smtp_sender_dependent_authentication", migrate.Taken, "transports[].smtp.auth")
+		auth := c.authEntry(m, t(c.addressKey("sender"), byHop))
+		switch {
+		case auth == nil:
+			return nil
+		case followsHop:
+			return auth.ForRouterHosts(c.authEntry(m, byHop))
+		}
+		return auth.ForRouterHosts(nil)
 	}
+	auth := c.authEntry(m, byHop)
+	if auth == nil || followsHop {
+		return auth
+	}
+	return auth.ForRouterHosts(nil)
+}
+
+// authEntry returns the auth entry for an expression that yields user:password, or nil if it is always empty.
+func (c *conversion) authEntry(m *parameters, login migrate.Expression) migrate.Row {
 	auth := migrate.Row{}
 	if text, ok := login.Constant(); ok {
 		user, password, _ := strings.Cut(text, ":")

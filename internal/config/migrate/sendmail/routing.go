@@ -143,15 +143,20 @@ func (c *conversion) convertAuthInfo() {
 		return
 	}
 	c.checkEntries(entries, regexp.MustCompile(`^\w+:([\w.-]*[A-Za-z])?$`), authInfoValue, migrate.Stricter)
-	key := []migrate.Expression{migrate.Member("site.hosts")}
+	logins, host := c.result.Lookup("authinfo", migrate.Row{}.With("file", t.path).With("tag", "AuthInfo:").With("find", order)), migrate.Member("site.hosts")
+	auth := authEntry(logins.Call("find", host))
 	if slices.ContainsFunc(entries, func(e entry) bool { return strings.EqualFold(e.key, "AuthInfo:") }) { // the default entry
-		key = append(key, c.result.Lookup("default_login", migrate.Row{}.With("file", t.path)).Call("get", migrate.Text("AuthInfo")))
+		fallback := c.result.Lookup("default_login", migrate.Row{}.With("file", t.path)).Call("get", migrate.Text("AuthInfo"))
+		auth = authEntry(logins.Call("find", host, fallback)).ForRouterHosts(auth)
 	}
-	found := c.result.Lookup("authinfo", migrate.Row{}.With("file", t.path).With("tag", "AuthInfo:").With("find", order)).Call("find", key...)
+	c.result.Transports = append(c.result.Transports, migrate.Row{}.With("name", "smtp").With("smtp", migrate.Row{}.With("auth", auth)))
+	c.noteDefault("AuthInfo", migrate.Partly, "mail is deferred if a host with credentials does not offer both TLS and AUTH, and M: is ignored; see transports[].smtp.auth")
+}
+
+// authEntry returns the auth entry for an expression that yields the value of an AuthInfo entry.
+func authEntry(found migrate.Expression) migrate.Row {
 	// I: is the name that logs in, and defaults to U:.
 	user := found.Call("replaceMatches", migrate.Text(`^.*"I:([^"]*)".*$|^.*"U:([^"]*)".*$`), migrate.Text("$1$2"))
 	password := found.Call("replaceMatches", migrate.Text(`^.*"P:([^"]*)".*$`), migrate.Text("$1"))
-	auth := migrate.Row{}.With("user", user.Template()).With("password", password.Template()).With("over", "tls").With("per_host", true)
-	c.result.Transports = append(c.result.Transports, migrate.Row{}.With("name", "smtp").With("smtp", migrate.Row{}.With("auth", auth)))
-	c.noteDefault("AuthInfo", migrate.Partly, "mail is deferred if a host with credentials does not offer both TLS and AUTH, and M: is ignored; see transports[].smtp.auth")
+	return migrate.Row{}.With("user", user.Template()).With("password", password.Template()).With("over", "tls").With("per_host", true)
 }

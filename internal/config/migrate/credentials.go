@@ -1,0 +1,75 @@
+package migrate
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// credentialsComment precedes the routers if a transport has credentials.
+const credentialsComment = `# If you change a router's hosts, also update transports[].smtp.auth and the router's address_data, if any.
+# They select the password, so the new host may otherwise receive none, or the password of the old one.
+`
+
+// authenticates reports whether a transport has credentials for its next hops.
+func authenticates(transport Row) bool {
+	smtp, _ := transport.Get("smtp").(Row)
+	return smtp.Get("auth") != nil
+}
+
+// routerHosts marks an auth entry for ForRouterHosts.
+type routerHosts struct{ elsewhere Row }
+
+// ForRouterHosts marks an auth entry whose expressions do not tie its credentials to hosts. In the generated
+// file it names the hosts of the imported routers, so that neither MX hosts nor routers that are added later
+// receive the credentials. elsewhere is the entry for MX hosts, or nil.
+func (r Row) ForRouterHosts(elsewhere Row) Row { return append(r, Key{Value: routerHosts{elsewhere}}) }
+
+// transportsWithBoundCredentials returns a copy of the transports in which the marked auth entries name their
+// hosts. An entry that serves only MX hosts has none to name, and "quorumta check" warns about it.
+func (r *Result) transportsWithBoundCredentials() []Row {
+	all := slices.Clone(r.Transports)
+	for i, t := range all {
+		name, _ := t.Get("name").(string)
+		smtp, _ := t.Get("smtp").(Row)
+		auth, _ := smtp.Get("auth").(Row)
+		mark, marked := auth.Get("").(routerHosts)
+		hosts, mx := r.nextHops(name)
+		if !marked || len(hosts) == 0 {
+			continue
+		}
+		bound := slices.Concat(Row{{"hosts", hosts}}, auth)
+		if mx && mark.elsewhere != nil {
+			smtp = smtp.replacing(Key{"auth", []Row{bound, mark.elsewhere}})
+		} else {
+			smtp = smtp.replacing(Key{"auth", bound})
+		}
+		all[i] = t.replacing(Key{"smtp", smtp})
+	}
+	return all
+}
+
+// nextHops returns the host entries of the routers that can deliver through a transport, and whether any of
+// them delivers to MX hosts. An entry with expressions can select any transport.
+func (r *Result) nextHops(transport string) (hosts []string, mx bool) {
+	for _, router := range r.Routers {
+		own, _ := router.Get("transport").(string)
+		uses := cmp.Or(own, "smtp") == transport
+		mx = mx || uses && router.Get("mx") != nil
+		primary, _ := router.Get("hosts").([]string)
+		fallback, _ := router.Get("fallback").([]string)
+		for _, host := range slices.Concat(primary, fallback) {
+			if (uses || strings.Contains(host, "${")) && !slices.Contains(hosts, host) {
+				hosts = append(hosts, host)
+			}
+		}
+	}
+	return hosts, mx
+}
+
+// replacing returns a copy of the row in which k takes the place of the key with its name.
+func (r Row) replacing(k Key) Row {
+	out := slices.Clone(r)
+	out[slices.IndexFunc(out, func(x Key) bool { return x.Name == k.Name })] = k
+	return out
+}
