@@ -37,6 +37,7 @@ transports:
   - name: smtp
     smtp:
       auth:
+        hosts: [smtp.provider.example:587/mx]
         user: '${lookups.sasl_passwd.get(site.hosts + ["smtp.provider.example:submission"]).split(":", 2)[0]}'
         password: '${lookups.sasl_passwd.get(site.hosts + ["smtp.provider.example:submission"]).split(":", 2)[1]}'
         over: tls
@@ -44,7 +45,7 @@ transports:
         per_host: true
   - {name: mailboxes, lmtp: {socket: /var/spool/postfix/private/dovecot-lmtp}}
 # If you change a router's hosts, also update transports[].smtp.auth and the router's address_data, if any.
-# They select the password, so the new host may otherwise receive the password of the old one.
+# They select the password, so the new host may otherwise receive none, or the password of the old one.
 routers:
   - name: aliases
     if: rcpt.domain in lists.mydestination
