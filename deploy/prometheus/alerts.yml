@@ -124,6 +124,28 @@ groups:
           summary: "The replicas of shard {{ $labels.shard }} differ"
           description: "Run quorumta cluster digest, and replace the replica that differs from the others."
           see: "docs/troubleshooting.md#replicas-differ"
+      - alert: QuorumtaReplicaDiverged
+        expr: quorumta_raft_diverged > 0
+        labels: {severity: page}
+        annotations:
+          summary: "The replica of shard {{ $labels.shard }} has stopped because it differs from the others"
+          description: "Keep its data, which may be the only copy of some messages. Stop the node, move its data directory aside and rejoin, then salvage the mail from the old directory."
+          see: "docs/troubleshooting.md#replicas-differ"
+      - alert: QuorumtaNodeRolledBack
+        expr: quorumta_raft_rolled_back > 0
+        labels: {severity: page}
+        annotations:
+          summary: "The node's disk was rolled back: its replica of shard {{ $labels.shard }} had lost acknowledged entries"
+          description: "Start all other nodes. The replica does not vote until it has been rebuilt from them, which happens automatically if they have a quorum."
+          see: "docs/troubleshooting.md#a-machine-was-restored-from-a-disk-snapshot"
+      - alert: QuorumtaWitnessCannotHandOver
+        expr: quorumta_raft_witness_leading > 0
+        for: 10s
+        labels: {severity: page}
+        annotations:
+          summary: "Shard {{ $labels.shard }} is waiting: the running nodes need older entries than the witness has"
+          description: "Start the node that had the shard's newest data, and keep the witness's data directory: it holds mail that the running nodes lack."
+          see: "docs/troubleshooting.md#no-quorum"
       - alert: QuorumtaCertificateExpires
         expr: quorumta_raft_certificate_expiry_seconds < 1.9872e+06
         labels: {severity: ticket}
