@@ -61,7 +61,9 @@ type Watch struct {
 	slower  atomic.Bool
 	low     atomic.Bool // the last logged result of Low
 	space   atomic.Pointer[spaceSample]
-	excused time.Time // when a slow disk was last excused; owned by Run
+	// The rest is owned by Run.
+	excused time.Time // when a slow disk was last excused
+	pauses  pauses
 }
 
 // meters holds the metrics. Each gauge is 1 while its condition holds.
@@ -162,6 +164,9 @@ func (w *Watch) check(ctx context.Context) {
 			leading = max(leading, a.Age)
 		}
 	}
+	now := time.Now() // after the ages, so that a pause that they include is noticed
+	w.pauses.tick(now, oldest)
+	oldest, leading = w.pauses.runningTime(oldest), w.pauses.runningTime(leading)
 	slow := oldest > w.o.Slow
 	if w.slow.Swap(slow) != slow {
 		is := int64(0)
@@ -174,9 +179,9 @@ func (w *Watch) check(ctx context.Context) {
 		w.meters.slow.Record(ctx, is, w.dirLabel())
 	}
 	if slow && w.o.Excused() {
-		w.excused = time.Now()
+		w.excused = now
 	}
-	counted := time.Since(w.excused)
+	counted := w.pauses.runningTime(now.Sub(w.excused))
 	if min(leading, counted) > leaderStallLimit || min(oldest, counted) > followerStallLimit {
 		w.o.Fail(fmt.Errorf("a disk write has been blocked for %s; check the disk that holds %s", oldest, w.o.Dir))
 	}

@@ -40,3 +40,44 @@ func TestExcusedTimeDoesNotCount(t *testing.T) {
 		})
 	}
 }
+
+// A write that was pending while the process was paused has not stalled. If the disk does hang, pauses delay the
+// failure only by their own length.
+func TestPauseIsNotAStall(t *testing.T) {
+	for _, pause := range []time.Duration{11 * time.Second, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			began, failed := time.Now(), false
+			w, err := New(Options{
+				Ages:    func() []Age { return []Age{{Age: time.Since(began), Leads: true}} },
+				Slow:    time.Second,
+				Excused: func() bool { return false },
+				Fail:    func(error) { failed = true },
+				Free:    func() uint64 { return 0 },
+				Others:  func() []time.Duration { return nil },
+				Log:     slog.New(slog.DiscardHandler),
+				Meter:   noop.Meter{},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			run := func(d time.Duration) {
+				for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(interval) {
+					w.check(t.Context())
+				}
+			}
+			run(interval)
+			time.Sleep(pause)
+			if run(interval); failed || w.Slow() {
+				t.Errorf("after a pause of %v: failed = %t, slow = %t, want neither", pause, failed, w.Slow())
+			}
+			run(leaderStallLimit / 2)
+			time.Sleep(pause)
+			if run(interval); failed || !w.Slow() {
+				t.Errorf("after a stall and another pause of %v: failed = %t, slow = %t, want only slow", pause, failed, w.Slow())
+			}
+			if run(leaderStallLimit / 2); !failed {
+				t.Errorf("pauses of %v: Fail was not called after the stall limit", pause)
+			}
+		})
+	}
+}
