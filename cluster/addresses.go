@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"cmp"
 	"maps"
+	"slices"
+	"sync"
 	"time"
 
 	"quorumta/cluster/control"
@@ -11,29 +14,142 @@ const (
 	// departureGrace is how long a removed member may still connect, so that it can learn of its removal. It
 	// applies only while the cluster may contain older versions.
 	departureGrace = 30 * time.Second
-	// seedInterval is how long an unresponsive member is dialed at one address before switching between its
-	// address in the cluster map and its configured address.
-	seedInterval = 5 * time.Second
+	// redialInterval is how long an unresponsive member is dialed at one address before the next is tried.
+	redialInterval = 5 * time.Second
 )
 
-// addressBook tracks the addresses of the cluster's members. It is not safe for concurrent use.
+// addressBook chooses the address at which each member is dialed (PROTOCOL 64). It is safe for concurrent use.
+//
+// A wrong address only costs time, because every connection verifies the member's certificate.
 type addressBook struct {
-	// Self is this node's Raft ID.
-	Self string
-	// Seeds maps member names to their configured addresses.
-	Seeds map[string]string
-	// Alive reports whether a member is responsive.
-	Alive func(name string) bool
+	// self is this node's Raft ID.
+	self string
+	// seeds maps member names to their configured addresses.
+	seeds map[string]string
+	// stored returns the addresses that members have reported, by Raft ID. They survive a restart.
+	stored func() map[string]string
+	// alive reports whether a member is responsive.
+	alive func(name string) bool
+	// redirected holds a value after an address has changed outside Addresses.
+	redirected chan struct{}
 
+	mu       sync.Mutex        // guards the rest
+	routes   map[string]*route // by Raft ID
 	departed map[string]departedMember
 	previous map[string]string
-	began    time.Time
+}
+
+// route holds the known addresses of one member.
+type route struct {
+	// dialed is the address in use. since is when it was chosen, or when the member last was responsive.
+	dialed string
+	since  time.Time
+	// mapped is the address in the cluster map.
+	mapped string
+	// ping is the member's latest ping.
+	ping pingRequest
+	// informed is set once the member has confirmed that it stores this node's new address.
+	informed bool
+	// relayed holds the addresses that other members have passed on, by their names.
+	relayed map[string]string
 }
 
 // departedMember is a removed member that may still connect until a deadline.
 type departedMember struct {
 	address string
 	until   time.Time
+}
+
+// newAddressBook returns the address book of this node.
+func (n *Node) newAddressBook() *addressBook {
+	return &addressBook{
+		self: n.identity.RaftID(), seeds: n.o.Members, stored: n.identity.Addresses, alive: n.isResponsive,
+		redirected: make(chan struct{}, 1), routes: map[string]*route{}, departed: map[string]departedMember{},
+	}
+}
+
+// learnAddress acts on the address in a member's ping. An address that the cluster map lacks is on disk when it
+// returns, so that the two nodes find each other even if this one moves next.
+func (n *Node) learnAddress(caller string, r pingRequest) error {
+	m := n.Map()
+	if r.Address == "" || !m.Current(caller) {
+		return nil
+	}
+	x, _ := m.Member(control.NameOf(caller))
+	known, alive := n.peers.Get(x.Name)
+	n.addresses.Heard(caller, r, alive && known.Report.Boot == r.Boot, time.Now())
+	moved := r.Address
+	if moved == x.Address {
+		moved = ""
+	}
+	if n.identity.Addresses()[caller] == moved {
+		return nil
+	}
+	err := n.identity.KeepAddresses(func(all map[string]string) {
+		all[caller] = moved
+		maps.DeleteFunc(all, func(id, address string) bool { return address == "" || !m.Current(id) })
+	})
+	if err != nil {
+		n.fatal(err)
+	}
+	return err
+}
+
+// WouldRedirect reports whether the ping would make Heard dial the member at another address.
+func (b *addressBook) WouldRedirect(id string, ping pingRequest) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	r := b.routes[id]
+	return r != nil && ping.Address != "" && ping != r.ping && ping.Address != r.dialed
+}
+
+// Heard records a member's ping. The first one from each process makes this node dial the address in it, unless
+// that process is reachable at the address in use.
+func (b *addressBook) Heard(id string, ping pingRequest, reachable bool, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	r := b.routes[id]
+	if r == nil || r.ping == ping {
+		return
+	}
+	r.ping = ping
+	if !reachable {
+		b.redirectLocked(r, ping.Address, now)
+	}
+}
+
+// Relayed records the addresses, by Raft ID, that a member has passed on. A new one is tried at once if its
+// owner is unresponsive.
+func (b *addressBook) Relayed(by string, addresses map[string]string, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for id, r := range b.routes {
+		if control.NameOf(id) == by {
+			r.informed = addresses[b.self] == b.seeds[control.NameOf(b.self)]
+		}
+	}
+	for id, address := range addresses {
+		if r := b.routes[id]; r != nil && r.relayed[by] != address && !b.alive(control.NameOf(id)) {
+			r.relayed[by] = address
+			b.redirectLocked(r, address, now)
+		}
+	}
+}
+
+// Informed reports whether the member has confirmed that it stores this node's new address.
+func (b *addressBook) Informed(id string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.routes[id] != nil && b.routes[id].informed
+}
+
+// redirectLocked switches a member to another address, and wakes the caller of Addresses.
+func (b *addressBook) redirectLocked(r *route, address string, now time.Time) {
+	r.dialed, r.since = address, now
+	select {
+	case b.redirected <- struct{}{}:
+	default:
+	}
 }
 
 // Turn records which members were removed between two cluster maps, and lets them connect for departureGrace.
@@ -43,11 +159,10 @@ func (b *addressBook) Turn(old, next control.Map, now time.Time) {
 	if next.Level >= control.CertifiedLevel {
 		return
 	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	for _, x := range old.Members {
 		if _, stays := next.Member(x.Name); !stays {
-			if b.departed == nil {
-				b.departed = map[string]departedMember{}
-			}
 			b.departed[x.Name] = departedMember{x.Address, now.Add(departureGrace)}
 		}
 	}
@@ -56,12 +171,11 @@ func (b *addressBook) Turn(old, next control.Map, now time.Time) {
 // Addresses returns the address of every node that may send or receive RPCs, by name, and whether the result
 // differs from that of the previous call.
 func (b *addressBook) Addresses(m control.Map, now time.Time) (all map[string]string, changed bool) {
-	if b.began.IsZero() {
-		b.began = now
-	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	all = map[string]string{}
-	if m.Version == 0 || !m.Current(b.Self) {
-		maps.Copy(all, b.Seeds)
+	if m.Version == 0 || !m.Current(b.self) {
+		maps.Copy(all, b.seeds)
 	}
 	for name, p := range b.departed {
 		if now.After(p.until) {
@@ -70,26 +184,38 @@ func (b *addressBook) Addresses(m control.Map, now time.Time) (all map[string]st
 			all[name] = p.address
 		}
 	}
-	for name, address := range m.Addresses() {
-		all[name] = b.chooseAddress(name, address, now)
+	maps.DeleteFunc(b.routes, func(id string, _ *route) bool { return !m.Current(id) })
+	for _, x := range m.Members {
+		all[x.Name] = b.chooseAddressLocked(x, now)
 	}
 	changed = !maps.Equal(all, b.previous)
 	b.previous = all
 	return all, changed
 }
 
-// chooseAddress returns the address at which to dial a member. While the member is unresponsive, it alternates
-// between the address in the cluster map and the configured one: if all nodes moved while they were down, only
-// the configuration has the new addresses.
-func (b *addressBook) chooseAddress(name, address string, now time.Time) string {
-	seed := b.Seeds[name]
-	switch {
-	case name == control.NameOf(b.Self) || seed == "" || seed == address:
-		return address
-	case b.Alive(name) && b.previous[name] != "":
-		return b.previous[name]
-	case now.Sub(b.began)/seedInterval%2 == 0:
-		return address
+// chooseAddressLocked returns the address at which to dial a member. While the member is unresponsive, it tries
+// all known addresses in turn: if all nodes moved while they were down, only the configuration has the new ones.
+func (b *addressBook) chooseAddressLocked(x control.Member, now time.Time) string {
+	if x.Name == control.NameOf(b.self) {
+		return x.Address
 	}
-	return seed
+	r, stored, alive := b.routes[x.RaftID()], b.stored()[x.RaftID()], b.alive(x.Name)
+	switch {
+	case r == nil:
+		r = &route{dialed: cmp.Or(stored, x.Address), since: now, relayed: map[string]string{}}
+		b.routes[x.RaftID()] = r
+	case r.mapped != x.Address && !(alive && r.dialed == r.ping.Address):
+		r.dialed, r.since = x.Address, now
+	case alive:
+		r.since = now
+	case now.Sub(r.since) >= redialInterval:
+		known := slices.AppendSeq([]string{x.Address, stored, b.seeds[x.Name]}, maps.Values(r.relayed))
+		slices.Sort(known)
+		known = slices.DeleteFunc(slices.Compact(known), func(address string) bool { return address == "" })
+		if len(known) > 0 {
+			r.dialed, r.since = known[(slices.Index(known, r.dialed)+1)%len(known)], now
+		}
+	}
+	r.mapped = x.Address
+	return r.dialed
 }

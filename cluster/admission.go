@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
+	"quorumta/cluster/identity"
 	"quorumta/cluster/wire"
 )
 
@@ -22,8 +23,12 @@ func (n *Node) Admits(c control.Certificate) bool {
 }
 
 // rejectionDetail returns the text sent to a node that is rejected as a non-member: the version of this node's
-// cluster map, and the incarnation that is a member under that name.
+// cluster map, and the incarnation that is a member under that name. It is empty if this node has never
+// seen the membership change: the caller cannot have left, and this node may be the obsolete one.
 func (n *Node) rejectionDetail(name string) string {
+	if !n.hasSeenMembershipChange() {
+		return ""
+	}
 	m := n.clusterMap.Now().Map
 	x, _ := m.Member(name)
 	return fmt.Sprintf("%d %s", m.Version, x.Incarnation)
@@ -45,12 +50,10 @@ func (n *Node) handleRejection(what string) {
 // or "" if the node has been removed.
 func (n *Node) shutDownAsRemoved(incarnation string) {
 	if incarnation != "" {
-		n.shutDown(fmt.Errorf("%w: another node (ID %s) has joined as %s and replaced this node (ID %s). The data in %s is obsolete: "+
-			"start the newer node instead, or empty the directory and run quorumta cluster join --config FILE",
-			ErrRemoved, incarnation, n.o.Name, n.identity.Incarnation(), n.o.Dir))
+		n.stopAsObsolete(identity.Replaced, incarnation)
 		return
 	}
-	n.shutDown(fmt.Errorf("%w: %s has left the cluster, and %s can be deleted", ErrRemoved, n.o.Name, n.o.Dir))
+	n.stopAsObsolete(identity.Removed, "")
 }
 
 // Authorities returns the DER certificates of the CAs that the members trust, newest last. An empty result

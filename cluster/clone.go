@@ -10,11 +10,12 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/cluster/control"
+	"quorumta/cluster/identity"
 	"quorumta/cluster/peers"
 	"quorumta/cluster/wire"
 )
 
-// ErrClone is returned by Run when this node duplicates a running member, or a running cluster.
+// ErrClone is returned by Run or Open when this node duplicates a running member, or a running cluster.
 var ErrClone = errors.New("duplicate node")
 
 // cloneCheckTimeout limits the RPC that confirms that the original process is still running.
@@ -25,6 +26,8 @@ type pingRequest struct {
 	Boot uint64 `json:"boot,omitempty"`
 	// New is set while the caller is not a member yet.
 	New bool `json:"new,omitempty"`
+	// Address is the caller's cluster address (PROTOCOL 64).
+	Address string `json:"address,omitempty"`
 }
 
 // pingResponse is a member's report, and its verdict on the caller.
@@ -32,22 +35,35 @@ type pingResponse struct {
 	peers.Report
 	// Clone is set if another process responds under the caller's name.
 	Clone bool `json:"clone,omitempty"`
+	// Moved maps Raft IDs to the addresses that members have reported, and that the cluster map may lack.
+	Moved map[string]string `json:"moved,omitempty"`
 }
 
 // ping requests another member's report. It stops this node if that member considers it a clone.
 func (n *Node) ping(ctx context.Context, name string) (peers.Report, error) {
 	var r pingResponse
-	err := n.callJSON(ctx, name, methodPing, pingRequest{Boot: n.boot, New: n.Waiting() != nil}, &r)
+	err := n.callJSON(ctx, name, methodPing, pingRequest{Boot: n.boot, New: n.isNew(), Address: n.o.Members[n.o.Name]}, &r)
 	switch {
 	case errors.Is(err, wire.ErrForeign):
 		n.pushMap(ctx, name)
-	case err == nil && r.Clone:
-		err = fmt.Errorf("%w: %s reports that another process is already running as %s. "+
-			"Never start a copy of a node's files. To add a node, use a join token (quorumta cluster token); to move one, stop the original first",
-			ErrClone, name, n.o.Name)
-		n.shutDown(err)
+	case err != nil:
+	case r.Clone:
+		err = fmt.Errorf("%w: %s", ErrClone, cloneText(name, n.o.Name))
+		if n.isNew() {
+			n.shutDown(err) // an empty directory may still replace the member later
+		} else {
+			n.stopAsObsolete(identity.Cloned, name)
+		}
+	default:
+		n.addresses.Relayed(name, r.Moved, time.Now())
 	}
 	return r.Report, err
+}
+
+// cloneText explains to a clone with the given name why a member has rejected it.
+func cloneText(member, name string) string {
+	return fmt.Sprintf("%s reported that another process is already running as %s. Never start a copy of a node's files. "+
+		"To add a node, use a join token (quorumta cluster token); to move one, stop the original before you copy it", member, name)
 }
 
 // servePing responds to another member's ping.
@@ -57,15 +73,18 @@ func (n *Node) servePing(ctx context.Context, r pingRequest) (pingResponse, erro
 	if clone {
 		n.health.clones.Add(ctx, 1, metric.WithAttributes(attribute.String("member", control.NameOf(caller))))
 		n.o.Log.Error("rejected a second process that uses the name of a running member", "member", control.NameOf(caller))
+	} else if err := n.learnAddress(caller, r); err != nil {
+		return pingResponse{}, err
 	}
-	return pingResponse{Report: n.report(), Clone: clone}, nil
+	return pingResponse{Report: n.report(), Clone: clone, Moved: n.identity.Addresses()}, nil
 }
 
 // isClone reports whether a process other than the caller responds at the caller's member address
 // (PROTOCOL 61). It sends a new ping, because the last report may predate a restart.
 func (n *Node) isClone(ctx context.Context, caller string, r pingRequest) bool {
 	name := control.NameOf(caller)
-	if known, alive := n.peers.Get(name); r.Boot == 0 || !alive || known.Report.Boot == r.Boot {
+	known, alive := n.peers.Get(name)
+	if r.Boot == 0 || known.Report.Boot == r.Boot || !alive && !n.addresses.WouldRedirect(caller, r) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, cloneCheckTimeout)

@@ -94,6 +94,7 @@ func (n *Node) newController() *controller.Controller {
 			return errors.Is(err, ErrNotLeader) || errors.Is(err, ErrUnknownOutcome) || errors.Is(err, ErrUnreachable) || errors.Is(err, ErrNoSuchShard)
 		},
 		NotLeader: ErrNotLeader,
+		Now:       n.Now,
 		Log:       n.o.Log,
 	})
 }

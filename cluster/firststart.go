@@ -33,18 +33,18 @@ const (
 	joinInterval = 200 * time.Millisecond
 	// waitLogInterval is how often an unchanged reason for waiting is logged again.
 	waitLogInterval = 30 * time.Second
-	// soleMemberDelay is how long a sole initial member waits before it bootstraps. If it has
-	// lost its data and its cluster has grown, the other members call it twice within this time.
-	soleMemberDelay = 1100 * time.Millisecond
 )
 
 // ErrStarting is returned by Waiting until the node has found an obstacle.
 var ErrStarting = errors.New("waiting to become a cluster member")
 
-// firstStart is the state of a node that is not a member yet.
+// firstStart is the state of a node that is not a member yet, or has not passed checkStartup.
 type firstStart struct {
 	agreement *bootstrap.Agreement
-	waiting   atomic.Pointer[error] // nil once the node is a member
+	waiting   atomic.Pointer[error]            // nil once the node may accept mail
+	called    atomic.Pointer[unrecognizedCall] // the last call that noteUnrecognizedCall recorded
+	joins     bool                             // the node was not a member when it was opened
+	neverRan  bool                             // the data directory has not been a member's before this run
 }
 
 // isNew reports whether the data directory has never belonged to a member.
@@ -79,15 +79,18 @@ func (n *Node) confirmRestore(ctx context.Context) error {
 	return nil
 }
 
-// prepareFirstStart sets up the bootstrap agreement, and marks a new node as waiting for membership. Open
+// prepareFirstStart sets up the bootstrap agreement, and marks a node that must wait as waiting. Open
 // calls it after creating the map cache.
 func (n *Node) prepareFirstStart() {
 	o := bootstrap.Options{
 		Self: n.member, Addresses: n.o.Members, Replication: n.o.Replication, Shards: n.o.Shards,
 		Restore: n.identity.Restore, Map: n.Map, Call: n.Call,
 	}
-	if n.isNew() {
+	n.first.joins, n.first.neverRan = n.isNew(), !n.identity.Admitted()
+	if n.first.joins {
 		o.Initial, o.Absent = n.o.FirstStart.Initial, n.o.FirstStart.Absent
+	}
+	if n.first.joins || n.needsStartupChecks() {
 		n.first.waiting.Store(&ErrStarting)
 	}
 	n.first.agreement = bootstrap.New(o)
@@ -104,8 +107,8 @@ func (n *Node) initialMembers() []string {
 	return n.o.FirstStart.Initial
 }
 
-// Waiting returns what a node with a new data directory is waiting for, or nil once it is a member.
-// The node accepts no mail until then.
+// Waiting returns what a starting node is waiting for, or nil once it is a member and has no reason to doubt
+// that. The node accepts no mail until then.
 func (n *Node) Waiting() error {
 	if reason := n.first.waiting.Load(); reason != nil {
 		return *reason
@@ -117,6 +120,10 @@ func (n *Node) Waiting() error {
 // member or ctx is done.
 func (n *Node) becomeMember(ctx context.Context) {
 	if n.Waiting() == nil {
+		return
+	}
+	if !n.first.joins {
+		n.checkStartup(ctx)
 		return
 	}
 	began, log := time.Now(), waitLog{log: n.o.Log}
@@ -153,8 +160,10 @@ func (n *Node) tryBecomeMember(ctx context.Context, m control.Map, waited time.D
 		return n.replaceIncarnation(ctx, m)
 	case len(initial) == 0:
 		return n.requestMap(ctx)
-	case len(initial) == 1 && waited < soleMemberDelay:
+	case len(initial) == 1 && waited < listenPeriod:
 		return nil
+	case len(initial) == 1 && n.checkCallers() != nil:
+		return n.checkCallers()
 	}
 	agreed, err := n.first.agreement.Round(ctx)
 	if err == nil {

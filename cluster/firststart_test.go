@@ -165,12 +165,7 @@ func TestSecondClusterStopsWhenTheFirstReturns(t *testing.T) {
 		w.wantExit(w.nodes["n1"], "original cluster is still running")
 		w.put(1, "second=1")
 		w.awaitKey("n2", "first")
-
-		// The reason survives a power loss, so that the node accepts no mail while the others are unreachable.
-		w.nodes["n1"].fs = w.nodes["n1"].fs.CrashClone(vfs.CrashCloneCfg{})
-		if _, err := cluster.Open(w.options(w.nodes["n1"])); !errors.Is(err, cluster.ErrClone) {
-			w.t.Errorf("Open() after the stop = %v, want ErrClone", err)
-		}
+		w.wantObsolete(w.nodes["n1"], cluster.ErrClone)
 	})
 }
 
@@ -195,6 +190,9 @@ func TestCloneIsRejected(t *testing.T) {
 				w.nodes["clone"] = clone
 				w.start("clone")
 				w.wantExit(clone, "already running as n3")
+				if copied == "data" {
+					w.wantObsolete(clone, cluster.ErrClone)
+				}
 				w.put(1, "second=1")
 				w.awaitKey("n3", "second")
 				if after := w.node("n1").Map(); after.Version != before.Version {

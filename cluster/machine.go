@@ -78,7 +78,7 @@ var (
 	ErrNoMethod = wire.ErrNoMethod
 	// ErrToken means that the join token is unknown, used or expired.
 	ErrToken = control.ErrToken
-	// ErrRemoved is returned by Run when the node is no longer a member.
+	// ErrRemoved is returned by Run, and later by Open, when the node is no longer a member.
 	ErrRemoved = errors.New("this node is no longer a cluster member")
 	// ErrDiskFull means that too few of the shard's replicas have the minimum free space.
 	ErrDiskFull = errors.New("the disk is full on too many of the shard's nodes; free some disk space")

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +24,8 @@ type mapSnapshot struct {
 type mapCache struct {
 	current atomic.Pointer[mapSnapshot]
 	news    chan struct{} // holds a value after the map has changed
+	// membershipChanged is set once the cache has held a map whose members are not the initial ones.
+	membershipChanged atomic.Bool
 
 	mu      sync.Mutex    // held while the map is replaced; guards changed
 	changed chan struct{} // closed by the next change
@@ -37,6 +40,9 @@ func newMapCache(m control.Map) *mapCache {
 
 // Now returns the newest cluster map.
 func (a *mapCache) Now() *mapSnapshot { return a.current.Load() }
+
+// MembershipChanged reports whether the cache has ever held a map whose members are not the initial ones.
+func (a *mapCache) MembershipChanged() bool { return a.membershipChanged.Load() }
 
 // News returns a channel that delivers one value if the map has changed since the previous receive. It
 // supports only one receiver.
@@ -72,6 +78,9 @@ func (a *mapCache) set(m control.Map) {
 	c := &mapSnapshot{Map: m, Lead: m.Leads(), received: time.Now()}
 	for _, s := range m.Shards {
 		c.IDs = append(c.IDs, s.ID)
+	}
+	if len(m.Members) != len(m.Control.Founders) || slices.ContainsFunc(m.Control.Founders, func(id string) bool { return !m.Current(id) }) {
+		a.membershipChanged.Store(true)
 	}
 	a.current.Store(c)
 	close(a.changed)

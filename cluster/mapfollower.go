@@ -21,7 +21,6 @@ type mapFollower struct {
 	*Node
 	current   *mapSnapshot // the map that was processed last
 	stored    control.Map  // the map on disk
-	addresses addressBook
 	replicas  *replicas.Keeper
 	announcer *controller.Announcer
 	leaving   leaving
@@ -34,7 +33,6 @@ func (n *Node) followMapLoop(ctx context.Context) {
 		Node:      n,
 		current:   &mapSnapshot{},
 		stored:    n.Map(),
-		addresses: addressBook{Self: n.identity.RaftID(), Seeds: n.o.Members, Alive: n.isResponsive},
 		replicas:  n.newReplicaKeeper(),
 		announcer: n.controller.NewAnnouncer(n.member),
 	}
@@ -56,6 +54,7 @@ func (n *Node) followMapLoop(ctx context.Context) {
 		select {
 		case <-tick.C:
 		case <-n.clusterMap.News():
+		case <-n.addresses.redirected:
 		case <-ctx.Done():
 			return
 		}

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -23,6 +22,12 @@ const (
 	// pushDelay is how long other members get to fetch a new map before it is pushed to them.
 	pushDelay = 2 * time.Second
 )
+
+// handleReport is called with each member's response to a ping.
+func (n *Node) handleReport(ctx context.Context, name string, r peers.Report) {
+	n.syncMap(ctx, name, r)
+	n.checkReport(name, r)
+}
 
 // syncMap exchanges cluster maps with a member that has responded to a ping, if their versions differ.
 func (n *Node) syncMap(ctx context.Context, name string, r peers.Report) {
@@ -44,7 +49,7 @@ func (n *Node) fetchMap(ctx context.Context, name string) error {
 	if err := n.callJSON(ctx, name, methodMap, struct{}{}, &m); err != nil {
 		return err
 	}
-	if m.Version > 0 {
+	if m.Version > 0 && n.checkMap(ctx, name, m) {
 		n.adopt(m)
 	}
 	return nil
@@ -74,20 +79,11 @@ func (n *Node) receiveMap(from control.Certificate, member bool, text []byte) er
 	if !member && (!m.Admits(from) || !own.MayHaveJoinedLater(from) || n.identity.HasLeft(from.Name+"/"+from.Incarnation)) {
 		return errors.New("the membership update was rejected because the sender's certificate belongs to a former member")
 	}
-	switch {
-	case len(own.Members) == 1 && own.Current(n.identity.RaftID()) && !sameCluster(own, m):
-		n.shutDown(errors.Join(n.secondClusterError(from.Name), n.identity.MarkDuplicate(from.Name)))
-	case member || n.Leader(0) == "": // a node that knows the leader gets its maps from members
+	// A node that knows the leader gets its maps from members.
+	if n.checkMap(context.Background(), from.Name, m) && (member || n.Leader(0) == "") {
 		n.adopt(m)
 	}
 	return nil
-}
-
-// secondClusterError explains why this node must not run, given a member of the original cluster (PROTOCOL 60).
-func (n *Node) secondClusterError(member string) error {
-	return fmt.Errorf("%w: %s bootstrapped a new cluster in the empty directory %s, but %s reported that the original cluster is still running. "+
-		"1. If this node has accepted mail, run quorumta recover --config FILE --deliver --i-know-what-may-be-lost; this affects only this node. Then start the node and wait until its queue is empty. "+
-		"2. Stop the node and move its data directory aside. 3. Join %[2]s to the original cluster with a token from quorumta cluster token", ErrClone, n.o.Name, n.o.Dir, member)
 }
 
 // adopt makes another node's map this node's, unless it is older or belongs to a cluster that was

@@ -29,7 +29,7 @@ func (n *Node) Remove(ctx context.Context, name string, force bool) error {
 func (n *Node) NewToken(ctx context.Context, life time.Duration) (secret []byte, err error) {
 	secret = make([]byte, 16)
 	_, _ = rand.Read(secret)
-	return secret, n.controller.Order(ctx, controller.Order{Act: controller.Token, Secret: secret, Expires: time.Now().Add(life).UTC()})
+	return secret, n.controller.Order(ctx, controller.Order{Act: controller.Token, Secret: secret, Expires: n.Now().Add(life).UTC()})
 }
 
 // RedeemToken atomically consumes a join token and adds a member as Join does. It returns ErrToken if the

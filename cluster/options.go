@@ -95,6 +95,9 @@ type Options struct {
 	CA   []byte
 	// Version is reported to the other members.
 	Version string
+	// Now returns the time on which the members agree, which dates and expires tokens and permissions (PROTOCOL
+	// 20). Nil means this node's clock.
+	Now func() time.Time
 	// Log is the logger; nil means slog.Default.
 	Log *slog.Logger
 	// Tracer and Meter are optional.
@@ -125,6 +128,9 @@ func (o *Options) applyDefaults() error {
 	}
 	if _, ok := o.Members[o.Name]; !ok {
 		return fmt.Errorf("node %q is not listed as a member of the cluster", o.Name)
+	}
+	if o.Now == nil {
+		o.Now = time.Now
 	}
 	if o.Log == nil {
 		o.Log = slog.Default()

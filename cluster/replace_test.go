@@ -78,12 +78,7 @@ func TestAWipedNodeRejoins(t *testing.T) {
 		if !errors.Is(old.ending, cluster.ErrRemoved) || !strings.Contains(old.ending.Error(), "replaced this node (ID in3") {
 			w.t.Errorf("Run() of the old incarnation = %v, want ErrRemoved naming the replacement", old.ending)
 		}
-		w.start("n3") // and again, now that it has stored the map
-		<-old.ended
-		old.stop = nil
-		if !errors.Is(old.ending, cluster.ErrRemoved) {
-			w.t.Errorf("Run() after a restart = %v, want ErrRemoved", old.ending)
-		}
+		w.wantObsolete(old, cluster.ErrRemoved)
 		w.nodes["n3"] = now
 		w.start("n3")
 		w.put(1, "last=1")

@@ -61,6 +61,7 @@ func (n *node) wireCluster() error {
 		TrailingBytes: int64(f.Cluster.LogKeep),
 		MemoryBytes:   storeMemoryLimit(f),
 		Version:       n.version,
+		Now:           n.agreedTime,
 		Log:           n.log,
 		Tracer:        n.telemetry.Tracer("raft"),
 		Meter:         n.telemetry.Meter("raft"),
@@ -82,6 +83,10 @@ func (n *node) wireCluster() error {
 	}
 	return err
 }
+
+// agreedTime returns the time on which a majority of the members agree, or else this node's. It must not be called
+// before the node is wired.
+func (n *node) agreedTime() time.Time { return n.queue.Time() }
 
 // firstStartOptions converts the first-start file. It returns nil if the node has none.
 func firstStartOptions(first setup.FirstStart) *cluster.FirstStart {

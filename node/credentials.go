@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"time"
 
 	"go.opentelemetry.io/otel/metric"
 
@@ -72,7 +71,7 @@ func (n *node) newRegistrar(c clusterTLS) *enroll.Registrar {
 			}
 			return c.mutual.ClientCAs
 		},
-		Pattern: func() (*enroll.Pattern, error) { return joinPattern(n.file) }, Log: n.log, Now: time.Now,
+		Pattern: func() (*enroll.Pattern, error) { return joinPattern(n.file) }, Log: n.log, Now: n.agreedTime,
 	}
 }
 

@@ -38,7 +38,7 @@ type ControlGroup interface {
 	Map() control.Map
 }
 
-// Options configures a Controller. Every field is required.
+// Options configures a Controller. Every field except Now is required.
 type Options struct {
 	Group ControlGroup
 	// First returns the initial cluster map.
@@ -51,14 +51,21 @@ type Options struct {
 	Again func(error) bool
 	// NotLeader is the error to return if the control group has no usable leader.
 	NotLeader error
-	Log       *slog.Logger
+	// Now returns the time by which tokens and permissions expire. Nil means this node's clock.
+	Now func() time.Time
+	Log *slog.Logger
 }
 
 // Controller executes or forwards changes to the cluster map. It is safe for concurrent use.
 type Controller struct{ o Options }
 
 // New returns a Controller.
-func New(o Options) *Controller { return &Controller{o} }
+func New(o Options) *Controller {
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	return &Controller{o}
+}
 
 // Run periodically commits the changes that control.Next calls for while this node leads the control group,
 // until ctx is done.

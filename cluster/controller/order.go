@@ -75,9 +75,9 @@ func (c *Controller) execute(ctx context.Context, o Order) error {
 		case Remove:
 			return m.Remove(o.Name, o.Force, c.o.Sight.Alive)
 		case Token:
-			return m.MakeToken(o.Secret, time.Now(), o.Expires)
+			return m.MakeToken(o.Secret, c.o.Now(), o.Expires)
 		case Redeem:
-			return m.Redeem(o.Secret, time.Now(), o.Member, c.o.Sight.Alive)
+			return m.Redeem(o.Secret, c.o.Now(), o.Member, c.o.Sight.Alive)
 		case Shards:
 			return m.Count(o.Count)
 		case Upgrade:
@@ -90,16 +90,16 @@ func (c *Controller) execute(ctx context.Context, o Order) error {
 			if o.Access == nil {
 				break
 			}
-			return m.Grant(*o.Access, time.Now())
+			return m.Grant(*o.Access, c.o.Now())
 		case Revoke:
-			return m.Revoke(o.Name, o.By, time.Now())
+			return m.Revoke(o.Name, o.By, c.o.Now())
 		case Trust:
 			return m.Trust(o.Before, o.Authorities)
 		case Keep:
 			if o.Item == nil {
 				break
 			}
-			return m.Keep(*o.Item, o.Content, o.Index, o.Count, time.Now())
+			return m.Keep(*o.Item, o.Content, o.Index, o.Count, c.o.Now())
 		}
 		return nil, fmt.Errorf("the leader of the control group is too old to support the command %q; upgrade all nodes, then try again", o.Act)
 	})

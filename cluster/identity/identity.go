@@ -25,6 +25,8 @@ type Owner struct {
 	NewIncarnation bool
 	// Restored makes a new identity generate a restore ID.
 	Restored bool
+	// Recovered marks a new identity as the result of a disaster recovery.
+	Recovered bool
 	// Alone is set for a standalone node, which generates both its cluster ID and its incarnation.
 	Alone bool
 	// Witness is set if the node is a witness. This cannot change later.
@@ -51,9 +53,17 @@ type record struct {
 	// until they have agreed.
 	Restores string `json:"restores,omitempty"`
 
-	// DuplicateOf names the member that revealed that this directory holds a second cluster, bootstrapped from
-	// the same files as that member's.
+	// Recovered is set if the directory is the result of a disaster recovery.
+	Recovered bool `json:"recovered,omitempty"`
+
+	// Obsolete is set once the node has learned that it must never run again.
+	Obsolete Obsolescence `json:"obsolete,omitzero"`
+	// DuplicateOf is the only form of Obsolete that older versions know. It names the member that revealed that
+	// this directory duplicates a running node or cluster.
 	DuplicateOf string `json:"duplicate_of,omitempty"`
+
+	// Addresses maps Raft IDs to the addresses that members have reported, if the cluster map had others.
+	Addresses map[string]string `json:"addresses,omitempty"`
 
 	// Departed lists the Raft IDs that this node has seen leave the map, oldest first.
 	Departed []string `json:"departed,omitempty"`
@@ -110,7 +120,7 @@ func Open(o Owner) (*Identity, error) {
 			"If this was the only node, restore a backup, or run quorumta cluster bootstrap --config FILE to start with an empty queue", o.Dir)
 	}
 	i.fresh = true
-	i.id = record{Cluster: o.Cluster, Node: o.Name, Incarnation: o.Incarnation, Replicas: map[uint16]Stage{}, Witness: o.Witness}
+	i.id = record{Cluster: o.Cluster, Node: o.Name, Incarnation: o.Incarnation, Replicas: map[uint16]Stage{}, Witness: o.Witness, Recovered: o.Recovered}
 	if o.Restored {
 		i.id.RestoreID = NewIncarnation()
 	}
@@ -201,19 +211,24 @@ func (i *Identity) ConfirmRestores(list string) error {
 	})
 }
 
-// DuplicateOf returns the member that MarkDuplicate recorded, or "".
-func (i *Identity) DuplicateOf() string {
+// Recovered reports whether the directory is the result of a disaster recovery.
+func (i *Identity) Recovered() bool { return i.id.Recovered }
+
+// Addresses returns the addresses that KeepAddresses stored last. The caller must not modify the result.
+func (i *Identity) Addresses() map[string]string {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return i.id.DuplicateOf
+	return i.id.Addresses
 }
 
-// MarkDuplicate durably records that this directory holds a second copy of the cluster to which member belongs.
-func (i *Identity) MarkDuplicate(member string) error {
+// KeepAddresses lets edit change a copy of the stored addresses, by Raft ID, and durably stores the result.
+func (i *Identity) KeepAddresses(edit func(addresses map[string]string)) error {
 	return i.update(func(id *record) bool {
-		first := id.DuplicateOf == ""
-		id.DuplicateOf = member
-		return first
+		before := id.Addresses
+		id.Addresses = map[string]string{}
+		maps.Copy(id.Addresses, before)
+		edit(id.Addresses)
+		return !maps.Equal(before, id.Addresses)
 	})
 }
 
@@ -234,6 +249,13 @@ func (i *Identity) HasLeft(raftID string) bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return slices.Contains(i.id.Departed, raftID)
+}
+
+// Departures returns the Raft IDs that this node has seen leave the map. The caller must not modify the result.
+func (i *Identity) Departures() []string {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.id.Departed
 }
 
 // Old reports whether the identity was written by a version that had no cluster map.
@@ -265,7 +287,7 @@ func (i *Identity) update(f func(*record) bool) error {
 	}
 	i.mu.Lock()
 	i.id.Replicas, i.id.Admitted, i.id.Departed, i.id.Restores = id.Replicas, id.Admitted, id.Departed, id.Restores
-	i.id.DuplicateOf = id.DuplicateOf // the other fields never change
+	i.id.Obsolete, i.id.DuplicateOf, i.id.Addresses = id.Obsolete, id.DuplicateOf, id.Addresses // the other fields never change
 	i.mu.Unlock()
 	return nil
 }

@@ -254,7 +254,11 @@ func (c *rpcEndpoint) requireMember(h http.Handler) http.Handler {
 			h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, who)))
 			return
 		}
-		if who, permitted := c.identifyOutsider(r); permitted {
+		who, permitted := c.identifyOutsider(r)
+		c.port.o.Unrecognized(UnrecognizedCall{
+			Address: r.RemoteAddr, Certificate: who.certificate, SameCluster: r.Header.Get(clusterHeader) == c.port.o.Cluster,
+		})
+		if permitted {
 			if r.TLS != nil {
 				w.Header().Set("Connection", "close")
 			}

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"context"
+	"crypto/tls"
 	"net/http"
 	"strings"
 
@@ -36,4 +37,24 @@ func (c *rpcEndpoint) identifyOutsider(r *http.Request) (caller, bool) {
 	permitted := r.URL.Path == prefix+IntroduceMethod && r.Header.Get(clusterHeader) == c.port.o.Cluster &&
 		cert.Name == name && cert.Incarnation != "" && !cert.Person
 	return caller{name: name, id: id, certificate: cert, outsider: true}, permitted
+}
+
+// UnrecognizedCall describes a caller that expects this node at its address, but is not a member on this node's
+// map, or cannot complete the TLS handshake.
+type UnrecognizedCall struct {
+	// Address is the caller's source address.
+	Address string
+	// Certificate is the zero value if the handshake failed. The caller is then not authenticated.
+	Certificate control.Certificate
+	// SameCluster is set if the caller is authenticated and has this cluster's ID.
+	SameCluster bool
+}
+
+// reportFailedHandshake calls Options.Unrecognized if the client asked for this node by name, and for a
+// protocol that members use.
+func (p *Port) reportFailedHandshake(conn *tls.Conn) {
+	s := conn.ConnectionState()
+	if strings.EqualFold(s.ServerName, nameOf(p.o.Self)) && (s.NegotiatedProtocol == callProtocol || s.NegotiatedProtocol == raftProtocol) {
+		p.o.Unrecognized(UnrecognizedCall{Address: conn.RemoteAddr().String()})
+	}
 }

@@ -65,6 +65,9 @@ type Options struct {
 	// node. Both may be nil.
 	Refusal func(name string) string
 	Refused func(what string)
+	// Unrecognized is called for each attempt to call this node that fails because the two nodes do not
+	// recognize each other. It must not block, and may be nil.
+	Unrecognized func(UnrecognizedCall)
 	// Errors lists the errors that still match with errors.Is after a handler on another node has returned
 	// them. The keys are sent over the network and must never change.
 	Errors map[string]error
@@ -96,6 +99,9 @@ func New(o Options) (*Port, error) {
 	if o.Zone == nil {
 		o.Zone = func(string) string { return "" }
 	}
+	if o.Unrecognized == nil {
+		o.Unrecognized = func(UnrecognizedCall) {}
+	}
 	p := &Port{o: o, roster: newRoster(o.Members, o.Admits), layers: map[uint16]*Layer{}, packer: pack.New()}
 	p.handshakes.addMembers(o.Members)
 	p.traffic.setMembers(nameOf(o.Self), o.Members)
@@ -118,6 +124,7 @@ func New(o Options) (*Port, error) {
 func (p *Port) Run(ctx context.Context) error {
 	if p.o.Listen == "" {
 		<-ctx.Done()
+		p.calls.close()
 		return nil
 	}
 	l, err := p.o.Network.Listen(p.o.Listen)
@@ -190,6 +197,7 @@ func (p *Port) admit(ctx context.Context, v *pendingConn, served *connQueue) {
 			if !p.handshakes.remove(v) {
 				p.reject(conn, "tls", err)
 			}
+			p.reportFailedHandshake(secure)
 			return
 		}
 		state := secure.ConnectionState()

@@ -85,6 +85,26 @@ func TestSingleNodeThatLostItsDataNeedsTheOperator(t *testing.T) {
 	restart(t, n)
 }
 
+// After a CA rotation, the members of the grown cluster cannot complete a handshake with a first node that was
+// rebuilt from its original files.
+func TestRebuiltFirstNodeWaitsWhileMembersCall(t *testing.T) {
+	t.Parallel()
+	n1 := startCluster(t, proc.Options{Nodes: 1}).Nodes[0]
+	join(t, n1, t.TempDir(), basePort(t, n1)+2)
+	waitFor(t, "the CA to be rotated", func(context.Context) bool {
+		_, _, status := command(t, "cluster", "certificate", "rotate", "--config", n1.Config)
+		return status == 0
+	})
+	wipe(t, n1, true)
+	if err := n1.Start(); err != nil {
+		t.Fatal(err)
+	}
+	awaitLog(t, n1, "may be starting a second cluster")
+	if err := submit(n1.SMTP, "a@b.example", "c@sink.example", "Subject: x\r\n\r\nx\r\n"); err == nil {
+		t.Error("the rebuilt node accepted a message")
+	}
+}
+
 func TestBootstrapWithoutAMissingMember(t *testing.T) {
 	t.Parallel()
 	c, err := newCluster(t, proc.Options{Nodes: 3, Binary: binary, Dir: filepath.Join(t.TempDir(), "cluster")})

@@ -20,6 +20,12 @@ import (
 // issueExpiringCertificate gives a node a certificate that expires in ten days.
 func issueExpiringCertificate(t *testing.T, dir, name string) {
 	t.Helper()
+	issueCertificateAt(t, dir, name, time.Now().Add(10*24*time.Hour-5*365*24*time.Hour))
+}
+
+// issueCertificateAt gives a node that has not started yet a certificate with the given time of issue.
+func issueCertificateAt(t *testing.T, dir, name string, then time.Time) {
+	t.Helper()
 	folder := filepath.Join(dir, name)
 	first, err := setup.ReadFirstStart(folder, name)
 	if err != nil {
@@ -29,7 +35,6 @@ func issueExpiringCertificate(t *testing.T, dir, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	then := time.Now().Add(10*24*time.Hour - 5*365*24*time.Hour)
 	err = errors.Join(os.Remove(filepath.Join(folder, name+".key")),
 		ca.Issue(folder, control.Certificate{Name: name, Incarnation: first.Incarnations[name]}, []string{name, "127.0.0.1"}, then))
 	if err != nil {
@@ -88,5 +93,18 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	waitFor(t, "all nodes to respond to the first node again", func(context.Context) bool { return len(certificateExpiries(t, first.Config)) == 3 })
 	if end := certificateExpiries(t, first.Config)["n1"]; end.Before(year) {
 		t.Errorf("after a restart the certificate expires on %v, want the renewed one", end)
+	}
+}
+
+// A node that has signed its own certificate under a clock that was ahead is rejected by the other nodes. With
+// the right time, it replaces that certificate.
+func TestCertificateFromTheFutureIsRenewed(t *testing.T) {
+	t.Parallel()
+	c := startPreparedCluster(t, proc.Options{Nodes: 3}, func(t *testing.T, dir string) {
+		issueCertificateAt(t, dir, "n3", time.Now().AddDate(10, 0, 0))
+	})
+	waitFor(t, "all nodes to respond", func(context.Context) bool { return len(certificateExpiries(t, c.Nodes[0].Config)) == 3 })
+	if end := certificateExpiries(t, c.Nodes[2].Config)["n3"]; end.After(time.Now().AddDate(6, 0, 0)) {
+		t.Errorf("the certificate expires on %v, want one that was issued today", end)
 	}
 }

@@ -48,7 +48,7 @@ func (s *Server) grant(ctx context.Context, q *api.AccessRequest) (*api.Access, 
 	case life == 0:
 		life = defaultAccessLife
 	}
-	now := time.Now()
+	now := s.node.Now()
 	out := &api.Access{
 		Name: q.Name, Role: api.StoredRole(q.Role), Kind: kind, By: actorName(ctx, q.By),
 		Given: api.Time{Time: now}, Expires: api.Time{Time: now.Add(life)},

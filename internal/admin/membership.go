@@ -37,7 +37,7 @@ func (s *Server) createJoinToken(ctx context.Context, q *api.TokenRequest) (*api
 	if ca == ([32]byte{}) {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("cannot create a token because this node does not have the cluster's CA certificate; send the request to another node"))
 	}
-	expires := time.Now().Add(life)
+	expires := s.node.Now().Add(life)
 	secret, err := s.node.NewToken(ctx, life)
 	if err != nil {
 		return nil, fmt.Errorf("cannot create a token: %w", err)

@@ -82,8 +82,8 @@ var mutations = []mutation{
 		violation: "UNAVAILABLE: ",
 		plant: []edit{{
 			"cluster/mapsync.go",
-			`	case member || n.Leader(0) == "":`,
-			`	case member:`,
+			`(member || n.Leader(0) == "")`,
+			`member`,
 		}},
 		run: "^TestReturningNodeFormsQuorumWithNewMember$",
 	},

@@ -102,6 +102,7 @@ func Recover(f *config.File, version string, deliver bool, progress func(string)
 		return nil, err
 	}
 	defer r.abandon()
+	r.owner.Recovered = true
 	for _, id := range shards {
 		progress(fmt.Sprintf("recovering shard %d", id))
 		shard, err := r.recoverShard(from.Store, old.Cluster(), m, id, &before, !deliver)

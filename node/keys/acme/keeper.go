@@ -87,6 +87,8 @@ type certState struct {
 	tries        int
 	next, barred time.Time
 	barredBy     string
+	// renewed is when this node last obtained a certificate.
+	renewed time.Time
 }
 
 // New returns a Keeper for the certificates in wanted, which may be nil.
@@ -245,7 +247,7 @@ func (k *Keeper) reconcile(ctx context.Context, wanted *config.ACME) {
 			}
 			continue
 		}
-		if k.o.Node.Leader(0) == k.o.Node.Name() && k.orderDue(x, time.Now()) {
+		if k.o.Node.Leader(0) == k.o.Node.Name() && k.orderDue(x, k.o.Node.Now()) {
 			k.order(ctx, wanted, x)
 		}
 	}
@@ -287,16 +289,22 @@ func (k *Keeper) fetchFromCluster(ctx context.Context, name string) error {
 }
 
 // orderDue reports whether a certificate is missing, has other names, or has less than a third of its lifetime
-// left, as CAs advise. It is false during a backoff.
+// left, as CAs advise. It is false during a backoff. now is the cluster's time.
 func (k *Keeper) orderDue(x value.Issued, now time.Time) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	h := k.held[x.Name]
-	if now.Before(h.next) {
+	if time.Now().Before(h.next) {
 		return false
 	}
+	if h.number == 0 || h.names != namesLabel(x) {
+		return true
+	}
+	// To a clock that is ahead, every new certificate looks expired. Ordering again at once would exhaust the
+	// CA's rate limit for days.
 	leaf := h.pair.Leaf
-	return h.number == 0 || h.names != namesLabel(x) || leaf.NotAfter.Sub(now) < leaf.NotAfter.Sub(leaf.NotBefore)/3
+	third := leaf.NotAfter.Sub(leaf.NotBefore) / 3
+	return leaf.NotAfter.Sub(now) < third && time.Since(h.renewed) >= third
 }
 
 // namesLabel returns the sorted names of a certificate, as its item label.
@@ -321,6 +329,9 @@ func (k *Keeper) order(ctx context.Context, wanted *config.ACME, x value.Issued)
 	}
 	k.o.Orders.Add(ctx, 1, metric.WithAttributes(attribute.String("result", result)))
 	if err == nil {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.held[x.Name].renewed = time.Now()
 		return // fetchFromCluster installs it
 	}
 	now := time.Now()

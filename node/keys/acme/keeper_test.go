@@ -31,3 +31,19 @@ func TestOrderWaitsForFormatVersion(t *testing.T) {
 		t.Error("orderDue() = false for the first order, want true")
 	}
 }
+
+// A clock that is ahead may cause one early renewal, but not one after another.
+func TestWrongClockDoesNotRepeatOrders(t *testing.T) {
+	x := value.Issued{Name: "public", Names: []string{"mx.corp.example"}}
+	pair, err := selfSigned(x.Names, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := &certState{pair: pair, number: 1, names: namesLabel(x)}
+	k, ahead := &Keeper{held: map[string]*certState{x.Name: h}}, time.Now().AddDate(1, 0, 0)
+	for renewed, want := range map[time.Time]bool{{}: true, time.Now(): false, time.Now().AddDate(0, 0, -60): true} {
+		if h.renewed = renewed; k.orderDue(x, ahead) != want {
+			t.Errorf("orderDue() = %t after a renewal at %v, want %t", !want, renewed, want)
+		}
+	}
+}

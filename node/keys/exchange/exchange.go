@@ -98,10 +98,13 @@ func (e *Exchange) Handle() {
 	e.Node.Handle(methodSign, jsoncall.Handler(func(_ context.Context, s signRequest) (signResponse, error) { return e.signLocally(s) }))
 }
 
-// handleBegin generates this node's key for a rotation, once it trusts the new CA.
+// handleBegin generates this node's key for a rotation, once it trusts the new CA and finds it valid.
 func (e *Exchange) handleBegin(_ context.Context, b beginRequest) (beginResponse, error) {
 	if !slices.ContainsFunc(e.Node.Authorities(), func(der []byte) bool { return string(der) == string(b.Trusting) }) {
 		return beginResponse{}, errors.New("this node does not trust the new CA yet")
+	}
+	if err := e.checkDates(b.Trusting); err != nil {
+		return beginResponse{}, err
 	}
 	key, err := e.Ring.Begin()
 	return beginResponse{Key: key, Hosts: e.nextHosts(), Signs: e.Ring.Signs()}, err
@@ -153,7 +156,7 @@ func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 	// Access grants and CAs are dated in whole seconds. Start a new second, so that the access list shows
 	// every earlier certificate as revoked.
 	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
-	ca, err := authority.New(time.Now())
+	ca, err := authority.New(e.Node.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -217,7 +220,7 @@ func (e *Exchange) reissueAll(ctx context.Context, ca *authority.Authority, memb
 		if err != nil {
 			return nil, fmt.Errorf("cannot parse the public key that node %s sent: %w", x.Name, err)
 		}
-		cert, err := ca.Sign(public, e.Node.Map().Renewal(x), asked[i].Hosts, time.Now())
+		cert, err := ca.Sign(public, e.Node.Map().Renewal(x), asked[i].Hosts, e.Node.Now())
 		if err != nil {
 			return nil, err
 		}
@@ -335,6 +338,6 @@ func (e *Exchange) signLocally(s signRequest) (out signResponse, err error) {
 	if err != nil {
 		return out, err
 	}
-	cert, err := ca.SignPerson(public, s.Name, time.Now(), s.Expires)
+	cert, err := ca.SignPerson(public, s.Name, e.Node.Now(), s.Expires)
 	return signResponse{string(cert), string(ca.PEM())}, err
 }

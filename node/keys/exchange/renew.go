@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -30,10 +31,12 @@ const (
 const (
 	// renewBefore is how long before expiry a certificate is renewed, but at most a third of its lifetime.
 	renewBefore = 30 * 24 * time.Hour
-	// checkInterval is how often a node checks its certificate. Failures back off exponentially from
-	// firstPause to checkInterval.
-	checkInterval = 6 * time.Hour
-	firstPause    = 5 * time.Second
+	// checkInterval is how often a node checks its certificate. It is short because the clock can be corrected at
+	// any time. Failures back off exponentially from checkInterval to longestPause.
+	checkInterval = 5 * time.Second
+	longestPause  = 6 * time.Hour
+	// clockTolerance is how far in the future a certificate's validity may begin.
+	clockTolerance = time.Minute
 )
 
 // Renewals holds the settings and status of a node's certificate renewals.
@@ -62,9 +65,28 @@ type (
 	}
 )
 
-// Due reports whether a certificate should be renewed.
+// Due reports whether a certificate should be renewed: it expires soon, or was issued under a clock that was
+// ahead.
 func Due(c *x509.Certificate, now time.Time) bool {
-	return c.NotAfter.Sub(now) < min(renewBefore, c.NotAfter.Sub(c.NotBefore)/3)
+	return c.NotAfter.Sub(now) < min(renewBefore, c.NotAfter.Sub(c.NotBefore)/3) || isFromTheFuture(c, now)
+}
+
+// isFromTheFuture reports whether a certificate is not valid yet.
+func isFromTheFuture(c *x509.Certificate, now time.Time) bool {
+	return c.NotBefore.Sub(now) > clockTolerance
+}
+
+// checkDates returns an error unless the certificate (DER) is valid by this node's time.
+func (e *Exchange) checkDates(der []byte) error {
+	c, err := x509.ParseCertificate(der)
+	if err != nil {
+		return err
+	}
+	if now := e.Node.Now(); isFromTheFuture(c, now) || now.After(c.NotAfter) {
+		return fmt.Errorf("the new certificate is valid from %s to %s, but the time on %s is %s; synchronize the nodes' clocks",
+			c.NotBefore.Format(time.RFC3339), c.NotAfter.Format(time.RFC3339), e.Node.Name(), now.UTC().Format(time.RFC3339))
+	}
+	return nil
 }
 
 // Failed returns the error of this node's last renewal, or "".
@@ -79,23 +101,28 @@ func (r *Renewals) Failed() string {
 
 // Keep renews this node's certificate when it is due or lacks one of the node's hosts, until ctx ends.
 func (e *Exchange) Keep(ctx context.Context) error {
-	wait, pause := firstPause, firstPause // give a starting node time to find the others
+	tick := time.NewTicker(checkInterval) // the first tick gives a starting node time to find the others
+	defer tick.Stop()
+	var retryAt time.Time // by the monotonic clock
+	pause := checkInterval
 	for {
 		select {
-		case <-time.After(wait):
+		case <-tick.C:
 		case <-ctx.Done():
 			return nil
 		}
-		wait = checkInterval
-		if shown := e.Shown(); Due(shown, time.Now()) || len(e.missingHosts()) > 0 {
-			if _, err := e.renewLocally(ctx); err != nil && ctx.Err() == nil {
-				e.Log.Warn("failed to renew the node's certificate; retrying",
-					"expires", shown.NotAfter, "after", pause.String(), "error", err)
-				wait, pause = pause, min(2*pause, checkInterval)
-			}
-		} else {
-			pause = firstPause
+		shown := e.Shown()
+		if !Due(shown, e.Node.Now()) && len(e.missingHosts()) == 0 {
+			retryAt, pause = time.Time{}, checkInterval
+			continue
 		}
+		if time.Now().Before(retryAt) {
+			continue
+		}
+		if _, err := e.renewLocally(ctx); err != nil && ctx.Err() == nil {
+			e.Log.Warn("failed to renew the node's certificate; retrying", "expires", shown.NotAfter, "after", pause.String(), "error", err)
+		}
+		retryAt, pause = time.Now().Add(pause-checkInterval/2), min(2*pause, longestPause)
 	}
 }
 
@@ -154,8 +181,10 @@ func (e *Exchange) requestCertificate(ctx context.Context, c certifyRequest) (si
 	for _, name := range names {
 		var s signResponse
 		err := e.call(ctx, name, methodCertify, c, &s)
-		if err == nil && s.Certificate != "" {
-			return s, nil
+		if block, _ := pem.Decode([]byte(s.Certificate)); err == nil && block != nil {
+			if err = e.checkDates(block.Bytes); err == nil {
+				return s, nil
+			}
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", name, err))
@@ -188,7 +217,7 @@ func (e *Exchange) handleCertify(_ context.Context, from string, body []byte) ([
 		return nil, err
 	}
 	own := slices.DeleteFunc(c.Hosts, func(host string) bool { return impersonatesOther(m, from, host) })
-	cert, err := ca.Sign(public, m.Renewal(who), own, time.Now())
+	cert, err := ca.Sign(public, m.Renewal(who), own, e.Node.Now())
 	if err != nil {
 		return nil, err
 	}

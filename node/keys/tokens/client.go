@@ -226,8 +226,9 @@ func (c *client) untilDue(r *record, retry bool) time.Duration {
 	case r.Rejected || r.Access == "", !c.testAt.IsZero() && !time.Now().Before(c.testAt):
 		return 0
 	}
-	half := r.Requested.Add(r.Expires.Sub(r.Requested) / 2)
-	return max(half.Sub(now), pollInterval-age)
+	// The token is at least as old as the record, even if it was requested under a clock that was ahead.
+	half := r.Expires.Sub(r.Requested) / 2
+	return max(half-max(now.Sub(r.Requested), age), pollInterval-age)
 }
 
 // takeTurn tries to write this node's turn into the record. The next step sees whether it won.

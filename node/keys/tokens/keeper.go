@@ -155,7 +155,7 @@ func (k *Keeper) Replace(ctx context.Context, name, rejected string) (string, bo
 	}
 	var old status
 	c.updateStatus(func(s *status) {
-		if s.Access == rejected && (!s.Replacement || k.o.Now().Sub(s.Requested) >= replaceGap) {
+		if s.Access == rejected && (!s.Replacement || k.o.Now().Sub(s.Requested).Abs() >= replaceGap) {
 			s.rejected = s.Serial
 		}
 		old = *s

@@ -1,0 +1,66 @@
+package identity
+
+// Cause is the reason why a data directory is obsolete. The values are stored, and must never change.
+type Cause string
+
+const (
+	// Removed means that the node has left the cluster.
+	Removed Cause = "removed"
+	// Replaced means that another incarnation has joined under the node's name.
+	Replaced Cause = "replaced"
+	// Cloned means that the directory is a copy of that of a running member.
+	Cloned Cause = "cloned"
+	// SecondCluster means that the node bootstrapped a cluster from the files of an existing one.
+	SecondCluster Cause = "second_cluster"
+	// RolledBack means that the directory has returned to a time when the node needed no other vote.
+	RolledBack Cause = "rolled_back"
+)
+
+// Obsolescence records why a data directory must not be used by a node again. The zero value means that it may.
+type Obsolescence struct {
+	Cause Cause `json:"cause"`
+	// By is the new incarnation for Replaced, is empty for Removed, and otherwise names the member that had the
+	// evidence.
+	By string `json:"by,omitempty"`
+}
+
+// Obsolete returns what MarkObsolete recorded. An obsolete directory can still be opened and read.
+func (i *Identity) Obsolete() Obsolescence {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.id.obsolescence()
+}
+
+// MarkObsolete durably records that the directory is obsolete. An earlier reason is kept.
+func (i *Identity) MarkObsolete(o Obsolescence) error {
+	return i.update(func(id *record) bool {
+		if id.obsolescence().Cause != "" {
+			return false
+		}
+		id.Obsolete = o
+		if o.Cause != Removed && o.Cause != Replaced {
+			id.DuplicateOf = o.By // keeps the node stopped after a downgrade
+		}
+		return true
+	})
+}
+
+// obsolescence returns Obsolete, or its equivalent in a file that an older version wrote.
+func (r *record) obsolescence() Obsolescence {
+	if r.Obsolete.Cause == "" && r.DuplicateOf != "" {
+		return Obsolescence{SecondCluster, r.DuplicateOf}
+	}
+	return r.Obsolete
+}
+
+// DuplicateOf returns the member that revealed that this directory duplicates a running node or cluster, or "".
+func (i *Identity) DuplicateOf() string {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.id.DuplicateOf
+}
+
+// MarkDuplicate is MarkObsolete with the cause SecondCluster.
+func (i *Identity) MarkDuplicate(member string) error {
+	return i.MarkObsolete(Obsolescence{SecondCluster, member})
+}

@@ -1,0 +1,197 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/metric/noop"
+
+	"quorumta/cluster/control"
+	"quorumta/cluster/jsoncall"
+	"quorumta/cluster/wire"
+)
+
+// A member can be in two situations in which it has a quorum, but must not accept mail yet. If it needs no other
+// node's vote, it may have been rolled back, and its cluster may have grown since (PROTOCOL 65). If it has a new
+// address, the other members must learn that before the next one moves (PROTOCOL 64).
+
+const (
+	// listenPeriod is how long a node that needs no other vote waits at startup. If its cluster has other
+	// members, they call it twice within this time.
+	listenPeriod = 1100 * time.Millisecond
+	// callerTimeout is how long after its last call an unrecognized caller still delays the startup.
+	callerTimeout = 3 * time.Second
+	// moveTimeout limits how long a node with a new address waits for the other members.
+	moveTimeout = 2500 * time.Millisecond
+	// soleElectionTimeout limits the wait for a group's only voter to elect itself and apply its log.
+	soleElectionTimeout = 10 * time.Second
+	// startupPollInterval is how often a starting member checks whether it may accept mail.
+	startupPollInterval = 20 * time.Millisecond
+)
+
+// unrecognizedCall is a sign that this node belongs to a cluster with members that it does not know.
+type unrecognizedCall struct {
+	address string
+	at      time.Time
+}
+
+// isRecent reports whether there has been a call within callerTimeout.
+func (c *unrecognizedCall) isRecent() bool { return c != nil && time.Since(c.at) <= callerTimeout }
+
+// needsStartupChecks reports whether a node that is already a member must pass checkStartup.
+func (n *Node) needsStartupChecks() bool {
+	m := n.Map()
+	return n.o.Listen != "" && !n.identity.Fresh() && m.Current(n.identity.RaftID()) &&
+		(n.hasMoved() || slices.ContainsFunc(m.Groups(), n.wasOnlyReplica))
+}
+
+// isCheckingStartup reports whether the node is a member that has yet to pass checkStartup.
+func (n *Node) isCheckingStartup() bool { return !n.first.joins && n.Waiting() != nil }
+
+// checkStartup keeps a member from accepting and delivering mail until startupObstacle finds nothing, or ctx is done.
+func (n *Node) checkStartup(ctx context.Context) {
+	began, moved, log := time.Now(), n.hasMoved(), waitLog{log: n.o.Log}
+	n.queryUnknownSeeds(ctx)
+	for {
+		err := n.startupObstacle(time.Since(began), moved)
+		if err == nil {
+			n.first.waiting.Store(nil)
+			return
+		}
+		n.first.waiting.Store(&err)
+		if err != ErrStarting && n.failure() == nil {
+			log.record(err, time.Since(began))
+		}
+		select {
+		case <-time.After(startupPollInterval):
+		case <-ctx.Done():
+			if failure := n.failure(); failure != nil {
+				n.first.waiting.Store(&failure)
+			}
+			return
+		}
+	}
+}
+
+// startupObstacle returns why a member that started waited ago must not accept mail yet, or nil.
+func (n *Node) startupObstacle(waited time.Duration, moved bool) error {
+	if err := n.failure(); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(n.Map().Groups(), n.mayVoteAlone) {
+		if err := n.checkCallers(); err != nil {
+			return err
+		}
+		if waited < listenPeriod {
+			return ErrStarting
+		}
+	}
+	if moved && waited < moveTimeout && slices.ContainsFunc(n.Map().Members, n.mayLackAddress) {
+		return ErrStarting
+	}
+	return nil
+}
+
+// mayLackAddress reports whether another member may not know this node's new address. An older version learns it
+// only from the cluster map.
+func (n *Node) mayLackAddress(x control.Member) bool {
+	return x.Name != n.o.Name && !n.addresses.Informed(x.RaftID()) && (n.hasMoved() || !n.isResponsive(x.Name))
+}
+
+// hasMoved reports whether the cluster map has another address for this node than its options.
+func (n *Node) hasMoved() bool {
+	x, listed := n.Map().Member(n.o.Name)
+	return listed && x.Address != n.o.Members[n.o.Name]
+}
+
+// noteUnrecognizedCall records a call that suggests that this node would start a second cluster.
+func (n *Node) noteUnrecognizedCall(c wire.UnrecognizedCall) {
+	m, who := n.Map(), c.Certificate
+	var counts bool
+	switch {
+	case n.Waiting() == nil || who.Person:
+	case c.SameCluster:
+		counts = !n.identity.HasLeft(who.Name+"/"+who.Incarnation) && (who.Incarnation == "" || m.MayHaveJoinedLater(who))
+	case len(m.Members) > 1 || n.identity.Recovered(): // recover starts a second cluster on purpose
+	default:
+		// A failed handshake may be due to a CA rotation that this node has lost. Another cluster's ID matters
+		// only until this node has run once.
+		counts = who.Name == "" || n.first.neverRan
+	}
+	if !counts {
+		return
+	}
+	call := &unrecognizedCall{address: c.Address, at: time.Now()}
+	if last := n.first.called.Load(); last.isRecent() {
+		call.address = last.address // keeps the logged reason the same
+	}
+	n.first.called.Store(call)
+}
+
+// checkCallers returns an error if noteUnrecognizedCall has recorded a call within callerTimeout.
+func (n *Node) checkCallers() error {
+	last := n.first.called.Load()
+	if !last.isRecent() {
+		return nil
+	}
+	return fmt.Errorf("an unknown node (%s) is calling %s as a member of its cluster, so this node may be starting a second cluster. "+
+		"If that cluster is in use, stop this node, move its data directory aside, join with a token from quorumta cluster token, "+
+		"and run quorumta queue salvage on the old directory. Otherwise, stop the other node%.0w", last.address, n.o.Name, ErrStarting)
+}
+
+// queryUnknownSeeds checks the maps of the configured members that this node's map lacks, if this node is the
+// only voter of the control group. They may not know its address. It uses a port of its own, which does not
+// listen, so that these nodes are not accepted as members.
+func (n *Node) queryUnknownSeeds(ctx context.Context) {
+	m, seeds := n.Map(), map[string]string{}
+	for name, address := range n.o.Members {
+		departed := slices.ContainsFunc(n.identity.Departures(), func(id string) bool { return control.NameOf(id) == name })
+		if _, known := m.Member(name); !known && !departed {
+			seeds[name] = address
+		}
+	}
+	if len(seeds) == 0 || !n.mayVoteAlone(m.Control) {
+		return
+	}
+	port, err := wire.New(wire.Options{
+		Self: n.identity.RaftID(), Cluster: n.identity.Cluster(), Members: seeds, TLS: n.o.TLS, Authorities: n.Authorities,
+		Refused: n.handleRejection, Network: n.o.Network, Log: n.o.Log, Meter: noop.Meter{},
+	})
+	if err != nil {
+		n.o.Log.Warn("cannot query the nodes in cluster.members", "err", err)
+		return
+	}
+	query, cancel := context.WithTimeout(ctx, listenPeriod)
+	defer cancel()
+	var calls sync.WaitGroup
+	calls.Go(func() { _ = port.Run(query) }) // only closes the connections
+	for name := range seeds {
+		calls.Go(func() {
+			var theirs control.Map
+			if jsoncall.Call(port.Call).Do(query, name, methodMap, struct{}{}, &theirs) == nil && theirs.Version > 0 {
+				n.awaitControlLeadership(ctx)
+				n.checkMap(ctx, name, theirs)
+			}
+		})
+	}
+	calls.Wait()
+}
+
+// awaitControlLeadership waits until this node leads the control group, for at most soleElectionTimeout.
+func (n *Node) awaitControlLeadership(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, soleElectionTimeout)
+	defer cancel()
+	for {
+		if r, open := localOf(n).replicas.Get(0); open && r.Status().Leads {
+			return
+		}
+		select {
+		case <-time.After(startupPollInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
