@@ -4,7 +4,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"quorumta/mail"
 )
@@ -148,17 +147,16 @@ func (t *Table) meaningOfCode(stage Stage, r mail.Reply) Meaning {
 		return TooManyRecipients
 	case r.Enhanced == "5.1.1" && !slices.ContainsFunc(t.rows, func(c compiledRow) bool { return c.Means == NoSuchAddress }):
 		// If there are such rules, they have found that the text contradicts the code.
-		if !contradictsMissingMailbox().MatchString(normalizeReply(r)) {
+		if !contradictsMissingMailbox.MatchString(normalizeReply(r)) {
 			return NoSuchAddress
 		}
 	}
 	return ""
 }
 
-// contradictsMissingMailbox returns notMailbox in compiled form.
-var contradictsMissingMailbox = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile("(?i)" + notMailbox) })
-
 var (
+	// contradictsMissingMailbox is notMailbox in compiled form.
+	contradictsMissingMailbox = regexp.MustCompile("(?i)" + notMailbox)
 	// namesSender matches a reply that explicitly attributes a limit to the envelope. Rspamd names the limit.
 	namesSender = regexp.MustCompile(`(?i)sender address|\b(this|per|each|envelope)[ -]sender|from address|ratelimit "(from|sender|to|rcpt|bounce)`)
 	// namesUser matches a reply that attributes a limit to a mail address.
