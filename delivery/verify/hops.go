@@ -10,8 +10,10 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/providers"
 	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
+	"quorumta/queue/event"
 )
 
 const (
@@ -133,7 +135,8 @@ func (h *Hops) callout(ctx context.Context, d route.Decision, f *policy.Facts) (
 		return false, err
 	}
 	defer func() { <-s.slots }()
-	reply, failure := h.o.Sites.Site(target).Takes(ctx, f.Rcpt)
+	destination := h.o.Sites.Site(target)
+	reply, failure := destination.Takes(ctx, f.Rcpt)
 	if failure != nil {
 		err := fmt.Errorf("cannot query %s to verify <%s>: %s", failure.Host, f.Rcpt, failure.Reply)
 		h.startBackoff(ctx, s, err)
@@ -142,12 +145,21 @@ func (h *Hops) callout(ctx context.Context, d route.Decision, f *policy.Facts) (
 	if !reply.Positive() && reply.Code/100 != 5 {
 		return false, fmt.Errorf("the next hop deferred the verification of <%s>: %s", f.Rcpt, reply)
 	}
+	if isAboutUs(destination.Classify(event.ErrorRecipient, reply)) {
+		return false, fmt.Errorf("the next hop rejected this relay during the verification of <%s>: %s", f.Rcpt, reply)
+	}
 	takes := reply.Positive()
 	h.storeResult(key, takes)
 	if h.o.Others != nil {
 		h.o.Others.Note(ctx, sharedCacheKey(key, takes), cacheTTL(takes))
 	}
 	return takes, nil
+}
+
+// isAboutUs reports whether a rejection is due to a limit on our mail or to the standing of our IP address, so
+// that it says nothing about the address that was queried.
+func isAboutUs(c providers.Class) bool {
+	return c.Temporary || !c.Scope.Narrow() && (c.Means == providers.TooFast || c.Means == providers.Listed || c.Means == providers.Reputation)
 }
 
 // cacheTTL returns how long a positive or negative result is cached.

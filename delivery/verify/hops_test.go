@@ -24,7 +24,8 @@ import (
 )
 
 // host is an in-memory next hop. Its reply to RCPT depends on the local part: "no…" is rejected, "later…" is
-// deferred and "silent" gets no reply. At 192.0.2.9 it rejects the null sender.
+// deferred, "quota" and "listed" get rejections of the client, and "silent" gets no reply.
+// At 192.0.2.9 it rejects the null sender.
 type host struct {
 	mu    sync.Mutex
 	away  bool
@@ -68,6 +69,10 @@ func (h *host) serve(c net.Conn, strict bool) {
 				reply = "550 5.1.1 Not here"
 			case strings.HasPrefix(rest, "later"):
 				reply = "450 4.2.0 Greylisted"
+			case strings.HasPrefix(rest, "quota"):
+				reply = "550 5.4.5 Daily sending quota exceeded"
+			case strings.HasPrefix(rest, "listed"):
+				reply = "554 5.7.1 Client host blocked using zen.spamhaus.org"
 			case strings.HasPrefix(rest, "silent"):
 				_, _ = io.Copy(io.Discard, r)
 				return
@@ -277,4 +282,15 @@ func TestLMTPSocketIsQueriedOnlyIfEnabled(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestRejectionOfTheRelaySaysNothingAboutTheAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hops := hops(t, &host{})
+		for _, rcpt := range []string{"quota@corp.example", "listed@corp.example"} {
+			if takes, err := hops.Recipient(t.Context(), facts(t, rcpt)); err == nil {
+				t.Errorf("Recipient(%s) = %v, want a temporary failure", rcpt, takes)
+			}
+		}
+	})
 }
