@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
+	"quorumta/cluster/identity"
 	"quorumta/cluster/peers"
 	"quorumta/cluster/wire"
 )
@@ -49,7 +50,7 @@ func (n *Node) fetchMap(ctx context.Context, name string) error {
 	if err := n.callJSON(ctx, name, methodMap, struct{}{}, &m); err != nil {
 		return err
 	}
-	if m.Version > 0 && n.checkMap(ctx, name, m) {
+	if m.Version > 0 && n.checkMap(ctx, name, m) && n.trustsMapOf(name) {
 		n.adopt(m)
 	}
 	return nil
@@ -58,7 +59,7 @@ func (n *Node) fetchMap(ctx context.Context, name string) error {
 // pushMap sends this node's map to another member, which decides whether to trust it.
 func (n *Node) pushMap(ctx context.Context, name string) {
 	m := n.Map()
-	if m.Version == 0 || !m.Current(n.identity.RaftID()) {
+	if m.Version == 0 || !m.Current(n.identity.RaftID()) || n.identity.Stage(0) == identity.Wrong {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, mapTimeout)
@@ -79,11 +80,22 @@ func (n *Node) receiveMap(from control.Certificate, member bool, text []byte) er
 	if !member && (!m.Admits(from) || !own.MayHaveJoinedLater(from) || n.identity.HasLeft(from.Name+"/"+from.Incarnation)) {
 		return errors.New("the membership update was rejected because the sender's certificate belongs to a former member")
 	}
-	// A node that knows the leader gets its maps from members.
-	if n.checkMap(context.Background(), from.Name, m) && (member || n.Leader(0) == "") {
+	if n.checkMap(context.Background(), from.Name, m) && n.trustsMapOf(from.Name) {
 		n.adopt(m)
 	}
 	return nil
+}
+
+// trustsMapOf reports whether this node takes a map from another. After a rollback, a node that was left behind
+// has a map with a higher version than the real one (PROTOCOL 63). So a node that knows the control group's
+// leader follows only that leader, and no node follows one whose replica of that group has diverged.
+func (n *Node) trustsMapOf(name string) bool {
+	if leader := n.Leader(0); leader != "" {
+		return leader == name
+	}
+	o, _ := n.peers.Get(name)
+	at := o.Report.Shards[0]
+	return !at.Stopped || at.Lost || at.Poison != 0
 }
 
 // adopt makes another node's map this node's, unless it is older or belongs to a cluster that was

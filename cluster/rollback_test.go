@@ -119,3 +119,41 @@ func TestForkedNodeStaysStopped(t *testing.T) {
 		}
 	})
 }
+
+// The map of an abandoned history has a higher version than the real one. The other nodes do not adopt it, or
+// they would ignore every later change.
+func TestMapOfAForkedNodeIsIgnored(t *testing.T) {
+	inWorld(t, 3, 1, func(w *world) {
+		newToken := func() {
+			if _, err := w.node(w.leader(0)).NewToken(w.t.Context(), time.Hour); err != nil {
+				w.t.Fatal(err)
+			}
+		}
+		w.put(1, "a=1")
+		time.Sleep(10 * time.Second)
+		first, second := w.imageOf("n1"), w.imageOf("n2")
+		for range 20 {
+			newToken()
+		}
+		time.Sleep(5 * time.Second)
+		abandoned := w.node("n3").Map().Version
+		w.kill("n3")
+		w.restoreImage("n1", first)
+		w.restoreImage("n2", second)
+		w.start("n1")
+		w.start("n2")
+		time.Sleep(10 * time.Second)
+		w.start("n3")
+		w.within(10*time.Second, "n3's replica of the control group stops", func() bool { return w.node("n3").ControlStatus().Stopped != "" })
+		time.Sleep(5 * time.Second)
+		w.stop("n1") // for a while the control group has no leader
+		time.Sleep(5 * time.Second)
+		w.start("n1")
+		time.Sleep(10 * time.Second)
+		for _, name := range []string{"n1", "n2"} {
+			if version := w.node(name).Map().Version; version >= abandoned {
+				w.t.Errorf("%s has map %d, want one before the abandoned %d", name, version, abandoned)
+			}
+		}
+	})
+}
