@@ -21,15 +21,17 @@ const (
 	memberChanges    incident = "members change in quick succession"
 	pauses           incident = "machines are paused"
 	rollbackOne      incident = "one disk is rolled back"
+	rollbackFar      incident = "one disk is rolled back to a moment among the faults"
 	rollbackSeveral  incident = "several disks are rolled back"
 	rollbackToFiles  incident = "one node is restored from a file copy"
 	rollbackToSingle incident = "the first node is rolled back to when it was alone"
 )
 
 // incidents is indexed by the seed. Its length is coprime to the periods in layoutOf.
-var incidents = [11]incident{
-	pauses, pauses, rollbackOne, memberChanges, rollbackToFiles, pauses,
-	pauses, memberChanges, pauses, pauses, rollbackOne,
+var incidents = [17]incident{
+	rollbackToFiles, rollbackSeveral, rollbackOne, addressChanges, rollbackFar, pauses,
+	witnessAway, memberChanges, rollbackSeveral, rollbackToSingle, witnessAway, addressChanges,
+	rollbackSeveral, rollbackFar, rollbackToFiles, witnessAway, memberChanges,
 }
 
 // play waits for the cluster to recover from earlier faults, and then runs the incident under a light load.
@@ -54,9 +56,11 @@ func (i incident) play(c *Cluster, k *sink, in *load) {
 	case pauses:
 		c.pauseMachines()
 	case rollbackOne:
-		c.rollBackOne(c.earlierSnapshot)
+		c.rollBackOne(c.snapshot, true)
+	case rollbackFar: // the node may have had no replicas then
+		c.rollBackOne(c.earlierSnapshot, false)
 	case rollbackToFiles:
-		c.rollBackOne(c.copyFiles)
+		c.rollBackOne(c.copyFiles, true)
 	case rollbackSeveral:
 		c.rollBackSeveral(in)
 	case rollbackToSingle:

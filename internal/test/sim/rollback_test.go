@@ -1,11 +1,14 @@
 package sim_test
 
 import (
+	"maps"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/survey"
 	"quorumta/internal/test/sim"
 )
 
@@ -59,8 +62,9 @@ func (c *Cluster) restore(name string, disk *sim.Disk) {
 }
 
 // rollBackOne restores one node from an earlier copy of its disk while the others keep running. They have all
-// its entries by then, so nothing may be lost or duplicated.
-func (c *Cluster) rollBackOne(copyDisk func(name string) *sim.Disk) {
+// its entries by then, so nothing may be lost or duplicated. If evident is set, they have seen it confirm more
+// than it returns with, so it must stop voting until it is rebuilt (PROTOCOL 63).
+func (c *Cluster) rollBackOne(copyDisk func(name string) *sim.Disk, evident bool) {
 	if len(c.names) < 3 || len(c.fullMembers()) < 2 {
 		c.resize(3, 3, 0)
 	}
@@ -69,18 +73,44 @@ func (c *Cluster) rollBackOne(copyDisk func(name string) *sim.Disk) {
 	}
 	name := c.shuffled(c.names)[0]
 	disk := copyDisk(name)
-	c.pass(time.Second, 15*time.Second)
+	before := c.appliedByShard(name)
+	c.pass(3*time.Second, 15*time.Second)
+	confirmed := !maps.Equal(before, c.appliedByShard(name))
+	c.pass(time.Second, 2*time.Second) // so that the others learn of it
 	c.down(name)
 	if !c.awaitLeaders() || !c.pass(2*time.Second, 4*time.Second) {
 		return
 	}
+	var stopped atomic.Bool // a rebuild can be too quick for polling
+	c.log.listen(func(on, _, message string) {
+		if on == name && message == "the shard's replica has stopped" {
+			stopped.Store(true)
+		}
+	})
 	c.restore(name, disk)
 	c.up(name)
-	c.pass(2*time.Second, 15*time.Second)
+	c.pass(6*time.Second, 15*time.Second)
+	c.log.listen(nil)
+	if m := c.machines[name]; evident && confirmed && !stopped.Load() && !m.idle {
+		c.log.complain("UNDETECTED ROLLBACK: %s has returned with less than it had confirmed, and none of its replicas has stopped", name)
+	}
 	if c.repairReplicas() {
 		c.machines[name].torn = false
 		c.rebootInTurn()
 	}
+}
+
+// appliedByShard returns the applied indexes of a node's replicas.
+func (c *Cluster) appliedByShard(name string) map[cluster.ShardID]uint64 {
+	applied := map[cluster.ShardID]uint64{}
+	if p := c.process(name); p != nil {
+		for _, s := range p.node.Status() {
+			if slices.ContainsFunc(s.Replicas, func(r survey.Replica) bool { return r.Node == name }) {
+				applied[s.ID] = s.Applied
+			}
+		}
+	}
+	return applied
 }
 
 // rollBackSeveral restores all nodes, or all but one, from snapshots of different times. The node with the
