@@ -82,8 +82,8 @@ var mutations = []mutation{
 		violation: "UNAVAILABLE: ",
 		plant: []edit{{
 			"cluster/mapsync.go",
-			`(member || n.Leader(0) == "")`,
-			`member`,
+			"m) && n.trustsMapOf(from.Name) {",
+			"m) && member && n.trustsMapOf(from.Name) {",
 		}},
 		run: "^TestReturningNodeFormsQuorumWithNewMember$",
 	},
