@@ -30,7 +30,7 @@ func (n *Node) stopAsObsolete(cause identity.Cause, by string) {
 // obsoleteError explains why this node must not run, and what the operator should do.
 func (n *Node) obsoleteError(o identity.Obsolescence) error {
 	const (
-		salvage = "run quorumta queue salvage on the old directory, which may hold the only copy of some messages"
+		salvage = "run quorumta queue import on the old directory, which may hold the only copy of some messages"
 		rejoin  = "Move the data directory aside, join the cluster under the same name with a token from quorumta cluster token, and then " + salvage
 	)
 	kind, name, dir := ErrClone, n.o.Name, n.o.Dir

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -149,6 +150,7 @@ func (l localReplicas) Drop(shard uint16) error {
 func (n *Node) newReplicaKeeper() *replicas.Keeper {
 	return replicas.NewKeeper(replicas.Options{
 		Self: n.identity.RaftID(), Identity: n.identity, Node: localReplicas{n}, Released: n.isReleased, Log: n.o.Log,
+		SetAside: func(shard uint16, now time.Time) (string, error) { return localOf(n).store.SetAside(shard, now) },
 	})
 }
 

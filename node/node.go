@@ -136,6 +136,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	push := startComponent(ctx, broken, "configuration", inherit.Then(n.pushes.Run))
 	renew := startComponent(ctx, broken, "certificates", n.authority.Keep)
 	steer := startComponent(ctx, broken, "admin", n.serveAdmin)
+	sweep := startComponent(ctx, broken, "set aside", n.sweepSetAside)
 	people := startComponent(ctx, broken, "view", n.webUI.Run)
 	receive := startComponent(ctx, broken, "smtp", n.runInbound) // after admin and view, so that both are up once SMTP greets
 	serve := startComponent(ctx, broken, "api", n.afterConfiguration(n.applications.Run))
@@ -166,6 +167,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	issue.stop()
 	tokens.stop()
 	take.stop()
+	sweep.stop()
 	refusals.stop()
 	stats.stop()
 	ready.stop()

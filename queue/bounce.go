@@ -28,7 +28,7 @@ func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, reports []*event.
 	result, unknown, err := q.proposeUntilDefinite(ctx, id.Shard(), func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, id.Shard(), g) })
 	switch {
 	case err != nil:
-		return err
+		return markUnknown(err, unknown)
 	case result.OK():
 		return nil
 	case result == state.Unknown && unknown:

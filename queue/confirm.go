@@ -21,7 +21,7 @@ func (q *Queue) confirmFromHistory(ctx context.Context, id mail.MessageID, act e
 	if _, hold := act.(*event.Held); !hold {
 		_, history, err := q.Show(ctx, id)
 		if err != nil {
-			return err
+			return markUnknown(err, true)
 		}
 		for _, r := range history {
 			if r.Event.Kind() == act.Kind() && !r.At.Before(began.Add(-maxLeaderSkew)) && equalEvents(r.Event, act) {

@@ -38,7 +38,7 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, why str
 		m, _, err := q.Show(ctx, id)
 		switch {
 		case err != nil:
-			return err
+			return markUnknown(err, since > 0)
 		case m == nil && since > 0:
 			return q.confirmFromHistory(ctx, id, tried, began)
 		case m == nil:
@@ -46,7 +46,7 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, why str
 		}
 		fact, err := edit.Plan(m, &w, since)
 		if err != nil || fact == nil {
-			return err
+			return markUnknown(err, since > 0)
 		}
 		fact.By, fact.Why = by, why
 		v := q.shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{fact}})
@@ -60,10 +60,10 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, why str
 		}
 		// The recipients changed concurrently, or the outcome is unknown: read them again.
 		if !clock.Pause(ctx, wait) {
-			return fmt.Errorf("%w: shard %d is not responding: %w", ErrUnavailable, id.Shard(), v.Error())
+			return markUnknown(fmt.Errorf("%w: shard %d is not responding: %w", ErrUnavailable, id.Shard(), v.Error()), since > 0)
 		}
 		if err := q.awaitLeader(ctx, id.Shard()); err != nil {
-			return err
+			return markUnknown(err, since > 0)
 		}
 	}
 }

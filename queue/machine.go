@@ -26,6 +26,7 @@ type shard struct {
 	notifier notifier
 	// timeline caches the timeline that the state holds. It is nil until it has been read.
 	timeline atomic.Pointer[state.Timeline]
+	imports  importHints
 }
 
 // Apply applies a committed log entry to the state and notifies subscribers. It implements cluster.Machine.
@@ -69,6 +70,9 @@ func (s *shard) publish(term uint64, groups []event.Group, results []state.Resul
 		}
 		for _, ev := range g.Events {
 			s.updateTimeline(ev)
+			if state.IsImportHold(ev) {
+				s.imports.seen.Store(true)
+			}
 			s.q.notes.Fold(s.id, g.At, ev)
 			if r, ok := historyRecord(g, term, ev); ok {
 				records = append(records, r)
@@ -130,6 +134,7 @@ func (s *shard) Skipped(view cluster.View, batch cluster.Batch, e cluster.Entry)
 // Restored drops all cached state after a snapshot has replaced the replica.
 func (s *shard) Restored() {
 	s.timeline.Store(nil)
+	s.imports.scanned.Store(false)
 	s.recent.Forget()
 	s.q.notes.Forget(s.id)
 	s.feed.Skip()

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/cluster"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
 	"quorumta/queue/batch"
@@ -161,7 +162,8 @@ func (a Act) events(by, why string) ([]event.Event, error) {
 
 // Operate performs an operation on a message and records the operator and the reason. An operation that
 // changes nothing, such as holding a held message, succeeds. Operate returns ErrNotFound if the message is not
-// queued, and ErrUnavailable if the shard does not respond.
+// queued, and ErrUnavailable if the shard does not respond. The error also matches cluster.ErrUnknownOutcome
+// if the operation was proposed and may still take effect.
 func (q *Queue) Operate(ctx context.Context, act Act, id mail.MessageID, by, why string) error {
 	events, err := act.events(by, why)
 	if err != nil {
@@ -203,7 +205,7 @@ func (q *Queue) commitOperation(ctx context.Context, g event.Group, tried bool) 
 	result, unknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
 	switch {
 	case err != nil:
-		return err
+		return markUnknown(err, unknown || tried)
 	case result.OK(), result == state.Stale:
 		return nil
 	case result == state.Unknown && (unknown || tried):
@@ -212,6 +214,15 @@ func (q *Queue) commitOperation(ctx context.Context, g event.Group, tried bool) 
 		return fmt.Errorf("%w in the queue: %s", ErrNotFound, g.ID)
 	}
 	return fmt.Errorf("the queue did not apply the change to message %s (result %q); check the message with quorumta queue show, then try again", g.ID, result)
+}
+
+// markUnknown makes an error match cluster.ErrUnknownOutcome if a proposal may have been committed, or may
+// still be.
+func markUnknown(err error, unknown bool) error {
+	if err == nil || !unknown {
+		return err
+	}
+	return fmt.Errorf("%w%.0w", err, cluster.ErrUnknownOutcome)
 }
 
 // proposeUntilDefinite calls propose, with backoff, until it returns a definite result, operationTimeout
@@ -303,19 +314,22 @@ func (q *Queue) operatePage(ctx context.Context, shard uint16, groups []event.Gr
 		return 0, err
 	}
 	done := 0
+	var failed error
 	for i, v := range q.shards.proposeAll(ctx, shard, groups) {
-		if !v.Definite() {
+		switch {
+		case v.Definite() && v.Result.OK():
+			done++
+		case v.Definite():
+		case failed != nil: // retrying the others would time out as well
+			failed = markUnknown(failed, !v.NotProposed() && !errors.Is(failed, cluster.ErrUnknownOutcome))
+		default:
 			err := q.commitOperation(ctx, groups[i], !v.NotProposed())
-			if errors.Is(err, ErrNotFound) {
-				continue // it completed in the meantime
+			if err == nil {
+				done++
+			} else if !errors.Is(err, ErrNotFound) { // otherwise it completed in the meantime
+				failed = err
 			}
-			if err != nil {
-				return done, err
-			}
-			done++
-		} else if v.Result.OK() {
-			done++
 		}
 	}
-	return done, nil
+	return done, failed
 }

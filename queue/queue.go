@@ -214,6 +214,7 @@ func (q *Queue) newQueries() *query.Asker {
 		Spawn:    q.shards.spawnContext,
 		Now:      q.clock.Now,
 		Filter:   q.o.Filter,
+		Imported: q.shards.countImported,
 		Index:    q.shards.index,
 	})
 }

@@ -48,7 +48,7 @@ type resumeResponse struct {
 	Result state.Result `json:"result"`
 }
 
-// Resume releases all messages that were suspended by a restore. Held messages stay held. If a shard does not
+// Resume releases all messages that were suspended by a restore or an import. Held messages stay held. If a shard does not
 // respond, Resume still resumes the others and returns ErrUnavailable.
 func (q *Queue) Resume(ctx context.Context, by string) error {
 	if err := q.checkFormatVersion(event.Group{Events: []event.Event{&event.Resumed{By: by}}}); err != nil {
@@ -58,15 +58,19 @@ func (q *Queue) Resume(ctx context.Context, by string) error {
 	failed := make(chan error, len(shards))
 	for _, shard := range shards {
 		go func() {
-			_, _, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.resumeShard(ctx, resumeRequest{shard, by}) })
-			failed <- err
+			_, unknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.resumeShard(ctx, resumeRequest{shard, by}) })
+			failed <- markUnknown(err, unknown)
 		}()
 	}
 	var err error
 	for range shards {
 		err = errors.Join(err, <-failed)
 	}
-	return err
+	if totals, unread := q.Count(ctx); unread == nil && totals.Restored == 0 && len(totals.Stale) == 0 {
+		return err
+	}
+	_, imported := q.OperateAll(ctx, ActResume, Selection{Restored: true}, by, "")
+	return errors.Join(err, imported)
 }
 
 // resumeShard asks the shard's leader, on this node or another, to end the suspension.

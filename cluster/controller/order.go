@@ -106,15 +106,27 @@ func (c *Controller) execute(ctx context.Context, o Order) error {
 }
 
 // Order sends a command to the leader of the control group, and retries for up to orderTimeout while there is
-// none. A command may therefore be executed more than once.
+// none. A command may therefore be executed more than once. If an attempt had an unknown outcome, the returned
+// error wraps that attempt's error, whatever the later ones report.
 func (c *Controller) Order(ctx context.Context, o Order) error {
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
 	last := c.o.NotLeader
+	var unknown error
 	for {
 		if leader := c.o.Group.Leader(); leader != "" {
-			if last = c.o.Ask(ctx, leader, o); last == nil || !c.o.Again(last) {
+			err := c.o.Ask(ctx, leader, o)
+			if err == nil {
+				return nil
+			}
+			if last = err; unknown != nil {
+				last = fmt.Errorf("%w%.0w", err, unknown)
+			}
+			if !c.o.Again(err) {
 				return last
+			}
+			if unknown == nil && !errors.Is(err, c.o.NotLeader) {
+				unknown = err
 			}
 		}
 		select {

@@ -23,7 +23,7 @@ const (
 
 // ErrWrong is the reason for stopping a replica that differs from a majority.
 var ErrWrong = errors.New("the replica differs from a majority of the others; " +
-	"to rebuild it, empty the node's data directory and run quorumta cluster join")
+	"to rebuild it, move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory")
 
 // Replicas gives access to this node's replicas. It must be safe for concurrent use.
 type Replicas interface {

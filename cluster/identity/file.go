@@ -38,7 +38,7 @@ func verifyChecksum(path string, text []byte) (content []byte, sealed bool, err 
 // checksumError returns the error for a corrupt file.
 func checksumError(path string) error {
 	return fmt.Errorf("%s is damaged (checksum mismatch). To rejoin as a new node, "+
-		"empty the data directory and run quorumta cluster join", path)
+		"move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory", path)
 }
 
 // path returns the path of a file in the data directory.

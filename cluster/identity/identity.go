@@ -106,7 +106,7 @@ func Open(o Owner) (*Identity, error) {
 		return nil, fmt.Errorf("cannot read the node's identity file: %w", err)
 	}
 	if names, err := o.FS.List(o.Dir); err == nil && slices.Contains(names, "log") {
-		return nil, fmt.Errorf("%s contains data, but the node's identity file \"id\" is missing: restore the file, or empty the directory and rejoin with quorumta cluster join", o.Dir)
+		return nil, fmt.Errorf("%s contains data, but the node's identity file \"id\" is missing: restore the file, or move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory", o.Dir)
 	}
 	if o.Alone {
 		o.Cluster, o.Incarnation = rand.Text(), rand.Text()
@@ -163,14 +163,14 @@ func (i *Identity) checkOwner() error {
 	case id.Node != o.Name:
 		return fmt.Errorf("%s belongs to node %s, but this node is %s: give each node its own data directory", o.Dir, id.Node, o.Name)
 	case o.Cluster != "" && o.Cluster != id.Cluster:
-		return fmt.Errorf("%s belongs to cluster %s, but first-start.json is for cluster %s; reinstall the files that quorumta init generated for the directory's cluster, or empty the directory and rejoin",
+		return fmt.Errorf("%s belongs to cluster %s, but first-start.json is for cluster %s; reinstall the files that quorumta init generated for the directory's cluster, or move the directory aside, rejoin, and run quorumta queue import on it",
 			o.Dir, id.Cluster, o.Cluster)
 	case o.Witness && !id.Witness:
-		return fmt.Errorf("%s belongs to a full node and cannot be used by a witness: remove %s from the cluster, and add the witness with an empty directory", o.Dir, o.Name)
+		return fmt.Errorf("%s belongs to a full node and cannot be used by a witness: remove %s from the cluster, and add the witness with another, empty directory", o.Dir, o.Name)
 	case id.Witness && !o.Witness:
-		return fmt.Errorf("%s belongs to a witness and holds no queue: set cluster.witness: true, or remove %s from the cluster and add it again with an empty directory", o.Dir, o.Name)
+		return fmt.Errorf("%s belongs to a witness and holds no queue: set cluster.witness: true, or remove %s from the cluster and add it again with another, empty directory", o.Dir, o.Name)
 	case o.Incarnation != "" && o.Incarnation != id.Incarnation:
-		return fmt.Errorf("%s belongs to a different node with the same name, %s: use this node's own data directory, or empty this one and rejoin", o.Dir, o.Name)
+		return fmt.Errorf("%s belongs to a different node with the same name, %s: use this node's own data directory, or move this one aside, rejoin, and run quorumta queue import on it", o.Dir, o.Name)
 	}
 	return nil
 }

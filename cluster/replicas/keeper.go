@@ -42,13 +42,16 @@ type Node interface {
 	Drop(shard uint16) error
 }
 
-// Options configures a Keeper. Every field is required.
+// Options configures a Keeper. Every field except SetAside is required.
 type Options struct {
 	Self     string // the node's Raft ID
 	Identity *identity.Identity
 	Node     Node
 	// Released sends the request to the shard's leader. It returns false if there is no response.
 	Released func(ctx context.Context, r Request) bool
+	// SetAside preserves the data of a closed replica and returns its location. It may be nil if the replicas
+	// hold nothing that must outlive them.
+	SetAside func(shard uint16, now time.Time) (string, error)
 	Log      *slog.Logger
 }
 

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -25,6 +26,7 @@ type node struct {
 	open     map[uint16]*replica
 	answers  []bool // the leader's responses in order; false afterward
 	done     []string
+	asideErr error
 	keeper   *replicas.Keeper
 }
 
@@ -57,6 +59,10 @@ func newNode(t *testing.T) *node {
 	n.keeper = replicas.NewKeeper(replicas.Options{
 		Self: self, Identity: p, Log: slog.New(slog.DiscardHandler),
 		Node: n,
+		SetAside: func(shard uint16, _ time.Time) (string, error) {
+			n.note("set aside", shard)
+			return "", n.asideErr
+		},
 		Released: func(context.Context, replicas.Request) bool {
 			n.note("ask", 1)
 			yes := len(n.answers) > 0 && n.answers[0]
@@ -175,8 +181,10 @@ func TestOnlyDamagedReplicasAreRebuilt(t *testing.T) {
 		t.Errorf("stage = %q, want Damaged", stage)
 	}
 	n.want(n.act(ours), "ask 1")
-	n.answers = []bool{true}
-	n.want(n.act(ours), "ask 1", "drop 1")
+	n.answers, n.asideErr = []bool{true}, errors.New("the disk is full")
+	n.want(n.act(ours), "ask 1", "set aside 1")
+	n.answers, n.asideErr = []bool{true}, nil
+	n.want(n.act(ours), "ask 1", "set aside 1", "drop 1")
 	n.want(n.act(ours), "open 1")
 }
 

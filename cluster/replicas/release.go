@@ -3,6 +3,7 @@ package replicas
 import (
 	"context"
 	"slices"
+	"time"
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/identity"
@@ -72,6 +73,9 @@ func (k *Keeper) closeIfReleased(ctx context.Context, s control.Shard, ask Reque
 // drop deletes the node's replica of a shard, recording each stage on disk.
 func (k *Keeper) drop(shard control.ShardID) error {
 	k.o.Node.Close(shard)
+	if err := k.setAside(shard); err != nil {
+		return err
+	}
 	if err := k.o.Identity.Set(identity.Dropping, shard); err != nil {
 		return err
 	}
@@ -80,4 +84,19 @@ func (k *Keeper) drop(shard control.ShardID) error {
 	}
 	k.o.Log.Info("deleted a replica that the shard no longer needs", "shard", shard)
 	return k.o.Identity.Set(identity.Gone, shard)
+}
+
+// setAside preserves a replica that is about to be deleted, unless it was healthy. The leader's confirmation
+// shows only that the shard can do without its vote: a damaged or diverged replica may have mail that no other
+// has. The control group holds no mail.
+func (k *Keeper) setAside(shard control.ShardID) error {
+	healthy := []identity.Stage{identity.Founding, identity.Blank, identity.Held, identity.Dropping}
+	if shard == 0 || k.o.SetAside == nil || slices.Contains(healthy, k.o.Identity.Stage(shard)) {
+		return nil
+	}
+	dir, err := k.o.SetAside(shard, time.Now())
+	if err == nil {
+		k.o.Log.Warn("set a replica aside until the cluster is known to have all of its mail", "shard", shard, "dir", dir)
+	}
+	return err
 }

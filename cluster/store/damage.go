@@ -103,7 +103,7 @@ func (s *Store) findDamagedShards() error {
 		found = found || err != nil
 	}
 	if !found {
-		s.o.Log.Error("a file is damaged in a part that no shard uses; when convenient, empty the node's data directory and run quorumta cluster join", "found", text)
+		s.o.Log.Error("a file is damaged in a part that no shard uses; when convenient, move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory", "found", text)
 		return nil
 	}
 	return s.damageRecords().remove(unknownShard)

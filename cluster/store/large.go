@@ -23,7 +23,7 @@ func (s *Store) openLarge() error {
 	if s.large, err = rows.Open(s.state, files); err != nil {
 		return fmt.Errorf("error reading the shard's data: %w", s.withDamagedPath("state", err))
 	}
-	return nil
+	return s.protectSetAside()
 }
 
 const (
@@ -55,8 +55,8 @@ type shardData struct {
 	state *State
 }
 
-// shards returns the undamaged shards that have data. complete is false if one of them is
-// not open, and may therefore refer to any file.
+// shards returns the undamaged shards that have data. complete is false if a shard is damaged
+// or not open, and may therefore refer to any file.
 func (s *Store) shards() (all []shardData, complete bool, err error) {
 	s.mu.Lock()
 	ids := slices.Collect(maps.Keys(s.logs))
@@ -72,8 +72,7 @@ func (s *Store) shards() (all []shardData, complete bool, err error) {
 	complete = true
 	for _, id := range slices.Compact(ids) {
 		switch log, state := s.openShards.get(id); {
-		case s.Damaged(id) != nil: // its values are never read again
-		case log == nil || state == nil:
+		case s.Damaged(id) != nil, log == nil || state == nil:
 			complete = false
 		default:
 			all = append(all, shardData{id, log, state})

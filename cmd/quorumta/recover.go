@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,10 +13,11 @@ import (
 
 // recoverCmd implements "quorumta recover", which turns a surviving node into a new single-node cluster.
 type recoverCmd struct {
-	Config  string `help:"Configuration file of the surviving node. The node must be stopped." required:"" type:"existingfile"`
-	Sure    bool   `help:"Confirm that the other nodes are permanently lost, along with any mail that only they stored. Without this flag, the command only reports what this node has stored." name:"i-know-what-may-be-lost"`
-	Deliver bool   `help:"Resume delivery immediately. Mail that the lost nodes delivered just before they failed may be sent twice. By default, delivery is paused until you run \"queue release --restored\"."`
-	JSON    bool   `help:"Print the output as JSON." name:"json"`
+	Config         string `help:"Configuration file of the surviving node. The node must be stopped." required:"" type:"existingfile"`
+	Sure           bool   `help:"Confirm that the other nodes are permanently lost. Mail that only they stored is missing unless you import it. Without this flag, the command only reports what this node has stored." name:"i-know-what-may-be-lost"`
+	Deliver        bool   `help:"Resume delivery immediately. Mail that the lost nodes delivered just before they failed may be sent twice. By default, delivery is paused until you run \"queue release --restored\"."`
+	SkipUnreadable bool   `help:"Let a shard start empty if its data is too damaged to be recovered. Afterward, \"queue import\" adds the messages that are still readable."`
+	JSON           bool   `help:"Print the output as JSON." name:"json"`
 }
 
 // Run performs the recovery and prints what may have been lost. Without the confirmation flag, it only reports
@@ -32,7 +34,9 @@ func (c *recoverCmd) Run(s streams) error {
 		return usageError{Text: "nothing was changed. Recovery can lose or duplicate mail, because this node's data may be out of date. " +
 			"Restore quorum by restarting the other nodes if you can. If they are permanently lost, add --i-know-what-may-be-lost"}
 	}
-	r, err := salvage.Recover(f, version(), c.Deliver, func(what string) { fmt.Fprintln(s.Err, what) })
+	r, err := salvage.RecoverWith(f, salvage.Options{
+		Version: version(), Deliver: c.Deliver, SkipUnreadable: c.SkipUnreadable, Progress: func(what string) { fmt.Fprintln(s.Err, what) },
+	})
 	if err != nil {
 		return err
 	}
@@ -68,6 +72,9 @@ func (c *recoverCmd) printStoredShards(s streams, f *config.File) error {
 func printShard(s streams, sh salvage.Shard) {
 	fmt.Fprintf(s.Out, "shard %d: %d queued messages, log ends at entry %d of term %d, last event %s\n",
 		sh.ID, sh.Messages, sh.Index, sh.Term, sh.Last.UTC().Format(time.RFC3339))
+	if sh.Condition != "" {
+		fmt.Fprintf(s.Out, "  the node had stopped using this replica because it is %s\n", sh.Condition)
+	}
 }
 
 // maxShownInDoubt is the maximum number of in-doubt message IDs printed for each shard.
@@ -77,7 +84,7 @@ const maxShownInDoubt = 20
 func (c *recoverCmd) printRecovered(s streams, f *config.File, r *salvage.Recovered) error {
 	w := s.Out
 	fmt.Fprintf(w, "%s is now the only member of cluster %s; it was a member of %s\n", r.Node, r.Cluster, r.Was)
-	fmt.Fprintf(w, "the old data is in %s; remove it once you have verified the recovery\n", r.Old)
+	fmt.Fprintf(w, "the old data is in %s; keep it until quorumta queue import finds nothing more in it\n", r.Old)
 	for _, sh := range r.Shards {
 		printShard(s, sh)
 		if sh.Unconfirmed > 0 {
@@ -90,7 +97,10 @@ func (c *recoverCmd) printRecovered(s streams, f *config.File, r *salvage.Recove
 			fmt.Fprintf(w, "  %d messages were being delivered and may already have arrived: %s\n", n, strings.Join(sh.InDoubt[:min(n, maxShownInDoubt)], " "))
 		}
 	}
-	fmt.Fprintln(w, "any mail or deliveries that the other nodes recorded after these entries are missing")
+	fmt.Fprintln(w, "any mail or deliveries that the other nodes recorded after these entries are missing; if you still have their data directories, add their mail with quorumta queue import")
+	if slices.ContainsFunc(r.Shards, func(sh salvage.Shard) bool { return sh.Unreadable }) {
+		fmt.Fprintf(w, "MISSING: unreadable shards start empty; once the node runs, add their mail with quorumta queue import %s\n", r.Old)
+	}
 	if len(r.Absent) > 0 {
 		fmt.Fprintf(w, "MISSING: this node had no replica of shards %v\n", r.Absent)
 	}

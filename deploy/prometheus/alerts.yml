@@ -122,14 +122,14 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The replicas of shard {{ $labels.shard }} differ"
-          description: "Run quorumta cluster digest, and replace the replica that differs from the others."
+          description: "Run quorumta cluster digest, and rejoin the node whose replica differs. Keep its data directory, and run quorumta queue import on it."
           see: "docs/troubleshooting.md#replicas-differ"
       - alert: QuorumtaReplicaDiverged
         expr: quorumta_raft_diverged > 0
         labels: {severity: page}
         annotations:
           summary: "The replica of shard {{ $labels.shard }} has stopped because it differs from the others"
-          description: "Keep its data, which may be the only copy of some messages. Stop the node, move its data directory aside and rejoin, then salvage the mail from the old directory."
+          description: "Keep its data, which may be the only copy of some messages. Stop the node, move its data directory aside and rejoin, then run quorumta queue import on the old directory."
           see: "docs/troubleshooting.md#replicas-differ"
       - alert: QuorumtaNodeRolledBack
         expr: quorumta_raft_rolled_back > 0
@@ -146,6 +146,14 @@ groups:
           summary: "Shard {{ $labels.shard }} is waiting: the running nodes need older entries than the witness has"
           description: "Start the node that had the shard's newest data, and keep the witness's data directory: it holds mail that the running nodes lack."
           see: "docs/troubleshooting.md#no-quorum"
+      - alert: QuorumtaReplicaSetAside
+        expr: quorumta_raft_replicas_set_aside > 0
+        for: 60s
+        labels: {severity: ticket}
+        annotations:
+          summary: "A replica that was set aside may hold mail that the cluster lacks"
+          description: "On this node, run quorumta queue import on the subdirectory set-aside of the data directory."
+          see: "docs/troubleshooting.md#a-replica-was-set-aside"
       - alert: QuorumtaCertificateExpires
         expr: quorumta_raft_certificate_expiry_seconds < 1.9872e+06
         labels: {severity: ticket}

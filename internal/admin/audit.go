@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -13,8 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"connectrpc.com/connect"
 
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
@@ -31,6 +28,7 @@ func (s *Server) auditRequest(ctx context.Context, method string, request, answe
 	if requiredRole(method) == cluster.Look || s.log == nil {
 		return
 	}
+	unknown := changesState(method, request) && mayTakeEffect(err)
 	if secret, ok := request.(interface{ Redacted() any }); ok {
 		request = secret.Redacted()
 	}
@@ -40,10 +38,10 @@ func (s *Server) auditRequest(ctx context.Context, method string, request, answe
 	attributes := []any{"method", "/v1/" + method, "by", a.By, "request", string(text[:min(len(text), maxLoggedRequest)])}
 	if err != nil {
 		attributes = append(attributes, "error", err.Error())
-		a.Error = err.Error()
-		if told, ok := errors.AsType[*connect.Error](err); ok {
-			a.Error = told.Message() // without the Connect code
-		}
+		a.Error, a.Unknown = errorText(err), unknown
+	}
+	if unknown {
+		attributes = append(attributes, "outcome", "unknown")
 	}
 	s.log.InfoContext(ctx, "operator", attributes...)
 	if push, ok := request.(api.PushRequest); method == "AccessList" || ok && push.Check { // these requests change nothing
@@ -121,7 +119,7 @@ var commands = map[string]string{
 	"QueueResume": "queue release --restored", "QueueContent": "read content", "SiteReroute": "site reroute", "RateReset": "rate reset",
 	"AccessGrant": "cluster certificate issue", "AccessRevoke": "cluster access revoke", "AuthorityExchange": "cluster certificate exchange",
 	"CertificateRenew": "cluster certificate renew", "ConfigurationPush": "cluster config push", "ConfigurationConfirm": "cluster config confirm", "NodeProfile": "cluster profile", "ViewLink": "view",
-	"ConfigurationForecast": "cluster config diff --since",
+	"ConfigurationForecast": "cluster config diff --since", "QueueImport": "queue import", "QueueImportPart": "queue import",
 }
 
 // describeRequest converts a procedure name and its JSON request into an audit record, worded like the
@@ -220,7 +218,7 @@ func addResult(a *audit.Act, answer any) {
 		if len(a.Touched) == 0 {
 			a.Count = answer.Count
 		}
-		a.Error = strings.Join(answer.Left, "; ")
+		a.Error, a.Unknown = strings.Join(answer.Left, "; "), answer.Unknown
 	case *api.Resent:
 		a.Touched = append(a.Touched, string(answer.ID))
 	case *api.Unconfirmed:
@@ -253,7 +251,7 @@ func (s *Server) auditList(_ context.Context, q *api.AuditRequest) (*api.Audit, 
 	for _, a := range s.records.Audit.List(timeOrZero(q.Since), timeOrZero(q.Until)) {
 		act := api.AuditedAct{
 			At: api.Time{Time: a.At}, Until: optionalTime(a.Until), Node: a.Node, By: a.By, What: a.What, How: a.How, Why: a.Why,
-			Touched: a.Touched, Count: a.Count, Error: a.Error,
+			Touched: a.Touched, Count: a.Count, Error: a.Error, Unknown: a.Unknown,
 		}
 		if len(wanted) > 0 && !containsWords(&act, wanted) {
 			continue
@@ -271,6 +269,9 @@ func (s *Server) auditList(_ context.Context, q *api.AuditRequest) (*api.Audit, 
 // stored and its documented name, and a rollback also by the wording of the web UI and the status.
 func containsWords(a *api.AuditedAct, wanted []string) bool {
 	command := strings.Replace(a.Command(), "rollback", "rollback roll rolled back", 1)
+	if a.Unknown {
+		command += " outcome unknown"
+	}
 	text := words.Plain(strings.Join(append([]string{a.By, a.What, command, a.How, a.Why, a.Error}, a.Touched...), " "))
 	return !slices.ContainsFunc(wanted, func(w string) bool { return !words.Within(text, w) })
 }

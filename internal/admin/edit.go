@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
@@ -61,7 +62,7 @@ func (s *Server) bounceAll(ctx context.Context, q *api.BounceRequest, by string)
 	for cursor := ""; ; {
 		page, err := s.queue.List(ctx, queue.Selection(q.Selection), cursor, 100)
 		if err != nil {
-			return done, err
+			return done, fmt.Errorf("stopped after bouncing %d messages: %w", done.Count, err)
 		}
 		for _, m := range page.Messages {
 			if m.Accepted.Envelope.From.IsNull() {
@@ -74,7 +75,7 @@ func (s *Server) bounceAll(ctx context.Context, q *api.BounceRequest, by string)
 			case errors.Is(err, queue.ErrRefused):
 				done.Left = append(done.Left, err.Error())
 			case !errors.Is(err, queue.ErrNotFound):
-				return done, err
+				return done, fmt.Errorf("stopped at %s after bouncing %d messages: %w", m.Accepted.ID, done.Count, err)
 			}
 		}
 		if cursor = page.Cursor; cursor == "" {

@@ -112,6 +112,9 @@ func (s *Server) Handler() http.Handler {
 	unary(s, mux, "QueueEdit", s.editRecipients)
 	unary(s, mux, "QueueResend", s.resend)
 	unary(s, mux, "QueueResume", s.resumeRestored)
+	unary(s, mux, "QueueImportCheck", s.checkImport)
+	mux.Handle("/v1/QueueImportPart", connect.NewUnaryHandler("/v1/QueueImportPart", s.importPart, api.ServerOptions()...))
+	unary(s, mux, "QueueImport", s.importMessage)
 	unary(s, mux, "SiteList", s.siteList)
 	unary(s, mux, "SiteOrder", s.suspendOrResume)
 	unary(s, mux, "SiteReroute", s.rerouteDomain)
@@ -141,6 +144,9 @@ func unary[Q, A any](s *Server, mux *http.ServeMux, method string, f func(contex
 		func(ctx context.Context, q *connect.Request[Q]) (*connect.Response[A], error) {
 			a, err := f(ctx, q.Msg)
 			s.auditRequest(ctx, method, q.Msg, a, err)
+			if changesState(method, q.Msg) && mayTakeEffect(err) {
+				return nil, unknownOutcome(err)
+			}
 			if err != nil {
 				return nil, withCode(err)
 			}

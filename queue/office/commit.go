@@ -69,7 +69,7 @@ func (o *Leader) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdic
 		return settled
 	}
 	w := batch.Waiting{
-		Group: event.AtLevel(level, g), Settled: func(v batch.Verdict) { settled <- v }, Span: trace.SpanContextFromContext(ctx),
+		Group: event.AtLevel(level, o.adaptToImport(g)), Settled: func(v batch.Verdict) { settled <- v }, Span: trace.SpanContextFromContext(ctx),
 	}
 	if o.opt.Zones != nil {
 		if first := o.findOriginal(w.Group); first != "" {

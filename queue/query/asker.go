@@ -20,7 +20,7 @@ const queryTimeout = 5 * time.Second
 // busy leader returns a shorter page instead of appearing unreachable.
 const maxScanTime = time.Second
 
-// Options holds the dependencies of an Asker. All fields except Filter and Index are required. The functions
+// Options holds the dependencies of an Asker. All fields except Filter, Imported and Index are required. The functions
 // are called concurrently.
 type Options struct {
 	// Node is this node's name.
@@ -34,6 +34,9 @@ type Options struct {
 	Now   func() time.Time
 	// Filter compiles the expression of a Selection. If it is nil, expressions are rejected.
 	Filter func(expr string) (func(*state.Message) (bool, error), error)
+	// Imported returns the number of a shard's imported messages that state.HeldBack does not count as
+	// suspended. If it is nil, every count scans the shard.
+	Imported func(shard uint16, r state.Reader) uint64
 	// Index is the search index. If it is nil, searches scan the history.
 	Index *index.Index
 }

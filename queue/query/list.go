@@ -280,6 +280,9 @@ func (a *Asker) serveCount(_ context.Context, req countRequest) (countResponse, 
 		n := state.Count(r)
 		c.Total, c.InFlight = n.Messages, n.InFlight
 		c.Held, c.Restored = state.HeldBack(r)
+		if n.Held > 0 {
+			c.Restored += a.countImported(req.Shard, r)
+		}
 		if why, ok := state.Suspended(r); ok {
 			c.Suspended = []Suspension{{Shard: req.Shard, At: why.At, By: why.By, Backup: why.Backup}}
 		}
@@ -289,6 +292,15 @@ func (a *Asker) serveCount(_ context.Context, req countRequest) (countResponse, 
 		c.Last = state.LastTime(r)
 	})
 	return c, err
+}
+
+// countImported returns the number of imported messages to add to a shard's suspended ones.
+func (a *Asker) countImported(shard uint16, r state.Reader) uint64 {
+	if a.o.Imported != nil {
+		return a.o.Imported(shard, r)
+	}
+	_, n := state.CountImported(r)
+	return n
 }
 
 // Count returns the number of queued messages in all shards, by state.

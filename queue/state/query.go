@@ -83,7 +83,7 @@ type loaded struct {
 func (l *loaded) message(s *shard) *Message {
 	m := l.Message
 	m.Recipients = slices.Clone(m.Recipients)
-	m.Suspended = s.suspends(l.free)
+	m.Suspended = m.Suspended || s.suspends(l.free)
 	return &m
 }
 
@@ -103,6 +103,7 @@ func assemble(r Reader, id mail.MessageID, rows [][]byte) *loaded {
 	for i, enveloped := range l.Accepted.Envelope.Recipients {
 		l.Recipients[i].Recipient = enveloped
 	}
+	l.splitImportHold()
 	l.markHeldIfAllHeld(st.roster.Summarize())
 	return l
 }

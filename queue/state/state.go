@@ -63,7 +63,7 @@ type Message struct {
 	HeldWhy string
 	// Hosts is the routing override from the last Rerouted, if any.
 	Hosts []string
-	// Suspended is true if the message was restored from a backup and has not been resumed.
+	// Suspended is true if the message was restored from a backup, or imported, and has not been resumed.
 	Suspended bool
 }
 

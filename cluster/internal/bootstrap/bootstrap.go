@@ -219,5 +219,5 @@ func explain(failures map[string]error) error {
 // Rejected returns the error for a member that does not accept this node's RPCs.
 func Rejected(by string) error {
 	return fmt.Errorf("%s rejects this node: either the two nodes belong to different clusters, or this node was removed or replaced. "+
-		"If that persists, stop this node, empty its data directory and add it with a join token (quorumta cluster token)", by)
+		"If that persists, stop this node, move its data directory aside and add it with a join token (quorumta cluster token)", by)
 }

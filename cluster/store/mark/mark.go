@@ -41,7 +41,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // ErrDamaged means that a shard's mark is missing or unreadable, so the loss of its log's tail could go
 // unnoticed. The replica must rejoin as new.
-var ErrDamaged = errors.New("this file is damaged or incomplete, so the node cannot detect lost disk writes; empty the node's data directory and run quorumta cluster join")
+var ErrDamaged = errors.New("this file is damaged or incomplete, so the node cannot detect lost disk writes; move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory")
 
 // Options configures a File. Every field is required.
 type Options struct {

@@ -14,7 +14,7 @@ import (
 var (
 	// ErrLineage means that the state and its snapshot come from different histories of the shard. Delete the
 	// replica's data and let it rejoin as new.
-	ErrLineage = errors.New("the shard's data and its snapshot come from different backups; empty the node's data directory and run quorumta cluster join")
+	ErrLineage = errors.New("the shard's data and its snapshot come from different backups; move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory")
 	// ErrBehind means that a received stream's applied index is lower than its label's.
 	ErrBehind = errors.New("the snapshot is incomplete")
 )

@@ -28,7 +28,7 @@ var Statuses = []struct {
 	{ExitOK, "The command succeeded."},
 	{ExitFailed, "The command failed. For `test address`: the mail would be deferred."},
 	{ExitUsage, "The command line is invalid. For `test address`: the mail would bounce."},
-	{ExitNoMajority, "The cluster has no quorum or no leader at the moment, or a node is unreachable. The same command may succeed later."},
+	{ExitNoMajority, "The cluster has no quorum or no leader at the moment, or a node is unreachable. The same command may succeed later. If the message says that the outcome is unknown, the change may take effect anyway."},
 }
 
 // Streams holds a command's standard output and standard error.

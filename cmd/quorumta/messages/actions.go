@@ -77,7 +77,7 @@ func (c *actionArgs) applyEach(s console.Streams, name string, sel api.Selection
 		}
 	}
 	if c.JSON {
-		if e := console.PrintJSON(s.Out, api.Done{Count: total}); err == nil {
+		if e := console.PrintJSON(s.Out, api.Done{Count: total, Unknown: errors.Is(err, api.ErrOutcomeUnknown)}); err == nil {
 			err = e
 		}
 		return err
@@ -97,7 +97,7 @@ func (c *holdCmd) Run(ctx context.Context, s console.Streams) error {
 
 type releaseCmd struct {
 	actionArgs
-	Restored  bool     `help:"Resume delivery of the mail that \"cluster restore\" or \"recover\" paused: all of it, or only the messages that you select. Messages that are on hold stay on hold."`
+	Restored  bool     `help:"Resume delivery of the mail that \"cluster restore\", \"recover\" or \"queue import\" paused: all of it, or only the messages that you select. Messages that are on hold stay on hold."`
 	Recipient []string `help:"Release only this recipient, which a policy rule has put on hold. Requires exactly one message ID. Can be repeated." placeholder:"ADDRESS"`
 }
 

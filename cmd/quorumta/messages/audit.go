@@ -67,7 +67,9 @@ func printAuditLog(s console.Streams, all *api.Audit, now time.Time) error {
 		if a.How != "" {
 			what += " (" + a.How + ")"
 		}
-		if a.Error != "" {
+		if a.Unknown {
+			what += ", outcome unknown: " + a.Error
+		} else if a.Error != "" {
 			what += ", failed: " + a.Error
 		}
 		if a.Count > min(len(a.Touched), 2) {

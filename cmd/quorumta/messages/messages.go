@@ -7,10 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/alecthomas/kong"
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
@@ -31,6 +34,7 @@ type Commands struct {
 	Reroute rerouteCmd `cmd:"" help:"Send queued messages to a different next hop, overriding the routers."`
 	Edit    editCmd    `cmd:"" help:"Add, remove or replace recipients of a queued message."`
 	Resend  resendCmd  `cmd:"" help:"Resend a message that has left the queue. Its content must still be stored (see the \"keep.content\" setting)."`
+	Import  importCmd  `cmd:"" help:"Add the mail in an old or damaged data directory to the running cluster."`
 }
 
 // Record holds the top-level commands that read the message history and the audit log.
@@ -43,11 +47,29 @@ type Record struct {
 
 // selection holds the flags that select messages.
 type selection struct {
-	State  string `help:"Select messages in this state: due (ready for a delivery attempt), deferred, pending (due or deferred), held, in_flight (being delivered) or restored (paused after a restore or recovery)." enum:",due,deferred,held,restored,in_flight,in flight,in-flight,pending" default:""`
+	State  string `help:"Select messages in this state: due (ready for a delivery attempt), deferred, pending (due or deferred), held, in_flight (being delivered) or restored (paused after a restore, recovery or import)." enum:",due,deferred,held,restored,in_flight,in flight,in-flight,pending" default:""`
 	Domain string `help:"Select messages that have a recipient in this domain."`
 	Sender string `help:"Select messages from this sender address or domain."`
 	Age    string `help:"Select messages that are at least this old, such as 90s, 15m, 4h or 7d." placeholder:"AGE"`
 	If     string `help:"Select messages that match this CEL expression. Variables: sender, recipients, domains, size, age, state, tries, subject." placeholder:"EXPR"`
+}
+
+// Validate rejects a selection flag with an empty value, which an unset shell variable produces. Treating it
+// like an absent flag would select more messages than intended. kong calls it after parsing.
+func (*selection) Validate(k *kong.Context) error {
+	for _, p := range k.Path {
+		if p.Flag == nil || !slices.Contains([]string{"state", "domain", "sender", "age", "if"}, p.Flag.Name) {
+			continue
+		}
+		if strings.TrimSpace(p.Flag.Target.String()) != "" {
+			continue
+		}
+		if p.Flag.Name == "sender" {
+			return errors.New("--sender must not be empty; use '<>' for the null sender, or omit the flag to select all senders")
+		}
+		return fmt.Errorf("--%s must not be empty; give a value or omit the flag", p.Flag.Name)
+	}
+	return nil
 }
 
 // parseSelection converts the selection flags into an api.Selection.

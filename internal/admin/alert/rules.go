@@ -102,14 +102,14 @@ var Rules = []Rule{
 		Name: "QuorumtaReplicasDiffer", Urgent: true,
 		When: Condition{Metric: "quorumta_raft_digest_differs", Is: Above},
 		What: "The replicas of shard {shard} differ",
-		Do:   "Run quorumta cluster digest, and replace the replica that differs from the others.",
+		Do:   "Run quorumta cluster digest, and rejoin the node whose replica differs. Keep its data directory, and run quorumta queue import on it.",
 		See:  "replicas-differ",
 	},
 	{
 		Name: "QuorumtaReplicaDiverged", Urgent: true,
 		When: Condition{Metric: "quorumta_raft_diverged", Is: Above},
 		What: "The replica of shard {shard} has stopped because it differs from the others",
-		Do:   "Keep its data, which may be the only copy of some messages. Stop the node, move its data directory aside and rejoin, then salvage the mail from the old directory.",
+		Do:   "Keep its data, which may be the only copy of some messages. Stop the node, move its data directory aside and rejoin, then run quorumta queue import on the old directory.",
 		See:  "replicas-differ",
 	},
 	{
@@ -125,6 +125,13 @@ var Rules = []Rule{
 		What: "Shard {shard} is waiting: the running nodes need older entries than the witness has",
 		Do:   "Start the node that had the shard's newest data, and keep the witness's data directory: it holds mail that the running nodes lack.",
 		See:  "no-quorum",
+	},
+	{
+		Name: "QuorumtaReplicaSetAside", For: time.Minute,
+		When: Condition{Metric: "quorumta_raft_replicas_set_aside", Is: Above},
+		What: "A replica that was set aside may hold mail that the cluster lacks",
+		Do:   "On this node, run quorumta queue import on the subdirectory set-aside of the data directory.",
+		See:  "a-replica-was-set-aside",
 	},
 	{
 		Name: "QuorumtaCertificateExpires",

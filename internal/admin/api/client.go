@@ -29,6 +29,15 @@ type Client struct {
 // same request may succeed later.
 var ErrNoMajority = errors.New("the cluster has no quorum or is still electing a leader, or a node is unreachable")
 
+// ErrOutcomeUnknown is wrapped by errors after which the requested change may or may not take effect.
+var ErrOutcomeUnknown = errors.New("the outcome is unknown: the change may have been applied, or may still be; check the result before you rely on it or try again")
+
+// A node reports ErrOutcomeUnknown by setting OutcomeHeader to OutcomeUnknown in an error response.
+const (
+	OutcomeHeader  = "Quorumta-Outcome"
+	OutcomeUnknown = "unknown"
+)
+
 // DialSocket returns a client for the admin socket at path. It connects on first use.
 func DialSocket(path string) *Client {
 	var d net.Dialer
@@ -134,6 +143,8 @@ func affectedCount(done *Done, err error) (int, error) {
 	switch {
 	case err != nil:
 		return 0, err
+	case done.Unknown:
+		return done.Count, fmt.Errorf("for some messages, %w (%s)%.0w", ErrOutcomeUnknown, strings.Join(done.Left, "; "), ErrNoMajority)
 	case len(done.Left) > 0:
 		return done.Count, fmt.Errorf("%w (%s)", ErrNoMajority, strings.Join(done.Left, "; "))
 	}
@@ -230,6 +241,9 @@ func call[A any](ctx context.Context, c *Client, method string, q any) (*A, erro
 // call calls a unary procedure and returns its raw response.
 func (c *Client) call(ctx context.Context, method string, q any) (rawResponse, error) {
 	a, err := procedureClient(c, method).CallUnary(ctx, connect.NewRequest(&q))
+	if err != nil && ctx.Err() != nil && !connect.IsWireError(err) {
+		return nil, fmt.Errorf("stopped waiting for the node (%w); any requested change may or may not have been applied%.0w", ctx.Err(), ErrOutcomeUnknown)
+	}
 	if err != nil {
 		return nil, explainError(err)
 	}
@@ -252,14 +266,16 @@ func explainError(err error) error {
 	if !errors.As(err, &remote) {
 		return err
 	}
-	const interrupted = "the node closed the connection (%s); it may have stopped, and any requested change may or may not have been applied"
+	const interrupted = "the node closed the connection (%s); it may have stopped, and any requested change may or may not have been applied%.0w"
 	var op *net.OpError
 	closed := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
 	switch {
+	case remote.Meta().Get(OutcomeHeader) == OutcomeUnknown:
+		return fmt.Errorf("%s%.0w%.0w", remote.Message(), ErrOutcomeUnknown, ErrNoMajority)
 	case errors.Is(err, io.ErrUnexpectedEOF), closed && errors.As(err, &op) && op.Net == "unix":
-		return fmt.Errorf(interrupted, remote.Message())
+		return fmt.Errorf(interrupted, remote.Message(), ErrOutcomeUnknown)
 	case closed:
-		return fmt.Errorf(interrupted+"; if it is still running, your certificate does not grant access, so ask a cluster administrator for a new one", remote.Message())
+		return fmt.Errorf(interrupted+"; if it is still running, your certificate does not grant access, so ask a cluster administrator for a new one", remote.Message(), ErrOutcomeUnknown)
 	case remote.Code() != connect.CodeUnavailable:
 		return errors.New(remote.Message())
 	case connect.IsWireError(err):

@@ -102,6 +102,8 @@ type Done struct {
 	Count int `json:"count,omitempty"`
 	// Left says why some selected messages were skipped. Retrying later may succeed.
 	Left []string `json:"left,omitempty"`
+	// Unknown is set if the action may have taken effect on more messages than Count, or still may.
+	Unknown bool `json:"unknown,omitempty"`
 }
 
 // Selection selects queued messages. Zero fields match everything.

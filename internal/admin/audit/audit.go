@@ -34,6 +34,8 @@ type Act struct {
 	Count   int      `json:"count,omitempty"`
 	// Error is why the action was rejected or failed.
 	Error string `json:"error,omitempty"`
+	// Unknown is set if the action may have taken effect despite Error.
+	Unknown bool `json:"unknown,omitempty"`
 	// Denied is set if the user lacked the role for the action.
 	Denied bool `json:"denied,omitempty"`
 	// Until is the time of the last action in a burst.
@@ -92,7 +94,10 @@ type Trail struct {
 }
 
 // burstKey holds the fields that must match for actions to share a record.
-type burstKey struct{ by, what, how, why, failure string }
+type burstKey struct {
+	by, what, how, why, failure string
+	unknown                     bool
+}
 
 // burst is a record that may still grow. changed is set while a rewrite is scheduled.
 type burst struct {
@@ -153,7 +158,7 @@ func (t *Trail) mergeOrCreate(a Act) *burst {
 			*text = strings.ToValidUTF8((*text)[:maxTextBytes], "") + "…"
 		}
 	}
-	k := burstKey{a.By, a.What, a.How, a.Why, a.Error}
+	k := burstKey{a.By, a.What, a.How, a.Why, a.Error, a.Unknown}
 	if a.Denied { // a user cannot multiply records by varying the request
 		k.how, k.why = "", ""
 	}

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/webui/presenter"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
@@ -28,6 +29,8 @@ type Work struct {
 	All, Tried int
 	// Left counts the messages for which the action failed, by reason.
 	Left map[string]int
+	// Unknown counts those among them on which it may have taken effect anyway.
+	Unknown int
 	// One is the message ID if only one message is selected.
 	One  string
 	Over bool
@@ -98,6 +101,9 @@ func (w *works) recordResult(work *Work, err error) {
 	work.Tried++
 	if err == nil {
 		return
+	}
+	if errors.Is(err, api.ErrOutcomeUnknown) {
+		work.Unknown++
 	}
 	why := err.Error()
 	if _, known := work.Left[why]; !known && len(work.Left) >= maxReasons {
@@ -224,6 +230,9 @@ func (s *Server) progressPage(v *visit) (page, error) {
 		main.Left = append(main.Left, presenter.Of(presenter.Messages(uint64(work.Left[why])), ": ", presenter.Named(why)))
 	}
 	main.Headline = presenter.Of(d.done, ": ", presenter.Messages(uint64(done)))
+	if work.Unknown > 0 {
+		main.Headline = presenter.Of(main.Headline, "; outcome unknown for ", presenter.Messages(uint64(work.Unknown)))
+	}
 	if !work.Over {
 		main.Headline = presenter.Of(d.done, " so far: ", presenter.Count(uint64(done)), " of ", presenter.Messages(uint64(work.All)))
 		main.Notes = []presenter.Line{presenter.Of("The action continues if you leave this page.")}

@@ -139,6 +139,9 @@ func isUnavailable(v *visit, err error) bool {
 
 // errorPage returns the page for a failed API call.
 func errorPage(v *visit, err error) page {
+	if v.Method == http.MethodPost && errors.Is(err, api.ErrOutcomeUnknown) {
+		return problem(http.StatusServiceUnavailable, "The outcome is unknown", err.Error(), "Check the Cluster page for the cause.")
+	}
 	if isUnavailable(v, err) {
 		return problem(http.StatusServiceUnavailable, "The cluster is not responding", err.Error(), "Check the Cluster page for the cause, or try again in a moment.")
 	}

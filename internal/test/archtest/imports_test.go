@@ -47,6 +47,7 @@ var allowedImports = map[string][]string{
 	"internal/admin/alert":          {"internal/admin/api"},
 	"internal/admin/webui":          {"internal/admin/api", "internal/security/clientlimit", "internal/security/login", "internal/security/login/lockout", "mail", "internal/test/testenv"},
 	"internal/api":                  {"internal/policy/providers", "queue", "queue/event", "queue/state", "queue/spool", "internal/security/clientlimit", "mail", "mail/header", "internal/admin", "internal/admin/api", "internal/security/login/lockout", "internal/test/testenv"},
+	"internal/mailimport":           {"cluster/store", "cluster/store/", "internal/admin/api", "mail", "queue/content", "queue/event", "queue/state", "queue/state/"},
 	"internal/test/sim":             {"*"},
 	"internal/test/models":          {"internal/test/testenv"},
 	"internal/test/archtest":        {},

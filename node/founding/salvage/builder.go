@@ -60,7 +60,7 @@ func openStore(dir string) (*store.Store, error) {
 		Dir: dir, FS: vfs.Default, MemoryBytes: storeMemory, Log: slog.New(slog.DiscardHandler), Fatal: func(error) {},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("cannot open %s; stop the node first if it is running: %w", dir, err)
+		return nil, fmt.Errorf("cannot open %s: %w", dir, err)
 	}
 	return s, nil
 }

@@ -20,15 +20,15 @@ const copyDir = "copied"
 
 // workingCopy is a copy of a stopped node's stores. It locks the originals, so the node cannot start.
 type workingCopy struct {
-	*store.Store
-	dir   string
-	locks []io.Closer
+	// store is nil until read opens it, and after a failure.
+	store     *store.Store
+	data, dir string
+	locks     []io.Closer
 }
 
-// openWorkingCopy locks, copies and opens the stores of a data directory. Immutable files, which are most of
-// the data, are hard-linked if possible.
+// openWorkingCopy locks the stores of a data directory. They are copied when they are first read.
 func openWorkingCopy(data string) (_ *workingCopy, err error) {
-	l := &workingCopy{dir: filepath.Join(data, copyDir)}
+	l := &workingCopy{data: data, dir: filepath.Join(data, copyDir)}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, l.removeAndUnlock())
@@ -44,16 +44,42 @@ func openWorkingCopy(data string) (_ *workingCopy, err error) {
 		}
 		l.locks = append(l.locks, lock)
 	}
+	return l, nil
+}
+
+// open copies and opens the stores. Immutable files, which are most of the data, are hard-linked if possible.
+// The damage records are left out, so that the store does not refuse a replica that may still be readable.
+func (l *workingCopy) open() (err error) {
 	if err := os.RemoveAll(l.dir); err != nil {
-		return nil, fmt.Errorf("cannot remove the working copy left by an earlier attempt: %w", err)
+		return fmt.Errorf("cannot remove the working copy left by an earlier attempt: %w", err)
 	}
-	for _, name := range []string{"log", "state", "bulk", "snapshots", "marks", "damaged"} {
-		if err := copyTree(filepath.Join(data, name), filepath.Join(l.dir, name)); err != nil {
-			return nil, fmt.Errorf("cannot copy the node's data: %w", err)
+	for _, name := range []string{"log", "state", "bulk", "snapshots", "marks"} {
+		if err := copyTree(filepath.Join(l.data, name), filepath.Join(l.dir, name)); err != nil {
+			return fmt.Errorf("cannot copy the node's data: %w", err)
 		}
 	}
-	l.Store, err = openStore(l.dir)
-	return l, err
+	l.store, err = openStore(l.dir)
+	return err
+}
+
+// read calls f with the open copy. Damage makes a store panic and fail for good, so read converts the panic to
+// an error, and the next call gets a new copy.
+func (l *workingCopy) read(f func(*store.Store) error) (err error) {
+	if l.store == nil {
+		if err := l.open(); err != nil {
+			return err
+		}
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("cannot read the replica: %v", p)
+		}
+		if l.store.Err() != nil {
+			_ = l.store.Close() // repeats the failure
+			l.store = nil
+		}
+	}()
+	return f(l.store)
 }
 
 // remove deletes the copy but keeps the locks.
@@ -62,9 +88,9 @@ func (l *workingCopy) remove() error {
 		return nil
 	}
 	var err error
-	if l.Store != nil {
-		err = l.Close()
-		l.Store = nil
+	if l.store != nil {
+		err = l.store.Close()
+		l.store = nil
 	}
 	return errors.Join(err, os.RemoveAll(l.dir))
 }

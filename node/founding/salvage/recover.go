@@ -25,7 +25,7 @@ import (
 )
 
 // errWitness is returned on a witness, which has no queue to recover.
-var errWitness = errors.New("this node is a witness and holds no queue; run the recovery on a full node")
+var errWitness = errors.New("this node is a witness and holds no queue; run the recovery on a full node, then run quorumta queue import on this node's data directory")
 
 // Recovered describes the data of a surviving node and what may be missing.
 type Recovered struct {
@@ -58,16 +58,40 @@ type Shard struct {
 	InDoubt []string `json:"in_doubt"`
 	// Cut explains the damage if the log lacks entries that had been synced.
 	Cut string `json:"cut,omitempty"`
+	// Condition is "damaged" or "diverged" if the node had taken the replica out of service.
+	Condition string `json:"condition,omitempty"`
+	// Unreadable is set if the shard starts empty because its data cannot be read. Cut has the reason.
+	Unreadable bool `json:"unreadable,omitempty"`
 }
+
+// Options configures RecoverWith.
+type Options struct {
+	// Version is that of this binary.
+	Version string
+	// Deliver does not suspend the queued mail.
+	Deliver bool
+	// SkipUnreadable lets a shard start empty if it cannot be recovered. Its mail stays in the old data.
+	SkipUnreadable bool
+	// Progress is called with a description of each step.
+	Progress func(string)
+}
+
+// unreadableAdvice ends the error for data that cannot be recovered.
+const unreadableAdvice = "if the data is damaged and no other node has survived, add --skip-unreadable, and afterward run quorumta queue import on the old data"
 
 // Recover turns a stopped node into a new single-node cluster with its replicas of the old one. Queued mail is
 // suspended unless deliver is set. The old data is read from a copy and preserved.
 func Recover(f *config.File, version string, deliver bool, progress func(string)) (*Recovered, error) {
+	return RecoverWith(f, Options{Version: version, Deliver: deliver, Progress: progress})
+}
+
+// RecoverWith is Recover with further options.
+func RecoverWith(f *config.File, o Options) (*Recovered, error) {
 	if f.Cluster.Witness {
 		return nil, errWitness
 	}
 	if cutOff, ok, err := pendingReport(f.Data); err != nil || ok {
-		return resumeRecovery(f, cutOff, err, progress)
+		return resumeRecovery(f, cutOff, err, o.Progress)
 	}
 	out := &Recovered{Node: f.Node, Cluster: newClusterID(), Old: filepath.Join(f.Data, oldDataDir), Absent: []uint16{}, Lost: []string{}}
 	if _, err := os.Lstat(out.Old); err == nil {
@@ -83,11 +107,11 @@ func Recover(f *config.File, version string, deliver bool, progress func(string)
 		return nil, err
 	}
 	self := control.Member{
-		Name: f.Node, Incarnation: setup.NewIncarnation(), Address: f.Cluster.Members[f.Node], Version: version, Level: event.Newest,
+		Name: f.Node, Incarnation: setup.NewIncarnation(), Address: f.Cluster.Members[f.Node], Version: o.Version, Level: event.Newest,
 	}
 	shards := heldShards(old)
 	if len(shards) == 0 {
-		return nil, fmt.Errorf("%s contains no shard replicas; run the recovery on another surviving node", f.Data)
+		return nil, fmt.Errorf("%s contains no shard replicas; run the recovery on another surviving node, then run quorumta queue import on this directory", f.Data)
 	}
 	m := initialClusterMap([]control.Member{self}, before.Replication, shards)
 	m.Next = max(m.Next, before.Next)
@@ -103,17 +127,12 @@ func Recover(f *config.File, version string, deliver bool, progress func(string)
 	}
 	defer r.abandon()
 	r.owner.Recovered = true
-	for _, id := range shards {
-		progress(fmt.Sprintf("recovering shard %d", id))
-		shard, err := r.recoverShard(from.Store, old.Cluster(), m, id, &before, !deliver)
-		if err != nil {
-			return nil, fmt.Errorf("shard %d: %w", id, err)
-		}
-		out.Shards = append(out.Shards, *shard)
+	if out.Shards, err = r.recoverShards(from, old, m, &before, o); err != nil {
+		return nil, err
 	}
-	kept, err := exportItems(from.Store, old, &before)
+	kept, err := exportItems(from, old, &before)
 	if err != nil {
-		progress(fmt.Sprintf("the cluster's stored configurations and certificates could not be recovered; push the configuration again (%v)", err))
+		o.Progress(fmt.Sprintf("the cluster's stored configurations and certificates could not be recovered; push the configuration again (%v)", err))
 	}
 	if err := errors.Join(from.remove(), r.copyUnsettled()); err != nil {
 		return nil, err
@@ -160,12 +179,15 @@ func Look(f *config.File) (*Recovered, error) {
 	}
 	defer func() { _ = from.removeAndUnlock() }()
 	for _, id := range heldShards(old) {
-		o, err := openShard(from.Store, id, old.Cluster())
-		if err != nil {
-			return nil, fmt.Errorf("shard %d: %w", id, err)
-		}
-		shard, err := o.inspect(&before)
-		if err != nil {
+		shard := &Shard{ID: id, InDoubt: []string{}}
+		err := from.read(func(s *store.Store) error {
+			o, err := openShard(s, id, old.Cluster())
+			if err == nil {
+				shard, err = o.inspect(&before)
+			}
+			return err
+		})
+		if shard.Condition = conditionOf(old.Stage(id)); err != nil {
 			shard.Cut = err.Error() // still report the other shards
 		}
 		out.Shards = append(out.Shards, *shard)
@@ -193,7 +215,18 @@ func (o *oldShard) inspect(before *control.Map) (*Shard, error) {
 
 // heldShards returns the mail shards of which the node has a replica.
 func heldShards(p *identity.Identity) []uint16 {
-	return slices.DeleteFunc(p.Replicas(), func(shard uint16) bool { return shard == 0 || p.Stage(shard) != identity.Held })
+	return slices.DeleteFunc(p.Replicas(), func(shard uint16) bool { return shard == 0 || !hasData(p.Stage(shard)) })
+}
+
+// hasData reports whether a replica at the stage has been complete at some time. A damaged or diverged one may
+// still hold the only copy of a message.
+func hasData(stage identity.Stage) bool {
+	return !slices.Contains([]identity.Stage{identity.None, identity.Founding, identity.Blank, identity.Dropping, identity.Gone}, stage)
+}
+
+// conditionOf returns the Shard.Condition for a stage.
+func conditionOf(stage identity.Stage) string {
+	return map[identity.Stage]string{identity.Damaged: "damaged", identity.Wrong: "diverged"}[stage]
 }
 
 // readOldMap returns the old cluster map, and fills in out.Absent and out.Lost.
@@ -206,7 +239,7 @@ func (out *Recovered) readOldMap(old *identity.Identity) (m control.Map, err err
 		return m, err
 	}
 	for _, s := range m.Shards {
-		if old.Stage(s.ID) != identity.Held {
+		if !hasData(old.Stage(s.ID)) {
 			out.Absent = append(out.Absent, s.ID)
 		}
 	}
@@ -216,6 +249,32 @@ func (out *Recovered) readOldMap(old *identity.Identity) (m control.Map, err err
 		}
 	}
 	return m, nil
+}
+
+// recoverShards builds the new shards from the node's replicas.
+func (r *dataBuilder) recoverShards(from *workingCopy, old *identity.Identity, m control.Map, before *control.Map, o Options) (all []Shard, err error) {
+	for _, id := range heldShards(old) {
+		o.Progress(fmt.Sprintf("recovering shard %d", id))
+		var shard *Shard
+		err := from.read(func(s *store.Store) (err error) {
+			shard, err = r.recoverShard(s, old.Cluster(), m, id, before, !o.Deliver)
+			return err
+		})
+		if err != nil && !o.SkipUnreadable {
+			return nil, fmt.Errorf("shard %d: %w; %s", id, err, unreadableAdvice)
+		}
+		if err != nil {
+			shard = &Shard{ID: id, InDoubt: []string{}, Cut: err.Error(), Unreadable: true}
+			// The node bootstraps a shard of its map for which it has no replica.
+			r.shards = slices.DeleteFunc(r.shards, func(built uint16) bool { return built == id })
+			if err := r.store.Drop(id); err != nil {
+				return nil, err
+			}
+		}
+		shard.Condition = conditionOf(old.Stage(id))
+		all = append(all, *shard)
+	}
+	return all, nil
 }
 
 // recoverShard replays the rest of a shard's old log and bootstraps the new shard from the result.
@@ -247,14 +306,23 @@ func (r *dataBuilder) recoverShard(from *store.Store, cluster string, m control.
 
 // exportItems returns the old cluster's stored items, such as configurations and certificates, in backup
 // format.
-func exportItems(from *store.Store, old *identity.Identity, before *control.Map) (string, error) {
+func exportItems(from *workingCopy, old *identity.Identity, before *control.Map) (items string, err error) {
 	if len(before.Items) == 0 {
 		return "", nil
 	}
-	if old.Stage(0) != identity.Held {
+	if !hasData(old.Stage(0)) {
 		return "", errors.New("this node has no replica of the control group, which stores the cluster's membership and configuration")
 	}
-	o, err := openShard(from, 0, old.Cluster())
+	err = from.read(func(s *store.Store) (err error) {
+		items, err = readItems(s, old.Cluster(), before)
+		return err
+	})
+	return items, err
+}
+
+// readItems reads the stored items from the replica of the control group.
+func readItems(from *store.Store, cluster string, before *control.Map) (string, error) {
+	o, err := openShard(from, 0, cluster)
 	if err == nil {
 		_, err = o.replay(before)
 	}

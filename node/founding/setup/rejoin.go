@@ -103,7 +103,7 @@ func requireEmptyNode(f *config.File, dir string) error {
 	}
 	if existingData(f) != "" {
 		return fmt.Errorf("%s contains a node's data, so the node does not need to rejoin: run quorumta serve. "+
-			"If the data is damaged or belongs to another node, move it aside and run this command again", f.Data)
+			"If the data is damaged or belongs to another node, move it aside and run this command again; once the node runs, quorumta queue import adds the mail in it", f.Data)
 	}
 	return nil
 }

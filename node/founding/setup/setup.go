@@ -64,7 +64,7 @@ type Node struct {
 }
 
 // ErrExists is wrapped by Write if a path that it would create exists.
-var ErrExists = errors.New("already exists: choose another --dir or remove it")
+var ErrExists = errors.New("already exists: choose another --dir or move it aside")
 
 // OnOneHost plans the nodes n1, n2, … on one host. Node i uses the documented ports: port+i for the cluster,
 // port+100+i for SMTP, port+200+i for administration and port+300+i for metrics.

@@ -25,6 +25,8 @@ type AuditRow struct {
 	Who, What, More Line
 	// Failed is the error, if the action failed.
 	Failed Line
+	// Unknown is set if the action may have taken effect despite the error.
+	Unknown bool
 }
 
 // auditDays lists the day filters with their URL values, button labels and headline wording.
@@ -66,7 +68,7 @@ const TimeInURL = "2006-01-02T15:04:05.000Z07:00"
 var pastTense = map[string]string{
 	"queue hold": "Held", "queue release": "Released", "queue retry": "Retried", "queue remove": "Removed", "queue resume": "Released from restore hold",
 	"queue bounce": "Bounced", "queue reroute": "Rerouted", "queue edit": "Edited the recipients of", "queue resend": "Resent",
-	"site suspend": "Suspended", "site resume": "Resumed", "site reroute": "Rerouted the domain", "read content": "Read the content of",
+	"queue import": "Imported", "site suspend": "Suspended", "site resume": "Resumed", "site reroute": "Rerouted the domain", "read content": "Read the content of",
 	"cluster drain": "Stopped", "cluster remove": "Removed node", "cluster transfer": "Transferred shard leadership to", "cluster backup": "Started a backup",
 	"cluster config push": "Pushed", "cluster config confirm": "Confirmed", "cluster config back": "Rolled back", "cluster token": "Created a token", "cluster certificate issue": "Issued a certificate for",
 	"cluster access revoke": "Revoked access for", "view": "Created a web UI login link", "lift": "Removed the suppression of",
@@ -111,7 +113,7 @@ func auditRow(c Clock, a *api.AuditedAct) AuditRow {
 		row.More = Of(Named(a.How))
 	}
 	if a.Error != "" {
-		row.Failed = Of(Named(a.Error))
+		row.Failed, row.Unknown = Of(Named(a.Error)), a.Unknown
 	}
 	return row
 }

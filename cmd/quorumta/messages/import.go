@@ -1,0 +1,102 @@
+package messages
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/mailimport"
+)
+
+type importCmd struct {
+	console.Target
+	Dirs   []string `arg:"" name:"directory" help:"Data directory, or a copy of one, that no node is using. It may be damaged or out of date, or belong to a witness or to another cluster."`
+	DryRun bool     `help:"Only report what would be imported."`
+}
+
+// Help implements kong.HelpProvider.
+func (c *importCmd) Help() string {
+	return "Messages that the cluster has not accepted are added in the state restored, and the others are skipped. " +
+		"The directory is only read, and the command can be repeated. It exits with status 1 if a message is incomplete or some data is unreadable."
+}
+
+// importOutput is the JSON output of the command.
+type importOutput struct {
+	DryRun      bool                 `json:"dry_run,omitempty"`
+	Directories []*mailimport.Result `json:"directories"`
+}
+
+// Run imports the mail in the directories, and in the old data that they contain, and prints the results.
+func (c *importCmd) Run(ctx context.Context, s console.Streams) error {
+	dirs, err := c.sources()
+	if err != nil {
+		return err
+	}
+	client, err := c.Dial()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	out := importOutput{DryRun: c.DryRun}
+	for _, dir := range dirs {
+		var r *mailimport.Result
+		r, err = mailimport.Run(ctx, dir, mailimport.Options{Cluster: client, By: console.Whoami(), DryRun: c.DryRun})
+		if out.Directories = append(out.Directories, r); !c.JSON {
+			c.printResult(s, r)
+		}
+		if err != nil {
+			err = fmt.Errorf("the import of %s did not finish: %w; you can safely repeat it. If the cluster has permanently lost quorum, run quorumta recover first", dir, err)
+			break
+		}
+	}
+	if err == nil && slices.ContainsFunc(out.Directories, func(r *mailimport.Result) bool { return !r.Complete() }) {
+		err = errors.New("some data could not be imported; keep the directory, and import the other nodes' directories, which may have intact copies")
+	}
+	if c.JSON {
+		return errors.Join(err, console.PrintJSON(s.Out, out))
+	}
+	if !c.DryRun && slices.ContainsFunc(out.Directories, func(r *mailimport.Result) bool { return len(r.Imported) > 0 }) {
+		fmt.Fprintln(s.Err, "the imported mail may already have been delivered; review it with quorumta queue list --state restored, then run quorumta queue release --restored")
+	}
+	return err
+}
+
+// sources returns all directories to import.
+func (c *importCmd) sources() (dirs []string, err error) {
+	for _, dir := range c.Dirs {
+		found, err := mailimport.Sources(dir)
+		if err != nil {
+			return nil, fmt.Errorf("cannot read the data directory: %w", err)
+		}
+		if len(found) == 0 {
+			return nil, fmt.Errorf("%s is not a data directory and contains no replica that was set aside; give the directory that has the subdirectories log and state", dir)
+		}
+		dirs = append(dirs, found...)
+	}
+	return dirs, nil
+}
+
+// printResult prints the counts for one directory, and each message that needs attention.
+func (c *importCmd) printResult(s console.Streams, r *mailimport.Result) {
+	verb := "imported"
+	if c.DryRun {
+		verb = "to import"
+	}
+	fmt.Fprintf(s.Out, "%s: %d messages %s, %d already accepted by the cluster, %d incomplete\n", r.Directory, len(r.Imported), verb, r.Skipped, len(r.Incomplete))
+	for _, m := range r.Imported {
+		if m.Original != "" {
+			fmt.Fprintf(s.Out, "  %s has the new ID %s\n", m.Original, m.ID)
+		}
+		if m.AllRecipients {
+			fmt.Fprintf(s.Out, "  %s has all of its original recipients, including any that had received it\n", m.ID)
+		}
+	}
+	for _, m := range r.Incomplete {
+		fmt.Fprintf(s.Out, "  INCOMPLETE %s: %s\n", m.ID, console.OneLine(m.Reason))
+	}
+	for _, problem := range r.Problems {
+		fmt.Fprintf(s.Out, "  UNREADABLE: %s\n", console.OneLine(problem))
+	}
+}

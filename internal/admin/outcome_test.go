@@ -1,0 +1,41 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strings"
+	"testing"
+
+	"quorumta/cluster"
+	"quorumta/internal/admin/api"
+	"quorumta/queue"
+)
+
+func TestUnknownOutcomeReachesClientAndLog(t *testing.T) {
+	for cause, unknown := range map[error]bool{
+		cluster.ErrUnknownOutcome: true, cluster.ErrUnreachable: true, context.DeadlineExceeded: true, queue.ErrNoteHere: true,
+		asPreconditionError(context.Canceled): true, cluster.ErrNotLeader: false, queue.ErrUnavailable: false,
+	} {
+		var log strings.Builder
+		s, mux := &Server{log: slog.New(slog.NewTextHandler(&log, nil))}, http.NewServeMux()
+		failure := fmt.Errorf("cannot do it: %w", cause)
+		unary(s, mux, "ClusterRemove", func(context.Context, *api.RemoveRequest) (*api.Done, error) { return nil, failure })
+		unary(s, mux, "QueueAct", func(context.Context, *api.ActRequest) (*api.Done, error) { return partialResult(1, failure) })
+		unary(s, mux, "ClusterStatus", func(context.Context, *struct{}) (*api.Status, error) { return nil, failure })
+		client := api.Within(mux)
+
+		err := client.Remove(t.Context(), "n1", false)
+		if errors.Is(err, api.ErrOutcomeUnknown) != unknown || !errors.Is(err, api.ErrNoMajority) || strings.Contains(log.String(), "outcome=unknown") != unknown {
+			t.Errorf("%v: Remove() = %v, logged %s; want unknown = %v", cause, err, log.String(), unknown)
+		}
+		if n, err := client.Act(t.Context(), api.ActRequest{}); n != 1 || errors.Is(err, api.ErrOutcomeUnknown) != unknown {
+			t.Errorf("%v: Act() = %d, %v; want 1 and unknown = %v", cause, n, err, unknown)
+		}
+		if _, err := client.Status(t.Context()); errors.Is(err, api.ErrOutcomeUnknown) {
+			t.Errorf("%v: Status() = %v, although it changes nothing", cause, err)
+		}
+	}
+}

@@ -1,0 +1,207 @@
+// Package mailimport adds the queued mail in a data directory to a running cluster.
+//
+// The directory may be damaged, diverged or obsolete, and may belong to a witness or to another cluster. It is
+// only read. A message is added, in the state "restored", if the cluster has not committed its acceptance and
+// its content matches its checksum. The cluster recognizes an earlier import, so one can be repeated.
+package mailimport
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/mailimport/datadir"
+	"quorumta/internal/system/panics"
+	"quorumta/mail"
+	"quorumta/queue/event"
+)
+
+const (
+	// concurrency is the number of messages that are added at once, so that they share commits.
+	concurrency = 16
+	// maxEventBytes keeps a request below the admin API's limit after it has been encoded in base64.
+	maxEventBytes = 700 << 10
+)
+
+// Options configures an import.
+type Options struct {
+	// Cluster is the client of any node of the running cluster.
+	Cluster *api.Client
+	// By names the operator in the audit log.
+	By string
+	// DryRun reads, compares and verifies, but adds nothing.
+	DryRun bool
+}
+
+// Result describes the import of one directory.
+type Result struct {
+	Directory string `json:"directory"`
+	// Imported lists the messages that were added or, in a dry run, would be.
+	Imported []Imported `json:"imported"`
+	// Skipped counts the messages that the cluster had already accepted.
+	Skipped int `json:"skipped"`
+	// Incomplete lists the messages that the cluster lacks and that cannot be added from this directory.
+	Incomplete []Incomplete `json:"incomplete"`
+	// Problems describes unreadable data, which may contain further messages.
+	Problems []string `json:"problems"`
+}
+
+// Imported is a message that the cluster lacked.
+type Imported struct {
+	ID mail.MessageID `json:"id"`
+	// Original is its ID in the directory, if it could not keep that.
+	Original mail.MessageID `json:"original,omitempty"`
+	// AllRecipients is set if it has all recipients of its envelope again, including completed ones.
+	AllRecipients bool `json:"all_recipients,omitempty"`
+}
+
+// Incomplete is a message that cannot be added.
+type Incomplete struct {
+	ID     mail.MessageID `json:"id"`
+	Reason string         `json:"reason"`
+}
+
+// Complete reports whether every message in the directory was found and could be read.
+func (r *Result) Complete() bool { return len(r.Incomplete)+len(r.Problems) == 0 }
+
+// importer holds the state of one import.
+type importer struct {
+	o Options
+
+	mu         sync.Mutex // guards the rest
+	result     *Result
+	settled    map[mail.MessageID]bool // imported or skipped
+	incomplete map[mail.MessageID]string
+}
+
+// Run imports the mail in one data directory. After an error the result describes what was done until then.
+func Run(ctx context.Context, path string, o Options) (*Result, error) {
+	result := &Result{Directory: path, Imported: []Imported{}, Incomplete: []Incomplete{}, Problems: []string{}}
+	dir, err := datadir.Open(path)
+	if err != nil {
+		result.Problems = append(result.Problems, err.Error())
+		return result, nil
+	}
+	defer dir.Close()
+	im := &importer{o: o, result: result, settled: map[mail.MessageID]bool{}, incomplete: map[mail.MessageID]string{}}
+	for _, shard := range dir.Shards() {
+		if err = im.importShard(ctx, dir, shard); err != nil {
+			break
+		}
+	}
+	slices.SortFunc(result.Imported, func(a, b Imported) int { return cmp.Compare(a.ID, b.ID) })
+	for _, id := range slices.Sorted(maps.Keys(im.incomplete)) {
+		result.Incomplete = append(result.Incomplete, Incomplete{id, im.incomplete[id]})
+	}
+	result.Problems = append(result.Problems, dir.Problems()...)
+	return result, err
+}
+
+// importShard imports the messages of one replica. If there is damage, it also replays the whole log by itself,
+// which has a second copy of recent messages.
+func (im *importer) importShard(ctx context.Context, dir *datadir.Dir, shard *datadir.Shard) error {
+	full := replay(shard, false)
+	if err := im.importAll(ctx, full, full.messageIDs()); err != nil || len(im.incomplete)+len(dir.Problems()) == 0 {
+		return err
+	}
+	log := replay(shard, true)
+	return im.importAll(ctx, log, slices.DeleteFunc(log.messageIDs(), func(id mail.MessageID) bool {
+		return im.settled[id] || full.hasCompleted(id)
+	}))
+}
+
+// importAll imports those of a replica's messages that the cluster lacks.
+func (im *importer) importAll(ctx context.Context, r *replica, ids []mail.MessageID) error {
+	for page := range slices.Chunk(ids, api.MaxImportIDs) {
+		check, err := im.o.Cluster.ImportCheck(ctx, page)
+		if err != nil {
+			return fmt.Errorf("cannot determine which messages the cluster has: %w", err)
+		}
+		for _, id := range page {
+			if check.Missing[id] == "" {
+				im.settled[id] = true
+				im.result.Skipped++
+			}
+		}
+		for batch := range slices.Chunk(slices.Sorted(maps.Keys(check.Missing)), concurrency) {
+			errs := make([]error, len(batch))
+			var running panics.Group
+			for i, id := range batch {
+				running.Go(func() { errs[i] = im.importOne(ctx, r, id, check.Missing[id]) })
+			}
+			running.Wait()
+			if err := errors.Join(errs...); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// errRejected means that the cluster responded but did not accept a message.
+var errRejected = errors.New("the cluster rejected it")
+
+// importOne imports a message under the ID as, or records why it is incomplete.
+func (im *importer) importOne(ctx context.Context, r *replica, id, as mail.MessageID) error {
+	done := Imported{ID: as}
+	if as != id {
+		done.Original = id
+	}
+	m, err := r.readMessage(id)
+	if err == nil && !im.o.DryRun {
+		if err = im.send(ctx, r, m, &done); err != nil && !errors.Is(err, errRejected) {
+			return fmt.Errorf("message %s: %w", id, err)
+		}
+	}
+	im.mu.Lock()
+	defer im.mu.Unlock()
+	if err != nil {
+		im.incomplete[id] = cmp.Or(im.incomplete[id], err.Error())
+		return nil
+	}
+	delete(im.incomplete, id)
+	im.settled[id], im.result.Imported = true, append(im.result.Imported, done)
+	return nil
+}
+
+// send adds a message to the cluster. If its changes are too large or do not apply, it is added without them:
+// a duplicate for some recipients is better than a lost message.
+func (im *importer) send(ctx context.Context, r *replica, m *message, done *Imported) error {
+	request := func(events ...event.Event) api.ImportRequest {
+		entry := event.Entry{Groups: []event.Group{{ID: done.ID, Events: events}}}
+		return api.ImportRequest{ID: done.ID, Original: done.Original, By: im.o.By, Events: event.Encode(entry)}
+	}
+	a := &m.accepted
+	for n := range a.Parts {
+		part, err := r.part(a.ID, n)
+		if err == nil {
+			err = im.o.Cluster.ImportPart(ctx, request(&event.BodyPart{Submitter: a.Submitter, N: n, Content: part}))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	err := im.commit(ctx, request(slices.Concat([]event.Event{a}, m.changes, m.hold)...))
+	if errors.Is(err, errRejected) && len(m.changes) > 0 {
+		done.AllRecipients = true
+		err = im.commit(ctx, request(append([]event.Event{a}, m.hold...)...))
+	}
+	return err
+}
+
+// commit sends the request that adds a message.
+func (im *importer) commit(ctx context.Context, q api.ImportRequest) error {
+	if len(q.Events) > maxEventBytes {
+		return fmt.Errorf("%w: its list of recipients is too large", errRejected)
+	}
+	done, err := im.o.Cluster.Import(ctx, q)
+	if err == nil && len(done.Left) > 0 {
+		err = fmt.Errorf("%w: %s", errRejected, done.Left[0])
+	}
+	return err
+}

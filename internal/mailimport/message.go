@@ -1,0 +1,116 @@
+package mailimport
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"quorumta/mail"
+	"quorumta/queue/content"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// actor is recorded on the events that an import adds to a message.
+const actor = "queue import"
+
+// message is a queued message whose content matches its digest.
+type message struct {
+	// accepted includes the content, unless that is in parts.
+	accepted event.Accepted
+	// changes lead from the envelope to the recipients that are still queued, and their route.
+	changes []event.Event
+	// hold is empty unless the message is on hold.
+	hold []event.Event
+}
+
+// readMessage reads and verifies a queued message. The error says why it is incomplete.
+func (r *replica) readMessage(id mail.MessageID) (*message, error) {
+	history, err := r.history(id)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(history) == 0 && r.partial[id]:
+		return nil, errors.New("part of its content is missing")
+	case len(history) == 0 || history[0].Event.Kind() != event.KindAccepted:
+		return nil, errors.New("its envelope is missing; the client may not have finished sending it")
+	}
+	m := &message{accepted: *history[0].Event.(*event.Accepted)}
+	if err := r.verifyContent(&m.accepted); err != nil {
+		return nil, err
+	}
+	status, err := r.status(id)
+	if err != nil { // without it, all of the original recipients get the message
+		r.shard.Report(fmt.Errorf("message %s: %w", id, err))
+		return m, nil
+	}
+	m.changes = recipientChanges(history, status)
+	if len(status.Hosts) > 0 {
+		m.changes = append(m.changes, &event.Rerouted{By: actor, Hosts: status.Hosts})
+	}
+	// A policy hold that an added recipient inherited cannot be recreated for that recipient alone.
+	added := status.Recipients[len(m.accepted.Envelope.Recipients):]
+	if status.Held && !allHeldByRules(status) || slices.ContainsFunc(added, isHeld) {
+		m.hold = []event.Event{&event.Held{By: cmp.Or(status.HeldBy, actor), Why: status.HeldWhy}}
+	}
+	return m, nil
+}
+
+// isHeld reports whether a policy rule holds the recipient.
+func isHeld(r state.Recipient) bool { return r.Phase == state.Held }
+
+// allHeldByRules reports whether policy rules hold all queued recipients.
+func allHeldByRules(m *state.Message) bool {
+	return !slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return r.Phase.Open() && !isHeld(r) })
+}
+
+// verifyContent checks a message's content against its size and digest. It sets a.Content if there are no parts.
+func (r *replica) verifyContent(a *event.Accepted) error {
+	hash, size := new(content.Digests).New(a.Digest.By), int64(0)
+	for n := range max(a.Parts, 1) {
+		part, err := r.part(a.ID, n)
+		if err != nil {
+			return fmt.Errorf("cannot read part %d of %d of its content: %w", n+1, max(a.Parts, 1), err)
+		}
+		_, _ = hash.Write(part) // never fails
+		if size += int64(len(part)); a.Parts == 0 {
+			a.Content = part
+		}
+	}
+	if size != a.Size || hash.Sum() != a.Digest {
+		return errors.New("its content does not match its checksum")
+	}
+	return nil
+}
+
+// recipientChanges returns the events that give a new copy of a message the same queued recipients: they release
+// those that a policy rule no longer holds, repeat expansions and edits, and drop those that have completed.
+// Outcomes are not repeated, because they would be logged and reported to applications again.
+func recipientChanges(history []state.Record, m *state.Message) (changes []event.Event) {
+	var released []uint32
+	for n := range uint32(len(m.Accepted.Envelope.Recipients)) {
+		holds := func(t event.Treatment) bool { return t.Hold && t.Of(n) }
+		if slices.ContainsFunc(m.Accepted.Treatments, holds) && !isHeld(m.Recipients[n]) {
+			released = append(released, n)
+		}
+	}
+	if len(released) > 0 {
+		changes = append(changes, &event.Released{By: actor, Recipients: released})
+	}
+	for _, r := range history {
+		if kind := r.Event.Kind(); kind == event.KindExpanded || kind == event.KindEdited {
+			changes = append(changes, r.Event)
+		}
+	}
+	completed := &event.Edited{By: actor, Why: "delivered or failed before the import", Count: uint32(len(m.Recipients))}
+	for n := range m.Recipients {
+		if phase := m.Recipients[n].Phase; phase == state.Delivered || phase == state.Failed || phase == state.Expired {
+			completed.Drop = append(completed.Drop, uint32(n))
+		}
+	}
+	if len(completed.Drop) > 0 {
+		changes = append(changes, completed)
+	}
+	return changes
+}

@@ -1,0 +1,157 @@
+package queue
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"quorumta/cluster"
+	"quorumta/mail"
+	"quorumta/queue/batch"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// ImportID returns the ID under which a message from another data directory can be imported, or "" if the
+// cluster has committed its acceptance or an earlier import. Only shard leaders are trusted to answer.
+//
+// A message keeps its ID unless its shard accepts no mail or the ID was canceled. It then gets one that is
+// derived from the original, so that a repeated import finds it.
+func (q *Queue) ImportID(ctx context.Context, original mail.MessageID) (mail.MessageID, error) {
+	shards := q.members.Shards()
+	if len(shards) == 0 {
+		return "", ErrNoMap
+	}
+	var free mail.MessageID
+	for round := 0; ; round++ {
+		canceled := false
+		for _, id := range importCandidates(original, shards, round) {
+			history, err := q.committedHistory(ctx, id)
+			switch {
+			case err != nil:
+				return "", err
+			case len(history) > 0 && !wasCanceled(history):
+				return "", nil
+			case len(history) > 0:
+				canceled = true
+			case free == "" && !errors.Is(q.members.Accepting(id.Shard()), cluster.ErrRetires):
+				free = id
+			}
+		}
+		switch {
+		case round == 0 || canceled:
+		case free == "":
+			return "", fmt.Errorf("%w: no shard is accepting mail", ErrUnavailable)
+		default:
+			return free, nil
+		}
+	}
+}
+
+// importCandidates returns the IDs that an imported message may have. Round 0 has the original ID, if its shard
+// exists, and each later round has one ID for each shard.
+func importCandidates(original mail.MessageID, shards []uint16, round int) (ids []mail.MessageID) {
+	if round == 0 {
+		if slices.Contains(shards, original.Shard()) {
+			ids = append(ids, original)
+		}
+		return ids
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d", original, round))
+	for i := range shards {
+		shard := shards[(int(sum[5])+i)%len(shards)] // spreads the messages over the shards
+		ids = append(ids, mail.NewMessageID(original.Time(), shard, [5]byte(sum[:5])))
+	}
+	return ids
+}
+
+// committedHistory returns the history of an ID as the shard's leader has it.
+func (q *Queue) committedHistory(ctx context.Context, id mail.MessageID) ([]state.Record, error) {
+	if err := q.awaitLeader(ctx, id.Shard()); err != nil {
+		return nil, err
+	}
+	history, stale, err := q.queries.History(ctx, id)
+	if err == nil && stale {
+		err = fmt.Errorf("%w: the leader of shard %d is not responding", ErrUnavailable, id.Shard())
+	}
+	return history, err
+}
+
+// wasCanceled reports whether a history is that of an ID that never became a message, or of an import that was
+// withdrawn because no second zone stored it.
+func wasCanceled(history []state.Record) bool {
+	removed, ok := history[len(history)-1].Event.(*event.Removed)
+	return history[0].Event.Kind() != event.KindAccepted ||
+		ok && removed.Recalled && slices.ContainsFunc(history, func(r state.Record) bool { return state.IsImportHold(r.Event) })
+}
+
+// ImportPart stores a part of the content of a message that Import then adds. It can be repeated.
+func (q *Queue) ImportPart(ctx context.Context, id mail.MessageID, part *event.BodyPart) error {
+	result, err := q.proposeImport(ctx, event.Group{ID: id, Events: []event.Event{part}})
+	if err == nil && !result.OK() {
+		err = fmt.Errorf("%w: the queue did not store the content of %s (result %q)", ErrRefused, id, result)
+	}
+	return err
+}
+
+// Import adds a message from another data directory, suspended until an operator resumes it. a must have the
+// ID that ImportID returned. changes are the events that led to its current recipients and route, and hold is
+// its hold, if it has one. Import can be repeated. It returns ErrRefused if the events do not apply; the other
+// errors are those of Operate.
+func (q *Queue) Import(ctx context.Context, a *event.Accepted, changes []event.Event, hold event.Held) error {
+	for _, e := range changes {
+		if !slices.Contains([]event.Kind{event.KindReleased, event.KindExpanded, event.KindEdited, event.KindRerouted}, e.Kind()) {
+			return fmt.Errorf("%w: an imported message cannot have the event %q", ErrRefused, e.Kind())
+		}
+	}
+	// A deduplication key could make the shard drop the message, and a journal report is imported separately.
+	bare := *a
+	bare.Key, bare.JournalReport = event.Key{}, ""
+	events := slices.Concat([]event.Event{&bare}, changes, []event.Event{state.ImportHold(hold.By, hold.Why)})
+	result, err := q.proposeImport(ctx, event.Group{ID: a.ID, Events: events})
+	switch {
+	case err != nil || result.OK():
+		return err
+	case result == state.Abandoned:
+		return fmt.Errorf("%w: the import of %s was withdrawn, for example because no second zone stored it", ErrUnavailable, a.ID)
+	}
+	return fmt.Errorf("%w: the queue did not accept %s (result %q)", ErrRefused, a.ID, result)
+}
+
+// proposeImport proposes a group that adds content to a shard, until its result is known.
+func (q *Queue) proposeImport(ctx context.Context, g event.Group) (state.Result, error) {
+	if err := errors.Join(q.checkShardExists(g.ID), q.checkFormatVersion(g)); err != nil {
+		return 0, err
+	}
+	shard := g.ID.Shard()
+	if err := q.members.Accepting(shard); errors.Is(err, cluster.ErrDiskFull) {
+		return 0, fmt.Errorf("%w: %w", ErrDiskFull, err)
+	}
+	result, unknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
+	return result, markUnknown(err, unknown)
+}
+
+// importHints spares a replica without imported messages from being scanned for each count.
+type importHints struct {
+	// scanned is set once the state has been scanned, and seen once it has had an imported message.
+	scanned, seen atomic.Bool
+}
+
+// countImported implements query.Options.Imported.
+func (all *shards) countImported(id uint16, r state.Reader) uint64 {
+	all.mu.Lock()
+	s := all.byID[id]
+	all.mu.Unlock()
+	if s == nil || s.imports.scanned.Load() && !s.imports.seen.Load() {
+		return 0
+	}
+	found, additional := state.CountImported(r)
+	if found > 0 {
+		s.imports.seen.Store(true)
+	}
+	s.imports.scanned.Store(true)
+	return additional
+}
