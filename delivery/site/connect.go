@@ -1,27 +1,21 @@
 package site
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
-	"math/rand/v2"
-	"slices"
 	"strings"
 	"syscall"
 
 	"go.opentelemetry.io/otel/attribute"
 
+	"quorumta/delivery/internal/failover"
 	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
 	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
-
-// maxConnectTries is how many hosts one call of Connect tries. RFC 5321, section 5.1, recommends at least two
-// addresses.
-const maxConnectTries = 8
 
 // connector holds the state of one call of Connect.
 type connector struct {
@@ -33,22 +27,23 @@ type connector struct {
 	baseTLS *tls.Config
 	// token is the OAuth token obtained from Tokens, if any.
 	token string
+	// history is that of the attempt. The connector adds each session that it fails to set up.
+	history *failover.History
 }
 
-// Connect opens a session with the first host that accepts one. It tries groups in order and the hosts of a
-// group in random order, and recently failed hosts only if there are no others. On failure the caller must
-// call Refused. policy is the TLS policy of the message; if nil, the target's policy applies.
+// Connect opens a session with the first host that accepts one. It tries groups in order, the hosts of a group
+// in random order, and recently failed hosts last. If the policy allows plaintext, it does not wait for TLS to
+// recover. On failure the caller must call Refused. policy is the TLS policy of the message; if nil, the target's
+// policy applies.
 func (s *Site) Connect(ctx context.Context, policy *tlspolicy.Policy) (transport.Conn, *Failure) {
-	return s.connect(ctx, policy, allHosts)
+	return s.Continue(ctx, policy, &failover.History{Urgent: true}, failover.Step{})
 }
 
-// allHosts is the host filter that keeps every host.
-func allHosts(hosts []route.Host) []route.Host { return hosts }
-
-// connect is like Connect, restricted to the hosts that choose returns.
-func (s *Site) connect(ctx context.Context, policy *tlspolicy.Policy, choose func([]route.Host) []route.Host) (transport.Conn, *Failure) {
+// Continue is like Connect for the attempt with history h, to which it adds every failure. If step is
+// OtherAddress, it uses only the addresses of step, and its failure should not count against the destination.
+func (s *Site) Continue(ctx context.Context, policy *tlspolicy.Policy, h *failover.History, step failover.Step) (transport.Conn, *Failure) {
 	s.mu.Lock()
-	c := connector{Site: s, target: s.target, policy: policy}
+	c := connector{Site: s, target: s.target, policy: policy, history: h}
 	s.mu.Unlock()
 	if policy == nil {
 		c.policy = policyOf(c.target)
@@ -64,11 +59,15 @@ func (s *Site) connect(ctx context.Context, policy *tlspolicy.Policy, choose fun
 	if c.baseTLS, err = c.transportTLSConfig(); err != nil {
 		return nil, localFailure(err.Error())
 	}
-	hosts := c.candidates(choose(c.target.Hosts))
+	h.Addresses, h.Patience = reachable(c.target), s.set.o.PlaintextAfter
+	if step.Do != failover.OtherAddress {
+		step.Addresses = h.Addresses
+	}
+	hosts := c.candidates(step)
 	if len(hosts) == 0 {
 		return nil, localFailure("transport " + c.target.Transport + " cannot reach any IP address of the destination from this node")
 	}
-	if failure := c.getToken(ctx, hosts[0]); failure != nil {
+	if failure := c.getToken(ctx, hosts[0].Host); failure != nil {
 		s.markUnreachable()
 		return nil, failure
 	}
@@ -88,49 +87,36 @@ func (s *Site) markUnreachable() {
 	}
 }
 
-// tryHosts tries the hosts in order and returns the first session or the last failure.
-func (c *connector) tryHosts(ctx context.Context, hosts []route.Host) (transport.Conn, *Failure) {
-	last := &Failure{Kind: event.ErrorConnect, Reply: mail.Reply{Enhanced: "4.4.1", Text: "no host to connect to"}}
-	final := len(hosts) == len(c.target.Hosts)
-	for tries := 0; len(hosts) > 0 && tries < maxConnectTries && ctx.Err() == nil; tries++ {
-		same := c.raceSize(hosts)
-		rule, refusal := hosts[0].Policy(c.policy).Host(ctx, hosts[0].Name, hosts[0].Port)
-		if refusal != nil {
-			last = policyFailure(hosts[0], refusal)
-			final = final && last.Final
-			hosts = hosts[same:]
-			continue
-		}
-		nc, i, err := c.dialRace(ctx, hosts[:same])
-		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
-			return nil, localFailure("cannot connect because this node has too many open files; raise LimitNOFILE")
-		}
-		if err != nil {
-			last, final = connectFailure(hosts[0], err), false
-			for _, h := range hosts[:same] {
+// tryHosts tries the candidates in order, for as long as failover.Next says so. It returns the first session or
+// the last failure. A throttling reply takes precedence, and so does the failure of a better tier.
+func (c *connector) tryHosts(ctx context.Context, hosts []candidate) (transport.Conn, *Failure) {
+	var (
+		last      *Failure
+		step      failover.Step
+		throttled []route.Host
+	)
+	for best := hosts[0].tier; len(hosts) > 0; hosts = allowed(hosts, step) {
+		conn, at, failure := c.tryRace(ctx, c.nextRace(hosts))
+		switch {
+		case failure == nil:
+			for _, h := range throttled { // later connections start with the family that works
 				c.set.health.markFailed(c.endpointOf(h))
 			}
-			hosts = hosts[same:]
-			continue
-		}
-		conn, failure := c.sessionWithToken(ctx, rule, hosts[i], nc)
-		if failure == nil {
-			c.set.health.markWorking(c.endpointOf(hosts[i]))
+			c.set.health.markWorking(c.endpointOf(at))
 			c.markConnected()
 			return conn, nil
+		case failure.Kind == event.ErrorRouting: // a problem of this node
+			return nil, failure
+		case c.isThrottling(failure):
+			throttled = append(throttled, at)
+			last, failure.Alone = failure, true
+		case len(throttled) == 0 && hosts[0].tier == best:
+			last = failure
 		}
-		last = failure
-		final = final && last.Final
-		if class := c.Classify(failure.Kind, failure.Reply); class.Temporary && class.Do.Slows() {
-			failure.Alone = true
-			break // the destination's other hosts would reply the same
-		}
-		if !failure.Demand {
-			c.set.health.markFailed(c.endpointOf(hosts[i]))
-		}
-		hosts = slices.Delete(hosts, i, i+1)
+		c.history.Halted = ctx.Err() != nil
+		step = failover.Next(c.history)
 	}
-	if last.Final && !(final && len(hosts) == 0 && ctx.Err() == nil) {
+	if last.Final && (step.Final != failover.AllFinal || len(c.history.Addresses) < len(c.target.Hosts)) {
 		// A failure is permanent only if it applied to every host.
 		last.Final = false
 		last.Reply.Enhanced = "4" + strings.TrimPrefix(last.Reply.Enhanced, "5")
@@ -138,36 +124,44 @@ func (c *connector) tryHosts(ctx context.Context, hosts []route.Host) (transport
 	return nil, last
 }
 
-// candidates returns the reachable hosts in the order to try them, omitting recently failed ones unless all
-// have failed.
-func (c *connector) candidates(hosts []route.Host) []route.Host {
-	order := map[string]int{}
-	for _, h := range hosts {
-		if _, ok := order[h.Name]; !ok {
-			order[h.Name] = rand.Int()
+// tryRace opens a session with the address of race that connects first, and returns that address.
+func (c *connector) tryRace(ctx context.Context, race []route.Host) (*session, route.Host, *Failure) {
+	first := race[0]
+	rule, refusal := first.Policy(c.policy).Host(ctx, first.Name, first.Port)
+	if refusal != nil {
+		return nil, first, c.noSession(policyFailure(first, refusal), race...)
+	}
+	nc, i, err := c.dialRace(ctx, race)
+	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+		return nil, first, localFailure("cannot connect because this node has too many open files; raise LimitNOFILE")
+	}
+	if err != nil {
+		for _, h := range race {
+			c.set.health.markFailed(c.endpointOf(h))
 		}
+		return nil, first, c.noSession(connectFailure(first, err), race...)
 	}
-	way := c.target.Way
-	all := slices.DeleteFunc(slices.Clone(hosts), func(h route.Host) bool { return !way.Reaches(h.Addr) })
-	slices.SortStableFunc(all, func(a, b route.Host) int {
-		return cmp.Or(a.Group-b.Group, cmp.Compare(order[a.Name], order[b.Name]), way.Before(a.Addr, b.Addr))
-	})
-	alive := slices.DeleteFunc(slices.Clone(all), func(h route.Host) bool { return c.set.health.isBackingOff(c.endpointOf(h)) })
-	if len(alive) == 0 {
-		return all
+	conn, failure := c.sessionWithToken(ctx, rule, race[i], nc)
+	if failure != nil && !failure.Demand && !c.isThrottling(failure) {
+		c.set.health.markFailed(c.endpointOf(race[i]))
 	}
-	return alive
+	return conn, race[i], failure
 }
 
-// raceSize returns how many leading entries of hosts are dialed in one race: the addresses of one host, of
-// both families unless one is preferred.
-func (c *connector) raceSize(hosts []route.Host) int {
-	n := 1
-	for n < len(hosts) && hosts[n].Name == hosts[0].Name && hosts[n].Port == hosts[0].Port && hosts[n].Group == hosts[0].Group &&
-		c.target.Way.Before(hosts[n].Addr, hosts[0].Addr) == 0 {
-		n++
+// isThrottling reports whether f is a reply that asks us to slow down.
+func (c *connector) isThrottling(f *Failure) bool {
+	class := c.Classify(f.Kind, f.Reply)
+	return class.Temporary && class.Do.Slows()
+}
+
+// noSession adds f to the history as the failure of hosts, and returns it.
+func (c *connector) noSession(f *Failure, hosts ...route.Host) *Failure {
+	for i, h := range hosts {
+		c.history.Tries = append(c.history.Tries, failover.Try{
+			Address: addressOf(h), Fault: failover.NoSession, Setup: failover.Setup{SameTurn: i > 0, Unfit: f.Final},
+		})
 	}
-	return n
+	return f
 }
 
 // SessionFailure converts the error that ended an open session into a Failure.

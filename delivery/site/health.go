@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/delivery/internal/failover"
 	"quorumta/delivery/route"
 )
 
@@ -20,8 +21,8 @@ type addrHealth struct {
 	failures int
 	// dead is the time until which other addresses are preferred.
 	dead time.Time
-	// level is the TLS level to use until the time fresh, after which the best level is tried again.
-	level tlsLevel
+	// level is the TLS level that the endpoint has needed. It is forgotten at the time fresh.
+	level failover.Level
 	fresh time.Time
 }
 
@@ -56,14 +57,14 @@ func (h *health) isBackingOff(at endpoint) bool {
 	return h.o.Now().Before(h.entries[at].dead)
 }
 
-// levelFor returns the TLS level to start with at the endpoint.
-func (h *health) levelFor(at endpoint) tlsLevel {
+// levelFor returns the TLS level that the endpoint has recently needed.
+func (h *health) levelFor(at endpoint) failover.Level {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if n := h.entries[at]; h.o.Now().Before(n.fresh) {
 		return n.level
 	}
-	return modernTLS
+	return failover.Best
 }
 
 // markFailed records a failure and extends the endpoint's backoff.
@@ -74,8 +75,8 @@ func (h *health) markFailed(at endpoint) {
 	})
 }
 
-// markDowngraded remembers for downgradeTTL that the endpoint needs a lower TLS level.
-func (h *health) markDowngraded(at endpoint, s tlsLevel) {
+// markDowngraded remembers for downgradeTTL which TLS level the endpoint needs.
+func (h *health) markDowngraded(at endpoint, s failover.Level) {
 	h.update(at, func(n *addrHealth) { n.level, n.fresh = s, h.o.Now().Add(downgradeTTL) })
 }
 

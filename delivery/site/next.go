@@ -1,12 +1,14 @@
 package site
 
 import (
-	"context"
+	"cmp"
+	"math/rand/v2"
+	"net/netip"
 	"slices"
 
+	"quorumta/delivery/internal/failover"
 	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
-	"quorumta/internal/security/tlspolicy"
 )
 
 // HostOf returns the remote host of a connection, or false for a transport without hosts.
@@ -18,13 +20,35 @@ func HostOf(c transport.Conn) (route.Host, bool) {
 	return s.host, true
 }
 
-// Others reports whether the destination has another host for a message that the tried hosts deferred.
-func (s *Site) Others(tried []route.Host) bool { return len(untriedHosts(s.Hosts(), tried)) > 0 }
+// TryOn returns the start of the record of a transaction on c: its address and TLS level.
+func TryOn(c transport.Conn) failover.Try {
+	s, ok := c.(*session)
+	if !ok {
+		return failover.Try{}
+	}
+	return failover.Try{Address: addressOf(s.host), Level: s.level}
+}
 
-// Next is like Connect but skips the hosts that deferred the message. Its failure should not count against the
-// destination, since another host was reached.
-func (s *Site) Next(ctx context.Context, policy *tlspolicy.Policy, tried []route.Host) (transport.Conn, *Failure) {
-	return s.connect(ctx, policy, func(hosts []route.Host) []route.Host { return untriedHosts(hosts, tried) })
+// addressOf returns the identity of a host in an attempt's history.
+func addressOf(h route.Host) failover.Address {
+	return failover.Address{Name: h.Name, At: netip.AddrPortFrom(h.Addr, h.Port)}
+}
+
+// Addresses returns the destination's addresses that the egress settings can reach.
+func (s *Site) Addresses() []failover.Address {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return reachable(s.target)
+}
+
+// reachable returns the addresses of t that its egress settings can reach.
+func reachable(t route.Target) (list []failover.Address) {
+	for _, h := range t.Hosts {
+		if t.Way.Reaches(h.Addr) {
+			list = append(list, addressOf(h))
+		}
+	}
+	return list
 }
 
 // Avoid records that a host dropped a session, so that other hosts are preferred for a while.
@@ -35,18 +59,57 @@ func (s *Site) Avoid(h route.Host) {
 	s.set.health.markFailed(c.endpointOf(h))
 }
 
-// untriedHosts returns the hosts whose name or port differs from all tried ones. Addresses of one name count
-// as one host, which should not see the same message repeatedly. If one host was tried and there is no other
-// name, it returns that host's other addresses in the same family, which may be different machines.
-func untriedHosts(hosts, tried []route.Host) []route.Host {
-	same := func(a, b route.Host) bool { return a.Name == b.Name && a.Port == b.Port }
-	rest := slices.DeleteFunc(slices.Clone(hosts), func(h route.Host) bool {
-		return slices.ContainsFunc(tried, func(t route.Host) bool { return same(h, t) })
-	})
-	if len(rest) > 0 || len(tried) != 1 {
-		return rest
+// candidate is an address to connect to. Lower tiers are tried first.
+type candidate struct {
+	route.Host
+	tier int
+}
+
+// candidates returns the addresses that step allows, in the order to try them: by preference, and equally
+// preferred hosts in random order. Addresses that have failed recently come last.
+func (c *connector) candidates(step failover.Step) []candidate {
+	order, way := map[string]int{}, c.target.Way
+	var list []candidate
+	for _, h := range c.target.Hosts {
+		if _, ok := order[h.Name]; !ok {
+			order[h.Name] = rand.Int()
+		}
+		if way.Reaches(h.Addr) {
+			list = append(list, candidate{Host: h})
+		}
 	}
-	return slices.DeleteFunc(slices.Clone(hosts), func(h route.Host) bool {
-		return !same(h, tried[0]) || h.Addr == tried[0].Addr || h.Addr.Unmap().Is4() != tried[0].Addr.Unmap().Is4()
+	slices.SortStableFunc(list, func(a, b candidate) int {
+		return cmp.Or(a.Group-b.Group, cmp.Compare(order[a.Name], order[b.Name]), way.Before(a.Addr, b.Addr),
+			b.Addr.Unmap().BitLen()-a.Addr.Unmap().BitLen())
 	})
+	for i := range list {
+		switch h := list[i].Host; {
+		case i < c.history.Skipped():
+			list[i].tier = 3
+		case c.set.health.isBackingOff(c.endpointOf(h)):
+			list[i].tier = 2
+		case slices.Contains(step.Last, addressOf(h)):
+			list[i].tier = 1
+		}
+	}
+	slices.SortStableFunc(list, func(a, b candidate) int { return a.tier - b.tier })
+	return allowed(list, step)
+}
+
+// allowed removes the candidates that step does not list.
+func allowed(list []candidate, step failover.Step) []candidate {
+	return slices.DeleteFunc(list, func(x candidate) bool { return !slices.Contains(step.Addresses, addressOf(x.Host)) })
+}
+
+// nextRace returns the leading candidates that are dialed in one race: the addresses of one host, of both
+// families unless one is preferred.
+func (c *connector) nextRace(list []candidate) (race []route.Host) {
+	first := list[0]
+	for _, x := range list {
+		if x.Name != first.Name || x.Port != first.Port || x.Group != first.Group || x.tier != first.tier || c.target.Way.Before(x.Addr, first.Addr) != 0 {
+			break
+		}
+		race = append(race, x.Host)
+	}
+	return race
 }

@@ -18,7 +18,7 @@ func (s *Site) Probe(ctx context.Context) (bool, *Failure) {
 		return false, nil
 	}
 	defer s.End()
-	conn, failure := s.connect(context.WithValue(ctx, probing{}, true), nil, allHosts)
+	conn, failure := s.Connect(context.WithValue(ctx, probing{}, true), nil)
 	if failure != nil {
 		if !failure.Demand {
 			s.Refused(*failure)

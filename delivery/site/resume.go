@@ -1,6 +1,10 @@
 package site
 
-import "crypto/tls"
+import (
+	"crypto/tls"
+
+	"quorumta/delivery/internal/failover"
+)
 
 // maxTLSSessions is the size of the TLS session cache shared by all destinations.
 const maxTLSSessions = 1000
@@ -28,7 +32,7 @@ func (t *negotiation) clientTLSConfig() *tls.Config {
 	switch {
 	case t.rule.Authentic():
 		rejectNegativeSerials(cfg)
-	case t.level == legacyTLS:
+	case t.level == failover.Legacy:
 		t.allowLegacyTLS(cfg)
 	}
 	if own := way != nil && (way.TLS.Cert != "" || way.TLS.CA != ""); !own && t.rule.AllowsResumption() {

@@ -4,45 +4,69 @@ import (
 	"cmp"
 	"crypto/tls"
 	"errors"
+
+	"quorumta/delivery/internal/failover"
+	"quorumta/queue/event"
 )
 
-// tlsLevel is the strength of a session's encryption. Lower values are stronger.
-type tlsLevel uint8
-
-const (
-	// modernTLS uses Go's secure defaults.
-	modernTLS tlsLevel = iota
-	// legacyTLS allows old versions and ciphers. It stops passive eavesdroppers when the alternative is
-	// plaintext (RFC 7435, section 3).
-	legacyTLS
-	plaintext
-)
-
-// weakestLevel returns the weakest level that the policy permits. Authenticated sessions always require
-// modernTLS.
-func (t *negotiation) weakestLevel() tlsLevel {
+// weakestLevel returns the weakest level that the policy permits. Authenticated sessions are never downgraded.
+func (t *negotiation) weakestLevel() failover.Level {
 	switch {
 	case t.rule.Authentic() || !t.rule.Wanted():
-		return modernTLS
+		return failover.Best
 	case t.rule.Needed() || t.host.Port == smtps || t.usesImplicitTLS():
-		return legacyTLS
+		return failover.Legacy
 	}
-	return plaintext
+	return failover.Plaintext
 }
 
-// downgrade lowers the TLS level after a TLS failure, and returns false if the policy permits no lower level.
-// If the server rejected STARTTLS, the next level is plaintext.
-func (t *negotiation) downgrade(f *Failure) bool {
-	next := t.level + 1
-	if f.Reply.Code != 0 {
-		next = plaintext
+// recordFailure adds a failed session to the history. again is set if it was not the first with this address.
+func (t *negotiation) recordFailure(f *Failure, again bool) {
+	try := failover.Try{
+		Address: addressOf(t.host), Level: t.level, Class: t.Classify(f.Kind, f.Reply),
+		Setup: failover.Setup{Weakest: t.weakestLevel(), SameTurn: again, Unfit: f.Final},
 	}
-	if next > t.weakestLevel() {
-		return false
+	switch {
+	case f.Kind != event.ErrorTLS:
+		try.Fault = failover.NoSession
+	case f.Reply.Code == 421:
+		try.Fault = failover.TLSClosed
+	case f.Reply.Code != 0:
+		try.Fault = failover.TLSRefused
+	default:
+		try.Fault, try.BrokenTLS = failover.HandshakeFailed, t.known == failover.Plaintext || t.isDownForTLS()
+		if t.handshakeFailed = true; t.known == failover.Legacy {
+			t.set.health.markDowngraded(t.endpointOf(t.host), failover.Best)
+		}
 	}
-	t.level = next
-	t.set.health.markDowngraded(t.endpointOf(t.host), next)
-	return true
+	t.history.Tries = append(t.history.Tries, try)
+}
+
+// isDownForTLS reports whether the whole destination has been unusable for PlaintextAfter, most recently because
+// of TLS. Its few probes may then all go to new messages, which would keep the old ones waiting.
+func (s *Site) isDownForTLS() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.failures > 0 && s.last.Kind == event.ErrorTLS && s.set.o.Now().Sub(s.since) >= s.set.o.PlaintextAfter
+}
+
+// recallDowngrade sets the first level to try. That is never plaintext, so TLS is used as soon as it recovers.
+func (t *negotiation) recallDowngrade() {
+	if t.known = t.set.health.levelFor(t.endpointOf(t.host)); t.known == failover.Legacy {
+		t.level = min(t.known, t.weakestLevel())
+	}
+}
+
+// rememberDowngrade saves later sessions a wait, once this one has delivered a message: the timeout of a host
+// that ignores modern handshakes, or PlaintextAfter. A working handshake ends the latter.
+func (t *negotiation) rememberDowngrade(s *session) {
+	health, at, level := t.set.health, t.endpointOf(t.host), t.level
+	if s.TLS() != nil && t.known == failover.Plaintext {
+		health.markDowngraded(at, failover.Best)
+	}
+	if level == failover.Legacy && t.timedOut || level == failover.Plaintext && t.handshakeFailed {
+		s.onDelivery = func() { health.markDowngraded(at, level) }
+	}
 }
 
 // allowLegacyTLS changes cfg to work with old servers: RSA key exchange, obsolete ciphers and a small

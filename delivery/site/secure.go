@@ -10,6 +10,7 @@ import (
 
 	"go.opentelemetry.io/otel/codes"
 
+	"quorumta/delivery/internal/failover"
 	"quorumta/delivery/route"
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
@@ -28,7 +29,7 @@ func policyOf(t route.Target) *tlspolicy.Policy {
 }
 
 // wantsTLS reports whether the session should use TLS if the server offers it.
-func (t *negotiation) wantsTLS() bool { return t.rule.Wanted() && t.level < plaintext }
+func (t *negotiation) wantsTLS() bool { return t.rule.Wanted() && t.level < failover.Plaintext }
 
 // usesImplicitTLS reports whether the session starts with a TLS handshake. A transport that is configured for
 // that never uses plaintext, whatever the policy allows.
@@ -82,7 +83,7 @@ func (t *negotiation) reportTLSResult(ctx context.Context, state *tls.Connection
 	}
 	var e *transport.Error
 	refused := errors.Is(err, tlspolicy.ErrNotOffered) || errors.As(err, &e) && e.Reply.Code != 0
-	if err != nil && !refused && t.level == modernTLS && t.weakestLevel() > modernTLS {
+	if err != nil && !refused && t.level == failover.Best && t.weakestLevel() > failover.Best {
 		return // the negotiation will be retried
 	}
 	t.rule.Count(t.ends, state, err, t.baseTLS.RootCAs)
@@ -92,6 +93,7 @@ func (t *negotiation) reportTLSResult(ctx context.Context, state *tls.Connection
 // requirement fails permanently; an interrupted handshake is temporary.
 func (t *negotiation) toFailure(err error) *Failure {
 	f := sessionFailure(t.host.Name, t.host.Addr.String(), err)
+	t.timedOut = t.timedOut || errors.Is(err, context.DeadlineExceeded)
 	if tlspolicy.Untrusted(err) || f.Kind == event.ErrorTLSRequired {
 		refusal := policyFailure(t.host, t.rule.Failed(f.Reply.Text))
 		f.Reply, f.Final = refusal.Reply, refusal.Final

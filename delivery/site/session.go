@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"quorumta/delivery/egress"
+	"quorumta/delivery/internal/failover"
 	"quorumta/delivery/route"
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
@@ -30,6 +31,9 @@ type session struct {
 	domains  map[string]bool
 	// hasToken is set if the session authenticated with a token from Tokens.
 	hasToken bool
+	// level is the session's TLS level. onDelivery, unless nil, is called when it has delivered a message.
+	level      failover.Level
+	onDelivery func()
 }
 
 // Send implements transport.Conn. Recipients beyond the server's limit on domains per session get a locally
@@ -81,19 +85,26 @@ func (c *session) Leave(ctx context.Context) {
 	c.site.markDisconnected()
 }
 
-// openSession sets up a session over nc. If TLS fails and the policy allows it, it reconnects with a lower TLS
+// openSession sets up a session over nc. If TLS fails and failover.Next says so, it reconnects with a lower TLS
 // level.
 func (c *connector) openSession(ctx context.Context, rule *tlspolicy.Rule, h route.Host, nc net.Conn) (*session, *Failure) {
 	t := negotiation{connector: c, rule: rule, host: h}
-	t.level = min(c.set.health.levelFor(c.endpointOf(h)), t.weakestLevel())
-	for {
+	t.recallDowngrade()
+	for again := false; ; again = true {
 		conn, failure := t.greet(ctx, nc)
-		if failure == nil || failure.Kind != event.ErrorTLS || ctx.Err() != nil || !t.downgrade(failure) {
-			return conn, failure
+		if failure == nil {
+			t.rememberDowngrade(conn)
+			return conn, nil
 		}
+		t.recordFailure(failure, again)
+		step := failover.Next(c.history)
+		if step.Do != failover.LowerTLS || ctx.Err() != nil {
+			return nil, failure
+		}
+		t.level = step.Level
 		var err error
 		if nc, err = c.dial(ctx, h); err != nil {
-			return nil, connectFailure(h, err)
+			return nil, c.noSession(connectFailure(h, err), h)
 		}
 	}
 }
@@ -105,7 +116,11 @@ type negotiation struct {
 	host route.Host
 	// ends holds the local and remote IP addresses.
 	ends  tlspolicy.Ends
-	level tlsLevel
+	level failover.Level
+	// known is the level that the address has recently needed. handshakeFailed and timedOut describe the
+	// failures so far.
+	known                     failover.Level
+	handshakeFailed, timedOut bool
 }
 
 // greet reads the greeting, sends EHLO, negotiates TLS and authenticates. No message data is sent before that.
@@ -140,7 +155,7 @@ func (t *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 			return nil, failure
 		}
 	}
-	return &session{Conn: conn, site: t.Site, host: t.host, peer: t.peer(conn), hasToken: t.token != ""}, nil
+	return &session{Conn: conn, site: t.Site, host: t.host, peer: t.peer(conn), hasToken: t.token != "", level: t.level}, nil
 }
 
 // peer returns the identity, capabilities and limits of the remote host.

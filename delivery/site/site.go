@@ -39,6 +39,9 @@ type Options struct {
 	// Suspend is the backoff after the first failure (default 5 s). It doubles with each further failure, up
 	// to SuspendMost (default 5 min).
 	Suspend, SuspendMost time.Duration
+	// PlaintextAfter is how long a message waits for failed TLS handshakes to recover before opportunistic TLS
+	// falls back to plaintext (default 5 min, like Postfix).
+	PlaintextAfter time.Duration
 	// Permit returns this node's share of the cluster-wide limit under key. connections is the connection
 	// limit, or 0 for none. Permit is nil on a standalone node.
 	Permit func(key string, connections int) Permit
@@ -73,6 +76,7 @@ func (o Options) withDefaults() Options {
 	set(&o.Stagger, 250*time.Millisecond)
 	set(&o.Suspend, 5*time.Second)
 	set(&o.SuspendMost, 5*time.Minute)
+	set(&o.PlaintextAfter, 5*time.Minute)
 	if o.Dial == nil {
 		o.Dial = dialTCP
 	}

@@ -208,7 +208,7 @@ func TestSilentHostTimesOut(t *testing.T) {
 	})
 }
 
-// It first retries with legacy settings, and then skips TLS for that host for a while.
+// It first retries with legacy settings. The next connection starts with TLS again.
 func TestOnlyOpportunisticTLSFallsBackToPlaintext(t *testing.T) {
 	broken := scriptedServer("220 hi", "250-them\r\n250 STARTTLS")
 	for mode, works := range map[route.TLSMode]bool{route.TLSTry: true, route.TLSRequire: false, route.TLSVerify: false, route.TLSOff: true} {
@@ -223,7 +223,7 @@ func TestOnlyOpportunisticTLSFallsBackToPlaintext(t *testing.T) {
 				conn.Leave(t.Context())
 			}
 		}
-		if want := map[route.TLSMode]int{route.TLSTry: 4}[mode]; want != 0 && len(n.dialled) != want {
+		if want := map[route.TLSMode]int{route.TLSTry: 6}[mode]; want != 0 && len(n.dialled) != want {
 			t.Errorf("mode %s: dialed %v, want %d connections", mode, n.dialled, want)
 		}
 	}

@@ -3,6 +3,7 @@ package site
 import (
 	"context"
 
+	"quorumta/delivery/internal/failover"
 	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
 	"quorumta/mail"
@@ -45,6 +46,9 @@ func (s *Site) Takes(ctx context.Context, to mail.Address) (mail.Reply, *Failure
 	case res.Mail.Code != 0 && !res.Mail.Positive():
 		// A rejected MAIL command says nothing about the recipient.
 		return mail.Reply{}, &Failure{Kind: event.ErrorSender, Host: peer.Host, IP: peer.IP, Reply: res.Mail}
+	case res.Rcpts[0].Permanent() && TryOn(conn).Level > failover.Best && !s.Classify(event.ErrorRecipient, res.Rcpts[0]).RejectsRecipient():
+		// The host may object only to the downgraded session.
+		return mail.Reply{}, &Failure{Kind: event.ErrorTLS, Host: peer.Host, IP: peer.IP, Reply: res.Rcpts[0]}
 	}
 	return res.Rcpts[0], nil
 }

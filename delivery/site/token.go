@@ -65,7 +65,7 @@ func (c *connector) sessionWithToken(ctx context.Context, rule *tlspolicy.Rule, 
 	c.token = fresh
 	nc, err := c.dial(ctx, h)
 	if err != nil {
-		return nil, connectFailure(h, err)
+		return nil, c.noSession(connectFailure(h, err), h)
 	}
 	return c.openSession(ctx, rule, h, nc)
 }
@@ -78,6 +78,10 @@ func wantsLogin(r mail.Reply) bool { return r.Code == 530 || r.Code == 534 || r.
 // defers the message.
 func (c *session) transact(ctx context.Context, m *transport.Message) (transport.Result, error) {
 	res, err := c.Conn.Send(ctx, m)
+	if c.onDelivery != nil && res.Worked() {
+		c.onDelivery()
+		c.onDelivery = nil
+	}
 	if !c.hasToken {
 		return res, err
 	}

@@ -3,8 +3,8 @@
 // destination's jobs in sequence.
 //
 // worker.go follows an attempt from top to bottom: run takes a job, runTask starts the attempt, deliver sends
-// the message and evaluates the replies, and recordAsync commits the verdicts through Attempt.Record while the
-// worker continues with the next job.
+// the message and carries out the steps that package failover chooses, and recordAsync commits the verdicts
+// through Attempt.Record while the worker continues with the next job.
 //
 // Invariants (PROTOCOL 14 to 16, 25, 32):
 //

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"quorumta/delivery/internal/failover"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
@@ -29,17 +30,10 @@ func widestDeferral(verdicts []outcome.Verdict) (widest outcome.Verdict, all boo
 // isWide reports whether a reply calls for an action on the connection or the destination.
 func isWide(c providers.Class) bool { return c.Limit() || c.Do.Slows() }
 
-// blamesHost reports whether a session that ended with err counts as a failure of the host. It does not if the
-// host explained the end with a reply that is handled otherwise.
-func blamesHost(err error, c providers.Class) bool {
-	explained := c.Do.SparesOtherHosts() || c.Scope == providers.ScopeSender || c.Scope == providers.ScopeRecipient || c.Means == providers.TooManyRecipients
-	return err != nil && !isLocalError(err) && !explained
-}
-
-// isOneTooMany reports whether the host complained about too many connections while more than one was open, so
-// that another connection may succeed.
-func isOneTooMany(do providers.Action, open int) bool {
-	return (do == providers.FewerConnections || do == providers.FewerOrNextHost) && open > 1
+// blamesHost reports whether a session that ended with a reply of class c, or with none, counts as a failure of
+// the host. It does not if the reply is handled otherwise.
+func blamesHost(c providers.Class) bool {
+	return !c.Do.SparesOtherHosts() && c.Scope != providers.ScopeSender && c.Scope != providers.ScopeRecipient && c.Means != providers.TooManyRecipients
 }
 
 // slowDown makes the destination back off if the deferral indicates throttling.
@@ -60,17 +54,17 @@ func (w *worker) hastenIfYielding(verdicts []outcome.Verdict) {
 
 // dropExcessConnection closes a connection that exceeds the host's limit, lowers the destination's concurrency
 // and returns the recipients to the queue.
-func (w *worker) dropExcessConnection(ctx context.Context, a *Attempt, j *window.Job, verdicts []outcome.Verdict, open int, failed bool) {
-	if from, ok := site.HostOf(w.conn); ok && failed {
+func (w *worker) dropExcessConnection(ctx context.Context, a *Attempt, j *window.Job, x *transaction) {
+	if from, ok := site.HostOf(w.conn); ok && x.err != nil {
 		w.lane.Site.Avoid(from)
 	}
 	w.disconnect()
-	w.lane.Site.Fewer(open)
-	for i := range verdicts {
-		verdicts[i].What = outcome.Returned
+	w.lane.Site.Fewer(x.try.Open)
+	for i := range x.verdicts {
+		x.verdicts[i].What = outcome.Returned
 	}
-	a.traceOutcome(ctx, verdicts)
-	w.recordAsync(a, j, verdicts)
+	a.traceOutcome(ctx, x.verdicts)
+	w.recordAsync(a, j, x.verdicts, failover.ShedConnection)
 }
 
 // learnFrom feeds the replies of an attempt into the metrics, IP warm-up and adaptive throttling.

@@ -4,90 +4,99 @@ import (
 	"context"
 	"slices"
 
+	"quorumta/delivery/internal/failover"
 	"quorumta/delivery/outcome"
-	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/transport"
-	"quorumta/mail"
+	"quorumta/queue/event"
 )
 
-// maxHosts is the maximum number of hosts to which one attempt offers a message that keeps being deferred.
-const maxHosts = 5
-
-// hostFailover tracks an attempt's progress from host to host.
+// hostFailover tracks an attempt's progress from address to address.
 type hostFailover struct {
-	tried []route.Host
 	// settled counts the recipients whose outcome was decided at an earlier host. more is set if some of them
 	// are due again immediately.
 	settled int
 	more    bool
 	// detour is set if the connection is only for this message. A lower-preference host receives only mail
-	// that other hosts have deferred.
+	// that other hosts have deferred, and every message gets its own chance of TLS.
 	detour bool
 }
 
-// tryNextHost connects to the next host for the recipients that this host deferred (RFC 5321, section 5.1),
-// and records the outcome of the others. It returns false if there are no such recipients or no other host, in
-// which case the verdicts stand.
-func (w *worker) tryNextHost(ctx context.Context, a *Attempt, res transport.Result, failed bool, verdicts []outcome.Verdict) bool {
-	rest, done := w.splitDeferred(verdicts)
-	from, ok := site.HostOf(w.conn)
-	if len(rest) == 0 || !ok || !w.sent || len(a.tried)+1 >= maxHosts || w.work.Err() != nil {
-		return false
+// beginHistory empties the worker's history for a new attempt, and keeps its memory.
+func (w *worker) beginHistory(a *Attempt, upstreams bool) {
+	w.history = failover.History{Tries: w.history.Tries[:0], Upstreams: upstreams}
+	if r := &a.Message.Recipients[a.recipients[0]]; r.Error == event.ErrorLost || r.Error == event.ErrorTimeout {
+		w.history.Doubts = int(r.Doubts)
 	}
-	tried := append(slices.Clone(a.tried), from)
-	if !w.lane.Site.Others(tried) || a.awaitClaim() != nil || !w.lane.Site.Await(ctx, len(rest), w.o.Idle) {
-		return false
+}
+
+// decide adds a transaction to the history and returns the next step.
+func (w *worker) decide(t failover.Try) failover.Step {
+	if t.Deferred+t.Rejected > 0 {
+		w.history.Addresses = w.lane.Site.Addresses()
 	}
-	if res.Worked() {
-		w.lane.Site.Worked()
-	}
-	if failed {
-		w.lane.Site.Avoid(from)
-	}
-	w.disconnect() // close first, because the limit may be one connection
-	conn, failure := w.lane.Site.Next(ctx, a.policy, tried)
+	w.history.Tries = append(w.history.Tries, t)
+	return failover.Next(&w.history)
+}
+
+// halt returns the last step of an attempt that cannot open another session.
+func (w *worker) halt() failover.Step {
+	w.history.Halted = true
+	return failover.Next(&w.history)
+}
+
+// openSession connects to one of the addresses that step allows, or to any if step is zero.
+func (w *worker) openSession(ctx context.Context, a *Attempt, step failover.Step) *site.Failure {
+	w.history.Age = a.office.Now().Sub(a.Message.At)
+	w.history.Urgent = a.office.WasRetried(a.Message.Accepted.ID)
+	conn, failure := w.lane.Site.Continue(ctx, a.policy, &w.history, step)
 	if failure != nil {
-		w.lane.Site.Return(len(rest))
-		return false
+		return failure
 	}
 	w.o.Meters.Connected(true)
 	w.conn, w.carried = conn, 0
-	w.learnFrom(slices.DeleteFunc(slices.Clone(verdicts), func(v outcome.Verdict) bool { return v.What != outcome.Deferred }))
+	a.detour = a.detour || site.TryOn(conn).Level == failover.Plaintext
+	return nil
+}
+
+// tryOtherAddress connects to another address for the recipients that x deferred, and records the outcome of
+// the others. It returns false if that is not possible, in which case the verdicts stand.
+func (w *worker) tryOtherAddress(ctx context.Context, a *Attempt, x *transaction, step failover.Step) bool {
+	var rest []uint32
+	var deferred, done []outcome.Verdict
+	for _, v := range x.verdicts {
+		if v.What == outcome.Deferred {
+			rest, deferred = append(rest, v.Recipient), append(deferred, v)
+		} else {
+			done = append(done, v)
+		}
+	}
+	if w.work.Err() != nil || a.awaitClaim() != nil || !w.lane.Site.Await(ctx, len(rest), w.o.Idle) {
+		return false
+	}
+	if x.result.Worked() {
+		w.lane.Site.Worked()
+	}
+	from, _ := site.HostOf(w.conn)
+	w.disconnect() // close first, because the limit may be one connection
+	if w.openSession(ctx, a, step) != nil {
+		w.lane.Site.Return(len(rest))
+		return false
+	}
+	// A limit that applies to one address family must not pause the destination while the other one works.
+	w.learnFrom(slices.DeleteFunc(deferred, func(v outcome.Verdict) bool { return v.Class.Do.SparesOtherHosts() && isWide(v.Class) }))
+	closed := x.err != nil && !x.try.Class.Scope.Narrow()
+	if x.try.Fault != failover.Dropped && (closed || isWide(x.try.Sparing)) {
+		w.lane.Site.Avoid(from)
+	}
 	if len(done) > 0 {
 		w.recordPart(a, done)
 	}
-	a.tried = tried
 	a.recipients = rest
 	a.claim.Recipients = rest
-	to, _ := site.HostOf(conn)
-	a.detour = to.Group != from.Group && !failed && !isNegative(res.Mail)
+	to, _ := site.HostOf(w.conn)
+	a.detour = a.detour || to.Group != from.Group && !closed && x.result.Mail.Code < 400
 	return true
 }
-
-// splitDeferred returns the deferred recipients that another host may accept, and the verdicts for the rest.
-// It returns nothing if a recipient is in doubt, a reply matches an operator's pattern, or the reply is about
-// us and would be the same at other hosts.
-func (w *worker) splitDeferred(verdicts []outcome.Verdict) (rest []uint32, done []outcome.Verdict) {
-	for i := range verdicts {
-		v := &verdicts[i]
-		if v.What == outcome.Doubted {
-			return nil, nil
-		}
-		if v.What != outcome.Deferred {
-			done = append(done, *v)
-			continue
-		}
-		if pattern, _ := w.lane.Site.Heard(v.Reply); pattern != nil || v.Class.Do.SparesOtherHosts() {
-			return nil, nil
-		}
-		rest = append(rest, v.Recipient)
-	}
-	return rest, done
-}
-
-// isNegative reports whether r is a 4xx or 5xx reply.
-func isNegative(r mail.Reply) bool { return r.Code >= 400 }
 
 // recordPart records, in the background, the outcome of the recipients that do not move on to the next host.
 func (w *worker) recordPart(a *Attempt, verdicts []outcome.Verdict) {

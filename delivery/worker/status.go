@@ -1,8 +1,6 @@
 package worker
 
 import (
-	"context"
-
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
@@ -29,18 +27,13 @@ func (w *worker) updateSiteStatus(a *Attempt, j *window.Job, verdicts []outcome.
 	}
 }
 
-// recordUnsent records the verdicts for a message that could not be prepared. They are attributed to this
-// node, and neither name the host nor affect it.
-func (w *worker) recordUnsent(ctx context.Context, a *Attempt, j *window.Job, verdicts []outcome.Verdict) {
+// disown attributes the verdicts for a message that could not be prepared to this node, so that they neither
+// name the host nor affect it.
+func (w *worker) disown(a *Attempt, verdicts []outcome.Verdict) {
 	a.Host, a.IP, a.TLS = "", "", ""
 	for i := range verdicts {
 		v := &verdicts[i]
 		v.Kind, v.Class, v.Soon = event.ErrorInternal, providers.Class{}, false
 	}
 	w.sent = false
-	if a.detour {
-		w.disconnect()
-	}
-	a.traceOutcome(ctx, verdicts)
-	w.recordAsync(a, j, verdicts)
 }

@@ -13,13 +13,13 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"quorumta/delivery/failures"
+	"quorumta/delivery/internal/failover"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/outgoing"
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/site"
 	"quorumta/delivery/transport"
 	"quorumta/delivery/window"
-	"quorumta/internal/policy/providers"
 	"quorumta/internal/system/panics"
 	"quorumta/internal/system/tracing"
 	"quorumta/mail"
@@ -42,6 +42,8 @@ type worker struct {
 	conn     transport.Conn
 	// carried counts the messages sent over conn.
 	carried int
+	// history is that of the current attempt.
+	history failover.History
 	// message is the message being sent. sent is set if it counts against the host's rate limit; one that we
 	// abandoned before the dot does not.
 	message transport.Message
@@ -209,60 +211,59 @@ func (p *Pool) reroute(ctx context.Context, a *Attempt, s *site.Site) bool {
 	return ok
 }
 
-// deliver sends the message over the current or a new connection and records the outcome. A failure of a
-// reused connection is retried on a new one, since the server may have closed it or reached its message limit.
-// It returns false if the worker must exit.
+// deliver sends the message over the current or a new connection, follows the steps that failover.Next
+// returns, and records the outcome. It returns false if the worker must exit.
 func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
-	for moved := false; ; {
-		reused := w.conn != nil && !moved
+	w.beginHistory(a, j.WaysOut != nil)
+	for reused := w.conn != nil; ; reused = false {
 		if w.conn == nil && !w.connect(ctx, a, j) {
 			return false
 		}
-		most := w.lane.Site.CountOpen()
-		res, err := w.send(ctx, a)
-		var failure site.Failure
-		if err != nil {
-			failure = site.SessionFailure(w.conn.Peer(), err)
-		}
-		cause := outcome.Cause{Kind: failure.Kind, Reply: failure.Reply}
-		if isLocalError(err) && !res.Dot {
-			cause = localCause(err)
-		}
-		verdicts := outcome.JudgeWith(a.recipients, res, err, cause, w.lane.Site.Classify)
-		if a.unsent {
-			w.recordUnsent(ctx, a, j, verdicts)
-			return true
-		}
-		refused, all := widestDeferral(verdicts)
-		do := refused.Class.Do
-		atFault := blamesHost(err, w.lane.Site.Classify(cause.Kind, cause.Reply)) && !(all && do.SparesOtherHosts())
-		if reused && atFault && !res.Dot || all && w.carried > 0 && do == providers.NewConnection {
+		x := w.transact(ctx, a, reused)
+		step := w.decide(x.try)
+		if step.Do == failover.Reconnect {
 			w.sent = false
 			w.disconnect()
+			w.beginHistory(a, j.WaysOut != nil)
 			continue
 		}
-		if n := outcome.RecipientLimit(verdicts); n > 0 {
+		if n := outcome.RecipientLimit(x.verdicts); n > 0 {
 			w.lane.Site.LimitRecipients(n)
 		}
-		if open := most(); all && isOneTooMany(do, open) {
-			w.dropExcessConnection(ctx, a, j, verdicts, open, err != nil)
+		if step.Do == failover.ShedConnection {
+			w.dropExcessConnection(ctx, a, j, &x)
 			return false
 		}
-		if moved = !isLocalError(err) && w.tryNextHost(ctx, a, res, err != nil, verdicts); moved {
-			continue
+		if from, ok := site.HostOf(w.conn); ok && x.try.Fault == failover.Dropped {
+			w.lane.Site.Avoid(from)
 		}
-		w.updateSiteHealth(err, failure, res, atFault)
-		w.slowDown(a, &refused)
-		if atFault {
-			a.failed = a.peerKeys(a.Host, a.IP)
+		applyStep(step, x.verdicts)
+		if step.Do == failover.OtherAddress {
+			if w.tryOtherAddress(ctx, a, &x, step) {
+				continue
+			}
+			step = w.halt()
+			applyStep(step, x.verdicts)
 		}
-		if a.detour || endsSession(verdicts) {
-			w.disconnect()
-		}
-		a.traceOutcome(ctx, verdicts)
-		w.recordAsync(a, j, verdicts)
+		w.finish(ctx, a, j, &x, step)
 		return true
 	}
+}
+
+// finish reports the attempt's last transaction to the destination and records its verdicts.
+func (w *worker) finish(ctx context.Context, a *Attempt, j *window.Job, x *transaction, step failover.Step) {
+	if !a.unsent {
+		w.updateSiteHealth(x)
+		w.slowDown(a, &x.widest)
+	}
+	if x.try.Fault == failover.Dropped {
+		a.failed = a.peerKeys(a.Host, a.IP)
+	}
+	if a.detour || endsSession(x.verdicts) {
+		w.disconnect()
+	}
+	a.traceOutcome(ctx, x.verdicts)
+	w.recordAsync(a, j, x.verdicts, step.Do)
 }
 
 // isLocalError reports whether err was caused by this node and not by the remote host.
@@ -284,11 +285,9 @@ func localCause(err error) outcome.Cause {
 // connect opens a connection and reports success. On failure it ends the attempt: the job keeps waiting if the
 // destination only refused an additional connection, and otherwise its recipients are deferred or failed.
 func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
-	conn, failure := w.lane.Site.Connect(ctx, a.policy)
+	failure := w.openSession(ctx, a, failover.Step{})
 	if failure == nil {
-		w.o.Meters.Connected(true)
-		w.conn, w.carried = conn, 0
-		peer := conn.Peer()
+		peer := w.conn.Peer()
 		with := failures.Hosts(a.hosts)
 		if w.o.Failures.Worked(failures.Name(peer.Host), with) {
 			with = nil // report the recovery only once
@@ -320,8 +319,10 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 		return false
 	}
 	verdicts := siteVerdicts(w.lane.Site, a.recipients, what, *failure)
+	step := w.halt()
+	applyStep(step, verdicts)
 	a.traceOutcome(ctx, verdicts)
-	w.waitForRecord(w.recordAsync(a, j, verdicts))
+	w.waitForRecord(w.recordAsync(a, j, verdicts, step.Do))
 	return false
 }
 
@@ -433,14 +434,15 @@ func (w *worker) claim(ctx context.Context, a *Attempt) error {
 
 // updateSiteHealth reports the transaction's success or failure to the destination, and closes the connection
 // if it cannot be reused.
-func (w *worker) updateSiteHealth(err error, failure site.Failure, res transport.Result, atFault bool) {
+func (w *worker) updateSiteHealth(x *transaction) {
+	err, atFault := x.err, x.try.Fault == failover.Dropped
 	if !isLocalError(err) {
 		w.lane.Site.SetBroken(atFault && w.carried == 0)
 	}
 	switch {
-	case err == nil && w.conn == nil: // tryNextHost disconnected and reached no other host
+	case err == nil && w.conn == nil: // tryOtherAddress disconnected and reached no other host
 	case err == nil:
-		if res.Worked() {
+		if x.result.Worked() {
 			w.carried++
 			w.lane.Site.Worked()
 		}
@@ -450,21 +452,24 @@ func (w *worker) updateSiteHealth(err error, failure site.Failure, res transport
 	default:
 		w.disconnect()
 		if w.carried == 0 && atFault {
-			w.lane.Site.Refused(failure)
+			w.lane.Site.Refused(x.failure)
 		}
 	}
 }
 
 // recordAsync commits the verdicts in the background and returns a channel that is closed when it has
-// finished.
-func (w *worker) recordAsync(a *Attempt, j *window.Job, verdicts []outcome.Verdict) (recorded <-chan struct{}) {
+// finished. last is the attempt's last step.
+func (w *worker) recordAsync(a *Attempt, j *window.Job, verdicts []outcome.Verdict, last failover.Action) (recorded <-chan struct{}) {
 	done := make(chan struct{})
 	if !a.unsent {
 		w.learnFrom(verdicts)
 		w.updateSiteStatus(a, j, verdicts)
 		w.hastenIfYielding(verdicts)
 	}
-	onward := w.planHandover(a, j, verdicts)
+	var onward handover
+	if last == failover.OtherUpstream {
+		onward = w.planHandover(a, j, verdicts)
+	}
 	w.o.Recorders.Go(func() {
 		defer close(done)
 		again := a.Record(verdicts)

@@ -156,6 +156,8 @@ var pure = map[string][]string{
 	"queue/state":        {"errors", "fmt", "math", "slices", "strings", "strconv", "time", "encoding/binary", "encoding/hex", "bytes", "cmp", "maps", "sort", "crypto/sha256", "google.golang.org/protobuf/encoding/protowire"},
 	"queue/state/roster": {"fmt", "time"},
 	"queue/search/words": {"fmt", "net/netip", "slices", "strconv", "strings", "time", "unicode", "unicode/utf8", "golang.org/x/text/cases", "golang.org/x/text/unicode/norm"},
+
+	"delivery/internal/failover": {"net/netip", "slices", "time"},
 }
 
 // clocks lists the functions of package time that read a clock.

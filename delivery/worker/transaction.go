@@ -1,0 +1,120 @@
+package worker
+
+import (
+	"context"
+	"slices"
+
+	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/outcome"
+	"quorumta/delivery/site"
+	"quorumta/delivery/transport"
+	"quorumta/mail"
+	"quorumta/queue/event"
+)
+
+// transaction is the result of offering a message to one address.
+type transaction struct {
+	result transport.Result
+	// err ended the session, and failure classifies it.
+	err      error
+	failure  site.Failure
+	verdicts []outcome.Verdict
+	// widest is the deferral that affects the most mail, or zero.
+	widest outcome.Verdict
+	// try is the summary from which the next step is decided.
+	try failover.Try
+}
+
+// transact sends the message over the worker's connection and evaluates the replies. reused says whether the
+// connection was opened for an earlier message.
+func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x transaction) {
+	s := w.lane.Site
+	mostOpen := s.CountOpen()
+	x.result, x.err = w.send(ctx, a)
+	if x.err != nil {
+		x.failure = site.SessionFailure(w.conn.Peer(), x.err)
+	}
+	cause := outcome.Cause{Kind: x.failure.Kind, Reply: x.failure.Reply}
+	if isLocalError(x.err) && !x.result.Dot {
+		cause = localCause(x.err)
+	}
+	x.verdicts = outcome.JudgeWith(a.recipients, x.result, x.err, cause, s.Classify)
+	explained := x.err != nil && x.blameMailbox(s)
+	if a.unsent {
+		w.disown(a, x.verdicts)
+	}
+	var all bool
+	x.widest, all = widestDeferral(x.verdicts)
+	x.try = site.TryOn(w.conn)
+	x.try.Class, x.try.Transaction = x.widest.Class, summarize(s, x.verdicts)
+	x.try.Dot, x.try.Reused, x.try.Carried, x.try.Open = x.result.Dot, reused, w.carried > 0, mostOpen()
+	switch {
+	case a.unsent || isLocalError(x.err):
+		x.try.Fault = failover.Local
+	case explained || all && x.widest.Class.Do.SparesOtherHosts():
+	case x.err != nil && blamesHost(s.Classify(cause.Kind, cause.Reply)):
+		x.try.Fault = failover.Dropped
+	}
+	return x
+}
+
+// blameMailbox reports whether the session ended with a 421 reply to RCPT that is about that mailbox. If so, it
+// corrects the verdicts: the reply defers only its recipient, and those that it interrupted are due at once.
+func (x *transaction) blameMailbox(s *site.Site) bool {
+	at := slices.IndexFunc(x.result.Rcpts, func(r mail.Reply) bool { return r.Code == 421 })
+	if at < 0 || x.verdicts[at].Reply != x.result.Rcpts[at] {
+		return false
+	}
+	reply := x.result.Rcpts[at]
+	class := s.Classify(event.ErrorRecipient, reply)
+	if !class.RejectsRecipient() {
+		return false
+	}
+	for i := range x.verdicts {
+		switch v := &x.verdicts[i]; {
+		case i == at:
+			*v = outcome.Verdict{Recipient: v.Recipient, What: outcome.Deferred, Kind: event.ErrorRecipient, Reply: reply}
+			v.Class = class
+		case v.Reply == reply:
+			*v = outcome.Verdict{Recipient: v.Recipient, What: outcome.Returned, Reply: mail.Reply{Text: "the host closed the session because of another recipient"}}
+		}
+	}
+	return true
+}
+
+// summarize counts the verdicts of a transaction with the destination s.
+func summarize(s *site.Site, verdicts []outcome.Verdict) failover.Transaction {
+	t := failover.Transaction{Recipients: len(verdicts)}
+	for i := range verdicts {
+		switch v := &verdicts[i]; v.What {
+		case outcome.Doubted:
+			t.InDoubt = true
+		case outcome.Failed:
+			t.Rejected++
+			if v.Class.RejectsRecipient() {
+				t.BadMailboxes++
+			}
+		case outcome.Deferred:
+			t.Deferred++
+			if pattern, _ := s.Heard(v.Reply); pattern != nil {
+				t.Matched = true
+			}
+			if v.Class.Do.SparesOtherHosts() && !isWide(t.Sparing) {
+				t.Sparing = v.Class
+			}
+		}
+	}
+	return t
+}
+
+// applyStep defers the rejected recipients whose rejection step does not consider final, and marks deferrals for
+// an early retry if it says so.
+func applyStep(step failover.Step, verdicts []outcome.Verdict) {
+	for i := range verdicts {
+		v := &verdicts[i]
+		if v.What == outcome.Failed && !step.Final.Covers(v.Class) {
+			v.What = outcome.Deferred
+		}
+		v.Soon = v.Soon || step.Soon && v.What == outcome.Deferred
+	}
+}
