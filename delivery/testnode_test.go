@@ -39,6 +39,8 @@ type testNode struct {
 	stop     func()
 	jumped   atomic.Int64 // offset of the wall clock
 	restart  func()       // replaces the Deliverer with a fresh one
+	// whileStopped, unless nil, is called during a restart and may change the options.
+	whileStopped func(*Options)
 }
 
 // now returns the node's wall clock time.
@@ -94,6 +96,9 @@ func openLogged(t testing.TB, log *slog.Logger, change func(*Options)) *testNode
 		}
 		again := o
 		again.Rules = *h.delivery.rules.Load()
+		if h.whileStopped != nil {
+			h.whileStopped(&again)
+		}
 		outer, stopOuter = context.WithCancel(context.Background())
 		if h.delivery, err = New(again); err != nil {
 			t.Fatal(err)

@@ -43,6 +43,7 @@ message_size_limit = 20000000
 
 const postfixMaster = `
 127.0.0.1:%[1]d inet n - n - - smtpd
+pickup unix n - n 60 1 pickup
 cleanup unix n - n - 0 cleanup
 qmgr unix n - n 300 1 qmgr
 tlsmgr unix - - n 1000? 1 tlsmgr
