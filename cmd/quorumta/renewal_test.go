@@ -13,7 +13,6 @@ import (
 	"quorumta/bench/proc"
 	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
-	"quorumta/node/founding/setup"
 	"quorumta/node/keys/authority"
 )
 
@@ -23,11 +22,11 @@ func issueExpiringCertificate(t *testing.T, dir, name string) {
 	issueCertificateAt(t, dir, name, time.Now().Add(10*24*time.Hour-5*365*24*time.Hour))
 }
 
-// issueCertificateAt gives a node that has not started yet a certificate with the given time of issue.
+// issueCertificateAt gives a stopped node a certificate with the given time of issue.
 func issueCertificateAt(t *testing.T, dir, name string, then time.Time) {
 	t.Helper()
 	folder := filepath.Join(dir, name)
-	first, err := setup.ReadFirstStart(folder, name)
+	old, err := tls.LoadX509KeyPair(filepath.Join(folder, name+".pem"), filepath.Join(folder, name+".key"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +35,7 @@ func issueCertificateAt(t *testing.T, dir, name string, then time.Time) {
 		t.Fatal(err)
 	}
 	err = errors.Join(os.Remove(filepath.Join(folder, name+".key")),
-		ca.Issue(folder, control.Certificate{Name: name, Incarnation: first.Incarnations[name]}, []string{name, "127.0.0.1"}, then))
+		ca.Issue(folder, control.ReadCertificate(old.Leaf), []string{name, "127.0.0.1"}, then))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,11 +99,14 @@ func TestCertificatesAreRenewed(t *testing.T) {
 // the right time, it replaces that certificate.
 func TestCertificateFromTheFutureIsRenewed(t *testing.T) {
 	t.Parallel()
-	c := startPreparedCluster(t, proc.Options{Nodes: 3}, func(t *testing.T, dir string) {
-		issueCertificateAt(t, dir, "n3", time.Now().AddDate(10, 0, 0))
-	})
+	c := startCluster(t, proc.Options{Nodes: 3})
+	n3 := c.Nodes[2]
+	awaitMembership(t, n3.Config, 3, 3, 3)
+	n3.Kill()
+	issueCertificateAt(t, filepath.Dir(filepath.Dir(n3.Config)), "n3", time.Now().AddDate(10, 0, 0))
+	restart(t, n3)
 	waitFor(t, "all nodes to respond", func(context.Context) bool { return len(certificateExpiries(t, c.Nodes[0].Config)) == 3 })
-	if end := certificateExpiries(t, c.Nodes[2].Config)["n3"]; end.After(time.Now().AddDate(6, 0, 0)) {
+	if end := certificateExpiries(t, n3.Config)["n3"]; end.After(time.Now().AddDate(6, 0, 0)) {
 		t.Errorf("the certificate expires on %v, want one that was issued today", end)
 	}
 }
