@@ -160,14 +160,9 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	serve.stop()
 	receive.stop()
 	deliver.stop()
-	secure.stop()
-	tables.stop()
-	renew.stop()
-	push.stop()
-	issue.stop()
-	tokens.stop()
-	take.stop()
-	sweep.stop()
+	for _, c := range []*component{secure, tables, renew, push, issue, tokens, take, sweep} {
+		c.stop()
+	}
 	refusals.stop()
 	stats.stop()
 	ready.stop()

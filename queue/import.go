@@ -18,7 +18,7 @@ import (
 // ImportID returns the ID under which a message from another data directory can be imported, or "" if the
 // cluster has committed its acceptance or an earlier import. Only shard leaders are trusted to answer.
 //
-// A message keeps its ID unless its shard accepts no mail or the ID was canceled. It then gets one that is
+// A message keeps its ID unless its shard is being deleted or the ID was canceled. It then gets one that is
 // derived from the original, so that a repeated import finds it.
 func (q *Queue) ImportID(ctx context.Context, original mail.MessageID) (mail.MessageID, error) {
 	shards := q.members.Shards()
@@ -37,7 +37,7 @@ func (q *Queue) ImportID(ctx context.Context, original mail.MessageID) (mail.Mes
 				return "", nil
 			case len(history) > 0:
 				canceled = true
-			case free == "" && !errors.Is(q.members.Accepting(id.Shard()), cluster.ErrRetires):
+			case free == "" && q.mayImportTo(id.Shard(), id == original):
 				free = id
 			}
 		}
@@ -49,6 +49,13 @@ func (q *Queue) ImportID(ctx context.Context, original mail.MessageID) (mail.Mes
 			return free, nil
 		}
 	}
+}
+
+// mayImportTo reports whether a shard can take an imported message. One that is retiring takes only its own
+// messages, so that they keep their IDs.
+func (q *Queue) mayImportTo(shard uint16, own bool) bool {
+	s, ok := q.node.Map().Shard(shard)
+	return ok && s.Sealed == 0 && (own || !s.Retiring)
 }
 
 // importCandidates returns the IDs that an imported message may have. Round 0 has the original ID, if its shard

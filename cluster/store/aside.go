@@ -14,8 +14,9 @@ import (
 
 const (
 	// AsideDir is the subdirectory of the data directory for the replicas that SetAside has preserved. Each is
-	// laid out like a data directory, and has a name that starts with AsidePrefix.
-	AsideDir    = "set-aside"
+	// laid out like a data directory.
+	AsideDir = "set-aside"
+	// AsidePrefix starts the name of each of these replicas.
 	AsidePrefix = "shard-"
 	// AsideShardFile holds the number of the shard that was set aside. The files also contain other shards.
 	AsideShardFile = "shard"

@@ -143,6 +143,8 @@ func describeRequest(method string, request []byte) audit.Act {
 			a.What = "site resume"
 		}
 		delete(fields, "end")
+	case "QueueImport":
+		delete(fields, "original") // or the messages of one import could not share a record
 	case "SiteReroute":
 		about = []string{"domain"}
 	case "RateReset":

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/admin/api"
 	"quorumta/internal/mailimport"
 )
 
@@ -39,6 +41,7 @@ func (c *importCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	defer client.Close()
+	awaitCluster(ctx, client)
 	out := importOutput{DryRun: c.DryRun}
 	for _, dir := range dirs {
 		var r *mailimport.Result
@@ -61,6 +64,27 @@ func (c *importCmd) Run(ctx context.Context, s console.Streams) error {
 		fmt.Fprintln(s.Err, "the imported mail may already have been delivered; review it with quorumta queue list --state restored, then run quorumta queue release --restored")
 	}
 	return err
+}
+
+// startupWait is how long an import waits for a node that has just been started.
+const startupWait = 10 * time.Second
+
+// awaitCluster waits up to startupWait until the node responds and knows a leader for every shard.
+func awaitCluster(ctx context.Context, client *api.Client) {
+	ctx, cancel := context.WithTimeout(ctx, startupWait)
+	defer cancel()
+	tick := time.NewTicker(200 * time.Millisecond)
+	defer tick.Stop()
+	for {
+		if t, err := client.Count(ctx, api.CountRequest{}); err == nil && len(t.Stale) == 0 {
+			return
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return // the import reports why
+		}
+	}
 }
 
 // sources returns all directories to import.

@@ -27,7 +27,7 @@ type ImportRequest struct {
 	// Events is a log entry with one group: a BodyPart, or an Accepted, the changes of its recipients and,
 	// last, its hold, if any.
 	Events []byte `json:"events,omitempty"`
-	// Original is the message's ID in the data directory, if that differs from ID.
+	// Original is the message's ID in the data directory, if that differs from ID. It is only logged.
 	Original mail.MessageID `json:"original,omitempty"`
 	By       string         `json:"by"`
 }
