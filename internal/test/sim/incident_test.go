@@ -45,6 +45,11 @@ func (i incident) play(c *Cluster, k *sink, in *load) {
 	if c.awaitSettled(); c.log.failed() {
 		return
 	}
+	if i == witnessAway || i == memberChanges || i == rollbackToSingle {
+		// These change the number of shards, during which deduplication is not guaranteed (PROTOCOL 36).
+		in.once.Store(true)
+		c.await("resubmissions to end", func() error { return errorUnless(in.resubmitting.Load() == 0, "some continue") })
+	}
 	c.log.logf("incident: %s", i)
 	switch i {
 	case witnessAway:

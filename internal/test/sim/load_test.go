@@ -82,6 +82,9 @@ type load struct {
 	rests   atomic.Bool // pauses submissions
 	light   atomic.Bool // skips three of four submissions
 	again   bool        // some messages are resubmitted
+	// once overrides again for new messages. resubmitting counts the earlier ones that are still being sent.
+	once         atomic.Bool
+	resubmitting atomic.Int64
 	// upgraded is set if the cluster started with an older version.
 	upgraded bool
 	sending  sync.WaitGroup
@@ -132,7 +135,7 @@ func (s *load) draw() *testMessage {
 	if r.IntN(20) == 0 {
 		l.to = append(l.to, "nobody@sink2.example")
 	}
-	l.again = s.again && !l.smtp && s.cluster.minFormatVersion(s.upgraded) == event.Newest // older format versions cannot deduplicate
+	l.again = s.again && !s.once.Load() && !l.smtp && s.cluster.minFormatVersion(s.upgraded) == event.Newest // older format versions cannot deduplicate
 	return l
 }
 
@@ -145,10 +148,14 @@ func (s *load) send(l *testMessage) {
 		}
 		return
 	}
-	s.submitDirect(l)
-	if l.again {
-		s.resubmit(l)
+	if !l.again {
+		s.submitDirect(l)
+		return
 	}
+	s.resubmitting.Add(1)
+	defer s.resubmitting.Add(-1)
+	s.submitDirect(l)
+	s.resubmit(l)
 }
 
 // resubmit submits a message until it is acknowledged, and then once more (PROTOCOL 36).
