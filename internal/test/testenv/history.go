@@ -1,0 +1,33 @@
+package testenv
+
+import (
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// Checkout extracts a commit of the project's Git history into a temporary directory and returns that
+// directory. It skips the test if the history lacks the commit, as a shallow clone or a source archive does.
+func Checkout(t testing.TB, commit string) string {
+	t.Helper()
+	git := func(args ...string) (string, error) {
+		out, err := exec.CommandContext(t.Context(), "git", args...).CombinedOutput()
+		return strings.TrimSpace(string(out)), err
+	}
+	if out, err := git("cat-file", "-e", commit); err != nil {
+		t.Skipf("needs commit %.8s from the Git history; run git fetch --unshallow: %v: %s", commit, err, out)
+	}
+	root, err := git("rev-parse", "--show-toplevel")
+	if err != nil {
+		t.Fatalf("find the Git checkout: %v: %s", err, root)
+	}
+	archive, dir := filepath.Join(t.TempDir(), "source.tar"), t.TempDir()
+	if out, err := git("-C", root, "archive", "-o", archive, commit); err != nil {
+		t.Fatalf("git archive %s: %v: %s", commit, err, out)
+	}
+	if out, err := exec.CommandContext(t.Context(), "tar", "-xf", archive, "-C", dir).CombinedOutput(); err != nil {
+		t.Fatalf("extract commit %s: %v: %s", commit, err, out)
+	}
+	return dir
+}
