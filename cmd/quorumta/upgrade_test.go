@@ -2,7 +2,6 @@ package main_test
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/bench/load"
+	"quorumta/bench/proc"
 	"quorumta/bench/trial"
 	"quorumta/internal/test/testenv"
 	"quorumta/queue/event"
@@ -27,28 +27,12 @@ func previousBinary(t *testing.T) string {
 	if path := os.Getenv("COMPAT_PROGRAM"); path != "" {
 		return path
 	}
-	run := func(dir, name string, args ...string) error {
-		cmd := exec.CommandContext(t.Context(), name, args...)
-		cmd.Dir = dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("%s %s: %w\n%s", name, args[0], err, out)
-		}
-		return nil
-	}
-	if err := run("../..", "git", "cat-file", "-e", previousRelease); err != nil {
-		t.Skipf("needs commit %.8s from the Git history; run git fetch --unshallow, or set COMPAT_PROGRAM to an older binary: %v", previousRelease, err)
-	}
-	dir := t.TempDir()
-	archive, old := filepath.Join(dir, "source.tar"), filepath.Join(dir, "quorumta")
-	err := run("../..", "git", "archive", "-o", archive, previousRelease)
-	if err == nil {
-		err = run(dir, "tar", "-xf", archive)
-	}
-	if err == nil {
-		err = run(dir, "go", "build", testenv.TagsFlag(), "-buildvcs=false", "-pgo=off", "-o", old, "./cmd/quorumta")
-	}
-	if err != nil {
-		t.Fatal(err)
+	dir := testenv.Checkout(t, previousRelease)
+	old := filepath.Join(dir, "quorumta")
+	build := exec.CommandContext(t.Context(), "go", "build", testenv.TagsFlag(), "-buildvcs=false", "-pgo=off", "-o", old, "./cmd/quorumta")
+	build.Dir = dir
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build commit %.8s: %v\n%s", previousRelease, err, out)
 	}
 	return old
 }
@@ -62,15 +46,39 @@ type upgrade struct {
 	}
 }
 
-// A cluster of the previous release is upgraded one node at a time, without rejecting or losing mail.
+// reports reports whether the node runs the given version, which supports the given format version.
+func (u upgrade) reports(node, version string, level int) bool {
+	for _, m := range u.Members {
+		if m.Node == node {
+			return m.Level == level && m.Version == version
+		}
+	}
+	return false
+}
+
+// restartWith drains and stops a node, starts it with another binary, and waits until it is ready.
+func restartWith(t *testing.T, n *proc.Node, program string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	if err := n.Stop(ctx); err != nil {
+		t.Errorf("stop %s: %v", n.Name, err)
+	}
+	n.Use(program)
+	if err := n.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.WaitReady(ctx); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A cluster of the previous release is upgraded, downgraded and upgraded again, one node at a time, without
+// rejecting or losing mail.
 func TestRollingUpgradeUnderLoad(t *testing.T) {
 	old := previousBinary(t) // before t.Parallel, so that the compiler does not starve other tests
 	t.Parallel()
-	program := filepath.Join(t.TempDir(), "quorumta")
-	if err := os.Symlink(old, program); err != nil {
-		t.Fatal(err)
-	}
-	tr := startTrialWith(t, program, trial.Options{Nodes: 3, Edit: shortDrain})
+	tr := startTrialWith(t, old, trial.Options{Nodes: 3, Edit: shortDrain})
 	first := tr.Cluster.Nodes[0]
 	state := func() (u upgrade) {
 		out, _, status := command(t, "cluster", "upgrade", "status", "--config", first.Config, "--json")
@@ -79,14 +87,18 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 		}
 		return u
 	}
+	oldVersion := ""
 	level := 0 // the previous release's format version, which may be the current one
 	waitFor(t, "the old nodes to report their format version", func(context.Context) bool {
 		u := state()
 		level = u.Newest
+		if len(u.Members) > 0 {
+			oldVersion = u.Members[0].Version
+		}
 		return level > 0 && u.Ready == level && u.Level == level
 	})
 	version := strings.TrimSpace(strings.TrimPrefix(must(t, "version"), "quorumta"))
-	l, err := tr.NewLoad(load.Options{Sessions: 10, Duration: 50 * time.Second, Rate: 80})
+	l, err := tr.NewLoad(load.Options{Sessions: 10, Duration: 5 * time.Minute, Rate: 80})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,33 +106,25 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 	defer enough()
 	loaded := make(chan load.Report, 1)
 	go func() { loaded <- l.Run(ctx) }()
-	waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > 50 })
-	if err := os.Remove(program); err != nil {
-		t.Fatal(err)
+	awaitMail := func() {
+		before := l.Report().Acknowledged
+		waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > before+50 })
 	}
-	if err := os.Symlink(binary, program); err != nil {
-		t.Fatal(err)
+	// switchTo restarts a node with another binary, and lets it store mail with that binary.
+	switchTo := func(n *proc.Node, program, version string, level int) {
+		restartWith(t, n, program)
+		waitFor(t, n.Name+" to report version "+version, func(context.Context) bool { return state().reports(n.Name, version, level) })
+		awaitMail()
+	}
+	awaitMail()
+	for _, n := range tr.Cluster.Nodes {
+		switchTo(n, binary, version, event.Newest)
+	}
+	for _, n := range tr.Cluster.Nodes {
+		switchTo(n, old, oldVersion, level)
 	}
 	for i, n := range tr.Cluster.Nodes {
-		bounded, cancel := context.WithTimeout(t.Context(), waitTimeout)
-		if err := n.Stop(bounded); err != nil {
-			t.Errorf("stop %s: %v", n.Name, err)
-		}
-		if err := n.Start(); err != nil {
-			t.Fatal(err)
-		}
-		if err := n.WaitReady(bounded); err != nil {
-			t.Fatal(err)
-		}
-		cancel()
-		waitFor(t, "the node to report the new version", func(context.Context) bool {
-			for _, m := range state().Members {
-				if m.Node == n.Name {
-					return m.Level == event.Newest && m.Version == version
-				}
-			}
-			return false
-		})
+		switchTo(n, binary, version, event.Newest)
 		if i == 0 {
 			var u upgrade
 			decode(t, must(t, "cluster", "upgrade", "finish", "--config", first.Config, "--json"), &u)
