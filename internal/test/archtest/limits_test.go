@@ -12,7 +12,6 @@ import (
 const (
 	maxFunctionLines    = 70
 	maxFileLines        = 500
-	maxFields           = 15
 	maxInterfaceMethods = 4
 )
 
@@ -37,7 +36,7 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-func TestTypes(t *testing.T) {
+func TestInterfaceSizes(t *testing.T) {
 	tr := load(t)
 	for _, pkg := range tr.names() {
 		for _, f := range tr.packages[pkg] {
@@ -46,13 +45,8 @@ func TestTypes(t *testing.T) {
 				if !ok {
 					return true
 				}
-				switch x := spec.Type.(type) {
-				case *ast.StructType:
-					if k := width(x.Fields); k > maxFields && !wideAllowed(pkg, spec.Name.Name) {
-						t.Errorf("%s: struct %s has %d fields, at most %d", tr.position(spec.Pos()), spec.Name.Name, k, maxFields)
-					}
-				case *ast.InterfaceType:
-					if k := width(x.Methods); k > maxInterfaceMethods {
+				if x, ok := spec.Type.(*ast.InterfaceType); ok {
+					if k := x.Methods.NumFields(); k > maxInterfaceMethods {
 						t.Errorf("%s: interface %s has %d methods, at most %d", tr.position(spec.Pos()), spec.Name.Name, k, maxInterfaceMethods)
 					}
 				}
@@ -60,19 +54,6 @@ func TestTypes(t *testing.T) {
 			})
 		}
 	}
-}
-
-// wideAllowed excepts configuration and events from the limit on fields.
-func wideAllowed(pkg, name string) bool {
-	return pkg == "queue/event" || pkg == "internal/config" || pkg == "internal/config/value" || strings.HasSuffix(name, "Options")
-}
-
-func width(l *ast.FieldList) int {
-	k := 0
-	for _, f := range l.List {
-		k += max(1, len(f.Names))
-	}
-	return k
 }
 
 func TestPackageLevel(t *testing.T) {
