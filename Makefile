@@ -5,7 +5,7 @@ SHELL := bash
 .ONESHELL:
 .SILENT:
 .NOTPARALLEL:
-.PHONY: build test test-short lint race mutations fuzz long package smoke cross
+.PHONY: build test test-short lint race race-build mutations models fuzz long package smoke container cross release-check
 
 # The tag drops Pebble's C zstd library, which no store uses and which is slow to compile.
 # Release builds set it too.
@@ -19,6 +19,7 @@ FUZZ := Fuzz
 FUZZTIME := 30s
 SEEDS := 100
 SEED := $(shell date +%s)
+PGO := cmd/quorumta/release.pgo
 
 # scratch creates the temporary directory $dir. Some tests run the binary in it as another user.
 # On exit it prints the simulations that had to be retried, which go test shows only with -v.
@@ -56,7 +57,7 @@ lint:
 # The detector slows the long simulations down by a factor of 15 or more; TESTFLAGS=-short=false includes them.
 # Tests that use synctest run on one CPU, because the detector can crash if two timers of one bubble fire in
 # parallel (see https://go.dev/issue/78156). It finds unsynchronized accesses on one CPU as well.
-race: PACKAGES := ./cluster/... ./queue/... ./delivery/... ./smtp/... ./node/...
+race race-build: PACKAGES := ./cluster/... ./queue/... ./delivery/... ./smtp/... ./node/...
 race:
 	$(call binary,-race)
 	mkdir -m 1777 "$$dir/races"
@@ -71,9 +72,17 @@ race:
 	[ -z "$$(ls "$$dir/races")" ] || { cat "$$dir"/races/*; status=1; }
 	exit $$status
 
+# race-build only fills the build cache for race.
+race-build:
+	go list -tags $(TAGS) -race -export -test -f '' $(PACKAGES) >/dev/null
+	go list -tags $(TAGS) -race -export -f '' ./cmd/quorumta >/dev/null
+
 mutations:
 	$(scratch)
 	go test -tags $(TAGS),mutations -count=1 -timeout 60m -run '^TestMutations$$' ./internal/test/sim $(TESTFLAGS)
+
+models:
+	go test -tags $(TAGS) -count=1 -timeout 60m ./internal/test/models -large $(TESTFLAGS)
 
 # go test can fuzz only one target at a time. By default it spends up to a minute on minimizing each
 # interesting input, which is longer than the run.
@@ -104,10 +113,16 @@ package:
 
 smoke:
 	$(scratch)
-	go run ./deploy/package --to "$$dir"
+	PGO=$(PGO) go run ./deploy/package --to "$$dir"
 	deploy/package/smoke "$$dir"
+
+container:
 	deploy/container/try
 
 cross:
 	$(scratch)
 	CGO_ENABLED=0 GOOS=linux GOARCH=arm64 go build -o "$$dir" ./cmd/quorumta ./cmd/quorumta-client
+
+# These checks are slow and rarely change their answer, so .ci/run leaves them out.
+release-check:
+	make --keep-going mutations models smoke container cross

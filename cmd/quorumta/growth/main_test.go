@@ -12,9 +12,7 @@ import (
 // Every parser uses time and memory in proportion to its input, and rejects oversized input without buffering
 // it.
 func TestParserCostIsLinear(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes half a minute")
-	}
+	testenv.SkipIfShort(t, "takes half a minute")
 	program := filepath.Join(t.TempDir(), "growth")
 	build := exec.Command("go", "build", testenv.TagsFlag(), "-cover", "-covermode=atomic", "-coverpkg=quorumta/...,github.com/emersion/go-message/...,mime,slices", "-o", program, ".")
 	if out, err := build.CombinedOutput(); err != nil {

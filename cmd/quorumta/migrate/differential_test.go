@@ -18,6 +18,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/migrate"
 	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/test/testenv"
 )
 
 var (
@@ -46,9 +47,7 @@ type excuse struct {
 // program's without an excuse, or that cannot be compared. main is the name of the file to import.
 func runDifferential(t *testing.T, program, main string, generate func(*rand.Rand) generated) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts " + program)
-	}
+	testenv.SkipIfShort(t, "starts "+program)
 	total, same := 0, 0
 	for seed := *firstSeed; seed < *firstSeed+uint64(*configurations); seed++ {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {

@@ -27,6 +27,18 @@ func TestCIRunsTheReadmeCommand(t *testing.T) {
 	}
 }
 
+// After the short tests, CI runs only the tests that testenv has recorded as skipped, so it would miss a test
+// that checks the flag itself. TestMain may check it, to skip preparations for such tests.
+func TestOnlyTestenvSkipsLongTests(t *testing.T) {
+	testMain := regexp.MustCompile(`(?ms)^func TestMain\(.*?^}`)
+	short := regexp.MustCompile(`testing\.Short\(`)
+	sources(t, func(name, text string) {
+		if !strings.HasPrefix(name, "internal/test/testenv/") && short.MatchString(testMain.ReplaceAllString(text, "")) {
+			t.Errorf("%s calls testing.Short; use testenv.SkipIfShort", name)
+		}
+	})
+}
+
 // run runs the command in the module's root and returns what it printed.
 func run(t *testing.T, name string, args ...string) string {
 	t.Helper()

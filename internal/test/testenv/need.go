@@ -21,7 +21,7 @@ import (
 func Program(t testing.TB, debian, name string, try ...string) string {
 	t.Helper()
 	SkipIfShort(t, "runs "+name)
-	recordDependentTest(t)
+	recordTest(t, "NEED_LIST")
 	for _, dir := range []string{"", "/usr/sbin/", "/usr/local/sbin/"} {
 		path, err := exec.LookPath(dir + name)
 		if err != nil {
@@ -47,7 +47,7 @@ func Python(t testing.TB, debian string, modules ...string) string {
 // User returns a system user that the given Debian package creates, or calls Absent.
 func User(t testing.TB, debian, name string) *user.User {
 	t.Helper()
-	recordDependentTest(t)
+	recordTest(t, "NEED_LIST")
 	u, err := user.Lookup(name)
 	if err != nil {
 		Absent(t, fmt.Sprintf("needs the user %s of the Debian package %s", name, debian))
@@ -68,6 +68,7 @@ func Root(t testing.TB, why string) {
 func SkipIfShort(t testing.TB, reason string) {
 	t.Helper()
 	if testing.Short() {
+		recordTest(t, "SHORT_LIST")
 		t.Skip(reason + "; run without -short")
 	}
 }
@@ -81,11 +82,12 @@ func Absent(t testing.TB, why string) {
 	t.Skip(why)
 }
 
-// recordDependentTest appends the test's name to the file that NEED_LIST names, if any. CI uses the list to
-// know which tests must skip without the packages.
-func recordDependentTest(t testing.TB) {
+// recordTest appends the name of the top-level test to the file that the environment variable names, if any.
+// CI uses NEED_LIST to check that tests skip without their packages, and SHORT_LIST to run the tests that
+// -short has skipped.
+func recordTest(t testing.TB, variable string) {
 	t.Helper()
-	path := os.Getenv("NEED_LIST")
+	path := os.Getenv(variable)
 	if path == "" {
 		return
 	}
