@@ -8,12 +8,12 @@ import (
 	"log/slog"
 	"os"
 	"strconv"
-	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"quorumta/delivery/route"
 	"quorumta/internal/config"
 	"quorumta/internal/system/textfile"
 	"quorumta/node/keys/authority"
@@ -67,21 +67,18 @@ func (x *findings) checkRules(f *config.File) {
 }
 
 // locateError converts err to faults with a position in the file. An error without one is located by the
-// router or lookup that it names.
+// router that it names.
 func locateError(f *config.File, err error) config.Faults {
 	var faults config.Faults
 	if errors.As(err, &faults) {
 		return faults
 	}
 	path := ""
-	for i := range f.Routers {
-		if strings.HasPrefix(err.Error(), "router "+f.Routers[i].Name+": ") {
-			path = "routers[" + strconv.Itoa(i) + "]"
-		}
-	}
-	for i := range f.Lookups {
-		if strings.HasPrefix(err.Error(), "lookup "+f.Lookups[i].Name+": ") {
-			path = "lookups[" + strconv.Itoa(i) + "]"
+	if bad, ok := errors.AsType[*route.RouterError](err); ok {
+		for i := range f.Routers {
+			if f.Routers[i].Name == bad.Router {
+				path = "routers[" + strconv.Itoa(i) + "]"
+			}
 		}
 	}
 	if errors.As(f.Fault(path, err.Error()), &faults) {

@@ -29,7 +29,7 @@ func (w *walk) assumeHosts(r *router, rcpt mail.Address) Decision {
 	if via == "" { // the router was built by evalHostTemplates
 		via = r.describe()
 	}
-	return Decision{Kind: Deliver, Router: r.Name, Target: Target{Key: via, Hosts: r.unresolvedHosts(), Transport: r.Transport, Named: true}}
+	return Decision{Kind: Deliver, Router: r.Name, Target: Target{Key: via, Hosts: r.unresolvedHosts(), UnresolvedMX: r.usesMX(), Transport: r.Transport, Named: true}}
 }
 
 // unresolvedHosts returns the names and ports of the router's hosts, including those of its upstreams.
@@ -43,6 +43,23 @@ func (r *router) unresolvedHosts() (hosts []Host) {
 		}
 	}
 	return hosts
+}
+
+// usesMX reports whether the router or one of its upstreams looks up MX records.
+func (r *router) usesMX() bool {
+	for i := range r.waysOut {
+		if r.waysOut[i].usesMX() {
+			return true
+		}
+	}
+	for _, group := range slices.Concat(r.groups, r.fallback) {
+		for _, e := range group {
+			if e.mx {
+				return true
+			}
+		}
+	}
+	return r.MX
 }
 
 // describe returns a human-readable list of the router's hosts, with any non-default transport and TLS mode.

@@ -108,6 +108,8 @@ type Target struct {
 	Way *egress.Way
 	// Data is the router's data for the transport. Egress expressions see it as rcpt.data.
 	Data string
+	// UnresolvedMX is set if routing was only assumed, and MX records would supply hosts that Hosts lacks.
+	UnresolvedMX bool
 	// Named is set if the operator configured the hosts.
 	Named bool
 	// Trace is set if the hosts are trusted with our trace context.

@@ -153,14 +153,14 @@ func New(o Options) (*Table, error) {
 		t.index[r.Name] = i
 		checked, err := newRouter(r)
 		if err != nil {
-			faults = append(faults, fmt.Errorf("router %s: %w", r.Name, err))
+			faults = append(faults, &RouterError{r.Name, err})
 		}
 		t.routers = append(t.routers, checked)
 	}
 	if o.Filter != nil {
 		filter, err := newRouter(*o.Filter)
 		if err != nil {
-			faults = append(faults, fmt.Errorf("router %s: %w", o.Filter.Name, err))
+			faults = append(faults, &RouterError{o.Filter.Name, err})
 		}
 		t.filter = &filter
 	}
@@ -169,6 +169,18 @@ func New(o Options) (*Table, error) {
 	}
 	return t, errors.Join(append(faults, t.linkRouters())...)
 }
+
+// RouterError is an error in the configuration of one router.
+type RouterError struct {
+	Router string
+	Err    error
+}
+
+// Error implements error.
+func (e *RouterError) Error() string { return "router " + e.Router + ": " + e.Err.Error() }
+
+// Unwrap returns the underlying error.
+func (e *RouterError) Unwrap() error { return e.Err }
 
 // linkRouters resolves the router names in each Flow to indices.
 func (t *Table) linkRouters() error {
@@ -179,14 +191,14 @@ func (t *Table) linkRouters() error {
 		if name := r.Flow.Pass; name != "" {
 			n, ok := t.index[name]
 			if !ok || n <= i {
-				faults = append(faults, fmt.Errorf("router %s: pass_router: %q is not the name of a later router", r.Name, name))
+				faults = append(faults, &RouterError{r.Name, fmt.Errorf("pass_router: %q is not the name of a later router", name)})
 			}
 			r.next = n
 		}
 		if name := r.Flow.Redirect; name != "" {
 			n, ok := t.index[name]
 			if !ok {
-				faults = append(faults, fmt.Errorf("router %s: redirect_router: unknown router %q", r.Name, name))
+				faults = append(faults, &RouterError{r.Name, fmt.Errorf("redirect_router: unknown router %q", name)})
 			}
 			r.first = n
 		}

@@ -7,6 +7,7 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
 
+	"quorumta/internal/policy/diagnose"
 	"quorumta/internal/policy/taintflow"
 )
 
@@ -66,7 +67,7 @@ func (e *Env) Text(expr string, groups ...string) (*Text, error) {
 // mistake in YAML.
 func addQuotingHint(expr string, err error) error {
 	faults, ok := err.(Faults)
-	if !ok || strings.ContainsAny(expr, `"'([`) || strings.Contains(faults[len(faults)-1].What, "did you mean") {
+	if !ok || strings.ContainsAny(expr, `"'([`) || strings.Contains(faults[len(faults)-1].What, diagnose.Suggestion) {
 		return err
 	}
 	faults[len(faults)-1].What += `; a string constant needs its own quotes inside the YAML quotes: '"` + expr + `"'`

@@ -88,9 +88,9 @@ func (m *recorded) recordedRoutes() (all []attempted, delivered []routed) {
 const anyHost = ""
 
 // possibleHosts returns the names of the hosts that a target may deliver to, in lowercase. A replay does not
-// look up MX records; the target's description says whether there are any.
+// look up MX records.
 func possibleHosts(t *route.Target) (names []string) {
-	if len(t.Hosts) == 0 || strings.Contains(t.Key, "their MX") || strings.Contains(t.Key, "/mx") {
+	if len(t.Hosts) == 0 || t.UnresolvedMX {
 		return []string{anyHost}
 	}
 	for _, h := range t.Hosts {

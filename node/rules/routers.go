@@ -2,7 +2,6 @@ package rules
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -42,7 +41,7 @@ func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slo
 			r.Redirect.Rewrite = recipientRewriter(rewrites)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("router %s: %w", f.Routers[i].Name, err)
+			return nil, &route.RouterError{Router: f.Routers[i].Name, Err: err}
 		}
 		o.Routers = append(o.Routers, r)
 	}
@@ -52,7 +51,7 @@ func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slo
 	}
 	filter, err := compileRouter(f, &config.Router{Name: policy.FilterVar, Hosts: config.Hosts{{hop}}}, tables)
 	if err != nil {
-		return nil, fmt.Errorf("router %s: %w", policy.FilterVar, err)
+		return nil, &route.RouterError{Router: policy.FilterVar, Err: err}
 	}
 	o.Filter = &filter
 	return route.New(o)

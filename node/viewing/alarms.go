@@ -62,7 +62,7 @@ func (m downSince) alarms(nodes []cluster.NodeStatus, shards []cluster.ShardStat
 	need := (len(dead)+len(alive))/2 + 1
 	led := func(s cluster.ShardStatus) bool { return s.ID != 0 && slices.Contains(alive, s.Leader) }
 	for _, name := range dead {
-		a := api.Alarm{Name: "QuorumtaNodeDown", What: "Node " + name + " is gone", See: "a-node-is-down"}
+		a := api.Alarm{Name: "QuorumtaNodeDown", What: "Node " + name + " is gone", Subject: name, See: "a-node-is-down"}
 		switch spare := len(alive) - need; {
 		case spare < 0 && slices.ContainsFunc(shards, led):
 			a.Urgent, a.Do = true, "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one, and restart the node."

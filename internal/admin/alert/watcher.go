@@ -190,7 +190,7 @@ func (w *Watcher) Evaluate(now time.Time) {
 				count := uint64(sum(findSeries(byName, r.Counted.Metric, r.Counted.Where)))
 				holds[key] = api.Alarm{
 					Name: r.Name, Urgent: r.Urgent, Node: node, Since: api.Time{Time: w.trueSince[key]},
-					What: fillPlaceholders(r.What, s.label), Do: r.advice(count), See: r.See, Count: count,
+					What: fillPlaceholders(r.What, s.label), Do: r.advice(count), See: r.See, Count: count, Subject: s.label("site"),
 				}
 			} else {
 				holds[key] = api.Alarm{} // pending: the condition has not held for long enough

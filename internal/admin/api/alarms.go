@@ -12,6 +12,8 @@ type Alarm struct {
 	What string `json:"what"`
 	Do   string `json:"do"`
 	See  string `json:"see,omitempty"`
+	// Subject names the node or destination that the alert is about, if any.
+	Subject string `json:"subject,omitempty"`
 	// Count is the number mentioned in Do, if any: the messages queued on the node.
 	Count uint64 `json:"count,omitempty"`
 }

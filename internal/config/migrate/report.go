@@ -45,6 +45,9 @@ type Line struct {
 // Report lists the outcome for each line of the source configuration.
 type Report []Line
 
+// NotNeeded starts the explanation of a converted line that produces no setting.
+const NotNeeded = "not needed: "
+
 // hidden replaces a secret in the report.
 const hidden = "(hidden)"
 
@@ -104,7 +107,7 @@ func mergeCipherLines(list Report) Report {
 	var names []string
 	var first Line
 	rest := slices.DeleteFunc(slices.Clone(list), func(l Line) bool {
-		if !cipherSetting.MatchString(l.What) || l.Fate == Taken && !strings.HasPrefix(l.Why, "not needed") {
+		if !cipherSetting.MatchString(l.What) || l.Fate == Taken && !strings.HasPrefix(l.Why, NotNeeded) {
 			return false
 		}
 		name, _, _ := strings.Cut(l.What, " ")

@@ -8,12 +8,15 @@ import (
 	"quorumta/internal/system/spelling"
 )
 
+// Suggestion introduces the name that a hint proposes instead of an unknown one.
+const Suggestion = "; did you mean "
+
 // NameHint returns a hint for the unknown dotted name path, such as the closest known name or the members of
 // its group. roots lists the usable first components. alone reports that the name is the whole expression.
 func NameHint(path, known, roots []string, alone bool) string {
 	name, group := strings.Join(path[:min(Depth(path[0]), len(path))], "."), path[0]
 	if meant := suggestGroup(path, known, roots); meant != "" {
-		return "; did you mean " + meant + "?"
+		return Suggestion + meant + "?"
 	}
 	nearest, distance := "", 3
 	var members []string
@@ -31,9 +34,9 @@ func NameHint(path, known, roots []string, alone bool) string {
 	of, member, inside := strings.Cut(nearest, ".")
 	switch {
 	case inside:
-		return "; did you mean " + of + "." + QuoteName(member) + "?"
+		return Suggestion + of + "." + QuoteName(member) + "?"
 	case nearest != "":
-		return "; did you mean " + nearest + "?"
+		return Suggestion + nearest + "?"
 	case len(path) > 1 && (group == "parts" || group == "fields"):
 		return "; " + group + " is a list: test its items with " + group + ".exists(x, CONDITION)"
 	case group == "env":

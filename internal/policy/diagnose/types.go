@@ -41,7 +41,7 @@ func Types(what string) string {
 			return "write dns.takes_mail(DOMAIN)"
 		}
 		if m[2] != "" {
-			return "unknown function " + m[1] + "; did you mean " + m[2] + "?"
+			return "unknown function " + m[1] + Suggestion + m[2] + "?"
 		}
 		return "unknown function " + m[1]
 	}

@@ -62,7 +62,7 @@ func NodesOf(c Clock, s *api.Status) []Node {
 		case !n.Alive:
 			row.State, row.Free = State("Down/failed"), "–"
 			for _, a := range s.Alarms {
-				if a.Name == NodeGone && strings.Contains(a.What, n.Name+" ") {
+				if a.Name == NodeGone && a.Subject == n.Name {
 					row.Since = " " + c.Since(a.Since.Time)
 				}
 			}

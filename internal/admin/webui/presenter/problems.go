@@ -151,7 +151,7 @@ func siteAdvice(x *api.Site) Line {
 // isAboutProblem reports whether an alert only repeats the problem of one of the destinations.
 func isAboutProblem(a *api.Alarm, sites []api.Site) bool {
 	return (a.Name == "QuorumtaNextHostAway" || a.Name == "QuorumtaSiteFails") &&
-		slices.ContainsFunc(sites, func(x api.Site) bool { return x.IsProblem() && strings.Contains(a.What, x.Key) })
+		slices.ContainsFunc(sites, func(x api.Site) bool { return x.IsProblem() && a.Subject == x.Key })
 }
 
 // backlogIssues describes the deferred mail that no destination's problem explains, grouped by reason. Mail in

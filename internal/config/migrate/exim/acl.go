@@ -204,7 +204,7 @@ func (b *stepBuilder) finish() []migrate.Step {
 	}
 	if len(b.failures) > 0 && b.when.IsNever() && b.Verb != "require" { // the statement never matches
 		for _, w := range b.failures {
-			b.noteConverted(w.of, "not needed: the statement never matches")
+			b.noteConverted(w.of, migrate.NotNeeded+"the statement never matches")
 		}
 		return b.extra
 	}
@@ -345,7 +345,7 @@ func (b *stepBuilder) applyModifier(o settings.Option) (bool, error) {
 	case "control":
 		b.applyControl(o)
 	case "log_message", "logwrite", "log_reject_target":
-		b.noteConverted(o, "not needed: the log and the message history record the name of the rule instead")
+		b.noteConverted(o, migrate.NotNeeded+"the log and the message history record the name of the rule instead")
 	case "continue", "queue", "udpsend":
 		b.note(o, migrate.LeftOut, "this modifier is not converted")
 	default:

@@ -24,7 +24,7 @@ func (b *stepBuilder) applyControl(o settings.Option) {
 	case "fakereject", "fakedefer":
 		b.note(o, migrate.Partly, "the client receives a success reply instead of the fake error")
 	case "dmarc_disable_verify", "dkim_disable_verify", "enforce_sync", "no_delay_flush", "no_callout_flush", "no_multiline_responses":
-		b.noteConverted(o, "not needed: it does not affect which mail is accepted or how it is routed")
+		b.noteConverted(o, migrate.NotNeeded+"it does not affect which mail is accepted or how it is routed")
 	case "queue", "queue_only", "caseful_local_part":
 		b.note(o, migrate.Elsewhere, unknownEffect)
 	default:

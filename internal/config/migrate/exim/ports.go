@@ -25,7 +25,7 @@ func (c *conversion) withTransportPort(row migrate.Row, transport string) migrat
 		o.Value = ports[o.Value]
 	}
 	if !ok || o.Value == "25" {
-		c.noteConverted(o, "not needed: it is the default")
+		c.noteConverted(o, migrate.NotNeeded+"it is the default")
 		return slices.Clip(row)
 	}
 	row = slices.Clone(row)
@@ -85,7 +85,7 @@ func (c *conversion) attachTransport(d settings.Driver, row migrate.Row, transpo
 		c.noteConverted(own, "routers[].hosts")
 		c.noteConverted(override, "routers[].hosts")
 	case hasHosts && speaks.Value == "smtp":
-		c.noteConverted(own, "not needed: the router's hosts take precedence")
+		c.noteConverted(own, migrate.NotNeeded+"the router's hosts take precedence")
 	case speaks.Value != "smtp":
 		return []migrate.Row{without(without(slices.Clip(row), "mx"), "hosts").With("accept", transport)}, nil
 	case kind.Value == "accept":

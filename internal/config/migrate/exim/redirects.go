@@ -62,7 +62,7 @@ func (c *conversion) convertRedirect(d settings.Driver) (migrate.Row, error) {
 	}
 	for _, name := range []string{"allow_fail", "allow_defer", "check_ancestor", "directory_transport"} {
 		o, _ := settings.Get(d.Options, name)
-		c.noteConverted(o, "not needed: aliases always support this")
+		c.noteConverted(o, migrate.NotNeeded+"aliases always support this")
 	}
 	return r, nil
 }

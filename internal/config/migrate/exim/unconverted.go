@@ -34,13 +34,13 @@ var mainKinds = []optionKind{
 	kind(`tls_on_connect_ports|tls_advertise_hosts=\*?$`, migrate.Taken, "listeners[].tls"),
 	kind(`auth_advertise_hosts`, migrate.Taken, "listeners[].logins"),
 	kind(`disable_ipv6`, migrate.Taken, "transports[].smtp.ip"),
-	kind(`exim_(path|user|group)|(split_)?spool_directory|pid_file_path|(keep|add)_environment|never_users|deliver_drop_privilege`, migrate.Taken, "not needed: it concerns Exim's own processes and files"),
-	kind(`log_\w+|syslog_\w+|write_rejectlog|message_logs|preserve_message_logs|slow_lookup_log`, migrate.Taken, "not needed: every step of a message is logged; see the log section"),
-	kind(`rfc1413_\w+`, migrate.Taken, "not needed: ident (RFC 1413) lookups are never made"),
-	kind(`host_lookup(_order)?`, migrate.Taken, "not needed: the client's host name is looked up when a rule needs it"),
+	kind(`exim_(path|user|group)|(split_)?spool_directory|pid_file_path|(keep|add)_environment|never_users|deliver_drop_privilege`, migrate.Taken, migrate.NotNeeded+"it concerns Exim's own processes and files"),
+	kind(`log_\w+|syslog_\w+|write_rejectlog|message_logs|preserve_message_logs|slow_lookup_log`, migrate.Taken, migrate.NotNeeded+"every step of a message is logged; see the log section"),
+	kind(`rfc1413_\w+`, migrate.Taken, migrate.NotNeeded+"ident (RFC 1413) lookups are never made"),
+	kind(`host_lookup(_order)?`, migrate.Taken, migrate.NotNeeded+"the client's host name is looked up when a rule needs it"),
 	kind(`accept_8bitmime=true|smtp_enforce_sync=true|helo_allow_chars|helo_accept_junk_hosts|allow_domain_literals=true|(queue_only|strip_\w+)=false|local_from_check=false|local_sender_retain=true|untrusted_set_sender=\*$`,
-		migrate.Taken, "not needed: quorumta behaves like this by default"),
-	kind(`(system_filter|hold_domains|queue_domains|queue_smtp_domains|percent_hack_domains|\w+_unqualified_hosts|hosts_proxy|acl_\w+)=$`, migrate.Taken, "not needed: the option is empty"),
+		migrate.Taken, migrate.NotNeeded+"quorumta behaves like this by default"),
+	kind(`(system_filter|hold_domains|queue_domains|queue_smtp_domains|percent_hack_domains|\w+_unqualified_hosts|hosts_proxy|acl_\w+)=$`, migrate.Taken, migrate.NotNeeded+"the option is empty"),
 	kind(`acl_smtp_(not)?quit|acl_smtp_(vrfy|expn|etrn|data_prdr)`, migrate.LeftOut, notConverted),
 	kind(`acl_\w+|host_reject_connection|helo_verify_hosts|tls_verify_hosts`, migrate.Open, "not converted"+migrate.OmittedAndAccepted),
 	kind(`queue_(only\w*|domains|smtp_domains)|dns_again_means_nonexist`, migrate.Elsewhere, unknownEffect),
@@ -52,8 +52,8 @@ var mainKinds = []optionKind{
 // driverKinds classifies the unclaimed options of routers, transports and authenticators.
 var driverKinds = []optionKind{
 	kind(`debug_print|server_debug_print|driver|expn|log_\w+|disable_logging|retry_use_local_part|same_domain_copy_routing|maildir_format=true|create_directory=true|return_path_add=true|multi_domain=true`,
-		migrate.Taken, "not needed: it does not change how mail is handled"),
-	kind(`(more|verify|repeat_use)=true|(unseen|caseful_local_part|hosts_randomize|qualify_preserve_domain)=false`, migrate.Taken, "not needed: it is the default"),
+		migrate.Taken, migrate.NotNeeded+"it does not change how mail is handled"),
+	kind(`(more|verify|repeat_use)=true|(unseen|caseful_local_part|hosts_randomize|qualify_preserve_domain)=false`, migrate.Taken, migrate.NotNeeded+"it is the default"),
 	kind(`verify(_sender|_recipient)?=false`, migrate.Partly, "the router is also used to verify addresses, so those that only it handles count as known"),
 	kind(`host_find_failed=ignore`, migrate.Partly, "hosts without an address are skipped, and mail is deferred if none remains"),
 	kind(`hosts_require_(dane|ocsp|helo|alpn)|forbid_\w+|fail_verify\w*`, migrate.Open, "not converted, so this restriction does not apply"),
@@ -82,7 +82,7 @@ func (c *conversion) reportUnconverted() {
 		c.reportOption(o, mainKinds)
 	}
 	for _, l := range c.file.Lists {
-		c.noteConverted(l, "not needed: no converted setting refers to this list")
+		c.noteConverted(l, migrate.NotNeeded+"no converted setting refers to this list")
 	}
 	for _, a := range c.file.ACLs {
 		for _, s := range a.Statements {
@@ -100,7 +100,7 @@ func (c *conversion) reportUnconverted() {
 			return slices.ContainsFunc(r.Options, func(o settings.Option) bool { return strings.Contains(o.Value, t.Name) })
 		}) {
 			for _, o := range t.Options {
-				c.noteConverted(o, "not needed: no router names this transport")
+				c.noteConverted(o, migrate.NotNeeded+"no router names this transport")
 			}
 		}
 	}

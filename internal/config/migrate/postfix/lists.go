@@ -170,7 +170,7 @@ func (c *conversion) domainInParameter(p *parameters, name, subject string) migr
 		return migrate.Never()
 	}
 	if len(all) == 0 {
-		c.note(p, name, migrate.Taken, "not needed: no domains are listed")
+		c.note(p, name, migrate.Taken, migrate.NotNeeded+"no domains are listed")
 	}
 	c.note(p, name, migrate.Taken, "mail for these domains is accepted from any client")
 	above := ""

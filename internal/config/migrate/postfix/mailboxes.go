@@ -33,7 +33,7 @@ func (c *conversion) addAccountDelivery(here migrate.Expression) {
 		c.addRouter("accounts", known, c.withSuffixes(migrate.Row{}.With("accept", "accounts"), "\x00"))
 		c.noteConverted("mailbox_command", "the transport accounts")
 		for _, name := range []string{"home_mailbox", "mail_spool_directory"} {
-			c.noteConverted(name, "not needed: mailbox_command takes precedence")
+			c.noteConverted(name, migrate.NotNeeded+"mailbox_command takes precedence")
 		}
 		return
 	}

@@ -225,7 +225,7 @@ func (c *conversion) addOutboundRouters() {
 	if is := c.domainInParameter(m, "relay_domains", "rcpt.domain"); !is.IsNever() && (inner != outer || m.value("sender_dependent_default_transport_maps") != "") {
 		c.addRoutersForTransport("relay", "relay_transport", is)
 	}
-	c.noteConverted("relay_transport", "not needed: mail for relay_domains is routed like all other mail")
+	c.noteConverted("relay_transport", migrate.NotNeeded+"mail for relay_domains is routed like all other mail")
 	if to, ok := c.routingLookup("sender_dependent_default_transport_maps", c.addressKey("sender")); ok {
 		c.scanTransportTables("sender_dependent_default_transport_maps")
 		to = c.withDefaultNextHop("sender_dependent_default_transport_maps", to)

@@ -127,7 +127,7 @@ func (c *conversion) addGroupRules(p *parameters, here migrate.Expression, suffi
 			c.note(p, name, migrate.Stricter, "no restriction prevents open relaying, which Postfix itself refuses to run with; the default Postfix relay restrictions are used instead")
 		}
 		if value == "" {
-			c.note(p, name, migrate.Taken, "not needed: the list is empty")
+			c.note(p, name, migrate.Taken, migrate.NotNeeded+"the list is empty")
 			continue
 		}
 		list := c.convertRestrictions(p, name, value, 0)
@@ -235,7 +235,7 @@ func (c *conversion) notInTables(p *parameters, class [3]string, fact string) mi
 		if !is.IsNever() && class[0] == "mydestination" && c.routersKnowAccounts(p) {
 			c.note(p, class[1], migrate.Partly, "recipients without an account or alias are rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
 		}
-		c.note(p, class[1], migrate.Taken, "not needed: this parameter does not reject any recipients")
+		c.note(p, class[1], migrate.Taken, migrate.NotNeeded+"this parameter does not reject any recipients")
 		return migrate.Never()
 	}
 	if class[0] == "mydestination" {

@@ -41,7 +41,7 @@ func (c *conversion) convertRewrites() {
 		{"canonical_maps", "canonical_classes"},
 	} {
 		if m.value(r[1]) == "" {
-			c.noteConverted(r[0], "not needed: "+r[1]+" is empty")
+			c.noteConverted(r[0], migrate.NotNeeded+r[1]+" is empty")
 		} else if to := c.rewriteExpression(r[0]); to != "" {
 			c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", strings.TrimSuffix(r[0], "_maps")).With("to", to).With("in", targetsForClasses(m.value(r[1]))).With("repeat", true))
 			c.noteConverted(r[1], "rewrites[].in")

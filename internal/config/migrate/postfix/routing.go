@@ -269,7 +269,7 @@ func (c *conversion) addLocalRouters() {
 	here := migrate.Or(c.domainInParameter(m, "mydestination", "rcpt.domain"), c.tableSelects("local"))
 	if here.IsNever() {
 		for _, name := range []string{"alias_maps", "local_recipient_maps", "luser_relay", "local_transport", "mailbox_transport", "mailbox_command", "home_mailbox"} {
-			c.noteConverted(name, "not needed: mydestination is empty")
+			c.noteConverted(name, migrate.NotNeeded+"mydestination is empty")
 		}
 		return
 	}

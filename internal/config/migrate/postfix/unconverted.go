@@ -60,7 +60,7 @@ func (c *conversion) reportUnconverted() {
 		case s.kind == "inet" && s.text != "smtpd":
 			line.Fate, line.Why = migrate.Stricter, "not converted; nothing listens on this port"
 		case slices.Contains([]string{"smtp", "lmtp", "pipe", "error", "discard", "local", "virtual"}, s.text) && !used:
-			line.Why = "not needed: no parameter or table refers to this transport"
+			line.Why = migrate.NotNeeded + "no parameter or table refers to this transport"
 		case s.text == "spawn" || !slices.Contains(daemons, s.text):
 			line.Fate, line.Why = migrate.LeftOut, "not converted; if this program is still needed, run it as a separate service"
 		default:
@@ -90,15 +90,15 @@ func (c *conversion) reportParameters(p *parameters, mentioned map[string]bool) 
 			c.note(p, name, migrate.Stricter, "this is not a valid value, so its intent is unknown; correct it and import again")
 		case c.reported[p.set[name]]:
 		case known:
-			c.note(p, name, migrate.Taken, "not needed: "+why)
+			c.note(p, name, migrate.Taken, migrate.NotNeeded+why)
 		case conditional && slices.Contains(differs.values, strings.ToLower(value)):
-			c.note(p, name, migrate.Taken, "not needed: "+differs.why)
+			c.note(p, name, migrate.Taken, migrate.NotNeeded+differs.why)
 		case conditional:
 			c.note(p, name, migrate.LeftOut, "not converted: "+differs.why)
 		case mentioned[name] && p.isCustom(name), name == "virtual_maps" && p.parent == nil && !c.isSet("virtual_alias_maps"):
 			c.note(p, name, migrate.Taken, "its value is substituted wherever other parameters refer to it")
 		case value == "" && p.inherited(name) == "":
-			c.note(p, name, migrate.Taken, "not needed: the value is empty")
+			c.note(p, name, migrate.Taken, migrate.NotNeeded+"the value is empty")
 		case p.parent != nil && value == p.inherited(name) && c.reported[c.main.set[name]]:
 			c.note(p, name, migrate.Taken, "the value is the same as in main.cf")
 		case restrictingParameter.MatchString(name) && value != "" && value != "no":

@@ -133,7 +133,7 @@ func (c *conversion) all(name string, first ...string) (calls []*mc.Call) {
 // ones as overridden.
 func (c *conversion) last(name, first string) (last *mc.Call) {
 	for _, call := range c.all(name, first) {
-		c.note(last, migrate.Taken, "not needed: a later line overrides it")
+		c.note(last, migrate.Taken, migrate.NotNeeded+"a later line overrides it")
 		last = call
 	}
 	return last
@@ -146,7 +146,7 @@ func (c *conversion) define(name string) (string, *mc.Call) {
 		return "", nil
 	}
 	if call.Arg(1) == "" {
-		c.note(call, migrate.Taken, "not needed: the setting is empty")
+		c.note(call, migrate.Taken, migrate.NotNeeded+"the setting is empty")
 	}
 	return call.Arg(1), call
 }

@@ -123,7 +123,7 @@ func (c *conversion) reportMailerPorts(mailertable []entry) {
 		case m[1] != "" && m[1] != "25" && (smart == "" && mailer == "esmtp" || slices.ContainsFunc(mailertable, func(e entry) bool { return strings.HasPrefix(e.value, mailer+":") })):
 			c.note(call, migrate.Elsewhere, "the routers mailertable and internet use port 25 instead; add the port to their hosts")
 		case !c.reported[call]:
-			c.note(call, migrate.Taken, "not needed: no mail uses this mailer with another port")
+			c.note(call, migrate.Taken, migrate.NotNeeded+"no mail uses this mailer with another port")
 		}
 	}
 }

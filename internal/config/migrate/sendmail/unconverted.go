@@ -24,9 +24,9 @@ func kind(pattern string, fate migrate.Fate, why string) settingKind {
 
 // unclaimedKinds classifies the calls that no converter has claimed. The first match applies.
 var unclaimedKinds = []settingKind{
-	kind(`s?include|VERSIONID|confCF_VERSION|_USE_ETC_MAIL_|_FFR_(MILTER|MAIL_MACRO)|DEBIAN_MTA|DATABASE_MAP_TYPE`, migrate.Taken, "not needed: it affects only how sendmail.cf is built"),
-	kind(`MAILER (e?smtp|local|procmail)`, migrate.Taken, "not needed: routers and transports determine how mail is delivered"),
-	kind(`MAIL_FILTER|INPUT_MAIL_FILTER`, migrate.Taken, "not needed: the milter is not among the input filters"),
+	kind(`s?include|VERSIONID|confCF_VERSION|_USE_ETC_MAIL_|_FFR_(MILTER|MAIL_MACRO)|DEBIAN_MTA|DATABASE_MAP_TYPE`, migrate.Taken, migrate.NotNeeded+"it affects only how sendmail.cf is built"),
+	kind(`MAILER (e?smtp|local|procmail)`, migrate.Taken, migrate.NotNeeded+"routers and transports determine how mail is delivered"),
+	kind(`MAIL_FILTER|INPUT_MAIL_FILTER`, migrate.Taken, migrate.NotNeeded+"the milter is not among the input filters"),
 	kind(`FEATURE (nocanonify|always_add_domain|nouucp|smrsh)`, migrate.Partly, "not converted: addresses are qualified but never canonicalized, UUCP is not supported, and aliases run no commands"),
 	kind(`FEATURE promiscuous_relay`, migrate.Stricter, "an open relay is never generated; list the networks that may relay in nets, and accept them in policy.rcpt"),
 	kind(`FEATURE (relay_\w+|loose_relay_check|accept_unqualified_senders)`, migrate.Stricter, "not converted, so relaying and sender checks may give different results; edit policy.rcpt"),
@@ -102,7 +102,7 @@ func (c *conversion) classify(call *mc.Call, isCF bool) (migrate.Fate, string) {
 	case mc.IsSection(name):
 		return migrate.Taken, "the lines that follow it are reported separately"
 	case strings.HasPrefix(call.Text, "undefine"):
-		return migrate.Taken, "not needed: the setting is off"
+		return migrate.Taken, migrate.NotNeeded + "the setting is off"
 	case name == "confUSERDB_SPEC" && strings.HasPrefix(call.Arg(1), "/") && !migrate.FileMayExist(call.Arg(1)):
 		return migrate.Partly, "the user database does not exist, so it is not used"
 	case call.Name == "define" && !sendmailVariable.MatchString(name):
