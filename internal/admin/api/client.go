@@ -259,6 +259,9 @@ func decodeResponse[A any](text rawResponse) (*A, error) {
 	return a, nil
 }
 
+// ErrNotFound matches the error of a request for something that does not exist, such as a message.
+var ErrNotFound = errors.New("not found")
+
 // explainError converts a Connect error into a message for operators. It distinguishes an unreachable node
 // from a cluster without quorum.
 func explainError(err error) error {
@@ -276,6 +279,8 @@ func explainError(err error) error {
 		return fmt.Errorf(interrupted, remote.Message(), ErrOutcomeUnknown)
 	case closed:
 		return fmt.Errorf(interrupted+"; if it is still running, your certificate does not grant access, so ask a cluster administrator for a new one", remote.Message(), ErrOutcomeUnknown)
+	case remote.Code() == connect.CodeNotFound:
+		return fmt.Errorf("%s%.0w", remote.Message(), ErrNotFound)
 	case remote.Code() != connect.CodeUnavailable:
 		return errors.New(remote.Message())
 	case connect.IsWireError(err):

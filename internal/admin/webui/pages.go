@@ -1,6 +1,7 @@
 package webui
 
 import (
+	"errors"
 	"net/http"
 	"net/netip"
 	"strconv"
@@ -77,7 +78,7 @@ func (s *Server) messagePage(v *visit) (page, error) {
 	}
 	show, err := v.api.Show(v.Context(), api.ShowRequest{ID: id})
 	if err != nil {
-		if strings.Contains(err.Error(), "no such message") {
+		if errors.Is(err, api.ErrNotFound) {
 			return problem(http.StatusNotFound, "Message not found", "It may be older than the history retention period."), nil
 		}
 		return page{}, err
