@@ -25,9 +25,9 @@ type allFlags struct {
 }
 
 const (
-	// ours and older are the subject names of the clusters that run --binary and --older.
-	ours  = "quorumta-3"
-	older = "older"
+	// currentSubject and older are the subject names of the clusters that run --binary and --older.
+	currentSubject = "quorumta-3"
+	olderSubject   = "older"
 	// equalShare is the rate offered in the equal-load cell, as a fraction of Postfix's maximum.
 	equalShare = 0.7
 )
@@ -49,8 +49,8 @@ func otherCells() (cells []work.Cell) {
 }
 
 // runAll measures every cell once per round and prints how a three-node cluster compares.
-func (c *peersCmd) runAll(ctx context.Context, rooms string) error {
-	kept, err := readEarlierResults(c.Kept)
+func (c *peersCmd) runAll(ctx context.Context, installRoot string) error {
+	earlier, err := readEarlierResults(c.Kept)
 	if err != nil {
 		return err
 	}
@@ -64,18 +64,18 @@ func (c *peersCmd) runAll(ctx context.Context, rooms string) error {
 		return err
 	}
 	defer site.Close()
-	plans, err := c.allPlans(ctx, rooms, site)
+	plans, err := c.allPlans(ctx, installRoot, site)
 	if err != nil {
 		return err
 	}
-	standing := work.Standing{Subject: ours, Bases: []string{"postfix", "chasquid", "floor"}, Kept: kept}
+	comparison := work.Standing{Subject: currentSubject, Bases: []string{"postfix", "chasquid", "floor"}, Kept: earlier}
 	if c.Older != "" {
-		standing.Older = older
+		comparison.Older = olderSubject
 	}
 	return errors.Join(c.compareWithTable(ctx, func(r work.Report) error {
 		err := work.Print(os.Stdout, r.Medians, "postfix", "floor")
 		fmt.Println()
-		return errors.Join(err, standing.Print(os.Stdout, r.Results), checkAllMeasured(plans, r.Results))
+		return errors.Join(err, comparison.Print(os.Stdout, r.Results), checkAllMeasured(plans, r.Results))
 	}, plans...), site.Verdict())
 }
 
@@ -85,7 +85,7 @@ func checkAllMeasured(plans []work.Plan, results []work.Result) error {
 	var errs []error
 	for _, p := range plans {
 		for _, c := range p.Cells {
-			if got, want := len(work.Speeds(results, c, ours, "postfix")), max(1, p.Rounds); got < want {
+			if got, want := len(work.Speeds(results, c, currentSubject, "postfix")), max(1, p.Rounds); got < want {
 				errs = append(errs, fmt.Errorf("%s: only %d of %d rounds were measured against Postfix; see above for the servers that were skipped", c, got, want))
 			}
 		}
@@ -103,7 +103,7 @@ func readEarlierResults(path string) ([]work.Result, error) {
 	if err == nil {
 		err = json.Unmarshal(text, &r)
 	}
-	if err == nil && !slices.ContainsFunc(r.Results, func(r work.Result) bool { return r.Subject == ours }) {
+	if err == nil && !slices.ContainsFunc(r.Results, func(r work.Result) bool { return r.Subject == currentSubject }) {
 		err = errors.New("the file has no result for three nodes")
 	}
 	if err != nil {
@@ -113,38 +113,38 @@ func readEarlierResults(path string) ([]work.Result, error) {
 }
 
 // allPlans installs the other MTAs and returns the plans for all cells.
-func (c *peersCmd) allPlans(ctx context.Context, rooms string, site *checked.Site) ([]work.Plan, error) {
-	others := c.install(ctx, rooms)
+func (c *peersCmd) allPlans(ctx context.Context, installRoot string, site *checked.Site) ([]work.Plan, error) {
+	others := c.install(ctx, installRoot)
 	if !slices.ContainsFunc(others, func(k subject.Kind) bool { return k.Name == "postfix" }) {
 		return nil, errors.New("--all compares with Postfix, but Postfix was skipped")
 	}
 	plain := append(c.builds(nil), floor.Kind(false))
-	with := func(names ...string) []subject.Kind {
+	selectKinds := func(names ...string) []subject.Kind {
 		return append(slices.Clone(plain), slices.DeleteFunc(slices.Clone(others), func(k subject.Kind) bool { return !slices.Contains(names, k.Name) })...)
 	}
-	full := c.shortPlan(with(peers.Names()...), "")
+	full := c.shortPlan(selectKinds(peers.Names()...), "")
 	full.Kinds = append(full.Kinds, subject.Quorumta("quorumta-1", c.options(1)))
-	rest := c.shortPlan(with(peers.Names()...), "")
+	rest := c.shortPlan(selectKinds(peers.Names()...), "")
 	rest.Cells = otherCells()
-	equal := c.shortPlan(with("postfix"), "equal load")
+	equal := c.shortPlan(selectKinds("postfix"), "equal load")
 	equal.Share, equal.Of = equalShare, "postfix"
-	logins, err := c.loginPlan(ctx, rooms, site.Site)
+	logins, err := c.loginPlan(ctx, installRoot, site.Site)
 	if err != nil {
 		return nil, err
 	}
-	everything := c.shortPlan(c.builds(site.Configure), "everything on")
-	everything.Warm *= 3 // each Postfix session first starts a Python policy service
-	if err := useSite(&everything, site); err != nil {
+	allFeatures := c.shortPlan(c.builds(site.Configure), "everything on")
+	allFeatures.Warm *= 3 // each Postfix session first starts a Python policy service
+	if err := useSite(&allFeatures, site); err != nil {
 		return nil, err
 	}
-	postfix, err := peers.InstallChecked(ctx, rooms, site)
-	everything.Kinds = append(everything.Kinds, postfix)
-	return []work.Plan{full, rest, equal, logins, everything}, err
+	postfix, err := peers.InstallChecked(ctx, installRoot, site)
+	allFeatures.Kinds = append(allFeatures.Kinds, postfix)
+	return []work.Plan{full, rest, equal, logins, allFeatures}, err
 }
 
 // loginPlan returns the plan for the "bench submit" workload.
-func (c *peersCmd) loginPlan(ctx context.Context, rooms string, site *submission.Site) (work.Plan, error) {
-	postfix, err := peers.InstallSubmission(ctx, rooms, site)
+func (c *peersCmd) loginPlan(ctx context.Context, installRoot string, site *submission.Site) (work.Plan, error) {
+	postfix, err := peers.InstallSubmission(ctx, installRoot, site)
 	p := c.shortPlan(append(c.builds(site.Configure), postfix), "rules and logins")
 	p.Dial = site.Dial
 	return p, err
@@ -152,9 +152,9 @@ func (c *peersCmd) loginPlan(ctx context.Context, rooms string, site *submission
 
 // shortPlan returns a plan for the full-load cell, labeled with. Its durations are short enough for all plans
 // to finish within an hour.
-func (c *peersCmd) shortPlan(kinds []subject.Kind, with string) work.Plan {
+func (c *peersCmd) shortPlan(kinds []subject.Kind, selectKinds string) work.Plan {
 	p, cell := c.plan(), fullLoad()
-	cell.With = with
+	cell.With = selectKinds
 	p.Kinds, p.Cells = kinds, []work.Cell{cell}
 	p.Warm, p.For, p.Drain = 2*time.Second, 4*time.Second, 15*time.Second
 	return p
@@ -166,9 +166,9 @@ func (c *peersCmd) builds(site func([]byte) []byte) []subject.Kind {
 	if site != nil {
 		o = c.optionsFor(3, site)
 	}
-	kinds := []subject.Kind{subject.Quorumta(ours, o)}
+	kinds := []subject.Kind{subject.Quorumta(currentSubject, o)}
 	if o.Binary = c.Older; o.Binary != "" {
-		kinds = append(kinds, subject.Quorumta(older, o))
+		kinds = append(kinds, subject.Quorumta(olderSubject, o))
 	}
 	return kinds
 }

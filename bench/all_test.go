@@ -9,7 +9,7 @@ import (
 
 // The published run has every cell, and checkAllMeasured names a cell that lacks a round.
 func TestPublishedRunHasEveryCell(t *testing.T) {
-	kept, err := readEarlierResults("../docs/internals/performance/all.json")
+	earlier, err := readEarlierResults("../docs/internals/performance/all.json")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,10 +19,10 @@ func TestPublishedRunHasEveryCell(t *testing.T) {
 		c.With = with
 		p.Cells = append(p.Cells, c)
 	}
-	if err := checkAllMeasured([]work.Plan{p}, kept); err != nil {
+	if err := checkAllMeasured([]work.Plan{p}, earlier); err != nil {
 		t.Error(err)
 	}
-	if err := checkAllMeasured([]work.Plan{p}, kept[1:]); err == nil || !strings.Contains(err.Error(), "10 KB × 50: only 3 of 4 rounds") {
+	if err := checkAllMeasured([]work.Plan{p}, earlier[1:]); err == nil || !strings.Contains(err.Error(), "10 KB × 50: only 3 of 4 rounds") {
 		t.Errorf("checkAllMeasured without the first result = %v, want an error about 3 of 4 rounds", err)
 	}
 }

@@ -37,15 +37,15 @@ func (c *backlogCmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	sinking, cancel := context.WithCancel(ctx)
-	var sunk sync.WaitGroup
-	defer sunk.Wait()
+	sinkCtx, cancel := context.WithCancel(ctx)
+	var sinks sync.WaitGroup
+	defer sinks.Wait()
 	defer cancel()
-	silent, err := startSink(sinking, &sunk, sink.Mode{Action: sink.Silent})
+	silentSink, err := startSink(sinkCtx, &sinks, sink.Mode{Action: sink.Silent})
 	if err != nil {
 		return err
 	}
-	live, err := startSink(sinking, &sunk, sink.Mode{})
+	live, err := startSink(sinkCtx, &sinks, sink.Mode{})
 	if err != nil {
 		return err
 	}
@@ -54,15 +54,15 @@ func (c *backlogCmd) Run(ctx context.Context) error {
 		Edit: func(_ string, config []byte) []byte {
 			config = bytes.Replace(config, []byte("F 2h 15m"), []byte("F 2h 1m"), 1)
 			config = subject.FirstRouter(config, fmt.Sprintf("{name: live, if: rcpt.domain == %q, hosts: [%q]}", liveDomain, live.Address()))
-			return subject.FirstRouter(config, fmt.Sprintf("{name: silent, if: rcpt.domain == \"silent.example\", hosts: [%q]}", silent.Address()))
+			return subject.FirstRouter(config, fmt.Sprintf("{name: silent, if: rcpt.domain == \"silent.example\", hosts: [%q]}", silentSink.Address()))
 		},
 	})
 	if err != nil {
 		return err
 	}
 	defer t.Close()
-	beside := &liveTraffic{trial: t, hop: live, sessions: c.Sessions, size: c.Size}
-	if err := beside.relayAlone(ctx, c.Window, c.Share); err != nil {
+	traffic := &liveTraffic{trial: t, hop: live, sessions: c.Sessions, size: c.Size}
+	if err := traffic.relayAlone(ctx, c.Window, c.Share); err != nil {
 		return err
 	}
 	if err := c.fill(ctx, t); err != nil {
@@ -74,7 +74,7 @@ func (c *backlogCmd) Run(ctx context.Context) error {
 	if err := restart(ctx, t.Cluster.Nodes[1]); err != nil {
 		return err
 	}
-	return c.drain(ctx, t, beside, silent, dir)
+	return c.drain(ctx, t, traffic, silentSink, dir)
 }
 
 // startSink starts an SMTP sink that runs until ctx is done.
@@ -122,14 +122,14 @@ func (c *backlogCmd) fill(ctx context.Context, t *trial.Trial) error {
 }
 
 // printUsage prints the memory and disk usage of each node.
-func (c *backlogCmd) printUsage(t *trial.Trial, dir, when string) error {
+func (c *backlogCmd) printUsage(t *trial.Trial, dir, phase string) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
 	for _, n := range t.Cluster.Nodes {
 		now, peak, err := n.Memory()
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(w, "%s\t%s\tmemory %d MB\tpeak %d MB\tdisk %d MB\n", when, n.Name, now/megabyte, peak/megabyte, proc.DiskUse(filepath.Join(dir, n.Name))/megabyte)
+		fmt.Fprintf(w, "%s\t%s\tmemory %d MB\tpeak %d MB\tdisk %d MB\n", phase, n.Name, now/megabyte, peak/megabyte, proc.DiskUse(filepath.Join(dir, n.Name))/megabyte)
 	}
 	return w.Flush()
 }
@@ -149,8 +149,8 @@ func restart(ctx context.Context, n *proc.Node) error {
 }
 
 // drain brings both hosts back and waits until all mail is delivered.
-func (c *backlogCmd) drain(ctx context.Context, t *trial.Trial, beside *liveTraffic, silent *sink.Sink, dir string) error {
-	if err := errors.Join(t.Sink.SetMode(sink.Mode{}), silent.SetMode(sink.Mode{})); err != nil {
+func (c *backlogCmd) drain(ctx context.Context, t *trial.Trial, traffic *liveTraffic, silentSink *sink.Sink, dir string) error {
+	if err := errors.Join(t.Sink.SetMode(sink.Mode{}), silentSink.SetMode(sink.Mode{})); err != nil {
 		return err
 	}
 	started := time.Now()
@@ -158,8 +158,8 @@ func (c *backlogCmd) drain(ctx context.Context, t *trial.Trial, beside *liveTraf
 	defer cancel()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	drained := func() int64 { return t.Sink.Stats().Recipients + silent.Stats().Recipients }
-	if err := beside.measureDrain(waiting, c.Window, drained); err != nil {
+	drained := func() int64 { return t.Sink.Stats().Recipients + silentSink.Stats().Recipients }
+	if err := traffic.measureDrain(waiting, c.Window, drained); err != nil {
 		return err
 	}
 	for {
@@ -173,8 +173,8 @@ func (c *backlogCmd) drain(ctx context.Context, t *trial.Trial, beside *liveTraf
 			return fmt.Errorf("only %d of %d messages were delivered after %v", got, c.Count, c.Drain)
 		}
 	}
-	took := time.Since(started).Seconds()
-	copies := t.Sink.Stats().Copies + silent.Stats().Copies - c.Count
-	fmt.Printf("drained %d in %.0f s (%.0f/s), duplicates %d\n", c.Count, took, float64(c.Count)/took, copies)
+	elapsed := time.Since(started).Seconds()
+	copies := t.Sink.Stats().Copies + silentSink.Stats().Copies - c.Count
+	fmt.Printf("drained %d in %.0f s (%.0f/s), duplicates %d\n", c.Count, elapsed, float64(c.Count)/elapsed, copies)
 	return c.printUsage(t, dir, "drained")
 }

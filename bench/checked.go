@@ -56,12 +56,12 @@ func (c *checkedCmd) Run(ctx context.Context) error {
 		p.Kinds = append(p.Kinds, subject.Quorumta(fmt.Sprintf("quorumta-%d", n), c.optionsFor(n, site.Configure)))
 	}
 	if !c.Alone {
-		rooms, err := installDir(c.Rooms)
+		installRoot, err := installDir(c.Rooms)
 		if err != nil {
 			return err
 		}
 		fmt.Fprintln(os.Stderr, "installing Postfix and its filters")
-		postfix, err := peers.InstallChecked(ctx, rooms, site)
+		postfix, err := peers.InstallChecked(ctx, installRoot, site)
 		if err != nil {
 			return err
 		}

@@ -80,17 +80,17 @@ func (f gridFlags) compareWithTable(ctx context.Context, table func(work.Report)
 
 // makeWorkDir creates a directory under dir that other users' processes can enter. An empty dir means the
 // system's temporary directory.
-func makeWorkDir(dir string) (made string, remove func(), err error) {
+func makeWorkDir(dir string) (workDir string, remove func(), err error) {
 	if dir != "" {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return "", nil, err
 		}
 	}
-	made, err = os.MkdirTemp(dir, "bench-")
+	workDir, err = os.MkdirTemp(dir, "bench-")
 	if err != nil {
 		return "", nil, err
 	}
-	return made, func() { _ = os.RemoveAll(made) }, os.Chmod(made, 0o755)
+	return workDir, func() { _ = os.RemoveAll(workDir) }, os.Chmod(workDir, 0o755)
 }
 
 // writeReport writes v as JSON to out+".json". It does nothing if out is empty.

@@ -66,7 +66,7 @@ type performanceCommands struct {
 	Scale   scaleCmd   `cmd:"" help:"Measure the cost of a message in clusters of 3 to 15 nodes."`
 	Depth   depthCmd   `cmd:"" help:"Measure the throughput of new mail with 1,000 to 10 million queued messages."`
 	Peers   peersCmd   `cmd:"" help:"Run the same workloads alternately on quorumta clusters and on other mail servers."`
-	Far     farCmd     `cmd:"" help:"Measure relay throughput with high latency between nodes."`
+	Far     wanCmd     `cmd:"" help:"Measure relay throughput with high latency between nodes."`
 	Submit  submitCmd  `cmd:"" help:"Compare with Postfix, with TLS and authentication for every session, and 200 rules with ten tables for every recipient."`
 
 	Checked checkedCmd `cmd:"" help:"Run the submit workload with SPF, DKIM, DMARC, a milter, signing and outbound TLS, compared with Postfix and its filters."`
@@ -78,7 +78,7 @@ type performanceCommands struct {
 type searchCommands struct {
 	History historyCmd `cmd:"" help:"Generate the backup of a cluster that has relayed millions of messages."`
 	Search  searchCmd  `cmd:"" help:"Measure search latency with a large history, while new mail arrives."`
-	View    viewCmd    `cmd:"" help:"Measure web UI response times under full load."`
+	View    webUICmd   `cmd:"" help:"Measure web UI response times under full load."`
 
 	Refusals refusals.Command `cmd:"" help:"Measure the cost of a million rejections, and the time to find one of them."`
 	Replay   replay.Command   `cmd:"" help:"Measure the time to replay a day of traffic against another configuration, and the effect on new mail."`
@@ -87,8 +87,8 @@ type searchCommands struct {
 
 // helperCommands are hidden commands that other commands run as subprocesses.
 type helperCommands struct {
-	FloorNode floorNodeCmd `cmd:"" hidden:""`
-	Lines     netns.Lines  `cmd:"" hidden:""`
+	FloorNode baselineNodeCmd `cmd:"" hidden:""`
+	Lines     netns.Lines     `cmd:"" hidden:""`
 }
 
 // errVerdict means that the relay violated a delivery guarantee. The printed verdict has the details.

@@ -58,7 +58,7 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintf(os.Stderr, "%d idle connections\n", c.Idle)
-	idle, with, err := c.measureIdle(ctx, t)
+	idle, totalMemory, err := c.measureIdle(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 		fmt.Fprintf(w, "%s\t%d MB\t%d MB\t%d MB\t\n", n.Name, warm[i]/megabyte, large[i]/megabyte, (large[i]-warm[i])/megabyte)
 	}
 	fmt.Fprintf(w, "\n%d idle connections\t%d MB\t\t\t\n", c.Idle, idle/megabyte)
-	fmt.Fprintf(w, "the node that holds them\t%d MB\t\t\t\n", with/megabyte)
+	fmt.Fprintf(w, "the node that holds them\t%d MB\t\t\t\n", totalMemory/megabyte)
 	return w.Flush()
 }
 
@@ -101,14 +101,14 @@ func peakMemory(t *trial.Trial) ([]int64, error) {
 
 // raiseConnectionLimits edits a configuration to allow the idle connections plus 100 more.
 func (c *memoryCmd) raiseConnectionLimits(_ string, config []byte) []byte {
-	most := fmt.Sprint(c.Idle + 100)
-	return connectionLimits.ReplaceAll(config, []byte("${1}"+most+"${2}"+most))
+	limit := fmt.Sprint(c.Idle + 100)
+	return connectionLimits.ReplaceAll(config, []byte("${1}"+limit+"${2}"+limit))
 }
 
 var connectionLimits = regexp.MustCompile(`(connections: )\d+(, per_client: )\d+`)
 
 // measureIdle opens the idle connections and returns the memory that they added and the node's total.
-func (c *memoryCmd) measureIdle(ctx context.Context, t *trial.Trial) (added, with int64, err error) {
+func (c *memoryCmd) measureIdle(ctx context.Context, t *trial.Trial) (added, totalMemory int64, err error) {
 	n := t.Cluster.Nodes[0]
 	before, _, err := n.Memory()
 	if err != nil {
@@ -121,8 +121,8 @@ func (c *memoryCmd) measureIdle(ctx context.Context, t *trial.Trial) (added, wit
 		}
 		defer func() { _ = conn.Close() }()
 	}
-	with, _, err = n.Memory()
-	return with - before, with, err
+	totalMemory, _, err = n.Memory()
+	return totalMemory - before, totalMemory, err
 }
 
 // greet connects and sends EHLO, and repeats it after STARTTLS if --tls is set.

@@ -43,16 +43,16 @@ func (c *peersCmd) Run(ctx context.Context) error {
 	if os.Geteuid() != 0 {
 		return errors.New("installing the other servers in their sandboxes requires root")
 	}
-	rooms, err := installDir(c.Rooms)
+	installRoot, err := installDir(c.Rooms)
 	if err != nil {
 		return err
 	}
 	if c.All {
-		return c.runAll(ctx, rooms)
+		return c.runAll(ctx, installRoot)
 	}
 	p := c.plan()
 	p.Held, p.Share, p.Of = c.Held, c.Share, c.Of
-	p.Kinds = append(append(c.kinds(), floor.Kind(c.Held)), c.install(ctx, rooms)...)
+	p.Kinds = append(append(c.kinds(), floor.Kind(c.Held)), c.install(ctx, installRoot)...)
 	if err := c.traceDurability(ctx, p.Kinds); err != nil {
 		return err
 	}
@@ -60,13 +60,13 @@ func (c *peersCmd) Run(ctx context.Context) error {
 }
 
 // install sets up the selected MTAs and returns those that were installed successfully.
-func (c *peersCmd) install(ctx context.Context, rooms string) (kinds []subject.Kind) {
+func (c *peersCmd) install(ctx context.Context, installRoot string) (kinds []subject.Kind) {
 	if len(c.Peer) == 0 {
 		c.Peer = peers.Names()
 	}
 	for _, name := range c.Peer {
 		fmt.Fprintf(os.Stderr, "installing %s\n", name)
-		k, err := peers.Install(ctx, rooms, name)
+		k, err := peers.Install(ctx, installRoot, name)
 		if err != nil {
 			fmt.Fprintf(os.Stderr, "skipping %s: %v\n", name, err)
 			continue

@@ -42,14 +42,14 @@ func (c *searchCmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer remove()
-	began := time.Now()
+	start := time.Now()
 	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Backup: c.Backup})
 	if err != nil {
 		return err
 	}
 	defer t.Close()
 	if c.Backup != "" {
-		fmt.Printf("the backup was restored after %.0f s\n", time.Since(began).Seconds())
+		fmt.Printf("the backup was restored after %.0f s\n", time.Since(start).Seconds())
 	}
 	r, err := t.Load(ctx, load.Options{Sessions: c.Sessions, Count: c.Count, Size: c.Size})
 	if err != nil {
@@ -62,14 +62,14 @@ func (c *searchCmd) Run(ctx context.Context) error {
 	if r.Acknowledged == 0 {
 		return errors.New("no messages were relayed, so there is no baseline rate")
 	}
-	beside, cancel := context.WithCancel(ctx)
+	loadCtx, cancel := context.WithCancel(ctx)
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	defer cancel()
 	return c.search(ctx, t.Cluster.Nodes, func() {
 		if c.Share > 0 {
 			sending.Go(func() {
-				_, _ = t.Load(beside, load.Options{Sessions: c.Sessions, Size: c.Size, Rate: r.Rate * c.Share})
+				_, _ = t.Load(loadCtx, load.Options{Sessions: c.Sessions, Size: c.Size, Rate: r.Rate * c.Share})
 			})
 		}
 	})
@@ -77,11 +77,11 @@ func (c *searchCmd) Run(ctx context.Context) error {
 
 // search waits for the nodes' indexes, calls send to start background load, and measures the searches.
 func (c *searchCmd) search(ctx context.Context, nodes []*proc.Node, send func()) error {
-	began := time.Now()
+	start := time.Now()
 	if err := lookup.Ready(ctx, nodes); err != nil {
 		return err
 	}
-	fmt.Printf("all nodes built their indexes after %.0f s\n", time.Since(began).Seconds())
+	fmt.Printf("all nodes built their indexes after %.0f s\n", time.Since(start).Seconds())
 	known, err := lookup.Sample(ctx, nodes, c.Rounds)
 	if err != nil {
 		return err

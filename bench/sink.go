@@ -62,13 +62,13 @@ func (f sinkFlags) start(ctx context.Context) (s *sink.Sink, stop func() error, 
 		return nil, nil, err
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	ran := make(chan error, 1)
-	go func() { ran <- s.Run(ctx) }()
+	done := make(chan error, 1)
+	go func() { done <- s.Run(ctx) }()
 	control := &http.Server{Handler: s.Control(), ReadHeaderTimeout: 10 * time.Second}
 	served := make(chan error, 1)
 	stop = func() error {
 		cancel()
-		return errors.Join(control.Close(), <-served, <-ran)
+		return errors.Join(control.Close(), <-served, <-done)
 	}
 	if f.Control == "" {
 		served <- nil

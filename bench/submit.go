@@ -37,12 +37,12 @@ func (c *submitCmd) Run(ctx context.Context) error {
 	if c.Alone {
 		return c.compare(ctx, p)
 	}
-	rooms, err := installDir(c.Rooms)
+	installRoot, err := installDir(c.Rooms)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintln(os.Stderr, "installing Postfix and Dovecot")
-	postfix, err := peers.InstallSubmission(ctx, rooms, site)
+	postfix, err := peers.InstallSubmission(ctx, installRoot, site)
 	if err != nil {
 		return err
 	}

@@ -162,7 +162,7 @@ func (b *addressBook) Turn(old, next control.Map, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, x := range old.Members {
-		if _, stays := next.Member(x.Name); !stays {
+		if _, remains := next.Member(x.Name); !remains {
 			b.departed[x.Name] = departedMember{x.Address, now.Add(departureGrace)}
 		}
 	}

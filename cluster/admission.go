@@ -37,8 +37,8 @@ func (n *Node) rejectionDetail(name string) string {
 // handleRejection is called with the rejectionDetail of a node that has rejected this one. It shuts this node
 // down if a newer cluster map shows that it has been removed or replaced. The text can be trusted because the
 // peer has authenticated as a member.
-func (n *Node) handleRejection(what string) {
-	number, incarnation, _ := strings.Cut(what, " ")
+func (n *Node) handleRejection(reason string) {
+	number, incarnation, _ := strings.Cut(reason, " ")
 	version, err := strconv.ParseUint(number, 10, 64)
 	if err != nil || version <= n.clusterMap.Now().Version || !n.identity.Admitted() || incarnation == n.identity.Incarnation() {
 		return

@@ -18,8 +18,8 @@ import (
 const methodPing = "cluster.ping"
 
 // callJSON calls an RPC method on a node, with a JSON request and response.
-func (n *Node) callJSON(ctx context.Context, node, method string, request, answer any) error {
-	return jsoncall.Call(n.Call).Do(ctx, node, method, request, answer)
+func (n *Node) callJSON(ctx context.Context, node, method string, request, resp any) error {
+	return jsoncall.Call(n.Call).Do(ctx, node, method, request, resp)
 }
 
 // registerHandlers registers the RPC handlers of this package.
@@ -28,15 +28,15 @@ func (n *Node) registerHandlers() {
 	n.Handle(bootstrap.Method, jsoncall.Handler(n.first.agreement.Status))
 	n.port.HandleIntroductions(n.receiveMap)
 	n.Handle(methodMap, jsoncall.Handler(func(context.Context, struct{}) (control.Map, error) { return n.Map(), nil }))
-	n.Handle(methodOrder, jsoncall.Handler(func(ctx context.Context, o controller.Order) (struct{}, error) {
+	n.Handle(methodCommand, jsoncall.Handler(func(ctx context.Context, o controller.Order) (struct{}, error) {
 		return struct{}{}, n.controller.Here(ctx, o)
 	}))
 	n.Handle(methodContent, func(_ context.Context, _ string, body []byte) ([]byte, error) { return n.localContent(string(body)) })
 	n.Handle(methodReleased, jsoncall.Handler(n.serveReleased))
 	n.Handle(methodStanding, jsoncall.Handler(n.serveStanding))
 	n.Handle(methodPromises, jsoncall.Handler(n.servePromises))
-	n.Handle(lead.MethodTransfer, jsoncall.Handler(n.mover.Here))
-	n.Handle(lead.MethodNotice, jsoncall.Handler(n.mover.Notice))
+	n.Handle(lead.MethodTransfer, jsoncall.Handler(n.leaderMover.Here))
+	n.Handle(lead.MethodNotice, jsoncall.Handler(n.leaderMover.Notice))
 	n.Handle(digest.MethodCompare, jsoncall.Handler(n.digests.Compare))
 	n.Handle(digest.MethodAt, jsoncall.Handler(n.digests.At))
 	n.Handle(digest.MethodVerdict, jsoncall.Handler(n.digests.Hear))
@@ -55,7 +55,7 @@ func (n *Node) report() peers.Report {
 		Low:         n.disk.Low(),
 		SyncMicros:  n.disk.Sync().Microseconds(),
 		Slower:      n.disk.Slower(),
-		Draining:    n.mover.Draining(),
+		Draining:    n.leaderMover.Draining(),
 		Serves:      n.serves.Load(),
 		Witness:     n.o.Witness,
 		Alike:       n.sharedSettings(),

@@ -75,9 +75,9 @@ func (c *chaos) step() {
 	b := c.names[c.rand.IntN(3)]
 	switch c.rand.IntN(8) {
 	case 0:
-		c.net.Cut(a, b)
+		c.net.Partition(a, b)
 	case 1:
-		c.net.CutOneWay(a, b)
+		c.net.PartitionOneWay(a, b)
 	case 2, 3:
 		c.net.Heal()
 	case 4:

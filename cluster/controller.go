@@ -8,7 +8,7 @@ import (
 	"quorumta/cluster/controller"
 )
 
-const methodOrder = "cluster.order"
+const methodCommand = "cluster.order"
 
 // Results of applying an entry in the control group.
 const (
@@ -88,7 +88,7 @@ func (n *Node) newController() *controller.Controller {
 			Map: n.Map, Own: n.report,
 		},
 		Ask: func(ctx context.Context, leader string, o controller.Order) error {
-			return n.callJSON(ctx, leader, methodOrder, o, &struct{}{})
+			return n.callJSON(ctx, leader, methodCommand, o, &struct{}{})
 		},
 		Again: func(err error) bool {
 			return errors.Is(err, ErrNotLeader) || errors.Is(err, ErrUnknownOutcome) || errors.Is(err, ErrUnreachable) || errors.Is(err, ErrNoSuchShard)

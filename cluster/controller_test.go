@@ -44,11 +44,11 @@ func TestMapIsPublishedOnlyAfterItIsStored(t *testing.T) {
 		t.Fatal(err)
 	}
 	node := &Node{clusterMap: newMapCache(control.Map{})}
-	requireVersion := func(when string, want uint64) {
+	requireVersion := func(phase string, want uint64) {
 		view := state.View()
 		defer view.Close()
 		if published, stored := node.Map().Version, controller.Read(view).Version; published != want || stored != want {
-			t.Errorf("%s, version %d is published and version %d is stored, want %d for both", when, published, stored, want)
+			t.Errorf("%s, version %d is published and version %d is stored, want %d for both", phase, published, stored, want)
 		}
 	}
 	fold.New(fold.Options{

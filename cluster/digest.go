@@ -24,11 +24,11 @@ type ReplicaDigest = digest.Replica
 func (n *Node) Digest(ctx context.Context, deep bool) ([]ShardDigest, error) {
 	shards := n.Shards()
 	digests := make([]ShardDigest, len(shards))
-	var asking sync.WaitGroup
+	var queries sync.WaitGroup
 	for i, shard := range shards {
-		asking.Go(func() { digests[i] = n.compareShard(ctx, digest.Request{Shard: shard, Deep: deep}) })
+		queries.Go(func() { digests[i] = n.compareShard(ctx, digest.Request{Shard: shard, Deep: deep}) })
 	}
-	asking.Wait()
+	queries.Wait()
 	return digests, ctx.Err()
 }
 
@@ -86,14 +86,14 @@ func (c comparedReplicas) Applied(shard uint16) uint64 {
 }
 
 // Stop implements digest.Replicas. The replica stays stopped after a restart.
-func (c comparedReplicas) Stop(shard uint16, why error) {
+func (c comparedReplicas) Stop(shard uint16, reason error) {
 	r, open := localOf(c.node).replicas.Get(shard)
 	if !open {
 		return
 	}
-	why = asDiverged(why)
-	c.node.recordDisqualified(shard, why)
-	r.Stop(why)
+	reason = asDiverged(reason)
+	c.node.recordDisqualified(shard, reason)
+	r.Stop(reason)
 }
 
 // newComparer creates the service that compares the replicas of the shards that this node leads.

@@ -57,10 +57,10 @@ func TestDeliveryPausesWhileNoMajorityAgrees(t *testing.T) {
 		w.diverge("n2", func(r *register) { r.result = 100 })
 		w.diverge("n3", func(r *register) { r.result = 50 })
 		w.put(1, "b=1")
-		holds := func() bool {
+		leading := func() bool {
 			return !slices.ContainsFunc(w.names, func(name string) bool { _, ok := w.node(name).Term(1); return ok })
 		}
-		w.within(3*time.Minute, "nobody may deliver", holds)
+		w.within(3*time.Minute, "nobody may deliver", leading)
 		if err := w.node("n1").Accepting(1); err != nil {
 			w.t.Errorf("Accepting(1) = %v, want nil", err)
 		}
@@ -69,9 +69,9 @@ func TestDeliveryPausesWhileNoMajorityAgrees(t *testing.T) {
 		}
 		w.kill("n1") // the next leader detects the divergence too
 		w.start("n1")
-		w.within(time.Minute, "another leads, and nobody may deliver", func() bool { return w.node("n2").Leader(1) != "" && holds() })
+		w.within(time.Minute, "another leads, and nobody may deliver", func() bool { return w.node("n2").Leader(1) != "" && leading() })
 		time.Sleep(time.Minute)
-		if !holds() {
+		if !leading() {
 			w.t.Error("Term(1) is valid again, want delivery to stay paused")
 		}
 	})
@@ -109,8 +109,8 @@ func TestDigestReportsUnreachableReplica(t *testing.T) {
 			leader := w.leader(1, lost)
 			start := time.Now()
 			digests, err := w.node(leader).Digest(w.t.Context(), deep)
-			if took := time.Since(start); err != nil || took > 6*time.Second {
-				w.t.Errorf("Digest(deep=%t) returned %v after %v, want nil within 6s", deep, err, took)
+			if elapsed := time.Since(start); err != nil || elapsed > 6*time.Second {
+				w.t.Errorf("Digest(deep=%t) returned %v after %v, want nil within 6s", deep, err, elapsed)
 			}
 			missing := slices.IndexFunc(digests[0].Replicas, func(r cluster.ReplicaDigest) bool { return r.Error != "" })
 			if digests[0].Differs() || len(digests[0].Replicas) != 3 || missing < 0 || digests[0].Replicas[missing].Node != lost {

@@ -104,22 +104,22 @@ func (n *Node) Accepting(shard ShardID) error {
 	if err := cmp.Or(n.checkLeaderReachable(shard), n.checkSecondZone(shard)); err != nil || n.o.FreeDisk == 0 {
 		return err
 	}
-	if roomy, full := n.countReplicasWithSpace(s); roomy <= len(s.Replicas)/2 && len(full) > 0 {
+	if withSpace, full := n.countReplicasWithSpace(s); withSpace <= len(s.Replicas)/2 && len(full) > 0 {
 		return fmt.Errorf("%w (%s)", ErrDiskFull, strings.Join(full, " and "))
 	}
 	return nil
 }
 
-// unfitToLead reports whether this node's disk is too full, or too slow compared with the other members'
+// ineligibleToLead reports whether this node's disk is too full, or too slow compared with the other members'
 // disks, for it to lead.
-func (n *Node) unfitToLead() bool { return n.disk.Low() || n.disk.Slower() }
+func (n *Node) ineligibleToLead() bool { return n.disk.Low() || n.disk.Slower() }
 
 // lowOnDisk reports whether free space is below the configured minimum.
 func (n *Node) lowOnDisk() bool { return n.o.FreeDisk > 0 && n.disk.Low() }
 
 // countReplicasWithSpace returns how many of the shard's replicas are on live nodes with enough free space,
 // and the names of the live nodes that lack it.
-func (n *Node) countReplicasWithSpace(s control.Shard) (roomy int, full []string) {
+func (n *Node) countReplicasWithSpace(s control.Shard) (withSpace int, full []string) {
 	for _, id := range s.Replicas {
 		name := control.NameOf(id)
 		free, alive := n.disk.Free(), true
@@ -136,10 +136,10 @@ func (n *Node) countReplicasWithSpace(s control.Shard) (roomy int, full []string
 		case low():
 			full = append(full, name)
 		default:
-			roomy++
+			withSpace++
 		}
 	}
-	return roomy, full
+	return withSpace, full
 }
 
 // pausedForSpace reports whether this node's replica of the shard should reject new entries: the disk is
@@ -152,8 +152,8 @@ func (n *Node) pausedForSpace(shard ShardID) bool {
 	if !ok {
 		return false
 	}
-	roomy, _ := n.countReplicasWithSpace(s)
-	return roomy > len(s.Replicas)/2
+	withSpace, _ := n.countReplicasWithSpace(s)
+	return withSpace > len(s.Replicas)/2
 }
 
 // checkLeaderReachable returns an error unless, as far as this node knows, the shard has a leader that can

@@ -36,7 +36,7 @@ func (d *memDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 
 // inHangingWorld runs f with three nodes whose disks it can slow down or stall.
 func inHangingWorld(t *testing.T, f func(w *world, disks map[string]*memDisk)) {
-	sim.Apart(t, func() {
+	sim.InSubprocess(t, func() {
 		inWorld(t, 3, 1, func(w *world) {
 			disks := map[string]*memDisk{}
 			for name, m := range w.nodes {
@@ -70,8 +70,8 @@ func TestLeaderWithHungDiskStepsDownAndFails(t *testing.T) {
 			return slices.ContainsFunc([]string{"n2", "n3"}, func(n string) bool { _, ok := w.node(n).Term(1); return ok })
 		})
 		w.t.Log("followed after", time.Since(start))
-		if took := time.Since(start); took > 1500*time.Millisecond {
-			w.t.Errorf("failover took %v, want at most 1.5s", took)
+		if elapsed := time.Since(start); elapsed > 1500*time.Millisecond {
+			w.t.Errorf("failover took %v, want at most 1.5s", elapsed)
 		}
 		w.within(time.Second, "a node with a hung disk takes mail for the new leader", func() bool {
 			return !w.node("n1").Healthy() && w.node("n1").Leader(1) != "n1" && w.node("n1").Accepting(1) == nil

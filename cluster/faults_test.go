@@ -61,10 +61,10 @@ func TestReturningFollowerIsReplicatedWithoutBackoff(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		bury := w.die("n3")
 		defer bury()
-		began := time.Now()
+		start := time.Now()
 		w.put(1, "b=1")
-		if took := time.Since(began); took > time.Second {
-			w.t.Errorf("the commit took %v, want at most 1s", took)
+		if elapsed := time.Since(start); elapsed > time.Second {
+			w.t.Errorf("the commit took %v, want at most 1s", elapsed)
 		}
 	})
 }
@@ -73,21 +73,21 @@ func TestReturningFollowerIsReplicatedWithoutBackoff(t *testing.T) {
 // flight have an unknown outcome.
 func TestPartitionedLeaderLosesLeaseBeforeFailover(t *testing.T) {
 	// A split vote needs a second election. That is rare, and hardly ever happens twice.
-	if took := partitionLeader(t); took > 4*time.Second {
-		if took = partitionLeader(t); took > 4*time.Second {
-			t.Errorf("failover took %v on the second try too, want at most 4s", took)
+	if elapsed := partitionLeader(t); elapsed > 4*time.Second {
+		if elapsed = partitionLeader(t); elapsed > 4*time.Second {
+			t.Errorf("failover took %v on the second try too, want at most 4s", elapsed)
 		}
 	}
 }
 
 // partitionLeader isolates a leader, and returns how long the others took to elect a new one.
-func partitionLeader(t *testing.T) (took time.Duration) {
+func partitionLeader(t *testing.T) (elapsed time.Duration) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.put(1, "a=1")
 		w.within(20*time.Second, "n1 leads", func() bool { return w.leader(1) == "n1" })
 		term, _ := w.node("n1").Term(1)
 		for _, other := range []string{"n2", "n3"} {
-			w.net.Cut("n1", other)
+			w.net.Partition("n1", other)
 		}
 		outcome := make(chan error, 1)
 		go func() { outcome <- w.try("n1", 1, "b=1") }()
@@ -115,7 +115,7 @@ func partitionLeader(t *testing.T) (took time.Duration) {
 		if followed == 0 {
 			w.t.Error("no new leader was elected within 20s")
 		}
-		took = followed
+		elapsed = followed
 		if err := <-outcome; !errors.Is(err, cluster.ErrUnknownOutcome) {
 			w.t.Errorf("Propose() in flight = %v, want ErrUnknownOutcome", err)
 		}
@@ -130,7 +130,7 @@ func partitionLeader(t *testing.T) (took time.Duration) {
 		time.Sleep(5 * time.Second)
 		w.equal(1, w.names...)
 	})
-	return took
+	return elapsed
 }
 
 // Acknowledged entries survive a power loss on all nodes.
@@ -233,8 +233,8 @@ func TestDrainTransfersAllLeadership(t *testing.T) {
 			w.t.Fatal(err)
 		}
 		w.t.Log("drained after", time.Since(start))
-		if took := time.Since(start); took > 2*time.Second { // peers' reports may be half a second old
-			w.t.Errorf("Drain() took %v, want at most 2s", took)
+		if elapsed := time.Since(start); elapsed > 2*time.Second { // peers' reports may be half a second old
+			w.t.Errorf("Drain() took %v, want at most 2s", elapsed)
 		}
 		for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 			for shard := range uint16(3) {
@@ -271,8 +271,8 @@ func TestDrainingAllNodesDoesNotBlock(t *testing.T) {
 		for range w.names {
 			<-ended
 		}
-		if took := time.Since(start); took > 5*time.Second {
-			w.t.Errorf("Drain() on all nodes took %v, want at most 5s", took)
+		if elapsed := time.Since(start); elapsed > 5*time.Second {
+			w.t.Errorf("Drain() on all nodes took %v, want at most 5s", elapsed)
 		}
 	})
 }
@@ -303,8 +303,8 @@ func TestLeadershipStaysAfterRequestedTransfer(t *testing.T) {
 		w.within(time.Second, "n3 leads", func() bool { _, ok := w.node("n3").Term(1); return ok })
 		for range 50 {
 			time.Sleep(time.Second)
-			if leads := w.leader(1); leads != "n3" {
-				w.t.Fatalf("leader during the cooldown = %s, want n3", leads)
+			if leader := w.leader(1); leader != "n3" {
+				w.t.Fatalf("leader during the cooldown = %s, want n3", leader)
 			}
 		}
 		w.within(30*time.Second, "n1 leads again", func() bool { return w.leader(1) == "n1" })
@@ -332,7 +332,7 @@ func TestForeignDirectoryIsRefused(t *testing.T) {
 		w.put(1, "a=1")
 		w.stop("n1")
 		m := w.nodes["n1"]
-		for why, change := range map[string]func(*cluster.Options){
+		for reason, change := range map[string]func(*cluster.Options){
 			"another cluster":     func(o *cluster.Options) { o.ClusterID = "c2" },
 			"another incarnation": func(o *cluster.Options) { o.Incarnations["n1"] = "other" },
 			"another node":        func(o *cluster.Options) { o.Name, o.Members["n9"] = "n9", "n9:7900" },
@@ -341,7 +341,7 @@ func TestForeignDirectoryIsRefused(t *testing.T) {
 			o := w.options(m)
 			change(&o)
 			if _, err := cluster.Open(o); err == nil {
-				w.t.Errorf("%s: Open() succeeded, want an error", why)
+				w.t.Errorf("%s: Open() succeeded, want an error", reason)
 			}
 		}
 		if err := m.fs.Remove("data/id"); err != nil {
@@ -485,7 +485,7 @@ func TestLargeEntriesAreThrottled(t *testing.T) {
 		leader := w.leader(1)
 		for _, other := range w.names {
 			if other != leader {
-				w.net.Cut(leader, other)
+				w.net.Partition(leader, other)
 			}
 		}
 		term, _ := w.node(leader).Term(1)

@@ -126,7 +126,7 @@ func (n *Node) becomeMember(ctx context.Context) {
 		n.checkStartup(ctx)
 		return
 	}
-	began, log := time.Now(), waitLog{log: n.o.Log}
+	start, log := time.Now(), waitLog{log: n.o.Log}
 	for {
 		changed := n.clusterMap.Changed()
 		m := n.Map()
@@ -137,9 +137,9 @@ func (n *Node) becomeMember(ctx context.Context) {
 			}
 			return
 		}
-		if err := n.tryBecomeMember(ctx, m, time.Since(began)); err != nil && ctx.Err() == nil {
+		if err := n.tryBecomeMember(ctx, m, time.Since(start)); err != nil && ctx.Err() == nil {
 			n.first.waiting.Store(&err)
-			log.record(err, time.Since(began))
+			log.record(err, time.Since(start))
 		}
 		select {
 		case <-changed:

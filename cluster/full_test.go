@@ -11,7 +11,7 @@ import (
 
 // A partitioned node whose disk is completely full, including its reserve, waits for space and then rejoins.
 func TestNodeWithCompletelyFullDiskWaitsForSpace(t *testing.T) {
-	sim.Apart(t, func() { testCompletelyFullDisk(t) })
+	sim.InSubprocess(t, func() { testCompletelyFullDisk(t) })
 }
 
 func testCompletelyFullDisk(t *testing.T) {
@@ -24,8 +24,8 @@ func testCompletelyFullDisk(t *testing.T) {
 		defer func() { disks["n1"].Empty(); time.Sleep(time.Second) }()
 		w.within(30*time.Second, "n1 leads", func() bool { return w.leader(1) == "n1" })
 		w.put(1, "a=1")
-		w.net.Cut("n1", "n2")
-		w.net.Cut("n1", "n3")
+		w.net.Partition("n1", "n2")
+		w.net.Partition("n1", "n3")
 		for i := range 3 { // use up n1's reserve as well
 			disks["n1"].Fill(0)
 			go func() { _ = w.try("n1", 1, fmt.Sprintf("alone%d=1", i)) }()

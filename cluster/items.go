@@ -26,9 +26,9 @@ var ErrNoContent = errors.New("no reachable member has a copy of the requested c
 
 // Keep stores a new version of an item. before is the number of the current version, or 0 if there is none; if
 // it is out of date, Keep fails with ErrOvertaken. Only the newest versions of each name are retained, up to
-// most. The cluster map lists them, so every member learns of the change through MapChanged.
-func (n *Node) Keep(ctx context.Context, x Item, content []byte, before uint64, most int) error {
-	return n.controller.Order(ctx, controller.Order{Act: controller.Keep, Item: &x, Content: content, Index: before, Count: most})
+// keep. The cluster map lists them, so every member learns of the change through MapChanged.
+func (n *Node) Keep(ctx context.Context, x Item, content []byte, before uint64, keep int) error {
+	return n.controller.Order(ctx, controller.Order{Act: controller.Keep, Item: &x, Content: content, Index: before, Count: keep})
 }
 
 // Content returns an item's content from this node or another one, after verifying its hash. Every error wraps

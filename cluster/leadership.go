@@ -49,7 +49,7 @@ func (n *Node) newMover() *lead.Mover {
 			x, ok := n.clusterMap.Now().Member(name)
 			return !ok || x.Leaving
 		},
-		Unfit: n.unfitToLead,
+		Unfit: n.ineligibleToLead,
 		Ask:   n.callJSON,
 		Log:   n.o.Log,
 	})
@@ -76,4 +76,4 @@ func (n *Node) Transfer(ctx context.Context, shard ShardID, to string) error {
 
 // Drain transfers all of this node's leaderships and declines new ones until the process exits. It returns
 // when the node leads nothing or ctx is done, or at once if all other nodes are down or draining.
-func (n *Node) Drain(ctx context.Context) error { return n.mover.Drain(ctx) }
+func (n *Node) Drain(ctx context.Context) error { return n.leaderMover.Drain(ctx) }

@@ -17,7 +17,7 @@ func (n *Node) OnLeaving(stopServing func(context.Context) error) {
 
 // leaving runs the OnLeaving function at most once. It is owned by the mapFollower.
 type leaving struct {
-	begun   bool
+	started bool
 	running sync.WaitGroup
 }
 
@@ -25,10 +25,10 @@ type leaving struct {
 // leaving.
 func (l *leaving) startIfLeaving(ctx context.Context, k *mapFollower) {
 	x, ok := k.current.Member(k.o.Name)
-	if l.begun || !ok || !x.Leaving || x.RaftID() != k.identity.RaftID() || k.stopServing == nil {
+	if l.started || !ok || !x.Leaving || x.RaftID() != k.identity.RaftID() || k.stopServing == nil {
 		return
 	}
-	l.begun = true
+	l.started = true
 	k.o.Log.Info("this node is being removed from the cluster and has stopped accepting mail")
 	l.running.Go(func() {
 		if err := k.stopServing(ctx); err != nil {

@@ -23,7 +23,7 @@ type mapSnapshot struct {
 // mapCache holds the newest cluster map that this node has seen. It is safe for concurrent use.
 type mapCache struct {
 	current atomic.Pointer[mapSnapshot]
-	news    chan struct{} // holds a value after the map has changed
+	updated chan struct{} // holds a value after the map has changed
 	// membershipChanged is set once the cache has held a map whose members are not the initial ones.
 	membershipChanged atomic.Bool
 
@@ -33,60 +33,60 @@ type mapCache struct {
 
 // newMapCache returns a cache that holds m.
 func newMapCache(m control.Map) *mapCache {
-	a := &mapCache{news: make(chan struct{}, 1), changed: make(chan struct{})}
+	a := &mapCache{updated: make(chan struct{}, 1), changed: make(chan struct{})}
 	a.set(m)
 	return a
 }
 
 // Now returns the newest cluster map.
-func (a *mapCache) Now() *mapSnapshot { return a.current.Load() }
+func (mc *mapCache) Now() *mapSnapshot { return mc.current.Load() }
 
 // MembershipChanged reports whether the cache has ever held a map whose members are not the initial ones.
-func (a *mapCache) MembershipChanged() bool { return a.membershipChanged.Load() }
+func (mc *mapCache) MembershipChanged() bool { return mc.membershipChanged.Load() }
 
 // News returns a channel that delivers one value if the map has changed since the previous receive. It
 // supports only one receiver.
-func (a *mapCache) News() <-chan struct{} { return a.news }
+func (mc *mapCache) News() <-chan struct{} { return mc.updated }
 
 // Changed returns a channel that is closed at the next change of the map.
-func (a *mapCache) Changed() <-chan struct{} {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.changed
+func (mc *mapCache) Changed() <-chan struct{} {
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
+	return mc.changed
 }
 
 // Begin installs an initial map of version 0, unless the cache already has a map.
-func (a *mapCache) Begin(m control.Map) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if now := a.Now(); now.Version == 0 && len(now.Members) == 0 {
-		a.set(m)
+func (mc *mapCache) Begin(m control.Map) {
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
+	if now := mc.Now(); now.Version == 0 && len(now.Members) == 0 {
+		mc.set(m)
 	}
 }
 
 // Offer installs m if it is newer than the cached map.
-func (a *mapCache) Offer(m control.Map) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if m.Version > a.Now().Version {
-		a.set(m)
+func (mc *mapCache) Offer(m control.Map) {
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
+	if m.Version > mc.Now().Version {
+		mc.set(m)
 	}
 }
 
 // set installs m and notifies all listeners.
-func (a *mapCache) set(m control.Map) {
+func (mc *mapCache) set(m control.Map) {
 	c := &mapSnapshot{Map: m, Lead: m.Leads(), received: time.Now()}
 	for _, s := range m.Shards {
 		c.IDs = append(c.IDs, s.ID)
 	}
 	if len(m.Members) != len(m.Control.Founders) || slices.ContainsFunc(m.Control.Founders, func(id string) bool { return !m.Current(id) }) {
-		a.membershipChanged.Store(true)
+		mc.membershipChanged.Store(true)
 	}
-	a.current.Store(c)
-	close(a.changed)
-	a.changed = make(chan struct{})
+	mc.current.Store(c)
+	close(mc.changed)
+	mc.changed = make(chan struct{})
 	select {
-	case a.news <- struct{}{}:
+	case mc.updated <- struct{}{}:
 	default:
 	}
 }

@@ -33,7 +33,7 @@ func (n *Node) followMapLoop(ctx context.Context) {
 		Node:      n,
 		current:   &mapSnapshot{},
 		stored:    n.Map(),
-		replicas:  n.newReplicaKeeper(),
+		replicas:  n.newReplicaManager(),
 		announcer: n.controller.NewAnnouncer(n.member),
 	}
 	defer k.announcer.Wait()
@@ -62,47 +62,47 @@ func (n *Node) followMapLoop(ctx context.Context) {
 }
 
 // applyMap stores a new cluster map on disk and acts on it. It returns false if the node must stop.
-func (k *mapFollower) applyMap(c *mapSnapshot) bool {
-	old := k.current
-	k.current = c
+func (f *mapFollower) applyMap(c *mapSnapshot) bool {
+	old := f.current
+	f.current = c
 	var err error
-	current := c.Current(k.identity.RaftID())
-	if current || c.Version > 0 && k.identity.Admitted() {
-		err = errors.Join(k.identity.NoteDepartures(k.stored.Departed(c.Map)), k.identity.KeepMap(c.Encode()))
-		k.stored = c.Map
+	current := c.Current(f.identity.RaftID())
+	if current || c.Version > 0 && f.identity.Admitted() {
+		err = errors.Join(f.identity.NoteDepartures(f.stored.Departed(c.Map)), f.identity.KeepMap(c.Encode()))
+		f.stored = c.Map
 	}
 	if current {
-		err = errors.Join(err, k.identity.Admit())
+		err = errors.Join(err, f.identity.Admit())
 	}
 	if err != nil {
-		k.fatal(err)
+		f.fatal(err)
 		return false
 	}
-	if !current && c.Version > 0 && k.identity.Admitted() {
-		x, _ := c.Member(k.o.Name)
-		k.shutDownAsRemoved(x.Incarnation)
+	if !current && c.Version > 0 && f.identity.Admitted() {
+		x, _ := c.Member(f.o.Name)
+		f.shutDownAsRemoved(x.Incarnation)
 		return false
 	}
-	if err := k.checkFormatVersion(c.Map); err != nil {
-		k.shutDown(err)
+	if err := f.checkFormatVersion(c.Map); err != nil {
+		f.shutDown(err)
 		return false
 	}
-	if err := localOf(k.Node).store.Raise(c.Level); err != nil {
+	if err := localOf(f.Node).store.Raise(c.Level); err != nil {
 		return false // the store has reported the error
 	}
-	k.addresses.Turn(old.Map, c.Map, time.Now())
+	f.addresses.Turn(old.Map, c.Map, time.Now())
 	return true
 }
 
 // updateAddresses passes the current members and their addresses to the port and the peer monitor.
-func (k *mapFollower) updateAddresses(c *mapSnapshot) {
-	all, changed := k.addresses.Addresses(c.Map, time.Now())
-	if !changed && k.published == c {
+func (f *mapFollower) updateAddresses(c *mapSnapshot) {
+	all, changed := f.addresses.Addresses(c.Map, time.Now())
+	if !changed && f.published == c {
 		return
 	}
-	k.published = c
-	k.port.SetMembers(all)
-	k.peers.Set(slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return name == k.o.Name }))
+	f.published = c
+	f.port.SetMembers(all)
+	f.peers.Set(slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return name == f.o.Name }))
 }
 
 // isResponsive reports whether the member has responded to a recent ping.
@@ -113,12 +113,12 @@ func (n *Node) isResponsive(name string) bool {
 
 // adoptOldCluster creates the first cluster map for a cluster created by a version that had none. In those
 // versions every member replicated every shard, so all members derive the same map from their own replicas.
-func (k *mapFollower) adoptOldCluster(c *mapSnapshot) {
-	held := slices.DeleteFunc(k.identity.Replicas(), func(shard ShardID) bool { return shard == 0 })
-	if len(c.Members) > 0 || len(held) == 0 || !k.identity.Old() {
+func (f *mapFollower) adoptOldCluster(c *mapSnapshot) {
+	held := slices.DeleteFunc(f.identity.Replicas(), func(shard ShardID) bool { return shard == 0 })
+	if len(c.Members) > 0 || len(held) == 0 || !f.identity.Old() {
 		return
 	}
-	r, open := localOf(k.Node).replicas.Get(held[0])
+	r, open := localOf(f.Node).replicas.Get(held[0])
 	if !open {
 		return
 	}
@@ -126,19 +126,19 @@ func (k *mapFollower) adoptOldCluster(c *mapSnapshot) {
 	servers, _, _ := r.Configuration()
 	for _, s := range servers {
 		name, incarnation, _ := strings.Cut(string(s.ID), "/")
-		members = append(members, control.Member{Name: name, Incarnation: incarnation, Address: k.o.Members[name]})
+		members = append(members, control.Member{Name: name, Incarnation: incarnation, Address: f.o.Members[name]})
 	}
 	if len(members) == 0 {
 		return
 	}
-	m := control.Found(members, k.o.Replication, len(held))
-	m.WantShards = k.o.Shards
-	m.Level = min(1, k.o.Level) // the format that those versions wrote
-	if err := k.identity.KeepMap(m.Encode()); err != nil {
-		k.fatal(err)
+	m := control.Found(members, f.o.Replication, len(held))
+	m.WantShards = f.o.Shards
+	m.Level = min(1, f.o.Level) // the format that those versions wrote
+	if err := f.identity.KeepMap(m.Encode()); err != nil {
+		f.fatal(err)
 		return
 	}
-	k.clusterMap.Begin(m)
+	f.clusterMap.Begin(m)
 }
 
 // member returns this node's entry for the cluster map.

@@ -25,11 +25,11 @@ func (n *Node) Remove(ctx context.Context, name string, force bool) error {
 	return n.controller.Order(ctx, controller.Order{Act: controller.Remove, Name: name, Force: force})
 }
 
-// NewToken creates a join token that admits one node and expires after life.
-func (n *Node) NewToken(ctx context.Context, life time.Duration) (secret []byte, err error) {
+// NewToken creates a join token that admits one node and expires after lifetime.
+func (n *Node) NewToken(ctx context.Context, lifetime time.Duration) (secret []byte, err error) {
 	secret = make([]byte, 16)
 	_, _ = rand.Read(secret)
-	return secret, n.controller.Order(ctx, controller.Order{Act: controller.Token, Secret: secret, Expires: n.Now().Add(life).UTC()})
+	return secret, n.controller.Order(ctx, controller.Order{Act: controller.Token, Secret: secret, Expires: n.Now().Add(lifetime).UTC()})
 }
 
 // RedeemToken atomically consumes a join token and adds a member as Join does. It returns ErrToken if the

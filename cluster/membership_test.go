@@ -59,7 +59,7 @@ func (w *world) remove(name string, force bool) {
 	}
 	w.within(5*time.Minute, name+" has left", func() bool {
 		for _, other := range w.running() {
-			if _, there := w.node(other).Map().Member(name); there && other != name {
+			if _, isMember := w.node(other).Map().Member(name); isMember && other != name {
 				return false
 			}
 		}
@@ -227,15 +227,15 @@ func TestGrowAndShrink(t *testing.T) {
 		}
 		w.awaitPlacement(5, 3)
 		w.within(2*time.Minute, "replicas and leads are even", func() bool {
-			replicas, leads := map[string]int{}, map[string]int{}
+			replicas, leaderships := map[string]int{}, map[string]int{}
 			for _, s := range w.node("n1").Status() {
-				leads[s.Leader]++
+				leaderships[s.Leader]++
 				for _, r := range s.Replicas {
 					replicas[r.Node]++
 				}
 			}
 			for _, name := range w.names {
-				if replicas[name] != 3 || leads[name] != 1 {
+				if replicas[name] != 3 || leaderships[name] != 1 {
 					return false
 				}
 			}
@@ -258,10 +258,10 @@ func TestGrowAndShrink(t *testing.T) {
 // then.
 func TestLeavingMemberClosesSessionsFirst(t *testing.T) {
 	inWorld(t, 4, 1, func(w *world) {
-		begun, sessions := make(chan struct{}), make(chan struct{})
+		started, sessions := make(chan struct{}), make(chan struct{})
 		w.stop("n4")
 		w.depart = func(context.Context) error {
-			close(begun)
+			close(started)
 			<-sessions
 			return nil
 		}
@@ -271,9 +271,9 @@ func TestLeavingMemberClosesSessionsFirst(t *testing.T) {
 		if err := w.node("n1").Remove(w.t.Context(), "n4", false); err != nil {
 			w.t.Fatal(err)
 		}
-		<-begun
+		<-started
 		time.Sleep(time.Minute)
-		if _, there := w.node("n1").Map().Member("n4"); !there {
+		if _, isMember := w.node("n1").Map().Member("n4"); !isMember {
 			w.t.Error("n4 was dropped while it had sessions")
 		}
 		close(sessions)

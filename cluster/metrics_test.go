@@ -23,7 +23,7 @@ func TestStorageMetricsExistWhileNodeRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	node.Host(func(cluster.ShardID) cluster.Machine { return &register{} })
-	told := func() bool {
+	reported := func() bool {
 		var all metricdata.ResourceMetrics
 		if err := reader.Collect(context.Background(), &all); err != nil {
 			t.Fatal(err)
@@ -40,11 +40,11 @@ func TestStorageMetricsExistWhileNodeRuns(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() { done <- node.Run(ctx) }()
-	for !told() && t.Context().Err() == nil {
+	for !reported() && t.Context().Err() == nil {
 	}
 	cancel()
 	<-done
-	if told() {
+	if reported() {
 		t.Error("the storage gauges are still exported after Run has returned")
 	}
 	if err := node.Close(); err != nil {

@@ -28,20 +28,20 @@ import (
 
 // Node is one member of the cluster. Its methods are safe for concurrent use unless documented otherwise.
 type Node struct {
-	o          Options
-	identity   *identity.Identity
-	boot       uint64
-	local      any // always a *local; see that type
-	port       *wire.Port
-	clusterMap *mapCache
-	addresses  *addressBook
-	peers      *peers.Peers
-	controller *controller.Controller
-	digests    *digest.Comparer
-	mover      *lead.Mover
-	disk       *disk.Watch
-	health     health
-	first      firstStart
+	o           Options
+	identity    *identity.Identity
+	boot        uint64
+	local       any // always a *local; see that type
+	port        *wire.Port
+	clusterMap  *mapCache
+	addresses   *addressBook
+	peers       *peers.Peers
+	controller  *controller.Controller
+	digests     *digest.Comparer
+	leaderMover *lead.Mover
+	disk        *disk.Watch
+	health      health
+	first       firstStart
 	serving
 	hosted
 }
@@ -76,16 +76,16 @@ type hosted struct {
 // Format versions that change how nodes store or exchange data. Until the cluster reaches one, its nodes can
 // be downgraded to a version without that feature.
 const (
-	// valueSeparationLevel is the first format version that stores large values in separate files.
-	valueSeparationLevel = 4
-	// framedLevel is the first format version that sends AppendEntries in our own framing.
-	framedLevel = 5
-	// adaptiveTimeoutLevel is the first format version in which a leader may request a longer heartbeat
+	// valueSeparationVersion is the first format version that stores large values in separate files.
+	valueSeparationVersion = 4
+	// framedVersion is the first format version that sends AppendEntries in our own framing.
+	framedVersion = 5
+	// adaptiveTimeoutVersion is the first format version in which a leader may request a longer heartbeat
 	// timeout from its followers. An older version would forget its promise after a restart.
-	adaptiveTimeoutLevel = 7
-	// earlyElectionLevel is the first format version in which a leader may be elected while an earlier lease is
+	adaptiveTimeoutVersion = 7
+	// earlyElectionVersion is the first format version in which a leader may be elected while an earlier lease is
 	// valid. An older version would not wait for that lease.
-	earlyElectionLevel = 10
+	earlyElectionVersion = 10
 )
 
 // newNode creates the parts of a node that need no disk access.
@@ -93,7 +93,7 @@ func newNode(o Options) *Node {
 	n := &Node{o: o, hosted: hosted{machines: map[ShardID]Machine{}}}
 	n.local = &local{Node: n, replicas: replicas.NewSet[*replica]()}
 	n.peers = peers.New(n.ping, n.handleReport)
-	n.mover = n.newMover()
+	n.leaderMover = n.newMover()
 	var boot [8]byte
 	_, _ = rand.Read(boot[:])
 	n.boot = binary.BigEndian.Uint64(boot[:]) | 1
@@ -140,7 +140,7 @@ func Open(o Options) (*Node, error) {
 	}
 	localOf(n).store, err = store.Open(store.Options{
 		Dir: o.Dir, FS: o.FS, MemoryBytes: o.MemoryBytes, Ballast: ballastSize(o.FreeDisk), Log: o.Log, Fatal: n.fatal, Synced: n.disk.Synced,
-		Apart: func() bool { return n.clusterMap.Now().Level >= valueSeparationLevel },
+		Apart: func() bool { return n.clusterMap.Now().Level >= valueSeparationVersion },
 		Level: func() int { return n.clusterMap.Now().Level },
 	})
 	if err != nil {
@@ -227,7 +227,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, localOf(n).store.Hurry)()
 	localOf(n).replicas.Start(ctx)
 	var running sync.WaitGroup
-	for _, loop := range []func(context.Context){n.followMapLoop, n.becomeMember, n.peers.Run, n.controller.Run, n.reconcile, n.mover.Run, n.digests.Run, n.watchZones} {
+	for _, loop := range []func(context.Context){n.followMapLoop, n.becomeMember, n.peers.Run, n.controller.Run, n.reconcile, n.leaderMover.Run, n.digests.Run, n.watchZones} {
 		running.Go(func() { loop(ctx) })
 	}
 	running.Go(func() { n.reclaim(ctx) })

@@ -14,7 +14,7 @@ func TestPartitionedNodeNoticesWithinOneSecond(t *testing.T) {
 			w.within(20*time.Second, "n1 leads", func() bool { return w.leader(1) == "n1" })
 			time.Sleep(3 * time.Second)
 			for _, other := range others {
-				w.net.Cut(cut, other)
+				w.net.Partition(cut, other)
 			}
 			for elapsed := 10 * time.Millisecond; elapsed <= 4*time.Second; elapsed += 10 * time.Millisecond {
 				time.Sleep(10 * time.Millisecond)
@@ -48,8 +48,8 @@ func TestRestartedNodeNoticesPartitionWithinOneSecond(t *testing.T) {
 				w.t.Fatal("n3 does not accept mail after its restart")
 			}
 		}
-		w.net.Cut("n3", "n1")
-		w.net.Cut("n3", "n2")
+		w.net.Partition("n3", "n1")
+		w.net.Partition("n3", "n2")
 		time.Sleep(time.Second + 10*time.Millisecond) // packets in flight still arrive
 		if w.node("n3").Accepting(1) == nil {
 			w.t.Error("Accepting() = nil a second after the partition, want an error")

@@ -41,7 +41,7 @@ func (n *Node) nextStep(shard ShardID) reconcile.Step {
 		return reconcile.Step{}
 	}
 	s, ok := c.Shard(r.shard)
-	if _, holds := r.Term(); !holds || !ok || c.Version == 0 || n.mover.Draining() {
+	if _, leading := r.Term(); !leading || !ok || c.Version == 0 || n.leaderMover.Draining() {
 		return reconcile.Step{}
 	}
 	servers, index, settled := r.Configuration()
@@ -54,7 +54,7 @@ func (n *Node) nextStep(shard ShardID) reconcile.Step {
 	}
 	commit := r.Status().Commit
 	// told returns the status that the replica's node last reported, and whether that incarnation is alive.
-	told := func(id string) (peers.Replica, bool) {
+	reportOf := func(id string) (peers.Replica, bool) {
 		name := control.NameOf(id)
 		o, alive := n.peers.Get(name)
 		at := o.Report.Shards[r.shard]
@@ -63,16 +63,16 @@ func (n *Node) nextStep(shard ShardID) reconcile.Step {
 	return reconcile.Next(now, s.Replicas, reconcile.Facts{
 		Self: n.identity.RaftID(),
 		Live: func(id string) bool {
-			at, ok := told(id)
+			at, ok := reportOf(id)
 			return ok && !at.Stopped
 		},
 		Lost: func(id string) bool {
-			at, ok := told(id)
+			at, ok := reportOf(id)
 			return ok && at.Lost
 		},
 		Witness: func(id string) bool { return n.isWitness(shard, control.NameOf(id)) },
 		CaughtUp: func(id string) bool {
-			at, ok := told(id)
+			at, ok := reportOf(id)
 			// A report from before the replica received this configuration may describe a replica that has
 			// since been deleted.
 			return ok && !at.Stopped && !at.Blank && at.Applied >= index && at.Applied+maxPromotionLag >= commit
@@ -95,7 +95,7 @@ func (n *Node) executeStep(ctx context.Context, shard ShardID, step reconcile.St
 	case reconcile.Remove:
 		return r.RemoveServer(ctx, id)
 	case reconcile.Transfer:
-		return n.mover.Move(ctx, r.shard, nameOf(id))
+		return n.leaderMover.Move(ctx, r.shard, nameOf(id))
 	}
 	return fmt.Errorf("internal error: cannot add or remove a replica: unknown action %d", step.Action)
 }
@@ -123,7 +123,7 @@ func (n *local) replicaReport(r *replica, c *mapSnapshot) peers.Replica {
 	if m, ok := r.machine.(Checksummer); ok && s.Leads {
 		at.Checksum = m.Checksum()
 	}
-	if _, holds := r.Term(); !holds {
+	if _, leading := r.Term(); !leading {
 		return at
 	}
 	servers, _, settled := r.Configuration()
@@ -140,7 +140,7 @@ func (n *local) replicaReport(r *replica, c *mapSnapshot) peers.Replica {
 		v := r.View()
 		at.Office.Empty = e.Empty(v)
 		v.Close()
-		if _, still := r.Term(); ended && still && at.Office.Empty {
+		if _, stillLeading := r.Term(); ended && stillLeading && at.Office.Empty {
 			at.Office.Ended = shard.Sealed
 		}
 	}
@@ -152,8 +152,8 @@ func (n *local) replicaReport(r *replica, c *mapSnapshot) peers.Replica {
 func (n *Node) allSealed(o *peers.Office, s control.Shard) bool {
 	for _, id := range slices.Concat(o.Voters, o.Others, s.Replicas) {
 		name := control.NameOf(id)
-		said, alive := n.peers.Get(name)
-		if id != n.identity.RaftID() && (!alive || id != name+"/"+said.Report.Incarnation || said.Report.Shards[s.ID].Sealed != s.Sealed) {
+		report, alive := n.peers.Get(name)
+		if id != n.identity.RaftID() && (!alive || id != name+"/"+report.Report.Incarnation || report.Report.Shards[s.ID].Sealed != s.Sealed) {
 			return false
 		}
 	}

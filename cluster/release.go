@@ -43,6 +43,6 @@ func (n *Node) serveReleased(_ context.Context, r replicas.Request) (bool, error
 	}
 	servers, _, settled := h.Configuration()
 	has := slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.ID) == r.ID })
-	_, still := h.Term()
-	return settled && still && !has, nil
+	_, stillLeading := h.Term()
+	return settled && stillLeading && !has, nil
 }

@@ -58,10 +58,10 @@ func TestAWipedNodeRejoins(t *testing.T) {
 		})
 		reg := w.nodes["n3"].regs[1]
 		reg.mu.Lock()
-		folded := reg.applied
+		applied := reg.applied
 		reg.mu.Unlock()
-		if folded >= 60 {
-			w.t.Errorf("n3 applied %d entries, want fewer than 60 because of a snapshot", folded)
+		if applied >= 60 {
+			w.t.Errorf("n3 applied %d entries, want fewer than 60 because of a snapshot", applied)
 		}
 		w.equal(1, "n1", "n2", "n3")
 		w.stop("n3")

@@ -34,7 +34,7 @@ func (r *replica) Shard() uint16 { return r.shard }
 func (r *replica) Sealed() uint64 { return r.sealed }
 
 // Stopped implements replicas.Replica.
-func (r *replica) Stopped() (poison uint64, why error) { return r.Status().Poison, r.Err() }
+func (r *replica) Stopped() (poison uint64, reason error) { return r.Status().Poison, r.Err() }
 
 // openGroup opens a replica that the cluster map assigns to this node.
 func (n *local) openGroup(s control.Shard) error {
@@ -103,13 +103,13 @@ func (n *local) addReplica(spec group.Options, sealed uint64) error {
 }
 
 // asDiverged returns an error with the text of why that matches group.ErrDiverged.
-func asDiverged(why error) error { return fmt.Errorf("%w%.0w", why, group.ErrDiverged) }
+func asDiverged(reason error) error { return fmt.Errorf("%w%.0w", reason, group.ErrDiverged) }
 
 // recordDisqualified durably records that a replica must not start again. One that has diverged keeps its data
 // for the operator, and one that was only rolled back is rebuilt.
-func (n *Node) recordDisqualified(shard ShardID, why error) {
+func (n *Node) recordDisqualified(shard ShardID, reason error) {
 	stage := identity.Damaged
-	if errors.Is(why, group.ErrDiverged) {
+	if errors.Is(reason, group.ErrDiverged) {
 		stage = identity.Wrong
 	}
 	if err := n.identity.Set(stage, shard); err != nil {
@@ -146,8 +146,8 @@ func (l localReplicas) Drop(shard uint16) error {
 	return localOf(l.node).store.Drop(shard)
 }
 
-// newReplicaKeeper creates the manager that opens, closes and deletes replicas while the node runs.
-func (n *Node) newReplicaKeeper() *replicas.Keeper {
+// newReplicaManager creates the manager that opens, closes and deletes replicas while the node runs.
+func (n *Node) newReplicaManager() *replicas.Keeper {
 	return replicas.NewKeeper(replicas.Options{
 		Self: n.identity.RaftID(), Identity: n.identity, Node: localReplicas{n}, Released: n.isReleased, Log: n.o.Log,
 		SetAside: func(shard uint16, now time.Time) (string, error) { return localOf(n).store.SetAside(shard, now) },
@@ -163,21 +163,21 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 		Failed:        n.failure,
 		Joining:       func() bool { return n.identity.Stage(shard) == identity.Blank },
 		Joined:        func() error { return n.identity.Set(identity.Held, shard) },
-		Disqualified:  func(why error) { n.recordDisqualified(shard, why) },
+		Disqualified:  func(reason error) { n.recordDisqualified(shard, reason) },
 		Assigned:      func(id raft.ServerID) bool { return n.assigned(shard, id) },
 		Connect:       func(lost func(string)) *wire.Layer { return n.port.Open(shard, lost) },
-		Framed:        func() bool { return n.clusterMap.Now().Level >= framedLevel },
+		Framed:        func() bool { return n.clusterMap.Now().Level >= framedVersion },
 		Peers:         groupPeers{n.Node},
 		Promises:      groupPeers{n.Node}.promises(shard),
-		Early:         func() bool { return n.clusterMap.Now().Level >= earlyElectionLevel },
+		Early:         func() bool { return n.clusterMap.Now().Level >= earlyElectionVersion },
 		Heartbeat:     n.o.Heartbeat,
 		MostHeartbeat: n.o.maxHeartbeat,
-		Patient:       func() bool { return n.clusterMap.Now().Level >= adaptiveTimeoutLevel },
+		Patient:       func() bool { return n.clusterMap.Now().Level >= adaptiveTimeoutVersion },
 		TrailingBytes: n.o.TrailingBytes,
 		SnapshotBytes: n.o.SnapshotBytes,
 		Excused:       n.majorityHasSlowDisks,
 		Applied:       func(peer raft.ServerID) (uint64, bool) { return n.appliedBy(peer, shard) },
-		Passive:       func() bool { return n.mover.Draining() || n.unfitToLead() },
+		Passive:       func() bool { return n.leaderMover.Draining() || n.ineligibleToLead() },
 		Low:           n.lowOnDisk,
 		Rests:         func() bool { return n.pausedForSpace(shard) },
 		Skip:          func(index uint64) bool { return n.clusterMap.Now().Skipped(shard, index) },

@@ -209,14 +209,14 @@ func (w *world) leader(shard cluster.ShardID, except ...string) string {
 }
 
 // within waits until the condition is true, and fails the test after d.
-func (w *world) within(d time.Duration, what string, condition func() bool) {
+func (w *world) within(d time.Duration, reason string, condition func() bool) {
 	w.t.Helper()
 	for end := time.Now().Add(d); ; {
 		if condition() {
 			return
 		}
 		if time.Now().After(end) {
-			w.t.Fatalf("timed out after %s waiting until: %s\n%s", d, what, w.describe())
+			w.t.Fatalf("timed out after %s waiting until: %s\n%s", d, reason, w.describe())
 		}
 		time.Sleep(10 * time.Millisecond)
 	}

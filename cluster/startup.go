@@ -53,17 +53,17 @@ func (n *Node) isCheckingStartup() bool { return !n.first.joins && n.Waiting() !
 
 // checkStartup keeps a member from accepting and delivering mail until startupObstacle finds nothing, or ctx is done.
 func (n *Node) checkStartup(ctx context.Context) {
-	began, moved, log := time.Now(), n.hasMoved(), waitLog{log: n.o.Log}
+	start, moved, log := time.Now(), n.hasMoved(), waitLog{log: n.o.Log}
 	n.queryUnknownSeeds(ctx)
 	for {
-		err := n.startupObstacle(time.Since(began), moved)
+		err := n.startupObstacle(time.Since(start), moved)
 		if err == nil {
 			n.first.waiting.Store(nil)
 			return
 		}
 		n.first.waiting.Store(&err)
 		if err != ErrStarting && n.failure() == nil {
-			log.record(err, time.Since(began))
+			log.record(err, time.Since(start))
 		}
 		select {
 		case <-time.After(startupPollInterval):

@@ -54,15 +54,15 @@ func TestOnlyConstantLossCountsAsLossy(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		sent, again uint32
-		way         time.Duration
+		delay       time.Duration
 		lossy       bool
 	}{
-		{name: "one of a hundred", sent: 1000, again: 10, way: 50 * time.Millisecond, lossy: true},
-		{name: "a few at first", sent: 50, again: 3, way: 50 * time.Millisecond},
-		{name: "one of a thousand", sent: 100_000, again: 100, way: 50 * time.Millisecond},
-		{name: "nearby", sent: 1000, again: 10, way: 100 * time.Microsecond},
+		{name: "one of a hundred", sent: 1000, again: 10, delay: 50 * time.Millisecond, lossy: true},
+		{name: "a few at first", sent: 50, again: 3, delay: 50 * time.Millisecond},
+		{name: "one of a thousand", sent: 100_000, again: 100, delay: 50 * time.Millisecond},
+		{name: "nearby", sent: 1000, again: 10, delay: 100 * time.Microsecond},
 	} {
-		i := &unix.TCPInfo{Data_segs_out: c.sent, Total_retrans: c.again, Min_rtt: uint32(c.way.Microseconds())}
+		i := &unix.TCPInfo{Data_segs_out: c.sent, Total_retrans: c.again, Min_rtt: uint32(c.delay.Microseconds())}
 		if got := isLossy(i); got != c.lossy {
 			t.Errorf("%s: isLossy() = %v, want %v", c.name, got, c.lossy)
 		}

@@ -67,10 +67,10 @@ func TestWitnessNeverServesItsEmptyState(t *testing.T) {
 			w.put(1, fmt.Sprintf("k%d=%s", i, fill))
 		}
 		time.Sleep(5 * time.Second)
-		lacking := func() bool {
+		missing := func() bool {
 			return slices.ContainsFunc(w.node(first).Nodes(), func(x cluster.NodeStatus) bool { return x.Name == "w" && slices.Contains(x.Lacking, other) })
 		}
-		if !lacking() {
+		if !missing() {
 			w.t.Errorf("the witness does not list %s as lacking entries: Nodes() = %+v", other, w.node(first).Nodes())
 		}
 		w.kill(first)
@@ -86,7 +86,7 @@ func TestWitnessNeverServesItsEmptyState(t *testing.T) {
 			_, last := w.get(other, 1, "k199")
 			return old && last
 		})
-		w.within(time.Minute, "the witness has what all need", func() bool { return !lacking() })
+		w.within(time.Minute, "the witness has what all need", func() bool { return !missing() })
 		w.equal(1, "n1", "n2")
 	})
 }

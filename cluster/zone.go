@@ -1,16 +1,16 @@
 package cluster
 
-// zonedLevel is the first format version that supports the messages that reduce traffic between zones.
-const zonedLevel = 7
+// zonedVersion is the first format version that supports the messages that reduce traffic between zones.
+const zonedVersion = 7
 
 // otherZone returns the member's zone if both nodes have zones, they differ, and the format version supports
 // zones. Otherwise it returns "".
 func (n *Node) otherZone(member string) string {
 	m := n.clusterMap.Now()
-	here, _ := m.Member(n.o.Name)
-	there, _ := m.Member(member)
-	if m.Level < zonedLevel || here.Zone == "" || here.Zone == there.Zone {
+	self, _ := m.Member(n.o.Name)
+	remote, _ := m.Member(member)
+	if m.Level < zonedVersion || self.Zone == "" || self.Zone == remote.Zone {
 		return ""
 	}
-	return there.Zone
+	return remote.Zone
 }

@@ -55,27 +55,27 @@ func TestEntriesGoToEachZoneOnce(t *testing.T) {
 		time.Sleep(20 * time.Second) // until leadership is stable and latencies are measured
 		const size, count = 50_000, 20
 		leader := w.leader(1)
-		here := zones[leader[1]-'1']
+		leaderZone := zones[leader[1]-'1']
 		mu.Lock()
 		clear(sent)
 		mu.Unlock()
 		value := noise(size)
 		for i := range count {
-			began := time.Now()
+			start := time.Now()
 			w.put(1, fmt.Sprintf("k%d=%s", i, value))
-			if took := time.Since(began); took > 35*time.Millisecond {
-				t.Errorf("a commit took %v over a round trip of 20ms, want at most 35ms", took)
+			if elapsed := time.Since(start); elapsed > 35*time.Millisecond {
+				t.Errorf("a commit took %v over a round trip of 20ms, want at most 35ms", elapsed)
 			}
 		}
 		time.Sleep(time.Second)
 		mu.Lock()
-		for way, n := range sent {
-			if share := float64(n) / size / count; strings.HasPrefix(way, here) && share > 0.9 || !strings.HasPrefix(way, here) && share > 0.1 {
-				t.Errorf("zone %s sent zone %s %.2f bytes per entry byte, want at most 0.9 from the leader's zone and 0.1 otherwise", way[:1], way[1:], share)
+		for link, n := range sent {
+			if share := float64(n) / size / count; strings.HasPrefix(link, leaderZone) && share > 0.9 || !strings.HasPrefix(link, leaderZone) && share > 0.1 {
+				t.Errorf("zone %s sent zone %s %.2f bytes per entry byte, want at most 0.9 from the leader's zone and 0.1 otherwise", link[:1], link[1:], share)
 			}
 		}
 		mu.Unlock()
-		other := slices.IndexFunc(zones, func(z string) bool { return z != here && z != "c" })
+		other := slices.IndexFunc(zones, func(z string) bool { return z != leaderZone && z != "c" })
 		for _, dies := range w.names[other : other+2] {
 			w.kill(dies)
 			w.put(1, dies+"="+value)

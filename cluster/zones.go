@@ -76,16 +76,16 @@ func (n *Node) checkSecondZone(shard ShardID) error {
 	if !n.o.AcrossZones {
 		return nil
 	}
-	alone := false
+	oneZone := false
 	if n.Leader(shard) == n.o.Name {
-		alone = n.OneZone(shard)
+		oneZone = n.OneZone(shard)
 	} else if _, at := n.peers.Leader(shard); at.Office != nil {
-		alone = at.Office.OneZone
+		oneZone = at.Office.OneZone
 	}
 	switch {
-	case !alone:
+	case !oneZone:
 		return nil
-	case n.clusterMap.Now().Level < zonedLevel:
+	case n.clusterMap.Now().Level < zonedVersion:
 		return fmt.Errorf("shard %d: %w; the nodes' zones are unknown until you run 'quorumta cluster upgrade finish'", shard, ErrOneZone)
 	}
 	return fmt.Errorf("shard %d: %w", shard, ErrOneZone)
@@ -102,7 +102,7 @@ func (n *Node) watchZones(ctx context.Context) {
 	if err != nil {
 		n.o.Log.Warn("failed to register a metric", "err", err)
 	}
-	alone := map[ShardID]bool{}
+	oneZone := map[ShardID]bool{}
 	tick := time.NewTicker(followInterval)
 	defer tick.Stop()
 	for {
@@ -113,12 +113,12 @@ func (n *Node) watchZones(ctx context.Context) {
 				count++
 			}
 			switch {
-			case is && !alone[r.shard]:
+			case is && !oneZone[r.shard]:
 				n.o.Log.Warn("the shard is not accepting mail: no replica in another zone is up to date", "shard", r.shard, "zone", n.o.Zone)
-			case !is && alone[r.shard] && r.Status().Leads:
+			case !is && oneZone[r.shard] && r.Status().Leads:
 				n.o.Log.Info("the shard is accepting mail again: a second zone is available", "shard", r.shard)
 			}
-			alone[r.shard] = is
+			oneZone[r.shard] = is
 		}
 		if gauge != nil {
 			gauge.Record(ctx, int64(count))

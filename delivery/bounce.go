@@ -23,19 +23,19 @@ const (
 // ErrElsewhere means that this node does not lead the message's shard or may not deliver at the moment.
 var ErrElsewhere = errors.New("another node is the shard's leader")
 
-// bounceRefusal is a queue.ErrRefused that says why a message cannot be bounced.
-type bounceRefusal struct {
+// bounceError is a queue.ErrRefused that says why a message cannot be bounced.
+type bounceError struct {
 	id     mail.MessageID
 	reason string
 }
 
 // Error implements error.
-func (e *bounceRefusal) Error() string {
+func (e *bounceError) Error() string {
 	return fmt.Sprintf("cannot bounce message %s: %s", e.id, e.reason)
 }
 
 // Unwrap returns queue.ErrRefused.
-func (e *bounceRefusal) Unwrap() error { return queue.ErrRefused }
+func (e *bounceError) Unwrap() error { return queue.ErrRefused }
 
 // Bounce returns a message to its sender at an operator's request. It holds the message so that no new attempt
 // starts, then completes it and queues the required DSNs.
@@ -43,7 +43,7 @@ func (e *bounceRefusal) Unwrap() error { return queue.ErrRefused }
 // It returns ErrElsewhere, queue.ErrNotFound if the message is not queued, or an error of queue.Bounce. It
 // returns queue.ErrRefused if the message has no sender, needs too many DSNs or stays in flight for too long;
 // in the last two cases the message remains held.
-func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why string) error {
+func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, cause string) error {
 	q, m := d.findMessage(id)
 	switch {
 	case q == nil:
@@ -51,7 +51,7 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why strin
 	case m == nil:
 		return fmt.Errorf("%w in the queue: %s", queue.ErrNotFound, id)
 	case m.Accepted.Envelope.From.IsNull():
-		return &bounceRefusal{id, "it has no sender to bounce to; use quorumta queue remove instead"}
+		return &bounceError{id, "it has no sender to bounce to; use quorumta queue remove instead"}
 	}
 	if err := d.o.Queue.Operate(ctx, queue.ActHold, id, by, "about to be bounced"); err != nil {
 		return err
@@ -61,18 +61,18 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why strin
 		return err
 	}
 	a := d.workers.NewAttempt(q, m, nil)
-	reports, err := d.rules.Load().outcomes().Bounce(&a.Attempt, why, d.o.Limits.Recipients, q.Now())
+	reports, err := d.rules.Load().outcomes().Bounce(&a.Attempt, cause, d.o.Limits.Recipients, q.Now())
 	switch {
 	case err != nil:
 		return err
 	case len(reports) > maxBounces:
-		return &bounceRefusal{id, "it has too many recipients; use quorumta queue remove and notify the sender yourself"}
+		return &bounceError{id, "it has too many recipients; use quorumta queue remove and notify the sender yourself"}
 	}
-	if err := d.o.Queue.Bounce(ctx, id, reports, by, why); err != nil {
+	if err := d.o.Queue.Bounce(ctx, id, reports, by, cause); err != nil {
 		return err
 	}
 	d.o.Log.InfoContext(ctx, "returned", slog.String("id", string(id)), slog.String("from", m.Accepted.Envelope.From.String()),
-		slog.String("by", by), slog.String("why", why), slog.Int("reports", len(reports)))
+		slog.String("by", by), slog.String("why", cause), slog.Int("reports", len(reports)))
 	return nil
 }
 
@@ -92,7 +92,7 @@ func (d *Deliverer) awaitNoneInFlight(ctx context.Context, q *queue.Leader, id m
 		}
 		select {
 		case <-ctx.Done():
-			return nil, &bounceRefusal{id, "it has a delivery in progress; the message is now held, so run quorumta queue bounce again shortly"}
+			return nil, &bounceError{id, "it has a delivery in progress; the message is now held, so run quorumta queue bounce again shortly"}
 		case <-tick.C:
 		}
 	}

@@ -16,7 +16,7 @@ import (
 func TestBounceIsRefusedDuringDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
-		slow, away, sender := h.remote("slow.example"), h.remote("away.example"), h.remote("sender.example")
+		slow, down, sender := h.remote("slow.example"), h.remote("away.example"), h.remote("sender.example")
 		var hangs atomic.Bool
 		hangs.Store(true)
 		slow.reply = func(line string) string {
@@ -25,7 +25,7 @@ func TestBounceIsRefusedDuringDelivery(t *testing.T) {
 			}
 			return ""
 		}
-		away.reply = always("RCPT", "450 4.2.0 not now")
+		down.reply = always("RCPT", "450 4.2.0 not now")
 		id := h.submit(nil, "1@slow.example", "2@away.example")
 		time.Sleep(10 * time.Second) // virtual time; one recipient is in progress and the other deferred
 		if err := h.delivery.Bounce(t.Context(), id, "op", "stuck"); !errors.Is(err, queue.ErrRefused) || !strings.Contains(err.Error(), "delivery in progress") {

@@ -29,10 +29,10 @@ func deliverBy(left time.Duration, back, trace bool) func(*queue.Submission) {
 }
 
 // checkElapsed checks that the time since began is at least want and at most 11 seconds more.
-func checkElapsed(t *testing.T, what string, began time.Time, want time.Duration) {
+func checkElapsed(t *testing.T, desc string, start time.Time, want time.Duration) {
 	t.Helper()
-	if got := time.Since(began); got < want || got > want+11*time.Second {
-		t.Errorf("%s after %v, want %v", what, got, want)
+	if got := time.Since(start); got < want || got > want+11*time.Second {
+		t.Errorf("%s after %v, want %v", desc, got, want)
 	}
 }
 
@@ -53,7 +53,7 @@ var deadlines = map[string]struct {
 	options func(*Options)
 	wait    func(*testNode, *remote) (free func())
 	// back and told are the expected histories for a 20-minute deadline in by-mode R (return) and N (notify).
-	back, told string
+	back, reported string
 }{
 	"deferred": {
 		wait: func(_ *testNode, a *remote) func() {
@@ -61,16 +61,16 @@ var deadlines = map[string]struct {
 			a.reply = unless(&free, "RCPT", "450 4.2.0 not now")
 			return func() { free.Store(true) }
 		},
-		back: "accepted claimed[0] deferred[0] 450 claimed[0] deferred[0] 450 expired[0] 450",
-		told: "accepted claimed[0] deferred[0] 450 claimed[0] deferred[0] 450 warned[0] claimed[0] deferred[0] 450 claimed[0] deferred[0] 450 claimed[0] delivered[0]",
+		back:     "accepted claimed[0] deferred[0] 450 claimed[0] deferred[0] 450 expired[0] 450",
+		reported: "accepted claimed[0] deferred[0] 450 claimed[0] deferred[0] 450 warned[0] claimed[0] deferred[0] 450 claimed[0] deferred[0] 450 claimed[0] delivered[0]",
 	},
 	"suspended": {
 		wait: func(h *testNode, _ *remote) func() {
 			h.suspend(suspension.OfDomain, "a.example")
 			return func() { h.resume(suspension.OfDomain, "a.example") }
 		},
-		back: "accepted expired[0] 0",
-		told: "accepted warned[0] claimed[0] delivered[0]",
+		back:     "accepted expired[0] 0",
+		reported: "accepted warned[0] claimed[0] delivered[0]",
 	},
 	"behind others": {
 		options: func(o *Options) {
@@ -92,8 +92,8 @@ var deadlines = map[string]struct {
 				})
 			}
 		},
-		back: "accepted expired[0] 0",
-		told: "accepted warned[0] claimed[0] delivered[0]",
+		back:     "accepted expired[0] 0",
+		reported: "accepted warned[0] claimed[0] delivered[0]",
 	},
 }
 
@@ -108,19 +108,19 @@ func TestDeliverByReturnModeBouncesAtDeadline(t *testing.T) {
 				a, sender := h.remote("a.example"), h.remote("sender.example")
 				a.ehlo = []string{"DELIVERBY"}
 				free := c.wait(h, a)
-				began := time.Now()
+				start := time.Now()
 				id := h.submit(deliverBy(20*time.Minute, true, false), "1@a.example")
 				time.Sleep(time.Minute) // of virtual time
-				if why, _ := h.delivery.Explain(id); len(why) != 1 || !why[0].Expires.Round(time.Second).Equal(began.Add(20*time.Minute).Round(time.Second)) {
-					t.Errorf("Explain() = %+v, want expiry after 20 minutes", why)
+				if cause, _ := h.delivery.Explain(id); len(cause) != 1 || !cause[0].Expires.Round(time.Second).Equal(start.Add(20*time.Minute).Round(time.Second)) {
+					t.Errorf("Explain() = %+v, want expiry after 20 minutes", cause)
 				}
 				h.waitFor("the report", func() bool { return len(sender.got()) > 0 })
-				checkElapsed(t, "it is back", began, 20*time.Minute)
+				checkElapsed(t, "it is back", start, 20*time.Minute)
 				if story := h.history(id); story != c.back {
 					t.Errorf("history = %s\nwant %s", story, c.back)
 				}
 				text := sender.got()[0].content
-				for _, want := range []string{"Status: 5.4.7\r\n", "Action: failed\r\n", "Deliver-By-Date: " + began.Add(20*time.Minute).UTC().Format("Mon, 02 Jan 2006 15:04:05 -0700") + "\r\n"} {
+				for _, want := range []string{"Status: 5.4.7\r\n", "Action: failed\r\n", "Deliver-By-Date: " + start.Add(20*time.Minute).UTC().Format("Mon, 02 Jan 2006 15:04:05 -0700") + "\r\n"} {
 					if !strings.Contains(text, want) {
 						t.Errorf("%s is missing from the DSN:\n%s", want, text)
 					}
@@ -142,22 +142,22 @@ func TestDeliverByNotifyModeWarnsAtDeadline(t *testing.T) {
 				a, sender := h.remote("a.example"), h.remote("sender.example")
 				a.ehlo = []string{"DELIVERBY"}
 				free := c.wait(h, a)
-				began := time.Now()
+				start := time.Now()
 				id := h.submit(deliverBy(20*time.Minute, false, false), "1@a.example")
 				time.Sleep(time.Minute) // of virtual time
-				if why, _ := h.delivery.Explain(id); len(why) != 1 || !why[0].Warns.Round(time.Second).Equal(began.Add(20*time.Minute).Round(time.Second)) {
-					t.Errorf("Explain() = %+v, want a warning after 20 minutes", why)
+				if cause, _ := h.delivery.Explain(id); len(cause) != 1 || !cause[0].Warns.Round(time.Second).Equal(start.Add(20*time.Minute).Round(time.Second)) {
+					t.Errorf("Explain() = %+v, want a warning after 20 minutes", cause)
 				}
 				h.waitFor("the report", func() bool { return len(sender.got()) > 0 })
-				checkElapsed(t, "the sender is told", began, 20*time.Minute)
+				checkElapsed(t, "the sender is told", start, 20*time.Minute)
 				if text := sender.got()[0].content; !strings.Contains(text, "Status: 4.4.7\r\n") || !strings.Contains(text, "Action: delayed\r\n") {
 					t.Errorf("want a delay warning with status 4.4.7, got:\n%s", text)
 				}
-				time.Sleep(time.Until(began.Add(36 * time.Minute))) // virtual time; several attempts and sweeps pass
+				time.Sleep(time.Until(start.Add(36 * time.Minute))) // virtual time; several attempts and sweeps pass
 				free()
 				h.waitEmpty()
-				if story := h.history(id); story != c.told {
-					t.Errorf("history = %s\nwant %s", story, c.told)
+				if story := h.history(id); story != c.reported {
+					t.Errorf("history = %s\nwant %s", story, c.reported)
 				}
 				if got := a.got(); !slices.ContainsFunc(got, func(l receivedMessage) bool { return strings.Contains(l.from, " BY=-") }) {
 					t.Errorf("the next hop received %+v, want a negative BY parameter", got)
@@ -201,7 +201,7 @@ func TestDeliverByDependsOnNextHopSupport(t *testing.T) {
 		back, trace bool
 		notify      mail.Notify
 		want, story string // want matches the MAIL command
-		told        bool
+		reported    bool
 	}{
 		{"DELIVERBY", time.Hour, true, false, 0, ` BY=(\d+);R$`, delivered, false},
 		{"DELIVERBY 60", time.Hour, false, false, 0, ` BY=(\d+);N$`, delivered, false},
@@ -248,8 +248,8 @@ func TestDeliverByDependsOnNextHopSupport(t *testing.T) {
 				}
 			}
 			reports := sender.got()
-			if told := len(reports) == 1 && strings.Contains(reports[0].content, "Action: relayed"); told != c.told {
-				t.Errorf("%+v: DSNs = %+v, want a relay DSN: %t", c, reports, c.told)
+			if reported := len(reports) == 1 && strings.Contains(reports[0].content, "Action: relayed"); reported != c.reported {
+				t.Errorf("%+v: DSNs = %+v, want a relay DSN: %t", c, reports, c.reported)
 			}
 		})
 	}
@@ -285,14 +285,14 @@ func TestPassedDeadlineDoesNotBlockOtherMail(t *testing.T) {
 			return len(sites) == 1 && !sites[0].Status().Suspended.IsZero()
 		})
 		a.change(func(a *remote) { a.refuse = false })
-		began := time.Now()
+		start := time.Now()
 		h.submit(nil, "2@a.example")
 		h.submit(deliverBy(2*time.Second, false, false), "3@a.example")
 		h.waitFor("both to wait", func() bool { return h.delivery.window.Load().Waiting == 2 })
 		h.submit(nil, "x@slow.example")
 		h.waitFor("one to leave", func() bool { return len(a.got()) > 0 })
-		if took := time.Since(began); took > time.Minute {
-			t.Errorf("the first delivery took %v, want at most a minute", took)
+		if elapsed := time.Since(start); elapsed > time.Minute {
+			t.Errorf("the first delivery took %v, want at most a minute", elapsed)
 		}
 	})
 }

@@ -62,7 +62,7 @@ type Options struct {
 	Sites  site.Options
 	Limits Limits
 	// Reserve is passed to warmup.Options. It is nil on a standalone node.
-	Reserve func(ctx context.Context, key string, most int) bool
+	Reserve func(ctx context.Context, key string, maximum int) bool
 	// May reports whether this node may deliver a shard's mail in a term: its store is healthy and its lease
 	// is valid. It is called often and concurrently. If nil, delivery is always allowed.
 	May func(shard uint16, term uint64) bool
@@ -297,24 +297,24 @@ const recordTimeout = 10 * time.Second
 // exited when it returns. The queue must keep running until then so that outcomes can be committed. Run must
 // be called only once.
 func (d *Deliverer) Run(ctx context.Context) error {
-	var chores sync.WaitGroup
-	choring, stop := context.WithCancel(context.WithoutCancel(ctx))
-	chores.Go(func() { d.dispatch(choring) })
+	var background sync.WaitGroup
+	backgroundCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	background.Go(func() { d.dispatch(backgroundCtx) })
 	if d.o.LoopGuard != nil {
-		chores.Go(func() { d.o.LoopGuard.Run(choring) })
+		background.Go(func() { d.o.LoopGuard.Run(backgroundCtx) })
 	}
-	chores.Go(func() { d.failures.Run(choring) })
-	chores.Go(func() { d.flushRecovered(choring) })
-	chores.Go(func() { d.probeCauses(choring) })
-	chores.Go(func() { d.suspensions.Run(choring) })
-	chores.Go(func() { d.o.Sites.WarmUp.Run(choring) })
+	background.Go(func() { d.failures.Run(backgroundCtx) })
+	background.Go(func() { d.flushRecovered(backgroundCtx) })
+	background.Go(func() { d.probeCauses(backgroundCtx) })
+	background.Go(func() { d.suspensions.Run(backgroundCtx) })
+	background.Go(func() { d.o.Sites.WarmUp.Run(backgroundCtx) })
 	err := d.o.Queue.RunLeaders(ctx, d.serveShard)
 
 	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.o.Limits.Drain)
 	defer cancel()
 	d.Drain(drain)
 	stop()
-	chores.Wait()
+	background.Wait()
 	late := time.AfterFunc(recordTimeout, d.cancelRecords)
 	d.recorders.Wait()
 	d.workers.Close() // the last routing task may have started a worker, which exits at once

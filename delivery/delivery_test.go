@@ -104,23 +104,23 @@ func TestDeferred(t *testing.T) {
 func TestFailingDestinationsDoNotDelayOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) { o.Sites.SMTP.Timeouts.Greeting = 300 * time.Millisecond })
-		dead, silent, alive := h.remote("dead.example"), h.remote("silent.example"), h.remote("alive.example")
-		dead.refuse, silent.silent = true, true
+		dead, unresponsive, alive := h.remote("dead.example"), h.remote("silent.example"), h.remote("alive.example")
+		dead.refuse, unresponsive.silent = true, true
 		for i := range 150 {
 			h.submit(nil, fmt.Sprint(i, "@dead.example"))
 			h.submit(nil, fmt.Sprint(i, "@silent.example"))
 		}
-		began := time.Now()
+		start := time.Now()
 		h.submit(nil, "1@alive.example")
 		h.waitFor("the healthy site has its mail", func() bool { return len(alive.got()) == 1 })
-		if took := time.Since(began); took > time.Second {
-			t.Errorf("delivery to the healthy destination took %v, want at most 1s", took)
+		if elapsed := time.Since(start); elapsed > time.Second {
+			t.Errorf("delivery to the healthy destination took %v, want at most 1s", elapsed)
 		}
 		dead.change(func(r *remote) { r.refuse = false })
-		silent.change(func(r *remote) { r.silent = false })
+		unresponsive.change(func(r *remote) { r.silent = false })
 		h.waitEmpty()
-		if len(dead.got()) != 150 || len(silent.got()) != 150 {
-			t.Errorf("the recovered destinations received %d and %d messages, want 150 each", len(dead.got()), len(silent.got()))
+		if len(dead.got()) != 150 || len(unresponsive.got()) != 150 {
+			t.Errorf("the recovered destinations received %d and %d messages, want 150 each", len(dead.got()), len(unresponsive.got()))
 		}
 	})
 }
@@ -139,10 +139,10 @@ func TestWaitingMailExpires(t *testing.T) {
 		for i := range 30 {
 			ids = append(ids, h.submit(nil, fmt.Sprint(i, "@dead.example")))
 		}
-		began := time.Now()
+		start := time.Now()
 		h.waitEmpty()
-		if took := time.Since(began); took < 2*time.Hour || took > 4*time.Hour {
-			t.Errorf("the queue emptied after %v, want 2 to 4 hours", took)
+		if elapsed := time.Since(start); elapsed < 2*time.Hour || elapsed > 4*time.Hour {
+			t.Errorf("the queue emptied after %v, want 2 to 4 hours", elapsed)
 		}
 		for _, id := range ids {
 			if story := h.history(id); strings.Count(story, "warned") != 1 || !strings.HasSuffix(story, "expired[0] 0") || strings.Contains(story, "claimed") {
@@ -239,11 +239,11 @@ func TestRecipientLimit(t *testing.T) {
 		h := open(t, nil)
 		a := h.remote("a.example")
 		a.ehlo = []string{"PIPELINING", "LIMITS MAILMAX=100 RCPTMAX=2"}
-		began := time.Now()
+		start := time.Now()
 		h.submit(nil, "1@a.example", "2@a.example", "3@a.example", "4@a.example", "5@a.example")
 		h.waitEmpty()
-		if len(a.got()) != 3 || time.Since(began) > 3*time.Second {
-			t.Errorf("%d transactions in %v, want 3 within 3s", len(a.got()), time.Since(began))
+		if len(a.got()) != 3 || time.Since(start) > 3*time.Second {
+			t.Errorf("%d transactions in %v, want 3 within 3s", len(a.got()), time.Since(start))
 		}
 	})
 }
@@ -442,22 +442,22 @@ func TestSetRulesKeepsDeliveriesInProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		old, next := h.remote("old.example"), h.remote("next.example")
-		asked, answer := make(chan struct{}), make(chan struct{})
+		queried, resp := make(chan struct{}), make(chan struct{})
 		old.reply = func(line string) string {
 			if line == "." {
-				close(asked)
-				<-answer
+				close(queried)
+				<-resp
 			}
 			return ""
 		}
 		first := h.submit(nil, "1@old.example")
-		<-asked
+		<-queried
 		h.rules(func(r *Rules) {
 			r.Router = table(t, h.testNet, route.Router{Name: "all", Hosts: [][]string{{"next.example"}}})
 		})
 		second := h.submit(nil, "2@old.example")
 		h.waitFor("the second message goes the new way", func() bool { return len(next.got()) == 1 })
-		close(answer)
+		close(resp)
 		h.waitEmpty()
 		if len(old.got()) != 1 || strings.Contains(h.history(first), "deferred") || !strings.HasSuffix(h.history(second), "delivered[0]") {
 			t.Errorf("histories = %s; %s; want both delivered without deferral", h.history(first), h.history(second))
@@ -471,9 +471,9 @@ func TestDeliveryPausesWhileStoreIsUnhealthy(t *testing.T) {
 	for name, sick := range map[string]time.Duration{"for a moment": 500 * time.Millisecond, "for long": time.Minute} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var well atomic.Bool
-				well.Store(true)
-				h := open(t, func(o *Options) { o.May = func(uint16, uint64) bool { return well.Load() } })
+				var healthy atomic.Bool
+				healthy.Store(true)
+				h := open(t, func(o *Options) { o.May = func(uint16, uint64) bool { return healthy.Load() } })
 				a := h.remote("a.example")
 				reached, goOn := make(chan struct{}), make(chan struct{})
 				var once sync.Once
@@ -486,7 +486,7 @@ func TestDeliveryPausesWhileStoreIsUnhealthy(t *testing.T) {
 				}
 				ids := []mail.MessageID{h.submit(nil, "0@a.example")}
 				<-reached
-				well.Store(false)
+				healthy.Store(false)
 				for i := range 20 {
 					ids = append(ids, h.submit(nil, fmt.Sprint(i+1, "@a.example")))
 				}
@@ -495,11 +495,11 @@ func TestDeliveryPausesWhileStoreIsUnhealthy(t *testing.T) {
 				if n := len(a.got()); n != 0 {
 					t.Errorf("%d messages were delivered while the store was unhealthy, want 0", n)
 				}
-				well.Store(true)
-				began := time.Now()
+				healthy.Store(true)
+				start := time.Now()
 				h.waitFor("all is delivered", func() bool { return len(a.got()) == len(ids) })
-				if took := time.Since(began); took > 3*time.Second {
-					t.Errorf("delivery after recovery took %v, want at most 3s", took)
+				if elapsed := time.Since(start); elapsed > 3*time.Second {
+					t.Errorf("delivery after recovery took %v, want at most 3s", elapsed)
 				}
 				h.waitEmpty()
 				for _, id := range ids {
@@ -527,12 +527,12 @@ func TestBacklogRefillsActiveQueuePromptly(t *testing.T) {
 		for len(a.got()) == 0 {
 			time.Sleep(time.Millisecond)
 		}
-		began := time.Now()
+		start := time.Now()
 		for len(a.got()) < 280 { // the few that were deferred wait for their retry time
 			time.Sleep(time.Millisecond)
 		}
-		if took := time.Since(began); took > 4*time.Second {
-			t.Errorf("the backlog took %v after the destination recovered, want at most 4s", took)
+		if elapsed := time.Since(start); elapsed > 4*time.Second {
+			t.Errorf("the backlog took %v after the destination recovered, want at most 4s", elapsed)
 		}
 		h.waitEmpty()
 	})

@@ -33,13 +33,13 @@ func TestContentIsConvertedForServer(t *testing.T) {
 	long := mimeTop + "\r\n" + strings.Repeat("x", 1500) + "\r\n"
 	for name, c := range map[string]struct {
 		convert egress.Convert
-		takes   bool
+		accepts bool
 		content string
 		want    string // substring of the delivered content
 		story   string // suffix of the history if delivery fails
 	}{
 		"text":           {content: umlaut, want: "quoted-printable\r\n\r\n=C3=BC\r\n"},
-		"taken":          {content: umlaut, takes: true, want: "8bit\r\n\r\nü\r\n"},
+		"taken":          {content: umlaut, accepts: true, want: "8bit\r\n\r\nü\r\n"},
 		"left":           {egress.Convert{EightBit: egress.EightBitLeave}, false, umlaut, "8bit\r\n\r\nü\r\n", ""},
 		"refused":        {egress.Convert{EightBit: egress.EightBitRefuse}, false, umlaut, "", "failed[0] 554"},
 		"signed":         {content: sealed, story: "failed[0] 554"},
@@ -53,7 +53,7 @@ func TestContentIsConvertedForServer(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := openWithEgress(t, &egress.Settings{Convert: c.convert}, nil)
 				a := h.remote("a.example")
-				if a.ehlo = []string{"PIPELINING"}; c.takes {
+				if a.ehlo = []string{"PIPELINING"}; c.accepts {
 					a.ehlo = nil
 				}
 				h.remote("sender.example")

@@ -21,20 +21,20 @@ const maxExpansionBatch = 250
 
 // expansions batches the alias expansions of one message so that they are committed together.
 type expansions struct {
-	d      *Deliverer
-	office *queue.Leader
-	m      *state.Message
-	list   []expanded
-	events []event.Event
-	into   int
-	// again is set if the message should be routed again.
-	again bool
+	d       *Deliverer
+	leader  *queue.Leader
+	m       *state.Message
+	list    []expanded
+	events  []event.Event
+	targets int
+	// reroute is set if the message should be routed again.
+	reroute bool
 }
 
 // expanded is an expanded recipient and the number of recipients that replace it.
 type expanded struct {
 	*sorting.One
-	into int
+	targets int
 }
 
 // expandAll commits the alias expansions of the listed recipients. It reports whether the message should be
@@ -43,64 +43,64 @@ func (d *Deliverer) expandAll(q *queue.Leader, m *state.Message, list []sorting.
 	if len(list) == 0 {
 		return false
 	}
-	book, x := expand.NewBook(m), expansions{d: d, office: q, m: m}
+	tracker, x := expand.NewBook(m), expansions{d: d, leader: q, m: m}
 	for i := range list {
 		e := &list[i]
 		a := d.workers.NewAttempt(q, m, nil)
 		a.Router = e.Decision.Router
 		a.Handling = m.Handling(e.N)
-		facts, err := book.Of(e.N, &e.Decision)
+		events, err := tracker.Of(e.N, &e.Decision)
 		var all []outcome.Facts
 		if err == nil {
-			all, err = d.rules.Load().outcomes().Expand(&a.Attempt, e.N, facts, q.Now())
+			all, err = d.rules.Load().outcomes().Expand(&a.Attempt, e.N, events, q.Now())
 		}
 		if err != nil {
 			d.deferExpansion(a, e, err)
 			continue
 		}
-		book.Take(facts.Parts) // later expansions must see the new recipients
+		tracker.Take(events.Parts) // later expansions must see the new recipients
 		done := true
-		if into := facts.Count(); len(all) == 1 && all[0].Report == nil && into <= maxExpansionBatch {
-			if len(x.list) == maxExpansionBatch || x.into+into > maxExpansionBatch {
+		if into := events.Count(); len(all) == 1 && all[0].Report == nil && into <= maxExpansionBatch {
+			if len(x.list) == maxExpansionBatch || x.targets+into > maxExpansionBatch {
 				done = x.commitBatch()
 			}
-			x.list, x.events, x.into = append(x.list, expanded{e, into}), append(x.events, all[0].Events...), x.into+into
+			x.list, x.events, x.targets = append(x.list, expanded{e, into}), append(x.events, all[0].Events...), x.targets+into
 		} else {
 			done = x.commitBatch() && x.commitSingle(a, expanded{e, into}, all)
 		}
 		if !done {
-			return x.again // another leader is expanding the message, or we are shutting down
+			return x.reroute // another leader is expanding the message, or we are shutting down
 		}
 	}
 	x.commitBatch()
-	return x.again
+	return x.reroute
 }
 
 // commitBatch commits the batched expansions. It returns false if the caller should stop expanding.
-func (x *expansions) commitBatch() bool {
-	if len(x.list) == 0 {
+func (ex *expansions) commitBatch() bool {
+	if len(ex.list) == 0 {
 		return true
 	}
-	list, events := x.list, x.events
-	x.list, x.events, x.into = nil, nil, 0
-	return x.commitPart(x.d.workers.NewAttempt(x.office, x.m, nil), list, outcome.Facts{Events: events}, true)
+	list, events := ex.list, ex.events
+	ex.list, ex.events, ex.targets = nil, nil, 0
+	return ex.commitPart(ex.d.workers.NewAttempt(ex.leader, ex.m, nil), list, outcome.Facts{Events: events}, true)
 }
 
 // commitSingle commits the parts of one expansion. It returns false if the caller should stop expanding.
-func (x *expansions) commitSingle(a *worker.Attempt, e expanded, all []outcome.Facts) bool {
+func (ex *expansions) commitSingle(a *worker.Attempt, e expanded, all []outcome.Facts) bool {
 	for i, part := range all {
-		if !x.commitPart(a, []expanded{e}, part, i == len(all)-1) {
+		if !ex.commitPart(a, []expanded{e}, part, i == len(all)-1) {
 			return false
 		}
 	}
 	return true
 }
 
-// commitPart commits facts for the listed expansions; last marks the part that completes them. It returns
+// commitPart commits events for the listed expansions; last marks the part that completes them. It returns
 // false if the caller should stop expanding.
-func (x *expansions) commitPart(a *worker.Attempt, list []expanded, facts outcome.Facts, last bool) bool {
-	d, id := x.d, x.m.Accepted.ID
-	err := a.Resolve(facts)
+func (ex *expansions) commitPart(a *worker.Attempt, list []expanded, events outcome.Facts, last bool) bool {
+	d, id := ex.d, ex.m.Accepted.ID
+	err := a.Resolve(events)
 	switch {
 	case errors.Is(err, queue.ErrTooNew):
 		for _, e := range list {
@@ -113,28 +113,28 @@ func (x *expansions) commitPart(a *worker.Attempt, list []expanded, facts outcom
 	case !last:
 		return true
 	}
-	x.again = true
-	if phase, open := x.office.Phase(id, list[len(list)-1].N); open && phase != state.Expanded {
+	ex.reroute = true
+	if phase, open := ex.leader.Phase(id, list[len(list)-1].N); open && phase != state.Expanded {
 		return false // an earlier leader committed parts first; the next pass adds the rest
 	}
 	for _, e := range list {
 		d.meters.Settled(d.records, meters.By{Outcome: "expanded"})
 		d.o.Log.LogAttrs(d.records, slog.LevelInfo, "expanded",
 			slog.String("id", string(id)),
-			slog.String("from", x.m.Accepted.Envelope.From.String()),
-			slog.String("to", x.m.Recipients[e.N].Address.String()),
+			slog.String("from", ex.m.Accepted.Envelope.From.String()),
+			slog.String("to", ex.m.Recipients[e.N].Address.String()),
 			slog.String("router", e.Decision.Router),
 			slog.String("found", e.Decision.Reply.Text),
-			slog.Int("into", e.into),
-			slog.Uint64("shard", uint64(x.office.Shard())),
+			slog.Int("into", e.targets),
+			slog.Uint64("shard", uint64(ex.leader.Shard())),
 		)
 	}
 	return true
 }
 
 // deferExpansion defers a recipient whose expansion failed.
-func (d *Deliverer) deferExpansion(a *worker.Attempt, e *sorting.One, why error) {
-	reply := mail.Reply{Code: 451, Enhanced: "4.3.5", Text: why.Error()}
+func (d *Deliverer) deferExpansion(a *worker.Attempt, e *sorting.One, cause error) {
+	reply := mail.Reply{Code: 451, Enhanced: "4.3.5", Text: cause.Error()}
 	a.Record([]outcome.Verdict{{
 		Recipient: e.N, What: outcome.Deferred, Kind: event.ErrorRouting, Reply: reply, Router: e.Decision.Router,
 	}})

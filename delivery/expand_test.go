@@ -106,13 +106,13 @@ func TestLists(t *testing.T) {
 		if l := a.got(); len(l) != 1 || !strings.HasPrefix(l[0].from, "MAIL FROM:<owner@o.example>") || strings.Contains(l[0].from, "ENVID") || strings.Contains(l[0].from, "RET") {
 			t.Errorf("the member received %+v, want the owner as sender and no ENVID or RET", l)
 		}
-		told := owner.got()
+		reported := owner.got()
 		var text string
-		for _, l := range told {
+		for _, l := range reported {
 			text += l.content
 		}
-		if len(told) != 1 || !strings.Contains(text, "bob@b.example") || !strings.Contains(text, "cid@none.example") || strings.Contains(text, "Original-Envelope-Id") {
-			t.Errorf("the owner received %d DSNs, want one for bob and cid without the envelope ID:\n%s", len(told), text)
+		if len(reported) != 1 || !strings.Contains(text, "bob@b.example") || !strings.Contains(text, "cid@none.example") || strings.Contains(text, "Original-Envelope-Id") {
+			t.Errorf("the owner received %d DSNs, want one for bob and cid without the envelope ID:\n%s", len(reported), text)
 		}
 		got := sender.got()
 		if len(got) != 1 || !strings.Contains(got[0].content, "Action: delivered") || !strings.Contains(got[0].content, "list@l.example") || strings.Contains(got[0].content, "bob@") {
@@ -150,7 +150,7 @@ func TestNullErrorsAddressSuppressesDSN(t *testing.T) {
 // The delivering router's errors address determines the reverse-path and the bounce recipient. It overrides
 // that of a list, and an empty one does not fall back to the postmaster.
 func TestDeliveringRouterSetsErrorsAddress(t *testing.T) {
-	for _, c := range []struct{ name, to, from, told string }{
+	for _, c := range []struct{ name, to, from, reported string }{
 		{"named", `"manager@m.example"`, "MAIL FROM:<manager@m.example>", "manager"},
 		{"nobody", `""`, "MAIL FROM:<>", ""},
 	} {
@@ -181,7 +181,7 @@ func TestDeliveringRouterSetsErrorsAddress(t *testing.T) {
 				}
 				for name, r := range others {
 					want := 0
-					if name == c.told {
+					if name == c.reported {
 						want = 1
 					}
 					if got := r.got(); len(got) != want {
@@ -316,9 +316,9 @@ func TestRouterHeaderChangesApplyPerRecipient(t *testing.T) {
 		h.submit(nil, "list@a.example", "bob@a.example")
 		h.waitEmpty()
 		for _, l := range a.got() {
-			said := strings.Contains(l.content, "X-List: list\r\n") && !strings.Contains(l.content, "Subject:")
+			edited := strings.Contains(l.content, "X-List: list\r\n") && !strings.Contains(l.content, "Subject:")
 			plain := !strings.Contains(l.content, "X-List") && strings.Contains(l.content, "Subject:")
-			if len(l.to) != 1 || l.to[0] == "ann@a.example" && !said || l.to[0] == "bob@a.example" && !plain {
+			if len(l.to) != 1 || l.to[0] == "ann@a.example" && !edited || l.to[0] == "bob@a.example" && !plain {
 				t.Errorf("%v received %q, want the list's header changes for ann only", l.to, l.content)
 			}
 		}
@@ -349,19 +349,19 @@ func TestExpansionResumesAfterFailover(t *testing.T) {
 			}
 			return e
 		}
-		say := func(e *event.Expanded) {
+		describe := func(e *event.Expanded) {
 			t.Helper()
 			if err := h.Resolve(t.Context(), queue.Outcome{ID: id, Events: []event.Event{e}}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		say(part(2, 0, 1, 2))
+		describe(part(2, 0, 1, 2))
 		h.waitFor("the first part is delivered", func() bool { return receivers(a) == "m0@a.example m1@a.example m2@a.example other@a.example" })
 		h.rules(func(r *Rules) {
 			r.Router = table(t, h.testNet, alias(t, "list", `"m0@a.example, m1@a.example, m2@a.example, m3@a.example, m4@a.example, other@a.example"`), internet())
 		})
 		h.waitFor("the rest", func() bool { return strings.Contains(receivers(a), "m4@a.example") })
-		say(part(5, 3, 4)) // a late part from the deposed leader
+		describe(part(5, 3, 4)) // a late part from the deposed leader
 		h.waitEmpty()
 		if got := receivers(a); got != "m0@a.example m1@a.example m2@a.example m3@a.example m4@a.example other@a.example" {
 			t.Errorf("delivered to %s, want m0 to m4 and other once each", got)
@@ -392,9 +392,9 @@ func TestJournal(t *testing.T) {
 		if got := receivers(j); got != "journal@j.example" {
 			t.Errorf("the journal received %q, want journal@j.example", got)
 		}
-		told := sender.got()
-		if len(told) != 1 || !strings.Contains(told[0].content, "bob@a.example") || strings.Contains(told[0].content, "journal") {
-			t.Errorf("the sender received %+v, want one DSN that mentions only bob", told)
+		reported := sender.got()
+		if len(reported) != 1 || !strings.Contains(reported[0].content, "bob@a.example") || strings.Contains(reported[0].content, "journal") {
+			t.Errorf("the sender received %+v, want one DSN that mentions only bob", reported)
 		}
 	})
 }

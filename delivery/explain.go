@@ -31,7 +31,7 @@ func (d *Deliverer) Explain(id mail.MessageID) (all []explain.Waiting, ok bool) 
 	c := explain.Case{
 		Message: m, Now: q.Now(), Parked: d.window.Parked(key), Suspensions: d.suspensions, Failures: d.failures.Table,
 		Plan: func(n uint32) retry.Plan { return d.retryPlan(q, m, n) }, Warnings: d.rules.Load().Warnings,
-		Order: d.lookupOrder,
+		Order: d.lookupSuspension,
 	}
 	jobs, routing := d.window.Where(key)
 	for _, j := range jobs {
@@ -72,7 +72,7 @@ func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain
 			if key == "" {
 				return ""
 			}
-			return d.lookupOrder(key).Words(key)
+			return d.lookupSuspension(key).Words(key)
 		}
 		request := recipient.Request(m, n, fields)
 		request.Hosts = d.suspensions.Hosts(m, n)
@@ -105,8 +105,8 @@ func (d *Deliverer) findMessage(id mail.MessageID) (*queue.Leader, *state.Messag
 	return nil, nil
 }
 
-// lookupOrder returns the suspension or routing override stored under key.
-func (d *Deliverer) lookupOrder(key string) explain.Order {
+// lookupSuspension returns the suspension or routing override stored under key.
+func (d *Deliverer) lookupSuspension(key string) explain.Order {
 	n, _ := d.o.Queue.Noted(key)
 	return explain.Order{Value: n.Value, By: n.By, Why: n.Why, Until: n.Until}
 }

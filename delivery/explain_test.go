@@ -23,10 +23,10 @@ func TestExplain(t *testing.T) {
 		dead.refuse = true
 		id := h.submit(nil, "1@grey.example", "1@dead.example", "1@slow.example", "1@alive.example")
 		h.remote("alive.example")
-		began := time.Now()
+		start := time.Now()
 		time.Sleep(2 * time.Second)
 		second := h.submit(nil, "2@dead.example")
-		told := func() map[uint32]explain.Waiting {
+		reported := func() map[uint32]explain.Waiting {
 			all, ok := h.delivery.Explain(id)
 			if !ok {
 				t.Fatal("Explain() does not know the message")
@@ -37,8 +37,8 @@ func TestExplain(t *testing.T) {
 			}
 			return byN
 		}
-		got := told()
-		if w := got[0]; w.For != explain.ForTime || w.Rule != "test" || w.Step != "F 10h 2h" || w.Until.Sub(began).Round(time.Minute) != 2*time.Hour || w.Expires.Sub(began).Round(time.Minute) != 10*time.Hour {
+		got := reported()
+		if w := got[0]; w.For != explain.ForTime || w.Rule != "test" || w.Step != "F 10h 2h" || w.Until.Sub(start).Round(time.Minute) != 2*time.Hour || w.Expires.Sub(start).Round(time.Minute) != 10*time.Hour {
 			t.Errorf("greylisted recipient = %+v, want a 2h wait under rule test that expires after 10h", w)
 		}
 		if w := got[1]; w.For != explain.ForHost || !strings.Contains(w.Why, "dead.example 192.0.2.2:25 has been failing since 2000-01-01T00:00:") || !strings.Contains(w.Why, "connection refused") {
@@ -47,7 +47,7 @@ func TestExplain(t *testing.T) {
 		if w := got[2]; w.For != explain.ForAnswer || w.Rule != "" || !w.Expires.IsZero() {
 			t.Errorf("recipient in progress = %+v, want ForAnswer without rule or expiry", w)
 		}
-		if _, there := got[3]; there && len(h.remote("alive.example").got()) > 0 {
+		if _, present := got[3]; present && len(h.remote("alive.example").got()) > 0 {
 			t.Error("Explain() lists a delivered recipient")
 		}
 		synctest.Wait()
@@ -58,7 +58,7 @@ func TestExplain(t *testing.T) {
 		if err := h.Operate(t.Context(), queue.ActHold, id, "me", "for a look"); err != nil {
 			t.Fatal(err)
 		}
-		if w := told()[0]; w.For != explain.ForRelease || !strings.Contains(w.Why, "for a look") {
+		if w := reported()[0]; w.For != explain.ForRelease || !strings.Contains(w.Why, "for a look") {
 			t.Errorf("held recipient = %+v, want ForRelease with the reason", w)
 		}
 		if _, ok := h.delivery.Explain("00000000000000000000"); ok {

@@ -51,7 +51,7 @@ func (d *Deliverer) splitByHostFailure(q *queue.Leader, m *state.Message, g sort
 // deferIfHostsFailing defers the recipients of g whose hosts are known to be failing, and returns the
 // recipients to try.
 func (p *preparation) deferIfHostsFailing(g sorting.Group) []uint32 {
-	wait, try := p.splitByHostFailure(p.office, p.m, g)
+	wait, try := p.splitByHostFailure(p.leader, p.m, g)
 	if len(wait) > 0 {
 		a := p.newAttempt()
 		a.SetRoute(g.Router, g.Target, &g.Handling)

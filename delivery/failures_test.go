@@ -44,10 +44,10 @@ func TestMailWaitsForABadHost(t *testing.T) {
 			t.Errorf("history = %q, want one deferral without an attempt", story)
 		}
 		dead.change(func(r *remote) { r.refuse = false })
-		began := time.Now()
+		start := time.Now()
 		h.waitEmpty()
-		if took := time.Since(began); took > 31*time.Minute || len(dead.got()) != 51 {
-			t.Errorf("delivered %d messages after %v, want 51 within 31 minutes", len(dead.got()), took)
+		if elapsed := time.Since(start); elapsed > 31*time.Minute || len(dead.got()) != 51 {
+			t.Errorf("delivered %d messages after %v, want 51 within 31 minutes", len(dead.got()), elapsed)
 		}
 		if story := h.history(first); strings.Count(story, "deferred[0]") != 1 {
 			t.Errorf("history = %q, want exactly one deferral", story)
@@ -60,40 +60,40 @@ func TestMailWaitsForABadHost(t *testing.T) {
 func TestRecoveryReportRetriesOnlyThatHost(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
-		book := failures.New(failures.Options{Name: "n1"})
+		tracker := failures.New(failures.Options{Name: "n1"})
 		h := open(t, func(o *Options) {
 			o.Rules.Retry = every(t, 2*time.Hour, 96*time.Hour)
-			o.Failures = book
+			o.Failures = tracker
 		})
-		back, away := h.remote("back.example"), h.remote("away.example")
-		back.refuse, away.refuse = true, true
+		back, down := h.remote("back.example"), h.remote("away.example")
+		back.refuse, down.refuse = true, true
 		h.submit(nil, "1@back.example", "1@away.example")
 		h.submit(nil, "2@back.example")
 		time.Sleep(10 * time.Minute)
 		back.change(func(r *remote) { r.refuse = false })
-		away.change(func(r *remote) { r.refuse = false })
+		down.change(func(r *remote) { r.refuse = false })
 		if len(back.got()) != 0 {
 			t.Fatal("mail was delivered before the recovery was reported")
 		}
 		now := time.Now()
-		reportRecovery(t, book, "back.example")
+		reportRecovery(t, tracker, "back.example")
 		h.waitFor("the mail is there", func() bool { return len(back.got()) == 2 })
-		if took := time.Since(now); took > time.Minute {
-			t.Errorf("delivery took %v, want at most a minute", took)
+		if elapsed := time.Since(now); elapsed > time.Minute {
+			t.Errorf("delivery took %v, want at most a minute", elapsed)
 		}
 		time.Sleep(time.Hour)
-		if len(away.got()) != 0 {
+		if len(down.got()) != 0 {
 			t.Error("mail for another host was retried too")
 		}
 	})
 }
 
 // reportRecovery simulates a report from node n2 that a host has recovered.
-func reportRecovery(t *testing.T, book *failures.Table, host string) {
+func reportRecovery(t *testing.T, tracker *failures.Table, host string) {
 	t.Helper()
 	key := failures.Host(host, "192.0.2.1:25")
 	gone := failures.Entry{Key: key, Gone: true, With: []failures.Key{key}, Failure: failures.Failure{Last: time.Now(), Node: "n2"}}
-	if _, err := book.Hear(t.Context(), failures.Batch{Entries: []failures.Entry{gone}}); err != nil {
+	if _, err := tracker.Hear(t.Context(), failures.Batch{Entries: []failures.Entry{gone}}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -101,10 +101,10 @@ func reportRecovery(t *testing.T, book *failures.Table, host string) {
 // Another node's recovery report ends this node's own backoff for the host.
 func TestRecoveryReportEndsBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		book := failures.New(failures.Options{Name: "n1"})
+		tracker := failures.New(failures.Options{Name: "n1"})
 		h := open(t, func(o *Options) {
 			o.Rules.Retry = every(t, 2*time.Hour, 96*time.Hour)
-			o.Failures = book
+			o.Failures = tracker
 		})
 		back := h.remote("back.example")
 		back.refuse = true
@@ -115,10 +115,10 @@ func TestRecoveryReportEndsBackoff(t *testing.T) {
 		time.Sleep(11 * time.Minute)
 		back.change(func(r *remote) { r.refuse = false })
 		now := time.Now()
-		reportRecovery(t, book, "back.example")
+		reportRecovery(t, tracker, "back.example")
 		h.waitFor("the mail is there", func() bool { return len(back.got()) == many })
-		if took := time.Since(now); took > 10*time.Second {
-			t.Errorf("delivery took %v, want at most 10s", took)
+		if elapsed := time.Since(now); elapsed > 10*time.Second {
+			t.Errorf("delivery took %v, want at most 10s", elapsed)
 		}
 	})
 }
@@ -194,10 +194,10 @@ func TestRetryTimeIsTrackedPerAddress(t *testing.T) {
 func TestExpiringMessageGetsLastAttempt(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
-		book := failures.New(failures.Options{Name: "n1"})
+		tracker := failures.New(failures.Options{Name: "n1"})
 		h := open(t, func(o *Options) {
 			o.Rules.Retry = every(t, time.Hour, 2*time.Hour)
-			o.Failures = book
+			o.Failures = tracker
 		})
 		a := h.remote("a.example")
 		reply := "451 4.3.0 later"
@@ -210,8 +210,8 @@ func TestExpiringMessageGetsLastAttempt(t *testing.T) {
 		id := h.submit(nil, "1@a.example") // starts the message's retry time
 		time.Sleep(90 * time.Minute)
 		key := failures.Host("a.example", "192.0.2.1:25")
-		book.Failed(key, event.ErrorRefused, mail.Reply{Text: "connection refused"})
-		book.Wait([]failures.Key{key}, time.Now().Add(10*time.Hour), false)
+		tracker.Failed(key, event.ErrorRefused, mail.Reply{Text: "connection refused"})
+		tracker.Wait([]failures.Key{key}, time.Now().Add(10*time.Hour), false)
 		time.Sleep(20 * time.Minute)
 		a.change(func(*remote) { reply = "" })
 		other := h.submit(nil, "2@a.example")
@@ -225,10 +225,10 @@ func TestExpiringMessageGetsLastAttempt(t *testing.T) {
 // A second recovery report also triggers a prompt retry, even though the probe after the first one failed.
 func TestRepeatedRecoveryReportTriggersRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		book := failures.New(failures.Options{Name: "n1"})
+		tracker := failures.New(failures.Options{Name: "n1"})
 		h := open(t, func(o *Options) {
 			o.Rules.Retry = every(t, 2*time.Hour, 96*time.Hour)
-			o.Failures = book
+			o.Failures = tracker
 		})
 		back := h.remote("back.example")
 		back.refuse = true
@@ -237,14 +237,14 @@ func TestRepeatedRecoveryReportTriggersRetry(t *testing.T) {
 			h.submit(nil, fmt.Sprint(i, "@back.example"))
 		}
 		time.Sleep(11 * time.Minute)
-		reportRecovery(t, book, "back.example") // n2 reached the host, but this node cannot
+		reportRecovery(t, tracker, "back.example") // n2 reached the host, but this node cannot
 		time.Sleep(10 * time.Second)
 		back.change(func(r *remote) { r.refuse = false })
-		reportRecovery(t, book, "back.example")
+		reportRecovery(t, tracker, "back.example")
 		now := time.Now()
 		h.waitFor("most of the mail is there", func() bool { return len(back.got()) >= many-8 })
-		if took := time.Since(now); took > time.Minute {
-			t.Errorf("delivery took %v, want at most a minute", took)
+		if elapsed := time.Since(now); elapsed > time.Minute {
+			t.Errorf("delivery took %v, want at most a minute", elapsed)
 		}
 	})
 }

@@ -23,8 +23,8 @@ const (
 	// flushBatchSize is the number of rows read at once, and flushConcurrency the number of concurrent
 	// commits.
 	flushBatchSize, flushConcurrency = 500, 16
-	// latestFlushConcurrency replaces flushConcurrency for new mail, which is more urgent.
-	latestFlushConcurrency = 128
+	// recentFlushConcurrency replaces flushConcurrency for new mail, which is more urgent.
+	recentFlushConcurrency = 128
 	// flushPause is the minimum interval between flushes of a host, so that a flapping host does not cause
 	// constant rescheduling.
 	flushPause = 30 * time.Second
@@ -40,16 +40,16 @@ type recentFlushes struct {
 }
 
 // Begin records a flush of host. It returns false if the previous flush was less than flushPause ago.
-func (l *recentFlushes) Begin(host string, now time.Time) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now.Sub(l.last[host]) < flushPause {
+func (r *recentFlushes) Begin(host string, now time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if now.Sub(r.last[host]) < flushPause {
 		return false
 	}
-	if l.last == nil || len(l.last) >= maxRecentFlushes {
-		l.last = map[string]time.Time{}
+	if r.last == nil || len(r.last) >= maxRecentFlushes {
+		r.last = map[string]time.Time{}
 	}
-	l.last[host] = now
+	r.last[host] = now
 	return true
 }
 
@@ -99,8 +99,8 @@ func (d *Deliverer) flushShard(ctx context.Context, q *queue.Leader, hosts hostN
 // flushLatest is like flushShard, but covers only the most recently accepted messages, across all shards.
 func (d *Deliverer) flushLatest(ctx context.Context, hosts hostNames) {
 	var group errgroup.Group
-	group.SetLimit(latestFlushConcurrency)
-	for _, a := range d.failures.latest.all(d.o.Now()) {
+	group.SetLimit(recentFlushConcurrency)
+	for _, a := range d.failures.recentArrivals.all(d.o.Now()) {
 		q, m := d.findMessage(a.id)
 		if m == nil || m.Held || m.Suspended {
 			continue
@@ -116,9 +116,9 @@ func (d *Deliverer) flushLatest(ctx context.Context, hosts hostNames) {
 // held nor suspended. It stops early if ctx is canceled or leadership ends.
 func forEachDeferred(ctx context.Context, q *queue.Leader, f func(*state.Message)) {
 	row := state.DueRow{Due: q.Now()}
-	far := row.Due.Add(30 * 24 * time.Hour)
+	farFuture := row.Due.Add(30 * 24 * time.Hour)
 	for seen := 0; seen < maxFlushed && ctx.Err() == nil && q.Context().Err() == nil; {
-		rows := q.Due(row, far, flushBatchSize)
+		rows := q.Due(row, farFuture, flushBatchSize)
 		for _, row = range rows {
 			seen++
 			if m, ok := q.Message(row.ID); ok && !m.Held && !m.Suspended {

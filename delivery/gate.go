@@ -88,12 +88,12 @@ func (g *gate) Enter(ctx context.Context, key string) (leave func(), ok bool) {
 		g.mu.Unlock()
 		return nil, false
 	}
-	began := time.Now()
+	start := time.Now()
 	return func() {
 		if !fast {
 			g.unproven.Release(1)
 		}
-		g.recordSpeed(key, !fast, time.Since(began) <= fastThreshold)
+		g.recordSpeed(key, !fast, time.Since(start) <= fastThreshold)
 		d.slots.Release(1)
 		g.dropUser(key, false)
 	}, true
@@ -113,10 +113,10 @@ func acquire(ctx context.Context, slots *semaphore.Weighted, wait time.Duration,
 }
 
 // recordSpeed records whether the last use of key was fast.
-func (g *gate) recordSpeed(key string, stranger, fast bool) {
+func (g *gate) recordSpeed(key string, unproven, fast bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if stranger {
+	if unproven {
 		g.stuck = !fast
 	}
 	if !fast {

@@ -19,11 +19,11 @@ func TestGate(t *testing.T) {
 			}
 			inside = append(inside, leave)
 		}
-		began := time.Now()
-		if _, ok := enter("slow"); ok || time.Since(began) != gateWait {
-			t.Errorf("the third Enter() returned after %v, want failure after gateWait", time.Since(began))
+		start := time.Now()
+		if _, ok := enter("slow"); ok || time.Since(start) != gateWait {
+			t.Errorf("the third Enter() returned after %v, want failure after gateWait", time.Since(start))
 		}
-		if _, ok := enter("slow"); ok || time.Since(began) != gateWait {
+		if _, ok := enter("slow"); ok || time.Since(start) != gateWait {
 			t.Error("Enter() did not fail at once after an earlier wait had timed out")
 		}
 		other, ok := enter("other")
@@ -62,10 +62,10 @@ func TestFastKeysAreWaitedFor(t *testing.T) {
 		if _, ok := enter(); !ok {
 			t.Fatal("Enter() failed for a fast key whose holder was briefly slow")
 		}
-		began := time.Now()
+		start := time.Now()
 		for range 3 {
-			if _, ok := enter(); ok || time.Since(began) != fastThreshold {
-				t.Errorf("Enter() = %v after %v, want false after one fastThreshold in total", ok, time.Since(began))
+			if _, ok := enter(); ok || time.Since(start) != fastThreshold {
+				t.Errorf("Enter() = %v after %v, want false after one fastThreshold in total", ok, time.Since(start))
 			}
 		}
 	})
@@ -81,14 +81,14 @@ func TestManyFastKeysBecomeSlow(t *testing.T) {
 			leave()
 			g.Enter(t.Context(), fmt.Sprint(i)) // never leaves
 		}
-		began := time.Now()
+		start := time.Now()
 		for i := range keys {
 			if _, ok := g.Enter(t.Context(), fmt.Sprint(i)); ok {
 				t.Fatal("Enter() succeeded although the key's only slot is taken")
 			}
 		}
-		if took := time.Since(began); took > fastThreshold+keys*gateWait {
-			t.Errorf("the calls took %v, want at most fastThreshold plus gateWait per key", took)
+		if elapsed := time.Since(start); elapsed > fastThreshold+keys*gateWait {
+			t.Errorf("the calls took %v, want at most fastThreshold plus gateWait per key", elapsed)
 		}
 	})
 }
@@ -102,27 +102,27 @@ func TestManySlowKeys(t *testing.T) {
 			leave()
 		}
 		var inside []func()
-		began := time.Now()
+		start := time.Now()
 		for i := range 1000 {
 			if leave, ok := enter(fmt.Sprint("slow", i)); ok {
 				inside = append(inside, leave)
 			}
 		}
-		if len(inside) != 10 || time.Since(began) != gateWait {
-			t.Errorf("%d callers entered in %v, want 10 in one gateWait", len(inside), time.Since(began))
+		if len(inside) != 10 || time.Since(start) != gateWait {
+			t.Errorf("%d callers entered in %v, want 10 in one gateWait", len(inside), time.Since(start))
 		}
 		time.Sleep(2 * fastThreshold)
 		inside[0]()
 		if inside[0], _ = enter("another"); inside[0] == nil {
 			t.Fatal("Enter() failed after a slot was released")
 		}
-		began = time.Now()
+		start = time.Now()
 		if _, ok := enter("new"); ok {
 			t.Error("Enter() admitted a new key although the gate is full")
 		}
 		leave, ok := enter("fast")
-		if !ok || time.Since(began) > 0 {
-			t.Fatalf("Enter() of a fast key = %v after %v, want true at once", ok, time.Since(began))
+		if !ok || time.Since(start) > 0 {
+			t.Fatalf("Enter() of a fast key = %v after %v, want true at once", ok, time.Since(start))
 		}
 		time.Sleep(2 * fastThreshold)
 		leave() // the key is now slow

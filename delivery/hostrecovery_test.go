@@ -68,8 +68,8 @@ func TestMailIsDeliveredWhenHostRecovers(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	const many = 20
 	for name, c := range map[string]struct {
-		away func(h *testNode, r *renamed)
-		back func(h *testNode, r *renamed)
+		takeDown func(h *testNode, r *renamed)
+		back     func(h *testNode, r *renamed)
 	}{
 		"at its address": {
 			func(h *testNode, _ *renamed) { h.remote("new.example").change(func(r *remote) { r.refuse = true }) },
@@ -101,8 +101,8 @@ func TestMailIsDeliveredWhenHostRecovers(t *testing.T) {
 					names := &renamed{testNet: h.testNet, names: map[string]string{"smart.example": "new.example"}}
 					h.rules(func(r *Rules) { r.Router = smart(t, names, "smart.example") })
 					h.remote("old.example").refuse = true
-					there := h.remote("new.example")
-					c.away(h, names)
+					newHost := h.remote("new.example")
+					c.takeDown(h, names)
 					for i := range many {
 						h.submit(nil, fmt.Sprintf("1@d%d.example", i))
 					}
@@ -112,10 +112,10 @@ func TestMailIsDeliveredWhenHostRecovers(t *testing.T) {
 						time.Sleep(time.Minute)
 					}
 					c.back(h, names)
-					began := time.Now()
-					h.waitFor("the mail is there", func() bool { return len(there.got()) == many })
-					if took := time.Since(began); took > 2*time.Minute || took > 20*time.Second && !strings.Contains(name, "DNS") {
-						t.Errorf("delivery resumed after %v, want at most 20s (2m if DNS failed)", took)
+					start := time.Now()
+					h.waitFor("the mail is there", func() bool { return len(newHost.got()) == many })
+					if elapsed := time.Since(start); elapsed > 2*time.Minute || elapsed > 20*time.Second && !strings.Contains(name, "DNS") {
+						t.Errorf("delivery resumed after %v, want at most 20s (2m if DNS failed)", elapsed)
 					}
 				})
 			})
@@ -126,9 +126,9 @@ func TestMailIsDeliveredWhenHostRecovers(t *testing.T) {
 // An operator's retry connects at once, even to a host that is known to be down.
 func TestOperatorRetryIgnoresBackoff(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	for _, away := range []time.Duration{time.Minute, time.Hour} {
+	for _, takeDown := range []time.Duration{time.Minute, time.Hour} {
 		for _, all := range []bool{false, true} {
-			t.Run(fmt.Sprint(away, ", all ", all), func(t *testing.T) {
+			t.Run(fmt.Sprint(takeDown, ", all ", all), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					h := open(t, func(o *Options) { o.Rules.Retry = every(t, 2*time.Hour, 96*time.Hour) })
 					a := h.remote("a.example")
@@ -137,7 +137,7 @@ func TestOperatorRetryIgnoresBackoff(t *testing.T) {
 					for i := range 20 {
 						ids = append(ids, h.submit(nil, fmt.Sprint(i, "@a.example")))
 					}
-					time.Sleep(away)
+					time.Sleep(takeDown)
 					retry := func() {
 						var err error
 						if all {
@@ -157,10 +157,10 @@ func TestOperatorRetryIgnoresBackoff(t *testing.T) {
 					}
 					a.change(func(r *remote) { r.refuse = false })
 					retry()
-					began := time.Now()
+					start := time.Now()
 					h.waitFor("all mail is there", func() bool { return len(a.got()) == len(ids) })
-					if took := time.Since(began); took > 10*time.Second {
-						t.Errorf("delivery after the retry took %v, want at most 10s", took)
+					if elapsed := time.Since(start); elapsed > 10*time.Second {
+						t.Errorf("delivery after the retry took %v, want at most 10s", elapsed)
 					}
 				})
 			})
@@ -212,14 +212,14 @@ func TestNewMailIsRoutedAheadOfBacklog(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		for i := range 5 {
-			began := time.Now()
+			start := time.Now()
 			to := fmt.Sprint("new", i, "@a.example")
 			h.submit(nil, to)
 			h.waitFor("the new message", func() bool {
 				return slices.ContainsFunc(a.got(), func(l receivedMessage) bool { return strings.Contains(l.to[0], to) })
 			})
-			if took, n := time.Since(began), len(a.got()); took > 10*time.Second {
-				t.Errorf("new message %d took %v, with %d delivered; want at most 10s", i, took, n)
+			if elapsed, n := time.Since(start), len(a.got()); elapsed > 10*time.Second {
+				t.Errorf("new message %d took %v, with %d delivered; want at most 10s", i, elapsed, n)
 			}
 		}
 		if n := len(a.got()); n > many*9/10 {
@@ -246,27 +246,27 @@ func TestResumedMailIsTried(t *testing.T) {
 			t.Fatal("mail was delivered during the suspension")
 		}
 		h.resume(suspension.OfSite, "a.example")
-		began := time.Now()
+		start := time.Now()
 		h.waitFor("the mail is there", func() bool { return len(a.got()) == 1 })
-		if took := time.Since(began); took > 10*time.Second {
-			t.Errorf("delivery after the resume took %v, want at most 10s", took)
+		if elapsed := time.Since(start); elapsed > 10*time.Second {
+			t.Errorf("delivery after the resume took %v, want at most 10s", elapsed)
 		}
 	})
 }
 
 // smartHostDown queues messages for a smarthost that refuses connections, with a retry interval far longer
 // than the test. The active queue holds 100 of them.
-func smartHostDown(t *testing.T, messages int, away time.Duration) (*testNode, *remote, []mail.MessageID) {
+func smartHostDown(t *testing.T, messages int, takeDown time.Duration) (*testNode, *remote, []mail.MessageID) {
 	h := open(t, func(o *Options) { o.Rules.Retry, o.Limits.Window = every(t, 2*time.Hour, 96*time.Hour), 400 })
 	h.rules(func(r *Rules) { r.Router = smart(t, h.testNet, "smart.example") })
-	there := h.remote("smart.example")
-	there.refuse = true
+	newHost := h.remote("smart.example")
+	newHost.refuse = true
 	var ids []mail.MessageID
 	for i := range messages {
 		ids = append(ids, h.submit(nil, fmt.Sprintf("old%d@a.example", i)))
 	}
-	time.Sleep(away)
-	return h, there, ids
+	time.Sleep(takeDown)
+	return h, newHost, ids
 }
 
 // Mail that was held while its host recovered is delivered as soon as it is released, and does not delay other
@@ -277,9 +277,9 @@ func TestReleasedMailIsDeliveredToRecoveredHost(t *testing.T) {
 	for _, free := range []int{0, many - 1} {
 		t.Run(fmt.Sprint("all but ", free), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h, there, ids := smartHostDown(t, many, 20*time.Minute)
+				h, newHost, ids := smartHostDown(t, many, 20*time.Minute)
 				held := slices.Delete(ids, free, free+1)
-				act := func(a queue.Act) {
+				action := func(a queue.Act) {
 					for _, id := range held {
 						if err := h.Operate(t.Context(), a, id, "ann", ""); err != nil {
 							t.Fatal(err)
@@ -289,15 +289,15 @@ func TestReleasedMailIsDeliveredToRecoveredHost(t *testing.T) {
 				expect := func(n int) {
 					t.Helper()
 					time.Sleep(time.Minute)
-					if got := len(there.got()); got != n {
+					if got := len(newHost.got()); got != n {
 						t.Fatalf("%d messages have arrived, want %d", got, n)
 					}
 				}
-				act(queue.ActHold)
+				action(queue.ActHold)
 				expect(0)
-				there.change(func(r *remote) { r.refuse = false })
+				newHost.change(func(r *remote) { r.refuse = false })
 				expect(1)
-				act(queue.ActRelease)
+				action(queue.ActRelease)
 				expect(many)
 			})
 		})
@@ -308,17 +308,17 @@ func TestReleasedMailIsDeliveredToRecoveredHost(t *testing.T) {
 // the backlog.
 func TestNewMailAfterRecoveryOvertakesBacklog(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	for _, away := range []time.Duration{time.Minute, 20 * time.Minute} { // the backlog is still due, or already deferred
-		t.Run(away.String(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { testMailAfterTheReturn(t, away) })
+	for _, takeDown := range []time.Duration{time.Minute, 20 * time.Minute} { // the backlog is still due, or already deferred
+		t.Run(takeDown.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { testMailAfterTheReturn(t, takeDown) })
 		})
 	}
 }
 
-func testMailAfterTheReturn(t *testing.T, away time.Duration) {
+func testMailAfterTheReturn(t *testing.T, takeDown time.Duration) {
 	const many = 200
-	h, there, _ := smartHostDown(t, many, away)
-	there.change(func(r *remote) {
+	h, newHost, _ := smartHostDown(t, many, takeDown)
+	newHost.change(func(r *remote) {
 		r.refuse = false
 		r.reply = func(line string) string {
 			if strings.HasPrefix(line, "RCPT") {
@@ -327,12 +327,12 @@ func testMailAfterTheReturn(t *testing.T, away time.Duration) {
 			return ""
 		}
 	})
-	began := time.Now()
+	start := time.Now()
 	h.submit(nil, "new@a.example")
 	h.waitFor("the new message", func() bool {
-		return slices.ContainsFunc(there.got(), func(l receivedMessage) bool { return strings.Contains(l.to[0], "new@") })
+		return slices.ContainsFunc(newHost.got(), func(l receivedMessage) bool { return strings.Contains(l.to[0], "new@") })
 	})
-	if took, n := time.Since(began), len(there.got()); took > 5*time.Second || n > many/4 {
-		t.Errorf("the new message took %v, with %d delivered; want at most 5s and a quarter of the backlog", took, n)
+	if elapsed, n := time.Since(start), len(newHost.got()); elapsed > 5*time.Second || n > many/4 {
+		t.Errorf("the new message took %v, with %d delivered; want at most 5s and a quarter of the backlog", elapsed, n)
 	}
 }

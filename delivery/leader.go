@@ -89,12 +89,12 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Leader) {
 	d.window.Enter(o)
 	defer d.window.Leave(o)
 	ctx, cancel := context.WithCancel(ctx)
-	var watch sync.WaitGroup
-	watch.Go(func() {
+	var watchers sync.WaitGroup
+	watchers.Go(func() {
 		d.awaitMayDeliver(ctx, q, false, worker.LateLease)
 		cancel()
 	})
-	watch.Go(func() {
+	watchers.Go(func() {
 		thaw.Run(ctx, thaw.Options{
 			Office: q, Trusted: d.o.Queue.ClockTrusted,
 			Rules:   func() thaw.Freeze { return d.rules.Load().Freeze },
@@ -106,8 +106,8 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Leader) {
 			},
 		})
 	})
-	watch.Go(func() { d.handleOperatorRetries(ctx, q) })
-	watch.Go(func() { d.surveyLoop(ctx, q) })
+	watchers.Go(func() { d.handleOperatorRetries(ctx, q) })
+	watchers.Go(func() { d.surveyLoop(ctx, q) })
 	scan.Run(ctx, scan.Options{
 		Index:  q,
 		Window: d.window,
@@ -116,7 +116,7 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Leader) {
 		Pace:   d.o.Now,
 	})
 	cancel()
-	watch.Wait()
+	watchers.Wait()
 }
 
 // thawMessage releases a message that the relay itself has frozen.
@@ -126,15 +126,15 @@ func (d *Deliverer) thawMessage(id mail.MessageID) {
 	}
 }
 
-// awaitMayDeliver waits until MayDeliver has returned may continuously for the duration unbroken, or ctx is
+// awaitMayDeliver waits until MayDeliver has returned allowed continuously for the duration unbroken, or ctx is
 // canceled.
-func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *queue.Leader, may bool, unbroken time.Duration) {
+func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *queue.Leader, allowed bool, unbroken time.Duration) {
 	tick := time.NewTicker(leasePollInterval)
 	defer tick.Stop()
 	since := d.o.Now()
 	for {
 		now := d.o.Now()
-		if d.MayDeliver(q) != may {
+		if d.MayDeliver(q) != allowed {
 			since = now
 		} else if now.Sub(since) >= unbroken {
 			return
@@ -154,9 +154,9 @@ const (
 	maxStartsPause    = 100 * time.Millisecond
 )
 
-// patience returns how long a job may wait for a failing destination. A waiting job cannot expire, so the time is
+// maxWait returns how long a job may wait for a failing destination. A waiting job cannot expire, so the time is
 // at most a quarter of any retry rule's last cutoff.
-func (d *Deliverer) patience() time.Duration {
+func (d *Deliverer) maxWait() time.Duration {
 	return min(d.o.Limits.Patience, d.rules.Load().Retry.ShortestCutoff()/4)
 }
 
@@ -174,7 +174,7 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 		case <-d.o.Queue.Granted():
 		case <-tick.C:
 			d.divertJobs()
-			for _, j := range d.window.TakeStuck(200, d.patience()) {
+			for _, j := range d.window.TakeStuck(200, d.maxWait()) {
 				d.recorders.Go(func() { d.workers.Postpone(j) })
 			}
 			if keys := d.window.Rung(); len(keys) > 0 {
@@ -185,14 +185,14 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 				})
 			}
 		}
-		began := d.o.Now()
+		start := d.o.Now()
 		for _, l := range d.window.Starts() {
 			d.workers.Start(l)
 		}
-		if rest := min(startsPauseFactor*d.o.Now().Sub(began), maxStartsPause); rest > time.Millisecond {
+		if delay := min(startsPauseFactor*d.o.Now().Sub(start), maxStartsPause); delay > time.Millisecond {
 			select { // every worker that exits triggers another scan
 			case <-ctx.Done():
-			case <-time.After(rest):
+			case <-time.After(delay):
 			}
 		}
 	}

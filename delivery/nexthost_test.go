@@ -17,7 +17,7 @@ import (
 // Recipients that a host defers, and only those, are tried at the next host at once (RFC 5321, section 5.1).
 func TestNextHost(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	partly := func(line string) string {
+	partial := func(line string) string {
 		if strings.HasPrefix(line, "RCPT TO:<2@") {
 			return "451 4.7.1 greylisted"
 		}
@@ -32,7 +32,7 @@ func TestNextHost(t *testing.T) {
 		"MAIL 452":         {always("MAIL", "452 4.3.1 full"), 0, 2, "delivered[0 1]"},
 		"MAIL 421":         {always("MAIL", "421 4.3.2 busy"), 0, 2, "delivered[0 1]"},
 		"MAIL, closed":     {always("MAIL", "close"), 0, 2, "delivered[0 1]"},
-		"RCPT 451 for one": {partly, 1, 1, "delivered[0] delivered[1]"},
+		"RCPT 451 for one": {partial, 1, 1, "delivered[0] delivered[1]"},
 		"RCPT 451":         {always("RCPT", "451 4.7.1 greylisted"), 0, 2, "delivered[0 1]"},
 		"DATA 451":         {always("DATA", "451 4.3.0 later"), 0, 2, "delivered[0 1]"},
 		"dot 452":          {always(".", "452 4.3.1 full"), 2, 2, "delivered[0 1]"},

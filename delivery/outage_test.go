@@ -18,11 +18,11 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// trouble is the kind of failure that affects many domains.
-type trouble int32
+// hostFailure is the kind of failure that affects many domains.
+type hostFailure int32
 
 const (
-	none trouble = iota
+	none hostFailure = iota
 	refusing
 	silent
 	unnamed // their name servers time out
@@ -31,13 +31,13 @@ const (
 // outage is a testNet in which all domains below away.example fail in the same way. Each has its own host.
 type outage struct {
 	*testNet
-	trouble atomic.Int32
+	failure atomic.Int32
 	tried   atomic.Int64
 }
 
 const away = ".away.example"
 
-func (o *outage) is(t trouble) bool { return trouble(o.trouble.Load()) == t }
+func (o *outage) is(t hostFailure) bool { return hostFailure(o.failure.Load()) == t }
 
 func (o *outage) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.Origin, error) {
 	if strings.HasSuffix(domain, away) && o.is(unnamed) {
@@ -89,7 +89,7 @@ func (o *outage) dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error
 func TestMassOutageDoesNotDelayHealthyHost(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	const many = 400
-	for name, trouble := range map[string]trouble{"refused": refusing, "silent": silent, "without names": unnamed} {
+	for name, failure := range map[string]hostFailure{"refused": refusing, "silent": silent, "without names": unnamed} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				o := &outage{testNet: &testNet{remotes: map[string]*remote{}}}
@@ -102,31 +102,31 @@ func TestMassOutageDoesNotDelayHealthyHost(t *testing.T) {
 					x.Sites.Dial = o.dial
 					x.Limits = Limits{Connections: 32, Routing: 32}
 				})
-				well := o.remote("well.example")
-				beside := func(phase string, most time.Duration) {
+				healthy := o.remote("well.example")
+				sendAlongside := func(phase string, limit time.Duration) {
 					for i := range 20 {
-						before, began := len(well.got()), time.Now()
+						before, start := len(healthy.got()), time.Now()
 						h.submit(nil, fmt.Sprintf("%d@well.example", i))
-						h.waitFor("the message beside", func() bool { return len(well.got()) > before })
-						if took := time.Since(began); took > most {
-							t.Errorf("%s: message %d took %v, want at most %v (%d attempts for failing domains)", phase, i, took, most, o.tried.Load())
+						h.waitFor("the message beside", func() bool { return len(healthy.got()) > before })
+						if elapsed := time.Since(start); elapsed > limit {
+							t.Errorf("%s: message %d took %v, want at most %v (%d attempts for failing domains)", phase, i, elapsed, limit, o.tried.Load())
 						}
 						time.Sleep(250 * time.Millisecond)
 					}
 				}
-				beside("before", time.Minute)
-				o.trouble.Store(int32(trouble))
+				sendAlongside("before", time.Minute)
+				o.failure.Store(int32(failure))
 				for i := range many {
 					h.submit(nil, fmt.Sprintf("u@d%d%s", i, away))
 				}
-				beside("away", 100*time.Millisecond)
+				sendAlongside("away", 100*time.Millisecond)
 				time.Sleep(10 * time.Minute)
-				beside("away for long", 100*time.Millisecond)
+				sendAlongside("away for long", 100*time.Millisecond)
 				if n := o.tried.Load(); n < many {
 					t.Errorf("the failing domains were tried %d times, want at least once each", n)
 				}
-				o.trouble.Store(int32(none))
-				beside("back", 100*time.Millisecond)
+				o.failure.Store(int32(none))
+				sendAlongside("back", 100*time.Millisecond)
 				h.waitEmpty()
 			})
 		})
@@ -136,14 +136,14 @@ func TestMassOutageDoesNotDelayHealthyHost(t *testing.T) {
 // slowLog is a log handler that takes 500 ms for each deferral, to simulate slow recording.
 type slowLog struct {
 	slog.Handler
-	now, most *atomic.Int64
+	now, peak *atomic.Int64
 }
 
 func (h slowLog) Handle(_ context.Context, r slog.Record) error {
 	if r.Message == "deferred" {
 		n := h.now.Add(1)
-		for most := h.most.Load(); n > most && !h.most.CompareAndSwap(most, n); {
-			most = h.most.Load()
+		for limit := h.peak.Load(); n > limit && !h.peak.CompareAndSwap(limit, n); {
+			limit = h.peak.Load()
 		}
 		time.Sleep(500 * time.Millisecond)
 		h.now.Add(-1)
@@ -166,7 +166,7 @@ func TestConcurrentFailureRecordingIsLimited(t *testing.T) {
 			h.submit(nil, "u@"+name)
 		}
 		time.Sleep(time.Minute)
-		if n := log.most.Load(); n == 0 || n > 16 {
+		if n := log.peak.Load(); n == 0 || n > 16 {
 			t.Errorf("%d failures were recorded at once, want 1 to 16", n)
 		}
 	})

@@ -174,8 +174,8 @@ func TestReturnPaths(t *testing.T) {
 				t.Errorf("to %v: signature verification = %s, %v; want sender.example, nil", l.to, domain, err)
 			}
 		}
-		there, _, _ := strings.Cut(strings.TrimPrefix(from["ann@a.example"], "MAIL FROM:<"), ">")
-		back, err := rewriter.Reverse(address(there), time.Now())
+		source, _, _ := strings.Cut(strings.TrimPrefix(from["ann@a.example"], "MAIL FROM:<"), ">")
+		back, err := rewriter.Reverse(address(source), time.Now())
 		if err != nil || back.String() != "sender@sender.example" {
 			t.Errorf("ann's %s reverses to %v, %v; want sender@sender.example", from["ann@a.example"], back, err)
 		}

@@ -19,8 +19,8 @@ import (
 // the recipients, which also causes a panic.
 type trap struct {
 	transport.Conn
-	times  atomic.Int32
-	looked bool
+	times   atomic.Int32
+	checked bool
 }
 
 func (p *trap) Open(context.Context) (transport.Conn, error) { return p, nil }
@@ -29,7 +29,7 @@ func (p *trap) Closed() bool                                 { return false }
 func (p *trap) Leave(context.Context)                        {}
 
 func (p *trap) Send(_ context.Context, m *transport.Message) (transport.Result, error) {
-	if p.looked {
+	if p.checked {
 		if err := m.Look(); err != nil {
 			return transport.Result{}, err
 		}
@@ -44,12 +44,12 @@ func (p *trap) Send(_ context.Context, m *transport.Message) (transport.Result, 
 // A panic while delivering one message does not stop the others.
 func TestPanicInDeliveryAffectsOneMessage(t *testing.T) {
 	for name, c := range map[string]struct {
-		looked bool
-		times  int32
+		checked bool
+		times   int32
 	}{"before the last look": {false, 1}, "after it": {true, 1}, "on the answer": {true, 0}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := &trap{looked: c.looked}
+				p := &trap{checked: c.checked}
 				p.times.Store(c.times)
 				h := open(t, nil)
 				h.rules(func(r *Rules) {
@@ -63,7 +63,7 @@ func TestPanicInDeliveryAffectsOneMessage(t *testing.T) {
 				h.submit(nil, "2@a.example")
 				h.waitFor("the other message", func() bool { return len(other.got()) == 1 })
 				want := "accepted claimed[0] returned[0]"
-				if c.looked {
+				if c.checked {
 					want = "accepted claimed[0] doubted[0]"
 				}
 				h.waitFor("the outcome", func() bool { return strings.HasPrefix(h.history(id), want) })

@@ -25,8 +25,8 @@ import (
 type preparation struct {
 	*Deliverer
 	key window.Key
-	// office is the shard's active leader. It is nil if leadership ended during routing.
-	office *queue.Leader
+	// leader is the shard's active leader. It is nil if leadership ended during routing.
+	leader *queue.Leader
 	// m is the message, and read is the local time at which it was read.
 	m    *state.Message
 	read time.Time
@@ -45,7 +45,7 @@ type preparation struct {
 // again at once. If routing panics, the recipients are deferred.
 func (d *Deliverer) prepare(ctx context.Context, key window.Key, m *state.Message, due []uint32, read time.Time) (again bool) {
 	defer func() {
-		err := panics.Caught(d.o.Log, "routing of "+string(key.ID), recover())
+		err := panics.Report(d.o.Log, "routing of "+string(key.ID), recover())
 		q := d.leaders.get(key.Office)
 		if err == nil || q == nil {
 			return
@@ -56,38 +56,38 @@ func (d *Deliverer) prepare(ctx context.Context, key window.Key, m *state.Messag
 		}
 		d.workers.NewAttempt(q, m, nil).Record(verdicts)
 	}()
-	p := preparation{Deliverer: d, key: key, office: d.leaders.get(key.Office), m: m, read: read, due: due}
-	return p.office != nil && p.run(ctx)
+	p := preparation{Deliverer: d, key: key, leader: d.leaders.get(key.Office), m: m, read: read, due: due}
+	return p.leader != nil && p.run(ctx)
 }
 
 // run performs all steps that precede a delivery attempt. It reports whether aliases were expanded, in which
 // case the message must be routed again at once.
 func (p *preparation) run(ctx context.Context) (again bool) {
-	if release := p.m.Accepted.NotBefore(); release.After(p.office.Now()) {
+	if release := p.m.Accepted.NotBefore(); release.After(p.leader.Now()) {
 		p.restoreRelease(ctx, release)
 		return false
 	}
-	p.due = p.handleOverdue(p.office, p.m, p.due)
-	if len(p.due) == 0 || !p.gatherDSNs(ctx, p.key, p.office, p.m) {
+	p.due = p.handleOverdue(p.leader, p.m, p.due)
+	if len(p.due) == 0 || !p.gatherDSNs(ctx, p.key, p.leader, p.m) {
 		return false
 	}
-	asked := len(p.due)
+	dueCount := len(p.due)
 	p.due = p.suspensions.Free(p.m, p.due)
-	p.suspended = asked - len(p.due)
+	p.suspended = dueCount - len(p.due)
 
 	places := p.routeTraced(ctx)
 	if ctx.Err() != nil {
 		return false
 	}
-	if p.office = p.leaders.get(p.key.Office); p.office != nil {
+	if p.leader = p.leaders.get(p.key.Office); p.leader != nil {
 		p.recordUnrouted(places.Ended)
 		again = p.expand(ctx, places.Expanded)
 	}
-	p.deadline = p.Deliverer.deadline(p.office, p.m)
+	p.deadline = p.Deliverer.deadline(p.leader, p.m)
 	for i := range places.Groups {
 		p.makeJobs(&places.Groups[i])
 	}
-	if p.suspended == asked {
+	if p.suspended == dueCount {
 		p.window.Park(p.key, p.by, p.deadline)
 	}
 	return again
@@ -105,10 +105,10 @@ func (p *preparation) restoreRelease(ctx context.Context, release time.Time) {
 }
 
 // routeAll routes the given recipients of m and groups them by destination.
-func (d *Deliverer) routeAll(ctx context.Context, office recipient.Opener, m *state.Message, recipients []uint32) sorting.Places {
+func (d *Deliverer) routeAll(ctx context.Context, leader recipient.Opener, m *state.Message, recipients []uint32) sorting.Places {
 	r := d.rules.Load()
 	rules := sorting.Rules{Router: r.Router, TLS: r.TLS, Forwards: r.Outgoing.Forwards(), Vars: r.Vars, Hosts: d.suspensions.Hosts, Leaving: d.sites.Assign}
-	return rules.Sort(ctx, office, m, recipients)
+	return rules.Sort(ctx, leader, m, recipients)
 }
 
 // recordUnrouted commits the outcome of recipients that routing has failed or deferred.
@@ -145,7 +145,7 @@ func (p *preparation) expand(ctx context.Context, list []sorting.One) (again boo
 	_, span := p.newAttempt().ChildSpan(ctx, "delivery.expand")
 	defer span.End()
 	span.SetAttributes(attribute.Int("quorumta.recipients", len(list)))
-	return p.expandAll(p.office, p.m, list)
+	return p.expandAll(p.leader, p.m, list)
 }
 
 // mailingThreshold is the number of jobs at one destination above which a message is scheduled as a bulk
@@ -155,19 +155,19 @@ const mailingThreshold = 4
 // makeJobs adds the recipients of g to their destination's queue, unless the destination is suspended or known
 // to be failing.
 func (p *preparation) makeJobs(g *sorting.Group) {
-	ways := p.chooseUpstream(g, p.m)
+	upstreams := p.chooseUpstream(g, p.m)
 	s := p.siteOf(*g, p.m)
 	if p.suspensions.Waits(s) {
 		p.by = s
 		p.suspended += len(g.Recipients)
 		return
 	}
-	if p.office != nil && ways == nil {
+	if p.leader != nil && upstreams == nil {
 		g.Recipients = p.deferIfHostsFailing(*g)
 	}
 	job := window.Job{
 		Key: p.key, Sender: p.m.Accepted.Envelope.From.String(), Priority: p.m.Accepted.Envelope.Priority,
-		Accepted: p.m.At, Deadline: p.deadline, WaysOut: ways, Routed: window.Routed{Span: p.span, At: time.Now()},
+		Accepted: p.m.At, Deadline: p.deadline, WaysOut: upstreams, Routed: window.Routed{Span: p.span, At: time.Now()},
 	}
 	if len(p.m.Recipients) <= p.o.Limits.Recipients { // waiting jobs must not keep large messages in memory
 		job.Plan = &window.Plan{Message: p.m, Target: g.Target, Router: g.Router, At: p.read}
@@ -176,8 +176,8 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 		job.Handling = &g.Handling
 	}
 	each := s.Recipients(p.o.Limits.Recipients)
-	if ways != nil {
-		for _, other := range ways.Sites {
+	if upstreams != nil {
+		for _, other := range upstreams.Sites {
 			each = other.Recipients(each)
 		}
 	}

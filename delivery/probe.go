@@ -29,26 +29,26 @@ const (
 	minSurveyPause    = time.Second
 )
 
-// reason classifies a failed probe and selects the interval until the next one.
-type reason uint8
+// probeFailure classifies a failed probe and selects the interval until the next one.
+type probeFailure uint8
 
 const (
 	// hostDown is an unreachable host that the operator has configured. All mail may depend on it.
-	hostDown reason = iota
-	// hostRefuses is a host that replied with an error. It is probed less often, because repeated failed
+	hostDown probeFailure = iota
+	// hostRejects is a host that replied with an error. It is probed less often, because repeated failed
 	// logins may lock the account.
-	hostRefuses
+	hostRejects
 	noRoute
-	// hostForeign is a third-party host, for which only DNS is checked.
-	hostForeign
+	// hostThirdParty is a third-party host, for which only DNS is checked.
+	hostThirdParty
 )
 
 // probeIntervals holds the initial and the maximum probe interval for each reason.
-var probeIntervals = map[reason][2]time.Duration{
-	hostDown:    {2 * time.Second, 2 * time.Second},
-	hostRefuses: {30 * time.Second, 15 * time.Minute},
-	noRoute:     {2 * time.Second, time.Minute},
-	hostForeign: {time.Minute, time.Hour},
+var probeIntervals = map[probeFailure][2]time.Duration{
+	hostDown:       {2 * time.Second, 2 * time.Second},
+	hostRejects:    {30 * time.Second, 15 * time.Minute},
+	noRoute:        {2 * time.Second, time.Minute},
+	hostThirdParty: {time.Minute, time.Hour},
 }
 
 // PutOff implements worker.Dispatcher. It registers the host or domain that recipient n is waiting for, so
@@ -57,7 +57,7 @@ func (d *Deliverer) PutOff(m *state.Message, n uint32, kind event.ErrorKind, hos
 	cause, ok := causeOf(&state.Recipient{Recipient: m.Recipients[n].Recipient, Phase: state.Pending, Error: kind, Host: host})
 	if ok {
 		d.failures.waiting.Add(cause, waiting.Example{ID: m.Accepted.ID, Recipient: n}, tried, d.o.Now())
-		d.failures.latest.add(m.Accepted.ID, m.At, d.o.Now())
+		d.failures.recentArrivals.add(m.Accepted.ID, m.At, d.o.Now())
 	}
 }
 
@@ -66,9 +66,9 @@ func (d *Deliverer) PutOff(m *state.Message, n uint32, kind event.ErrorKind, hos
 // held.
 func (d *Deliverer) surveyLoop(ctx context.Context, q *queue.Leader) {
 	for first := true; ctx.Err() == nil; first = false {
-		began := d.o.Now()
+		start := d.o.Now()
 		d.findCauses(ctx, q, first)
-		pause(ctx, max(minSurveyPause, surveyPauseFactor*d.o.Now().Sub(began)), nil)
+		pause(ctx, max(minSurveyPause, surveyPauseFactor*d.o.Now().Sub(start)), nil)
 		select {
 		case <-ctx.Done():
 		case <-q.Operated():
@@ -96,22 +96,22 @@ func (d *Deliverer) findCauses(ctx context.Context, q *queue.Leader, learn bool)
 
 // probeCauses probes the registered causes as they become due, until ctx is canceled.
 func (d *Deliverer) probeCauses(ctx context.Context) {
-	under := make(chan struct{}, maxConcurrentProbes)
+	slots := make(chan struct{}, maxConcurrentProbes)
 	for ctx.Err() == nil {
-		for _, due := range d.failures.waiting.Take(maxConcurrentProbes-len(under), d.o.Now()) {
-			under <- struct{}{}
+		for _, due := range d.failures.waiting.Take(maxConcurrentProbes-len(slots), d.o.Now()) {
+			slots <- struct{}{}
 			d.recorders.Go(func() {
 				defer func() {
-					if err := panics.Caught(d.o.Log, "probing the next hop of "+string(due.ID), recover()); err != nil {
-						d.scheduleProbe(due.Cause, hostForeign)
+					if err := panics.Report(d.o.Log, "probing the next hop of "+string(due.ID), recover()); err != nil {
+						d.scheduleProbe(due.Cause, hostThirdParty)
 					}
-					<-under
+					<-slots
 				}()
 				d.probe(ctx, due)
 			})
 		}
 		pause(ctx, probePause, nil)
-		if len(under) < maxConcurrentProbes {
+		if len(slots) < maxConcurrentProbes {
 			pause(ctx, d.failures.waiting.Rest(d.o.Now()), d.failures.waiting.Stirred())
 		}
 	}
@@ -151,7 +151,7 @@ func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 		if moved {
 			d.markRecovered(due.Cause)
 		} else {
-			d.scheduleProbe(due.Cause, hostForeign)
+			d.scheduleProbe(due.Cause, hostThirdParty)
 		}
 		return
 	}
@@ -160,15 +160,15 @@ func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 
 // probeSites connects to the destinations of g until one accepts a session, and updates the cause accordingly.
 func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.Group, m *state.Message) {
-	probed, why := false, hostDown
+	probed, cause := false, hostDown
 	for _, g.Target = range g.Targets() {
 		s := d.siteOf(g, m)
 		if d.suspensions.Waits(s) {
 			continue
 		}
 		probed = true
-		works, failure := s.Probe(ctx)
-		if works {
+		reachable, failure := s.Probe(ctx)
+		if reachable {
 			keys := failures.Hosts(g.Target.Hosts)
 			for _, key := range keys { // otherwise its mail would be deferred without an attempt
 				d.failures.Worked(key, keys)
@@ -178,19 +178,19 @@ func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.G
 		}
 		s.RecordWaiting(m, due.Recipient)
 		if failure != nil && (failure.Reply.Code != 0 || retry.ClassOf(failure.Kind) != retry.Host || failure.Kind == event.ErrorAuth) {
-			why = hostRefuses
+			cause = hostRejects
 		}
 	}
 	if !probed {
 		d.failures.waiting.Later(due, suspendedPause, d.o.Now())
 		return
 	}
-	d.scheduleProbe(due.Cause, why)
+	d.scheduleProbe(due.Cause, cause)
 }
 
 // scheduleProbe schedules the next probe of a cause that persists.
-func (d *Deliverer) scheduleProbe(c waiting.Cause, why reason) {
-	d.failures.waiting.Still(c, probeIntervals[why][0], probeIntervals[why][1], d.o.Now())
+func (d *Deliverer) scheduleProbe(c waiting.Cause, cause probeFailure) {
+	d.failures.waiting.Still(c, probeIntervals[cause][0], probeIntervals[cause][1], d.o.Now())
 }
 
 // markRecovered records that a cause has cleared and schedules a flush of the mail waiting for it.

@@ -76,8 +76,8 @@ func TestProviderRateLimitReducesAttempts(t *testing.T) {
 					r.received = nil
 				})
 				h.waitEmpty()
-				if n, took := len(r.got()), time.Since(end); n != 20 || took > 11*time.Minute {
-					t.Errorf("%d messages arrived after %v, want 20 within 11 minutes", n, took)
+				if n, elapsed := len(r.got()), time.Since(end); n != 20 || elapsed > 11*time.Minute {
+					t.Errorf("%d messages arrived after %v, want 20 within 11 minutes", n, elapsed)
 				}
 			})
 		})
@@ -85,25 +85,25 @@ func TestProviderRateLimitReducesAttempts(t *testing.T) {
 }
 
 func TestYahooGetsTwentyMessagesAConnection(t *testing.T) {
-	for _, most := range []int{0, 30} { // the transport's limit overrides the provider profile
+	for _, maximum := range []int{0, 30} { // the transport's limit overrides the provider profile
 		synctest.Test(t, func(t *testing.T) {
-			h := openWithEgress(t, &egress.Settings{Limits: egress.Limits{Messages: most}}, nil)
+			h := openWithEgress(t, &egress.Settings{Limits: egress.Limits{Messages: maximum}}, nil)
 			h.rules(func(r *Rules) {
 				r.Known, _ = providers.New(providers.Settings{Providers: []providers.Provider{{Name: "yahoo", Connections: 1}}})
 			})
 			r := h.remote(yahoo)
-			carried := map[int]int{} // messages per connection; a connection whose first claim fails carries none
+			sent := map[int]int{} // messages per connection; a connection whose first claim fails carries none
 			r.reply = func(line string) string {
 				if line == "." {
-					r.change(func(r *remote) { carried[r.connections]++ })
+					r.change(func(r *remote) { sent[r.connections]++ })
 				}
 				return ""
 			}
 			h.submitTo(60, yahoo)
 			h.waitEmpty()
 			r.change(func(*remote) {
-				if want := map[int][]int{0: {20, 20, 20}, 30: {30, 30}}[most]; !slices.Equal(slices.Collect(maps.Values(carried)), want) {
-					t.Errorf("connections have carried %v, want %v", carried, want)
+				if want := map[int][]int{0: {20, 20, 20}, 30: {30, 30}}[maximum]; !slices.Equal(slices.Collect(maps.Values(sent)), want) {
+					t.Errorf("connections have carried %v, want %v", sent, want)
 				}
 			})
 		})
@@ -151,11 +151,11 @@ func TestConfigurationOverridesProviderProfile(t *testing.T) {
 				h := open(t, func(o *Options) { o.Retry = every(t, time.Minute, time.Hour) })
 				h.rules(func(r *Rules) { change(h, r) })
 				h.remote(gmail).reply = once(".", gmailRate)
-				began := time.Now()
+				start := time.Now()
 				h.submitTo(3, gmail)
 				h.waitEmpty()
-				if took, rule := time.Since(began), h.limitsOf(gmail); took > 2*time.Minute || rule.Rated() || len(h.Notes(suspension.Lessons)) > 0 {
-					t.Errorf("delivery took %v with limits %+v and throttling entries %+v; want at most 2m and no throttling", took, rule, h.Notes(suspension.Lessons))
+				if elapsed, rule := time.Since(start), h.limitsOf(gmail); elapsed > 2*time.Minute || rule.Rated() || len(h.Notes(suspension.Lessons)) > 0 {
+					t.Errorf("delivery took %v with limits %+v and throttling entries %+v; want at most 2m and no throttling", elapsed, rule, h.Notes(suspension.Lessons))
 				}
 			})
 		})
@@ -180,11 +180,11 @@ func TestAnotherHostCannotSlowAProvider(t *testing.T) {
 			if f, bad := h.delivery.failures.Get(failures.Name(gmail)); bad || other.connections == 0 {
 				t.Errorf("Gmail's host is marked as failing, or the other host was not tried: %+v", f)
 			}
-			began := time.Now()
+			start := time.Now()
 			h.submitTo(3, gmail)
 			h.waitFor("Gmail's mail", func() bool { return len(provider.got()) == 3 })
-			if took := time.Since(began); took > 5*time.Second || len(h.Notes(suspension.Lessons)) > 0 {
-				t.Errorf("delivery took %v with throttling entries %+v; want at most 5s and none", took, h.Notes(suspension.Lessons))
+			if elapsed := time.Since(start); elapsed > 5*time.Second || len(h.Notes(suspension.Lessons)) > 0 {
+				t.Errorf("delivery took %v with throttling entries %+v; want at most 5s and none", elapsed, h.Notes(suspension.Lessons))
 			}
 		})
 	}
@@ -194,9 +194,9 @@ func TestAnotherHostCannotSlowAProvider(t *testing.T) {
 type pooled struct {
 	*testNode
 	mu sync.Mutex
-	// taken counts messages by host and address. refusal is the reply to MAIL from the address "new".
-	taken   map[string]int
-	refusal string
+	// accepted counts messages by host and address. rejection is the reply to MAIL from the address "new".
+	accepted  map[string]int
+	rejection string
 }
 
 func openPooled(t *testing.T, plan *warmup.Plan, hosts ...string) *pooled {
@@ -209,15 +209,15 @@ func openPooled(t *testing.T, plan *warmup.Plan, hosts ...string) *pooled {
 		t.Fatal(err)
 	}
 	pool := egress.Pool{Addresses: []egress.Address{{Name: "old", Helo: "old"}, {Name: "new", Helo: "new", Weight: 1000, WarmUp: plan}}}
-	p := &pooled{testNode: openWithEgress(t, &egress.Settings{Pool: name, Pools: map[string]egress.Pool{"out": pool}}, nil), taken: map[string]int{}}
+	p := &pooled{testNode: openWithEgress(t, &egress.Settings{Pool: name, Pools: map[string]egress.Pool{"out": pool}}, nil), accepted: map[string]int{}}
 	for _, host := range hosts {
 		p.remote(host).toMail = func(helo string) string {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			if helo == "new" && p.refusal != "" {
-				return p.refusal
+			if helo == "new" && p.rejection != "" {
+				return p.rejection
 			}
-			p.taken[host+" "+helo]++
+			p.accepted[host+" "+helo]++
 			return "250 ok"
 		}
 	}
@@ -225,16 +225,16 @@ func openPooled(t *testing.T, plan *warmup.Plan, hosts ...string) *pooled {
 }
 
 // send delivers n messages to host and returns how many it accepted from each address.
-func (p *pooled) send(n int, host, refusal string) (fromOld, fromNew int) {
+func (p *pooled) send(n int, host, rejection string) (fromOld, fromNew int) {
 	p.mu.Lock()
-	p.refusal = refusal
-	clear(p.taken)
+	p.rejection = rejection
+	clear(p.accepted)
 	p.mu.Unlock()
 	p.submitTo(n, host)
 	p.waitEmpty()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.taken[host+" old"], p.taken[host+" new"]
+	return p.accepted[host+" old"], p.accepted[host+" new"]
 }
 
 func TestAListedAddressIsAvoided(t *testing.T) {
@@ -258,10 +258,10 @@ func TestAListedAddressIsAvoided(t *testing.T) {
 func TestANewAddressIsWarmedUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPooled(t, &warmup.Plan{FirstDay: 4, Growth: 2, Until: 32}, gmail, yahoo, "sender.example")
-		expect := func(what, host string, n, want int) {
+		expect := func(desc, host string, n, want int) {
 			t.Helper()
 			if old, got := p.send(n, host, ""); got != want || old != n-want {
-				t.Errorf("%s: %d from the new address and %d from the old one, want %d of %d", what, got, old, want, n)
+				t.Errorf("%s: %d from the new address and %d from the old one, want %d of %d", desc, got, old, want, n)
 			}
 		}
 		nextDay := func() { p.jumped.Add(int64(24 * time.Hour)); time.Sleep(time.Minute) }

@@ -35,11 +35,11 @@ func TestPerRecipientPolicyActions(t *testing.T) {
 					o.Rules.Vars, o.Rules.Freeze = test.vars, thaw.Freeze{ThawAfter: time.Minute}
 				})
 				a := h.remote("a.example")
-				folder := func(text string) mail.Handling { return mail.Handling{Vars: mail.Vars{{Name: "folder", Text: text}}} }
+				withFolder := func(text string) mail.Handling { return mail.Handling{Vars: mail.Vars{{Name: "folder", Text: text}}} }
 				id := h.submitContent("Subject: test\r\nX-Inside: 1\r\n\r\nx\r\n", func(s *queue.Submission) {
 					s.Treatments = []event.Treatment{
-						{Rule: "in", Handling: folder("in"), Recipients: []uint32{0}},
-						{Rule: "junk", Handling: folder("junk"), Recipients: []uint32{1, 2}},
+						{Rule: "in", Handling: withFolder("in"), Recipients: []uint32{0}},
+						{Rule: "junk", Handling: withFolder("junk"), Recipients: []uint32{1, 2}},
 						{Rule: "mark", Handling: mail.Handling{Add: []string{"X-Spam: yes"}, Remove: []string{"X-Inside"}}, Recipients: []uint32{2}},
 						{Rule: "ask", Hold: true, Recipients: []uint32{3}},
 					}

@@ -17,8 +17,8 @@ type knownFailures struct {
 	recentFlushes
 	recovered recovered
 	// waiting lists the causes that mail in this node's shards is waiting for.
-	waiting *waiting.List
-	latest  latest
+	waiting        *waiting.List
+	recentArrivals recentArrivals
 }
 
 // recovered collects the destinations, as lists of host names, that have recovered but have not been flushed
@@ -99,12 +99,12 @@ func (d *Deliverer) flushRecovered(ctx context.Context) {
 			return
 		case <-d.failures.recovered.nonEmpty:
 		}
-		began := d.o.Now()
+		start := d.o.Now()
 		d.flush(ctx, d.failures.recovered.take())
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(max(minFlushPause, flushPauseFactor*d.o.Now().Sub(began))):
+		case <-time.After(max(minFlushPause, flushPauseFactor*d.o.Now().Sub(start))):
 		}
 	}
 }

@@ -38,11 +38,11 @@ func (l *lines) count(text string) int {
 func TestMassRecoveryBatchesQueueScans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const many = 200
-		book := failures.New(failures.Options{Name: "n1"})
+		tracker := failures.New(failures.Options{Name: "n1"})
 		var log lines
 		h := openLogged(t, slog.New(slog.NewTextHandler(&log, nil)), func(o *Options) {
 			o.Rules.Retry = every(t, 2*time.Hour, 96*time.Hour)
-			o.Failures = book
+			o.Failures = tracker
 		})
 		var remotes []*remote
 		for i := range many {
@@ -57,13 +57,13 @@ func TestMassRecoveryBatchesQueueScans(t *testing.T) {
 		}
 		for i := range many {
 			key := failures.Host(fmt.Sprintf("h%d.example", i), "192.0.2.1:25")
-			book.Failed(key, event.ErrorRefused, mail.Reply{})
-			book.Worked(key, []failures.Key{key})
+			tracker.Failed(key, event.ErrorRefused, mail.Reply{})
+			tracker.Worked(key, []failures.Key{key})
 		}
-		began := time.Now()
+		start := time.Now()
 		h.waitEmpty()
-		if took := time.Since(began); took > time.Minute {
-			t.Errorf("delivery took %v, want at most a minute", took)
+		if elapsed := time.Since(start); elapsed > time.Minute {
+			t.Errorf("delivery took %v, want at most a minute", elapsed)
 		}
 		if n := log.count("host recovered"); n == 0 || n > 20 {
 			t.Errorf("the queue was scanned %d times for %d hosts, want 1 to 20", n, many)

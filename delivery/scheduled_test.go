@@ -18,8 +18,8 @@ import (
 
 // PROTOCOL 59: no operation sends, expands or bounces a message before its release time.
 func TestOperationsKeepTheReleaseTime(t *testing.T) {
-	act := func(h *testNode, id mail.MessageID, acts ...queue.Act) (err error) {
-		for _, a := range acts {
+	action := func(h *testNode, id mail.MessageID, actions ...queue.Act) (err error) {
+		for _, a := range actions {
 			err = errors.Join(err, h.Operate(h.t.Context(), a, id, "op", ""))
 		}
 		return err
@@ -29,7 +29,7 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 	}
 	add := func(to string) queue.Wish { return queue.Wish{Add: []mail.Address{address(to)}} }
 	for name, operate := range map[string]func(*testNode, mail.MessageID) error{
-		"retry": func(h *testNode, id mail.MessageID) error { return act(h, id, queue.ActRetry) },
+		"retry": func(h *testNode, id mail.MessageID) error { return action(h, id, queue.ActRetry) },
 		"retry all": func(h *testNode, _ mail.MessageID) error {
 			n, err := h.OperateAll(h.t.Context(), queue.ActRetry, queue.Selection{}, "op", "")
 			if n != 0 {
@@ -38,7 +38,7 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 			return err
 		},
 		"hold, retry, release": func(h *testNode, id mail.MessageID) error {
-			return act(h, id, queue.ActHold, queue.ActRetry, queue.ActRelease)
+			return action(h, id, queue.ActHold, queue.ActRetry, queue.ActRelease)
 		},
 		"add":            func(h *testNode, id mail.MessageID) error { return edit(h, id, add("2@there.example")) },
 		"add unroutable": func(h *testNode, id mail.MessageID) error { return edit(h, id, add("2@nowhere.example")) },
@@ -46,16 +46,16 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 			return edit(h, id, queue.Wish{Replace: []queue.Replacement{{Old: address("1@there.example"), New: address("2@there.example")}}})
 		},
 		"hold, add, release": func(h *testNode, id mail.MessageID) error {
-			return errors.Join(act(h, id, queue.ActHold), edit(h, id, add("2@there.example")), act(h, id, queue.ActRelease))
+			return errors.Join(action(h, id, queue.ActHold), edit(h, id, add("2@there.example")), action(h, id, queue.ActRelease))
 		},
 		"reroute, retry": func(h *testNode, id mail.MessageID) error {
-			return errors.Join(h.Reroute(h.t.Context(), id, []string{"there.example"}, "op", ""), act(h, id, queue.ActRetry))
+			return errors.Join(h.Reroute(h.t.Context(), id, []string{"there.example"}, "op", ""), action(h, id, queue.ActRetry))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := open(t, nil)
-				there, senders := h.remote("there.example"), h.remote("sender.example")
+				dest, senders := h.remote("there.example"), h.remote("sender.example")
 				release := time.Now().Add(2 * time.Minute).UTC().Truncate(time.Millisecond)
 				id := h.submit(func(s *queue.Submission) { s.Release = release }, "1@there.example")
 				if err := operate(h, id); err != nil {
@@ -63,7 +63,7 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 				}
 				time.Sleep(time.Until(release) - time.Second)
 				m, history, err := h.Show(t.Context(), id)
-				if err != nil || m == nil || len(there.got())+len(senders.got()) > 0 || len(history) > 6 {
+				if err != nil || m == nil || len(dest.got())+len(senders.got()) > 0 || len(history) > 6 {
 					t.Fatalf("want no activity before the release time; history: %s (%v)", h.history(id), err)
 				}
 				for _, r := range m.Recipients {
@@ -72,7 +72,7 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 					}
 				}
 				time.Sleep(2 * time.Second)
-				if len(there.got()) != 1 {
+				if len(dest.got()) != 1 {
 					t.Errorf("want one delivery after the release time; history: %s", h.history(id))
 				}
 			})
@@ -84,15 +84,15 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 func TestRetrySendsQueueOnlyMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
-		there := h.remote("there.example")
+		dest := h.remote("there.example")
 		h.submit(func(s *queue.Submission) { s.Release, s.Rules = time.Now().Add(time.Hour), []string{event.QueueOnly} }, "1@there.example")
 		time.Sleep(time.Minute)
-		eachOnce(t, 0, there)
+		eachOnce(t, 0, dest)
 		if n, err := h.OperateAll(t.Context(), queue.ActRetry, queue.Selection{}, "op", ""); n != 1 || err != nil {
 			t.Fatalf("OperateAll(retry) = %d, %v; want 1, nil", n, err)
 		}
 		time.Sleep(time.Second)
-		eachOnce(t, 1, there)
+		eachOnce(t, 1, dest)
 	})
 }
 

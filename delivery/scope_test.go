@@ -91,8 +91,8 @@ func TestUsedUpQuotaPausesTheRoute(t *testing.T) {
 				})
 				h.waitEmpty()
 				eachOnce(t, 100, r)
-				if took := time.Since(end); took > 7*time.Minute {
-					t.Errorf("delivery ended %v after the quota was reset, want at most 7m", took)
+				if elapsed := time.Since(end); elapsed > 7*time.Minute {
+					t.Errorf("delivery ended %v after the quota was reset, want at most 7m", elapsed)
 				}
 			})
 		})
@@ -128,14 +128,14 @@ func TestLimitPerSecondOnlySlowsDelivery(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := open(t, nil)
 				r := h.smarthost()
-				var taken []time.Time
+				var accepted []time.Time
 				r.toMail = func(string) string {
 					r.mu.Lock()
 					defer r.mu.Unlock()
-					if n := len(taken); n >= 5 && time.Since(taken[n-5]) < time.Second {
+					if n := len(accepted); n >= 5 && time.Since(accepted[n-5]) < time.Second {
 						return reply
 					}
-					taken = append(taken, time.Now())
+					accepted = append(accepted, time.Now())
 					return "250 ok"
 				}
 				r.ehlo = []string{"8BITMIME"}
@@ -177,7 +177,7 @@ func TestEndlessLimitStillExpiresMail(t *testing.T) {
 func TestMessageWithTooManyRecipientsIsSplit(t *testing.T) {
 	for _, c := range []struct {
 		command, reply string
-		most           int
+		maximum        int
 	}{
 		{"DATA", "554 Transaction failed: Recipient count exceeds 50.", 50},
 		{"DATA", "451 too many recipients", 7},
@@ -200,7 +200,7 @@ func TestMessageWithTooManyRecipientsIsSplit(t *testing.T) {
 					case strings.HasPrefix(line, "RCPT"):
 						seen[line] = true
 					}
-					if strings.HasPrefix(line, c.command) && len(seen) > c.most {
+					if strings.HasPrefix(line, c.command) && len(seen) > c.maximum {
 						return c.reply
 					}
 					return ""
@@ -211,7 +211,7 @@ func TestMessageWithTooManyRecipientsIsSplit(t *testing.T) {
 				}
 				id := h.submit(nil, to...)
 				time.Sleep(30 * time.Second)
-				if c.most > 0 {
+				if c.maximum > 0 {
 					eachOnce(t, 60, r)
 				} else if n := strings.Count(h.history(id), "failed["); n != 60 {
 					t.Errorf("%d recipients failed at a host that accepts none, want 60", n)
@@ -267,9 +267,9 @@ func TestMailDoesNotWaitForPausedWarmUpAddress(t *testing.T) {
 				p := openPooled(t, plan, gmail)
 				p.remote(gmail).ehlo = []string{"8BITMIME"}
 				for range 2 {
-					began := time.Now()
-					if old, _ := p.send(8, gmail, reply); old != 8 || time.Since(began) > 5*time.Second {
-						t.Errorf("the established address sent %d messages in %v, want 8 within 5s", old, time.Since(began))
+					start := time.Now()
+					if old, _ := p.send(8, gmail, reply); old != 8 || time.Since(start) > 5*time.Second {
+						t.Errorf("the established address sent %d messages in %v, want 8 within 5s", old, time.Since(start))
 					}
 				}
 			})

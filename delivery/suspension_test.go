@@ -66,14 +66,14 @@ func TestSuspendedMailWaitsUntilResumed(t *testing.T) {
 				if story := h.history(id); story != "accepted" || len(a.got()) != before {
 					t.Fatalf("history = %s with %d messages delivered, want no activity during the suspension", story, len(a.got()))
 				}
-				why, _ := h.delivery.Explain(id)
-				if want := string(tt.subject) + " " + suspension.Name(tt.subject, tt.name) + " is suspended by op: test"; len(why) != 1 || why[0].For != explain.ForOrder || why[0].Why != want {
-					t.Errorf("Explain() = %+v, want %q", why, want)
+				cause, _ := h.delivery.Explain(id)
+				if want := string(tt.subject) + " " + suspension.Name(tt.subject, tt.name) + " is suspended by op: test"; len(cause) != 1 || cause[0].For != explain.ForOrder || cause[0].Why != want {
+					t.Errorf("Explain() = %+v, want %q", cause, want)
 				}
-				began := time.Now()
+				start := time.Now()
 				h.resume(tt.subject, tt.name)
 				h.waitFor("it goes", func() bool { return len(a.got()) > before })
-				if waited := time.Since(began); waited > 2*time.Second {
+				if waited := time.Since(start); waited > 2*time.Second {
 					t.Errorf("delivery after the resume took %v, want at most 2s", waited)
 				}
 				if story := h.history(id); strings.Contains(story, "deferred") || strings.Contains(story, "returned") {
@@ -128,7 +128,7 @@ func TestMatchingReplySuspendsDestination(t *testing.T) {
 		})
 		a := h.remote("a.example")
 		a.reply = once("MAIL", "421 4.7.0 please slow down")
-		began := time.Now()
+		start := time.Now()
 		h.submit(nil, "1@a.example")
 		h.waitFor("it is learnt", func() bool { return len(h.Notes(suspension.Lessons)) == 1 })
 		n := h.Notes(suspension.Lessons)[0]
@@ -137,12 +137,12 @@ func TestMatchingReplySuspendsDestination(t *testing.T) {
 		}
 		second := h.submit(nil, "2@a.example")
 		h.waitFor("it waits, and is told why", func() bool {
-			why, _ := h.delivery.Explain(second)
-			return len(why) == 1 && why[0].For == explain.ForOrder && strings.Contains(why[0].Why, "rule all suspended the site after the reply 421 4.7.0 please slow down")
+			cause, _ := h.delivery.Explain(second)
+			return len(cause) == 1 && cause[0].For == explain.ForOrder && strings.Contains(cause[0].Why, "rule all suspended the site after the reply 421 4.7.0 please slow down")
 		})
 		h.waitEmpty()
-		if took := time.Since(began); took < time.Hour || took > 2*time.Hour {
-			t.Errorf("the queue emptied after %v, want 1 to 2 hours", took)
+		if elapsed := time.Since(start); elapsed < time.Hour || elapsed > 2*time.Hour {
+			t.Errorf("the queue emptied after %v, want 1 to 2 hours", elapsed)
 		}
 		if story := h.history(second); strings.Contains(story, "deferred") {
 			t.Errorf("history = %q, want no deferral", story)

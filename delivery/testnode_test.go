@@ -202,13 +202,13 @@ func (h *testNode) submitContent(content string, change func(*queue.Submission),
 }
 
 // waitFor waits until f returns true, for up to a day of virtual time.
-func (h *testNode) waitFor(what string, f func() bool) {
+func (h *testNode) waitFor(desc string, f func() bool) {
 	h.t.Helper()
 	late := time.After(24 * time.Hour)
 	for wait := time.Millisecond; !f(); wait = min(2*wait, 10*time.Second) {
 		select {
 		case <-late:
-			h.t.Fatalf("timed out after a day waiting for: %s", what)
+			h.t.Fatalf("timed out after a day waiting for: %s", desc)
 		case <-time.After(wait):
 		}
 	}
@@ -384,7 +384,7 @@ func (r *remote) serve(c net.Conn) {
 	var lmtp bool // LMTP replies per recipient; reply is called with ". ADDRESS"
 	var refused bool
 	var helo string
-	say := func(line, yes string) bool {
+	reply := func(line, yes string) bool {
 		refused = false
 		if r.reply != nil {
 			if other := r.reply(line); other != "" {
@@ -401,7 +401,7 @@ func (r *remote) serve(c net.Conn) {
 		_, err := io.WriteString(c, yes+"\r\n")
 		return err == nil
 	}
-	if !say("", "220 hi") {
+	if !reply("", "220 hi") {
 		return
 	}
 	for {
@@ -420,7 +420,7 @@ func (r *remote) serve(c net.Conn) {
 			if words == nil {
 				words = []string{"PIPELINING", "8BITMIME"}
 			}
-			if !say(line, "250-hi\r\n250-"+strings.Join(words, "\r\n250-")+"\r\n250 HELP") {
+			if !reply(line, "250-hi\r\n250-"+strings.Join(words, "\r\n250-")+"\r\n250 HELP") {
 				return
 			}
 		case "MAIL":
@@ -429,7 +429,7 @@ func (r *remote) serve(c net.Conn) {
 			if r.toMail != nil {
 				yes = r.toMail(helo)
 			}
-			if !say(line, yes) {
+			if !reply(line, yes) {
 				return
 			}
 		case "RCPT":
@@ -440,7 +440,7 @@ func (r *remote) serve(c net.Conn) {
 				l.to = append(l.to, strings.TrimSuffix(strings.TrimPrefix(line, "RCPT TO:<"), ">"))
 			}
 			if yes == "close" || yes == "wait" {
-				say("", yes)
+				reply("", yes)
 				return
 			}
 			if _, err := io.WriteString(c, yes+"\r\n"); err != nil {
@@ -448,10 +448,10 @@ func (r *remote) serve(c net.Conn) {
 			}
 		case "DATA":
 			if len(l.to) == 0 {
-				say(line, "554 5.5.1 nobody")
+				reply(line, "554 5.5.1 nobody")
 				continue
 			}
-			if !say(line, "354 go") {
+			if !reply(line, "354 go") {
 				return
 			}
 			if refused {
@@ -468,15 +468,15 @@ func (r *remote) serve(c net.Conn) {
 				}
 			}
 			for _, word := range words {
-				if !say(word, "250 2.0.0 taken") {
+				if !reply(word, "250 2.0.0 taken") {
 					return
 				}
 			}
 		case "QUIT":
-			say(line, "221 bye")
+			reply(line, "221 bye")
 			return
 		default:
-			say(line, "250 ok")
+			reply(line, "250 ok")
 		}
 	}
 }

@@ -101,10 +101,10 @@ func TestThaw(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.change(func(r *remote) { r.refuse = false })
-		began := time.Now()
+		start := time.Now()
 		h.waitEmpty()
-		if took := time.Since(began); took < time.Hour || took > time.Hour+5*time.Minute || len(a.got()) != 1 {
-			t.Errorf("the queue emptied after %v, want one delivery after about an hour", took)
+		if elapsed := time.Since(start); elapsed < time.Hour || elapsed > time.Hour+5*time.Minute || len(a.got()) != 1 {
+			t.Errorf("the queue emptied after %v, want one delivery after about an hour", elapsed)
 		}
 	})
 }

@@ -21,7 +21,7 @@ func (h *testNode) twoHosts() (first, second *remote) {
 
 // If a host limits the messages per session, the rest follow at once in a new session.
 func TestSessionMessageLimitOpensNewSession(t *testing.T) {
-	for name, answer := range map[string]string{
+	for name, resp := range map[string]string{
 		"MAIL":          "452 4.4.5 enough for one session",
 		"MAIL, by name": "451 4.7.1 maximum number of messages per connection reached",
 		"DATA":          "452 4.4.5 enough for one session",
@@ -32,26 +32,26 @@ func TestSessionMessageLimitOpensNewSession(t *testing.T) {
 				h := open(t, func(o *Options) { o.Sites.Initial, o.Sites.Concurrency = 1, 1 })
 				a := h.remote("a.example")
 				verb, _, _ := strings.Cut(name, ",")
-				begun := 0 // transactions in the current session; there is one session at a time
+				started := 0 // transactions in the current session; there is one session at a time
 				a.reply = func(line string) string {
 					switch {
 					case line == "":
-						begun = 0
+						started = 0
 					case strings.HasPrefix(line, "MAIL"):
-						begun++
+						started++
 					}
-					if begun > 2 && strings.HasPrefix(line, verb) {
-						return answer
+					if started > 2 && strings.HasPrefix(line, verb) {
+						return resp
 					}
 					return ""
 				}
 				for i := range 12 {
 					h.submit(nil, fmt.Sprint(i, "@a.example"))
 				}
-				began := time.Now()
+				start := time.Now()
 				h.waitEmpty()
-				if took := time.Since(began); took > 10*time.Second {
-					t.Errorf("delivery took %v in %d sessions, want at most 10s", took, a.connections)
+				if elapsed := time.Since(start); elapsed > 10*time.Second {
+					t.Errorf("delivery took %v in %d sessions, want at most 10s", elapsed, a.connections)
 				}
 			})
 		})
@@ -61,7 +61,7 @@ func TestSessionMessageLimitOpensNewSession(t *testing.T) {
 // A host that reports too many connections in mid-session gets fewer connections, and all mail without retry
 // delays.
 func TestConnectionLimitReplyReducesConcurrency(t *testing.T) {
-	for verb, answer := range map[string]string{
+	for verb, resp := range map[string]string{
 		"MAIL": "432 4.3.2 Concurrent connections limit exceeded",
 		"DATA": "432 4.3.2 Concurrent connections limit exceeded",
 		"RCPT": "450 4.7.1 too many connections from you",
@@ -69,7 +69,7 @@ func TestConnectionLimitReplyReducesConcurrency(t *testing.T) {
 	} {
 		t.Run(verb, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				const many, most = 200, 3
+				const many, limit = 200, 3
 				h := open(t, nil)
 				a := h.remote("a.example")
 				refused := 0
@@ -79,19 +79,19 @@ func TestConnectionLimitReplyReducesConcurrency(t *testing.T) {
 					}
 					a.mu.Lock()
 					defer a.mu.Unlock()
-					if a.together > most && strings.HasPrefix(line, verb) {
+					if a.together > limit && strings.HasPrefix(line, verb) {
 						refused++
-						return answer
+						return resp
 					}
 					return ""
 				}
 				for i := range many {
 					h.submit(nil, fmt.Sprint(i, "@a.example"))
 				}
-				began := time.Now()
+				start := time.Now()
 				h.waitEmpty()
-				if took := time.Since(began); took > time.Minute || refused == 0 || refused > many/4 {
-					t.Errorf("delivery took %v with %d refusals, want at most a minute and 1 to 50 refusals", took, refused)
+				if elapsed := time.Since(start); elapsed > time.Minute || refused == 0 || refused > many/4 {
+					t.Errorf("delivery took %v with %d refusals, want at most a minute and 1 to 50 refusals", elapsed, refused)
 				}
 			})
 		})
@@ -101,7 +101,7 @@ func TestConnectionLimitReplyReducesConcurrency(t *testing.T) {
 // A rate limit reply slows delivery to the destination until it accepts mail again, and its other hosts are
 // not tried.
 func TestRateLimitReplySlowsDestination(t *testing.T) {
-	for name, c := range map[string]struct{ verb, answer string }{
+	for name, c := range map[string]struct{ verb, resp string }{
 		"greeting": {"", "421 4.7.0 [TSS04] Messages temporarily deferred due to unexpected volume"},
 		"MAIL":     {"MAIL", "421 4.7.0 [TSS04] Messages temporarily deferred due to unexpected volume"},
 		"RCPT":     {"RCPT", "450 4.7.1 Error: too much mail from 192.0.2.1"},
@@ -118,7 +118,7 @@ func TestRateLimitReplySlowsDestination(t *testing.T) {
 					defer first.mu.Unlock()
 					if fast && (line == "" && c.verb == "" || c.verb != "" && strings.HasPrefix(line, c.verb)) {
 						refused++
-						return c.answer
+						return c.resp
 					}
 					return ""
 				}
@@ -145,12 +145,12 @@ func TestRateLimitReplySlowsDestination(t *testing.T) {
 // A full mailbox is retried later, unlike a recipient that exceeds the per-transaction limit.
 func TestFullMailboxIsNotRetriedAtOnce(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	for answer, later := range map[string]bool{
+	for resp, later := range map[string]bool{
 		"452 4.2.2 The recipient's inbox is out of storage space.": true,
 		"452 mailbox full": true, "452 4.3.1 no room": true,
 		"452 4.5.3 too many recipients": false, "451 4.5.3 too many recipients": false, "452 too many recipients": false,
 	} {
-		t.Run(answer, func(t *testing.T) {
+		t.Run(resp, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := open(t, nil)
 				a, tries := h.remote("a.example"), 0
@@ -158,16 +158,16 @@ func TestFullMailboxIsNotRetriedAtOnce(t *testing.T) {
 					switch {
 					case strings.HasPrefix(line, "RCPT TO:<full"):
 						if tries++; tries <= 2 { // the test server calls reply twice for RCPT
-							return answer
+							return resp
 						}
 					}
 					return ""
 				}
 				h.submit(nil, "1@a.example", "full@a.example")
-				began := time.Now()
+				start := time.Now()
 				h.waitEmpty()
-				if took := time.Since(began); took > 10*time.Minute != later {
-					t.Errorf("retried after %v, want a delay of over 10 minutes: %t", took, later)
+				if elapsed := time.Since(start); elapsed > 10*time.Minute != later {
+					t.Errorf("retried after %v, want a delay of over 10 minutes: %t", elapsed, later)
 				}
 			})
 		})

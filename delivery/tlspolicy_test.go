@@ -111,8 +111,8 @@ type tlsCase struct {
 
 	// Expected results: outcome is "deferred", "failed" or "delivered", said is a substring of the reason, and
 	// counted lists the TLSRPT results.
-	outcome, said string
-	counted       []string
+	outcome, wantText string
+	counted           []string
 
 	raw     bytes.Buffer // the bytes that the host received on the wire
 	rawLock sync.Mutex
@@ -326,7 +326,7 @@ func tlsCases(t *testing.T, ca *issuer) map[string]*tlsCase {
 	other := newIssuer(t) // an untrusted CA
 	good := func(name string) *tls.Certificate { p := ca.issue(t, "mx."+name+".example", later).pair(ca); return &p }
 	of := func(i *issuer, chain ...*issuer) *tls.Certificate { p := i.pair(chain...); return &p }
-	strange := other.issue(t, "mx.strange.example", later)
+	untrusted := other.issue(t, "mx.strange.example", later)
 	expired := func(by *issuer, name string) *tls.Certificate {
 		p := by.issue(t, "mx."+name+".example", past).pair(by)
 		return &p
@@ -343,29 +343,29 @@ func tlsCases(t *testing.T, ca *issuer) map[string]*tlsCase {
 	const deferred, failed, delivered = "deferred", "failed", "delivered"
 	return map[string]*tlsCase{
 		// DANE.
-		"dane-other-key":   {secure: true, tlsa: other.tlsa(3), cert: good("dane-other-key"), outcome: deferred, said: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
-		"dane-other-ta":    {secure: true, tlsa: other.tlsa(2), cert: good("dane-other-ta"), outcome: deferred, said: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
-		"dane-broken-ta":   {secure: true, tlsa: other.tlsa(2), cert: of(ca.issue(t, "mx.dane-broken-ta.example", later), other), outcome: deferred, said: "does not lead", counted: []string{"tlsa certificate-not-trusted"}},
-		"dane-ta-name":     {secure: true, tlsa: other.tlsa(2), cert: foreign(other), outcome: deferred, said: "not valid for", counted: []string{"tlsa certificate-host-mismatch"}},
-		"dane-ta-expired":  {secure: true, tlsa: other.tlsa(2), cert: expired(other, "dane-ta-expired"), outcome: deferred, said: "expired or not yet valid", counted: []string{"tlsa certificate-expired"}},
-		"dane-dns-fails":   {secure: true, tlsaFails: true, cert: good("dane-dns-fails"), outcome: deferred, said: "TLSA lookup for", counted: []string{"tlsa dnssec-invalid"}},
-		"dane-bogus-mx":    {bogus: true, cert: good("dane-bogus-mx"), outcome: deferred, said: "DNSSEC validation failed", counted: []string{"tlsa dnssec-invalid"}},
-		"dane-no-starttls": {secure: true, tlsa: strange.tlsa(3), outcome: deferred, said: "STARTTLS", counted: []string{"tlsa starttls-not-supported"}},
-		"dane-unusable":    {secure: true, tlsa: pkix, outcome: deferred, said: "STARTTLS", counted: []string{"tlsa starttls-not-supported"}},
-		"dane-too-old":     {secure: true, tlsa: strange.tlsa(3), cert: of(strange), tooOld: true, outcome: deferred, said: "TLS", counted: []string{"tlsa validation-failure"}},
-		"dane-required":    {router: "require", secure: true, cert: good("dane-required"), outcome: deferred, said: "DANE is required", counted: []string{"tlsa dane-required"}},
-		"dane-insecure-mx": {router: "require", tlsa: strange.tlsa(3), cert: of(strange), outcome: deferred, said: "not secured", counted: []string{"tlsa dane-required"}},
-		"dane-ok":          {secure: true, tlsa: strange.tlsa(3), cert: of(strange), outcome: delivered, counted: []string{"tlsa ok"}},
+		"dane-other-key":   {secure: true, tlsa: other.tlsa(3), cert: good("dane-other-key"), outcome: deferred, wantText: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
+		"dane-other-ta":    {secure: true, tlsa: other.tlsa(2), cert: good("dane-other-ta"), outcome: deferred, wantText: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
+		"dane-broken-ta":   {secure: true, tlsa: other.tlsa(2), cert: of(ca.issue(t, "mx.dane-broken-ta.example", later), other), outcome: deferred, wantText: "does not lead", counted: []string{"tlsa certificate-not-trusted"}},
+		"dane-ta-name":     {secure: true, tlsa: other.tlsa(2), cert: foreign(other), outcome: deferred, wantText: "not valid for", counted: []string{"tlsa certificate-host-mismatch"}},
+		"dane-ta-expired":  {secure: true, tlsa: other.tlsa(2), cert: expired(other, "dane-ta-expired"), outcome: deferred, wantText: "expired or not yet valid", counted: []string{"tlsa certificate-expired"}},
+		"dane-dns-fails":   {secure: true, tlsaFails: true, cert: good("dane-dns-fails"), outcome: deferred, wantText: "TLSA lookup for", counted: []string{"tlsa dnssec-invalid"}},
+		"dane-bogus-mx":    {bogus: true, cert: good("dane-bogus-mx"), outcome: deferred, wantText: "DNSSEC validation failed", counted: []string{"tlsa dnssec-invalid"}},
+		"dane-no-starttls": {secure: true, tlsa: untrusted.tlsa(3), outcome: deferred, wantText: "STARTTLS", counted: []string{"tlsa starttls-not-supported"}},
+		"dane-unusable":    {secure: true, tlsa: pkix, outcome: deferred, wantText: "STARTTLS", counted: []string{"tlsa starttls-not-supported"}},
+		"dane-too-old":     {secure: true, tlsa: untrusted.tlsa(3), cert: of(untrusted), tooOld: true, outcome: deferred, wantText: "TLS", counted: []string{"tlsa validation-failure"}},
+		"dane-required":    {router: "require", secure: true, cert: good("dane-required"), outcome: deferred, wantText: "DANE is required", counted: []string{"tlsa dane-required"}},
+		"dane-insecure-mx": {router: "require", tlsa: untrusted.tlsa(3), cert: of(untrusted), outcome: deferred, wantText: "not secured", counted: []string{"tlsa dane-required"}},
+		"dane-ok":          {secure: true, tlsa: untrusted.tlsa(3), cert: of(untrusted), outcome: delivered, counted: []string{"tlsa ok"}},
 		"dane-ta-ok":       {secure: true, tlsa: other.tlsa(2), cert: of(other.issue(t, "mx.dane-ta-ok.example", later), other), outcome: delivered, counted: []string{"tlsa ok"}},
 		"dane-encrypts":    {secure: true, tlsa: pkix, cert: foreign(other), outcome: delivered, counted: []string{"tlsa ok"}},
 		"dane-off":         {router: "off", secure: true, tlsa: other.tlsa(3), outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
 		// MTA-STS.
-		"sts-other-host":  {sts: sts("enforce", "*.sts-other-host.example.net"), cert: good("sts-other-host"), outcome: deferred, said: "does not allow", counted: []string{"sts validation-failure"}},
-		"sts-no-starttls": {sts: enforce("sts-no-starttls"), outcome: deferred, said: "STARTTLS", counted: []string{"sts starttls-not-supported"}},
-		"sts-other-name":  {sts: enforce("sts-other-name"), cert: foreign(ca), outcome: deferred, said: "certificate", counted: []string{"sts certificate-host-mismatch"}},
-		"sts-expired":     {sts: enforce("sts-expired"), cert: expired(ca, "sts-expired"), outcome: deferred, said: "certificate", counted: []string{"sts certificate-expired"}},
-		"sts-untrusted":   {sts: enforce("sts-untrusted"), cert: of(other.issue(t, "mx.sts-untrusted.example", later), other), outcome: deferred, said: "certificate", counted: []string{"sts certificate-not-trusted"}},
-		"sts-too-old":     {sts: enforce("sts-too-old"), cert: good("sts-too-old"), tooOld: true, outcome: deferred, said: "TLS", counted: []string{"sts validation-failure"}},
+		"sts-other-host":  {sts: sts("enforce", "*.sts-other-host.example.net"), cert: good("sts-other-host"), outcome: deferred, wantText: "does not allow", counted: []string{"sts validation-failure"}},
+		"sts-no-starttls": {sts: enforce("sts-no-starttls"), outcome: deferred, wantText: "STARTTLS", counted: []string{"sts starttls-not-supported"}},
+		"sts-other-name":  {sts: enforce("sts-other-name"), cert: foreign(ca), outcome: deferred, wantText: "certificate", counted: []string{"sts certificate-host-mismatch"}},
+		"sts-expired":     {sts: enforce("sts-expired"), cert: expired(ca, "sts-expired"), outcome: deferred, wantText: "certificate", counted: []string{"sts certificate-expired"}},
+		"sts-untrusted":   {sts: enforce("sts-untrusted"), cert: of(other.issue(t, "mx.sts-untrusted.example", later), other), outcome: deferred, wantText: "certificate", counted: []string{"sts certificate-not-trusted"}},
+		"sts-too-old":     {sts: enforce("sts-too-old"), cert: good("sts-too-old"), tooOld: true, outcome: deferred, wantText: "TLS", counted: []string{"sts validation-failure"}},
 		"sts-ok":          {sts: enforce("sts-ok"), cert: good("sts-ok"), outcome: delivered, counted: []string{"sts ok"}},
 		"sts-testing":     {sts: sts("testing", "other.example"), cert: foreign(other), outcome: delivered, counted: []string{"sts validation-failure"}},
 		"sts-testing-tls": {sts: sts("testing", "mx.sts-testing-tls.example"), outcome: delivered, counted: []string{"sts starttls-not-supported"}},
@@ -377,21 +377,21 @@ func tlsCases(t *testing.T, ca *issuer) map[string]*tlsCase {
 		"sts-off":         {router: "off", sts: enforce("sts-off"), outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
 		// Both: MTA-STS does not override a DANE failure (RFC 8461, section 2), and a DANE match needs no
 		// other verification.
-		"both-dane-refuses": {secure: true, tlsa: other.tlsa(3), sts: enforce("both-dane-refuses"), cert: good("both-dane-refuses"), outcome: deferred, said: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
-		"both-dane-wins":    {secure: true, tlsa: strange.tlsa(3), sts: enforce("strange"), cert: of(strange), outcome: delivered, counted: []string{"tlsa ok", "sts validation-failure"}},
-		"both-unusable":     {secure: true, tlsa: pkix, sts: enforce("both-unusable"), cert: foreign(ca), outcome: deferred, said: "certificate", counted: []string{"tlsa certificate-host-mismatch", "sts certificate-host-mismatch"}},
+		"both-dane-refuses": {secure: true, tlsa: other.tlsa(3), sts: enforce("both-dane-refuses"), cert: good("both-dane-refuses"), outcome: deferred, wantText: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
+		"both-dane-wins":    {secure: true, tlsa: untrusted.tlsa(3), sts: enforce("strange"), cert: of(untrusted), outcome: delivered, counted: []string{"tlsa ok", "sts validation-failure"}},
+		"both-unusable":     {secure: true, tlsa: pkix, sts: enforce("both-unusable"), cert: foreign(ca), outcome: deferred, wantText: "certificate", counted: []string{"tlsa certificate-host-mismatch", "sts certificate-host-mismatch"}},
 		// Router settings.
-		"verify-name":  {router: "verify", cert: foreign(ca), outcome: deferred, said: "certificate", counted: []string{"no-policy-found certificate-host-mismatch"}},
-		"verify-clear": {router: "verify", outcome: deferred, said: "STARTTLS", counted: []string{"no-policy-found starttls-not-supported"}},
+		"verify-name":  {router: "verify", cert: foreign(ca), outcome: deferred, wantText: "certificate", counted: []string{"no-policy-found certificate-host-mismatch"}},
+		"verify-clear": {router: "verify", outcome: deferred, wantText: "STARTTLS", counted: []string{"no-policy-found starttls-not-supported"}},
 		// Sender requirements (RFC 8689).
 		"req-ok":          {change: requireTLS, secure: true, cert: good("req-ok"), requireTLS: true, outcome: delivered, counted: []string{"no-policy-found ok"}},
-		"req-dane":        {change: requireTLS, secure: true, tlsa: strange.tlsa(3), cert: of(strange), requireTLS: true, outcome: delivered, counted: []string{"tlsa ok"}},
+		"req-dane":        {change: requireTLS, secure: true, tlsa: untrusted.tlsa(3), cert: of(untrusted), requireTLS: true, outcome: delivered, counted: []string{"tlsa ok"}},
 		"req-sts":         {change: requireTLS, sts: enforce("req-sts"), cert: good("req-sts"), requireTLS: true, outcome: delivered, counted: []string{"sts ok"}},
-		"req-not-offered": {change: requireTLS, secure: true, cert: good("req-not-offered"), outcome: failed, said: "5.7.30", counted: []string{"no-policy-found ok"}},
-		"req-no-starttls": {change: requireTLS, secure: true, outcome: failed, said: "5.7.10", counted: []string{"no-policy-found starttls-not-supported"}},
-		"req-other-name":  {change: requireTLS, secure: true, cert: foreign(ca), requireTLS: true, outcome: failed, said: "5.7.10", counted: []string{"no-policy-found certificate-host-mismatch"}},
-		"req-insecure-mx": {change: requireTLS, cert: good("req-insecure-mx"), requireTLS: true, outcome: failed, said: "5.7.10"},
-		"req-too-old":     {change: requireTLS, secure: true, cert: good("req-too-old"), requireTLS: true, tooOld: true, outcome: deferred, said: "4.7.5", counted: []string{"no-policy-found validation-failure"}},
+		"req-not-offered": {change: requireTLS, secure: true, cert: good("req-not-offered"), outcome: failed, wantText: "5.7.30", counted: []string{"no-policy-found ok"}},
+		"req-no-starttls": {change: requireTLS, secure: true, outcome: failed, wantText: "5.7.10", counted: []string{"no-policy-found starttls-not-supported"}},
+		"req-other-name":  {change: requireTLS, secure: true, cert: foreign(ca), requireTLS: true, outcome: failed, wantText: "5.7.10", counted: []string{"no-policy-found certificate-host-mismatch"}},
+		"req-insecure-mx": {change: requireTLS, cert: good("req-insecure-mx"), requireTLS: true, outcome: failed, wantText: "5.7.10"},
+		"req-too-old":     {change: requireTLS, secure: true, cert: good("req-too-old"), requireTLS: true, tooOld: true, outcome: deferred, wantText: "4.7.5", counted: []string{"no-policy-found validation-failure"}},
 		"req-report":      {change: report, outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
 		"optional-dane":   {change: optional, secure: true, tlsa: other.tlsa(3), outcome: delivered},
 		"optional-sts":    {change: optional, sts: enforce("elsewhere"), outcome: delivered},
@@ -454,9 +454,9 @@ func (p *tlsCase) checkOutcome(h *testNode, n *tlsNet, name string, id mail.Mess
 		}
 		return got != ""
 	})
-	said := attempt.Reply.Enhanced + " " + attempt.Reply.Text
-	if got != p.outcome || !strings.Contains(said, p.said) {
-		n.Errorf("%s: %s, %s; want %s, %s", name, got, said, p.outcome, p.said)
+	reply := attempt.Reply.Enhanced + " " + attempt.Reply.Text
+	if got != p.outcome || !strings.Contains(reply, p.wantText) {
+		n.Errorf("%s: %s, %s; want %s, %s", name, got, reply, p.outcome, p.wantText)
 	}
 	if p.router == "" {
 		at := netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 0, 2, byte(slices.Index(n.order, name))}), 25)

@@ -21,11 +21,11 @@ import (
 // away is set.
 type numberedTokens struct {
 	n    atomic.Int64
-	away atomic.Bool
+	down atomic.Bool
 }
 
 func (s *numberedTokens) Token(context.Context, string) (string, error) {
-	if s.away.Load() {
+	if s.down.Load() {
 		return "", errors.New("the token server is away")
 	}
 	return fmt.Sprint("token", s.n.Load()), nil
@@ -83,14 +83,14 @@ func TestRejectedTokenDoesNotBounceMail(t *testing.T) {
 func TestMailWaitsForAToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, hop, tokens := withTokens(t)
-		tokens.away.Store(true)
+		tokens.down.Store(true)
 		id := h.submit(nil, "1@there.example")
 		time.Sleep(2 * time.Minute)
 		m, _, err := h.Show(t.Context(), id)
 		if err != nil || !strings.Contains(m.Recipients[0].Reply.Text, "the token server is away") || hop.connections > 0 {
 			t.Fatalf("Show() = %+v, %v with %d connections; want the token error and no connection", m, err, hop.connections)
 		}
-		tokens.away.Store(false)
+		tokens.down.Store(false)
 		time.Sleep(10 * time.Second)
 		eachOnce(t, 1, hop)
 	})

@@ -16,14 +16,14 @@ import (
 // routeTraced routes the due recipients within the delivery.route span, which later work on an old message
 // uses as its parent.
 func (p *preparation) routeTraced(ctx context.Context) sorting.Places {
-	ctx, span := p.office.StartSpan(ctx, p.o.Tracer, p.m, "delivery.route")
+	ctx, span := p.leader.StartSpan(ctx, p.o.Tracer, p.m, "delivery.route")
 	defer span.End()
 	p.span = span.SpanContext()
 	if !span.IsRecording() {
-		return p.routeAll(ctx, p.office, p.m, p.due)
+		return p.routeAll(ctx, p.leader, p.m, p.due)
 	}
 	p.traceQueueTime(ctx)
-	places := p.routeAll(ctx, p.office, p.m, p.due)
+	places := p.routeAll(ctx, p.leader, p.m, p.due)
 	span.SetAttributes(attribute.Int("quorumta.recipients", len(p.due)), attribute.Int("quorumta.recipients.suspended", p.suspended))
 	if len(places.Groups) > 0 {
 		span.SetAttributes(attribute.String("quorumta.router", places.Groups[0].Router))
@@ -52,23 +52,23 @@ func (p *preparation) traceQueueTime(ctx context.Context) {
 	case p.m.Accepted.NotBefore().After(since):
 		reason = "scheduled"
 	}
-	now := p.office.Now()
+	now := p.leader.Now()
 	waited := max(now.Sub(since), 0)
-	shown := waited
-	if !p.office.InTrace(p.m) { // hours of waiting would dwarf the rest of a new trace
-		shown = min(max(now.Sub(r.Due), 0), waited, queue.TraceAge)
+	reported := waited
+	if !p.leader.InTrace(p.m) { // hours of waiting would dwarf the rest of a new trace
+		reported = min(max(now.Sub(r.Due), 0), waited, queue.TraceAge)
 	}
-	_, span := p.office.StartSpan(ctx, p.o.Tracer, p.m, "queue.wait", trace.WithTimestamp(time.Now().Add(-shown)))
+	_, span := p.leader.StartSpan(ctx, p.o.Tracer, p.m, "queue.wait", trace.WithTimestamp(time.Now().Add(-reported)))
 	defer span.End()
 	span.SetAttributes(attribute.String("quorumta.wait.reason", reason), attribute.Float64("quorumta.wait.seconds", waited.Seconds()))
-	if at, ok := p.office.TakeoverTime(p.m); ok && time.Since(at) <= waited {
-		span.AddEvent("takeover", trace.WithTimestamp(at), trace.WithAttributes(attribute.Int64("quorumta.term", int64(p.office.Term()))))
+	if at, ok := p.leader.TakeoverTime(p.m); ok && time.Since(at) <= waited {
+		span.AddEvent("takeover", trace.WithTimestamp(at), trace.WithAttributes(attribute.Int64("quorumta.term", int64(p.leader.Term()))))
 	}
 }
 
 // newAttempt returns an attempt that records outcomes without a delivery, in the trace of the routing.
 func (p *preparation) newAttempt() *worker.Attempt {
-	a := p.workers.NewAttempt(p.office, p.m, nil)
+	a := p.workers.NewAttempt(p.leader, p.m, nil)
 	a.ContinueTrace(p.span)
 	return a
 }

@@ -48,16 +48,16 @@ func TestTraceRecordsFailedAttempts(t *testing.T) {
 					if s.Name() != "delivery.attempt" {
 						continue
 					}
-					said := map[attribute.Key]string{}
+					attrs := map[attribute.Key]string{}
 					for _, kv := range s.Attributes() {
-						said[kv.Key] = kv.Value.String()
+						attrs[kv.Key] = kv.Value.String()
 					}
-					if said["server.address"] != "a.example" {
+					if attrs["server.address"] != "a.example" {
 						continue // the DSN's attempt
 					}
 					attempts++
-					if s.Status().Code != codes.Error || said["error.type"] != c.kind || said["quorumta.outcome"] != c.outcome || said["quorumta.message.id"] != said["message.id"] {
-						t.Errorf("span status %v, attributes %v; want an error of type %s with outcome %s", s.Status(), said, c.kind, c.outcome)
+					if s.Status().Code != codes.Error || attrs["error.type"] != c.kind || attrs["quorumta.outcome"] != c.outcome || attrs["quorumta.message.id"] != attrs["message.id"] {
+						t.Errorf("span status %v, attributes %v; want an error of type %s with outcome %s", s.Status(), attrs, c.kind, c.outcome)
 					}
 				}
 				if reported := len(sender.got()) == 1; attempts == 0 || reported != (c.outcome == "failed") {

@@ -115,7 +115,7 @@ func TestOneRecipientAtATime(t *testing.T) {
 		})
 		h.submit(nil, "0@a.example")
 		h.waitEmpty() // the first delivery waits for the suspensions to load
-		begun := time.Now()
+		started := time.Now()
 		id := h.submit(nil, "1@a.example", "2@a.example", "3@b.example")
 		h.waitEmpty()
 		story := h.history(id)
@@ -124,8 +124,8 @@ func TestOneRecipientAtATime(t *testing.T) {
 				t.Errorf("history %s lacks %s", story, word)
 			}
 		}
-		if took := time.Since(begun); took > 100*time.Millisecond {
-			t.Errorf("delivery took %v, want at most 100ms", took)
+		if elapsed := time.Since(started); elapsed > 100*time.Millisecond {
+			t.Errorf("delivery took %v, want at most 100ms", elapsed)
 		}
 	})
 }

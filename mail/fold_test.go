@@ -30,8 +30,8 @@ func TestMisspelt(t *testing.T) {
 		}
 	}
 	for _, s := range []string{"corp.example", "@corp.example", "corp.example\u00a0", "*.corp.example", ".corp.example", `"a b"@corp.example`, "bücher.example", "host", "o'neill@x.example", "10.0.0.1"} {
-		if why := Misspelt(s); why != "" {
-			t.Errorf("Misspelt(%q) = %s, want no reason", s, why)
+		if reason := Misspelt(s); reason != "" {
+			t.Errorf("Misspelt(%q) = %s, want no reason", s, reason)
 		}
 	}
 }

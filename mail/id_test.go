@@ -9,10 +9,10 @@ import (
 )
 
 func TestMessageID(t *testing.T) {
-	drawn := time.Date(2026, 3, 4, 5, 6, 7, 89_000_000, time.UTC)
-	id := NewMessageID(drawn, 4095, [5]byte{0, 1, 2, 3, 255})
-	if len(id) != 20 || id.Shard() != 4095 || !id.Time().Equal(drawn) {
-		t.Fatalf("%s: shard %d, time %v, want 20 characters, shard 4095 and time %v", id, id.Shard(), id.Time(), drawn)
+	generated := time.Date(2026, 3, 4, 5, 6, 7, 89_000_000, time.UTC)
+	id := NewMessageID(generated, 4095, [5]byte{0, 1, 2, 3, 255})
+	if len(id) != 20 || id.Shard() != 4095 || !id.Time().Equal(generated) {
+		t.Fatalf("%s: shard %d, time %v, want 20 characters, shard 4095 and time %v", id, id.Shard(), id.Time(), generated)
 	}
 	if parsed, err := ParseMessageID(strings.ToUpper(string(id))); parsed != id || err != nil {
 		t.Errorf("ParseMessageID() of the uppercase form = %s, %v, want %s", parsed, err, id)
@@ -23,7 +23,7 @@ func TestMessageID(t *testing.T) {
 	if text := MessageID("x").Hex() + MessageID(id.Hex()).Hex(); text != "" {
 		t.Errorf("Hex() of invalid IDs = %s, want an empty string", text)
 	}
-	later := NewMessageID(drawn.Add(time.Millisecond), 1, [5]byte{})
+	later := NewMessageID(generated.Add(time.Millisecond), 1, [5]byte{})
 	if later <= id {
 		t.Errorf("%s does not sort after %s", later, id)
 	}

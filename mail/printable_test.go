@@ -10,7 +10,7 @@ import (
 
 // Untrusted text cannot control a terminal or reverse the text direction.
 func TestPrintable(t *testing.T) {
-	for said, want := range map[string]string{
+	for input, want := range map[string]string{
 		"":                              "",
 		"550 no such user":              "550 no such user",
 		"büro@例え.example 🙂 x\u00a0y":    "büro@例え.example 🙂 x\u00a0y",
@@ -25,8 +25,8 @@ func TestPrintable(t *testing.T) {
 		"cut \xe2\x80":                  `cut \xe2\x80`,
 		"what a file has: \ufffd stays": "what a file has: \ufffd stays",
 	} {
-		if got := Printable(said); got != want {
-			t.Errorf("Printable(%q) = %q, want %q", said, got, want)
+		if got := Printable(input); got != want {
+			t.Errorf("Printable(%q) = %q, want %q", input, got, want)
 		}
 	}
 }
@@ -44,13 +44,13 @@ func TestTerminal(t *testing.T) {
 	if want := "a\tb\nbüro \\u009b2J \\u202e\\udb40\\udc41 end\n"; whole.String() != want || pieces.String() != want {
 		t.Errorf("Terminal wrote %q at once and %q bytewise, want %q", whole.String(), pieces.String(), want)
 	}
-	said := map[string]string{"x\u009b": text + "\\ \\\\\u009b"}
+	input := map[string]string{"x\u009b": text + "\\ \\\\\u009b"}
 	var out bytes.Buffer
-	if err := json.NewEncoder(Terminal(&out)).Encode(said); err != nil {
+	if err := json.NewEncoder(Terminal(&out)).Encode(input); err != nil {
 		t.Fatal(err)
 	}
 	var read map[string]string
-	if err := json.Unmarshal(out.Bytes(), &read); err != nil || read["x\u009b"] != said["x\u009b"] {
+	if err := json.Unmarshal(out.Bytes(), &read); err != nil || read["x\u009b"] != input["x\u009b"] {
 		t.Errorf("JSON written through Terminal decodes to %q, %v, want the original value", read, err)
 	}
 	if strings.Contains(out.String(), "\u009b") || strings.Contains(out.String(), "\u202e") {

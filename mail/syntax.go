@@ -18,7 +18,7 @@ const (
 )
 
 // badAddress returns an error that wraps ErrBadAddress with a reason.
-func badAddress(why string) error { return fmt.Errorf("%w: %s", ErrBadAddress, why) }
+func badAddress(reason string) error { return fmt.Errorf("%w: %s", ErrBadAddress, reason) }
 
 // parseMailbox parses [ A-d-l ":" ] local-part "@" ( domain / address-literal ) (RFC 5321, section 4.1.2). The
 // obsolete source route A-d-l is ignored, as appendix C allows.

@@ -28,14 +28,14 @@ const resolveTimeout = 2 * time.Second
 // listenAddressWarnings warns if cluster.listen differs from the address that other nodes connect to.
 // Unresolvable names are assumed to match.
 func listenAddressWarnings(f *config.File) []string {
-	listen, told := f.Cluster.Listen, f.Cluster.Members[f.Node]
+	listen, advertised := f.Cluster.Listen, f.Cluster.Members[f.Node]
 	host, port, err := net.SplitHostPort(listen)
-	other, second, wrong := net.SplitHostPort(told)
-	if err != nil || wrong != nil || port == second && hostsOverlap(host, other) {
+	other, second, splitErr := net.SplitHostPort(advertised)
+	if err != nil || splitErr != nil || port == second && hostsOverlap(host, other) {
 		return nil
 	}
 	return []string{fmt.Sprintf("the node listens on %s (cluster.listen), but other nodes connect to %s (cluster.members.%s) and cannot reach it without port forwarding; use the same address in both, or remove cluster.listen",
-		listen, told, f.Node)}
+		listen, advertised, f.Node)}
 }
 
 // hostsOverlap reports whether a socket bound to listen may be reachable at the host other.
@@ -45,10 +45,10 @@ func hostsOverlap(listen, other string) bool {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
-	here, err := net.DefaultResolver.LookupNetIP(ctx, "ip", listen)
-	there, unknown := net.DefaultResolver.LookupNetIP(ctx, "ip", other)
+	listenAddrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", listen)
+	advertisedAddrs, unknown := net.DefaultResolver.LookupNetIP(ctx, "ip", other)
 	return err != nil || unknown != nil ||
-		slices.ContainsFunc(here, func(a netip.Addr) bool {
-			return slices.ContainsFunc(there, func(b netip.Addr) bool { return a.Unmap() == b.Unmap() })
+		slices.ContainsFunc(listenAddrs, func(a netip.Addr) bool {
+			return slices.ContainsFunc(advertisedAddrs, func(b netip.Addr) bool { return a.Unmap() == b.Unmap() })
 		})
 }

@@ -12,8 +12,8 @@ import (
 // mismatch.
 func TestListenAddressMismatchWarns(t *testing.T) {
 	for _, x := range []struct {
-		listen, told string
-		differ       bool
+		listen, advertised string
+		differ             bool
 	}{
 		{"10.0.0.1:7900", "10.0.0.1:7900", false},
 		{"0.0.0.0:7900", "10.0.0.1:7900", false},
@@ -25,10 +25,10 @@ func TestListenAddressMismatchWarns(t *testing.T) {
 		{":7900", "10.0.0.1:7901", true},
 		{"10.0.0.1:7900", "localhost:7900", true},
 	} {
-		f := &config.File{Node: "n1", Cluster: value.Cluster{Listen: x.listen, Members: map[string]string{"n1": x.told, "n2": "10.0.0.2:7900"}}}
-		said := strings.Join(listenAddressWarnings(f), "")
-		if x.differ != (said != "") || x.differ && !(strings.Contains(said, x.listen) && strings.Contains(said, x.told)) {
-			t.Errorf("warnings for listen %s and member address %s = %q, want a warning: %t", x.listen, x.told, said, x.differ)
+		f := &config.File{Node: "n1", Cluster: value.Cluster{Listen: x.listen, Members: map[string]string{"n1": x.advertised, "n2": "10.0.0.2:7900"}}}
+		output := strings.Join(listenAddressWarnings(f), "")
+		if x.differ != (output != "") || x.differ && !(strings.Contains(output, x.listen) && strings.Contains(output, x.advertised)) {
+			t.Errorf("warnings for listen %s and member address %s = %q, want a warning: %t", x.listen, x.advertised, output, x.differ)
 		}
 	}
 }

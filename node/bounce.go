@@ -44,8 +44,8 @@ func (n *node) wireBounce() {
 }
 
 // bounce returns a message to its sender, forwarding the request to the shard's leader if necessary.
-func (n *node) bounce(ctx context.Context, id mail.MessageID, by, why string) error {
-	err := n.delivery.Bounce(ctx, id, by, why)
+func (n *node) bounce(ctx context.Context, id mail.MessageID, by, reason string) error {
+	err := n.delivery.Bounce(ctx, id, by, reason)
 	if !errors.Is(err, delivery.ErrElsewhere) {
 		return err
 	}
@@ -53,23 +53,23 @@ func (n *node) bounce(ctx context.Context, id mail.MessageID, by, why string) er
 	if leader == "" || leader == n.file.Node {
 		return fmt.Errorf("%w: shard %d currently has no leader that can deliver", queue.ErrUnavailable, id.Shard())
 	}
-	a, err := call.Do[bounceRequest, bounceResponse](ctx, n.cluster.Call, leader, callBounce, bounceRequest{id, by, why})
+	a, err := call.Do[bounceRequest, bounceResponse](ctx, n.cluster.Call, leader, callBounce, bounceRequest{id, by, reason})
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: cannot forward the request to %s: %w", queue.ErrUnavailable, leader, err)
 	case a.NotFound:
 		return fmt.Errorf("%w in the queue: %s", queue.ErrNotFound, id)
 	case a.Refused != "":
-		return &remoteRefusal{a.Refused}
+		return &remoteRejection{a.Refused}
 	}
 	return nil
 }
 
-// remoteRefusal is a queue.ErrRefused with the text from another node.
-type remoteRefusal struct{ text string }
+// remoteRejection is a queue.ErrRefused with the text from another node.
+type remoteRejection struct{ text string }
 
 // Error implements error.
-func (e *remoteRefusal) Error() string { return e.text }
+func (e *remoteRejection) Error() string { return e.text }
 
 // Is reports whether target is queue.ErrRefused.
-func (e *remoteRefusal) Is(target error) bool { return target == queue.ErrRefused }
+func (e *remoteRejection) Is(target error) bool { return target == queue.ErrRefused }

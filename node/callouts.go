@@ -47,17 +47,17 @@ func (c *callouts) addSources(s *policy.Sources, accepted func(*policy.Facts) (*
 }
 
 // newStandaloneCallouts returns callouts that work without a running node.
-func (m *ruleBuilder) newStandaloneCallouts(f *config.File, x *builtRules) (*callouts, error) {
+func (b *ruleBuilder) newStandaloneCallouts(f *config.File, x *builtRules) (*callouts, error) {
 	sites := site.New(site.Options{SMTP: rules.Sessions(f)})
 	sites.SetTransports(x.Transports)
-	return m.newCallouts(f, verify.HopsOptions{Sites: sites, Router: func() *route.Table { return x.Router }}, nil)
+	return b.newCallouts(f, verify.HopsOptions{Sites: sites, Router: func() *route.Table { return x.Router }}, nil)
 }
 
 // newCallouts returns callouts that use the given delivery state. own identifies the member that listens at an
 // address.
-func (m *ruleBuilder) newCallouts(f *config.File, hops verify.HopsOptions, own func(netip.AddrPort) (string, bool)) (*callouts, error) {
+func (b *ruleBuilder) newCallouts(f *config.File, hops verify.HopsOptions, own func(netip.AddrPort) (string, bool)) (*callouts, error) {
 	var err error
-	if hops.Exchangers, err = newMXRoutes(f, route.Options{Resolver: m.resolver, Own: own}); err != nil {
+	if hops.Exchangers, err = newMXRoutes(f, route.Options{Resolver: b.resolver, Own: own}); err != nil {
 		return nil, err
 	}
 	return &callouts{hops: verify.NewHops(hops), services: policyservice.New()}, nil

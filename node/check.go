@@ -33,10 +33,10 @@ func Load(path, name string) (*config.File, error) {
 func Check(ctx context.Context, path, name string, force bool, w io.Writer) error {
 	f, err := Load(path, name)
 	if err != nil {
-		return printFaults(w, err)
+		return printErrors(w, err)
 	}
 	found := dryRun(f)
-	for _, text := range slices.Concat(f.Warnings(), found.empty, found.open, rules.Encodings(f), rules.Exposed(f), rules.Aliases(f), rules.Included(f), rules.Dead(f), rules.Unfit(f), rules.Unread(f), rules.Imported(f)) {
+	for _, text := range slices.Concat(f.Warnings(), found.emptyFiles, found.openRelay, rules.Encodings(f), rules.Exposed(f), rules.Aliases(f), rules.Included(f), rules.Dead(f), rules.Unfit(f), rules.Unread(f), rules.Imported(f)) {
 		fmt.Fprintln(w, text)
 	}
 	if os.Geteuid() == 0 {
@@ -46,8 +46,8 @@ func Check(ctx context.Context, path, name string, force bool, w io.Writer) erro
 			fmt.Fprintln(w, text)
 		}
 	}
-	if why := rules.Shut(f); why != "" {
-		fmt.Fprintf(w, "%s: this configuration accepts no mail: %s\n", path, why)
+	if reason := rules.Shut(f); reason != "" {
+		fmt.Fprintf(w, "%s: this configuration accepts no mail: %s\n", path, reason)
 	}
 	for _, text := range hostWarnings(f) {
 		fmt.Fprintf(w, "%s: %s\n", path, text)
@@ -55,8 +55,8 @@ func Check(ctx context.Context, path, name string, force bool, w io.Writer) erro
 	for _, text := range tokenWarnings(ctx, f) {
 		fmt.Fprintln(w, text)
 	}
-	if len(found.fatal)+len(found.later) > 0 {
-		return printFaults(w, slices.Compact(append(found.fatal, found.later...).Sorted())) // two checks may report the same error
+	if len(found.fatal)+len(found.deferred) > 0 {
+		return printErrors(w, slices.Compact(append(found.fatal, found.deferred...).Sorted())) // two checks may report the same error
 	}
 	closed, fatal := readable.Closed(ctx, f)
 	for _, line := range closed {
@@ -71,14 +71,14 @@ func Check(ctx context.Context, path, name string, force bool, w io.Writer) erro
 	return nil
 }
 
-// printFaults writes the config.Faults in err to w and returns ErrPrinted. It returns other errors unchanged.
-func printFaults(w io.Writer, err error) error {
-	var faults config.Faults
-	if !errors.As(err, &faults) {
+// printErrors writes the config.Faults in err to w and returns ErrPrinted. It returns other errors unchanged.
+func printErrors(w io.Writer, err error) error {
+	var errs config.Faults
+	if !errors.As(err, &errs) {
 		return err
 	}
-	for _, fault := range faults {
-		fmt.Fprintln(w, fault)
+	for _, failure := range errs {
+		fmt.Fprintln(w, failure)
 	}
 	return ErrPrinted
 }

@@ -99,13 +99,13 @@ func firstStartOptions(first setup.FirstStart) *cluster.FirstStart {
 	return &cluster.FirstStart{Initial: slices.Sorted(maps.Keys(first.Incarnations)), Absent: first.Absent}
 }
 
-// memberBound is how long a starting node delays its listeners while it becomes a member.
-const memberBound = 3 * time.Second
+// membershipWait is how long a starting node delays its listeners while it becomes a member.
+const membershipWait = 3 * time.Second
 
 // awaitMembership waits briefly until a node with a new data directory is a member, so that its first
 // clients find a working queue. It does not wait for initial members that have yet to be started.
 func (n *node) awaitMembership(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, memberBound)
+	ctx, cancel := context.WithTimeout(ctx, membershipWait)
 	defer cancel()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()

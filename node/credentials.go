@@ -64,7 +64,7 @@ func (n *node) newRegistrar(c clusterTLS) *enroll.Registrar {
 	return &enroll.Registrar{
 		Roster: roster{n}, Signer: c.ring.Signer,
 		Signers: func(ctx context.Context) []string { return n.authority.Signers(ctx) },
-		Admits:  func(who control.Certificate) bool { return n.cluster.Admits(who) },
+		Admits:  func(cert control.Certificate) bool { return n.cluster.Admits(cert) },
 		Roots: func() *x509.CertPool {
 			if pool := n.cluster.AuthorityPool(); pool != nil {
 				return pool
@@ -84,6 +84,6 @@ func (n *node) wireAuthority(c clusterTLS) error {
 		metric.WithDescription("Attempts to renew this node's cluster certificate; by result"))
 	e.Handle()
 	n.authority = e
-	n.adminOptions.Authority = admin.Authority{Sign: e.Sign, CA: e.CA, Exchange: e.Run, Renew: e.Renew}
+	n.adminOptions.Authority = admin.Authority{Sign: e.Sign, CA: e.CA, Rotate: e.Run, Renew: e.Renew}
 	return err
 }

@@ -13,17 +13,17 @@ const baseDescriptors = 500
 
 // descriptorLimitWarnings warns if the file descriptor limit is too low for the configured number of
 // connections.
-func descriptorLimitWarnings(f *config.File, most int64) (warnings []string) {
+func descriptorLimitWarnings(f *config.File, limit int64) (warnings []string) {
 	clients := int64(f.Limits.Connections)
 	if f.API.Listen != "" {
 		clients *= 2
 	}
-	if f.View.Listen != "" {
-		clients += webui.MostConnections
+	if f.Web.Listen != "" {
+		clients += webui.MaxConnections
 	}
-	if room := pressure.ClientThreshold(most) - baseDescriptors; room < clients {
+	if available := pressure.ClientThreshold(limit) - baseDescriptors; available < clients {
 		warnings = append(warnings, fmt.Sprintf("the limit of %d file descriptors allows only about %d of the configured %d concurrent connections, and further clients will be refused; set LimitNOFILE=%d in the systemd unit or raise ulimit -Hn",
-			most, max(room, 0), clients, pressure.RequiredFileLimit(clients+baseDescriptors)))
+			limit, max(available, 0), clients, pressure.RequiredFileLimit(clients+baseDescriptors)))
 	}
 	return warnings
 }

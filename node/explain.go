@@ -28,11 +28,11 @@ func (n *node) wireExplain() {
 		all, _ := n.delivery.Trace(ctx, id)
 		return all, nil
 	}))
-	n.admin.Explain(func(ctx context.Context, id mail.MessageID, routes bool) map[uint32]admin.Explained {
-		out := map[uint32]admin.Explained{}
+	n.admin.Explain(func(ctx context.Context, id mail.MessageID, routes bool) map[uint32]admin.Explanation {
+		out := map[uint32]admin.Explanation{}
 		explained := func(context.Context, mail.MessageID) ([]explain.Waiting, bool) { return n.delivery.Explain(id) }
 		for _, w := range queryShardLeader(ctx, n, id, 2*time.Second, callExplain, explained) {
-			out[w.Recipient] = admin.Explained{Waits: toAPIWaits(w)}
+			out[w.Recipient] = admin.Explanation{WaitReason: toAPIWaits(w)}
 		}
 		if !routes {
 			return out
@@ -46,12 +46,12 @@ func (n *node) wireExplain() {
 	})
 }
 
-// queryShardLeader calls here, and falls back to the RPC name on the shard's leader if that is another node.
+// queryShardLeader calls local, and falls back to the RPC name on the shard's leader if that is another node.
 // It returns nil if no leader responds in time.
-func queryShardLeader[T any](ctx context.Context, n *node, id mail.MessageID, within time.Duration, name string, here func(context.Context, mail.MessageID) ([]T, bool)) []T {
-	ctx, cancel := context.WithTimeout(ctx, within)
+func queryShardLeader[T any](ctx context.Context, n *node, id mail.MessageID, timeout time.Duration, name string, local func(context.Context, mail.MessageID) ([]T, bool)) []T {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	all, ok := here(ctx, id)
+	all, ok := local(ctx, id)
 	if leader := n.cluster.Leader(id.Shard()); !ok && leader != "" && leader != n.file.Node {
 		var err error
 		if all, err = call.Do[mail.MessageID, []T](ctx, n.cluster.Call, leader, name, id); err != nil {
@@ -62,8 +62,8 @@ func queryShardLeader[T any](ctx context.Context, n *node, id mail.MessageID, wi
 }
 
 // toAPIWaits converts a wait reason to its API form.
-func toAPIWaits(w explain.Waiting) *api.Waits {
-	out := &api.Waits{For: w.For, Why: w.Why, Rule: w.Rule, Step: w.Step}
+func toAPIWaits(w explain.Waiting) *api.WaitReason {
+	out := &api.WaitReason{For: w.For, Reason: w.Why, Rule: w.Rule, Step: w.Step}
 	if !w.Until.IsZero() {
 		out.Until = &api.Time{Time: w.Until}
 	}

@@ -21,7 +21,7 @@ import (
 // listenerOptions returns the per-listener settings of l.
 func listenerOptions(f *config.File, l *config.Listener) smtp.ListenerOptions {
 	return smtp.ListenerOptions{
-		Greeting: l.Greeting(f.Hostname), BareLF: l.BareLF, Once: l.Once,
+		Greeting: l.Greeting(f.Hostname), BareLF: l.BareLF, Once: l.Deduplicate,
 		Message: int64(l.Limits.Message), Recipients: l.Limits.Recipients, PerClient: l.Limits.PerClient,
 	}
 }
@@ -83,7 +83,7 @@ func buildInspection(f *config.File, resolver *dns.Resolver, log *slog.Logger) (
 
 // newPolicySources returns the lookups available to rules: DNS, the current routers and callouts. A recipient
 // is rewritten before it is verified, as it would be on acceptance.
-func newPolicySources(resolver *dns.Resolver, rewrites rewrite.Rules, routers func() *route.Table, asked *callouts, log *slog.Logger) policy.Sources {
+func newPolicySources(resolver *dns.Resolver, rewrites rewrite.Rules, routers func() *route.Table, clients *callouts, log *slog.Logger) policy.Sources {
 	lists := &dns.Lists{Resolver: resolver, Log: log}
 	accepted := func(facts *policy.Facts) (*policy.Facts, error) {
 		f := *facts
@@ -99,9 +99,9 @@ func newPolicySources(resolver *dns.Resolver, rewrites rewrite.Rules, routers fu
 		return &f, nil
 	}
 	s := policy.Sources{
-		TakesMail: resolver.AcceptsMail,
-		Listed:    lists.Listed,
-		Refusal: func(ctx context.Context, facts *policy.Facts) (string, error) {
+		AcceptsMail: resolver.AcceptsMail,
+		Listed:      lists.Listed,
+		Rejection: func(ctx context.Context, facts *policy.Facts) (string, error) {
 			f, err := accepted(facts)
 			if err != nil {
 				return "", err
@@ -109,6 +109,6 @@ func newPolicySources(resolver *dns.Resolver, rewrites rewrite.Rules, routers fu
 			return verify.Refusal(ctx, routers(), f)
 		},
 	}
-	asked.addSources(&s, accepted)
+	clients.addSources(&s, accepted)
 	return s
 }

@@ -7,7 +7,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/telemetry"
 	"quorumta/internal/telemetry/maillog"
-	"quorumta/internal/telemetry/outlet"
+	"quorumta/internal/telemetry/logsink"
 	"quorumta/mail"
 	"quorumta/queue/state"
 )
@@ -25,7 +25,7 @@ type logOptions struct {
 type nodeLog struct {
 	Telemetry *telemetry.Telemetry
 
-	to outlet.Outlet // nil means standard error
+	to logsink.Sink // nil means standard error
 	// mail writes the log in Exim or Postfix format. It is nil for the native formats.
 	mail *maillog.Log
 }
@@ -35,17 +35,19 @@ func openLog(ctx context.Context, o logOptions) (*nodeLog, error) {
 	l, f := &nodeLog{}, o.File
 	t := telemetry.Options{
 		Service: "quorumta", Version: o.Version, Node: f.Node,
-		LogFormat: f.Log.Format, LogLevel: o.Level, LogRanked: outlet.NeedsPriority(f.Log.To),
+		LogFormat: f.Log.Format, LogLevel: o.Level, LogPriorityPrefix: logsink.NeedsPriority(f.Log.To),
 	}
 	if f.Log.Format == maillog.Exim || f.Log.Format == maillog.Postfix {
 		l.mail = maillog.New(maillog.Options{
-			Format: f.Log.Format, Host: f.Hostname, Bare: t.LogRanked, Level: o.Level, Past: o.Past,
-			Lost: func(events int64) { l.Telemetry.CountLostLines(events) },
+			Format: f.Log.Format, Host: f.Hostname, OmitPrefix: t.LogPriorityPrefix, Level: o.Level, History: o.Past,
+			OnDropped: func(events int64) { l.Telemetry.CountLostLines(events) },
 		})
-		t.LogHandler = func(put func(slog.Level, []byte), o *slog.HandlerOptions) slog.Handler { return l.mail.Handler(put, o) }
+		t.LogHandler = func(emit func(slog.Level, []byte), o *slog.HandlerOptions) slog.Handler {
+			return l.mail.Handler(emit, o)
+		}
 	}
 	var err error
-	if l.to, err = outlet.Open(f.Log.To, outlet.Options{Host: f.Hostname, Tagged: l.mail != nil}); err != nil {
+	if l.to, err = logsink.Open(f.Log.To, logsink.Options{Host: f.Hostname, Tagged: l.mail != nil}); err != nil {
 		return nil, err
 	}
 	if l.to != nil {

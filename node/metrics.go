@@ -44,9 +44,9 @@ func (r *reloadMetrics) recordLoaded() {
 }
 
 // recordReload records the result of a reload.
-func (r *reloadMetrics) recordReload(taken bool) {
+func (r *reloadMetrics) recordReload(succeeded bool) {
 	result := "taken"
-	if taken {
+	if succeeded {
 		r.recordLoaded()
 	} else {
 		result = "refused"

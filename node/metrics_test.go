@@ -17,12 +17,12 @@ func TestReloadsAreCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, step := range []struct {
-		reload, taken   bool
-		total, refusals int64
-		well            int64
+		reload, succeeded bool
+		total, rejections int64
+		healthy           int64
 	}{{false, false, 0, 0, 1}, {true, false, 0, 1, 0}, {true, true, 1, 1, 1}} {
 		if step.reload {
-			r.recordReload(step.taken)
+			r.recordReload(step.succeeded)
 		}
 		var all metricdata.ResourceMetrics
 		if err := reader.Collect(t.Context(), &all); err != nil {
@@ -33,13 +33,13 @@ func TestReloadsAreCounted(t *testing.T) {
 			case metricdata.Sum[int64]:
 				for _, p := range data.DataPoints {
 					result, _ := p.Attributes.Value(attribute.Key("result"))
-					if want := map[string]int64{"taken": step.total, "refused": step.refusals}[result.AsString()]; p.Value != want {
+					if want := map[string]int64{"taken": step.total, "refused": step.rejections}[result.AsString()]; p.Value != want {
 						t.Errorf("step %+v: %s reloads = %d, want %d", step, result.AsString(), p.Value, want)
 					}
 				}
 			case metricdata.Gauge[int64]:
-				if data.DataPoints[0].Value != step.well {
-					t.Errorf("step %+v: %s = %d, want %d", step, m.Name, data.DataPoints[0].Value, step.well)
+				if data.DataPoints[0].Value != step.healthy {
+					t.Errorf("step %+v: %s = %d, want %d", step, m.Name, data.DataPoints[0].Value, step.healthy)
 				}
 			}
 		}

@@ -105,9 +105,9 @@ func startComponent(ctx context.Context, broken chan<- error, name string, f fun
 }
 
 // stop cancels the component and waits for it to return.
-func (r *component) stop() {
-	r.cancel()
-	<-r.ended
+func (c *component) stop() {
+	c.cancel()
+	<-c.ended
 }
 
 // run starts the components in dependency order, waits for a shutdown or failure, and stops them, dependents
@@ -124,7 +124,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	n.awaitMembership(ctx)
 	ready := startComponent(ctx, broken, "readiness", n.readiness.Run)
 	stats := startComponent(ctx, broken, "stats", n.records.Stats.Run)
-	refusals := startComponent(ctx, broken, "refusals", n.records.Refusals.Run)
+	rejectLog := startComponent(ctx, broken, "refusals", n.records.Rejections.Run)
 	count := startComponent(ctx, broken, "counters", n.counters.Run)
 	deliver := startComponent(ctx, broken, "delivery", n.afterConfiguration(n.delivery.Run))
 	secure := startComponent(ctx, broken, "tls policies", n.security.Run)
@@ -135,12 +135,12 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	tokens := startComponent(ctx, broken, "oauth", inherit.Then(n.tokens.Run))
 	push := startComponent(ctx, broken, "configuration", inherit.Then(n.pushes.Run))
 	renew := startComponent(ctx, broken, "certificates", n.authority.Keep)
-	steer := startComponent(ctx, broken, "admin", n.serveAdmin)
+	adminServer := startComponent(ctx, broken, "admin", n.serveAdmin)
 	sweep := startComponent(ctx, broken, "set aside", n.sweepSetAside)
-	people := startComponent(ctx, broken, "view", n.webUI.Run)
+	webServer := startComponent(ctx, broken, "view", n.webUI.Run)
 	receive := startComponent(ctx, broken, "smtp", n.runInbound) // after admin and view, so that both are up once SMTP greets
 	serve := startComponent(ctx, broken, "api", n.afterConfiguration(n.applications.Run))
-	watch := startComponent(ctx, broken, "metrics", func(ctx context.Context) error {
+	metricsLoop := startComponent(ctx, broken, "metrics", func(ctx context.Context) error {
 		if metrics == nil {
 			<-ctx.Done()
 			return nil
@@ -163,16 +163,16 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	for _, c := range []*component{secure, tables, renew, push, issue, tokens, take, sweep} {
 		c.stop()
 	}
-	refusals.stop()
+	rejectLog.stop()
 	stats.stop()
 	ready.stop()
 	queue.stop()
 	count.stop()
 	cluster.stop()
-	people.stop()
-	steer.stop()
+	webServer.stop()
+	adminServer.stop()
 	n.resolver.Close()
-	watch.stop()
+	metricsLoop.stop()
 	write.stop()
 	alive.stop()
 	n.log.Info("node stopped")
@@ -269,9 +269,9 @@ func (n *node) leadsAnyShard() bool {
 
 // transferLeadership transfers every shard that another node can lead, and logs failures.
 func (n *node) transferLeadership(ctx context.Context) {
-	leads, cancel := context.WithTimeout(ctx, transferTimeout)
+	transferCtx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	if err := n.cluster.Drain(leads); err != nil {
+	if err := n.cluster.Drain(transferCtx); err != nil {
 		n.log.Warn("failed to transfer leadership of some shards; the remaining nodes will elect new leaders", "error", err)
 	}
 }
@@ -297,13 +297,13 @@ func (n *node) observeReadiness() readiness.Observation {
 // closes the listeners first, because a process with a thread stuck in the kernel keeps them open.
 func (n *node) exitOnStorageFailure(err error) {
 	n.log.Error("storage failure; stopping the node", "error", err)
-	gone, cancel := context.WithCancel(context.Background())
+	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		if n.smtp != nil {
-			_ = n.smtp.Drain(gone)
+			_ = n.smtp.Drain(canceled)
 		}
 		bye, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
@@ -327,7 +327,7 @@ func (n *node) listenMetrics() (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen for /metrics: %w", err)
 	}
-	return clientlimit.Listen(l, clientlimit.Options{Name: "metrics", Most: 200, Each: 50, Guard: n.connectionGuard()}), nil
+	return clientlimit.Listen(l, clientlimit.Options{Name: "metrics", MaxTotal: 200, MaxPerClient: 50, Guard: n.connectionGuard()}), nil
 }
 
 // logLevel converts a configured level name. The default is info.

@@ -45,7 +45,7 @@ func tokenWarnings(ctx context.Context, f *config.File) (lines []string) {
 		return lines // the node need not be running
 	}
 	for _, x := range status.Nodes {
-		for _, t := range x.Own.Tokens {
+		for _, t := range x.LocalStatus.Tokens {
 			if x.Name == f.Node && t.Error != "" {
 				lines = append(lines, fmt.Sprintf("%s: %s", f.Path(), t.Summary(time.Now())))
 			}

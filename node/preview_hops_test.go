@@ -9,8 +9,8 @@ func TestChangedNextHop(t *testing.T) {
 	id := f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "").ID
 	router := func(settings string) string { return "routers: [{name: first, " + settings + "}]" }
 	for _, x := range []struct {
-		name, good, trial string
-		changed           bool
+		name, lastGood, trial string
+		changed               bool
 	}{
 		{"another host", "", router("hosts: [smrat.example]"), true},
 		{"another port", "", router(`hosts: ["smart.example:26"]`), true},
@@ -19,7 +19,7 @@ func TestChangedNextHop(t *testing.T) {
 		{"a renamed router", "", router("hosts: [smart.example]"), false},
 		{"mail that had no route", router(`redirect: {data: '":fail: no"'}`), router("hosts: [other.example]"), false},
 	} {
-		if got := f.attribution(t, x.good, x.trial).ChangedNextHop(t.Context(), id, "first"); got != x.changed {
+		if got := f.attribution(t, x.lastGood, x.trial).ChangedNextHop(t.Context(), id, "first"); got != x.changed {
 			t.Errorf("%s: ChangedNextHop() = %v, want %v", x.name, got, x.changed)
 		}
 	}

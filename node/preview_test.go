@@ -85,8 +85,8 @@ func TestPreviewChecksHosts(t *testing.T) {
 		if got.Unknown != x.unknown || got.Changed != 0 {
 			t.Errorf("%s: %s Want %d unknown and no changes", x.name, got.Summary, x.unknown)
 		}
-		if notes := strings.Join(got.Notes, "\n"); !strings.Contains(notes, "Router table computes its hosts") || strings.Contains(notes, "smarthost") {
-			t.Errorf("%s: notes = %q, want one about the ports of router table only", x.name, notes)
+		if caveats := strings.Join(got.Notes, "\n"); !strings.Contains(caveats, "Router table computes its hosts") || strings.Contains(caveats, "smarthost") {
+			t.Errorf("%s: notes = %q, want one about the ports of router table only", x.name, caveats)
 		}
 	}
 }
@@ -148,9 +148,9 @@ func TestPreviewOmitsPastFaults(t *testing.T) {
 }
 
 // attribution returns the Attribution for two variants of previewBase.
-func (f *previewFixture) attribution(t *testing.T, good, trial string) *forecast.Attribution {
-	_, changes := changesBetween(t, trial, good)
-	a, err := forecast.NewAttribution(f.compile(t, trial), f.compile(t, good), changes, &f.history)
+func (f *previewFixture) attribution(t *testing.T, lastGood, trial string) *forecast.Attribution {
+	_, changes := changesBetween(t, trial, lastGood)
+	a, err := forecast.NewAttribution(f.compile(t, trial), f.compile(t, lastGood), changes, &f.history)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,29 +162,29 @@ func (f *previewFixture) attribution(t *testing.T, good, trial string) *forecast
 func TestRejectionsAreAttributed(t *testing.T) {
 	t.Parallel()
 	const (
-		known, relay, outsider = "198.51.100.7", "192.0.2.9", "203.0.113.1"
-		closed                 = `connect: [{name: r, do: reject}]`
-		limited                = `rates: [{name: r, messages: 1000/1h}]`
-		listed                 = `rcpt: [{name: r, if: "dnsbl('bl.example', client.ip) != ''", do: reject}]`
+		known, relay, untrusted = "198.51.100.7", "192.0.2.9", "203.0.113.1"
+		closed                  = `connect: [{name: r, do: reject}]`
+		limited                 = `rates: [{name: r, messages: 1000/1h}]`
+		listed                  = `rcpt: [{name: r, if: "dnsbl('bl.example', client.ip) != ''", do: reject}]`
 	)
 	f := newPreviewFixture(t)
 	f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "").Client.IP = known
 	for _, x := range []struct {
-		name, good, trial, client, stage string
-		caused                           bool
+		name, lastGood, trial, client, stage string
+		caused                               bool
 	}{
 		{"a new rule", "", rejectBob, relay, "rcpt", true},
-		{"relaying denied", "", largerLimit, outsider, "rcpt", false},
-		{"a new rule that only comes first", "", rejectBob, outsider, "rcpt", false},
+		{"relaying denied", "", largerLimit, untrusted, "rcpt", false},
+		{"a new rule that only comes first", "", rejectBob, untrusted, "rcpt", false},
 		{"an unchanged rule", rejectBob, rejectBob + ", " + largerLimit, relay, "rcpt", false},
 		{"an unchanged rate limit", limited, limited + ", " + largerLimit, relay, "mail", false},
 		{"a lookup that fails under both", listed, listed + ", " + largerLimit, known, "rcpt", false},
 		{"a new lookup that fails", "", listed, relay, "rcpt", true},
 		{"an unrecorded lookup for a known client", listed, rejectBob, known, "rcpt", true},
-		{"an unrecorded lookup for an untrusted client", listed, rejectBob, outsider, "rcpt", false},
+		{"an unrecorded lookup for an untrusted client", listed, rejectBob, untrusted, "rcpt", false},
 		{"the connection of a client that may relay", "", closed, relay, "connect", true},
 		{"the connection of a known client", "", closed, known, "connect", true},
-		{"the connection of an untrusted client", "", closed, outsider, "connect", false},
+		{"the connection of an untrusted client", "", closed, untrusted, "connect", false},
 	} {
 		r := rejectlog.Refusal{At: time.Now(), Count: 1, Stage: x.stage, Reply: "550 5.7.1 no", Inputs: "tls=false", Caller: rejectlog.Caller{Client: x.client, Listener: "mx"}}
 		if x.stage != "connect" {
@@ -193,7 +193,7 @@ func TestRejectionsAreAttributed(t *testing.T) {
 		if x.stage == "rcpt" {
 			r.To = []string{"bob@dest.example"}
 		}
-		if got := f.attribution(t, x.good, x.trial).CausedRejection(t.Context(), &r); got != x.caused {
+		if got := f.attribution(t, x.lastGood, x.trial).CausedRejection(t.Context(), &r); got != x.caused {
 			t.Errorf("%s: CausedRejection() = %v, want %v", x.name, got, x.caused)
 		}
 	}
@@ -205,7 +205,7 @@ func TestOutsidersCannotCauseRollback(t *testing.T) {
 	const (
 		spammer, failure = "203.0.113.1", "451 4.3.5 Temporary policy failure"
 		ours             = `{name: ours, if: "rcpt.domain == 'dest.example'", do: accept}`
-		good             = "rcpt: [" + ours + "]"
+		lastGood         = "rcpt: [" + ours + "]"
 	)
 	block := func(condition string) string {
 		return `rcpt: [{name: r, if: "` + condition + `", do: reject}, ` + ours + "]"
@@ -221,11 +221,11 @@ func TestOutsidersCannotCauseRollback(t *testing.T) {
 		{"a closed mailbox that got most mail", block("rcpt.local == 'old'"), "", 30, 1, 0},
 		{"a closed mailbox without earlier mail", block("rcpt.local == 'old'"), "", 0, 0, 0},
 		{"a new block list", block("dnsbl('bl.example', client.ip) != ''"), "", 30, 0, 0},
-		{"a new rate limit", good + ", rates: [{name: r, messages: 1/1h}]", "", 30, 30, 0},
+		{"a new rate limit", lastGood + ", rates: [{name: r, messages: 1/1h}]", "", 30, 30, 0},
 		{"a failing lookup for a new client", block("dnsbl('bl.example', client.ip) != ''"), failure, 0, 5, 0},
 		{"a failing lookup for a known client", block("dnsbl('bl.example', client.ip) != ''"), failure, 3, 5, 3},
-		{"a misspelled domain", strings.Replace(good, "dest.", "dset.", 1), "", 0, 5, 20},
-		{"a misspelled domain behind a gateway", strings.Replace(good, "dest.", "dset.", 1), "", 5, 0, 20},
+		{"a misspelled domain", strings.Replace(lastGood, "dest.", "dset.", 1), "", 0, 5, 20},
+		{"a misspelled domain behind a gateway", strings.Replace(lastGood, "dest.", "dset.", 1), "", 5, 0, 20},
 		{"a rule that rejects everything", block("true"), "", 5, 5, 20},
 	} {
 		f := newPreviewFixture(t)
@@ -235,7 +235,7 @@ func TestOutsidersCannotCauseRollback(t *testing.T) {
 		for range x.other {
 			f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "").Client.IP = "198.51.100.7"
 		}
-		a, counted := f.attribution(t, good, x.trial), 0
+		a, counted := f.attribution(t, lastGood, x.trial), 0
 		for range 20 {
 			r := rejectlog.Refusal{
 				At: time.Now(), Count: 1, Stage: "rcpt", From: "spam@junk.example", To: []string{"old@dest.example"}, Reply: cmp.Or(x.reply, "550 5.7.1 no"),
@@ -254,7 +254,7 @@ func TestOutsidersCannotCauseRollback(t *testing.T) {
 // An outsider cannot cause a rollback by writing to addresses that bounce.
 func TestOutsidersDeliveryFailures(t *testing.T) {
 	t.Parallel()
-	const good = `rcpt: [{name: ours, if: "rcpt.domain == 'dest.example'", do: accept}]`
+	const lastGood = `rcpt: [{name: ours, if: "rcpt.domain == 'dest.example'", do: accept}]`
 	for _, x := range []struct {
 		to     string
 		kind   event.ErrorKind
@@ -266,7 +266,7 @@ func TestOutsidersDeliveryFailures(t *testing.T) {
 		m := f.history.add(t, "spam@junk.example", []string{x.to + "@dest.example"}, "", failed)
 		m.Client.IP = "203.0.113.1"
 		f.history.messages[0].Records[0].ID = mail.NewMessageID(time.Now().Add(-2*time.Minute), 1, [5]byte{})
-		a := f.attribution(t, good, good+`, transports: [{name: smtp, smtp: {max_rcpt: 1}}]`)
+		a := f.attribution(t, lastGood, lastGood+`, transports: [{name: smtp, smtp: {max_rcpt: 1}}]`)
 		if got := a.CausedDeliveryFailure(t.Context(), m.ID, "smarthost", "smtp"); got != x.caused {
 			t.Errorf("CausedDeliveryFailure() for %+v = %v", x, got)
 		}

@@ -35,7 +35,7 @@ func implicitLocalListener(f *config.File) []config.Listener {
 	}
 	l := config.Listener{Name: "programs", Address: programsSocket, Submission: &config.Submission{}}
 	for _, other := range f.Listeners {
-		if other.DropFolder() == value.DropFolder || other.Address == l.Address {
+		if other.DropDir() == value.DropDir || other.Address == l.Address {
 			return nil
 		}
 		if other.Name == l.Name {
@@ -48,15 +48,15 @@ func implicitLocalListener(f *config.File) []config.Listener {
 // isPrimaryNodeOfHost reports whether f is in the default directory, or its user owns the drop directory.
 // Other nodes on the machine, such as test nodes, must leave local mail alone.
 func isPrimaryNodeOfHost(f *config.File) bool {
-	info, err := os.Stat(value.DropFolder)
+	info, err := os.Stat(value.DropDir)
 	if err != nil {
 		return false // the sendmail command is not installed
 	}
 	if path, err := filepath.Abs(f.Path()); err == nil && filepath.Dir(path) == defaultConfigDir {
 		return true
 	}
-	who, err := owner.Lookup(f.User)
-	return err == nil && who.Owns(info)
+	runAs, err := owner.Lookup(f.User)
+	return err == nil && runAs.Owns(info)
 }
 
 // hostWarnings returns the warnings that depend on this host: privileges, file descriptor limits, addresses,
@@ -105,7 +105,7 @@ func (n *node) listenerOpener() func(address string) (net.Listener, error) {
 			return l, err
 		}
 		n.log.Warn("cannot open the local submission socket; mail from local programs will go through the drop directory, with a delay of a few seconds",
-			"socket", address, "folder", value.DropFolder, "error", err)
+			"socket", address, "folder", value.DropDir, "error", err)
 		return open(sockets.Inside)
 	}
 }

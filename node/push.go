@@ -26,8 +26,8 @@ type pushes struct {
 	*rollout.Rollout
 	// reloadRequests asks the main goroutine to reload. Each request carries a channel for the result.
 	reloadRequests chan chan error
-	// forecasting is held during an operator's impact preview.
-	forecasting sync.Mutex
+	// previewing is held during an operator's impact preview.
+	previewing sync.Mutex
 }
 
 // wirePushes sets up sending and receiving configuration pushes.
@@ -41,8 +41,8 @@ func (n *node) wirePushes() (err error) {
 	if err != nil {
 		return err
 	}
-	n.admin.OfferConfigurations(admin.Configurations{
-		Push: n.pushes.Push, Show: n.pushes.Show, Diff: n.pushes.Diff, List: n.pushes.List, Forecast: n.previewImpact, Confirm: n.pushes.Confirm, Unconfirmed: n.pushes.Unconfirmed,
+	n.admin.SetConfigurations(admin.Configurations{
+		Push: n.pushes.Push, Show: n.pushes.Show, Diff: n.pushes.Diff, List: n.pushes.List, Preview: n.previewImpact, Confirm: n.pushes.Confirm, Unconfirmed: n.pushes.Unconfirmed,
 	})
 	_, err = n.telemetry.Meter("config").Int64ObservableGauge("quorumta_config_differs",
 		metric.WithDescription("1 if the node's configuration differs from the most recently pushed one"),
@@ -104,18 +104,20 @@ func (n *node) afterConfiguration(run func(context.Context) error) func(context.
 
 // countBlocked implements rollout.Options.Blocked.
 func (n *node) countBlocked(hosts []string, since time.Time) int {
-	return n.countWaiting(hosts, since, refusesSession)
+	return n.countWaiting(hosts, since, rejectsSession)
 }
 
 // countUnreachable implements rollout.Options.Unreachable.
 func (n *node) countUnreachable(hosts []string, since time.Time) int {
-	return n.countWaiting(hosts, since, func(why site.Failure) bool { return !refusesSession(why) && retry.ClassOf(why.Kind) == retry.Host })
+	return n.countWaiting(hosts, since, func(failure site.Failure) bool {
+		return !rejectsSession(failure) && retry.ClassOf(failure.Kind) == retry.Host
+	})
 }
 
-// refusesSession reports whether a failure is one of authentication or TLS, or a permanent error in the greeting.
-func refusesSession(why site.Failure) bool {
-	kind := why.Kind
-	return kind == event.ErrorAuth || kind == event.ErrorTLS || kind == event.ErrorTLSRequired || kind == event.ErrorGreeting && why.Reply.Permanent()
+// rejectsSession reports whether a failure is one of authentication or TLS, or a permanent error in the greeting.
+func rejectsSession(failure site.Failure) bool {
+	kind := failure.Kind
+	return kind == event.ErrorAuth || kind == event.ErrorTLS || kind == event.ErrorTLSRequired || kind == event.ErrorGreeting && failure.Reply.Permanent()
 }
 
 // countWaiting returns how many deliveries wait for destinations that began to fail after the given time, at one
@@ -131,8 +133,8 @@ func (n *node) countWaiting(hosts []string, since time.Time, matches func(site.F
 }
 
 // auditRollback records an automatic configuration rollback in the audit log.
-func (n *node) auditRollback(ctx context.Context, number uint64, why string) {
-	n.admin.Audit(ctx, audit.Act{By: "quorumta", What: "cluster config back", Why: why, Touched: []string{fmt.Sprint("configuration ", number)}, Count: 1})
+func (n *node) auditRollback(ctx context.Context, number uint64, failure string) {
+	n.admin.Audit(ctx, audit.Record{By: "quorumta", Action: "cluster config back", Reason: failure, Affected: []string{fmt.Sprint("configuration ", number)}, Count: 1})
 }
 
 // checkPushedFile validates a file as the check command does, and reports whether it would stop all mail.
@@ -143,15 +145,15 @@ func (n *node) checkPushedFile(ctx context.Context, path string) rollout.Finding
 		fmt.Fprintln(&out, err)
 	}
 	found := rollout.Findings{Said: out.String(), Wrong: err != nil}
-	if err == nil && whyNoMailAccepted(n.file.Path(), n.file.Node) == "" {
-		found.Stops = whyNoMailAccepted(path, n.file.Node)
+	if err == nil && noMailReason(n.file.Path(), n.file.Node) == "" {
+		found.Stops = noMailReason(path, n.file.Node)
 	}
 	return found
 }
 
-// whyNoMailAccepted returns why the configuration at path would accept no mail. It returns "" if it accepts
+// noMailReason returns why the configuration at path would accept no mail. It returns "" if it accepts
 // some or cannot be loaded.
-func whyNoMailAccepted(path, node string) string {
+func noMailReason(path, node string) string {
 	f, err := config.Load(path, node)
 	if err != nil {
 		return ""

@@ -22,20 +22,20 @@ func (n *node) wireRecords() {
 	n.records = admin.Records{
 		Stats: stats.New(stats.Options{
 			Dir: filepath.Join(f.Data, "stats"), Process: n.cluster.Boot(), Shards: n.queue.Hosted, View: n.queue.View,
-			Others: n.livePeers, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
+			Peers: n.livePeers, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
 		}),
-		Refusals: rejectlog.New(rejectlog.Options{
-			Dir: filepath.Join(f.Data, "refused"), Node: f.Node, Keep: time.Duration(f.Keep.Refused),
-			Written: func() { n.records.Stats.SaveRefused() }, Others: n.peerLiveness, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
+		Rejections: rejectlog.New(rejectlog.Options{
+			Dir: filepath.Join(f.Data, "refused"), Node: f.Node, Retention: time.Duration(f.Keep.Refused),
+			Written: func() { n.records.Stats.SaveRefused() }, Peers: n.peerLiveness, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
 		}),
 		Audit: audit.New(f.Node, n.queue, n.queue.Time, n.log),
 	}
-	for _, methods := range []map[string]call.Handler{n.records.Stats.Handlers(), n.records.Refusals.Handlers()} {
+	for _, methods := range []map[string]call.Handler{n.records.Stats.Handlers(), n.records.Rejections.Handlers()} {
 		for method, h := range methods {
 			n.cluster.Handle(method, h)
 		}
 	}
-	n.admin.OfferRecords(n.records)
+	n.admin.SetRecords(n.records)
 }
 
 // peerLiveness maps each other member to whether it is alive.
@@ -56,8 +56,8 @@ func (n *node) livePeers() []string {
 	return slices.Collect(maps.Keys(all))
 }
 
-// recordRefusal adds a rejection to the rejection log and the statistics.
-func (n *node) recordRefusal(r smtp.Refusal) {
+// recordRejection adds a rejection to the rejection log and the statistics.
+func (n *node) recordRejection(r smtp.Refusal) {
 	c := &r.Client
 	record := rejectlog.Refusal{
 		Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply, Inputs: string(r.Inputs),
@@ -65,7 +65,7 @@ func (n *node) recordRefusal(r smtp.Refusal) {
 	}
 	n.pushes.Rejected(record)
 	record.Login = cmp.Or(c.Login, r.User) // only for searches, since it may be unverified
-	n.records.Refusals.Add(record)
+	n.records.Rejections.Add(record)
 	names := []stats.Name{stats.NameOf(stats.Client, c.IP), stats.NameOf(stats.Login, c.Login), stats.NameOf(stats.Sender, r.From), stats.NameOf(stats.App, r.App)}
 	for _, to := range r.To {
 		at := strings.LastIndexByte(to, '@')

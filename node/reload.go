@@ -24,10 +24,10 @@ var bootstrapOnlyKeys = []string{"cluster.members", "cluster.shards", "cluster.r
 // reload loads the configuration again and applies the reloadable keys without interrupting sessions or
 // deliveries. An invalid file changes nothing. Changed keys that need a restart are logged.
 func (n *node) reload() error {
-	var taken, fixed []string
+	var reloadable, fixed []string
 	f, err := config.Load(n.file.Path(), n.file.Node)
 	if err == nil {
-		taken, _ = splitReloadable(changedKeys(n.loaded, f))
+		reloadable, _ = splitReloadable(changedKeys(n.loaded, f))
 		_, fixed = splitReloadable(changedKeys(n.file, f)) // since the start, not since the last reload
 		err = n.applyConfig(f)
 	}
@@ -44,7 +44,7 @@ func (n *node) reload() error {
 	if len(fixed) > 0 {
 		n.log.Warn("some configuration changes require a restart", "keys", strings.Join(fixed, " "))
 	}
-	n.log.Info("configuration reloaded", "changed", strings.Join(taken, " "))
+	n.log.Info("configuration reloaded", "changed", strings.Join(reloadable, " "))
 	n.pushes.Runs(f.Digest(), fixed)
 	return nil
 }
@@ -56,8 +56,8 @@ func (n *node) applyConfig(f *config.File) error {
 			return fmt.Errorf("listener %d (%s) still uses the network %s for the PROXY protocol, but the new configuration removes that network; restart the node to apply this change", i+1, l.Name, l.Proxy)
 		}
 	}
-	if faults := rules.Foreign(f, permissionDeniedText); len(faults) > 0 {
-		return faults
+	if errs := rules.Foreign(f, permissionDeniedText); len(errs) > 0 {
+		return errs
 	}
 	accept, err := n.buildInboundPolicy(f)
 	if err != nil {
@@ -107,14 +107,14 @@ func diffFields(a, b reflect.Value, above string) []string {
 
 // splitReloadable separates the keys that a reload applies from those that need a restart. It drops
 // bootstrap-only keys.
-func splitReloadable(keys []string) (taken, fixed []string) {
+func splitReloadable(keys []string) (reloadable, fixed []string) {
 	for _, key := range keys {
 		switch {
 		case slices.Contains(reloadableKeys, key):
-			taken = append(taken, key)
+			reloadable = append(reloadable, key)
 		case !slices.Contains(bootstrapOnlyKeys, key):
 			fixed = append(fixed, key)
 		}
 	}
-	return taken, fixed
+	return reloadable, fixed
 }

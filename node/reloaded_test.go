@@ -17,7 +17,7 @@ func TestReloadedKeysAreDocumented(t *testing.T) {
 	}
 	_, list, _ := strings.Cut(string(page), "\n## Reloading\n")
 	list = regexp.MustCompile("(?m)^`.*$").FindString(list)
-	if told := strings.Split(strings.Trim(list, "`"), "`, `"); !slices.Equal(told, reloadableKeys) {
-		t.Errorf("the manual lists %v, want %v", told, reloadableKeys)
+	if reported := strings.Split(strings.Trim(list, "`"), "`, `"); !slices.Equal(reported, reloadableKeys) {
+		t.Errorf("the manual lists %v, want %v", reported, reloadableKeys)
 	}
 }

@@ -41,37 +41,37 @@ type builtRules struct {
 }
 
 // commit makes the newly opened tables and backends replace the previous ones.
-func (x builtRules) commit() { x.opened.Keep(); x.logins.Keep() }
+func (r builtRules) commit() { r.opened.Keep(); r.logins.Keep() }
 
 // discard closes the newly opened tables and backends.
-func (x builtRules) discard() { x.opened.Drop(); x.logins.Drop() }
+func (r builtRules) discard() { r.opened.Drop(); r.logins.Drop() }
 
 // buildEnv provides a ruleBuilder with logging, metrics, and the member that listens at an address.
 type buildEnv struct {
-	whose func(netip.AddrPort) (string, bool)
-	log   *slog.Logger
-	meter func(string) metric.Meter
+	memberAt func(netip.AddrPort) (string, bool)
+	log      *slog.Logger
+	meter    func(string) metric.Meter
 }
 
 // build compiles the delivery rules of f. The caller must commit or discard the result.
-func (m *ruleBuilder) build(f *config.File, around buildEnv) (x builtRules, err error) {
+func (b *ruleBuilder) build(f *config.File, env buildEnv) (x builtRules, err error) {
 	if x.names, err = rules.DNS(f); err != nil {
 		return x, err
 	}
-	if m.resolver == nil {
-		if m.resolver, err = dns.New(x.names, 0, around.meter("dns")); err != nil {
+	if b.resolver == nil {
+		if b.resolver, err = dns.New(x.names, 0, env.meter("dns")); err != nil {
 			return x, err
 		}
 	}
-	if m.directories == nil {
-		if m.directories, err = rules.NewDirectories(around.meter("lookup")); err != nil {
+	if b.directories == nil {
+		if b.directories, err = rules.NewDirectories(env.meter("lookup")); err != nil {
 			return x, err
 		}
 	}
-	if x.opened, err = m.directories.Open(f); err != nil {
+	if x.opened, err = b.directories.Open(f); err != nil {
 		return x, err
 	}
-	if err = m.compileInto(&x, f, around); err != nil {
+	if err = b.compileInto(&x, f, env); err != nil {
 		x.discard()
 	}
 	return x, err
@@ -79,19 +79,19 @@ func (m *ruleBuilder) build(f *config.File, around buildEnv) (x builtRules, err 
 
 // compileInto adds the authentication backends, routers, transports and remaining delivery rules to x. x's
 // lookup tables must be open.
-func (m *ruleBuilder) compileInto(x *builtRules, f *config.File, around buildEnv) (err error) {
-	if m.aliases == nil {
-		m.aliases = rules.AliasFiles(around.log)
+func (b *ruleBuilder) compileInto(x *builtRules, f *config.File, env buildEnv) (err error) {
+	if b.aliases == nil {
+		b.aliases = rules.AliasFiles(env.log)
 	}
-	if m.logins == nil {
-		if m.logins, err = rules.NewLogins(around.log, around.meter("login"), smtp.ClientOf); err != nil {
+	if b.logins == nil {
+		if b.logins, err = rules.NewLogins(env.log, env.meter("login"), smtp.ClientOf); err != nil {
 			return err
 		}
 	}
-	if x.logins, err = m.logins.Open(f); err != nil {
+	if x.logins, err = b.logins.Open(f); err != nil {
 		return err
 	}
-	if x.Router, err = rules.Routers(f, route.Options{Resolver: m.resolver, Own: around.whose, Files: m.aliases, Changing: m.directories.Changing}, x.opened.Tables, around.log); err != nil {
+	if x.Router, err = rules.Routers(f, route.Options{Resolver: b.resolver, Own: env.memberAt, Files: b.aliases, Changing: b.directories.Changing}, x.opened.Tables, env.log); err != nil {
 		return err
 	}
 	if x.Transports, err = rules.Transports(f); err != nil {
@@ -101,17 +101,17 @@ func (m *ruleBuilder) compileInto(x *builtRules, f *config.File, around buildEnv
 	if x.Retry, err = rules.Retry(f); err != nil {
 		return err
 	}
-	if x.Sites, err = rules.Sites(f, around.log); err != nil {
+	if x.Sites, err = rules.Sites(f, env.log); err != nil {
 		return err
 	}
-	if m.keys == nil {
-		m.keys = rules.Keys(around.log)
+	if b.keys == nil {
+		b.keys = rules.Keys(env.log)
 	}
-	if x.Outgoing, err = rules.Outgoing(f, m.keys, rules.Lookup(m.resolver)); err != nil {
+	if x.Outgoing, err = rules.Outgoing(f, b.keys, rules.Lookup(b.resolver)); err != nil {
 		return err
 	}
 	x.Warnings, x.Freeze = rules.Warnings(f.DSN.WarnAfter), freezeSettings(f)
-	if x.DSN, err = rules.Reports(f, around.log); err != nil {
+	if x.DSN, err = rules.Reports(f, env.log); err != nil {
 		return err
 	}
 	x.DSN.Signs = x.Outgoing.SignsReport
@@ -144,8 +144,8 @@ func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
 			}
 		}
 	}
-	for _, fault := range rules.Later(f) {
-		n.log.Error("configuration problem; mail that depends on this setting will be deferred", "fault", fault.String())
+	for _, failure := range rules.Later(f) {
+		n.log.Error("configuration problem; mail that depends on this setting will be deferred", "fault", failure.String())
 	}
 	return x.Rules, nil
 }

@@ -36,12 +36,12 @@ type Session struct {
 func (s *Session) Play(ctx context.Context, in *bufio.Reader, out io.Writer) error {
 	f := s.File
 	var m ruleBuilder
-	around := buildEnv{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
-	made, err := m.build(f, around)
+	env := buildEnv{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
+	built, err := m.build(f, env)
 	if err != nil {
 		return err
 	}
-	defer made.opened.Drop()
+	defer built.opened.Drop()
 	defer m.resolver.Close()
 	p, err := compilePolicy(f)
 	if err != nil {
@@ -54,21 +54,21 @@ func (s *Session) Play(ctx context.Context, in *bufio.Reader, out io.Writer) err
 	if err := counting.Bound(&p, f, counters); err != nil {
 		return err
 	}
-	if p.Looks, err = buildInspection(f, m.resolver, around.log); err != nil {
+	if p.Looks, err = buildInspection(f, m.resolver, env.log); err != nil {
 		return err
 	}
-	p.Looks.Routers = func() smtp.Routers { return made.Router }
-	say := func(format string, a ...any) { _, _ = fmt.Fprintf(out, "  "+format+"\n", a...) }
-	p.Explain = func(stage string, s rules.Step) { say("%s: %s", stage, describeStep(s)) }
-	callouts, err := m.newStandaloneCallouts(f, &made)
+	p.Looks.Routers = func() smtp.Routers { return built.Router }
+	printf := func(format string, a ...any) { _, _ = fmt.Fprintf(out, "  "+format+"\n", a...) }
+	p.Explain = func(stage string, s rules.Step) { printf("%s: %s", stage, describeStep(s)) }
+	callouts, err := m.newStandaloneCallouts(f, &built)
 	if err != nil {
 		return err
 	}
 	defer callouts.services.Close()
-	p.Sources = traceSources(newPolicySources(m.resolver, p.Rewrites, func() *route.Table { return made.Router }, callouts, nil), say)
+	p.Sources = traceSources(newPolicySources(m.resolver, p.Rewrites, func() *route.Table { return built.Router }, callouts, nil), printf)
 	p.Sources.Used = p.Rates.Used
 	o := smtp.Options{
-		Hostname: f.Hostname, Limits: smtpLimits(f), Policy: p, Log: around.log, Reverse: m.resolver.LookupAddr,
+		Hostname: f.Hostname, Limits: smtpLimits(f), Policy: p, Log: env.log, Reverse: m.resolver.LookupAddr,
 		Postmaster: mail.Address(f.Postmaster),
 	}
 	if s.Name != "" {
@@ -101,39 +101,39 @@ func describeStep(s rules.Step) string {
 }
 
 // traceSources wraps s so that it prints each lookup and its result.
-func traceSources(s policy.Sources, say func(string, ...any)) policy.Sources {
-	told := func(what string, answer any, err error) {
+func traceSources(s policy.Sources, printf func(string, ...any)) policy.Sources {
+	logLookup := func(desc string, resp any, err error) {
 		if err != nil {
-			answer = err
+			resp = err
 		}
-		say("lookup: %s: %v", what, answer)
+		printf("lookup: %s: %v", desc, resp)
 	}
-	takes, listed, refusal, service := s.TakesMail, s.Listed, s.Refusal, s.PolicyService
-	s.TakesMail = func(ctx context.Context, domain string) (bool, error) {
-		takes, err := takes(ctx, domain)
-		told("does "+domain+" accept mail", takes, err)
-		return takes, err
+	accepts, listed, rejection, service := s.AcceptsMail, s.Listed, s.Rejection, s.PolicyService
+	s.AcceptsMail = func(ctx context.Context, domain string) (bool, error) {
+		accepts, err := accepts(ctx, domain)
+		logLookup("does "+domain+" accept mail", accepts, err)
+		return accepts, err
 	}
 	s.Listed = func(ctx context.Context, zone, key string) (string, error) {
-		why, err := listed(ctx, zone, key)
-		told("does "+zone+" list "+key, why, err)
-		return why, err
+		reason, err := listed(ctx, zone, key)
+		logLookup("does "+zone+" list "+key, reason, err)
+		return reason, err
 	}
-	s.Refusal = func(ctx context.Context, f *policy.Facts) (string, error) {
-		reply, err := refusal(ctx, f)
-		told("routing rejection for "+f.Rcpt.String(), reply, err)
+	s.Rejection = func(ctx context.Context, f *policy.Facts) (string, error) {
+		reply, err := rejection(ctx, f)
+		logLookup("routing rejection for "+f.Rcpt.String(), reply, err)
 		return reply, err
 	}
 	s.PolicyService = func(ctx context.Context, address string, f *policy.Facts) (string, error) {
 		action, err := service(ctx, address, f)
-		told("policy service at "+address, action, err)
+		logLookup("policy service at "+address, action, err)
 		return action, err
 	}
-	verified := func(ask func(context.Context, *policy.Facts) (bool, error), who func(*policy.Facts) mail.Address) func(context.Context, *policy.Facts) (bool, error) {
+	verified := func(verifyAddress func(context.Context, *policy.Facts) (bool, error), addressOf func(*policy.Facts) mail.Address) func(context.Context, *policy.Facts) (bool, error) {
 		return func(ctx context.Context, f *policy.Facts) (bool, error) {
-			takes, err := ask(ctx, f)
-			told("does the next hop accept "+who(f).String(), takes, err)
-			return takes, err
+			accepts, err := verifyAddress(ctx, f)
+			logLookup("does the next hop accept "+addressOf(f).String(), accepts, err)
+			return accepts, err
 		}
 	}
 	s.Verified = verified(s.Verified, func(f *policy.Facts) mail.Address { return f.Rcpt })

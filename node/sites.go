@@ -14,14 +14,14 @@ import (
 
 // wireSites registers the admin API handlers for destinations.
 func (n *node) wireSites() {
-	n.admin.OfferSites(admin.Sites{
+	n.admin.SetSites(admin.Sites{
 		Key: func(subject, name string) (string, bool) {
 			key := suspension.Key(suspension.Subject(subject), name)
 			_, _, ok := suspension.Parse(key)
 			// An existing entry may use another spelling.
-			for _, note := range n.queue.Notes(suspension.Suspensions) {
-				if s, there, ok := suspension.Parse(note.Key); ok && suspension.Key(s, there) == key {
-					return note.Key, true
+			for _, entry := range n.queue.Notes(suspension.Suspensions) {
+				if s, parsedName, ok := suspension.Parse(entry.Key); ok && suspension.Key(s, parsedName) == key {
+					return entry.Key, true
 				}
 			}
 			return key, ok
@@ -30,8 +30,8 @@ func (n *node) wireSites() {
 			subject, name, ok := suspension.Parse(key)
 			return string(subject), name, ok
 		},
-		Orders: suspension.Suspensions, Lessons: suspension.Lessons,
-		Reroutes: suspension.Reroutes, CheckHost: route.CheckHost,
+		SuspensionPrefix: suspension.Suspensions, ThrottlePrefix: suspension.Lessons,
+		ReroutePrefix: suspension.Reroutes, CheckHost: route.CheckHost,
 		All: n.listSites, WarmUps: n.listWarmUps, Retry: n.delivery.Retry,
 	})
 }
@@ -44,13 +44,13 @@ func (n *node) listSites() []api.Site {
 		s := one.Status()
 		x := api.Site{
 			Key: s.Key, Hosts: s.Hosts, Connections: s.Connections, Limit: s.Limit, Waiting: waiting[s.Key],
-			Rules: s.Rules, Ordered: suspensions.Waits(one), Provider: s.Provider,
+			Rules: s.Rules, MailSuspended: suspensions.Waits(one), Provider: s.Provider,
 		}
 		for i := range s.Used {
 			x.Limits = append(x.Limits, s.Used[i].Rule.Words()...)
 		}
 		if s.Place != s.Key {
-			x.Place = s.Place
+			x.BaseKey = s.Place
 		}
 		if s.Shared {
 			x.Share = &s.Share
@@ -59,7 +59,7 @@ func (n *node) listSites() []api.Site {
 			x.Suspended = &api.Time{Time: s.Suspended}
 		}
 		if !s.Suspended.IsZero() || !s.Since.IsZero() {
-			x.Failing, x.Why = &api.Time{Time: s.Since}, explain.Failure(s.Why.Host, s.Why.Reply)
+			x.Failing, x.Reason = &api.Time{Time: s.Since}, explain.Failure(s.Why.Host, s.Why.Reply)
 		}
 		x.Recent = apiOutcomes(&s)
 		x.Recent.Stale, x.Recent.Configured = n.delivery.Stale(one), one.Named()

@@ -18,7 +18,7 @@ import (
 func Serve(ctx context.Context, path, name, version string, reload <-chan os.Signal, w io.Writer) error {
 	f, err := loadAtStart(path, name)
 	if err != nil {
-		return printFaults(w, err)
+		return printErrors(w, err)
 	}
 	if err := switchUser(f); err != nil {
 		return err
@@ -26,7 +26,7 @@ func Serve(ctx context.Context, path, name, version string, reload <-chan os.Sig
 	found := dryRun(f)
 	found.fatal = append(found.fatal, rules.Foreign(f, permissionDeniedText)...)
 	if len(found.fatal) > 0 {
-		return printFaults(w, found.fatal.Sorted())
+		return printErrors(w, found.fatal.Sorted())
 	}
 	tuneMemory()
 	err = runNode(ctx, f, version, reload)

@@ -8,9 +8,9 @@ import (
 )
 
 // localStatus returns this node's readiness, certificates, tokens and configuration state for the cluster status.
-func (n *node) localStatus() api.Own {
+func (n *node) localStatus() api.LocalStatus {
 	inside := api.Certificate{Name: api.ClusterCertificate, Expires: api.Time{Time: n.clusterCert.Expires()}, Error: n.authority.Failed()}
-	out := api.Own{Certificates: []api.Certificate{inside}, Tokens: n.tokens.List(), Configuration: n.pushes.Own()}
+	out := api.LocalStatus{Certificates: []api.Certificate{inside}, Tokens: n.tokens.List(), Configuration: n.pushes.Own()}
 	out.Certificates = append(out.Certificates, n.listenerCerts.List()...)
 	if p := n.readiness.Check(); p != nil {
 		out.NotReady = &api.NotReady{Reason: string(p.Reason), Detail: p.Detail}

@@ -28,7 +28,7 @@ const noNewPrivsWarning = "allow_setuid has no effect because this process canno
 
 // privilegeWarnings returns the warnings about running as root and about an ineffective allow_setuid.
 func privilegeWarnings(f *config.File) (warnings []string) {
-	if given, err := unix.PrctlRetInt(unix.PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0); err == nil && given == 1 && allowsSetUID(f) {
+	if noNewPrivs, err := unix.PrctlRetInt(unix.PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0); err == nil && noNewPrivs == 1 && allowsSetUID(f) {
 		warnings = append(warnings, noNewPrivsWarning)
 	}
 	if f.User != "" || os.Geteuid() != 0 {
@@ -47,41 +47,41 @@ func switchUser(f *config.File) error {
 	if f.User == "" {
 		return nil
 	}
-	who, err := owner.Lookup(f.User)
+	runAs, err := owner.Lookup(f.User)
 	if err != nil {
-		return f.Fault("user", err.Error())
+		return f.ErrorAt("user", err.Error())
 	}
-	if who.Self() {
+	if runAs.Self() {
 		return nil
 	}
-	if who.Permitted() != nil {
-		return f.Fault("user", fmt.Sprintf("cannot switch to %s; start the node as root or as that user", who))
+	if runAs.Permitted() != nil {
+		return f.ErrorAt("user", fmt.Sprintf("cannot switch to %s; start the node as root or as that user", runAs))
 	}
-	if err := chownNodeFiles(f, who); err != nil {
-		return fmt.Errorf("cannot transfer ownership of the node's files to %s: %w", who, err)
+	if err := chownNodeFiles(f, runAs); err != nil {
+		return fmt.Errorf("cannot transfer ownership of the node's files to %s: %w", runAs, err)
 	}
-	return launch.As(who, requiredCapabilities(f, who), allowsSetUID(f))
+	return launch.As(runAs, requiredCapabilities(f, runAs), allowsSetUID(f))
 }
 
-// permissionDeniedText explains why this process may not act as who, which must be the case.
-func permissionDeniedText(who owner.Owner) string { return who.Permitted().Error() }
+// permissionDeniedText explains why this process may not act as runAs, which must be the case.
+func permissionDeniedText(runAs owner.Owner) string { return runAs.Permitted().Error() }
 
 // permissionUncheckedText is the warning of an unprivileged check that cannot verify whether the node may act
-// as who.
-func permissionUncheckedText(who owner.Owner) string {
-	return fmt.Sprintf("could not check whether the node can act as %s; run the check as root to verify this", who)
+// as runAs.
+func permissionUncheckedText(runAs owner.Owner) string {
+	return fmt.Sprintf("could not check whether the node can act as %s; run the check as root to verify this", runAs)
 }
 
 // firstUnprivilegedPort is the lowest port that needs no capability.
 const firstUnprivilegedPort = 1024
 
 // requiredCapabilities returns the capabilities needed to bind privileged ports and to deliver as other users.
-func requiredCapabilities(f *config.File, who owner.Owner) (keep []uintptr) {
+func requiredCapabilities(f *config.File, runAs owner.Owner) (keep []uintptr) {
 	addresses := []string{f.Cluster.Listen, f.Admin.Listen, f.Admin.Metrics, f.TLS.ACME.HTTP, f.TLS.ACME.TLS}
 	for _, l := range f.Listeners {
 		addresses = append(addresses, l.Address)
 	}
-	addresses = append(addresses, f.API.Listen, f.View.Listen)
+	addresses = append(addresses, f.API.Listen, f.Web.Listen)
 	for _, a := range addresses {
 		_, text, err := net.SplitHostPort(a)
 		if port, bad := strconv.Atoi(text); err == nil && bad == nil && port > 0 && port < firstUnprivilegedPort {
@@ -89,7 +89,7 @@ func requiredCapabilities(f *config.File, who owner.Owner) (keep []uintptr) {
 			break
 		}
 	}
-	if rules.ActsForOthers(f, who) {
+	if rules.ActsForOthers(f, runAs) {
 		keep = append(keep, unix.CAP_SETUID, unix.CAP_SETGID)
 	}
 	return keep
@@ -105,32 +105,32 @@ func allowsSetUID(f *config.File) bool {
 	return false
 }
 
-// chownNodeFiles creates missing directories for who, and gives who the files that init wrote as root. It
+// chownNodeFiles creates missing directories for runAs, and gives runAs the files that init wrote as root. It
 // changes nothing in a directory that others can write to.
-func chownNodeFiles(f *config.File, who owner.Owner) error {
-	for _, folder := range []struct {
+func chownNodeFiles(f *config.File, runAs owner.Owner) error {
+	for _, subdir := range []struct {
 		path string
 		mode fs.FileMode
 	}{{filepath.Clean(f.Data), 0o700}, {filepath.Dir(f.Admin.Socket), 0o755}} {
-		if _, err := os.Stat(folder.path); !errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(subdir.path); !errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		if err := errors.Join(os.MkdirAll(filepath.Dir(folder.path), 0o755), os.Mkdir(folder.path, folder.mode)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(subdir.path), 0o755), os.Mkdir(subdir.path, subdir.mode)); err != nil {
 			return err
 		}
-		if err := who.Take(folder.path); err != nil {
+		if err := runAs.Take(subdir.path); err != nil {
 			return err
 		}
 	}
 	dir := filepath.Dir(f.Path())
-	for _, mark := range []string{dir, f.Data} {
-		if _, err := os.Stat(filepath.Join(mark, setup.FirstStartFile)); err == nil {
-			if inside, err := filepath.Rel(dir, f.Data); mark == dir || err == nil && filepath.IsLocal(inside) {
-				if err := who.Take(dir); err != nil {
+	for _, target := range []string{dir, f.Data} {
+		if _, err := os.Stat(filepath.Join(target, setup.FirstStartFile)); err == nil {
+			if inside, err := filepath.Rel(dir, f.Data); target == dir || err == nil && filepath.IsLocal(inside) {
+				if err := runAs.Take(dir); err != nil {
 					return err
 				}
 			}
-			return who.Take(f.Data)
+			return runAs.Take(f.Data)
 		}
 	}
 	return nil

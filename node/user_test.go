@@ -23,13 +23,13 @@ func TestMissingDirectoriesAreCreated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	who, err := owner.Lookup(self.Username)
+	runAs, err := owner.Lookup(self.Username)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
 	f := &config.File{Data: filepath.Join(dir, "lib", "data") + "/", Admin: config.Admin{Socket: filepath.Join(dir, "run", "admin.sock")}}
-	if err := chownNodeFiles(f, who); err != nil {
+	if err := chownNodeFiles(f, runAs); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]fs.FileMode{"lib": 0o755, "lib/data": 0o700, "run": 0o755} {
@@ -42,9 +42,9 @@ func TestMissingDirectoriesAreCreated(t *testing.T) {
 // TestPrivilegedPortsKeepBindCapability covers the web UI, API and metrics listeners.
 func TestPrivilegedPortsKeepBindCapability(t *testing.T) {
 	t.Parallel()
-	for _, f := range []*config.File{{View: config.View{Listen: ":443"}}, {API: value.API{Listen: ":443"}}, {Admin: config.Admin{Metrics: ":80"}}} {
+	for _, f := range []*config.File{{Web: config.Web{Listen: ":443"}}, {API: value.API{Listen: ":443"}}, {Admin: config.Admin{Metrics: ":80"}}} {
 		if keep := requiredCapabilities(f, owner.Owner{}); !slices.Contains(keep, unix.CAP_NET_BIND_SERVICE) {
-			t.Errorf("requiredCapabilities(%+v) = %v, want CAP_NET_BIND_SERVICE", f.View, keep)
+			t.Errorf("requiredCapabilities(%+v) = %v, want CAP_NET_BIND_SERVICE", f.Web, keep)
 		}
 	}
 }

@@ -66,7 +66,7 @@ func (n *node) wire() error {
 		Level:       n.formatVersion,
 		Tell:        n.logOutput.Recorder(),
 		Folded: func(shard uint16, index uint64, records []state.Record) {
-			n.records.Stats.Folded(shard, index, records)
+			n.records.Stats.OnApplied(shard, index, records)
 			n.pushes.Folded(records)
 		},
 		Log:    n.log,
@@ -75,9 +75,9 @@ func (n *node) wire() error {
 	})
 	n.admin = admin.NewServer(n.cluster, n.queue, n.beginDrain)
 	n.archive = archive.New(n.cluster)
-	n.admin.Offer(n.ca, n.archive.Write)
+	n.admin.SetCAAndBackup(n.ca, n.archive.Write)
 	n.admin.SetLogger(n.log)
-	n.admin.OfferOwn(n.localStatus)
+	n.admin.SetLocalStatus(n.localStatus)
 	n.wireRecords()
 	if err := errors.Join(n.wirePushes(), n.wireCounters()); err != nil {
 		return err
@@ -97,7 +97,7 @@ func (n *node) wire() error {
 		return err
 	}
 	n.webUI, err = viewing.New(viewing.Options{
-		File: n.file, Cluster: n.cluster, Admin: n.admin, Shown: n.listenerCerts.Server(n.file.View.Certificate), Logins: n.logins.Logins,
+		File: n.file, Cluster: n.cluster, Admin: n.admin, Shown: n.listenerCerts.Server(n.file.Web.Certificate), Logins: n.logins.Logins,
 		Ports: n.connectionGuard(), Guesses: &n.lockouts, Bars: func() access.Bars { return n.loginGuard.Load() },
 		Gather: n.telemetry.Gather, Applications: n.applications.About, Unsuppress: applications.Unsuppress(n.queue), Log: n.log,
 	})
@@ -153,7 +153,7 @@ func (n *node) wireDelivery() error {
 		Sites:     site.Options{SMTP: rules.Sessions(f), Permit: n.permit, Tokens: n.tokens},
 		Reserve:   n.counters.Reserve,
 		May:       n.mayDeliver,
-		Pressed:   func() bool { return n.memory.Short() || n.files.Short() },
+		Pressed:   func() bool { return n.memory.Low() || n.files.Low() },
 		Log:       n.log,
 		Tracer:    n.telemetry.Tracer("delivery"),
 		Meter:     n.telemetry.Meter("delivery"),
@@ -171,7 +171,7 @@ func (n *node) wireDelivery() error {
 
 // wireFailureTable creates the table of failing hosts, which the nodes share through callFailures.
 func (n *node) wireFailureTable() *failures.Table {
-	book := failures.New(failures.Options{
+	failureTable := failures.New(failures.Options{
 		Name: n.file.Node,
 		Now:  n.queue.Time,
 		Others: func() []string {
@@ -183,8 +183,8 @@ func (n *node) wireFailureTable() *failures.Table {
 			return call.Do[failures.Batch, failures.Batch](ctx, n.cluster.Call, member, callFailures, b)
 		},
 	})
-	n.cluster.Handle(callFailures, call.HandlerOf(book.Hear))
-	return book
+	n.cluster.Handle(callFailures, call.HandlerOf(failureTable.Hear))
+	return failureTable
 }
 
 // callFailures is the RPC that exchanges host failures and recoveries.
@@ -234,10 +234,10 @@ func (n *node) wireSMTP() error {
 		Postmaster: mail.Address(f.Postmaster),
 		Listen:     n.listenerOpener(),
 		Reverse:    n.resolver.LookupAddr,
-		Pressed:    n.memory.Short,
-		Crowded:    n.files.Crowded,
+		Pressed:    n.memory.Low,
+		Crowded:    n.files.Overloaded,
 		Unready:    n.readiness.RejectsConnections,
-		Refused:    n.recordRefusal,
+		Refused:    n.recordRejection,
 		Now:        n.queue.Time,
 		Log:        n.log,
 		Tracer:     n.telemetry.Tracer("smtp"),
@@ -269,7 +269,7 @@ func (n *node) wireSMTP() error {
 
 // connectionGuard returns the overload protection shared by all non-SMTP listeners.
 func (n *node) connectionGuard() clientlimit.Guard {
-	return clientlimit.Guard{Crowded: n.files.Crowded, Log: n.log, Meter: n.telemetry.Meter("clients")}
+	return clientlimit.Guard{Overloaded: n.files.Overloaded, Log: n.log, Meter: n.telemetry.Meter("clients")}
 }
 
 // registerNodeExpiryMetric exports the time until the node's cluster certificate expires.

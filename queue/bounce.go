@@ -13,18 +13,18 @@ import (
 // Bounce fails a message at an operator's request and queues the DSNs for its sender, atomically. The queue
 // completes the DSNs as it does Outcome.Report. The message should be held and have no attempt in progress;
 // otherwise a recipient whom a DSN reports as failed may still receive it. The errors are those of Operate.
-func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, reports []*event.Accepted, by, why string) error {
+func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, reports []*event.Accepted, by, reason string) error {
 	if err := q.checkShardExists(id); err != nil {
 		return err
 	}
-	g := event.Group{ID: id, Events: []event.Event{&event.Bounced{By: by, Why: why}}}
+	g := event.Group{ID: id, Events: []event.Event{&event.Bounced{By: by, Why: reason}}}
 	for _, r := range reports {
 		g.Events = append(g.Events, q.completeDSN(Outcome{ID: id, Report: r}))
 	}
 	if err := q.checkFormatVersion(g); err != nil {
 		return err
 	}
-	began := q.clock.Now()
+	start := q.clock.Now()
 	result, unknown, err := q.proposeUntilDefinite(ctx, id.Shard(), func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, id.Shard(), g) })
 	switch {
 	case err != nil:
@@ -32,7 +32,7 @@ func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, reports []*event.
 	case result.OK():
 		return nil
 	case result == state.Unknown && unknown:
-		return q.confirmFromHistory(ctx, id, g.Events[0], began)
+		return q.confirmFromHistory(ctx, id, g.Events[0], start)
 	case result == state.Unknown, result == state.Stale:
 		return fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
 	}

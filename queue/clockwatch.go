@@ -27,8 +27,8 @@ func (q *Queue) newClockWatch() *clock.Watch {
 		Now:    q.o.Now,
 		Others: q.members.Others,
 		Ask: func(ctx context.Context, node string) (time.Time, error) {
-			there, err := call.Do[struct{}, clockReading](ctx, q.members.Call, node, callClock, struct{}{})
-			return time.UnixMilli(there.Milliseconds), err
+			remote, err := call.Do[struct{}, clockReading](ctx, q.members.Call, node, callClock, struct{}{})
+			return time.UnixMilli(remote.Milliseconds), err
 		},
 		Observe: func(offset time.Duration) { q.meters.clock.Record(context.Background(), offset.Seconds()) },
 		Log:     q.o.Log,

@@ -14,17 +14,17 @@ import (
 const maxLeaderSkew = time.Minute
 
 // confirmFromHistory determines whether an operation with an unknown outcome took effect on a message that has
-// since completed. It returns nil if the history has recorded the operation since began, and ErrNotFound if
+// since completed. It returns nil if the history has recorded the operation since start, and ErrNotFound if
 // the message completed in another way, such as by delivery. A hold cannot complete a message, so it always
 // gives ErrNotFound.
-func (q *Queue) confirmFromHistory(ctx context.Context, id mail.MessageID, act event.Event, began time.Time) error {
-	if _, hold := act.(*event.Held); !hold {
+func (q *Queue) confirmFromHistory(ctx context.Context, id mail.MessageID, action event.Event, start time.Time) error {
+	if _, hold := action.(*event.Held); !hold {
 		_, history, err := q.Show(ctx, id)
 		if err != nil {
 			return markUnknown(err, true)
 		}
 		for _, r := range history {
-			if r.Event.Kind() == act.Kind() && !r.At.Before(began.Add(-maxLeaderSkew)) && equalEvents(r.Event, act) {
+			if r.Event.Kind() == action.Kind() && !r.At.Before(start.Add(-maxLeaderSkew)) && equalEvents(r.Event, action) {
 				return nil
 			}
 		}

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	callFirst = "queue.first"
+	callFindOriginal = "queue.first"
 	// maxOwnerWait is how long messages wait for their owner shard to get a leader, or a second zone if they
 	// need one. After that another shard accepts them: a duplicate does less harm than mail that cannot be
 	// submitted.
@@ -28,14 +28,16 @@ const (
 // Fingerprint identifies a submission, so that a resubmitted message can be deduplicated.
 type Fingerprint = intake.Fingerprint
 
-// NewFingerprint starts the fingerprint of a message from who (a user or client) to the accepted recipients.
+// NewFingerprint starts the fingerprint of a message from submitter (a user or client) to the accepted recipients.
 // The caller writes the message content to it. It returns nil if there is no Message-ID.
-func NewFingerprint(who string, e *mail.Envelope, messageID string) *Fingerprint {
-	return intake.NewFingerprint(who, e, messageID)
+func NewFingerprint(submitter string, e *mail.Envelope, messageID string) *Fingerprint {
+	return intake.NewFingerprint(submitter, e, messageID)
 }
 
 // NamedFingerprint returns the fingerprint of a message whose client supplied an idempotency key.
-func NamedFingerprint(who, key string) *Fingerprint { return intake.NamedFingerprint(who, key) }
+func NamedFingerprint(submitter, key string) *Fingerprint {
+	return intake.NamedFingerprint(submitter, key)
+}
 
 // BeginOnce is Begin with deduplication: if the same message was submitted to any node within the last two
 // hours, Commit returns the first ID. A transaction that produces several messages starts one with BeginOnce
@@ -46,7 +48,7 @@ func (q *Queue) BeginOnce(ctx context.Context, f *Fingerprint, prefix func(mail.
 
 // Find returns the ID of the message that was submitted with an idempotency key, or "" if there is none.
 func (q *Queue) Find(ctx context.Context, f *Fingerprint) (mail.MessageID, error) {
-	return q.homes.Earlier(ctx, f, 0)
+	return q.owners.Earlier(ctx, f, 0)
 }
 
 // ownerShards finds the shard that deduplicates a fingerprint. It implements intake.Homes.
@@ -63,18 +65,18 @@ type outage struct{ since, last time.Time }
 
 // Home returns the owner shard of a fingerprint and whether it accepts mail now. It returns 0 if no shard can
 // be the owner at present. It implements intake.Homes.
-func (h *ownerShards) Home(f *Fingerprint) (shard uint16, ready bool) {
+func (own *ownerShards) Home(f *Fingerprint) (shard uint16, ready bool) {
 	var awaited uint16
-	for _, id := range f.Homes(h.q.members.Shards()) {
-		err := h.q.members.Accepting(id)
+	for _, id := range f.Homes(own.q.members.Shards()) {
+		err := own.q.members.Accepting(id)
 		switch {
 		case err == nil:
-			h.clearOutage(id)
+			own.clearOutage(id)
 			return cmp.Or(awaited, id), awaited == 0
 		case errors.Is(err, cluster.ErrRetires), errors.Is(err, cluster.ErrNoSuchShard): // skipped permanently
 		case errors.Is(err, cluster.ErrNotLeader) && f.Named(): // or it has only one zone
 			return id, false
-		case errors.Is(err, cluster.ErrNotLeader) && h.shouldWait(id):
+		case errors.Is(err, cluster.ErrNotLeader) && own.shouldWait(id):
 			awaited = cmp.Or(awaited, id) // continue, so that the timeouts of its substitutes run concurrently
 		case f.Named():
 			return 0, false // temporarily out of disk space; a retry would not look for the message elsewhere
@@ -86,17 +88,17 @@ func (h *ownerShards) Home(f *Fingerprint) (shard uint16, ready bool) {
 // Earlier looks for the fingerprint in its former owner shards and returns the first message found, or "".
 // Shards are numbered in order of creation, and each one owned the fingerprints for which it ranked first at
 // the time. A retiring shard is no longer an owner but still knows its keys. Earlier implements intake.Homes.
-func (h *ownerShards) Earlier(ctx context.Context, f *Fingerprint, home uint16) (mail.MessageID, error) {
+func (own *ownerShards) Earlier(ctx context.Context, f *Fingerprint, owner uint16) (mail.MessageID, error) {
 	newest := uint16(math.MaxUint16)
-	for _, id := range f.Homes(h.q.members.Shards()) {
+	for _, id := range f.Homes(own.q.members.Shards()) {
 		if id >= newest {
 			continue // it has never ranked first
 		}
 		newest = id
-		if id == home {
+		if id == owner {
 			continue
 		}
-		if first, err := h.First(ctx, id, f.Key()); err != nil || first != "" {
+		if first, err := own.First(ctx, id, f.Key()); err != nil || first != "" {
 			return first, err
 		}
 	}
@@ -104,36 +106,36 @@ func (h *ownerShards) Earlier(ctx context.Context, f *Fingerprint, home uint16) 
 }
 
 // clearOutage records that the shard is available again.
-func (h *ownerShards) clearOutage(shard uint16) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	delete(h.outages, shard)
+func (own *ownerShards) clearOutage(shard uint16) {
+	own.mu.Lock()
+	defer own.mu.Unlock()
+	delete(own.outages, shard)
 }
 
 // shouldWait reports whether to keep waiting for an unavailable shard. While no shard accepts mail the timeout
 // does not run: all of them get a leader at about the same time, and another may be slightly earlier.
-func (h *ownerShards) shouldWait(shard uint16) bool {
-	others := h.q.Ready() == nil
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if !others {
-		delete(h.outages, shard)
+func (own *ownerShards) shouldWait(shard uint16) bool {
+	othersReady := own.q.Ready() == nil
+	own.mu.Lock()
+	defer own.mu.Unlock()
+	if !othersReady {
+		delete(own.outages, shard)
 		return true
 	}
 	now := time.Now()
-	o, known := h.outages[shard]
+	o, known := own.outages[shard]
 	if !known || now.Sub(o.last) > maxOwnerWait { // a new outage
 		o.since = now
 	}
 	before := o.last.Sub(o.since) <= maxOwnerWait
 	o.last = now
-	if h.outages == nil {
-		h.outages = map[uint16]outage{}
+	if own.outages == nil {
+		own.outages = map[uint16]outage{}
 	}
-	h.outages[shard] = o
+	own.outages[shard] = o
 	waits := now.Sub(o.since) <= maxOwnerWait
 	if before && !waits {
-		h.q.o.Log.Warn("deduplication is suspended for a shard that has no leader or no second zone; resubmitted messages may be delivered twice", "shard", shard)
+		own.q.o.Log.Warn("deduplication is suspended for a shard that has no leader or no second zone; resubmitted messages may be delivered twice", "shard", shard)
 	}
 	return waits
 }
@@ -145,24 +147,24 @@ type dedupRequest struct {
 }
 
 // First asks the shard's leader for the message with a deduplication key. It implements intake.Homes.
-func (h *ownerShards) First(ctx context.Context, shard uint16, key event.Key) (mail.MessageID, error) {
-	ask := dedupRequest{shard, key[:]}
-	leader := h.q.members.Leader(shard)
-	if h.q.shards.activeLeader(shard) != nil || leader == "" || leader == h.q.self.Node {
-		return h.serveFirst(ctx, ask)
+func (own *ownerShards) First(ctx context.Context, shard uint16, key event.Key) (mail.MessageID, error) {
+	req := dedupRequest{shard, key[:]}
+	leader := own.q.members.Leader(shard)
+	if own.q.shards.activeLeader(shard) != nil || leader == "" || leader == own.q.self.Node {
+		return own.serveFirst(ctx, req)
 	}
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	defer h.q.shards.watchLeader(shard, leader, cancel)()
-	return call.Do[dedupRequest, mail.MessageID](ctx, h.q.members.Call, leader, callFirst, ask)
+	defer own.q.shards.watchLeader(shard, leader, cancel)()
+	return call.Do[dedupRequest, mail.MessageID](ctx, own.q.members.Call, leader, callFindOriginal, req)
 }
 
 // serveFirst looks up a deduplication key. It fails unless this node is the active leader, because a follower
 // may not have applied every entry.
-func (h *ownerShards) serveFirst(_ context.Context, ask dedupRequest) (first mail.MessageID, err error) {
-	if h.q.shards.activeLeader(ask.Shard) == nil || len(ask.Key) != len(event.Key{}) {
+func (own *ownerShards) serveFirst(_ context.Context, req dedupRequest) (first mail.MessageID, err error) {
+	if own.q.shards.activeLeader(req.Shard) == nil || len(req.Key) != len(event.Key{}) {
 		return "", batch.ErrNoOffice
 	}
-	err = h.q.shards.View(ask.Shard, func(r state.Reader) { first = state.First(r, event.Key(ask.Key)) })
+	err = own.q.shards.View(req.Shard, func(r state.Reader) { first = state.First(r, event.Key(req.Key)) })
 	return first, err
 }

@@ -53,12 +53,12 @@ func TestResubmissionGetsOriginalID(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.spread()
 		first := map[string]mail.MessageID{}
-		again := func(when string) {
+		again := func(stage string) {
 			t.Helper()
 			for content, want := range first {
 				for _, name := range w.running() {
 					if id, err := w.submitOnce(w.nodes[name], content); err != nil || id != want {
-						t.Errorf("%s: submitOnce at %s with %d bytes = %s, %v, want ID %s", when, name, len(content), id, err, want)
+						t.Errorf("%s: submitOnce at %s with %d bytes = %s, %v, want ID %s", stage, name, len(content), id, err, want)
 					}
 				}
 			}
@@ -92,7 +92,7 @@ func TestConcurrentSubmissionsAreDeduplicated(t *testing.T) {
 		w.spread()
 		const messages = 60
 		var mu sync.Mutex
-		told := map[string][]mail.MessageID{}
+		reported := map[string][]mail.MessageID{}
 		var submitting sync.WaitGroup
 		for i := range messages {
 			content := fmt.Sprint("message ", i)
@@ -102,7 +102,7 @@ func TestConcurrentSubmissionsAreDeduplicated(t *testing.T) {
 					mu.Lock()
 					defer mu.Unlock()
 					if err == nil {
-						told[content] = append(told[content], id)
+						reported[content] = append(reported[content], id)
 					} else if name != "n3" {
 						t.Errorf("submitOnce(%s) at %s: %v", content, name, err)
 					}
@@ -114,7 +114,7 @@ func TestConcurrentSubmissionsAreDeduplicated(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		submitting.Wait()
-		for content, ids := range told {
+		for content, ids := range reported {
 			if slices.Sort(ids); ids[0] != ids[len(ids)-1] {
 				t.Errorf("%s got the IDs %v, want a single ID", content, ids)
 			}
@@ -142,7 +142,7 @@ func resubmitAfter451(t *testing.T, early bool) {
 		if deaf == leader {
 			deaf = w.nodes["n2"]
 		}
-		w.net.CutOneWay(leader.name, deaf.name)
+		w.net.PartitionOneWay(leader.name, deaf.name)
 		if id, err := w.submitOnce(deaf, "x"); !errors.Is(err, queue.ErrUnsettled) {
 			t.Fatalf("submitOnce() on the partitioned node = %s, %v, want ErrUnsettled", id, err)
 		}

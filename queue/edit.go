@@ -25,7 +25,7 @@ var ErrRefused = edit.ErrRefused
 // Edit changes the recipients of a message and records the operator and the reason. It returns ErrRefused if
 // the edit does not apply to the message, ErrNotFound if the message is not queued, and ErrUnavailable if the
 // shard does not respond.
-func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, why string) error {
+func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, reason string) error {
 	if err := q.checkFormatVersion(event.Group{ID: id, Events: []event.Event{&event.Edited{}}}); err != nil {
 		return err
 	}
@@ -33,30 +33,30 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, why str
 	defer cancel()
 	since := 0 // the recipient count before a proposal that may have been committed
 	var tried *event.Edited
-	began := q.clock.Now()
+	start := q.clock.Now()
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		m, _, err := q.Show(ctx, id)
 		switch {
 		case err != nil:
 			return markUnknown(err, since > 0)
 		case m == nil && since > 0:
-			return q.confirmFromHistory(ctx, id, tried, began)
+			return q.confirmFromHistory(ctx, id, tried, start)
 		case m == nil:
 			return fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
 		}
-		fact, err := edit.Plan(m, &w, since)
-		if err != nil || fact == nil {
+		edited, err := edit.Plan(m, &w, since)
+		if err != nil || edited == nil {
 			return markUnknown(err, since > 0)
 		}
-		fact.By, fact.Why = by, why
-		v := q.shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{fact}})
+		edited.By, edited.Why = by, reason
+		v := q.shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{edited}})
 		switch {
 		case v.Definite() && v.Result.OK():
 			return nil
 		case v.Definite() && v.Result != state.Stale && v.Result != state.Unknown:
 			return fmt.Errorf("cannot edit %s: the queue did not apply the change (result %q); check the message with quorumta queue show, then try again", id, v.Result)
 		case !v.Definite() && !v.NotProposed() && since == 0:
-			since, tried = len(m.Recipients), fact
+			since, tried = len(m.Recipients), edited
 		}
 		// The recipients changed concurrently, or the outcome is unknown: read them again.
 		if !clock.Pause(ctx, wait) {

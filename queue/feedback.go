@@ -107,7 +107,7 @@ func indexRecipients(history []state.Record, reached []uint32) recipientIndex {
 			continue
 		}
 		key := all[n].Address.Key()
-		if _, taken := x.byAddress[key]; !taken || all[n].Item == "" { // a pipe or file target has the address of its alias
+		if _, exists := x.byAddress[key]; !exists || all[n].Item == "" { // a pipe or file target has the address of its alias
 			x.byAddress[key] = n
 		}
 		if a, ok := all[n].OriginalAddress(); ok {
@@ -119,33 +119,33 @@ func indexRecipients(history []state.Record, reached []uint32) recipientIndex {
 
 // find returns the index of the recipient that a report names. forwarded is true if the report is about
 // another address, to which a later host forwarded that recipient's mail.
-func (x recipientIndex) find(r feedback.Recipient) (n uint32, forwarded, ok bool) {
-	if n, ok = x.byAddress[r.Address.Key()]; ok || r.Original.IsNull() {
+func (idx recipientIndex) find(r feedback.Recipient) (n uint32, forwarded, ok bool) {
+	if n, ok = idx.byAddress[r.Address.Key()]; ok || r.Original.IsNull() {
 		return n, false, ok
 	}
-	if n, ok = x.byAddress[r.Original.Key()]; ok {
+	if n, ok = idx.byAddress[r.Original.Key()]; ok {
 		return n, true, true
 	}
-	if list := x.byOriginal[r.Original.Key()]; len(list) == 1 {
+	if list := idx.byOriginal[r.Original.Key()]; len(list) == 1 {
 		return list[0], true, true
 	}
 	return 0, false, false
 }
 
 // hidesRecipient reports whether a complaint names no recipient, or only redacted ones.
-func (x recipientIndex) hidesRecipient(r *feedback.Report) bool {
+func (idx recipientIndex) hidesRecipient(r *feedback.Report) bool {
 	return !slices.ContainsFunc(r.Recipients, func(to feedback.Recipient) bool {
-		_, _, known := x.find(to)
+		_, _, known := idx.find(to)
 		return known || !to.MayBeRedacted()
 	})
 }
 
 // onlyCandidate returns the recipient who must have made a complaint that hides its author, or nil if several
 // could have. A redacted address still has its domain.
-func (x recipientIndex) onlyCandidate(r *feedback.Report) []uint32 {
+func (idx recipientIndex) onlyCandidate(r *feedback.Report) []uint32 {
 	var candidates []uint32
-	for key, n := range x.byAddress {
-		if len(x.byAddress) == 1 || len(r.Recipients) == 1 && strings.HasSuffix(key, "@"+r.Recipients[0].Address.Domain) {
+	for key, n := range idx.byAddress {
+		if len(idx.byAddress) == 1 || len(r.Recipients) == 1 && strings.HasSuffix(key, "@"+r.Recipients[0].Address.Domain) {
 			candidates = append(candidates, n)
 		}
 	}

@@ -20,8 +20,8 @@ func TestLaggingReplicaDoesNotDropBounce(t *testing.T) {
 		behind := w.nodes[w.names[(slices.Index(w.names, leader.name)+1)%3]]
 		for _, name := range w.names {
 			if name != behind.name {
-				w.net.CutOneWay(name, behind.name)
-				w.net.CutOneWay(behind.name, name)
+				w.net.PartitionOneWay(name, behind.name)
+				w.net.PartitionOneWay(behind.name, name)
 			}
 		}
 		id := w.submit(leader, 1)

@@ -11,10 +11,10 @@ import (
 	"quorumta/queue/event"
 )
 
-// forwardPace is the round-trip time that a forwarder assumes. A message is sent at once if no RPC is in flight.
-// Otherwise it waits for that RPC, but at most an eighth of forwardPace, so a distant leader costs no second
+// forwardInterval is the round-trip time that a forwarder assumes. A message is sent at once if no RPC is in flight.
+// Otherwise it waits for that RPC, but at most an eighth of forwardInterval, so a distant leader costs no second
 // round trip.
-const forwardPace = 200 * time.Millisecond
+const forwardInterval = 200 * time.Millisecond
 
 // sharesRPC reports whether a group for another node may be batched. A response waits for all of its groups,
 // and an RPC carries one trace context, so only new messages that are not traced qualify.
@@ -23,9 +23,9 @@ func sharesRPC(ctx context.Context, g event.Group) bool {
 }
 
 // forward passes a group to the shard's leader in one RPC with other groups, and returns its verdict.
-func (all *shards) forward(ctx context.Context, shard uint16, g event.Group) batch.Verdict {
+func (ss *shards) forward(ctx context.Context, shard uint16, g event.Group) batch.Verdict {
 	settled := make(chan batch.Verdict, 1)
-	all.forwarder(shard).Add(g, func(v batch.Verdict) { settled <- v })
+	ss.forwarder(shard).Add(g, func(v batch.Verdict) { settled <- v })
 	select {
 	case v := <-settled:
 		return v
@@ -35,20 +35,20 @@ func (all *shards) forward(ctx context.Context, shard uint16, g event.Group) bat
 }
 
 // forwarder returns the writer that batches a shard's forwarded groups, creating it if necessary.
-func (all *shards) forwarder(shard uint16) *batch.Writer {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if all.forwarders[shard] == nil {
-		pace := func() time.Duration { return forwardPace }
-		all.forwarders[shard] = batch.New(1, pace, all.spawn, func(waiting []batch.Waiting) {
+func (ss *shards) forwarder(shard uint16) *batch.Writer {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if ss.forwarders[shard] == nil {
+		pace := func() time.Duration { return forwardInterval }
+		ss.forwarders[shard] = batch.New(1, pace, ss.spawn, func(waiting []batch.Waiting) {
 			groups := make([]event.Group, len(waiting))
 			for i, w := range waiting {
 				groups[i] = w.Group
 			}
-			for i, v := range all.proposeAll(all.ctx, shard, groups) {
+			for i, v := range ss.proposeAll(ss.ctx, shard, groups) {
 				waiting[i].Settled(v)
 			}
 		})
 	}
-	return all.forwarders[shard]
+	return ss.forwarders[shard]
 }

@@ -45,13 +45,13 @@ func TestForwardedMessagesShareRPCs(t *testing.T) {
 		var clients sync.WaitGroup
 		for size := range int64(100) {
 			clients.Go(func() {
-				began, limit := time.Now(), leader.delay+25*time.Millisecond
+				start, limit := time.Now(), leader.delay+25*time.Millisecond
 				if size == 0 {
 					limit = leader.delay
 				}
 				v := q.shards.Propose(t.Context(), 1, event.Group{Events: []event.Event{&event.Accepted{Size: size}}})
-				if v.Err != nil || v.Result != resultForSize(size) || time.Since(began) > limit {
-					t.Errorf("message %d got %+v after %v, want %v within %v", size, v, time.Since(began), resultForSize(size), limit)
+				if v.Err != nil || v.Result != resultForSize(size) || time.Since(start) > limit {
+					t.Errorf("message %d got %+v after %v, want %v within %v", size, v, time.Since(start), resultForSize(size), limit)
 				}
 			})
 			time.Sleep(time.Millisecond)

@@ -45,10 +45,10 @@ func (q *Queue) ListAt(ctx context.Context, at time.Time, s Selection, cursor st
 	return q.queries.ListAt(ctx, at, s, cursor, limit)
 }
 
-// News returns the history records that follow the per-shard cursors in marks, and advances the cursors. It
+// News returns the history records that follow the per-shard cursors in cursors, and advances the cursors. It
 // stops at end unless that is zero. A shard without a cursor starts at since.
-func (q *Queue) News(ctx context.Context, marks map[uint16]Mark, since, end time.Time) (NewsPage, error) {
-	return q.queries.News(ctx, marks, since, end)
+func (q *Queue) News(ctx context.Context, cursors map[uint16]Mark, since, end time.Time) (NewsPage, error) {
+	return q.queries.News(ctx, cursors, since, end)
 }
 
 // HasContent reports whether the message's content should still be stored: it is queued, or its content is
@@ -67,16 +67,16 @@ func (q *Queue) Sent(ctx context.Context, h *History, size int64) (io.Reader, er
 		}
 		content = append(content, part...)
 	}
-	ours := int64(len(content)) - size // the length of our Received header
-	if ours < 0 {
+	receivedLen := int64(len(content)) - size // the length of our Received header
+	if receivedLen < 0 {
 		return nil, errors.Join(ErrDamaged, fmt.Errorf("the content of %s is truncated", a.ID))
 	}
 	var edits []mail.HeaderEdit
 	for _, e := range a.Header {
-		if int64(e.At) >= ours {
-			e.At -= uint32(ours)
+		if int64(e.At) >= receivedLen {
+			e.At -= uint32(receivedLen)
 			edits = append(edits, e)
 		}
 	}
-	return header.Edited(bytes.NewReader(content[ours:]), edits), nil
+	return header.Edited(bytes.NewReader(content[receivedLen:]), edits), nil
 }

@@ -16,12 +16,12 @@ import (
 func TestNewsReturnsEachRecordOnce(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	inWorldOf(t, []string{"n1", "n2", "n3", "n4"}, 2, func(t *testing.T, w *world) {
-		since, marks, got := time.Now(), map[uint16]queue.Mark{}, map[string]int{}
-		asked := 0
-		ask := func() (more bool) {
+		since, cursors, got := time.Now(), map[uint16]queue.Mark{}, map[string]int{}
+		queried := 0
+		poll := func() (more bool) {
 			names := w.running()
-			asked++
-			page, err := w.nodes[names[asked%len(names)]].queue.News(t.Context(), marks, since, time.Time{})
+			queried++
+			page, err := w.nodes[names[queried%len(names)]].queue.News(t.Context(), cursors, since, time.Time{})
 			for _, n := range page.List {
 				for i := n.First; i < n.End; i++ {
 					got[fmt.Sprint(n.History.Records[0].ID, i)]++
@@ -51,11 +51,11 @@ func TestNewsReturnsEachRecordOnce(t *testing.T) {
 				w.kill("n2")
 			}
 			time.Sleep(time.Duration(round%4) * 300 * time.Millisecond)
-			ask()
+			poll()
 		}
 		time.Sleep(10 * time.Second)
 		for range 8 {
-			for ask() {
+			for poll() {
 			}
 		}
 		var listed []mail.MessageID
@@ -70,7 +70,7 @@ func TestNewsReturnsEachRecordOnce(t *testing.T) {
 			return nil
 		})
 		slices.Sort(ids)
-		missing := slices.DeleteFunc(ids, func(id mail.MessageID) bool { _, there := slices.BinarySearch(listed, id); return there })
+		missing := slices.DeleteFunc(ids, func(id mail.MessageID) bool { _, present := slices.BinarySearch(listed, id); return present })
 		if err != nil || len(stale)+len(missing) > 0 || !slices.IsSorted(listed) || records != len(got) || records < len(listed)+6 {
 			t.Errorf("News() returned %d records, Histories() %d in %d histories; missing %v, stale %v, error %v; want equal, complete and sorted results", len(got), records, len(listed), missing, stale, err)
 		}

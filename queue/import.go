@@ -148,10 +148,10 @@ type importHints struct {
 }
 
 // countImported implements query.Options.Imported.
-func (all *shards) countImported(id uint16, r state.Reader) uint64 {
-	all.mu.Lock()
-	s := all.byID[id]
-	all.mu.Unlock()
+func (ss *shards) countImported(id uint16, r state.Reader) uint64 {
+	ss.mu.Lock()
+	s := ss.byID[id]
+	ss.mu.Unlock()
 	if s == nil || s.imports.scanned.Load() && !s.imports.seen.Load() {
 		return 0
 	}

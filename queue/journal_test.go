@@ -15,7 +15,7 @@ import (
 
 // submitJournaled submits a message of the given size with a journal report. drawn receives the ID of every
 // report that is started.
-func (w *world) submitJournaled(m *member, size int, drawn func(report mail.MessageID)) (mail.MessageID, error) {
+func (w *world) submitJournaled(m *member, size int, onID func(report mail.MessageID)) (mail.MessageID, error) {
 	u, err := m.queue.Begin(w.t.Context(), func(id mail.MessageID) []byte { return []byte(id) })
 	if err != nil {
 		return "", err
@@ -30,7 +30,7 @@ func (w *world) submitJournaled(m *member, size int, drawn func(report mail.Mess
 	return u.Commit(queue.Submission{Envelope: to("to"), Journal: &queue.Journal{
 		Envelope: to("archive"),
 		Frame: func(report, message mail.MessageID) queue.Frame {
-			drawn(report)
+			onID(report)
 			return queue.Frame{Before: []byte(message + "["), After: []byte("]")}
 		},
 	}})
@@ -48,14 +48,14 @@ func TestJournalReportIsCommittedWithItsMessage(t *testing.T) {
 			}
 		}
 		var mu sync.Mutex
-		sizes, begun := map[mail.MessageID]int{}, 0
+		sizes, started := map[mail.MessageID]int{}, 0
 		var submitting sync.WaitGroup
 		for i, size := range slices.Repeat([]int{10, 200 << 10, 600 << 10}, 4) {
 			submitting.Go(func() {
 				id, err := w.submitJournaled(m, size, func(mail.MessageID) {
 					mu.Lock()
 					defer mu.Unlock()
-					if begun++; begun == 5 {
+					if started++; started == 5 {
 						w.net.Pause("n2")
 					}
 				})
@@ -99,7 +99,7 @@ func TestAJournalReportIsWithdrawnWithItsMessage(t *testing.T) {
 		first, leader := w.awaitLeader(1)
 		others := slices.DeleteFunc(slices.Clone(w.names), func(n string) bool { return n == leader.name })
 		submitter := w.nodes[others[0]]
-		w.net.CutOneWay(leader.name, submitter.name)
+		w.net.PartitionOneWay(leader.name, submitter.name)
 		var report mail.MessageID
 		refused := make(chan error)
 		go func() {
@@ -113,9 +113,9 @@ func TestAJournalReportIsWithdrawnWithItsMessage(t *testing.T) {
 			t.Fatal("submitJournaled() succeeded, want an error")
 		}
 		w.net.Resume(others[1])
-		heir, m := w.awaitLeader(1, leader.name)
+		successor, m := w.awaitLeader(1, leader.name)
 		w.within(time.Minute, "both are withdrawn", func() bool {
-			if r, open := heir.Message(report); open && heir.Goes(r) {
+			if r, open := successor.Message(report); open && successor.Goes(r) {
 				t.Fatal("the journal report is deliverable before its message is confirmed")
 			}
 			n, err := m.queue.Count(t.Context())

@@ -28,7 +28,7 @@ func (q *Queue) newLeaderOptions() *office.Options {
 		Exclusive:     q.node.AwaitExclusive,
 		View:          q.shards.cachedView,
 		Spawn:         q.shards.spawn,
-		Unsettled:     q.unsettled,
+		Unsettled:     q.unconfirmed,
 		Level:         q.o.Level,
 		Attempts:      q.attempts,
 		Digests:       &q.digests,
@@ -38,7 +38,7 @@ func (q *Queue) newLeaderOptions() *office.Options {
 		KeepContent:   q.contentRetention,
 		UploadTimeout: q.o.UploadTimeout,
 		HoldDoubts:    q.o.HoldDoubts,
-		Counters:      q.meters.offices,
+		Counters:      q.meters.leaderships,
 		Log:           q.o.Log,
 		Tracer:        q.o.Tracer,
 	}
@@ -61,6 +61,6 @@ func (q *Queue) serveContent(_ context.Context, _ string, request []byte) ([]byt
 }
 
 // serveAttempts tells a new leader whether this process may have sent the final dot in the given attempts.
-func (q *Queue) serveAttempts(_ context.Context, ask attempt.Question) (attempt.Answer, error) {
-	return q.attempts.Reply(q.self.Boot, ask), nil
+func (q *Queue) serveAttempts(_ context.Context, req attempt.Question) (attempt.Answer, error) {
+	return q.attempts.Reply(q.self.Boot, req), nil
 }

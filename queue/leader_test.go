@@ -21,14 +21,14 @@ import (
 )
 
 // eventually waits until the condition holds.
-func eventually(t *testing.T, what string, condition func() bool) {
+func eventually(t *testing.T, desc string, condition func() bool) {
 	t.Helper()
 	late := time.After(time.Minute)
 	for !condition() {
 		select {
 		case <-time.After(2 * time.Millisecond):
 		case <-late:
-			t.Fatal("timed out waiting for: " + what)
+			t.Fatal("timed out waiting for: " + desc)
 		}
 	}
 }
@@ -201,8 +201,8 @@ func (h *testQueue) settler(o *Leader) *Leader {
 // PROTOCOL 33, case by case.
 func TestLeaderResolvesClaimsOfOtherProcesses(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	there := event.Process{Node: "n2", Boot: 7}
-	answer := func(boot uint64, k ...attempt.Knowledge) func(string, string, []byte) ([]byte, error) {
+	remote := event.Process{Node: "n2", Boot: 7}
+	resp := func(boot uint64, k ...attempt.Knowledge) func(string, string, []byte) ([]byte, error) {
 		return func(node, method string, request []byte) ([]byte, error) {
 			if node != "n2" || method != attempt.Method {
 				return nil, cluster.ErrUnreachable
@@ -211,16 +211,16 @@ func TestLeaderResolvesClaimsOfOtherProcesses(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		name   string
-		call   func(string, string, []byte) ([]byte, error)
-		hold   bool
-		ends   event.Kind
-		within time.Duration
+		name    string
+		call    func(string, string, []byte) ([]byte, error)
+		hold    bool
+		ends    event.Kind
+		timeout time.Duration
 	}{
-		{"not sent", answer(7, attempt.Unsent), false, event.KindReturned, 0},
-		{"sent, and nobody reports it", answer(7, attempt.Lost), false, event.KindDoubted, 0},
-		{"another boot", answer(8), false, event.KindDoubted, 0},
-		{"another boot, doubts are held", answer(8), true, event.KindDoubted, 0},
+		{"not sent", resp(7, attempt.Unsent), false, event.KindReturned, 0},
+		{"sent, and nobody reports it", resp(7, attempt.Lost), false, event.KindDoubted, 0},
+		{"another boot", resp(8), false, event.KindDoubted, 0},
+		{"another boot, doubts are held", resp(8), true, event.KindDoubted, 0},
 		{"silence", nil, false, event.KindDoubted, time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -228,15 +228,15 @@ func TestLeaderResolvesClaimsOfOtherProcesses(t *testing.T) {
 			o := h.awaitLeader()
 			id := h.submit([]byte("x\r\n"), "a@b.example")
 			h.faults.set(func() { h.faults.call = c.call })
-			h.claimFor(o, there, id)
-			began := time.Now()
+			h.claimFor(o, remote, id)
+			start := time.Now()
 			s := h.settler(o)
 			eventually(t, "settled", func() bool {
 				s.Settle(t.Context())
 				return phase(t, o, id, 0).Phase == state.Pending
 			})
-			if took := time.Since(began); took < c.within {
-				t.Errorf("the claim was settled after %v, want at least %v", took, c.within)
+			if elapsed := time.Since(start); elapsed < c.timeout {
+				t.Errorf("the claim was settled after %v, want at least %v", elapsed, c.timeout)
 			}
 			if k := h.kinds(id); k[len(k)-1] != c.ends {
 				t.Errorf("history = %v, want it to end in %v", k, c.ends)
@@ -305,13 +305,13 @@ func TestAttemptStatesAreReportedToNewLeader(t *testing.T) {
 	h.attempts.Begin(sent.Key(), []uint32{0})
 	h.attempts.Begin(unsent.Key(), []uint32{1})
 	h.attempts.Send(sent.Key())
-	ask := attempt.Question{Boot: h.self.Boot, Attempts: []attempt.Named{{ID: "a", Number: 1}, {ID: "a", Number: 2}, {ID: "b", Number: 1}}}
-	k, err := h.serveAttempts(t.Context(), ask)
+	req := attempt.Question{Boot: h.self.Boot, Attempts: []attempt.Named{{ID: "a", Number: 1}, {ID: "a", Number: 2}, {ID: "b", Number: 1}}}
+	k, err := h.serveAttempts(t.Context(), req)
 	if want := []attempt.Knowledge{attempt.Waiting, attempt.Unsent, attempt.Unsent}; err != nil || !slices.Equal(k.Known, want) {
 		t.Errorf("serveAttempts() = %v, %v, want %v", k.Known, err, want)
 	}
-	ask.Boot++
-	if k, err = h.serveAttempts(t.Context(), ask); err != nil || k.Boot != h.self.Boot || k.Known != nil {
+	req.Boot++
+	if k, err = h.serveAttempts(t.Context(), req); err != nil || k.Boot != h.self.Boot || k.Known != nil {
 		t.Errorf("serveAttempts() for another boot = %+v, %v, want this boot and no attempts", k, err)
 	}
 }

@@ -33,23 +33,23 @@ func TestPoisonEntryIsSkipped(t *testing.T) {
 	if err := h.node.Skip(t.Context(), 1, index, false); err != nil {
 		t.Fatal(err)
 	}
-	heir := h.awaitLeader()
+	successor := h.awaitLeader()
 	eventually(t, "the message is held", func() bool {
-		m, ok := heir.Message(id)
+		m, ok := successor.Message(id)
 		return ok && m.Held
 	})
-	if rows := waitDue(t, heir, 1); rows[0].ID != other {
+	if rows := waitDue(t, successor, 1); rows[0].ID != other {
 		t.Errorf("Due() = %v, want only the unaffected message", rows)
 	}
 	if err := h.Operate(t.Context(), ActRelease, id, "op", ""); err != nil {
 		t.Fatal(err)
 	}
-	waitDue(t, heir, 2)
+	waitDue(t, successor, 2)
 	follower := h.shards.shard(1).feed.Follow()
 	defer follower.Close()
-	told, err := follower.Next(t.Context())
-	if err != nil || told[len(told)-2].ID != id || told[len(told)-2].Event.Kind() != event.KindHeld {
-		t.Errorf("Next() = %+v, %v, want the Held event second to last", told, err)
+	reported, err := follower.Next(t.Context())
+	if err != nil || reported[len(reported)-2].ID != id || reported[len(reported)-2].Event.Kind() != event.KindHeld {
+		t.Errorf("Next() = %+v, %v, want the Held event second to last", reported, err)
 	}
 }
 

@@ -26,17 +26,17 @@ type members struct {
 
 // Others returns the names of the other members, responsive ones first. It implements call.Members.
 func (m *members) Others() []string {
-	var alive, silent []string
+	var alive, unresponsive []string
 	for _, n := range m.node.Nodes() {
 		switch {
 		case n.Name == m.node.Name():
 		case n.Alive:
 			alive = append(alive, n.Name)
 		default:
-			silent = append(silent, n.Name)
+			unresponsive = append(unresponsive, n.Name)
 		}
 	}
-	return append(alive, silent...)
+	return append(alive, unresponsive...)
 }
 
 // Alive reports whether the member has responded recently. It implements call.Members.

@@ -44,8 +44,8 @@ func (q *Queue) NoteBy(ctx context.Context, n Note) error { return q.notes.Put(c
 
 // Unnote deletes a shared key-value entry. It waits and fails as Note does. If by is set, the deletion is
 // recorded in the history.
-func (q *Queue) Unnote(ctx context.Context, key, by, why string) error {
-	return q.notes.Remove(ctx, key, by, why)
+func (q *Queue) Unnote(ctx context.Context, key, by, reason string) error {
+	return q.notes.Remove(ctx, key, by, reason)
 }
 
 // Notes returns the shared entries with a key prefix from this node's cache, sorted by key.

@@ -104,8 +104,8 @@ func TestSharedEntryWaitsForOwnerShard(t *testing.T) {
 		if err := w.nodes["n1"].queue.Note(t.Context(), "old", "x", time.Time{}); err != nil {
 			t.Fatal(err)
 		}
-		w.net.Cut("n1", "n2")
-		w.net.Cut("n1", "n3")
+		w.net.Partition("n1", "n2")
+		w.net.Partition("n1", "n3")
 		time.Sleep(5 * time.Second) // virtual time: let the others take over
 		m := w.nodes["n1"]
 		if err := m.queue.Note(t.Context(), "new", "y", time.Now().Add(time.Hour)); !errors.Is(err, queue.ErrNoteHere) {
@@ -153,14 +153,14 @@ func TestSharedEntriesReachNodesWithoutReplica(t *testing.T) {
 // A node without a replica knows which nodes have one, and learns of changed entries without polling them.
 func TestNodesWithoutReplicaFollowTheLeader(t *testing.T) {
 	inWorldOf(t, []string{"n1", "n2", "n3", "n4", "n5"}, 1, func(t *testing.T, w *world) {
-		outsiders := slices.DeleteFunc(slices.Clone(w.names), func(name string) bool { return len(w.nodes[name].queue.Hosted()) > 0 })
-		m := w.nodes[outsiders[0]]
+		nonReplicas := slices.DeleteFunc(slices.Clone(w.names), func(name string) bool { return len(w.nodes[name].queue.Hosted()) > 0 })
+		m := w.nodes[nonReplicas[0]]
 		w.within(3*time.Second, "the leader reports a checksum", func() bool { return m.node.LeaderChecksum(1) != 0 })
-		if got := m.node.Holders(1); len(got) != 3 || got[0] != m.node.Leader(1) || slices.Contains(got, outsiders[1]) {
+		if got := m.node.Holders(1); len(got) != 3 || got[0] != m.node.Leader(1) || slices.Contains(got, nonReplicas[1]) {
 			t.Errorf("Holders = %v, want the three replicas, leader first", got)
 		}
 		before := m.node.LeaderChecksum(1)
-		if err := w.nodes[outsiders[1]].queue.Note(t.Context(), "key", "x", time.Time{}); err != nil {
+		if err := w.nodes[nonReplicas[1]].queue.Note(t.Context(), "key", "x", time.Time{}); err != nil {
 			t.Fatal(err)
 		}
 		w.within(1200*time.Millisecond, "the entry arrives", func() bool {

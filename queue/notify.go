@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	callLed = "queue.led"
+	callLedTerm = "queue.led"
 	// maxOrphanAge is the greatest age of an entry that a new leader reports for its predecessor; entries
 	// replayed after a restart were reported long ago. formerLeaderTimeout limits the RPC to the former
 	// leader.
@@ -78,12 +78,12 @@ func (s *shard) adoptOrphans(term uint64) {
 		return
 	}
 	s.q.shards.spawnContext(func(ctx context.Context) {
-		told := map[uint64]bool{}
+		notified := map[uint64]bool{}
 		for _, o := range all {
-			if _, asked := told[o.term]; !asked {
-				told[o.term] = s.notifiedBy(ctx, o.leader, o.term)
+			if _, known := notified[o.term]; !known {
+				notified[o.term] = s.notifiedBy(ctx, o.leader, o.term)
 			}
-			if !told[o.term] {
+			if !notified[o.term] {
 				s.q.o.Tell(o.records, o.ended)
 			}
 		}
@@ -101,8 +101,8 @@ type shardTerm struct {
 func (s *shard) notifiedBy(ctx context.Context, node string, term uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, formerLeaderTimeout)
 	defer cancel()
-	led, err := call.Do[shardTerm, bool](ctx, s.q.members.Call, node, callLed, shardTerm{s.id, term})
-	return led || errors.Is(err, call.ErrNoMethod)
+	wasLeader, err := call.Do[shardTerm, bool](ctx, s.q.members.Call, node, callLedTerm, shardTerm{s.id, term})
+	return wasLeader || errors.Is(err, call.ErrNoMethod)
 }
 
 // serveLedTerm reports whether the given term is the latest in which this process led the shard. notifiedBy

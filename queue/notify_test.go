@@ -15,8 +15,8 @@ import (
 
 // listeners records which nodes report the acceptance of each message.
 type listeners struct {
-	mu   sync.Mutex
-	told map[mail.MessageID][]string
+	mu       sync.Mutex
+	notified map[mail.MessageID][]string
 }
 
 func (l *listeners) record(node string, records []state.Record) {
@@ -24,7 +24,7 @@ func (l *listeners) record(node string, records []state.Record) {
 	defer l.mu.Unlock()
 	for _, r := range records {
 		if r.Event.Kind() == event.KindAccepted {
-			l.told[r.ID] = append(l.told[r.ID], node)
+			l.notified[r.ID] = append(l.notified[r.ID], node)
 		}
 	}
 }
@@ -33,19 +33,19 @@ func (l *listeners) record(node string, records []state.Record) {
 func (l *listeners) reportersOf(id mail.MessageID) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.told[id])
+	return slices.Clone(l.notified[id])
 }
 
 // If a leader dies before applying a message, its successor reports the message.
 func TestSuccessorReportsRecordsOfDeadLeader(t *testing.T) {
-	heard := listeners{told: map[mail.MessageID][]string{}}
-	(&world{names: []string{"n1", "n2", "n3"}, shards: 1, onRecords: heard.record}).run(t, func(t *testing.T, w *world) {
+	subscribers := listeners{notified: map[mail.MessageID][]string{}}
+	(&world{names: []string{"n1", "n2", "n3"}, shards: 1, onRecords: subscribers.record}).run(t, func(t *testing.T, w *world) {
 		_, dead := w.awaitLeader(1)
 		first := w.submit(dead, 1)
 		time.Sleep(time.Second) // virtual time: let the others apply it and learn the leader
 		for _, name := range w.names {
 			if name != dead.name {
-				w.net.CutOneWay(name, dead.name) // they receive the entry but cannot acknowledge it
+				w.net.PartitionOneWay(name, dead.name) // they receive the entry but cannot acknowledge it
 			}
 		}
 		if _, err := w.trySubmit(dead, 10); !errors.Is(err, queue.ErrUnsettled) {
@@ -54,12 +54,12 @@ func TestSuccessorReportsRecordsOfDeadLeader(t *testing.T) {
 		w.kill(dead.name)
 		w.net.Heal()
 		w.within(40*time.Second, "an heir tells of it", func() bool {
-			heard.mu.Lock()
-			defer heard.mu.Unlock()
-			return len(heard.told) == 2
+			subscribers.mu.Lock()
+			defer subscribers.mu.Unlock()
+			return len(subscribers.notified) == 2
 		})
 		time.Sleep(5 * time.Second) // virtual time: allow for duplicate reports
-		for id, by := range heard.told {
+		for id, by := range subscribers.notified {
 			if len(by) != 1 || (by[0] == dead.name) != (id == first) {
 				t.Errorf("%s was reported by %v, want exactly one report, from the old leader %s only for the first message", id, by, dead.name)
 			}
@@ -69,8 +69,8 @@ func TestSuccessorReportsRecordsOfDeadLeader(t *testing.T) {
 
 // Each message is reported once while leadership moves.
 func TestEachMessageIsReportedOnceDuringLeadershipTransfers(t *testing.T) {
-	heard := listeners{told: map[mail.MessageID][]string{}}
-	(&world{names: []string{"n1", "n2", "n3"}, shards: 1, onRecords: heard.record}).run(t, func(t *testing.T, w *world) {
+	subscribers := listeners{notified: map[mail.MessageID][]string{}}
+	(&world{names: []string{"n1", "n2", "n3"}, shards: 1, onRecords: subscribers.record}).run(t, func(t *testing.T, w *world) {
 		var all []mail.MessageID
 		var submitting sync.WaitGroup
 		submitting.Go(func() {
@@ -90,7 +90,7 @@ func TestEachMessageIsReportedOnceDuringLeadershipTransfers(t *testing.T) {
 		submitting.Wait()
 		time.Sleep(5 * time.Second) // virtual time
 		for _, id := range all {
-			if by := heard.reportersOf(id); len(by) != 1 {
+			if by := subscribers.reportersOf(id); len(by) != 1 {
 				t.Errorf("%s was reported by %v, want exactly one node", id, by)
 			}
 		}

@@ -90,8 +90,8 @@ type Search = query.Search
 
 // Search returns queued and completed messages that match the query, starting below the cursor ("" for the
 // newest). It returns within a few seconds; the result's cursor continues the search.
-func (q *Queue) Search(ctx context.Context, what words.Query, cursor string, limit int) (Search, error) {
-	return q.queries.Search(ctx, what, cursor, limit)
+func (q *Queue) Search(ctx context.Context, terms words.Query, cursor string, limit int) (Search, error) {
+	return q.queries.Search(ctx, terms, cursor, limit)
 }
 
 // Follow calls f for each new history record until ctx ends (it then returns nil) or f returns false. It
@@ -116,8 +116,8 @@ type (
 )
 
 // Outcomes counts the outcomes of delivery attempts, by hour and by domain.
-func (q *Queue) Outcomes(ctx context.Context, ask Outcomes) (Counted, error) {
-	return q.queries.Outcomes(ctx, ask)
+func (q *Queue) Outcomes(ctx context.Context, req Outcomes) (Counted, error) {
+	return q.queries.Outcomes(ctx, req)
 }
 
 // Act is an operation that an operator performs on a message.
@@ -144,16 +144,16 @@ const (
 )
 
 // events returns the events that record the operation.
-func (a Act) events(by, why string) ([]event.Event, error) {
+func (a Act) events(by, reason string) ([]event.Event, error) {
 	switch a {
 	case ActHold:
-		return []event.Event{&event.Held{By: by, Why: why}}, nil
+		return []event.Event{&event.Held{By: by, Why: reason}}, nil
 	case ActRelease:
 		return []event.Event{&event.Released{By: by}}, nil
 	case ActRetry:
 		return []event.Event{&event.Retried{By: by}}, nil
 	case ActRemove:
-		return []event.Event{&event.Removed{By: by, Why: why}}, nil
+		return []event.Event{&event.Removed{By: by, Why: reason}}, nil
 	case ActResume:
 		return []event.Event{&event.Resumed{By: by}}, nil
 	}
@@ -164,8 +164,8 @@ func (a Act) events(by, why string) ([]event.Event, error) {
 // changes nothing, such as holding a held message, succeeds. Operate returns ErrNotFound if the message is not
 // queued, and ErrUnavailable if the shard does not respond. The error also matches cluster.ErrUnknownOutcome
 // if the operation was proposed and may still take effect.
-func (q *Queue) Operate(ctx context.Context, act Act, id mail.MessageID, by, why string) error {
-	events, err := act.events(by, why)
+func (q *Queue) Operate(ctx context.Context, action Act, id mail.MessageID, by, reason string) error {
+	events, err := action.events(by, reason)
 	if err != nil {
 		return err
 	}
@@ -177,27 +177,27 @@ func (q *Queue) Operate(ctx context.Context, act Act, id mail.MessageID, by, why
 
 // Reroute sends a message to the given hosts instead of those that the routers choose. An empty list restores
 // normal routing. The errors are those of Operate.
-func (q *Queue) Reroute(ctx context.Context, id mail.MessageID, hosts []string, by, why string) error {
+func (q *Queue) Reroute(ctx context.Context, id mail.MessageID, hosts []string, by, reason string) error {
 	if err := q.checkShardExists(id); err != nil {
 		return err
 	}
-	return q.commitOperation(ctx, event.Group{ID: id, Events: rerouteEvents(hosts, by, why)}, false)
+	return q.commitOperation(ctx, event.Group{ID: id, Events: rerouteEvents(hosts, by, reason)}, false)
 }
 
 // RerouteAll reroutes all selected messages and returns their number.
-func (q *Queue) RerouteAll(ctx context.Context, s Selection, hosts []string, by, why string) (int, error) {
-	return q.operateAll(ctx, s, rerouteEvents(hosts, by, why))
+func (q *Queue) RerouteAll(ctx context.Context, s Selection, hosts []string, by, reason string) (int, error) {
+	return q.operateAll(ctx, s, rerouteEvents(hosts, by, reason))
 }
 
 // rerouteEvents returns the events that record a reroute.
-func rerouteEvents(hosts []string, by, why string) []event.Event {
-	return []event.Event{&event.Rerouted{By: by, Hosts: hosts, Why: why}}
+func rerouteEvents(hosts []string, by, reason string) []event.Event {
+	return []event.Event{&event.Rerouted{By: by, Hosts: hosts, Why: reason}}
 }
 
 // commitOperation proposes an operation, a group with one event, until its result is known. tried means that
 // an earlier proposal by the caller had an unknown outcome.
 func (q *Queue) commitOperation(ctx context.Context, g event.Group, tried bool) error {
-	began := q.clock.Now()
+	start := q.clock.Now()
 	if err := q.checkFormatVersion(g); err != nil {
 		return err
 	}
@@ -209,7 +209,7 @@ func (q *Queue) commitOperation(ctx context.Context, g event.Group, tried bool) 
 	case result.OK(), result == state.Stale:
 		return nil
 	case result == state.Unknown && (unknown || tried):
-		return q.confirmFromHistory(ctx, g.ID, g.Events[0], began)
+		return q.confirmFromHistory(ctx, g.ID, g.Events[0], start)
 	case result == state.Unknown:
 		return fmt.Errorf("%w in the queue: %s", ErrNotFound, g.ID)
 	}
@@ -259,8 +259,8 @@ func (q *Queue) awaitLeader(ctx context.Context, shard uint16) error {
 }
 
 // OperateAll performs an operation on all selected messages and returns their number.
-func (q *Queue) OperateAll(ctx context.Context, act Act, s Selection, by, why string) (int, error) {
-	events, err := act.events(by, why)
+func (q *Queue) OperateAll(ctx context.Context, action Act, s Selection, by, reason string) (int, error) {
+	events, err := action.events(by, reason)
 	if err != nil {
 		return 0, err
 	}

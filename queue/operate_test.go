@@ -21,11 +21,11 @@ func TestOperatorActionsAreRecorded(t *testing.T) {
 	o := h.awaitLeader()
 	ctx := t.Context()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
-	for _, act := range []Act{ActHold, ActHold, ActRelease, ActRetry, ActRemove} {
-		if err := h.Operate(ctx, act, id, "op", "test"); err != nil {
-			t.Errorf("Operate(%s): %v", act, err)
+	for _, action := range []Act{ActHold, ActHold, ActRelease, ActRetry, ActRemove} {
+		if err := h.Operate(ctx, action, id, "op", "test"); err != nil {
+			t.Errorf("Operate(%s): %v", action, err)
 		}
-		if m, ok := o.Message(id); act == ActHold && (!ok || !m.Held || m.HeldBy != "op" || m.HeldWhy != "test") {
+		if m, ok := o.Message(id); action == ActHold && (!ok || !m.Held || m.HeldBy != "op" || m.HeldWhy != "test") {
 			t.Errorf("message after hold = %+v, want held by op with reason test", m)
 		}
 	}
@@ -46,7 +46,7 @@ func TestOperatorActionsAreRecorded(t *testing.T) {
 
 // If a message is delivered while an operation's outcome is unknown, the operation must not report success.
 func TestOperationOnDeliveredMessageFails(t *testing.T) {
-	acts := map[string]func(h *testQueue, id mail.MessageID) error{
+	actions := map[string]func(h *testQueue, id mail.MessageID) error{
 		"bounce": func(h *testQueue, id mail.MessageID) error { return h.Bounce(t.Context(), id, nil, "op", "") },
 		"reroute": func(h *testQueue, id mail.MessageID) error {
 			return h.Reroute(t.Context(), id, []string{"a.example"}, "op", "")
@@ -62,10 +62,10 @@ func TestOperationOnDeliveredMessageFails(t *testing.T) {
 			return fmt.Errorf("%d removed, %w", n, err)
 		},
 	}
-	for _, act := range []Act{ActRemove, ActHold, ActRetry} {
-		acts[string(act)] = func(h *testQueue, id mail.MessageID) error { return h.Operate(t.Context(), act, id, "op", "") }
+	for _, action := range []Act{ActRemove, ActHold, ActRetry} {
+		actions[string(action)] = func(h *testQueue, id mail.MessageID) error { return h.Operate(t.Context(), action, id, "op", "") }
 	}
-	for name, act := range acts {
+	for name, action := range actions {
 		t.Run(name, func(t *testing.T) {
 			h := open(t, 1, Options{})
 			o := h.awaitLeader()
@@ -90,7 +90,7 @@ func TestOperationOnDeliveredMessageFails(t *testing.T) {
 					return next()
 				}
 			})
-			if err := act(h, id); !errors.Is(err, ErrNotFound) {
+			if err := action(h, id); !errors.Is(err, ErrNotFound) {
 				t.Errorf("operation on a delivered message = %v, want ErrNotFound", err)
 			}
 		})

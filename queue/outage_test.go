@@ -24,20 +24,20 @@ func TestDeliveryAfter451IsRecordedAsInDoubt(t *testing.T) {
 		if deaf == leader {
 			deaf = w.nodes["n2"]
 		}
-		w.net.CutOneWay(leader.name, deaf.name) // the leader commits the message but cannot respond
-		var drawn mail.MessageID
-		told := make(chan error, 1)
+		w.net.PartitionOneWay(leader.name, deaf.name) // the leader commits the message but cannot respond
+		var id mail.MessageID
+		reported := make(chan error, 1)
 		go func() {
-			_, err := w.submitNoting(deaf, &drawn)
-			told <- err
+			_, err := w.submitNoting(deaf, &id)
+			reported <- err
 		}()
 		w.within(time.Second, "it is taken", func() bool { return len(o.Due(state.DueRow{}, time.Now(), 1)) > 0 })
 		for _, name := range w.names {
 			if name != deaf.name {
-				w.net.Cut(deaf.name, name)
+				w.net.Partition(deaf.name, name)
 			}
 		}
-		c, err := o.Claim(t.Context(), drawn, []uint32{0})
+		c, err := o.Claim(t.Context(), id, []uint32{0})
 		if err == nil {
 			err = o.MaySend(c)
 		}
@@ -47,15 +47,15 @@ func TestDeliveryAfter451IsRecordedAsInDoubt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := <-told; !errors.Is(err, queue.ErrUnsettled) {
+		if err := <-reported; !errors.Is(err, queue.ErrUnsettled) {
 			t.Fatalf("err = %v, want ErrUnsettled", err)
 		}
 		time.Sleep(10 * time.Minute) // virtual time
 		w.net.Heal()
 		want := []event.Kind{event.KindAccepted, event.KindClaimed, event.KindDelivered, event.KindDoubted}
-		w.within(10*time.Second, "it is in doubt", func() bool { return slices.Equal(w.kinds(leader, drawn), want) })
+		w.within(10*time.Second, "it is in doubt", func() bool { return slices.Equal(w.kinds(leader, id), want) })
 		time.Sleep(time.Minute) // virtual time
-		if kinds := w.kinds(leader, drawn); !slices.Equal(kinds, want) {
+		if kinds := w.kinds(leader, id); !slices.Equal(kinds, want) {
 			t.Errorf("history %v, want %v", kinds, want)
 		}
 	})

@@ -33,36 +33,36 @@ func classifyProposeError(err error) error {
 
 // Propose passes an event group to the shard's active leader, on this node or another, and returns its
 // verdict. It implements batch.Shards.
-func (all *shards) Propose(ctx context.Context, shard uint16, g event.Group) batch.Verdict {
-	if o := all.activeLeader(shard); o != nil {
+func (ss *shards) Propose(ctx context.Context, shard uint16, g event.Group) batch.Verdict {
+	if o := ss.activeLeader(shard); o != nil {
 		return o.ProposeOne(ctx, g)
 	}
 	if sharesRPC(ctx, g) {
-		return all.forward(ctx, shard, g)
+		return ss.forward(ctx, shard, g)
 	}
-	return all.proposeAll(ctx, shard, []event.Group{g})[0]
+	return ss.proposeAll(ctx, shard, []event.Group{g})[0]
 }
 
 // proposeAll is Propose for several groups of one shard. It returns one verdict per group.
-func (all *shards) proposeAll(ctx context.Context, shard uint16, groups []event.Group) []batch.Verdict {
-	if o := all.activeLeader(shard); o != nil {
+func (ss *shards) proposeAll(ctx context.Context, shard uint16, groups []event.Group) []batch.Verdict {
+	if o := ss.activeLeader(shard); o != nil {
 		return o.Propose(ctx, groups)
 	}
-	leader := all.node.Leader(shard)
-	if leader == "" || leader == all.q.self.Node {
+	leader := ss.node.Leader(shard)
+	if leader == "" || leader == ss.q.self.Node {
 		return repeatVerdict(batch.Verdict{Err: batch.ErrNoOffice}, len(groups))
 	}
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	defer all.watchLeader(shard, leader, cancel)()
+	defer ss.watchLeader(shard, leader, cancel)()
 	// Until the upgrade is finished, the leader may run an older version that rejects unknown fields.
-	level, asked := all.q.o.Level(), slices.Clone(groups)
+	level, downgraded := ss.q.o.Level(), slices.Clone(groups)
 	for i, g := range groups {
 		if office.Known(level, g) == nil { // otherwise the leader reports the error
-			asked[i] = event.AtLevel(level, g)
+			downgraded[i] = event.AtLevel(level, g)
 		}
 	}
-	reply, err := all.node.Call(ctx, leader, callPropose, event.Encode(event.Entry{Groups: asked}))
+	reply, err := ss.node.Call(ctx, leader, callPropose, event.Encode(event.Entry{Groups: downgraded}))
 	if err != nil {
 		return repeatVerdict(batch.Verdict{Err: fmt.Errorf("cannot forward the write to node %s: %w", leader, err)}, len(groups))
 	}
@@ -71,8 +71,8 @@ func (all *shards) proposeAll(ctx context.Context, shard uint16, groups []event.
 
 // Commit appends an active leader's entry to the Raft log and returns one result per group. It implements
 // batch.Shards.
-func (all *shards) Commit(ctx context.Context, shard uint16, term uint64, entry []byte) ([]state.Result, error) {
-	results, err := all.node.Propose(ctx, shard, term, entry)
+func (ss *shards) Commit(ctx context.Context, shard uint16, term uint64, entry []byte) ([]state.Result, error) {
+	results, err := ss.node.Propose(ctx, shard, term, entry)
 	if err != nil {
 		return nil, classifyProposeError(err)
 	}
@@ -84,20 +84,20 @@ func (all *shards) Commit(ctx context.Context, shard uint16, term uint64, entry 
 }
 
 // RoundTrip returns the round-trip time to a quorum of the shard's replicas. It implements batch.Shards.
-func (all *shards) RoundTrip(shard uint16) time.Duration { return all.q.node.RoundTrip(shard) }
+func (ss *shards) RoundTrip(shard uint16) time.Duration { return ss.q.node.RoundTrip(shard) }
 
 // leaderPollInterval is how often watchLeader checks the leader.
 const leaderPollInterval = 50 * time.Millisecond
 
 // watchLeader calls replaced if another node becomes the shard's leader before stop is called. This lets a
 // caller abandon a leader that hangs and turn to the new one.
-func (all *shards) watchLeader(shard uint16, leader string, replaced func()) (stop func()) {
+func (ss *shards) watchLeader(shard uint16, leader string, replaced func()) (stop func()) {
 	var mu sync.Mutex // guards timer
 	var timer *time.Timer
-	look := func() {
+	check := func() {
 		mu.Lock()
 		defer mu.Unlock()
-		if now := all.node.Leader(shard); now != "" && now != leader {
+		if now := ss.node.Leader(shard); now != "" && now != leader {
 			replaced()
 			return
 		}
@@ -105,7 +105,7 @@ func (all *shards) watchLeader(shard uint16, leader string, replaced func()) (st
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	timer = time.AfterFunc(leaderPollInterval, look)
+	timer = time.AfterFunc(leaderPollInterval, check)
 	return func() { timer.Stop() }
 }
 
@@ -120,14 +120,14 @@ func repeatVerdict(v batch.Verdict, n int) []batch.Verdict {
 
 // The response to callPropose has one byte per group: a state.Result, or one of these.
 const (
-	answerNotProposed = 0xf0
-	answerUnknown     = 0xf1
-	answerDiskFull    = 0xf2
-	answerRepeats     = 0xf3 // an older version treats this as a rejection and replies 451
+	respNotProposed = 0xf0
+	respUnknown     = 0xf1
+	respDiskFull    = 0xf2
+	respDuplicate   = 0xf3 // an older version treats this as a rejection and replies 451
 )
 
 // servePropose proposes the event groups that another node forwarded and returns one result byte per group.
-func (all *shards) servePropose(ctx context.Context, from string, request []byte) ([]byte, error) {
+func (ss *shards) servePropose(ctx context.Context, from string, request []byte) ([]byte, error) {
 	entry, err := event.Decode(request)
 	if err != nil {
 		return nil, fmt.Errorf("cannot decode the write forwarded by node %s: %w", from, err)
@@ -137,21 +137,21 @@ func (all *shards) servePropose(ctx context.Context, from string, request []byte
 		return reply, nil
 	}
 	result := repeatVerdict(batch.Verdict{Err: batch.ErrNoOffice}, len(reply))
-	if o := all.activeLeader(entry.Groups[0].ID.Shard()); o != nil {
-		result = all.proposeForwarded(ctx, o, from, entry.Groups)
+	if o := ss.activeLeader(entry.Groups[0].ID.Shard()); o != nil {
+		result = ss.proposeForwarded(ctx, o, from, entry.Groups)
 	}
 	for i, v := range result {
 		switch {
 		case v.Err == nil:
 			reply[i] = byte(v.Result)
 		case v.NotProposed() && errors.Is(v.Err, cluster.ErrDiskFull):
-			reply[i] = answerDiskFull
+			reply[i] = respDiskFull
 		case errors.Is(v.Err, batch.ErrRepeats):
-			reply[i] = answerRepeats
+			reply[i] = respDuplicate
 		case v.NotProposed():
-			reply[i] = answerNotProposed
+			reply[i] = respNotProposed
 		default:
-			reply[i] = answerUnknown
+			reply[i] = respUnknown
 		}
 	}
 	return reply, nil
@@ -165,13 +165,13 @@ func decodeVerdicts(reply []byte, n int) []batch.Verdict {
 	all := make([]batch.Verdict, n)
 	for i, b := range reply {
 		switch b {
-		case answerNotProposed:
+		case respNotProposed:
 			all[i].Err = batch.ErrNoOffice
-		case answerDiskFull:
+		case respDiskFull:
 			all[i].Err = classifyProposeError(cluster.ErrDiskFull)
-		case answerRepeats:
+		case respDuplicate:
 			all[i].Err = batch.ErrRepeats
-		case answerUnknown:
+		case respUnknown:
 			all[i].Err = cluster.ErrUnknownOutcome
 		default:
 			all[i].Result = state.Result(b)

@@ -29,14 +29,14 @@ func (d *remoteLeaderTransport) Call(_ context.Context, _, _ string, request []b
 // While the cluster is at format version 6, the leader may be an older member that rejects unknown fields.
 func TestForwardedProposalUsesClusterFormatVersion(t *testing.T) {
 	for _, level := range []int{6, event.Newest} {
-		way := &remoteLeaderTransport{}
-		all := &shards{q: &Queue{o: Options{Level: func() int { return level }}}, node: way}
+		transport := &remoteLeaderTransport{}
+		all := &shards{q: &Queue{o: Options{Level: func() int { return level }}}, node: transport}
 		removed := &event.Removed{By: "quorumta", Recalled: true}
 		v := all.Propose(t.Context(), 1, event.Group{ID: mail.NewMessageID(time.Now(), 1, [5]byte{}), Events: []event.Event{removed}})
 		if v.Err != nil || v.Result != state.Applied {
 			t.Fatalf("Propose() = %+v, want Applied", v)
 		}
-		if got := way.asked.Groups[0].Events[0].(*event.Removed); got.Recalled != (level >= 7) || !removed.Recalled {
+		if got := transport.asked.Groups[0].Events[0].(*event.Removed); got.Recalled != (level >= 7) || !removed.Recalled {
 			t.Errorf("format version %d: proposed %+v, want Recalled only from version 7 and the original event unchanged", level, got)
 		}
 	}
@@ -44,11 +44,11 @@ func TestForwardedProposalUsesClusterFormatVersion(t *testing.T) {
 
 // An unknown outcome stays unknown whatever its cause, both locally and on the requesting node.
 func TestUnknownOutcomeIsNotARejection(t *testing.T) {
-	for _, why := range []error{cluster.ErrDiskFull, cluster.ErrNotLeader} {
-		if v := (batch.Verdict{Err: classifyProposeError(fmt.Errorf("%w: %w", cluster.ErrUnknownOutcome, why))}); v.NotProposed() {
+	for _, reason := range []error{cluster.ErrDiskFull, cluster.ErrNotLeader} {
+		if v := (batch.Verdict{Err: classifyProposeError(fmt.Errorf("%w: %w", cluster.ErrUnknownOutcome, reason))}); v.NotProposed() {
 			t.Errorf("NotProposed() = true for %v, want false", v.Err)
 		}
-		if v := (batch.Verdict{Err: classifyProposeError(why)}); !v.NotProposed() {
+		if v := (batch.Verdict{Err: classifyProposeError(reason)}); !v.NotProposed() {
 			t.Errorf("NotProposed() = false for %v, want true", v.Err)
 		}
 	}

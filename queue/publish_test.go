@@ -21,13 +21,13 @@ func TestFollowersReceiveStoredTimestamp(t *testing.T) {
 	if _, err := h.members.clusterTransport.Propose(t.Context(), 1, o.Term(), entry); err != nil {
 		t.Fatal(err)
 	}
-	told, err := follower.Next(t.Context())
+	reported, err := follower.Next(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	var kept []state.Record
 	_ = h.shards.View(o.Shard(), func(r state.Reader) { kept, _ = state.History(r, id) })
-	if n := len(kept); n != 2 || len(told) != 2 || !told[1].At.Equal(kept[1].At) {
-		t.Errorf("published %+v, stored %+v, want two records with equal timestamps", told, kept)
+	if n := len(kept); n != 2 || len(reported) != 2 || !reported[1].At.Equal(kept[1].At) {
+		t.Errorf("published %+v, stored %+v, want two records with equal timestamps", reported, kept)
 	}
 }

@@ -125,20 +125,20 @@ type Queue struct {
 	queries       *query.Asker
 	shared        // cluster-wide state
 
-	unsettled *unsettled.List
+	unconfirmed *unsettled.List
 }
 
 // shared groups the cluster-wide services: the key-value store, the shared limits and deduplication.
 type shared struct {
 	notes   *notes.Board
 	permits *permits.Node
-	homes   ownerShards
+	owners  ownerShards
 }
 
 // counters are reset when the process starts.
 type counters struct {
-	seq  atomic.Uint64 // for Submitter.Seq
-	turn atomic.Uint64 // rotates the first shard that chooseShard tries
+	seq      atomic.Uint64 // for Submitter.Seq
+	rotation atomic.Uint64 // rotates the first shard that chooseShard tries
 }
 
 // New creates the queue of a node. It must be called before the node's Run, because it registers the state
@@ -158,11 +158,11 @@ func newQueue(node *cluster.Node, w clusterTransport, o Options) *Queue {
 	q.shards.open(q, w)
 	q.clock = q.newClockWatch()
 	q.meters = newMeters(q) // metrics may be collected from here on
-	q.unsettled = q.newUnsettled()
+	q.unconfirmed = q.newUnsettled()
 	q.leaderOptions = q.newLeaderOptions()
 	q.intake = q.newIntake()
 	q.queries = q.newQueries()
-	q.shared = shared{notes: q.newNotes(), permits: q.newPermits(), homes: ownerShards{q: q}}
+	q.shared = shared{notes: q.newNotes(), permits: q.newPermits(), owners: ownerShards{q: q}}
 	node.Host(func(id cluster.ShardID) cluster.Machine { return q.shards.host(id) })
 	q.registerHandlers()
 	return q
@@ -176,8 +176,8 @@ func (q *Queue) newIntake() *intake.Intake {
 		Draw:          q.newMessageID,
 		Submitter:     q.nextSubmitter,
 		Spawn:         q.shards.spawnContext,
-		Clients:       q.unsettled,
-		Homes:         &q.homes,
+		Clients:       q.unconfirmed,
+		Homes:         &q.owners,
 		Digests:       &q.digests,
 		Level:         q.o.Level,
 		SubmitWait:    q.o.SubmitWait,
@@ -255,12 +255,12 @@ func (q *Queue) registerHandlers() {
 	q.node.Handle(callPropose, q.shards.servePropose)
 	q.node.Handle(office.CallContent, q.serveContent)
 	q.node.Handle(attempt.Method, call.HandlerOf(q.serveAttempts))
-	q.node.Handle(unsettled.Method, call.HandlerOf(q.unsettled.Serve))
-	q.node.Handle(unsettled.MethodAwaited, call.HandlerOf(q.unsettled.ServeAwaited))
+	q.node.Handle(unsettled.Method, call.HandlerOf(q.unconfirmed.Serve))
+	q.node.Handle(unsettled.MethodAwaited, call.HandlerOf(q.unconfirmed.ServeAwaited))
 	q.node.Handle(callResume, call.HandlerOf(q.serveResume))
 	q.node.Handle(callClock, call.HandlerOf(q.serveClock))
-	q.node.Handle(callFirst, call.HandlerOf(q.homes.serveFirst))
-	q.node.Handle(callLed, call.HandlerOf(q.serveLedTerm))
+	q.node.Handle(callFindOriginal, call.HandlerOf(q.owners.serveFirst))
+	q.node.Handle(callLedTerm, call.HandlerOf(q.serveLedTerm))
 	for _, methods := range []map[string]call.Handler{q.queries.Handlers(), q.notes.Handlers(), q.permits.Handlers()} {
 		for method, h := range methods {
 			q.node.Handle(method, h)
@@ -273,20 +273,20 @@ func (q *Queue) registerHandlers() {
 // stopped and the queue accepts no more messages.
 func (q *Queue) Run(ctx context.Context) error {
 	defer q.meters.close()
-	if err := q.unsettled.Resume(); err != nil {
+	if err := q.unconfirmed.Resume(); err != nil {
 		q.o.Log.Error("cannot load the list of messages that got a 451 reply before the restart; they may be delivered twice", "error", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var watch sync.WaitGroup
-	watch.Go(func() { q.clock.Run(ctx) })
-	watch.Go(func() { q.notes.Run(ctx) })
-	watch.Go(func() { q.permits.Run(ctx) })
+	var watchers sync.WaitGroup
+	watchers.Go(func() { q.clock.Run(ctx) })
+	watchers.Go(func() { q.notes.Run(ctx) })
+	watchers.Go(func() { q.permits.Run(ctx) })
 	if q.shards.index != nil {
-		watch.Go(func() { q.shards.index.Run(ctx) })
+		watchers.Go(func() { q.shards.index.Run(ctx) })
 	}
 	err := q.shards.runForEachLeader(ctx, func(ctx context.Context, o *Leader) { o.Run(ctx) })
-	watch.Wait()
+	watchers.Wait()
 	q.shards.close()
 	return err
 }
@@ -340,8 +340,8 @@ func (q *Queue) Begin(ctx context.Context, prefix func(mail.MessageID) []byte) (
 // MayWish reports whether the cluster's format version allows REQUIRETLS (RFC 8689) and priorities (RFC 6710)
 // in an envelope.
 func (q *Queue) MayWish() bool {
-	wish := &event.Accepted{Envelope: mail.Envelope{RequireTLS: true}}
-	return q.checkFormatVersion(event.Group{Events: []event.Event{wish}}) == nil
+	probe := &event.Accepted{Envelope: mail.Envelope{RequireTLS: true}}
+	return q.checkFormatVersion(event.Group{Events: []event.Event{probe}}) == nil
 }
 
 // newMessageID generates an ID for a message of the shard.

@@ -17,15 +17,15 @@ import (
 func (m *member) deliver(stop <-chan struct{}, sent func(mail.MessageID)) {
 	for {
 		m.mu.Lock()
-		offices := slices.Collect(func(yield func(*queue.Leader) bool) {
-			for _, o := range m.offices {
+		leaders := slices.Collect(func(yield func(*queue.Leader) bool) {
+			for _, o := range m.leaders {
 				if !yield(o) {
 					return
 				}
 			}
 		})
 		m.mu.Unlock()
-		for _, o := range offices {
+		for _, o := range leaders {
 			for _, row := range o.Due(state.DueRow{}, time.Now(), 1000) {
 				if c, err := o.Begin(row.ID, []uint32{0}); err == nil {
 					if c, err := c.Wait(o.Context(), 0); err == nil && o.MaySend(c) == nil {
@@ -56,12 +56,12 @@ func giveUpDuringFailover(t *testing.T, heirGoesOn time.Duration) {
 		time.Sleep(5 * time.Second) // virtual time: let leadership settle
 		_, leader := w.awaitLeader(1)
 		others := slices.DeleteFunc(slices.Clone(w.names), func(n string) bool { return n == leader.name })
-		submitter, heir := w.nodes[others[0]], w.nodes[others[1]]
+		submitter, successor := w.nodes[others[0]], w.nodes[others[1]]
 		var mu sync.Mutex
 		sent := map[mail.MessageID]bool{}
 		stop := make(chan struct{})
 		var running sync.WaitGroup
-		for _, m := range []*member{submitter, heir} {
+		for _, m := range []*member{submitter, successor} {
 			running.Go(func() {
 				m.deliver(stop, func(id mail.MessageID) {
 					mu.Lock()
@@ -70,20 +70,20 @@ func giveUpDuringFailover(t *testing.T, heirGoesOn time.Duration) {
 				})
 			})
 		}
-		w.net.CutOneWay(leader.name, submitter.name)
+		w.net.PartitionOneWay(leader.name, submitter.name)
 		var submitting sync.WaitGroup
 		accepted, refused := map[mail.MessageID]bool{}, map[mail.MessageID]bool{}
 		for range 100 {
 			submitting.Go(func() {
-				var drawn mail.MessageID
-				id, err := w.submitNoting(submitter, &drawn)
+				var generated mail.MessageID
+				id, err := w.submitNoting(submitter, &generated)
 				mu.Lock()
 				defer mu.Unlock()
 				switch {
 				case err == nil:
 					accepted[id] = true
 				case errors.Is(err, queue.ErrUnsettled), errors.Is(err, queue.ErrUnavailable):
-					refused[drawn] = true
+					refused[generated] = true
 				default:
 					t.Error(err)
 				}
@@ -91,9 +91,9 @@ func giveUpDuringFailover(t *testing.T, heirGoesOn time.Duration) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		w.net.Pause(leader.name)
-		w.net.Pause(heir.name)
+		w.net.Pause(successor.name)
 		time.Sleep(heirGoesOn)
-		w.net.Resume(heir.name)
+		w.net.Resume(successor.name)
 		submitting.Wait()
 		time.Sleep(20 * time.Second) // virtual time: let all deliveries finish
 		w.net.Resume(leader.name)
@@ -115,9 +115,9 @@ func giveUpDuringFailover(t *testing.T, heirGoesOn time.Duration) {
 }
 
 // submitNoting submits a message and stores its latest ID in drawn, since a failure returns none.
-func (w *world) submitNoting(m *member, drawn *mail.MessageID) (mail.MessageID, error) {
+func (w *world) submitNoting(m *member, generated *mail.MessageID) (mail.MessageID, error) {
 	u, err := m.queue.Begin(w.t.Context(), func(id mail.MessageID) []byte {
-		*drawn = id
+		*generated = id
 		return []byte(id)
 	})
 	if err != nil {

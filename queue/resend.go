@@ -50,7 +50,7 @@ func (q *Queue) KeptUntil(history []state.Record) time.Time {
 // Resend queues a copy of a completed message whose content is retained, and returns the new ID. If to is
 // empty, the copy goes to the original recipients. Resend returns ErrNotFound, ErrNotResent if the message is
 // still queued or its content is gone, or an error of Upload.Commit.
-func (q *Queue) Resend(ctx context.Context, id mail.MessageID, to []mail.Address, by, why string) (mail.MessageID, error) {
+func (q *Queue) Resend(ctx context.Context, id mail.MessageID, to []mail.Address, by, reason string) (mail.MessageID, error) {
 	open, history, err := q.Show(ctx, id)
 	switch {
 	case err != nil:
@@ -69,7 +69,7 @@ func (q *Queue) Resend(ctx context.Context, id mail.MessageID, to []mail.Address
 		upload.Abort()
 		return "", err
 	}
-	derived := a.Derive(event.AsResend, event.Accepted{Envelope: a.Envelope, Resent: event.Resent{By: by, Why: why}})
+	derived := a.Derive(event.AsResend, event.Accepted{Envelope: a.Envelope, Resent: event.Resent{By: by, Why: reason}})
 	s := Submission{
 		Envelope: derived.Envelope, Client: a.Client, HeaderID: a.HeaderID, Subject: a.Subject, Rules: a.Rules, Header: a.Header,
 		Resent: derived.Resent,
@@ -103,7 +103,7 @@ func (q *Queue) copyContent(ctx context.Context, to *Upload, a *event.Accepted) 
 
 // resendRecipients returns the recipients of a resent message and their policy actions. A recipient that came
 // from an alias or an edit inherits the actions of the one that it replaced. Holds are dropped.
-func resendRecipients(history []state.Record, to []mail.Address) (list []mail.Recipient, treatments []event.Treatment) {
+func resendRecipients(history []state.Record, to []mail.Address) (list []mail.Recipient, actions []event.Treatment) {
 	a := history[0].Event.(*event.Accepted)
 	known := slices.Clone(a.Envelope.Recipients)
 	origins := make([]uint32, len(known))
@@ -151,8 +151,8 @@ func resendRecipients(history []state.Record, to []mail.Address) (list []mail.Re
 			}
 		}
 		if len(t.Recipients) > 0 {
-			treatments = append(treatments, t)
+			actions = append(actions, t)
 		}
 	}
-	return list, treatments
+	return list, actions
 }

@@ -67,12 +67,12 @@ func TestResend(t *testing.T) {
 		"a@b.example [{folder junk}] false;b@b.example [] false;": nil,
 		"c@b.example [] false;a@b.example [{folder junk}] false;": {{Local: "c", Domain: "b.example"}, {Local: "a", Domain: "b.example"}},
 	} {
-		made, err := h.Resend(t.Context(), id, to, "op", "asked for")
+		created, err := h.Resend(t.Context(), id, to, "op", "asked for")
 		if err != nil {
 			t.Fatal(err)
 		}
-		m, _, err := h.Show(t.Context(), made)
-		text, _, unread := h.Text(t.Context(), made, 1000)
+		m, _, err := h.Show(t.Context(), created)
+		text, _, unread := h.Text(t.Context(), created, 1000)
 		if err != nil || unread != nil {
 			t.Fatal(err, unread)
 		}
@@ -83,7 +83,7 @@ func TestResend(t *testing.T) {
 		if got != want || string(text) != string(received(id))+"X-Rule: yes\r\nSubject: x\r\n\r\nx\r\n" || m.Accepted.Resent != (event.Resent{Of: id, By: "op", Why: "asked for"}) {
 			t.Errorf("resent recipients = %s, want %s; content %q; Resent %+v", got, want, text, m.Accepted.Resent)
 		}
-		if _, err := h.Resend(t.Context(), made, nil, "op", ""); !errors.Is(err, ErrNotResent) {
+		if _, err := h.Resend(t.Context(), created, nil, "op", ""); !errors.Is(err, ErrNotResent) {
 			t.Errorf("Resend() of a queued message = %v, want ErrNotResent", err)
 		}
 	}

@@ -15,16 +15,16 @@ import (
 // restored returns a queue with count messages that are suspended as if restored from a backup.
 func restored(t *testing.T, o Options, count int) (*testQueue, *Leader, []mail.MessageID) {
 	h := open(t, 1, o)
-	office := h.awaitLeader()
+	leader := h.awaitLeader()
 	var ids []mail.MessageID
 	for range count {
 		ids = append(ids, h.submit([]byte("x\r\n"), "a@b.example"))
 	}
 	suspended := &event.Suspended{By: "restore", Backup: time.UnixMilli(1000).UTC()}
-	if v := office.Propose(t.Context(), []event.Group{{Events: []event.Event{suspended}}})[0]; v.Err != nil || !v.Result.OK() {
+	if v := leader.Propose(t.Context(), []event.Group{{Events: []event.Event{suspended}}})[0]; v.Err != nil || !v.Result.OK() {
 		t.Fatalf("Propose(Suspended) = %+v, want OK", v)
 	}
-	return h, office, ids
+	return h, leader, ids
 }
 
 func TestRestoredMailWaitsUntilItIsResumed(t *testing.T) {

@@ -29,129 +29,129 @@ type shards struct {
 
 	running sync.WaitGroup // goroutines started by spawn; added to only under mu, before closed is set
 
-	ctx context.Context // canceled by close
-	end context.CancelFunc
+	ctx    context.Context // canceled by close
+	cancel context.CancelFunc
 }
 
 // open initializes the set of shards and creates the search index if one is configured.
-func (all *shards) open(q *Queue, node clusterTransport) {
-	all.q, all.node = q, node
-	all.byID = map[uint16]*shard{}
-	all.leaders = map[uint16]*Leader{}
-	all.forwarders = map[uint16]*batch.Writer{}
-	all.changed = make(chan struct{})
-	all.ctx, all.end = context.WithCancel(context.Background())
+func (ss *shards) open(q *Queue, node clusterTransport) {
+	ss.q, ss.node = q, node
+	ss.byID = map[uint16]*shard{}
+	ss.leaders = map[uint16]*Leader{}
+	ss.forwarders = map[uint16]*batch.Writer{}
+	ss.changed = make(chan struct{})
+	ss.ctx, ss.cancel = context.WithCancel(context.Background())
 	if q.o.IndexDir != "" {
-		all.index = index.New(index.Options{Dir: q.o.IndexDir, FS: cluster.Disk(q.o.Log), View: all.View, Timeline: all.timeline, Log: q.o.Log})
+		ss.index = index.New(index.Options{Dir: q.o.IndexDir, FS: cluster.Disk(q.o.Log), View: ss.View, Timeline: ss.timeline, Log: q.o.Log})
 	}
 }
 
 // close ends all active leaderships and waits for the spawned goroutines.
-func (all *shards) close() {
-	all.mu.Lock()
-	all.closed = true
-	left := all.leaders
-	all.leaders = map[uint16]*Leader{}
-	all.mu.Unlock()
-	all.end()
+func (ss *shards) close() {
+	ss.mu.Lock()
+	ss.closed = true
+	left := ss.leaders
+	ss.leaders = map[uint16]*Leader{}
+	ss.mu.Unlock()
+	ss.cancel()
 	for _, o := range left {
 		o.End()
 	}
-	all.running.Wait()
+	ss.running.Wait()
 }
 
 // spawn runs f in a goroutine that close waits for. After close it returns false without running f.
-func (all *shards) spawn(f func()) bool {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if all.closed {
+func (ss *shards) spawn(f func()) bool {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if ss.closed {
 		return false
 	}
-	all.running.Go(f)
+	ss.running.Go(f)
 	return true
 }
 
 // spawnContext is like spawn, and gives f a context that close cancels.
-func (all *shards) spawnContext(f func(context.Context)) bool {
-	return all.spawn(func() { f(all.ctx) })
+func (ss *shards) spawnContext(f func(context.Context)) bool {
+	return ss.spawn(func() { f(ss.ctx) })
 }
 
 // host returns the state machine for a local replica of a shard, creating it if necessary.
-func (all *shards) host(id uint16) *shard {
-	all.mu.Lock()
-	s := all.byID[id]
+func (ss *shards) host(id uint16) *shard {
+	ss.mu.Lock()
+	s := ss.byID[id]
 	begins := s == nil
 	if begins {
-		s = &shard{q: all.q, id: id}
-		all.byID[id] = s
+		s = &shard{q: ss.q, id: id}
+		ss.byID[id] = s
 	}
-	all.mu.Unlock()
+	ss.mu.Unlock()
 	if begins {
-		all.q.notes.Forget(id)
-		if all.index != nil {
-			all.index.Follow(id, &s.feed)
+		ss.q.notes.Forget(id)
+		if ss.index != nil {
+			ss.index.Follow(id, &s.feed)
 		}
 	}
 	return s
 }
 
 // shard returns the state machine of a shard, or nil if this node has no replica of it.
-func (all *shards) shard(id uint16) *shard {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	return all.byID[id]
+func (ss *shards) shard(id uint16) *shard {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	return ss.byID[id]
 }
 
 // drop removes a shard's state machine and search index when the local replica is deleted.
-func (all *shards) drop(s *shard) {
-	if all.index != nil {
-		all.index.Drop(s.id)
+func (ss *shards) drop(s *shard) {
+	if ss.index != nil {
+		ss.index.Drop(s.id)
 	}
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if all.byID[s.id] == s {
-		delete(all.byID, s.id)
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if ss.byID[s.id] == s {
+		delete(ss.byID, s.id)
 	}
 }
 
 // activeLeader returns the shard's active leader if it is this node, and otherwise nil.
-func (all *shards) activeLeader(id uint16) *Leader {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	return all.leaders[id]
+func (ss *shards) activeLeader(id uint16) *Leader {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	return ss.leaders[id]
 }
 
 // activeLeaders returns this node's active leaders in shard order, and a channel that is closed when another
 // is added.
-func (all *shards) activeLeaders() ([]*Leader, <-chan struct{}) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	held := make([]*Leader, 0, len(all.leaders))
-	for _, o := range all.leaders {
+func (ss *shards) activeLeaders() ([]*Leader, <-chan struct{}) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	held := make([]*Leader, 0, len(ss.leaders))
+	for _, o := range ss.leaders {
 		held = append(held, o)
 	}
 	slices.SortFunc(held, func(a, b *Leader) int { return int(a.Shard()) - int(b.Shard()) })
-	return held, all.changed
+	return held, ss.changed
 }
 
 // startLeading makes this node the active leader of the shard for the term.
-func (all *shards) startLeading(s *shard, term uint64) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if all.closed {
+func (ss *shards) startLeading(s *shard, term uint64) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if ss.closed {
 		return
 	}
-	all.leaders[s.id] = office.New(all.q.leaderOptions, s.id, term)
-	close(all.changed)
-	all.changed = make(chan struct{})
+	ss.leaders[s.id] = office.New(ss.q.leaderOptions, s.id, term)
+	close(ss.changed)
+	ss.changed = make(chan struct{})
 }
 
 // stopLeading ends this node's active leadership of the shard, if any.
-func (all *shards) stopLeading(id uint16) {
-	all.mu.Lock()
-	o := all.leaders[id]
-	delete(all.leaders, id)
-	all.mu.Unlock()
+func (ss *shards) stopLeading(id uint16) {
+	ss.mu.Lock()
+	o := ss.leaders[id]
+	delete(ss.leaders, id)
+	ss.mu.Unlock()
 	if o != nil {
 		o.End()
 	}
@@ -162,9 +162,9 @@ func (all *shards) stopLeading(id uint16) {
 // RunLeaders returns when ctx has ended and every f has returned.
 func (q *Queue) RunLeaders(ctx context.Context, f func(context.Context, *Leader)) error {
 	return q.shards.runForEachLeader(ctx, func(ctx context.Context, o *Leader) {
-		q.unsettled.Recall(ctx, o.Shard())
+		q.unconfirmed.Recall(ctx, o.Shard())
 		var guard sync.WaitGroup
-		guard.Go(func() { q.unsettled.Guard(ctx, o.Shard()) })
+		guard.Go(func() { q.unconfirmed.Guard(ctx, o.Shard()) })
 		if q.node.AwaitExclusive(ctx, o.Shard(), o.Term()) == nil {
 			f(ctx, o)
 		}
@@ -173,22 +173,22 @@ func (q *Queue) RunLeaders(ctx context.Context, f func(context.Context, *Leader)
 }
 
 // runForEachLeader is RunLeaders without first collecting the messages that must be withheld from delivery.
-func (all *shards) runForEachLeader(ctx context.Context, f func(context.Context, *Leader)) error {
+func (ss *shards) runForEachLeader(ctx context.Context, f func(context.Context, *Leader)) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	given := map[*Leader]bool{}
+	seen := map[*Leader]bool{}
 	for {
-		held, changed := all.activeLeaders()
-		for o := range given {
+		held, changed := ss.activeLeaders()
+		for o := range seen {
 			if !slices.Contains(held, o) {
-				delete(given, o)
+				delete(seen, o)
 			}
 		}
 		for _, o := range held {
-			if given[o] {
+			if seen[o] {
 				continue
 			}
-			given[o] = true
+			seen[o] = true
 			wg.Go(func() {
 				term, cancel := context.WithCancel(ctx)
 				defer cancel()

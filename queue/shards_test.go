@@ -20,25 +20,25 @@ import (
 func (w *world) nodeWithoutReplica() (*member, uint16) {
 	w.t.Helper()
 	var found *member
-	var lacks uint16
+	var missing uint16
 	w.within(time.Minute, "a node leads nothing and lacks a shard", func() bool {
 		for _, name := range w.running() {
 			m := w.nodes[name]
 			m.mu.Lock()
-			idle := len(m.offices) == 0
+			idle := len(m.leaders) == 0
 			m.mu.Unlock()
 			for _, shard := range m.node.Shards() {
 				_, done, err := m.node.View(shard)
 				if err == nil {
 					done()
 				} else if idle && errors.Is(err, cluster.ErrNoSuchShard) && m.node.Accepting(shard) == nil {
-					found, lacks = m, shard
+					found, missing = m, shard
 				}
 			}
 		}
 		return found != nil
 	})
-	return found, lacks
+	return found, missing
 }
 
 // A node can submit to and query a shard that it has no replica of.
@@ -46,7 +46,7 @@ func TestANodeUsesShardsThatItDoesNotHave(t *testing.T) {
 	inWorldOf(t, []string{"n1", "n2", "n3", "n4", "n5"}, 3, func(t *testing.T, w *world) {
 		m, shard := w.nodeWithoutReplica()
 		var mu sync.Mutex
-		told := map[mail.MessageID][]event.Kind{}
+		reported := map[mail.MessageID][]event.Kind{}
 		ctx, cancel := context.WithCancel(t.Context())
 		var following sync.WaitGroup
 		defer following.Wait()
@@ -55,7 +55,7 @@ func TestANodeUsesShardsThatItDoesNotHave(t *testing.T) {
 			if err := m.queue.Events(ctx, "", true, func(r state.Record) bool {
 				mu.Lock()
 				defer mu.Unlock()
-				told[r.ID] = append(told[r.ID], r.Event.Kind())
+				reported[r.ID] = append(reported[r.ID], r.Event.Kind())
 				return true
 			}); err != nil {
 				t.Error(err)
@@ -76,7 +76,7 @@ func TestANodeUsesShardsThatItDoesNotHave(t *testing.T) {
 		w.within(10*time.Second, "who follows is told", func() bool {
 			mu.Lock()
 			defer mu.Unlock()
-			return slices.Equal(told[id], want)
+			return slices.Equal(reported[id], want)
 		})
 		var history []event.Kind
 		if err := m.queue.Events(t.Context(), id, false, func(r state.Record) bool {

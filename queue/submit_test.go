@@ -165,7 +165,7 @@ func TestAnUnsettledMessageIsNeverSent(t *testing.T) {
 			t.Errorf("committed = %v, but the queue has %d messages", committed, h.total())
 		}
 		lost.Store(false)
-		eventually(t, "it is settled", func() bool { return h.unsettled.Len() == 0 })
+		eventually(t, "it is settled", func() bool { return h.unconfirmed.Len() == 0 })
 		if n := h.total(); n != 0 {
 			t.Errorf("committed = %v: %d messages are left, want 0", committed, n)
 		}
@@ -198,10 +198,10 @@ func TestSubmissionAvoidsLeaderlessShard(t *testing.T) {
 // A large message switches shards during the upload and arrives intact.
 func TestLargeMessageSwitchesShardMidUpload(t *testing.T) {
 	h := open(t, 2, Options{})
-	offices := map[uint16]*Leader{}
+	leaders := map[uint16]*Leader{}
 	for range 2 {
 		o := h.awaitLeader()
-		offices[o.Shard()] = o
+		leaders[o.Shard()] = o
 	}
 	var parts atomic.Int32
 	h.faults.set(func() {
@@ -228,7 +228,7 @@ func TestLargeMessageSwitchesShardMidUpload(t *testing.T) {
 	if err != nil || id.Shard() != 2 {
 		t.Fatalf("Commit() = %s on shard %d, %v, want shard 2", id, id.Shard(), err)
 	}
-	r, size, err := offices[2].Content(id)
+	r, size, err := leaders[2].Content(id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -305,12 +305,12 @@ func TestSubmissionWithoutLeaderFailsWithinTwoSeconds(t *testing.T) {
 				return nil, cluster.ErrNotLeader
 			}
 		})
-		began := time.Now()
+		start := time.Now()
 		if _, err := u.Commit(submission("a@b.example")); !errors.Is(err, ErrUnavailable) {
 			t.Errorf("Commit() = %v, want ErrUnavailable", err)
 		}
-		if took := time.Since(began); took > 2*time.Second {
-			t.Errorf("Commit() took %v, want at most 2s", took)
+		if elapsed := time.Since(start); elapsed > 2*time.Second {
+			t.Errorf("Commit() took %v, want at most 2s", elapsed)
 		}
 	})
 }

@@ -18,18 +18,18 @@ import (
 type meters struct {
 	resolved metric.Int64Counter
 	// outcomes holds the attribute set for each kind of event.
-	outcomes map[event.Kind]metric.MeasurementOption
-	offices  office.Counters
-	clock    metric.Float64Gauge
-	gauges   metric.Registration
+	outcomes    map[event.Kind]metric.MeasurementOption
+	leaderships office.Counters
+	clock       metric.Float64Gauge
+	gauges      metric.Registration
 }
 
 // newMeters creates the metric instruments. A failure is logged and does not stop mail.
 func newMeters(q *Queue) meters {
 	m := q.o.Meter
 	var errs []error
-	counter := func(name, what string) metric.Int64Counter {
-		c, err := m.Int64Counter("quorumta_queue_"+name, metric.WithDescription(what))
+	counter := func(name, help string) metric.Int64Counter {
+		c, err := m.Int64Counter("quorumta_queue_"+name, metric.WithDescription(help))
 		errs = append(errs, err)
 		if err == nil && name != "resolved" { // "resolved" is initialized per attribute below
 			c.Add(context.Background(), 0) // export 0, so that the first event shows as an increase
@@ -39,7 +39,7 @@ func newMeters(q *Queue) meters {
 	x := meters{
 		resolved: counter("resolved", "Delivery outcomes recorded, such as delivered, deferred, failed or returned; by event"),
 		outcomes: outcomeOptions(),
-		offices: office.Counters{
+		leaderships: office.Counters{
 			Claims:  counter("claims", "Delivery attempts started"),
 			Doubted: counter("in_doubt", "Recipients who may receive a duplicate because the outcome of an attempt is unknown"),
 			Damaged: counter("damaged", "Messages whose content was corrupt on every reachable replica"),
@@ -79,8 +79,8 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 		now := q.clock.Now()
 		var n state.Counts
 		var due, waited, age = uint64(0), time.Duration(0), time.Duration(0)
-		offices, _ := q.shards.activeLeaders()
-		for _, o := range offices {
+		leaders, _ := q.shards.activeLeaders()
+		for _, o := range leaders {
 			_ = q.shards.View(o.Shard(), func(r state.Reader) {
 				c := state.Count(r)
 				n.Messages += c.Messages
@@ -110,15 +110,15 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 		to.ObserveInt64(content, int64(n.Content))
 		to.ObserveFloat64(oldest, waited.Seconds())
 		to.ObserveFloat64(open, age.Seconds())
-		to.ObserveFloat64(corrected, q.recentSkew(offices, now).Seconds())
+		to.ObserveFloat64(corrected, q.recentSkew(leaders, now).Seconds())
 		return nil
 	}, messages, content, oldest, open, corrected)
 }
 
 // close unregisters the gauges.
-func (x *meters) close() {
-	if x.gauges != nil {
-		_ = x.gauges.Unregister() // fails only if the meter has been shut down
+func (m *meters) close() {
+	if m.gauges != nil {
+		_ = m.gauges.Unregister() // fails only if the meter has been shut down
 	}
 }
 
@@ -136,8 +136,8 @@ func outcomeOptions() map[event.Kind]metric.MeasurementOption {
 }
 
 // count increments the counter for an outcome event.
-func (x *meters) count(ev event.Event) {
-	if o, ok := x.outcomes[ev.Kind()]; ok {
-		x.resolved.Add(context.Background(), 1, o)
+func (m *meters) count(ev event.Event) {
+	if o, ok := m.outcomes[ev.Kind()]; ok {
+		m.resolved.Add(context.Background(), 1, o)
 	}
 }

@@ -29,8 +29,8 @@ func TestQueueMetrics(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	doubted := &event.Doubted{Number: c.Number, Recipients: []uint32{0}, By: h.Process(), Term: o.Term()}
-	if err := h.Resolve(t.Context(), Outcome{ID: c.ID, Events: []event.Event{doubted}}); err != nil {
+	inDoubt := &event.Doubted{Number: c.Number, Recipients: []uint32{0}, By: h.Process(), Term: o.Term()}
+	if err := h.Resolve(t.Context(), Outcome{ID: c.ID, Events: []event.Event{inDoubt}}); err != nil {
 		t.Fatal(err)
 	}
 	var got metricdata.ResourceMetrics
@@ -118,8 +118,8 @@ func TestProposalsFromOtherNodesAreServed(t *testing.T) {
 	if v := decodeVerdicts(reply, 2)[1]; v.Definite() || v.NotProposed() {
 		t.Errorf("verdict from a reply of the wrong length = %+v, want an unknown outcome", v)
 	}
-	for _, b := range []byte{answerUnknown, answerDiskFull} {
-		if v := decodeVerdicts([]byte{b}, 1)[0]; v.Definite() || v.NotProposed() != (b == answerDiskFull) {
+	for _, b := range []byte{respUnknown, respDiskFull} {
+		if v := decodeVerdicts([]byte{b}, 1)[0]; v.Definite() || v.NotProposed() != (b == respDiskFull) {
 			t.Errorf("decodeVerdicts(%x) = %+v, want an indefinite verdict that is not proposed only for a full disk", b, v)
 		}
 	}

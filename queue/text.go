@@ -14,7 +14,7 @@ import (
 
 // Text returns up to maxBytes bytes from the start of a queued message, with its header edits applied. whole
 // is true if that is the entire message.
-func (q *Queue) Text(ctx context.Context, id mail.MessageID, most int) (text []byte, whole bool, err error) {
+func (q *Queue) Text(ctx context.Context, id mail.MessageID, maxBytes int) (text []byte, whole bool, err error) {
 	m, _, err := q.Show(ctx, id)
 	if err != nil {
 		return nil, false, err
@@ -25,7 +25,7 @@ func (q *Queue) Text(ctx context.Context, id mail.MessageID, most int) (text []b
 	a := &m.Accepted
 	parts := max(a.Parts, 1)
 	n := uint32(0)
-	for ; n < parts && len(text) <= most; n++ {
+	for ; n < parts && len(text) <= maxBytes; n++ {
 		part, err := q.readPart(ctx, a, n)
 		if err != nil {
 			return nil, false, err
@@ -33,21 +33,21 @@ func (q *Queue) Text(ctx context.Context, id mail.MessageID, most int) (text []b
 		text = append(text, part...)
 	}
 	text, err = io.ReadAll(header.Edited(bytes.NewReader(text), a.Header))
-	if len(text) > most {
-		return text[:most], false, err
+	if len(text) > maxBytes {
+		return text[:maxBytes], false, err
 	}
 	return text, n == parts, err
 }
 
 // readPart reads part n of a message's content from the local replica or, failing that, from another node.
 func (q *Queue) readPart(ctx context.Context, a *event.Accepted, n uint32) ([]byte, error) {
-	good := func(b []byte) bool { return len(b) > 0 && (a.Parts > 0 || q.digests.Match(b, a.Digest)) }
-	ask := office.AskContent(a.ID, n)
-	if b, err := office.ServeContent(q.shards.View, ask); err == nil && good(b) {
+	valid := func(b []byte) bool { return len(b) > 0 && (a.Parts > 0 || q.digests.Match(b, a.Digest)) }
+	req := office.AskContent(a.ID, n)
+	if b, err := office.ServeContent(q.shards.View, req); err == nil && valid(b) {
 		return b, nil
 	}
 	for _, node := range q.members.Holders(a.ID.Shard()) {
-		if b, err := q.members.Call(ctx, node, office.CallContent, ask); err == nil && good(b) {
+		if b, err := q.members.Call(ctx, node, office.CallContent, req); err == nil && valid(b) {
 			return b, nil
 		}
 	}

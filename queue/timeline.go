@@ -17,10 +17,10 @@ type timedView struct {
 func (v timedView) Timeline() state.Timeline { return v.timeline }
 
 // timeline returns the timeline of a shard, or the identity if this node has no replica of it.
-func (all *shards) timeline(shard uint16) state.Timeline {
-	all.mu.Lock()
-	s, o := all.byID[shard], all.leaders[shard]
-	all.mu.Unlock()
+func (ss *shards) timeline(shard uint16) state.Timeline {
+	ss.mu.Lock()
+	s, o := ss.byID[shard], ss.leaders[shard]
+	ss.mu.Unlock()
 	if o != nil {
 		if t := o.Timeline(); t != nil {
 			return *t
@@ -32,7 +32,7 @@ func (all *shards) timeline(shard uint16) state.Timeline {
 	if t := s.timeline.Load(); t != nil {
 		return *t
 	}
-	v, done, err := all.q.node.View(shard)
+	v, done, err := ss.q.node.View(shard)
 	if err != nil {
 		return state.Timeline{}
 	}
@@ -45,8 +45,8 @@ func (s *shard) loadTimeline(r state.Reader) state.Timeline {
 	if t := s.timeline.Load(); t != nil {
 		return *t
 	}
-	note, _ := state.NoteOf(r, state.TimelineKey(s.id))
-	t := state.ParseTimeline(note.Value)
+	entry, _ := state.NoteOf(r, state.TimelineKey(s.id))
+	t := state.ParseTimeline(entry.Value)
 	s.timeline.CompareAndSwap(nil, &t)
 	return t
 }
@@ -69,8 +69,8 @@ func (s *shard) updateTimeline(e event.Event) {
 // recentSkew returns the largest amount by which the timestamps of the led shards are ahead. It
 // ignores errors that were detected more than a day ago: catching up needs no operator, and can
 // take much longer than an alert should last.
-func (q *Queue) recentSkew(offices []*Leader, now time.Time) (skew time.Duration) {
-	for _, o := range offices {
+func (q *Queue) recentSkew(leaders []*Leader, now time.Time) (skew time.Duration) {
+	for _, o := range leaders {
 		timeline := q.shards.timeline(o.Shard())
 		if at, _ := timeline.Corrected(); now.Sub(at) < 24*time.Hour {
 			skew = max(skew, timeline.Stamp(now).Sub(now))

@@ -17,12 +17,12 @@ const TraceAge = office.TraceAge
 
 // proposeForwarded proposes groups that another node has forwarded. If that node is tracing them, it records
 // the leader's part. Parts of large messages are not traced, since there can be hundreds.
-func (all *shards) proposeForwarded(ctx context.Context, o *Leader, from string, groups []event.Group) []batch.Verdict {
+func (ss *shards) proposeForwarded(ctx context.Context, o *Leader, from string, groups []event.Group) []batch.Verdict {
 	events := groups[0].Events
 	if !trace.SpanContextFromContext(ctx).IsSampled() || len(events) == 0 || events[0].Kind() == event.KindBodyPart {
 		return o.Propose(ctx, groups)
 	}
-	ctx, span := all.q.o.Tracer.Start(ctx, "raft.forward", trace.WithSpanKind(trace.SpanKindServer),
+	ctx, span := ss.q.o.Tracer.Start(ctx, "raft.forward", trace.WithSpanKind(trace.SpanKindServer),
 		trace.WithAttributes(attribute.String("quorumta.forwarded_by", from), attribute.Int("quorumta.shard", int(o.Shard()))))
 	verdicts := o.Propose(ctx, groups)
 	tracing.End(span, verdicts[0].Err)

@@ -161,8 +161,8 @@ func TestTakeoverIsInTheTrace(t *testing.T) {
 		if !s.Parent().Equal(accepting) || s.Status().Code != codes.Error || !slices.Contains(s.Attributes(), attribute.Bool("quorumta.in_doubt", true)) {
 			t.Errorf("parent %+v, status %v, attributes %v; want an in-doubt error under %+v", s.Parent(), s.Status(), s.Attributes(), accepting)
 		}
-		heir, _ := w.awaitLeader(1, leader.name)
-		if _, inherited := heir.TakeoverTime(m); !inherited {
+		successor, _ := w.awaitLeader(1, leader.name)
+		if _, inherited := successor.TakeoverTime(m); !inherited {
 			t.Error("the new leader reports no takeover")
 		}
 	})

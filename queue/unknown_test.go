@@ -36,7 +36,7 @@ func TestOperationWithUnknownOutcomeSaysSo(t *testing.T) {
 				id := w.submit(m, 1)
 				for _, name := range w.names {
 					if name != m.name {
-						w.net.Cut(m.name, name)
+						w.net.Partition(m.name, name)
 					}
 				}
 				if err := operate(t, m.queue, id); !errors.Is(err, cluster.ErrUnknownOutcome) {

@@ -12,27 +12,27 @@ import (
 )
 
 // Here reports whether this node has a replica of a shard. It implements notes.Replicas.
-func (all *shards) Here(shard uint16) bool { return all.shard(shard) != nil }
+func (ss *shards) Here(shard uint16) bool { return ss.shard(shard) != nil }
 
 // View calls f with a snapshot of the local replica of a shard. It implements notes.Replicas and
 // query.Replicas.
-func (all *shards) View(shard uint16, f func(state.Reader)) error {
-	v, done, err := all.q.node.View(shard)
+func (ss *shards) View(shard uint16, f func(state.Reader)) error {
+	v, done, err := ss.q.node.View(shard)
 	if err != nil {
 		return err
 	}
 	defer done()
-	f(timedView{v, all.timeline(shard)})
+	f(timedView{v, ss.timeline(shard)})
 	return nil
 }
 
 // Glance is like View, but reads from the row cache where possible, so separate reads may see different
 // states. It implements query.Replicas.
-func (all *shards) Glance(shard uint16, f func(state.Reader)) error {
-	if !all.Here(shard) {
+func (ss *shards) Glance(shard uint16, f func(state.Reader)) error {
+	if !ss.Here(shard) {
 		return cluster.ErrNoSuchShard
 	}
-	v := all.cachedView(shard)
+	v := ss.cachedView(shard)
 	defer v.Close()
 	f(v)
 	return nil
@@ -48,15 +48,15 @@ func (q *Queue) View(shard uint16, f func(state.Reader)) error { return q.shards
 
 // Past returns a message's history from the local replica, or nil if there is none.
 func (q *Queue) Past(id mail.MessageID) []state.Record {
-	var past []state.Record
-	_ = q.shards.View(id.Shard(), func(r state.Reader) { past, _ = state.History(r, id) })
-	return past
+	var history []state.Record
+	_ = q.shards.View(id.Shard(), func(r state.Reader) { history, _ = state.History(r, id) })
+	return history
 }
 
 // Follow subscribes to a shard's new history records. It returns nil if this node has no replica. It
 // implements query.Replicas.
-func (all *shards) Follow(shard uint16) *feed.Follower[state.Record] {
-	if s := all.shard(shard); s != nil {
+func (ss *shards) Follow(shard uint16) *feed.Follower[state.Record] {
+	if s := ss.shard(shard); s != nil {
 		return s.feed.Follow()
 	}
 	return nil
@@ -65,9 +65,9 @@ func (all *shards) Follow(shard uint16) *feed.Follower[state.Record] {
 // cachedView opens a view that serves recently written rows from memory, which suits the active leader's reads
 // of new messages. Cached rows may be newer than rows read from the store later, so only a single read is
 // consistent. The view is empty if this node has no replica.
-func (all *shards) cachedView(shard uint16) office.View {
-	r := &lazyView{node: all.q.node, shard: shard, timeline: all.timeline(shard)}
-	if s := all.shard(shard); s != nil {
+func (ss *shards) cachedView(shard uint16) office.View {
+	r := &lazyView{node: ss.q.node, shard: shard, timeline: ss.timeline(shard)}
+	if s := ss.shard(shard); s != nil {
 		r.Rows = &s.recent
 		return r
 	}
@@ -90,44 +90,44 @@ type lazyView struct {
 
 // Recall returns rows from the cache, or a single row from the store without opening a snapshot. It implements
 // state.Recaller.
-func (r *lazyView) Recall(keys ...[]byte) (rows [][]byte, ok bool) {
-	rows, ok = r.Rows.Recall(keys...)
-	if ok || len(keys) > 1 || r.err != nil {
+func (v *lazyView) Recall(keys ...[]byte) (rows [][]byte, ok bool) {
+	rows, ok = v.Rows.Recall(keys...)
+	if ok || len(keys) > 1 || v.err != nil {
 		return rows, ok
 	}
-	row, err := r.node.Row(r.shard, keys[0]) // a single row is consistent without a snapshot
+	row, err := v.node.Row(v.shard, keys[0]) // a single row is consistent without a snapshot
 	return [][]byte{row}, err == nil
 }
 
 // Timeline returns the shard's timeline, for state.TimelineOf.
-func (r *lazyView) Timeline() state.Timeline { return r.timeline }
+func (v *lazyView) Timeline() state.Timeline { return v.timeline }
 
 // Get implements state.Reader.
-func (r *lazyView) Get(key []byte) ([]byte, bool) {
-	if !r.ensureOpen() {
+func (v *lazyView) Get(key []byte) ([]byte, bool) {
+	if !v.ensureOpen() {
 		return nil, false
 	}
-	return r.view.Get(key)
+	return v.view.Get(key)
 }
 
 // Scan implements state.Reader.
-func (r *lazyView) Scan(lo, hi []byte, f func(key, value []byte) bool) {
-	if r.ensureOpen() {
-		r.view.Scan(lo, hi, f)
+func (v *lazyView) Scan(lo, hi []byte, f func(key, value []byte) bool) {
+	if v.ensureOpen() {
+		v.view.Scan(lo, hi, f)
 	}
 }
 
 // ensureOpen opens the snapshot on first use and reports whether it is available.
-func (r *lazyView) ensureOpen() bool {
-	if r.view == nil && r.err == nil {
-		r.view, r.done, r.err = r.node.View(r.shard)
+func (v *lazyView) ensureOpen() bool {
+	if v.view == nil && v.err == nil {
+		v.view, v.done, v.err = v.node.View(v.shard)
 	}
-	return r.err == nil
+	return v.err == nil
 }
 
 // Close releases the snapshot, if one was opened. It implements office.View.
-func (r *lazyView) Close() {
-	if r.done != nil {
-		r.done()
+func (v *lazyView) Close() {
+	if v.done != nil {
+		v.done()
 	}
 }

@@ -46,7 +46,7 @@ type member struct {
 	ended sync.WaitGroup
 
 	mu      sync.Mutex
-	offices map[uint16]*queue.Leader
+	leaders map[uint16]*queue.Leader
 }
 
 // inWorld runs f with three nodes and three shards.
@@ -113,7 +113,7 @@ func (w *world) start(name string) {
 		w.t.Fatal(err)
 	}
 	log := slog.New(slog.NewTextHandler(w.t.Output(), nil)).With("on", name)
-	m := &member{name: name, node: node, disk: disk, offices: map[uint16]*queue.Leader{}}
+	m := &member{name: name, node: node, disk: disk, leaders: map[uint16]*queue.Leader{}}
 	options := queue.Options{Log: log, SpoolDir: w.t.TempDir(), SubmitWait: w.wait, Tracer: o.Tracer}
 	if w.onRecords != nil {
 		options.Tell = func(records []state.Record, _ []mail.MessageID) { w.onRecords(name, records) }
@@ -134,13 +134,13 @@ func (w *world) start(name string) {
 // trackLeader registers an active leader until its leadership ends.
 func (m *member) trackLeader(ctx context.Context, o *queue.Leader) {
 	m.mu.Lock()
-	m.offices[o.Shard()] = o
+	m.leaders[o.Shard()] = o
 	m.mu.Unlock()
 	<-ctx.Done()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.offices[o.Shard()] == o {
-		delete(m.offices, o.Shard())
+	if m.leaders[o.Shard()] == o {
+		delete(m.leaders, o.Shard())
 	}
 }
 
@@ -160,22 +160,22 @@ func (w *world) running() []string {
 // awaitLeader waits for the shard to have an active leader on a node that is not in except.
 func (w *world) awaitLeader(shard uint16, except ...string) (*queue.Leader, *member) {
 	w.t.Helper()
-	var office *queue.Leader
+	var leader *queue.Leader
 	var holder *member
 	w.within(30*time.Second, fmt.Sprintf("shard %d has a leader", shard), func() bool {
 		for _, name := range w.running() {
 			m := w.nodes[name]
 			m.mu.Lock()
-			o := m.offices[shard]
+			o := m.leaders[shard]
 			m.mu.Unlock()
 			if _, ok := m.node.Term(shard); ok && o != nil && !slices.Contains(except, name) {
-				office, holder = o, m
+				leader, holder = o, m
 				return true
 			}
 		}
 		return false
 	})
-	return office, holder
+	return leader, holder
 }
 
 // transfer transfers a shard's leadership as soon as the target is ready.
@@ -188,16 +188,16 @@ func (w *world) transfer(from *member, shard uint16, to string) {
 }
 
 // within waits until the condition holds, in virtual time.
-func (w *world) within(d time.Duration, what string, condition func() bool) time.Duration {
+func (w *world) within(d time.Duration, desc string, condition func() bool) time.Duration {
 	w.t.Helper()
-	began := time.Now()
+	start := time.Now()
 	for !condition() {
-		if time.Since(began) > d {
-			w.t.Fatalf("timed out after %s waiting for: %s", d, what)
+		if time.Since(start) > d {
+			w.t.Fatalf("timed out after %s waiting for: %s", d, desc)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
-	return time.Since(began)
+	return time.Since(start)
 }
 
 // submit submits through the node until the message lands on the shard.
@@ -304,21 +304,21 @@ func TestMailOfDeadNodeFailsOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.kill(dead.name)
-		began := time.Now()
-		heir, m := w.awaitLeader(2, dead.name)
+		start := time.Now()
+		successor, m := w.awaitLeader(2, dead.name)
 		w.within(time.Second, "the free message is claimed", func() bool {
-			heir, m = w.awaitLeader(2, dead.name)
-			_, err := heir.Claim(t.Context(), free, []uint32{0})
+			successor, m = w.awaitLeader(2, dead.name)
+			_, err := successor.Claim(t.Context(), free, []uint32{0})
 			return err == nil
 		})
-		t.Logf("what was not claimed moved after %v", time.Since(began))
+		t.Logf("what was not claimed moved after %v", time.Since(start))
 		w.within(5*time.Second, "the doubt is on record", func() bool {
 			return slices.Contains(w.kinds(m, claimed), event.KindDoubted)
 		})
-		t.Logf("what was in doubt moved after %v", time.Since(began))
+		t.Logf("what was in doubt moved after %v", time.Since(start))
 		w.within(time.Second, "what was in doubt is claimed", func() bool {
-			heir, _ = w.awaitLeader(2, dead.name) // leadership may be rebalanced meanwhile
-			c, err = heir.Claim(t.Context(), claimed, []uint32{0})
+			successor, _ = w.awaitLeader(2, dead.name) // leadership may be rebalanced meanwhile
+			c, err = successor.Claim(t.Context(), claimed, []uint32{0})
 			return err == nil
 		})
 		if c.Number != 2 {
@@ -348,7 +348,7 @@ func TestLeadershipTransferPutsNothingInDoubt(t *testing.T) {
 			to = "n2"
 		}
 		w.transfer(old, 1, to)
-		heir, m := w.awaitLeader(1, old.name)
+		successor, m := w.awaitLeader(1, old.name)
 		w.within(3*time.Second, "the unsent one is returned", func() bool {
 			return slices.Contains(w.kinds(m, unsent), event.KindReturned)
 		})
@@ -363,7 +363,7 @@ func TestLeadershipTransferPutsNothingInDoubt(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.within(time.Second, "what the deposed leader learnt is on record", func() bool {
-			_, open := heir.Message(sent)
+			_, open := successor.Message(sent)
 			return !open
 		})
 	})
@@ -388,10 +388,10 @@ func TestPartitionedLeaderDoesNotEndData(t *testing.T) {
 		}
 		for _, name := range w.names {
 			if name != old.name {
-				w.net.Cut(old.name, name)
+				w.net.Partition(old.name, name)
 			}
 		}
-		heir, m := w.awaitLeader(3, old.name)
+		successor, m := w.awaitLeader(3, old.name)
 		if err := o.MaySend(held); !errors.Is(err, queue.ErrLeadershipLost) {
 			t.Errorf("err = %v, want ErrLeadershipLost", err)
 		}
@@ -405,7 +405,7 @@ func TestPartitionedLeaderDoesNotEndData(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.within(time.Second, "a delivery that a deposed leader learnt of closes the message", func() bool {
-			_, open := heir.Message(early)
+			_, open := successor.Message(early)
 			return !open
 		})
 	})
@@ -422,13 +422,13 @@ func TestNothingIsAcceptedWithoutQuorum(t *testing.T) {
 		w.kill("n2")
 		w.kill("n3")
 		time.Sleep(2 * time.Second) // virtual time
-		began := time.Now()
+		start := time.Now()
 		m := w.nodes["n1"]
 		if _, err := w.trySubmit(m, 10); !errors.Is(err, queue.ErrUnavailable) {
 			t.Errorf("trySubmit() = %v, want ErrUnavailable", err)
 		}
-		if took := time.Since(began); took > 2*time.Second {
-			t.Errorf("trySubmit() took %v, want at most 2s", took)
+		if elapsed := time.Since(start); elapsed > 2*time.Second {
+			t.Errorf("trySubmit() took %v, want at most 2s", elapsed)
 		}
 		page, err := m.queue.List(t.Context(), queue.Selection{}, "", 10)
 		if err != nil || len(page.Messages) != 1 || len(page.Stale) != 3 {
@@ -488,9 +488,9 @@ func TestNoNodeSendsMessageThatGot451(t *testing.T) {
 	inWorldOf(t, []string{"n1", "n2", "n3"}, 1, func(t *testing.T, w *world) {
 		_, m := w.awaitLeader(1)
 		others := slices.DeleteFunc(slices.Clone(w.names), func(n string) bool { return n == m.name })
-		w.net.Cut(others[0], others[1])
-		w.net.CutOneWay(others[0], m.name) // both receive the entry but cannot acknowledge it
-		w.net.CutOneWay(others[1], m.name)
+		w.net.Partition(others[0], others[1])
+		w.net.PartitionOneWay(others[0], m.name) // both receive the entry but cannot acknowledge it
+		w.net.PartitionOneWay(others[1], m.name)
 		if _, err := w.trySubmit(m, 10); !errors.Is(err, queue.ErrUnsettled) {
 			t.Fatalf("err = %v, want ErrUnsettled", err)
 		}
@@ -503,8 +503,8 @@ func TestNoNodeSendsMessageThatGot451(t *testing.T) {
 			})
 		})
 		w.net.Resume(m.name)
-		heir, holder := w.awaitLeader(1, m.name)
-		for _, row := range heir.Due(state.DueRow{}, time.Now(), 10) {
+		successor, holder := w.awaitLeader(1, m.name)
+		for _, row := range successor.Due(state.DueRow{}, time.Now(), 10) {
 			t.Errorf("%s is due at %s, want nothing due", row.ID, holder.name)
 		}
 		var kinds []event.Kind

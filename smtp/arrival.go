@@ -34,29 +34,29 @@ type arrival struct {
 }
 
 // Write implements io.Writer.
-func (m *arrival) Write(p []byte) (int, error) {
-	if m.Looks != nil && !m.Late {
+func (a *arrival) Write(p []byte) (int, error) {
+	if a.Looks != nil && !a.Late {
 		seen := p
-		if m.First != nil {
-			seen, m.First = m.First, nil
+		if a.First != nil {
+			seen, a.First = a.First, nil
 		}
-		_, _ = m.Looks.Write(seen) // never fails
+		_, _ = a.Looks.Write(seen) // never fails
 	}
-	return m.Upload.Write(p)
+	return a.Upload.Write(p)
 }
 
 // Over stops the filters.
-func (m *arrival) Over() {
-	if m.Looks != nil {
-		_ = m.Looks.Close() // their results are known or no longer needed
+func (a *arrival) Over() {
+	if a.Looks != nil {
+		_ = a.Looks.Close() // their results are known or no longer needed
 	}
 }
 
 // Replace restarts the upload with the original header and a new body. It returns the new size and whether
 // the content has 8-bit bytes.
-func (m *arrival) Replace(head fields.Header, body io.ReadCloser) (size int64, eight bool, err error) {
+func (a *arrival) Replace(head fields.Header, body io.ReadCloser) (size int64, eightBit bool, err error) {
 	defer body.Close()
-	other, err := m.Begin()
+	other, err := a.Begin()
 	if err != nil {
 		return 0, false, err
 	}
@@ -68,22 +68,22 @@ func (m *arrival) Replace(head fields.Header, body io.ReadCloser) (size int64, e
 		other.Abort()
 		return 0, false, fmt.Errorf("cannot store the replacement body: %w", err)
 	}
-	m.Upload.Abort()
-	m.Upload = other
-	return to.n, to.eight, nil
+	a.Upload.Abort()
+	a.Upload = other
+	return to.n, to.eightBit, nil
 }
 
 // countingWriter counts the bytes written and records whether any is above 127.
 type countingWriter struct {
-	to    io.Writer
-	n     int64
-	eight bool
+	to       io.Writer
+	n        int64
+	eightBit bool
 }
 
 // Write implements io.Writer.
 func (c *countingWriter) Write(p []byte) (int, error) {
 	n, err := c.to.Write(p)
-	c.n, c.eight = c.n+int64(n), c.eight || hasEightBit(p)
+	c.n, c.eightBit = c.n+int64(n), c.eightBit || hasEightBit(p)
 	return n, err
 }
 

@@ -18,7 +18,7 @@ func TestClientNameIsResolvedOnDemand(t *testing.T) {
 		later      bool
 		dns        string // the DNS answer, or "down" for a failure
 		code       string
-		asked      int32
+		queried    int32
 	}{
 		{"accepted", `client.name.endsWith(".corp.example")`, false, "app1.corp.example", "250", 1},
 		{"refused", `client.name.endsWith(".corp.example")`, false, "evil.example", "550", 1},
@@ -31,12 +31,12 @@ func TestClientNameIsResolvedOnDemand(t *testing.T) {
 		{"used later, and unknown", `true`, true, "down", "451", 1},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			var asked atomic.Int32
+			var queried atomic.Int32
 			h := open(t, func(o *smtp.Options) {
 				o.Policy = testPolicy(t, test.rule)
 				o.Policy.ClientNames = test.later
 				o.Reverse = func(ctx context.Context, addr netip.Addr) (string, error) {
-					asked.Add(1)
+					queried.Add(1)
 					if until, ok := ctx.Deadline(); !ok || time.Until(until) > 10*time.Second || !addr.IsLoopback() {
 						t.Errorf("looked up %s with the deadline %v, want a loopback address and at most 10s", addr, until)
 					}
@@ -52,8 +52,8 @@ func TestClientNameIsResolvedOnDemand(t *testing.T) {
 			c.command("MAIL FROM:<s@corp.example>", "250")
 			c.command("RCPT TO:<a@there.example>", test.code)
 			c.command("RCPT TO:<b@there.example>", test.code) // decided by the cached result
-			if asked.Load() != test.asked {
-				t.Errorf("asked %d times, want %d", asked.Load(), test.asked)
+			if queried.Load() != test.queried {
+				t.Errorf("asked %d times, want %d", queried.Load(), test.queried)
 			}
 		})
 	}

@@ -52,14 +52,14 @@ func TestConnectionsAreRefused(t *testing.T) {
 // A client that talks before the greeting is not following the protocol.
 func TestEarlyTalkersAreRejected(t *testing.T) {
 	h := openWithConnectRule(t, smtp.Decision{Delay: 2 * time.Second}, nil)
-	patient, hasty := h.dial(), h.dial()
-	began := time.Now()
-	hasty.write("EHLO x\r\n")
-	hasty.expectReply("554 5.5.0")
-	hasty.expectClose()
+	patient, impatient := h.dial(), h.dial()
+	start := time.Now()
+	impatient.write("EHLO x\r\n")
+	impatient.expectReply("554 5.5.0")
+	impatient.expectClose()
 	patient.expectReply("220")
-	if took := time.Since(began); took < time.Second {
-		t.Errorf("greeted after %v, want at least 1s", took)
+	if elapsed := time.Since(start); elapsed < time.Second {
+		t.Errorf("greeted after %v, want at least 1s", elapsed)
 	}
 	patient.command("EHLO x", "250")
 	patient.send("x\r\n")
@@ -70,14 +70,14 @@ func TestRulesRedirectRecipients(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
 			d := smtp.Decision{Decision: policy.Decision{Rule: "all", Do: policy.Accept}}
-			said := rules.Said{Rule: "service", Handling: mail.Handling{Add: []string{"X-For: " + m.Facts.Rcpt.Local}}}
+			effects := rules.Said{Rule: "service", Handling: mail.Handling{Add: []string{"X-For: " + m.Facts.Rcpt.Local}}}
 			switch m.Facts.Rcpt.Local {
 			case "old":
-				said.To = []mail.Address{{Local: "new", Domain: "example.org"}}
+				effects.To = []mail.Address{{Local: "new", Domain: "example.org"}}
 			case "seen":
-				said.Copies = []mail.Address{{Local: "archive", Domain: "example.org"}}
+				effects.Copies = []mail.Address{{Local: "archive", Domain: "example.org"}}
 			}
-			d.Said = []rules.Said{said}
+			d.Said = []rules.Said{effects}
 			return d, nil
 		})
 	})

@@ -19,16 +19,16 @@ type connState struct {
 	replayed bool
 	// effects, vars and connectDecision are the results of the connect stage. A hold or discard there applies
 	// to all mail of the connection.
-	said            []rules.Said
+	effects         []rules.Said
 	vars            mail.Vars
 	connectDecision policy.Decision
 	// port is the client's TCP port.
 	port uint16
 	// server is the local address of the connection.
 	server  netip.AddrPort
-	filters filter.Visit
-	// refusedBy is the rule behind the rejection that is about to be sent.
-	refusedBy string
+	filters filter.Session
+	// rejectedBy is the rule behind the rejection that is about to be sent.
+	rejectedBy string
 	// failure is the most recent error of a stage.
 	failure error
 	// inputs holds the inputs of the connect stage.
@@ -38,9 +38,9 @@ type connState struct {
 }
 
 // close closes the filters' connections and calls the onClose functions.
-func (v *connState) close() {
-	_ = v.filters.Close()
-	for _, end := range v.onClose {
+func (c *connState) close() {
+	_ = c.filters.Close()
+	for _, end := range c.onClose {
 		end()
 	}
 }

@@ -46,19 +46,19 @@ func (s *session) inspectContent(t *transaction, a *arrival) ([]mail.HeaderEdit,
 	if err != nil {
 		return nil, s.stageFailure(stageContent, err)
 	}
-	return m.changed, nil
+	return m.edits, nil
 }
 
 // cancelOnDisconnect cancels all work on the message soon after the client disconnects, until end is called.
 func (s *session) cancelOnDisconnect(t *transaction) (end func()) {
 	ctx := t.trace.ctx
-	attended, stop := s.conn.Attend(ctx)
-	t.trace.ctx = attended
-	before := t.inquiry.Within(attended)
+	watchCtx, stop := s.conn.Attend(ctx)
+	t.trace.ctx = watchCtx
+	before := t.lookups.SetContext(watchCtx)
 	return func() {
 		stop()
 		t.trace.ctx = ctx
-		t.inquiry.Within(before)
+		t.lookups.SetContext(before)
 	}
 }
 
@@ -79,10 +79,10 @@ func (s *session) addContentFacts(t *transaction, m *Mail) (unread func() error)
 	})
 	f.Content = policy.ContentOf(m.Content)
 	if v := t.senderAuth; v != nil {
-		came := m.unedited()
-		v.Arrived(t.trace.ctx, came.Content)
+		original := m.unedited()
+		v.Arrived(t.trace.ctx, original.Content)
 		f.Content.SPF = func() (string, error) { return v.SPF(t.trace.ctx), nil }
-		f.Content.DKIM, f.Content.DMARC, f.Content.Wanted = v.Domains, v.DMARC, v.Wanted
+		f.Content.DKIM, f.Content.DMARC, f.Content.DMARCPolicy = v.Domains, v.DMARC, v.Wanted
 	}
 	return func() error { return failed }
 }
@@ -92,7 +92,7 @@ func (s *session) runContentStage(t *transaction, m *Mail) error {
 	if t.policy.Content == nil {
 		return nil
 	}
-	m.Facts.Size, m.Facts.Recipients, m.treatments = t.size, len(t.envelope.Recipients), t.treated.List
+	m.Facts.Size, m.Facts.Recipients, m.actions = t.size, len(t.envelope.Recipients), t.actions.List
 	d, refused := s.runStage(stageContent, t.policy.Content, m)
 	if refused != nil {
 		return refused
@@ -122,8 +122,8 @@ func (s *session) applyContentDecision(t *transaction, d *Decision) error {
 	if d.Rule != "" {
 		t.addRule(d.Rule)
 	}
-	for _, said := range d.Said {
-		t.treated.List = append(t.treated.List, event.Treatment{Rule: said.Rule, Handling: said.Handling})
+	for _, effect := range d.Said {
+		t.actions.List = append(t.actions.List, event.Treatment{Rule: effect.Rule, Handling: effect.Handling})
 	}
 	if j := d.Judged; j != nil {
 		t.archives = append(t.archives, j.Archives...)
@@ -131,18 +131,18 @@ func (s *session) applyContentDecision(t *transaction, d *Decision) error {
 			t.addRule(rule)
 		}
 		if d.Do != policy.Discard { // otherwise one log line lists them all
-			for _, gone := range j.Gone {
-				s.logDiscardedRecipient(gone.Rcpt, gone.Rule)
-				t.recorded.gone = gone.Rule
+			for _, removed := range j.Gone {
+				s.logDiscardedRecipient(removed.Rcpt, removed.Rule)
+				t.recorded.lastRemovingRule = removed.Rule
 			}
-			t.envelope.Recipients, t.treated.List = j.Letter.Recipients, j.Letter.Treatments
+			t.envelope.Recipients, t.actions.List = j.Letter.Recipients, j.Letter.Treatments
 		}
 	}
 	switch d.Do {
 	case policy.Discard:
 		return errDiscarded
 	case policy.Hold:
-		t.treated.List = append(t.treated.List, event.Treatment{Rule: d.Rule, Hold: true})
+		t.actions.List = append(t.actions.List, event.Treatment{Rule: d.Rule, Hold: true})
 	}
 	return nil
 }
@@ -168,9 +168,9 @@ func (s *session) addAuthResults(t *transaction, m *Mail) error {
 		}
 		return s.rewriteHeader(m, r.Stamp(h))
 	}
-	came := len(h)
+	original := len(h)
 	h = slices.DeleteFunc(h, func(f fields.Field) bool { return authresults.Forged(f, s.server.o.Hostname) })
-	if len(h) == came {
+	if len(h) == original {
 		return nil
 	}
 	return s.rewriteHeader(m, h)

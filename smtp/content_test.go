@@ -63,14 +63,14 @@ func TestContentRulesRunPerRecipient(t *testing.T) {
 	if len(a.Envelope.Recipients) != 2 || a.Envelope.Recipients[0].Address.Local != "hold" || strings.Join(a.Rules, " ") != "inbound drop look" {
 		t.Errorf("accepted for %v by %q, want 2 recipients by inbound, drop and look", a.Envelope.Recipients, a.Rules)
 	}
-	said := map[string]event.Treatment{}
+	byRule := map[string]event.Treatment{}
 	for _, x := range a.Treatments {
-		said[x.Rule+x.Handling.Vars.Get("folder")] = x
+		byRule[x.Rule+x.Handling.Vars.Get("folder")] = x
 	}
-	if x, ok := said["junkjunk of free"]; !ok || !x.Of(1) || x.Of(0) {
+	if x, ok := byRule["junkjunk of free"]; !ok || !x.Of(1) || x.Of(0) {
 		t.Errorf("treatments = %+v, want the junk marking for recipient 1 only", a.Treatments)
 	}
-	if x := said["look"]; !x.Hold || !x.Of(0) || x.Of(1) {
+	if x := byRule["look"]; !x.Hold || !x.Of(0) || x.Of(1) {
 		t.Errorf("treatments = %+v, want a hold for recipient 0 only", a.Treatments)
 	}
 	if !strings.Contains(h.log.String(), "msg=discarded client=127.0.0.1 helo=x from=a@example.net to=drop@example.org rule=drop") {
@@ -88,11 +88,11 @@ func TestContentRulesSeeEarlierVariables(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		env := o.Policy.Env
 		text := func(s string) *policy.Template {
-			made, err := env.Template(s)
+			created, err := env.Template(s)
 			if err != nil {
 				t.Fatal(err)
 			}
-			return made
+			return created
 		}
 		o.Policy.Rcpt = smtp.Rules{{Name: "team", Effects: rules.Effects{Set: []rules.Setting{{Name: "team", To: text("${rcpt.local}s")}}}, Do: policy.Accept}}
 		o.Policy.Content = smtp.ContentRules{

@@ -55,7 +55,7 @@ const loggedRecipients = 20
 // Data implements go-smtp's Session. On success it returns a 250 reply with the queue ID as an SMTPError,
 // which the interface allows.
 func (s *session) Data(r io.Reader) error {
-	t, began := s.tx, time.Now()
+	t, start := s.tx, time.Now()
 	buf := getBuffer(&s.server.chunkPool)
 	defer buf.release()
 	if s.submission != nil {
@@ -65,7 +65,7 @@ func (s *session) Data(r io.Reader) error {
 	var h watch.Header
 	s.server.throttle(s.conn.Context())
 	head, err := readHead(r, *buf.bytes, &h)
-	s.startTrace(t, traceFields{head, h.Traceparent}, began)
+	s.startTrace(t, traceFields{head, h.Traceparent}, start)
 	if err != nil {
 		return s.rejectMessage(t, err)
 	}
@@ -190,7 +190,7 @@ func (s *session) prepareSubmission(t *transaction, upload *arrival, h *watch.He
 	if err != nil {
 		return queue.Submission{}, err
 	}
-	above, behind := t.splitTopEdits(edits)
+	above, below := t.splitTopEdits(edits)
 	submission := queue.Submission{
 		Envelope: t.envelope,
 		Client:   s.client,
@@ -199,10 +199,10 @@ func (s *session) prepareSubmission(t *transaction, upload *arrival, h *watch.He
 		Trace:    t.trace.eventTrace(),
 		Rules:    t.rules,
 		Release:  t.release,
-		Header:   behind,
+		Header:   below,
 		Above:    above,
 
-		Treatments: t.treated.List, Application: s.state.app.Event(), Inputs: string(s.acceptedInputs(t)),
+		Treatments: t.actions.List, Application: s.state.app.Event(), Inputs: string(s.acceptedInputs(t)),
 	}
 	if submission.Journal, err = s.buildJournalReport(t, &submission, upload, edits); err != nil {
 		return queue.Submission{}, s.stageFailure(stageJournal, err)
@@ -232,40 +232,40 @@ func (s *session) beginUpload(t *transaction, head []byte, fingerprint *queue.Fi
 	return a, err
 }
 
-// errCutOff means that the client disconnected or aborted the message.
-var errCutOff = errors.New("the message was not received completely")
+// errIncomplete means that the client disconnected or aborted the message.
+var errIncomplete = errors.New("the message was not received completely")
 
-// wrapReadError returns the SMTP reply in an error from the content reader, or wraps the error in errCutOff if
+// wrapReadError returns the SMTP reply in an error from the content reader, or wraps the error in errIncomplete if
 // it has none.
 func wrapReadError(err error) error {
-	var told *gosmtp.SMTPError
-	if errors.As(err, &told) {
-		return told
+	var reply *gosmtp.SMTPError
+	if errors.As(err, &reply) {
+		return reply
 	}
-	return fmt.Errorf("%w: %w", errCutOff, err)
+	return fmt.Errorf("%w: %w", errIncomplete, err)
 }
 
 // rejectMessage records why a message was not accepted and returns the reply for the client. An error that is
 // not an SMTP reply is a queue or connection failure and becomes a 4xx reply.
 func (s *session) rejectMessage(t *transaction, err error) error {
-	var told *gosmtp.SMTPError
+	var reply *gosmtp.SMTPError
 	var by *rejection
 	reason := "content"
 	if errors.As(err, &by) {
 		reason = by.reason
 	}
-	if !errors.As(err, &told) {
-		told, reason = queueReply(err), "unavailable"
-		if errors.Is(err, errCutOff) {
+	if !errors.As(err, &reply) {
+		reply, reason = queueReply(err), "unavailable"
+		if errors.Is(err, errIncomplete) {
 			reason = "cut_off"
 		}
 		s.server.o.Log.WarnContext(t.trace.ctx, "not accepted", "client", s.client.IP,
 			"from", t.envelope.From.String(), "error", err)
 		t.trace.span.RecordError(err)
 	}
-	t.trace.span.SetStatus(codes.Error, told.Message)
+	t.trace.span.SetStatus(codes.Error, reply.Message)
 	s.server.metrics.Refused(t.trace.ctx, reason)
-	return told
+	return reply
 }
 
 // recordAccepted marks the transaction as accepted, adds the ID to its span and logs it.
@@ -291,9 +291,9 @@ func (s *session) recordAccepted(t *transaction, id mail.MessageID) {
 	if s.certificate != "" {
 		attrs = append(attrs, slog.String("certificate", s.certificate))
 	}
-	if t.given != t.envelope.From {
-		attrs = append(attrs, slog.String("from_given", t.given.String()))
-		t.trace.span.SetAttributes(attribute.String("smtp.from.given", t.given.String()))
+	if t.originalSender != t.envelope.From {
+		attrs = append(attrs, slog.String("from_given", t.originalSender.String()))
+		t.trace.span.SetAttributes(attribute.String("smtp.from.given", t.originalSender.String()))
 	}
 	if !t.release.IsZero() {
 		attrs = append(attrs, slog.Time("release", t.release.UTC()))

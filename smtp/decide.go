@@ -45,9 +45,9 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *reject
 		ctx = t.trace.ctx
 	}
 	if t.policy.Explain != nil {
-		m.told = func(x rules.Step) { t.policy.Explain(name, x) }
+		m.explain = func(x rules.Step) { t.policy.Explain(name, x) }
 	}
-	asked := time.Now()
+	start := time.Now()
 	d, span, err := s.decideTraced(ctx, name, stage, m)
 	if err == nil {
 		instead := d.IfTaken
@@ -59,7 +59,7 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *reject
 		}
 		err = normalizeDecision(name, &d.Decision)
 	}
-	if changing := t.policy.Sources.Changing; err == nil && d.Reply.Code/100 == 5 && changing != nil && changing(asked) {
+	if changing := t.policy.Sources.Changing; err == nil && d.Reply.Code/100 == 5 && changing != nil && changing(start) {
 		// An address that was just added to a table must not be rejected permanently.
 		d.Do, d.Reply = policy.Defer, mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "a table is being updated, try again later: " + d.Reply.Text}
 	}
@@ -84,7 +84,7 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *reject
 
 // rejectByRule logs a rule's reject or defer decision and converts it to a rejection.
 func (s *session) rejectByRule(name string, d *policy.Decision, to string) *rejection {
-	s.state.refusedBy = d.Rule
+	s.state.rejectedBy = d.Rule
 	s.server.o.Log.InfoContext(s.conn.Context(), "refused", "stage", name, "client", s.client.IP, "helo", s.client.Helo,
 		"from", s.tx.envelope.From.String(), "to", to, "rule", d.Rule, "reply", d.Reply.String())
 	if d.Limited {
@@ -117,13 +117,13 @@ func (s *session) logNotes(ctx context.Context, name string, notes []rules.Note)
 
 // delay waits before the reply. The total delay of a transaction is capped at rules.MostDelay, so that the
 // client does not time out.
-func (s *session) delay(ctx context.Context, most time.Duration) {
-	if most = min(most, rules.MostDelay-s.tx.delayed); most <= 0 {
+func (s *session) delay(ctx context.Context, limit time.Duration) {
+	if limit = min(limit, rules.MostDelay-s.tx.delayed); limit <= 0 {
 		return
 	}
-	s.tx.delayed += most
+	s.tx.delayed += limit
 	defer tracing.Waited(ctx, "policy.delay", time.Now())
-	timer := time.NewTimer(most)
+	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -181,7 +181,7 @@ func (s *session) stageFailure(name string, err error) *rejection {
 		return &rejection{policyFailed.reply(), "cut_off"}
 	case errors.Is(err, filter.ErrRefused): // a retry would be just as large
 		s.server.o.Log.Warn("message rejected because a filter cannot process it", "client", s.client.IP, "from", s.tx.envelope.From.String(), "error", err)
-		return &rejection{unchecked.reply(), "content"}
+		return &rejection{tooLargeToFilter.reply(), "content"}
 	}
 	level, advice := logLevelFor(err, slog.LevelError)
 	s.server.o.Log.Log(s.conn.Context(), level, "policy failed"+advice, "stage", name, "client", s.client.IP,
@@ -192,11 +192,11 @@ func (s *session) stageFailure(name string, err error) *rejection {
 // logLevelFor returns the log level and operator advice for a rule error. An unresponsive service causes an
 // occasional warning with advice, not one per deferred message.
 func logLevelFor(err error, otherwise slog.Level) (level slog.Level, advice string) {
-	var away *policy.Unanswered
-	if !errors.As(err, &away) {
+	var unanswered *policy.UnavailableError
+	if !errors.As(err, &unanswered) {
 		return otherwise, ""
 	}
-	if level = away.Level(); level == slog.LevelWarn {
+	if level = unanswered.Level(); level == slog.LevelWarn {
 		advice = ": mail is being deferred. Check that the service the rule queries is reachable, or set on_error: skip on the rule"
 	}
 	return level, advice

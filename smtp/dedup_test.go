@@ -69,16 +69,16 @@ func TestResubmissionIsDeduplicated(t *testing.T) {
 
 // Deduplication compares what the client sent, even if a milter modifies it differently each time.
 func TestResubmissionThroughMilterIsDeduplicated(t *testing.T) {
-	var looks atomic.Int32
+	var checks atomic.Int32
 	f := &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) {
-		body := fmt.Sprintf("body %d\r\n%s", looks.Add(1), strings.Repeat("of a milter\r\n", 10_000))
+		body := fmt.Sprintf("body %d\r\n%s", checks.Add(1), strings.Repeat("of a milter\r\n", 10_000))
 		return filter.Finding{
 			Edits: []filter.Edit{{Do: filter.Add, Name: "X-Seen", Value: "yes"}},
 			Body:  func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(body)), nil },
 		}, nil
 	}}
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Looks.Filters = filter.Chain{{Name: "look", Changes: true, Filter: f}}
+		o.Policy.Looks.Filters = filter.Chain{{Name: "look", Modifies: true, Filter: f}}
 		o.Listeners[0].Own.Once = "loopback"
 	})
 	send := func(content string) mail.MessageID {
@@ -101,7 +101,7 @@ func TestResubmissionThroughMilterIsDeduplicated(t *testing.T) {
 			t.Error("different content got the same ID")
 		}
 	}
-	if n := looks.Load(); n != 6 {
+	if n := checks.Load(); n != 6 {
 		t.Errorf("the milter saw %d messages, want 6", n)
 	}
 }

@@ -22,11 +22,11 @@ import (
 
 // policyState holds the lookups and results of rules in one transaction.
 type policyState struct {
-	// inquiry caches the lookups of conditions.
-	inquiry *policy.Inquiry
+	// lookups caches the lookups of conditions.
+	lookups *policy.QueryCache
 	// delayed is the total reply delay so far.
 	delayed time.Duration
-	treated rules.Treated
+	actions rules.Treated
 	// effects holds the rule effects for each accepted recipient. redirected is set if any of them redirects
 	// or copies the mail.
 	effects    [][]rules.Said
@@ -44,40 +44,40 @@ type policyState struct {
 	found   []string
 	// archives lists the recipients of a journal report, possibly with duplicates.
 	archives []mail.Address
-	// returned is the message ID encoded in a recipient that is one of our signed return paths.
-	returned mail.MessageID
-	recorded recording
+	// returnPathID is the message ID encoded in a recipient that is one of our signed return paths.
+	returnPathID mail.MessageID
+	recorded     recording
 }
 
 // treatments returns the actions that connect rules apply to all mail of the connection.
-func (v *connState) treatments() []event.Treatment {
+func (c *connState) treatments() []event.Treatment {
 	var list []event.Treatment
-	for _, said := range v.said {
-		list = append(list, event.Treatment{Rule: said.Rule, Handling: said.Handling})
+	for _, effects := range c.effects {
+		list = append(list, event.Treatment{Rule: effects.Rule, Handling: effects.Handling})
 	}
-	if v.connectDecision.Do == policy.Hold {
-		list = append(list, event.Treatment{Rule: v.connectDecision.Rule, Hold: true})
+	if c.connectDecision.Do == policy.Hold {
+		list = append(list, event.Treatment{Rule: c.connectDecision.Rule, Hold: true})
 	}
 	return list
 }
 
 // addRecipient appends a recipient to the envelope and records the effects of its rules.
 func (t *transaction) addRecipient(to mail.Recipient, v *connState, d *Decision) {
-	t.treated.Add(uint32(len(t.envelope.Recipients)), &rules.Outcome{Decision: d.Decision, Said: d.Said})
+	t.actions.Add(uint32(len(t.envelope.Recipients)), &rules.Outcome{Decision: d.Decision, Said: d.Said})
 	t.envelope.Recipients = append(t.envelope.Recipients, to)
-	said := slices.Concat(v.said, d.Said)
-	t.effects = append(t.effects, said)
-	for i := range said {
-		t.archives = append(t.archives, said[i].Archives...)
+	effects := slices.Concat(v.effects, d.Said)
+	t.effects = append(t.effects, effects)
+	for i := range effects {
+		t.archives = append(t.archives, effects[i].Archives...)
 	}
-	t.redirected = t.redirected || slices.ContainsFunc(said, func(x rules.Said) bool { return len(x.To)+len(x.Copies) > 0 })
+	t.redirected = t.redirected || slices.ContainsFunc(effects, func(x rules.Said) bool { return len(x.To)+len(x.Copies) > 0 })
 }
 
 // applyRedirects applies the redirects and copies that rules requested to the envelope.
 func (t *transaction) applyRedirects() {
 	if t.redirected {
-		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.treated.List}.Led(t.effects)
-		t.envelope.Recipients, t.treated.List, t.redirected = l.Recipients, l.Treatments, false
+		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.Led(t.effects)
+		t.envelope.Recipients, t.actions.List, t.redirected = l.Recipients, l.Treatments, false
 	}
 }
 

@@ -32,10 +32,10 @@ func TestNoQuorumYields451(t *testing.T) {
 	c := h.dial()
 	c.expectReply("220")
 	c.command("EHLO x", "250")
-	began := time.Now()
+	start := time.Now()
 	c.command("MAIL FROM:<a@example.net>", "451 4.3.0")
-	if took := time.Since(began); took > 20*time.Second { // submit_wait is 30 s
-		t.Errorf("the 451 took %v, want at most 20s", took)
+	if elapsed := time.Since(start); elapsed > 20*time.Second { // submit_wait is 30 s
+		t.Errorf("the 451 took %v, want at most 20s", elapsed)
 	}
 	c.command("RCPT TO:<b@example.org>", "503")
 	c.command("DATA", "503")

@@ -13,7 +13,7 @@ import (
 
 // mayBeFeedback reports whether a message may be a bounce or a complaint and should be parsed as one.
 func mayBeFeedback(t *transaction, h *watch.Header) bool {
-	return t.given.IsNull() || strings.EqualFold(t.given.Local, "mailer-daemon") || h.Report() || feedback.IsComplaintSubject(h.Subject())
+	return t.originalSender.IsNull() || strings.EqualFold(t.originalSender.Local, "mailer-daemon") || h.Report() || feedback.IsComplaintSubject(h.Subject())
 }
 
 // recordFeedback adds a bounce or complaint to the history of the message that it refers to (PROTOCOL 54). It
@@ -30,8 +30,8 @@ func (s *session) recordFeedback(t *transaction, h *watch.Header, content func()
 	if report == nil {
 		return err
 	}
-	if t.returned != "" && !slices.Contains(report.IDs, t.returned) {
-		report.IDs = slices.Insert(report.IDs, 0, t.returned)
+	if t.returnPathID != "" && !slices.Contains(report.IDs, t.returnPathID) {
+		report.IDs = slices.Insert(report.IDs, 0, t.returnPathID)
 	}
 	kind, result := "bounce", "recorded"
 	if report.Complaint != "" {

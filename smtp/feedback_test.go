@@ -20,8 +20,8 @@ import (
 func (h *testServer) submitAndDeliver(c *client, first int, to ...string) mail.MessageID {
 	h.t.Helper()
 	id := idOf(h.t, c.sendTo("Subject: x\r\n\r\nx\r\n", "250", to...))
-	o := <-h.offices
-	h.offices <- o
+	o := <-h.leaders
+	h.leaders <- o
 	claim, err := o.Claim(h.t.Context(), id, []uint32{0, 1, 2}[:first])
 	if err == nil {
 		e := &event.Delivered{Recipients: claim.Recipients, Attempt: event.Attempt{Number: claim.Number}}

@@ -37,11 +37,11 @@ func (s *session) filterRecipient(to mail.Recipient, facts *policy.Facts) error 
 
 // notifyFiltersOfRejection reports a rejected recipient to the filters that subscribe to rejections. Their
 // response is ignored.
-func (s *session) notifyFiltersOfRejection(to mail.Recipient, facts *policy.Facts, why error) {
-	told, ok := why.(*gosmtp.SMTPError)
+func (s *session) notifyFiltersOfRejection(to mail.Recipient, facts *policy.Facts, cause error) {
+	reply, ok := cause.(*gosmtp.SMTPError)
 	chain, err := s.filterChain(s.tx)
 	if err == nil && ok && len(chain) > 0 {
-		err = chain.Refused(s.tracedContext(), s.filterMail(s.tx), facts, to, fromSMTPError(told))
+		err = chain.Refused(s.tracedContext(), s.filterMail(s.tx), facts, to, fromSMTPError(reply))
 	}
 	if err != nil {
 		s.server.o.Log.Debug("failed to notify a filter of a rejected recipient", "client", s.client.IP, "error", err)
@@ -53,7 +53,7 @@ func (s *session) notifyFiltersOfRejection(to mail.Recipient, facts *policy.Fact
 func (s *session) Unknown(command string) error {
 	if s.tx == nil {
 		s.tx = &transaction{policy: s.server.policy.Load()}
-		s.tx.inquiry = s.newInquiry(s.tx.policy)
+		s.tx.lookups = s.newInquiry(s.tx.policy)
 		defer func() { s.tx = nil }()
 	}
 	var d policy.Decision
@@ -70,7 +70,7 @@ func (s *session) Unknown(command string) error {
 	if err != nil || d.Do == "" {
 		return nil
 	}
-	defer func() { s.state.refusedBy = "" }() // this reply rejects no mail
+	defer func() { s.state.rejectedBy = "" }() // this reply rejects no mail
 	return s.rejectByRule(stageFilters, &d, "").SMTPError
 }
 
@@ -107,6 +107,6 @@ func (s *session) replaceSender(t *transaction, f *filter.Finding) {
 
 // logInvalidParameters warns that a filter supplied invalid ESMTP parameters. The address is used without
 // them.
-func (s *session) logInvalidParameters(parameters string, why *gosmtp.SMTPError) {
-	s.server.o.Log.Warn("ignoring invalid ESMTP parameters from a filter", "parameters", parameters, "error", why.Message)
+func (s *session) logInvalidParameters(parameters string, cause *gosmtp.SMTPError) {
+	s.server.o.Log.Warn("ignoring invalid ESMTP parameters from a filter", "parameters", parameters, "error", cause.Message)
 }

@@ -25,11 +25,11 @@ func (s *session) filterChain(t *transaction) (filter.Chain, error) {
 			chosen = append(chosen, f)
 			continue
 		}
-		holds, err := f.If.Eval(facts)
-		if err != nil && !f.Skip {
+		matches, err := f.If.Eval(facts)
+		if err != nil && !f.FailOpen {
 			return nil, fmt.Errorf("filter %s: %w", f.Name, err)
 		}
-		if holds && err == nil {
+		if matches && err == nil {
 			f.If = nil
 			chosen = append(chosen, f)
 		}
@@ -49,7 +49,7 @@ func (s *session) filterMail(t *transaction) *filter.Mail {
 				IP: s.state.addr, Port: s.state.port, Server: s.state.server, Name: name, Helo: s.client.Helo, Login: s.client.Login, Listener: s.client.Listener,
 				TLS: c.TLS, Cipher: c.Cipher, Mechanism: c.Mechanism, Certificate: s.certificate, Issuer: c.Issuer, Hostname: s.server.o.Hostname,
 			},
-			ID: strings.ToLower(rand.Text()[:16]), Author: c.Author, Visit: &s.state.filters,
+			ID: strings.ToLower(rand.Text()[:16]), Author: c.Author, Session: &s.state.filters,
 		}
 	}
 	t.mail.Envelope = t.envelope
@@ -59,7 +59,7 @@ func (s *session) filterMail(t *transaction) *filter.Mail {
 // connectionInfo returns the connection details that are passed to filters and policy services.
 func (s *session) connectionInfo() policy.Connection {
 	version, _, _ := strings.Cut(s.client.TLS, " TLS_")
-	c := policy.Connection{Port: s.state.port, Server: s.state.server, Old: !s.extended, TLS: strings.ReplaceAll(version, "TLS ", "TLSv"), Cipher: s.cipher}
+	c := policy.Connection{Port: s.state.port, Server: s.state.server, UsedHELO: !s.extended, TLS: strings.ReplaceAll(version, "TLS ", "TLSv"), Cipher: s.cipher}
 	if s.client.Login != "" {
 		c.Mechanism = s.conn.Mechanism()
 	}
@@ -95,13 +95,13 @@ func (s *session) finishFilters(t *transaction, a *arrival, m *Mail) error {
 	if err != nil {
 		return s.stageFailure(stageFilters, err)
 	}
-	for name, err := range found.Passed {
+	for name, err := range found.Skipped {
 		s.server.o.Log.WarnContext(t.trace.ctx, "filter failed and was skipped", "filter", name, "client", s.client.IP, "error", err)
 	}
 	t.recordFilterInputs(found)
-	m.Facts.Content.Filters = map[string]policy.Found{}
+	m.Facts.Content.Filters = map[string]policy.FilterResult{}
 	for name, f := range found.By {
-		m.Facts.Content.Filters[name] = policy.Found{Score: f.Score, Found: f.Found}
+		m.Facts.Content.Filters[name] = policy.FilterResult{Score: f.Score, Found: f.Found}
 		if f.Score != 0 || f.Found != "" {
 			t.found = append(t.found, strings.TrimSpace(fmt.Sprintf("%s: %.1f %s", name, f.Score, f.Found)))
 		}
@@ -136,7 +136,7 @@ func (s *session) applyFilterVerdict(t *transaction, m *Mail, d *policy.Decision
 		return errDiscarded
 	case policy.Hold:
 		t.addRule(d.Rule)
-		t.treated.List = append(t.treated.List, event.Treatment{Rule: d.Rule, Hold: true})
+		t.actions.List = append(t.actions.List, event.Treatment{Rule: d.Rule, Hold: true})
 	}
 	return nil
 }
@@ -148,8 +148,8 @@ func (s *session) applyFilterChanges(t *transaction, a *arrival, m *Mail, f *fil
 		m.Facts.Sender = *f.Sender
 	}
 	if len(f.RemoveRcpt)+len(f.AddRcpt) > 0 {
-		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.treated.List}.Changed(f.RemoveRcpt, s.addedRecipients(f))
-		t.envelope.Recipients, t.treated.List = l.Recipients, l.Treatments
+		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.Changed(f.RemoveRcpt, s.addedRecipients(f))
+		t.envelope.Recipients, t.actions.List = l.Recipients, l.Treatments
 	}
 	if len(f.Edits) > 0 {
 		h, err := m.Header()
@@ -180,7 +180,7 @@ func (s *session) applyFilterChanges(t *transaction, a *arrival, m *Mail, f *fil
 	if err != nil {
 		return fmt.Errorf("cannot read the replacement body: %w", err)
 	}
-	size, eight, err := a.Replace(head, body)
-	t.size, t.envelope.EightBit = size, t.envelope.EightBit || eight
+	size, eightBit, err := a.Replace(head, body)
+	t.size, t.envelope.EightBit = size, t.envelope.EightBit || eightBit
 	return err
 }

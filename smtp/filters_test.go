@@ -49,7 +49,7 @@ func (s *fakeScan) Close() error {
 // openWithFilter starts a server with one modifying filter and the given content rules.
 func openWithFilter(t *testing.T, f *fakeFilter, skip bool, rules string) *testServer {
 	return open(t, func(o *smtp.Options) {
-		o.Policy.Looks.Filters = filter.Chain{{Name: "look", Skip: skip, Changes: true, Filter: f}}
+		o.Policy.Looks.Filters = filter.Chain{{Name: "look", FailOpen: skip, Modifies: true, Filter: f}}
 		if rules != "" {
 			env, err := policy.New(policy.Names{Filters: []string{"look"}})
 			if err != nil {

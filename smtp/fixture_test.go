@@ -36,7 +36,7 @@ type testServer struct {
 	queue   *queue.Queue
 	server  *smtp.Server
 	ended   chan error
-	offices chan *queue.Leader
+	leaders chan *queue.Leader
 	log     *logBuffer
 }
 
@@ -68,7 +68,7 @@ func open(t testing.TB, change func(*smtp.Options)) *testServer {
 // openAt is like open, with a queue at the given format version.
 func openAt(t testing.TB, level func() int, change func(*smtp.Options)) *testServer {
 	t.Helper()
-	h := &testServer{t: t, ended: make(chan error, 1), offices: make(chan *queue.Leader, 4), log: &logBuffer{}}
+	h := &testServer{t: t, ended: make(chan error, 1), leaders: make(chan *queue.Leader, 4), log: &logBuffer{}}
 	h.openQueue(level)
 	o := smtp.Options{
 		Queue:     h.queue,
@@ -112,7 +112,7 @@ func (h *testServer) openQueue(level func() int) {
 	go func() { done <- h.queue.Run(ctx) }()
 	go func() {
 		done <- h.queue.RunLeaders(ctx, func(ctx context.Context, o *queue.Leader) {
-			h.offices <- o
+			h.leaders <- o
 			<-ctx.Done()
 		})
 	}()
@@ -128,8 +128,8 @@ func (h *testServer) openQueue(level func() int) {
 		}
 	})
 	select {
-	case o := <-h.offices:
-		h.offices <- o
+	case o := <-h.leaders:
+		h.leaders <- o
 	case <-time.After(time.Minute):
 		h.t.Fatal("no leader after a minute")
 	}
@@ -138,8 +138,8 @@ func (h *testServer) openQueue(level func() int) {
 // message returns an accepted message and its content.
 func (h *testServer) message(id mail.MessageID) (*state.Message, string) {
 	h.t.Helper()
-	o := <-h.offices
-	h.offices <- o
+	o := <-h.leaders
+	h.leaders <- o
 	m, ok := o.Message(id)
 	if !ok {
 		h.t.Fatalf("%s is not in the queue", id)

@@ -43,22 +43,22 @@ func (s *session) runConnectStage() (time.Duration, *rejection) {
 		return 0, nil
 	}
 	// The delay is applied before the greeting, so runStage must not wait.
-	s.tx = &transaction{policy: p, policyState: policyState{delayed: rules.MostDelay, inquiry: s.newInquiry(p)}}
-	d, refused := s.runStage(stageConnect, p.Connect, &Mail{Facts: s.facts(mail.Address{}), Envelope: &s.tx.envelope, visit: v})
-	if v.inputs = s.tx.inquiry.AddAnswers("", manyAnswers); s.nameResolved {
+	s.tx = &transaction{policy: p, policyState: policyState{delayed: rules.MostDelay, lookups: s.newInquiry(p)}}
+	d, refused := s.runStage(stageConnect, p.Connect, &Mail{Facts: s.facts(mail.Address{}), Envelope: &s.tx.envelope, conn: v})
+	if v.inputs = s.tx.lookups.AddResults("", maxLookups); s.nameResolved {
 		v.inputs = v.inputs.With(inName, s.client.Name)
 	}
-	v.said, v.vars, v.connectDecision = d.Said, d.Vars, d.Decision
+	v.effects, v.vars, v.connectDecision = d.Said, d.Vars, d.Decision
 	return d.Delay, refused
 }
 
 // newInquiry returns a cache for the lookups of rule conditions. The client may have to wait for several, so
 // each is limited to reverseTimeout at most.
-func (s *session) newInquiry(p *Policy) *policy.Inquiry {
+func (s *session) newInquiry(p *Policy) *policy.QueryCache {
 	sources := p.Sources
 	sources.Name = func(context.Context) (string, error) { return s.clientName() }
 	if s.tx != nil && s.tx.senderAuth != nil {
 		sources.SPF = func(ctx context.Context, _ *policy.Facts) (string, error) { return s.tx.senderAuth.SPF(ctx), nil }
 	}
-	return policy.NewInquiry(s.tracedContext(), min(p.StageTime, reverseTimeout), &sources)
+	return policy.NewQueryCache(s.tracedContext(), min(p.StageTime, reverseTimeout), &sources)
 }

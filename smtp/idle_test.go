@@ -22,7 +22,7 @@ import (
 // so that their memory does not count.
 func TestIdleConnectionsAreCheap(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	const connections, most = 1000, 16 << 10
+	const connections, limit = 1000, 16 << 10
 	if address := os.Getenv("IDLE_CLIENTS_OF"); address != "" {
 		idle(t, connections, address, os.Getenv("IDLE_CLIENTS_TLS") != "")
 		return
@@ -55,8 +55,8 @@ func TestIdleConnectionsAreCheap(t *testing.T) {
 			}
 			each := (memoryInUse() - before) / connections
 			t.Logf("%d bytes each", each)
-			if each > most {
-				t.Errorf("an idle connection uses %d bytes, want at most %v", each, most)
+			if each > limit {
+				t.Errorf("an idle connection uses %d bytes, want at most %v", each, limit)
 			}
 			if err := in.Close(); err != nil {
 				t.Error(err)
@@ -90,7 +90,7 @@ func idle(t *testing.T, connections int, address string, secure bool) {
 
 // Under load, most sessions wait for a commit. By then they have released their 96 KB of input buffers.
 func TestWaitingForCommitIsCheap(t *testing.T) {
-	const connections, most = 200, 32 << 10
+	const connections, limit = 200, 32 << 10
 	const content = "Subject: waiting\r\n\r\nx\r\n"
 	for name, send := range map[string]func(*client){
 		"DATA": func(c *client) { c.command("DATA", "354"); c.write(content + ".\r\n") },
@@ -118,8 +118,8 @@ func TestWaitingForCommitIsCheap(t *testing.T) {
 			}
 			each := (memoryInUse() - before) / connections
 			t.Logf("%d bytes each, with its client", each)
-			if each > most {
-				t.Errorf("a waiting session uses %d bytes, want at most %v", each, most)
+			if each > limit {
+				t.Errorf("a waiting session uses %d bytes, want at most %v", each, limit)
 			}
 		})
 	}

@@ -18,11 +18,11 @@ import (
 // Input names. They are stored and must not change.
 const (
 	inSize      = "size"      // content size, if it was received completely
-	inOver      = "over"      // the limit that the content exceeded; its full size is unknown
+	inExceeded  = "over"      // the limit that the content exceeded; its full size is unknown
 	inAnnounced = "announced" // SIZE
 	inFrom      = "from"      // the sender as given by the client, if it was rewritten
 	inTo        = "to"        // likewise the accepted recipients, one per line
-	inTaken     = "taken"     // number of recipients accepted before a rejected one
+	inAccepted  = "taken"     // number of recipients accepted before a rejected one
 	inNumber    = "tx"        // number of a transaction that has several records
 	inName      = "name"      // the client's name was looked up; "" if the record contains it
 	inTLS       = "tls"       // whether TLS was used; a rejection has no field for it
@@ -36,19 +36,19 @@ const (
 	inFilter    = "f:"      // prefix of a filter name; the score, a space and the finding
 )
 
-// How many of the first and last lookup results of a transaction are stored: fewAnswers with each rejected
-// recipient, manyAnswers otherwise.
+// How many of the first and last lookup results of a transaction are stored: rejectionLookups with each rejected
+// recipient, maxLookups otherwise.
 const (
-	fewAnswers  = 6
-	manyAnswers = 50
+	rejectionLookups = 6
+	maxLookups       = 50
 )
 
 // recording collects the inputs of a transaction in progress.
 type recording struct {
-	// named holds the accepted recipients as the client gave them.
-	named []mail.Address
-	// noted holds the inputs from the header and from filters.
-	noted policy.Inputs
+	// givenRecipients holds the accepted recipients as the client gave them.
+	givenRecipients []mail.Address
+	// contentInputs holds the inputs from the header and from filters.
+	contentInputs policy.Inputs
 	// author is the input for the From header as it arrived. It is used unless noted has one.
 	author policy.Inputs
 	// whole is set once all content, of size bytes, has been received.
@@ -57,10 +57,10 @@ type recording struct {
 	// number is assigned when the first recipient is rejected.
 	number uint64
 	// The remaining fields are for replays. before counts accepted recipients that are not replayed. rule
-	// accepted or discarded the latest recipient, and gone is the last content rule that dropped one.
-	before     int
-	rule, gone string
-	discarded  bool
+	// accepted or discarded the latest recipient, and lastRemovingRule is the last content rule that dropped one.
+	before                 int
+	rule, lastRemovingRule string
+	discarded              bool
 }
 
 // LoginOrigins is an optional interface of Logins that lets authenticated mail be replayed.
@@ -70,7 +70,7 @@ type LoginOrigins interface {
 }
 
 // collectInputs returns the inputs of the transaction so far, or of the connection if there is no transaction.
-func (s *session) collectInputs(answers int) policy.Inputs {
+func (s *session) collectInputs(lookups int) policy.Inputs {
 	in, t := s.state.inputs, s.tx
 	if s.certificate != "" {
 		in = in.With(inCert, s.certificate)
@@ -86,15 +86,15 @@ func (s *session) collectInputs(answers int) policy.Inputs {
 	if t == nil {
 		return in
 	}
-	in = t.inquiry.AddAnswers(in.And(t.recorded.noted), answers)
-	if _, noted := t.recorded.noted.Get(inAuthors); !noted && len(in)+len(t.recorded.author) < policy.MaxInputs {
+	in = t.lookups.AddResults(in.And(t.recorded.contentInputs), lookups)
+	if _, recorded := t.recorded.contentInputs.Get(inAuthors); !recorded && len(in)+len(t.recorded.author) < policy.MaxInputs {
 		in = in.And(t.recorded.author)
 	}
 	if t.recorded.whole {
 		in = in.WithAll(inSize, strconv.FormatInt(t.recorded.size, 10))
 	}
-	if t.announced > 0 {
-		in = in.WithAll(inAnnounced, strconv.FormatInt(t.announced, 10))
+	if t.declaredSize > 0 {
+		in = in.WithAll(inAnnounced, strconv.FormatInt(t.declaredSize, 10))
 	}
 	if t.recorded.number > 0 {
 		in = in.WithAll(inNumber, strconv.FormatUint(t.recorded.number, 36))
@@ -107,9 +107,9 @@ func (s *session) collectInputs(answers int) policy.Inputs {
 
 // acceptedInputs returns the inputs to store with an accepted message.
 func (s *session) acceptedInputs(t *transaction) policy.Inputs {
-	in := s.collectInputs(manyAnswers)
-	if t.given != t.envelope.From {
-		in = in.WithAll(inFrom, t.given.String())
+	in := s.collectInputs(maxLookups)
+	if t.originalSender != t.envelope.From {
+		in = in.WithAll(inFrom, t.originalSender.String())
 	}
 	return t.withGivenRecipients(in, len(t.envelope.Recipients))
 }
@@ -118,11 +118,11 @@ func (s *session) acceptedInputs(t *transaction) policy.Inputs {
 // recipients of the envelope.
 func (t *transaction) withGivenRecipients(in policy.Inputs, recorded int) policy.Inputs {
 	same := func(a mail.Address, r mail.Recipient) bool { return a == r.Address }
-	if slices.EqualFunc(t.recorded.named, t.envelope.Recipients[:min(recorded, len(t.envelope.Recipients))], same) {
+	if slices.EqualFunc(t.recorded.givenRecipients, t.envelope.Recipients[:min(recorded, len(t.envelope.Recipients))], same) {
 		return in
 	}
-	lines := make([]string, len(t.recorded.named))
-	for i, a := range t.recorded.named {
+	lines := make([]string, len(t.recorded.givenRecipients))
+	for i, a := range t.recorded.givenRecipients {
 		lines[i] = a.String()
 	}
 	return in.WithAll(inTo, strings.Join(lines, "\n"))
@@ -130,34 +130,34 @@ func (t *transaction) withGivenRecipients(in policy.Inputs, recorded int) policy
 
 // refusedInputs returns the inputs to store with a rejection. It returns none if no configuration could change
 // the reply.
-func (s *session) refusedInputs(told *wire.Refusal, rule string) policy.Inputs {
-	code, _, _ := strings.Cut(told.Reply, " ")
+func (s *session) refusedInputs(rejected *wire.Refusal, rule string) policy.Inputs {
+	code, _, _ := strings.Cut(rejected.Reply, " ")
 	switch {
-	case told.Stage == "ehlo", told.Stage == "auth":
+	case rejected.Stage == "ehlo", rejected.Stage == "auth":
 		return ""
 	case rule == "" && slices.Contains([]string{"421", "500", "501", "530", "555"}, code): // session or syntax errors
 		return ""
-	case strings.HasSuffix(told.Reply, unavailable.reply().Message), strings.HasSuffix(told.Reply, diskFull.reply().Message):
+	case strings.HasSuffix(rejected.Reply, unavailable.reply().Message), strings.HasSuffix(rejected.Reply, diskFull.reply().Message):
 		return ""
 	}
 	t := s.tx
-	if t != nil && told.Stage == "rcpt" && t.recorded.number == 0 {
+	if t != nil && rejected.Stage == "rcpt" && t.recorded.number == 0 {
 		t.recorded.number = s.port.transactions.Add(1)
 	}
-	answers := manyAnswers
-	if told.Stage == "rcpt" {
-		answers = fewAnswers
+	lookups := maxLookups
+	if rejected.Stage == "rcpt" {
+		lookups = rejectionLookups
 	}
-	in := s.collectInputs(answers).WithAll(inTLS, strconv.FormatBool(s.client.TLS != ""))
+	in := s.collectInputs(lookups).WithAll(inTLS, strconv.FormatBool(s.client.TLS != ""))
 	switch {
-	case t == nil && told.Size > 0:
-		in = in.WithAll(inAnnounced, strconv.FormatInt(told.Size, 10))
+	case t == nil && rejected.Size > 0:
+		in = in.WithAll(inAnnounced, strconv.FormatInt(rejected.Size, 10))
 	case t == nil:
-	case told.Stage == "rcpt" && len(t.recorded.named) > 0:
-		in = in.WithAll(inTaken, strconv.Itoa(len(t.recorded.named)))
-	case told.Stage == "data":
-		if told.Size > 0 {
-			in = in.WithAll(inOver, strconv.FormatInt(told.Size, 10))
+	case rejected.Stage == "rcpt" && len(t.recorded.givenRecipients) > 0:
+		in = in.WithAll(inAccepted, strconv.Itoa(len(t.recorded.givenRecipients)))
+	case rejected.Stage == "data":
+		if rejected.Size > 0 {
+			in = in.WithAll(inExceeded, strconv.FormatInt(rejected.Size, 10))
 		}
 		in = t.withGivenRecipients(in, loggedRecipients)
 	}
@@ -168,23 +168,23 @@ func (s *session) refusedInputs(told *wire.Refusal, rule string) policy.Inputs {
 // usually depend on them. It runs for every message, so it does not parse the header.
 func (t *transaction) recordAuthor(head []byte) {
 	var from []byte
-	count, within := 0, false
+	count, inFromHeader := 0, false
 	for line := range bytes.Lines(head) {
 		if len(bytes.TrimRight(line, "\r\n")) == 0 {
 			break
 		}
 		if line[0] != ' ' && line[0] != '\t' {
 			name, _, _ := bytes.Cut(line, []byte(":"))
-			if within = bytes.EqualFold(bytes.TrimRight(name, " \t"), []byte("From")); within {
+			if inFromHeader = bytes.EqualFold(bytes.TrimRight(name, " \t"), []byte("From")); inFromHeader {
 				count++
 			}
 		}
-		if within {
+		if inFromHeader {
 			from = append(from, line...)
 		}
 	}
 	_, value, _ := strings.Cut(string(from), ":")
-	value, sender := strings.TrimSpace(value), t.given.String()
+	value, sender := strings.TrimSpace(value), t.originalSender.String()
 	name, bracketed := strings.CutSuffix(value, "<"+sender+">")
 	if count == 1 && sender != "" && (value == sender || bracketed && !strings.ContainsAny(name, ",<@(:;\\") && strings.Count(name, `"`)%2 == 0) {
 		t.recorded.author = inAuthor + "="
@@ -195,28 +195,28 @@ func (t *transaction) recordAuthor(head []byte) {
 
 // recordHeaderInputs records the header fields that the configuration reads.
 func (s *session) recordHeaderInputs(t *transaction, m *Mail) {
-	kept := t.policy.Looks.Kept
+	stored := t.policy.Looks.Kept
 	mayDiffer := s.submission != nil || len(t.filters) > 0 // from what recordAuthor saw
-	if (mayDiffer || s.client.Login != "" && len(s.port.Logins) > 0) && !slices.Contains(kept, policy.Authors) {
-		kept = append(slices.Clip(kept), policy.Authors)
+	if (mayDiffer || s.client.Login != "" && len(s.port.Logins) > 0) && !slices.Contains(stored, policy.Authors) {
+		stored = append(slices.Clip(stored), policy.Authors)
 	}
-	if len(kept) == 0 {
+	if len(stored) == 0 {
 		return
 	}
 	h, err := m.Header()
 	if err != nil {
 		return // a replay will report them as unknown
 	}
-	for _, name := range kept {
+	for _, name := range stored {
 		if name == policy.Authors {
-			t.recorded.noted = t.recorded.noted.With(inAuthors, string(fields.Header(h.All("From")).Bytes()))
+			t.recorded.contentInputs = t.recorded.contentInputs.With(inAuthors, string(fields.Header(h.All("From")).Bytes()))
 			continue
 		}
-		text, there := fields.Texts(fields.Header(h.All(name)).Bytes())[name]
-		if there {
+		text, present := fields.Texts(fields.Header(h.All(name)).Bytes())[name]
+		if present {
 			text = ":" + text
 		}
-		t.recorded.noted = t.recorded.noted.With(inField+name, text)
+		t.recorded.contentInputs = t.recorded.contentInputs.With(inField+name, text)
 	}
 }
 
@@ -226,12 +226,12 @@ func (t *transaction) recordFilterInputs(found *filter.Findings) {
 	if f := &found.All; f.Sender != nil || len(f.AddRcpt)+len(f.RemoveRcpt) > 0 || f.Body != nil {
 		return
 	}
-	for _, shown := range t.filters {
-		if f, answered := found.By[shown.Name]; answered {
-			t.recorded.noted = t.recorded.noted.With(inFilter+shown.Name, strconv.FormatFloat(f.Score, 'g', -1, 64)+" "+f.Found)
+	for _, applied := range t.filters {
+		if f, responded := found.By[applied.Name]; responded {
+			t.recorded.contentInputs = t.recorded.contentInputs.With(inFilter+applied.Name, strconv.FormatFloat(f.Score, 'g', -1, 64)+" "+f.Found)
 		}
 	}
 	if d := &found.All.Decision; d.Do != "" {
-		t.recorded.noted = t.recorded.noted.WithAll(inVerdict, d.Rule+"\n"+string(d.Do)+"\n"+d.Reply.String())
+		t.recorded.contentInputs = t.recorded.contentInputs.WithAll(inVerdict, d.Rule+"\n"+string(d.Do)+"\n"+d.Reply.String())
 	}
 }

@@ -17,7 +17,7 @@ func TestAuthorIsRecorded(t *testing.T) {
 		"From: ann@corp.example\r\nFrom: b@corp.example\r\n": false,
 		"": false,
 	} {
-		tx := &transaction{given: mail.Address{Local: "ann", Domain: "corp.example"}}
+		tx := &transaction{originalSender: mail.Address{Local: "ann", Domain: "corp.example"}}
 		tx.recordAuthor([]byte("Subject: x\r\n From: c@corp.example\r\n" + header + "To: d@corp.example\r\n\r\nFrom: e@corp.example\r\n"))
 		want := policy.Inputs("").With(inAuthors, header)
 		if same {

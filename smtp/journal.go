@@ -38,7 +38,7 @@ func (s *session) buildJournalReport(t *transaction, x *queue.Submission, upload
 		return nil, nil
 	}
 	defer s.cancelOnDisconnect(t)()
-	m := &Mail{upload: upload, ctx: t.trace.ctx, changed: edits}
+	m := &Mail{upload: upload, ctx: t.trace.ctx, edits: edits}
 	members, err := s.previewRouting(t, routers, m)
 	if err != nil {
 		return nil, err
@@ -75,10 +75,10 @@ func (s *session) previewRouting(t *transaction, routers Routers, m *Mail) ([][]
 		text, err := io.ReadAll(io.LimitReader(content, routerHeaderLimit))
 		return fields.Texts(text), err
 	})
-	letter := rules.Letter{Treatments: t.treated.List}
+	msg := rules.Letter{Treatments: t.actions.List}
 	for i, r := range t.envelope.Recipients {
 		f := s.facts(r.Address)
-		f.Size, f.Fields = t.size, policy.Fields{Vars: letter.Vars(uint32(i), nil)}
+		f.Size, f.Fields = t.size, policy.Fields{Vars: msg.Vars(uint32(i), nil)}
 		f.Header = header
 		list, archives, err := routers.Preview(ctx, f)
 		if err != nil && routers.Journals() { // otherwise the report merely lacks the alias expansion

@@ -71,7 +71,7 @@ func (p *port) applyLimits(l *Limits) {
 		MaxErrors:     l.Errors,
 		Idle:          l.Idle,
 		Observe:       s.metrics.Reply,
-		Refused:       p.reportRefusal,
+		Refused:       p.reportRejection,
 		Log:           s.o.Log.With("listener", p.Name),
 	}
 	if p.TLS == TLSOffer || p.TLS == TLSRequire {
@@ -106,8 +106,8 @@ func (p *port) acceptLoop() error {
 // serve runs a connection that acquireSlot has admitted.
 func (p *port) serve(conn net.Conn) {
 	defer p.server.releaseSlot()
-	if c, over := p.openConnection(conn); c != nil {
-		defer over()
+	if c, done := p.openConnection(conn); c != nil {
+		defer done()
 		c.Serve()
 	}
 }
@@ -130,10 +130,10 @@ func (p *port) backOffIfTemporary(err error) bool {
 // rejectConnection sends 421 to a connection that will not be served. On a plaintext connection this does not
 // block. If a TLS handshake or PROXY header must come first, one of a limited number of goroutines does it, or
 // the connection is just closed.
-func (p *port) rejectConnection(conn net.Conn, why error, headerRead bool) {
-	p.server.metrics.Connection(p.Name, resultLabel(why))
+func (p *port) rejectConnection(conn net.Conn, cause error, headerRead bool) {
+	p.server.metrics.Connection(p.Name, resultLabel(cause))
 	if p.TLS != TLSImplicit && (headerRead || p.Proxy == "") {
-		p.sendConnectionRejection(conn, why)
+		p.sendConnectionRejection(conn, cause)
 		return
 	}
 	if !p.server.rejecters.slots.TryAcquire(1) {
@@ -142,13 +142,13 @@ func (p *port) rejectConnection(conn net.Conn, why error, headerRead bool) {
 	}
 	p.server.rejecters.running.Go(func() {
 		defer p.server.rejecters.slots.Release(1)
-		p.handshakeAndReject(conn, why, headerRead)
+		p.handshakeAndReject(conn, cause, headerRead)
 	})
 }
 
 // handshakeAndReject reads the PROXY header and sets up TLS, if the listener needs them, and then rejects the
 // connection.
-func (p *port) handshakeAndReject(conn net.Conn, why error, headerRead bool) {
+func (p *port) handshakeAndReject(conn net.Conn, cause error, headerRead bool) {
 	ctx, cancel := context.WithTimeout(p.server.abortCtx, rejectTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
@@ -163,24 +163,24 @@ func (p *port) handshakeAndReject(conn net.Conn, why error, headerRead bool) {
 	if p.TLS == TLSImplicit {
 		conn = tls.Server(conn, p.Config)
 	}
-	p.sendConnectionRejection(conn, why)
+	p.sendConnectionRejection(conn, cause)
 }
 
 // sendConnectionRejection sends 421 and closes the connection. The enhanced code distinguishes server overload
 // from a connection limit (RFC 3463, section 3).
-func (p *port) sendConnectionRejection(conn net.Conn, why error) {
+func (p *port) sendConnectionRejection(conn net.Conn, cause error) {
 	code := gosmtp.EnhancedCode{4, 7, 0}
-	if why == errDraining || why == errPressed || why == errCrowded {
+	if cause == errDraining || cause == errLowMemory || cause == errOverloaded {
 		code = gosmtp.EnhancedCode{4, 3, 2}
 	}
-	p.reportRejectedConnection(conn, code, why)
-	wire.Refuse(conn, code, why.Error(), rejectTimeout)
+	p.reportRejectedConnection(conn, code, cause)
+	wire.Refuse(conn, code, cause.Error(), rejectTimeout)
 }
 
 // openConnection identifies and registers a client. It returns the connection to serve and a cleanup function,
 // or nils if it rejected the client. It is separate from serve so that its stack frame does not last as long
 // as the connection.
-func (p *port) openConnection(conn net.Conn) (c *wire.Conn, over func()) {
+func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
 	conn, err := p.readProxyHeader(conn)
 	if err != nil {
 		if !errors.Is(err, caller.ErrHealthCheck) {
@@ -191,13 +191,13 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, over func()) {
 		return nil, nil
 	}
 	addr := caller.Addr(conn)
-	client, most := caller.Caller{Net: caller.Net(addr), Account: caller.Account(conn)}, p.server.limits.Load().PerClient
+	client, limit := caller.Caller{Net: caller.Net(addr), Account: caller.Account(conn)}, p.server.limits.Load().PerClient
 	if p.Own.PerClient > 0 {
-		client.Port, most = p.Name, p.Own.PerClient
+		client.Port, limit = p.Name, p.Own.PerClient
 	}
-	spoken := conn
+	stream := conn
 	if p.TLS == TLSImplicit {
-		spoken = wire.Secure(conn, p.Config)
+		stream = wire.Secure(conn, p.Config)
 	}
 	v := &connState{addr: addr, app: caller.ApplicationOf(conn)}
 	if tcp, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
@@ -206,7 +206,7 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, over func()) {
 	if tcp, ok := conn.LocalAddr().(*net.TCPAddr); ok {
 		v.server = tcp.AddrPort()
 	}
-	c = wire.NewConn(withConnState(p.server.abortCtx, v), spoken, p.wire.Load())
+	c = wire.NewConn(withConnState(p.server.abortCtx, v), stream, p.wire.Load())
 	c.Identify(client.Account)
 	if state := caller.BalancerTLS(conn); state != nil {
 		c.AssumeTLS(state)
@@ -221,7 +221,7 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, over func()) {
 	if c.Tolerant() && v.app == nil { // the API rejects content rather than alter it
 		c.RepairContent()
 	}
-	if err := p.server.registerClient(c, client, most); err != nil {
+	if err := p.server.registerClient(c, client, limit); err != nil {
 		p.rejectConnection(conn, err, true)
 		return nil, nil
 	}
@@ -265,9 +265,9 @@ func (p *port) offers(ctx context.Context) parameter.Offers {
 	case p.Hold == 0 && p.listener.Addr().Network() == "unix":
 		o.Hold = localHoldLimit
 	}
-	may := p.server.o.Store.MayWish()
-	o.Priority = p.PriorityFrom != "" && env.In(addr, p.PriorityFrom) && may
-	o.DeliverBy, o.Least = p.DeliverByFrom != "" && env.In(addr, p.DeliverByFrom) && may, p.DeliverByLeast
+	supported := p.server.o.Store.MayWish()
+	o.Priority = p.PriorityFrom != "" && env.In(addr, p.PriorityFrom) && supported
+	o.DeliverBy, o.Least = p.DeliverByFrom != "" && env.In(addr, p.DeliverByFrom) && supported, p.DeliverByLeast
 	return o
 }
 

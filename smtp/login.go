@@ -58,11 +58,11 @@ func (p *port) certificateName(state *tls.ConnectionState) string {
 	if p.Config == nil {
 		return ""
 	}
-	vouch := p.Config.ClientCAs
+	clientCAs := p.Config.ClientCAs
 	if p.Clients != nil {
-		vouch = p.Clients()
+		clientCAs = p.Clients()
 	}
-	return caller.Certificate(state, vouch, p.server.o.Now())
+	return caller.Certificate(state, clientCAs, p.server.o.Now())
 }
 
 // certificateLogin returns the login that the client's certificate entitles it to, or "".
@@ -114,7 +114,7 @@ func (s *session) checkLoginValid() error {
 	}
 	s.server.o.Log.Info("login is no longer valid; closing the session", "client", s.client.IP, "login", s.client.Login, "since", at)
 	s.server.metrics.Refused(s.conn.Context(), "login")
-	return loggedOut.reply()
+	return authExpired.reply()
 }
 
 // authorizeSender returns a rejection if the client's login may not use the envelope sender. The null sender
@@ -123,7 +123,7 @@ func (s *session) authorizeSender(from mail.Address) error {
 	if from.IsNull() {
 		return nil
 	}
-	if refused := s.authorizeAddresses(foreignSender, from); refused != nil {
+	if refused := s.authorizeAddresses(unauthorizedSender, from); refused != nil {
 		s.server.metrics.Refused(s.conn.Context(), refused.reason)
 		return refused
 	}
@@ -132,7 +132,7 @@ func (s *session) authorizeSender(from mail.Address) error {
 
 // authorizeAddresses returns a rejection if the client's login may not use one of the addresses. It returns
 // nil for clients that did not authenticate with one of the listener's backends.
-func (s *session) authorizeAddresses(why refusal, addresses ...mail.Address) *rejection {
+func (s *session) authorizeAddresses(cause rejectCode, addresses ...mail.Address) *rejection {
 	known := s.tx.policy.Logins
 	if s.client.Login == "" || known == nil || len(s.port.Logins) == 0 {
 		return nil
@@ -140,16 +140,16 @@ func (s *session) authorizeAddresses(why refusal, addresses ...mail.Address) *re
 	ctx, cancel := context.WithTimeout(s.tracedContext(), sendAsTimeout)
 	defer cancel()
 	for _, a := range addresses {
-		may, err := known.MaySend(ctx, s.port.Logins, s.client.Login, a)
+		allowed, err := known.MaySend(ctx, s.port.Logins, s.client.Login, a)
 		if err != nil {
 			level, _ := logLevelFor(err, slog.LevelError)
 			s.server.o.Log.Log(ctx, level, "failed to check whether the login may use the sender address", "login", s.client.Login, "address", a.String(), "error", err)
 			return &rejection{policyFailed.reply(), "policy_error"}
 		}
-		if !may {
+		if !allowed {
 			s.server.o.Log.Info("refused", "stage", "login", "client", s.client.IP, "login", s.client.Login,
-				"from", s.tx.envelope.From.String(), "address", a.String(), "reply", why.reply().Message)
-			return &rejection{why.reply(), "policy"}
+				"from", s.tx.envelope.From.String(), "address", a.String(), "reply", cause.reply().Message)
+			return &rejection{cause.reply(), "policy"}
 		}
 	}
 	return nil
@@ -169,9 +169,9 @@ func (s *session) authorizeAuthors(m *Mail) error {
 	}
 	list := fromAddresses(h)
 	if len(list) > maxAuthors {
-		return manyAuthors.reply()
+		return tooManyAuthors.reply()
 	}
-	if refused := s.authorizeAddresses(foreignAuthor, list...); refused != nil {
+	if refused := s.authorizeAddresses(unauthorizedAuthor, list...); refused != nil {
 		return refused
 	}
 	return nil

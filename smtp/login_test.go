@@ -91,12 +91,12 @@ func (h *testServer) dialTLS(config *tls.Config) *client {
 // revocableLogins is like fakeLogins, with passwords that can be revoked.
 type revocableLogins struct {
 	fakeLogins
-	gone *atomic.Bool
+	revoked *atomic.Bool
 }
 
 // Holds reports whether a login is still valid.
 func (p revocableLogins) Holds(context.Context, []string, string, time.Time) bool {
-	return !p.gone.Load()
+	return !p.revoked.Load()
 }
 
 // Names returns the account's names at the relay's domains.
@@ -113,7 +113,7 @@ func TestRulesMatchAllAccountNames(t *testing.T) {
 		o.TLS, o.Hostname = serverTLS(t), "mail.corp.example"
 		o.Listeners = []smtp.Listener{{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}}}
 		o.Policy = testPolicy(t, `client.login == "ann@corp.example" && client.login == "ann"`)
-		o.Policy.Logins = revocableLogins{gone: &atomic.Bool{}}
+		o.Policy.Logins = revocableLogins{revoked: &atomic.Bool{}}
 	})
 	for name, want := range map[string]string{"ann": "250", "bob": "550"} {
 		c := h.dialTLS(&tls.Config{})
@@ -126,18 +126,18 @@ func TestRulesMatchAllAccountNames(t *testing.T) {
 
 // The message in progress continues, but the next one is refused.
 func TestRevokedLoginEndsSession(t *testing.T) {
-	gone := &atomic.Bool{}
+	revoked := &atomic.Bool{}
 	h := open(t, func(o *smtp.Options) {
 		o.TLS = serverTLS(t)
 		o.Listeners = []smtp.Listener{{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}}}
 		o.Policy = testPolicy(t, `client.login != ""`)
-		o.Policy.Logins = revocableLogins{gone: gone}
+		o.Policy.Logins = revocableLogins{revoked: revoked}
 	})
 	c := h.dialTLS(&tls.Config{})
 	c.command("EHLO x", "250")
 	c.command(plain("ann@example.net", "sesame"), "235 2.7.0")
 	c.command("MAIL FROM:<ann@example.net>", "250")
-	gone.Store(true)
+	revoked.Store(true)
 	c.command("RCPT TO:<b@example.org>", "250")
 	c.command("RSET", "250")
 	c.command("MAIL FROM:<ann@example.net>", "421 4.7.0")
@@ -300,10 +300,10 @@ func TestClientCertificateAuthenticates(t *testing.T) {
 	config.ClientAuth, config.ClientCAs = tls.RequestClientCert, x509.NewCertPool()
 	config.ClientCAs.AddCert(ours.cert)
 	h := withLoginsOver(t, fakeLogins{}, config)
-	shown := []tls.Certificate{ours.sign(t, &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}
-	c := h.dialTLS(&tls.Config{Certificates: shown})
-	if said := c.command("EHLO x", "250"); !strings.Contains(said, "AUTH PLAIN LOGIN EXTERNAL\r\n") {
-		t.Errorf("EHLO reply = %q, want AUTH PLAIN LOGIN EXTERNAL", said)
+	presented := []tls.Certificate{ours.sign(t, &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}
+	c := h.dialTLS(&tls.Config{Certificates: presented})
+	if output := c.command("EHLO x", "250"); !strings.Contains(output, "AUTH PLAIN LOGIN EXTERNAL\r\n") {
+		t.Errorf("EHLO reply = %q, want AUTH PLAIN LOGIN EXTERNAL", output)
 	}
 	c.command("AUTH EXTERNAL "+base64.StdEncoding.EncodeToString([]byte("bob@example.net")), "535")
 	c.command("AUTH EXTERNAL", "334")
@@ -318,8 +318,8 @@ func TestClientCertificateAuthenticates(t *testing.T) {
 	}
 	for _, other := range []*tls.Config{{}, {Certificates: []tls.Certificate{newAuthority(t).sign(t, &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}}} {
 		c := h.dialTLS(other)
-		if said := c.command("EHLO x", "250"); strings.Contains(said, "EXTERNAL") {
-			t.Errorf("EHLO reply = %q, want no EXTERNAL", said)
+		if output := c.command("EHLO x", "250"); strings.Contains(output, "EXTERNAL") {
+			t.Errorf("EHLO reply = %q, want no EXTERNAL", output)
 		}
 		c.command("AUTH EXTERNAL =", "504")
 	}
@@ -383,16 +383,16 @@ func TestPerListenerOptionsApply(t *testing.T) {
 
 // The record of a failed login has the user name, but does not treat the client as logged in.
 func TestFailedLoginIsRecordedByName(t *testing.T) {
-	refusals := make(chan smtp.Refusal, 2)
+	rejections := make(chan smtp.Refusal, 2)
 	h := open(t, func(o *smtp.Options) {
-		o.TLS, o.Policy.Logins, o.Refused = serverTLS(t), fakeLogins{}, func(r smtp.Refusal) { refusals <- r }
+		o.TLS, o.Policy.Logins, o.Refused = serverTLS(t), fakeLogins{}, func(r smtp.Refusal) { rejections <- r }
 		o.Listeners = []smtp.Listener{{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}}}
 	})
 	c := h.dialTLS(&tls.Config{})
 	c.command("EHLO x", "250")
 	c.command(plain("ann", "outdated"), "535")
 	c.command("AUTH CRAM-MD5", "504")
-	if first, second := <-refusals, <-refusals; first.User != "ann" || first.Client.Login != "" || second.User != "" {
+	if first, second := <-rejections, <-rejections; first.User != "ann" || first.Client.Login != "" || second.User != "" {
 		t.Errorf("refusals = %+v and %+v, want the user name in the first only, and no login", first, second)
 	}
 }

@@ -17,24 +17,24 @@ import (
 type meters struct {
 	open        metric.Int64UpDownCounter
 	connections metric.Int64Counter
-	refused     metric.Int64Counter
+	rejected    metric.Int64Counter
 	limited     metric.Int64Counter
 	verdicts    metric.Int64Counter
 	feedback    metric.Int64Counter
 	size        metric.Int64Histogram
 	duration    metric.Float64Histogram
 	replies     replyCounts
-	// success and refusal are the attributes of accepted and other transactions.
-	success, refusal []metric.RecordOption
+	// success and rejection are the attributes of accepted and other transactions.
+	success, rejection []metric.RecordOption
 }
 
 // newMeters registers the server's metrics with m.
 func newMeters(m metric.Meter) (*meters, error) {
 	var errs [9]error
 	x := &meters{
-		replies: replyCounts{counts: map[replyKey]int64{}},
-		success: acceptedLabel(true),
-		refusal: acceptedLabel(false),
+		replies:   replyCounts{counts: map[replyKey]int64{}},
+		success:   acceptedLabel(true),
+		rejection: acceptedLabel(false),
 	}
 	x.open, errs[0] = m.Int64UpDownCounter("quorumta_smtp_open_connections",
 		metric.WithDescription("Open client connections"))
@@ -43,7 +43,7 @@ func newMeters(m metric.Meter) (*meters, error) {
 	_, errs[2] = m.Int64ObservableCounter("quorumta_smtp_replies",
 		metric.WithDescription("SMTP replies sent; DOT is the reply to the end of DATA; by command, class"),
 		metric.WithInt64Callback(x.replies.export))
-	x.refused, errs[3] = m.Int64Counter("quorumta_smtp_refused",
+	x.rejected, errs[3] = m.Int64Counter("quorumta_smtp_refused",
 		metric.WithDescription("Rejected senders, recipients and messages: policy, policy_error, rate, return_path, content, syntax, login, unavailable, cut_off; by reason"))
 	x.size, errs[4] = m.Int64Histogram("quorumta_smtp_message_size_bytes", metric.WithUnit("By"),
 		metric.WithExplicitBucketBoundaries(1e3, 4e3, 1.6e4, 6.4e4, 2.5e5, 1e6, 4e6, 1.6e7, 6.4e7),
@@ -66,25 +66,25 @@ func newMeters(m metric.Meter) (*meters, error) {
 
 // initCounters exports the counters at zero. An alert on a counter's increase would miss the event that
 // creates it.
-func (x *meters) initCounters() {
+func (m *meters) initCounters() {
 	for _, verb := range []string{"MAIL", "RCPT", "DATA"} {
 		for _, class := range []int{2, 4, 5} {
-			x.replies.add(replyKey{verb, class}, 0)
+			m.replies.add(replyKey{verb, class}, 0)
 		}
 	}
 	for _, reason := range []string{"policy", "policy_error", "rate", "return_path", "content", "syntax", "login", "unavailable", "cut_off"} {
-		x.refused.Add(context.Background(), 0, metric.WithAttributes(attribute.String("reason", reason)))
+		m.rejected.Add(context.Background(), 0, metric.WithAttributes(attribute.String("reason", reason)))
 	}
 }
 
 // Connection counts a connection. result is "served" or the reason for rejecting it.
-func (x *meters) Connection(listener, result string) {
-	x.connections.Add(context.Background(), 1, metric.WithAttributes(
+func (m *meters) Connection(listener, result string) {
+	m.connections.Add(context.Background(), 1, metric.WithAttributes(
 		attribute.String("listener", listener), attribute.String("result", result)))
 }
 
 // Connected adds n to the number of open connections.
-func (x *meters) Connected(n int64) { x.open.Add(context.Background(), n) }
+func (m *meters) Connected(n int64) { m.open.Add(context.Background(), n) }
 
 // acceptedLabel returns the "accepted" attribute for transaction metrics.
 func acceptedLabel(yes bool) []metric.RecordOption {
@@ -120,38 +120,38 @@ func (r *replyCounts) export(_ context.Context, o metric.Int64Observer) error {
 }
 
 // Reply implements wire.Options.Observe.
-func (x *meters) Reply(verb string, code int) {
-	x.replies.add(replyKey{verb, code / 100}, 1)
+func (m *meters) Reply(verb string, code int) {
+	m.replies.add(replyKey{verb, code / 100}, 1)
 }
 
 // Refused counts a rejected sender, recipient or message.
-func (x *meters) Refused(ctx context.Context, reason string) {
-	x.refused.Add(ctx, 1, metric.WithAttributes(attribute.String("reason", reason)))
+func (m *meters) Refused(ctx context.Context, reason string) {
+	m.rejected.Add(ctx, 1, metric.WithAttributes(attribute.String("reason", reason)))
 }
 
 // Decided counts a verdict other than accept, which is too common to be informative.
-func (x *meters) Decided(ctx context.Context, stage string, do policy.Verdict) {
+func (m *meters) Decided(ctx context.Context, stage string, do policy.Verdict) {
 	if do != policy.Accept && do != "" {
-		x.verdicts.Add(ctx, 1, metric.WithAttributes(attribute.String("stage", stage), attribute.String("verdict", string(do))))
+		m.verdicts.Add(ctx, 1, metric.WithAttributes(attribute.String("stage", stage), attribute.String("verdict", string(do))))
 	}
 }
 
 // LoginLimited counts a message or recipient that exceeded a rate limit of its login.
-func (x *meters) LoginLimited(ctx context.Context, rate string) {
-	x.limited.Add(ctx, 1, metric.WithAttributes(attribute.String("rate", rate)))
+func (m *meters) LoginLimited(ctx context.Context, rate string) {
+	m.limited.Add(ctx, 1, metric.WithAttributes(attribute.String("rate", rate)))
 }
 
 // Feedback counts a bounce or a complaint.
-func (x *meters) Feedback(ctx context.Context, kind, result string) {
-	x.feedback.Add(ctx, 1, metric.WithAttributes(attribute.String("kind", kind), attribute.String("result", result)))
+func (m *meters) Feedback(ctx context.Context, kind, result string) {
+	m.feedback.Add(ctx, 1, metric.WithAttributes(attribute.String("kind", kind), attribute.String("result", result)))
 }
 
 // Transaction records the duration of a transaction and the size of an accepted message.
-func (x *meters) Transaction(ctx context.Context, took time.Duration, accepted bool, size int64) {
+func (m *meters) Transaction(ctx context.Context, elapsed time.Duration, accepted bool, size int64) {
 	if !accepted {
-		x.duration.Record(ctx, took.Seconds(), x.refusal...)
+		m.duration.Record(ctx, elapsed.Seconds(), m.rejection...)
 		return
 	}
-	x.duration.Record(ctx, took.Seconds(), x.success...)
-	x.size.Record(ctx, size)
+	m.duration.Record(ctx, elapsed.Seconds(), m.success...)
+	m.size.Record(ctx, size)
 }

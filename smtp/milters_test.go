@@ -47,7 +47,7 @@ var own = regexp.MustCompile(`^(i|v|j|\{daemon_name\}|\{daemon_port\}|\{client_p
 
 // The macros match too, and the parameters that the milter sets take effect.
 func TestMilterStepsMatchPostfix(t *testing.T) {
-	told := func(address, file string) (lines []string) {
+	replies := func(address, file string) (lines []string) {
 		runMilterSession(dial(t, address))
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -70,18 +70,18 @@ func TestMilterStepsMatchPostfix(t *testing.T) {
 	}
 	port, file := startLoggingMilter(t)
 	them := smtptest.Postfix(t, "", "smtpd_milters = inet:127.0.0.1:"+port, "milter_default_action = tempfail")
-	want := told(them.Address, file)
+	want := replies(them.Address, file)
 	port, file = startLoggingMilter(t)
 	h := open(t, func(o *smtp.Options) {
 		o.Policy = testPolicy(t, `rcpt.address == "yes@them.example"`)
 		f := milter.New(filtertest.Options(t, time.Minute, "127.0.0.1:"+port), t.TempDir())
 		filtertest.WaitUntilReady(t, f)
-		o.Policy.Looks.Filters = filter.Chain{{Name: "steps", Changes: true, Filter: f}}
+		o.Policy.Looks.Filters = filter.Chain{{Name: "steps", Modifies: true, Filter: f}}
 	})
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
-	if got := told(h.address(), file); !slices.Equal(got, want) {
+	if got := replies(h.address(), file); !slices.Equal(got, want) {
 		t.Errorf("a milter is told\n%s\nand by Postfix\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	e := h.accepted(h.await(1)[0]).Envelope

@@ -11,10 +11,10 @@ import (
 )
 
 // blockingTable is a table that blocks until it is made to fail.
-type blockingTable struct{ asked, fail chan struct{} }
+type blockingTable struct{ queried, fail chan struct{} }
 
 func (h blockingTable) Get(ctx context.Context, _ string) (string, bool, error) {
-	h.asked <- struct{}{}
+	h.queried <- struct{}{}
 	select {
 	case <-h.fail:
 	case <-ctx.Done():
@@ -53,7 +53,7 @@ func TestHangingTableBlocksNoOtherClient(t *testing.T) {
 	for range 5 {
 		c := begin()
 		c.write("RCPT TO:<ann@corp.example>\r\n")
-		<-table.asked
+		<-table.queried
 		waiting = append(waiting, c)
 	}
 	begin().command("RCPT TO:<b@example.org>", "250")
@@ -61,14 +61,14 @@ func TestHangingTableBlocksNoOtherClient(t *testing.T) {
 	for _, c := range waiting {
 		c.expectReply("451 4.3.5")
 	}
-	said := h.log.String()
+	output := h.log.String()
 	warning := ""
-	for line := range strings.Lines(said) {
+	for line := range strings.Lines(output) {
 		if strings.Contains(line, "level=WARN") {
 			warning += line
 		}
 	}
-	if strings.Count(warning, "\n") != 1 || !strings.Contains(warning, "rule known") || !strings.Contains(warning, "lookups.staff.find") || strings.Count(said, "policy failed") != 5 {
-		t.Errorf("want one warning that names the rule and the lookup, and 5 policy failures; log:\n%s", said)
+	if strings.Count(warning, "\n") != 1 || !strings.Contains(warning, "rule known") || !strings.Contains(warning, "lookups.staff.find") || strings.Count(output, "policy failed") != 5 {
+		t.Errorf("want one warning that names the rule and the lookup, and 5 policy failures; log:\n%s", output)
 	}
 }

@@ -20,13 +20,13 @@ func (s *session) prioritizeByHeader(t *transaction, head []byte) error {
 // rule error defers the message.
 func (s *session) prioritize(t *transaction, facts *policy.Facts) error {
 	for _, r := range t.policy.Priorities {
-		holds, err := r.If.Eval(facts)
+		matches, err := r.If.Eval(facts)
 		if err != nil {
 			s.server.o.Log.Error("failed to evaluate a priority rule", "rule", r.Name, "client", s.client.IP, "error", err)
 			s.server.metrics.Refused(s.conn.Context(), "policy_error")
 			return policyFailed.reply()
 		}
-		if holds {
+		if matches {
 			t.envelope.Priority = r.Priority
 			t.addRule(r.Name)
 			return nil

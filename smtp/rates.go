@@ -17,14 +17,14 @@ func (s *session) countMessage() error {
 	if t.policy.Rates == nil {
 		return nil
 	}
-	d, size, notes, err := t.policy.Rates.Message(ctx, t.announced, s.facts(mail.Address{}))
+	d, size, notes, err := t.policy.Rates.Message(ctx, t.declaredSize, s.facts(mail.Address{}))
 	t.counted = size
 	return s.applyRateDecision(ctx, d, notes, err)
 }
 
 // countActualSize counts a received message against the byte rate limits if it is larger than announced.
 func (s *session) countActualSize(t *transaction) error {
-	if t.size <= t.announced || !t.policy.Rates.Counts(rates.Bytes) {
+	if t.size <= t.declaredSize || !t.policy.Rates.Counts(rates.Bytes) {
 		return nil
 	}
 	ctx := s.tracedContext()
@@ -48,11 +48,11 @@ func (s *session) applyRateDecision(ctx context.Context, d policy.Decision, note
 	case err != nil:
 		return s.stageFailure("rates", err)
 	case d.Do == policy.Hold:
-		t.treated.List = append(t.treated.List, event.Treatment{Rule: d.Rule, Hold: true})
+		t.actions.List = append(t.actions.List, event.Treatment{Rule: d.Rule, Hold: true})
 	case d.Do == policy.Discard:
 		t.overLimit = d
 	case d.Do != "":
-		s.state.refusedBy = d.Rule
+		s.state.rejectedBy = d.Rule
 		s.server.metrics.Refused(ctx, "rate")
 		s.server.o.Log.InfoContext(ctx, "refused", "stage", "rates", "client", s.client.IP, "login", s.client.Login,
 			"from", t.envelope.From.String(), "rule", d.Rule, "reply", d.Reply.String())

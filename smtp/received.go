@@ -86,7 +86,7 @@ func protocolName(extended, utf8, secure, authenticated bool) string {
 }
 
 // tlsNames returns the TLS version with the cipher suite, and the suite alone. Both are empty without TLS.
-func tlsNames(s *tls.ConnectionState) (both, cipher string) {
+func tlsNames(s *tls.ConnectionState) (versionCipher, cipher string) {
 	if s == nil {
 		return "", ""
 	}

@@ -50,7 +50,7 @@ func TestProtocolName(t *testing.T) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	if both, cipher := tlsNames(&tls.ConnectionState{Version: tls.VersionTLS13, CipherSuite: tls.TLS_AES_128_GCM_SHA256}); both != "TLS 1.3 TLS_AES_128_GCM_SHA256" || cipher != "TLS_AES_128_GCM_SHA256" {
-		t.Errorf("tlsNames() = %s, %s; want TLS 1.3 and TLS_AES_128_GCM_SHA256", both, cipher)
+	if versionCipher, cipher := tlsNames(&tls.ConnectionState{Version: tls.VersionTLS13, CipherSuite: tls.TLS_AES_128_GCM_SHA256}); versionCipher != "TLS 1.3 TLS_AES_128_GCM_SHA256" || cipher != "TLS_AES_128_GCM_SHA256" {
+		t.Errorf("tlsNames() = %s, %s; want TLS 1.3 and TLS_AES_128_GCM_SHA256", versionCipher, cipher)
 	}
 }

@@ -43,48 +43,48 @@ type Recorded struct {
 }
 
 // Sender returns the envelope sender as the client gave it.
-func (m *Recorded) Sender() string {
-	if from, changed := m.Inputs.Get(inFrom); changed || m.From == "<>" {
+func (r *Recorded) Sender() string {
+	if from, changed := r.Inputs.Get(inFrom); changed || r.From == "<>" {
 		return from
 	}
-	return m.From
+	return r.From
 }
 
 // LoginOrigin returns the recorded result of LoginOrigins.LoginOrigin, or "".
-func (m *Recorded) LoginOrigin() string {
-	origin, _ := m.Inputs.Get(inLogin)
+func (r *Recorded) LoginOrigin() string {
+	origin, _ := r.Inputs.Get(inLogin)
 	return origin
 }
 
 // UTF8 reports whether the client used SMTPUTF8.
-func (m *Recorded) UTF8() bool {
-	_, used := m.Inputs.Get(inUTF8)
+func (r *Recorded) UTF8() bool {
+	_, used := r.Inputs.Get(inUTF8)
 	return used
 }
 
-// Probe returns a record of the client and sender of m naming only the given recipient.
-func (m *Recorded) Probe(to string) Recorded {
-	return Recorded{At: m.At, Node: m.Node, Client: m.Client, Stage: "rcpt", From: m.Sender(), To: []string{to}, Inputs: m.keptInputs(inTLS, inCert, inUTF8)}
+// Probe returns a record of the client and sender of r naming only the given recipient.
+func (r *Recorded) Probe(to string) Recorded {
+	return Recorded{At: r.At, Node: r.Node, Client: r.Client, Stage: "rcpt", From: r.Sender(), To: []string{to}, Inputs: r.storedInputs(inTLS, inCert, inUTF8)}
 }
 
-// Anonymous returns a record with the recipients and the size of m, but another client address and sender, and no
+// Anonymous returns a record with the recipients and the size of r, but another client address and sender, and no
 // content.
-func (m *Recorded) Anonymous(ip, from string) Recorded {
-	client := event.Client{IP: ip, Helo: "probe.example", Listener: m.Client.Listener, TLS: m.Client.TLS}
+func (r *Recorded) Anonymous(ip, from string) Recorded {
+	client := event.Client{IP: ip, Helo: "probe.example", Listener: r.Client.Listener, TLS: r.Client.TLS}
 	return Recorded{
-		At: m.At, Node: m.Node, Client: client, Stage: m.Stage, From: from, To: m.givenRecipients(), Stored: m.Stored,
-		Inputs: m.keptInputs(inTLS, inUTF8, inSize),
+		At: r.At, Node: r.Node, Client: client, Stage: r.Stage, From: from, To: r.givenRecipients(), Stored: r.Stored,
+		Inputs: r.storedInputs(inTLS, inUTF8, inSize),
 	}
 }
 
-// keptInputs returns the named inputs of m.
-func (m *Recorded) keptInputs(names ...string) (kept policy.Inputs) {
+// storedInputs returns the named inputs of r.
+func (r *Recorded) storedInputs(names ...string) (stored policy.Inputs) {
 	for _, name := range names {
-		if value, ok := m.Inputs.Get(name); ok {
-			kept = kept.With(name, value)
+		if value, ok := r.Inputs.Get(name); ok {
+			stored = stored.With(name, value)
 		}
 	}
-	return kept
+	return stored
 }
 
 // Replayed is the result of replaying recorded mail under a configuration.
@@ -178,8 +178,8 @@ func (r *Replayer) now() time.Time { return r.mail.At }
 
 // recordedClientName returns the client's name if it was looked up when the mail arrived.
 func (r *Replayer) recordedClientName(context.Context, netip.Addr) (string, error) {
-	name, kept := r.Past.Inputs.Get(inName)
-	if !kept {
+	name, stored := r.Past.Inputs.Get(inName)
+	if !stored {
 		return "", r.Past.Miss("client.name")
 	}
 	if name == "" {
@@ -190,8 +190,8 @@ func (r *Replayer) recordedClientName(context.Context, netip.Addr) (string, erro
 
 // intInput returns a numeric input, or 0 if it is absent.
 func (r *Replayer) intInput(name string) int64 {
-	text, kept := r.Past.Inputs.Get(name)
-	if !kept {
+	text, stored := r.Past.Inputs.Get(name)
+	if !stored {
 		return 0
 	}
 	n, _ := strconv.ParseInt(text, 10, 64) // we formatted it
@@ -220,7 +220,7 @@ func (r *Replayer) Play(ctx context.Context, m *Recorded) *Replayed {
 		s.correctCountedSize(t)
 		out.Rules = t.rules
 		if end.Do == policy.Accept {
-			out.Letter = rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.treated.List}
+			out.Letter = rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}
 			out.Archives = t.archives
 			out.Sender, out.Priority, out.Facts = t.envelope.From, t.envelope.Priority, r.routerFacts(s)
 		}
@@ -229,16 +229,16 @@ func (r *Replayer) Play(ctx context.Context, m *Recorded) *Replayed {
 }
 
 // givenRecipients returns the recipients as the client gave them.
-func (m *Recorded) givenRecipients() []string {
-	if named, ok := m.Inputs.Get(inTo); ok {
+func (r *Recorded) givenRecipients() []string {
+	if named, ok := r.Inputs.Get(inTo); ok {
 		return strings.Split(named, "\n")
 	}
-	return m.To
+	return r.To
 }
 
-// Ended returns the result of a replay of m in which every recipient has the given outcome.
-func (m *Recorded) Ended(outcome Named) *Replayed {
-	to := m.givenRecipients()
+// Ended returns the result of a replay of r in which every recipient has the given outcome.
+func (r *Recorded) Ended(outcome Named) *Replayed {
+	to := r.givenRecipients()
 	out := &Replayed{Named: make([]Named, max(len(to), 1))}
 	for i := range to {
 		out.Named[i].Address = to[i]
@@ -261,9 +261,9 @@ func (r *Replayer) Report(m *Recorded, a *event.Accepted) *Replayed {
 
 // applyFinalOutcome applies the outcome of the transaction to all recipients that were not rejected
 // individually.
-func (p *Replayed) applyFinalOutcome(end Named) {
-	for i := range p.Named {
-		if n := &p.Named[i]; n.Do == "" || end.Do != policy.Accept && (n.Do == policy.Accept || n.Do == policy.Discard && end.Do != policy.Discard) {
+func (r *Replayed) applyFinalOutcome(end Named) {
+	for i := range r.Named {
+		if n := &r.Named[i]; n.Do == "" || end.Do != policy.Accept && (n.Do == policy.Accept || n.Do == policy.Discard && end.Do != policy.Discard) {
 			n.Decision, n.Unknown = end.Decision, end.Unknown
 		}
 	}
@@ -283,7 +283,7 @@ func (r *Replayer) newReplaySession(ctx context.Context, p *port) *session {
 func (r *Replayer) playConnectAndMail(s *session) Named {
 	m, in := r.mail, r.Past.Inputs
 	tls := m.Client.TLS
-	if said, _ := in.Get(inTLS); said == "true" {
+	if value, _ := in.Get(inTLS); value == "true" {
 		tls = "TLS"
 	}
 	certificate, _ := in.Get(inCert)
@@ -349,11 +349,11 @@ func (r *Replayer) playMail(s *session, from string, opts *gosmtp.MailOptions) N
 // playTransaction replays the recipients and the content, and returns the outcome of the transaction.
 func (r *Replayer) playTransaction(s *session, out *Replayed) Named {
 	t := s.tx
-	t.recorded.before = int(r.intInput(inTaken))
+	t.recorded.before = int(r.intInput(inAccepted))
 	for i := range out.Named {
 		n, known := &out.Named[i], len(t.envelope.Recipients)
 		end := tooManyOutcome()
-		if t.recorded.before+len(t.recorded.named) < s.port.wire.Load().MaxRecipients {
+		if t.recorded.before+len(t.recorded.givenRecipients) < s.port.wire.Load().MaxRecipients {
 			end = r.outcome(s, s.Rcpt(n.Address, &gosmtp.RcptOptions{OriginalRecipientType: originType, OriginalRecipient: strconv.Itoa(i)}))
 		}
 		if end.Do == "" {
@@ -381,26 +381,26 @@ func (r *Replayer) playTransaction(s *session, out *Replayed) Named {
 
 // outcome converts the result of a session method to a replay outcome.
 func (r *Replayer) outcome(s *session, err error) Named {
-	rule := s.state.refusedBy
-	s.state.refusedBy = ""
+	rule := s.state.rejectedBy
+	s.state.rejectedBy = ""
 	if err == nil {
 		return acceptedOutcome()
 	}
 	if err == errDiscarded {
 		return Named{Decision: policy.Decision{Do: policy.Discard, Rule: s.tx.lastRule()}}
 	}
-	told, ok := errors.AsType[*gosmtp.SMTPError](err)
+	reply, ok := errors.AsType[*gosmtp.SMTPError](err)
 	if !ok {
-		told = policyFailed.reply()
+		reply = policyFailed.reply()
 	}
-	if told == policyFailed.reply() && r.Past.Missed != "" {
+	if reply == policyFailed.reply() && r.Past.Missed != "" {
 		return Named{Unknown: r.Past.Missed}
 	}
-	d := policy.Decision{Do: policy.Reject, Rule: rule, Reply: fromSMTPError(told)}
-	if told.Code < 500 {
+	d := policy.Decision{Do: policy.Reject, Rule: rule, Reply: fromSMTPError(reply)}
+	if reply.Code < 500 {
 		d.Do = policy.Defer
 	}
-	if told == policyFailed.reply() && s.state.failure != nil {
+	if reply == policyFailed.reply() && s.state.failure != nil {
 		d.Reply.Text = s.state.failure.Error()
 	}
 	return Named{Decision: d}

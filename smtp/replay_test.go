@@ -26,18 +26,18 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 		}
 		return smtp.ContentRules{{Name: "tried", If: c, Do: policy.Reject, Skip: true}}
 	}
-	asked := 0
-	look := &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) {
-		asked++
+	queried := 0
+	scanner := &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) {
+		queried++
 		return filter.Finding{Score: 4.5, Found: "a&b=c %"}, nil
 	}}
 	var live smtp.Options
-	refusals := make(chan smtp.Refusal, 1)
+	rejections := make(chan smtp.Refusal, 1)
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Looks = smtp.Looks{Filters: filter.Chain{{Name: "look", Filter: look}}, Kept: []string{policy.Authors, "x-absent", "x-team"}}
+		o.Policy.Looks = smtp.Looks{Filters: filter.Chain{{Name: "look", Filter: scanner}}, Kept: []string{policy.Authors, "x-absent", "x-team"}}
 		o.Policy.Content = refusing(`dnsbl("bl.example", client.ip) == "" || size(parts) > 5 || message.size > 500`)
-		o.Policy.Sources.Listed = func(context.Context, string, string) (string, error) { asked++; return "listed\n", nil }
-		o.Refused = func(r smtp.Refusal) { refusals <- r }
+		o.Policy.Sources.Listed = func(context.Context, string, string) (string, error) { queried++; return "listed\n", nil }
+		o.Refused = func(r smtp.Refusal) { rejections <- r }
 		live = *o
 	})
 	const content = "From: Eve <eve@example.net>\r\nX-Team: north\r\nX-Team: south\r\nX-Other: yes\r\nContent-Type: text/plain; name=a.exe\r\n\r\nx\r\n"
@@ -46,22 +46,22 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 	c.command("EHLO x", "250")
 	a := h.accepted(idOf(t, c.sendTo(content, "250", "b")))
 	c.sendTo(content+strings.Repeat("x\r\n", 200), "550", "b")
-	r := <-refusals
-	taken := smtp.Recorded{Client: a.Client, Stage: "data", From: "a@example.net", To: []string{"b@example.org"}, Inputs: policy.Inputs(a.Inputs)}
-	refused, whole := smtp.Recorded{Client: r.Client, Stage: r.Stage, From: r.From, To: r.To, Inputs: r.Inputs}, taken
+	r := <-rejections
+	accepted := smtp.Recorded{Client: a.Client, Stage: "data", From: "a@example.net", To: []string{"b@example.org"}, Inputs: policy.Inputs(a.Inputs)}
+	refused, whole := smtp.Recorded{Client: r.Client, Stage: r.Stage, From: r.From, To: r.To, Inputs: r.Inputs}, accepted
 	whole.Content = func(int64) (io.Reader, error) { return strings.NewReader(content), nil }
-	asked = 0
+	queried = 0
 	for _, x := range []struct {
 		mail       *smtp.Recorded
 		expr, want string
 	}{
-		{&taken, `dnsbl("bl.example", client.ip) == "listed\n"`, "reject"}, {&taken, `dnsbl("other.example", client.ip) != ""`, `dnsbl("other.example")`},
-		{&taken, `filters.look.score > 4 && filters.look.found == "a&b=c %"`, "reject"}, {&taken, `filters.look.score > 5`, "accept"},
-		{&taken, `header["X-Team"] == "north, south" && !("X-Absent" in header) && from == "eve@example.net"`, "reject"},
-		{&taken, `parts.exists(p, p.extension == "exe")`, "reject"}, {&taken, fmt.Sprint("message.size == ", len(content)), "reject"},
-		{&taken, `header["X-Other"] == "yes"`, `header["x-other"]`}, {&taken, `header["X-Other"] == "yes" && sender.local == "z"`, "accept"},
-		{&taken, `header.exists(name, name == "x-other")`, "the complete header"}, {&taken, `spf.result == "fail"`, "spf.result"},
-		{&taken, `client.name == ""`, "reject"}, // the name was resolved for the filters
+		{&accepted, `dnsbl("bl.example", client.ip) == "listed\n"`, "reject"}, {&accepted, `dnsbl("other.example", client.ip) != ""`, `dnsbl("other.example")`},
+		{&accepted, `filters.look.score > 4 && filters.look.found == "a&b=c %"`, "reject"}, {&accepted, `filters.look.score > 5`, "accept"},
+		{&accepted, `header["X-Team"] == "north, south" && !("X-Absent" in header) && from == "eve@example.net"`, "reject"},
+		{&accepted, `parts.exists(p, p.extension == "exe")`, "reject"}, {&accepted, fmt.Sprint("message.size == ", len(content)), "reject"},
+		{&accepted, `header["X-Other"] == "yes"`, `header["x-other"]`}, {&accepted, `header["X-Other"] == "yes" && sender.local == "z"`, "accept"},
+		{&accepted, `header.exists(name, name == "x-other")`, "the complete header"}, {&accepted, `spf.result == "fail"`, "spf.result"},
+		{&accepted, `client.name == ""`, "reject"}, // the name was resolved for the filters
 		{&whole, `header["X-Other"] == "yes" && header.exists(name, name == "x-other")`, "reject"},
 		{&refused, `message.size > 500`, "reject"}, {&refused, `message.size > 5000`, "accept"},
 	} {
@@ -72,8 +72,8 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 			t.Fatal(err)
 		}
 		n := replayer.Play(t.Context(), x.mail).Named[0]
-		if got := string(n.Do) + n.Unknown; got != x.want || asked > 0 {
-			t.Errorf("%s: %+v, want %s; %d questions", x.expr, n, x.want, asked)
+		if got := string(n.Do) + n.Unknown; got != x.want || queried > 0 {
+			t.Errorf("%s: %+v, want %s; %d questions", x.expr, n, x.want, queried)
 		}
 	}
 }

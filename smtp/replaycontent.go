@@ -44,11 +44,11 @@ func parseReply(text string) mail.Reply {
 
 // playContent replays the steps of Data and prepareSubmission in the same order.
 func (r *Replayer) playContent(s *session, out *Replayed) Named {
-	t, most := s.tx, s.port.wire.Load().MaxMessage
+	t, limit := s.tx, s.port.wire.Load().MaxMessage
 	_, whole := r.Past.Inputs.Get(inSize)
 	t.size = r.intInput(inSize)
 	switch {
-	case t.size > most, r.intInput(inOver) >= most:
+	case t.size > limit, r.intInput(inExceeded) >= limit:
 		return tooLargeOutcome()
 	case !whole:
 		return Named{Unknown: "the content, which was not received completely"}
@@ -81,19 +81,19 @@ func (r *Replayer) playContent(s *session, out *Replayed) Named {
 }
 
 // markDiscarded marks the accepted recipients that content rules dropped.
-func (p *Replayed) markDiscarded(t *transaction) {
-	if t.policy.Content == nil || t.recorded.gone == "" {
+func (r *Replayed) markDiscarded(t *transaction) {
+	if t.policy.Content == nil || t.recorded.lastRemovingRule == "" {
 		return
 	}
-	left := make([]bool, len(p.Named))
+	left := make([]bool, len(r.Named))
 	for i := range t.envelope.Recipients {
 		if n := Origin(&t.envelope.Recipients[i]); n >= 0 {
 			left[n] = true
 		}
 	}
-	for i := range p.Named {
-		if n := &p.Named[i]; n.Do == policy.Accept && !left[i] {
-			n.Do, n.Rule = policy.Discard, t.recorded.gone
+	for i := range r.Named {
+		if n := &r.Named[i]; n.Do == policy.Accept && !left[i] {
+			n.Do, n.Rule = policy.Discard, t.recorded.lastRemovingRule
 		}
 	}
 }
@@ -124,7 +124,7 @@ func (r *Replayer) addHeaderFacts(f *policy.Facts) {
 		return fields.Texts(h.Bytes()), err
 	})
 	f.Field = func(name string) (string, bool, error) {
-		if text, kept := r.Past.Inputs.Get(inField + name); kept {
+		if text, stored := r.Past.Inputs.Get(inField + name); stored {
 			return strings.TrimPrefix(text, ":"), text != "", nil
 		}
 		if subject := r.mail.Subject; name == "subject" && isVerbatimSubject(subject) {
@@ -134,31 +134,31 @@ func (r *Replayer) addHeaderFacts(f *policy.Facts) {
 			return "", false, r.Past.Miss("header[" + strconv.Quote(name) + "]")
 		}
 		all, err := f.Header()
-		text, there := all[name]
-		return text, there, err
+		text, present := all[name]
+		return text, present, err
 	}
 }
 
 // isVerbatimSubject reports whether a recorded subject is certainly what rules saw: not truncated, decoded or
 // unfolded. A subject that was decoded because of its length has more than 60 bytes.
 func isVerbatimSubject(subject string) bool {
-	const surelyWhole = 60
-	return subject != "" && len(subject) <= surelyWhole && !hasEightBit([]byte(subject)) && !strings.Contains(subject, "\t") && !strings.Contains(subject, "  ")
+	const minCompleteLen = 60
+	return subject != "" && len(subject) <= minCompleteLen && !hasEightBit([]byte(subject)) && !strings.Contains(subject, "\t") && !strings.Contains(subject, "  ")
 }
 
 // openContent returns the content as the client sent it. If it is gone, what is reported as missing.
-func (r *Replayer) openContent(what string) (io.Reader, error) {
+func (r *Replayer) openContent(purpose string) (io.Reader, error) {
 	if r.mail.Content != nil {
 		if content, err := r.mail.Content(r.intInput(inSize)); err == nil {
 			return content, nil
 		}
 	}
-	return nil, r.Past.Miss(what)
+	return nil, r.Past.Miss(purpose)
 }
 
 // readHeader parses the header of the stored content. If it is gone, what is reported as missing.
-func (r *Replayer) readHeader(what string) (fields.Header, error) {
-	content, err := r.openContent(what)
+func (r *Replayer) readHeader(purpose string) (fields.Header, error) {
+	content, err := r.openContent(purpose)
 	if err != nil {
 		return nil, err
 	}
@@ -167,11 +167,11 @@ func (r *Replayer) readHeader(what string) (fields.Header, error) {
 
 // fromHeader returns a header that contains at least the recorded From fields.
 func (r *Replayer) fromHeader() (fields.Header, error) {
-	text, kept := r.Past.Inputs.Get(inAuthors)
-	if _, isSender := r.Past.Inputs.Get(inAuthor); !kept && isSender {
+	text, stored := r.Past.Inputs.Get(inAuthors)
+	if _, isSender := r.Past.Inputs.Get(inAuthor); !stored && isSender {
 		return fields.Header{fields.Exact("From", "<"+r.mail.Sender()+">")}, nil
 	}
-	if !kept {
+	if !stored {
 		return r.readHeader("from")
 	}
 	h, err := fields.Read(bufio.NewReaderSize(strings.NewReader(text), len(text)+1), maxHeaderBytes)
@@ -193,14 +193,14 @@ func (r *Replayer) OutboundHeader() (h fields.Header, complete bool, err error) 
 // matchingFilters returns the filters that would receive the mail.
 func (r *Replayer) matchingFilters(s *session) (chain filter.Chain, err error) {
 	for _, f := range r.looks.Filters {
-		holds := false
-		for i := 0; !holds && i < len(s.tx.envelope.Recipients); i++ {
-			holds, err = f.If.Eval(s.facts(s.tx.envelope.Recipients[i].Address))
-			if err != nil && (!f.Skip || policy.NotKept(err)) {
+		isHeld := false
+		for i := 0; !isHeld && i < len(s.tx.envelope.Recipients); i++ {
+			isHeld, err = f.If.Eval(s.facts(s.tx.envelope.Recipients[i].Address))
+			if err != nil && (!f.FailOpen || policy.IsNotRecorded(err)) {
 				return nil, err
 			}
 		}
-		if holds && (f.Most == 0 || s.tx.size <= f.Most) {
+		if isHeld && (f.MaxSize == 0 || s.tx.size <= f.MaxSize) {
 			chain = append(chain, f)
 		}
 	}
@@ -213,19 +213,19 @@ func (r *Replayer) playFilters(s *session, m *Mail) error {
 	if err != nil {
 		return s.stageFailure(stageFilters, err)
 	}
-	said, _ := r.Past.Inputs.Get(inVerdict)
-	verdict := strings.SplitN(said, "\n", 3)
+	value, _ := r.Past.Inputs.Get(inVerdict)
+	verdict := strings.SplitN(value, "\n", 3)
 	for _, f := range chain {
-		text, kept := r.Past.Inputs.Get(inFilter + f.Name)
-		if !kept || f.Filter == nil {
+		text, stored := r.Past.Inputs.Get(inFilter + f.Name)
+		if !stored || f.Filter == nil {
 			return s.stageFailure(stageFilters, r.Past.Miss("the result of filter "+f.Name))
 		}
 		score, found, _ := strings.Cut(text, " ")
 		n, _ := strconv.ParseFloat(score, 64) // we formatted it
 		if m.Facts.Content.Filters == nil {
-			m.Facts.Content.Filters = map[string]policy.Found{}
+			m.Facts.Content.Filters = map[string]policy.FilterResult{}
 		}
-		m.Facts.Content.Filters[f.Name] = policy.Found{Score: n, Found: found}
+		m.Facts.Content.Filters[f.Name] = policy.FilterResult{Score: n, Found: found}
 		if len(verdict) == 3 && verdict[0] == f.Name {
 			return r.applyFilterVerdict(s, &policy.Decision{Rule: f.Name, Do: policy.Verdict(verdict[1]), Reply: parseReply(verdict[2])})
 		}
@@ -248,7 +248,7 @@ func (r *Replayer) applyFilterVerdict(s *session, d *policy.Decision) error {
 		s.tx.addRule(d.Rule)
 		return errDiscarded
 	case policy.Hold:
-		s.tx.treated.List = append(s.tx.treated.List, event.Treatment{Rule: d.Rule, Hold: true})
+		s.tx.actions.List = append(s.tx.actions.List, event.Treatment{Rule: d.Rule, Hold: true})
 	}
 	return nil
 }
@@ -259,7 +259,7 @@ func (r *Replayer) routerFacts(s *session) *policy.Facts {
 	f.Fields = policy.Fields{Name: s.clientName}
 	r.addHeaderFacts(f)
 	if f.Size = r.mail.Stored; f.Size == 0 { // rejected mail has no stored size
-		f.Size = max(s.tx.size, s.tx.announced)
+		f.Size = max(s.tx.size, s.tx.declaredSize)
 	}
 	return f
 }

@@ -31,11 +31,11 @@ type recipientKey struct {
 
 // isDuplicateRecipient reports whether rewriting has made r equal to an earlier recipient, and remembers r if
 // not. As in Exim, the message is delivered there once, unless the NOTIFY settings differ.
-func (t *transaction) isDuplicateRecipient(r *mail.Recipient, given mail.Address) bool {
+func (t *transaction) isDuplicateRecipient(r *mail.Recipient, original mail.Address) bool {
 	if !t.policy.Rewrites.In(rewrite.SMTP | rewrite.EnvelopeTo) {
 		return false
 	}
-	key, changed := recipientKey{r.Address, r.Notify}, r.Address != given
+	key, changed := recipientKey{r.Address, r.Notify}, r.Address != original
 	before, known := t.named[key]
 	if known && (before || changed) {
 		return true
@@ -56,7 +56,7 @@ func (s *session) rewriteAddress(a mail.Address, in rewrite.Place) (mail.Address
 	}
 	steps, err := t.policy.Rewrites.Rewrite(s.facts(mail.Address{}), a, in, t.envelope.UTF8)
 	if err != nil {
-		s.server.o.Log.Error("failed to rewrite an address", "client", s.client.IP, "from", t.given.String(), "error", err)
+		s.server.o.Log.Error("failed to rewrite an address", "client", s.client.IP, "from", t.originalSender.String(), "error", err)
 		s.server.metrics.Refused(s.conn.Context(), "policy_error")
 		return a, policyFailed.reply()
 	}

@@ -33,39 +33,39 @@ func newSenderAuth(c *authresults.Checker, ip netip.Addr, helo string, sender ma
 }
 
 // SPF returns the SPF result, checking it on first use.
-func (m *senderAuth) SPF(ctx context.Context) string {
-	if m.spf == nil {
-		spf := m.checker.SPF(ctx, m.ip, m.helo, m.sender)
-		m.spf = &spf
+func (a *senderAuth) SPF(ctx context.Context) string {
+	if a.spf == nil {
+		spf := a.checker.SPF(ctx, a.ip, a.helo, a.sender)
+		a.spf = &spf
 	}
-	return m.spf.Result
+	return a.spf.Result
 }
 
 // Arrived supplies the received message. open must return it unedited.
-func (m *senderAuth) Arrived(ctx context.Context, open func() (io.Reader, error)) {
-	m.ctx, m.open = ctx, open
+func (a *senderAuth) Arrived(ctx context.Context, open func() (io.Reader, error)) {
+	a.ctx, a.open = ctx, open
 }
 
 // Asked reports whether Results has been computed.
-func (m *senderAuth) Asked() bool { return m.results != nil }
+func (a *senderAuth) Asked() bool { return a.results != nil }
 
 // Results returns all authentication results, computing them on first use. Arrived must have been called.
-func (m *senderAuth) Results() (*authresults.Results, error) {
-	if m.results != nil || m.err != nil {
-		return m.results, m.err
+func (a *senderAuth) Results() (*authresults.Results, error) {
+	if a.results != nil || a.err != nil {
+		return a.results, a.err
 	}
-	m.SPF(m.ctx)
-	content, err := m.open()
+	a.SPF(a.ctx)
+	content, err := a.open()
 	if err == nil {
-		m.results, err = m.checker.Message(m.ctx, content, *m.spf)
+		a.results, err = a.checker.Message(a.ctx, content, *a.spf)
 	}
-	m.err = err
-	return m.results, err
+	a.err = err
+	return a.results, err
 }
 
 // Domains returns the domains with a valid DKIM signature (dkim.domains).
-func (m *senderAuth) Domains() ([]string, error) {
-	r, err := m.Results()
+func (a *senderAuth) Domains() ([]string, error) {
+	r, err := a.Results()
 	if err != nil {
 		return nil, err
 	}
@@ -73,8 +73,8 @@ func (m *senderAuth) Domains() ([]string, error) {
 }
 
 // DMARC returns the DMARC result (dmarc.result).
-func (m *senderAuth) DMARC() (string, error) {
-	r, err := m.Results()
+func (a *senderAuth) DMARC() (string, error) {
+	r, err := a.Results()
 	if err != nil {
 		return "", err
 	}
@@ -82,8 +82,8 @@ func (m *senderAuth) DMARC() (string, error) {
 }
 
 // Wanted returns the policy of the author's domain for failing mail (dmarc.policy).
-func (m *senderAuth) Wanted() (string, error) {
-	r, err := m.Results()
+func (a *senderAuth) Wanted() (string, error) {
+	r, err := a.Results()
 	if err != nil {
 		return "", err
 	}

@@ -187,12 +187,12 @@ var (
 	errDraining    = errors.New("this server is shutting down, try another server")
 	errConnections = errors.New("too many connections, try again later")
 	errPerClient   = errors.New("too many connections from your address")
-	errPressed     = errors.New("insufficient memory, try again later")
-	errCrowded     = errors.New("server is too busy, try again later")
+	errLowMemory   = errors.New("insufficient memory, try again later")
+	errOverloaded  = errors.New("server is too busy, try again later")
 )
 
 // results maps those errors to metric labels.
-var results = map[error]string{errDraining: "draining", errConnections: "connections", errPerClient: "per_client", errPressed: "memory", errCrowded: "files"}
+var results = map[error]string{errDraining: "draining", errConnections: "connections", errPerClient: "per_client", errLowMemory: "memory", errOverloaded: "files"}
 
 // resultLabel returns the metric label for a rejected connection. Unlisted errors come from the PROXY header.
 func resultLabel(err error) string { return cmp.Or(results[err], "proxy") }
@@ -200,21 +200,21 @@ func resultLabel(err error) string { return cmp.Or(results[err], "proxy") }
 // acquireSlot counts a new connection against the global limit. If it succeeds, releaseSlot must follow.
 // In-process connections (conn is nil) have extra slots, so that socket clients cannot lock them out.
 func (s *Server) acquireSlot(conn net.Conn) error {
-	most := s.limits.Load().Connections
+	limit := s.limits.Load().Connections
 	if conn == nil {
-		most += max(most/4, 1)
+		limit += max(limit/4, 1)
 	} else if s.o.Crowded(conn) {
-		return errCrowded
+		return errOverloaded
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.draining:
 		return errDraining
-	case s.open >= most:
+	case s.open >= limit:
 		return errConnections
 	case s.o.Pressed():
-		return errPressed
+		return errLowMemory
 	}
 	s.open++
 	return nil
@@ -230,13 +230,13 @@ func (s *Server) releaseSlot() {
 }
 
 // registerClient counts a connection against its client's limit. If it succeeds, unregisterClient must follow.
-func (s *Server) registerClient(c *wire.Conn, client caller.Caller, most int) error {
+func (s *Server) registerClient(c *wire.Conn, client caller.Caller, limit int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.draining {
 		return errDraining
 	}
-	if s.clients[client] >= most {
+	if s.clients[client] >= limit {
 		return errPerClient
 	}
 	s.clients[client]++

@@ -367,14 +367,14 @@ func TestConnectionLimits(t *testing.T) {
 	c.expectReply("421 4.7.0 too many connections from your address")
 	c.expectClose()
 	// The slot of a rejected client is freed when its goroutine ends.
-	heard := ""
+	received := ""
 	for range 1000 {
-		if heard = from("2001:db8:0:1::1").line(); strings.HasPrefix(heard, "220") {
+		if received = from("2001:db8:0:1::1").line(); strings.HasPrefix(received, "220") {
 			break
 		}
 	}
-	if !strings.HasPrefix(heard, "220") {
-		t.Fatalf("heard %q, want 220", heard)
+	if !strings.HasPrefix(received, "220") {
+		t.Fatalf("heard %q, want 220", received)
 	}
 	c = from("2001:db8:0:2::1")
 	c.expectReply("421 4.7.0 too many connections, try again later")
@@ -404,11 +404,11 @@ func TestConnectionRejectionIsSentOverTLS(t *testing.T) {
 	c = secured()
 	c.expectReply("421 4.7.0 too many connections, try again later")
 	c.expectClose()
-	began := time.Now()
-	silent := h.dial()
-	silent.expectClose()
-	if took := time.Since(began); took < 2*time.Second {
-		t.Errorf("disconnected after %v, want at least 2s", took)
+	start := time.Now()
+	unresponsive := h.dial()
+	unresponsive.expectClose()
+	if elapsed := time.Since(start); elapsed < 2*time.Second {
+		t.Errorf("disconnected after %v, want at least 2s", elapsed)
 	}
 	first.command("QUIT", "221")
 }
@@ -427,27 +427,27 @@ func TestMemoryPressureRejectsConnections(t *testing.T) {
 	c.command("MAIL FROM:<a@example.net>", "250")
 	c.command("RCPT TO:<b@example.org>", "250")
 	c.command("DATA", "354")
-	began := time.Now()
+	start := time.Now()
 	c.write("x\r\n.\r\n")
 	c.expectReply("250 2.0.0 Ok: queued as")
-	if took := time.Since(began); took < 250*time.Millisecond {
-		t.Errorf("the content was accepted within %v, want at least 250ms", took)
+	if elapsed := time.Since(start); elapsed < 250*time.Millisecond {
+		t.Errorf("the content was accepted within %v, want at least 250ms", elapsed)
 	}
 	pressed.Store(false)
 	h.dial().expectReply("220")
 }
 
 func TestDescriptorShortageRejectsConnections(t *testing.T) {
-	var crowded atomic.Bool
-	h := open(t, func(o *smtp.Options) { o.Crowded = func(net.Conn) bool { return crowded.Load() } })
+	var overloaded atomic.Bool
+	h := open(t, func(o *smtp.Options) { o.Crowded = func(net.Conn) bool { return overloaded.Load() } })
 	c := h.dial()
 	c.expectReply("220")
-	crowded.Store(true)
+	overloaded.Store(true)
 	late := h.dial()
 	late.expectReply("421 4.3.2 server is too busy")
 	late.expectClose()
 	c.command("EHLO x", "250")
-	crowded.Store(false)
+	overloaded.Store(false)
 	h.dial().expectReply("220")
 }
 

@@ -45,16 +45,16 @@ type session struct {
 
 // transaction is one mail transaction, from MAIL on.
 type transaction struct {
-	envelope  mail.Envelope
-	announced int64     // SIZE
-	release   time.Time // HOLDFOR or HOLDUNTIL; zero means immediately
-	policy    *Policy
-	rules     []string
-	// given is the sender as the client gave it. named records whether each recipient was rewritten, to detect
+	envelope     mail.Envelope
+	declaredSize int64     // SIZE
+	release      time.Time // HOLDFOR or HOLDUNTIL; zero means immediately
+	policy       *Policy
+	rules        []string
+	// originalSender is the sender as the client gave it. named records whether each recipient was rewritten, to detect
 	// duplicates.
-	given mail.Address
-	named map[recipientKey]bool
-	began time.Time
+	originalSender mail.Address
+	named          map[recipientKey]bool
+	startedAt      time.Time
 	// pending collects the steps before trace is set. It is nil if this node records no spans.
 	pending *tracing.Pending
 	policyState
@@ -74,7 +74,7 @@ func newSession(p *port, c *wire.Conn, v *connState) *session {
 	if v.addr.IsValid() {
 		ip = v.addr.String()
 	}
-	both, cipher := tlsNames(c.TLS())
+	versionCipher, cipher := tlsNames(c.TLS())
 	return &session{
 		server: p.server,
 		port:   p,
@@ -83,7 +83,7 @@ func newSession(p *port, c *wire.Conn, v *connState) *session {
 			IP:       ip,
 			Helo:     helo,
 			Listener: p.Name,
-			TLS:      both,
+			TLS:      versionCipher,
 		},
 		state:    v,
 		extended: extended,
@@ -134,19 +134,19 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 			Priority:   s.conn.Wishes().Priority,
 			DeliverBy:  s.conn.Wishes().DeliverBy,
 		},
-		given:       sender,
-		announced:   opts.Size,
-		release:     s.conn.Wishes().Release,
-		policy:      s.server.policy.Load(),
-		began:       s.server.o.Now(),
-		pending:     pending,
-		policyState: policyState{treated: rules.Treated{List: s.state.treatments()}},
+		originalSender: sender,
+		declaredSize:   opts.Size,
+		release:        s.conn.Wishes().Release,
+		policy:         s.server.policy.Load(),
+		startedAt:      s.server.o.Now(),
+		pending:        pending,
+		policyState:    policyState{actions: rules.Treated{List: s.state.treatments()}},
 	}
 	if s.conn.Wishes().QueueOnly {
 		s.tx.rules = []string{event.QueueOnly}
 	}
 	s.tx.senderAuth = newSenderAuth(s.tx.policy.Looks.Vouch, s.state.addr, s.client.Helo, sender)
-	s.tx.inquiry = s.newInquiry(s.tx.policy)
+	s.tx.lookups = s.newInquiry(s.tx.policy)
 	if err = s.checkLoginValid(); err == nil {
 		err = s.authorizeSender(sender)
 	}
@@ -201,7 +201,7 @@ func (s *session) admitRecipient(address mail.Address, opts *gosmtp.RcptOptions)
 	}
 	s.tx.addRule(d.Rule)
 	recorded := &s.tx.recorded
-	recorded.named, recorded.rule, recorded.discarded = append(recorded.named, address), d.Rule, d.Do == policy.Discard
+	recorded.givenRecipients, recorded.rule, recorded.discarded = append(recorded.givenRecipients, address), d.Rule, d.Do == policy.Discard
 	if d.Do == policy.Discard {
 		s.logDiscardedRecipient(recipient.Address, d.Rule)
 		return nil
@@ -243,7 +243,7 @@ func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
 		return d, err
 	}
 	if to != r.Address {
-		s.tx.returned = cmp.Or(s.tx.returned, s.tx.policy.Returns.Message(r.Address, s.server.o.Now()))
+		s.tx.returnPathID = cmp.Or(s.tx.returnPathID, s.tx.policy.Returns.Message(r.Address, s.server.o.Now()))
 		*r, facts.Rcpt = r.Instead(to), to
 	}
 	if !accepted {
@@ -283,14 +283,14 @@ func (s *session) facts(rcpt mail.Address) *policy.Facts {
 	f := &policy.Facts{
 		ClientIP:   s.state.addr,
 		ClientName: s.client.Name,
-		Fields:     policy.Fields{Name: s.clientName, Certificate: s.certificate, Logins: s.logins, Vars: s.state.vars, Inquiry: s.tx.inquiry, Connection: s.connectionInfo},
+		Fields:     policy.Fields{Name: s.clientName, Certificate: s.certificate, Logins: s.logins, Vars: s.state.vars, Queries: s.tx.lookups, Connection: s.connectionInfo},
 		Helo:       s.client.Helo,
 		Login:      s.client.Login,
 		TLS:        s.client.TLS != "",
 		Listener:   s.client.Listener,
 		Sender:     s.tx.envelope.From,
 		Rcpt:       rcpt,
-		Size:       s.tx.announced,
+		Size:       s.tx.declaredSize,
 		Recipients: s.tx.recorded.before + len(s.tx.envelope.Recipients),
 	}
 	f.Resubmitted = s.state.app != nil && s.state.app.Resubmitted
@@ -318,8 +318,8 @@ func (s *session) Reset() {
 	if t.trace == nil {
 		s.startTrace(t, nil, time.Time{})
 	}
-	took := s.server.o.Now().Sub(t.began)
-	s.server.metrics.Transaction(t.trace.ctx, took, t.accepted, t.size)
+	elapsed := s.server.o.Now().Sub(t.startedAt)
+	s.server.metrics.Transaction(t.trace.ctx, elapsed, t.accepted, t.size)
 	t.trace.end()
 }
 

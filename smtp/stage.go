@@ -36,15 +36,15 @@ type Mail struct {
 	upload Upload
 	// ctx ends when the decision about the content is no longer needed.
 	ctx context.Context
-	// changed holds the header edits so far, and header caches the edited header.
-	changed []mail.HeaderEdit
-	header  fields.Header
-	// treatments holds the per-recipient actions of earlier rules.
-	treatments []event.Treatment
-	// visit is the connection state. It is set only for the connect stage.
-	visit *connState
+	// edits holds the header edits so far, and header caches the edited header.
+	edits  []mail.HeaderEdit
+	header fields.Header
+	// actions holds the per-recipient actions of earlier rules.
+	actions []event.Treatment
+	// conn is the connection state. It is set only for the connect stage.
+	conn *connState
 	// explain, if not nil, receives the result of each rule.
-	told func(rules.Step)
+	explain func(rules.Step)
 }
 
 // Decision is the result of a stage. With the zero Decision, a client is greeted, a recipient is rejected and
@@ -71,8 +71,8 @@ type Decision struct {
 
 // AtEnd registers f to be called when the connection closes. It has no effect outside the connect stage.
 func (m *Mail) AtEnd(f func()) {
-	if m.visit != nil {
-		m.visit.onClose = append(m.visit.onClose, f)
+	if m.conn != nil {
+		m.conn.onClose = append(m.conn.onClose, f)
 	}
 }
 
@@ -89,7 +89,7 @@ func (m *Mail) Content() (io.Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fields.Edited(&contextReader{m.ctx, content}, m.changed), nil
+	return fields.Edited(&contextReader{m.ctx, content}, m.edits), nil
 }
 
 // contextReader is a reader that fails once its context has ended.
@@ -99,11 +99,11 @@ type contextReader struct {
 }
 
 // Read implements io.Reader.
-func (a *contextReader) Read(b []byte) (int, error) {
-	if a.ctx != nil && a.ctx.Err() != nil {
-		return 0, context.Cause(a.ctx)
+func (r *contextReader) Read(b []byte) (int, error) {
+	if r.ctx != nil && r.ctx.Err() != nil {
+		return 0, context.Cause(r.ctx)
 	}
-	return a.Reader.Read(b)
+	return r.Reader.Read(b)
 }
 
 // Header returns a copy of the header of Content. A header over 1 MiB is an error, which Decide should return
@@ -122,7 +122,7 @@ func (m *Mail) Header() (fields.Header, error) {
 }
 
 // setEdits replaces the header edits and clears the cached header.
-func (m *Mail) setEdits(edits []mail.HeaderEdit) { m.changed, m.header = edits, nil }
+func (m *Mail) setEdits(edits []mail.HeaderEdit) { m.edits, m.header = edits, nil }
 
 // Rules is a Stage made of configured rules. The first verdict decides. Rules block only on lookups, which
 // have their own timeouts.
@@ -130,7 +130,7 @@ type Rules []rules.Rule
 
 // Decide implements Stage.
 func (r Rules) Decide(_ context.Context, m *Mail) (Decision, error) {
-	o, err := rules.Decide(r, m.Facts, m.told)
+	o, err := rules.Decide(r, m.Facts, m.explain)
 	return Decision{Decision: o.Decision, IfTaken: o.IfTaken, IfRefused: o.IfRefused, Said: o.Said, Vars: o.Vars, Delay: o.Delay, Notes: o.Notes}, err
 }
 
@@ -139,7 +139,7 @@ type ContentRules []rules.Rule
 
 // Decide implements Stage.
 func (r ContentRules) Decide(ctx context.Context, m *Mail) (Decision, error) {
-	j, err := rules.Judge(ctx, r, m.Facts, rules.Letter{Recipients: m.Envelope.Recipients, Treatments: m.treatments}, m.told)
+	j, err := rules.Judge(ctx, r, m.Facts, rules.Letter{Recipients: m.Envelope.Recipients, Treatments: m.actions}, m.explain)
 	return Decision{Decision: j.Decision, Delay: j.Delay, Notes: j.Notes, Judged: &j}, err
 }
 

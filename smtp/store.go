@@ -24,8 +24,8 @@ type Store interface {
 type queueStore struct{ *queue.Queue }
 
 // Begin implements Store.
-func (r queueStore) Begin(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (Upload, error) {
-	u, err := r.BeginOnce(ctx, f, received)
+func (s queueStore) Begin(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (Upload, error) {
+	u, err := s.BeginOnce(ctx, f, received)
 	if err != nil {
 		return nil, err
 	}

@@ -80,8 +80,8 @@ func (s *session) computeSubmissionEdits(h fields.Header) error {
 
 // completeHeaderEarly computes the submission edits if head contains the whole header. Priority rules and
 // streaming filters need them while the content is still arriving.
-func (s *session) completeHeaderEarly(t *transaction, head []byte, over bool) error {
-	if s.submission == nil || !over {
+func (s *session) completeHeaderEarly(t *transaction, head []byte, headerComplete bool) error {
+	if s.submission == nil || !headerComplete {
 		return nil
 	}
 	h, err := fields.Read(bufio.NewReader(bytes.NewReader(head)), maxHeaderBytes)
@@ -106,7 +106,7 @@ func (t *transaction) withCompletedHeader(head []byte) []byte {
 
 // submissionOrigin returns the sender, time and a random ID with which missing headers are filled in.
 func (s *session) submissionOrigin() submission.Origin {
-	return submission.Origin{From: s.tx.given, ID: strings.ToLower(rand.Text()), At: s.server.o.Now(), UTF8: s.tx.envelope.UTF8}
+	return submission.Origin{From: s.tx.originalSender, ID: strings.ToLower(rand.Text()), At: s.server.o.Now(), UTF8: s.tx.envelope.UTF8}
 }
 
 // unedited returns a copy of m with the header as the client sent it.

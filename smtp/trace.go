@@ -56,8 +56,8 @@ func (s *session) decideTraced(ctx context.Context, name string, stage Stage, m 
 	}
 	ctx, span := tracing.Start(ctx, spanName)
 	if span.IsRecording() {
-		before := s.tx.inquiry.Within(ctx)
-		defer s.tx.inquiry.Within(before)
+		before := s.tx.lookups.SetContext(ctx)
+		defer s.tx.lookups.SetContext(before)
 	}
 	d, err := s.decideWithTimeout(ctx, stage, m)
 	return d, span, err
@@ -91,7 +91,7 @@ func (s *session) startTrace(t *transaction, header propagation.TextMapCarrier, 
 		ctx = trace.ContextWithSpanContext(ctx, parent)
 	}
 	ctx, span := s.server.o.Tracer.Start(ctx, "smtp.transaction",
-		trace.WithTimestamp(t.pending.Began()), trace.WithSpanKind(trace.SpanKindServer))
+		trace.WithTimestamp(t.pending.StartTime()), trace.WithSpanKind(trace.SpanKindServer))
 	t.trace = &transactionSpan{ctx: ctx, span: span}
 	t.pending.Resolve(span)
 	if !span.IsRecording() {

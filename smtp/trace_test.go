@@ -53,12 +53,12 @@ func (brokenScanner) Finish(context.Context) (filter.Finding, error) {
 func TestLookupsAndFiltersAreInTheClientsTrace(t *testing.T) {
 	h, c, finish := dialTraced(t, func(o *smtp.Options) {
 		o.Policy = testPolicy(t, `dns.takes_mail(sender.domain)`)
-		o.Policy.Sources.TakesMail = func(ctx context.Context, _ string) (bool, error) {
+		o.Policy.Sources.AcceptsMail = func(ctx context.Context, _ string) (bool, error) {
 			_, span := tracing.Start(ctx, "dns")
 			span.End()
 			return true, nil
 		}
-		o.Policy.Looks.Filters = filter.Chain{{Name: "scanner", Skip: true, Filter: brokenScanner{io.Discard}}}
+		o.Policy.Looks.Filters = filter.Chain{{Name: "scanner", FailOpen: true, Filter: brokenScanner{io.Discard}}}
 	})
 	id := c.send("traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01\r\nTracestate: a=1,\r\n b=2\r\n\r\nx\r\n")
 	spans := finish()

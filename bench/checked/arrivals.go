@@ -7,39 +7,39 @@ import (
 	"sync"
 )
 
-// milterField is the header that the milter adds.
-const milterField = "X-Bench-Milter"
+// milterHeader is the header that the milter adds.
+const milterHeader = "X-Bench-Milter"
 
-// requiredMarks returns the strings that appear in the header of a checked and signed message.
-func (s *Site) requiredMarks() []string {
-	return []string{"d=" + s.Domain, "dkim=pass", "dmarc=pass", "spf=pass", milterField + ":"}
+// requiredStrings returns the strings that appear in the header of a checked and signed message.
+func (s *Site) requiredStrings() []string {
+	return []string{"d=" + s.Domain, "dkim=pass", "dmarc=pass", "spf=pass", milterHeader + ":"}
 }
 
 // arrivals summarizes the messages that reached the next hop.
 type arrivals struct {
 	mu sync.Mutex
-	// all counts the messages. without counts those that lack a required string, by string.
-	all     int
-	without map[string]int
+	// total counts the messages. missing counts those that lack a required string, by string.
+	total   int
+	missing map[string]int
 	example string
 }
 
 // Look records which required strings a delivered message's header lacks. It is meant for sink.Options.Header.
 func (s *Site) Look(head []byte) {
-	var lacks []string
-	for _, mark := range s.requiredMarks() {
-		if !bytes.Contains(head, []byte(mark)) {
-			lacks = append(lacks, mark)
+	var missing []string
+	for _, required := range s.requiredStrings() {
+		if !bytes.Contains(head, []byte(required)) {
+			missing = append(missing, required)
 		}
 	}
 	s.seen.mu.Lock()
 	defer s.seen.mu.Unlock()
-	s.seen.all++
-	for _, mark := range lacks {
-		if s.seen.without == nil {
-			s.seen.without = map[string]int{}
+	s.seen.total++
+	for _, required := range missing {
+		if s.seen.missing == nil {
+			s.seen.missing = map[string]int{}
 		}
-		s.seen.without[mark]++
+		s.seen.missing[required]++
 		s.seen.example = string(head)
 	}
 }
@@ -48,14 +48,14 @@ func (s *Site) Look(head []byte) {
 func (s *Site) Verdict() error {
 	s.seen.mu.Lock()
 	defer s.seen.mu.Unlock()
-	var lacks []string
-	for _, mark := range s.requiredMarks() {
-		if n := s.seen.without[mark]; n > 0 {
-			lacks = append(lacks, fmt.Sprintf("%d without %s", n, mark))
+	var missing []string
+	for _, required := range s.requiredStrings() {
+		if n := s.seen.missing[required]; n > 0 {
+			missing = append(missing, fmt.Sprintf("%d without %s", n, required))
 		}
 	}
-	if lacks == nil {
+	if missing == nil {
 		return nil
 	}
-	return fmt.Errorf("of %d messages, these lacked a required header: %s; example:\n%s", s.seen.all, strings.Join(lacks, ", "), s.seen.example)
+	return fmt.Errorf("of %d messages, these lacked a required header: %s; example:\n%s", s.seen.total, strings.Join(missing, ", "), s.seen.example)
 }

@@ -22,21 +22,21 @@ func txtRecords(relay, author string) map[string]string {
 
 // startDNS serves the TXT records from memory over UDP and TCP, as fast as a resolver with a warm cache.
 func (s *Site) startDNS(address string, texts map[string]string) error {
-	conn, l, err := testenv.BothPorts(address)
+	conn, l, err := testenv.ListenUDPAndTCP(address)
 	if err != nil {
 		return fmt.Errorf("open the DNS server's port: %w", err)
 	}
 	s.close = append(s.close, conn.Close, l.Close)
 	s.DNS = conn.LocalAddr().String()
-	answer := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) { _ = w.WriteMsg(dnsResponse(q, texts)) }) // the client retries a lost response
-	go func() { _ = (&dns.Server{PacketConn: conn, Handler: answer}).ActivateAndServe() }()                     // until Close
-	go func() { _ = (&dns.Server{Listener: l, Handler: answer}).ActivateAndServe() }()
+	handler := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) { _ = w.WriteMsg(dnsResponse(q, texts)) }) // the client retries a lost response
+	go func() { _ = (&dns.Server{PacketConn: conn, Handler: handler}).ActivateAndServe() }()                     // until Close
+	go func() { _ = (&dns.Server{Listener: l, Handler: handler}).ActivateAndServe() }()
 	return nil
 }
 
 // dnsResponse responds to q from texts, with NXDOMAIN for unknown names.
 func dnsResponse(q *dns.Msg, texts map[string]string) *dns.Msg {
-	const remembered = 3600
+	const ttl = 3600
 	m := new(dns.Msg).SetReply(q)
 	m.RecursionAvailable = true
 	if len(q.Question) != 1 {
@@ -46,10 +46,10 @@ func dnsResponse(q *dns.Msg, texts map[string]string) *dns.Msg {
 	if o := q.IsEdns0(); o != nil {
 		m.SetEdns0(o.UDPSize(), false)
 	}
-	asked := q.Question[0]
-	text, known := texts[dns.CanonicalName(asked.Name)]
-	if known && asked.Qtype == dns.TypeTXT {
-		r := &dns.TXT{Hdr: dns.RR_Header{Name: asked.Name, Rrtype: dns.TypeTXT, Class: dns.ClassINET, Ttl: remembered}}
+	question := q.Question[0]
+	text, known := texts[dns.CanonicalName(question.Name)]
+	if known && question.Qtype == dns.TypeTXT {
+		r := &dns.TXT{Hdr: dns.RR_Header{Name: question.Name, Rrtype: dns.TypeTXT, Class: dns.ClassINET, Ttl: ttl}}
 		for ; len(text) > 255; text = text[255:] {
 			r.Txt = append(r.Txt, text[:255])
 		}
@@ -60,7 +60,7 @@ func dnsResponse(q *dns.Msg, texts map[string]string) *dns.Msg {
 	if !known {
 		m.Rcode = dns.RcodeNameError
 	}
-	m.Ns = []dns.RR{&dns.SOA{Hdr: dns.RR_Header{Name: "example.", Rrtype: dns.TypeSOA, Class: dns.ClassINET, Ttl: remembered},
-		Ns: "ns.example.", Mbox: "hostmaster.example.", Serial: 1, Refresh: remembered, Retry: remembered, Expire: remembered, Minttl: remembered}}
+	m.Ns = []dns.RR{&dns.SOA{Hdr: dns.RR_Header{Name: "example.", Rrtype: dns.TypeSOA, Class: dns.ClassINET, Ttl: ttl},
+		Ns: "ns.example.", Mbox: "hostmaster.example.", Serial: 1, Refresh: ttl, Retry: ttl, Expire: ttl, Minttl: ttl}}
 	return m
 }

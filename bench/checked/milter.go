@@ -12,8 +12,8 @@ import (
 // The milter receives the whole message, replies only at its end, and adds one header: the minimum for a
 // milter that modifies messages. It speaks libmilter protocol version 6.
 const (
-	milterVersion = 6
-	addsFields    = 1
+	milterVersion    = 6
+	actionAddHeaders = 1
 	// noReplyFlags tell the MTA to expect no reply to headers or to the commands from connect to body.
 	noReplyFlags = 1<<7 | 0xff<<12
 )
@@ -60,9 +60,9 @@ func serveMilter(c net.Conn) error {
 		case 'B':
 			size += n
 		case 'E':
-			field := "h" + milterField + "\x00" + strconv.Itoa(size) + "\x00"
-			answer := append(binary.BigEndian.AppendUint32(nil, uint32(len(field))), field...)
-			if _, err := c.Write(append(answer, 0, 0, 0, 1, 'c')); err != nil {
+			field := "h" + milterHeader + "\x00" + strconv.Itoa(size) + "\x00"
+			resp := append(binary.BigEndian.AppendUint32(nil, uint32(len(field))), field...)
+			if _, err := c.Write(append(resp, 0, 0, 0, 1, 'c')); err != nil {
 				return err
 			}
 			size = 0
@@ -87,10 +87,10 @@ func negotiate(c net.Conn, r io.Reader, n int) error {
 	if n < 12 || binary.BigEndian.Uint32(offer[8:])&noReplyFlags != noReplyFlags {
 		return fmt.Errorf("the relay requires a reply to every milter command")
 	}
-	answer := []byte{0, 0, 0, 13, 'O'}
-	for _, v := range []uint32{milterVersion, addsFields, noReplyFlags} {
-		answer = binary.BigEndian.AppendUint32(answer, v)
+	resp := []byte{0, 0, 0, 13, 'O'}
+	for _, v := range []uint32{milterVersion, actionAddHeaders, noReplyFlags} {
+		resp = binary.BigEndian.AppendUint32(resp, v)
 	}
-	_, err := c.Write(answer)
+	_, err := c.Write(resp)
 	return err
 }

@@ -160,11 +160,11 @@ type reading struct {
 }
 
 // read samples the metrics, sync counts and network traffic of all nodes.
-func (b sampler) read(ctx context.Context) (r reading, err error) {
+func (s sampler) read(ctx context.Context) (r reading, err error) {
 	var addresses []string
-	for _, n := range b.c.Nodes {
+	for _, n := range s.c.Nodes {
 		var page measure.Page
-		if b.allocations {
+		if s.allocations {
 			if page, err = freshPage(ctx, n.Metrics); err != nil {
 				return r, err
 			}
@@ -172,8 +172,8 @@ func (b sampler) read(ctx context.Context) (r reading, err error) {
 		r.pages = append(r.pages, page)
 		addresses = append(addresses, n.Cluster)
 		syncs := 0
-		if b.traced {
-			if syncs, err = countSyncs(traceFile(b.dir, n.Name)); err != nil {
+		if s.traced {
+			if syncs, err = countSyncs(traceFile(s.dir, n.Name)); err != nil {
 				return r, err
 			}
 		}
@@ -223,14 +223,14 @@ func countSyncs(path string) (int, error) {
 }
 
 // nodeCosts returns each node's usage between two readings, per message.
-func (b sampler) nodeCosts(r work.Result, c work.Cell, before, after reading) []Node {
+func (s sampler) nodeCosts(r work.Result, c work.Cell, before, after reading) []Node {
 	messages := float64(max(1, r.Accepted))
 	sent := after.traffic.Since(before.traffic)
 	var out []Node
 	for i, p := range r.Parts {
 		n := Node{Name: p.Name, CPU: p.CPU, Written: p.Written, Memory: p.Memory}
 		n.Syncs = float64(after.syncs[i]-before.syncs[i]) / messages
-		for _, pid := range b.c.Groups()[i].PIDs() {
+		for _, pid := range s.c.Groups()[i].PIDs() {
 			n.Sent += float64(sent[pid]) / messages / float64(c.Size)
 		}
 		n.Allocations = (after.pages[i][allocations] - before.pages[i][allocations]) / messages

@@ -103,25 +103,25 @@ func Measure(ctx context.Context, o Options) (report Report, err error) {
 
 // newCluster configures a cluster in its own directory and routes deadDomain to the address dead. It does not
 // start the cluster.
-func (g testbed) newCluster(name, dead string) (c *subject.Cluster, dir string, err error) {
-	dir = filepath.Join(g.dir, name)
+func (tb testbed) newCluster(name, dead string) (c *subject.Cluster, dir string, err error) {
+	dir = filepath.Join(tb.dir, name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, "", err
 	}
-	o := g.Cluster
+	o := tb.Cluster
 	o.Edit = func(node string, config []byte) []byte {
-		if g.Cluster.Edit != nil {
-			config = g.Cluster.Edit(node, config)
+		if tb.Cluster.Edit != nil {
+			config = tb.Cluster.Edit(node, config)
 		}
 		return subject.FirstRouter(config, fmt.Sprintf("{name: dead, if: rcpt.domain == %q, hosts: [%q]}", deadDomain, dead))
 	}
-	c, err = subject.NewCluster(subject.Place{Dir: dir, Hop: g.hop.Address()}, o)
+	c, err = subject.NewCluster(subject.Place{Dir: dir, Hop: tb.hop.Address()}, o)
 	return c, dir, err
 }
 
 // measureSentLevels measures the levels that are reached by sending mail.
-func (g testbed) measureSentLevels(ctx context.Context, levels []int64, report *Report) (err error) {
-	c, dir, err := g.newCluster("sent", g.dead)
+func (tb testbed) measureSentLevels(ctx context.Context, levels []int64, report *Report) (err error) {
+	c, dir, err := tb.newCluster("sent", tb.dead)
 	if err != nil {
 		return err
 	}
@@ -134,12 +134,12 @@ func (g testbed) measureSentLevels(ctx context.Context, levels []int64, report *
 		l := Level{Queued: level}
 		if level > queued {
 			l.Way = Sent
-			if l.Filled, err = g.fill(ctx, c, level-queued); err != nil {
+			if l.Filled, err = tb.fill(ctx, c, level-queued); err != nil {
 				return err
 			}
 			queued = level
 		}
-		if err := g.measureLevel(ctx, c, dir, &l); err != nil {
+		if err := tb.measureLevel(ctx, c, dir, &l); err != nil {
 			return err
 		}
 		report.Levels = append(report.Levels, l)
@@ -148,8 +148,8 @@ func (g testbed) measureSentLevels(ctx context.Context, levels []int64, report *
 }
 
 // fill queues count more messages and returns the acceptance rate.
-func (g testbed) fill(ctx context.Context, c *subject.Cluster, count int64) (rate float64, err error) {
-	r, err := g.submit(ctx, c, count)
+func (tb testbed) fill(ctx context.Context, c *subject.Cluster, count int64) (rate float64, err error) {
+	r, err := tb.submit(ctx, c, count)
 	if err == nil && r.Acknowledged != count {
 		err = fmt.Errorf("%d of %d messages were queued: %v", r.Acknowledged, count, r.Refusals[:min(1, len(r.Refusals))])
 	}
@@ -157,8 +157,8 @@ func (g testbed) fill(ctx context.Context, c *subject.Cluster, count int64) (rat
 }
 
 // submit sends count messages for deadDomain over long-lived connections.
-func (g testbed) submit(ctx context.Context, c *subject.Cluster, count int64) (r load.Report, err error) {
-	l, err := load.New(load.Options{Targets: c.Addresses(), Sessions: g.Sessions, Count: count, Size: g.Size,
+func (tb testbed) submit(ctx context.Context, c *subject.Cluster, count int64) (r load.Report, err error) {
+	l, err := load.New(load.Options{Targets: c.Addresses(), Sessions: tb.Sessions, Count: count, Size: tb.Size,
 		Domains: []string{deadDomain}, PerConnection: 10_000, ConnectTimeout: 10 * time.Second, DotTimeout: 5 * time.Minute})
 	if err != nil {
 		return r, err
@@ -168,8 +168,8 @@ func (g testbed) submit(ctx context.Context, c *subject.Cluster, count int64) (r
 
 // measureLevel measures new mail, resource usage and query times at the current queue size, and stores the
 // results in l.
-func (g testbed) measureLevel(ctx context.Context, c *subject.Cluster, dir string, l *Level) (err error) {
-	l.Result, err = work.Run(ctx, fmt.Sprintf("quorumta-%d", len(c.Nodes)), c, g.hop, g.Cell, g.Work)
+func (tb testbed) measureLevel(ctx context.Context, c *subject.Cluster, dir string, l *Level) (err error) {
+	l.Result, err = work.Run(ctx, fmt.Sprintf("quorumta-%d", len(c.Nodes)), c, tb.hop, tb.Cell, tb.Work)
 	if err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func (g testbed) measureLevel(ctx context.Context, c *subject.Cluster, dir strin
 		_, err := c.Nodes[0].Command(ctx, "queue", "list", "--limit", "100")
 		return err
 	})
-	g.Say(fmt.Sprintf("%d queued: accepted %.0f/s, relayed %.0f/s, p99 %.1f ms, count %.2f s, list %.2f s, memory %d MB, disk %d MB",
+	tb.Say(fmt.Sprintf("%d queued: accepted %.0f/s, relayed %.0f/s, p99 %.1f ms, count %.2f s, list %.2f s, memory %d MB, disk %d MB",
 		l.Queued, l.Result.AcceptRate, l.Result.RelayRate, l.Result.Latency.P99, l.Count, l.List, l.Memory/1_000_000, l.Disk/1_000_000))
 	return err
 }

@@ -86,20 +86,20 @@ func (o RecoveryOptions) fill(ctx context.Context, s subject.Subject) error {
 
 // restart starts the subject while a client keeps trying to send, and records the recovery times in r.
 func (o RecoveryOptions) restart(ctx context.Context, s subject.Subject, hop *work.Hop, r *Recovery) error {
-	began := time.Now()
+	start := time.Now()
 	accepted := make(chan float64, 1)
 	probing, stop := context.WithTimeout(ctx, o.Drain)
 	defer stop()
-	go func() { accepted <- o.probe(probing, s.Addresses(), began) }()
+	go func() { accepted <- o.probe(probing, s.Addresses(), start) }()
 	ready := make(chan error, 1)
 	go func() {
 		err := s.Start(ctx)
-		r.Ready = time.Since(began).Seconds()
+		r.Ready = time.Since(start).Seconds()
 		ready <- err
 	}()
 	first, got := hop.Wait(ctx, 0, 1, o.Drain, o.Drain)
 	if got > 0 {
-		r.First = first.Sub(began).Seconds()
+		r.First = first.Sub(start).Seconds()
 	}
 	if err := <-ready; err != nil {
 		return err
@@ -111,7 +111,7 @@ func (o RecoveryOptions) restart(ctx context.Context, s subject.Subject, hop *wo
 	}
 	last, got := hop.Wait(ctx, 0, want, o.Drain, o.Drain)
 	if got >= want {
-		r.All = last.Sub(began).Seconds()
+		r.All = last.Sub(start).Seconds()
 	}
 	r.Delivered = min(got, o.Queued)
 	stats := hop.Stats()
@@ -119,15 +119,15 @@ func (o RecoveryOptions) restart(ctx context.Context, s subject.Subject, hop *wo
 	return ctx.Err()
 }
 
-// probe retries one message until it is accepted and returns the seconds since began, or -1 if ctx ends first.
-func (o RecoveryOptions) probe(ctx context.Context, addresses []string, began time.Time) float64 {
+// probe retries one message until it is accepted and returns the seconds since start, or -1 if ctx ends first.
+func (o RecoveryOptions) probe(ctx context.Context, addresses []string, start time.Time) float64 {
 	for ctx.Err() == nil {
 		l, err := load.New(load.Options{Targets: addresses, Sessions: 1, Count: 1, Size: o.Size, From: "probe@bench.example"})
 		if err != nil {
 			return -1
 		}
 		if r := l.Run(ctx); r.Acknowledged == 1 {
-			return r.Ended.Sub(began).Seconds()
+			return r.Ended.Sub(start).Seconds()
 		}
 	}
 	return -1

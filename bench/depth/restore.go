@@ -20,17 +20,17 @@ import (
 const maxOriginals = 4000
 
 // measureRestoredLevels measures the levels that are reached by restoring a backup.
-func (g testbed) measureRestoredLevels(ctx context.Context, levels []int64, report *Report) error {
+func (tb testbed) measureRestoredLevels(ctx context.Context, levels []int64, report *Report) error {
 	if len(levels) == 0 {
 		return nil
 	}
-	small := filepath.Join(g.dir, "originals")
-	if err := g.writeSeedBackup(ctx, min(maxOriginals, levels[len(levels)-1]), small); err != nil {
+	small := filepath.Join(tb.dir, "originals")
+	if err := tb.writeSeedBackup(ctx, min(maxOriginals, levels[len(levels)-1]), small); err != nil {
 		return fmt.Errorf("create the template messages: %w", err)
 	}
 	for _, level := range levels {
 		l := Level{Queued: level, Way: Restored}
-		if err := g.measureRestored(ctx, small, &l); err != nil {
+		if err := tb.measureRestored(ctx, small, &l); err != nil {
 			return fmt.Errorf("%d queued: %w", level, err)
 		}
 		report.Levels = append(report.Levels, l)
@@ -40,18 +40,18 @@ func (g testbed) measureRestoredLevels(ctx context.Context, levels []int64, repo
 
 // writeSeedBackup queues count messages in a temporary cluster and writes its backup to file. An overloaded
 // cluster may reject up to half of them.
-func (g testbed) writeSeedBackup(ctx context.Context, count int64, file string) (err error) {
-	address := g.dead
-	if g.Deferred {
-		putOff, err := work.NewHop(sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt})
+func (tb testbed) writeSeedBackup(ctx context.Context, count int64, file string) (err error) {
+	address := tb.dead
+	if tb.Deferred {
+		deferringHop, err := work.NewHop(sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt})
 		if err != nil {
 			return err
 		}
-		defer putOff.Close()
-		address = putOff.Address()
-		g.Cluster.Edit = withSlowRetries(g.Cluster.Edit)
+		defer deferringHop.Close()
+		address = deferringHop.Address()
+		tb.Cluster.Edit = withSlowRetries(tb.Cluster.Edit)
 	}
-	c, dir, err := g.newCluster("seed", address)
+	c, dir, err := tb.newCluster("seed", address)
 	if err != nil {
 		return err
 	}
@@ -59,14 +59,14 @@ func (g testbed) writeSeedBackup(ctx context.Context, count int64, file string) 
 	if err := c.Start(ctx); err != nil {
 		return err
 	}
-	r, err := g.submit(ctx, c, count)
+	r, err := tb.submit(ctx, c, count)
 	if err != nil {
 		return err
 	}
 	if r.Acknowledged < (count+1)/2 {
 		return fmt.Errorf("only %d of %d messages were queued: %v", r.Acknowledged, count, r.Refusals[:min(1, len(r.Refusals))])
 	}
-	if err := g.waitForQueueSize(ctx, c, r.Acknowledged, count, firstAttemptTimeout); err != nil {
+	if err := tb.waitForQueueSize(ctx, c, r.Acknowledged, count, firstAttemptTimeout); err != nil {
 		return err
 	}
 	_, err = c.Nodes[0].Command(ctx, "cluster", "backup", file)
@@ -87,21 +87,21 @@ func withSlowRetries(edit func(string, []byte) []byte) func(string, []byte) []by
 // firstAttemptTimeout is how long to wait until every message has been tried.
 const firstAttemptTimeout = 2 * time.Minute
 
-// waitForQueueSize waits until the queue has between least and most messages, none of them in flight, and all
+// waitForQueueSize waits until the queue has between minSize and maxSize messages, none of them in flight, and all
 // deferred if Deferred is set.
-func (g testbed) waitForQueueSize(ctx context.Context, c *subject.Cluster, least, most int64, patience time.Duration) error {
-	deadline := time.Now().Add(patience)
+func (tb testbed) waitForQueueSize(ctx context.Context, c *subject.Cluster, minSize, maxSize int64, timeout time.Duration) error {
+	deadline := time.Now().Add(timeout)
 	for {
 		var count proc.Count
 		err := c.Query(ctx, &count, "queue", "count")
 		total := int64(count.Total)
-		resting := count.InFlight == 0 && (!g.Deferred || count.Deferred == count.Total)
-		if err == nil && len(count.Stale) == 0 && total >= least && total <= most && resting {
+		idle := count.InFlight == 0 && (!tb.Deferred || count.Deferred == count.Total)
+		if err == nil && len(count.Stale) == 0 && total >= minSize && total <= maxSize && idle {
 			return nil
 		}
 		if time.Now().After(deadline) || ctx.Err() != nil {
 			return errors.Join(fmt.Errorf("the queue has %d messages (%d deferred, %d in flight), expected %d to %d idle messages; shards that did not respond: %v",
-				count.Total, count.Deferred, count.InFlight, least, most, count.Stale), err)
+				count.Total, count.Deferred, count.InFlight, minSize, maxSize, count.Stale), err)
 		}
 		select {
 		case <-time.After(100 * time.Millisecond):
@@ -119,22 +119,22 @@ const (
 
 // waitUntilIdle waits until the nodes have compacted the restored data, as they would have done while a real
 // queue grew. If all mail is due the nodes may never become idle, and are then measured as they are.
-func (g testbed) waitUntilIdle(ctx context.Context, c *subject.Cluster) error {
-	began := time.Now()
+func (tb testbed) waitUntilIdle(ctx context.Context, c *subject.Cluster) error {
+	start := time.Now()
 	before, err := totalCPU(c)
-	for err == nil && time.Since(began) < idleTimeout {
+	for err == nil && time.Since(start) < idleTimeout {
 		if err = proc.Sleep(ctx, 2*time.Second); err != nil {
 			break
 		}
 		var now time.Duration
 		if now, err = totalCPU(c); err == nil && (now-before).Seconds()/2 < idleCPU*float64(len(c.Nodes)) {
-			g.Say(fmt.Sprintf("the nodes are idle after %.0f s", time.Since(began).Seconds()))
+			tb.Say(fmt.Sprintf("the nodes are idle after %.0f s", time.Since(start).Seconds()))
 			return nil
 		}
 		before = now
 	}
 	if err == nil {
-		g.Say(fmt.Sprintf("the nodes are still busy after %s", idleTimeout))
+		tb.Say(fmt.Sprintf("the nodes are still busy after %s", idleTimeout))
 	}
 	return err
 }
@@ -153,23 +153,23 @@ func totalCPU(c *subject.Cluster) (sum time.Duration, err error) {
 
 // measureRestored restores a cluster with l.Queued copies of the messages in the backup small, and measures
 // it.
-func (g testbed) measureRestored(ctx context.Context, small string, l *Level) (err error) {
-	began := time.Now()
-	many := filepath.Join(g.dir, "copies")
-	defer func() { err = errors.Join(err, os.RemoveAll(many)) }()
-	g.Say(fmt.Sprintf("%d queued: writing the backup", l.Queued))
-	if err := copies.Multiply(small, many, l.Queued); err != nil {
+func (tb testbed) measureRestored(ctx context.Context, small string, l *Level) (err error) {
+	start := time.Now()
+	inflated := filepath.Join(tb.dir, "copies")
+	defer func() { err = errors.Join(err, os.RemoveAll(inflated)) }()
+	tb.Say(fmt.Sprintf("%d queued: writing the backup", l.Queued))
+	if err := copies.Multiply(small, inflated, l.Queued); err != nil {
 		return err
 	}
-	c, dir, err := g.newCluster(fmt.Sprintf("restored-%d", l.Queued), g.dead)
+	c, dir, err := tb.newCluster(fmt.Sprintf("restored-%d", l.Queued), tb.dead)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.Stop(), os.RemoveAll(dir)) }()
-	if err := g.restoreOnAllNodes(ctx, c, many); err != nil {
+	if err := tb.restoreOnAllNodes(ctx, c, inflated); err != nil {
 		return err
 	}
-	if err := os.Remove(many); err != nil { // it may occupy half of the disk
+	if err := os.Remove(inflated); err != nil { // it may occupy half of the disk
 		return err
 	}
 	if err := c.Start(ctx); err != nil {
@@ -178,23 +178,23 @@ func (g testbed) measureRestored(ctx context.Context, small string, l *Level) (e
 	if _, err := c.Nodes[0].Command(ctx, "queue", "release", "--restored"); err != nil {
 		return err
 	}
-	if err := g.waitForQueueSize(ctx, c, l.Queued, l.Queued, queryTimeout); err != nil {
+	if err := tb.waitForQueueSize(ctx, c, l.Queued, l.Queued, queryTimeout); err != nil {
 		return err
 	}
-	took := time.Since(began)
-	l.Filled = float64(l.Queued) / took.Seconds()
-	g.Say(fmt.Sprintf("%d queued: restored in %.0f s", l.Queued, took.Seconds()))
-	if err := g.waitUntilIdle(ctx, c); err != nil {
+	elapsed := time.Since(start)
+	l.Filled = float64(l.Queued) / elapsed.Seconds()
+	tb.Say(fmt.Sprintf("%d queued: restored in %.0f s", l.Queued, elapsed.Seconds()))
+	if err := tb.waitUntilIdle(ctx, c); err != nil {
 		return err
 	}
-	return g.measureLevel(ctx, c, dir, l)
+	return tb.measureLevel(ctx, c, dir, l)
 }
 
 // restoreOnAllNodes restores a backup on all nodes concurrently.
-func (g testbed) restoreOnAllNodes(ctx context.Context, c *subject.Cluster, file string) error {
-	began := time.Now()
+func (tb testbed) restoreOnAllNodes(ctx context.Context, c *subject.Cluster, file string) error {
+	start := time.Now()
 	if info, err := os.Stat(file); err == nil {
-		g.Say(fmt.Sprintf("restoring %d MB on %d nodes", info.Size()/1_000_000, len(c.Nodes)))
+		tb.Say(fmt.Sprintf("restoring %d MB on %d nodes", info.Size()/1_000_000, len(c.Nodes)))
 	}
 	failed := make(chan error, len(c.Nodes))
 	for _, n := range c.Nodes {
@@ -206,7 +206,7 @@ func (g testbed) restoreOnAllNodes(ctx context.Context, c *subject.Cluster, file
 	var err error
 	for i := range c.Nodes {
 		err = errors.Join(err, <-failed)
-		g.Say(fmt.Sprintf("%d of %d nodes restored after %.0f s", i+1, len(c.Nodes), time.Since(began).Seconds()))
+		tb.Say(fmt.Sprintf("%d of %d nodes restored after %.0f s", i+1, len(c.Nodes), time.Since(start).Seconds()))
 	}
 	return err
 }

@@ -50,12 +50,14 @@ type Report struct {
 
 // The acceptable loss of throughput, and the acceptable extra delay of a single message.
 const (
-	mayLose  = 0.1
-	mayDelay = time.Second
+	maxThroughputLoss = 0.1
+	maxExtraDelay     = time.Second
 )
 
 // OK reports whether throughput loss and extra delay are both within their limits.
-func (r Report) OK() bool { return r.Beside >= r.Alone*(1-mayLose) && r.Busy <= r.Quiet+mayDelay }
+func (r Report) OK() bool {
+	return r.Beside >= r.Alone*(1-maxThroughputLoss) && r.Busy <= r.Quiet+maxExtraDelay
+}
 
 // Print writes a table and the verdict.
 func (r Report) Print(w io.Writer) error {
@@ -64,7 +66,7 @@ func (r Report) Print(w io.Writer) error {
 	fmt.Fprintf(t, "messages per second\t%.0f\t%.0f\t%.1f %%\n\n", r.Alone, r.Beside, 100*(1-r.Beside/r.Alone))
 	fmt.Fprintln(t, "SINGLE MESSAGES\tBASELINE\tDURING A MAILING\tMAILING DELIVERED")
 	fmt.Fprintf(t, "longest delay\t%v\t%v\t%d\n", r.Quiet.Round(time.Millisecond), r.Busy.Round(time.Millisecond), r.Mailed)
-	fmt.Fprintf(t, "\nslowdown below %.0f %%, and no message delayed by more than %v: %v\n", 100*mayLose, mayDelay, r.OK())
+	fmt.Fprintf(t, "\nslowdown below %.0f %%, and no message delayed by more than %v: %v\n", 100*maxThroughputLoss, maxExtraDelay, r.OK())
 	return t.Flush()
 }
 
@@ -97,11 +99,11 @@ func (c *Command) measure(ctx context.Context) (r Report, err error) {
 	if err != nil {
 		return r, err
 	}
-	sinking, stop := context.WithCancel(ctx)
-	var sunk sync.WaitGroup
-	defer sunk.Wait()
+	sinkCtx, stop := context.WithCancel(ctx)
+	var sinks sync.WaitGroup
+	defer sinks.Wait()
 	defer stop()
-	sunk.Go(func() { _ = slow.Run(sinking) })
+	sinks.Go(func() { _ = slow.Run(sinkCtx) })
 	file := filepath.Join(dir, "zone")
 	if err := os.WriteFile(file, c.zoneFile(), 0o600); err != nil {
 		return r, err
@@ -165,8 +167,8 @@ func (c *Command) measureWithUnhealthy(ctx context.Context, t *trial.Trial, r *R
 	if r.Alone, err = c.rate(ctx, t, c.Messages); err != nil {
 		return err
 	}
-	beside := load.Options{Sessions: c.Sessions, Count: 2 * c.Beside, Size: 2000, Domains: []string{"dead." + zone, "slow." + zone}}
-	if _, err = t.Load(ctx, beside); err != nil {
+	unhealthyLoad := load.Options{Sessions: c.Sessions, Count: 2 * c.Beside, Size: 2000, Domains: []string{"dead." + zone, "slow." + zone}}
+	if _, err = t.Load(ctx, unhealthyLoad); err != nil {
 		return err
 	}
 	r.Beside, err = c.rate(ctx, t, c.Messages)
@@ -176,7 +178,7 @@ func (c *Command) measureWithUnhealthy(ctx context.Context, t *trial.Trial, r *R
 // rate sends count messages to healthy destinations and returns messages per second, from first submission to
 // last delivery.
 func (c *Command) rate(ctx context.Context, t *trial.Trial, count int64) (float64, error) {
-	before, began := t.Sink.Stats().Messages, time.Now()
+	before, start := t.Sink.Stats().Messages, time.Now()
 	if _, err := t.Load(ctx, load.Options{Sessions: c.Sessions, Count: count, Size: 2000, Domains: c.healthyDomains()}); err != nil {
 		return 0, err
 	}
@@ -185,7 +187,7 @@ func (c *Command) rate(ctx context.Context, t *trial.Trial, count int64) (float6
 	err := trial.Wait(waiting, "delivery of all mail for healthy destinations", 20*time.Millisecond, func() (bool, error) {
 		return t.Sink.Stats().Messages >= before+count, nil
 	})
-	return float64(count) / time.Since(began).Seconds(), err
+	return float64(count) / time.Since(start).Seconds(), err
 }
 
 // measureWithMailing measures the delay of single messages, without and with a bulk mailing.

@@ -33,12 +33,12 @@ type Command struct {
 func (c *Command) Run(ctx context.Context) error {
 	dir := c.Dir
 	if dir == "" {
-		made, err := os.MkdirTemp("", "zones-")
+		tempDir, err := os.MkdirTemp("", "zones-")
 		if err != nil {
 			return err
 		}
-		defer func() { _ = os.RemoveAll(made) }()
-		dir = made
+		defer func() { _ = os.RemoveAll(tempDir) }()
+		dir = tempDir
 	}
 	r, err := Run(ctx, c.options(dir))
 	if err != nil {

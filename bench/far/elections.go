@@ -86,14 +86,14 @@ func (w *watcher) observe(shards []proc.Shard, now time.Time) {
 
 // elections returns the observed elections, with a cause for those that replaced the failed victim or followed
 // a leadership transfer.
-func (w *watcher) elections(struck, healed time.Time, gone bool, victim string, moves []move) []Election {
+func (w *watcher) elections(injectedAt, healed time.Time, victimDown bool, victim string, moves []transfer) []Election {
 	for i := range w.seen {
 		e := &w.seen[i]
-		e.Seconds = e.at.Sub(struck).Seconds()
+		e.Seconds = e.at.Sub(injectedAt).Seconds()
 		switch {
-		case gone && e.From == victim && e.at.After(struck) && e.at.Before(healed.Add(steady)):
+		case victimDown && e.From == victim && e.at.After(injectedAt) && e.at.Before(healed.Add(steadyDuration)):
 			e.Cause = "the leader was down or partitioned"
-		case slices.ContainsFunc(moves, func(m move) bool {
+		case slices.ContainsFunc(moves, func(m transfer) bool {
 			return m.Shard == e.Shard && m.To == e.To && e.at.Sub(m.Time).Abs() < transferWindow
 		}):
 			e.Cause = "leadership was transferred"
@@ -105,23 +105,23 @@ func (w *watcher) elections(struck, healed time.Time, gone bool, victim string, 
 // transferWindow is the longest time between a leadership transfer and the observation of its new term.
 const transferWindow = 5 * time.Second
 
-// move is a leadership transfer, parsed from a node's log.
-type move struct {
+// transfer is a leadership transfer, parsed from a node's log.
+type transfer struct {
 	Time  time.Time `json:"time"`
 	Shard int       `json:"shard"`
 	To    string    `json:"to"`
 }
 
 // readMoves returns the leadership transfers in the logs of all nodes.
-func readMoves(c *proc.Cluster) ([]move, error) {
-	var all []move
+func readMoves(c *proc.Cluster) ([]transfer, error) {
+	var all []transfer
 	for _, n := range c.Nodes {
 		text, err := os.ReadFile(n.LogFile)
 		if err != nil {
 			return nil, err
 		}
 		for line := range bytes.Lines(text) {
-			var m move
+			var m transfer
 			if bytes.Contains(line, []byte(`"the lead was moved"`)) && json.Unmarshal(line, &m) == nil {
 				all = append(all, m)
 			}

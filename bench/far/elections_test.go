@@ -9,17 +9,17 @@ import (
 
 // Each new term counts once, and is explained only by a fault or a leadership transfer.
 func TestElectionsAreAttributedToCauses(t *testing.T) {
-	struck := time.Now()
-	healed := struck.Add(time.Minute)
+	injectedAt := time.Now()
+	healed := injectedAt.Add(time.Minute)
 	w := &watcher{last: map[int]proc.Shard{}}
 	for _, s := range []struct {
 		seconds int
 		leader  string
 		term    uint64
 	}{{-5, "n1", 2}, {1, "", 3}, {2, "n2", 4}, {3, "n2", 4}, {30, "n3", 5}, {62, "n1", 6}} {
-		w.observe([]proc.Shard{{ID: 1, Leader: s.leader, Term: s.term}}, struck.Add(time.Duration(s.seconds)*time.Second))
+		w.observe([]proc.Shard{{ID: 1, Leader: s.leader, Term: s.term}}, injectedAt.Add(time.Duration(s.seconds)*time.Second))
 	}
-	got := w.elections(struck, healed, true, "n1", []move{{Time: healed.Add(time.Second), Shard: 1, To: "n1"}})
+	got := w.elections(injectedAt, healed, true, "n1", []transfer{{Time: healed.Add(time.Second), Shard: 1, To: "n1"}})
 	want := []string{"the leader was down or partitioned", "", "leadership was transferred"}
 	if len(got) != len(want) {
 		t.Fatalf("elections = %v, want 3", got)

@@ -71,7 +71,7 @@ func (s *Site) Kind(name string, lines netns.Shape, o subject.QuorumtaOptions) s
 	return subject.Kind{Name: name, Durable: fmt.Sprintf("synced on %d of %d", o.Nodes/2+1, o.Nodes),
 		New: func(p subject.Place) (subject.Subject, error) {
 			c, err := subject.NewCluster(p, o)
-			return &cluster{Cluster: c, site: s, lines: lines}, err
+			return &cluster{Cluster: c, site: s, shape: lines}, err
 		}}
 }
 
@@ -79,13 +79,13 @@ func (s *Site) Kind(name string, lines netns.Shape, o subject.QuorumtaOptions) s
 type cluster struct {
 	*subject.Cluster
 	site    *Site
-	lines   netns.Shape
+	shape   netns.Shape
 	unshape func() error // unshape removes the shaping; nil while there is none
 }
 
 // Start implements subject.Subject. It shapes the links before starting the nodes.
 func (c *cluster) Start(ctx context.Context) (err error) {
-	if c.unshape, err = c.site.lab.Shape(ctx, c.lines); err != nil {
+	if c.unshape, err = c.site.lab.Shape(ctx, c.shape); err != nil {
 		return err
 	}
 	return c.Cluster.Start(ctx)

@@ -28,7 +28,7 @@ type Report struct {
 	// Differences counts replicas that differ from the others of their shard.
 	Differences int `json:"differences"`
 
-	began, struck, healed, equal, ended time.Time
+	startedAt, injectedAt, healedAt, equal, ended time.Time
 }
 
 // Phase is the experience of one client group before, during or after the fault.
@@ -78,7 +78,7 @@ func (r *Report) computePhases(groups []clientGroup) {
 		for _, p := range []struct {
 			name     string
 			from, to time.Time
-		}{{"before", r.began, r.struck}, {"during", r.struck, r.healed}, {"catching up", r.healed, r.equal}, {"after", r.equal, r.ended}} {
+		}{{"before", r.startedAt, r.injectedAt}, {"during", r.injectedAt, r.healedAt}, {"catching up", r.healedAt, r.equal}, {"after", r.equal, r.ended}} {
 			if p.to.Sub(p.from) > time.Millisecond {
 				r.Phases = append(r.Phases, summarizePhase(g, p.name, p.from, p.to))
 			}
@@ -92,7 +92,7 @@ const partitionDetected = 5 * time.Second
 // summarizePhase summarizes the records of g whose outcome falls between from and to.
 func summarizePhase(g clientGroup, name string, from, to time.Time) Phase {
 	p := Phase{Clients: g.Name, Name: name, Seconds: to.Sub(from).Seconds(), Replies: map[string]int{}}
-	var took, refused []float64
+	var latencies, refused []float64
 	last := from
 	gap := func(at time.Time) {
 		p.Gap = max(p.Gap, at.Sub(last).Seconds())
@@ -106,7 +106,7 @@ func summarizePhase(g clientGroup, name string, from, to time.Time) Phase {
 		switch r.Class {
 		case load.Acknowledged:
 			p.Acknowledged++
-			took = append(took, ms)
+			latencies = append(latencies, ms)
 			gap(r.At)
 		case load.Transient:
 			p.Refused++
@@ -119,7 +119,7 @@ func summarizePhase(g clientGroup, name string, from, to time.Time) Phase {
 		}
 	}
 	gap(to)
-	p.P50, p.P99 = percentile(took, 50), percentile(took, 99)
+	p.P50, p.P99 = percentile(latencies, 50), percentile(latencies, 99)
 	p.RefusedP50, p.RefusedMax = percentile(refused, 50), percentile(refused, 100)
 	return p
 }
@@ -135,12 +135,12 @@ func percentile(values []float64, hundredths int) float64 {
 
 // judge compares the replicas with each other, and the acknowledged mail with the delivered mail.
 func (r *Report) judge(ctx context.Context, t *trial.Trial) (err error) {
-	asking, cancel := context.WithTimeout(ctx, askWithin)
+	queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	if r.Differences, err = t.Differences(asking); err != nil {
+	if r.Differences, err = t.Differences(queryCtx); err != nil {
 		return err
 	}
-	r.Verdict, err = t.Judge(asking)
+	r.Verdict, err = t.Judge(queryCtx)
 	return err
 }
 

@@ -38,18 +38,18 @@ func (z *Zones) joinWitness(ctx context.Context) error {
 // waitCaughtUp waits until the first zone has applied everything that was committed when it returned. The load
 // continues meanwhile.
 func (z *Zones) waitCaughtUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, drainWithin)
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	nodes := z.trial.Cluster.Nodes
-	var then proc.Status
+	var before proc.Status
 	return trial.Wait(ctx, "the first zone to catch up", statusInterval, func() (bool, error) {
 		var now proc.Status
 		if err := nodes[1].Query(ctx, &now, "cluster", "status"); err != nil {
 			return false, nil // retry
 		}
-		if then.Shards == nil {
-			then = now
+		if before.Shards == nil {
+			before = now
 		}
-		return now.Missing(len(nodes), len(nodes)) == "" && now.Behind(then, nodes[0].Name) == "", nil
+		return now.Missing(len(nodes), len(nodes)) == "" && now.Behind(before, nodes[0].Name) == "", nil
 	})
 }

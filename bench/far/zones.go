@@ -47,14 +47,14 @@ type Options struct {
 }
 
 const (
-	// steady is how long the load runs before and after the fault.
-	steady = 15 * time.Second
-	// probing is how long the maximum rate is measured.
-	probing = 10 * time.Second
+	// steadyDuration is how long the load runs before and after the fault.
+	steadyDuration = 15 * time.Second
+	// probeDuration is how long the maximum rate is measured.
+	probeDuration = 10 * time.Second
 	// Timeouts for starting the cluster, draining the queue and the final queries.
-	startWithin = 2 * time.Minute
-	drainWithin = 5 * time.Minute
-	askWithin   = 5 * time.Minute
+	startTimeout = 2 * time.Minute
+	drainTimeout = 5 * time.Minute
+	queryTimeout = 5 * time.Minute
 )
 
 // Zones is a running cluster.
@@ -82,7 +82,7 @@ func Run(ctx context.Context, o Options) (r Report, err error) {
 	}
 	z := &Zones{site: site, unshape: sync.OnceValue(shorten)}
 	defer func() { err = errors.Join(err, z.unshape()) }()
-	starting, cancel := context.WithTimeout(ctx, startWithin)
+	starting, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	to := trial.Options{Binary: o.Binary, Dir: filepath.Join(o.Dir, "cluster"), Nodes: 3, Launch: site.launch,
 		Hosts: site.hosts(), Trust: site.lab.Network.String(), SinkListen: netip.AddrPortFrom(site.lab.Gateway, 25).String(),
@@ -136,24 +136,24 @@ func (o Options) run(ctx context.Context, z *Zones) (r Report, err error) {
 	if err != nil {
 		return r, err
 	}
-	r.began = time.Now()
-	err = proc.Sleep(ctx, steady)
+	r.startedAt = time.Now()
+	err = proc.Sleep(ctx, steadyDuration)
 	f := takeover.Fault{}
 	if err == nil && o.Strike != nil {
 		f, err = takeover.Of(ctx, z.trial, z.trial.Cluster.Nodes[0])
 	}
 	f.At = time.Now()
-	r.struck = f.At
+	r.injectedAt = f.At
 	if err == nil {
 		err = o.injectFault(ctx, z)
 	}
-	r.healed = time.Now()
+	r.healedAt = time.Now()
 	if err == nil && o.Strike != nil {
 		err = z.waitCaughtUp(ctx)
 	}
 	r.equal = time.Now()
 	if err == nil {
-		err = proc.Sleep(ctx, steady)
+		err = proc.Sleep(ctx, steadyDuration)
 	}
 	stop()
 	r.ended = time.Now()
@@ -161,7 +161,7 @@ func (o Options) run(ctx context.Context, z *Zones) (r Report, err error) {
 	if err != nil {
 		return r, err
 	}
-	draining, cancel := context.WithTimeout(ctx, drainWithin)
+	draining, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	if err := z.trial.WaitEmpty(draining); err != nil {
 		return r, err
@@ -171,7 +171,7 @@ func (o Options) run(ctx context.Context, z *Zones) (r Report, err error) {
 	if err != nil {
 		return r, err
 	}
-	r.Elections = w.end().elections(r.struck, r.healed, o.Strike != nil, z.trial.Cluster.Nodes[0].Name, moves)
+	r.Elections = w.end().elections(r.injectedAt, r.healedAt, o.Strike != nil, z.trial.Cluster.Nodes[0].Name, moves)
 	stalls, err := readStalls(z.trial.Cluster)
 	if err != nil {
 		return r, err
@@ -203,12 +203,12 @@ func (o Options) injectFault(ctx context.Context, z *Zones) error {
 
 // calibrateRate measures the maximum rate and returns the fraction o.Share of it.
 func (o Options) calibrateRate(ctx context.Context, t *trial.Trial) (float64, error) {
-	r, err := t.Load(ctx, load.Options{Targets: t.Cluster.SMTP()[:2], Sessions: o.Clients, Size: o.Size, Duration: probing, ConnectTimeout: probing})
+	r, err := t.Load(ctx, load.Options{Targets: t.Cluster.SMTP()[:2], Sessions: o.Clients, Size: o.Size, Duration: probeDuration, ConnectTimeout: probeDuration})
 	if err != nil {
 		return 0, err
 	}
 	o.Say(fmt.Sprintf("maximum rate %.0f/s; offering %.0f/s", r.Rate, r.Rate*o.Share))
-	draining, cancel := context.WithTimeout(ctx, drainWithin)
+	draining, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	return r.Rate * o.Share, t.WaitEmpty(draining)
 }

@@ -32,8 +32,8 @@ func clockBack(ctx context.Context, r *round) error  { return shiftClock(ctx, r,
 
 // dnsOutage makes the resolver unresponsive for the hold time.
 func dnsOutage(ctx context.Context, r *round) error {
-	r.names.Lose()
-	defer r.names.Find()
+	r.resolver.Lose()
+	defer r.resolver.Find()
 	return r.hold(ctx)
 }
 
@@ -50,8 +50,8 @@ func remoteTarpit(ctx context.Context, r *round) error {
 	return degradeNextHop(ctx, r, sink.Mode{Delay: sink.Duration(5 * time.Second)})
 }
 
-// remoteSilent makes the next hop accept connections and never respond.
-func remoteSilent(ctx context.Context, r *round) error {
+// remoteUnresponsive makes the next hop accept connections and never respond.
+func remoteUnresponsive(ctx context.Context, r *round) error {
 	return degradeNextHop(ctx, r, sink.Mode{Action: sink.Silent})
 }
 

@@ -97,9 +97,9 @@ func TestResultIsOKOnlyIfGuaranteesHeld(t *testing.T) {
 		"differences": {Differences: 1},
 		"problem":     {Problem: "no leader"},
 	}
-	for what, r := range bad {
+	for desc, r := range bad {
 		if r.OK() || (Report{Results: []Result{{}, r}}).OK() {
-			t.Errorf("%s: OK() = true, want false", what)
+			t.Errorf("%s: OK() = true, want false", desc)
 		}
 	}
 	if !(Result{Outcome: Outcome{Transient: 5, Unknown: 5, SecondCopies: 5, InDoubt: 5}}).OK() {

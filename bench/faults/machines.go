@@ -69,21 +69,21 @@ func memberReplaced(ctx context.Context, r *round) error {
 }
 
 // destroy kills a member and deletes its data. It keeps the log by renaming the member's directory.
-func (b *testbed) destroy(m *member) error {
+func (tb *testbed) destroy(m *member) error {
 	m.Kill()
-	b.trial.Cluster.Forget(m.Node)
-	b.members = slices.DeleteFunc(b.members, func(other *member) bool { return other == m })
-	b.former = append(b.former, m)
-	if err := os.RemoveAll(b.dataDir(m)); err != nil {
+	tb.trial.Cluster.Forget(m.Node)
+	tb.members = slices.DeleteFunc(tb.members, func(other *member) bool { return other == m })
+	tb.former = append(tb.former, m)
+	if err := os.RemoveAll(tb.dataDir(m)); err != nil {
 		return err
 	}
-	folder := filepath.Dir(m.Config)
-	kept := folder + ".lost" + strconv.Itoa(len(b.former))
-	log := filepath.Join(kept, filepath.Base(m.LogFile))
-	b.logRead[log] = b.logRead[m.LogFile]
-	delete(b.logRead, m.LogFile)
+	dir := filepath.Dir(m.Config)
+	lostDir := dir + ".lost" + strconv.Itoa(len(tb.former))
+	log := filepath.Join(lostDir, filepath.Base(m.LogFile))
+	tb.logRead[log] = tb.logRead[m.LogFile]
+	delete(tb.logRead, m.LogFile)
 	m.LogFile = log
-	return os.Rename(folder, kept)
+	return os.Rename(dir, lostDir)
 }
 
 // buildBacklog makes the next hop refuse connections and waits, so that mail is queued and none is in flight.

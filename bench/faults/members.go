@@ -33,31 +33,31 @@ func memberJoins(ctx context.Context, r *round) error {
 }
 
 // join adds a new member and waits until it is ready.
-func (b *testbed) join(ctx context.Context) (*member, error) {
-	return b.joinAs(ctx, "n"+strconv.Itoa(len(b.members)+len(b.former)+1))
+func (tb *testbed) join(ctx context.Context) (*member, error) {
+	return tb.joinAs(ctx, "n"+strconv.Itoa(len(tb.members)+len(tb.former)+1))
 }
 
 // newHost gives a member a new network namespace.
-func (b *testbed) newHost(ctx context.Context, m *member) (err error) {
-	m.host, err = b.lab.Add(ctx, "h"+strconv.Itoa(len(b.lab.Hosts)+1))
+func (tb *testbed) newHost(ctx context.Context, m *member) (err error) {
+	m.host, err = tb.lab.Add(ctx, "h"+strconv.Itoa(len(tb.lab.Hosts)+1))
 	return err
 }
 
 // joinAs adds a member with the given name, which may be that of a destroyed member, and waits until it is
 // ready.
-func (b *testbed) joinAs(ctx context.Context, name string) (*member, error) {
+func (tb *testbed) joinAs(ctx context.Context, name string) (*member, error) {
 	m := &member{name: name}
-	b.members = append(b.members, m)
+	tb.members = append(tb.members, m)
 	host := ""
-	if b.lab != nil {
-		if err := b.newHost(ctx, m); err != nil {
+	if tb.lab != nil {
+		if err := tb.newHost(ctx, m); err != nil {
 			return nil, err
 		}
 		host = m.host.Address.String()
 	}
-	err := b.createDisk(ctx, m)
+	err := tb.createDisk(ctx, m)
 	if err == nil {
-		m.Node, err = b.trial.Cluster.Join(ctx, m.name, host)
+		m.Node, err = tb.trial.Cluster.Join(ctx, m.name, host)
 	}
 	if err != nil {
 		return nil, err
@@ -69,12 +69,12 @@ func (b *testbed) joinAs(ctx context.Context, name string) (*member, error) {
 }
 
 // leave removes a member from the cluster and then stops it.
-func (b *testbed) leave(ctx context.Context, m *member) error {
-	if err := b.trial.Cluster.Remove(ctx, m.Node); err != nil {
+func (tb *testbed) leave(ctx context.Context, m *member) error {
+	if err := tb.trial.Cluster.Remove(ctx, m.Node); err != nil {
 		return err
 	}
-	b.members = slices.DeleteFunc(b.members, func(other *member) bool { return other == m })
-	b.former = append(b.former, m)
+	tb.members = slices.DeleteFunc(tb.members, func(other *member) bool { return other == m })
+	tb.former = append(tb.former, m)
 	return nil
 }
 
@@ -98,8 +98,8 @@ func (r *round) waitVoter(ctx context.Context, name string) error {
 const (
 	missedSize  = 20_000_000
 	missedCount = 16 // for each shard
-	// missedWithin is the timeout for sending these messages.
-	missedWithin = time.Minute
+	// missedTimeout is the timeout for sending these messages.
+	missedTimeout = time.Minute
 	// lagTries is the number of attempts. With slow disks, some of the mail goes to other shards.
 	lagTries = 3
 )
@@ -138,8 +138,8 @@ func nodeLags(ctx context.Context, r *round) (err error) {
 // catchUp starts a node, waits until it has applied all committed entries, and returns the number of snapshots
 // sent to it.
 func (r *round) catchUp(ctx context.Context, m *member) (sent int, err error) {
-	var then proc.Status
-	if err := r.trial.Cluster.Query(ctx, &then, "cluster", "status"); err != nil {
+	var earlier proc.Status
+	if err := r.trial.Cluster.Query(ctx, &earlier, "cluster", "status"); err != nil {
 		return 0, err
 	}
 	before, err := r.trial.Cluster.Snapshots(m.Name)
@@ -155,12 +155,12 @@ func (r *round) catchUp(ctx context.Context, m *member) (sent int, err error) {
 	for {
 		var now proc.Status
 		err := r.trial.Cluster.Query(ctx, &now, "cluster", "status")
-		lack := now.Behind(then, m.Name)
-		if err == nil && lack == "" {
+		lag := now.Behind(earlier, m.Name)
+		if err == nil && lag == "" {
 			break
 		}
 		if !sleep(ctx, 200*time.Millisecond) {
-			return 0, fmt.Errorf("%s is not catching up: %s: %w", m.Name, lack, errors.Join(err, ctx.Err()))
+			return 0, fmt.Errorf("%s is not catching up: %s: %w", m.Name, lag, errors.Join(err, ctx.Err()))
 		}
 	}
 	after, err := r.trial.Cluster.Snapshots(m.Name)
@@ -174,14 +174,14 @@ func (r *round) forceLogCompaction(ctx context.Context) error {
 		return err
 	}
 	l, err := r.trial.NewLoad(load.Options{
-		Targets: []string{author.SMTP}, Sessions: 4, Count: missedCount * int64(shards), Size: missedSize, Duration: missedWithin, Record: r.record,
+		Targets: []string{author.SMTP}, Sessions: 4, Count: missedCount * int64(shards), Size: missedSize, Duration: missedTimeout, Record: r.record,
 	})
 	if err != nil {
 		return err
 	}
 	report := l.Run(ctx)
 	if want := missedCount * int64(shards); report.Acknowledged < want {
-		return fmt.Errorf("%s accepted only %d of %d large messages in %v: %v", author.Name, report.Acknowledged, want, missedWithin, report.Refusals[:min(3, len(report.Refusals))])
+		return fmt.Errorf("%s accepted only %d of %d large messages in %v: %v", author.Name, report.Acknowledged, want, missedTimeout, report.Refusals[:min(3, len(report.Refusals))])
 	}
 	return nil
 }
@@ -193,20 +193,20 @@ func (r *round) leaderOfFewestShards(ctx context.Context) (*member, int, error) 
 	if err := r.trial.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
 		return nil, 0, err
 	}
-	leads := map[string]int{}
+	leaderships := map[string]int{}
 	for _, shard := range s.Shards {
-		leads[shard.Leader]++
+		leaderships[shard.Leader]++
 	}
-	var least *member
+	var leastLoaded *member
 	for _, m := range r.members {
-		if n := leads[m.Name]; n > 0 && m.Running() && (least == nil || n < leads[least.Name]) {
-			least = m
+		if n := leaderships[m.Name]; n > 0 && m.Running() && (leastLoaded == nil || n < leaderships[leastLoaded.Name]) {
+			leastLoaded = m
 		}
 	}
-	if least == nil {
+	if leastLoaded == nil {
 		return nil, 0, errors.New("no shard has a leader")
 	}
-	return least, leads[least.Name], nil
+	return leastLoaded, leaderships[leastLoaded.Name], nil
 }
 
 // diskWiped deletes a leader's data, checks that the node refuses to start, and rejoins it.
@@ -237,9 +237,9 @@ func diskWiped(ctx context.Context, r *round) error {
 
 // becomesReady reports whether a started node becomes ready within the hold time, and kills it if not.
 func (r *round) becomesReady(ctx context.Context, m *member) bool {
-	within, cancel := context.WithTimeout(ctx, r.o.hold())
+	holdCtx, cancel := context.WithTimeout(ctx, r.o.hold())
 	defer cancel()
-	if m.WaitReady(within) == nil {
+	if m.WaitReady(holdCtx) == nil {
 		return true
 	}
 	m.Kill()
@@ -346,7 +346,7 @@ func (r *round) flipRandomBit(dir string) (string, error) {
 }
 
 // dataDir returns a member's data directory.
-func (b *testbed) dataDir(m *member) string {
+func (tb *testbed) dataDir(m *member) string {
 	if m.disk != nil {
 		return filepath.Join(m.disk.Dir, "data")
 	}

@@ -24,24 +24,24 @@ const outage = "smart-host-away"
 
 // expectation lists the alerts and refusals expected in a round of the month scenario.
 type expectation struct {
-	// alarms are the legitimate alerts. If there are any, at least one must fire.
-	alarms []string
-	// excused are alerts that may fire through no fault of the binary under test.
-	excused []string
-	// noMajority means that quorum is lost for a time, so 4xx replies are correct.
-	noMajority bool
+	// alerts are the legitimate alerts. If there are any, at least one must fire.
+	alerts []string
+	// tolerated are alerts that may fire through no fault of the binary under test.
+	tolerated []string
+	// noQuorum means that quorum is lost for a time, so 4xx replies are correct.
+	noQuorum bool
 }
 
 // expectations is keyed by fault name. Other faults are planned work and allow no alert and no 4xx.
 var expectations = map[string]expectation{
-	"upgraded":        {excused: []string{"QuorumtaNodeDown"}}, // the older version reports a restarting node as down
-	"kill-leader":     {alarms: []string{"QuorumtaNodeDown"}},
-	"member-replaced": {alarms: []string{"QuorumtaNodeDown"}},
-	"disk-full":       {alarms: []string{"QuorumtaDiskFull", "QuorumtaDiskNearlyFull", "QuorumtaDiskFills", "QuorumtaReplicaBehind"}},
-	"disk-slow":       {alarms: []string{"QuorumtaDiskSlower", "QuorumtaDiskSlow", "QuorumtaDiskHung", "QuorumtaReplicaBehind"}},
-	"disk-hangs":      {alarms: []string{"QuorumtaDiskHung", "QuorumtaDiskSlow", "QuorumtaDiskSlower", "QuorumtaNodeDown"}},
-	outage:            {alarms: []string{"QuorumtaNextHostAway"}},
-	"recovered":       {alarms: []string{"QuorumtaNodeDown", "QuorumtaShardWithoutLeader", "QuorumtaUnsettled"}, noMajority: true},
+	"upgraded":        {tolerated: []string{"QuorumtaNodeDown"}}, // the older version reports a restarting node as down
+	"kill-leader":     {alerts: []string{"QuorumtaNodeDown"}},
+	"member-replaced": {alerts: []string{"QuorumtaNodeDown"}},
+	"disk-full":       {alerts: []string{"QuorumtaDiskFull", "QuorumtaDiskNearlyFull", "QuorumtaDiskFills", "QuorumtaReplicaBehind"}},
+	"disk-slow":       {alerts: []string{"QuorumtaDiskSlower", "QuorumtaDiskSlow", "QuorumtaDiskHung", "QuorumtaReplicaBehind"}},
+	"disk-hangs":      {alerts: []string{"QuorumtaDiskHung", "QuorumtaDiskSlow", "QuorumtaDiskSlower", "QuorumtaNodeDown"}},
+	outage:            {alerts: []string{"QuorumtaNextHostAway"}},
+	"recovered":       {alerts: []string{"QuorumtaNodeDown", "QuorumtaShardWithoutLeader", "QuorumtaUnsettled"}, noQuorum: true},
 }
 
 // monthSequence returns the faults of the month scenario: the upgrade first, the disaster recoveries last, and
@@ -53,8 +53,8 @@ func (o Options) monthSequence() []fault {
 	}
 	rand.New(rand.NewPCG(o.Seed, 0)).Shuffle(len(names), func(i, k int) { names[i], names[k] = names[k], names[i] })
 	all := append(allFaults(), fault{
-		name: outage, about: "the smarthost refuses connections for a long time; new mail must reach it within five seconds of its recovery",
-		strike: func(ctx context.Context, r *round) error { return r.nextHopOutage(ctx, r.o.Away) },
+		name: outage, description: "the smarthost refuses connections for a long time; new mail must reach it within five seconds of its recovery",
+		inject: func(ctx context.Context, r *round) error { return r.nextHopOutage(ctx, r.o.Away) },
 	})
 	var sequence []fault
 	for _, name := range slices.Concat([]string{"upgraded"}, names, []string{"restored", "recovered"}) {
@@ -80,14 +80,14 @@ func (e expectation) unmet(r Result) (unmet []string) {
 		return nil // the logs were not read
 	}
 	for _, name := range r.Alarms {
-		if !slices.Contains(e.alarms, name) && !slices.Contains(e.excused, name) {
+		if !slices.Contains(e.alerts, name) && !slices.Contains(e.tolerated, name) {
 			unmet = append(unmet, "unexpected alert: "+name)
 		}
 	}
-	if len(e.alarms) > 0 && !slices.ContainsFunc(r.Alarms, func(name string) bool { return slices.Contains(e.alarms, name) }) {
-		unmet = append(unmet, "none of the expected alerts fired: "+strings.Join(e.alarms, ", "))
+	if len(e.alerts) > 0 && !slices.ContainsFunc(r.Alarms, func(name string) bool { return slices.Contains(e.alerts, name) }) {
+		unmet = append(unmet, "none of the expected alerts fired: "+strings.Join(e.alerts, ", "))
 	}
-	if e.noMajority {
+	if e.noQuorum {
 		return unmet
 	}
 	if r.Transient > 0 {
@@ -101,25 +101,25 @@ func (e expectation) unmet(r Result) (unmet []string) {
 	return unmet
 }
 
-// alarmLine matches the log line of a firing alert that includes a remedy, and captures the alert's name.
-var alarmLine = regexp.MustCompile(`"alarm: .*\balarm"?[=:]"?(Quorumta\w+)"?[ ,]"?do"?[=:]"[^"]`)
+// alertLine matches the log line of a firing alert that includes a remedy, and captures the alert's name.
+var alertLine = regexp.MustCompile(`"alarm: .*\balarm"?[=:]"?(Quorumta\w+)"?[ ,]"?do"?[=:]"[^"]`)
 
-// newAlarms returns the sorted names of the alerts logged since the last call.
-func (b *testbed) newAlarms() ([]string, error) {
+// newAlerts returns the sorted names of the alerts logged since the last call.
+func (tb *testbed) newAlerts() ([]string, error) {
 	names := map[string]bool{}
-	for _, m := range slices.Concat(b.former, b.members) {
-		read, err := readAlarms(m.LogFile, b.logRead[m.LogFile], names)
+	for _, m := range slices.Concat(tb.former, tb.members) {
+		read, err := readAlerts(m.LogFile, tb.logRead[m.LogFile], names)
 		if err != nil {
 			return nil, err
 		}
-		b.logRead[m.LogFile] += read
+		tb.logRead[m.LogFile] += read
 	}
 	return slices.Sorted(maps.Keys(names)), nil
 }
 
-// readAlarms adds to names the alerts logged after offset from, and returns the number of bytes in the
+// readAlerts adds to names the alerts logged after offset from, and returns the number of bytes in the
 // complete lines read.
-func readAlarms(path string, from int64, names map[string]bool) (read int64, err error) {
+func readAlerts(path string, from int64, names map[string]bool) (read int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return 0, err
@@ -140,7 +140,7 @@ func readAlarms(path string, from int64, names map[string]bool) (read int64, err
 		if !strings.Contains(line, "alarm: ") {
 			continue
 		}
-		if m := alarmLine.FindStringSubmatch(line); m != nil {
+		if m := alertLine.FindStringSubmatch(line); m != nil {
 			names[m[1]] = true
 		}
 	}

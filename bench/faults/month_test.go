@@ -64,12 +64,12 @@ func TestAlarmsAreReadOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	names := map[string]bool{}
-	read, err := readAlarms(path, 0, names)
+	read, err := readAlerts(path, 0, names)
 	if err != nil || read != int64(text.Len()) || len(names) != 2 || !names["QuorumtaNodeDown"] || !names["QuorumtaDiskFull"] {
 		t.Fatalf("readAlarms read %d of %d bytes and returned %v, %v, want all bytes, QuorumtaNodeDown and QuorumtaDiskFull", read, text.Len(), names, err)
 	}
 	clear(names)
-	if _, err := readAlarms(path, read, names); err != nil || len(names) > 0 {
+	if _, err := readAlerts(path, read, names); err != nil || len(names) > 0 {
 		t.Errorf("second readAlarms = %v, %v, want no alerts", names, err)
 	}
 }

@@ -8,57 +8,57 @@ import (
 	"quorumta/bench/netns"
 )
 
-// partitionLeader blocks the network paths that ways selects for a random leader, waits for the hold time, and
+// partitionLeader blocks the network paths that links selects for a random leader, waits for the hold time, and
 // heals them.
-func partitionLeader(ctx context.Context, r *round, ways func(victim *netns.Host, others []*netns.Host) []netns.Way) error {
+func partitionLeader(ctx context.Context, r *round, links func(victim *netns.Host, others []*netns.Host) []netns.Way) error {
 	v, err := r.pickLeader(ctx)
 	if err != nil {
 		return err
 	}
-	err = r.injectFault(ctx, func() error { return r.lab.Cut(ctx, ways(v.host, r.lab.Others(v.host))...) }, v)
+	err = r.injectFault(ctx, func() error { return r.lab.Cut(ctx, links(v.host, r.lab.Others(v.host))...) }, v)
 	if err == nil {
 		err = r.hold(ctx)
 	}
 	return errors.Join(err, r.lab.Heal(context.WithoutCancel(ctx)))
 }
 
-// cutOff partitions a leader from all other nodes.
-func cutOff(ctx context.Context, r *round) error {
+// isolate partitions a leader from all other nodes.
+func isolate(ctx context.Context, r *round) error {
 	return partitionLeader(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way { return netns.Between(v, others...) })
 }
 
-// cutInbound drops the packets from other nodes to a leader.
-func cutInbound(ctx context.Context, r *round) error {
+// blockInbound drops the packets from other nodes to a leader.
+func blockInbound(ctx context.Context, r *round) error {
 	return partitionLeader(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way { return netns.To(v, others...) })
 }
 
-// cutOutbound drops the packets from a leader to other nodes.
-func cutOutbound(ctx context.Context, r *round) error {
+// blockOutbound drops the packets from a leader to other nodes.
+func blockOutbound(ctx context.Context, r *round) error {
 	return partitionLeader(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way { return netns.From(v, others...) })
 }
 
-// cutOne partitions a leader from one other node.
-func cutOne(ctx context.Context, r *round) error {
+// partitionOne partitions a leader from one other node.
+func partitionOne(ctx context.Context, r *round) error {
 	return partitionLeader(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way {
 		return netns.Between(v, others[r.random.IntN(len(others))])
 	})
 }
 
-// cutAll partitions every node from every other.
-func cutAll(ctx context.Context, r *round) error {
-	var ways []netns.Way
+// partitionAll partitions every node from every other.
+func partitionAll(ctx context.Context, r *round) error {
+	var links []netns.Way
 	for _, h := range r.lab.Hosts {
-		ways = append(ways, netns.To(h, r.lab.Others(h)...)...)
+		links = append(links, netns.To(h, r.lab.Others(h)...)...)
 	}
-	err := r.injectFault(ctx, func() error { return r.lab.Cut(ctx, ways...) }, r.members...)
+	err := r.injectFault(ctx, func() error { return r.lab.Cut(ctx, links...) }, r.members...)
 	if err == nil {
 		err = r.hold(ctx)
 	}
 	return errors.Join(err, r.lab.Heal(context.WithoutCancel(ctx)))
 }
 
-// cutFlapping repeatedly partitions one leader for periods close to the heartbeat timeout.
-func cutFlapping(ctx context.Context, r *round) error {
+// partitionFlapping repeatedly partitions one leader for periods close to the heartbeat timeout.
+func partitionFlapping(ctx context.Context, r *round) error {
 	v, err := r.pickLeader(ctx)
 	if err != nil {
 		return err

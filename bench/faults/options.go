@@ -51,7 +51,7 @@ type Options struct {
 
 // withDefaults returns o with defaults in place of zero values.
 func (o Options) withDefaults() Options {
-	usual := Options{Nodes: 3, For: usualRound, Rate: 50}
+	usual := Options{Nodes: 3, For: defaultRoundLength, Rate: 50}
 	if o.Month {
 		usual = Options{Nodes: 5, For: 2 * time.Minute, Rate: 150}
 	}

@@ -80,23 +80,23 @@ func upgrade(ctx context.Context, r *round) error {
 	return r.runCommand(ctx, "cluster", "upgrade", "finish")
 }
 
-// backWithin is the maximum delay of new mail after the next hop returns, regardless of the backlog.
-const backWithin = 5 * time.Second
+// maxResumeDelay is the maximum delay of new mail after the next hop returns, regardless of the backlog.
+const maxResumeDelay = 5 * time.Second
 
-// watchedFor is how long backWithin is enforced after the next hop returns.
-const watchedFor = 10 * time.Second
+// observePeriod is how long maxResumeDelay is enforced after the next hop returns.
+const observePeriod = 10 * time.Second
 
-// remoteAway simulates a next-hop outage for the hold time.
-func remoteAway(ctx context.Context, r *round) error { return r.nextHopOutage(ctx, r.o.hold()) }
+// remoteDown simulates a next-hop outage for the hold time.
+func remoteDown(ctx context.Context, r *round) error { return r.nextHopOutage(ctx, r.o.hold()) }
 
-// nextHopOutage makes the next hop refuse connections for away, then checks that new mail is delivered within
-// backWithin.
-func (r *round) nextHopOutage(ctx context.Context, away time.Duration) error {
+// nextHopOutage makes the next hop refuse connections for duration, then checks that new mail is delivered within
+// maxResumeDelay.
+func (r *round) nextHopOutage(ctx context.Context, duration time.Duration) error {
 	if err := r.setSinkMode(sink.Mode{Action: sink.Refuse}); err != nil {
 		return err
 	}
 	var waiting proc.Count
-	err := r.wait(ctx, away)
+	err := r.wait(ctx, duration)
 	if err == nil {
 		err = r.trial.Cluster.Query(ctx, &waiting, "queue", "count")
 	}
@@ -104,7 +104,7 @@ func (r *round) nextHopOutage(ctx context.Context, away time.Duration) error {
 		return err
 	}
 	back := time.Now()
-	if err := r.wait(ctx, watchedFor+backWithin); err != nil {
+	if err := r.wait(ctx, observePeriod+maxResumeDelay); err != nil {
 		return err
 	}
 	delays := r.deliveryDelays(back)
@@ -114,19 +114,19 @@ func (r *round) nextHopOutage(ctx context.Context, away time.Duration) error {
 	slowest := delays[len(delays)-1]
 	r.note = fmt.Sprintf("%d messages were queued; for %d new messages after the next hop recovered, the median delay was %.1f s and the maximum %.1f s",
 		waiting.Total, len(delays), delays[len(delays)/2].Seconds(), slowest.Seconds())
-	if slowest > backWithin {
-		return fmt.Errorf("new mail must be delivered within %v: %s", backWithin, r.note)
+	if slowest > maxResumeDelay {
+		return fmt.Errorf("new mail must be delivered within %v: %s", maxResumeDelay, r.note)
 	}
 	return nil
 }
 
 // deliveryDelays returns the sorted delays from acceptance to delivery of the messages accepted within
-// watchedFor after since. Undelivered messages count with their age.
+// observePeriod after since. Undelivered messages count with their age.
 func (r *round) deliveryDelays(since time.Time) []time.Duration {
 	r.mu.Lock()
 	accepted := map[string]time.Time{}
 	for _, rec := range r.records {
-		if rec.Class == load.Acknowledged && rec.At.After(since) && rec.At.Sub(since) < watchedFor {
+		if rec.Class == load.Acknowledged && rec.At.After(since) && rec.At.Sub(since) < observePeriod {
 			accepted[rec.ID] = rec.At
 		}
 	}

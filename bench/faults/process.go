@@ -20,8 +20,8 @@ func kill(ctx context.Context, r *round, victims ...*member) error {
 	}
 	// The gap grows with the number of shards that lose their leader. The previous round may have left all of
 	// them on one node.
-	if led := len(r.fault.Shards); led > len(victims) {
-		r.note = fmt.Sprintf("%d shards lost their leader", led)
+	if ledShards := len(r.fault.Shards); ledShards > len(victims) {
+		r.note = fmt.Sprintf("%d shards lost their leader", ledShards)
 	}
 	return r.hold(ctx)
 }
@@ -108,9 +108,9 @@ func pauseOften(ctx context.Context, r *round) error {
 	return nil
 }
 
-// randomDuration returns a random duration in [least, most).
-func (r *round) randomDuration(least, most time.Duration) time.Duration {
-	return least + time.Duration(r.random.Int64N(int64(most-least)))
+// randomDuration returns a random duration in [minimum, maximum).
+func (r *round) randomDuration(minimum, maximum time.Duration) time.Duration {
+	return minimum + time.Duration(r.random.Int64N(int64(maximum-minimum)))
 }
 
 // rollingRestart stops and starts each node in turn.

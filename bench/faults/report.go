@@ -72,9 +72,9 @@ func (r Result) OK() bool {
 
 // addLoadReports adds the reports of both kinds of client. The gap comes from the short-timeout clients, since
 // the others block on a failed node.
-func (r *Result) addLoadReports(hasty, patient load.Report) {
-	r.Gap = hasty.LongestGap.Seconds
-	for _, l := range []load.Report{hasty, patient} {
+func (r *Result) addLoadReports(impatient, patient load.Report) {
+	r.Gap = impatient.LongestGap.Seconds
+	for _, l := range []load.Report{impatient, patient} {
 		r.Acknowledged += l.Acknowledged
 		r.Transient += l.Transient
 		r.Permanent += l.Permanent
@@ -82,19 +82,19 @@ func (r *Result) addLoadReports(hasty, patient load.Report) {
 		for _, t := range l.Targets {
 			r.TurnedAway += t.Refused + t.Broken
 		}
-		for _, refusal := range l.Refusals {
-			if refusal.Code/100 == 4 {
-				r.countRefusal(refusal)
+		for _, rejection := range l.Refusals {
+			if rejection.Code/100 == 4 {
+				r.countRejection(rejection)
 			}
-			if refusal.Code/100 == 5 && len(r.Examples) < 3 {
-				r.Examples = append(r.Examples, fmt.Sprintf("%s: %d %s", refusal.Stage, refusal.Code, refusal.Text))
+			if rejection.Code/100 == 5 && len(r.Examples) < 3 {
+				r.Examples = append(r.Examples, fmt.Sprintf("%s: %d %s", rejection.Stage, rejection.Code, rejection.Text))
 			}
 		}
 	}
 }
 
-// countRefusal counts a 4xx reply by node, stage and text.
-func (r *Result) countRefusal(by load.Refusal) {
+// countRejection counts a 4xx reply by node, stage and text.
+func (r *Result) countRejection(by load.Refusal) {
 	if r.Refusals == nil {
 		r.Refusals = map[string]int{}
 	}
@@ -112,12 +112,12 @@ func (r Result) line() string {
 	if r.Skipped != "" {
 		return fmt.Sprintf("%s: skipped: %s", r.Fault, r.Skipped)
 	}
-	word := "ok"
+	label := "ok"
 	if !r.OK() {
-		word = "NOT OK"
+		label = "NOT OK"
 	}
 	text := fmt.Sprintf("%s: %s: acknowledged %d, lost %d, duplicates %d (%d not in doubt), 4xx %d, 5xx %d, gap %.2f s, wait %s, failover %s, %.0f s",
-		r.Fault, word, r.Acknowledged, r.Lost, r.SecondCopies, r.OutsideDoubt, r.Transient, r.Permanent, r.Gap, formatSeconds(r.Wait), formatSeconds(r.Takeover), r.Took)
+		r.Fault, label, r.Acknowledged, r.Lost, r.SecondCopies, r.OutsideDoubt, r.Transient, r.Permanent, r.Gap, formatSeconds(r.Wait), formatSeconds(r.Takeover), r.Took)
 	for _, more := range []string{r.Note, strings.Join(r.Alarms, " "), r.Problem, strings.Join(r.Unmet, "; ")} {
 		if more != "" {
 			text += ": " + more

@@ -36,13 +36,13 @@ func enableDeduplication(config []byte) []byte {
 // fails if a message gets two queue IDs. Duplicate deliveries are detected by round.judge.
 func submitAgain(ctx context.Context, r *round) error {
 	var next atomic.Int64
-	var struck atomic.Bool
+	var injected atomic.Bool
 	run := fmt.Sprintf("again%08x", r.random.Uint32())
 	clients, sending := errgroup.WithContext(ctx)
 	for range resubmitClients {
 		random := rand.New(rand.NewPCG(r.random.Uint64(), 0))
 		clients.Go(func() error {
-			for n := next.Add(1); n <= minResubmitted || !struck.Load(); n = next.Add(1) {
+			for n := next.Add(1); n <= minResubmitted || !injected.Load(); n = next.Add(1) {
 				if err := r.submitRepeatedly(sending, random, fmt.Sprint(run, "-", n)); err != nil {
 					return err
 				}
@@ -51,7 +51,7 @@ func submitAgain(ctx context.Context, r *round) error {
 		})
 	}
 	clients.Go(func() error {
-		defer struck.Store(true)
+		defer injected.Store(true)
 		for range 2 {
 			if err := r.killAndRestartLeader(sending); err != nil {
 				return err
@@ -93,17 +93,17 @@ func (r *round) submitRepeatedly(ctx context.Context, random *rand.Rand, id stri
 	first := ""
 	for {
 		at = (at + 1) % len(nodes)
-		told, err := submit(ctx, nodes[at], text, shortTimeout)
+		reply, err := submit(ctx, nodes[at], text, shortTimeout)
 		switch {
 		case err != nil:
 			if !sleep(ctx, 20*time.Millisecond) {
 				return fmt.Errorf("%s was never accepted: %w", id, err)
 			}
 		case first == "":
-			first = told
-			r.record(load.Record{ID: id, Class: load.Acknowledged, QueueID: told, Target: nodes[at], To: []string{resubmitRecipient}, At: time.Now()})
-		case told != first:
-			return fmt.Errorf("%s was queued as %s, and again as %s at %s", id, first, told, nodes[at])
+			first = reply
+			r.record(load.Record{ID: id, Class: load.Acknowledged, QueueID: reply, Target: nodes[at], To: []string{resubmitRecipient}, At: time.Now()})
+		case reply != first:
+			return fmt.Errorf("%s was queued as %s, and again as %s at %s", id, first, reply, nodes[at])
 		default:
 			return nil
 		}
@@ -128,16 +128,16 @@ func submit(ctx context.Context, node, text string, wait time.Duration) (id stri
 	if _, _, err := c.ReadResponse(220); err != nil {
 		return "", err
 	}
-	for _, ask := range []struct {
+	for _, check := range []struct {
 		command string
 		code    int
 	}{
 		{"EHLO again.bench.example", 250}, {"MAIL FROM:<again@bench.example>", 250}, {"RCPT TO:<" + resubmitRecipient + ">", 250}, {"DATA", 354},
 	} {
-		if err := c.PrintfLine("%s", ask.command); err != nil {
+		if err := c.PrintfLine("%s", check.command); err != nil {
 			return "", err
 		}
-		if _, _, err := c.ReadResponse(ask.code); err != nil {
+		if _, _, err := c.ReadResponse(check.code); err != nil {
 			return "", err
 		}
 	}
@@ -147,6 +147,6 @@ func submit(ctx context.Context, node, text string, wait time.Duration) (id stri
 	if err := nc.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return "", err
 	}
-	_, told, err := c.ReadResponse(250)
-	return told[strings.LastIndexByte(told, ' ')+1:], err
+	_, reply, err := c.ReadResponse(250)
+	return reply[strings.LastIndexByte(reply, ' ')+1:], err
 }

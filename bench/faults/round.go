@@ -31,9 +31,9 @@ const (
 
 // The default length of a round, and the timeouts for ordinary and data-heavy rounds.
 const (
-	usualRound  = 15 * time.Second
-	roundWithin = time.Minute
-	largeWithin = 3 * time.Minute
+	defaultRoundLength = 15 * time.Second
+	roundTimeout       = time.Minute
+	largeRoundTimeout  = 3 * time.Minute
 	// queryTimeout limits the queries after a round.
 	queryTimeout = 10 * time.Minute
 )
@@ -41,8 +41,8 @@ const (
 // round is the injection of one fault on a testbed.
 type round struct {
 	*testbed
-	random *rand.Rand
-	began  time.Time
+	random    *rand.Rand
+	startedAt time.Time
 
 	mu      sync.Mutex // guards records
 	records []load.Record
@@ -57,32 +57,32 @@ type round struct {
 }
 
 // runRound injects one fault under load and evaluates the outcome.
-func (b *testbed) runRound(ctx context.Context, f fault, random *rand.Rand) Result {
-	within := roundWithin
-	if f.needsOwnTestbed() || b.o.Month {
-		within = largeWithin
+func (tb *testbed) runRound(ctx context.Context, f fault, random *rand.Rand) Result {
+	timeout := roundTimeout
+	if f.needsOwnTestbed() || tb.o.Month {
+		timeout = largeRoundTimeout
 	}
-	within += max(0, b.o.For-usualRound)
+	timeout += max(0, tb.o.For-defaultRoundLength)
 	if f.name == outage {
-		within += 2 * b.o.Away // the outage, and then draining the backlog
+		timeout += 2 * tb.o.Away // the outage, and then draining the backlog
 	}
-	recovering, cancel := context.WithTimeout(ctx, within)
+	recovering, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r := &round{testbed: b, random: random, began: time.Now()}
+	r := &round{testbed: tb, random: random, startedAt: time.Now()}
 	result := Result{Fault: f.name, Takeover: -1, Outcome: Outcome{Wait: -1}}
 	err := r.run(recovering, f, &result)
 	if err == nil {
 		// Reading the whole history may be slow, and does not count as recovery time.
-		asking, done := context.WithTimeout(ctx, queryTimeout)
+		queryCtx, done := context.WithTimeout(ctx, queryTimeout)
 		defer done()
-		err = r.judge(asking, &result)
+		err = r.judge(queryCtx, &result)
 	}
 	if err != nil {
 		result.Problem = err.Error()
 	}
 	result.Note = r.note
 	result.Victim = strings.Join(r.victim, " ")
-	result.Took = time.Since(r.began).Seconds()
+	result.Took = time.Since(r.startedAt).Seconds()
 	return result
 }
 
@@ -100,7 +100,7 @@ func (r *round) run(ctx context.Context, f fault, result *Result) error {
 	})
 	err = r.wait(ctx, r.o.before())
 	if err == nil {
-		err = f.strike(ctx, r)
+		err = f.inject(ctx, r)
 		r.ended = time.Now()
 	}
 	if err == nil {
@@ -117,8 +117,8 @@ func (r *round) run(ctx context.Context, f fault, result *Result) error {
 }
 
 // startLoad starts both kinds of client. The returned function waits for their reports.
-func (r *round) startLoad(ctx context.Context) (ended func() (hasty, patient load.Report), err error) {
-	hasty, err := r.trial.NewLoad(load.Options{
+func (r *round) startLoad(ctx context.Context) (ended func() (impatient, patient load.Report), err error) {
+	impatient, err := r.trial.NewLoad(load.Options{
 		Sessions: clients, Rate: r.o.Rate * (1 - patientShare), ConnectTimeout: shortTimeout, CommandTimeout: shortTimeout, DotTimeout: shortTimeout,
 		Size: r.o.messageSize(), Record: r.record, Dial: r.dial,
 	})
@@ -134,7 +134,7 @@ func (r *round) startLoad(ctx context.Context) (ended func() (hasty, patient loa
 	}
 	var running sync.WaitGroup
 	var reports [2]load.Report
-	for i, l := range []*load.Load{hasty, patient} {
+	for i, l := range []*load.Load{impatient, patient} {
 		running.Go(func() { reports[i] = l.Run(ctx) })
 	}
 	return func() (load.Report, load.Report) {
@@ -193,15 +193,15 @@ func (r *round) judge(ctx context.Context, result *Result) error {
 	r.mu.Unlock()
 	var flags []string
 	if r.o.Month { // its history is long, and its clocks are never shifted
-		flags, r.doubts = []string{"--since", r.began.Format(time.DateTime)}, 0
+		flags, r.inDoubt = []string{"--since", r.startedAt.Format(time.DateTime)}, 0
 	}
 	v, err := r.trial.JudgeOf(ctx, records, flags...)
 	if err != nil {
 		return err
 	}
 	result.addVerdict(v)
-	result.InDoubt = v.InDoubt - r.doubts
-	r.doubts = v.InDoubt
+	result.InDoubt = v.InDoubt - r.inDoubt
+	r.inDoubt = v.InDoubt
 	acked := map[string]load.Record{}
 	for _, rec := range records {
 		if rec.Class == load.Acknowledged {
@@ -213,17 +213,17 @@ func (r *round) judge(ctx context.Context, result *Result) error {
 		result.Wait = r.fault.LongestWait(records, r.ended)
 	}
 	for _, m := range r.members {
-		for _, word := range forbidden {
-			n, err := m.Logged(word)
+		for _, pattern := range forbidden {
+			n, err := m.Logged(pattern)
 			if err != nil {
 				return err
 			}
 			if n > 0 {
-				return fmt.Errorf("%s logged %q: see %s", m.Name, word, m.LogFile)
+				return fmt.Errorf("%s logged %q: see %s", m.Name, pattern, m.LogFile)
 			}
 		}
 	}
-	result.Alarms, err = r.newAlarms()
+	result.Alarms, err = r.newAlerts()
 	return err
 }
 
@@ -234,8 +234,8 @@ var forbidden = []string{"panic", "goroutine ", "the replicas of a shard differ"
 // exist.
 const backlog = time.Second
 
-// injectFault builds up a small backlog, records the time and the shards that the victims lead, and calls act.
-func (r *round) injectFault(ctx context.Context, act func() error, victims ...*member) error {
+// injectFault builds up a small backlog, records the time and the shards that the victims lead, and calls action.
+func (r *round) injectFault(ctx context.Context, action func() error, victims ...*member) error {
 	var nodes []*proc.Node
 	for _, v := range victims {
 		nodes = append(nodes, v.Node)
@@ -254,7 +254,7 @@ func (r *round) injectFault(ctx context.Context, act func() error, victims ...*m
 		return err
 	}
 	r.fault.At = time.Now()
-	err = act()
+	err = action()
 	return errors.Join(err, r.setSinkMode(sink.Mode{Delay: sink.Duration(hopDelay)}))
 }
 
@@ -286,13 +286,13 @@ func (r *round) pickLeader(ctx context.Context) (*member, error) {
 // are fewer.
 func (r *round) pickLeaderOf(ctx context.Context, count int) (*member, error) {
 	i := r.random.IntN(len(r.members))
-	m, heir := r.members[i], r.members[(i+1)%len(r.members)]
+	m, successor := r.members[i], r.members[(i+1)%len(r.members)]
 	var s proc.Status
 	if err := r.trial.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
 		return nil, err
 	}
 	for n, shard := range s.Shards {
-		to := heir
+		to := successor
 		if n < count {
 			to = m
 		}
@@ -308,11 +308,11 @@ func (r *round) pickLeaderOf(ctx context.Context, count int) (*member, error) {
 
 // pickMembers returns n distinct random members.
 func (r *round) pickMembers(n int) []*member {
-	var drawn []*member
+	var chosen []*member
 	for _, i := range r.random.Perm(len(r.members))[:n] {
-		drawn = append(drawn, r.members[i])
+		chosen = append(chosen, r.members[i])
 	}
-	return drawn
+	return chosen
 }
 
 // majority returns the quorum size.

@@ -55,11 +55,11 @@ func Run(ctx context.Context, o Options, logLine func(string)) (report Report, e
 
 // series runs a sequence of rounds and replaces the testbed when needed.
 type series struct {
-	o       Options
-	dir     string
-	logLine func(string)
-	bed     *testbed // nil if the next round must create one
-	beds    int
+	o        Options
+	dir      string
+	logLine  func(string)
+	testbed  *testbed // nil if the next round must create one
+	testbeds int
 }
 
 // runRound runs or skips one round. It returns an error only if a testbed cannot be created or removed.
@@ -67,34 +67,34 @@ func (s *series) runRound(ctx context.Context, f fault, random *rand.Rand) (Resu
 	if err := f.needs.missing(s.o.Plain); err != nil {
 		return Result{Fault: f.name, Skipped: err.Error()}, nil
 	}
-	if f.old && s.o.Old == "" {
+	if f.oldBinary && s.o.Old == "" {
 		return Result{Fault: f.name, Skipped: "no older binary was given; specify one with --old"}, nil
 	}
-	alone := f.needsOwnTestbed() && !s.o.Month
-	if alone {
+	ownTestbed := f.needsOwnTestbed() && !s.o.Month
+	if ownTestbed {
 		if err := s.closeTestbed(); err != nil {
 			return Result{Fault: f.name, Problem: err.Error()}, err
 		}
 	}
-	if s.bed == nil {
-		s.beds++
+	if s.testbed == nil {
+		s.testbeds++
 		o := s.o
-		o.deduplicate = f.again
-		if f.old {
+		o.deduplicate = f.resubmits
+		if f.oldBinary {
 			o.initialBinary = s.o.Old
 		}
-		b, err := newTestbed(ctx, o, filepath.Join(s.dir, fmt.Sprint("bed", s.beds)))
+		b, err := newTestbed(ctx, o, filepath.Join(s.dir, fmt.Sprint("bed", s.testbeds)))
 		if err != nil {
 			return Result{Fault: f.name, Problem: err.Error()}, err
 		}
-		s.bed = b
+		s.testbed = b
 	}
-	s.logLine(f.name + ": " + f.about)
-	result := s.bed.runRound(ctx, f, random)
+	s.logLine(f.name + ": " + f.description)
+	result := s.testbed.runRound(ctx, f, random)
 	if s.o.Month {
 		result.Unmet = f.expect.unmet(result)
 	}
-	if result.Problem == "" && !alone {
+	if result.Problem == "" && !ownTestbed {
 		return result, nil
 	}
 	return result, s.closeTestbed()
@@ -102,10 +102,10 @@ func (s *series) runRound(ctx context.Context, f fault, random *rand.Rand) (Resu
 
 // closeTestbed tears down the current testbed, if any.
 func (s *series) closeTestbed() error {
-	if s.bed == nil {
+	if s.testbed == nil {
 		return nil
 	}
-	b := s.bed
-	s.bed = nil
+	b := s.testbed
+	s.testbed = nil
 	return b.close()
 }

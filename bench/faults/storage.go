@@ -58,7 +58,7 @@ func diskFails(ctx context.Context, r *round) error {
 			return err
 		}
 	}
-	lives := v.Running()
+	running := v.Running()
 	if err := r.wait(ctx, time.Until(from.Add(r.o.hold()))); err != nil {
 		return err
 	}
@@ -66,14 +66,14 @@ func diskFails(ctx context.Context, r *round) error {
 	if err := v.disk.Remount(ctx); err != nil {
 		return err
 	}
-	if lives {
+	if running {
 		return fmt.Errorf("%s was still running %v after its disk failed", v.Name, r.o.hold())
 	}
 	return nil
 }
 
-// powerCut kills the victims and discards their unsynced writes.
-func powerCut(ctx context.Context, r *round, victims ...*member) error {
+// powerLoss kills the victims and discards their unsynced writes.
+func powerLoss(ctx context.Context, r *round, victims ...*member) error {
 	err := r.injectFault(ctx, func() error {
 		var errs []error
 		for _, v := range victims {
@@ -99,13 +99,13 @@ func powerOne(ctx context.Context, r *round) error {
 	if err != nil {
 		return err
 	}
-	return powerCut(ctx, r, v)
+	return powerLoss(ctx, r, v)
 }
 
 // powerMajority cuts the power to a majority of nodes.
 func powerMajority(ctx context.Context, r *round) error {
-	return powerCut(ctx, r, r.pickMembers(r.majority())...)
+	return powerLoss(ctx, r, r.pickMembers(r.majority())...)
 }
 
 // powerAll cuts the power to all nodes.
-func powerAll(ctx context.Context, r *round) error { return powerCut(ctx, r, r.members...) }
+func powerAll(ctx context.Context, r *round) error { return powerLoss(ctx, r, r.members...) }

@@ -11,18 +11,18 @@ import (
 // fault is a failure or operation that a round applies to a cluster.
 type fault struct {
 	name string
-	// about describes the fault for the report.
-	about string
-	needs requirement
-	// strike injects the fault, holds it and reverts it. The round restarts any nodes that it leaves down.
-	strike func(ctx context.Context, r *round) error
+	// description describes the fault for the report.
+	description string
+	needs       requirement
+	// inject injects the fault, holds it and reverts it. The round restarts any nodes that it leaves down.
+	inject func(ctx context.Context, r *round) error
 	// large marks a slow, data-heavy fault. It needs its own testbed, because a shard retains its log for
 	// minutes after sending a snapshot.
 	large bool
-	// again marks a fault in which clients resubmit. It needs its own testbed with deduplication.
-	again bool
-	// old marks a fault that needs its own testbed, started with the older binary.
-	old bool
+	// resubmits marks a fault in which clients resubmit. It needs its own testbed with deduplication.
+	resubmits bool
+	// oldBinary marks a fault that needs its own testbed, started with the older binary.
+	oldBinary bool
 	// replacesCluster marks a fault that bootstraps a new cluster. It needs its own testbed.
 	replacesCluster bool
 	// expect holds the expectations of the month scenario.
@@ -30,26 +30,28 @@ type fault struct {
 }
 
 // needsOwnTestbed reports whether the fault cannot share a testbed with others.
-func (f fault) needsOwnTestbed() bool { return f.large || f.again || f.old || f.replacesCluster }
+func (f fault) needsOwnTestbed() bool {
+	return f.large || f.resubmits || f.oldBinary || f.replacesCluster
+}
 
 // requirement is a capability that a fault needs from the machine.
 type requirement int
 
 const (
-	nothing    requirement = iota
-	namespaces             // network namespaces and a resolver
-	disks                  // disk images
-	throttle               // disk images that can be throttled
-	clocks                 // shifting a process's clock
+	noRequirement requirement = iota
+	namespaces                // network namespaces and a resolver
+	disks                     // disk images
+	throttle                  // disk images that can be throttled
+	clocks                    // shifting a process's clock
 )
 
 // missing returns why the requirement is not met, or nil if it is. A plain testbed has no namespaces or disk
 // images.
-func (n requirement) missing(plain bool) error {
-	if plain && (n == namespaces || n == disks || n == throttle) {
+func (r requirement) missing(plain bool) error {
+	if plain && (r == namespaces || r == disks || r == throttle) {
 		return errors.New("the testbed has no network namespaces or dedicated file systems")
 	}
-	switch n {
+	switch r {
 	case namespaces:
 		return netns.Available()
 	case disks:
@@ -65,51 +67,51 @@ func (n requirement) missing(plain bool) error {
 // allFaults returns the definitions of all faults.
 func allFaults() []fault {
 	return []fault{
-		{name: "kill-leader", about: "SIGKILL to a node that leads a shard", strike: killLeader},
-		{name: "kill-follower", about: "SIGKILL to a node that leads no shard", strike: killFollower},
-		{name: "kill-majority", about: "SIGKILL to a majority of the nodes", strike: killMajority},
-		{name: "kill-all", about: "SIGKILL to all nodes at once, followed by a restart", strike: killAll},
-		{name: "pause-leader", about: "SIGSTOP to a leader until its lease has expired, then SIGCONT", strike: pauseLeader},
-		{name: "pause-often", about: "repeated SIGSTOP to a leader, each for about the length of its lease", strike: pauseOften},
-		{name: "cut-off", about: "a leader is partitioned from all other nodes, but not from clients", needs: namespaces, strike: cutOff},
-		{name: "cut-deaf", about: "a leader can send to the other nodes but cannot receive from them", needs: namespaces, strike: cutInbound},
-		{name: "cut-mute", about: "a leader can receive from the other nodes but cannot send to them", needs: namespaces, strike: cutOutbound},
-		{name: "cut-one", about: "a leader is partitioned from one other node", needs: namespaces, strike: cutOne},
-		{name: "cut-all", about: "every node is partitioned from every other", needs: namespaces, strike: cutAll},
-		{name: "cut-flapping", about: "a leader is partitioned and reconnected about once per second", needs: namespaces, strike: cutFlapping},
-		{name: "delay", about: "every packet between nodes is delayed by 50 to 60 ms", needs: namespaces, strike: delayPackets},
-		{name: "reorder", about: "packets between nodes are delayed by 1 to 30 ms and reordered", needs: namespaces, strike: reorderPackets},
-		{name: "loss", about: "10% of the packets between nodes are lost", needs: namespaces, strike: dropPackets},
-		{name: "disk-full", about: "a leader's disk is completely full", needs: disks, strike: diskFull},
-		{name: "disk-low", about: "a leader's free disk space is below the minimum", needs: disks, strike: diskLow},
-		{name: "disk-fails", about: "a leader's writes and syncs fail", needs: disks, strike: diskFails},
-		{name: "disk-hangs", about: "a leader's writes and syncs hang", needs: disks, strike: diskHangs},
-		{name: "disk-slow", about: "a leader's disk is limited to 20 writes per second", needs: throttle, strike: diskSlow},
-		{name: "power-one", about: "a leader loses power, and its unsynced data is lost", needs: disks, strike: powerOne},
-		{name: "power-majority", about: "a majority of the nodes lose power", needs: disks, strike: powerMajority},
-		{name: "power-all", about: "all nodes lose power", needs: disks, strike: powerAll},
-		{name: "clock-ahead", about: "a leader's clock jumps six days forward, then back", needs: clocks, strike: clockAhead},
-		{name: "clock-back", about: "a leader's clock jumps one day back, then forward", needs: clocks, strike: clockBack},
-		{name: "dns-gone", about: "no DNS resolver responds", needs: namespaces, strike: dnsOutage},
-		{name: "remote-tarpit", about: "the next hop takes five seconds per message", strike: remoteTarpit},
-		{name: "remote-silent", about: "the next hop accepts connections but never responds", strike: remoteSilent},
-		{name: "remote-4xx", about: "the next hop defers all mail with 451", strike: remoteDefers},
-		{name: "remote-closes", about: "the next hop receives messages but disconnects after the final dot for 30% of them", strike: remoteCloses},
-		{name: "submitted-again", about: "1,000 clients are disconnected after the final dot and resubmit to another node, while two leaders are killed", strike: submitAgain, again: true},
-		{name: "rolling-restart", about: "rolling restart of all nodes with SIGTERM", strike: rollingRestart},
-		{name: "disk-wiped", about: "a leader loses its data, is refused by the cluster, and rejoins", strike: diskWiped},
-		{name: "disk-damaged", about: "a bit is flipped in a file of a stopped leader", strike: diskDamaged},
-		{name: "node-lags", about: "a node stays down until it needs a snapshot", strike: nodeLags, large: true},
-		{name: "config-pushed", about: "a new configuration is applied to all nodes and then rolled back", strike: pushConfiguration},
-		{name: "ca-exchanged", about: "the cluster CA is rotated on all nodes", strike: rotateCA},
-		{name: "backed-up", about: "a backup is written and validated", strike: backUp},
-		{name: "remote-away", about: "the next hop refuses connections; new mail must reach it within five seconds of its recovery", strike: remoteAway},
-		{name: "upgraded", about: "rolling upgrade from an older binary (--old)", strike: upgrade, old: true},
-		{name: "member-joins", about: "a new node joins, receives replicas and leaves", strike: memberJoins},
-		{name: "member-moves", about: "a node is stopped and restarted at a different address", needs: namespaces, strike: memberMoves},
-		{name: "member-replaced", about: "a leader's machine is lost, and a replacement takes over its name", needs: namespaces, strike: memberReplaced},
-		{name: "restored", about: "all machines are lost, and a new cluster restores the queue from a backup", strike: restore, replacesCluster: true},
-		{name: "recovered", about: "all nodes but one are lost; the survivor recovers the queue, and new nodes join", needs: namespaces, strike: recoverFromOne, replacesCluster: true},
+		{name: "kill-leader", description: "SIGKILL to a node that leads a shard", inject: killLeader},
+		{name: "kill-follower", description: "SIGKILL to a node that leads no shard", inject: killFollower},
+		{name: "kill-majority", description: "SIGKILL to a majority of the nodes", inject: killMajority},
+		{name: "kill-all", description: "SIGKILL to all nodes at once, followed by a restart", inject: killAll},
+		{name: "pause-leader", description: "SIGSTOP to a leader until its lease has expired, then SIGCONT", inject: pauseLeader},
+		{name: "pause-often", description: "repeated SIGSTOP to a leader, each for about the length of its lease", inject: pauseOften},
+		{name: "cut-off", description: "a leader is partitioned from all other nodes, but not from clients", needs: namespaces, inject: isolate},
+		{name: "cut-deaf", description: "a leader can send to the other nodes but cannot receive from them", needs: namespaces, inject: blockInbound},
+		{name: "cut-mute", description: "a leader can receive from the other nodes but cannot send to them", needs: namespaces, inject: blockOutbound},
+		{name: "cut-one", description: "a leader is partitioned from one other node", needs: namespaces, inject: partitionOne},
+		{name: "cut-all", description: "every node is partitioned from every other", needs: namespaces, inject: partitionAll},
+		{name: "cut-flapping", description: "a leader is partitioned and reconnected about once per second", needs: namespaces, inject: partitionFlapping},
+		{name: "delay", description: "every packet between nodes is delayed by 50 to 60 ms", needs: namespaces, inject: delayPackets},
+		{name: "reorder", description: "packets between nodes are delayed by 1 to 30 ms and reordered", needs: namespaces, inject: reorderPackets},
+		{name: "loss", description: "10% of the packets between nodes are lost", needs: namespaces, inject: dropPackets},
+		{name: "disk-full", description: "a leader's disk is completely full", needs: disks, inject: diskFull},
+		{name: "disk-low", description: "a leader's free disk space is below the minimum", needs: disks, inject: diskLow},
+		{name: "disk-fails", description: "a leader's writes and syncs fail", needs: disks, inject: diskFails},
+		{name: "disk-hangs", description: "a leader's writes and syncs hang", needs: disks, inject: diskHangs},
+		{name: "disk-slow", description: "a leader's disk is limited to 20 writes per second", needs: throttle, inject: diskSlow},
+		{name: "power-one", description: "a leader loses power, and its unsynced data is lost", needs: disks, inject: powerOne},
+		{name: "power-majority", description: "a majority of the nodes lose power", needs: disks, inject: powerMajority},
+		{name: "power-all", description: "all nodes lose power", needs: disks, inject: powerAll},
+		{name: "clock-ahead", description: "a leader's clock jumps six days forward, then back", needs: clocks, inject: clockAhead},
+		{name: "clock-back", description: "a leader's clock jumps one day back, then forward", needs: clocks, inject: clockBack},
+		{name: "dns-gone", description: "no DNS resolver responds", needs: namespaces, inject: dnsOutage},
+		{name: "remote-tarpit", description: "the next hop takes five seconds per message", inject: remoteTarpit},
+		{name: "remote-silent", description: "the next hop accepts connections but never responds", inject: remoteUnresponsive},
+		{name: "remote-4xx", description: "the next hop defers all mail with 451", inject: remoteDefers},
+		{name: "remote-closes", description: "the next hop receives messages but disconnects after the final dot for 30% of them", inject: remoteCloses},
+		{name: "submitted-again", description: "1,000 clients are disconnected after the final dot and resubmit to another node, while two leaders are killed", inject: submitAgain, resubmits: true},
+		{name: "rolling-restart", description: "rolling restart of all nodes with SIGTERM", inject: rollingRestart},
+		{name: "disk-wiped", description: "a leader loses its data, is refused by the cluster, and rejoins", inject: diskWiped},
+		{name: "disk-damaged", description: "a bit is flipped in a file of a stopped leader", inject: diskDamaged},
+		{name: "node-lags", description: "a node stays down until it needs a snapshot", inject: nodeLags, large: true},
+		{name: "config-pushed", description: "a new configuration is applied to all nodes and then rolled back", inject: pushConfiguration},
+		{name: "ca-exchanged", description: "the cluster CA is rotated on all nodes", inject: rotateCA},
+		{name: "backed-up", description: "a backup is written and validated", inject: backUp},
+		{name: "remote-away", description: "the next hop refuses connections; new mail must reach it within five seconds of its recovery", inject: remoteDown},
+		{name: "upgraded", description: "rolling upgrade from an older binary (--old)", inject: upgrade, oldBinary: true},
+		{name: "member-joins", description: "a new node joins, receives replicas and leaves", inject: memberJoins},
+		{name: "member-moves", description: "a node is stopped and restarted at a different address", needs: namespaces, inject: memberMoves},
+		{name: "member-replaced", description: "a leader's machine is lost, and a replacement takes over its name", needs: namespaces, inject: memberReplaced},
+		{name: "restored", description: "all machines are lost, and a new cluster restores the queue from a backup", inject: restore, replacesCluster: true},
+		{name: "recovered", description: "all nodes but one are lost; the survivor recovers the queue, and new nodes join", needs: namespaces, inject: recoverFromOne, replacesCluster: true},
 	}
 }
 
@@ -128,7 +130,7 @@ func namesOf(faults []fault) (names []string) {
 func About(name string) string {
 	for _, f := range allFaults() {
 		if f.name == name {
-			return f.about
+			return f.description
 		}
 	}
 	return ""

@@ -30,15 +30,15 @@ type testbed struct {
 	dir string
 	lab *netns.Lab // nil without namespaces
 	// members are in the order of the trial's nodes. former members have left.
-	members []*member
-	former  []*member
-	names   *inject.Names // nil without namespaces
-	trial   *trial.Trial
+	members  []*member
+	former   []*member
+	resolver *inject.Names // nil without namespaces
+	trial    *trial.Trial
 	// accounts and dial are nil unless the clients log in.
 	accounts *submission.Site
 	dial     func(ctx context.Context, address string) (net.Conn, error)
-	// doubts is the number of recipients in doubt before this round.
-	doubts int64
+	// inDoubt is the number of recipients in doubt before this round.
+	inDoubt int64
 	// logRead is how many bytes of each node's log earlier rounds have read.
 	logRead map[string]int64
 }
@@ -58,14 +58,14 @@ const (
 	hopDelay = 100 * time.Millisecond
 	// logKeep is small so that a node that was down soon needs a snapshot.
 	logKeep = "16MB"
-	// startWithin is the timeout for starting a testbed.
-	startWithin = 45 * time.Second
+	// startTimeout is the timeout for starting a testbed.
+	startTimeout = 45 * time.Second
 )
 
 // newTestbed starts a cluster in dir. It cleans up if that fails.
 func newTestbed(ctx context.Context, o Options, dir string) (*testbed, error) {
 	b := &testbed{o: o, dir: dir, logRead: map[string]int64{}}
-	starting, cancel := context.WithTimeout(ctx, startWithin)
+	starting, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := b.start(starting); err != nil {
 		return nil, errors.Join(fmt.Errorf("create the testbed: %w", err), b.close())
@@ -74,29 +74,29 @@ func newTestbed(ctx context.Context, o Options, dir string) (*testbed, error) {
 }
 
 // start creates the namespaces and disks, if available, and starts the cluster.
-func (b *testbed) start(ctx context.Context) error {
-	if err := os.MkdirAll(b.dir, 0o755); err != nil {
+func (tb *testbed) start(ctx context.Context) error {
+	if err := os.MkdirAll(tb.dir, 0o755); err != nil {
 		return err
 	}
-	if b.o.Login {
+	if tb.o.Login {
 		var err error
-		if b.accounts, err = submission.New(b.dir); err != nil {
+		if tb.accounts, err = submission.New(tb.dir); err != nil {
 			return err
 		}
-		b.dial = b.accounts.Dial
+		tb.dial = tb.accounts.Dial
 	}
-	for i := 1; i <= b.o.Nodes; i++ {
-		b.members = append(b.members, &member{name: "n" + strconv.Itoa(i)})
+	for i := 1; i <= tb.o.Nodes; i++ {
+		tb.members = append(tb.members, &member{name: "n" + strconv.Itoa(i)})
 	}
-	to := trial.Options{Binary: cmp.Or(b.o.initialBinary, b.o.Binary), Dir: filepath.Join(b.dir, "cluster"), Nodes: b.o.Nodes,
-		Sink: sink.Mode{Delay: sink.Duration(hopDelay)}, Edit: b.configure, Smarthost: b.o.Month}
-	if requirement(namespaces).missing(b.o.Plain) == nil {
-		if err := b.createNetwork(ctx, &to); err != nil {
+	to := trial.Options{Binary: cmp.Or(tb.o.initialBinary, tb.o.Binary), Dir: filepath.Join(tb.dir, "cluster"), Nodes: tb.o.Nodes,
+		Sink: sink.Mode{Delay: sink.Duration(hopDelay)}, Edit: tb.configure, Smarthost: tb.o.Month}
+	if requirement(namespaces).missing(tb.o.Plain) == nil {
+		if err := tb.createNetwork(ctx, &to); err != nil {
 			return err
 		}
 	}
-	for _, m := range b.members {
-		if err := b.createDisk(ctx, m); err != nil {
+	for _, m := range tb.members {
+		if err := tb.createDisk(ctx, m); err != nil {
 			return err
 		}
 	}
@@ -104,50 +104,50 @@ func (b *testbed) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.trial = t
+	tb.trial = t
 	for i, n := range t.Cluster.Nodes {
-		b.members[i].Node = n
+		tb.members[i].Node = n
 	}
 	return nil
 }
 
 // createDisk gives a member its own disk image, if disk images are available.
-func (b *testbed) createDisk(ctx context.Context, m *member) (err error) {
-	if requirement(disks).missing(b.o.Plain) != nil {
+func (tb *testbed) createDisk(ctx context.Context, m *member) (err error) {
+	if requirement(disks).missing(tb.o.Plain) != nil {
 		return nil
 	}
-	name := fmt.Sprintf("disk-%s-%d", m.name, len(b.former)) // a lost member's name may be reused
-	m.disk, err = inject.NewDisk(ctx, filepath.Join(b.dir, name+".img"), filepath.Join(b.dir, name), diskSize)
+	name := fmt.Sprintf("disk-%s-%d", m.name, len(tb.former)) // a lost member's name may be reused
+	m.disk, err = inject.NewDisk(ctx, filepath.Join(tb.dir, name+".img"), filepath.Join(tb.dir, name), diskSize)
 	return err
 }
 
 // createNetwork creates a namespace for each node and a resolver for the next hop's name, and adds them to the
 // options.
-func (b *testbed) createNetwork(ctx context.Context, to *trial.Options) error {
+func (tb *testbed) createNetwork(ctx context.Context, to *trial.Options) error {
 	var names []string
-	for _, m := range b.members {
+	for _, m := range tb.members {
 		names = append(names, m.name)
 	}
 	var err error
-	if b.lab, err = netns.New(ctx, names); err != nil {
+	if tb.lab, err = netns.New(ctx, names); err != nil {
 		return err
 	}
-	if b.names, err = inject.ServeNames(netip.AddrPortFrom(b.lab.Gateway, 53).String(), b.lab.Gateway); err != nil {
+	if tb.resolver, err = inject.ServeNames(netip.AddrPortFrom(tb.lab.Gateway, 53).String(), tb.lab.Gateway); err != nil {
 		return err
 	}
-	for i, h := range b.lab.Hosts {
-		b.members[i].host = h
+	for i, h := range tb.lab.Hosts {
+		tb.members[i].host = h
 		to.Hosts = append(to.Hosts, h.Address.String())
 	}
-	to.Trust = b.lab.Network.String()
-	to.SinkListen = netip.AddrPortFrom(b.lab.Gateway, 25).String()
-	to.Launch = func(node string, cmd *exec.Cmd) error { return b.member(node).host.Start(cmd) }
+	to.Trust = tb.lab.Network.String()
+	to.SinkListen = netip.AddrPortFrom(tb.lab.Gateway, 25).String()
+	to.Launch = func(node string, cmd *exec.Cmd) error { return tb.member(node).host.Start(cmd) }
 	return nil
 }
 
 // member returns the member with the given name, or nil.
-func (b *testbed) member(name string) *member {
-	for _, m := range b.members {
+func (tb *testbed) member(name string) *member {
+	for _, m := range tb.members {
 		if m.name == name {
 			return m
 		}
@@ -157,8 +157,8 @@ func (b *testbed) member(name string) *member {
 
 // configure edits a node's configuration to use the testbed's disk and resolver, and to retry and shut down
 // quickly.
-func (b *testbed) configure(node string, config []byte) []byte {
-	m := b.member(node)
+func (tb *testbed) configure(node string, config []byte) []byte {
+	m := tb.member(node)
 	config = proc.KeepLog(config, logKeep)
 	for from, to := range map[string]string{
 		"free_disk: 5GB":  "free_disk: 100MB",
@@ -166,16 +166,16 @@ func (b *testbed) configure(node string, config []byte) []byte {
 	} {
 		config = bytes.Replace(config, []byte(from), []byte(to), 1)
 	}
-	if !b.o.Month {
+	if !tb.o.Month {
 		config = bytes.Replace(config, []byte("F 2h 15m"), []byte("F 2h 1s"), 1)
 	}
-	if b.o.Nodes >= 5 && !bytes.Contains(config, []byte("replicas:")) { // older versions of init leave the default of 3
+	if tb.o.Nodes >= 5 && !bytes.Contains(config, []byte("replicas:")) { // older versions of init leave the default of 3
 		config = bytes.Replace(config, []byte("\ncluster:\n"), []byte("\ncluster:\n  replicas: 5\n"), 1)
 	}
-	if b.accounts != nil {
-		config = b.accounts.Configure(config)
+	if tb.accounts != nil {
+		config = tb.accounts.Configure(config)
 	}
-	if b.o.deduplicate {
+	if tb.o.deduplicate {
 		config = enableDeduplication(config)
 	}
 	if m.disk != nil {
@@ -187,35 +187,35 @@ func (b *testbed) configure(node string, config []byte) []byte {
 		}
 	}
 	add("drain_grace", "1s")
-	if b.lab != nil {
-		add("dns", fmt.Sprintf("{servers: [\"%s:53\"]}", b.lab.Gateway))
+	if tb.lab != nil {
+		add("dns", fmt.Sprintf("{servers: [\"%s:53\"]}", tb.lab.Gateway))
 	}
 	return config
 }
 
 // close tears down the testbed. It thaws the disks first, because a process blocked on a frozen disk cannot be
 // killed.
-func (b *testbed) close() error {
+func (tb *testbed) close() error {
 	var errs []error
-	all := append(b.former, b.members...)
+	all := append(tb.former, tb.members...)
 	for _, m := range all {
 		if m.disk != nil {
 			errs = append(errs, m.disk.Thaw())
 		}
 	}
-	if b.trial != nil {
-		b.trial.Close()
+	if tb.trial != nil {
+		tb.trial.Close()
 	}
 	for _, m := range all {
 		if m.disk != nil {
 			errs = append(errs, m.disk.Close())
 		}
 	}
-	if b.names != nil {
-		errs = append(errs, b.names.Close())
+	if tb.resolver != nil {
+		errs = append(errs, tb.resolver.Close())
 	}
-	if b.lab != nil {
-		errs = append(errs, b.lab.Close())
+	if tb.lab != nil {
+		errs = append(errs, tb.lab.Close())
 	}
 	return errors.Join(errs...)
 }

@@ -96,7 +96,7 @@ func (l *link) readAcks(r io.Reader) {
 
 // follow appends the messages received from another process to the journal and acknowledges them once they are
 // synced.
-func follow(ctx context.Context, nc net.Conn, log *journal) {
+func follow(ctx context.Context, nc net.Conn, log *appendLog) {
 	defer nc.Close()
 	defer context.AfterFunc(ctx, func() { nc.Close() })()
 	var synced atomic.Uint64

@@ -25,13 +25,13 @@ type message struct {
 	envelope []byte
 	content  []byte
 	synced   atomic.Int32
-	majority chan struct{} // closed when two journals have synced it
+	quorum   chan struct{} // closed when two journals have synced it
 }
 
 // markSynced records that one more journal has synced the message.
 func (m *message) markSynced() {
 	if m.synced.Add(1) == 2 {
-		close(m.majority)
+		close(m.quorum)
 	}
 }
 

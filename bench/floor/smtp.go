@@ -11,7 +11,7 @@ import (
 
 // server is a minimal SMTP server for well-behaved clients.
 type server struct {
-	log   *journal
+	log   *appendLog
 	links []*link
 	out   chan *message
 }
@@ -75,13 +75,13 @@ func (s *server) acceptMessage(ctx context.Context, r *bufio.Reader, envelope []
 	if err != nil {
 		return err
 	}
-	m := &message{envelope: append(envelope, "DATA\r\n"...), content: content, majority: make(chan struct{})}
+	m := &message{envelope: append(envelope, "DATA\r\n"...), content: content, quorum: make(chan struct{})}
 	for _, l := range s.links {
 		l.send(m)
 	}
 	s.log.append(entry{pieces: [2][]byte{m.envelope, content}, synced: m.markSynced})
 	select {
-	case <-m.majority:
+	case <-m.quorum:
 	case <-ctx.Done():
 		return ctx.Err()
 	}

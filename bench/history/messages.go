@@ -65,14 +65,14 @@ func (m *messages) info(n int) messageInfo {
 }
 
 // inputs returns the recorded policy inputs of the message: size, author and headers.
-func (o *messageInfo) inputs() string {
-	return fmt.Sprintf("authors=From: %s%%0D%%0A&h:precedence=&h:subject=:%s&h:x-campaign=:c%d&size=%d", o.from, o.subject, o.number%97, 2000+o.number%997*300)
+func (m *messageInfo) inputs() string {
+	return fmt.Sprintf("authors=From: %s%%0D%%0A&h:precedence=&h:subject=:%s&h:x-campaign=:c%d&size=%d", m.from, m.subject, m.number%97, 2000+m.number%997*300)
 }
 
 // One message in this many is deferred once, or rejected.
 const (
 	deferred = 50
-	refused  = 100
+	rejected = 100
 )
 
 // events returns all events of the nth message, from acceptance to completion.
@@ -80,7 +80,7 @@ func (m *messages) events(n int) []event.Group {
 	o, at := m.info(n), m.acceptedAt(n)
 	node := fmt.Sprintf("n%d", m.shard%3+1)
 	by := event.Process{Node: node, Boot: 0x5eed5eed5eed}
-	tell := func(after time.Duration, e event.Event) event.Group {
+	groupAfter := func(after time.Duration, e event.Event) event.Group {
 		return event.Group{ID: o.id, At: at.Add(after), Events: []event.Event{e}}
 	}
 	tried := func(number uint32, reply mail.Reply) event.Attempt {
@@ -89,8 +89,8 @@ func (m *messages) events(n int) []event.Group {
 			TLS: "TLSv1.3 TLS_AES_128_GCM_SHA256 verified", Reply: reply, Took: 40 * time.Millisecond}
 	}
 	all := []uint32{0}
-	life := []event.Group{
-		tell(0, &event.Accepted{
+	groups := []event.Group{
+		groupAfter(0, &event.Accepted{
 			ID: o.id, Submitter: event.Submitter{Process: by, Seq: uint64(n)}, Subject: o.subject,
 			Client: event.Client{IP: fmt.Sprintf("198.51.100.%d", o.number%40), Helo: fmt.Sprintf("app%d.%s", o.number%40, o.from.Domain),
 				Listener: "mx", Protocol: "ESMTPS", TLS: "TLSv1.3 TLS_AES_128_GCM_SHA256"},
@@ -98,19 +98,19 @@ func (m *messages) events(n int) []event.Group {
 			HeaderID: fmt.Sprintf("<m%d@%s>", o.number, o.from.Domain), Size: 1, Content: []byte("x"), Rules: []string{"trusted"},
 			Inputs: o.inputs(),
 		}),
-		tell(0, &event.Claimed{Number: 1, Recipients: all, By: by}),
+		groupAfter(0, &event.Claimed{Number: 1, Recipients: all, By: by}),
 	}
 	number := uint32(1)
 	if o.number%deferred == 1 {
 		greylisted := mail.Reply{Code: 451, Enhanced: "4.7.1", Text: fmt.Sprintf("Greylisted, see ticket %d", o.number)}
-		life = append(life, tell(0, &event.Deferred{Recipients: all, Attempt: tried(1, greylisted), Error: event.ErrorRecipient, Due: at}),
-			tell(0, &event.Claimed{Number: 2, Recipients: all, By: by}))
+		groups = append(groups, groupAfter(0, &event.Deferred{Recipients: all, Attempt: tried(1, greylisted), Error: event.ErrorRecipient, Due: at}),
+			groupAfter(0, &event.Claimed{Number: 2, Recipients: all, By: by}))
 		number = 2
 	}
-	if o.number%refused == 2 {
+	if o.number%rejected == 2 {
 		full := mail.Reply{Code: 552, Enhanced: "5.2.2", Text: "The mailbox is full"}
-		return append(life, tell(0, &event.Failed{Recipients: all, Attempt: tried(number, full), Error: event.ErrorRecipient}))
+		return append(groups, groupAfter(0, &event.Failed{Recipients: all, Attempt: tried(number, full), Error: event.ErrorRecipient}))
 	}
-	taken := mail.Reply{Code: 250, Enhanced: "2.0.0", Text: fmt.Sprintf("Ok: queued as 4X%xyZ", o.number)}
-	return append(life, tell(0, &event.Delivered{Recipients: all, Attempt: tried(number, taken)}))
+	okReply := mail.Reply{Code: 250, Enhanced: "2.0.0", Text: fmt.Sprintf("Ok: queued as 4X%xyZ", o.number)}
+	return append(groups, groupAfter(0, &event.Delivered{Recipients: all, Attempt: tried(number, okReply)}))
 }

@@ -89,16 +89,16 @@ func (o Options) writeShard(ctx context.Context, to io.Writer, shard uint16) err
 	// The shard row comes first and lists the days with completed messages. One message per day is enough to
 	// compute it.
 	last := messages{Options: o, shard: shard, count: count}
-	brief := &streamingState{write: func(_, _ []byte) error { return nil }}
+	discarding := &streamingState{write: func(_, _ []byte) error { return nil }}
 	for n := range count {
 		if n == count-1 || keys.DayOf(last.acceptedAt(n)) != keys.DayOf(last.acceptedAt(n+1)) {
-			if err := last.applyEvents(n, brief); err != nil {
+			if err := last.applyEvents(n, discarding); err != nil {
 				return err
 			}
 		}
 	}
 	out := stream.NewWriter(to, stream.Header{Cluster: cluster, Shard: shard, Applied: uint64(count) + 1, Term: 1})
-	if row, ok := brief.Get(keys.ShardKey()); ok {
+	if row, ok := discarding.Get(keys.ShardKey()); ok {
 		if err := out.Pair(keys.ShardKey(), row); err != nil {
 			return err
 		}
@@ -123,14 +123,14 @@ type streamingState struct {
 }
 
 // Insert implements state.Writer.
-func (p *streamingState) Insert(key, value []byte) { p.Set(key, value) }
+func (s *streamingState) Insert(key, value []byte) { s.Set(key, value) }
 
 // Set implements state.Writer.
-func (p *streamingState) Set(key, value []byte) {
+func (s *streamingState) Set(key, value []byte) {
 	if key[0] != keys.Closed {
-		p.Rows.Set(key, value)
-	} else if err := p.write(key, value); p.err == nil {
-		p.err = err
+		s.Rows.Set(key, value)
+	} else if err := s.write(key, value); s.err == nil {
+		s.err = err
 	}
 }
 

@@ -108,14 +108,14 @@ func (d *Disk) Thaw() error {
 }
 
 // ioctl issues a request on the mount point. what names the operation in errors.
-func (d *Disk) ioctl(what string, request, argument uintptr) error {
+func (d *Disk) ioctl(op string, request, argument uintptr) error {
 	f, err := os.Open(d.Dir)
 	if err != nil {
-		return fmt.Errorf("%s %s: %w", what, d.Dir, err)
+		return fmt.Errorf("%s %s: %w", op, d.Dir, err)
 	}
 	defer f.Close()
 	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), request, argument); errno != 0 {
-		return fmt.Errorf("%s %s: %w", what, d.Dir, errno)
+		return fmt.Errorf("%s %s: %w", op, d.Dir, errno)
 	}
 	return nil
 }

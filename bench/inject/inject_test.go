@@ -79,19 +79,19 @@ func TestSyncedDataSurvivesDiskFailure(t *testing.T) {
 
 func TestRemountWhileAnotherNamespaceHoldsDisk(t *testing.T) {
 	d := newDisk(t)
-	keeper := exec.Command("unshare", "--mount", "cat")
-	in, err := keeper.StdinPipe()
+	holder := exec.Command("unshare", "--mount", "cat")
+	in, err := holder.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := keeper.StdoutPipe()
+	out, err := holder.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := keeper.Start(); err != nil {
+	if err := holder.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = errors.Join(in.Close(), keeper.Wait()) })
+	t.Cleanup(func() { _ = errors.Join(in.Close(), holder.Wait()) })
 	if _, err := in.Write([]byte{'x'}); err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func TestFreezeBlocksWrites(t *testing.T) {
 func TestSlowThrottlesWrites(t *testing.T) {
 	d := newDisk(t)
 	need(t, ThrottleAvailable())
-	took := func() time.Duration {
+	measure := func() time.Duration {
 		from := time.Now()
 		for range 5 {
 			if err := write(d, "x", true); err != nil {
@@ -155,11 +155,11 @@ func TestSlowThrottlesWrites(t *testing.T) {
 		}
 		return time.Since(from)
 	}
-	took() // the first writes initialize file system metadata
+	measure() // the first writes initialize file system metadata
 	if err := d.Slow(20); err != nil {
 		t.Fatal(err)
 	}
-	if slow := took(); slow < 300*time.Millisecond {
+	if slow := measure(); slow < 300*time.Millisecond {
 		t.Errorf("five syncs at 20 writes a second took %v, want at least 300 ms", slow)
 	}
 	if err := d.Quick(); err != nil {
@@ -195,7 +195,7 @@ func TestSetClockShiftsOnlyWallClock(t *testing.T) {
 		t.Fatal(err)
 	}
 	lines := bufio.NewScanner(out)
-	ask := func() (ahead, since int64) {
+	query := func() (ahead, since int64) {
 		t.Helper()
 		fmt.Fprintln(in)
 		if !lines.Scan() {
@@ -205,12 +205,12 @@ func TestSetClockShiftsOnlyWallClock(t *testing.T) {
 		fmt.Sscan(lines.Text(), &wall, &since)
 		return wall - time.Now().Unix(), since
 	}
-	ask()
+	query()
 	for _, offset := range []int64{6 * 86400, -86400, 0} {
 		if err := SetClock(cmd.Process.Pid, time.Duration(offset)*time.Second); err != nil {
 			t.Fatal(err)
 		}
-		ahead, since := ask()
+		ahead, since := query()
 		if ahead < offset-2 || ahead > offset+2 || since > 60 {
 			t.Errorf("after SetClock(%d s), the wall clock is %d s ahead and the monotonic clock shows %d s", offset, ahead, since)
 		}
@@ -232,29 +232,29 @@ func TestNamesResolveExceptDuringOutage(t *testing.T) {
 	}
 	defer n.Close()
 	server := n.server.PacketConn.LocalAddr().String()
-	ask := func(name string, kind uint16) (*dns.Msg, error) {
+	query := func(name string, kind uint16) (*dns.Msg, error) {
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
 		return dns.ExchangeContext(ctx, new(dns.Msg).SetQuestion(name, kind), server)
 	}
-	mx, err := ask("sink.example.", dns.TypeMX)
+	mx, err := query("sink.example.", dns.TypeMX)
 	if err != nil || len(mx.Answer) != 1 {
 		t.Fatalf("MX query = %v, %v, want one record", mx, err)
 	}
-	a, err := ask(mx.Answer[0].(*dns.MX).Mx, dns.TypeA)
+	a, err := query(mx.Answer[0].(*dns.MX).Mx, dns.TypeA)
 	if err != nil || len(a.Answer) != 1 || !a.Answer[0].(*dns.A).A.Equal(host.AsSlice()) {
 		t.Errorf("A query = %v, %v, want the host's address", a, err)
 	}
-	none, err := ask("mx.sink.example.", dns.TypeAAAA)
+	none, err := query("mx.sink.example.", dns.TypeAAAA)
 	if err != nil || len(none.Answer) != 0 || none.Rcode != dns.RcodeSuccess {
 		t.Errorf("AAAA query = %v, %v, want an empty answer", none, err)
 	}
 	n.Lose()
-	if m, err := ask("sink.example.", dns.TypeMX); err == nil {
+	if m, err := query("sink.example.", dns.TypeMX); err == nil {
 		t.Errorf("query after Lose = %v, want a timeout", m)
 	}
 	n.Find()
-	if _, err := ask("sink.example.", dns.TypeMX); err != nil {
+	if _, err := query("sink.example.", dns.TypeMX); err != nil {
 		t.Error(err)
 	}
 }

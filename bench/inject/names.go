@@ -12,7 +12,7 @@ import (
 // Names is a DNS server that resolves every MX and host name to one address, with a TTL of one second.
 type Names struct {
 	host   netip.Addr
-	gone   atomic.Bool
+	down   atomic.Bool
 	server *dns.Server
 	served chan error
 }
@@ -33,10 +33,10 @@ func ServeNames(address string, host netip.Addr) (*Names, error) {
 }
 
 // Lose makes the server ignore queries, as if it were unreachable, until Find.
-func (n *Names) Lose() { n.gone.Store(true) }
+func (n *Names) Lose() { n.down.Store(true) }
 
 // Find makes the server respond again after Lose.
-func (n *Names) Find() { n.gone.Store(false) }
+func (n *Names) Find() { n.down.Store(false) }
 
 // Close stops the server.
 func (n *Names) Close() error {
@@ -47,7 +47,7 @@ func (n *Names) Close() error {
 
 // serveDNS responds to MX and A queries, unless Lose is in effect.
 func (n *Names) serveDNS(w dns.ResponseWriter, q *dns.Msg) {
-	if n.gone.Load() || len(q.Question) != 1 {
+	if n.down.Load() || len(q.Question) != 1 {
 		return
 	}
 	m := new(dns.Msg).SetReply(q)

@@ -23,28 +23,28 @@ func aliasReloadScenario(lines, reloads int) scenario {
 	return scenario{
 		name: "aliases in a reloaded file", size: lines,
 		prepare: func(b *testbed, config []byte) ([]byte, error) {
-			router := fmt.Sprintf("{name: aliases, if: rcpt.domain == %q, redirect: {files: [%q]}}", besideDomain, b.aliasFile())
+			router := fmt.Sprintf("{name: aliases, if: rcpt.domain == %q, redirect: {files: [%q]}}", backgroundDomain, b.aliasFile())
 			return subject.FirstRouter(config, router), b.writeAliases(lines, 0)
 		},
 		settle: func(ctx context.Context, b *testbed) error {
-			if err := b.send(ctx, load.Options{Sessions: 1, Count: 1, Size: 2000, Domains: []string{besideDomain}}); err != nil {
+			if err := b.send(ctx, load.Options{Sessions: 1, Count: 1, Size: 2000, Domains: []string{backgroundDomain}}); err != nil {
 				return err
 			}
 			return b.waitForRecipient(ctx, aliasTarget(0))
 		},
-		do: func(ctx context.Context, b *testbed) (longest time.Duration, err error) {
+		run: func(ctx context.Context, b *testbed) (longest time.Duration, err error) {
 			for round := range reloads {
 				if err := b.writeAliases(lines, round+1); err != nil {
 					return longest, err
 				}
-				began := time.Now()
+				start := time.Now()
 				if err := b.Cluster.Nodes[0].Signal(syscall.SIGHUP); err != nil {
 					return longest, err
 				}
 				if err := b.waitForRecipient(ctx, aliasTarget(round+1)); err != nil {
 					return longest, err
 				}
-				longest = max(longest, time.Since(began))
+				longest = max(longest, time.Since(start))
 			}
 			return longest, nil
 		},
@@ -52,14 +52,14 @@ func aliasReloadScenario(lines, reloads int) scenario {
 }
 
 // aliasFile returns the path of the alias file.
-func (b *testbed) aliasFile() string { return filepath.Join(b.dir, "aliases") }
+func (tb *testbed) aliasFile() string { return filepath.Join(tb.dir, "aliases") }
 
 // aliasTarget returns the address to which the given round's alias file redirects the background mail.
-func aliasTarget(round int) string { return fmt.Sprintf("reader%d@%s", round, besideDomain) }
+func aliasTarget(round int) string { return fmt.Sprintf("reader%d@%s", round, backgroundDomain) }
 
 // writeAliases atomically replaces the alias file. Every line differs from earlier rounds.
-func (b *testbed) writeAliases(lines, round int) error {
-	next := b.aliasFile() + ".next"
+func (tb *testbed) writeAliases(lines, round int) error {
+	next := tb.aliasFile() + ".next"
 	f, err := os.Create(next)
 	if err != nil {
 		return err
@@ -72,16 +72,16 @@ func (b *testbed) writeAliases(lines, round int) error {
 	if err := errors.Join(w.Flush(), f.Close()); err != nil {
 		return err
 	}
-	return os.Rename(next, b.aliasFile())
+	return os.Rename(next, tb.aliasFile())
 }
 
 // waitForRecipient waits until a background message has reached recipient.
-func (b *testbed) waitForRecipient(ctx context.Context, recipient string) error {
-	return trial.Wait(ctx, "mail for "+recipient, 20*time.Millisecond, func() (there bool, err error) {
-		err = b.beside.Each(func(seen sink.Seen) error {
-			there = there || strings.EqualFold(seen.Recipient, recipient)
+func (tb *testbed) waitForRecipient(ctx context.Context, recipient string) error {
+	return trial.Wait(ctx, "mail for "+recipient, 20*time.Millisecond, func() (arrived bool, err error) {
+		err = tb.backgroundHop.Each(func(seen sink.Seen) error {
+			arrived = arrived || strings.EqualFold(seen.Recipient, recipient)
 			return nil
 		})
-		return there, err
+		return arrived, err
 	})
 }

@@ -25,12 +25,12 @@ type backgroundLoad struct {
 }
 
 const (
-	// besideDomain is the destination of background messages.
-	besideDomain = "beside.example"
-	// besideRate is the number of background messages per second.
-	besideRate = 4
-	// besideWait is how long to wait for the last of them.
-	besideWait = time.Minute
+	// backgroundDomain is the destination of background messages.
+	backgroundDomain = "beside.example"
+	// backgroundRate is the number of background messages per second.
+	backgroundRate = 4
+	// backgroundTimeout is how long to wait for the last of them.
+	backgroundTimeout = time.Minute
 )
 
 // startBackgroundLoad sends background messages until finish is called. Each uses a new connection, as mail
@@ -38,7 +38,7 @@ const (
 func startBackgroundLoad(ctx context.Context, t *trial.Trial, hop *sink.Sink) (*backgroundLoad, error) {
 	s := &backgroundLoad{hop: hop, before: hop.Stats().Messages, done: make(chan load.Report, 1), sent: map[string]bool{}}
 	l, err := load.New(load.Options{
-		Targets: t.Cluster.SMTP(), Sessions: 20, Rate: besideRate, PerConnection: 1, Size: 2000, Domains: []string{besideDomain},
+		Targets: t.Cluster.SMTP(), Sessions: 20, Rate: backgroundRate, PerConnection: 1, Size: 2000, Domains: []string{backgroundDomain},
 		Record: func(r load.Record) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -56,20 +56,20 @@ func startBackgroundLoad(ctx context.Context, t *trial.Trial, hop *sink.Sink) (*
 }
 
 // finish stops the load, waits until all messages have arrived, and summarizes them.
-func (s *backgroundLoad) finish(ctx context.Context) (Beside, error) {
-	s.end()
-	r := <-s.done
+func (bg *backgroundLoad) finish(ctx context.Context) (Beside, error) {
+	bg.end()
+	r := <-bg.done
 	b := Beside{Sent: r.Acknowledged, Refused: r.Transient + r.Permanent + r.Unknown}
-	ctx, cancel := context.WithTimeout(ctx, besideWait)
+	ctx, cancel := context.WithTimeout(ctx, backgroundTimeout)
 	defer cancel()
 	err := trial.Wait(ctx, "the background messages", 50*time.Millisecond, func() (bool, error) {
-		return s.hop.Stats().Messages-s.before >= b.Sent, nil
+		return bg.hop.Stats().Messages-bg.before >= b.Sent, nil
 	})
 	if err != nil {
 		return b, err
 	}
-	return b, s.hop.Each(func(seen sink.Seen) error {
-		if !s.sent[seen.ID] { // unacknowledged, or from another load
+	return b, bg.hop.Each(func(seen sink.Seen) error {
+		if !bg.sent[seen.ID] { // unacknowledged, or from another load
 			return nil
 		}
 		due, err := scheduledTime(r.Started, seen.ID)
@@ -85,5 +85,5 @@ func scheduledTime(started time.Time, id string) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, fmt.Errorf("a background message has the invalid ID %q: %w", id, err)
 	}
-	return started.Add(time.Duration(n) * time.Second / besideRate), nil
+	return started.Add(time.Duration(n) * time.Second / backgroundRate), nil
 }

@@ -63,11 +63,11 @@ func (r Report) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "CASE\tSIZE\tTIME\tTIME LIMIT\tMEMORY\tBACKGROUND MESSAGES\tREFUSED\tSLOWEST\tGOOD")
 	for _, row := range r {
-		may := "-"
+		limit := "-"
 		if row.May > 0 {
-			may = fmt.Sprintf("%.1f s", row.May.Seconds())
+			limit = fmt.Sprintf("%.1f s", row.May.Seconds())
 		}
-		fmt.Fprintf(t, "%s\t%d\t%.1f s\t%s\t%d MB\t%d\t%d\t%.2f s\t%v\n", row.Name, row.Size, row.Took.Seconds(), may,
+		fmt.Fprintf(t, "%s\t%d\t%.1f s\t%s\t%d MB\t%d\t%d\t%.2f s\t%v\n", row.Name, row.Size, row.Took.Seconds(), limit,
 			row.Memory/megabyte, row.Beside.Sent, row.Beside.Refused, row.Beside.Slowest.Seconds(), row.OK())
 	}
 	if err := t.Flush(); err != nil {

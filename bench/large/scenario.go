@@ -19,42 +19,42 @@ import (
 
 // scenario is one large workload.
 type scenario struct {
-	// name and size label its row. may is its time limit.
-	name string
-	size int
-	may  time.Duration
+	// name and size label its row. timeLimit is its time limit.
+	name      string
+	size      int
+	timeLimit time.Duration
 	// prepare, if not nil, writes the input files and edits the node's configuration.
 	prepare func(b *testbed, config []byte) ([]byte, error)
 	// settle, if not nil, waits until the node is ready. It runs before the background load starts.
 	settle func(ctx context.Context, b *testbed) error
-	// do runs the workload and returns its duration.
-	do func(ctx context.Context, b *testbed) (time.Duration, error)
+	// run runs the workload and returns its duration.
+	run func(ctx context.Context, b *testbed) (time.Duration, error)
 }
 
 // testbed is the environment of one scenario.
 type testbed struct {
 	*trial.Trial
-	// dir holds the scenario's files. beside is the next hop of the background messages.
-	dir    string
-	beside *sink.Sink
-	// hops are the scenario's own next hops. They run until sinking is done.
+	// dir holds the scenario's files. backgroundHop is the next hop of the background messages.
+	dir           string
+	backgroundHop *sink.Sink
+	// hops are the scenario's own next hops. They run until sinkCtx is done.
 	hops    []*sink.Sink
-	sinking context.Context
+	sinkCtx context.Context
 	running *sync.WaitGroup
 }
 
 // listen starts another next hop.
-func (b *testbed) listen(address string, m sink.Mode) (*sink.Sink, error) {
+func (tb *testbed) listen(address string, m sink.Mode) (*sink.Sink, error) {
 	s, err := sink.Listen(sink.Options{Listen: address, Mode: m})
 	if err == nil {
-		b.running.Go(func() { _ = s.Run(b.sinking) })
+		tb.running.Go(func() { _ = s.Run(tb.sinkCtx) })
 	}
 	return s, err
 }
 
 // runScenario runs one scenario on a new node.
 func (c *Command) runScenario(ctx context.Context, w scenario) (row Row, err error) {
-	row = Row{Name: w.name, Size: w.size, May: w.may}
+	row = Row{Name: w.name, Size: w.size, May: w.timeLimit}
 	dir, err := os.MkdirTemp("", "large-")
 	if err != nil {
 		return row, err
@@ -62,17 +62,17 @@ func (c *Command) runScenario(ctx context.Context, w scenario) (row Row, err err
 	defer func() { _ = os.RemoveAll(dir) }()
 	b := &testbed{dir: dir, running: &sync.WaitGroup{}}
 	defer b.running.Wait()
-	sinking, stop := context.WithCancel(ctx)
+	sinkCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	b.sinking = sinking
-	if b.beside, err = b.listen("127.0.0.1:0", sink.Mode{}); err != nil {
+	b.sinkCtx = sinkCtx
+	if b.backgroundHop, err = b.listen("127.0.0.1:0", sink.Mode{}); err != nil {
 		return row, err
 	}
 	var prepared error
 	starting, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	b.Trial, err = trial.Start(starting, trial.Options{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: 1, Edit: func(_ string, config []byte) []byte {
-		config = subject.FirstRouter(config, fmt.Sprintf("{name: beside, if: rcpt.domain == %q, hosts: [%q]}", besideDomain, b.beside.Address()))
+		config = subject.FirstRouter(config, fmt.Sprintf("{name: beside, if: rcpt.domain == %q, hosts: [%q]}", backgroundDomain, b.backgroundHop.Address()))
 		if w.prepare != nil {
 			config, prepared = w.prepare(b, config)
 		}
@@ -86,27 +86,27 @@ func (c *Command) runScenario(ctx context.Context, w scenario) (row Row, err err
 }
 
 // measure runs the scenario under background load and fills in row.
-func (b *testbed) measure(ctx context.Context, w scenario, wait time.Duration, row *Row) error {
+func (tb *testbed) measure(ctx context.Context, w scenario, wait time.Duration, row *Row) error {
 	working, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	if w.settle != nil {
-		if err := w.settle(working, b); err != nil {
+		if err := w.settle(working, tb); err != nil {
 			return err
 		}
 	}
-	others, err := startBackgroundLoad(ctx, b.Trial, b.beside)
+	background, err := startBackgroundLoad(ctx, tb.Trial, tb.backgroundHop)
 	if err != nil {
 		return err
 	}
-	row.Took, err = w.do(working, b)
-	var late, gone error
-	row.Beside, late = others.finish(ctx)
-	_, row.Memory, gone = b.Cluster.Nodes[0].Memory()
-	return errors.Join(err, late, gone)
+	row.Took, err = w.run(working, tb)
+	var late, memErr error
+	row.Beside, late = background.finish(ctx)
+	_, row.Memory, memErr = tb.Cluster.Nodes[0].Memory()
+	return errors.Join(err, late, memErr)
 }
 
 // waitDelivered waits until the next hops have seen the given number of recipients, and fails on duplicates.
-func (b *testbed) waitDelivered(ctx context.Context, recipients int, hops ...*sink.Sink) error {
+func (tb *testbed) waitDelivered(ctx context.Context, recipients int, hops ...*sink.Sink) error {
 	var got, copies int64
 	err := trial.Wait(ctx, "the mail to arrive", 20*time.Millisecond, func() (bool, error) {
 		got, copies = 0, 0
@@ -127,8 +127,8 @@ func (b *testbed) waitDelivered(ctx context.Context, recipients int, hops ...*si
 }
 
 // send runs a load and fails unless every message is acknowledged.
-func (b *testbed) send(ctx context.Context, o load.Options) error {
-	r, err := b.Load(ctx, o)
+func (tb *testbed) send(ctx context.Context, o load.Options) error {
+	r, err := tb.Load(ctx, o)
 	if err == nil && r.Acknowledged != o.Count {
 		err = fmt.Errorf("%d of %d messages were acknowledged: %v", r.Acknowledged, o.Count, r.Refusals[:min(3, len(r.Refusals))])
 	}
@@ -139,7 +139,7 @@ func (b *testbed) send(ctx context.Context, o load.Options) error {
 // least a second.
 func listScenario(members int) scenario {
 	return scenario{
-		name: "members of a list", size: members, may: max(time.Second, time.Duration(members)*time.Minute/100_000),
+		name: "members of a list", size: members, timeLimit: max(time.Second, time.Duration(members)*time.Minute/100_000),
 		prepare: func(b *testbed, config []byte) ([]byte, error) {
 			file := filepath.Join(b.dir, "members")
 			var text []byte
@@ -149,13 +149,13 @@ func listScenario(members int) scenario {
 			router := fmt.Sprintf(`{name: list, if: rcpt.domain == "list.example", redirect: {data: '":include:%s"'}}`, file)
 			return subject.FirstRouter(config, router), os.WriteFile(file, text, 0o644)
 		},
-		do: func(ctx context.Context, b *testbed) (time.Duration, error) {
-			began := time.Now()
+		run: func(ctx context.Context, b *testbed) (time.Duration, error) {
+			start := time.Now()
 			if err := b.send(ctx, load.Options{Sessions: 1, Count: 1, Size: 5000, Domains: []string{"list.example"}}); err != nil {
 				return 0, err
 			}
 			err := b.waitDelivered(ctx, members, b.Sink)
-			return time.Since(began), err
+			return time.Since(start), err
 		},
 	}
 }
@@ -164,13 +164,13 @@ func listScenario(members int) scenario {
 func largeMessagesScenario(count, size int) scenario {
 	return scenario{
 		name: "messages of " + fmt.Sprintf("%.3g MB", float64(size)/megabyte), size: count,
-		do: func(ctx context.Context, b *testbed) (time.Duration, error) {
-			began := time.Now()
+		run: func(ctx context.Context, b *testbed) (time.Duration, error) {
+			start := time.Now()
 			if err := b.send(ctx, load.Options{Sessions: count, Count: int64(count), Size: size, DotTimeout: 5 * time.Minute}); err != nil {
 				return 0, err
 			}
 			err := b.waitDelivered(ctx, count, b.Sink)
-			return time.Since(began), err
+			return time.Since(start), err
 		},
 	}
 }
@@ -209,7 +209,7 @@ func outageScenario(domains int) scenario {
 			router := `{name: away, if: 'rcpt.domain.endsWith(".` + zone + `")', mx: {check_srv: smtp}, dane: off, mta_sts: off}`
 			return subject.FirstRouter(config, router), os.WriteFile(file, records, 0o644)
 		},
-		do: func(ctx context.Context, b *testbed) (time.Duration, error) {
+		run: func(ctx context.Context, b *testbed) (time.Duration, error) {
 			var names []string
 			for i := range domains {
 				names = append(names, fmt.Sprintf("d%d.%s", i, zone))
@@ -217,14 +217,14 @@ func outageScenario(domains int) scenario {
 			if err := b.send(ctx, load.Options{Sessions: 20, Count: int64(domains), Size: 2000, Domains: names}); err != nil {
 				return 0, err
 			}
-			began := time.Now()
+			start := time.Now()
 			for _, s := range b.hops {
 				if err := s.SetMode(sink.Mode{}); err != nil {
 					return 0, err
 				}
 			}
 			err := b.waitDelivered(ctx, domains, b.hops...)
-			return time.Since(began), err
+			return time.Since(start), err
 		},
 	}
 }

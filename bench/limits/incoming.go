@@ -29,20 +29,20 @@ type Incoming struct {
 const maxOvershoot, minUsed = 0.02, 0.95
 
 // OK reports whether the limit was both enforced and nearly reached.
-func (r Incoming) OK() bool {
-	return float64(r.Taken) <= float64(r.Limit)*(1+maxOvershoot) && float64(r.Taken+r.Unknown) >= float64(r.Limit)*minUsed
+func (in Incoming) OK() bool {
+	return float64(in.Taken) <= float64(in.Limit)*(1+maxOvershoot) && float64(in.Taken+in.Unknown) >= float64(in.Limit)*minUsed
 }
 
 // Print writes the result on one line.
-func (r Incoming) Print(w io.Writer) error {
+func (in Incoming) Print(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%s killed halfway: accepted %d messages against a limit of %d per hour (%+.1f %%), %d unknown, %d refused, in %.1f s; within %.0f %% of the limit: %v\n",
-		r.Killed, r.Taken, r.Limit, 100*(float64(r.Taken)/float64(r.Limit)-1), r.Unknown, r.Refused, r.Seconds, 100*maxOvershoot, r.OK())
+		in.Killed, in.Taken, in.Limit, 100*(float64(in.Taken)/float64(in.Limit)-1), in.Unknown, in.Refused, in.Seconds, 100*maxOvershoot, in.OK())
 	return err
 }
 
 // runIncoming tests the inbound limit once for each node that can be killed.
 func (c *Command) runIncoming(ctx context.Context) error {
-	kept := true
+	withinLimit := true
 	for i := range c.Nodes {
 		r, err := c.measureWithKill(ctx, i)
 		if err != nil {
@@ -51,9 +51,9 @@ func (c *Command) runIncoming(ctx context.Context) error {
 		if err := r.Print(os.Stdout); err != nil {
 			return err
 		}
-		kept = kept && r.OK()
+		withinLimit = withinLimit && r.OK()
 	}
-	if !kept {
+	if !withinLimit {
 		return fmt.Errorf("a limit was exceeded or underused")
 	}
 	return nil
@@ -82,10 +82,10 @@ func (c *Command) measureWithKill(ctx context.Context, node int) (r Incoming, er
 	defer t.Close()
 	victim := t.Cluster.Nodes[node]
 	r.Killed = victim.Name
-	var taken atomic.Int64
+	var accepted atomic.Int64
 	half := make(chan struct{})
 	l, err := t.NewLoad(load.Options{Sessions: 12, Count: 2 * c.Incoming, Size: 2000, Record: func(x load.Record) {
-		if x.Class == load.Acknowledged && taken.Add(1) == c.Incoming/2 {
+		if x.Class == load.Acknowledged && accepted.Add(1) == c.Incoming/2 {
 			close(half)
 		}
 	}})
@@ -102,11 +102,11 @@ func (c *Command) measureWithKill(ctx context.Context, node int) (r Incoming, er
 		case <-killing.Done():
 		}
 	}()
-	began := time.Now()
+	start := time.Now()
 	report := l.Run(ctx)
 	stop()
 	<-killed
 	r.Taken, r.Refused, r.Unknown = report.Acknowledged, report.Transient, report.Unknown
-	r.Seconds = time.Since(began).Seconds()
+	r.Seconds = time.Since(start).Seconds()
 	return r, ctx.Err()
 }

@@ -105,8 +105,8 @@ func (c *Command) measure(ctx context.Context) (Report, error) {
 	if _, err := t.Load(ctx, load.Options{Sessions: 12, Count: count, Size: 2000}); err != nil {
 		return r, err
 	}
-	began := time.Now()
-	for time.Since(began) < whole {
+	start := time.Now()
+	for time.Since(start) < whole {
 		if err := proc.Sleep(ctx, c.Move); err != nil {
 			return r, err
 		}
@@ -120,7 +120,7 @@ func (c *Command) measure(ctx context.Context) (Report, error) {
 		times = append(times, s.First)
 		return nil
 	})
-	r.computeRates(times, began.Add(time.Minute))
+	r.computeRates(times, start.Add(time.Minute))
 	return r, err
 }
 

@@ -22,10 +22,10 @@ const (
 
 // result is the outcome of one transaction attempt.
 type result struct {
-	stage   string
-	code    int
-	text    string
-	refused []string
+	stage    string
+	code     int
+	text     string
+	rejected []string
 	// sent is when the final dot was written, or zero if it was not.
 	sent time.Time
 	// err is set when there was no reply at this stage.
@@ -36,11 +36,11 @@ var errBadReply = errors.New("not an SMTP reply")
 
 // conn is an SMTP connection after EHLO.
 type conn struct {
-	nc         net.Conn
-	r          *bufio.Reader
-	w          []byte
-	pipelining bool
-	carried    int // transactions started
+	nc           net.Conn
+	r            *bufio.Reader
+	w            []byte
+	pipelining   bool
+	transactions int // transactions started
 }
 
 // dial connects and sends EHLO. On failure it returns a nil connection and a result that describes the
@@ -76,7 +76,7 @@ func dial(ctx context.Context, o *Options, address string) (*conn, result) {
 
 // transact sends one message. If the result has an err, the connection is unusable.
 func (c *conn) transact(o *Options, m message) result {
-	c.carried++
+	c.transactions++
 	c.nc.SetDeadline(time.Now().Add(o.CommandTimeout))
 	r := c.sendEnvelope(o.From, m.to)
 	if r.err != nil || r.code != 354 {
@@ -86,7 +86,7 @@ func (c *conn) transact(o *Options, m message) result {
 		return r
 	}
 	c.nc.SetDeadline(time.Now().Add(o.DotTimeout))
-	if len(r.refused) == len(m.to) {
+	if len(r.rejected) == len(m.to) {
 		return c.abortData(r)
 	}
 	if _, err := m.writeTo(c.nc); err != nil {
@@ -128,7 +128,7 @@ func (c *conn) sendEnvelope(from string, to []string) result {
 		}
 	}
 	if len(refused) == len(to) && !c.pipelining {
-		first.refused = refused
+		first.rejected = refused
 		return first
 	}
 	r := c.command(stageData, "DATA", "", "")
@@ -139,7 +139,7 @@ func (c *conn) sendEnvelope(from string, to []string) result {
 			r.code = first.code
 		}
 	}
-	r.refused = refused
+	r.rejected = refused
 	return r
 }
 
@@ -164,7 +164,7 @@ func (c *conn) abortData(r result) result {
 	if code/100 == 2 {
 		code, text = 554, "accepted without recipients"
 	}
-	return result{stage: stageRcpt, code: code, text: text, refused: r.refused, err: err}
+	return result{stage: stageRcpt, code: code, text: text, rejected: r.rejected, err: err}
 }
 
 // reset sends RSET after the refusal r, unless it was a 421. It returns r or the I/O error.
@@ -220,9 +220,9 @@ func (c *conn) readReplyLines(each func([]byte)) (code int, text string, err err
 	}
 }
 
-// close closes the connection, after QUIT if politely is true.
-func (c *conn) close(politely bool) {
-	if politely {
+// close closes the connection, after QUIT if sendQuit is true.
+func (c *conn) close(sendQuit bool) {
+	if sendQuit {
 		c.nc.SetDeadline(time.Now().Add(time.Second))
 		if _, err := c.nc.Write([]byte("QUIT\r\n")); err == nil {
 			// Wait for the reply, because a server counts a connection reset as an error.

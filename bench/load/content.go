@@ -56,7 +56,7 @@ func newContent(o Options) *content {
 		}
 		c.to = append(c.to, to)
 	}
-	const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
+	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 	random := rand.New(rand.NewPCG(1, 2))
 	c.text = make([]byte, (o.Size/lineLength+1+spare)*lineLength)
 	var bits uint64
@@ -64,7 +64,7 @@ func newContent(o Options) *content {
 		if i%10 == 0 { // 64 bits are ten letters
 			bits = random.Uint64()
 		}
-		c.text[i] = letters[bits%64]
+		c.text[i] = alphabet[bits%64]
 		bits >>= 6
 	}
 	for i := lineLength; i <= len(c.text); i += lineLength {
@@ -90,10 +90,10 @@ func (c *content) sign(by func(from, body string) (string, error)) error {
 // message returns message n of a run.
 func (c *content) message(run string, n int64) message {
 	m := message{id: run + "-" + strconv.FormatInt(n, 10), to: c.to[n%int64(len(c.to))]}
-	shown := m.to[:min(len(m.to), 10)]
+	listed := m.to[:min(len(m.to), 10)]
 	m.head = fmt.Appendf(make([]byte, 0, 512),
 		"X-Bench-ID: %s\r\nMessage-ID: <%s@bench.example>\r\nDate: %s\r\nFrom: <%s>\r\nTo: %s\r\nSubject: bench %s\r\n\r\n",
-		m.id, m.id, time.Now().UTC().Format(time.RFC1123Z), c.from, "<"+strings.Join(shown, ">,\r\n <")+">", m.id)
+		m.id, m.id, time.Now().UTC().Format(time.RFC1123Z), c.from, "<"+strings.Join(listed, ">,\r\n <")+">", m.id)
 	m.tail = "\r\n.\r\n"
 	if c.signed != nil {
 		s := c.signed[n%int64(len(c.signed))]

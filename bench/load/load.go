@@ -24,12 +24,12 @@ type Load struct {
 type target struct {
 	address string
 	// failed is the time of the last connection failure, in Unix nanoseconds. Sessions do not return to the
-	// node for deadFor after it.
+	// node for failedTargetBackoff after it.
 	failed atomic.Int64
 }
 
-// deadFor is how long sessions avoid returning to a failed target.
-const deadFor = 3 * time.Second
+// failedTargetBackoff is how long sessions avoid returning to a failed target.
+const failedTargetBackoff = 3 * time.Second
 
 // New prepares a run. It fails if there are no targets.
 func New(o Options) (*Load, error) {
@@ -65,8 +65,8 @@ func (l *Load) Run(ctx context.Context) Report {
 	l.tally.start(l.started)
 	var wg sync.WaitGroup
 	for i := range l.o.Sessions {
-		s := &session{load: l, home: i % len(l.targets)}
-		s.at = s.home
+		s := &session{load: l, preferred: i % len(l.targets)}
+		s.current = s.preferred
 		wg.Go(func() { s.run(ctx) })
 	}
 	wg.Wait()

@@ -48,10 +48,10 @@ func runLoad(t *testing.T, o Options) (Report, []Record) {
 // Dead and deferring nodes cause retries but lose no messages.
 func TestLoadFailsOverToNextTarget(t *testing.T) {
 	alive := startSink(t, sink.Mode{})
-	refusing := startSink(t, sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt})
+	deferring := startSink(t, sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt})
 	dead := startSink(t, sink.Mode{Action: sink.Refuse})
 	report, records := runLoad(t, Options{
-		Targets:  []string{dead.Address(), refusing.Address(), alive.Address()},
+		Targets:  []string{dead.Address(), deferring.Address(), alive.Address()},
 		Sessions: 6, Count: 300, PerConnection: 10,
 	})
 	if report.Acknowledged != 300 || len(records) != 300 {
@@ -107,10 +107,10 @@ func TestSilentTargetTimesOut(t *testing.T) {
 
 func TestRateIsLimited(t *testing.T) {
 	s := startSink(t, sink.Mode{})
-	began := time.Now()
+	start := time.Now()
 	report, _ := runLoad(t, Options{Targets: []string{s.Address()}, Sessions: 5, Count: 101, Rate: 400})
-	if took := time.Since(began); took < 250*time.Millisecond {
-		t.Fatalf("101 messages at 400/s took %s, want at least 250 ms", took)
+	if elapsed := time.Since(start); elapsed < 250*time.Millisecond {
+		t.Fatalf("101 messages at 400/s took %s, want at least 250 ms", elapsed)
 	}
 	if report.Acknowledged != 101 {
 		t.Fatalf("report = %+v, want 101 acknowledged", report)
@@ -121,12 +121,12 @@ func TestRateIsLimited(t *testing.T) {
 // command, or the content after a 354.
 func script(replies ...string) func(context.Context, string) (net.Conn, error) {
 	return func(context.Context, string) (net.Conn, error) {
-		here, there := net.Pipe()
+		client, server := net.Pipe()
 		go func() {
-			defer there.Close()
-			r := textproto.NewReader(bufio.NewReader(there))
+			defer server.Close()
+			r := textproto.NewReader(bufio.NewReader(server))
 			for _, reply := range replies {
-				if _, err := there.Write([]byte(reply)); err != nil {
+				if _, err := server.Write([]byte(reply)); err != nil {
 					return
 				}
 				var err error
@@ -140,7 +140,7 @@ func script(replies ...string) func(context.Context, string) (net.Conn, error) {
 				}
 			}
 		}()
-		return here, nil
+		return client, nil
 	}
 }
 

@@ -18,7 +18,7 @@ type Report struct {
 	Histogram []Bucket `json:"histogram,omitempty"`
 	// Targets are in the order of Options.
 	Targets []TargetReport `json:"targets"`
-	// Refusals lists the first maxRefusals refusals. Targets has the full counts.
+	// Refusals lists the first maxRejections refusals. Targets has the full counts.
 	Refusals []Refusal `json:"refusals,omitempty"`
 }
 
@@ -66,9 +66,9 @@ type Refusal struct {
 }
 
 const (
-	gapsFrom    = 250 * time.Millisecond
-	maxGaps     = 1000
-	maxRefusals = 10_000
+	minGap        = 250 * time.Millisecond
+	maxGaps       = 1000
+	maxRejections = 10_000
 )
 
 // tally accumulates the report. It is shared by all sessions.
@@ -117,46 +117,46 @@ func (t *tally) indexLocked(address string) int {
 	return slices.IndexFunc(t.sum.Targets, func(r TargetReport) bool { return r.Address == address })
 }
 
-// count adds one message's outcome to y and c.
-func (y *Tally) count(c *counter, rec Record) {
+// count adds one message's outcome to t and c.
+func (t *Tally) count(c *counter, rec Record) {
 	switch rec.Class {
 	case Acknowledged:
-		y.Acknowledged++
-		y.Recipients += int64(len(rec.To) - len(rec.Refused))
+		t.Acknowledged++
+		t.Recipients += int64(len(rec.To) - len(rec.Refused))
 		c.hist.add(time.Duration(rec.TookMicros) * time.Microsecond)
-		y.recordGap(c.last, rec.At)
+		t.recordGap(c.last, rec.At)
 		c.last = rec.At
 	case Transient:
-		y.Transient++
+		t.Transient++
 	case Permanent:
-		y.Permanent++
+		t.Permanent++
 	case Unknown:
-		y.Unknown++
+		t.Unknown++
 	case Unsent:
-		y.Unsent++
+		t.Unsent++
 	}
 }
 
 // recordGap records the time between two 250s. It does nothing if from is zero.
-func (y *Tally) recordGap(from, to time.Time) {
+func (t *Tally) recordGap(from, to time.Time) {
 	d := to.Sub(from)
 	if from.IsZero() {
 		return
 	}
 	g := Gap{From: from, Seconds: d.Seconds()}
-	if g.Seconds > y.LongestGap.Seconds {
-		y.LongestGap = g
+	if g.Seconds > t.LongestGap.Seconds {
+		t.LongestGap = g
 	}
-	if d > gapsFrom && len(y.Gaps) < maxGaps {
-		y.Gaps = append(y.Gaps, g)
+	if d > minGap && len(t.Gaps) < maxGaps {
+		t.Gaps = append(t.Gaps, g)
 	}
 }
 
-// recordRefusal records a failed attempt at the target address.
-func (t *tally) recordRefusal(address string, r result) {
-	refusal := Refusal{At: time.Now(), Target: address, Stage: r.stage, Code: r.code, Text: r.text}
+// recordRejection records a failed attempt at the target address.
+func (t *tally) recordRejection(address string, r result) {
+	rejection := Refusal{At: time.Now(), Target: address, Stage: r.stage, Code: r.code, Text: r.text}
 	if r.err != nil {
-		refusal.Code, refusal.Text = 0, r.err.Error()
+		rejection.Code, rejection.Text = 0, r.err.Error()
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -165,8 +165,8 @@ func (t *tally) recordRefusal(address string, r result) {
 	} else if i >= 0 {
 		t.sum.Targets[i].Refused++
 	}
-	if len(t.sum.Refusals) < maxRefusals {
-		t.sum.Refusals = append(t.sum.Refusals, refusal)
+	if len(t.sum.Refusals) < maxRejections {
+		t.sum.Refusals = append(t.sum.Refusals, rejection)
 	}
 }
 

@@ -8,10 +8,10 @@ import (
 
 // session is one client with at most one connection. It belongs to one goroutine.
 type session struct {
-	load *Load
-	home int // index of the target it prefers
-	at   int // index of the target it uses or will connect to
-	conn *conn
+	load      *Load
+	preferred int // index of the target it prefers
+	current   int // index of the target it uses or will connect to
+	conn      *conn
 }
 
 // allDownPause is how long a session waits after no target has responded.
@@ -32,10 +32,10 @@ func (s *session) run(ctx context.Context) {
 // send offers message n to the targets in turn until its outcome is known, and records it.
 func (s *session) send(ctx context.Context, n int64) {
 	m := s.load.content.message(s.load.run, n)
-	rec := Record{ID: m.id, To: m.to, Began: time.Now(), First: s.load.targets[s.at].address}
+	rec := Record{ID: m.id, To: m.to, Began: time.Now(), First: s.load.targets[s.current].address}
 	for {
 		rec.Tries++
-		t := s.load.targets[s.at]
+		t := s.load.targets[s.current]
 		r := s.attempt(ctx, t, m)
 		if s.applyResult(&rec, t, r) {
 			break
@@ -76,7 +76,7 @@ func (s *session) attempt(ctx context.Context, t *target, m message) result {
 	r := s.conn.transact(&s.load.o, m)
 	if r.err != nil || r.code == 421 {
 		s.hangUp(false)
-	} else if s.conn.carried >= s.load.o.PerConnection {
+	} else if s.conn.transactions >= s.load.o.PerConnection {
 		s.hangUp(true)
 		s.returnToPreferred()
 	}
@@ -85,7 +85,7 @@ func (s *session) attempt(ctx context.Context, t *target, m message) result {
 
 // applyResult updates rec with an attempt's result and reports whether the outcome is final.
 func (s *session) applyResult(rec *Record, t *target, r result) bool {
-	rec.Refused, rec.Sent = r.refused, r.sent
+	rec.Refused, rec.Sent = r.rejected, r.sent
 	if r.err == nil {
 		rec.Target, rec.Stage, rec.Code, rec.Reply = t.address, r.stage, r.code, r.text
 	}
@@ -93,11 +93,11 @@ func (s *session) applyResult(rec *Record, t *target, r result) bool {
 	case r.err != nil && !r.sent.IsZero():
 		rec.Target = t.address
 		rec.Class, rec.Stage, rec.Code, rec.Reply = Unknown, r.stage, 0, r.err.Error()
-		s.load.tally.recordRefusal(t.address, r)
+		s.load.tally.recordRejection(t.address, r)
 		s.nextTarget(t, r)
 		return true
 	case r.err != nil || r.code/100 == 4:
-		s.load.tally.recordRefusal(t.address, r)
+		s.load.tally.recordRejection(t.address, r)
 		if r.err == nil && !r.sent.IsZero() {
 			rec.Class = Transient
 			s.nextTarget(t, r)
@@ -105,7 +105,7 @@ func (s *session) applyResult(rec *Record, t *target, r result) bool {
 		}
 		return false
 	case r.stage == stageConnect: // a 5xx greeting: try another node
-		s.load.tally.recordRefusal(t.address, r)
+		s.load.tally.recordRejection(t.address, r)
 		return false
 	case r.code/100 == 2 && r.stage == stageDot:
 		rec.Class, rec.QueueID, rec.Reply = Acknowledged, queueID(r.text), ""
@@ -122,32 +122,32 @@ func (s *session) nextTarget(t *target, r result) {
 		t.failed.Store(time.Now().UnixNano())
 	}
 	s.hangUp(r.err == nil)
-	s.at = (s.at + 1) % len(s.load.targets)
+	s.current = (s.current + 1) % len(s.load.targets)
 }
 
 // returnToPreferred directs the next connection to the session's preferred target, unless that failed
 // recently.
 func (s *session) returnToPreferred() {
-	home := s.load.targets[s.home]
-	if time.Since(time.Unix(0, home.failed.Load())) > deadFor {
-		s.at = s.home
+	preferred := s.load.targets[s.preferred]
+	if time.Since(time.Unix(0, preferred.failed.Load())) > failedTargetBackoff {
+		s.current = s.preferred
 	}
 }
 
-// hangUp closes the connection, if any, after QUIT if politely is true.
-func (s *session) hangUp(politely bool) {
+// hangUp closes the connection, if any, after QUIT if sendQuit is true.
+func (s *session) hangUp(sendQuit bool) {
 	if s.conn == nil {
 		return
 	}
-	s.conn.close(politely)
+	s.conn.close(sendQuit)
 	s.conn = nil
 }
 
 // queueID extracts the queue ID from a final reply in the form of Postfix and QuorumTA ("queued as ID") or
 // Exim ("id=ID").
 func queueID(text string) string {
-	for _, mark := range []string{"queued as ", "id="} {
-		if _, after, ok := strings.Cut(text, mark); ok {
+	for _, prefix := range []string{"queued as ", "id="} {
+		if _, after, ok := strings.Cut(text, prefix); ok {
 			id, _, _ := strings.Cut(after, " ")
 			return id
 		}

@@ -15,9 +15,9 @@ import (
 
 // queries lists the kinds of search, each with the time limit for its first page.
 var queries = []struct {
-	name   string
-	within time.Duration
-	args   func(k, other Known) []string
+	name      string
+	timeLimit time.Duration
+	args      func(k, other Known) []string
 }{
 	{"(no search)", 0, func(_, _ Known) []string { return []string{"queue", "count"} }},
 	{"id", 200 * time.Millisecond, func(k, _ Known) []string { return []string{"search", k.ID} }},
@@ -65,13 +65,13 @@ func Measure(ctx context.Context, nodes []*proc.Node, known []Known, to io.Write
 	fmt.Fprintln(w, "search\tfound\tmedian ms\tworst ms\tlimit\t")
 	late := false
 	for _, sort := range queries {
-		var took []time.Duration
+		var latencies []time.Duration
 		var rows []int
 		for n, k := range known {
 			var f searchResult
-			began := time.Now()
+			start := time.Now()
 			err := nodes[n%len(nodes)].Query(ctx, &f, sort.args(k, withOtherSubject(k, known))...)
-			took = append(took, time.Since(began))
+			latencies = append(latencies, time.Since(start))
 			if err != nil {
 				return err
 			}
@@ -80,12 +80,12 @@ func Measure(ctx context.Context, nodes []*proc.Node, known []Known, to io.Write
 			}
 			rows = append(rows, len(f.Messages))
 		}
-		slices.Sort(took)
+		slices.Sort(latencies)
 		slices.Sort(rows)
-		median := took[len(took)/2]
-		late = late || sort.within > 0 && median > sort.within
+		median := latencies[len(latencies)/2]
+		late = late || sort.timeLimit > 0 && median > sort.timeLimit
 		ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
-		fmt.Fprintf(w, "%s\t%d\t%.0f\t%.0f\t%.0f\t\n", sort.name, rows[len(rows)/2], ms(median), ms(took[len(took)-1]), ms(sort.within))
+		fmt.Fprintf(w, "%s\t%d\t%.0f\t%.0f\t%.0f\t\n", sort.name, rows[len(rows)/2], ms(median), ms(latencies[len(latencies)-1]), ms(sort.timeLimit))
 	}
 	if err := w.Flush(); err != nil || !late {
 		return err

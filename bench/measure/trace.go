@@ -95,7 +95,7 @@ func allTraced(tracer int, groups []*Group) bool {
 // <unfinished ...>" and "<... fsync resumed>", and is counted at the second.
 func readSyncs(r io.Reader) (Syncs, error) {
 	var s Syncs
-	var asked, answered bool // whether the 354 and the final 250 have been seen
+	var saw354, saw250 bool // whether the 354 and the final 250 have been seen
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
@@ -108,13 +108,13 @@ func readSyncs(r io.Reader) (Syncs, error) {
 				continue
 			}
 			s.All++
-			if asked && !answered {
+			if saw354 && !saw250 {
 				s.Before++
 			}
 		case strings.Contains(rest, `"354`) || strings.Contains(rest, `\n354`): // pipelined: after other replies
-			asked = true
-		case strings.Contains(rest, `"250`) && asked:
-			answered = true
+			saw354 = true
+		case strings.Contains(rest, `"250`) && saw354:
+			saw250 = true
 		}
 	}
 	if err := lines.Err(); err != nil {

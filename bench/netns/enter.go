@@ -12,7 +12,7 @@ import (
 // Do calls f on a thread in the host's namespace, so that the sockets and processes it creates belong to the
 // host. Goroutines started by f do not run there.
 func (h *Host) Do(f func() error) error {
-	if err := Within(runDir+h.space, f); err != nil {
+	if err := Within(runDir+h.namespace, f); err != nil {
 		return fmt.Errorf("host %s: %w", h.Name, err)
 	}
 	return nil
@@ -20,24 +20,24 @@ func (h *Host) Do(f func() error) error {
 
 // Within is like Host.Do for the network namespace in the file space, such as /proc/PID/ns/net.
 func Within(space string, f func() error) error {
-	there, err := os.Open(space)
+	target, err := os.Open(space)
 	if err != nil {
 		return err
 	}
-	defer there.Close()
+	defer target.Close()
 	runtime.LockOSThread()
-	here, err := os.Open("/proc/thread-self/ns/net")
+	original, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {
 		runtime.UnlockOSThread()
 		return fmt.Errorf("open the original network namespace: %w", err)
 	}
-	defer here.Close()
-	if err := unix.Setns(int(there.Fd()), unix.CLONE_NEWNET); err != nil {
+	defer original.Close()
+	if err := unix.Setns(int(target.Fd()), unix.CLONE_NEWNET); err != nil {
 		runtime.UnlockOSThread()
 		return fmt.Errorf("enter the network namespace: %w", err)
 	}
 	err = f()
-	if back := unix.Setns(int(here.Fd()), unix.CLONE_NEWNET); back != nil {
+	if back := unix.Setns(int(original.Fd()), unix.CLONE_NEWNET); back != nil {
 		// Leave the thread locked, so that no other goroutine runs in the wrong namespace.
 		return fmt.Errorf("leave the network namespace: %w", back)
 	}

@@ -34,8 +34,8 @@ type Host struct {
 	Name    string
 	Address netip.Addr
 
-	space string // name of the namespace
-	link  string // the bridge's end of the veth pair
+	namespace string // name of the namespace
+	link      string // the bridge's end of the veth pair
 }
 
 // Available returns an error if labs cannot be created on this machine.
@@ -78,15 +78,15 @@ func (l *Lab) Add(ctx context.Context, name string) (*Host, error) {
 	for range n {
 		address = address.Next()
 	}
-	h := &Host{Name: name, Address: address, space: l.bridge + "-" + name, link: fmt.Sprintf("%sv%d", l.bridge, n)}
+	h := &Host{Name: name, Address: address, namespace: l.bridge + "-" + name, link: fmt.Sprintf("%sv%d", l.bridge, n)}
 	l.Hosts = append(l.Hosts, h)
 	outside := fmt.Sprintf("netns add %[1]s\nlink add %[2]s type veth peer name eth0 netns %[1]s\nlink set %[2]s master %[3]s up\n",
-		h.space, h.link, l.bridge)
+		h.namespace, h.link, l.bridge)
 	inside := fmt.Sprintf("link set lo up\naddr add %s/%d dev eth0\nlink set eth0 up\nroute add default via %s\n",
 		h.Address, l.Network.Bits(), l.Gateway)
 	err := ip(ctx, outside)
 	if err == nil {
-		err = ip(ctx, inside, "-n", h.space)
+		err = ip(ctx, inside, "-n", h.namespace)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("create host %s: %w", name, err)
@@ -102,8 +102,8 @@ func (l *Lab) Close() error {
 		if _, err := net.InterfaceByName(h.link); err == nil {
 			errs = append(errs, ip(context.Background(), "link del "+h.link+"\n"))
 		}
-		if _, err := os.Stat(runDir + h.space); err == nil {
-			errs = append(errs, ip(context.Background(), "netns del "+h.space+"\n"))
+		if _, err := os.Stat(runDir + h.namespace); err == nil {
+			errs = append(errs, ip(context.Background(), "netns del "+h.namespace+"\n"))
 		}
 	}
 	if _, err := net.InterfaceByName(l.bridge); err == nil {
@@ -153,7 +153,7 @@ func abandoned(name string) bool {
 // freeNetwork returns a /24 in 10.128.0.0/9 that overlaps no local network. The search starts at an offset
 // derived from the process ID.
 func freeNetwork() (netip.Prefix, error) {
-	taken, err := net.InterfaceAddrs()
+	used, err := net.InterfaceAddrs()
 	if err != nil {
 		return netip.Prefix{}, err
 	}
@@ -161,7 +161,7 @@ func freeNetwork() (netip.Prefix, error) {
 		n := (os.Getpid() + i) % (1 << 15)
 		p := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(128 + n>>8), byte(n), 0}), 24)
 		free := true
-		for _, a := range taken {
+		for _, a := range used {
 			other, err := netip.ParsePrefix(a.String())
 			free = free && (err != nil || !other.Overlaps(p))
 		}

@@ -96,7 +96,7 @@ func echo(c net.Conn) {
 
 // dial connects from the first host with a blocking socket, because package net might use a thread in another
 // namespace.
-func (l lab) dial(t *testing.T, within time.Duration) (net.Conn, error) {
+func (l lab) dial(t *testing.T, timeout time.Duration) (net.Conn, error) {
 	t.Helper()
 	to := netip.MustParseAddrPort(l.address)
 	var c net.Conn
@@ -108,7 +108,7 @@ func (l lab) dial(t *testing.T, within time.Duration) (net.Conn, error) {
 		f := os.NewFile(uintptr(fd), "socket")
 		defer f.Close()
 		err = errors.Join(
-			unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &unix.Timeval{Sec: int64(within / time.Second), Usec: int64(within % time.Second / time.Microsecond)}),
+			unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &unix.Timeval{Sec: int64(timeout / time.Second), Usec: int64(timeout % time.Second / time.Microsecond)}),
 			unix.Connect(fd, &unix.SockaddrInet4{Port: int(to.Port()), Addr: to.Addr().As4()}),
 		)
 		if err != nil {
@@ -170,8 +170,8 @@ func TestShapeDelaysUntilItIsStopped(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if took := trip(); took < 100*time.Millisecond {
-		t.Errorf("a round trip took %v, want 100 ms at least", took)
+	if elapsed := trip(); elapsed < 100*time.Millisecond {
+		t.Errorf("a round trip took %v, want 100 ms at least", elapsed)
 	}
 	if err := stop(); err != nil {
 		t.Fatal(err)

@@ -118,8 +118,8 @@ func (q *queue) send(kind, flags uint16, attributes ...attribute) error {
 	return unix.Sendto(q.fd, b, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK})
 }
 
-// readPackets calls came with the ID and length of each pending packet, without blocking.
-func (q *queue) readPackets(came func(id uint32, size int)) {
+// readPackets calls onPacket with the ID and length of each pending packet, without blocking.
+func (q *queue) readPackets(onPacket func(id uint32, size int)) {
 	b := make([]byte, 4096)
 	for {
 		n, _, err := unix.Recvfrom(q.fd, b, unix.MSG_DONTWAIT)
@@ -133,7 +133,7 @@ func (q *queue) readPackets(came func(id uint32, size int)) {
 			}
 			if binary.NativeEndian.Uint16(m[4:]) == msgPacket {
 				if id, size, ok := parsePacket(m[headerSize:length]); ok {
-					came(id, size)
+					onPacket(id, size)
 				}
 			}
 			m = m[min((length+3)&^3, len(m)):]

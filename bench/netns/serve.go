@@ -77,9 +77,9 @@ func (l *Lines) Run() error {
 	// late.
 	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_FIFO,
 		Flags: unix.SCHED_FLAG_RESET_ON_FORK, Priority: 10}, 0)
-	var lines []line
+	var lines []linkShaper
 	for i, number := range l.Queue {
-		lines = append(lines, line{Shape: s, queue: queue{fd: 3 + i, number: number}}) // after standard error
+		lines = append(lines, linkShaper{Shape: s, queue: queue{fd: 3 + i, number: number}}) // after standard error
 	}
 	for {
 		select {
@@ -102,7 +102,7 @@ func (l *Lines) Run() error {
 const maxWait = 50 * time.Millisecond
 
 // waitForPackets blocks until a new packet is queued, a held one is due, or maxWait has passed.
-func waitForPackets(lines []line) {
+func waitForPackets(lines []linkShaper) {
 	limit := maxWait
 	polled := make([]unix.PollFd, len(lines))
 	for i, l := range lines {

@@ -27,14 +27,14 @@ const buffer = 200 * time.Millisecond
 
 // Shape applies s to the given paths, or to all if none is given. stop removes it and releases the held
 // packets. Paths can be cut and healed meanwhile.
-func (l *Lab) Shape(ctx context.Context, s Shape, ways ...Way) (stop func() error, err error) {
-	if len(ways) == 0 {
+func (l *Lab) Shape(ctx context.Context, s Shape, links ...Way) (stop func() error, err error) {
+	if len(links) == 0 {
 		for _, h := range l.Hosts {
-			ways = append(ways, To(h, l.Others(h)...)...)
+			links = append(links, To(h, l.Others(h)...)...)
 		}
 	}
 	var queues []*queue
-	for _, w := range ways {
+	for _, w := range links {
 		var q *queue
 		if err = w.To.Do(func() (err error) { q, err = openQueue(w.queue(), s.Loss == 0 && s.Rate == 0); return err }); err != nil {
 			break
@@ -59,7 +59,7 @@ func (l *Lab) Shape(ctx context.Context, s Shape, ways ...Way) (stop func() erro
 		}
 		return errors.Join(append(errs, end())...)
 	}
-	for _, w := range ways {
+	for _, w := range links {
 		if err := w.changeQueueRule(ctx, "-A"); err != nil {
 			return nil, errors.Join(err, stop())
 		}
@@ -76,12 +76,12 @@ func (w Way) queue() uint16 {
 
 // changeQueueRule adds ("-A") or deletes ("-D") the rule that queues the path's packets. The rule is in the
 // mangle table, which precedes the filter table used by Cut and Heal.
-func (w Way) changeQueueRule(ctx context.Context, act string) error {
-	return w.To.applyRules(ctx, "mangle", fmt.Sprintf("%s INPUT -s %s -j NFQUEUE --queue-num %d --queue-bypass\n", act, w.From.Address, w.queue()))
+func (w Way) changeQueueRule(ctx context.Context, action string) error {
+	return w.To.applyRules(ctx, "mangle", fmt.Sprintf("%s INPUT -s %s -j NFQUEUE --queue-num %d --queue-bypass\n", action, w.From.Address, w.queue()))
 }
 
-// line shapes one direction between two hosts.
-type line struct {
+// linkShaper shapes one direction between two hosts.
+type linkShaper struct {
 	Shape
 	queue
 	held packetHeap
@@ -90,7 +90,7 @@ type line struct {
 }
 
 // read takes the pending packets and either schedules or drops each.
-func (l *line) read() {
+func (l *linkShaper) read() {
 	l.readPackets(func(id uint32, size int) {
 		if due, ok := l.schedule(size, time.Now()); ok {
 			heap.Push(&l.held, packet{id, due})
@@ -101,7 +101,7 @@ func (l *line) read() {
 }
 
 // schedule returns the arrival time of a packet of the given size. ok is false if it is dropped.
-func (l *line) schedule(size int, now time.Time) (due time.Time, ok bool) {
+func (l *linkShaper) schedule(size int, now time.Time) (due time.Time, ok bool) {
 	if l.Loss > 0 && rand.Float64() < l.Loss {
 		return due, false
 	}
@@ -125,7 +125,7 @@ func (l *line) schedule(size int, now time.Time) (due time.Time, ok bool) {
 }
 
 // release accepts the held packets that are due.
-func (l *line) release(now time.Time) {
+func (l *linkShaper) release(now time.Time) {
 	for len(l.held) > 0 && !now.Before(l.held[0].due) {
 		l.verdict(heap.Pop(&l.held).(packet).id, true)
 	}

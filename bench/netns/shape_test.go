@@ -7,7 +7,7 @@ import (
 
 func TestOrderedLinkKeepsPacketOrder(t *testing.T) {
 	now := time.Now()
-	l := line{Shape: Shape{Delay: 10 * time.Millisecond, Jitter: 50 * time.Millisecond, Ordered: true}}
+	l := linkShaper{Shape: Shape{Delay: 10 * time.Millisecond, Jitter: 50 * time.Millisecond, Ordered: true}}
 	last := now
 	for i := range 100 {
 		sent := now.Add(time.Duration(i) * time.Millisecond)
@@ -21,20 +21,20 @@ func TestOrderedLinkKeepsPacketOrder(t *testing.T) {
 
 func TestRateLimitedLinkDropsOverflow(t *testing.T) {
 	now := time.Now()
-	l := line{Shape: Shape{Rate: 150_000}} // 100 packets a second
-	taken := 0
+	l := linkShaper{Shape: Shape{Rate: 150_000}} // 100 packets a second
+	accepted := 0
 	for range 100 {
 		due, ok := l.schedule(1500, now)
 		if !ok {
 			continue
 		}
-		taken++
-		if want := time.Duration(taken) * 10 * time.Millisecond; due.Sub(now).Round(time.Millisecond) != want {
-			t.Errorf("packet %d arrives after %v, want %v", taken, due.Sub(now), want)
+		accepted++
+		if want := time.Duration(accepted) * 10 * time.Millisecond; due.Sub(now).Round(time.Millisecond) != want {
+			t.Errorf("packet %d arrives after %v, want %v", accepted, due.Sub(now), want)
 		}
 	}
-	if taken != 21 {
-		t.Errorf("accepted %d packets at once, want 21 (200 ms plus the one that exceeds it)", taken)
+	if accepted != 21 {
+		t.Errorf("accepted %d packets at once, want 21 (200 ms plus the one that exceeds it)", accepted)
 	}
 	if due, ok := l.schedule(1500, now.Add(time.Minute)); !ok || due.Sub(now.Add(time.Minute)) > 11*time.Millisecond {
 		t.Error("the line is still busy after a minute")

@@ -93,7 +93,7 @@ func installDebian(ctx context.Context, dir, name string, setUp func(*sandbox, s
 }
 
 // daemon returns a subject that runs one foreground command in the sandbox.
-func (r *sandbox) daemon(name, dir, address string, args ...string) *subject.Daemon {
+func (s *sandbox) daemon(name, dir, address string, args ...string) *subject.Daemon {
 	return &subject.Daemon{Name: name, Dir: dir, Address: address,
-		Command: func() *exec.Cmd { return r.command(args...) }}
+		Command: func() *exec.Cmd { return s.command(args...) }}
 }

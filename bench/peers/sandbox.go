@@ -19,7 +19,7 @@ type sandbox struct {
 }
 
 //go:embed config/room.sh
-var roomScript string
+var sandboxScript string
 
 //go:embed config/install.sh
 var installScript string
@@ -39,8 +39,8 @@ func openSandbox(ctx context.Context, dir string, packages ...string) (*sandbox,
 		return nil, err
 	}
 	r := &sandbox{dir: dir}
-	mark := filepath.Join(dir, installed)
-	if _, err := os.Stat(mark); err == nil {
+	markerFile := filepath.Join(dir, installed)
+	if _, err := os.Stat(markerFile); err == nil {
 		return r, nil
 	}
 	cmd := r.command(append([]string{"sh", "-c", installScript, "install"}, packages...)...)
@@ -60,23 +60,23 @@ func openSandbox(ctx context.Context, dir string, packages ...string) (*sandbox,
 	if err := cmd.Run(); err != nil {
 		return nil, fmt.Errorf("install %s: %w: see %s", strings.Join(packages, " "), err, log)
 	}
-	return r, os.WriteFile(mark, nil, 0o644)
+	return r, os.WriteFile(markerFile, nil, 0o644)
 }
 
-// bind returns a copy of the sandbox with what bind-mounted at where.
-func (r *sandbox) bind(what, where string) *sandbox {
-	return &sandbox{dir: r.dir, binds: append(r.binds[:len(r.binds):len(r.binds)], what, where)}
+// bind returns a copy of the sandbox with source bind-mounted at target.
+func (s *sandbox) bind(source, target string) *sandbox {
+	return &sandbox{dir: s.dir, binds: append(s.binds[:len(s.binds):len(s.binds)], source, target)}
 }
 
 // command returns a command that runs in the sandbox.
-func (r *sandbox) command(args ...string) *exec.Cmd {
-	all := append([]string{"--mount", "--propagation", "private", "sh", "-c", roomScript, "room", r.dir}, r.binds...)
+func (s *sandbox) command(args ...string) *exec.Cmd {
+	all := append([]string{"--mount", "--propagation", "private", "sh", "-c", sandboxScript, "room", s.dir}, s.binds...)
 	return exec.Command("unshare", append(append(all, "--"), args...)...)
 }
 
 // runScript runs a shell script with arguments in the sandbox.
-func (r *sandbox) runScript(script string, args ...string) error {
-	out, err := r.command(append([]string{"sh", "-ec", script, "prepare"}, args...)...).CombinedOutput()
+func (s *sandbox) runScript(script string, args ...string) error {
+	out, err := s.command(append([]string{"sh", "-ec", script, "prepare"}, args...)...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("prepare: %w: %s", err, out)
 	}

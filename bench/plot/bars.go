@@ -21,11 +21,11 @@ func (b Bars) WriteSVG(w io.Writer) error {
 	y := newAxis(all, b.LogY)
 	p := newCanvas(b.Title, "", b.YLabel)
 	p.grid(y)
-	room := float64(frameWidth) / float64(max(1, len(b.Groups)))
-	bar := room * 0.85 / float64(max(1, len(b.Names)))
+	groupWidth := float64(frameWidth) / float64(max(1, len(b.Groups)))
+	bar := groupWidth * 0.85 / float64(max(1, len(b.Names)))
 	for g, name := range b.Groups {
-		start := left + room*(float64(g)+0.075)
-		p.text(start+room*0.425, top+frameHeight+20, "middle", "#333333", "", name)
+		start := left + groupWidth*(float64(g)+0.075)
+		p.text(start+groupWidth*0.425, top+frameHeight+20, "middle", "#333333", "", name)
 		for i, v := range b.Values[g] {
 			if v < 0 {
 				continue

@@ -41,38 +41,38 @@ func newCanvas(title, xLabel, yLabel string) *canvas {
 }
 
 // add appends one formatted line of SVG.
-func (p *canvas) add(format string, args ...any) {
-	fmt.Fprintf(&p.b, format, args...)
-	p.b.WriteByte('\n')
+func (c *canvas) add(format string, args ...any) {
+	fmt.Fprintf(&c.b, format, args...)
+	c.b.WriteByte('\n')
 }
 
 // text draws text at (x, y). more holds extra SVG attributes.
-func (p *canvas) text(x, y float64, anchor, fill, more, text string) {
-	p.add(`<text x="%.1f" y="%.1f" text-anchor="%s" fill="%s" %s>%s</text>`, x, y, anchor, fill, more, html.EscapeString(text))
+func (c *canvas) text(x, y float64, anchor, fill, more, text string) {
+	c.add(`<text x="%.1f" y="%.1f" text-anchor="%s" fill="%s" %s>%s</text>`, x, y, anchor, fill, more, html.EscapeString(text))
 }
 
 // grid draws a labeled horizontal line for each tick of y.
-func (p *canvas) grid(y axis) {
+func (c *canvas) grid(y axis) {
 	for _, t := range y.ticks() {
 		at := top + frameHeight*(1-y.position(t))
-		p.add(`<line x1="%d" y1="%.1f" x2="%d" y2="%.1f" stroke="#dddddd"/>`, left, at, left+frameWidth, at)
-		p.text(left-8, at+4, "end", "#333333", "", formatNumber(t))
+		c.add(`<line x1="%d" y1="%.1f" x2="%d" y2="%.1f" stroke="#dddddd"/>`, left, at, left+frameWidth, at)
+		c.text(left-8, at+4, "end", "#333333", "", formatNumber(t))
 	}
 }
 
 // legend draws the series names to the right of the frame.
-func (p *canvas) legend(names []string) {
+func (c *canvas) legend(names []string) {
 	for i, name := range names {
 		y := float64(top + 10 + 20*i)
-		p.add(`<rect x="%d" y="%.1f" width="14" height="10" fill="%s"/>`, left+frameWidth+16, y-9, colour(i))
-		p.text(left+frameWidth+36, y, "start", "#111111", "", name)
+		c.add(`<rect x="%d" y="%.1f" width="14" height="10" fill="%s"/>`, left+frameWidth+16, y-9, colour(i))
+		c.text(left+frameWidth+36, y, "start", "#111111", "", name)
 	}
 }
 
 // writeTo completes the document and writes it to w.
-func (p *canvas) writeTo(w io.Writer) error {
-	p.add(`</svg>`)
-	if _, err := io.WriteString(w, p.b.String()); err != nil {
+func (c *canvas) writeTo(w io.Writer) error {
+	c.add(`</svg>`)
+	if _, err := io.WriteString(w, c.b.String()); err != nil {
 		return fmt.Errorf("write the plot: %w", err)
 	}
 	return nil

@@ -44,9 +44,9 @@ type Options struct {
 type Cluster struct {
 	Nodes []*Node
 
-	o     Options
-	ports *portRange // nil unless the nodes use loopback
-	made  int        // nodes created so far, so that ports are never reused
+	o       Options
+	ports   *portRange // nil unless the nodes use loopback
+	created int        // nodes created so far, so that ports are never reused
 }
 
 // hostPort is the cluster port of nodes that have their own host.
@@ -119,12 +119,12 @@ func (c *Cluster) add(name, host string) *Node {
 	if host != "" {
 		n.setHost(host)
 	} else {
-		port := c.ports.base + c.made + 1
+		port := c.ports.base + c.created + 1
 		n.ports = c.ports
 		n.Cluster, n.SMTP, n.Admin, n.Metrics = loopbackAddress(port), loopbackAddress(port+100), loopbackAddress(port+200), loopbackAddress(port+300)
 	}
 	c.Nodes = append(c.Nodes, n)
-	c.made++
+	c.created++
 	return n
 }
 
@@ -199,11 +199,11 @@ func (c *Cluster) Join(ctx context.Context, name, host string, flags ...string) 
 
 // Remove removes a node from the cluster, stops it, and waits for it to exit.
 func (c *Cluster) Remove(ctx context.Context, leaving *Node) error {
-	asked := slices.IndexFunc(c.Nodes, func(n *Node) bool { return n != leaving && n.Running() })
-	if asked < 0 {
+	runningIndex := slices.IndexFunc(c.Nodes, func(n *Node) bool { return n != leaving && n.Running() })
+	if runningIndex < 0 {
 		return fmt.Errorf("remove %s: no other node is running", leaving.Name)
 	}
-	if out, err := c.Nodes[asked].Command(ctx, "cluster", "remove", leaving.Name); err != nil {
+	if out, err := c.Nodes[runningIndex].Command(ctx, "cluster", "remove", leaving.Name); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	_ = leaving.Stop(ctx) // its exit status reports the removal
@@ -332,14 +332,14 @@ func (c *Cluster) Digest(ctx context.Context) (d Digest, err error) {
 }
 
 // tryEachNode calls a function for each running node in turn, with a timeout, until one call succeeds.
-func (c *Cluster) tryEachNode(ctx context.Context, patience time.Duration, ask func(context.Context, *Node) error) error {
+func (c *Cluster) tryEachNode(ctx context.Context, timeout time.Duration, query func(context.Context, *Node) error) error {
 	last := errors.New("no node is running")
 	for _, n := range c.Nodes {
 		if !n.Running() {
 			continue
 		}
-		asking, cancel := context.WithTimeout(ctx, patience)
-		last = ask(asking, n)
+		queryCtx, cancel := context.WithTimeout(ctx, timeout)
+		last = query(queryCtx, n)
 		cancel()
 		if last == nil {
 			return nil

@@ -4,7 +4,7 @@ import "testing"
 
 // Reserved port ranges do not overlap, even before any node listens.
 func TestPortRangesDoNotOverlap(t *testing.T) {
-	taken := map[int]bool{}
+	used := map[int]bool{}
 	for range 25 { // enough to make a collision likely, while leaving ranges for other tests
 		c, err := reservePorts(3)
 		if err != nil {
@@ -13,10 +13,10 @@ func TestPortRangesDoNotOverlap(t *testing.T) {
 		defer func() { _ = c.held.Close() }()
 		for i := range maxNodes + 1 {
 			for hundred := range portBlocks {
-				if port := c.base + i + 100*hundred; taken[port] {
+				if port := c.base + i + 100*hundred; used[port] {
 					t.Fatalf("port %d belongs to two clusters", port)
 				} else {
-					taken[port] = true
+					used[port] = true
 				}
 			}
 		}

@@ -18,9 +18,9 @@ type Status struct {
 // EvenlyLed reports whether every shard has a leader and no node leads more than its share, given the number
 // of nodes.
 func (s Status) EvenlyLed(nodes int) bool {
-	leads, most := map[string]int{}, (len(s.Shards)+nodes-1)/nodes
+	leaderships, maxPerNode := map[string]int{}, (len(s.Shards)+nodes-1)/nodes
 	for _, shard := range s.Shards {
-		if leads[shard.Leader]++; shard.Leader == "" || leads[shard.Leader] > most {
+		if leaderships[shard.Leader]++; shard.Leader == "" || leaderships[shard.Leader] > maxPerNode {
 			return false
 		}
 	}
@@ -63,8 +63,8 @@ func (s Status) Missing(members, replicas int) string {
 		}
 	}
 	for _, shard := range s.Shards {
-		if lack := shard.missing(min(members, replicas)); lack != "" {
-			return fmt.Sprintf("shard %d: %s", shard.ID, lack)
+		if missing := shard.missing(min(members, replicas)); missing != "" {
+			return fmt.Sprintf("shard %d: %s", shard.ID, missing)
 		}
 	}
 	return ""
@@ -89,11 +89,11 @@ func (s Shard) missing(replicas int) string {
 	return ""
 }
 
-// Behind describes a replica on node that has not applied everything committed in then. It returns "" if there
+// Behind describes a replica on node that has not applied everything committed in earlier. It returns "" if there
 // is none.
-func (s Status) Behind(then Status, node string) string {
+func (s Status) Behind(earlier Status, node string) string {
 	committed := map[int]uint64{}
-	for _, shard := range then.Shards {
+	for _, shard := range earlier.Shards {
 		committed[shard.ID] = shard.Commit
 	}
 	for _, shard := range s.Shards {

@@ -67,12 +67,12 @@ func (c *Command) Run(ctx context.Context) error {
 	}
 	size := diskUsage(t)
 	fmt.Printf("%d rejections use %.1f MB on all disks, and %v of CPU time each\nfinding the rejection that preceded them takes %v (median of 5)\n", c.Count, float64(size)/1e6, each, found.Round(time.Millisecond))
-	kept, doubt, err := c.measureRelayShare(ctx, t)
+	share, uncertainty, err := c.measureRelayShare(ctx, t)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("with that many rejections per hour, the relay rate is %.1f %% of the baseline (standard error %.1f, %d rounds)\n", 100*kept, 100*doubt, c.Rounds)
-	if size > maxBytes || found > maxSearchTime || kept < 1-maxRateLoss {
+	fmt.Printf("with that many rejections per hour, the relay rate is %.1f %% of the baseline (standard error %.1f, %d rounds)\n", 100*share, 100*uncertainty, c.Rounds)
+	if size > maxBytes || found > maxSearchTime || share < 1-maxRateLoss {
 		return errors.New("the rejections exceeded a cost limit")
 	}
 	return nil
@@ -115,12 +115,12 @@ func sendRejected(ctx context.Context, node string, next func() (from string, mo
 func flood(ctx context.Context, t *trial.Trial, count int64, pause time.Duration) error {
 	var all errgroup.Group
 	var done atomic.Int64
-	began := time.Now()
+	start := time.Now()
 	for _, node := range slices.Repeat(t.Cluster.SMTP(), 2) {
 		all.Go(func() error {
 			return sendRejected(ctx, node, func() (string, bool) {
 				n := done.Add(1)
-				time.Sleep(time.Until(began.Add(time.Duration(n) * pause)))
+				time.Sleep(time.Until(start.Add(time.Duration(n) * pause)))
 				return fmt.Sprintf("%010x@%08x.example", rand.Uint64()>>24, rand.Uint32()), n < count
 			})
 		})
@@ -134,11 +134,11 @@ func timeSearch(ctx context.Context, t *trial.Trial) (time.Duration, error) {
 	var times []time.Duration
 	for i := range 5 {
 		var found struct{ Refused struct{ Refusals []struct{} } }
-		began := time.Now()
+		start := time.Now()
 		if err := t.Cluster.Nodes[i%len(t.Cluster.Nodes)].Query(ctx, &found, "search", "partner.example", "is:refused"); err != nil {
 			return 0, err
 		}
-		if times = append(times, time.Since(began)); len(found.Refused.Refusals) != 1 {
+		if times = append(times, time.Since(start)); len(found.Refused.Refusals) != 1 {
 			return 0, errors.New("the search did not find the partner's rejection")
 		}
 	}
@@ -148,41 +148,41 @@ func timeSearch(ctx context.Context, t *trial.Trial) (time.Duration, error) {
 
 // measureRelayShare returns the fraction of the relay rate that remains during a flood, and its standard
 // error. The rate varies by 10% within seconds, so one continuous load is sampled in many short rounds.
-func (c *Command) measureRelayShare(ctx context.Context, t *trial.Trial) (share, doubt float64, err error) {
-	sending, enough := context.WithCancel(ctx)
+func (c *Command) measureRelayShare(ctx context.Context, t *trial.Trial) (share, uncertainty float64, err error) {
+	sending, stop := context.WithCancel(ctx)
 	sent := make(chan error, 1)
 	go func() {
 		_, err := t.Load(sending, load.Options{})
 		sent <- err
 	}()
 	time.Sleep(2 * time.Second) // let the load reach a steady state
-	var without, lost, squares float64
+	var baseline, lost, squares float64
 	for round := 0; round < c.Rounds && err == nil; round++ {
 		var rates [2]float64 // without and with
 		first := rand.IntN(2)
-		for _, with := range []int{first, 1 - first} {
+		for _, flooded := range []int{first, 1 - first} {
 			var failed error
-			rates[with], failed = c.rate(ctx, t, with == 1)
+			rates[flooded], failed = c.rate(ctx, t, flooded == 1)
 			err = errors.Join(err, failed)
 		}
 		d := rates[0] - rates[1]
-		without, lost, squares = without+rates[0], lost+d, squares+d*d
+		baseline, lost, squares = baseline+rates[0], lost+d, squares+d*d
 	}
-	enough()
+	stop()
 	n := float64(c.Rounds)
-	return 1 - lost/without, math.Sqrt((squares-lost*lost/n)*n/max(n-1, 1)) / without, errors.Join(err, <-sent)
+	return 1 - lost/baseline, math.Sqrt((squares-lost*lost/n)*n/max(n-1, 1)) / baseline, errors.Join(err, <-sent)
 }
 
 // rate returns the messages relayed per second over c.For, with or without a flood.
 func (c *Command) rate(ctx context.Context, t *trial.Trial, flooded bool) (float64, error) {
-	beside, stop := context.WithCancel(ctx)
+	floodCtx, stop := context.WithCancel(ctx)
 	var flooding errgroup.Group
 	if flooded {
-		flooding.Go(func() error { return flood(beside, t, c.Count, time.Hour/time.Duration(c.Count)) })
+		flooding.Go(func() error { return flood(floodCtx, t, c.Count, time.Hour/time.Duration(c.Count)) })
 	}
-	began, before := time.Now(), t.Sink.Stats().Messages
+	start, before := time.Now(), t.Sink.Stats().Messages
 	time.Sleep(c.For)
-	rate := float64(t.Sink.Stats().Messages-before) / time.Since(began).Seconds()
+	rate := float64(t.Sink.Stats().Messages-before) / time.Since(start).Seconds()
 	stop()
 	return rate, errors.Join(flooding.Wait(), ctx.Err())
 }
@@ -199,8 +199,8 @@ func totalCPU(t *trial.Trial) (all time.Duration) {
 // diskUsage returns the size of the recorded rejections and statistics on all nodes.
 func diskUsage(t *trial.Trial) (size int64) {
 	for _, n := range t.Cluster.Nodes {
-		for _, folder := range []string{"refused", "stats"} {
-			_ = filepath.WalkDir(filepath.Join(filepath.Dir(n.Config), "data", folder), func(path string, _ fs.DirEntry, _ error) error {
+		for _, dir := range []string{"refused", "stats"} {
+			_ = filepath.WalkDir(filepath.Join(filepath.Dir(n.Config), "data", dir), func(path string, _ fs.DirEntry, _ error) error {
 				if info, err := os.Stat(path); err == nil {
 					size += info.Size()
 				}

@@ -48,7 +48,7 @@ func (r rules) String() string {
 }
 
 // edit prepends row to the entries of key, or replaces the entry that contains instead.
-type edit struct{ key, instead, row string }
+type edit struct{ key, replaces, entry string }
 
 // edits returns one edit of each kind, with random values. n makes rate limit names unique, since their
 // counters persist.
@@ -83,17 +83,17 @@ func edits(random *rand.Rand, n int, hops []string) []edit {
 // withRandomEdits returns a copy of r with one to three random edits, and a description of them.
 func (r rules) withRandomEdits(random *rand.Rand, n int, hops []string) (rules, string) {
 	all, out := edits(random, n, hops), maps.Clone(r)
-	var what []string
+	var descriptions []string
 	for _, i := range random.Perm(len(all))[:1+random.IntN(3)] {
 		e := all[i]
 		rows := slices.Clone(out[e.key])
-		if at := slices.IndexFunc(rows, func(row string) bool { return strings.Contains(row, e.instead) }); e.instead != "" {
-			rows[at] = e.row
+		if at := slices.IndexFunc(rows, func(row string) bool { return strings.Contains(row, e.replaces) }); e.replaces != "" {
+			rows[at] = e.entry
 		} else {
-			rows = slices.Insert(rows, 0, e.row)
+			rows = slices.Insert(rows, 0, e.entry)
 		}
-		name, _, _ := strings.Cut(strings.TrimPrefix(e.row, "{name: "), ",")
-		out[e.key], what = rows, append(what, e.key+" "+name)
+		name, _, _ := strings.Cut(strings.TrimPrefix(e.entry, "{name: "), ",")
+		out[e.key], descriptions = rows, append(descriptions, e.key+" "+name)
 	}
-	return out, strings.Join(what, ", ")
+	return out, strings.Join(descriptions, ", ")
 }

@@ -36,11 +36,11 @@ type testMessage struct {
 	announce bool
 }
 
-// mark matches the unique token in each recipient address, which survives rewriting.
-var mark = regexp.MustCompile(`r\d+x\d`)
+// tokenPattern matches the unique token in each recipient address, which survives rewriting.
+var tokenPattern = regexp.MustCompile(`r\d+x\d`)
 
-// markOf returns the recipient token in address, or "".
-func markOf(address string) string { return mark.FindString(address) }
+// tokenOf returns the recipient token in address, or "".
+func tokenOf(address string) string { return tokenPattern.FindString(address) }
 
 // pick returns a random element of a slice.
 func pick[T any](random *rand.Rand, of []T) T { return of[random.IntN(len(of))] }
@@ -67,8 +67,8 @@ func generateMessages(random *rand.Rand, n int) (all []testMessage) {
 type outcomes map[string][]string
 
 // summary returns a recipient's outcomes as one sorted string.
-func (o outcomes) summary(mark string) string {
-	return strings.Join(slices.Sorted(slices.Values(o[mark])), "; ")
+func (o outcomes) summary(token string) string {
+	return strings.Join(slices.Sorted(slices.Values(o[token])), "; ")
 }
 
 // formatArrival describes one delivery for comparison.
@@ -77,15 +77,15 @@ func formatArrival(hop, from, to string, added bool) string {
 }
 
 // send submits the message to node and records each recipient's final reply class in seen.
-func (l *testMessage) send(node string, seen outcomes) error {
-	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, l.client)}}
+func (m *testMessage) send(node string, seen outcomes) error {
+	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, m.client)}}
 	conn, err := d.Dial("tcp", node)
 	if err != nil {
 		return err
 	}
 	c := textproto.NewConn(conn)
 	defer c.Close()
-	say := func(line string) (class int) {
+	command := func(line string) (class int) {
 		if err == nil && line != "" {
 			err = c.PrintfLine("%s", line)
 		}
@@ -94,28 +94,28 @@ func (l *testMessage) send(node string, seen outcomes) error {
 		}
 		return class / 100
 	}
-	mail := "MAIL FROM:<" + l.from + ">"
-	if l.announce {
-		mail += " SIZE=" + strconv.Itoa(len(l.content))
+	mail := "MAIL FROM:<" + m.from + ">"
+	if m.announce {
+		mail += " SIZE=" + strconv.Itoa(len(m.content))
 	}
-	class := say("")
+	class := command("")
 	for _, line := range []string{"EHLO client.example", mail} {
 		if class == 2 {
-			class = say(line)
+			class = command(line)
 		}
 	}
-	told := slices.Repeat([]int{class}, len(l.to))
-	for i := 0; class == 2 && i < len(l.to); i++ {
-		told[i] = say("RCPT TO:<" + l.to[i] + ">")
+	classes := slices.Repeat([]int{class}, len(m.to))
+	for i := 0; class == 2 && i < len(m.to); i++ {
+		classes[i] = command("RCPT TO:<" + m.to[i] + ">")
 	}
-	if slices.Contains(told, 2) && say("DATA") == 3 {
-		class = say(l.content + ".")
+	if slices.Contains(classes, 2) && command("DATA") == 3 {
+		class = command(m.content + ".")
 	}
-	for i, to := range l.to {
-		if told[i] == 2 {
-			told[i] = class
+	for i, to := range m.to {
+		if classes[i] == 2 {
+			classes[i] = class
 		}
-		seen[markOf(to)] = []string{strconv.Itoa(told[i])}
+		seen[tokenOf(to)] = []string{strconv.Itoa(classes[i])}
 	}
 	return err
 }
@@ -157,8 +157,8 @@ func (h *hops) close() {
 func (h *hops) drainInto(into outcomes) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for mark, arrivals := range h.got {
-		into[mark] = append(into[mark], arrivals...)
+	for token, arrivals := range h.got {
+		into[token] = append(into[token], arrivals...)
 	}
 	clear(h.got)
 }
@@ -188,8 +188,8 @@ func (h *hop) Data(r io.Reader) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, to := range h.to {
-		if mark := markOf(to); mark != "" && err == nil {
-			h.got[mark] = append(h.got[mark], formatArrival(h.address, h.from, to, bytes.Contains(content, []byte(addedField))))
+		if token := tokenOf(to); token != "" && err == nil {
+			h.got[token] = append(h.got[token], formatArrival(h.address, h.from, to, bytes.Contains(content, []byte(addedField))))
 		}
 	}
 	return err

@@ -28,8 +28,8 @@ type Command struct {
 
 // Limits on the time to replay a million messages, and on the loss of relay throughput meanwhile.
 const (
-	mayTake = 5 * time.Minute
-	mayLose = 0.05
+	maxReplayTime     = 5 * time.Minute
+	maxThroughputLoss = 0.05
 )
 
 // timeFlagLayout is the time format of the --until flag.
@@ -60,12 +60,12 @@ func (c *Command) Run(ctx context.Context) error {
 	if err = errors.Join(err, t.WaitEmpty(ctx)); err != nil {
 		return err
 	}
-	took, rate, err := c.previewUnderLoad(ctx, t, now, full.Rate/2)
+	elapsed, rate, err := c.previewUnderLoad(ctx, t, now, full.Rate/2)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("replayed in %.0f s while relaying %.0f of the %.0f messages per second offered (%.1f %%); full load is %.0f\n", took.Seconds(), rate, full.Rate/2, 200*rate/full.Rate, full.Rate)
-	if took > mayTake*time.Duration(c.Messages)/1_000_000 || rate < (1-mayLose)*full.Rate/2 {
+	fmt.Printf("replayed in %.0f s while relaying %.0f of the %.0f messages per second offered (%.1f %%); full load is %.0f\n", elapsed.Seconds(), rate, full.Rate/2, 200*rate/full.Rate, full.Rate)
+	if elapsed > maxReplayTime*time.Duration(c.Messages)/1_000_000 || rate < (1-maxThroughputLoss)*full.Rate/2 {
 		return errors.New("the impact preview took too long or slowed down new mail too much")
 	}
 	return nil
@@ -84,19 +84,19 @@ func (c *Command) previewUnderLoad(ctx context.Context, t *trial.Trial, until ti
 	if err := os.WriteFile(path, []byte(changed), 0o600); err != nil {
 		return 0, 0, err
 	}
-	sending, enough := context.WithCancel(ctx)
+	sending, stop := context.WithCancel(ctx)
 	sent := make(chan error, 1)
 	go func() {
 		_, err := t.Load(sending, load.Options{Rate: rate})
 		sent <- err
 	}()
 	time.Sleep(2 * time.Second) // let the load reach a steady state
-	began, before := time.Now(), t.Sink.Stats().Messages
+	start, before := time.Now(), t.Sink.Stats().Messages
 	out, err := node.Command(ctx, "cluster", "config", "diff", path, "--since", "25h", "--until", until.Format(timeFlagLayout))
-	took, relayed := time.Since(began), t.Sink.Stats().Messages-before
-	enough()
+	elapsed, relayed := time.Since(start), t.Sink.Stats().Messages-before
+	stop()
 	fmt.Printf("%s\n", out)
-	return took, float64(relayed) / took.Seconds(), errors.Join(err, <-sent)
+	return elapsed, float64(relayed) / elapsed.Seconds(), errors.Join(err, <-sent)
 }
 
 // rulesOfInit matches the mail-handling keys in a generated configuration, and smarthost captures its next

@@ -28,9 +28,9 @@ type session struct {
 	mail bool
 	to   []string
 	// head is the header of the current message, up to about maxHead bytes.
-	head  []byte
-	whole bool // head is complete
-	size  int64
+	head         []byte
+	headComplete bool // head is complete
+	size         int64
 	// quit is set once the session no longer counts as open.
 	quit bool
 }
@@ -43,9 +43,9 @@ const (
 
 // Errors that end a session.
 var (
-	errQuit   = errors.New("the client sent QUIT")
-	errSilent = errors.New("held silent")
-	errClosed = errors.New("closed after the final dot")
+	errQuit    = errors.New("the client sent QUIT")
+	errStalled = errors.New("held silent")
+	errClosed  = errors.New("closed after the final dot")
 )
 
 func newSession(ctx context.Context, s *Sink, nc net.Conn) *session {
@@ -70,7 +70,7 @@ func (s *session) serve() {
 		if err == nil {
 			err = s.handleCommand(line)
 		}
-		if errors.Is(err, errSilent) {
+		if errors.Is(err, errStalled) {
 			if s.sink.markSilent(s.raw) {
 				s.nc.SetDeadline(time.Time{})
 				io.Copy(io.Discard, s.nc)
@@ -89,10 +89,10 @@ func (s *session) reply(text string) {
 	s.w.WriteString("\r\n")
 }
 
-// flush sends the buffered replies, or returns errSilent in Silent mode.
+// flush sends the buffered replies, or returns errStalled in Silent mode.
 func (s *session) flush() error {
 	if s.sink.Mode().Action == Silent {
-		return errSilent
+		return errStalled
 	}
 	return s.w.Flush()
 }
@@ -184,7 +184,7 @@ func (s *session) greet(name []byte) {
 
 // reset clears the current transaction.
 func (s *session) reset() {
-	s.mail, s.whole, s.size = false, false, 0
+	s.mail, s.headComplete, s.size = false, false, 0
 	s.to, s.head = s.to[:0], s.head[:0]
 }
 
@@ -273,17 +273,17 @@ func (s *session) bdat(rest []byte) error {
 // consume counts the next piece of content and collects the header.
 func (s *session) consume(p []byte) {
 	s.size += int64(len(p))
-	if s.whole {
+	if s.headComplete {
 		return
 	}
 	from := max(len(s.head)-3, 0)
 	s.head = append(s.head, p...)
 	if bytes.HasPrefix(s.head, []byte("\r\n")) || len(s.head) >= maxHead {
-		s.whole = true
+		s.headComplete = true
 	}
 	if i := bytes.Index(s.head[from:], []byte("\r\n\r\n")); i >= 0 {
 		s.head = s.head[:from+i+2]
-		s.whole = true
+		s.headComplete = true
 	}
 }
 
@@ -312,7 +312,7 @@ func (s *session) finishMessage() error {
 		tally.update(func(t *Stats) { t.Closed++ })
 		return errClosed
 	case m.Action == Silent:
-		return errSilent
+		return errStalled
 	case m.DropEvery > 0 && s.sink.drops.Add(1)%m.DropEvery == 0:
 		tally.update(func(t *Stats) { t.Dropped++ })
 		s.reply("250 2.0.0 Ok")

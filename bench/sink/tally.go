@@ -46,7 +46,7 @@ type Stats struct {
 type tally struct {
 	mu    sync.Mutex // guards all below
 	stats Stats
-	seen  map[pair]visit
+	seen  map[pair]delivery
 	// names interns ID prefixes, recipients and HELO names as numbers. list maps them back.
 	names map[string]uint32
 	list  []string
@@ -58,9 +58,9 @@ type tally struct {
 // ID and number is plain.
 type pair struct{ run, number, recipient uint32 }
 
-// visit holds a pair's number of copies, and the time (nanoseconds after tally.start) and interned HELO name
+// delivery holds a pair's number of copies, and the time (nanoseconds after tally.start) and interned HELO name
 // of the first.
-type visit struct {
+type delivery struct {
 	first  int64
 	copies uint32
 	helo   uint32
@@ -69,7 +69,7 @@ type visit struct {
 const plain = ^uint32(0)
 
 func newTally(limit int) *tally {
-	return &tally{seen: map[pair]visit{}, names: map[string]uint32{}, start: time.Now(), limit: limit}
+	return &tally{seen: map[pair]delivery{}, names: map[string]uint32{}, start: time.Now(), limit: limit}
 }
 
 // count records one transaction. id is "" for a foreign message.

@@ -34,12 +34,12 @@ type Command struct {
 func (c *Command) Run(ctx context.Context) error {
 	dir := c.Dir
 	if dir == "" {
-		made, err := os.MkdirTemp("", "soak-")
+		tempDir, err := os.MkdirTemp("", "soak-")
 		if err != nil {
 			return err
 		}
-		defer func() { _ = os.RemoveAll(made) }()
-		dir = made
+		defer func() { _ = os.RemoveAll(tempDir) }()
+		dir = tempDir
 	}
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64N(1_000_000) + 1
@@ -85,11 +85,11 @@ func (r Report) Print(w io.Writer) error {
 	}
 	fmt.Fprintf(w, "seed %d: %d acknowledged, %d kills, %d restarts; refused, excluding sessions on the affected nodes: %d; longest time without 250: %.2f s; replicas that differ: %d\n",
 		r.Seed, r.Acknowledged, killed, len(r.Acts)-killed, len(r.Refused), r.Gap, r.Differences)
-	for i, refusal := range r.Refused {
+	for i, rejection := range r.Refused {
 		if i == 10 {
 			break
 		}
-		fmt.Fprintf(w, "  %s %s %s: %d %s\n", refusal.At.Format(time.TimeOnly), refusal.Target, refusal.Stage, refusal.Code, refusal.Text)
+		fmt.Fprintf(w, "  %s %s %s: %d %s\n", rejection.At.Format(time.TimeOnly), rejection.Target, rejection.Stage, rejection.Code, rejection.Text)
 	}
 	r.Disk.print(w)
 	return r.Verdict.Print(w)

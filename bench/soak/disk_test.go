@@ -31,11 +31,11 @@ func TestDiskBound(t *testing.T) {
 
 func TestNoRestartFallsIntoTheLongOutage(t *testing.T) {
 	plan := Options{Nodes: 3, For: 30 * time.Minute, Every: 4 * time.Minute, Down: 10 * time.Minute}.outages()
-	if len(plan) != 5 || plan[2].lasts != 10*time.Minute {
+	if len(plan) != 5 || plan[2].duration != 10*time.Minute {
 		t.Fatalf("outages() = %+v, want 5 with the long one third", plan)
 	}
 	for i, next := range plan[1:] {
-		if next.at <= plan[i].at+plan[i].lasts {
+		if next.at <= plan[i].at+plan[i].duration {
 			t.Errorf("%+v overlaps %+v", next, plan[i])
 		}
 	}

@@ -48,13 +48,13 @@ func sample(ctx context.Context, nodes []*proc.Node) Sizes {
 
 // Third returns the peak usage of any node in one third of the run, numbered from 0.
 func (s Sizes) Third(third int) Size {
-	var most Size
+	var peak Size
 	for _, one := range s[len(s)*third/3 : len(s)*(third+1)/3] {
-		most.Memory = max(most.Memory, one.Memory)
-		most.Disk = max(most.Disk, one.Disk)
-		most.Goroutines = max(most.Goroutines, one.Goroutines)
+		peak.Memory = max(peak.Memory, one.Memory)
+		peak.Disk = max(peak.Disk, one.Disk)
+		peak.Goroutines = max(peak.Goroutines, one.Goroutines)
 	}
-	return most
+	return peak
 }
 
 // maxGrowth is the factor by which usage in the last third may exceed that in the second, by which time caches
@@ -64,6 +64,6 @@ const maxGrowth = 1.2
 // Level reports whether memory and goroutine counts have leveled off. Disk usage is not checked, since the
 // history keeps growing.
 func (s Sizes) Level() bool {
-	then, now := s.Third(1), s.Third(2)
-	return float64(now.Memory) <= maxGrowth*float64(then.Memory) && float64(now.Goroutines) <= maxGrowth*float64(then.Goroutines)
+	earlier, now := s.Third(1), s.Third(2)
+	return float64(now.Memory) <= maxGrowth*float64(earlier.Memory) && float64(now.Goroutines) <= maxGrowth*float64(earlier.Goroutines)
 }

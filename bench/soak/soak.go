@@ -116,8 +116,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	if err != nil {
 		return r, err
 	}
-	running, over := context.WithTimeout(ctx, o.For)
-	defer over()
+	running, stop := context.WithTimeout(ctx, o.For)
+	defer stop()
 	var wg sync.WaitGroup
 	reports := make([]load.Report, len(loads))
 	for i, l := range loads {
@@ -125,7 +125,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	}
 	wg.Go(func() { r.Samples = sample(running, t.Cluster.Nodes) })
 	r.Acts, err = o.runOutages(running, t)
-	over()
+	stop()
 	wg.Wait()
 	if err = errors.Join(err, ctx.Err()); err != nil {
 		return r, err
@@ -170,21 +170,21 @@ func (o Options) loads(t *trial.Trial) ([]*load.Load, error) {
 
 // outage is a planned stop of a node.
 type outage struct {
-	node      int
-	kill      bool
-	at, lasts time.Duration
+	node         int
+	kill         bool
+	at, duration time.Duration
 }
 
 // outages returns the planned stops in order of time. No restart falls into the long outage.
 func (o Options) outages() (plan []outage) {
 	random := rand.New(rand.NewPCG(o.Seed, 0))
-	long := outage{kill: true, at: o.For / 3, lasts: o.Down}
+	long := outage{kill: true, at: o.For / 3, duration: o.Down}
 	if o.Down > 0 {
 		plan = append(plan, long)
 	}
 	for at := o.Every; o.Every > 0 && at < o.For; at += o.Every {
 		next := outage{node: random.IntN(o.Nodes), kill: random.IntN(2) == 0, at: at}
-		if o.Down == 0 || at < long.at || at > long.at+long.lasts {
+		if o.Down == 0 || at < long.at || at > long.at+long.duration {
 			plan = append(plan, next)
 		}
 	}
@@ -195,35 +195,35 @@ func (o Options) outages() (plan []outage) {
 // runOutages stops and starts nodes as planned, and returns when ctx is done. A node is stopped only after the
 // previous one is ready again.
 func (o Options) runOutages(ctx context.Context, t *trial.Trial) ([]Act, error) {
-	began := time.Now()
-	var acts []Act
+	start := time.Now()
+	var actions []Act
 	for _, next := range o.outages() {
-		if proc.Sleep(ctx, time.Until(began.Add(next.at))) != nil {
+		if proc.Sleep(ctx, time.Until(start.Add(next.at))) != nil {
 			break
 		}
 		n := t.Cluster.Nodes[next.node]
-		act := Act{Node: n.Name, Kill: next.kill, At: time.Now()}
-		if act.Kill {
+		action := Act{Node: n.Name, Kill: next.kill, At: time.Now()}
+		if action.Kill {
 			n.Kill()
 		} else if err := n.Stop(context.WithoutCancel(ctx)); err != nil {
-			return acts, fmt.Errorf("stop %s: %w", n.Name, err)
+			return actions, fmt.Errorf("stop %s: %w", n.Name, err)
 		}
-		_ = proc.Sleep(ctx, next.lasts) // the node is needed for the verdict in any case
+		_ = proc.Sleep(ctx, next.duration) // the node is needed for the verdict in any case
 		if err := n.Start(); err != nil {
-			return acts, err
+			return actions, err
 		}
 		ready, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 		err := n.WaitReady(ready)
 		cancel()
 		if err != nil {
-			return acts, err
+			return actions, err
 		}
-		act.Back = time.Now()
-		acts = append(acts, act)
-		o.Say(fmt.Sprintf("%s %s, back after %.1f s", act.Node, map[bool]string{true: "killed", false: "restarted"}[act.Kill], act.Back.Sub(act.At).Seconds()))
+		action.Back = time.Now()
+		actions = append(actions, action)
+		o.Say(fmt.Sprintf("%s %s, back after %.1f s", action.Node, map[bool]string{true: "killed", false: "restarted"}[action.Kill], action.Back.Sub(action.At).Seconds()))
 	}
 	<-ctx.Done()
-	return acts, nil
+	return actions, nil
 }
 
 // addLoadReports sums the acknowledged messages and collects the unexplained refusals.
@@ -234,9 +234,9 @@ func (r *Report) addLoadReports(reports []load.Report, nodes []*proc.Node) {
 	}
 	for _, one := range reports {
 		r.Acknowledged += one.Acknowledged
-		for _, refusal := range one.Refusals {
-			if !r.explained(refusal, names[refusal.Target]) {
-				r.Refused = append(r.Refused, refusal)
+		for _, rejection := range one.Refusals {
+			if !r.explained(rejection, names[rejection.Target]) {
+				r.Refused = append(r.Refused, rejection)
 			}
 		}
 	}
@@ -248,9 +248,9 @@ func (r *Report) addLoadReports(reports []load.Report, nodes []*proc.Node) {
 const noticeWindow = 3 * time.Second
 
 // explained reports whether a refusal is a 421 or a broken connection caused by a planned stop of node.
-func (r *Report) explained(refusal load.Refusal, node string) bool {
+func (r *Report) explained(rejection load.Refusal, node string) bool {
 	return slices.ContainsFunc(r.Acts, func(a Act) bool {
-		return a.Node == node && !refusal.At.Before(a.At) && refusal.At.Before(a.Back.Add(noticeWindow)) &&
-			(refusal.Code == 0 || refusal.Code == 421)
+		return a.Node == node && !rejection.At.Before(a.At) && rejection.At.Before(a.Back.Add(noticeWindow)) &&
+			(rejection.Code == 0 || rejection.Code == 421)
 	})
 }

@@ -34,9 +34,9 @@ func TestRefusalsExplained(t *testing.T) {
 	at := func(s int) time.Time { return time.Date(2026, 1, 1, 0, 0, s, 0, time.UTC) }
 	r := Report{Acts: []Act{{Node: "n1", At: at(10), Back: at(14)}}}
 	for name, c := range map[string]struct {
-		refusal load.Refusal
-		node    string
-		want    bool
+		rejection load.Refusal
+		node      string
+		want      bool
 	}{
 		"cut off":      {load.Refusal{At: at(10)}, "n1", true},
 		"told to go":   {load.Refusal{At: at(12), Code: 421}, "n1", true},
@@ -45,21 +45,21 @@ func TestRefusalsExplained(t *testing.T) {
 		"before":       {load.Refusal{At: at(9)}, "n1", false},
 		"after":        {load.Refusal{At: at(18)}, "n1", false},
 	} {
-		if got := r.explained(c.refusal, c.node); got != c.want {
+		if got := r.explained(c.rejection, c.node); got != c.want {
 			t.Errorf("%s: explained = %v, want %v", name, got, c.want)
 		}
 	}
 }
 
 func TestLevelDetectsGrowth(t *testing.T) {
-	var level, grows, stays Sizes
+	var level, grows, steady Sizes
 	for i := range 30 {
 		level = append(level, Size{Memory: int64(min(i, 10)) * 100, Goroutines: 50})
 		grows = append(grows, Size{Memory: int64(i) * 100, Goroutines: 50})
-		stays = append(stays, Size{Memory: 100, Goroutines: 50 + i*10})
+		steady = append(steady, Size{Memory: 100, Goroutines: 50 + i*10})
 	}
-	if !level.Level() || grows.Level() || stays.Level() {
-		t.Errorf("Level() = %v for stable usage, %v for growing memory and %v for growing goroutines, want true, false, false", level.Level(), grows.Level(), stays.Level())
+	if !level.Level() || grows.Level() || steady.Level() {
+		t.Errorf("Level() = %v for stable usage, %v for growing memory and %v for growing goroutines, want true, false, false", level.Level(), grows.Level(), steady.Level())
 	}
 	if got := grows.Third(0).Memory; got != 900 {
 		t.Errorf("Third(0).Memory = %d, want 900", got)

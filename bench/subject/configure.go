@@ -39,6 +39,6 @@ func sectionStart(config []byte, section string) int {
 }
 
 // insert returns a copy of text with what inserted at offset at.
-func insert(text []byte, at int, what string) []byte {
-	return append(append(append([]byte(nil), text[:at]...), what...), text[at:]...)
+func insert(text []byte, at int, insertion string) []byte {
+	return append(append(append([]byte(nil), text[:at]...), insertion...), text[at:]...)
 }

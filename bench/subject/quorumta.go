@@ -90,7 +90,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 
 // WaitLed waits until every shard has a leader and no node leads more than its share.
 func (c *Cluster) WaitLed(ctx context.Context) error {
-	for !c.evenlyLed(ctx) {
+	for !c.leadershipBalanced(ctx) {
 		select {
 		case <-time.After(proc.QueryEvery):
 		case <-ctx.Done():
@@ -100,8 +100,8 @@ func (c *Cluster) WaitLed(ctx context.Context) error {
 	return nil
 }
 
-// evenlyLed reports whether every shard has a leader and leadership is balanced.
-func (c *Cluster) evenlyLed(ctx context.Context) bool {
+// leadershipBalanced reports whether every shard has a leader and leadership is balanced.
+func (c *Cluster) leadershipBalanced(ctx context.Context) bool {
 	var s proc.Status
 	return c.Query(ctx, &s, "cluster", "status") == nil && s.EvenlyLed(len(c.Nodes))
 }

@@ -34,7 +34,7 @@ func (s *Site) logIn(ctx context.Context, conn net.Conn) (net.Conn, error) {
 	if _, _, err := text.ReadResponse(220); err != nil {
 		return nil, fmt.Errorf("greeting: %w", err)
 	}
-	say := func(code int, line string) error {
+	command := func(code int, line string) error {
 		if err := text.PrintfLine("%s", line); err != nil {
 			return err
 		}
@@ -44,10 +44,10 @@ func (s *Site) logIn(ctx context.Context, conn net.Conn) (net.Conn, error) {
 		return nil
 	}
 	const hello = "EHLO load.bench.example"
-	if err := say(250, hello); err != nil {
+	if err := command(250, hello); err != nil {
 		return nil, err
 	}
-	if err := say(220, "STARTTLS"); err != nil {
+	if err := command(220, "STARTTLS"); err != nil {
 		return nil, err
 	}
 	secured := tls.Client(conn, s.clientTLS())
@@ -55,25 +55,25 @@ func (s *Site) logIn(ctx context.Context, conn net.Conn) (net.Conn, error) {
 		return nil, fmt.Errorf("start TLS: %w", err)
 	}
 	text = textproto.NewConn(secured)
-	if err := say(250, hello); err != nil {
+	if err := command(250, hello); err != nil {
 		return nil, err
 	}
 	n := s.clients.Add(1)
-	return secured, say(235, "AUTH PLAIN "+base64.StdEncoding.EncodeToString([]byte("\x00"+user(n)+"\x00"+password(n))))
+	return secured, command(235, "AUTH PLAIN "+base64.StdEncoding.EncodeToString([]byte("\x00"+user(n)+"\x00"+password(n))))
 }
 
 // prefixedConn is a connection whose reads return left before any data from the peer.
 type prefixedConn struct {
 	net.Conn
-	left []byte
+	prefix []byte
 }
 
 // Read implements net.Conn.
-func (g *prefixedConn) Read(b []byte) (int, error) {
-	if len(g.left) == 0 {
-		return g.Conn.Read(b)
+func (c *prefixedConn) Read(b []byte) (int, error) {
+	if len(c.prefix) == 0 {
+		return c.Conn.Read(b)
 	}
-	n := copy(b, g.left)
-	g.left = g.left[n:]
+	n := copy(b, c.prefix)
+	c.prefix = c.prefix[n:]
 	return n, nil
 }

@@ -64,11 +64,11 @@ func (f Fault) LongestWait(records []load.Record, until time.Time) float64 {
 	return longest
 }
 
-// firstSince returns the seconds from since to the first later arrival for which meant is true, or -1.
-func firstSince(s *sink.Sink, since time.Time, meant func(sink.Seen) bool) float64 {
+// firstSince returns the seconds from since to the first later arrival for which matches is true, or -1.
+func firstSince(s *sink.Sink, since time.Time, matches func(sink.Seen) bool) float64 {
 	first := -1.0
 	_ = s.Each(func(s sink.Seen) error {
-		if after := s.First.Sub(since); after > 0 && (first < 0 || after.Seconds() < first) && meant(s) {
+		if after := s.First.Sub(since); after > 0 && (first < 0 || after.Seconds() < first) && matches(s) {
 			first = after.Seconds()
 		}
 		return nil

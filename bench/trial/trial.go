@@ -52,8 +52,8 @@ type Trial struct {
 	// Others are the caller's additional sinks, which Judge includes.
 	Others []*sink.Sink
 
-	cancel context.CancelFunc
-	sunk   chan error // receives the result of Sink.Run
+	cancel   context.CancelFunc
+	sinkDone chan error // receives the result of Sink.Run
 
 	mu      sync.Mutex
 	records []load.Record
@@ -67,8 +67,8 @@ func Start(ctx context.Context, o Options) (*Trial, error) {
 		return nil, err
 	}
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	t := &Trial{Sink: s, cancel: cancel, sunk: make(chan error, 1)}
-	go func() { t.sunk <- s.Run(running) }()
+	t := &Trial{Sink: s, cancel: cancel, sinkDone: make(chan error, 1)}
+	go func() { t.sinkDone <- s.Run(running) }()
 	smarthost := ""
 	if o.SinkListen == "" || o.Smarthost {
 		smarthost = s.Address()
@@ -99,7 +99,7 @@ func (t *Trial) Close() {
 		t.Cluster.Close()
 	}
 	t.cancel()
-	<-t.sunk
+	<-t.sinkDone
 }
 
 // WaitLed waits until every shard has a leader and leadership is balanced.
@@ -209,7 +209,7 @@ func (t *Trial) Busiest(ctx context.Context) (*proc.Node, error) {
 		return nil, err
 	}
 	var best *proc.Node
-	most := -1
+	highest := -1
 	for _, n := range t.Cluster.Nodes {
 		if !n.Running() {
 			continue
@@ -220,8 +220,8 @@ func (t *Trial) Busiest(ctx context.Context) (*proc.Node, error) {
 				queued += shard.Queued
 			}
 		}
-		if queued > most {
-			best, most = n, queued
+		if queued > highest {
+			best, highest = n, queued
 		}
 	}
 	if best == nil {
@@ -231,24 +231,24 @@ func (t *Trial) Busiest(ctx context.Context) (*proc.Node, error) {
 }
 
 // wait calls Wait with the interval proc.QueryEvery.
-func (t *Trial) wait(ctx context.Context, what string, yes func() (bool, error)) error {
-	return Wait(ctx, what, proc.QueryEvery, yes)
+func (t *Trial) wait(ctx context.Context, desc string, condition func() (bool, error)) error {
+	return Wait(ctx, desc, proc.QueryEvery, condition)
 }
 
-// Wait calls yes immediately and then at the given interval, until it returns true or an error or ctx is done.
+// Wait calls condition immediately and then at the given interval, until it returns true or an error or ctx is done.
 // A poll that starts a process takes CPU time from the cluster under test.
-func Wait(ctx context.Context, what string, every time.Duration, yes func() (bool, error)) error {
+func Wait(ctx context.Context, desc string, every time.Duration, condition func() (bool, error)) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
-		done, err := yes()
+		done, err := condition()
 		if err != nil || done {
 			return err
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("waiting for %s: %w", what, ctx.Err())
+			return fmt.Errorf("waiting for %s: %w", desc, ctx.Err())
 		}
 	}
 }

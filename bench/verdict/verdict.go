@@ -68,7 +68,7 @@ func (v Verdict) Print(w io.Writer) error {
 	}
 	rows := []struct {
 		n    int64
-		what string
+		desc string
 	}{
 		{v.Acknowledged, "recipients acknowledged"},
 		{v.Delivered, "delivered"},
@@ -82,7 +82,7 @@ func (v Verdict) Print(w io.Writer) error {
 		{v.Overflow, "not tracked (sink limit reached)"},
 	}
 	for _, r := range rows {
-		fmt.Fprintf(t, "%d\t  %s\n", r.n, r.what)
+		fmt.Fprintf(t, "%d\t  %s\n", r.n, r.desc)
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -92,11 +92,11 @@ func (v Verdict) Print(w io.Writer) error {
 	for _, e := range v.Examples {
 		fmt.Fprintln(w, e)
 	}
-	word := "PASS"
+	label := "PASS"
 	if !v.OK() {
-		word = "FAIL"
+		label = "FAIL"
 	}
-	_, err := fmt.Fprintf(w, "verdict: %s\n", word)
+	_, err := fmt.Fprintf(w, "verdict: %s\n", label)
 	return err
 }
 
@@ -198,9 +198,9 @@ func (j *Judge) countDuplicates(r load.Record, a arrival) {
 }
 
 // unexpected counts an unexpected delivery and records it as an example.
-func (j *Judge) unexpected(id string, a arrival, why string) {
+func (j *Judge) unexpected(id string, a arrival, reason string) {
 	j.v.Unexpected++
-	j.addExample("unexpected: %s reached %s, which %s", id, a.recipient, why)
+	j.addExample("unexpected: %s reached %s, which %s", id, a.recipient, reason)
 }
 
 // addExample records a violation, up to maxExamples.

@@ -56,11 +56,11 @@ func (p Plan) runRound(ctx context.Context, round int) (all []Result) {
 			p.Say(err.Error())
 			continue
 		}
-		some := p.runAllKinds(ctx, round, c)
-		if c, ok := p.followUpCell(c, some); ok {
-			some = append(some, p.runAllKinds(ctx, round, c)...)
+		results := p.runAllKinds(ctx, round, c)
+		if c, ok := p.followUpCell(c, results); ok {
+			results = append(results, p.runAllKinds(ctx, round, c)...)
 		}
-		all = append(all, some...)
+		all = append(all, results...)
 	}
 	return all
 }
@@ -89,12 +89,12 @@ func (p Plan) runAllKinds(ctx context.Context, round int, c Cell) []Result {
 
 // followUpCell returns the cell at the reduced rate that Then requests, given the first pass's results. It
 // returns false if there is none.
-func (p Plan) followUpCell(c Cell, some []Result) (Cell, bool) {
-	i := slices.IndexFunc(some, func(r Result) bool { return r.Subject == p.Of })
+func (p Plan) followUpCell(c Cell, results []Result) (Cell, bool) {
+	i := slices.IndexFunc(results, func(r Result) bool { return r.Subject == p.Of })
 	if p.Then == 0 || i < 0 {
 		return c, false
 	}
-	c.Share, c.Rate = p.Then, p.Then*some[i].RelayRate
+	c.Share, c.Rate = p.Then, p.Then*results[i].RelayRate
 	return c, true
 }
 

@@ -13,7 +13,7 @@ type Hop struct {
 	*sink.Sink
 
 	cancel context.CancelFunc
-	ran    chan struct{}
+	done   chan struct{}
 }
 
 // hopAddress is on loopback but not 127.0.0.1, because an MTA that finds its own address as the next hop
@@ -31,10 +31,10 @@ func openHop(o sink.Options) (*Hop, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	h := &Hop{Sink: s, cancel: cancel, ran: make(chan struct{})}
+	h := &Hop{Sink: s, cancel: cancel, done: make(chan struct{})}
 	go func() {
 		_ = s.Run(ctx)
-		close(h.ran)
+		close(h.done)
 	}()
 	return h, nil
 }
@@ -42,13 +42,13 @@ func openHop(o sink.Options) (*Hop, error) {
 // Close stops the sink and waits for it.
 func (h *Hop) Close() {
 	h.cancel()
-	<-h.ran
+	<-h.done
 }
 
-// Wait waits until the hop has seen want recipients beyond the count before. It gives up after patience
+// Wait waits until the hop has seen want recipients beyond the count before. It gives up after stallTimeout
 // without progress, after limit, or when ctx is done. It returns the time of the last arrival, to within 10
 // ms, and the number seen.
-func (h *Hop) Wait(ctx context.Context, before, want int64, patience, limit time.Duration) (last time.Time, got int64) {
+func (h *Hop) Wait(ctx context.Context, before, want int64, stallTimeout, limit time.Duration) (last time.Time, got int64) {
 	last = time.Now()
 	deadline := last.Add(limit)
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -59,7 +59,7 @@ func (h *Hop) Wait(ctx context.Context, before, want int64, patience, limit time
 		if n != got {
 			last, got = now, n
 		}
-		if got >= want || now.Sub(last) > patience || now.After(deadline) {
+		if got >= want || now.Sub(last) > stallTimeout || now.After(deadline) {
 			return last, got
 		}
 		select {

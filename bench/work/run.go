@@ -75,11 +75,11 @@ func (r Result) Memory() int64 {
 // Complete reports whether every accepted message was delivered exactly once.
 func (r Result) Complete() bool { return r.Delivered == r.Accepted && r.Copies == 0 }
 
-// Standstill is how long to wait without an arrival before giving up. settling is the time allowed for the
+// Standstill is how long to wait without an arrival before giving up. settleTime is the time allowed for the
 // subject to record its last delivery.
 const (
 	Standstill = 5 * time.Second
-	settling   = 300 * time.Millisecond
+	settleTime = 300 * time.Millisecond
 )
 
 // Run measures one cell on a running subject that delivers to h.
@@ -156,7 +156,7 @@ func send(ctx context.Context, s subject.Subject, h *Hop, c Cell, o Options) (r 
 	}
 	last, _ = h.Wait(ctx, seen, r.Acknowledged, Standstill, o.Drain)
 	select {
-	case <-time.After(settling):
+	case <-time.After(settleTime):
 	case <-ctx.Done():
 	}
 	return r, last, nil

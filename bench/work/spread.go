@@ -112,8 +112,8 @@ func (s Standing) Print(w io.Writer, all []Result) error {
 			fmt.Fprintf(t, "\t%s\t%s", formatSpread("%.2f", of(s.Older)), Judge(of(""), Speeds(all, m.Cell, s.Older, "")))
 		}
 		if len(s.Kept) > 0 {
-			kept := Speeds(s.Kept, m.Cell, s.Subject, s.Bases[0])
-			fmt.Fprintf(t, "\t%s\t%s", formatSpread("%.2f", kept), Judge(of(s.Bases[0]), kept))
+			earlier := Speeds(s.Kept, m.Cell, s.Subject, s.Bases[0])
+			fmt.Fprintf(t, "\t%s\t%s", formatSpread("%.2f", earlier), Judge(of(s.Bases[0]), earlier))
 		}
 		fmt.Fprintln(t)
 	}

@@ -48,7 +48,7 @@ type Access struct {
 	By string `json:"by,omitempty"`
 }
 
-var errOldLevel = fmt.Errorf("the cluster's upgrade is not finished: this feature needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", CertifiedLevel)
+var errOldFormat = fmt.Errorf("the cluster's upgrade is not finished: this feature needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", CertifiedLevel)
 
 // ErrFounding is returned for decisions that must wait until a new cluster has chosen its format version,
 // which takes about a second.
@@ -60,7 +60,7 @@ func (m Map) requireCertifiedLevel() error {
 	case m.Level == 0:
 		return ErrFounding
 	case m.Level < CertifiedLevel:
-		return errOldLevel
+		return errOldFormat
 	}
 	return nil
 }
@@ -108,9 +108,9 @@ func (m Map) Revoke(name, by string, now time.Time) ([]Event, error) {
 	var events []Event
 	for i := range m.Access {
 		if strings.EqualFold(m.Access[i].Name, name) { // revoking "lena" also covers "Lena"
-			gone := m.Access[i]
-			gone.By = by
-			events = append(events, Event{Kind: Revoked, Access: &gone})
+			revoked := m.Access[i]
+			revoked.By = by
+			events = append(events, Event{Kind: Revoked, Access: &revoked})
 		}
 	}
 	if strings.EqualFold(name, FirstAdministrator) {

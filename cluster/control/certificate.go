@@ -16,9 +16,9 @@ const (
 	// applies to certificates that name an incarnation or a person.
 	Backdating = time.Hour
 
-	// personUnit is the organizational unit of an administrator's certificate, which never identifies a
+	// adminUnit is the organizational unit of an administrator's certificate, which never identifies a
 	// member.
-	personUnit = "administrator"
+	adminUnit = "administrator"
 )
 
 // Certificate is the identity in a certificate issued by the cluster's CA.
@@ -37,7 +37,7 @@ type Certificate struct {
 func (c Certificate) Subject() pkix.Name {
 	s := pkix.Name{CommonName: c.Name, Organization: []string{"quorumta"}, SerialNumber: c.Incarnation}
 	if c.Person {
-		s.OrganizationalUnit = []string{personUnit}
+		s.OrganizationalUnit = []string{adminUnit}
 	}
 	return s
 }
@@ -46,7 +46,7 @@ func (c Certificate) Subject() pkix.Name {
 func ReadCertificate(x *x509.Certificate) Certificate {
 	c := Certificate{
 		Name: x.Subject.CommonName, Incarnation: x.Subject.SerialNumber,
-		Issued: x.NotBefore.Unix(), Person: slices.Contains(x.Subject.OrganizationalUnit, personUnit),
+		Issued: x.NotBefore.Unix(), Person: slices.Contains(x.Subject.OrganizationalUnit, adminUnit),
 	}
 	if c.Incarnation != "" || c.Person {
 		c.Issued = x.NotBefore.Add(Backdating).Unix()

@@ -49,7 +49,7 @@ func nobody(string) bool { return false }
 
 // After a name is reused, its previous owner's certificate is rejected, whichever version issued it.
 func TestCertificateOfFormerMemberIsRejected(t *testing.T) {
-	for what, old := range map[string]control.Certificate{
+	for desc, old := range map[string]control.Certificate{
 		"naming its incarnation":  {Name: "n3", Incarnation: "i-n3", Issued: 100},
 		"of an older program":     {Name: "n3", Issued: 100},
 		"an administrator's":      {Name: "n3", Issued: 1000, Person: true},
@@ -57,16 +57,16 @@ func TestCertificateOfFormerMemberIsRejected(t *testing.T) {
 	} {
 		m := threeMemberMap(t, 7)
 		if !old.Person && old.Incarnation != "i-n33" && !m.Admits(old) {
-			t.Errorf("%s: Admits() = false for a member, want true", what)
+			t.Errorf("%s: Admits() = false for a member, want true", desc)
 		}
 		m = applyDecision(t, m, []control.Event{{Kind: control.Left, Name: "n3"}}, nil)
 		if m.Admits(old) {
-			t.Errorf("%s: Admits() = true after removal, want false", what)
+			t.Errorf("%s: Admits() = true after removal, want false", desc)
 		}
 		events, err := m.Join(control.Member{Name: "n3", Incarnation: "new", Address: "n9:1", Level: 7, Certified: "new", Issued: 500}, nobody)
 		m = applyDecision(t, m, events, err)
 		if m.Admits(old) {
-			t.Errorf("%s: Admits() = true after the name was reused, want false", what)
+			t.Errorf("%s: Admits() = true after the name was reused, want false", desc)
 		}
 		for _, good := range []control.Certificate{{Name: "n3", Incarnation: "new", Issued: 500}, {Name: "n3", Issued: 600}} {
 			if !m.Admits(good) {
@@ -127,7 +127,7 @@ func TestUpgradedClusterKeepsItsCertificates(t *testing.T) {
 func TestAdministratorsHaveRoles(t *testing.T) {
 	now := time.Unix(10_000, 0)
 	m := threeMemberMap(t, 7)
-	give := func(name string, role control.Role, hash string, token bool) {
+	grant := func(name string, role control.Role, hash string, token bool) {
 		t.Helper()
 		events, err := m.Grant(control.Access{Name: name, Role: role, Hash: []byte(hash), Token: token, Expires: 20_000}, now)
 		m = applyDecision(t, m, events, err)
@@ -140,8 +140,8 @@ func TestAdministratorsHaveRoles(t *testing.T) {
 	if role(anna, "a") != "" || role(control.Certificate{Name: "mx.example"}, "x") != "" {
 		t.Error("RoleOf() returned a role that was never granted")
 	}
-	give("anna", control.Operate, "a", false)
-	give("anna", control.Look, "t", true)
+	grant("anna", control.Operate, "a", false)
+	grant("anna", control.Look, "t", true)
 	if role(anna, "a") != control.Operate || role(anna, "t") != "" || m.RoleByHash([]byte("t"), true, now).Role != control.Look {
 		t.Error("RoleOf() or RoleByHash() does not match the granted roles")
 	}

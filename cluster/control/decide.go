@@ -134,11 +134,11 @@ func (m Map) Count(shards int) ([]Event, error) {
 // Upgrade returns the event that raises the format version to the newest one that all members support. Older
 // binaries cannot be members afterward.
 func (m Map) Upgrade() ([]Event, error) {
-	least := leastLevel(m.Members)
-	if least <= m.Level {
+	lowest := lowestFormatVersion(m.Members)
+	if lowest <= m.Level {
 		return nil, nil
 	}
-	return []Event{{Kind: Upgraded, Count: least}}, nil
+	return []Event{{Kind: Upgraded, Count: lowest}}, nil
 }
 
 // Skip returns the event that makes all replicas of a shard skip an entry. stopped maps member names to the

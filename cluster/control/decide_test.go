@@ -34,7 +34,7 @@ func TestJoinAndRemoveAreValidated(t *testing.T) {
 	dead := func(names string) func(string) bool {
 		return func(name string) bool { return !strings.Contains(names, name) }
 	}
-	gone := change(t, m, []control.Event{{Kind: control.Leaving, Name: "n3"}})
+	removed := change(t, m, []control.Event{{Kind: control.Leaving, Name: "n3"}})
 	upgraded := change(t, m, []control.Event{{Kind: control.Upgraded, Count: 2}})
 	join := func(m control.Map, x control.Member, dead func(string) bool) error {
 		_, err := m.Join(x, dead)
@@ -44,29 +44,29 @@ func TestJoinAndRemoveAreValidated(t *testing.T) {
 		_, err := m.Remove(name, force, dead)
 		return err
 	}
-	taken := member("n4", "d", 2)
-	taken.Address = "n1:1"
+	duplicate := member("n4", "d", 2)
+	duplicate.Address = "n1:1"
 	for _, c := range []struct {
-		name, says string // says is part of the expected error, or "" for success
-		err        error
+		name, wantText string // says is part of the expected error, or "" for success
+		err            error
 	}{
 		{"a new one", "", join(m, member("n4", "d", 2), dead(""))},
 		{"a bad name", "without slash", join(m, member("n/4", "d", 2), dead(""))},
 		{"without an incarnation", "a node ID", join(m, member("n4", "", 2), dead(""))},
-		{"an address that is taken", "n1 already has the address", join(m, taken, dead(""))},
+		{"an address that is taken", "n1 already has the address", join(m, duplicate, dead(""))},
 		{"a name that is alive", "alive", join(m, member("n2", "x", 2), dead(""))},
 		{"a name that is dead", "", join(m, member("n2", "x", 2), dead("n2"))},
 		{"a member again", "", join(m, member("n2", "b", 2), dead(""))},
-		{"one that is leaving", "is leaving", join(gone, member("n3", "c", 1), dead(""))},
+		{"one that is leaving", "is leaving", join(removed, member("n3", "c", 1), dead(""))},
 		{"an old program", "too old", join(upgraded, member("n4", "d", 1), dead(""))},
 		{"a member leaves", "", remove(m, "n3", false, dead("n3"))},
 		{"nobody leaves", "no such member", remove(m, "n9", false, dead(""))},
 		{"without a majority of the rest", "--force", remove(m, "n3", false, dead("n1 n3"))},
 		{"anyway", "", remove(m, "n3", true, dead("n1 n3"))},
-		{"again", "", remove(gone, "n3", false, dead(""))},
+		{"again", "", remove(removed, "n3", false, dead(""))},
 	} {
-		if (c.err == nil) != (c.says == "") || (c.err != nil && !strings.Contains(c.err.Error(), c.says)) {
-			t.Errorf("%s: got error %v, want one containing %q (none if empty)", c.name, c.err, c.says)
+		if (c.err == nil) != (c.wantText == "") || (c.err != nil && !strings.Contains(c.err.Error(), c.wantText)) {
+			t.Errorf("%s: got error %v, want one containing %q (none if empty)", c.name, c.err, c.wantText)
 		}
 	}
 }
@@ -83,11 +83,11 @@ func TestTokensAreUsedOnce(t *testing.T) {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	alive := func(string) bool { return true }
 	m := founded(t)
-	made, err := m.MakeToken([]byte("secret"), now, now.Add(time.Hour))
+	created, err := m.MakeToken([]byte("secret"), now, now.Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
-	m = change(t, m, made)
+	m = change(t, m, created)
 	for _, c := range []struct {
 		secret string
 		at     time.Time
@@ -138,7 +138,7 @@ func TestSkipRequiresStoppedReplicaOrForce(t *testing.T) {
 	for _, c := range []struct {
 		stopped map[string]uint64
 		force   bool
-		refusal string // "" if the skip is accepted
+		wantErr string // "" if the skip is accepted
 	}{
 		{nil, false, "no reachable replica of shard 1 is stuck"},
 		{map[string]uint64{"n3": 8, "n2": 9}, false, "has stopped at entry 7 (stopped: n2 at entry 9, n3 at entry 8)"},
@@ -146,10 +146,10 @@ func TestSkipRequiresStoppedReplicaOrForce(t *testing.T) {
 		{nil, true, ""},
 	} {
 		events, err := m.Skip(1, 7, c.force, c.stopped)
-		if c.refusal == "" && (err != nil || len(events) != 1) {
+		if c.wantErr == "" && (err != nil || len(events) != 1) {
 			t.Errorf("case %+v: Skip() = %+v, %v, want one event", c, events, err)
 		}
-		if c.refusal != "" && (err == nil || !strings.Contains(err.Error(), c.refusal)) {
+		if c.wantErr != "" && (err == nil || !strings.Contains(err.Error(), c.wantErr)) {
 			t.Errorf("case %+v: Skip() error = %v, want the refusal", c, err)
 		}
 	}

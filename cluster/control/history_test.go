@@ -26,10 +26,10 @@ type history struct {
 	config  map[control.ShardID][]reconcile.Server
 	full    map[control.ShardID]bool // the shard holds mail
 	// ended is the seal since which no proposal to the shard has been in flight.
-	ended   map[control.ShardID]uint64
-	used    map[control.ShardID]bool // every shard ID ever assigned
-	drawn   int
-	resting bool
+	ended     map[control.ShardID]uint64
+	used      map[control.ShardID]bool // every shard ID ever assigned
+	generated int
+	stable    bool
 }
 
 func TestRandomHistoriesKeepInvariantsAndConverge(t *testing.T) {
@@ -62,8 +62,8 @@ func (h *history) found(count int) {
 }
 
 func (h *history) newcomer(name string) control.Member {
-	h.drawn++
-	return control.Member{Name: name, Incarnation: fmt.Sprint("i", h.drawn), Address: name + ":1", Level: control.CertifiedLevel}
+	h.generated++
+	return control.Member{Name: name, Incarnation: fmt.Sprint("i", h.generated), Address: name + ":1", Level: control.CertifiedLevel}
 }
 
 func (h *history) boot(x control.Member) {
@@ -95,11 +95,11 @@ func (h *history) happen() {
 			h.apply(events)
 		}
 	case 3, 4: // a node dies, unless that would cost a group its quorum
-		was := h.process[name]
+		old := h.process[name]
 		h.process[name] = ""
 		for id := range h.config {
-			if was != "" && !h.quorate(id) {
-				h.process[name] = was
+			if old != "" && !h.quorate(id) {
+				h.process[name] = old
 			}
 		}
 	case 5, 6, 7:
@@ -135,7 +135,7 @@ func (h *history) quorate(id control.ShardID) bool {
 func (h *history) facts() control.Facts {
 	f := control.Facts{
 		Alive:  h.alive,
-		Serves: func(string) bool { return !h.resting && h.rand.IntN(2) == 0 },
+		Serves: func(string) bool { return !h.stable && h.rand.IntN(2) == 0 },
 		Groups: map[control.ShardID]control.Report{},
 	}
 	for id, servers := range h.config {
@@ -213,7 +213,7 @@ func (h *history) apply(events []control.Event) {
 }
 
 func (h *history) check(before control.Map, s control.Shard) {
-	if _, had := before.Shard(s.ID); !had {
+	if _, existed := before.Shard(s.ID); !existed {
 		if h.used[s.ID] {
 			h.t.Fatalf("shard ID %d was reused", s.ID)
 		}
@@ -274,7 +274,7 @@ func (h *history) rest() {
 		h.boot(x)
 	}
 	clear(h.full)
-	h.resting = true
+	h.stable = true
 	for range 400 {
 		h.decide()
 		h.reconcile()
@@ -295,7 +295,7 @@ func (h *history) rest() {
 	if len(h.m.Shards) != want {
 		h.t.Errorf("%d shards, want %d: %+v", len(h.m.Shards), want, h.m.Shards)
 	}
-	load, leads := map[string]int{}, map[string]int{}
+	load, leaderships := map[string]int{}, map[string]int{}
 	for _, s := range h.m.Shards {
 		if !slices.Equal(voters(h.config[s.ID]), s.Replicas) || len(h.config[s.ID]) != len(s.Replicas) {
 			h.t.Errorf("shard %d: the map assigns %v, but the configuration is %+v", s.ID, s.Replicas, h.config[s.ID])
@@ -322,29 +322,29 @@ func (h *history) rest() {
 		}
 	}
 	for _, name := range h.m.Leads() {
-		leads[name]++
+		leaderships[name]++
 	}
 	for _, x := range h.m.Members {
 		if x.Leaving {
 			h.t.Errorf("%s has not left", x.Name)
 		}
-		if x.Witness && leads[x.Name] > 0 {
+		if x.Witness && leaderships[x.Name] > 0 {
 			h.t.Errorf("Leads() prefers the witness %s", x.Name)
 		}
 	}
 	if len(h.m.Leads()) != len(h.m.Shards) {
 		h.t.Errorf("Leads() = %v, want an entry for each of %d shards", h.m.Leads(), len(h.m.Shards))
 	}
-	for what, count := range map[string]map[string]int{"replicas": load, "leads": leads} {
-		most, least := 0, 1<<30
+	for desc, count := range map[string]map[string]int{"replicas": load, "leads": leaderships} {
+		highest, lowest := 0, 1<<30
 		for _, x := range h.m.Members {
 			if x.Witness {
 				continue
 			}
-			most, least = max(most, count[x.Name]), min(least, count[x.Name])
+			highest, lowest = max(highest, count[x.Name]), min(lowest, count[x.Name])
 		}
-		if most-least > 1 {
-			h.t.Errorf("%s are uneven: %v in %+v", what, count, h.m.Shards)
+		if highest-lowest > 1 {
+			h.t.Errorf("%s are uneven: %v in %+v", desc, count, h.m.Shards)
 		}
 	}
 }

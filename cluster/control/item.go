@@ -44,15 +44,15 @@ func (m Map) Newest(name string) (newest Item) {
 // MayKeep returns an error if the cluster's format version does not support items yet.
 func (m Map) MayKeep() error { return m.requireCertifiedLevel() }
 
-// Keep returns the events that store a new version of an item and drop old ones, so that no more than most
+// Keep returns the events that store a new version of an item and drop old ones, so that no more than retain
 // remain. It returns ErrOvertaken unless before is the number of the newest version.
-func (m Map) Keep(x Item, content []byte, before uint64, most int, now time.Time) ([]Event, error) {
+func (m Map) Keep(x Item, content []byte, before uint64, retain int, now time.Time) ([]Event, error) {
 	newest := m.Newest(x.Name)
 	hash := hashOf(content)
 	switch {
 	case m.requireCertifiedLevel() != nil:
 		return nil, m.requireCertifiedLevel()
-	case x.Name == "" || most < 1:
+	case x.Name == "" || retain < 1:
 		return nil, errors.New("internal error: cannot store a configuration, certificate or token: its name or retention count is missing")
 	case len(content) > MostItem:
 		return nil, fmt.Errorf("%s is %d bytes long, but the cluster can store at most %d", x.Name, len(content), MostItem)
@@ -71,7 +71,7 @@ func (m Map) Keep(x Item, content []byte, before uint64, most int, now time.Time
 		if m.Items[i].Name != x.Name {
 			continue
 		}
-		if has++; has >= most {
+		if has++; has >= retain {
 			events = append(events, Event{Kind: Dropped, Item: &Item{Name: x.Name, Number: m.Items[i].Number}})
 		}
 	}

@@ -43,7 +43,7 @@ func TestItemsAreVersionedAndRetained(t *testing.T) {
 		t.Errorf("Keep() at format version 6 = %v, want advice to finish the upgrade", err)
 	}
 	events, _ := m.Keep(control.Item{Name: "x"}, []byte("secret"), 0, 1, now)
-	if told := (control.Change{Events: events}).Redacted(); strings.Contains(told, "c2VjcmV0") || !strings.Contains(told, `"kept"`) {
-		t.Errorf("Redacted() = %s, want the event without its content", told)
+	if redacted := (control.Change{Events: events}).Redacted(); strings.Contains(redacted, "c2VjcmV0") || !strings.Contains(redacted, `"kept"`) {
+		t.Errorf("Redacted() = %s, want the event without its content", redacted)
 	}
 }

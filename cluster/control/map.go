@@ -126,7 +126,7 @@ func Found(members []Member, replication, shards int) Map {
 	for i, x := range m.Members {
 		m.Members[i] = m.stripUnsupported(x) // an initial member may run an older version
 	}
-	m.Level = leastLevel(m.Members)
+	m.Level = lowestFormatVersion(m.Members)
 	if m.Replication == 0 {
 		m.Replication = DefaultReplication
 	}
@@ -163,8 +163,8 @@ func replicaCount(limit, members, has int) int {
 	return max(n, 1)
 }
 
-// leastLevel returns the newest format version that all members support, or 0 if one has not reported it.
-func leastLevel(members []Member) int {
+// lowestFormatVersion returns the newest format version that all members support, or 0 if one has not reported it.
+func lowestFormatVersion(members []Member) int {
 	if len(members) == 0 {
 		return 0
 	}

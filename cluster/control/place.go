@@ -58,8 +58,8 @@ func (p *plan) emit(e Event) {
 
 // chooseInitialLevel sets a new cluster's format version once all initial members have reported theirs.
 func (p *plan) chooseInitialLevel() {
-	if least := leastLevel(p.m.Members); p.m.Level == 0 && least > 0 {
-		p.emit(Event{Kind: Upgraded, Count: least})
+	if minimum := lowestFormatVersion(p.m.Members); p.m.Level == 0 && minimum > 0 {
+		p.emit(Event{Kind: Upgraded, Count: minimum})
 	}
 }
 
@@ -104,30 +104,30 @@ func (p *plan) stayingMembers() (all, alive []Member) {
 func (p *plan) adjustShardCount() {
 	all, alive := p.stayingMembers()
 	all, alive = fullMembers(all), fullMembers(alive)
-	most, least := p.m.WantShards, p.m.WantShards
+	maximum, minimum := p.m.WantShards, p.m.WantShards
 	if p.m.WantShards == 0 {
-		most, least = max(len(all), 1), max(len(alive), 1)
+		maximum, minimum = max(len(all), 1), max(len(alive), 1)
 	}
-	taking := 0
+	activeShards := 0
 	for _, s := range p.m.Shards {
 		if !s.Retiring {
-			taking++
+			activeShards++
 		}
 	}
-	for i := len(p.m.Shards) - 1; i >= 0 && taking > most; i-- {
+	for i := len(p.m.Shards) - 1; i >= 0 && activeShards > maximum; i-- {
 		if s := p.m.Shards[i]; !s.Retiring {
 			p.emit(Event{Kind: Retired, Shard: s.ID})
-			taking--
+			activeShards--
 		}
 	}
-	for i := 0; i < len(p.m.Shards) && taking < least; i++ {
+	for i := 0; i < len(p.m.Shards) && activeShards < minimum; i++ {
 		if s := p.m.Shards[i]; s.Retiring {
 			p.emit(Event{Kind: Revived, Shard: s.ID})
-			taking++
+			activeShards++
 		}
 	}
 	n := replicaCount(p.m.Replication, p.countEligibleMembers(p.m.Next), 0)
-	for ; taking < least && p.m.Next <= LastShard; taking++ {
+	for ; activeShards < minimum && p.m.Next <= LastShard; activeShards++ {
 		ids := p.chooseInitialReplicas(alive, n)
 		if len(ids) < n {
 			return
@@ -157,11 +157,11 @@ func (p *plan) closeShards() {
 		if !s.Retiring || !known {
 			continue
 		}
-		lacking := p.hasLostReplica(s, r)
+		lostReplica := p.hasLostReplica(s, r)
 		switch {
-		case lacking && s.Sealed != 0:
+		case lostReplica && s.Sealed != 0:
 			p.emit(Event{Kind: Unsealed, Shard: s.ID})
-		case lacking:
+		case lostReplica:
 		case s.Sealed == 0 && r.Empty:
 			p.emit(Event{Kind: Sealed, Shard: s.ID})
 		case s.Sealed == 0 || r.Seen < s.Sealed:
@@ -184,25 +184,25 @@ func (p *plan) hasLostReplica(s Shard, r Report) bool {
 // placeReplicas moves each group one step toward its desired replicas. Only when all groups are stable does it
 // rebalance, one replica per call.
 func (p *plan) placeReplicas() {
-	resting := true
+	stable := true
 	for _, s := range p.m.Groups() {
 		if s.Sealed != 0 {
 			continue
 		}
 		r, known := p.Groups[s.ID]
 		if !known || !r.Settled || p.awaitsNewVoter(s, r) {
-			resting = false
+			stable = false
 			continue
 		}
 		to := p.nextReplicas(s, r)
 		if sameSet(to, s.Replicas) {
-			resting = resting && sameSet(to, r.Voters) && len(r.Others) == 0
+			stable = stable && sameSet(to, r.Voters) && len(r.Others) == 0
 			continue
 		}
-		resting = false
+		stable = false
 		p.emit(Event{Kind: Assigned, Shard: s.ID, Replicas: to})
 	}
-	if resting {
+	if stable {
 		p.rebalanceOne()
 	}
 }
@@ -224,26 +224,26 @@ func (p *plan) isStaying(id string) bool {
 // nextReplicas returns the replica set that a group should have next: its current voters with at most one
 // added, removed or exchanged.
 func (p *plan) nextReplicas(s Shard, r Report) []string {
-	most := p.maxReplicas(s.ID)
+	maximum := p.maxReplicas(s.ID)
 	// Remove dead voters first, because they weaken the quorum.
-	var going, staying []string
+	var leaving, staying []string
 	for _, id := range r.Voters {
 		if !p.isStaying(id) || p.isSurplusWitness(s.ID, r.Voters, id) {
-			going = append(going, id)
+			leaving = append(leaving, id)
 		} else {
 			staying = append(staying, id)
 		}
 	}
-	slices.SortStableFunc(going, func(a, b string) int { return p.liveness(a) - p.liveness(b) })
-	n := replicaCount(most, p.countEligibleMembers(s.ID), len(staying))
+	slices.SortStableFunc(leaving, func(a, b string) int { return p.liveness(a) - p.liveness(b) })
+	n := replicaCount(maximum, p.countEligibleMembers(s.ID), len(staying))
 	switch {
-	case len(r.Voters) > n && p.removalInProgress(s, r, going):
+	case len(r.Voters) > n && p.removalInProgress(s, r, leaving):
 		return s.Replicas
-	case len(going) > 0 && len(r.Voters) > n:
-		return withoutID(r.Voters, going[0])
-	case len(going) > 0:
-		if to := p.chooseNewReplica(s.ID, r.Voters, staying, NameOf(going[0])); to != "" {
-			return withID(withoutID(r.Voters, going[0]), to)
+	case len(leaving) > 0 && len(r.Voters) > n:
+		return withoutID(r.Voters, leaving[0])
+	case len(leaving) > 0:
+		if to := p.chooseNewReplica(s.ID, r.Voters, staying, NameOf(leaving[0])); to != "" {
+			return withID(withoutID(r.Voters, leaving[0]), to)
 		}
 	case len(r.Voters) < n:
 		if to := p.chooseNewReplica(s.ID, r.Voters, staying, ""); to != "" {
@@ -260,10 +260,10 @@ func (p *plan) nextReplicas(s Shard, r Report) []string {
 
 // removalInProgress reports whether the map already removes a suitable voter from the group. Removing a live
 // voter is unsuitable while a dead one remains.
-func (p *plan) removalInProgress(s Shard, r Report, going []string) bool {
+func (p *plan) removalInProgress(s Shard, r Report, leaving []string) bool {
 	for _, id := range r.Voters {
 		if sameSet(s.Replicas, withoutID(r.Voters, id)) {
-			return (len(going) == 0 || slices.Contains(going, id)) &&
+			return (len(leaving) == 0 || slices.Contains(leaving, id)) &&
 				(p.liveness(id) == 0 || !slices.ContainsFunc(r.Voters, func(v string) bool { return p.liveness(v) == 0 }))
 		}
 	}

@@ -43,9 +43,9 @@ func (m Map) excludeQuiet(names map[ShardID][]string) {
 		x, _ := m.Member(name)
 		return x.Quiet
 	}
-	for shard, may := range names {
-		if taking := slices.DeleteFunc(slices.Clone(may), quiet); len(taking) > 0 {
-			names[shard] = taking
+	for shard, eligible := range names {
+		if preferred := slices.DeleteFunc(slices.Clone(eligible), quiet); len(preferred) > 0 {
+			names[shard] = preferred
 		}
 	}
 }

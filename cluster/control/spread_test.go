@@ -21,7 +21,7 @@ func settled(m control.Map) control.Facts {
 
 // leastCrowded returns the lowest Crowded value of any n members.
 func leastCrowded(m control.Map, n int) int {
-	least := 1 << 30
+	lowest := 1 << 30
 	for set := range 1 << len(m.Members) {
 		var ids []string
 		for i, x := range m.Members {
@@ -30,31 +30,31 @@ func leastCrowded(m control.Map, n int) int {
 			}
 		}
 		if len(ids) == n {
-			least = min(least, m.Crowded(ids))
+			lowest = min(lowest, m.Crowded(ids))
 		}
 	}
-	return least
+	return lowest
 }
 
 // For any members and zones, even if the zones are announced later, every group reaches the best spread, one
 // replica at a time.
 func TestReplicasAreSpreadOverZones(t *testing.T) {
 	for seed := range uint64(200) {
-		draw := rand.New(rand.NewPCG(seed, 0))
+		rng := rand.New(rand.NewPCG(seed, 0))
 		var members []control.Member
-		for i := range 1 + draw.IntN(8) {
+		for i := range 1 + rng.IntN(8) {
 			name := fmt.Sprint("n", i)
 			members = append(members, control.Member{Name: name, Incarnation: "i", Address: name + ":1", Level: 7})
 		}
-		first := control.Found(members, []int{1, 3, 5}[draw.IntN(3)], 0)
+		first := control.Found(members, []int{1, 3, 5}[rng.IntN(3)], 0)
 		m := applyDecision(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}}, nil)
 		for _, x := range members {
-			x.Zone = []string{"", "a", "a", "b", "b", "c"}[draw.IntN(6)]
+			x.Zone = []string{"", "a", "a", "b", "b", "c"}[rng.IntN(6)]
 			events, err := m.Announce(x)
 			m = applyDecision(t, m, events, err)
 		}
-		if draw.IntN(2) == 0 {
-			events, err := m.Count(1 + draw.IntN(12))
+		if rng.IntN(2) == 0 {
+			events, err := m.Count(1 + rng.IntN(12))
 			m = applyDecision(t, m, events, err)
 		}
 		for rounds := 0; ; rounds++ {

@@ -78,8 +78,8 @@ func TestWitnessIsPlacedOnlyWhereNeeded(t *testing.T) {
 			if got := strings.Join(places, " "); got != c.want {
 				t.Errorf("%s, %d replicas: shard %d is on %v in the zones %q, want %q", c.members, c.replication, s.ID, s.Replicas, got, c.want)
 			}
-			if lead := m.Leads()[s.ID]; lead == "" || lead >= "v" {
-				t.Errorf("%s: Leads()[%d] = %q, want a full member", c.members, s.ID, lead)
+			if leader := m.Leads()[s.ID]; leader == "" || leader >= "v" {
+				t.Errorf("%s: Leads()[%d] = %q, want a full member", c.members, s.ID, leader)
 			}
 		}
 	}

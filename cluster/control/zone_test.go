@@ -9,24 +9,24 @@ import (
 
 // The map tracks each member's zone, but omits it in format versions that older binaries must read.
 func TestMapTracksMemberZones(t *testing.T) {
-	here := control.Member{Name: "n1", Incarnation: "i-n1", Address: "n1:1", Level: 7, Zone: "fra"}
+	self := control.Member{Name: "n1", Incarnation: "i-n1", Address: "n1:1", Level: 7, Zone: "fra"}
 	m := threeMemberMap(t, 7)
 	for _, zone := range []string{"fra", "ber", ""} {
-		if here.Zone = zone; !m.Says(here) {
+		if self.Zone = zone; !m.Says(self) {
 			t.Fatalf("Says() = false for the new zone %q, want true", zone)
 		}
-		events, err := m.Announce(here)
+		events, err := m.Announce(self)
 		m = applyDecision(t, m, events, err)
-		if x, _ := m.Member("n1"); x.Zone != zone || m.Says(here) {
+		if x, _ := m.Member("n1"); x.Zone != zone || m.Says(self) {
 			t.Errorf("member after Announce() = %+v, want zone %q", x, zone)
 		}
 	}
-	here.Zone, here.Level = "fra", 6
+	self.Zone, self.Level = "fra", 6
 	old := threeMemberMap(t, 6)
-	if old.Says(here) {
+	if old.Says(self) {
 		t.Error("Says() = true for a zone at format version 6, want false")
 	}
-	first := control.Found([]control.Member{here, {Name: "n2", Level: 6}}, 3, 2)
+	first := control.Found([]control.Member{self, {Name: "n2", Level: 6}}, 3, 2)
 	if text := string(first.Encode()); strings.Contains(text, "fra") {
 		t.Errorf("Found() at format version 6 = %s, want no zone", text)
 	}

@@ -17,13 +17,13 @@ import (
 const (
 	// interval is how often the control group's leader checks whether the map should change.
 	interval = time.Second
-	// orderTimeout limits a command. While the control group has no leader, the command is retried every
-	// orderPause.
-	orderTimeout = 10 * time.Second
-	orderPause   = 200 * time.Millisecond
+	// commandTimeout limits a command. While the control group has no leader, the command is retried every
+	// commandRetryDelay.
+	commandTimeout    = 10 * time.Second
+	commandRetryDelay = 200 * time.Millisecond
 	// bootstrapTimeout limits a command on the leader, which may wait for the cluster to bootstrap. It is
-	// shorter than orderTimeout so that the caller learns the reason.
-	bootstrapTimeout = orderTimeout / 2
+	// shorter than commandTimeout so that the caller learns the reason.
+	bootstrapTimeout = commandTimeout / 2
 )
 
 // ControlGroup is this node's interface to the control group. It must be safe for concurrent use.
@@ -33,7 +33,7 @@ type ControlGroup interface {
 	// Term returns the term in which this node is the group's active leader.
 	Term() (term uint64, ok bool)
 	// Propose commits a change, and reports whether it was applied or rejected.
-	Propose(ctx context.Context, term uint64, change []byte) (folded bool, err error)
+	Propose(ctx context.Context, term uint64, change []byte) (applied bool, err error)
 	// Map returns the cluster map in this node's replica of the group.
 	Map() control.Map
 }
@@ -74,7 +74,7 @@ func (c *Controller) Run(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		if _, ok := c.o.Group.Term(); ok {
-			err := c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) { return control.Next(m, c.o.Sight.facts()), nil })
+			err := c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) { return control.Next(m, c.o.Sight.observedState()), nil })
 			if err != nil && ctx.Err() == nil && !c.o.Again(err) {
 				c.o.Log.Warn("failed to update the cluster map", "err", err)
 			}
@@ -114,11 +114,11 @@ func (c *Controller) decideAndCommit(ctx context.Context, decision func(control.
 		if err != nil {
 			return err
 		}
-		folded, err := c.o.Group.Propose(ctx, term, change)
+		applied, err := c.o.Group.Propose(ctx, term, change)
 		if err != nil {
 			return fmt.Errorf("cannot commit a change to the cluster's membership or settings: %w", err)
 		}
-		if !folded {
+		if !applied {
 			continue // the map has changed since the decision
 		}
 		c.o.Log.Info("the cluster map has changed", "change", decided.Redacted())

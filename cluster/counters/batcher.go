@@ -22,65 +22,65 @@ type batcher[Q, A any] struct {
 // waiter holds the requests of one caller. turn is signaled when they have been answered, or when this caller
 // must send the next batch.
 type waiter[Q, A any] struct {
-	questions []Q
-	turn      chan struct{}
-	answered  bool
-	answers   []A
+	requests  []Q
+	wake      chan struct{}
+	done      bool
+	responses []A
 	err       error
 }
 
 // request adds requests to a batch and waits for their responses. Canceling ctx does not abort the RPC,
 // because other callers may share it.
-func (l *batcher[Q, A]) request(ctx context.Context, questions []Q) ([]A, error) {
-	own := &waiter[Q, A]{questions: questions, turn: make(chan struct{}, 1)}
-	l.mu.Lock()
-	l.waiting = append(l.waiting, own)
-	wait := l.busy
-	l.busy = true
-	l.mu.Unlock()
+func (b *batcher[Q, A]) request(ctx context.Context, requests []Q) ([]A, error) {
+	own := &waiter[Q, A]{requests: requests, wake: make(chan struct{}, 1)}
+	b.mu.Lock()
+	b.waiting = append(b.waiting, own)
+	wait := b.busy
+	b.busy = true
+	b.mu.Unlock()
 	if wait {
-		<-own.turn
-		if own.answered {
-			return own.answers, own.err
+		<-own.wake
+		if own.done {
+			return own.responses, own.err
 		}
 	}
-	l.sendBatch(context.WithoutCancel(ctx))
-	return own.answers, own.err
+	b.sendBatch(context.WithoutCancel(ctx))
+	return own.responses, own.err
 }
 
 // sendBatch makes one RPC for the oldest waiters, including the caller, and then wakes the next. If it fails,
 // all waiters get the error.
-func (l *batcher[Q, A]) sendBatch(ctx context.Context) {
-	l.mu.Lock()
+func (b *batcher[Q, A]) sendBatch(ctx context.Context) {
+	b.mu.Lock()
 	n, all := 0, []Q(nil)
-	for _, x := range l.waiting {
-		if n > 0 && len(all)+len(x.questions) > maxBatch {
+	for _, x := range b.waiting {
+		if n > 0 && len(all)+len(x.requests) > maxBatch {
 			break
 		}
-		all = append(all, x.questions...)
+		all = append(all, x.requests...)
 		n++
 	}
-	group := l.waiting[:n:n]
-	l.waiting = l.waiting[n:]
-	l.mu.Unlock()
+	group := b.waiting[:n:n]
+	b.waiting = b.waiting[n:]
+	b.mu.Unlock()
 
-	answers, err := l.call(ctx, all)
+	responses, err := b.call(ctx, all)
 	if err != nil {
-		l.mu.Lock()
-		group = slices.Concat(group, l.waiting)
-		l.waiting = nil
-		l.mu.Unlock()
+		b.mu.Lock()
+		group = slices.Concat(group, b.waiting)
+		b.waiting = nil
+		b.mu.Unlock()
 	}
 	for _, x := range group {
-		x.answered, x.err = true, err
+		x.done, x.err = true, err
 		if err == nil {
-			x.answers, answers = answers[:len(x.questions)], answers[len(x.questions):]
+			x.responses, responses = responses[:len(x.requests)], responses[len(x.requests):]
 		}
-		x.turn <- struct{}{}
+		x.wake <- struct{}{}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.busy = len(l.waiting) > 0; l.busy {
-		l.waiting[0].turn <- struct{}{}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.busy = len(b.waiting) > 0; b.busy {
+		b.waiting[0].wake <- struct{}{}
 	}
 }

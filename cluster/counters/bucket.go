@@ -11,8 +11,8 @@ const buckets = 256
 // bucketOf returns the bucket to which a key hashes.
 func bucketOf(k Key) int {
 	h := fnv.New32a()
-	var room [128]byte
-	_, _ = h.Write(append(append(append(room[:0], k.Set...), 0), k.Name...))
+	var buf [128]byte
+	_, _ = h.Write(append(append(append(buf[:0], k.Set...), 0), k.Name...))
 	sum := h.Sum32()
 	return int((sum ^ sum>>16) % buckets)
 }
@@ -74,20 +74,20 @@ func (b *bucket) expireLocked(now int64) {
 // evictionSample is how many records are examined to choose one for eviction.
 const evictionSample = 16
 
-// trimLocked evicts records until the bucket uses no more than most bytes, or only one is left.
-func (b *bucket) trimLocked(most int, now int64) {
-	for b.size > most && len(b.records) > 1 {
-		var least *record
+// trimLocked evicts records until the bucket uses no more than limit bytes, or only one is left.
+func (b *bucket) trimLocked(limit int, now int64) {
+	for b.size > limit && len(b.records) > 1 {
+		var victim *record
 		seen := 0
 		for _, r := range b.records { // map order is random
-			if least == nil || b.evictsBeforeLocked(r, least, now) {
-				least = r
+			if victim == nil || b.evictsBeforeLocked(r, victim, now) {
+				victim = r
 			}
 			if seen++; seen == evictionSample {
 				break
 			}
 		}
-		b.dropLocked(least)
+		b.dropLocked(victim)
 		b.dropped++
 	}
 }
@@ -95,8 +95,8 @@ func (b *bucket) trimLocked(most int, now int64) {
 // evictsBeforeLocked reports whether x should be evicted before y. Expired records go first, then those of the
 // larger set, then those that have used less of their limit, then those that expire sooner.
 func (b *bucket) evictsBeforeLocked(x, y *record, now int64) bool {
-	if gone := x.Until <= now; gone != (y.Until <= now) {
-		return gone
+	if expired := x.Until <= now; expired != (y.Until <= now) {
+		return expired
 	}
 	if x.Set != y.Set {
 		return b.sets[x.Set] > b.sets[y.Set]

@@ -12,9 +12,9 @@ func TestALimitHoldsWhenANodeDies(t *testing.T) {
 	for _, dies := range []string{"n1", "n2", "n3"} {
 		inCluster(t, 3, func(t *testing.T, w *testCluster) {
 			time.AfterFunc(1200*time.Millisecond, func() { w.kill(dies) })
-			taken := w.load(Key{"accounts", "bob"}, 12, 200, 30*time.Millisecond, time.Hour, 1000)
-			if taken < 950 || taken > 1020 {
-				t.Errorf("with %s killed, %d were accepted, want 950 to 1020", dies, taken)
+			accepted := w.load(Key{"accounts", "bob"}, 12, 200, 30*time.Millisecond, time.Hour, 1000)
+			if accepted < 950 || accepted > 1020 {
+				t.Errorf("with %s killed, %d were accepted, want 950 to 1020", dies, accepted)
 			}
 		})
 	}
@@ -80,10 +80,10 @@ func TestCountsMergeAfterPartition(t *testing.T) {
 func TestUnresponsiveOwnerIsSkipped(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, w *testCluster) {
 		w.set(w.slow, "n1", true)
-		began := time.Now()
-		taken := w.load(Key{"accounts", "bob"}, 30, 10, 10*time.Millisecond, time.Hour, 1000)
-		if took := time.Since(began); taken != 300 || took > 4*time.Second {
-			t.Errorf("%d were accepted in %v, want 300 within 4s", taken, took)
+		start := time.Now()
+		accepted := w.load(Key{"accounts", "bob"}, 30, 10, 10*time.Millisecond, time.Hour, 1000)
+		if elapsed := time.Since(start); accepted != 300 || elapsed > 4*time.Second {
+			t.Errorf("%d were accepted in %v, want 300 within 4s", accepted, elapsed)
 		}
 	})
 }
@@ -114,8 +114,8 @@ func TestLimitHoldsWithClockSkew(t *testing.T) {
 		w.skewClock("n1", -time.Minute)
 		w.skewClock("n3", time.Minute)
 		time.AfterFunc(1200*time.Millisecond, func() { w.kill("n2") })
-		if taken := w.load(Key{"accounts", "bob"}, 12, 200, 30*time.Millisecond, time.Hour, 1000); taken < 950 || taken > 1020 {
-			t.Errorf("%d were accepted, want 950 to 1020", taken)
+		if accepted := w.load(Key{"accounts", "bob"}, 12, 200, 30*time.Millisecond, time.Hour, 1000); accepted < 950 || accepted > 1020 {
+			t.Errorf("%d were accepted, want 950 to 1020", accepted)
 		}
 	})
 }
@@ -124,8 +124,8 @@ func TestLimitHoldsWithClockSkew(t *testing.T) {
 func TestGenerousLimitNeedsFewRPCs(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, w *testCluster) {
 		before := w.callCount()
-		if taken := w.load(Key{"domains", "corp.example"}, 30, 1000, time.Millisecond, time.Hour, 1_000_000); taken != 30_000 {
-			t.Errorf("%d were accepted, want 30000", taken)
+		if accepted := w.load(Key{"domains", "corp.example"}, 30, 1000, time.Millisecond, time.Hour, 1_000_000); accepted != 30_000 {
+			t.Errorf("%d were accepted, want 30000", accepted)
 		}
 		if calls := w.callCount() - before; calls > 300 {
 			t.Errorf("%d RPCs for 30,000 messages, want at most 300", calls)

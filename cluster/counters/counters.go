@@ -18,7 +18,7 @@ import (
 // RPC methods.
 const (
 	methodCount = "counters.count"
-	methodHand  = "counters.hand"
+	methodSync  = "counters.hand"
 	methodList  = "counters.list"
 )
 
@@ -103,7 +103,7 @@ func New(o Options) (*Counters, error) {
 func (c *Counters) Handlers() map[string]func(ctx context.Context, from string, request []byte) ([]byte, error) {
 	return map[string]func(context.Context, string, []byte) ([]byte, error){
 		methodCount: jsoncall.Handler(func(ctx context.Context, ops []op) ([]opResult, error) { return c.executeLocally(ctx, ops), nil }),
-		methodHand:  jsoncall.Handler(c.serveSync),
+		methodSync:  jsoncall.Handler(c.serveSync),
 		methodList:  jsoncall.Handler(c.listLocal),
 	}
 }
@@ -148,18 +148,18 @@ func runPeriodically(ctx context.Context, f func(context.Context)) {
 
 // flushCredits reports the amounts counted locally to their owners: those of expired credits, or all of them.
 func (c *Counters) flushCredits(ctx context.Context, all bool) {
-	var asking sync.WaitGroup
+	var queries sync.WaitGroup
 	for _, o := range c.credits.takeExpired(all) {
-		asking.Go(func() { _, _ = c.callOwner(ctx, o) })
+		queries.Go(func() { _, _ = c.callOwner(ctx, o) })
 	}
-	asking.Wait()
+	queries.Wait()
 }
 
-// Add counts n under a key, unless the total within the window per would then exceed most. A negative most
+// Add counts n under a key, unless the total within the window per would then exceed limit. A negative limit
 // means no limit, and a negative n refunds an earlier count. If n is 0, it only reports whether one more would
 // fit.
-func (c *Counters) Add(ctx context.Context, k Key, n int64, per time.Duration, most int64) (Count, error) {
-	o := op{Key: k, What: opCount, N: n, Per: per.Milliseconds(), Most: most}
+func (c *Counters) Add(ctx context.Context, k Key, n int64, per time.Duration, limit int64) (Count, error) {
+	o := op{Key: k, What: opCount, N: n, Per: per.Milliseconds(), Most: limit}
 	if used, ok := c.credits.take(&o); ok {
 		return Count{Used: used}, nil
 	}
@@ -184,7 +184,7 @@ func (c *Counters) Get(ctx context.Context, k Key, per time.Duration) (int64, er
 // Seen records that a key was seen, and retains it for at least keep from now. It returns when the key was
 // first seen, and whether it was already known.
 func (c *Counters) Seen(ctx context.Context, k Key, keep time.Duration) (first time.Time, known bool, err error) {
-	a, err := c.callOwner(ctx, op{Key: k, What: opSee, Keep: keep.Milliseconds()})
+	a, err := c.callOwner(ctx, op{Key: k, What: opSeen, Keep: keep.Milliseconds()})
 	return time.UnixMilli(a.First), a.Known, err
 }
 
@@ -198,15 +198,15 @@ func (c *Counters) Reset(ctx context.Context, k Key) error {
 // the operation is executed locally.
 func (c *Counters) callOwner(ctx context.Context, o op) (opResult, error) {
 	for range 2 {
-		home := c.view.Load().order[bucketOf(o.Key)][0].Name
-		if home == c.o.Node || ctx.Err() != nil {
+		owner := c.view.Load().order[bucketOf(o.Key)][0].Name
+		if owner == c.o.Node || ctx.Err() != nil {
 			break
 		}
-		answers, err := c.opBatcher(home).request(ctx, []op{o})
+		responses, err := c.opBatcher(owner).request(ctx, []op{o})
 		if err == nil {
-			return answers[0], nil
+			return responses[0], nil
 		}
-		c.backOffMember(home, err)
+		c.backOffMember(owner, err)
 	}
 	return c.executeLocally(ctx, []op{o})[0], ctx.Err()
 }
@@ -215,23 +215,23 @@ var errShort = errors.New("cannot read another node's rate limit counters: its r
 
 // opBatcher returns the batcher for operations sent to an owner.
 func (c *Counters) opBatcher(node string) *batcher[op, opResult] {
-	return batcherFor(c, c.opBatchers, node, func(ctx context.Context, ops []op) (answers []opResult, err error) {
+	return batcherFor(c, c.opBatchers, node, func(ctx context.Context, ops []op) (responses []opResult, err error) {
 		ctx, cancel := context.WithTimeout(ctx, opTimeout)
 		defer cancel()
-		err = c.call.Do(ctx, node, methodCount, ops, &answers)
-		if err == nil && len(answers) != len(ops) {
+		err = c.call.Do(ctx, node, methodCount, ops, &responses)
+		if err == nil && len(responses) != len(ops) {
 			err = errShort
 		}
-		return answers, err
+		return responses, err
 	})
 }
 
 // updateBatcher returns the batcher for record updates sent to a replication partner.
 func (c *Counters) updateBatcher(node string) *batcher[recordUpdate, struct{}] {
-	return batcherFor(c, c.updateBatchers, node, func(ctx context.Context, news []recordUpdate) ([]struct{}, error) {
+	return batcherFor(c, c.updateBatchers, node, func(ctx context.Context, updates []recordUpdate) ([]struct{}, error) {
 		ctx, cancel := context.WithTimeout(ctx, updateTimeout)
 		defer cancel()
-		return make([]struct{}, len(news)), c.sendSync(ctx, node, syncRequest{Records: news})
+		return make([]struct{}, len(updates)), c.sendSync(ctx, node, syncRequest{Records: updates})
 	})
 }
 

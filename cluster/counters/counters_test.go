@@ -22,25 +22,25 @@ func TestALimitHoldsInEveryWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newStandalone(t)
 		k := Key{"accounts", "bob"}
-		var taken []time.Time
+		var accepted []time.Time
 		for range 4000 {
 			x, err := c.Add(t.Context(), k, 1, time.Hour, 100)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if !x.Over {
-				taken = append(taken, time.Now())
+				accepted = append(accepted, time.Now())
 			} else if time.Until(x.Fits) > time.Hour+time.Minute || !x.Fits.After(time.Now()) {
 				t.Fatalf("Fits is %v from now, want within 61 minutes", time.Until(x.Fits))
 			}
 			time.Sleep(7 * time.Second)
 		}
-		if len(taken) < 700 {
-			t.Errorf("%d were accepted in nearly eight hours, want at least 700", len(taken))
+		if len(accepted) < 700 {
+			t.Errorf("%d were accepted in nearly eight hours, want at least 700", len(accepted))
 		}
-		for i := 100; i < len(taken); i++ {
-			if taken[i].Sub(taken[i-100]) < time.Hour {
-				t.Fatalf("message %d was accepted %v after the one 100 earlier, want at least 1h", i, taken[i].Sub(taken[i-100]))
+		for i := 100; i < len(accepted); i++ {
+			if accepted[i].Sub(accepted[i-100]) < time.Hour {
+				t.Fatalf("message %d was accepted %v after the one 100 earlier, want at least 1h", i, accepted[i].Sub(accepted[i-100]))
 			}
 		}
 	})
@@ -74,12 +74,12 @@ func TestRefundAndResetFreeCapacity(t *testing.T) {
 func TestSeenKeyIsKnownUntilExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := newStandalone(t), t.Context()
-		k, began := Key{"greylist", "192.0.2.0/24 a@b c@d"}, time.Now()
+		k, start := Key{"greylist", "192.0.2.0/24 a@b c@d"}, time.Now()
 		if _, known, _ := c.Seen(ctx, k, time.Hour); known {
 			t.Error("first Seen() reports the key as known, want unknown")
 		}
 		time.Sleep(59 * time.Minute)
-		if first, known, _ := c.Seen(ctx, k, time.Hour); !known || !first.Equal(began) {
+		if first, known, _ := c.Seen(ctx, k, time.Hour); !known || !first.Equal(start) {
 			t.Errorf("second Seen() = %v, %v, want the time of the first call and true", first, known)
 		}
 		time.Sleep(61 * time.Minute)
@@ -132,7 +132,7 @@ func TestCountsFromTheFutureAreDropped(t *testing.T) {
 		}
 		return c
 	}
-	over := func(c *Counters) bool {
+	overLimit := func(c *Counters) bool {
 		x, err := c.Add(t.Context(), Key{"accounts", "bob"}, 1, time.Minute, 1)
 		if err != nil {
 			t.Fatal(err)
@@ -141,7 +141,7 @@ func TestCountsFromTheFutureAreDropped(t *testing.T) {
 	}
 	running, restarted := start(), start()
 	var saved bytes.Buffer
-	if over(running) || !over(running) || running.Write(&saved) != nil {
+	if overLimit(running) || !overLimit(running) || running.Write(&saved) != nil {
 		t.Fatal("the limit does not apply")
 	}
 	now = now.Add(-8 * time.Hour)
@@ -149,7 +149,7 @@ func TestCountsFromTheFutureAreDropped(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]*Counters{"running": running, "restarted": restarted} {
-		if over(c) || !over(c) {
+		if overLimit(c) || !overLimit(c) {
 			t.Errorf("%s: want room for exactly one", name)
 		}
 	}

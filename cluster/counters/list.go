@@ -39,15 +39,15 @@ func (q query) matches(k Key) bool {
 	return (q.Name == "" || strings.EqualFold(q.Name, k.Name)) && (q.Set == "" || q.Set == k.Set || strings.HasPrefix(k.Set, q.Set+"."))
 }
 
-// List returns up to most keys that match set and name, where "" matches any, starting with those that have
+// List returns up to limit keys that match set and name, where "" matches any, starting with those that have
 // used the most of their limit. If some members do not respond, it returns the others' keys together with an
 // error that names them.
-func (c *Counters) List(ctx context.Context, set, name string, most int) ([]Item, error) {
-	all, q := c.view.Load().all, query{Set: set, Name: name, Most: most}
+func (c *Counters) List(ctx context.Context, set, name string, limit int) ([]Item, error) {
+	all, q := c.view.Load().all, query{Set: set, Name: name, Most: limit}
 	lists, errs := make([][]Item, len(all)), make([]error, len(all))
-	var asking sync.WaitGroup
+	var queries sync.WaitGroup
 	for i, m := range all {
-		asking.Go(func() {
+		queries.Go(func() {
 			if m.Name == c.o.Node {
 				lists[i], errs[i] = c.listLocal(ctx, q)
 				return
@@ -59,7 +59,7 @@ func (c *Counters) List(ctx context.Context, set, name string, most int) ([]Item
 			}
 		})
 	}
-	asking.Wait()
+	queries.Wait()
 	byKey := map[Key]Item{}
 	for _, x := range slices.Concat(lists...) {
 		if before, ok := byKey[x.Key]; !ok || before.Used < x.Used {
@@ -70,19 +70,19 @@ func (c *Counters) List(ctx context.Context, set, name string, most int) ([]Item
 	for _, x := range byKey {
 		list = append(list, x)
 	}
-	return topItems(list, most), errors.Join(errs...)
+	return topItems(list, limit), errors.Join(errs...)
 }
 
-// topItems sorts items by the fraction of their limit that is used, and returns the first most.
-func topItems(list []Item, most int) []Item {
+// topItems sorts items by the fraction of their limit that is used, and returns the first limit.
+func topItems(list []Item, limit int) []Item {
 	slices.SortFunc(list, func(a, b Item) int {
 		return cmp.Or(cmp.Compare(b.usedFraction(), a.usedFraction()), cmp.Compare(b.Used, a.Used), cmp.Compare(a.Set, b.Set), cmp.Compare(a.Name, b.Name))
 	})
-	return list[:min(most, len(list))]
+	return list[:min(limit, len(list))]
 }
 
 // usedFraction returns the fraction of the item's limit that is used.
-func (x *Item) usedFraction() float64 { return float64(x.Used) / float64(max(x.Most, 1)) }
+func (it *Item) usedFraction() float64 { return float64(it.Used) / float64(max(it.Most, 1)) }
 
 // listLocal returns the keys that match the query and that this node owns.
 func (c *Counters) listLocal(_ context.Context, q query) ([]Item, error) {
@@ -122,15 +122,15 @@ func (c *Counters) registerMetrics() error {
 		return fmt.Errorf("cannot create the rate limit metrics: %w", err)
 	}
 	_, err := c.o.Meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		var here, gone int64
+		var stored, evicted int64
 		for _, b := range c.buckets {
 			b.mu.Lock()
-			here += int64(len(b.records))
-			gone += b.dropped
+			stored += int64(len(b.records))
+			evicted += b.dropped
 			b.mu.Unlock()
 		}
-		o.ObserveInt64(keys, here)
-		o.ObserveInt64(dropped, gone)
+		o.ObserveInt64(keys, stored)
+		o.ObserveInt64(dropped, evicted)
 		return nil
 	}, keys, dropped)
 	return err

@@ -8,7 +8,7 @@ import (
 // Values of op.What.
 const (
 	opCount = "count"
-	opSee   = "see"
+	opSeen  = "see"
 	opReset = "reset"
 )
 
@@ -49,15 +49,15 @@ type recordUpdate struct {
 func (c *Counters) executeLocally(ctx context.Context, ops []op) []opResult {
 	v := c.view.Load()
 	c.replicate(ctx, v, c.missingRecords(v, ops))
-	answers := make([]opResult, len(ops))
-	var news []recordUpdate
+	responses := make([]opResult, len(ops))
+	var updates []recordUpdate
 	for i := range ops {
-		if x, changed := c.executeOp(v, &ops[i], &answers[i]); changed {
-			news = append(news, recordUpdate{record: x})
+		if x, changed := c.executeOp(v, &ops[i], &responses[i]); changed {
+			updates = append(updates, recordUpdate{record: x})
 		}
 	}
-	c.replicate(ctx, v, news)
-	return answers
+	c.replicate(ctx, v, updates)
+	return responses
 }
 
 // missingRecords returns a query for each key that this node lacks and that its partner may have.
@@ -96,7 +96,7 @@ func (c *Counters) executeOp(v *view, o *op, a *opResult) (change record, change
 			if len(v.all) > 1 {
 				a.Spare = max(o.Most-a.Used, 0) / int64(100*v.size)
 			}
-		case opSee:
+		case opSeen:
 			change, changed = r.markSeen(o, a, now), true
 		case opReset:
 			r.clear(now)
@@ -126,7 +126,7 @@ func (r *record) count(o *op, a *opResult, by uint64, now int64) (change record,
 	if n != 0 {
 		touched := r.add(by, n, now)
 		a.Used = r.used(o.Per, now)
-		change = record{Key: r.Key, Per: r.Per, Most: r.Most, Until: r.Until, Rows: []row{{By: by, Slots: []slot{touched}}}}
+		change = record{Key: r.Key, Per: r.Per, Most: r.Most, Until: r.Until, Rows: []nodeCounts{{By: by, Slots: []slot{touched}}}}
 	}
 	if a.Over {
 		a.Fits = r.fitsAt(max(o.N, 1), now)
@@ -148,9 +148,9 @@ func (r *record) markSeen(o *op, a *opResult, now int64) (change record) {
 }
 
 // replicate sends updates to the partners of their buckets, and waits until each has responded or failed.
-func (c *Counters) replicate(ctx context.Context, v *view, news []recordUpdate) {
+func (c *Counters) replicate(ctx context.Context, v *view, updates []recordUpdate) {
 	byNode := map[Member][]recordUpdate{}
-	for _, x := range news {
+	for _, x := range updates {
 		at := bucketOf(x.Key)
 		if m, ok := v.partner(at, c.o.Node); ok {
 			byNode[m] = append(byNode[m], x)
@@ -161,20 +161,20 @@ func (c *Counters) replicate(ctx context.Context, v *view, news []recordUpdate) 
 	if len(byNode) == 0 {
 		return
 	}
-	var telling sync.WaitGroup
+	var notifications sync.WaitGroup
 	for m, list := range byNode {
-		telling.Go(func() {
-			knows := m.Name
+		notifications.Go(func() {
+			informed := m.Name
 			if _, err := c.updateBatcher(m.Name).request(ctx, list); err != nil {
 				c.backOffMember(m.Name, err)
-				knows = ""
+				informed = ""
 			}
 			for _, x := range list {
-				c.markOthersStale(bucketOf(x.Key), knows)
+				c.markOthersStale(bucketOf(x.Key), informed)
 			}
 		})
 	}
-	telling.Wait()
+	notifications.Wait()
 }
 
 // markOthersStale records that only the named member, or none if name is "", has received a change to the

@@ -19,7 +19,7 @@ const slots = 60
 // Nodes exchange records as JSON. Fields may be added, but no field may change its meaning.
 type record struct {
 	Key
-	Rows []row `json:"rows,omitempty"`
+	Rows []nodeCounts `json:"rows,omitempty"`
 	// Per and Most are the window and limit that were last applied.
 	Per  int64 `json:"per,omitempty"`
 	Most int64 `json:"most,omitempty"`
@@ -31,8 +31,8 @@ type record struct {
 	Cleared int64 `json:"cleared,omitempty"`
 }
 
-// row holds the counts made by one run of a node, oldest slot first.
-type row struct {
+// nodeCounts holds the counts made by one run of a node, oldest slot first.
+type nodeCounts struct {
 	By    uint64 `json:"by"`
 	Slots []slot `json:"slots"`
 }
@@ -51,11 +51,11 @@ func slotWidth(per int64) int64 { return max(per/slots, 1) }
 func (s slot) expiry(per int64) int64 { return s.At + slotWidth(per) + per }
 
 // row returns the row of a run, creating it if necessary.
-func (r *record) row(by uint64) *row {
-	i := slices.IndexFunc(r.Rows, func(x row) bool { return x.By == by })
+func (r *record) row(by uint64) *nodeCounts {
+	i := slices.IndexFunc(r.Rows, func(x nodeCounts) bool { return x.By == by })
 	if i < 0 {
 		i = len(r.Rows)
-		r.Rows = append(r.Rows, row{By: by})
+		r.Rows = append(r.Rows, nodeCounts{By: by})
 	}
 	return &r.Rows[i]
 }
@@ -114,7 +114,7 @@ func (r *record) prune(now int64) {
 		x := &r.Rows[i]
 		x.Slots = slices.DeleteFunc(x.Slots, func(s slot) bool { return s.expiry(r.Per) <= now || s.At <= r.Cleared })
 	}
-	r.Rows = slices.DeleteFunc(r.Rows, func(x row) bool { return len(x.Slots) == 0 })
+	r.Rows = slices.DeleteFunc(r.Rows, func(x nodeCounts) bool { return len(x.Slots) == 0 })
 }
 
 // maxSkew is how far a member's clock may be ahead of this node's, in milliseconds.
@@ -152,12 +152,12 @@ func (r *record) clear(before int64) {
 }
 
 // merge merges another node's record for the key, and reports whether that added any information.
-func (r *record) merge(o *record) (news bool) {
+func (r *record) merge(o *record) (changed bool) {
 	if o.Per != 0 {
 		r.Per, r.Most = o.Per, o.Most
 	}
 	if o.Cleared > r.Cleared {
-		r.Cleared, news = o.Cleared, true
+		r.Cleared, changed = o.Cleared, true
 		for i := range r.Rows {
 			r.Rows[i].Slots = slices.DeleteFunc(r.Rows[i].Slots, func(s slot) bool { return s.At <= r.Cleared })
 		}
@@ -166,31 +166,31 @@ func (r *record) merge(o *record) (news bool) {
 		}
 	}
 	if o.First > r.Cleared && (r.First == 0 || o.First < r.First) {
-		r.First, news = o.First, true
+		r.First, changed = o.First, true
 	}
 	if o.Until > r.Until {
-		r.Until, news = o.Until, true
+		r.Until, changed = o.Until, true
 	}
-	for _, theirs := range o.Rows {
-		ours := r.row(theirs.By)
-		for _, s := range theirs.Slots {
-			news = s.At > r.Cleared && ours.merge(s) || news
+	for _, remote := range o.Rows {
+		local := r.row(remote.By)
+		for _, s := range remote.Slots {
+			changed = s.At > r.Cleared && local.merge(s) || changed
 		}
 	}
-	return news
+	return changed
 }
 
 // merge merges a slot into the row by taking the larger amounts, and reports whether the row has changed.
-func (x *row) merge(s slot) (news bool) {
-	i, found := slices.BinarySearchFunc(x.Slots, s.At, func(s slot, at int64) int { return cmp.Compare(s.At, at) })
+func (n *nodeCounts) merge(s slot) (changed bool) {
+	i, found := slices.BinarySearchFunc(n.Slots, s.At, func(s slot, at int64) int { return cmp.Compare(s.At, at) })
 	if !found {
-		x.Slots = slices.Insert(x.Slots, i, s)
+		n.Slots = slices.Insert(n.Slots, i, s)
 		return true
 	}
-	ours := &x.Slots[i]
-	news = s.Added > ours.Added || s.Back > ours.Back
-	ours.Added, ours.Back = max(s.Added, ours.Added), max(s.Back, ours.Back)
-	return news
+	local := &n.Slots[i]
+	changed = s.Added > local.Added || s.Back > local.Back
+	local.Added, local.Back = max(s.Added, local.Added), max(s.Back, local.Back)
+	return changed
 }
 
 // clone returns a deep copy.

@@ -81,7 +81,7 @@ func (c *Counters) sendBuckets(ctx context.Context, m Member, batch syncRequest)
 func (c *Counters) sendSync(ctx context.Context, node string, x syncRequest) error {
 	x.From, x.Boot = c.o.Node, c.o.Boot
 	var k syncResponse
-	if err := c.call.Do(ctx, node, methodHand, x, &k); err != nil {
+	if err := c.call.Do(ctx, node, methodSync, x, &k); err != nil {
 		return err
 	}
 	for i := range k.Records {
@@ -98,9 +98,9 @@ func (c *Counters) mergeRecord(from string, x *record) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	news := false
-	b.changeLocked(x.Key, func(r *record) { news = r.merge(x) })
-	if news { // the other holders of the bucket may not have this change yet
+	changed := false
+	b.changeLocked(x.Key, func(r *record) { changed = r.merge(x) })
+	if changed { // the other holders of the bucket may not have this change yet
 		for name := range b.sentTo {
 			if name != from {
 				delete(b.sentTo, name)

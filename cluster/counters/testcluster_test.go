@@ -114,10 +114,10 @@ func (w *testCluster) call(ctx context.Context, from, node, method string, reque
 	time.Sleep(time.Duration(rand.IntN(3000)) * time.Microsecond)
 	w.mu.Lock()
 	w.calls++
-	r, gone, slow, old := w.nodes[node], w.cut[from] || w.cut[node] || w.nodes[from] == nil, w.slow[node], w.old[node]
+	r, unreachable, slow, old := w.nodes[node], w.cut[from] || w.cut[node] || w.nodes[from] == nil, w.slow[node], w.old[node]
 	w.mu.Unlock()
 	switch {
-	case r == nil || gone:
+	case r == nil || unreachable:
 		return nil, wire.ErrUnreachable
 	case old:
 		return nil, wire.ErrNoMethod
@@ -136,18 +136,18 @@ func (w *testCluster) node(name string) *testNode {
 	return w.nodes[name]
 }
 
-func (w *testCluster) set(what map[string]bool, name string, yes bool) {
+func (w *testCluster) set(flags map[string]bool, name string, yes bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	what[name] = yes
+	flags[name] = yes
 }
 
 // load makes concurrent clients on all nodes count with random pauses, and returns how many counts were within
 // the limit.
-func (w *testCluster) load(k Key, clients, times int, pause time.Duration, per time.Duration, most int64) int {
+func (w *testCluster) load(k Key, clients, times int, pause time.Duration, per time.Duration, limit int64) int {
 	var mu sync.Mutex
 	var sending sync.WaitGroup
-	taken := 0
+	accepted := 0
 	for i := range clients {
 		sending.Go(func() {
 			for range times {
@@ -156,17 +156,17 @@ func (w *testCluster) load(k Key, clients, times int, pause time.Duration, per t
 				if n == nil {
 					n = w.node(w.names[(i+1)%len(w.names)])
 				}
-				x, err := n.Add(w.t.Context(), k, 1, per, most)
+				x, err := n.Add(w.t.Context(), k, 1, per, limit)
 				if err == nil && !x.Over {
 					mu.Lock()
-					taken++
+					accepted++
 					mu.Unlock()
 				}
 			}
 		})
 	}
 	sending.Wait()
-	return taken
+	return accepted
 }
 
 // skewClock offsets a node's clock.

@@ -116,15 +116,15 @@ func (c *Counters) backOffMember(node string, err error) {
 		x.duration = minBackoff
 	}
 	x.until = now.Add(x.duration)
-	tell := now.Sub(x.logged) > logInterval
-	if tell {
+	shouldLog := now.Sub(x.logged) > logInterval
+	if shouldLog {
 		x.logged = now
 	}
 	c.backoffs[node] = x
 	c.mu.Unlock()
 	c.refreshView()
 	switch {
-	case !tell:
+	case !shouldLog:
 	case old:
 		c.o.Log.Info("a member runs an older version; inbound rate limits are counted without it", "member", node)
 	default:

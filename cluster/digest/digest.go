@@ -74,16 +74,16 @@ type CheckpointRequest struct {
 }
 
 // Differs reports whether any two replicas provided different digests.
-func (d Shard) Differs() bool { return len(d.groupByDigest()) > 1 }
+func (s Shard) Differs() bool { return len(s.groupByDigest()) > 1 }
 
 // groupByDigest groups the names of the responding replicas by digest, largest group first.
-func (d Shard) groupByDigest() [][]string {
+func (s Shard) groupByDigest() [][]string {
 	type digest struct {
 		applied       uint64
 		chain, sha256 string
 	}
 	kinds := map[digest][]string{}
-	for _, r := range d.Replicas {
+	for _, r := range s.Replicas {
 		if r.Error == "" {
 			at := digest{r.Applied, r.Chain, r.SHA256}
 			kinds[at] = append(kinds[at], r.Node)
@@ -99,14 +99,14 @@ func (d Shard) groupByDigest() [][]string {
 	return all
 }
 
-// findDiverged returns the replicas that differ from a majority of all compared replicas. doubt is set if they
+// findDiverged returns the replicas that differ from a majority of all compared replicas. inconclusive is set if they
 // differ and no majority agrees.
-func (d Shard) findDiverged() (wrong []string, doubt bool) {
-	kinds := d.groupByDigest()
+func (s Shard) findDiverged() (diverged []string, inconclusive bool) {
+	kinds := s.groupByDigest()
 	if len(kinds) < 2 {
 		return nil, false
 	}
-	if 2*len(kinds[0]) <= len(d.Replicas) {
+	if 2*len(kinds[0]) <= len(s.Replicas) {
 		return nil, true
 	}
 	return slices.Concat(kinds[1:]...), false
@@ -120,8 +120,8 @@ func (c *Comparer) Compare(ctx context.Context, r Request) (Shard, error) {
 
 // compare compares the replicas of a shard that this node leads. It proposes a checkpoint, so that every
 // replica reports its digest at the same log position, and tries another if a snapshot has carried a replica
-// past it. within limits the wait for a lagging replica; 0 means the timeout of the comparison.
-func (c *Comparer) compare(ctx context.Context, r Request, within time.Duration) (Shard, error) {
+// past it. timeout limits the wait for a lagging replica; 0 means the timeout of the comparison.
+func (c *Comparer) compare(ctx context.Context, r Request, timeout time.Duration) (Shard, error) {
 	limit := checkpointTimeout
 	if r.Deep {
 		limit = deepTimeout
@@ -129,7 +129,7 @@ func (c *Comparer) compare(ctx context.Context, r Request, within time.Duration)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for tries := 1; ; tries++ {
-		d, err := c.compareOnce(ctx, r, within)
+		d, err := c.compareOnce(ctx, r, timeout)
 		passed := slices.ContainsFunc(d.Replicas, func(r Replica) bool { return r.Passed })
 		if err != nil || !passed || tries == maxTries {
 			return d, err
@@ -138,7 +138,7 @@ func (c *Comparer) compare(ctx context.Context, r Request, within time.Duration)
 }
 
 // compareOnce proposes one checkpoint and collects every voter's digest at it.
-func (c *Comparer) compareOnce(ctx context.Context, r Request, within time.Duration) (Shard, error) {
+func (c *Comparer) compareOnce(ctx context.Context, r Request, timeout time.Duration) (Shard, error) {
 	d := Shard{ID: r.Shard}
 	var id [16]byte
 	_, _ = rand.Read(id[:])
@@ -146,7 +146,7 @@ func (c *Comparer) compareOnce(ctx context.Context, r Request, within time.Durat
 	if err != nil {
 		return d, err
 	}
-	at := CheckpointRequest{Shard: r.Shard, Checkpoint: checkpoint, Deep: r.Deep, Within: within}
+	at := CheckpointRequest{Shard: r.Shard, Checkpoint: checkpoint, Deep: r.Deep, Within: timeout}
 	own, err := c.At(ctx, at)
 	if err != nil {
 		return d, err
@@ -154,7 +154,7 @@ func (c *Comparer) compareOnce(ctx context.Context, r Request, within time.Durat
 	own.Node, at.Index = c.o.Self, own.Applied
 	voters := c.o.Voters(r.Shard)
 	d.Replicas = make([]Replica, len(voters))
-	var asking sync.WaitGroup
+	var queries sync.WaitGroup
 	for i, v := range voters {
 		if v.Node == c.o.Self {
 			d.Replicas[i] = own
@@ -164,11 +164,11 @@ func (c *Comparer) compareOnce(ctx context.Context, r Request, within time.Durat
 			d.Replicas[i] = Replica{Node: v.Node, Error: "the node has been replaced by a new node with the same name"}
 			continue
 		}
-		asking.Go(func() {
+		queries.Go(func() {
 			d.Replicas[i] = c.queryVoter(ctx, v, at)
 		})
 	}
-	asking.Wait()
+	queries.Wait()
 	slices.SortFunc(d.Replicas, func(a, b Replica) int { return strings.Compare(a.Node, b.Node) })
 	return d, nil
 }
@@ -197,8 +197,8 @@ func (c *Comparer) At(ctx context.Context, r CheckpointRequest) (Replica, error)
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Within, limit))
 	defer cancel()
 	for {
-		within, stop := context.WithTimeout(ctx, passedPoll) // limits reaching the checkpoint, not hashing
-		found, err := c.o.Replicas.At(within, r.Shard, r.Checkpoint)
+		timeout, stop := context.WithTimeout(ctx, passedPoll) // limits reaching the checkpoint, not hashing
+		found, err := c.o.Replicas.At(timeout, r.Shard, r.Checkpoint)
 		stop()
 		switch {
 		case err == nil:

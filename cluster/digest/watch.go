@@ -34,7 +34,7 @@ type Replicas interface {
 	// Applied returns the replica's applied index.
 	Applied(shard uint16) uint64
 	// Stop stops the replica permanently.
-	Stop(shard uint16, why error)
+	Stop(shard uint16, reason error)
 }
 
 // Options configures a Comparer. Every field is required.
@@ -46,7 +46,7 @@ type Options struct {
 	Voters   func(shard uint16) []Voter
 	Replicas Replicas
 	// Ask calls an RPC method on any node, including this one.
-	Ask func(ctx context.Context, node, method string, request, answer any) error
+	Ask func(ctx context.Context, node, method string, request, resp any) error
 	// Scrub is the interval between comparisons of complete states.
 	Scrub time.Duration
 	Log   *slog.Logger
@@ -74,7 +74,7 @@ type Comparer struct {
 	differ metric.Int64Gauge
 
 	mu       sync.Mutex // guards the rest
-	doubts   map[uint16]bool
+	suspect  map[uint16]bool
 	differed map[uint16]bool
 	scrubbed map[uint16]time.Time
 }
@@ -96,7 +96,7 @@ func New(o Options) (*Comparer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot register metrics: %w", err)
 	}
-	return &Comparer{o: o, differ: differ, doubts: map[uint16]bool{}, differed: map[uint16]bool{}, scrubbed: map[uint16]time.Time{}}, nil
+	return &Comparer{o: o, differ: differ, suspect: map[uint16]bool{}, differed: map[uint16]bool{}, scrubbed: map[uint16]time.Time{}}, nil
 }
 
 // lastComparison records a shard's position at its most recent comparison.
@@ -118,10 +118,10 @@ func (c *Comparer) Run(ctx context.Context) {
 			return
 		}
 		for _, l := range c.o.Led() {
-			was := compared[l.Shard]
+			old := compared[l.Shard]
 			deep := c.scrubDue(l.Shard)
-			resting := was.term == l.Term && (was.commit == l.Commit || time.Since(was.at) < interval)
-			if len(c.o.Voters(l.Shard)) < 2 || (resting && !deep) {
+			unchanged := old.term == l.Term && (old.commit == l.Commit || time.Since(old.at) < interval)
+			if len(c.o.Voters(l.Shard)) < 2 || (unchanged && !deep) {
 				continue
 			}
 			if err := c.compareAndNotify(ctx, Request{Shard: l.Shard, Deep: deep}); err != nil {
@@ -150,18 +150,18 @@ func (c *Comparer) compareAndNotify(ctx context.Context, r Request) error {
 	if err != nil {
 		return err
 	}
-	wrong, doubt := d.findDiverged()
+	diverged, inconclusive := d.findDiverged()
 	c.updateGauge(ctx, d)
 	if d.Differs() {
-		c.o.Log.Error("the replicas of a shard differ", "shard", r.Shard, "wrong", wrong, "doubt", doubt, "replicas", d.Replicas)
+		c.o.Log.Error("the replicas of a shard differ", "shard", r.Shard, "wrong", diverged, "doubt", inconclusive, "replicas", d.Replicas)
 	}
-	var telling sync.WaitGroup
+	var notifications sync.WaitGroup
 	for _, replica := range d.Replicas {
-		telling.Go(func() {
+		notifications.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, verdictTimeout)
 			defer cancel()
-			v := Verdict{Shard: r.Shard, Deep: r.Deep, Doubt: doubt}
-			for _, name := range wrong {
+			v := Verdict{Shard: r.Shard, Deep: r.Deep, Doubt: inconclusive}
+			for _, name := range diverged {
 				v.Wrong = v.Wrong || name == replica.Node
 			}
 			if err := c.o.Ask(ctx, replica.Node, MethodVerdict, v, &struct{}{}); err != nil {
@@ -169,7 +169,7 @@ func (c *Comparer) compareAndNotify(ctx context.Context, r Request) error {
 			}
 		})
 	}
-	telling.Wait()
+	notifications.Wait()
 	return nil
 }
 
@@ -178,8 +178,8 @@ func (c *Comparer) compareAndNotify(ctx context.Context, r Request) error {
 func (c *Comparer) updateGauge(ctx context.Context, d Shard) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	silent := slices.ContainsFunc(d.Replicas, func(r Replica) bool { return r.Error != "" })
-	c.differed[d.ID] = d.Differs() || (c.differed[d.ID] && silent)
+	unresponsive := slices.ContainsFunc(d.Replicas, func(r Replica) bool { return r.Error != "" })
+	c.differed[d.ID] = d.Differs() || (c.differed[d.ID] && unresponsive)
 	is := int64(0)
 	if c.differed[d.ID] {
 		is = 1
@@ -191,8 +191,8 @@ func (c *Comparer) updateGauge(ctx context.Context, d Shard) {
 // according to v.Doubt.
 func (c *Comparer) Hear(_ context.Context, v Verdict) (struct{}, error) {
 	c.mu.Lock()
-	had := c.doubts[v.Shard]
-	c.doubts[v.Shard] = v.Doubt
+	wasSuspect := c.suspect[v.Shard]
+	c.suspect[v.Shard] = v.Doubt
 	if v.Deep {
 		c.scrubbed[v.Shard] = time.Now()
 	}
@@ -200,10 +200,10 @@ func (c *Comparer) Hear(_ context.Context, v Verdict) (struct{}, error) {
 	switch {
 	case v.Wrong:
 		c.o.Replicas.Stop(v.Shard, ErrWrong)
-	case v.Doubt && !had:
+	case v.Doubt && !wasSuspect:
 		c.o.Log.Error("the replicas of a shard differ and no majority of them agrees: mail is accepted, but delivery is paused; "+
 			"compare them with quorumta cluster digest --deep", "shard", v.Shard)
-	case had && !v.Doubt:
+	case wasSuspect && !v.Doubt:
 		c.o.Log.Info("a majority of the shard's replicas agrees again; delivery has resumed", "shard", v.Shard)
 	}
 	return struct{}{}, nil
@@ -213,5 +213,5 @@ func (c *Comparer) Hear(_ context.Context, v Verdict) (struct{}, error) {
 func (c *Comparer) Doubted(shard uint16) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.doubts[shard]
+	return c.suspect[shard]
 }

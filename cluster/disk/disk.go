@@ -62,8 +62,8 @@ type Watch struct {
 	low     atomic.Bool // the last logged result of Low
 	space   atomic.Pointer[spaceSample]
 	// The rest is owned by Run.
-	excused time.Time // when a slow disk was last excused
-	pauses  pauses
+	excusedAt time.Time // when a slow disk was last excused
+	pauses    pauses
 }
 
 // meters holds the metrics. Each gauge is 1 while its condition holds.
@@ -107,9 +107,9 @@ func New(o Options) (*Watch, error) {
 }
 
 // Synced records the duration of one fsync of the log.
-func (w *Watch) Synced(took time.Duration) {
-	w.latency.record(took)
-	w.syncs.Record(context.Background(), took.Seconds())
+func (w *Watch) Synced(latency time.Duration) {
+	w.latency.record(latency)
+	w.syncs.Record(context.Background(), latency.Seconds())
 }
 
 // Sync returns the median of the recent fsync latencies, or 0 if there are too few samples.
@@ -179,9 +179,9 @@ func (w *Watch) check(ctx context.Context) {
 		w.meters.slow.Record(ctx, is, w.dirLabel())
 	}
 	if slow && w.o.Excused() {
-		w.excused = now
+		w.excusedAt = now
 	}
-	counted := w.pauses.runningTime(now.Sub(w.excused))
+	counted := w.pauses.runningTime(now.Sub(w.excusedAt))
 	if min(leading, counted) > leaderStallLimit || min(oldest, counted) > followerStallLimit {
 		w.o.Fail(fmt.Errorf("a disk write has been blocked for %s; check the disk that holds %s", oldest, w.o.Dir))
 	}

@@ -13,14 +13,14 @@ import (
 // A write that has waited for free space, or during a cluster-wide stall, needs a moment to complete
 // afterward. The stall limit counts only from then.
 func TestExcusedTimeDoesNotCount(t *testing.T) {
-	for leads, patience := range map[bool]time.Duration{true: leaderStallLimit, false: followerStallLimit} {
+	for isLeader, timeout := range map[bool]time.Duration{true: leaderStallLimit, false: followerStallLimit} {
 		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
+			start := time.Now()
 			var failed atomic.Bool
 			w, err := New(Options{
-				Ages:    func() []Age { return []Age{{Age: time.Since(began), Leads: leads}} },
+				Ages:    func() []Age { return []Age{{Age: time.Since(start), Leads: isLeader}} },
 				Slow:    time.Second,
-				Excused: func() bool { return time.Since(began) <= time.Minute },
+				Excused: func() bool { return time.Since(start) <= time.Minute },
 				Fail:    func(error) { failed.Store(true) },
 				Free:    func() uint64 { return 0 },
 				Others:  func() []time.Duration { return nil },
@@ -31,11 +31,11 @@ func TestExcusedTimeDoesNotCount(t *testing.T) {
 				t.Fatal(err)
 			}
 			go w.Run(t.Context())
-			if time.Sleep(time.Minute + patience - time.Second); failed.Load() {
-				t.Errorf("leads=%t: Fail was called before the stall limit", leads)
+			if time.Sleep(time.Minute + timeout - time.Second); failed.Load() {
+				t.Errorf("leads=%t: Fail was called before the stall limit", isLeader)
 			}
 			if time.Sleep(2 * time.Second); !failed.Load() {
-				t.Errorf("leads=%t: Fail was not called after the stall limit", leads)
+				t.Errorf("leads=%t: Fail was not called after the stall limit", isLeader)
 			}
 		})
 	}
@@ -46,9 +46,9 @@ func TestExcusedTimeDoesNotCount(t *testing.T) {
 func TestPauseIsNotAStall(t *testing.T) {
 	for _, pause := range []time.Duration{11 * time.Second, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
-			began, failed := time.Now(), false
+			start, failed := time.Now(), false
 			w, err := New(Options{
-				Ages:    func() []Age { return []Age{{Age: time.Since(began), Leads: true}} },
+				Ages:    func() []Age { return []Age{{Age: time.Since(start), Leads: true}} },
 				Slow:    time.Second,
 				Excused: func() bool { return false },
 				Fail:    func(error) { failed = true },

@@ -30,21 +30,21 @@ type syncLatency struct {
 }
 
 // record adds the duration of one fsync.
-func (p *syncLatency) record(took time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.last[p.count%windowSize] = took
-	p.count++
+func (l *syncLatency) record(latency time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.last[l.count%windowSize] = latency
+	l.count++
 }
 
 // median returns the median of the recent latencies, or 0 if there are too few.
-func (p *syncLatency) median() time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.count < minSamples {
+func (l *syncLatency) median() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.count < minSamples {
 		return 0
 	}
-	return median(slices.Clone(p.last[:min(p.count, windowSize)]))
+	return median(slices.Clone(l.last[:min(l.count, windowSize)]))
 }
 
 // median sorts the durations in place and returns the upper median.
@@ -55,26 +55,26 @@ func median(all []time.Duration) time.Duration {
 
 // compare reports whether the disk is slower than the others, whose medians are given, and whether that has
 // just changed.
-func (p *syncLatency) compare(now time.Time, others []time.Duration) (slower, changed bool) {
-	own := p.median()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if own == 0 || len(others) == 0 { // nothing to compare
-		p.since = time.Time{}
-		return p.slower, false
+func (l *syncLatency) compare(now time.Time, peers []time.Duration) (slower, changed bool) {
+	own := l.median()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if own == 0 || len(peers) == 0 { // nothing to compare
+		l.since = time.Time{}
+		return l.slower, false
 	}
-	limit, lasts := max(slowFactor*median(others), tolerableLatency), slowerAfter
-	if p.slower {
-		limit, lasts = limit/2, recoveredAfter
+	limit, minDuration := max(slowFactor*median(peers), tolerableLatency), slowerAfter
+	if l.slower {
+		limit, minDuration = limit/2, recoveredAfter
 	}
 	switch {
-	case own > limit == p.slower:
-		p.since = time.Time{}
-	case p.since.IsZero():
-		p.since = now
-	case now.Sub(p.since) >= lasts:
-		p.slower, p.since = !p.slower, time.Time{}
-		return p.slower, true
+	case own > limit == l.slower:
+		l.since = time.Time{}
+	case l.since.IsZero():
+		l.since = now
+	case now.Sub(l.since) >= minDuration:
+		l.slower, l.since = !l.slower, time.Time{}
+		return l.slower, true
 	}
-	return p.slower, false
+	return l.slower, false
 }

@@ -6,19 +6,19 @@ import (
 )
 
 // fill replaces all samples with the given latency.
-func (p *syncLatency) fill(took time.Duration) {
+func (l *syncLatency) fill(latency time.Duration) {
 	for range windowSize {
-		p.record(took)
+		l.record(latency)
 	}
 }
 
 func TestMuchSlowerDiskIsDetected(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
-		name   string
-		own    time.Duration
-		others []time.Duration
-		want   bool
+		name  string
+		own   time.Duration
+		peers []time.Duration
+		want  bool
 	}{
 		{"alike", 30 * ms, []time.Duration{25 * ms, 30 * ms}, false},
 		{"slower, and bearable", 15 * ms, []time.Duration{ms, ms}, false},
@@ -30,11 +30,11 @@ func TestMuchSlowerDiskIsDetected(t *testing.T) {
 		var p syncLatency
 		p.fill(c.own)
 		now := time.Now()
-		p.compare(now, c.others)
-		if slower, _ := p.compare(now.Add(slowerAfter-1), c.others); slower {
+		p.compare(now, c.peers)
+		if slower, _ := p.compare(now.Add(slowerAfter-1), c.peers); slower {
 			t.Errorf("%s: compare() reports slower before slowerAfter has passed", c.name)
 		}
-		if slower, changed := p.compare(now.Add(slowerAfter), c.others); slower != c.want || changed != c.want {
+		if slower, changed := p.compare(now.Add(slowerAfter), c.peers); slower != c.want || changed != c.want {
 			t.Errorf("%s: compare() = %t, %t, want both %t", c.name, slower, changed, c.want)
 		}
 	}
@@ -59,21 +59,21 @@ func TestMedianIgnoresOutliersAndFewSamples(t *testing.T) {
 
 // A disk counts as slower until it has been much faster for a minute.
 func TestSlowerDiskRecoversAfterAMinute(t *testing.T) {
-	others := []time.Duration{time.Millisecond, time.Millisecond}
+	peers := []time.Duration{time.Millisecond, time.Millisecond}
 	p := syncLatency{slower: true}
 	now := time.Now()
-	look := func(took, after time.Duration) bool {
-		p.fill(took)
+	check := func(latency, after time.Duration) bool {
+		p.fill(latency)
 		now = now.Add(after)
-		slower, _ := p.compare(now, others)
+		slower, _ := p.compare(now, peers)
 		return slower
 	}
-	for _, took := range []time.Duration{15 * time.Millisecond, time.Millisecond, 15 * time.Millisecond, time.Millisecond} {
-		if !look(took, recoveredAfter) {
-			t.Errorf("compare() reports recovery at a latency of %v, want it to remain slower", took)
+	for _, latency := range []time.Duration{15 * time.Millisecond, time.Millisecond, 15 * time.Millisecond, time.Millisecond} {
+		if !check(latency, recoveredAfter) {
+			t.Errorf("compare() reports recovery at a latency of %v, want it to remain slower", latency)
 		}
 	}
-	if look(time.Millisecond, recoveredAfter) {
+	if check(time.Millisecond, recoveredAfter) {
 		t.Error("compare() still reports slower after a minute of fast syncs")
 	}
 }

@@ -86,12 +86,12 @@ func (s sharedSnapshots) Take(sink raft.SnapshotSink, manifest []byte) error {
 	if err != nil {
 		return err
 	}
-	taker, ok := sink.(snapshot.Taker)
+	adopter, ok := sink.(snapshot.Taker)
 	if !ok {
 		return fmt.Errorf("internal error: a downloaded snapshot cannot be stored in a destination of type %T", sink)
 	}
 	if err := s.state.Foreign(m.Header); err != nil {
 		return fmt.Errorf("cannot install the downloaded snapshot: %w", err)
 	}
-	return taker.Take(snapshot.Header{Applied: m.Header.Applied, Lineage: m.Header.Lineage}, m.Size())
+	return adopter.Take(snapshot.Header{Applied: m.Header.Applied, Lineage: m.Header.Lineage}, m.Size())
 }

@@ -84,7 +84,7 @@ func (r *replica) releaseInstalledSnapshot() {
 func (g *Group) firstNeeded(replicas []raft.Server) uint64 {
 	own, _ := g.o.State.Applied()
 	now, transferred := time.Now(), g.chunks.pins.LastTransfer(g.o.Shard)
-	needed, slowest, behind := own, own, map[raft.ServerID]lag{}
+	needed, slowest, lagging := own, own, map[raft.ServerID]lag{}
 	for _, s := range replicas {
 		if s.ID == g.o.Self {
 			continue
@@ -100,13 +100,13 @@ func (g *Group) firstNeeded(replicas []raft.Server) uint64 {
 		if transferred.After(l.since) {
 			l.since = transferred
 		}
-		behind[s.ID], slowest = l, min(slowest, applied)
+		lagging[s.ID], slowest = l, min(slowest, applied)
 		// A witness has no snapshot to offer instead, so it never gives up (PROTOCOL 48).
 		if g.isWitness() || now.Sub(transferred) < transferGap || g.retains(l, now) {
 			needed = min(needed, applied)
 		}
 	}
-	g.lags = behind
+	g.lags = lagging
 	g.confirmed.Store(max(g.confirmed.Load(), slowest))
 	return needed
 }

@@ -42,12 +42,12 @@ func inGrowingGroup(t *testing.T, count, found int, f func(t *testing.T, net *si
 }
 
 // reconfigure calls f on the current leader until the change succeeds.
-func reconfigure(t *testing.T, all []*testReplica, what string, f func(g *Group) error) {
+func reconfigure(t *testing.T, all []*testReplica, help string, f func(g *Group) error) {
 	t.Helper()
-	wait(t, what, func() bool {
+	wait(t, help, func() bool {
 		err := f(leader(t, all).g)
 		if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknownOutcome) {
-			t.Fatalf("%s = %v, want nil, ErrNotLeader or ErrUnknownOutcome", what, err)
+			t.Fatalf("%s = %v, want nil, ErrNotLeader or ErrUnknownOutcome", help, err)
 		}
 		return err == nil
 	})
@@ -67,12 +67,12 @@ func addVoter(t *testing.T, all []*testReplica, b *testReplica) {
 }
 
 // removeReplica removes a replica. If it is the leader, it first transfers leadership to heir.
-func removeReplica(t *testing.T, all []*testReplica, b *testReplica, heir *testReplica) {
+func removeReplica(t *testing.T, all []*testReplica, b *testReplica, newLeader *testReplica) {
 	t.Helper()
 	ctx := context.Background()
 	reconfigure(t, all, "remove "+b.name, func(g *Group) error {
 		if g == b.g {
-			return fmt.Errorf("%w: handing over: %w", ErrNotLeader, g.Transfer(ctx, heir.o.Self))
+			return fmt.Errorf("%w: handing over: %w", ErrNotLeader, g.Transfer(ctx, newLeader.o.Self))
 		}
 		return g.RemoveServer(ctx, b.o.Self)
 	})
@@ -142,8 +142,8 @@ func TestLeaseFollowsTheConfiguration(t *testing.T) {
 	inGrowingGroup(t, 2, 1, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		start := time.Now()
 		leader(t, all)
-		if took := time.Since(start); took > 500*time.Millisecond {
-			t.Errorf("a single voter took %v to lead, want at most 500ms", took)
+		if elapsed := time.Since(start); elapsed > 500*time.Millisecond {
+			t.Errorf("a single voter took %v to lead, want at most 500ms", elapsed)
 		}
 		addVoter(t, all, all[1])
 		term := all[0].g.Status().Term
@@ -151,14 +151,14 @@ func TestLeaseFollowsTheConfiguration(t *testing.T) {
 		if now := all[0].g.Status(); now.Term != term || !now.Leads {
 			t.Errorf("term after adding a voter = %d, want %d with the same leader", now.Term, term)
 		}
-		net.Cut("n1", "n2")
+		net.Partition("n1", "n2")
 		time.Sleep(time.Second)
 		if _, ok := all[0].g.Term(); ok {
 			t.Error("Term() is valid without the second voter, want an expired lease")
 		}
 		net.Heal()
 		removeReplica(t, all, all[1], all[0])
-		net.Cut("n1", "n2")
+		net.Partition("n1", "n2")
 		time.Sleep(5 * time.Second)
 		if _, ok := all[0].g.Term(); !ok {
 			t.Error("Term() is invalid without the removed voter, want a valid lease")
@@ -175,8 +175,8 @@ func TestRemovedReplicaCausesNoElection(t *testing.T) {
 		first := leader(t, all)
 		i := slices.Index(all, first)
 		gone, other := all[(i+1)%3], all[(i+2)%3]
-		net.Cut(gone.name, first.name)
-		net.Cut(gone.name, other.name)
+		net.Partition(gone.name, first.name)
+		net.Partition(gone.name, other.name)
 		ctx := context.Background()
 		if err := first.g.RemoveServer(ctx, gone.o.Self); err != nil {
 			t.Fatal(err)
@@ -251,22 +251,22 @@ func TestInvalidAndRepeatedConfigurationChanges(t *testing.T) {
 		first := leader(t, all)
 		second := all[1-slices.Index(all, first)]
 		base := first.g.Status().Last
-		for what, err := range map[string]error{
+		for help, err := range map[string]error{
 			"a vote for a stranger":   first.g.AddVoter(ctx, "n3/i"),
 			"removal of the leader":   first.g.RemoveServer(ctx, first.o.Self),
 			"a transfer to who is no": first.g.Transfer(ctx, "n3/i"),
 		} {
 			if !errors.Is(err, ErrRefused) {
-				t.Errorf("%s: got %v, want ErrRefused", what, err)
+				t.Errorf("%s: got %v, want ErrRefused", help, err)
 			}
 		}
-		for what, err := range map[string]error{
+		for help, err := range map[string]error{
 			"add a voter again":     first.g.AddVoter(ctx, second.o.Self),
 			"add a voter as none":   first.g.AddNonvoter(ctx, second.o.Self),
 			"remove who is no part": first.g.RemoveServer(ctx, "n9/i"),
 		} {
 			if err != nil {
-				t.Errorf("%s: got %v, want nil", what, err)
+				t.Errorf("%s: got %v, want nil", help, err)
 			}
 		}
 		if now := first.g.Status().Last; now != base {
@@ -282,7 +282,7 @@ func TestInvalidAndRepeatedConfigurationChanges(t *testing.T) {
 			ended.Go(func() { errs[i] = first.g.AddNonvoter(ctx, id) })
 		}
 		ended.Wait()
-		if made := slices.Index(errs, nil); made < 0 || !(errs[1-made] == nil || errors.Is(errs[1-made], ErrNotLeader)) {
+		if succeeded := slices.Index(errs, nil); succeeded < 0 || !(errs[1-succeeded] == nil || errors.Is(errs[1-succeeded], ErrNotLeader)) {
 			t.Errorf("concurrent AddNonvoter() = %v, want one success, and nil or ErrNotLeader", errs)
 		}
 	})
@@ -338,7 +338,7 @@ func TestJoinedIsCalledBeforeFirstEntry(t *testing.T) {
 // A replica that died during a snapshot transfer gets the snapshot as soon as it returns, without Raft's
 // backoff of up to ten seconds.
 func TestReturningReplicaGetsSnapshotWithoutBackoff(t *testing.T) {
-	for away := 60 * time.Second; away < 70*time.Second; away += 2 * time.Second {
+	for downtime := 60 * time.Second; downtime < 70*time.Second; downtime += 2 * time.Second {
 		inGrowingGroup(t, 2, 1, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 			founder, joiner := all[0], all[1]
 			joiner.stopGroup()
@@ -373,15 +373,15 @@ func TestReturningReplicaGetsSnapshotWithoutBackoff(t *testing.T) {
 			reconfigure(t, all, "add", func(g *Group) error { return g.AddNonvoter(context.Background(), joiner.o.Self) })
 			time.Sleep(100 * time.Millisecond)
 			joiner.stopGroup()
-			time.Sleep(away)
+			time.Sleep(downtime)
 			fails.Store(false)
 			start := time.Now()
 			joiner.run()
 			wait(t, "the joiner has the state", func() bool { return joiner.has("19") })
-			if took := time.Since(start); took > 1500*time.Millisecond {
-				t.Errorf("after being down for %v, the snapshot took %v, want at most 1.5s", away, took)
+			if elapsed := time.Since(start); elapsed > 1500*time.Millisecond {
+				t.Errorf("after being down for %v, the snapshot took %v, want at most 1.5s", downtime, elapsed)
 			} else {
-				t.Logf("away for %v: the state came after %v", away, took)
+				t.Logf("away for %v: the state came after %v", downtime, elapsed)
 			}
 		})
 	}
@@ -395,12 +395,12 @@ func TestStaleVoterElectsNewlyAddedVoter(t *testing.T) {
 			inGrowingGroup(t, 4, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 				first, added := leader(t, all), all[3]
 				others := except(all[:3], first)
-				away, removed := others[0], others[1]
-				wait(t, "all have a log", func() bool { return away.g.Status().Last > 1 })
+				downtime, removed := others[0], others[1]
+				wait(t, "all have a log", func() bool { return downtime.g.Status().Last > 1 })
 				time.Sleep(time.Second) // otherwise the append stuck in the cut connection could add the new voter
-				away.unassigned.Store(!assigned)
-				for _, b := range except(all, away) {
-					net.Cut(away.name, b.name)
+				downtime.unassigned.Store(!assigned)
+				for _, b := range except(all, downtime) {
+					net.Partition(downtime.name, b.name)
 				}
 				addVoter(t, all, added)
 				removeReplica(t, all, removed, first)
@@ -411,10 +411,10 @@ func TestStaleVoterElectsNewlyAddedVoter(t *testing.T) {
 				removed.end()
 				net.Heal()
 				time.Sleep(30 * time.Second)
-				if _, leads := added.g.Term(); leads != assigned {
-					t.Fatalf("the new voter leads: got %t, want %t", leads, assigned)
+				if _, leading := added.g.Term(); leading != assigned {
+					t.Fatalf("the new voter leads: got %t, want %t", leading, assigned)
 				}
-				if assigned && !away.has("last") {
+				if assigned && !downtime.has("last") {
 					t.Error("the committed entry has not reached the voter that was down")
 				}
 			})

@@ -10,7 +10,7 @@
 // it:
 //
 //   - A failed leader is replaced without a random timeout (election.go, failover.go).
-//   - A leader whose disk stalls offers leadership to another replica (resign.go, succession.go).
+//   - A leader whose disk stalls offers leadership to another replica (stepdown.go, succession.go).
 //   - A replica that has lost the end of its log does not vote (open.go).
 //   - A replica that was rolled back or has diverged stops (guard.go, compare.go).
 //   - Installing a snapshot over a longer log reopens the replica (open.go).

@@ -18,11 +18,11 @@ import (
 // delivers anything (exclusive.go).
 
 const (
-	// silenceShare and probeShare are percentages of the heartbeat timeout. A leader is probed after it has
+	// silencePercent and probePercent are percentages of the heartbeat timeout. A leader is probed after it has
 	// been silent for the first, and has failed if it does not respond within the second. The probe tells a
 	// silent leader from a follower that was too busy to read.
-	silenceShare = 35
-	probeShare   = 30
+	silencePercent = 35
+	probePercent   = 30
 	// settleTime is how long a suspect's last appends may take to reach the log. Positions that are compared
 	// earlier could make two replicas campaign.
 	settleTime = 25 * time.Millisecond
@@ -54,7 +54,7 @@ func (r *replica) shareOfTimeout(percent time.Duration) time.Duration {
 // failed. It returns when ctx is done.
 func (r *replica) watchLeader(ctx context.Context) {
 	for {
-		limit := r.shareOfTimeout(silenceShare)
+		limit := r.shareOfTimeout(silencePercent)
 		wait := time.Until(r.raft.LastContact().Add(limit))
 		if wait <= 0 {
 			wait = limit / 4
@@ -84,20 +84,20 @@ func (r *replica) checkLeader(ctx context.Context, lost raft.ServerID) *suspicio
 	if _, s.leader = r.raft.LeaderWithID(); s.leader == "" || s.leader == r.g.o.Self {
 		return nil
 	}
-	silent := time.Since(s.contact) >= r.shareOfTimeout(silenceShare)
-	if !silent && lost != s.leader || !slices.Contains(r.voters(), r.g.o.Self) {
+	timedOut := time.Since(s.contact) >= r.shareOfTimeout(silencePercent)
+	if !timedOut && lost != s.leader || !slices.Contains(r.voters(), r.g.o.Self) {
 		return nil
 	}
-	within, cancel := context.WithTimeout(ctx, r.shareOfTimeout(probeShare))
+	probeCtx, cancel := context.WithTimeout(ctx, r.shareOfTimeout(probePercent))
 	defer cancel()
 	switch {
-	case silent:
-		var leads bool
-		response, err := r.probeLeader(within, s)
-		if s.responded = err == nil; s.responded && (json.Unmarshal(response, &leads) != nil || leads) {
+	case timedOut:
+		var leading bool
+		response, err := r.probeLeader(probeCtx, s)
+		if s.responded = err == nil; s.responded && (json.Unmarshal(response, &leading) != nil || leading) {
 			return nil
 		}
-	case r.refusesConnections(within, s.leader):
+	case r.refusesConnections(probeCtx, s.leader):
 		for time.Since(s.contact) < settleTime && pause(ctx, settleTime-time.Since(s.contact)) {
 			s.contact = r.raft.LastContact()
 		}
@@ -148,7 +148,7 @@ func (r *replica) replaceLeader(ctx context.Context, s *suspicion) {
 	voters := r.voters()
 	others := slices.DeleteFunc(slices.Clone(voters), func(id raft.ServerID) bool { return id == r.g.o.Self || id == s.leader })
 	for r.stillSuspects(s) {
-		agreeing := r.pollVoters(ctx, successionRequest(querySuspicion, s.term), others, r.shareOfTimeout(probeShare))
+		agreeing := r.pollVoters(ctx, successionRequest(querySuspicion, s.term), others, r.shareOfTimeout(probePercent))
 		own := r.asSuspecting(s.term)
 		best := !slices.ContainsFunc(agreeing, func(other successor) bool { return compareCandidates(other, own) < 0 })
 		if own.Able && best && len(agreeing) >= len(voters)/2 && r.raft.State() == raft.Follower {

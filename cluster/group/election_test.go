@@ -69,7 +69,7 @@ func TestFailedLeaderIsReplacedBeforeItsLeaseEnds(t *testing.T) {
 		{"paused", func(net *sim.Network, _ *testPeers, b *testReplica) { net.Pause(b.name) }, 750 * time.Millisecond},
 		{"partitioned", func(net *sim.Network, g *testPeers, b *testReplica) {
 			for _, other := range without(g.all, b) {
-				net.Cut(b.name, other.name)
+				net.Partition(b.name, other.name)
 			}
 		}, 750 * time.Millisecond},
 	} {
@@ -102,7 +102,7 @@ func TestWrongSuspicionLeavesOneExclusiveLeader(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		rest := without(all, first)
 		for _, b := range rest {
-			net.Cut(first.name, b.name)
+			net.Partition(first.name, b.name)
 		}
 		// Two leaders in a row take over, so the second has never been told about the lease.
 		for _, b := range rest[:2] {
@@ -168,7 +168,7 @@ func TestShortStallsCauseNoElection(t *testing.T) {
 				}
 			}
 			time.Sleep(time.Second)
-			net.Cut(first.name, without(all, first)[0].name)
+			net.Partition(first.name, without(all, first)[0].name)
 			time.Sleep(5 * time.Second)
 			net.Heal()
 			time.Sleep(5 * time.Second)

@@ -9,24 +9,24 @@ import (
 
 // forceSnapshotTransfer makes a follower miss entries that the leader then compacts. before is called while it
 // is partitioned.
-func forceSnapshotTransfer(t *testing.T, net *sim.Network, all []*testReplica, before func(follower *testReplica)) (lead, follower *testReplica) {
+func forceSnapshotTransfer(t *testing.T, net *sim.Network, all []*testReplica, before func(follower *testReplica)) (ldr, follower *testReplica) {
 	t.Helper()
-	lead = leader(t, all)
-	lead.load(0, 3)
-	follower = except(all, lead)[0]
+	ldr = leader(t, all)
+	ldr.load(0, 3)
+	follower = except(all, ldr)[0]
 	wait(t, "the follower has what the leader has", func() bool { return follower.loaded(2) })
 	for _, b := range except(all, follower) {
-		net.Cut(follower.name, b.name)
+		net.Partition(follower.name, b.name)
 	}
 	before(follower)
-	lead.load(3, 6)
-	r, err := lead.g.replica()
+	ldr.load(3, 6)
+	r, err := ldr.g.replica()
 	if err != nil {
 		t.Fatal(err)
 	}
 	r.snapshot()
 	net.Heal()
-	return lead, follower
+	return ldr, follower
 }
 
 // runWithShortLogs starts the replicas with no log retained before a snapshot.
@@ -58,7 +58,7 @@ func TestAnOldSnapshotDoesNotHideANewOne(t *testing.T) {
 			}
 		}
 		runWithShortLogs(t, all)
-		lead, follower := forceSnapshotTransfer(t, net, all, func(follower *testReplica) {
+		ldr, follower := forceSnapshotTransfer(t, net, all, func(follower *testReplica) {
 			r, err := follower.g.replica()
 			if err != nil {
 				t.Fatal(err)
@@ -73,7 +73,7 @@ func TestAnOldSnapshotDoesNotHideANewOne(t *testing.T) {
 		wait(t, "the follower has the leader's snapshot", func() bool { return follower.loaded(5) })
 		close(synced)
 		<-done
-		lead.load(6, 7)
+		ldr.load(6, 7)
 		wait(t, "the follower goes on", func() bool { return follower.loaded(6) })
 	})
 }
@@ -83,12 +83,12 @@ func TestAnOldSnapshotDoesNotHideANewOne(t *testing.T) {
 func TestASnapshotThatCannotBeOpenedIsRestoredLater(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		runWithShortLogs(t, all)
-		lead, follower := forceSnapshotTransfer(t, net, all, func(follower *testReplica) { follower.disk.unread.Store(1) })
+		ldr, follower := forceSnapshotTransfer(t, net, all, func(follower *testReplica) { follower.disk.unread.Store(1) })
 		wait(t, "the follower has the leader's snapshot", func() bool { return follower.loaded(5) })
 		if follower.disk.unread.Load() >= 0 {
 			t.Error("the injected open error was never triggered")
 		}
-		lead.load(6, 7)
+		ldr.load(6, 7)
 		wait(t, "the follower goes on", func() bool { return follower.loaded(6) })
 	})
 }

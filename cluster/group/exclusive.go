@@ -19,9 +19,9 @@ import (
 // safety argument.
 
 const (
-	// promiseShare is the percentage of its heartbeat timeout for which a follower assumes that an append
+	// promisePercent is the percentage of its heartbeat timeout for which a follower assumes that an append
 	// sustains a lease. The leader counts on less (transport.LeaseOf), which allows for clock drift.
-	promiseShare = 90
+	promisePercent = 90
 	// promisesPause separates two requests to a voter that has not reached the new term or did not respond.
 	promisesPause = 20 * time.Millisecond
 )
@@ -68,7 +68,7 @@ func (l *promiseLedger) remaining(now time.Time) map[raft.ServerID]time.Duration
 
 // recordPromise must be called before an append from the leader is acknowledged.
 func (r *replica) recordPromise(leader raft.ServerID) {
-	r.promises.extend(leader, time.Now().Add(r.shareOfTimeout(promiseShare)))
+	r.promises.extend(leader, time.Now().Add(r.shareOfTimeout(promisePercent)))
 }
 
 // Promises permanently ends this replica's own leases of terms before term, and reports the leases of others

@@ -128,12 +128,12 @@ func (r *replica) planCampaign(ctx context.Context, leader raft.ServerID) (o cam
 	last := time.Now().Add(own.Wait)
 	o = campaignPlan{at: last, best: true}
 	for id, other := range r.pollReplicas(ctx, leader, r.voters(), max(own.Wait, minPollTimeout)) {
-		ahead := cmp.Or(cmp.Compare(other.Term, own.Term), cmp.Compare(other.Index, own.Index),
+		comparison := cmp.Or(cmp.Compare(other.Term, own.Term), cmp.Compare(other.Index, own.Index),
 			int(boolToInt(own.Witness)-boolToInt(other.Witness)), cmp.Compare(r.g.o.Self, id))
-		o.best = o.best && ahead < 0
+		o.best = o.best && comparison < 0
 		o.agreeing = append(o.agreeing, id)
-		if other.ends.After(last) {
-			last = other.ends
+		if other.expires.After(last) {
+			last = other.expires
 		}
 	}
 	if o.best {
@@ -145,22 +145,22 @@ func (r *replica) planCampaign(ctx context.Context, leader raft.ServerID) (o cam
 // agreement is the standing of another replica that also finds the leader dead.
 type agreement struct {
 	Standing
-	ends time.Time // when its Wait expires
+	expires time.Time // when its Wait expires
 }
 
 // pollReplicas requests the standing of the other replicas, and returns those that find the leader dead within
 // the time limit.
-func (r *replica) pollReplicas(ctx context.Context, leader raft.ServerID, replicas []raft.ServerID, within time.Duration) map[raft.ServerID]agreement {
-	ctx, cancel := context.WithTimeout(ctx, within)
+func (r *replica) pollReplicas(ctx context.Context, leader raft.ServerID, replicas []raft.ServerID, timeout time.Duration) map[raft.ServerID]agreement {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var mu sync.Mutex
 	all := map[raft.ServerID]agreement{}
-	var asking sync.WaitGroup
+	var queries sync.WaitGroup
 	for _, id := range replicas {
 		if id == leader || id == r.g.o.Self {
 			continue
 		}
-		asking.Go(func() {
+		queries.Go(func() {
 			s, err := r.g.o.Peers.Standing(ctx, id, r.g.o.Shard, leader)
 			if err != nil || !s.Agrees {
 				return
@@ -170,7 +170,7 @@ func (r *replica) pollReplicas(ctx context.Context, leader raft.ServerID, replic
 			all[id] = agreement{s, time.Now().Add(s.Wait)}
 		})
 	}
-	asking.Wait()
+	queries.Wait()
 	return all
 }
 

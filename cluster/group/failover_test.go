@@ -20,7 +20,7 @@ type testPeers struct {
 	mu      sync.Mutex // guards the rest
 	dead    raft.ServerID
 	closing int // how many probes the dead replica's port still accepts
-	asked   int // calls of Standing
+	queried int // calls of Standing
 	waits   []time.Duration
 }
 
@@ -36,7 +36,7 @@ func (g *testPeers) Refused(_ context.Context, id raft.ServerID) bool {
 
 func (g *testPeers) Standing(ctx context.Context, id raft.ServerID, _ uint16, dead raft.ServerID) (Standing, error) {
 	g.mu.Lock()
-	g.asked++
+	g.queried++
 	if len(g.waits) > 0 {
 		wait := g.waits[0]
 		g.waits = g.waits[1:]
@@ -90,8 +90,8 @@ func TestFailoverIsFastWhilePortCloses(t *testing.T) {
 			start := time.Now()
 			rest := slices.DeleteFunc(slices.Clone(g.all), func(b *testReplica) bool { return b == first })
 			leader(t, rest)
-			if took := time.Since(start); took > 1200*time.Millisecond {
-				t.Errorf("with %d probes accepted, failover took %v, want at most 1.2s", closing, took)
+			if elapsed := time.Since(start); elapsed > 1200*time.Millisecond {
+				t.Errorf("with %d probes accepted, failover took %v, want at most 1.2s", closing, elapsed)
 			}
 		})
 	}
@@ -120,8 +120,8 @@ func TestFailoverWaitsForOtherPromises(t *testing.T) {
 		if !r.runFailover(context.Background(), first.o.Self) {
 			t.Fatal("runFailover() = false, want true")
 		}
-		if took := time.Since(start); took < more+headStart {
-			t.Errorf("the campaign started after %v, before the other replica's wait of %v had ended", took, more)
+		if elapsed := time.Since(start); elapsed < more+headStart {
+			t.Errorf("the campaign started after %v, before the other replica's wait of %v had ended", elapsed, more)
 		}
 		if len(g.waits) != 0 {
 			t.Errorf("unused responses = %v, want the other replica to be polled again", g.waits)

@@ -37,7 +37,7 @@ func (b *testReplica) loaded(i int) bool {
 // leader compacts its log meanwhile (PROTOCOL 5).
 func TestLargeStateIsFetched(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	for _, trouble := range []string{"none", "cut", "restart", "growth"} {
+	for _, failure := range []string{"none", "cut", "restart", "growth"} {
 		synctest.Test(t, func(t *testing.T) {
 			net, names := sim.NewNetwork(), []string{"n1", "n2"}
 			founder := newMember(t, net, "n1", names, names[:1], vfs.NewCrashableMem())
@@ -60,9 +60,9 @@ func TestLargeStateIsFetched(t *testing.T) {
 			reconfigure(t, all, "add", func(g *Group) error { return g.AddNonvoter(context.Background(), joiner.o.Self) })
 			time.Sleep(40 * time.Millisecond)
 			last := 99
-			switch trouble {
+			switch failure {
 			case "cut":
-				net.Cut("n1", "n2")
+				net.Partition("n1", "n2")
 				time.Sleep(10 * time.Second)
 				net.Heal()
 			case "restart":
@@ -78,15 +78,15 @@ func TestLargeStateIsFetched(t *testing.T) {
 			}
 			start := time.Now()
 			wait(t, "the joiner has the state", func() bool { return joiner.loaded(0) && joiner.loaded(last) })
-			took := time.Since(start)
-			if t.Logf("%s: it came after %v", trouble, took); took > 10*time.Second {
-				t.Errorf("%s: the snapshot took %v, want at most 10s", trouble, took)
+			elapsed := time.Since(start)
+			if t.Logf("%s: it came after %v", failure, elapsed); elapsed > 10*time.Second {
+				t.Errorf("%s: the snapshot took %v, want at most 10s", failure, elapsed)
 			}
 			if n := joiner.g.fetcher.Taken(); n != 1 {
-				t.Errorf("%s: Taken() = %d, want 1", trouble, n)
+				t.Errorf("%s: Taken() = %d, want 1", failure, n)
 			}
 			if names, err := joiner.fs.List("d/snapshots/1"); err != nil || len(names) != 1 {
-				t.Errorf("%s: snapshot files after the restore = %q, %v, want one", trouble, names, err)
+				t.Errorf("%s: snapshot files after the restore = %q, %v, want one", failure, names, err)
 			}
 			addVoter(t, all, joiner)
 			wait(t, "the two go on", func() bool { return leader(t, all).put("after") == nil })

@@ -64,7 +64,7 @@ type Options struct {
 	Joined func() error
 	// Disqualified is called when the replica has stopped because it has diverged (ErrDiverged) or was rolled
 	// back (store.ErrDamaged). It must durably record that the replica may not start again. It may be nil.
-	Disqualified func(why error)
+	Disqualified func(reason error)
 	// Assigned reports whether the cluster map assigns the shard to a node (PROTOCOL 56). Nil means to no
 	// node.
 	Assigned func(raft.ServerID) bool
@@ -224,7 +224,7 @@ func (g *Group) Run(ctx context.Context) {
 			g.waitForResume(ctx, again)
 			continue
 		}
-		g.o.Log.Warn("reopening the shard's replica", "shard", g.o.Shard, "reason", reopen.why)
+		g.o.Log.Warn("reopening the shard's replica", "shard", g.o.Shard, "reason", reopen.reason)
 		g.metrics.countReopen()
 		select {
 		case <-time.After(reopenPause):
@@ -234,10 +234,10 @@ func (g *Group) Run(ctx context.Context) {
 }
 
 // reopenError indicates that the replica must be closed and opened again.
-type reopenError struct{ why string }
+type reopenError struct{ reason string }
 
 // Error implements error.
-func (e *reopenError) Error() string { return e.why }
+func (e *reopenError) Error() string { return e.reason }
 
 // runReplica opens a replica, runs it and closes it. It returns nil if it stopped because ctx is done.
 func (g *Group) runReplica(ctx context.Context) error {
@@ -276,9 +276,9 @@ func (g *Group) replica() (*replica, error) {
 }
 
 // Reopen closes the replica and opens it again.
-func (g *Group) Reopen(why string) {
+func (g *Group) Reopen(reason string) {
 	if r, err := g.replica(); err == nil {
-		r.requestReopen(why)
+		r.requestReopen(reason)
 	}
 }
 
@@ -300,11 +300,11 @@ func (g *Group) Row(key []byte) []byte {
 
 // DiskAge returns how long the oldest pending write or apply has been waiting for the disk.
 func (g *Group) DiskAge() time.Duration {
-	fold := g.fsm.Age()
-	if fold > 0 && fold < stuckApplyAge { // on a busy machine it may only be waiting for CPU time
-		fold = min(fold, g.o.State.OldestRead())
+	applyAge := g.fsm.Age()
+	if applyAge > 0 && applyAge < stuckApplyAge { // on a busy machine it may only be waiting for CPU time
+		applyAge = min(applyAge, g.o.State.OldestRead())
 	}
-	return max(time.Duration(g.o.Entries.Oldest()), time.Duration(g.o.State.Oldest()), fold)
+	return max(time.Duration(g.o.Entries.Oldest()), time.Duration(g.o.State.Oldest()), applyAge)
 }
 
 // Owes reports whether entries that this replica appended as the leader are still unsynced. It may have lost

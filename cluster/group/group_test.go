@@ -229,11 +229,11 @@ func (b *testReplica) end() {
 	}
 }
 
-func wait(t *testing.T, what string, condition func() bool) {
+func wait(t *testing.T, help string, condition func() bool) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); !condition(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("timed out after a minute waiting for: %s", what)
+			t.Fatalf("timed out after a minute waiting for: %s", help)
 		}
 	}
 }
@@ -417,7 +417,7 @@ func TestFailedTransferEndsLeadership(t *testing.T) {
 		to := all[(slices.Index(all, from)+1)%3]
 		term, _ := from.g.Term()
 		time.Sleep(time.Second) // until the follower is known to be up to date
-		net.CutOneWay(to.name, from.name)
+		net.PartitionOneWay(to.name, from.name)
 		if err := from.g.Transfer(context.Background(), to.o.Self); err == nil {
 			if _, ok := from.g.Term(); ok {
 				t.Fatal("Transfer() succeeded, but Term() is still valid on the old leader")

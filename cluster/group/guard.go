@@ -132,33 +132,33 @@ func rolledBack(peer raft.ServerID, acknowledged, stored uint64) error {
 }
 
 // disqualify stops the replica. From now on it responds to no Raft request, even before it has closed.
-func (g *Group) disqualify(why error) {
-	if g.disqualified.CompareAndSwap(nil, &why) {
-		g.Stop(why)
+func (g *Group) disqualify(reason error) {
+	if g.disqualified.CompareAndSwap(nil, &reason) {
+		g.Stop(reason)
 	}
 }
 
 // disqualification returns the reason passed to disqualify, or nil.
 func (g *Group) disqualification() error {
-	if why := g.disqualified.Load(); why != nil {
-		return *why
+	if reason := g.disqualified.Load(); reason != nil {
+		return *reason
 	}
 	return nil
 }
 
 // reportDisqualified has the node record that the replica has diverged or was rolled back, and sets the
 // metrics. It ignores other reasons for stopping.
-func (g *Group) reportDisqualified(why error) {
+func (g *Group) reportDisqualified(reason error) {
 	switch {
-	case errors.Is(why, ErrDiverged):
+	case errors.Is(reason, ErrDiverged):
 		g.metrics.setDiverged(true)
-	case errors.Is(why, errRolledBack):
+	case errors.Is(reason, errRolledBack):
 		g.metrics.setRolledBack(true)
 		time.AfterFunc(rollbackAlertFor, func() { g.metrics.setRolledBack(false) })
 	default:
 		return
 	}
 	if g.o.Disqualified != nil {
-		g.o.Disqualified(why)
+		g.o.Disqualified(reason)
 	}
 }

@@ -151,7 +151,7 @@ func TestForkedReplicaStopsAndKeepsItsData(t *testing.T) {
 				late := all[2]
 				log, state := logOf(t, late), keys(late)
 				recorded := make(chan error, 1)
-				late.o.Disqualified = func(why error) { recorded <- why }
+				late.o.Disqualified = func(reason error) { recorded <- reason }
 				late.restart()
 				wait(t, "the third replica stops", func() bool { return late.g.Err() != nil })
 				if err := <-recorded; !errors.Is(err, ErrDiverged) || errors.Is(err, store.ErrDamaged) {

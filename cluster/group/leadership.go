@@ -49,7 +49,7 @@ func (r *replica) leadershipLoop(ctx context.Context) {
 				r.g.o.Log.Info("cannot become the active leader yet", "shard", r.g.o.Shard, "err", b.err)
 				reached = r.startBarrier(ctx)
 			}
-		case term := <-r.resigned:
+		case term := <-r.steppedDown:
 			// Raft may not notice until the disk recovers, and callers that depend on this node's leadership
 			// would wait just as long.
 			if r.activeTerm.Load() == term {

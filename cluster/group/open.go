@@ -46,7 +46,7 @@ const slowOpening = 10 * time.Second
 // logSlowOpening logs a warning unless done is called within slowOpening. Opening can be slow because Raft
 // first reads all entries after the last snapshot.
 func (g *Group) logSlowOpening() (done func()) {
-	began := time.Now()
+	start := time.Now()
 	label, _ := g.o.Snapshots.Label()
 	last, _ := g.o.Entries.Tail()
 	slow := time.AfterFunc(slowOpening, func() {
@@ -55,38 +55,38 @@ func (g *Group) logSlowOpening() (done func()) {
 	})
 	return func() {
 		if !slow.Stop() {
-			g.o.Log.Info("a replica has read its log", "shard", g.o.Shard, "took", time.Since(began).Round(time.Second).String())
+			g.o.Log.Info("a replica has read its log", "shard", g.o.Shard, "took", time.Since(start).Round(time.Second).String())
 		}
 	}
 }
 
 // prepare makes the log, snapshots and state consistent before Raft opens them, and fails if the replica has
 // lost data (PROTOCOL 2, 3, 6, 7). An empty replica is allowed only while the node is joining.
-func (g *Group) prepare() (blank bool, err error) {
+func (g *Group) prepare() (empty bool, err error) {
 	if err := g.restoreReceived(); err != nil {
 		return false, err
 	}
 	log, snaps := g.o.Entries, g.o.Snapshots
 	label, labelTerm := snaps.Label()
 	last, lastTerm := log.Tail()
-	blank = g.isBlank()
-	if blank && (g.o.Joining == nil || !g.o.Joining()) {
+	empty = g.isEmpty()
+	if empty && (g.o.Joining == nil || !g.o.Joining()) {
 		return false, fmt.Errorf("the replica has neither a log nor a snapshot: %w", errRejoin)
 	}
 	have := journal.Position{Term: lastTerm, Index: last}.Later(journal.Position{Term: labelTerm, Index: label})
-	if mark := journal.MarkOf(g.o.Mark); have.Compare(mark) < 0 {
+	if highWater := journal.MarkOf(g.o.Mark); have.Compare(highWater) < 0 {
 		return false, fmt.Errorf("the Raft log has lost entries: it ends at entry %d of term %d, although entry %d of term %d had been written to disk: %w",
-			have.Index, have.Term, mark.Index, mark.Term, errRejoin)
+			have.Index, have.Term, highWater.Index, highWater.Term, errRejoin)
 	}
 	// The state may be ahead of the log: a received snapshot can be newer than its metadata says.
 	if applied, _ := g.o.State.Applied(); applied < label {
 		return false, fmt.Errorf("the replica's data ends at log entry %d, but its snapshot was taken at entry %d: %w", applied, label, errRejoin)
 	}
-	return blank, g.dropDivergedLog(label, labelTerm)
+	return empty, g.dropDivergedLog(label, labelTerm)
 }
 
-// isBlank reports whether the replica has neither a log nor a snapshot.
-func (g *Group) isBlank() bool {
+// isEmpty reports whether the replica has neither a log nor a snapshot.
+func (g *Group) isEmpty() bool {
 	label, _ := g.o.Snapshots.Label()
 	last, _ := g.o.Entries.Tail()
 	return label == 0 && last == 0

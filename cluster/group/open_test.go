@@ -231,7 +231,7 @@ func TestCloseDrainsLeadershipNotifications(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.notify <- true // fill the channel
-		net.Cut("n1", "n2")
+		net.Partition("n1", "n2")
 		time.Sleep(5 * time.Second) // virtual time, until leadership is lost
 		closed := make(chan struct{})
 		go func() {

@@ -39,11 +39,11 @@ func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result
 	}
 	defer r.transfers.Proposed()
 	start := time.Now()
-	answer, err := r.propose(ctx, raft.Log{Data: data, Extensions: encodeSpan(ctx)}, release)
+	resp, err := r.propose(ctx, raft.Log{Data: data, Extensions: encodeSpan(ctx)}, release)
 	if err != nil {
 		return nil, err
 	}
-	done, ok := answer.(fold.Folded)
+	done, ok := resp.(fold.Folded)
 	if !ok {
 		return nil, fmt.Errorf("%w: this node's replica of the shard has stopped", ErrUnknownOutcome)
 	}
@@ -58,7 +58,7 @@ func (r *replica) isActiveLeader(term uint64) bool {
 
 // propose submits an entry to Raft and waits for the state machine's response. release, if not nil, is called
 // when Raft is done with the entry.
-func (r *replica) propose(ctx context.Context, entry raft.Log, release func()) (answer any, err error) {
+func (r *replica) propose(ctx context.Context, entry raft.Log, release func()) (resp any, err error) {
 	var future raft.ApplyFuture
 	_, err = r.awaitThen(ctx, release, func() raft.Future {
 		future = r.raft.ApplyLog(entry, enqueueTimeout)
@@ -110,33 +110,33 @@ func (r *replica) await(ctx context.Context, start func() raft.Future) (uint64, 
 	return r.awaitThen(ctx, nil, start)
 }
 
-// awaitThen is like await, but also calls then when the future completes, which can be long after ctx is done.
-func (r *replica) awaitThen(ctx context.Context, then func(), start func() raft.Future) (uint64, error) {
+// awaitThen is like await, but also calls after when the future completes, which can be long after ctx is done.
+func (r *replica) awaitThen(ctx context.Context, after func(), start func() raft.Future) (uint64, error) {
 	if !r.futures.Begin() {
-		if then != nil {
-			then()
+		if after != nil {
+			after()
 		}
 		return 0, errClosing
 	}
-	type answer struct {
+	type resp struct {
 		index uint64
 		err   error
 	}
-	answered := make(chan answer, 1)
+	done := make(chan resp, 1)
 	go func() {
 		defer r.futures.Done()
 		future := start()
-		a := answer{err: future.Error()}
+		a := resp{err: future.Error()}
 		if indexed, ok := future.(raft.IndexFuture); ok && a.err == nil {
 			a.index = indexed.Index()
 		}
-		if then != nil {
-			then()
+		if after != nil {
+			after()
 		}
-		answered <- a
+		done <- a
 	}()
 	select {
-	case a := <-answered:
+	case a := <-done:
 		return a.index, a.err
 	case <-ctx.Done():
 		return 0, ctx.Err()

@@ -65,8 +65,8 @@ func isRoutineError(msg string, args []any) bool {
 	}
 	for _, a := range args {
 		err, ok := a.(error)
-		var trouble net.Error
-		if ok && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) || errors.As(err, &trouble)) {
+		var netErr net.Error
+		if ok && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) || errors.As(err, &netErr)) {
 			return true
 		}
 	}

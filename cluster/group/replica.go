@@ -32,8 +32,8 @@ type replica struct {
 	raft  *raft.Raft
 	trans *transport.Transport
 	agent *fetch.Agent // transfers snapshots
-	tenure
-	following
+	leaderState
+	followerState
 
 	notify     chan bool     // from Raft: leadership won or lost
 	reopen     chan string   // reasons to reopen the replica
@@ -49,17 +49,17 @@ type replica struct {
 	helpers sync.WaitGroup // this replica's goroutines
 }
 
-// tenure holds the leader's lease and the timeout requests on which its length depends.
-type tenure struct {
+// leaderState holds the leader's lease and the timeout requests on which its length depends.
+type leaderState struct {
 	lease           *transport.Lease
 	timeoutRequests *patience.Leader
-	// resigned receives the term in which leadership was offered to another replica because of a stalled disk.
-	resigned    chan uint64
+	// steppedDown receives the term in which leadership was offered to another replica because of a stalled disk.
+	steppedDown chan uint64
 	exclusivity atomic.Pointer[exclusivity] // nil unless this replica is the leader
 }
 
-// following holds what a replica owes its leaders, and what it knows about their failure.
-type following struct {
+// followerState holds what a replica owes its leaders, and what it knows about their failure.
+type followerState struct {
 	grace     time.Time // no vote is granted before this time
 	promises  promiseLedger
 	lost      chan raft.ServerID        // peers whose connection broke
@@ -87,9 +87,9 @@ func raftConfig(o Options) *raft.Config {
 
 // open checks the stores and starts a Raft instance on them.
 func (g *Group) open() (*replica, error) {
-	blank, err := g.prepare()
+	empty, err := g.prepare()
 	if err == nil {
-		err = g.loadCatchingUp(blank)
+		err = g.loadCatchingUp(empty)
 	}
 	if err != nil {
 		return nil, err
@@ -98,18 +98,18 @@ func (g *Group) open() (*replica, error) {
 	config.HeartbeatTimeout = g.promise.Kept()
 	config.ElectionTimeout = config.HeartbeatTimeout
 	r := &replica{
-		g:         g,
-		opened:    make(chan struct{}),
-		reopen:    make(chan string, 1),
-		notify:    make(chan bool, 1),
-		following: following{lost: make(chan raft.ServerID, 1), grace: time.Now().Add(config.HeartbeatTimeout)},
-		tenure:    tenure{lease: transport.NewLease(config.LeaderLeaseTimeout, g.o.Self), resigned: make(chan uint64, 1)},
+		g:             g,
+		opened:        make(chan struct{}),
+		reopen:        make(chan string, 1),
+		notify:        make(chan bool, 1),
+		followerState: followerState{lost: make(chan raft.ServerID, 1), grace: time.Now().Add(config.HeartbeatTimeout)},
+		leaderState:   leaderState{lease: transport.NewLease(config.LeaderLeaseTimeout, g.o.Self), steppedDown: make(chan uint64, 1)},
 	}
 	r.closing, r.cancel = context.WithCancel(context.Background())
 	r.promises.extend("", r.grace)
 	config.NotifyCh = r.notify
 	begin := func() error { return nil }
-	if blank && g.o.Joined != nil {
+	if empty && g.o.Joined != nil {
 		begin = onceSuccessful(g.o.Joined)
 	}
 	stream := g.o.Connect(r.connectionLost)
@@ -153,7 +153,7 @@ func (r *replica) newTransport(stream *wire.Layer, started *atomic.Pointer[raft.
 		Patience:  r.heartbeatTimeout,
 		Grace:     r.grace,
 		Promising: r.recordPromise,
-		Blank:     g.isBlank,
+		Blank:     g.isEmpty,
 		Member:    r.isMember,
 		Holds:     g.hasEntry,
 		Snapshot:  func() uint64 { index, _ := g.o.Snapshots.Label(); return index },
@@ -225,9 +225,9 @@ func (r *replica) connectionLost(peer string) {
 }
 
 // requestReopen signals the main loop to close the replica and open it again.
-func (r *replica) requestReopen(why string) {
+func (r *replica) requestReopen(reason string) {
 	select {
-	case r.reopen <- why:
+	case r.reopen <- reason:
 	default:
 	}
 }
@@ -250,8 +250,8 @@ func (r *replica) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case why := <-r.reopen:
-			return &reopenError{why}
+		case reason := <-r.reopen:
+			return &reopenError{reason}
 		case err := <-r.g.fsm.Broken():
 			return err
 		case <-r.g.halted:

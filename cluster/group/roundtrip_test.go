@@ -30,20 +30,20 @@ func TestEntriesArePipelinedOverSlowLinks(t *testing.T) {
 		wait(t, "the way is known", func() bool { return l.g.RoundTrip() >= 2*oneWay && l.put("first") == nil })
 		time.Sleep(time.Second)
 		var proposing sync.WaitGroup
-		took := make([]time.Duration, 50)
-		for i := range took {
+		elapsed := make([]time.Duration, 50)
+		for i := range elapsed {
 			proposing.Go(func() {
-				began := time.Now()
+				start := time.Now()
 				if err := l.put(fmt.Sprint(i)); err != nil {
 					t.Error(err)
 				}
-				took[i] = time.Since(began)
+				elapsed[i] = time.Since(start)
 			})
 			time.Sleep(7 * time.Millisecond)
 		}
 		proposing.Wait()
-		slices.Sort(took)
-		if longest := took[len(took)-1]; longest > 2*oneWay+10*time.Millisecond {
+		slices.Sort(elapsed)
+		if longest := elapsed[len(elapsed)-1]; longest > 2*oneWay+10*time.Millisecond {
 			t.Errorf("the slowest commit took %v, want about one round trip of %v", longest, 2*oneWay)
 		}
 	})

@@ -33,7 +33,7 @@ func TestEntriesAreReplacedWhenThereIsRoom(t *testing.T) {
 		wait(t, "the shard works", func() bool { return old.put("before") == nil })
 		others := slices.DeleteFunc(slices.Clone(all), func(b *testReplica) bool { return b == old })
 		for _, o := range others {
-			net.Cut(old.name, o.name)
+			net.Partition(old.name, o.name)
 		}
 		var alone sync.WaitGroup
 		for i := range 5 {

@@ -73,14 +73,14 @@ func (g *Group) Status() Status {
 // appliedIndex returns the last index whose effects are in the state. It consults both Raft, which counts an
 // entry as applied once it is handed over, and the state, which does not count entries without effects.
 func (r *replica) appliedIndex() uint64 {
-	handed := r.raft.AppliedIndex()
-	if folded, _ := r.g.o.State.Applied(); folded >= handed {
-		return handed // avoids Stats, which formats about twenty values
+	dispatched := r.raft.AppliedIndex()
+	if applied, _ := r.g.o.State.Applied(); applied >= dispatched {
+		return dispatched // avoids Stats, which formats about twenty values
 	}
 	pending, _ := strconv.Atoi(r.raft.Stats()["fsm_pending"])
 	if pending == 0 && r.g.fsm.Age() == 0 {
-		return handed
+		return dispatched
 	}
-	folded, _ := r.g.o.State.Applied()
-	return min(folded, handed)
+	applied, _ := r.g.o.State.Applied()
+	return min(applied, dispatched)
 }

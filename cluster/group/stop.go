@@ -20,10 +20,10 @@ func KeepPoison(fs vfs.FS, dir string) func(shard uint16, index uint64, data []b
 }
 
 // waitForResume marks the replica as stopped, and blocks until Resume or Stop is called or ctx is done.
-func (g *Group) waitForResume(ctx context.Context, why error) {
-	g.o.Log.Error("the shard's replica has stopped", "shard", g.o.Shard, "err", why)
+func (g *Group) waitForResume(ctx context.Context, reason error) {
+	g.o.Log.Error("the shard's replica has stopped", "shard", g.o.Shard, "err", reason)
 	g.mu.Lock()
-	g.stopped = why
+	g.stopped = reason
 	g.mu.Unlock()
 	halted := g.halted
 	if g.isHalted() {

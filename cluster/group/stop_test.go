@@ -54,8 +54,8 @@ func TestPoisonIsSkipped(t *testing.T) {
 		}
 		wait(t, "the leader stops", func() bool { return first.g.Status().Poison != 0 })
 		index := first.g.Status().Poison
-		if why := first.g.Status().Stopped; !strings.Contains(why, "d/poison/1-") {
-			t.Errorf("Stopped = %s, want it to name the saved entry", why)
+		if reason := first.g.Status().Stopped; !strings.Contains(reason, "d/poison/1-") {
+			t.Errorf("Stopped = %s, want it to name the saved entry", reason)
 		}
 		for _, b := range all { // a replica that has not learned of the commit keeps running
 			if s := b.g.Status(); s.Poison != 0 && s.Poison != index {

@@ -31,7 +31,7 @@ import (
 //	'S'  does the replica suspect the term's leader? The response is a successor in JSON (election.go)
 const (
 	querySuccessor   = 'H'
-	offerLead        = 'O'
+	offerLeadership  = 'O'
 	queryLeader      = 'L'
 	querySuspicion   = 'S'
 	successionLength = 9
@@ -56,7 +56,7 @@ type successor struct {
 
 // isSuccession reports whether request is a succession request.
 func isSuccession(request []byte) bool {
-	return len(request) == successionLength && slices.Contains([]byte{querySuccessor, offerLead, queryLeader, querySuspicion}, request[0])
+	return len(request) == successionLength && slices.Contains([]byte{querySuccessor, offerLeadership, queryLeader, querySuspicion}, request[0])
 }
 
 // successionRequest encodes a succession request.
@@ -95,11 +95,11 @@ func (r *replica) asSuccessor(leader raft.ServerID, term uint64) successor {
 // pollSuccessors queries the voters, which must not include this node, and returns those that could succeed
 // it. They are sorted by longest log first, with draining voters last.
 func (r *replica) pollSuccessors(ctx context.Context, term uint64, voters []raft.ServerID) []successor {
-	able := r.pollVoters(ctx, successionRequest(querySuccessor, term), voters, successionTimeout)
-	slices.SortFunc(able, func(a, b successor) int {
+	candidates := r.pollVoters(ctx, successionRequest(querySuccessor, term), voters, successionTimeout)
+	slices.SortFunc(candidates, func(a, b successor) int {
 		return cmp.Or(cmp.Compare(boolToInt(a.Draining), boolToInt(b.Draining)), compareCandidates(a, b))
 	})
-	return able
+	return candidates
 }
 
 // compareCandidates orders replicas by their claim to win an election: the longest log first, and among equal
@@ -110,29 +110,29 @@ func compareCandidates(a, b successor) int {
 }
 
 // pollVoters sends a request to the voters, and returns the responses that arrive in time and have Able set.
-func (r *replica) pollVoters(ctx context.Context, request []byte, voters []raft.ServerID, within time.Duration) []successor {
-	ctx, cancel := context.WithTimeout(ctx, within)
+func (r *replica) pollVoters(ctx context.Context, request []byte, voters []raft.ServerID, timeout time.Duration) []successor {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var mu sync.Mutex
-	var able []successor
-	var asking sync.WaitGroup
+	var candidates []successor
+	var queries sync.WaitGroup
 	for _, id := range voters {
-		asking.Go(func() {
+		queries.Go(func() {
 			s := successor{id: id}
-			answer, err := r.agent.Call(ctx, string(id), request)
+			resp, err := r.agent.Call(ctx, string(id), request)
 			if err == nil {
-				err = json.Unmarshal(answer, &s)
+				err = json.Unmarshal(resp, &s)
 			}
 			if err != nil || !s.Able {
 				return
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			able = append(able, s)
+			candidates = append(candidates, s)
 		})
 	}
-	asking.Wait()
-	return able
+	queries.Wait()
+	return candidates
 }
 
 // offerLeadership offers leadership to each successor in turn until one starts an election, and returns that
@@ -140,8 +140,8 @@ func (r *replica) pollVoters(ctx context.Context, request []byte, voters []raft.
 func (r *replica) offerLeadership(ctx context.Context, term uint64, to []successor) (raft.ServerID, error) {
 	errs := []error{errors.New("no replica on another node accepted leadership of the shard")}
 	for _, s := range to {
-		within, cancel := context.WithTimeout(ctx, successionTimeout)
-		_, err := r.agent.Call(within, string(s.id), successionRequest(offerLead, term))
+		timeout, cancel := context.WithTimeout(ctx, successionTimeout)
+		_, err := r.agent.Call(timeout, string(s.id), successionRequest(offerLeadership, term))
 		cancel()
 		if err == nil {
 			return s.id, nil

@@ -20,7 +20,7 @@ func unscaled(d time.Duration) time.Duration { return d }
 // setTimeouts sets Raft's election and heartbeat timeouts to this replica's promised timeout, transformed by
 // of. Raft checks its timers immediately when they become shorter. A leader sends heartbeats often enough for
 // a follower with the minimum timeout.
-func (r *replica) setTimeouts(of func(patience time.Duration) time.Duration) {
+func (r *replica) setTimeouts(of func(timeout time.Duration) time.Duration) {
 	r.reloadConfig(func(c *raft.ReloadableConfig) {
 		c.ElectionTimeout = of(r.g.promise.Kept())
 		c.HeartbeatTimeout = c.ElectionTimeout
@@ -45,7 +45,7 @@ func (r *replica) heartbeatTimeout() time.Duration {
 // the leader (PROTOCOL 50).
 func (r *replica) negotiateTimeoutLoop(ctx context.Context) {
 	pace := patience.Pace{Least: r.g.o.Heartbeat, Most: max(r.g.o.Heartbeat, r.g.o.MostHeartbeat)}
-	var led uint64
+	var ledTerm uint64
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
 	for {
@@ -59,14 +59,14 @@ func (r *replica) negotiateTimeoutLoop(ctx context.Context) {
 		if term == 0 || !r.isRaftLeader(term) || !r.isExclusive(term) || !r.g.o.Patient() {
 			continue
 		}
-		if term != led {
-			led = term
+		if term != ledTerm {
+			ledTerm = term
 			pace.Begin(time.Now(), r.g.promise.Kept())
 		}
 		before := pace.Now()
-		distance, known := r.quorumLatency()
-		if known && pace.Next(time.Now(), distance) != before {
-			r.g.o.Log.Info("adjusted the heartbeat timeout to the round-trip time", "shard", r.g.o.Shard, "round_trip", distance, "from", before, "to", pace.Now())
+		latency, known := r.quorumLatency()
+		if known && pace.Next(time.Now(), latency) != before {
+			r.g.o.Log.Info("adjusted the heartbeat timeout to the round-trip time", "shard", r.g.o.Shard, "round_trip", latency, "from", before, "to", pace.Now())
 		}
 		r.timeoutRequests.Want(term, pace.Now())
 		for _, id := range r.voters() {

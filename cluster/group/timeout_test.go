@@ -12,10 +12,10 @@ import (
 )
 
 // setLatencyWithJitter delays all traffic by way, plus a random amount up to jitter.
-func setLatencyWithJitter(net *sim.Network, all []*testReplica, way, jitter time.Duration) {
+func setLatencyWithJitter(net *sim.Network, all []*testReplica, delay, jitter time.Duration) {
 	for _, b := range all {
-		random := rand.New(rand.NewPCG(1, uint64(way)))
-		net.Delay(b.name, func(sim.Sent) time.Duration { return way + time.Duration(random.Int64N(int64(jitter)+1)) })
+		random := rand.New(rand.NewPCG(1, uint64(delay)))
+		net.Delay(b.name, func(sim.Sent) time.Duration { return delay + time.Duration(random.Int64N(int64(jitter)+1)) })
 	}
 }
 
@@ -105,20 +105,20 @@ func checkLeasesDoNotOverlap(t *testing.T, older bool) {
 			}
 		})
 		random := rand.New(rand.NewPCG(7, 7))
-		most := time.Duration(0)
+		longest := time.Duration(0)
 		for round := range 60 {
 			setLatencyWithJitter(net, all, time.Duration(random.IntN(250))*time.Millisecond, 20*time.Millisecond)
 			time.Sleep(time.Duration(2000+random.IntN(6000)) * time.Millisecond)
 			at := leader(t, all)
-			most = max(most, at.g.Status().Heartbeat)
+			longest = max(longest, at.g.Status().Heartbeat)
 			if round%4 == 3 {
 				continue // no partition in this round
 			}
 			for _, b := range all {
 				if b != at && round%4 != 0 {
-					net.Cut(at.name, b.name)
+					net.Partition(at.name, b.name)
 				} else if b != at { // drop only the traffic from the leader
-					net.CutOneWay(at.name, b.name)
+					net.PartitionOneWay(at.name, b.name)
 				}
 			}
 			// The others have low latency, and would elect a new leader at once.
@@ -133,8 +133,8 @@ func checkLeasesDoNotOverlap(t *testing.T, older bool) {
 		}
 		done.Store(true)
 		looking.Wait()
-		if most < 3*time.Second {
-			t.Errorf("the longest timeout was %s, want at least 3s for a meaningful test", most)
+		if longest < 3*time.Second {
+			t.Errorf("the longest timeout was %s, want at least 3s for a meaningful test", longest)
 		}
 	})
 }
@@ -157,7 +157,7 @@ func TestLeaderToleratesSilenceUpToAgreedTimeout(t *testing.T) {
 		for range 5 {
 			for _, b := range all {
 				if b != at {
-					net.Cut(at.name, b.name)
+					net.Partition(at.name, b.name)
 				}
 			}
 			time.Sleep(2500 * time.Millisecond)

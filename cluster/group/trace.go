@@ -49,7 +49,7 @@ func decodeSpan(l *raft.Log) (trace.SpanContext, bool) {
 // startAppendSpans starts a span for each traced entry that a follower has received. The returned function,
 // which is nil if there are no spans, ends them when the follower responds, after storing and syncing the
 // entries.
-func (g *Group) startAppendSpans(entries []*raft.Log) (answered func(raft.RPCResponse)) {
+func (g *Group) startAppendSpans(entries []*raft.Log) (onResponse func(raft.RPCResponse)) {
 	if g.o.Tracer == nil {
 		return nil
 	}
@@ -67,15 +67,15 @@ func (g *Group) startAppendSpans(entries []*raft.Log) (answered func(raft.RPCRes
 		return nil
 	}
 	return func(a raft.RPCResponse) {
-		why := ""
+		reason := ""
 		if r, ok := a.Response.(*raft.AppendEntriesResponse); a.Error != nil {
-			why = a.Error.Error()
+			reason = a.Error.Error()
 		} else if ok && !r.Success {
-			why = "refused"
+			reason = "refused"
 		}
 		for _, span := range spans {
-			if why != "" {
-				span.SetStatus(codes.Error, why)
+			if reason != "" {
+				span.SetStatus(codes.Error, reason)
 			}
 			span.End()
 		}

@@ -29,18 +29,18 @@ func TestOnlyRecentSampledAppendsAreTraced(t *testing.T) {
 		t.Error("startAppendSpans() started spans for untraced or old entries")
 	}
 	for _, c := range []struct {
-		answer raft.RPCResponse
-		want   codes.Code
+		resp raft.RPCResponse
+		want codes.Code
 	}{
 		{raft.RPCResponse{Response: &raft.AppendEntriesResponse{Success: true}}, codes.Unset},
 		{raft.RPCResponse{Response: &raft.AppendEntriesResponse{}}, codes.Error},
 		{raft.RPCResponse{Error: errors.New("no disk")}, codes.Error},
 	} {
-		g.startAppendSpans([]*raft.Log{{AppendedAt: now}, {AppendedAt: now, Extensions: named}})(c.answer)
+		g.startAppendSpans([]*raft.Log{{AppendedAt: now}, {AppendedAt: now, Extensions: named}})(c.resp)
 		all := spans.Ended()
 		last := all[len(all)-1]
 		if last.Parent().SpanID() != above.SpanID() || last.Parent().TraceID() != above.TraceID() || last.Status().Code != c.want {
-			t.Errorf("response %+v: span has parent %v and status %v, want the proposer's span and %v", c.answer, last.Parent(), last.Status(), c.want)
+			t.Errorf("response %+v: span has parent %v and status %v, want the proposer's span and %v", c.resp, last.Parent(), last.Status(), c.want)
 		}
 	}
 	if n := len(spans.Ended()); n != 3 {

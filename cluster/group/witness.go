@@ -51,15 +51,15 @@ func (g *Group) witnessIsAhead(term, index uint64) bool {
 // the witness is no longer the leader in term. It does not wait for a commit, because the rest of a quorum may
 // need a snapshot, which only the next leader can send.
 func (r *replica) transferFromWitness(ctx context.Context, term uint64) {
-	jammed := transferWatchdog{time.Now()}
-	for turn := 0; r.isRaftLeader(term) && ctx.Err() == nil; turn++ {
-		if heirs := r.upToDateVoters(term); len(heirs) > 0 {
-			to := heirs[turn%len(heirs)]
+	watchdog := transferWatchdog{time.Now()}
+	for round := 0; r.isRaftLeader(term) && ctx.Err() == nil; round++ {
+		if successors := r.upToDateVoters(term); len(successors) > 0 {
+			to := successors[round%len(successors)]
 			r.transfers.Begin(0) // a witness proposes nothing
 			_, err := r.await(ctx, func() raft.Future { return r.raft.LeadershipTransferToServer(to, raft.ServerAddress(to)) })
 			r.transfers.End()
 			r.g.o.Log.Info("the witness is transferring leadership", "shard", r.g.o.Shard, "term", term, "to", to, "err", err)
-			if jammed.isStuck(err, r.heartbeatTimeout()+2*transport.Timeout) {
+			if watchdog.isStuck(err, r.heartbeatTimeout()+2*transport.Timeout) {
 				r.requestReopen("a leadership transfer is stuck in Raft")
 			}
 		}
@@ -77,23 +77,23 @@ type transferWatchdog struct {
 }
 
 // isStuck records the result of a transfer attempt, and reports whether Raft has returned only
-// ErrLeadershipTransferInProgress for longer than patience.
-func (j *transferWatchdog) isStuck(err error, patience time.Duration) bool {
+// ErrLeadershipTransferInProgress for longer than timeout.
+func (w *transferWatchdog) isStuck(err error, timeout time.Duration) bool {
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-		j.lastUnblocked = time.Now()
+		w.lastUnblocked = time.Now()
 	}
-	return time.Since(j.lastUnblocked) > patience
+	return time.Since(w.lastUnblocked) > timeout
 }
 
 // upToDateVoters returns the other voters that have this leader's whole log and have responded within the
 // heartbeat timeout, most recent first.
 func (r *replica) upToDateVoters(term uint64) []raft.ServerID {
 	last, _ := r.g.o.Entries.Tail()
-	heard := r.lease.Contacts(term)
+	contacts := r.lease.Contacts(term)
 	ids := slices.DeleteFunc(r.voters(), func(id raft.ServerID) bool {
-		return id == r.g.o.Self || time.Since(heard[id]) > r.heartbeatTimeout() || !r.lease.Progress.Have(term, last, []raft.ServerID{id})
+		return id == r.g.o.Self || time.Since(contacts[id]) > r.heartbeatTimeout() || !r.lease.Progress.Have(term, last, []raft.ServerID{id})
 	})
-	slices.SortFunc(ids, func(a, b raft.ServerID) int { return heard[b].Compare(heard[a]) })
+	slices.SortFunc(ids, func(a, b raft.ServerID) int { return contacts[b].Compare(contacts[a]) })
 	return ids
 }
 
@@ -197,9 +197,9 @@ func (r *replica) strandedVoters() (ids []raft.ServerID) {
 
 // witnessWarnings records which warnings a witness has logged, so that they are not repeated.
 type witnessWarnings struct {
-	lacking []raft.ServerID
-	since   time.Time // when the witness became the leader; zero while it is not
-	stuck   bool
+	stranded []raft.ServerID
+	since    time.Time // when the witness became the leader; zero while it is not
+	stuck    bool
 }
 
 // watchWitness warns when a witness has discarded entries that a replica needs, or cannot hand over
@@ -209,12 +209,12 @@ func (r *replica) watchWitness() {
 		return
 	}
 	t, log := &r.g.warnings, r.g.o.Log.With("shard", r.g.o.Shard)
-	lacking := r.strandedVoters()
-	r.g.metrics.lacking.Record(context.Background(), int64(len(lacking)), r.g.metrics.shard)
-	if len(lacking) > 0 && !slices.Equal(lacking, t.lacking) {
-		log.Warn("this witness lacks entries that some replicas are missing, because they exceed cluster.log_keep or because it never received them; restart the nodes of those replicas while an up-to-date replica is running", "lacking", lacking)
+	stranded := r.strandedVoters()
+	r.g.metrics.stranded.Record(context.Background(), int64(len(stranded)), r.g.metrics.shard)
+	if len(stranded) > 0 && !slices.Equal(stranded, t.stranded) {
+		log.Warn("this witness lacks entries that some replicas are missing, because they exceed cluster.log_keep or because it never received them; restart the nodes of those replicas while an up-to-date replica is running", "lacking", stranded)
 	}
-	t.lacking = lacking
+	t.stranded = stranded
 	r.g.metrics.witnessLeading.Record(context.Background(), boolToInt(r.raft.State() == raft.Leader), r.g.metrics.shard)
 	switch {
 	case r.raft.State() != raft.Leader:
@@ -223,7 +223,7 @@ func (r *replica) watchWitness() {
 		t.since = time.Now()
 	case !t.stuck && time.Since(t.since) > witnessLeadWarnAfter:
 		t.stuck = true
-		log.Warn("this witness has the newest log, and no replica can take over as leader; bring back an up-to-date replica", "lacking", lacking)
+		log.Warn("this witness has the newest log, and no replica can take over as leader; bring back an up-to-date replica", "lacking", stranded)
 	}
 }
 

@@ -58,8 +58,8 @@ func TestAWitnessKeepsWhatTheDeadLeaderAcknowledged(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(3 * time.Second)
-			net.Cut(other.name, first.name)
-			net.Cut(other.name, w.name)
+			net.Partition(other.name, first.name)
+			net.Partition(other.name, w.name)
 			for i := range 20 {
 				if err := first.put(fmt.Sprint("k", i)); err != nil {
 					t.Fatal(err)
@@ -70,16 +70,16 @@ func TestAWitnessKeepsWhatTheDeadLeaderAcknowledged(t *testing.T) {
 			}
 			net.Heal()
 			if !killed {
-				net.Cut(first.name, other.name)
-				net.Cut(first.name, w.name)
+				net.Partition(first.name, other.name)
+				net.Partition(first.name, w.name)
 			}
 			start := time.Now()
 			if now := leader(t, []*testReplica{other, w}); now != other {
 				t.Fatal("the witness became the active leader")
 			}
-			took := time.Since(start)
-			if t.Logf("killed: %v: after %v", killed, took); took > 5*time.Second {
-				t.Errorf("failover took %v, want at most 5s", took)
+			elapsed := time.Since(start)
+			if t.Logf("killed: %v: after %v", killed, elapsed); elapsed > 5*time.Second {
+				t.Errorf("failover took %v, want at most 5s", elapsed)
 			}
 			for i := range 20 {
 				if !other.has(fmt.Sprint("k", i)) {
@@ -152,8 +152,8 @@ func TestWitnessLetsUpToDateReplicaLead(t *testing.T) {
 		g.kill(net, first, 0)
 		start := time.Now()
 		leader(t, except(full, first))
-		if took := time.Since(start); took > 1200*time.Millisecond {
-			t.Errorf("failover took %v, want at most 1.2s", took)
+		if elapsed := time.Since(start); elapsed > 1200*time.Millisecond {
+			t.Errorf("failover took %v, want at most 1.2s", elapsed)
 		}
 		close(done)
 		<-ended
@@ -168,7 +168,7 @@ func TestAWitnessKeepsTheEndOfTheLog(t *testing.T) {
 	withWitness(t, func(t *testing.T, net *sim.Network, g *testPeers, full []*testReplica, w *testReplica) {
 		first := leader(t, full)
 		other := except(full, first)[0]
-		cut := func(b *testReplica) uint64 {
+		compact := func(b *testReplica) uint64 {
 			r, err := b.g.replica()
 			if err != nil {
 				t.Fatal(err)
@@ -179,23 +179,23 @@ func TestAWitnessKeepsTheEndOfTheLog(t *testing.T) {
 			return begin
 		}
 		first.load(0, 120) // 6 MB
-		begin := cut(w)
+		begin := compact(w)
 		if begin < 10 {
 			t.Errorf("the witness's log starts at %d although all replicas are up to date, want at least 10", begin)
 		}
-		net.Cut(other.name, first.name)
-		net.Cut(other.name, w.name)
+		net.Partition(other.name, first.name)
+		net.Partition(other.name, w.name)
 		has, _ := other.o.State.Applied()
 		first.load(120, 160)
-		if begin := cut(w); begin > has {
+		if begin := compact(w); begin > has {
 			t.Errorf("the witness's log starts at %d, after the lagging replica's applied index %d", begin, has)
 		}
-		if lacking := w.g.Status().Lacking; len(lacking) > 0 {
-			t.Errorf("Lacking = %v, want none", lacking)
+		if stranded := w.g.Status().Lacking; len(stranded) > 0 {
+			t.Errorf("Lacking = %v, want none", stranded)
 		}
 		first.load(160, 360) // exceed the witness's limit
-		if begin, lacking := cut(w), w.g.Status().Lacking; begin <= has || !slices.Equal(lacking, []raft.ServerID{other.o.Self}) {
-			t.Errorf("the witness's log starts at %d, the other replica applied %d and Lacking = %v, want a gap that is reported", begin, has, lacking)
+		if begin, stranded := compact(w), w.g.Status().Lacking; begin <= has || !slices.Equal(stranded, []raft.ServerID{other.o.Self}) {
+			t.Errorf("the witness's log starts at %d, the other replica applied %d and Lacking = %v, want a gap that is reported", begin, has, stranded)
 		}
 	})
 }
@@ -203,7 +203,7 @@ func TestAWitnessKeepsTheEndOfTheLog(t *testing.T) {
 // isolate cuts a replica off from all others.
 func isolate(net *sim.Network, all []*testReplica, b *testReplica) {
 	for _, other := range except(all, b) {
-		net.Cut(b.name, other.name)
+		net.Partition(b.name, other.name)
 	}
 }
 
@@ -248,8 +248,8 @@ func TestWitnessHandsOverTheLogAfterItsSnapshot(t *testing.T) {
 				if begin, _ := w.o.Entries.FirstIndex(); begin != end+1 {
 					t.Fatalf("the witness's log starts at %d, want %d", begin, end+1)
 				}
-				if lacking := w.g.Status().Lacking; len(lacking) > 0 {
-					t.Errorf("Lacking = %v, want none", lacking)
+				if stranded := w.g.Status().Lacking; len(stranded) > 0 {
+					t.Errorf("Lacking = %v, want none", stranded)
 				}
 				g.kill(net, first, 0)
 				w.stopGroup()

@@ -34,8 +34,8 @@ func (g *Group) Afar(ctx context.Context, term uint64, counts func(raft.ServerID
 		return false, fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
 	// Raft completes a proposal once the state has it, and may advance its applied index only afterward.
-	folded, _ := g.o.State.Applied()
-	index, followers := max(r.raft.AppliedIndex(), folded), r.otherVoters(counts)
+	applied, _ := g.o.State.Applied()
+	index, followers := max(r.raft.AppliedIndex(), applied), r.otherVoters(counts)
 	progress := &r.lease.Progress
 	if progress.Have(term, index, followers) {
 		return true, nil

@@ -189,9 +189,9 @@ func (i *Identity) Admitted() bool {
 // Admit durably records that the node has seen itself on a cluster map.
 func (i *Identity) Admit() error {
 	return i.update(func(id *record) bool {
-		news := !id.Admitted
+		firstAdmission := !id.Admitted
 		id.Admitted = true
-		return news
+		return firstAdmission
 	})
 }
 

@@ -131,8 +131,8 @@ func TestOpenRejectsAnotherOwnersDirectory(t *testing.T) {
 	files := vfs.NewMem()
 	mustOpen(t, owner(files))
 	for _, c := range []struct {
-		change func(*Owner)
-		says   string
+		change   func(*Owner)
+		wantText string
 	}{
 		{func(o *Owner) { o.Name = "n2" }, "belongs to node n1"},
 		{func(o *Owner) { o.Cluster = "c2" }, "belongs to cluster c1"},
@@ -141,8 +141,8 @@ func TestOpenRejectsAnotherOwnersDirectory(t *testing.T) {
 	} {
 		o := owner(files)
 		c.change(&o)
-		if _, err := Open(o); err == nil || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("Open() = %v, want an error containing %q", err, c.says)
+		if _, err := Open(o); err == nil || !strings.Contains(err.Error(), c.wantText) {
+			t.Errorf("Open() = %v, want an error containing %q", err, c.wantText)
 		}
 	}
 	bare := vfs.NewMem()

@@ -47,10 +47,10 @@ func (i *Identity) Replicas() []uint16 {
 // Set durably records the stage of the given shards.
 func (i *Identity) Set(stage Stage, shards ...uint16) error {
 	return i.update(func(id *record) bool {
-		was := maps.Clone(id.Replicas)
+		old := maps.Clone(id.Replicas)
 		for _, shard := range shards {
 			id.Replicas[shard] = stage
 		}
-		return !maps.Equal(was, id.Replicas)
+		return !maps.Equal(old, id.Replicas)
 	})
 }

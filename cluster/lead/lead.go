@@ -63,7 +63,7 @@ type Options struct {
 	// Unfit reports whether this node's disk is too full, or too slow, for it to lead.
 	Unfit func() bool
 	// Ask calls an RPC method on another node.
-	Ask func(ctx context.Context, node, method string, request, answer any) error
+	Ask func(ctx context.Context, node, method string, request, resp any) error
 	Log *slog.Logger
 }
 
@@ -84,13 +84,13 @@ type Request struct {
 
 // Mover transfers shard leadership. It is safe for concurrent use.
 type Mover struct {
-	o        Options
-	moves    *moves
-	draining atomic.Bool
+	o         Options
+	transfers *transfers
+	draining  atomic.Bool
 }
 
 // New returns a Mover.
-func New(o Options) *Mover { return &Mover{o: o, moves: newMoves()} }
+func New(o Options) *Mover { return &Mover{o: o, transfers: newMoves()} }
 
 // Run rebalances the leadership of the shards that this node leads, until ctx is done.
 func (m *Mover) Run(ctx context.Context) {
@@ -98,7 +98,7 @@ func (m *Mover) Run(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		for _, g := range m.o.Groups.All() {
-			if g.Leads && (m.mustEvacuate() || !m.moves.movedWithin(g.Shard, cooldown)) {
+			if g.Leads && (m.mustEvacuate() || !m.transfers.transferredWithin(g.Shard, cooldown)) {
 				m.rebalance(ctx, g)
 			}
 		}
@@ -167,15 +167,15 @@ func (m *Mover) evacuationTarget(g Group) string {
 			continue
 		}
 		o, _ := m.o.Peers.Get(name)
-		leads := m.moves.countLeaderships(name, o.Report.Leads())
+		leaderships := m.transfers.countLeaderships(name, o.Report.Leads())
 		switch {
 		case m.o.Leaving(name):
-			leads += leavingPenalty
+			leaderships += leavingPenalty
 		case name == m.o.Preferred(g.Shard):
-			leads = -1
+			leaderships = -1
 		}
-		if best == "" || leads < fewest {
-			best, fewest = name, leads
+		if best == "" || leaderships < fewest {
+			best, fewest = name, leaderships
 		}
 	}
 	return best
@@ -184,7 +184,7 @@ func (m *Mover) evacuationTarget(g Group) string {
 // Move transfers the leadership of a shard that this node leads, and starts the cooldown on both nodes.
 func (m *Mover) Move(ctx context.Context, shard uint16, to string) error {
 	return m.transfer(ctx, shard, to, func(ctx context.Context) {
-		m.moves.startCooldown(shard)
+		m.transfers.startCooldown(shard)
 		m.notifyTarget(ctx, shard, to)
 	})
 }
@@ -205,17 +205,17 @@ func (m *Mover) transfer(ctx context.Context, shard uint16, to string, first fun
 	if id == "" {
 		return fmt.Errorf("%s cannot become the leader because it is not a voting replica of shard %d", to, shard)
 	}
-	if !m.moves.begin(shard) {
+	if !m.transfers.begin(shard) {
 		return fmt.Errorf("a leadership transfer for shard %d is already in progress", shard)
 	}
-	defer m.moves.end(shard)
+	defer m.transfers.end(shard)
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	first(ctx)
 	if err := m.o.Groups.Transfer(ctx, shard, id); err != nil {
 		return err
 	}
-	m.moves.recordHandover(shard, to)
+	m.transfers.recordHandover(shard, to)
 	m.o.Log.Info("the lead was moved", "shard", shard, "to", to)
 	return nil
 }
@@ -232,7 +232,7 @@ func (m *Mover) notifyTarget(ctx context.Context, shard uint16, to string) {
 
 // Notice serves MethodNotice. It starts the cooldown for a shard that is being transferred to this node.
 func (m *Mover) Notice(_ context.Context, shard uint16) (struct{}, error) {
-	m.moves.startCooldown(shard)
+	m.transfers.startCooldown(shard)
 	return struct{}{}, nil
 }
 

@@ -27,24 +27,24 @@ func samples() map[string][]byte {
 func TestMailShrinks(t *testing.T) {
 	p := New()
 	all := samples()
-	for what, most := range map[string]float64{"text": 0.5, "base64": 0.8} {
-		b := all[what]
+	for desc, maxRatio := range map[string]float64{"text": 0.5, "base64": 0.8} {
+		b := all[desc]
 		packed, ok := p.Pack([]byte("before"), b)
-		if !ok || !bytes.HasPrefix(packed, []byte("before")) || float64(len(packed)) > most*float64(len(b)) {
-			t.Errorf("%s: Pack() returned %d bytes for %d, ok %v, want a smaller result after the prefix", what, len(packed), len(b), ok)
+		if !ok || !bytes.HasPrefix(packed, []byte("before")) || float64(len(packed)) > maxRatio*float64(len(b)) {
+			t.Errorf("%s: Pack() returned %d bytes for %d, ok %v, want a smaller result after the prefix", desc, len(packed), len(b), ok)
 			continue
 		}
 		if back, err := p.Unpack(packed[len("before"):], len(b)); err != nil || !bytes.Equal(back, b) {
-			t.Errorf("%s: Unpack() returned %d bytes, %v, want the original", what, len(back), err)
+			t.Errorf("%s: Unpack() returned %d bytes, %v, want the original", desc, len(back), err)
 		}
 	}
 }
 
 func TestIncompressibleDataIsNotPacked(t *testing.T) {
 	p := New()
-	for what, b := range map[string][]byte{"noise": samples()["noise"], "little": bytes.Repeat([]byte("x"), minSize-1), "nothing": nil} {
+	for desc, b := range map[string][]byte{"noise": samples()["noise"], "little": bytes.Repeat([]byte("x"), minSize-1), "nothing": nil} {
 		if packed, ok := p.Pack([]byte("before"), b); ok || string(packed) != "before" {
-			t.Errorf("%s: Pack() returned %d bytes, want only the prefix and false", what, len(packed))
+			t.Errorf("%s: Pack() returned %d bytes, want only the prefix and false", desc, len(packed))
 		}
 	}
 }
@@ -82,14 +82,14 @@ func FuzzUnpack(f *testing.F) {
 
 func BenchmarkPack(b *testing.B) {
 	p := New()
-	for what, all := range samples() {
-		b.Run(what, func(b *testing.B) {
-			var room []byte
+	for desc, all := range samples() {
+		b.Run(desc, func(b *testing.B) {
+			var buf []byte
 			b.SetBytes(10_000)
 			for b.Loop() {
-				room, _ = p.Pack(room[:0], all[:10_000])
+				buf, _ = p.Pack(buf[:0], all[:10_000])
 			}
-			b.ReportMetric(float64(len(room))/10_000, "ratio")
+			b.ReportMetric(float64(len(buf))/10_000, "ratio")
 		})
 	}
 }

@@ -43,10 +43,10 @@ type state struct {
 	polling bool
 }
 
-// New returns an empty Peers. ask fetches a member's report. heard is called with each report, concurrently
+// New returns an empty Peers. fetchReport fetches a member's report. onReport is called with each report, concurrently
 // for different members.
-func New(ask func(ctx context.Context, name string) (Report, error), heard func(ctx context.Context, name string, r Report)) *Peers {
-	return &Peers{fetchReport: ask, onReport: heard, others: map[string]*state{}}
+func New(fetchReport func(ctx context.Context, name string) (Report, error), onReport func(ctx context.Context, name string, r Report)) *Peers {
+	return &Peers{fetchReport: fetchReport, onReport: onReport, others: map[string]*state{}}
 }
 
 // Set replaces the set of monitored members.
@@ -70,14 +70,14 @@ func (p *Peers) Names() []string {
 
 // Run polls the members until ctx is done.
 func (p *Peers) Run(ctx context.Context) {
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	var queries sync.WaitGroup
+	defer queries.Wait()
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		for _, name := range p.Names() {
 			if o := p.beginPoll(name); o != nil {
-				asking.Go(func() { p.poll(ctx, name, o) })
+				queries.Go(func() { p.poll(ctx, name, o) })
 			}
 		}
 		select {
@@ -103,8 +103,8 @@ func (p *Peers) beginPoll(name string) *state {
 
 // poll fetches and records one report from a member.
 func (p *Peers) poll(ctx context.Context, name string, o *state) {
-	within, cancel := context.WithTimeout(ctx, timeout)
-	r, err := p.fetchReport(within, name)
+	pollCtx, cancel := context.WithTimeout(ctx, timeout)
+	r, err := p.fetchReport(pollCtx, name)
 	cancel()
 	p.recordResult(o, r, err)
 	if err == nil {
@@ -143,7 +143,7 @@ func (p *Peers) Get(name string) (o Peer, alive bool) {
 }
 
 // alive reports whether the member has responded recently.
-func (o *Peer) alive() bool { return !o.Answered.IsZero() && time.Since(o.Answered) < aliveFor }
+func (p *Peer) alive() bool { return !p.Answered.IsZero() && time.Since(p.Answered) < aliveFor }
 
 // Overdue reports whether a member has not responded for two poll intervals.
 func (p *Peers) Overdue(name string) bool {

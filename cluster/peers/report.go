@@ -76,12 +76,12 @@ type Office struct {
 // Leads returns the shards of which the node is the active leader, in ascending order and without the control
 // group.
 func (r Report) Leads() []uint16 {
-	var leads []uint16
+	var leaderships []uint16
 	for shard, at := range r.Shards {
 		if at.Leads && shard != 0 {
-			leads = append(leads, shard)
+			leaderships = append(leaderships, shard)
 		}
 	}
-	slices.Sort(leads)
-	return leads
+	slices.Sort(leaderships)
+	return leaderships
 }

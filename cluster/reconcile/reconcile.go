@@ -56,9 +56,9 @@ func Next(servers []Server, wanted []string, f Facts) Step {
 
 // group is the input to Next.
 type group struct {
-	servers []Server
-	wanted  []string
-	f       Facts
+	servers  []Server
+	wanted   []string
+	observed Facts
 }
 
 // voters returns the Raft IDs of the current voters.
@@ -75,7 +75,7 @@ func (g group) voters() (ids []string) {
 func (g group) hasLiveMajority(voters []string) bool {
 	live := 0
 	for _, id := range voters {
-		if id == g.f.Self || g.f.Live(id) {
+		if id == g.observed.Self || g.observed.Live(id) {
 			live++
 		}
 	}
@@ -96,7 +96,7 @@ func (g group) removeUnwantedNonvoter() Step {
 func (g group) removeLost() Step {
 	for _, s := range g.servers {
 		rest := slices.DeleteFunc(g.voters(), func(v string) bool { return v == s.ID })
-		if g.f.Lost(s.ID) && (!s.Voter || g.hasLiveMajority(rest)) {
+		if g.observed.Lost(s.ID) && (!s.Voter || g.hasLiveMajority(rest)) {
 			return Step{Remove, s.ID}
 		}
 	}
@@ -106,7 +106,7 @@ func (g group) removeLost() Step {
 // promoteCaughtUp returns a step that promotes a non-voter that has caught up, if that is safe.
 func (g group) promoteCaughtUp() Step {
 	for _, s := range g.servers {
-		if !s.Voter && g.f.CaughtUp(s.ID) && g.hasLiveMajority(append(g.voters(), s.ID)) {
+		if !s.Voter && g.observed.CaughtUp(s.ID) && g.hasLiveMajority(append(g.voters(), s.ID)) {
 			return Step{AddVoter, s.ID}
 		}
 	}
@@ -116,7 +116,7 @@ func (g group) promoteCaughtUp() Step {
 // addMissing returns a step that adds a live, wanted replica as a non-voter, if one is missing.
 func (g group) addMissing() Step {
 	for _, id := range g.wanted {
-		if !slices.ContainsFunc(g.servers, func(s Server) bool { return s.ID == id }) && g.f.Live(id) {
+		if !slices.ContainsFunc(g.servers, func(s Server) bool { return s.ID == id }) && g.observed.Live(id) {
 			return Step{AddNonvoter, id}
 		}
 	}
@@ -130,18 +130,18 @@ func (g group) removeUnwantedVoter() Step {
 	missing := slices.ContainsFunc(g.wanted, func(id string) bool { return !slices.Contains(voters, id) })
 	surplus := len(voters) > len(g.wanted)
 	for _, id := range voters {
-		if slices.Contains(g.wanted, id) || id == g.f.Self || (missing && !surplus && g.f.Live(id)) {
+		if slices.Contains(g.wanted, id) || id == g.observed.Self || (missing && !surplus && g.observed.Live(id)) {
 			continue
 		}
 		if g.hasLiveMajority(slices.DeleteFunc(slices.Clone(voters), func(v string) bool { return v == id })) {
 			return Step{Remove, id}
 		}
 	}
-	if slices.Contains(g.wanted, g.f.Self) || (missing && !surplus) {
+	if slices.Contains(g.wanted, g.observed.Self) || (missing && !surplus) {
 		return Step{}
 	}
 	for _, id := range g.wanted {
-		if slices.Contains(voters, id) && g.f.CaughtUp(id) && (g.f.Witness == nil || !g.f.Witness(id)) {
+		if slices.Contains(voters, id) && g.observed.CaughtUp(id) && (g.observed.Witness == nil || !g.observed.Witness(id)) {
 			return Step{Transfer, id}
 		}
 	}

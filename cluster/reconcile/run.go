@@ -49,9 +49,9 @@ func Run(ctx context.Context, o Options) {
 			busy[group] = true
 			mu.Unlock()
 			changing.Go(func() {
-				within, cancel := context.WithTimeout(ctx, changeTimeout)
+				changeCtx, cancel := context.WithTimeout(ctx, changeTimeout)
 				defer cancel()
-				if err := o.Change(within, group, step); err != nil && ctx.Err() == nil {
+				if err := o.Change(changeCtx, group, step); err != nil && ctx.Err() == nil {
 					o.Log.Info("failed to change the shard's Raft configuration", "shard", group, "err", err)
 				}
 				mu.Lock()

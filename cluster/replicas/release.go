@@ -36,12 +36,12 @@ func (k *Keeper) deleteReleased(ctx context.Context, m control.Map) {
 		s, exists := m.Shard(id)
 		stage := k.o.Identity.Stage(id)
 		lost := stage == identity.Damaged
-		ask := Request{id, k.o.Self, m.Version, lost}
+		req := Request{id, k.o.Self, m.Version, lost}
 		switch {
 		case stage == identity.Dropping: // an earlier deletion was interrupted
 		case slices.Contains(s.Replicas, k.o.Self) && !lost:
 			continue
-		case exists && !k.closeIfReleased(ctx, s, ask):
+		case exists && !k.closeIfReleased(ctx, s, req):
 			continue
 		case !exists && id >= m.Next:
 			continue
@@ -58,11 +58,11 @@ func (k *Keeper) deleteReleased(ctx context.Context, m control.Map) {
 // The leader is queried again after closing. The map may have reassigned the shard meanwhile, and an open
 // replica could have become a voter and acknowledged entries that no other replica has. A closed replica can
 // do neither, so the second response stays valid whatever the leader does next.
-func (k *Keeper) closeIfReleased(ctx context.Context, s control.Shard, ask Request) bool {
-	if !k.o.Released(ctx, ask) {
+func (k *Keeper) closeIfReleased(ctx context.Context, s control.Shard, req Request) bool {
+	if !k.o.Released(ctx, req) {
 		return false
 	}
-	if !k.o.Node.Close(s.ID) || k.o.Released(ctx, ask) {
+	if !k.o.Node.Close(s.ID) || k.o.Released(ctx, req) {
 		return true
 	}
 	k.o.Log.Info("a replica that was due for deletion is needed again", "shard", s.ID)

@@ -52,7 +52,7 @@ func (s *Store) linkFiles(dir string, shard uint16) error {
 	if err := s.o.FS.RemoveAll(dir); err != nil {
 		return err
 	}
-	if err := s.large.Files.Seal(); err != nil { // a recycled file would be overwritten
+	if err := s.rows.Files.Seal(); err != nil { // a recycled file would be overwritten
 		return err
 	}
 	if err := s.linkImmutable(s.path("bulk"), to("bulk")); err != nil {
@@ -150,5 +150,5 @@ func (s *Store) protectSetAside() error {
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(names) == 0 {
 		return nil
 	}
-	return s.large.Files.Seal()
+	return s.rows.Files.Seal()
 }

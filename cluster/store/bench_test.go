@@ -13,7 +13,7 @@ func BenchmarkStoreLogs(b *testing.B) {
 			o := options(b, vfs.Default)
 			o.Dir, o.MemoryBytes = b.TempDir(), 256<<20
 			s := openWith(b, o)
-			defer shut(b, s)
+			defer mustClose(b, s)
 			l := logOf(b, s)
 			logs := entries(1, batch, 1, 10<<10)
 			b.SetBytes(int64(batch) * 10 << 10)
@@ -32,7 +32,7 @@ func BenchmarkUpdate(b *testing.B) {
 	o := options(b, vfs.Default)
 	o.Dir, o.MemoryBytes = b.TempDir(), 256<<20
 	s := openWith(b, o)
-	defer shut(b, s)
+	defer mustClose(b, s)
 	st := stateOf(b, s)
 	value := make([]byte, 300)
 	b.ReportAllocs()
@@ -52,7 +52,7 @@ func BenchmarkUpdate(b *testing.B) {
 
 func BenchmarkView(b *testing.B) {
 	s := open(b, vfs.NewMem())
-	defer shut(b, s)
+	defer mustClose(b, s)
 	st := stateOf(b, s)
 	put(st, 1, "a", "1")
 	b.ReportAllocs()

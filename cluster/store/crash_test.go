@@ -28,7 +28,7 @@ func TestCrashLosesNothingSynced(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
-	defer func() { shut(t, s) }()
+	defer func() { mustClose(t, s) }()
 	l, st, m := logOf(t, s), stateOf(t, s), markOf(t, s)
 	rng := rand.New(rand.NewPCG(1, 1))
 	first, last, applied, flushed := uint64(1), uint64(0), uint64(0), uint64(0)
@@ -69,7 +69,7 @@ func TestCrashLosesNothingSynced(t *testing.T) {
 func checkCrashed(t *testing.T, fs vfs.FS, first, last, flushed uint64) {
 	t.Helper()
 	s := open(t, fs)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	l := logOf(t, s)
 	gotFirst, _ := l.FirstIndex()
 	gotLast, _ := l.LastIndex()
@@ -167,7 +167,7 @@ func TestCrashWhileInstalling(t *testing.T) {
 		t.Fatal(err)
 	}
 	clones := power.during(t, func() error { return install(s, b) })
-	shut(t, s)
+	mustClose(t, s)
 	var olds, again, news int
 	for i, clone := range clones {
 		s := open(t, clone)
@@ -192,7 +192,7 @@ func TestCrashWhileInstalling(t *testing.T) {
 		default:
 			t.Fatalf("crash %d: applied %d, received %v, files %q, want the old or the new state", i, index, received, files(t, s))
 		}
-		shut(t, s)
+		mustClose(t, s)
 	}
 	t.Logf("%d left the old state, %d restored again, %d had the new one", olds, again, news)
 	if olds == 0 || again == 0 || news == 0 {
@@ -232,7 +232,7 @@ func failWhileAppending(t *testing.T, when errorfs.Predicate) {
 	s, fault, fatal := broken(t, mem, when)
 	var acked [5]atomic.Uint64
 	var group sync.WaitGroup
-	begun := make(chan struct{}, 100)
+	started := make(chan struct{}, 100)
 	for shard := uint16(1); shard <= 4; shard++ {
 		l, err := s.Log(shard)
 		if err != nil {
@@ -246,14 +246,14 @@ func failWhileAppending(t *testing.T, when errorfs.Predicate) {
 				}
 				acked[shard].Store(i)
 				select {
-				case begun <- struct{}{}:
+				case started <- struct{}{}:
 				default:
 				}
 			}
 		})
 	}
-	for range cap(begun) {
-		<-begun
+	for range cap(started) {
+		<-started
 	}
 	fault.On()
 	group.Wait()
@@ -264,7 +264,7 @@ func failWhileAppending(t *testing.T, when errorfs.Predicate) {
 	}
 	l := logOf(t, s)
 	put(stateOf(t, s), 1, "a", "1")
-	for what, err := range map[string]error{
+	for op, err := range map[string]error{
 		"append": l.StoreLog(newEntry(acked[1].Load()+1, 1, 1)),
 		"set":    l.Set([]byte("k"), nil),
 		"drop":   l.Drop(),
@@ -272,7 +272,7 @@ func failWhileAppending(t *testing.T, when errorfs.Predicate) {
 		"raise":  stateOf(t, s).RaiseApplied(9, 9),
 	} {
 		if !errors.Is(err, ErrDead) {
-			t.Errorf("%s on a dead store = %v, want ErrDead", what, err)
+			t.Errorf("%s on a dead store = %v, want ErrDead", op, err)
 		}
 	}
 	if i, _ := stateOf(t, s).Applied(); i != 0 {
@@ -280,7 +280,7 @@ func failWhileAppending(t *testing.T, when errorfs.Predicate) {
 	}
 	_ = s.Close() // must return
 	s = open(t, crashed)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	for shard := uint16(1); shard <= 4; shard++ {
 		l, err := s.Log(shard)
 		if err != nil {
@@ -311,7 +311,7 @@ func TestOpenNamesTheDamagedFile(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs)
 	put(stateOf(t, s), 1, "a", "1")
-	shut(t, s)
+	mustClose(t, s)
 	names, err := fs.List("data/state")
 	if err != nil {
 		t.Fatal(err)
@@ -356,7 +356,7 @@ func TestStoreRunsInVirtualTime(t *testing.T) {
 		if _, b := readAll(t, n, k.ID()); len(b) == 0 {
 			t.Error("the snapshot stream is empty")
 		}
-		shut(t, s)
+		mustClose(t, s)
 	})
 }
 
@@ -395,7 +395,7 @@ func TestOldestReportsHungWrite(t *testing.T) {
 		if l.Oldest() != 0 {
 			t.Error("Oldest() is not 0 after the write has finished")
 		}
-		shut(t, s)
+		mustClose(t, s)
 	})
 }
 
@@ -412,7 +412,7 @@ func TestMarkDetectsLostTail(t *testing.T) {
 		t.Fatal(err)
 	}
 	damaged := fs.CrashClone(vfs.CrashCloneCfg{})
-	shut(t, s)
+	mustClose(t, s)
 	names, err := damaged.List("data/log")
 	if err != nil {
 		t.Fatal(err)
@@ -425,7 +425,7 @@ func TestMarkDetectsLostTail(t *testing.T) {
 	}
 	cut(t, damaged, wal)
 	s = open(t, damaged)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	last, _ := logOf(t, s).LastIndex()
 	if _, marked := markOf(t, s).Value(); last >= 100 || marked != 100 {
 		t.Errorf("the log ends at %d and the mark is %d, want a log below the mark of 100", last, marked)
@@ -468,9 +468,9 @@ func TestStoreOnRealFileSystem(t *testing.T) {
 	if err := errors.Join(install(s, b), l.DeleteRange(1, 200)); err != nil {
 		t.Fatal(err)
 	}
-	shut(t, s)
+	mustClose(t, s)
 	s = openWith(t, o)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	if first, _ := logOf(t, s).FirstIndex(); first != 201 {
 		t.Errorf("FirstIndex() = %d, want 201", first)
 	}
@@ -539,7 +539,7 @@ func TestStoreSoonIsReadableBeforeSync(t *testing.T) {
 			t.Errorf("after the sync: Synced() = %d with %d done calls, want MaxUint64, 2 and no write in progress", l.Synced(), done.Load())
 		}
 		lastAfterCrash(t, mem, 5)
-		shut(t, s)
+		mustClose(t, s)
 	})
 }
 
@@ -547,7 +547,7 @@ func TestStoreSoonIsReadableBeforeSync(t *testing.T) {
 func lastAfterCrash(t *testing.T, fs *vfs.MemFS, want uint64) {
 	t.Helper()
 	s := open(t, fs.CrashClone(vfs.CrashCloneCfg{}))
-	defer shut(t, s)
+	defer mustClose(t, s)
 	if last, _ := logOf(t, s).LastIndex(); last != want {
 		t.Errorf("after a crash the log ends at %d, want %d", last, want)
 	}

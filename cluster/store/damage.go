@@ -47,8 +47,8 @@ func (s *Store) recordDamage(shard uint16, found error) error {
 
 // failRead fails the store after a read error in a shard. Unlike an I/O error, corruption would stop the node
 // again after a restart, so it is also recorded, and the next start refuses only that shard.
-func (s *Store) failRead(what string, shard uint16, err error) error {
-	err = s.withDamagedPath(what, err)
+func (s *Store) failRead(op string, shard uint16, err error) error {
+	err = s.withDamagedPath(op, err)
 	if isCorruption(err) {
 		if e := s.recordDamage(shard, err); e != nil {
 			s.o.Log.Warn("failed to record the damage for the next start", "shard", shard, "err", e)
@@ -60,8 +60,8 @@ func (s *Store) failRead(what string, shard uint16, err error) error {
 // failBackground fails the store after an error in a flush or compaction. Corruption is only logged if damage
 // has already been recorded, because a refused shard's files remain until it is dropped. If the damaged table
 // spans several shards, the next start determines which one is affected.
-func (s *Store) failBackground(what string, err error) {
-	err = s.withDamagedPath(what, fmt.Errorf("a background flush or compaction of the %s database failed: %w", what, err))
+func (s *Store) failBackground(op string, err error) {
+	err = s.withDamagedPath(op, fmt.Errorf("a background flush or compaction of the %s database failed: %w", op, err))
 	if !isCorruption(err) {
 		_ = s.fail(err)
 		return
@@ -76,7 +76,7 @@ func (s *Store) failBackground(what string, err error) {
 				s.o.Log.Info("a damaged file was removed together with its shard", "shard", shard, "err", err)
 				return
 			}
-			_ = s.failRead(what, shard, err)
+			_ = s.failRead(op, shard, err)
 			return
 		}
 	}
@@ -118,15 +118,15 @@ func isCorruption(err error) bool {
 // records the damage, so that the shard is refused, but does not fail the store.
 func (s *Store) verifyShard(shard uint16) error {
 	for _, part := range []struct {
-		what string
+		op   string
 		db   *pebble.DB
 		find func(row []byte) (rows.Ref, bool)
-	}{{"log", s.log, raftlog.RefOf}, {"state", s.state, s.large.Ref}} {
-		err := s.large.Files.ReadThrough(part.db, shard, part.find)
+	}{{"log", s.log, raftlog.RefOf}, {"state", s.state, s.rows.Ref}} {
+		err := s.rows.Files.ReadThrough(part.db, shard, part.find)
 		if err == nil {
 			continue
 		}
-		err = fmt.Errorf("shard %d failed the integrity check of the %s database: %w", shard, part.what, s.withDamagedPath(part.what, err))
+		err = fmt.Errorf("shard %d failed the integrity check of the %s database: %w", shard, part.op, s.withDamagedPath(part.op, err))
 		if isCorruption(err) {
 			err = errors.Join(fmt.Errorf("%w: %w", ErrDamaged, err), s.recordDamage(shard, err))
 		}

@@ -242,7 +242,7 @@ func storedBefore(t testing.TB) (closed, crashed image) {
 	}
 	settle(t, s)
 	crashed = imageOf(t, fs.CrashClone(vfs.CrashCloneCfg{}), "data", image{})
-	shut(t, s)
+	mustClose(t, s)
 	return imageOf(t, fs, "data", image{}), crashed
 }
 
@@ -250,7 +250,7 @@ func storedBefore(t testing.TB) (closed, crashed image) {
 func shardOf(t testing.TB, b []byte, shard uint16) []byte {
 	t.Helper()
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	st, err := s.State(shard, "c1")
 	if err != nil {
 		t.Fatal(err)
@@ -263,7 +263,7 @@ func shardOf(t testing.TB, b []byte, shard uint16) []byte {
 func settle(t testing.TB, s *Store) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
-		if s.marks.Written() && s.files.Written() {
+		if s.logWatermarks.Written() && s.fileWatermarks.Written() {
 			return
 		}
 		if time.Now().After(deadline) {
@@ -274,15 +274,15 @@ func settle(t testing.TB, s *Store) {
 
 // damage describes a corruption of a file.
 type damage struct {
-	how string // "flip", "zero" or "cut"
-	at  int
-	bit byte
+	mode string // "flip", "zero" or "cut"
+	at   int
+	bit  byte
 }
 
 func (d damage) do(b []byte) []byte {
 	b = bytes.Clone(b)
 	at := d.at % max(1, len(bytes.TrimRight(b, "\x00"))) // skip the zeros written ahead in a WAL
-	switch d.how {
+	switch d.mode {
 	case "flip":
 		b[at] ^= 1 << (d.bit % 8)
 	case "zero":
@@ -309,13 +309,13 @@ func judge(t testing.TB, img image, want contents, file string, d damage) (refus
 	if err != nil {
 		text := err.Error()
 		if !strings.Contains(text, path.Base(file)) && !strings.Contains(text, path.Dir(file)) {
-			t.Errorf("%s of %s at %d: the file is not named: %v", d.how, file, d.at, err)
+			t.Errorf("%s of %s at %d: the file is not named: %v", d.mode, file, d.at, err)
 		}
 		return true
 	}
 	for shard := range want {
 		if got[shard] != want[shard] {
-			t.Errorf("%s of %s at %d of %d: shard %d has silently changed:\n%s\nbefore:\n%s", d.how, file, d.at, len(img[file]), shard, got[shard], want[shard])
+			t.Errorf("%s of %s at %d of %d: shard %d has silently changed:\n%s\nbefore:\n%s", d.mode, file, d.at, len(img[file]), shard, got[shard], want[shard])
 		}
 	}
 	return false
@@ -339,9 +339,9 @@ func TestDamageIsNeverServed(t *testing.T) {
 			names, files := img.kinds()
 			for _, kind := range names {
 				refused, tried := 0, 0
-				for _, how := range []string{"flip", "flip", "flip", "flip", "zero", "cut", "cut", "cut"} {
+				for _, mode := range []string{"flip", "flip", "flip", "flip", "zero", "cut", "cut", "cut"} {
 					file := files[kind][rng.IntN(len(files[kind]))]
-					d := damage{how, rng.IntN(len(img[file])), byte(rng.IntN(8))}
+					d := damage{mode, rng.IntN(len(img[file])), byte(rng.IntN(8))}
 					for strings.HasPrefix(kind, "marks") && img[file][d.at] == 0 {
 						d.at = rng.IntN(len(img[file])) // most of the file is zeros
 					}
@@ -395,7 +395,7 @@ func refuseOne(t *testing.T, kind string, at func(size int) int) {
 			}
 		}
 	}
-	shut(t, s)
+	mustClose(t, s)
 	if kind == ".blob" {
 		file = blobBehind(t, fs, file)
 	}
@@ -419,7 +419,7 @@ func refuseOne(t *testing.T, kind string, at func(size int) int) {
 	_ = s.Close() // a dead store may return an error
 
 	s = open(t, fs)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	if err := s.Damaged(1); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), file) {
 		t.Errorf("Damaged(1) after a restart = %v, want ErrDamaged with the file name", err)
 	}
@@ -455,7 +455,7 @@ func TestDamageFoundByACompaction(t *testing.T) {
 		}
 		u.Commit(1, 1, chainOf(1))
 	}
-	shut(t, s) // flushes all into one table
+	mustClose(t, s) // flushes all into one table
 	names, err := fs.List("data/state")
 	if err != nil {
 		t.Fatal(err)
@@ -508,7 +508,7 @@ func TestDamageFoundByACompaction(t *testing.T) {
 	if err := s.state.Compact(t.Context(), []byte{0}, []byte{0xff}, false); err != nil {
 		t.Errorf("Compact after Drop: %v", err)
 	}
-	shut(t, s)
+	mustClose(t, s)
 }
 
 // blobBehind returns the blob file written with a table, which has the next higher number.
@@ -545,7 +545,7 @@ func TestLostVoteIsDetected(t *testing.T) {
 	}
 	settle(t, s)
 	after := imageOf(t, fs.CrashClone(vfs.CrashCloneCfg{}), "data", image{})
-	shut(t, s)
+	mustClose(t, s)
 	damaged := image{}
 	for p, b := range after {
 		damaged[p] = b
@@ -554,7 +554,7 @@ func TestLostVoteIsDetected(t *testing.T) {
 		}
 	}
 	s = open(t, damaged.disk(t))
-	defer shut(t, s)
+	defer mustClose(t, s)
 	if last, _ := logOf(t, s).LastIndex(); last != 9 {
 		t.Errorf("the log ends at %d, want 9", last)
 	}
@@ -575,8 +575,8 @@ func FuzzDamage(f *testing.F) {
 	names, files := crashed.kinds()
 	hows := []string{"flip", "zero", "cut"}
 	f.Add(uint8(0), uint8(0), uint8(0), uint32(17), uint8(3))
-	f.Fuzz(func(t *testing.T, kind, which, how uint8, at uint32, bit uint8) {
+	f.Fuzz(func(t *testing.T, kind, fileIndex, mode uint8, at uint32, bit uint8) {
 		of := files[names[int(kind)%len(names)]]
-		judge(t, crashed, want, of[int(which)%len(of)], damage{hows[int(how)%len(hows)], int(at), bit})
+		judge(t, crashed, want, of[int(fileIndex)%len(of)], damage{hows[int(mode)%len(hows)], int(at), bit})
 	})
 }

@@ -19,23 +19,23 @@ type damageRecords struct {
 }
 
 // write durably stores a record.
-func (n damageRecords) write(name, text string) error {
-	f, err := n.fs.Create(n.path(name), vfs.WriteCategoryUnspecified)
+func (d damageRecords) write(name, text string) error {
+	f, err := d.fs.Create(d.path(name), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return fmt.Errorf("cannot write the file that marks a replica as damaged: %w", err)
 	}
 	_, err = f.Write([]byte(text))
-	if err = errors.Join(err, f.Sync(), f.Close(), n.sync()); err != nil {
+	if err = errors.Join(err, f.Sync(), f.Close(), d.sync()); err != nil {
 		return fmt.Errorf("cannot write the file that marks a replica as damaged: %w", err)
 	}
 	return nil
 }
 
 // read returns a record's text and whether it exists. For an unreadable record, the text is the error.
-func (n damageRecords) read(name string) (text string, ok bool) {
-	f, err := n.fs.Open(n.path(name))
+func (d damageRecords) read(name string) (text string, ok bool) {
+	f, err := d.fs.Open(d.path(name))
 	if err != nil {
-		_, absent := n.fs.Stat(n.path(name))
+		_, absent := d.fs.Stat(d.path(name))
 		return err.Error(), absent == nil
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxRecordBytes))
@@ -46,28 +46,28 @@ func (n damageRecords) read(name string) (text string, ok bool) {
 }
 
 // exist reports whether there are any records.
-func (n damageRecords) exist() bool {
-	names, err := n.fs.List(n.dir)
+func (d damageRecords) exist() bool {
+	names, err := d.fs.List(d.dir)
 	return err == nil && len(names) > 0
 }
 
 // remove durably deletes a record, if it exists.
-func (n damageRecords) remove(name string) error {
-	if _, err := n.fs.Stat(n.path(name)); err != nil {
+func (d damageRecords) remove(name string) error {
+	if _, err := d.fs.Stat(d.path(name)); err != nil {
 		return nil
 	}
-	if err := errors.Join(n.fs.Remove(n.path(name)), n.sync()); err != nil {
+	if err := errors.Join(d.fs.Remove(d.path(name)), d.sync()); err != nil {
 		return fmt.Errorf("cannot remove the file that marks a replica as damaged: %w", err)
 	}
 	return nil
 }
 
 // path returns the file name of a record.
-func (n damageRecords) path(name string) string { return n.fs.PathJoin(n.dir, name) }
+func (d damageRecords) path(name string) string { return d.fs.PathJoin(d.dir, name) }
 
 // sync syncs the directory.
-func (n damageRecords) sync() error {
-	dir, err := n.fs.OpenDir(n.dir)
+func (d damageRecords) sync() error {
+	dir, err := d.fs.OpenDir(d.dir)
 	if err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ func (s *Store) Drop(shard uint16) error {
 	if st == nil || st.views.Load() == 0 {
 		s.excise("state", s.state, shard)
 	}
-	if err := s.marks.Drop(shard); err != nil {
+	if err := s.logWatermarks.Drop(shard); err != nil {
 		return err
 	}
 	if text, ok := s.damageRecords().read(strconv.Itoa(int(shard))); ok {
@@ -74,21 +74,21 @@ func (s *Store) Drop(shard uint16) error {
 }
 
 // deleteShardKeys deletes all of a shard's keys from one database.
-func (s *Store) deleteShardKeys(what string, db *pebble.DB, shard uint16, o *pebble.WriteOptions) error {
+func (s *Store) deleteShardKeys(op string, db *pebble.DB, shard uint16, o *pebble.WriteOptions) error {
 	from, to := rows.Span(shard)
 	batch := db.NewBatch()
 	if err := batch.DeleteRange(from, to, nil); err != nil {
 		return errors.Join(err, batch.Close())
 	}
-	return s.commit("delete a shard from the "+what+" database", batch, o)
+	return s.commit("delete a shard from the "+op+" database", batch, o)
 }
 
 // excise immediately removes a shard's deleted keys from the database's files, which frees the space and keeps
 // compactions from reading damaged data. If it fails or is skipped, later compactions do the same.
-func (s *Store) excise(what string, db *pebble.DB, shard uint16) {
+func (s *Store) excise(op string, db *pebble.DB, shard uint16) {
 	from, to := rows.Span(shard)
 	err := db.Excise(context.Background(), pebble.KeyRange{Start: from, End: to})
 	if err != nil {
-		s.o.Log.Warn("failed to remove the files of a dropped shard; later compactions will free the space", "store", what, "shard", shard, "err", err)
+		s.o.Log.Warn("failed to remove the files of a dropped shard; later compactions will free the space", "store", op, "shard", shard, "err", err)
 	}
 }

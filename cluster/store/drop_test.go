@@ -92,13 +92,13 @@ func TestDropLeavesTheOtherShards(t *testing.T) {
 	if err := s.Drop(1); err != nil {
 		t.Fatal(err)
 	}
-	for what, err := range map[string]error{
+	for op, err := range map[string]error{
 		"append": old.log.StoreLog(newEntry(51, 3, 1)),
 		"vote":   old.log.SetUint64([]byte("CurrentTerm"), 4),
 		"raise":  old.state.RaiseApplied(50, 3),
 	} {
 		if !errors.Is(err, ErrDropped) {
-			t.Errorf("%s after Drop = %v, want ErrDropped", what, err)
+			t.Errorf("%s after Drop = %v, want ErrDropped", op, err)
 		}
 	}
 	if err := old.mark.Lower(3, 50); err == nil {
@@ -108,9 +108,9 @@ func TestDropLeavesTheOtherShards(t *testing.T) {
 	again := replicaOf(t, s, 1)
 	again.empty(t)
 	again.fill(t)
-	shut(t, s)
+	mustClose(t, s)
 	s = open(t, crashed)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	replicaOf(t, s, 1).empty(t)
 	for _, shard := range []uint16{0, 2} {
 		r := replicaOf(t, s, shard)
@@ -132,7 +132,7 @@ func TestDropLeavesTheOtherShards(t *testing.T) {
 // An open view keeps its data when the shard is dropped.
 func TestViewsOutliveTheDrop(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	r := replicaOf(t, s, 1)
 	r.fill(t)
 	v := r.state.View()
@@ -156,7 +156,7 @@ func TestCrashWhileDropping(t *testing.T) {
 	replicaOf(t, s, 1).fill(t)
 	replicaOf(t, s, 2).fill(t)
 	clones := power.during(t, func() error { return s.Drop(1) })
-	shut(t, s)
+	mustClose(t, s)
 	refused := 0
 	for _, clone := range clones {
 		s := open(t, clone)
@@ -182,7 +182,7 @@ func TestCrashWhileDropping(t *testing.T) {
 		if n := len(viewed(replicaOf(t, s, 2).state)); n == 0 {
 			t.Error("the other shard is empty")
 		}
-		shut(t, s)
+		mustClose(t, s)
 	}
 	if refused == 0 {
 		t.Error("no crash left a partly dropped replica")
@@ -194,7 +194,7 @@ func TestDropOfADamagedShard(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs)
 	replicaOf(t, s, 1).fill(t)
-	shut(t, s)
+	mustClose(t, s)
 	names, err := fs.List("data/snapshots/1")
 	if err != nil || len(names) != 1 {
 		t.Fatalf("snapshot files = %q, %v, want one", names, err)
@@ -208,7 +208,7 @@ func TestDropOfADamagedShard(t *testing.T) {
 		})
 	}
 	s = open(t, fs)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	if _, err := tryReplica(s, 1); err == nil {
 		t.Fatal("a damaged replica was opened")
 	}

@@ -75,15 +75,15 @@ func (s *Store) erase(ctx context.Context, p movePolicy) error {
 	if err != nil {
 		return fmt.Errorf("cannot erase deleted log entries: %w", err)
 	}
-	e.erased, e.complete = writes, stateClean && logClean && s.large.Files.Empty()
+	e.erased, e.complete = writes, stateClean && logClean && s.rows.Files.Empty()
 	return nil
 }
 
 // awaitReaders reports whether all views that are open now are closed within readerWait.
 func (s *Store) awaitReaders(ctx context.Context) bool {
-	began := time.Now()
-	defer func() { s.erasure.blocked += time.Since(began) }()
-	return s.large.Readers.Wait(ctx, readerWait)
+	start := time.Now()
+	defer func() { s.erasure.blocked += time.Since(start) }()
+	return s.rows.Readers.Wait(ctx, readerWait)
 }
 
 // hasSpace reports whether the disk can take the writes of an erase pass.

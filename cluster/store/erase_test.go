@@ -138,7 +138,7 @@ func TestDeletedContentLeavesEveryFile(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			fs, r := vfs.NewMem(), rand.New(rand.NewPCG(seed, 0))
 			s := open(t, fs)
-			defer shut(t, s)
+			defer mustClose(t, s)
 			shards := []*mailShard{openMailShard(t, s, 1), openMailShard(t, s, 2)}
 			compactLogs := func() { shards[0].compactLog(); shards[1].compactLog() }
 			for round := range 3 {
@@ -201,7 +201,7 @@ func TestAStoppedLogPinsNoFile(t *testing.T) {
 		if found, total := filesWith(t, fs, "data", busy.deleted...); len(found) > 0 || total > 2<<20 {
 			t.Errorf("the files take %d bytes, and deleted content is in %v", total, found)
 		}
-		shut(t, s)
+		mustClose(t, s)
 		crashes <- fs
 		close(crashes)
 		for crashed := range crashes {
@@ -213,7 +213,7 @@ func TestAStoppedLogPinsNoFile(t *testing.T) {
 			}
 			stopped.checkLive(again.state)
 			busy.checkLive(openMailShard(t, s, 2).state)
-			shut(t, s)
+			mustClose(t, s)
 		}
 	})
 }
@@ -228,7 +228,7 @@ func TestAnIdleStoreIsNotWritten(t *testing.T) {
 			}
 			return nil
 		})))
-		defer shut(t, s)
+		defer mustClose(t, s)
 		m := openMailShard(t, s, 1)
 		for _, size := range []int{200, 2_000, 100_000} {
 			m.accept(size)
@@ -252,7 +252,7 @@ func TestABusyStoreIsReclaimed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
 		s := open(t, fs)
-		defer shut(t, s)
+		defer mustClose(t, s)
 		idle, busy := openMailShard(t, s, 1), openMailShard(t, s, 2)
 		idle.accept(100_000)
 		for _, size := range []int{200, 2_000, 100_000} {
@@ -271,7 +271,7 @@ func TestABusyStoreIsReclaimed(t *testing.T) {
 			turn <- struct{}{}
 			busy.remove(busy.accept(800_000))
 			<-turn
-			if size := s.large.Files.Size(); size > 8<<20 {
+			if size := s.rows.Files.Size(); size > 8<<20 {
 				t.Fatalf("the bulk files take %d bytes, want at most 8 MiB", size)
 			}
 			time.Sleep(499 * time.Millisecond)
@@ -290,7 +290,7 @@ func TestADroppedShardLeavesEveryFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
 		s := open(t, fs)
-		defer shut(t, s)
+		defer mustClose(t, s)
 		kept, dropped := openMailShard(t, s, 1), openMailShard(t, s, 2)
 		var markers [][]byte
 		for range 20 {

@@ -68,7 +68,7 @@ func TestFailureAtTheEndOfABlobFileDoesNotPanic(t *testing.T) {
 	o := options(t, errorfs.Wrap(mem, breakBlobSyncs))
 	o.Fatal = func(error) {}
 	s := openWith(t, o)
-	entry := &raft.Log{Index: 1, Term: 1, Data: bytes.Repeat([]byte("x"), 2*separateFrom)}
+	entry := &raft.Log{Index: 1, Term: 1, Data: bytes.Repeat([]byte("x"), 2*minSeparatedBytes)}
 	if err := logOf(t, s).StoreLog(entry); err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestFailureAtTheEndOfABlobFileDoesNotPanic(t *testing.T) {
 	}
 
 	s = open(t, mem.CrashClone(vfs.CrashCloneCfg{}))
-	defer shut(t, s)
+	defer mustClose(t, s)
 	var got raft.Log
 	if err := logOf(t, s).GetLog(1, &got); err != nil || !bytes.Equal(got.Data, entry.Data) {
 		t.Errorf("GetLog() after a restart = %d bytes, %v; want the entry", len(got.Data), err)

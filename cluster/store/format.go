@@ -11,8 +11,8 @@ var formats = []format{
 }
 
 type format struct {
-	level  int
-	pebble pebble.FormatMajorVersion
+	version int
+	pebble  pebble.FormatMajorVersion
 }
 
 // formatAt returns the Pebble format allowed at a cluster format version.
@@ -22,7 +22,7 @@ func formatAt(level int) pebble.FormatMajorVersion { return selectFormat(formats
 func selectFormat(all []format, level int) pebble.FormatMajorVersion {
 	newest := all[0].pebble
 	for _, f := range all {
-		if f.level <= level {
+		if f.version <= level {
 			newest = f.pebble
 		}
 	}

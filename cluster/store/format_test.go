@@ -10,7 +10,7 @@ import (
 // New files use the first format, and Raise upgrades an open store.
 func TestRaiseUpgradesFileFormat(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	before := s.log.FormatMajorVersion()
 	if before != formatAt(0) || before > pebble.FormatNewest {
 		t.Errorf("new files have format %d, and the first level allows %d", before, formatAt(0))

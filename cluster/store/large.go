@@ -20,7 +20,7 @@ func (s *Store) openLarge() error {
 	if err != nil {
 		return err
 	}
-	if s.large, err = rows.Open(s.state, files); err != nil {
+	if s.rows, err = rows.Open(s.state, files); err != nil {
 		return fmt.Errorf("error reading the shard's data: %w", s.withDamagedPath("state", err))
 	}
 	return s.protectSetAside()
@@ -85,7 +85,7 @@ func (s *Store) shards() (all []shardData, complete bool, err error) {
 // Pebbles. It stops at the first file that the policy retains. Every step is idempotent, so
 // an interrupted call leaves no state behind.
 func (s *Store) collect(ctx context.Context, p movePolicy) error {
-	sealed := s.large.Files.Sealed() // first: a shard that is opened later refers to none of them
+	sealed := s.rows.Files.Sealed() // first: a shard that is opened later refers to none of them
 	if len(sealed) == 0 {
 		return nil
 	}
@@ -121,7 +121,7 @@ func (s *Store) logsAreSparse(shards []shardData) bool {
 	for _, shard := range shards {
 		held += shard.log.BytesFrom(0)
 	}
-	return held <= smallLogs || 2*held < s.large.Files.Size()
+	return held <= smallLogs || 2*held < s.rows.Files.Size()
 }
 
 // evacuate removes all references to the bulk files up to the given one and returns the
@@ -152,7 +152,7 @@ func (s *Store) evacuate(ctx context.Context, shards []shardData, file uint64, m
 		if err := shard.state.writeChanges(); err != nil {
 			return total, err
 		}
-		moved, err := s.large.Inline(shard.id, lockableState{shard.state}, file, moveRows)
+		moved, err := s.rows.Inline(shard.id, lockableState{shard.state}, file, moveRows)
 		if total += moved; err != nil {
 			return total, err
 		}
@@ -176,7 +176,7 @@ func (s *Store) removeEmpty(ctx context.Context, files []uint64) error {
 		return nil
 	}
 	for _, file := range files {
-		if err := s.large.Files.Remove(file); err != nil {
+		if err := s.rows.Files.Remove(file); err != nil {
 			return err
 		}
 	}
@@ -186,16 +186,16 @@ func (s *Store) removeEmpty(ctx context.Context, files []uint64) error {
 // lockableState adapts a State to rows.State.
 type lockableState struct{ *State }
 
-func (o lockableState) Lock()   { o.mu.Lock() }
-func (o lockableState) Unlock() { o.mu.Unlock() }
+func (s lockableState) Lock()   { s.mu.Lock() }
+func (s lockableState) Unlock() { s.mu.Unlock() }
 
 // Fail implements rows.State.
-func (o lockableState) Fail(err error) error { return o.store.failRead("state", o.shard, err) }
+func (s lockableState) Fail(err error) error { return s.store.failRead("state", s.shard, err) }
 
 // Write implements rows.State.
-func (o lockableState) Write(b *pebble.Batch) error {
-	if o.dropped.Load() {
+func (s lockableState) Write(b *pebble.Batch) error {
+	if s.dropped.Load() {
 		return b.Close()
 	}
-	return o.store.commit("write the shard's data", b, pebble.NoSync)
+	return s.store.commit("write the shard's data", b, pebble.NoSync)
 }

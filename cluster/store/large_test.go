@@ -84,11 +84,11 @@ func TestBulkFilesAreReclaimed(t *testing.T) {
 			t.Errorf("%d of %d values remain, want about a tenth", kept, applied)
 		}
 		crashed := fs.CrashClone(vfs.CrashCloneCfg{})
-		shut(t, s)
+		mustClose(t, s)
 		s = open(t, crashed)
 		st = stateOf(t, s)
 	}
-	shut(t, s)
+	mustClose(t, s)
 }
 
 // An open view can still read values that are deleted later.
@@ -96,7 +96,7 @@ func TestAViewKeepsLargeValues(t *testing.T) { synctest.Test(t, viewKeepsLargeVa
 
 func viewKeepsLargeValues(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	l, st := logOf(t, s), stateOf(t, s)
 	mailbox(t, s, l, st, 1, 15)
 	v := st.View()
@@ -118,12 +118,12 @@ func TestLogIsTruncatedAtLostBulkData(t *testing.T) {
 	l, m := logOf(t, s), markOf(t, s)
 	store(t, l, entries(1, 5, 1, 50_000)...)
 	m.Raise(1, 5)
-	shut(t, s)
+	mustClose(t, s)
 	overwrite(t, fs, s.path("bulk", largeFiles(t, s)[0]), func(b []byte) []byte {
 		return append(b[:160_000], make([]byte, 40_000)...) // lose everything from within the fourth entry
 	})
 	s = open(t, fs)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	l = logOf(t, s)
 	if end, _ := l.Tail(); end != 3 {
 		t.Fatalf("the log ends at %d, want 3", end)
@@ -141,7 +141,7 @@ func TestLogIsTruncatedAtLostBulkData(t *testing.T) {
 // OldestRef stays correct as entries are deleted and replaced.
 func TestOldestRefFollowsTruncation(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	l := logOf(t, s)
 	needs := func(want uint64) {
 		t.Helper()
@@ -178,8 +178,8 @@ func TestOldestRefFollowsTruncation(t *testing.T) {
 // The checksum of large data is sent with the entry, so that followers need not compute it.
 func TestChecksumTravelsWithEntry(t *testing.T) {
 	leader, follower := open(t, vfs.NewMem()), open(t, vfs.NewMem())
-	defer shut(t, follower)
-	defer shut(t, leader)
+	defer mustClose(t, follower)
+	defer mustClose(t, leader)
 	store(t, logOf(t, leader), newEntry(1, 1, 100_000))
 	sent := new(raft.Log)
 	if err := logOf(t, leader).GetLog(1, sent); err != nil {
@@ -193,7 +193,7 @@ func TestChecksumTravelsWithEntry(t *testing.T) {
 	if !ok || rows.SumOf(got) != rows.SumOf(ref) {
 		t.Fatalf("the follower's reference is %x, want the checksum of the leader's %x", got, ref)
 	}
-	if whole, err := follower.large.Files.Whole(got); whole || err != nil {
+	if whole, err := follower.rows.Files.Whole(got); whole || err != nil {
 		t.Errorf("Whole of corrupted data returned true or failed: %v", err)
 	}
 }
@@ -204,7 +204,7 @@ func TestBulkFilesAreUsedOnlyWhenAllowed(t *testing.T) {
 	allowed := false
 	o.Apart = func() bool { return allowed }
 	s := openWith(t, o)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	l := logOf(t, s)
 	store(t, l, newEntry(1, 1, 100_000))
 	if files := largeFiles(t, s); len(files) > 0 {
@@ -223,7 +223,7 @@ func TestVerifyDetectsDamagedBulkValue(t *testing.T) {
 	s := open(t, fs)
 	l, st := logOf(t, s), stateOf(t, s)
 	mailbox(t, s, l, st, 1, 15)
-	shut(t, s)
+	mustClose(t, s)
 	overwrite(t, fs, s.path("bulk", largeFiles(t, s)[0]), func(b []byte) []byte {
 		b[len(b)/3] ^= 1
 		return b
@@ -260,9 +260,9 @@ func TestEntriesRestoredByCrashKeepBulkData(t *testing.T) {
 		t.Fatal(err)
 	}
 	crashed := fs.CrashClone(vfs.CrashCloneCfg{})
-	shut(t, s)
+	mustClose(t, s)
 	s = open(t, crashed)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	l = logOf(t, s)
 	first, _ := l.FirstIndex()
 	last, _ := l.Tail()

@@ -65,9 +65,9 @@ func TestLogKeepsEveryField(t *testing.T) {
 		Extensions: []byte("ext"), AppendedAt: time.Unix(1, 2).UTC(),
 	}
 	store(t, logOf(t, s), &want)
-	shut(t, s)
+	mustClose(t, s)
 	s = open(t, fs)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	var got raft.Log
 	if err := logOf(t, s).GetLog(7, &got); err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func randomHistory(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	fs := vfs.NewMem()
 	s := open(t, fs)
-	defer func() { shut(t, s) }()
+	defer func() { mustClose(t, s) }()
 	l := logOf(t, s)
 	want := map[uint64]*raft.Log{}
 	first, last, term := uint64(1), uint64(0), uint64(1)
@@ -124,7 +124,7 @@ func randomHistory(t *testing.T, seed uint64) {
 			last += uint64(rng.IntN(50))
 			first = last + 1
 		case op == 8:
-			shut(t, s)
+			mustClose(t, s)
 			s = open(t, fs)
 			l = logOf(t, s)
 		case op == 9:
@@ -136,7 +136,7 @@ func randomHistory(t *testing.T, seed uint64) {
 
 func TestLogRejectsGaps(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	l := logOf(t, s)
 	store(t, l, entries(5, 9, 1, 10)...)
 	if err := l.StoreLog(newEntry(11, 1, 10)); err == nil {
@@ -163,9 +163,9 @@ func TestLogStableStore(t *testing.T) {
 	if err := errors.Join(l.Set([]byte("k"), []byte("v")), l.SetUint64([]byte("n"), 42)); err != nil {
 		t.Fatal(err)
 	}
-	shut(t, s)
+	mustClose(t, s)
 	s = open(t, fs)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	l = logOf(t, s)
 	if v, err := l.Get([]byte("k")); err != nil || string(v) != "v" {
 		t.Errorf("Get(k) = %q, %v, want v", v, err)
@@ -185,7 +185,7 @@ func TestLogStableStore(t *testing.T) {
 func TestLogEntriesWithin(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs)
-	defer func() { shut(t, s) }()
+	defer func() { mustClose(t, s) }()
 	l := logOf(t, s)
 	if n := l.EntriesWithin(1 << 20); n != 1 {
 		t.Errorf("EntriesWithin on an empty log = %d, want 1", n)
@@ -217,7 +217,7 @@ func TestLogEntriesWithin(t *testing.T) {
 		t.Fatal(err)
 	}
 	round(600)
-	shut(t, s)
+	mustClose(t, s)
 	s = open(t, fs)
 	l = logOf(t, s)
 	round(600)
@@ -260,9 +260,9 @@ func TestLogIsCompactedDuringAppends(t *testing.T) {
 		want[i] = newEntry(i, 1, 2000)
 	}
 	check(t, l, want)
-	shut(t, s)
+	mustClose(t, s)
 	s = open(t, fs)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	check(t, logOf(t, s), want)
 }
 
@@ -290,20 +290,20 @@ func TestAVoteThatWasCutOffIsNone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var answer raft.RequestVoteResponse
-	ask := func(index, term uint64) {
+	var resp raft.RequestVoteResponse
+	query := func(index, term uint64) {
 		t.Helper()
 		err := theirs.RequestVote("n1", address, &raft.RequestVoteRequest{
 			RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n2"), Addr: []byte("n2")}, Term: 5, LastLogIndex: index, LastLogTerm: term,
-		}, &answer)
+		}, &resp)
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	if ask(1, 1); answer.Granted {
+	if query(1, 1); resp.Granted {
 		t.Error("the vote was granted to a candidate that lacks an entry")
 	}
-	if ask(2, 4); !answer.Granted {
+	if query(2, 4); !resp.Granted {
 		t.Error("the vote was denied to an up-to-date candidate")
 	}
 	if err := r.Shutdown().Error(); err != nil {

@@ -20,13 +20,13 @@ type observables struct {
 func (s *Store) PublishMetrics(m metric.Meter) (stop func() error, err error) {
 	var errs []error
 	var all []metric.Observable
-	gauge := func(name, unit, what string) metric.Int64Observable {
-		g, err := m.Int64ObservableGauge(name, metric.WithUnit(unit), metric.WithDescription(what))
+	gauge := func(name, unit, desc string) metric.Int64Observable {
+		g, err := m.Int64ObservableGauge(name, metric.WithUnit(unit), metric.WithDescription(desc))
 		errs, all = append(errs, err), append(all, g)
 		return g
 	}
-	counter := func(name, unit, what string) metric.Int64Observable {
-		c, err := m.Int64ObservableCounter(name, metric.WithUnit(unit), metric.WithDescription(what))
+	counter := func(name, unit, desc string) metric.Int64Observable {
+		c, err := m.Int64ObservableCounter(name, metric.WithUnit(unit), metric.WithDescription(desc))
 		errs, all = append(errs, err), append(all, c)
 		return c
 	}
@@ -57,12 +57,12 @@ func (s *Store) PublishMetrics(m metric.Meter) (stop func() error, err error) {
 // observe reports the values in u to the observer.
 func (o observables) observe(to metric.Observer, u Usage) {
 	for name, p := range map[string]PebbleUsage{"log": u.Log, "state": u.State} {
-		which := metric.WithAttributes(attribute.String("store", name))
-		to.ObserveInt64(o.size, int64(p.Disk), which)
-		to.ObserveInt64(o.memtables, int64(p.Memtables), which)
-		to.ObserveInt64(o.debt, int64(p.Debt), which)
-		for what, n := range map[string]uint64{"wal": p.WAL, "flush": p.Flushed, "compaction": p.Compacted} {
-			to.ObserveInt64(o.written, int64(n), which, metric.WithAttributes(attribute.String("what", what)))
+		storeAttr := metric.WithAttributes(attribute.String("store", name))
+		to.ObserveInt64(o.size, int64(p.Disk), storeAttr)
+		to.ObserveInt64(o.memtables, int64(p.Memtables), storeAttr)
+		to.ObserveInt64(o.debt, int64(p.Debt), storeAttr)
+		for desc, n := range map[string]uint64{"wal": p.WAL, "flush": p.Flushed, "compaction": p.Compacted} {
+			to.ObserveInt64(o.written, int64(n), storeAttr, metric.WithAttributes(attribute.String("what", desc)))
 		}
 	}
 	to.ObserveInt64(o.size, u.Large, metric.WithAttributes(attribute.String("store", "large")))

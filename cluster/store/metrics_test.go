@@ -29,9 +29,9 @@ func TestPublishMetrics(t *testing.T) {
 		names[m.Name] = true
 		if sum, ok := m.Data.(metricdata.Sum[int64]); ok && m.Name == "quorumta_raft_store_written_bytes" {
 			for _, p := range sum.DataPoints {
-				what, _ := p.Attributes.Value("what")
-				which, _ := p.Attributes.Value("store")
-				if what.AsString() == "wal" && which.AsString() == "log" {
+				op, _ := p.Attributes.Value("what")
+				storeAttr, _ := p.Attributes.Value("store")
+				if op.AsString() == "wal" && storeAttr.AsString() == "log" {
 					wal = p.Value
 				}
 			}
@@ -43,5 +43,5 @@ func TestPublishMetrics(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
-	shut(t, s)
+	mustClose(t, s)
 }

@@ -124,11 +124,11 @@ func (r *reclaimer) runDuePass(ctx context.Context) error {
 
 // quiet records the growth of the logs and reports whether the node is not busy.
 func (r *reclaimer) quiet(now growth) bool {
-	grown := now.bytes-r.burst.bytes >= busyBytes
-	if grown {
+	busy := now.bytes-r.burst.bytes >= busyBytes
+	if busy {
 		r.busyAt = now.at
 	}
-	if grown || now.at.Sub(r.burst.at) >= busyWindow {
+	if busy || now.at.Sub(r.burst.at) >= busyWindow {
 		r.burst = now
 	}
 	return now.at.Sub(r.busyAt) > busyWindow
@@ -136,13 +136,13 @@ func (r *reclaimer) quiet(now growth) bool {
 
 // erase runs an erase pass and schedules the next one.
 func (r *reclaimer) erase(ctx context.Context, p movePolicy) error {
-	began, blocked := time.Now(), r.store.erasure.blocked
+	start, blocked := time.Now(), r.store.erasure.blocked
 	// Spare files go first: on a full disk, every other step needs space for its writes.
-	err := r.store.large.Files.Seal()
+	err := r.store.rows.Files.Seal()
 	r.o.CompactLogs()
 	err = errors.Join(err, r.store.erase(ctx, p))
 	r.erased = time.Now()
-	work := r.erased.Sub(began) - (r.store.erasure.blocked - blocked) // waiting costs nothing
+	work := r.erased.Sub(start) - (r.store.erasure.blocked - blocked) // waiting costs nothing
 	r.pause = min(max(quietInterval, erasePause*work), busyInterval)
 	return err
 }

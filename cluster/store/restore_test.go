@@ -52,7 +52,7 @@ func streamed(t testing.TB, st *State) []byte {
 func streamOf(t testing.TB, applied, seed uint64) ([]byte, map[string]string) {
 	t.Helper()
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	st := stateOf(t, s)
 	filled(t, st, applied, seed)
 	return streamed(t, st), viewed(st)
@@ -75,17 +75,17 @@ func TestRestore(t *testing.T) {
 		if i != 100 || tm != 3 || st.Chain() != chainOf(100) || st.Durable() != 100 || st.Restoring() {
 			t.Errorf("applied %d of term %d, durable %d, restoring %v, want 100, 3, 100, false and the stream's chain", i, tm, st.Durable(), st.Restoring())
 		}
-		shut(t, s)
+		mustClose(t, s)
 		s = open(t, fs)
 		st = stateOf(t, s)
 	}
-	shut(t, s)
+	mustClose(t, s)
 }
 
 func TestRestoreKeepsNewerState(t *testing.T) {
 	b, _ := streamOf(t, 100, 1)
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	st := stateOf(t, s)
 	put(st, 101, "a", "1")
 	if err := st.Restore(bytes.NewReader(b)); err != nil {
@@ -107,7 +107,7 @@ func TestRestoreKeepsNewerState(t *testing.T) {
 func TestRestoreRefusesAForeignStream(t *testing.T) {
 	b, _ := streamOf(t, 100, 1)
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	for name, open := range map[string]func() (*State, error){
 		"shard":   func() (*State, error) { return s.State(2, "c1") },
 		"cluster": func() (*State, error) { return s.State(1, "c2") },
@@ -131,7 +131,7 @@ func TestRestoreRefusesAForeignStream(t *testing.T) {
 func TestRestoreRefusesADamagedStream(t *testing.T) {
 	good, want := streamOf(t, 100, 1)
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	st := stateOf(t, s)
 	put(st, 7, "a", "1")
 	rng := rand.New(rand.NewPCG(3, 3))
@@ -173,7 +173,7 @@ func TestRestoreRefusesADamagedStream(t *testing.T) {
 
 func TestStreamIsConsistentSnapshot(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	st := stateOf(t, s)
 	filled(t, st, 10, 1)
 	v := st.View()
@@ -189,7 +189,7 @@ func TestStreamIsConsistentSnapshot(t *testing.T) {
 		t.Fatalf("WriteTo wrote %d bytes, want %d: %v", b.Len(), size, err)
 	}
 	other := open(t, vfs.NewMem())
-	defer shut(t, other)
+	defer mustClose(t, other)
 	to := stateOf(t, other)
 	if err := to.Restore(&b); err != nil {
 		t.Fatal(err)

@@ -21,8 +21,8 @@ func (s *Store) Snapshots(shard uint16, state *State) (*Snapshots, error) {
 	if err != nil {
 		return nil, err
 	}
-	some, err := n.Resume()
-	if err == nil && !some {
+	resumed, err := n.Resume()
+	if err == nil && !resumed {
 		err = s.checkNoSnapshotNeeded(shard, state)
 	}
 	if err != nil {

@@ -88,9 +88,9 @@ func TestMarkerStreamsLiveState(t *testing.T) {
 		t.Fatal(err)
 	}
 	put(st, 13, "newer", "than the label")
-	shut(t, s)
+	mustClose(t, s)
 	s = open(t, fs)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	st, n = stateOf(t, s), snapshotsOf(t, s)
 	if i, tm := n.Label(); i != 12 || tm != 3 || files(t, s) != "label" {
 		t.Errorf("label is %d of term %d and files are %q, want 12, 3 and only a label", i, tm, files(t, s))
@@ -107,7 +107,7 @@ func TestMarkerStreamsLiveState(t *testing.T) {
 		t.Errorf("metadata = %+v, want index 12, term 3 and the original configuration", meta)
 	}
 	other := open(t, vfs.NewMem())
-	defer shut(t, other)
+	defer mustClose(t, other)
 	to := stateOf(t, other)
 	if err := to.Restore(bytes.NewReader(b)); err != nil {
 		t.Fatal(err)
@@ -119,7 +119,7 @@ func TestMarkerStreamsLiveState(t *testing.T) {
 
 func TestMarkerStreamCanBeClosedEarly(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	st, n := stateOf(t, s), snapshotsOf(t, s)
 	filled(t, st, 10, 1)
 	k := create(t, n, 10)
@@ -151,7 +151,7 @@ func TestReceivedSnapshotBecomesMarker(t *testing.T) {
 	if err := create(t, n, 0).Close(); err != nil {
 		t.Fatal(err)
 	}
-	shut(t, s)
+	mustClose(t, s)
 	s = open(t, fs)
 	st, n := stateOf(t, s), snapshotsOf(t, s)
 	got, index, term, ok := n.Received()
@@ -174,9 +174,9 @@ func TestReceivedSnapshotBecomesMarker(t *testing.T) {
 	if _, _, _, ok := n.Received(); ok {
 		t.Error("Received() still reports a restored snapshot")
 	}
-	shut(t, s) // before Restored
+	mustClose(t, s) // before Restored
 	s = open(t, fs)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	st, n = stateOf(t, s), snapshotsOf(t, s)
 	if files(t, s) != "label" {
 		t.Errorf("files are %q, want only a label", files(t, s))
@@ -195,7 +195,7 @@ func TestReceivedSnapshotBecomesMarker(t *testing.T) {
 func TestInvalidReceivedSnapshotIsRejected(t *testing.T) {
 	good, _ := streamOf(t, 100, 1)
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	n := snapshotsOf(t, s)
 	bad := bytes.Clone(good)
 	bad[len(bad)/2] ^= 1
@@ -248,9 +248,9 @@ func TestSnapshotsRemoveLeftovers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	shut(t, s)
+	mustClose(t, s)
 	s = open(t, fs)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	snapshotsOf(t, s)
 	if f := files(t, s); f != "label" {
 		t.Errorf("files are %q, want only a label", f)
@@ -274,9 +274,9 @@ func TestSnapshotsRefuseAnotherLineage(t *testing.T) {
 	if i, _ := st.Applied(); i != 8 || st.Lineage() != [16]byte{1} {
 		t.Errorf("applied index is %d, want 8 with the new lineage", i)
 	}
-	shut(t, s)
+	mustClose(t, s)
 	s = open(t, fs)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	if _, err := s.Snapshots(1, stateOf(t, s)); !errors.Is(err, snapshot.ErrLineage) {
 		t.Errorf("Snapshots = %v, want ErrLineage", err)
 	}
@@ -321,7 +321,7 @@ func (s slowLabels) Create(name string, c vfs.DiskWriteCategory) (vfs.File, erro
 func TestLabelIsReadWhileTheNextIsWritten(t *testing.T) {
 	disk := slowLabels{vfs.NewMem(), make(chan struct{}), make(chan struct{})}
 	s := open(t, disk)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	st, n := stateOf(t, s), snapshotsOf(t, s)
 	if err := errors.Join(st.RaiseApplied(12, 3), s.FlushState()); err != nil {
 		t.Fatal(err)

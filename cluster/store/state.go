@@ -58,7 +58,7 @@ func (s *Store) State(shard uint16, cluster string) (*State, error) {
 
 // loadHead reads the state's head from disk, or creates one for a new state.
 func (st *State) loadHead(cluster string) error {
-	h, err := st.store.large.Head(st.store.state, st.shard)
+	h, err := st.store.rows.Head(st.store.state, st.shard)
 	if isCorruption(err) {
 		return st.store.failRead("state", st.shard, err)
 	}
@@ -127,7 +127,7 @@ func (st *State) RaiseApplied(index, term uint64) error {
 // Get returns the current value of one key. Use a View to read several keys consistently. The value may be
 // retained but not modified.
 func (st *State) Get(key []byte) ([]byte, bool) {
-	defer st.store.large.Readers.Leave(st.store.large.Readers.Enter())
+	defer st.store.rows.Readers.Leave(st.store.rows.Readers.Enter())
 	st.mu.Lock()
 	row, changed := st.changes.Get(key)
 	st.mu.Unlock()
@@ -143,7 +143,7 @@ func (st *State) resolveRow(row []byte) ([]byte, bool) {
 	if row == nil {
 		return nil, false
 	}
-	v, err := st.store.large.Value(row)
+	v, err := st.store.rows.Value(row)
 	if err != nil {
 		panic(st.store.awaitFatal(st.store.failRead("state", st.shard, fmt.Errorf("error reading the shard's data: %w", err))))
 	}
@@ -160,7 +160,7 @@ func (st *State) snapshot() (*pebble.Snapshot, *rows.Head, error) {
 	// If the store is dead or the shard was dropped, the in-memory head may not match the snapshot.
 	var err error
 	if st.store.Err() != nil || st.dropped.Load() {
-		h, err = st.store.large.Head(snap, st.shard)
+		h, err = st.store.rows.Head(snap, st.shard)
 	}
 	return snap, h, err
 }
@@ -168,7 +168,7 @@ func (st *State) snapshot() (*pebble.Snapshot, *rows.Head, error) {
 // mustGet returns the value of a key, which the caller may retain. On a read error it fails the store and
 // panics.
 func mustGet(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
-	v, ok, err := s.large.Get(r, key)
+	v, ok, err := s.rows.Get(r, key)
 	if err != nil {
 		panic(s.awaitFatal(s.failRead("state", rows.ShardOf(key), fmt.Errorf("error reading the shard's data: %w", err))))
 	}
@@ -178,7 +178,7 @@ func mustGet(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
 // mustScan calls f for the keys in [from, to), without their prefix, until f returns false. It panics as
 // mustGet does.
 func mustScan(s *Store, r pebble.Reader, from, to []byte, f func(key, value []byte) bool) {
-	if err := s.large.Scan(r, from, to, f); err != nil {
+	if err := s.rows.Scan(r, from, to, f); err != nil {
 		panic(s.awaitFatal(s.failRead("state", rows.ShardOf(from), fmt.Errorf("error reading the shard's data: %w", err))))
 	}
 }

@@ -59,7 +59,7 @@ func chainOf(index uint64) (c [32]byte) {
 
 func TestUpdateReadsItsOwnWrites(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	st := stateOf(t, s)
 	put(st, 1, "a", "1")
 	put(st, 2, "b", "2")
@@ -113,9 +113,9 @@ func TestStateBelongsToOneClusterAndShard(t *testing.T) {
 	if _, err := s.State(1, "c2"); !errors.Is(err, ErrForeign) {
 		t.Errorf("State with another cluster ID = %v, want ErrForeign", err)
 	}
-	shut(t, s)
+	mustClose(t, s)
 	s = open(t, fs)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	if _, err := s.State(1, "c2"); !errors.Is(err, ErrForeign) {
 		t.Errorf("State with another cluster ID after reopening = %v, want ErrForeign", err)
 	}
@@ -133,7 +133,7 @@ func TestStateBelongsToOneClusterAndShard(t *testing.T) {
 
 func TestViewIgnoresLaterCommits(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	st := stateOf(t, s)
 	put(st, 5, "a", "1")
 	v := st.View()
@@ -162,9 +162,9 @@ func TestRaiseApplied(t *testing.T) {
 	if st.Chain() != chainOf(5) || sum(st) != before {
 		t.Error("RaiseApplied changed the digests")
 	}
-	shut(t, s)
+	mustClose(t, s)
 	s = open(t, fs)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	if i, tm := stateOf(t, s).Applied(); i != 7 || tm != 2 {
 		t.Errorf("after reopening, Applied() = %d, %d, want 7, 2", i, tm)
 	}
@@ -185,7 +185,7 @@ func TestSHA256DoesNotDependOnBatches(t *testing.T) {
 func history(t *testing.T, seed uint64, batch func(int) int, restarts bool) [32]byte {
 	fs := vfs.NewMem()
 	s := open(t, fs)
-	defer func() { shut(t, s) }()
+	defer func() { mustClose(t, s) }()
 	st := stateOf(t, s)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	for i := 1; i <= 400; {
@@ -211,7 +211,7 @@ func history(t *testing.T, seed uint64, batch func(int) int, restarts bool) [32]
 			}
 		}
 		if restarts && i%97 == 0 {
-			shut(t, s)
+			mustClose(t, s)
 			s = open(t, fs)
 			st = stateOf(t, s)
 		}
@@ -222,7 +222,7 @@ func history(t *testing.T, seed uint64, batch func(int) int, restarts bool) [32]
 // A view's data matches its applied index, even during concurrent commits.
 func TestViewsAgreeWithTheirHead(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	st := stateOf(t, s)
 	done := make(chan struct{})
 	go func() {
@@ -239,9 +239,9 @@ func TestViewsAgreeWithTheirHead(t *testing.T) {
 		}
 		v := st.View()
 		index, _ := v.Applied()
-		shown, _ := v.Get([]byte("index"))
-		if index > 0 && (string(shown) != strconv.FormatUint(index, 10) || v.Chain() != chainOf(index)) {
-			t.Fatalf("a view shows entry %s and says that it has applied %d", shown, index)
+		displayed, _ := v.Get([]byte("index"))
+		if index > 0 && (string(displayed) != strconv.FormatUint(index, 10) || v.Chain() != chainOf(index)) {
+			t.Fatalf("a view shows entry %s and says that it has applied %d", displayed, index)
 		}
 		v.Close()
 	}
@@ -250,7 +250,7 @@ func TestViewsAgreeWithTheirHead(t *testing.T) {
 // A view of a dropped shard does not use the stale in-memory head.
 func TestViewOfADroppedShardIsEmpty(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	st := stateOf(t, s)
 	put(st, 7, "a", "1")
 	if err := s.Drop(1); err != nil {

@@ -27,12 +27,12 @@ var (
 	ErrForeign = errors.New("wrong cluster or shard")
 )
 
-// Recent log entries get 1/recentShare of Options.MemoryBytes. The rest, at least minCache, goes to Pebble's
-// cache (see tuning.go). Entry data held by buffered state changes may use another 1/heldShare.
+// Recent log entries get 1/recentDivisor of Options.MemoryBytes. The rest, at least minCache, goes to Pebble's
+// cache (see tuning.go). Entry data held by buffered state changes may use another 1/heldDivisor.
 const (
-	recentShare = 8
-	minCache    = 1 << 20
-	heldShare   = 2
+	recentDivisor = 8
+	minCache      = 1 << 20
+	heldDivisor   = 2
 )
 
 // Options configures a Store. Every field is required, except Ballast and those with a documented default.
@@ -64,12 +64,12 @@ type Options struct {
 // Store holds the logs and states of all shards on one node. Its methods are safe for concurrent use, but
 // Close must be called after all others have returned.
 type Store struct {
-	o     Options
-	cache *pebble.Cache
-	log   *pebble.DB
-	state *pebble.DB
-	marks *mark.File // high-water marks of the logs
-	files *mark.File // high-water marks of the MANIFEST and WAL files
+	o              Options
+	cache          *pebble.Cache
+	log            *pebble.DB
+	state          *pebble.DB
+	logWatermarks  *mark.File // high-water marks of the logs
+	fileWatermarks *mark.File // high-water marks of the MANIFEST and WAL files
 
 	failure
 	stalls atomic.Int64
@@ -78,7 +78,7 @@ type Store struct {
 	syncing sync.WaitGroup
 
 	ballast *filesystem.Ballast
-	large   *rows.Rows // the state's rows and the bulk files
+	rows    *rows.Rows // the state's rows and the bulk files
 	erasure erasure
 
 	openShards
@@ -153,7 +153,7 @@ func Open(o Options) (*Store, error) {
 		return nil, errors.Join(err, s.closePebbles())
 	}
 	path := s.path("marks", "marks")
-	if s.marks, err = mark.Open(mark.Options{FS: s.o.FS, Path: path, Log: o.Log, Fail: s.fail}); err != nil {
+	if s.logWatermarks, err = mark.Open(mark.Options{FS: s.o.FS, Path: path, Log: o.Log, Fail: s.fail}); err != nil {
 		return nil, errors.Join(err, s.closePebbles())
 	}
 	if err := s.syncDir(s.path("marks")); err != nil {
@@ -164,7 +164,7 @@ func Open(o Options) (*Store, error) {
 }
 
 // recentBytes returns the total cache size for the recent entries of all logs.
-func (s *Store) recentBytes() int64 { return s.o.MemoryBytes / recentShare }
+func (s *Store) recentBytes() int64 { return s.o.MemoryBytes / recentDivisor }
 
 // FS returns the store's file system. When the disk is full, its writes use up the ballast and then wait for
 // free space.
@@ -180,7 +180,7 @@ func (s *Store) Close() error {
 	if s.Err() == nil {
 		s.syncing.Wait()
 	}
-	err := s.marks.Close()
+	err := s.logWatermarks.Close()
 	if s.Err() == nil {
 		err = errors.Join(err, s.FlushState())
 	}
@@ -254,26 +254,26 @@ func (s *Store) awaitFatal(err error) error {
 }
 
 // commit commits a batch and closes it.
-func (s *Store) commit(what string, b *pebble.Batch, o *pebble.WriteOptions) (err error) {
+func (s *Store) commit(op string, b *pebble.Batch, o *pebble.WriteOptions) (err error) {
 	defer b.Close()
-	return s.runCommitStep(what, func() error { return b.Commit(o) })
+	return s.runCommitStep(op, func() error { return b.Commit(o) })
 }
 
 // commitLog is like commit for a batch of the log database. It first waits for any WAL switch.
-func (s *Store) commitLog(what string, b *pebble.Batch, o *pebble.WriteOptions) error {
+func (s *Store) commitLog(op string, b *pebble.Batch, o *pebble.WriteOptions) error {
 	s.erasure.awaitWAL()
-	return s.commit(what, b, o)
+	return s.commit(op, b, o)
 }
 
 // commitLogAsync commits a log batch without waiting for its sync. If it returns nil, the changes are
 // readable, and another goroutine later closes the batch and calls synced with the result of the sync.
-func (s *Store) commitLogAsync(what string, b *pebble.Batch, synced func(error)) error {
+func (s *Store) commitLogAsync(op string, b *pebble.Batch, synced func(error)) error {
 	s.erasure.awaitWAL()
-	if err := s.runCommitStep(what, func() error { return s.log.ApplyNoSyncWait(b, pebble.Sync) }); err != nil {
+	if err := s.runCommitStep(op, func() error { return s.log.ApplyNoSyncWait(b, pebble.Sync) }); err != nil {
 		return err // Pebble may still be using the batch, so do not close it
 	}
 	s.syncing.Go(func() {
-		err := s.runCommitStep(what, b.SyncWait)
+		err := s.runCommitStep(op, b.SyncWait)
 		_ = b.Close() // the batch is already committed
 		synced(err)
 	})
@@ -282,7 +282,7 @@ func (s *Store) commitLogAsync(what string, b *pebble.Batch, synced func(error))
 
 // runCommitStep runs one step of a commit, and fails the store on an error or panic. It also checks the store
 // afterward, because after a failed sync Pebble calls its logger's Fatalf and reports success.
-func (s *Store) runCommitStep(what string, step func() error) (err error) {
+func (s *Store) runCommitStep(op string, step func() error) (err error) {
 	if err := s.Err(); err != nil {
 		return err
 	}
@@ -291,11 +291,11 @@ func (s *Store) runCommitStep(what string, step func() error) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			s.wedge()
-			err = s.fail(fmt.Errorf("cannot %s: %v", what, r))
+			err = s.fail(fmt.Errorf("cannot %s: %v", op, r))
 		}
 	}()
 	if err := step(); err != nil {
-		return s.fail(fmt.Errorf("cannot %s: %w", what, err))
+		return s.fail(fmt.Errorf("cannot %s: %w", op, err))
 	}
 	return s.Err()
 }
@@ -320,7 +320,7 @@ func (s *Store) Log(shard uint16) (*Log, error) {
 		Soon:   s.commitLogAsync,
 		Fail:   func(err error) error { return s.failRead("log", shard, err) },
 		Recent: func() int64 { return s.recentBytes() / max(s.logCount.Load(), 1) },
-		Bulk:   s.large.Files,
+		Bulk:   s.rows.Files,
 		Apart:  s.o.Apart,
 	})
 	if err != nil {
@@ -345,7 +345,7 @@ func (s *Store) Mark(shard uint16) (*Mark, error) {
 	if err != nil {
 		return nil, err
 	}
-	m, err := s.marks.Shard(shard, expected)
+	m, err := s.logWatermarks.Shard(shard, expected)
 	if errors.Is(err, mark.ErrDamaged) {
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 	}

@@ -41,7 +41,7 @@ func openWith(t testing.TB, o Options) *Store {
 	return s
 }
 
-func shut(t testing.TB, s *Store) {
+func mustClose(t testing.TB, s *Store) {
 	t.Helper()
 	if err := s.Close(); err != nil {
 		t.Errorf("close: %v", err)
@@ -93,7 +93,7 @@ func store(t testing.TB, l *Log, logs ...*raft.Log) {
 // Memtables and cache stay within MemoryBytes, however much is written.
 func TestMemoryIsBounded(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	l, st := logOf(t, s), stateOf(t, s)
 	for i := uint64(1); i <= 200; i++ {
 		store(t, l, newEntry(i, 1, 200<<10))
@@ -124,7 +124,7 @@ func TestFullDiskUsesBallast(t *testing.T) {
 	})))
 	o.Ballast = 1 << 20
 	s := openWith(t, o)
-	defer shut(t, s)
+	defer mustClose(t, s)
 	l := logOf(t, s)
 	store(t, l, newEntry(1, 1, 1000))
 	if u := s.Usage(); u.Full != 0 || u.Reserve < 100<<20 {
@@ -146,7 +146,7 @@ func TestOpenDoesNotWaitForAFlushThatFails(t *testing.T) {
 				s := open(t, mem)
 				store(t, logOf(t, s), entries(1, 5, 1, 100)...)
 				mem = mem.CrashClone(vfs.CrashCloneCfg{})
-				shut(t, s)
+				mustClose(t, s)
 				o := options(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 					if op.Kind == errorfs.OpFileWrite && strings.Contains(op.Path, file) {
 						return cause
@@ -158,7 +158,7 @@ func TestOpenDoesNotWaitForAFlushThatFails(t *testing.T) {
 					t.Fatalf("Open = %v, want %v", err, cause)
 				}
 				s = open(t, mem.CrashClone(vfs.CrashCloneCfg{}))
-				defer shut(t, s)
+				defer mustClose(t, s)
 				if last, _ := logOf(t, s).LastIndex(); last != 5 {
 					t.Errorf("the log ends at %d, want 5", last)
 				}

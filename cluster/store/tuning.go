@@ -21,12 +21,12 @@ import (
 // larger the state's is, the more mail comes and goes without being flushed. Each database may have three
 // before writes stall, so memtables use at most 3/4.
 const (
-	memtableShare = 8
-	maxMemtables  = 3
-	minMemtable   = 256 << 10
-	maxMemtable   = 64 << 20
-	logMemtable   = 8 << 20 // maximum size of the log's memtable
-	separateFrom  = 1024    // values of this size or more go to blob files
+	memtableDivisor   = 8
+	maxMemtables      = 3
+	minMemtable       = 256 << 10
+	maxMemtable       = 64 << 20
+	logMemtable       = 8 << 20 // maximum size of the log's memtable
+	minSeparatedBytes = 1024    // values of this size or more go to blob files
 
 	// l0Threshold is the number of overlapping flushes, which Pebble counts twice, that triggers a compaction.
 	// Their tables hold only keys, so they are small and filters serve most reads, whereas each compaction
@@ -53,18 +53,18 @@ const (
 )
 
 // commonOptions returns the options shared by both databases. what is "log" or "state".
-func (s *Store) commonOptions(what string, blobs *blobRewrites) *pebble.Options {
+func (s *Store) commonOptions(name string, blobs *blobRewrites) *pebble.Options {
 	failed := func(err error) {
 		if errors.Is(err, filesystem.ErrUnfinishedBlob) {
 			defer s.wedge() // afterward, so that those who give up find the cause in Err
 		}
-		s.failBackground(what, err)
+		s.failBackground(name, err)
 	}
 	o := &pebble.Options{
 		FS:                          filesystem.ReportBlobs(s.o.FS, failed),
 		Cache:                       s.cache,
 		FormatMajorVersion:          formatAt(s.o.Level()),
-		MemTableSize:                jitteredSize(min(max(s.o.MemoryBytes/memtableShare, minMemtable), maxMemtable)),
+		MemTableSize:                jitteredSize(min(max(s.o.MemoryBytes/memtableDivisor, minMemtable), maxMemtable)),
 		MemTableStopWritesThreshold: maxMemtables,
 		L0CompactionThreshold:       l0Threshold,
 		L0StopWritesThreshold:       64,
@@ -72,11 +72,11 @@ func (s *Store) commonOptions(what string, blobs *blobRewrites) *pebble.Options 
 		MaxManifestFileSize:         maxManifest,
 		MaxOpenFiles:                filesystem.KeptOpen(),
 		CompactionConcurrencyRange:  func() (int, int) { return 1, max(1, runtime.GOMAXPROCS(0)) },
-		Logger:                      pebbleLog{store: s, what: what},
+		Logger:                      pebbleLog{store: s, name: name},
 		EventListener: &pebble.EventListener{
 			BackgroundError: func(err error) {
 				if errors.Is(err, syscall.ENOSPC) { // Pebble retries, and the disk alert reports it
-					s.o.Log.Debug("not enough disk space to write a table; retrying", "store", what, "err", err)
+					s.o.Log.Debug("not enough disk space to write a table; retrying", "store", name, "err", err)
 					return
 				}
 				failed(err)
@@ -84,11 +84,11 @@ func (s *Store) commonOptions(what string, blobs *blobRewrites) *pebble.Options 
 			BlobFileRewriteEnd: blobs.count,
 			// The reader also gets an error and handles it.
 			DataCorruption: func(i pebble.DataCorruptionInfo) {
-				s.o.Log.Error("a file is damaged", "store", what, "path", i.Path)
+				s.o.Log.Error("a file is damaged", "store", name, "path", i.Path)
 			},
 			WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
 				s.stalls.Add(1)
-				s.o.Log.Warn("writes are stalled until the disk catches up", "store", what, "reason", i.Reason)
+				s.o.Log.Warn("writes are stalled until the disk catches up", "store", name, "reason", i.Reason)
 			},
 		},
 	}
@@ -97,7 +97,7 @@ func (s *Store) commonOptions(what string, blobs *blobRewrites) *pebble.Options 
 	o.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
 		return pebble.ValueSeparationPolicy{
 			Enabled:               true,
-			MinimumSize:           separateFrom,
+			MinimumSize:           minSeparatedBytes,
 			MaxBlobReferenceDepth: 500,
 			TargetGarbageRatio:    blobs.garbageRatio(),
 		}
@@ -138,7 +138,7 @@ func (s *Store) stateOptions() *pebble.Options {
 // already dead and refuses further work.
 type pebbleLog struct {
 	store *Store
-	what  string
+	name  string
 }
 
 // Infof implements pebble.Logger.
@@ -146,15 +146,15 @@ func (l pebbleLog) Infof(format string, args ...any) {
 	if !l.store.o.Log.Enabled(context.Background(), slog.LevelDebug) {
 		return
 	}
-	l.store.o.Log.Debug(fmt.Sprintf(format, args...), "store", l.what)
+	l.store.o.Log.Debug(fmt.Sprintf(format, args...), "store", l.name)
 }
 
 // Errorf implements pebble.Logger.
 func (l pebbleLog) Errorf(format string, args ...any) {
-	l.store.o.Log.Warn(fmt.Sprintf(format, args...), "store", l.what)
+	l.store.o.Log.Warn(fmt.Sprintf(format, args...), "store", l.name)
 }
 
 // Fatalf implements pebble.Logger.
 func (l pebbleLog) Fatalf(format string, args ...any) {
-	_ = l.store.fail(fmt.Errorf("fatal error in the %s database: "+format, append([]any{l.what}, args...)...))
+	_ = l.store.fail(fmt.Errorf("fatal error in the %s database: "+format, append([]any{l.name}, args...)...))
 }

@@ -30,7 +30,7 @@ type Update struct {
 
 // Update starts a batch of changes.
 func (st *State) Update() *Update {
-	u := &Update{state: st, epoch: st.store.large.Readers.Enter()}
+	u := &Update{state: st, epoch: st.store.rows.Readers.Enter()}
 	if spare := st.spare.Swap(nil); spare != nil {
 		u.writes = *spare
 	}
@@ -73,7 +73,7 @@ func (u *Update) set(key, value []byte, fresh bool) {
 		u.writes.Set(key, value, fresh, u.data)
 		return
 	}
-	value = u.refs.Row(u.state.store.large, key, value, u.data)
+	value = u.refs.Row(u.state.store.rows, key, value, u.data)
 	u.must(u.batch.Set(rows.Name(u.state.shard, rows.Shared, key), value, nil))
 }
 
@@ -101,7 +101,7 @@ func (u *Update) indexedBatch() *pebble.Batch {
 		_ = u.state.writeChanges() // if the store is dead, the update has no effect anyway
 		u.batch = u.state.store.state.NewIndexedBatch()
 		u.writes.MoveTo(&u.changes)
-		u.must(u.changes.Write(u.state.store.large, u.batch, u.state.shard, &u.refs))
+		u.must(u.changes.Write(u.state.store.rows, u.batch, u.state.shard, &u.refs))
 	}
 	return u.batch
 }
@@ -146,8 +146,8 @@ func (u *Update) Commit(index, term uint64, chain [32]byte) {
 		u.writes.MoveTo(&st.changes)
 		st.spare.Store(new(u.writes))
 	}
-	st.changes.Release(st.store.large.Files)
-	st.changes.Shed(st.store.large, st.store.o.MemoryBytes/heldShare/max(st.store.logCount.Load(), 1))
+	st.changes.Release(st.store.rows.Files)
+	st.changes.Shed(st.store.rows, st.store.o.MemoryBytes/heldDivisor/max(st.store.logCount.Load(), 1))
 	if st.changes.Full() {
 		_ = st.writeChangesLocked()
 	}
@@ -166,7 +166,7 @@ func (u *Update) Discard() {
 func (u *Update) end() {
 	if !u.ended {
 		u.ended = true
-		u.state.store.large.Readers.Leave(u.epoch)
+		u.state.store.rows.Readers.Leave(u.epoch)
 	}
 }
 
@@ -200,7 +200,7 @@ func (st *State) writeChangesLocked() error {
 	h := *st.head.Load()
 	batch := st.store.state.NewBatchWithSize(st.changes.Size())
 	var refs rows.References
-	err := st.changes.Write(st.store.large, batch, st.shard, &refs)
+	err := st.changes.Write(st.store.rows, batch, st.shard, &refs)
 	if err == nil {
 		err = refs.Write(batch, st.shard, h.Applied)
 	}

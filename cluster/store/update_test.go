@@ -78,7 +78,7 @@ func TestUpdatesMatchModel(t *testing.T) {
 			m.update()
 			switch rapid.IntRange(0, 12).Draw(rt, "then") {
 			case 0:
-				shut(t, m.s)
+				mustClose(t, m.s)
 				m.s = open(t, m.fs)
 				m.st = stateOf(t, m.s)
 			case 1, 2:
@@ -90,6 +90,6 @@ func TestUpdatesMatchModel(t *testing.T) {
 		if d := cmp.Diff(m.want, viewed(m.st)); d != "" {
 			rt.Fatal(d)
 		}
-		shut(t, m.s)
+		mustClose(t, m.s)
 	})
 }

@@ -51,7 +51,7 @@ func (s *Store) Usage() Usage {
 	u := Usage{
 		Log:    pebbleUsage(log),
 		State:  pebbleUsage(state),
-		Large:  s.large.Files.Size(),
+		Large:  s.rows.Files.Size(),
 		Cache:  log.BlockCache.Size,
 		Stalls: s.stalls.Load(),
 		Full:   s.ballast.Full(),

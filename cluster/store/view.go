@@ -26,7 +26,7 @@ type View struct {
 // its applied index is 0.
 func (st *State) View() *View {
 	st.views.Add(1)
-	epoch := st.store.large.Readers.Enter()
+	epoch := st.store.rows.Readers.Enter()
 	snap, h, err := st.snapshot()
 	v := &View{store: st.store, state: st, shard: st.shard, snap: snap, epoch: epoch}
 	switch {
@@ -107,8 +107,8 @@ func (v *View) WriteFrames(w io.Writer, from []byte) error {
 func (v *View) eachPair(from []byte, f func(key, value []byte) error) error {
 	return v.walk(from, func(it *pebble.Iterator) error {
 		value, err := it.ValueAndErr()
-		if ref, large := v.store.large.Ref(value); err == nil && large {
-			value, err = v.store.large.Files.Stored(ref)
+		if ref, large := v.store.rows.Ref(value); err == nil && large {
+			value, err = v.store.rows.Files.Stored(ref)
 		}
 		if err != nil {
 			return v.store.failRead("state", v.shard, fmt.Errorf("error reading the shard's data: %w", err))
@@ -121,7 +121,7 @@ func (v *View) eachPair(from []byte, f func(key, value []byte) error) error {
 func (v *View) Size() (int64, error) {
 	size := stream.NewSizer(v.header())
 	err := v.walk(nil, func(it *pebble.Iterator) error {
-		n, err := v.store.large.Length(it)
+		n, err := v.store.rows.Length(it)
 		size.Add(len(it.Key())-rows.PrefixLen, n)
 		return err
 	})
@@ -164,6 +164,6 @@ func (v *View) Close() {
 		_ = v.store.fail(fmt.Errorf("cannot close a read snapshot of the database: %w", err))
 	}
 	v.snap = nil
-	v.store.large.Readers.Leave(v.epoch)
+	v.store.rows.Readers.Leave(v.epoch)
 	v.state.views.Add(-1)
 }

@@ -76,9 +76,9 @@ type Shard struct {
 
 // OfNode builds a member's status from its entry in the cluster map and its last report.
 func OfNode(x control.Member, r peers.Report, alive bool) Node {
-	var leads []control.ShardID
+	var leaderships []control.ShardID
 	if alive { // other nodes have taken over a dead member's shards
-		leads = r.Leads()
+		leaderships = r.Leads()
 	}
 	return Node{
 		Name:     x.Name,
@@ -90,7 +90,7 @@ func OfNode(x control.Member, r peers.Report, alive bool) Node {
 		Free:     r.Free,
 		Low:      r.Low,
 		SlowDisk: r.Slow || r.Slower,
-		Leads:    leads,
+		Leads:    leaderships,
 		Draining: r.Draining,
 		Leaving:  x.Leaving,
 		Witness:  x.Witness,

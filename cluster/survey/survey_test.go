@@ -12,10 +12,10 @@ import (
 func TestDeadMembersLeadNothing(t *testing.T) {
 	last := peers.Report{Shards: map[uint16]peers.Replica{2: {Leads: true}, 3: {}}}
 	n2 := control.Member{Name: "n2"}
-	if leads := OfNode(n2, last, true).Leads; !slices.Equal(leads, []control.ShardID{2}) {
-		t.Errorf("Leads of a live member = %v, want [2]", leads)
+	if leaderships := OfNode(n2, last, true).Leads; !slices.Equal(leaderships, []control.ShardID{2}) {
+		t.Errorf("Leads of a live member = %v, want [2]", leaderships)
 	}
-	if leads := OfNode(n2, last, false).Leads; len(leads) > 0 {
-		t.Errorf("Leads of a dead member = %v, want none", leads)
+	if leaderships := OfNode(n2, last, false).Leads; len(leaderships) > 0 {
+		t.Errorf("Leads of a dead member = %v, want none", leaderships)
 	}
 }

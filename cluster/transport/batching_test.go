@@ -37,21 +37,21 @@ func TestUnneededFollowerGetsBatchedEntries(t *testing.T) {
 			for i := range x.entries {
 				args.Entries = append(args.Entries, &raft.Log{Index: 11 + uint64(i), Term: 5, Data: make([]byte, x.bytes)})
 			}
-			answered := make(chan time.Time, 1)
+			responded := make(chan time.Time, 1)
 			go func() {
 				rpc := <-to.Consumer()
 				rpc.Respond(&raft.AppendEntriesResponse{Term: 5, Success: !x.refused}, nil)
-				answered <- time.Now()
+				responded <- time.Now()
 			}()
 			if err := from.AppendEntries("n2/i", "n2/i", args, &raft.AppendEntriesResponse{}); err != nil {
 				t.Fatal(err)
 			}
-			if got := time.Since(<-answered).Truncate(batchPause); got != x.want {
+			if got := time.Since(<-responded).Truncate(batchPause); got != x.want {
 				t.Errorf("%s: paused for %v, want %v", name, got, x.want)
 			}
 			from.o.Zones = inZone{name: "far"}
-			began := time.Now()
-			if from.pauseIfNotNeeded("n2/i", args, x.bytes); time.Since(began) != 0 {
+			start := time.Now()
+			if from.pauseIfNotNeeded("n2/i", args, x.bytes); time.Since(start) != 0 {
 				t.Errorf("%s: paused for a follower in another zone, want no pause", name)
 			}
 			from.o.Zones = nil

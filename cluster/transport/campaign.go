@@ -28,8 +28,8 @@ type campaigns struct {
 
 // offer is an offer of leadership for the term that follows after.
 type offer struct {
-	after uint64
-	taken chan error // receives the result; buffered
+	after  uint64
+	result chan error // receives the result; buffered
 }
 
 // Campaign starts an election immediately, without a pre-vote. Either the leader of term must have given up its
@@ -45,7 +45,7 @@ func (t *Transport) Campaign(ctx context.Context, term uint64) error {
 		return raft.ErrTransportShutdown
 	}
 	select {
-	case err := <-o.taken:
+	case err := <-o.result:
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
@@ -58,16 +58,16 @@ func (t *Transport) Campaign(ctx context.Context, term uint64) error {
 // so no append from a later leader can be acknowledged between the check and the request.
 func (t *Transport) acceptOffer(o offer) {
 	if t.campaigns.leaderTerm > o.after || t.o.Term() != o.after {
-		o.taken <- ErrLate
+		o.result <- ErrLate
 		return
 	}
 	t.campaigns.granted.Store(o.after + 1)
 	now := &raft.TimeoutNowRequest{RPCHeader: t.header()}
 	if !t.forward(raft.RPC{Command: now, RespChan: make(chan raft.RPCResponse, 1)}) {
-		o.taken <- raft.ErrTransportShutdown
+		o.result <- raft.ErrTransportShutdown
 		return
 	}
-	o.taken <- nil
+	o.result <- nil
 }
 
 // observeRequest updates the election state from a request that is about to be passed to Raft.

@@ -14,8 +14,12 @@ import (
 // whose lease relies on the voters.
 func TestCampaignIsForOneTerm(t *testing.T) {
 	withPair(t, func(from, to *Transport) {
-		taken := make(chan raft.RPC, 1)
-		take := func() { rpc := <-to.Consumer(); rpc.Respond(&raft.AppendEntriesResponse{Term: 5}, nil); taken <- rpc }
+		received := make(chan raft.RPC, 1)
+		take := func() {
+			rpc := <-to.Consumer()
+			rpc.Respond(&raft.AppendEntriesResponse{Term: 5}, nil)
+			received <- rpc
+		}
 		if err := to.Campaign(context.Background(), 4); !errors.Is(err, ErrLate) {
 			t.Errorf("Campaign(4) in term 5 = %v, want ErrLate", err)
 		}
@@ -23,24 +27,24 @@ func TestCampaignIsForOneTerm(t *testing.T) {
 		if err := to.Campaign(context.Background(), 5); err != nil {
 			t.Fatal(err)
 		}
-		if _, ok := (<-taken).Command.(*raft.TimeoutNowRequest); !ok {
+		if _, ok := (<-received).Command.(*raft.TimeoutNowRequest); !ok {
 			t.Error("Raft received no TimeoutNow request")
 		}
-		ask := func(term uint64) error {
+		query := func(term uint64) error {
 			return to.RequestVote("n1/i", "n1/i", &raft.RequestVoteRequest{Term: term, LeadershipTransfer: true}, &raft.RequestVoteResponse{})
 		}
-		if err := ask(7); !errors.Is(err, errNotOffered) {
+		if err := query(7); !errors.Is(err, errNotOffered) {
 			t.Errorf("RequestVote() for term 7 with an offer for term 6 = %v, want errNotOffered", err)
 		}
 		go func() { rpc := <-from.Consumer(); rpc.Respond(&raft.RequestVoteResponse{Term: 6, Granted: true}, nil) }()
-		if err := ask(6); err != nil {
+		if err := query(6); err != nil {
 			t.Error(err)
 		}
 		go take()
 		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(6), &raft.AppendEntriesResponse{}); err != nil {
 			t.Fatal(err)
 		}
-		<-taken
+		<-received
 		if err := to.Campaign(context.Background(), 5); !errors.Is(err, ErrLate) {
 			t.Errorf("Campaign(5) after contact from term 6 = %v, want ErrLate", err)
 		}
@@ -74,10 +78,10 @@ func TestResignEndsLeaseAndStopsSending(t *testing.T) {
 		if from.o.Lease.Runs(5, time.Now()) {
 			t.Error("the lease is still valid after Resign()")
 		}
-		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); !errors.Is(err, errResigned) {
+		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); !errors.Is(err, errSteppedDown) {
 			t.Errorf("AppendEntries() = %v, want errResigned", err)
 		}
-		if err := from.InstallSnapshot("n2/i", "n2/i", &raft.InstallSnapshotRequest{Term: 5}, &raft.InstallSnapshotResponse{}, nil); !errors.Is(err, errResigned) {
+		if err := from.InstallSnapshot("n2/i", "n2/i", &raft.InstallSnapshotRequest{Term: 5}, &raft.InstallSnapshotResponse{}, nil); !errors.Is(err, errSteppedDown) {
 			t.Errorf("InstallSnapshot() = %v, want errResigned", err)
 		}
 		if err := from.checkMaySend(6); err != nil {

@@ -18,8 +18,8 @@ const holdTick = 250 * time.Millisecond
 type contacts struct {
 	newest atomic.Uint64 // the newest term in which this node was leader or candidate
 
-	mu     sync.Mutex                      // guards silent
-	silent map[raft.ServerID]chan struct{} // peers whose last append failed; closed when they respond
+	mu           sync.Mutex                      // guards unresponsive
+	unresponsive map[raft.ServerID]chan struct{} // peers whose last append failed; closed when they respond
 }
 
 // recordTerm records that this node is acting as leader or candidate in term.
@@ -36,32 +36,32 @@ func (c *contacts) recordTerm(term uint64) {
 func (c *contacts) recordReply(peer raft.ServerID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if silent := c.silent[peer]; silent != nil {
-		close(silent)
-		delete(c.silent, peer)
+	if waitCh := c.unresponsive[peer]; waitCh != nil {
+		close(waitCh)
+		delete(c.unresponsive, peer)
 	}
 }
 
-// recordFailure records a failed append. again is true if the previous one failed too. answered is closed when
+// recordFailure records a failed append. again is true if the previous one failed too. responded is closed when
 // the peer responds.
-func (c *contacts) recordFailure(peer raft.ServerID) (answered <-chan struct{}, again bool) {
+func (c *contacts) recordFailure(peer raft.ServerID) (responded <-chan struct{}, again bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	silent, again := c.silent[peer]
+	waitCh, again := c.unresponsive[peer]
 	if again {
-		return silent, true
+		return waitCh, true
 	}
-	if c.silent == nil {
-		c.silent = map[raft.ServerID]chan struct{}{}
+	if c.unresponsive == nil {
+		c.unresponsive = map[raft.ServerID]chan struct{}{}
 	}
-	c.silent[peer] = make(chan struct{})
-	return c.silent[peer], false
+	c.unresponsive[peer] = make(chan struct{})
+	return c.unresponsive[peer], false
 }
 
 // delayFailure records a failed append. After a repeated failure it blocks until the peer responds, needed
 // returns false, this node acts in a later term, or done is closed.
 func (c *contacts) delayFailure(peer raft.ServerID, term uint64, needed func() bool, done <-chan struct{}) {
-	answered, again := c.recordFailure(peer)
+	responded, again := c.recordFailure(peer)
 	if !again {
 		return
 	}
@@ -69,7 +69,7 @@ func (c *contacts) delayFailure(peer raft.ServerID, term uint64, needed func() b
 	defer tick.Stop()
 	for c.newest.Load() <= term && needed() {
 		select {
-		case <-answered:
+		case <-responded:
 			return
 		case <-done:
 			return

@@ -39,10 +39,10 @@ func TestRepeatedAppendFailureIsDelayed(t *testing.T) {
 				default:
 				}
 				c.end(&all, &removed, done)
-				began := time.Now()
+				start := time.Now()
 				<-held
-				if took := time.Since(began); took > holdTick {
-					t.Errorf("delayFailure() blocked for another %v, want at most holdTick", took)
+				if latency := time.Since(start); latency > holdTick {
+					t.Errorf("delayFailure() blocked for another %v, want at most holdTick", latency)
 				}
 			})
 		})

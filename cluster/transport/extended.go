@@ -34,7 +34,7 @@ const extendedBit = 1 << 31
 const (
 	formCompressed = 1 << iota // compressed with package pack
 	formOmitted                // the data of some entries must be fetched from a neighbor
-	formCarrier                // neighbors will request the data of these entries
+	formRelay                  // neighbors will request the data of these entries
 	formRequest                // a request for entry data, not an append
 	knownForms
 )
@@ -107,10 +107,10 @@ func (t *Transport) readAppend(l *link) (*raft.AppendEntriesRequest, error) {
 // decodeExtendedAppend decodes the append in an extended frame, fetches its omitted data, and caches it for
 // neighbors if this replica is the carrier.
 func (t *Transport) decodeExtendedAppend(form byte, f fieldReader) (*raft.AppendEntriesRequest, error) {
-	var neighbour raft.ServerAddress
+	var neighbor raft.ServerAddress
 	var absent []omittedEntry
 	if form&formOmitted != 0 {
-		neighbour = raft.ServerAddress(f.readString())
+		neighbor = raft.ServerAddress(f.readString())
 		absent = make([]omittedEntry, min(f.readUvarint(), maxEntries))
 		for i := range absent {
 			absent[i].at, absent[i].sum = f.readUvarint(), f.readUvarint()
@@ -120,17 +120,17 @@ func (t *Transport) decodeExtendedAppend(form byte, f fieldReader) (*raft.Append
 	if err != nil {
 		return nil, err
 	}
-	if err := t.fetchOmitted(r, neighbour, absent); err != nil {
+	if err := t.fetchOmitted(r, neighbor, absent); err != nil {
 		return nil, fmt.Errorf("cannot fetch Raft log entry data: %w", err)
 	}
-	if form&formCarrier != 0 {
+	if form&formRelay != 0 {
 		t.cache.add(r.Entries, t.o.Holds)
 	}
 	return r, nil
 }
 
 // fetchOmitted fetches the omitted data from the neighbor or, failing that, from the leader.
-func (t *Transport) fetchOmitted(r *raft.AppendEntriesRequest, neighbour raft.ServerAddress, absent []omittedEntry) error {
+func (t *Transport) fetchOmitted(r *raft.AppendEntriesRequest, neighbor raft.ServerAddress, absent []omittedEntry) error {
 	if len(absent) == 0 {
 		return nil
 	}
@@ -140,10 +140,10 @@ func (t *Transport) fetchOmitted(r *raft.AppendEntriesRequest, neighbour raft.Se
 			return fmt.Errorf("%w: the entries exceed the size limit", errMalformed)
 		}
 	}
-	err := t.fetchEntries(neighbour, absent, neighborTimeout+time.Duration(size)*time.Second/minNeighborRate)
+	err := t.fetchEntries(neighbor, absent, neighborTimeout+time.Duration(size)*time.Second/minNeighborRate)
 	if err == nil {
 		return nil
 	}
-	t.o.Log.Info("failed to fetch entry data from a node in this zone; requesting it from the leader", "neighbour", neighbour, "err", err)
+	t.o.Log.Info("failed to fetch entry data from a node in this zone; requesting it from the leader", "neighbour", neighbor, "err", err)
 	return t.fetchEntries(t.DecodePeer(r.Addr), absent, leaderFetchTimeout)
 }

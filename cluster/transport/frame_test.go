@@ -60,12 +60,12 @@ func TestResponseEncodingRoundTrips(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := raft.AppendEntriesResponse{Term: 99}
-		said, err := decodeResponse(frame, &got)
+		remoteErr, err := decodeResponse(frame, &got)
 		if r, ok := want.Response.(*raft.AppendEntriesResponse); err != nil || (ok && !reflect.DeepEqual(&got, r)) || (!ok && got.Term != 0) {
 			t.Errorf("the response %+v was decoded as %+v, %v", want.Response, got, err)
 		}
-		if (said == nil) != (want.Error == nil) || (said != nil && said.Error() != want.Error.Error()) {
-			t.Errorf("the error %v was decoded as %v", want.Error, said)
+		if (remoteErr == nil) != (want.Error == nil) || (remoteErr != nil && remoteErr.Error() != want.Error.Error()) {
+			t.Errorf("the error %v was decoded as %v", want.Error, remoteErr)
 		}
 	}
 }

@@ -20,7 +20,7 @@ const (
 	latencySamples = 3
 )
 
-var errNoAnswer = errors.New("the other node did not respond to any heartbeat")
+var errNoResponse = errors.New("the other node did not respond to any heartbeat")
 
 // heartbeats tracks the heartbeats to all peers. They use separate connections, so that they do not queue
 // behind entries. A lost TCP segment blocks its connection for one or more round trips, so an unacknowledged
@@ -36,85 +36,85 @@ type heartbeats struct {
 
 // peerHeartbeats is the heartbeat state of one peer. It is guarded by heartbeats.mu.
 type peerHeartbeats struct {
-	term     uint64
-	heard    time.Time // the last response, or the term's first heartbeat
-	inFlight int       // heartbeats in flight
-	// took holds the latencies of the last responses, newest last; 0 means no sample.
-	took    [latencySamples]time.Duration
-	sampled time.Time // when the newest of them arrived
+	term         uint64
+	lastResponse time.Time // the last response, or the term's first heartbeat
+	inFlight     int       // heartbeats in flight
+	// latencies holds the latencies of the last responses, newest last; 0 means no sample.
+	latencies [latencySamples]time.Duration
+	sampled   time.Time // when the newest of them arrived
 }
 
 // begin registers a heartbeat that is about to be sent. It returns false if too many are in flight or the
 // transport is closed.
-func (all *heartbeats) begin(peer raft.ServerID, term uint64) bool {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	p := all.peers[peer]
+func (h *heartbeats) begin(peer raft.ServerID, term uint64) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	p := h.peers[peer]
 	if p == nil {
 		p = &peerHeartbeats{}
-		if all.peers == nil {
-			all.peers = map[raft.ServerID]*peerHeartbeats{}
+		if h.peers == nil {
+			h.peers = map[raft.ServerID]*peerHeartbeats{}
 		}
-		all.peers[peer] = p
+		h.peers[peer] = p
 	}
 	if term > p.term {
-		p.term, p.heard = term, time.Now()
+		p.term, p.lastResponse = term, time.Now()
 	}
-	if all.closed || p.inFlight == maxHeartbeats {
+	if h.closed || p.inFlight == maxHeartbeats {
 		return false
 	}
 	p.inFlight++
-	all.running.Add(1)
+	h.running.Add(1)
 	return true
 }
 
 // end unregisters a heartbeat and, if it succeeded, records its latency.
-func (all *heartbeats) end(peer raft.ServerID, sent time.Time, err error) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	defer all.running.Done()
-	p := all.peers[peer]
+func (h *heartbeats) end(peer raft.ServerID, sent time.Time, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	defer h.running.Done()
+	p := h.peers[peer]
 	p.inFlight--
 	if err != nil {
 		return
 	}
-	p.heard = time.Now()
+	p.lastResponse = time.Now()
 	// One stall delays all heartbeats in flight. If each were a sample, it would look like a slow link.
 	if !sent.Before(p.sampled) {
-		p.sampled = p.heard
-		copy(p.took[:], p.took[1:])
-		p.took[latencySamples-1] = max(p.heard.Sub(sent), 1)
+		p.sampled = p.lastResponse
+		copy(p.latencies[:], p.latencies[1:])
+		p.latencies[latencySamples-1] = max(p.lastResponse.Sub(sent), 1)
 	}
 }
 
 // silence returns how long the peer has not responded. begin must have been called for it.
-func (all *heartbeats) silence(peer raft.ServerID) time.Duration {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	return time.Since(all.peers[peer].heard)
+func (h *heartbeats) silence(peer raft.ServerID) time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return time.Since(h.peers[peer].lastResponse)
 }
 
 // close closes the idle connections and waits for all heartbeats in flight. The stream layer must already be
 // closed.
-func (all *heartbeats) close() {
-	all.mu.Lock()
-	all.closed = true
-	all.mu.Unlock()
-	all.links.close()
-	all.running.Wait()
+func (h *heartbeats) close() {
+	h.mu.Lock()
+	h.closed = true
+	h.mu.Unlock()
+	h.links.close()
+	h.running.Wait()
 }
 
 // Distance returns how long the peer takes to acknowledge a heartbeat. ok is false if there are too few
-// samples, or the peer has not responded within silent.
-func (t *Transport) Distance(peer raft.ServerID, silent time.Duration) (d time.Duration, ok bool) {
+// samples, or the peer has not responded within maxSilence.
+func (t *Transport) Distance(peer raft.ServerID, maxSilence time.Duration) (d time.Duration, ok bool) {
 	all := &t.heartbeats
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	p := all.peers[peer]
-	if p == nil || p.took[0] == 0 || time.Since(p.heard) >= silent {
+	if p == nil || p.latencies[0] == 0 || time.Since(p.lastResponse) >= maxSilence {
 		return 0, false
 	}
-	return slices.Min(p.took[:]), true
+	return slices.Min(p.latencies[:]), true
 }
 
 // sendHeartbeat sends a heartbeat, and further ones while none is acknowledged. Raft makes a leader step down
@@ -122,21 +122,21 @@ func (t *Transport) Distance(peer raft.ServerID, silent time.Duration) (d time.D
 // the followers use a longer timeout, sendHeartbeat therefore reports success to Raft for the additional time
 // even without a response.
 func (t *Transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	least := t.o.Lease.least
-	answers := make(chan heartbeatResult, maxHeartbeats+1)
-	tick := time.NewTicker(least / heartbeatsPerLease)
+	minimum := t.o.Lease.minDuration
+	responses := make(chan heartbeatResult, maxHeartbeats+1)
+	tick := time.NewTicker(minimum / heartbeatsPerLease)
 	defer tick.Stop()
 	end := time.NewTimer(Timeout)
 	defer end.Stop()
-	under := 0
+	inFlight := 0
 	for more := true; ; {
-		if more && len(answers) == 0 && under < maxHeartbeats && t.heartbeats.begin(id, args.Term) {
-			under++
-			go t.exchangeHeartbeat(id, target, *args, answers)
+		if more && len(responses) == 0 && inFlight < maxHeartbeats && t.heartbeats.begin(id, args.Term) {
+			inFlight++
+			go t.exchangeHeartbeat(id, target, *args, responses)
 		}
 		select {
-		case a := <-answers:
-			if under--; a.err == nil || under == 0 {
+		case a := <-responses:
+			if inFlight--; a.err == nil || inFlight == 0 {
 				*resp = a.resp
 				return a.err
 			}
@@ -145,12 +145,12 @@ func (t *Transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, a
 			if err := t.checkMaySend(args.Term); err != nil {
 				return err
 			}
-			if t.heartbeats.silence(id) < LeaseOf(t.o.Patience())-least {
+			if t.heartbeats.silence(id) < LeaseOf(t.o.Patience())-minimum {
 				return nil
 			}
 			more = true
 		case <-end.C:
-			return errNoAnswer
+			return errNoResponse
 		case <-t.done:
 			return raft.ErrTransportShutdown
 		}
@@ -164,12 +164,12 @@ type heartbeatResult struct {
 }
 
 // exchangeHeartbeat sends one heartbeat that heartbeats.begin has registered, and delivers its result.
-func (t *Transport) exchangeHeartbeat(id raft.ServerID, target raft.ServerAddress, args raft.AppendEntriesRequest, answers chan<- heartbeatResult) {
+func (t *Transport) exchangeHeartbeat(id raft.ServerID, target raft.ServerAddress, args raft.AppendEntriesRequest, responses chan<- heartbeatResult) {
 	var a heartbeatResult
 	sent := time.Now()
 	if a.err = t.exchange(&t.heartbeats.links, id, target, &args, &a.resp); a.err == nil {
 		t.recordReply(id, &args, &a.resp, sent)
 	}
 	t.heartbeats.end(id, sent, a.err)
-	answers <- a
+	responses <- a
 }

@@ -32,8 +32,8 @@ func TestStuckHeartbeatDoesNotBlockTheNext(t *testing.T) {
 		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(start); took != 201*time.Millisecond {
-			t.Errorf("AppendEntries() returned after %s, want 201ms", took)
+		if latency := time.Since(start); latency != 201*time.Millisecond {
+			t.Errorf("AppendEntries() returned after %s, want 201ms", latency)
 		}
 		if !from.o.Lease.Runs(5, start.Add(999*time.Millisecond)) || from.o.Lease.Runs(5, start.Add(time.Second)) {
 			t.Error("the lease does not count from the second heartbeat's send time")
@@ -48,7 +48,7 @@ func TestResignedLeaderRepeatsNoHeartbeat(t *testing.T) {
 		go respondAfter(to, func(int) time.Duration { beats.Add(1); return 0 })
 		time.AfterFunc(300*time.Millisecond, func() { from.Resign(5) })
 		err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{})
-		if got := beats.Load(); !errors.Is(err, errResigned) || got != 2 {
+		if got := beats.Load(); !errors.Is(err, errSteppedDown) || got != 2 {
 			t.Errorf("sent %d heartbeats and returned %v, want 2 and errResigned", got, err)
 		}
 	})
@@ -57,13 +57,13 @@ func TestResignedLeaderRepeatsNoHeartbeat(t *testing.T) {
 // If followers use a longer timeout than Raft's fixed lease, contact is reported to Raft for exactly the
 // difference.
 func TestContactIsReportedForExtendedTimeout(t *testing.T) {
-	for patience, want := range map[time.Duration]time.Duration{
+	for timeout, want := range map[time.Duration]time.Duration{
 		time.Second:     0,
 		2 * time.Second: 800 * time.Millisecond,
 		5 * time.Second: 3200 * time.Millisecond,
 	} {
 		withPair(t, func(from, to *Transport) {
-			from.o.Patience = func() time.Duration { return patience }
+			from.o.Patience = func() time.Duration { return timeout }
 			go respondAfter(to, func(beat int) time.Duration { return 0 })
 			start, last := time.Now(), time.Duration(0)
 			for {
@@ -77,7 +77,7 @@ func TestContactIsReportedForExtendedTimeout(t *testing.T) {
 				last = time.Since(start)
 			}
 			if last > want || last < want-200*time.Millisecond {
-				t.Errorf("timeout %s: contact was reported for %s, want %s", patience, last, want)
+				t.Errorf("timeout %s: contact was reported for %s, want %s", timeout, last, want)
 			}
 			if from.o.Lease.Runs(5, time.Now()) {
 				t.Error("the lease is valid without any response")
@@ -89,8 +89,8 @@ func TestContactIsReportedForExtendedTimeout(t *testing.T) {
 // Distance is the minimum of the last latencies, as long as the peer responds.
 func TestDistanceIsMinimumOfRecentLatencies(t *testing.T) {
 	withPair(t, func(from, to *Transport) {
-		took := []time.Duration{90, 40, 70, 60, 80, 65}
-		go respondAfter(to, func(beat int) time.Duration { return took[beat] * time.Millisecond })
+		latency := []time.Duration{90, 40, 70, 60, 80, 65}
+		go respondAfter(to, func(beat int) time.Duration { return latency[beat] * time.Millisecond })
 		for i, want := range []time.Duration{0, 0, 40, 40, 60, 60} {
 			if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); err != nil {
 				t.Fatal(err)

@@ -58,15 +58,15 @@ func (t *Transport) sendSnapshot(id raft.ServerID, target raft.ServerAddress, ar
 	}
 	dials := &dialer{StreamLayer: t.o.Stream, done: make(chan struct{})}
 	dials.close = sync.OnceFunc(func() { close(dials.done) })
-	patient := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	slowTransport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Logger:  t.o.Log,
 		Stream:  dials,
 		MaxPool: 1,
 		Timeout: restoreTimeout(standing.StandsFor()),
 	})
-	patient.TimeoutScale = math.MaxInt // adds nothing for the manifest's length
-	defer func() { _ = patient.Close() }()
-	return patient.InstallSnapshot(id, target, args, resp, sent)
+	slowTransport.TimeoutScale = math.MaxInt // adds nothing for the manifest's length
+	defer func() { _ = slowTransport.Close() }()
+	return slowTransport.InstallSnapshot(id, target, args, resp, sent)
 }
 
 // restoreTimeout returns how long a follower may take to restore a snapshot of the given size.

@@ -32,9 +32,9 @@ func install(from *Transport, index uint64, size int64) (*raft.InstallSnapshotRe
 // again.
 func TestInstallTimeoutGrowsWithSnapshotSize(t *testing.T) {
 	for _, c := range []struct {
-		size   int64
-		takes  time.Duration
-		waited bool
+		size     int64
+		duration time.Duration
+		waited   bool
 	}{{1 << 30, 2 * time.Minute, true}, {1 << 20, 2 * Timeout, false}} {
 		withPair(t, func(from, to *Transport) {
 			go func() {
@@ -43,14 +43,14 @@ func TestInstallTimeoutGrowsWithSnapshotSize(t *testing.T) {
 				if err != nil || string(word) != "QTSM!" {
 					t.Errorf("received body = %q, %v, want QTSM!", word, err)
 				}
-				time.Sleep(c.takes)
+				time.Sleep(c.duration)
 				rpc.Respond(&raft.InstallSnapshotResponse{Term: 5, Success: true}, nil)
 			}()
 			resp, err := install(from, 40, c.size)
 			if waited := err == nil && resp.Success; waited != c.waited {
-				t.Errorf("%d bytes restored in %v: InstallSnapshot() = %+v, %v, want success = %t", c.size, c.takes, resp, err, c.waited)
+				t.Errorf("%d bytes restored in %v: InstallSnapshot() = %+v, %v, want success = %t", c.size, c.duration, resp, err, c.waited)
 			}
-			time.Sleep(c.takes)
+			time.Sleep(c.duration)
 		})
 	}
 }

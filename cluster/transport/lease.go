@@ -13,8 +13,8 @@ import (
 // drift. The lease counts from the send time on the monotonic clock, so a response that was buffered while the
 // process was paused renews nothing. It is safe for concurrent use.
 type Lease struct {
-	least time.Duration // the lease duration that every follower grants
-	self  raft.ServerID
+	minDuration time.Duration // the lease duration that every follower grants
+	self        raft.ServerID
 
 	mu    sync.Mutex // guards the rest
 	term  uint64
@@ -30,21 +30,21 @@ type Lease struct {
 
 // LeaseOf returns the lease duration granted by a follower with the given heartbeat timeout: 80% of it, to
 // allow for clock drift.
-func LeaseOf(patience time.Duration) time.Duration { return patience * 4 / 5 }
+func LeaseOf(timeout time.Duration) time.Duration { return timeout * 4 / 5 }
 
 // follower is one follower's contribution to the lease in a term.
 type follower struct {
-	sent    time.Time     // the send time of the acknowledged append that counts longest
-	counts  time.Duration // how long that append counts after sent
-	agreed  time.Duration // the timeout that it has agreed to, or less; 0 if none
-	request uint64        // the number of the request that it agreed to; 0 if none
-	since   time.Time     // when it agreed; earlier appends count only for the minimum
+	sent     time.Time     // the send time of the acknowledged append that counts longest
+	validFor time.Duration // how long that append counts after sent
+	agreed   time.Duration // the timeout that it has agreed to, or less; 0 if none
+	request  uint64        // the number of the request that it agreed to; 0 if none
+	since    time.Time     // when it agreed; earlier appends count only for the minimum
 }
 
-// NewLease returns a lease, which cannot be valid until SetVoters is called. least is the duration that every
+// NewLease returns a lease, which cannot be valid until SetVoters is called. minimum is the duration that every
 // follower grants.
-func NewLease(least time.Duration, self raft.ServerID) *Lease {
-	return &Lease{least: least, self: self, peers: map[raft.ServerID]follower{}}
+func NewLease(minimum time.Duration, self raft.ServerID) *Lease {
+	return &Lease{minDuration: minimum, self: self, peers: map[raft.ServerID]follower{}}
 }
 
 // SetVoters sets the voters, including this replica, of each configuration under which a leader could be
@@ -57,7 +57,7 @@ func (l *Lease) SetVoters(configurations ...[]raft.ServerID) {
 	before := slices.Concat(l.configurations...)
 	for id, p := range l.peers {
 		if !slices.Contains(before, id) {
-			p.counts, p.agreed, p.request = min(p.counts, l.least), 0, 0
+			p.validFor, p.agreed, p.request = min(p.validFor, l.minDuration), 0, 0
 			l.peers[id] = p
 		}
 	}
@@ -72,12 +72,12 @@ func (l *Lease) confirm(term uint64, peer raft.ServerID, sent time.Time) {
 		return
 	}
 	p := l.peers[peer]
-	counts := l.least
+	counts := l.minDuration
 	if p.agreed != 0 && !sent.Before(p.since) {
 		counts = l.durationFor(p.agreed)
 	}
-	if sent.Add(counts).After(p.sent.Add(p.counts)) {
-		p.sent, p.counts = sent, counts
+	if sent.Add(counts).After(p.sent.Add(p.validFor)) {
+		p.sent, p.validFor = sent, counts
 	}
 	l.peers[peer] = p
 }
@@ -92,30 +92,30 @@ func (l *Lease) advanceTermLocked(term uint64) bool {
 }
 
 // durationFor returns the lease duration for a heartbeat timeout, but at least the minimum.
-func (l *Lease) durationFor(patience time.Duration) time.Duration {
-	return max(LeaseOf(patience), l.least)
+func (l *Lease) durationFor(timeout time.Duration) time.Duration {
+	return max(LeaseOf(timeout), l.minDuration)
 }
 
 // Lengthen records that the peer has agreed to a heartbeat timeout in the numbered request. Its responses to
 // anything sent from now on count for that timeout.
-func (l *Lease) Lengthen(term uint64, peer raft.ServerID, patience time.Duration, request uint64) {
+func (l *Lease) Lengthen(term uint64, peer raft.ServerID, timeout time.Duration, request uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.advanceTermLocked(term) {
 		return
 	}
 	p := l.peers[peer]
-	p.agreed, p.request, p.since = patience, request, time.Now()
+	p.agreed, p.request, p.since = timeout, request, time.Now()
 	l.peers[peer] = p
 }
 
 // Shorten caps the timeout for which any response counts, including those already received. It must be called
 // before a shorter timeout is requested from any follower.
-func (l *Lease) Shorten(patience time.Duration) {
+func (l *Lease) Shorten(timeout time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, p := range l.peers {
-		p.counts, p.agreed = min(p.counts, l.durationFor(patience)), min(p.agreed, patience)
+		p.validFor, p.agreed = min(p.validFor, l.durationFor(timeout)), min(p.agreed, timeout)
 		l.peers[id] = p
 	}
 }
@@ -165,7 +165,7 @@ func (l *Lease) hasQuorumLocked(term uint64, now time.Time, voters []raft.Server
 	needed := len(voters)/2 + 1
 	for _, v := range voters {
 		p := l.peers[v]
-		if v == l.self || (term == l.term && now.Before(p.sent.Add(p.counts))) {
+		if v == l.self || (term == l.term && now.Before(p.sent.Add(p.validFor))) {
 			needed--
 		}
 	}

@@ -13,10 +13,10 @@ import (
 func TestLeaseUsesAgreedTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := leaseOf("a", "b", "c")
-		until := func(what string, sent time.Time, want time.Duration) {
+		until := func(desc string, sent time.Time, want time.Duration) {
 			t.Helper()
 			if !l.Runs(3, sent.Add(want-1)) || l.Runs(3, sent.Add(want)) {
-				t.Errorf("%s: the lease does not last exactly %s", what, want)
+				t.Errorf("%s: the lease does not last exactly %s", desc, want)
 			}
 		}
 		before := time.Now()

@@ -28,9 +28,9 @@ type link struct {
 	encoder frameEncoder  // only on the leader's side
 }
 
-// exchange sends an append and waits for the response. said is the error that the peer returned. After err,
+// exchange sends an append and waits for the response. remoteErr is the error that the peer returned. After err,
 // the connection is unusable.
-func (l *link) exchange(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (said, err error) {
+func (l *link) exchange(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (remoteErr, err error) {
 	size := 0
 	for _, e := range args.Entries {
 		size += len(e.Data)
@@ -131,13 +131,13 @@ func (t *Transport) exchange(by *linkPool, id raft.ServerID, target raft.ServerA
 		if err != nil {
 			return err
 		}
-		said, err := l.exchange(args, resp)
+		remoteErr, err := l.exchange(args, resp)
 		if err != nil {
 			_ = l.Close()
 			return err
 		}
 		by.put(target, l)
-		return said
+		return remoteErr
 	})
 }
 

@@ -101,7 +101,7 @@ func TestBrokenAppendsAreNotDelivered(t *testing.T) {
 		whole := frameOf(args)
 		wrong := bytes.Clone(whole)
 		wrong[4+1] = 0xff // the length of the ID
-		for what, sent := range map[string][]byte{
+		for desc, sent := range map[string][]byte{
 			"cut in an entry": whole[:len(whole)/2],
 			"malformed":       wrong,
 			"too long":        {0xff, 0, 0, 0},
@@ -113,15 +113,15 @@ func TestBrokenAppendsAreNotDelivered(t *testing.T) {
 			if _, err := conn.Write(sent); err != nil {
 				t.Fatal(err)
 			}
-			if what == "cut in an entry" {
+			if desc == "cut in an entry" {
 				_ = conn.Close()
 			} else if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-				t.Errorf("%s: Read() = %v, want EOF", what, err)
+				t.Errorf("%s: Read() = %v, want EOF", desc, err)
 			}
 			synctest.Wait()
 			select {
 			case rpc := <-to.Consumer():
-				t.Errorf("%s: Raft received %+v, want nothing", what, rpc.Command)
+				t.Errorf("%s: Raft received %+v, want nothing", desc, rpc.Command)
 			default:
 			}
 		}

@@ -25,67 +25,67 @@ const (
 	maxCacheBytes = 8 * appendLimit
 )
 
-var errNotThere = errors.New("the other replica cannot forward the Raft log entries because it does not have them")
+var errEntriesMissing = errors.New("the other replica cannot forward the Raft log entries because it does not have them")
 
 // entryCache holds received entries that are not in the log yet, so that neighbors can fetch them.
 type entryCache struct {
 	mu      sync.Mutex    // guards the rest
 	entries []*raft.Log   // in index order
 	bytes   int           // total size of their data
-	news    chan struct{} // closed when entries are added; nil if nobody is waiting
+	added   chan struct{} // closed when entries are added; nil if nobody is waiting
 }
 
 // add caches received entries. It evicts old ones that are now stored or exceed the limits, and those that the
 // new ones repeat or replace, which the log might otherwise never store.
-func (n *entryCache) add(entries []*raft.Log, stored func(index, term uint64) bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for last := len(n.entries) - 1; last >= 0 && len(entries) > 0 && n.entries[last].Index >= entries[0].Index; last-- {
-		n.bytes -= len(n.entries[last].Data)
-		n.entries[last] = nil
-		n.entries = n.entries[:last]
+func (c *entryCache) add(entries []*raft.Log, stored func(index, term uint64) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for last := len(c.entries) - 1; last >= 0 && len(entries) > 0 && c.entries[last].Index >= entries[0].Index; last-- {
+		c.bytes -= len(c.entries[last].Data)
+		c.entries[last] = nil
+		c.entries = c.entries[:last]
 	}
-	for len(n.entries) > 0 && (len(n.entries) >= maxEntries || n.bytes > maxCacheBytes || stored(n.entries[0].Index, n.entries[0].Term)) {
-		n.bytes -= len(n.entries[0].Data)
-		n.entries[0] = nil
-		n.entries = n.entries[1:]
+	for len(c.entries) > 0 && (len(c.entries) >= maxEntries || c.bytes > maxCacheBytes || stored(c.entries[0].Index, c.entries[0].Term)) {
+		c.bytes -= len(c.entries[0].Data)
+		c.entries[0] = nil
+		c.entries = c.entries[1:]
 	}
 	for _, e := range entries {
-		n.bytes += len(e.Data)
+		c.bytes += len(e.Data)
 	}
-	n.entries = append(n.entries, entries...)
-	if n.news != nil {
-		close(n.news)
-		n.news = nil
+	c.entries = append(c.entries, entries...)
+	if c.added != nil {
+		close(c.added)
+		c.added = nil
 	}
 }
 
 // find returns the data of a cached entry. If it is missing, news is closed when more entries arrive.
-func (n *entryCache) find(index, term uint64) (data []byte, ok bool, news <-chan struct{}) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, e := range n.entries {
+func (c *entryCache) find(index, term uint64) (data []byte, ok bool, added <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, e := range c.entries {
 		if e.Index == index && e.Term == term {
 			return e.Data, true, nil
 		}
 	}
-	if n.news == nil {
-		n.news = make(chan struct{})
+	if c.added == nil {
+		c.added = make(chan struct{})
 	}
-	return nil, false, n.news
+	return nil, false, c.added
 }
 
-// fetchEntries fetches and verifies the omitted data from another replica within patience. That replica may
+// fetchEntries fetches and verifies the omitted data from another replica within timeout. That replica may
 // wait three quarters of it for the entries to arrive.
-func (t *Transport) fetchEntries(target raft.ServerAddress, absent []omittedEntry, patience time.Duration) error {
+func (t *Transport) fetchEntries(target raft.ServerAddress, absent []omittedEntry, timeout time.Duration) error {
 	frame := appendString([]byte{0, 0, 0, 0, formRequest}, []byte(t.LocalAddr()))
-	frame = appendUvarints(frame, uint64((patience * 3 / 4).Milliseconds()), uint64(len(absent)))
+	frame = appendUvarints(frame, uint64((timeout * 3 / 4).Milliseconds()), uint64(len(absent)))
 	for _, m := range absent {
 		frame = appendUvarints(frame, m.entry.Index, m.entry.Term)
 	}
 	frame = finishExtendedFrame(frame)
-	var answer []byte
-	end := time.Now().Add(patience)
+	var resp []byte
+	end := time.Now().Add(timeout)
 	err := retryIfStale(func() error {
 		l, err := t.connect(&t.links, target, time.Until(end))
 		if err != nil {
@@ -93,7 +93,7 @@ func (t *Transport) fetchEntries(target raft.ServerAddress, absent []omittedEntr
 		}
 		_ = l.SetDeadline(end)
 		if _, err = l.Write(frame); err == nil {
-			answer, err = readFrame(l)
+			resp, err = readFrame(l)
 		}
 		if err != nil {
 			_ = l.Close()
@@ -105,15 +105,15 @@ func (t *Transport) fetchEntries(target raft.ServerAddress, absent []omittedEntr
 	if err != nil {
 		return err
 	}
-	return fillOmitted(absent, answer)
+	return fillOmitted(absent, resp)
 }
 
 // fillOmitted assigns the data in a response to the omitted entries, and verifies their lengths and checksums.
-func fillOmitted(absent []omittedEntry, answer []byte) error {
-	if len(answer) == 0 {
-		return errNotThere
+func fillOmitted(absent []omittedEntry, resp []byte) error {
+	if len(resp) == 0 {
+		return errEntriesMissing
 	}
-	f := fieldReader{rest: answer}
+	f := fieldReader{rest: resp}
 	for _, m := range absent {
 		if n := f.readUvarint(); n != m.length {
 			return fmt.Errorf("%w: entry %d has %d bytes, expected %d", errMalformed, m.entry.Index, n, m.length)
@@ -131,7 +131,7 @@ func fillOmitted(absent []omittedEntry, answer []byte) error {
 // serveEntries responds to a request for entry data. It waits for the entries as long as the request allows,
 // and sends an empty response if they do not arrive.
 func (t *Transport) serveEntries(l *link, f fieldReader) error {
-	from, patience, count := f.readString(), f.readUvarint(), f.readUvarint()
+	from, timeout, count := f.readString(), f.readUvarint(), f.readUvarint()
 	wanted := make([]uint64, 0, 2*min(count, maxEntries))
 	for range cap(wanted) {
 		wanted = append(wanted, f.readUvarint())
@@ -140,7 +140,7 @@ func (t *Transport) serveEntries(l *link, f fieldReader) error {
 		return err
 	}
 	t.remote.startFallback(t.zoneOf(string(from)), time.Now())
-	end := time.NewTimer(min(time.Duration(min(patience, uint64(maxEntryWait/time.Millisecond)))*time.Millisecond, maxEntryWait))
+	end := time.NewTimer(min(time.Duration(min(timeout, uint64(maxEntryWait/time.Millisecond)))*time.Millisecond, maxEntryWait))
 	defer end.Stop()
 	var data net.Buffers
 	size := 0
@@ -162,7 +162,7 @@ func (t *Transport) serveEntries(l *link, f fieldReader) error {
 // awaitEntry returns an entry's data from the cache or the log, waiting until end for it to arrive.
 func (t *Transport) awaitEntry(index, term uint64, end <-chan time.Time) (data []byte, ok bool) {
 	for {
-		data, ok, news := t.cache.find(index, term)
+		data, ok, added := t.cache.find(index, term)
 		if ok {
 			return data, true
 		}
@@ -171,7 +171,7 @@ func (t *Transport) awaitEntry(index, term uint64, end <-chan time.Time) (data [
 			return stored.Data, true
 		}
 		select {
-		case <-news:
+		case <-added:
 		case <-end:
 			return nil, false
 		case <-t.done:

@@ -10,7 +10,7 @@ import (
 // or compacted.
 func TestEntryCacheIsBounded(t *testing.T) {
 	never := func(uint64, uint64) bool { return false }
-	come := func(n *entryCache, first, term uint64) {
+	receive := func(n *entryCache, first, term uint64) {
 		var all []*raft.Log
 		for i := range uint64(4) {
 			all = append(all, &raft.Log{Index: first + i, Term: term, Data: make([]byte, 1<<20)})
@@ -19,9 +19,9 @@ func TestEntryCacheIsBounded(t *testing.T) {
 	}
 	var n entryCache
 	for range 3 {
-		come(&n, 5, 1)
+		receive(&n, 5, 1)
 	}
-	come(&n, 7, 2)
+	receive(&n, 7, 2)
 	if _, old, _ := n.find(7, 1); old || len(n.entries) != 6 || n.bytes != 6<<20 {
 		t.Errorf("cached %d entries with %d bytes, replaced entry found: %t; want 6 entries, 6 MiB and false", len(n.entries), n.bytes, old)
 	}
@@ -31,7 +31,7 @@ func TestEntryCacheIsBounded(t *testing.T) {
 		}
 	}
 	for i := range uint64(20) {
-		come(&n, 11+4*i, 2)
+		receive(&n, 11+4*i, 2)
 	}
 	if n.bytes > maxCacheBytes+appendLimit || len(n.entries) != n.bytes>>20 {
 		t.Errorf("cached %d entries with %d bytes, want at most maxCacheBytes plus one append", len(n.entries), n.bytes)

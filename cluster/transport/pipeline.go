@@ -23,7 +23,7 @@ const (
 
 var (
 	errPipelineEnded = errors.New("an earlier attempt to replicate log entries failed")
-	errNear          = fmt.Errorf("pipelined replication is no longer needed because the latency to the follower is now low%.0w", net.ErrClosed) // wraps net.ErrClosed so that it is logged as routine
+	errLowLatency    = fmt.Errorf("pipelined replication is no longer needed because the latency to the follower is now low%.0w", net.ErrClosed) // wraps net.ErrClosed so that it is logged as routine
 )
 
 // pipeline sends appends to a distant follower without waiting for earlier responses. The follower processes
@@ -33,14 +33,14 @@ var (
 // position. Its own transport then deadlocks if other appends are waiting (hashicorp/raft#612). This one first
 // closes the connection and releases blocked senders, and only then reports the failure to Raft.
 type pipeline struct {
-	t        *Transport
-	peer     raft.ServerID
-	link     *link
-	inFlight chan *pendingAppend
-	answered chan raft.AppendFuture
+	t         *Transport
+	peer      raft.ServerID
+	link      *link
+	inFlight  chan *pendingAppend
+	responses chan raft.AppendFuture
 
 	broken, closed        chan struct{}
-	abort, closeAnswering func()
+	abort, closeResponses func()
 
 	mu    sync.Mutex
 	bytes int           // unacknowledged bytes
@@ -49,26 +49,26 @@ type pipeline struct {
 
 // pendingAppend is an append in flight. It also serves as Raft's future.
 type pendingAppend struct {
-	args *raft.AppendEntriesRequest
-	resp *raft.AppendEntriesResponse
-	sent time.Time
-	size int
-	all  int  // unacknowledged bytes when it was sent, including its own
-	part bool // a non-final part of a split append; reported only on failure
-	err  error
+	args          *raft.AppendEntriesRequest
+	resp          *raft.AppendEntriesResponse
+	sent          time.Time
+	size          int
+	inFlightBytes int  // unacknowledged bytes when it was sent, including its own
+	partial       bool // a non-final part of a split append; reported only on failure
+	err           error
 }
 
 // Error implements raft.Future. Raft calls it only after the response has arrived.
-func (f *pendingAppend) Error() error { return f.err }
+func (p *pendingAppend) Error() error { return p.err }
 
 // Start implements raft.AppendFuture.
-func (f *pendingAppend) Start() time.Time { return f.sent }
+func (p *pendingAppend) Start() time.Time { return p.sent }
 
 // Request implements raft.AppendFuture.
-func (f *pendingAppend) Request() *raft.AppendEntriesRequest { return f.args }
+func (p *pendingAppend) Request() *raft.AppendEntriesRequest { return p.args }
 
 // Response implements raft.AppendFuture.
-func (f *pendingAppend) Response() *raft.AppendEntriesResponse { return f.resp }
+func (p *pendingAppend) Response() *raft.AppendEntriesResponse { return p.resp }
 
 // AppendEntriesPipeline implements raft.Transport. Raft calls it after each successful single append. Only
 // distant followers get a pipeline.
@@ -84,14 +84,14 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	}
 	p := &pipeline{
 		t: t, peer: id, link: t.newLink(conn, target),
-		inFlight: make(chan *pendingAppend, maxInFlight), answered: make(chan raft.AppendFuture),
+		inFlight: make(chan *pendingAppend, maxInFlight), responses: make(chan raft.AppendFuture),
 		broken: make(chan struct{}), closed: make(chan struct{}), acked: make(chan struct{}, 1),
 	}
 	p.abort = sync.OnceFunc(func() {
 		close(p.broken)
 		_ = conn.Close()
 	})
-	p.closeAnswering = sync.OnceFunc(func() { close(p.closed) })
+	p.closeResponses = sync.OnceFunc(func() { close(p.closed) })
 	if !t.startReader(p) {
 		_ = p.Close()
 		return nil, raft.ErrTransportShutdown
@@ -117,10 +117,10 @@ func (t *Transport) startReader(p *pipeline) bool {
 // because Raft would not send the rest until there are new entries.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.t.contacts.recordTerm(args.Term)
-	if p.t.tooNearToPipeline(p.peer) {
+	if p.t.latencyTooLowToPipeline(p.peer) {
 		_, _ = p.reserve(math.MaxInt32) // this never fits, so it waits for all responses
 		p.abort()                       // Raft continues with single appends
-		return nil, errNear
+		return nil, errLowLatency
 	}
 	synced := p.t.o.Synced()
 	for {
@@ -129,12 +129,12 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		f.size = truncateAppend(&one, p.t.windows.size(p.peer, 2*appendLimit)/2)
 		one.LeaderCommitIndex = min(one.LeaderCommitIndex, synced)
 		rest := args.Entries[len(one.Entries):]
-		f.part = len(rest) > 0
+		f.partial = len(rest) > 0
 		if err := p.send(f); err != nil {
 			p.abort()
 			return nil, err
 		}
-		if !f.part {
+		if !f.partial {
 			return f, nil
 		}
 		last := one.Entries[len(one.Entries)-1]
@@ -146,7 +146,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 
 // send writes an append once it fits into the send window.
 func (p *pipeline) send(f *pendingAppend) (err error) {
-	if f.all, err = p.reserve(f.size); err != nil {
+	if f.inFlightBytes, err = p.reserve(f.size); err != nil {
 		return err
 	}
 	if err := p.t.checkMaySend(f.args.Term); err != nil { // this node may have resigned while waiting
@@ -168,9 +168,9 @@ func (p *pipeline) send(f *pendingAppend) (err error) {
 // flight.
 func (p *pipeline) reserve(size int) (all int, err error) {
 	for {
-		most := p.t.windows.size(p.peer, max(2*appendLimit, int(p.t.rtts.minRTT(p.peer).Seconds()*pipelineRate)))
+		maxWindow := p.t.windows.size(p.peer, max(2*appendLimit, int(p.t.rtts.minRTT(p.peer).Seconds()*pipelineRate)))
 		p.mu.Lock()
-		free := p.bytes == 0 || p.bytes+size <= most
+		free := p.bytes == 0 || p.bytes+size <= maxWindow
 		if free {
 			p.bytes += size
 			all = p.bytes
@@ -217,7 +217,7 @@ func (p *pipeline) readLoop() {
 		if !ok {
 			p.abort()
 		}
-		if !ok || !f.part {
+		if !ok || !f.partial {
 			if !p.deliver(f) || !ok {
 				return
 			}
@@ -228,7 +228,7 @@ func (p *pipeline) readLoop() {
 // deliver passes a completed append to Raft. It returns false if the pipeline or transport has been closed.
 func (p *pipeline) deliver(f *pendingAppend) bool {
 	select {
-	case p.answered <- f:
+	case p.responses <- f:
 		return true
 	case <-p.closed:
 	case <-p.t.done:
@@ -242,9 +242,9 @@ func (p *pipeline) awaitReply(f *pendingAppend) bool {
 	frame, err := readFrame(p.link)
 	var resp raft.AppendEntriesResponse
 	if err == nil {
-		var said error
-		said, err = decodeResponse(frame, &resp)
-		err = errors.Join(err, said)
+		var remoteErr error
+		remoteErr, err = decodeResponse(frame, &resp)
+		err = errors.Join(err, remoteErr)
 	}
 	p.mu.Lock()
 	p.bytes -= f.size
@@ -254,23 +254,23 @@ func (p *pipeline) awaitReply(f *pendingAppend) bool {
 	default:
 	}
 	if err != nil {
-		p.t.windows.recordFailure(p.peer, f.all, err)
+		p.t.windows.recordFailure(p.peer, f.inFlightBytes, err)
 		f.err, resp = err, raft.AppendEntriesResponse{}
 	}
 	if *f.resp = resp; !resp.Success || resp.Term != f.args.Term {
 		return false
 	}
-	p.t.windows.recordReply(p.peer, f.all, time.Since(f.sent), p.t.responseLimit(p.peer))
+	p.t.windows.recordReply(p.peer, f.inFlightBytes, time.Since(f.sent), p.t.responseLimit(p.peer))
 	p.t.recordReply(p.peer, f.args, &resp, f.sent)
 	return true
 }
 
 // Consumer implements raft.AppendPipeline.
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answered }
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
 // Close implements raft.AppendPipeline.
 func (p *pipeline) Close() error {
-	p.closeAnswering()
+	p.closeResponses()
 	p.abort()
 	return nil
 }

@@ -26,7 +26,7 @@ func setLatency(from *Transport, d time.Duration) {
 	from.heartbeats.mu.Lock()
 	defer from.heartbeats.mu.Unlock()
 	from.rtts.record("n2/i", d, time.Now())
-	from.heartbeats.peers = map[raft.ServerID]*peerHeartbeats{"n2/i": {heard: time.Now(), took: [latencySamples]time.Duration{d, d, d}}}
+	from.heartbeats.peers = map[raft.ServerID]*peerHeartbeats{"n2/i": {lastResponse: time.Now(), latencies: [latencySamples]time.Duration{d, d, d}}}
 }
 
 // entries returns an append of count entries after prev, each of the given size.
@@ -124,12 +124,12 @@ func TestAnAnswerCountsForOneAppend(t *testing.T) {
 	withPair(t, func(from, to *Transport) {
 		p := openPipeline(t, from)
 		defer p.Close()
-		for i, answered := range []bool{true, false} {
+		for i, responded := range []bool{true, false} {
 			if _, err := p.AppendEntries(entries(uint64(i), 1, 10), &raft.AppendEntriesResponse{}); err != nil {
 				t.Fatal(err)
 			}
 			rpc := <-to.Consumer()
-			if answered {
+			if responded {
 				rpc.Respond(&raft.AppendEntriesResponse{Term: 5, Success: true}, nil)
 				<-p.Consumer()
 				continue
@@ -146,7 +146,7 @@ func TestAnAnswerCountsForOneAppend(t *testing.T) {
 
 // The first failed append is reported, and unblocks the sender.
 func TestAFailedAppendEndsThePipeline(t *testing.T) {
-	for name, answer := range map[string]func(raft.RPC){
+	for name, resp := range map[string]func(raft.RPC){
 		"refused":      func(rpc raft.RPC) { rpc.Respond(&raft.AppendEntriesResponse{Term: 5}, nil) },
 		"fails":        func(rpc raft.RPC) { rpc.Respond(&raft.AppendEntriesResponse{}, errors.New("no")) },
 		"a later term": func(rpc raft.RPC) { rpc.Respond(&raft.AppendEntriesResponse{Term: 6, Success: true}, nil) },
@@ -171,7 +171,7 @@ func TestAFailedAppendEndsThePipeline(t *testing.T) {
 					t.Fatalf("AppendEntries() = %v before any response, want it to block", err)
 				default: // the send window is full
 				}
-				answer(<-to.Consumer())
+				resp(<-to.Consumer())
 				if f := <-p.Consumer(); f.Response().Success && f.Response().Term == 5 {
 					t.Errorf("future = %+v, %v, want a failure", f.Response(), f.Error())
 				}
@@ -302,11 +302,11 @@ func TestPipelineEndsWhenLatencyDrops(t *testing.T) {
 		from.rtts.mu.Unlock()
 		setLatency(from, minPipelineRTT/4)
 		start := time.Now()
-		if _, err := p.AppendEntries(entries(1, 1, 10), &raft.AppendEntriesResponse{}); !errors.Is(err, errNear) {
+		if _, err := p.AppendEntries(entries(1, 1, 10), &raft.AppendEntriesResponse{}); !errors.Is(err, errLowLatency) {
 			t.Errorf("AppendEntries() = %v, want errNear", err)
 		}
-		if took := time.Since(start); took != time.Second {
-			t.Errorf("AppendEntries() returned after %s, want 1s for the pending response", took)
+		if latency := time.Since(start); latency != time.Second {
+			t.Errorf("AppendEntries() returned after %s, want 1s for the pending response", latency)
 		}
 		if err := (<-p.Consumer()).Error(); err != nil {
 			t.Errorf("the pending append failed: %v", err)

@@ -35,12 +35,12 @@ func (p *Progress) recordAccepted(peer raft.ServerID, a *raft.AppendEntriesReque
 		p.term, p.since, p.peers = a.Term, now, map[raft.ServerID]followerProgress{}
 	}
 	f := p.peers[peer]
-	further := a.PrevLogEntry + uint64(len(a.Entries))
-	if further > f.index && p.changed != nil {
+	lastIndex := a.PrevLogEntry + uint64(len(a.Entries))
+	if lastIndex > f.index && p.changed != nil {
 		close(p.changed)
 		p.changed = nil
 	}
-	p.peers[peer] = followerProgress{max(f.index, further), now}
+	p.peers[peer] = followerProgress{max(f.index, lastIndex), now}
 }
 
 // Changed returns a channel that is closed when any follower next advances.
@@ -65,16 +65,16 @@ func (p *Progress) Have(term, index uint64, followers []raft.ServerID) bool {
 	return false
 }
 
-// Keep reports whether any of the followers is keeping up: it has responded within patience and is at most
+// Keep reports whether any of the followers is keeping up: it has responded within timeout and is at most
 // maxLag entries behind index. At the start of a term, when that is not known yet, it assumes so.
-func (p *Progress) Keep(term, index uint64, followers []raft.ServerID, now time.Time, patience time.Duration) bool {
+func (p *Progress) Keep(term, index uint64, followers []raft.ServerID, now time.Time, timeout time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(followers) > 0 && (p.term != term || now.Sub(p.since) < patience) {
+	if len(followers) > 0 && (p.term != term || now.Sub(p.since) < timeout) {
 		return true
 	}
 	for _, id := range followers {
-		if f := p.peers[id]; now.Sub(f.at) < patience && f.index+maxLag >= index {
+		if f := p.peers[id]; now.Sub(f.at) < timeout && f.index+maxLag >= index {
 			return true
 		}
 	}

@@ -9,8 +9,8 @@ import (
 
 // Only responses in the leader's own term count as a follower's progress.
 func TestProgressTracksAcknowledgementsPerTerm(t *testing.T) {
-	const patience = time.Second
-	far, now := []raft.ServerID{"n3"}, time.Unix(1000, 0)
+	const timeout = time.Second
+	remote, now := []raft.ServerID{"n3"}, time.Unix(1000, 0)
 	accept := func(p *Progress, id raft.ServerID, term, before uint64, entries int) {
 		p.recordAccepted(id, &raft.AppendEntriesRequest{Term: term, PrevLogEntry: before, Entries: make([]*raft.Log, entries)}, now)
 	}
@@ -18,7 +18,7 @@ func TestProgressTracksAcknowledgementsPerTerm(t *testing.T) {
 	accept(&p, "n3", 2, 90, 10)
 	accept(&p, "n3", 2, 0, 0) // a heartbeat
 	accept(&p, "n2", 2, 100, 50)
-	if !p.Have(2, 100, far) || p.Have(2, 101, far) || p.Have(3, 1, far) || !p.Have(2, 150, []raft.ServerID{"n2", "n3"}) {
+	if !p.Have(2, 100, remote) || p.Have(2, 101, remote) || p.Have(3, 1, remote) || !p.Have(2, 150, []raft.ServerID{"n2", "n3"}) {
 		t.Errorf("Have() does not match the acknowledged appends: %+v", p.peers)
 	}
 	changed := p.Changed()
@@ -29,19 +29,19 @@ func TestProgressTracksAcknowledgementsPerTerm(t *testing.T) {
 		t.Error("Changed() was not closed when a follower advanced")
 	}
 	accept(&p, "n3", 1, 500, 1)
-	if p.Have(2, 102, far) {
+	if p.Have(2, 102, remote) {
 		t.Error("Have() counts a response from an older term")
 	}
-	now = now.Add(2 * patience)
+	now = now.Add(2 * timeout)
 	accept(&p, "n2", 2, 151, 0)
-	if p.Keep(2, 151, far, now, patience) || !p.Keep(2, 151, []raft.ServerID{"n2"}, now, patience) {
+	if p.Keep(2, 151, remote, now, timeout) || !p.Keep(2, 151, []raft.ServerID{"n2"}, now, timeout) {
 		t.Error("Keep() must be false for an unresponsive follower and true for a responsive one")
 	}
 	accept(&p, "n3", 2, 0, 0)
-	if !p.Keep(2, 151, far, now, patience) || p.Keep(2, 151+2*maxLag, far, now, patience) {
+	if !p.Keep(2, 151, remote, now, timeout) || p.Keep(2, 151+2*maxLag, remote, now, timeout) {
 		t.Error("Keep() must be true for a small lag and false for a large one")
 	}
-	if !p.Keep(3, 151, far, now, patience) || p.Keep(3, 151, nil, now, patience) {
+	if !p.Keep(3, 151, remote, now, timeout) || p.Keep(3, 151, nil, now, timeout) {
 		t.Error("Keep() in a new term must be true with followers and false without")
 	}
 }

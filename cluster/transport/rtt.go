@@ -30,35 +30,35 @@ type peerRTT struct {
 }
 
 // record adds a round trip that ended at now.
-func (d *rttTracker) record(peer raft.ServerID, took time.Duration, now time.Time) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	one := d.peers[peer]
+func (t *rttTracker) record(peer raft.ServerID, latency time.Duration, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	one := t.peers[peer]
 	switch {
 	case one == nil:
-		if d.peers == nil {
-			d.peers = map[raft.ServerID]*peerRTT{}
+		if t.peers == nil {
+			t.peers = map[raft.ServerID]*peerRTT{}
 		}
-		d.peers[peer] = &peerRTT{since: now, now: took, before: took}
+		t.peers[peer] = &peerRTT{since: now, now: latency, before: latency}
 	case now.Sub(one.since) > rttWindow:
-		one.since, one.now, one.before = now, took, one.now
+		one.since, one.now, one.before = now, latency, one.now
 	default:
-		one.now = min(one.now, took)
+		one.now = min(one.now, latency)
 	}
 }
 
 // minRTT returns the minimum recent round-trip time to the peer, or 0 if there is no sample.
-func (d *rttTracker) minRTT(peer raft.ServerID) time.Duration {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if one := d.peers[peer]; one != nil {
+func (t *rttTracker) minRTT(peer raft.ServerID) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if one := t.peers[peer]; one != nil {
 		return min(one.now, one.before)
 	}
 	return 0
 }
 
-// tooNearToPipeline reports whether a follower's round-trip time has fallen below half of minPipelineRTT.
-func (t *Transport) tooNearToPipeline(peer raft.ServerID) bool {
+// latencyTooLowToPipeline reports whether a follower's round-trip time has fallen below half of minPipelineRTT.
+func (t *Transport) latencyTooLowToPipeline(peer raft.ServerID) bool {
 	d := t.rtts.minRTT(peer)
 	return d > 0 && d < minPipelineRTT/2
 }

@@ -23,29 +23,29 @@ func (t *Transport) acceptLoop() {
 // serveAppends passes a connection's appends to Raft until it closes. Pipelined appends that have arrived
 // meanwhile are merged, so that they share one sync.
 func (t *Transport) serveAppends(l *link) {
-	ahead, ended := make(chan *raft.AppendEntriesRequest, maxReadAhead), make(chan struct{})
+	readAhead, ended := make(chan *raft.AppendEntriesRequest, maxReadAhead), make(chan struct{})
 	defer close(ended)
 	defer l.Close()
-	t.running.Go(func() { t.readAhead(l, ahead, ended) })
+	t.running.Go(func() { t.readAhead(l, readAhead, ended) })
 	var next *raft.AppendEntriesRequest
 	for {
 		first := next
 		if first == nil {
-			if first = <-ahead; first == nil {
+			if first = <-readAhead; first == nil {
 				return
 			}
 		}
-		var together []*raft.AppendEntriesRequest
-		together, next = gatherContiguous(first, ahead)
-		if !t.processAppends(l, together) {
+		var appends []*raft.AppendEntriesRequest
+		appends, next = gatherContiguous(first, readAhead)
+		if !t.processAppends(l, appends) {
 			return
 		}
 	}
 }
 
-// readAhead reads appends into ahead until the connection fails, and then closes ahead.
-func (t *Transport) readAhead(l *link, ahead chan<- *raft.AppendEntriesRequest, ended <-chan struct{}) {
-	defer close(ahead)
+// readAhead reads appends into readAhead until the connection fails, and then closes readAhead.
+func (t *Transport) readAhead(l *link, readAhead chan<- *raft.AppendEntriesRequest, ended <-chan struct{}) {
+	defer close(readAhead)
 	for {
 		req, err := t.readAppend(l)
 		if errors.Is(err, errMalformed) {
@@ -55,7 +55,7 @@ func (t *Transport) readAhead(l *link, ahead chan<- *raft.AppendEntriesRequest, 
 			return
 		}
 		select {
-		case ahead <- req:
+		case readAhead <- req:
 		case <-ended:
 			return
 		}
@@ -64,8 +64,8 @@ func (t *Transport) readAhead(l *link, ahead chan<- *raft.AppendEntriesRequest, 
 
 // gatherContiguous returns first and the buffered appends that directly continue it, up to a size limit. next
 // is the append that did not continue them, if any.
-func gatherContiguous(first *raft.AppendEntriesRequest, ahead <-chan *raft.AppendEntriesRequest) (together []*raft.AppendEntriesRequest, next *raft.AppendEntriesRequest) {
-	together = []*raft.AppendEntriesRequest{first}
+func gatherContiguous(first *raft.AppendEntriesRequest, readAhead <-chan *raft.AppendEntriesRequest) (appends []*raft.AppendEntriesRequest, next *raft.AppendEntriesRequest) {
+	appends = []*raft.AppendEntriesRequest{first}
 	size, count := 0, 0
 	for last := first; ; last = next {
 		for _, e := range last.Entries {
@@ -73,27 +73,27 @@ func gatherContiguous(first *raft.AppendEntriesRequest, ahead <-chan *raft.Appen
 		}
 		count += len(last.Entries)
 		if len(last.Entries) == 0 || size > appendLimit || count > maxEntries/2 {
-			return together, nil
+			return appends, nil
 		}
 		select {
-		case next = <-ahead:
+		case next = <-readAhead:
 		default:
-			return together, nil
+			return appends, nil
 		}
 		end := last.Entries[len(last.Entries)-1]
 		if next == nil || next.Term != first.Term || next.PrevLogEntry != end.Index || next.PrevLogTerm != end.Term {
-			return together, next
+			return appends, next
 		}
-		together = append(together, next)
+		appends = append(appends, next)
 	}
 }
 
 // processAppends merges contiguous appends into one request to Raft, and sends a response to each. It reports
 // whether the connection is still usable.
-func (t *Transport) processAppends(l *link, together []*raft.AppendEntriesRequest) bool {
-	whole := together[0]
+func (t *Transport) processAppends(l *link, appends []*raft.AppendEntriesRequest) bool {
+	whole := appends[0]
 	var ends []func(raft.RPCResponse)
-	for i, one := range together {
+	for i, one := range appends {
 		if end := t.o.Traced(one.Entries); end != nil {
 			ends = append(ends, end)
 		}
@@ -106,18 +106,18 @@ func (t *Transport) processAppends(l *link, together []*raft.AppendEntriesReques
 			whole.LeaderCommitIndex = one.LeaderCommitIndex
 		}
 	}
-	answered := make(chan raft.RPCResponse, 1)
+	responses := make(chan raft.RPCResponse, 1)
 	select {
-	case t.appends <- raft.RPC{Command: whole, RespChan: answered}:
+	case t.appends <- raft.RPC{Command: whole, RespChan: responses}:
 	case <-t.done:
 		return false
 	}
 	select {
-	case a := <-answered:
+	case a := <-responses:
 		for _, end := range ends {
 			end(a)
 		}
-		for range together {
+		for range appends {
 			if l.reply(a) != nil {
 				return false
 			}

@@ -22,9 +22,9 @@ const (
 )
 
 var (
-	errSilent   = errors.New("the Raft request was not sent because this node's disk is slow")
-	errPassive  = errors.New("the Raft request was not sent because this node is not accepting leadership")
-	errResigned = errors.New("the Raft request was not sent because this node has offered leadership to another node")
+	errDiskSlow    = errors.New("the Raft request was not sent because this node's disk is slow")
+	errPassive     = errors.New("the Raft request was not sent because this node is not accepting leadership")
+	errSteppedDown = errors.New("the Raft request was not sent because this node has offered leadership to another node")
 )
 
 // Stream connects the replicas of a shard. Closing it closes its connections.
@@ -88,18 +88,18 @@ type Options struct {
 	Send func(peer raft.ServerID, args *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error)
 	// Traced is called with the entries of each received append. The function that it returns, if not nil, is
 	// called with the response.
-	Traced func(entries []*raft.Log) (answered func(raft.RPCResponse))
+	Traced func(entries []*raft.Log) (onResponse func(raft.RPCResponse))
 	Log    hclog.Logger
 }
 
 // Transport is Raft's network transport with this package's guards.
 type Transport struct {
 	*raft.NetworkTransport
-	o             Options
-	campaignDelay campaignDelay
-	contacts      contacts
-	campaigns     campaigns
-	resigned      atomic.Uint64 // the newest term passed to Resign
+	o               Options
+	campaignDelay   campaignDelay
+	contacts        contacts
+	campaigns       campaigns
+	steppedDownTerm atomic.Uint64 // the newest term passed to Resign
 
 	paths
 	heartbeats heartbeats    // outgoing heartbeats
@@ -214,9 +214,9 @@ func (t *Transport) delayFailure(id raft.ServerID, term uint64) {
 func (t *Transport) checkMaySend(term uint64) error {
 	switch {
 	case t.o.Silent():
-		return errSilent
-	case term <= t.resigned.Load():
-		return errResigned
+		return errDiskSlow
+	case term <= t.steppedDownTerm.Load():
+		return errSteppedDown
 	}
 	return nil
 }
@@ -225,8 +225,8 @@ func (t *Transport) checkMaySend(term uint64) error {
 // leadership is offered to other nodes.
 func (t *Transport) Resign(term uint64) {
 	t.o.Lease.End(term)
-	for old := t.resigned.Load(); old < term && !t.resigned.CompareAndSwap(old, term); {
-		old = t.resigned.Load()
+	for old := t.steppedDownTerm.Load(); old < term && !t.steppedDownTerm.CompareAndSwap(old, term); {
+		old = t.steppedDownTerm.Load()
 	}
 }
 
@@ -278,21 +278,21 @@ type campaignDelay struct {
 
 // shouldDefer reports whether an attempt to campaign should be dropped. length is how long others get to go
 // first.
-func (m *campaignDelay) shouldDefer(now time.Time, length time.Duration) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if now.Sub(m.last) > length {
-		m.since = now
+func (d *campaignDelay) shouldDefer(now time.Time, length time.Duration) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if now.Sub(d.last) > length {
+		d.since = now
 	}
-	m.last = now
-	return now.Sub(m.since) < length
+	d.last = now
+	return now.Sub(d.since) < length
 }
 
 // waive lets the following attempts through, until there have been none for a while.
-func (m *campaignDelay) waive(now time.Time) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.since, m.last = time.Time{}, now
+func (d *campaignDelay) waive(now time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.since, d.last = time.Time{}, now
 }
 
 // Stand lets a passive node campaign without delay, because no other replica can win.

@@ -143,9 +143,9 @@ func TestStaleConnectionsAreRetriedAfterPeerRestart(t *testing.T) {
 		for range 3 {
 			to, stop := start("n2")
 			for name, call := range calls {
-				answered := make(chan struct{})
+				responded := make(chan struct{})
 				go func() {
-					defer close(answered)
+					defer close(responded)
 					rpc := <-to.Consumer()
 					if _, append := rpc.Command.(*raft.AppendEntriesRequest); append {
 						rpc.Respond(&raft.AppendEntriesResponse{Term: 5, Success: true}, nil)
@@ -156,7 +156,7 @@ func TestStaleConnectionsAreRetriedAfterPeerRestart(t *testing.T) {
 				if err := call(); err != nil {
 					t.Fatalf("%s after a restart of the peer = %v, want nil", name, err)
 				}
-				<-answered
+				<-responded
 			}
 			stop()
 		}
@@ -172,17 +172,17 @@ func TestUnsyncedEntriesAreNotCommittedOrAcknowledged(t *testing.T) {
 		settled := make(chan struct{})
 		from.o.Synced = func() uint64 { return 7 }
 		to.o.Settle = func(<-chan struct{}) error { <-settled; return nil }
-		answered := make(chan error, 1)
+		responded := make(chan error, 1)
 		go func() {
 			req := heartbeat(5)
 			req.PrevLogEntry, req.PrevLogTerm, req.LeaderCommitIndex = 9, 5, 9
-			answered <- from.AppendEntries("n2/i", "n2/i", req, new(raft.AppendEntriesResponse))
+			responded <- from.AppendEntries("n2/i", "n2/i", req, new(raft.AppendEntriesResponse))
 		}()
 		synctest.Wait()
 		select {
 		case <-to.Consumer():
 			t.Fatal("an append reached Raft before the log was synced")
-		case err := <-answered:
+		case err := <-responded:
 			t.Fatalf("AppendEntries() returned %v before the log was synced", err)
 		default:
 		}
@@ -192,7 +192,7 @@ func TestUnsyncedEntriesAreNotCommittedOrAcknowledged(t *testing.T) {
 			t.Errorf("LeaderCommitIndex = %d, want the synced index 7", got)
 		}
 		rpc.Respond(&raft.AppendEntriesResponse{Term: 5, Success: true}, nil)
-		if err := <-answered; err != nil {
+		if err := <-responded; err != nil {
 			t.Error(err)
 		}
 		to.o.Settle = func(<-chan struct{}) error { return errors.New("the disk is gone") }
@@ -206,13 +206,13 @@ func TestUnsyncedEntriesAreNotCommittedOrAcknowledged(t *testing.T) {
 func TestStopsWhileTheLogIsNotSynced(t *testing.T) {
 	withPair(t, func(from, to *Transport) {
 		to.o.Settle = func(stop <-chan struct{}) error { <-stop; return errors.New("stopped") }
-		answered := make(chan error, 1)
+		responded := make(chan error, 1)
 		go func() {
-			answered <- from.AppendEntries("n2/i", "n2/i", heartbeat(5), new(raft.AppendEntriesResponse))
+			responded <- from.AppendEntries("n2/i", "n2/i", heartbeat(5), new(raft.AppendEntriesResponse))
 		}()
 		synctest.Wait()
 		to.Close()
-		if err := <-answered; err == nil {
+		if err := <-responded; err == nil {
 			t.Error("AppendEntries() succeeded although the log was not synced")
 		}
 	})
@@ -222,24 +222,24 @@ func TestStopsWhileTheLogIsNotSynced(t *testing.T) {
 // term renews nothing.
 func TestLeaseCountsFromSending(t *testing.T) {
 	withPair(t, func(from, to *Transport) {
-		answer := func(delay time.Duration, resp raft.AppendEntriesResponse) {
+		response := func(delay time.Duration, resp raft.AppendEntriesResponse) {
 			rpc := <-to.Consumer()
 			time.Sleep(delay)
 			rpc.Respond(&resp, nil)
 		}
-		for what, resp := range map[string]raft.AppendEntriesResponse{
+		for desc, resp := range map[string]raft.AppendEntriesResponse{
 			"a refusal":            {Term: 5},
 			"another term's leave": {Term: 6, Success: true},
 		} {
-			go answer(0, resp)
+			go response(0, resp)
 			if err := from.AppendEntries("n2/i", "n2/i", probe(5), &raft.AppendEntriesResponse{}); err != nil {
 				t.Fatal(err)
 			}
 			if from.o.Lease.Runs(5, time.Now()) {
-				t.Errorf("%s renews the lease", what)
+				t.Errorf("%s renews the lease", desc)
 			}
 		}
-		go answer(500*time.Millisecond, raft.AppendEntriesResponse{Term: 5, Success: true})
+		go response(500*time.Millisecond, raft.AppendEntriesResponse{Term: 5, Success: true})
 		sent := time.Now()
 		if err := from.AppendEntries("n2/i", "n2/i", probe(5), &raft.AppendEntriesResponse{}); err != nil {
 			t.Fatal(err)
@@ -267,9 +267,9 @@ func TestLeaseCountsFromSending(t *testing.T) {
 func TestLeaseNeedsAMajority(t *testing.T) {
 	start := time.Now()
 	for _, c := range []struct {
-		others   int
-		answered []time.Duration // how long before start each was acknowledged
-		runs     bool
+		others    int
+		responded []time.Duration // how long before start each was acknowledged
+		runs      bool
 	}{
 		{0, nil, true},
 		{1, nil, false},
@@ -286,12 +286,12 @@ func TestLeaseNeedsAMajority(t *testing.T) {
 			ids = append(ids, raft.ServerID(fmt.Sprint(i)))
 		}
 		l := leaseOf(append([]raft.ServerID{"self"}, ids...)...)
-		for i, ago := range c.answered {
+		for i, ago := range c.responded {
 			l.confirm(3, ids[i], start.Add(-ago))
 			l.confirm(2, ids[i], start) // a late response from an earlier term
 		}
 		if got := l.Runs(3, start); got != c.runs {
-			t.Errorf("%d followers acknowledged %v ago: Runs() = %t, want %t", c.others, c.answered, got, c.runs)
+			t.Errorf("%d followers acknowledged %v ago: Runs() = %t, want %t", c.others, c.responded, got, c.runs)
 		}
 		if l.End(3); l.Runs(3, start) {
 			t.Errorf("%d followers: Runs() = true after End()", c.others)
@@ -424,7 +424,7 @@ func TestVotesAreWithheldAfterARestart(t *testing.T) {
 func TestSlowDiskStopsAppendsAndCampaigns(t *testing.T) {
 	withPair(t, func(from, _ *Transport) {
 		from.o.Silent = func() bool { return true }
-		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); !errors.Is(err, errSilent) {
+		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); !errors.Is(err, errDiskSlow) {
 			t.Errorf("AppendEntries() = %v, want errSilent", err)
 		}
 		if err := from.RequestPreVote("n2/i", "n2/i", &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{}); !errors.Is(err, errPassive) {

@@ -28,32 +28,32 @@ type sendWindows struct {
 	peers map[raft.ServerID]int
 }
 
-// size returns the follower's send window, but at most most. An unrestricted follower gets most.
-func (r *sendWindows) size(peer raft.ServerID, most int) int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if room, ok := r.peers[peer]; ok {
-		return min(room, most)
+// size returns the follower's send window, but at most maxWindow. An unrestricted follower gets maxWindow.
+func (w *sendWindows) size(peer raft.ServerID, maxWindow int) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if window, ok := w.peers[peer]; ok {
+		return min(window, maxWindow)
 	}
-	return most
+	return maxWindow
 }
 
 // recordReply adjusts the window after a response for which bytes were in flight. It shrinks the window if the
 // response took longer than limit, and otherwise grows it.
-func (r *sendWindows) recordReply(peer raft.ServerID, bytes int, took, limit time.Duration) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	room, narrow := r.peers[peer]
+func (w *sendWindows) recordReply(peer raft.ServerID, bytes int, latency, limit time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	window, narrow := w.peers[peer]
 	switch {
-	case took > limit && bytes <= minWindow: // too little data to be the cause of the delay
-	case took > limit:
-		r.shrinkLocked(peer, int(float64(bytes)*limit.Seconds()/took.Seconds()))
-	case narrow && bytes > room/2:
-		if room += bytes / 8; room > 2*appendLimit {
-			delete(r.peers, peer)
+	case latency > limit && bytes <= minWindow: // too little data to be the cause of the delay
+	case latency > limit:
+		w.shrinkLocked(peer, int(float64(bytes)*limit.Seconds()/latency.Seconds()))
+	case narrow && bytes > window/2:
+		if window += bytes / 8; window > 2*appendLimit {
+			delete(w.peers, peer)
 			return
 		}
-		r.peers[peer] = room
+		w.peers[peer] = window
 	}
 }
 
@@ -66,19 +66,19 @@ func (t *Transport) responseLimit(peer raft.ServerID) time.Duration {
 }
 
 // recordFailure shrinks the window if a large append has timed out.
-func (r *sendWindows) recordFailure(peer raft.ServerID, bytes int, err error) {
+func (w *sendWindows) recordFailure(peer raft.ServerID, bytes int, err error) {
 	if !errors.Is(err, os.ErrDeadlineExceeded) || bytes <= minWindow {
 		return // the follower is down or stalled; the link may be fine
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.shrinkLocked(peer, bytes/8)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.shrinkLocked(peer, bytes/8)
 }
 
-// shrinkLocked sets the follower's window to room, but at least minWindow.
-func (r *sendWindows) shrinkLocked(peer raft.ServerID, room int) {
-	if r.peers == nil {
-		r.peers = map[raft.ServerID]int{}
+// shrinkLocked sets the follower's window to window, but at least minWindow.
+func (w *sendWindows) shrinkLocked(peer raft.ServerID, window int) {
+	if w.peers == nil {
+		w.peers = map[raft.ServerID]int{}
 	}
-	r.peers[peer] = max(room, minWindow)
+	w.peers[peer] = max(window, minWindow)
 }

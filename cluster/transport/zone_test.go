@@ -161,7 +161,7 @@ func (w *twoZones) beat() {
 
 // replicate sends an entry to both followers concurrently. It returns how long each took to respond, and how
 // many bytes each was sent.
-func (w *twoZones) replicate(index uint64, data []byte) (took [2]time.Duration, bytes [2]int) {
+func (w *twoZones) replicate(index uint64, data []byte) (latency [2]time.Duration, bytes [2]int) {
 	w.t.Helper()
 	e := &raft.Log{Index: index, Term: 5, Data: data}
 	w.store("n1", e)
@@ -171,11 +171,11 @@ func (w *twoZones) replicate(index uint64, data []byte) (took [2]time.Duration, 
 		sending.Go(func() {
 			args := heartbeat(5)
 			args.PrevLogEntry, args.PrevLogTerm, args.Entries = index-1, 5, []*raft.Log{e}
-			began := time.Now()
+			start := time.Now()
 			if err := w.leader.AppendEntries(raft.ServerID(to), raft.ServerAddress(to), args, new(raft.AppendEntriesResponse)); err != nil {
 				w.t.Errorf("AppendEntries() of entry %d to %s = %v, want nil", index, to, err)
 			}
-			took[i] = time.Since(began)
+			latency[i] = time.Since(start)
 		})
 	}
 	sending.Wait()
@@ -185,7 +185,7 @@ func (w *twoZones) replicate(index uint64, data []byte) (took [2]time.Duration, 
 			w.t.Errorf("%s lacks entry %d or has different data", name, index)
 		}
 	}
-	return took, bytes
+	return latency, bytes
 }
 
 func (w *twoZones) count() map[string]int {
@@ -215,17 +215,17 @@ func TestContentGoesToAZoneOnce(t *testing.T) {
 		const size, count = 100_000, 20
 		sum := 0
 		for i := range uint64(count) {
-			took, bytes := w.replicate(1+i, noise(size))
+			latency, bytes := w.replicate(1+i, noise(size))
 			if i == 0 {
 				continue // the leader does not know both followers yet
 			}
 			sum += bytes[0] + bytes[1]
-			if longest := max(took[0], took[1]); longest > 20*time.Millisecond+tenth {
-				t.Errorf("entry %d took %v, want about one round trip of 20ms", 1+i, took)
+			if longest := max(latency[0], latency[1]); longest > 20*time.Millisecond+tenth {
+				t.Errorf("entry %d took %v, want about one round trip of 20ms", 1+i, latency)
 			}
 		}
-		if most := size * (count - 1) * 11 / 10; sum > most {
-			t.Errorf("%d bytes were sent to the zone, want at most %d", sum, most)
+		if limit := size * (count - 1) * 11 / 10; sum > limit {
+			t.Errorf("%d bytes were sent to the zone, want at most %d", sum, limit)
 		}
 	})
 }
@@ -239,13 +239,13 @@ func TestLeaderSendsDataIfNeighborIsUnreachable(t *testing.T) {
 			late := 0
 			for i := range uint64(10) {
 				if i == before {
-					w.net.Cut("n2", "n3")
+					w.net.Partition("n2", "n3")
 				}
-				took, _ := w.replicate(1+i, noise(50_000))
-				if longest := max(took[0], took[1]); i > 0 && longest > 20*time.Millisecond+tenth { // the first entry also opens the connection
+				latency, _ := w.replicate(1+i, noise(50_000))
+				if longest := max(latency[0], latency[1]); i > 0 && longest > 20*time.Millisecond+tenth { // the first entry also opens the connection
 					late++
 					if longest > neighborTimeout+100*time.Millisecond {
-						t.Errorf("with the neighbor partitioned, an entry took %v, want at most neighborTimeout + 100ms", took)
+						t.Errorf("with the neighbor partitioned, an entry took %v, want at most neighborTimeout + 100ms", latency)
 					}
 				}
 			}
@@ -278,11 +278,11 @@ func TestTextIsCompressedForAnotherZone(t *testing.T) {
 }
 
 // extendedFrame encodes an append as an extended frame.
-func extendedFrame(tr *Transport, r *raft.AppendEntriesRequest, form byte, neighbour raft.ServerID, absent int, pack bool) []byte {
+func extendedFrame(tr *Transport, r *raft.AppendEntriesRequest, form byte, neighbor raft.ServerID, absent int, pack bool) []byte {
 	f := frameEncoder{t: tr}
-	f.encodeUncompressed(r, form, neighbour, absent)
+	f.encodeUncompressed(r, form, neighbor, absent)
 	if pack && f.compress(form) {
-		return f.packed
+		return f.compressed
 	}
 	return f.buf
 }
@@ -303,13 +303,13 @@ func TestMalformedExtendedFramesAreRejected(t *testing.T) {
 			}
 			return w.leader.decodeExtendedAppend(form, f)
 		}
-		whole := extendedFrame(w.leader, r, formCarrier, "", 0, true)
+		whole := extendedFrame(w.leader, r, formRelay, "", 0, true)
 		if got, err := read(whole); err != nil || !reflect.DeepEqual(got, r) || len(whole) > 1000 {
 			t.Fatalf("a frame of %d bytes was decoded as %+v, %v, want the original from at most 1000 bytes", len(whole), got, err)
 		}
 		for n := 5; n < len(whole); n++ {
-			cut := finishExtendedFrame(bytes.Clone(whole[:n]))
-			if _, err := read(cut); !errors.Is(err, errMalformed) {
+			truncated := finishExtendedFrame(bytes.Clone(whole[:n]))
+			if _, err := read(truncated); !errors.Is(err, errMalformed) {
 				t.Fatalf("decoding %d of %d bytes = %v, want errMalformed", n, len(whole), err)
 			}
 		}
@@ -329,14 +329,14 @@ func TestMalformedExtendedFramesAreRejected(t *testing.T) {
 // Data from a neighbor is rejected if it does not match the leader's checksum.
 func TestCorruptNeighborDataIsRejected(t *testing.T) {
 	good := []byte("what the leader has")
-	answer := func(data string) []byte { return append(appendUvarints(nil, uint64(len(data))), data...) }
+	resp := func(data string) []byte { return append(appendUvarints(nil, uint64(len(data))), data...) }
 	for data, ok := range map[string]bool{string(good): true, "what the leader had": false, "more": false} {
 		m := omittedEntry{sum: xxhash.Sum64(good), length: uint64(len(good)), entry: &raft.Log{Index: 1}}
-		if err := fillOmitted([]omittedEntry{m}, answer(data)); (err == nil) != ok {
+		if err := fillOmitted([]omittedEntry{m}, resp(data)); (err == nil) != ok {
 			t.Errorf("fillOmitted(%q) = %v, want success = %t", data, err, ok)
 		}
 	}
-	if err := fillOmitted([]omittedEntry{{entry: &raft.Log{}}}, nil); !errors.Is(err, errNotThere) {
+	if err := fillOmitted([]omittedEntry{{entry: &raft.Log{}}}, nil); !errors.Is(err, errEntriesMissing) {
 		t.Errorf("fillOmitted() with an empty response = %v, want errNotThere", err)
 	}
 }
@@ -351,7 +351,7 @@ func FuzzForm(f *testing.F) {
 	r := sampleAppend()
 	r.Entries[0].Data = bytes.Repeat([]byte("much "), 1000)
 	for _, pack := range []bool{false, true} {
-		f.Add(extendedFrame(tr, r, formCarrier, "", 0, pack)[4:])
+		f.Add(extendedFrame(tr, r, formRelay, "", 0, pack)[4:])
 	}
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		form, rest, err := tr.openExtendedFrame(frame)

@@ -17,8 +17,8 @@ const (
 	minCompressRTT = time.Millisecond
 	// minOmitBytes is the smallest entry whose data is omitted when a neighbor has it.
 	minOmitBytes = 4 << 10
-	// maxCarrierLag is how many entries a zone's carrier may be behind before it is replaced.
-	maxCarrierLag = maxEntries
+	// maxRelayLag is how many entries a zone's carrier may be behind before it is replaced.
+	maxRelayLag = maxEntries
 	// fallbackPeriod is how long all followers in a zone get complete entries after one of them failed to get
 	// the data from its neighbor.
 	fallbackPeriod = 10 * time.Second
@@ -39,7 +39,7 @@ type paths struct {
 type remoteZones struct {
 	mu            sync.Mutex // guards the rest
 	peers         map[raft.ServerID]*remoteFollower
-	carriers      map[string]raft.ServerID // by zone
+	relays        map[string]raft.ServerID // by zone
 	fallbackUntil map[string]time.Time     // by zone: until when all followers get complete entries
 }
 
@@ -51,40 +51,40 @@ type remoteFollower struct {
 }
 
 // chooseSource records that the entries first to last are being sent to a follower, and returns the neighbor
-// from which it should fetch their data, or "" if the leader sends it. carries is true if this follower is the
-// zone's carrier. well reports whether a follower is responsive.
-func (a *remoteZones) chooseSource(peer raft.ServerID, zone string, first, last uint64, well func(raft.ServerID) bool) (neighbour raft.ServerID, carries bool) {
+// from which it should fetch their data, or "" if the leader sends it. relays is true if this follower is the
+// zone's carrier. healthy reports whether a follower is responsive.
+func (z *remoteZones) chooseSource(peer raft.ServerID, zone string, first, last uint64, healthy func(raft.ServerID) bool) (neighbor raft.ServerID, relays bool) {
 	now := time.Now()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.peers == nil {
-		a.peers, a.carriers, a.fallbackUntil = map[raft.ServerID]*remoteFollower{}, map[string]raft.ServerID{}, map[string]time.Time{}
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	if z.peers == nil {
+		z.peers, z.relays, z.fallbackUntil = map[raft.ServerID]*remoteFollower{}, map[string]raft.ServerID{}, map[string]time.Time{}
 	}
-	p := a.peers[peer]
+	p := z.peers[peer]
 	if p == nil {
 		p = &remoteFollower{}
-		a.peers[peer] = p
+		z.peers[peer] = p
 	}
 	if first <= p.lastOmitted { // a retry, so it did not get the omitted data
 		p.lastOmitted = 0
-		a.fallbackUntil[zone] = now.Add(fallbackPeriod)
+		z.fallbackUntil[zone] = now.Add(fallbackPeriod)
 	}
 	p.zone, p.sent = zone, last
-	if now.Before(a.fallbackUntil[zone]) || !a.hasNeighborLocked(peer, zone, well) {
+	if now.Before(z.fallbackUntil[zone]) || !z.hasNeighborLocked(peer, zone, healthy) {
 		return "", false
 	}
-	carrier := a.carriers[zone]
-	if c := a.peers[carrier]; carrier == peer || c == nil || c.zone != zone || c.sent+maxCarrierLag < last || !well(carrier) {
-		a.carriers[zone] = peer
+	carrier := z.relays[zone]
+	if c := z.peers[carrier]; carrier == peer || c == nil || c.zone != zone || c.sent+maxRelayLag < last || !healthy(carrier) {
+		z.relays[zone] = peer
 		return "", true
 	}
 	return carrier, false
 }
 
 // hasNeighborLocked reports whether another follower in the zone is responsive.
-func (a *remoteZones) hasNeighborLocked(peer raft.ServerID, zone string, well func(raft.ServerID) bool) bool {
-	for id, other := range a.peers {
-		if id != peer && other.zone == zone && well(id) {
+func (z *remoteZones) hasNeighborLocked(peer raft.ServerID, zone string, healthy func(raft.ServerID) bool) bool {
+	for id, other := range z.peers {
+		if id != peer && other.zone == zone && healthy(id) {
 			return true
 		}
 	}
@@ -92,27 +92,27 @@ func (a *remoteZones) hasNeighborLocked(peer raft.ServerID, zone string, well fu
 }
 
 // recordOmitted records that data was omitted from an append that ends at last.
-func (a *remoteZones) recordOmitted(peer raft.ServerID, last uint64) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.peers[peer].lastOmitted = last
+func (z *remoteZones) recordOmitted(peer raft.ServerID, last uint64) {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	z.peers[peer].lastOmitted = last
 }
 
 // startFallback sends complete entries to a zone for fallbackPeriod, because one of its followers had to
 // request data from this node.
-func (a *remoteZones) startFallback(zone string, now time.Time) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if zone != "" && a.fallbackUntil != nil {
-		a.fallbackUntil[zone] = now.Add(fallbackPeriod)
+func (z *remoteZones) startFallback(zone string, now time.Time) {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	if zone != "" && z.fallbackUntil != nil {
+		z.fallbackUntil[zone] = now.Add(fallbackPeriod)
 	}
 }
 
 // frameEncoder builds the extended frames for a connection to one follower.
 type frameEncoder struct {
-	t           *Transport
-	peer        raft.ServerID
-	buf, packed []byte
+	t               *Transport
+	peer            raft.ServerID
+	buf, compressed []byte
 }
 
 // encode returns an append as an extended frame, valid until the next call. It returns nil if a plain frame
@@ -123,40 +123,40 @@ func (f *frameEncoder) encode(r *raft.AppendEntriesRequest) []byte {
 		return nil
 	}
 	last := r.Entries[len(r.Entries)-1].Index
-	neighbour, carries := f.t.remote.chooseSource(f.peer, zone, r.Entries[0].Index, last, f.t.isResponsive)
+	neighbor, relays := f.t.remote.chooseSource(f.peer, zone, r.Entries[0].Index, last, f.t.isResponsive)
 	absent := 0
 	for _, e := range r.Entries {
-		if neighbour != "" && len(e.Data) >= minOmitBytes {
+		if neighbor != "" && len(e.Data) >= minOmitBytes {
 			absent++
 		}
 	}
 	var form byte
 	switch {
-	case carries:
-		form = formCarrier
+	case relays:
+		form = formRelay
 	case absent > 0:
 		form = formOmitted
 		f.t.remote.recordOmitted(f.peer, last)
 	}
-	far, _ := f.t.Distance(f.peer, f.t.o.Patience())
-	if form == 0 && far < minCompressRTT {
+	latency, _ := f.t.Distance(f.peer, f.t.o.Patience())
+	if form == 0 && latency < minCompressRTT {
 		return nil
 	}
-	f.encodeUncompressed(r, form, neighbour, absent)
-	if far >= minCompressRTT && f.compress(form) {
-		return f.packed
+	f.encodeUncompressed(r, form, neighbor, absent)
+	if latency >= minCompressRTT && f.compress(form) {
+		return f.compressed
 	}
 	return f.buf
 }
 
 // encodeUncompressed builds the uncompressed frame in f.buf.
-func (f *frameEncoder) encodeUncompressed(r *raft.AppendEntriesRequest, form byte, neighbour raft.ServerID, absent int) {
+func (f *frameEncoder) encodeUncompressed(r *raft.AppendEntriesRequest, form byte, neighbor raft.ServerID, absent int) {
 	if cap(f.buf) > maxRetainedBuffer {
 		f.buf = nil
 	}
 	b := append(f.buf[:0], 0, 0, 0, 0, form)
 	if absent > 0 {
-		b = appendUvarints(appendString(b, []byte(neighbour)), uint64(absent))
+		b = appendUvarints(appendString(b, []byte(neighbor)), uint64(absent))
 		for i, e := range r.Entries {
 			if len(e.Data) >= minOmitBytes {
 				b = appendUvarints(b, uint64(i), xxhash.Sum64(e.Data))
@@ -174,14 +174,14 @@ func (f *frameEncoder) encodeUncompressed(r *raft.AppendEntriesRequest, form byt
 
 // compress builds the compressed form of f.buf in f.packed, and reports whether it saves enough.
 func (f *frameEncoder) compress(form byte) (ok bool) {
-	if cap(f.packed) > maxRetainedBuffer {
-		f.packed = nil
+	if cap(f.compressed) > maxRetainedBuffer {
+		f.compressed = nil
 	}
 	body := f.buf[5:]
-	b := append(f.packed[:0], 0, 0, 0, 0, form|formCompressed)
+	b := append(f.compressed[:0], 0, 0, 0, 0, form|formCompressed)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(body)))
-	if f.packed, ok = f.t.o.Zones.Packer().Pack(b, body); ok {
-		f.packed = finishExtendedFrame(f.packed)
+	if f.compressed, ok = f.t.o.Zones.Packer().Pack(b, body); ok {
+		f.compressed = finishExtendedFrame(f.compressed)
 	}
 	return ok
 }
@@ -194,11 +194,11 @@ func finishExtendedFrame(b []byte) []byte {
 }
 
 // connect returns an idle append connection to the peer from the pool, or dials a new one.
-func (t *Transport) connect(by *linkPool, target raft.ServerAddress, within time.Duration) (*link, error) {
+func (t *Transport) connect(by *linkPool, target raft.ServerAddress, timeout time.Duration) (*link, error) {
 	if l := by.get(target); l != nil {
 		return l, nil
 	}
-	conn, err := t.o.Stream.DialAppends(target, within)
+	conn, err := t.o.Stream.DialAppends(target, timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -211,9 +211,9 @@ func (t *Transport) newLink(conn net.Conn, target raft.ServerAddress) *link {
 }
 
 // classifyTraffic makes the traffic metric count the next writes as heartbeats or as appends.
-func (l *link) classifyTraffic(beats bool) {
+func (l *link) classifyTraffic(heartbeatsOnly bool) {
 	if c, ok := l.Conn.(interface{ Beats(yes bool) }); ok {
-		c.Beats(beats)
+		c.Beats(heartbeatsOnly)
 	}
 }
 

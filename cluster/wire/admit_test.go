@@ -38,12 +38,12 @@ func TestDialVerifiesMemberName(t *testing.T) {
 func TestRevokedCertificateIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
-		var gone atomic.Bool
-		told := make(chan string, 10)
+		var removed atomic.Bool
+		reported := make(chan string, 10)
 		tune := func(o *Options) {
-			o.Admits = func(c control.Certificate) bool { return c.Name != "a" || c.Incarnation == "i" && !gone.Load() }
+			o.Admits = func(c control.Certificate) bool { return c.Name != "a" || c.Incarnation == "i" && !removed.Load() }
 			o.Refusal = func(name string) string { return name + " was replaced" }
-			o.Refused = func(what string) { told <- what }
+			o.Refused = func(reason string) { reported <- reason }
 		}
 		config := ca.issue(pkix.Name{CommonName: "a", SerialNumber: "i"}, "a")
 		a := openWith(t, n, "a", "c", config, tune)
@@ -59,7 +59,7 @@ func TestRevokedCertificateIsDisconnected(t *testing.T) {
 		if _, err := far.Accept(); err != nil {
 			t.Fatal(err)
 		}
-		gone.Store(true)
+		removed.Store(true)
 		b.SetMembers(map[string]string{"a": "a:1", "b": "b:1"})
 		start := time.Now()
 		if _, err := conn.Read(make([]byte, 1)); err == nil || time.Since(start) > 0 {
@@ -71,9 +71,9 @@ func TestRevokedCertificateIsDisconnected(t *testing.T) {
 			}
 		}
 		select {
-		case what := <-told:
-			if what != "a was replaced" {
-				t.Errorf("Refused was called with %q, want: a was replaced", what)
+		case reason := <-reported:
+			if reason != "a was replaced" {
+				t.Errorf("Refused was called with %q, want: a was replaced", reason)
 			}
 		case <-time.After(time.Minute):
 			t.Error("Refused was not called")
@@ -95,7 +95,7 @@ func TestIdleConnectionsDoNotBlockMembers(t *testing.T) {
 				n, ca := sim.NewNetwork(), newAuthority(t)
 				a := open(t, n, "a", "c", ca.config("a"))
 				open(t, n, "b", "c", ca.config("b"))
-				var silent []net.Conn
+				var idle []net.Conn
 				for i := range 3 * maxHandshakes {
 					conn, err := n.Host(from).Dial(t.Context(), "b:1")
 					if err != nil {
@@ -104,7 +104,7 @@ func TestIdleConnectionsDoNotBlockMembers(t *testing.T) {
 					if i%2 == 0 {
 						_, _ = conn.Write([]byte{22, 3, 1, 1}) // the start of a handshake
 					}
-					silent = append(silent, conn)
+					idle = append(idle, conn)
 				}
 				synctest.Wait()
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -113,13 +113,13 @@ func TestIdleConnectionsDoNotBlockMembers(t *testing.T) {
 					t.Errorf("Call() from a member = %v, want nil", err)
 				}
 				start := time.Now()
-				for _, conn := range silent {
+				for _, conn := range idle {
 					if _, err := conn.Read(make([]byte, 1)); err == nil {
 						t.Fatal("Read() on an idle connection succeeded, want it closed")
 					}
 				}
-				if took := time.Since(start); took > admitTimeout {
-					t.Errorf("idle connections lasted %v, want at most admitTimeout", took)
+				if elapsed := time.Since(start); elapsed > admitTimeout {
+					t.Errorf("idle connections lasted %v, want at most admitTimeout", elapsed)
 				}
 			})
 		})

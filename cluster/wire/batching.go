@@ -101,24 +101,24 @@ func (b *batchingConn) prepareClose() {
 // batchingTLSConn is a TLS connection that batches the records of large writes. Only one goroutine may write.
 type batchingTLSConn struct {
 	*tls.Conn
-	below *batchingConn
+	transport *batchingConn
 }
 
 // Write implements net.Conn.
-func (s batchingTLSConn) Write(p []byte) (int, error) {
+func (c batchingTLSConn) Write(p []byte) (int, error) {
 	if len(p) <= recordSize {
-		return s.Conn.Write(p)
+		return c.Conn.Write(p)
 	}
-	s.below.beginBatch()
-	n, err := s.Conn.Write(p)
-	if sent := s.below.flush(); err == nil && sent != nil {
+	c.transport.beginBatch()
+	n, err := c.Conn.Write(p)
+	if sent := c.transport.flush(); err == nil && sent != nil {
 		return 0, sent
 	}
 	return n, err
 }
 
 // Close implements net.Conn.
-func (s batchingTLSConn) Close() error {
-	s.below.prepareClose()
-	return s.Conn.Close()
+func (c batchingTLSConn) Close() error {
+	c.transport.prepareClose()
+	return c.Conn.Close()
 }

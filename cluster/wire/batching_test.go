@@ -33,8 +33,8 @@ func handshake(t testing.TB, out, in net.Conn) (near batchingTLSConn, far *tls.C
 	ca := newAuthority(t)
 	client, server := ca.config("a"), ca.config("b")
 	client.ServerName = "b"
-	below, ahead := &batchingConn{Conn: out}, &batchingConn{Conn: in}
-	near, far = batchingTLSConn{tls.Client(below, client), below}, tls.Server(ahead, server)
+	underlying, buffered := &batchingConn{Conn: out}, &batchingConn{Conn: in}
+	near, far = batchingTLSConn{tls.Client(underlying, client), underlying}, tls.Server(buffered, server)
 	done := make(chan error, 1)
 	go func() { done <- far.Handshake() }()
 	if err := near.Handshake(); err != nil {
@@ -43,7 +43,7 @@ func handshake(t testing.TB, out, in net.Conn) (near batchingTLSConn, far *tls.C
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	ahead.enableReadBuffer()
+	buffered.enableReadBuffer()
 	return near, far
 }
 
@@ -101,8 +101,8 @@ func TestCloseDoesNotWaitForStuckWrite(t *testing.T) {
 		if err := <-done; err == nil {
 			t.Error("Write() succeeded, want an error from Close()")
 		}
-		if took := time.Since(start); took > 0 {
-			t.Errorf("Close() took %v, want no delay", took)
+		if elapsed := time.Since(start); elapsed > 0 {
+			t.Errorf("Close() took %v, want no delay", elapsed)
 		}
 	})
 }
@@ -143,14 +143,14 @@ func BenchmarkExchange(b *testing.B) {
 	var reads, writes atomic.Int64
 	near, far := handshake(b, countingConn{out, &reads, &writes}, countingConn{in, &reads, &writes})
 	defer near.Close()
-	entry, answer := make([]byte, 50_000), make([]byte, 64)
+	entry, resp := make([]byte, 50_000), make([]byte, 64)
 	go func() {
 		defer far.Close()
 		for got := make([]byte, len(entry)); ; {
 			if _, err := io.ReadFull(far, got); err != nil {
 				return
 			}
-			if _, err := far.Write(answer); err != nil {
+			if _, err := far.Write(resp); err != nil {
 				return
 			}
 		}
@@ -163,7 +163,7 @@ func BenchmarkExchange(b *testing.B) {
 		if _, err := near.Write(entry); err != nil {
 			b.Fatal(err)
 		}
-		if _, err := io.ReadFull(near, answer); err != nil {
+		if _, err := io.ReadFull(near, resp); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -24,10 +24,10 @@ const (
 	// callLimit limits the size of a request or response, in bytes.
 	callLimit = 16 << 20
 
-	clusterHeader = "Quorumta-Cluster"
-	kindHeader    = "Quorumta-Error"
-	refusalHeader = "Quorumta-Tell" // carries Options.Refusal to a non-member
-	fromHeader    = "Quorumta-From" // the caller's Raft ID; with TLS, the name must match the certificate
+	clusterHeader   = "Quorumta-Cluster"
+	kindHeader      = "Quorumta-Error"
+	rejectionHeader = "Quorumta-Tell" // carries Options.Refusal to a non-member
+	fromHeader      = "Quorumta-From" // the caller's Raft ID; with TLS, the name must match the certificate
 )
 
 // Errors returned by Call, in addition to *CallError.
@@ -59,9 +59,9 @@ func (e *CallError) Error() string { return e.Text }
 func (e *CallError) Unwrap() error { return e.kind }
 
 // errorName returns the name of the entry in Options.Errors that err matches, or "".
-func (c *rpcEndpoint) errorName(err error) string {
-	for _, name := range slices.Sorted(maps.Keys(c.port.o.Errors)) {
-		if errors.Is(err, c.port.o.Errors[name]) {
+func (e *rpcEndpoint) errorName(err error) string {
+	for _, name := range slices.Sorted(maps.Keys(e.port.o.Errors)) {
+		if errors.Is(err, e.port.o.Errors[name]) {
 			return name
 		}
 	}
@@ -76,8 +76,8 @@ type rpcEndpoint struct {
 	mux    *http.ServeMux
 	server *http.Server
 	client *http.Client
-	// refusals writes the responses to rejected callers.
-	refusals *connect.ErrorWriter
+	// rejections writes the responses to rejected callers.
+	rejections *connect.ErrorWriter
 	// handling counts the running handlers, for which http.Server.Close does not wait. It is incremented under
 	// mu, and never after dialed is nil.
 	handling sync.WaitGroup
@@ -91,12 +91,12 @@ type rpcEndpoint struct {
 // newRPCEndpoint sets up the RPC server and client of a port.
 func newRPCEndpoint(p *Port) *rpcEndpoint {
 	c := &rpcEndpoint{
-		port:     p,
-		refusals: connect.NewErrorWriter(),
-		mux:      http.NewServeMux(),
-		handlers: map[string]Handler{},
-		clients:  map[string]*callClient{},
-		dialed:   map[*dialedConn]struct{}{},
+		port:       p,
+		rejections: connect.NewErrorWriter(),
+		mux:        http.NewServeMux(),
+		handlers:   map[string]Handler{},
+		clients:    map[string]*callClient{},
+		dialed:     map[*dialedConn]struct{}{},
 	}
 	// HTTP/2 pings detect an unresponsive peer.
 	pings := &http.HTTP2Config{SendPingTimeout: 3 * time.Second, PingTimeout: 2 * time.Second}
@@ -134,15 +134,15 @@ type dialedConn struct {
 }
 
 // track registers an outgoing connection so that close can close it.
-func (c *rpcEndpoint) track(conn net.Conn) net.Conn {
-	d := &dialedConn{conn, c}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.dialed == nil {
+func (e *rpcEndpoint) track(conn net.Conn) net.Conn {
+	d := &dialedConn{conn, e}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.dialed == nil {
 		_ = conn.Close()
 		return conn
 	}
-	c.dialed[d] = struct{}{}
+	e.dialed[d] = struct{}{}
 	return d
 }
 
@@ -155,24 +155,24 @@ func (d *dialedConn) Close() error {
 }
 
 // serve runs the HTTP/2 server on l until close is called.
-func (c *rpcEndpoint) serve(l net.Listener) {
-	if err := c.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		c.port.o.Log.Error("the cluster RPC server stopped", "err", err)
+func (e *rpcEndpoint) serve(l net.Listener) {
+	if err := e.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		e.port.o.Log.Error("the cluster RPC server stopped", "err", err)
 	}
 }
 
 // close aborts all RPCs in both directions, and waits for the handlers.
-func (c *rpcEndpoint) close() {
-	_ = c.server.Close()
-	c.mu.Lock()
-	open := c.dialed
-	c.dialed = nil
-	c.mu.Unlock()
+func (e *rpcEndpoint) close() {
+	_ = e.server.Close()
+	e.mu.Lock()
+	open := e.dialed
+	e.dialed = nil
+	e.mu.Unlock()
 	for d := range open {
 		_ = d.Conn.Close()
 	}
-	c.client.CloseIdleConnections()
-	c.handling.Wait()
+	e.client.CloseIdleConnections()
+	e.handling.Wait()
 }
 
 // Handle registers the handler of an RPC method. It must be called before Run.
@@ -183,29 +183,29 @@ func (p *Port) Handle(method string, h Handler) {
 	c.handlers[method] = h
 	unary := connect.NewUnaryHandler(prefix+method,
 		func(ctx context.Context, r *connect.Request[wrapperspb.BytesValue]) (*connect.Response[wrapperspb.BytesValue], error) {
-			answer, err := h(extractTrace(ctx, r.Header()), callerName(ctx), r.Msg.GetValue())
+			resp, err := h(extractTrace(ctx, r.Header()), callerName(ctx), r.Msg.GetValue())
 			if err != nil {
 				// CodeAborted distinguishes a handler's error from a transport error.
-				said := connect.NewError(connect.CodeAborted, err)
+				rpcErr := connect.NewError(connect.CodeAborted, err)
 				if kind := c.errorName(err); kind != "" {
-					said.Meta().Set(kindHeader, kind)
+					rpcErr.Meta().Set(kindHeader, kind)
 				}
-				return nil, said
+				return nil, rpcErr
 			}
-			return connect.NewResponse(wrapperspb.Bytes(answer)), nil
+			return connect.NewResponse(wrapperspb.Bytes(resp)), nil
 		},
 		connect.WithReadMaxBytes(callLimit), connect.WithCompression("gzip", nil, nil))
 	c.mux.Handle(prefix+method, c.requireMember(unary))
 }
 
 // beginHandler registers a running handler. It returns false if the port is closing.
-func (c *rpcEndpoint) beginHandler() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.dialed == nil {
+func (e *rpcEndpoint) beginHandler() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.dialed == nil {
 		return false
 	}
-	c.handling.Add(1)
+	e.handling.Add(1)
 	return true
 }
 
@@ -215,7 +215,7 @@ type callerKey struct{}
 type caller struct {
 	name, id    string
 	certificate control.Certificate
-	outsider    bool // not a member on this node's map
+	nonMember   bool // not a member on this node's map
 }
 
 // callerName returns the name of the node whose RPC is being served in ctx.
@@ -233,52 +233,52 @@ func CallerID(ctx context.Context) string {
 
 // requireMember wraps h so that it serves only members of this cluster and permitted introductions. Other
 // callers are logged and rejected.
-func (c *rpcEndpoint) requireMember(h http.Handler) http.Handler {
+func (e *rpcEndpoint) requireMember(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !c.beginHandler() {
+		if !e.beginHandler() {
 			http.Error(w, "the node is shutting down", http.StatusServiceUnavailable)
 			return
 		}
-		defer c.handling.Done()
+		defer e.handling.Done()
 		id := r.Header.Get(fromHeader)
 		from := nameOf(id)
 		if r.TLS != nil {
-			from = c.port.memberName(r.TLS.PeerCertificates[0])
+			from = e.port.memberName(r.TLS.PeerCertificates[0])
 		}
-		_, member := c.port.roster.address(from)
-		why := foreignCluster
+		_, member := e.port.roster.address(from)
+		reason := wrongCluster
 		if !member || nameOf(id) != from {
-			why = foreignNode
-		} else if r.Header.Get(clusterHeader) == c.port.o.Cluster {
-			who := caller{name: from, id: id, certificate: control.Certificate{Name: from}}
-			h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, who)))
+			reason = wrongNode
+		} else if r.Header.Get(clusterHeader) == e.port.o.Cluster {
+			sender := caller{name: from, id: id, certificate: control.Certificate{Name: from}}
+			h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, sender)))
 			return
 		}
-		who, permitted := c.identifyOutsider(r)
-		c.port.o.Unrecognized(UnrecognizedCall{
-			Address: r.RemoteAddr, Certificate: who.certificate, SameCluster: r.Header.Get(clusterHeader) == c.port.o.Cluster,
+		sender, permitted := e.identifyNonMember(r)
+		e.port.o.Unrecognized(UnrecognizedCall{
+			Address: r.RemoteAddr, Certificate: sender.certificate, SameCluster: r.Header.Get(clusterHeader) == e.port.o.Cluster,
 		})
 		if permitted {
 			if r.TLS != nil {
 				w.Header().Set("Connection", "close")
 			}
-			h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, who)))
+			h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, sender)))
 			return
 		}
 		level := slog.LevelWarn
-		if c.port.roster.leftRecently(nameOf(id)) {
+		if e.port.roster.leftRecently(nameOf(id)) {
 			level = slog.LevelInfo
 		}
-		c.port.o.Log.Log(r.Context(), level, "cluster call refused", "peer", r.RemoteAddr, "from", id, "reason", why.String())
-		err := connect.NewError(connect.CodePermissionDenied, fmt.Errorf("node %s rejected a request from %s: %s", c.port.o.Self, id, why.explain()))
-		if c.port.o.Refusal != nil && why == foreignNode && r.Header.Get(clusterHeader) == c.port.o.Cluster {
-			err.Meta().Set(refusalHeader, c.port.o.Refusal(nameOf(id)))
+		e.port.o.Log.Log(r.Context(), level, "cluster call refused", "peer", r.RemoteAddr, "from", id, "reason", reason.String())
+		err := connect.NewError(connect.CodePermissionDenied, fmt.Errorf("node %s rejected a request from %s: %s", e.port.o.Self, id, reason.explain()))
+		if e.port.o.Refusal != nil && reason == wrongNode && r.Header.Get(clusterHeader) == e.port.o.Cluster {
+			err.Meta().Set(rejectionHeader, e.port.o.Refusal(nameOf(id)))
 		}
 		if r.TLS != nil {
 			w.Header().Set("Connection", "close")
 		}
-		if err := c.refusals.Write(w, r, err); err != nil {
-			c.port.o.Log.Debug("failed to send the rejection of a cluster RPC", "err", err)
+		if err := e.rejections.Write(w, r, err); err != nil {
+			e.port.o.Log.Debug("failed to send the rejection of a cluster RPC", "err", err)
 		}
 	})
 }
@@ -297,18 +297,18 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 	r.Header().Set(clusterHeader, p.o.Cluster)
 	r.Header().Set(fromHeader, p.o.Self)
 	injectTrace(ctx, r.Header())
-	answer, err := c.clientFor(node, method).CallUnary(ctx, r)
+	resp, err := c.clientFor(node, method).CallUnary(ctx, r)
 	switch {
 	case err == nil:
-		return answer.Msg.GetValue(), nil
+		return resp.Msg.GetValue(), nil
 	case connect.IsWireError(err) && connect.CodeOf(err) == connect.CodeAborted:
 		var e *connect.Error
 		errors.As(err, &e)
 		return nil, &CallError{Text: e.Message(), kind: p.o.Errors[e.Meta().Get(kindHeader)]}
 	case connect.IsWireError(err) && connect.CodeOf(err) == connect.CodePermissionDenied:
 		var e *connect.Error
-		if errors.As(err, &e) && e.Meta().Get(refusalHeader) != "" && p.o.Refused != nil {
-			p.o.Refused(e.Meta().Get(refusalHeader))
+		if errors.As(err, &e) && e.Meta().Get(rejectionHeader) != "" && p.o.Refused != nil {
+			p.o.Refused(e.Meta().Get(rejectionHeader))
 		}
 		return nil, fmt.Errorf("%w: %w%.0w", ErrForeign, err, ErrUnreachable)
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
@@ -318,35 +318,35 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 }
 
 // callLocal runs a method on this node without using the network.
-func (c *rpcEndpoint) callLocal(ctx context.Context, method string, request []byte) ([]byte, error) {
-	c.mu.Lock()
-	h := c.handlers[method]
-	c.mu.Unlock()
+func (e *rpcEndpoint) callLocal(ctx context.Context, method string, request []byte) ([]byte, error) {
+	e.mu.Lock()
+	h := e.handlers[method]
+	e.mu.Unlock()
 	if h == nil {
 		return nil, fmt.Errorf("%w (method %q)%.0w", ErrNoMethod, method, ErrUnreachable)
 	}
-	self := caller{name: nameOf(c.port.o.Self), id: c.port.o.Self}
-	answer, err := h(context.WithValue(ctx, callerKey{}, self), self.name, request)
+	self := caller{name: nameOf(e.port.o.Self), id: e.port.o.Self}
+	resp, err := h(context.WithValue(ctx, callerKey{}, self), self.name, request)
 	if err != nil {
-		return nil, &CallError{Text: err.Error(), kind: c.port.o.Errors[c.errorName(err)]}
+		return nil, &CallError{Text: err.Error(), kind: e.port.o.Errors[e.errorName(err)]}
 	}
-	return answer, nil
+	return resp, nil
 }
 
 // clientFor returns the cached client for a method on a node.
-func (c *rpcEndpoint) clientFor(node, method string) *callClient {
+func (e *rpcEndpoint) clientFor(node, method string) *callClient {
 	scheme := "https://"
-	if c.port.o.TLS == nil {
+	if e.port.o.TLS == nil {
 		scheme = "http://"
 	}
 	url := scheme + node + prefix + method
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	client := c.clients[url]
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	client := e.clients[url]
 	if client == nil {
-		client = connect.NewClient[wrapperspb.BytesValue, wrapperspb.BytesValue](c.client, url,
+		client = connect.NewClient[wrapperspb.BytesValue, wrapperspb.BytesValue](e.client, url,
 			connect.WithReadMaxBytes(callLimit), connect.WithAcceptCompression("gzip", nil, nil))
-		c.clients[url] = client
+		e.clients[url] = client
 	}
 	return client
 }

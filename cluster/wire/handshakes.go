@@ -36,17 +36,17 @@ type pendingConn struct {
 }
 
 // add registers a new connection. out is the connection that the caller must close to make room, or nil.
-func (d *handshakeLimiter) add(conn net.Conn) (v, out *pendingConn) {
+func (l *handshakeLimiter) add(conn net.Conn) (v, out *pendingConn) {
 	v = &pendingConn{conn: conn, from: sourceKey(conn.RemoteAddr())}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	list, most := &d.fromUnknown, maxHandshakesPerHost
-	if d.known[v.from] {
-		list, most = &d.fromKnown, maxHandshakes
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	list, limit := &l.fromUnknown, maxHandshakesPerHost
+	if l.known[v.from] {
+		list, limit = &l.fromKnown, maxHandshakes
 	}
 	busiest, count := countByAddress(*list, v.from)
 	switch {
-	case count[v.from] >= most:
+	case count[v.from] >= limit:
 		busiest = v.from
 	case len(*list) < maxHandshakes:
 		*list = append(*list, v)
@@ -60,39 +60,39 @@ func (d *handshakeLimiter) add(conn net.Conn) (v, out *pendingConn) {
 }
 
 // remove unregisters a connection that has been accepted or rejected, and reports whether it had been evicted.
-func (d *handshakeLimiter) remove(v *pendingConn) (gone bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (l *handshakeLimiter) remove(v *pendingConn) (evicted bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	same := func(x *pendingConn) bool { return x == v }
-	d.fromUnknown = slices.DeleteFunc(d.fromUnknown, same)
-	d.fromKnown = slices.DeleteFunc(d.fromKnown, same)
+	l.fromUnknown = slices.DeleteFunc(l.fromUnknown, same)
+	l.fromKnown = slices.DeleteFunc(l.fromKnown, same)
 	return v.evicted
 }
 
 // beginJoin takes a slot for a join request from the address. It returns false if none is free.
-func (d *handshakeLimiter) beginJoin(from string) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (l *handshakeLimiter) beginJoin(from string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	all := 0
-	for _, n := range d.joins {
+	for _, n := range l.joins {
 		all += n
 	}
-	if all >= maxJoins || d.joins[from] >= maxJoinsPerHost {
+	if all >= maxJoins || l.joins[from] >= maxJoinsPerHost {
 		return false
 	}
-	if d.joins == nil {
-		d.joins = map[string]int{}
+	if l.joins == nil {
+		l.joins = map[string]int{}
 	}
-	d.joins[from]++
+	l.joins[from]++
 	return true
 }
 
 // endJoin releases a slot taken by beginJoin.
-func (d *handshakeLimiter) endJoin(from string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.joins[from]--; d.joins[from] == 0 {
-		delete(d.joins, from)
+func (l *handshakeLimiter) endJoin(from string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.joins[from]--; l.joins[from] == 0 {
+		delete(l.joins, from)
 	}
 }
 
@@ -109,25 +109,25 @@ func countByAddress(list []*pendingConn, first string) (busiest string, count ma
 }
 
 // addKnownAddress records that a member has connected from the address.
-func (d *handshakeLimiter) addKnownAddress(a net.Addr) {
+func (l *handshakeLimiter) addKnownAddress(a net.Addr) {
 	from := sourceKey(a)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if len(d.known) >= maxKnownAddresses {
-		clear(d.known)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.known) >= maxKnownAddresses {
+		clear(l.known)
 	}
-	if d.known == nil {
-		d.known = map[string]bool{}
+	if l.known == nil {
+		l.known = map[string]bool{}
 	}
-	d.known[from] = true
+	l.known[from] = true
 }
 
 // addMembers records the members' IP addresses as known. A member configured by host name becomes known when
 // it connects.
-func (d *handshakeLimiter) addMembers(members map[string]string) {
+func (l *handshakeLimiter) addMembers(members map[string]string) {
 	for _, address := range members {
 		if host, err := netip.ParseAddrPort(address); err == nil {
-			d.addKnownAddress(net.TCPAddrFromAddrPort(host))
+			l.addKnownAddress(net.TCPAddrFromAddrPort(host))
 		}
 	}
 }

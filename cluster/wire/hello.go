@@ -39,20 +39,20 @@ const (
 type verdict byte
 
 const (
-	welcome        verdict = 0
-	foreignCluster verdict = 1
-	foreignNode    verdict = 2 // the sender or recipient is not the expected node
-	shardClosed    verdict = 3
+	verdictAccepted verdict = 0
+	wrongCluster    verdict = 1
+	wrongNode       verdict = 2 // the sender or recipient is not the expected node
+	shardClosed     verdict = 3
 )
 
 // String describes the verdict for logs and metric labels.
 func (v verdict) String() string {
 	switch v {
-	case welcome:
+	case verdictAccepted:
 		return "welcome"
-	case foreignCluster:
+	case wrongCluster:
 		return "another cluster's id"
-	case foreignNode:
+	case wrongNode:
 		return "another node or incarnation"
 	case shardClosed:
 		return "shard not open"
@@ -63,9 +63,9 @@ func (v verdict) String() string {
 // explain describes the verdict for an error message.
 func (v verdict) explain() string {
 	switch v {
-	case foreignCluster:
+	case wrongCluster:
 		return "the two nodes belong to different clusters"
-	case foreignNode:
+	case wrongNode:
 		return "one of the two nodes is not the member that the other expects; it may have just joined, or been removed or replaced"
 	case shardClosed:
 		return "its replica of the shard is not running"
@@ -102,30 +102,30 @@ func readHello(r io.Reader) (h hello, err error) {
 }
 
 // acceptRaftConn reads and checks a connection's hello, and passes the connection to the shard's layer. name
-// is from the peer's certificate, or "" without TLS. below is the connection underneath TLS.
-func (p *Port) acceptRaftConn(conn net.Conn, below *memberConn, name string) {
+// is from the peer's certificate, or "" without TLS. underlying is the connection underneath TLS.
+func (p *Port) acceptRaftConn(conn net.Conn, underlying *memberConn, name string) {
 	h, err := readHello(conn)
 	if err != nil {
 		p.reject(conn, "bad hello", err)
 		return
 	}
 	v, layer := p.checkHello(h, name)
-	if v == welcome && !p.ensureOwner(below, nameOf(h.From)) {
-		v = foreignNode
+	if v == verdictAccepted && !p.ensureOwner(underlying, nameOf(h.From)) {
+		v = wrongNode
 	}
-	if _, err := conn.Write([]byte{byte(v)}); err != nil || v != welcome {
+	if _, err := conn.Write([]byte{byte(v)}); err != nil || v != verdictAccepted {
 		p.reject(conn, v.String(), err)
 		return
 	}
 	_ = conn.SetDeadline(time.Time{})
-	below.countAs(p.traffic.forPeer(nameOf(h.From)), kindElections)
-	layer.addInbound(conn, below, h)
+	underlying.countAs(p.traffic.forPeer(nameOf(h.From)), kindElections)
+	layer.addInbound(conn, underlying, h)
 }
 
 // ensureOwner assigns a connection without a certificate to the named member. It returns false if there is no
 // such member.
-func (p *Port) ensureOwner(below *memberConn, name string) bool {
-	return below.cert != nil || p.roster.assignOwner(below, control.Certificate{Name: name}, nil)
+func (p *Port) ensureOwner(underlying *memberConn, name string) bool {
+	return underlying.cert != nil || p.roster.assignOwner(underlying, control.Certificate{Name: name}, nil)
 }
 
 // checkHello returns the verdict on a hello and, if it is accepted, the shard's layer. name is from the peer's
@@ -135,14 +135,14 @@ func (p *Port) checkHello(h hello, name string) (verdict, *Layer) {
 	_, member := p.roster.address(from)
 	switch {
 	case h.Cluster != p.o.Cluster:
-		return foreignCluster, nil
+		return wrongCluster, nil
 	case h.To != p.o.Self || !member || (name != "" && name != from):
-		return foreignNode, nil
+		return wrongNode, nil
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if layer := p.layers[h.Shard]; layer != nil {
-		return welcome, layer
+		return verdictAccepted, layer
 	}
 	return shardClosed, nil
 }
@@ -152,11 +152,11 @@ func sendHello(conn net.Conn, h hello) error {
 	if err := writeHello(conn, h); err != nil {
 		return err
 	}
-	var answer [1]byte
-	if _, err := io.ReadFull(conn, answer[:]); err != nil {
+	var resp [1]byte
+	if _, err := io.ReadFull(conn, resp[:]); err != nil {
 		return err
 	}
-	if v := verdict(answer[0]); v != welcome {
+	if v := verdict(resp[0]); v != verdictAccepted {
 		return fmt.Errorf("the other node refused the connection: %s", v.explain())
 	}
 	return nil

@@ -60,7 +60,7 @@ func (p *Port) findIssuer(der []byte) []byte {
 	}
 	leaf, err := x509.ParseCertificate(der)
 	for _, ca := range p.o.Authorities() {
-		if parsed, wrong := x509.ParseCertificate(ca); err == nil && wrong == nil && leaf.CheckSignatureFrom(parsed) == nil {
+		if parsed, parseErr := x509.ParseCertificate(ca); err == nil && parseErr == nil && leaf.CheckSignatureFrom(parsed) == nil {
 			return ca
 		}
 	}
@@ -89,12 +89,12 @@ func (p *Port) serverTLS() *tls.Config {
 func (p *Port) dial(ctx context.Context, name, protocol string, wrap func(net.Conn) net.Conn) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, admitTimeout)
 	defer cancel()
-	below, err := p.connect(ctx, name)
+	underlying, err := p.connect(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	below.countAs(p.traffic.forPeer(name), protocolKinds[protocol])
-	conn := wrap(below)
+	underlying.countAs(p.traffic.forPeer(name), protocolKinds[protocol])
+	conn := wrap(underlying)
 	if p.o.TLS == nil {
 		return conn, nil
 	}
@@ -104,16 +104,16 @@ func (p *Port) dial(ctx context.Context, name, protocol string, wrap func(net.Co
 	// A certificate can have several names, but only its common name identifies the member.
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		reached := control.ReadCertificate(s.PeerCertificates[0])
-		if reached.Name != name || !p.roster.assignOwner(below, reached, s.PeerCertificates[0]) {
+		if reached.Name != name || !p.roster.assignOwner(underlying, reached, s.PeerCertificates[0]) {
 			return fmt.Errorf("%s presented the wrong certificate (name %q, issued %v); expected the current certificate of %s",
-				below.dialed, reached.Name, time.Unix(reached.Issued, 0).UTC(), name)
+				underlying.dialed, reached.Name, time.Unix(reached.Issued, 0).UTC(), name)
 		}
 		return nil
 	}
 	secure := tls.Client(conn, c)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
-		return nil, fmt.Errorf("the TLS handshake with %s at %s failed: %w", name, below.dialed, err)
+		return nil, fmt.Errorf("the TLS handshake with %s at %s failed: %w", name, underlying.dialed, err)
 	}
 	return secure, nil
 }

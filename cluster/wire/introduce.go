@@ -20,13 +20,13 @@ type Introduction func(from control.Certificate, member bool, request []byte) er
 func (p *Port) HandleIntroductions(h Introduction) {
 	p.Handle(IntroduceMethod, func(ctx context.Context, _ string, request []byte) ([]byte, error) {
 		c, _ := ctx.Value(callerKey{}).(caller)
-		return nil, h(c.certificate, !c.outsider, request)
+		return nil, h(c.certificate, !c.nonMember, request)
 	})
 }
 
-// identifyOutsider returns the caller of a request that does not come from a known member, and whether the
+// identifyNonMember returns the caller of a request that does not come from a known member, and whether the
 // request is a permitted introduction.
-func (c *rpcEndpoint) identifyOutsider(r *http.Request) (caller, bool) {
+func (e *rpcEndpoint) identifyNonMember(r *http.Request) (caller, bool) {
 	id := r.Header.Get(fromHeader)
 	name, incarnation, _ := strings.Cut(id, "/")
 	cert := control.Certificate{Name: name, Incarnation: incarnation}
@@ -34,9 +34,9 @@ func (c *rpcEndpoint) identifyOutsider(r *http.Request) (caller, bool) {
 		cert = control.ReadCertificate(r.TLS.PeerCertificates[0])
 	}
 	// Administrators' certificates name no incarnation.
-	permitted := r.URL.Path == prefix+IntroduceMethod && r.Header.Get(clusterHeader) == c.port.o.Cluster &&
+	permitted := r.URL.Path == prefix+IntroduceMethod && r.Header.Get(clusterHeader) == e.port.o.Cluster &&
 		cert.Name == name && cert.Incarnation != "" && !cert.Person
-	return caller{name: name, id: id, certificate: cert, outsider: true}, permitted
+	return caller{name: name, id: id, certificate: cert, nonMember: true}, permitted
 }
 
 // UnrecognizedCall describes a caller that expects this node at its address, but is not a member on this node's

@@ -64,9 +64,9 @@ func (p *Port) joinTLS() *tls.Config {
 		if err != nil {
 			return nil, err
 		}
-		shown := *cert
-		shown.Certificate = append(slices.Clone(cert.Certificate[:1]), p.findIssuer(cert.Certificate[0]))
-		return &shown, nil
+		peerCert := *cert
+		peerCert.Certificate = append(slices.Clone(cert.Certificate[:1]), p.findIssuer(cert.Certificate[0]))
+		return &peerCert, nil
 	}
 	return c
 }
@@ -103,12 +103,12 @@ func (p *Port) serveJoin(ctx context.Context, conn net.Conn) {
 		return
 	}
 	defer p.handshakes.endJoin(from)
-	answer, err := p.o.Join(ctx, request)
-	if err == nil && len(answer) > maxJoinResponse {
+	resp, err := p.o.Join(ctx, request)
+	if err == nil && len(resp) > maxJoinResponse {
 		err = errors.New("the response from the other node is too long")
 	}
 	if err == nil {
-		_, err = conn.Write(appendFrame([]byte{joined}, answer))
+		_, err = conn.Write(appendFrame([]byte{joined}, resp))
 		p.o.Log.Info("admitted a new node", "peer", conn.RemoteAddr().String(), "err", err)
 		return
 	}
@@ -123,7 +123,7 @@ func (p *Port) serveJoin(ctx context.Context, conn net.Conn) {
 // Join sends a join request to the cluster port at address. pin is the SHA-256 of the CA's certificate, and
 // nothing is sent to a server whose certificate was not issued by that CA. A rejection is returned as a
 // *JoinError.
-func Join(ctx context.Context, network Network, address string, pin [32]byte, request []byte) (answer []byte, err error) {
+func Join(ctx context.Context, network Network, address string, pin [32]byte, request []byte) (resp []byte, err error) {
 	if len(request) > maxJoinRequest {
 		return nil, fmt.Errorf("the join request has %d bytes, but the limit is %d", len(request), maxJoinRequest)
 	}
@@ -151,14 +151,14 @@ func Join(ctx context.Context, network Network, address string, pin [32]byte, re
 	if _, err := io.ReadFull(conn, verdict[:]); err != nil {
 		return nil, fmt.Errorf("%s did not respond to the join request; try again: %w", address, err)
 	}
-	answer, err = readFrame(conn, maxJoinResponse)
+	resp, err = readFrame(conn, maxJoinResponse)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the join request to %s failed: %w", address, err)
 	case verdict[0] != joined:
-		return nil, &JoinError{string(answer)}
+		return nil, &JoinError{string(resp)}
 	}
-	return answer, nil
+	return resp, nil
 }
 
 // verifyPinnedChain checks that chain consists of a leaf certificate and its issuer, whose SHA-256 is pin.

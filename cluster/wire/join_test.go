@@ -48,9 +48,9 @@ func runJoinPort(t *testing.T, n *sim.Network, ca *authority, f func(context.Con
 func TestJoinVerifiesPinnedCAAndToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
-		var asked atomic.Int32
+		var queried atomic.Int32
 		runJoinPort(t, n, ca, func(_ context.Context, request []byte) ([]byte, error) {
-			asked.Add(1)
+			queried.Add(1)
 			if string(request) != "secret" {
 				return nil, errors.New("the token is not known")
 			}
@@ -58,19 +58,19 @@ func TestJoinVerifiesPinnedCAAndToken(t *testing.T) {
 		})
 		pin := sha256.Sum256(ca.cert.Raw)
 		host := n.Host("new")
-		answer, err := Join(t.Context(), host, "a:1", pin, []byte("secret"))
-		if err != nil || string(answer) != "welcome" {
-			t.Fatalf("Join() = %q, %v, want welcome", answer, err)
+		resp, err := Join(t.Context(), host, "a:1", pin, []byte("secret"))
+		if err != nil || string(resp) != "welcome" {
+			t.Fatalf("Join() = %q, %v, want welcome", resp, err)
 		}
 		var no *JoinError
 		start := time.Now()
 		if _, err := Join(t.Context(), host, "a:1", pin, []byte("guess")); !errors.As(err, &no) || no.Text != "the token is not known" {
 			t.Errorf("Join() with a wrong token = %v, want a JoinError", err)
 		}
-		if took := time.Since(start); took < joinDelay {
-			t.Errorf("a wrong token was rejected after %v, want at least joinDelay", took)
+		if elapsed := time.Since(start); elapsed < joinDelay {
+			t.Errorf("a wrong token was rejected after %v, want at least joinDelay", elapsed)
 		}
-		asked.Store(0)
+		queried.Store(0)
 		other := sha256.Sum256(newAuthority(t).cert.Raw)
 		if _, err := Join(t.Context(), host, "a:1", other, []byte("secret")); err == nil || !strings.Contains(err.Error(), "another cluster") {
 			t.Errorf("Join() with another CA's digest = %v, want an error about another cluster", err)
@@ -78,7 +78,7 @@ func TestJoinVerifiesPinnedCAAndToken(t *testing.T) {
 		if _, err := Join(t.Context(), host, "a:1", pin, make([]byte, maxJoinRequest+1)); err == nil {
 			t.Error("Join() with an oversized request succeeded, want an error")
 		}
-		if asked.Load() != 0 {
+		if queried.Load() != 0 {
 			t.Error("the server received a request that should not have been sent")
 		}
 		if _, err := Join(t.Context(), host, "b:1", pin, []byte("secret")); err == nil {
@@ -158,8 +158,8 @@ func TestJoiningIsBounded(t *testing.T) {
 				t.Error("Join() succeeded although the handler timed out")
 			}
 		}
-		if took := time.Since(start); took > 2*joinTimeout {
-			t.Errorf("the slow joins took %v, want at most twice joinTimeout", took)
+		if elapsed := time.Since(start); elapsed > 2*joinTimeout {
+			t.Errorf("the slow joins took %v, want at most twice joinTimeout", elapsed)
 		}
 	})
 }

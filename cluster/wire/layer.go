@@ -61,8 +61,8 @@ func (p *Port) Open(shard uint16, lost func(peer string)) *Layer {
 }
 
 // addInbound hands an accepted connection to Accept or AcceptAppends, according to its hello.
-func (l *Layer) addInbound(conn net.Conn, below *memberConn, h hello) {
-	s := l.track(&stream{Conn: conn, below: below, layer: l, peer: h.From, inbound: true})
+func (l *Layer) addInbound(conn net.Conn, underlying *memberConn, h hello) {
+	s := l.track(&stream{Conn: conn, conn: underlying, layer: l, peer: h.From, inbound: true})
 	switch {
 	case s == nil:
 	case h.Appends:
@@ -112,17 +112,17 @@ func (l *Layer) dial(address raft.ServerAddress, timeout time.Duration, appends 
 	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()
 	peer := string(address)
-	below := &batchingConn{}
+	underlying := &batchingConn{}
 	var counted *memberConn
 	conn, err := l.port.dial(ctx, nameOf(peer), raftProtocol, func(c net.Conn) net.Conn {
-		below.Conn, counted = c, c.(*memberConn)
-		return below
+		underlying.Conn, counted = c, c.(*memberConn)
+		return underlying
 	})
 	if err != nil {
 		return nil, err
 	}
 	if secure, ok := conn.(*tls.Conn); ok {
-		conn = batchingTLSConn{secure, below}
+		conn = batchingTLSConn{secure, underlying}
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
 	h := hello{Cluster: l.port.o.Cluster, Shard: l.shard, From: l.port.o.Self, To: peer, Appends: appends}
@@ -132,7 +132,7 @@ func (l *Layer) dial(address raft.ServerAddress, timeout time.Duration, appends 
 		return nil, fmt.Errorf("cannot connect to %s for shard %d: %w", peer, l.shard, err)
 	}
 	stop()
-	s := l.track(&stream{Conn: conn, below: counted, layer: l, peer: peer})
+	s := l.track(&stream{Conn: conn, conn: counted, layer: l, peer: peer})
 	if s == nil {
 		return nil, net.ErrClosed
 	}
@@ -166,16 +166,16 @@ func (l *Layer) Close() error {
 // stream is one connection of a layer.
 type stream struct {
 	net.Conn
-	below   *memberConn
+	conn    *memberConn
 	layer   *Layer
 	peer    string
 	inbound bool
 	framed  bool // carries only appends, which are size-limited and pipelined
 
-	// unanswered counts the bytes received since the last response, and unlimited exempts the current request
+	// bytesSinceResponse counts the bytes received since the last response, and unlimited exempts the current request
 	// from frameLimit. Append connections use neither, because they read and write concurrently.
-	unanswered int
-	unlimited  bool
+	bytesSinceResponse int
+	unlimited          bool
 }
 
 // Read implements net.Conn. On an incoming connection it limits the size of a request.
@@ -190,10 +190,10 @@ func (s *stream) Read(p []byte) (int, error) {
 	if s.framed {
 		return n, err
 	}
-	if n > 0 && s.unanswered == 0 {
+	if n > 0 && s.bytesSinceResponse == 0 {
 		s.unlimited = p[0] == installSnapshot
 	}
-	if s.unanswered += n; err == nil && s.unanswered > frameLimit && !s.unlimited {
+	if s.bytesSinceResponse += n; err == nil && s.bytesSinceResponse > frameLimit && !s.unlimited {
 		return 0, errFrame
 	}
 	return n, err
@@ -202,7 +202,7 @@ func (s *stream) Read(p []byte) (int, error) {
 // Write implements net.Conn.
 func (s *stream) Write(p []byte) (int, error) {
 	if !s.framed {
-		s.unanswered = 0
+		s.bytesSinceResponse = 0
 	}
 	n, err := s.Conn.Write(p)
 	if err != nil && s.inbound {

@@ -23,16 +23,16 @@ type logWindow struct {
 
 // allow reports whether a rejection should be logged. At the start of a new window, it also returns how many
 // were suppressed in the previous one.
-func (n *logLimiter) allow(reason string, now time.Time) (left int, ok bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.reasons == nil {
-		n.reasons = map[string]*logWindow{}
+func (l *logLimiter) allow(reason string, now time.Time) (left int, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.reasons == nil {
+		l.reasons = map[string]*logWindow{}
 	}
-	r := n.reasons[reason]
+	r := l.reasons[reason]
 	if r == nil {
 		r = &logWindow{since: now}
-		n.reasons[reason] = r
+		l.reasons[reason] = r
 	}
 	if now.Sub(r.since) >= time.Minute {
 		left = r.suppressed

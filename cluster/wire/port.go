@@ -64,7 +64,7 @@ type Options struct {
 	// Refusal returns the detail that is sent to a rejected non-member, and Refused is called with it on that
 	// node. Both may be nil.
 	Refusal func(name string) string
-	Refused func(what string)
+	Refused func(reason string)
 	// Unrecognized is called for each attempt to call this node that fails because the two nodes do not
 	// recognize each other. It must not block, and may be nil.
 	Unrecognized func(UnrecognizedCall)
@@ -85,10 +85,10 @@ type Port struct {
 	calls      *rpcEndpoint
 	roster     *roster
 	handshakes handshakeLimiter
-	refused    metric.Int64Counter
+	rejected   metric.Int64Counter
 	rejectLog  logLimiter
 	traffic    traffic
-	packer     *pack.Packer
+	compressor *pack.Packer
 
 	mu     sync.Mutex // guards layers
 	layers map[uint16]*Layer
@@ -102,19 +102,19 @@ func New(o Options) (*Port, error) {
 	if o.Unrecognized == nil {
 		o.Unrecognized = func(UnrecognizedCall) {}
 	}
-	p := &Port{o: o, roster: newRoster(o.Members, o.Admits), layers: map[uint16]*Layer{}, packer: pack.New()}
+	p := &Port{o: o, roster: newRoster(o.Members, o.Admits), layers: map[uint16]*Layer{}, compressor: pack.New()}
 	p.handshakes.addMembers(o.Members)
 	p.traffic.setMembers(nameOf(o.Self), o.Members)
 	p.calls = newRPCEndpoint(p)
 	p.Handle(replicaMethod, p.serveReplica)
 	var err error
-	p.refused, err = o.Meter.Int64Counter("quorumta_raft_refused_connections",
+	p.rejected, err = o.Meter.Int64Counter("quorumta_raft_refused_connections",
 		metric.WithDescription("Connections rejected by the cluster port; by reason"))
 	if err != nil {
 		return nil, fmt.Errorf("cannot register a metric: %w", err)
 	}
-	for _, why := range rejectReasons { // start at zero, so that an alert sees the first increase
-		p.refused.Add(context.Background(), 0, metric.WithAttributes(attribute.String("reason", why)))
+	for _, reason := range rejectReasons { // start at zero, so that an alert sees the first increase
+		p.rejected.Add(context.Background(), 0, metric.WithAttributes(attribute.String("reason", reason)))
 	}
 	return p, p.traffic.publish(o.Meter, o.Zone)
 }
@@ -180,9 +180,9 @@ func (p *Port) acceptLoop(ctx context.Context, l net.Listener, served *connQueue
 func (p *Port) admit(ctx context.Context, v *pendingConn, served *connQueue) {
 	raw := v.conn
 	_ = raw.SetDeadline(time.Now().Add(admitTimeout))
-	below := p.roster.track(raw, "", "")
-	ahead := &batchingConn{Conn: below}
-	var conn net.Conn = ahead
+	underlying := p.roster.track(raw, "", "")
+	buffered := &batchingConn{Conn: underlying}
+	var conn net.Conn = buffered
 	protocol, name := "", ""
 	if p.o.TLS == nil {
 		plain, err := peekFirstByte(conn)
@@ -206,27 +206,27 @@ func (p *Port) admit(ctx context.Context, v *pendingConn, served *connQueue) {
 			return
 		}
 		conn, protocol = secure, state.NegotiatedProtocol
-		shown := state.PeerCertificates[0]
-		says := control.ReadCertificate(shown)
-		if name = says.Name; !p.roster.assignOwner(below, says, shown) {
-			p.rejectNonMember(ctx, conn, protocol, shown, served)
+		peerCert := state.PeerCertificates[0]
+		subject := control.ReadCertificate(peerCert)
+		if name = subject.Name; !p.roster.assignOwner(underlying, subject, peerCert) {
+			p.rejectNonMember(ctx, conn, protocol, peerCert, served)
 			return
 		}
 		p.handshakes.addKnownAddress(raw.RemoteAddr())
 	}
 	if protocol == callProtocol {
-		below.countAs(p.traffic.forPeer(name), kindCalls) // without TLS the peer is still unknown
+		underlying.countAs(p.traffic.forPeer(name), kindCalls) // without TLS the peer is still unknown
 		_ = conn.SetDeadline(time.Time{})
 		served.put(conn)
 		return
 	}
-	ahead.enableReadBuffer()
-	p.acceptRaftConn(conn, below, name)
+	buffered.enableReadBuffer()
+	p.acceptRaftConn(conn, underlying, name)
 }
 
 // rejectNonMember rejects a peer that has a certificate from the CA but is not a member. Its RPCs are served
 // briefly, so that a removed or replaced node learns of that from the rejection.
-func (p *Port) rejectNonMember(ctx context.Context, conn net.Conn, protocol string, shown *x509.Certificate, served *connQueue) {
+func (p *Port) rejectNonMember(ctx context.Context, conn net.Conn, protocol string, peerCert *x509.Certificate, served *connQueue) {
 	if protocol == callProtocol && p.o.Refusal != nil {
 		_ = conn.SetDeadline(time.Time{})
 		served.put(conn)
@@ -235,27 +235,27 @@ func (p *Port) rejectNonMember(ctx context.Context, conn net.Conn, protocol stri
 		case <-ctx.Done():
 		}
 	}
-	why := "no member"
-	switch says := control.ReadCertificate(shown); {
-	case p.roster.leftRecently(says.Name):
-		why = hasLeft
-	case says.Incarnation != "" && !says.Person && time.Since(time.Unix(says.Issued, 0)).Abs() <= churnGrace:
-		why = isNew
+	reason := "no member"
+	switch subject := control.ReadCertificate(peerCert); {
+	case p.roster.leftRecently(subject.Name):
+		reason = reasonLeft
+	case subject.Incarnation != "" && !subject.Person && time.Since(time.Unix(subject.Issued, 0)).Abs() <= churnGrace:
+		reason = reasonNew
 	}
-	p.reject(conn, why, fmt.Errorf("the peer's certificate (%q, issued %v) does not belong to a current cluster member", shown.Subject, shown.NotBefore.UTC()))
+	p.reject(conn, reason, fmt.Errorf("the peer's certificate (%q, issued %v) does not belong to a current cluster member", peerCert.Subject, peerCert.NotBefore.UTC()))
 }
 
 // Reasons for rejecting a node that was removed recently, and one whose certificate was issued recently, which
 // may have joined before this node learned of it.
 const (
-	hasLeft = "left"
-	isNew   = "new"
+	reasonLeft = "left"
+	reasonNew  = "new"
 )
 
 // rejectReasons lists the values of the metric's reason label.
 var rejectReasons = []string{
-	"busy", "timeout", "tls", "no member", hasLeft, isNew, "bad hello", "bad join", "join",
-	foreignCluster.String(), foreignNode.String(), shardClosed.String(),
+	"busy", "timeout", "tls", "no member", reasonLeft, reasonNew, "bad hello", "bad join", "join",
+	wrongCluster.String(), wrongNode.String(), shardClosed.String(),
 }
 
 // disconnectErrors are the errors of connections that either side closed during the handshake. Probes and
@@ -264,24 +264,24 @@ var disconnectErrors = []error{io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, sysca
 
 // reject closes a connection that is not admitted, and counts and logs the reason. A connection that was
 // merely closed is logged only at debug level.
-func (p *Port) reject(conn net.Conn, why string, err error) {
-	if slices.ContainsFunc(disconnectErrors, func(cut error) bool { return errors.Is(err, cut) }) {
+func (p *Port) reject(conn net.Conn, reason string, err error) {
+	if slices.ContainsFunc(disconnectErrors, func(target error) bool { return errors.Is(err, target) }) {
 		p.o.Log.Debug("cluster connection closed during the handshake", "peer", conn.RemoteAddr().String(), "err", err)
 		_ = conn.Close()
 		return
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		why = "timeout" // could be a machine that lost power; the peer is unknown
+		reason = "timeout" // could be a machine that lost power; the peer is unknown
 	}
-	p.refused.Add(context.Background(), 1, metric.WithAttributes(attribute.String("reason", why)))
+	p.rejected.Add(context.Background(), 1, metric.WithAttributes(attribute.String("reason", reason)))
 	level := slog.LevelWarn
-	if why == shardClosed.String() {
+	if reason == shardClosed.String() {
 		level = slog.LevelDebug // the replica is being reopened
-	} else if why == hasLeft || why == isNew {
+	} else if reason == reasonLeft || reason == reasonNew {
 		level = slog.LevelInfo
 	}
-	if left, ok := p.rejectLog.allow(why, time.Now()); ok {
-		p.o.Log.Log(context.Background(), level, "cluster connection refused", "peer", conn.RemoteAddr().String(), "reason", why, "err", err, "not_logged", left)
+	if left, ok := p.rejectLog.allow(reason, time.Now()); ok {
+		p.o.Log.Log(context.Background(), level, "cluster connection refused", "peer", conn.RemoteAddr().String(), "reason", reason, "err", err, "not_logged", left)
 	}
 	_ = conn.Close()
 }
@@ -349,29 +349,29 @@ func newConnQueue(address net.Addr) *connQueue {
 }
 
 // put waits until the connection is accepted, or closes it if the queue is closed first.
-func (i *connQueue) put(conn net.Conn) {
+func (q *connQueue) put(conn net.Conn) {
 	select {
-	case i.conns <- conn:
-	case <-i.done:
+	case q.conns <- conn:
+	case <-q.done:
 		_ = conn.Close()
 	}
 }
 
 // Accept implements net.Listener.
-func (i *connQueue) Accept() (net.Conn, error) {
+func (q *connQueue) Accept() (net.Conn, error) {
 	select {
-	case conn := <-i.conns:
+	case conn := <-q.conns:
 		return conn, nil
-	case <-i.done:
+	case <-q.done:
 		return nil, http.ErrServerClosed
 	}
 }
 
 // Close implements net.Listener.
-func (i *connQueue) Close() error {
-	i.close()
+func (q *connQueue) Close() error {
+	q.close()
 	return nil
 }
 
 // Addr implements net.Listener.
-func (i *connQueue) Addr() net.Addr { return i.address }
+func (q *connQueue) Addr() net.Addr { return q.address }

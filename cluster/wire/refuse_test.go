@@ -31,7 +31,7 @@ func TestInterruptedTLSHandshakeIsNotCounted(t *testing.T) {
 			}
 			c := ca.config("a")
 			c.ServerName, c.NextProtos = "b", []string{raftProtocol}
-			conn := tls.Client(&cutOff{Conn: raw, left: after}, c)
+			conn := tls.Client(&truncatingConn{Conn: raw, left: after}, c)
 			if err := writeHello(conn, hello{Cluster: "c", From: "a/i", To: "b/i"}); after < 900 && err == nil {
 				t.Fatalf("writeHello() succeeded on a connection cut after %d bytes", after)
 			}
@@ -80,12 +80,12 @@ func TestShutdownCountsNoRejections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
 		counted = openCounted(t, n, ca.config("b"))
-		for _, said := range [][]byte{{22, 3, 1, 1}, nil} {
+		for _, input := range [][]byte{{22, 3, 1, 1}, nil} {
 			conn, err := n.Host("a").Dial(t.Context(), "b:1")
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := conn.Write(said); err != nil {
+			if _, err := conn.Write(input); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -182,12 +182,12 @@ func openPortCounted(t *testing.T, n *sim.Network, c *tls.Config) (*Port, func()
 // A removed node keeps connecting until it learns of its removal. It counts as a non-member only after
 // churnGrace.
 func TestRemovedMemberIsCountedAsLeft(t *testing.T) {
-	testNonMemberAfterGrace(t, pkix.Name{CommonName: "a"}, hasLeft)
+	testNonMemberAfterGrace(t, pkix.Name{CommonName: "a"}, reasonLeft)
 }
 
 // The same applies to a new node that this one has not learned of yet.
 func TestNewCertificateIsCountedAsNew(t *testing.T) {
-	testNonMemberAfterGrace(t, pkix.Name{CommonName: "z", SerialNumber: "7629f282fb8ade49"}, isNew)
+	testNonMemberAfterGrace(t, pkix.Name{CommonName: "z", SerialNumber: "7629f282fb8ade49"}, reasonNew)
 }
 
 func testNonMemberAfterGrace(t *testing.T, subject pkix.Name, first string) {
@@ -212,14 +212,14 @@ func testNonMemberAfterGrace(t *testing.T, subject pkix.Name, first string) {
 	})
 }
 
-// cutOff is a connection that closes after sending a number of bytes.
-type cutOff struct {
+// truncatingConn is a connection that closes after sending a number of bytes.
+type truncatingConn struct {
 	net.Conn
 	left int
 }
 
 // Write implements net.Conn.
-func (c *cutOff) Write(p []byte) (int, error) {
+func (c *truncatingConn) Write(p []byte) (int, error) {
 	if len(p) <= c.left {
 		c.left -= len(p)
 		return c.Conn.Write(p)

@@ -59,9 +59,9 @@ func (p *Port) serveReplica(ctx context.Context, _ string, b []byte) ([]byte, er
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(l.ctx, cancel)()
-	answer, err := serve(ctx, CallerID(ctx), request)
-	if s := p.traffic.forPeer(nameOf(CallerID(ctx))); s != nil && len(answer) >= minChunkBytes {
-		s.chunks.Add(int64(len(answer)))
+	resp, err := serve(ctx, CallerID(ctx), request)
+	if s := p.traffic.forPeer(nameOf(CallerID(ctx))); s != nil && len(resp) >= minChunkBytes {
+		s.chunks.Add(int64(len(resp)))
 	}
-	return answer, err
+	return resp, err
 }

@@ -42,11 +42,11 @@ type memberConn struct {
 }
 
 // Close implements net.Conn.
-func (h *memberConn) Close() error {
-	h.roster.mu.Lock()
-	delete(h.roster.open, h)
-	h.roster.mu.Unlock()
-	return h.Conn.Close()
+func (c *memberConn) Close() error {
+	c.roster.mu.Lock()
+	delete(c.roster.open, c)
+	c.roster.mu.Unlock()
+	return c.Conn.Close()
 }
 
 // track registers a connection, so that it can be closed when the membership changes.
@@ -60,13 +60,13 @@ func (r *roster) track(conn net.Conn, name, dialed string) *memberConn {
 
 // assignOwner associates a connection with a member, after checking the certificate if there is one. It
 // returns false if the peer is not a member.
-func (r *roster) assignOwner(h *memberConn, says control.Certificate, shown *x509.Certificate) bool {
+func (r *roster) assignOwner(h *memberConn, subject control.Certificate, peerCert *x509.Certificate) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, ok := r.members[says.Name]; !ok || shown != nil && !r.admitsLocked(says) {
+	if _, ok := r.members[subject.Name]; !ok || peerCert != nil && !r.admitsLocked(subject) {
 		return false
 	}
-	h.name, h.identity, h.cert = says.Name, says, shown
+	h.name, h.identity, h.cert = subject.Name, subject, peerCert
 	return true
 }
 
@@ -109,7 +109,7 @@ func (r *roster) setMembers(members map[string]string, roots *x509.CertPool) []*
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for name := range r.members {
-		if _, stays := members[name]; !stays {
+		if _, remains := members[name]; !remains {
 			r.left[name] = time.Now()
 		}
 	}
@@ -118,16 +118,16 @@ func (r *roster) setMembers(members map[string]string, roots *x509.CertPool) []*
 		return back || time.Since(at) > churnGrace
 	})
 	r.members = maps.Clone(members)
-	var over []*memberConn
+	var toClose []*memberConn
 	for h := range r.open {
 		address, ok := members[h.name]
 		switch {
 		case h.name == "":
 		case !ok, h.dialed != "" && h.dialed != address, h.cert != nil && !(r.admitsLocked(h.identity) && signedBy(h.cert, roots)):
-			over = append(over, h)
+			toClose = append(toClose, h)
 		}
 	}
-	return over
+	return toClose
 }
 
 // signedBy reports whether one of the roots has signed the certificate. Nil roots means that the CAs are

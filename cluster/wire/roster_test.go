@@ -22,7 +22,7 @@ func TestRemovedMemberIsDisconnectedUntilReadded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		taken, err := far.Accept()
+		accepted, err := far.Accept()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -36,7 +36,7 @@ func TestRemovedMemberIsDisconnectedUntilReadded(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.SetMembers(map[string]string{"b": "b:1"})
-		if _, err := taken.Read(make([]byte, 1)); err == nil {
+		if _, err := accepted.Read(make([]byte, 1)); err == nil {
 			t.Error("the removed member's connection is still open on this side")
 		}
 		if _, err := conn.Read(make([]byte, 1)); err == nil {

@@ -69,21 +69,21 @@ func (t *traffic) forPeer(peer string) *peerTraffic {
 }
 
 // add counts n sent bytes. RPC bytes count as snapshots while chunks are pending.
-func (s *peerTraffic) add(k trafficKind, n int64) {
+func (t *peerTraffic) add(k trafficKind, n int64) {
 	if k == kindCalls {
-		part := s.takeChunks(n)
-		s.bytes[kindSnapshots].Add(part)
+		part := t.takeChunks(n)
+		t.bytes[kindSnapshots].Add(part)
 		n -= part
 	}
-	s.bytes[k].Add(n)
+	t.bytes[k].Add(n)
 }
 
 // takeChunks returns how many of n RPC bytes belong to snapshots, and subtracts them from the pending chunks.
-func (s *peerTraffic) takeChunks(n int64) int64 {
+func (t *peerTraffic) takeChunks(n int64) int64 {
 	for {
-		have := s.chunks.Load()
+		have := t.chunks.Load()
 		part := min(have, n)
-		if part == 0 || s.chunks.CompareAndSwap(have, have-part) {
+		if part == 0 || t.chunks.CompareAndSwap(have, have-part) {
 			return part
 		}
 	}
@@ -97,9 +97,9 @@ func (t *traffic) publish(m metric.Meter, zone func(member string) string) error
 			t.mu.Lock()
 			defer t.mu.Unlock()
 			for peer, s := range t.peers {
-				where := metric.WithAttributes(attribute.String("peer", peer), attribute.String("zone", zone(peer)))
+				attrs := metric.WithAttributes(attribute.String("peer", peer), attribute.String("zone", zone(peer)))
 				for k := range numKinds {
-					to.Observe(s.bytes[k].Load(), where, metric.WithAttributes(attribute.String("kind", kindNames[k])))
+					to.Observe(s.bytes[k].Load(), attrs, metric.WithAttributes(attribute.String("kind", kindNames[k])))
 				}
 			}
 			return nil
@@ -114,19 +114,19 @@ func (t *traffic) publish(m metric.Meter, zone func(member string) string) error
 func (l *Layer) Zone(peer string) string { return l.port.o.Zone(nameOf(peer)) }
 
 // Packer returns the compressor for data sent to other zones.
-func (l *Layer) Packer() *pack.Packer { return l.port.packer }
+func (l *Layer) Packer() *pack.Packer { return l.port.compressor }
 
 // countAs attributes the connection's later writes to a member and a kind of traffic.
-func (h *memberConn) countAs(s *peerTraffic, k trafficKind) {
-	h.kind.Store(uint32(k))
-	h.sent.Store(s)
+func (c *memberConn) countAs(s *peerTraffic, k trafficKind) {
+	c.kind.Store(uint32(k))
+	c.sent.Store(s)
 }
 
 // Write implements net.Conn.
-func (h *memberConn) Write(b []byte) (int, error) {
-	n, err := h.Conn.Write(b)
-	if s := h.sent.Load(); s != nil && n > 0 {
-		s.add(trafficKind(h.kind.Load()), int64(n))
+func (c *memberConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	if s := c.sent.Load(); s != nil && n > 0 {
+		s.add(trafficKind(c.kind.Load()), int64(n))
 	}
 	return n, err
 }
@@ -137,5 +137,5 @@ func (s *stream) Beats(yes bool) {
 	if yes {
 		k = kindHeartbeats
 	}
-	s.below.kind.Store(uint32(k))
+	s.conn.kind.Store(uint32(k))
 }

@@ -60,7 +60,7 @@ func TestTrafficIsCounted(t *testing.T) {
 		defer far.Close()
 		far.Serve(func(context.Context, string, []byte) ([]byte, error) { return much, nil })
 
-		check := func(what, node, peer, kind string, f func()) {
+		check := func(reason, node, peer, kind string, f func()) {
 			t.Helper()
 			before := sentBytes(t, readers[node])
 			f()
@@ -68,7 +68,7 @@ func TestTrafficIsCounted(t *testing.T) {
 			for key, now := range sentBytes(t, readers[node]) {
 				grown, wanted := now-before[key], key == [3]string{peer, "zone of " + peer, kind}
 				if wanted && (grown < size || grown > size+size/20) || !wanted && grown > size/20 {
-					t.Errorf("%s: %s counted %d more bytes as %v, want the payload under that kind only", what, node, grown, key)
+					t.Errorf("%s: %s counted %d more bytes as %v, want the payload under that kind only", reason, node, grown, key)
 				}
 			}
 		}
@@ -87,11 +87,11 @@ func TestTrafficIsCounted(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			taken, err := far.AcceptAppends()
+			accepted, err := far.AcceptAppends()
 			if err != nil {
 				t.Fatal(err)
 			}
-			go func() { _, _ = bytes.NewBuffer(nil).ReadFrom(taken) }()
+			go func() { _, _ = bytes.NewBuffer(nil).ReadFrom(accepted) }()
 			check(kind, "a", "b", kind, func() {
 				conn.(*stream).Beats(beats)
 				if _, err := conn.Write(much); err != nil {

@@ -156,11 +156,11 @@ func TestCallReturnsResultsAndErrors(t *testing.T) {
 			if err != nil || string(got) != "a:x" {
 				t.Errorf("Call() to %s = %q, %v, want a:x", to, got, err)
 			}
-			var said *CallError
-			if _, err := a.Call(t.Context(), to, "echo", nil); !errors.As(err, &said) || said.Text != "nothing to echo" {
+			var rpcErr *CallError
+			if _, err := a.Call(t.Context(), to, "echo", nil); !errors.As(err, &rpcErr) || rpcErr.Text != "nothing to echo" {
 				t.Errorf("failing Call() to %s = %v, want a CallError with the handler's text", to, err)
 			}
-			if _, err := a.Call(t.Context(), to, "echo", []byte("late")); !errors.As(err, &said) || !errors.Is(err, errLate) {
+			if _, err := a.Call(t.Context(), to, "echo", []byte("late")); !errors.As(err, &rpcErr) || !errors.Is(err, errLate) {
 				t.Errorf("Call() to %s = %v, want a CallError that matches errLate", to, err)
 			}
 			if _, err := a.Call(t.Context(), to, "none", nil); !errors.Is(err, ErrUnreachable) || !errors.Is(err, ErrNoMethod) {
@@ -171,7 +171,7 @@ func TestCallReturnsResultsAndErrors(t *testing.T) {
 		if got, err := a.Call(t.Context(), "b", "echo", big); err != nil || len(got) != len(big)+2 {
 			t.Errorf("Call() with 1 MiB returned %d bytes, %v, want the echo", len(got), err)
 		}
-		n.Cut("a", "b")
+		n.Partition("a", "b")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := a.Call(ctx, "b", "echo", []byte("x")); !errors.Is(err, ErrUnreachable) {
@@ -196,7 +196,7 @@ func TestLayersCarryRaft(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		taken, err := far.Accept()
+		accepted, err := far.Accept()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -204,10 +204,10 @@ func TestLayersCarryRaft(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := make([]byte, 2)
-		if _, err := io.ReadFull(taken, got); err != nil || string(got) != "hi" {
+		if _, err := io.ReadFull(accepted, got); err != nil || string(got) != "hi" {
 			t.Fatalf("read %q, %v, want hi", got, err)
 		}
-		for address, want := range map[raft.ServerAddress]verdict{"b/old": foreignNode} {
+		for address, want := range map[raft.ServerAddress]verdict{"b/old": wrongNode} {
 			if _, err := near.Dial(address, time.Second); err == nil || !strings.Contains(err.Error(), want.explain()) {
 				t.Errorf("Dial(%s) = %v, want an error containing %q", address, err, want)
 			}
@@ -216,7 +216,7 @@ func TestLayersCarryRaft(t *testing.T) {
 			t.Errorf("Dial() for a shard that is not open = %v, want shardClosed", err)
 		}
 		_ = near.Close()
-		if _, err := taken.Read(got); err == nil {
+		if _, err := accepted.Read(got); err == nil {
 			t.Error("the connection is still open after its layer was closed")
 		}
 		if peer := <-lost; peer != "a/i" {
@@ -232,8 +232,8 @@ func TestLayersCarryRaft(t *testing.T) {
 			t.Error(err)
 		}
 		// Replicas can call each other outside Raft.
-		var said *CallError
-		if _, err := again.Call(t.Context(), "b/i", []byte("x")); !errors.As(err, &said) {
+		var rpcErr *CallError
+		if _, err := again.Call(t.Context(), "b/i", []byte("x")); !errors.As(err, &rpcErr) {
 			t.Errorf("Call() without a handler = %v, want a CallError", err)
 		}
 		far.Serve(func(_ context.Context, from string, request []byte) ([]byte, error) {
@@ -242,11 +242,11 @@ func TestLayersCarryRaft(t *testing.T) {
 		if got, err := again.Call(t.Context(), "b/i", []byte("x")); err != nil || string(got) != "a/i:x" {
 			t.Errorf("Call() = %q, %v, want a/i:x", got, err)
 		}
-		if _, err := again.Call(t.Context(), "b/old", []byte("x")); !errors.As(err, &said) {
+		if _, err := again.Call(t.Context(), "b/old", []byte("x")); !errors.As(err, &rpcErr) {
 			t.Errorf("Call() to another incarnation = %v, want a CallError", err)
 		}
 		_ = far.Close()
-		if _, err := again.Call(t.Context(), "b/i", []byte("x")); !errors.As(err, &said) {
+		if _, err := again.Call(t.Context(), "b/i", []byte("x")); !errors.As(err, &rpcErr) {
 			t.Errorf("Call() to a closed layer = %v, want a CallError", err)
 		}
 	})
@@ -257,7 +257,7 @@ func TestAppendsUseSeparateConnections(t *testing.T) {
 	withPortPair(t, func(t *testing.T, _ *sim.Network, a, b *Port) {
 		near, far := a.Open(7, func(string) {}), b.Open(7, func(string) {})
 		defer near.Close()
-		for what, c := range map[string]struct {
+		for reason, c := range map[string]struct {
 			dial   func(raft.ServerAddress, time.Duration) (net.Conn, error)
 			accept func() (net.Conn, error)
 		}{
@@ -268,16 +268,16 @@ func TestAppendsUseSeparateConnections(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			taken, err := c.accept()
+			accepted, err := c.accept()
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := make([]byte, len(what))
-			if _, err := conn.Write([]byte(what)); err != nil {
+			got := make([]byte, len(reason))
+			if _, err := conn.Write([]byte(reason)); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := io.ReadFull(taken, got); err != nil || string(got) != what {
-				t.Errorf("sent %s, but read %q, %v", what, got, err)
+			if _, err := io.ReadFull(accepted, got); err != nil || string(got) != reason {
+				t.Errorf("sent %s, but read %q, %v", reason, got, err)
 			}
 		}
 		_ = far.Close()
@@ -293,7 +293,7 @@ func TestNonMembersAreRejected(t *testing.T) {
 		ours, theirs := newAuthority(t), newAuthority(t)
 		b := open(t, n, "b", "c", ours.config("b"))
 		defer b.Open(1, func(string) {}).Close()
-		for why, p := range map[string]*Port{
+		for reason, p := range map[string]*Port{
 			"another CA":           open(t, n, "a", "c", theirs.config("a")),
 			"no member":            open(t, n, "x", "c", ours.config("x")),
 			"another's name":       open(t, n, "y", "c", ours.config("b")),
@@ -304,11 +304,11 @@ func TestNonMembersAreRejected(t *testing.T) {
 			}
 			layer := p.Open(1, func(string) {})
 			if _, err := layer.Dial("b/i", time.Second); err == nil {
-				t.Errorf("%s: Dial() succeeded, want an error", why)
+				t.Errorf("%s: Dial() succeeded, want an error", reason)
 			}
 			layer.Close()
-			if _, err := p.Call(t.Context(), "b", "echo", []byte("x")); err == nil && why != "another's name" {
-				t.Errorf("%s: Call() succeeded, want an error", why)
+			if _, err := p.Call(t.Context(), "b", "echo", []byte("x")); err == nil && reason != "another's name" {
+				t.Errorf("%s: Call() succeeded, want an error", reason)
 			}
 		}
 	})
@@ -326,7 +326,7 @@ func TestFramesAreBounded(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			taken, err := far.Accept()
+			accepted, err := far.Accept()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -339,10 +339,10 @@ func TestFramesAreBounded(t *testing.T) {
 					}
 				}
 			}()
-			if _, err = io.Copy(io.Discard, taken); !errors.Is(err, want) {
+			if _, err = io.Copy(io.Discard, accepted); !errors.Is(err, want) {
 				t.Errorf("reading a 20 MiB request of type %d = %v, want %v", first, err, want)
 			}
-			taken.Close()
+			accepted.Close()
 		}
 	})
 }
@@ -358,7 +358,7 @@ func TestAppendConnectionsHaveNoRequestLimit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		taken, err := far.AcceptAppends()
+		accepted, err := far.AcceptAppends()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -366,7 +366,7 @@ func TestAppendConnectionsHaveNoRequestLimit(t *testing.T) {
 			defer conn.Close()
 			_, _ = conn.Write(make([]byte, 2*frameLimit))
 		}()
-		if got, err := io.Copy(io.Discard, taken); err != nil || got != 2*frameLimit {
+		if got, err := io.Copy(io.Discard, accepted); err != nil || got != 2*frameLimit {
 			t.Errorf("read %d bytes, %v, want twice frameLimit", got, err)
 		}
 	})

@@ -224,9 +224,9 @@ func TestUnauthorizedCertificatesAreRejected(t *testing.T) {
 	member := func(name string) string { return c.credentials(filepath.Join(c.dir, name, name+".pem")) }
 	first, second, third := member("n1"), member("n2"), member("n3")
 	admin := filepath.Join(c.dir, "admin")
-	for what, dir := range map[string]string{"the administrator": admin, "n2": second, "n3": third} {
+	for desc, dir := range map[string]string{"the administrator": admin, "n2": second, "n3": third} {
 		if err := c.runAdminCommand(dir, "cluster", "token"); err != nil {
-			t.Fatalf("cluster token as %s = %v, want success", what, err)
+			t.Fatalf("cluster token as %s = %v, want success", desc, err)
 		}
 	}
 	if err := c.probeClusterPort("n3", "x", third); err != nil {
@@ -267,7 +267,7 @@ func TestUnauthorizedCertificatesAreRejected(t *testing.T) {
 	c.serve("n3", filepath.Join(elsewhere, "n3", "quorumta.yaml"))
 	awaitMembership(t, c.config("n1"), 3, 3, 3)
 
-	for _, x := range []struct{ what, name, credentials string }{
+	for _, x := range []struct{ desc, name, credentials string }{
 		{"of a removed member", "n3", third},
 		{"of an earlier incarnation", "n2", second},
 		{"of a listener", "n1", c.credentials(filepath.Join(c.dir, "n1", "mx.pem"))},
@@ -275,11 +275,11 @@ func TestUnauthorizedCertificatesAreRejected(t *testing.T) {
 		{"of the administrator", "admin", admin},
 	} {
 		if err := c.probeClusterPort(x.name, "x", x.credentials); err == nil {
-			t.Errorf("the cluster port accepted the certificate %s", x.what)
+			t.Errorf("the cluster port accepted the certificate %s", x.desc)
 		}
-		for _, act := range [][]string{{"cluster", "token"}, {"cluster", "backup", filepath.Join(t.TempDir(), "b")}, {"cluster", "access", "list"}} {
-			if err := c.runAdminCommand(x.credentials, act...); (err == nil) != (x.name == "admin") {
-				t.Errorf("with the certificate %s, %v at the admin port = %v; want success only for the administrator", x.what, act, err)
+		for _, action := range [][]string{{"cluster", "token"}, {"cluster", "backup", filepath.Join(t.TempDir(), "b")}, {"cluster", "access", "list"}} {
+			if err := c.runAdminCommand(x.credentials, action...); (err == nil) != (x.name == "admin") {
+				t.Errorf("with the certificate %s, %v at the admin port = %v; want success only for the administrator", x.desc, action, err)
 			}
 		}
 	}
@@ -306,8 +306,8 @@ func TestCARotationUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, enough := context.WithCancel(t.Context())
-	defer enough()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
 	loaded := make(chan load.Report, 1)
 	go func() { loaded <- l.Run(ctx) }()
 	waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > 100 })
@@ -319,15 +319,15 @@ func TestCARotationUnderLoad(t *testing.T) {
 	// This certificate is usually issued in the same second as the rotation starts.
 	must(t, "cluster", "certificate", "issue", "otto", "--role", "look", "--dir", filepath.Join(t.TempDir(), "otto"), "--config", first.Config)
 	must(t, "cluster", "certificate", "exchange", "--admin", admin, "--credentials", old, "--dir", fresh, "--name", "anna")
-	var rights api.AccessList
-	decode(t, must(t, "cluster", "access", "list", "--json", "--config", first.Config), &rights)
-	for _, a := range rights.Access {
-		if a.Void != (a.Name == "otto") {
-			t.Errorf("after the rotation, %s has Void = %v; want only otto's certificate invalid", a.Name, a.Void)
+	var permissions api.AccessList
+	decode(t, must(t, "cluster", "access", "list", "--json", "--config", first.Config), &permissions)
+	for _, a := range permissions.Access {
+		if a.Invalidated != (a.Name == "otto") {
+			t.Errorf("after the rotation, %s has Void = %v; want only otto's certificate invalid", a.Name, a.Invalidated)
 		}
 	}
-	then := l.Report().Acknowledged
-	waitFor(t, "load to keep flowing", func(context.Context) bool { return l.Report().Acknowledged > then+100 })
+	before := l.Report().Acknowledged
+	waitFor(t, "load to keep flowing", func(context.Context) bool { return l.Report().Acknowledged > before+100 })
 	must(t, "cluster", "status", "--admin", admin, "--credentials", fresh)
 	mustFail(t, 1, "", "cluster", "status", "--admin", admin, "--credentials", old)
 	// Trust the new CA but present the old certificate, so that it is the server that rejects the connection.
@@ -359,7 +359,7 @@ func TestCARotationUnderLoad(t *testing.T) {
 		t.Errorf("start without data = %v, want success", err)
 	}
 	awaitMembership(t, first.Config, 3, 3, 3)
-	enough()
+	stop()
 	report := <-loaded
 	if report.Transient+report.Permanent+report.Unknown > 0 {
 		t.Errorf("%d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)

@@ -58,11 +58,11 @@ func fakeClamd(t *testing.T) string {
 				return
 			}
 		}
-		answer := "stream: OK\x00"
+		resp := "stream: OK\x00"
 		if strings.Contains(stream.String(), "worm") {
-			answer = "stream: Apple.Worm FOUND\x00"
+			resp = "stream: Apple.Worm FOUND\x00"
 		}
-		_, _ = io.WriteString(c, answer)
+		_, _ = io.WriteString(c, resp)
 	})
 }
 

@@ -48,17 +48,17 @@ func TestQueueBounceReturnsMailToSenders(t *testing.T) {
 	if out := bounce("--domain", "away.example"); out != "bounce: 1 messages\n" { // skips the message with the null sender
 		t.Errorf("queue bounce --domain printed %q, want 1 message", out)
 	}
-	told := 0
+	reported := 0
 	for _, text := range server.Arrivals(t, 3) {
 		if !strings.Contains(text, "Action: failed") || !strings.Contains(text, "a@away.example") {
 			t.Errorf("DSN is\n%s\nwant a failure for a@away.example", text)
 		}
 		if strings.Contains(text, "the postmaster returned the message: the host is gone") {
-			told++
+			reported++
 		}
 	}
-	if told != 2 {
-		t.Errorf("%d DSNs contain the reason, want 2", told)
+	if reported != 2 {
+		t.Errorf("%d DSNs contain the reason, want 2", reported)
 	}
 	var events []string
 	for line := range strings.Lines(must(t, append([]string{"events", "--id", ids[0]}, config...)...)) {
@@ -113,16 +113,16 @@ func TestDSNSettingsShapeBouncesSentToPostfix(t *testing.T) {
 	waitEmpty(t, c)
 	got := map[string]int{}
 	for _, text := range server.Arrivals(t, 5) {
-		var said []string
+		var output []string
 		for _, field := range []string{"Delivered-To", "References", "Subject"} {
 			_, value, _ := strings.Cut(text, "\n"+field+": ")
 			value, _, _ = strings.Cut(value, "\n")
-			said = append(said, value)
+			output = append(output, value)
 		}
 		if strings.Contains(text, "last line") {
-			said = append(said, "whole")
+			output = append(output, "whole")
 		}
-		got[strings.Join(said, " ")]++
+		got[strings.Join(output, " ")]++
 	}
 	want := map[string]int{}
 	for _, line := range []string{

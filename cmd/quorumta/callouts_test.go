@@ -19,7 +19,7 @@ import (
 // selectiveHop is a next hop that accepts only ann's mail and counts RCPT commands.
 type selectiveHop struct {
 	contentHop
-	asked atomic.Int64
+	requested atomic.Int64
 }
 
 // NewSession implements gosmtp.Backend.
@@ -33,7 +33,7 @@ type selectiveSession struct {
 }
 
 func (p selectiveSession) Rcpt(to string, _ *gosmtp.RcptOptions) error {
-	p.of.asked.Add(1)
+	p.of.requested.Add(1)
 	if !strings.HasPrefix(to, "ann@") {
 		return &gosmtp.SMTPError{Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 1, 1}, Message: "Not here"}
 	}
@@ -106,14 +106,14 @@ func TestPolicyQueriesNextHopAndPolicyService(t *testing.T) {
 			t.Errorf("RCPT reply = %q, want the policy service's text", text)
 		}
 	}
-	if n := hop.asked.Load(); n != 4 {
+	if n := hop.requested.Load(); n != 4 {
 		t.Errorf("the next hop received %d callouts, want 4: one for each address", n)
 	}
-	played := filepath.Join(t.TempDir(), "dialogue")
-	if err := os.WriteFile(played, []byte("EHLO new.example\nMAIL FROM:<ann@example.net>\nRCPT TO:<bob@example.org>\nRCPT TO:<ann@example.org>\nQUIT\n"), 0o600); err != nil {
+	script := filepath.Join(t.TempDir(), "dialogue")
+	if err := os.WriteFile(script, []byte("EHLO new.example\nMAIL FROM:<ann@example.net>\nRCPT TO:<bob@example.org>\nRCPT TO:<ann@example.org>\nQUIT\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	out := must(t, "test", "session", "--config", c.Nodes[0].Config, "--from", "127.0.0.1", played)
+	out := must(t, "test", "session", "--config", c.Nodes[0].Config, "--from", "127.0.0.1", script)
 	for _, want := range []string{
 		"lookup: does the next hop accept bob@example.org: false", "lookup: does the next hop accept ann@example.net: true",
 		"DEFER_IF_PERMIT Come back", "grey matches: defer 451 4.7.1 Come back",

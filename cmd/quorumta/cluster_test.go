@@ -243,8 +243,8 @@ func TestLostQuorumDefersMail(t *testing.T) {
 	if err == nil || !strings.HasPrefix(err.Error(), "451") {
 		t.Errorf("end of DATA without quorum = %v, want 451", err)
 	}
-	if took := time.Since(before); took > 20*time.Second { // the queue's tests check the 2 s limit in virtual time; submit_wait is 30 s
-		t.Errorf("the 451 reply took %v, want at most 20s", took)
+	if elapsed := time.Since(before); elapsed > 20*time.Second { // the queue's tests check the 2 s limit in virtual time; submit_wait is 30 s
+		t.Errorf("the 451 reply took %v, want at most 20s", elapsed)
 	}
 	if err := tr.Cluster.Nodes[1].Start(); err != nil {
 		t.Fatal(err)
@@ -281,8 +281,8 @@ func TestMessageDeferredWithoutQuorumIsNeverDelivered(t *testing.T) {
 	if err == nil || !strings.HasPrefix(err.Error(), "451") {
 		t.Errorf("end of DATA for an uncommitted message = %v, want 451", err)
 	}
-	if took := time.Since(before); took > 28*time.Second { // on an idle machine, submit_wait plus 5 s
-		t.Errorf("the 451 reply took %v, want at most 28s", took)
+	if elapsed := time.Since(before); elapsed > 28*time.Second { // on an idle machine, submit_wait plus 5 s
+		t.Errorf("the 451 reply took %v, want at most 28s", elapsed)
 	}
 	for _, n := range tr.Cluster.Nodes[1:] {
 		if err := n.Signal(syscall.SIGCONT); err != nil {

@@ -38,14 +38,14 @@ exec "$@"
 func TestDefaultConfigurationPathIsUsed(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to have an /etc of its own")
-	inPlace := func(cmd *exec.Cmd, folder string) {
+	inPlace := func(cmd *exec.Cmd, dir string) {
 		cmd.Args = append([]string{"unshare", "--mount", "/bin/sh", "-c", defaultPathScript, "sh"}, cmd.Args...)
-		cmd.Path, cmd.Env = "/usr/bin/unshare", append(cmd.Environ(), "FROM="+folder)
+		cmd.Path, cmd.Env = "/usr/bin/unshare", append(cmd.Environ(), "FROM="+dir)
 	}
 	c := startPreparedCluster(t, proc.Options{Nodes: 1, Launch: func(_ string, cmd *exec.Cmd) error {
-		folder := filepath.Dir(cmd.Args[len(cmd.Args)-1])
+		dir := filepath.Dir(cmd.Args[len(cmd.Args)-1])
 		cmd.Args = cmd.Args[:2] // binary serve
-		inPlace(cmd, folder)
+		inPlace(cmd, dir)
 		return cmd.Start()
 	}}, func(*testing.T, string) {})
 	cmd := exec.CommandContext(t.Context(), binary, "check")
@@ -83,14 +83,14 @@ func TestStatusWithoutLeaders(t *testing.T) {
 	if err := c.Nodes[0].Start(); err != nil {
 		t.Fatal(err)
 	}
-	var out, said string
+	var out, output string
 	waitFor(t, "the node to answer", func(context.Context) bool {
 		var status int
-		out, said, status = command(t, "cluster", "status", "--config", c.Nodes[0].Config)
+		out, output, status = command(t, "cluster", "status", "--config", c.Nodes[0].Config)
 		return strings.Contains(out, "SHARD") && status == 75
 	})
-	if !strings.Contains(said, "no leader for any shard") || strings.Contains(out, "mail is still flowing") {
-		t.Errorf("cluster status printed\n%s%s\nwant an error that no shard has a leader", out, said)
+	if !strings.Contains(output, "no leader for any shard") || strings.Contains(out, "mail is still flowing") {
+		t.Errorf("cluster status printed\n%s%s\nwant an error that no shard has a leader", out, output)
 	}
 }
 

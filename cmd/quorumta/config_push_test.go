@@ -58,13 +58,13 @@ func TestConfigurationIsPushedUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, enough := context.WithCancel(t.Context())
-	defer enough()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
 	loaded := make(chan load.Report, 1)
 	go func() { loaded <- l.Run(ctx) }()
 	flows := func() {
-		then := l.Report().Acknowledged
-		waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > then+100 })
+		before := l.Report().Acknowledged
+		waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > before+100 })
 	}
 	flows()
 	must(t, "cluster", "certificate", "renew", "--config", first.Config)
@@ -77,12 +77,12 @@ func TestConfigurationIsPushedUnderLoad(t *testing.T) {
 	}
 	mustFail(t, 1, "new.yaml:", "cluster", "config", "push", changedConfig(t, first.Config, "warn_after: [5h]", "warn_after: [5x]"), "--config", first.Config)
 	flows()
-	enough()
+	stop()
 	if report := <-loaded; report.Transient+report.Permanent+report.Unknown > 0 {
 		t.Errorf("%d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
 	}
-	for _, shown := range []string{must(t, "cluster", "config", "show", "--config", first.Config), logTails(filepath.Dir(filepath.Dir(first.Config)))} {
-		if strings.Contains(shown, "open-sesame") {
+	for _, displayed := range []string{must(t, "cluster", "config", "show", "--config", first.Config), logTails(filepath.Dir(filepath.Dir(first.Config)))} {
+		if strings.Contains(displayed, "open-sesame") {
 			t.Error("a password appears in config show or in the logs")
 		}
 	}
@@ -118,7 +118,7 @@ func checkLocalEditIsReported(t *testing.T, file, other string) {
 		t.Errorf("cluster status does not report the edited file: %s", out)
 	}
 	for _, n := range status(t, other).Nodes {
-		if n.Name == "n2" && (n.Configuration == nil || !n.Configuration.Unread) {
+		if n.Name == "n2" && (n.Configuration == nil || !n.Configuration.ReloadPending) {
 			t.Errorf("configuration of n2 = %+v, want Unread", n.Configuration)
 		}
 	}

@@ -49,8 +49,8 @@ func TestContainerExample(t *testing.T) {
 	}
 	for _, s := range cases {
 		err := s.submit(logins, tls.Certificate{}, false)
-		var told *textproto.Error
-		if s.code == 0 && err != nil || s.code != 0 && (!errors.As(err, &told) || told.Code != s.code) {
+		var reply *textproto.Error
+		if s.code == 0 && err != nil || s.code != 0 && (!errors.As(err, &reply) || reply.Code != s.code) {
 			t.Errorf("%s: submit = %v, want code %d", s.name, err, s.code)
 		}
 	}

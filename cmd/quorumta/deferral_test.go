@@ -61,9 +61,9 @@ func proxyConnection(client net.Conn, address string) {
 		return
 	}
 	var both sync.WaitGroup
-	for _, way := range [][2]net.Conn{{client, server}, {server, client}} {
+	for _, direction := range [][2]net.Conn{{client, server}, {server, client}} {
 		both.Go(func() {
-			_, _ = io.Copy(way[0], way[1])
+			_, _ = io.Copy(direction[0], direction[1])
 			_, _ = client.Close(), server.Close()
 		})
 	}
@@ -131,13 +131,13 @@ func TestDeferredMailArrivesOnce(t *testing.T) {
 		t.Errorf("%d connections for %d messages to a host that is down, want at least one and at most a quarter", n, crowd)
 	}
 	waitFor(t, "all nodes to report the same host failure", func(context.Context) bool {
-		told := map[string]bool{}
+		reported := map[string]bool{}
 		for _, id := range ids[:6] { // messages from all nodes
 			for _, last := range regexp.MustCompile(`most recently on node \w+`).FindAllString(must(t, "queue", "show", id, "--config", config), -1) {
-				told[last] = true
+				reported[last] = true
 			}
 		}
-		return len(told) == 1
+		return len(reported) == 1
 	})
 
 	gone := held[:len(held)-1] + "0"

@@ -24,18 +24,18 @@ func TestDeliverByDeadlineSurvivesNodeFailure(t *testing.T) {
 	d := dialWhenOffered(t, c.Nodes[0].SMTP, "DELIVERBY 2")
 	d.command("MAIL FROM:<a@example.org> BY=1;R", 555)
 	const left = 10 * time.Second
-	began := time.Now()
+	start := time.Now()
 	id := d.sendMessage("a@example.org", "b@example.net", " BY=10;R", "Subject: soon\r\n\r\nx")
-	shows := func(what string) func(context.Context) bool {
+	shows := func(desc string) func(context.Context) bool {
 		return func(context.Context) bool {
 			out, _, status := command(t, "queue", "show", id, "--config", c.Nodes[1].Config)
-			return status == 0 && strings.Contains(out, what)
+			return status == 0 && strings.Contains(out, desc)
 		}
 	}
 	waitFor(t, "another node to show the delivery deadline", shows("bounce unless delivered by "))
 	c.Nodes[0].Kill()
 	waitFor(t, "the message to expire", shows("expired"))
-	if early := left - time.Since(began); early > 0 {
+	if early := left - time.Since(start); early > 0 {
 		t.Errorf("the message was returned %v before its deadline", early)
 	}
 }
@@ -49,7 +49,7 @@ func TestDeliverByIsPassedToNextHop(t *testing.T) {
 	first := startCluster(t, proc.Options{Nodes: 1, Smarthost: second.Nodes[0].SMTP, Edit: enableDeliverBy})
 	dialWhenOffered(t, second.Nodes[0].SMTP, "DELIVERBY")
 	d := dialWhenOffered(t, first.Nodes[0].SMTP, "DELIVERBY")
-	began := time.Now().Truncate(time.Second)
+	start := time.Now().Truncate(time.Second)
 	d.sendMessage("me@them.example", "r@them.example", " BY=3600;R", "Subject: back\r\n\r\nx")
 	d.sendMessage("me@them.example", "n@them.example", " BY=3600;N", "Subject: told\r\n\r\nx")
 	var arrived []string
@@ -65,7 +65,7 @@ func TestDeliverByIsPassedToNextHop(t *testing.T) {
 				t.Fatalf("DSN has no Deliver-By-Date:\n%s", text)
 			}
 			at, err := time.Parse(time.RFC1123Z, strings.TrimSpace(by[1]))
-			if err != nil || at.Before(began.Add(time.Hour-2*time.Second)) || at.After(time.Now().Add(time.Hour)) {
+			if err != nil || at.Before(start.Add(time.Hour-2*time.Second)) || at.After(time.Now().Add(time.Hour)) {
 				t.Errorf("Deliver-By-Date = %v, %v; want one hour after submission", at, err)
 			}
 		case strings.Contains(text, "Action: relayed"):

@@ -37,9 +37,9 @@ func TestRecipientsAreEdited(t *testing.T) {
 		return true
 	})
 	waitFor(t, "all members to support queue edit", func(context.Context) bool {
-		_, said, status := command(t, append([]string{"queue", "edit", id, "--add", "b@them.example", "--add", "c@them.example", "--why", "they asked"}, config...)...)
-		if status != 0 && !strings.Contains(said, "format version does not support") {
-			t.Fatal(said)
+		_, output, status := command(t, append([]string{"queue", "edit", id, "--add", "b@them.example", "--add", "c@them.example", "--why", "they asked"}, config...)...)
+		if status != 0 && !strings.Contains(output, "format version does not support") {
+			t.Fatal(output)
 		}
 		return status == 0
 	})

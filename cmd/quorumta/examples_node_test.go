@@ -35,8 +35,8 @@ func exampleNode(t *testing.T, name string, files map[string]string, edit func(c
 		t.Fatal(err)
 	}
 	config := edit(strings.ReplaceAll(exampleNodeSettings.ReplaceAllString(string(text), ""), "n1/", ""))
-	return startPreparedCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, made []byte) []byte {
-		at := strings.TrimSuffix(nodeSettings.FindString(string(made)), "tls:")
+	return startPreparedCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, created []byte) []byte {
+		at := strings.TrimSuffix(nodeSettings.FindString(string(created)), "tls:")
 		return []byte("node: n1\n" + at + config)
 	}}, func(t *testing.T, dir string) {
 		dir = filepath.Join(dir, "n1")

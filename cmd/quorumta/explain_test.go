@@ -66,7 +66,7 @@ routers:
 	decode(t, must(t, "queue", "show", id, "--routes", "--config", c.Nodes[2].Config, "--json"), &show)
 	var trace explain.Trace
 	decode(t, string(show.Message.Recipients[0].Route), &trace)
-	if trace.Router != "rest" || len(trace.Steps) != 2 || len(trace.Hosts) != 1 || trace.Hosts[0].TLS.Needs != "encrypted" || trace.Hosts[0].Bad == "" {
+	if trace.Router != "rest" || len(trace.Steps) != 2 || len(trace.Hosts) != 1 || trace.Hosts[0].TLS.Level != "encrypted" || trace.Hosts[0].Bad == "" {
 		t.Errorf("route = %+v, want router rest, 2 steps and one failing host that requires encryption", trace)
 	}
 	must(t, "site", "resume", "127.0.0.1", "--config", c.Nodes[1].Config)
@@ -81,7 +81,7 @@ routers:
 	}
 	var plain api.Show
 	decode(t, must(t, "queue", "show", id, "--config", c.Nodes[2].Config, "--json"), &plain)
-	if r := plain.Message.Recipients[0]; r.Route != nil || r.Waits == nil {
+	if r := plain.Message.Recipients[0]; r.Route != nil || r.WaitReason == nil {
 		t.Error("queue show without --routes: want a wait reason and no route")
 	}
 }
@@ -91,7 +91,7 @@ routers:
 func awaitExplanation(t *testing.T, config, id string, want ...string) {
 	t.Helper()
 	var out, missing string
-	says := func(context.Context) bool {
+	check := func(context.Context) bool {
 		var status int
 		if out, _, status = command(t, "queue", "show", id, "--routes", "--config", config); status != 0 {
 			return false
@@ -109,5 +109,5 @@ func awaitExplanation(t *testing.T, config, id string, want ...string) {
 			t.Logf("no %s in\n%s", missing, out)
 		}
 	}()
-	waitFor(t, "the node to explain the message", says)
+	waitFor(t, "the node to explain the message", check)
 }

@@ -81,7 +81,7 @@ func TestEventExportIsCompleteDespiteFailures(t *testing.T) {
 		}
 		return func() { _, _ = cmd.Process.Kill(), cmd.Wait() }
 	}
-	ctx, enough := context.WithCancel(t.Context())
+	ctx, stop := context.WithCancel(t.Context())
 	loaded := make(chan error, 1)
 	go func() {
 		_, err := tr.Load(ctx, load.Options{Sessions: 6, Rate: 40, Recipients: 2, Size: 1000})
@@ -99,7 +99,7 @@ func TestEventExportIsCompleteDespiteFailures(t *testing.T) {
 		kill()
 	}
 	defer follow(0)()
-	if enough(); <-loaded != nil || submit(nodes[0].SMTP, "a@corp.example", "b@corp.example", "Subject: =1+1\r\n\r\n") != nil {
+	if stop(); <-loaded != nil || submit(nodes[0].SMTP, "a@corp.example", "b@corp.example", "Subject: =1+1\r\n\r\n") != nil {
 		t.Fatal("sending mail failed")
 	}
 	_ = submit(nodes[0].SMTP, "a@corp.example", "no address", "")
@@ -169,9 +169,9 @@ func TestQueueListAtShowsPastState(t *testing.T) {
 	waitFor(t, "all messages to be deferred", func(context.Context) bool { return len(list("--state", "deferred").Messages) == 3 })
 	id := string(list().Messages[1].ID)
 	must(t, "queue", "hold", id, "--why", "a look at it", "--config", n.Config)
-	was, then := list(), time.Now().Truncate(time.Second).Add(time.Second)
-	at := then.Format("2006-01-02T15:04:05")
-	time.Sleep(time.Until(then) + 10*time.Millisecond) // --at has a resolution of one second
+	old, cutoff := list(), time.Now().Truncate(time.Second).Add(time.Second)
+	at := cutoff.Format("2006-01-02T15:04:05")
+	time.Sleep(time.Until(cutoff) + 10*time.Millisecond) // --at has a resolution of one second
 	if err := tr.Sink.SetMode(sink.Mode{}); err != nil {
 		t.Fatal(err)
 	}
@@ -183,16 +183,16 @@ func TestQueueListAtShowsPastState(t *testing.T) {
 	got.Messages = append(got.Messages, list("--at", at, "--cursor", got.Cursor).Messages...)
 	for i := range got.Messages {
 		r := &got.Messages[i].Recipients[0]
-		if held := got.Messages[i].Held; !held && (r.Waits == nil || r.Waits.For != "time" || !strings.Contains(r.Waits.Why, r.Reply)) {
-			t.Errorf("recipient %+v has wait reason %+v, want its next attempt with the last reply", r, r.Waits)
+		if held := got.Messages[i].Held; !held && (r.WaitReason == nil || r.WaitReason.For != "time" || !strings.Contains(r.WaitReason.Reason, r.Reply)) {
+			t.Errorf("recipient %+v has wait reason %+v, want its next attempt with the last reply", r, r.WaitReason)
 		}
-		r.Waits = nil
+		r.WaitReason = nil
 	}
-	if !reflect.DeepEqual(got.Messages, was.Messages) {
-		t.Errorf("the queue was\n%+v\nbut queue list --at returned\n%+v", was.Messages, got.Messages)
+	if !reflect.DeepEqual(got.Messages, old.Messages) {
+		t.Errorf("the queue was\n%+v\nbut queue list --at returned\n%+v", old.Messages, got.Messages)
 	}
-	if said := must(t, "queue", "show", id, "--at", at, "--config", n.Config); !strings.Contains(said, "a look at it") || strings.Contains(said, "delivered") {
-		t.Errorf("queue show --at printed\n%s\nwant the hold reason and no delivery", said)
+	if output := must(t, "queue", "show", id, "--at", at, "--config", n.Config); !strings.Contains(output, "a look at it") || strings.Contains(output, "delivered") {
+		t.Errorf("queue show --at printed\n%s\nwant the hold reason and no delivery", output)
 	}
 	if len(list("--at", at, "--state", "held").Messages) != 1 || len(list("--at", "1h").Messages)+len(list("--at", "now").Messages) != 0 {
 		t.Error("queue list --at: want one held message then, and none an hour ago or now")

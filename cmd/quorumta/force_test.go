@@ -44,8 +44,8 @@ func TestActionsThatStopAllMailRequireForce(t *testing.T) {
 	}
 	must(t, "cluster", "drain", "n3", "--force", "--config", config)
 	waitFor(t, "the loss of quorum to be reported", func(context.Context) bool {
-		_, said, status := command(t, "queue", "count", "--config", config)
-		return status == 75 && strings.Contains(said, "no reachable leader: 1 2 3")
+		_, output, status := command(t, "queue", "count", "--config", config)
+		return status == 75 && strings.Contains(output, "no reachable leader: 1 2 3")
 	})
 	mustFail(t, 75, "these shards have no reachable leader", "queue", "list", "--config", config)
 }

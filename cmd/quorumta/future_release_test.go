@@ -30,7 +30,7 @@ func TestFutureReleaseSurvivesNodeFailure(t *testing.T) {
 	}
 	d.command("MAIL FROM:<a@example.org> HOLDFOR=90000", 501)
 	const hold = 8 * time.Second
-	began := time.Now()
+	start := time.Now()
 	id := d.sendMessage("a@example.org", "b@example.net", " HOLDFOR=8", "Subject: later\r\n\r\nx")
 	waitFor(t, "another node to show the wait reason", func(context.Context) bool {
 		out, _, status := command(t, "queue", "show", id, "--config", c.Nodes[1].Config)
@@ -43,7 +43,7 @@ func TestFutureReleaseSurvivesNodeFailure(t *testing.T) {
 		return len(next.got)
 	}
 	waitFor(t, "the message to be delivered", func(context.Context) bool { return got() == 1 })
-	if early := hold - time.Since(began); early > 0 {
+	if early := hold - time.Since(start); early > 0 {
 		t.Errorf("the message was released %v early", early)
 	}
 }

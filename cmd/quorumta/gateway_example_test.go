@@ -17,7 +17,7 @@ import (
 // returns the address.
 func fakeMilter(t *testing.T) string {
 	return filtertest.Listen(t, func(c net.Conn) {
-		say := func(packet string) {
+		send := func(packet string) {
 			_, _ = c.Write(append([]byte{0, 0, 0, byte(len(packet))}, packet...))
 		}
 		body := ""
@@ -32,22 +32,22 @@ func fakeMilter(t *testing.T) string {
 			}
 			switch packet[0] {
 			case 'O': // version 6; adds headers, quarantines, and wants all protocol steps
-				say("O\x00\x00\x00\x06\x00\x00\x00\x21\x00\x00\x00\x00")
+				send("O\x00\x00\x00\x06\x00\x00\x00\x21\x00\x00\x00\x00")
 			case 'B':
 				body += string(packet[1:])
-				say("c")
+				send("c")
 			case 'E':
 				if strings.Contains(body, "odd") {
-					say("qlooks odd\x00")
+					send("qlooks odd\x00")
 				}
-				say("hX-Looked-At\x00yes\x00")
-				say("c")
+				send("hX-Looked-At\x00yes\x00")
+				send("c")
 				body = ""
 			case 'D', 'A':
 			case 'Q':
 				return
 			default:
-				say("c")
+				send("c")
 			}
 		}
 	})
@@ -71,7 +71,7 @@ func TestGatewayExample(t *testing.T) {
 		config = replaceOnce(t, config, "127.0.0.1:8891", fakeMilter(t))
 		return replaceOnce(t, config, "[out.provider.example]", `["`+startMailertableHop(t, &outside)+`"]`)
 	})
-	const inside, known, stranger = "10.8.0.7", "203.0.113.40", "198.51.100.200"
+	const inside, known, untrusted = "10.8.0.7", "203.0.113.40", "198.51.100.200"
 	for _, x := range []struct {
 		name, client, from, to, refused string
 		at                              *smarthost
@@ -85,7 +85,7 @@ func TestGatewayExample(t *testing.T) {
 		{"a network", "198.51.100.7", "eve@buyer.example", "ann@canal.example", "550 5.7.1 Your network sends nothing but spam", nil},
 		{"a sender", known, "news17@buyer.example", "ann@canal.example", "550 5.7.1 Newsletters are not accepted", nil},
 		{"a sender's domain", known, "eve@big.bargain.example", "ann@canal.example", "550 5.7.1 Sender domain is blocked", nil},
-		{"somebody new", stranger, "eve@buyer.example", "ann@canal.example", "450 4.7.1", nil},
+		{"somebody new", untrusted, "eve@buyer.example", "ann@canal.example", "450 4.7.1", nil},
 	} {
 		err := sendText(address, x.client, x.from, x.to, "Subject: "+x.name+"\r\n\r\nx\r\n")
 		if x.refused == "" && err != nil || x.refused != "" && (err == nil || !strings.HasPrefix(strings.Replace(err.Error(), `"`, "", 1), x.refused)) {

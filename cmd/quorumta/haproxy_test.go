@@ -149,12 +149,12 @@ func (c *balancedCluster) sendUntil(ctx context.Context) {
 	for n := 1; ctx.Err() == nil; n++ {
 		<-tick.C
 		clients.Go(func() {
-			id, began := fmt.Sprint("balanced-", n), time.Now()
+			id, start := fmt.Sprint("balanced-", n), time.Now()
 			err := submit(c.address, "a@client.example", "b@sink.example", "X-Bench-ID: "+id+"\r\n\r\nhello\r\n")
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			if err != nil {
-				c.failed[period{began, time.Now()}] = err
+				c.failed[period{start, time.Now()}] = err
 			} else {
 				c.accepted = append(c.accepted, id)
 			}
@@ -173,13 +173,13 @@ func (c *balancedCluster) acceptedCount() int {
 // for the cluster to recover. It returns the periods that end when fail has returned, and when HAProxy has reacted.
 func (c *balancedCluster) outage(i int, fail, repair func() error) (failing, undetected period) {
 	c.t.Helper()
-	began := time.Now()
+	start := time.Now()
 	if err := fail(); err != nil {
 		c.t.Fatal(err)
 	}
-	failing = period{began, time.Now()}
+	failing = period{start, time.Now()}
 	c.awaitState(i, "DOWN")
-	undetected = period{began, time.Now()}
+	undetected = period{start, time.Now()}
 	before := c.acceptedCount()
 	waitFor(c.t, "mail to flow through the other nodes", func(context.Context) bool { return c.acceptedCount() >= before+15 })
 	if err := repair(); err != nil {
@@ -187,7 +187,7 @@ func (c *balancedCluster) outage(i int, fail, repair func() error) (failing, und
 	}
 	c.awaitState(i, "UP")
 	c.awaitRecovery(c.Cluster.Nodes[(i+1)%len(c.Cluster.Nodes)])
-	c.t.Logf("node %d failed at %s and had recovered at %s", i+1, began.UTC().Format(time.StampMilli), time.Now().UTC().Format(time.StampMilli))
+	c.t.Logf("node %d failed at %s and had recovered at %s", i+1, start.UTC().Format(time.StampMilli), time.Now().UTC().Format(time.StampMilli))
 	return failing, undetected
 }
 
@@ -195,8 +195,8 @@ func (c *balancedCluster) outage(i int, fail, repair func() error) (failing, und
 // soon as it reaches one peer, so a fault that followed at once could leave it without a quorum.
 func (c *balancedCluster) awaitRecovery(survivor *proc.Node) {
 	c.t.Helper()
-	var then proc.Status
-	if err := survivor.Query(c.t.Context(), &then, "cluster", "status"); err != nil {
+	var before proc.Status
+	if err := survivor.Query(c.t.Context(), &before, "cluster", "status"); err != nil {
 		c.t.Fatal(err)
 	}
 	nodes := c.Cluster.Nodes
@@ -204,7 +204,7 @@ func (c *balancedCluster) awaitRecovery(survivor *proc.Node) {
 		waitFor(c.t, observer.Name+" to see all replicas catch up", func(ctx context.Context) bool {
 			var now proc.Status
 			return observer.Query(ctx, &now, "cluster", "status") == nil && now.Missing(len(nodes), len(nodes)) == "" &&
-				!slices.ContainsFunc(nodes, func(n *proc.Node) bool { return now.Behind(then, n.Name) != "" })
+				!slices.ContainsFunc(nodes, func(n *proc.Node) bool { return now.Behind(before, n.Name) != "" })
 		})
 	}
 }
@@ -220,7 +220,7 @@ func TestFailoverBehindHAProxy(t *testing.T) {
 	defer sending.Wait()
 	defer stop()
 	sending.Go(func() { c.sendUntil(ctx) })
-	var excused []period
+	var tolerated []period
 	c.Cluster.Use(binary)
 	for i, n := range c.Cluster.Nodes {
 		c.outage(i, func() error { return n.Stop(ctx) }, n.Start)
@@ -230,13 +230,13 @@ func TestFailoverBehindHAProxy(t *testing.T) {
 		peers := c.lab.Others(c.lab.Hosts[i], c.lab.Hosts[3])
 		_, undetected := c.outage(i, func() error { return c.lab.Cut(ctx, netns.Between(c.lab.Hosts[i], peers...)...) }, func() error { return c.lab.Heal(ctx) })
 		t.Logf("HAProxy avoided %s %v after its partition", n.Name, undetected.to.Sub(undetected.from).Round(time.Millisecond))
-		excused = append(excused, killing, undetected)
+		tolerated = append(tolerated, killing, undetected)
 	}
 	stop()
 	sending.Wait()
 	t.Logf("%d messages were accepted and %d clients got an error", len(c.accepted), len(c.failed))
 	for client, err := range c.failed {
-		if !slices.ContainsFunc(excused, func(p period) bool { return client.from.Before(p.to) && client.to.After(p.from) }) {
+		if !slices.ContainsFunc(tolerated, func(p period) bool { return client.from.Before(p.to) && client.to.After(p.from) }) {
 			t.Errorf("a client that connected at %s got the error %v", client.from.UTC().Format(time.StampMilli), err)
 		}
 	}

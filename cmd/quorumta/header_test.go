@@ -45,9 +45,9 @@ routers:
 	if len(got) != 2 || !strings.Contains("one two one", strings.Join(got, " ")) {
 		t.Errorf("Postfix received subjects %q, want one and two", got)
 	}
-	var answer struct{ Router string }
+	var resp struct{ Router string }
 	out := must(t, "test", "address", "a@them.example", "--header", "X-Team: sales", "--config", c.Nodes[0].Config, "--json")
-	if err := json.Unmarshal([]byte(out), &answer); err != nil || answer.Router != "sales" {
+	if err := json.Unmarshal([]byte(out), &resp); err != nil || resp.Router != "sales" {
 		t.Errorf("test address printed %s (error %v), want router sales", out, err)
 	}
 }

@@ -94,11 +94,11 @@ func TestOneTraceOverTwoRelays(t *testing.T) {
 		defer last.mu.Unlock()
 		return len(last.got) == 1
 	})
-	told := traceparent.FindAllSubmatch(last.got[0], -1)
-	if len(told) != 2 || !bytes.Equal(told[0][1], told[1][1]) || bytes.Equal(told[0][2], told[1][2]) {
+	reported := traceparent.FindAllSubmatch(last.got[0], -1)
+	if len(reported) != 2 || !bytes.Equal(reported[0][1], reported[1][1]) || bytes.Equal(reported[0][2], reported[1][2]) {
 		t.Fatalf("two spans of one trace are expected:\n%s", last.got[0])
 	}
-	trace := string(told[0][1])
+	trace := string(reported[0][1])
 	for _, c := range []*proc.Cluster{first, second} {
 		if got := acceptedTrace(t.Context(), t, c); got != trace {
 			t.Errorf("a hop has the message in trace %s, the other in %s", got, trace)

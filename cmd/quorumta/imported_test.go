@@ -33,14 +33,14 @@ func TestImportedConfigurationsBehaveLikeOriginals(t *testing.T) {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
 			t.Parallel()
 			m := importCase(t, path, filepath.Join(node, "n1"))
-			for line := range strings.Lines(m.questions) {
-				if question, want, ok := strings.Cut(strings.TrimSpace(line), ": "); ok && question[0] != '#' {
-					if file := map[string]string{"config": m.config, "report": filepath.Join(m.folder, "report")}[question]; file != "" {
+			for line := range strings.Lines(m.queries) {
+				if query, want, ok := strings.Cut(strings.TrimSpace(line), ": "); ok && query[0] != '#' {
+					if file := map[string]string{"config": m.config, "report": filepath.Join(m.dir, "report")}[query]; file != "" {
 						if text, err := os.ReadFile(file); !strings.Contains(string(text), want) {
 							t.Errorf("read error %v; %q is missing in\n%s", err, want, text)
 						}
-					} else if got := m.query(t, strings.Fields(question)); got != want {
-						t.Errorf("%s: %s, want %s", question, got, want)
+					} else if got := m.query(t, strings.Fields(query)); got != want {
+						t.Errorf("%s: %s, want %s", query, got, want)
 					}
 				}
 			}
@@ -53,7 +53,7 @@ func TestImportedConfigurationsBehaveLikeOriginals(t *testing.T) {
 }
 
 // importedCase is an imported configuration with the queries to run against it.
-type importedCase struct{ folder, config, questions string }
+type importedCase struct{ dir, config, queries string }
 
 // fileMarker matches the line that starts an embedded file in a test case.
 var fileMarker = regexp.MustCompile(`(?m)^-- (\S+) --\n`)
@@ -65,14 +65,14 @@ func importCase(t *testing.T, path, node string) importedCase {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := importedCase{folder: t.TempDir()}
-	m.config = filepath.Join(m.folder, "quorumta.yaml")
+	m := importedCase{dir: t.TempDir()}
+	m.config = filepath.Join(m.dir, "quorumta.yaml")
 	names, parts := fileMarker.FindAllStringSubmatch(string(text), -1), fileMarker.Split(string(text), -1)
-	m.questions = parts[0]
-	keys := strings.NewReplacer("@/", m.folder+"/", "CERTIFICATE", filepath.Join(node, "mx.pem"), "PRIVATE", filepath.Join(node, "mx.key"))
+	m.queries = parts[0]
+	keys := strings.NewReplacer("@/", m.dir+"/", "CERTIFICATE", filepath.Join(node, "mx.pem"), "PRIVATE", filepath.Join(node, "mx.key"))
 	var args []string
 	for i, name := range names {
-		file := filepath.Join(m.folder, name[1])
+		file := filepath.Join(m.dir, name[1])
 		if filepath.Ext(file) == ".db" {
 			fillDatabase(t, file, parts[i+1])
 			continue
@@ -91,7 +91,7 @@ func importCase(t *testing.T, path, node string) importedCase {
 			args = append(args, "sendmail", file)
 		}
 	}
-	must(t, slices.Concat([]string{"import"}, args, []string{"--node", filepath.Join(node, "quorumta.yaml"), "--out", m.config, "--report", filepath.Join(m.folder, "report")})...)
+	must(t, slices.Concat([]string{"import"}, args, []string{"--node", filepath.Join(node, "quorumta.yaml"), "--out", m.config, "--report", filepath.Join(m.dir, "report")})...)
 	must(t, "check", "--config", m.config)
 	zone, err := filepath.Abs("testdata/imported/zone")
 	if err != nil {
@@ -134,17 +134,17 @@ func (m *importedCase) query(t *testing.T, words []string) string {
 		if err := json.Unmarshal([]byte(out), &w); err != nil {
 			t.Fatalf("query %v: cannot parse test address output: %v: %s%s", words, err, out, errs)
 		}
-		all := w.ways()
+		all := w.upstreams()
 		slices.Sort(all)
 		return strings.Join(slices.Compact(all), " and ")
 	}
 	if words[0] == "address" { // the outbound envelope sender
 		out, errs, _ := command(t, "test", "rewrite", words[1], "--in", "envelope_from", "--config", m.config, "--json")
-		var answer struct{ Places []struct{ Result string } }
-		if err := json.Unmarshal([]byte(out), &answer); err != nil || len(answer.Places) == 0 {
+		var resp struct{ Places []struct{ Result string } }
+		if err := json.Unmarshal([]byte(out), &resp); err != nil || len(resp.Places) == 0 {
 			t.Fatalf("query %v: cannot parse test rewrite output: %v: %s%s", words, err, out, errs)
 		}
-		return answer.Places[0].Result
+		return resp.Places[0].Result
 	}
 	listener := "smtp"
 	if name, ok := strings.CutPrefix(words[0], "mail@"); ok {
@@ -185,9 +185,9 @@ type routeResult struct {
 	}
 }
 
-func (w *routeResult) ways() (all []string) {
+func (w *routeResult) upstreams() (all []string) {
 	for i := range w.Into {
-		all = append(all, w.Into[i].ways()...)
+		all = append(all, w.Into[i].upstreams()...)
 	}
 	if w.Into != nil || w.Result == "duplicate" {
 		return all
@@ -201,8 +201,8 @@ func (w *routeResult) ways() (all []string) {
 			text += host
 		}
 	}
-	for _, said := range w.Leaves {
-		if user, ok := strings.CutPrefix(said, "login "); ok {
+	for _, output := range w.Leaves {
+		if user, ok := strings.CutPrefix(output, "login "); ok {
 			text += " as " + user
 		}
 	}

@@ -83,12 +83,12 @@ func TestJournalWhileNodesDie(t *testing.T) {
 // accepted messages.
 func killUnderLoad(t *testing.T, c *proc.Cluster, kills int) map[string]bool {
 	var mu sync.Mutex
-	var sent, taken atomic.Int64
+	var sent, acceptedCount atomic.Int64
 	accepted := map[string]bool{}
-	ctx, enough := context.WithCancel(t.Context())
+	ctx, stop := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
 	defer clients.Wait()
-	defer enough()
+	defer stop()
 	for i := range 6 {
 		clients.Go(func() {
 			pace := time.NewTicker(time.Second / time.Duration(min(5*kills+5, 100)))
@@ -103,14 +103,14 @@ func killUnderLoad(t *testing.T, c *proc.Cluster, kills int) map[string]bool {
 					mu.Lock()
 					accepted[subject] = true
 					mu.Unlock()
-					taken.Add(1)
+					acceptedCount.Add(1)
 				}
 			}
 		})
 	}
 	flows := func() {
-		until := taken.Load() + int64(min(40*kills, 200))
-		waitFor(t, "mail to be accepted", func(context.Context) bool { return taken.Load() >= until })
+		until := acceptedCount.Load() + int64(min(40*kills, 200))
+		waitFor(t, "mail to be accepted", func(context.Context) bool { return acceptedCount.Load() >= until })
 	}
 	for k := range kills {
 		flows()
@@ -141,8 +141,8 @@ func TestRejectedJournalReportStaysQueued(t *testing.T) {
 	if err := submit(n.SMTP, "me@us.example", "ann@x.example", "Subject: secret\r\n\r\nx\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	refusals := regexp.MustCompile(`(?m)^quorumta_delivery_journal_refused_total(\{.*\})? 2$`)
-	waitFor(t, "one archive to reject the report, and its retries to expire at the other", func(context.Context) bool { return refusals.MatchString(metricsOf(t, n)) })
+	rejections := regexp.MustCompile(`(?m)^quorumta_delivery_journal_refused_total(\{.*\})? 2$`)
+	waitFor(t, "one archive to reject the report, and its retries to expire at the other", func(context.Context) bool { return rejections.MatchString(metricsOf(t, n)) })
 	if events := eventually(t, n, "events"); strings.Contains(events, `"failed"`) || strings.Contains(events, `"expired"`) || len(hop.all()) != 1 {
 		t.Errorf("the journal report was discarded, or a bounce was sent:\n%s", events)
 	}

@@ -15,10 +15,10 @@ import (
 func TestSecondProcessReportsDataDirectoryInUse(t *testing.T) {
 	t.Parallel()
 	n := startCluster(t, proc.Options{Nodes: 1}).Nodes[0]
-	said, err := exec.Command(binary, "serve", "--config", n.Config).CombinedOutput()
+	output, err := exec.Command(binary, "serve", "--config", n.Config).CombinedOutput()
 	want := fmt.Sprintf("is in use: another quorumta process is running on it (process %d: %s serve ", n.PID(), binary)
-	if err == nil || !strings.Contains(string(said), want) {
-		t.Errorf("second serve = %v: %s, want %q", err, said, want)
+	if err == nil || !strings.Contains(string(output), want) {
+		t.Errorf("second serve = %v: %s, want %q", err, output, want)
 	}
 	if err := n.WaitReady(t.Context()); err != nil {
 		t.Error(err)

@@ -197,10 +197,10 @@ func fail2banMatches(t *testing.T, log, filter string) int {
 	return extractNumber(t, out, `Failregex: (\d+) total`)
 }
 
-func checkCount(t *testing.T, what string, got, want int) {
+func checkCount(t *testing.T, desc string, got, want int) {
 	t.Helper()
 	if got != want {
-		t.Errorf("%s = %d, want %d", what, got, want)
+		t.Errorf("%s = %d, want %d", desc, got, want)
 	}
 }
 
@@ -209,11 +209,11 @@ func TestPostfixToolsReadTheLog(t *testing.T) {
 	program := testenv.Program(t, "pflogsumm", "pflogsumm", "--help")
 	log, s := runMixedTraffic(t, "postfix", 200)
 	report := runLogTool(t, log, program)
-	for what, want := range map[string]int{
+	for desc, want := range map[string]int{
 		`received`: s.accepted - s.reports, `delivered`: s.delivered, `deferred`: s.waited, `bounced`: s.failed,
 		`rejected`: s.strangers + s.unknown,
 	} {
-		checkCount(t, "pflogsumm's "+what, extractNumber(t, report, `(\d+) +`+what), want)
+		checkCount(t, "pflogsumm's "+desc, extractNumber(t, report, `(\d+) +`+desc), want)
 	}
 	checkCount(t, "pflogsumm's deferrals", extractNumber(t, report, `\((\d+) +deferrals`), s.deferred)
 	checkCount(t, "fail2ban's postfix", fail2banMatches(t, log, "postfix"), s.strangers+s.unknown)

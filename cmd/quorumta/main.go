@@ -44,7 +44,7 @@ type cli struct {
 	View    webCmd              `cmd:"" group:"Diagnostic commands:" hidden:"" help:"Alias of quorumta web."`
 	Cluster clustering.Commands `cmd:"" group:"Cluster commands:" help:"Manage nodes, configuration, certificates and backups."`
 	Recover recoverCmd          `cmd:"" group:"Cluster commands:" help:"Rebuild a cluster from one node after permanent loss of quorum."`
-	About   about               `embed:""`
+	About   infoCommands        `embed:""`
 }
 
 // setupCommands are the commands that create, validate and run a node.
@@ -55,8 +55,8 @@ type setupCommands struct {
 	Serve  serveCmd         `cmd:"" help:"Run a node in the foreground."`
 }
 
-// about holds the commands that describe the program itself.
-type about struct {
+// infoCommands holds the commands that describe the program itself.
+type infoCommands struct {
 	Demo        demo.Command       `cmd:"" group:"Other commands:" help:"Run a temporary local cluster and verify that no mail is lost."`
 	Manual      manual.Command     `cmd:"" group:"Other commands:" help:"Generate man pages and shell completion scripts."`
 	Help        manual.HelpCommand `cmd:"" group:"Other commands:" help:"Show help for a command."`

@@ -169,10 +169,10 @@ func awaitMembership(t *testing.T, config string, members, count, voters int) {
 		if status != 0 || json.Unmarshal([]byte(out), &s) != nil || len(s.Nodes) != members {
 			return false
 		}
-		taking := 0
+		accepting := 0
 		for _, shard := range s.Shards {
 			if !shard.Retiring {
-				taking++
+				accepting++
 			}
 			if shard.Leader == "" || len(shard.Replicas) != voters {
 				return false
@@ -183,7 +183,7 @@ func awaitMembership(t *testing.T, config string, members, count, voters int) {
 				}
 			}
 		}
-		return taking == count
+		return accepting == count
 	})
 }
 
@@ -199,8 +199,8 @@ func TestGrowsAndShrinksUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, enough := context.WithCancel(t.Context())
-	defer enough()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
 	loaded := make(chan load.Report, 1)
 	go func() { loaded <- l.Run(ctx) }()
 	waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > 30 })
@@ -216,7 +216,7 @@ func TestGrowsAndShrinksUnderLoad(t *testing.T) {
 		t.Errorf("the removed node exited with %v, want success", err)
 	}
 	awaitMembership(t, first.Config, 2, 2, 2)
-	enough()
+	stop()
 	report := <-loaded
 	if report.Transient+report.Permanent > 0 {
 		t.Errorf("%d deferred and %d rejected during membership changes, want none: %v", report.Transient, report.Permanent, report.Refusals)
@@ -235,11 +235,11 @@ func TestBootstrapUsesConfiguredReplicaCount(t *testing.T) {
 		return []byte(replaceOnce(t, string(config), "  members:", "  replicas: 1\n  log_keep: 16MB\n  members:"))
 	}})
 	awaitMembership(t, tr.Cluster.Nodes[0].Config, 3, 3, 1)
-	said := reload(t, tr.Cluster.Nodes[0], func(text string) string {
+	output := reload(t, tr.Cluster.Nodes[0], func(text string) string {
 		return replaceOnce(t, replaceOnce(t, text, "replicas: 1", "replicas: 5"), "log_keep: 16MB", "log_keep: 1GB")
 	})
-	if !strings.Contains(said, `"keys":"cluster.log_keep"`) { // the only key that needs a restart
-		t.Errorf("reload logged %s, want only cluster.log_keep to need a restart", said)
+	if !strings.Contains(output, `"keys":"cluster.log_keep"`) { // the only key that needs a restart
+		t.Errorf("reload logged %s, want only cluster.log_keep to need a restart", output)
 	}
 }
 

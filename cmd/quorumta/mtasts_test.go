@@ -26,7 +26,7 @@ func startSTSDomains(t *testing.T, at netip.Addr, other string, domains map[stri
 	if err != nil {
 		t.Fatal(err)
 	}
-	var shown []tls.Certificate
+	var presented []tls.Certificate
 	for name := range domains {
 		cert, key := smtptest.Pair(t, "mta-sts."+name+".sts.example")
 		pair, err := tls.LoadX509KeyPair(cert, key)
@@ -37,13 +37,13 @@ func startSTSDomains(t *testing.T, at netip.Addr, other string, domains map[stri
 		if err != nil {
 			t.Fatal(err)
 		}
-		shown, trusted = append(shown, pair), append(trusted, text...)
+		presented, trusted = append(presented, pair), append(trusted, text...)
 	}
 	web := dnstest.Web(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		policy := domains[strings.Split(r.Host, ".")[1]]
 		w.Header().Set("Content-Type", "text/plain")
 		_, _ = fmt.Fprintf(w, "version: STSv1\nmode: %s\nmx: %s.sts.example\nmax_age: 86400\n", policy[0], policy[1])
-	}), shown...)
+	}), presented...)
 	zone := ""
 	for name := range domains {
 		zone += fmt.Sprintf("%s MX 10 mx.%[1]s\nmx.%[1]s A %s\n_mta-sts.%[1]s TXT \"v=STSv1; id=1\"\nmta-sts.%[1]s A %[3]s\n", name, at, web)
@@ -85,12 +85,12 @@ func TestMTASTS(t *testing.T) {
 		t.Errorf("outcomes = %v, want %v", got, want)
 	}
 	p.awaitIdle(t)
-	if there := p.subjects(t); !maps.Equal(there, map[string]int{"testing.sts.example": 1}) {
-		t.Errorf("with the wrong certificate, Postfix has %v; want only the message for the testing domain", there)
+	if received := p.subjects(t); !maps.Equal(received, map[string]int{"testing.sts.example": 1}) {
+		t.Errorf("with the wrong certificate, Postfix has %v; want only the message for the testing domain", received)
 	}
-	told := must(t, "test", "address", "u@elsewhere.sts.example", "--config", c.Nodes[0].Config)
-	if !strings.Contains(told, "policy in mode enforce") {
-		t.Errorf("test address does not mention the enforced policy:\n%s", told)
+	reported := must(t, "test", "address", "u@elsewhere.sts.example", "--config", c.Nodes[0].Config)
+	if !strings.Contains(reported, "policy in mode enforce") {
+		t.Errorf("test address does not mention the enforced policy:\n%s", reported)
 	}
 	p.set(t, "smtpd_tls_cert_file = "+right, "smtpd_tls_key_file = "+key)
 	waitFor(t, "the deferred message to be delivered", func(context.Context) bool { return p.subjects(t)["enforced.sts.example"] > 0 })

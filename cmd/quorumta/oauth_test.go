@@ -140,13 +140,13 @@ type tokenTrial struct {
 	broken atomic.Bool
 }
 
-func startTokenTrial(t *testing.T, life time.Duration) *tokenTrial {
+func startTokenTrial(t *testing.T, lifetime time.Duration) *tokenTrial {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &tokenTrial{t: t, server: &oauthtest.Server{ClientID: "relay", Key: key.Public(), Refresh: "refresh-first", Life: life, Skew: -time.Minute}}
+	x := &tokenTrial{t: t, server: &oauthtest.Server{ClientID: "relay", Key: key.Public(), Refresh: "refresh-first", Life: lifetime, Skew: -time.Minute}}
 	web, dir := httptest.NewTLSServer(x.server), t.TempDir()
 	t.Cleanup(web.Close)
 	writeSecret(t, filepath.Join(dir, "ca"), string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw})))
@@ -206,11 +206,11 @@ func (x *tokenTrial) survivor() *proc.Node {
 // and while a node dies during its request. Every message arrives.
 func TestTokensUnderFaults(t *testing.T) {
 	t.Parallel()
-	rounds, each, life := 5, 10, 4*time.Second
+	rounds, each, lifetime := 5, 10, 4*time.Second
 	if *fullOAuth {
-		rounds, each, life = 10, 100, 20*time.Second
+		rounds, each, lifetime = 10, 100, 20*time.Second
 	}
-	x := startTokenTrial(t, life)
+	x := startTokenTrial(t, lifetime)
 	faults := []func(){
 		func() {
 			x.breakOnce(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<html>maintenance</html>") })
@@ -223,7 +223,7 @@ func TestTokensUnderFaults(t *testing.T) {
 		},
 		func() {
 			x.breakOnce(func(w http.ResponseWriter, r *http.Request) {
-				time.Sleep(life / 4)
+				time.Sleep(lifetime / 4)
 				x.server.Grant(w, r)
 			})
 		},
@@ -241,7 +241,7 @@ func TestTokensUnderFaults(t *testing.T) {
 			faults[round%len(faults)]()
 		}
 		before := granted()
-		x.send(each, life/2)
+		x.send(each, lifetime/2)
 		waitFor(t, "a renewal", func(context.Context) bool { return !x.broken.Load() && granted() > before })
 	}
 	x.checkAllArrived()
@@ -289,9 +289,9 @@ func (x *tokenTrial) checkFailureIsShown() {
 			return status == 0 && strings.Contains(out+errs, text)
 		})
 	}
-	const why = "and renewal is failing: the token server replied 401 invalid_client"
-	shows(why, "cluster", "status")
-	shows(why, "check")
+	const reason = "and renewal is failing: the token server replied 401 invalid_client"
+	shows(reason, "cluster", "status")
+	shows(reason, "check")
 	waitFor(x.t, "the metric", func(context.Context) bool {
 		page, err := http.Get("http://" + node.Metrics + "/metrics")
 		if err != nil {

@@ -183,19 +183,19 @@ func (p *postfix) subjects(t *testing.T) map[string]int {
 func (p *postfix) awaitIdle(t *testing.T) {
 	t.Helper()
 	waitFor(t, "Postfix to be done", func(context.Context) bool {
-		taken := p.logged(t, ": client=")
-		return taken > 0 && p.logged(t, ": removed") >= taken
+		accepted := p.logged(t, ": client=")
+		return accepted > 0 && p.logged(t, ": removed") >= accepted
 	})
 }
 
 // logged counts the occurrences of what in Postfix's log.
-func (p *postfix) logged(t *testing.T, what string) int {
+func (p *postfix) logged(t *testing.T, desc string) int {
 	t.Helper()
 	text, err := os.ReadFile(p.log)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Count(string(text), what)
+	return strings.Count(string(text), desc)
 }
 
 // set changes settings in main.cf and reloads Postfix.
@@ -240,18 +240,18 @@ func waitEmpty(t *testing.T, c *proc.Cluster) {
 }
 
 // waitFor polls until the condition is true, and fails the test after waitTimeout.
-func waitFor(t *testing.T, what string, yes func(context.Context) bool) {
+func waitFor(t *testing.T, desc string, yes func(context.Context) bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	for began := time.Now(); !yes(ctx); began = time.Now() {
+	for start := time.Now(); !yes(ctx); start = time.Now() {
 		// Pause in proportion to the cost of the poll, so that polls that start a process do not starve the
 		// nodes.
-		pause := min(max(3*time.Since(began), 20*time.Millisecond), 250*time.Millisecond)
+		pause := min(max(3*time.Since(start), 20*time.Millisecond), 250*time.Millisecond)
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
-			t.Fatalf("timed out waiting for %s", what)
+			t.Fatalf("timed out waiting for %s", desc)
 		}
 	}
 }

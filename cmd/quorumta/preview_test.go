@@ -77,14 +77,14 @@ func TestImpactPreviewInCommandAndWebUI(t *testing.T) {
 		"1 recipient at bank.example from ann@corp.example would go to mx2.bank.example instead of " + tr.Sink.Address() + ": router bank, instead of router smarthost.",
 		`1 recipient at bank.example from bob@corp.example: the history does not record header["x-team"].`, "changes to these keys: freeze.auto_thaw.", "name: invoices",
 	}
-	said := must(t, "cluster", "config", "diff", path, "--since", "1h", "--config", n.Config)
+	output := must(t, "cluster", "config", "diff", path, "--since", "1h", "--config", n.Config)
 	v := logInToWeb(t, n.Config)
 	text, _ = os.ReadFile(path)
 	page, at := v.post("/config/try", url.Values{"text": {string(text)}, "since": {"1h"}})
 	waitFor(t, "the impact preview", func(context.Context) bool { page = v.get(at); return strings.Contains(page, "Push to all nodes") })
 	for _, words := range want {
-		if !strings.Contains(said, words) || !strings.Contains(page, words) {
-			t.Errorf("%q is missing:\n%s\n%s", words, said, page)
+		if !strings.Contains(output, words) || !strings.Contains(page, words) {
+			t.Errorf("%q is missing:\n%s\n%s", words, output, page)
 		}
 	}
 	mustFail(t, 1, "new.yaml:", "cluster", "config", "diff", changedConfig(t, n.Config, "do: accept", "do: take"), "--since", "1h", "--config", n.Config)
@@ -152,11 +152,11 @@ func TestUnconfirmedPushIsRolledBack(t *testing.T) {
 	first, other := tr.Cluster.Nodes[0], tr.Cluster.Nodes[1]
 	awaitNewestFormat(t, tr.Cluster)
 	original := status(t, first.Config).Nodes[0].Configuration.Digest
-	runs := func(digest, nodes, why string) func(context.Context) bool {
+	runs := func(digest, nodes, reason string) func(context.Context) bool {
 		return func(ctx context.Context) bool {
 			var s api.Status
 			return other.Query(ctx, &s, "cluster", "status") == nil && strings.HasSuffix(nodesOnLatestConfig(s), nodes) && s.Configurations[len(s.Configurations)-1].Digest == digest &&
-				s.Unconfirmed != nil && strings.Contains(s.Unconfirmed.TakenBack, why)
+				s.Unconfirmed != nil && strings.Contains(s.Unconfirmed.RollbackReason, reason)
 		}
 	}
 	harmless := changedConfig(t, first.Config, "warn_after: [4h]", "warn_after: [5h]")
@@ -174,13 +174,13 @@ func TestUnconfirmedPushIsRolledBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, enough := context.WithCancel(t.Context())
+	ctx, stop := context.WithCancel(t.Context())
 	loaded := make(chan load.Report, 1)
 	go func() { loaded <- l.Run(ctx) }()
-	defer func() { enough(); <-loaded }()
+	defer func() { stop(); <-loaded }()
 	flows := func() {
-		then := l.Report().Acknowledged
-		waitFor(t, "mail to flow", func(context.Context) bool { return l.Report().Acknowledged > then+40 })
+		before := l.Report().Acknowledged
+		waitFor(t, "mail to flow", func(context.Context) bool { return l.Report().Acknowledged > before+40 })
 	}
 	must(t, "cluster", "config", "push", harmless, "--confirm", "10m", "--config", first.Config)
 	flows()
@@ -189,16 +189,16 @@ func TestUnconfirmedPushIsRolledBack(t *testing.T) {
 
 	go func() { _, _ = first.Command(ctx, "cluster", "config", "push", shut, "--confirm", "10m", "--force") }()
 	waitFor(t, "mail to be refused", func(context.Context) bool { return l.Report().Permanent > 0 })
-	began := time.Now()
+	start := time.Now()
 	first.Kill()
 	waitFor(t, "the push that rejects all mail to be rolled back", runs(confirmed, "n2 n3 ", "were rejected"))
-	t.Logf("back after %v", time.Since(began))
+	t.Logf("back after %v", time.Since(start))
 	flows()
 	if err := first.Start(); err != nil {
 		t.Fatal(err)
 	}
 	waitFor(t, "the node that pushed to follow", runs(confirmed, "n1 n2 n3 ", "were rejected"))
-	if said := must(t, "audit", "--config", other.Config); confirmed == original || !strings.Contains(said, "cluster config confirm") || !strings.Contains(said, "not confirmed in time") {
-		t.Errorf("want a changed configuration, and a confirmation and a timeout in the audit log:\n%s", said)
+	if output := must(t, "audit", "--config", other.Config); confirmed == original || !strings.Contains(output, "cluster config confirm") || !strings.Contains(output, "not confirmed in time") {
+		t.Errorf("want a changed configuration, and a confirmation and a timeout in the audit log:\n%s", output)
 	}
 }

@@ -73,10 +73,10 @@ func TestUrgentMailGoesFirst(t *testing.T) {
 		return d.sendMessage(strings.ReplaceAll(subject, " ", "-")+"@example.org", "b@example.net", parameter, field+"Subject: "+subject+"\r\n\r\nx")
 	}
 	d.command("MAIL FROM:<a@example.org> MT-PRIORITY=10", 501)
-	shows := func(id, what string) func(context.Context) bool {
+	shows := func(id, desc string) func(context.Context) bool {
 		return func(context.Context) bool {
 			out, _, _ := command(t, "queue", "show", id, "--config", node.Config)
-			return strings.Contains(out, what)
+			return strings.Contains(out, desc)
 		}
 	}
 	waitFor(t, "the only connection to be in use", shows(send("first", "", ""), "is being delivered"))
@@ -99,8 +99,8 @@ func TestUrgentMailGoesFirst(t *testing.T) {
 	}
 	waitFor(t, "all 27 messages to arrive", func(context.Context) bool { return len(got()) == 27 })
 	all := got()
-	at := func(what string) int {
-		return slices.IndexFunc(all, func(s string) bool { return strings.HasPrefix(s, what) })
+	at := func(desc string) int {
+		return slices.IndexFunc(all, func(s string) bool { return strings.HasPrefix(s, desc) })
 	}
 	if i := at("urgent"); i < 0 || i > 3 {
 		t.Errorf("the urgent message arrived as number %d, want it among the first 4: %v", i+1, all)

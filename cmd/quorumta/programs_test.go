@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"quorumta/bench/proc"
-	"quorumta/internal/sendmail/drop"
+	"quorumta/internal/sendmail/maildrop"
 	handin "quorumta/internal/sendmail/submit"
 	"quorumta/internal/test/testenv"
 )
@@ -34,23 +34,23 @@ exec "$@"
 func TestProgramsWithoutListener(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to have an /etc, a /run and a /var/spool of its own")
-	within := func(cmd *exec.Cmd, folder string) *exec.Cmd {
+	inDir := func(cmd *exec.Cmd, dir string) *exec.Cmd {
 		cmd.Args = append([]string{"unshare", "--mount", "/bin/sh", "-c", ownHost, "sh"}, cmd.Args...)
-		cmd.Path, cmd.Env = "/usr/bin/unshare", append(cmd.Environ(), "FROM="+folder)
+		cmd.Path, cmd.Env = "/usr/bin/unshare", append(cmd.Environ(), "FROM="+dir)
 		return cmd
 	}
 	var node *exec.Cmd
 	c := startCluster(t, proc.Options{Nodes: 1, Launch: func(_ string, cmd *exec.Cmd) error {
-		folder := filepath.Dir(cmd.Args[len(cmd.Args)-1])
+		dir := filepath.Dir(cmd.Args[len(cmd.Args)-1])
 		cmd.Args = cmd.Args[:2] // binary serve
-		node = within(cmd, folder)
+		node = inDir(cmd, dir)
 		return node.Start()
 	}})
 	config := c.Nodes[0].Config
 
-	folder := drop.Folder(fmt.Sprintf("/proc/%d/root/var/spool/quorumta", node.Process.Pid))
+	dir := maildrop.Dir(fmt.Sprintf("/proc/%d/root/var/spool/quorumta", node.Process.Pid))
 	text := strings.NewReader("Subject: x\r\n\r\nx\r\n")
-	if err := folder.Put(&handin.Message{
+	if err := dir.Put(&handin.Message{
 		ID: "x1", At: time.Now(), From: "root", To: []string{"waited@them.example"}, Content: io.NewSectionReader(text, 0, text.Size()),
 	}); err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func TestProgramsWithoutListener(t *testing.T) {
 	waitFor(t, "the spooled message to be accepted", func(context.Context) bool {
 		return strings.Contains(must(t, "events", "--config", config), `"to":["waited@them.example"]`)
 	})
-	check := within(exec.CommandContext(t.Context(), binary, "check"), filepath.Dir(config))
+	check := inDir(exec.CommandContext(t.Context(), binary, "check"), filepath.Dir(config))
 	if out, err := check.CombinedOutput(); err != nil || !strings.Contains(string(out), "no listener is configured for mail from local programs") {
 		t.Errorf("check = %v, output %s; want a warning about the missing listener", err, out)
 	}

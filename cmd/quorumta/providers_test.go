@@ -124,7 +124,7 @@ func TestWarmUpLimitSurvivesNodeFailures(t *testing.T) {
 	c := startProviderCluster(t, host, `transports: [{name: smtp, smtp: {pool: '"out"'}}]
 pools: [{name: out, addresses: [{name: old, source: [127.0.0.2]}, {name: new, source: [127.0.0.3], weight: 1000, warm_up: {first_day: 10}}]}]
 `)
-	sent, began := 0, time.Now().UTC().Format(time.DateOnly)
+	sent, start := 0, time.Now().UTC().Format(time.DateOnly)
 	send := func(nodes []*proc.Node) {
 		submitToEach(t, nodes, 5)
 		sent += 5 * len(nodes)
@@ -167,7 +167,7 @@ pools: [{name: out, addresses: [{name: old, source: [127.0.0.2]}, {name: new, so
 	}
 	send(c.Nodes[1:])
 	waitFor(t, "the counts", onRecord)
-	if n := host.count("127.0.0.3"); n > 10 && time.Now().UTC().Format(time.DateOnly) == began { // the limit resets at midnight
+	if n := host.count("127.0.0.3"); n > 10 && time.Now().UTC().Format(time.DateOnly) == start { // the limit resets at midnight
 		t.Errorf("%d of %d messages came from the new address, want at most 10: %+v", n, sent, day)
 	}
 }

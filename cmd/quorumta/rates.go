@@ -58,8 +58,8 @@ func printRates(ctx context.Context, s console.Streams, t console.Target, q api.
 	for _, x := range all.Counts {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", console.OneLine(x.Rate), console.OneLine(x.Key), describeRate(x))
 	}
-	if all.Silent != "" {
-		fmt.Fprintln(s.Err, "counts may be too low because some nodes did not respond:", console.OneLine(all.Silent))
+	if all.Unresponsive != "" {
+		fmt.Fprintln(s.Err, "counts may be too low because some nodes did not respond:", console.OneLine(all.Unresponsive))
 	}
 	return w.Flush()
 }
@@ -70,11 +70,11 @@ func describeRate(x api.RateCount) string {
 	if x.First != nil {
 		return "first seen " + x.First.UTC().Format(time.RFC3339) + ", expires " + until
 	}
-	text, what := strconv.FormatInt(x.Used, 10), strings.ReplaceAll(x.What, "_", " ")
+	text, unit := strconv.FormatInt(x.Used, 10), strings.ReplaceAll(x.Unit, "_", " ")
 	if x.Limit != nil {
 		text += " of " + strconv.FormatInt(*x.Limit, 10)
 	}
-	return fmt.Sprintf("%s %s in %v", text, what, time.Duration(x.PerSeconds)*time.Second)
+	return fmt.Sprintf("%s %s in %v", text, unit, time.Duration(x.PerSeconds)*time.Second)
 }
 
 type rateResetCmd struct {

@@ -22,7 +22,7 @@ func TestRateLimitsApplyAcrossNodes(t *testing.T) {
 	tr := startTrialWith(t, binary, trial.Options{Nodes: 3, Edit: func(_ string, config []byte) []byte {
 		return fmt.Appendf(shortDrain("", config), "\nrates:\n  - {name: senders, per: sender, messages: %d/1h}\n", limit)
 	}})
-	taken := func() int64 {
+	accepted := func() int64 {
 		t.Helper()
 		r, err := tr.Load(t.Context(), load.Options{Sessions: 6, Count: 2 * limit, Size: 2000})
 		if err != nil {
@@ -30,13 +30,13 @@ func TestRateLimitsApplyAcrossNodes(t *testing.T) {
 		}
 		return r.Acknowledged
 	}
-	if got := taken(); got < limit-slack || got > limit+slack {
+	if got := accepted(); got < limit-slack || got > limit+slack {
 		t.Errorf("%d messages were accepted, want about %d", got, limit)
 	}
 	config := tr.Cluster.Nodes[1].Config
 	var all api.Rates
 	decode(t, must(t, "rate", "list", "senders", "--config", config, "--json"), &all)
-	if len(all.Counts) != 1 || all.Counts[0].Key != "load@bench.example" || all.Counts[0].Used < limit || all.Counts[0].What != "messages" || *all.Counts[0].Limit != limit {
+	if len(all.Counts) != 1 || all.Counts[0].Key != "load@bench.example" || all.Counts[0].Used < limit || all.Counts[0].Unit != "messages" || *all.Counts[0].Limit != limit {
 		t.Errorf("rate list = %+v, want one counter for the sender at its limit", all)
 	}
 	for _, n := range tr.Cluster.Nodes {
@@ -55,7 +55,7 @@ func TestRateLimitsApplyAcrossNodes(t *testing.T) {
 	if err := tr.WaitLed(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got := taken(); got > slack {
+	if got := accepted(); got > slack {
 		t.Errorf("%d more messages were accepted after the restarts, want about 0", got)
 	}
 	if out := must(t, "rate", "show", "LOAD@bench.example", "--config", config); !strings.Contains(out, " of 100 messages in 1h0m0s") {
@@ -65,7 +65,7 @@ func TestRateLimitsApplyAcrossNodes(t *testing.T) {
 	if _, errs, status := command(t, "rate", "reset", "nobody@bench.example", "--config", config); status != 1 || !strings.Contains(errs, "no rate limit counters exist") {
 		t.Errorf("rate reset for an unknown key exited with %d: %s; want 1 and an explanation", status, errs)
 	}
-	if got := taken(); got < limit-slack || got > limit+slack {
+	if got := accepted(); got < limit-slack || got > limit+slack {
 		t.Errorf("%d messages were accepted after the reset, want about %d", got, limit)
 	}
 	if v := awaitVerdict(t, tr); !v.OK() {

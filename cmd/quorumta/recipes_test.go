@@ -39,9 +39,9 @@ type recipe struct {
 	title string
 	steps []step
 	lines int
-	// bare recipes start on a machine where init has not run; goesOn recipes continue on the machines of the
+	// bare recipes start on a machine where init has not run; continues recipes continue on the machines of the
 	// previous recipe.
-	bare, goesOn bool
+	bare, continues bool
 }
 
 // step is either a configuration block or a command with its expected output.
@@ -67,7 +67,7 @@ func recipesOf(t *testing.T, name string) (all []*recipe) {
 	}
 	for _, section := range strings.Split(string(page), "\n## ")[1:] {
 		title, text, _ := strings.Cut(section, "\n")
-		r := &recipe{title: title, bare: strings.Contains(text, "<!-- bare -->"), goesOn: strings.Contains(text, "<!-- goes on -->")}
+		r := &recipe{title: title, bare: strings.Contains(text, "<!-- bare -->"), continues: strings.Contains(text, "<!-- goes on -->")}
 		for _, block := range regexp.MustCompile("(?ms)^(?:```(yaml)?\n(.*?)^```|<!-- \\$ (.*?) -->)").FindAllStringSubmatch(text, -1) {
 			r.lines += strings.Count(block[2], "\n")
 			switch {
@@ -427,7 +427,7 @@ func TestRecipes(t *testing.T) {
 	all := recipes(t)
 	for i := 1; i < len(all); {
 		first := i
-		for i++; i < len(all) && all[i].goesOn; i++ {
+		for i++; i < len(all) && all[i].continues; i++ {
 		}
 		chain := all[first:i]
 		t.Run(chain[0].title, func(t *testing.T) {

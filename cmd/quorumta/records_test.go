@@ -38,8 +38,8 @@ func submitTo(t *testing.T, n *proc.Node, from, text string, to ...string) strin
 		d.command("RCPT TO:<"+address+">", 250)
 	}
 	d.command("DATA", 354)
-	said := d.command(text+"\r\n.", 250)
-	return said[strings.LastIndexByte(said, ' ')+1:]
+	reply := d.command(text+"\r\n.", 250)
+	return reply[strings.LastIndexByte(reply, ' ')+1:]
 }
 
 // awaitCompleted waits until a message has left the queue and returns its "queue show" result.
@@ -92,22 +92,22 @@ func TestRejectionsStatisticsAndAuditLogAreRecorded(t *testing.T) {
 	}
 	var audit api.Audit
 	decode(t, eventually(t, second, "audit", "--json"), &audit)
-	var acts []string
-	for _, a := range slices.Backward(audit.Acts) {
-		acts = append(acts, fmt.Sprintf("%s at %s: %s, %t", a.What, a.Node, a.Why, a.Error == ""))
+	var actions []string
+	for _, a := range slices.Backward(audit.Records) {
+		actions = append(actions, fmt.Sprintf("%s at %s: %s, %t", a.Action, a.Node, a.Reason, a.Error == ""))
 	}
 	if want := []string{
 		"queue resend at n1: a typing error, true", "queue remove at n1: junk, true", "queue resend at n1: , false",
 		"site reroute at n1: , false", "site reroute at n1: they move, true", "site reroute at n2: , true",
-	}; !slices.Equal(acts, want) {
-		t.Errorf("audit log = %q, want %q", acts, want)
+	}; !slices.Equal(actions, want) {
+		t.Errorf("audit log = %q, want %q", actions, want)
 	}
-	if _, said, _ := command(t, "search", "is:refused", "--config", second.Config); !strings.Contains(said, "may be incomplete: cannot list the rejections recorded by n1") {
-		t.Errorf("search is:refused printed %s, want a warning about the dead node", said)
+	if _, reply, _ := command(t, "search", "is:refused", "--config", second.Config); !strings.Contains(reply, "may be incomplete: cannot list the rejections recorded by n1") {
+		t.Errorf("search is:refused printed %s, want a warning about the dead node", reply)
 	}
 	waitFor(t, "top to warn about the dead node", func(context.Context) bool {
-		_, said, _ := command(t, "top", "--config", second.Config)
-		return strings.Contains(said, "these nodes are down: n1")
+		_, reply, _ := command(t, "top", "--config", second.Config)
+		return strings.Contains(reply, "these nodes are down: n1")
 	})
 	eventually(t, second, "events", "--since", "1h")
 	mustFail(t, 1, "rejections recorded by n1", "events", "--refused", "--config", second.Config)
@@ -122,10 +122,10 @@ func checkRejectionsAreFound(t *testing.T, at, other *proc.Node) {
 	d.command("RCPT TO:<maria@x.example>", 550)
 	d.command("RCPT TO:<lena@x.example>", 550)
 	d.command("DATA", 554)
-	var found struct{ Refused api.Refusals }
+	var found struct{ Refused api.Rejections }
 	decode(t, must(t, "search", "is:refused", "--json", "--config", other.Config), &found)
 	var all []string
-	for _, r := range found.Refused.Refusals {
+	for _, r := range found.Refused.Rejections {
 		all = append(all, fmt.Sprintf("%s %s %s %s %v %s %.3s", r.Node, r.Stage, r.Client, r.From, r.To, r.Rule, r.Reply))
 	}
 	if want := []string{
@@ -134,8 +134,8 @@ func checkRejectionsAreFound(t *testing.T, at, other *proc.Node) {
 	}; !slices.Equal(all, want) {
 		t.Errorf("rejections = %q, want %q", all, want)
 	}
-	if _, said, _ := command(t, "search", "maria@x.example", "--config", other.Config); !strings.Contains(said, "strangers") {
-		t.Errorf("search for the recipient printed %s, want the rejecting rule", said)
+	if _, reply, _ := command(t, "search", "maria@x.example", "--config", other.Config); !strings.Contains(reply, "strangers") {
+		t.Errorf("search for the recipient printed %s, want the rejecting rule", reply)
 	}
 	if events := eventually(t, other, "events", "--sender", "partner.example"); strings.Count(events, `"event":"refused"`) != 2 {
 		t.Errorf("events for the sender = %s, want 2 rejections", events)
@@ -145,13 +145,13 @@ func checkRejectionsAreFound(t *testing.T, at, other *proc.Node) {
 func checkResend(t *testing.T, at, other *proc.Node, hop *deferringHop) {
 	t.Helper()
 	id := submitTo(t, at, "me@us.example", "Subject: again\r\n\r\n"+largeBody+"the end", "ok@x.example", "bad@x.example")
-	if awaitCompleted(t, other, id).KeptUntil == nil {
+	if awaitCompleted(t, other, id).RetainedUntil == nil {
 		t.Error("KeptUntil = nil, want the content retained")
 	}
-	var made api.Resent
-	decode(t, must(t, "queue", "resend", id, "--to", "good@x.example", "--why", "a typing error", "--json", "--config", at.Config), &made)
-	if born := awaitCompleted(t, other, string(made.ID)).History[0]; string(born.ResentOf) != id || born.Why != "a typing error" || !slices.Equal(born.To, []string{"good@x.example"}) {
-		t.Errorf("first event of the resent message = %+v, %+v; want the original ID, the reason and the new recipient", born, born.Born)
+	var created api.Resent
+	decode(t, must(t, "queue", "resend", id, "--to", "good@x.example", "--why", "a typing error", "--json", "--config", at.Config), &created)
+	if accepted := awaitCompleted(t, other, string(created.ID)).History[0]; string(accepted.ResentOf) != id || accepted.Reason != "a typing error" || !slices.Equal(accepted.To, []string{"good@x.example"}) {
+		t.Errorf("first event of the resent message = %+v, %+v; want the original ID, the reason and the new recipient", accepted, accepted.Acceptance)
 	}
 	var copies []string
 	for _, text := range hop.texts() {

@@ -21,7 +21,7 @@ type recoverCmd struct {
 }
 
 // Run performs the recovery and prints what may have been lost. Without the confirmation flag, it only reports
-// what the node has stored.
+// line the node has stored.
 func (c *recoverCmd) Run(s streams) error {
 	f, err := config.Load(c.Config, "")
 	if err != nil {
@@ -35,7 +35,7 @@ func (c *recoverCmd) Run(s streams) error {
 			"Restore quorum by restarting the other nodes if you can. If they are permanently lost, add --i-know-what-may-be-lost"}
 	}
 	r, err := salvage.RecoverWith(f, salvage.Options{
-		Version: version(), Deliver: c.Deliver, SkipUnreadable: c.SkipUnreadable, Progress: func(what string) { fmt.Fprintln(s.Err, what) },
+		Version: version(), Deliver: c.Deliver, SkipUnreadable: c.SkipUnreadable, Progress: func(line string) { fmt.Fprintln(s.Err, line) },
 	})
 	if err != nil {
 		return err

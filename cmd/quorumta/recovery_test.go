@@ -82,8 +82,8 @@ func TestBackupIsRestoredAndWaits(t *testing.T) {
 	later := file + ".later"
 	must(t, "cluster", "backup", later, "--config", first.Config)
 	tr.Cluster.Kill()
-	if said := must(t, "cluster", "inspect", file); !strings.Contains(said, "200 queued messages") || !strings.Contains(said, "configuration ") {
-		t.Errorf("cluster inspect printed %s, want 200 queued messages and a configuration", said)
+	if output := must(t, "cluster", "inspect", file); !strings.Contains(output, "200 queued messages") || !strings.Contains(output, "configuration ") {
+		t.Errorf("cluster inspect printed %s, want 200 queued messages and a configuration", output)
 	}
 	var deferred restoredCounts
 	if decode(t, must(t, "queue", "count", "--state", "deferred", "--backup", file, "--json"), &deferred); deferred.Total != count {
@@ -107,8 +107,8 @@ func TestBackupIsRestoredAndWaits(t *testing.T) {
 	}
 	mustFail(t, 1, "damaged", "cluster", "restore", damaged, "--config", c.Nodes[0].Config)
 	for i, n := range c.Nodes {
-		crashAt(t, "restoring shard", func(told func(string)) error {
-			_, err := salvage.Restore(loadConfig(t, n.Config), file, "", told)
+		crashAt(t, "restoring shard", func(reported func(string)) error {
+			_, err := salvage.Restore(loadConfig(t, n.Config), file, "", reported)
 			return err
 		})
 		must(t, "cluster", "restore", file, "--config", n.Config)
@@ -165,16 +165,16 @@ func pushWarning(t *testing.T, config string) {
 }
 
 // crashAt runs f and makes it panic when it reports progress that starts with words.
-func crashAt(t *testing.T, words string, f func(told func(string)) error) {
+func crashAt(t *testing.T, words string, f func(reported func(string)) error) {
 	t.Helper()
 	defer func() {
 		if recover() == nil {
 			t.Errorf("no progress message started with %q", words)
 		}
 	}()
-	err := f(func(said string) {
-		if strings.HasPrefix(said, words) {
-			panic(said)
+	err := f(func(output string) {
+		if strings.HasPrefix(output, words) {
+			panic(output)
 		}
 	})
 	t.Errorf("the operation returned %v, want it to crash", err)
@@ -259,28 +259,28 @@ func TestRecoverRebuildsClusterFromOneNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := fileDigests(t, data)
-	crashAt(t, "recovering shard 2", func(told func(string)) error {
-		_, err := salvage.Recover(loadConfig(t, survivor.Config), "", false, told)
+	crashAt(t, "recovering shard 2", func(reported func(string)) error {
+		_, err := salvage.Recover(loadConfig(t, survivor.Config), "", false, reported)
 		return err
 	})
 	if after := fileDigests(t, data); !maps.Equal(before, after) {
 		t.Errorf("an interrupted recovery changed the old data:\n%v\n%v", before, after)
 	}
-	var told struct {
+	var reported struct {
 		Was, Cluster string
 		Shards       []struct{ Messages int }
 		Lost         []string
 	}
-	decode(t, must(t, "recover", "--config", survivor.Config, "--i-know-what-may-be-lost", "--json"), &told)
+	decode(t, must(t, "recover", "--config", survivor.Config, "--i-know-what-may-be-lost", "--json"), &reported)
 	total := 0
-	for _, s := range told.Shards {
+	for _, s := range reported.Shards {
 		total += s.Messages
 	}
 	if text, err := os.ReadFile(filepath.Join(data, unsettled.File)); err != nil || !bytes.Equal(text, told451) {
 		t.Errorf("after recovery, the file of messages answered with 451 = %s, %v; want it unchanged", text, err)
 	}
-	if total != count || told.Was == told.Cluster || len(told.Lost) != 2 {
-		t.Errorf("recover printed %+v, want all messages, a new cluster ID and 2 lost nodes", told)
+	if total != count || reported.Was == reported.Cluster || len(reported.Lost) != 2 {
+		t.Errorf("recover printed %+v, want all messages, a new cluster ID and 2 lost nodes", reported)
 	}
 	if err := tr.Sink.SetMode(sink.Mode{}); err != nil {
 		t.Fatal(err)
@@ -293,8 +293,8 @@ func TestRecoverRebuildsClusterFromOneNode(t *testing.T) {
 	}
 	awaitRestored(t, survivor.Config, count)
 	waitFor(t, "the survivor to run the pushed configuration", func(context.Context) bool { return nodesOnLatestConfig(status(t, survivor.Config)) == "n2 " })
-	if _, said, _ := command(t, "queue", "count", "--config", survivor.Config); !strings.Contains(said, "recovered from a surviving node") {
-		t.Errorf("queue count printed %s, want a notice about the recovery", said)
+	if _, output, _ := command(t, "queue", "count", "--config", survivor.Config); !strings.Contains(output, "recovered from a surviving node") {
+		t.Errorf("queue count printed %s, want a notice about the recovery", output)
 	}
 	must(t, "queue", "release", "--restored", "--config", survivor.Config)
 	must(t, "queue", "retry", "--all", "--config", survivor.Config)
@@ -312,12 +312,12 @@ func dryRunRecover(t *testing.T, config string, count int) int {
 	t.Helper()
 	mustFail(t, 2, "--i-know-what-may-be-lost", "recover", "--config", config)
 	out, _, status := command(t, "recover", "--config", config, "--json")
-	var there struct {
+	var remote struct {
 		Shards []struct{ Messages, Unconfirmed int }
 	}
-	decode(t, out, &there)
+	decode(t, out, &remote)
 	messages, beyond := 0, 0
-	for _, s := range there.Shards {
+	for _, s := range remote.Shards {
 		messages += s.Messages
 		beyond += s.Unconfirmed
 	}

@@ -74,7 +74,7 @@ func writeKeys(b *strings.Builder) {
 		if title, ok := keySections[k.Path]; ok {
 			fmt.Fprintf(b, "\n### %s\n\n| Key | Type | Default | Description |\n| --- | --- | --- | --- |\n", title)
 		}
-		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", k.Path, k.Type, k.Default, sentence(k.What))
+		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", k.Path, k.Type, k.Default, sentence(k.Description))
 	}
 	b.WriteString("\n### Key aliases\n\nThese keys can also be written with a legacy name, which has the same meaning. Setting a key under both names is an error.\n\n" +
 		"| Key | Legacy name |\n| --- | --- |\n")
@@ -109,7 +109,7 @@ func writeCommands(t *testing.T, b *strings.Builder) {
 }
 
 // instrument is a metric as defined in the source code.
-type instrument struct{ name, labels, what string }
+type instrument struct{ name, labels, description string }
 
 func writeMetrics(t *testing.T, b *strings.Builder) {
 	t.Helper()
@@ -140,10 +140,10 @@ func writeMetrics(t *testing.T, b *strings.Builder) {
 		"- Queue gauges cover only the shards that the node leads. Sum them over all nodes to get the cluster total.\n\n" +
 		"| Metric | Labels | Description |\n| --- | --- | --- |\n")
 	for _, x := range all {
-		if x.what == "" {
+		if x.description == "" {
 			t.Errorf("metric %s has no description", x.name)
 		}
-		fmt.Fprintf(b, "| `%s` | %s | %s |\n", x.name, x.labels, cell(x.what))
+		fmt.Fprintf(b, "| `%s` | %s | %s |\n", x.name, x.labels, cell(x.description))
 	}
 }
 
@@ -151,25 +151,25 @@ func writeMetrics(t *testing.T, b *strings.Builder) {
 // description from the first string with several words. In package queue, a helper adds a prefix to the name.
 func instruments(file *ast.File, queue bool) (all []instrument) {
 	ast.Inspect(file, func(n ast.Node) bool {
-		var made string // name of the called function
+		var callee string // name of the called function
 		var inside []ast.Expr
 		switch n := n.(type) {
 		case *ast.CallExpr:
 			switch f := n.Fun.(type) {
 			case *ast.SelectorExpr:
-				made = f.Sel.Name
+				callee = f.Sel.Name
 			case *ast.Ident:
-				made = f.Name
+				callee = f.Name
 			}
 			inside = n.Args
 		case *ast.CompositeLit:
-			made, inside = "Gauge", n.Elts
+			callee, inside = "Gauge", n.Elts
 		}
 		if len(inside) == 0 {
 			return true
 		}
 		name := literal(inside[0])
-		if queue && made == "counter" && name != "" {
+		if queue && callee == "counter" && name != "" {
 			name = "quorumta_queue_" + name
 		}
 		if !regexp.MustCompile(`^quorumta_\w+[a-z]$`).MatchString(name) {
@@ -181,17 +181,17 @@ func instruments(file *ast.File, queue bool) (all []instrument) {
 			ast.Inspect(e, func(n ast.Node) bool {
 				expression, _ := n.(ast.Expr)
 				switch text := literal(expression); {
-				case strings.Contains(text, " ") && x.what == "":
-					x.what = strings.TrimSuffix(text, ".")
+				case strings.Contains(text, " ") && x.description == "":
+					x.description = strings.TrimSuffix(text, ".")
 				case text == "s" || text == "By" || text == "1":
 					unit = text
 				}
 				return true
 			})
 		}
-		x.name = prometheusName(x.name, unit, strings.Contains(strings.ToLower(made), "counter") && !strings.Contains(made, "UpDown"))
-		if what, by, ok := strings.Cut(x.what, "; by "); ok {
-			x.what, x.labels = what, "`"+strings.ReplaceAll(by, ", ", "`, `")+"`"
+		x.name = prometheusName(x.name, unit, strings.Contains(strings.ToLower(callee), "counter") && !strings.Contains(callee, "UpDown"))
+		if desc, by, ok := strings.Cut(x.description, "; by "); ok {
+			x.description, x.labels = desc, "`"+strings.ReplaceAll(by, ", ", "`, `")+"`"
 		}
 		all = append(all, x)
 		return true
@@ -236,17 +236,17 @@ func writeAlarms(b *strings.Builder) {
 	b.WriteString("\n## Alerts\n\nEach node evaluates these alerts against its own metrics. " +
 		"`deploy/prometheus/alerts.yml` contains the same rules for Prometheus, plus two that detect unreachable nodes. " +
 		"In Prometheus, critical alerts have the severity `page` and warnings have `ticket`.\n\n| Alert | Summary | Severity | Condition |\n| --- | --- | --- | --- |\n")
-	for _, r := range slices.Concat(alert.Rules, alert.Lesser) {
+	for _, r := range slices.Concat(alert.Rules, alert.SecondaryRules) {
 		severity := "warning"
-		if r.Urgent {
+		if r.Critical {
 			severity = "critical"
 		}
-		what := regexp.MustCompile(`\{(\w+)\}`).ReplaceAllStringFunc(r.What, func(label string) string { return strings.ToUpper(strings.Trim(label, "{}")) })
-		when := r.When.Words()
+		desc := regexp.MustCompile(`\{(\w+)\}`).ReplaceAllStringFunc(r.Summary, func(label string) string { return strings.ToUpper(strings.Trim(label, "{}")) })
+		condition := r.When.Describe()
 		if r.For > 0 {
-			when += fmt.Sprintf(" for %s", regexp.MustCompile(`(\D)0s$`).ReplaceAllString(r.For.String(), "$1"))
+			condition += fmt.Sprintf(" for %s", regexp.MustCompile(`(\D)0s$`).ReplaceAllString(r.For.String(), "$1"))
 		}
-		fmt.Fprintf(b, "| `%s` | [%s](troubleshooting.md#%s) | %s | %s |\n", r.Name, what, r.See, severity, cell(when))
+		fmt.Fprintf(b, "| `%s` | [%s](troubleshooting.md#%s) | %s | %s |\n", r.Name, desc, r.DocAnchor, severity, cell(condition))
 	}
 }
 
@@ -265,7 +265,7 @@ func writeKnownSites(b *strings.Builder) {
 	}
 	b.WriteString("\n### Reply categories\n\n| Category (`means`) | Description | Default `scope` | Default action (`do`) |\n| --- | --- | --- | --- |\n")
 	for _, m := range providers.Meanings {
-		fmt.Fprintf(b, "| `%s` | %s | `%s` | `%s` |\n", m.Name, m.Text, m.Scope, m.Do)
+		fmt.Fprintf(b, "| `%s` | %s | `%s` | `%s` |\n", m.Name, m.Text, m.Scope, m.Action)
 	}
 	b.WriteString("\n### Reply actions\n\nRegardless of the action, a 4xx reply leads to a retry. A 5xx reply bounces the recipient, unless its rule is `temporary` or the message is split.\n\n| Action (`do`) | Effect |\n| --- | --- |\n")
 	for _, a := range providers.Actions {
@@ -274,6 +274,6 @@ func writeKnownSites(b *strings.Builder) {
 	b.WriteString("\n### Reply rules\n\nThe first rule that matches a reply applies.\n\n| Rule | Provider | Category | Scope | Action | Temporary | Note |\n| --- | --- | --- | --- | --- | --- | --- |\n")
 	for _, r := range table.Rows() {
 		temporary := map[bool]string{true: "yes"}[r.Temporary]
-		fmt.Fprintf(b, "| `%s` | %s | `%s` | `%s` | `%s` | %s | %s |\n", r.Name, cmp.Or(r.Provider, "any host"), r.Means, r.Scope, r.Do, temporary, cell(r.Note))
+		fmt.Fprintf(b, "| `%s` | %s | `%s` | `%s` | `%s` | %s | %s |\n", r.Name, cmp.Or(r.Provider, "any host"), r.Meaning, r.Scope, r.Action, temporary, cell(r.Note))
 	}
 }

@@ -37,12 +37,12 @@ func reload(t *testing.T, n *proc.Node, edit func(string) string) string {
 	if err := n.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	var said string
+	var output string
 	waitFor(t, "the node to have reloaded", func(context.Context) bool {
-		said = strings.TrimPrefix(logOf(t, n), before)
-		return reloadResult.MatchString(said)
+		output = strings.TrimPrefix(logOf(t, n), before)
+		return reloadResult.MatchString(output)
 	})
-	return said
+	return output
 }
 
 func logOf(t *testing.T, n *proc.Node) string {
@@ -62,9 +62,9 @@ func TestReloadAppliesChangesAndRejectsInvalidFiles(t *testing.T) {
 	send := func(id string) error {
 		return submit(node.SMTP, "a@client.example", "b@sink.example", "X-Bench-ID: "+id+"\r\n\r\nx\r\n")
 	}
-	arrives := func(what string, s *sink.Sink, n int64) {
+	arrives := func(desc string, s *sink.Sink, n int64) {
 		t.Helper()
-		waitFor(t, what, func(context.Context) bool { return s.Stats().Messages == n })
+		waitFor(t, desc, func(context.Context) bool { return s.Stats().Messages == n })
 	}
 	if err := send("before-1"); err != nil {
 		t.Fatal(err)
@@ -77,15 +77,15 @@ func TestReloadAppliesChangesAndRejectsInvalidFiles(t *testing.T) {
 	defer func() { _ = open.Close() }()
 	w := beginData(t, open)
 
-	said := reload(t, node, func(text string) string {
+	output := reload(t, node, func(text string) string {
 		text = hosts.ReplaceAllString(text, `${1}["`+other.Address()+`"]`)
 		text = replaceOnce(t, text, "message: 50MB", "message: 1KB")
 		text = replaceOnce(t, text, "history: 7d", "history: 8d")
 		return text + "drain_grace: 1s\n"
 	})
 	for _, word := range []string{`"changed":"limits routers drain_grace"`, `"keys":"keep.history"`} {
-		if !strings.Contains(said, word) {
-			t.Errorf("the log lacks %s:\n%s", word, said)
+		if !strings.Contains(output, word) {
+			t.Errorf("the log lacks %s:\n%s", word, output)
 		}
 	}
 	if err := send("after-1"); err != nil {
@@ -103,9 +103,9 @@ func TestReloadAppliesChangesAndRejectsInvalidFiles(t *testing.T) {
 	}
 	arrives("its mail", other, 2)
 
-	said = reload(t, node, func(text string) string { return replaceOnce(t, text, "F 2h 15m", "F 2 hours") })
-	if !strings.Contains(said, "reload failed") {
-		t.Errorf("an invalid file did not fail the reload:\n%s", said)
+	output = reload(t, node, func(text string) string { return replaceOnce(t, text, "F 2h 15m", "F 2 hours") })
+	if !strings.Contains(output, "reload failed") {
+		t.Errorf("an invalid file did not fail the reload:\n%s", output)
 	}
 	if err := send("after-2"); err != nil {
 		t.Fatal(err)
@@ -119,11 +119,11 @@ func TestLogLevelIsReloaded(t *testing.T) {
 	tr := startTrial(t, trial.Options{Nodes: 1})
 	node := tr.Cluster.Nodes[0]
 	logged := func(level string) string {
-		said := reload(t, node, func(text string) string {
+		output := reload(t, node, func(text string) string {
 			return logLine.ReplaceAllString(text, "log: {format: json, level: "+level+"}")
 		})
-		if !strings.Contains(said, `"changed":"log.level"`) || strings.Contains(said, "restart") {
-			t.Errorf("reload to level %s logged %s, want log.level changed without a restart", level, said)
+		if !strings.Contains(output, `"changed":"log.level"`) || strings.Contains(output, "restart") {
+			t.Errorf("reload to level %s logged %s, want log.level changed without a restart", level, output)
 		}
 		before, count := logOf(t, node), tr.Sink.Stats().Messages
 		if err := submit(node.SMTP, "a@b.example", "c@sink.example", "X-Bench-ID: "+level+"\r\n\r\nx\r\n"); err != nil {

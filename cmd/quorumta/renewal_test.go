@@ -23,19 +23,19 @@ func issueExpiringCertificate(t *testing.T, dir, name string) {
 }
 
 // issueCertificateAt gives a stopped node a certificate with the given time of issue.
-func issueCertificateAt(t *testing.T, dir, name string, then time.Time) {
+func issueCertificateAt(t *testing.T, dir, name string, issuedAt time.Time) {
 	t.Helper()
-	folder := filepath.Join(dir, name)
-	old, err := tls.LoadX509KeyPair(filepath.Join(folder, name+".pem"), filepath.Join(folder, name+".key"))
+	subdir := filepath.Join(dir, name)
+	old, err := tls.LoadX509KeyPair(filepath.Join(subdir, name+".pem"), filepath.Join(subdir, name+".key"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	ca, err := authority.Load(filepath.Join(folder, "ca.pem"), filepath.Join(folder, "ca.key"))
+	ca, err := authority.Load(filepath.Join(subdir, "ca.pem"), filepath.Join(subdir, "ca.key"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = errors.Join(os.Remove(filepath.Join(folder, name+".key")),
-		ca.Issue(folder, control.ReadCertificate(old.Leaf), []string{name, "127.0.0.1"}, then))
+	err = errors.Join(os.Remove(filepath.Join(subdir, name+".key")),
+		ca.Issue(subdir, control.ReadCertificate(old.Leaf), []string{name, "127.0.0.1"}, issuedAt))
 	if err != nil {
 		t.Fatal(err)
 	}

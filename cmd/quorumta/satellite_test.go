@@ -52,12 +52,12 @@ func TestSatelliteExample(t *testing.T) {
 		name, from, to, fields string
 		sender                 string
 		arrives                []string
-		has, lacks             string
+		has, missing           string
 	}{
 		{name: "a whole address", from: "patterns@mill.example", to: "ada@silk.example", fields: "From: patterns@mill.example",
 			sender: "patterns@mill.example", arrives: []string{"ada@silk.example"}, has: `(?m)^Date: .*\r\n(.*\r\n)*?Message-ID: <|^Message-ID: <.*\r\n(.*\r\n)*?Date: `},
 		{name: "an account of the table", from: "weaver", to: "ada@silk.example", fields: "From: The loom <weaver>\r\nX-PHP-Script: /srv/loom.php",
-			sender: "patterns@mill.example", arrives: []string{"ada@silk.example"}, has: `(?m)^From: The loom <patterns@mill\.example>`, lacks: "X-PHP"},
+			sender: "patterns@mill.example", arrives: []string{"ada@silk.example"}, has: `(?m)^From: The loom <patterns@mill\.example>`, missing: "X-PHP"},
 		{name: "another account", from: "dyer", to: "ada@silk.example", fields: "From: dyer",
 			sender: "admins@mill.example", arrives: []string{"ada@silk.example"}, has: `(?m)^From: <?dyer@loom4\.mill\.example`},
 		{name: "to root", from: "dyer", to: "Root", sender: "admins@mill.example", arrives: []string{"admins@mill.example"}, has: `(?m)^From: .*dyer@loom4\.mill\.example`},
@@ -75,8 +75,8 @@ func TestSatelliteExample(t *testing.T) {
 				if a.from != x.sender || a.login != "loom4" || !a.tls || !strings.HasSuffix(a.text, "\r\n\r\n.\r\nx\r\n") {
 					t.Errorf("%s: arrived as %+v, want the mapped sender, login loom4, TLS and an unchanged body", id, a)
 				}
-				if !regexp.MustCompile(x.has).MatchString(a.text) || x.lacks != "" && strings.Contains(a.text, x.lacks) {
-					t.Errorf("%s: wanted %s, and no %q, in\n%s", id, x.has, x.lacks, a.text)
+				if !regexp.MustCompile(x.has).MatchString(a.text) || x.missing != "" && strings.Contains(a.text, x.missing) {
+					t.Errorf("%s: wanted %s, and no %q, in\n%s", id, x.has, x.missing, a.text)
 				}
 			}
 			slices.Sort(to)

@@ -14,7 +14,7 @@ import (
 
 	"quorumta/bench/sink"
 	"quorumta/bench/trial"
-	"quorumta/internal/sendmail/drop"
+	"quorumta/internal/sendmail/maildrop"
 )
 
 // A hundred sendmail calls succeed while all nodes are down, and others are killed midway. Each successful
@@ -26,8 +26,8 @@ func TestSendmailWhileNoNodeRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	folder, client := drop.Folder(filepath.Join(dir, "waits")), filepath.Join(dir, "client.yaml")
-	if err := os.Mkdir(string(folder), 0o700); err != nil {
+	subdir, client := maildrop.Dir(filepath.Join(dir, "waits")), filepath.Join(dir, "client.yaml")
+	if err := os.Mkdir(string(subdir), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(client, []byte("nodes: [smtp]\ndrop: waits\ndomain: web1.example\n"), 0o600); err != nil {
@@ -39,16 +39,16 @@ func TestSendmailWhileNoNodeRuns(t *testing.T) {
 	}
 	limits := regexp.MustCompile(`(?m)^limits:`)
 	tr := startTrial(t, trial.Options{Nodes: 1, Sink: sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt}, Edit: func(node string, config []byte) []byte {
-		text := limits.ReplaceAllString(string(quickRetry(node, config)), "  - {name: local, address: "+dir+"/smtp, submission: {drop: "+string(folder)+"}}\nlimits:")
+		text := limits.ReplaceAllString(string(quickRetry(node, config)), "  - {name: local, address: "+dir+"/smtp, submission: {drop: "+string(subdir)+"}}\nlimits:")
 		return []byte(replaceOnce(t, text, "client.ip in nets.loopback", `client.login != ""`))
 	}})
 	tr.Cluster.Kill()
 
 	const calls, killed = 100, 20
-	taken := make([]bool, calls+killed)
+	accepted := make([]bool, calls+killed)
 	var all sync.WaitGroup
 	slots := make(chan struct{}, 4)
-	for n := range taken {
+	for n := range accepted {
 		slots <- struct{}{}
 		all.Go(func() {
 			defer func() { <-slots }()
@@ -62,7 +62,7 @@ func TestSendmailWhileNoNodeRuns(t *testing.T) {
 			cmd.Env = append(os.Environ(), "QUORUMTA_CLIENT="+client)
 			cmd.Stdin = strings.NewReader(fmt.Sprintf("To: b%d@them.example\nX-Bench-ID: call-%d\n\nx\n", n, n))
 			out, err := cmd.CombinedOutput()
-			taken[n] = err == nil
+			accepted[n] = err == nil
 			if n < calls && err != nil {
 				t.Errorf("sendmail call %d = %v, want success: %s", n, err, out)
 			}
@@ -70,10 +70,10 @@ func TestSendmailWhileNoNodeRuns(t *testing.T) {
 	}
 	all.Wait()
 
-	waiting := func(most int) func(context.Context) bool {
+	waiting := func(limit int) func(context.Context) bool {
 		return func(context.Context) bool {
-			names, err := folder.Names()
-			return err == nil && len(names) <= most
+			names, err := subdir.Names()
+			return err == nil && len(names) <= limit
 		}
 	}
 	for _, left := range []int{calls * 2 / 3, 0} {
@@ -98,7 +98,7 @@ func TestSendmailWhileNoNodeRuns(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	for n, yes := range taken {
+	for n, yes := range accepted {
 		if got := copies[fmt.Sprintf("call-%d", n)]; yes && got != 1 || got > 1 {
 			t.Errorf("the message of call %d (succeeded: %t) arrived %d times, want once after success and never twice", n, yes, got)
 		}

@@ -33,9 +33,9 @@ func TestSessionShowsRules(t *testing.T) {
 		t.Fatal(err)
 	}
 	dialogue := filepath.Join(dir, "dialogue")
-	said := "EHLO x\r\nMAIL FROM:<spam@example.net>\nRCPT TO:<b@example.org>\nDATA\nSubject: passed over\n.\nRSET\n" +
+	input := "EHLO x\r\nMAIL FROM:<spam@example.net>\nRCPT TO:<b@example.org>\nDATA\nSubject: passed over\n.\nRSET\n" +
 		"MAIL FROM:<a@example.net>\nRCPT TO:<b@elsewhere.example>\nRCPT TO:<odd@example.org>\nDATA\nSubject: x\n\nx\n.\nQUIT\n"
-	if err := os.WriteFile(dialogue, []byte(said), 0o600); err != nil {
+	if err := os.WriteFile(dialogue, []byte(input), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	out := must(t, "test", "session", "--config", file, "--from", "192.0.2.1", dialogue)

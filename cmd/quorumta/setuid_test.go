@@ -16,7 +16,7 @@ func TestCheckWarnsWhenSetuidIsUnavailable(t *testing.T) {
 	setpriv := testenv.Program(t, "util-linux", "setpriv")
 	_, file, text := initWithSmarthost(t)
 	text += "transports:\n  - {name: filter, pipe: {command: [/usr/bin/true], user: nobody, allow_setuid: true}}\n"
-	const lacking = "srs: {domain: srs.example, secret: missing}\n"
+	const missing = "srs: {domain: srs.example, secret: missing}\n"
 	for _, x := range []struct {
 		text, want string
 		times      int
@@ -24,7 +24,7 @@ func TestCheckWarnsWhenSetuidIsUnavailable(t *testing.T) {
 	}{
 		{text, "allow_setuid", 1, []string{setpriv, "--no-new-privs", binary}},
 		{text, "allow_setuid", 0, []string{binary}},
-		{text + lacking, "missing: no such file", 1, []string{binary}},
+		{text + missing, "missing: no such file", 1, []string{binary}},
 	} {
 		if err := os.WriteFile(file, []byte(x.text), 0o600); err != nil {
 			t.Fatal(err)

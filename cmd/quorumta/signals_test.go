@@ -24,7 +24,7 @@ import (
 func TestNodeSurvivesSIGHUPDuringStartup(t *testing.T) {
 	t.Parallel()
 	ready := make(chan struct{})
-	asked := make(chan int, 1)
+	queried := make(chan int, 1)
 	c := startCluster(t, proc.Options{Nodes: 1, Launch: func(_ string, cmd *exec.Cmd) error {
 		err := cmd.Start()
 		go func() {
@@ -33,7 +33,7 @@ func TestNodeSurvivesSIGHUPDuringStartup(t *testing.T) {
 			for n := 0; ; n++ {
 				select {
 				case <-ready:
-					asked <- n
+					queried <- n
 					return
 				case <-tick.C:
 					if n > 0 || ignoresSIGHUP(cmd.Process.Pid) {
@@ -47,7 +47,7 @@ func TestNodeSurvivesSIGHUPDuringStartup(t *testing.T) {
 		return err
 	}})
 	close(ready)
-	if n := <-asked; n < 10 {
+	if n := <-queried; n < 10 {
 		t.Errorf("sent SIGHUP %d times during startup, want at least 10", n)
 	}
 	waitFor(t, "the configuration to be read again", func(context.Context) bool {

@@ -27,7 +27,7 @@ func TestSuspensionSurvivesRestarts(t *testing.T) {
 				return false
 			}
 			decode(t, out, &all)
-			if len(all.Orders) != 1 || all.Orders[0].Why != "their request" || all.Orders[0].Name != "sink.example" {
+			if len(all.Suspensions) != 1 || all.Suspensions[0].Reason != "their request" || all.Suspensions[0].Name != "sink.example" {
 				return false
 			}
 		}

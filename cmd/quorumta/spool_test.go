@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"quorumta/bench/proc"
-	"quorumta/internal/sendmail/drop"
+	"quorumta/internal/sendmail/maildrop"
 	handin "quorumta/internal/sendmail/submit"
 )
 
@@ -23,13 +23,13 @@ func TestSpooledMailIsSent(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	folder := drop.Folder(filepath.Join(dir, "waits"))
-	if err := os.Mkdir(string(folder), 0o700); err != nil {
+	subdir := maildrop.Dir(filepath.Join(dir, "waits"))
+	if err := os.Mkdir(string(subdir), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	text := strings.NewReader("Subject: x\r\n\r\nx\r\n")
 	for _, id := range []string{"x1", "x2", "x3"} {
-		if err := folder.Put(&handin.Message{
+		if err := subdir.Put(&handin.Message{
 			ID: id, At: time.Now(), From: "root", To: []string{"b@them.example"}, Content: io.NewSectionReader(text, 0, text.Size()),
 		}); err != nil {
 			t.Fatal(err)
@@ -37,11 +37,11 @@ func TestSpooledMailIsSent(t *testing.T) {
 	}
 	listeners, rules := regexp.MustCompile(`(?m)^limits:`), regexp.MustCompile(`(?m)^  rcpt:.*\n`)
 	c := startCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
-		config = listeners.ReplaceAll(config, []byte("  - {name: local, address: "+dir+"/smtp, submission: {domain: web1.example, drop: "+string(folder)+"}}\nlimits:"))
+		config = listeners.ReplaceAll(config, []byte("  - {name: local, address: "+dir+"/smtp, submission: {domain: web1.example, drop: "+string(subdir)+"}}\nlimits:"))
 		return rules.ReplaceAll(config, []byte("  rcpt:\n    - {name: accounts, if: client.login == \"root\" && client.listener == \"local\", do: accept}\n"))
 	}})
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		if names, err := folder.Names(); err != nil || time.Now().After(deadline) {
+		if names, err := subdir.Names(); err != nil || time.Now().After(deadline) {
 			t.Fatalf("spool still contains %v (error %v), want it empty", names, err)
 		} else if len(names) == 0 {
 			break

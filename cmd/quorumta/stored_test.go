@@ -32,7 +32,7 @@ import (
 // Append "/level_7", or the release's format version, to that pattern. With only COMPAT_PROGRAM set, the
 // release itself is tested, and must pass.
 type release struct {
-	name, files, said string
+	name, files, output string
 	// withKeys is set if the files include the certificates, which the cluster map pins. A node renews an
 	// expired certificate at startup.
 	withKeys bool
@@ -155,7 +155,7 @@ func writeStores(t *testing.T, r release, program string) {
 		t.Fatal(err)
 	}
 	eventually(t, first, "cluster", "backup", filepath.Join(kept, "backup"))
-	said := []byte(strings.Join(dumpState(t, first), "\n") + "\n")
+	output := []byte(strings.Join(dumpState(t, first), "\n") + "\n")
 	c.Kill()
 	for _, n := range c.Nodes {
 		err = errors.Join(err, os.Rename(filepath.Join(filepath.Dir(n.Config), "data"), filepath.Join(kept, n.Name)))
@@ -164,7 +164,7 @@ func writeStores(t *testing.T, r release, program string) {
 		}
 	}
 	archive, failed := os.Create(r.files)
-	if err := errors.Join(err, failed, os.WriteFile(r.said, said, 0o644)); err != nil {
+	if err := errors.Join(err, failed, os.WriteFile(r.output, output, 0o644)); err != nil {
 		t.Fatal(err)
 	}
 	w := zip.NewWriter(archive)
@@ -192,8 +192,8 @@ func submitAllKinds(t *testing.T, c *proc.Cluster) {
 		if x.subject == "great" {
 			text = strings.TrimSuffix(largeBody, "\r\n")
 		}
-		said := d.command("Subject: "+x.subject+"\r\n\r\n"+text+"\r\n.", 250)
-		ids = append(ids, said[strings.LastIndexByte(said, ' ')+1:])
+		output := d.command("Subject: "+x.subject+"\r\n\r\n"+text+"\r\n.", 250)
+		ids = append(ids, output[strings.LastIndexByte(output, ' ')+1:])
 	}
 	waitFor(t, "all messages to have had an attempt", func(ctx context.Context) bool {
 		var count proc.Count
@@ -229,25 +229,25 @@ func dumpState(t *testing.T, n *proc.Node) (lines []string) {
 var volatileKeys = []string{"state", "due", "waits"}
 
 // containsJSON reports whether the JSON value now contains everything in was.
-func containsJSON(now, was any) bool {
-	switch was := was.(type) {
+func containsJSON(now, old any) bool {
+	switch old := old.(type) {
 	case map[string]any:
 		now, ok := now.(map[string]any)
-		for key, value := range was {
+		for key, value := range old {
 			ok = ok && (slices.Contains(volatileKeys, key) || containsJSON(now[key], value))
 		}
 		return ok
 	case []any:
 		now, ok := now.([]any)
-		return ok && slices.EqualFunc(now, was, containsJSON)
+		return ok && slices.EqualFunc(now, old, containsJSON)
 	}
-	return reflect.DeepEqual(now, was)
+	return reflect.DeepEqual(now, old)
 }
 
 // checkRecordedOutput fails the test for each object in the release's output that the node no longer reports.
 func checkRecordedOutput(t *testing.T, r release, n *proc.Node) {
 	t.Helper()
-	said, err := os.ReadFile(r.said)
+	output, err := os.ReadFile(r.output)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -259,8 +259,8 @@ func checkRecordedOutput(t *testing.T, r release, n *proc.Node) {
 	for _, line := range dumpState(t, n) {
 		today = append(today, object(line))
 	}
-	for line := range strings.Lines(string(said)) {
-		if was := object(line); !slices.ContainsFunc(today, func(now any) bool { return containsJSON(now, was) }) {
+	for line := range strings.Lines(string(output)) {
+		if old := object(line); !slices.ContainsFunc(today, func(now any) bool { return containsJSON(now, old) }) {
 			t.Errorf("the node no longer reports %s", line)
 		}
 	}

@@ -106,10 +106,10 @@ func runSubmissionCases(t *testing.T, address string, machine tls.Certificate, i
 			continue
 		}
 		err := s.submit(address, machine, implicit)
-		var told *textproto.Error
+		var reply *textproto.Error
 		switch {
 		case s.code == 0 && err == nil:
-		case s.code > 0 && errors.As(err, &told) && (told.Code == s.code || told.Code/100 == s.code):
+		case s.code > 0 && errors.As(err, &reply) && (reply.Code == s.code || reply.Code/100 == s.code):
 		default:
 			t.Errorf("%s: submit = %v, want code %d", s.name, err, s.code)
 		}

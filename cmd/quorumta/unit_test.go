@@ -49,7 +49,7 @@ exec setpriv --reuid "$AS" --regid "$AS" --init-groups --no-new-privs \
 
 // sandboxed returns a launcher that starts a node as the unit does, as the given user and with write access to
 // folders.
-func sandboxed(t *testing.T, as string, folders ...string) func(string, *exec.Cmd) error {
+func sandboxed(t *testing.T, as string, dirs ...string) func(string, *exec.Cmd) error {
 	set := unitSettings(t)
 	capabilities := func(key string) string {
 		names := strings.ReplaceAll(strings.ToLower(set[key]), "cap_", "+")
@@ -63,7 +63,7 @@ func sandboxed(t *testing.T, as string, folders ...string) func(string, *exec.Cm
 		if out, err := exec.Command("chown", "-R", as+":", dir).CombinedOutput(); err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
-		cmd.Env = append(cmd.Env, "AS="+as, "MASK="+set["UMask"], "WRITE="+strings.Join(append(folders, dir), " "),
+		cmd.Env = append(cmd.Env, "AS="+as, "MASK="+set["UMask"], "WRITE="+strings.Join(append(dirs, dir), " "),
 			"BOUND="+capabilities("CapabilityBoundingSet"), "AMBIENT="+capabilities("AmbientCapabilities"))
 		program := cmd.Args
 		cmd.Path = "/usr/bin/unshare"
@@ -77,9 +77,9 @@ func sandboxed(t *testing.T, as string, folders ...string) func(string, *exec.Cm
 func rootProcesses(t *testing.T, pid int) (roots []string, all int) {
 	t.Helper()
 	parents, uids, names := map[int]int{}, map[int]string{}, map[int]string{}
-	folders, _ := filepath.Glob("/proc/[0-9]*/status")
+	dirs, _ := filepath.Glob("/proc/[0-9]*/status")
 	field := regexp.MustCompile(`(?m)^(Name|PPid|Uid):\s*(.*)$`)
-	for _, path := range folders {
+	for _, path := range dirs {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			continue // the process has exited
@@ -172,8 +172,8 @@ routers:
 			if err != nil || !strings.Contains(string(text), "to c@command.example\n") || !regexp.MustCompile(`CapEff:\s0+\n`).Match(text) {
 				t.Errorf("the command wrote %s (error %v), want the message and no capabilities", text, err)
 			}
-			if letters, _ := filepath.Glob(filepath.Join(dir, "b", "new", "*")); len(letters) != 1 {
-				t.Errorf("the Maildir contains %v, want one message", letters)
+			if messages, _ := filepath.Glob(filepath.Join(dir, "b", "new", "*")); len(messages) != 1 {
+				t.Errorf("the Maildir contains %v, want one message", messages)
 			}
 			for to, at := range map[string]*recordingHop{"a@lmtp.example": &boxes, "d@rest.example": &next} {
 				at.mu.Lock()
@@ -187,14 +187,14 @@ routers:
 }
 
 // checkPrivileges verifies that the node runs as the user and cannot gain further privileges.
-func checkPrivileges(t *testing.T, n *proc.Node, who *user.User) {
+func checkPrivileges(t *testing.T, n *proc.Node, account *user.User) {
 	t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	// CAP_SETGID and CAP_SETUID are 0xc0, CAP_NET_BIND_SERVICE is 0x400.
-	for _, want := range []string{`Uid:(\s` + who.Uid + `){4}\n`, `Gid:(\s` + who.Gid + `){4}\n`, `CapBnd:\s0+4?c0\n`, `CapEff:\s0+4?c0\n`, `NoNewPrivs:\s1\n`} {
+	for _, want := range []string{`Uid:(\s` + account.Uid + `){4}\n`, `Gid:(\s` + account.Gid + `){4}\n`, `CapBnd:\s0+4?c0\n`, `CapEff:\s0+4?c0\n`, `NoNewPrivs:\s1\n`} {
 		if !regexp.MustCompile(want).Match(status) {
 			t.Errorf("%s is not in\n%s", want, status)
 		}

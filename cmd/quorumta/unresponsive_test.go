@@ -72,9 +72,9 @@ func TestUnresponsiveServersDelayOnlyTheirClients(t *testing.T) {
 		}
 		return c.Auth(smtp.PlainAuth("", "ann", "sesame", "127.0.0.1"))
 	}
-	var asking sync.WaitGroup
+	var queries sync.WaitGroup
 	for range 5 {
-		for what, x := range map[string]struct {
+		for desc, x := range map[string]struct {
 			try  func() error
 			code int
 		}{
@@ -82,10 +82,10 @@ func TestUnresponsiveServersDelayOnlyTheirClients(t *testing.T) {
 			"the name server": {func() error { return send("ann@careful.example") }, 451},
 			"Dovecot":         {logIn, 454},
 		} {
-			asking.Go(func() {
-				var told *textproto.Error
-				if err := x.try(); !errors.As(err, &told) || told.Code != x.code {
-					t.Errorf("a session that needs %s got %v, want code %d", what, err, x.code)
+			queries.Go(func() {
+				var reply *textproto.Error
+				if err := x.try(); !errors.As(err, &reply) || reply.Code != x.code {
+					t.Errorf("a session that needs %s got %v, want code %d", desc, err, x.code)
 				}
 			})
 		}
@@ -100,16 +100,16 @@ func TestUnresponsiveServersDelayOnlyTheirClients(t *testing.T) {
 		out, _, _ := command(t, "queue", "list", "--config", node.Config, "--json")
 		return strings.Contains(out, "lookup people")
 	})
-	asking.Wait()
-	for _, whom := range []string{"lookups.people.find", "dns.takes_mail", `"by":"boxes"`} {
+	queries.Wait()
+	for _, source := range []string{"lookups.people.find", "dns.takes_mail", `"by":"boxes"`} {
 		warnings := 0
 		for line := range strings.Lines(logOf(t, node)) {
-			if strings.Contains(line, `"level":"WARN"`) && strings.Contains(line, whom) {
+			if strings.Contains(line, `"level":"WARN"`) && strings.Contains(line, source) {
 				warnings++
 			}
 		}
 		if warnings != 1 {
-			t.Errorf("%d warnings about %s, want 1", warnings, whom)
+			t.Errorf("%d warnings about %s, want 1", warnings, source)
 		}
 	}
 }

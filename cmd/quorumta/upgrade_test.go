@@ -102,8 +102,8 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, enough := context.WithCancel(t.Context())
-	defer enough()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
 	loaded := make(chan load.Report, 1)
 	go func() { loaded <- l.Run(ctx) }()
 	awaitMail := func() {
@@ -136,7 +136,7 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 	before := state()
 	must(t, "cluster", "upgrade", "finish", "--config", tr.Cluster.Nodes[2].Config)
 	waitFor(t, "the new format version to be enabled", func(context.Context) bool { return state().Level == event.Newest })
-	enough()
+	stop()
 	report := <-loaded
 	if before.Level > level || report.Transient+report.Permanent+report.Unknown > 0 {
 		t.Errorf("status before finishing = %+v, want the old format version; %d deferred, %d rejected, %d unknown, want none: %v", before, report.Transient, report.Permanent, report.Unknown, report.Refusals)

@@ -20,7 +20,7 @@ func (*webCmd) Help() string {
 
 // Run requests a login link for the web UI and prints it.
 func (c *webCmd) Run(ctx context.Context, s console.Streams) error {
-	return console.Query(ctx, &c.Target, s, (*api.Client).View, func(l *api.ViewLink) error {
+	return console.Query(ctx, &c.Target, s, (*api.Client).WebLink, func(l *api.WebLink) error {
 		_, err := fmt.Fprintln(s.Out, l.URL)
 		return err
 	})

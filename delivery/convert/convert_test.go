@@ -216,13 +216,13 @@ func TestConversionPreservesDecodedContent(t *testing.T) {
 	if err != nil || !changed {
 		t.Fatalf("conversion: changed = %v, error %v, want a change and no error", changed, err)
 	}
-	was, is := leaves(t, text), leaves(t, got)
-	if len(was) != 32 || len(is) != len(was) {
-		t.Fatalf("got %d parts before conversion and %d after, want 32 each", len(was), len(is))
+	before, is := leaves(t, text), leaves(t, got)
+	if len(before) != 32 || len(is) != len(before) {
+		t.Fatalf("got %d parts before conversion and %d after, want 32 each", len(before), len(is))
 	}
-	for i := range was {
-		if was[i] != is[i] {
-			t.Errorf("part %d was %q and is %q", i, was[i], is[i])
+	for i := range before {
+		if before[i] != is[i] {
+			t.Errorf("part %d was %q and is %q", i, before[i], is[i])
 		}
 	}
 	fits(t, got)
@@ -235,7 +235,7 @@ func TestConversionPreservesDecodedContent(t *testing.T) {
 		t.Fatal(err)
 	}
 	for r, n := multipart.NewReader(m.Body, params["boundary"]), 0; ; n++ {
-		if _, err := r.NextRawPart(); errors.Is(err, io.EOF) && n == len(was) {
+		if _, err := r.NextRawPart(); errors.Is(err, io.EOF) && n == len(before) {
 			break
 		} else if err != nil {
 			t.Fatal(err)
@@ -308,7 +308,7 @@ func FuzzConversion(f *testing.F) {
 			t.Fatal(err)
 		}
 		for i := range s.parts {
-			if s.parts[i].eight || s.parts[i].long {
+			if s.parts[i].eightBit || s.parts[i].long {
 				t.Errorf("part %d still has 8-bit content or long lines: %q, converted from %q", i, got, text)
 			}
 		}

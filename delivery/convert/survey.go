@@ -31,11 +31,11 @@ type Survey struct {
 type part struct {
 	media, encoding string
 	leaf, signed    bool
-	// plain is set for a whole message without any MIME header field.
-	plain bool
-	// eight reports 8-bit content in the body, and eightHeader in the header (unless that is the top-level
+	// nonMIME is set for a whole message without any MIME header field.
+	nonMIME bool
+	// eightBit reports 8-bit content in the body, and eightBitHeader in the header (unless that is the top-level
 	// header). long and longHeader report overlong lines.
-	eight, eightHeader, long, longHeader bool
+	eightBit, eightBitHeader, long, longHeader bool
 	// octets is the body size. escaped counts the octets that quoted-printable expands to three.
 	octets, escaped int64
 }
@@ -63,7 +63,7 @@ func Look(r io.Reader) (*Survey, error) {
 		if errors.Is(err, ErrTooComplex) {
 			// A message that needs no conversion may have any structure.
 			_, err = io.Copy(io.Discard, count)
-			s.complex, s.EightBit, s.LongLines = true, count.eight, count.long
+			s.complex, s.EightBit, s.LongLines = true, count.eightBit, count.long
 			return s, err
 		}
 		if err != nil {
@@ -74,81 +74,81 @@ func Look(r io.Reader) (*Survey, error) {
 
 // statsReader counts the bytes read through it and detects 8-bit content and overlong lines.
 type statsReader struct {
-	r           io.Reader
-	n           int64
-	eight, long bool
-	line        int
+	r              io.Reader
+	n              int64
+	eightBit, long bool
+	line           int
 }
 
 // Read implements io.Reader.
-func (c *statsReader) Read(p []byte) (int, error) {
-	n, err := c.r.Read(p)
-	c.n += int64(n)
-	c.eight = c.eight || eightBit(p[:n])
-	for rest := p[:n]; !c.long; {
+func (r *statsReader) Read(p []byte) (int, error) {
+	n, err := r.r.Read(p)
+	r.n += int64(n)
+	r.eightBit = r.eightBit || eightBit(p[:n])
+	for rest := p[:n]; !r.long; {
 		i := bytes.IndexByte(rest, '\n')
 		if i < 0 {
-			c.line += len(rest)
-			c.long = c.line > MaxLine+1
+			r.line += len(rest)
+			r.long = r.line > MaxLine+1
 			break
 		}
-		c.long = c.line+i > MaxLine+1 // allow for the CR
-		c.line, rest = 0, rest[i+1:]
+		r.long = r.line+i > MaxLine+1 // allow for the CR
+		r.line, rest = 0, rest[i+1:]
 	}
 	return n, err
 }
 
 // entity starts a new part and checks its header.
-func (v *surveyor) entity(e *entity) {
+func (s *surveyor) entity(e *entity) {
 	p := part{media: e.media, encoding: e.encoding, leaf: e.leaf, signed: e.signed}
-	p.plain = len(v.s.parts) == 0 && !slices.ContainsFunc(mimeFields, func(name string) bool {
+	p.nonMIME = len(s.s.parts) == 0 && !slices.ContainsFunc(mimeFields, func(name string) bool {
 		start, end := findField(e.raw, name)
 		return start < end
 	})
 	for line := range bytes.Lines(e.raw) {
 		p.longHeader = p.longHeader || len(bytes.TrimRight(line, "\r\n")) > MaxLine
 	}
-	v.s.header = v.s.header || len(v.s.parts) == 0 && eightBit(e.raw)
-	p.eightHeader = len(v.s.parts) > 0 && eightBit(e.raw)
-	v.s.EightBit = v.s.EightBit || p.eightHeader
-	v.s.LongLines = v.s.LongLines || p.longHeader
-	v.s.parts = append(v.s.parts, p)
+	s.s.header = s.s.header || len(s.s.parts) == 0 && eightBit(e.raw)
+	p.eightBitHeader = len(s.s.parts) > 0 && eightBit(e.raw)
+	s.s.EightBit = s.s.EightBit || p.eightBitHeader
+	s.s.LongLines = s.s.LongLines || p.longHeader
+	s.s.parts = append(s.s.parts, p)
 }
 
 // text checks a piece of the current part's body.
-func (v *surveyor) text(piece []byte, first, _ bool) {
-	p := &v.s.parts[len(v.s.parts)-1]
+func (s *surveyor) text(piece []byte, first, _ bool) {
+	p := &s.s.parts[len(s.s.parts)-1]
 	if first {
-		v.line = 0
+		s.line = 0
 		p.octets += 2
 	}
-	v.line += len(piece)
+	s.line += len(piece)
 	p.octets += int64(len(piece))
 	for _, c := range piece {
-		p.eight = p.eight || c >= 0x80
+		p.eightBit = p.eightBit || c >= 0x80
 		if c >= 0x7f || c == '=' || c < ' ' {
 			p.escaped++
 		}
 	}
-	p.long = p.long || v.line > MaxLine
-	v.s.EightBit = v.s.EightBit || p.eight
-	v.s.LongLines = v.s.LongLines || p.long
+	p.long = p.long || s.line > MaxLine
+	s.s.EightBit = s.s.EightBit || p.eightBit
+	s.s.LongLines = s.s.LongLines || p.long
 }
 
 // between checks a piece of a delimiter, preamble or epilogue.
-func (v *surveyor) between(piece []byte, first, _, sealed bool) {
+func (s *surveyor) between(piece []byte, first, _, sealed bool) {
 	if first {
-		v.line = 0
+		s.line = 0
 	}
-	v.line += len(piece)
-	eight := bytes.ContainsFunc(piece, func(r rune) bool { return r >= 0x80 })
-	long := v.line > MaxLine
-	v.s.EightBit = v.s.EightBit || eight
-	v.s.LongLines = v.s.LongLines || long
-	v.s.signed = v.s.signed || sealed && eight
+	s.line += len(piece)
+	has8Bit := bytes.ContainsFunc(piece, func(r rune) bool { return r >= 0x80 })
+	long := s.line > MaxLine
+	s.s.EightBit = s.s.EightBit || has8Bit
+	s.s.LongLines = s.s.LongLines || long
+	s.s.signed = s.s.signed || sealed && has8Bit
 }
 
-func (v *surveyor) end(bool) {}
+func (s *surveyor) end(bool) {}
 
 // Want specifies the conversions that are required.
 type Want struct {
@@ -210,20 +210,20 @@ func (s *Survey) Plan(w Want) (*Plan, error) {
 	p := &Plan{want: w, parts: s.parts, changes: make([]change, len(s.parts)), size: s.size}
 	for i := range s.parts {
 		x := &s.parts[i]
-		eight, long := w.SevenBit && x.eight, w.Lines && x.long
+		has8Bit, long := w.SevenBit && x.eightBit, w.Lines && x.long
 		if x.signed {
-			if eight || w.SevenBit && x.eightHeader {
+			if has8Bit || w.SevenBit && x.eightBitHeader {
 				return nil, ErrSealed
 			}
 			continue
 		}
-		if !eight && !long || !x.leaf {
+		if !has8Bit && !long || !x.leaf {
 			continue
 		}
-		if p.changes[i] = x.change(); p.changes[i] == unchanged && eight {
+		if p.changes[i] = x.change(); p.changes[i] == unchanged && has8Bit {
 			return nil, ErrFixed
 		}
-		if w.KeepPlain && x.plain && !eight {
+		if w.KeepPlain && x.nonMIME && !has8Bit {
 			p.changes[i] = breakLines
 		}
 		p.size += x.growth(p.changes[i])
@@ -232,23 +232,23 @@ func (s *Survey) Plan(w Want) (*Plan, error) {
 }
 
 // change returns the conversion that suits the part's media type and encoding, or unchanged if there is none.
-func (x *part) change() change {
+func (p *part) change() change {
 	switch {
-	case x.encoding == "base64":
+	case p.encoding == "base64":
 		return wrapBase64
-	case x.encoding == "quoted-printable":
+	case p.encoding == "quoted-printable":
 		return wrapQuoted
-	case strings.HasPrefix(x.encoding, "x-") || strings.Contains(x.encoding, "uue"):
+	case strings.HasPrefix(p.encoding, "x-") || strings.Contains(p.encoding, "uue"):
 		return unchanged
-	case strings.HasPrefix(x.media, "text/") || strings.HasPrefix(x.media, "message/global"):
+	case strings.HasPrefix(p.media, "text/") || strings.HasPrefix(p.media, "message/global"):
 		return toQuoted // RFC 6532, section 3.7
-	case strings.HasPrefix(x.media, "multipart/"):
+	case strings.HasPrefix(p.media, "multipart/"):
 		return unchanged
-	case !strings.HasPrefix(x.media, "message/"):
+	case !strings.HasPrefix(p.media, "message/"):
 		return toBase64
 	}
 	// Other message/* types must not be encoded (RFC 2046, section 5.2).
-	switch strings.TrimPrefix(x.media, "message/") {
+	switch strings.TrimPrefix(p.media, "message/") {
 	case "delivery-status", "disposition-notification", "feedback-report", "tracking-status", "external-body":
 		return toFields
 	}
@@ -256,16 +256,16 @@ func (x *part) change() change {
 }
 
 // growth estimates how many octets c adds to the part.
-func (x *part) growth(c change) int64 {
+func (p *part) growth(c change) int64 {
 	switch c {
 	case unchanged:
 		return 0
 	case wrapBase64, breakLines:
-		return x.octets / 20
+		return p.octets / 20
 	case toBase64:
-		return x.octets/3*4 + x.octets/28 - x.octets + 100
+		return p.octets/3*4 + p.octets/28 - p.octets + 100
 	}
-	return 2*x.escaped + (x.octets+2*x.escaped)/20 + 100
+	return 2*p.escaped + (p.octets+2*p.escaped)/20 + 100
 }
 
 // Size returns a generous estimate of the converted message's size, for the SIZE parameter of MAIL (RFC 1870,

@@ -66,8 +66,8 @@ type walker struct {
 	frames []frame
 	header []byte
 	parts  int
-	// where is the section that the next line belongs to.
-	where place
+	// section is the section that the next line belongs to.
+	section section
 	// top is set if the current header is that of a message.
 	top bool
 	// signed is set while the input is inside a signed part.
@@ -76,10 +76,10 @@ type walker struct {
 	inLine bool
 }
 
-type place uint8
+type section uint8
 
 const (
-	inHeader place = iota
+	inHeader section = iota
 	inBody
 	inBetween
 )
@@ -112,7 +112,7 @@ func (w *walker) step() error {
 			return w.handleDelimiter(i, closing, text, ended)
 		}
 	}
-	switch w.where {
+	switch w.section {
 	case inHeader:
 		if len(w.header)+len(line) > maxHeader {
 			return ErrTooComplex
@@ -148,21 +148,21 @@ func (w *walker) matchDelimiter(line []byte) (frame int, closing bool) {
 // handleDelimiter ends the current entity at a delimiter of frame i, and prepares for the next part or the
 // epilogue.
 func (w *walker) handleDelimiter(i int, closing bool, line []byte, ended bool) error {
-	if w.where == inHeader { // truncated header
+	if w.section == inHeader { // truncated header
 		if err := w.beginEntity(); err != nil {
 			return err
 		}
 	}
-	if w.where == inBody {
+	if w.section == inBody {
 		w.v.end(true)
 	}
 	w.v.between(line, true, ended, false)
 	w.frames = w.frames[:i+1]
-	w.where = inHeader
+	w.section = inHeader
 	if closing {
 		w.signed = w.frames[i].signed
 		w.frames = w.frames[:i]
-		w.where = inBetween
+		w.section = inBetween
 	}
 	w.header, w.top = w.header[:0], false
 	return nil
@@ -192,7 +192,7 @@ func (w *walker) beginEntity() error {
 	w.header = w.header[:0]
 	switch {
 	case inside:
-		w.where, w.top = inHeader, true
+		w.section, w.top = inHeader, true
 	case multi:
 		if len(w.frames) == maxDepth {
 			return ErrTooComplex
@@ -200,9 +200,9 @@ func (w *walker) beginEntity() error {
 		w.frames = append(w.frames, frame{
 			delimiter: "--" + boundary, digest: e.media == "multipart/digest", signs: e.media == "multipart/signed", signed: e.signed,
 		})
-		w.where = inBetween
+		w.section = inBetween
 	default:
-		w.where = inBody
+		w.section = inBody
 	}
 	return nil
 }
@@ -233,13 +233,13 @@ func (e *entity) parseHeader() (boundary string) {
 
 // finish ends the entity that is still open at the end of the message.
 func (w *walker) finish() {
-	if w.where == inHeader && len(w.header) > 0 && w.beginEntity() != nil {
+	if w.section == inHeader && len(w.header) > 0 && w.beginEntity() != nil {
 		return
 	}
-	if w.where == inBody {
+	if w.section == inBody {
 		w.v.end(false)
 	}
-	w.where = inBetween
+	w.section = inBetween
 }
 
 // fieldValue returns the unfolded value of the first header field with the given name.

@@ -40,57 +40,57 @@ func (p *Plan) Reader(r io.Reader) io.Reader {
 }
 
 // Read implements io.Reader.
-func (c *reader) Read(p []byte) (int, error) {
-	for c.out.Len() == 0 && c.err == nil {
-		c.err = c.w.step()
+func (r *reader) Read(p []byte) (int, error) {
+	for r.out.Len() == 0 && r.err == nil {
+		r.err = r.w.step()
 	}
-	if c.out.Len() > 0 {
-		return c.out.Read(p)
+	if r.out.Len() > 0 {
+		return r.out.Read(p)
 	}
-	return 0, c.err
+	return 0, r.err
 }
 
 // entity writes the header of e and sets up the encoder for its body.
-func (c *reader) entity(e *entity) {
-	c.change = unchanged
-	if c.n < len(c.plan.changes) {
-		c.change = c.plan.changes[c.n]
+func (r *reader) entity(e *entity) {
+	r.change = unchanged
+	if r.n < len(r.plan.changes) {
+		r.change = r.plan.changes[r.n]
 	}
-	c.n++
-	c.pendingEOL, c.body = false, nil
-	c.writeHeader(e)
-	switch c.change {
+	r.n++
+	r.pendingEOL, r.body = false, nil
+	r.writeHeader(e)
+	switch r.change {
 	case toQuoted:
-		c.body = quotedprintable.NewWriter(&c.out)
+		r.body = quotedprintable.NewWriter(&r.out)
 	case toBase64:
-		c.body = base64.NewEncoder(base64.StdEncoding, &lineWrapper{w: &c.out})
+		r.body = base64.NewEncoder(base64.StdEncoding, &lineWrapper{w: &r.out})
 	}
 }
 
 // writeHeader writes the header of e, labeled with the transfer encoding that its body will have.
-func (c *reader) writeHeader(e *entity) {
+func (r *reader) writeHeader(e *entity) {
 	raw := e.raw
 	encoding := ""
 	switch {
-	case c.change == toQuoted:
+	case r.change == toQuoted:
 		encoding = "quoted-printable"
-	case c.change == toBase64:
+	case r.change == toBase64:
 		encoding = "base64"
-	case c.plan.want.SevenBit && !e.signed && (e.encoding == "8bit" || e.encoding == "binary"):
+	case r.plan.want.SevenBit && !e.signed && (e.encoding == "8bit" || e.encoding == "binary"):
 		encoding = "7bit" // the content is 7-bit after conversion
 	}
 	if encoding != "" {
-		raw = withTransferEncoding(e, encoding, c.change == toQuoted && !c.plan.parts[c.n-1].eight)
+		raw = withTransferEncoding(e, encoding, r.change == toQuoted && !r.plan.parts[r.n-1].eightBit)
 	}
-	if !e.signed && (c.plan.want.SevenBit && c.n > 1 || c.plan.want.Header && c.n == 1) {
+	if !e.signed && (r.plan.want.SevenBit && r.n > 1 || r.plan.want.Header && r.n == 1) {
 		raw = asciiHeader(raw)
 	}
-	if !c.plan.want.Lines || e.signed {
-		c.out.Write(raw)
+	if !r.plan.want.Lines || e.signed {
+		r.out.Write(raw)
 		return
 	}
 	for line := range bytes.Lines(raw) {
-		c.writeFolded(bytes.Clone(line))
+		r.writeFolded(bytes.Clone(line))
 	}
 }
 
@@ -124,22 +124,22 @@ func withTransferEncoding(e *entity, encoding string, ascii bool) []byte {
 
 // writeFolded writes a header line, folding it at white space if it is too long (RFC 5322, section 2.2.3). If there
 // is none, it inserts a space after a comma or semicolon or, like Postfix, at the limit. It modifies line.
-func (c *reader) writeFolded(line []byte) {
+func (r *reader) writeFolded(line []byte) {
 	for len(bytes.TrimRight(line, "\r\n")) > MaxLine {
 		at := bytes.LastIndexAny(line[1:MaxLine], " \t") + 1
 		insert := len(bytes.Trim(line[:at], " \t")) == 0
 		if insert {
 			at = splitPoint(line)
 		}
-		c.out.Write(line[:at])
-		c.out.WriteString("\r\n")
+		r.out.Write(line[:at])
+		r.out.WriteString("\r\n")
 		if insert {
 			at--
 			line[at] = ' '
 		}
 		line = line[at:]
 	}
-	c.out.Write(line)
+	r.out.Write(line)
 }
 
 // splitPoint returns the offset at which to split an overlong header line that cannot be folded. It is at least 2,
@@ -156,135 +156,135 @@ func splitPoint(line []byte) int {
 }
 
 // text writes a piece of a body with the current conversion applied.
-func (c *reader) text(piece []byte, first, last bool) {
-	if c.change == toFields {
-		if c.pendingEOL {
-			c.field = append(c.field, "\r\n"...)
+func (r *reader) text(piece []byte, first, last bool) {
+	if r.change == toFields {
+		if r.pendingEOL {
+			r.field = append(r.field, "\r\n"...)
 		}
-		if first && (len(piece) == 0 || piece[0] != ' ' && piece[0] != '\t') || len(c.field) > maxHeader {
-			c.flushField()
+		if first && (len(piece) == 0 || piece[0] != ' ' && piece[0] != '\t') || len(r.field) > maxHeader {
+			r.flushField()
 		}
-		c.field, c.pendingEOL = append(c.field, piece...), last
+		r.field, r.pendingEOL = append(r.field, piece...), last
 		return
 	}
-	if c.pendingEOL {
-		c.writeLineEnd()
+	if r.pendingEOL {
+		r.writeLineEnd()
 	}
-	c.pendingEOL = last
+	r.pendingEOL = last
 	switch {
-	case c.body != nil:
-		_, _ = c.body.Write(piece)
-	case c.change == wrapQuoted || c.change == wrapBase64:
-		c.writeWrapped(piece)
-	case c.change == breakLines:
-		c.writeBroken(piece)
+	case r.body != nil:
+		_, _ = r.body.Write(piece)
+	case r.change == wrapQuoted || r.change == wrapBase64:
+		r.writeWrapped(piece)
+	case r.change == breakLines:
+		r.writeBroken(piece)
 	default:
-		c.out.Write(piece)
+		r.out.Write(piece)
 	}
 }
 
 // flushField writes the collected field in ASCII. It omits the final CRLF if that has not been collected yet.
-func (c *reader) flushField() {
-	text := asciiStatusField(header.Field(c.field))
-	if !bytes.HasSuffix(c.field, []byte("\n")) {
+func (r *reader) flushField() {
+	text := asciiStatusField(header.Field(r.field))
+	if !bytes.HasSuffix(r.field, []byte("\n")) {
 		text = strings.TrimSuffix(text, "\r\n")
 	}
-	c.out.WriteString(text)
-	c.field = c.field[:0]
+	r.out.WriteString(text)
+	r.field = r.field[:0]
 }
 
 // writeLineEnd writes the pending CRLF, through the body encoder if there is one.
-func (c *reader) writeLineEnd() {
-	c.pendingEOL, c.column = false, 0
-	if c.body != nil {
-		_, _ = c.body.Write([]byte("\r\n"))
+func (r *reader) writeLineEnd() {
+	r.pendingEOL, r.column = false, 0
+	if r.body != nil {
+		_, _ = r.body.Write([]byte("\r\n"))
 		return
 	}
-	c.out.WriteString("\r\n")
+	r.out.WriteString("\r\n")
 }
 
 // writeWrapped writes already encoded content in lines of at most encodedLine octets. Soft line breaks in
 // quoted-printable and line breaks in base64 do not change the decoded content.
-func (c *reader) writeWrapped(piece []byte) {
-	quoted := c.change == wrapQuoted
+func (r *reader) writeWrapped(piece []byte) {
+	quoted := r.change == wrapQuoted
 	for _, b := range piece {
 		// Do not break inside a three-octet =XX escape.
-		if c.column >= encodedLine-1 || quoted && (b == '=' || b >= 0x80) && c.column >= encodedLine-3 {
+		if r.column >= encodedLine-1 || quoted && (b == '=' || b >= 0x80) && r.column >= encodedLine-3 {
 			if quoted {
-				c.out.WriteByte('=')
+				r.out.WriteByte('=')
 			}
-			c.out.WriteString("\r\n")
-			c.column = 0
+			r.out.WriteString("\r\n")
+			r.column = 0
 		}
 		switch {
 		case b < 0x80:
-			c.out.WriteByte(b)
+			r.out.WriteByte(b)
 		case quoted:
-			fmt.Fprintf(&c.out, "=%02X", b)
-			c.column += 2
+			fmt.Fprintf(&r.out, "=%02X", b)
+			r.column += 2
 		default:
-			c.out.WriteByte('?') // equally invalid in base64, but 7-bit
+			r.out.WriteByte('?') // equally invalid in base64, but 7-bit
 		}
-		c.column++
+		r.column++
 	}
 }
 
 // writeBroken writes text, and continues it after CRLF and a space where a line would exceed MaxLine. It does not
 // split a UTF-8 sequence.
-func (c *reader) writeBroken(piece []byte) {
+func (r *reader) writeBroken(piece []byte) {
 	for _, b := range piece {
 		size := 1
 		if b >= 0xc0 {
 			size = bits.LeadingZeros8(^b)
 		}
-		if c.column+size > MaxLine {
-			c.out.WriteString("\r\n ")
-			c.column = 1
+		if r.column+size > MaxLine {
+			r.out.WriteString("\r\n ")
+			r.column = 1
 		}
-		c.out.WriteByte(b)
-		c.column++
+		r.out.WriteByte(b)
+		r.column++
 	}
 }
 
 // end finishes the current body and flushes its encoder.
-func (c *reader) end(delimited bool) {
-	if c.change == toFields {
-		c.flushField()
+func (r *reader) end(delimited bool) {
+	if r.change == toFields {
+		r.flushField()
 	}
-	if c.pendingEOL && !delimited {
-		c.writeLineEnd()
+	if r.pendingEOL && !delimited {
+		r.writeLineEnd()
 	}
-	if c.body != nil {
-		_ = c.body.Close()
-		c.body = nil
+	if r.body != nil {
+		_ = r.body.Close()
+		r.body = nil
 		// Terminate the last base64 line; decoders ignore the CRLF.
-		c.pendingEOL = c.pendingEOL || c.change == toBase64
+		r.pendingEOL = r.pendingEOL || r.change == toBase64
 	}
-	if c.pendingEOL {
-		c.out.WriteString("\r\n")
+	if r.pendingEOL {
+		r.out.WriteString("\r\n")
 	}
-	c.pendingEOL = false
+	r.pendingEOL = false
 }
 
 // between writes a delimiter, preamble or epilogue. Mail clients do not show this text, so outside signed
 // parts it simply replaces 8-bit octets and breaks long lines as the plan requires.
-func (c *reader) between(piece []byte, first, last, sealed bool) {
+func (r *reader) between(piece []byte, first, last, sealed bool) {
 	if first {
-		c.column = 0
+		r.column = 0
 	}
 	for _, b := range piece {
-		if c.plan.want.SevenBit && b >= 0x80 && !sealed {
+		if r.plan.want.SevenBit && b >= 0x80 && !sealed {
 			b = '?'
 		}
-		if c.plan.want.Lines && c.column == MaxLine && !sealed {
-			c.out.WriteString("\r\n")
-			c.column = 0
+		if r.plan.want.Lines && r.column == MaxLine && !sealed {
+			r.out.WriteString("\r\n")
+			r.column = 0
 		}
-		c.out.WriteByte(b)
-		c.column++
+		r.out.WriteByte(b)
+		r.column++
 	}
 	if last {
-		c.out.WriteString("\r\n")
+		r.out.WriteString("\r\n")
 	}
 }
 

@@ -135,8 +135,8 @@ func (r *report) isDoubleBounce() bool { return r.m.Accepted.Envelope.From.IsNul
 type detail struct {
 	// diagnostic is the maximum length of a remote server's text, in bytes.
 	diagnostic int
-	// described is how many recipients the human-readable part lists.
-	described int
+	// listed is how many recipients the human-readable part lists.
+	listed int
 	// fields enables the optional status fields.
 	fields bool
 }
@@ -154,8 +154,8 @@ var errTooLarge = errors.New("the delivery status notification is too large beca
 // the message is itself a double bounce.
 func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []Status, content io.Reader) (written *event.Accepted, err error) {
 	defer func() {
-		if fault := panics.Caught(b.log(), "building a DSN for "+string(m.Accepted.ID), recover()); fault != nil {
-			written, err = nil, fault
+		if panicErr := panics.Report(b.log(), "building a DSN for "+string(m.Accepted.ID), recover()); panicErr != nil {
+			written, err = nil, panicErr
 		}
 	}()
 	if to.IsNull() {
@@ -277,8 +277,8 @@ func (r *report) renderToFit() ([]byte, error) {
 // render returns the complete DSN message at level of detail d.
 func (r *report) render(d detail) []byte {
 	w := &writer{ascii: !r.utf8}
-	words, status := r.humanReadablePart(d), r.statusPart(d)
-	parts := mimeparts.Writer{Out: &w.Buffer, Boundary: r.boundary(words, status)}
+	text, status := r.humanReadablePart(d), r.statusPart(d)
+	parts := mimeparts.Writer{Out: &w.Buffer, Boundary: r.boundary(text, status)}
 	w.field("Date", r.now.UTC().Format(dateFormat))
 	w.field("From", "Mail Delivery System <"+r.author().String()+">")
 	w.field("To", "<"+r.encodeAddress(r.to).String()+">")
@@ -297,7 +297,7 @@ func (r *report) render(d detail) []byte {
 	}
 	w.line("")
 	w.line("This is a delivery status notification in MIME format (RFC 3464).")
-	w.part(parts, "text/plain; charset=utf-8", "Notification", words)
+	w.part(parts, "text/plain; charset=utf-8", "Notification", text)
 	statusType := "message/delivery-status"
 	if r.utf8 {
 		statusType = "message/global-delivery-status"
@@ -340,11 +340,11 @@ func (r *report) newMessageID() string {
 }
 
 // boundary returns a MIME boundary that occurs in none of the parts.
-func (r *report) boundary(words, status []byte) string {
+func (r *report) boundary(text, status []byte) string {
 	for n := 0; ; n++ {
 		boundary := fmt.Sprintf("=_%s.%d.%d", r.m.Accepted.ID, r.now.Unix(), n)
 		inside := false
-		for _, part := range [][]byte{words, status, r.returned.text} {
+		for _, part := range [][]byte{text, status, r.returned.text} {
 			inside = inside || bytes.Contains(part, []byte(boundary))
 		}
 		if !inside {

@@ -12,7 +12,7 @@ func TestTemplateDropsBOMAndKeepsJoiners(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	subject, text, err := templates.render("corp", "failure", &words{})
+	subject, text, err := templates.render("corp", "failure", &templateData{})
 	if err != nil || subject != "x" || !strings.Contains(string(text), line) {
 		t.Errorf("render() = %q, %q, %v, want subject x and text %q", subject, text, err, line)
 	}

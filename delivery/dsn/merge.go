@@ -39,23 +39,23 @@ func (a Action) kind() Kind {
 // Join merges DSNs that this package built about one message, all to the same address, into one. n is the
 // number of DSNs merged, counted from the first. Suppression rules are not evaluated again. Join fails if the
 // first DSN cannot be parsed.
-func (b *Builder) Join(about *event.Accepted, at time.Time, to mail.Address, reports [][]byte) (joint *event.Accepted, n int, err error) {
+func (b *Builder) Join(original *event.Accepted, at time.Time, to mail.Address, reports [][]byte) (joint *event.Accepted, n int, err error) {
 	defer func() {
-		if fault := panics.Caught(b.log(), "merging the DSNs for "+string(about.ID), recover()); fault != nil {
-			joint, n, err = nil, 0, fault
+		if panicErr := panics.Report(b.log(), "merging the DSNs for "+string(original.ID), recover()); panicErr != nil {
+			joint, n, err = nil, 0, panicErr
 		}
 	}()
-	r := report{Builder: b, m: &state.Message{Accepted: *about, At: at}, to: to, now: time.Now(), templates: b.Templates}
+	r := report{Builder: b, m: &state.Message{Accepted: *original, At: at}, to: to, now: time.Now(), templates: b.Templates}
 	if b.Now != nil {
 		r.now = b.Now()
 	}
 	if len(reports) == 0 {
-		return nil, 0, fmt.Errorf("internal error: there are no DSNs to merge for %s", about.ID)
+		return nil, 0, fmt.Errorf("internal error: there are no DSNs to merge for %s", original.ID)
 	}
 	for ; n < len(reports); n++ {
 		parsed, err := parseDSN(reports[n])
 		if n == 0 && err != nil {
-			return nil, 0, fmt.Errorf("cannot merge the DSNs for %s: %w", about.ID, err)
+			return nil, 0, fmt.Errorf("cannot merge the DSNs for %s: %w", original.ID, err)
 		}
 		if err != nil || n > 0 && len(r.rcpts)+len(parsed.rcpts) > maxMerged {
 			break
@@ -131,9 +131,9 @@ func parseDSN(text []byte) (parsedDSN, error) {
 	return t, nil
 }
 
-// parseStatusPart parses the per-message and per-recipient fields of a delivery-status part into t (RFC 3464,
+// parseStatusPart parses the per-message and per-recipient fields of a delivery-status part into p (RFC 3464,
 // section 2.1).
-func (t *parsedDSN) parseStatusPart(part []byte) error {
+func (p *parsedDSN) parseStatusPart(part []byte) error {
 	for i, group := range bytes.Split(part, []byte("\r\n\r\n")) {
 		if len(bytes.TrimSpace(group)) == 0 {
 			continue
@@ -144,7 +144,7 @@ func (t *parsedDSN) parseStatusPart(part []byte) error {
 			return fmt.Errorf("the DSN has invalid status fields: %w", err)
 		}
 		if i == 0 { // per-message fields
-			t.envID = fields.Get("Original-Envelope-Id")
+			p.envID = fields.Get("Original-Envelope-Id")
 			continue
 		}
 		to, err := mail.ParseAddress(typedValue(fields.Get("Final-Recipient")))
@@ -155,7 +155,7 @@ func (t *parsedDSN) parseStatusPart(part []byte) error {
 		if kind, address, ok := strings.Cut(fields.Get("Original-Recipient"), ";"); ok {
 			r.Original = kind + ";" + strings.TrimSpace(address)
 		}
-		t.to, t.rcpts = append(t.to, r), append(t.rcpts, parseStatus(fields))
+		p.to, p.rcpts = append(p.to, r), append(p.rcpts, parseStatus(fields))
 	}
 	return nil
 }

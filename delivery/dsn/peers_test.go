@@ -18,28 +18,28 @@ const refusal = "5.1.1 <nobody@far.example>: no such user here"
 
 // nextHop starts an SMTP server that rejects nobody@far.example, and sends the content of all other mail to
 // the returned channel.
-func nextHop(t *testing.T) (address string, taken <-chan string) {
+func nextHop(t *testing.T) (address string, received <-chan string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = l.Close() })
-	letters := make(chan string, 10)
+	messages := make(chan string, 10)
 	go func() {
 		for {
 			nc, err := l.Accept()
 			if err != nil {
 				return
 			}
-			go serveSession(nc, letters)
+			go serveSession(nc, messages)
 		}
 	}()
-	return l.Addr().String(), letters
+	return l.Addr().String(), messages
 }
 
 // serveSession runs one SMTP session until the connection closes.
-func serveSession(nc net.Conn, letters chan<- string) {
+func serveSession(nc net.Conn, messages chan<- string) {
 	c := textproto.NewConn(nc)
 	defer func() { _ = c.Close() }()
 	err := c.PrintfLine("220 hop.example ESMTP")
@@ -61,7 +61,7 @@ func serveSession(nc net.Conn, letters chan<- string) {
 			if bad != nil {
 				return
 			}
-			letters <- string(text)
+			messages <- string(text)
 			err = c.PrintfLine("250 2.0.0 taken")
 		case verb == "QUIT":
 			_ = c.PrintfLine("221 bye")
@@ -75,7 +75,7 @@ func serveSession(nc net.Conn, letters chan<- string) {
 const wanted = "From: <s@corp.example>\r\nTo: <nobody@far.example>\r\nSubject: Invoice 7\r\nMessage-ID: <1@corp.example>\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\n\r\nHello\r\n"
 
 // bounced submits an undeliverable message to server and returns its parsed DSN.
-func bounced(t *testing.T, server *smtptest.Server, taken <-chan string) reading {
+func bounced(t *testing.T, server *smtptest.Server, received <-chan string) reading {
 	t.Helper()
 	c, err := smtp.Dial(server.Address)
 	if err != nil {
@@ -104,7 +104,7 @@ func bounced(t *testing.T, server *smtptest.Server, taken <-chan string) reading
 		}
 	}
 	select {
-	case report := <-taken:
+	case report := <-received:
 		return readBy(t, []byte(strings.ReplaceAll(report, "\n", "\r\n")))
 	case <-time.After(time.Minute):
 		t.Fatal("no DSN arrived within a minute")
@@ -130,14 +130,14 @@ func ourDSN(t *testing.T, host string) reading {
 
 // Our DSN must have the same fields as a real server's DSN for the same rejection.
 func TestDSNMatchesPostfix(t *testing.T) {
-	relay, taken := nextHop(t)
-	theirs := bounced(t, smtptest.Postfix(t, relay), taken)
+	relay, received := nextHop(t)
+	theirs := bounced(t, smtptest.Postfix(t, relay), received)
 	compare(t, theirs, ourDSN(t, strings.TrimPrefix(theirs.Recipients[0]["remote-mta"], "dns; ")), map[string]bool{"status": true, "diagnostic-code": true})
 }
 
 func TestDSNMatchesExim(t *testing.T) {
-	relay, taken := nextHop(t)
-	theirs := bounced(t, smtptest.Exim(t, relay), taken)
+	relay, received := nextHop(t)
+	theirs := bounced(t, smtptest.Exim(t, relay), received)
 	// Exim reports status 5.0.0 regardless of the reply.
 	compare(t, theirs, ourDSN(t, strings.TrimPrefix(theirs.Recipients[0]["remote-mta"], "dns; ")), map[string]bool{})
 }
@@ -146,9 +146,9 @@ func TestDSNMatchesExim(t *testing.T) {
 // writes as the RFCs specify.
 func compare(t *testing.T, theirs, ours reading, more map[string]bool) {
 	t.Helper()
-	for _, fault := range theirs.Faults { // guards against an overly strict reader
-		if !strings.HasSuffix(fault, "out of order") {
-			t.Errorf("the peer's DSN has a format error: %s", fault)
+	for _, problem := range theirs.Faults { // guards against an overly strict reader
+		if !strings.HasSuffix(problem, "out of order") {
+			t.Errorf("the peer's DSN has a format error: %s", problem)
 		}
 	}
 	if len(theirs.Recipients) != 1 || len(ours.Recipients) != 1 {
@@ -176,9 +176,9 @@ func compare(t *testing.T, theirs, ours reading, more map[string]bool) {
 	same("returned part", theirs.Types[2], ours.Types[2])
 	same("to", strings.Trim(theirs.To, "<>"), strings.Trim(ours.To, "<>"))
 	for _, line := range []string{"Subject: Invoice 7", "Message-ID: <1@corp.example>"} {
-		for who, r := range map[string]reading{"they": theirs, "we": ours} {
+		for author, r := range map[string]reading{"they": theirs, "we": ours} {
 			if !strings.Contains(r.Returned, line) {
-				t.Errorf("%s do not return %q: %s", who, line, r.Returned)
+				t.Errorf("%s do not return %q: %s", author, line, r.Returned)
 			}
 		}
 	}

@@ -59,8 +59,8 @@ func TestGoldenDSNsPassIndependentParser(t *testing.T) {
 				t.Fatal(err)
 			}
 			r := readBy(t, bytes.ReplaceAll(text, []byte("\n"), []byte("\r\n")))
-			for _, fault := range r.Faults {
-				t.Errorf("format error: %s", fault)
+			for _, problem := range r.Faults {
+				t.Errorf("format error: %s", problem)
 			}
 			var got []string
 			for _, rcpt := range r.Recipients {

@@ -25,11 +25,11 @@ type returned struct {
 	whole bool
 }
 
-func (t returned) contentType(utf8 bool) string {
+func (r returned) contentType(utf8 bool) string {
 	switch {
-	case t.whole && utf8:
+	case r.whole && utf8:
 		return "message/global"
-	case t.whole:
+	case r.whole:
 		return "message/rfc822"
 	case utf8:
 		return "message/global-headers"
@@ -37,8 +37,8 @@ func (t returned) contentType(utf8 bool) string {
 	return "text/rfc822-headers"
 }
 
-func (t returned) description() string {
-	if t.whole {
+func (r returned) description() string {
+	if r.whole {
 		return "Your message"
 	}
 	return "Headers of your message"
@@ -53,11 +53,11 @@ func (r *report) readReturned(content io.Reader) (returned, error) {
 		limit = defaultMaxBody
 	}
 	limit = min(limit, event.MaxPart/2)
-	wish := r.m.Accepted.Envelope.Return
-	if wish == mail.ReturnUnset {
-		wish = r.Return
+	ret := r.m.Accepted.Envelope.Return
+	if ret == mail.ReturnUnset {
+		ret = r.Return
 	}
-	if r.kind == Failure && wish == mail.ReturnFull && !r.m.Accepted.Envelope.RequireTLS && r.m.Accepted.Size <= limit {
+	if r.kind == Failure && ret == mail.ReturnFull && !r.m.Accepted.Envelope.RequireTLS && r.m.Accepted.Size <= limit {
 		text, err := io.ReadAll(io.LimitReader(content, limit+1))
 		if err != nil {
 			return returned{}, fmt.Errorf("cannot read the message: %w", err)

@@ -51,10 +51,10 @@ func (r *report) shouldReport(s Status) bool {
 	}
 	facts := r.facts(s)
 	for _, rule := range r.Rules.Suppress {
-		holds, err := rule.If.Eval(facts)
+		matches, err := rule.If.Eval(facts)
 		if err != nil {
 			r.log().Warn("DSN suppression rule failed; sending the DSN", "rule", rule.Name, "id", r.m.Accepted.ID, "error", err)
-		} else if holds {
+		} else if matches {
 			r.log().Info("report suppressed", "rule", rule.Name, "id", r.m.Accepted.ID, "to", r.to.String(), "report", r.kind.String())
 			return false
 		}
@@ -68,11 +68,11 @@ func (r *report) shouldReport(s Status) bool {
 	if r.Rules.WarnIf == nil {
 		return !facts.Bulk()
 	}
-	holds, err := r.Rules.WarnIf.Eval(facts)
+	matches, err := r.Rules.WarnIf.Eval(facts)
 	if err != nil {
 		r.log().Warn("the dsn.warn_if condition could not be evaluated; sending the delay warning", "id", r.m.Accepted.ID, "error", err)
 	}
-	return holds || err != nil
+	return matches || err != nil
 }
 
 // notifyRequested reports whether the recipient's NOTIFY parameter requests this kind of DSN. It is always
@@ -102,10 +102,10 @@ func (r *report) facts(s Status) *policy.ReportFacts {
 func (r *report) language() string {
 	facts := r.facts(r.rcpts[0])
 	for _, rule := range r.Rules.Languages {
-		holds, err := rule.If.Eval(facts)
+		matches, err := rule.If.Eval(facts)
 		if err != nil {
 			r.log().Warn("DSN language rule failed and was skipped", "rule", rule.Name, "id", r.m.Accepted.ID, "error", err)
-		} else if holds {
+		} else if matches {
 			return rule.Use
 		}
 	}

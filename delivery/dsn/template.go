@@ -32,8 +32,8 @@ var templateNames = []string{"failure", "delay", "success", "double"}
 // concurrent use.
 type Templates struct {
 	sets map[string]map[string]*template.Template
-	// safe holds the built-in English templates, which are used when another template fails.
-	safe map[string]*template.Template
+	// fallback holds the built-in English templates, which are used when another template fails.
+	fallback map[string]*template.Template
 }
 
 // NewTemplates loads LANGUAGE/failure.txt, delay.txt, success.txt and double.txt from dir, which may be nil. A
@@ -48,7 +48,7 @@ func NewTemplates(dir fs.FS) (*Templates, error) {
 	if err := t.loadDir(own); err != nil {
 		return nil, err
 	}
-	t.safe = maps.Clone(t.sets[defaultLanguage])
+	t.fallback = maps.Clone(t.sets[defaultLanguage])
 	if dir != nil {
 		err = t.loadDir(dir)
 	}
@@ -61,7 +61,7 @@ func (t *Templates) loadDir(dir fs.FS) error {
 	if err != nil {
 		return fmt.Errorf("cannot read the DSN templates: %w", err)
 	}
-	var faults []error
+	var errs []error
 	for _, language := range languages {
 		if !language.IsDir() {
 			continue
@@ -77,11 +77,11 @@ func (t *Templates) loadDir(dir fs.FS) error {
 				err = t.add(name, kind, string(text))
 			}
 			if err != nil {
-				faults = append(faults, fmt.Errorf("template %s: %w", file, err))
+				errs = append(errs, fmt.Errorf("template %s: %w", file, err))
 			}
 		}
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 // add parses a template, checks it against sample data and stores it.
@@ -97,13 +97,13 @@ func (t *Templates) add(language, kind, text string) error {
 	if err != nil {
 		return err
 	}
-	sample := &words{
+	sample := &templateData{
 		Hostname: "relay.example", Postmaster: "postmaster@relay.example", Sender: "sender@example.org", ID: "00000000000000000000", Received: dateFormat,
 		Subject: "x", MessageID: "<x@example.org>", More: 1,
-		Recipients: []wordsRecipient{{Address: "rcpt@example.org", Host: "mx.example.org", Text: "x", Replied: true, Expired: true, Until: dateFormat}, {}},
+		Recipients: []templateRecipient{{Address: "rcpt@example.org", Host: "mx.example.org", Text: "x", Replied: true, Expired: true, Until: dateFormat}, {}},
 	}
 	sample.Done, sample.Waiting = sample.Recipients, sample.Recipients
-	for _, data := range []*words{sample, {}} {
+	for _, data := range []*templateData{sample, {}} {
 		if _, _, err := execute(parsed, data); err != nil {
 			return err
 		}
@@ -120,7 +120,7 @@ func (t *Templates) Has(language string) bool { return t.sets[strings.ToLower(la
 
 // render returns the subject and text for a kind of DSN, in language if that has a template and otherwise in
 // English. If the template fails, render returns the built-in English text together with the error.
-func (t *Templates) render(language, kind string, data *words) (subject string, text []byte, err error) {
+func (t *Templates) render(language, kind string, data *templateData) (subject string, text []byte, err error) {
 	own := t.sets[strings.ToLower(language)][kind]
 	if own == nil {
 		language, own = defaultLanguage, t.sets[defaultLanguage][kind]
@@ -129,7 +129,7 @@ func (t *Templates) render(language, kind string, data *words) (subject string, 
 		return subject, text, nil
 	}
 	err = fmt.Errorf("template %s/%s.txt: %w", language, kind, err)
-	subject, text, broken := execute(t.safe[kind], data)
+	subject, text, broken := execute(t.fallback[kind], data)
 	if broken != nil {
 		subject, text = "Delivery report", []byte("The report below shows the delivery status of your message.\r\n")
 	}
@@ -152,7 +152,7 @@ func (b *limitedBuffer) Write(p []byte) (int, error) {
 
 // execute runs a template and splits its output into the subject (the first line) and the text after the
 // following empty line.
-func execute(t *template.Template, data *words) (subject string, text []byte, err error) {
+func execute(t *template.Template, data *templateData) (subject string, text []byte, err error) {
 	var out limitedBuffer
 	if err := t.Execute(&out, data); err != nil {
 		return "", nil, err

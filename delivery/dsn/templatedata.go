@@ -6,9 +6,9 @@ import (
 	"quorumta/mail/encoded"
 )
 
-// words is the data available to a DSN template. Every string is sanitized: a single line without control
+// templateData is the data available to a DSN template. Every string is sanitized: a single line without control
 // characters.
-type words struct {
+type templateData struct {
 	Hostname, Postmaster string
 	// Sender is the address that receives the DSN.
 	Sender string
@@ -16,16 +16,16 @@ type words struct {
 	ID, Received string
 	// Subject and MessageID come from the original message, and may be empty.
 	Subject, MessageID string
-	Recipients         []wordsRecipient
+	Recipients         []templateRecipient
 	// Done and Waiting list the delivered and the delayed recipients of a merged DSN whose main kind is a
 	// different one.
-	Done, Waiting []wordsRecipient
+	Done, Waiting []templateRecipient
 	// More counts further recipients that appear only in the status part.
 	More int
 }
 
-// wordsRecipient is the template data for one recipient.
-type wordsRecipient struct {
+// templateRecipient is the template data for one recipient.
+type templateRecipient struct {
 	Address string
 	// Host is the server that replied or was tried, and Text the reply or error; both may be empty. Replied is
 	// set if Text is an SMTP reply.
@@ -39,14 +39,14 @@ type wordsRecipient struct {
 }
 
 // templateData collects the data for the DSN's template.
-func (r *report) templateData(d detail) *words {
-	w := &words{
+func (r *report) templateData(d detail) *templateData {
+	w := &templateData{
 		Hostname: sanitize(r.Hostname, false, 255), Postmaster: sanitize(r.postmaster(), false, 320), Sender: sanitize(r.to.String(), false, 400),
 		ID: string(r.m.Accepted.ID), Received: r.m.At.UTC().Format(dateFormat),
 		Subject: decodeField(r.m.Accepted.Subject), MessageID: sanitize(r.m.Accepted.HeaderID, false, 250),
 	}
 	for i, s := range r.rcpts {
-		if i == d.described {
+		if i == d.listed {
 			w.More = len(r.rcpts) - i
 			break
 		}
@@ -64,8 +64,8 @@ func (r *report) templateData(d detail) *words {
 }
 
 // recipientData returns the template data for one recipient.
-func (r *report) recipientData(s Status, d detail) wordsRecipient {
-	w := wordsRecipient{
+func (r *report) recipientData(s Status, d detail) templateRecipient {
+	w := templateRecipient{
 		Address: sanitize(r.m.Recipients[s.N].Address.String(), false, 400),
 		Host:    sanitize(s.Host, false, 255), Replied: s.Reply.Code != 0, Expired: s.Expired, Overdue: s.Overdue,
 	}

@@ -216,14 +216,14 @@ func TestProxyProtocolWithHAProxy(t *testing.T) {
 }
 
 func TestMalformedSocksRepliesFail(t *testing.T) {
-	for name, says := range map[string]string{
+	for name, wantText := range map[string]string{
 		"HTTP": "HTTP/1.1 400 Bad Request\r\n", "closes": "", "half": "\x05", "another version": "\x05\x00\x04\x00\x00\x01",
 		"unknown failure": "\x05\x00\x05\x63\x00\x01", "cut off": "\x05\x00\x05\x00\x00\x01\x01",
 	} {
 		client, server := net.Pipe()
 		go func() {
 			go func() { _, _ = io.Copy(io.Discard, server) }()
-			_, _ = io.WriteString(server, says)
+			_, _ = io.WriteString(server, wantText)
 			_ = server.Close()
 		}()
 		s := Socks{}

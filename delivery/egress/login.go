@@ -54,7 +54,7 @@ const (
 
 // Reasons for not attempting authentication.
 var (
-	errClear      = errors.New("credentials were not sent because the connection is unencrypted")
+	errCleartext  = errors.New("credentials were not sent because the connection is unencrypted")
 	errUnverified = errors.New("credentials were not sent because the server's certificate was not verified")
 )
 
@@ -64,7 +64,7 @@ func (l *Login) May(encrypted, verified bool) error {
 	switch {
 	case l.Over == OverClear:
 	case !encrypted:
-		return l.withRemedy(errClear)
+		return l.withRemedy(errCleartext)
 	case l.Over != OverTLS && !verified:
 		return l.withRemedy(errUnverified)
 	}
@@ -82,17 +82,17 @@ func (l *Login) withRemedy(reason error) error {
 
 // Credentials returns the SASL credentials, reading the password and token files if they are configured.
 func (l *Login) Credentials() (sasl.Login, error) {
-	who := sasl.Login{User: l.User, Password: l.password, Mechanisms: l.Mechanisms}
+	login := sasl.Login{User: l.User, Password: l.password, Mechanisms: l.Mechanisms}
 	var err error
 	if l.PasswordFile != "" {
-		if who.Password, err = ReadSecret(l.PasswordFile); err != nil {
+		if login.Password, err = ReadSecret(l.PasswordFile); err != nil {
 			return sasl.Login{}, err
 		}
 	}
 	if l.TokenFile != "" {
-		who.Token, err = ReadSecret(l.TokenFile)
+		login.Token, err = ReadSecret(l.TokenFile)
 	}
-	return who, err
+	return login, err
 }
 
 // maxSecretBytes limits how much of a secret file is read.

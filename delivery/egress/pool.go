@@ -56,7 +56,7 @@ type Choice struct {
 	HasRoom func(*Address) bool
 	// Paused reports whether the destination takes no mail from an address being warmed up. The argument is the
 	// address's part of Way.Key. Paused may be nil.
-	Paused func(wayKey string) bool
+	Paused func(egressKey string) bool
 	// Hosts lists the destination's hosts, for logins that name theirs. If it is nil, only the host names in
 	// the policy variables are known.
 	Hosts []hostpattern.Host
@@ -92,7 +92,7 @@ func (a *Address) allowedOn(node string) bool {
 // usable. The choice is stable: when an address becomes unusable, only its own messages move.
 func (p *Pool) choose(id mail.MessageID, usable func(*Address) bool) *Address {
 	var chosen *Address
-	most := math.Inf(-1)
+	best := math.Inf(-1)
 	for i := range p.Addresses {
 		a := &p.Addresses[i]
 		if !usable(a) {
@@ -101,8 +101,8 @@ func (p *Pool) choose(id mail.MessageID, usable func(*Address) bool) *Address {
 		// Weighted rendezvous hashing: for u uniform in (0, 1), the largest -w/ln(u) wins with probability
 		// proportional to w.
 		u := (float64(xxhash.Sum64String(string(id)+" "+a.Name)>>11) + 0.5) / (1 << 53)
-		if score := -float64(max(1, a.Weight)) / math.Log(u); score > most {
-			chosen, most = a, score
+		if score := -float64(max(1, a.Weight)) / math.Log(u); score > best {
+			chosen, best = a, score
 		}
 	}
 	return chosen

@@ -57,7 +57,7 @@ func Of(m *state.Message, n uint32, d *route.Decision) (Facts, error) { return N
 // Of returns the events that expand recipient n according to d, assuming that all events passed to Take are
 // committed. It fails if the message would exceed Most recipients.
 func (b *Book) Of(n uint32, d *route.Decision) (Facts, error) {
-	x := expansion{book: b, m: b.m, n: n, d: d}
+	x := expansion{tracker: b, m: b.m, n: n, d: d}
 	for i := range d.Into {
 		if d.Into[i].Self {
 			x.copied = true
@@ -75,10 +75,10 @@ func (b *Book) Of(n uint32, d *route.Decision) (Facts, error) {
 
 // expansion is the working state for expanding one recipient.
 type expansion struct {
-	book *Book
-	m    *state.Message
-	n    uint32
-	d    *route.Decision
+	tracker *Book
+	m       *state.Message
+	n       uint32
+	d       *route.Decision
 	// others counts the targets other than the recipient itself. copied is set if the recipient also keeps a
 	// copy.
 	others int
@@ -86,39 +86,39 @@ type expansion struct {
 }
 
 // children returns the new recipients, omitting duplicates and those that the message already has.
-func (x *expansion) children() []event.Child {
-	known := x.book.duplicateFilter(x.n)
-	coming := make(map[recipientKey]bool, len(x.d.Into))
+func (e *expansion) children() []event.Child {
+	known := e.tracker.duplicateFilter(e.n)
+	targets := make(map[recipientKey]bool, len(e.d.Into))
 	var list []event.Child
-	for i := range x.d.Into {
-		c := &x.d.Into[i]
+	for i := range e.d.Into {
+		c := &e.d.Into[i]
 		key := newRecipientKey(c.Address, c.Item)
-		if coming[key] || known(key) {
+		if targets[key] || known(key) {
 			continue
 		}
-		coming[key] = true
+		targets[key] = true
 		child := event.Child{Item: c.Item, Apart: c.Self}
-		child.Recipient = x.childRecipient(c)
+		child.Recipient = e.childRecipient(c)
 		list = append(list, child)
 	}
 	return list
 }
 
 // childRecipient returns the envelope recipient for c, with the DSN parameters that it inherits.
-func (x *expansion) childRecipient(c *route.Child) mail.Recipient {
-	of := x.m.Recipients[x.n].Recipient
+func (e *expansion) childRecipient(c *route.Child) mail.Recipient {
+	of := e.m.Recipients[e.n].Recipient
 	switch {
 	case c.Self:
 		return of
-	case x.isList() && !x.copied:
+	case e.isList() && !e.copied:
 		// A mailing list does not inherit the sender's DSN parameters (section 5.2.7.1).
 		return mail.Recipient{Address: c.Address}
-	case x.copied && x.d.Handling.Errors != nil:
+	case e.copied && e.d.Handling.Errors != nil:
 		return mail.Recipient{Address: c.Address}
-	case x.copied:
+	case e.copied:
 		// The sender does not know about the copy and gets no DSN for it.
 		return mail.Recipient{Address: c.Address, Notify: mail.NotifyNever}
-	case x.others > 1:
+	case e.others > 1:
 		of.Notify = withoutSuccess(of.Notify) // section 5.2.7.3 (c)
 	}
 	if of.Original == "" && of.Address.ASCII() {
@@ -141,27 +141,27 @@ func withoutSuccess(n mail.Notify) mail.Notify {
 }
 
 // isList reports whether the expansion is a mailing list, that is, it has its own address for bounces.
-func (x *expansion) isList() bool { return x.d.Handling.Errors != nil }
+func (e *expansion) isList() bool { return e.d.Handling.Errors != nil }
 
 // successAction returns the action of the success DSN for the expanded recipient, or "" for none. An alias
 // with a single target passes the request on to that target (section 5.2.7.2).
-func (x *expansion) successAction() Report {
+func (e *expansion) successAction() Report {
 	switch {
-	case x.copied || x.m.Recipients[x.n].Notify&mail.NotifySuccess == 0:
+	case e.copied || e.m.Recipients[e.n].Notify&mail.NotifySuccess == 0:
 		return ""
-	case x.isList() || x.others == 0:
+	case e.isList() || e.others == 0:
 		return Delivered
-	case x.others > 1:
+	case e.others > 1:
 		return Expanded
 	}
 	return ""
 }
 
 // splitIntoEvents distributes children over one or more Expanded events of limited size.
-func (x *expansion) splitIntoEvents(children []event.Child) []*event.Expanded {
-	count := uint32(len(x.m.Recipients))
+func (e *expansion) splitIntoEvents(children []event.Child) []*event.Expanded {
+	count := uint32(len(e.m.Recipients))
 	next := func() *event.Expanded {
-		return &event.Expanded{Recipient: x.n, Router: x.d.Router, Count: count, Handling: x.d.Handling}
+		return &event.Expanded{Recipient: e.n, Router: e.d.Router, Count: count, Handling: e.d.Handling}
 	}
 	part, size := next(), 0
 	parts := []*event.Expanded{part}

@@ -190,12 +190,12 @@ func (c *Case) addDeliverBy(w *Waiting) {
 
 // explainDestination fills in why a job queued for destination s is waiting.
 func (c *Case) explainDestination(w *Waiting, s *site.Site) {
-	if until, why, ok := s.Suspended(); ok {
-		w.For, w.Until, w.Why = ForSite, until, Failure(why.Host, why.Reply)
+	if until, reason, ok := s.Suspended(); ok {
+		w.For, w.Until, w.Why = ForSite, until, Failure(reason.Host, reason.Reply)
 		return
 	}
-	if why, ok := s.Failing(); ok {
-		w.For, w.Why = ForSite, "a connection attempt is in progress; last error: "+Failure(why.Host, why.Reply)
+	if reason, ok := s.Failing(); ok {
+		w.For, w.Why = ForSite, "a connection attempt is in progress; last error: "+Failure(reason.Host, reason.Reply)
 		return
 	}
 	w.For, w.Why = ForTurn, "other mail is ahead of it, or the connection limit has been reached"

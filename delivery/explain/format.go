@@ -22,11 +22,11 @@ func (t *Trace) Lines() []string {
 	case "fail", "defer":
 		add("→ %ss: %s", t.Result, t.Reply)
 	case "deliver":
-		how := ""
+		method := ""
 		if t.TLS != "" {
-			how = ", TLS: " + t.TLS
+			method = ", TLS: " + t.TLS
 		}
-		add("→ delivered by transport %s%s", t.Transport, how)
+		add("→ delivered by transport %s%s", t.Transport, method)
 	}
 	for i := range t.Hosts {
 		h := &t.Hosts[i]
@@ -36,11 +36,11 @@ func (t *Trace) Lines() []string {
 		}
 		// Show the TLS policy once per host, not for each address.
 		if h.TLS != nil && (i == 0 || t.Hosts[i-1].Name != h.Name || t.Hosts[i-1].Port != h.Port) {
-			verdict := "TLS is " + h.TLS.Needs
+			verdict := "TLS is " + h.TLS.Level
 			if h.TLS.Refused != "" {
 				verdict = "delivery is blocked: " + h.TLS.Refused
 			}
-			add("        %s; %s", verdict, strings.Join(h.TLS.Why, "; "))
+			add("        %s; %s", verdict, strings.Join(h.TLS.Sources, "; "))
 		}
 	}
 	for i, line := range t.siteLines() {

@@ -101,14 +101,14 @@ func (t *Tracer) Trace(ctx context.Context, q route.Request, e *mail.Envelope) (
 	if d.WaysOut == nil {
 		return t.traceTarget(ctx, out, d.Target, &q, e), d
 	}
-	var ways []Trace
+	var upstreams []Trace
 	for _, target := range d.WaysOut.Targets {
 		target.Data = d.Target.Data
-		ways = append(ways, t.traceTarget(ctx, Trace{Steps: []route.Step{}, Router: out.Router, Result: out.Result}, target, &q, e))
+		upstreams = append(upstreams, t.traceTarget(ctx, Trace{Steps: []route.Step{}, Router: out.Router, Result: out.Result}, target, &q, e))
 	}
-	i := max(0, slices.IndexFunc(ways, func(way Trace) bool { return way.Result == out.Result }))
-	first := ways[i]
-	first.Steps, first.Otherwise = out.Steps, slices.Delete(ways, i, i+1)
+	i := max(0, slices.IndexFunc(upstreams, func(upstream Trace) bool { return upstream.Result == out.Result }))
+	first := upstreams[i]
+	first.Steps, first.Otherwise = out.Steps, slices.Delete(upstreams, i, i+1)
 	return first, d
 }
 

@@ -7,37 +7,37 @@ const minClockJump = time.Minute
 
 // clock detects jumps in Options.Now, such as when a node's clock is corrected.
 type clock struct {
-	began  time.Time     // origin of the monotonic clock
-	steady time.Duration // monotonic time at the last reading
-	now    time.Time     // wall time at the last reading; zero before the first
+	origin    time.Time     // origin of the monotonic clock
+	monotonic time.Duration // monotonic time at the last reading
+	now       time.Time     // wall time at the last reading; zero before the first
 }
 
 // measureJump records a clock reading and returns how far the wall clock has jumped since the previous one, or
 // 0 if less than minClockJump.
 func (c *clock) measureJump(now time.Time) time.Duration {
-	steady := time.Since(c.began)
-	by := now.Sub(c.now) - (steady - c.steady)
+	steady := time.Since(c.origin)
+	by := now.Sub(c.now) - (steady - c.monotonic)
 	if c.now.IsZero() || by.Abs() < minClockJump {
 		by = 0
 	}
-	c.steady, c.now = steady, now
+	c.monotonic, c.now = steady, now
 	return by
 }
 
 // nowLocked returns the current time. After a clock jump it shifts the entries recorded under the old time, so
 // that a correction cannot block a host for days. Entries from other nodes that already use the new time are
 // unchanged.
-func (b *Table) nowLocked() time.Time {
-	now := b.o.Now().Round(0)
-	leap := b.clock.measureJump(now)
+func (t *Table) nowLocked() time.Time {
+	now := t.o.Now().Round(0)
+	leap := t.clock.measureJump(now)
 	if leap == 0 {
 		return now
 	}
-	for key, e := range b.entries {
+	for key, e := range t.entries {
 		moved := e.By(leap)
 		if leap > 0 && !moved.Last.After(now) || leap < 0 && e.Last.After(now) {
 			e.Failure = moved
-			b.entries[key] = e
+			t.entries[key] = e
 		}
 	}
 	return now
@@ -45,10 +45,10 @@ func (b *Table) nowLocked() time.Time {
 
 // Behind returns how far the table's clock is behind a shard's time, which may be stalled or ahead. Shift a
 // Failure by this amount before comparing it with the shard's times.
-func (b *Table) Behind(shard time.Time) time.Duration {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return shard.Sub(b.nowLocked())
+func (t *Table) Behind(shard time.Time) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return shard.Sub(t.nowLocked())
 }
 
 // By returns f with its non-zero times shifted by d.

@@ -13,15 +13,15 @@ func TestClockCorrectionDoesNotAgeEntries(t *testing.T) {
 	for _, wrong := range []time.Duration{-6 * 24 * time.Hour, 6 * 24 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			b := New(Options{Now: func() time.Time { return time.Now().Add(wrong) }})
-			own, told := Host("mx", "192.0.2.1:25"), Host("mx", "192.0.2.2:25")
+			own, remote := Host("mx", "192.0.2.1:25"), Host("mx", "192.0.2.2:25")
 			b.Failed(own, event.ErrorRefused, bad)
 			b.Wait([]Key{own}, time.Now().Add(wrong+time.Hour), false)
 			time.Sleep(time.Minute)
 			now := time.Now()
-			_, _ = b.Hear(t.Context(), Batch{Entries: []Entry{{Key: told, Failure: Failure{First: now, Last: now, Next: now.Add(time.Hour)}}}})
+			_, _ = b.Hear(t.Context(), Batch{Entries: []Entry{{Key: remote, Failure: Failure{First: now, Last: now, Next: now.Add(time.Hour)}}}})
 			wrong = 0
 			time.Sleep(time.Minute)
-			for key, age := range map[Key]time.Duration{own: 2 * time.Minute, told: time.Minute} {
+			for key, age := range map[Key]time.Duration{own: 2 * time.Minute, remote: time.Minute} {
 				f, ok := b.Get(key)
 				if f = f.By(b.Behind(time.Now())); !ok || time.Since(f.First) != age || time.Since(f.Last) != age || time.Until(f.Next) != time.Hour-age {
 					t.Errorf("Get(%s) = %+v, %v, want a failure of age %v", key, f, ok, age)

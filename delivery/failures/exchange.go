@@ -40,38 +40,38 @@ const (
 
 // Run broadcasts updates to the other members until ctx is canceled. It also fetches a peer's table in the
 // background.
-func (b *Table) Run(ctx context.Context) {
-	if b.o.Others == nil {
+func (t *Table) Run(ctx context.Context) {
+	if t.o.Others == nil {
 		return
 	}
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	asking.Go(func() { b.fetchFromPeer(ctx) })
+	var queries sync.WaitGroup
+	defer queries.Wait()
+	queries.Go(func() { t.fetchFromPeer(ctx) })
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-b.wake:
+		case <-t.wake:
 		}
 		if !sleep(ctx, batchDelay) {
 			return
 		}
-		for batch := b.nextBatch(); len(batch.Entries) > 0; batch = b.nextBatch() {
-			b.broadcast(ctx, batch)
+		for batch := t.nextBatch(); len(batch.Entries) > 0; batch = t.nextBatch() {
+			t.broadcast(ctx, batch)
 		}
 	}
 }
 
 // fetchFromPeer merges the table of the first member that responds. It retries until one does, none is left or
 // ctx is canceled.
-func (b *Table) fetchFromPeer(ctx context.Context) {
-	for others := b.o.Others(); len(others) > 0; others = b.o.Others() {
+func (t *Table) fetchFromPeer(ctx context.Context) {
+	for others := t.o.Others(); len(others) > 0; others = t.o.Others() {
 		for _, member := range others {
 			call, cancel := context.WithTimeout(ctx, rpcTimeout)
-			answer, err := b.o.Tell(call, member, Batch{All: true})
+			resp, err := t.o.Tell(call, member, Batch{All: true})
 			cancel()
 			if err == nil {
-				b.merge(answer.Entries)
+				t.merge(resp.Entries)
 				return
 			}
 		}
@@ -83,29 +83,29 @@ func (b *Table) fetchFromPeer(ctx context.Context) {
 
 // broadcast sends batch to all other members concurrently and ignores errors. A member that misses it learns
 // from its own failed attempt, or at its next start.
-func (b *Table) broadcast(ctx context.Context, batch Batch) {
+func (t *Table) broadcast(ctx context.Context, batch Batch) {
 	var calls sync.WaitGroup
-	for _, member := range b.o.Others() {
+	for _, member := range t.o.Others() {
 		calls.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 			defer cancel()
-			_, _ = b.o.Tell(ctx, member, batch)
+			_, _ = t.o.Tell(ctx, member, batch)
 		})
 	}
 	calls.Wait()
 }
 
 // nextBatch dequeues up to maxBatchEntries updates that have not been broadcast yet.
-func (b *Table) nextBatch() Batch {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (t *Table) nextBatch() Batch {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	var batch Batch
-	for key := range b.dirty {
+	for key := range t.dirty {
 		if len(batch.Entries) == maxBatchEntries {
 			break
 		}
-		delete(b.dirty, key)
-		if e, ok := b.entries[key]; ok {
+		delete(t.dirty, key)
+		if e, ok := t.entries[key]; ok {
 			batch.Entries = append(batch.Entries, e)
 		}
 	}
@@ -114,38 +114,38 @@ func (b *Table) nextBatch() Batch {
 
 // Hear handles a batch from another node. It merges the entries and, if batch.All is set, returns this node's
 // table.
-func (b *Table) Hear(_ context.Context, batch Batch) (Batch, error) {
-	b.merge(batch.Entries)
-	var answer Batch
+func (t *Table) Hear(_ context.Context, batch Batch) (Batch, error) {
+	t.merge(batch.Entries)
+	var resp Batch
 	if batch.All {
-		b.mu.Lock()
-		defer b.mu.Unlock()
+		t.mu.Lock()
+		defer t.mu.Unlock()
 		for _, hosts := range []bool{true, false} { // hosts first
-			for key, e := range b.entries {
-				if _, host := key.HostName(); host == hosts && len(answer.Entries) < maxSyncEntries {
-					answer.Entries = append(answer.Entries, e)
+			for key, e := range t.entries {
+				if _, host := key.HostName(); host == hosts && len(resp.Entries) < maxSyncEntries {
+					resp.Entries = append(resp.Entries, e)
 				}
 			}
 		}
 	}
-	return answer, nil
+	return resp, nil
 }
 
 // merge adopts the entries that are newer than the local ones, and calls the OnRetry and OnBack callbacks as
 // needed.
-func (b *Table) merge(entries []Entry) {
-	var good []Entry
+func (t *Table) merge(entries []Entry) {
+	var valid []Entry
 	hosts := map[string]bool{}
-	b.mu.Lock()
-	now := b.nowLocked()
+	t.mu.Lock()
+	now := t.nowLocked()
 	for _, e := range entries {
-		known, ok := b.entries[e.Key]
+		known, ok := t.entries[e.Key]
 		if ok && !e.Last.After(known.Last) && !(e.Last.Equal(known.Last) && e.Next.After(known.Next)) {
 			continue
 		}
-		if _, failing := b.getLocked(e.Key, now); failing {
+		if _, failing := t.getLocked(e.Key, now); failing {
 			if e.Gone {
-				good = append(good, e)
+				valid = append(valid, e)
 			} else if known.First.Before(e.First) {
 				e.First = known.First
 			}
@@ -153,14 +153,14 @@ func (b *Table) merge(entries []Entry) {
 		if name, ok := e.Key.HostName(); ok && e.Retry {
 			hosts[name] = true
 		}
-		b.setLocked(e, false)
+		t.setLocked(e, false)
 	}
-	back, retry := b.onRecover, b.onRetry
-	b.mu.Unlock()
+	back, retry := t.onRecover, t.onRetry
+	t.mu.Unlock()
 	if len(hosts) > 0 {
 		retry(hosts)
 	}
-	for _, e := range good {
+	for _, e := range valid {
 		back(e.With)
 	}
 }

@@ -241,18 +241,18 @@ func TestRetryMakesHostDueOnAllNodes(t *testing.T) {
 		a.Wait([]Key{h}, time.Now().Add(time.Hour), false)
 		time.Sleep(time.Second)
 		var mu sync.Mutex
-		heard := map[string]bool{}
+		received := map[string]bool{}
 		b.OnRetry(func(hosts map[string]bool) {
 			mu.Lock()
 			defer mu.Unlock()
-			heard = hosts
+			received = hosts
 		})
 		a.Retry(map[string]bool{"mx.far.example": true})
 		time.Sleep(time.Second)
 		mu.Lock()
 		defer mu.Unlock()
-		if f, ok := b.Get(h); !ok || f.Next.After(time.Now()) || !heard["mx.far.example"] {
-			t.Errorf("Get() = %+v, %v and OnRetry got %v, want a due failure and a callback for the host", f, ok, heard)
+		if f, ok := b.Get(h); !ok || f.Next.After(time.Now()) || !received["mx.far.example"] {
+			t.Errorf("Get() = %+v, %v and OnRetry got %v, want a due failure and a callback for the host", f, ok, received)
 		}
 	})
 }

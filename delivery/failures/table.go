@@ -99,120 +99,120 @@ func New(o Options) *Table {
 	}
 	return &Table{
 		o: o, entries: map[Key]Entry{}, dirty: map[Key]bool{}, wake: make(chan struct{}, 1),
-		clock: clock{began: time.Now()}, expiry: 7 * 24 * time.Hour, onRecover: func([]Key) {}, onRetry: func(map[string]bool) {},
+		clock: clock{origin: time.Now()}, expiry: 7 * 24 * time.Hour, onRecover: func([]Key) {}, onRetry: func(map[string]bool) {},
 	}
 }
 
 // Expire sets how long an entry lasts without an update. The default is 7 days.
-func (b *Table) Expire(after time.Duration) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.expiry = after
+func (t *Table) Expire(after time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.expiry = after
 }
 
 // OnBack sets the function called when a failing key recovers on any node. f receives the keys that recover
 // together, and must not block.
-func (b *Table) OnBack(f func(keys []Key)) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.onRecover = f
+func (t *Table) OnBack(f func(keys []Key)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.onRecover = f
 }
 
 // OnRetry sets the function called when an operator requests an immediate retry of hosts on another node. f
 // must not block.
-func (b *Table) OnRetry(f func(hosts map[string]bool)) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.onRetry = f
+func (t *Table) OnRetry(f func(hosts map[string]bool)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.onRetry = f
 }
 
 // Retry makes failing hosts due immediately on all nodes. The host names must be lowercase.
-func (b *Table) Retry(hosts map[string]bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	now := b.nowLocked()
-	for key := range b.entries {
-		e, failing := b.getLocked(key, now)
+func (t *Table) Retry(hosts map[string]bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.nowLocked()
+	for key := range t.entries {
+		e, failing := t.getLocked(key, now)
 		if name, ok := key.HostName(); ok && failing && hosts[name] {
 			e.Next, e.Last, e.Past, e.Retry = now, now, false, true
-			b.setLocked(e, true)
+			t.setLocked(e, true)
 		}
 	}
 }
 
 // Failed records a failure of key and queues it for broadcast.
-func (b *Table) Failed(key Key, kind event.ErrorKind, reply mail.Reply) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	now := b.nowLocked()
-	e, known := b.getLocked(key, now)
+func (t *Table) Failed(key Key, kind event.ErrorKind, reply mail.Reply) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.nowLocked()
+	e, known := t.getLocked(key, now)
 	if !known {
 		e = Entry{Key: key, Failure: Failure{First: now}}
 	}
 	if len(reply.Text) > maxText {
 		reply.Text = strings.ToValidUTF8(reply.Text[:maxText], "")
 	}
-	e.Last, e.Kind, e.Reply, e.Node, e.Retry = now, kind, reply, b.o.Name, false
-	b.setLocked(e, true)
+	e.Last, e.Kind, e.Reply, e.Node, e.Retry = now, kind, reply, t.o.Name, false
+	t.setLocked(e, true)
 }
 
 // Learn records that a host has been failing since the given time, as derived from queued mail. It does not
 // replace an existing entry and is not broadcast.
-func (b *Table) Learn(host string, since time.Time, kind event.ErrorKind, reply mail.Reply) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	now, key := b.nowLocked(), Name(host)
-	if _, known := b.entries[key]; !known {
-		b.setLocked(Entry{Key: key, Failure: Failure{First: since, Last: now, Kind: kind, Reply: reply, Node: b.o.Name}}, false)
+func (t *Table) Learn(host string, since time.Time, kind event.ErrorKind, reply mail.Reply) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now, key := t.nowLocked(), Name(host)
+	if _, known := t.entries[key]; !known {
+		t.setLocked(Entry{Key: key, Failure: Failure{First: since, Last: now, Kind: kind, Reply: reply, Node: t.o.Name}}, false)
 	}
 }
 
 // Wait sets the next retry time, and whether the last cutoff has passed, for those keys that are failing.
-func (b *Table) Wait(keys []Key, next time.Time, past bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	now := b.nowLocked()
+func (t *Table) Wait(keys []Key, next time.Time, expired bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.nowLocked()
 	for _, key := range keys {
-		if e, ok := b.getLocked(key, now); ok {
-			e.Next, e.Past, e.Retry = next, past, false
-			b.setLocked(e, true)
+		if e, ok := t.getLocked(key, now); ok {
+			e.Next, e.Past, e.Retry = next, expired, false
+			t.setLocked(e, true)
 		}
 	}
 }
 
-// Worked records a success and reports whether key was failing. with lists the keys that recover together,
+// Worked records a success and reports whether key was failing. related lists the keys that recover together,
 // including key itself. The call is cheap if key was not failing.
-func (b *Table) Worked(key Key, with []Key) (failed bool) {
-	b.mu.Lock()
-	now := b.nowLocked()
-	_, known := b.getLocked(key, now)
-	back := b.onRecover
+func (t *Table) Worked(key Key, related []Key) (failed bool) {
+	t.mu.Lock()
+	now := t.nowLocked()
+	_, known := t.getLocked(key, now)
+	back := t.onRecover
 	if known {
-		b.setLocked(Entry{Key: key, Failure: Failure{Last: now, Node: b.o.Name}, Gone: true, With: with}, true)
+		t.setLocked(Entry{Key: key, Failure: Failure{Last: now, Node: t.o.Name}, Gone: true, With: related}, true)
 	}
-	b.mu.Unlock()
+	t.mu.Unlock()
 	if known {
-		back(with)
+		back(related)
 	}
 	return known
 }
 
 // Get returns the failure recorded for key, and whether key is failing.
-func (b *Table) Get(key Key) (Failure, bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	e, ok := b.getLocked(key, b.nowLocked())
+func (t *Table) Get(key Key) (Failure, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e, ok := t.getLocked(key, t.nowLocked())
 	return e.Failure, ok
 }
 
 // Together combines the failures of interchangeable keys, such as the hosts of a destination. ok is true only
 // if all are failing. The result has the latest First and the earliest Next.
-func (b *Table) Together(keys []Key) (f Failure, ok bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	now := b.nowLocked()
+func (t *Table) Together(keys []Key) (f Failure, ok bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.nowLocked()
 	for i, key := range keys {
-		e, known := b.getLocked(key, now)
+		e, known := t.getLocked(key, now)
 		if !known {
 			return Failure{}, false
 		}
@@ -234,7 +234,7 @@ func (b *Table) Together(keys []Key) (f Failure, ok bool) {
 // Named returns the failure of a host that explains reply, and the host name with its address. Queued mail does
 // not record ports, so it goes by the reply: an identical one, or else a similar one, and then the most recent.
 // ok is false if no failure fits, or if those at several ports fit equally well.
-func (b *Table) Named(host string, reply mail.Reply) (f Failure, address string, ok bool) {
+func (t *Table) Named(host string, reply mail.Reply) (f Failure, address string, ok bool) {
 	prefix := "host " + strings.ToLower(host) + " "
 	rank := func(e Entry) int {
 		same := e.Reply.Code == reply.Code && e.Reply.Text == reply.Text[:min(len(reply.Text), maxText)]
@@ -248,14 +248,14 @@ func (b *Table) Named(host string, reply mail.Reply) (f Failure, address string,
 		}
 		return 3
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	now, best, bestRank := b.nowLocked(), Entry{}, 0
-	for key := range b.entries {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now, best, bestRank := t.nowLocked(), Entry{}, 0
+	for key := range t.entries {
 		if !strings.HasPrefix(string(key), prefix) {
 			continue
 		}
-		e, failing := b.getLocked(key, now)
+		e, failing := t.getLocked(key, now)
 		switch r := rank(e); {
 		case !failing || r == 0 || r < bestRank:
 		case r > bestRank:
@@ -285,11 +285,11 @@ func similarReplies(a, b mail.Reply) bool {
 }
 
 // Len returns the number of failing host addresses and recipients, including expired entries not yet evicted.
-func (b *Table) Len() int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (t *Table) Len() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	n := 0
-	for key, e := range b.entries {
+	for key, e := range t.entries {
 		if !e.Gone && !key.isNameOnly() {
 			n++
 		}
@@ -298,42 +298,42 @@ func (b *Table) Len() int {
 }
 
 // getLocked returns the entry for key, and whether it is an unexpired failure.
-func (b *Table) getLocked(key Key, now time.Time) (Entry, bool) {
-	e, ok := b.entries[key]
-	return e, ok && !e.Gone && now.Sub(e.Last) < b.expiry
+func (t *Table) getLocked(key Key, now time.Time) (Entry, bool) {
+	e, ok := t.entries[key]
+	return e, ok && !e.Gone && now.Sub(e.Last) < t.expiry
 }
 
 // setLocked stores e, evicting entries if the table is full, and optionally queues it for broadcast.
-func (b *Table) setLocked(e Entry, broadcast bool) {
-	if _, known := b.entries[e.Key]; !known && len(b.entries) >= maxEntries {
-		b.evictLocked()
+func (t *Table) setLocked(e Entry, broadcast bool) {
+	if _, known := t.entries[e.Key]; !known && len(t.entries) >= maxEntries {
+		t.evictLocked()
 	}
-	b.entries[e.Key] = e
+	t.entries[e.Key] = e
 	if !broadcast {
 		return
 	}
-	b.dirty[e.Key] = true
+	t.dirty[e.Key] = true
 	select {
-	case b.wake <- struct{}{}:
+	case t.wake <- struct{}{}:
 	default: // already signaled
 	}
 }
 
 // evictLocked deletes expired entries and old tombstones. If the table is still three quarters full, it also
 // deletes the older half.
-func (b *Table) evictLocked() {
-	now := b.nowLocked()
-	maps.DeleteFunc(b.entries, func(_ Key, e Entry) bool {
-		return now.Sub(e.Last) >= b.expiry || e.Gone && now.Sub(e.Last) >= tombstoneTTL
+func (t *Table) evictLocked() {
+	now := t.nowLocked()
+	maps.DeleteFunc(t.entries, func(_ Key, e Entry) bool {
+		return now.Sub(e.Last) >= t.expiry || e.Gone && now.Sub(e.Last) >= tombstoneTTL
 	})
-	if len(b.entries) < maxEntries*3/4 {
+	if len(t.entries) < maxEntries*3/4 {
 		return
 	}
-	times := make([]time.Time, 0, len(b.entries))
-	for _, e := range b.entries {
+	times := make([]time.Time, 0, len(t.entries))
+	for _, e := range t.entries {
 		times = append(times, e.Last)
 	}
 	slices.SortFunc(times, time.Time.Compare)
 	middle := times[len(times)/2]
-	maps.DeleteFunc(b.entries, func(_ Key, e Entry) bool { return !e.Last.After(middle) })
+	maps.DeleteFunc(t.entries, func(_ Key, e Entry) bool { return !e.Last.After(middle) })
 }

@@ -103,8 +103,8 @@ type Pace struct {
 // bucket is a token bucket. A message takes one token, or one per recipient. Reservations are deducted
 // immediately, so tokens may be negative.
 type bucket struct {
-	tokens        float64
-	filled, taken time.Time
+	tokens            float64
+	filledAt, takenAt time.Time
 }
 
 // Take reserves capacity for a message with the given number of recipients, and returns how long it must wait.
@@ -155,9 +155,9 @@ func (p *Pace) Wait(r *Rule, part Part, now time.Time) (wait time.Duration, ok b
 }
 
 // Ready reports whether a message with one recipient could be sent within the given time.
-func (p *Pace) Ready(r *Rule, part Part, now time.Time, within time.Duration) bool {
+func (p *Pace) Ready(r *Rule, part Part, now time.Time, timeout time.Duration) bool {
 	wait, ok := p.Wait(r, part, now)
-	return ok && wait <= within
+	return ok && wait <= timeout
 }
 
 // rate is one rate limit with its token bucket.
@@ -176,50 +176,50 @@ func (p *Pace) ratesLocked(r *Rule) []rate {
 		{&p.hour, r.MessagesPerHour, time.Hour, false},
 		{&p.perRecipient, r.RecipientsPerMinute, time.Minute, true},
 	}
-	var some []rate
+	var active []rate
 	for _, x := range all {
 		if x.limit > 0 {
-			some = append(some, x)
+			active = append(active, x)
 		}
 	}
-	return some
+	return active
 }
 
 // burst returns the cluster-wide burst size: 3% of the limit or one per node, but at most half the limit.
-func (x rate) burst(nodes int) float64 {
-	whole := float64(x.limit)
+func (r rate) burst(nodes int) float64 {
+	whole := float64(r.limit)
 	return min(max(whole*0.03, float64(nodes)), whole/2)
 }
 
 // reservedTokens returns how much of the burst each node may keep regardless of its share. This preserves the
 // message that a node had almost earned when its share moved to another node.
-func (x rate) reservedTokens(nodes int) float64 { return min(1, x.burst(nodes)/float64(nodes)) }
+func (r rate) reservedTokens(nodes int) float64 { return min(1, r.burst(nodes)/float64(nodes)) }
 
 // wait refills the bucket and returns the time until it has enough tokens for a message. It returns false if
 // the node has no share.
-func (x rate) wait(part Part, recipients int, now time.Time) (time.Duration, bool) {
-	b, own := x.bucket, x.reservedTokens(part.Nodes)
+func (r rate) wait(part Part, recipients int, now time.Time) (time.Duration, bool) {
+	b, own := r.bucket, r.reservedTokens(part.Nodes)
 	// A node that was idle for a whole period regains its reserve, even without a share. The exception is a
 	// recipient debt, since one message may have used the tokens of many periods.
-	if now.Sub(b.taken) >= x.period && (b.tokens >= 0 || !x.perRecipient) {
+	if now.Sub(b.takenAt) >= r.period && (b.tokens >= 0 || !r.perRecipient) {
 		b.tokens = max(b.tokens, own)
 	}
 	if part.Share <= 0 { // tokens beyond the reserve now belong to other nodes
-		b.tokens, b.filled = min(b.tokens, own), now
+		b.tokens, b.filledAt = min(b.tokens, own), now
 		return 0, false
 	}
-	burst := x.burst(part.Nodes)
-	perSecond := (float64(x.limit) - burst) * part.Share / x.period.Seconds()
-	most := max(1, own+(burst-own*float64(part.Nodes))*part.Share)
-	if b.filled.IsZero() {
+	burst := r.burst(part.Nodes)
+	perSecond := (float64(r.limit) - burst) * part.Share / r.period.Seconds()
+	capacity := max(1, own+(burst-own*float64(part.Nodes))*part.Share)
+	if b.filledAt.IsZero() {
 		b.tokens = 1
 	} else {
-		b.tokens = min(most, b.tokens+perSecond*now.Sub(b.filled).Seconds())
+		b.tokens = min(capacity, b.tokens+perSecond*now.Sub(b.filledAt).Seconds())
 	}
-	b.filled = now
+	b.filledAt = now
 	need := 1.0
-	if x.perRecipient { // a message that exceeds the bucket's capacity is sent when the bucket is full
-		need = min(float64(recipients), most)
+	if r.perRecipient { // a message that exceeds the bucket's capacity is sent when the bucket is full
+		need = min(float64(recipients), capacity)
 	}
 	if b.tokens >= need {
 		return 0, true
@@ -228,13 +228,13 @@ func (x rate) wait(part Part, recipients int, now time.Time) (time.Duration, boo
 }
 
 // take deducts the tokens for one message with the given number of recipients. A negative number refunds them.
-func (x rate) take(recipients int) {
-	b := x.bucket
+func (r rate) take(recipients int) {
+	b := r.bucket
 	if recipients > 0 {
-		b.taken = b.filled // the time of the preceding call to wait
+		b.takenAt = b.filledAt // the time of the preceding call to wait
 	}
 	switch {
-	case x.perRecipient:
+	case r.perRecipient:
 		b.tokens -= float64(recipients)
 	case recipients < 0:
 		b.tokens++

@@ -7,11 +7,11 @@ import (
 )
 
 // sendTimes returns the times at which a node with an endless backlog sends messages.
-func sendTimes(r *Rule, part func(time.Duration) Part, recipients int, lasts time.Duration) []time.Duration {
+func sendTimes(r *Rule, part func(time.Duration) Part, recipients int, duration time.Duration) []time.Duration {
 	var p Pace
 	var all []time.Duration
 	begin := time.Unix(1_700_000_000, 0)
-	for at := time.Duration(0); at < lasts; {
+	for at := time.Duration(0); at < duration; {
 		wait, ok := p.Take(r, part(at), recipients, begin.Add(at), 2*time.Second)
 		if !ok {
 			at += 100 * time.Millisecond
@@ -24,11 +24,11 @@ func sendTimes(r *Rule, part func(time.Duration) Part, recipients int, lasts tim
 }
 
 // maxInWindow returns the largest number of times in any window of the given length.
-func maxInWindow(all []time.Duration, stretch time.Duration) int {
+func maxInWindow(all []time.Duration, window time.Duration) int {
 	top := 0
 	for from := range all {
 		to := from
-		for to < len(all) && all[to]-all[from] < stretch {
+		for to < len(all) && all[to]-all[from] < window {
 			to++
 		}
 		top = max(top, to-from)
@@ -40,10 +40,10 @@ func maxInWindow(all []time.Duration, stretch time.Duration) int {
 func TestRateHoldsInEveryWindow(t *testing.T) {
 	alone := func(time.Duration) Part { return Part{1, 3} }
 	tests := []struct {
-		rule       Rule
-		recipients int
-		period     time.Duration
-		least, top int
+		rule         Rule
+		recipients   int
+		period       time.Duration
+		minimum, top int
 	}{
 		{Rule{MessagesPerMinute: 100}, 1, time.Minute, 94, 100},
 		{Rule{MessagesPerMinute: 100}, 50, time.Minute, 94, 100},
@@ -54,8 +54,8 @@ func TestRateHoldsInEveryWindow(t *testing.T) {
 	}
 	for _, tt := range tests {
 		all := sendTimes(&tt.rule, alone, tt.recipients, 3*tt.period)
-		if got := maxInWindow(all, tt.period); got > tt.top || len(all) < 3*tt.least {
-			t.Errorf("%+v: sent %d in one window and %d in total, want at most %d and at least %d", tt.rule, got, len(all), tt.top, 3*tt.least)
+		if got := maxInWindow(all, tt.period); got > tt.top || len(all) < 3*tt.minimum {
+			t.Errorf("%+v: sent %d in one window and %d in total, want at most %d and at least %d", tt.rule, got, len(all), tt.top, 3*tt.minimum)
 		}
 	}
 }
@@ -108,14 +108,14 @@ func TestRotatingShareWastesLittleCapacity(t *testing.T) {
 
 func TestIdleNodeSendsOneMessageImmediately(t *testing.T) {
 	var p Pace
-	r, some, none := &Rule{MessagesPerMinute: 60}, Part{Share: 1.0 / 3, Nodes: 3}, Part{Nodes: 3}
+	r, partial, none := &Rule{MessagesPerMinute: 60}, Part{Share: 1.0 / 3, Nodes: 3}, Part{Nodes: 3}
 	now := time.Unix(1_700_000_000, 0)
 	for _, rest := range []time.Duration{time.Second, time.Hour, 90 * time.Second} {
 		now = now.Add(rest)
 		p.Take(r, none, 1, now, 0) // first call, before it has a share
 		now = now.Add(100 * time.Millisecond)
-		_, first := p.Take(r, some, 1, now, 0)
-		if _, second := p.Take(r, some, 1, now, 0); !first || second {
+		_, first := p.Take(r, partial, 1, now, 0)
+		if _, second := p.Take(r, partial, 1, now, 0); !first || second {
 			t.Errorf("after %v idle: Take() = %t, then %t, want true, then false", rest, first, second)
 		}
 	}
@@ -146,7 +146,7 @@ func TestReturnRefundsCapacity(t *testing.T) {
 	r, part, now := &Rule{MessagesPerMinute: 120, RecipientsPerMinute: 2400}, Part{1, 1}, time.Unix(1_700_000_000, 0)
 	p.Take(r, part, 1, now, time.Second)
 	now = now.Add(time.Hour) // the bucket is full
-	taken := func() (n int) {
+	accepted := func() (n int) {
 		for ; n < 100; n++ {
 			if wait, ok := p.Take(r, part, 15, now, time.Second); !ok || wait > 0 {
 				if ok {
@@ -157,13 +157,13 @@ func TestReturnRefundsCapacity(t *testing.T) {
 		}
 		return n
 	}
-	all := taken()
+	all := accepted()
 	if all == 0 || all == 100 {
 		t.Fatalf("burst size = %d, want between 1 and 99", all)
 	}
 	p.Return(r, 15)
 	p.Return(r, 15)
-	if again := taken(); again != 2 {
+	if again := accepted(); again != 2 {
 		t.Errorf("took %d after refunding 2, want 2", again)
 	}
 }

@@ -74,9 +74,9 @@ func New(o Options) *Guard {
 // Whose returns the member that listens at a, and whether there is one. It recognizes equivalent forms of an
 // address: IPv4 mapped into IPv6, addresses of a translating gateway, and the unspecified address, which means
 // this machine.
-func (p *Guard) Whose(a netip.AddrPort) (member string, ok bool) {
+func (g *Guard) Whose(a netip.AddrPort) (member string, ok bool) {
 	for _, addr := range dns.EffectiveAddrs(a.Addr()) {
-		if member, ok = p.lookupOwner(netip.AddrPortFrom(addr, a.Port())); ok {
+		if member, ok = g.lookupOwner(netip.AddrPortFrom(addr, a.Port())); ok {
 			return member, true
 		}
 	}
@@ -84,16 +84,16 @@ func (p *Guard) Whose(a netip.AddrPort) (member string, ok bool) {
 }
 
 // lookupOwner returns the member that listens at a, without considering translated addresses.
-func (p *Guard) lookupOwner(a netip.AddrPort) (member string, ok bool) {
-	p.mu.Lock()
-	member, ok = p.owners[a]
-	if here := a.Addr().IsLoopback() || a.Addr().IsUnspecified(); !ok && here { // all of 127.0.0.0/8 is this machine
-		member, ok = p.owners[netip.AddrPortFrom(anyLoopback(), a.Port())]
+func (g *Guard) lookupOwner(a netip.AddrPort) (member string, ok bool) {
+	g.mu.Lock()
+	member, ok = g.owners[a]
+	if isLocal := a.Addr().IsLoopback() || a.Addr().IsUnspecified(); !ok && isLocal { // all of 127.0.0.0/8 is this machine
+		member, ok = g.owners[netip.AddrPortFrom(anyLoopback(), a.Port())]
 	}
-	open := p.wildcardPorts[a.Port()]
-	p.mu.Unlock()
-	if !ok && open && p.o.Local(a.Addr()) {
-		return p.o.Name, true
+	open := g.wildcardPorts[a.Port()]
+	g.mu.Unlock()
+	if !ok && open && g.o.Local(a.Addr()) {
+		return g.o.Name, true
 	}
 	return member, ok
 }
@@ -102,9 +102,9 @@ func (p *Guard) lookupOwner(a netip.AddrPort) (member string, ok bool) {
 func anyLoopback() netip.Addr { return netip.AddrFrom4([4]byte{127, 0, 0, 0}) }
 
 // Here returns every address and port at which this node's listeners can be reached.
-func (p *Guard) Here() ([]netip.AddrPort, error) {
+func (g *Guard) Here() ([]netip.AddrPort, error) {
 	var all []netip.AddrPort
-	for _, l := range p.o.Listeners() {
+	for _, l := range g.o.Listeners() {
 		tcp, ok := l.(*net.TCPAddr)
 		if !ok {
 			continue
@@ -114,7 +114,7 @@ func (p *Guard) Here() ([]netip.AddrPort, error) {
 			all = append(all, netip.AddrPortFrom(at.Addr().Unmap().WithZone(""), at.Port()))
 			continue
 		}
-		addrs, err := p.o.Interfaces()
+		addrs, err := g.o.Interfaces()
 		if err != nil {
 			return nil, fmt.Errorf("cannot list local IP addresses: %w", err)
 		}
@@ -126,11 +126,11 @@ func (p *Guard) Here() ([]netip.AddrPort, error) {
 }
 
 // Run refreshes the listener addresses periodically until ctx is canceled.
-func (p *Guard) Run(ctx context.Context) {
+func (g *Guard) Run(ctx context.Context) {
 	again := initialRetryDelay
 	for {
 		wait := refreshInterval
-		if !p.refresh(ctx) {
+		if !g.refresh(ctx) {
 			wait, again = again, min(2*again, refreshInterval)
 		}
 		timer := time.NewTimer(wait)
@@ -145,48 +145,48 @@ func (p *Guard) Run(ctx context.Context) {
 
 // refresh polls every member once and updates the Guard. It returns false if the listeners of some member are
 // still unknown.
-func (p *Guard) refresh(ctx context.Context) (all bool) {
+func (g *Guard) refresh(ctx context.Context) (all bool) {
 	all = true
-	members := p.o.Members()
-	heard := map[string][]netip.AddrPort{}
+	members := g.o.Members()
+	reported := map[string][]netip.AddrPort{}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		places, err := p.listenersOf(ctx, name, members[name])
+		places, err := g.listenersOf(ctx, name, members[name])
 		switch {
 		case err == nil && len(places) <= maxListenerAddrs:
-			heard[name] = places
-		case p.reported[name] != nil:
-			heard[name] = p.reported[name]
+			reported[name] = places
+		case g.reported[name] != nil:
+			reported[name] = g.reported[name]
 		default:
 			all = false
 		}
 	}
 	by := map[netip.AddrPort]string{}
-	for _, name := range slices.Sorted(maps.Keys(heard)) {
-		for _, a := range heard[name] {
+	for _, name := range slices.Sorted(maps.Keys(reported)) {
+		for _, a := range reported[name] {
 			by[a] = name
 		}
 	}
 	open := map[uint16]bool{}
-	for _, l := range p.o.Listeners() {
+	for _, l := range g.o.Listeners() {
 		if tcp, ok := l.(*net.TCPAddr); ok && tcp.IP.IsUnspecified() {
 			open[tcp.AddrPort().Port()] = true
 		}
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.owners, p.wildcardPorts, p.reported = by, open, heard
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.owners, g.wildcardPorts, g.reported = by, open, reported
 	return all
 }
 
 // listenersOf returns the listener addresses of a member. It omits loopback addresses if the member is on
 // another machine.
-func (p *Guard) listenersOf(ctx context.Context, name, address string) ([]netip.AddrPort, error) {
-	if name == p.o.Name {
-		return p.Here()
+func (g *Guard) listenersOf(ctx context.Context, name, address string) ([]netip.AddrPort, error) {
+	if name == g.o.Name {
+		return g.Here()
 	}
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	places, err := p.o.Ask(ctx, name)
+	places, err := g.o.Ask(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -217,11 +217,11 @@ func interfaces() ([]netip.Addr, error) {
 // isLocalAddr reports whether addr belongs to this machine, by trying to bind to it. It returns false if the
 // system allows binding to any address (ip_nonlocal_bind).
 func isLocalAddr(addr netip.Addr) bool {
-	strange := netip.AddrFrom4([4]byte{240, 0, 0, 1}) // reserved, RFC 1112, section 4
+	nonLocal := netip.AddrFrom4([4]byte{240, 0, 0, 1}) // reserved, RFC 1112, section 4
 	if addr.Is6() {
-		strange = netip.MustParseAddr("100::1") // discarded, RFC 6666
+		nonLocal = netip.MustParseAddr("100::1") // discarded, RFC 6666
 	}
-	return bindable(addr) && !bindable(strange)
+	return bindable(addr) && !bindable(nonLocal)
 }
 
 // bindable reports whether a UDP socket can be bound to addr.

@@ -77,13 +77,13 @@ func TestMembersOnOneMachineShareLoopback(t *testing.T) {
 
 func TestRunRetriesUnresponsiveMemberWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var asked atomic.Int32
+		var queried atomic.Int32
 		p := New(Options{
 			Name:      "n1",
 			Listeners: func() []net.Addr { return nil },
 			Members:   func() map[string]string { return map[string]string{"n1": "", "n2": ""} },
 			Ask: func(context.Context, string) ([]netip.AddrPort, error) {
-				if asked.Add(1) < 3 {
+				if queried.Add(1) < 3 {
 					return nil, errors.New("not yet")
 				}
 				return []netip.AddrPort{netip.MustParseAddrPort("10.0.0.2:25")}, nil
@@ -96,12 +96,12 @@ func TestRunRetriesUnresponsiveMemberWithBackoff(t *testing.T) {
 			p.Run(ctx)
 		}()
 		time.Sleep(4 * time.Second) // virtual time; retries follow after 1 s and 2 s more
-		if _, ok := p.Whose(netip.MustParseAddrPort("10.0.0.2:25")); !ok || asked.Load() != 3 {
-			t.Errorf("after 4 s: listener known = %v after %d queries, want true after 3", ok, asked.Load())
+		if _, ok := p.Whose(netip.MustParseAddrPort("10.0.0.2:25")); !ok || queried.Load() != 3 {
+			t.Errorf("after 4 s: listener known = %v after %d queries, want true after 3", ok, queried.Load())
 		}
 		time.Sleep(time.Minute)
-		if asked.Load() != 5 {
-			t.Errorf("got %d queries after another minute, want 5", asked.Load())
+		if queried.Load() != 5 {
+			t.Errorf("got %d queries after another minute, want 5", queried.Load())
 		}
 		cancel()
 		<-ended

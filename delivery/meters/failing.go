@@ -40,9 +40,9 @@ func ObserveFailing(m metric.Meter, failing func() []Failing) error {
 			return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.Since, a.Since), cmp.Compare(a.Site, b.Site))
 		})
 		for _, f := range list[:min(len(list), maxFailing)] {
-			which := metric.WithAttributes(attribute.String("site", f.Site), attribute.Bool("named", f.Named))
-			to.ObserveFloat64(since, f.Since.Seconds(), which)
-			to.ObserveInt64(waiting, int64(f.Waiting), which)
+			attrs := metric.WithAttributes(attribute.String("site", f.Site), attribute.Bool("named", f.Named))
+			to.ObserveFloat64(since, f.Since.Seconds(), attrs)
+			to.ObserveInt64(waiting, int64(f.Waiting), attrs)
 		}
 		return nil
 	}, since, waiting)

@@ -30,32 +30,32 @@ type Meters struct {
 	outcomes []string
 
 	mu sync.Mutex
-	// settled caches the attribute sets of the Recipients counter.
-	settled map[By]metric.MeasurementOption
+	// outcomeAttrs caches the attribute sets of the Recipients counter.
+	outcomeAttrs map[By]metric.MeasurementOption
 }
 
 // By holds the labels of the Recipients counter.
 type By struct{ Outcome, Transport string }
 
 // Settled counts the outcome of a delivery attempt for one recipient.
-func (x *Meters) Settled(ctx context.Context, by By) { x.addRecipients(ctx, 1, by) }
+func (m *Meters) Settled(ctx context.Context, by By) { m.addRecipients(ctx, 1, by) }
 
 // addRecipients adds n to the Recipients counter with the given labels.
-func (x *Meters) addRecipients(ctx context.Context, n int64, by By) {
-	x.mu.Lock()
-	o := x.settled[by]
+func (m *Meters) addRecipients(ctx context.Context, n int64, by By) {
+	m.mu.Lock()
+	o := m.outcomeAttrs[by]
 	if o == nil {
 		o = metric.WithAttributeSet(attribute.NewSet(
 			attribute.String("outcome", by.Outcome), attribute.String("transport", by.Transport)))
-		x.settled[by] = o
+		m.outcomeAttrs[by] = o
 	}
-	x.mu.Unlock()
-	x.Recipients.Add(ctx, n, o)
+	m.mu.Unlock()
+	m.Recipients.Add(ctx, n, o)
 }
 
 // New creates the delivery metrics. outcomes lists the values of the outcome label.
 func New(m metric.Meter, outcomes []string) (*Meters, error) {
-	x := Meters{outcomes: outcomes, settled: map[By]metric.MeasurementOption{}}
+	x := Meters{outcomes: outcomes, outcomeAttrs: map[By]metric.MeasurementOption{}}
 	var errs [8]error
 	x.Recipients, errs[0] = m.Int64Counter("quorumta_delivery_recipients",
 		metric.WithDescription("Recipient outcomes of delivery attempts; by outcome, transport"))
@@ -91,41 +91,41 @@ var delayBuckets = []float64{
 
 // initCounters exports counters with the value 0. An alert on the increase of a counter would otherwise miss
 // its first event.
-func (x *Meters) initCounters() {
+func (m *Meters) initCounters() {
 	ctx := context.Background()
-	x.Doubts.Add(ctx, 0)
-	x.JournalRefused.Add(ctx, 0)
-	x.Signatures.Add(ctx, 0)
+	m.Doubts.Add(ctx, 0)
+	m.JournalRefused.Add(ctx, 0)
+	m.Signatures.Add(ctx, 0)
 	for _, ok := range []bool{true, false} {
-		x.Connections.Add(ctx, 0, metric.WithAttributes(attribute.Bool("ok", ok)))
+		m.Connections.Add(ctx, 0, metric.WithAttributes(attribute.Bool("ok", ok)))
 	}
-	x.Expect("", "smtp")
+	m.Expect("", "smtp")
 }
 
 // Expect exports the Recipients counter with the value 0 for every outcome of the given transports.
-func (x *Meters) Expect(transports ...string) {
+func (m *Meters) Expect(transports ...string) {
 	for _, transport := range transports {
-		for _, word := range x.outcomes {
-			x.addRecipients(context.Background(), 0, By{Outcome: word, Transport: transport})
+		for _, outcome := range m.outcomes {
+			m.addRecipients(context.Background(), 0, By{Outcome: outcome, Transport: transport})
 		}
 	}
 }
 
 // Refused counts a deferred or rejected recipient, by provider profile and by the profile's classification of
 // the reply.
-func (x *Meters) Refused(provider string, means providers.Meaning) {
-	x.Refusals.Add(context.Background(), 1, metric.WithAttributes(
-		attribute.String("provider", cmp.Or(provider, providers.Others)), attribute.String("means", cmp.Or(string(means), "unknown"))))
+func (m *Meters) Refused(provider string, meaning providers.Meaning) {
+	m.Refusals.Add(context.Background(), 1, metric.WithAttributes(
+		attribute.String("provider", cmp.Or(provider, providers.Others)), attribute.String("means", cmp.Or(string(meaning), "unknown"))))
 }
 
 // Signed counts n DKIM signatures.
-func (x *Meters) Signed(n int) {
+func (m *Meters) Signed(n int) {
 	if n > 0 {
-		x.Signatures.Add(context.Background(), int64(n))
+		m.Signatures.Add(context.Background(), int64(n))
 	}
 }
 
 // Connected counts a successful or failed connection attempt.
-func (x *Meters) Connected(ok bool) {
-	x.Connections.Add(context.Background(), 1, metric.WithAttributes(attribute.Bool("ok", ok)))
+func (m *Meters) Connected(ok bool) {
+	m.Connections.Add(context.Background(), 1, metric.WithAttributes(attribute.Bool("ok", ok)))
 }

@@ -64,7 +64,7 @@ func (c *Credentials) Request(ctx context.Context, refresh string, now time.Time
 	defer cancel()
 	// Following a redirect would disclose the secret to its target.
 	client := &http.Client{Transport: c.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	began := time.Now()
+	start := time.Now()
 	got, err := config.Token(context.WithValue(ctx, oauth2.HTTPClient, client))
 	if err != nil {
 		form := config.EndpointParams
@@ -73,19 +73,19 @@ func (c *Credentials) Request(ctx context.Context, refresh string, now time.Time
 	if c.Grant == RefreshToken && got.RefreshToken != refresh && wellFormed(got.RefreshToken) {
 		out.Refresh = got.RefreshToken
 	}
-	life := defaultLifetime
+	lifetime := defaultLifetime
 	if !got.Expiry.IsZero() {
-		life = min(time.Until(got.Expiry).Round(time.Second), maxLifetime)
+		lifetime = min(time.Until(got.Expiry).Round(time.Second), maxLifetime)
 	}
 	switch {
 	case !wellFormed(got.AccessToken):
 		return out, &Error{text: "the token server returned a token that is too long or contains invalid characters"}
 	case !strings.EqualFold(got.Type(), "Bearer"):
 		return out, &Error{text: "the token server returned no bearer token"}
-	case life <= time.Since(began):
+	case lifetime <= time.Since(start):
 		return out, &Error{text: "the token server returned an expired token"}
 	}
-	out.Access, out.Life = got.AccessToken, life
+	out.Access, out.Life = got.AccessToken, lifetime
 	return out, nil
 }
 
@@ -130,13 +130,13 @@ func wellFormed(token string) bool {
 // newRequestError summarizes a failed request in one short line. From a response it quotes only the status,
 // error code and description, with secrets redacted.
 func newRequestError(err error, secrets ...string) *Error {
-	var refusal *oauth2.RetrieveError
+	var retrieveErr *oauth2.RetrieveError
 	var network *url.Error
 	e := &Error{}
 	switch {
-	case errors.As(err, &refusal):
-		e.text = fmt.Sprintf("the token server replied %d %s %s", refusal.Response.StatusCode, refusal.ErrorCode, refusal.ErrorDescription)
-		if seconds, err := strconv.ParseUint(refusal.Response.Header.Get("Retry-After"), 10, 31); err == nil {
+	case errors.As(err, &retrieveErr):
+		e.text = fmt.Sprintf("the token server replied %d %s %s", retrieveErr.Response.StatusCode, retrieveErr.ErrorCode, retrieveErr.ErrorDescription)
+		if seconds, err := strconv.ParseUint(retrieveErr.Response.Header.Get("Retry-After"), 10, 31); err == nil {
 			e.RetryAfter = min(time.Duration(seconds)*time.Second, maxRetryAfter)
 		}
 	case errors.Is(err, context.DeadlineExceeded):

@@ -11,10 +11,10 @@ import (
 
 // Bounce builds the DSNs for an operator's bounce of all queued recipients of a message. There is one DSN per
 // addressee and per batch of at most maxRecipients recipients.
-func (r Rules) Bounce(a *Attempt, why string, maxRecipients int, now time.Time) ([]*event.Accepted, error) {
+func (r Rules) Bounce(a *Attempt, reason string, maxRecipients int, now time.Time) ([]*event.Accepted, error) {
 	text := "the postmaster returned the message"
-	if why != "" {
-		text += ": " + why
+	if reason != "" {
+		text += ": " + reason
 	}
 	s := settlement{Rules: r, a: a, now: now}
 	for i := range a.Message.Recipients {

@@ -73,7 +73,7 @@ func (r Rules) Remind(a *Attempt, recipients []uint32, now time.Time) []Facts {
 	}
 	var all []Facts
 	for _, verdicts := range s.groupByAddressee(dsn.Delay, s.warningDue) {
-		if w := s.warningFacts(verdicts); w.Report != nil {
+		if w := s.warningEvents(verdicts); w.Report != nil {
 			all = append(all, w)
 		}
 	}

@@ -13,14 +13,14 @@ func (s *settlement) shouldFreeze() bool {
 	return s.Freeze.Reports && !m.Held && m.Accepted.Envelope.From.IsNull() && s.now.Sub(m.At) < s.Freeze.IgnoreAfter
 }
 
-// freezeFacts defers the recipients and requests a hold, in place of a failure that would be reported to
+// freezeEvents defers the recipients and requests a hold, in place of a failure that would be reported to
 // nobody. The hold is committed separately, because the message may already be held.
-func (s *settlement) freezeFacts(verdicts []Verdict) Facts {
+func (s *settlement) freezeEvents(verdicts []Verdict) Facts {
 	var o Facts
 	for _, g := range groupVerdicts(verdicts) {
 		claimed := true
 		if g.What == Doubted {
-			o.Events = append(o.Events, s.doubtedEvent(g))
+			o.Events = append(o.Events, s.inDoubtEvent(g))
 			claimed = false
 		}
 		o.Events = append(o.Events, &event.Deferred{

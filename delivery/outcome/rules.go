@@ -115,8 +115,8 @@ func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 			return
 		}
 		v.Until = plan.Until
-		if soon := now.Add(soonDelay(a.Message.Recipients[v.Recipient].Tries)); v.Soon && soon.Before(v.Due) {
-			v.Due = soon
+		if earlyRetry := now.Add(soonDelay(a.Message.Recipients[v.Recipient].Tries)); v.Soon && earlyRetry.Before(v.Due) {
+			v.Due = earlyRetry
 		}
 		if !v.Wait.IsZero() {
 			v.Due = v.Wait
@@ -150,7 +150,7 @@ func (a *Attempt) Error(v *Verdict, now time.Time) retry.Error {
 	rcpt := &a.Message.Recipients[v.Recipient]
 	e := retry.Error{
 		Recipient: rcpt.Address, Sender: a.Message.Accepted.Envelope.From,
-		Kind: v.Kind, Reply: v.Reply, MX: a.MX, MailboxFull: v.Class.Means == providers.MailboxFull, Unread: v.Unread,
+		Kind: v.Kind, Reply: v.Reply, MX: a.MX, MailboxFull: v.Class.Meaning == providers.MailboxFull, Unread: v.Unread,
 		FirstFailed: rcpt.FirstFailed, Now: now,
 	}
 	class := retry.ClassOf(v.Kind)

@@ -58,7 +58,7 @@ func TestRetryClockRestartsWhenErrorClassChanges(t *testing.T) {
 	now := start.Add(3 * time.Hour) // two hours after the first failure
 	for name, c := range map[string]struct {
 		before, now event.ErrorKind
-		what        What
+		kind        What
 		want        time.Duration
 	}{
 		"the host goes on failing":            {event.ErrorConnect, event.ErrorLost, Deferred, 6 * time.Hour},
@@ -69,7 +69,7 @@ func TestRetryClockRestartsWhenErrorClassChanges(t *testing.T) {
 		"in doubt is the message's":           {event.ErrorTimeout, event.ErrorLost, Doubted, 10 * time.Minute},
 	} {
 		m := message(c.before)
-		v := []Verdict{{What: c.what, Kind: c.now}}
+		v := []Verdict{{What: c.kind, Kind: c.now}}
 		first := r.Schedule(attempt(m), v, now)
 		if got := first.Sub(now); got != c.want || v[0].Rule != "r" || v[0].Until != start.Add(97*time.Hour) {
 			t.Errorf("%s: next attempt after %v, want %v under rule r; verdict %+v", name, got, c.want, v[0])
@@ -157,11 +157,11 @@ func TestErrorAddressReplacesSenderAndKeepsRequireTLS(t *testing.T) {
 	}
 	r := rules(t, retry.Rule{Name: "r", Steps: []retry.Step{step('F', time.Hour, time.Minute)}})
 	r.DSN.Return = mail.ReturnFull
-	facts, err := r.Settle(a, 1, []Verdict{{What: Failed, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550, Text: "no"}}}, start)
-	if err != nil || len(facts) != 1 || facts[0].Report == nil {
-		t.Fatalf("Settle() = %+v, %v, want one Facts with a DSN", facts, err)
+	events, err := r.Settle(a, 1, []Verdict{{What: Failed, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550, Text: "no"}}}, start)
+	if err != nil || len(events) != 1 || events[0].Report == nil {
+		t.Fatalf("Settle() = %+v, %v, want one Facts with a DSN", events, err)
 	}
-	report := facts[0].Report
+	report := events[0].Report
 	if to := report.Envelope.Recipients[0].Address; to != *a.Handling.Errors || !report.Envelope.RequireTLS {
 		t.Errorf("DSN goes to %v with REQUIRETLS %t, want the error address and true", to, report.Envelope.RequireTLS)
 	}

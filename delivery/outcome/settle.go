@@ -27,7 +27,7 @@ type Facts struct {
 // recipients to the queue.
 func (r Rules) Settle(a *Attempt, claim uint32, verdicts []Verdict, now time.Time) ([]Facts, error) {
 	s := settlement{Rules: r, a: a, claim: claim, verdicts: verdicts, now: now}
-	return s.facts(), s.fault
+	return s.events(), s.dsnErr
 }
 
 // settlement turns verdicts into events and DSNs.
@@ -37,18 +37,18 @@ type settlement struct {
 	claim    uint32
 	verdicts []Verdict
 	now      time.Time
-	// fault is the error from building a required DSN.
-	fault error
+	// dsnErr is the error from building a required DSN.
+	dsnErr error
 }
 
-// facts returns the Facts for all verdicts, merged into one if they have at most one DSN and that is not a
+// events returns the Facts for all verdicts, merged into one if they have at most one DSN and that is not a
 // success DSN.
-func (s *settlement) facts() []Facts {
+func (s *settlement) events() []Facts {
 	var all []Facts
 	var merged Facts
 	reports := 0
-	good := s.deliveredFacts()
-	for _, o := range slices.Concat(good, s.failedFacts(), s.deferredFacts()) {
+	delivered := s.deliveredEvents()
+	for _, o := range slices.Concat(delivered, s.failedEvents(), s.deferredEvents()) {
 		if len(o.Events) == 0 {
 			continue
 		}
@@ -61,16 +61,16 @@ func (s *settlement) facts() []Facts {
 		}
 	}
 	// Keep a success DSN separate: the failures may be postponed if the clock is not trusted.
-	success := slices.ContainsFunc(good, func(o Facts) bool { return o.Report != nil })
+	success := slices.ContainsFunc(delivered, func(o Facts) bool { return o.Report != nil })
 	if len(all) > 1 && reports <= 1 && !success {
 		return []Facts{merged}
 	}
 	return all
 }
 
-// deliveredFacts returns the Delivered events, with a success DSN if the next hop will not send one (RFC 3461,
+// deliveredEvents returns the Delivered events, with a success DSN if the next hop will not send one (RFC 3461,
 // section 5.2.2).
-func (s *settlement) deliveredFacts() []Facts {
+func (s *settlement) deliveredEvents() []Facts {
 	var all []Facts
 	for _, verdicts := range s.groupByAddressee(dsn.Success, func(v *Verdict) bool { return v.What == Delivered }) {
 		var o Facts
@@ -92,28 +92,28 @@ func (s *settlement) deliveredFacts() []Facts {
 	return all
 }
 
-// failedFacts returns the Facts for failed and expired recipients, one per DSN addressee.
-func (s *settlement) failedFacts() []Facts {
+// failedEvents returns the Facts for failed and expired recipients, one per DSN addressee.
+func (s *settlement) failedEvents() []Facts {
 	var all []Facts
 	for _, verdicts := range s.groupByAddressee(dsn.Failure, func(v *Verdict) bool { return v.What == Failed || v.Expired }) {
 		if s.shouldFreeze() {
-			all = append(all, s.freezeFacts(verdicts))
+			all = append(all, s.freezeEvents(verdicts))
 			continue
 		}
-		all = append(all, s.bounceFacts(verdicts))
+		all = append(all, s.bounceEvents(verdicts))
 	}
 	return all
 }
 
-// bounceFacts returns the Failed and Expired events for verdicts, with their DSN. If the DSN cannot be built,
+// bounceEvents returns the Failed and Expired events for verdicts, with their DSN. If the DSN cannot be built,
 // no recipient may fail: it sets s.fault and returns them to the queue.
-func (s *settlement) bounceFacts(verdicts []Verdict) Facts {
+func (s *settlement) bounceEvents(verdicts []Verdict) Facts {
 	var o Facts
 	var list []dsn.Status
 	for _, g := range groupVerdicts(verdicts) {
 		claimed := true
 		if g.What == Doubted {
-			o.Events = append(o.Events, s.doubtedEvent(g))
+			o.Events = append(o.Events, s.inDoubtEvent(g))
 			claimed = false
 		}
 		attempt := s.attempt(g.Verdict, claimed)
@@ -128,13 +128,13 @@ func (s *settlement) bounceFacts(verdicts []Verdict) Facts {
 	if o.Report, err = s.buildDSN(dsn.Failure, list); err == nil {
 		return o
 	}
-	s.fault = err
-	return s.requeueFacts(list)
+	s.dsnErr = err
+	return s.requeueEvents(list)
 }
 
-// requeueFacts returns an event that releases the claim on the listed recipients, or no event if there is no
+// requeueEvents returns an event that releases the claim on the listed recipients, or no event if there is no
 // claim.
-func (s *settlement) requeueFacts(list []dsn.Status) Facts {
+func (s *settlement) requeueEvents(list []dsn.Status) Facts {
 	if s.claim == 0 {
 		return Facts{}
 	}
@@ -145,8 +145,8 @@ func (s *settlement) requeueFacts(list []dsn.Status) Facts {
 	return Facts{Events: []event.Event{e}}
 }
 
-// deferredFacts returns the events for recipients that will be retried, and any delay warnings that are due.
-func (s *settlement) deferredFacts() []Facts {
+// deferredEvents returns the events for recipients that will be retried, and any delay warnings that are due.
+func (s *settlement) deferredEvents() []Facts {
 	var o Facts
 	for _, g := range s.groupMatching(func(v *Verdict) bool { return !v.Due.IsZero() }) {
 		switch g.What {
@@ -158,7 +158,7 @@ func (s *settlement) deferredFacts() []Facts {
 			}
 			continue
 		case Doubted:
-			o.Events = append(o.Events, s.doubtedEvent(g))
+			o.Events = append(o.Events, s.inDoubtEvent(g))
 		}
 		o.Events = append(o.Events, &event.Deferred{
 			Recipients: g.recipients, Attempt: s.attempt(g.Verdict, g.What != Doubted), Error: g.Kind, Due: g.Due,
@@ -166,7 +166,7 @@ func (s *settlement) deferredFacts() []Facts {
 	}
 	all := []Facts{o}
 	for _, verdicts := range s.groupByAddressee(dsn.Delay, s.warningDue) {
-		if w := s.warningFacts(verdicts); w.Report != nil {
+		if w := s.warningEvents(verdicts); w.Report != nil {
 			all = append(all, w)
 		}
 	}
@@ -178,9 +178,9 @@ func (s *settlement) warningDue(v *Verdict) bool {
 	return v.What == Deferred && !v.Expired && v.warnings > s.a.Message.Recipients[v.Recipient].Warned
 }
 
-// warningFacts returns the Warned events and the delay warning for verdicts. One DSN covers all warnings that
+// warningEvents returns the Warned events and the delay warning for verdicts. One DSN covers all warnings that
 // have become due since the last.
-func (s *settlement) warningFacts(verdicts []Verdict) Facts {
+func (s *settlement) warningEvents(verdicts []Verdict) Facts {
 	var o Facts
 	steps := map[uint32]*event.Warned{}
 	var list []dsn.Status
@@ -201,8 +201,8 @@ func (s *settlement) warningFacts(verdicts []Verdict) Facts {
 	return o
 }
 
-// doubtedEvent returns the event that marks the recipients of g as in doubt.
-func (s *settlement) doubtedEvent(g verdictGroup) *event.Doubted {
+// inDoubtEvent returns the event that marks the recipients of g as in doubt.
+func (s *settlement) inDoubtEvent(g verdictGroup) *event.Doubted {
 	due := g.Due
 	if due.IsZero() {
 		due = s.now
@@ -348,16 +348,16 @@ func (a *Attempt) messageForDSN(n uint32) *state.Message {
 
 // Expand returns one Facts for each part of recipient n's expansion. The last includes the success DSN, if one
 // is due.
-func (r Rules) Expand(a *Attempt, n uint32, facts expand.Facts, now time.Time) ([]Facts, error) {
-	all := make([]Facts, len(facts.Parts))
-	for i, part := range facts.Parts {
+func (r Rules) Expand(a *Attempt, n uint32, events expand.Facts, now time.Time) ([]Facts, error) {
+	all := make([]Facts, len(events.Parts))
+	for i, part := range events.Parts {
 		all[i].Events = []event.Event{part}
 	}
-	if facts.Report == "" {
+	if events.Report == "" {
 		return all, nil
 	}
 	s := settlement{Rules: r, a: a, now: now}
 	var err error
-	all[len(all)-1].Report, err = s.buildDSN(dsn.Success, []dsn.Status{{N: int(n), Action: dsn.Action(facts.Report)}})
+	all[len(all)-1].Report, err = s.buildDSN(dsn.Success, []dsn.Status{{N: int(n), Action: dsn.Action(events.Report)}})
 	return all, err
 }

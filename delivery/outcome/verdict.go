@@ -126,12 +126,12 @@ func split(verdicts []Verdict, res *transport.Result) {
 	whole := RecipientLimit(verdicts) > 0
 	for i := range verdicts {
 		v := &verdicts[i]
-		excess := v.Class.Means == providers.TooManyRecipients
+		excess := v.Class.Meaning == providers.TooManyRecipients
 		atRcpt := isRejection(res.Rcpts[i])
 		switch {
 		case excess && whole:
 			v.What = Returned
-		case atRcpt && res.Worked() && (excess || v.Class.Do == providers.NewConnection):
+		case atRcpt && res.Worked() && (excess || v.Class.Action == providers.NewConnection):
 			v.What, v.Kind, v.Soon = Returned, event.ErrorNone, false
 		case atRcpt && excess && res.Accepted():
 			v.What = Deferred // whatever happened to the others, this recipient has not been tried
@@ -144,7 +144,7 @@ func split(verdicts []Verdict, res *transport.Result) {
 func RecipientLimit(verdicts []Verdict) int {
 	rejected := 0
 	for i := range verdicts {
-		if v := &verdicts[i]; v.Class.Means == providers.TooManyRecipients && v.Kind != event.ErrorRecipient && v.Kind != event.ErrorNone {
+		if v := &verdicts[i]; v.Class.Meaning == providers.TooManyRecipients && v.Kind != event.ErrorRecipient && v.Kind != event.ErrorNone {
 			rejected++
 		}
 	}
@@ -158,7 +158,7 @@ func RecipientLimit(verdicts []Verdict) int {
 // final reply.
 func judgeOne(res *transport.Result, i int, err error, cause Cause) Verdict {
 	var e *transport.Error
-	ours := errors.As(err, &e) && e.Ours
+	isLocal := errors.As(err, &e) && e.Ours
 	rcpt, final := res.Rcpts[i], res.FinalOf(i)
 	switch {
 	case isRejection(res.Mail):
@@ -173,7 +173,7 @@ func judgeOne(res *transport.Result, i int, err error, cause Cause) Verdict {
 		return rejectionVerdict(final, event.ErrorContent)
 	case res.Dot:
 		return Verdict{What: Doubted, Kind: cause.Kind, Reply: cause.Reply}
-	case ours:
+	case isLocal:
 		return Verdict{What: Returned, Kind: cause.Kind, Reply: cause.Reply}
 	case isRejection(res.Data):
 		return rejectionVerdict(res.Data, event.ErrorContent)

@@ -24,11 +24,11 @@ type draft struct {
 	header header.Header
 	skip   int64
 	err    error
-	// arrived is the header before address rewriting, if that ran. changed is set if it modified the header.
-	arrived header.Header
-	changed bool
-	// broken is the reason why the message's ARC chain failed validation.
-	broken error
+	// original is the header before address rewriting, if that ran. changed is set if it modified the header.
+	original header.Header
+	changed  bool
+	// chainErr is the reason why the message's ARC chain failed validation.
+	chainErr error
 }
 
 // countingReader counts the bytes read through it.
@@ -68,10 +68,10 @@ func (d *draft) rewriteHeader(ctx context.Context, rules rewrite.Rules) error {
 	if err := d.loadHeader(); err != nil {
 		return err
 	}
-	d.arrived = d.header
+	d.original = d.header
 	changed, names, err := rules.Header(d.Facts, d.header, d.UTF8)
 	if err != nil {
-		return configRefusal(err)
+		return configError(err)
 	}
 	d.header, d.changed = changed, len(names) > 0
 	if d.changed {
@@ -91,12 +91,12 @@ func (r *Rules) rewriteSender(l *Letter) (mail.Address, error) {
 	var steps []rewrite.Step
 	var err error
 	if l.From.IsNull() && l.Facts.Report && !l.stored.doubleBounce && !l.Delivers {
-		steps, err = r.Rewrites.Leaving(l.Transport, true).Supply(l.Facts, rewrite.EnvelopeFrom, l.UTF8)
+		steps, err = r.Rewrites.ForTransport(l.Transport, true).Supply(l.Facts, rewrite.EnvelopeFrom, l.UTF8)
 	} else {
-		steps, err = r.Rewrites.Leaving(l.Transport, false).Rewrite(l.Facts, l.From, rewrite.EnvelopeFrom, l.UTF8)
+		steps, err = r.Rewrites.ForTransport(l.Transport, false).Rewrite(l.Facts, l.From, rewrite.EnvelopeFrom, l.UTF8)
 	}
 	if err != nil {
-		return l.From, configRefusal(err)
+		return l.From, configError(err)
 	}
 	if len(steps) == 0 {
 		return l.From, nil

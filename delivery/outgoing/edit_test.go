@@ -33,8 +33,8 @@ func edits(t *testing.T, content string, add header.Field, remove string) []mail
 }
 
 func TestEditsApplyBeforeConversionAndSigning(t *testing.T) {
-	folder, record := keys(t)
-	r := &Rules{Sign: []Signer{signer(t, folder)}}
+	dir, record := keys(t)
+	r := &Rules{Sign: []Signer{signer(t, dir)}}
 	const top = "From: A <a@corp.example>\r\nSubject: x\r\nX-Inside: secret\r\nMIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: 8bit\r\n\r\n"
 	for name, body := range map[string]string{"small": "Gr\u00fc\u00dfe\r\n", "large": strings.Repeat("Gr\u00fc\u00dfe\r\n", 20000)} {
 		t.Run(name, func(t *testing.T) {
@@ -75,8 +75,8 @@ func TestEditsApplyBeforeConversionAndSigning(t *testing.T) {
 }
 
 func TestARCChainIsVerifiedBeforeEdits(t *testing.T) {
-	folder, record := keys(t)
-	sealer := Sealer{Signer: signer(t, folder), Servers: []string{"mx.corp.example"}}
+	dir, record := keys(t)
+	sealer := Sealer{Signer: signer(t, dir), Servers: []string{"mx.corp.example"}}
 	sealer.Lookup = func(context.Context, string) ([]string, error) { return []string{record}, nil }
 	sealer.If, sealer.Domain, sealer.Sign = nil, text(t, `"corp.example"`), []string{"Subject"}
 	r := &Rules{Seal: []Sealer{sealer}}

@@ -110,20 +110,20 @@ func (r *Refusal) Error() string { return fmt.Sprintf("%s: %v", r.Reply.Text, r.
 // Unwrap returns the underlying error.
 func (r *Refusal) Unwrap() error { return r.Err }
 
-// configRefusal wraps an error in the configuration or in a file that it names. The message is deferred until
+// configError wraps an error in the configuration or in a file that it names. The message is deferred until
 // that is fixed.
-func configRefusal(err error) error {
+func configError(err error) error {
 	return &Refusal{mail.Reply{Code: 451, Enhanced: "4.3.5", Text: "temporary failure preparing the message for delivery"}, err}
 }
 
-// signingRefusal is like configRefusal for a DKIM or ARC signature. The reply may reach the sender in a DSN,
+// signingError is like configError for a DKIM or ARC signature. The reply may reach the sender in a DSN,
 // so it names the rule but not the key file.
-func signingRefusal(rule string, err error) error {
-	why := "the signing key or its settings are invalid"
+func signingError(rule string, err error) error {
+	reason := "the signing key or its settings are invalid"
 	if errors.Is(err, fs.ErrNotExist) {
-		why = "the signing key is missing"
+		reason = "the signing key is missing"
 	}
-	return &Refusal{mail.Reply{Code: 451, Enhanced: "4.3.5", Text: "cannot sign the message (" + rule + "): " + why}, err}
+	return &Refusal{mail.Reply{Code: 451, Enhanced: "4.3.5", Text: "cannot sign the message (" + rule + "): " + reason}, err}
 }
 
 // maxHeader is the size of the largest header that can be modified or signed.
@@ -162,7 +162,7 @@ func (r *Rules) returnPath(l *Letter) (mail.Address, error) {
 	facts.Sender = sender
 	from, err := r.Returns.RewriteSender(&facts, l.ID, l.Forwarded, l.Now)
 	if err != nil {
-		return from, configRefusal(err)
+		return from, configError(err)
 	}
 	return from, nil
 }
@@ -197,7 +197,7 @@ func (r *Rules) prepareContent(ctx context.Context, l Letter) (Form, error) {
 		for _, field := range fields {
 			f.head = append(f.head, field...)
 		}
-		f.Signatures, f.BrokenChain = len(list), d.broken
+		f.Signatures, f.BrokenChain = len(list), d.chainErr
 	}
 	head := d.header.Bytes()
 	if !edited && !signed && !d.changed {
@@ -218,7 +218,7 @@ func (r *Rules) applyRules(ctx context.Context, d *draft) (list []plannedSignatu
 	if r == nil {
 		return nil, nil, nil
 	}
-	if err = d.rewriteHeader(ctx, r.Rewrites.Leaving(d.Transport, true)); err != nil {
+	if err = d.rewriteHeader(ctx, r.Rewrites.ForTransport(d.Transport, true)); err != nil {
 		return nil, nil, err
 	}
 	if list, err = r.selectSignatures(d); err != nil {

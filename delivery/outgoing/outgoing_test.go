@@ -152,7 +152,7 @@ func env(t *testing.T) *policy.Env {
 }
 
 // keys writes a key for corp.example and returns its directory and its DNS record.
-func keys(t *testing.T) (folder, record string) {
+func keys(t *testing.T) (dir, record string) {
 	t.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -162,17 +162,17 @@ func keys(t *testing.T) (folder, record string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	folder = t.TempDir()
+	dir = t.TempDir()
 	block := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
-	if err := os.WriteFile(filepath.Join(folder, "corp.example.pem"), block, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "corp.example.pem"), block, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return folder, "v=DKIM1; k=ed25519; p=" + base64.StdEncoding.EncodeToString(public)
+	return dir, "v=DKIM1; k=ed25519; p=" + base64.StdEncoding.EncodeToString(public)
 }
 
-func signer(t *testing.T, folder string) Signer {
+func signer(t *testing.T, dir string) Signer {
 	return Signer{
-		Name: "ours", If: compile(t, `from.domain in lists.ours`), Folder: folder,
+		Name: "ours", If: compile(t, `from.domain in lists.ours`), Folder: dir,
 		Keys:     keyfile.New(dkim.ParseKey, time.Now, func(string, error) {}),
 		Selector: text(t, `"s1"`), Key: text(t, `from.domain + ".pem"`),
 		Canon: canon.Pair{Header: canon.Relaxed, Body: canon.Relaxed}, Oversign: dkim.DefaultOversign(),
@@ -196,11 +196,11 @@ func verify(t *testing.T, signed, record string) []*msgauth.Verification {
 }
 
 func TestEachMatchingSignerAddsAValidSignature(t *testing.T) {
-	folder, record := keys(t)
-	one := signer(t, folder)
-	two := signer(t, folder)
+	dir, record := keys(t)
+	one := signer(t, dir)
+	two := signer(t, dir)
 	two.Domain, two.Identity, two.Canon.Body = text(t, `"MAIL." + from.domain`), text(t, `"x@mail.corp.example"`), canon.Simple
-	other := signer(t, folder)
+	other := signer(t, dir)
 	other.If = compile(t, `from.domain == "other.example"`)
 	r := &Rules{Sign: []Signer{one, two, other}}
 	for name, body := range map[string]string{"small": "Hello.\r\n", "large": strings.Repeat("Hello, hello.\r\n", 10000), "none": ""} {
@@ -224,18 +224,18 @@ func TestEachMatchingSignerAddsAValidSignature(t *testing.T) {
 }
 
 func TestMessageIsUnsignedWithoutAuthorOrKey(t *testing.T) {
-	folder, _ := keys(t)
-	missing := signer(t, folder)
+	dir, _ := keys(t)
+	missing := signer(t, dir)
 	missing.Key, missing.Optional = text(t, `"none.pem"`), true
-	nameless := signer(t, folder)
+	nameless := signer(t, dir)
 	nameless.Key, nameless.Optional = text(t, `""`), true
 	for name, c := range map[string]struct {
 		signer  Signer
 		content string
 	}{
-		"another author": {signer(t, folder), "From: a@other.example\r\n\r\nx\r\n"},
-		"no author":      {signer(t, folder), "Subject: x\r\n\r\nx\r\n"},
-		"no header":      {signer(t, folder), "\r\nx\r\n"},
+		"another author": {signer(t, dir), "From: a@other.example\r\n\r\nx\r\n"},
+		"no author":      {signer(t, dir), "Subject: x\r\n\r\nx\r\n"},
+		"no header":      {signer(t, dir), "\r\nx\r\n"},
 		"optional":       {missing, content},
 		"without a name": {nameless, content},
 	} {
@@ -244,7 +244,7 @@ func TestMessageIsUnsignedWithoutAuthorOrKey(t *testing.T) {
 			t.Errorf("%s: content = %q, want it unchanged and unsigned", name, got)
 		}
 	}
-	always := signer(t, folder)
+	always := signer(t, dir)
 	always.If, always.Domain, always.Key = nil, text(t, `"corp.example"`), text(t, `"corp.example.pem"`)
 	s := &store{content: "Subject: x\r\n\r\nx\r\n"}
 	if f, got := prepare(t, &Rules{Sign: []Signer{always}}, s.letter()); got != s.content || f.Signatures != 0 {
@@ -253,9 +253,9 @@ func TestMessageIsUnsignedWithoutAuthorOrKey(t *testing.T) {
 }
 
 func TestSigningErrorsBecomeRefusals(t *testing.T) {
-	folder, _ := keys(t)
+	dir, _ := keys(t)
 	with := func(change func(*Signer)) *Rules {
-		s := signer(t, folder)
+		s := signer(t, dir)
 		change(&s)
 		return &Rules{Sign: []Signer{s}}
 	}
@@ -336,14 +336,14 @@ func TestSRSAppliesToForwardedMail(t *testing.T) {
 
 // The chain is verified as it arrived, and sealed after our signature is added and fields are removed.
 func TestSealCoversOutgoingMessage(t *testing.T) {
-	folder, record := keys(t)
+	dir, record := keys(t)
 	lookup := func(context.Context, string) ([]string, error) { return []string{record}, nil }
-	sealer := Sealer{Signer: signer(t, folder), Servers: []string{"mx.corp.example", "filter.example"}, Lookup: lookup}
+	sealer := Sealer{Signer: signer(t, dir), Servers: []string{"mx.corp.example", "filter.example"}, Lookup: lookup}
 	sealer.If, sealer.Domain = nil, text(t, `"corp.example"`)
 	sealer.Sign, sealer.Oversign = append([]string{"DKIM-Signature"}, dkim.DefaultOversign()...), nil
 	other := sealer
 	other.Name, other.Key = "second", text(t, `"none.pem"`) // never used, because the first match wins
-	r := &Rules{Sign: []Signer{signer(t, folder)}, Seal: []Sealer{sealer, other}}
+	r := &Rules{Sign: []Signer{signer(t, dir)}, Seal: []Sealer{sealer, other}}
 	for name, body := range map[string]string{"small": "Hello.\r\n", "large": strings.Repeat("Hello, hello.\r\n", 10000)} {
 		text := "Authentication-Results: filter.example; spf=pass smtp.mailfrom=x\r\nFrom: A <a@corp.example>\r\nSubject: x\r\nBcc: b@x.example\r\n\r\n" + body
 		for hop := 1; hop <= 3; hop++ {
@@ -366,8 +366,8 @@ func TestSealCoversOutgoingMessage(t *testing.T) {
 			chain := arc.Read(h)
 			sum := canon.NewBody(canon.Relaxed)
 			_, _ = io.WriteString(sum, body)
-			if status, why, err := chain.Verify(t.Context(), h, sum.Sum(), lookup, time.Now()); status != arc.Pass || err != nil {
-				t.Errorf("%s, hop %d: Verify() = %s, %v, %v, want pass", name, hop, status, why, err)
+			if status, reason, err := chain.Verify(t.Context(), h, sum.Sum(), lookup, time.Now()); status != arc.Pass || err != nil {
+				t.Errorf("%s, hop %d: Verify() = %s, %v, %v, want pass", name, hop, status, reason, err)
 			}
 			text = got
 		}
@@ -397,18 +397,18 @@ func TestSealCoversOutgoingMessage(t *testing.T) {
 
 // The seal reports the chain's state on arrival, although the conversion breaks earlier signatures.
 func TestSealCoversConvertedMessage(t *testing.T) {
-	folder, record := keys(t)
+	dir, record := keys(t)
 	lookup := func(context.Context, string) ([]string, error) { return []string{record}, nil }
-	sealer := Sealer{Signer: signer(t, folder), Servers: []string{"mx.corp.example"}, Lookup: lookup}
+	sealer := Sealer{Signer: signer(t, dir), Servers: []string{"mx.corp.example"}, Lookup: lookup}
 	sealer.If, sealer.Domain = nil, text(t, `"corp.example"`)
 	sealer.Sign = []string{"DKIM-Signature"}
-	r := &Rules{Sign: []Signer{signer(t, folder)}, Seal: []Sealer{sealer}}
+	r := &Rules{Sign: []Signer{signer(t, dir)}, Seal: []Sealer{sealer}}
 	const top = "From: A <a@corp.example>\r\nSubject: x\r\nMIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: 8bit\r\n"
 	long := "X-Long:" + strings.Repeat(" a", 600) + "\r\n" // folding does not affect a relaxed signature
 	for name, c := range map[string]struct {
 		text, changed string
 		form          canon.Form
-		how           egress.Convert
+		settings      egress.Convert
 	}{
 		"small":   {top + "\r\nGr\u00fc\u00dfe\r\n", "Content-Transfer-Encoding: quoted-printable\r\n", canon.Relaxed, egress.Convert{}},
 		"large":   {top + "\r\n" + strings.Repeat("Gr\u00fc\u00dfe, Gr\u00fc\u00dfe.\r\n", 10000), "Content-Transfer-Encoding: quoted-printable\r\n", canon.Simple, egress.Convert{}},
@@ -421,7 +421,7 @@ func TestSealCoversConvertedMessage(t *testing.T) {
 			_, arrived := prepare(t, &first, (&store{content: c.text}).letter())
 			converted := func(content string) (Form, string) {
 				l := (&store{content: content}).letter()
-				if err := l.Fit(true, c.how); err != nil {
+				if err := l.Fit(true, c.settings); err != nil {
 					t.Fatal(err)
 				}
 				return form(t, r, l) // not prepare, because Size is only an estimate
@@ -440,15 +440,15 @@ func TestSealCoversConvertedMessage(t *testing.T) {
 				t.Fatal(err)
 			}
 			chain := arc.Read(h)
-			if status, why, err := chain.Verify(t.Context(), h, body.Sum(), lookup, time.Now()); status != arc.Pass || err != nil {
-				t.Errorf("Verify() of the outgoing message = %s, %v, %v, want pass", status, why, err)
+			if status, reason, err := chain.Verify(t.Context(), h, body.Sum(), lookup, time.Now()); status != arc.Pass || err != nil {
+				t.Errorf("Verify() of the outgoing message = %s, %v, %v, want pass", status, reason, err)
 			}
 			// A chain that was already broken stays broken.
 			if f, got := converted(strings.Replace(arrived, "\r\n\r\n", "\r\n\r\nmore ", 1)); f.BrokenChain == nil || !strings.Contains(got, "cv=fail") {
 				t.Error("a broken chain is sealed as a good one")
 			}
 			l := (&store{content: arrived}).letter()
-			if err := l.Fit(true, c.how); err != nil {
+			if err := l.Fit(true, c.settings); err != nil {
 				t.Fatal(err)
 			}
 			if lost := errors.New("lost"); l.stored.open == nil {
@@ -469,9 +469,9 @@ func TestSealCoversConvertedMessage(t *testing.T) {
 }
 
 func TestRemovingARCFieldsRestartsOrFailsChain(t *testing.T) {
-	folder, record := keys(t)
+	dir, record := keys(t)
 	lookup := func(context.Context, string) ([]string, error) { return []string{record}, nil }
-	sealer := Sealer{Signer: signer(t, folder), Servers: []string{"mx.corp.example"}, Lookup: lookup}
+	sealer := Sealer{Signer: signer(t, dir), Servers: []string{"mx.corp.example"}, Lookup: lookup}
 	sealer.If, sealer.Domain = nil, text(t, `"corp.example"`)
 	r := &Rules{Seal: []Sealer{sealer}}
 	_, arrived := prepare(t, r, (&store{content: content}).letter())

@@ -29,7 +29,7 @@ func (r *Rules) PlanHeader(ctx context.Context, l Letter) (p Plan, err error) {
 	if err != nil {
 		return p, err
 	}
-	for i, field := range d.arrived {
+	for i, field := range d.original {
 		if d.header[i] != field {
 			p.Rewritten = append(p.Rewritten, strings.TrimSpace(string(d.header[i])))
 		}

@@ -23,11 +23,11 @@ func rewriting(t *testing.T, condition, to string) rewrite.Rules {
 }
 
 func TestAddressesAreRewrittenBeforeSigning(t *testing.T) {
-	folder, record := keys(t)
+	dir, record := keys(t)
 	s := &store{content: strings.Replace(content, "a@corp.example", "a@old.example", 1)}
 	r := &Rules{
 		Rewrites: rewriting(t, `address.domain == "old.example" && sender.domain == "corp.example"`, `address.local + "@corp.example"`),
-		Sign:     []Signer{signer(t, folder)},
+		Sign:     []Signer{signer(t, dir)},
 	}
 	f, got := prepare(t, r, s.letter())
 	if f.Signatures != 1 || !strings.Contains(got, "d=corp.example") || !strings.HasSuffix(got, content) {

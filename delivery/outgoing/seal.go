@@ -27,8 +27,8 @@ type seal struct {
 	plannedSignature
 	*Sealer
 	chain arc.Chain
-	// arrived is the header before our changes, which earlier seals cover.
-	arrived header.Header
+	// original is the header before our changes, which earlier seals cover.
+	original header.Header
 	// body is the hash of the original body in the chain's canonicalization, or nil if the body is unchanged.
 	body []byte
 }
@@ -45,14 +45,14 @@ func (r *Rules) selectSeal(d *draft) (*seal, error) {
 		if !ok {
 			continue
 		}
-		made := &seal{plannedSignature: c, Sealer: s, arrived: d.header}
-		if err := made.readArrivedChain(d); err != nil {
+		newSeal := &seal{plannedSignature: c, Sealer: s, original: d.header}
+		if err := newSeal.readArrivedChain(d); err != nil {
 			return nil, err
 		}
-		if !made.chain.Sealable() {
+		if !newSeal.chain.Sealable() {
 			return nil, nil
 		}
-		return made, nil
+		return newSeal, nil
 	}
 	return nil, nil
 }
@@ -62,10 +62,10 @@ func (r *Rules) selectSeal(d *draft) (*seal, error) {
 // before our changes.
 func (s *seal) readArrivedChain(d *draft) error {
 	if d.stored.open == nil {
-		if d.arrived != nil {
-			s.arrived = d.arrived
+		if d.original != nil {
+			s.original = d.original
 		}
-		s.chain = arc.Read(s.arrived)
+		s.chain = arc.Read(s.original)
 		return nil
 	}
 	content, err := d.stored.open()
@@ -77,7 +77,7 @@ func (s *seal) readArrivedChain(d *draft) error {
 	if err := stored.loadHeader(); err != nil {
 		return err
 	}
-	s.arrived, s.chain = stored.header, arc.Read(stored.header)
+	s.original, s.chain = stored.header, arc.Read(stored.header)
 	form, ok := s.chain.Body()
 	if !ok {
 		return nil
@@ -106,22 +106,22 @@ func (s *seal) buildSet(ctx context.Context, h header.Header, sums map[canon.For
 	if form, ok := s.chain.Body(); ok && body == nil {
 		body = sums[form]
 	}
-	found, why, err := s.chain.Verify(ctx, s.arrived, body, s.Lookup, d.Now)
+	found, reason, err := s.chain.Verify(ctx, s.original, body, s.Lookup, d.Now)
 	if err != nil {
 		return nil, &Refusal{mail.Reply{Code: 451, Enhanced: "4.4.3", Text: "temporary failure looking up a key of the message's ARC chain"}, err}
 	}
 	// Extend the outgoing chain, from which fields may have been removed.
 	out := arc.Read(h)
 	if left, broken := out.CheckStructure(); left != arc.Pass {
-		found, why = left, broken
+		found, reason = left, broken
 	}
-	set, err := out.Seal(h, found, sums[s.Signature.Canon.Body], s.Servers[0], arc.Results(s.arrived, s.Servers), s.Signature, d.Now)
+	set, err := out.Seal(h, found, sums[s.Signature.Canon.Body], s.Servers[0], arc.Results(s.original, s.Servers), s.Signature, d.Now)
 	switch {
 	case errors.Is(err, dkim.ErrNoAuthor): // From was removed
 		return nil, nil
 	case err != nil:
-		return nil, signingRefusal(s.plannedSignature.name, err)
+		return nil, signingError(s.plannedSignature.name, err)
 	}
-	d.broken = why
+	d.chainErr = reason
 	return set, nil
 }

@@ -71,7 +71,7 @@ func (r *Rules) SignsReport(author mail.Address) bool {
 	facts := &policy.Facts{Report: true, Recipients: 1}
 	facts.Author = func() mail.Address { return author }
 	for i := range r.Sign {
-		if holds, err := r.Sign[i].If.Eval(facts); err != nil || !holds {
+		if matches, err := r.Sign[i].If.Eval(facts); err != nil || !matches {
 			continue
 		}
 		if c, ok, err := r.Sign[i].evaluate(facts); err == nil && ok && strings.HasSuffix("."+author.Domain, "."+c.Domain) {
@@ -85,20 +85,20 @@ func (r *Rules) SignsReport(author mail.Address) bool {
 func (s *Signer) planSignature(d *draft) (plannedSignature, bool, error) {
 	facts := d.facts()
 	var c plannedSignature
-	holds, err := s.If.Eval(facts)
-	if err == nil && holds && d.loadHeader() == nil {
+	matches, err := s.If.Eval(facts)
+	if err == nil && matches && d.loadHeader() == nil {
 		if d.header.Get("From") == "" {
 			return c, false, nil // From is required for signing (RFC 6376, section 5.4)
 		}
-		c, holds, err = s.evaluate(facts)
+		c, matches, err = s.evaluate(facts)
 	}
 	if d.err != nil { // the header could not be read
 		return c, false, d.err
 	}
 	if err != nil {
-		return c, false, signingRefusal(s.Name, err)
+		return c, false, signingError(s.Name, err)
 	}
-	return c, holds, nil
+	return c, matches, nil
 }
 
 // evaluate evaluates the signer's expressions and loads its key. It returns false if an optional key is
@@ -178,7 +178,7 @@ func (d *draft) sign(ctx context.Context, list []plannedSignature, s *seal, f *F
 	for i := range list {
 		field, err := list[i].Field(d.header, sums[list[i].Canon.Body], d.Now)
 		if err != nil {
-			return nil, signingRefusal(list[i].name, err)
+			return nil, signingError(list[i].name, err)
 		}
 		fields = append(fields, field)
 	}
@@ -201,9 +201,9 @@ func (d *draft) hashBody(forms []canon.Form, f *Form) (map[canon.Form][]byte, er
 		}
 	}
 	if f.whole = d.Size-d.skip <= maxBufferedBody; f.whole {
-		kept := bytes.NewBuffer(make([]byte, 0, max(0, d.Size-d.skip)+bytes.MinRead))
-		writers = append(writers, kept)
-		defer func() { f.body = kept.Bytes() }()
+		buffered := bytes.NewBuffer(make([]byte, 0, max(0, d.Size-d.skip)+bytes.MinRead))
+		writers = append(writers, buffered)
+		defer func() { f.body = buffered.Bytes() }()
 	}
 	if _, err := d.source.WriteTo(io.MultiWriter(writers...)); err != nil {
 		return nil, fmt.Errorf("cannot read the message content: %w", err)

@@ -25,8 +25,8 @@ const (
 // Explain returns the result of each rule for e, up to the first that matches or fails to evaluate.
 func (r *Rules) Explain(e Error) (all []Said) {
 	for i := range r.rules {
-		said := r.rules[i].match(&e)
-		if all = append(all, said); said.Verdict != Passes {
+		match := r.rules[i].match(&e)
+		if all = append(all, match); match.Verdict != Passes {
 			break
 		}
 	}
@@ -38,11 +38,11 @@ func (rule *Rule) match(e *Error) Said {
 	if len(rule.Errors) > 0 && !slices.ContainsFunc(rule.Errors, func(p Pattern) bool { return p.matches(e) }) {
 		return Said{rule.Name, Passes, rule.errorMismatchReason()}
 	}
-	holds, err := rule.If.Eval(&policy.Facts{Sender: e.Sender, Rcpt: e.Recipient})
+	matches, err := rule.If.Eval(&policy.Facts{Sender: e.Sender, Rcpt: e.Recipient})
 	switch {
 	case err != nil:
 		return Said{rule.Name, Broken, "if: " + err.Error()}
-	case holds:
+	case matches:
 		return Said{Rule: rule.Name, Verdict: Fits}
 	}
 	return Said{rule.Name, Passes, "if: " + rule.If.String() + " is false"}

@@ -66,24 +66,24 @@ func New(rules []Rule, o Options) (*Rules, error) {
 	if o.Remember == 0 {
 		o.Remember = week
 	}
-	var faults []error
+	var errs []error
 	for i, rule := range rules {
 		if rule.Name == "" {
-			faults = append(faults, fmt.Errorf("retry rule %d has no name", i+1))
+			errs = append(errs, fmt.Errorf("retry rule %d has no name", i+1))
 		}
 		var cutoff time.Duration
 		for _, step := range rule.Steps {
 			if err := step.validate(); err != nil {
-				faults = append(faults, fmt.Errorf("retry rule %s: %w", rule.Name, err))
+				errs = append(errs, fmt.Errorf("retry rule %s: %w", rule.Name, err))
 			}
 			if step.Cutoff <= cutoff {
-				faults = append(faults, fmt.Errorf("retry rule %s: step %q: the cutoff must be later than %s, because cutoffs count from the first failure",
+				errs = append(errs, fmt.Errorf("retry rule %s: step %q: the cutoff must be later than %s, because cutoffs count from the first failure",
 					rule.Name, step, formatDuration(cutoff)))
 			}
 			cutoff = step.Cutoff
 		}
 	}
-	return &Rules{rules: slices.Clone(rules), o: o}, errors.Join(faults...)
+	return &Rules{rules: slices.Clone(rules), o: o}, errors.Join(errs...)
 }
 
 // Options returns the options in effect, including defaults.
@@ -155,15 +155,15 @@ func (r *Rules) Plan(e Error) Plan {
 	p.Until = earlier(since, own).Add(last)
 	elapsed := max(e.Now.Sub(since), 0)
 	p.Past = elapsed >= last
-	var began time.Duration
+	var stepStart time.Duration
 	for p.Step = 0; p.Step < len(rule.Steps) && elapsed >= rule.Steps[p.Step].Cutoff; p.Step++ {
-		began = rule.Steps[p.Step].Cutoff
+		stepStart = rule.Steps[p.Step].Cutoff
 	}
 	if !e.Now.Before(p.Until) {
 		p.Expired, p.Step = true, len(rule.Steps)
 		return p
 	}
-	p.Due = earlier(e.Now.Add(r.interval(rule.Steps[p.Step], elapsed-began)), p.Until)
+	p.Due = earlier(e.Now.Add(r.interval(rule.Steps[p.Step], elapsed-stepStart)), p.Until)
 	return p
 }
 
@@ -175,12 +175,12 @@ func (r *Rules) Probe(e Error) time.Time {
 		return e.Now
 	}
 	last := steps[len(steps)-1]
-	began := time.Duration(0)
+	stepStart := time.Duration(0)
 	if len(steps) > 1 {
-		began = steps[len(steps)-2].Cutoff
+		stepStart = steps[len(steps)-2].Cutoff
 	}
 	elapsed := min(max(e.Now.Sub(orNow(e.Since, e.Now)), 0), last.Cutoff)
-	return e.Now.Add(r.interval(last, elapsed-began))
+	return e.Now.Add(r.interval(last, elapsed-stepStart))
 }
 
 // interval returns the retry interval of s at the given time into the step, capped at IntervalMost.

@@ -37,7 +37,7 @@ func newRules(t testing.TB, random func(int64) int64, rules ...Rule) *Rules {
 var start = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 
 // run lists the ages of all attempts until expiry, if each lasts took.
-func run(r *Rules, took time.Duration) string {
+func run(r *Rules, elapsed time.Duration) string {
 	var ages []string
 	e := Error{Now: start}
 	for {
@@ -49,7 +49,7 @@ func run(r *Rules, took time.Duration) string {
 			e.Since, e.FirstFailed = e.Now, e.Now
 		}
 		ages = append(ages, p.Due.Sub(start).Round(time.Minute).String())
-		e.Now = p.Due.Add(took)
+		e.Now = p.Due.Add(elapsed)
 	}
 }
 

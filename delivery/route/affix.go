@@ -63,17 +63,17 @@ func (a *Affix) strip(f *policy.Facts) (*policy.Facts, bool) {
 // prefixLength returns the length of the first matching prefix, or 0. A prefix never covers the whole
 // local-part.
 func prefixLength(local string, prefixes []string) int {
-	folded := strings.ToLower(local)
-	if len(folded) != len(local) {
-		folded = local
+	lower := strings.ToLower(local)
+	if len(lower) != len(local) {
+		lower = local
 	}
 	for _, p := range prefixes {
-		text, wild := strings.CutPrefix(strings.ToLower(p), "*")
+		text, wildcard := strings.CutPrefix(strings.ToLower(p), "*")
 		at := 0
-		if wild {
+		if wildcard {
 			// At least one byte must follow the prefix.
-			at = strings.LastIndex(folded[:max(len(folded)-1, 0)], text)
-		} else if !strings.HasPrefix(folded, text) {
+			at = strings.LastIndex(lower[:max(len(lower)-1, 0)], text)
+		} else if !strings.HasPrefix(lower, text) {
 			at = -1
 		}
 		if n := at + len(text); at >= 0 && n < len(local) {
@@ -85,20 +85,20 @@ func prefixLength(local string, prefixes []string) int {
 
 // suffixLength returns the length of the first matching suffix, or 0.
 func suffixLength(local string, suffixes []string) int {
-	folded := strings.ToLower(local)
-	if len(folded) != len(local) {
-		folded = local
+	lower := strings.ToLower(local)
+	if len(lower) != len(local) {
+		lower = local
 	}
 	for _, s := range suffixes {
-		text, wild := strings.CutSuffix(strings.ToLower(s), "*")
+		text, wildcard := strings.CutSuffix(strings.ToLower(s), "*")
 		at := -1
-		if wild {
+		if wildcard {
 			// At least one byte must precede the suffix.
-			if at = strings.Index(folded[min(1, len(folded)):], text); at >= 0 {
+			if at = strings.Index(lower[min(1, len(lower)):], text); at >= 0 {
 				at++
 			}
-		} else if strings.HasSuffix(folded, text) {
-			at = len(folded) - len(text)
+		} else if strings.HasSuffix(lower, text) {
+			at = len(lower) - len(text)
 		}
 		if at > 0 {
 			return len(local) - at

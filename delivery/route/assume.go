@@ -34,8 +34,8 @@ func (w *walk) assumeHosts(r *router, rcpt mail.Address) Decision {
 
 // unresolvedHosts returns the names and ports of the router's hosts, including those of its upstreams.
 func (r *router) unresolvedHosts() (hosts []Host) {
-	for i := range r.waysOut {
-		hosts = append(hosts, r.waysOut[i].unresolvedHosts()...)
+	for i := range r.upstreams {
+		hosts = append(hosts, r.upstreams[i].unresolvedHosts()...)
 	}
 	for _, group := range slices.Concat(r.groups, r.fallback) {
 		for _, e := range group {
@@ -47,8 +47,8 @@ func (r *router) unresolvedHosts() (hosts []Host) {
 
 // usesMX reports whether the router or one of its upstreams looks up MX records.
 func (r *router) usesMX() bool {
-	for i := range r.waysOut {
-		if r.waysOut[i].usesMX() {
+	for i := range r.upstreams {
+		if r.upstreams[i].usesMX() {
 			return true
 		}
 	}
@@ -64,19 +64,19 @@ func (r *router) usesMX() bool {
 
 // describe returns a human-readable list of the router's hosts, with any non-default transport and TLS mode.
 func (r *router) describe() string {
-	var ways []string
-	for i := range r.waysOut {
-		way := r.waysOut[i].describe()
+	var upstreams []string
+	for i := range r.upstreams {
+		upstream := r.upstreams[i].describe()
 		if weight := r.Find.WaysOut[i].Weight; weight > 0 {
-			way += fmt.Sprint(" with weight ", weight)
+			upstream += fmt.Sprint(" with weight ", weight)
 		}
-		ways = append(ways, way)
+		upstreams = append(upstreams, upstream)
 	}
-	if len(ways) > 0 {
-		return strings.Join(ways, ", or ")
+	if len(upstreams) > 0 {
+		return strings.Join(upstreams, ", or ")
 	}
 	if r.MX {
-		ways = append(ways, strings.TrimSuffix(fmt.Sprint("their MX on port ", r.Port), " on port 25"))
+		upstreams = append(upstreams, strings.TrimSuffix(fmt.Sprint("their MX on port ", r.Port), " on port 25"))
 	}
 	for _, group := range slices.Concat(r.groups, r.fallback) {
 		names := make([]string, len(group))
@@ -84,9 +84,9 @@ func (r *router) describe() string {
 			names[i] = strings.Replace(strings.TrimSuffix(e.String(), ":25"), ":25/mx", "/mx", 1)
 		}
 		slices.Sort(names)
-		ways = append(ways, strings.Join(names, " and "))
+		upstreams = append(upstreams, strings.Join(names, " and "))
 	}
-	text := strings.Join(ways, ", then ")
+	text := strings.Join(upstreams, ", then ")
 	if r.Transport != "smtp" {
 		text += " by transport " + r.Transport
 	}

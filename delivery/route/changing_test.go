@@ -31,11 +31,11 @@ func TestUnknownAddressIsDeferredWhileFilesChange(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expect := func(when, want string) {
+	expect := func(phase, want string) {
 		t.Helper()
 		d := table.Route(t.Context(), Request{Facts: facts("new@corp.example")})
 		if got := describe(d); got != want || d.Kind == Defer && !strings.Contains(d.Reply.Text, "being updated") {
-			t.Errorf("%s: got %s %s, want %s", when, got, d.Reply.Text, want)
+			t.Errorf("%s: got %s %s, want %s", phase, got, d.Reply.Text, want)
 		}
 	}
 	write("old: a@x.example\n")

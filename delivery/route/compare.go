@@ -9,6 +9,6 @@ func (t *Table) SameNextHops(other *Table) bool { return sameNextHops(t.routers,
 // sameNextHops compares two lists of routers, including their upstreams.
 func sameNextHops(a, b []router) bool {
 	return slices.EqualFunc(a, b, func(a, b router) bool {
-		return a.Name == b.Name && a.key == b.key && a.MX == b.MX && a.Accept == b.Accept && sameNextHops(a.waysOut, b.waysOut)
+		return a.Name == b.Name && a.key == b.key && a.MX == b.MX && a.Accept == b.Accept && sameNextHops(a.upstreams, b.upstreams)
 	})
 }

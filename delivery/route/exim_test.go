@@ -442,14 +442,14 @@ func routeWithExim(t *testing.T, servers *dnstest.Servers, addresses []string) m
 			e.failure = "defer"
 		}
 	}
-	said := map[string]string{}
+	got := map[string]string{}
 	for _, address := range addresses {
-		said[address] = joinSorted(ends[address])
+		got[address] = joinSorted(ends[address])
 	}
 	if len(ends) <= len(addresses) {
 		t.Logf("exim -bt:\n%s", out)
 	}
-	return said
+	return got
 }
 
 // eximRoute is one parsed result of exim -bt.

@@ -30,8 +30,8 @@ type endpoint struct {
 	mx bool
 	// weight is the SRV weight.
 	weight int
-	// named is set if the operator configured the name. It is then resolved the way the system would.
-	named bool
+	// configured is set if the operator configured the name. It is then resolved the way the system would.
+	configured bool
 	// alias and template become the fields of the same names in Host.
 	alias, template string
 }
@@ -67,7 +67,7 @@ func parseGroup(group []string, port uint16) ([]endpoint, error) {
 func parseEndpoint(text string, port uint16) (endpoint, error) {
 	if len(text) > 3 && strings.EqualFold(text[len(text)-3:], "/mx") {
 		e, err := parseEndpoint(text[:len(text)-3], port)
-		if _, wrong := netip.ParseAddr(e.name); err == nil && wrong == nil {
+		if _, parseErr := netip.ParseAddr(e.name); err == nil && parseErr == nil {
 			err = fmt.Errorf("host %q: an IP address cannot be used for an MX lookup", text)
 		}
 		e.mx = true
@@ -107,7 +107,7 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 	if addr, err := netip.ParseAddr(name); err == nil { // an IPv4 address with a trailing dot
 		name, named = unspecifiedToLoopback(addr).String(), false
 	}
-	return endpoint{name: name, port: port, named: named}, nil
+	return endpoint{name: name, port: port, configured: named}, nil
 }
 
 // unspecifiedToLoopback maps 0.0.0.0 and :: to the loopback address, as other programs interpret them.
@@ -259,7 +259,7 @@ func (t *Table) resolveHosts(ctx context.Context, groups [][]endpoint) ([]Host, 
 			continue
 		}
 		lookups.Go(func() {
-			if f.named {
+			if f.configured {
 				f.Named, f.err = t.resolver.LookupNamed(ctx, f.name)
 			} else {
 				f.Addrs, _, f.err = t.resolver.LookupHost(ctx, f.name)
@@ -299,7 +299,7 @@ func temporaryDNSError(err error) error {
 func (t *Table) dropOwnListeners(hosts []Host) (others []Host, loop string) {
 	for _, h := range hosts {
 		at := netip.AddrPortFrom(h.Addr, h.Port)
-		if member, ok := t.own(at); ok {
+		if member, ok := t.ownListener(at); ok {
 			loop = at.String() + " is a listener of " + member
 			continue
 		}

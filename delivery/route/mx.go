@@ -33,7 +33,7 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 	}
 	target := r.newTarget(siteKey(&r.Router, found.groups))
 	target.Demand.Domain = canonicalHost(domain)
-	if !found.service { // MTA-STS applies only to MX hosts
+	if !found.fromSRV { // MTA-STS applies only to MX hosts
 		target.Demand.STS, target.Demand.Alias = r.Demand.STS, found.origin.Name
 	}
 	// With an implicit MX the host is the domain itself, so its name needs no DNSSEC validation.
@@ -43,7 +43,7 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 	hosts, loop := t.preferredOverOwnAddress(f.dropPlaceholders(hosts))
 	hosts, _ = f.dropIgnored(hosts)
 	switch {
-	case f.Secondary && !found.second && (loop == "" || len(hosts) == 0):
+	case f.Secondary && !found.backupMX && (loop == "" || len(hosts) == 0):
 		return second
 	case len(hosts) > 0:
 		target.Hosts = hosts
@@ -74,10 +74,10 @@ type mailHosts struct {
 	groups [][]endpoint
 	// implicit is set if there is no MX record and the domain's own address is used.
 	implicit bool
-	// second is set if this relay is an MX but others are preferred.
-	second bool
-	// service is set if the hosts come from SRV records.
-	service bool
+	// backupMX is set if this relay is an MX but others are preferred.
+	backupMX bool
+	// fromSRV is set if the hosts come from SRV records.
+	fromSRV bool
 	origin  dns.Origin
 }
 
@@ -107,7 +107,7 @@ func (t *Table) lookupMailHosts(ctx context.Context, r *router, domain string) (
 	before := t.preferredOverOwnName(list)
 	return &mailHosts{
 		groups: groupByPreference(before, r.Port), implicit: implicit, origin: origin,
-		second: len(before) > 0 && len(before) < len(list),
+		backupMX: len(before) > 0 && len(before) < len(list),
 	}, Decision{}
 }
 
@@ -126,7 +126,7 @@ func (t *Table) lookupSRV(ctx context.Context, r *router, domain string) (*mailH
 	case err != nil:
 		return nil, r.Find.Timeout.override(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the SRV record of "+domain))
 	}
-	found := mailHosts{service: true, origin: origin}
+	found := mailHosts{fromSRV: true, origin: origin}
 	for i, srv := range list {
 		if i == 0 || srv.Priority != list[i-1].Priority {
 			found.groups = append(found.groups, nil)
@@ -189,7 +189,7 @@ func (t *Table) preferredOverOwnAddress(hosts []Host) (others []Host, loop strin
 		return hosts, ""
 	}
 	for i, h := range hosts {
-		if _, ours := t.own(netip.AddrPortFrom(h.Addr, h.Port)); ours {
+		if _, isOwn := t.ownListener(netip.AddrPortFrom(h.Addr, h.Port)); isOwn {
 			first := slices.IndexFunc(hosts[:i+1], func(x Host) bool { return x.Group == h.Group })
 			return hosts[:first], loop
 		}

@@ -48,10 +48,10 @@ type Lookup struct {
 
 // redirect looks up the recipient's alias entry and turns it into a decision.
 func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decision {
-	list, where, ok, err := w.findAliasEntry(ctx, r, f)
+	list, source, ok, err := w.findAliasEntry(ctx, r, f)
 	if err != nil {
 		enhanced := "4.3.5"
-		if strings.HasPrefix(where, atLookup) {
+		if strings.HasPrefix(source, atLookup) {
 			enhanced = "4.4.3" // directory server failure: RFC 3463, section 3.5
 		}
 		return deferred(r.Name, enhanced, "router "+r.Name+": "+err.Error())
@@ -67,7 +67,7 @@ func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decisio
 		return failed(r.Name, 553, "5.1.3", "the address cannot be used in a file name")
 	}
 	if err != nil {
-		return deferred(r.Name, "4.3.5", "router "+r.Name+", "+where+": "+err.Error())
+		return deferred(r.Name, "4.3.5", "router "+r.Name+", "+source+": "+err.Error())
 	}
 	if len(items) == 1 {
 		switch text := items[0].Text; items[0].Kind {
@@ -76,17 +76,17 @@ func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decisio
 		case aliases.Defer:
 			return Decision{Kind: Defer, Router: r.Name, Reply: parseReply(text, mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "delivery to this address is temporarily deferred"})}
 		case aliases.Unknown:
-			return declined(r.Name, where+": :unknown:")
+			return declined(r.Name, source+": :unknown:")
 		}
 	}
-	return w.expandItems(r, f, items, where)
+	return w.expandItems(r, f, items, source)
 }
 
 // atLookup is the prefix of a source description for lookups. Files are described by their path.
 const atLookup = "lookup "
 
 // findAliasEntry returns the recipient's unparsed item list and a description of its source.
-func (w *walk) findAliasEntry(ctx context.Context, r *router, f *policy.Facts) (list, where string, ok bool, err error) {
+func (w *walk) findAliasEntry(ctx context.Context, r *router, f *policy.Facts) (list, source string, ok bool, err error) {
 	if r.Redirect.Data != nil {
 		list, err = r.Redirect.Data.Marked(f)
 		return list, "data", strings.TrimSpace(list) != "", err
@@ -129,7 +129,7 @@ func lookupKeys(whole, stripped mail.Address) []string {
 }
 
 // expandItems converts alias items into a decision, normally of kind Expand.
-func (w *walk) expandItems(r *router, f *policy.Facts, items []aliases.Item, where string) Decision {
+func (w *walk) expandItems(r *router, f *policy.Facts, items []aliases.Item, source string) Decision {
 	d := Decision{Kind: Expand, Router: r.Name}
 	dropped := false
 	var by []string
@@ -138,13 +138,13 @@ func (w *walk) expandItems(r *router, f *policy.Facts, items []aliases.Item, whe
 		case aliases.Address:
 			a, rules, err := r.Redirect.resolveAddress(item, w.Facts)
 			if err != nil {
-				return deferred(r.Name, "4.3.5", "router "+r.Name+", "+where+": "+err.Error())
+				return deferred(r.Name, "4.3.5", "router "+r.Name+", "+source+": "+err.Error())
 			}
 			by = append(by, rules...)
 			d.Into = append(d.Into, Child{Address: a})
 		case aliases.Command:
 			if r.Redirect.Commands == "" {
-				return deferred(r.Name, "4.3.5", "router "+r.Name+", "+where+": commands are not allowed")
+				return deferred(r.Name, "4.3.5", "router "+r.Name+", "+source+": commands are not allowed")
 			}
 			d.Into = append(d.Into, Child{Address: w.Facts.Rcpt, Item: "|" + item.Text})
 		case aliases.Blackhole:
@@ -155,20 +155,20 @@ func (w *walk) expandItems(r *router, f *policy.Facts, items []aliases.Item, whe
 				continue
 			}
 			if r.Redirect.Paths == "" {
-				return deferred(r.Name, "4.3.5", "router "+r.Name+", "+where+": files are not allowed")
+				return deferred(r.Name, "4.3.5", "router "+r.Name+", "+source+": files are not allowed")
 			}
 			d.Into = append(d.Into, Child{Address: w.Facts.Rcpt, Item: item.Text})
 		default:
-			return deferred(r.Name, "4.3.5", "router "+r.Name+", "+where+": :fail:, :defer: and :unknown: cannot be combined with other targets")
+			return deferred(r.Name, "4.3.5", "router "+r.Name+", "+source+": :fail:, :defer: and :unknown: cannot be combined with other targets")
 		}
 	}
-	if d.Reply.Text = where; len(by) > 0 {
+	if d.Reply.Text = source; len(by) > 0 {
 		slices.Sort(by)
 		d.Reply.Text += ", rewritten by " + strings.Join(slices.Compact(by), ", ")
 	}
 	switch {
 	case len(d.Into) == 0 && (!dropped || r.Redirect.Unseen):
-		return declined(r.Name, where+" lists no recipients")
+		return declined(r.Name, source+" lists no recipients")
 	case r.Redirect.Unseen:
 		d.Into = append(d.Into, Child{Address: w.Facts.Rcpt, Self: true})
 	}
@@ -244,6 +244,6 @@ func parseReply(text string, otherwise mail.Reply) mail.Reply {
 }
 
 // declined returns a decision that leaves the recipient to the next router.
-func declined(router, why string) Decision {
-	return Decision{Kind: decline, Router: router, Reply: mail.Reply{Text: why}}
+func declined(router, reason string) Decision {
+	return Decision{Kind: decline, Router: router, Reply: mail.Reply{Text: reason}}
 }

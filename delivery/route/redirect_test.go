@@ -113,7 +113,7 @@ both: /dev/null, u
 	if err != nil {
 		t.Fatal(err)
 	}
-	const where = "aliases"
+	const source = "aliases"
 	for rcpt, want := range map[string]string{
 		"root@corp.example":                "aliases into admin@corp.example",
 		"ROOT@corp.example":                "aliases into admin@corp.example",
@@ -152,7 +152,7 @@ both: /dev/null, u
 		t.Fatal(err)
 	}
 	if got := formatDecision(table.Route(t.Context(), Request{Facts: facts("root@corp.example")})); !strings.HasPrefix(got, "aliases defer 451 4.3.5") {
-		t.Errorf("router %s without its file: got %s, want defer 451 4.3.5", where, got)
+		t.Errorf("router %s without its file: got %s, want defer 451 4.3.5", source, got)
 	}
 }
 
@@ -326,7 +326,7 @@ func TestRouterSetsHandling(t *testing.T) {
 	if f := facts("a@b.example"); all.Seen("none", f) != f {
 		t.Error("Seen() for an unknown router changed the variables")
 	}
-	for name, say := range map[string]Say{
+	for name, actions := range map[string]Say{
 		"errors_to: \"no\" is not":     {Errors: text(t, `"no"`)},
 		"more than one line":           {Add: []*policy.Text{text(t, `"X: a\r\nBcc: b"`)}},
 		`expected "Name: value"`:       {Add: []*policy.Text{text(t, `"X Y: a"`)}},
@@ -334,7 +334,7 @@ func TestRouterSetsHandling(t *testing.T) {
 		"headers_add: cannot evaluate": {Add: []*policy.Text{text(t, `rcpt.domain.split(".")[9]`)}},
 		"errors_to: cannot evaluate":   {Errors: text(t, `rcpt.domain.split(".")[9]`)},
 	} {
-		d := table(t, Router{Name: "r", Accept: "lmtp", Say: say}).Route(t.Context(), Request{Facts: facts("a@b.example")})
+		d := table(t, Router{Name: "r", Accept: "lmtp", Say: actions}).Route(t.Context(), Request{Facts: facts("a@b.example")})
 		if d.Kind != Defer || d.Reply.Enhanced != "4.3.5" || !strings.Contains(d.Reply.Text, name) {
 			t.Errorf("want a 4.3.5 deferral containing %s, got %+v", name, d)
 		}

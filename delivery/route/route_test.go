@@ -331,7 +331,7 @@ func FuzzEndpoint(f *testing.F) {
 			t.Fatalf("parseEndpoint(%q) accepted invalid UTF-8 as %q", s, e.name)
 		}
 		again, err := parseEndpoint(e.String(), 1)
-		again.named = e.named // a trailing dot changes how a name is resolved, but not its destination
+		again.configured = e.configured // a trailing dot changes how a name is resolved, but not its destination
 		if err != nil || again != e {
 			t.Fatalf("parseEndpoint(%q) = %v, but its String() parses as %v, %v", s, e, again, err)
 		}

@@ -101,16 +101,16 @@ type Flow struct {
 
 // Table is an ordered list of routers. It is safe for concurrent use.
 type Table struct {
-	hostname string
-	resolver Resolver
-	own      func(netip.AddrPort) (member string, ok bool)
-	random   func(n int) int
-	changing func(since time.Time) bool
-	files    *aliases.Files
-	routers  []router
-	filter   *router
-	index    map[string]int
-	assume   func(Assumption) error
+	hostname    string
+	resolver    Resolver
+	ownListener func(netip.AddrPort) (member string, ok bool)
+	random      func(n int) int
+	changing    func(since time.Time) bool
+	files       *aliases.Files
+	routers     []router
+	filter      *router
+	index       map[string]int
+	assume      func(Assumption) error
 	// described caches the result of router.describe if Options.Assume is set.
 	described map[*router]string
 }
@@ -119,7 +119,7 @@ type Table struct {
 type router struct {
 	Router
 	groups, fallback [][]endpoint
-	waysOut          []router
+	upstreams        []router
 	// key is the destination key of the configured hosts.
 	key string
 	// next is the index of the router to run after a pass, and first the index at which the results of an
@@ -130,7 +130,7 @@ type router struct {
 // New validates the routers and returns a table. The error joins all problems found.
 func New(o Options) (*Table, error) {
 	t := &Table{
-		hostname: canonicalHost(o.Hostname), resolver: o.Resolver, own: o.Own, random: o.Random, files: o.Files,
+		hostname: canonicalHost(o.Hostname), resolver: o.Resolver, ownListener: o.Own, random: o.Random, files: o.Files,
 		index: map[string]int{}, assume: o.Assume, described: map[*router]string{},
 	}
 	if t.files == nil {
@@ -139,35 +139,35 @@ func New(o Options) (*Table, error) {
 	if t.changing = o.Changing; t.changing == nil {
 		t.changing = func(time.Time) bool { return false }
 	}
-	if t.own == nil {
-		t.own = func(netip.AddrPort) (string, bool) { return "", false }
+	if t.ownListener == nil {
+		t.ownListener = func(netip.AddrPort) (string, bool) { return "", false }
 	}
 	if t.random == nil {
 		t.random = rand.IntN
 	}
-	var faults []error
+	var errs []error
 	for i, r := range o.Routers {
-		if _, taken := t.index[r.Name]; r.Name == "" || taken {
-			faults = append(faults, fmt.Errorf("router number %d: the name %q is empty or already in use", i+1, r.Name))
+		if _, duplicate := t.index[r.Name]; r.Name == "" || duplicate {
+			errs = append(errs, fmt.Errorf("router number %d: the name %q is empty or already in use", i+1, r.Name))
 		}
 		t.index[r.Name] = i
 		checked, err := newRouter(r)
 		if err != nil {
-			faults = append(faults, &RouterError{r.Name, err})
+			errs = append(errs, &RouterError{r.Name, err})
 		}
 		t.routers = append(t.routers, checked)
 	}
 	if o.Filter != nil {
 		filter, err := newRouter(*o.Filter)
 		if err != nil {
-			faults = append(faults, &RouterError{o.Filter.Name, err})
+			errs = append(errs, &RouterError{o.Filter.Name, err})
 		}
 		t.filter = &filter
 	}
 	for i := 0; t.assume != nil && i < len(t.routers); i++ {
 		t.described[&t.routers[i]] = t.routers[i].describe()
 	}
-	return t, errors.Join(append(faults, t.linkRouters())...)
+	return t, errors.Join(append(errs, t.linkRouters())...)
 }
 
 // RouterError is an error in the configuration of one router.
@@ -184,26 +184,26 @@ func (e *RouterError) Unwrap() error { return e.Err }
 
 // linkRouters resolves the router names in each Flow to indices.
 func (t *Table) linkRouters() error {
-	var faults []error
+	var errs []error
 	for i := range t.routers {
 		r := &t.routers[i]
 		r.next = i + 1
 		if name := r.Flow.Pass; name != "" {
 			n, ok := t.index[name]
 			if !ok || n <= i {
-				faults = append(faults, &RouterError{r.Name, fmt.Errorf("pass_router: %q is not the name of a later router", name)})
+				errs = append(errs, &RouterError{r.Name, fmt.Errorf("pass_router: %q is not the name of a later router", name)})
 			}
 			r.next = n
 		}
 		if name := r.Flow.Redirect; name != "" {
 			n, ok := t.index[name]
 			if !ok {
-				faults = append(faults, &RouterError{r.Name, fmt.Errorf("redirect_router: unknown router %q", name)})
+				errs = append(errs, &RouterError{r.Name, fmt.Errorf("redirect_router: unknown router %q", name)})
 			}
 			r.first = n
 		}
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 // newRouter applies defaults to r, validates it and parses its hosts.
@@ -249,7 +249,7 @@ func newRouter(r Router) (router, error) {
 	if checked.fallback, err = parseFallback(&r); err != nil {
 		return router{}, err
 	}
-	if checked.waysOut, err = parseUpstreams(&r); err != nil {
+	if checked.upstreams, err = parseUpstreams(&r); err != nil {
 		return router{}, err
 	}
 	checked.key = siteKey(&r, checked.groups)

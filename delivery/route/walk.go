@@ -24,9 +24,9 @@ type walk struct {
 // Steps shows each router's verdict.
 func (t *Table) Route(ctx context.Context, q Request) Decision {
 	w := walk{Table: t, Request: q}
-	began := t.files.Now()
+	start := t.files.Now()
 	d := w.route(ctx)
-	if d.Kind == Fail && (t.files.Changing(began) || t.changing(began)) {
+	if d.Kind == Fail && (t.files.Changing(start) || t.changing(start)) {
 		// An address that was added a moment ago must not be rejected permanently.
 		d = deferred(d.Router, "4.3.0", "an address table is being updated, try again later: "+d.Reply.Text)
 	}
@@ -46,7 +46,7 @@ func (w *walk) route(ctx context.Context) Decision {
 		return deferred(w.Ancestors[0].Router, "4.4.6", "aliases are nested too deeply; check router "+w.Ancestors[0].Router)
 	case w.Item != "":
 		if name, ok := strings.CutPrefix(w.Item, byRouter); ok {
-			if i, there := w.index[name]; there {
+			if i, present := w.index[name]; present {
 				return w.routeOnlyWith(ctx, &w.routers[i])
 			}
 		}
@@ -97,12 +97,12 @@ func (w *walk) tryRouter(ctx context.Context, r *router) Decision {
 		w.addSkippedStep(r, "the local-part has none of the prefixes or suffixes")
 		return Decision{Kind: decline}
 	}
-	takes, err := r.If.Eval(facts)
+	matches, err := r.If.Eval(facts)
 	if err != nil {
 		// Continuing could bypass a router that is meant to keep the mail internal.
 		return deferred(r.Name, "4.3.5", "the condition of router "+r.Name+" failed")
 	}
-	if !takes {
+	if !matches {
 		if w.Explain {
 			w.addSkippedStep(r, "if: "+r.If.String()+" is false")
 		}
@@ -115,11 +115,11 @@ func (w *walk) tryRouter(ctx context.Context, r *router) Decision {
 	d := w.decide(ctx, r, facts)
 	if d.Kind == Deliver || d.Kind == Expand {
 		d = w.collectArchives(r, facts, d)
-		said, err := r.Say.eval(facts)
+		actions, err := r.Say.eval(facts)
 		if err != nil {
 			return deferred(r.Name, "4.3.5", "router "+r.Name+": "+err.Error())
 		}
-		d.Handling = said
+		d.Handling = actions
 	}
 	if r.Flow.Unseen && d.Kind == Deliver {
 		d = w.unseenCopy(r)
@@ -145,11 +145,11 @@ func (w *walk) routeOnlyWith(ctx context.Context, r *router) Decision {
 	}
 	d := w.decide(ctx, r, facts)
 	if d.Kind == Deliver {
-		said, err := r.Say.eval(facts)
+		actions, err := r.Say.eval(facts)
 		if err != nil {
 			return deferred(r.Name, "4.3.5", "router "+r.Name+": "+err.Error())
 		}
-		d.Handling = said
+		d.Handling = actions
 	}
 	if d.Kind == decline || d.Kind == pass {
 		d = deferred(r.Name, "4.3.5", "router "+r.Name+" no longer accepts the address")
@@ -173,7 +173,7 @@ func (w *walk) decide(ctx context.Context, r *router, facts *policy.Facts) Decis
 		return w.assumeHosts(r, facts.Rcpt)
 	case w.preview != nil && !r.Find.mayPass():
 		return Decision{Kind: Deliver, Router: r.Name} // no DNS result would select another router
-	case len(r.waysOut) > 0:
+	case len(r.upstreams) > 0:
 		return w.routeByUpstreams(ctx, r)
 	case r.MX:
 		return w.addFallbackHosts(ctx, r, w.routeByMX(ctx, r, facts.Rcpt.Domain))
@@ -197,15 +197,15 @@ var verdictNames = map[Kind]string{
 }
 
 // addStep records a router's verdict if Explain is set.
-func (w *walk) addStep(router string, kind Kind, why string) {
+func (w *walk) addStep(router string, kind Kind, reason string) {
 	if w.Explain {
-		w.steps = append(w.steps, Step{Router: router, Verdict: verdictNames[kind], Why: why})
+		w.steps = append(w.steps, Step{Router: router, Verdict: verdictNames[kind], Why: reason})
 	}
 }
 
 // addSkippedStep records why a router was skipped if Explain is set.
-func (w *walk) addSkippedStep(r *router, why string) {
+func (w *walk) addSkippedStep(r *router, reason string) {
 	if w.Explain {
-		w.steps = append(w.steps, Step{Router: r.Name, Verdict: "skipped", Why: why})
+		w.steps = append(w.steps, Step{Router: r.Name, Verdict: "skipped", Why: reason})
 	}
 }

@@ -25,23 +25,23 @@ const (
 	overlap = 250 * time.Millisecond
 	// recentRows limits how many tail rows are remembered. An operator can make a million due at once.
 	recentRows = 10_000
-	// sweepRest is the normal minimum pause between sweeps. The pause is sweepShare times the duration of the
-	// sweep, but at most sweepLongest, because sweeping a backlog takes as long as draining it.
-	sweepRest    = 5 * time.Second
-	sweepShare   = 20
-	sweepLongest = 5 * time.Minute
-	// pageShare throttles a sweep: if half a page did not fit into the active queue, the sweep pauses for
-	// pageShare times the duration of a page. The following rows are unlikely to fit either, as when a
+	// sweepPause is the normal minimum pause between sweeps. The pause is sweepPauseFactor times the duration of the
+	// sweep, but at most maxSweepPause, because sweeping a backlog takes as long as draining it.
+	sweepPause       = 5 * time.Second
+	sweepPauseFactor = 20
+	maxSweepPause    = 5 * time.Minute
+	// pagePauseFactor throttles a sweep: if half a page did not fit into the active queue, the sweep pauses for
+	// pagePauseFactor times the duration of a page. The following rows are unlikely to fit either, as when a
 	// destination is down. The first sweep of a term never pauses, since the queue's contents are still
 	// unknown.
-	pageShare = 19
-	// sweepSoon is the minimum pause between sweeps when the index has changed outside the tail.
-	sweepSoon = 250 * time.Millisecond
-	// After reading the tail, the scanner pauses for tailShare times the duration of the read, to limit CPU
-	// use. The pause is at most tailRest, and at least tailLeast so that rows are read in batches.
-	tailShare = 10
-	tailRest  = 25 * time.Millisecond
-	tailLeast = 10 * time.Millisecond
+	pagePauseFactor = 19
+	// minSweepPause is the minimum pause between sweeps when the index has changed outside the tail.
+	minSweepPause = 250 * time.Millisecond
+	// After reading the tail, the scanner pauses for tailPauseFactor times the duration of the read, to limit CPU
+	// use. The pause is at most maxTailPause, and at least minTailPause so that rows are read in batches.
+	tailPauseFactor = 10
+	maxTailPause    = 25 * time.Millisecond
+	minTailPause    = 10 * time.Millisecond
 )
 
 // Index is a shard's due index, as seen by its active leader. It is not called concurrently.
@@ -59,7 +59,7 @@ type Index interface {
 // Window is the active queue that receives the due messages. It is not called concurrently.
 type Window interface {
 	// Sweeps returns the number of sweeps requested so far, and a channel that is closed by the next request.
-	Sweeps() (asked uint64, next <-chan struct{})
+	Sweeps() (requests uint64, next <-chan struct{})
 	// Dropped returns how many messages so far did not fit.
 	Dropped() uint64
 }
@@ -102,10 +102,10 @@ type sweep struct {
 	// running is set during a sweep, and at is its position.
 	running bool
 	at      state.DueRow
-	// next is when to read the next page or start the next sweep. answered is the number of sweep requests
+	// next is when to read the next page or start the next sweep. served is the number of sweep requests
 	// when the last sweep started.
-	next     time.Time
-	answered uint64
+	next   time.Time
+	served uint64
 	// dropped is the value of Window.Dropped before the last page.
 	dropped uint64
 	// ended is when the last sweep ended, and cost the total duration of its pages.
@@ -125,23 +125,23 @@ func Run(ctx context.Context, o Options) {
 	indexChanged := false // whether the index has changed
 	for ctx.Err() == nil {
 		changed := s.Index.Changed()
-		_, asked := s.Window.Sweeps()
+		_, requests := s.Window.Sweeps()
 		s.takeArrivals(ctx)
-		began := s.Pace()
-		news := s.readTail(ctx)
-		took := s.Pace().Sub(began)
-		if indexChanged && !news {
+		start := s.Pace()
+		found := s.readTail(ctx)
+		elapsed := s.Pace().Sub(start)
+		if indexChanged && !found {
 			s.sweepEarly()
 		}
 		if s.sweepPage(ctx) {
 			indexChanged = false
 			continue
 		}
-		s.waitForChange(ctx, min(max(took*tailShare, tailLeast), tailRest), nil, nil)
+		s.waitForChange(ctx, min(max(elapsed*tailPauseFactor, minTailPause), maxTailPause), nil, nil)
 		if indexChanged = isClosed(changed); indexChanged {
 			continue // look up the next due time only when idle
 		}
-		s.waitForChange(ctx, s.untilNext(), changed, asked)
+		s.waitForChange(ctx, s.untilNext(), changed, requests)
 		indexChanged = isClosed(changed)
 	}
 }
@@ -156,7 +156,7 @@ func isClosed(c <-chan struct{}) bool {
 }
 
 // waitForChange dispatches new arrivals until d has passed, either channel is closed or ctx is canceled.
-func (s *scanner) waitForChange(ctx context.Context, d time.Duration, changed, asked <-chan struct{}) {
+func (s *scanner) waitForChange(ctx context.Context, d time.Duration, changed, requests <-chan struct{}) {
 	s.timer.Reset(d)
 	for {
 		select {
@@ -165,7 +165,7 @@ func (s *scanner) waitForChange(ctx context.Context, d time.Duration, changed, a
 			continue
 		case <-ctx.Done():
 		case <-changed:
-		case <-asked:
+		case <-requests:
 		case <-s.timer.C:
 		}
 		return
@@ -177,7 +177,7 @@ func (s *scanner) takeArrivals(ctx context.Context) {
 	s.arrivals = s.Index.Arrivals(s.arrivals)
 	pace := s.Pace()
 	for _, row := range s.arrivals {
-		s.remember(row, pace)
+		s.recordRow(row, pace)
 		s.Take(ctx, row.ID)
 		if row.Due.After(s.newest) {
 			s.newest = row.Due
@@ -199,10 +199,10 @@ func (s *scanner) dispatch(ctx context.Context, id mail.MessageID) {
 	s.Take(ctx, id)
 }
 
-// remember records when row was dispatched, so that readTail skips it.
-func (s *scanner) remember(row state.DueRow, taken time.Time) {
+// recordRow records when row was dispatched, so that readTail skips it.
+func (s *scanner) recordRow(row state.DueRow, readAt time.Time) {
 	if _, known := s.recent[row]; known || len(s.recent) < recentRows {
-		s.recent[row] = taken
+		s.recent[row] = readAt
 	}
 }
 
@@ -232,21 +232,21 @@ func (s *scanner) untilNext() time.Duration {
 // readTail dispatches the rows that have become due since the last call. It advances by the rows seen and not
 // by the clock, because a row appears only when its entry commits, which may be long after its timestamp. It
 // reports whether it found rows or messages have arrived recently.
-func (s *scanner) readTail(ctx context.Context) (news bool) {
+func (s *scanner) readTail(ctx context.Context) (found bool) {
 	now, pace := s.Now(), s.Pace()
 	if s.tail.After(now) { // a clock that was ahead has been corrected
 		s.tail, s.newest = now, now
 	}
-	s.read, news = now, !s.arrived.IsZero() && pace.Sub(s.arrived) <= overlap
+	s.read, found = now, !s.arrived.IsZero() && pace.Sub(s.arrived) <= overlap
 	after := state.DueRow{Due: s.tail.Add(-overlap)}
 	for ctx.Err() == nil {
 		rows := s.Index.Due(after, now, pageRows)
 		for _, row := range rows {
-			if taken, seen := s.recent[row]; seen && pace.Sub(taken) <= overlap {
+			if readAt, seen := s.recent[row]; seen && pace.Sub(readAt) <= overlap {
 				continue
 			}
-			s.remember(row, pace)
-			news = true
+			s.recordRow(row, pace)
+			found = true
 			s.dispatch(ctx, row.ID)
 		}
 		if len(rows) > 0 {
@@ -261,19 +261,19 @@ func (s *scanner) readTail(ctx context.Context) (news bool) {
 			s.tail = seen
 		}
 	}
-	maps.DeleteFunc(s.recent, func(row state.DueRow, taken time.Time) bool {
-		return row.Due.Before(s.tail.Add(-overlap)) || pace.Sub(taken) > overlap
+	maps.DeleteFunc(s.recent, func(row state.DueRow, readAt time.Time) bool {
+		return row.Due.Before(s.tail.Add(-overlap)) || pace.Sub(readAt) > overlap
 	})
-	return news
+	return found
 }
 
 // sweepEarly moves the next sweep forward. It is for index changes before the tail, such as a message that an
 // operator released.
 func (s *scanner) sweepEarly() {
 	w := &s.sweep
-	soon := w.ended.Add(max(sweepSoon, w.cost*sweepShare))
-	if !w.running && soon.Before(w.next) {
-		w.next = soon
+	earliest := w.ended.Add(max(minSweepPause, w.cost*sweepPauseFactor))
+	if !w.running && earliest.Before(w.next) {
+		w.next = earliest
 	}
 }
 
@@ -284,7 +284,7 @@ func (s *scanner) endLongPause(pace time.Time) {
 	if w.running || pace.Before(w.recheck) || !pace.Before(w.next) {
 		return
 	}
-	w.recheck = pace.Add(sweepRest)
+	w.recheck = pace.Add(sweepPause)
 	if len(s.Index.Due(state.DueRow{}, s.Now(), pageRows)) < pageRows {
 		w.next = pace
 	}
@@ -293,33 +293,33 @@ func (s *scanner) endLongPause(pace time.Time) {
 // sweepPage dispatches the next page of the sweep if it is due, starting a sweep if necessary. It reports
 // whether another page should follow immediately.
 func (s *scanner) sweepPage(ctx context.Context) bool {
-	w, began := &s.sweep, s.Pace()
-	asked, _ := s.Window.Sweeps()
-	s.endLongPause(began)
+	w, start := &s.sweep, s.Pace()
+	requests, _ := s.Window.Sweeps()
+	s.endLongPause(start)
 	switch {
-	case w.running && began.Before(w.next), !w.running && began.Before(w.next) && asked == w.answered:
+	case w.running && start.Before(w.next), !w.running && start.Before(w.next) && requests == w.served:
 		return false
 	case !w.running:
-		w.running, w.at, w.answered, w.cost = true, state.DueRow{}, asked, 0
+		w.running, w.at, w.served, w.cost = true, state.DueRow{}, requests, 0
 	}
 	before := s.Window.Dropped()
-	vain := before-w.dropped >= pageRows/2 && !w.ended.IsZero()
+	wasted := before-w.dropped >= pageRows/2 && !w.ended.IsZero()
 	w.dropped = before
 	rows := s.Index.Due(w.at, s.Now(), pageRows)
 	for _, row := range rows {
 		s.dispatch(ctx, row.ID)
 	}
 	now := s.Pace()
-	took := now.Sub(began)
-	w.cost += took
+	elapsed := now.Sub(start)
+	w.cost += elapsed
 	if len(rows) < pageRows {
 		w.running, w.ended = false, now
-		w.next, w.recheck = now.Add(min(max(sweepRest, w.cost*sweepShare), sweepLongest)), now.Add(sweepRest)
+		w.next, w.recheck = now.Add(min(max(sweepPause, w.cost*sweepPauseFactor), maxSweepPause)), now.Add(sweepPause)
 		return false
 	}
 	w.at, w.next = rows[len(rows)-1], now
-	if vain {
-		w.next = now.Add(took * pageShare)
+	if wasted {
+		w.next = now.Add(elapsed * pagePauseFactor)
 	}
-	return !vain
+	return !wasted
 }

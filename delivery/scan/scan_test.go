@@ -143,15 +143,15 @@ func scanned(t *testing.T, f func(x *index)) {
 
 func TestNewRowsAreFoundImmediately(t *testing.T) {
 	scanned(t, func(x *index) {
-		began := time.Now()
-		x.put("now", began)
-		x.put("later", began.Add(10*time.Second))
+		start := time.Now()
+		x.put("now", start)
+		x.put("later", start.Add(10*time.Second))
 		time.Sleep(20 * time.Second)
-		if took, ok := x.when("now", began); !ok || took > 30*time.Millisecond {
-			t.Errorf("due row: found = %v after %v, want within 30 ms", ok, took)
+		if elapsed, ok := x.when("now", start); !ok || elapsed > 30*time.Millisecond {
+			t.Errorf("due row: found = %v after %v, want within 30 ms", ok, elapsed)
 		}
-		if took, ok := x.when("later", began); !ok || took < 10*time.Second || took > 10*time.Second+30*time.Millisecond {
-			t.Errorf("future row: found = %v after %v, want within 30 ms of 10 s", ok, took)
+		if elapsed, ok := x.when("later", start); !ok || elapsed < 10*time.Second || elapsed > 10*time.Second+30*time.Millisecond {
+			t.Errorf("future row: found = %v after %v, want within 30 ms of 10 s", ok, elapsed)
 		}
 	})
 }
@@ -160,22 +160,22 @@ func TestArrivalsNeedNoIndexRead(t *testing.T) {
 	scanned(t, func(x *index) {
 		before := x.reads.Load()
 		for i := range 1000 {
-			began := time.Now()
+			start := time.Now()
 			id := fmt.Sprint("new", i)
 			x.accept(id)
 			time.Sleep(time.Millisecond)
-			if took, ok := x.when(id, began); !ok || took > 0 {
-				t.Fatalf("%s: found = %v after %v, want immediately", id, ok, took)
+			if elapsed, ok := x.when(id, start); !ok || elapsed > 0 {
+				t.Fatalf("%s: found = %v after %v, want immediately", id, ok, elapsed)
 			}
 		}
 		if n := x.reads.Load() - before; n > 50 { // a row may be read before its arrival is signaled
 			t.Errorf("got %d index reads for 1,000 arrivals in a second, want at most 50", n)
 		}
-		began := time.Now()
-		x.put("other", began)
+		start := time.Now()
+		x.put("other", start)
 		time.Sleep(time.Second)
-		if took, ok := x.when("other", began); !ok || took > 30*time.Millisecond {
-			t.Errorf("other row: found = %v after %v, want within 30 ms", ok, took)
+		if elapsed, ok := x.when("other", start); !ok || elapsed > 30*time.Millisecond {
+			t.Errorf("other row: found = %v after %v, want within 30 ms", ok, elapsed)
 		}
 	})
 }
@@ -184,12 +184,12 @@ func TestArrivalsNeedNoIndexRead(t *testing.T) {
 func TestReleasedMessageIsFoundSoon(t *testing.T) {
 	scanned(t, func(x *index) {
 		for i := range 3 {
-			began := time.Now()
+			start := time.Now()
 			id := fmt.Sprint("released", i)
-			x.put(id, began.Add(-time.Hour))
+			x.put(id, start.Add(-time.Hour))
 			time.Sleep(time.Second)
-			if took, ok := x.when(id, began); !ok || took > sweepSoon {
-				t.Errorf("%s: found = %v after %v, want within sweepSoon", id, ok, took)
+			if elapsed, ok := x.when(id, start); !ok || elapsed > minSweepPause {
+				t.Errorf("%s: found = %v after %v, want within sweepSoon", id, ok, elapsed)
 			}
 		}
 	})
@@ -212,11 +212,11 @@ func TestIrrelevantChangesCauseFewReads(t *testing.T) {
 func TestDueTimesFollowShardClock(t *testing.T) {
 	scanned(t, func(x *index) {
 		x.skew.Store(int64(50 * time.Second))
-		began := time.Now()
-		x.put("ahead", began.Add(50*time.Second))
+		start := time.Now()
+		x.put("ahead", start.Add(50*time.Second))
 		time.Sleep(time.Second)
-		if took, ok := x.when("ahead", began); !ok || took > 100*time.Millisecond {
-			t.Errorf("found = %v after %v, want within 100 ms", ok, took)
+		if elapsed, ok := x.when("ahead", start); !ok || elapsed > 100*time.Millisecond {
+			t.Errorf("found = %v after %v, want within 100 ms", ok, elapsed)
 		}
 	})
 }
@@ -229,11 +229,11 @@ func TestReleasedMessageIsFoundSoonAfterArrival(t *testing.T) {
 		time.Sleep(time.Millisecond)
 		x.drop("m") // it is being delivered
 		time.Sleep(2 * overlap)
-		began := time.Now()
-		x.put("released", began.Add(-time.Hour))
+		start := time.Now()
+		x.put("released", start.Add(-time.Hour))
 		time.Sleep(10 * time.Second)
-		if took, ok := x.when("released", began); !ok || took > time.Second {
-			t.Errorf("found = %v after %v, want within 1 s", ok, took)
+		if elapsed, ok := x.when("released", start); !ok || elapsed > time.Second {
+			t.Errorf("found = %v after %v, want within 1 s", ok, elapsed)
 		}
 	})
 }
@@ -242,13 +242,13 @@ func TestRowDueDuringPauseIsFoundWithoutSweep(t *testing.T) {
 	scanned(t, func(x *index) {
 		x.put("first", time.Now().Add(-time.Hour))
 		time.Sleep(time.Second)
-		began := time.Now()
-		x.put("one", began.Add(time.Second))
-		x.put("other", began.Add(time.Second+tailLeast/2))
+		start := time.Now()
+		x.put("one", start.Add(time.Second))
+		x.put("other", start.Add(time.Second+minTailPause/2))
 		time.Sleep(10 * time.Second)
 		for _, id := range []string{"one", "other"} {
-			if took, ok := x.when(id, began); !ok || took > time.Second+2*tailRest {
-				t.Errorf("%s: found = %v after %v, want shortly after 1 s", id, ok, took)
+			if elapsed, ok := x.when(id, start); !ok || elapsed > time.Second+2*maxTailPause {
+				t.Errorf("%s: found = %v after %v, want shortly after 1 s", id, ok, elapsed)
 			}
 		}
 	})
@@ -264,18 +264,18 @@ func TestSweepIsThrottledWhileActiveQueueIsFull(t *testing.T) {
 			x.put(fmt.Sprintf("dead%05d", i), time.Now().Add(-time.Hour))
 		}
 		time.Sleep(10 * time.Second) // virtual: the first sweep that finds them is over
-		began := time.Now()
+		start := time.Now()
 		x.accept("m")
-		var most uint64
+		var peak uint64
 		for range 60 {
 			before := x.dropped.Load()
 			time.Sleep(time.Second)
-			most = max(most, x.dropped.Load()-before)
+			peak = max(peak, x.dropped.Load()-before)
 		}
-		if took, ok := x.when("m", began); !ok || took > 10*time.Millisecond {
-			t.Errorf("new mail: taken = %v after %v, want within 10 ms", ok, took)
+		if elapsed, ok := x.when("m", start); !ok || elapsed > 10*time.Millisecond {
+			t.Errorf("new mail: taken = %v after %v, want within 10 ms", ok, elapsed)
 		}
-		switch share := float64(most) / 100_000; {
+		switch share := float64(peak) / 100_000; {
 		case share > 0.1:
 			t.Errorf("a sweep used %.0f%% of a second, want at most 10%%", 100*share)
 		case share == 0:
@@ -290,24 +290,24 @@ func TestArrivalsOvertakeBacklog(t *testing.T) {
 		for name, due := range map[string]time.Duration{"newest": 0, "swept": -time.Hour} {
 			synctest.Wait() // a sweep at this instant would take the backlog at no cost
 			x.cost.Store(0)
-			began := time.Now()
+			start := time.Now()
 			x.mu.Lock()
 			for i := range 5000 {
-				x.rows = append(x.rows, state.DueRow{Due: began.Add(due), ID: mail.MessageID(fmt.Sprint(name, i))})
+				x.rows = append(x.rows, state.DueRow{Due: start.Add(due), ID: mail.MessageID(fmt.Sprint(name, i))})
 			}
 			x.mu.Unlock()
 			x.cost.Store(int64(each))
-			x.put(name, began.Add(due))
+			x.put(name, start.Add(due))
 			time.Sleep(2 * time.Second)
 			for i := range 100 {
-				began, id := time.Now(), fmt.Sprint(name, " new ", i)
+				start, id := time.Now(), fmt.Sprint(name, " new ", i)
 				x.accept(id)
 				time.Sleep(10 * each)
-				if took, ok := x.when(id, began); !ok || took > 3*each {
-					t.Fatalf("%s: taken = %v after %v, want within 3 ms", id, ok, took)
+				if elapsed, ok := x.when(id, start); !ok || elapsed > 3*each {
+					t.Fatalf("%s: taken = %v after %v, want within 3 ms", id, ok, elapsed)
 				}
 			}
-			if _, over := x.when(name+"999", began); over { // the last in sort order
+			if _, over := x.when(name+"999", start); over { // the last in sort order
 				t.Errorf("%s: the backlog finished before the new mail, so the test proves nothing", name)
 			}
 			time.Sleep(time.Minute)
@@ -316,9 +316,9 @@ func TestArrivalsOvertakeBacklog(t *testing.T) {
 }
 
 // After a slow sweep, a few leftover messages must not wait twenty times its duration, and many must not wait
-// beyond sweepLongest.
+// beyond maxSweepPause.
 func TestMessagesSkippedByLongSweepAreFoundSoon(t *testing.T) {
-	for left, within := range map[int]time.Duration{3: 2 * sweepRest, 2 * pageRows: sweepLongest + sweepRest} {
+	for left, timeout := range map[int]time.Duration{3: 2 * sweepPause, 2 * pageRows: maxSweepPause + sweepPause} {
 		scanned(t, func(x *index) {
 			const backlog = 3 * pageRows
 			x.cost.Store(int64(100 * time.Millisecond))
@@ -327,7 +327,7 @@ func TestMessagesSkippedByLongSweepAreFoundSoon(t *testing.T) {
 				x.rows = append(x.rows, state.DueRow{Due: time.Now().Add(-time.Hour), ID: mail.MessageID(fmt.Sprintf("m%04d", i))})
 			}
 			x.mu.Unlock()
-			time.Sleep(backlog*100*time.Millisecond + 2*sweepRest)
+			time.Sleep(backlog*100*time.Millisecond + 2*sweepPause)
 			x.mu.Lock()
 			if len(x.seen) != backlog {
 				t.Errorf("%d of %d were taken", len(x.seen), backlog)
@@ -336,9 +336,9 @@ func TestMessagesSkippedByLongSweepAreFoundSoon(t *testing.T) {
 			clear(x.seen)
 			x.mu.Unlock()
 			gone := time.Now()
-			time.Sleep(within)
+			time.Sleep(timeout)
 			if _, ok := x.when("m0000", gone); !ok {
-				t.Errorf("%d messages are left, and wait for more than %v", left, within)
+				t.Errorf("%d messages are left, and wait for more than %v", left, timeout)
 			}
 		})
 	}

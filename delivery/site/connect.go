@@ -20,9 +20,9 @@ import (
 // connector holds the state of one call of Connect.
 type connector struct {
 	*Site
-	target route.Target
-	policy *tlspolicy.Policy
-	how    Transport
+	target   route.Target
+	policy   *tlspolicy.Policy
+	settings Transport
 	// baseTLS is the transport's TLS configuration. Each session uses its own copy.
 	baseTLS *tls.Config
 	// token is the OAuth token obtained from Tokens, if any.
@@ -49,11 +49,11 @@ func (s *Site) Continue(ctx context.Context, policy *tlspolicy.Policy, h *failov
 		c.policy = policyOf(c.target)
 	}
 	var ok bool
-	if c.how, ok = s.set.transport(c.target); !ok {
+	if c.settings, ok = s.set.transport(c.target); !ok {
 		return nil, localFailure("transport " + c.target.Transport + " is no longer configured")
 	}
-	if c.how.Local != nil {
-		return s.openLocal(ctx, c.target.Transport, c.how.Local)
+	if c.settings.Local != nil {
+		return s.openLocal(ctx, c.target.Transport, c.settings.Local)
 	}
 	var err error
 	if c.baseTLS, err = c.transportTLSConfig(); err != nil {
@@ -83,7 +83,7 @@ func (s *Site) markUnreachable() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open == 0 {
-		s.missed = true
+		s.unreachable = true
 	}
 }
 
@@ -127,9 +127,9 @@ func (c *connector) tryHosts(ctx context.Context, hosts []candidate) (transport.
 // tryRace opens a session with the address of race that connects first, and returns that address.
 func (c *connector) tryRace(ctx context.Context, race []route.Host) (*session, route.Host, *Failure) {
 	first := race[0]
-	rule, refusal := first.Policy(c.policy).Host(ctx, first.Name, first.Port)
-	if refusal != nil {
-		return nil, first, c.noSession(policyFailure(first, refusal), race...)
+	rule, policyErr := first.Policy(c.policy).Host(ctx, first.Name, first.Port)
+	if policyErr != nil {
+		return nil, first, c.noSession(policyFailure(first, policyErr), race...)
 	}
 	nc, i, err := c.dialRace(ctx, race)
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
@@ -151,7 +151,7 @@ func (c *connector) tryRace(ctx context.Context, race []route.Host) (*session, r
 // isThrottling reports whether f is a reply that asks us to slow down.
 func (c *connector) isThrottling(f *Failure) bool {
 	class := c.Classify(f.Kind, f.Reply)
-	return class.Temporary && class.Do.Slows()
+	return class.Temporary && class.Action.Slows()
 }
 
 // noSession adds f to the history as the failure of hosts, and returns it.

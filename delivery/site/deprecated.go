@@ -22,7 +22,7 @@ func (s *Site) Match(reply mail.Reply) providers.Row {
 		return providers.Row{}
 	}
 	row := *c.Rule
-	row.Do = c.Do
+	row.Action = c.Action
 	return row
 }
 

@@ -19,11 +19,11 @@ type health struct {
 // addrHealth is the state of one endpoint. It can be evicted once both of its times have passed.
 type addrHealth struct {
 	failures int
-	// dead is the time until which other addresses are preferred.
-	dead time.Time
+	// avoidUntil is the time until which other addresses are preferred.
+	avoidUntil time.Time
 	// level is the TLS level that the endpoint has needed. It is forgotten at the time fresh.
-	level failover.Level
-	fresh time.Time
+	level          failover.Level
+	downgradeUntil time.Time
 }
 
 // maxHealthEntries limits the size of the health table.
@@ -37,15 +37,15 @@ func newHealth(o Options) *health { return &health{o: o, entries: map[endpoint]a
 // endpoint is a remote address combined with our egress settings. A host that rejects one source address may
 // accept another.
 type endpoint struct {
-	addr netip.AddrPort
-	way  string
+	addr      netip.AddrPort
+	egressKey string
 }
 
 // endpointOf returns the health table key for h under the connector's egress settings.
 func (c *connector) endpointOf(h route.Host) endpoint {
 	p := endpoint{addr: netip.AddrPortFrom(h.Addr, h.Port)}
 	if c.target.Way != nil {
-		p.way = c.target.Way.Key
+		p.egressKey = c.target.Way.Key
 	}
 	return p
 }
@@ -54,14 +54,14 @@ func (c *connector) endpointOf(h route.Host) endpoint {
 func (h *health) isBackingOff(at endpoint) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.o.Now().Before(h.entries[at].dead)
+	return h.o.Now().Before(h.entries[at].avoidUntil)
 }
 
 // levelFor returns the TLS level that the endpoint has recently needed.
 func (h *health) levelFor(at endpoint) failover.Level {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if n := h.entries[at]; h.o.Now().Before(n.fresh) {
+	if n := h.entries[at]; h.o.Now().Before(n.downgradeUntil) {
 		return n.level
 	}
 	return failover.Best
@@ -70,14 +70,14 @@ func (h *health) levelFor(at endpoint) failover.Level {
 // markFailed records a failure and extends the endpoint's backoff.
 func (h *health) markFailed(at endpoint) {
 	h.update(at, func(n *addrHealth) {
-		n.dead = h.o.Now().Add(backoff(n.failures, 4*h.o.Suspend, h.o.SuspendMost))
+		n.avoidUntil = h.o.Now().Add(backoff(n.failures, 4*h.o.Suspend, h.o.SuspendMost))
 		n.failures++
 	})
 }
 
 // markDowngraded remembers for downgradeTTL which TLS level the endpoint needs.
 func (h *health) markDowngraded(at endpoint, s failover.Level) {
-	h.update(at, func(n *addrHealth) { n.level, n.fresh = s, h.o.Now().Add(downgradeTTL) })
+	h.update(at, func(n *addrHealth) { n.level, n.downgradeUntil = s, h.o.Now().Add(downgradeTTL) })
 }
 
 // markWorking clears the endpoint's failures and backoff.
@@ -88,7 +88,7 @@ func (h *health) markWorking(at endpoint) {
 	if !ok {
 		return
 	}
-	n.failures, n.dead = 0, time.Time{}
+	n.failures, n.avoidUntil = 0, time.Time{}
 	h.entries[at] = n
 }
 
@@ -108,7 +108,7 @@ func (h *health) update(at endpoint, f func(*addrHealth)) {
 func (h *health) evictLocked() {
 	now := h.o.Now()
 	for a, n := range h.entries {
-		if now.After(n.dead) && now.After(n.fresh) {
+		if now.After(n.avoidUntil) && now.After(n.downgradeUntil) {
 			delete(h.entries, a)
 		}
 	}

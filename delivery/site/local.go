@@ -23,11 +23,11 @@ func (c *localConn) Leave(ctx context.Context) {
 }
 
 // openLocal implements Connect for a transport that has no hosts.
-func (s *Site) openLocal(ctx context.Context, name string, how transport.Opener) (transport.Conn, *Failure) {
+func (s *Site) openLocal(ctx context.Context, name string, opener transport.Opener) (transport.Conn, *Failure) {
 	ctx, span := tracing.Start(ctx, "connect")
 	span.SetAttributes(attribute.String("quorumta.transport", name))
 	defer span.End()
-	conn, err := how.Open(ctx)
+	conn, err := opener.Open(ctx)
 	if err != nil {
 		span.SetStatus(codes.Error, err.Error())
 		s.markUnreachable()

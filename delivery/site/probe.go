@@ -18,7 +18,7 @@ func (s *Site) Probe(ctx context.Context) (bool, *Failure) {
 		return false, nil
 	}
 	defer s.End()
-	conn, failure := s.Connect(context.WithValue(ctx, probing{}, true), nil)
+	conn, failure := s.Connect(context.WithValue(ctx, probeKey{}, true), nil)
 	if failure != nil {
 		if !failure.Demand {
 			s.Refused(*failure)
@@ -29,8 +29,8 @@ func (s *Site) Probe(ctx context.Context) (bool, *Failure) {
 	return true, nil
 }
 
-// probing is the context key that marks a probe.
-type probing struct{}
+// probeKey is the context key that marks a probe.
+type probeKey struct{}
 
 // Resume clears the backoff and failure counts of all destinations whose lowercase key or host name is in
 // hosts, so that they are tried immediately.
@@ -47,7 +47,7 @@ func (s *Site) resume(hosts map[string]bool) {
 	if !s.matchesLocked(hosts) {
 		return
 	}
-	s.failures, s.refusals, s.history.superseded = 0, 0, true
+	s.failures, s.throttleReplies, s.history.superseded = 0, 0, true
 	s.until, s.pausedUntil = time.Time{}, time.Time{}
 	c := connector{Site: s, target: s.target}
 	for _, h := range s.target.Hosts {

@@ -15,11 +15,11 @@ import (
 // providerState holds the destination's provider profile and tracks whether its limits are too tight.
 type providerState struct {
 	matcher atomic.Pointer[replyMatcher]
-	// limited is set if mail has waited for a limit since the time watched, and taken counts the messages
-	// accepted since then. Site.mu guards watched and taken.
-	limited atomic.Bool
-	watched time.Time
-	taken   int
+	// limited is set if mail has waited for a limit since the time periodStart, and periodAccepted counts the messages
+	// accepted since then. Site.mu guards periodStart and periodAccepted.
+	limited        atomic.Bool
+	periodStart    time.Time
+	periodAccepted int
 }
 
 // replyMatcher classifies the replies of one destination using the provider profiles.
@@ -69,8 +69,8 @@ func (s *Site) Classify(kind event.ErrorKind, reply mail.Reply) providers.Class 
 		return last.class
 	}
 	c := r.table.Classify(providers.Source{Provider: r.provider.Name, Relay: r.relay, Login: r.login, Stage: StageOf(kind)}, reply)
-	if c.Do == providers.Pause && r.relay && c.Rule.Provider != "" {
-		c.Do = providers.Slow // never pause a configured host, since all mail may depend on it
+	if c.Action == providers.Pause && r.relay && c.Rule.Provider != "" {
+		c.Action = providers.Slow // never pause a configured host, since all mail may depend on it
 	}
 	r.last.Store(&matched{kind, reply, c})
 	return c
@@ -97,20 +97,20 @@ func (s *Site) GrowsTo() int {
 	return 0
 }
 
-// Watch counts an accepted message. Once per period it returns over, and tight if the limits constrained
+// Watch counts an accepted message. Once per period it returns periodEnded, and constrained if the limits constrained
 // delivery: mail waited for them and this node used at least a tenth of the rate. The second condition is
 // needed because even a few messages wait for the node to obtain its share.
-func (s *Site) Watch(period time.Duration) (over, tight bool) {
+func (s *Site) Watch(period time.Duration) (periodEnded, constrained bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
-	if s.taken++; now.Sub(s.watched) < period {
+	if s.periodAccepted++; now.Sub(s.periodStart) < period {
 		return false, false
 	}
-	over = now.Sub(s.watched) < 2*period // start a new period after an idle gap
-	if l := s.allow.Load(); s.limited.Swap(false) && l != nil {
-		tight = float64(10*s.taken) >= float64((*l)[0].terms.Load().rule.MessagesPerMinute)*period.Minutes()
+	periodEnded = now.Sub(s.periodStart) < 2*period // start a new period after an idle gap
+	if l := s.limiters.Load(); s.limited.Swap(false) && l != nil {
+		constrained = float64(10*s.periodAccepted) >= float64((*l)[0].grant.Load().rule.MessagesPerMinute)*period.Minutes()
 	}
-	s.watched, s.taken = now, 0
-	return over, tight
+	s.periodStart, s.periodAccepted = now, 0
+	return periodEnded, constrained
 }

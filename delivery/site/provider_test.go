@@ -21,8 +21,8 @@ func TestLimitsAreTightOnlyWhenUsed(t *testing.T) {
 		}
 		s.limited.Store(c.waited)
 		now = now.Add(time.Minute)
-		if over, tight := s.Watch(time.Minute); !over || tight != c.want {
-			t.Errorf("case %+v: Watch() = %v, %v, want true and the case's value", c, over, tight)
+		if periodEnded, constrained := s.Watch(time.Minute); !periodEnded || constrained != c.want {
+			t.Errorf("case %+v: Watch() = %v, %v, want true and the case's value", c, periodEnded, constrained)
 		}
 	}
 }

@@ -26,16 +26,16 @@ var errTimedOut = errors.New("timed out")
 
 // dial connects to one address within the connect timeout.
 func (c *connector) dial(ctx context.Context, h route.Host) (net.Conn, error) {
-	way, limit, addr := c.target.Way, c.set.o.ConnectTimeout, netip.AddrPortFrom(h.Addr, h.Port)
-	if way != nil {
-		limit = cmp.Or(way.Connect, limit)
+	egressSettings, limit, addr := c.target.Way, c.set.o.ConnectTimeout, netip.AddrPortFrom(h.Addr, h.Port)
+	if egressSettings != nil {
+		limit = cmp.Or(egressSettings.Connect, limit)
 	}
-	if ctx.Value(probing{}) != nil {
+	if ctx.Value(probeKey{}) != nil {
 		limit = min(limit, probeConnectTimeout)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("connect to %s %w", addr, errTimedOut))
 	defer cancel()
-	nc, err := way.Dial(ctx, addr, c.set.o.Dial)
+	nc, err := egressSettings.Dial(ctx, addr, c.set.o.Dial)
 	if err != nil && ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}

@@ -22,14 +22,14 @@ func (s *Site) Readiness() Readiness {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
-	if s.failures+s.refusals > 0 {
+	if s.failures+s.throttleReplies > 0 {
 		if s.active > 0 || now.Before(s.backoffEndLocked()) {
 			return Down
 		}
 		return Recovering
 	}
 	state := Ready
-	if l := s.allow.Load(); l != nil {
+	if l := s.limiters.Load(); l != nil {
 		for _, a := range *l {
 			switch u := a.usage(now); {
 			case u.Wait > 0:

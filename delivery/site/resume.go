@@ -17,26 +17,26 @@ type sessionCache struct {
 }
 
 // Get implements tls.ClientSessionCache.
-func (r sessionCache) Get(host string) (*tls.ClientSessionState, bool) {
-	return r.all.Get(r.site + "\x00" + host)
+func (c sessionCache) Get(host string) (*tls.ClientSessionState, bool) {
+	return c.all.Get(c.site + "\x00" + host)
 }
 
 // Put implements tls.ClientSessionCache.
-func (r sessionCache) Put(host string, s *tls.ClientSessionState) { r.all.Put(r.site+"\x00"+host, s) }
+func (c sessionCache) Put(host string, s *tls.ClientSessionState) { c.all.Put(c.site+"\x00"+host, s) }
 
 // clientTLSConfig returns the TLS configuration for the host. Resumption is disabled if the transport has its
 // own certificate or roots, because those are reloaded for every session.
-func (t *negotiation) clientTLSConfig() *tls.Config {
-	cfg := t.rule.Config(t.baseTLS)
-	way := t.target.Way
+func (n *negotiation) clientTLSConfig() *tls.Config {
+	cfg := n.rule.Config(n.baseTLS)
+	egressSettings := n.target.Way
 	switch {
-	case t.rule.Authentic():
+	case n.rule.RequiresAuth():
 		rejectNegativeSerials(cfg)
-	case t.level == failover.Legacy:
-		t.allowLegacyTLS(cfg)
+	case n.level == failover.Legacy:
+		n.allowLegacyTLS(cfg)
 	}
-	if own := way != nil && (way.TLS.Cert != "" || way.TLS.CA != ""); !own && t.rule.AllowsResumption() {
-		cfg.ClientSessionCache = sessionCache{t.set.sessions, t.key}
+	if own := egressSettings != nil && (egressSettings.TLS.Cert != "" || egressSettings.TLS.CA != ""); !own && n.rule.AllowsResumption() {
+		cfg.ClientSessionCache = sessionCache{n.set.sessions, n.key}
 	}
 	return cfg
 }

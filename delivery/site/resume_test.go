@@ -26,11 +26,11 @@ func TestTLSSessionsAreResumedPerSite(t *testing.T) {
 	roots.AppendCertsFromPEM(text)
 	set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, TLS: &tls.Config{RootCAs: roots}})
 	address := netip.MustParseAddrPort(server.Address)
-	resumed := func(mode route.TLSMode, place string, way *egress.Way) bool {
+	resumed := func(mode route.TLSMode, place string, egressSettings *egress.Way) bool {
 		t.Helper()
-		where := target(mode, route.Host{Name: "localhost", Addr: address.Addr(), Port: address.Port()})
-		where.Key, where.Way = place, way
-		conn, failure := set.Site(where).Connect(t.Context(), nil)
+		dest := target(mode, route.Host{Name: "localhost", Addr: address.Addr(), Port: address.Port()})
+		dest.Key, dest.Way = place, egressSettings
+		conn, failure := set.Site(dest).Connect(t.Context(), nil)
 		if failure != nil {
 			t.Fatalf("Connect() failed: %+v", failure)
 		}
@@ -43,10 +43,10 @@ func TestTLSSessionsAreResumedPerSite(t *testing.T) {
 	}
 	own := &egress.Way{Settings: &egress.Settings{TLS: egress.TLS{CA: cert}}}
 	for _, c := range []struct {
-		mode  route.TLSMode
-		place string
-		way   *egress.Way
-		want  bool
+		mode           route.TLSMode
+		place          string
+		egressSettings *egress.Way
+		want           bool
 	}{
 		{route.TLSTry, "try", nil, false},
 		{route.TLSTry, "try", nil, true},
@@ -56,7 +56,7 @@ func TestTLSSessionsAreResumedPerSite(t *testing.T) {
 		{route.TLSVerify, "own", own, false},
 		{route.TLSVerify, "own", own, false},
 	} {
-		if got := resumed(c.mode, c.place, c.way); got != c.want {
+		if got := resumed(c.mode, c.place, c.egressSettings); got != c.want {
 			t.Errorf("%s: resumed %t, want %t", c.place, got, c.want)
 		}
 	}

@@ -38,26 +38,26 @@ type session struct {
 
 // Send implements transport.Conn. Recipients beyond the server's limit on domains per session get a locally
 // generated 452 reply.
-func (c *session) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
-	c.messages++
-	most := c.Extensions().Domains
-	if most == 0 {
-		return c.transact(ctx, m)
+func (s *session) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
+	s.messages++
+	maximum := s.Extensions().Domains
+	if maximum == 0 {
+		return s.transact(ctx, m)
 	}
 	now := *m
 	now.Recipients = nil
 	var sent []int
 	for i, r := range m.Recipients {
-		if d := r.Address.Domain; c.domains[d] || len(c.domains) < most {
-			if c.domains == nil {
-				c.domains = map[string]bool{}
+		if d := r.Address.Domain; s.domains[d] || len(s.domains) < maximum {
+			if s.domains == nil {
+				s.domains = map[string]bool{}
 			}
-			c.domains[d] = true
+			s.domains[d] = true
 			now.Recipients = append(now.Recipients, r)
 			sent = append(sent, i)
 		}
 	}
-	res, err := c.transact(ctx, &now)
+	res, err := s.transact(ctx, &now)
 	rcpts := make([]mail.Reply, len(m.Recipients))
 	for i := range rcpts {
 		rcpts[i] = mail.Reply{Code: 452, Enhanced: "4.5.3", Text: "the server's limit on recipient domains per session has been reached"}
@@ -70,19 +70,19 @@ func (c *session) Send(ctx context.Context, m *transport.Message) (transport.Res
 }
 
 // Closed implements transport.Conn. It also returns true once the session has reached the server's limits.
-func (c *session) Closed() bool {
-	offers := c.Extensions()
-	return c.Conn.Closed() || offers.Messages > 0 && c.messages >= offers.Messages ||
-		offers.Domains > 0 && len(c.domains) >= offers.Domains
+func (s *session) Closed() bool {
+	offers := s.Extensions()
+	return s.Conn.Closed() || offers.Messages > 0 && s.messages >= offers.Messages ||
+		offers.Domains > 0 && len(s.domains) >= offers.Domains
 }
 
 // Peer implements transport.Conn.
-func (c *session) Peer() transport.Peer { return c.peer }
+func (s *session) Peer() transport.Peer { return s.peer }
 
 // Leave implements transport.Conn. It sends QUIT and closes the session.
-func (c *session) Leave(ctx context.Context) {
-	c.Quit(ctx)
-	c.site.markDisconnected()
+func (s *session) Leave(ctx context.Context) {
+	s.Quit(ctx)
+	s.site.markDisconnected()
 }
 
 // openSession sets up a session over nc. If TLS fails and failover.Next says so, it reconnects with a lower TLS
@@ -115,7 +115,7 @@ type negotiation struct {
 	rule *tlspolicy.Rule
 	host route.Host
 	// ends holds the local and remote IP addresses.
-	ends  tlspolicy.Ends
+	ends  tlspolicy.Endpoints
 	level failover.Level
 	// known is the level that the address has recently needed. handshakeFailed and timedOut describe the
 	// failures so far.
@@ -124,51 +124,51 @@ type negotiation struct {
 }
 
 // greet reads the greeting, sends EHLO, negotiates TLS and authenticates. No message data is sent before that.
-func (t *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failure) {
-	t.ends = tlspolicy.Ends{Here: ipString(nc.LocalAddr()), There: t.host.Addr.String()}
-	if t.usesImplicitTLS() {
-		tc, err := t.handshake(ctx, nc)
+func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failure) {
+	n.ends = tlspolicy.Endpoints{Local: ipString(nc.LocalAddr()), Remote: n.host.Addr.String()}
+	if n.usesImplicitTLS() {
+		tc, err := n.handshake(ctx, nc)
 		if err != nil {
 			_ = nc.Close()
-			t.reportTLSResult(ctx, nil, err)
-			return nil, t.toFailure(&transport.Error{Phase: transport.PhaseTLS, Err: err})
+			n.reportTLSResult(ctx, nil, err)
+			return nil, n.toFailure(&transport.Error{Phase: transport.PhaseTLS, Err: err})
 		}
 		nc = tc
 	}
-	o, way := t.how.SMTP, t.target.Way
-	if way != nil {
-		o.Hostname = cmp.Or(way.Name, o.Hostname)
+	o, egressSettings := n.settings.SMTP, n.target.Way
+	if egressSettings != nil {
+		o.Hostname = cmp.Or(egressSettings.Name, o.Hostname)
 	}
 	conn, err := smtpc.Greet(ctx, nc, o)
 	if err == nil {
-		err = t.startTLS(ctx, conn)
+		err = n.startTLS(ctx, conn)
 	}
 	if err != nil {
-		return nil, t.toFailure(err)
+		return nil, n.toFailure(err)
 	}
-	if lack := t.rule.CheckRequireTLS(conn.Extensions().RequireTLS && conn.TLS() != nil); lack != nil {
+	if unmet := n.rule.CheckRequireTLS(conn.Extensions().RequireTLS && conn.TLS() != nil); unmet != nil {
 		conn.Quit(ctx)
-		return nil, policyFailure(t.host, lack)
+		return nil, policyFailure(n.host, unmet)
 	}
-	if l := way.LoginFor(t.host.Name, t.host.Port); l != nil {
-		if failure := t.login(ctx, conn, l); failure != nil {
+	if l := egressSettings.LoginFor(n.host.Name, n.host.Port); l != nil {
+		if failure := n.login(ctx, conn, l); failure != nil {
 			return nil, failure
 		}
 	}
-	return &session{Conn: conn, site: t.Site, host: t.host, peer: t.peer(conn), hasToken: t.token != "", level: t.level}, nil
+	return &session{Conn: conn, site: n.Site, host: n.host, peer: n.peer(conn), hasToken: n.token != "", level: n.level}, nil
 }
 
 // peer returns the identity, capabilities and limits of the remote host.
-func (t *negotiation) peer(conn *smtpc.Conn) transport.Peer {
+func (n *negotiation) peer(conn *smtpc.Conn) transport.Peer {
 	offers := conn.Extensions()
 	p := transport.Peer{
-		Host: t.host.Name, IP: t.host.Addr.String(), TLS: describeTLS(conn.TLS(), t.rule),
-		Delivers: t.how.SMTP.LMTP, RelaysDSN: offers.DSN, DeliversBy: offers.DeliverBy > 0, Recipients: offers.Recipients, SevenBit: !offers.EightBit,
+		Host: n.host.Name, IP: n.host.Addr.String(), TLS: describeTLS(conn.TLS(), n.rule),
+		Delivers: n.settings.SMTP.LMTP, RelaysDSN: offers.DSN, DeliversBy: offers.DeliverBy > 0, Recipients: offers.Recipients, SevenBit: !offers.EightBit,
 	}
-	if way := t.target.Way; way != nil {
-		p.Messages = way.Limits.Messages
-		if way.Limits.Recipients > 0 && (p.Recipients == 0 || way.Limits.Recipients < p.Recipients) {
-			p.Recipients = way.Limits.Recipients
+	if egressSettings := n.target.Way; egressSettings != nil {
+		p.Messages = egressSettings.Limits.Messages
+		if egressSettings.Limits.Recipients > 0 && (p.Recipients == 0 || egressSettings.Limits.Recipients < p.Recipients) {
+			p.Recipients = egressSettings.Limits.Recipients
 		}
 	}
 	return p
@@ -176,19 +176,19 @@ func (t *negotiation) peer(conn *smtpc.Conn) transport.Peer {
 
 // login authenticates the session. A failure is attributed to the destination, not to a message, and its text
 // names the user and the reason.
-func (t *negotiation) login(ctx context.Context, conn *smtpc.Conn, l *egress.Login) *Failure {
-	h := t.host
+func (n *negotiation) login(ctx context.Context, conn *smtpc.Conn, l *egress.Login) *Failure {
+	h := n.host
 	secret := conn.TLS() != nil && conn.TLS().Version >= tls.VersionTLS12
 	// With an optional login the TLS policy accepts any host, so verify the certificate here.
-	err := l.May(secret, secret && (t.rule.Authentic() || l.Optional && t.rule.Verify(conn.TLS(), t.baseTLS.RootCAs) == nil))
+	err := l.May(secret, secret && (n.rule.RequiresAuth() || l.Optional && n.rule.Verify(conn.TLS(), n.baseTLS.RootCAs) == nil))
 	if l.Optional && (err != nil || len(conn.Extensions().Auth) == 0) {
 		return nil
 	}
 	if err == nil {
-		who, unreadable := l.Credentials()
+		credentials, unreadable := l.Credentials()
 		if unreadable == nil {
-			who.Token = cmp.Or(t.token, who.Token)
-			err := conn.Auth(ctx, who, net.JoinHostPort(h.Name, strconv.Itoa(int(h.Port))))
+			credentials.Token = cmp.Or(n.token, credentials.Token)
+			err := conn.Auth(ctx, credentials, net.JoinHostPort(h.Name, strconv.Itoa(int(h.Port))))
 			if err == nil {
 				return nil
 			}
@@ -211,8 +211,8 @@ func (c *connector) transportTLSConfig() (*tls.Config, error) {
 	if c.set.o.TLS != nil {
 		cfg = c.set.o.TLS.Clone()
 	}
-	if way := c.target.Way; way != nil {
-		if err := way.TLS.Apply(cfg); err != nil {
+	if egressSettings := c.target.Way; egressSettings != nil {
+		if err := egressSettings.TLS.Apply(cfg); err != nil {
 			return nil, err
 		}
 	}

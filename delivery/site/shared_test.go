@@ -206,8 +206,8 @@ func TestSharedLimitsHoldAndAreUsedWhileLeadersMove(t *testing.T) {
 			w.move(uint16(i+1), n)
 		}
 		time.Sleep(time.Minute)
-		began, minutes := time.Now(), 40
-		for time.Since(began) < time.Duration(minutes)*time.Minute {
+		start, minutes := time.Now(), 40
+		for time.Since(start) < time.Duration(minutes)*time.Minute {
 			time.Sleep(3 * time.Second)
 			w.move(uint16(1+rand.IntN(3)), w.nodes[rand.IntN(3)])
 		}
@@ -218,18 +218,18 @@ func TestSharedLimitsHoldAndAreUsedWhileLeadersMove(t *testing.T) {
 		w.running.Wait()
 
 		slices.SortFunc(w.sent, time.Time.Compare)
-		most, used := 0, 0
+		maximum, used := 0, 0
 		for from, at := range w.sent {
 			to, _ := slices.BinarySearchFunc(w.sent, at.Add(time.Minute), time.Time.Compare)
-			most = max(most, to-from)
-			if at.After(began) {
+			maximum = max(maximum, to-from)
+			if at.After(start) {
 				used++
 			}
 		}
-		mean := float64(used) / time.Since(began).Minutes()
-		t.Logf("%.1f messages in the mean minute, %d in the fullest, %d connections at most", mean, most, w.peak)
-		if mean < 95 || most > 105 || w.peak > 10 {
-			t.Errorf("got a mean of %.1f and a peak of %d messages per minute over %d connections, want at least 95, at most 105 and at most 10", mean, most, w.peak)
+		mean := float64(used) / time.Since(start).Minutes()
+		t.Logf("%.1f messages in the mean minute, %d in the fullest, %d connections at most", mean, maximum, w.peak)
+		if mean < 95 || maximum > 105 || w.peak > 10 {
+			t.Errorf("got a mean of %.1f and a peak of %d messages per minute over %d connections, want at least 95, at most 105 and at most 10", mean, maximum, w.peak)
 		}
 	})
 }

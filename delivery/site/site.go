@@ -115,9 +115,9 @@ type Set struct {
 	mu         sync.Mutex
 	sites      map[string]*Site
 	// evictAt is the number of destinations at which the next eviction runs.
-	evictAt int
-	allowed map[string]*limiter
-	began   time.Time
+	evictAt   int
+	limiters  map[string]*limiter
+	startedAt time.Time
 	// backoffs maps the AddressKey of an address being warmed up to the *Site at which it last backed off.
 	backoffs sync.Map
 }
@@ -127,7 +127,7 @@ func New(o Options) *Set {
 	o = o.withDefaults()
 	s := &Set{
 		o: o, health: newHealth(o), sessions: tls.NewLRUClientSessionCache(maxTLSSessions),
-		sites: map[string]*Site{}, allowed: map[string]*limiter{}, began: o.Now(),
+		sites: map[string]*Site{}, limiters: map[string]*limiter{}, startedAt: o.Now(),
 	}
 	s.SetTransports(nil)
 	s.rules.Store(&rules{known: providers.Default()})
@@ -155,11 +155,11 @@ func (s *Set) SetTransports(list map[string]Transport) { s.transports.Store(&lis
 // transport returns the transport of a target. A target with hosts falls back to plain SMTP; for others it
 // returns false if the transport is no longer configured.
 func (s *Set) transport(t route.Target) (Transport, bool) {
-	how, ok := (*s.transports.Load())[t.Transport]
+	settings, ok := (*s.transports.Load())[t.Transport]
 	if !ok && len(t.Hosts) > 0 {
 		return Transport{SMTP: s.o.SMTP}, true
 	}
-	return how, ok
+	return settings, ok
 }
 
 // Origin is the router and recipient domain that led to a destination. Limit rules can match on it.
@@ -176,7 +176,7 @@ func (s *Set) Reach(t route.Target, origin Origin) *Site {
 	found := s.sites[t.Key]
 	if found == nil {
 		s.evictLocked()
-		found = &Site{set: s, key: t.Key, limit: s.o.Initial, outage: outage{back: s.began}}
+		found = &Site{set: s, key: t.Key, limit: s.o.Initial, outage: outage{recoveredAt: s.startedAt}}
 		s.sites[t.Key] = found
 	}
 	found.update(t, origin)
@@ -202,7 +202,7 @@ func (s *Set) evictLocked() {
 	for key, x := range s.sites {
 		if x.isEvictable(now) {
 			delete(s.sites, key)
-			delete(s.allowed, providerKey(key))
+			delete(s.limiters, providerKey(key))
 			s.backoffs.CompareAndDelete(AddressKey(key), x)
 		}
 	}
@@ -219,19 +219,19 @@ type Site struct {
 	// limit is the current connection limit, active the number of slots granted by Begin and not yet returned
 	// by End, and open the number of established connections.
 	limit, active, open int
-	// begun is when Begin last granted a slot.
-	begun time.Time
+	// lastGrant is when Begin last granted a slot.
+	lastGrant time.Time
 	// growAfter is the earliest time at which limit may grow.
 	growAfter time.Time
 	outage
 	throttleState
 	providerState
 
-	// allow holds the limiters, or nil, as resolved from the rules snapshot resolvedFrom. begins holds the
+	// limiters holds the limiters, or nil, as resolved from the rules snapshot resolvedFrom. charged holds the
 	// limiters charged for each slot, in the order of Begin.
-	allow        atomic.Pointer[limiters]
+	limiters     atomic.Pointer[limiters]
 	resolvedFrom *rules
-	begins       []*limiters
+	charged      []*limiters
 }
 
 // outage is the failure state of a destination.
@@ -241,10 +241,10 @@ type outage struct {
 	since    time.Time // time of the first failure
 	until    time.Time
 	last     Failure
-	// missed is set if the last attempt reached no host. back is when a connection next succeeded, and
+	// unreachable is set if the last attempt reached no host. recoveredAt is when a connection next succeeded, and
 	// initially the start of the process.
-	missed bool
-	back   time.Time
+	unreachable bool
+	recoveredAt time.Time
 	// reached is set if a connection has succeeded and none has failed since.
 	reached bool
 	// history is used only to report the destination's state.
@@ -271,7 +271,7 @@ func (s *Site) isEvictable(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := now.Add(-s.set.o.SuspendMost)
-	return s.active == 0 && s.backoffEndLocked().Before(before) && (s.limit < s.set.o.Initial+busyGrowth || s.begun.Before(before))
+	return s.active == 0 && s.backoffEndLocked().Before(before) && (s.limit < s.set.o.Initial+busyGrowth || s.lastGrant.Before(before))
 }
 
 // probeWait is how long a connection to a failing destination may hang before another one is started, in case
@@ -291,13 +291,13 @@ func (s *Site) begin(probe bool) bool {
 	limit := s.limit
 	if probe {
 		limit = 2
-	} else if s.failures+s.refusals > 0 {
+	} else if s.failures+s.throttleReplies > 0 {
 		limit = 1 // a single connection tests the destination
-		if now.Sub(s.begun) >= probeWait {
+		if now.Sub(s.lastGrant) >= probeWait {
 			limit = min(s.active+1, s.set.o.Initial) // it is hanging, so allow one more
 		}
 	}
-	allow := s.allow.Load()
+	allow := s.limiters.Load()
 	if allow != nil {
 		allow.signalDemand()
 	}
@@ -309,11 +309,11 @@ func (s *Site) begin(probe bool) bool {
 			s.limited.Store(true)
 			return false
 		}
-		s.begins = append(s.begins, allow)
+		s.charged = append(s.charged, allow)
 	}
 	s.active++
 	if !probe {
-		s.begun = now
+		s.lastGrant = now
 	}
 	return true
 }
@@ -323,9 +323,9 @@ func (s *Site) End() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.active--
-	if n := len(s.begins); n > 0 {
-		s.begins[n-1].releaseConnection()
-		s.begins = s.begins[:n-1]
+	if n := len(s.charged); n > 0 {
+		s.charged[n-1].releaseConnection()
+		s.charged = s.charged[:n-1]
 	}
 }
 
@@ -350,8 +350,8 @@ func (s *Site) markConnected() {
 	defer s.mu.Unlock()
 	s.open++
 	s.opened++
-	if s.missed {
-		s.back, s.missed = s.set.o.Now(), false
+	if s.unreachable {
+		s.recoveredAt, s.unreachable = s.set.o.Now(), false
 	}
 	s.failures, s.until, s.reached = 0, time.Time{}, true
 }
@@ -369,10 +369,10 @@ func (s *Site) Reached() bool {
 func (s *Site) Back() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.missed {
+	if s.unreachable {
 		return s.set.o.Now().Truncate(time.Second)
 	}
-	return s.back
+	return s.recoveredAt
 }
 
 // Refused records a failed or unusable connection. If other connections are open, it only caps the concurrency
@@ -386,7 +386,7 @@ func (s *Site) Refused(f Failure) (suspended bool) {
 		s.reduceLimitLocked(s.open + 1)
 		return false
 	}
-	tooMany := s.Classify(f.Kind, f.Reply).Do == providers.FewerConnections
+	tooMany := s.Classify(f.Kind, f.Reply).Action == providers.FewerConnections
 	if s.active > 1 && tooMany { // other connections are being opened
 		s.reduceLimitLocked(s.active)
 		if end := now.Add(closeDelay); end.After(s.until) {
@@ -397,15 +397,15 @@ func (s *Site) Refused(f Failure) (suspended bool) {
 	if now.Before(s.until) { // one of several connections that started together
 		return true
 	}
-	if s.failures+s.refusals == 0 {
+	if s.failures+s.throttleReplies == 0 {
 		s.since = now
 	}
 	s.until = now.Add(backoff(s.failures, s.set.o.Suspend, s.set.o.SuspendMost))
 	s.failures++
 	s.limit, s.reached = s.set.o.Initial, false
-	s.noteBackoffLocked()
+	s.recordBackoffLocked()
 	if !tooMany {
-		s.refused = 0 // earlier refusals were the start of this outage, not a concurrency limit
+		s.rejectedAtConns = 0 // earlier refusals were the start of this outage, not a concurrency limit
 	}
 	return true
 }
@@ -421,7 +421,7 @@ func (s *Site) Wanted(next time.Time) {
 }
 
 // Suspended returns the end of the backoff, the last failure, and whether the backoff is still in effect.
-func (s *Site) Suspended() (until time.Time, why Failure, ok bool) {
+func (s *Site) Suspended() (until time.Time, cause Failure, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	until = s.backoffEndLocked()
@@ -430,17 +430,17 @@ func (s *Site) Suspended() (until time.Time, why Failure, ok bool) {
 
 // Failing returns the last failure and reports whether the destination is unreachable or throttling us, so
 // that it is backing off or being probed.
-func (s *Site) Failing() (why Failure, ok bool) {
+func (s *Site) Failing() (cause Failure, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.last, s.failures+s.refusals > 0
+	return s.last, s.failures+s.throttleReplies > 0
 }
 
 // FailingSince returns when the destination started failing, or false if it is not failing.
 func (s *Site) FailingSince() (time.Time, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.since, s.failures+s.refusals > 0
+	return s.since, s.failures+s.throttleReplies > 0
 }
 
 // backoff returns first doubled n times and capped at upper, with 10% jitter so that nodes do not retry in

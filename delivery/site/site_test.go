@@ -127,10 +127,10 @@ func TestHostGroupsAreTriedInOrder(t *testing.T) {
 func TestFileDescriptorShortageDoesNotPenalizeHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
-		set, why := newSet(n), error(syscall.EMFILE)
+		set, cause := newSet(n), error(syscall.EMFILE)
 		set.o.Dial = func(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
-			if why != nil {
-				return nil, &net.OpError{Op: "dial", Err: os.NewSyscallError("socket", why)}
+			if cause != nil {
+				return nil, &net.OpError{Op: "dial", Err: os.NewSyscallError("socket", cause)}
 			}
 			return n.dial(ctx, addr)
 		}
@@ -141,7 +141,7 @@ func TestFileDescriptorShortageDoesNotPenalizeHost(t *testing.T) {
 		if at := (endpoint{addr: netip.MustParseAddrPort("192.0.2.1:25")}); set.health.isBackingOff(at) {
 			t.Error("the host is in backoff after a local error")
 		}
-		why = nil
+		cause = nil
 		conn, failure := s.Connect(t.Context(), nil)
 		if failure != nil {
 			t.Fatalf("Connect() failed: %+v", failure)
@@ -195,15 +195,15 @@ func TestSilentHostTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.2": func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }}}
 		set := newSet(n)
-		began := time.Now()
+		start := time.Now()
 		_, failure := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0))).Connect(t.Context(), nil)
-		if failure == nil || failure.Kind != event.ErrorConnectTimeout || time.Since(began) != 30*time.Second {
-			t.Errorf("Connect() = %+v after %v, want a connect timeout after 30s", failure, time.Since(began))
+		if failure == nil || failure.Kind != event.ErrorConnectTimeout || time.Since(start) != 30*time.Second {
+			t.Errorf("Connect() = %+v after %v, want a connect timeout after 30s", failure, time.Since(start))
 		}
-		began = time.Now()
+		start = time.Now()
 		_, failure = set.Site(target(route.TLSOff, host("b", "192.0.2.2", 0))).Connect(t.Context(), nil)
-		if failure == nil || failure.Kind != event.ErrorTimeout || time.Since(began) != 5*time.Minute {
-			t.Errorf("Connect() = %+v after %v, want a greeting timeout after 5m", failure, time.Since(began))
+		if failure == nil || failure.Kind != event.ErrorTimeout || time.Since(start) != 5*time.Minute {
+			t.Errorf("Connect() = %+v after %v, want a greeting timeout after 5m", failure, time.Since(start))
 		}
 	})
 }
@@ -211,15 +211,15 @@ func TestSilentHostTimesOut(t *testing.T) {
 // It first retries with legacy settings. The next connection starts with TLS again.
 func TestOnlyOpportunisticTLSFallsBackToPlaintext(t *testing.T) {
 	broken := scriptedServer("220 hi", "250-them\r\n250 STARTTLS")
-	for mode, works := range map[route.TLSMode]bool{route.TLSTry: true, route.TLSRequire: false, route.TLSVerify: false, route.TLSOff: true} {
+	for mode, succeeds := range map[route.TLSMode]bool{route.TLSTry: true, route.TLSRequire: false, route.TLSVerify: false, route.TLSOff: true} {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": broken}}
 		s := newSet(n).Site(target(mode, host("a", "192.0.2.1", 0)))
 		for range 2 {
 			conn, failure := s.Connect(t.Context(), nil)
-			if (failure == nil) != works || failure != nil && failure.Kind != event.ErrorTLS {
-				t.Fatalf("mode %s: Connect() failure = %+v, want success: %v", mode, failure, works)
+			if (failure == nil) != succeeds || failure != nil && failure.Kind != event.ErrorTLS {
+				t.Fatalf("mode %s: Connect() failure = %+v, want success: %v", mode, failure, succeeds)
 			}
-			if works {
+			if succeeds {
 				conn.Leave(t.Context())
 			}
 		}
@@ -253,9 +253,9 @@ func TestFailingSiteBacksOffAndIsProbed(t *testing.T) {
 			}
 			s.End()
 		}
-		until, why, ok := s.Suspended()
-		if !ok || time.Until(until) > 6*time.Second || why.Host != "a" || s.Begin() {
-			t.Fatalf("Suspended() = %v, %+v, %v, want a backoff of at most 6s caused by host a", until, why, ok)
+		until, cause, ok := s.Suspended()
+		if !ok || time.Until(until) > 6*time.Second || cause.Host != "a" || s.Begin() {
+			t.Fatalf("Suspended() = %v, %+v, %v, want a backoff of at most 6s caused by host a", until, cause, ok)
 		}
 		// One probe at a time, at growing intervals.
 		for i := range 8 {
@@ -341,9 +341,9 @@ func TestOutageDoesNotLowerConnectionLimit(t *testing.T) {
 
 func TestConnectionLimitGrowsWithSuccess(t *testing.T) {
 	for named, want := range map[bool]int{false: 20, true: 60} {
-		where := target(route.TLSOff, host("a", "192.0.2.1", 0))
-		where.Named = named
-		s := newSet(&network{}).Site(where)
+		dest := target(route.TLSOff, host("a", "192.0.2.1", 0))
+		dest.Named = named
+		s := newSet(&network{}).Site(dest)
 		for range 100 {
 			s.Worked()
 		}

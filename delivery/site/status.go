@@ -42,13 +42,13 @@ type Used struct {
 }
 
 // usage returns the limiter's current connections and rate limit wait.
-func (a *limiter) usage(now time.Time) Used {
-	t := a.terms.Load()
-	a.mu.Lock()
-	u := Used{Rule: *t.rule, Connections: a.active}
-	a.mu.Unlock()
+func (l *limiter) usage(now time.Time) Used {
+	t := l.grant.Load()
+	l.mu.Lock()
+	u := Used{Rule: *t.rule, Connections: l.active}
+	l.mu.Unlock()
 	if t.rule.Rated() {
-		wait, ok := a.pace.Wait(t.rule, t.rateShare(), now)
+		wait, ok := l.pace.Wait(t.rule, t.rateShare(), now)
 		u.Wait, u.None = wait, !ok
 	}
 	return u
@@ -68,9 +68,9 @@ func (s *Site) Status() Status {
 	if !x.Suspended.IsZero() || s.failures > 0 {
 		x.Why, x.Since = s.last, s.since
 	}
-	if l := s.allow.Load(); l != nil {
+	if l := s.limiters.Load(); l != nil {
 		for _, a := range *l {
-			t := a.terms.Load()
+			t := a.grant.Load()
 			x.Rules = append(x.Rules, t.rule.Name)
 			x.Used = append(x.Used, a.usage(s.set.o.Now()))
 			if t.permit != nil && t.rule.Rated() {

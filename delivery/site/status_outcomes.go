@@ -104,7 +104,7 @@ func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
 		h.Domains = append(h.Domains, strings.Clone(domain))
 	}
 	h.address, h.superseded = mail.Address{Local: strings.Clone(address.Local), Domain: strings.Clone(address.Domain)}, false
-	if i := slices.IndexFunc(h.Replies, u.isLike); i >= 0 {
+	if i := slices.IndexFunc(h.Replies, u.resembles); i >= 0 {
 		u.Count += h.Replies[i].Count
 		h.Replies = slices.Delete(h.Replies, i, i+1)
 	}
@@ -114,8 +114,8 @@ func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
 	}
 }
 
-// isLike reports whether two failures have the same kind and codes.
-func (u Undelivered) isLike(o Undelivered) bool {
+// resembles reports whether two failures have the same kind and codes.
+func (u Undelivered) resembles(o Undelivered) bool {
 	return u.Why.Kind == o.Why.Kind && u.Why.Reply.Code == o.Why.Reply.Code && u.Why.Reply.Enhanced == o.Why.Reply.Enhanced
 }
 
@@ -123,7 +123,7 @@ func (u Undelivered) isLike(o Undelivered) bool {
 func (s *Site) RecordWaiting(m *state.Message, n uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.failures+s.refusals > 0 {
+	if s.failures+s.throttleReplies > 0 {
 		s.history.addWaiter(m, n, s.last.Reply)
 	}
 }
@@ -155,14 +155,14 @@ func (s *Set) Supersede() {
 func (s *Site) Stale(find func(mail.MessageID) *state.Message) bool {
 	s.mu.Lock()
 	h := &s.history
-	matters := s.failures+s.refusals+h.Undelivered == 0
+	significant := s.failures+s.throttleReplies+h.Undelivered == 0
 	if h.Undelivered > 0 && !h.superseded {
 		last := &h.Replies[0]
-		matters = (last.Permanent || last.PassedOn) && s.set.o.Now().Sub(last.At) < failureTTL
+		significant = (last.Permanent || last.PassedOn) && s.set.o.Now().Sub(last.At) < failureTTL
 	}
 	waiters := slices.Clone(h.waiters)
 	s.mu.Unlock()
-	if matters {
+	if significant {
 		return false
 	}
 	first := slices.IndexFunc(waiters, func(w waiter) bool { return w.isWaiting(find(w.id)) })

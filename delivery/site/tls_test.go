@@ -146,7 +146,7 @@ func TestTLSModes(t *testing.T) {
 		host     string
 		port     uint16
 		server   *tls.Config
-		works    bool
+		succeeds bool
 		verified string
 	}{
 		"off":                 {route.TLSOff, "right.example", 25, cfg, true, ""},
@@ -173,7 +173,7 @@ func TestTLSModes(t *testing.T) {
 			h := host(c.host, "192.0.2.1", 0)
 			h.Port = c.port
 			conn, failure := set.Site(target(c.mode, h)).Connect(t.Context(), nil)
-			if !c.works {
+			if !c.succeeds {
 				if failure == nil || failure.Kind != event.ErrorTLS {
 					t.Errorf("Connect() failure = %+v, want ErrorTLS", failure)
 				}

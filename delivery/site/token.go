@@ -25,8 +25,8 @@ type Tokens interface {
 
 // tokenName returns the name of the OAuth token to authenticate with, or "" if none is needed from Tokens.
 func (c *connector) tokenName() string {
-	if way := c.target.Way; way != nil && way.Login != nil {
-		return way.Login.OAuth
+	if egressSettings := c.target.Way; egressSettings != nil && egressSettings.Login != nil {
+		return egressSettings.Login.OAuth
 	}
 	return ""
 }
@@ -76,17 +76,17 @@ func wantsLogin(r mail.Reply) bool { return r.Code == 530 || r.Code == 534 || r.
 // transact sends a message. An OAuth token that expires or is revoked during the session must not fail mail
 // permanently: an authentication error at MAIL closes the session so that a new one is used, and a later one
 // defers the message.
-func (c *session) transact(ctx context.Context, m *transport.Message) (transport.Result, error) {
-	res, err := c.Conn.Send(ctx, m)
-	if c.onDelivery != nil && res.Worked() {
-		c.onDelivery()
-		c.onDelivery = nil
+func (s *session) transact(ctx context.Context, m *transport.Message) (transport.Result, error) {
+	res, err := s.Conn.Send(ctx, m)
+	if s.onDelivery != nil && res.Worked() {
+		s.onDelivery()
+		s.onDelivery = nil
 	}
-	if !c.hasToken {
+	if !s.hasToken {
 		return res, err
 	}
 	if wantsLogin(res.Mail) {
-		c.Conn.Close()
+		s.Conn.Close()
 		return transport.Result{Rcpts: make([]mail.Reply, len(m.Recipients))}, &transport.Error{Phase: transport.PhaseAuth, Reply: res.Mail}
 	}
 	replies := []*mail.Reply{&res.Data, &res.Final}
@@ -96,7 +96,7 @@ func (c *session) transact(ctx context.Context, m *transport.Message) (transport
 	for _, r := range replies {
 		if wantsLogin(*r) {
 			*r = mail.Reply{Code: 454, Enhanced: "4.7.0", Text: "authentication has expired: " + r.String()}
-			c.Conn.Close()
+			s.Conn.Close()
 		}
 	}
 	return res, err

@@ -29,15 +29,15 @@ type login struct {
 // Auth authenticates (RFC 4954) with the best mechanism that both sides support. host is the server's
 // "name:port". On failure it returns a *transport.Error with PhaseAuth and closes the connection, so that no
 // mail is sent unauthenticated.
-func (c *Conn) Auth(ctx context.Context, who sasl.Login, host string) (failure error) {
+func (c *Conn) Auth(ctx context.Context, credentials sasl.Login, host string) (failure error) {
 	c.watchContext(ctx)
 	span := c.startStep("smtp.auth")
 	defer func() { endStep(span, mail.Reply{}, failure) }() // unlike the replies, the error is redacted
-	name, x, err := sasl.Choose(who, c.ext.Auth, c.tls, host)
+	name, x, err := sasl.Choose(credentials, c.ext.Auth, c.tls, host)
 	if err != nil {
 		return c.fail(transport.PhaseAuth, mail.Reply{}, err)
 	}
-	l := login{c: c, Exchange: x, secrets: []string{who.Password, who.Token}}
+	l := login{c: c, Exchange: x, secrets: []string{credentials.Password, credentials.Token}}
 	reply, lines, err := l.sendAuth(name)
 	for n := 0; err == nil && reply.Code == 334; n++ {
 		if n == maxChallenges {
@@ -83,15 +83,15 @@ func (l *login) sendAuth(name string) (mail.Reply, []string, error) {
 // returns that error instead of the server's reply.
 func (l *login) respond(challenge string) (mail.Reply, []string, error) {
 	decoded, err := base64.StdEncoding.DecodeString(challenge)
-	var answer []byte
+	var resp []byte
 	if err == nil {
-		answer, err = l.Respond(decoded)
+		resp, err = l.Respond(decoded)
 	}
 	if err != nil {
 		_, _ = l.c.command("*", l.c.o.Timeouts.Hello)
 		return mail.Reply{}, nil, err
 	}
-	response := base64.StdEncoding.EncodeToString(answer)
+	response := base64.StdEncoding.EncodeToString(resp)
 	l.secrets = append(l.secrets, response)
 	return l.c.commandLines(response, l.c.o.Timeouts.Hello)
 }

@@ -93,13 +93,13 @@ func unverified() *tls.Config {
 }
 
 // loggedIn opens a session with STARTTLS and authenticates.
-func loggedIn(t *testing.T, address string, who sasl.Login) (*Conn, error) {
+func loggedIn(t *testing.T, address string, credentials sasl.Login) (*Conn, error) {
 	t.Helper()
 	c := dial(t, address)
 	if err := c.StartTLS(context.Background(), unverified()); err != nil {
 		t.Fatal(err)
 	}
-	return c, c.Auth(context.Background(), who, address)
+	return c, c.Auth(context.Background(), credentials, address)
 }
 
 func TestAuthToPostfixWithDovecotSASL(t *testing.T) {
@@ -128,14 +128,14 @@ func TestAuthToPostfixWithDovecotSASL(t *testing.T) {
 	}
 	used := 0
 	for _, name := range []string{"PLAIN", "LOGIN", "SCRAM-SHA-1", "SCRAM-SHA-256", "XOAUTH2", "OAUTHBEARER", ""} {
-		who := sasl.Login{User: "me@us.example", Password: "gehe im,=", Token: "ticket", Mechanisms: []string{name}}
+		credentials := sasl.Login{User: "me@us.example", Password: "gehe im,=", Token: "ticket", Mechanisms: []string{name}}
 		switch {
 		case name == "":
-			who.Mechanisms, who.Token = nil, ""
+			credentials.Mechanisms, credentials.Token = nil, ""
 		case !strings.Contains(name, "OAUTH") && !strings.Contains(name, "OAUTHB"):
-			who.Token = ""
+			credentials.Token = ""
 		}
-		c, err := loggedIn(t, server.Address, who)
+		c, err := loggedIn(t, server.Address, credentials)
 		if err != nil {
 			t.Errorf("Auth() with %s failed: %v", name, err)
 			continue
@@ -147,8 +147,8 @@ func TestAuthToPostfixWithDovecotSASL(t *testing.T) {
 		}
 		c.Quit(context.Background())
 
-		who.Password, who.Token = who.Password+"!", strings.Replace(who.Token, "t", "T", 1)
-		_, err = loggedIn(t, server.Address, who)
+		credentials.Password, credentials.Token = credentials.Password+"!", strings.Replace(credentials.Token, "t", "T", 1)
+		_, err = loggedIn(t, server.Address, credentials)
 		var e *transport.Error
 		if !errors.As(err, &e) || e.Phase != transport.PhaseAuth || e.Reply.Code != 535 {
 			t.Errorf("Auth() with %s and a wrong secret = %v, want 535", name, err)

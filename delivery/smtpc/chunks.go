@@ -16,25 +16,25 @@ import (
 const (
 	// chunkSize is the size of a BDAT chunk in bytes.
 	chunkSize = 64 << 10
-	// chunksAhead is how many chunks are pipelined before a reply is read, so up to 2 MiB are in flight when
+	// maxPipelinedChunks is how many chunks are pipelined before a reply is read, so up to 2 MiB are in flight when
 	// the server rejects one.
-	chunksAhead = 32
+	maxPipelinedChunks = 32
 	// defaultChunked is the minimum size for using BDAT. For smaller messages the extra reply outweighs the
 	// chance of an early rejection that keeps the connection open.
 	defaultChunked = 256 << 10
 )
 
-// errRefused means that a chunk was rejected. The reply is in chunkWriter.refused.
-var errRefused = errors.New("the server rejected a BDAT chunk")
+// errChunkRejected means that a chunk was rejected. The reply is in chunkWriter.refused.
+var errChunkRejected = errors.New("the server rejected a BDAT chunk")
 
 // chunkWriter sends content with BDAT (RFC 3030) in chunks of chunkSize.
 type chunkWriter struct {
-	c       *Conn
-	buf     []byte // data for the next chunk
-	open    int    // chunks awaiting a reply
-	taken   int    // chunks accepted
-	refused mail.Reply
-	broken  *transport.Error
+	c         *Conn
+	buf       []byte // data for the next chunk
+	open      int    // chunks awaiting a reply
+	accepted  int    // chunks accepted
+	rejection mail.Reply
+	err       *transport.Error
 }
 
 // useBDAT reports whether m is sent with BDAT: the server must offer it and the message must be large. BDAT
@@ -83,13 +83,13 @@ func (c *Conn) sendBDAT(m *transport.Message, content io.Reader, res *transport.
 	if res.Sent, err = out.copyFrom(content, c.contentBuffer()); err == nil {
 		err = w.finish()
 	}
-	endStep(span, w.refused, err)
+	endStep(span, w.rejection, err)
 	switch {
-	case w.broken != nil:
-		return w.broken
-	case errors.Is(err, errRefused):
+	case w.err != nil:
+		return w.err
+	case errors.Is(err, errChunkRejected):
 		c.needsReset = true
-		res.Final = w.refused
+		res.Final = w.rejection
 		return w.drainReplies()
 	case errors.As(err, new(sourceError)):
 		return c.fail(transport.PhaseContent, mail.Reply{}, err)
@@ -143,11 +143,11 @@ func (w *chunkWriter) sendChunk() error {
 		return err
 	}
 	w.buf = w.buf[:0]
-	ahead := 0
+	window := 0
 	if w.c.ext.Pipelining {
-		ahead = chunksAhead
+		window = maxPipelinedChunks
 	}
-	if w.open++; w.open > ahead {
+	if w.open++; w.open > window {
 		return w.readChunkReply()
 	}
 	return nil
@@ -160,18 +160,18 @@ func (w *chunkWriter) readChunkReply() error {
 	w.open--
 	switch {
 	case err != nil || reply.Code == 421:
-		w.broken = w.c.fail(transport.PhaseContent, reply, err)
-		return w.broken
+		w.err = w.c.fail(transport.PhaseContent, reply, err)
+		return w.err
 	case reply.Positive():
-		w.taken++
+		w.accepted++
 		return nil
-	case w.taken == 0 && reply.Code >= 500 && reply.Code <= 504:
+	case w.accepted == 0 && reply.Code >= 500 && reply.Code <= 504:
 		err := fmt.Errorf("%w: it advertises CHUNKING but replied to BDAT with %d", transport.ErrProtocol, reply.Code)
-		w.broken = w.c.fail(transport.PhaseContent, reply, err)
-		return w.broken
+		w.err = w.c.fail(transport.PhaseContent, reply, err)
+		return w.err
 	}
-	w.refused = reply
-	return errRefused
+	w.rejection = reply
+	return errChunkRejected
 }
 
 // handleWriteError looks for a rejection among the outstanding replies after a write has failed, and makes it

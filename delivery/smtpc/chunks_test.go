@@ -20,13 +20,13 @@ import (
 // chunkServer is a server with CHUNKING. It replies to the nth BDAT (from 1) with the result of answer;
 // "close" closes the connection.
 type chunkServer struct {
-	offers string // additional lines of the EHLO reply
-	answer func(n int, size int, last bool) string
+	offers  string // additional lines of the EHLO reply
+	respond func(n int, size int, last bool) string
 
-	mu      sync.Mutex
-	content strings.Builder
-	said    strings.Builder // the commands received, one per line
-	chunks  int
+	mu       sync.Mutex
+	content  strings.Builder
+	received strings.Builder // the commands received, one per line
+	chunks   int
 }
 
 // open starts the server and greets it.
@@ -64,8 +64,8 @@ func (s *chunkServer) open(t *testing.T, o Options) *Conn {
 
 func (s *chunkServer) serve(nc net.Conn) {
 	in := bufio.NewReader(nc)
-	say := func(text string) { _, _ = io.WriteString(nc, text+"\r\n") }
-	say("220 them")
+	respond := func(text string) { _, _ = io.WriteString(nc, text+"\r\n") }
+	respond("220 them")
 	for {
 		line, err := in.ReadString('\n')
 		if err != nil {
@@ -74,17 +74,17 @@ func (s *chunkServer) serve(nc net.Conn) {
 		line = strings.TrimSuffix(line, "\r\n")
 		words := strings.Fields(line)
 		s.mu.Lock()
-		s.said.WriteString(line + "\n")
+		s.received.WriteString(line + "\n")
 		s.mu.Unlock()
 		switch words[0] {
 		case "EHLO", "LHLO":
-			say("250-them\r\n" + s.offers + "250 CHUNKING")
+			respond("250-them\r\n" + s.offers + "250 CHUNKING")
 		case "DATA":
-			say("354 go")
+			respond("354 go")
 			for line != ".\r\n" && err == nil {
 				line, err = in.ReadString('\n')
 			}
-			say("250 taken")
+			respond("250 taken")
 		case "BDAT":
 			size, _ := strconv.Atoi(words[1])
 			chunk := make([]byte, size)
@@ -94,22 +94,22 @@ func (s *chunkServer) serve(nc net.Conn) {
 			s.chunks++
 			n := s.chunks
 			s.mu.Unlock()
-			reply := s.answer(n, size, len(words) > 2)
+			reply := s.respond(n, size, len(words) > 2)
 			if reply == "close" {
 				return
 			}
-			say(reply)
+			respond(reply)
 		default:
-			say("250 ok")
+			respond("250 ok")
 		}
 	}
 }
 
 // seen returns the number of chunks, their content and all commands received so far.
-func (s *chunkServer) seen() (chunks int, content, said string) {
+func (s *chunkServer) seen() (chunks int, content, received string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.chunks, s.content.String(), s.said.String()
+	return s.chunks, s.content.String(), s.received.String()
 }
 
 func acceptChunk(int, int, bool) string { return "250 ok" }
@@ -121,11 +121,11 @@ func TestLargeContentIsSentWithBDAT(t *testing.T) {
 	for name, offers := range map[string]string{"pipelined": "250-PIPELINING\r\n", "one by one": ""} {
 		t.Run(name, func(t *testing.T) {
 			for _, content := range []string{large, large + "the end", "a\nb\rc\r\r\n" + large, "small"} {
-				s := &chunkServer{offers: offers, answer: acceptChunk}
+				s := &chunkServer{offers: offers, respond: acceptChunk}
 				c := s.open(t, Options{})
 				m := message(content, "a@them.example")
-				looked := 0
-				m.BeforeDot = func() error { looked, _, _ = s.seen(); return nil }
+				checked := 0
+				m.BeforeDot = func() error { checked, _, _ = s.seen(); return nil }
 				res, err := c.Send(context.Background(), m)
 				if err != nil || !res.Final.Positive() || !res.Dot || res.Sent != m.Size {
 					t.Fatalf("Send() = %+v, %v, want the whole message accepted", res, err)
@@ -143,13 +143,13 @@ func TestLargeContentIsSentWithBDAT(t *testing.T) {
 				if got != want {
 					t.Errorf("%d octets arrived, want %d", len(got), len(want))
 				}
-				if want != "" && looked != chunks-1 {
-					t.Errorf("the fencing check ran after %d of %d chunks, want it just before the last", looked, chunks)
+				if want != "" && checked != chunks-1 {
+					t.Errorf("the fencing check ran after %d of %d chunks, want it just before the last", checked, chunks)
 				}
 				c.Quit(context.Background())
-				_, _, said := s.seen()
-				if chunked := content != "small"; strings.Contains(said, "BDAT 0 LAST\nQUIT") != chunked || strings.Contains(said, "DATA") == chunked {
-					t.Errorf("want BDAT for large content and DATA otherwise; commands: %s", said)
+				_, _, received := s.seen()
+				if chunked := content != "small"; strings.Contains(received, "BDAT 0 LAST\nQUIT") != chunked || strings.Contains(received, "DATA") == chunked {
+					t.Errorf("want BDAT for large content and DATA otherwise; commands: %s", received)
 				}
 			}
 		})
@@ -171,7 +171,7 @@ func TestBDATDependsOnSizeAndOptions(t *testing.T) {
 		{"from 10", 10, false, 10, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := &chunkServer{answer: acceptChunk}
+			s := &chunkServer{respond: acceptChunk}
 			conn := s.open(t, Options{Chunked: c.from})
 			m := message(strings.Repeat("x", c.size), "a@them.example")
 			m.Plain = c.plain
@@ -189,7 +189,7 @@ func TestRejectedChunkFailsMessageAndKeepsConnection(t *testing.T) {
 	for _, at := range []int{2, 68, 69} { // the last content is in chunk 69
 		s := &chunkServer{offers: "250-PIPELINING\r\n"}
 		var next atomic.Bool
-		s.answer = func(n, _ int, _ bool) string {
+		s.respond = func(n, _ int, _ bool) string {
 			switch {
 			case next.Load():
 			case n == at:
@@ -204,7 +204,7 @@ func TestRejectedChunkFailsMessageAndKeepsConnection(t *testing.T) {
 		if err != nil || res.Final.Enhanced != "5.3.4" || res.Dot {
 			t.Fatalf("chunk %d rejected: Send() = %+v, %v, want 5.3.4 without Dot", at, res, err)
 		}
-		if chunks, _, _ := s.seen(); at == 2 && chunks > at+chunksAhead+1 {
+		if chunks, _, _ := s.seen(); at == 2 && chunks > at+maxPipelinedChunks+1 {
 			t.Errorf("%d chunks were sent, want at most chunksAhead+1 after the rejected one", chunks)
 		}
 		next.Store(true)
@@ -213,8 +213,8 @@ func TestRejectedChunkFailsMessageAndKeepsConnection(t *testing.T) {
 				t.Fatalf("next Send() = %+v, %v, want success", res, err)
 			}
 		}
-		if _, _, said := s.seen(); strings.Count(said, "RSET") != 1 || strings.Count(said, "DATA") != 1 || strings.Count(said, "EHLO") != 2 || strings.Count(said, "LAST") != 1 {
-			t.Errorf("want one RSET, DATA and LAST and two EHLO; commands: %s", said)
+		if _, _, received := s.seen(); strings.Count(received, "RSET") != 1 || strings.Count(received, "DATA") != 1 || strings.Count(received, "EHLO") != 2 || strings.Count(received, "LAST") != 1 {
+			t.Errorf("want one RSET, DATA and LAST and two EHLO; commands: %s", received)
 		}
 	}
 }
@@ -222,24 +222,24 @@ func TestRejectedChunkFailsMessageAndKeepsConnection(t *testing.T) {
 func TestFailureDuringBDATReportsPhaseAndDot(t *testing.T) {
 	stale := errors.New("stale")
 	for name, c := range map[string]struct {
-		answer func(n, size int, last bool) string
+		resp   func(n, size int, last bool) string
 		change func(*transport.Message)
 		phase  transport.Phase
 		ours   bool
 		dot    bool
 		is     error
 	}{
-		"closed in content": {answer: at(3, "close"), phase: transport.PhaseContent},
-		"421 in content":    {answer: at(3, "421 bye"), phase: transport.PhaseContent},
-		"BDAT not known":    {answer: at(1, "500 what?"), phase: transport.PhaseContent, is: transport.ErrProtocol},
-		"closed at LAST":    {answer: atLast("close"), phase: transport.PhaseDot, dot: true},
-		"junk at LAST":      {answer: atLast("junk"), phase: transport.PhaseDot, dot: true, is: transport.ErrProtocol},
-		"silence":           {answer: atLast("251-more to come"), phase: transport.PhaseDot, dot: true},
-		"the look":          {answer: acceptChunk, change: func(m *transport.Message) { m.BeforeDot = func() error { return stale } }, phase: transport.PhaseContent, ours: true, is: stale},
-		"the content":       {answer: acceptChunk, change: func(m *transport.Message) { m.Content = io.MultiReader(m.Content, errReader{stale}) }, phase: transport.PhaseContent, ours: true, is: stale},
+		"closed in content": {resp: at(3, "close"), phase: transport.PhaseContent},
+		"421 in content":    {resp: at(3, "421 bye"), phase: transport.PhaseContent},
+		"BDAT not known":    {resp: at(1, "500 what?"), phase: transport.PhaseContent, is: transport.ErrProtocol},
+		"closed at LAST":    {resp: atLast("close"), phase: transport.PhaseDot, dot: true},
+		"junk at LAST":      {resp: atLast("junk"), phase: transport.PhaseDot, dot: true, is: transport.ErrProtocol},
+		"silence":           {resp: atLast("251-more to come"), phase: transport.PhaseDot, dot: true},
+		"the look":          {resp: acceptChunk, change: func(m *transport.Message) { m.BeforeDot = func() error { return stale } }, phase: transport.PhaseContent, ours: true, is: stale},
+		"the content":       {resp: acceptChunk, change: func(m *transport.Message) { m.Content = io.MultiReader(m.Content, errReader{stale}) }, phase: transport.PhaseContent, ours: true, is: stale},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &chunkServer{offers: "250-PIPELINING\r\n", answer: c.answer}
+			s := &chunkServer{offers: "250-PIPELINING\r\n", respond: c.resp}
 			conn := s.open(t, Options{Timeouts: Timeouts{Dot: 100 * time.Millisecond}})
 			m := message(large, "a@them.example")
 			if c.change != nil {
@@ -253,8 +253,8 @@ func TestFailureDuringBDATReportsPhaseAndDot(t *testing.T) {
 			if !conn.Closed() {
 				t.Error("the connection is still open after the failure")
 			}
-			if _, _, said := s.seen(); !c.dot && strings.Contains(said, "LAST") {
-				t.Errorf("BDAT LAST was sent although Dot is false; commands: %s", said)
+			if _, _, received := s.seen(); !c.dot && strings.Contains(received, "LAST") {
+				t.Errorf("BDAT LAST was sent although Dot is false; commands: %s", received)
 			}
 		})
 	}
@@ -281,10 +281,10 @@ func atLast(reply string) func(int, int, bool) string {
 func TestReusedConnectionSendsEHLOBeforeBDAT(t *testing.T) {
 	again := strings.Repeat("x\r\n", 2*defaultChunked/3+1)
 	for name, c := range map[string]struct {
-		hello string // the reply to later EHLO commands
-		said  string // the commands from the second message on
-		size  int64  // the SIZE limit afterward
-		is    error
+		hello    string // the reply to later EHLO commands
+		received string // the commands from the second message on
+		size     int64  // the SIZE limit afterward
+		is       error
 	}{
 		"as before":       {"250-them\r\n250-PIPELINING\r\n250 CHUNKING\r\n", "EHLO MAIL RCPT BDAT BDAT EHLO MAIL RCPT BDAT BDAT", 0, nil},
 		"another size":    {"250-them\r\n250-PIPELINING\r\n250-SIZE 9999999\r\n250 CHUNKING\r\n", "EHLO MAIL RCPT BDAT BDAT EHLO MAIL RCPT BDAT BDAT", 9999999, nil},
@@ -294,7 +294,7 @@ func TestReusedConnectionSendsEHLOBeforeBDAT(t *testing.T) {
 		"it leaves":       {"421 bye\r\nclose", "EHLO", 0, io.EOF},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &tableServer{answers: map[string]string{"EHLO 2": c.hello, "EHLO 3": c.hello}}
+			s := &tableServer{replies: map[string]string{"EHLO 2": c.hello, "EHLO 3": c.hello}}
 			conn := s.open(t, Options{})
 			if _, err := conn.Send(context.Background(), message("small\r\n", "a@them.example")); err != nil {
 				t.Fatal(err)
@@ -312,19 +312,19 @@ func TestReusedConnectionSendsEHLOBeforeBDAT(t *testing.T) {
 			}
 			conn.Close()
 			<-s.done
-			if said := verbs(s.said[4:]); said != c.said {
-				t.Errorf("commands = %s, want %s", said, c.said)
+			if received := verbs(s.received[4:]); received != c.received {
+				t.Errorf("commands = %s, want %s", received, c.received)
 			}
 		})
 	}
 }
 
 // verbs returns the verbs of the commands. Consecutive BDAT commands count as one, except for BDAT LAST.
-func verbs(said []string) string {
+func verbs(received []string) string {
 	var list []string
-	for i, line := range said {
+	for i, line := range received {
 		verb, _, _ := strings.Cut(line, " ")
-		if verb == "BDAT" && i > 0 && strings.HasPrefix(said[i-1], "BDAT") && !strings.HasSuffix(line, "LAST") {
+		if verb == "BDAT" && i > 0 && strings.HasPrefix(received[i-1], "BDAT") && !strings.HasSuffix(line, "LAST") {
 			continue
 		}
 		list = append(list, verb)

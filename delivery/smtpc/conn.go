@@ -48,21 +48,21 @@ type Extensions struct {
 
 // Conn is a session with one server. It is used by one goroutine at a time.
 type Conn struct {
-	nc         net.Conn
-	socket     *socket // nc, or the connection under its TLS layer
-	r          *bufio.Reader
-	w          *bufio.Writer
-	buf        []byte // content buffer, allocated on first use
-	o          Options
-	ext        Extensions
-	tls        *tls.ConnectionState
-	ctx        context.Context // context of the current call
-	ends       <-chan struct{} // the Done channel being watched
-	unwatch    func() bool     // stops watching ends; nil before the first watch
-	needsReset bool            // a transaction may be open at the server
-	used       bool            // a transaction has started since the last EHLO
-	listens    bool            // a reply from the server interrupts writes
-	closed     bool
+	nc            net.Conn
+	socket        *socket // nc, or the connection under its TLS layer
+	r             *bufio.Reader
+	w             *bufio.Writer
+	buf           []byte // content buffer, allocated on first use
+	o             Options
+	ext           Extensions
+	tls           *tls.ConnectionState
+	ctx           context.Context // context of the current call
+	watched       <-chan struct{} // the Done channel being watched
+	unwatch       func() bool     // stops watching ends; nil before the first watch
+	needsReset    bool            // a transaction may be open at the server
+	used          bool            // a transaction has started since the last EHLO
+	interruptible bool            // a reply from the server interrupts writes
+	closed        bool
 }
 
 // Greet takes ownership of nc, reads the greeting and sends EHLO, falling back to HELO (RFC 5321, section
@@ -171,13 +171,13 @@ func (c *Conn) attach(nc net.Conn) {
 // which is registered only once.
 func (c *Conn) watchContext(ctx context.Context) {
 	c.ctx = ctx
-	if c.ends == ctx.Done() {
+	if c.watched == ctx.Done() {
 		return
 	}
 	if c.unwatch != nil {
 		c.unwatch()
 	}
-	c.ends = ctx.Done()
+	c.watched = ctx.Done()
 	nc := c.nc
 	c.unwatch = context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
 }
@@ -203,7 +203,7 @@ type timedWriter struct{ c *Conn }
 
 // Write implements io.Writer. While content is being sent, it fails if the server has replied early.
 func (w timedWriter) Write(p []byte) (int, error) {
-	if w.c.listens && w.c.socket.raw != nil && w.c.hasUnread() {
+	if w.c.interruptible && w.c.socket.raw != nil && w.c.hasUnread() {
 		return 0, errInterrupted
 	}
 	w.c.setTimeout(w.c.o.Timeouts.Block)
@@ -212,7 +212,7 @@ func (w timedWriter) Write(p []byte) (int, error) {
 
 // read reads one reply within limit and also returns the text of each line.
 func (c *Conn) read(limit time.Duration) (mail.Reply, []string, error) {
-	if ahead, _ := c.r.Peek(c.r.Buffered()); !hasWholeReply(ahead) {
+	if buffered, _ := c.r.Peek(c.r.Buffered()); !hasWholeReply(buffered) {
 		c.setTimeout(limit)
 	}
 	return readReply(c.r)
@@ -316,8 +316,8 @@ func parseExtensions(lines []string) Extensions {
 		case "DELIVERBY":
 			e.DeliverBy = time.Second
 			if len(words) > 1 {
-				least, _ := strconv.ParseUint(words[1], 10, 30)
-				e.DeliverBy = max(e.DeliverBy, time.Duration(least)*time.Second)
+				minimum, _ := strconv.ParseUint(words[1], 10, 30)
+				e.DeliverBy = max(e.DeliverBy, time.Duration(minimum)*time.Second)
 			}
 		case "AUTH":
 			e.Auth = append(e.Auth, words[1:]...)

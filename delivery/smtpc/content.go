@@ -22,16 +22,16 @@ type lineWriter struct {
 
 // copyFrom writes all of r using buf and returns the number of bytes read. Read errors are wrapped in
 // sourceError.
-func (s *lineWriter) copyFrom(r io.Reader, buf []byte) (int64, error) {
+func (w *lineWriter) copyFrom(r io.Reader, buf []byte) (int64, error) {
 	var total int64
 	for {
 		n, err := r.Read(buf)
 		total += int64(n)
-		if werr := s.write(buf[:n]); werr != nil {
+		if werr := w.write(buf[:n]); werr != nil {
 			return total, werr
 		}
 		if err == io.EOF {
-			return total, s.finish()
+			return total, w.finish()
 		}
 		if err != nil {
 			return total, sourceError{err}
@@ -40,15 +40,15 @@ func (s *lineWriter) copyFrom(r io.Reader, buf []byte) (int64, error) {
 }
 
 // write writes p, normalizing line endings and stuffing dots.
-func (s *lineWriter) write(p []byte) error {
+func (w *lineWriter) write(p []byte) error {
 	for len(p) > 0 {
-		n := s.cleanPrefixLen(p)
+		n := w.cleanPrefixLen(p)
 		var err error
 		if n > 0 {
-			s.inLine = p[n-1] != '\n'
-			_, err = s.w.Write(p[:n])
+			w.inLine = p[n-1] != '\n'
+			_, err = w.w.Write(p[:n])
 		} else {
-			n, err = s.writeLinePiece(p)
+			n, err = w.writeLinePiece(p)
 		}
 		if err != nil {
 			return err
@@ -60,8 +60,8 @@ func (s *lineWriter) write(p []byte) error {
 
 // cleanPrefixLen returns how many leading bytes of p can be written unchanged. It does one search per line and
 // detects bare LFs by counting them.
-func (s *lineWriter) cleanPrefixLen(p []byte) int {
-	if s.cr || s.mixed || s.dots && !s.inLine && p[0] == '.' {
+func (w *lineWriter) cleanPrefixLen(p []byte) int {
+	if w.cr || w.mixed || w.dots && !w.inLine && p[0] == '.' {
 		return 0
 	}
 	n, ends := 0, 0
@@ -75,12 +75,12 @@ func (s *lineWriter) cleanPrefixLen(p []byte) int {
 			break
 		}
 		n += len("\r\n")
-		if ends++; s.dots && n < len(p) && p[n] == '.' {
+		if ends++; w.dots && n < len(p) && p[n] == '.' {
 			break
 		}
 	}
 	if bytes.Count(p[:n], []byte("\n")) != ends {
-		s.mixed = true
+		w.mixed = true
 		return 0
 	}
 	return n
@@ -88,57 +88,57 @@ func (s *lineWriter) cleanPrefixLen(p []byte) int {
 
 // writeLinePiece writes p up to its first line ending, or a pending line ending, and returns the bytes
 // consumed.
-func (s *lineWriter) writeLinePiece(p []byte) (int, error) {
-	if s.cr {
-		s.cr = false
+func (w *lineWriter) writeLinePiece(p []byte) (int, error) {
+	if w.cr {
+		w.cr = false
 		n := 0
 		if p[0] == '\n' {
 			n = 1
 		}
-		return n, s.endLine()
+		return n, w.endLine()
 	}
 	end := bytes.IndexAny(p, "\r\n")
 	if end < 0 {
-		return len(p), s.writeText(p)
+		return len(p), w.writeText(p)
 	}
-	if err := s.writeText(p[:end]); err != nil {
+	if err := w.writeText(p[:end]); err != nil {
 		return 0, err
 	}
-	if s.cr = p[end] == '\r'; s.cr {
+	if w.cr = p[end] == '\r'; w.cr {
 		return end + 1, nil
 	}
-	return end + 1, s.endLine()
+	return end + 1, w.endLine()
 }
 
 // writeText writes part of a line, stuffing a leading dot if necessary.
-func (s *lineWriter) writeText(p []byte) error {
+func (w *lineWriter) writeText(p []byte) error {
 	if len(p) == 0 {
 		return nil
 	}
-	if s.dots && !s.inLine && p[0] == '.' {
-		if _, err := io.WriteString(s.w, "."); err != nil {
+	if w.dots && !w.inLine && p[0] == '.' {
+		if _, err := io.WriteString(w.w, "."); err != nil {
 			return err
 		}
 	}
-	s.inLine = true
-	_, err := s.w.Write(p)
+	w.inLine = true
+	_, err := w.w.Write(p)
 	return err
 }
 
 // endLine writes CRLF.
-func (s *lineWriter) endLine() error {
-	s.inLine = false
-	_, err := io.WriteString(s.w, "\r\n")
+func (w *lineWriter) endLine() error {
+	w.inLine = false
+	_, err := io.WriteString(w.w, "\r\n")
 	return err
 }
 
 // finish terminates the last line if necessary.
-func (s *lineWriter) finish() error {
-	if !s.inLine && !s.cr {
+func (w *lineWriter) finish() error {
+	if !w.inLine && !w.cr {
 		return nil
 	}
-	s.cr = false
-	return s.endLine()
+	w.cr = false
+	return w.endLine()
 }
 
 // sourceError wraps a local failure, such as an error reading the content.

@@ -87,14 +87,14 @@ func BenchmarkStuffing(b *testing.B) {
 		content, buf := bytes.Repeat([]byte(line), 1<<20/len(line)), make([]byte, blockSize)
 		b.Run(name, func(b *testing.B) {
 			b.SetBytes(int64(len(content)))
-			began := cpuTime()
+			start := cpuTime()
 			for b.Loop() {
 				s := lineWriter{w: bufio.NewWriterSize(io.Discard, blockSize), dots: true}
 				if _, err := s.copyFrom(bytes.NewReader(content), buf); err != nil {
 					b.Fatal(err)
 				}
 			}
-			b.ReportMetric(float64(len(content))*float64(b.N)/1e6/(cpuTime()-began).Seconds(), "MB/core-s")
+			b.ReportMetric(float64(len(content))*float64(b.N)/1e6/(cpuTime()-start).Seconds(), "MB/core-s")
 		})
 	}
 }

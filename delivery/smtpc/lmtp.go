@@ -10,7 +10,7 @@ import (
 // deliver before it replies. A 421 counts for its recipient and closes the connection.
 func (c *Conn) readLMTPReplies(res *transport.Result) error {
 	res.Finals = make([]mail.Reply, len(res.Rcpts))
-	leaves := false
+	closing := false
 	for i, rcpt := range res.Rcpts {
 		if !rcpt.Positive() {
 			continue
@@ -20,9 +20,9 @@ func (c *Conn) readLMTPReplies(res *transport.Result) error {
 			return c.fail(transport.PhaseDot, mail.Reply{}, err)
 		}
 		res.Finals[i] = reply
-		leaves = leaves || reply.Code == 421
+		closing = closing || reply.Code == 421
 	}
-	if leaves {
+	if closing {
 		c.Close()
 	}
 	return nil

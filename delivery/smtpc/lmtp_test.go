@@ -131,7 +131,7 @@ func TestLMTPRejectsProtocolViolations(t *testing.T) {
 
 // Each recipient has one (RFC 2033, section 4.3).
 func TestLMTPReadsRepliesAfterBDATLast(t *testing.T) {
-	s := &chunkServer{offers: "250-PIPELINING\r\n", answer: atLast("250 2.0.0 a\r\n452 4.2.2 full")}
+	s := &chunkServer{offers: "250-PIPELINING\r\n", respond: atLast("250 2.0.0 a\r\n452 4.2.2 full")}
 	conn := s.open(t, Options{LMTP: true})
 	res, err := conn.Send(context.Background(), message(large, "a@them.example", "b@them.example"))
 	if got := finals(res); err != nil || got != "250 452" {

@@ -20,7 +20,7 @@ func TestExim(t *testing.T) {
 	sendToReal(t, smtptest.Exim(t, ""), 550)
 }
 
-func sendToReal(t *testing.T, server *smtptest.Server, refusal int) {
+func sendToReal(t *testing.T, server *smtptest.Server, rejection int) {
 	ctx := context.Background()
 	c := dial(t, server.Address)
 	e := c.Extensions()
@@ -41,7 +41,7 @@ func sendToReal(t *testing.T, server *smtptest.Server, refusal int) {
 		m.Recipients[0].Notify = mail.NotifyNever
 		m.Recipients[1].Original = "rfc822;no+@them.example"
 		res, err := c.Send(ctx, m)
-		if err != nil || !res.Final.Positive() || res.Rcpts[1].Code != refusal {
+		if err != nil || !res.Final.Positive() || res.Rcpts[1].Code != rejection {
 			t.Fatalf("Send() = %+v, %v, want success with the second recipient rejected", res, err)
 		}
 		if byBDAT := res.Data.Code == 0; byBDAT != (len(body) > defaultChunked) {
@@ -49,7 +49,7 @@ func sendToReal(t *testing.T, server *smtptest.Server, refusal int) {
 		}
 	}
 	res, err := c.Send(ctx, message("x\r\n", "no@them.example"))
-	if err != nil || res.Rcpts[0].Code != refusal || res.Dot {
+	if err != nil || res.Rcpts[0].Code != rejection || res.Dot {
 		t.Fatalf("Send() to a rejected recipient = %+v, %v, want the rejection and no dot", res, err)
 	}
 	big := message("x\r\n", "a@them.example")

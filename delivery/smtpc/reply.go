@@ -88,8 +88,8 @@ func makeReply(code int, lines []string) mail.Reply {
 // 4).
 func cutEnhanced(code int, line string) (enhanced, rest string) {
 	word, rest, _ := strings.Cut(line, " ")
-	class, both, _ := strings.Cut(word, ".")
-	subject, detail, _ := strings.Cut(both, ".")
+	class, subjectDetail, _ := strings.Cut(word, ".")
+	subject, detail, _ := strings.Cut(subjectDetail, ".")
 	if len(class) != 1 || int(class[0]-'0') != code/100 || !isNumber(subject) || !isNumber(detail) {
 		return "", line
 	}

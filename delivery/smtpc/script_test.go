@@ -146,14 +146,14 @@ func TestPipelinedDialogue(t *testing.T) {
 	m.EightBit, m.Return, m.EnvID = true, mail.ReturnHeaders, "a+b"
 	m.Recipients[0].Notify = mail.NotifySuccess | mail.NotifyFailure
 	m.Recipients[0].Original = "rfc822;A+@them.example"
-	looked := 0
-	m.BeforeDot = func() error { looked++; return nil }
+	checked := 0
+	m.BeforeDot = func() error { checked++; return nil }
 	res, err := c.Send(context.Background(), m)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if res.Rcpts[0].Code != 250 || res.Rcpts[1].Enhanced != "5.1.1" || res.Final.Text != "taken as 7" || !res.Dot || looked != 1 {
-		t.Errorf("Send() = %+v with %d fencing checks, want the scripted replies and 1 check", res, looked)
+	if res.Rcpts[0].Code != 250 || res.Rcpts[1].Enhanced != "5.1.1" || res.Final.Text != "taken as 7" || !res.Dot || checked != 1 {
+		t.Errorf("Send() = %+v with %d fencing checks, want the scripted replies and 1 check", res, checked)
 	}
 	res, err = c.Send(context.Background(), message("ho\r\n", "c@them.example"))
 	if err != nil || res.Rcpts[0].Code != 450 || res.Dot {
@@ -288,15 +288,15 @@ func TestNoDotAfterFailedFencingCheckOrRead(t *testing.T) {
 		S: 354 go`
 	stale := errors.New("stale")
 	broken := func(m *transport.Message) { m.Content = io.MultiReader(m.Content, errReader{stale}) }
-	looks := func(m *transport.Message) { m.BeforeDot = func() error { return stale } }
-	for name, change := range map[string]func(*transport.Message){"content": broken, "look": looks} {
+	checks := func(m *transport.Message) { m.BeforeDot = func() error { return stale } }
+	for name, change := range map[string]func(*transport.Message){"content": broken, "look": checks} {
 		t.Run(name, func(t *testing.T) {
 			client, server := net.Pipe()
-			heard := make(chan string)
+			received := make(chan string)
 			go func() {
 				var all strings.Builder
 				play(t, tee{server, &all}, strings.Split(strings.TrimSpace(lines), "\n"))
-				heard <- all.String()
+				received <- all.String()
 			}()
 			c, err := Greet(context.Background(), client, Options{Hostname: "us.example"})
 			if err != nil {
@@ -309,8 +309,8 @@ func TestNoDotAfterFailedFencingCheckOrRead(t *testing.T) {
 			if !errors.Is(err, stale) || !errors.As(err, &e) || !e.Ours || res.Dot {
 				t.Errorf("Send() = %+v, %v, want a local error without Dot", res, err)
 			}
-			if said := <-heard; strings.Contains(said, "\r\n.\r\n") {
-				t.Errorf("the client sent the final dot: %q", said)
+			if sent := <-received; strings.Contains(sent, "\r\n.\r\n") {
+				t.Errorf("the client sent the final dot: %q", sent)
 			}
 		})
 	}
@@ -417,8 +417,8 @@ func TestManyRecipientsSpanPipelineBatches(t *testing.T) {
 	go func() {
 		defer func() { _ = server.Close() }()
 		r := bufio.NewReader(server)
-		say := func(s string) { _, _ = io.WriteString(server, s+"\r\n") }
-		say("220 hi")
+		reply := func(s string) { _, _ = io.WriteString(server, s+"\r\n") }
+		reply("220 hi")
 		pending := 0
 		for {
 			line, err := r.ReadString('\n')
@@ -427,19 +427,19 @@ func TestManyRecipientsSpanPipelineBatches(t *testing.T) {
 			}
 			switch {
 			case strings.HasPrefix(line, "EHLO"):
-				say("250-x\r\n250 PIPELINING")
+				reply("250-x\r\n250 PIPELINING")
 			case strings.HasPrefix(line, "DATA"):
 				pending++
 				for ; pending > 1; pending-- {
-					say("250 ok")
+					reply("250 ok")
 				}
-				say("354 go")
+				reply("354 go")
 			case line == ".\r\n":
-				say("250 done")
+				reply("250 done")
 			default:
 				if pending++; pending == pipelineDepth {
 					for ; pending > 0; pending-- {
-						say("250 ok")
+						reply("250 ok")
 					}
 				}
 			}
@@ -449,7 +449,7 @@ func TestManyRecipientsSpanPipelineBatches(t *testing.T) {
 						return
 					}
 				}
-				say("250 done")
+				reply("250 done")
 			}
 		}
 	}()

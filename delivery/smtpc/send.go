@@ -33,8 +33,8 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		return res, err
 	}
 	content := m.Content
-	if refusal, ok := c.checkServerSupport(m, &content); ok {
-		res.Mail = refusal
+	if rejection, ok := c.checkServerSupport(m, &content); ok {
+		res.Mail = rejection
 		return res, nil
 	}
 	if !c.rejectUTF8Recipients(m, &res) {
@@ -262,9 +262,9 @@ func (c *Conn) sendData(m *transport.Message, content io.Reader, res *transport.
 	var err error
 	out := lineWriter{w: c.w, dots: true}
 	span := c.startStep("smtp.content")
-	c.listens = true
+	c.interruptible = true
 	res.Sent, err = out.copyFrom(content, c.contentBuffer())
-	c.listens = false
+	c.interruptible = false
 	endStep(span, mail.Reply{}, err)
 	switch {
 	case err == nil:
@@ -285,9 +285,9 @@ func (c *Conn) endMessage(m *transport.Message, res *transport.Result, word stri
 	res.Dot = true
 	_, _ = c.w.WriteString(word) // Flush reports any error
 	_, _ = c.w.WriteString("\r\n")
-	began := time.Now()
+	start := time.Now()
 	err := c.w.Flush()
-	tracing.Waited(c.ctx, "smtp.content", began) // the end of the content was still buffered
+	tracing.Waited(c.ctx, "smtp.content", start) // the end of the content was still buffered
 	if err != nil {
 		// A failed write has not sent its last byte.
 		res.Dot = false
@@ -389,7 +389,7 @@ func (c *Conn) deliverByProblem(m *transport.Message) string {
 // formatDeliverBy returns the BY parameter: the remaining seconds, which may be negative in notify mode, and
 // the mode (RFC 2852, section 4).
 func formatDeliverBy(d *transport.Deadline) string {
-	const most = 999_999_999
+	const maxSeconds = 999_999_999
 	mode := ";N"
 	if d.Return {
 		mode = ";R"
@@ -397,7 +397,7 @@ func formatDeliverBy(d *transport.Deadline) string {
 	if d.Trace {
 		mode += "T"
 	}
-	return strconv.Itoa(min(max(int(math.Floor(d.Left.Seconds())), -most), most)) + mode
+	return strconv.Itoa(min(max(int(math.Floor(d.Left.Seconds())), -maxSeconds), maxSeconds)) + mode
 }
 
 // requireTLS reports whether m is sent with REQUIRETLS. The extension is valid only over TLS (RFC 8689,

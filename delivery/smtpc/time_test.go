@@ -42,7 +42,7 @@ func TestEachPhaseTimesOutAsSpecified(t *testing.T) {
 					defer func() { _ = server.Close() }()
 					play(t, server, strings.Split(strings.TrimSpace(c.lines), "\n"))
 				}()
-				began := time.Now()
+				start := time.Now()
 				conn, err := Greet(context.Background(), client, Options{Hostname: "us.example", Chunked: 1 << 20})
 				if err == nil {
 					size := 100_000
@@ -52,8 +52,8 @@ func TestEachPhaseTimesOutAsSpecified(t *testing.T) {
 					_, err = conn.Send(context.Background(), message(strings.Repeat("x\r\n", size/3+1), "a@them.example"))
 				}
 				var e *transport.Error
-				if !errors.As(err, &e) || e.Phase != c.phase || !e.Timeout() || e.Ours || time.Since(began).Truncate(time.Second) != c.after {
-					t.Errorf("got %v after %v, want a timeout in phase %s after %v", err, time.Since(began), c.phase, c.after)
+				if !errors.As(err, &e) || e.Phase != c.phase || !e.Timeout() || e.Ours || time.Since(start).Truncate(time.Second) != c.after {
+					t.Errorf("got %v after %v, want a timeout in phase %s after %v", err, time.Since(start), c.phase, c.after)
 				}
 			})
 		})
@@ -70,12 +70,12 @@ func TestEachPhaseGetsItsFullTimeout(t *testing.T) {
 				playLine(t, server, line)
 			}
 		}()
-		began := time.Now()
+		start := time.Now()
 		if _, err := Greet(context.Background(), client, Options{Hostname: "us.example"}); err != nil {
 			t.Error(err)
 		}
-		if took := time.Since(began); took.Truncate(time.Second) != 2*time.Minute {
-			t.Errorf("Greet() took %v, want 2m", took)
+		if elapsed := time.Since(start); elapsed.Truncate(time.Second) != 2*time.Minute {
+			t.Errorf("Greet() took %v, want 2m", elapsed)
 		}
 		_ = client.Close()
 	})

@@ -79,9 +79,9 @@ type groupKey struct {
 }
 
 // Sort routes the given recipients of m and groups the results.
-func (r *Rules) Sort(ctx context.Context, office recipient.Opener, m *state.Message, recipients []uint32) (all Places) {
+func (r *Rules) Sort(ctx context.Context, opener recipient.Opener, m *state.Message, recipients []uint32) (all Places) {
 	groups, endings := map[groupKey]int{}, map[string]int{}
-	fields := recipient.Header(office, &m.Accepted)
+	fields := recipient.Header(opener, &m.Accepted)
 	span := trace.SpanFromContext(ctx)
 	for _, n := range recipients {
 		q := recipient.Request(m, n, fields)
@@ -163,20 +163,20 @@ func (r *Rules) applyEgress(ctx context.Context, x route.Decision, facts *policy
 // applyEgressToUpstreams is applyEgress for several upstreams. It orders them for the message and drops
 // unusable ones, and defers only if none remains.
 func (r *Rules) applyEgressToUpstreams(ctx context.Context, x route.Decision, facts *policy.Facts, id mail.MessageID) route.Decision {
-	ways := route.WaysOut{Incomplete: x.WaysOut.Incomplete}
+	upstreams := route.WaysOut{Incomplete: x.WaysOut.Incomplete}
 	var last route.Decision
 	for _, t := range x.WaysOut.Ordered(id) {
 		t.Data = x.Target.Data
 		if last = r.applyEgress(ctx, route.Decision{Kind: route.Deliver, Router: x.Router, Target: t}, facts, id); last.Kind == route.Deliver {
-			ways.Targets = append(ways.Targets, last.Target)
+			upstreams.Targets = append(upstreams.Targets, last.Target)
 		} else {
-			ways.Incomplete = true
+			upstreams.Incomplete = true
 		}
 	}
-	if len(ways.Targets) == 0 {
+	if len(upstreams.Targets) == 0 {
 		return last
 	}
-	x.Target, x.WaysOut = ways.Targets[0], &ways
+	x.Target, x.WaysOut = upstreams.Targets[0], &upstreams
 	return x
 }
 

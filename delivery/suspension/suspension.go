@@ -134,9 +134,9 @@ type Note struct {
 // table is an immutable index of the shared entries. about holds the expiry of each suspension, which is zero
 // for never.
 type table struct {
-	about map[Subject]map[string]time.Time
-	// lessons holds the adaptive throttling actions by destination key.
-	lessons map[string][]Lesson
+	expiries map[Subject]map[string]time.Time
+	// throttles holds the adaptive throttling actions by destination key.
+	throttles map[string][]Lesson
 	// reroutes holds the routing overrides by domain.
 	reroutes map[string]Note
 	// addresses holds the expiries of the suspensions of destinations that use a pool, by site.AddressKey.
@@ -146,7 +146,7 @@ type table struct {
 // List holds the current suspensions, lessons and routing overrides. While it is empty, a query costs one
 // atomic load. It is safe for concurrent use.
 type List struct {
-	now atomic.Pointer[table]
+	current atomic.Pointer[table]
 	// domains are the relay's own domains, in which user@domain and user are the same login. It is set before
 	// first use.
 	domains []string
@@ -154,17 +154,17 @@ type List struct {
 	accounts func(login string) []string
 }
 
-// Set replaces the contents of the list with notes. It returns the earliest expiry, or the zero time if none
+// Set replaces the contents of the list with entries. It returns the earliest expiry, or the zero time if none
 // expires.
-func (b *List) Set(notes []Note) (ends time.Time) {
-	o := &table{about: map[Subject]map[string]time.Time{}, lessons: map[string][]Lesson{}, reroutes: map[string]Note{}, addresses: map[string][]time.Time{}}
-	for _, n := range notes {
+func (ls *List) Set(entries []Note) (ends time.Time) {
+	o := &table{expiries: map[Subject]map[string]time.Time{}, throttles: map[string][]Lesson{}, reroutes: map[string]Note{}, addresses: map[string][]time.Time{}}
+	for _, n := range entries {
 		switch s, name, ok := Parse(n.Key); {
 		case ok:
-			if o.about[s] == nil {
-				o.about[s] = map[string]time.Time{}
+			if o.expiries[s] == nil {
+				o.expiries[s] = map[string]time.Time{}
 			}
-			o.about[s][Name(s, name)] = n.Until
+			o.expiries[s][Name(s, name)] = n.Until
 			if s == OfSite {
 				o.indexAddress(name, n.Until)
 			}
@@ -174,7 +174,7 @@ func (b *List) Set(notes []Note) (ends time.Time) {
 				continue // written by another version
 			}
 			l.Until = n.Until
-			o.lessons[l.Site] = append(o.lessons[l.Site], l)
+			o.throttles[l.Site] = append(o.throttles[l.Site], l)
 			if l.Suspend {
 				o.indexAddress(l.Site, n.Until)
 			}
@@ -187,54 +187,54 @@ func (b *List) Set(notes []Note) (ends time.Time) {
 			ends = n.Until
 		}
 	}
-	if len(o.about)+len(o.lessons)+len(o.reroutes) == 0 {
+	if len(o.expiries)+len(o.throttles)+len(o.reroutes) == 0 {
 		o = nil
 	}
-	b.now.Store(o)
+	ls.current.Store(o)
 	return ends
 }
 
-// indexAddress adds the suspension of a destination to o.addresses if the destination uses a pool.
-func (o *table) indexAddress(key string, until time.Time) {
+// indexAddress adds the suspension of a destination to t.addresses if the destination uses a pool.
+func (t *table) indexAddress(key string, until time.Time) {
 	if key = site.AddressKey(key); key != "" {
-		o.addresses[key] = append(o.addresses[key], until)
+		t.addresses[key] = append(t.addresses[key], until)
 	}
 }
 
 // addressSuspended reports whether a destination with the given site.AddressKey is suspended.
-func (b *List) addressSuspended(key string, now time.Time) bool {
-	o := b.now.Load()
+func (ls *List) addressSuspended(key string, now time.Time) bool {
+	o := ls.current.Load()
 	return o != nil && slices.ContainsFunc(o.addresses[key], func(until time.Time) bool { return until.IsZero() || now.Before(until) })
 }
 
 // None reports whether the list is empty.
-func (b *List) None() bool { return b.now.Load() == nil }
+func (ls *List) None() bool { return ls.current.Load() == nil }
 
 // throttledSites returns the number of destinations that have lessons.
-func (b *List) throttledSites() int {
-	if o := b.now.Load(); o != nil {
-		return len(o.lessons)
+func (ls *List) throttledSites() int {
+	if o := ls.current.Load(); o != nil {
+		return len(o.throttles)
 	}
 	return 0
 }
 
 // suspends reports whether name has an unexpired suspension.
-func (o *table) suspends(s Subject, name string, now time.Time) bool {
-	if len(o.about[s]) == 0 {
+func (t *table) suspends(s Subject, name string, now time.Time) bool {
+	if len(t.expiries[s]) == 0 {
 		return false
 	}
-	until, ok := o.about[s][Name(s, name)]
+	until, ok := t.expiries[s][Name(s, name)]
 	return ok && (until.IsZero() || now.Before(until))
 }
 
 // Mail returns the key of a suspension of the sender, login or recipient domain, or "" if there is none.
-func (b *List) Mail(sender mail.Address, login, domain string, now time.Time) (key string) {
-	o := b.now.Load()
+func (ls *List) Mail(sender mail.Address, login, domain string, now time.Time) (key string) {
+	o := ls.current.Load()
 	if o == nil {
 		return ""
 	}
 	if login != "" {
-		if name := b.suspendedLogin(o, login, now); name != "" {
+		if name := ls.suspendedLogin(o, login, now); name != "" {
 			return Key(OfLogin, name)
 		}
 	}
@@ -251,19 +251,19 @@ func (b *List) Mail(sender mail.Address, login, domain string, now time.Time) (k
 }
 
 // suspendedLogin returns the name under which login is suspended, checking its equivalent names too, or "".
-func (b *List) suspendedLogin(o *table, login string, now time.Time) string {
+func (ls *List) suspendedLogin(o *table, login string, now time.Time) string {
 	if o.suspends(OfLogin, login, now) {
 		return login
 	}
-	if len(o.about[OfLogin]) > 0 && b.accounts != nil {
-		for _, other := range b.accounts(login) {
+	if len(o.expiries[OfLogin]) > 0 && ls.accounts != nil {
+		for _, other := range ls.accounts(login) {
 			if o.suspends(OfLogin, other, now) {
 				return other
 			}
 		}
 	}
 	name, at, whole := strings.Cut(Name(OfLogin, login), "@")
-	for _, domain := range b.domains {
+	for _, domain := range ls.domains {
 		other := name
 		if !whole {
 			other = name + "@" + domain
@@ -277,12 +277,12 @@ func (b *List) suspendedLogin(o *table, login string, now time.Time) string {
 
 // Site returns the key of the suspension or lesson that pauses a destination, matched by its key or host
 // names, or "" if there is none.
-func (b *List) Site(key string, hosts []string, now time.Time) (by string) {
-	o := b.now.Load()
+func (ls *List) Site(key string, hosts []string, now time.Time) (by string) {
+	o := ls.current.Load()
 	if o == nil {
 		return ""
 	}
-	for _, l := range o.lessons[key] {
+	for _, l := range o.throttles[key] {
 		if l.Suspend && now.Before(l.Until) {
 			return l.Key()
 		}
@@ -299,13 +299,13 @@ func (b *List) Site(key string, hosts []string, now time.Time) (by string) {
 }
 
 // Lessons returns the unexpired lessons for a destination key.
-func (b *List) Lessons(key string, now time.Time) []Lesson {
-	o := b.now.Load()
+func (ls *List) Lessons(key string, now time.Time) []Lesson {
+	o := ls.current.Load()
 	if o == nil {
 		return nil
 	}
 	var list []Lesson
-	for _, l := range o.lessons[key] {
+	for _, l := range o.throttles[key] {
 		if now.Before(l.Until) {
 			list = append(list, l)
 		}
@@ -314,8 +314,8 @@ func (b *List) Lessons(key string, now time.Time) []Lesson {
 }
 
 // Hosts returns the hosts of the routing override for domain, or nil if there is none.
-func (b *List) Hosts(domain string, now time.Time) []string {
-	o := b.now.Load()
+func (ls *List) Hosts(domain string, now time.Time) []string {
+	o := ls.current.Load()
 	if o == nil || len(o.reroutes) == 0 {
 		return nil
 	}

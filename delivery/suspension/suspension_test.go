@@ -59,19 +59,19 @@ func TestLoginSuspensionIgnoresRelayDomain(t *testing.T) {
 	now := time.Now()
 	b := List{domains: mail.RelayDomains("mail.corp.example")}
 	for _, x := range []struct {
-		order, login string
-		holds        bool
+		suspended, login string
+		matches          bool
 	}{
 		{"bob", "bob@corp.example", true}, {"bob", "bob@mail.corp.example", true}, {"Bob@Corp.example", "bob", true}, {"bob", "bob", true},
 		{"bob", "bob@customer.example", false}, {"bob@customer.example", "bob", false}, {"bob", "ann@corp.example", false},
 	} {
-		b.Set([]Note{{Key: Key(OfLogin, x.order)}})
+		b.Set([]Note{{Key: Key(OfLogin, x.suspended)}})
 		want := ""
-		if x.holds {
-			want = Key(OfLogin, x.order)
+		if x.matches {
+			want = Key(OfLogin, x.suspended)
 		}
 		if key := b.Mail(mail.Address{}, x.login, "else.example", now); key != want {
-			t.Errorf("Mail() for %s with %s suspended = %q, want %q", x.login, x.order, key, want)
+			t.Errorf("Mail() for %s with %s suspended = %q, want %q", x.login, x.suspended, key, want)
 		}
 	}
 }

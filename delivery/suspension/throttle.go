@@ -55,7 +55,7 @@ func (w *Watcher) applyRulePattern(s *site.Site, r mail.Reply) bool {
 	if p.Pool != "" {
 		l.Site = s.Place()
 	}
-	w.publishLesson(l, p.For, p.For/2)
+	w.publishThrottle(l, p.For, p.For/2)
 	return true
 }
 
@@ -65,37 +65,37 @@ func (w *Watcher) applyProviderProfile(s *site.Site, r mail.Reply, c providers.C
 	if c.Rule == nil || !w.canThrottle(s) {
 		return
 	}
-	about := Lesson{Site: s.Key(), Rule: "known:" + c.Rule.Name, Pattern: c.Rule.Match, Reply: r.String()}
-	if c.Do == providers.Pause {
-		l := about
+	base := Lesson{Site: s.Key(), Rule: "known:" + c.Rule.Name, Pattern: c.Rule.Match, Reply: r.String()}
+	if c.Action == providers.Pause {
+		l := base
 		l.Suspend = true
-		w.publishLesson(l, pauseFor, pauseFor/2)
+		w.publishThrottle(l, pauseFor, pauseFor/2)
 	}
-	if (c.Do.Slows() || c.Do == providers.FewerConnections) && s.GrowsTo() > 0 {
-		l := about
+	if (c.Action.Slows() || c.Action == providers.FewerConnections) && s.GrowsTo() > 0 {
+		l := base
 		l.Scale = max(w.scale(s)/2, minScale)
-		w.publishLesson(l, scaleFor, lowerEvery)
+		w.publishThrottle(l, scaleFor, lowerEvery)
 	}
-	if c.Do == providers.OtherAddress && s.Address() != "" {
-		l := about
+	if c.Action == providers.OtherAddress && s.Address() != "" {
+		l := base
 		l.Site, l.Avoid = s.Place(), s.Address()
-		w.publishLesson(l, avoidFor, avoidFor/2)
+		w.publishThrottle(l, avoidFor, avoidFor/2)
 	}
 }
 
 // Delivered records that a destination accepted mail. Sustained success raises its provider limits back to the
 // profile's values, and beyond them while the limits are delaying mail.
 func (w *Watcher) Delivered(s *site.Site) {
-	most := float64(s.GrowsTo())
-	if most == 0 {
+	ceiling := float64(s.GrowsTo())
+	if ceiling == 0 {
 		return
 	}
-	over, tight := s.Watch(raiseEvery)
-	if !tight {
-		most = 1
+	periodEnded, constrained := s.Watch(raiseEvery)
+	if !constrained {
+		ceiling = 1
 	}
-	if scale := w.scale(s); over && scale < most && w.canThrottle(s) {
-		w.publishLesson(Lesson{Site: s.Key(), Rule: "known:" + s.Provider(), Scale: min(scale*raiseBy, most)}, scaleFor, raiseEvery)
+	if scale := w.scale(s); periodEnded && scale < ceiling && w.canThrottle(s) {
+		w.publishThrottle(Lesson{Site: s.Key(), Rule: "known:" + s.Provider(), Scale: min(scale*raiseBy, ceiling)}, scaleFor, raiseEvery)
 	}
 }
 
@@ -110,19 +110,19 @@ func (w *Watcher) canThrottle(s *site.Site) bool {
 	return n < maxThrottledSites || s.Provider() != "" && (n < 2*maxThrottledSites || len(w.known.Lessons(s.Key(), w.o.Now())) > 0)
 }
 
-// publishLesson shares l with all nodes in the background, valid for the duration lasts. It does nothing if an
+// publishThrottle shares l with all nodes in the background, valid for the duration ttl. It does nothing if an
 // entry with the same key is younger than fresh or is being written.
-func (w *Watcher) publishLesson(l Lesson, lasts, fresh time.Duration) {
+func (w *Watcher) publishThrottle(l Lesson, ttl, fresh time.Duration) {
 	now := w.o.Now()
-	l.Until = now.Add(lasts)
+	l.Until = now.Add(ttl)
 	for _, old := range w.known.Lessons(l.Site, now) {
 		// Limits that were just raised may be lowered immediately.
-		overtaken := old.Reply == "" && l.Reply != ""
-		if old.Key() == l.Key() && old.Until.Sub(now) > lasts-fresh && !overtaken {
+		superseded := old.Reply == "" && l.Reply != ""
+		if old.Key() == l.Key() && old.Until.Sub(now) > ttl-fresh && !superseded {
 			return
 		}
 	}
-	if _, busy := w.learning.LoadOrStore(l.Key(), true); busy {
+	if _, busy := w.publishing.LoadOrStore(l.Key(), true); busy {
 		return
 	}
 	level := slog.LevelWarn
@@ -130,7 +130,7 @@ func (w *Watcher) publishLesson(l Lesson, lasts, fresh time.Duration) {
 		level = slog.LevelInfo
 	}
 	w.o.Spawn(func(ctx context.Context) {
-		defer w.learning.Delete(l.Key())
+		defer w.publishing.Delete(l.Key())
 		w.o.Lessons.Add(ctx, 1, metric.WithAttributes(attribute.String("what", l.Sort())))
 		w.o.Log.Log(ctx, level, "adaptive throttling adjusted", "site", l.Site, "rule", l.Rule, "pattern", l.Pattern, "reply", l.Reply,
 			"suspend", l.Suspend, "connections", l.Connections, "factor", l.Factor, "pool", l.Pool, "scale", l.Scale, "avoid", l.Avoid, "until", l.Until)

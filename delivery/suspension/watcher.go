@@ -46,10 +46,10 @@ type Options struct {
 
 // Watcher keeps a process's List current and applies adaptive throttling. It is safe for concurrent use.
 type Watcher struct {
-	o        Options
-	known    List
-	learning sync.Map // keys of the lessons being written
-	informed chan struct{}
+	o          Options
+	known      List
+	publishing sync.Map // keys of the lessons being written
+	loaded     chan struct{}
 }
 
 // Site is a destination that can be suspended.
@@ -60,13 +60,13 @@ type Site interface {
 
 // NewWatcher returns a Watcher, which is empty until Run is called.
 func NewWatcher(o Options) *Watcher {
-	return &Watcher{o: o, known: List{domains: o.Domains, accounts: o.Accounts}, informed: make(chan struct{})}
+	return &Watcher{o: o, known: List{domains: o.Domains, accounts: o.Accounts}, loaded: make(chan struct{})}
 }
 
 // Wait blocks until the existing suspensions are loaded, initialLoadTimeout has passed or ctx is canceled.
 func (w *Watcher) Wait(ctx context.Context) {
 	select {
-	case <-w.informed:
+	case <-w.loaded:
 	case <-ctx.Done():
 	}
 }
@@ -81,32 +81,32 @@ const initialLoadTimeout = 5 * time.Second
 // Run keeps the Watcher's list current until ctx is canceled.
 func (w *Watcher) Run(ctx context.Context) {
 	var known []Note
-	began, informed := w.o.Now(), false
+	start, loaded := w.o.Now(), false
 	for ctx.Err() == nil {
 		changed := w.o.Notes.NotesChanged()
-		complete := w.o.Notes.NotesKnown() || w.o.Now().Sub(began) > initialLoadTimeout
-		var notes []Note
+		complete := w.o.Notes.NotesKnown() || w.o.Now().Sub(start) > initialLoadTimeout
+		var entries []Note
 		for _, prefix := range []string{Suspensions, Lessons, Reroutes} {
 			w.o.Notes.EachNote(prefix, func(key, value string, until time.Time) {
-				notes = append(notes, Note{Key: key, Value: value, Until: until})
+				entries = append(entries, Note{Key: key, Value: value, Until: until})
 			})
 		}
 		var ends time.Time
-		if !slices.Equal(notes, known) {
-			known, ends = notes, w.known.Set(notes)
+		if !slices.Equal(entries, known) {
+			known, ends = entries, w.known.Set(entries)
 			w.o.Changes()
-		} else if len(notes) > 0 {
-			ends = w.known.Set(notes)
+		} else if len(entries) > 0 {
+			ends = w.known.Set(entries)
 		}
 		wait := time.Hour
-		if complete && !informed {
-			informed = true
-			close(w.informed)
+		if complete && !loaded {
+			loaded = true
+			close(w.loaded)
 		}
-		if !informed {
+		if !loaded {
 			wait = minReloadInterval
 		}
-		if !ends.IsZero() && informed {
+		if !ends.IsZero() && loaded {
 			wait = max(ends.Sub(w.o.Now()), 0)
 		}
 		sleepOrChange(ctx, minReloadInterval, nil)

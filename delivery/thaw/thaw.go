@@ -39,7 +39,7 @@ type Freeze struct {
 // Office is the part of the shard's active leader that this package uses. It is not called concurrently.
 type Office interface {
 	// Held returns a page of held messages after the given ID, and the cursor for the next page.
-	Held(after mail.MessageID, most int) (held []state.HeldMessage, next mail.MessageID)
+	Held(after mail.MessageID, limit int) (held []state.HeldMessage, next mail.MessageID)
 	// Now returns the shard's time.
 	Now() time.Time
 }

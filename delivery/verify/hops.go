@@ -63,8 +63,8 @@ type Hops struct {
 
 // cachedResult is a host's cached verdict on an address.
 type cachedResult struct {
-	takes bool
-	until time.Time
+	accepted bool
+	until    time.Time
 }
 
 // calloutSite tracks the callouts to one destination and its backoff.
@@ -127,8 +127,8 @@ func (h *Hops) callout(ctx context.Context, d route.Decision, f *policy.Facts) (
 	}
 	target.Secure(ctx, h.o.TLS(), &mail.Envelope{})
 	key := f.Rcpt.Key() + " at " + target.Key
-	if takes, ok := h.lookupCache(ctx, key); ok {
-		return takes, nil
+	if accepted, ok := h.lookupCache(ctx, key); ok {
+		return accepted, nil
 	}
 	s, err := h.acquireSlot(ctx, target.Key)
 	if err != nil {
@@ -148,48 +148,48 @@ func (h *Hops) callout(ctx context.Context, d route.Decision, f *policy.Facts) (
 	if isAboutUs(destination.Classify(event.ErrorRecipient, reply)) {
 		return false, fmt.Errorf("the next hop rejected this relay during the verification of <%s>: %s", f.Rcpt, reply)
 	}
-	takes := reply.Positive()
-	h.storeResult(key, takes)
+	accepted := reply.Positive()
+	h.storeResult(key, accepted)
 	if h.o.Others != nil {
-		h.o.Others.Note(ctx, sharedCacheKey(key, takes), cacheTTL(takes))
+		h.o.Others.Note(ctx, sharedCacheKey(key, accepted), cacheTTL(accepted))
 	}
-	return takes, nil
+	return accepted, nil
 }
 
 // isAboutUs reports whether a rejection is due to a limit on our mail or to the standing of our IP address, so
 // that it says nothing about the address that was queried.
 func isAboutUs(c providers.Class) bool {
-	return c.Temporary || !c.Scope.Narrow() && (c.Means == providers.TooFast || c.Means == providers.Listed || c.Means == providers.Reputation)
+	return c.Temporary || !c.Scope.Narrow() && (c.Meaning == providers.TooFast || c.Meaning == providers.Listed || c.Meaning == providers.Reputation)
 }
 
 // cacheTTL returns how long a positive or negative result is cached.
-func cacheTTL(takes bool) time.Duration {
-	if takes {
+func cacheTTL(accepted bool) time.Duration {
+	if accepted {
 		return positiveTTL
 	}
 	return negativeTTL
 }
 
 // sharedCacheKey returns the name of a result in the cluster-wide cache.
-func sharedCacheKey(key string, takes bool) string {
-	if takes {
+func sharedCacheKey(key string, accepted bool) string {
+	if accepted {
 		return "takes " + key
 	}
 	return "refuses " + key
 }
 
 // lookupCache returns the result for key from the local or the cluster-wide cache.
-func (h *Hops) lookupCache(ctx context.Context, key string) (takes, ok bool) {
+func (h *Hops) lookupCache(ctx context.Context, key string) (accepted, ok bool) {
 	h.mu.Lock()
 	k, ok := h.cache[key]
 	h.mu.Unlock()
 	if ok && h.o.Now().Before(k.until) {
-		return k.takes, true
+		return k.accepted, true
 	}
 	if h.o.Others != nil {
-		for _, takes := range []bool{false, true} { // if both are cached, the negative one is newer
-			if h.o.Others.Noted(ctx, sharedCacheKey(key, takes), cacheTTL(takes)) {
-				return takes, true
+		for _, accepted := range []bool{false, true} { // if both are cached, the negative one is newer
+			if h.o.Others.Noted(ctx, sharedCacheKey(key, accepted), cacheTTL(accepted)) {
+				return accepted, true
 			}
 		}
 	}
@@ -197,7 +197,7 @@ func (h *Hops) lookupCache(ctx context.Context, key string) (takes, ok bool) {
 }
 
 // storeResult adds a result to the local cache, evicting entries if it is full.
-func (h *Hops) storeResult(key string, takes bool) {
+func (h *Hops) storeResult(key string, accepted bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := h.o.Now()
@@ -210,7 +210,7 @@ func (h *Hops) storeResult(key string, takes bool) {
 			}
 		}
 	}
-	h.cache[key] = cachedResult{takes, now.Add(cacheTTL(takes))}
+	h.cache[key] = cachedResult{accepted, now.Add(cacheTTL(accepted))}
 }
 
 // errBusy means that no callout slot became free in time.
@@ -231,10 +231,10 @@ func (h *Hops) acquireSlot(ctx context.Context, key string) (*calloutSite, error
 		s = &calloutSite{slots: make(chan struct{}, maxCalloutsPerSite)}
 		h.sites[key] = s
 	}
-	rests, why := s.backoffUntil, s.lastErr
+	backoffUntil, lastErr := s.backoffUntil, s.lastErr
 	h.mu.Unlock()
-	if now.Before(rests) {
-		return nil, why
+	if now.Before(backoffUntil) {
+		return nil, lastErr
 	}
 	select {
 	case s.slots <- struct{}{}:
@@ -245,11 +245,11 @@ func (h *Hops) acquireSlot(ctx context.Context, key string) (*calloutSite, error
 }
 
 // startBackoff suspends callouts to s after a failure, unless the client canceled the request.
-func (h *Hops) startBackoff(ctx context.Context, s *calloutSite, why error) {
+func (h *Hops) startBackoff(ctx context.Context, s *calloutSite, lastErr error) {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s.backoffUntil, s.lastErr = h.o.Now().Add(failureBackoff), why
+	s.backoffUntil, s.lastErr = h.o.Now().Add(failureBackoff), lastErr
 }

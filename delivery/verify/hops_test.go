@@ -27,15 +27,15 @@ import (
 // deferred, "quota" and "listed" get rejections of the client, and "silent" gets no reply.
 // At 192.0.2.9 it rejects the null sender.
 type host struct {
-	mu    sync.Mutex
-	away  bool
-	asked []string // the addresses received in RCPT
+	mu      sync.Mutex
+	down    bool
+	queried []string // the addresses received in RCPT
 }
 
 func (h *host) dial(_ context.Context, addr netip.AddrPort) (net.Conn, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.away {
+	if h.down {
 		return nil, errors.New("no way there")
 	}
 	client, server := net.Pipe()
@@ -62,7 +62,7 @@ func (h *host) serve(c net.Conn, strict bool) {
 			reply = "550 5.7.1 Nothing from nobody"
 		case verb == "RCPT TO":
 			h.mu.Lock()
-			h.asked = append(h.asked, strings.TrimSuffix(rest, ">"))
+			h.queried = append(h.queried, strings.TrimSuffix(rest, ">"))
 			h.mu.Unlock()
 			switch {
 			case strings.HasPrefix(rest, "no"):
@@ -87,8 +87,8 @@ func (h *host) serve(c net.Conn, strict bool) {
 func (h *host) seen() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	seen := h.asked
-	h.asked = nil
+	seen := h.queried
+	h.queried = nil
 	return seen
 }
 
@@ -133,10 +133,10 @@ func TestRecipientCalloutsAreCached(t *testing.T) {
 		h := &host{}
 		hops := hops(t, h)
 		for _, test := range []struct {
-			rcpt  string
-			takes bool
-			err   string
-			asked []string
+			rcpt     string
+			accepted bool
+			err      string
+			queried  []string
 		}{
 			{"ann@corp.example", true, "", []string{"ann@corp.example"}},
 			{"Ann@corp.example", true, "", nil},
@@ -149,19 +149,19 @@ func TestRecipientCalloutsAreCached(t *testing.T) {
 			{"anybody@unknown.example", false, "", nil},
 			{"ann@strict.example", false, "550 5.7.1 Nothing from nobody", nil},
 		} {
-			takes, err := hops.Recipient(t.Context(), facts(t, test.rcpt))
-			if takes != test.takes || (err == nil) != (test.err == "") || err != nil && !strings.Contains(err.Error(), test.err) {
-				t.Errorf("Recipient(%s) = %v, %v, want %v, %s", test.rcpt, takes, err, test.takes, test.err)
+			accepted, err := hops.Recipient(t.Context(), facts(t, test.rcpt))
+			if accepted != test.accepted || (err == nil) != (test.err == "") || err != nil && !strings.Contains(err.Error(), test.err) {
+				t.Errorf("Recipient(%s) = %v, %v, want %v, %s", test.rcpt, accepted, err, test.accepted, test.err)
 			}
-			if asked := h.seen(); !slices.Equal(asked, test.asked) {
-				t.Errorf("%s: callouts = %q, want %q", test.rcpt, asked, test.asked)
+			if queried := h.seen(); !slices.Equal(queried, test.queried) {
+				t.Errorf("%s: callouts = %q, want %q", test.rcpt, queried, test.queried)
 			}
 		}
 		time.Sleep(time.Hour) // the negative result expires
 		_, _ = hops.Recipient(t.Context(), facts(t, "nobody@corp.example"))
 		_, _ = hops.Recipient(t.Context(), facts(t, "ann@corp.example"))
-		if asked := h.seen(); !slices.Equal(asked, []string{"nobody@corp.example"}) {
-			t.Errorf("callouts an hour later = %q, want only the rejected address", asked)
+		if queried := h.seen(); !slices.Equal(queried, []string{"nobody@corp.example"}) {
+			t.Errorf("callouts an hour later = %q, want only the rejected address", queried)
 		}
 	})
 }
@@ -170,30 +170,30 @@ func TestUnresponsiveHostIsTemporaryErrorWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &host{}
 		hops := hops(t, h)
-		ask := func(rcpt string) (time.Duration, error) {
+		query := func(rcpt string) (time.Duration, error) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
-			began := time.Now()
-			takes, err := hops.Recipient(ctx, facts(t, rcpt))
-			if takes == (err != nil) {
-				t.Errorf("Recipient(%s) = %v, %v, want true or an error", rcpt, takes, err)
+			start := time.Now()
+			accepted, err := hops.Recipient(ctx, facts(t, rcpt))
+			if accepted == (err != nil) {
+				t.Errorf("Recipient(%s) = %v, %v, want true or an error", rcpt, accepted, err)
 			}
-			return time.Since(began), err
+			return time.Since(start), err
 		}
-		if took, err := ask("silent@corp.example"); err == nil || took != 10*time.Second {
-			t.Errorf("silent host: got %v after %v, want an error after 10 s", err, took)
+		if elapsed, err := query("silent@corp.example"); err == nil || elapsed != 10*time.Second {
+			t.Errorf("silent host: got %v after %v, want an error after 10 s", err, elapsed)
 		}
-		if took, err := ask("ann@corp.example"); err == nil || took != 0 {
-			t.Errorf("during backoff: got %v after %v, want an immediate error", err, took)
+		if elapsed, err := query("ann@corp.example"); err == nil || elapsed != 0 {
+			t.Errorf("during backoff: got %v after %v, want an immediate error", err, elapsed)
 		}
 		time.Sleep(time.Minute)
-		h.away = true
-		if _, err := ask("ann@corp.example"); err == nil || !strings.Contains(err.Error(), "no way there") {
+		h.down = true
+		if _, err := query("ann@corp.example"); err == nil || !strings.Contains(err.Error(), "no way there") {
 			t.Errorf("unreachable host: got %v, want the dial error", err)
 		}
 		time.Sleep(10 * time.Minute)
-		h.away = false
-		if _, err := ask("ann@corp.example"); err != nil {
+		h.down = false
+		if _, err := query("ann@corp.example"); err != nil {
 			t.Errorf("after recovery: got %v, want no error", err)
 		}
 	})
@@ -204,15 +204,15 @@ func TestSenderCalloutFallsBackToMX(t *testing.T) {
 		h := &host{}
 		hops := hops(t, h)
 		for sender, want := range map[string]bool{"ann@corp.example": true, "nobody@corp.example": false, "eve@far.example": true, "nobody@far.example": false} {
-			if takes, err := hops.Sender(t.Context(), facts(t, sender)); takes != want || err != nil {
-				t.Errorf("Sender(%s) = %v, %v, want %v", sender, takes, err, want)
+			if accepted, err := hops.Sender(t.Context(), facts(t, sender)); accepted != want || err != nil {
+				t.Errorf("Sender(%s) = %v, %v, want %v", sender, accepted, err, want)
 			}
 		}
-		if asked := h.seen(); len(asked) != 4 {
-			t.Errorf("callouts = %q, want 4", asked)
+		if queried := h.seen(); len(queried) != 4 {
+			t.Errorf("callouts = %q, want 4", queried)
 		}
-		if takes, err := hops.Sender(t.Context(), &policy.Facts{}); !takes || err != nil || len(h.seen()) > 0 {
-			t.Errorf("Sender() of the null sender = %v, %v, want true without a callout", takes, err)
+		if accepted, err := hops.Sender(t.Context(), &policy.Facts{}); !accepted || err != nil || len(h.seen()) > 0 {
+			t.Errorf("Sender() of the null sender = %v, %v, want true without a callout", accepted, err)
 		}
 	})
 }
@@ -235,13 +235,13 @@ func TestNodesShareCalloutResults(t *testing.T) {
 		other.o.Others = one.o.Others
 		for _, hops := range []*Hops{one, other} {
 			for rcpt, want := range map[string]bool{"ann@corp.example": true, "nobody@corp.example": false} {
-				if takes, err := hops.Recipient(t.Context(), facts(t, rcpt)); takes != want || err != nil {
-					t.Errorf("Recipient(%s) = %v, %v, want %v", rcpt, takes, err, want)
+				if accepted, err := hops.Recipient(t.Context(), facts(t, rcpt)); accepted != want || err != nil {
+					t.Errorf("Recipient(%s) = %v, %v, want %v", rcpt, accepted, err, want)
 				}
 			}
 		}
-		if asked := h.seen(); len(asked) != 2 {
-			t.Errorf("callouts = %q, want 2", asked)
+		if queried := h.seen(); len(queried) != 2 {
+			t.Errorf("callouts = %q, want 2", queried)
 		}
 	})
 }
@@ -257,12 +257,12 @@ func TestCacheSizeIsLimited(t *testing.T) {
 }
 
 func TestLMTPSocketIsQueriedOnlyIfEnabled(t *testing.T) {
-	folder, err := os.MkdirTemp("", "lmtp") // socket paths must be short
+	dir, err := os.MkdirTemp("", "lmtp") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = os.RemoveAll(folder) }()
-	l, err := net.Listen("unix", folder+"/s")
+	defer func() { _ = os.RemoveAll(dir) }()
+	l, err := net.Listen("unix", dir+"/s")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -274,7 +274,7 @@ func TestLMTPSocketIsQueriedOnlyIfEnabled(t *testing.T) {
 	}()
 	for _, verifies := range []bool{false, true} {
 		h := hops(t, &host{})
-		server := lmtp.New(lmtp.Options{Socket: folder + "/s", SMTP: smtpc.Options{Hostname: "relay.example"}})
+		server := lmtp.New(lmtp.Options{Socket: dir + "/s", SMTP: smtpc.Options{Hostname: "relay.example"}})
 		h.o.Sites.SetTransports(map[string]site.Transport{"mailboxes": {Local: server, Verifies: verifies}})
 		for local, want := range map[string]bool{"ann": true, "nobody": !verifies} {
 			if got, err := h.Recipient(t.Context(), &policy.Facts{Rcpt: mail.Address{Local: local, Domain: "local.example"}}); got != want || err != nil {
@@ -288,8 +288,8 @@ func TestRejectionOfTheRelaySaysNothingAboutTheAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hops := hops(t, &host{})
 		for _, rcpt := range []string{"quota@corp.example", "listed@corp.example"} {
-			if takes, err := hops.Recipient(t.Context(), facts(t, rcpt)); err == nil {
-				t.Errorf("Recipient(%s) = %v, want a temporary failure", rcpt, takes)
+			if accepted, err := hops.Recipient(t.Context(), facts(t, rcpt)); err == nil {
+				t.Errorf("Recipient(%s) = %v, want a temporary failure", rcpt, accepted)
 			}
 		}
 	})

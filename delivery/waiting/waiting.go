@@ -40,11 +40,11 @@ type cause struct {
 	wait time.Duration
 	// backoff is the minimum interval, set when the cause seemed resolved but failed again.
 	backoff time.Duration
-	// gone is when the cause was found resolved, or zero.
-	gone time.Time
-	busy bool
-	// asked is set if an operator requested the check.
-	asked bool
+	// resolvedAt is when the cause was found resolved, or zero.
+	resolvedAt time.Time
+	busy       bool
+	// requested is set if an operator requested the check.
+	requested bool
 }
 
 // List holds the causes known to a process. It is safe for concurrent use.
@@ -75,13 +75,13 @@ func (l *List) notify() {
 func (l *List) Rest(now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	rest := time.Hour
+	pause := time.Hour
 	for _, x := range l.causes {
-		if !x.busy && x.gone.IsZero() {
-			rest = min(rest, max(0, x.next.Sub(now)))
+		if !x.busy && x.resolvedAt.IsZero() {
+			pause = min(pause, max(0, x.next.Sub(now)))
 		}
 	}
-	return rest
+	return pause
 }
 
 // Add records that recipient x is blocked on c. tried is set if an actual delivery attempt failed. New causes
@@ -95,10 +95,10 @@ func (l *List) Add(c Cause, x Example, tried bool, now time.Time) {
 	case known == nil:
 		l.causes[c] = &cause{Example: x, next: now.Add(firstCheckDelay)}
 		l.notify()
-	case known.gone.IsZero():
+	case known.resolvedAt.IsZero():
 		known.Example = x
 	default:
-		known.Example, known.gone, known.wait = x, time.Time{}, 0
+		known.Example, known.resolvedAt, known.wait = x, time.Time{}, 0
 		if tried {
 			known.backoff = min(max(2*known.backoff, minBackoff), maxBackoff)
 		}
@@ -125,13 +125,13 @@ func (l *List) Take(n int, now time.Time) []Due {
 		switch {
 		case len(list) == n:
 			return list
-		case !x.gone.IsZero():
-			if now.Sub(x.gone) > resolvedTTL {
+		case !x.resolvedAt.IsZero():
+			if now.Sub(x.resolvedAt) > resolvedTTL {
 				delete(l.causes, c)
 			}
 		case !x.busy && !now.Before(x.next):
 			x.busy = true
-			list = append(list, Due{c, x.Example, x.asked})
+			list = append(list, Due{c, x.Example, x.requested})
 		}
 	}
 	return list
@@ -148,11 +148,11 @@ func (l *List) Still(c Cause, shortest, longest time.Duration, now time.Time) {
 
 // Later reschedules a check that could not be performed.
 func (l *List) Later(d Due, after time.Duration, now time.Time) {
-	l.finishCheck(d.Cause, func(x *cause) { x.next, x.asked = now.Add(after), d.Asked })
+	l.finishCheck(d.Cause, func(x *cause) { x.next, x.requested = now.Add(after), d.Asked })
 }
 
 // Gone records that c is resolved.
-func (l *List) Gone(c Cause, now time.Time) { l.finishCheck(c, func(x *cause) { x.gone = now }) }
+func (l *List) Gone(c Cause, now time.Time) { l.finishCheck(c, func(x *cause) { x.resolvedAt = now }) }
 
 // Forget removes the cause of d because its sample recipient is no longer waiting. The cause stays if it has
 // received a new sample meanwhile.
@@ -169,7 +169,7 @@ func (l *List) finishCheck(c Cause, change func(*cause)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if x := l.causes[c]; x != nil {
-		x.busy, x.asked = false, false
+		x.busy, x.requested = false, false
 		change(x)
 		l.notify()
 	}
@@ -180,8 +180,8 @@ func (l *List) CheckNow(hosts map[string]bool, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for host := range hosts {
-		if x := l.causes[Cause{Host: host}]; x != nil && x.gone.IsZero() {
-			x.next, x.backoff, x.wait, x.asked = now, 0, 0, true
+		if x := l.causes[Cause{Host: host}]; x != nil && x.resolvedAt.IsZero() {
+			x.next, x.backoff, x.wait, x.requested = now, 0, 0, true
 		}
 	}
 	l.notify()

@@ -41,17 +41,17 @@ type Options struct {
 const (
 	// prefix starts the key of every entry, followed by address/provider/node.
 	prefix = "warm-up/"
-	// noteTTL is the lifetime of an entry. After this long without mail to a provider, the warm-up starts
+	// entryTTL is the lifetime of an entry. After this long without mail to a provider, the warm-up starts
 	// over.
-	noteTTL = 30 * 24 * time.Hour
+	entryTTL = 30 * 24 * time.Hour
 	// writeEvery is the minimum time between writes of an entry, and finalWriteTimeout limits the writes at
 	// shutdown.
 	writeEvery        = 2 * time.Second
 	finalWriteTimeout = 2 * time.Second
-	// An entry that Take writes includes 1/aheadFraction of the limit in advance, so that most recipients need
-	// no write. Take waits at most aheadTimeout for it, and after a failure assigns no recipient for as long.
-	aheadFraction = 32
-	aheadTimeout  = 3 * time.Second
+	// An entry that Take writes includes 1/reserveFraction of the limit in advance, so that most recipients need
+	// no write. Take waits at most reserveTimeout for it, and after a failure assigns no recipient for as long.
+	reserveFraction = 32
+	reserveTimeout  = 3 * time.Second
 )
 
 // Tracker enforces the warm-up limits on one node. It is safe for concurrent use.
@@ -74,8 +74,8 @@ type state struct {
 	own, others Day
 	// unwritten is set if own has changed since it was last written.
 	unwritten bool
-	// taken holds the hashes of the recipients that this process assigned today.
-	taken map[uint64]bool
+	// assigned holds the hashes of the recipients that this process assigned today.
+	assigned map[uint64]bool
 	// fullAt is the limit at which the cluster-wide counter ran out today, or 0.
 	fullAt int
 	// committed is a lower bound on Assigned in this node's entry for today. failedUntil is set when a write has
@@ -97,7 +97,7 @@ func (t *Tracker) HasRoom(s Share, recipient string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	x, day := t.todayLocked(s)
-	return x != nil && (x.alreadyAllowed(day, recipient) || x.hasRoom(day))
+	return x != nil && (x.alreadyAllowed(day, recipient) || x.hasCapacity(day))
 }
 
 // Take assigns recipient to the address if the limit allows, and reports whether it is now assigned. A
@@ -106,9 +106,9 @@ func (t *Tracker) HasRoom(s Share, recipient string) bool {
 func (t *Tracker) Take(ctx context.Context, s Share, recipient string) bool {
 	t.mu.Lock()
 	x, day := t.todayLocked(s)
-	has, room := x != nil && x.alreadyAllowed(day, recipient), x != nil && x.hasRoom(day) && !t.o.Now().Before(x.failedUntil)
+	has, hasCapacity := x != nil && x.alreadyAllowed(day, recipient), x != nil && x.hasCapacity(day) && !t.o.Now().Before(x.failedUntil)
 	t.mu.Unlock()
-	if has || !room {
+	if has || !hasCapacity {
 		return has
 	}
 	reserved := t.o.Reserve == nil || t.o.Reserve(ctx, s.key()+"/"+day.Date, day.Limit)
@@ -125,7 +125,7 @@ func (t *Tracker) Take(ctx context.Context, s Share, recipient string) bool {
 	x.own.Assigned++
 	covered := x.own.Assigned <= x.committed
 	t.mu.Unlock()
-	covered = covered || t.writeAhead(ctx, s.key())
+	covered = covered || t.writeReservation(ctx, s.key())
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -134,35 +134,35 @@ func (t *Tracker) Take(ctx context.Context, s Share, recipient string) bool {
 	case x.own.Date != now.Date:
 		return false
 	case covered:
-		x.taken[xxhash.Sum64String(recipient)] = true
+		x.assigned[xxhash.Sum64String(recipient)] = true
 	default:
 		x.own.Assigned--
-		x.failedUntil = t.o.Now().Add(aheadTimeout)
+		x.failedUntil = t.o.Now().Add(reserveTimeout)
 	}
 	return covered
 }
 
-// writeAhead makes sure that this node's entry covers all recipients assigned so far, and reports success.
-func (t *Tracker) writeAhead(ctx context.Context, key string) bool {
-	ctx, cancel := context.WithTimeout(ctx, aheadTimeout)
+// writeReservation makes sure that this node's entry covers all recipients assigned so far, and reports success.
+func (t *Tracker) writeReservation(ctx context.Context, key string) bool {
+	ctx, cancel := context.WithTimeout(ctx, reserveTimeout)
 	defer cancel()
 	return t.write(ctx, key, true) == nil
 }
 
 // alreadyAllowed reports whether recipient needs no new reservation: the address is warm, or it was assigned
 // today and warm-up has not been stopped.
-func (x *state) alreadyAllowed(day Day, recipient string) bool {
-	return day.Warm || x.taken[xxhash.Sum64String(recipient)] && !day.Stopped()
+func (s *state) alreadyAllowed(day Day, recipient string) bool {
+	return day.Warm || s.assigned[xxhash.Sum64String(recipient)] && !day.Stopped()
 }
 
-// hasRoom reports whether another recipient can be assigned on day.
-func (x *state) hasRoom(day Day) bool {
-	return day.Assigned < day.Limit && x.fullAt != day.Limit && !day.Stopped()
+// hasCapacity reports whether another recipient can be assigned on day.
+func (s *state) hasCapacity(day Day) bool {
+	return day.Assigned < day.Limit && s.fullAt != day.Limit && !day.Stopped()
 }
 
 // Count adds to today's numbers of recipients that the provider accepted, or refused because of our address or
 // content.
-func (t *Tracker) Count(s Share, delivered, blamed int) {
+func (t *Tracker) Count(s Share, delivered, rejected int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	x, day := t.todayLocked(s)
@@ -170,7 +170,7 @@ func (t *Tracker) Count(s Share, delivered, blamed int) {
 		return // one write per day keeps the address warm
 	}
 	x.own.Delivered += delivered
-	x.own.Blamed += blamed
+	x.own.Blamed += rejected
 	t.markDirtyLocked(x)
 	if !day.Stopped() && x.own.merge(x.others).Stopped() {
 		t.o.Log.Warn("IP warm-up paused for today because the provider is rejecting too much mail from this address; run 'quorumta site list' for details",
@@ -195,7 +195,7 @@ func (t *Tracker) todayLocked(s Share) (*state, Day) {
 	}
 	day := x.own.merge(x.others).advanceTo(today, s.Plan)
 	if x.own.Date != day.Date {
-		x.own, x.taken, x.fullAt, x.committed = Day{Date: day.Date}, map[uint64]bool{}, 0, 0
+		x.own, x.assigned, x.fullAt, x.committed = Day{Date: day.Date}, map[uint64]bool{}, 0, 0
 	}
 	x.own.Limit, x.own.Warm = day.Limit, day.Warm
 	return x, day
@@ -210,7 +210,7 @@ func (t *Tracker) inFuture(d Day) bool {
 // stateLocked returns the state for a share key, creating it if necessary.
 func (t *Tracker) stateLocked(key string) *state {
 	if t.shares[key] == nil {
-		t.shares[key] = &state{taken: map[uint64]bool{}}
+		t.shares[key] = &state{assigned: map[uint64]bool{}}
 	}
 	return t.shares[key]
 }
@@ -229,7 +229,7 @@ func (t *Tracker) refreshLocked() bool {
 	for _, x := range t.shares {
 		x.others = Day{}
 	}
-	t.eachNote(func(share, node string, day Day) {
+	t.eachEntry(func(share, node string, day Day) {
 		if x := t.stateLocked(share); node != t.o.Node && !t.inFuture(day) {
 			x.others = x.others.merge(day)
 		} else if node == t.o.Node && x.own.Date == "" {
@@ -239,8 +239,8 @@ func (t *Tracker) refreshLocked() bool {
 	return true
 }
 
-// eachNote calls f for every valid warm-up entry, with its share key and node.
-func (t *Tracker) eachNote(f func(share, node string, day Day)) {
+// eachEntry calls f for every valid warm-up entry, with its share key and node.
+func (t *Tracker) eachEntry(f func(share, node string, day Day)) {
 	t.o.Notes.EachNote(prefix, func(key, value string, _ time.Time) {
 		var day Day
 		if i := strings.LastIndexByte(key, '/'); i > len(prefix) && json.Unmarshal([]byte(value), &day) == nil {
@@ -297,9 +297,9 @@ func (t *Tracker) flush(ctx context.Context) {
 	}
 }
 
-// write commits this node's entry for a share. If ahead is set, the entry overstates Assigned until the next
+// write commits this node's entry for a share. If reserve is set, the entry overstates Assigned until the next
 // flush, and nothing is written if it already covers the assigned recipients.
-func (t *Tracker) write(ctx context.Context, key string, ahead bool) error {
+func (t *Tracker) write(ctx context.Context, key string, reserve bool) error {
 	if err := t.writer.Acquire(ctx, 1); err != nil {
 		return err
 	}
@@ -307,18 +307,18 @@ func (t *Tracker) write(ctx context.Context, key string, ahead bool) error {
 	t.mu.Lock()
 	x := t.shares[key]
 	day, covered := x.own, x.own.Assigned <= x.committed
-	if !ahead {
+	if !reserve {
 		x.committed = min(x.committed, day.Assigned) // the write takes back what was not used
 	}
 	t.mu.Unlock()
-	if ahead && covered {
+	if reserve && covered {
 		return nil
 	}
-	if ahead {
-		day.Assigned = max(day.Assigned, min(day.Assigned+day.Limit/aheadFraction, day.Limit))
+	if reserve {
+		day.Assigned = max(day.Assigned, min(day.Assigned+day.Limit/reserveFraction, day.Limit))
 	}
 	value, _ := json.Marshal(day) // plain fields cannot fail
-	if err := t.o.Notes.Note(ctx, prefix+key+"/"+t.o.Node, string(value), t.o.Now().Add(noteTTL)); err != nil {
+	if err := t.o.Notes.Note(ctx, prefix+key+"/"+t.o.Node, string(value), t.o.Now().Add(entryTTL)); err != nil {
 		return err
 	}
 	t.mu.Lock()
@@ -338,7 +338,7 @@ type Status struct {
 // Status returns the committed counters, sorted by address and provider.
 func (t *Tracker) Status() (list []Status) {
 	days := map[string]Day{}
-	t.eachNote(func(share, _ string, day Day) { days[share] = days[share].merge(day) })
+	t.eachEntry(func(share, _ string, day Day) { days[share] = days[share].merge(day) })
 	for share, day := range days {
 		address, provider, _ := strings.Cut(share, "/")
 		list = append(list, Status{address, provider, day})

@@ -72,25 +72,25 @@ func (c *cluster) Note(_ context.Context, key, value string, _ time.Time) error 
 
 func (c *cluster) start(node string) *Tracker {
 	return New(Options{Node: node, Notes: c, Now: func() time.Time { return c.now }, Log: slog.New(slog.DiscardHandler),
-		Reserve: func(_ context.Context, key string, most int) bool {
+		Reserve: func(_ context.Context, key string, limit int) bool {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.reserved[key]++
-			return c.reserved[key] <= most
+			return c.reserved[key] <= limit
 		}})
 }
 
 func share() Share { return Share{"192.0.2.1", "gmail", Plan{FirstDay: 30, Growth: 2, Until: 1000}} }
 
 // offer tries to assign n recipients, counts the assigned ones as delivered, and returns their number.
-func offer(t *testing.T, x *Tracker, name string, n int) (taken int) {
+func offer(t *testing.T, x *Tracker, name string, n int) (accepted int) {
 	for i := range n {
 		if x.Take(t.Context(), share(), fmt.Sprint(name, i)) {
-			taken++
+			accepted++
 			x.Count(share(), 1, 0)
 		}
 	}
-	return taken
+	return accepted
 }
 
 func TestNodesShareALimit(t *testing.T) {
@@ -156,13 +156,13 @@ func TestFutureDatedDayEndsAtNextMidnight(t *testing.T) {
 
 func TestCountsSurviveACrashAtAnyPoint(t *testing.T) {
 	s := Share{"192.0.2.1", "gmail", Plan{FirstDay: 320, Growth: 2, Until: 1000}}
-	take := func(x *Tracker, name string, n int) (taken int) {
+	take := func(x *Tracker, name string, n int) (accepted int) {
 		for i := range n {
 			if x.Take(t.Context(), s, fmt.Sprint(name, i)) {
-				taken++
+				accepted++
 			}
 		}
-		return taken
+		return accepted
 	}
 	for before := 0; before <= 320; before += 7 {
 		c := newCluster()
@@ -187,7 +187,7 @@ func TestUncommittedRecipientIsNotAssigned(t *testing.T) {
 	if n := offer(t, n1, "a", 5); n != 0 || c.writes != 1 {
 		t.Errorf("took %d with %d failed writes, want 0 with 1", n, c.writes)
 	}
-	c.broken, c.now = nil, c.now.Add(aheadTimeout)
+	c.broken, c.now = nil, c.now.Add(reserveTimeout)
 	if n := offer(t, n1, "a", 5); n != 5 {
 		t.Errorf("took %d once writes worked again, want 5", n)
 	}

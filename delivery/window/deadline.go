@@ -8,7 +8,7 @@ import (
 
 // reminders holds the times at which messages must be routed again: alarms and job deadlines.
 type reminders struct {
-	alarms    []alarm
+	timers    []reminder
 	deadlines map[Key]time.Time
 }
 

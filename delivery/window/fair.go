@@ -11,9 +11,9 @@ import (
 // shard gained by failover therefore moves at once, whatever else is waiting, and a sender's individual
 // messages do not wait behind its mailing.
 type flow struct {
-	office  Office
-	sender  string
-	mailing mail.MessageID
+	leadership Office
+	sender     string
+	mailing    mail.MessageID
 }
 
 // fairQueue serves flows round-robin and each flow in FIFO order, so that a large mailing does not delay other
@@ -27,7 +27,7 @@ type fairQueue struct {
 
 // flow returns the flow that the job is scheduled in.
 func (j *Job) flow() flow {
-	t := flow{office: j.Office, sender: j.Sender}
+	t := flow{leadership: j.Office, sender: j.Sender}
 	if j.Mailing {
 		t.mailing = j.ID
 	}

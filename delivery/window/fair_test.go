@@ -4,13 +4,13 @@ import "testing"
 
 func TestShardsTakeTurns(t *testing.T) {
 	var f fairQueue
-	own, taken := Office{1, 7}, Office{2, 3}
+	own, other := Office{1, 7}, Office{2, 3}
 	for range 1000 {
 		f.push(&Job{Key: Key{Office: own}, Sender: "a@example"})
 	}
-	f.push(&Job{Key: Key{Office: taken}, Sender: "a@example"})
+	f.push(&Job{Key: Key{Office: other}, Sender: "a@example"})
 	f.pop()
-	if j := f.pop(); j.Office != taken {
+	if j := f.pop(); j.Office != other {
 		t.Error("the second shard's mail waits behind the whole backlog of the first")
 	}
 }

@@ -100,8 +100,8 @@ type entry struct {
 	jobs    []*Job
 }
 
-// alarm schedules a message for routing when some recipients become due while others are still in the window.
-type alarm struct {
+// reminder schedules a message for routing when some recipients become due while others are still in the window.
+type reminder struct {
 	at  time.Time
 	key Key
 }

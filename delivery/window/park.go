@@ -31,7 +31,7 @@ func (w *Window) Park(k Key, s *site.Site, deadline time.Time) {
 	until := w.now().Add(parkTime)
 	if !deadline.IsZero() && deadline.Before(until) {
 		until = deadline
-		w.alarms = append(w.alarms, alarm{deadline, k})
+		w.timers = append(w.timers, reminder{deadline, k})
 	}
 	w.parked[k] = parking{until, s}
 }

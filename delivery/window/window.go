@@ -192,9 +192,9 @@ func (w *Window) acquireWorkerLocked(l *Lane) bool {
 	} else if !l.Site.Reached() {
 		kept += 3
 	}
-	most := w.limits.maxWorkers()
-	most -= most * kept / 16
-	if w.closed || w.workers >= most || !l.Site.Begin() {
+	limit := w.limits.maxWorkers()
+	limit -= limit * kept / 16
+	if w.closed || w.workers >= limit || !l.Site.Begin() {
 		return false
 	}
 	w.workers++
@@ -222,12 +222,12 @@ func (w *Window) Starts() []*Lane {
 	return list
 }
 
-// crowdedLocked reports whether waiting jobs may be short of worker slots, in which case idle connections must
+// contendedLocked reports whether waiting jobs may be short of worker slots, in which case idle connections must
 // not hold one. Otherwise, after an outage of thousands of destinations, the idle timeout would limit the
 // drain rate.
-func (w *Window) crowdedLocked() bool {
-	most := w.limits.maxWorkers()
-	return w.waiting > 0 && w.workers >= most-most/4
+func (w *Window) contendedLocked() bool {
+	limit := w.limits.maxWorkers()
+	return w.waiting > 0 && w.workers >= limit-limit/4
 }
 
 // Next returns the lane's next job. It waits up to wait for one, unless other lanes need the worker's slot. It
@@ -246,26 +246,26 @@ func (w *Window) NextUnless(l *Lane, wait time.Duration, ready func() bool) *Job
 		w.waiting--
 		w.sweepIfDrainedLocked(l)
 	}
-	if j != nil || wait == 0 || w.closed || w.crowdedLocked() || ready() {
+	if j != nil || wait == 0 || w.closed || w.contendedLocked() || ready() {
 		w.mu.Unlock()
 		return j
 	}
-	hand := make(chan *Job, 1)
-	l.idle = append(l.idle, hand)
+	handoff := make(chan *Job, 1)
+	l.idle = append(l.idle, handoff)
 	w.mu.Unlock()
 
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	select {
-	case j := <-hand:
+	case j := <-handoff:
 		return j
 	case <-timer.C:
 	}
 	w.mu.Lock()
-	l.idle = slices.DeleteFunc(l.idle, func(c chan *Job) bool { return c == hand })
+	l.idle = slices.DeleteFunc(l.idle, func(c chan *Job) bool { return c == handoff })
 	w.mu.Unlock()
 	select {
-	case j := <-hand: // handed over just as the timer fired
+	case j := <-handoff: // handed over just as the timer fired
 		return j
 	default:
 		return nil
@@ -309,7 +309,7 @@ func (w *Window) Done(j *Job, again time.Time) {
 	w.doneLocked(j)
 	_, known := w.entries[j.Key]
 	if !again.IsZero() && w.held[j.Office] && (known || !again.After(w.now())) {
-		w.alarms = append(w.alarms, alarm{again, j.Key})
+		w.timers = append(w.timers, reminder{again, j.Key})
 	}
 }
 
@@ -330,7 +330,7 @@ func (w *Window) Rung() []Key {
 	defer w.mu.Unlock()
 	now := w.now()
 	var keys []Key
-	w.alarms = slices.DeleteFunc(w.alarms, func(a alarm) bool {
+	w.timers = slices.DeleteFunc(w.timers, func(a reminder) bool {
 		if a.at.After(now) {
 			return false
 		}
@@ -340,13 +340,13 @@ func (w *Window) Rung() []Key {
 	return slices.Concat(keys, w.takeOverdueLocked(now), w.takeYieldingLocked())
 }
 
-// TakeStuck removes and returns up to n jobs that have waited for longer than patience, during which their
+// TakeStuck removes and returns up to n jobs that have waited for longer than timeout, during which their
 // destination has been failing.
-func (w *Window) TakeStuck(n int, patience time.Duration) []*Job {
+func (w *Window) TakeStuck(n int, timeout time.Duration) []*Job {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var list []*Job
-	before := w.now().Add(-patience)
+	before := w.now().Add(-timeout)
 	for _, l := range w.lanes {
 		if l.queue.len() == 0 || !l.Site.StuckSince(before) {
 			continue
@@ -368,7 +368,7 @@ func (w *Window) sweepIfDrainedLocked(l *Lane) {
 }
 
 // Sweeps returns the number of sweeps requested so far and a channel that is closed on the next request.
-func (w *Window) Sweeps() (asked uint64, next <-chan struct{}) {
+func (w *Window) Sweeps() (requests uint64, next <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.sweeps, w.sweep
@@ -400,7 +400,7 @@ func (w *Window) Leave(o Office) {
 			delete(w.deadlines, k)
 		}
 	}
-	w.alarms = slices.DeleteFunc(w.alarms, func(a alarm) bool { return a.key.Office == o })
+	w.timers = slices.DeleteFunc(w.timers, func(a reminder) bool { return a.key.Office == o })
 	maps.DeleteFunc(w.parked, func(k Key, _ parking) bool { return k.Office == o })
 }
 
@@ -410,8 +410,8 @@ func (w *Window) Close() {
 	defer w.mu.Unlock()
 	w.closed = true
 	for _, l := range w.lanes {
-		for _, hand := range l.idle {
-			hand <- nil
+		for _, handoff := range l.idle {
+			handoff <- nil
 		}
 		l.idle = nil
 		l.queue = priorityQueue{}

@@ -75,14 +75,14 @@ func (l lanes) site(name string) *site.Site {
 }
 
 // put admits a message with one job.
-func (l lanes) put(id, where string) (j *Job, start bool) {
+func (l lanes) put(id, dest string) (j *Job, start bool) {
 	k := Key{l.o, mail.MessageID(id)}
 	if !l.Admit(k) {
 		return nil, false
 	}
 	defer l.Routed(k)
 	j = &Job{Key: k, Recipients: []uint32{0}}
-	return j, l.Add(j, l.site(where))
+	return j, l.Add(j, l.site(dest))
 }
 
 func TestOneSiteCannotFillActiveQueue(t *testing.T) {
@@ -102,7 +102,7 @@ func TestOneSiteCannotFillActiveQueue(t *testing.T) {
 	if j, _ := l.put("b", "alive"); j != nil {
 		t.Error("a known message is admitted twice")
 	}
-	if asked, _ := l.Sweeps(); asked != 0 {
+	if requests, _ := l.Sweeps(); requests != 0 {
 		t.Error("a sweep was requested while the lane is full")
 	}
 	_, next := l.Sweeps()
@@ -110,8 +110,8 @@ func TestOneSiteCannotFillActiveQueue(t *testing.T) {
 	for lane.queue.len() > 0 {
 		l.Done(l.Next(lane, 0), time.Time{})
 	}
-	if asked, _ := l.Sweeps(); asked != 1 {
-		t.Errorf("got %d sweep requests after the lane drained, want 1", asked)
+	if requests, _ := l.Sweeps(); requests != 1 {
+		t.Errorf("got %d sweep requests after the lane drained, want 1", requests)
 	}
 	select {
 	case <-next:
@@ -152,8 +152,8 @@ func TestIdleWorkerGetsNextJob(t *testing.T) {
 		if start || <-got != second {
 			t.Error("the new job did not go to the idle worker")
 		}
-		began := time.Now()
-		if l.Next(j.Lane, time.Second) != nil || time.Since(began) != time.Second {
+		startTime := time.Now()
+		if l.Next(j.Lane, time.Second) != nil || time.Since(startTime) != time.Second {
 			t.Error("Next() did not return nil after exactly its timeout")
 		}
 		go func() { got <- l.Next(j.Lane, time.Hour) }()
@@ -180,7 +180,7 @@ func TestLeaveDropsJobsOfEndedTerm(t *testing.T) {
 	}
 	l.Requeue(j)
 	l.Done(j, time.Now())
-	if got := l.Load(); got.Waiting != 0 || len(l.alarms) != 0 {
+	if got := l.Load(); got.Waiting != 0 || len(l.timers) != 0 {
 		t.Errorf("a job of an ended term was queued again: %+v", got)
 	}
 	l.o = Office{1, 2}
@@ -217,7 +217,7 @@ func TestAlarmReadmitsDueRecipientsWhileOthersWait(t *testing.T) {
 		}
 		l.Routed(k)
 		l.Done(b, time.Time{})
-		if len(l.entries) != 0 || len(l.alarms) != 0 {
+		if len(l.entries) != 0 || len(l.timers) != 0 {
 			t.Error("entries or alarms remain after the last job")
 		}
 	})
@@ -256,42 +256,42 @@ func TestOverdueMailingLeavesLaneQuickly(t *testing.T) {
 		l.Add(j, s)
 		l.Routed(k)
 	}
-	began := time.Now()
+	startTime := time.Now()
 	if keys, load := l.Rung(), l.Load(); len(keys) != many || load.Jobs != 1 || load.Waiting != 1 {
 		t.Errorf("Rung() returned %d keys with load %+v, want the whole mailing and 1 job left", len(keys), load)
 	}
-	if took := time.Since(began); took > 10*time.Second { // normally takes hundredths of a second
-		t.Errorf("Rung() took %v, want at most 10s", took)
+	if elapsed := time.Since(startTime); elapsed > 10*time.Second { // normally takes hundredths of a second
+		t.Errorf("Rung() took %v, want at most 10s", elapsed)
 	}
 }
 
-// toldPermit is a Permit that counts reports that no mail is waiting.
-type toldPermit struct{ sated int }
+// recordingPermit is a Permit that counts reports that no mail is waiting.
+type recordingPermit struct{ satisfied int }
 
-func (*toldPermit) Connection(int, int) bool      { return false }
-func (*toldPermit) Keeps(int) bool                { return true }
-func (*toldPermit) Rates() (share float64, n int) { return 1, 3 }
-func (a *toldPermit) Ended(_ int, sated bool) {
-	if sated {
-		a.sated++
+func (*recordingPermit) Connection(int, int) bool      { return false }
+func (*recordingPermit) Keeps(int) bool                { return true }
+func (*recordingPermit) Rates() (share float64, n int) { return 1, 3 }
+func (a *recordingPermit) Ended(_ int, satisfied bool) {
+	if satisfied {
+		a.satisfied++
 	}
 }
 
 func TestPermitIsReleasedWhenLastShardLeaves(t *testing.T) {
 	l := newLanes(400)
-	told := &toldPermit{}
-	l.sites = site.New(site.Options{Permit: func(string, int) site.Permit { return told }})
+	recorder := &recordingPermit{}
+	l.sites = site.New(site.Options{Permit: func(string, int) site.Permit { return recorder }})
 	l.sites.SetRules(func(limit.Place) (site, address *limit.Rule) { return &limit.Rule{Connections: 10}, nil })
 	first, second := l.o, Office{2, 1}
 	l.Enter(second)
 	l.put("a", "one")
 	l.o = second
 	l.put("b", "one")
-	if l.Leave(first); told.sated != 0 {
+	if l.Leave(first); recorder.satisfied != 0 {
 		t.Error("the permit was released while another shard has mail")
 	}
-	if l.Leave(second); told.sated != 1 {
-		t.Errorf("the permit was released %d times, want 1", told.sated)
+	if l.Leave(second); recorder.satisfied != 1 {
+		t.Errorf("the permit was released %d times, want 1", recorder.satisfied)
 	}
 }
 

@@ -33,9 +33,9 @@ type Attempt struct {
 	routeState
 	hostFailover
 	pool       *Pool
-	office     *queue.Leader
+	leader     *queue.Leader
 	recipients []uint32
-	began      time.Time
+	startedAt  time.Time
 	// form is the message as it is sent, after conversion and signing.
 	form outgoing.Form
 	// damaged is set if the stored content differs from what was accepted.
@@ -51,11 +51,11 @@ type Attempt struct {
 
 // claimState tracks the claim of an attempt.
 type claimState struct {
-	// begun is set once the claim has been proposed. claiming is non-nil until its result is known, and
-	// refusal is set if it failed.
-	begun    bool
+	// proposed is set once the claim has been proposed. claiming is non-nil until its result is known, and
+	// claimErr is set if it failed.
+	proposed bool
 	claiming *queue.Claiming
-	refusal  error
+	claimErr error
 	// claim is valid after awaitClaim has succeeded.
 	claim     queue.Claim
 	claimSpan trace.Span
@@ -67,7 +67,7 @@ type claimState struct {
 // outcomes for recipients that are not tried.
 func (p *Pool) NewAttempt(q *queue.Leader, m *state.Message, recipients []uint32) *Attempt {
 	return &Attempt{
-		pool: p, office: q, recipients: recipients, began: p.o.Now(),
+		pool: p, leader: q, recipients: recipients, startedAt: p.o.Now(),
 		Attempt: outcome.Attempt{
 			Message: m, By: p.o.Process, Term: q.Term(),
 			Content: func() (io.ReadCloser, error) {
@@ -80,14 +80,14 @@ func (p *Pool) NewAttempt(q *queue.Leader, m *state.Message, recipients []uint32
 // SetRoute stores the routing result in the attempt.
 func (a *Attempt) SetRoute(router string, t route.Target, handling *mail.Handling) {
 	a.Router, a.Transport, a.traced, a.policy = router, t.Transport, t.Trace, t.Policy
-	a.hosts, a.MX, a.way = t.Hosts, !t.Named, t.Way
+	a.hosts, a.MX, a.egressSettings = t.Hosts, !t.Named, t.Way
 	if handling != nil {
 		a.Handling = *handling
 	}
 }
 
 // setHost stores the host name and IP address at which the attempt failed.
-func (a *Attempt) setHost(where site.Failure) { a.Host, a.IP = where.Host, where.IP }
+func (a *Attempt) setHost(failure site.Failure) { a.Host, a.IP = failure.Host, failure.IP }
 
 // remainingDeadline returns the time left until the DELIVERBY deadline, or nil if the message has none.
 func (a *Attempt) remainingDeadline() *transport.Deadline {
@@ -95,13 +95,13 @@ func (a *Attempt) remainingDeadline() *transport.Deadline {
 	if by.IsZero() {
 		return nil
 	}
-	return &transport.Deadline{Left: by.At.Sub(a.office.Now()), Return: by.Return, Trace: by.Trace}
+	return &transport.Deadline{Left: by.At.Sub(a.leader.Now()), Return: by.Return, Trace: by.Trace}
 }
 
 // overdue reports whether a DELIVERBY deadline in return mode has passed, so that the message must bounce.
 func (a *Attempt) overdue() bool {
 	by := a.Message.Accepted.Envelope.DeliverBy
-	return by.Return && by.Passed(a.office.Now())
+	return by.Return && by.Passed(a.leader.Now())
 }
 
 // prepareContent converts, rewrites and signs the content for peer, and stores the result in a.form.
@@ -117,7 +117,7 @@ func (a *Attempt) prepareContent(ctx context.Context, content io.Reader, peer tr
 	l.SetLongLines(slices.Contains(accepted.Rules, event.LongLines))
 	l.Facts.Span = trace.SpanFromContext(ctx)
 	l.Edit(accepted.Header)
-	err := l.Fit(peer.SevenBit, a.way.Conversion())
+	err := l.Fit(peer.SevenBit, a.egressSettings.Conversion())
 	if err == nil {
 		a.form, err = a.pool.rules.Load().Outgoing.Prepare(ctx, l)
 	}
@@ -136,27 +136,27 @@ func (a *Attempt) Facts(i int) *policy.Facts {
 
 // beginClaim proposes the claim without waiting for it, so that the commit overlaps with the SMTP dialogue.
 func (a *Attempt) beginClaim() {
-	a.begun = true
+	a.proposed = true
 	_, a.claimSpan = a.ChildSpan(a.pool.o.Records, "queue.claim")
-	a.claiming, a.refusal = a.office.Begin(a.Message.Accepted.ID, a.recipients)
-	if a.refusal != nil {
-		tracing.End(a.claimSpan, a.refusal)
+	a.claiming, a.claimErr = a.leader.Begin(a.Message.Accepted.ID, a.recipients)
+	if a.claimErr != nil {
+		tracing.End(a.claimSpan, a.claimErr)
 	}
 }
 
 // awaitClaim waits for the proposed claim, if there is one, and returns its error.
 func (a *Attempt) awaitClaim() error {
 	if a.claiming != nil {
-		a.claim, a.refusal = a.claiming.Wait(a.pool.o.Records, claimTimeout)
-		if a.refusal != nil {
-			a.claimSpan.SetStatus(codes.Error, a.refusal.Error())
+		a.claim, a.claimErr = a.claiming.Wait(a.pool.o.Records, claimTimeout)
+		if a.claimErr != nil {
+			a.claimSpan.SetStatus(codes.Error, a.claimErr.Error())
 		}
 		if a.claimSpan.IsRecording() { // the claim may have been committed long before it was needed
 			a.claimSpan.End(trace.WithTimestamp(a.claiming.SettledAt()))
 		}
 		a.claiming = nil
 	}
-	return a.refusal
+	return a.claimErr
 }
 
 // unhealthyStoreError prevents sending a message whose outcome could not be committed.
@@ -176,11 +176,11 @@ func (a *Attempt) fencingCheck() error {
 	if err := a.awaitClaim(); err != nil {
 		return err
 	}
-	if !a.pool.o.Dispatcher.MayDeliver(a.office) {
+	if !a.pool.o.Dispatcher.MayDeliver(a.leader) {
 		return unhealthyStoreError{}
 	}
-	if !a.office.Goes(a.Message) {
+	if !a.leader.Goes(a.Message) {
 		return queue.ErrStale
 	}
-	return a.office.MaySend(a.claim)
+	return a.leader.MaySend(a.claim)
 }

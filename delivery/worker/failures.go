@@ -19,19 +19,19 @@ type routeState struct {
 	failed []failures.Key
 	// policy is the TLS policy for connections.
 	policy *tlspolicy.Policy
-	// way holds the egress settings. If nil, the system defaults apply.
-	way *egress.Way
+	// egressSettings holds the egress settings. If nil, the system defaults apply.
+	egressSettings *egress.Way
 	// traced is set if the hosts receive a traceparent header.
 	traced bool
-	// ownClock is set if the mail has other upstreams. Its retry time then must not count from failures that
+	// ownRetryTime is set if the mail has other upstreams. Its retry time then must not count from failures that
 	// other mail saw at these hosts.
-	ownClock bool
+	ownRetryTime bool
 }
 
 // peerKeys returns the failure table keys for the given host and IP address, or nil if it is not one of the
 // attempt's hosts.
-func (w *routeState) peerKeys(host, ip string) []failures.Key {
-	for _, h := range w.hosts {
+func (r *routeState) peerKeys(host, ip string) []failures.Key {
+	for _, h := range r.hosts {
 		if h.Name == host && h.Addr.String() == ip {
 			return failures.Hosts([]route.Host{h})
 		}
@@ -41,19 +41,19 @@ func (w *routeState) peerKeys(host, ip string) []failures.Key {
 
 // failedHostKeys returns the keys of the hosts that a connection failure applies to. Any domain can list a
 // large provider's hosts after its own, so hosts that were not tried must not be marked as failing.
-func (w *routeState) failedHostKeys(f *site.Failure) []failures.Key {
+func (r *routeState) failedHostKeys(f *site.Failure) []failures.Key {
 	switch {
 	case f.Demand:
-		return w.failed
+		return r.failed
 	case f.Alone:
-		return w.peerKeys(f.Host, f.IP)
+		return r.peerKeys(f.Host, f.IP)
 	}
-	return failures.Hosts(w.hosts)
+	return failures.Hosts(r.hosts)
 }
 
-// rememberFailures updates the cluster's failure table from the verdicts. It must run before the retry rules,
+// recordFailures updates the cluster's failure table from the verdicts. It must run before the retry rules,
 // which count from the first failure that any message saw.
-func (a *Attempt) rememberFailures(verdicts []outcome.Verdict, r *retry.Rules) {
+func (a *Attempt) recordFailures(verdicts []outcome.Verdict, r *retry.Rules) {
 	known := a.pool.o.Failures
 	for i := range verdicts {
 		v := &verdicts[i]
@@ -88,23 +88,23 @@ func (a *Attempt) firstFailure(r *retry.Rules) func(retry.Class, uint32) time.Ti
 		var f failures.Failure
 		switch class {
 		case retry.Host:
-			if !a.ownClock {
+			if !a.ownRetryTime {
 				f, _ = a.pool.o.Failures.Together(failures.Hosts(a.hosts))
 			}
 		case retry.Address:
 			f, _ = a.pool.o.Failures.Get(failures.Recipient(r, a.Message, n))
 		}
-		return f.By(a.pool.o.Failures.Behind(a.office.Now())).First
+		return f.By(a.pool.o.Failures.Behind(a.leader.Now())).First
 	}
 }
 
-// rememberNextTry stores the next retry time of failing hosts in the failure table.
-func (a *Attempt) rememberNextTry(verdicts []outcome.Verdict) {
+// recordNextTry stores the next retry time of failing hosts in the failure table.
+func (a *Attempt) recordNextTry(verdicts []outcome.Verdict) {
 	for i := range verdicts {
 		v := &verdicts[i]
 		if v.What == outcome.Deferred && v.Wait.IsZero() && retry.ClassOf(v.Kind) == retry.Host && !v.Next.IsZero() {
 			known := a.pool.o.Failures
-			known.Wait(failures.Hosts(a.hosts), v.Next.Add(-known.Behind(a.office.Now())), v.Past)
+			known.Wait(failures.Hosts(a.hosts), v.Next.Add(-known.Behind(a.leader.Now())), v.Past)
 			return
 		}
 	}

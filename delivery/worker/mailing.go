@@ -19,35 +19,35 @@ type mailings struct {
 
 // read returns the message for an attempt on the given recipients. The result is shared and must not be
 // modified. The state of other recipients may be stale.
-func (s *mailings) read(q *queue.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
-	s.mu.Lock()
-	m := s.known[id].Value()
-	s.mu.Unlock()
+func (ms *mailings) read(q *queue.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
+	ms.mu.Lock()
+	m := ms.known[id].Value()
+	ms.mu.Unlock()
 	if m != nil && q.Same(m, recipients) {
 		return m, true
 	}
 	m, ok := q.Message(id)
 	if ok {
-		s.store(m)
+		ms.store(m)
 	}
 	return m, ok
 }
 
 // store caches m if it has enough recipients to be worth it.
-func (s *mailings) store(m *state.Message) {
-	const many = 1000
-	if len(m.Recipients) < many {
+func (ms *mailings) store(m *state.Message) {
+	const minRecipients = 1000
+	if len(m.Recipients) < minRecipients {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.known == nil {
-		s.known = map[mail.MessageID]weak.Pointer[state.Message]{}
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	if ms.known == nil {
+		ms.known = map[mail.MessageID]weak.Pointer[state.Message]{}
 	}
-	for id, old := range s.known {
+	for id, old := range ms.known {
 		if old.Value() == nil {
-			delete(s.known, id)
+			delete(ms.known, id)
 		}
 	}
-	s.known[m.Accepted.ID] = weak.Make(m)
+	ms.known[m.Accepted.ID] = weak.Make(m)
 }

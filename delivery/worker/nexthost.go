@@ -16,9 +16,9 @@ type hostFailover struct {
 	// are due again immediately.
 	settled int
 	more    bool
-	// detour is set if the connection is only for this message. A lower-preference host receives only mail
+	// singleUse is set if the connection is only for this message. A lower-preference host receives only mail
 	// that other hosts have deferred, and every message gets its own chance of TLS.
-	detour bool
+	singleUse bool
 }
 
 // beginHistory empties the worker's history for a new attempt, and keeps its memory.
@@ -46,15 +46,15 @@ func (w *worker) halt() failover.Step {
 
 // openSession connects to one of the addresses that step allows, or to any if step is zero.
 func (w *worker) openSession(ctx context.Context, a *Attempt, step failover.Step) *site.Failure {
-	w.history.Age = a.office.Now().Sub(a.Message.At)
-	w.history.Urgent = a.office.WasRetried(a.Message.Accepted.ID)
+	w.history.Age = a.leader.Now().Sub(a.Message.At)
+	w.history.Urgent = a.leader.WasRetried(a.Message.Accepted.ID)
 	conn, failure := w.lane.Site.Continue(ctx, a.policy, &w.history, step)
 	if failure != nil {
 		return failure
 	}
 	w.o.Meters.Connected(true)
-	w.conn, w.carried = conn, 0
-	a.detour = a.detour || site.TryOn(conn).Level == failover.Plaintext
+	w.conn, w.sentOnConn = conn, 0
+	a.singleUse = a.singleUse || site.TryOn(conn).Level == failover.Plaintext
 	return nil
 }
 
@@ -70,7 +70,7 @@ func (w *worker) tryOtherAddress(ctx context.Context, a *Attempt, x *transaction
 			done = append(done, v)
 		}
 	}
-	if w.work.Err() != nil || a.awaitClaim() != nil || !w.lane.Site.Await(ctx, len(rest), w.o.Idle) {
+	if w.workCtx.Err() != nil || a.awaitClaim() != nil || !w.lane.Site.Await(ctx, len(rest), w.o.Idle) {
 		return false
 	}
 	if x.result.Worked() {
@@ -83,7 +83,7 @@ func (w *worker) tryOtherAddress(ctx context.Context, a *Attempt, x *transaction
 		return false
 	}
 	// A limit that applies to one address family must not pause the destination while the other one works.
-	w.learnFrom(slices.DeleteFunc(deferred, func(v outcome.Verdict) bool { return v.Class.Do.SparesOtherHosts() && isWide(v.Class) }))
+	w.learnFrom(slices.DeleteFunc(deferred, func(v outcome.Verdict) bool { return v.Class.Action.SparesOtherHosts() && isWide(v.Class) }))
 	closed := x.err != nil && !x.try.Class.Scope.Narrow()
 	if x.try.Fault != failover.Dropped && (closed || isWide(x.try.Sparing)) {
 		w.lane.Site.Avoid(from)
@@ -94,7 +94,7 @@ func (w *worker) tryOtherAddress(ctx context.Context, a *Attempt, x *transaction
 	a.recipients = rest
 	a.claim.Recipients = rest
 	to, _ := site.HostOf(w.conn)
-	a.detour = a.detour || to.Group != from.Group && !closed && x.result.Mail.Code < 400
+	a.singleUse = a.singleUse || to.Group != from.Group && !closed && x.result.Mail.Code < 400
 	return true
 }
 

@@ -87,16 +87,16 @@ type Pool struct {
 	prefetches prefetchQueues
 	waiters    waiters
 	stalls     stalls
-	// work is canceled by giveUp to abort the attempts in flight.
-	work    context.Context
-	giveUp  context.CancelFunc
+	// workCtx is canceled by abort to abort the attempts in flight.
+	workCtx context.Context
+	abort   context.CancelFunc
 	workers sync.WaitGroup
 }
 
 // New returns a pool without workers. Call SetRules before starting any.
 func New(o Options) *Pool {
 	p := &Pool{o: o}
-	p.work, p.giveUp = context.WithCancel(context.Background())
+	p.workCtx, p.abort = context.WithCancel(context.Background())
 	return p
 }
 
@@ -112,7 +112,7 @@ func (p *Pool) Start(l *window.Lane) {
 		w := worker{Pool: p, lane: l, prefetch: p.prefetches.join(l), unrecorded: semaphore.NewWeighted(maxUnrecorded)}
 		w.run()
 		for _, t := range p.prefetches.leave(l) {
-			w.putBack(t)
+			w.requeue(t)
 		}
 		l.Site.End()
 		p.o.Window.Ended(l)
@@ -123,7 +123,7 @@ func (p *Pool) Start(l *window.Lane) {
 // closed: attempts that have not sent the final dot are returned, and those awaiting the reply to it are
 // marked in doubt.
 func (p *Pool) Drain(ctx context.Context) {
-	stop := context.AfterFunc(ctx, p.giveUp)
+	stop := context.AfterFunc(ctx, p.abort)
 	defer stop()
 	p.workers.Wait()
 }
@@ -131,7 +131,7 @@ func (p *Pool) Drain(ctx context.Context) {
 // Close waits for all workers without a deadline. The pool cannot be used afterward.
 func (p *Pool) Close() {
 	p.workers.Wait()
-	p.giveUp()
+	p.abort()
 }
 
 // pause sleeps for wait. It returns false if the pool aborts its work first.
@@ -139,7 +139,7 @@ func (p *Pool) pause(wait time.Duration) bool {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	select {
-	case <-p.work.Done():
+	case <-p.workCtx.Done():
 		return false
 	case <-timer.C:
 		return true
@@ -152,9 +152,9 @@ const LateLease = time.Second
 
 // awaitMayDeliver waits up to LateLease for the leader to be allowed to deliver, and reports whether it is.
 func (p *Pool) awaitMayDeliver(q *queue.Leader) bool {
-	const glance = LateLease / 4
-	for waited := time.Duration(0); !p.o.Dispatcher.MayDeliver(q); waited += glance {
-		if waited >= LateLease || !p.pause(glance) {
+	const pollInterval = LateLease / 4
+	for waited := time.Duration(0); !p.o.Dispatcher.MayDeliver(q); waited += pollInterval {
+		if waited >= LateLease || !p.pause(pollInterval) {
 			return false
 		}
 	}

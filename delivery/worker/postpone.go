@@ -14,17 +14,17 @@ func (p *Pool) Postpone(j *window.Job) {
 		p.o.Window.Done(j, time.Time{})
 		return
 	}
-	why, _ := j.Lane.Site.Failing()
+	cause, _ := j.Lane.Site.Failing()
 	if j.Handling != nil {
 		a.Handling = *j.Handling
 	}
-	a.setHost(why)
+	a.setHost(cause)
 	j.Lane.Site.RecordWaiting(a.Message, a.recipients[0])
 	a.continueJobTrace(j)
-	a.hosts, a.ownClock = j.Lane.Site.Hosts(), j.WaysOut != nil
-	verdicts := siteVerdicts(j.Lane.Site, a.recipients, outcome.Deferred, why)
+	a.hosts, a.ownRetryTime = j.Lane.Site.Hosts(), j.WaysOut != nil
+	verdicts := siteVerdicts(j.Lane.Site, a.recipients, outcome.Deferred, cause)
 	a.traceUntried(verdicts)
 	a.traceJobWait(p.o.Records, j)
 	again := a.Record(verdicts)
-	p.o.Window.Done(j, p.toLocalTime(a.office, again))
+	p.o.Window.Done(j, p.toLocalTime(a.leader, again))
 }

@@ -23,8 +23,8 @@ import (
 func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	log, id := a.pool.o.Log, a.Message.Accepted.ID
 	defer func() {
-		if err := panics.Caught(log, "recording the outcome of "+string(id), recover()); err != nil {
-			again = a.office.Now().Add(outcome.RestAfterFault)
+		if err := panics.Report(log, "recording the outcome of "+string(id), recover()); err != nil {
+			again = a.leader.Now().Add(outcome.RestAfterFault)
 			a.recordInDoubt(again)
 			a.hold(thaw.Holder, err.Error()) // the message may have been delivered
 		}
@@ -33,28 +33,28 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 		// Another attempt owns the recipients, or the claim's outcome is unknown and the leader will resolve
 		// it.
 		log.DebugContext(a.pool.o.Records, "claim refused", "id", id, "error", err)
-		return a.office.Now().Add(time.Second)
+		return a.leader.Now().Add(time.Second)
 	}
 	a.traceUntried(verdicts)
-	now, rules := a.office.Now(), a.pool.rules.Load()
-	a.Took = a.pool.o.Now().Sub(a.began)
-	a.rememberFailures(verdicts, rules.Retry)
+	now, rules := a.leader.Now(), a.pool.rules.Load()
+	a.Took = a.pool.o.Now().Sub(a.startedAt)
+	a.recordFailures(verdicts, rules.Retry)
 	a.returnIfRerouted(verdicts)
 	a.Since = a.firstFailure(rules.Retry)
 	a.Pause = a.pool.stalls.pause(&a.Attempt, verdicts)
 	again = rules.Schedule(&a.Attempt, verdicts, now)
-	a.rememberNextTry(verdicts)
+	a.recordNextTry(verdicts)
 	all, err := rules.Settle(&a.Attempt, a.claim.Number, verdicts, now)
 	if err != nil {
 		log.ErrorContext(a.pool.o.Records, "failed to build a DSN; the recipients stay in the queue", "id", id, "error", err)
 	}
-	for _, facts := range all {
-		if err := a.Resolve(facts); err != nil {
+	for _, events := range all {
+		if err := a.Resolve(events); err != nil {
 			log.ErrorContext(a.pool.o.Records, "failed to record the delivery outcome; the shard leader will resolve the attempt", "id", id, "error", err)
 			return again
 		}
-		if facts.Hold != "" {
-			a.hold(thaw.Freezer, facts.Hold)
+		if events.Hold != "" {
+			a.hold(thaw.Freezer, events.Hold)
 		}
 	}
 	for i := range verdicts {
@@ -79,13 +79,13 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 // during the attempt. The old route must neither bounce the message nor override the operator's retry.
 func (a *Attempt) returnIfRerouted(verdicts []outcome.Verdict) {
 	negative := func(v outcome.Verdict) bool { return v.What == outcome.Deferred || v.What == outcome.Failed }
-	if !slices.ContainsFunc(verdicts, negative) || !a.office.Rerouted(a.Message) {
+	if !slices.ContainsFunc(verdicts, negative) || !a.leader.Rerouted(a.Message) {
 		return
 	}
 	for i, v := range verdicts {
 		if negative(v) {
-			why := mail.Reply{Text: "the message was rerouted during the attempt, which ended with: " + v.Reply.String()}
-			verdicts[i] = outcome.Verdict{Recipient: v.Recipient, What: outcome.Returned, Reply: why}
+			cause := mail.Reply{Text: "the message was rerouted during the attempt, which ended with: " + v.Reply.String()}
+			verdicts[i] = outcome.Verdict{Recipient: v.Recipient, What: outcome.Returned, Reply: cause}
 		}
 	}
 }
@@ -96,24 +96,24 @@ func (a *Attempt) recordInDoubt(due time.Time) {
 	if a.claim.Number == 0 {
 		return // nothing was claimed
 	}
-	doubted := &event.Doubted{Number: a.claim.Number, Recipients: a.recipients, By: a.By, Term: a.Term, Due: due}
+	inDoubt := &event.Doubted{Number: a.claim.Number, Recipients: a.recipients, By: a.By, Term: a.Term, Due: due}
 	id := a.Message.Accepted.ID
-	if err := a.pool.o.Queue.Resolve(a.pool.o.Records, queue.Outcome{ID: id, Events: []event.Event{doubted}}); err != nil {
+	if err := a.pool.o.Queue.Resolve(a.pool.o.Records, queue.Outcome{ID: id, Events: []event.Event{inDoubt}}); err != nil {
 		a.pool.o.Log.ErrorContext(a.pool.o.Records, "failed to record an in-doubt delivery; the shard leader will resolve the attempt", "id", id, "error", err)
 	}
 }
 
 // releaseClaimAfterPanic resolves the claim of an attempt that panicked before it had an outcome.
 func (p *Pool) releaseClaimAfterPanic(a *Attempt) {
-	if a == nil || !a.begun {
+	if a == nil || !a.proposed {
 		return
 	}
-	what := outcome.Returned
+	kind := outcome.Returned
 	if a.claiming == nil {
-		what = outcome.Doubted // the fencing check has run, so the dot may have been sent
+		kind = outcome.Doubted // the fencing check has run, so the dot may have been sent
 	}
-	why := site.Failure{Kind: event.ErrorInternal, Reply: mail.Reply{Text: "internal error"}}
-	p.o.Recorders.Go(func() { a.Record(sameVerdict(a.recipients, what, why)) })
+	cause := site.Failure{Kind: event.ErrorInternal, Reply: mail.Reply{Text: "internal error"}}
+	p.o.Recorders.Go(func() { a.Record(sameVerdict(a.recipients, kind, cause)) })
 }
 
 // reportTried calls tried for each recipient that was delivered or rejected and had not been rejected before.
@@ -136,8 +136,8 @@ func (a *Attempt) wasRejected(known *providers.Table, n uint32) bool {
 		return isRejectionKind(r.Error)
 	}
 	from := providers.Source{Provider: known.ProviderOf(r.Host).Name, Relay: !a.MX, Stage: site.StageOf(r.Error)}
-	if a.way != nil && a.way.Login != nil {
-		from.Login = a.way.Login.User
+	if a.egressSettings != nil && a.egressSettings.Login != nil {
+		from.Login = a.egressSettings.Login.User
 	}
 	return known.Classify(from, r.Reply).FaultsSubmitter()
 }
@@ -155,7 +155,7 @@ const ReportWait = 10 * time.Second
 // due time, so that they can be merged.
 func (a *Attempt) Resolve(f outcome.Facts) error {
 	if _, expands := f.Events[0].(*event.Expanded); f.Report != nil && (expands || len(a.Message.Recipients) > 1) {
-		f.Report.Due = a.Message.At.Add(max(0, a.office.Now().Sub(a.Message.At)).Truncate(ReportWait))
+		f.Report.Due = a.Message.At.Add(max(0, a.leader.Now().Sub(a.Message.At)).Truncate(ReportWait))
 	}
 	ctx, end := a.startResolveSpan(a.pool.o.Records, f.Report)
 	err := a.pool.o.Queue.Resolve(ctx, queue.Outcome{ID: a.Message.Accepted.ID, Events: f.Events, Report: f.Report})
@@ -164,9 +164,9 @@ func (a *Attempt) Resolve(f outcome.Facts) error {
 }
 
 // hold puts the attempt's message on hold and logs any error.
-func (a *Attempt) hold(by, why string) {
+func (a *Attempt) hold(by, cause string) {
 	id := a.Message.Accepted.ID
-	if err := a.pool.o.Queue.Operate(a.pool.o.Records, queue.ActHold, id, by, why); err != nil {
+	if err := a.pool.o.Queue.Operate(a.pool.o.Records, queue.ActHold, id, by, cause); err != nil {
 		a.pool.o.Log.ErrorContext(a.pool.o.Records, "failed to hold the message", "id", id, "error", err)
 	}
 }

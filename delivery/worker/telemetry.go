@@ -38,25 +38,25 @@ func (a *Attempt) continueJobTrace(j *window.Job) {
 
 // startMessageSpan starts a span at the top level of the work on the message.
 func (a *Attempt) startMessageSpan(ctx context.Context, name string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
-	if a.routeSpan.IsValid() && !a.office.InTrace(a.Message) {
+	if a.routeSpan.IsValid() && !a.leader.InTrace(a.Message) {
 		ctx = trace.ContextWithSpanContext(ctx, a.routeSpan)
 	}
-	return a.office.StartSpan(ctx, a.pool.o.Tracer, a.Message, name, options...)
+	return a.leader.StartSpan(ctx, a.pool.o.Tracer, a.Message, name, options...)
 }
 
 // startSpan starts the attempt's span, and records how long its job has waited for the destination.
 func (a *Attempt) startSpan(ctx context.Context, j *window.Job) (context.Context, trace.Span) {
 	a.continueJobTrace(j)
-	within, span := a.startMessageSpan(ctx, "delivery.attempt", trace.WithSpanKind(trace.SpanKindClient))
+	spanCtx, span := a.startMessageSpan(ctx, "delivery.attempt", trace.WithSpanKind(trace.SpanKindClient))
 	a.spanContext = span.SpanContext()
 	if !span.IsRecording() {
-		return within, span
+		return spanCtx, span
 	}
 	if doubts := a.Message.Recipients[a.recipients[0]].Doubts; doubts > 0 { // this may be a duplicate
 		span.SetAttributes(attribute.Int64("quorumta.attempts_in_doubt", int64(doubts)))
 	}
 	a.traceJobWait(ctx, j)
-	return within, span
+	return spanCtx, span
 }
 
 // minJobWait is the shortest wait for a destination that gets a span.
@@ -144,11 +144,11 @@ func traceReply(span trace.Span, r mail.Reply, kind event.ErrorKind, failed bool
 	if !failed {
 		return
 	}
-	what := kind.String()
+	result := kind.String()
 	if r.Code != 0 {
-		what = strconv.Itoa(r.Code)
+		result = strconv.Itoa(r.Code)
 	}
-	span.SetAttributes(attribute.String("error.type", what))
+	span.SetAttributes(attribute.String("error.type", result))
 	span.SetStatus(codes.Error, r.Text)
 }
 
@@ -173,9 +173,9 @@ func (a *Attempt) ChildSpan(ctx context.Context, name string) (context.Context, 
 	switch {
 	case a.spanContext.IsValid():
 		ctx, span := a.pool.o.Tracer.Start(trace.ContextWithSpanContext(ctx, a.spanContext), name)
-		a.office.DescribeSpan(span, a.Message)
+		a.leader.DescribeSpan(span, a.Message)
 		return ctx, span
-	case a.routeSpan.IsValid() || a.office.InTrace(a.Message):
+	case a.routeSpan.IsValid() || a.leader.InTrace(a.Message):
 		return a.startMessageSpan(ctx, name)
 	}
 	return ctx, trace.SpanFromContext(context.Background())
@@ -238,7 +238,7 @@ func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 			slog.Bool("in_doubt", v.What == outcome.Doubted),
 			slog.Int64("delay_ms", now.Sub(a.Message.At).Milliseconds()),
 			slog.Uint64("attempt", uint64(a.claim.Number)),
-			slog.Uint64("shard", uint64(a.office.Shard())),
+			slog.Uint64("shard", uint64(a.leader.Shard())),
 			slog.String("rule", v.Rule),
 		)
 	}

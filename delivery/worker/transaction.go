@@ -47,11 +47,11 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	x.widest, all = widestDeferral(x.verdicts)
 	x.try = site.TryOn(w.conn)
 	x.try.Class, x.try.Transaction = x.widest.Class, summarize(s, x.verdicts)
-	x.try.Dot, x.try.Reused, x.try.Carried, x.try.Open = x.result.Dot, reused, w.carried > 0, mostOpen()
+	x.try.Dot, x.try.Reused, x.try.Carried, x.try.Open = x.result.Dot, reused, w.sentOnConn > 0, mostOpen()
 	switch {
 	case a.unsent || isLocalError(x.err):
 		x.try.Fault = failover.Local
-	case explained || all && x.widest.Class.Do.SparesOtherHosts():
+	case explained || all && x.widest.Class.Action.SparesOtherHosts():
 	case x.err != nil && blamesHost(s.Classify(cause.Kind, cause.Reply)):
 		x.try.Fault = failover.Dropped
 	}
@@ -99,7 +99,7 @@ func summarize(s *site.Site, verdicts []outcome.Verdict) failover.Transaction {
 			if pattern, _ := s.Heard(v.Reply); pattern != nil {
 				t.Matched = true
 			}
-			if v.Class.Do.SparesOtherHosts() && !isWide(t.Sparing) {
+			if v.Class.Action.SparesOtherHosts() && !isWide(t.Sparing) {
 				t.Sparing = v.Class
 			}
 		}

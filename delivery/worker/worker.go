@@ -40,8 +40,8 @@ type worker struct {
 	lane     *window.Lane
 	prefetch *prefetchQueue
 	conn     transport.Conn
-	// carried counts the messages sent over conn.
-	carried int
+	// sentOnConn counts the messages sent over conn.
+	sentOnConn int
 	// history is that of the current attempt.
 	history failover.History
 	// message is the message being sent. sent is set if it counts against the host's rate limit; one that we
@@ -61,8 +61,8 @@ func (w *worker) run() {
 		if !ok {
 			break
 		}
-		if !w.lane.Site.Await(w.work, len(t.job.Recipients), w.o.Idle) {
-			w.putBack(t) // the job keeps waiting without a connection
+		if !w.lane.Site.Await(w.workCtx, len(t.job.Recipients), w.o.Idle) {
+			w.requeue(t) // the job keeps waiting without a connection
 			break
 		}
 		w.sent = false
@@ -84,7 +84,7 @@ func (w *worker) run() {
 // disconnect closes the connection, if there is one.
 func (w *worker) disconnect() {
 	if w.conn != nil {
-		w.conn.Leave(w.work)
+		w.conn.Leave(w.workCtx)
 		w.conn = nil
 	}
 }
@@ -100,19 +100,19 @@ func (w *worker) runTask(t task) (connected bool) {
 		if t = w.prepareTask(t.job); t.attempt == nil {
 			return true
 		}
-	case w.o.Dispatcher.Office(t.job.Office) == nil || !w.awaitMayDeliver(t.attempt.office) || t.attempt.overdue() || !w.stillDeliverable(t):
-		w.putBack(t)
+	case w.o.Dispatcher.Office(t.job.Office) == nil || !w.awaitMayDeliver(t.attempt.leader) || t.attempt.overdue() || !w.stillDeliverable(t):
+		w.requeue(t)
 		return true
 	default:
-		t.traceWait(w.o.Now().Sub(t.attempt.began))
-		t.attempt.began = w.o.Now()
+		t.traceWait(w.o.Now().Sub(t.attempt.startedAt))
+		t.attempt.startedAt = w.o.Now()
 	}
 	defer t.span.End()
 	if wait := yieldTime(w.o.Queue.Strain(), t.attempt.Message.At, w.lane.Site.Back().Add(-window.Unnoticed)); wait > 0 {
 		w.pause(wait)
 		t.traceWait(wait)
 	}
-	return w.deliver(trace.ContextWithSpan(w.work, t.span), t.attempt, t.job)
+	return w.deliver(trace.ContextWithSpan(w.workCtx, t.span), t.attempt, t.job)
 }
 
 // prepareTask creates and routes the attempt for a job. If no recipient can be tried now, it finishes the job
@@ -128,7 +128,7 @@ func (p *Pool) prepareTask(j *window.Job) (t task) {
 	if a != nil {
 		a.recipients = p.o.Suspensions.Free(a.Message, a.recipients)
 	}
-	if a == nil || len(a.recipients) == 0 || p.o.Suspensions.Waits(j.Lane.Site) || !p.awaitMayDeliver(a.office) {
+	if a == nil || len(a.recipients) == 0 || p.o.Suspensions.Waits(j.Lane.Site) || !p.awaitMayDeliver(a.leader) {
 		p.o.Window.Done(j, p.rerouteTime(j))
 		return task{}
 	}
@@ -136,8 +136,8 @@ func (p *Pool) prepareTask(j *window.Job) (t task) {
 		p.o.Window.Done(j, p.o.Now()) // routing it again bounces it
 		return task{}
 	}
-	a.ownClock = j.WaysOut != nil
-	ctx, span := a.startSpan(p.work, j)
+	a.ownRetryTime = j.WaysOut != nil
+	ctx, span := a.startSpan(p.workCtx, j)
 	if plan != nil {
 		a.SetRoute(plan.Router, plan.Target, j.Handling)
 	} else if !p.reroute(ctx, a, j.Lane.Site) {
@@ -150,22 +150,22 @@ func (p *Pool) prepareTask(j *window.Job) (t task) {
 
 // recoverJob must be deferred. It recovers from a panic, reschedules the job and calls cleanup, so that one
 // message cannot crash the node.
-func (p *Pool) recoverJob(j *window.Job, then func()) {
+func (p *Pool) recoverJob(j *window.Job, cleanup func()) {
 	if panicked := recover(); panicked != nil {
-		_ = panics.Caught(p.o.Log, "a delivery attempt for "+string(j.ID), panicked)
+		_ = panics.Report(p.o.Log, "a delivery attempt for "+string(j.ID), panicked)
 		p.o.Window.Done(j, p.o.Now().Add(outcome.RestAfterFault))
-		then()
+		cleanup()
 	}
 }
 
-// yieldTime returns how long a delivery pauses in favor of inbound mail, given the commit latency strain. Only
-// backlog, meaning mail accepted before the destination recovered at back, yields, so that draining it does
+// yieldTime returns how long a delivery pauses in favor of inbound mail, given the commit latency. Only
+// backlog, meaning mail accepted before the destination recovered at recoveredAt, yields, so that draining it does
 // not slow down new mail.
-func yieldTime(strain time.Duration, accepted, back time.Time) time.Duration {
-	if !accepted.Before(back) {
+func yieldTime(latency time.Duration, accepted, recoveredAt time.Time) time.Duration {
+	if !accepted.Before(recoveredAt) {
 		return 0
 	}
-	return max(0, min(2*(strain-yieldThreshold), maxYield))
+	return max(0, min(2*(latency-yieldThreshold), maxYield))
 }
 
 // freshFor is how long a routing result is used without rereading and rerouting the message. The claim detects
@@ -204,7 +204,7 @@ func (p *Pool) readJob(j *window.Job, plan *window.Plan) *Attempt {
 func (p *Pool) reroute(ctx context.Context, a *Attempt, s *site.Site) bool {
 	ctx, span := tracing.Start(ctx, "delivery.route")
 	defer span.End()
-	g, ok := p.o.Dispatcher.Reroute(ctx, a.office, a.Message, a.recipients, s)
+	g, ok := p.o.Dispatcher.Reroute(ctx, a.leader, a.Message, a.recipients, s)
 	if ok {
 		a.SetRoute(g.Router, g.Target, &g.Handling)
 	}
@@ -259,7 +259,7 @@ func (w *worker) finish(ctx context.Context, a *Attempt, j *window.Job, x *trans
 	if x.try.Fault == failover.Dropped {
 		a.failed = a.peerKeys(a.Host, a.IP)
 	}
-	if a.detour || endsSession(x.verdicts) {
+	if a.singleUse || endsSession(x.verdicts) {
 		w.disconnect()
 	}
 	a.traceOutcome(ctx, x.verdicts)
@@ -288,37 +288,37 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 	failure := w.openSession(ctx, a, failover.Step{})
 	if failure == nil {
 		peer := w.conn.Peer()
-		with := failures.Hosts(a.hosts)
-		if w.o.Failures.Worked(failures.Name(peer.Host), with) {
-			with = nil // report the recovery only once
+		hostKeys := failures.Hosts(a.hosts)
+		if w.o.Failures.Worked(failures.Name(peer.Host), hostKeys) {
+			hostKeys = nil // report the recovery only once
 		}
 		for _, key := range a.peerKeys(peer.Host, peer.IP) {
-			w.o.Failures.Worked(key, with)
+			w.o.Failures.Worked(key, hostKeys)
 		}
 		return true
 	}
-	what := outcome.Deferred
+	kind := outcome.Deferred
 	switch {
-	case w.work.Err() != nil:
-		what = outcome.Returned
+	case w.workCtx.Err() != nil:
+		kind = outcome.Returned
 	case failure.Final:
 		w.o.Meters.Connected(false)
-		what = outcome.Failed
+		kind = outcome.Failed
 	default:
 		w.o.Meters.Connected(false)
 		if !w.lane.Site.Refused(*failure) {
-			what = outcome.Returned
+			kind = outcome.Returned
 		}
 	}
 	a.setHost(*failure)
 	a.failed = a.failedHostKeys(failure)
 	trace.SpanFromContext(ctx).SetStatus(codes.Error, failure.Reply.Text)
-	if what == outcome.Returned && !a.begun {
+	if kind == outcome.Returned && !a.proposed {
 		w.o.Suspensions.HeedClassified(w.lane.Site, failure.Reply, w.lane.Site.Classify(failure.Kind, failure.Reply))
 		w.o.Window.Requeue(j)
 		return false
 	}
-	verdicts := siteVerdicts(w.lane.Site, a.recipients, what, *failure)
+	verdicts := siteVerdicts(w.lane.Site, a.recipients, kind, *failure)
 	step := w.halt()
 	applyStep(step, verdicts)
 	a.traceOutcome(ctx, verdicts)
@@ -334,16 +334,16 @@ func (w *worker) waitForRecord(recorded <-chan struct{}) {
 	select {
 	case <-recorded:
 	case <-timer.C:
-	case <-w.work.Done():
+	case <-w.workCtx.Done():
 	}
 }
 
 // send runs the mail transaction while the claim is being committed.
 func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, err error) {
 	defer func() {
-		if fault := panics.Caught(w.o.Log, "delivery of "+string(a.Message.Accepted.ID), recover()); fault != nil {
-			res, err = untriedResult(a), &transport.Error{Phase: transport.PhaseContent, Err: fault, Ours: true}
-			res.Dot = a.begun && a.claiming == nil && a.refusal == nil // the fencing check has run, so the dot may have been sent
+		if panicErr := panics.Report(w.o.Log, "delivery of "+string(a.Message.Accepted.ID), recover()); panicErr != nil {
+			res, err = untriedResult(a), &transport.Error{Phase: transport.PhaseContent, Err: panicErr, Ours: true}
+			res.Dot = a.proposed && a.claiming == nil && a.claimErr == nil // the fencing check has run, so the dot may have been sent
 		}
 	}()
 	peer := w.conn.Peer()
@@ -354,7 +354,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 		return untriedResult(a), &transport.Error{Phase: transport.PhaseMail, Err: fmt.Errorf("cannot read the content of the message: %w", err), Ours: true}
 	}
 	defer func() { _ = content.Close() }()
-	if n := len(a.recipients); n > 1 && !a.begun {
+	if n := len(a.recipients); n > 1 && !a.proposed {
 		a.recipients = a.recipients[:w.lane.Site.AcceptedRecipients(min(n, cmp.Or(peer.Recipients, n)))]
 	}
 	if err := w.claim(ctx, a); err != nil {
@@ -397,10 +397,10 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 // prepareFailureResult converts an error from prepareContent into a transaction result.
 func (w *worker) prepareFailureResult(ctx context.Context, a *Attempt, err error) (transport.Result, error) {
 	res := untriedResult(a)
-	var refusal *outgoing.Refusal
-	if errors.As(err, &refusal) {
+	var prepareErr *outgoing.Refusal
+	if errors.As(err, &prepareErr) {
 		w.o.Log.ErrorContext(ctx, "failed to prepare the message for delivery", "id", a.Message.Accepted.ID, "error", err)
-		res.Mail, a.unsent = refusal.Reply, true
+		res.Mail, a.unsent = prepareErr.Reply, true
 		return res, nil
 	}
 	a.damaged = errors.Is(err, queue.ErrDamaged)
@@ -417,19 +417,19 @@ func untriedResult(a *Attempt) transport.Result {
 func (w *worker) claim(ctx context.Context, a *Attempt) error {
 	if a.weight == 0 {
 		defer tracing.Waited(ctx, "queue.backpressure", time.Now())
-		takes := int64(2)
-		if a.office.Far() {
-			takes = 1
+		weight := int64(2)
+		if a.leader.Far() {
+			weight = 1
 		}
-		if err := w.unrecorded.Acquire(ctx, takes); err != nil {
+		if err := w.unrecorded.Acquire(ctx, weight); err != nil {
 			return err
 		}
-		a.weight = takes
+		a.weight = weight
 	}
-	if !a.begun {
+	if !a.proposed {
 		a.beginClaim()
 	}
-	return a.refusal
+	return a.claimErr
 }
 
 // updateSiteHealth reports the transaction's success or failure to the destination, and closes the connection
@@ -437,21 +437,21 @@ func (w *worker) claim(ctx context.Context, a *Attempt) error {
 func (w *worker) updateSiteHealth(x *transaction) {
 	err, atFault := x.err, x.try.Fault == failover.Dropped
 	if !isLocalError(err) {
-		w.lane.Site.SetBroken(atFault && w.carried == 0)
+		w.lane.Site.SetBroken(atFault && w.sentOnConn == 0)
 	}
 	switch {
 	case err == nil && w.conn == nil: // tryOtherAddress disconnected and reached no other host
 	case err == nil:
 		if x.result.Worked() {
-			w.carried++
+			w.sentOnConn++
 			w.lane.Site.Worked()
 		}
-		if w.conn.Closed() || w.carried >= w.lane.Site.Messages(cmp.Or(w.conn.Peer().Messages, w.o.Messages)) {
+		if w.conn.Closed() || w.sentOnConn >= w.lane.Site.Messages(cmp.Or(w.conn.Peer().Messages, w.o.Messages)) {
 			w.disconnect()
 		}
 	default:
 		w.disconnect()
-		if w.carried == 0 && atFault {
+		if w.sentOnConn == 0 && atFault {
 			w.lane.Site.Refused(x.failure)
 		}
 	}
@@ -466,22 +466,22 @@ func (w *worker) recordAsync(a *Attempt, j *window.Job, verdicts []outcome.Verdi
 		w.updateSiteStatus(a, j, verdicts)
 		w.hastenIfYielding(verdicts)
 	}
-	var onward handover
+	var rerouted handover
 	if last == failover.OtherUpstream {
-		onward = w.planHandover(a, j, verdicts)
+		rerouted = w.planHandover(a, j, verdicts)
 	}
 	w.o.Recorders.Go(func() {
 		defer close(done)
 		again := a.Record(verdicts)
-		w.handOver(j, onward)
+		w.handOver(j, rerouted)
 		if !again.IsZero() && !slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.Soon }) { // an early retry waits for the backoff
-			w.lane.Site.Wanted(w.toLocalTime(a.office, again))
+			w.lane.Site.Wanted(w.toLocalTime(a.leader, again))
 		}
 		w.unrecorded.Release(a.weight)
 		if a.more || len(a.recipients)+a.settled < len(j.Recipients) {
-			again = a.office.Now() // the server accepts fewer recipients per transaction
+			again = a.leader.Now() // the server accepts fewer recipients per transaction
 		}
-		w.o.Window.Done(j, w.toLocalTime(a.office, again))
+		w.o.Window.Done(j, w.toLocalTime(a.leader, again))
 	})
 	return done
 }

@@ -13,20 +13,20 @@ import (
 
 // The backlog is mail accepted before an outage ended, and it yields only at high commit latency.
 func TestOnlyBacklogYieldsToInboundMail(t *testing.T) {
-	back := time.UnixMilli(1e12)
+	recoveredAt := time.UnixMilli(1e12)
 	for _, c := range []struct {
-		strain   time.Duration
+		latency  time.Duration
 		accepted time.Time
 		want     time.Duration
 	}{
-		{0, back.Add(-time.Hour), 0},
-		{yieldThreshold, back.Add(-time.Hour), 0},
-		{yieldThreshold + 10*time.Millisecond, back.Add(-time.Hour), 20 * time.Millisecond},
-		{time.Minute, back.Add(-time.Hour), maxYield},
-		{time.Minute, back.Add(time.Second), 0},
+		{0, recoveredAt.Add(-time.Hour), 0},
+		{yieldThreshold, recoveredAt.Add(-time.Hour), 0},
+		{yieldThreshold + 10*time.Millisecond, recoveredAt.Add(-time.Hour), 20 * time.Millisecond},
+		{time.Minute, recoveredAt.Add(-time.Hour), maxYield},
+		{time.Minute, recoveredAt.Add(time.Second), 0},
 	} {
-		if got := yieldTime(c.strain, c.accepted, back); got != c.want {
-			t.Errorf("yieldTime(latency %v, accepted %v) = %v, want %v", c.strain, c.accepted, got, c.want)
+		if got := yieldTime(c.latency, c.accepted, recoveredAt); got != c.want {
+			t.Errorf("yieldTime(latency %v, accepted %v) = %v, want %v", c.latency, c.accepted, got, c.want)
 		}
 	}
 }

@@ -121,14 +121,14 @@ func (j *job) stageDocs() error {
 	}
 	for _, name := range []string{"quorumta", "quorumta-client"} {
 		dir := filepath.Join(j.Stage, "doc", name)
-		rights, err := j.copyright(name)
+		copyright, err := j.copyright(name)
 		if err != nil {
 			return err
 		}
 		changes := fmt.Sprintf("%s (%s) unstable; urgency=medium\n\n  * Built from the source tree at this version.\n\n -- %s  %s\n", name, j.Version, j.Maintainer, j.Made.Format(time.RFC1123Z))
 		if err := errors.Join(
-			os.WriteFile(filepath.Join(j.Stage, name+".rpm.copyright"), rights, 0o644),
-			os.WriteFile(filepath.Join(j.Stage, name+".deb.copyright"), debianCopyright(rights), 0o644),
+			os.WriteFile(filepath.Join(j.Stage, name+".rpm.copyright"), copyright, 0o644),
+			os.WriteFile(filepath.Join(j.Stage, name+".deb.copyright"), debianCopyright(copyright), 0o644),
 		); err != nil {
 			return err
 		}
@@ -143,9 +143,9 @@ func (j *job) stageDocs() error {
 var apacheLicense = regexp.MustCompile(`(?s)[ \t]*Apache License\s+Version 2\.0, January 2004.*?END OF TERMS AND CONDITIONS`)
 
 // debianCopyright replaces the Apache License text in a copyright file with a reference to Debian's copy.
-func debianCopyright(rights []byte) []byte {
-	const where = "The Apache License, Version 2.0, is in /usr/share/common-licenses/Apache-2.0."
-	return append([]byte(where+"\n\n"), apacheLicense.ReplaceAll(rights, []byte(where))...)
+func debianCopyright(copyright []byte) []byte {
+	const licenseNote = "The Apache License, Version 2.0, is in /usr/share/common-licenses/Apache-2.0."
+	return append([]byte(licenseNote+"\n\n"), apacheLicense.ReplaceAll(copyright, []byte(licenseNote))...)
 }
 
 // copyright returns the license of the program, followed by those of all the modules linked into it.

@@ -77,11 +77,11 @@ func (j *job) run() (err error) {
 // readGitMetadata sets the commit time from Git, and also the version and maintainer unless they were given.
 func (j *job) readGitMetadata() error {
 	if os.Getenv("DEBEMAIL") == "" {
-		who, err := j.runCommand("git", "log", "-1", "--format=%an <%ae>")
+		maintainer, err := j.runCommand("git", "log", "-1", "--format=%an <%ae>")
 		if err != nil {
 			return fmt.Errorf("cannot read the Git history: %w", err)
 		}
-		j.Maintainer = who
+		j.Maintainer = maintainer
 	}
 	out, err := j.runCommand("git", "log", "-1", "--format=%ct %h")
 	if err != nil {
@@ -150,11 +150,11 @@ func (j *job) build() error {
 func (j *job) runCommand(name string, args ...string) (string, error) {
 	cmd := exec.Command(name, args...)
 	cmd.Dir = j.Root
-	var said bytes.Buffer
-	cmd.Stderr = &said
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("%s %s: %w: %s", name, args[0], err, bytes.TrimSpace(said.Bytes()))
+		return "", fmt.Errorf("%s %s: %w: %s", name, args[0], err, bytes.TrimSpace(stderr.Bytes()))
 	}
 	return strings.TrimSpace(string(out)), nil
 }

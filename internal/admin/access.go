@@ -16,8 +16,8 @@ import (
 
 // The default and maximum validity periods of an access grant.
 const (
-	defaultAccessLife = 365 * 24 * time.Hour
-	maxAccessLife     = 5 * 365 * 24 * time.Hour
+	defaultAccessLifetime = 365 * 24 * time.Hour
+	maxAccessLifetime     = 5 * 365 * 24 * time.Hour
 )
 
 // Authority gives the server access to the cluster's CA. Set all of its fields or none.
@@ -27,8 +27,8 @@ type Authority struct {
 	Sign func(ctx context.Context, name string, key []byte, expires time.Time) (cert, ca string, err error)
 	// CA returns the CA certificate, in PEM, that clients use to verify the admin port.
 	CA func() string
-	// Exchange rotates the CA on all members.
-	Exchange func(ctx context.Context) (*api.Exchanged, error)
+	// Rotate rotates the CA on all members.
+	Rotate func(ctx context.Context) (*api.Exchanged, error)
 	// Renew issues a new certificate to a member, or to all members if node is "".
 	Renew func(ctx context.Context, node string) (*api.Renewed, error)
 }
@@ -36,22 +36,22 @@ type Authority struct {
 // grant gives a user access to the admin port. It issues a certificate if the request has a public key, and a
 // token otherwise.
 func (s *Server) grant(ctx context.Context, q *api.AccessRequest) (*api.Access, error) {
-	life, kind := time.Duration(q.LifeSeconds)*time.Second, "certificate"
+	lifetime, kind := time.Duration(q.LifetimeSeconds)*time.Second, "certificate"
 	if len(q.Key) == 0 {
 		kind = "token"
 	}
 	switch {
-	case q.LifeSeconds < 0 || life > maxAccessLife:
-		return nil, invalid("the validity period must be between 1 second and %v days", maxAccessLife.Hours()/24)
-	case life == 0 && kind == "token":
-		life = defaultTokenLife
-	case life == 0:
-		life = defaultAccessLife
+	case q.LifetimeSeconds < 0 || lifetime > maxAccessLifetime:
+		return nil, invalid("the validity period must be between 1 second and %v days", maxAccessLifetime.Hours()/24)
+	case lifetime == 0 && kind == "token":
+		lifetime = defaultTokenLifetime
+	case lifetime == 0:
+		lifetime = defaultAccessLifetime
 	}
 	now := s.node.Now()
 	out := &api.Access{
 		Name: q.Name, Role: api.StoredRole(q.Role), Kind: kind, By: actorName(ctx, q.By),
-		Given: api.Time{Time: now}, Expires: api.Time{Time: now.Add(life)},
+		Issued: api.Time{Time: now}, Expires: api.Time{Time: now.Add(lifetime)},
 	}
 	a := cluster.Access{Name: q.Name, Role: cluster.Role(out.Role), Expires: out.Expires.Unix(), By: out.By}
 	if kind == "token" {
@@ -93,8 +93,8 @@ func (s *Server) accessList(context.Context, *struct{}) (*api.AccessList, error)
 		}
 		out.Access = append(out.Access, api.Access{
 			Name: a.Name, Role: string(a.Role), Kind: kind, By: a.By,
-			Given: api.Time{Time: time.Unix(a.Given, 0)}, Expires: api.Time{Time: time.Unix(a.Expires, 0)},
-			Void: !a.Token && time.Unix(a.Given, 0).Before(since),
+			Issued: api.Time{Time: time.Unix(a.Given, 0)}, Expires: api.Time{Time: time.Unix(a.Expires, 0)},
+			Invalidated: !a.Token && time.Unix(a.Given, 0).Before(since),
 		})
 	}
 	if m.Initial != 0 {
@@ -111,8 +111,8 @@ func trustedSince(authorities [][]byte) (since time.Time) {
 		if err != nil {
 			return time.Time{}
 		}
-		if made := ca.NotBefore.Add(cluster.Backdating); since.IsZero() || made.Before(since) {
-			since = made
+		if created := ca.NotBefore.Add(cluster.Backdating); since.IsZero() || created.Before(since) {
+			since = created
 		}
 	}
 	return since
@@ -129,14 +129,14 @@ func (s *Server) revoke(ctx context.Context, q *api.RevokeRequest) (*api.Done, e
 
 // rotateCA replaces the CA on all members. That invalidates the caller's certificate, so if the request has a
 // public key, the caller gets a new certificate with the admin role.
-func (s *Server) rotateCA(ctx context.Context, q *api.ExchangeRequest) (*api.Exchanged, error) {
-	if s.authority.Exchange == nil {
+func (s *Server) rotateCA(ctx context.Context, q *api.RotateRequest) (*api.Exchanged, error) {
+	if s.authority.Rotate == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoAuthority)
 	}
 	if _, member := s.node.Map().Member(q.Name); len(q.Key) > 0 && (member || q.Name == "") {
 		return nil, invalid("invalid administrator name %q: it must not be empty or the name of a node; choose another with --name", q.Name)
 	}
-	out, err := s.authority.Exchange(ctx)
+	out, err := s.authority.Rotate(ctx)
 	if err != nil || len(q.Key) == 0 {
 		return out, err
 	}

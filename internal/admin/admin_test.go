@@ -173,7 +173,7 @@ func TestQueue(t *testing.T) {
 		m.Recipients[1].Address != "r2@two.example" || m.Recipients[1].State != "pending" {
 		t.Fatalf("listed message = %+v, want it due, with the submitted sender, client and recipients", m)
 	}
-	n, err := h.client.Act(ctx, api.ActRequest{Act: api.ActHold, Selection: api.Selection{Domain: "two.example"}, By: "somebody", Why: "a test"})
+	n, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionHold, Selection: api.Selection{Domain: "two.example"}, By: "somebody", Reason: "a test"})
 	if err != nil || n != 1 {
 		t.Fatalf("Act(hold) = %d, %v, want 1", n, err)
 	}
@@ -186,10 +186,10 @@ func TestQueue(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if held := show.History[1]; held.Event != "held" || held.Why != "a test" || held.By != "somebody ("+me.Username+")" {
+	if held := show.History[1]; held.Event != "held" || held.Reason != "a test" || held.By != "somebody ("+me.Username+")" {
 		t.Fatalf("event = %+v, want a hold with the reason, the claimed name and the real user", held)
 	}
-	if n, err := h.client.Act(ctx, api.ActRequest{Act: api.ActRemove, ID: one, By: me.Username}); err != nil || n != 1 {
+	if n, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionRemove, ID: one, By: me.Username}); err != nil || n != 1 {
 		t.Fatalf("Act(remove) = %d, %v, want 1", n, err)
 	}
 	show, err = h.client.Show(ctx, api.ShowRequest{ID: one})
@@ -209,7 +209,7 @@ func TestBulkBounceReportsSkippedMessages(t *testing.T) {
 		return nil
 	}
 	done, err := h.client.Bounce(t.Context(), api.BounceRequest{All: true, By: "somebody"})
-	if err != nil || done.Count != 1 || len(done.Left) != 1 || !strings.Contains(done.Left[0], string(two)+" is being tried") {
+	if err != nil || done.Count != 1 || len(done.Skipped) != 1 || !strings.Contains(done.Skipped[0], string(two)+" is being tried") {
 		t.Errorf("Bounce(all) = %+v, %v, want %s bounced and %s reported as skipped", done, err, one, two)
 	}
 }
@@ -219,22 +219,22 @@ func TestInvalidRequestsAreRejected(t *testing.T) {
 	ctx := t.Context()
 	unknown := mail.NewMessageID(time.Now(), 1, [5]byte{1})
 	_, err := h.client.Show(ctx, api.ShowRequest{ID: unknown})
-	if err == nil || errors.Is(err, api.ErrNoMajority) || !strings.Contains(err.Error(), "no such message") {
+	if err == nil || errors.Is(err, api.ErrNoQuorum) || !strings.Contains(err.Error(), "no such message") {
 		t.Errorf("Show(unknown ID) = %v, want a no such message error", err)
 	}
 	if _, err := h.client.Show(ctx, api.ShowRequest{ID: "x"}); err == nil {
 		t.Error("Show(malformed ID) succeeded, want an error")
 	}
-	if _, err := h.client.Act(ctx, api.ActRequest{Act: api.ActRemove, By: "me"}); err == nil {
+	if _, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionRemove, By: "me"}); err == nil {
 		t.Error("Act(remove) without a selection succeeded, want an error")
 	}
-	if _, err := h.client.Act(ctx, api.ActRequest{Act: "explode", ID: unknown, By: "me"}); err == nil {
+	if _, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: "explode", ID: unknown, By: "me"}); err == nil {
 		t.Error("Act(unknown action) succeeded, want an error")
 	}
-	if err := h.client.Drain(ctx, "n9", false); err == nil || errors.Is(err, api.ErrNoMajority) {
+	if err := h.client.Drain(ctx, "n9", false); err == nil || errors.Is(err, api.ErrNoQuorum) {
 		t.Errorf("Drain(unknown node) = %v, want an error other than ErrNoMajority", err)
 	}
-	if _, err := api.DialSocket(h.socket+"x").Count(ctx, api.CountRequest{}); err == nil || errors.Is(err, api.ErrNoMajority) {
+	if _, err := api.DialSocket(h.socket+"x").Count(ctx, api.CountRequest{}); err == nil || errors.Is(err, api.ErrNoQuorum) {
 		t.Errorf("Count() on a missing socket = %v, want an error other than ErrNoMajority", err)
 	}
 }
@@ -318,18 +318,18 @@ func TestEvents(t *testing.T) {
 	first := h.submit(t, "to.example")
 	h.deliver(t, first)
 	var lines []string
-	tell := func(e *api.Event) error {
+	send := func(e *api.Event) error {
 		line := fmt.Sprintf("%s %s %s", e.Event, e.Recipient, e.Node)
-		if e.Attempted != nil {
+		if e.AttemptDetails != nil {
 			line += " " + e.Reply + e.Error
 		}
-		if e.Born != nil {
+		if e.Acceptance != nil {
 			line += " " + e.HeaderID
 		}
 		lines = append(lines, line)
 		return nil
 	}
-	if err := h.client.Events(ctx, api.EventsRequest{}, tell); err != nil {
+	if err := h.client.Events(ctx, api.EventsRequest{}, send); err != nil {
 		t.Fatal(err)
 	}
 	want := []string{
@@ -341,21 +341,21 @@ func TestEvents(t *testing.T) {
 	if fmt.Sprintf("%q", lines) != fmt.Sprintf("%q", want) {
 		t.Fatalf("Events() = %q, want %q", lines, want)
 	}
-	enough := errors.New("enough")
+	errStop := errors.New("enough")
 	acted := false
 	err := h.client.Events(ctx, api.EventsRequest{Follow: true}, func(e *api.Event) error {
 		if e.Event == "deferred" && !acted {
 			acted = true
-			if _, err := h.client.Act(ctx, api.ActRequest{Act: api.ActHold, ID: first, By: "me"}); err != nil {
+			if _, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionHold, ID: first, By: "me"}); err != nil {
 				return err
 			}
 		}
 		if e.Event == "held" {
-			return enough
+			return errStop
 		}
 		return nil
 	})
-	if !errors.Is(err, enough) {
+	if !errors.Is(err, errStop) {
 		t.Fatalf("Events(follow) = %v, want it to deliver the new held event", err)
 	}
 }

@@ -24,7 +24,7 @@ const maxLoggedRequest = 1000
 
 // auditRequest logs a request and its outcome, and adds it to the audit log. It skips procedures that need
 // only the viewer role.
-func (s *Server) auditRequest(ctx context.Context, method string, request, answer any, err error) {
+func (s *Server) auditRequest(ctx context.Context, method string, request, response any, err error) {
 	if requiredRole(method) == cluster.Look || s.log == nil {
 		return
 	}
@@ -48,7 +48,7 @@ func (s *Server) auditRequest(ctx context.Context, method string, request, answe
 		return
 	}
 	if err == nil {
-		addResult(&a, answer)
+		addResult(&a, response)
 	}
 	s.Audit(ctx, a)
 }
@@ -58,27 +58,27 @@ const maxDeniedRequest = 16 << 10
 
 // auditDenied adds a request for which the caller lacks the role to the audit log. It includes the details
 // only for operator actions, because an admin's requests may contain secrets.
-func (s *Server) auditDenied(r *http.Request, who caller, need cluster.Role) {
+func (s *Server) auditDenied(r *http.Request, client caller, required cluster.Role) {
 	method := strings.TrimPrefix(r.URL.Path, "/v1/")
 	if _, listed := requiredRoles[method]; !listed && commands[method] == "" {
 		method = "an admin request" // the caller chooses the path
 	}
 	var request []byte
 	body := io.LimitReader(r.Body, maxDeniedRequest)
-	if need == cluster.Operate {
+	if required == cluster.Operate {
 		request, _ = io.ReadAll(body) // a partial request yields no details
 	}
 	a := describeRequest(method, request)
 	if isRollback(method, body) {
-		a.What = "cluster config back"
+		a.Action = "cluster config back"
 	}
-	if method == "QueueAct" && !slices.Contains([]string{"queue hold", "queue release", "queue retry", "queue remove"}, a.What) {
-		a.What = "queue"
+	if method == "QueueAct" && !slices.Contains([]string{"queue hold", "queue release", "queue retry", "queue remove"}, a.Action) {
+		a.Action = "queue"
 	}
 	if method == "AccessGrant" { // only the request tells a token from a certificate
-		a.What = "grant access"
+		a.Action = "grant access"
 	}
-	s.Audit(r.Context(), audit.Denial(a, who.name, api.RoleName(string(need))))
+	s.Audit(r.Context(), audit.Denial(a, client.name, api.RoleName(string(required))))
 }
 
 // isRollback reports whether a request rolls back a configuration. It reads body only for the procedures that can.
@@ -89,7 +89,7 @@ func isRollback(method string, body io.Reader) bool {
 		return json.NewDecoder(body).Decode(&q) == nil && q.Number != 0
 	case "ConfigurationConfirm":
 		var q api.ConfirmRequest
-		return json.NewDecoder(body).Decode(&q) == nil && q.Back
+		return json.NewDecoder(body).Decode(&q) == nil && q.Rollback
 	}
 	return false
 }
@@ -97,15 +97,15 @@ func isRollback(method string, body io.Reader) bool {
 // RecordDenial adds an action that the web UI has denied to the audit log. role is the required role, and
 // target may be "".
 func (s *Server) RecordDenial(ctx context.Context, user, command, target, role string) {
-	a := audit.Act{What: command, How: "in the web UI"}
+	a := audit.Record{Action: command, Arguments: "in the web UI"}
 	if target != "" {
-		a.Touched = []string{target}
+		a.Affected = []string{target}
 	}
 	s.Audit(ctx, audit.Denial(a, user, role))
 }
 
 // Audit adds an action to the audit log, if there is one. The action need not have come through this API.
-func (s *Server) Audit(ctx context.Context, a audit.Act) {
+func (s *Server) Audit(ctx context.Context, a audit.Record) {
 	if s.records.Audit != nil {
 		s.records.Audit.Add(ctx, a)
 	}
@@ -124,7 +124,7 @@ var commands = map[string]string{
 
 // describeRequest converts a procedure name and its JSON request into an audit record, worded like the
 // corresponding command.
-func describeRequest(method string, request []byte) audit.Act {
+func describeRequest(method string, request []byte) audit.Record {
 	var fields map[string]any
 	_ = json.Unmarshal(request, &fields) // the caller has just encoded it
 	take := func(key string) string {
@@ -132,15 +132,15 @@ func describeRequest(method string, request []byte) audit.Act {
 		delete(fields, key)
 		return text
 	}
-	a := audit.Act{What: cmp.Or(commands[method], method), By: take("by"), Why: take("why")}
+	a := audit.Record{Action: cmp.Or(commands[method], method), By: take("by"), Reason: take("why")}
 	about := []string{"id", "node", "name"}
 	switch method {
 	case "QueueAct":
-		a.What = "queue " + take("act")
+		a.Action = "queue " + take("act")
 	case "SiteOrder":
-		a.What = "site suspend"
+		a.Action = "site suspend"
 		if fields["end"] == true {
-			a.What = "site resume"
+			a.Action = "site resume"
 		}
 		delete(fields, "end")
 	case "QueueImport":
@@ -151,19 +151,19 @@ func describeRequest(method string, request []byte) audit.Act {
 		about = []string{"key"}
 	case "AccessGrant", "AuthorityExchange":
 		if take("key") == "" && method == "AccessGrant" {
-			a.What = "cluster token"
+			a.Action = "cluster token"
 		}
 	}
 	for _, key := range about {
 		if name := take(key); name != "" {
-			a.Touched = append(a.Touched, name)
+			a.Affected = append(a.Affected, name)
 		}
 	}
 	var rest []string
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		rest = append(rest, formatField(key, fields[key]))
 	}
-	a.How = strings.Join(rest, "; ")
+	a.Arguments = strings.Join(rest, "; ")
 	return a
 }
 
@@ -213,24 +213,24 @@ func formatValue(value any) string {
 
 // addResult adds the outcome in a response to an audit record. It ignores most response types, because they
 // may contain secrets.
-func addResult(a *audit.Act, answer any) {
-	a.Count = len(a.Touched)
-	switch answer := answer.(type) {
+func addResult(a *audit.Record, response any) {
+	a.Count = len(a.Affected)
+	switch response := response.(type) {
 	case *api.Done:
-		if len(a.Touched) == 0 {
-			a.Count = answer.Count
+		if len(a.Affected) == 0 {
+			a.Count = response.Count
 		}
-		a.Error, a.Unknown = strings.Join(answer.Left, "; "), answer.Unknown
+		a.Error, a.Unknown = strings.Join(response.Skipped, "; "), response.Unknown
 	case *api.Resent:
-		a.Touched = append(a.Touched, string(answer.ID))
+		a.Affected = append(a.Affected, string(response.ID))
 	case *api.Unconfirmed:
-		a.Touched, a.How = []string{"configuration " + strconv.FormatUint(answer.Number, 10)}, ""
-		if answer.TakenBack != "" {
-			a.What = "cluster config back"
+		a.Affected, a.Arguments = []string{"configuration " + strconv.FormatUint(response.Number, 10)}, ""
+		if response.RollbackReason != "" {
+			a.Action = "cluster config back"
 		}
 	case *api.PushAnswer:
-		if n := answer.Pushed.Number; n > 0 {
-			a.Touched = []string{"configuration " + strconv.FormatUint(n, 10)}
+		if n := response.Pushed.Number; n > 0 {
+			a.Affected = []string{"configuration " + strconv.FormatUint(n, 10)}
 		} else {
 			a.Error = "the configuration failed validation on a node"
 		}
@@ -242,39 +242,39 @@ func (s *Server) auditList(_ context.Context, q *api.AuditRequest) (*api.Audit, 
 	if q.Limit < 0 || q.Limit > maxLimit {
 		return nil, invalid("the limit must be between 1 and %d", maxLimit)
 	}
-	out := &api.Audit{Acts: []api.AuditedAct{}}
+	out := &api.Audit{Records: []api.AuditRecord{}}
 	if s.records.Audit == nil {
 		return out, nil
 	}
 	if !s.queue.NotesKnown() {
 		out.Missing = []string{"this node has not been in contact with every shard leader since it started"}
 	}
-	wanted := strings.Fields(words.Plain(q.Words))
+	wanted := strings.Fields(words.Plain(q.Query))
 	for _, a := range s.records.Audit.List(timeOrZero(q.Since), timeOrZero(q.Until)) {
-		act := api.AuditedAct{
-			At: api.Time{Time: a.At}, Until: optionalTime(a.Until), Node: a.Node, By: a.By, What: a.What, How: a.How, Why: a.Why,
-			Touched: a.Touched, Count: a.Count, Error: a.Error, Unknown: a.Unknown,
+		action := api.AuditRecord{
+			At: api.Time{Time: a.At}, Until: optionalTime(a.Until), Node: a.Node, By: a.By, Action: a.Action, Arguments: a.Arguments, Reason: a.Reason,
+			Affected: a.Affected, Count: a.Count, Error: a.Error, Unknown: a.Unknown,
 		}
-		if len(wanted) > 0 && !containsWords(&act, wanted) {
+		if len(wanted) > 0 && !containsWords(&action, wanted) {
 			continue
 		}
-		if n := len(out.Acts); n >= cmp.Or(q.Limit, 100) && !a.At.Equal(out.Acts[n-1].At.Time) { // the next page is requested by time, so never split equal times
+		if n := len(out.Records); n >= cmp.Or(q.Limit, 100) && !a.At.Equal(out.Records[n-1].At.Time) { // the next page is requested by time, so never split equal times
 			out.More = true
 			break
 		}
-		out.Acts = append(out.Acts, act)
+		out.Records = append(out.Records, action)
 	}
 	return out, nil
 }
 
 // containsWords reports whether a record has all the words, which are in plain form. A command is found under its
 // stored and its documented name, and a rollback also by the wording of the web UI and the status.
-func containsWords(a *api.AuditedAct, wanted []string) bool {
+func containsWords(a *api.AuditRecord, wanted []string) bool {
 	command := strings.Replace(a.Command(), "rollback", "rollback roll rolled back", 1)
 	if a.Unknown {
 		command += " outcome unknown"
 	}
-	text := words.Plain(strings.Join(append([]string{a.By, a.What, command, a.How, a.Why, a.Error}, a.Touched...), " "))
+	text := words.Plain(strings.Join(append([]string{a.By, a.Action, command, a.Arguments, a.Reason, a.Error}, a.Affected...), " "))
 	return !slices.ContainsFunc(wanted, func(w string) bool { return !words.Within(text, w) })
 }
 

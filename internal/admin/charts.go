@@ -14,13 +14,13 @@ import (
 
 // Records holds the stores that a node keeps in addition to the message history. Any field may be nil.
 type Records struct {
-	Stats    *stats.Keeper
-	Refusals *rejectlog.Log
-	Audit    *audit.Trail
+	Stats      *stats.Collector
+	Rejections *rejectlog.Log
+	Audit      *audit.Trail
 }
 
-// OfferRecords sets the stores for statistics, rejections and audit records. Call it before Serve.
-func (s *Server) OfferRecords(r Records) { s.records = r }
+// SetRecords sets the stores for statistics, rejections and audit records. Call it before Serve.
+func (s *Server) SetRecords(r Records) { s.records = r }
 
 // chartSpan parses the period of a chart request, "day" by default. It fails if the node collects no
 // statistics.
@@ -96,7 +96,7 @@ func countsOf(r *stats.Row) api.Counts {
 	return api.Counts{
 		Messages: r[stats.Messages], Recipients: r[stats.Recipients], Bytes: r[stats.Bytes], Delivered: r[stats.Delivered], Deferred: r[stats.Deferred],
 		Failed: r[stats.Failed], Refused: r[stats.Refused], Bounces: r[stats.Bounces], Complaints: r[stats.Complaints],
-		HalfWithinMS: r.Within(0.5).Milliseconds(), MostWithinMS: r.Within(0.95).Milliseconds(),
+		MedianMS: r.Percentile(0.5).Milliseconds(), P95MS: r.Percentile(0.95).Milliseconds(),
 	}
 }
 
@@ -111,7 +111,7 @@ var sortKeys = map[string]func(*api.Counts) uint64{
 	"failed":     func(c *api.Counts) uint64 { return c.Failed },
 	"bounces":    func(c *api.Counts) uint64 { return c.Bounces },
 	"complaints": func(c *api.Counts) uint64 { return c.Complaints },
-	"time":       func(c *api.Counts) uint64 { return uint64(c.HalfWithinMS) },
+	"time":       func(c *api.Counts) uint64 { return uint64(c.MedianMS) },
 }
 
 // top ranks the logins, clients, senders, applications, domains or hosts by their mail counts.

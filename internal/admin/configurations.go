@@ -16,14 +16,14 @@ type Configurations struct {
 	Show func(ctx context.Context, number uint64) (*api.ShownConfiguration, error)
 	Diff func(context.Context, api.DiffRequest) (*api.ConfigurationDiff, error)
 	List func() []api.Pushed
-	// Forecast replays past mail through a configuration and reports its progress to the callback.
-	Forecast    func(context.Context, api.ForecastRequest, func(*api.ForecastPart) error) (*api.Forecast, error)
+	// Preview replays past mail through a configuration and reports its progress to the callback.
+	Preview     func(context.Context, api.ForecastRequest, func(*api.ForecastPart) error) (*api.Forecast, error)
 	Confirm     func(context.Context, api.ConfirmRequest) (*api.Unconfirmed, error)
 	Unconfirmed func() *api.Unconfirmed
 }
 
-// OfferConfigurations enables the procedures for pushed configurations. Call it before Serve.
-func (s *Server) OfferConfigurations(c Configurations) { s.configurations = c }
+// SetConfigurations enables the procedures for pushed configurations. Call it before Serve.
+func (s *Server) SetConfigurations(c Configurations) { s.configurations = c }
 
 // maxConfirmSeconds is the longest confirmation timeout, one week.
 const maxConfirmSeconds = 7 * 24 * 60 * 60
@@ -43,8 +43,8 @@ func (s *Server) pushConfiguration(ctx context.Context, q *api.PushRequest) (*ap
 	}
 	by := *q
 	by.By = actorName(ctx, q.By)
-	answer, err := s.configurations.Push(ctx, by)
-	return answer, asPreconditionError(err)
+	response, err := s.configurations.Push(ctx, by)
+	return response, asPreconditionError(err)
 }
 
 // showConfiguration returns a pushed configuration without its secrets.
@@ -52,8 +52,8 @@ func (s *Server) showConfiguration(ctx context.Context, q *api.ShowConfiguration
 	if s.configurations.Show == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoConfigurations)
 	}
-	shown, err := s.configurations.Show(ctx, q.Number)
-	return shown, asPreconditionError(err)
+	stored, err := s.configurations.Show(ctx, q.Number)
+	return stored, asPreconditionError(err)
 }
 
 // diffConfiguration compares a configuration with a pushed one. It changes nothing and is not audited, but
@@ -76,26 +76,26 @@ func (s *Server) confirmConfiguration(ctx context.Context, q *api.ConfirmRequest
 	}
 	by := *q
 	by.By = actorName(ctx, q.By)
-	answer, err := s.configurations.Confirm(ctx, by)
-	return answer, asPreconditionError(err)
+	response, err := s.configurations.Confirm(ctx, by)
+	return response, asPreconditionError(err)
 }
 
-// Forecast replays recorded mail through a configuration to preview its impact, and reports progress to the
+// PreviewConfiguration replays recorded mail through a configuration to preview its impact, and reports progress to the
 // callback. Only administrators may use it, because the configuration can name any file or database.
-func (s *Server) Forecast(ctx context.Context, q api.ForecastRequest, progress func(*api.ForecastPart) error) (*api.Forecast, error) {
+func (s *Server) PreviewConfiguration(ctx context.Context, q api.ForecastRequest, progress func(*api.ForecastPart) error) (*api.Forecast, error) {
 	switch {
-	case s.configurations.Forecast == nil:
+	case s.configurations.Preview == nil:
 		return nil, errNoConfigurations
 	case q.Since.IsZero() || q.Since.Unix() < 0 || q.Until != nil && !q.Since.Before(q.Until.Time):
 		return nil, errors.New("cannot replay past mail: the start time (since) must be set and must be earlier than the end time (until)")
 	}
-	return s.configurations.Forecast(ctx, q, progress)
+	return s.configurations.Preview(ctx, q, progress)
 }
 
-// streamForecast streams the progress of Forecast, followed by its result.
-func (s *Server) streamForecast(ctx context.Context, q *connect.Request[api.ForecastRequest], out *connect.ServerStream[api.ForecastPart]) error {
+// streamPreview streams the progress of Forecast, followed by its result.
+func (s *Server) streamPreview(ctx context.Context, q *connect.Request[api.ForecastRequest], out *connect.ServerStream[api.ForecastPart]) error {
 	s.log.InfoContext(ctx, "operator", "method", "/v1/ConfigurationForecast", "by", actorName(ctx, ""))
-	f, err := s.Forecast(ctx, *q.Msg, out.Send)
+	f, err := s.PreviewConfiguration(ctx, *q.Msg, out.Send)
 	if err != nil {
 		return withCode(asPreconditionError(err))
 	}

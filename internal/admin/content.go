@@ -24,5 +24,5 @@ func (s *Server) messageContent(ctx context.Context, q *api.ContentRequest) (*ap
 	if err != nil {
 		return nil, err
 	}
-	return &api.Content{Text: text, Whole: whole}, nil
+	return &api.Content{Text: text, Complete: whole}, nil
 }

@@ -30,17 +30,17 @@ func toAPIMessage(m *state.Message, now time.Time) api.Message {
 		ID: m.Accepted.ID, At: api.Time{Time: m.At}, State: queue.State(m, now), From: m.Accepted.Envelope.From.String(),
 		Size: m.Accepted.Size, HeaderID: m.Accepted.HeaderID, Subject: encoded.Words(m.Accepted.Subject),
 		Client: m.Accepted.Client.IP, Cause: m.Accepted.Cause,
-		Held: m.Held, HeldBy: m.HeldBy, HeldWhy: m.HeldWhy, Restored: m.Suspended, Attempts: m.Attempts,
+		Held: m.Held, HeldBy: m.HeldBy, HeldReason: m.HeldWhy, Restored: m.Suspended, Attempts: m.Attempts,
 		Recipients: make([]api.Recipient, 0, len(m.Recipients)),
 	}
 	for i, r := range m.Recipients {
 		one := api.Recipient{
 			Address: r.Address.String(), State: enumName(phases, r.Phase), Due: optionalTime(r.Due),
-			Tries: r.Tries, Error: r.Error.String(), Host: r.Host, Reply: formatReply(r.Reply), Doubts: r.Doubts,
+			Tries: r.Tries, Error: r.Error.String(), Host: r.Host, Reply: formatReply(r.Reply), InDoubtAttempts: r.Doubts,
 			FirstFailed: optionalTime(r.FirstFailed), LastFailed: optionalTime(r.LastFailed), Warned: r.Warned,
 		}
 		for _, t := range m.Treatments(uint32(i)) {
-			one.Treatments = append(one.Treatments, toAPITreatment(t))
+			one.PolicyActions = append(one.PolicyActions, toAPIPolicyAction(t))
 		}
 		out.Recipients = append(out.Recipients, one)
 	}
@@ -71,19 +71,19 @@ func toAPIEvents(r state.Record, to []string) []api.Event {
 	case *event.Accepted:
 		base.ID = e.ID
 		base.Node = e.Submitter.Node
-		base.Born = acceptanceDetails(e)
-		base.By, base.Why = e.Resent.By, e.Resent.Why
+		base.Acceptance = acceptanceDetails(e)
+		base.By, base.Reason = e.Resent.By, e.Resent.Why
 		base.Due = optionalTime(e.Due)
 	case *event.Claimed:
 		base.Node, base.Attempt = e.By.Node, e.Number
 		return perRecipient(base, e.Recipients, to)
 	case *event.Returned:
-		base.Attempt, base.Why, base.Due = e.Number, e.Why, optionalTime(e.Due)
+		base.Attempt, base.Reason, base.Due = e.Number, e.Why, optionalTime(e.Due)
 		return perRecipient(base, e.Recipients, to)
 	case *event.Doubted:
 		base.Node, base.Attempt, base.Term, base.Due = e.By.Node, e.Number, e.Term, optionalTime(e.Due)
 		if e.Recalled {
-			base.Term, base.Why = r.Term, "the client was told to send the message again"
+			base.Term, base.Reason = r.Term, "the client was told to send the message again"
 		}
 		return perRecipient(base, e.Recipients, to)
 	case *event.Delivered:
@@ -98,13 +98,13 @@ func toAPIEvents(r state.Record, to []string) []api.Event {
 	case *event.Warned:
 		return perRecipient(base, e.Recipients, to)
 	case *event.Edited:
-		base.By, base.Why = e.By, e.Why
+		base.By, base.Reason = e.By, e.Why
 		return editEvents(base, e, to)
 	case *event.BounceReceived:
 		base.Recipient = recipientAddress(to, e.Recipient)
-		base.Attempted = &api.Attempted{Host: e.Source.Reporter, IP: e.Source.IP, Reply: formatReply(e.Reply), Status: e.Reply.Enhanced, FinalRecipient: e.Final}
+		base.AttemptDetails = &api.AttemptDetails{Host: e.Source.Reporter, IP: e.Source.IP, Reply: formatReply(e.Reply), Status: e.Reply.Enhanced, FinalRecipient: e.Final}
 	case *event.ComplaintReceived:
-		base.Attempted = &api.Attempted{Host: e.Source.Reporter, IP: e.Source.IP, FeedbackType: e.Type}
+		base.AttemptDetails = &api.AttemptDetails{Host: e.Source.Reporter, IP: e.Source.IP, FeedbackType: e.Type}
 		if len(e.Recipients) > 0 {
 			return perRecipient(base, e.Recipients, to)
 		}
@@ -118,26 +118,26 @@ func toAPIEvents(r state.Record, to []string) []api.Event {
 func operatorEvent(base api.Event, e event.Event, to []string) api.Event {
 	switch e := e.(type) {
 	case *event.Held:
-		base.By, base.Why = e.By, e.Why
+		base.By, base.Reason = e.By, e.Why
 	case *event.Released:
 		base.By = e.By
 	case *event.Resumed:
 		base.By = e.By
 	case *event.Noted:
-		base.By, base.Why, base.Noted = e.By, e.Why, &api.Noted{Key: e.Key, Value: e.Value, Until: optionalTime(e.Until)}
+		base.By, base.Reason, base.Entry = e.By, e.Why, &api.SharedEntry{Key: e.Key, Value: e.Value, Until: optionalTime(e.Until)}
 	case *event.Unnoted:
-		base.By, base.Why, base.Noted = e.By, e.Why, &api.Noted{Key: e.Key}
+		base.By, base.Reason, base.Entry = e.By, e.Why, &api.SharedEntry{Key: e.Key}
 	case *event.Retried:
 		base.By, base.Due = e.By, optionalTime(e.Due)
 	case *event.Removed:
-		base.By, base.Why = e.By, e.Why
+		base.By, base.Reason = e.By, e.Why
 	case *event.Bounced:
-		base.By, base.Why = e.By, e.Why
+		base.By, base.Reason = e.By, e.Why
 	case *event.Rerouted:
-		base.By, base.Why, base.Hosts = e.By, e.Why, e.Hosts
+		base.By, base.Reason, base.Hosts = e.By, e.Why, e.Hosts
 	case *event.Expanded:
 		base.Recipient = recipientAddress(to, e.Recipient)
-		base.Attempted = &api.Attempted{Router: e.Router}
+		base.AttemptDetails = &api.AttemptDetails{Router: e.Router}
 		for _, r := range e.Into {
 			base.Into = append(base.Into, childName(r))
 		}
@@ -176,9 +176,9 @@ func recipientAddress(to []string, n uint32) string {
 // withAttempt returns base with the details of a delivery attempt filled in.
 func withAttempt(base api.Event, a event.Attempt, kind event.ErrorKind) api.Event {
 	base.Node, base.Attempt = a.Node, a.Number
-	base.Attempted = &api.Attempted{
+	base.AttemptDetails = &api.AttemptDetails{
 		Router: a.Router, Transport: a.Transport, Host: a.Host, IP: a.IP, TLS: a.TLS,
-		Reply: formatReply(a.Reply), TookMS: a.Took.Milliseconds(), Error: kind.String(),
+		Reply: formatReply(a.Reply), DurationMS: a.Took.Milliseconds(), Error: kind.String(),
 	}
 	return base
 }
@@ -193,18 +193,18 @@ func formatDigest(d event.Digest) string {
 }
 
 // acceptanceDetails converts an Accepted event to its API form.
-func acceptanceDetails(e *event.Accepted) *api.Born {
-	b := &api.Born{
+func acceptanceDetails(e *event.Accepted) *api.Acceptance {
+	b := &api.Acceptance{
 		From: e.Envelope.From.String(), To: envelopeRecipients(e.Envelope), Size: e.Size, Priority: int(e.Envelope.Priority),
 		Digest: formatDigest(e.Digest), HeaderID: e.HeaderID, Subject: encoded.Words(e.Subject),
-		Caller:  api.Caller{Client: e.Client.IP, Helo: e.Client.Helo, Protocol: e.Client.Protocol, Login: e.Client.Login},
-		Decided: api.Decided{Rules: event.RuleNames(e.Rules), ResentOf: e.Resent.Of}, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
+		Caller:          api.Caller{Client: e.Client.IP, Helo: e.Client.Helo, Protocol: e.Client.Protocol, Login: e.Client.Login},
+		PolicyDecisions: api.PolicyDecisions{Rules: event.RuleNames(e.Rules), ResentOf: e.Resent.Of}, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
 		DeliverBy: optionalTime(e.Envelope.DeliverBy.At), Return: e.Envelope.DeliverBy.Return,
 	}
 	for _, edit := range e.Header {
 		b.Header = append(b.Header, edit.Lines()...)
 	}
-	b.Treatments = toAPITreatments(e.Treatments, b.To)
+	b.PolicyActions = toAPIPolicyActions(e.Treatments, b.To)
 	b.Application, b.Tags = e.Application.Name, Tags(e)
 	if e.Trace.TraceID != [16]byte{} {
 		b.Trace = hex.EncodeToString(e.Trace.TraceID[:])

@@ -20,15 +20,15 @@ func TestTreatmentsAreShown(t *testing.T) {
 		{Rule: "junk", Recipients: []uint32{1}, Handling: mail.Handling{Vars: mail.Vars{{Name: "v", Text: "a" + string(mail.Marks+',') + "b"}}}},
 		{Rule: "ask", Hold: true, Handling: mail.Handling{Add: []string{"X: 1"}, Remove: []string{"Y"}}},
 	}}
-	ask := `{"rule":"ask","headers_add":["X: 1"],"headers_remove":["Y"],"hold":true}`
+	query := `{"rule":"ask","headers_add":["X: 1"],"headers_remove":["Y"],"hold":true}`
 	text, err := json.Marshal(toAPIEvents(state.Record{Event: e}, nil)[0])
-	if err != nil || !strings.Contains(string(text), `"treatments":[{"to":["b@x"],"rule":"junk","vars":{"v":"a,b"}},`+ask+`]`) {
+	if err != nil || !strings.Contains(string(text), `"treatments":[{"to":["b@x"],"rule":"junk","vars":{"v":"a,b"}},`+query+`]`) {
 		t.Errorf("accepted event = %s, %v, want both treatments", text, err)
 	}
 	m := &state.Message{Accepted: *e, Recipients: []state.Recipient{{Recipient: to("a"), Phase: state.Held}, {Recipient: to("b")}}}
 	text, err = json.Marshal(toAPIMessage(m, time.Now()).Recipients)
-	if err != nil || !strings.HasPrefix(string(text), `[{"address":"a@x","state":"held","treatments":[`+ask+`]},{"address":"b@x","state":"pending",`) ||
-		!strings.HasSuffix(string(text), `"treatments":[{"rule":"junk","vars":{"v":"a,b"}},`+ask+`]}]`) {
+	if err != nil || !strings.HasPrefix(string(text), `[{"address":"a@x","state":"held","treatments":[`+query+`]},{"address":"b@x","state":"pending",`) ||
+		!strings.HasSuffix(string(text), `"treatments":[{"rule":"junk","vars":{"v":"a,b"}},`+query+`]}]`) {
 		t.Errorf("recipients = %s, %v, want each with its own treatments", text, err)
 	}
 }

@@ -22,12 +22,12 @@ func (s *Server) countMessages(ctx context.Context, q *api.CountRequest) (*api.T
 		return toAPITotals(&t), err
 	}
 	c, err := s.queue.CountChosen(ctx, queue.Selection(q.Selection), q.By)
-	return Chosen(&c, q.By, q.Limit), err
+	return ToAPITotals(&c, q.By, q.Limit), err
 }
 
-// Chosen converts queue counts to their API form. Unless by is "", it includes the age distribution of up to
+// ToAPITotals converts queue counts to their API form. Unless by is "", it includes the age distribution of up to
 // limit groups (0 means 100).
-func Chosen(c *queue.Chosen, by string, limit int) *api.Totals {
+func ToAPITotals(c *queue.Chosen, by string, limit int) *api.Totals {
 	out := toAPITotals(&c.Totals)
 	if by != "" {
 		out.Ages = toAPIAges(c.Groups, by, cmp.Or(limit, 100))
@@ -43,8 +43,8 @@ func toAPITotals(t *queue.Totals) *api.Totals {
 	out := &api.Totals{
 		Total: t.Total, Due: t.Due, Deferred: t.Deferred, Held: t.Held, InFlight: t.InFlight, Restored: t.Restored, Stale: t.Stale,
 	}
-	for _, why := range t.Suspended {
-		out.Suspended = append(out.Suspended, api.Suspension{Shard: why.Shard, At: api.Time{Time: why.At}, By: why.By, Backup: api.Time{Time: why.Backup}})
+	for _, reason := range t.Suspended {
+		out.Suspended = append(out.Suspended, api.Suspension{Shard: reason.Shard, At: api.Time{Time: reason.At}, By: reason.By, Backup: api.Time{Time: reason.Backup}})
 	}
 	return out
 }
@@ -77,9 +77,9 @@ func (s *Server) backlog(ctx context.Context, q *api.BacklogRequest) (*api.Backl
 	if err != nil {
 		return nil, err
 	}
-	out := &api.Backlog{Domains: []api.Waiting{}, Count: len(domains), AsOf: optionalTime(asOf), Missing: missing}
+	out := &api.Backlog{Domains: []api.DomainBacklog{}, Count: len(domains), AsOf: optionalTime(asOf), Missing: missing}
 	for _, b := range domains[:min(len(domains), cmp.Or(q.Limit, 100))] {
-		out.Domains = append(out.Domains, api.Waiting{
+		out.Domains = append(out.Domains, api.DomainBacklog{
 			Domain: b.Domain, Recipients: b.Recipients, Held: b.Held, Oldest: api.Time{Time: b.Oldest}, Next: optionalTime(b.Next),
 			Host: b.Host, Reply: b.Reply, Replied: optionalTime(b.Replied), Error: b.Error.String(), Deferred: b.Deferred,
 		})

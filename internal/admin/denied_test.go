@@ -20,19 +20,19 @@ func TestRollbacksAreFoundInAuditLog(t *testing.T) {
 	s.auditRequest(t.Context(), "ConfigurationPush", api.PushRequest{Text: "a", ConfirmSeconds: 60}, pushed, nil)
 	s.auditRequest(t.Context(), "ConfigurationConfirm", api.ConfirmRequest{Number: 5}, &api.Unconfirmed{Number: 5}, nil)
 	s.auditRequest(t.Context(), "ConfigurationPush", api.PushRequest{Number: 3, Force: true}, pushed, nil)
-	s.auditRequest(t.Context(), "ConfigurationConfirm", api.ConfirmRequest{Back: true}, &api.Unconfirmed{Number: 5, TakenBack: "requested"}, nil)
-	s.auditRequest(t.Context(), "ConfigurationConfirm", api.ConfirmRequest{Back: true}, nil, errNoConfigurations)
+	s.auditRequest(t.Context(), "ConfigurationConfirm", api.ConfirmRequest{Rollback: true}, &api.Unconfirmed{Number: 5, RollbackReason: "requested"}, nil)
+	s.auditRequest(t.Context(), "ConfigurationConfirm", api.ConfirmRequest{Rollback: true}, nil, errNoConfigurations)
 	for _, words := range []string{"rollback", "rolled back", "cluster config back"} {
-		found, err := s.auditList(t.Context(), &api.AuditRequest{Words: words})
+		found, err := s.auditList(t.Context(), &api.AuditRequest{Query: words})
 		if err != nil {
 			t.Fatal(err)
 		}
 		var stored []string
-		for _, a := range found.Acts {
-			stored = append(stored, strings.TrimPrefix(a.What, "cluster config "))
+		for _, a := range found.Records {
+			stored = append(stored, strings.TrimPrefix(a.Action, "cluster config "))
 		}
 		if slices.Sort(stored); strings.Join(stored, " ") != "back confirm push" {
-			t.Errorf("a search for %q found %+v, want the three rollbacks", words, found.Acts)
+			t.Errorf("a search for %q found %+v, want the three rollbacks", words, found.Records)
 		}
 	}
 }
@@ -40,21 +40,21 @@ func TestRollbacksAreFoundInAuditLog(t *testing.T) {
 func TestDeniedRequestsAreAudited(t *testing.T) {
 	h, log := open(t), slog.New(slog.DiscardHandler)
 	s := &Server{node: h.node, queue: h.queue, log: log, records: Records{Audit: audit.New("n1", h.queue, time.Now, log)}}
-	viewer, id := s.As("watcher", cluster.Look), h.submit(t, "to.example")
-	_, _ = viewer.Act(t.Context(), api.ActRequest{Act: api.ActRemove, ID: id, By: "lena", Why: "tidy"})
+	viewer, id := s.ClientFor("watcher", cluster.Look), h.submit(t, "to.example")
+	_, _ = viewer.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionRemove, ID: id, By: "lena", Reason: "tidy"})
 	_, _ = viewer.Grant(t.Context(), api.AccessRequest{Name: "secret", Role: "admin"})
-	_, _ = s.As("nobody", "").Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id})
-	found := map[string]audit.Act{}
+	_, _ = s.ClientFor("nobody", "").ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, ID: id})
+	found := map[string]audit.Record{}
 	wait(t, func() bool {
 		for _, a := range s.records.Audit.List(time.Time{}, time.Time{}) {
-			found[a.What] = a
+			found[a.Action] = a
 		}
 		return len(found) >= 2
 	})
-	if a := found["queue remove"]; a.By != "watcher" || a.Why != "tidy" || len(a.Touched) != 1 || a.Count != 0 || !strings.Contains(a.Error, "operator role") {
+	if a := found["queue remove"]; a.By != "watcher" || a.Reason != "tidy" || len(a.Affected) != 1 || a.Count != 0 || !strings.Contains(a.Error, "operator role") {
 		t.Errorf("record of the removal = %+v, want a denial for watcher with the message and reason", a)
 	}
-	if a := found["grant access"]; len(found) != 2 || a.By != "watcher" || len(a.Touched) > 0 {
+	if a := found["grant access"]; len(found) != 2 || a.By != "watcher" || len(a.Affected) > 0 {
 		t.Errorf("records = %+v, want the grant without its details, and nothing for the unknown caller", found)
 	}
 }
@@ -63,22 +63,22 @@ func TestDeniedRequestsAreAudited(t *testing.T) {
 func TestDeniedConfigurationCommandsAreNamed(t *testing.T) {
 	h, log := open(t), slog.New(slog.DiscardHandler)
 	s := &Server{node: h.node, queue: h.queue, log: log, records: Records{Audit: audit.New("n1", h.queue, time.Now, log)}}
-	_, _ = s.As("a", cluster.Look).Push(t.Context(), api.PushRequest{Text: "secret"})
-	_, _ = s.As("b", cluster.Look).Push(t.Context(), api.PushRequest{Number: 3})
-	_, _ = s.As("c", cluster.Look).Confirm(t.Context(), api.ConfirmRequest{Number: 3})
-	_, _ = s.As("d", cluster.Look).Confirm(t.Context(), api.ConfirmRequest{Back: true})
-	_ = s.As("e", cluster.Look).Forecast(t.Context(), api.ForecastRequest{}, func(*api.ForecastPart) error { return nil })
+	_, _ = s.ClientFor("a", cluster.Look).Push(t.Context(), api.PushRequest{Text: "secret"})
+	_, _ = s.ClientFor("b", cluster.Look).Push(t.Context(), api.PushRequest{Number: 3})
+	_, _ = s.ClientFor("c", cluster.Look).Confirm(t.Context(), api.ConfirmRequest{Number: 3})
+	_, _ = s.ClientFor("d", cluster.Look).Confirm(t.Context(), api.ConfirmRequest{Rollback: true})
+	_ = s.ClientFor("e", cluster.Look).Preview(t.Context(), api.ForecastRequest{}, func(*api.ForecastPart) error { return nil })
 	want := map[string]string{"a": "push", "b": "back", "c": "confirm", "d": "back", "e": "diff --since"}
 	wait(t, func() bool { return len(s.records.Audit.List(time.Time{}, time.Time{})) == len(want) })
 	for _, a := range s.records.Audit.List(time.Time{}, time.Time{}) {
-		if a.What != "cluster config "+want[a.By] || a.How != "" {
+		if a.Action != "cluster config "+want[a.By] || a.Arguments != "" {
 			t.Errorf("record = %+v, want cluster config %s without details", a, want[a.By])
 		}
 	}
 }
 
 func TestAuditUsesDocumentedRoleNames(t *testing.T) {
-	if a := describeRequest("AccessGrant", []byte(`{"name":"ann","role":"look"}`)); a.How != "role viewer" {
-		t.Errorf("details = %q, want role viewer", a.How)
+	if a := describeRequest("AccessGrant", []byte(`{"name":"ann","role":"look"}`)); a.Arguments != "role viewer" {
+		t.Errorf("details = %q, want role viewer", a.Arguments)
 	}
 }

@@ -23,13 +23,13 @@ func (s *Server) rerouteMessages(ctx context.Context, q *api.RerouteRequest) (*a
 	case q.ID == "" && q.Selection == (api.Selection{}) && !q.All:
 		return nil, invalid("no messages selected; give a message ID or a selection, or set \"all\" to select every message")
 	case q.ID == "":
-		return partialResult(s.queue.RerouteAll(ctx, queue.Selection(q.Selection), q.Hosts, by, q.Why))
+		return partialResult(s.queue.RerouteAll(ctx, queue.Selection(q.Selection), q.Hosts, by, q.Reason))
 	}
 	id, err := mail.ParseMessageID(string(q.ID))
 	if err != nil {
 		return nil, invalid("%q: %v", q.ID, err)
 	}
-	if err := s.queue.Reroute(ctx, id, q.Hosts, by, q.Why); err != nil {
+	if err := s.queue.Reroute(ctx, id, q.Hosts, by, q.Reason); err != nil {
 		return nil, err
 	}
 	return &api.Done{Count: 1}, nil
@@ -52,7 +52,7 @@ func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api
 	if err != nil {
 		return nil, invalid("%q: %v", q.ID, err)
 	}
-	return &api.Done{Count: 1}, s.bounce(ctx, id, by, q.Why)
+	return &api.Done{Count: 1}, s.bounce(ctx, id, by, q.Reason)
 }
 
 // bounceAll bounces the selected messages. It skips those with a null sender, and lists in Done.Left why the
@@ -68,12 +68,12 @@ func (s *Server) bounceAll(ctx context.Context, q *api.BounceRequest, by string)
 			if m.Accepted.Envelope.From.IsNull() {
 				continue
 			}
-			err := s.bounce(ctx, m.Accepted.ID, by, q.Why)
+			err := s.bounce(ctx, m.Accepted.ID, by, q.Reason)
 			switch {
 			case err == nil:
 				done.Count++
 			case errors.Is(err, queue.ErrRefused):
-				done.Left = append(done.Left, err.Error())
+				done.Skipped = append(done.Skipped, err.Error())
 			case !errors.Is(err, queue.ErrNotFound):
 				return done, fmt.Errorf("stopped at %s after bouncing %d messages: %w", m.Accepted.ID, done.Count, err)
 			}
@@ -98,7 +98,7 @@ func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.D
 	if err != nil {
 		return nil, err
 	}
-	if err := s.queue.Edit(ctx, id, w, by, q.Why); err != nil {
+	if err := s.queue.Edit(ctx, id, w, by, q.Reason); err != nil {
 		return nil, err
 	}
 	return &api.Done{Count: 1}, nil
@@ -107,11 +107,11 @@ func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.D
 // parseEdit parses the addresses in an edit request and returns the first error.
 func parseEdit(q *api.EditRequest) (w queue.Wish, err error) {
 	read := func(text string) mail.Address {
-		a, wrong := mail.ParseAddress(text)
+		a, parseErr := mail.ParseAddress(text)
 		switch {
 		case err != nil:
-		case wrong != nil:
-			err = invalid("%q: %v", text, wrong)
+		case parseErr != nil:
+			err = invalid("%q: %v", text, parseErr)
 		case a.IsNull():
 			err = invalid("a recipient address must not be empty")
 		}
@@ -166,6 +166,6 @@ func (s *Server) resend(ctx context.Context, q *api.ResendRequest) (*api.Resent,
 		}
 		to = append(to, a)
 	}
-	made, err := s.queue.Resend(ctx, id, to, by, q.Why)
-	return &api.Resent{ID: made}, err
+	resent, err := s.queue.Resend(ctx, id, to, by, q.Reason)
+	return &api.Resent{ID: resent}, err
 }

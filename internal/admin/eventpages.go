@@ -23,11 +23,11 @@ const (
 
 // eventCursor is a client's position in the history.
 type eventCursor struct {
-	// Since is the starting time for shards that have no entry in Marks. All events before Whole have been
+	// Since is the starting time for shards that have no entry in Positions. All events before CompleteFrom have been
 	// read. Both are in Unix milliseconds.
-	Since int64                 `json:"since"`
-	Whole int64                 `json:"whole"`
-	Marks map[uint16]queue.Mark `json:"marks"`
+	Since        int64                 `json:"since"`
+	CompleteFrom int64                 `json:"whole"`
+	Positions    map[uint16]queue.Mark `json:"marks"`
 }
 
 // String encodes the cursor as base64url JSON.
@@ -39,28 +39,28 @@ func (c *eventCursor) String() string {
 // parseCursor decodes the request's cursor, or creates an initial one. It fails if the cursor is invalid or if
 // events after it may have expired.
 func (s *Server) parseCursor(q *api.EventPageRequest) (*eventCursor, error) {
-	c := &eventCursor{Marks: map[uint16]queue.Mark{}}
+	c := &eventCursor{Positions: map[uint16]queue.Mark{}}
 	if q.Cursor == "" {
-		c.Whole = s.queue.HistoryBegins().UnixMilli()
+		c.CompleteFrom = s.queue.HistoryBegins().UnixMilli()
 		if q.Since != nil {
 			c.Since = max(q.Since.UnixMilli(), 0)
 		}
-		c.Whole = max(c.Whole, c.Since)
+		c.CompleteFrom = max(c.CompleteFrom, c.Since)
 		return c, nil
 	}
 	text, err := base64.RawURLEncoding.DecodeString(q.Cursor)
-	sound := err == nil && json.Unmarshal(text, c) == nil && c.Marks != nil
-	for _, m := range c.Marks {
+	valid := err == nil && json.Unmarshal(text, c) == nil && c.Positions != nil
+	for _, m := range c.Positions {
 		_, err := mail.ParseMessageID(string(m.Next))
-		sound = sound && (m.Next == "" || err == nil)
+		valid = valid && (m.Next == "" || err == nil)
 	}
-	if !sound {
+	if !valid {
 		return nil, invalid("invalid event cursor; use the cursor returned with the previous page")
 	}
 	// The history expires in whole days, and only once they are older than keep.history.
-	if begins := s.queue.HistoryBegins().Truncate(24 * time.Hour); c.Whole < begins.UnixMilli() {
+	if historyStart := s.queue.HistoryBegins().Truncate(24 * time.Hour); c.CompleteFrom < historyStart.UnixMilli() {
 		return nil, refused("events after this cursor may have expired, because the history begins on %s; start again without a cursor and deduplicate the events by number",
-			begins.UTC().Format(time.DateOnly))
+			historyStart.UTC().Format(time.DateOnly))
 	}
 	return c, nil
 }
@@ -72,17 +72,17 @@ func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.E
 	if err != nil {
 		return nil, err
 	}
-	over := time.Now().Add(min(time.Duration(q.WaitSeconds)*time.Second, maxWait))
+	deadline := time.Now().Add(min(time.Duration(q.WaitSeconds)*time.Second, maxWait))
 	for {
-		asked := s.queue.Time()
-		page, err := s.queue.News(ctx, c.Marks, time.UnixMilli(c.Since), timeOrZero(q.Until))
+		queryTime := s.queue.Time()
+		page, err := s.queue.News(ctx, c.Positions, time.UnixMilli(c.Since), timeOrZero(q.Until))
 		if err != nil {
 			return nil, err
 		}
 		if !page.More && len(page.Silent) == 0 && q.Until == nil {
-			c.Whole = max(c.Whole, asked.Add(-assumedLag).UnixMilli())
+			c.CompleteFrom = max(c.CompleteFrom, queryTime.Add(-assumedLag).UnixMilli())
 		}
-		if len(page.List) > 0 || !time.Now().Before(over) {
+		if len(page.List) > 0 || !time.Now().Before(deadline) {
 			return &api.EventPage{Events: numberedEvents(page.List), Cursor: c.String(), More: page.More, Missing: page.Silent}, nil
 		}
 		if page.More && q.Until == nil {

@@ -24,54 +24,54 @@ func batchFlushes(h http.Handler) http.Handler {
 type batchingWriter struct {
 	http.ResponseWriter
 
-	mu    sync.Mutex
-	begun bool // the header has been sent, so a delayed flush will not read it
-	timer *time.Timer
-	ended bool
+	mu         sync.Mutex
+	headerSent bool // the header has been sent, so a delayed flush will not read it
+	timer      *time.Timer
+	ended      bool
 }
 
 // Unwrap returns the underlying writer for http.ResponseController.
-func (g *batchingWriter) Unwrap() http.ResponseWriter { return g.ResponseWriter }
+func (w *batchingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // Write writes to the underlying writer, excluding a concurrent delayed flush.
-func (g *batchingWriter) Write(b []byte) (int, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.ResponseWriter.Write(b)
+func (w *batchingWriter) Write(b []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.ResponseWriter.Write(b)
 }
 
 // Flush implements http.Flusher. The first call flushes immediately, and later calls within flushDelay.
-func (g *batchingWriter) Flush() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (w *batchingWriter) Flush() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	switch {
-	case !g.begun:
-		g.begun = true
-		g.flushLocked()
-	case g.timer == nil:
-		g.timer = time.AfterFunc(flushDelay, func() {
-			g.mu.Lock()
-			defer g.mu.Unlock()
-			g.timer = nil
-			if !g.ended {
-				g.flushLocked()
+	case !w.headerSent:
+		w.headerSent = true
+		w.flushLocked()
+	case w.timer == nil:
+		w.timer = time.AfterFunc(flushDelay, func() {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.timer = nil
+			if !w.ended {
+				w.flushLocked()
 			}
 		})
 	}
 }
 
-func (g *batchingWriter) flushLocked() {
-	if f, ok := g.ResponseWriter.(http.Flusher); ok {
+func (w *batchingWriter) flushLocked() {
+	if f, ok := w.ResponseWriter.(http.Flusher); ok {
 		f.Flush()
 	}
 }
 
 // stop cancels any pending flush. Call it when the handler returns, after which the writer must not be used.
-func (g *batchingWriter) stop() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.ended = true
-	if g.timer != nil {
-		g.timer.Stop()
+func (w *batchingWriter) stop() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.ended = true
+	if w.timer != nil {
+		w.timer.Stop()
 	}
 }

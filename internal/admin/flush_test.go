@@ -21,10 +21,10 @@ func (f *flushCounter) Flush() { f.times++ }
 func TestStreamFlushesAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out := &flushCounter{ResponseRecorder: httptest.NewRecorder()}
-		want := func(when string, times int) {
+		want := func(period string, times int) {
 			t.Helper()
 			if out.times != times {
-				t.Errorf("%s: %d flushes, want %d", when, out.times, times)
+				t.Errorf("%s: %d flushes, want %d", period, out.times, times)
 			}
 		}
 		batchFlushes(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

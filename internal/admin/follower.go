@@ -16,8 +16,8 @@ const maxBuffered = 100_000
 type follower struct {
 	mu      sync.Mutex
 	records []state.Record
-	ended   error // why following ended
-	over    bool
+	err     error // why following ended
+	done    bool
 	wake    chan struct{}
 	running sync.WaitGroup
 }
@@ -38,7 +38,7 @@ func (f *follower) start(ctx context.Context, s *Server) {
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.ended, f.over = err, true
+		f.err, f.done = err, true
 		f.signal()
 	})
 }
@@ -56,15 +56,15 @@ func (f *follower) signal() {
 func (f *follower) next(ctx context.Context) ([]state.Record, error) {
 	for {
 		f.mu.Lock()
-		records, over, err := f.records, f.over, f.ended
+		records, done, err := f.records, f.done, f.err
 		f.records = nil
 		f.mu.Unlock()
-		if len(records) > 0 || over {
+		if len(records) > 0 || done {
 			return records, err
 		}
 		select {
 		case <-f.wake:
-		case <-time.After(refusalPollInterval):
+		case <-time.After(rejectionPollInterval):
 			return nil, nil
 		case <-ctx.Done():
 			return nil, nil

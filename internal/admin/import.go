@@ -86,7 +86,7 @@ func (s *Server) importMessage(ctx context.Context, q *api.ImportRequest) (*api.
 	}
 	err = s.queue.Import(ctx, a, events[1:], hold)
 	if errors.Is(err, queue.ErrRefused) {
-		return &api.Done{Left: []string{err.Error()}}, nil
+		return &api.Done{Skipped: []string{err.Error()}}, nil
 	}
 	return &api.Done{Count: 1}, err
 }

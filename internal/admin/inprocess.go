@@ -22,8 +22,8 @@ func (s *Server) SetLogger(log *slog.Logger) { s.log = log }
 // SetLinkMaker sets the function that creates a web UI login link for a user and role. Call it before Serve.
 func (s *Server) SetLinkMaker(link func(name, role string) string) { s.ui.link = link }
 
-// Alarms sets the function that supplies the alerts in the cluster status. Call it before Serve.
-func (s *Server) Alarms(all func() []api.Alarm) { s.ui.alarms = all }
+// Alerts sets the function that supplies the alerts in the cluster status. Call it before Serve.
+func (s *Server) Alerts(all func() []api.Alert) { s.ui.alerts = all }
 
 // SetSiteCollector sets the function that returns every node's LocalSites, by node name. Call it before Serve.
 func (s *Server) SetSiteCollector(collect func(ctx context.Context, name string) map[string]*api.Sites) {
@@ -33,27 +33,27 @@ func (s *Server) SetSiteCollector(collect func(ctx context.Context, name string)
 // uiHooks connects the server to the web UI and the alert watcher. Its functions may be nil.
 type uiHooks struct {
 	link   func(name, role string) string
-	alarms func() []api.Alarm
+	alerts func() []api.Alert
 	sites  func(ctx context.Context, name string) map[string]*api.Sites
-	// handler serves the clients returned by As. It is built once, because the web UI calls As for every page.
+	// handler serves the clients returned by ClientFor. It is built once, because the web UI calls ClientFor for every page.
 	once    sync.Once
 	handler http.Handler
 }
 
 // viewLink returns a link that logs the caller in to the web UI as an admin. The procedure itself requires
 // that role.
-func (s *Server) viewLink(ctx context.Context, _ *struct{}) (*api.ViewLink, error) {
+func (s *Server) viewLink(ctx context.Context, _ *struct{}) (*api.WebLink, error) {
 	if s.ui.link == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errors.New("the web UI is not enabled on this node; add web: {listen: 127.0.0.1:8025, tls: off} to its configuration and restart it"))
 	}
-	return &api.ViewLink{URL: s.ui.link(actorName(ctx, ""), string(cluster.Administer))}, nil
+	return &api.WebLink{URL: s.ui.link(actorName(ctx, ""), string(cluster.Administer))}, nil
 }
 
-// As returns an in-process client for a user who authenticated elsewhere, such as in the web UI. Its requests
+// ClientFor returns an in-process client for a user who authenticated elsewhere, such as in the web UI. Its requests
 // are authorized, logged and audited like any others. It cannot follow events. Call SetLogger first.
-func (s *Server) As(name string, role cluster.Role) *api.Client {
+func (s *Server) ClientFor(name string, role cluster.Role) *api.Client {
 	s.ui.once.Do(func() { s.ui.handler = s.authorize(s.Handler(), nil) })
-	return api.Within(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return api.NewInProcessClient(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.ui.handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, caller{name, role})))
 	}))
 }

@@ -13,18 +13,18 @@ func TestInProcessClientsAreAuthorized(t *testing.T) {
 	h := open(t)
 	h.server.SetLogger(slog.New(slog.DiscardHandler))
 	id := h.submit(t, "b.example")
-	looks, operates := h.server.As("ann", cluster.Look), h.server.As("lena", cluster.Operate)
-	totals, err := looks.Count(t.Context(), api.CountRequest{})
+	viewer, operator := h.server.ClientFor("ann", cluster.Look), h.server.ClientFor("lena", cluster.Operate)
+	totals, err := viewer.Count(t.Context(), api.CountRequest{})
 	if err != nil || totals.Total != 1 {
 		t.Errorf("Count() = %+v, %v, want a total of 1", totals, err)
 	}
-	if _, err := looks.Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id}); err == nil || !strings.Contains(err.Error(), "permission denied for ann") {
+	if _, err := viewer.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, ID: id}); err == nil || !strings.Contains(err.Error(), "permission denied for ann") {
 		t.Errorf("Act(hold) as a viewer = %v, want permission denied", err)
 	}
-	if _, err := operates.Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id, Why: "wrong list"}); err != nil {
+	if _, err := operator.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, ID: id, Reason: "wrong list"}); err != nil {
 		t.Fatal(err)
 	}
-	show, err := looks.Show(t.Context(), api.ShowRequest{ID: id})
+	show, err := viewer.Show(t.Context(), api.ShowRequest{ID: id})
 	if err != nil || show.Message.HeldBy != "lena" {
 		t.Errorf("Show() = %+v, %v, want a message held by lena", show.Message, err)
 	}

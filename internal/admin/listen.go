@@ -44,23 +44,23 @@ func (s *Server) Serve(ctx context.Context, o Options) error {
 		if err != nil {
 			return err
 		}
-		listeners = append(listeners, clientlimit.Listen(l, clientlimit.Options{Name: "admin socket", Most: maxConnections, Guard: o.Guard}))
+		listeners = append(listeners, clientlimit.Listen(l, clientlimit.Options{Name: "admin socket", MaxTotal: maxConnections, Guard: o.Guard}))
 	}
 	if o.Listen != "" {
 		l, err := net.Listen("tcp", o.Listen)
 		if err != nil {
 			return fmt.Errorf("cannot listen on the admin port: %w", errors.Join(err, closeAll(listeners)))
 		}
-		listeners = append(listeners, tls.NewListener(clientlimit.Listen(l, clientlimit.Options{Name: "admin", Most: maxConnections, Each: maxConnections / 4, Guard: o.Guard}), s.tlsConfig(o.TLS)))
+		listeners = append(listeners, tls.NewListener(clientlimit.Listen(l, clientlimit.Options{Name: "admin", MaxTotal: maxConnections, MaxPerClient: maxConnections / 4, Guard: o.Guard}), s.tlsConfig(o.TLS)))
 	}
 	if s.log == nil {
 		s.log = o.Log
 	}
 	s.authority = o.Authority
 	open := &connTracker{open: map[net.Conn]map[string]func() bool{}}
-	var watching sync.WaitGroup
-	watching.Go(func() { s.watchAccess(ctx, open) })
-	defer watching.Wait()
+	var watchers sync.WaitGroup
+	watchers.Go(func() { s.watchAccess(ctx, open) })
+	defer watchers.Wait()
 	h := &http.Server{
 		Handler: s.authorize(s.Handler(), open), ConnContext: withPeer, ConnState: open.onStateChange, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute,
 		ErrorLog: slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug),

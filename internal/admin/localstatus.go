@@ -12,42 +12,42 @@ import (
 )
 
 const (
-	// callOwn is the RPC that fetches a member's local status.
-	callOwn = "admin.own"
+	// callLocalStatus is the RPC that fetches a member's local status.
+	callLocalStatus = "admin.own"
 	// memberTimeout is how long a status request waits for other members.
 	memberTimeout = 2 * time.Second
 )
 
-// OfferOwn sets the function that returns this node's local status, and registers the RPC through which other
+// SetLocalStatus sets the function that returns this node's local status, and registers the RPC through which other
 // members fetch it. Call it before the node runs.
-func (s *Server) OfferOwn(own func() api.Own) {
-	s.own = own
-	s.node.Handle(callOwn, call.HandlerOf(func(context.Context, struct{}) (api.Own, error) { return own(), nil }))
+func (s *Server) SetLocalStatus(own func() api.LocalStatus) {
+	s.localStatus = own
+	s.node.Handle(callLocalStatus, call.HandlerOf(func(context.Context, struct{}) (api.LocalStatus, error) { return own(), nil }))
 }
 
 // fillLocalStatus concurrently fetches the local status of each live member into nodes. Members that do not
 // respond are left unchanged.
 func (s *Server) fillLocalStatus(ctx context.Context, nodes []api.Node) {
-	if s.own == nil {
+	if s.localStatus == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	var asking panics.Group
+	var group panics.Group
 	for i := range nodes {
 		x := &nodes[i]
 		switch {
 		case x.Name == s.node.Name():
-			x.Own = s.own()
+			x.LocalStatus = s.localStatus()
 		case x.Alive:
-			asking.Go(func() {
-				if own, err := call.Do[struct{}, api.Own](ctx, s.node.Call, x.Name, callOwn, struct{}{}); err == nil {
-					x.Own = own
+			group.Go(func() {
+				if own, err := call.Do[struct{}, api.LocalStatus](ctx, s.node.Call, x.Name, callLocalStatus, struct{}{}); err == nil {
+					x.LocalStatus = own
 				}
 			})
 		}
 	}
-	asking.Wait()
+	group.Wait()
 }
 
 // renewCertificates renews the certificate of one member, or of all members.

@@ -17,18 +17,18 @@ import (
 
 // The default validity period of all tokens, and the maximum for join tokens.
 const (
-	defaultTokenLife = 24 * time.Hour
-	maxTokenLife     = 30 * 24 * time.Hour
+	defaultTokenLifetime = 24 * time.Hour
+	maxTokenLifetime     = 30 * 24 * time.Hour
 )
 
 // createJoinToken generates a token that lets one node join the cluster.
 func (s *Server) createJoinToken(ctx context.Context, q *api.TokenRequest) (*api.Token, error) {
-	life := time.Duration(q.LifeSeconds) * time.Second
+	lifetime := time.Duration(q.LifetimeSeconds) * time.Second
 	switch {
-	case q.LifeSeconds == 0:
-		life = defaultTokenLife
-	case q.LifeSeconds < 0 || life > maxTokenLife:
-		return nil, invalid("the token's validity period must be between 1s and %v", maxTokenLife)
+	case q.LifetimeSeconds == 0:
+		lifetime = defaultTokenLifetime
+	case q.LifetimeSeconds < 0 || lifetime > maxTokenLifetime:
+		return nil, invalid("the token's validity period must be between 1s and %v", maxTokenLifetime)
 	}
 	ca := s.ca
 	if all := s.node.Authorities(); len(all) > 0 {
@@ -37,8 +37,8 @@ func (s *Server) createJoinToken(ctx context.Context, q *api.TokenRequest) (*api
 	if ca == ([32]byte{}) {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("cannot create a token because this node does not have the cluster's CA certificate; send the request to another node"))
 	}
-	expires := s.node.Now().Add(life)
-	secret, err := s.node.NewToken(ctx, life)
+	expires := s.node.Now().Add(lifetime)
+	secret, err := s.node.NewToken(ctx, lifetime)
 	if err != nil {
 		return nil, fmt.Errorf("cannot create a token: %w", err)
 	}
@@ -128,8 +128,8 @@ func (s *Server) skipEntry(ctx context.Context, q *api.SkipRequest) (*api.Done, 
 // It reports progress when it starts and finishes a shard, and stops if a write fails.
 type Backup func(ctx context.Context, w io.Writer, rate int64, progress func(api.Progress)) error
 
-// Offer sets the SHA-256 hash of the cluster's CA certificate and the backup function. Call it before Serve.
-func (s *Server) Offer(ca [32]byte, backup Backup) { s.ca, s.backup = ca, backup }
+// SetCAAndBackup sets the SHA-256 hash of the cluster's CA certificate and the backup function. Call it before Serve.
+func (s *Server) SetCAAndBackup(ca [32]byte, backup Backup) { s.ca, s.backup = ca, backup }
 
 // streamBackup streams a backup of the queue to the client, with progress reports.
 func (s *Server) streamBackup(ctx context.Context, q *connect.Request[api.BackupRequest], out *connect.ServerStream[api.BackupPart]) error {
@@ -158,10 +158,10 @@ type backupWriter struct {
 const maxPartBytes = 1 << 20
 
 // Write implements io.Writer.
-func (p backupWriter) Write(b []byte) (int, error) {
+func (w backupWriter) Write(b []byte) (int, error) {
 	n := 0
 	for part := range slices.Chunk(b, maxPartBytes) {
-		if err := p.stream.Send(&api.BackupPart{Data: part}); err != nil {
+		if err := w.stream.Send(&api.BackupPart{Data: part}); err != nil {
 			return n, err
 		}
 		n += len(part)

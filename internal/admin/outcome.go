@@ -49,7 +49,7 @@ func errorText(err error) string {
 // progress, the error goes into Done.Left, because returning it would hide the count.
 func partialResult(n int, err error) (*api.Done, error) {
 	if err != nil && n > 0 {
-		return &api.Done{Count: n, Left: []string{err.Error()}, Unknown: mayTakeEffect(err)}, nil
+		return &api.Done{Count: n, Skipped: []string{err.Error()}, Unknown: mayTakeEffect(err)}, nil
 	}
 	return &api.Done{Count: n}, err
 }

@@ -24,7 +24,7 @@ func TestPartialBulkActionReportsItsCount(t *testing.T) {
 			t.Fatal(err)
 		}
 		mux := http.NewServeMux()
-		mux.Handle("/v1/QueueAct", connect.NewUnaryHandler("/v1/QueueAct", func(context.Context, *connect.Request[api.ActRequest]) (*connect.Response[api.Done], error) {
+		mux.Handle("/v1/QueueAct", connect.NewUnaryHandler("/v1/QueueAct", func(context.Context, *connect.Request[api.ActionRequest]) (*connect.Response[api.Done], error) {
 			done, err := partialResult(n, queue.ErrUnavailable)
 			if err != nil {
 				return nil, withCode(err)
@@ -34,8 +34,8 @@ func TestPartialBulkActionReportsItsCount(t *testing.T) {
 		s := &http.Server{Handler: mux}
 		go func() { _ = s.Serve(l) }()
 		client := api.DialSocket(socket)
-		got, err := client.Act(t.Context(), api.ActRequest{Act: "remove", All: true})
-		if got != n || !errors.Is(err, api.ErrNoMajority) || !strings.Contains(err.Error(), queue.ErrUnavailable.Error()) {
+		got, err := client.ApplyAction(t.Context(), api.ActionRequest{Action: "remove", All: true})
+		if got != n || !errors.Is(err, api.ErrNoQuorum) || !strings.Contains(err.Error(), queue.ErrUnavailable.Error()) {
 			t.Errorf("Act() = %d, %v, want %d and ErrNoMajority with the cause", got, err, n)
 		}
 		client.Close()

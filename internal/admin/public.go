@@ -39,7 +39,7 @@ func (s *Server) listPublic(ctx context.Context, q *api.ListRequest) (*api.List,
 		m := &list.Messages[i]
 		m.HeaderID, m.Subject, m.Client = "", "", ""
 		for j := range m.Recipients {
-			m.Recipients[j].Treatments = nil
+			m.Recipients[j].PolicyActions = nil
 		}
 	}
 	return list, nil
@@ -82,7 +82,7 @@ func (s *Server) ServePublic(ctx context.Context, path string, guard clientlimit
 		_ = l.Close()
 		return fmt.Errorf("cannot make the mailq socket accessible to all users: %w", err)
 	}
-	if err := h.Serve(clientlimit.Listen(l, clientlimit.Options{Name: "queue", Most: maxPublicConnections, Each: maxConnectionsPerUser, Guard: guard})); ctx.Err() == nil {
+	if err := h.Serve(clientlimit.Listen(l, clientlimit.Options{Name: "queue", MaxTotal: maxPublicConnections, MaxPerClient: maxConnectionsPerUser, Guard: guard})); ctx.Err() == nil {
 		return fmt.Errorf("cannot serve the mailq socket: %w", err)
 	}
 	return nil

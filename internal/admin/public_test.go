@@ -34,12 +34,12 @@ func TestPublicSocketOnlyListsTheQueue(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for want, there := range map[string]bool{"a@from.example": true, "r2@to.example": true, "run-1": false, "subject": false, "192.0.2.1": false} {
-		if strings.Contains(string(text), want) != there {
-			t.Errorf("the list contains %s: %v, want the opposite; list: %s", want, !there, text)
+	for want, exists := range map[string]bool{"a@from.example": true, "r2@to.example": true, "run-1": false, "subject": false, "192.0.2.1": false} {
+		if strings.Contains(string(text), want) != exists {
+			t.Errorf("the list contains %s: %v, want the opposite; list: %s", want, !exists, text)
 		}
 	}
-	if _, err := client.Act(t.Context(), api.ActRequest{Act: api.ActRemove, All: true, By: "me"}); err == nil {
+	if _, err := client.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionRemove, All: true, By: "me"}); err == nil {
 		t.Error("Act(remove) succeeded on the public socket")
 	}
 	if _, err := client.Show(t.Context(), api.ShowRequest{ID: list.Messages[0].ID}); err == nil {

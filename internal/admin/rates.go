@@ -13,8 +13,8 @@ type Rates struct {
 	Reset func(ctx context.Context, rate, key string) (int, error)
 }
 
-// OfferRates enables the rate limit procedures. Call it before Serve.
-func (s *Server) OfferRates(r Rates) { s.rates = r }
+// SetRates enables the rate limit procedures. Call it before Serve.
+func (s *Server) SetRates(r Rates) { s.rates = r }
 
 // rateList returns the rate limit counters that match the request.
 func (s *Server) rateList(ctx context.Context, q *api.RatesRequest) (*api.Rates, error) {

@@ -11,9 +11,9 @@ import (
 
 // reroutes returns the routing override for a domain, or all overrides if domain is "".
 func (s *Server) reroutes(domain string) (list []api.Reroute) {
-	for _, n := range s.queue.Notes(s.sites.Reroutes) {
-		if name := strings.TrimPrefix(n.Key, s.sites.Reroutes); domain == "" || name == mail.Fold(domain) {
-			list = append(list, api.Reroute{Domain: name, Hosts: strings.Fields(n.Value), By: n.By, Why: n.Why, At: optionalTime(n.At), Until: optionalTime(n.Until)})
+	for _, n := range s.queue.Notes(s.sites.ReroutePrefix) {
+		if name := strings.TrimPrefix(n.Key, s.sites.ReroutePrefix); domain == "" || name == mail.Fold(domain) {
+			list = append(list, api.Reroute{Domain: name, Hosts: strings.Fields(n.Value), By: n.By, Reason: n.Why, At: optionalTime(n.At), Until: optionalTime(n.Until)})
 		}
 	}
 	return list
@@ -42,7 +42,7 @@ func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Done, 
 	switch {
 	case by == "":
 		return nil, invalid("the request must name a user in its \"by\" field, for the audit log")
-	case s.sites.Reroutes == "":
+	case s.sites.ReroutePrefix == "":
 		return nil, invalid("this node does not deliver mail; send the request to another node")
 	case err != nil || a.Domain == "" || strings.Contains(domain, "@"):
 		return nil, invalid("%q is not a valid domain name", q.Domain)
@@ -50,9 +50,9 @@ func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Done, 
 	if err := s.checkHosts(q.Hosts); err != nil {
 		return nil, err
 	}
-	n := queue.Note{Key: s.sites.Reroutes + domain, Value: strings.Join(q.Hosts, " "), By: by, Why: q.Why}
+	n := queue.Note{Key: s.sites.ReroutePrefix + domain, Value: strings.Join(q.Hosts, " "), By: by, Why: q.Reason}
 	if len(q.Hosts) == 0 {
-		return s.endOrder(ctx, n.Key, by, q.Why)
+		return s.endSuspension(ctx, n.Key, by, q.Reason)
 	}
 	if q.Until != nil {
 		n.Until = q.Until.Time

@@ -16,36 +16,36 @@ func parseZone(name string) (*time.Location, error) {
 		_, offset := t.Zone()
 		return time.FixedZone(name, offset), nil
 	}
-	if where, err := time.LoadLocation(name); err == nil && name != "Local" {
-		return where, nil
+	if location, err := time.LoadLocation(name); err == nil && name != "Local" {
+		return location, nil
 	}
 	return nil, invalid("unknown time zone %q; use a name such as Europe/Berlin or an offset such as +01:00", name)
 }
 
 // parseSearch validates a search request and parses its query in the client's time zone.
 func parseSearch(q *api.SearchRequest) (words.Query, error) {
-	where, err := parseZone(q.Zone)
+	location, err := parseZone(q.Zone)
 	if err != nil {
 		return words.Query{}, err
 	}
-	what, err := words.Parse(q.Query, time.Now().In(where))
+	query, err := words.Parse(q.Query, time.Now().In(location))
 	if err != nil {
-		return what, invalid("%v", err)
+		return query, invalid("%v", err)
 	}
 	if q.Limit < 0 || q.Limit > maxLimit {
-		return what, invalid("the limit must be between 1 and %d", maxLimit)
+		return query, invalid("the limit must be between 1 and %d", maxLimit)
 	}
-	return what, nil
+	return query, nil
 }
 
 // searchMessages returns one page of the queued and completed messages that match a search query.
 func (s *Server) searchMessages(ctx context.Context, q *api.SearchRequest) (*api.Search, error) {
-	what, err := parseSearch(q)
+	query, err := parseSearch(q)
 	if err != nil {
 		return nil, err
 	}
-	if what.OnlyRefused() {
-		return &api.Search{Messages: []api.Found{}, Understood: what.Says(), OnlyRefused: true}, nil
+	if query.OnlyRefused() {
+		return &api.Search{Messages: []api.Found{}, Interpretation: query.Says(), OnlyRefused: true}, nil
 	}
 	if q.Cursor != "" {
 		if _, err := mail.ParseMessageID(q.Cursor); err != nil {
@@ -55,13 +55,13 @@ func (s *Server) searchMessages(ctx context.Context, q *api.SearchRequest) (*api
 	if q.Limit == 0 {
 		q.Limit = 100
 	}
-	found, err := s.queue.Search(ctx, what, q.Cursor, q.Limit)
+	found, err := s.queue.Search(ctx, query, q.Cursor, q.Limit)
 	if err != nil {
 		return nil, err
 	}
 	out := &api.Search{
 		Messages: make([]api.Found, 0, len(found.Messages)), Cursor: found.Cursor,
-		Missing: found.Missing, Since: optionalTime(found.Since), Understood: what.Says(),
+		Missing: found.Missing, Since: optionalTime(found.Since), Interpretation: query.Says(),
 	}
 	for i := range found.Messages {
 		m := &found.Messages[i]

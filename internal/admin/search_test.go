@@ -21,12 +21,12 @@ func TestMessagesAreFound(t *testing.T) {
 	h.deliver(t, tried)
 	next(tried)
 	gone := h.submit(t, "two.example")
-	if _, err := h.client.Act(ctx, api.ActRequest{Act: api.ActRemove, ID: gone, By: "me"}); err != nil {
+	if _, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionRemove, ID: gone, By: "me"}); err != nil {
 		t.Fatal(err)
 	}
 	next(gone)
 	held := h.submit(t, "one.example")
-	if _, err := h.client.Act(ctx, api.ActRequest{Act: api.ActHold, ID: held, By: "me"}); err != nil {
+	if _, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionHold, ID: held, By: "me"}); err != nil {
 		t.Fatal(err)
 	}
 	for query, want := range map[string][]mail.MessageID{
@@ -85,7 +85,7 @@ func TestInvalidSearchesAreExplained(t *testing.T) {
 		}
 	}
 	found, err := h.client.Search(t.Context(), api.SearchRequest{Query: "2026-12-16T9:30", Zone: "+02:00"})
-	if err != nil || len(found.Understood) != 1 || found.Understood[0] != "accepted from 2026-12-16 09:15 to 09:45" {
+	if err != nil || len(found.Interpretation) != 1 || found.Interpretation[0] != "accepted from 2026-12-16 09:15 to 09:45" {
 		t.Errorf("Search(time with zone) = %+v, %v, want it understood as 09:15 to 09:45", found, err)
 	}
 }

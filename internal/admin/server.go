@@ -38,14 +38,14 @@ type Server struct {
 	// explain may be nil.
 	explain Explainer
 	// bounce returns a message to its sender.
-	bounce func(ctx context.Context, id mail.MessageID, by, why string) error
+	bounce func(ctx context.Context, id mail.MessageID, by, reason string) error
 	sites  Sites
 	rates  Rates
 
-	authority Authority
-	ui        uiHooks
-	log       *slog.Logger   // set by SetLogger or by Serve
-	own       func() api.Own // may be nil
+	authority   Authority
+	ui          uiHooks
+	log         *slog.Logger           // set by SetLogger or by Serve
+	localStatus func() api.LocalStatus // may be nil
 
 	configurations Configurations
 	records        Records
@@ -64,12 +64,12 @@ func NewServer(node *cluster.Node, q *queue.Queue, drain func()) *Server {
 
 // Explainer reports, by recipient index, why the recipients of a queued message are waiting and, if routes is
 // set, how they would be routed. It omits what it does not know.
-type Explainer func(ctx context.Context, id mail.MessageID, routes bool) map[uint32]Explained
+type Explainer func(ctx context.Context, id mail.MessageID, routes bool) map[uint32]Explanation
 
-// Explained is an Explainer's result for one recipient.
-type Explained struct {
-	Waits *api.Waits
-	Route json.RawMessage
+// Explanation is an Explainer's result for one recipient.
+type Explanation struct {
+	WaitReason *api.WaitReason
+	Route      json.RawMessage
 }
 
 // Explain sets the function that explains why recipients are waiting. Call it before Serve.
@@ -77,7 +77,7 @@ func (s *Server) Explain(by Explainer) { s.explain = by }
 
 // Bounce sets the function that returns a message to its sender. f may fail like queue.Operate, or with
 // queue.ErrRefused. Call Bounce before Serve.
-func (s *Server) Bounce(f func(ctx context.Context, id mail.MessageID, by, why string) error) {
+func (s *Server) Bounce(f func(ctx context.Context, id mail.MessageID, by, reason string) error) {
 	s.bounce = f
 }
 
@@ -100,7 +100,7 @@ func (s *Server) Handler() http.Handler {
 	unary(s, mux, "QueueShow", s.showMessage)
 	unary(s, mux, "QueueContent", s.messageContent)
 	unary(s, mux, "MessageSearch", s.searchMessages)
-	unary(s, mux, "RefusalSearch", s.searchRefusals)
+	unary(s, mux, "RefusalSearch", s.searchRejections)
 	unary(s, mux, "ChartShow", s.chart)
 	unary(s, mux, "TopList", s.top)
 	unary(s, mux, "AuditList", s.auditList)
@@ -129,7 +129,7 @@ func (s *Server) Handler() http.Handler {
 	unary(s, mux, "ConfigurationShow", s.showConfiguration)
 	unary(s, mux, "ConfigurationConfirm", s.confirmConfiguration)
 	mux.Handle("/v1/ConfigurationDiff", connect.NewUnaryHandler("/v1/ConfigurationDiff", s.diffConfiguration, api.ServerOptions()...))
-	mux.Handle("/v1/ConfigurationForecast", connect.NewServerStreamHandler("/v1/ConfigurationForecast", s.streamForecast, api.ServerOptions()...))
+	mux.Handle("/v1/ConfigurationForecast", connect.NewServerStreamHandler("/v1/ConfigurationForecast", s.streamPreview, api.ServerOptions()...))
 	unary(s, mux, "EventPage", s.eventPage)
 	unary(s, mux, "NodeProfile", s.profile)
 	unary(s, mux, "ViewLink", s.viewLink)
@@ -157,12 +157,12 @@ func unary[Q, A any](s *Server, mux *http.ServeMux, method string, f func(contex
 // withCode wraps err with the matching Connect code, unless it already has one. The code of a failed RPC to
 // another node does not count, because the client would see only that RPC's error.
 func withCode(err error) error {
-	var already *connect.Error
+	var connectErr *connect.Error
 	code := connect.CodeInternal
 	switch {
 	case errors.Is(err, cluster.ErrUnreachable), errors.Is(err, queue.ErrIncomplete):
 		code = connect.CodeUnavailable
-	case errors.As(err, &already):
+	case errors.As(err, &connectErr):
 		return err
 	case errors.Is(err, queue.ErrNotFound):
 		code = connect.CodeNotFound
@@ -227,21 +227,21 @@ func (s *Server) checkSafeToStop(ctx context.Context, name string) error {
 	if err != nil || len(status.Nodes) == 1 {
 		return err
 	}
-	why := status.Needs(name)
-	if why == "" {
+	reason := status.StopImpact(name)
+	if reason == "" {
 		return nil
 	}
-	var away []string
+	var down []string
 	for _, n := range status.Nodes {
 		if n.Name != name && (!n.Alive || n.Draining) {
-			away = append(away, n.Name)
+			down = append(down, n.Name)
 		}
 	}
 	first := "wait until the other nodes have caught up (see quorumta cluster status)"
-	if len(away) > 0 {
-		first = "start " + strings.Join(away, " and ") + " first"
+	if len(down) > 0 {
+		first = "start " + strings.Join(down, " and ") + " first"
 	}
-	return refused("cannot stop %s without delaying mail, because %s; %s, or use --force", name, why, first)
+	return refused("cannot stop %s without delaying mail, because %s; %s, or use --force", name, reason, first)
 }
 
 // checkMember returns an error if name is not a member of the cluster.
@@ -287,7 +287,7 @@ func (s *Server) listMessages(ctx context.Context, q *api.ListRequest) (*api.Lis
 	for _, m := range page.Messages {
 		out.Messages = append(out.Messages, toAPIMessage(m, now))
 	}
-	if q.Waits {
+	if q.WaitReasons {
 		s.fillWaitReasons(ctx, out.Messages[:min(len(out.Messages), maxExplained)])
 	}
 	return out, nil
@@ -312,13 +312,13 @@ func (s *Server) showMessage(ctx context.Context, q *api.ShowRequest) (*api.Show
 		if s.explain != nil {
 			for n, x := range s.explain(ctx, id, q.Routes) {
 				if int(n) < len(open.Recipients) {
-					open.Recipients[n].Waits, open.Recipients[n].Route = x.Waits, x.Route
+					open.Recipients[n].WaitReason, open.Recipients[n].Route = x.WaitReason, x.Route
 				}
 			}
 		}
 		out.Message = &open
 	} else {
-		out.KeptUntil = optionalTime(s.queue.KeptUntil(records))
+		out.RetainedUntil = optionalTime(s.queue.KeptUntil(records))
 	}
 	to := historyRecipients(records)
 	for _, r := range records {
@@ -351,12 +351,12 @@ func historyRecipients(records []state.Record) []string {
 }
 
 // applyAction holds, releases, retries, removes or resumes one message or the selected messages.
-func (s *Server) applyAction(ctx context.Context, q *api.ActRequest) (*api.Done, error) {
-	act := queue.Act(q.Act)
-	switch act {
+func (s *Server) applyAction(ctx context.Context, q *api.ActionRequest) (*api.Done, error) {
+	action := queue.Act(q.Action)
+	switch action {
 	case queue.ActHold, queue.ActRelease, queue.ActRetry, queue.ActRemove, queue.ActResume:
 	default:
-		return nil, invalid("unknown action %q; use hold, release, retry, remove or resume", q.Act)
+		return nil, invalid("unknown action %q; use hold, release, retry, remove or resume", q.Action)
 	}
 	by := actorName(ctx, q.By)
 	if by == "" {
@@ -369,16 +369,16 @@ func (s *Server) applyAction(ctx context.Context, q *api.ActRequest) (*api.Done,
 		return nil, invalid("a message ID is required when recipients are specified")
 	}
 	if q.ID == "" {
-		return partialResult(s.queue.OperateAll(ctx, act, queue.Selection(q.Selection), by, q.Why))
+		return partialResult(s.queue.OperateAll(ctx, action, queue.Selection(q.Selection), by, q.Reason))
 	}
 	id, err := mail.ParseMessageID(string(q.ID))
 	if err != nil {
 		return nil, invalid("%q: %v", q.ID, err)
 	}
 	if len(q.Recipients) > 0 {
-		return s.releaseRecipients(ctx, act, id, q.Recipients, by)
+		return s.releaseRecipients(ctx, action, id, q.Recipients, by)
 	}
-	if err := s.queue.Operate(ctx, act, id, by, q.Why); err != nil {
+	if err := s.queue.Operate(ctx, action, id, by, q.Reason); err != nil {
 		return nil, err
 	}
 	return &api.Done{Count: 1}, nil
@@ -406,10 +406,10 @@ func (s *Server) streamEvents(ctx context.Context, q *connect.Request[api.Events
 	if q.Msg.Refused || q.Msg.Since != nil || q.Msg.Until != nil || q.Msg.Recipient != "" || q.Msg.Sender != "" {
 		return s.streamChronologically(ctx, id, q.Msg, out.Send)
 	}
-	book := recipientCache{queue: s.queue, known: map[mail.MessageID][]string{}}
+	cache := recipientCache{queue: s.queue, entries: map[mail.MessageID][]string{}}
 	var broken error
 	err := s.queue.Events(ctx, id, q.Msg.Follow, func(r state.Record) bool {
-		for _, e := range toAPIEvents(r, book.lookup(ctx, r)) {
+		for _, e := range toAPIEvents(r, cache.lookup(ctx, r)) {
 			if broken = out.Send(&e); broken != nil {
 				return false
 			}
@@ -428,8 +428,8 @@ func (s *Server) streamEvents(ctx context.Context, q *connect.Request[api.Events
 // recipientCache caches the recipients of the messages in a stream, because events refer to recipients only by
 // index.
 type recipientCache struct {
-	queue *queue.Queue
-	known map[mail.MessageID][]string
+	queue   *queue.Queue
+	entries map[mail.MessageID][]string
 }
 
 // maxCachedMessages is the size at which a stream's recipient or sender cache is cleared.
@@ -437,17 +437,17 @@ const maxCachedMessages = 10_000
 
 // lookup returns the recipients of r's message. It reads the history on a cache miss, or if r changes the
 // recipients.
-func (b *recipientCache) lookup(ctx context.Context, r state.Record) []string {
-	if to, ok := b.known[r.ID]; ok && r.Event.Kind() != event.KindExpanded && r.Event.Kind() != event.KindEdited {
+func (c *recipientCache) lookup(ctx context.Context, r state.Record) []string {
+	if to, ok := c.entries[r.ID]; ok && r.Event.Kind() != event.KindExpanded && r.Event.Kind() != event.KindEdited {
 		return to
 	}
-	if len(b.known) >= maxCachedMessages {
-		clear(b.known)
+	if len(c.entries) >= maxCachedMessages {
+		clear(c.entries)
 	}
 	if e, ok := r.Event.(*event.Accepted); ok && e.ID == r.ID {
-		b.known[r.ID] = envelopeRecipients(e.Envelope)
-	} else if _, records, err := b.queue.Show(ctx, r.ID); err == nil {
-		b.known[r.ID] = historyRecipients(records)
+		c.entries[r.ID] = envelopeRecipients(e.Envelope)
+	} else if _, records, err := c.queue.Show(ctx, r.ID); err == nil {
+		c.entries[r.ID] = historyRecipients(records)
 	}
-	return b.known[r.ID]
+	return c.entries[r.ID]
 }

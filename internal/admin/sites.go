@@ -19,12 +19,12 @@ type Sites struct {
 	// its inverse.
 	Key   func(subject, name string) (key string, ok bool)
 	Parse func(key string) (subject, name string, ok bool)
-	// Lessons and Orders are the key prefixes of the shared entries for adaptive throttling and for
+	// ThrottlePrefix and SuspensionPrefix are the key prefixes of the shared entries for adaptive throttling and for
 	// suspensions.
-	Lessons, Orders string
-	// Reroutes is the key prefix of routing overrides. CheckHost validates one of their hosts.
-	Reroutes  string
-	CheckHost func(host string) error
+	ThrottlePrefix, SuspensionPrefix string
+	// ReroutePrefix is the key prefix of routing overrides. CheckHost validates one of their hosts.
+	ReroutePrefix string
+	CheckHost     func(host string) error
 	// All lists this node's destinations.
 	All func() []api.Site
 	// WarmUps lists the progress of the IP addresses that are being warmed up. It may be nil.
@@ -33,8 +33,8 @@ type Sites struct {
 	Retry func(hosts map[string]bool)
 }
 
-// OfferSites enables the procedures for destinations. Call it before Serve.
-func (s *Server) OfferSites(sites Sites) { s.sites = sites }
+// SetSites enables the procedures for destinations. Call it before Serve.
+func (s *Server) SetSites(sites Sites) { s.sites = sites }
 
 // peerSitesTimeout is how long a list of destinations waits for the other nodes.
 const peerSitesTimeout = time.Second
@@ -54,7 +54,7 @@ func (s *Server) siteList(ctx context.Context, q *api.SitesRequest) (*api.Sites,
 // LocalSites returns this node's destinations, and the suspensions, throttling entries, warm-ups and routing
 // overrides, that match name. It returns all of them if name is "".
 func (s *Server) LocalSites(name string) *api.Sites {
-	out := &api.Sites{Orders: []api.Order{}, Lessons: []api.Lesson{}, Sites: []api.Site{}}
+	out := &api.Sites{Suspensions: []api.SiteSuspension{}, Throttles: []api.Throttle{}, Sites: []api.Site{}}
 	if s.sites.All == nil {
 		return out
 	}
@@ -66,20 +66,20 @@ func (s *Server) LocalSites(name string) *api.Sites {
 				x.Recent.Stale = true
 			}
 			out.Sites = append(out.Sites, x)
-			keys = append(keys, x.Key, cmp.Or(x.Place, x.Key))
+			keys = append(keys, x.Key, cmp.Or(x.BaseKey, x.Key))
 		}
 	}
-	for _, n := range s.queue.Notes(s.sites.Orders) {
+	for _, n := range s.queue.Notes(s.sites.SuspensionPrefix) {
 		subject, about, ok := s.sites.Parse(n.Key)
 		if ok && (name == "" || strings.EqualFold(about, name)) {
-			out.Orders = append(out.Orders, api.Order{
-				Subject: subject, Name: about, By: n.By, Why: n.Why, At: api.Time{Time: n.At}, Until: optionalTime(n.Until),
+			out.Suspensions = append(out.Suspensions, api.SiteSuspension{
+				Subject: subject, Name: about, By: n.By, Reason: n.Why, At: api.Time{Time: n.At}, Until: optionalTime(n.Until),
 			})
 		}
 	}
-	for _, n := range s.queue.Notes(s.sites.Lessons) {
-		if name == "" || slices.Contains(keys, lessonSite(n)) || hasHost(lessonSite(n), name) {
-			out.Lessons = append(out.Lessons, api.Lesson{Lesson: json.RawMessage(n.Value), At: api.Time{Time: n.At}, Until: optionalTime(n.Until)})
+	for _, n := range s.queue.Notes(s.sites.ThrottlePrefix) {
+		if name == "" || slices.Contains(keys, throttleSite(n)) || hasHost(throttleSite(n), name) {
+			out.Throttles = append(out.Throttles, api.Throttle{Details: json.RawMessage(n.Value), At: api.Time{Time: n.At}, Until: optionalTime(n.Until)})
 		}
 	}
 	out.WarmUps, out.Reroutes = s.warmUps(name, out.Sites), s.reroutes(name)
@@ -89,7 +89,7 @@ func (s *Server) LocalSites(name string) *api.Sites {
 // isCalled reports whether name is a destination's key, its provider, or one of its hosts with or without the
 // port.
 func isCalled(x *api.Site, name string) bool {
-	names := append([]string{x.Key, x.Place, x.Provider}, x.Hosts...)
+	names := append([]string{x.Key, x.BaseKey, x.Provider}, x.Hosts...)
 	return hasHost(x.Key, name) || slices.ContainsFunc(names, func(one string) bool { return strings.EqualFold(one, name) })
 }
 
@@ -111,8 +111,8 @@ func (s *Server) warmUps(name string, sites []api.Site) []api.WarmUp {
 		return nil
 	}
 	return slices.DeleteFunc(s.sites.WarmUps(), func(w api.WarmUp) bool {
-		there := slices.ContainsFunc(sites, func(x api.Site) bool { return x.Provider == w.Provider })
-		return name != "" && !there && !strings.EqualFold(w.Address, name) && !strings.EqualFold(w.Provider, name)
+		exists := slices.ContainsFunc(sites, func(x api.Site) bool { return x.Provider == w.Provider })
+		return name != "" && !exists && !strings.EqualFold(w.Address, name) && !strings.EqualFold(w.Provider, name)
 	})
 }
 
@@ -126,8 +126,8 @@ func hasHost(key, host string) bool {
 	})
 }
 
-// lessonSite returns the key of the destination that an adaptive throttling entry applies to.
-func lessonSite(n queue.Note) string {
+// throttleSite returns the key of the destination that an adaptive throttling entry applies to.
+func throttleSite(n queue.Note) string {
 	var about struct {
 		Site string `json:"site"`
 	}
@@ -137,7 +137,7 @@ func lessonSite(n queue.Note) string {
 
 // suspendOrResume suspends or resumes delivery for a destination, sender, domain or login. Resuming a
 // destination also clears its adaptive throttling and retries its hosts.
-func (s *Server) suspendOrResume(ctx context.Context, q *api.OrderRequest) (*api.Done, error) {
+func (s *Server) suspendOrResume(ctx context.Context, q *api.SuspendRequest) (*api.Done, error) {
 	by := actorName(ctx, q.By)
 	if by == "" {
 		return nil, invalid("the request must name a user in its \"by\" field, for the audit log")
@@ -149,14 +149,14 @@ func (s *Server) suspendOrResume(ctx context.Context, q *api.OrderRequest) (*api
 	if !ok || q.Name == "" {
 		return nil, invalid("cannot suspend or resume %q; give both a type (site, sender, domain or login) and a name", q.Subject)
 	}
-	if !q.End {
-		n := queue.Note{Key: key, By: by, Why: q.Why}
+	if !q.Resume {
+		n := queue.Note{Key: key, By: by, Why: q.Reason}
 		if q.Until != nil {
 			n.Until = q.Until.Time
 		}
 		return &api.Done{Count: 1}, s.queue.NoteBy(ctx, n)
 	}
-	done, err := s.endOrder(ctx, key, by, q.Why)
+	done, err := s.endSuspension(ctx, key, by, q.Reason)
 	if err != nil {
 		return nil, err
 	}
@@ -177,15 +177,15 @@ func (s *Server) suspendOrResume(ctx context.Context, q *api.OrderRequest) (*api
 				done.Count++
 			}
 		}
-		for _, n := range s.queue.Notes(s.sites.Lessons) {
-			site := lessonSite(n)
-			if strings.EqualFold(site, name) || hasHost(site, name) || slices.ContainsFunc(list.Sites, func(x api.Site) bool { return x.Key == site || x.Place == site }) {
+		for _, n := range s.queue.Notes(s.sites.ThrottlePrefix) {
+			site := throttleSite(n)
+			if strings.EqualFold(site, name) || hasHost(site, name) || slices.ContainsFunc(list.Sites, func(x api.Site) bool { return x.Key == site || x.BaseKey == site }) {
 				ends = append(ends, n.Key)
 			}
 		}
 	}
 	for _, key := range ends {
-		if err := s.queue.Unnote(ctx, key, by, q.Why); err != nil {
+		if err := s.queue.Unnote(ctx, key, by, q.Reason); err != nil {
 			return done, err
 		}
 		done.Count++
@@ -196,12 +196,12 @@ func (s *Server) suspendOrResume(ctx context.Context, q *api.OrderRequest) (*api
 	return done, nil
 }
 
-// endOrder removes a suspension or routing override, even one that has not reached this node yet. The result's
+// endSuspension removes a suspension or routing override, even one that has not reached this node yet. The result's
 // count is 1 if this node knew of it.
-func (s *Server) endOrder(ctx context.Context, key, by, why string) (*api.Done, error) {
+func (s *Server) endSuspension(ctx context.Context, key, by, reason string) (*api.Done, error) {
 	done := &api.Done{}
 	if _, known := s.queue.Noted(key); known {
 		done.Count = 1
 	}
-	return done, s.queue.Unnote(ctx, key, by, why)
+	return done, s.queue.Unnote(ctx, key, by, reason)
 }

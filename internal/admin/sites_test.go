@@ -13,7 +13,7 @@ func TestResumeRetriesTheDestination(t *testing.T) {
 	h := open(t)
 	var tried map[string]bool
 	rest := &api.Time{}
-	h.server.OfferSites(Sites{
+	h.server.SetSites(Sites{
 		Key: func(subject, name string) (string, bool) {
 			return "suspend/" + subject + "/" + strings.ToLower(strings.TrimSuffix(name, ".")), true
 		},
@@ -21,7 +21,7 @@ func TestResumeRetriesTheDestination(t *testing.T) {
 		All: func() []api.Site {
 			return []api.Site{{Key: "mx.example", Hosts: []string{"A.mx.example", "b.mx.example"}, Suspended: rest}, {Key: "other.example", Hosts: []string{"other.example"}, Suspended: rest}}
 		},
-		Orders: "suspend/", Lessons: "learnt/",
+		SuspensionPrefix: "suspend/", ThrottlePrefix: "learnt/",
 		Retry: func(hosts map[string]bool) { tried = hosts },
 	})
 	for _, x := range []struct {
@@ -35,7 +35,7 @@ func TestResumeRetriesTheDestination(t *testing.T) {
 		{"domain", "mx.example", 0, nil},
 	} {
 		tried = nil
-		n, err := h.client.Order(t.Context(), api.OrderRequest{Subject: x.subject, Name: x.name, End: true, By: "ann"})
+		n, err := h.client.Suspend(t.Context(), api.SuspendRequest{Subject: x.subject, Name: x.name, Resume: true, By: "ann"})
 		if err != nil || n != x.count {
 			t.Errorf("Order(resume %s %s) = %d, %v, want %d", x.subject, x.name, n, err, x.count)
 		}

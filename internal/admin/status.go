@@ -14,28 +14,28 @@ import (
 // map prescribes.
 func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 	m := s.node.Map()
-	out := &api.Status{Map: m.Version, Nodes: []api.Node{}, Shards: []api.Shard{}, Alarms: []api.Alarm{}}
-	if s.ui.alarms != nil {
-		out.Alarms = append(out.Alarms, s.ui.alarms()...)
+	out := &api.Status{Map: m.Version, Nodes: []api.Node{}, Shards: []api.Shard{}, Alerts: []api.Alert{}}
+	if s.ui.alerts != nil {
+		out.Alerts = append(out.Alerts, s.ui.alerts()...)
 	}
 	for _, n := range s.node.Nodes() {
-		leads := n.Leads
-		if leads == nil {
-			leads = []uint16{}
+		leaderOf := n.Leads
+		if leaderOf == nil {
+			leaderOf = []uint16{}
 		}
 		x, _ := m.Member(n.Name)
 		out.Nodes = append(out.Nodes, api.Node{
-			Name: n.Name, Address: n.Address, Alive: n.Alive, Leads: leads,
+			Name: n.Name, Address: n.Address, Alive: n.Alive, LeaderOf: leaderOf,
 			Version: n.Version, Disk: api.Disk{Free: n.Free, Low: n.Low, SlowDisk: n.SlowDisk}, Draining: n.Draining,
 			Incarnation: x.Incarnation, Level: x.Level, Leaving: x.Leaving, Zone: x.Zone,
-			Witness: n.Witness, Lacking: n.Lacking,
+			Witness: n.Witness, LaggingMembers: n.Lacking,
 		})
 	}
 	s.fillLocalStatus(ctx, out.Nodes)
 	if s.configurations.List != nil {
 		out.Configurations, out.Unconfirmed = s.configurations.List(), s.configurations.Unconfirmed()
 	}
-	var elsewhere []int // indexes of shards without a local replica
+	var remote []int // indexes of shards without a local replica
 	for _, sh := range s.node.Status() {
 		shard := s.toAPIShard(sh)
 		if wanted, ok := m.Shard(sh.ID); ok {
@@ -45,20 +45,20 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 			shard.Queued = state.Count(view).Messages
 			done()
 		} else {
-			elsewhere = append(elsewhere, len(out.Shards))
+			remote = append(remote, len(out.Shards))
 		}
 		out.Shards = append(out.Shards, shard)
 	}
-	if len(elsewhere) > 0 {
+	if len(remote) > 0 {
 		queued := s.queuedPerShard(ctx)
-		for _, i := range elsewhere {
+		for _, i := range remote {
 			count, known := queued[out.Shards[i].ID]
 			out.Shards[i].Queued, out.Shards[i].QueuedUnknown = count, !known
 		}
 	}
 	for _, z := range s.node.Zones() {
 		out.Zones = append(out.Zones, api.Zone{
-			Name: z.Name, Nodes: z.Nodes, Stopped: append([]uint16{}, z.Stopped...), Refusing: append([]uint16{}, z.Refusing...),
+			Name: z.Name, Nodes: z.Nodes, Stopped: append([]uint16{}, z.Stopped...), Rejecting: append([]uint16{}, z.Refusing...),
 		})
 	}
 	for _, d := range s.node.Differences() {

@@ -98,7 +98,7 @@ func TestMutualTLS(t *testing.T) {
 		}
 	}
 	id := h.submit(t, "to.example")
-	if _, err := admitted.Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id, By: "anna"}); err != nil {
+	if _, err := admitted.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, ID: id, By: "anna"}); err != nil {
 		t.Fatal(err)
 	}
 	show, err := admitted.Show(t.Context(), api.ShowRequest{ID: id})

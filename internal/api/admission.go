@@ -54,21 +54,21 @@ func newAdmission(dir string, maxRequest int64) *admission {
 	return &admission{spool: spool.NewRoom(dir), all: semaphore.NewWeighted(max(memoryBudget, maxRequest)), maxRequest: maxRequest, apps: map[string]*share{}}
 }
 
-// acquireShare returns an application's quotas, which remain valid until leave is called.
-func (m *admission) acquireShare(application string) (s *share, leave func()) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	s = m.apps[application]
+// acquireShare returns an application's quotas, which remain valid until cleanup is called.
+func (a *admission) acquireShare(application string) (s *share, cleanup func()) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	s = a.apps[application]
 	if s == nil {
-		s = &share{memory: semaphore.NewWeighted(max(memoryBudget/2, m.maxRequest)), disk: semaphore.NewWeighted(maxSpooledRequests * m.maxRequest)}
-		m.apps[application] = s
+		s = &share{memory: semaphore.NewWeighted(max(memoryBudget/2, a.maxRequest)), disk: semaphore.NewWeighted(maxSpooledRequests * a.maxRequest)}
+		a.apps[application] = s
 	}
 	s.users++
 	return s, func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
+		a.mu.Lock()
+		defer a.mu.Unlock()
 		if s.users--; s.users == 0 {
-			delete(m.apps, application)
+			delete(a.apps, application)
 		}
 	}
 }
@@ -76,41 +76,41 @@ func (m *admission) acquireShare(application string) (s *share, leave func()) {
 // errBusy tells an application to retry later.
 var errBusy = errors.New("too many large requests are in progress; try again later")
 
-// admit spools the body of a large send request and waits for memory for it. The caller must call leave to
+// admit spools the body of a large send request and waits for memory for it. The caller must call cleanup to
 // release the resources, even after an error.
-func (m *admission) admit(r *http.Request, application string) (leave func(), err error) {
+func (a *admission) admit(r *http.Request, application string) (cleanup func(), err error) {
 	var undo []func()
-	leave = func() {
+	cleanup = func() {
 		for _, f := range undo {
 			defer f()
 		}
 	}
 	if !isSendPath(r.URL.Path) || r.ContentLength >= 0 && r.ContentLength <= smallRequest && !isCompressed(r) {
-		return leave, nil
+		return cleanup, nil
 	}
-	s, gone := m.acquireShare(application)
-	undo = append(undo, gone)
-	body := m.spool.Create()
+	s, releaseApp := a.acquireShare(application)
+	undo = append(undo, releaseApp)
+	body := a.spool.Create()
 	undo = append(undo, func() { _ = body.Close() }) // the content is no longer needed
-	came, err := m.spoolBody(r.Body, s, body)
-	undo = append(undo, func() { s.disk.Release(came) })
+	size, err := a.spoolBody(r.Body, s, body)
+	undo = append(undo, func() { s.disk.Release(size) })
 	if err != nil {
-		return leave, err
+		return cleanup, err
 	}
 	r.Body = io.NopCloser(body.Reader())
-	r.ContentLength = came
-	release, err := m.reserve(r.Context(), application, m.reservation(r))
+	r.ContentLength = size
+	release, err := a.reserve(r.Context(), application, a.reservation(r))
 	if err == nil {
 		undo = append(undo, release)
 	}
-	return leave, err
+	return cleanup, err
 }
 
 // reservation returns the memory that admit reserves for a request, in bytes.
-func (m *admission) reservation(r *http.Request) int64 {
+func (a *admission) reservation(r *http.Request) int64 {
 	size := r.ContentLength
 	if isCompressed(r) {
-		size = min(size*maxCompressionRatio, m.maxRequest)
+		size = min(size*maxCompressionRatio, a.maxRequest)
 	}
 	if size <= smallRequest {
 		return 0
@@ -119,40 +119,40 @@ func (m *admission) reservation(r *http.Request) int64 {
 }
 
 // reserve waits until the application can use size more bytes of memory.
-func (m *admission) reserve(ctx context.Context, application string, size int64) (release func(), err error) {
+func (a *admission) reserve(ctx context.Context, application string, size int64) (release func(), err error) {
 	if size <= 0 {
 		return func() {}, nil
 	}
-	s, leave := m.acquireShare(application)
+	s, cleanup := a.acquireShare(application)
 	ctx, cancel := context.WithTimeout(ctx, reserveTimeout)
 	defer cancel()
 	if s.memory.Acquire(ctx, size) == nil {
-		if m.all.Acquire(ctx, size) == nil {
-			return func() { m.all.Release(size); s.memory.Release(size); leave() }, nil
+		if a.all.Acquire(ctx, size) == nil {
+			return func() { a.all.Release(size); s.memory.Release(size); cleanup() }, nil
 		}
 		s.memory.Release(size)
 	}
-	leave()
+	cleanup()
 	return nil, connect.NewError(connect.CodeResourceExhausted, errBusy)
 }
 
 // isCompressed reports whether the request has a Content-Encoding other than identity.
 func isCompressed(r *http.Request) bool {
-	how := r.Header.Get("Content-Encoding")
-	return how != "" && how != "identity"
+	encoding := r.Header.Get("Content-Encoding")
+	return encoding != "" && encoding != "identity"
 }
 
 // spoolBody copies a request body to the spool. It returns the bytes charged to the application's disk quota,
 // even on error.
-func (m *admission) spoolBody(from io.Reader, s *share, to *spool.File) (size int64, err error) {
+func (a *admission) spoolBody(from io.Reader, s *share, to *spool.File) (size int64, err error) {
 	for part, n := make([]byte, smallRequest), 0; ; {
 		var k int
 		k, err = from.Read(part[n:])
 		if n += k; err == nil && n < len(part) {
 			continue
 		}
-		if size+int64(n) > m.maxRequest {
-			return size, invalid("the request is too large; the limit is %d bytes", m.maxRequest)
+		if size+int64(n) > a.maxRequest {
+			return size, invalid("the request is too large; the limit is %d bytes", a.maxRequest)
 		}
 		if !s.disk.TryAcquire(int64(n)) {
 			return size, connect.NewError(connect.CodeResourceExhausted, errBusy)

@@ -29,8 +29,8 @@ const (
 	batchMemory      = 4 << 20
 )
 
-// mailing is a batch whose templates have been parsed and whose messages are all valid.
-type mailing struct {
+// parsedBatch is a batch whose templates have been parsed and whose messages are all valid.
+type parsedBatch struct {
 	*Batch
 	subject, text, html *template
 	headers             map[string]*template
@@ -40,7 +40,7 @@ type mailing struct {
 
 // newMailing checks a batch before anything is sent. Sizes are computed before a template is
 // expanded, so the cost of rejecting a batch is proportional to the request. maxSize limits a message.
-func newMailing(q *Batch, hostname string, maxSize int64, now time.Time) (*mailing, error) {
+func newMailing(q *Batch, hostname string, maxSize int64, now time.Time) (*parsedBatch, error) {
 	switch {
 	case len(q.Recipients) == 0:
 		return nil, invalid("recipients: a batch needs 1 to %d recipients", maxObjects)
@@ -50,7 +50,7 @@ func newMailing(q *Batch, hostname string, maxSize int64, now time.Time) (*maili
 		return nil, errTooMany("headers", len(q.Headers), maxHeaders)
 	}
 	budget := maxPlaceholders
-	m := &mailing{
+	m := &parsedBatch{
 		Batch: q, headers: map[string]*template{},
 		subject: parseTemplate("subject", q.Subject, &budget), text: parseTemplate("text", q.Text, &budget), html: parseTemplate("html", q.HTML, &budget),
 	}
@@ -67,7 +67,7 @@ func newMailing(q *Batch, hostname string, maxSize int64, now time.Time) (*maili
 }
 
 // checkSizes checks that no value is missing and that the messages are within the size limits.
-func (m *mailing) checkSizes(maxSize int64) error {
+func (m *parsedBatch) checkSizes(maxSize int64) error {
 	sharedHeader, attached := int64(len(m.From)+headerOverhead*(len(m.ReplyTo)+len(m.Attachments))), int64(0)
 	for _, address := range m.ReplyTo {
 		sharedHeader += int64(len(address))
@@ -108,18 +108,18 @@ func (m *mailing) checkSizes(maxSize int64) error {
 }
 
 // checkMessages validates the message of each recipient, without expanding the bodies.
-func (m *mailing) checkMessages(hostname string, now time.Time) error {
+func (m *parsedBatch) checkMessages(hostname string, now time.Time) error {
 	seen := map[mail.Address]bool{}
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
-		who, err := parseMailbox(fmt.Sprintf("recipients[%d].to", i), r.To)
+		mailbox, err := parseMailbox(fmt.Sprintf("recipients[%d].to", i), r.To)
 		if err != nil {
 			return err
 		}
-		if seen[who.Address] {
+		if seen[mailbox.Address] {
 			return invalid("recipients[%d].to: an earlier recipient has the same address", i)
 		}
-		seen[who.Address] = true
+		seen[mailbox.Address] = true
 		q := m.withoutBodies(r)
 		if size, _ := m.text.size(r.Values); size > 0 { // validation asks only whether a body is empty
 			q.Text = m.Text
@@ -138,7 +138,7 @@ func (m *mailing) checkMessages(hostname string, now time.Time) error {
 }
 
 // withoutBodies returns a recipient's message without its text, HTML and idempotency key.
-func (m *mailing) withoutBodies(r *BatchRecipient) *Send {
+func (m *parsedBatch) withoutBodies(r *BatchRecipient) *Send {
 	q := &Send{
 		From: m.From, To: []string{r.To}, ReplyTo: m.ReplyTo, Attachments: m.Attachments, SendAt: m.SendAt,
 		Subject: m.subject.expand(r.Values), Headers: map[string]string{}, Tags: map[string]string{},
@@ -152,13 +152,13 @@ func (m *mailing) withoutBodies(r *BatchRecipient) *Send {
 }
 
 // message returns the message of the i-th recipient.
-func (m *mailing) message(i int) *Send {
+func (m *parsedBatch) message(i int) *Send {
 	r := &m.Recipients[i]
 	q := m.withoutBodies(r)
 	q.Text, q.HTML = m.text.expand(r.Values), m.html.expand(r.Values)
 	if m.Key != "" { // derived from the address, so that a retry may reorder the recipients
-		who, _ := parseMailbox("", r.To) // checked with the whole batch
-		q.Key = fmt.Sprintf("batch %x", sha256.Sum256([]byte(m.Key+"\x00"+who.Address.String())))
+		mailbox, _ := parseMailbox("", r.To) // checked with the whole batch
+		q.Key = fmt.Sprintf("batch %x", sha256.Sum256([]byte(m.Key+"\x00"+mailbox.Address.String())))
 	}
 	return q
 }
@@ -182,8 +182,8 @@ func (s *Server) sendBatch(ctx context.Context, q *Batch) (*BatchSent, error) {
 		return nil, err
 	}
 	parallel := min(max(batchMemory/m.largest, 1), maxBatchParallel, int64(len(q.Recipients)))
-	if who := callerOf(ctx); m.largest > smallRequest { // templates can expand a small request into large messages
-		release, err := adm.reserve(ctx, who.application, min(parallel*m.largest, adm.maxRequest)-who.reserved)
+	if mailbox := callerOf(ctx); m.largest > smallRequest { // templates can expand a small request into large messages
+		release, err := adm.reserve(ctx, mailbox.application, min(parallel*m.largest, adm.maxRequest)-mailbox.reserved)
 		if err != nil {
 			return nil, err
 		}
@@ -209,7 +209,7 @@ func (s *Server) sendBatch(ctx context.Context, q *Batch) (*BatchSent, error) {
 
 // sendOne submits the message of the i-th recipient, unless the request has been canceled or the API key
 // revoked.
-func (s *Server) sendOne(ctx context.Context, m *mailing, i int) BatchResult {
+func (s *Server) sendOne(ctx context.Context, m *parsedBatch, i int) BatchResult {
 	r := BatchResult{To: m.Recipients[i].To}
 	var sent *Sent
 	var err error

@@ -19,7 +19,7 @@ const (
 // countMessages handles MessageCount: it counts the matches of a search by tag value and state.
 func (s *Server) countMessages(ctx context.Context, q *Count) (*Counted, error) {
 	out, groups := &Counted{Groups: []Group{}, Cursor: q.Cursor}, map[string]Group{}
-	for began := time.Now(); ; {
+	for start := time.Now(); ; {
 		found, err := s.o.Search(ctx, callerOf(ctx).application, admin.SearchRequest{Query: q.Query, Cursor: out.Cursor, Limit: maxPageSize})
 		if err != nil {
 			return nil, err
@@ -35,7 +35,7 @@ func (s *Server) countMessages(ctx context.Context, q *Count) (*Counted, error) 
 			groups[g.Text] = g
 		}
 		out.Missing = slices.Compact(slices.Sorted(slices.Values(append(out.Missing, found.Missing...))))
-		if out.Cursor = found.Cursor; out.Cursor == "" || time.Since(began) > maxCountTime || len(groups) >= maxGroups {
+		if out.Cursor = found.Cursor; out.Cursor == "" || time.Since(start) > maxCountTime || len(groups) >= maxGroups {
 			break
 		}
 	}

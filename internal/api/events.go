@@ -86,15 +86,15 @@ func (s *Server) events(ctx context.Context, q *Follow) (*Events, error) {
 		return nil, err
 	}
 	for until := time.Now().Add(wait); ; {
-		told, err := s.o.Queue.ApplicationEvents(ctx, application, at, time.Time{}, limit)
+		appEvents, err := s.o.Queue.ApplicationEvents(ctx, application, at, time.Time{}, limit)
 		if err != nil {
 			return nil, err
 		}
 		if !callerOf(ctx).keyValid() {
 			return nil, unknownKey()
 		}
-		if len(told) > 0 || !time.Now().Before(until) || !s.waitToPoll(ctx) {
-			return &Events{Events: toEventList(told), Cursor: at.String()}, nil
+		if len(appEvents) > 0 || !time.Now().Before(until) || !s.waitToPoll(ctx) {
+			return &Events{Events: toEventList(appEvents), Cursor: at.String()}, nil
 		}
 	}
 }
@@ -120,10 +120,10 @@ func pause(ctx context.Context, d time.Duration) bool {
 }
 
 // toEventList converts history records to API events.
-func toEventList(told []queue.Told) []Event {
+func toEventList(appEvents []queue.Told) []Event {
 	out := []Event{}
-	for i := range told {
-		out = append(out, toEvents(&told[i])...)
+	for i := range appEvents {
+		out = append(out, toEvents(&appEvents[i])...)
 	}
 	return out
 }
@@ -165,16 +165,16 @@ func (s *Server) show(ctx context.Context, q *Show) (*Shown, error) {
 	if len(history) == 0 || !sentBy(history, callerOf(ctx).application) {
 		return nil, fmt.Errorf("%w: %s", queue.ErrNotFound, id)
 	}
-	shown, to := &Shown{History: []Event{}}, admin.Recipients(history)
+	response, to := &Shown{History: []Event{}}, admin.Recipients(history)
 	for _, r := range history {
-		shown.History = append(shown.History, recordEvents("", r, history, to)...)
+		response.History = append(response.History, recordEvents("", r, history, to)...)
 	}
 	if open != nil {
-		shown.Message = admin.Message(open, s.now())
+		response.Message = admin.Message(open, s.now())
 	} else {
-		shown.Message = completedMessage(shown.History)
+		response.Message = completedMessage(response.History)
 	}
-	return shown, nil
+	return response, nil
 }
 
 // sentBy reports whether the history belongs to a message from the application.
@@ -192,7 +192,7 @@ var outcomes = map[string]string{
 func completedMessage(history []Event) adminapi.Message {
 	first := history[0]
 	m := adminapi.Message{ID: first.ID, At: first.At, State: "ended", Recipients: []adminapi.Recipient{}}
-	if b := first.Born; b != nil {
+	if b := first.Acceptance; b != nil {
 		m.From, m.Size, m.HeaderID, m.Subject, m.Client, m.Cause = b.From, b.Size, b.HeaderID, b.Subject, b.Client, b.Cause
 		for _, to := range b.To {
 			m.Recipients = append(m.Recipients, adminapi.Recipient{Address: to})
@@ -213,7 +213,7 @@ func completedMessage(history []Event) adminapi.Message {
 				continue
 			}
 			r.State = state
-			if a := e.Attempted; a != nil {
+			if a := e.AttemptDetails; a != nil {
 				r.Host, r.Reply, r.Error = a.Host, a.Reply, a.Error
 			}
 		}

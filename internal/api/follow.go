@@ -40,7 +40,7 @@ type follower struct {
 	application, name string
 	since             time.Time
 	// handle processes an event and returns the endpoint's response, if any.
-	handle func(context.Context, *queue.Told) (answer string, err error)
+	handle func(context.Context, *queue.Told) (response string, err error)
 	// readEvents is Queue.ApplicationEvents.
 	readEvents func(ctx context.Context, application string, after map[uint16]queue.Place, since time.Time, limit int) ([]queue.Told, error)
 	// show is Queue.Show.
@@ -52,41 +52,41 @@ type follower struct {
 	// lanes holds the pending events by message. lanesSeen counts all lanes ever created.
 	lanes     map[mail.MessageID]*lane
 	lanesSeen uint64
-	progress
-	saved progress
+	checkpoint
+	saved checkpoint
 }
 
 // run resumes from the saved checkpoint, and reads and handles events until ctx is canceled.
 func (f *follower) run(ctx context.Context) {
-	f.progress = f.s.loadProgress(f.application, f.name)
+	f.checkpoint = f.s.loadProgress(f.application, f.name)
 	if !f.Since.Equal(f.since) {
-		f.progress = progress{Since: f.since}
+		f.checkpoint = checkpoint{Since: f.since}
 	}
-	f.saved = f.progress
+	f.saved = f.checkpoint
 	f.at, _ = parseCursor(f.Cursor)
 	if f.at == nil {
 		f.at = positions{}
 	}
 	f.lanes = map[mail.MessageID]*lane{}
 	// Checkpoint the first events immediately, because this node may not run the follower for long.
-	noted, every, idle := time.Now().Add(-checkpointInterval), idleCheckpointInterval, webhookPollInterval
+	lastCheckpoint, interval, idle := time.Now().Add(-checkpointInterval), idleCheckpointInterval, webhookPollInterval
 	if f.name == "" {
 		idle = suppressPollInterval
 	}
 	for ctx.Err() == nil {
-		news := f.read(ctx)
-		if news || len(f.lanes) > 0 {
-			every = checkpointInterval
+		hasEvents := f.read(ctx)
+		if hasEvents || len(f.lanes) > 0 {
+			interval = checkpointInterval
 		}
 		f.processDue(ctx)
 		f.Cursor = f.resumePosition().String()
-		if f.progress != f.saved && time.Since(noted) >= every && ctx.Err() == nil {
-			noted = time.Now()
-			if err := f.s.storeJSON(ctx, progressPrefix+f.application+"/"+f.name, f.progress); err == nil {
-				f.saved, every = f.progress, idleCheckpointInterval
+		if f.checkpoint != f.saved && time.Since(lastCheckpoint) >= interval && ctx.Err() == nil {
+			lastCheckpoint = time.Now()
+			if err := f.s.storeJSON(ctx, progressPrefix+f.application+"/"+f.name, f.checkpoint); err == nil {
+				f.saved, interval = f.checkpoint, idleCheckpointInterval
 			}
 		}
-		if !news {
+		if !hasEvents {
 			pause(ctx, idle)
 		}
 	}
@@ -120,7 +120,7 @@ func (f *follower) read(ctx context.Context) bool {
 	if since.After(f.s.now().Add(time.Minute)) { // set by a clock that was ahead; the cursor marks the start
 		since = time.Time{}
 	}
-	told, err := f.readEvents(ctx, f.application, f.at, since, 100)
+	events, err := f.readEvents(ctx, f.application, f.at, since, 100)
 	if errors.Is(err, queue.ErrForgotten) {
 		f.s.o.Log.WarnContext(ctx, "skipping webhook events: they expired from the history before they could be delivered", "application", f.application, "webhook", f.name, "error", err)
 		return true
@@ -128,7 +128,7 @@ func (f *follower) read(ctx context.Context) bool {
 	if f.logReadState(ctx, err); err != nil {
 		return false
 	}
-	for _, t := range told {
+	for _, t := range events {
 		if t.Event().At.Before(since) {
 			continue
 		}
@@ -139,19 +139,19 @@ func (f *follower) read(ctx context.Context) bool {
 		}
 		f.lanes[id].events = append(f.lanes[id].events, t)
 	}
-	return len(told) > 0
+	return len(events) > 0
 }
 
 // logReadState logs when reading events starts to fail, and when it recovers.
 func (f *follower) logReadState(ctx context.Context, err error) {
-	about := []any{"application", f.application, "webhook", f.name}
+	attrs := []any{"application", f.application, "webhook", f.name}
 	switch {
 	case ctx.Err() != nil:
 		return
 	case err != nil && f.readErr == nil:
-		f.s.o.Log.WarnContext(ctx, "cannot read events; webhook delivery is paused until they can be read", append(about, "error", err)...)
+		f.s.o.Log.WarnContext(ctx, "cannot read events; webhook delivery is paused until they can be read", append(attrs, "error", err)...)
 	case err == nil && f.readErr != nil:
-		f.s.o.Log.InfoContext(ctx, "events can be read again; webhook delivery has resumed", about...)
+		f.s.o.Log.InfoContext(ctx, "events can be read again; webhook delivery has resumed", attrs...)
 	}
 	f.readErr = err
 }
@@ -210,7 +210,7 @@ type followerSpec struct {
 // followers returns the followers that should be running on this node, by key.
 func (s *Server) followers() map[string]*followerSpec {
 	all := map[string]*followerSpec{}
-	if !s.o.Poster() || !s.o.Queue.NotesKnown() {
+	if !s.o.DeliversWebhooks() || !s.o.Queue.NotesKnown() {
 		return all
 	}
 	applications := s.o.Applications()
@@ -229,20 +229,20 @@ func (s *Server) followers() map[string]*followerSpec {
 
 // activeWebhooks returns the webhooks of applications that still have a key, so that a revoked application
 // receives no more events.
-func activeWebhooks(applications []string, hooks []queue.Note) (theirs []queue.Note) {
+func activeWebhooks(applications []string, hooks []queue.Note) (active []queue.Note) {
 	for _, n := range hooks {
 		application, _, _ := strings.Cut(strings.TrimPrefix(n.Key, webhookPrefix), "/")
 		if slices.Contains(applications, application) {
-			theirs = append(theirs, n)
+			active = append(active, n)
 		}
 	}
-	return theirs
+	return active
 }
 
 // autoSuppress suppresses the recipients of an event that shows an unknown mailbox or a complaint. It
 // implements follower.handle.
 func (s *Server) autoSuppress(ctx context.Context, t *queue.Told) (string, error) {
-	if !suppresses(s.o.Known(), t.Event().Event) {
+	if !suppresses(s.o.ProviderProfiles(), t.Event().Event) {
 		return "", nil
 	}
 	for _, e := range toEvents(t) {
@@ -253,11 +253,11 @@ func (s *Server) autoSuppress(ctx context.Context, t *queue.Told) (string, error
 		if _, known := s.o.Queue.Noted(suppressionKey(t.Application(), a)); known {
 			continue
 		}
-		why := e.Reply
+		reason := e.Reply
 		if e.FeedbackType != "" {
-			why = "complaint: " + e.FeedbackType
+			reason = "complaint: " + e.FeedbackType
 		}
-		n := queue.Note{Why: strings.ToValidUTF8(why[:min(len(why), maxReasonLen)], ""), Until: t.Event().At.Add(s.o.Suppress)}
+		n := queue.Note{Why: strings.ToValidUTF8(reason[:min(len(reason), maxReasonLen)], ""), Until: t.Event().At.Add(s.o.Suppress)}
 		if !n.Until.After(s.now()) {
 			continue
 		}

@@ -101,11 +101,11 @@ func TestNewWebhookSkipsEarlierEvents(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		told, err := q.ApplicationEvents(t.Context(), "shop", at, time.Time{}, 10)
+		events, err := q.ApplicationEvents(t.Context(), "shop", at, time.Time{}, 10)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return len(told)
+		return len(events)
 	}
 	if n := reads(); n != 0 {
 		t.Errorf("the new webhook starts with %d earlier events, want 0", n)

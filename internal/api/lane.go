@@ -38,7 +38,7 @@ type lane struct {
 // retries for a limited time.
 func (f *follower) processDue(ctx context.Context) {
 	now, refused := time.Now(), 0
-	var fresh, again []*lane
+	var fresh, retries []*lane
 	for _, l := range f.lanes {
 		if l.refused {
 			refused++
@@ -48,20 +48,20 @@ func (f *follower) processDue(ctx context.Context) {
 		case l.backoff == 0:
 			fresh = append(fresh, l)
 		default:
-			again = append(again, l)
+			retries = append(retries, l)
 		}
 	}
 	order := func(a, b *lane) int { return cmp.Compare(a.number, b.number) }
 	slices.SortFunc(fresh, order)
-	slices.SortFunc(again, func(a, b *lane) int { return cmp.Or(a.next.Compare(b.next), order(a, b)) })
-	for some := range slices.Chunk(fresh, maxParallelLanes) {
-		f.processLanes(ctx, some, refused >= maxRefused)
+	slices.SortFunc(retries, func(a, b *lane) int { return cmp.Or(a.next.Compare(b.next), order(a, b)) })
+	for batch := range slices.Chunk(fresh, maxParallelLanes) {
+		f.processLanes(ctx, batch, refused >= maxRefused)
 	}
-	for some := range slices.Chunk(again, maxParallelLanes) {
+	for batch := range slices.Chunk(retries, maxParallelLanes) {
 		if time.Since(now) > webhookPollInterval {
 			break // go back to reading new events
 		}
-		f.processLanes(ctx, some, refused >= maxRefused)
+		f.processLanes(ctx, batch, refused >= maxRefused)
 	}
 	maps.DeleteFunc(f.lanes, func(_ mail.MessageID, l *lane) bool { return len(l.events) == 0 })
 }
@@ -72,11 +72,11 @@ func (f *follower) processLanes(ctx context.Context, lanes []*lane, full bool) {
 	var working sync.WaitGroup
 	for _, l := range lanes {
 		working.Go(func() {
-			answer := f.processLane(ctx, l, full)
+			response := f.processLane(ctx, l, full)
 			mu.Lock()
 			defer mu.Unlock()
-			if answer != "" {
-				f.Answered, f.At = answer, time.Now().UTC().Truncate(time.Second)
+			if response != "" {
+				f.LastResponse, f.At = response, time.Now().UTC().Truncate(time.Second)
 			}
 		})
 	}
@@ -85,34 +85,34 @@ func (f *follower) processLanes(ctx context.Context, lanes []*lane, full bool) {
 
 // processLane handles a lane's events until one fails, and then schedules a retry. It returns the last
 // response. If full is set, newly rejected events are dropped.
-func (f *follower) processLane(ctx context.Context, l *lane, full bool) (answer string) {
+func (f *follower) processLane(ctx context.Context, l *lane, full bool) (response string) {
 	for len(l.events) > 0 && ctx.Err() == nil {
 		t := &l.events[0]
-		said, err := "", f.reloadHistory(ctx, l)
+		lastResponse, err := "", f.reloadHistory(ctx, l)
 		if errors.Is(err, queue.ErrNotFound) { // expired from the history
 			l.events = nil
-			return answer
+			return response
 		}
 		if err == nil {
-			said, err = f.handle(ctx, t)
+			lastResponse, err = f.handle(ctx, t)
 		}
-		answer = cmp.Or(said, answer)
+		response = cmp.Or(lastResponse, response)
 		if err == nil {
 			l.events, l.backoff, l.refused = l.events[1:], 0, false
 			continue
 		}
 		if ctx.Err() != nil {
-			return answer
+			return response
 		}
 		refused := errors.Is(err, errRefused)
-		about := []any{"application", f.application, "webhook", f.name, "id", l.id, "error", err}
+		attrs := []any{"application", f.application, "webhook", f.name, "id", l.id, "error", err}
 		if full && refused && !l.refused {
-			f.s.o.Log.WarnContext(ctx, "dropping webhook event because too many rejected events are waiting to be retried", about...)
+			f.s.o.Log.WarnContext(ctx, "dropping webhook event because too many rejected events are waiting to be retried", attrs...)
 			l.events = l.events[1:]
 			continue
 		}
 		if t.History != nil && f.s.now().Sub(t.Event().At) > f.s.o.History {
-			f.s.o.Log.WarnContext(ctx, "dropping webhook event because it could not be delivered within the history retention period", about...)
+			f.s.o.Log.WarnContext(ctx, "dropping webhook event because it could not be delivered within the history retention period", attrs...)
 			l.events = l.events[1:]
 			continue
 		}
@@ -121,10 +121,10 @@ func (f *follower) processLane(ctx context.Context, l *lane, full bool) (answer 
 		if l.refused = l.refused || refused; l.refused {
 			l.dropHistory()
 		}
-		f.s.o.Log.InfoContext(ctx, "webhook delivery failed and will be retried", append(about, "next", l.backoff.String())...)
-		return answer
+		f.s.o.Log.InfoContext(ctx, "webhook delivery failed and will be retried", append(attrs, "next", l.backoff.String())...)
+		return response
 	}
-	return answer
+	return response
 }
 
 // dropHistory frees the histories of the lane's events. reloadHistory restores them.

@@ -29,15 +29,15 @@ func (s *fakeHistory) add(id string) {
 	s.all = append(s.all, state.Record{ID: mail.MessageID(id), At: time.Now(), Event: &event.Accepted{ID: mail.MessageID(id)}})
 }
 
-func (s *fakeHistory) events(_ context.Context, _ string, after map[uint16]queue.Place, _ time.Time, limit int) (told []queue.Told, err error) {
+func (s *fakeHistory) events(_ context.Context, _ string, after map[uint16]queue.Place, _ time.Time, limit int) (events []queue.Told, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(told) < limit && int(after[1].Index) < len(s.all) {
+	for len(events) < limit && int(after[1].Index) < len(s.all) {
 		record := s.all[after[1].Index]
 		after[1] = queue.Place{Index: after[1].Index + 1}
-		told = append(told, queue.Told{Shard: 1, Place: after[1], History: []state.Record{record}})
+		events = append(events, queue.Told{Shard: 1, Place: after[1], History: []state.Record{record}})
 	}
-	return told, nil
+	return events, nil
 }
 
 func (s *fakeHistory) show(_ context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
@@ -57,7 +57,7 @@ func TestRejectedEventsDoNotBlockOthers(t *testing.T) {
 		const many = 3 * maxPending
 		var s fakeHistory
 		var mu sync.Mutex
-		taken, refusing := map[mail.MessageID]bool{}, true
+		accepted, rejecting := map[mail.MessageID]bool{}, true
 		f := &follower{
 			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: 24 * time.Hour}}, application: "shop", name: "orders",
 			at: positions{}, lanes: map[mail.MessageID]*lane{}, readEvents: s.events, show: s.show,
@@ -65,10 +65,10 @@ func TestRejectedEventsDoNotBlockOthers(t *testing.T) {
 				time.Sleep(10 * time.Millisecond)
 				mu.Lock()
 				defer mu.Unlock()
-				if id := e.Event().ID; refusing && strings.HasPrefix(string(id), "gone") {
+				if id := e.Event().ID; rejecting && strings.HasPrefix(string(id), "gone") {
 					return "404", errRefused
 				}
-				taken[e.Event().ID] = true
+				accepted[e.Event().ID] = true
 				return "204", nil
 			},
 		}
@@ -76,25 +76,25 @@ func TestRejectedEventsDoNotBlockOthers(t *testing.T) {
 			s.add(fmt.Sprint("gone", i))
 		}
 		s.add("good")
-		until := func(most time.Duration, what string, done func() bool) {
+		until := func(limit time.Duration, description string, done func() bool) {
 			t.Helper()
-			for began := time.Now(); !done(); {
-				if time.Since(began) > most {
-					t.Fatalf("%s was not delivered within %v", what, most)
+			for start := time.Now(); !done(); {
+				if time.Since(start) > limit {
+					t.Fatalf("%s was not delivered within %v", description, limit)
 				}
 				f.read(t.Context())
 				f.processDue(t.Context())
 				time.Sleep(webhookPollInterval)
 			}
 		}
-		until(time.Minute, "the event of another message", func() bool { return taken["good"] })
+		until(time.Minute, "the event of another message", func() bool { return accepted["good"] })
 		s.add("next")
-		until(2*time.Second, "the next one", func() bool { return taken["next"] })
+		until(2*time.Second, "the next one", func() bool { return accepted["next"] })
 		if low := f.resumePosition(); low[1].Index != 0 {
 			t.Errorf("resumePosition() = %v, want the start, so that rejected events are not lost", low)
 		}
-		refusing = false
-		until(10*time.Minute, "those that were refused", func() bool { return len(taken) == many+2 })
+		rejecting = false
+		until(10*time.Minute, "those that were refused", func() bool { return len(accepted) == many+2 })
 		if len(f.lanes) != 0 {
 			t.Errorf("%d lanes are left, want 0", len(f.lanes))
 		}

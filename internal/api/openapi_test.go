@@ -55,14 +55,14 @@ type object = map[string]any
 
 // schemas builds JSON schemas from Go types. docs holds the comments of the types and their fields.
 type schemas struct {
-	docs map[string]string
-	made object
+	docs    map[string]string
+	defined object
 }
 
 // comments returns the doc comments of all API types and fields.
 func comments(t *testing.T) map[string]string {
 	t.Helper()
-	said := map[string]string{}
+	lastResponse := map[string]string{}
 	for _, dir := range []string{".", "../admin/api"} {
 		files, err := fs.Glob(os.DirFS(dir), "*.go")
 		if err != nil {
@@ -76,11 +76,11 @@ func comments(t *testing.T) map[string]string {
 			ast.Inspect(f, func(n ast.Node) bool {
 				if d, ok := n.(*ast.GenDecl); ok && d.Tok == token.TYPE && len(d.Specs) == 1 {
 					spec := d.Specs[0].(*ast.TypeSpec)
-					said[spec.Name.Name] = joined(d.Doc)
+					lastResponse[spec.Name.Name] = joined(d.Doc)
 					if s, ok := spec.Type.(*ast.StructType); ok {
 						for _, field := range s.Fields.List {
 							for _, name := range field.Names {
-								said[spec.Name.Name+"."+name.Name] = joined(field.Doc)
+								lastResponse[spec.Name.Name+"."+name.Name] = joined(field.Doc)
 							}
 						}
 					}
@@ -89,7 +89,7 @@ func comments(t *testing.T) map[string]string {
 			})
 		}
 	}
-	return said
+	return lastResponse
 }
 
 func joined(c *ast.CommentGroup) string { return strings.Join(strings.Fields(c.Text()), " ") }
@@ -119,22 +119,25 @@ func (s *schemas) schemaOf(t reflect.Type) object {
 	case reflect.Struct:
 		name := t.Name()
 		if t.PkgPath() == reflect.TypeFor[admin.Event]().PkgPath() && name != "Search" && name != "Found" {
+			if published, ok := publishedNames[name]; ok {
+				name = published
+			}
 			name = "Relay" + name
 		} else if t.PkgPath() == reflect.TypeFor[admin.Event]().PkgPath() {
 			name += "Result"
 		}
-		if s.made[name] == nil {
-			s.made[name] = object{} // placeholder for recursive types
+		if s.defined[name] == nil {
+			s.defined[name] = object{} // placeholder for recursive types
 			properties, needed := object{}, []string{}
 			s.fields(t, properties, &needed)
-			made := object{"type": "object", "properties": properties}
+			schema := object{"type": "object", "properties": properties}
 			if len(needed) > 0 {
-				made["required"] = needed
+				schema["required"] = needed
 			}
-			if said := s.docs[t.Name()]; said != "" {
-				made["description"] = said
+			if lastResponse := s.docs[t.Name()]; lastResponse != "" {
+				schema["description"] = lastResponse
 			}
-			s.made[name] = made
+			s.defined[name] = schema
 		}
 		return object{"$ref": "#/components/schemas/" + name}
 	}
@@ -150,9 +153,9 @@ func (s *schemas) fields(t reflect.Type, properties object, needed *[]string) {
 			continue
 		}
 		schema := s.schemaOf(f.Type)
-		if said := s.docs[t.Name()+"."+f.Name]; said != "" {
+		if lastResponse := s.docs[t.Name()+"."+f.Name]; lastResponse != "" {
 			schema = maps.Clone(schema)
-			schema["description"] = said
+			schema["description"] = lastResponse
 		}
 		properties[tag] = schema
 		if options == "" {
@@ -180,12 +183,12 @@ func (s *schemas) fields(t reflect.Type, properties object, needed *[]string) {
 // openAPI generates the OpenAPI document from the types.
 func openAPI(t *testing.T) []byte {
 	t.Helper()
-	s := schemas{docs: comments(t), made: object{}}
+	s := schemas{docs: comments(t), defined: object{}}
 	paths := object{}
 	content := func(of reflect.Type) object {
 		return object{"application/json": object{"schema": s.schemaOf(of)}}
 	}
-	s.made["Error"] = object{
+	s.defined["Error"] = object{
 		"type": "object", "required": []string{"code", "message"},
 		"properties": object{
 			"code":    object{"type": "string", "description": "A Connect error code, such as invalid_argument, already_exists or unavailable."},
@@ -209,7 +212,7 @@ func openAPI(t *testing.T) []byte {
 		"security": []any{object{"key": []string{}}},
 		"paths":    paths,
 		"components": object{
-			"schemas":         s.made,
+			"schemas":         s.defined,
 			"securitySchemes": object{"key": object{"type": "http", "scheme": "bearer"}},
 		},
 	}, "", " ")
@@ -245,4 +248,9 @@ func TestOpenAPIMatchesTypes(t *testing.T) {
 	if !slices.Equal(offered, described) {
 		t.Errorf("served methods = %q, documented methods = %q, want them equal", offered, described)
 	}
+}
+
+// publishedNames maps the admin API's Go types to their released schema names, where the two differ.
+var publishedNames = map[string]string{
+	"SharedEntry": "Noted", "Rejection": "Refusal", "PolicyAction": "Treatment", "WaitReason": "Waits",
 }

@@ -30,8 +30,8 @@ import (
 	"quorumta/queue/event"
 )
 
-// Posting configures which endpoints webhooks may reach.
-type Posting struct {
+// WebhookOptions configures which endpoints webhooks may reach.
+type WebhookOptions struct {
 	// Allowed reports whether a non-public address may be used. If it is nil, none may.
 	Allowed func(netip.Addr) bool
 	// Roots are the trusted CAs for endpoints. If it is nil, the system's are used.
@@ -56,12 +56,12 @@ func isPublic(a netip.Addr) bool {
 
 // checkAddress is a net.Dialer control function that rejects addresses that are neither public nor allowed. It
 // runs after name resolution, so DNS cannot bypass it.
-func (w *Posting) checkAddress(_, address string, _ syscall.RawConn) error {
+func (o *WebhookOptions) checkAddress(_, address string, _ syscall.RawConn) error {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return err
 	}
-	if a := at.Addr().Unmap(); isPublic(a) || w.Allowed != nil && w.Allowed(a) {
+	if a := at.Addr().Unmap(); isPublic(a) || o.Allowed != nil && o.Allowed(a) {
 		return nil
 	}
 	return errors.New("the webhook's IP address is not public; add its network to api.webhooks.allow to permit it")
@@ -75,14 +75,14 @@ const (
 )
 
 // client returns the HTTP client for webhooks. It follows no redirects and uses no proxy.
-func (w *Posting) client() *http.Client {
-	dialer := &net.Dialer{Timeout: 5 * time.Second, Control: w.checkAddress}
+func (o *WebhookOptions) client() *http.Client {
+	dialer := &net.Dialer{Timeout: 5 * time.Second, Control: o.checkAddress}
 	return &http.Client{
 		Timeout:       postTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
 			DialContext: dialer.DialContext, TLSHandshakeTimeout: 5 * time.Second, ForceAttemptHTTP2: true,
-			TLSClientConfig: &tls.Config{RootCAs: w.Roots, MinVersion: tls.VersionTLS12}, MaxIdleConnsPerHost: maxParallelLanes, IdleConnTimeout: time.Minute,
+			TLSClientConfig: &tls.Config{RootCAs: o.Roots, MinVersion: tls.VersionTLS12}, MaxIdleConnsPerHost: maxParallelLanes, IdleConnTimeout: time.Minute,
 			MaxResponseHeaderBytes: 64 << 10,
 		},
 	}
@@ -96,16 +96,16 @@ type webhookSender struct {
 
 // postRecord posts the events of a record that the webhook subscribes to, skipping repeated deferrals. It
 // implements follower.handle.
-func (p *webhookSender) postRecord(ctx context.Context, t *queue.Told) (answer string, err error) {
+func (w *webhookSender) postRecord(ctx context.Context, t *queue.Told) (response string, err error) {
 	for k, e := range toEvents(t) {
-		if !slices.Contains(p.Events, e.Event.Event) || isRepeatedDeferral(t, k) {
+		if !slices.Contains(w.Events, e.Event.Event) || isRepeatedDeferral(t, k) {
 			continue
 		}
-		if answer, err = p.send(ctx, &e); err != nil {
-			return answer, err
+		if response, err = w.send(ctx, &e); err != nil {
+			return response, err
 		}
 	}
-	return answer, nil
+	return response, nil
 }
 
 // isRepeatedDeferral reports whether t is a deferral whose k-th recipient got the same reply in its previous
@@ -124,51 +124,51 @@ func isRepeatedDeferral(t *queue.Told, k int) bool {
 }
 
 // send posts one signed event and returns the response status. Any 2xx status is success.
-func (p *webhookSender) send(ctx context.Context, e *Event) (answer string, err error) {
+func (w *webhookSender) send(ctx context.Context, e *Event) (response string, err error) {
 	result := "failed"
 	defer func() {
-		p.s.posts.Add(ctx, 1, metric.WithAttributes(attribute.String("result", result)))
+		w.s.posts.Add(ctx, 1, metric.WithAttributes(attribute.String("result", result)))
 	}()
 	body, err := json.Marshal(e)
 	if err != nil {
 		return "", err
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, p.URL, bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, w.URL, bytes.NewReader(body))
 	if err != nil {
 		return "", err
 	}
-	now := p.s.now()
+	now := w.s.now()
 	at := strconv.FormatInt(now.Unix(), 10)
 	r.Header = http.Header{
 		"Content-Type": {"application/json"}, "User-Agent": {"quorumta"},
-		"Webhook-Id": {e.EventID}, "Webhook-Timestamp": {at}, "Webhook-Signature": {p.sign(now, e.EventID+"."+at+".", body)},
+		"Webhook-Id": {e.EventID}, "Webhook-Timestamp": {at}, "Webhook-Signature": {w.sign(now, e.EventID+"."+at+".", body)},
 	}
-	a, err := p.s.client.Do(r)
+	a, err := w.s.client.Do(r)
 	if err != nil {
-		var about *url.Error // url.Error includes the URL, which may contain a secret
-		if errors.As(err, &about) {
-			err = about.Err
+		var urlErr *url.Error // url.Error includes the URL, which may contain a secret
+		if errors.As(err, &urlErr) {
+			err = urlErr.Err
 		}
-		answer = "no answer: " + err.Error()
-		return mail.Printable(answer[:min(len(answer), maxResponseText)]), err
+		response = "no answer: " + err.Error()
+		return mail.Printable(response[:min(len(response), maxResponseText)]), err
 	}
 	_, _ = io.CopyN(io.Discard, a.Body, 64<<10) // so that the connection can be reused
 	_ = a.Body.Close()
-	answer = mail.Printable(a.Status[:min(len(a.Status), maxResponseText)])
+	response = mail.Printable(a.Status[:min(len(a.Status), maxResponseText)])
 	if a.StatusCode/100 != 2 {
 		result = "refused"
-		return answer, fmt.Errorf("%w with HTTP status %s", errRefused, answer)
+		return response, fmt.Errorf("%w with HTTP status %s", errRefused, response)
 	}
 	result = "taken"
-	return answer, nil
+	return response, nil
 }
 
 // sign returns the Standard Webhooks signature header. During a rotation it signs with both secrets.
-func (p *webhookSender) sign(now time.Time, head string, body []byte) string {
+func (w *webhookSender) sign(now time.Time, head string, body []byte) string {
 	var signatures []string
-	for _, secret := range []string{p.Secret, p.Before} {
+	for _, secret := range []string{w.Secret, w.PreviousSecret} {
 		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, secretPrefix))
-		if err != nil || len(key) == 0 || secret == p.Before && !now.Before(p.Until) {
+		if err != nil || len(key) == 0 || secret == w.PreviousSecret && !now.Before(w.Until) {
 			continue
 		}
 		mac := hmac.New(sha256.New, key)

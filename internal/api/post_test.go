@@ -34,9 +34,9 @@ func TestWebhooksRejectNonPublicAddresses(t *testing.T) {
 	}
 	loopback := netip.MustParsePrefix("127.0.0.0/8")
 	for _, w := range []struct {
-		Posting
+		WebhookOptions
 		ok bool
-	}{{Posting{}, false}, {Posting{Allowed: loopback.Contains}, true}} {
+	}{{WebhookOptions{}, false}, {WebhookOptions{Allowed: loopback.Contains}, true}} {
 		if err := w.checkAddress("tcp4", "127.0.0.1:443", nil); (err == nil) != w.ok {
 			t.Errorf("checkAddress(loopback) = %v, want allowed = %t", err, w.ok)
 		}
@@ -52,7 +52,7 @@ func TestSignature(t *testing.T) {
 	if got := p.sign(now, "msg_p5jXN8AQM9LWM0D4loKWxJek.1614265330.", []byte(`{"test": 2432232314}`)); got != want {
 		t.Errorf("sign() = %s, want %s", got, want)
 	}
-	p.Before, p.Until = secretPrefix+base64.StdEncoding.EncodeToString([]byte("old")), now.Add(time.Hour)
+	p.PreviousSecret, p.Until = secretPrefix+base64.StdEncoding.EncodeToString([]byte("old")), now.Add(time.Hour)
 	if got := p.sign(now, "x.", nil); len(got) < len(want)*2 {
 		t.Errorf("sign() during a rotation = %s, want two signatures", got)
 	}
@@ -110,9 +110,9 @@ func TestWebhookErrorIsTruncated(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.client.Transport = failingTransport("certificate is valid for \x1b[2J" + strings.Repeat("shop.example, ", 10_000))
-	answer, err := (&webhookSender{s: s, hook: hook{URL: "https://shop.example/"}}).send(t.Context(), &Event{})
-	if err == nil || !strings.HasPrefix(answer, "no answer: certificate") || strings.Contains(answer, "\x1b") || len(answer) > 2*maxResponseText {
-		t.Errorf("send() = %q, %v, want an error and a short, escaped \"no answer\" text", answer, err)
+	response, err := (&webhookSender{s: s, hook: hook{URL: "https://shop.example/"}}).send(t.Context(), &Event{})
+	if err == nil || !strings.HasPrefix(response, "no answer: certificate") || strings.Contains(response, "\x1b") || len(response) > 2*maxResponseText {
+		t.Errorf("send() = %q, %v, want an error and a short, escaped \"no answer\" text", response, err)
 	}
 }
 
@@ -128,14 +128,14 @@ func TestWebhookResponseIsSanitized(t *testing.T) {
 	roots := x509.NewCertPool()
 	roots.AddCert(server.Certificate())
 	for want, allowed := range map[string]func(netip.Addr) bool{"500 ": netip.MustParsePrefix("127.0.0.0/8").Contains, "no answer: ": nil} {
-		s, err := New(Options{Webhooks: Posting{Allowed: allowed, Roots: roots}, Meter: noop.Meter{}})
+		s, err := New(Options{Webhooks: WebhookOptions{Allowed: allowed, Roots: roots}, Meter: noop.Meter{}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		p := &webhookSender{s: s, hook: hook{URL: server.URL + "/hook?token=hidden"}}
-		answer, err := p.send(t.Context(), &Event{})
-		if err == nil || !strings.HasPrefix(answer, want) || strings.Contains(answer+err.Error(), "hidden") || strings.Contains(answer, "\x1b") || len(answer) > 2*maxResponseText {
-			t.Errorf("send() = %q, %v, want an error and a short, escaped text that starts with %q, without the token", answer, err, want)
+		response, err := p.send(t.Context(), &Event{})
+		if err == nil || !strings.HasPrefix(response, want) || strings.Contains(response+err.Error(), "hidden") || strings.Contains(response, "\x1b") || len(response) > 2*maxResponseText {
+			t.Errorf("send() = %q, %v, want an error and a short, escaped text that starts with %q, without the token", response, err, want)
 		}
 	}
 }

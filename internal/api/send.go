@@ -33,8 +33,8 @@ const (
 	maxAddressBytes = 4096
 )
 
-// LongestWait is how far in the future a message can be scheduled.
-const LongestWait = 30 * 24 * time.Hour
+// MaxSendDelay is how far in the future a message can be scheduled.
+const MaxSendDelay = 30 * 24 * time.Hour
 
 // errSuppressed means that a message has no recipients left after suppression.
 var errSuppressed = errors.New("all recipients are suppressed")
@@ -51,12 +51,12 @@ func (s *Server) submit(ctx context.Context, q *Send, build func(hostname string
 	if err := s.o.Queue.MayEditHeader(); err != nil {
 		return nil, apiErrorf(connect.CodeUnavailable, "the API cannot accept messages until all nodes run a version that supports it: %w", err)
 	}
-	who := callerOf(ctx)
+	client := callerOf(ctx)
 	p, err := build(s.o.Hostname, s.limits.Load().admission.maxRequest, s.now())
 	if err != nil {
 		return nil, err
 	}
-	c := Client{Addr: who.addr, Application: event.Application{Name: who.application, Known: s.o.History}}
+	c := Client{Addr: client.addr, Application: event.Application{Name: client.application, Known: s.o.History}}
 	if err := q.setMetadata(&c); err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (s *Server) submit(ctx context.Context, q *Send, build func(hostname string
 	}
 	sent := &Sent{Suppressed: []string{}}
 	p.to = slices.DeleteFunc(p.to, func(r recipient) bool {
-		_, none := s.o.Queue.Noted(suppressionKey(who.application, r.Address))
+		_, none := s.o.Queue.Noted(suppressionKey(client.application, r.Address))
 		if none {
 			sent.Suppressed = append(sent.Suppressed, r.Address.String())
 		}
@@ -141,19 +141,19 @@ func (q *Send) buildSubmission(hostname string, maxSize int64, now time.Time) (*
 func (q *Send) buildLazySubmission(hostname string, maxSize int64, now time.Time) (*submission, error) {
 	p, l, err := q.prepare(hostname, now)
 	if err == nil && len(q.Raw) == 0 {
-		p.encode, p.minSize = func() error { return p.encodeLetter(l, maxSize) }, len(q.Text)+len(q.HTML)
+		p.encode, p.minSize = func() error { return p.encodeMessage(l, maxSize) }, len(q.Text)+len(q.HTML)
 	}
 	return p, err
 }
 
-// encodeLetter encodes l as the submission's content, and fails if it exceeds maxSize bytes.
-func (p *submission) encodeLetter(l *compose.Letter, maxSize int64) error {
+// encodeMessage encodes l as the submission's content, and fails if it exceeds maxSize bytes.
+func (s *submission) encodeMessage(l *compose.Message, maxSize int64) error {
 	b := limitedBuffer{limit: maxSize}
 	err := l.Write(&b)
 	if b.exceeded {
 		return invalid("the encoded message exceeds the size limit; send a smaller message")
 	}
-	p.content = b.pieces
+	s.content = b.pieces
 	return err
 }
 
@@ -181,7 +181,7 @@ func (b *limitedBuffer) Write(data []byte) (int, error) {
 
 // prepare validates q and returns its envelope and the letter to encode. Only a raw message has its content
 // set.
-func (q *Send) prepare(hostname string, now time.Time) (*submission, *compose.Letter, error) {
+func (q *Send) prepare(hostname string, now time.Time) (*submission, *compose.Message, error) {
 	if n := q.headerSize(); n > maxHeaderBytes && len(q.Raw) == 0 {
 		return nil, nil, invalid("headers: the addresses, subject and headers total %d bytes; the limit is %d", n, maxHeaderBytes)
 	}
@@ -189,32 +189,32 @@ func (q *Send) prepare(hostname string, now time.Time) (*submission, *compose.Le
 	if err != nil {
 		return nil, nil, err
 	}
-	l := &compose.Letter{
-		ID: strings.ToLower(rand.Text()) + "@" + hostname, At: now, From: from.shown,
+	l := &compose.Message{
+		ID: strings.ToLower(rand.Text()) + "@" + hostname, At: now, From: from.header,
 		Subject: q.Subject, Text: q.Text, HTML: q.HTML,
 	}
 	p, known := &submission{from: from.Address}, map[mail.Address]bool{}
 	if q.SendAt != nil && q.SendAt.After(l.At) {
-		if q.SendAt.Sub(l.At) > LongestWait {
-			return nil, nil, invalid("send_at: must be at most %d days in the future", LongestWait/(24*time.Hour))
+		if q.SendAt.Sub(l.At) > MaxSendDelay {
+			return nil, nil, invalid("send_at: must be at most %d days in the future", MaxSendDelay/(24*time.Hour))
 		}
 		l.At, p.release = q.SendAt.Time, q.SendAt.Time
 	}
 	for _, list := range []struct {
-		name string
-		who  []string
-		to   *[]*netmail.Address
-		gets bool
+		name     string
+		client   []string
+		to       *[]*netmail.Address
+		receives bool
 	}{{"to", q.To, &l.To, true}, {"cc", q.Cc, &l.Cc, true}, {"bcc", q.Bcc, nil, true}, {"reply_to", q.ReplyTo, &l.ReplyTo, false}} {
-		for i, text := range list.who {
+		for i, text := range list.client {
 			one, err := parseMailbox(list.name+"["+strconv.Itoa(i)+"]", text)
 			if err != nil {
 				return nil, nil, err
 			}
 			if list.to != nil {
-				*list.to = append(*list.to, one.shown)
+				*list.to = append(*list.to, one.header)
 			}
-			if list.gets && !known[one.Address] {
+			if list.receives && !known[one.Address] {
 				p.to, known[one.Address] = append(p.to, one.recipient), true
 			}
 		}
@@ -254,7 +254,7 @@ func (q *Send) headerSize() int {
 
 // addAttachmentsAndHeaders validates q's attachments and extra headers and adds them to l. It rejects an empty
 // message.
-func (q *Send) addAttachmentsAndHeaders(l *compose.Letter) error {
+func (q *Send) addAttachmentsAndHeaders(l *compose.Message) error {
 	if q.Text == "" && q.HTML == "" && len(q.Attachments) == 0 {
 		return invalid(`text: the message is empty; specify "text", "html", "attachments" or "raw"`)
 	}
@@ -310,7 +310,7 @@ func (q *Send) checkRawOnly() error {
 // mailbox is an address from a request, in its envelope and header forms.
 type mailbox struct {
 	recipient
-	shown *netmail.Address
+	header *netmail.Address
 }
 
 // parseMailbox parses the address in the request field path. It converts the domain to ASCII where possible,
@@ -322,14 +322,14 @@ func parseMailbox(path, text string) (mailbox, error) {
 	if len(text) > maxAddressBytes {
 		return mailbox{}, invalid("%s: the address is too long (%d bytes); the limit is %d", path, len(text), maxAddressBytes)
 	}
-	shown, err := netmail.ParseAddress(text)
+	parsed, err := netmail.ParseAddress(text)
 	if err != nil {
 		if !strings.Contains(text, "@") {
 			return mailbox{}, invalid("%s: the address has no domain", path)
 		}
 		return mailbox{}, invalid("%s: invalid address; use the form maria@campus.example or Maria <maria@campus.example>", path)
 	}
-	address, err := mail.ParseAddress(shown.Address)
+	address, err := mail.ParseAddress(parsed.Address)
 	if err == nil && address.Domain == "" {
 		err = errors.New("the address has no domain")
 	}
@@ -337,5 +337,5 @@ func parseMailbox(path, text string) (mailbox, error) {
 		return mailbox{}, invalid("%s: %w", path, err)
 	}
 	address = address.InASCII()
-	return mailbox{recipient{address, path}, &netmail.Address{Name: shown.Name, Address: address.String()}}, nil
+	return mailbox{recipient{address, path}, &netmail.Address{Name: parsed.Name, Address: address.String()}}, nil
 }

@@ -38,19 +38,19 @@ type Options struct {
 	Now func() time.Time
 	// Application returns the application that owns key, or "".
 	Application func(key string) string
-	// Enter counts a request against a client (an address or an application) until leave is called. It returns
+	// Acquire counts a request against a client (an address or an application) until leave is called. It returns
 	// false if the client has too many in progress. If it is nil, there is no limit.
-	Enter func(client string) (leave func(), ok bool)
-	// Guesses tracks failed logins and invalid keys. If it is nil, there is no lockout.
-	Guesses *lockout.Table
+	Acquire func(client string) (release func(), ok bool)
+	// FailedLogins tracks failed logins and invalid keys. If it is nil, there is no lockout.
+	FailedLogins *lockout.Table
 	// Spool is the directory for incoming requests. If it is empty, the system's temporary directory is used.
 	Spool string
 	// Connect opens an SMTP session with the relay's internal listener for applications.
 	Connect func(Client) (net.Conn, error)
 	// Search searches one application's messages.
 	Search func(ctx context.Context, application string, q admin.SearchRequest) (*admin.Search, error)
-	// Poster reports whether this node is the one that delivers webhooks.
-	Poster func() bool
+	// DeliversWebhooks reports whether this node is the one that delivers webhooks.
+	DeliversWebhooks func() bool
 	// Hostname appears in Message-ID headers. MaxMessage is the message size limit in bytes, and History the
 	// history retention.
 	Hostname   string
@@ -59,9 +59,9 @@ type Options struct {
 	// Suppress is how long a recipient is suppressed after a hard bounce or complaint. 0 disables automatic
 	// suppression.
 	Suppress time.Duration
-	// Known returns the provider profiles, which classify rejections. It is required if Suppress is set.
-	Known    func() *providers.Table
-	Webhooks Posting
+	// ProviderProfiles returns the provider profiles, which classify rejections. It is required if Suppress is set.
+	ProviderProfiles func() *providers.Table
+	Webhooks         WebhookOptions
 	// Applications returns the applications that have keys.
 	Applications func() []string
 	Log          *slog.Logger
@@ -184,7 +184,7 @@ func unary[Q, A any](s *Server, mux *http.ServeMux, maxBytes int64, method strin
 	if !isSendPath(procedure) {
 		maxBytes = smallRequest
 	}
-	mux.Handle(procedure, admin.BoundedBy(maxBytes, connect.NewUnaryHandler(procedure,
+	mux.Handle(procedure, admin.LimitBodyTo(maxBytes, connect.NewUnaryHandler(procedure,
 		func(ctx context.Context, q *connect.Request[request[Q]]) (*connect.Response[A], error) {
 			ctx, span := s.startSpan(ctx, method, q.Header())
 			var a *A
@@ -281,30 +281,30 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		key, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 		key = strings.TrimSpace(key)
-		who := caller{application: s.o.Application(key)}
+		origin := caller{application: s.o.Application(key)}
 		adm := s.limits.Load().admission
 		rest := lingerFactor * adm.maxRequest
-		who.keyValid = func() bool { return s.o.Application(key) == who.application }
+		origin.keyValid = func() bool { return s.o.Application(key) == origin.application }
 		if at, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
-			who.addr = at.Addr().Unmap().WithZone("")
+			origin.addr = at.Addr().Unmap().WithZone("")
 		}
-		if s.lockedOut(clientlimit.RequestAddr(r), key, who.application) {
+		if s.lockedOut(clientlimit.RequestAddr(r), key, origin.application) {
 			s.refuse(w, r, apiErrorf(connect.CodeResourceExhausted, "too many requests with invalid API keys came from your IP address; try again in a few minutes"), 0)
 			return
 		}
-		for _, client := range clientsOf(r, who.application) {
-			if s.o.Enter == nil {
+		for _, client := range clientsOf(r, origin.application) {
+			if s.o.Acquire == nil {
 				break
 			}
-			leave, ok := s.o.Enter(client)
+			release, ok := s.o.Acquire(client)
 			if !ok {
 				s.refuse(w, r, apiErrorf(connect.CodeResourceExhausted, "too many concurrent requests; wait for earlier requests to finish, then try again"), 0)
 				return
 			}
-			defer leave()
+			defer release()
 		}
-		if who.application == "" {
-			s.o.Log.InfoContext(r.Context(), "rejected an API request with a missing or unknown key", "client", who.addr, "path", r.URL.Path)
+		if origin.application == "" {
+			s.o.Log.InfoContext(r.Context(), "rejected an API request with a missing or unknown key", "client", origin.addr, "path", r.URL.Path)
 			s.refuse(w, r, unknownKey(), adm.maxRequest)
 			return
 		}
@@ -316,14 +316,14 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 			s.refuse(w, r, invalid("the request is too large (%d bytes); the limit is %d", r.ContentLength, maxBytes), rest)
 			return
 		}
-		leave, err := adm.admit(r, who.application)
-		defer leave()
+		release, err := adm.admit(r, origin.application)
+		defer release()
 		if err != nil {
 			s.refuse(w, r, err, rest)
 			return
 		}
-		who.reserved = adm.reservation(r)
-		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, who)))
+		origin.reserved = adm.reservation(r)
+		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, origin)))
 	})
 }
 
@@ -331,19 +331,19 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 // An application that has authenticated from the address before is exempt, so that others cannot lock it out.
 // If a proxy hides the client's address, there is no lockout.
 func (s *Server) lockedOut(from netip.Addr, key, application string) bool {
-	if s.o.Guesses == nil || !from.IsValid() {
+	if s.o.FailedLogins == nil || !from.IsValid() {
 		return false
 	}
 	now, client, name := time.Now(), clientlimit.AddrKey(from), "application "+application
 	if application == "" && key != "" {
 		hash := sha256.Sum256([]byte(key))
-		s.o.Guesses.RecordWrongKey(client, hex.EncodeToString(hash[:8]), now)
+		s.o.FailedLogins.RecordWrongKey(client, hex.EncodeToString(hash[:8]), now)
 	}
-	if s.o.Guesses.IsLockedOut(client, now) && (application == "" || !s.o.Guesses.IsKnownClient(client, name)) {
+	if s.o.FailedLogins.IsLockedOut(client, now) && (application == "" || !s.o.FailedLogins.IsKnownClient(client, name)) {
 		return true
 	}
 	if application != "" {
-		s.o.Guesses.RecordResult(client, name, true)
+		s.o.FailedLogins.RecordResult(client, name, true)
 	}
 	return false
 }

@@ -29,11 +29,11 @@ func TestOnlyLargeRequestsReserveMemory(t *testing.T) {
 	for _, x := range []struct {
 		path, encoding string
 		size           int
-		says, takes    bool
+		says, accepts  bool
 	}{
 		{path: "MessageEvents", size: 100}, {path: "MessageEvents", size: 100, says: true}, {path: "MessageSend", size: 100}, {path: "MessageSend", size: 100, says: true},
-		{path: "MessageSend", size: smallRequest + 1, takes: true}, {path: "MessageSend", size: smallRequest + 1, says: true, takes: true},
-		{path: "MessageSend", size: 100, says: true, encoding: "gzip", takes: true}, {path: "MessageSend", size: 100, encoding: "gzip", takes: true},
+		{path: "MessageSend", size: smallRequest + 1, accepts: true}, {path: "MessageSend", size: smallRequest + 1, says: true, accepts: true},
+		{path: "MessageSend", size: 100, says: true, encoding: "gzip", accepts: true}, {path: "MessageSend", size: 100, encoding: "gzip", accepts: true},
 	} {
 		reached := false
 		next := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -46,8 +46,8 @@ func TestOnlyLargeRequestsReserveMemory(t *testing.T) {
 			if free {
 				s.limits.Load().admission.all.Release(all)
 			}
-			if free == x.takes {
-				t.Errorf("%+v: memory reserved = %t, want %t", x, !free, x.takes)
+			if free == x.accepts {
+				t.Errorf("%+v: memory reserved = %t, want %t", x, !free, x.accepts)
 			}
 		})
 		r := httptest.NewRequest(http.MethodPost, "/v1/"+x.path, io.MultiReader(bytes.NewReader(make([]byte, x.size)))) // of unknown length
@@ -105,8 +105,8 @@ func TestSpoolQuotaIsPerApplication(t *testing.T) {
 	var all []func()
 	enter := func(application string) error {
 		r := httptest.NewRequest(http.MethodPost, sendPath, bytes.NewReader(make([]byte, 1<<20)))
-		leave, err := m.admit(r, application)
-		all = append(all, leave)
+		release, err := m.admit(r, application)
+		all = append(all, release)
 		return err
 	}
 	for i := range maxSpooledRequests {
@@ -120,8 +120,8 @@ func TestSpoolQuotaIsPerApplication(t *testing.T) {
 	if err := enter("shop"); err != nil {
 		t.Errorf("admit() for another application = %v, want nil", err)
 	}
-	for _, leave := range all {
-		leave()
+	for _, release := range all {
+		release()
 	}
 	if err := enter("till"); err != nil || len(m.apps) != 1 {
 		t.Errorf("admit() after all requests finished = %v with %d applications, want nil and 1", err, len(m.apps))
@@ -138,17 +138,17 @@ func TestConcurrentRequestsAreLimitedPerClient(t *testing.T) {
 		under[client]++
 		return func() { under[client]-- }, under[client] < 2
 	}
-	s, err := New(Options{Application: func(string) string { return "shop" }, Enter: enter, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
+	s, err := New(Options{Application: func(string) string { return "shop" }, Acquire: enter, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	ask := func(h http.Handler) *httptest.ResponseRecorder {
+	query := func(h http.Handler) *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()
 		s.authenticate(h).ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/v1/MessageShow", nil))
 		return w
 	}
 	var second *httptest.ResponseRecorder
-	first := ask(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { second = ask(http.NotFoundHandler()) }))
+	first := query(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { second = query(http.NotFoundHandler()) }))
 	if first.Code != http.StatusOK || second == nil || second.Code != http.StatusTooManyRequests || second.Header().Get("Retry-After") == "" {
 		t.Errorf("responses = %+v and %+v, want 200, and 429 with Retry-After", first, second)
 	}
@@ -164,7 +164,7 @@ func TestSMTPRepliesMapToAPICodes(t *testing.T) {
 		{mail.Reply{Code: 452, Enhanced: "4.5.3"}, connect.CodeInvalidArgument}, {mail.Reply{Code: 452, Enhanced: "4.3.1"}, connect.CodeUnavailable},
 		{mail.Reply{Code: 550, Enhanced: "5.7.1"}, connect.CodePermissionDenied}, {mail.Reply{Code: 550, Enhanced: "5.1.1"}, connect.CodeInvalidArgument},
 	} {
-		if got := (refusal{"to[0]", x.Reply}).code(); got != x.want {
+		if got := (rejection{"to[0]", x.Reply}).code(); got != x.want {
 			t.Errorf("code() for %s = %s, want %s", x.Reply, got, x.want)
 		}
 	}
@@ -186,9 +186,9 @@ func TestCloseEndsLongPolls(t *testing.T) {
 
 // A long poll ends with an error if its key is revoked.
 func TestRevokingKeyEndsLongPoll(t *testing.T) {
-	var asked atomic.Int32
+	var queried atomic.Int32
 	application := func(string) string {
-		if asked.Add(1) > 3 { // valid on arrival, before the handler, and for one poll
+		if queried.Add(1) > 3 { // valid on arrival, before the handler, and for one poll
 			return ""
 		}
 		return "shop"
@@ -210,38 +210,38 @@ func TestRevokingKeyEndsLongPoll(t *testing.T) {
 func TestInvalidKeysCauseLockout(t *testing.T) {
 	owners := map[string]string{"right": "shop", "other": "crm"}
 	s, err := New(Options{
-		Application: func(key string) string { return owners[key] }, Guesses: new(lockout.Table), MaxMessage: 1 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+		Application: func(key string) string { return owners[key] }, FailedLogins: new(lockout.Table), MaxMessage: 1 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	ask := func(from, key string) int {
+	query := func(from, key string) int {
 		r, w := httptest.NewRequest(http.MethodPost, "/v1/MessageShow", nil), httptest.NewRecorder()
 		r.RemoteAddr = from + ":1234"
 		r.Header.Set("Authorization", "Bearer "+key)
 		s.authenticate(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)
 		return w.Code
 	}
-	const guesser, stranger = "192.0.2.7", "192.0.2.8"
+	const guesser, otherClient = "192.0.2.7", "192.0.2.8"
 	for range 3 * lockout.MaxFailures {
-		if code := ask(guesser, "old"); code != http.StatusUnauthorized {
+		if code := query(guesser, "old"); code != http.StatusUnauthorized {
 			t.Fatalf("a repeated old key got status %d, want 401", code)
 		}
 	}
-	if code := ask(guesser, "right"); code != http.StatusOK {
+	if code := query(guesser, "right"); code != http.StatusOK {
 		t.Fatalf("a valid key got status %d, want 200", code)
 	}
 	for i := range lockout.MaxFailures {
-		ask(guesser, fmt.Sprint("guess ", i))
+		query(guesser, fmt.Sprint("guess ", i))
 	}
 	for _, x := range []struct {
 		from, key string
 		want      int
 	}{
 		{guesser, "one more", http.StatusTooManyRequests}, {guesser, "other", http.StatusTooManyRequests}, {guesser, "right", http.StatusOK},
-		{stranger, "other", http.StatusOK}, {stranger, "x", http.StatusUnauthorized},
+		{otherClient, "other", http.StatusOK}, {otherClient, "x", http.StatusUnauthorized},
 	} {
-		if code := ask(x.from, x.key); code != x.want {
+		if code := query(x.from, x.key); code != x.want {
 			t.Errorf("%s with %s gets %d, want %d", x.from, x.key, code, x.want)
 		}
 	}
@@ -261,11 +261,11 @@ func TestLongerMessagesAfterAReload(t *testing.T) {
 		handler.ServeHTTP(w, r)
 		return w.Body.String()
 	}
-	if said := send(); !strings.Contains(said, "is too large") {
-		t.Errorf("response before the change = %s, want a size error", said)
+	if lastResponse := send(); !strings.Contains(lastResponse, "is too large") {
+		t.Errorf("response before the change = %s, want a size error", lastResponse)
 	}
 	s.SetMaxMessage(5 << 20)
-	if said := send(); !strings.Contains(said, "unknown field") { // the whole request was read
-		t.Errorf("response after the change = %s, want an unknown field error", said)
+	if lastResponse := send(); !strings.Contains(lastResponse, "unknown field") { // the whole request was read
+		t.Errorf("response after the change = %s, want an unknown field error", lastResponse)
 	}
 }

@@ -76,7 +76,7 @@ func (s *Server) suppressionList(ctx context.Context, q *SuppressionList) (*Supp
 
 // suppressionAdd handles SuppressionAdd: it suppresses an address for the caller.
 func (s *Server) suppressionAdd(ctx context.Context, q *SuppressionAdd) (*Suppression, error) {
-	who, err := parseMailbox("address", q.Address)
+	mailbox, err := parseMailbox("address", q.Address)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (s *Server) suppressionAdd(ctx context.Context, q *SuppressionAdd) (*Suppre
 			return nil, invalid("until: must be in the future")
 		}
 	}
-	return s.suppress(ctx, callerOf(ctx).application, who.Address, queue.Note{Why: q.Why, Until: until}, "")
+	return s.suppress(ctx, callerOf(ctx).application, mailbox.Address, queue.Note{Why: q.Why, Until: until}, "")
 }
 
 // suppress commits a suppression of a for the application. n supplies the reason and expiry.
@@ -109,15 +109,15 @@ func (s *Server) suppress(ctx context.Context, application string, a mail.Addres
 }
 
 // suppressionsFull reports whether the application with the given key prefix has reached its own or the shared
-// limit. room is the total capacity for entries.
-func suppressionsFull(all []queue.Note, prefix string, room int) bool {
+// limit. limit is the total capacity for entries.
+func suppressionsFull(all []queue.Note, prefix string, limit int) bool {
 	own := 0
 	for _, n := range all {
 		if strings.HasPrefix(n.Key, prefix) {
 			own++
 		}
 	}
-	return own >= maxSuppressed || len(all) >= room/suppressedShare
+	return own >= maxSuppressed || len(all) >= limit/suppressedShare
 }
 
 // suppressionEnd handles SuppressionEnd: it removes one of the caller's suppressions.
@@ -128,18 +128,18 @@ func (s *Server) suppressionEnd(ctx context.Context, q *SuppressionEnd) (*Done, 
 
 // EndSuppression removes an application's suppression of an address, and records who did so.
 func EndSuppression(ctx context.Context, q *queue.Queue, application, address, by string) error {
-	who, err := parseMailbox("address", address)
+	mailbox, err := parseMailbox("address", address)
 	if err != nil {
 		return err
 	}
-	return q.Unnote(ctx, suppressionKey(application, who.Address), by, "")
+	return q.Unnote(ctx, suppressionKey(application, mailbox.Address), by, "")
 }
 
 // suppresses reports whether an event should cause its recipients to be suppressed: it is a complaint, or shows
 // that the mailbox does not exist.
 func suppresses(table *providers.Table, e event.Event) bool {
 	missing := func(host string, stage providers.Stage, r mail.Reply) bool {
-		return table.Classify(providers.Source{Provider: table.ProviderOf(host).Name, Relay: true, Stage: stage}, r).Do == providers.Suppress
+		return table.Classify(providers.Source{Provider: table.ProviderOf(host).Name, Relay: true, Stage: stage}, r).Action == providers.Suppress
 	}
 	switch e := e.(type) {
 	case *event.Failed:

@@ -39,20 +39,20 @@ type hook struct {
 	URL    string   `json:"url"`
 	Events []string `json:"events"`
 	Secret string   `json:"secret"`
-	// Before is the previous secret, which is used until Until.
-	Before string    `json:"before,omitempty"`
-	Until  time.Time `json:"until,omitzero"`
+	// PreviousSecret is the previous secret, which is used until Until.
+	PreviousSecret string    `json:"before,omitempty"`
+	Until          time.Time `json:"until,omitzero"`
 	// Since is the time of the earliest events to post. Changing it restarts delivery.
 	Since time.Time `json:"since"`
 }
 
-// progress is the stored checkpoint of a follower.
-type progress struct {
+// checkpoint is the stored checkpoint of a follower.
+type checkpoint struct {
 	Since  time.Time `json:"since"`
 	Cursor string    `json:"cursor"`
-	// Answered is the endpoint's most recent response, and At is its time.
-	Answered string    `json:"answered,omitempty"`
-	At       time.Time `json:"at,omitzero"`
+	// LastResponse is the endpoint's most recent response, and At is its time.
+	LastResponse string    `json:"answered,omitempty"`
+	At           time.Time `json:"at,omitzero"`
 }
 
 var (
@@ -109,7 +109,7 @@ func (s *Server) webhookSet(ctx context.Context, q *WebhookSet) (*Webhook, error
 	if !known || q.NewSecret {
 		secret := make([]byte, 32)
 		_, _ = rand.Read(secret) // never fails (crypto/rand since Go 1.24)
-		h.Before, h.Until, h.Secret = h.Secret, now.Add(secretOverlap), secretPrefix+base64.StdEncoding.EncodeToString(secret)
+		h.PreviousSecret, h.Until, h.Secret = h.Secret, now.Add(secretOverlap), secretPrefix+base64.StdEncoding.EncodeToString(secret)
 	}
 	if h.URL, h.Events = q.URL, q.Events; len(h.Events) == 0 {
 		h.Events = defaultEvents
@@ -125,7 +125,7 @@ func (s *Server) webhookSet(ctx context.Context, q *WebhookSet) (*Webhook, error
 func (s *Server) initCheckpoint(ctx context.Context, application, name string, now time.Time) {
 	at, err := s.o.Queue.ToldEnd(ctx, application)
 	if err == nil {
-		err = s.storeJSON(ctx, progressPrefix+application+"/"+name, progress{Since: now, Cursor: positions(at).String()})
+		err = s.storeJSON(ctx, progressPrefix+application+"/"+name, checkpoint{Since: now, Cursor: positions(at).String()})
 	}
 	if err != nil {
 		s.o.Log.InfoContext(ctx, "cannot record the starting position of a new webhook; its first events are delayed while today's history is scanned", "application", application, "webhook", name, "error", err)
@@ -163,7 +163,7 @@ func (s *Server) webhooksOf(application string) []Webhook {
 		}
 		one := Webhook{Name: name, URL: h.URL, Events: h.Events}
 		if p := s.loadProgress(application, name); !p.At.IsZero() {
-			one.Answered, one.At = p.Answered, &api.Time{Time: p.At}
+			one.Answered, one.At = p.LastResponse, &api.Time{Time: p.At}
 		}
 		all = append(all, one)
 	}
@@ -171,7 +171,7 @@ func (s *Server) webhooksOf(application string) []Webhook {
 }
 
 // loadProgress returns a follower's checkpoint, or the zero value if there is none.
-func (s *Server) loadProgress(application, name string) (p progress) {
+func (s *Server) loadProgress(application, name string) (p checkpoint) {
 	if n, ok := s.o.Queue.Noted(progressPrefix + application + "/" + name); ok {
 		_ = json.Unmarshal([]byte(n.Value), &p) // written by this package
 	}

@@ -18,7 +18,7 @@ func (c *checker) checkACME(names map[string]bool) {
 	if a == nil {
 		return
 	}
-	a.Check(sectionChecker{c, "acme"}.Fault)
+	a.Check(sectionChecker{c, "acme"}.AddError)
 	for path, name := range a.Files() {
 		c.checkFile("acme."+path, *name)
 	}

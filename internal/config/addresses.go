@@ -28,8 +28,8 @@ func (f *File) stripHostBrackets() {
 	for i := range f.Routers {
 		r := &f.Routers[i]
 		groups := append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback)
-		for _, way := range r.WaysOut {
-			groups = append(groups, way.Hosts...)
+		for _, upstream := range r.Upstreams {
+			groups = append(groups, upstream.Hosts...)
 		}
 		for _, group := range groups {
 			for j, host := range group {
@@ -55,7 +55,7 @@ func (c *checker) checkSocketPathLengths() {
 	}
 	for path, name := range paths {
 		if len(name) > maxSocketPath {
-			c.faultAt(path, fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", name, len(name), maxSocketPath), "use a shorter directory, such as /run/quorumta")
+			c.errorAt(path, fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", name, len(name), maxSocketPath), "use a shorter directory, such as /run/quorumta")
 		}
 	}
 }
@@ -70,7 +70,7 @@ func (c *checker) checkPortConflicts() {
 	}
 	for i, p := range ports {
 		if j := slices.IndexFunc(ports[:i], func(q port) bool { return addressesConflict(p.address, q.address) }); j >= 0 {
-			c.faultAt(p.path, p.address+" is already used by "+ports[j].path+" ("+ports[j].address+")", "choose another port")
+			c.errorAt(p.path, p.address+" is already used by "+ports[j].path+" ("+ports[j].address+")", "choose another port")
 		}
 	}
 }
@@ -78,11 +78,11 @@ func (c *checker) checkPortConflicts() {
 // addressesConflict reports whether two listen addresses cannot both be bound.
 func addressesConflict(a, b string) bool {
 	host, port, err := net.SplitHostPort(a)
-	other, second, wrong := net.SplitHostPort(b)
+	other, second, splitErr := net.SplitHostPort(b)
 	if strings.HasPrefix(a, "/") {
 		return a == b
 	}
-	if err != nil || wrong != nil || port != second || port == "0" {
+	if err != nil || splitErr != nil || port != second || port == "0" {
 		return false
 	}
 	all := func(host string) bool {

@@ -52,7 +52,7 @@ func TestLegacyKeyNamesAreEquivalent(t *testing.T) {
 		t.Error("the digest depends on key names")
 	}
 	standard.sources, standard.env, legacy.sources, legacy.env = sources{}, nil, sources{}, nil
-	if !reflect.DeepEqual(standard, legacy) || len(legacy.Nets) != 3 || legacy.View.Roles.Operate[0] != "bob" {
+	if !reflect.DeepEqual(standard, legacy) || len(legacy.Nets) != 3 || legacy.Web.Roles.Operator[0] != "bob" {
 		t.Errorf("the configurations differ:\n%+v\n%+v", standard, legacy)
 	}
 }

@@ -12,9 +12,9 @@ func TestLoadAnyAcceptsFileWithoutNodeName(t *testing.T) {
 	if _, err := Load(path, ""); err == nil || !strings.Contains(err.Error(), `"node" is missing`) {
 		t.Errorf("Load() without a node name = %v, want an error about the missing key", err)
 	}
-	for said, want := range map[string]string{"": "n1", "n2": "n2"} {
-		if f, err := LoadAny(path, said); err != nil || f.Node != want {
-			t.Errorf("LoadAny(%q) returned error %v, want node %s", said, err, want)
+	for quoted, want := range map[string]string{"": "n1", "n2": "n2"} {
+		if f, err := LoadAny(path, quoted); err != nil || f.Node != want {
+			t.Errorf("LoadAny(%q) returned error %v, want node %s", quoted, err, want)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func (c *checker) checkCertificates() {
 		path := "certificates[" + strconv.Itoa(i) + "]"
 		c.checkUniqueName(path, x.Name, names)
 		if x.Cert == "" || x.Key == "" {
-			c.faultAt(path, "a certificate requires both \"cert\" and \"key\"", "for example: {name: partners, cert: partners.pem, key: partners.key}")
+			c.errorAt(path, "a certificate requires both \"cert\" and \"key\"", "for example: {name: partners, cert: partners.pem, key: partners.key}")
 			continue
 		}
 		c.checkFile(path+".cert", x.Cert)
@@ -34,7 +34,7 @@ func (c *checker) checkCertificates() {
 	c.checkACME(names)
 	for i, l := range c.file.Listeners {
 		if l.Certificate != "" && !names[l.Certificate] {
-			c.faultAt("listeners["+strconv.Itoa(i)+"].certificate", "unknown certificate "+l.Certificate, "use a name defined under certificates or acme.certificates")
+			c.errorAt("listeners["+strconv.Itoa(i)+"].certificate", "unknown certificate "+l.Certificate, "use a name defined under certificates or acme.certificates")
 		}
 	}
 }
@@ -43,9 +43,9 @@ func (c *checker) checkCertificates() {
 // file that other users can access.
 func (c *checker) checkFile(path, name string) {
 	if info, err := os.Stat(name); err != nil {
-		c.faultAt(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
+		c.errorAt(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
 	} else if strings.HasSuffix(path, "key") && textfile.IsExposed(info) {
-		c.faultAt(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
+		c.errorAt(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
 	}
 }
 

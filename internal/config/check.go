@@ -12,7 +12,7 @@ import (
 	"quorumta/internal/config/strict"
 	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
-	"quorumta/internal/telemetry/outlet"
+	"quorumta/internal/telemetry/logsink"
 )
 
 // checker performs the validation that goes beyond the file's structure and types.
@@ -23,10 +23,10 @@ type checker struct {
 
 var nodeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
 
-// faultAt records an error at a key path, unless the value there already failed to decode.
-func (c *checker) faultAt(path, what, hint string) {
+// errorAt records an error at a key path, unless the value there already failed to decode.
+func (c *checker) errorAt(path, message, hint string) {
 	if !c.FailedToDecode(path) {
-		c.FaultAt(path, what, hint)
+		c.AddErrorAt(path, message, hint)
 	}
 }
 
@@ -38,8 +38,8 @@ func (c *checker) checkAll() {
 	c.checkHostPort("cluster.listen", f.Cluster.Listen, true)
 	c.checkHostPort("admin.listen", f.Admin.Listen, false)
 	c.checkHostPort("admin.metrics", f.Admin.Metrics, false)
-	for path, hint := range f.Cluster.WitnessConflicts(len(f.Listeners) > 0, f.View.Listen != "", f.API.Listen != "") {
-		c.faultAt(path, "a witness (cluster.witness) cannot have SMTP listeners, a web UI or an HTTP API", hint)
+	for path, hint := range f.Cluster.WitnessConflicts(len(f.Listeners) > 0, f.Web.Listen != "", f.API.Listen != "") {
+		c.errorAt(path, "a witness (cluster.witness) cannot have SMTP listeners, a web UI or an HTTP API", hint)
 	}
 	c.checkTLSFiles()
 	c.checkWebUI()
@@ -69,12 +69,12 @@ func (c *checker) checkAll() {
 	c.checkRewrites()
 	c.checkOutbound()
 	if f.Keep.Content > f.Keep.History {
-		c.faultAt("keep.content", "keep.content cannot be longer than keep.history", "increase keep.history or reduce keep.content")
+		c.errorAt("keep.content", "keep.content cannot be longer than keep.history", "increase keep.history or reduce keep.content")
 	}
 	c.checkChoice("in_doubt", f.InDoubt, "retry", "hold")
 	c.checkChoice("log.format", f.Log.Format, "json", "text", "exim", "postfix")
-	if wrong := outlet.Check(f.Log.To); wrong != "" {
-		c.faultAt("log.to", "invalid log destination "+strconv.Quote(f.Log.To), wrong)
+	if problem := logsink.Check(f.Log.To); problem != "" {
+		c.errorAt("log.to", "invalid log destination "+strconv.Quote(f.Log.To), problem)
 	}
 	c.checkChoice("log.level", f.Log.Level, "debug", "info", "warn", "error")
 	c.checkDNS()
@@ -84,26 +84,26 @@ func (c *checker) checkAll() {
 func (c *checker) checkIdentity() {
 	f := c.file
 	if f.Node == "" {
-		c.faultAt("node", "the key \"node\" is missing", "set it in the file, as in node: n1, or pass --node n1")
+		c.errorAt("node", "the key \"node\" is missing", "set it in the file, as in node: n1, or pass --node n1")
 	}
 	if f.Hostname == "" {
-		c.faultAt("hostname", "the key \"hostname\" is missing", "set it to the name that this node's IP address resolves to")
+		c.errorAt("hostname", "the key \"hostname\" is missing", "set it to the name that this node's IP address resolves to")
 	} else if !value.IsHostName(f.Hostname) {
-		c.faultAt("hostname", strconv.Quote(f.Hostname)+" is not a valid host name", "")
+		c.errorAt("hostname", strconv.Quote(f.Hostname)+" is not a valid host name", "")
 	}
 	if f.Postmaster == (Address{}) {
-		c.faultAt("postmaster", "the key \"postmaster\" is missing", "set it to an address that a person reads, as RFC 5321 requires")
+		c.errorAt("postmaster", "the key \"postmaster\" is missing", "set it to an address that a person reads, as RFC 5321 requires")
 	}
 	if len(f.Cluster.Members) == 0 {
-		c.faultAt("cluster.members", "cluster.members is missing", "list all nodes, including this one, as in members: {n1: 10.0.0.1:7900, …}")
+		c.errorAt("cluster.members", "cluster.members is missing", "list all nodes, including this one, as in members: {n1: 10.0.0.1:7900, …}")
 		return
 	}
 	if _, ok := f.Cluster.Members[f.Node]; f.Node != "" && !ok {
-		c.faultAt("cluster.members", "node "+f.Node+" is not listed in cluster.members", "add it there, or correct the node name")
+		c.errorAt("cluster.members", "node "+f.Node+" is not listed in cluster.members", "add it there, or correct the node name")
 	}
 	for name, address := range f.Cluster.Members {
 		if !nodeName.MatchString(name) {
-			c.faultAt("cluster.members."+name, strconv.Quote(name)+" is not a valid node name", "use only letters, digits, - and _")
+			c.errorAt("cluster.members."+name, strconv.Quote(name)+" is not a valid node name", "use only letters, digits, - and _")
 		}
 		c.checkHostPort("cluster.members."+name, address, true)
 	}
@@ -118,14 +118,14 @@ func (c *checker) checkRaftSettings() {
 	f := c.file.Cluster
 	f.CheckZone(sectionChecker{c, "cluster"})
 	if f.Shards < 0 || f.Shards > 4095 {
-		c.faultAt("cluster.shards", "cluster.shards must be between 1 and 4095", "")
+		c.errorAt("cluster.shards", "cluster.shards must be between 1 and 4095", "")
 	}
 	if r := f.Replicas; r != 1 && r != 3 && r != 5 {
-		c.faultAt("cluster.replicas", fmt.Sprintf("cluster.replicas cannot be %d", r),
+		c.errorAt("cluster.replicas", fmt.Sprintf("cluster.replicas cannot be %d", r),
 			"use 1, 3 or 5 (an even number does not improve fault tolerance)")
 	}
 	if f.LogKeep < minLogKeep {
-		c.faultAt("cluster.log_keep", "cluster.log_keep must be at least 16MB", "with less, even a short restart forces a full snapshot transfer")
+		c.errorAt("cluster.log_keep", "cluster.log_keep must be at least 16MB", "with less, even a short restart forces a full snapshot transfer")
 	}
 }
 
@@ -138,10 +138,10 @@ func (c *checker) checkTLSFiles() {
 	f := c.file
 	t := f.Cluster.TLS
 	if t.CA == "" || t.Cert == "" || t.Key == "" {
-		c.faultAt("cluster.tls", "cluster.tls requires \"ca\", \"cert\" and \"key\"", "quorumta init generates these files")
+		c.errorAt("cluster.tls", "cluster.tls requires \"ca\", \"cert\" and \"key\"", "quorumta init generates these files")
 	}
 	if (f.TLS.Cert == "") != (f.TLS.Key == "") {
-		c.faultAt("tls", "the \"tls\" section requires both \"cert\" and \"key\"", "")
+		c.errorAt("tls", "the \"tls\" section requires both \"cert\" and \"key\"", "")
 	}
 	for path, name := range map[string]string{
 		"cluster.tls.ca": t.CA, "cluster.tls.cert": t.Cert, "cluster.tls.key": t.Key, "cluster.tls.ca_key": t.CAKey,
@@ -177,24 +177,24 @@ func (c *checker) checkLimits() {
 		"limits.connections": l.Connections, "limits.per_client": l.PerClient, "limits.received": l.Received,
 	} {
 		if v < 1 {
-			c.faultAt(path, path+" must be at least 1", "")
+			c.errorAt(path, path+" must be at least 1", "")
 		}
 	}
 	if l.Recipients > 0 && l.Recipients < 100 {
-		c.faultAt("limits.recipients", "the recipient limit must be at least 100", "this is the minimum required by RFC 5321, section 4.5.3.1.8")
+		c.errorAt("limits.recipients", "the recipient limit must be at least 100", "this is the minimum required by RFC 5321, section 4.5.3.1.8")
 	}
 }
 
-// Fault returns an error that points to the value at a key path in the loaded file. Components use it for
+// ErrorAt returns an error that points to the value at a key path in the loaded file. Components use it for
 // problems that only they can detect.
-func (f *File) Fault(path, what string) error {
+func (f *File) ErrorAt(path, message string) error {
 	_, d, err := parse(f.path)
 	if err != nil {
-		return errors.New(path + ": " + f.sources.environment.Conceal(what))
+		return errors.New(path + ": " + f.sources.environment.Redact(message))
 	}
-	d.Faults = nil
-	d.FaultAt(path, what, "")
-	return d.Faults
+	d.Errors = nil
+	d.AddErrorAt(path, message, "")
+	return d.Errors
 }
 
 // checkUniqueName verifies that a list entry has a name that is not in seen, and adds it. Names identify
@@ -202,9 +202,9 @@ func (f *File) Fault(path, what string) error {
 func (c *checker) checkUniqueName(path, name string, seen map[string]bool) {
 	switch {
 	case name == "":
-		c.faultAt(path, "the key \"name\" is missing", "give each entry in this list a unique name")
+		c.errorAt(path, "the key \"name\" is missing", "give each entry in this list a unique name")
 	case seen[name]:
-		c.faultAt(path+".name", "the name "+name+" is used more than once in this list", "")
+		c.errorAt(path+".name", "the name "+name+" is used more than once in this list", "")
 	}
 	seen[name] = true
 }
@@ -221,26 +221,26 @@ func (c *checker) checkCondition(path, expr string, groups ...string) {
 
 // reportCompileError records the errors from compiling the expression at path. It does nothing if err is nil.
 func (c *checker) reportCompileError(path string, err error) {
-	var faults policy.Faults
-	if errors.As(err, &faults) {
-		p := c.Where[path]
-		for _, f := range faults {
-			if c.isFollowOnError(f.What) {
+	var errs policy.CompileErrors
+	if errors.As(err, &errs) {
+		p := c.Positions[path]
+		for _, f := range errs {
+			if c.isFollowOnError(f.Message) {
 				continue
 			}
-			what, hint := explainUnsetVariable(f.What)
+			message, hint := explainUnsetVariable(f.Message)
 			// Columns are approximate if the value is folded over several lines.
-			c.Decoder.Fault(strict.Position{File: p.File, Line: p.Line + f.Line - 1, Column: p.Column + f.Column - 1}, what, hint)
+			c.Decoder.AddError(strict.Position{File: p.File, Line: p.Line + f.Line - 1, Column: p.Column + f.Column - 1}, message, hint)
 		}
 	} else if err != nil {
-		c.faultAt(path, err.Error(), "")
+		c.errorAt(path, err.Error(), "")
 	}
 }
 
 // isFollowOnError reports whether an "unknown name" error is caused by a nets, lists or lookups section that
 // failed to decode.
-func (c *checker) isFollowOnError(what string) bool {
-	name, ok := strings.CutPrefix(what, "unknown name ")
+func (c *checker) isFollowOnError(message string) bool {
+	name, ok := strings.CutPrefix(message, "unknown name ")
 	group, _, _ := strings.Cut(name, ".")
 	return ok && slices.Contains([]string{"nets", "lists", "lookups"}, group) && c.FailedToDecode(group)
 }
@@ -251,14 +251,14 @@ func (c *checker) checkChoice(path, value string, allowed ...string) {
 		return
 	}
 	key := listIndex.ReplaceAllString(path[strings.LastIndexByte(path, '.')+1:], "")
-	c.faultAt(path, strconv.Quote(value)+" is not a valid value for "+strconv.Quote(key), suggest(value, slices.DeleteFunc(slices.Clone(allowed), func(s string) bool { return s == "" })))
+	c.errorAt(path, strconv.Quote(value)+" is not a valid value for "+strconv.Quote(key), suggest(value, slices.DeleteFunc(slices.Clone(allowed), func(s string) bool { return s == "" })))
 }
 
 // checkHostPort validates a host:port address. An empty value is an error only if the address is required.
 func (c *checker) checkHostPort(path, value string, needed bool) {
 	if value == "" {
 		if needed {
-			c.faultAt(path, path+" is missing", "set it to host:port")
+			c.errorAt(path, path+" is missing", "set it to host:port")
 		}
 		return
 	}
@@ -270,11 +270,11 @@ func (c *checker) checkHostPort(path, value string, needed bool) {
 		} else if !strings.Contains(value, ":") {
 			hint = "add a port, as in " + value + ":25"
 		}
-		c.faultAt(path, strconv.Quote(value)+" is not a valid host:port address", hint)
+		c.errorAt(path, strconv.Quote(value)+" is not a valid host:port address", hint)
 		return
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 0 || n > 65535 {
-		c.faultAt(path, strconv.Quote(port)+" is not a valid port number", "")
+		c.errorAt(path, strconv.Quote(port)+" is not a valid port number", "")
 	}
 }
 

@@ -197,12 +197,12 @@ func TestInvalidValuesAreReported(t *testing.T) {
 func TestAllErrorsAreReportedTogether(t *testing.T) {
 	text := strings.NewReplacer("hostname:", "hostnam:", "50MB", "x", "7d", "y").Replace(example)
 	_, err := Load(writeConfig(t, text), "")
-	faults, ok := err.(Faults)
-	if !ok || len(faults) != 4 {
+	errs, ok := err.(Faults)
+	if !ok || len(errs) != 4 {
 		t.Fatalf("want 4 faults (unknown key, hostname missing, size, duration): %v", err)
 	}
-	for i := 1; i < len(faults); i++ {
-		if faults[i].Line < faults[i-1].Line {
+	for i := 1; i < len(errs); i++ {
+		if errs[i].Line < errs[i-1].Line {
 			t.Errorf("errors are not in file order:\n%v", err)
 		}
 	}
@@ -223,7 +223,7 @@ func FuzzParse(f *testing.F) {
 	f.Add("policy: {rcpt: [{if: &x *x}]}")
 	f.Fuzz(func(t *testing.T, text string) {
 		d := newDecoder("f")
-		if decode(source.Read(d, []byte(text)), d) == nil && len(d.Faults) == 0 {
+		if decode(source.Read(d, []byte(text)), d) == nil && len(d.Errors) == 0 {
 			t.Error("decode returned neither a file nor an error")
 		}
 	})

@@ -35,8 +35,8 @@ func (f *File) credentialWarnings() (out []string) {
 			l, path := &t.SMTP.Auth[j], fmt.Sprintf("transports[%d].smtp.auth[%d]", i, j)
 			switch {
 			case len(l.Hosts) > 0 && len(uses) > 0 && !slices.ContainsFunc(uses, func(u transportUse) bool { return u.mayReach(l.Hosts) }):
-				what := fmt.Sprintf("these credentials are never sent, because none of their hosts is a host of a router that uses transport %s", t.Name)
-				out = append(out, f.Fault(path+".hosts", what).Error())
+				message := fmt.Sprintf("these credentials are never sent, because none of their hosts is a host of a router that uses transport %s", t.Name)
+				out = append(out, f.ErrorAt(path+".hosts", message).Error())
 			case len(l.Hosts) == 0 && (l.Password+l.PasswordFile+l.TokenFile != "" || l.OAuth != nil):
 				out = append(out, f.leakWarnings(t.Name, path, l, uses)...)
 			}
@@ -53,7 +53,7 @@ func (f *File) usesOfTransport(name string) (uses []transportUse) {
 		if cmp.Or(r.Transport, "smtp") == name && (r.MX != nil || len(r.Hosts) > 0) {
 			u.mx, u.lists = r.MX != nil, [][]string{slices.Concat(r.Hosts...), r.Fallback}
 		}
-		for k := range r.WaysOut {
+		for k := range r.Upstreams {
 			if one := r.UpstreamRouter(k); cmp.Or(one.Transport, "smtp") == name {
 				u.lists = append(u.lists, slices.Concat(one.Hosts...))
 			}
@@ -114,8 +114,8 @@ func (f *File) leakWarnings(transport, path string, l *egress.Login, uses []tran
 		default:
 			continue
 		}
-		what := fmt.Sprintf("router %s can send the credentials of transport %s to %s; list the servers that they belong to in %s.hosts", u.router.Name, transport, to, path)
-		out = append(out, f.Fault(u.path, what).Error())
+		message := fmt.Sprintf("router %s can send the credentials of transport %s to %s; list the servers that they belong to in %s.hosts", u.router.Name, transport, to, path)
+		out = append(out, f.ErrorAt(u.path, message).Error())
 	}
 	return out
 }

@@ -31,15 +31,15 @@ type DNSZone struct {
 func (c *checker) checkDNS() {
 	for i, s := range c.file.DNS.Servers {
 		if _, err := ParseServer(s); err != nil {
-			c.faultAt("dns.servers["+strconv.Itoa(i)+"]", err.Error(), "use an address such as 127.0.0.1 or 127.0.0.1:53")
+			c.errorAt("dns.servers["+strconv.Itoa(i)+"]", err.Error(), "use an address such as 127.0.0.1 or 127.0.0.1:53")
 		}
 	}
 	for name, z := range c.file.DNS.Zones {
 		path := strict.Join("dns.zones", name)
 		if z.File == "" {
-			c.faultAt(path, "DNS zone "+name+" has no file", "write "+name+": {file: "+name+".zone}")
+			c.errorAt(path, "DNS zone "+name+" has no file", "write "+name+": {file: "+name+".zone}")
 		} else if _, err := os.Stat(z.File); err != nil {
-			c.faultAt(strict.Join(path, "file"), "cannot read "+z.File, "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.errorAt(strict.Join(path, "file"), "cannot read "+z.File, "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 	}
 }
@@ -49,22 +49,22 @@ func (f *File) dnsWarnings() []string { return append(f.listWarnings(), f.resolv
 
 // resolverWarnings warns about configured DNS servers that will never be queried.
 func (f *File) resolverWarnings() []string {
-	var near, far []string
+	var loopback, remote []string
 	for _, s := range f.DNS.Servers {
 		server, err := ParseServer(s)
 		switch {
 		case err != nil:
 		case server.Addr().Unmap().IsLoopback():
-			near = append(near, s)
+			loopback = append(loopback, s)
 		default:
-			far = append(far, s)
+			remote = append(remote, s)
 		}
 	}
-	if f.DNS.TrustAD != nil || len(near) == 0 || len(far) == 0 {
+	if f.DNS.TrustAD != nil || len(loopback) == 0 || len(remote) == 0 {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s: dns.servers: %s will never be queried, because %s is trusted for DNSSEC and only trusted resolvers are used; remove the unused servers or set dns.trust_ad",
-		f.path, strings.Join(far, ", "), near[0])}
+		f.path, strings.Join(remote, ", "), loopback[0])}
 }
 
 // resolvePaths makes the zone file paths absolute, relative to dir.

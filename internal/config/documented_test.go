@@ -17,17 +17,17 @@ import (
 )
 
 // documented is a row of the key table.
-type documented struct{ kind, value, what string }
+type documented struct{ kind, value, description string }
 
 // documentedKeys returns the key table by path, and fails the test if a key is listed twice.
 func documentedKeys(t *testing.T) map[string]documented {
 	t.Helper()
 	rows := map[string]documented{}
 	for _, k := range keydocs.Keys() {
-		if _, twice := rows[k.Path]; twice {
+		if _, duplicate := rows[k.Path]; duplicate {
 			t.Errorf("%s has two rows", k.Path)
 		}
-		rows[k.Path] = documented{k.Type, k.Default, k.What}
+		rows[k.Path] = documented{k.Type, k.Default, k.Description}
 	}
 	return rows
 }
@@ -128,10 +128,10 @@ func TestConditionVariablesMatchDocumentation(t *testing.T) {
 		if row.kind != "condition" {
 			continue
 		}
-		if _, other, same := strings.Cut(row.what, "the same variables as `"); same {
+		if _, other, same := strings.Cut(row.description, "the same variables as `"); same {
 			row = rows[strings.Trim(other, "`")]
 		}
-		_, list, ok := strings.Cut(row.what, "Variables: ")
+		_, list, ok := strings.Cut(row.description, "Variables: ")
 		if !ok {
 			t.Errorf("%s: the row does not list the condition's variables", path)
 		}
@@ -146,7 +146,7 @@ func TestConditionVariablesMatchDocumentation(t *testing.T) {
 			got[group] = true
 		}
 		for _, f := range loadFaults(t, merged(t, example, configWithOnly(path, all))) {
-			for _, m := range unknown.FindAllStringSubmatch(f.What, -1) {
+			for _, m := range unknown.FindAllStringSubmatch(f.Message, -1) {
 				delete(got, m[1]+m[2])
 			}
 		}

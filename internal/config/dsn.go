@@ -19,7 +19,7 @@ func (c *checker) checkDSN() {
 	if d.Templates != "" {
 		entries, err := os.ReadDir(d.Templates)
 		if err != nil {
-			c.faultAt("dsn.templates", "cannot read the directory "+d.Templates, "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.errorAt("dsn.templates", "cannot read the directory "+d.Templates, "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 		for _, e := range entries {
 			languages = append(languages[:len(languages):len(languages)], e.Name())
@@ -38,7 +38,7 @@ func (c *checker) checkDSN() {
 		c.checkUniqueName(path, s.Name, names)
 		c.checkDSNCondition(path+".if", s.If)
 		if s.If == "" {
-			c.faultAt(path, "this rule has no condition and would suppress every bounce", "add an \"if\" condition that selects the DSNs to suppress")
+			c.errorAt(path, "this rule has no condition and would suppress every bounce", "add an \"if\" condition that selects the DSNs to suppress")
 		}
 	}
 }

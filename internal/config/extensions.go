@@ -17,7 +17,7 @@ func (c *checker) checkExtensions(path string, l Listener) {
 	for _, keyword := range slices.Sorted(maps.Keys(l.Extensions)) {
 		at := path + ".extensions." + keyword
 		if !slices.Contains(restrictableExtensions, keyword) {
-			c.faultAt(at, "the extension "+keyword+" is unknown or cannot be restricted", "use one of "+strings.Join(restrictableExtensions, ", "))
+			c.errorAt(at, "the extension "+keyword+" is unknown or cannot be restricted", "use one of "+strings.Join(restrictableExtensions, ", "))
 			continue
 		}
 		if l.Extensions[keyword] != "off" {
@@ -29,14 +29,14 @@ func (c *checker) checkExtensions(path string, l Listener) {
 	}
 	if r := l.FutureRelease; r != nil {
 		c.checkNetName(path+".future_release.from", r.From, "set \"from\" to the name of a network defined under \"nets\"")
-		if most := time.Duration(r.Max); most < time.Second || most >= 1e9*time.Second {
-			c.faultAt(path+".future_release.max", "future_release.max must be at least 1s and less than 31 years", "for example: max: 30d")
+		if limit := time.Duration(r.Max); limit < time.Second || limit >= 1e9*time.Second {
+			c.errorAt(path+".future_release.max", "future_release.max must be at least 1s and less than 31 years", "for example: max: 30d")
 		}
 	}
 	if r := l.DeliverBy; r != nil {
 		c.checkNetName(path+".deliver_by.from", r.From, "set \"from\" to the name of a network defined under \"nets\"")
-		if least := time.Duration(r.Min); least >= 1e9*time.Second || least%time.Second != 0 {
-			c.faultAt(path+".deliver_by.min", "deliver_by.min must be a whole number of seconds and less than 31 years", "for example: min: 1m")
+		if minimum := time.Duration(r.Min); minimum >= 1e9*time.Second || minimum%time.Second != 0 {
+			c.errorAt(path+".deliver_by.min", "deliver_by.min must be a whole number of seconds and less than 31 years", "for example: min: 1m")
 		}
 	}
 }
@@ -44,7 +44,7 @@ func (c *checker) checkExtensions(path string, l Listener) {
 // checkNetName records an error if no network with that name is defined under nets.
 func (c *checker) checkNetName(path, name, hint string) {
 	if c.file.Nets[name] == nil {
-		c.faultAt(path, "unknown network "+name, hint)
+		c.errorAt(path, "unknown network "+name, hint)
 	}
 }
 
@@ -59,7 +59,7 @@ func (c *checker) checkPriorities() {
 		c.checkUniqueName(path, r.Name, names)
 		c.checkCondition(path+".if", r.If, PriorityConditions()...)
 		if r.Priority < -9 || r.Priority > 9 {
-			c.faultAt(path+".priority", "\"priority\" must be between -9 and 9", "the default is 0")
+			c.errorAt(path+".priority", "\"priority\" must be between -9 and 9", "the default is 0")
 		}
 	}
 }

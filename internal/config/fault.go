@@ -16,10 +16,10 @@ type (
 // suggest returns a hint for an unknown word: the closest known word if there is a close one, and otherwise
 // all known words.
 func suggest(word string, known []string) string {
-	best, least := "", 3
+	best, minDistance := "", 3
 	for _, k := range known {
-		if d := spelling.Distance(word, k); d < least {
-			best, least = k, d
+		if d := spelling.Distance(word, k); d < minDistance {
+			best, minDistance = k, d
 		}
 	}
 	if best != "" {

@@ -25,7 +25,7 @@ type File struct {
 	Data    string    `yaml:"data"`
 	Cluster Cluster   `yaml:"cluster"`
 	Admin   Admin     `yaml:"admin"`
-	View    View      `yaml:"web"`
+	Web     Web       `yaml:"web"`
 	API     value.API `yaml:"api"`
 	// Nets and Lists are named sets that conditions and listeners refer to.
 	Nets  map[string]*lookups.Nets  `yaml:"nets"`
@@ -68,7 +68,7 @@ type File struct {
 	// SRS and BATV rewrite envelope senders; nil disables them.
 	SRS        *SRS       `yaml:"srs"`
 	BATV       *BATV      `yaml:"batv"`
-	Keep       Keep       `yaml:"keep"`
+	Keep       Retention  `yaml:"keep"`
 	DNS        DNS        `yaml:"dns"`
 	TLSReports TLSReports `yaml:"tls_reports"`
 	Log        Log        `yaml:"log"`
@@ -95,7 +95,7 @@ type (
 	Cluster       = value.Cluster
 	Pair          = value.Pair
 	Admin         = value.Admin
-	Keep          = value.Keep
+	Retention     = value.Retention
 	Log           = value.Log
 	Listener      = value.Listener
 	FutureRelease = value.FutureRelease
@@ -136,7 +136,7 @@ func defaults() *File {
 		RetryLimits: defaultRetryLimits(),
 		DSN:         DSN{WarnAfter: []Duration{Duration(4 * time.Hour)}, Return: "headers", MaxBody: 50_000, DoubleBounce: "postmaster"},
 		Freeze:      Freeze{IgnoreBounceErrorsAfter: Duration(70 * 24 * time.Hour)},
-		Keep:        Keep{History: Duration(7 * 24 * time.Hour), Refused: Duration(7 * 24 * time.Hour), FreeDisk: 5_000_000_000},
+		Keep:        Retention{History: Duration(7 * 24 * time.Hour), Refused: Duration(7 * 24 * time.Hour), FreeDisk: 5_000_000_000},
 		Log:         Log{Format: "json", Level: "info"},
 		SubmitWait:  Duration(30 * time.Second),
 		DrainGrace:  Duration(10 * time.Second),

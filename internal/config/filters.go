@@ -24,12 +24,12 @@ func (c *checker) checkFilters() {
 		path := "filters[" + strconv.Itoa(i) + "]"
 		c.checkUniqueName(path, f.Name, names)
 		if err := policy.CheckName(f.Name); f.Name != "" && err != nil {
-			c.faultAt(path+".name", err.Error(), "policy rules refer to a filter by name, as in filters.NAME.score")
+			c.errorAt(path+".name", err.Error(), "policy rules refer to a filter by name, as in filters.NAME.score")
 		}
 		c.checkCondition(path+".if", f.If, FilterFacts()...)
 		c.checkChoice(path+".on_error", f.OnError, "", "defer", "skip")
-		if key, what, hint := f.Fault(); what != "" {
-			c.faultAt(path+key, what, hint)
+		if key, message, hint := f.Validate(); message != "" {
+			c.errorAt(path+key, message, hint)
 		} else if f.Rspamd == nil {
 			c.checkServiceSockets(path+"."+f.Kind(), f.Servers())
 		}

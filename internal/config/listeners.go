@@ -22,7 +22,7 @@ var socketMode = regexp.MustCompile(`^0?[0-7]{3}$`)
 func (c *checker) checkListener(path string, l *Listener) {
 	if name, ok := strings.CutPrefix(l.Address, BySystemd); ok {
 		if name == "" {
-			c.faultAt(path+".address", "the name of the systemd socket is missing", "use systemd:NAME, and set FileDescriptorName=NAME in the socket unit")
+			c.errorAt(path+".address", "the name of the systemd socket is missing", "use systemd:NAME, and set FileDescriptorName=NAME in the socket unit")
 		}
 	} else if l.Local() {
 		c.checkUnixListener(path, l)
@@ -30,32 +30,32 @@ func (c *checker) checkListener(path string, l *Listener) {
 		c.checkHostPort(path+".address", l.Address, true)
 	}
 	if l.Mode != "" && (!l.Local() || !socketMode.MatchString(l.Mode)) {
-		c.faultAt(path+".mode", "\"mode\" must be three octal digits and applies only to Unix sockets", "for example: address: /run/quorumta/smtp, mode: 0660")
+		c.errorAt(path+".mode", "\"mode\" must be three octal digits and applies only to Unix sockets", "for example: address: /run/quorumta/smtp, mode: 0660")
 	}
 	c.checkListenerTLS(path, l)
 	c.checkListenerLogins(path, l)
 	if l.BareLF != "" {
 		c.checkNetName(path+".bare_lf", l.BareLF, "set bare_lf to the name of a network defined under \"nets\"")
 	}
-	if l.Once != "" && l.Once != "off" {
-		c.checkNetName(path+".deduplicate", l.Once, "use \"off\" or the name of a network defined under \"nets\"")
+	if l.Deduplicate != "" && l.Deduplicate != "off" {
+		c.checkNetName(path+".deduplicate", l.Deduplicate, "use \"off\" or the name of a network defined under \"nets\"")
 	}
 	if strings.Contains(strings.ReplaceAll(l.Banner, "${hostname}", ""), "${") {
-		c.faultAt(path+".banner", "the only variable allowed in a banner is ${hostname}", `for example: banner: "${hostname} ESMTP ready"`)
+		c.errorAt(path+".banner", "the only variable allowed in a banner is ${hostname}", `for example: banner: "${hostname} ESMTP ready"`)
 	}
 	if len(l.Banner) > 3 && strings.HasPrefix(l.Banner, "220") && (l.Banner[3] == ' ' || l.Banner[3] == '-') {
-		c.faultAt(path+".banner", "the banner must not start with 220, which is added automatically", "write banner: \""+strings.TrimSpace(l.Banner[4:])+"\"")
+		c.errorAt(path+".banner", "the banner must not start with 220, which is added automatically", "write banner: \""+strings.TrimSpace(l.Banner[4:])+"\"")
 	}
 	if greeting := l.Greeting(c.file.Hostname); len(greeting) > maxBannerLength || strings.ContainsFunc(greeting, func(r rune) bool { return r < ' ' || r > '~' }) {
-		c.faultAt(path+".banner", "the banner must be a single line of printable ASCII with at most "+strconv.Itoa(maxBannerLength)+" characters", "")
+		c.errorAt(path+".banner", "the banner must be a single line of printable ASCII with at most "+strconv.Itoa(maxBannerLength)+" characters", "")
 	}
 	for key, n := range map[string]int{"message": int(l.Limits.Message), "recipients": l.Limits.Recipients, "per_client": l.Limits.PerClient} {
 		if n < 0 {
-			c.faultAt(path+".limits."+key, "this limit must be at least 1", "remove it to use the value from the top-level limits section")
+			c.errorAt(path+".limits."+key, "this limit must be at least 1", "remove it to use the value from the top-level limits section")
 		}
 	}
 	if n := l.Limits.Recipients; n > 0 && n < 100 {
-		c.faultAt(path+".limits.recipients", "the recipient limit must be at least 100", "this is the minimum required by RFC 5321, section 4.5.3.1.8")
+		c.errorAt(path+".limits.recipients", "the recipient limit must be at least 100", "this is the minimum required by RFC 5321, section 4.5.3.1.8")
 	}
 }
 
@@ -65,11 +65,11 @@ const maxBannerLength = 500
 // checkUnixListener validates a listener on a Unix socket.
 func (c *checker) checkUnixListener(path string, l *Listener) {
 	if len(l.Address) > maxSocketPath {
-		c.faultAt(path+".address", fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", l.Address, len(l.Address), maxSocketPath), "use a shorter directory, such as /run/quorumta")
+		c.errorAt(path+".address", fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", l.Address, len(l.Address), maxSocketPath), "use a shorter directory, such as /run/quorumta")
 	}
 	for key, set := range map[string]bool{"tls": l.TLSMode() != "off", "proxy": l.Proxy != "", "logins": len(l.Logins) > 0} {
 		if set {
-			c.faultAt(path+"."+key, strconv.Quote(key)+" cannot be used on a Unix socket listener", "local clients are identified by their system account, so remove this key")
+			c.errorAt(path+"."+key, strconv.Quote(key)+" cannot be used on a Unix socket listener", "local clients are identified by their system account, so remove this key")
 		}
 	}
 }
@@ -79,13 +79,13 @@ func (c *checker) checkListenerTLS(path string, l *Listener) {
 	mode := l.TLSMode()
 	c.checkChoice(path+".tls.mode", mode, "off", "offer", "require", "implicit")
 	if mode != "off" && c.file.TLS.Cert == "" && !c.file.hasCertificate(l.Certificate) {
-		c.faultAt(path+".tls", "TLS mode "+strconv.Quote(mode)+" needs a certificate", "set tls.cert and tls.key at the top level of the file")
+		c.errorAt(path+".tls", "TLS mode "+strconv.Quote(mode)+" needs a certificate", "set tls.cert and tls.key at the top level of the file")
 	}
 	if l.TLS != nil {
 		ListenerTLSMinimum(l).CheckServer(sectionChecker{c, path})
 	}
 	if len(l.Logins) > 0 && mode == "off" && l.Proxy == "" { // a load balancer may terminate TLS
-		c.faultAt(path+".logins", "\"logins\" requires TLS, because passwords are never accepted over an unencrypted connection", "set \"tls: require\" on this listener")
+		c.errorAt(path+".logins", "\"logins\" requires TLS, because passwords are never accepted over an unencrypted connection", "set \"tls: require\" on this listener")
 	}
 }
 
@@ -106,6 +106,6 @@ func (c *checker) checkClientCAs() {
 	if _, err := textfile.Roots(path); errors.Is(err, fs.ErrNotExist) {
 		c.checkFile("tls.clients", path)
 	} else if err != nil {
-		c.faultAt("tls.clients", err.Error(), "tls.clients must be a PEM file with the CA certificates that sign your client certificates")
+		c.errorAt("tls.clients", err.Error(), "tls.clients must be a PEM file with the CA certificates that sign your client certificates")
 	}
 }

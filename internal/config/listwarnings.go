@@ -14,8 +14,8 @@ func (f *File) listWarnings() []string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(f.Lists)) {
 		for i, entry := range f.Lists[name].List {
-			if why := mail.Misspelt(entry); why != "" {
-				out = append(out, f.Fault(fmt.Sprintf("lists.%s[%d]", name, i), fmt.Sprintf("lists.%s: %q can never match an address, domain or name: %s", name, entry, why)).Error())
+			if reason := mail.Misspelt(entry); reason != "" {
+				out = append(out, f.ErrorAt(fmt.Sprintf("lists.%s[%d]", name, i), fmt.Sprintf("lists.%s: %q can never match an address, domain or name: %s", name, entry, reason)).Error())
 			}
 		}
 	}

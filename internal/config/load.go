@@ -33,8 +33,8 @@ func LoadText(text []byte, path, node string) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot determine the absolute path of the configuration file: %w", err)
 	}
-	faults := newDecoder(path)
-	f := decode(source.Read(faults, text), faults)
+	errs := newDecoder(path)
+	f := decode(source.Read(errs, text), errs)
 	if f != nil {
 		if node != "" {
 			f.Node = node
@@ -46,11 +46,11 @@ func LoadText(text []byte, path, node string) (*File, error) {
 		f.normalizeWildcardAddresses()
 		f.stripHostBrackets()
 		f.resolvePaths(filepath.Dir(absolute))
-		c := checker{Decoder: faults, file: f}
+		c := checker{Decoder: errs, file: f}
 		c.checkAll()
 	}
-	if len(faults.Faults) > 0 {
-		return nil, faults.Faults.Sorted()
+	if len(errs.Errors) > 0 {
+		return nil, errs.Errors.Sorted()
 	}
 	return f, nil
 }
@@ -78,7 +78,7 @@ func readTree(path string) (*source.Tree, *strict.Decoder, error) {
 // newDecoder returns a strict decoder for the configuration file at path.
 func newDecoder(path string) *strict.Decoder {
 	return &strict.Decoder{
-		File: path, Where: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Ignored: map[string]string{}, Suggest: suggest,
+		File: path, Positions: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Ignored: map[string]string{}, Suggest: suggest,
 		Environment: strict.NewEnvironment(os.LookupEnv, formOf), StandardName: alias.Standard,
 	}
 }
@@ -86,11 +86,11 @@ func newDecoder(path string) *strict.Decoder {
 // decode converts a YAML tree to a File with defaults. It returns nil if reading the tree produced errors,
 // because an incomplete tree would cause misleading ones.
 func decode(tree *source.Tree, d *strict.Decoder) *File {
-	if len(d.Faults) > 0 {
+	if len(d.Errors) > 0 {
 		return nil
 	}
 	f := defaults()
-	f.sources = sources{files: tree.Files, includeWarnings: tree.Idle, ignored: d.Ignored, environment: d.Environment}
+	f.sources = sources{files: tree.Files, includeWarnings: tree.Warnings, ignored: d.Ignored, environment: d.Environment}
 	if tree.Root != nil {
 		f.digest = scope.Digest(tree.Root)
 		d.Decode(tree.Root, reflect.ValueOf(f).Elem(), "")
@@ -138,7 +138,7 @@ func (f *File) resolvePaths(dir string) {
 	f.DNS.resolvePaths(dir)
 	f.resolveTablePaths(dir)
 	f.resolveLoginPaths(dir)
-	for _, p := range f.View.Files() {
+	for _, p := range f.Web.Files() {
 		*p = absolute(dir, *p)
 	}
 	for i := range f.Filters {

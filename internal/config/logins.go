@@ -28,9 +28,9 @@ func (c *checker) checkListenerLogins(path string, l *Listener) {
 		switch {
 		case slices.Contains(known, name):
 		case known == nil:
-			c.faultAt(path+".logins["+strconv.Itoa(i)+"]", "unknown authentication backend "+name, "define it in the top-level logins section")
+			c.errorAt(path+".logins["+strconv.Itoa(i)+"]", "unknown authentication backend "+name, "define it in the top-level logins section")
 		default:
-			c.faultAt(path+".logins["+strconv.Itoa(i)+"]", "unknown authentication backend "+name, suggest(name, known))
+			c.errorAt(path+".logins["+strconv.Itoa(i)+"]", "unknown authentication backend "+name, suggest(name, known))
 		}
 	}
 }
@@ -77,7 +77,7 @@ func (c *checker) checkLogins() {
 			c.reportCompileError(path+".senders", err)
 		}
 		if time.Duration(l.Timeout) > time.Minute {
-			c.faultAt(path+".timeout", "\"timeout\" must be at most 1m", "use a shorter timeout, because SMTP clients may not wait longer")
+			c.errorAt(path+".timeout", "\"timeout\" must be at most 1m", "use a shorter timeout, because SMTP clients may not wait longer")
 		}
 	}
 }
@@ -91,12 +91,12 @@ func (c *checker) checkLoginBackend(path string, l Login) {
 		}
 	}
 	if set != 1 {
-		c.faultAt(path, "an authentication backend requires exactly one of \"password\", \"dovecot\", \"ldap\", \"saslauthd\", \"command\" and \"certificate\"",
+		c.errorAt(path, "an authentication backend requires exactly one of \"password\", \"dovecot\", \"ldap\", \"saslauthd\", \"command\" and \"certificate\"",
 			"for example: password: lookups.NAME.get(login), or dovecot: /run/dovecot/auth-client")
 		return
 	}
 	if l.Plain && l.Password == "" {
-		c.faultAt(path+".plain", "\"plain\" applies only to backends that use \"password\"", "remove this key")
+		c.errorAt(path+".plain", "\"plain\" applies only to backends that use \"password\"", "remove this key")
 	}
 	switch {
 	case l.Password != "" && c.file.env != nil:
@@ -111,23 +111,23 @@ func (c *checker) checkLoginBackend(path string, l Login) {
 	case l.Saslauthd != "":
 		c.checkServiceSockets(path+".saslauthd", []string{l.Saslauthd})
 	case l.Certificate && c.file.TLS.Clients == "":
-		c.faultAt(path+".certificate", "certificate authentication requires tls.clients", "set it to a PEM file with the CA that signs your client certificates")
+		c.errorAt(path+".certificate", "certificate authentication requires tls.clients", "set it to a PEM file with the CA that signs your client certificates")
 	case l.Command != nil && (len(l.Command) == 0 || !filepath.IsAbs(l.Command[0])):
-		c.faultAt(path+".command", "\"command\" must start with the absolute path of a program", "no shell is used, so write it as command: [/usr/local/bin/check-password, argument]")
+		c.errorAt(path+".command", "\"command\" must start with the absolute path of a program", "no shell is used, so write it as command: [/usr/local/bin/check-password, argument]")
 	}
 }
 
 // checkServiceSockets validates a non-empty list of Unix socket paths and host:port addresses.
 func (c *checker) checkServiceSockets(path string, sockets []string) {
 	if len(sockets) == 0 {
-		c.faultAt(path, "the server address is missing", "set it to a socket path or host:port")
+		c.errorAt(path, "the server address is missing", "set it to a socket path or host:port")
 	}
 	for _, s := range sockets {
 		switch {
 		case !strings.HasPrefix(s, "/"):
 			c.checkHostPort(path, s, true)
 		case len(s) > maxSocketPath:
-			c.faultAt(path, fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", s, len(s), maxSocketPath), "")
+			c.errorAt(path, fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", s, len(s), maxSocketPath), "")
 		}
 	}
 }
@@ -138,8 +138,8 @@ func (c *checker) checkDNTemplate(path string, d LoginLDAP) {
 	case d.DN == "":
 		return
 	case d.Filter != "" || d.Base != "":
-		c.faultAt(path, "\"dn\" cannot be combined with \"base\" or \"filter\"", "use \"dn\" to build the user's DN from a template, or \"base\" and \"filter\" to search for it")
+		c.errorAt(path, "\"dn\" cannot be combined with \"base\" or \"filter\"", "use \"dn\" to build the user's DN from a template, or \"base\" and \"filter\" to search for it")
 	case !strings.Contains(d.DN, "%"):
-		c.faultAt(path, "\"dn\" has no placeholder for the user name", "use %s (the full name), %u (its local part) or %d (its domain), as in dn: uid=%u,ou=people,dc=corp,dc=example")
+		c.errorAt(path, "\"dn\" has no placeholder for the user name", "use %s (the full name), %u (its local part) or %d (its domain), as in dn: uid=%u,ou=people,dc=corp,dc=example")
 	}
 }

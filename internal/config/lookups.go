@@ -42,7 +42,7 @@ func (f *File) resolveTablePaths(dir string) {
 func (c *checker) buildPolicyEnv() {
 	names := policy.Names{
 		Nets: map[string][]netip.Prefix{}, Lists: map[string][]string{},
-		Hostname: c.file.Hostname, Zone: c.file.Cluster.Zone, Environment: c.Environment.Named(), // only the variables that the file uses
+		Hostname: c.file.Hostname, Zone: c.file.Cluster.Zone, Environment: c.Environment.Referenced(), // only the variables that the file uses
 	}
 	for name, n := range c.file.Nets {
 		if !c.checkSet("nets."+name, name, n.File, n.List != nil) {
@@ -81,7 +81,7 @@ func (c *checker) buildPolicyEnv() {
 	}
 	env, err := policy.New(names)
 	if err != nil {
-		c.faultAt("nets", err.Error(), "")
+		c.errorAt("nets", err.Error(), "")
 		return
 	}
 	c.file.env = env
@@ -90,7 +90,7 @@ func (c *checker) buildPolicyEnv() {
 // checkSet validates an entry of nets or lists, and reports whether expressions can refer to its name.
 func (c *checker) checkSet(path, name, file string, listed bool) bool {
 	if err := policy.CheckName(name); err != nil {
-		c.faultAt(path, err.Error(), "")
+		c.errorAt(path, err.Error(), "")
 		return false
 	}
 	lookups.CheckSet(sectionChecker{c, path}, file, listed)

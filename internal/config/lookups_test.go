@@ -95,7 +95,7 @@ func TestTablesAreChecked(t *testing.T) {
 	if _, err := f.Env().Condition("client.ip in nets.mounted && rcpt.domain in lists.relayed"); err != nil {
 		t.Error(err)
 	}
-	if !filepath.IsAbs(f.Nets["mounted"].File) || !filepath.IsAbs(f.Lookups[2].File) || f.Lookups[4].Folder+f.Lookups[4].File != "" {
+	if !filepath.IsAbs(f.Nets["mounted"].File) || !filepath.IsAbs(f.Lookups[2].File) || f.Lookups[4].Dir+f.Lookups[4].File != "" {
 		t.Errorf("Lookups = %+v, want absolute file paths and none for pairs", f.Lookups)
 	}
 	for _, c := range []struct{ old, new, want string }{

@@ -18,11 +18,11 @@ func TestUnmatchableListEntriesWarn(t *testing.T) {
 		"fine":  {List: []string{"corp.example\u00a0", "@corp.example", "*.Corp.example.", "b\u00fccher.example", "a@corp.example"}},
 		"wrong": {List: []string{"corp.example, branch.example", "\u201ccorp.example\u201d", "two words"}},
 	}
-	told := f.listWarnings()
-	if len(told) != 3 || !strings.Contains(told[0], `lists.wrong: "corp.example, branch.example" can never match an address`) {
-		t.Errorf("listWarnings() = %q, want 3 warnings about lists.wrong", told)
+	text := f.listWarnings()
+	if len(text) != 3 || !strings.Contains(text[0], `lists.wrong: "corp.example, branch.example" can never match an address`) {
+		t.Errorf("listWarnings() = %q, want 3 warnings about lists.wrong", text)
 	}
-	if all := strings.Join(f.Warnings(), "\n"); !strings.Contains(all, told[2]) {
+	if all := strings.Join(f.Warnings(), "\n"); !strings.Contains(all, text[2]) {
 		t.Errorf("Warnings() = %s, want it to include the list warnings", all)
 	}
 }

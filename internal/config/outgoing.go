@@ -39,7 +39,7 @@ func (c *checker) checkOutbound() {
 		c.checkSignedHeaders(path+".oversign", d.Oversign)
 		for j, name := range d.Oversign {
 			if strings.HasSuffix(name, "*") {
-				c.faultAt(path+".oversign["+strconv.Itoa(j)+"]", name+" is a wildcard, which cannot be oversigned", "list the headers individually, or move the wildcard to \"headers\"")
+				c.errorAt(path+".oversign["+strconv.Itoa(j)+"]", name+" is a wildcard, which cannot be oversigned", "list the headers individually, or move the wildcard to \"headers\"")
 			}
 		}
 	}
@@ -66,7 +66,7 @@ func (c *checker) checkARC() {
 		c.checkSignedHeaders(path+".headers", a.Headers)
 		for j, server := range append([]string{a.Server}, a.Trust...) {
 			if strings.ContainsFunc(server, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == ';' || r == '"' }) || server == "" && j > 0 {
-				c.faultAt(path, strconv.Quote(server)+" is not a valid server name", `use the authserv-id, the name that follows "Authentication-Results:" (RFC 8601, section 2.5)`)
+				c.errorAt(path, strconv.Quote(server)+" is not a valid server name", `use the authserv-id, the name that follows "Authentication-Results:" (RFC 8601, section 2.5)`)
 			}
 		}
 	}
@@ -79,18 +79,18 @@ const day = Duration(24 * time.Hour)
 func (c *checker) checkSRS(s *SRS) {
 	c.checkCondition("srs.if", s.If, "client", "sender", "message")
 	if !value.IsHostName(s.Domain) {
-		c.faultAt("srs.domain", "srs.domain is missing or invalid", "set it to a domain whose MX records point to this relay")
+		c.errorAt("srs.domain", "srs.domain is missing or invalid", "set it to a domain whose MX records point to this relay")
 	}
 	if s.Secret == "" {
-		c.faultAt("srs.secret", "srs.secret is missing", "set it to the path of a file that has mode 0600 and is identical on all nodes")
+		c.errorAt("srs.secret", "srs.secret is missing", "set it to the path of a file that has mode 0600 and is identical on all nodes")
 	}
 	c.checkChoice("srs.hash", s.Hash, "", "sha256", "sha1")
 	c.checkChoice("srs.separator", s.Separator, "", "=", "+", "-")
 	if s.Length != 0 && (s.Length < 4 || s.Length > 20) {
-		c.faultAt("srs.length", "srs.length must be between 4 and 20", "")
+		c.errorAt("srs.length", "srs.length must be between 4 and 20", "")
 	}
 	if s.MaxAge != 0 && (s.MaxAge < day || s.MaxAge > 500*day) {
-		c.faultAt("srs.max_age", "srs.max_age must be between 1d and 500d", "the default is 21d")
+		c.errorAt("srs.max_age", "srs.max_age must be between 1d and 500d", "the default is 21d")
 	}
 }
 
@@ -100,14 +100,14 @@ func (c *checker) checkBATV(b *BATV) {
 	c.checkCondition("batv.check", b.Check, "client", "sender", "rcpt", "message")
 	for number, file := range b.Keys {
 		if len(number) != 1 || number[0] < '0' || number[0] > '9' || file == "" {
-			c.faultAt("batv.keys."+number, strconv.Quote(number)+" is not a valid BATV key entry", "map a single digit to a key file, as in keys: {1: FILE}")
+			c.errorAt("batv.keys."+number, strconv.Quote(number)+" is not a valid BATV key entry", "map a single digit to a key file, as in keys: {1: FILE}")
 		}
 	}
 	if b.Keys[b.Key] == "" {
-		c.faultAt("batv.key", "batv.key does not refer to an entry in batv.keys", "set it to the number of the signing key, as in key: 1")
+		c.errorAt("batv.key", "batv.key does not refer to an entry in batv.keys", "set it to the number of the signing key, as in key: 1")
 	}
 	if b.MaxAge != 0 && (b.MaxAge < day || b.MaxAge > 300*day) {
-		c.faultAt("batv.max_age", "batv.max_age must be between 1d and 300d", "the default is 7d")
+		c.errorAt("batv.max_age", "batv.max_age must be between 1d and 300d", "the default is 7d")
 	}
 }
 
@@ -117,7 +117,7 @@ func contentGroups() []string { return []string{"client", "sender", "message", "
 // checkRequiredExpression compiles the mandatory string expression under key and records any errors.
 func (c *checker) checkRequiredExpression(path, key, expr string) {
 	if expr == "" {
-		c.faultAt(path, "the key "+strconv.Quote(key)+" is missing", `set it to an expression; a fixed string needs two pairs of quotes, as in '"text"'`)
+		c.errorAt(path, "the key "+strconv.Quote(key)+" is missing", `set it to an expression; a fixed string needs two pairs of quotes, as in '"text"'`)
 		return
 	}
 	c.checkStringExpression(path+"."+key, expr, contentGroups()...)
@@ -140,9 +140,9 @@ func (c *checker) checkSignedHeaders(path string, names []string) {
 			strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`:;/\^$()[]`, r) })
 		switch {
 		case bad:
-			c.faultAt(at, strconv.Quote(name)+" is not a valid header name", "use a header name, or a prefix such as Name-*")
+			c.errorAt(at, strconv.Quote(name)+" is not a valid header name", "use a header name, or a prefix such as Name-*")
 		case containsFold(unsignableHeaders, name):
-			c.faultAt(at, "the header "+name+" cannot be signed because it changes in transit", "remove it from the list (see RFC 6376, section 5.4.1)")
+			c.errorAt(at, "the header "+name+" cannot be signed because it changes in transit", "remove it from the list (see RFC 6376, section 5.4.1)")
 		}
 	}
 }

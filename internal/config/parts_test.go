@@ -52,8 +52,8 @@ func TestSplitAndMergePreserveConfiguration(t *testing.T) {
 	if sent, err := scope.Parse(append([]byte("node: n9\n"), shared.Text...)); err != nil || sent.Digest != shared.Digest || strings.Contains(string(sent.Text), "n9") {
 		t.Errorf("Parse() returned error %v, want node-specific keys dropped:\n%s", err, sent.Text)
 	}
-	var faults Faults
-	if _, err := scope.Parse([]byte("a: [\n")); !errors.As(err, &faults) {
+	var errs Faults
+	if _, err := scope.Parse([]byte("a: [\n")); !errors.As(err, &errs) {
 		t.Errorf("Parse() of invalid YAML = %v, want Faults", err)
 	}
 }

@@ -73,19 +73,19 @@ func (c *checker) checkStage(stage string, rules []Rule, groups ...string) {
 func (c *checker) checkRuleVerdict(path string, r *Rule) {
 	switch {
 	case r.Do != "" && r.Verdict != "":
-		c.faultAt(path+".verdict", "\"do\" and \"verdict\" cannot both be set", "use \"do\" for a fixed action, or \"verdict\" to take the action from a table")
+		c.errorAt(path+".verdict", "\"do\" and \"verdict\" cannot both be set", "use \"do\" for a fixed action, or \"verdict\" to take the action from a table")
 	case r.Greylist != 0:
 	case r.Do != "":
 		c.checkChoice(path+".do", r.Do, verdicts...)
 	case r.Verdict == "" && len(r.Set) == 0 && len(r.HeadersAdd) == 0 && len(r.HeadersRemove) == 0 && r.Delay+r.Redirect+r.Copy+r.Journal == "":
-		c.faultAt(path, "the rule has no action", "set \"do\" to one of "+strings.Join(verdicts, ", ")+", or add an effect such as \"set\", \"headers_add\" or \"delay\"")
+		c.errorAt(path, "the rule has no action", "set \"do\" to one of "+strings.Join(verdicts, ", ")+", or add an effect such as \"set\", \"headers_add\" or \"delay\"")
 	}
 	if r.Reply != (Reply{}) && r.Do != "reject" && r.Do != "defer" && r.Greylist == 0 {
-		what := "\"reply\" applies only to rules that reject or defer"
+		message := "\"reply\" applies only to rules that reject or defer"
 		if r.Do == "accept" {
-			what = "\"reply\" cannot be used with \"do: accept\""
+			message = "\"reply\" cannot be used with \"do: accept\""
 		}
-		c.faultAt(path+".reply", what, "")
+		c.errorAt(path+".reply", message, "")
 	}
 }
 
@@ -96,7 +96,7 @@ var varName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 func (c *checker) checkRuleEffects(path string, r *Rule, groups ...string) {
 	for name, text := range r.Set {
 		if !varName.MatchString(name) {
-			c.faultAt(path+".set."+name, strconv.Quote(name)+" is not a valid variable name", "use up to 64 letters, digits and underscores, starting with a letter or underscore")
+			c.errorAt(path+".set."+name, strconv.Quote(name)+" is not a valid variable name", "use up to 64 letters, digits and underscores, starting with a letter or underscore")
 		}
 		c.checkTemplate(path+".set."+name, text, groups...)
 	}
@@ -106,7 +106,7 @@ func (c *checker) checkRuleEffects(path string, r *Rule, groups ...string) {
 		case IsField(c.file.env, field, groups...):
 			c.checkTemplate(at, field, groups...)
 		case headerWithoutColon.MatchString(field):
-			c.faultAt(at, strconv.Quote(field)+" has no colon after the header name", `write "Name: value"`)
+			c.errorAt(at, strconv.Quote(field)+" has no colon after the header name", `write "Name: value"`)
 		default:
 			c.checkStringExpression(at, field, groups...)
 		}
@@ -114,7 +114,7 @@ func (c *checker) checkRuleEffects(path string, r *Rule, groups ...string) {
 	for i, name := range r.HeadersRemove {
 		at := path + ".headers_remove[" + strconv.Itoa(i) + "]"
 		if _, pattern, err := header.Pattern(name); err != nil {
-			c.faultAt(at, err.Error(), "the pattern between the slashes must be a Go (RE2) regular expression")
+			c.errorAt(at, err.Error(), "the pattern between the slashes must be a Go (RE2) regular expression")
 		} else if !pattern {
 			c.checkRemovedHeader(at, name)
 		}
@@ -128,9 +128,9 @@ func (c *checker) checkRuleEffects(path string, r *Rule, groups ...string) {
 	}
 	switch d, err := value.ParseDuration(r.Delay); {
 	case err != nil:
-		c.faultAt(path+".delay", strconv.Quote(r.Delay)+": "+err.Error(), "")
+		c.errorAt(path+".delay", strconv.Quote(r.Delay)+": "+err.Error(), "")
 	case d > maxRuleDelay:
-		c.faultAt(path+".delay", "\"delay\" must be at most 1m", "longer delays tie up connections and can make clients time out")
+		c.errorAt(path+".delay", "\"delay\" must be at most 1m", "longer delays tie up connections and can make clients time out")
 	}
 }
 
@@ -138,13 +138,13 @@ func (c *checker) checkRuleEffects(path string, r *Rule, groups ...string) {
 // and greylist is not allowed there.
 func (c *checker) checkContentStageKeys(path string, r *Rule, content bool) {
 	if content && r.Greylist != 0 {
-		c.faultAt(path+".greylist", "\"greylist\" cannot be used in policy.content", "move the rule to policy.rcpt")
+		c.errorAt(path+".greylist", "\"greylist\" cannot be used in policy.content", "move the rule to policy.rcpt")
 	}
 	for key, text := range map[string]string{"redirect": r.Redirect, "copy": r.Copy} {
 		switch at := path + "." + key; {
 		case text == "":
 		case !content:
-			c.faultAt(at, strconv.Quote(key)+" is allowed only in policy.content", "move the rule there, or use the \"rewrites\" section to change recipients")
+			c.errorAt(at, strconv.Quote(key)+" is allowed only in policy.content", "move the rule there, or use the \"rewrites\" section to change recipients")
 		case strings.Contains(text, "${"):
 			c.checkTemplate(at, text, policy.ContentFacts()...)
 		default:
@@ -166,7 +166,7 @@ func (c *checker) checkJournal(path, text string, groups ...string) {
 func (c *checker) checkAddressList(path, text string) {
 	for one := range strings.SplitSeq(text, ",") {
 		if a, err := mail.ParseAddress(strings.TrimSpace(one)); err != nil || a.Domain == "" {
-			c.faultAt(path, strconv.Quote(strings.TrimSpace(one))+" is not a valid email address", "use a full address such as ann@corp.example, or an expression in ${…}")
+			c.errorAt(path, strconv.Quote(strings.TrimSpace(one))+" is not a valid email address", "use a full address such as ann@corp.example, or an expression in ${…}")
 		}
 	}
 }

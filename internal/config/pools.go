@@ -9,29 +9,31 @@ type sectionChecker struct {
 }
 
 // fullPath returns the full key path for a path relative to the section.
-func (w sectionChecker) fullPath(path string) string {
+func (c sectionChecker) fullPath(path string) string {
 	if path == "" {
-		return w.path
+		return c.path
 	}
-	return w.path + "." + path
+	return c.path + "." + path
 }
 
-// Fault records an error at a path relative to the section.
-func (w sectionChecker) Fault(path, what, hint string) { w.faultAt(w.fullPath(path), what, hint) }
+// AddError records an error at a path relative to the section.
+func (c sectionChecker) AddError(path, message, hint string) {
+	c.errorAt(c.fullPath(path), message, hint)
+}
 
 // Condition compiles a transport's condition and records any errors.
-func (w sectionChecker) Condition(path, expr string) {
-	w.checkCondition(w.fullPath(path), expr, append(RouterFacts(), "site")...)
+func (c sectionChecker) Condition(path, expr string) {
+	c.checkCondition(c.fullPath(path), expr, append(RouterFacts(), "site")...)
 }
 
 // Text compiles a transport's string expression and records any errors.
-func (w sectionChecker) Text(path, expr string) {
-	w.checkStringExpression(w.fullPath(path), expr, append(RouterFacts(), "site")...)
+func (c sectionChecker) Text(path, expr string) {
+	c.checkStringExpression(c.fullPath(path), expr, append(RouterFacts(), "site")...)
 }
 
 // Choice records an error if value is not one of allowed.
-func (w sectionChecker) Choice(path, value string, allowed ...string) {
-	w.checkChoice(w.fullPath(path), value, allowed...)
+func (c sectionChecker) Choice(path, value string, allowed ...string) {
+	c.checkChoice(c.fullPath(path), value, allowed...)
 }
 
 // checkPools validates the source address pools.
@@ -44,7 +46,7 @@ func (c *checker) checkPools() {
 		for j, a := range c.file.Pools[i].Addresses {
 			for k, node := range a.Nodes {
 				if !IsNodeName(node) {
-					c.faultAt(path+".addresses["+strconv.Itoa(j)+"].nodes["+strconv.Itoa(k)+"]", strconv.Quote(node)+" is not a valid node name", "")
+					c.errorAt(path+".addresses["+strconv.Itoa(j)+"].nodes["+strconv.Itoa(k)+"]", strconv.Quote(node)+" is not a valid node name", "")
 				}
 			}
 		}

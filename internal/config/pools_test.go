@@ -93,8 +93,8 @@ func TestSMTPTransportsAndPoolsAreValidated(t *testing.T) {
 				}
 				return
 			}
-			faults, ok := err.(Faults)
-			if !ok || len(faults) != 1 || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "geheim") {
+			errs, ok := err.(Faults)
+			if !ok || len(errs) != 1 || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "geheim") {
 				t.Errorf("got\n%v\nwant\n%s", err, c.want)
 			}
 		})

@@ -33,11 +33,11 @@ func RateKey(env *policy.Env, r *value.Rate) (*policy.Template, error) {
 		return nil, nil
 	}
 	t, err := env.Template("${"+r.Per+"}", RateFacts(r)...)
-	var faults policy.Faults
-	if errors.As(err, &faults) {
-		for i := range faults {
-			if faults[i].Line == 1 {
-				faults[i].Column -= len("${")
+	var errs policy.CompileErrors
+	if errors.As(err, &errs) {
+		for i := range errs {
+			if errs[i].Line == 1 {
+				errs[i].Column -= len("${")
 			}
 		}
 	}
@@ -52,7 +52,7 @@ func (c *checker) checkRates() {
 		path, groups := "rates["+strconv.Itoa(i)+"]", RateFacts(r)
 		c.checkUniqueName(path, r.Name, names)
 		if len(r.Limits()) == 0 {
-			c.faultAt(path, "this entry in \"rates\" sets no limit", "set messages, recipients, bytes, connections, failed_logins or failures, as in messages: 100/1h")
+			c.errorAt(path, "this entry in \"rates\" sets no limit", "set messages, recipients, bytes, connections, failed_logins or failures, as in messages: 100/1h")
 		}
 		c.checkCondition(path+".if", r.If, groups...)
 		if c.file.env != nil {
@@ -62,7 +62,7 @@ func (c *checker) checkRates() {
 		for _, l := range r.Limits() {
 			c.checkTemplate(path+"."+l.Key, l.Text, groups...)
 			if _, err := l.Parse(l.Text); err != nil && !strings.Contains(l.Text, "${") {
-				c.faultAt(path+"."+l.Key, err.Error(), "")
+				c.errorAt(path+"."+l.Key, err.Error(), "")
 			}
 		}
 		c.checkTemplate(path+".reply", r.Reply.Text, groups...)
@@ -79,10 +79,10 @@ func (c *checker) checkRateAction(path string, r *value.Rate) {
 	c.checkChoice(path+".do", r.Do, verdicts...)
 	c.checkChoice(path+".on_error", r.OnError, "", "defer", "skip")
 	if r.Reply != (Reply{}) && (r.Do == "hold" || r.Do == "discard") {
-		c.faultAt(path+".reply", "\"reply\" applies only to rate limits that reject or defer", "")
+		c.errorAt(path+".reply", "\"reply\" applies only to rate limits that reject or defer", "")
 	}
 	if r.Connections != "" && strings.Contains(r.Per, "client.login") {
-		c.faultAt(path+".per", "connections cannot be counted per client.login, because clients connect before they authenticate", "count connections per client.ip and messages per client.login")
+		c.errorAt(path+".per", "connections cannot be counted per client.login, because clients connect before they authenticate", "count connections per client.ip and messages per client.login")
 	}
 }
 
@@ -93,16 +93,16 @@ const maxGreylistDelay = 12 * time.Hour
 func (c *checker) checkGreylists() {
 	for i, r := range c.file.Policy.Connect {
 		if r.Greylist != 0 {
-			c.faultAt("policy.connect["+strconv.Itoa(i)+"].greylist", "\"greylist\" cannot be used in policy.connect, where sender and recipient are not known yet", "move the rule to policy.rcpt")
+			c.errorAt("policy.connect["+strconv.Itoa(i)+"].greylist", "\"greylist\" cannot be used in policy.connect, where sender and recipient are not known yet", "move the rule to policy.rcpt")
 		}
 	}
 	for i, r := range c.file.Policy.RCPT {
 		path := "policy.rcpt[" + strconv.Itoa(i) + "].greylist"
 		switch {
 		case r.Greylist != 0 && (r.Do != "" || r.Verdict != ""):
-			c.faultAt(path, "\"greylist\" cannot be combined with \"do\" or \"verdict\"", "put the action in a separate rule after the greylist rule")
+			c.errorAt(path, "\"greylist\" cannot be combined with \"do\" or \"verdict\"", "put the action in a separate rule after the greylist rule")
 		case r.Greylist > Duration(maxGreylistDelay):
-			c.faultAt(path, "\"greylist\" must be at most 12h", "5m is a typical value")
+			c.errorAt(path, "\"greylist\" must be at most 12h", "5m is a typical value")
 		}
 	}
 }

@@ -20,7 +20,7 @@ func (c *checker) checkRewrites() {
 		}
 		c.checkTransportRewrite(path, &r)
 		if r.To == "" && !r.Stop {
-			c.faultAt(path, "the key \"to\" is missing", `set "to" to an expression such as 'address.local + "@new.example"', or set stop: true to leave matching addresses unchanged`)
+			c.errorAt(path, "the key \"to\" is missing", `set "to" to an expression such as 'address.local + "@new.example"', or set stop: true to leave matching addresses unchanged`)
 		}
 		if env := c.file.env; env != nil {
 			_, err := env.AddressCondition(r.If)
@@ -42,7 +42,7 @@ func (c *checker) checkTransportRewrite(path string, r *Rewrite) {
 	}
 	for i, place := range r.In {
 		if len(r.Transports) > 0 && (place == "envelope" || place == "envelope_to" || place == "smtp") {
-			c.faultAt(path+".in["+strconv.Itoa(i)+"]", "a rewrite rule with \"transports\" can change only headers and the envelope sender", `use headers or envelope_from, or remove the "in" key to rewrite both`)
+			c.errorAt(path+".in["+strconv.Itoa(i)+"]", "a rewrite rule with \"transports\" can change only headers and the envelope sender", `use headers or envelope_from, or remove the "in" key to rewrite both`)
 		}
 	}
 }

@@ -8,14 +8,14 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Router decides where mail goes, through one of Hosts, WaysOut, MX, Accept, Redirect and Copy.
+// Router decides where mail goes, through one of Hosts, Upstreams, MX, Accept, Redirect and Copy.
 type Router struct {
 	Name  string `yaml:"name"`
 	If    string `yaml:"if"`
 	Hosts Hosts  `yaml:"hosts"`
 	MX    *MX    `yaml:"mx"`
-	// WaysOut are the upstreams, in order. Each can have its own transport.
-	WaysOut []Upstream `yaml:"upstreams"`
+	// Upstreams are the upstreams, in order. Each can have its own transport.
+	Upstreams []Upstream `yaml:"upstreams"`
 	// Fallback hosts are tried in order if no host from Hosts or MX can be reached.
 	Fallback []string `yaml:"fallback"`
 	// Accept names a transport that needs no hosts.
@@ -86,7 +86,7 @@ func HasExpression(host string) bool { return strings.Contains(host, "${") }
 // countKinds returns how many of the mutually exclusive routing keys are set.
 func (r *Router) countKinds() int {
 	n := 0
-	for _, is := range []bool{len(r.Hosts) > 0, len(r.WaysOut) > 0, r.MX != nil, r.Accept != "", r.Redirect != nil, r.Copy != ""} {
+	for _, is := range []bool{len(r.Hosts) > 0, len(r.Upstreams) > 0, r.MX != nil, r.Accept != "", r.Redirect != nil, r.Copy != ""} {
 		if is {
 			n++
 		}
@@ -98,7 +98,7 @@ func (r *Router) countKinds() int {
 func (c *checker) checkRouters() {
 	names := map[string]bool{}
 	if len(c.file.Routers) == 0 {
-		c.faultAt("routers", "no routers are defined, so no mail can be delivered", "add {name: internet, mx: {}} or {name: smarthost, hosts: [smtp.isp.example:587]}")
+		c.errorAt("routers", "no routers are defined, so no mail can be delivered", "add {name: internet, mx: {}} or {name: smarthost, hosts: [smtp.isp.example:587]}")
 	}
 	for i := range c.file.Routers {
 		r, path := &c.file.Routers[i], "routers["+strconv.Itoa(i)+"]"
@@ -107,7 +107,7 @@ func (c *checker) checkRouters() {
 		c.checkRouterTLS(path, r)
 		c.checkJournal(path+".journal", r.Journal, RouterFacts()...)
 		if n := r.countKinds(); n > 1 || n == 0 && r.Journal == "" {
-			c.faultAt(path, "a router requires exactly one of \"hosts\", \"mx\", \"upstreams\", \"accept\", \"redirect\" and \"copy\"", "for example: hosts: [mail1.example:25], or mx: {}")
+			c.errorAt(path, "a router requires exactly one of \"hosts\", \"mx\", \"upstreams\", \"accept\", \"redirect\" and \"copy\"", "for example: hosts: [mail1.example:25], or mx: {}")
 		}
 		c.checkRouterTransport(path, r)
 		c.checkRouterHosts(path, r)
@@ -121,7 +121,7 @@ func (c *checker) checkRouters() {
 // checkRouterHosts validates a router's hosts and its host lookup settings.
 func (c *checker) checkRouterHosts(path string, r *Router) {
 	if len(r.Fallback) > 0 && len(r.Hosts) == 0 && r.MX == nil {
-		c.faultAt(path+".fallback", "\"fallback\" applies only to routers with \"hosts\" or \"mx\"", "")
+		c.errorAt(path+".fallback", "\"fallback\" applies only to routers with \"hosts\" or \"mx\"", "")
 	}
 	for j, group := range append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback) {
 		at := path + ".hosts[" + strconv.Itoa(j) + "]"
@@ -138,14 +138,14 @@ func (c *checker) checkRouterHosts(path string, r *Router) {
 				name = h[:n]
 			}
 			if err := value.CheckHost(name); err != nil {
-				c.faultAt(at, strconv.Quote(h)+" is not a valid host", err.Error())
+				c.errorAt(at, strconv.Quote(h)+" is not a valid host", err.Error())
 			}
 		}
 	}
 	c.checkChoice(path+".host_find_failed", r.HostFindFailed, "", "fail", "defer", "pass", "decline")
 	c.checkChoice(path+".self", r.Self, "", "fail", "defer", "pass", "decline")
-	if found := len(r.IgnoreTargetHosts) > 0 || r.HostFindFailed != "" || r.Self != "" || r.PassOnTimeout; found && r.MX == nil && len(r.Hosts)+len(r.WaysOut) == 0 {
-		c.faultAt(path, "this router has host lookup settings, but no \"hosts\", \"mx\" or \"upstreams\"", "remove \"ignore_target_hosts\", \"host_find_failed\", \"self\" and \"pass_on_timeout\"")
+	if found := len(r.IgnoreTargetHosts) > 0 || r.HostFindFailed != "" || r.Self != "" || r.PassOnTimeout; found && r.MX == nil && len(r.Hosts)+len(r.Upstreams) == 0 {
+		c.errorAt(path, "this router has host lookup settings, but no \"hosts\", \"mx\" or \"upstreams\"", "remove \"ignore_target_hosts\", \"host_find_failed\", \"self\" and \"pass_on_timeout\"")
 	}
 	c.checkReferences(path+".ignore_target_hosts", "net", r.IgnoreTargetHosts, func(n string) bool { return c.file.Nets[n] != nil })
 	if r.MX == nil {
@@ -156,15 +156,15 @@ func (c *checker) checkRouterHosts(path string, r *Router) {
 	c.checkReferences(path+".mx.mx_fail_domains", "list", r.MX.MXFailDomains, list)
 	c.checkReferences(path+".mx.fail_defer_domains", "list", r.MX.FailDeferDomains, list)
 	if s := r.MX.CheckSRV; s != "" && !value.IsHostName(s) {
-		c.faultAt(path+".mx.check_srv", strconv.Quote(s)+" is not a valid SRV service name", "for example: check_srv: smtp")
+		c.errorAt(path+".mx.check_srv", strconv.Quote(s)+" is not a valid SRV service name", "for example: check_srv: smtp")
 	}
 }
 
 // checkReferences records an error for each name of a net, list or lookup that is not defined.
-func (c *checker) checkReferences(path, what string, names []string, known func(string) bool) {
+func (c *checker) checkReferences(path, message string, names []string, known func(string) bool) {
 	for j, name := range names {
 		if !known(name) {
-			c.faultAt(path+"["+strconv.Itoa(j)+"]", "unknown "+what+" "+name, "use a name defined under "+what+"s")
+			c.errorAt(path+"["+strconv.Itoa(j)+"]", "unknown "+message+" "+name, "use a name defined under "+message+"s")
 		}
 	}
 }
@@ -186,12 +186,12 @@ func (c *checker) checkRedirect(path string, r *Router) {
 		}
 	}
 	if kinds != 1 {
-		c.faultAt(path, "\"redirect\" requires exactly one of \"files\", \"lookups\" and \"data\"", "for example: files: [/etc/aliases]")
+		c.errorAt(path, "\"redirect\" requires exactly one of \"files\", \"lookups\" and \"data\"", "for example: files: [/etc/aliases]")
 	}
 	c.checkReferences(path+".lookups", "lookup", x.Lookups, c.file.hasLookup)
 	for j, file := range x.Files {
 		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
-			c.faultAt(path+".files["+strconv.Itoa(j)+"]", "cannot read "+file, "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.errorAt(path+".files["+strconv.Itoa(j)+"]", "cannot read "+file, "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 	}
 	if x.Data != "" {
@@ -200,11 +200,11 @@ func (c *checker) checkRedirect(path string, r *Router) {
 	if x.Key != "" {
 		c.checkRouterExpression(path+".key", x.Key)
 		if x.Data != "" {
-			c.faultAt(path+".key", "\"key\" cannot be combined with \"data\"", "remove \"key\", which applies only to redirects that use \"files\" or \"lookups\"")
+			c.errorAt(path+".key", "\"key\" cannot be combined with \"data\"", "remove \"key\", which applies only to redirects that use \"files\" or \"lookups\"")
 		}
 	}
 	if d := x.QualifyDomain; d != "" && !value.IsHostName(d) {
-		c.faultAt(path+".qualify_domain", strconv.Quote(d)+" is not a valid domain", "")
+		c.errorAt(path+".qualify_domain", strconv.Quote(d)+" is not a valid domain", "")
 	}
 	for key, name := range map[string]string{"pipe_transport": x.PipeTransport, "file_transport": x.FileTransport} {
 		if name == "" {
@@ -213,7 +213,7 @@ func (c *checker) checkRedirect(path string, r *Router) {
 		if t, ok := c.file.findTransport(name); !ok {
 			c.reportUnknownTransport(path+"."+key, name)
 		} else if t.NeedsHosts() {
-			c.faultAt(path+"."+key, "transport "+name+" requires next-hop hosts and cannot be used as "+key, "")
+			c.errorAt(path+"."+key, "transport "+name+" requires next-hop hosts and cannot be used as "+key, "")
 		}
 	}
 }
@@ -222,7 +222,7 @@ func (c *checker) checkRedirect(path string, r *Router) {
 // prefixes and suffixes.
 func (c *checker) checkHandling(path string, r *Router) {
 	if r.Unseen && (r.Redirect != nil || r.Copy != "") {
-		c.faultAt(path+".unseen", "\"unseen\" cannot be combined with \"redirect\" or \"copy\"", "to send a copy to other addresses and continue routing, use \"copy\" without \"unseen\"")
+		c.errorAt(path+".unseen", "\"unseen\" cannot be combined with \"redirect\" or \"copy\"", "to send a copy to other addresses and continue routing, use \"copy\" without \"unseen\"")
 	}
 	if r.ErrorsTo != nil {
 		c.checkRouterExpression(path+".errors_to", *r.ErrorsTo)
@@ -241,13 +241,13 @@ func (c *checker) checkHandling(path string, r *Router) {
 				text = strings.TrimPrefix(a, "*")
 			}
 			if text == "" || strings.Contains(text, "*") {
-				c.faultAt(path+"."+key+"["+strconv.Itoa(j)+"]", strconv.Quote(a)+" is not a valid "+key, "use a string such as owner- or -request; a * wildcard is allowed only at the start of a prefix or the end of a suffix")
+				c.errorAt(path+"."+key+"["+strconv.Itoa(j)+"]", strconv.Quote(a)+" is not a valid "+key, "use a string such as owner- or -request; a * wildcard is allowed only at the start of a prefix or the end of a suffix")
 			}
 		}
 	}
 	for key, missing := range map[string]bool{"prefix": r.PrefixOptional && len(r.Prefix) == 0, "suffix": r.SuffixOptional && len(r.Suffix) == 0} {
 		if missing {
-			c.faultAt(path+"."+key+"_optional", strconv.Quote(key+"_optional")+" requires "+strconv.Quote(key), "")
+			c.errorAt(path+"."+key+"_optional", strconv.Quote(key+"_optional")+" requires "+strconv.Quote(key), "")
 		}
 	}
 }
@@ -264,9 +264,9 @@ func (c *checker) checkRouterReferences(path string, i int, r *Router) {
 		return false
 	}
 	if r.PassRouter != "" && !after(i+1, r.PassRouter) {
-		c.faultAt(path+".pass_router", "pass_router must name a later router, but no later router is named "+r.PassRouter, "")
+		c.errorAt(path+".pass_router", "pass_router must name a later router, but no later router is named "+r.PassRouter, "")
 	}
 	if r.RedirectRouter != "" && !after(0, r.RedirectRouter) {
-		c.faultAt(path+".redirect_router", "unknown router "+r.RedirectRouter, "")
+		c.errorAt(path+".redirect_router", "unknown router "+r.RedirectRouter, "")
 	}
 }

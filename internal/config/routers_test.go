@@ -56,8 +56,8 @@ func TestInvalidRoutersAreRejected(t *testing.T) {
 	} {
 		t.Run(router, func(t *testing.T) {
 			_, err := Load(writeConfig(t, strings.Replace(example, "routers:\n", "routers:\n  - "+router+"\n", 1)), "")
-			faults, ok := err.(Faults)
-			if !ok || len(faults) != 1 || !strings.Contains(err.Error(), want) {
+			errs, ok := err.(Faults)
+			if !ok || len(errs) != 1 || !strings.Contains(err.Error(), want) {
 				t.Errorf("got\n%v\nwant\n%s", err, want)
 			}
 		})

@@ -14,13 +14,13 @@ func (c *checker) checkRouterTLS(path string, r *Router) {
 	c.checkChoice(path+".dane", r.DANE, "", "off", "on", "require")
 	c.checkChoice(path+".mta_sts", r.MTASTS, "", "off", "on")
 	if r.TLS == "off" && (r.DANE == "on" || r.DANE == "require") {
-		c.faultAt(path+".dane", "\"dane: "+r.DANE+"\" cannot be combined with \"tls: off\"", "DANE requires TLS to be enabled, so set \"tls: try\" (TLS then becomes mandatory for hosts that publish TLSA records)")
+		c.errorAt(path+".dane", "\"dane: "+r.DANE+"\" cannot be combined with \"tls: off\"", "DANE requires TLS to be enabled, so set \"tls: try\" (TLS then becomes mandatory for hosts that publish TLSA records)")
 	}
 	if r.TLS == "off" && r.MTASTS == "on" {
-		c.faultAt(path+".mta_sts", "\"mta_sts: on\" cannot be combined with \"tls: off\"", "MTA-STS requires TLS to be enabled, so set \"tls: try\" (TLS then becomes mandatory for domains whose MTA-STS policy enforces it)")
+		c.errorAt(path+".mta_sts", "\"mta_sts: on\" cannot be combined with \"tls: off\"", "MTA-STS requires TLS to be enabled, so set \"tls: try\" (TLS then becomes mandatory for domains whose MTA-STS policy enforces it)")
 	}
 	if r.MTASTS == "on" && r.MX == nil {
-		c.faultAt(path+".mta_sts", "\"mta_sts: on\" applies only to routers with \"mx\"", "to verify the certificates of fixed hosts, set \"tls: verify\"")
+		c.errorAt(path+".mta_sts", "\"mta_sts: on\" applies only to routers with \"mx\"", "to verify the certificates of fixed hosts, set \"tls: verify\"")
 	}
 }
 
@@ -41,6 +41,6 @@ func (r *Router) UsesMTASTS() bool { return r.MX != nil && r.TLS != "off" && r.M
 // checkTLSReports verifies that tls_reports has a sender if it has a contact.
 func (c *checker) checkTLSReports() {
 	if t := c.file.TLSReports; t.Contact != "" && t.From == (Address{}) {
-		c.faultAt("tls_reports", "tls_reports.from is missing", "set it to an address in one of your domains, such as tls-reports@corp.example")
+		c.errorAt("tls_reports", "tls_reports.from is missing", "set it to an address in one of your domains, such as tls-reports@corp.example")
 	}
 }

@@ -26,9 +26,9 @@ func (f *File) ProviderProfiles() *providers.Table {
 // checkKnownSites validates the overrides of provider profiles.
 func (c *checker) checkKnownSites() {
 	if s := c.file.KnownSites; s.Use != "" || len(s.Providers)+len(s.Replies) > 0 {
-		_, faults := providers.New(s)
-		for _, f := range faults {
-			c.faultAt("known_sites."+f.Path, f.What, f.Hint)
+		_, errs := providers.New(s)
+		for _, f := range errs {
+			c.errorAt("known_sites."+f.Path, f.Message, f.Hint)
 		}
 	}
 }
@@ -54,12 +54,12 @@ func (c *checker) checkSites() {
 			"messages_per_connection": s.MessagesPerConnection, "recipients_per_message": s.RecipientsPerMessage,
 		} {
 			if n < 0 {
-				c.faultAt(path+"."+key, "this limit must be at least 1", "remove the key if you want no limit")
+				c.errorAt(path+"."+key, "this limit must be at least 1", "remove the key if you want no limit")
 			}
 		}
 		c.checkSiteReplies(path, s.Replies)
 		if s.PerNode > 0 && s.Connections > 0 && s.PerNode > s.Connections {
-			c.faultAt(path+".per_node", "\"per_node\" cannot exceed \"connections\", which is the limit for the whole cluster", "set per_node to at most "+strconv.Itoa(s.Connections))
+			c.errorAt(path+".per_node", "\"per_node\" cannot exceed \"connections\", which is the limit for the whole cluster", "set per_node to at most "+strconv.Itoa(s.Connections))
 		}
 	}
 }
@@ -70,20 +70,20 @@ func (c *checker) checkSiteReplies(path string, list []SiteReply) {
 		r := &list[i]
 		at := path + ".replies[" + strconv.Itoa(i) + "]"
 		if _, err := regexp.Compile(r.Match); err != nil || r.Match == "" {
-			c.faultAt(at+".match", strconv.Quote(r.Match)+" is not a valid regular expression", `for example: match: "^421 .*too many"`)
+			c.errorAt(at+".match", strconv.Quote(r.Match)+" is not a valid regular expression", `for example: match: "^421 .*too many"`)
 		}
 		c.checkChoice(at+".do", r.Do, "suspend", "connections", "slow", "pool")
 		if r.For <= 0 {
-			c.faultAt(at+".for", `the key "for" is missing`, "add the duration of the action, such as \"for: 30m\"")
+			c.errorAt(at+".for", `the key "for" is missing`, "add the duration of the action, such as \"for: 30m\"")
 		}
 		if (r.Do == "connections") != (r.To > 0) {
-			c.faultAt(at+".to", `"do: connections" requires a positive number in "to"; other actions must not set "to"`, "for example: do: connections, to: 2")
+			c.errorAt(at+".to", `"do: connections" requires a positive number in "to"; other actions must not set "to"`, "for example: do: connections, to: 2")
 		}
 		if known := slices.ContainsFunc(c.file.Pools, func(p egress.Pool) bool { return p.Name == r.Pool }); (r.Do == "pool") != (r.Pool != "") || r.Pool != "" && !known {
-			c.faultAt(at+".pool", `"do: pool" requires "pool" to name an entry in "pools"; other actions must not set "pool"`, "for example: do: pool, pool: NAME")
+			c.errorAt(at+".pool", `"do: pool" requires "pool" to name an entry in "pools"; other actions must not set "pool"`, "for example: do: pool, pool: NAME")
 		}
 		if (r.Do == "slow") != (r.Factor > 0) || r.Factor >= 1 {
-			c.faultAt(at+".factor", `"do: slow" requires a "factor" between 0 and 1; other actions must not set "factor"`, "for example: do: slow, factor: 0.5")
+			c.errorAt(at+".factor", `"do: slow" requires a "factor" between 0 and 1; other actions must not set "factor"`, "for example: do: slow, factor: 0.5")
 		}
 	}
 }

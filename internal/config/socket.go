@@ -12,6 +12,6 @@ func (c *checker) checkAdminSocket() {
 		return
 	}
 	if info, err := os.Lstat(path); err == nil && info.Mode().Type() != fs.ModeSocket {
-		c.faultAt("admin.socket", path+" already exists and is not a socket", "choose another path for admin.socket (the node creates the socket itself)")
+		c.errorAt("admin.socket", path+" already exists and is not a socket", "choose another path for admin.socket (the node creates the socket itself)")
 	}
 }

@@ -30,7 +30,7 @@ func TestAdminSocketMustNotReplaceFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = Load(writeConfig(t, strings.Replace(example, "/run/quorumta/admin.sock", path, 1)), "")
-		if told := strings.Contains(fmt.Sprint(err), "already exists and is not a socket"); told == fine {
+		if text := strings.Contains(fmt.Sprint(err), "already exists and is not a socket"); text == fine {
 			t.Errorf("Load() with %s at the socket path = %v, want success: %t", name, err, fine)
 		}
 	}

@@ -40,9 +40,9 @@ func (f *File) FileContaining(path string) string {
 	if err != nil {
 		return f.path
 	}
-	p, ok := d.Where[path]
+	p, ok := d.Positions[path]
 	switch {
-	case ok && d.Environment.Filled(p):
+	case ok && d.Environment.IsSubstituted(p):
 		return ""
 	case p.File == "":
 		return f.path
@@ -140,10 +140,10 @@ var unknownVariable = regexp.MustCompile(`^unknown name env\.(\w+)`)
 
 // explainUnsetVariable rewords the compiler's error for an unset environment variable and adds a hint. Other
 // errors are returned unchanged.
-func explainUnsetVariable(what string) (told, hint string) {
-	m := unknownVariable.FindStringSubmatch(what)
+func explainUnsetVariable(message string) (text, hint string) {
+	m := unknownVariable.FindStringSubmatch(message)
 	if m == nil {
-		return what, ""
+		return message, ""
 	}
 	return "the environment variable " + m[1] + " is not set", "set it in the node's environment"
 }

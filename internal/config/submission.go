@@ -22,7 +22,7 @@ func (c *checker) checkSubmission(path string, s *Submission) {
 		c.checkNetName(path+".from", s.From, "set \"from\" to the name of a network defined under \"nets\"")
 	}
 	if s.Domain != "" && !value.IsHostName(s.Domain) {
-		c.faultAt(path+".domain", strconv.Quote(s.Domain)+" is not a valid domain", "set it to the domain to append to unqualified addresses")
+		c.errorAt(path+".domain", strconv.Quote(s.Domain)+" is not a valid domain", "set it to the domain to append to unqualified addresses")
 	}
 	c.checkRemovedHeaders(path+".headers_remove", s.HeadersRemove)
 }
@@ -36,8 +36,8 @@ func (f *File) blindCopyWarnings() (out []string) {
 		}
 		kept := slices.DeleteFunc([]string{"Bcc", "Resent-Bcc"}, func(name string) bool { return header.Make(name, "x").Among(l.Submission.HeadersRemove) })
 		if names := strings.Join(kept, " and "); names != "" {
-			what := fmt.Sprintf("listener %s does not remove %s, so recipients can see who received a blind copy; add %s to headers_remove", l.Name, names, names)
-			out = append(out, f.Fault(fmt.Sprintf("listeners[%d].submission.headers_remove", i), what).Error())
+			message := fmt.Sprintf("listener %s does not remove %s, so recipients can see who received a blind copy; add %s to headers_remove", l.Name, names, names)
+			out = append(out, f.ErrorAt(fmt.Sprintf("listeners[%d].submission.headers_remove", i), message).Error())
 		}
 	}
 	return out
@@ -53,6 +53,6 @@ func (c *checker) checkRemovedHeaders(path string, names []string) {
 // checkRemovedHeader validates one header name or prefix in a headers_remove list.
 func (c *checker) checkRemovedHeader(path, name string) {
 	if name == "" || strings.ContainsAny(strings.TrimSuffix(name, "*"), ": \t*/^\\$()[]") {
-		c.faultAt(path, strconv.Quote(name)+" is not a valid header name", "use a header name, or a prefix such as Name-*")
+		c.errorAt(path, strconv.Quote(name)+" is not a valid header name", "use a header name, or a prefix such as Name-*")
 	}
 }

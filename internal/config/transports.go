@@ -79,11 +79,11 @@ func (c *checker) checkTransports() {
 		c.checkUniqueName(path, t.Name, names)
 		switch kinds := t.kinds(); {
 		case t.Name == "smtp" && t.SMTP == nil:
-			c.faultAt(path+".name", "the name \"smtp\" is reserved for the default SMTP transport", "choose another name, or use smtp: {…} to configure the default transport")
+			c.errorAt(path+".name", "the name \"smtp\" is reserved for the default SMTP transport", "choose another name, or use smtp: {…} to configure the default transport")
 		case len(kinds) == 0:
-			c.faultAt(path, "the transport has no delivery method", "add one of "+transportExamples)
+			c.errorAt(path, "the transport has no delivery method", "add one of "+transportExamples)
 		case len(kinds) > 1:
-			c.faultAt(path, "a transport can have only one delivery method, but this one has "+strings.Join(kinds, ", "), "define a separate transport for each")
+			c.errorAt(path, "a transport can have only one delivery method, but this one has "+strings.Join(kinds, ", "), "define a separate transport for each")
 		}
 		c.checkTransportSettings(path, t)
 	}
@@ -106,7 +106,7 @@ func (c *checker) checkTransportSettings(path string, t *Transport) {
 		}
 	}
 	if t.LMTP != nil && t.LMTP.Socket != "" && !strings.HasPrefix(t.LMTP.Socket, "/") {
-		c.faultAt(path+".lmtp.socket", strconv.Quote(t.LMTP.Socket)+" is not a Unix socket path", "for LMTP over TCP, remove \"socket\" and give the router hosts: [dovecot.example:24], transport: "+t.Name)
+		c.errorAt(path+".lmtp.socket", strconv.Quote(t.LMTP.Socket)+" is not a Unix socket path", "for LMTP over TCP, remove \"socket\" and give the router hosts: [dovecot.example:24], transport: "+t.Name)
 	}
 	if t.Pipe != nil {
 		c.checkPipeTransport(path+".pipe", t.Pipe)
@@ -122,7 +122,7 @@ func (c *checker) checkTransportSettings(path string, t *Transport) {
 			c.checkRouterExpression(path+".maildir.path", m.Path)
 		}
 		if m.QuotaMessages < 0 {
-			c.faultAt(path+".maildir.quota_messages", "quota_messages cannot be negative", "remove the key if you want no limit")
+			c.errorAt(path+".maildir.quota_messages", "quota_messages cannot be negative", "remove the key if you want no limit")
 		}
 	}
 }
@@ -136,18 +136,18 @@ var httpHeaderName = regexp.MustCompile("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$")
 // checkHTTPTransport validates the URL and headers of an HTTP transport.
 func (c *checker) checkHTTPTransport(path string, h *HTTP) {
 	if !strings.HasPrefix(h.URL, "https://") && !strings.HasPrefix(h.URL, "http://") {
-		said := strconv.Quote(h.URL)
+		quoted := strconv.Quote(h.URL)
 		if strings.ContainsAny(h.URL, "@?") { // the URL may contain a password
-			said = "the value"
+			quoted = "the value"
 		}
-		c.faultAt(path+".url", said+" is not an http:// or https:// URL", "for example: https://hooks.example/mail/${rcpt.local}")
+		c.errorAt(path+".url", quoted+" is not an http:// or https:// URL", "for example: https://hooks.example/mail/${rcpt.local}")
 	}
 	for name := range h.Headers {
 		switch at := path + ".headers." + name; {
 		case !httpHeaderName.MatchString(name):
-			c.faultAt(at, strconv.Quote(name)+" is not a valid header name", "")
+			c.errorAt(at, strconv.Quote(name)+" is not a valid header name", "")
 		case reservedHTTPHeaders.MatchString(name):
-			c.faultAt(at, "the HTTP header "+name+" is reserved for the transport", "remove it or choose another name")
+			c.errorAt(at, "the HTTP header "+name+" is reserved for the transport", "remove it or choose another name")
 		}
 	}
 }
@@ -158,28 +158,28 @@ const maxPipeOutput = 20_000
 // checkPipeTransport validates the settings of a pipe transport.
 func (c *checker) checkPipeTransport(path string, p *Pipe) {
 	if len(p.Command) > 0 && !strings.HasPrefix(p.Command[0], "/") {
-		c.faultAt(path+".command[0]", strconv.Quote(p.Command[0])+" is not an absolute path", "no shell is used, so give the program's full path and each argument as a separate list item")
+		c.errorAt(path+".command[0]", strconv.Quote(p.Command[0])+" is not an absolute path", "no shell is used, so give the program's full path and each argument as a separate list item")
 	}
 	if p.Account != "" {
 		c.checkRouterExpression(path+".account", p.Account)
 		if p.User != "" {
-			c.faultAt(path+".account", "\"account\" and \"user\" cannot both be set", "use \"user\" for a fixed system account, or \"account\" to select one per recipient")
+			c.errorAt(path+".account", "\"account\" and \"user\" cannot both be set", "use \"user\" for a fixed system account, or \"account\" to select one per recipient")
 		}
 	}
 	if p.Output > maxPipeOutput {
-		c.faultAt(path+".output", "\"output\" must be at most 20KB", "the command's output is stored on every replica")
+		c.errorAt(path+".output", "\"output\" must be at most 20KB", "the command's output is stored on every replica")
 	}
 	for i, status := range p.Temporary {
 		if status < 1 || status > 255 {
-			c.faultAt(path+".temporary["+strconv.Itoa(i)+"]", "exit statuses in \"temporary\" must be between 1 and 255", "")
+			c.errorAt(path+".temporary["+strconv.Itoa(i)+"]", "exit statuses in \"temporary\" must be between 1 and 255", "")
 		}
 	}
 	if p.Processes < 0 {
-		c.faultAt(path+".processes", "\"processes\" cannot be negative", "")
+		c.errorAt(path+".processes", "\"processes\" cannot be negative", "")
 	}
 	for name := range p.Environment {
 		if !envVariableName.MatchString(name) {
-			c.faultAt(path+".environment."+name, strconv.Quote(name)+" is not a valid environment variable name", "use only letters, digits and underscores")
+			c.errorAt(path+".environment."+name, strconv.Quote(name)+" is not a valid environment variable name", "use only letters, digits and underscores")
 		}
 	}
 }
@@ -208,9 +208,9 @@ func (c *checker) checkRouterTransport(path string, r *Router) {
 		case !ok:
 			c.reportUnknownTransport(path+".transport", r.Transport)
 		case !t.NeedsHosts():
-			c.faultAt(path+".transport", "transport "+r.Transport+" does not deliver to next-hop hosts", "write accept: "+r.Transport+" instead of \"hosts\" or \"mx\"")
+			c.errorAt(path+".transport", "transport "+r.Transport+" does not deliver to next-hop hosts", "write accept: "+r.Transport+" instead of \"hosts\" or \"mx\"")
 		case t.LMTP != nil && r.MX != nil:
-			c.faultAt(path+".mx", "\"mx\" cannot be used with an LMTP transport", "name the LMTP server explicitly, as in hosts: [dovecot.example:24]")
+			c.errorAt(path+".mx", "\"mx\" cannot be used with an LMTP transport", "name the LMTP server explicitly, as in hosts: [dovecot.example:24]")
 		case t.LMTP != nil:
 			c.checkLMTPPort(path, r)
 		}
@@ -224,13 +224,13 @@ func (c *checker) checkAcceptRouter(path string, r *Router) {
 	case !ok:
 		c.reportUnknownTransport(path+".accept", r.Accept)
 	case t.NeedsHosts():
-		c.faultAt(path+".accept", "transport "+r.Accept+" requires next-hop hosts and cannot be used with \"accept\"", "write hosts: […], transport: "+r.Accept)
+		c.errorAt(path+".accept", "transport "+r.Accept+" requires next-hop hosts and cannot be used with \"accept\"", "write hosts: […], transport: "+r.Accept)
 	}
 	if r.Transport != "" {
-		c.faultAt(path+".transport", "\"transport\" cannot be combined with \"accept\", which already names the transport", "remove \"transport\"")
+		c.errorAt(path+".transport", "\"transport\" cannot be combined with \"accept\", which already names the transport", "remove \"transport\"")
 	}
 	if r.TLS != "" {
-		c.faultAt(path+".tls", "\"tls\" has no effect with \"accept\", which does not connect to a next-hop host", "remove this key")
+		c.errorAt(path+".tls", "\"tls\" has no effect with \"accept\", which does not connect to a next-hop host", "remove this key")
 	}
 }
 
@@ -240,7 +240,7 @@ func (c *checker) reportUnknownTransport(path, name string) {
 	for i := range c.file.Transports {
 		known = append(known, c.file.Transports[i].Name)
 	}
-	c.faultAt(path, "unknown transport "+name, suggest(name, known))
+	c.errorAt(path, "unknown transport "+name, suggest(name, known))
 }
 
 // checkLMTPPort reports LMTP hosts on port 25, which RFC 2033, section 5, forbids.
@@ -248,7 +248,7 @@ func (c *checker) checkLMTPPort(path string, r *Router) {
 	for j, group := range r.Hosts {
 		for _, h := range group {
 			if _, port, err := net.SplitHostPort(h); err == nil && port == "25" {
-				c.faultAt(path+".hosts["+strconv.Itoa(j)+"]", "LMTP must not use port 25 (RFC 2033, section 5)", "use another port, or omit it for the default of 24")
+				c.errorAt(path+".hosts["+strconv.Itoa(j)+"]", "LMTP must not use port 25 (RFC 2033, section 5)", "use another port, or omit it for the default of 24")
 			}
 		}
 	}

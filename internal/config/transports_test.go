@@ -45,8 +45,8 @@ func TestInvalidTransportsAreRejected(t *testing.T) {
 				text = strings.Replace(text, "routers:\n", "routers:\n  - "+c.router+"\n", 1)
 			}
 			_, err := Load(writeConfig(t, text), "")
-			faults, ok := err.(Faults)
-			if !ok || len(faults) != 1 || !strings.Contains(err.Error(), c.want) {
+			errs, ok := err.(Faults)
+			if !ok || len(errs) != 1 || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got\n%v\nwant\n%s", err, c.want)
 			}
 		})

@@ -37,7 +37,7 @@ func (f *File) Warnings() []string {
 	out = append(out, f.credentialWarnings()...)
 	out = append(out, f.blindCopyWarnings()...)
 	for i := range out {
-		out[i] = f.environment.Conceal(out[i])
+		out[i] = f.environment.Redact(out[i])
 	}
 	return append(out, f.includeWarnings...)
 }
@@ -45,7 +45,7 @@ func (f *File) Warnings() []string {
 // ignoredWarnings warns about values of which a part is ignored.
 func (f *File) ignoredWarnings() (out []string) {
 	for _, path := range slices.Sorted(maps.Keys(f.ignored)) {
-		out = append(out, f.Fault(path, f.ignored[path]).Error())
+		out = append(out, f.ErrorAt(path, f.ignored[path]).Error())
 	}
 	for i := range f.Rates {
 		for _, l := range f.Rates[i].Limits() {
@@ -54,7 +54,7 @@ func (f *File) ignoredWarnings() (out []string) {
 				text, _ = t.Eval(&policy.Facts{}) // for environment variables; a failure leaves nothing to check
 			}
 			if err := l.CheckWhole(text); err != nil {
-				out = append(out, f.Fault(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error()).Error())
+				out = append(out, f.ErrorAt(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error()).Error())
 			}
 		}
 	}
@@ -65,7 +65,7 @@ func (f *File) ignoredWarnings() (out []string) {
 func (f *File) weakTLSWarnings() (out []string) {
 	for i := range f.Listeners {
 		l := &f.Listeners[i]
-		if weak := ListenerTLSMinimum(l).Weak(); weak != "" {
+		if weak := ListenerTLSMinimum(l).WeakSettings(); weak != "" {
 			out = append(out, fmt.Sprintf("%s: listener %d (%s) accepts %s, which is insecure; use this only for legacy devices, on an address that other clients cannot reach", f.path, i+1, l.Name, weak))
 		}
 	}

@@ -67,9 +67,9 @@ type cache struct {
 	slots         chan struct{}
 	prefetchSlots chan struct{} // semaphore for prefetches
 
-	ctx    context.Context // canceled by close
-	cancel context.CancelFunc
-	flying sync.WaitGroup
+	ctx      context.Context // canceled by close
+	cancel   context.CancelFunc
+	inFlight sync.WaitGroup
 
 	mu         sync.Mutex // guards the fields below
 	closed     bool
@@ -80,8 +80,8 @@ type cache struct {
 }
 
 // newCache returns a cache of at most limit entries that calls ask on a miss and ahead for each prefetch.
-func newCache(limit int, ask queryFunc, ahead func()) *cache {
-	c := &cache{limit: limit, resolve: ask, onPrefetch: ahead, slots: make(chan struct{}, maxFlights), prefetchSlots: make(chan struct{}, maxPrefetches)}
+func newCache(limit int, lookup queryFunc, isPrefetch func()) *cache {
+	c := &cache{limit: limit, resolve: lookup, onPrefetch: isPrefetch, slots: make(chan struct{}, maxFlights), prefetchSlots: make(chan struct{}, maxPrefetches)}
 	c.entries, c.flights = map[question]*entry{}, map[question]*flight{}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
@@ -93,7 +93,7 @@ func (c *cache) close() {
 	c.closed = true
 	c.mu.Unlock()
 	c.cancel()
-	c.flying.Wait()
+	c.inFlight.Wait()
 }
 
 // flush drops all entries. The results of queries in progress will not be cached.
@@ -137,28 +137,28 @@ func (c *cache) get(ctx context.Context, q question) (a answer, hit bool) {
 
 // findOrStart returns the cached answer to q or the query in progress for it. If there is neither and the
 // caller holds a slot (place), it starts a query. An unneeded slot is released.
-func (c *cache) findOrStart(q question, place bool) (*answer, *flight) {
+func (c *cache) findOrStart(q question, hasSlot bool) (*answer, *flight) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e, ok := c.entries[q]
-	f, flies := c.flights[q]
+	f, inFlight := c.flights[q]
 	now := time.Now()
 	switch {
 	case ok && now.Before(e.until):
 		e.used++
-		if place {
+		if hasSlot {
 			<-c.slots
 		}
-		if !flies && e.needsPrefetch(now) {
+		if !inFlight && e.needsPrefetch(now) {
 			c.prefetchLocked(q)
 		}
 		return &e.answer, nil
-	case flies:
-		if place {
+	case inFlight:
+		if hasSlot {
 			<-c.slots
 		}
 		return nil, f
-	case place:
+	case hasSlot:
 		return nil, c.startLocked(q, false)
 	}
 	return nil, nil
@@ -182,20 +182,20 @@ func (c *cache) prefetchLocked(q question) {
 
 // startLocked starts a query in the background. The query takes over the caller's slot and releases it when
 // done.
-func (c *cache) startLocked(q question, ahead bool) *flight {
-	places := c.slots
-	if ahead {
-		places = c.prefetchSlots
+func (c *cache) startLocked(q question, isPrefetch bool) *flight {
+	slots := c.slots
+	if isPrefetch {
+		slots = c.prefetchSlots
 	}
-	f := &flight{done: make(chan struct{}), prefetch: ahead, answer: answer{err: context.Canceled}}
+	f := &flight{done: make(chan struct{}), prefetch: isPrefetch, answer: answer{err: context.Canceled}}
 	if c.closed {
-		<-places
+		<-slots
 		close(f.done)
 		return f
 	}
 	c.flights[q] = f
 	age := c.generation
-	c.flying.Go(func() {
+	c.inFlight.Go(func() {
 		a := c.resolve(c.ctx, q)
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -205,7 +205,7 @@ func (c *cache) startLocked(q question, ahead bool) *flight {
 			c.storeResultLocked(q, f)
 		}
 		close(f.done)
-		<-places
+		<-slots
 	})
 	return f
 }

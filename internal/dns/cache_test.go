@@ -24,23 +24,23 @@ func writeFile(t *testing.T, path, text string) {
 // testCache is a cache with a fake resolver that counts queries and prefetches.
 type testCache struct {
 	*cache
-	asked atomic.Int32
-	ahead atomic.Int32
-	now   answer
-	slow  time.Duration
+	queries    atomic.Int32
+	prefetches atomic.Int32
+	now        answer
+	slow       time.Duration
 }
 
 func newTestCache(t *testing.T, a answer) *testCache {
 	h := &testCache{now: a}
 	h.cache = newCache(10, func(ctx context.Context, _ question) answer {
-		h.asked.Add(1)
+		h.queries.Add(1)
 		select {
 		case <-time.After(h.slow):
 			return h.now
 		case <-ctx.Done():
 			return answer{err: ctx.Err()}
 		}
-	}, func() { h.ahead.Add(1) })
+	}, func() { h.prefetches.Add(1) })
 	t.Cleanup(h.close)
 	return h
 }
@@ -52,8 +52,8 @@ func TestCacheEntriesExpire(t *testing.T) {
 			h.get(t.Context(), question{"a.", dns.TypeA})
 			time.Sleep(25 * time.Second)
 		}
-		if h.asked.Load() != 2 {
-			t.Errorf("asked %d times in 100 s, want 2", h.asked.Load())
+		if h.queries.Load() != 2 {
+			t.Errorf("asked %d times in 100 s, want 2", h.queries.Load())
 		}
 	})
 }
@@ -104,8 +104,8 @@ func TestCacheMergesConcurrentQueries(t *testing.T) {
 			})
 		}
 		group.Wait()
-		if h.asked.Load() != 1 {
-			t.Errorf("asked %d times, want once", h.asked.Load())
+		if h.queries.Load() != 1 {
+			t.Errorf("asked %d times, want once", h.queries.Load())
 		}
 	})
 }
@@ -128,8 +128,8 @@ func TestPopularNamesArePrefetched(t *testing.T) {
 		}
 		h.get(t.Context(), idle)
 		time.Sleep(2 * time.Second)
-		if a, hit := h.get(t.Context(), busy); !hit || a.origin.Name != "second" || h.asked.Load() != 3 || h.ahead.Load() != 1 {
-			t.Errorf("get() = %q, hit %t, with %d queries and %d prefetches; want second, true, 3, 1", a.origin.Name, hit, h.asked.Load(), h.ahead.Load())
+		if a, hit := h.get(t.Context(), busy); !hit || a.origin.Name != "second" || h.queries.Load() != 3 || h.prefetches.Load() != 1 {
+			t.Errorf("get() = %q, hit %t, with %d queries and %d prefetches; want second, true, 3, 1", a.origin.Name, hit, h.queries.Load(), h.prefetches.Load())
 		}
 	})
 }
@@ -146,8 +146,8 @@ func TestFailedPrefetchKeepsCachedAnswer(t *testing.T) {
 		time.Sleep(95 * time.Second)
 		h.get(t.Context(), q)
 		synctest.Wait()
-		if a, _ := h.get(t.Context(), q); a.err != nil || h.ahead.Load() == 0 {
-			t.Errorf("get() error = %v with %d prefetches, want nil and at least one", a.err, h.ahead.Load())
+		if a, _ := h.get(t.Context(), q); a.err != nil || h.prefetches.Load() == 0 {
+			t.Errorf("get() error = %v with %d prefetches, want nil and at least one", a.err, h.prefetches.Load())
 		}
 		time.Sleep(5 * time.Second)
 		if a, _ := h.get(t.Context(), q); !errors.Is(a.err, ErrTemporary) {
@@ -173,9 +173,9 @@ func TestPrefetchWorksWhenQuerySlotsAreFull(t *testing.T) {
 		h.slow = time.Second
 		h.get(t.Context(), busy)
 		time.Sleep(10 * time.Second)
-		began := time.Now()
-		if _, hit := h.get(t.Context(), busy); !hit || time.Since(began) > 0 {
-			t.Errorf("get() hit = %t after %v, want an immediate hit", hit, time.Since(began))
+		start := time.Now()
+		if _, hit := h.get(t.Context(), busy); !hit || time.Since(start) > 0 {
+			t.Errorf("get() hit = %t after %v, want an immediate hit", hit, time.Since(start))
 		}
 	})
 }
@@ -204,8 +204,8 @@ func TestConcurrentQueriesAreLimited(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		if h.asked.Load() != maxFlights {
-			t.Errorf("%d queries in progress, want maxFlights", h.asked.Load())
+		if h.queries.Load() != maxFlights {
+			t.Errorf("%d queries in progress, want maxFlights", h.queries.Load())
 		}
 		group.Wait()
 	})

@@ -21,8 +21,8 @@ type Clients struct{ r *Resolver }
 // Clients returns the lookup methods for names supplied by SMTP clients.
 func (r *Resolver) Clients() Clients { return Clients{r} }
 
-// Texts returns the name's TXT records, with the strings of each record concatenated.
-func (c Clients) Texts(ctx context.Context, name string) ([]string, error) {
+// LookupTXT returns the name's TXT records, with the strings of each record concatenated.
+func (c Clients) LookupTXT(ctx context.Context, name string) ([]string, error) {
 	records, err := queryRecords[*dns.TXT](ctx, c.r, name, dns.TypeTXT)
 	var texts []string
 	for _, txt := range records {
@@ -31,8 +31,8 @@ func (c Clients) Texts(ctx context.Context, name string) ([]string, error) {
 	return texts, err
 }
 
-// Exchangers returns the hosts of the name's MX records by ascending preference. A null MX appears as "".
-func (c Clients) Exchangers(ctx context.Context, name string) ([]string, error) {
+// LookupMX returns the hosts of the name's MX records by ascending preference. A null MX appears as "".
+func (c Clients) LookupMX(ctx context.Context, name string) ([]string, error) {
 	records, err := queryRecords[*dns.MX](ctx, c.r, name, dns.TypeMX)
 	slices.SortStableFunc(records, func(a, b *dns.MX) int { return int(a.Preference) - int(b.Preference) })
 	var hosts []string
@@ -42,8 +42,8 @@ func (c Clients) Exchangers(ctx context.Context, name string) ([]string, error) 
 	return hosts, err
 }
 
-// Addresses returns the name's IPv6 addresses if six is set, and its IPv4 addresses otherwise.
-func (c Clients) Addresses(ctx context.Context, name string, six bool) ([]netip.Addr, error) {
+// LookupAddrs returns the name's IPv6 addresses if six is set, and its IPv4 addresses otherwise.
+func (c Clients) LookupAddrs(ctx context.Context, name string, six bool) ([]netip.Addr, error) {
 	var addrs []netip.Addr
 	if six {
 		records, err := queryRecords[*dns.AAAA](ctx, c.r, name, dns.TypeAAAA)
@@ -59,8 +59,8 @@ func (c Clients) Addresses(ctx context.Context, name string, six bool) ([]netip.
 	return addrs, err
 }
 
-// Names returns the PTR names of addr, without forward confirmation.
-func (c Clients) Names(ctx context.Context, addr netip.Addr) ([]string, error) {
+// LookupPTR returns the PTR names of addr, without forward confirmation.
+func (c Clients) LookupPTR(ctx context.Context, addr netip.Addr) ([]string, error) {
 	reverse, err := dns.ReverseAddr(addr.Unmap().WithZone("").String())
 	if err != nil {
 		return nil, fmt.Errorf("PTR lookup for %s: %w", addr, ErrNotFound)

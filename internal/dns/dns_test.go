@@ -27,10 +27,10 @@ type remote struct {
 	// passedOver, if set, receives a value for each dropped query.
 	passedOver chan struct{}
 	// mute is a query type that gets no response.
-	mute   uint16
-	asked  atomic.Int32
-	tcp    atomic.Int32
-	noEDNS bool
+	mute    uint16
+	queries atomic.Int32
+	tcp     atomic.Int32
+	noEDNS  bool
 	// signed names get the AD bit if the query requests it.
 	signed map[string]bool
 	// changeCase, if set, is applied to the question in UDP responses.
@@ -42,7 +42,7 @@ type remote struct {
 }
 
 func (z *remote) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
-	z.asked.Add(1)
+	z.queries.Add(1)
 	overTCP := w.RemoteAddr().Network() == "tcp"
 	if overTCP {
 		if z.tcp.Add(1); z.brokenTCP {
@@ -126,7 +126,7 @@ func record(text string) dns.RR {
 // serve starts the zone on UDP and TCP of one loopback port.
 func serve(t testing.TB, z *remote) netip.AddrPort {
 	t.Helper()
-	packets, listener, err := testenv.BothPorts("127.0.0.1:0")
+	packets, listener, err := testenv.ListenUDPAndTCP("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -310,8 +310,8 @@ func TestFailingServerIsSkipped(t *testing.T) {
 	if _, _, err := r.LookupMX(t.Context(), "bare.example"); !errors.Is(err, ErrNoData) {
 		t.Errorf("LookupMX(bare.example) error = %v, want ErrNoData", err)
 	}
-	if dead.asked.Load() != 1 {
-		t.Errorf("the dead server was asked %d times, want once", dead.asked.Load())
+	if dead.queries.Load() != 1 {
+		t.Errorf("the dead server was asked %d times, want once", dead.queries.Load())
 	}
 }
 
@@ -322,11 +322,11 @@ func TestTimeoutIsTemporaryFailure(t *testing.T) {
 	if _, _, err := r.LookupMX(t.Context(), "two.example"); !errors.Is(err, ErrTemporary) {
 		t.Errorf("LookupMX() error = %v, want ErrTemporary", err)
 	}
-	if z.asked.Load() != 2 {
-		t.Errorf("asked %d times, want 2", z.asked.Load())
+	if z.queries.Load() != 2 {
+		t.Errorf("asked %d times, want 2", z.queries.Load())
 	}
-	if _, _, err := r.LookupMX(t.Context(), "two.example"); !errors.Is(err, ErrTemporary) || z.asked.Load() != 2 {
-		t.Errorf("second LookupMX() error = %v after %d queries, want the cached ErrTemporary after 2", err, z.asked.Load())
+	if _, _, err := r.LookupMX(t.Context(), "two.example"); !errors.Is(err, ErrTemporary) || z.queries.Load() != 2 {
+		t.Errorf("second LookupMX() error = %v after %d queries, want the cached ErrTemporary after 2", err, z.queries.Load())
 	}
 }
 
@@ -365,8 +365,8 @@ func TestAnswersAreCached(t *testing.T) {
 			t.Fatalf("LookupMX(missing.example) error = %v, want ErrNotFound", err)
 		}
 	}
-	if z.asked.Load() != 2 {
-		t.Errorf("asked %d times, want 2", z.asked.Load())
+	if z.queries.Load() != 2 {
+		t.Errorf("asked %d times, want 2", z.queries.Load())
 	}
 }
 
@@ -407,9 +407,9 @@ func TestResolvConf(t *testing.T) {
 }
 
 // touch sets the modification time, because file timestamps may be too coarse to distinguish two writes.
-func touch(t *testing.T, path string, ahead time.Duration) {
+func touch(t *testing.T, path string, prefetch time.Duration) {
 	t.Helper()
-	at := time.Now().Add(ahead)
+	at := time.Now().Add(prefetch)
 	if err := os.Chtimes(path, at, at); err != nil {
 		t.Fatal(err)
 	}

@@ -53,21 +53,21 @@ func parseOctets(text string) (octets [4][][2]int, err error) {
 }
 
 // matches reports whether ip matches any of the patterns.
-func (a listingCodes) matches(ip netip.Addr) bool {
+func (c listingCodes) matches(ip netip.Addr) bool {
 	if !ip.Is4() {
 		return false
 	}
 	bytes := ip.As4()
-	for _, octets := range a {
-		fits := true
+	for _, octets := range c {
+		matched := true
 		for i, ranges := range octets {
 			in := false
 			for _, r := range ranges {
 				in = in || int(bytes[i]) >= r[0] && int(bytes[i]) <= r[1]
 			}
-			fits = fits && in
+			matched = matched && in
 		}
-		if fits {
+		if matched {
 			return true
 		}
 	}

@@ -21,36 +21,36 @@ var errCaseMismatch = errors.New("the DNS response changed the letter case of th
 // queryServers tries each server in turn, for the configured number of rounds, and returns the first usable
 // response. trusted reports whether that server's AD bit can be trusted.
 func (r *Resolver) queryServers(ctx context.Context, s *Settings, q question) (m *dns.Msg, trusted bool, err error) {
-	var faults []error
-	servers, how := s.servers.current(time.Now()), s.currentQueryOptions()
-	turns := s.order.arrange(servers, how.rotate, time.Now())
-	for try := range how.tries {
-		faults = faults[:0]
-		for _, server := range turns {
-			m, err := r.queryServer(ctx, how.timeout, server, q, try > 0)
+	var errs []error
+	servers, opts := s.servers.current(time.Now()), s.currentQueryOptions()
+	ordered := s.order.arrange(servers, opts.rotate, time.Now())
+	for try := range opts.tries {
+		errs = errs[:0]
+		for _, server := range ordered {
+			m, err := r.queryServer(ctx, opts.timeout, server, q, try > 0)
 			if errors.Is(err, errCaseMismatch) { // the random port and ID still protect the query
 				server.ignoresCase = true
-				if m, err = r.queryServer(ctx, how.timeout, server, q, try > 0); err == nil {
-					s.order.noteIgnoresCase(server, time.Now())
+				if m, err = r.queryServer(ctx, opts.timeout, server, q, try > 0); err == nil {
+					s.order.recordIgnoresCase(server, time.Now())
 				}
 			}
 			if err == nil {
-				s.order.noteReply(server)
+				s.order.recordReply(server)
 				return m, server.trusted, nil
 			}
 			if ctx.Err() != nil {
 				return nil, false, ctx.Err()
 			}
-			s.order.noteFailure(server, time.Now())
+			s.order.recordFailure(server, time.Now())
 			err = fmt.Errorf("server %s: %w", server.address, err)
 			if errors.Is(err, ErrBogus) {
 				return nil, false, fmt.Errorf("%w: %w", ErrTemporary, err)
 			}
-			faults = append(faults, err)
+			errs = append(errs, err)
 		}
 	}
 	// The causes are not wrapped, so that a server's timeout is not mistaken for the caller's.
-	return nil, false, fmt.Errorf("%w: %s", ErrTemporary, errors.Join(faults...))
+	return nil, false, fmt.Errorf("%w: %s", ErrTemporary, errors.Join(errs...))
 }
 
 // queryServer sends q to one server and validates the response. It uses EDNS0 and retries without it if the
@@ -120,10 +120,10 @@ func extendedErrors(reply *dns.Msg) (text string) {
 // answersWithoutValidation reports whether the server answers the query when validation is disabled (RFC 4035,
 // section 3.2.2), which shows that its SERVFAIL was a DNSSEC failure. That answer is discarded.
 func (r *Resolver) answersWithoutValidation(ctx context.Context, timeout time.Duration, to server, m *dns.Msg, q question) bool {
-	again := m.Copy()
-	again.Id = dns.Id()
-	again.CheckingDisabled = true
-	reply, err := r.exchange(ctx, timeout, to, "udp", again)
+	retry := m.Copy()
+	retry.Id = dns.Id()
+	retry.CheckingDisabled = true
+	reply, err := r.exchange(ctx, timeout, to, "udp", retry)
 	return err == nil && (reply.Truncated || validateResponse(reply, q) == nil)
 }
 
@@ -192,11 +192,11 @@ func checkReply(reply, m *dns.Msg, network string) error {
 
 // randomizeCase gives each letter of a lowercase name a random case (DNS 0x20 encoding).
 func randomizeCase(name string) string {
-	coins := make([]byte, len(name))
-	_, _ = rand.Read(coins) // never fails
+	random := make([]byte, len(name))
+	_, _ = rand.Read(random) // never fails
 	out := []byte(name)
 	for i, c := range out {
-		if 'a' <= c && c <= 'z' && coins[i]&1 == 1 {
+		if 'a' <= c && c <= 'z' && random[i]&1 == 1 {
 			out[i] = c - 'a' + 'A'
 		}
 	}

@@ -28,12 +28,12 @@ func TestCaseMismatchWithoutTCP(t *testing.T) {
 		z.brokenTCP, z.changeCase = true, change
 		r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}})
 		for _, letters := range []string{"abcdefgh.", "ijklmnop."} {
-			z.asked.Store(0)
+			z.queries.Store(0)
 			if _, _, err := r.LookupMX(t.Context(), strings.Repeat(letters, 8)+"two.example"); !errors.Is(err, ErrNotFound) {
 				t.Fatalf("LookupMX() error = %v, want ErrNotFound", err)
 			}
 		}
-		if n := z.asked.Load(); n != 1 {
+		if n := z.queries.Load(); n != 1 {
 			t.Errorf("the second lookup took %d queries, want 1", n)
 		}
 		if mx, _, err := r.LookupMX(t.Context(), "two.example"); err != nil || len(mx) != 2 {

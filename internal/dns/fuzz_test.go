@@ -18,8 +18,8 @@ func FuzzAbsolute(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if again, err := toFQDN(name); err != nil || again != name {
-			t.Fatalf("toFQDN(%q) = %q, but a second call returns %q, %v", s, name, again, err)
+		if retry, err := toFQDN(name); err != nil || retry != name {
+			t.Fatalf("toFQDN(%q) = %q, but a second call returns %q, %v", s, name, retry, err)
 		}
 		m := new(dns.Msg)
 		m.SetQuestion(randomizeCase(name), dns.TypeMX)

@@ -92,8 +92,8 @@ func TestInconclusiveResponseTriesNextServer(t *testing.T) {
 			if _, _, err := both.LookupMX(t.Context(), "missing.example"); !errors.Is(err, ErrNotFound) {
 				t.Errorf("with a second server: LookupMX(missing.example) error = %v, want ErrNotFound", err)
 			}
-			if took := time.Since(start); took > 15*time.Second {
-				t.Errorf("lookups took %v: a response was ignored until the timeout", took)
+			if elapsed := time.Since(start); elapsed > 15*time.Second {
+				t.Errorf("lookups took %v: a response was ignored until the timeout", elapsed)
 			}
 		})
 	}
@@ -198,7 +198,7 @@ func TestDroppedEDNSQueryIsRetriedWithoutEDNS(t *testing.T) {
 // serveHandler starts a server like serve.
 func serveHandler(t testing.TB, h dns.Handler) netip.AddrPort {
 	t.Helper()
-	packets, listener, err := testenv.BothPorts("127.0.0.1:0")
+	packets, listener, err := testenv.ListenUDPAndTCP("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

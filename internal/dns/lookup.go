@@ -142,16 +142,16 @@ func findFamily[T dns.RR](ctx context.Context, r *Resolver, name string, qtype u
 
 // awaitFamily returns the result for the second address family. If the first already has addresses (enough),
 // it waits at most resolutionDelay.
-func awaitFamily[T dns.RR](coming <-chan family[T], enough bool) family[T] {
-	if !enough {
-		return <-coming
+func awaitFamily[T dns.RR](results <-chan family[T], haveOther bool) family[T] {
+	if !haveOther {
+		return <-results
 	}
-	late := time.NewTimer(resolutionDelay)
-	defer late.Stop()
+	timer := time.NewTimer(resolutionDelay)
+	defer timer.Stop()
 	select {
-	case f := <-coming:
+	case f := <-results:
 		return f
-	case <-late.C:
+	case <-timer.C:
 		return family[T]{err: ErrTemporary}
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 type metrics struct {
 	duration   metric.Float64Histogram
-	questions  metric.Int64Counter
+	queries    metric.Int64Counter
 	prefetches metric.Int64Counter
 	gauge      metric.Registration
 }
@@ -26,18 +26,18 @@ func newMetrics(meter metric.Meter, size func() int) (m metrics, err error) {
 	if meter == nil {
 		meter = otel.Meter("dns")
 	}
-	var faults [4]error
-	m.duration, faults[0] = meter.Float64Histogram("quorumta_dns_lookup_duration",
+	var errs [4]error
+	m.duration, errs[0] = meter.Float64Histogram("quorumta_dns_lookup_duration",
 		metric.WithUnit("s"),
 		metric.WithDescription("Histogram: DNS lookup latency; by type, result, cached"))
-	m.questions, faults[1] = meter.Int64Counter("quorumta_dns_questions",
+	m.queries, errs[1] = meter.Int64Counter("quorumta_dns_questions",
 		metric.WithDescription("Queries sent to DNS servers; by network, answered"))
-	m.prefetches, faults[2] = meter.Int64Counter("quorumta_dns_prefetches",
+	m.prefetches, errs[2] = meter.Int64Counter("quorumta_dns_prefetches",
 		metric.WithDescription("Frequently used records that were refreshed before they expired"))
 	entries, err := meter.Int64ObservableGauge("quorumta_dns_cache_entries",
 		metric.WithDescription("Entries in the DNS cache"))
-	faults[3] = err
-	if err := errors.Join(faults[:]...); err != nil {
+	errs[3] = err
+	if err := errors.Join(errs[:]...); err != nil {
 		return m, err
 	}
 	m.gauge, err = meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
@@ -52,7 +52,7 @@ func (m metrics) close() { _ = m.gauge.Unregister() }
 // traceLookup adds a lookup that has just ended to the caller's trace. A cache hit is only an event, of which a
 // span keeps a limited number, because routing a long list makes thousands. It gets a span if it failed or
 // waited for another caller's query.
-func traceLookup(ctx context.Context, q question, err error, hit bool, took time.Duration) {
+func traceLookup(ctx context.Context, q question, err error, hit bool, elapsed time.Duration) {
 	parent := trace.SpanFromContext(ctx)
 	if !parent.IsRecording() {
 		return
@@ -65,19 +65,19 @@ func traceLookup(ctx context.Context, q question, err error, hit bool, took time
 	if result != "temporary" && result != "bogus" {
 		err = nil
 	}
-	if hit && err == nil && took < time.Millisecond {
+	if hit && err == nil && elapsed < time.Millisecond {
 		parent.AddEvent("dns", trace.WithAttributes(attributes...))
 		return
 	}
-	_, span := tracing.StartClient(ctx, "dns", time.Now().Add(-took))
+	_, span := tracing.StartClient(ctx, "dns", time.Now().Add(-elapsed))
 	span.SetAttributes(attributes...)
 	tracing.End(span, err)
 }
 
 // record observes the latency of a lookup and adds it to the caller's trace.
-func (m metrics) record(ctx context.Context, q question, err error, hit bool, took time.Duration) {
-	traceLookup(ctx, q, err, hit, took)
-	m.duration.Record(ctx, took.Seconds(), metric.WithAttributes(
+func (m metrics) record(ctx context.Context, q question, err error, hit bool, elapsed time.Duration) {
+	traceLookup(ctx, q, err, hit, elapsed)
+	m.duration.Record(ctx, elapsed.Seconds(), metric.WithAttributes(
 		attribute.String("type", dns.TypeToString[q.qtype]),
 		attribute.String("result", resultName(err)),
 		attribute.Bool("cached", hit)))
@@ -85,7 +85,7 @@ func (m metrics) record(ctx context.Context, q question, err error, hit bool, to
 
 // countQuery counts one query sent to a server.
 func (m metrics) countQuery(ctx context.Context, network string, err error) {
-	m.questions.Add(context.WithoutCancel(ctx), 1, metric.WithAttributes(
+	m.queries.Add(context.WithoutCancel(ctx), 1, metric.WithAttributes(
 		attribute.String("network", network), attribute.Bool("answered", err == nil)))
 }
 

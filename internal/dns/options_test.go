@@ -26,8 +26,8 @@ func TestResolvConfOptions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if how := s.currentQueryOptions(); fmt.Sprint(how.timeout, how.tries, how.rotate) != want {
-			t.Errorf("%q: got %v, want %s", text, how, want)
+		if opts := s.currentQueryOptions(); fmt.Sprint(opts.timeout, opts.tries, opts.rotate) != want {
+			t.Errorf("%q: got %v, want %s", text, opts, want)
 		}
 	}
 	writeFile(t, path, "nameserver 192.0.2.53\noptions timeout:9 attempts:4\n")
@@ -35,15 +35,15 @@ func TestResolvConfOptions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if how := s.currentQueryOptions(); how.timeout != time.Second || how.tries != 1 {
-		t.Errorf("query options = %v, want a 1s timeout and 1 try", how)
+	if opts := s.currentQueryOptions(); opts.timeout != time.Second || opts.tries != 1 {
+		t.Errorf("query options = %v, want a 1s timeout and 1 try", opts)
 	}
 	s.options = queryOptions{}
 	writeFile(t, path, "nameserver 192.0.2.53\noptions timeout:7 rotate\n")
 	touch(t, path, time.Hour)
 	s.servers.current(time.Now().Add(resolvConfPoll))
-	if how := s.currentQueryOptions(); how.timeout != 7*time.Second || how.tries != 2 || !how.rotate {
-		t.Errorf("query options after the file changed = %v, want 7s, 2 tries and rotation", how)
+	if opts := s.currentQueryOptions(); opts.timeout != 7*time.Second || opts.tries != 2 || !opts.rotate {
+		t.Errorf("query options after the file changed = %v, want 7s, 2 tries and rotation", opts)
 	}
 }
 
@@ -58,18 +58,18 @@ func TestServerOrder(t *testing.T) {
 	}
 	var o serverOrder
 	expect(&o, false, now, a, b, c)
-	o.noteReply(b)
+	o.recordReply(b)
 	expect(&o, false, now, b, c, a)
 	o = serverOrder{}
 	expect(&o, true, now, a, b, c)
 	expect(&o, true, now, b, c, a)
-	o.noteFailure(c, now)
+	o.recordFailure(c, now)
 	expect(&o, true, now, a, b, c)
 	expect(&o, true, now, a, b, c)
 	expect(&o, true, now, b, a, c)
 	expect(&o, true, now.Add(time.Minute), c, a, b)
-	o.noteFailure(a, now.Add(time.Minute))
-	o.noteReply(a)
+	o.recordFailure(a, now.Add(time.Minute))
+	o.recordReply(a)
 	expect(&o, true, now.Add(time.Minute), a, b, c)
 }
 
@@ -91,7 +91,7 @@ func TestRotate(t *testing.T) {
 			t.Error("LookupMX() of a missing name succeeded")
 		}
 	}
-	if one.asked.Load() != 5 || two.asked.Load() != 5 {
-		t.Errorf("the servers received %d and %d queries, want 5 each", one.asked.Load(), two.asked.Load())
+	if one.queries.Load() != 5 || two.queries.Load() != 5 {
+		t.Errorf("the servers received %d and %d queries, want 5 each", one.queries.Load(), two.queries.Load())
 	}
 }

@@ -18,7 +18,7 @@ const ignoreCaseFor = 15 * time.Minute
 type serverOrder struct {
 	mu        sync.Mutex
 	preferred string
-	turn      int
+	rotation  int
 	failures  map[string]time.Time
 	// ignoringCase holds when each server was found to need ignoresCase.
 	ignoringCase map[string]time.Time
@@ -30,18 +30,18 @@ func (o *serverOrder) arrange(servers []server, rotate bool, now time.Time) []se
 	defer o.mu.Unlock()
 	first := max(slices.IndexFunc(servers, func(s server) bool { return s.address == o.preferred }), 0)
 	if rotate {
-		first = o.turn % len(servers)
-		o.turn = first + 1
+		first = o.rotation % len(servers)
+		o.rotation = first + 1
 	}
-	turns := slices.Concat(servers[first:], servers[:first])
-	for i := range turns {
-		at, ok := o.ignoringCase[turns[i].address]
-		turns[i].ignoresCase = ok && now.Sub(at) < ignoreCaseFor
+	ordered := slices.Concat(servers[first:], servers[:first])
+	for i := range ordered {
+		at, ok := o.ignoringCase[ordered[i].address]
+		ordered[i].ignoresCase = ok && now.Sub(at) < ignoreCaseFor
 	}
 	if rotate {
-		slices.SortStableFunc(turns, func(a, b server) int { return o.penaltyLocked(a, now) - o.penaltyLocked(b, now) })
+		slices.SortStableFunc(ordered, func(a, b server) int { return o.penaltyLocked(a, now) - o.penaltyLocked(b, now) })
 	}
-	return turns
+	return ordered
 }
 
 // penaltyLocked returns the sort key of s: 1 if it failed recently, and 0 otherwise.
@@ -52,16 +52,16 @@ func (o *serverOrder) penaltyLocked(s server, now time.Time) int {
 	return 0
 }
 
-// noteReply makes s the preferred server and clears its last failure.
-func (o *serverOrder) noteReply(s server) {
+// recordReply makes s the preferred server and clears its last failure.
+func (o *serverOrder) recordReply(s server) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.preferred = s.address
 	delete(o.failures, s.address)
 }
 
-// noteFailure records that a query to s failed.
-func (o *serverOrder) noteFailure(s server, now time.Time) {
+// recordFailure records that a query to s failed.
+func (o *serverOrder) recordFailure(s server, now time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.failures == nil {
@@ -70,8 +70,8 @@ func (o *serverOrder) noteFailure(s server, now time.Time) {
 	o.failures[s.address] = now
 }
 
-// noteIgnoresCase records that s answers only queries without case randomization.
-func (o *serverOrder) noteIgnoresCase(s server, now time.Time) {
+// recordIgnoresCase records that s answers only queries without case randomization.
+func (o *serverOrder) recordIgnoresCase(s server, now time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.ignoringCase == nil {

@@ -91,9 +91,9 @@ func (r *Resolver) resolveStep(ctx context.Context, s *Settings, q question) (st
 		return step{}, err
 	}
 	found := step{secure: trusted && message.AuthenticatedData}
-	foreign := func(name string) bool { return s.zones.containing(name) == nil }
-	found.records, found.end, found.ttl = followCNAMEs(message.Answer, q, foreign)
-	if len(found.records) > 0 || !foreign(found.end) {
+	external := func(name string) bool { return s.zones.containing(name) == nil }
+	found.records, found.end, found.ttl = followCNAMEs(message.Answer, q, external)
+	if len(found.records) > 0 || !external(found.end) {
 		return found, nil
 	}
 	// A negative answer applies to a CNAME target only if it carries the SOA record of that name's zone.
@@ -110,7 +110,7 @@ func (r *Resolver) resolveStep(ctx context.Context, s *Settings, q question) (st
 // followCNAMEs follows the CNAME chain in an answer section and returns the records at its end, the last name
 // and the lowest TTL. It stops at a name for which foreign is false, that is, one in a local zone. end is ""
 // if the chain is too long.
-func followCNAMEs(answers []dns.RR, q question, foreign func(string) bool) (records []dns.RR, end string, ttl time.Duration) {
+func followCNAMEs(answers []dns.RR, q question, external func(string) bool) (records []dns.RR, end string, ttl time.Duration) {
 	ttl, end = maxTTL, q.name
 	for range maxAliases {
 		next := ""
@@ -132,7 +132,7 @@ func followCNAMEs(answers []dns.RR, q question, foreign func(string) bool) (reco
 			return records, end, ttl
 		}
 		end = next
-		if !foreign(end) {
+		if !external(end) {
 			return nil, end, ttl
 		}
 	}

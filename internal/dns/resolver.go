@@ -51,10 +51,10 @@ func Prepare(o Options) (*Settings, error) {
 // currentQueryOptions returns the effective query options. Options takes precedence over resolv.conf, and that
 // over the defaults.
 func (s *Settings) currentQueryOptions() queryOptions {
-	how := s.servers.currentQueryOptions()
-	how.timeout = cmp.Or(max(s.options.timeout, 0), how.timeout, 5*time.Second)
-	how.tries = cmp.Or(max(s.options.tries, 0), how.tries, 2)
-	return how
+	opts := s.servers.currentQueryOptions()
+	opts.timeout = cmp.Or(max(s.options.timeout, 0), opts.timeout, 5*time.Second)
+	opts.tries = cmp.Or(max(s.options.tries, 0), opts.tries, 2)
+	return opts
 }
 
 // Resolver is a caching DNS stub resolver. It is safe for concurrent use.

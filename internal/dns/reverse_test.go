@@ -66,16 +66,16 @@ func TestClientLookupsDoNotDelayOutboundLookups(t *testing.T) {
 	r := newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}, Timeout: time.Minute})
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
-	told := make(chan error)
+	done := make(chan error)
 	const clients = maxFlights + 10
 	for i := range clients {
 		go func() {
 			_, err := r.LookupAddr(ctx, netip.AddrFrom4([4]byte{203, 0, byte(i >> 8), byte(i)}))
-			told <- err
+			done <- err
 		}()
 	}
 	for range clients {
-		if err := <-told; !errors.Is(err, ErrTemporary) {
+		if err := <-done; !errors.Is(err, ErrTemporary) {
 			t.Errorf("LookupAddr() error = %v, want ErrTemporary", err)
 		}
 	}

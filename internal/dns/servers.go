@@ -102,13 +102,13 @@ func (s *servers) current(now time.Time) []server {
 	if same {
 		return list
 	}
-	fresh, how, err := readServers(s.path, s.trust)
+	fresh, opts, err := readServers(s.path, s.trust)
 	if err != nil {
 		return list
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.list, s.options, s.stamp = fresh, how, stamp
+	s.list, s.options, s.stamp = fresh, opts, stamp
 	return fresh
 }
 
@@ -143,7 +143,7 @@ func readServers(path string, trust Trust) ([]server, queryOptions, error) {
 	if err != nil {
 		return nil, queryOptions{}, fmt.Errorf("cannot read the list of DNS servers from %s: %w", path, err)
 	}
-	how := queryOptions{
+	opts := queryOptions{
 		timeout: min(time.Duration(config.Timeout)*time.Second, maxTimeout), tries: min(config.Attempts, maxTries),
 		rotate: rotateOption.Match(text),
 	}
@@ -151,7 +151,7 @@ func readServers(path string, trust Trust) ([]server, queryOptions, error) {
 	for _, text := range config.Servers {
 		addr, err := netip.ParseAddr(text)
 		if err != nil {
-			return nil, how, fmt.Errorf("cannot read the list of DNS servers from %s: %w", path, err)
+			return nil, opts, fmt.Errorf("cannot read the list of DNS servers from %s: %w", path, err)
 		}
 		list = append(list, newServer(netip.AddrPortFrom(addr, 53), trust))
 	}
@@ -159,7 +159,7 @@ func readServers(path string, trust Trust) ([]server, queryOptions, error) {
 		// resolv.conf(5): without a nameserver line, the local machine is used.
 		list = []server{newServer(netip.MustParseAddrPort("127.0.0.1:53"), trust)}
 	}
-	return preferTrusted(list), how, nil
+	return preferTrusted(list), opts, nil
 }
 
 // rotateOption matches "options rotate", which the DNS library does not parse.

@@ -167,7 +167,7 @@ type systemFile[T any] struct {
 	read func(text []byte) T
 	// reading is held while the file is checked. Other callers use the cached value meanwhile.
 	reading sync.Mutex
-	known   atomic.Pointer[systemText[T]]
+	cached  atomic.Pointer[systemText[T]]
 }
 
 type systemText[T any] struct {
@@ -179,7 +179,7 @@ type systemText[T any] struct {
 // open sets the file's path and parser, and loads it.
 func (f *systemFile[T]) open(path string, read func([]byte) T, now time.Time) {
 	f.path, f.read = path, read
-	f.known.Store(f.load(now))
+	f.cached.Store(f.load(now))
 }
 
 // load reads and parses the file. An unreadable file is treated as empty.
@@ -194,7 +194,7 @@ func (f *systemFile[T]) load(now time.Time) *systemText[T] {
 
 // current returns the parsed file, first reloading it if a check is due and it has changed.
 func (f *systemFile[T]) current(now time.Time) T {
-	known := f.known.Load()
+	known := f.cached.Load()
 	if now.Sub(known.checked) < systemFilePoll || !f.reading.TryLock() {
 		return known.value
 	}
@@ -204,6 +204,6 @@ func (f *systemFile[T]) current(now time.Time) T {
 	if stamp != known.stamp && !stamp.ModifiedWithin(systemFileSettle, now) {
 		fresh = f.load(now)
 	}
-	f.known.Store(fresh)
+	f.cached.Store(fresh)
 	return fresh.value
 }

@@ -26,7 +26,7 @@ func TestLookupNamed(t *testing.T) {
 	searches := map[string]string{"": "search corp.example second.example\n", "dots": "options ndots:2\nsearch corp.example second.example\n", "domain": "domain second.example\n", "none": "search .\n"}
 	switches := map[string]string{"dns first": "passwd: files\nhosts: dns [!UNAVAIL=return] files\n", "dns alone": "hosts: dns # files\n", "resolved": "hosts: mymachines resolve [!UNAVAIL=return] dns\n"}
 	servers := []netip.AddrPort{serve(t, z)}
-	for _, test := range []struct{ how, name, want, host string }{
+	for _, test := range []struct{ opts, name, want, host string }{
 		{"", "inside", "10.1.1.1 2001:db8::7", ""},
 		{"", "INSIDE.example", "10.1.1.1", ""},
 		{"", "münchen.example", "10.1.1.3", ""},
@@ -48,12 +48,12 @@ func TestLookupNamed(t *testing.T) {
 		{"dns alone", "inside", "no such domain", ""},
 		{"resolved", "inside", "10.1.1.1 2001:db8::7", ""},
 	} {
-		search := searches[test.how]
+		search := searches[test.opts]
 		if search == "" {
 			search = searches[""]
 		}
 		writeFile(t, dir+"/resolv.conf", search)
-		writeFile(t, dir+"/switch", switches[test.how])
+		writeFile(t, dir+"/switch", switches[test.opts])
 		r := newResolver(t, Options{Servers: servers, Config: dir + "/resolv.conf", Hosts: dir + "/hosts", Switch: dir + "/switch"})
 		found, err := r.LookupNamed(t.Context(), test.name)
 		got := strings.Trim(fmt.Sprint(found.Addrs), "[]")
@@ -65,7 +65,7 @@ func TestLookupNamed(t *testing.T) {
 			test.host = Canonical(test.name)
 		}
 		if !strings.Contains(got, test.want) || found.Name != test.host || found.File != inFile {
-			t.Errorf("%s %s: got %s, %+v; want %s as %q", test.how, test.name, got, found, test.want, test.host)
+			t.Errorf("%s %s: got %s, %+v; want %s as %q", test.opts, test.name, got, found, test.want, test.host)
 		}
 		if addrs, _, err := r.LookupHost(t.Context(), "inside"); !errors.Is(err, ErrNotFound) {
 			t.Errorf("LookupHost(inside) = %v, %v; want ErrNotFound, since it must ignore /etc/hosts", addrs, err)
@@ -79,10 +79,10 @@ func TestSystemFilesAreReadAgain(t *testing.T) {
 	now := time.Now()
 	var s system
 	s.open(Options{Hosts: path, Config: path + "none", Switch: path + "none"})
-	expect := func(when, want string) {
+	expect := func(stage, want string) {
 		t.Helper()
 		if got := fmt.Sprint(s.hosts.current(now)["hub."]); got != want {
-			t.Errorf("%s: got %s, want %s", when, got, want)
+			t.Errorf("%s: got %s, want %s", stage, got, want)
 		}
 	}
 	expect("without a file", "[]")

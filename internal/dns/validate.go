@@ -26,7 +26,7 @@ func validateResponse(m *dns.Msg, q question) error {
 	case m.Truncated:
 		return errTruncated
 	}
-	concerned := false
+	relevant := false
 	for _, record := range m.Answer {
 		h := record.Header()
 		if h.Rrtype != q.qtype && h.Rrtype != dns.TypeCNAME {
@@ -35,10 +35,10 @@ func validateResponse(m *dns.Msg, q question) error {
 		if h.Rdlength == 0 && h.Rrtype != dns.TypeTXT { // an empty TXT record is harmless
 			return errEmpty
 		}
-		concerned = concerned || strings.EqualFold(h.Name, q.name)
+		relevant = relevant || strings.EqualFold(h.Name, q.name)
 	}
 	switch {
-	case concerned, isCredibleNegative(m, q.name):
+	case relevant, isCredibleNegative(m, q.name):
 		return nil
 	case len(m.Answer) > 0:
 		return errUnrelated

@@ -71,7 +71,7 @@ func TestZone(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", name, got, want)
 		}
 	}
-	if n := server.asked.Load(); n != 2 {
+	if n := server.queries.Load(); n != 2 {
 		t.Errorf("the server received %d queries, want only the 2 for wwwcorp.example", n)
 	}
 	for name, want := range map[string]string{

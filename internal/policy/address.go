@@ -48,8 +48,8 @@ func (e *Env) AddressCondition(expr string) (*AddressCondition, error) {
 // Eval evaluates the condition. Callers must never treat an error as false.
 func (c *AddressCondition) Eval(f *AddressFacts) (bool, error) {
 	if quick := c.condition.quick; quick != nil {
-		if holds, ok := quick(f.forQuick()); ok {
-			return holds, nil
+		if matched, ok := quick(f.forQuick()); ok {
+			return matched, nil
 		}
 	}
 	return c.condition.eval((*addressActivation)(f))

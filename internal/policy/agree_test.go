@@ -89,13 +89,13 @@ func (r conditions) condition(depth int) string {
 // evalEagerly evaluates a program after resolving every query that it reaches.
 func evalEagerly(p *program, f *Facts) (ref.Val, error) {
 	for {
-		a := resolver{Activation: (*activation)(f), env: p.env, facts: f, inquiry: f.Inquiry}
+		a := resolver{Activation: (*activation)(f), env: p.env, facts: f, queries: f.Queries}
 		value, _, err := p.cel.Eval(&a)
 		if len(a.pending) == 0 {
 			return value, err
 		}
 		for _, q := range a.pending {
-			a.inquiry.resolve(q, &a)
+			a.queries.resolve(q, &a)
 		}
 	}
 }
@@ -131,16 +131,16 @@ func TestFastLazyAndEagerEvaluationAgree(t *testing.T) {
 		f.Vars = mail.Vars{}.With("team", r.one("", "app1", Mark("a, b")))
 		w.newTransaction()
 		got, err := c.Eval(f)
-		asked := len(w.asked) + len(w.table.asked)
+		completed := len(w.asked) + len(w.table.asked)
 		interpreted, ierr := c.eval((*activation)(f))
 		w.newTransaction()
 		want, werr := evalEagerly(c.program, f)
 		if (err == nil) != (werr == nil) || (ierr == nil) != (werr == nil) || werr == nil && (types.Bool(got) != want || types.Bool(interpreted) != want) {
 			t.Fatalf("%s\nEval() = %v, %v; interpreter = %v, %v; want the eager result %v, %v", expr, got, err, interpreted, ierr, want, werr)
 		}
-		if all := len(w.asked) + len(w.table.asked); asked > all {
-			t.Fatalf("%s: Eval() made %d queries, want at most the %d of eager evaluation", expr, asked, all)
-		} else if asked < all {
+		if all := len(w.asked) + len(w.table.asked); completed > all {
+			t.Fatalf("%s: Eval() made %d queries, want at most the %d of eager evaluation", expr, completed, all)
+		} else if completed < all {
 			spared++
 		}
 		if c.quick != nil {
@@ -234,14 +234,14 @@ func TestFastPathAddressesMatchInterpreter(t *testing.T) {
 			if err != nil || cerr != nil || text.quick == nil || c.condition.quick == nil {
 				t.Fatalf("%s: compile errors %v, %v; want none, and a fast path", expr, err, cerr)
 			}
-			ask := func() string {
+			query := func() string {
 				marked, err := text.Marked(f)
-				holds, cerr := c.Eval(f)
-				return fmt.Sprint(marked, err, holds, cerr)
+				matched, cerr := c.Eval(f)
+				return fmt.Sprint(marked, err, matched, cerr)
 			}
-			got := ask()
+			got := query()
 			text.quick, c.condition.quick = nil, nil
-			if want := ask(); got != want {
+			if want := query(); got != want {
 				t.Errorf("%s for %s = %s, want the interpreter's %s", expr, a, got, want)
 			}
 		}

@@ -52,7 +52,7 @@ func (p *program) eval(vars cel.Activation) (ref.Val, error) {
 	return value, err
 }
 
-// Condition compiles a boolean expression. The empty expression is always true. The error is a Faults, with
+// Condition compiles a boolean expression. The empty expression is always true. The error is a CompileErrors, with
 // positions within the expression.
 //
 // If groups are given, such as "sender" and "rcpt", the expression may use only variables of those groups and
@@ -74,8 +74,8 @@ func (c *Condition) String() string {
 // false.
 func (c *Condition) Eval(f *Facts) (bool, error) {
 	if c != nil && c.quick != nil {
-		if holds, ok := c.quick(f); ok {
-			return holds, nil
+		if matched, ok := c.quick(f); ok {
+			return matched, nil
 		}
 	}
 	return c.eval((*activation)(f))
@@ -113,22 +113,22 @@ func (s scope) compileCondition(expr string, groups []string) (*Condition, error
 }
 
 // check parses and type-checks an expression, and normalizes its comparisons. The result must have type want,
-// unless that is nil. The error is a Faults.
+// unless that is nil. The error is a CompileErrors.
 func (s scope) check(expr string, groups []string, want *cel.Type) (*cel.Ast, error) {
 	expr = string(textfile.NormalizeUnquotedSpaces([]byte(expr))) // it may have been pasted from a web page
 	parsed, issues := s.env.Parse(expr)
 	if issues.Err() != nil {
-		return nil, faultsOf(expr, issues)
+		return nil, compileErrorsOf(expr, issues)
 	}
-	if faults := s.checkNames(parsed, groups); len(faults) > 0 {
-		return nil, faults
+	if errs := s.checkNames(parsed, groups); len(errs) > 0 {
+		return nil, errs
 	}
 	checked, issues := s.env.Check(parsed)
 	if issues.Err() != nil {
-		return nil, faultsOf(expr, issues)
+		return nil, compileErrorsOf(expr, issues)
 	}
 	if t := checked.OutputType(); want != nil && !t.IsExactType(want) {
-		return nil, Faults{{Line: 1, Column: 1, What: diagnose.Result(cel.FormatCELType(t), cel.FormatCELType(want))}}
+		return nil, CompileErrors{{Line: 1, Column: 1, Message: diagnose.Result(cel.FormatCELType(t), cel.FormatCELType(want))}}
 	}
 	return s.normalizeComparisons(expr, checked)
 }
@@ -141,7 +141,7 @@ func (s scope) compileProgram(checked *cel.Ast) (*program, error) {
 	}
 	p, err := s.env.Program(checked, options...)
 	if err != nil {
-		return nil, Faults{{Line: 1, Column: 1, What: diagnose.Types(err.Error())}}
+		return nil, CompileErrors{{Line: 1, Column: 1, Message: diagnose.Types(err.Error())}}
 	}
 	return &program{p, s.owner, needsLookup(checked.NativeRep().Expr())}, nil
 }

@@ -25,22 +25,22 @@ type Content struct {
 	Fields func() ([]string, error)
 	// Parts returns the MIME parts and the files in zip attachments, for the variable parts.
 	Parts func() ([]parts.Part, error)
-	// Longest returns the length of the longest line in octets, for message.longest_line.
-	Longest func() (int, error)
+	// LongestLine returns the length of the longest line in octets, for message.longest_line.
+	LongestLine func() (int, error)
 	// Filters holds the results of content filters by name, for filters.NAME.score and .found. A missing
 	// filter has found nothing.
-	Filters map[string]Found
+	Filters map[string]FilterResult
 	// SPF, DKIM and DMARC return spf.result, dkim.domains (the domains with valid signatures) and
 	// dmarc.result.
 	SPF   func() (string, error)
 	DKIM  func() ([]string, error)
 	DMARC func() (string, error)
-	// Wanted returns the DMARC policy of the author's domain, for dmarc.policy.
-	Wanted func() (string, error)
+	// DMARCPolicy returns the DMARC policy of the author's domain, for dmarc.policy.
+	DMARCPolicy func() (string, error)
 }
 
-// Found is the result of a content filter: a score, and a virus name or the scanner's description.
-type Found struct {
+// FilterResult is the result of a content filter: a score, and a virus name or the scanner's description.
+type FilterResult struct {
 	Score float64
 	Found string
 }
@@ -51,8 +51,8 @@ type Connection struct {
 	// has no ports.
 	Port   uint16
 	Server netip.AddrPort
-	// Old reports that the client sent HELO instead of EHLO.
-	Old bool
+	// UsedHELO reports that the client sent HELO instead of EHLO.
+	UsedHELO bool
 	// TLS is the protocol version, such as "TLSv1.3", and Cipher the cipher suite. Both are "" without TLS.
 	TLS, Cipher string
 	// Mechanism is the SASL mechanism, or "". Author is the AUTH parameter of MAIL.
@@ -79,9 +79,9 @@ func ContentOf(open func() (io.Reader, error)) *Content {
 		return summary, nil
 	}
 	return &Content{
-		Fields:  func() ([]string, error) { s, err := read(); return s.Fields, err },
-		Parts:   func() ([]parts.Part, error) { s, err := read(); return s.Parts, err },
-		Longest: func() (int, error) { s, err := read(); return s.Longest, err },
+		Fields:      func() ([]string, error) { s, err := read(); return s.Fields, err },
+		Parts:       func() ([]parts.Part, error) { s, err := read(); return s.Parts, err },
+		LongestLine: func() (int, error) { s, err := read(); return s.Longest, err },
 	}
 }
 
@@ -139,15 +139,15 @@ func filterAndRateVariables(n Names) (list []variable) {
 
 // filterResult returns the value of filters.NAME.score or filters.NAME.found.
 func (f *Facts) filterResult(name string) (any, bool) {
-	filter, what, ok := strings.Cut(strings.TrimPrefix(name, "filters."), ".")
+	filter, attribute, ok := strings.Cut(strings.TrimPrefix(name, "filters."), ".")
 	if !ok {
 		return nil, false
 	}
-	var x Found
+	var x FilterResult
 	if f.Content != nil {
 		x = f.Content.Filters[filter]
 	}
-	if what == "score" {
+	if attribute == "score" {
 		return types.Double(x.Score), true
 	}
 	return types.String(x.Found), true
@@ -159,34 +159,34 @@ func isLazyVariable(name string) bool {
 }
 
 // variableQuery returns the query that resolves a lazy variable.
-func (a *resolver) variableQuery(name string) query {
+func (r *resolver) variableQuery(name string) query {
 	if rate, ok := strings.CutPrefix(name, queryRateUsed+"."); ok {
-		return query{queryRateUsed, strings.TrimSuffix(rate, ".used"), a.recipientQuery().key}
+		return query{queryRateUsed, strings.TrimSuffix(rate, ".used"), r.recipientQuery().key}
 	}
 	if name == queryRcptVerified {
-		return query{queryRcptVerified, a.facts.Rcpt.Domain, a.recipientQuery().key}
+		return query{queryRcptVerified, r.facts.Rcpt.Domain, r.recipientQuery().key}
 	}
 	return query{kind: name}
 }
 
 // policyService implements policy_service(address). Results are cached separately before and after the content
 // is received, because they may differ.
-func (a *resolver) policyService(_ string, args ...ref.Val) ref.Val {
-	if a.facts == nil {
+func (r *resolver) policyService(_ string, args ...ref.Val) ref.Val {
+	if r.facts == nil {
 		return types.WrapErr(errNoSource)
 	}
-	q := query{queryPolicyService, string(args[0].(types.String)), a.recipientQuery().key}
-	if a.facts.Content != nil {
+	q := query{queryPolicyService, string(args[0].(types.String)), r.recipientQuery().key}
+	if r.facts.Content != nil {
 		q.key += "\x00content"
 	}
-	return a.value(q, resultValue)
+	return r.value(q, resultValue)
 }
 
 func resultValue(x queryResult) ref.Val { return x.value }
 
 // resolveFact runs a query about the message, its sender or recipient, a policy service or a rate limit.
-func (a *resolver) resolveFact(ctx context.Context, q query) (ref.Val, error) {
-	s, c := &a.inquiry.sources, a.facts.Content
+func (r *resolver) resolveFact(ctx context.Context, q query) (ref.Val, error) {
+	s, c := &r.queries.sources, r.facts.Content
 	if c == nil {
 		c = &Content{}
 	}
@@ -195,30 +195,30 @@ func (a *resolver) resolveFact(ctx context.Context, q query) (ref.Val, error) {
 		return listValueOf(c.Fields())
 	case q.kind == queryParts && c.Parts != nil:
 		list, err := c.Parts()
-		return types.NewDynamicList(a.env.conditions.env.CELTypeAdapter(), list), err
-	case q.kind == queryLongestLine && c.Longest != nil:
-		n, err := c.Longest()
+		return types.NewDynamicList(r.env.conditions.env.CELTypeAdapter(), list), err
+	case q.kind == queryLongestLine && c.LongestLine != nil:
+		n, err := c.LongestLine()
 		return types.Int(n), err
 	case q.kind == querySPF && c.SPF != nil:
 		return stringValue(c.SPF())
 	case q.kind == querySPF && s.SPF != nil:
-		return stringValue(s.SPF(ctx, a.facts))
+		return stringValue(s.SPF(ctx, r.facts))
 	case q.kind == queryDKIM && c.DKIM != nil:
 		return listValueOf(c.DKIM())
 	case q.kind == queryDMARC && c.DMARC != nil:
 		return stringValue(c.DMARC())
-	case q.kind == queryDMARCPolicy && c.Wanted != nil:
-		return stringValue(c.Wanted())
+	case q.kind == queryDMARCPolicy && c.DMARCPolicy != nil:
+		return stringValue(c.DMARCPolicy())
 	case q.kind == queryRcptVerified && s.Verified != nil:
-		yes, err := s.Verified(ctx, a.facts)
+		yes, err := s.Verified(ctx, r.facts)
 		return types.Bool(yes), err
 	case q.kind == querySenderVerified && s.SenderVerified != nil:
-		yes, err := s.SenderVerified(ctx, a.facts)
+		yes, err := s.SenderVerified(ctx, r.facts)
 		return types.Bool(yes), err
 	case q.kind == queryPolicyService && s.PolicyService != nil:
-		return stringValue(s.PolicyService(ctx, q.source, a.facts))
+		return stringValue(s.PolicyService(ctx, q.source, r.facts))
 	case q.kind == queryRateUsed && s.Used != nil:
-		n, err := s.Used(ctx, q.source, a.facts)
+		n, err := s.Used(ctx, q.source, r.facts)
 		return types.Int(n), err
 	}
 	return nil, errNoSource

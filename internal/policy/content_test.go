@@ -26,10 +26,10 @@ func contentWorld(t *testing.T) (env *Env, f *Facts, read *int) {
 	read = new(int)
 	f = testFacts()
 	f.Content = ContentOf(func() (io.Reader, error) { *read++; return strings.NewReader(message), nil })
-	f.Content.Filters = map[string]Found{"spam": {Score: 12, Found: "EICAR/1"}}
+	f.Content.Filters = map[string]FilterResult{"spam": {Score: 12, Found: "EICAR/1"}}
 	f.Content.DKIM = func() ([]string, error) { return []string{"corp.example", "list.example"}, nil }
 	f.Content.DMARC = func() (string, error) { return "fail", nil }
-	f.Inquiry = NewInquiry(t.Context(), time.Minute, &Sources{
+	f.Queries = NewQueryCache(t.Context(), time.Minute, &Sources{
 		SPF:      func(context.Context, *Facts) (string, error) { return "softfail", nil },
 		Verified: func(_ context.Context, f *Facts) (bool, error) { return f.Rcpt.Local == "Info", nil },
 		PolicyService: func(_ context.Context, address string, f *Facts) (string, error) {
@@ -50,9 +50,9 @@ func TestContentIsReadOnceAndOnDemand(t *testing.T) {
 		`policy_service("127.0.0.1:1") == "DEFER 127.0.0.1:1"`,
 		`"corp.example" in dkim.domains && dkim.domains.exists(d, d == "list.example") && dmarc.result == "fail"`,
 	} {
-		holds, err := mustCondition(t, env, expr).Eval(f)
-		if !holds || err != nil || *read > 0 {
-			t.Errorf("%s: Eval() = %v, %v after %d reads; want true without reading the message", expr, holds, err, *read)
+		matched, err := mustCondition(t, env, expr).Eval(f)
+		if !matched || err != nil || *read > 0 {
+			t.Errorf("%s: Eval() = %v, %v after %d reads; want true without reading the message", expr, matched, err, *read)
 		}
 	}
 	for _, expr := range []string{
@@ -61,9 +61,9 @@ func TestContentIsReadOnceAndOnDemand(t *testing.T) {
 		`fields.exists(f, f.matches("^Subject:.*pills")) && "X-Empty: " in fields`,
 		`message.longest_line == 1200`,
 	} {
-		holds, err := mustCondition(t, env, expr).Eval(f)
-		if !holds || err != nil {
-			t.Errorf("%s: Eval() = %v, %v; want true", expr, holds, err)
+		matched, err := mustCondition(t, env, expr).Eval(f)
+		if !matched || err != nil {
+			t.Errorf("%s: Eval() = %v, %v; want true", expr, matched, err)
 		}
 	}
 	if *read != 1 {
@@ -76,16 +76,16 @@ func TestContentIsReadOnceAndOnDemand(t *testing.T) {
 	if got, err := text.Eval(f); got != ", a.EXE. 12.0 corp.example, list.example EICAR/1" || err != nil {
 		t.Errorf("Eval() = %q, %v; want the part names, score, domains and finding", got, err)
 	}
-	if marked, err := text.Marked(f); err != nil || !Foreign(marked) || Plain(marked) != ", a.EXE. 12.0 corp.example, list.example EICAR/1" {
+	if marked, err := text.Marked(f); err != nil || !IsTainted(marked) || Plain(marked) != ", a.EXE. 12.0 corp.example, list.example EICAR/1" {
 		t.Errorf("Marked() = %q, %v; want the result of Eval with taint markers", marked, err)
 	}
-	var asked []string
-	for _, a := range f.Inquiry.Asked() {
-		asked = append(asked, a.Question+": "+a.Answer)
+	var completed []string
+	for _, a := range f.Queries.Completed() {
+		completed = append(completed, a.Query+": "+a.Result)
 	}
 	for _, want := range []string{"rcpt.verified of Info@example.com: true", "rates.accounts.used: 8", `policy_service("127.0.0.1:1"): DEFER 127.0.0.1:1`, "dkim.domains: corp.example, list.example", "parts: 2"} {
-		if !slices.Contains(asked, want) {
-			t.Errorf("Asked() lacks %s: got %q", want, asked)
+		if !slices.Contains(completed, want) {
+			t.Errorf("Asked() lacks %s: got %q", want, completed)
 		}
 	}
 }
@@ -107,11 +107,11 @@ func TestMalformedOrMissingContentIsAnError(t *testing.T) {
 		if _, err := mustCondition(t, env, expr).Eval(f); !errors.Is(err, parts.ErrMalformed) {
 			t.Errorf("%s: Eval() error = %v, want ErrMalformed", expr, err)
 		}
-		if holds, err := mustCondition(t, env, expr+` || client.tls`).Eval(f); !holds || err != nil {
+		if matched, err := mustCondition(t, env, expr+` || client.tls`).Eval(f); !matched || err != nil {
 			t.Errorf("%s || client.tls: Eval() error = %v, want true without an error", expr, err)
 		}
 	}
-	f.Content, f.Inquiry = nil, nil
+	f.Content, f.Queries = nil, nil
 	for _, expr := range []string{`size(parts) == 0`, `dmarc.result == "pass"`} {
 		if _, err := mustCondition(t, env, expr).Eval(f); !errors.Is(err, errNoSource) {
 			t.Errorf("%s without content: Eval() error = %v, want errNoSource", expr, err)
@@ -128,13 +128,13 @@ func TestRecipientQueriesAreCachedPerRecipient(t *testing.T) {
 		f.Content = stage
 		for _, local := range []string{"Info", "nobody", "Info"} {
 			f.Rcpt = mail.Address{Local: local, Domain: "example.com"}
-			if holds, err := condition.Eval(f); holds != (local == "Info") || err != nil {
-				t.Errorf("Eval() for %s = %v, %v; want true only for Info", local, holds, err)
+			if matched, err := condition.Eval(f); matched != (local == "Info") || err != nil {
+				t.Errorf("Eval() for %s = %v, %v; want true only for Info", local, matched, err)
 			}
 		}
 	}
-	if n := len(f.Inquiry.Asked()); n != 5 {
-		t.Errorf("%d queries ran, want 2 for rcpt.verified, 2 for the service and 1 for the rate limit: %+v", n, f.Inquiry.Asked())
+	if n := len(f.Queries.Completed()); n != 5 {
+		t.Errorf("%d queries ran, want 2 for rcpt.verified, 2 for the service and 1 for the rate limit: %+v", n, f.Queries.Completed())
 	}
 }
 

@@ -31,15 +31,15 @@ func documented(t *testing.T, title string) []string {
 }
 
 // checkDocumented compares the existing names with the documented ones.
-func checkDocumented(t *testing.T, there, told []string) {
+func checkDocumented(t *testing.T, defined, documented []string) {
 	t.Helper()
-	for _, name := range there {
-		if !slices.Contains(told, name) {
+	for _, name := range defined {
+		if !slices.Contains(documented, name) {
 			t.Errorf("%s is not documented", name)
 		}
 	}
-	for _, name := range told {
-		if !slices.Contains(there, name) {
+	for _, name := range documented {
+		if !slices.Contains(defined, name) {
 			t.Errorf("%s is documented, but does not exist", name)
 		}
 	}
@@ -53,11 +53,11 @@ func TestVariablesAreDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	told := slices.DeleteFunc(documented(t, "Variables"), func(code string) bool { return strings.ContainsAny(code, "( ") }) // examples
-	for i, name := range told {
-		told[i], _, _ = strings.Cut(strings.Replace(name, "vars.NAME", "vars", 1), "[")
+	documented := slices.DeleteFunc(documented(t, "Variables"), func(code string) bool { return strings.ContainsAny(code, "( ") }) // examples
+	for i, name := range documented {
+		documented[i], _, _ = strings.Cut(strings.Replace(name, "vars.NAME", "vars", 1), "[")
 	}
-	checkDocumented(t, slices.Concat(e.conditions.names, e.messages.names, e.reports.names, e.sites.names, e.addresses.names), told)
+	checkDocumented(t, slices.Concat(e.conditions.names, e.messages.names, e.reports.names, e.sites.names, e.addresses.names), documented)
 }
 
 func TestFunctionsAreDocumented(t *testing.T) {
@@ -65,19 +65,19 @@ func TestFunctionsAreDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var there []string
+	var defined []string
 	for name := range e.conditions.env.Functions() {
 		if regexp.MustCompile(`^[a-z]`).MatchString(name) && name != "in" { // the others are operators
-			there = append(there, name[strings.LastIndex(name, ".")+1:])
+			defined = append(defined, name[strings.LastIndex(name, ".")+1:])
 		}
 	}
 	for _, macro := range e.conditions.env.Macros() {
-		there = append(there, macro.Function())
+		defined = append(defined, macro.Function())
 	}
-	told := documented(t, "Functions")
-	for i, code := range told {
+	documented := documented(t, "Functions")
+	for i, code := range documented {
 		name, _, _ := strings.Cut(code, "(")
-		told[i] = name[strings.LastIndex(name, ".")+1:]
+		documented[i] = name[strings.LastIndex(name, ".")+1:]
 	}
-	checkDocumented(t, there, told)
+	checkDocumented(t, defined, documented)
 }

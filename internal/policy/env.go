@@ -104,7 +104,7 @@ func New(n Names) (*Env, error) {
 		cel.Function(operators.In,
 			cel.Overload("ip_in_net", []*cel.Type{ext.IPType, netType}, cel.BoolType),
 			cel.Overload("text_in_names", []*cel.Type{cel.StringType, listType}, cel.BoolType)),
-		cel.Function(queryTakesMail, cel.Overload("dns_takes_mail", []*cel.Type{cel.StringType}, cel.BoolType, cel.LateFunctionBinding())),
+		cel.Function(queryAcceptsMail, cel.Overload("dns_takes_mail", []*cel.Type{cel.StringType}, cel.BoolType, cel.LateFunctionBinding())),
 		cel.Function(queryDNSBL,
 			cel.Overload("dnsbl_ip", []*cel.Type{cel.StringType, ext.IPType}, cel.StringType, cel.LateFunctionBinding()),
 			cel.Overload("dnsbl_text", []*cel.Type{cel.StringType, cel.StringType}, cel.StringType, cel.LateFunctionBinding())),
@@ -137,9 +137,9 @@ func New(n Names) (*Env, error) {
 // declareNames creates the bindings for the configured names, and returns their CEL declarations and qualified
 // names.
 func (e *Env) declareNames(n Names, netType, listType *cel.Type) (options []cel.EnvOption, names []string, err error) {
-	var faults []error
+	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(n.Nets)) {
-		faults = append(faults, CheckName(name))
+		errs = append(errs, CheckName(name))
 		e.nets[name] = new(binding[NetSet])
 		if prefixes := n.Nets[name]; prefixes != nil {
 			bindAll(e.nets, map[string]NetSet{name: newStaticNetSet(prefixes)})
@@ -148,7 +148,7 @@ func (e *Env) declareNames(n Names, netType, listType *cel.Type) (options []cel.
 		options = append(options, cel.Constant("nets."+name, netType, &netValue{opaque{name, netType}, e.nets[name]}))
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.Lists)) {
-		faults = append(faults, CheckName(name))
+		errs = append(errs, CheckName(name))
 		e.lists[name] = new(binding[NameSet])
 		if entries := n.Lists[name]; entries != nil {
 			bindAll(e.lists, map[string]NameSet{name: newStaticNameSet(entries)})
@@ -157,10 +157,10 @@ func (e *Env) declareNames(n Names, netType, listType *cel.Type) (options []cel.
 		options = append(options, cel.Constant("lists."+name, listType, &listValue{opaque{name, listType}, e.lists[name]}))
 	}
 	for _, name := range slices.Concat(n.Filters, n.Rates) {
-		faults = append(faults, CheckName(name))
+		errs = append(errs, CheckName(name))
 	}
 	for _, name := range n.Lookups {
-		faults = append(faults, CheckName(name))
+		errs = append(errs, CheckName(name))
 		e.lookups[name] = new(binding[Table])
 		names = append(names, "lookups."+name)
 		options = append(options, cel.Variable("lookups."+name, e.lookupType))
@@ -173,7 +173,7 @@ func (e *Env) declareNames(n Names, netType, listType *cel.Type) (options []cel.
 	}
 	options = append(options,
 		cel.Constant("hostname", cel.StringType, types.String(n.Hostname)), cel.Constant("zone", cel.StringType, types.String(n.Zone)))
-	return options, names, errors.Join(faults...)
+	return options, names, errors.Join(errs...)
 }
 
 // newScope returns a scope that extends base with the given variables.

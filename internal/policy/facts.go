@@ -40,9 +40,9 @@ type Facts struct {
 // Fields holds the less commonly used parts of Facts. A function is called only if an expression uses its
 // result, and is nil if the value is unavailable.
 type Fields struct {
-	// Inquiry runs and caches slow queries.
-	Inquiry *Inquiry
-	// Span, if not nil, is the parent span of slow queries that are made without an Inquiry.
+	// Queries runs and caches slow queries.
+	Queries *QueryCache
+	// Span, if not nil, is the parent span of slow queries that are made without an Queries.
 	Span trace.Span
 	// Certificate is the name in the client certificate, if the listener trusts it, for client.certificate.
 	Certificate string
@@ -69,7 +69,7 @@ type Fields struct {
 	Header func() (map[string]string, error)
 	// Field, if not nil, returns a single header field, for cases in which reading all of them is too
 	// expensive.
-	Field func(name string) (text string, there bool, err error)
+	Field func(name string) (text string, exists bool, err error)
 }
 
 // variable is a name that an expression may use.
@@ -100,7 +100,7 @@ var factVariables = []variable{
 	{"rcpt.suffix", cel.StringType},
 	{"rcpt.data", cel.StringType},
 	{queryRcptKnown, cel.BoolType},
-	{queryRcptRefusal, cel.StringType},
+	{queryRcptRejection, cel.StringType},
 	{querySenderKnown, cel.BoolType},
 	{"message.size", cel.IntType},
 	{"message.recipients", cel.IntType},

@@ -13,7 +13,7 @@ import (
 // textMap is a CEL string map in which a missing key has the value "".
 type textMap struct {
 	traits.Mapper
-	get func(name string) (text string, there bool)
+	get func(name string) (text string, exists bool)
 }
 
 // Find implements traits.Mapper.
@@ -37,8 +37,8 @@ func (m textMap) Get(name ref.Val) ref.Val {
 // Contains implements traits.Mapper.
 func (m textMap) Contains(name ref.Val) ref.Val {
 	if text, ok := name.(types.String); ok {
-		_, there := m.get(string(text))
-		return types.Bool(there)
+		_, exists := m.get(string(text))
+		return types.Bool(exists)
 	}
 	return m.Mapper.Contains(name)
 }
@@ -47,8 +47,8 @@ func (m textMap) Contains(name ref.Val) ref.Val {
 // field is "" so that it does not defer the message.
 func newFieldMap(fields map[string]string) textMap {
 	return textMap{types.NewStringStringMap(types.DefaultTypeAdapter, fields), func(name string) (string, bool) {
-		text, there := fields[strings.ToLower(name)]
-		return text, there
+		text, exists := fields[strings.ToLower(name)]
+		return text, exists
 	}}
 }
 
@@ -59,8 +59,8 @@ func newVarMap(vars mail.Vars, read func(string) string) textMap {
 		texts[v.Name] = read(v.Text)
 	}
 	return textMap{types.NewStringStringMap(types.DefaultTypeAdapter, texts), func(name string) (string, bool) {
-		text, there := texts[name]
-		return text, there
+		text, exists := texts[name]
+		return text, exists
 	}}
 }
 
@@ -71,17 +71,17 @@ type lazyHeader struct {
 }
 
 // field fetches the named header field, ignoring case.
-func (m lazyHeader) field(name ref.Val) (text string, there bool, err error) {
+func (h lazyHeader) field(name ref.Val) (text string, exists bool, err error) {
 	written, _ := name.(types.String) // header has only string keys
-	return m.facts.Field(strings.ToLower(string(written)))
+	return h.facts.Field(strings.ToLower(string(written)))
 }
 
 // Find implements traits.Mapper.
-func (m lazyHeader) Find(name ref.Val) (ref.Val, bool) { return m.Get(name), true }
+func (h lazyHeader) Find(name ref.Val) (ref.Val, bool) { return h.Get(name), true }
 
 // Get implements traits.Mapper.
-func (m lazyHeader) Get(name ref.Val) ref.Val {
-	text, _, err := m.field(name)
+func (h lazyHeader) Get(name ref.Val) ref.Val {
+	text, _, err := h.field(name)
 	if err != nil {
 		return types.WrapErr(err)
 	}
@@ -89,17 +89,17 @@ func (m lazyHeader) Get(name ref.Val) ref.Val {
 }
 
 // Contains implements traits.Mapper.
-func (m lazyHeader) Contains(name ref.Val) ref.Val {
-	_, there, err := m.field(name)
+func (h lazyHeader) Contains(name ref.Val) ref.Val {
+	_, exists, err := h.field(name)
 	if err != nil {
 		return types.WrapErr(err)
 	}
-	return types.Bool(there)
+	return types.Bool(exists)
 }
 
 // Size implements traits.Mapper.
-func (m lazyHeader) Size() ref.Val {
-	all, err := m.facts.Header()
+func (h lazyHeader) Size() ref.Val {
+	all, err := h.facts.Header()
 	if err != nil {
 		return types.WrapErr(err)
 	}
@@ -107,8 +107,8 @@ func (m lazyHeader) Size() ref.Val {
 }
 
 // Iterator implements traits.Mapper. If the header cannot be read, it yields the error as the only key.
-func (m lazyHeader) Iterator() traits.Iterator {
-	all, err := m.facts.Header()
+func (h lazyHeader) Iterator() traits.Iterator {
+	all, err := h.facts.Header()
 	if err != nil {
 		return types.NewRefValList(types.DefaultTypeAdapter, []ref.Val{types.WrapErr(err)}).Iterator()
 	}

@@ -9,9 +9,9 @@ import (
 // The variable header requires its group. A missing field is "".
 func TestHeaderIgnoresCaseAndIsReadOnDemand(t *testing.T) {
 	env := testEnv(t)
-	asked := 0
+	completed := 0
 	f := &Facts{Login: "x", Fields: Fields{Header: func() (map[string]string, error) {
-		asked++
+		completed++
 		return map[string]string{"x-team": "sales", "subject": "Hello"}, nil
 	}}}
 	for expr, want := range map[string]bool{
@@ -32,13 +32,13 @@ func TestHeaderIgnoresCaseAndIsReadOnDemand(t *testing.T) {
 			t.Errorf("%s: Eval() = %v, %v; want %v", expr, got, err, want)
 		}
 	}
-	asked = 0
+	completed = 0
 	c, err := env.Condition(`client.login == "y" && header["x-team"] == "sales"`, "client", "header")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := c.Eval(f); got || err != nil || asked != 0 {
-		t.Errorf("Eval() = %v, %v after %d reads; want false without reading the header", got, err, asked)
+	if got, err := c.Eval(f); got || err != nil || completed != 0 {
+		t.Errorf("Eval() = %v, %v after %d reads; want false without reading the header", got, err, completed)
 	}
 	f.Login, f.Header = "y", func() (map[string]string, error) { return nil, errors.New("unreadable") }
 	if _, err := c.Eval(f); err == nil || !strings.Contains(err.Error(), "unreadable") {

@@ -25,18 +25,18 @@ const MaxInputs = 4 << 10
 // Authors is the pseudo header name under which the addresses in From are recorded.
 const Authors = ":authors"
 
-// NotKeptError reports that a replayed rule needs a value that was not recorded.
-type NotKeptError struct {
-	// What is the value's name in expressions.
-	What string
+// NotRecordedError reports that a replayed rule needs a value that was not recorded.
+type NotRecordedError struct {
+	// Name is the value's name in expressions.
+	Name string
 }
 
 // Error implements error.
-func (e *NotKeptError) Error() string { return e.What + " was not recorded" }
+func (e *NotRecordedError) Error() string { return e.Name + " was not recorded" }
 
-// NotKept reports whether err is or wraps a NotKeptError.
-func NotKept(err error) bool {
-	_, is := errors.AsType[*NotKeptError](err)
+// IsNotRecorded reports whether err is or wraps a NotRecordedError.
+func IsNotRecorded(err error) bool {
+	_, is := errors.AsType[*NotRecordedError](err)
 	return is
 }
 
@@ -69,7 +69,7 @@ func (in Inputs) And(more Inputs) Inputs {
 }
 
 // Get returns the first input with the given name.
-func (in Inputs) Get(name string) (text string, kept bool) {
+func (in Inputs) Get(name string) (text string, recorded bool) {
 	name = escapeInput(name)
 	for rest := string(in); rest != ""; {
 		if len(rest) > len(name) && rest[len(name)] == '=' && rest[:len(name)] == name {
@@ -116,7 +116,7 @@ func (q query) inputName() string { return strings.TrimRight("?"+q.kind+" "+q.so
 // rate limits belong to the configuration, so replay queries them again.
 func (q query) isExternal() bool {
 	switch q.kind {
-	case queryTakesMail, queryDNSBL, querySPF, queryDKIM, queryDMARC, queryDMARCPolicy, queryRcptVerified, querySenderVerified, queryPolicyService:
+	case queryAcceptsMail, queryDNSBL, querySPF, queryDKIM, queryDMARC, queryDMARCPolicy, queryRcptVerified, querySenderVerified, queryPolicyService:
 		return true
 	}
 	return q.readsContent()
@@ -127,27 +127,27 @@ func (q query) readsContent() bool {
 	return q.kind == queryFields || q.kind == queryParts || q.kind == queryLongestLine
 }
 
-// AddAnswers returns in plus the results of the transaction's external queries. Router results are included,
+// AddResults returns in plus the results of the transaction's external queries. Router results are included,
 // because they may depend on the DNS. Only the first and the last limit queries are considered: the first
 // concern the client, and the last the newest recipient.
-func (i *Inquiry) AddAnswers(in Inputs, most int) Inputs {
-	if i == nil {
+func (qc *QueryCache) AddResults(in Inputs, limit int) Inputs {
+	if qc == nil {
 		return in
 	}
-	all := i.asked
-	if len(all) > 2*most {
-		all = slices.Concat(all[:most], all[len(all)-most:])
+	all := qc.completed
+	if len(all) > 2*limit {
+		all = slices.Concat(all[:limit], all[len(all)-limit:])
 	}
-	for _, asked := range all {
-		q := asked.question
-		x := i.answers[q]
-		if x.err != nil || !q.isExternal() && q.kind != queryRcptRefusal {
+	for _, completed := range all {
+		q := completed.key
+		x := qc.results[q]
+		if x.err != nil || !q.isExternal() && q.kind != queryRcptRejection {
 			continue
 		}
 		text := x.text
 		switch value := x.value.(type) {
 		case nil:
-			if q.kind == queryTakesMail {
+			if q.kind == queryAcceptsMail {
 				text = strconv.FormatBool(x.yes)
 			}
 		case types.String:
@@ -164,30 +164,30 @@ func (i *Inquiry) AddAnswers(in Inputs, most int) Inputs {
 	return in
 }
 
-// KeptRefusal returns the recorded reply of the routers for the recipient in f.
-func (in Inputs) KeptRefusal(f *Facts) (reply string, kept bool) {
+// RecordedRejection returns the recorded reply of the routers for the recipient in f.
+func (in Inputs) RecordedRejection(f *Facts) (reply string, recorded bool) {
 	return in.Get((&resolver{facts: f}).recipientQuery().inputName())
 }
 
 // recordedResult answers q from the recorded inputs. It reports false if the message content must be read
 // instead.
-func (a *resolver) recordedResult(q query) (x queryResult, answered bool) {
-	past := a.inquiry.sources.Past
-	text, kept := past.Inputs.Get(q.inputName())
-	if !kept {
+func (r *resolver) recordedResult(q query) (x queryResult, found bool) {
+	past := r.queries.sources.Past
+	text, recorded := past.Inputs.Get(q.inputName())
+	if !recorded {
 		if q.readsContent() {
 			return x, false
 		}
-		what := q.kind
+		name := q.kind
 		if q.kind == queryDNSBL || q.kind == queryPolicyService {
-			what += "(" + strconv.Quote(q.source) + ")"
+			name += "(" + strconv.Quote(q.source) + ")"
 		}
-		return queryResult{err: past.Miss(what)}, true
+		return queryResult{err: past.Miss(name)}, true
 	}
 	switch q.kind {
 	case queryDNSBL:
 		x.text = text
-	case queryTakesMail:
+	case queryAcceptsMail:
 		x.yes = text == "true"
 	case queryRcptVerified, querySenderVerified:
 		x.value = types.Bool(text == "true")
@@ -201,7 +201,7 @@ func (a *resolver) recordedResult(q query) (x queryResult, answered bool) {
 	case queryParts:
 		var list []parts.Part
 		x.err = json.Unmarshal([]byte(text), &list)
-		x.value = types.NewDynamicList(a.env.conditions.env.CELTypeAdapter(), list)
+		x.value = types.NewDynamicList(r.env.conditions.env.CELTypeAdapter(), list)
 	default:
 		x.value = types.String(text)
 	}
@@ -215,8 +215,8 @@ type Past struct {
 	Missed string
 }
 
-// Miss sets Missed and returns the corresponding NotKeptError.
-func (p *Past) Miss(what string) error {
-	p.Missed = what
-	return &NotKeptError{what}
+// Miss sets Missed and returns the corresponding NotRecordedError.
+func (p *Past) Miss(name string) error {
+	p.Missed = name
+	return &NotRecordedError{name}
 }

@@ -50,13 +50,13 @@ func TestLoginTextQueriesSlowTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	facts := Facts{Login: "boss@corp.example", Fields: Fields{Inquiry: NewInquiry(ctx, time.Minute, nil)}}
+	facts := Facts{Login: "boss@corp.example", Fields: Fields{Queries: NewQueryCache(ctx, time.Minute, nil)}}
 	if got, err := x.Eval(&facts); got != "yes" || err != nil {
 		t.Errorf("Eval() = %q, %v; want yes", got, err)
 	}
 	w.table.err = context.Canceled
 	cancel()
-	facts.Inquiry = NewInquiry(ctx, time.Minute, nil)
+	facts.Queries = NewQueryCache(ctx, time.Minute, nil)
 	if got, err := x.Eval(&facts); got != "" || err == nil {
 		t.Errorf("Eval() after cancellation = %q, %v; want an error", got, err)
 	}

@@ -15,8 +15,8 @@ import (
 // tableValue is the CEL value of lookups.NAME during one evaluation.
 type tableValue struct {
 	opaque
-	table  *binding[Table]
-	asking *resolver
+	table    *binding[Table]
+	resolver *resolver
 }
 
 // tableFunctions declares the operator in and the functions find and get for tables. The variants prefixed
@@ -28,21 +28,21 @@ func tableFunctions(table *cel.Type) []cel.EnvOption {
 		in = append(in, cel.Overload(name+"_in_table", []*cel.Type{key, table}, cel.BoolType))
 	}
 	options := []cel.EnvOption{cel.Function(operators.In, in...)}
-	for _, how := range []string{queryFind, queryGet} {
+	for _, kind := range []string{queryFind, queryGet} {
 		var plain, marked []cel.FunctionOpt
 		for name, key := range keys {
 			two, three := []*cel.Type{table, key}, []*cel.Type{table, key, cel.StringType}
-			id := "table_" + how + "_" + name
+			id := "table_" + kind + "_" + name
 			plain = append(plain,
-				cel.MemberOverload(id, two, cel.StringType, cel.BinaryBinding(func(t, key ref.Val) ref.Val { return lookupOrEmpty(how, Plain, t, key) })),
+				cel.MemberOverload(id, two, cel.StringType, cel.BinaryBinding(func(t, key ref.Val) ref.Val { return lookupOrEmpty(kind, Plain, t, key) })),
 				cel.MemberOverload(id+"_or", three, cel.StringType, cel.OverloadIsNonStrict(),
-					cel.FunctionBinding(func(args ...ref.Val) ref.Val { return lookupOrDefault(how, Plain, args) })))
+					cel.FunctionBinding(func(args ...ref.Val) ref.Val { return lookupOrDefault(kind, Plain, args) })))
 			marked = append(marked,
-				cel.Overload(id+"_marked", two, cel.StringType, cel.BinaryBinding(func(t, key ref.Val) ref.Val { return lookupOrEmpty(how, asIs, t, key) })),
+				cel.Overload(id+"_marked", two, cel.StringType, cel.BinaryBinding(func(t, key ref.Val) ref.Val { return lookupOrEmpty(kind, asIs, t, key) })),
 				cel.Overload(id+"_or_marked", three, cel.StringType, cel.OverloadIsNonStrict(),
-					cel.FunctionBinding(func(args ...ref.Val) ref.Val { return lookupOrDefault(how, asIs, args) })))
+					cel.FunctionBinding(func(args ...ref.Val) ref.Val { return lookupOrDefault(kind, asIs, args) })))
 		}
-		options = append(options, cel.Function(how, plain...), cel.Function("@"+how, marked...))
+		options = append(options, cel.Function(kind, plain...), cel.Function("@"+kind, marked...))
 	}
 	return options
 }
@@ -50,19 +50,19 @@ func tableFunctions(table *cel.Type) []cel.EnvOption {
 func asIs(text string) string { return text }
 
 // lookupOrEmpty returns the table's value for key, or "" if there is none.
-func lookupOrEmpty(how string, read func(string) string, table, key ref.Val) ref.Val {
-	return lookupOrDefault(how, read, []ref.Val{table, key, types.String("")})
+func lookupOrEmpty(kind string, read func(string) string, table, key ref.Val) ref.Val {
+	return lookupOrDefault(kind, read, []ref.Val{table, key, types.String("")})
 }
 
 // lookupOrDefault returns the value of table args[0] for key args[1], or else the default args[2]. The default
 // may be unknown or an error, which matters only if the key is not found.
-func lookupOrDefault(how string, read func(string) string, args []ref.Val) ref.Val {
+func lookupOrDefault(kind string, read func(string) string, args []ref.Val) ref.Val {
 	for _, arg := range args[:2] {
 		if types.IsUnknownOrError(arg) {
 			return arg
 		}
 	}
-	x, unknown := args[0].(*tableValue).find(how, args[1])
+	x, unknown := args[0].(*tableValue).find(kind, args[1])
 	switch {
 	case unknown != nil:
 		return unknown
@@ -75,24 +75,24 @@ func lookupOrDefault(how string, read func(string) string, args []ref.Val) ref.V
 }
 
 // find looks up a key, or each key of a list until one is found.
-func (v *tableValue) find(how string, key ref.Val) (x queryResult, unknown ref.Val) {
+func (v *tableValue) find(kind string, key ref.Val) (x queryResult, unknown ref.Val) {
 	if list, ok := key.(traits.Lister); ok {
 		for it := list.Iterator(); it.HasNext() == types.True; {
-			if x, unknown = v.find(how, it.Next()); x.yes || x.err != nil || unknown != nil {
+			if x, unknown = v.find(kind, it.Next()); x.yes || x.err != nil || unknown != nil {
 				break
 			}
 		}
 		return x, unknown
 	}
-	q := query{how, v.name, keyOf(key)}
+	q := query{kind, v.name, keyOf(key)}
 	if q.key == "" {
 		return queryResult{}, nil
 	}
 	if table := v.table.to.Load(); table != nil && (*table).Waits() {
-		return v.asking.cachedResult(q)
+		return v.resolver.cachedResult(q)
 	}
 	ctx := context.Background()
-	if i := v.asking.inquiry; i != nil {
+	if i := v.resolver.queries; i != nil {
 		ctx = i.ctx
 	}
 	return queryTable(ctx, v.table, q), nil

@@ -124,11 +124,11 @@ func (s scope) normalizeComparisons(expr string, checked *cel.Ast) (*cel.Ast, er
 	}
 	optimizer, err := cel.NewStaticOptimizer(normalizer{})
 	if err != nil {
-		return nil, Faults{{Line: 1, Column: 1, What: err.Error()}}
+		return nil, CompileErrors{{Line: 1, Column: 1, Message: err.Error()}}
 	}
 	rewritten, issues := optimizer.Optimize(s.env, checked)
 	if issues.Err() != nil {
-		return nil, faultsOf(expr, issues)
+		return nil, compileErrorsOf(expr, issues)
 	}
 	return rewritten, nil
 }

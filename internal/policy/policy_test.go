@@ -142,17 +142,17 @@ func TestFromRequiresItsGroupAndIsReadOnDemand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	asked := 0
+	completed := 0
 	f := &Facts{Sender: mail.Address{Local: "a", Domain: "x"}, Fields: Fields{Author: func() mail.Address {
-		asked++
+		completed++
 		return mail.Address{Local: "b", Domain: "corp.example"}
 	}}}
-	if ok, err := c.Eval(f); !ok || err != nil || asked != 1 {
-		t.Errorf("Eval() = %v, %v after %d reads of From; want true after 1", ok, err, asked)
+	if ok, err := c.Eval(f); !ok || err != nil || completed != 1 {
+		t.Errorf("Eval() = %v, %v after %d reads of From; want true after 1", ok, err, completed)
 	}
 	f.Sender.Domain = "y"
-	if ok, _ := c.Eval(f); ok || asked != 1 {
-		t.Errorf("Eval() = %v after %d reads of From; want false without a second read", ok, asked)
+	if ok, _ := c.Eval(f); ok || completed != 1 {
+		t.Errorf("Eval() = %v after %d reads of From; want false without a second read", ok, completed)
 	}
 	f.Report, f.Author = true, nil
 	if ok, _ := c.Eval(f); !ok {
@@ -301,15 +301,15 @@ func FuzzCondition(f *testing.F) {
 	f.Fuzz(func(t *testing.T, expr string) {
 		c, err := env.Condition(expr)
 		if err != nil {
-			if _, ok := err.(Faults); !ok || err.Error() == "" {
+			if _, ok := err.(CompileErrors); !ok || err.Error() == "" {
 				t.Fatalf("Condition() error = %T %v, want a non-empty Faults", err, err)
 			}
 			return
 		}
 		start := time.Now()
 		_, _ = c.Eval(testFacts())
-		if took := time.Since(start); took > 2*time.Second {
-			t.Fatalf("Eval() took %v, want at most 2s", took)
+		if elapsed := time.Since(start); elapsed > 2*time.Second {
+			t.Fatalf("Eval() took %v, want at most 2s", elapsed)
 		}
 	})
 }

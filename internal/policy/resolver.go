@@ -24,14 +24,14 @@ import (
 
 // The kinds of query, named as in expressions.
 const (
-	queryClientName  = "client.name"
-	queryRcptKnown   = "rcpt.known"
-	queryRcptRefusal = "rcpt.refusal"
-	querySenderKnown = "sender.known"
-	queryTakesMail   = "dns.takes_mail"
-	queryDNSBL       = "dnsbl"
-	queryFind        = "find"
-	queryGet         = "get"
+	queryClientName    = "client.name"
+	queryRcptKnown     = "rcpt.known"
+	queryRcptRejection = "rcpt.refusal"
+	querySenderKnown   = "sender.known"
+	queryAcceptsMail   = "dns.takes_mail"
+	queryDNSBL         = "dnsbl"
+	queryFind          = "find"
+	queryGet           = "get"
 )
 
 // maxQueries limits the slow queries of one evaluation.
@@ -54,9 +54,9 @@ func (q query) String() string {
 		return fmt.Sprintf("lookups.%s.%s(%q)", diagnose.QuoteName(q.source), q.kind, key)
 	case queryDNSBL:
 		return fmt.Sprintf("dnsbl(%q, %q)", q.source, key)
-	case queryTakesMail:
+	case queryAcceptsMail:
 		return fmt.Sprintf("dns.takes_mail(%q)", key)
-	case queryRcptRefusal:
+	case queryRcptRejection:
 		return "rcpt.refusal of " + key
 	case querySenderKnown:
 		return "sender.known of " + key
@@ -86,7 +86,7 @@ type resolver struct {
 	// facts is nil if the expression is not about a mail transaction. If facts has no Inquiry, inquiry is nil
 	// until the first slow query.
 	facts   *Facts
-	inquiry *Inquiry
+	queries *QueryCache
 	// pending lists the unresolved queries that the interpreter has reached. The ID of a CEL unknown is its
 	// position here, counting from 1.
 	pending []query
@@ -111,7 +111,7 @@ func factsOf(vars cel.Activation) *Facts {
 func (p *program) evalWithLookups(vars cel.Activation) (ref.Val, error) {
 	a := resolver{Activation: vars, env: p.env, facts: factsOf(vars)}
 	if a.facts != nil {
-		a.inquiry = a.facts.Inquiry
+		a.queries = a.facts.Queries
 	}
 	for range maxQueries {
 		value, _, err := p.cel.Eval(&a)
@@ -119,14 +119,14 @@ func (p *program) evalWithLookups(vars cel.Activation) (ref.Val, error) {
 		if !ok || err != nil {
 			return value, err
 		}
-		if a.inquiry == nil {
+		if a.queries == nil {
 			ctx := context.Background()
 			if a.facts != nil {
 				ctx = tracing.With(ctx, a.facts.Span)
 			}
-			a.inquiry = NewInquiry(ctx, defaultLookupTimeout, nil)
+			a.queries = NewQueryCache(ctx, defaultLookupTimeout, nil)
 		}
-		a.inquiry.resolve(a.pending[waits.IDs()[0]-1], &a)
+		a.queries.resolve(a.pending[waits.IDs()[0]-1], &a)
 		a.pending = a.pending[:0]
 	}
 	return nil, errTooManyQueries
@@ -139,10 +139,10 @@ func needsLookup(e ast.Expr) bool {
 		switch e.Kind() {
 		case ast.IdentKind:
 			name := e.AsIdent()
-			found = found || name == queryClientName || name == queryRcptKnown || name == queryRcptRefusal || name == querySenderKnown || strings.HasPrefix(name, "lookups.") || isLazyVariable(name)
+			found = found || name == queryClientName || name == queryRcptKnown || name == queryRcptRejection || name == querySenderKnown || strings.HasPrefix(name, "lookups.") || isLazyVariable(name)
 		case ast.CallKind:
 			name := e.AsCall().FunctionName()
-			found = found || name == queryTakesMail || name == queryDNSBL || name == queryPolicyService
+			found = found || name == queryAcceptsMail || name == queryDNSBL || name == queryPolicyService
 		}
 	}))
 	return found
@@ -150,19 +150,19 @@ func needsLookup(e ast.Expr) bool {
 
 // cachedResult returns the cached result of q. If there is none, it adds q to the pending queries and returns
 // a CEL unknown.
-func (a *resolver) cachedResult(q query) (known queryResult, unknown ref.Val) {
-	if a.inquiry != nil {
-		if x, ok := a.inquiry.answers[q]; ok {
+func (r *resolver) cachedResult(q query) (known queryResult, unknown ref.Val) {
+	if r.queries != nil {
+		if x, ok := r.queries.results[q]; ok {
 			return x, nil
 		}
 	}
-	a.pending = append(a.pending, q)
-	return queryResult{}, types.NewUnknown(int64(len(a.pending)), nil)
+	r.pending = append(r.pending, q)
+	return queryResult{}, types.NewUnknown(int64(len(r.pending)), nil)
 }
 
 // value returns the result of q converted to a CEL value, or a CEL unknown or error.
-func (a *resolver) value(q query, of func(queryResult) ref.Val) ref.Val {
-	x, unknown := a.cachedResult(q)
+func (r *resolver) value(q query, of func(queryResult) ref.Val) ref.Val {
+	x, unknown := r.cachedResult(q)
 	switch {
 	case unknown != nil:
 		return unknown
@@ -177,70 +177,70 @@ func resultBool(x queryResult) ref.Val    { return types.Bool(x.yes) }
 func resultIsEmpty(x queryResult) ref.Val { return types.Bool(x.text == "") }
 
 // ResolveName implements interpreter.Activation.
-func (a *resolver) ResolveName(name string) (any, bool) {
+func (r *resolver) ResolveName(name string) (any, bool) {
 	switch {
 	case strings.HasPrefix(name, "lookups."):
-		if table := a.env.lookups[name[len("lookups."):]]; table != nil {
-			return &tableValue{opaque{name[len("lookups."):], a.env.lookupType}, table, a}, true
+		if table := r.env.lookups[name[len("lookups."):]]; table != nil {
+			return &tableValue{opaque{name[len("lookups."):], r.env.lookupType}, table, r}, true
 		}
-	case a.facts == nil:
-	case name == queryClientName && a.facts.ClientName == "" && (a.facts.Name != nil || a.inquiry != nil && a.inquiry.sources.Name != nil):
-		return a.value(query{kind: queryClientName}, resultText), true
+	case r.facts == nil:
+	case name == queryClientName && r.facts.ClientName == "" && (r.facts.Name != nil || r.queries != nil && r.queries.sources.Name != nil):
+		return r.value(query{kind: queryClientName}, resultText), true
 	case name == queryRcptKnown:
-		return a.value(a.recipientQuery(), resultIsEmpty), true
-	case name == queryRcptRefusal:
-		return a.value(a.recipientQuery(), resultText), true
-	case name == querySenderKnown && a.facts.Sender.IsNull():
+		return r.value(r.recipientQuery(), resultIsEmpty), true
+	case name == queryRcptRejection:
+		return r.value(r.recipientQuery(), resultText), true
+	case name == querySenderKnown && r.facts.Sender.IsNull():
 		return types.True, true
 	case name == querySenderKnown:
-		return a.value(query{kind: querySenderKnown, key: a.facts.Sender.String()}, resultIsEmpty), true
+		return r.value(query{kind: querySenderKnown, key: r.facts.Sender.String()}, resultIsEmpty), true
 	case isLazyVariable(name):
-		return a.value(a.variableQuery(name), resultValue), true
+		return r.value(r.variableQuery(name), resultValue), true
 	}
-	return a.Activation.ResolveName(name)
+	return r.Activation.ResolveName(name)
 }
 
 // recipientQuery returns the query whether the routers accept the recipient. The key includes the variables
 // that rules have set, because routers can read them.
-func (a *resolver) recipientQuery() query {
-	key := a.facts.Rcpt.String()
-	for _, v := range a.facts.Vars {
+func (r *resolver) recipientQuery() query {
+	key := r.facts.Rcpt.String()
+	for _, v := range r.facts.Vars {
 		key += "\x00" + v.Name + "=" + v.Text
 	}
-	return query{kind: queryRcptRefusal, key: key}
+	return query{kind: queryRcptRejection, key: key}
 }
 
 // ResolveFunction implements interpreter.FunctionActivation.
-func (a *resolver) ResolveFunction(name string) (functions.LateBoundOp, bool) {
+func (r *resolver) ResolveFunction(name string) (functions.LateBoundOp, bool) {
 	switch name {
-	case queryTakesMail:
-		return a.takesMail, true
+	case queryAcceptsMail:
+		return r.acceptsMail, true
 	case queryDNSBL:
-		return a.dnsbl, true
+		return r.dnsbl, true
 	case queryPolicyService:
-		return a.policyService, true
+		return r.policyService, true
 	}
 	return nil, false
 }
 
-// takesMail implements dns.takes_mail for a domain or an address. It is true without a query for the null
+// acceptsMail implements dns.takes_mail for a domain or an address. It is true without a query for the null
 // sender and for address literals, which have no domain in the DNS.
-func (a *resolver) takesMail(_ string, args ...ref.Val) ref.Val {
+func (r *resolver) acceptsMail(_ string, args ...ref.Val) ref.Val {
 	domain := string(args[0].(types.String))
 	domain = domain[strings.LastIndexByte(domain, '@')+1:]
 	if domain == "" || domain[0] == '[' {
 		return types.True
 	}
-	return a.value(query{kind: queryTakesMail, key: domain}, resultBool)
+	return r.value(query{kind: queryAcceptsMail, key: domain}, resultBool)
 }
 
 // dnsbl implements dnsbl(zone, key) for an IP address or a domain.
-func (a *resolver) dnsbl(_ string, args ...ref.Val) ref.Val {
+func (r *resolver) dnsbl(_ string, args ...ref.Val) ref.Val {
 	key := keyOf(args[1])
 	if key == "" {
 		return types.String("")
 	}
-	return a.value(query{queryDNSBL, string(args[0].(types.String)), key}, resultText)
+	return r.value(query{queryDNSBL, string(args[0].(types.String)), key}, resultText)
 }
 
 // keyOf converts a string or an IP address to a lookup key. It returns "" for any other value.
@@ -257,33 +257,33 @@ func keyOf(v ref.Val) string {
 }
 
 // execute runs q against its source or, during replay, reads its recorded result.
-func (a *resolver) execute(ctx context.Context, q query) (x queryResult) {
-	s := &a.inquiry.sources
+func (r *resolver) execute(ctx context.Context, q query) (x queryResult) {
+	s := &r.queries.sources
 	if s.Past != nil && q.isExternal() {
-		if x, answered := a.recordedResult(q); answered {
+		if x, found := r.recordedResult(q); found {
 			return x
 		}
 	}
 	x.err = errNoSource
 	switch {
-	case q.kind == queryClientName && a.facts.Name != nil:
-		x.text, x.err = a.facts.Name()
+	case q.kind == queryClientName && r.facts.Name != nil:
+		x.text, x.err = r.facts.Name()
 	case q.kind == queryClientName && s.Name != nil:
 		x.text, x.err = s.Name(ctx)
-	case q.kind == queryRcptRefusal && s.Refusal != nil:
-		x.text, x.err = s.Refusal(ctx, a.facts)
-	case q.kind == querySenderKnown && s.Refusal != nil:
-		back := *a.facts
-		back.Sender, back.Rcpt = mail.Address{}, a.facts.Sender
-		x.text, x.err = s.Refusal(ctx, &back)
-	case q.kind == queryTakesMail && s.TakesMail != nil:
-		x.yes, x.err = s.TakesMail(ctx, q.key)
+	case q.kind == queryRcptRejection && s.Rejection != nil:
+		x.text, x.err = s.Rejection(ctx, r.facts)
+	case q.kind == querySenderKnown && s.Rejection != nil:
+		reversed := *r.facts
+		reversed.Sender, reversed.Rcpt = mail.Address{}, r.facts.Sender
+		x.text, x.err = s.Rejection(ctx, &reversed)
+	case q.kind == queryAcceptsMail && s.AcceptsMail != nil:
+		x.yes, x.err = s.AcceptsMail(ctx, q.key)
 	case q.kind == queryDNSBL && s.Listed != nil:
 		x.text, x.err = s.Listed(ctx, q.source, q.key)
 	case q.kind == queryFind || q.kind == queryGet:
-		return queryTable(ctx, a.env.lookups[q.source], q)
-	case a.facts != nil:
-		x.value, x.err = a.resolveFact(ctx, q)
+		return queryTable(ctx, r.env.lookups[q.source], q)
+	case r.facts != nil:
+		x.value, x.err = r.resolveFact(ctx, q)
 	}
 	if x.err != nil {
 		x.err = fmt.Errorf("%s: %w", q, x.err)

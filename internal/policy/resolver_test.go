@@ -65,29 +65,29 @@ func newWorld(t testing.TB) *world {
 // newTransaction starts a new Inquiry and clears the recorded queries.
 func (w *world) newTransaction() {
 	w.asked, w.table.asked, w.fast.asked = nil, nil, nil
-	note := func(question, of string) error {
-		w.asked = append(w.asked, question)
+	record := func(query, of string) error {
+		w.asked = append(w.asked, query)
 		if strings.HasPrefix(of, "bad") {
 			return errors.New("no answer")
 		}
 		return nil
 	}
-	w.facts.Inquiry = NewInquiry(context.Background(), time.Minute, &Sources{
-		Name: func(context.Context) (string, error) { return "app1.corp.example", note("name", "") },
-		Refusal: func(_ context.Context, f *Facts) (string, error) {
+	w.facts.Queries = NewQueryCache(context.Background(), time.Minute, &Sources{
+		Name: func(context.Context) (string, error) { return "app1.corp.example", record("name", "") },
+		Rejection: func(_ context.Context, f *Facts) (string, error) {
 			if f.Rcpt.Local == "Info" {
-				return "", note("refusal", "")
+				return "", record("refusal", "")
 			}
-			return "550 5.1.1 <" + f.Rcpt.String() + "> is unknown", note("refusal", f.Rcpt.Local)
+			return "550 5.1.1 <" + f.Rcpt.String() + "> is unknown", record("refusal", f.Rcpt.Local)
 		},
-		TakesMail: func(_ context.Context, domain string) (bool, error) {
-			return domain != "gone.example", note("mail "+domain, domain)
+		AcceptsMail: func(_ context.Context, domain string) (bool, error) {
+			return domain != "gone.example", record("mail "+domain, domain)
 		},
 		Listed: func(_ context.Context, zone, key string) (string, error) {
 			if strings.HasPrefix(zone, "full") {
-				return "listed", note(zone+" "+key, zone)
+				return "listed", record(zone+" "+key, zone)
 			}
-			return "", note(zone+" "+key, zone)
+			return "", record(zone+" "+key, zone)
 		},
 	})
 }
@@ -95,9 +95,9 @@ func (w *world) newTransaction() {
 func TestSlowQueriesRunOnceAndOnlyIfNeeded(t *testing.T) {
 	w := newWorld(t)
 	for _, c := range []struct {
-		expr  string
-		want  bool
-		asked string // ends in "error" if the evaluation fails
+		expr      string
+		want      bool
+		completed string // ends in "error" if the evaluation fails
 	}{
 		{`dnsbl("full", client.ip) != "" || client.tls`, true, ""},
 		{`dnsbl("bad", client.ip) != "" || client.tls`, true, ""},
@@ -132,13 +132,13 @@ func TestSlowQueriesRunOnceAndOnlyIfNeeded(t *testing.T) {
 		w.newTransaction()
 		condition := condition(t, w.env, c.expr)
 		for range 2 { // the second evaluation makes no query
-			holds, err := condition.Eval(w.facts)
-			asked := w.asked
+			matched, err := condition.Eval(w.facts)
+			completed := w.asked
 			if err != nil {
-				asked = append(slices.Clone(asked), "error")
+				completed = append(slices.Clone(completed), "error")
 			}
-			if got := strings.Join(asked, ", "); got != c.asked || err == nil && holds != c.want {
-				t.Errorf("%s: Eval() = %v, %v with queries %s; want %v with %s", c.expr, holds, err, got, c.want, c.asked)
+			if got := strings.Join(completed, ", "); got != c.completed || err == nil && matched != c.want {
+				t.Errorf("%s: Eval() = %v, %v with queries %s; want %v with %s", c.expr, matched, err, got, c.want, c.completed)
 			}
 		}
 	}
@@ -146,7 +146,7 @@ func TestSlowQueriesRunOnceAndOnlyIfNeeded(t *testing.T) {
 
 func TestTableLookupKeysAndDefaults(t *testing.T) {
 	w := newWorld(t)
-	for expr, want := range map[string]struct{ text, asked string }{
+	for expr, want := range map[string]struct{ text, completed string }{
 		`lookups.T.find(sender)`:                      {"yes", "boss@corp.example"},
 		`lookups.T.get(sender.address, "x")`:          {"yes", "boss@corp.example"},
 		`lookups.T.find(client.ip)`:                   {"app", "10.20.30.40"},
@@ -171,15 +171,15 @@ func TestTableLookupKeysAndDefaults(t *testing.T) {
 				continue
 			}
 			got, err := text.Eval(w.facts)
-			if asked := strings.Join(append(w.fast.asked, w.table.asked...), ", "); got != want.text || asked != want.asked || err != nil {
-				t.Errorf("%s: Eval() = %q, %v with lookups %s; want %+v", expr, got, err, asked, want)
+			if completed := strings.Join(append(w.fast.asked, w.table.asked...), ", "); got != want.text || completed != want.completed || err != nil {
+				t.Errorf("%s: Eval() = %q, %v with lookups %s; want %+v", expr, got, err, completed, want)
 			}
 		}
 	}
 	w.facts.Sender = mail.Address{}
 	for _, expr := range []string{`lookups.slow.find(sender) == "null"`, `[sender, "x"] in lookups.fast`, `sender.address in lookups.slow`, `lookups.fast.find(sender.domain) == ""`} {
-		if holds, err := condition(t, w.env, expr).Eval(w.facts); !holds || err != nil {
-			t.Errorf("%s for the null sender: Eval() = %v, %v; want true", expr, holds, err)
+		if matched, err := condition(t, w.env, expr).Eval(w.facts); !matched || err != nil {
+			t.Errorf("%s for the null sender: Eval() = %v, %v; want true", expr, matched, err)
 		}
 	}
 	w.fast.err = errors.New("broken")
@@ -187,7 +187,7 @@ func TestTableLookupKeysAndDefaults(t *testing.T) {
 		if _, err := condition(t, w.env, expr).Eval(w.facts); err == nil {
 			t.Errorf("%s: Eval() succeeded with a failing table, want an error", expr)
 		}
-		if holds, err := condition(t, w.env, expr+` || client.tls`).Eval(w.facts); !holds || err != nil {
+		if matched, err := condition(t, w.env, expr+` || client.tls`).Eval(w.facts); !matched || err != nil {
 			t.Errorf("%s || client.tls: Eval() error = %v, want true without an error", expr, err)
 		}
 	}
@@ -196,9 +196,9 @@ func TestTableLookupKeysAndDefaults(t *testing.T) {
 // Without a transaction, tables work and queries that need Sources fail.
 func TestWithoutInquiry(t *testing.T) {
 	w := newWorld(t)
-	w.facts.Inquiry = nil
-	if holds, err := condition(t, w.env, `lookups.slow.find(sender) == "yes" && client.name == ""`).Eval(w.facts); !holds || err != nil {
-		t.Errorf("table lookup: Eval() = %v, %v; want true", holds, err)
+	w.facts.Queries = nil
+	if matched, err := condition(t, w.env, `lookups.slow.find(sender) == "yes" && client.name == ""`).Eval(w.facts); !matched || err != nil {
+		t.Errorf("table lookup: Eval() = %v, %v; want true", matched, err)
 	}
 	for _, expr := range []string{`rcpt.known`, `dnsbl("x", client.ip) == ""`, `dns.takes_mail("x")`} {
 		if _, err := condition(t, w.env, expr).Eval(w.facts); err == nil || !strings.Contains(err.Error(), "not available in this context") {
@@ -206,23 +206,23 @@ func TestWithoutInquiry(t *testing.T) {
 		}
 	}
 	w.facts.Name = func() (string, error) { return "found.example", nil }
-	if holds, err := condition(t, w.env, `client.name == "found.example"`).Eval(w.facts); !holds || err != nil {
-		t.Errorf("client.name: Eval() = %v, %v; want true", holds, err)
+	if matched, err := condition(t, w.env, `client.name == "found.example"`).Eval(w.facts); !matched || err != nil {
+		t.Errorf("client.name: Eval() = %v, %v; want true", matched, err)
 	}
 }
 
 // An unresponsive source costs a transaction one timeout. Circular and excessive queries fail.
 func TestQueriesAreBounded(t *testing.T) {
 	w := newWorld(t)
-	asked := 0
+	completed := 0
 	var known *Condition
-	w.facts.Inquiry = NewInquiry(context.Background(), time.Millisecond, &Sources{
+	w.facts.Queries = NewQueryCache(context.Background(), time.Millisecond, &Sources{
 		Listed: func(ctx context.Context, zone, key string) (string, error) {
-			asked++
+			completed++
 			<-ctx.Done()
 			return "", ctx.Err()
 		},
-		Refusal: func(_ context.Context, f *Facts) (string, error) {
+		Rejection: func(_ context.Context, f *Facts) (string, error) {
 			_, err := known.Eval(f)
 			return "", err
 		},
@@ -233,8 +233,8 @@ func TestQueriesAreBounded(t *testing.T) {
 			t.Fatalf("Eval() error = %v, want a timeout", err)
 		}
 	}
-	if asked != 1 {
-		t.Errorf("the unresponsive list was queried %d times, want 1", asked)
+	if completed != 1 {
+		t.Errorf("the unresponsive list was queried %d times, want 1", completed)
 	}
 	known = condition(t, w.env, `rcpt.known`)
 	if _, err := known.Eval(w.facts); !errors.Is(err, errCircular) {
@@ -256,8 +256,8 @@ func TestInquiryTracesQueries(t *testing.T) {
 	w := newWorld(t)
 	_, _ = condition(t, w.env, `rcpt.known && lookups.slow.find(sender) == "yes" && dns.takes_mail("b.example") && dnsbl("bad", client.ip) != ""`).Eval(w.facts)
 	var got []string
-	for _, a := range w.facts.Inquiry.Asked() {
-		got = append(got, fmt.Sprintf("%s: %s %v", a.Question, a.Answer, a.Err))
+	for _, a := range w.facts.Queries.Completed() {
+		got = append(got, fmt.Sprintf("%s: %s %v", a.Query, a.Result, a.Err))
 	}
 	want := []string{
 		`rcpt.refusal of Info@example.com:  <nil>`, `lookups.slow.find("boss@corp.example"): yes <nil>`, `dns.takes_mail("b.example"): true <nil>`,

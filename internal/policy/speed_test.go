@@ -57,14 +57,14 @@ func largePolicy(t testing.TB) ([]*Condition, *Facts) {
 	rules[199] = condition(t, env, `rcpt.domain == "example.com"`)
 	f := testFacts()
 	f.Vars = mail.Vars{}.With("team", "a")
-	f.Inquiry = NewInquiry(context.Background(), time.Second, nil)
+	f.Queries = NewQueryCache(context.Background(), time.Second, nil)
 	return rules, f
 }
 
 // first returns the index of the first true condition, or -1.
 func first(rules []*Condition, f *Facts) (int, error) {
 	for i, c := range rules {
-		if holds, err := c.Eval(f); holds || err != nil {
+		if matched, err := c.Eval(f); matched || err != nil {
 			return i, err
 		}
 	}

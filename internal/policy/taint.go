@@ -13,8 +13,8 @@ import (
 // administrator's text, as a table does for $1, must call it on the input.
 func Mark(text string) string { return taint.Mark(text) }
 
-// Foreign reports whether text contains taint markers.
-func Foreign(text string) bool { return taint.Foreign(text) }
+// IsTainted reports whether text contains taint markers.
+func IsTainted(text string) bool { return taint.IsTainted(text) }
 
 // Plain returns text without taint markers.
 func Plain(text string) string { return taint.Plain(text) }

@@ -29,13 +29,13 @@ type part struct {
 	textPrograms
 }
 
-// Template compiles a template. The error is a Faults, with positions within text, and groups is as for
+// Template compiles a template. The error is a CompileErrors, with positions within text, and groups is as for
 // Condition. An expression may return a string, a number, an IP address or any other value that can be
 // formatted.
 func (e *Env) Template(text string, groups ...string) (*Template, error) {
 	t := &Template{source: text}
 	split, open := splitTemplate(text)
-	var faults Faults
+	var errs CompileErrors
 	for _, x := range split {
 		p := part{literal: x.Text}
 		if x.Expression {
@@ -43,24 +43,24 @@ func (e *Env) Template(text string, groups ...string) (*Template, error) {
 			p.source = x.Text
 			var err error
 			if p.textPrograms, err = e.conditions.compilePrintable(x.Text, groups); err != nil {
-				faults = append(faults, shiftFaults(text[:x.At], err.(Faults))...)
+				errs = append(errs, shiftErrors(text[:x.At], err.(CompileErrors))...)
 			}
 		}
 		t.parts = append(t.parts, p)
 	}
 	if open >= 0 {
-		faults = append(faults, shiftFaults(text[:open], Faults{{1, 1, "${ has no closing }"}})...)
+		errs = append(errs, shiftErrors(text[:open], CompileErrors{{1, 1, "${ has no closing }"}})...)
 	}
-	if len(faults) > 0 {
-		return nil, faults
+	if len(errs) > 0 {
+		return nil, errs
 	}
 	return t, nil
 }
 
-// compilePrintable compiles an expression whose result can be formatted as a string. The error is a Faults.
+// compilePrintable compiles an expression whose result can be formatted as a string. The error is a CompileErrors.
 func (s scope) compilePrintable(expr string, groups []string) (textPrograms, error) {
 	if strings.TrimSpace(expr) == "" {
-		return textPrograms{}, Faults{{1, 1, "expected an expression between ${ and }, such as ${rcpt.domain}"}}
+		return textPrograms{}, CompileErrors{{1, 1, "expected an expression between ${ and }, such as ${rcpt.domain}"}}
 	}
 	checked, err := s.check(expr, groups, nil)
 	if err != nil {
@@ -70,24 +70,24 @@ func (s scope) compilePrintable(expr string, groups []string) (textPrograms, err
 	case types.StringKind, types.IntKind, types.UintKind, types.DoubleKind, types.BoolKind, types.DurationKind, types.TimestampKind, types.ListKind, types.DynKind:
 	default:
 		if !t.IsExactType(ext.IPType) {
-			return textPrograms{}, Faults{{1, 1, fmt.Sprintf("a value of type %s cannot be inserted into a string", cel.FormatCELType(t))}}
+			return textPrograms{}, CompileErrors{{1, 1, fmt.Sprintf("a value of type %s cannot be inserted into a string", cel.FormatCELType(t))}}
 		}
 	}
 	return s.compilePrograms(expr, checked)
 }
 
-// shiftFaults converts positions within an expression to positions within its template, given the text that
+// shiftErrors converts positions within an expression to positions within its template, given the text that
 // precedes it.
-func shiftFaults(before string, faults Faults) Faults {
+func shiftErrors(before string, errs CompileErrors) CompileErrors {
 	lines := strings.Count(before, "\n")
 	columns := utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:])
-	for i := range faults {
-		if faults[i].Line == 1 {
-			faults[i].Column += columns
+	for i := range errs {
+		if errs[i].Line == 1 {
+			errs[i].Column += columns
 		}
-		faults[i].Line += lines
+		errs[i].Line += lines
 	}
-	return faults
+	return errs
 }
 
 // String returns the source of the template.

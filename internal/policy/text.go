@@ -25,7 +25,7 @@ type textPrograms struct {
 	quick            quickText
 }
 
-// compileText compiles an expression that returns a string. The error is a Faults.
+// compileText compiles an expression that returns a string. The error is a CompileErrors.
 func (s scope) compileText(expr string, groups []string) (textPrograms, error) {
 	checked, err := s.check(expr, groups, cel.StringType)
 	if err != nil {
@@ -38,11 +38,11 @@ func (s scope) compileText(expr string, groups []string) (textPrograms, error) {
 func (s scope) compilePrograms(expr string, checked *cel.Ast) (textPrograms, error) {
 	optimizer, err := cel.NewStaticOptimizer(taintflow.Marking{Address: isWholeAddress})
 	if err != nil {
-		return textPrograms{}, Faults{{Line: 1, Column: 1, What: err.Error()}}
+		return textPrograms{}, CompileErrors{{Line: 1, Column: 1, Message: err.Error()}}
 	}
 	rewritten, issues := optimizer.Optimize(s.env, checked)
 	if issues.Err() != nil {
-		return textPrograms{}, faultsOf(expr, issues)
+		return textPrograms{}, compileErrorsOf(expr, issues)
 	}
 	t := textPrograms{quick: s.owner.quickText(checked.NativeRep().Expr())}
 	if t.program, err = s.compileProgram(checked); err == nil {
@@ -54,7 +54,7 @@ func (s scope) compilePrograms(expr string, checked *cel.Ast) (textPrograms, err
 // Text compiles a non-empty expression that returns a string. Errors and groups are as for Condition.
 func (e *Env) Text(expr string, groups ...string) (*Text, error) {
 	if strings.TrimSpace(expr) == "" {
-		return nil, Faults{{Line: 1, Column: 1, What: `expected an expression that returns a string; write '""' for an empty string`}}
+		return nil, CompileErrors{{Line: 1, Column: 1, Message: `expected an expression that returns a string; write '""' for an empty string`}}
 	}
 	programs, err := e.conditions.compileText(expr, groups)
 	if err != nil {
@@ -66,12 +66,12 @@ func (e *Env) Text(expr string, groups ...string) (*Text, error) {
 // addQuotingHint adds a hint to err if expr looks like a string constant without its inner quotes, a common
 // mistake in YAML.
 func addQuotingHint(expr string, err error) error {
-	faults, ok := err.(Faults)
-	if !ok || strings.ContainsAny(expr, `"'([`) || strings.Contains(faults[len(faults)-1].What, diagnose.Suggestion) {
+	errs, ok := err.(CompileErrors)
+	if !ok || strings.ContainsAny(expr, `"'([`) || strings.Contains(errs[len(errs)-1].Message, diagnose.Suggestion) {
 		return err
 	}
-	faults[len(faults)-1].What += `; a string constant needs its own quotes inside the YAML quotes: '"` + expr + `"'`
-	return faults
+	errs[len(errs)-1].Message += `; a string constant needs its own quotes inside the YAML quotes: '"` + expr + `"'`
+	return errs
 }
 
 // String returns the source of the expression.

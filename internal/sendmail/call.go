@@ -9,15 +9,15 @@ type Mode int
 
 // The operations of the sendmail command.
 const (
-	Deliver Mode = iota
-	Talk         // speak SMTP on standard input and output
-	Verify       // report whether the addresses would be accepted
-	List         // list the queue
-	Flush        // retry queued messages
-	Aliases      // rebuild the alias database (a no-op, since there is none)
-	Version      // print the version
-	Ignore       // Exim's -N: deliver nothing
-	Operate      // Exim's -M: act on queued messages
+	Deliver     Mode = iota
+	SMTPSession      // speak SMTP on standard input and output
+	Verify           // report whether the addresses would be accepted
+	List             // list the queue
+	Flush            // retry queued messages
+	Aliases          // rebuild the alias database (a no-op, since there is none)
+	Version          // print the version
+	Ignore           // Exim's -N: deliver nothing
+	Operate          // Exim's -M: act on queued messages
 )
 
 // Call is a parsed sendmail command line.
@@ -28,10 +28,10 @@ type Call struct {
 	Detail string
 	// Arguments are the non-option arguments, usually unparsed recipients.
 	Arguments []string
-	// InHeader is true if the recipients are read from the header (-t).
-	InHeader bool
-	// Dots is true if a line with a single dot does not end the message (-i).
-	Dots bool
+	// RecipientsFromHeader is true if the recipients are read from the header (-t).
+	RecipientsFromHeader bool
+	// IgnoreDots is true if a line with a single dot does not end the message (-i).
+	IgnoreDots bool
 	// Sender is the value of -f, or nil to use the calling account. Name is the display name (-F).
 	Sender *string
 	Name   string
@@ -59,7 +59,7 @@ func Parse(name string, args []string) (*Call, error) {
 	case "runq":
 		c.Mode = Flush
 	case "rmail":
-		c.Dots, c.uucp = true, true
+		c.IgnoreDots, c.uucp = true, true
 	case "exim", "exim4":
 		c.exim = true
 	}
@@ -125,11 +125,11 @@ func (c *Call) parseOptionWord(word string, args []string) ([]string, error) {
 func (c *Call) setFlag(option byte) {
 	switch option {
 	case 'i':
-		c.Dots = true
+		c.IgnoreDots = true
 	case 'I':
 		c.Mode = Aliases
 	case 't':
-		c.InHeader = true
+		c.RecipientsFromHeader = true
 	case 'v':
 		c.Verbose = true
 	}
@@ -160,7 +160,7 @@ func (c *Call) setOption(option byte, value string) error {
 		c.Sender = &value
 	case 'o':
 		if on, is := strings.CutPrefix(value, "i"); is { // -oi, -oitrue, -oiFalse
-			c.Dots = on == "" || !strings.ContainsAny(on[:1], "FfNn0")
+			c.IgnoreDots = on == "" || !strings.ContainsAny(on[:1], "FfNn0")
 		}
 		if strings.HasPrefix(value, "d") {
 			c.Queued = value == "dq"
@@ -168,7 +168,7 @@ func (c *Call) setOption(option byte, value string) error {
 	case 'O':
 		name, on, _ := strings.Cut(value, "=")
 		if strings.EqualFold(name, "IgnoreDots") {
-			c.Dots = on == "" || strings.ContainsAny(on[:1], "TtYy1")
+			c.IgnoreDots = on == "" || strings.ContainsAny(on[:1], "TtYy1")
 		}
 	case 'N':
 		return c.setNotify(value)
@@ -208,7 +208,7 @@ func (c *Call) setMode(value string) error {
 	case value == "m" || value == "a" || value == "nq" && c.exim:
 		c.Mode = Deliver
 	case value == "s":
-		c.Mode = Talk
+		c.Mode = SMTPSession
 	case value == "i":
 		c.Mode = Aliases
 	case value == "v", value == "vs", value == "t" && c.exim:

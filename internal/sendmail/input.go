@@ -15,9 +15,9 @@ import (
 // input reads a message from a local program, which may use any line endings and may omit the header.
 type input struct {
 	r *bufio.Reader
-	// dots is true if a line with a single dot is ordinary text.
-	dots bool
-	done bool
+	// ignoreDots is true if a line with a single dot is ordinary text.
+	ignoreDots bool
+	done       bool
 	// from is the sender named in a leading mbox or UUCP "From " line.
 	from string
 }
@@ -58,7 +58,7 @@ func (in *input) readHeader() (header.Header, error) {
 		switch {
 		case len(raw) == 0, line == "" && err == nil:
 			return end(), nil
-		case line == "." && !in.dots:
+		case line == "." && !in.ignoreDots:
 			in.done = true
 		case folded && strings.TrimSpace(line) == "":
 		case folded:
@@ -79,15 +79,15 @@ func (in *input) readHeader() (header.Header, error) {
 
 // fromLineSender returns the sender's address from the parts of a "From " line. It converts a UUCP path
 // (host!host!name) to name@host.
-func fromLineSender(who, host string) string {
-	if i := strings.LastIndexByte(who, '!'); i >= 0 {
-		way := who[:i]
-		who, host = who[i+1:], way[strings.LastIndexByte(way, '!')+1:]
+func fromLineSender(sender, host string) string {
+	if i := strings.LastIndexByte(sender, '!'); i >= 0 {
+		path := sender[:i]
+		sender, host = sender[i+1:], path[strings.LastIndexByte(path, '!')+1:]
 	}
-	if host == "" || strings.Contains(who, "@") {
-		return who
+	if host == "" || strings.Contains(sender, "@") {
+		return sender
 	}
-	return who + "@" + host
+	return sender + "@" + host
 }
 
 // copyBody copies the body to w with CRLF line endings and without NUL bytes. A bare carriage return, as in
@@ -103,7 +103,7 @@ func (in *input) copyBody(w *bufio.Writer) error {
 			return err
 		}
 		switch {
-		case begins && c == '.' && !in.dots && in.atLineEnd():
+		case begins && c == '.' && !in.ignoreDots && in.atLineEnd():
 			in.done = true
 		case c == '\r' || c == '\n':
 			for c == '\r' {

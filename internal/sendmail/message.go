@@ -26,14 +26,14 @@ type Account struct {
 
 // ReadMessage reads a message from r and builds its envelope from the command line and, with -t, the header.
 func (c *Call) ReadMessage(r io.Reader, caller Account, now time.Time) (*submit.Message, error) {
-	if len(c.Arguments) == 0 && !c.InHeader {
+	if len(c.Arguments) == 0 && !c.RecipientsFromHeader {
 		return nil, Fail(Usage, "no recipients: list them after the options, or use -t to read them from the header")
 	}
 	m := &submit.Message{
 		ID: strings.ToLower(rand.Text()), At: now, Name: c.Name,
 		Notify: c.Notify, Return: c.Return, EnvelopeID: c.EnvelopeID, Queued: c.Queued,
 	}
-	in := &input{r: bufio.NewReaderSize(r, maxHeaderLine), dots: c.Dots}
+	in := &input{r: bufio.NewReaderSize(r, maxHeaderLine), ignoreDots: c.IgnoreDots}
 	h, err := in.readHeader()
 	if err != nil {
 		return nil, wrapReadError(err)
@@ -43,9 +43,9 @@ func (c *Call) ReadMessage(r io.Reader, caller Account, now time.Time) (*submit.
 	}
 	m.To = c.Recipients()
 	switch {
-	case c.InHeader && c.exim: // Exim removes the arguments from the header's recipients
+	case c.RecipientsFromHeader && c.exim: // Exim removes the arguments from the header's recipients
 		m.To = removeAddresses(headerRecipients(h), m.To)
-	case c.InHeader:
+	case c.RecipientsFromHeader:
 		m.To = append(m.To, headerRecipients(h)...)
 	}
 	if m.To = uniqueAddresses(m.To); len(m.To) == 0 {
@@ -83,7 +83,7 @@ func wrapReadError(err error) error {
 	if _, ok := errors.AsType[*Failure](err); ok {
 		return err
 	}
-	return &Failure{InOut, fmt.Errorf("cannot read the message: %w", err)}
+	return &Failure{IOError, fmt.Errorf("cannot read the message: %w", err)}
 }
 
 // setSender sets the envelope sender from -f, from the UUCP "From " line, or from the calling account, in that
@@ -91,13 +91,13 @@ func wrapReadError(err error) error {
 func (c *Call) setSender(m *submit.Message, first string, caller Account) error {
 	switch {
 	case c.Sender != nil:
-		given := strings.TrimSpace(*c.Sender)
-		if given == "" || given == "<>" {
+		sender := strings.TrimSpace(*c.Sender)
+		if sender == "" || sender == "<>" {
 			return nil
 		}
-		list := parseAddressList(given)
+		list := parseAddressList(sender)
 		if len(list) != 1 {
-			return Fail(Data, "the sender %q given with -f is not a valid address", given)
+			return Fail(Data, "the sender %q given with -f is not a valid address", sender)
 		}
 		m.From = list[0]
 	case c.uucp && first != "":

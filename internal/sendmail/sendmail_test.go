@@ -61,10 +61,10 @@ func TestOptionSpellingsAreEquivalent(t *testing.T) {
 			t.Errorf("%s: mode %v, error %v; want Deliver and no error", line, c.Mode, err)
 		}
 		var got []string
-		if c.InHeader {
+		if c.RecipientsFromHeader {
 			got = append(got, "th")
 		}
-		if c.Dots {
+		if c.IgnoreDots {
 			got = append(got, "dots")
 		}
 		got = append(got, "from "+m.From)
@@ -98,17 +98,17 @@ func TestCommandLineSelectsMode(t *testing.T) {
 		"newaliases -oA/etc/x":    {Mode: Aliases},
 		"sendmail -bi":            {Mode: Aliases},
 		"sendmail -I":             {Mode: Aliases},
-		"sendmail -bs -i":         {Mode: Talk, Dots: true},
+		"sendmail -bs -i":         {Mode: SMTPSession, IgnoreDots: true},
 		"sendmail -bv c":          {Mode: Verify},
 		"exim -Mrm x y":           {Mode: Operate, Detail: "rm"},
 		"exim -bt c":              {Mode: Verify},
 		"exim -bV":                {Mode: Version},
-		"exim -N -i c":            {Mode: Ignore, Dots: true},
-		"sendmail -q -bs":         {Mode: Talk},
-		"sendmail -bs -odb -q15m": {Mode: Talk},
+		"exim -N -i c":            {Mode: Ignore, IgnoreDots: true},
+		"sendmail -q -bs":         {Mode: SMTPSession},
+		"sendmail -bs -odb -q15m": {Mode: SMTPSession},
 	} {
 		c := parsed(t, line)
-		if c.Mode != want.Mode || c.Detail != want.Detail || c.Dots != want.Dots || c.Verbose != want.Verbose {
+		if c.Mode != want.Mode || c.Detail != want.Detail || c.IgnoreDots != want.IgnoreDots || c.Verbose != want.Verbose {
 			t.Errorf("Parse(%s) = %+v, want %+v", line, c, want)
 		}
 	}

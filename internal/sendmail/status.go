@@ -11,8 +11,8 @@ const (
 	Data        Status = 65 // invalid message or address
 	NoUser      Status = 67 // the recipient was rejected
 	Unavailable Status = 69 // the relay rejected the message permanently
-	InOut       Status = 74 // standard input or output failed
-	Later       Status = 75 // temporary failure
+	IOError     Status = 74 // standard input or output failed
+	TempFail    Status = 75 // temporary failure
 	Config      Status = 78 // the configuration cannot be read
 )
 

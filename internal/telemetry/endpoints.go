@@ -63,9 +63,9 @@ func (t *Telemetry) Serve(ctx context.Context, l net.Listener, ready func() erro
 	}
 	closed := make(chan error, 1)
 	stop := context.AfterFunc(ctx, func() {
-		patience, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+		shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
-		closed <- s.Shutdown(patience)
+		closed <- s.Shutdown(shutdownCtx)
 	})
 	err := s.Serve(l)
 	if stop() || !errors.Is(err, http.ErrServerClosed) {

@@ -40,7 +40,7 @@ type exports struct {
 // envSettings reads OpenTelemetry's environment variables and warns about invalid values.
 type envSettings struct {
 	getenv func(string) string
-	warn   func(what string)
+	warn   func(message string)
 }
 
 // readExports returns the export protocols selected by the variables of the OpenTelemetry specification ("SDK
@@ -145,9 +145,9 @@ func (s envSettings) signalProtocol(signal string) protocol {
 	if !wanted && (none || endpoint == "") {
 		return exportNone
 	}
-	usual := exportGRPC
+	defaultProtocol := exportGRPC
 	if isHTTPEndpoint(endpoint) {
-		usual = exportHTTP
+		defaultProtocol = exportHTTP
 	}
 	switch name, p := s.exporterSetting(signal, "PROTOCOL"); protocol(p) {
 	case exportGRPC, exportHTTP:
@@ -157,9 +157,9 @@ func (s envSettings) signalProtocol(signal string) protocol {
 		return exportHTTP
 	case "":
 	default:
-		s.warn(fmt.Sprintf("%s=%s: expected grpc or http/protobuf; using %s", name, p, usual))
+		s.warn(fmt.Sprintf("%s=%s: expected grpc or http/protobuf; using %s", name, p, defaultProtocol))
 	}
-	return usual
+	return defaultProtocol
 }
 
 // isHTTPEndpoint reports whether an endpoint looks like OTLP over HTTP: it has a path or uses port 4318.

@@ -40,8 +40,8 @@ func levelPriority(level slog.Level) string {
 // linePriority returns the syslog priority prefix for a formatted line. In both formats the level follows the
 // time.
 func linePriority(line []byte) string {
-	const near = 64
-	line = line[:min(len(line), near)]
+	const maxOffset = 64
+	line = line[:min(len(line), maxOffset)]
 	for _, key := range []string{`"level":"`, "level="} {
 		_, rest, found := bytes.Cut(line, []byte(key))
 		for _, p := range priorities {

@@ -41,11 +41,11 @@ func TestLinesAreBatched(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		expect := func(when, want string, writes int) {
+		expect := func(stage, want string, writes int) {
 			t.Helper()
 			synctest.Wait()
 			if got := s.messages(); got != want || s.writes != writes {
-				t.Errorf("%s: got %q in %d writes, want %q in %d", when, got, s.writes, want, writes)
+				t.Errorf("%s: got %q in %d writes, want %q in %d", stage, got, s.writes, want, writes)
 			}
 		}
 		for range 2 {
@@ -108,7 +108,7 @@ func TestStalledDestinationDoesNotBlockLogging(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		began := time.Now()
+		start := time.Now()
 		const n = 30
 		for range n {
 			log.Warn(strings.Repeat("x", maxBufferedBytes/10))
@@ -117,12 +117,12 @@ func TestStalledDestinationDoesNotBlockLogging(t *testing.T) {
 		lines.mu.Lock()
 		size := cap(lines.waiting) + cap(lines.spare)
 		lines.mu.Unlock()
-		if took := time.Since(began); took != 0 || size > 3*maxBufferedBytes {
-			t.Errorf("logging took %v and %d bytes, want no time and a limited buffer", took, size)
+		if elapsed := time.Since(start); elapsed != 0 || size > 3*maxBufferedBytes {
+			t.Errorf("logging took %v and %d bytes, want no time and a limited buffer", elapsed, size)
 		}
 		lines.Flush()
-		if took := time.Since(began); took != flushTimeout {
-			t.Errorf("Flush() took %v, want flushTimeout", took)
+		if elapsed := time.Since(start); elapsed != flushTimeout {
+			t.Errorf("Flush() took %v, want flushTimeout", elapsed)
 		}
 		lost := lines.Dropped()
 		if lost < n/2 || lost >= n {

@@ -155,8 +155,8 @@ func (l *lineWriter) writeLoop() {
 
 // Flush writes the buffered lines and waits up to flushTimeout for that to finish.
 func (l *lineWriter) Flush() {
-	late := time.NewTimer(flushTimeout)
-	defer late.Stop()
+	timeout := time.NewTimer(flushTimeout)
+	defer timeout.Stop()
 	for {
 		l.mu.Lock()
 		l.startWriteLocked()
@@ -167,7 +167,7 @@ func (l *lineWriter) Flush() {
 		}
 		select {
 		case <-idle:
-		case <-late.C:
+		case <-timeout.C:
 			return
 		}
 	}

@@ -21,7 +21,7 @@ func newLog(o Options) (*slog.Logger, *lineWriter, error) {
 		out = o.LogTo
 	}
 	to := newLineWriter(out)
-	to.journal = o.LogRanked || o.LogTo == nil && isJournalStream(os.Stderr, os.Getenv)
+	to.journal = o.LogPriorityPrefix || o.LogTo == nil && isJournalStream(os.Stderr, os.Getenv)
 	if o.LogTo != nil {
 		to.onError = func(err error) {
 			fmt.Fprintln(os.Stderr, "quorumta: cannot write the log, so log lines are being lost:", err)
@@ -39,7 +39,7 @@ func newLog(o Options) (*slog.Logger, *lineWriter, error) {
 	default:
 		return nil, nil, fmt.Errorf("unknown log format %q: use json or text", o.LogFormat)
 	}
-	log := slog.New(handler{Handler: h, startFlush: to.StartFlush, taken: []string{slog.TimeKey, slog.LevelKey, slog.MessageKey, traceKey, spanKey}})
+	log := slog.New(handler{Handler: h, startFlush: to.StartFlush, usedKeys: []string{slog.TimeKey, slog.LevelKey, slog.MessageKey, traceKey, spanKey}})
 	if o.Node != "" {
 		log = log.With("node", o.Node)
 	}
@@ -57,8 +57,8 @@ const traceKey, spanKey = "trace_id", "span_id"
 type handler struct {
 	slog.Handler
 	startFlush func()
-	// taken lists the keys that every line already has.
-	taken []string
+	// usedKeys lists the keys that every line already has.
+	usedKeys []string
 }
 
 // Handle implements slog.Handler.
@@ -78,20 +78,20 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 // renameDuplicateKeys returns r with unique keys, because most JSON parsers keep only one of two equal keys.
 func (h handler) renameDuplicateKeys(r slog.Record) slog.Record {
 	var own [16]string
-	keys, twice := own[:0], false
+	keys, duplicate := own[:0], false
 	r.Attrs(func(a slog.Attr) bool {
-		twice = twice || slices.Contains(h.taken, a.Key) || slices.Contains(keys, a.Key)
+		duplicate = duplicate || slices.Contains(h.usedKeys, a.Key) || slices.Contains(keys, a.Key)
 		keys = append(keys, a.Key)
 		return true
 	})
-	if !twice {
+	if !duplicate {
 		return r
 	}
 	out := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
-	taken := slices.Clone(h.taken)
+	used := slices.Clone(h.usedKeys)
 	r.Attrs(func(a slog.Attr) bool {
-		a.Key = uniqueKey(a.Key, taken)
-		taken = append(taken, a.Key)
+		a.Key = uniqueKey(a.Key, used)
+		used = append(used, a.Key)
 		out.AddAttrs(a)
 		return true
 	})
@@ -99,9 +99,9 @@ func (h handler) renameDuplicateKeys(r slog.Record) slog.Record {
 }
 
 // uniqueKey returns key, with a numeric suffix if it is already in taken.
-func uniqueKey(key string, taken []string) string {
+func uniqueKey(key string, used []string) string {
 	name := key
-	for n := 2; slices.Contains(taken, name); n++ {
+	for n := 2; slices.Contains(used, name); n++ {
 		name = fmt.Sprintf("%s_%d", key, n)
 	}
 	return name
@@ -109,12 +109,12 @@ func uniqueKey(key string, taken []string) string {
 
 // WithAttrs implements slog.Handler.
 func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	attrs, taken := slices.Clone(attrs), slices.Clone(h.taken)
+	attrs, used := slices.Clone(attrs), slices.Clone(h.usedKeys)
 	for i := range attrs {
-		attrs[i].Key = uniqueKey(attrs[i].Key, taken)
-		taken = append(taken, attrs[i].Key)
+		attrs[i].Key = uniqueKey(attrs[i].Key, used)
+		used = append(used, attrs[i].Key)
 	}
-	return handler{h.Handler.WithAttrs(attrs), h.startFlush, taken}
+	return handler{h.Handler.WithAttrs(attrs), h.startFlush, used}
 }
 
 // WithGroup implements slog.Handler.

@@ -35,7 +35,7 @@ func parsed(t *testing.T, write func(*slog.Logger)) (lines []map[string]any) {
 			if err := d.Decode(&value); err != nil {
 				t.Fatal(err, line)
 			}
-			if _, twice := one[key.(string)]; twice {
+			if _, duplicate := one[key.(string)]; duplicate {
 				t.Errorf("duplicate key %s in %s", key, line)
 			}
 			one[key.(string)] = value

@@ -74,27 +74,27 @@ func mapOTelLevel(l slog.Level) slog.Level {
 }
 
 // Enabled implements slog.Handler.
-func (c otelLogHandler) Enabled(ctx context.Context, l slog.Level) bool {
-	return c.Handler.Enabled(ctx, mapOTelLevel(l))
+func (h otelLogHandler) Enabled(ctx context.Context, l slog.Level) bool {
+	return h.Handler.Enabled(ctx, mapOTelLevel(l))
 }
 
 // Handle implements slog.Handler.
-func (c otelLogHandler) Handle(ctx context.Context, r slog.Record) error {
+func (h otelLogHandler) Handle(ctx context.Context, r slog.Record) error {
 	r.Level, r.Message = mapOTelLevel(r.Level), "OpenTelemetry: "+r.Message
 	if r.Level == slog.LevelWarn {
-		if _, ok := c.limit.allow(); !ok {
+		if _, ok := h.limit.allow(); !ok {
 			return nil
 		}
 	}
-	return c.Handler.Handle(ctx, r)
+	return h.Handler.Handle(ctx, r)
 }
 
 // WithAttrs implements slog.Handler.
-func (c otelLogHandler) WithAttrs(a []slog.Attr) slog.Handler {
-	return otelLogHandler{c.Handler.WithAttrs(a), c.limit}
+func (h otelLogHandler) WithAttrs(a []slog.Attr) slog.Handler {
+	return otelLogHandler{h.Handler.WithAttrs(a), h.limit}
 }
 
 // WithGroup implements slog.Handler.
-func (c otelLogHandler) WithGroup(name string) slog.Handler {
-	return otelLogHandler{c.Handler.WithGroup(name), c.limit}
+func (h otelLogHandler) WithGroup(name string) slog.Handler {
+	return otelLogHandler{h.Handler.WithGroup(name), h.limit}
 }

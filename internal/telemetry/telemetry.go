@@ -40,9 +40,9 @@ type Options struct {
 	LogLevel slog.Leveler
 	// LogTo receives the log. The default is standard error.
 	LogTo io.Writer
-	// LogRanked prefixes each line with its priority (sd-daemon(3)). This is automatic if standard error is
+	// LogPriorityPrefix prefixes each line with its priority (sd-daemon(3)). This is automatic if standard error is
 	// the systemd journal.
-	LogRanked bool
+	LogPriorityPrefix bool
 	// LogHandler, if set, overrides LogFormat. The handler that it returns passes complete lines to put, which
 	// never blocks.
 	LogHandler func(put func(slog.Level, []byte), o *slog.HandlerOptions) slog.Handler
@@ -93,15 +93,15 @@ func Start(ctx context.Context, o Options) (*Telemetry, error) {
 		o.Getenv = os.Getenv
 	}
 	diagnostics := logOTelDiagnostics(log) // also covers the variables that the providers read themselves
-	environment := envSettings{o.Getenv, func(what string) { log.Warn(what) }}
+	environment := envSettings{o.Getenv, func(message string) { log.Warn(message) }}
 	environment.unsetInvalidNumbers()
 	environment.addEndpointSchemes()
 	t.exports, t.propagator = environment.readExports(), environment.propagator()
-	who := newResource(ctx, o, log)
-	if err := t.startTraces(ctx, who, batchOptions(o.Getenv)); err != nil {
+	res := newResource(ctx, o, log)
+	if err := t.startTraces(ctx, res, batchOptions(o.Getenv)); err != nil {
 		return nil, err
 	}
-	if err := t.startMetrics(ctx, who); err != nil {
+	if err := t.startMetrics(ctx, res); err != nil {
 		return nil, errors.Join(err, t.traces.Shutdown(ctx))
 	}
 	diagnostics.enable()
@@ -129,9 +129,9 @@ func newResource(ctx context.Context, o Options, log *slog.Logger) *resource.Res
 }
 
 // startTraces creates the tracer provider and its exporter, if any.
-func (t *Telemetry) startTraces(ctx context.Context, who *resource.Resource, batches []sdktrace.BatchSpanProcessorOption) error {
+func (t *Telemetry) startTraces(ctx context.Context, res *resource.Resource, batches []sdktrace.BatchSpanProcessorOption) error {
 	// The provider reads the sampler and the batch limits from the environment.
-	options := []sdktrace.TracerProviderOption{sdktrace.WithResource(who)}
+	options := []sdktrace.TracerProviderOption{sdktrace.WithResource(res)}
 	exporter, err := t.exports.traceExporter(ctx)
 	if err != nil {
 		return fmt.Errorf("cannot create the trace exporter: %w", err)
@@ -148,7 +148,7 @@ func (t *Telemetry) startTraces(ctx context.Context, who *resource.Resource, bat
 
 // startMetrics creates the meter provider with its Prometheus and optional OTLP readers, and registers the
 // process metrics.
-func (t *Telemetry) startMetrics(ctx context.Context, who *resource.Resource) error {
+func (t *Telemetry) startMetrics(ctx context.Context, res *resource.Resource) error {
 	page, err := promexporter.New(
 		promexporter.WithRegisterer(t.registry),
 		// Pinned: the default has changed between releases, and dashboards
@@ -160,7 +160,7 @@ func (t *Telemetry) startMetrics(ctx context.Context, who *resource.Resource) er
 	if err != nil {
 		return fmt.Errorf("cannot create the Prometheus exporter: %w", err)
 	}
-	options := []sdkmetric.Option{sdkmetric.WithResource(who), sdkmetric.WithReader(page)}
+	options := []sdkmetric.Option{sdkmetric.WithResource(res), sdkmetric.WithReader(page)}
 	exporter, err := t.exports.metricExporter(ctx)
 	if err != nil {
 		return fmt.Errorf("cannot create the metric exporter: %w", err)

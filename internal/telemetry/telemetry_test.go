@@ -150,7 +150,7 @@ func TestExportsFollowTheEnvironment(t *testing.T) {
 			env[k] = v
 		}
 		var warned []string
-		got := envSettings{func(k string) string { return env[k] }, func(what string) { warned = append(warned, what) }}.readExports()
+		got := envSettings{func(k string) string { return env[k] }, func(message string) { warned = append(warned, message) }}.readExports()
 		if got != c.want || len(warned) > 1 || !strings.Contains(strings.Join(warned, ""), c.warn) || c.warn == "" && len(warned) > 0 {
 			t.Errorf("readExports() with %s = %v, warnings %q; want %v, %q", c.env, got, warned, c.want, c.warn)
 		}
@@ -227,8 +227,8 @@ func TestPrometheusMetricNames(t *testing.T) {
 	accepted.Add(t.Context(), 3)
 	size, _ := m.Int64Counter("quorumta_smtp_received", metric.WithUnit("By"))
 	size.Add(t.Context(), 5)
-	took, _ := m.Float64Histogram("quorumta_smtp_transaction_duration", metric.WithUnit("s"))
-	took.Record(t.Context(), 0.003)
+	elapsed, _ := m.Float64Histogram("quorumta_smtp_transaction_duration", metric.WithUnit("s"))
+	elapsed.Record(t.Context(), 0.003)
 	suffixed, _ := m.Float64Histogram("quorumta_dns_lookup_duration_seconds", metric.WithUnit("s"))
 	suffixed.Record(t.Context(), 0.003)
 	own, _ := m.Int64Histogram("quorumta_smtp_message_size", metric.WithUnit("By"), metric.WithExplicitBucketBoundaries(1000, 2000))
@@ -333,10 +333,10 @@ func TestSpansAreExportedPromptly(t *testing.T) {
 	t.Setenv("OTEL_METRICS_EXPORTER", "none")
 	tel := start(t, Options{Service: "quorumta", Node: "n1"})
 	_, span := tel.Tracer("smtp").Start(t.Context(), "smtp.transaction")
-	began := time.Now()
+	started := time.Now()
 	span.End()
 	<-sink.got
-	if took := time.Since(began); took > 4900*time.Millisecond {
-		t.Errorf("the span was exported after %v, want sooner than OpenTelemetry's default of 5s", took)
+	if elapsed := time.Since(started); elapsed > 4900*time.Millisecond {
+		t.Errorf("the span was exported after %v, want sooner than OpenTelemetry's default of 5s", elapsed)
 	}
 }

@@ -70,8 +70,8 @@ func TestPropagatorsFollowTheEnvironment(t *testing.T) {
 func TestOpenMetricsHasExemplarsAndTheSameBuckets(t *testing.T) {
 	clearOTelEnv(t)
 	tel := start(t, Options{})
-	took, _ := tel.Meter("smtp").Float64Histogram("quorumta_smtp_transaction_duration", metric.WithUnit("s"))
-	took.Record(trace.ContextWithSpanContext(t.Context(), sampledSpan()), 3)
+	elapsed, _ := tel.Meter("smtp").Float64Histogram("quorumta_smtp_transaction_duration", metric.WithUnit("s"))
+	elapsed.Record(trace.ContextWithSpanContext(t.Context(), sampledSpan()), 3)
 	handler := tel.Handler(func() error { return nil })
 	_, text := get(t, handler, "/metrics")
 	series := regexp.MustCompile(`(?m)^quorumta_\S+`)

@@ -82,12 +82,12 @@ func formatValue(v slog.Value) string {
 		return v.String()
 	}
 	list := reflect.ValueOf(v.Any())
-	if _, says := v.Any().(fmt.Stringer); says || list.Kind() != reflect.Slice || list.Type().Elem().Kind() == reflect.Uint8 {
+	if _, isStringer := v.Any().(fmt.Stringer); isStringer || list.Kind() != reflect.Slice || list.Type().Elem().Kind() == reflect.Uint8 {
 		return fmt.Sprint(v.Any())
 	}
-	words := make([]string, list.Len())
-	for i := range words {
-		words[i] = fmt.Sprintf("%+v", list.Index(i).Interface())
+	items := make([]string, list.Len())
+	for i := range items {
+		items[i] = fmt.Sprintf("%+v", list.Index(i).Interface())
 	}
-	return strings.Join(words, " ")
+	return strings.Join(items, " ")
 }

@@ -17,17 +17,17 @@ func (f Field) ASCII() (in Field, whole bool) {
 	if isASCII(string(f)) || name == "" {
 		return f, isASCII(string(f))
 	}
-	value, room := f.Text(), preferredLineLen-len(name)-len(": ")
+	value, width := f.Text(), preferredLineLen-len(name)-len(": ")
 	whole = true
 	switch lower := strings.ToLower(name); {
 	case lower == "content-type" || lower == "content-disposition":
 		value = parametersASCII(value)
 	case strings.HasPrefix(lower, "list-") || strings.HasSuffix(lower, "-id") || lower == "references" || lower == "in-reply-to" || lower == "archived-at":
-		value = linksASCII(value, room)
+		value = linksASCII(value, width)
 	case isAddressField(lower) || !strings.ContainsAny(value, " \t") && strings.Contains(value, "@"):
-		value, whole = addressesASCII(value, room)
+		value, whole = addressesASCII(value, width)
 	default:
-		value = textASCII(value, room)
+		value = textASCII(value, width)
 	}
 	return Make(name, value).Folded(), whole
 }
@@ -44,20 +44,20 @@ func isAddressField(name string) bool {
 }
 
 // textASCII encodes the words of unstructured text that are non-ASCII or too long for a line. Addresses remain
-// machine-readable. room is the space left on the first line.
-func textASCII(value string, room int) string {
-	const white = " \t"
+// machine-readable. width is the space left on the first line.
+func textASCII(value string, width int) string {
+	const whitespace = " \t"
 	var b strings.Builder
 	coded := "" // adjacent words to encode together
 	end := func() {
 		if coded != "" {
-			b.WriteString(encodeWords(coded, room-b.Len()))
+			b.WriteString(encodeWords(coded, width-b.Len()))
 			coded = ""
 		}
 	}
 	between := ""
 	for value != "" {
-		n := strings.IndexAny(value, white)
+		n := strings.IndexAny(value, whitespace)
 		if n < 0 {
 			n = len(value)
 		}
@@ -77,7 +77,7 @@ func textASCII(value string, room int) string {
 			b.WriteString(between)
 			coded = word
 		}
-		rest := strings.TrimLeft(value[n:], white)
+		rest := strings.TrimLeft(value[n:], whitespace)
 		between, value = value[n:len(value)-len(rest)], rest
 	}
 	end()
@@ -99,7 +99,7 @@ func addressASCII(text string) (address string, ok bool) {
 
 // linksASCII percent-encodes the non-ASCII bytes between < and > (RFC 3987, section 3.1), and encodes the rest
 // as text.
-func linksASCII(value string, room int) string {
+func linksASCII(value string, width int) string {
 	var b strings.Builder
 	for value != "" {
 		start := strings.IndexByte(value, '<')
@@ -107,7 +107,7 @@ func linksASCII(value string, room int) string {
 		if start < 0 || end <= start {
 			start, end = len(value), len(value)
 		}
-		b.WriteString(textASCII(value[:start], room-b.Len()))
+		b.WriteString(textASCII(value[:start], width-b.Len()))
 		for i := start; i < end; i++ {
 			if value[i] < utf8.RuneSelf {
 				b.WriteByte(value[i])
@@ -122,14 +122,14 @@ func linksASCII(value string, room int) string {
 
 // addressesASCII converts an address list to ASCII, encoding the display names. An address without an ASCII
 // form becomes the name of an empty group (RFC 6857, section 3.1.4), and whole is then false.
-func addressesASCII(value string, room int) (list string, whole bool) {
+func addressesASCII(value string, width int) (list string, whole bool) {
 	var b strings.Builder
 	whole = true
 	for value != "" {
 		end := nextDelimiter(value)
-		before, room := value[:end], room-b.Len()
+		before, width := value[:end], width-b.Len()
 		if !strings.HasPrefix(value[end:], "<") {
-			text, ok := mailboxASCII(before, room)
+			text, ok := mailboxASCII(before, width)
 			whole = whole && ok
 			end = min(end+1, len(value))
 			b.WriteString(text + value[len(before):end])
@@ -139,11 +139,11 @@ func addressesASCII(value string, room int) (list string, whole bool) {
 		address, rest, _ := strings.Cut(value[end+1:], ">")
 		value = rest
 		if plain, ok := addressASCII(address); ok {
-			b.WriteString(phraseASCII(before, room) + "<" + plain + ">")
+			b.WriteString(phraseASCII(before, width) + "<" + plain + ">")
 			continue
 		}
 		whole = false
-		b.WriteString(phraseASCII(before+address, room) + ":;")
+		b.WriteString(phraseASCII(before+address, width) + ":;")
 	}
 	return b.String(), whole
 }
@@ -169,18 +169,18 @@ func nextDelimiter(value string) int {
 
 // mailboxASCII converts a list element without angle brackets to ASCII. It is either an address with optional
 // comments, or a group name.
-func mailboxASCII(text string, room int) (in string, whole bool) {
+func mailboxASCII(text string, width int) (in string, whole bool) {
 	if isASCII(text) {
 		return text, true
 	}
 	boxes := Mailboxes(text)
 	if len(boxes) == 0 {
-		return phraseASCII(text, room), true
+		return phraseASCII(text, width), true
 	}
 	start, end := boxes[0].AddrStart, boxes[0].AddrEnd
 	address, ok := addressASCII(text[start:end])
 	if !ok {
-		return phraseASCII(text, room) + ":;", false
+		return phraseASCII(text, width) + ":;", false
 	}
 	comment := func(s string) string {
 		inside := strings.Trim(s, " \t()")
@@ -193,7 +193,7 @@ func mailboxASCII(text string, room int) (in string, whole bool) {
 }
 
 // phraseASCII encodes a non-ASCII display name, preserving the surrounding white space.
-func phraseASCII(text string, room int) string {
+func phraseASCII(text string, width int) string {
 	name := strings.Trim(text, " \t")
 	if isASCII(name) {
 		return text
@@ -202,5 +202,5 @@ func phraseASCII(text string, room int) string {
 	if decoded, err := new(mime.WordDecoder).DecodeHeader(plain); err == nil {
 		plain = decoded
 	}
-	return strings.Replace(text, name, encodeWords(plain, room), 1)
+	return strings.Replace(text, name, encodeWords(plain, width), 1)
 }

@@ -34,11 +34,11 @@ func Written(from, to Header, utf8 bool) (Header, error) {
 		if slices.Contains(from, f) {
 			continue
 		}
-		made, ok := Parse(string(f), utf8)
+		parsed, ok := Parse(string(f), utf8)
 		if !ok {
 			return nil, fmt.Errorf("%q is not a valid header field", f)
 		}
-		to[i] = made
+		to[i] = parsed
 	}
 	return to, nil
 }
@@ -56,7 +56,7 @@ func Edits(from, to Header) []mail.HeaderEdit {
 			d.keep(f)
 			continue
 		}
-		d.put.WriteString(string(f))
+		d.pending.WriteString(string(f))
 	}
 	for len(d.from) > 0 {
 		d.cut()
@@ -67,11 +67,11 @@ func Edits(from, to Header) []mail.HeaderEdit {
 
 // difference holds the state of Edits.
 type difference struct {
-	edits []mail.HeaderEdit
-	from  Header          // original fields not yet processed
-	left  map[Field]int   // occurrences of each field in from
-	at    uint32          // offset of from in the message
-	put   strings.Builder // new fields waiting to be inserted
+	edits   []mail.HeaderEdit
+	from    Header          // original fields not yet processed
+	left    map[Field]int   // occurrences of each field in from
+	at      uint32          // offset of from in the message
+	pending strings.Builder // new fields waiting to be inserted
 }
 
 // advance moves past the next original field.
@@ -102,13 +102,13 @@ func (d *difference) cut() {
 func (d *difference) flushInsert() {
 	last := len(d.edits) - 1
 	switch {
-	case d.put.Len() == 0:
+	case d.pending.Len() == 0:
 	case last >= 0 && d.edits[last].At+d.edits[last].Cut == d.at:
-		d.edits[last].Put = d.put.String()
+		d.edits[last].Put = d.pending.String()
 	default:
-		d.edits = append(d.edits, mail.HeaderEdit{At: d.at, Put: d.put.String()})
+		d.edits = append(d.edits, mail.HeaderEdit{At: d.at, Put: d.pending.String()})
 	}
-	d.put.Reset()
+	d.pending.Reset()
 }
 
 // Edited returns a reader that applies edits to content.

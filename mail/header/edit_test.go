@@ -62,19 +62,19 @@ func TestNewFieldsAreSanitized(t *testing.T) {
 		"\r\nX: a\r\n":      "",
 		"Gr\xc3\xbc: a\r\n": "",
 	} {
-		made, err := Written(nil, Header{Field(text)}, false)
+		parsed, err := Written(nil, Header{Field(text)}, false)
 		if want == "" {
 			if err == nil {
-				t.Errorf("Written(%q) = %q, want an error", text, made)
+				t.Errorf("Written(%q) = %q, want an error", text, parsed)
 			}
 			continue
 		}
-		if err != nil || len(made) != 1 || made[0] != Field(want) {
-			t.Errorf("Written(%q) = %q, %v, want %q", text, made, err, want)
+		if err != nil || len(parsed) != 1 || parsed[0] != Field(want) {
+			t.Errorf("Written(%q) = %q, %v, want %q", text, parsed, err, want)
 		}
 	}
-	if made, err := Written(Header{"X:  ü\r\n"}, Header{"X:  ü\r\n", "To: ü@b.c"}, true); err != nil || made[0] != "X:  ü\r\n" || made[1] != "To: ü@b.c\r\n" {
-		t.Errorf("Written() with UTF-8 allowed = %q, %v, want both fields in UTF-8", made, err)
+	if parsed, err := Written(Header{"X:  ü\r\n"}, Header{"X:  ü\r\n", "To: ü@b.c"}, true); err != nil || parsed[0] != "X:  ü\r\n" || parsed[1] != "To: ü@b.c\r\n" {
+		t.Errorf("Written() with UTF-8 allowed = %q, %v, want both fields in UTF-8", parsed, err)
 	}
 }
 

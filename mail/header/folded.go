@@ -19,21 +19,21 @@ func Folded(name, value string) Field {
 	value = strings.TrimRight(value, " \t")
 	for first := true; value != ""; first = false {
 		word := strings.TrimLeft(value, " \t")
-		white := value[:len(value)-len(word)]
-		if first || len(white) > preferredLineLen {
-			white = " "
+		whitespace := value[:len(value)-len(word)]
+		if first || len(whitespace) > preferredLineLen {
+			whitespace = " "
 		}
 		end := strings.IndexAny(word, " \t")
 		if end < 0 {
 			end = len(word)
 		}
 		word, value = word[:end], word[end:]
-		if !first && line+len(white)+len(word) > preferredLineLen {
+		if !first && line+len(whitespace)+len(word) > preferredLineLen {
 			b.WriteString("\r\n")
 			line = 0
 		}
-		b.WriteString(white)
-		for line += len(white); line+len(word) > maxLineLen; line = 1 {
+		b.WriteString(whitespace)
+		for line += len(whitespace); line+len(word) > maxLineLen; line = 1 {
 			b.WriteString(word[:maxLineLen-line] + "\r\n ")
 			word = word[maxLineLen-line:]
 		}
@@ -72,13 +72,13 @@ func (f Field) Folded() Field {
 // foldPoint returns the offset after from at which to fold a long line, or -1 to leave it unchanged. blank is
 // the space to insert at the start of the continuation line, if it needs one.
 func foldPoint(line string, from int) (at int, blank string) {
-	const white = " \t"
-	text := strings.TrimRight(line, white+"\r\n")
-	first := len(text) - len(strings.TrimLeft(text[from:], white))
-	if at = strings.LastIndexAny(text[first:min(len(text), max(first, preferredLineLen)+1)], white); at >= 0 {
-		return len(strings.TrimRight(text[:first+at], white)), ""
+	const whitespace = " \t"
+	text := strings.TrimRight(line, whitespace+"\r\n")
+	first := len(text) - len(strings.TrimLeft(text[from:], whitespace))
+	if at = strings.LastIndexAny(text[first:min(len(text), max(first, preferredLineLen)+1)], whitespace); at >= 0 {
+		return len(strings.TrimRight(text[:first+at], whitespace)), ""
 	}
-	at = strings.IndexAny(text[first:], white)
+	at = strings.IndexAny(text[first:], whitespace)
 	switch {
 	case at >= 0 && first+at <= maxLineLen:
 		return first + at, ""

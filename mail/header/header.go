@@ -29,8 +29,8 @@ const (
 // string, because each message is parsed several times.
 func Read(r *bufio.Reader, limit int) (Header, error) {
 	text := make([]byte, 0, typicalSize)
-	var room [typicalFields]int
-	begins := room[:0]
+	var buf [typicalFields]int
+	begins := buf[:0]
 	whole := true // the last piece read ended a line
 	for size := 0; ; {
 		line, err := r.ReadSlice('\n')

@@ -80,9 +80,9 @@ func TestFieldParts(t *testing.T) {
 	if f.Name() != "Subject" || !f.Is("subject") || f.Text() != "one two" || f.Value() != " one\r\n two " {
 		t.Errorf("Name(), Text(), Value() = %q, %q, %q, want Subject with its unfolded and raw values", f.Name(), f.Text(), f.Value())
 	}
-	for _, odd := range []Field{"no colon\r\n", " : x\r\n", "a b: x\r\n", ": x\r\n", "\xc3\xa9: x\r\n"} {
-		if odd.Name() != "" {
-			t.Errorf("%q: Name() = %q, want none", odd, odd.Name())
+	for _, malformed := range []Field{"no colon\r\n", " : x\r\n", "a b: x\r\n", ": x\r\n", "\xc3\xa9: x\r\n"} {
+		if malformed.Name() != "" {
+			t.Errorf("%q: Name() = %q, want none", malformed, malformed.Name())
 		}
 	}
 }

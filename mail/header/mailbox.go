@@ -48,19 +48,19 @@ type scanner struct {
 	domain bool
 	at     int
 	found  []Mailbox
-	// whole is the current mailbox, inside is the text in its angle brackets, and behind is the text after
+	// whole is the current mailbox, inside is the text in its angle brackets, and trailing is the text after
 	// them.
-	whole, inside, behind span
-	state                 brackets
+	whole, inside, trailing span
+	state                   brackets
 }
 
 // brackets is the scanner's position relative to a mailbox's angle brackets.
 type brackets int
 
 const (
-	before brackets = iota // no angle bracket seen yet
-	within
-	after
+	beforeBrackets brackets = iota // no angle bracket seen yet
+	inBrackets
+	afterBrackets
 )
 
 // step consumes one token: a quoted string, a comment, a literal or a character.
@@ -78,31 +78,31 @@ func (s *scanner) step() {
 	case '[':
 		s.at = skipQuoted(s.value, start, ']')
 	case '<':
-		if s.state == after { // a comma is missing
-			next := s.behind
-			s.behind = span{}
+		if s.state == afterBrackets { // a comma is missing
+			next := s.trailing
+			s.trailing = span{}
 			s.endMailbox()
 			s.whole = next
 		}
-		if s.state == before {
+		if s.state == beforeBrackets {
 			s.whole.add(start, s.at)
-			s.state = within
+			s.state = inBrackets
 			return
 		}
 	case '>':
-		if s.state == within {
+		if s.state == inBrackets {
 			s.whole.add(start, s.at)
-			s.state = after
+			s.state = afterBrackets
 			return
 		}
 	case ':':
 		// A colon ends a group name (section 3.4). Inside <> it ends a source route.
-		if s.state == before {
+		if s.state == beforeBrackets {
 			s.whole = span{}
 			return
 		}
 	case ',', ';':
-		if s.state != within {
+		if s.state != inBrackets {
 			s.endMailbox()
 			return
 		}
@@ -113,29 +113,29 @@ func (s *scanner) step() {
 // addToken adds a token to the current mailbox.
 func (s *scanner) addToken(start, end int) {
 	switch s.state {
-	case before:
+	case beforeBrackets:
 		s.whole.add(start, end)
-	case within:
+	case inBrackets:
 		s.whole.add(start, end)
 		s.inside.add(start, end)
-	case after:
-		s.behind.add(start, end)
+	case afterBrackets:
+		s.trailing.add(start, end)
 	}
 }
 
 // endMailbox emits the current mailbox, if any, and starts the next.
 func (s *scanner) endMailbox() {
 	address := s.whole
-	if s.state == after {
+	if s.state == afterBrackets {
 		address = s.inside
 	}
-	behind := s.behind
-	if behind.end > behind.start && !strings.Contains(s.value[behind.start:behind.end], "@") {
-		s.whole.end, behind = behind.end, span{}
+	trailing := s.trailing
+	if trailing.end > trailing.start && !strings.Contains(s.value[trailing.start:trailing.end], "@") {
+		s.whole.end, trailing = trailing.end, span{}
 	}
 	s.emit(s.whole, address)
-	s.emit(behind, behind)
-	s.whole, s.inside, s.behind, s.state = span{}, span{}, span{}, before
+	s.emit(trailing, trailing)
+	s.whole, s.inside, s.trailing, s.state = span{}, span{}, span{}, beforeBrackets
 }
 
 // emit records a mailbox if its address is nonempty, and has or lacks a domain as s.domain requires.

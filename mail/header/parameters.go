@@ -35,9 +35,9 @@ func Parameters(value string) (first string, list []Parameter) { return SplitWor
 // Parameters is like the function Parameters, but ends parameters according to s. SplitSemicolons lists a quoted
 // parameter once for each text that mail clients derive from it. Parsing takes linear time.
 func (s Split) Parameters(value string) (first string, list []Parameter) {
-	start, stops, white := 0, "; \t", " \t"
+	start, stops, whitespace := 0, "; \t", " \t"
 	if s == SplitWords {
-		start, stops, white = skipSeparators(value, 0), "; \t\r\n(", " \t\r\n"
+		start, stops, whitespace = skipSeparators(value, 0), "; \t\r\n(", " \t\r\n"
 	}
 	at := skipUntil(value, start, stops)
 	first = strings.ToLower(value[start:at])
@@ -47,7 +47,7 @@ func (s Split) Parameters(value string) (first string, list []Parameter) {
 		if at == len(value) || value[at] != '=' {
 			continue // a word that is not a parameter
 		}
-		at = len(value) - len(strings.TrimLeft(value[at+1:], white))
+		at = len(value) - len(strings.TrimLeft(value[at+1:], whitespace))
 		var others []string
 		if strings.HasPrefix(value[at:], `"`) {
 			p.Text, others, p.end = s.parseQuoted(value, at)
@@ -182,7 +182,7 @@ func parametersASCII(value string) string {
 
 // encodeParameter encodes a non-ASCII parameter, in segments if it is long (RFC 2231, section 4.1).
 func encodeParameter(name, text string) string {
-	const most = 60
+	const maxLen = 60
 	charset := "utf-8''"
 	if !utf8.ValidString(text) {
 		charset = "unknown-8bit''"
@@ -190,7 +190,7 @@ func encodeParameter(name, text string) string {
 	pieces := []string{charset}
 	for i := range len(text) {
 		last := &pieces[len(pieces)-1]
-		if len(*last) >= most {
+		if len(*last) >= maxLen {
 			pieces = append(pieces, "")
 			last = &pieces[len(pieces)-1]
 		}

@@ -15,8 +15,8 @@ const (
 )
 
 // encodeWords encodes text as space-separated encoded words (RFC 2047) that are also safe in a phrase (section
-// 5, rule 3). room is the space available for the first word, in bytes.
-func encodeWords(text string, room int) string {
+// 5, rule 3). width is the space available for the first word, in bytes.
+func encodeWords(text string, width int) string {
 	charset := "utf-8"
 	if !utf8.ValidString(text) {
 		charset = "unknown-8bit" // RFC 1428
@@ -31,15 +31,15 @@ func encodeWords(text string, room int) string {
 	if !quoted {
 		begin = "=?" + charset + "?b?"
 	}
-	if room < minWordLen {
-		room = maxWordLen
+	if width < minWordLen {
+		width = maxWordLen
 	}
 	var b strings.Builder
-	for most := min(room, maxWordLen); text != ""; most = maxWordLen {
-		n, most := 0, most-len(begin)-len("?=")
+	for maxLen := min(width, maxWordLen); text != ""; maxLen = maxWordLen {
+		n, maxLen := 0, maxLen-len(begin)-len("?=")
 		for n < len(text) {
 			_, size := utf8.DecodeRuneInString(text[n:])
-			if wordLength(text[:n+size], quoted) > most {
+			if wordLength(text[:n+size], quoted) > maxLen {
 				break
 			}
 			n += size

@@ -18,17 +18,17 @@ var errDirectoryTooLarge = errors.New("the attached archive's file list is too l
 
 // archive lists the files in a streamed zip archive, retaining only its end.
 type archive struct {
-	// named is set if the part has a .zip name.
-	named bool
-	// is means that the part starts with a zip signature, and isNot that it is known not to be an archive.
-	is, isNot bool
-	tail      []byte
-	size      int64
+	// zipName is set if the part has a .zip name.
+	zipName bool
+	// isZip means that the part starts with a zip signature, and notZip that it is known not to be an archive.
+	isZip, notZip bool
+	tail          []byte
+	size          int64
 }
 
 // write consumes the next bytes of the part.
 func (a *archive) write(b []byte) {
-	if a.isNot {
+	if a.notZip {
 		return
 	}
 	a.size += int64(len(b))
@@ -36,13 +36,13 @@ func (a *archive) write(b []byte) {
 		a.tail = append(a.tail[:0], a.tail[max(0, len(a.tail)-maxDirectory):]...)
 	}
 	a.tail = append(a.tail, b...)
-	if a.is || a.size < 4 || a.size > int64(len(a.tail)) {
+	if a.isZip || a.size < 4 || a.size > int64(len(a.tail)) {
 		return
 	}
 	begin := string(a.tail[:4])
-	a.is = begin == "PK\x03\x04" || begin == "PK\x05\x06"
-	if !a.is && !a.named {
-		a.isNot, a.tail = true, nil
+	a.isZip = begin == "PK\x03\x04" || begin == "PK\x05\x06"
+	if !a.isZip && !a.zipName {
+		a.notZip, a.tail = true, nil
 	}
 }
 
@@ -65,7 +65,7 @@ func (a *archive) ReadAt(b []byte, at int64) (int, error) {
 // addFiles adds the archive's files to s. A damaged archive is ErrMalformed, because other programs may
 // interpret it in unknown ways.
 func (a *archive) addFiles(s *Summary) error {
-	if a.isNot || a.size < 4 {
+	if a.notZip || a.size < 4 {
 		return nil
 	}
 	r, err := zip.NewReader(a, a.size)
@@ -73,7 +73,7 @@ func (a *archive) addFiles(s *Summary) error {
 	case err == nil, errors.Is(err, zip.ErrInsecurePath):
 	case errors.Is(err, errDirectoryTooLarge):
 		return malformed("an archive has too many files")
-	case a.is:
+	case a.isZip:
 		return malformed("an archive is damaged")
 	default:
 		return nil // not an archive, despite its name

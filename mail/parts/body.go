@@ -18,8 +18,8 @@ type body struct {
 	size int64
 	// pending holds an incomplete base64 group or quoted-printable escape.
 	pending []byte
-	// plain is the decoded form of the last line.
-	plain []byte
+	// decoded is the decoded form of the last line.
+	decoded []byte
 	// message parses the part if it is a transfer-encoded message.
 	message *message
 	archive archive
@@ -27,7 +27,7 @@ type body struct {
 
 // newBody returns a body for a part of m whose first entry in the summary has the index part.
 func newBody(m *message, k partInfo, part int) *body {
-	b := &body{summary: m.summary, info: k, part: part, archive: archive{named: slices.ContainsFunc(k.names, func(name string) bool { return filename.Extension(name) == "zip" })}}
+	b := &body{summary: m.summary, info: k, part: part, archive: archive{zipName: slices.ContainsFunc(k.names, func(name string) bool { return filename.Extension(name) == "zip" })}}
 	if k.isMessage() {
 		b.message = newMessage(m.summary, m.depth+len(m.open)+encodedDepth)
 	}
@@ -58,7 +58,7 @@ func (b *body) close(ended int) error {
 		if err := b.write([]byte("=")); err != nil { // the padding may be missing
 			return err
 		}
-	} else if b.info.encoding == "" || bytes.HasSuffix(b.plain, []byte("\n")) {
+	} else if b.info.encoding == "" || bytes.HasSuffix(b.decoded, []byte("\n")) {
 		b.size = max(0, b.size-int64(ended))
 	}
 	for i := range b.info.names {
@@ -73,7 +73,7 @@ func (b *body) close(ended int) error {
 // decodeBase64 decodes a line of base64. It ignores other characters (RFC 2045, section 6.8) and, like mail
 // clients, restarts after padding.
 func (b *body) decodeBase64(line []byte) []byte {
-	b.plain = b.plain[:0]
+	b.decoded = b.decoded[:0]
 	for _, c := range line {
 		switch {
 		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '+', c == '/':
@@ -83,7 +83,7 @@ func (b *body) decodeBase64(line []byte) []byte {
 		}
 	}
 	b.decodePending(len(b.pending) / 4 * 4)
-	return b.plain
+	return b.decoded
 }
 
 // decodePending decodes the first n pending base64 characters, dropping a single leftover character.
@@ -92,7 +92,7 @@ func (b *body) decodePending(n int) {
 	if n%4 == 1 {
 		whole--
 	}
-	b.plain, _ = base64.RawStdEncoding.AppendDecode(b.plain, b.pending[:whole])
+	b.decoded, _ = base64.RawStdEncoding.AppendDecode(b.decoded, b.pending[:whole])
 	b.pending = append(b.pending[:0], b.pending[n:]...)
 }
 
@@ -103,26 +103,26 @@ func (b *body) decodeQuotedPrintable(line []byte) []byte {
 		line = append(b.pending, line...)
 		b.pending = nil
 	}
-	b.plain = b.plain[:0]
+	b.decoded = b.decoded[:0]
 	for {
 		at := bytes.IndexByte(line, '=')
 		if at < 0 {
-			b.plain = append(b.plain, line...)
-			return b.plain
+			b.decoded = append(b.decoded, line...)
+			return b.decoded
 		}
-		b.plain = append(b.plain, line[:at]...)
+		b.decoded = append(b.decoded, line[:at]...)
 		line = line[at:]
 		if string(bytes.TrimLeft(line[1:], " \t\r")) == "\n" { // soft line break
-			return b.plain
+			return b.decoded
 		}
 		if len(line) < 3 {
 			b.pending = bytes.Clone(line)
-			return b.plain
+			return b.decoded
 		}
 		if c, err := hex.DecodeString(string(line[1:3])); err == nil {
-			b.plain, line = append(b.plain, c...), line[3:]
+			b.decoded, line = append(b.decoded, c...), line[3:]
 		} else {
-			b.plain, line = append(b.plain, '='), line[1:]
+			b.decoded, line = append(b.decoded, '='), line[1:]
 		}
 	}
 }

@@ -24,8 +24,8 @@ type partInfo struct {
 }
 
 // isMessage reports whether the part is an embedded message.
-func (k partInfo) isMessage() bool {
-	return k.media == "message/rfc822" || k.media == "message/global" || k.media == "message/news"
+func (p partInfo) isMessage() bool {
+	return p.media == "message/rfc822" || p.media == "message/global" || p.media == "message/news"
 }
 
 // parsePartInfo extracts the MIME information from a part's header. If Content-Type is repeated, a multipart
@@ -56,23 +56,23 @@ func parsePartInfo(h header.Header, digest bool) partInfo {
 }
 
 // addBoundaries adds the readings of the boundary in the Content-Type value text, whose parameters are list.
-func (k *partInfo) addBoundaries(text string, list []header.Parameter) {
+func (p *partInfo) addBoundaries(text string, list []header.Parameter) {
 	media, bySemicolons := header.SplitSemicolons.Parameters(text)
 	if !strings.HasPrefix(media, "multipart/") || header.ParameterOf(bySemicolons, "boundary") == "" {
-		k.ambiguous = true
+		p.ambiguous = true
 	}
-	k.addBoundary(header.ParameterOf(list, "boundary"))
+	p.addBoundary(header.ParameterOf(list, "boundary"))
 	for _, r := range append(header.ParameterReadings(list, "boundary"), header.ParameterReadings(bySemicolons, "boundary")...) {
-		k.addBoundary(r.Text)
-		k.addBoundary(r.Raw)
+		p.addBoundary(r.Text)
+		p.addBoundary(r.Raw)
 	}
 }
 
 // addBoundary adds one reading of the boundary. Trailing white space is not part of it (RFC 2046, section 5.1.1).
-func (k *partInfo) addBoundary(boundary string) {
+func (p *partInfo) addBoundary(boundary string) {
 	boundary = strings.TrimRight(boundary, " \t\r\n")
-	if boundary != "" && len(k.boundaries) <= maxReadings && !slices.Contains(k.boundaries, boundary) {
-		k.boundaries = append(k.boundaries, boundary)
+	if boundary != "" && len(p.boundaries) <= maxReadings && !slices.Contains(p.boundaries, boundary) {
+		p.boundaries = append(p.boundaries, boundary)
 	}
-	k.ambiguous = k.ambiguous || boundary == "" || len(k.boundaries) > 1
+	p.ambiguous = p.ambiguous || boundary == "" || len(p.boundaries) > 1
 }

@@ -17,18 +17,18 @@ type message struct {
 	summary *Summary
 	// depth is the nesting depth at which this message starts.
 	depth int
-	// rest buffers an incomplete line. begun is set if part of the line has been processed, and length is the
+	// rest buffers an incomplete line. midLine is set if part of the line has been processed, and length is the
 	// size of that part.
-	rest   []byte
-	begun  bool
-	length int
+	rest    []byte
+	midLine bool
+	length  int
 	// open lists the enclosing multiparts and messages, outermost first.
 	open []level
 	// head is the header that is being read; nil in a body.
 	head []byte
-	// read is the number of bytes processed, and ended the length of the last line ending.
-	read  int64
-	ended int
+	// read is the number of bytes processed, and eolLength the length of the last line ending.
+	read      int64
+	eolLength int
 	// body consumes the current part. It is nil between parts.
 	body *body
 }
@@ -44,10 +44,10 @@ type level struct {
 	closed bool
 	// digest is set if parts without a type are messages (RFC 2046, section 5.1.5).
 	digest bool
-	// part is the index in Summary.Parts of a message or an ambiguous multipart, and began is the offset of a
+	// part is the index in Summary.Parts of a message or an ambiguous multipart, and start is the offset of a
 	// message's header.
 	part  int
-	began int64
+	start int64
 }
 
 // newMessage returns a parser that adds to s, starting at the given nesting depth.
@@ -88,23 +88,23 @@ func (m *message) Close() error {
 		}
 	}
 	m.recordLineLength()
-	m.ended = 0
+	m.eolLength = 0
 	return m.closeLevels(0)
 }
 
 // processLine processes a line or, unless whole is set, part of one, and updates the offsets.
 func (m *message) processLine(piece []byte, whole bool) error {
-	first := !m.begun
-	m.begun = !whole
+	first := !m.midLine
+	m.midLine = !whole
 	err := m.dispatch(piece, first)
 	m.read += int64(len(piece))
-	if m.ended = 0; whole {
-		m.ended = 1
+	if m.eolLength = 0; whole {
+		m.eolLength = 1
 		if len(piece) > 1 && piece[len(piece)-2] == '\r' {
-			m.ended = 2
+			m.eolLength = 2
 		}
 	}
-	if m.length += len(piece) - m.ended; whole {
+	if m.length += len(piece) - m.eolLength; whole {
 		m.recordLineLength()
 	}
 	return err
@@ -198,14 +198,14 @@ func (m *message) closeLevels(to int) error {
 		m.head = nil
 	}
 	if m.body != nil {
-		if err := m.body.close(m.ended); err != nil {
+		if err := m.body.close(m.eolLength); err != nil {
 			return err
 		}
 		m.body = nil
 	}
 	for _, l := range m.open[to:] {
 		if len(l.boundaries) == 0 {
-			m.summary.Parts[l.part].Size = max(0, m.read-int64(m.ended)-l.began)
+			m.summary.Parts[l.part].Size = max(0, m.read-int64(m.eolLength)-l.start)
 		}
 	}
 	m.open = m.open[:to]
@@ -255,7 +255,7 @@ func (m *message) endHeader(line int64) error {
 		}
 	}
 	if k.isMessage() && k.encoding == "" {
-		m.open = append(m.open, level{part: at, began: m.read + line})
+		m.open = append(m.open, level{part: at, start: m.read + line})
 		m.head = []byte{}
 		return nil
 	}

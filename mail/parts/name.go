@@ -60,15 +60,15 @@ func decodeName(r header.Reading) []string {
 // considers names truncated at a NUL, as some programs do.
 func uniqueByExtension(names []string) []string {
 	var list []string
-	there := map[string]bool{}
+	seen := map[string]bool{}
 	for _, name := range names {
-		short, _, cut := strings.Cut(name, "\x00")
+		short, _, truncated := strings.Cut(name, "\x00")
 		for _, name := range []string{name, short} {
-			if x := filename.Extension(name); name != "" && !there[x] {
-				there[x] = true
+			if x := filename.Extension(name); name != "" && !seen[x] {
+				seen[x] = true
 				list = append(list, name)
 			}
-			if !cut {
+			if !truncated {
 				break
 			}
 		}

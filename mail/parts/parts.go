@@ -37,8 +37,8 @@ type Summary struct {
 var ErrMalformed = errors.New("the message content cannot be parsed")
 
 // malformed returns an error that wraps ErrMalformed with a formatted reason.
-func malformed(what string, a ...any) error {
-	return fmt.Errorf("%w: "+what, append([]any{ErrMalformed}, a...)...)
+func malformed(format string, a ...any) error {
+	return fmt.Errorf("%w: "+format, append([]any{ErrMalformed}, a...)...)
 }
 
 const (

@@ -232,9 +232,9 @@ func TestArchives(t *testing.T) {
 	for i := range many {
 		many[i] = fmt.Sprintf("a file with a long name, as many are, and number %d.txt", i)
 	}
-	for what, content := range map[string][]byte{"damaged": archive[:len(archive)-30], "too many files": zipped(t, many...)} {
-		if _, err := Read(strings.NewReader("Content-Transfer-Encoding: base64\r\n\r\n" + wrapped(content))); !errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), what) {
-			t.Errorf("Read() = %v, want ErrMalformed containing %q", err, what)
+	for format, content := range map[string][]byte{"damaged": archive[:len(archive)-30], "too many files": zipped(t, many...)} {
+		if _, err := Read(strings.NewReader("Content-Transfer-Encoding: base64\r\n\r\n" + wrapped(content))); !errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), format) {
+			t.Errorf("Read() = %v, want ErrMalformed containing %q", err, format)
 		}
 	}
 }
@@ -245,7 +245,7 @@ func TestFields(t *testing.T) {
 	if want := []string{"Subject: a  b", "X-Empty: ", "X: ?"}; err != nil || !slices.Equal(s.Fields, want) || s.Longest != 5000 {
 		t.Errorf("Read() = %+v, %v, want the fields %q and a longest line of 5000", s, err, want)
 	}
-	for what, message := range map[string]string{
+	for format, message := range map[string]string{
 		"is malformed":  "Subject: x\r\nhello\r\n\r\n",
 		"malformed":     "hello\r\nthere\r\n",
 		"too long":      "X: " + strings.Repeat("x", 1<<20) + "\r\n\r\n",
@@ -254,8 +254,8 @@ func TestFields(t *testing.T) {
 		"20000 parts":   "Content-Type: multipart/mixed; boundary=e\r\n\r\n" + strings.Repeat("--e\r\n\r\n", 30_000),
 	} {
 		_, err := Read(strings.NewReader(message))
-		if !errors.Is(err, ErrMalformed) && !errors.Is(err, header.ErrTooLong) || !strings.Contains(err.Error(), what) {
-			t.Errorf("Read() = %v, want ErrMalformed or ErrTooLong containing %q", err, what)
+		if !errors.Is(err, ErrMalformed) && !errors.Is(err, header.ErrTooLong) || !strings.Contains(err.Error(), format) {
+			t.Errorf("Read() = %v, want ErrMalformed or ErrTooLong containing %q", err, format)
 		}
 	}
 	var bottomless strings.Builder
@@ -290,8 +290,8 @@ func TestMemory(t *testing.T) {
 		content := io.LimitReader(repeated(strings.Repeat("TVqQ", 19)+"\r\n"), size)
 		_, _ = Read(io.MultiReader(strings.NewReader("Content-Transfer-Encoding: base64\r\n\r\n"+head+"\r\n"), content))
 		runtime.ReadMemStats(&after)
-		if took := after.TotalAlloc - before.TotalAlloc; took > 20<<20 {
-			t.Errorf("Read() allocated %d MB for a %d MB message, want at most 20", took>>20, size>>20)
+		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 20<<20 {
+			t.Errorf("Read() allocated %d MB for a %d MB message, want at most 20", allocated>>20, size>>20)
 		}
 	}
 }

@@ -223,11 +223,11 @@ func (h *apiCluster) expectStatus(application, method, body string, status int, 
 }
 
 // waitFor polls until the condition is true, and fails the test after two minutes.
-func waitFor(t *testing.T, what string, so func() bool) {
+func waitFor(t *testing.T, desc string, so func() bool) {
 	t.Helper()
 	for until := time.Now().Add(2 * time.Minute); !so(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(until) {
-			t.Fatal("timed out waiting until " + what)
+			t.Fatal("timed out waiting until " + desc)
 		}
 	}
 }
@@ -412,7 +412,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 
 // eventsFor returns a message's distinct events and the highest number of times that one was posted. A
 // failover may repeat some.
-func (r *receiver) eventsFor(id string) (names []string, most int) {
+func (r *receiver) eventsFor(id string) (names []string, limit int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	times := map[string]int{}
@@ -423,9 +423,9 @@ func (r *receiver) eventsFor(id string) (names []string, most int) {
 		if times[e.EventID]++; times[e.EventID] == 1 {
 			names = append(names, e.Event)
 		}
-		most = max(most, times[e.EventID])
+		limit = max(limit, times[e.EventID])
 	}
-	return names, most
+	return names, limit
 }
 
 // has reports whether exactly these events have arrived for a message, in any order.
@@ -489,8 +489,8 @@ func TestWebhooksSurviveErrorsAndFailover(t *testing.T) {
 		return false
 	})
 	waitFor(t, "another node posts", func() bool { return r.has(later.ID, "delivered") })
-	if names, most := r.eventsFor(busy.ID); len(names) != 2 || most > 2 { // a failover may repeat an event once
-		t.Errorf("events %q were posted up to %d times each, want 2 events at most twice", names, most)
+	if names, limit := r.eventsFor(busy.ID); len(names) != 2 || limit > 2 { // a failover may repeat an event once
+		t.Errorf("events %q were posted up to %d times each, want 2 events at most twice", names, limit)
 	}
 	if r.signed != len(r.got) {
 		t.Errorf("got %d posts with %d signed, want all signed", len(r.got), r.signed)
@@ -511,13 +511,13 @@ func TestRetriedRequestsAreQueuedOnce(t *testing.T) {
 	var mu sync.Mutex
 	done := 0
 	var sending sync.WaitGroup
-	room := make(chan struct{}, 6)
+	slots := make(chan struct{}, 6)
 	submit := func(i int) {
 		body := fmt.Sprintf(`{"key":"k%d","from":"a@x.example","to":["b@y.example"],"subject":"number %d.","text":"x"}`, i, i)
 		for try := i; ctx.Err() == nil; try++ {
 			// Some requests time out before the response arrives.
-			patience, cancel := context.WithTimeout(ctx, time.Duration(5+rand.IntN(2000))*time.Millisecond)
-			a, err := h.request(patience, try%3, "shop", "MessageSend", body)
+			attemptCtx, cancel := context.WithTimeout(ctx, time.Duration(5+rand.IntN(2000))*time.Millisecond)
+			a, err := h.request(attemptCtx, try%3, "shop", "MessageSend", body)
 			cancel()
 			if err != nil || a.status == http.StatusServiceUnavailable || a.status == http.StatusTooManyRequests {
 				time.Sleep(20 * time.Millisecond) // back off as a client would
@@ -539,8 +539,8 @@ func TestRetriedRequestsAreQueuedOnce(t *testing.T) {
 	sending.Go(func() {
 		var all sync.WaitGroup
 		for i := range count {
-			room <- struct{}{}
-			all.Go(func() { submit(i); <-room })
+			slots <- struct{}{}
+			all.Go(func() { submit(i); <-slots })
 		}
 		all.Wait()
 	})
@@ -561,7 +561,7 @@ func TestRetriedRequestsAreQueuedOnce(t *testing.T) {
 		var c proc.Count
 		return h.cluster.Query(ctx, &c, "queue", "count") == nil && c.Total == 0
 	})
-	accepted, doubted := map[string]int{}, map[string]bool{}
+	accepted, inDoubt := map[string]int{}, map[string]bool{}
 	var lines []byte
 	waitFor(t, "every shard tells its history", func() bool {
 		lines, err = h.cluster.Events(ctx)
@@ -572,7 +572,7 @@ func TestRetriedRequestsAreQueuedOnce(t *testing.T) {
 		if json.Unmarshal(line, &e) == nil && e.Event == "accepted" && strings.HasPrefix(e.Subject, "number ") {
 			accepted[e.Subject]++
 		}
-		doubted[e.ID] = doubted[e.ID] || e.Event == "in_doubt"
+		inDoubt[e.ID] = inDoubt[e.ID] || e.Event == "in_doubt"
 	}
 	copies := 0
 	for i := range count {
@@ -582,7 +582,7 @@ func TestRetriedRequestsAreQueuedOnce(t *testing.T) {
 		}
 		n := h.countOccurrences("Subject: " + subject + "\r\n")
 		copies += n
-		if n == 0 || n > 1 && !doubted[ids[i]] { // a node that dies after the final dot leaves the delivery in doubt
+		if n == 0 || n > 1 && !inDoubt[ids[i]] { // a node that dies after the final dot leaves the delivery in doubt
 			t.Errorf("%s was delivered %d times, want once", subject, n)
 		}
 	}

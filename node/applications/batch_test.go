@@ -93,14 +93,14 @@ func TestRateLimitsIgnoreRepeatedRequests(t *testing.T) {
 	request := `{"key":"k","from":"a@x.example","text":"of the batch","recipients":[` + strings.Join(recipients, ",") + `]}`
 	ids := make([]string, len(recipients))
 	waitFor(t, "the batch is complete", func() bool {
-		answer := must[batchSent](h, "shop", "MessageSendBatch", request)
-		for i, r := range answer.Results {
+		resp := must[batchSent](h, "shop", "MessageSendBatch", request)
+		for i, r := range resp.Results {
 			if ids[i] != "" && r.ID != ids[i] {
 				t.Fatalf("recipient %d had the ID %s, and now has %q", i, ids[i], r.ID)
 			}
 			ids[i] = r.ID
 		}
-		return answer.Failed == 0
+		return resp.Failed == 0
 	})
 	waitFor(t, "each recipient has one copy", func() bool { return h.countOccurrences("of the batch") == len(ids) })
 }

@@ -35,8 +35,8 @@ func TestDocumentedAPIExamplesRun(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), program[0], append(program[1:], script)...)
 		cmd.Env = append(os.Environ(), "API="+h.urls[0], "KEY="+h.keys["shop"], "no_proxy=127.0.0.1")
 		out, err := cmd.CombinedOutput()
-		var answer map[string]any
-		if err != nil || json.Unmarshal(out, &answer) != nil || bytes.Contains(out, []byte(`"code"`)) || len(answer) == 0 {
+		var resp map[string]any
+		if err != nil || json.Unmarshal(out, &resp) != nil || bytes.Contains(out, []byte(`"code"`)) || len(resp) == 0 {
 			t.Errorf("example %s\nprinted %s, %v; want a successful JSON response", script, out, err)
 		}
 		ran[block[1]]++

@@ -14,8 +14,8 @@ import (
 // and that unknown and complaining recipients are suppressed.
 func TestFeedbackSuppressesRecipients(t *testing.T) {
 	h := startAPICluster(t, 1, ", suppress: 90d")
-	const letter = `{"from":"billing@shop.example","to":["gone@x.example","full@x.example","list@x.example","angry@x.example"],"text":"x"}`
-	id := must[sent](h, "shop", "MessageSend", letter).ID
+	const msg = `{"from":"billing@shop.example","to":["gone@x.example","full@x.example","list@x.example","angry@x.example"],"text":"x"}`
+	id := must[sent](h, "shop", "MessageSend", msg).ID
 	type shown struct {
 		Message struct {
 			State      string

@@ -46,7 +46,7 @@ type Options struct {
 	Queue   *queue.Queue
 	Admin   *admin.Server
 	Logins  *rules.Logins
-	Connect func(listener string, who caller.Known) (net.Conn, error)
+	Connect func(listener string, client caller.Known) (net.Conn, error)
 	// Env returns the networks of the current configuration.
 	Env func() *policy.Env
 	// Known returns the current provider profiles.
@@ -82,7 +82,7 @@ func Listener(f *config.File) []smtp.Listener {
 		return nil
 	}
 	l := smtp.Listener{
-		Name: f.API.Listener().Name, Address: sockets.Inside, TLS: smtp.TLSOff, Hold: api.LongestWait,
+		Name: f.API.Listener().Name, Address: sockets.Inside, TLS: smtp.TLSOff, Hold: api.MaxSendDelay,
 		Submission: &smtp.Submission{Rules: submission.Rules{Domain: f.Hostname, HideClient: true, Remove: submission.BlindCopyFields()}},
 		Own:        smtp.ListenerOptions{PerClient: math.MaxInt}, // the API port applies its own limits
 	}
@@ -106,15 +106,15 @@ func Open(o Options) (*Port, error) {
 	p := &Port{o: o, keys: keyFile, requests: clientlimit.NewLimit(0)}
 	if l := a.Listener(); l.TLSMode() != "off" {
 		if p.tls = o.TLS(l); p.tls == nil {
-			return nil, o.File.Fault("api", "the API port needs a TLS certificate; configure one, or set api.tls to \"off\" if a proxy terminates TLS")
+			return nil, o.File.ErrorAt("api", "the API port needs a TLS certificate; configure one, or set api.tls to \"off\" if a proxy terminates TLS")
 		}
 	}
 	s := api.Options{
-		Queue: o.Queue, Now: o.Queue.Time, Application: keyFile.Application, Applications: keyFile.Applications, Connect: p.connect, Search: p.scopedSearch(), Poster: (&election{node: o.Node}).shouldPost,
+		Queue: o.Queue, Now: o.Queue.Time, Application: keyFile.Application, Applications: keyFile.Applications, Connect: p.connect, Search: p.scopedSearch(), DeliversWebhooks: (&election{node: o.Node}).shouldPost,
 		Hostname: o.File.Hostname, MaxMessage: int64(o.File.Limits.Message), History: time.Duration(o.File.Keep.History), Suppress: time.Duration(a.Suppress),
-		Known: o.Known, Guesses: o.Guesses, Log: o.Log, Meter: o.Meter, Spool: filepath.Join(o.File.Data, "spool"),
+		ProviderProfiles: o.Known, FailedLogins: o.Guesses, Log: o.Log, Meter: o.Meter, Spool: filepath.Join(o.File.Data, "spool"),
 	}
-	s.Enter, s.Tracer, s.Propagator = p.requests.Enter, o.Tracer, o.Propagator
+	s.Acquire, s.Tracer, s.Propagator = p.requests.Acquire, o.Tracer, o.Propagator
 	if net := a.Webhooks.Allow; net != "" {
 		s.Webhooks.Allowed = func(a netip.Addr) bool { return o.Env().In(a, net) }
 	}
@@ -159,7 +159,7 @@ func (p *Port) About() []adminapi.Application {
 	all := []adminapi.Application{}
 	counted := p.keys.Count()
 	for _, name := range slices.Sorted(maps.Keys(counted)) {
-		one := p.server.About(name)
+		one := p.server.DescribeApplication(name)
 		one.Keys = counted[name]
 		all = append(all, one)
 	}
@@ -187,11 +187,11 @@ func (p *Port) connect(c api.Client) (net.Conn, error) {
 // scopedSearch returns a search function that is restricted to one application's messages. This relies on
 // query terms being ANDed.
 func (p *Port) scopedSearch() func(context.Context, string, adminapi.SearchRequest) (*adminapi.Search, error) {
-	client := p.o.Admin.As("applications", cluster.Look)
+	client := p.o.Admin.ClientFor("applications", cluster.Look)
 	return func(ctx context.Context, application string, q adminapi.SearchRequest) (*adminapi.Search, error) {
 		q.Query = "app:" + application + " " + q.Query
 		found, err := client.Search(ctx, q)
-		if err != nil && !errors.Is(err, adminapi.ErrNoMajority) {
+		if err != nil && !errors.Is(err, adminapi.ErrNoQuorum) {
 			err = api.Invalid(err)
 		}
 		return found, err
@@ -199,11 +199,11 @@ func (p *Port) scopedSearch() func(context.Context, string, adminapi.SearchReque
 }
 
 const (
-	// HTTP timeouts. answerTime is long because some requests wait for events or for a leader.
-	headTime   = 10 * time.Second
-	bodyTime   = 5 * time.Minute
-	answerTime = 10 * time.Minute
-	idleTime   = 2 * time.Minute
+	// HTTP timeouts. responseTimeout is long because some requests wait for events or for a leader.
+	headerTimeout   = 10 * time.Second
+	bodyTimeout     = 5 * time.Minute
+	responseTimeout = 10 * time.Minute
+	idleTimeout     = 2 * time.Minute
 	// shutdownTimeout is how long open requests may take when the node stops.
 	shutdownTimeout = 5 * time.Second
 )
@@ -214,12 +214,12 @@ func (p *Port) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	posting, stop := context.WithCancel(ctx)
+	webhookCtx, stop := context.WithCancel(ctx)
 	ended := make(chan error, 2)
-	go func() { ended <- p.server.Run(posting) }()
+	go func() { ended <- p.server.Run(webhookCtx) }()
 	h := &http.Server{
-		Handler: p.server.Handler(), TLSConfig: p.tls, ReadHeaderTimeout: headTime, ReadTimeout: bodyTime, WriteTimeout: answerTime,
-		IdleTimeout: idleTime, MaxHeaderBytes: 64 << 10, HTTP2: &http.HTTP2Config{MaxReceiveBufferPerConnection: 256 << 10, MaxReceiveBufferPerStream: 256 << 10}, ErrorLog: slog.NewLogLogger(p.o.Log.Handler(), slog.LevelDebug),
+		Handler: p.server.Handler(), TLSConfig: p.tls, ReadHeaderTimeout: headerTimeout, ReadTimeout: bodyTimeout, WriteTimeout: responseTimeout,
+		IdleTimeout: idleTimeout, MaxHeaderBytes: 64 << 10, HTTP2: &http.HTTP2Config{MaxReceiveBufferPerConnection: 256 << 10, MaxReceiveBufferPerStream: 256 << 10}, ErrorLog: slog.NewLogLogger(p.o.Log.Handler(), slog.LevelDebug),
 	}
 	h.RegisterOnShutdown(p.server.Close)
 	go func() {

@@ -24,8 +24,8 @@ const tryPause = 2 * time.Second
 
 // Archive writes backups, and serves the shards that this node leads to backups on other nodes.
 type Archive struct {
-	node     *cluster.Node
-	lendings lendings
+	node    *cluster.Node
+	exports exports
 
 	mu     sync.Mutex // guards closed, after which pinned must not grow
 	closed bool
@@ -37,8 +37,8 @@ var ErrClosed = errors.New("the node is shutting down; send the request to anoth
 
 // New returns an Archive and registers its RPCs. The node must not be running yet.
 func New(node *cluster.Node) *Archive {
-	a := &Archive{node: node, lendings: lendings{open: map[string]*lending{}}}
-	node.Handle(methodLend, a.handleLend)
+	a := &Archive{node: node, exports: exports{open: map[string]*export{}}}
+	node.Handle(methodOpen, a.handleOpen)
 	node.Handle(methodRead, a.handleRead)
 	return a
 }
@@ -49,7 +49,7 @@ func (a *Archive) Close() {
 	a.mu.Lock()
 	a.closed = true
 	a.mu.Unlock()
-	a.lendings.releaseAll()
+	a.exports.releaseAll()
 	a.pinned.Wait()
 }
 
@@ -66,12 +66,12 @@ func (a *Archive) addPin() error {
 
 // Write writes a backup to w at up to rate bytes per second (0 means unlimited). It fails with
 // cluster.ErrNotLeader if a shard has no leader.
-func (a *Archive) Write(ctx context.Context, w io.Writer, rate int64, told func(api.Progress)) error {
-	kept, err := encodeItems(ctx, a.node)
+func (a *Archive) Write(ctx context.Context, w io.Writer, rate int64, progress func(api.Progress)) error {
+	items, err := encodeItems(ctx, a.node)
 	if err != nil {
 		return err
 	}
-	out := backup.NewWriter(ctx, w, backup.Options{Cluster: a.node.ClusterID(), Made: time.Now().UTC(), Rate: rate, Kept: kept})
+	out := backup.NewWriter(ctx, w, backup.Options{Cluster: a.node.ClusterID(), Made: time.Now().UTC(), Rate: rate, Kept: items})
 	shards := a.node.Shards()
 	for i, shard := range shards {
 		source, err := a.openSource(ctx, shard)
@@ -80,7 +80,7 @@ func (a *Archive) Write(ctx context.Context, w io.Writer, rate int64, told func(
 		}
 		size, err := source.Size()
 		if err == nil {
-			told(api.Progress{Shard: shard, Nth: i + 1, Of: len(shards), Bytes: size, Node: source.node})
+			progress(api.Progress{Shard: shard, Nth: i + 1, Of: len(shards), Bytes: size, Node: source.node})
 			_, err = out.Add(source)
 		}
 		source.release()

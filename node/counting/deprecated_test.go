@@ -15,8 +15,8 @@ func TestGuardedLimitsFailedLoginsWithoutExemptions(t *testing.T) {
 	client := netip.MustParseAddr("192.0.2.1")
 	g.Tried(t.Context(), client, "erp", true)
 	for failures := range 6 {
-		if barred, err := g.Barred(t.Context(), client, "erp"); err != nil || barred != (failures == 5) {
-			t.Errorf("Barred after %d failed logins = %v, %v; want %v", failures, barred, err, failures == 5)
+		if lockedOut, err := g.Barred(t.Context(), client, "erp"); err != nil || lockedOut != (failures == 5) {
+			t.Errorf("Barred after %d failed logins = %v, %v; want %v", failures, lockedOut, err, failures == 5)
 		}
 		g.Tried(t.Context(), client, "wiki", false)
 	}

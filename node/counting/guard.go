@@ -19,11 +19,11 @@ import (
 // UI share one Guard, so a lockout applies to both.
 type Guard struct {
 	smtp.Logins
-	rates   *rates.Table
-	known   Shared
-	guesses *lockout.Table
-	name    func(context.Context, netip.Addr) (string, error)
-	log     *slog.Logger
+	rates    *rates.Table
+	known    Shared
+	lockouts *lockout.Table
+	name     func(context.Context, netip.Addr) (string, error)
+	log      *slog.Logger
 }
 
 // NewGuard returns a Guard that applies the limits in t and the lockout table g to l. known records successful
@@ -32,25 +32,25 @@ func NewGuard(l smtp.Logins, t *rates.Table, known Shared, g *lockout.Table, nam
 	return &Guard{l, t, known, g, name, log}
 }
 
-// errBarred is returned after too many failed logins.
-var errBarred = errors.New("too many failed login attempts")
+// errLockedOut is returned after too many failed logins.
+var errLockedOut = errors.New("too many failed login attempts")
 
 // Check implements smtp.Logins. A wrong password counts once, however often the client repeats it.
 func (g *Guard) Check(ctx context.Context, logins []string, name, password string) (string, error) {
 	client := smtp.ClientOf(ctx)
-	barred, err := g.Barred(ctx, client, name)
-	if err == nil && (barred || client.IsValid() && g.guesses.IsLockedOut(clientlimit.AddrKey(client), time.Now())) {
-		err = errBarred
+	lockedOut, err := g.Barred(ctx, client, name)
+	if err == nil && (lockedOut || client.IsValid() && g.lockouts.IsLockedOut(clientlimit.AddrKey(client), time.Now())) {
+		err = errLockedOut
 	}
 	if err != nil {
 		g.log.WarnContext(ctx, "login attempt blocked", "client", client.String(), "login", name, "error", err)
 		return "", err
 	}
-	who, err := g.Logins.Check(ctx, logins, name, password)
-	if err == nil && (who != "" || !g.guesses.RecordWrongPassword(clientlimit.AddrKey(client), login.Fold(name), password)) {
-		g.Tried(ctx, client, name, who != "")
+	account, err := g.Logins.Check(ctx, logins, name, password)
+	if err == nil && (account != "" || !g.lockouts.RecordWrongPassword(clientlimit.AddrKey(client), login.Fold(name), password)) {
+		g.Tried(ctx, client, name, account != "")
 	}
-	return who, err
+	return account, err
 }
 
 // Holds implements smtp.Accounts.
@@ -73,8 +73,8 @@ func (g *Guard) Barred(ctx context.Context, client netip.Addr, name string) (boo
 	if !g.rates.Counts(rates.FailedLogins) {
 		return false, nil
 	}
-	over, err := g.overLimit(ctx, client, name)
-	return over && !g.known.isExempt(ctx, client, name), err
+	exceeded, err := g.overLimit(ctx, client, name)
+	return exceeded && !g.known.isExempt(ctx, client, name), err
 }
 
 // overLimit reports whether a failed-login limit is reached for the client and name.
@@ -110,7 +110,7 @@ func (g *Guard) recordSuccess(ctx context.Context, client netip.Addr, name strin
 	if !g.known.hasStrikes(ctx, client, name, 1) {
 		return
 	}
-	if over, err := g.overLimit(ctx, client, ""); err == nil && !over {
+	if exceeded, err := g.overLimit(ctx, client, ""); err == nil && !exceeded {
 		g.known.clearStrikes(ctx, client, name)
 	}
 }

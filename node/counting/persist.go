@@ -14,7 +14,7 @@ import (
 
 // countsFile, in the data directory, preserves counts across a restart. A single node depends on it; in a
 // cluster the other nodes have newer counts.
-const kept = "counts"
+const countsFile = "counts"
 
 // saveInterval is how often a single node saves its counts. Nodes in a cluster save only when they stop.
 const saveInterval = time.Minute
@@ -33,7 +33,7 @@ func (s Shared) Run(ctx context.Context) error {
 		for {
 			select {
 			case <-tick.C:
-				if s.alone() {
+				if s.singleNode() {
 					s.save()
 				}
 			case <-ctx.Done():
@@ -49,7 +49,7 @@ func (s Shared) Run(ctx context.Context) error {
 
 // load reads the saved counts, if any.
 func (s Shared) load() error {
-	f, err := os.Open(filepath.Join(s.dir, kept))
+	f, err := os.Open(filepath.Join(s.dir, countsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -64,7 +64,7 @@ func (s Shared) save() {
 	var b bytes.Buffer
 	err := s.Counters.Write(&b)
 	if err == nil {
-		err = atomicfile.Replace(filepath.Join(s.dir, kept), b.Bytes())
+		err = atomicfile.Replace(filepath.Join(s.dir, countsFile), b.Bytes())
 	}
 	if err != nil {
 		s.log.Warn("failed to save rate limit counters; they will be lost on restart", "error", err)

@@ -193,19 +193,19 @@ func TestExceededLimitAppliesVerdict(t *testing.T) {
   - {name: trial, messages: 0/1h, dry_run: true}
 `)
 	r := newTestServer(t, f)
-	say := func(lines ...string) string {
+	send := func(lines ...string) string {
 		return r.runSession(dialogue.Client{}, append([]string{"EHLO x"}, lines...)...)
 	}
-	if out := say(append(message("a@held.example", "b@x.example"), message("a@held.example", "b@x.example")...)...); strings.Count(out, "accepted:") != 2 || strings.Count(out, "held puts it on hold") != 1 {
+	if out := send(append(message("a@held.example", "b@x.example"), message("a@held.example", "b@x.example")...)...); strings.Count(out, "accepted:") != 2 || strings.Count(out, "held puts it on hold") != 1 {
 		t.Errorf("want 2 messages accepted and 1 of them held, got\n%s", out)
 	}
-	if out := say(message("a@dropped.example", "first@x.example", "second@x.example")...); !strings.Contains(out, "to <first@x.example>") || strings.Contains(out, "to <second@x.example>") {
+	if out := send(message("a@dropped.example", "first@x.example", "second@x.example")...); !strings.Contains(out, "to <first@x.example>") || strings.Contains(out, "to <second@x.example>") {
 		t.Errorf("want the second recipient discarded, got\n%s", out)
 	}
-	if out := say("MAIL FROM:<a@both.example>", "RSET", "MAIL FROM:<a@both.example>", "MAIL FROM:<a@both.example>", "MAIL FROM:<x@both.example>", "RSET", "MAIL FROM:<x@both.example>"); strings.Count(out, "< 450 4.7.1") != 2 || strings.Count(out, "< 550 5.7.1") != 1 {
+	if out := send("MAIL FROM:<a@both.example>", "RSET", "MAIL FROM:<a@both.example>", "MAIL FROM:<a@both.example>", "MAIL FROM:<x@both.example>", "RSET", "MAIL FROM:<x@both.example>"); strings.Count(out, "< 450 4.7.1") != 2 || strings.Count(out, "< 550 5.7.1") != 1 {
 		t.Errorf("want 2 deferrals and 1 rejection, got\n%s", out)
 	}
-	if out := say("MAIL FROM:<a@large.example> SIZE=90000", "RSET", "MAIL FROM:<a@large.example> SIZE=90000", "RSET", "MAIL FROM:<b@large.example> SIZE=110000"); strings.Count(out, "< 550 5.7.1") != 1 {
+	if out := send("MAIL FROM:<a@large.example> SIZE=90000", "RSET", "MAIL FROM:<a@large.example> SIZE=90000", "RSET", "MAIL FROM:<b@large.example> SIZE=110000"); strings.Count(out, "< 550 5.7.1") != 1 {
 		t.Errorf("want only the oversized message rejected, got\n%s", out)
 	}
 }
@@ -313,21 +313,21 @@ func TestFailedLoginsOfOthersDoNotLockOutKnownClients(t *testing.T) {
 	from := func(address string) dialogue.Client {
 		return dialogue.Client{TLS: true, Addr: netip.MustParseAddr(address)}
 	}
-	says := func(address, password, want string) {
+	expectReply := func(address, password, want string) {
 		t.Helper()
 		if out := r.runSession(from(address), "EHLO x", auth(password)); !strings.Contains(out, want) {
 			t.Errorf("AUTH from %s with %q: want %s, got\n%s", address, password, want, out)
 		}
 	}
-	says("192.0.2.7", "right", "< 235 ")
-	says("203.0.113.66", "a", "< 535 ")
-	says("203.0.113.66", "b", "< 535 ")
-	says("203.0.113.66", "right", "< 454 ")
-	says("192.0.2.7", "right", "< 235 ")
+	expectReply("192.0.2.7", "right", "< 235 ")
+	expectReply("203.0.113.66", "a", "< 535 ")
+	expectReply("203.0.113.66", "b", "< 535 ")
+	expectReply("203.0.113.66", "right", "< 454 ")
+	expectReply("192.0.2.7", "right", "< 235 ")
 	for range lockout.MaxFailures {
 		seen.BeginAttempt("192.0.2.7", time.Now())
 	}
-	says("192.0.2.7", "right", "< 454 ")
+	expectReply("192.0.2.7", "right", "< 454 ")
 }
 
 // TestGreylistingDefersNewSenders checks the delay and expiry, and that senders that differ only in a number
@@ -336,7 +336,7 @@ func TestGreylistingDefersNewSenders(t *testing.T) {
 	f := load(t, t.TempDir(), "policy: {rcpt: [{name: strangers, greylist: 5m}, {name: all, do: accept}]}\n")
 	synctest.Test(t, func(t *testing.T) {
 		r := newTestServer(t, f)
-		ask := func(client, from, to string) policy.Verdict {
+		query := func(client, from, to string) policy.Verdict {
 			sender, err1 := mail.ParseAddress(from)
 			rcpt, err2 := mail.ParseAddress(to)
 			if err := errors.Join(err1, err2); err != nil {
@@ -362,7 +362,7 @@ func TestGreylistingDefersNewSenders(t *testing.T) {
 			{36 * 24 * time.Hour, "192.0.2.1", "list-17@example.net", policy.Defer},
 		} {
 			time.Sleep(c.after)
-			if got := ask(c.client, c.sender, "ann@corp.example"); got != c.want {
+			if got := query(c.client, c.sender, "ann@corp.example"); got != c.want {
 				t.Errorf("step %d: verdict = %s, want %s", i+1, got, c.want)
 			}
 		}
@@ -409,15 +409,15 @@ func TestFailureRateBlocksSenderUntilReset(t *testing.T) {
 	}
 	ann := mail.Address{Local: "ann", Domain: "corp.example"}
 	for i, step := range []struct {
-		well, failed int
-		want         string
+		succeeded, failed int
+		want              string
 	}{
 		{2, 7, "250 2.0.0"}, // below the minimum of ten
 		{15, 0, "250 2.0.0"},
 		{1, 3, "550 5.7.1 Too many of your recent messages have failed"},
 	} {
-		for n := range step.well + step.failed {
-			tried(t.Context(), &policy.Facts{Sender: ann}, n >= step.well)
+		for n := range step.succeeded + step.failed {
+			tried(t.Context(), &policy.Facts{Sender: ann}, n >= step.succeeded)
 		}
 		if got := r.runSession(dialogue.Client{}, append([]string{"EHLO x"}, message("Ann+x@corp.example", "bob@example.com")...)...); !strings.Contains(got, step.want) {
 			t.Errorf("step %d: want %s, got\n%s", i, step.want, got)

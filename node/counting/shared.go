@@ -24,9 +24,9 @@ type Shared struct {
 	// open counts this node's connections.
 	open *rates.Open
 	// The rest is for Run: the data directory, whether this is the only node, and the log.
-	dir   string
-	alone func() bool
-	log   *slog.Logger
+	dir        string
+	singleNode func() bool
+	log        *slog.Logger
 }
 
 // Of returns a node's counters and registers their RPCs. The node must not be running yet. dir is its data
@@ -60,8 +60,8 @@ func AloneAt(now func() time.Time) (Shared, error) {
 }
 
 // Add implements rates.Counters.
-func (s Shared) Add(ctx context.Context, set, key string, n int64, per time.Duration, most int64) (rates.Count, error) {
-	x, err := s.Counters.Add(ctx, counters.Key{Set: set, Name: key}, n, per, most)
+func (s Shared) Add(ctx context.Context, set, key string, n int64, per time.Duration, limit int64) (rates.Count, error) {
+	x, err := s.Counters.Add(ctx, counters.Key{Set: set, Name: key}, n, per, limit)
 	return rates.Count(x), err
 }
 
@@ -87,14 +87,14 @@ func (s Shared) Note(ctx context.Context, name string, keep time.Duration) {
 
 // Reserve counts one recipient against an IP warm-up limit and reports whether it fits. The key includes the
 // day.
-func (s Shared) Reserve(ctx context.Context, key string, most int) bool {
-	x, err := s.Counters.Add(ctx, counters.Key{Set: "warm-up", Name: key}, 1, 25*time.Hour, int64(most))
+func (s Shared) Reserve(ctx context.Context, key string, limit int) bool {
+	x, err := s.Counters.Add(ctx, counters.Key{Set: "warm-up", Name: key}, 1, 25*time.Hour, int64(limit))
 	return err == nil && !x.Over
 }
 
 // Offer registers the admin API handlers that list and reset counts.
 func (s Shared) Offer(to *admin.Server) {
-	to.OfferRates(admin.Rates{List: s.listCounts, Reset: s.resetCounts})
+	to.SetRates(admin.Rates{List: s.listCounts, Reset: s.resetCounts})
 }
 
 // listCounts returns the matching counts in API form, and names the members that did not respond.
@@ -102,13 +102,13 @@ func (s Shared) listCounts(ctx context.Context, q api.RatesRequest) (*api.Rates,
 	list, err := s.List(ctx, q.Rate, q.Key, q.Limit)
 	out := &api.Rates{Counts: []api.RateCount{}}
 	if err != nil {
-		out.Silent = strings.ReplaceAll(err.Error(), "\n", "; ")
+		out.Unresponsive = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
 	for _, x := range slices.DeleteFunc(list, isKnownLoginCount) {
 		n := api.RateCount{Key: x.Name, Used: x.Used, PerSeconds: int64(x.Per.Seconds()), Until: api.Time{Time: x.Until}}
 		n.Rate = x.Set
 		if i := strings.LastIndexByte(x.Set, '.'); i >= 0 {
-			n.Rate, n.What = x.Set[:i], x.Set[i+1:]
+			n.Rate, n.Unit = x.Set[:i], x.Set[i+1:]
 		}
 		// Failures have no absolute limit, only a percentage.
 		if x.Per > 0 && (x.Most > 0 || x.Most == 0 && x.Used == 0) {

@@ -38,13 +38,13 @@ const replyTimeout = 5 * time.Minute
 // Play sends each line of in to a server built from o, and prints both sides to out. o must have one listener;
 // Play supplies the store and the connection. It returns when the input ends or the server disconnects.
 func Play(ctx context.Context, o smtp.Options, c Client, in *bufio.Reader, out io.Writer) error {
-	ours, theirs := net.Pipe()
-	defer ours.Close()
-	door := &singleConnListener{conns: make(chan net.Conn, 1), gone: make(chan struct{}), addr: c.Addr}
-	door.conns <- connWithAddr{theirs, c.Addr}
+	clientConn, serverConn := net.Pipe()
+	defer clientConn.Close()
+	listener := &singleConnListener{conns: make(chan net.Conn, 1), closed: make(chan struct{}), addr: c.Addr}
+	listener.conns <- connWithAddr{serverConn, c.Addr}
 	o.Store = &store{out: out}
-	o.Listen = func(string) (net.Listener, error) { return door, nil }
-	p := &player{conn: ours, in: in, out: out}
+	o.Listen = func(string) (net.Listener, error) { return listener, nil }
+	p := &scriptedClient{conn: clientConn, in: in, out: out}
 	if c.TLS {
 		certificate, err := selfSigned(o.Hostname)
 		if err != nil {
@@ -52,7 +52,7 @@ func Play(ctx context.Context, o smtp.Options, c Client, in *bufio.Reader, out i
 		}
 		o.Listeners[0].TLS = smtp.TLSImplicit
 		o.Listeners[0].Config = &tls.Config{Certificates: []tls.Certificate{certificate}}
-		p.conn = tls.Client(ours, &tls.Config{InsecureSkipVerify: true}) // our own in-memory server
+		p.conn = tls.Client(clientConn, &tls.Config{InsecureSkipVerify: true}) // our own in-memory server
 	}
 	if c.Login != "" {
 		o.Listeners[0].Logins = []string{"trial"}
@@ -70,8 +70,8 @@ func Play(ctx context.Context, o smtp.Options, c Client, in *bufio.Reader, out i
 	return errors.Join(err, <-ended)
 }
 
-// player is the scripted client.
-type player struct {
+// scriptedClient is the scripted client.
+type scriptedClient struct {
 	conn    net.Conn
 	replies *bufio.Reader
 	in      *bufio.Reader
@@ -79,7 +79,7 @@ type player struct {
 }
 
 // play sends the input and reads the replies until either side ends.
-func (p *player) play(c *Client) error {
+func (p *scriptedClient) play(c *Client) error {
 	p.replies = bufio.NewReader(p.conn)
 	code, err := p.readReply()
 	if c.Login != "" && err == nil && code == "220" {
@@ -114,7 +114,7 @@ func (p *player) play(c *Client) error {
 }
 
 // command prints and sends a command, and returns the reply code.
-func (p *player) command(line string) (code string, err error) {
+func (p *scriptedClient) command(line string) (code string, err error) {
 	_, _ = fmt.Fprintln(p.out, "> "+line)
 	if err := p.writeLine(line); err != nil {
 		return "", err
@@ -123,14 +123,14 @@ func (p *player) command(line string) (code string, err error) {
 }
 
 // writeLine sends line with CRLF.
-func (p *player) writeLine(line string) error {
+func (p *scriptedClient) writeLine(line string) error {
 	_ = p.conn.SetDeadline(time.Now().Add(replyTimeout))
 	_, err := io.WriteString(p.conn, line+"\r\n")
 	return err
 }
 
 // readReply prints the next reply and returns its code.
-func (p *player) readReply() (code string, err error) {
+func (p *scriptedClient) readReply() (code string, err error) {
 	_ = p.conn.SetDeadline(time.Now().Add(replyTimeout))
 	for {
 		line, err := p.replies.ReadString('\n')

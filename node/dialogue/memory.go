@@ -62,39 +62,39 @@ func (*upload) Abort() {}
 
 // Commit implements smtp.Upload by printing the envelope and the actions of rules.
 func (u *upload) Commit(s queue.Submission) (mail.MessageID, error) {
-	say := func(format string, a ...any) { _, _ = fmt.Fprintf(u.out, "  "+format+"\n", a...) }
-	say("accepted: from <%s>, %d bytes, by %s", s.Envelope.From, u.content.Len(), strings.Join(event.RuleNames(s.Rules), ", "))
+	printf := func(format string, a ...any) { _, _ = fmt.Fprintf(u.out, "  "+format+"\n", a...) }
+	printf("accepted: from <%s>, %d bytes, by %s", s.Envelope.From, u.content.Len(), strings.Join(event.RuleNames(s.Rules), ", "))
 	for i, r := range s.Envelope.Recipients {
-		say("to <%s>", r.Address)
+		printf("to <%s>", r.Address)
 		for _, t := range s.Treatments {
 			if !appliesTo(t.Recipients, uint32(i)) {
 				continue
 			}
 			for _, v := range t.Handling.Vars {
-				say("  %s sets %s: %s", t.Rule, v.Name, mail.Unmarked(v.Text))
+				printf("  %s sets %s: %s", t.Rule, v.Name, mail.Unmarked(v.Text))
 			}
 			for _, field := range t.Handling.Add {
-				say("  %s adds %s", t.Rule, field)
+				printf("  %s adds %s", t.Rule, field)
 			}
 			for _, name := range t.Handling.Remove {
-				say("  %s removes %s", t.Rule, name)
+				printf("  %s removes %s", t.Rule, name)
 			}
 			if t.Hold {
-				say("  %s puts it on hold", t.Rule)
+				printf("  %s puts it on hold", t.Rule)
 			}
 		}
 	}
 	if s.Journal != nil {
 		for _, r := range s.Journal.Envelope.Recipients {
-			say("journal report to <%s>", r.Address)
+			printf("journal report to <%s>", r.Address)
 		}
 	}
 	for _, e := range s.Header {
 		if e.Was != "" {
-			say("header removed: %s", e.Was)
+			printf("header removed: %s", e.Was)
 		}
 		if e.Put != "" {
-			say("header added: %s", strings.TrimRight(e.Put, "\r\n"))
+			printf("header added: %s", strings.TrimRight(e.Put, "\r\n"))
 		}
 	}
 	return trialID, nil
@@ -112,30 +112,30 @@ func appliesTo(recipients []uint32, n uint32) bool {
 
 // singleConnListener is a net.Listener that yields one connection.
 type singleConnListener struct {
-	conns chan net.Conn
-	gone  chan struct{}
-	once  sync.Once
-	addr  netip.Addr
+	conns  chan net.Conn
+	closed chan struct{}
+	once   sync.Once
+	addr   netip.Addr
 }
 
 // Accept implements net.Listener.
-func (d *singleConnListener) Accept() (net.Conn, error) {
+func (l *singleConnListener) Accept() (net.Conn, error) {
 	select {
-	case c := <-d.conns:
+	case c := <-l.conns:
 		return c, nil
-	case <-d.gone:
+	case <-l.closed:
 		return nil, net.ErrClosed
 	}
 }
 
 // Close implements net.Listener.
-func (d *singleConnListener) Close() error {
-	d.once.Do(func() { close(d.gone) })
+func (l *singleConnListener) Close() error {
+	l.once.Do(func() { close(l.closed) })
 	return nil
 }
 
 // Addr implements net.Listener.
-func (d *singleConnListener) Addr() net.Addr {
+func (l *singleConnListener) Addr() net.Addr {
 	return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 25}
 }
 
@@ -146,8 +146,8 @@ type connWithAddr struct {
 }
 
 // RemoteAddr implements net.Conn.
-func (f connWithAddr) RemoteAddr() net.Addr {
-	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(f.addr, 25025))
+func (c connWithAddr) RemoteAddr() net.Addr {
+	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(c.addr, 25025))
 }
 
 // selfSigned returns a self-signed certificate for an in-memory session.

@@ -28,8 +28,8 @@ type Attribution struct {
 	queue                History
 	changes, unevaluated Changes
 
-	mu          sync.Mutex // guards the rest, except the sides' configurations
-	trial, good *side
+	mu              sync.Mutex // guards the rest, except the sides' configurations
+	trial, lastGood *side
 	// latest is the time of the latest replay, which must not decrease.
 	latest time.Time
 	// baseline is nil until it is needed.
@@ -41,8 +41,8 @@ type Attribution struct {
 }
 
 // NewAttribution returns an Attribution, which takes ownership of both configurations if it succeeds.
-func NewAttribution(trial, good *Configuration, changes Changes, q History) (*Attribution, error) {
-	sides, err := newSides(trial, good, changes)
+func NewAttribution(trial, lastGood *Configuration, changes Changes, q History) (*Attribution, error) {
+	sides, err := newSides(trial, lastGood, changes)
 	if err != nil {
 		return nil, err
 	}
@@ -50,30 +50,30 @@ func NewAttribution(trial, good *Configuration, changes Changes, q History) (*At
 		s.connections = true // so that a lowered limit is recognized as the cause
 	}
 	return &Attribution{
-		Pushed: time.Now(), queue: q, changes: changes, unevaluated: changes.unevaluated(), trial: sides[0], good: sides[1], relays: map[string]bool{},
+		Pushed: time.Now(), queue: q, changes: changes, unevaluated: changes.unevaluated(), trial: sides[0], lastGood: sides[1], relays: map[string]bool{},
 	}, nil
 }
 
 // Close closes both configurations.
 func (a *Attribution) Close() {
 	a.trial.config.Close()
-	a.good.config.Close()
+	a.lastGood.config.Close()
 }
 
 // replayLocked returns the fates of m under both configurations.
-func (a *Attribution) replayLocked(ctx context.Context, m *recorded) (trial, good []fate, err error) {
+func (a *Attribution) replayLocked(ctx context.Context, m *recorded) (trial, lastGood []recipientOutcome, err error) {
 	if m.At.Before(a.latest) {
 		m.At = a.latest
 	}
 	a.latest = m.At
 	if trial, _, err = a.trial.play(ctx, m); err == nil {
-		good, _, err = a.good.play(ctx, m)
+		lastGood, _, err = a.lastGood.play(ctx, m)
 	}
-	return trial, good, err
+	return trial, lastGood, err
 }
 
 // accepts reports whether a fate is known and not a rejection.
-func accepts(f fate) bool { return f.Do != "" && !isRejected(&f.Fate) }
+func accepts(f recipientOutcome) bool { return f.Action != "" && !isRejected(&f.RecipientOutcome) }
 
 // CausedRejection reports whether the last known good configuration would have accepted the rejected mail. An
 // outsider's rejection counts only if the configuration on trial fails most of the baseline, or if it is an
@@ -81,12 +81,12 @@ func accepts(f fate) bool { return f.Do != "" && !isRejected(&f.Fate) }
 func (a *Attribution) CausedRejection(ctx context.Context, r *rejectlog.Refusal) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	m := fromRefusal(r)
-	trial, good, err := a.replayLocked(ctx, m)
+	m := fromRejection(r)
+	trial, lastGood, err := a.replayLocked(ctx, m)
 	switch {
 	case err != nil, accepts(trial[0]): // the replay does not explain the rejection, as with an unchanged rate limit
 		return false
-	case good[0].Do == "" && trial[0].Do == "", good[0].Do != "" && !slices.ContainsFunc(good, accepts):
+	case lastGood[0].Action == "" && trial[0].Action == "", lastGood[0].Action != "" && !slices.ContainsFunc(lastGood, accepts):
 		return false
 	case a.isTrustedLocked(ctx, m):
 		return true
@@ -95,7 +95,7 @@ func (a *Attribution) CausedRejection(ctx context.Context, r *rejectlog.Refusal)
 	c := b.clients[clientKey(r.Client)]
 	switch {
 	case b.broken: // if the record does not show that the mail would have been accepted, the client must be known
-		return c != nil || good[0].Do != "" && len(m.To) > 0
+		return c != nil || lastGood[0].Action != "" && len(m.To) > 0
 	case c == nil, c.counted >= c.accepted, !strings.HasPrefix(r.Reply, "451 4.3."):
 		return false
 	}
@@ -110,8 +110,8 @@ func (a *Attribution) CausedLoginFailure(ctx context.Context, backends []string,
 	if len(changed) == 0 {
 		return false
 	}
-	who, err := a.good.config.Logins.Check(ctx, changed, x.Client, x.Login, x.Password)
-	return err == nil && who != ""
+	account, err := a.lastGood.config.Logins.Check(ctx, changed, x.Client, x.Login, x.Password)
+	return err == nil && account != ""
 }
 
 // CausedDeliveryFailure reports whether the last known good configuration would have delivered a message
@@ -148,14 +148,14 @@ func (a *Attribution) ChangedNextHop(ctx context.Context, id mail.MessageID, rou
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	trial, good, err := a.replayLocked(ctx, m)
+	trial, lastGood, err := a.replayLocked(ctx, m)
 	for i := 0; err == nil && i < len(trial); i++ {
-		g := &good[i]
+		g := &lastGood[i]
 		hops := slices.DeleteFunc(trial[i].hops, func(h nextHop) bool { return h.router != router })
 		usedBefore := func(h nextHop) bool {
 			return slices.ContainsFunc(g.hops, func(old nextHop) bool { return old.host == h.host && old.port == h.port })
 		}
-		if g.unknown == "" && countUndeliverable(&g.Fate) < len(g.To) && len(hops) > 0 && !slices.ContainsFunc(hops, usedBefore) {
+		if g.unknown == "" && countUndeliverable(&g.RecipientOutcome) < len(g.To) && len(hops) > 0 && !slices.ContainsFunc(hops, usedBefore) {
 			return true
 		}
 	}
@@ -169,14 +169,14 @@ func (a *Attribution) deliversDifferentlyLocked(ctx context.Context, m *recorded
 	if m.unplayable {
 		return suspect
 	}
-	trial, good, err := a.replayLocked(ctx, m)
+	trial, lastGood, err := a.replayLocked(ctx, m)
 	for i := 0; err == nil && i < len(trial); i++ {
-		t, g := &trial[i], &good[i]
+		t, g := &trial[i], &lastGood[i]
 		if t.unknown != "" || g.unknown != "" || kind == event.ErrorInternal && (t.uncertain != "" || !accepts(*t)) {
 			if suspect {
 				return true
 			}
-		} else if slices.ContainsFunc(t.To, func(w api.Way) bool { return w.Router == router }) && len(compare(&g.Fate, &t.Fate)) > 0 {
+		} else if slices.ContainsFunc(t.To, func(w api.RecipientRoute) bool { return w.Router == router }) && len(compare(&g.RecipientOutcome, &t.RecipientOutcome)) > 0 {
 			return true
 		}
 	}

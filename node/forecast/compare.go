@@ -15,7 +15,7 @@ const unknown = "unknown"
 // change is one difference between two outcomes, with its cause. It names no recipient, so it can group all
 // recipients with that cause.
 type change struct {
-	kind, what string
+	kind, description string
 	// before and after name the responsible rules or routers.
 	before, after string
 }
@@ -24,34 +24,34 @@ type change struct {
 var verdicts = map[string]string{"accept": "accepted", "hold": "held", "discard": "discarded", "defer": "deferred", "reject": "rejected"}
 
 // isRejected reports whether f rejects or defers the recipient.
-func isRejected(f *api.Fate) bool { return f.Do == "reject" || f.Do == "defer" }
+func isRejected(f *api.RecipientOutcome) bool { return f.Action == "reject" || f.Action == "defer" }
 
-// compareFates returns the differences between two fates. If they cannot be determined, it returns one change
-// of the kind unknown, and lacking names the missing information.
-func compareFates(before, after *fate) (list []change, lacking string) {
-	if lacking = cmp.Or(after.unknown, before.unknown); lacking == "" {
-		list, lacking = compare(&before.Fate, &after.Fate), cmp.Or(after.uncertain, before.uncertain)
-		if lacking == "" || slices.ContainsFunc(list, func(c change) bool { return c.kind != "signature" }) {
+// compareOutcomes returns the differences between two fates. If they cannot be determined, it returns one change
+// of the kind unknown, and unknownReason names the missing information.
+func compareOutcomes(before, after *recipientOutcome) (list []change, unknownReason string) {
+	if unknownReason = cmp.Or(after.unknown, before.unknown); unknownReason == "" {
+		list, unknownReason = compare(&before.RecipientOutcome, &after.RecipientOutcome), cmp.Or(after.uncertain, before.uncertain)
+		if unknownReason == "" || slices.ContainsFunc(list, func(c change) bool { return c.kind != "signature" }) {
 			return list, ""
 		}
 	}
-	return []change{{kind: unknown, what: lacking}}, lacking
+	return []change{{kind: unknown, description: unknownReason}}, unknownReason
 }
 
 // compare returns the differences between two outcomes. Different rule names, router names or reply texts do
 // not count.
-func compare(before, after *api.Fate) (list []change) {
-	if before.Do != after.Do {
-		what := "would be " + verdicts[after.Do] + " instead of " + verdicts[before.Do]
+func compare(before, after *api.RecipientOutcome) (list []change) {
+	if before.Action != after.Action {
+		desc := "would be " + verdicts[after.Action] + " instead of " + verdicts[before.Action]
 		if after.Unseen {
-			what += ", unless a later SMTP stage rejects them"
+			desc += ", unless a later SMTP stage rejects them"
 		}
-		return []change{{"verdict", what, describeRule(before), describeRule(after)}}
+		return []change{{"verdict", desc, describeRule(before), describeRule(after)}}
 	}
-	if isRejected(before) || before.Do == "discard" {
+	if isRejected(before) || before.Action == "discard" {
 		return nil
 	}
-	if !slices.EqualFunc(before.To, after.To, func(b, a api.Way) bool { return b.Address == a.Address }) {
+	if !slices.EqualFunc(before.To, after.To, func(b, a api.RecipientRoute) bool { return b.Address == a.Address }) {
 		c := changeByRules("recipients", "would be delivered to different addresses", before, after)
 		if c.before == c.after {
 			c.before, c.after = "", "changes to aliases, tables or rule values"
@@ -60,14 +60,14 @@ func compare(before, after *api.Fate) (list []change) {
 	}
 	for i := range after.To {
 		a := &after.To[i]
-		j, there := slices.BinarySearchFunc(before.To, a.Address, func(w api.Way, address string) int { return strings.Compare(w.Address, address) })
+		j, exists := slices.BinarySearchFunc(before.To, a.Address, func(w api.RecipientRoute, address string) int { return strings.Compare(w.Address, address) })
 		if len(before.To) == 1 && len(after.To) == 1 {
-			j, there = 0, true
+			j, exists = 0, true
 		}
-		same := func(b api.Way) bool {
+		same := func(b api.RecipientRoute) bool {
 			return b.Address == before.To[j].Address && describeRoute(&b) == describeRoute(a)
 		}
-		if !there {
+		if !exists {
 			continue
 		}
 		found := []change{routeChange(&before.To[j], a)}
@@ -88,28 +88,28 @@ func compare(before, after *api.Fate) (list []change) {
 	}
 	if !slices.Equal(before.Header, after.Header) {
 		if names := differingHeaders(before.Header, after.Header); names != "" {
-			list = append(list, change{kind: "header", what: "would have different values for the headers " + names})
+			list = append(list, change{kind: "header", description: "would have different values for the headers " + names})
 		}
 	}
 	if !slices.Equal(before.Journal, after.Journal) {
-		list = append(list, change{kind: "journal", what: "would be journaled to " + joinOr(after.Journal, "no archive") + " instead of " + joinOr(before.Journal, "no archive")})
+		list = append(list, change{kind: "journal", description: "would be journaled to " + joinOr(after.Journal, "no archive") + " instead of " + joinOr(before.Journal, "no archive")})
 	}
 	return list
 }
 
 // outboundChanges returns the differences in how a message leaves by the same route.
-func outboundChanges(before, after *api.Way) (list []change) {
+func outboundChanges(before, after *api.RecipientRoute) (list []change) {
 	if after.Reply != "" {
 		return nil
 	}
 	if before.Sender != after.Sender {
-		list = append(list, change{kind: "sender", what: "would be sent with a different envelope sender"})
+		list = append(list, change{kind: "sender", description: "would be sent with a different envelope sender"})
 	}
 	if names := differingHeaders(before.Header, after.Header); names != "" {
-		list = append(list, change{kind: "header", what: "would have different addresses in the headers " + names})
+		list = append(list, change{kind: "header", description: "would have different addresses in the headers " + names})
 	}
 	if !slices.Equal(before.Signatures, after.Signatures) {
-		list = append(list, change{kind: "signature", what: "would carry " + joinOr(after.Signatures, "no signature") + " instead of " + joinOr(before.Signatures, "no signature")})
+		list = append(list, change{kind: "signature", description: "would carry " + joinOr(after.Signatures, "no signature") + " instead of " + joinOr(before.Signatures, "no signature")})
 	}
 	return list
 }
@@ -121,7 +121,7 @@ func joinOr(items []string, none string) string { return cmp.Or(strings.Join(ite
 const maxRoutesPerAddress = 8
 
 // describeRoute returns the destination of w, or "bounce" or "be deferred".
-func describeRoute(w *api.Way) string {
+func describeRoute(w *api.RecipientRoute) string {
 	switch {
 	case w.Reply == "":
 		return w.Via
@@ -132,26 +132,26 @@ func describeRoute(w *api.Way) string {
 }
 
 // routeChange describes the change between two routes.
-func routeChange(before, after *api.Way) change {
+func routeChange(before, after *api.RecipientRoute) change {
 	c := change{kind: "route", before: describeRouter(before), after: describeRouter(after)}
 	switch {
 	case before.Reply == "" && after.Reply == "":
-		c.what = "would go to " + after.Via + " instead of " + before.Via
+		c.description = "would go to " + after.Via + " instead of " + before.Via
 	case before.Reply == "":
-		c.what = "would " + describeRoute(after) + " instead of going to " + before.Via
+		c.description = "would " + describeRoute(after) + " instead of going to " + before.Via
 		if after.Via != "" { // the outbound rules failed, not the router
 			c.before, c.after = "", after.Reply
 		}
 	case after.Reply == "":
-		c.what = "would not " + describeRoute(before) + ", but go to " + after.Via
+		c.description = "would not " + describeRoute(before) + ", but go to " + after.Via
 	default:
-		c.what = "would not " + describeRoute(before) + ", but would " + describeRoute(after)
+		c.description = "would not " + describeRoute(before) + ", but would " + describeRoute(after)
 	}
 	return c
 }
 
 // describeRouter names the router of w for the report.
-func describeRouter(w *api.Way) string {
+func describeRouter(w *api.RecipientRoute) string {
 	if w.Router == "" {
 		return "no router"
 	}
@@ -159,7 +159,7 @@ func describeRouter(w *api.Way) string {
 }
 
 // describeRule names the rule or other cause of a verdict for the report.
-func describeRule(f *api.Fate) string {
+func describeRule(f *api.RecipientOutcome) string {
 	switch {
 	case strings.HasPrefix(f.Rule, "limits."), strings.HasPrefix(f.Rule, "logins."):
 		return f.Rule
@@ -174,17 +174,17 @@ func describeRule(f *api.Fate) string {
 }
 
 // changeByRules returns a change attributed to the rules that matched on only one side.
-func changeByRules(kind, what string, before, after *api.Fate) change {
-	only := func(these, not []string) string {
+func changeByRules(kind, desc string, before, after *api.RecipientOutcome) change {
+	only := func(list, not []string) string {
 		var names []string
-		for _, name := range these {
+		for _, name := range list {
 			if !slices.Contains(not, name) {
 				names = append(names, "rule "+name)
 			}
 		}
 		return strings.Join(names, " and ")
 	}
-	return change{kind, what, only(before.Rules, after.Rules), only(after.Rules, before.Rules)}
+	return change{kind, desc, only(before.Rules, after.Rules), only(after.Rules, before.Rules)}
 }
 
 // differingHeaders returns the names of the headers whose changes differ, joined by commas.

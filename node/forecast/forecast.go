@@ -71,8 +71,8 @@ type recorded struct {
 	// diverged means that the current configuration contradicts the record, and unreproduced that those in effect
 	// at the time do too.
 	diverged, unreproduced bool
-	// fates holds the outcomes under the current and the proposed configuration.
-	fates [2][]fate
+	// outcomes holds the outcomes under the current and the proposed configuration.
+	outcomes [2][]recipientOutcome
 }
 
 // run is one preview. Three goroutines pass batches along: one reads the history, one replays the current
@@ -98,7 +98,7 @@ func Replay(ctx context.Context, o Options) (*Result, error) {
 		return nil, err
 	}
 	var missing []string
-	read, played := make(chan []*recorded, batchBuffer), make(chan []*recorded, batchBuffer)
+	read, replayed := make(chan []*recorded, batchBuffer), make(chan []*recorded, batchBuffer)
 	err = runConcurrently(ctx,
 		func(ctx context.Context) (err error) {
 			defer close(read)
@@ -106,17 +106,17 @@ func Replay(ctx context.Context, o Options) (*Result, error) {
 			return err
 		},
 		func(ctx context.Context) error {
-			defer close(played)
-			return r.playCurrent(ctx, read, played)
+			defer close(replayed)
+			return r.playCurrent(ctx, read, replayed)
 		},
-		func(ctx context.Context) error { return r.playProposed(ctx, played) },
+		func(ctx context.Context) error { return r.playProposed(ctx, replayed) },
 	)
 	if err != nil {
 		return nil, err
 	}
 	f := r.tally.result()
-	f.Since, f.Until, f.Notes = api.Time{Time: o.Since}, api.Time{Time: o.Until}, slices.Concat(f.Notes, missing, computedHostsNotes(o.Today.File))
-	return &Result{f, share(r.tally.newlyRejected, r.tally.taken)}, nil
+	f.Since, f.Until, f.Notes = api.Time{Time: o.Since}, api.Time{Time: o.Until}, slices.Concat(f.Notes, missing, computedHostsCaveats(o.Today.File))
+	return &Result{f, share(r.tally.newlyRejected, r.tally.accepted)}, nil
 }
 
 // runConcurrently runs the steps concurrently. The first failure or panic cancels the others.
@@ -141,13 +141,13 @@ func runConcurrently(ctx context.Context, steps ...func(context.Context) error) 
 
 // markChangedFilters clears each filter of c that differs from the current filter of the same name, so that
 // its recorded results are not used.
-func markChangedFilters(today *config.File, c *Configuration) {
+func markChangedFilters(current *config.File, c *Configuration) {
 	for i, row := range c.File.Filters {
 		same := func(old config.Filter) bool {
 			old.If, old.OnError, old.Size, old.Timeout = row.If, row.OnError, row.Size, row.Timeout
 			return reflect.DeepEqual(old, row)
 		}
-		if !slices.ContainsFunc(today.Filters, same) {
+		if !slices.ContainsFunc(current.Filters, same) {
 			c.SMTP.Policy.Looks.Filters[i].Filter = nil
 		}
 	}
@@ -158,7 +158,7 @@ func markChangedFilters(today *config.File, c *Configuration) {
 func (r *run) playCurrent(ctx context.Context, in <-chan []*recorded, out chan<- []*recorded) (err error) {
 	for batch := range in {
 		for _, m := range batch {
-			if m.fates[0], m.diverged, err = r.sides[0].play(ctx, m); err != nil {
+			if m.outcomes[0], m.diverged, err = r.sides[0].play(ctx, m); err != nil {
 				return err
 			}
 			m.unreproduced = m.diverged && !r.earlier.reproduce(ctx, m)
@@ -179,7 +179,7 @@ func (r *run) playProposed(ctx context.Context, in <-chan []*recorded) (err erro
 	for batch := range in {
 		due := time.Since(r.lastProgress) >= time.Second
 		for _, m := range batch {
-			if m.fates[1], _, err = r.sides[1].play(ctx, m); err != nil {
+			if m.outcomes[1], _, err = r.sides[1].play(ctx, m); err != nil {
 				return err
 			}
 			r.tally.add(m)

@@ -31,7 +31,7 @@ func TestStepPanicReachesCaller(t *testing.T) {
 func TestEffectWithoutRecipientNamesNoEmptyDomain(t *testing.T) {
 	e := effect{domains: []string{"", "dest.example"}}
 	e.Decisions, e.Messages = 2, 2
-	if got, want := e.describe(change{what: "would be rejected"}), "2 recipients would be rejected."; got != want {
+	if got, want := e.describe(change{description: "would be rejected"}), "2 recipients would be rejected."; got != want {
 		t.Errorf("describe() = %q, want %q", got, want)
 	}
 }

@@ -17,10 +17,10 @@ import (
 	"quorumta/smtp"
 )
 
-// prepareOutbound applies the outbound rules to a recipient that was routed by d, and adds the results to way
+// prepareOutbound applies the outbound rules to a recipient that was routed by d, and adds the results to apiRoute
 // and f. It examines the header only if the configurations differ in the rules that read it, because the header
 // of most mail is no longer stored.
-func (s *side) prepareOutbound(ctx context.Context, p *smtp.Replayed, q *route.Request, d *route.Decision, way *api.Way, f *fate) {
+func (s *side) prepareOutbound(ctx context.Context, p *smtp.Replayed, q *route.Request, d *route.Decision, apiRoute *api.RecipientRoute, f *recipientOutcome) {
 	facts := *q.Facts
 	facts.Data = cmp.Or(d.Handling.Data, facts.Data)
 	l := outgoing.Letter{
@@ -38,32 +38,32 @@ func (s *side) prepareOutbound(ctx context.Context, p *smtp.Replayed, q *route.R
 	}
 	from, err := s.config.Outgoing.ReturnPath(l)
 	if err == nil && from != p.Sender {
-		way.Sender = cmp.Or(from.String(), "<>")
+		apiRoute.Sender = cmp.Or(from.String(), "<>")
 	}
 	if err == nil && s.plansHeader {
-		err = s.planHeader(ctx, l, way, f)
+		err = s.planHeader(ctx, l, apiRoute, f)
 	}
-	if missing, ok := errors.AsType[*policy.NotKeptError](err); ok {
-		f.uncertain = missing.What
-	} else if refusal, ok := errors.AsType[*outgoing.Refusal](err); ok {
-		way.Reply = refusal.Reply.String() + ": " + refusal.Err.Error()
-		f.fault = way.Reply
+	if missing, ok := errors.AsType[*policy.NotRecordedError](err); ok {
+		f.uncertain = missing.Name
+	} else if prepareErr, ok := errors.AsType[*outgoing.Refusal](err); ok {
+		apiRoute.Reply = prepareErr.Reply.String() + ": " + prepareErr.Err.Error()
+		f.outboundErr = apiRoute.Reply
 	} else if err != nil {
 		f.uncertain = "a readable header"
 	}
 }
 
-// planHeader adds the rewritten fields and the signatures of l to way.
-func (s *side) planHeader(ctx context.Context, l outgoing.Letter, way *api.Way, f *fate) error {
+// planHeader adds the rewritten fields and the signatures of l to apiRoute.
+func (s *side) planHeader(ctx context.Context, l outgoing.Letter, apiRoute *api.RecipientRoute, f *recipientOutcome) error {
 	l.Content = &lazyReader{open: func() (io.Reader, error) {
 		h, complete, err := s.OutboundHeader()
-		if !complete && s.changes.touch("rewrites") && s.config.Outgoing.Rewrites.Leaving(l.Transport, true).In(rewrite.Headers&^rewrite.From) {
+		if !complete && s.changes.touch("rewrites") && s.config.Outgoing.Rewrites.ForTransport(l.Transport, true).In(rewrite.Headers&^rewrite.From) {
 			f.uncertain = "the addresses in the header, which rewrite rules need"
 		}
 		return bytes.NewReader(h.Bytes()), err
 	}}
 	plan, err := s.config.Outgoing.PlanHeader(ctx, l)
-	way.Header, way.Signatures = plan.Rewritten, plan.Signatures
+	apiRoute.Header, apiRoute.Signatures = plan.Rewritten, plan.Signatures
 	return err
 }
 

@@ -35,23 +35,23 @@ type reader struct {
 	batch []*recorded
 	// now is the time of the current mail. It never decreases.
 	now time.Time
-	// began is the start of the preview, and worked the end of the last pause.
-	began, worked time.Time
+	// startedAt is the start of the preview, and resumedAt the end of the last pause.
+	startedAt, resumedAt time.Time
 }
 
 // read sends all mail to r.out. It returns a note for each part of the history that was unavailable.
 func (r *reader) read(ctx context.Context) (missing []string, err error) {
-	r.began, r.worked = time.Now(), time.Now()
+	r.startedAt, r.resumedAt = time.Now(), time.Now()
 	refused := r.Refusals.Read(words.Query{Terms: []words.Term{{Kind: words.Accepted, From: r.Since, Until: r.Until}}})
-	refusal := func(one *rejectlog.Refusal) error { return r.addRefusal(ctx, one) }
+	onRejection := func(one *rejectlog.Refusal) error { return r.addRejection(ctx, one) }
 	stale, err := r.Queue.Histories(ctx, queue.Span{From: queue.FirstID(r.Since), Before: queue.FirstID(r.Until)}, func(h *queue.History) error {
-		if err := refused.Until(ctx, h.Records[0].At.Add(time.Millisecond), refusal); err != nil {
+		if err := refused.Until(ctx, h.Records[0].At.Add(time.Millisecond), onRejection); err != nil {
 			return err
 		}
 		return r.addMessage(ctx, h)
 	})
 	if err == nil && !r.timeIsUp() {
-		err = refused.Until(ctx, time.Time{}, refusal)
+		err = refused.Until(ctx, time.Time{}, onRejection)
 	}
 	if err != nil && err != queue.ErrEnough {
 		return nil, err
@@ -100,16 +100,16 @@ func fromHistory(ctx context.Context, q History, h *queue.History) *recorded {
 	return m
 }
 
-// addRefusal queues a rejection for replay, unless no configuration could have changed it.
-func (r *reader) addRefusal(ctx context.Context, one *rejectlog.Refusal) error {
+// addRejection queues a rejection for replay, unless no configuration could have changed it.
+func (r *reader) addRejection(ctx context.Context, one *rejectlog.Refusal) error {
 	if one.Inputs == "" {
 		return nil
 	}
-	return r.add(ctx, fromRefusal(one))
+	return r.add(ctx, fromRejection(one))
 }
 
-// fromRefusal prepares a rejection for replay.
-func fromRefusal(one *rejectlog.Refusal) *recorded {
+// fromRejection prepares a rejection for replay.
+func fromRejection(one *rejectlog.Refusal) *recorded {
 	m := &recorded{count: one.Count, Recorded: smtp.Recorded{
 		At: one.At, Node: one.Node, Stage: one.Stage, From: one.From, To: one.To, Inputs: policy.Inputs(one.Inputs),
 		Client: event.Client{IP: one.Client, Name: one.Name, Helo: one.Helo, Login: one.Login, Listener: one.Listener},
@@ -132,16 +132,16 @@ func (r *reader) add(ctx context.Context, m *recorded) error {
 	if r.batch = make([]*recorded, 0, batchSize); r.timeIsUp() {
 		return queue.ErrEnough
 	}
-	if strain := r.Queue.Strain(); strain > yieldThreshold {
+	if latency := r.Queue.Strain(); latency > yieldThreshold {
 		select {
-		case <-time.After(min(time.Since(r.worked)*min(strain/yieldThreshold, maxPauseFactor), time.Second)):
+		case <-time.After(min(time.Since(r.resumedAt)*min(latency/yieldThreshold, maxPauseFactor), time.Second)):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
-	r.worked = time.Now()
+	r.resumedAt = time.Now()
 	return nil
 }
 
 // timeIsUp reports whether the preview has exceeded its time limit.
-func (r *reader) timeIsUp() bool { return r.Most > 0 && time.Since(r.began) > r.Most }
+func (r *reader) timeIsUp() bool { return r.Most > 0 && time.Since(r.startedAt) > r.Most }

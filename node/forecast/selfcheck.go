@@ -34,11 +34,11 @@ type attempted struct {
 
 // recordedRoutes returns the last routing decision that the history shows for each recipient, and those that led
 // to a delivery. It omits recipients that an operator added.
-func (m *recorded) recordedRoutes() (all []attempted, delivered []routed) {
-	if m.history == nil {
+func (rec *recorded) recordedRoutes() (all []attempted, delivered []routed) {
+	if rec.history == nil {
 		return nil, nil
 	}
-	recipients := slices.Clip(m.history.Accepted().Envelope.Recipients)
+	recipients := slices.Clip(rec.history.Accepted().Envelope.Recipients)
 	edited, rerouted := false, false
 	last := map[uint32]attempted{}
 	add := func(numbers []uint32, a *event.Attempt, decided bool) {
@@ -53,7 +53,7 @@ func (m *recorded) recordedRoutes() (all []attempted, delivered []routed) {
 			}
 		}
 	}
-	for _, r := range m.history.Records {
+	for _, r := range rec.history.Records {
 		switch e := r.Event.(type) {
 		case *event.Expanded:
 			for i := range e.Into {
@@ -105,23 +105,25 @@ func (a attempted) usedHost(name string) bool {
 	return name == anyHost || a.host == "" || a.host == name || strings.HasPrefix(a.host, name+".")
 }
 
-// computedHostsNotes says what the self-check cannot detect in the routers of f.
-func computedHostsNotes(f *config.File) (notes []string) {
+// computedHostsCaveats says what the self-check cannot detect in the routers of f.
+func computedHostsCaveats(f *config.File) (caveats []string) {
 	for _, name := range rules.ComputedHosts(f) {
-		notes = append(notes, "Router "+name+" computes its hosts, and the preview uses the tables as they are now. "+
+		caveats = append(caveats, "Router "+name+" computes its hosts, and the preview uses the tables as they are now. "+
 			"It did not evaluate past table edits that changed only a port or an MX name, because the history does not record those.")
 	}
-	return notes
+	return caveats
 }
 
 // contradicts reports whether a replay differs from the record. A replay with an unknown result does not.
-func (s *side) contradicts(m *recorded, p *smtp.Replayed, fates []fate) bool {
+func (s *side) contradicts(m *recorded, p *smtp.Replayed, outcomes []recipientOutcome) bool {
 	if slices.ContainsFunc(p.Named, func(n smtp.Named) bool { return n.Unknown != "" }) {
 		return false
 	}
 	if m.history == nil {
 		code, _, _ := strings.Cut(m.Refused.Reply, " ")
-		return slices.ContainsFunc(fates, func(f fate) bool { return !isRejected(&f.Fate) || !strings.HasPrefix(f.Reply, code) })
+		return slices.ContainsFunc(outcomes, func(f recipientOutcome) bool {
+			return !isRejected(&f.RecipientOutcome) || !strings.HasPrefix(f.Reply, code)
+		})
 	}
 	a := m.history.Accepted()
 	sameAddress := func(a, b mail.Recipient) bool { return a.Address == b.Address }
@@ -132,12 +134,12 @@ func (s *side) contradicts(m *recorded, p *smtp.Replayed, fates []fate) bool {
 		return true
 	}
 	for n := range uint32(len(p.Recipients)) {
-		holds := func(t event.Treatment) bool { return t.Hold && t.Of(n) }
-		if slices.ContainsFunc(p.Treatments, holds) != slices.ContainsFunc(a.Treatments, holds) {
+		isHeld := func(t event.Treatment) bool { return t.Hold && t.Of(n) }
+		if slices.ContainsFunc(p.Treatments, isHeld) != slices.ContainsFunc(a.Treatments, isHeld) {
 			return true
 		}
 	}
-	if slices.ContainsFunc(fates, func(f fate) bool { return f.unknown != "" }) {
+	if slices.ContainsFunc(outcomes, func(f recipientOutcome) bool { return f.unknown != "" }) {
 		return false
 	}
 	return slices.ContainsFunc(m.routes, func(a attempted) bool { return !slices.ContainsFunc(s.routed[a.routed], a.usedHost) })
@@ -177,8 +179,8 @@ func (p *predecessors) reproduce(ctx context.Context, m *recorded) bool {
 		if s := p.side(ctx, i); s != nil {
 			again := *m
 			again.greylisted = nil
-			fates, differs, err := s.play(ctx, &again)
-			if err == nil && !differs && !slices.ContainsFunc(fates, func(f fate) bool { return f.unknown != "" }) {
+			outcomes, differs, err := s.play(ctx, &again)
+			if err == nil && !differs && !slices.ContainsFunc(outcomes, func(f recipientOutcome) bool { return f.unknown != "" }) {
 				return true
 			}
 		}

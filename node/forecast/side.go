@@ -106,7 +106,7 @@ func newSide(c *Configuration, changes Changes, handled bool) (*side, error) {
 		}
 	}
 	p.Sources = c.Sources(s.routers)
-	p.Sources.Used, p.Sources.Refusal = p.Rates.Used, s.withRecordedRefusals(p.Sources.Refusal)
+	p.Sources.Used, p.Sources.Rejection = p.Rates.Used, s.withRecordedRejections(p.Sources.Rejection)
 	s.Replayer, err = smtp.NewReplayer(o)
 	return s, err
 }
@@ -141,26 +141,26 @@ func (s *side) now() time.Time {
 // assume implements route.Options.Assume. If DNS would choose between routers, the history must show which one
 // delivered.
 func (s *side) assume(a route.Assumption) error {
-	taken := (a.MX || a.MayPass) && slices.Contains(s.mail.deliveries, routed{a.Rcpt, a.Router})
-	s.byDNS = s.byDNS || a.MX && !taken
-	if a.MayPass && !taken {
+	recordedRoute := (a.MX || a.MayPass) && slices.Contains(s.mail.deliveries, routed{a.Rcpt, a.Router})
+	s.byDNS = s.byDNS || a.MX && !recordedRoute
+	if a.MayPass && !recordedRoute {
 		return s.Past.Miss("the DNS results for the hosts of router " + a.Router)
 	}
 	return nil
 }
 
-// withRecordedRefusals wraps the lookup behind rcpt.known so that it uses the recorded result if the routers
+// withRecordedRejections wraps the lookup behind rcpt.known so that it uses the recorded result if the routers
 // would need DNS.
-func (s *side) withRecordedRefusals(ask func(context.Context, *policy.Facts) (string, error)) func(context.Context, *policy.Facts) (string, error) {
+func (s *side) withRecordedRejections(query func(context.Context, *policy.Facts) (string, error)) func(context.Context, *policy.Facts) (string, error) {
 	return func(ctx context.Context, f *policy.Facts) (string, error) {
 		missed := s.Past.Missed
 		s.byDNS, s.Past.Missed = false, ""
-		reply, err := ask(ctx, f)
-		unsure := s.byDNS || err != nil && s.Past.Missed != ""
-		if s.Past.Missed = cmp.Or(s.Past.Missed, missed); !unsure {
+		reply, err := query(ctx, f)
+		uncertain := s.byDNS || err != nil && s.Past.Missed != ""
+		if s.Past.Missed = cmp.Or(s.Past.Missed, missed); !uncertain {
 			return reply, err
 		}
-		if reply, kept := s.Past.Inputs.KeptRefusal(f); kept {
+		if reply, stored := s.Past.Inputs.RecordedRejection(f); stored {
 			return reply, nil
 		}
 		return "", s.Past.Miss("the DNS result for the recipient domain, which rcpt.known needs")
@@ -184,8 +184,8 @@ func (g greylist) Seen(_ context.Context, _, key string, _ time.Duration) (time.
 		}
 		m.greylisted[key] = m.Refused.Rule == g.rule
 	}
-	isNew, asked := m.greylisted[key]
-	if !asked {
+	isNew, seen := m.greylisted[key]
+	if !seen {
 		return 0, false, g.Past.Miss("the greylisting state of the sender")
 	}
 	if isNew {
@@ -194,14 +194,14 @@ func (g greylist) Seen(_ context.Context, _, key string, _ time.Duration) (time.
 	return longAgo, true, nil
 }
 
-// fate is the outcome for one recipient under one configuration, or the reason why it is unknown.
-type fate struct {
-	api.Fate
+// recipientOutcome is the outcome for one recipient under one configuration, or the reason why it is unknown.
+type recipientOutcome struct {
+	api.RecipientOutcome
 	address, unknown string
 	// uncertain names missing information that could hide a difference between the configurations.
 	uncertain string
-	// fault is why the outbound rules cannot prepare the message, such as a missing signing key.
-	fault string
+	// outboundErr is why the outbound rules cannot prepare the message, such as a missing signing key.
+	outboundErr string
 	// hops lists the hosts that routers name for the recipient.
 	hops []nextHop
 }
@@ -214,7 +214,7 @@ type nextHop struct {
 
 // play replays acceptance and routing, and returns a fate for each recipient that the client gave. For the
 // configuration that handled the mail, differs reports whether the result contradicts the record.
-func (s *side) play(ctx context.Context, m *recorded) (fates []fate, differs bool, err error) {
+func (s *side) play(ctx context.Context, m *recorded) (outcomes []recipientOutcome, differs bool, err error) {
 	if m.unplayable {
 		return nil, false, nil
 	}
@@ -228,11 +228,11 @@ func (s *side) play(ctx context.Context, m *recorded) (fates []fate, differs boo
 	} else {
 		p = s.Play(ctx, &m.Recorded)
 	}
-	fates = make([]fate, len(p.Named))
+	outcomes = make([]recipientOutcome, len(p.Named))
 	first := -1 // first accepted recipient; copies are attributed to it
 	for i, n := range p.Named {
-		f := &fates[i]
-		f.address, f.unknown, f.Do, f.Rule = n.Address, n.Unknown, string(n.Do), n.Rule
+		f := &outcomes[i]
+		f.address, f.unknown, f.Action, f.Rule = n.Address, n.Unknown, string(n.Do), n.Rule
 		switch n.Do {
 		case policy.Reject, policy.Defer:
 			f.Reply = n.Reply.String()
@@ -248,64 +248,64 @@ func (s *side) play(ctx context.Context, m *recorded) (fates []fate, differs boo
 		if origin < 0 {
 			origin = max(first, 0)
 		}
-		if err := s.route(ctx, p, uint32(i), &fates[origin]); err != nil {
+		if err := s.route(ctx, p, uint32(i), &outcomes[origin]); err != nil {
 			return nil, false, err
 		}
 	}
 	if first >= 0 {
-		fates[first].Journal = appendArchives(fates[first].Journal, p.Archives)
+		outcomes[first].Journal = appendArchives(outcomes[first].Journal, p.Archives)
 	}
-	return fates, s.handled && s.contradicts(m, p, fates), ctx.Err()
+	return outcomes, s.handled && s.contradicts(m, p, outcomes), ctx.Err()
 }
 
 // route routes recipient n of p, and adds the destinations and header changes to f.
-func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *fate) error {
+func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *recipientOutcome) error {
 	for i := range p.Treatments {
 		if t := &p.Treatments[i]; t.Of(n) {
-			if f.Header = appendHeaderChanges(f.Header, &t.Handling); t.Hold && f.Do == string(policy.Accept) {
-				f.Do, f.Rule = string(policy.Hold), t.Rule
+			if f.Header = appendHeaderChanges(f.Header, &t.Handling); t.Hold && f.Action == string(policy.Accept) {
+				f.Action, f.Rule = string(policy.Hold), t.Rule
 			}
 		}
 	}
 	facts := *p.Facts
 	facts.Rcpt, facts.Vars, facts.Recipients = p.Recipients[n].Address, p.Vars(n, nil), len(p.Recipients)
 	err := s.routers.Ends(ctx, &facts, func(q route.Request, d route.Decision) {
-		way := api.Way{Address: q.Facts.Rcpt.String(), Router: d.Router}
+		apiRoute := api.RecipientRoute{Address: q.Facts.Rcpt.String(), Router: d.Router}
 		if q.Item != "" && !strings.HasPrefix(q.Item, "by ") {
-			way.Address = q.Item
+			apiRoute.Address = q.Item
 		}
 		switch {
 		case d.Kind == route.Defer && s.Past.Missed != "":
 			f.unknown = s.Past.Missed
 		case d.Kind == route.Defer, d.Kind == route.Fail:
-			way.Reply = d.Reply.String()
+			apiRoute.Reply = d.Reply.String()
 		case d.Kind == route.Expand:
-			way.Via = "nobody"
+			apiRoute.Via = "nobody"
 		case !d.Target.Named:
-			way.Via = "transport " + d.Target.Transport
+			apiRoute.Via = "transport " + d.Target.Transport
 		default:
-			way.Via = d.Target.Key
+			apiRoute.Via = d.Target.Key
 			for _, h := range d.Target.Hosts {
 				f.hops = append(f.hops, nextHop{d.Router, strings.ToLower(h.Name), h.Port})
 			}
 		}
 		if d.Kind == route.Deliver {
-			s.prepareOutbound(ctx, p, &q, &d, &way, f)
+			s.prepareOutbound(ctx, p, &q, &d, &apiRoute, f)
 		}
 		if s.handled {
 			key := routed{q.Facts.Rcpt, d.Router}
 			s.routed[key] = append(s.routed[key], possibleHosts(&d.Target)...)
 		}
-		f.To, f.Header = append(f.To, way), appendHeaderChanges(f.Header, &d.Handling)
+		f.To, f.Header = append(f.To, apiRoute), appendHeaderChanges(f.Header, &d.Handling)
 	})
 	if err == nil && s.routers.Journals() {
 		_, archives, _ := s.routers.Preview(ctx, &facts) // Ends has already reported a deferral
 		f.Journal = appendArchives(f.Journal, archives)
 	}
 	if err != nil && ctx.Err() == nil { // the expansion is too large, as it would be in real delivery
-		f.To, err = []api.Way{{Address: facts.Rcpt.String(), Reply: "451 " + err.Error()}}, nil
+		f.To, err = []api.RecipientRoute{{Address: facts.Rcpt.String(), Reply: "451 " + err.Error()}}, nil
 	}
-	slices.SortStableFunc(f.To, func(a, b api.Way) int { return strings.Compare(a.Address, b.Address) })
+	slices.SortStableFunc(f.To, func(a, b api.RecipientRoute) int { return strings.Compare(a.Address, b.Address) })
 	return err
 }
 

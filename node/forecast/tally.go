@@ -32,13 +32,13 @@ type tally struct {
 	earlier      []Earlier
 	// diverged counts mail that an earlier configuration handled, and that the current one treats differently.
 	diverged int
-	// taken and refused count recorded recipients. moved is the net increase in rejections, and newlyRejected
+	// accepted and rejected count recorded recipients. netRejected is the net increase in rejections, and newlyRejected
 	// counts the accepted recipients that would be rejected.
-	taken, refused, moved, newlyRejected int
-	// delivered and undelivered count recorded first attempts. stuck is the net increase in undelivered ones.
-	delivered, undelivered, stuck int
-	// faults holds up to maxNames+1 failures of the proposed outbound rules that no listed change names.
-	faults []string
+	accepted, rejected, netRejected, newlyRejected int
+	// delivered and undelivered count recorded first attempts. netUndelivered is the net increase in undelivered ones.
+	delivered, undelivered, netUndelivered int
+	// outboundErrs holds up to maxNames+1 failures of the proposed outbound rules that no listed change names.
+	outboundErrs []string
 }
 
 // effect aggregates the decisions with the same change.
@@ -55,7 +55,7 @@ type effect struct {
 func (t *tally) countMessage(h *queue.History) {
 	t.Messages++
 	if a := h.Accepted(); a.Client.Listener != "" {
-		t.taken += len(a.Envelope.Recipients)
+		t.accepted += len(a.Envelope.Recipients)
 	}
 	repaired := slices.ContainsFunc(h.Records, func(r state.Record) bool { _, ok := r.Event.(*event.Delivered); return ok })
 	for _, r := range h.Records {
@@ -74,7 +74,7 @@ func (t *tally) countMessage(h *queue.History) {
 
 // add counts mail that has been through both replays.
 func (t *tally) add(m *recorded) {
-	if t.Refusals, t.refused = t.Refusals+m.count, t.refused+m.count; m.history != nil {
+	if t.Refusals, t.rejected = t.Refusals+m.count, t.rejected+m.count; m.history != nil {
 		t.countMessage(m.history)
 	}
 	if m.count > 1 {
@@ -84,15 +84,15 @@ func (t *tally) add(m *recorded) {
 		t.countUnplayable(m, len(m.To), "the inputs to the policy rules, because the mail arrived before the last upgrade was finished")
 		return
 	}
-	t.countDifferences(m, m.fates[0], m.fates[1])
+	t.countDifferences(m, m.outcomes[0], m.outcomes[1])
 }
 
 // countUnplayable counts n decisions as unknown because what was not recorded.
-func (t *tally) countUnplayable(m *recorded, n int, what string) {
+func (t *tally) countUnplayable(m *recorded, n int, desc string) {
 	t.Decisions, t.Unknown = t.Decisions+n, t.Unknown+n
 	d := newDecision(m, strings.Join(m.To[:min(len(m.To), 1)], ""))
-	d.Unknown = what
-	t.addToEffect(change{kind: unknown, what: what}, m, &d, n)
+	d.Unknown = desc
+	t.addToEffect(change{kind: unknown, description: desc}, m, &d, n)
 	if t.keepsDetails {
 		t.details = append(t.details, d)
 	}
@@ -108,37 +108,37 @@ func newDecision(m *recorded, to string) api.Decision {
 }
 
 // countDifferences counts the differences between the fates under the two configurations.
-func (t *tally) countDifferences(m *recorded, before, after []fate) {
+func (t *tally) countDifferences(m *recorded, before, after []recipientOutcome) {
 	t.Decisions += len(before)
 	if m.diverged && !m.unreproduced {
 		t.diverged++
 	}
 	for i := range before {
 		b, a := &before[i], &after[i]
-		changes, lacking := compareFates(b, a)
+		changes, unknownReason := compareOutcomes(b, a)
 		if m.unreproduced {
-			changes, lacking = []change{{kind: unknown, what: notReproduced}}, notReproduced
+			changes, unknownReason = []change{{kind: unknown, description: notReproduced}}, notReproduced
 		}
-		if a.fault != "" && !slices.ContainsFunc(changes, func(c change) bool { return c.after == a.fault }) {
-			t.faults = appendName(t.faults, a.fault)
+		if a.outboundErr != "" && !slices.ContainsFunc(changes, func(c change) bool { return c.after == a.outboundErr }) {
+			t.outboundErrs = appendName(t.outboundErrs, a.outboundErr)
 		}
 		if len(changes) == 0 {
 			continue
 		}
 		d := newDecision(m, b.address)
 		if b.unknown == "" && !m.unreproduced {
-			d.Before = &b.Fate
+			d.Before = &b.RecipientOutcome
 		}
 		if a.unknown == "" && !m.unreproduced {
-			d.After = &a.Fate
+			d.After = &a.RecipientOutcome
 		}
-		if d.Unknown = lacking; lacking != "" {
+		if d.Unknown = unknownReason; unknownReason != "" {
 			t.Unknown++
 		} else {
 			t.Changed++
-			t.moved += boolToInt(isRejected(d.After)) - boolToInt(isRejected(d.Before))
+			t.netRejected += boolToInt(isRejected(d.After)) - boolToInt(isRejected(d.Before))
 			t.newlyRejected += boolToInt(m.history != nil && isRejected(d.After) && !isRejected(d.Before))
-			t.stuck += countUndeliverable(d.After) - countUndeliverable(d.Before)
+			t.netUndelivered += countUndeliverable(d.After) - countUndeliverable(d.Before)
 		}
 		for _, c := range changes {
 			t.addToEffect(c, m, &d, 1)
@@ -164,7 +164,7 @@ func boolToInt(yes bool) int {
 }
 
 // countUndeliverable returns the number of routes in f that are deferred or fail.
-func countUndeliverable(f *api.Fate) (n int) {
+func countUndeliverable(f *api.RecipientOutcome) (n int) {
 	for i := range f.To {
 		n += boolToInt(f.To[i].Reply != "")
 	}
@@ -177,9 +177,9 @@ func (t *tally) addToEffect(c change, m *recorded, d *api.Decision, n int) {
 		t.effects = map[change]*effect{}
 	}
 	if t.effects[c] == nil && len(t.effects) >= maxEffects {
-		c = change{kind: c.kind, what: "would change in other ways"}
+		c = change{kind: c.kind, description: "would change in other ways"}
 		if c.kind == unknown {
-			c.what = "other information"
+			c.description = "other information"
 		}
 	}
 	e := t.effects[c]
@@ -225,12 +225,12 @@ func (t *tally) result() *api.Forecast {
 		f.Summary += " The preview did not evaluate " + pluralize(n, "changed setting") + "."
 		f.Notes = append(f.Notes, "The preview does not cover changes to these keys: "+strings.Join(f.Unevaluated, ", ")+".")
 	}
-	for _, fault := range t.faults {
-		f.Notes = append(f.Notes, "The new configuration cannot prepare some of this mail for delivery, so the preview does not show how it would be sent: "+fault+".")
+	for _, failure := range t.outboundErrs {
+		f.Notes = append(f.Notes, "The new configuration cannot prepare some of this mail for delivery, so the preview does not show how it would be sent: "+failure+".")
 	}
-	asked, tried := t.taken+t.refused, t.delivered+t.undelivered
-	f.Before = api.Shares{Refused: share(t.refused, asked), Undelivered: share(t.undelivered, tried)}
-	f.After = api.Shares{Refused: share(t.refused+t.moved, asked), Undelivered: share(t.undelivered+t.stuck, tried)}
+	total, tried := t.accepted+t.rejected, t.delivered+t.undelivered
+	f.Before = api.FailureRates{Refused: share(t.rejected, total), Undelivered: share(t.undelivered, tried)}
+	f.After = api.FailureRates{Refused: share(t.rejected+t.netRejected, total), Undelivered: share(t.undelivered+t.netUndelivered, tried)}
 	if t.diverged > 0 {
 		f.Notes = append(f.Notes, fmt.Sprintf("The current configuration already treats %s differently from the configuration that was in effect at the time. "+
 			"The changes listed are relative to the current configuration.", pluralize(t.diverged, "message")))
@@ -239,35 +239,35 @@ func (t *tally) result() *api.Forecast {
 }
 
 // pluralize formats a count with its noun: "1 message", "1,204 messages".
-func pluralize(n int, thing string) string {
+func pluralize(n int, noun string) string {
 	if n != 1 {
-		thing += "s"
+		noun += "s"
 	}
-	return humanize.Comma(int64(n)) + " " + thing
+	return humanize.Comma(int64(n)) + " " + noun
 }
 
 // describe returns a sentence that summarizes the effect.
 func (e *effect) describe(c change) string {
-	who := pluralize(e.Decisions, "recipient")
+	count := pluralize(e.Decisions, "recipient")
 	switch {
 	case slices.Equal(e.domains, []string{""}):
-		who = pluralize(e.Decisions, "attempt")
+		count = pluralize(e.Decisions, "attempt")
 	case len(e.domains) <= maxNames && !slices.Contains(e.domains, ""): // an attempt may have no recipient
-		who += " at " + strings.Join(slices.Sorted(slices.Values(e.domains)), ", ")
+		count += " at " + strings.Join(slices.Sorted(slices.Values(e.domains)), ", ")
 	}
 	if len(e.senders) == 1 && e.senders[0] != "" {
-		who += " from " + e.senders[0]
+		count += " from " + e.senders[0]
 	}
 	if e.Messages != e.Decisions && c.kind != unknown {
-		who += " (" + pluralize(e.Messages, "message") + ")"
+		count += " (" + pluralize(e.Messages, "message") + ")"
 	}
-	if c.what == notReproduced {
-		return who + ": " + c.what + "."
+	if c.description == notReproduced {
+		return count + ": " + c.description + "."
 	}
 	if c.kind == unknown {
-		return who + ": the history does not record " + c.what + "."
+		return count + ": the history does not record " + c.description + "."
 	}
-	text := who + " " + c.what
+	text := count + " " + c.description
 	switch {
 	case c.after == "" && c.before == "":
 		return text + "."

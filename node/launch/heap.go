@@ -17,8 +17,8 @@ func Heap(size int) error {
 	if err := unix.Munmap(probe); err != nil {
 		return err
 	}
-	room := make([]byte, size) // never touched, so not yet backed by memory
-	err = unix.Madvise(room, unix.MADV_HUGEPAGE)
+	buf := make([]byte, size) // never touched, so not yet backed by memory
+	err = unix.Madvise(buf, unix.MADV_HUGEPAGE)
 	debug.FreeOSMemory() // later allocations reuse this range
 	return err
 }

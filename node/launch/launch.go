@@ -49,11 +49,11 @@ func Again() {
 	_ = reexec(func(program string) error { return syscall.Exec(program, os.Args, os.Environ()) })
 }
 
-// As re-executes the program as another user, retaining the capabilities in keep. If gain is set, child
+// As re-executes the program as another user, retaining the capabilities in keep. If allowNewPrivs is set, child
 // processes may still gain privileges. It returns only on failure, after which the process must exit.
-func As(who owner.Owner, keep []uintptr, gain bool) error {
+func As(runAs owner.Owner, keep []uintptr, allowNewPrivs bool) error {
 	signal.Ignore(syscall.SIGHUP) // a handled signal would revert to killing the new program
-	return reexec(func(program string) error { return who.Exec(program, os.Args, os.Environ(), keep, gain) })
+	return reexec(func(program string) error { return runAs.Exec(program, os.Args, os.Environ(), keep, allowNewPrivs) })
 }
 
 // reexec sets the environment and timer slack, and calls exec to replace the program.

@@ -16,14 +16,14 @@ import (
 
 // step is a state of the node that lasts for some time, and the verdict at its end.
 type step struct {
-	state   Observation
-	lasts   time.Duration
-	reason  Reason
-	rejects bool
+	state    Observation
+	duration time.Duration
+	reason   Reason
+	rejects  bool
 }
 
 func TestVerdicts(t *testing.T) {
-	healthy := step{lasts: time.Second}
+	healthy := step{duration: time.Second}
 	election := Observation{Queue: queue.ErrUnavailable, Reachable: 2, Members: 3}
 	partitioned := Observation{Queue: queue.ErrUnavailable, Reachable: 1, Members: 3}
 	for name, steps := range map[string][]step{
@@ -58,7 +58,7 @@ func runSteps(t *testing.T, steps []step) {
 	synctest.Wait()
 	for i, s := range steps {
 		state.Store(&s.state)
-		time.Sleep(s.lasts)
+		time.Sleep(s.duration)
 		if got := m.RejectsConnections(); got != s.rejects {
 			t.Errorf("step %d: RejectsConnections() = %v, want %v", i, got, s.rejects)
 		}

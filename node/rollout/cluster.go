@@ -23,7 +23,7 @@ type (
 	items interface {
 		Map() control.Map
 		MapChanged() <-chan struct{}
-		Keep(ctx context.Context, x cluster.Item, content []byte, before uint64, most int) error
+		Keep(ctx context.Context, x cluster.Item, content []byte, before uint64, retain int) error
 		Content(ctx context.Context, x cluster.Item) ([]byte, error)
 	}
 	// members exchanges RPCs.

@@ -27,7 +27,7 @@ func splitPushed(text []byte) (node, shared scope.Part, err error) {
 }
 
 // omissions returns notes that name the changes that pushing a file with these parts would not put into effect.
-func (r *Rollout) omissions(node, shared scope.Part) (notes []string, err error) {
+func (r *Rollout) omissions(node, shared scope.Part) (caveats []string, err error) {
 	local, _, err := rules.Changes(r.started.Text, node.Text)
 	if err != nil {
 		return nil, err
@@ -43,25 +43,25 @@ func (r *Rollout) omissions(node, shared scope.Part) (notes []string, err error)
 		local = slices.DeleteFunc(local, func(s rules.Setting) bool { return !has(s.Section()) })
 	}
 	if len(local) > 0 {
-		notes = append(notes, fmt.Sprintf("A push leaves out these node-specific settings, which differ from those that %s runs: %s. To change them, edit each node's own file and restart it.",
+		caveats = append(caveats, fmt.Sprintf("A push leaves out these node-specific settings, which differ from those that %s runs: %s. To change them, edit each node's own file and restart it.",
 			r.o.Node.Name(), strings.Join(rules.Places(local), ", ")))
 	}
 	running, err := r.RunningText()
 	if err != nil {
-		return append(notes, "Some changes may need a restart; see quorumta cluster status."), nil
+		return append(caveats, "Some changes may need a restart; see quorumta cluster status."), nil
 	}
 	changed, _, err := rules.Changes(running, shared.Text)
 	if changed = slices.DeleteFunc(changed, func(s rules.Setting) bool { return r.o.Reloadable(s.Key) }); len(changed) > 0 {
-		notes = append(notes, "Changes to these settings take effect only when each node is restarted, and not while the push is unconfirmed: "+strings.Join(rules.Places(changed), ", ")+".")
+		caveats = append(caveats, "Changes to these settings take effect only when each node is restarted, and not while the push is unconfirmed: "+strings.Join(rules.Places(changed), ", ")+".")
 	}
-	return notes, err
+	return caveats, err
 }
 
 // Show returns a stored configuration with its secrets hidden. Number 0 means the newest or, if none has been
 // pushed, the one that this node runs.
 func (r *Rollout) Show(ctx context.Context, number uint64) (*api.ShownConfiguration, error) {
-	shown, _, err := r.show(ctx, number)
-	return shown, err
+	result, _, err := r.show(ctx, number)
+	return result, err
 }
 
 // show is like Show, and also returns the text with its secrets.
@@ -74,12 +74,12 @@ func (r *Rollout) show(ctx context.Context, number uint64) (*api.ShownConfigurat
 	if err != nil {
 		return nil, nil, err
 	}
-	concealed, err := rules.Conceal(text)
-	shown := &api.ShownConfiguration{Text: string(concealed)}
+	redacted, err := rules.Conceal(text)
+	result := &api.ShownConfiguration{Text: string(redacted)}
 	if x.Number != 0 {
-		shown.Pushed = toAPIPushed(x)
+		result.Pushed = toAPIPushed(x)
 	}
-	return shown, text, err
+	return result, text, err
 }
 
 // newName is the default label of the new configuration in a diff.
@@ -91,12 +91,12 @@ func (r *Rollout) Diff(ctx context.Context, q api.DiffRequest) (*api.Configurati
 	if err != nil {
 		return nil, err
 	}
-	shown, text, err := r.show(ctx, q.Number)
+	result, text, err := r.show(ctx, q.Number)
 	if err != nil {
 		return nil, err
 	}
-	out := &api.ConfigurationDiff{ShownConfiguration: *shown}
-	if out.Diff, err = rules.Diff(shown.Pushed.DiffName(), cmp.Or(q.Name, newName), text, shared.Text); err != nil {
+	out := &api.ConfigurationDiff{ShownConfiguration: *result}
+	if out.Diff, err = rules.Diff(result.Pushed.DiffName(), cmp.Or(q.Name, newName), text, shared.Text); err != nil {
 		return nil, err
 	}
 	if out.Notes, err = r.omissions(node, shared); err != nil {
@@ -137,7 +137,7 @@ func (r *Rollout) Compare(text []byte) (*Comparison, error) {
 
 // Describe returns the diff from the running configuration to text, and notes on the changes that a push of
 // text would not put into effect. It fails if text cannot be pushed.
-func (r *Rollout) Describe(text []byte) (diff string, notes []string, err error) {
+func (r *Rollout) Describe(text []byte) (diff string, caveats []string, err error) {
 	node, shared, err := splitPushed(text)
 	if err != nil {
 		return "", nil, err
@@ -149,8 +149,8 @@ func (r *Rollout) Describe(text []byte) (diff string, notes []string, err error)
 	if diff, err = rules.Diff(api.Pushed{}.DiffName(), newName, running, shared.Text); err != nil {
 		return "", nil, err
 	}
-	notes, err = r.omissions(node, shared)
-	return diff, notes, err
+	caveats, err = r.omissions(node, shared)
+	return diff, caveats, err
 }
 
 // load loads the shared part of text together with this node's own settings, and also returns their merged text.

@@ -61,16 +61,16 @@ func (o *outcomes) add(more outcomes) {
 }
 
 // exceededLimit describes the failure rate that significantly exceeds its limit, or returns "".
-func (o outcomes) exceededLimit(most api.Shares) string {
+func (o outcomes) exceededLimit(limits api.FailureRates) string {
 	exceeds := func(bad, good int, share float64) bool {
 		all := float64(bad + good)
 		return bad >= minFailures && float64(bad) > all*share+minDeviations*math.Sqrt(all*share*(1-share))
 	}
 	switch {
-	case exceeds(o.Refused, o.Taken, most.Refused):
-		return o.describeRejections() + fmt.Sprintf(", above the limit of %.0f%%", 100*most.Refused)
-	case exceeds(o.Undelivered, o.Delivered, most.Undelivered):
-		return fmt.Sprintf("%d of %d first delivery attempts were deferred or failed, above the limit of %.0f%%", o.Undelivered, o.Undelivered+o.Delivered, 100*most.Undelivered)
+	case exceeds(o.Refused, o.Taken, limits.Refused):
+		return o.describeRejections() + fmt.Sprintf(", above the limit of %.0f%%", 100*limits.Refused)
+	case exceeds(o.Undelivered, o.Delivered, limits.Undelivered):
+		return fmt.Sprintf("%d of %d first delivery attempts were deferred or failed, above the limit of %.0f%%", o.Undelivered, o.Undelivered+o.Delivered, 100*limits.Undelivered)
 	}
 	return ""
 }
@@ -213,7 +213,7 @@ func (r *Rollout) monitor(ctx context.Context, h *history, wanted bool) {
 		rejections: make(chan suspect, maxSuspects), logins: make(chan suspect, maxSuspects), deliveries: make(chan suspect, maxSuspects),
 	}
 	ctx, m.cancel = context.WithCancel(ctx)
-	good := r.trialGood
+	good := r.trialLastGood
 	m.workers.Go(func() { r.attributeFailures(ctx, m, good) })
 	r.counts.current.Store(m)
 }
@@ -309,17 +309,17 @@ func (r *Rollout) clusterOutcomes(ctx context.Context, number uint64) (sum outco
 	ctx, cancel := context.WithTimeout(ctx, watchInterval)
 	defer cancel()
 	var mu sync.Mutex
-	var asking sync.WaitGroup
+	var queries sync.WaitGroup
 	for _, n := range r.o.Node.Nodes() {
-		asking.Go(func() {
-			var theirs outcomes
-			if n.Alive && r.call(ctx, n.Name, methodCounts, number, &theirs) == nil && theirs.Attributed {
+		queries.Go(func() {
+			var remote outcomes
+			if n.Alive && r.call(ctx, n.Name, methodCounts, number, &remote) == nil && remote.Attributed {
 				mu.Lock()
 				defer mu.Unlock()
-				sum.add(theirs)
+				sum.add(remote)
 			}
 		})
 	}
-	asking.Wait()
+	queries.Wait()
 	return sum
 }

@@ -24,7 +24,7 @@ func New(o Options, runs string) *Rollout {
 		}
 	}
 	if o.Attribute == nil {
-		o.Attribute = func([]byte) (Attribution, error) { return everyFailure{}, nil }
+		o.Attribute = func([]byte) (Attribution, error) { return attributeAll{}, nil }
 	}
 	if o.RolledBack == nil {
 		o.RolledBack = o.TakenBack
@@ -37,21 +37,21 @@ func New(o Options, runs string) *Rollout {
 	return r
 }
 
-// everyFailure attributes all failures to the configuration on trial.
-type everyFailure struct{}
+// attributeAll attributes all failures to the configuration on trial.
+type attributeAll struct{}
 
-func (everyFailure) CausedRejection(context.Context, *rejectlog.Refusal) bool         { return true }
-func (everyFailure) CausedLoginFailure(context.Context, []string, login.Attempt) bool { return true }
-func (everyFailure) Close()                                                           {}
+func (attributeAll) CausedRejection(context.Context, *rejectlog.Refusal) bool         { return true }
+func (attributeAll) CausedLoginFailure(context.Context, []string, login.Attempt) bool { return true }
+func (attributeAll) Close()                                                           {}
 
-func (everyFailure) CausedDeliveryFailure(context.Context, mail.MessageID, string, string) bool {
+func (attributeAll) CausedDeliveryFailure(context.Context, mail.MessageID, string, string) bool {
 	return true
 }
 
 // Beside returns the results of Compare and Describe for text.
 //
 // Deprecated: Use [Rollout.Compare] and [Rollout.Describe].
-func (r *Rollout) Beside(text []byte) (today, tomorrow *config.File, diff string, err error) {
+func (r *Rollout) Beside(text []byte) (current, proposed *config.File, diff string, err error) {
 	c, err := r.Compare(text)
 	if err != nil {
 		return nil, nil, "", err

@@ -30,7 +30,7 @@ var fallbackDigest = regexp.MustCompile(`^#.* ([0-9a-f]{64})\n`)
 // fallback is the content of the fallback file.
 type fallback struct {
 	trialDigest string
-	good        scope.Part
+	lastGood    scope.Part
 }
 
 // readFallback returns the fallback of the configuration file at path, or nil if there is none.
@@ -46,11 +46,11 @@ func readFallback(path string) (*fallback, error) {
 	if m == nil {
 		return nil, nil // an administrator's own file
 	}
-	good, err := scope.Parse(text[len(m[0]):])
+	lastGood, err := scope.Parse(text[len(m[0]):])
 	if err != nil {
 		return nil, fmt.Errorf("%s is damaged (%w); delete it", path+FallbackSuffix, err)
 	}
-	return &fallback{string(m[1]), good}, nil
+	return &fallback{string(m[1]), lastGood}, nil
 }
 
 // LastGood returns the text that a starting node must load instead of the file at path, because that file holds
@@ -64,23 +64,23 @@ func LastGood(path string) ([]byte, error) {
 	if err != nil || shared.Digest != f.trialDigest {
 		return nil, nil // an administrator has edited the file; loading it reports any error
 	}
-	text, _ := scope.Merge(node, f.good, fallbackProvenance)
+	text, _ := scope.Merge(node, f.lastGood, fallbackProvenance)
 	return text, nil
 }
 
 // saveFallback writes the fallback file for a trial.
 func (r *Rollout) saveFallback(ctx context.Context, t *trial) error {
-	good, err := r.loadItem(ctx, t.item)
+	lastGood, err := r.loadItem(ctx, t.item)
 	if err != nil {
 		return err
 	}
 	if own, err := os.ReadFile(r.o.File + FallbackSuffix); err == nil && !fallbackDigest.Match(own) {
 		return fmt.Errorf("cannot save the last known good configuration because %s exists; rename that file", r.o.File+FallbackSuffix)
 	}
-	if err := replaceFile(r.o.File, r.o.File+FallbackSuffix, append(fmt.Appendf(nil, fallbackHeader, t.Digest), good.Text...)); err != nil {
+	if err := replaceFile(r.o.File, r.o.File+FallbackSuffix, append(fmt.Appendf(nil, fallbackHeader, t.Digest), lastGood.Text...)); err != nil {
 		return fmt.Errorf("cannot save the last known good configuration: %w", err)
 	}
-	r.trialNumber, r.trialGood = t.pushed.Number, good.Text
+	r.trialNumber, r.trialLastGood = t.pushed.Number, lastGood.Text
 	return nil
 }
 
@@ -89,7 +89,7 @@ func (r *Rollout) removeFallback() error {
 	if err := os.Remove(r.o.File + FallbackSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	r.trialNumber, r.trialGood = 0, nil
+	r.trialNumber, r.trialLastGood = 0, nil
 	return atomicfile.SyncDir(filepath.Dir(r.o.File))
 }
 
@@ -106,22 +106,22 @@ func (r *Rollout) leaveTrial(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if shared.Digest != f.trialDigest && shared.Digest != f.good.Digest {
+	if shared.Digest != f.trialDigest && shared.Digest != f.lastGood.Digest {
 		return r.removeFallback()
 	}
-	if shared.Digest != f.good.Digest {
-		text, _ := scope.Merge(node, f.good, fallbackProvenance)
+	if shared.Digest != f.lastGood.Digest {
+		text, _ := scope.Merge(node, f.lastGood, fallbackProvenance)
 		if err := replaceFile(r.o.File, r.o.File, text); err != nil {
 			return fmt.Errorf("cannot restore the last known good configuration: %w", err)
 		}
 		r.o.Log.Info("restored the last known good configuration in place of an unconfirmed one")
 	}
-	if r.runningDigest() != f.good.Digest {
+	if r.runningDigest() != f.lastGood.Digest {
 		if err := r.o.Reload(ctx); err != nil {
 			return err
 		}
 	}
-	if err := r.recordApplied(appliedRecord{Digest: f.good.Digest}); err != nil {
+	if err := r.recordApplied(appliedRecord{Digest: f.lastGood.Digest}); err != nil {
 		return err
 	}
 	return r.removeFallback()

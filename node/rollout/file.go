@@ -36,10 +36,10 @@ func decompress(content []byte) ([]byte, error) {
 	return text, errors.Join(err, r.Close())
 }
 
-// replaceFile atomically writes path, following symlinks. The file gets the mode of like and, when run as
+// replaceFile atomically writes path, following symlinks. The file gets the mode of reference and, when run as
 // root, its owner.
-func replaceFile(like, path string, text []byte) error {
-	info, err := os.Stat(like)
+func replaceFile(reference, path string, text []byte) error {
+	info, err := os.Stat(reference)
 	if err != nil {
 		return err
 	}

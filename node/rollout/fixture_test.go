@@ -220,7 +220,7 @@ func (n *fakeNode) rollback() error {
 	switch {
 	case err != nil:
 	case reject:
-		_, err = n.Confirm(n.c.t.Context(), api.ConfirmRequest{Number: number, Back: true, By: "ann"})
+		_, err = n.Confirm(n.c.t.Context(), api.ConfirmRequest{Number: number, Rollback: true, By: "ann"})
 	default:
 		_, err = n.Push(n.c.t.Context(), api.PushRequest{Number: number, By: "ann"})
 	}
@@ -243,7 +243,7 @@ func (n *fakeNode) MapChanged() <-chan struct{} {
 	return n.changed
 }
 
-func (n *fakeNode) Keep(_ context.Context, x cluster.Item, content []byte, before uint64, most int) error {
+func (n *fakeNode) Keep(_ context.Context, x cluster.Item, content []byte, before uint64, limit int) error {
 	c := n.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -254,7 +254,7 @@ func (n *fakeNode) Keep(_ context.Context, x cluster.Item, content []byte, befor
 		c.failConfig = false
 		return cluster.ErrNotLeader
 	}
-	events, err := c.m.Keep(x, content, before, most, time.Now().Add(c.skipped))
+	events, err := c.m.Keep(x, content, before, limit, time.Now().Add(c.skipped))
 	if len(events) > 0 {
 		c.m, err = c.m.Apply(c.m.Version+1, control.Change{Base: c.m.Version, Events: events})
 		c.contents[c.m.Version] = content

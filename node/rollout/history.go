@@ -41,9 +41,9 @@ type trialLabel struct {
 	Until int64 `json:"until"`
 	// Most holds the failure rates above which it is rolled back immediately. Most.Refused is for older
 	// versions, which count all rejections. MostCaused limits the rejections that the configuration causes.
-	Most       api.Shares `json:"most"`
-	MostCaused float64    `json:"most_caused,omitempty"`
-	State      string     `json:"state,omitempty"`
+	Most       api.FailureRates `json:"most"`
+	MostCaused float64          `json:"most_caused,omitempty"`
+	State      string           `json:"state,omitempty"`
 	// Why is the reason for the rollback.
 	Why string `json:"why,omitempty"`
 }
@@ -56,16 +56,16 @@ type trial struct {
 }
 
 // limits returns the failure rates above which the configuration is rolled back immediately.
-func (t *trial) limits() api.Shares {
+func (t *trial) limits() api.FailureRates {
 	if t.MostCaused == 0 { // an older version started the trial
 		return t.Most
 	}
-	return api.Shares{Refused: t.MostCaused, Undelivered: t.Most.Undelivered}
+	return api.FailureRates{Refused: t.MostCaused, Undelivered: t.Most.Undelivered}
 }
 
 // toAPI converts the trial to its API form.
 func (t *trial) toAPI() *api.Unconfirmed {
-	return &api.Unconfirmed{Number: t.pushed.Number, Until: api.Time{Time: time.Unix(t.Until, 0)}, Most: t.limits(), TakenBack: t.Why}
+	return &api.Unconfirmed{Number: t.pushed.Number, Until: api.Time{Time: time.Unix(t.Until, 0)}, Limits: t.limits(), RollbackReason: t.Why}
 }
 
 // history is the configuration history in one version of the cluster map.

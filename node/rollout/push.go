@@ -49,7 +49,7 @@ func (r *Rollout) state() stateResponse {
 // Own returns this node's configuration state for the cluster status.
 func (r *Rollout) Own() *api.Configuration {
 	s, unread := r.state(), r.fileDiffersFromRunning()
-	c := &api.Configuration{Digest: s.Digest, Unread: unread, Error: s.Error}
+	c := &api.Configuration{Digest: s.Digest, ReloadPending: unread, Error: s.Error}
 	for _, x := range r.history().configs {
 		if x.Label == s.Digest {
 			c.Number = x.Number
@@ -78,7 +78,7 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 	if out.Notes, err = r.omissions(node, shared); err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(out.Nodes, func(n api.PushedNode) bool { return n.Wrong || q.Check || n.Stops != "" && !q.Force }) {
+	if slices.ContainsFunc(out.Nodes, func(n api.PushedNode) bool { return n.Invalid || q.Check || n.StopsMail != "" && !q.Force }) {
 		return out, nil
 	}
 	if err := r.commit(ctx, h.newest.Number, &q, shared, out); errors.Is(err, cluster.ErrOvertaken) {
@@ -169,20 +169,20 @@ func (r *Rollout) pushAsGood(ctx context.Context, h *history, x cluster.Item, sh
 
 // reapplyOnMembers asks the responsive members to apply the newest configuration again, which has this digest.
 // It returns false if a member runs another one and is too old for the request, so that only a new push helps.
-func (r *Rollout) reapplyOnMembers(ctx context.Context, digest string, nodes []api.PushedNode) (enough bool) {
+func (r *Rollout) reapplyOnMembers(ctx context.Context, digest string, nodes []api.PushedNode) (sufficient bool) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	enough = true
+	sufficient = true
 	for _, n := range nodes {
-		if n.Away || !errors.Is(r.call(ctx, n.Name, methodReapply, struct{}{}, &struct{}{}), cluster.ErrNoMethod) {
+		if n.Down || !errors.Is(r.call(ctx, n.Name, methodReapply, struct{}{}, &struct{}{}), cluster.ErrNoMethod) {
 			continue // awaitApplied reports other failures
 		}
 		var s stateResponse
 		if r.call(ctx, n.Name, methodState, struct{}{}, &s) == nil && s.Digest != digest {
-			enough = false
+			sufficient = false
 		}
 	}
-	return enough
+	return sufficient
 }
 
 // checkOnMembers validates text on all live members concurrently.
@@ -192,30 +192,30 @@ func (r *Rollout) checkOnMembers(ctx context.Context, text []byte) []api.PushedN
 	nodes := []api.PushedNode{}
 	members := r.o.Node.Nodes()
 	for _, x := range members {
-		nodes = append(nodes, api.PushedNode{Name: x.Name, Away: !x.Alive})
+		nodes = append(nodes, api.PushedNode{Name: x.Name, Down: !x.Alive})
 	}
-	var asking sync.WaitGroup
+	var queries sync.WaitGroup
 	for i := range nodes {
 		n := &nodes[i]
-		if n.Away {
+		if n.Down {
 			continue
 		}
-		asking.Go(func() {
+		queries.Go(func() {
 			var c checkResponse
 			err := r.call(ctx, n.Name, methodCheck, checkRequest{text}, &c)
 			switch {
 			case errors.Is(err, cluster.ErrNoMethod):
-				n.Wrong, n.Error = true, "this node runs an older version that does not support configuration pushes; upgrade it first"
+				n.Invalid, n.Error = true, "this node runs an older version that does not support configuration pushes; upgrade it first"
 			case errors.Is(err, cluster.ErrUnreachable):
-				n.Away = true
+				n.Down = true
 			case err != nil:
-				n.Wrong, n.Error = true, err.Error()
+				n.Invalid, n.Error = true, err.Error()
 			default:
-				n.Said, n.Wrong, n.Stops = c.Said, c.Wrong, c.Stops
+				n.Output, n.Invalid, n.StopsMail = c.Said, c.Wrong, c.Stops
 			}
 		})
 	}
-	asking.Wait()
+	queries.Wait()
 	return nodes
 }
 
@@ -230,15 +230,15 @@ func (r *Rollout) awaitApplied(ctx context.Context, out *api.PushAnswer) {
 		waits := false
 		for i := range out.Nodes {
 			n := &out.Nodes[i]
-			if n.Away || n.Runs {
+			if n.Down || n.Active {
 				continue
 			}
 			var s stateResponse
 			err := r.call(ctx, n.Name, methodState, struct{}{}, &s)
-			if n.Runs, n.Error = err == nil && s.Digest == out.Pushed.Digest, s.Error; n.Runs {
+			if n.Active, n.Error = err == nil && s.Digest == out.Pushed.Digest, s.Error; n.Active {
 				n.Error = ""
 			}
-			waits = waits || !n.Runs
+			waits = waits || !n.Active
 		}
 		if !waits {
 			return

@@ -56,9 +56,9 @@ func TestPushOfOwnFile(t *testing.T) {
 		if err != nil || !strings.Contains(d.Diff, "-"+sharedText(0)) {
 			t.Fatalf("Diff() = %+v, %v; want the change to the running configuration", d, err)
 		}
-		for _, notes := range [][]string{d.Notes, n.mustPush(text, 10).Notes} {
-			if len(notes) != 2 || !strings.Contains(notes[0], ": listeners[mx].tls.") || !strings.Contains(notes[1], ": in_doubt.") {
-				t.Errorf("notes = %q, want the listener that is left out and the key that needs a restart", notes)
+		for _, caveats := range [][]string{d.Notes, n.mustPush(text, 10).Notes} {
+			if len(caveats) != 2 || !strings.Contains(caveats[0], ": listeners[mx].tls.") || !strings.Contains(caveats[1], ": in_doubt.") {
+				t.Errorf("notes = %q, want the listener that is left out and the key that needs a restart", caveats)
 			}
 		}
 		time.Sleep(11 * time.Second)
@@ -143,13 +143,13 @@ func TestPushRefusesBadSources(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeCluster(t, 1).nodes[0]
 		n.mustPush(sharedText(1)+"lookups: [{name: t, pairs: a=b}]\n", 0)
-		shown, err := n.Show(t.Context(), 0)
+		config, err := n.Show(t.Context(), 0)
 		if err != nil {
 			t.Fatal(err)
 		}
 		bad := n.mustPush(sharedText(2), 5).Pushed.Number
 		time.Sleep(6 * time.Second)
-		for want, q := range map[string]api.PushRequest{"lookups[t].pairs": {Text: shown.Text}, "never confirmed": {Number: bad}} {
+		for want, q := range map[string]api.PushRequest{"lookups[t].pairs": {Text: config.Text}, "never confirmed": {Number: bad}} {
 			if _, err := n.Push(t.Context(), q); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("Push(%+v) = %v, want an error with %q", q, err, want)
 			}

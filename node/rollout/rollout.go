@@ -35,9 +35,9 @@ const (
 	appliedFile = "configuration.json"
 	// editedSuffix is appended to the name of a manually edited file that a push replaces.
 	editedSuffix = ".before"
-	// Retries back off exponentially from firstPause to longestPause.
-	firstPause   = 5 * time.Second
-	longestPause = 5 * time.Minute
+	// Retries back off exponentially from minBackoff to maxBackoff.
+	minBackoff = 5 * time.Second
+	maxBackoff = 5 * time.Minute
 )
 
 // Options configures a Rollout. All fields are required, except Blocked, Unreachable and the last two.
@@ -55,20 +55,20 @@ type Options struct {
 	// recipients that it would reject.
 	Preview func(ctx context.Context, text []byte) (f *api.Forecast, newlyRejected float64, err error)
 	// Attribute compiles the running and the last known good configuration, to find the cause of failures.
-	Attribute func(good []byte) (Attribution, error)
+	Attribute func(lastGood []byte) (Attribution, error)
 	// Blocked returns how many deliveries on this node wait for those of the hosts that are reachable, but began
 	// to refuse sessions after the given time.
 	Blocked func(hosts []string, since time.Time) int
 	// Unreachable is like Blocked, for hosts that do not accept connections or do not complete a session.
 	Unreachable func(hosts []string, since time.Time) int
 	// RolledBack is called on an automatic rollback.
-	RolledBack func(ctx context.Context, number uint64, why string)
+	RolledBack func(ctx context.Context, number uint64, reason string)
 	Now        func() time.Time
 	Log        *slog.Logger
 
 	// Foretell and TakenBack are used only by New, in place of a nil Preview and RolledBack.
 	Foretell  func(ctx context.Context, text []byte) (*api.Forecast, error)
-	TakenBack func(ctx context.Context, number uint64, why string)
+	TakenBack func(ctx context.Context, number uint64, reason string)
 }
 
 // Findings are the result of validating a file.
@@ -92,10 +92,10 @@ type Rollout struct {
 	reapply  chan struct{}
 	caughtUp atomic.Bool
 
-	// trialNumber is the configuration for which this process wrote the fallback file, or 0, and trialGood the
+	// trialNumber is the configuration for which this process wrote the fallback file, or 0, and trialLastGood the
 	// configuration in that file. Run owns both.
-	trialNumber uint64
-	trialGood   []byte
+	trialNumber   uint64
+	trialLastGood []byte
 
 	mu      sync.Mutex // guards the rest
 	running scope.Part // has only a digest if the file changed while it was loaded
@@ -123,8 +123,8 @@ func (r *Rollout) readStarted(digest string) error {
 	}
 	if r.started = node; shared.Digest == digest {
 		r.running = shared
-	} else if f, _ := readFallback(r.o.File); f != nil && f.good.Digest == digest { // Run reports an error
-		r.running = f.good
+	} else if f, _ := readFallback(r.o.File); f != nil && f.lastGood.Digest == digest { // Run reports an error
+		r.running = f.lastGood
 	}
 	return nil
 }
@@ -182,7 +182,7 @@ func (r *Rollout) Run(ctx context.Context) error {
 		}
 		close(syncing)
 	})
-	for pause, force, unsynced := firstPause, false, syncing; ctx.Err() == nil; {
+	for pause, force, unsynced := minBackoff, false, syncing; ctx.Err() == nil; {
 		changed, h := r.o.Node.MapChanged(), r.history()
 		open := h.awaitsConfirmation(r.o.Now())
 		err := r.reconcile(ctx, h, unsynced == nil, open, force)
@@ -198,9 +198,9 @@ func (r *Rollout) Run(ctx context.Context) error {
 		}
 		var retry, deadline <-chan time.Time
 		if err != nil {
-			retry, pause = time.After(pause), min(2*pause, longestPause)
+			retry, pause = time.After(pause), min(2*pause, maxBackoff)
 		} else {
-			pause, force = firstPause, false
+			pause, force = minBackoff, false
 		}
 		if open {
 			deadline = time.After(time.Unix(h.trial.Until, 0).Sub(r.o.Now()))

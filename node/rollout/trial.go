@@ -40,9 +40,9 @@ func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 		// Replacing that trial would leave its configuration without a rollback.
 		return fmt.Errorf("another push with --confirm is in progress or has just failed; try again in %d seconds", maxTrialSetup)
 	}
-	good, err := r.textOf(ctx, h.newest)
+	lastGood, err := r.textOf(ctx, h.newest)
 	if err == nil {
-		good, err = compress(good)
+		lastGood, err = compress(lastGood)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot save the current configuration for rollback: %w", err)
@@ -56,12 +56,12 @@ func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 	now := r.o.Now().Unix()
 	l := trialLabel{
 		Digest: x.Label, After: h.newest.Number, Since: now, Until: now + q.ConfirmSeconds, MostCaused: maxFailureRate(0, newlyRejected),
-		Most: api.Shares{
+		Most: api.FailureRates{
 			Refused:     maxFailureRate(predicted.Before.Refused, predicted.After.Refused),
 			Undelivered: maxFailureRate(predicted.Before.Undelivered, predicted.After.Undelivered),
 		},
 	}
-	if err := r.storeTrial(ctx, l, q.By, good, h.trial.item); err != nil {
+	if err := r.storeTrial(ctx, l, q.By, lastGood, h.trial.item); err != nil {
 		return err
 	}
 	if err := r.syncMap(ctx); err != nil {
@@ -81,17 +81,17 @@ func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 	h := r.history()
 	t := h.trial
 	switch u := r.Unconfirmed(); {
-	case u != nil && u.TakenBack != "":
-		return nil, fmt.Errorf("configuration %d has already been rolled back: %s", u.Number, u.TakenBack)
+	case u != nil && u.RollbackReason != "":
+		return nil, fmt.Errorf("configuration %d has already been rolled back: %s", u.Number, u.RollbackReason)
 	case !h.onTrial():
 		return nil, errors.New("no configuration is awaiting confirmation")
 	case q.Number != 0 && q.Number != t.pushed.Number:
 		return nil, fmt.Errorf("configuration %d is awaiting confirmation, not %d; review it with quorumta cluster config show", t.pushed.Number, q.Number)
-	case !q.Back && !h.awaitsConfirmation(r.o.Now()):
+	case !q.Rollback && !h.awaitsConfirmation(r.o.Now()):
 		return nil, fmt.Errorf("configuration %d has already been rolled back: %s", t.pushed.Number, notConfirmedInTime)
 	}
 	var err error
-	if q.Back {
+	if q.Rollback {
 		t.Why = q.By + " requested it"
 		err = r.rejectTrial(ctx, t, t.Why)
 	} else {
@@ -105,30 +105,30 @@ func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 }
 
 // rejectTrial records in the cluster that a trial must be rolled back.
-func (r *Rollout) rejectTrial(ctx context.Context, t trial, why string) error {
-	good, err := r.o.Node.Content(ctx, t.item)
+func (r *Rollout) rejectTrial(ctx context.Context, t trial, reason string) error {
+	lastGood, err := r.o.Node.Content(ctx, t.item)
 	if err != nil {
 		return err
 	}
-	t.State, t.Why = stateRejected, why
-	return r.storeTrial(ctx, t.trialLabel, api.RollbackAuthor(r.o.Node.Name(), t.pushed.Number), good, t.item)
+	t.State, t.Why = stateRejected, reason
+	return r.storeTrial(ctx, t.trialLabel, api.RollbackAuthor(r.o.Node.Name(), t.pushed.Number), lastGood, t.item)
 }
 
 // pushLastGood completes the rollback of a rejected trial.
 func (r *Rollout) pushLastGood(ctx context.Context, t trial) error {
-	good, err := r.loadItem(ctx, t.item)
+	lastGood, err := r.loadItem(ctx, t.item)
 	if err != nil {
 		return err
 	}
-	return r.storeConfig(ctx, cluster.Item{Name: configItem, Label: good.Digest, By: t.item.By}, good.Text, t.pushed.Number)
+	return r.storeConfig(ctx, cluster.Item{Name: configItem, Label: lastGood.Digest, By: t.item.By}, lastGood.Text, t.pushed.Number)
 }
 
 // endTrial rolls back the configuration on trial, and returns the resulting history.
-func (r *Rollout) endTrial(ctx context.Context, h *history, why string) (*history, error) {
+func (r *Rollout) endTrial(ctx context.Context, h *history, reason string) (*history, error) {
 	for number := h.newest.Number; h.onTrial() && h.newest.Number == number; h = r.history() {
 		var err error
 		if h.trial.State == stateOpen {
-			err = r.rejectTrial(ctx, h.trial, why)
+			err = r.rejectTrial(ctx, h.trial, reason)
 		} else {
 			err = r.pushLastGood(ctx, h.trial)
 		}
@@ -173,9 +173,9 @@ const notConfirmedInTime = "it was not confirmed in time"
 // stepRollback performs the next step of a rollback if the deadline has passed, a failure rate is exceeded, or
 // the trial has been rejected.
 func (r *Rollout) stepRollback(ctx context.Context, h *history) error {
-	t, why := h.trial, notConfirmedInTime
+	t, reason := h.trial, notConfirmedInTime
 	if h.awaitsConfirmation(r.o.Now()) {
-		if why = r.clusterOutcomes(ctx, t.pushed.Number).exceededLimit(t.limits()); why == "" {
+		if reason = r.clusterOutcomes(ctx, t.pushed.Number).exceededLimit(t.limits()); reason == "" {
 			return nil
 		}
 	}
@@ -184,10 +184,10 @@ func (r *Rollout) stepRollback(ctx context.Context, h *history) error {
 	if t.State == stateRejected {
 		return r.pushLastGood(ctx, t)
 	}
-	err := r.rejectTrial(ctx, t, why)
+	err := r.rejectTrial(ctx, t, reason)
 	if err == nil {
-		r.o.Log.Warn("rolling back configuration", "number", t.pushed.Number, "why", why)
-		r.o.RolledBack(ctx, t.pushed.Number, why)
+		r.o.Log.Warn("rolling back configuration", "number", t.pushed.Number, "why", reason)
+		r.o.RolledBack(ctx, t.pushed.Number, reason)
 	}
 	return err
 }

@@ -10,11 +10,11 @@ const checkInterval = 100 * time.Millisecond
 
 // tableChanges tracks changes to table files. It is safe for concurrent use.
 type tableChanges struct {
-	// refused holds the names of tables whose changed file was rejected.
-	refused sync.Map
+	// rejected holds the names of tables whose changed file was rejected.
+	rejected sync.Map
 
-	mu     sync.Mutex // guards the rest
-	looked time.Time
+	mu        sync.Mutex // guards the rest
+	checkedAt time.Time
 	// seen is when a table was last found to be older than its file.
 	seen time.Time
 }
@@ -31,14 +31,14 @@ func (c *tableChanges) markChanged(now time.Time) {
 func (d *Directories) Changing(since time.Time) bool {
 	now, c := time.Now(), &d.changes
 	c.mu.Lock()
-	look := now.Sub(c.looked) >= checkInterval
-	if look {
-		c.looked = now
+	due := now.Sub(c.checkedAt) >= checkInterval
+	if due {
+		c.checkedAt = now
 	}
 	c.mu.Unlock()
-	if list := d.watched.Load(); look && list != nil {
+	if list := d.watched.Load(); due && list != nil {
 		for _, w := range *list {
-			if _, refused := c.refused.Load(w.name); !refused && !w.table.Fresh() {
+			if _, refused := c.rejected.Load(w.name); !refused && !w.table.Fresh() {
 				c.markChanged(now)
 				break
 			}

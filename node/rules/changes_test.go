@@ -33,7 +33,7 @@ func TestChangingDetectsStaleTables(t *testing.T) {
 		t.Error("Changing() = false after the file changed")
 	}
 	d.changes = tableChanges{}
-	d.changes.refused.Store("lookups.virtual", true)
+	d.changes.rejected.Store("lookups.virtual", true)
 	if d.Changing(time.Now()) {
 		t.Error("Changing() = true for a rejected file")
 	}

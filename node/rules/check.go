@@ -16,11 +16,11 @@ func Check(f *config.File) error {
 	_, transports := Transports(f)
 	_, filters := Filters(f, slog.Default())
 	for _, err := range []error{retries, reports, transports, filters} {
-		var faults config.Faults
-		if err != nil && !errors.As(err, &faults) {
+		var errs config.Faults
+		if err != nil && !errors.As(err, &errs) {
 			return err
 		}
-		all = append(all, faults...)
+		all = append(all, errs...)
 	}
 	if len(all) > 0 {
 		return all

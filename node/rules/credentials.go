@@ -14,7 +14,7 @@ func Unread(f *config.File) (out []string) {
 	for _, x := range []struct {
 		path string
 		read func([]byte) (map[string]string, error)
-	}{{f.API.Keys, keys.Parse}, {f.View.Passwords, access.ReadHashes}} {
+	}{{f.API.Keys, keys.Parse}, {f.Web.Passwords, access.ReadHashes}} {
 		if x.path == "" {
 			continue
 		}

@@ -22,11 +22,11 @@ func TestInvalidCredentialLinesAreReported(t *testing.T) {
 	if got := Unread(f); got != nil {
 		t.Errorf("Unread() without files = %q, want nil", got)
 	}
-	f.API.Keys, f.View.Passwords = write("keys", "shop\n"), write("people", "lena:$6$x\ntom\nann\n")
+	f.API.Keys, f.Web.Passwords = write("keys", "shop\n"), write("people", "lena:$6$x\ntom\nann\n")
 	want := []string{
 		f.API.Keys + ": line 1: the key hash is missing; run 'quorumta api key shop' to generate a valid line",
-		f.View.Passwords + ": line 2: expected NAME:HASH; generate a hash with openssl passwd -6",
-		f.View.Passwords + ": line 3: expected NAME:HASH; generate a hash with openssl passwd -6",
+		f.Web.Passwords + ": line 2: expected NAME:HASH; generate a hash with openssl passwd -6",
+		f.Web.Passwords + ": line 3: expected NAME:HASH; generate a hash with openssl passwd -6",
 	}
 	if got := Unread(f); !slices.Equal(got, want) {
 		t.Errorf("Unread() = %q, want %q", got, want)

@@ -22,10 +22,10 @@ import (
 // first use.
 func Later(f *config.File) config.Faults {
 	var all config.Faults
-	note := func(path string, err error) {
-		var faults config.Faults
-		if err != nil && errors.As(f.Fault(path, err.Error()), &faults) {
-			all = append(all, faults...)
+	report := func(path string, err error) {
+		var errs config.Faults
+		if err != nil && errors.As(f.ErrorAt(path, err.Error()), &errs) {
+			all = append(all, errs...)
 		}
 	}
 	for i, t := range f.Transports {
@@ -33,19 +33,19 @@ func Later(f *config.File) config.Faults {
 			continue
 		}
 		path := fmt.Sprintf("transports[%d].smtp", i)
-		shown := egress.TLS{Cert: t.SMTP.TLS.Cert, Key: t.SMTP.TLS.Key, CA: t.SMTP.TLS.CA}
-		note(path+".tls", shown.Apply(&tls.Config{MinVersion: tls.VersionTLS12}))
+		tlsSettings := egress.TLS{Cert: t.SMTP.TLS.Cert, Key: t.SMTP.TLS.Key, CA: t.SMTP.TLS.CA}
+		report(path+".tls", tlsSettings.Apply(&tls.Config{MinVersion: tls.VersionTLS12}))
 		for j, a := range t.SMTP.Auth {
-			note(fmt.Sprintf("%s.auth[%d].password_file", path, j), checkSecretFile(a.PasswordFile))
-			note(fmt.Sprintf("%s.auth[%d].token_file", path, j), checkSecretFile(a.TokenFile))
+			report(fmt.Sprintf("%s.auth[%d].password_file", path, j), checkSecretFile(a.PasswordFile))
+			report(fmt.Sprintf("%s.auth[%d].token_file", path, j), checkSecretFile(a.TokenFile))
 		}
 		for j, s := range t.SMTP.Socks {
-			note(fmt.Sprintf("%s.socks[%d].password_file", path, j), checkSecretFile(s.PasswordFile))
+			report(fmt.Sprintf("%s.socks[%d].password_file", path, j), checkSecretFile(s.PasswordFile))
 		}
 	}
-	eachOAuth(f, func(path, _ string, c oauth.Client) { note(path, checkOAuthClient(c, time.Now())) })
+	eachOAuth(f, func(path, _ string, c oauth.Client) { report(path, checkOAuthClient(c, time.Now())) })
 	for i := range f.Lookups {
-		note(fmt.Sprintf("lookups[%d]", i), checkRemoteLookup(&f.Lookups[i]))
+		report(fmt.Sprintf("lookups[%d]", i), checkRemoteLookup(&f.Lookups[i]))
 	}
 	return all
 }
@@ -110,8 +110,8 @@ func Encodings(f *config.File) []string {
 		if err != nil {
 			out = append(out, err.Error())
 		}
-		for _, fault := range textfile.EncodingFaults(text, "") {
-			out = append(out, path+":"+fault.String())
+		for _, failure := range textfile.EncodingErrors(text, "") {
+			out = append(out, path+":"+failure.String())
 		}
 	}
 	return out

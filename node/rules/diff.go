@@ -73,7 +73,7 @@ type settingValues struct {
 // flatten parses the text of a configuration. It does not expand includes.
 func flatten(text []byte) (*settingValues, error) {
 	root, err := parseRoot(text)
-	v := &settingValues{keys: shownKeys(), root: root, byID: map[string]int{}}
+	v := &settingValues{keys: displayModes(), root: root, byID: map[string]int{}}
 	if root != nil {
 		v.walk(root, Setting{}, "")
 	}
@@ -132,16 +132,16 @@ func (v *settingValues) find(id string) *settingValue {
 	return nil
 }
 
-// differsFrom reports whether x differs from its counterpart in another text, which is nil if there is none.
+// differsFrom reports whether v differs from its counterpart in another text, which is nil if there is none.
 // The order of a list differs only if the entries that both lists have are in a different order.
-func (x *settingValue) differsFrom(other *settingValue) bool {
-	if other == nil || x.names == nil {
-		return x.names == nil && (other == nil || x.text != other.text)
+func (v *settingValue) differsFrom(other *settingValue) bool {
+	if other == nil || v.names == nil {
+		return v.names == nil && (other == nil || v.text != other.text)
 	}
-	common := func(these, those []string) []string {
-		return slices.DeleteFunc(slices.Clone(these), func(name string) bool { return !slices.Contains(those, name) })
+	common := func(a, b []string) []string {
+		return slices.DeleteFunc(slices.Clone(a), func(name string) bool { return !slices.Contains(b, name) })
 	}
-	return !slices.Equal(common(x.names, other.names), common(other.names, x.names))
+	return !slices.Equal(common(v.names, other.names), common(other.names, v.names))
 }
 
 // Changes compares the texts of two configurations. changed lists the settings that were added, changed or
@@ -178,15 +178,15 @@ func Changes(before, after []byte) (changed, affected []Setting, err error) {
 var tablePlace = regexp.MustCompile(`^(nets|lists|lookups)[.\[]([^.\]]+)`)
 
 // refersTo reports whether the value may refer to the named network, list or lookup table.
-func (x *settingValue) refersTo(section, name string) bool {
-	if tablePlace.MatchString(x.Place) || strings.HasSuffix(x.Key, ".name") {
+func (v *settingValue) refersTo(section, name string) bool {
+	if tablePlace.MatchString(v.Place) || strings.HasSuffix(v.Key, ".name") {
 		return false
 	}
-	return x.text == name || strings.Contains(x.text, section+"."+name) || strings.Contains(x.text, section+"[")
+	return v.text == name || strings.Contains(v.text, section+"."+name) || strings.Contains(v.text, section+"[")
 }
 
-// hiddenAndChanged replaces hidden in a diff if only the concealed part of a value has changed.
-const hiddenAndChanged = "(hidden, changed)"
+// redactedAndChanged replaces hidden in a diff if only the concealed part of a value has changed.
+const redactedAndChanged = "(hidden, changed)"
 
 // Diff returns a unified diff of two configurations for an administrator. Secrets are hidden as by Conceal,
 // but every change is visible: the patterns in a changed expression are shown unless it names a secret, and
@@ -203,19 +203,19 @@ func Diff(beforeName, afterName string, before, after []byte) (string, error) {
 	for _, pair := range [][2]*settingValues{{old, fresh}, {fresh, old}} {
 		v := pair[0]
 		if v.root != nil {
-			concealNode(v.keys, v.root, "")
+			redactNode(v.keys, v.root, "")
 		}
 		for i := range v.list {
 			x := &v.list[i]
 			if x.node.Kind != yaml.ScalarNode || !x.differsFrom(pair[1].find(x.id)) {
 				continue
 			}
-			was := old.find(x.id)
-			if how := v.keys[x.Key]; isExpression(how) && !hasPassword(x.text) {
-				setScalar(x.node, displayChangedExpression(how, x, was))
+			previous := old.find(x.id)
+			if mode := v.keys[x.Key]; isExpression(mode) && !hasPassword(x.text) {
+				setScalar(x.node, displayChangedExpression(mode, x, previous))
 			}
-			if v == fresh && was != nil && was.node.Value == x.node.Value {
-				setScalar(x.node, strings.ReplaceAll(x.node.Value, hidden, hiddenAndChanged))
+			if v == fresh && previous != nil && previous.node.Value == x.node.Value {
+				setScalar(x.node, strings.ReplaceAll(x.node.Value, redactedText, redactedAndChanged))
 			}
 		}
 	}
@@ -230,16 +230,16 @@ func Diff(beforeName, afterName string, before, after []byte) (string, error) {
 // patternCall matches the text before the argument of a function that takes a pattern.
 var patternCall = regexp.MustCompile(`\.(matches|startsWith|endsWith|contains)\(\s*[rR]?$`)
 
-// displayChangedExpression returns the expression x for a diff, in the display mode how. was is its old version, or nil.
-func displayChangedExpression(how string, x, was *settingValue) string {
-	return concealLiterals(how, x.Place, hideDefaults(x.text), func(before, content string) string {
+// displayChangedExpression returns the expression x for a diff, in the display mode mode. previous is its old version, or nil.
+func displayChangedExpression(mode string, x, previous *settingValue) string {
+	return redactLiterals(mode, x.Place, hideDefaults(x.text), func(before, content string) string {
 		switch {
 		case patternCall.MatchString(before):
 			return content
-		case was != nil && !slices.ContainsFunc(stringLiteral.FindAllString(was.text, -1), func(l string) bool { return l[1:len(l)-1] == content }):
-			return hiddenAndChanged
+		case previous != nil && !slices.ContainsFunc(stringLiteral.FindAllString(previous.text, -1), func(l string) bool { return l[1:len(l)-1] == content }):
+			return redactedAndChanged
 		}
-		return hidden
+		return redactedText
 	})
 }
 

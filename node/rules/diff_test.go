@@ -22,8 +22,8 @@ transports:
 // Every change is visible in a diff, and no secret is.
 func TestDiffShowsEveryChange(t *testing.T) {
 	for _, x := range [][3]string{
-		{"casino|pills", "casino|billing", "casino|billing"}, {"hush1", "hush9", hiddenAndChanged}, {"hush2", "hush9", hiddenAndChanged},
-		{"hush3", "hush9", hiddenAndChanged}, {"hush4", "hush9", hiddenAndChanged}, {"hush5", "hush9", hiddenAndChanged}, {"hush6", "hush9", hiddenAndChanged},
+		{"casino|pills", "casino|billing", "casino|billing"}, {"hush1", "hush9", redactedAndChanged}, {"hush2", "hush9", redactedAndChanged},
+		{"hush3", "hush9", redactedAndChanged}, {"hush4", "hush9", redactedAndChanged}, {"hush5", "hush9", redactedAndChanged}, {"hush6", "hush9", redactedAndChanged},
 	} {
 		diff, err := Diff("a", "b", []byte(diffBase), []byte(strings.Replace(diffBase, x[0], x[1], 1)))
 		if err != nil || strings.Count(diff, x[2]) != 1 || strings.Contains(diff, "hush") {
@@ -37,12 +37,12 @@ func TestDiffShowsEveryChange(t *testing.T) {
 
 // Redacted finds every value that Conceal has changed.
 func TestRedactedFindsConcealedValues(t *testing.T) {
-	shown, err := Conceal([]byte(diffBase))
+	displayed, err := Conceal([]byte(diffBase))
 	if err != nil {
 		t.Fatal(err)
 	}
-	changed, _, _ := Changes([]byte(diffBase), shown)
-	if got, err := Redacted(shown); err != nil || len(got) < 7 || !slices.Equal(got, Places(changed)) {
+	changed, _, _ := Changes([]byte(diffBase), displayed)
+	if got, err := Redacted(displayed); err != nil || len(got) < 7 || !slices.Equal(got, Places(changed)) {
 		t.Errorf("Redacted() = %v, %v; want %v", got, err, Places(changed))
 	}
 	if got, err := Redacted([]byte(diffBase)); len(got) > 0 || err != nil {

@@ -22,7 +22,7 @@ func DNS(f *config.File) (*dns.Settings, error) {
 	for _, s := range f.DNS.Servers {
 		server, err := config.ParseServer(s)
 		if err != nil {
-			return nil, f.Fault("dns.servers", err.Error())
+			return nil, f.ErrorAt("dns.servers", err.Error())
 		}
 		o.Servers = append(o.Servers, server)
 	}
@@ -32,7 +32,7 @@ func DNS(f *config.File) (*dns.Settings, error) {
 	slices.SortFunc(o.Zones, func(a, b dns.Zone) int { return cmp.Compare(a.Name, b.Name) })
 	s, err := dns.Prepare(o)
 	if err != nil {
-		return nil, f.Fault("dns", err.Error())
+		return nil, f.ErrorAt("dns", err.Error())
 	}
 	return s, nil
 }

@@ -27,7 +27,7 @@ func Reports(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 	}
 	var err error
 	if b.Templates, err = dsn.NewTemplates(dir); err != nil {
-		return nil, f.Fault("dsn.templates", err.Error())
+		return nil, f.ErrorAt("dsn.templates", err.Error())
 	}
 	if d.WarnIf != "" {
 		if b.Rules.WarnIf, err = f.Env().ReportCondition(d.WarnIf); err != nil {

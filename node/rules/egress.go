@@ -32,9 +32,9 @@ func smtpTransport(f *config.File, s *keys.SMTP) (site.Transport, error) {
 	if err := compileEgressExpressions(f, s, out); err != nil {
 		return site.Transport{}, err
 	}
-	how := Sessions(f)
-	how.Timeouts = smtpTimeouts(&s.Timeouts)
-	return site.Transport{Egress: out, SMTP: how}, nil
+	settings := Sessions(f)
+	settings.Timeouts = smtpTimeouts(&s.Timeouts)
+	return site.Transport{Egress: out, SMTP: settings}, nil
 }
 
 // compileEgressExpressions compiles a transport's auth, helo, source and pool settings into out.
@@ -45,7 +45,7 @@ func compileEgressExpressions(f *config.File, s *keys.SMTP, out *egress.Settings
 			return fmt.Errorf("auth: %w", err)
 		}
 		l := egress.Login{
-			Hosts: x.Hosts, If: c, User: x.User, PasswordFile: x.PasswordFile, TokenFile: x.TokenFile, Mechanisms: x.Mechanisms, Over: egress.Trust(x.Over), Optional: x.Optional, PerHost: x.PerHost,
+			Hosts: x.Hosts, If: c, User: x.User, PasswordFile: x.PasswordFile, TokenFile: x.TokenFile, Mechanisms: x.Mechanisms, Over: egress.Trust(x.MinSecurity), Optional: x.Optional, PerHost: x.PerHost,
 		}
 		if l.Texts, err = loginTemplates(f, &x); err != nil {
 			return err

@@ -13,7 +13,7 @@ import (
 // internalRanges are the kinds of address that no internet mail host has. A recipient's DNS records must not
 // be able to direct mail there.
 var internalRanges = []struct {
-	what    string
+	desc    string
 	samples []netip.Addr
 	// optional marks ranges that companies use for their own mail hosts. Any ignore_target_hosts setting is
 	// taken as a deliberate choice about them.
@@ -63,15 +63,15 @@ func internalRouteWarnings(f *config.File) []string {
 		}
 		var open []string
 		for _, in := range internalRanges {
-			taken := slices.ContainsFunc(in.samples, func(a netip.Addr) bool { return !ignore(a) })
-			if taken && !(in.chosen && len(r.IgnoreTargetHosts) > 0) {
-				open = append(open, in.what)
+			reachable := slices.ContainsFunc(in.samples, func(a netip.Addr) bool { return !ignore(a) })
+			if reachable && !(in.chosen && len(r.IgnoreTargetHosts) > 0) {
+				open = append(open, in.desc)
 			}
 		}
 		if len(open) > 0 {
-			what := fmt.Sprintf("router %s will connect to %s addresses if a recipient domain's DNS records point there; define a network with these addresses and list it in ignore_target_hosts",
+			desc := fmt.Sprintf("router %s will connect to %s addresses if a recipient domain's DNS records point there; define a network with these addresses and list it in ignore_target_hosts",
 				r.Name, strings.Join(open, ", "))
-			out = append(out, f.Fault(fmt.Sprintf("routers[%d]", i), what).Error())
+			out = append(out, f.ErrorAt(fmt.Sprintf("routers[%d]", i), desc).Error())
 		}
 	}
 	return out

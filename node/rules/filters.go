@@ -28,11 +28,11 @@ func Filters(f *config.File, log *slog.Logger) (filter.Chain, error) {
 	for i := range f.Filters {
 		row := &f.Filters[i]
 		path := fmt.Sprintf("filters[%d]", i)
-		n := filter.Named{Name: row.Name, Skip: row.OnError == "skip", Most: int64(row.Size)}
+		n := filter.Named{Name: row.Name, FailOpen: row.OnError == "skip", MaxSize: int64(row.Size)}
 		if row.If != "" {
 			c, err := f.Env().Condition(row.If, config.FilterFacts()...)
 			if err != nil {
-				return nil, f.Fault(path+".if", err.Error())
+				return nil, f.ErrorAt(path+".if", err.Error())
 			}
 			_, err = f.Env().Condition(row.If, config.ClientFacts()...)
 			n.If, n.ByRcpt = c, err != nil
@@ -41,15 +41,15 @@ func Filters(f *config.File, log *slog.Logger) (filter.Chain, error) {
 		switch {
 		case row.Rspamd != nil:
 			if err := urlsToAddresses(&o); err != nil {
-				return nil, f.Fault(path+".rspamd", err.Error())
+				return nil, f.ErrorAt(path+".rspamd", err.Error())
 			}
 			n.Filter = rspamd.New(o)
 		case row.Spamd != nil:
-			n.Filter, n.Most = spamd.New(o), cmp.Or(n.Most, defaultSpamdSize)
+			n.Filter, n.MaxSize = spamd.New(o), cmp.Or(n.MaxSize, defaultSpamdSize)
 		case row.Clamd != nil:
 			n.Filter = clamd.New(o)
 		default:
-			n.Filter, n.Changes = milter.New(o, filepath.Join(f.Data, "spool")), true
+			n.Filter, n.Modifies = milter.New(o, filepath.Join(f.Data, "spool")), true
 		}
 		chain = append(chain, n)
 	}

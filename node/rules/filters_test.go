@@ -23,11 +23,11 @@ func TestFiltersAreBuiltFromConfiguration(t *testing.T) {
 		t.Fatalf("Filters() = %d filters, %v; want 4", len(chain), err)
 	}
 	for i, is := range []bool{is[*rspamd.Filter](chain[0].Filter), is[*spamd.Filter](chain[1].Filter), is[*clamd.Filter](chain[2].Filter), is[*milter.Filter](chain[3].Filter)} {
-		if n := chain[i]; !is || n.Name != f.Filters[i].Name || n.Skip != (i == 0) || n.Changes != (i == 3) || n.ByRcpt != (i == 1) || n.Most != []int64{0, defaultSpamdSize, 1_000_000, 0}[i] {
+		if n := chain[i]; !is || n.Name != f.Filters[i].Name || n.FailOpen != (i == 0) || n.Modifies != (i == 3) || n.ByRcpt != (i == 1) || n.MaxSize != []int64{0, defaultSpamdSize, 1_000_000, 0}[i] {
 			t.Errorf("filter %d = %+v, want its configured type and settings", i, n)
 		}
 	}
-	if holds, err := chain[0].If.Eval(&policy.Facts{Login: "ann"}); holds || err != nil {
+	if matches, err := chain[0].If.Eval(&policy.Facts{Login: "ann"}); matches || err != nil {
 		t.Errorf("the first filter's condition matches authenticated mail or fails (error %v), want false", err)
 	}
 }

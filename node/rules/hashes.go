@@ -44,12 +44,12 @@ func Unfit(f *config.File) []string {
 func unusableHashes(file *table.File, row config.Login) (out []string) {
 	more := 0
 	file.Texts(func(line int, text string) bool {
-		what := ""
+		desc := ""
 		switch _, err := hash.Parse(text, row.Plain); {
 		case errors.Is(err, hash.ErrPlain):
-			what = "the password is in plaintext; replace it with a hash (openssl passwd -6), or set plain: true on authentication backend " + row.Name
+			desc = "the password is in plaintext; replace it with a hash (openssl passwd -6), or set plain: true on authentication backend " + row.Name
 		case errors.Is(err, hash.ErrUnknown), errors.Is(err, hash.ErrCostly):
-			what = err.Error() + "; this user cannot log in through authentication backend " + row.Name
+			desc = err.Error() + "; this user cannot log in through authentication backend " + row.Name
 		default:
 			return true
 		}
@@ -57,7 +57,7 @@ func unusableHashes(file *table.File, row config.Login) (out []string) {
 			more++
 			return true
 		}
-		out = append(out, fmt.Sprintf("%s:%d: %s", file.Path(), line, what))
+		out = append(out, fmt.Sprintf("%s:%d: %s", file.Path(), line, desc))
 		return true
 	})
 	if more > 0 {

@@ -36,7 +36,7 @@ func KeptFields(f *config.File) (names []string) {
 // ComputedHosts returns the names of the routers in f whose hosts contain expressions.
 func ComputedHosts(f *config.File) (routers []string) {
 	for i := range f.Routers {
-		if r := &f.Routers[i]; containsText(reflect.ValueOf([]any{r.Hosts, r.Fallback, r.WaysOut}), "${") {
+		if r := &f.Routers[i]; containsText(reflect.ValueOf([]any{r.Hosts, r.Fallback, r.Upstreams}), "${") {
 			routers = append(routers, r.Name)
 		}
 	}

@@ -15,7 +15,7 @@ var placeholderRouter = regexp.MustCompile(`:defer: 451 4\.3\.5 .* (has not been
 // routers, and missing tables.
 func Imported(f *config.File) (out []string) {
 	warn := func(path, format string, args ...any) {
-		out = append(out, f.Fault(path, fmt.Sprintf(format, args...)).Error())
+		out = append(out, f.ErrorAt(path, fmt.Sprintf(format, args...)).Error())
 	}
 	for i := range f.Policy.RCPT {
 		if r := &f.Policy.RCPT[i]; r.Do == "defer" && r.Reply.Text == "Try again later" {

@@ -15,9 +15,9 @@ import (
 // export leaves. Aliases checks the alias files themselves.
 func Included(f *config.File) []string {
 	var out []string
-	files := aliases.Files{Now: time.Now, Told: func(path string, faults []aliases.Fault) {
-		for _, fault := range faults {
-			out = append(out, path+":"+fault.String())
+	files := aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.Fault) {
+		for _, failure := range errs {
+			out = append(out, path+":"+failure.String())
 		}
 	}}
 	seen := map[string]bool{}

@@ -28,16 +28,16 @@ import (
 type Logins struct {
 	*login.Logins
 	client func(context.Context) netip.Addr
-	work   *login.Work
-	recent *login.Recent
-	open   map[string]backEnd
+	work   *login.HashLimiter
+	recent *login.SuccessCache
+	open   map[string]backend
 	// Failed, if set, receives the credentials that Check does not accept. Set it before the first Check.
 	Failed func(names []string, a login.Attempt)
 }
 
-// backEnd is an open authentication backend with the settings that it was built from.
-type backEnd struct {
-	login.BackEnd
+// backend is an open authentication backend with the settings that it was built from.
+type backend struct {
+	login.Backend
 	settings config.Login
 	secret   string
 }
@@ -45,25 +45,25 @@ type backEnd struct {
 // NewLogins returns Logins without backends. client extracts the client's address from the context of Check.
 func NewLogins(log *slog.Logger, meter metric.Meter, client func(context.Context) netip.Addr) (*Logins, error) {
 	known, err := login.New(log, meter)
-	return &Logins{Logins: known, client: client, work: login.NewWork(), recent: login.NewRecent(time.Now), open: map[string]backEnd{}}, err
+	return &Logins{Logins: known, client: client, work: login.NewHashLimiter(), recent: login.NewSuccessCache(time.Now), open: map[string]backend{}}, err
 }
 
 // Check implements smtp.Logins.
 func (l *Logins) Check(ctx context.Context, names []string, name, password string) (string, error) {
 	client := l.client(ctx)
-	who, err := l.Logins.Check(ctx, names, client, name, password)
-	if who == "" && l.Failed != nil {
+	account, err := l.Logins.Check(ctx, names, client, name, password)
+	if account == "" && l.Failed != nil {
 		l.Failed(names, login.Attempt{Login: name, Password: password, Client: client})
 	}
-	return who, err
+	return account, err
 }
 
 // OpenedLogins holds the backends of one configuration until Keep or Drop is called. Only the first of these
 // calls has an effect. A nil value has no backends.
 type OpenedLogins struct {
-	of      *Logins
+	parent  *Logins
 	sources []*login.Source
-	next    map[string]backEnd
+	next    map[string]backend
 	done    bool
 }
 
@@ -73,13 +73,13 @@ const defaultLoginTimeout = 20 * time.Second
 
 // Open builds the backends of f, reusing unchanged ones. It makes no queries.
 func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
-	o := &OpenedLogins{of: l, next: map[string]backEnd{}}
+	o := &OpenedLogins{parent: l, next: map[string]backend{}}
 	for i, row := range f.Logins {
 		path := fmt.Sprintf("logins[%d]", i)
 		s := &login.Source{Name: row.Name, Timeout: cmp.Or(time.Duration(row.Timeout), defaultLoginTimeout)}
 		b, err := l.openBackEnd(f, path, row)
 		if err == nil {
-			o.next[row.Name], s.BackEnd = b, b.BackEnd
+			o.next[row.Name], s.Backend = b, b.Backend
 			s.Senders, err = compileSenders(f, path, row, s.Timeout)
 		}
 		if err != nil {
@@ -90,7 +90,7 @@ func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 	}
 	if f.API.Senders != "" {
 		row := config.Login{Name: Applications, Senders: f.API.Senders}
-		s := &login.Source{Name: row.Name, BackEnd: login.Certificate{}, Timeout: defaultLoginTimeout}
+		s := &login.Source{Name: row.Name, Backend: login.Certificate{}, Timeout: defaultLoginTimeout}
 		var err error
 		if s.Senders, err = compileSenders(f, "api", row, s.Timeout); err != nil {
 			o.Drop()
@@ -111,17 +111,17 @@ func (o *OpenedLogins) Keep() {
 		return
 	}
 	o.done = true
-	o.of.Set(o.sources)
-	for name, old := range o.of.open {
-		if o.next[name].BackEnd != old.BackEnd {
+	o.parent.Set(o.sources)
+	for name, old := range o.parent.open {
+		if o.next[name].Backend != old.Backend {
 			time.AfterFunc(closeDelay, func() { _ = old.Close() })
 		}
 	}
-	o.of.open = o.next
+	o.parent.open = o.next
 }
 
 // Lend activates the backends until Drop is called. It is for a Logins that had none.
-func (o *OpenedLogins) Lend() { o.of.Set(o.sources) }
+func (o *OpenedLogins) Lend() { o.parent.Set(o.sources) }
 
 // Drop closes the newly opened backends when a configuration is not applied.
 func (o *OpenedLogins) Drop() {
@@ -130,16 +130,16 @@ func (o *OpenedLogins) Drop() {
 	}
 	o.done = true
 	for name, b := range o.next {
-		if o.of.open[name].BackEnd != b.BackEnd {
+		if o.parent.open[name].Backend != b.Backend {
 			_ = b.Close()
 		}
 	}
 }
 
 // openBackEnd returns the open backend with these settings, or a new one.
-func (l *Logins) openBackEnd(f *config.File, path string, row config.Login) (b backEnd, err error) {
+func (l *Logins) openBackEnd(f *config.File, path string, row config.Login) (b backend, err error) {
 	if row.Password != "" { // never reused: the expression is bound to this configuration
-		b.BackEnd, err = l.passwordBackEnd(f, path, row)
+		b.Backend, err = l.passwordBackEnd(f, path, row)
 		return b, err
 	}
 	row.Senders, row.Timeout = "", 0 // these do not affect the backend
@@ -147,7 +147,7 @@ func (l *Logins) openBackEnd(f *config.File, path string, row config.Login) (b b
 	if row.LDAP != nil && row.LDAP.PasswordFile != "" {
 		text, err := textfile.Read(row.LDAP.PasswordFile)
 		if err != nil {
-			return b, f.Fault(path+".ldap.password_file", err.Error())
+			return b, f.ErrorAt(path+".ldap.password_file", err.Error())
 		}
 		b.secret = strings.TrimRight(string(text), "\r\n")
 	}
@@ -156,46 +156,46 @@ func (l *Logins) openBackEnd(f *config.File, path string, row config.Login) (b b
 	}
 	switch {
 	case row.Certificate:
-		b.BackEnd = login.Certificate{}
+		b.Backend = login.Certificate{}
 	case row.Dovecot != nil:
-		b.BackEnd = login.NewDovecot(row.Dovecot)
+		b.Backend = login.NewDovecot(row.Dovecot)
 	case row.LDAP != nil:
-		b.BackEnd, err = ldapBackEnd(f, path+".ldap", *row.LDAP, b.secret)
+		b.Backend, err = ldapBackEnd(f, path+".ldap", *row.LDAP, b.secret)
 	case row.Saslauthd != "":
-		b.BackEnd = login.NewSaslauthd(row.Saslauthd)
+		b.Backend = login.NewSaslauthd(row.Saslauthd)
 	default:
-		b.BackEnd, err = commandBackEnd(f, path+".command", row.Command)
+		b.Backend, err = commandBackEnd(f, path+".command", row.Command)
 	}
 	return b, err
 }
 
 // passwordBackEnd returns a backend that looks up password hashes with an expression.
-func (l *Logins) passwordBackEnd(f *config.File, path string, row config.Login) (login.BackEnd, error) {
+func (l *Logins) passwordBackEnd(f *config.File, path string, row config.Login) (login.Backend, error) {
 	x, err := f.Env().LoginText(row.Password)
 	if err != nil {
-		return nil, f.Fault(path+".password", err.Error())
+		return nil, f.ErrorAt(path+".password", err.Error())
 	}
 	find := func(ctx context.Context, login string) (string, error) {
 		return x.Eval(&policy.Facts{Login: login, Fields: lookupFields(ctx)})
 	}
-	return login.NewPasswords(login.Stored{Name: row.Name, Find: find, Plain: row.Plain, Work: l.work, Recent: l.recent}), nil
+	return login.NewPasswords(login.PasswordsOptions{Name: row.Name, Find: find, Plain: row.Plain, Limiter: l.work, Cache: l.recent}), nil
 }
 
 // lookupFields returns facts whose table lookups end with ctx.
 func lookupFields(ctx context.Context) policy.Fields {
 	deadline, _ := ctx.Deadline()
-	return policy.Fields{Inquiry: policy.NewInquiry(ctx, time.Until(deadline), nil)}
+	return policy.Fields{Queries: policy.NewQueryCache(ctx, time.Until(deadline), nil)}
 }
 
 // compileSenders compiles the expression that says who may use a sender address. It returns nil if row has
 // none.
-func compileSenders(f *config.File, path string, row config.Login, most time.Duration) (func(context.Context, string, mail.Address) (string, error), error) {
+func compileSenders(f *config.File, path string, row config.Login, timeout time.Duration) (func(context.Context, string, mail.Address) (string, error), error) {
 	if row.Senders == "" {
 		return nil, nil
 	}
 	x, err := f.Env().AddressText(row.Senders)
 	if err != nil {
-		return nil, f.Fault(path+".senders", err.Error())
+		return nil, f.ErrorAt(path+".senders", err.Error())
 	}
 	return func(ctx context.Context, login string, a mail.Address) (string, error) {
 		return x.Eval(&policy.AddressFacts{Facts: &policy.Facts{Login: login, Sender: a, Fields: lookupFields(ctx)}, Address: a})
@@ -203,7 +203,7 @@ func compileSenders(f *config.File, path string, row config.Login, most time.Dur
 }
 
 // ldapBackEnd returns a backend that authenticates by LDAP bind.
-func ldapBackEnd(f *config.File, path string, d config.LoginLDAP, secret string) (login.BackEnd, error) {
+func ldapBackEnd(f *config.File, path string, d config.LoginLDAP, secret string) (login.Backend, error) {
 	o := config.LoginDirectory(d)
 	source, err := ldapdir.Open(ldapdir.Options{
 		Servers: d.Servers, StartTLS: d.StartTLS, TLS: &tls.Config{MinVersion: tls.VersionTLS12}, CA: d.CA,
@@ -213,19 +213,19 @@ func ldapBackEnd(f *config.File, path string, d config.LoginLDAP, secret string)
 		_, _, err = ldapdir.ExpandDN(d.DN, "x@x")
 	}
 	if err != nil {
-		return nil, f.Fault(path, err.Error())
+		return nil, f.ErrorAt(path, err.Error())
 	}
 	return login.NewLDAP(source, d.DN), nil
 }
 
 // commandBackEnd returns a backend that runs a command as the node's user, who must not be root.
-func commandBackEnd(f *config.File, path string, line []string) (login.BackEnd, error) {
-	who, err := owner.Lookup(f.User)
+func commandBackEnd(f *config.File, path string, line []string) (login.Backend, error) {
+	account, err := owner.Lookup(f.User)
 	if err != nil {
-		return nil, f.Fault("user", err.Error())
+		return nil, f.ErrorAt("user", err.Error())
 	}
-	if who.UID() == 0 {
-		return nil, f.Fault(path, "the command would run as root; set \"user\" at the top level of the configuration to an unprivileged account")
+	if account.UID() == 0 {
+		return nil, f.ErrorAt(path, "the command would run as root; set \"user\" at the top level of the configuration to an unprivileged account")
 	}
-	return login.NewCommand(line, func(cmd *exec.Cmd) error { return who.Start(cmd, false) }), nil
+	return login.NewCommand(line, func(cmd *exec.Cmd) error { return account.Start(cmd, false) }), nil
 }

@@ -63,18 +63,18 @@ logins:
 		login, domain string
 		want          bool
 	}{{"ann", "corp.example", true}, {"ann", "else.example", false}, {"bob@corp.example", "else.example", true}} {
-		if may, err := logins.MaySend(t.Context(), all, x.login, mail.Address{Local: "a", Domain: x.domain}); may != x.want || err != nil {
-			t.Errorf("MaySend(%s, %s) = %t, %v; want %t", x.login, x.domain, may, err, x.want)
+		if allowed, err := logins.MaySend(t.Context(), all, x.login, mail.Address{Local: "a", Domain: x.domain}); allowed != x.want || err != nil {
+			t.Errorf("MaySend(%s, %s) = %t, %v; want %t", x.login, x.domain, allowed, err, x.want)
 		}
 	}
-	old := l.open["boxes"].BackEnd
+	old := l.open["boxes"].Backend
 	activateLogins(t, l, load(t, t.TempDir(), strings.Replace(rows, "timeout: 10s", `senders: '""'`, 1)))
-	if l.open["boxes"].BackEnd != old {
+	if l.open["boxes"].Backend != old {
 		t.Error("a reload has replaced a connection though its settings are the same")
 	}
 	check(l, "bob@corp.example", "sesame", "bob@corp.example")
-	if may, err := l.MaySend(t.Context(), all, "bob@corp.example", mail.Address{Local: "a", Domain: "b"}); may || err != nil {
-		t.Errorf("MaySend() after a reload = %t, %v; want the new senders setting to deny it", may, err)
+	if allowed, err := l.MaySend(t.Context(), all, "bob@corp.example", mail.Address{Local: "a", Domain: "b"}); allowed || err != nil {
+		t.Errorf("MaySend() after a reload = %t, %v; want the new senders setting to deny it", allowed, err)
 	}
 }
 

@@ -26,7 +26,7 @@ import (
 // Directories holds the open lookup tables and file-based sets. Unchanged ones survive a reload with their
 // connections and caches. Watch and Changing may run concurrently with the one goroutine that opens tables.
 type Directories struct {
-	questions metric.Int64Counter
+	queries metric.Int64Counter
 	// stale and opens are per-table gauges of a rejected file and of skipped reject entries.
 	stale, opens metric.Int64Gauge
 	open         map[string]directory
@@ -44,21 +44,21 @@ type directory struct {
 }
 
 // close closes the table, if it needs closing.
-func (x *directory) close() {
-	if x.closer != nil {
-		_ = x.closer.Close()
+func (d *directory) close() {
+	if d.closer != nil {
+		_ = d.closer.Close()
 	}
 }
 
 // NewDirectories returns an empty Directories and registers its metrics.
 func NewDirectories(meter metric.Meter) (*Directories, error) {
-	questions, err := meter.Int64Counter("quorumta_lookup_questions",
+	queries, err := meter.Int64Counter("quorumta_lookup_questions",
 		metric.WithDescription("SQL and LDAP lookups. The result is kept (cache hit), found, none (not found), error or resting (backing off after failures); by lookup, result"))
 	stale, more := meter.Int64Gauge("quorumta_table_stale",
 		metric.WithDescription("1 if a table's file has changed but could not be loaded, so the previous version is still in use; by table"))
 	opens, third := meter.Int64Gauge("quorumta_table_refusals_skipped",
 		metric.WithDescription("1 if a table has invalid lines that appear to be reject or exclusion entries; by table"))
-	return &Directories{questions: questions, stale: stale, opens: opens, open: map[string]directory{}}, errors.Join(err, more, third)
+	return &Directories{queries: queries, stale: stale, opens: opens, open: map[string]directory{}}, errors.Join(err, more, third)
 }
 
 // closeDelay is how long a replaced table or backend stays open. It exceeds the duration of any query.
@@ -100,19 +100,19 @@ func (o *Opened) openAll(f *config.File) error {
 	var all config.Faults
 	one := func(key, path string, l lookups.Lookup, single bool) *Table {
 		x, err := o.d.openTable(key, l, single)
-		var faults config.Faults
+		var errs config.Faults
 		switch {
 		case err == nil:
 			o.next[key] = x
 		case l.Local():
-			err = tableFaults(f, path, err)
+			err = tableErrors(f, path, err)
 		default:
-			err = f.Fault(path, fmt.Sprintf("lookup %s: %v", l.Name, err))
+			err = f.ErrorAt(path, fmt.Sprintf("lookup %s: %v", l.Name, err))
 		}
-		if errors.As(err, &faults) {
-			all = append(all, faults...)
+		if errors.As(err, &errs) {
+			all = append(all, errs...)
 		} else if err != nil {
-			all = append(all, config.Fault{File: f.Path(), Line: 1, Column: 1, What: err.Error()})
+			all = append(all, config.Fault{File: f.Path(), Line: 1, Column: 1, Message: err.Error()})
 		}
 		return x.table
 	}
@@ -214,7 +214,7 @@ func (d *Directories) openTable(key string, l lookups.Lookup, single bool) (dire
 	}
 	t := lookup.New(lookup.Options{
 		Name: l.Name, Source: source, Timeout: time.Duration(l.Timeout),
-		Keep: time.Duration(l.Keep), KeepMissing: time.Duration(l.KeepMissing), Questions: d.questions,
+		CacheTTL: time.Duration(l.CacheTTL), NegativeTTL: time.Duration(l.NegativeTTL), Queries: d.queries,
 	})
 	x.table, x.closer = &Table{Table: remoteTable{t, l.Find}, Items: t}, t
 	return x, nil
@@ -232,7 +232,7 @@ func openRemoteSource(l lookups.Lookup, secret string) (lookup.Source, error) {
 	s := l.LDAP
 	o := ldapdir.Options{
 		Servers: s.Servers, StartTLS: s.StartTLS, TLS: &tls.Config{MinVersion: tls.VersionTLS12}, CA: s.CA,
-		BindDN: s.BindDN, Password: secret, Base: s.Base, Scope: s.Scope, Filter: s.Filter, Attributes: s.Attributes, Whole: !s.IgnoreReferrals,
+		BindDN: s.BindDN, Password: secret, Base: s.Base, Scope: s.Scope, Filter: s.Filter, Attributes: s.Attributes, FailOnReferral: !s.IgnoreReferrals,
 		Connections: l.Connections,
 	}
 	return ldapdir.Open(o)

@@ -29,7 +29,7 @@ func TestRejectedReloadClosesOnlyNewTables(t *testing.T) {
 		l.Timeout = 5e9
 		return l
 	}
-	answers := func(table *Table, key string) bool { // use a new key each time, because results are cached
+	responses := func(table *Table, key string) bool { // use a new key each time, because results are cached
 		values, _, err := table.Items.Find(t.Context(), key)
 		return err == nil && len(values) == 1 && values[0] == "b"
 	}
@@ -48,11 +48,11 @@ func TestRejectedReloadClosesOnlyNewTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	one, two := refused.Tables["one"], refused.Tables["two"]
-	if one != first.Tables["one"] || !answers(two, "a") {
+	if one != first.Tables["one"] || !responses(two, "a") {
 		t.Error("the existing table was not reused, or the new one was not opened")
 	}
 	refused.Drop()
-	if old, new := answers(one, "c"), answers(two, "c"); !old || new {
+	if old, new := responses(one, "c"), responses(two, "c"); !old || new {
 		t.Errorf("after Drop the old table works: %t, the new one: %t; want true, false", old, new)
 	}
 }

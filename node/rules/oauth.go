@@ -68,7 +68,7 @@ func EndingClients(f *config.File, now time.Time) (lines []string) {
 			return // Later reports it
 		}
 		if end := x.CertificateEnd(); end.After(now) && end.Sub(now) < certificateNotice {
-			lines = append(lines, f.Fault(path+".cert_file", "the certificate expires on "+end.Format(time.DateOnly)+"; upload a new one to the OAuth provider").Error())
+			lines = append(lines, f.ErrorAt(path+".cert_file", "the certificate expires on "+end.Format(time.DateOnly)+"; upload a new one to the OAuth provider").Error())
 		}
 	})
 	return lines

@@ -13,9 +13,9 @@ import (
 	decide "quorumta/smtp/rules"
 )
 
-// outsiders are documentation addresses (RFC 5737, RFC 3849). At least one should be outside all the
+// untrustedAddrs are documentation addresses (RFC 5737, RFC 3849). At least one should be outside all the
 // networks that the rules refer to.
-var outsiders = []netip.Addr{
+var untrustedAddrs = []netip.Addr{
 	netip.MustParseAddr("192.0.2.77"), netip.MustParseAddr("198.51.100.77"), netip.MustParseAddr("203.0.113.77"), netip.MustParseAddr("2001:db8::77"),
 }
 
@@ -26,7 +26,7 @@ func Open(f *config.File, rcpt []decide.Rule) []string {
 	for _, r := range slices.Concat(f.Policy.Connect, f.Policy.RCPT) {
 		fmt.Fprintln(&conditions, r.If, r.Verdict, r.Set)
 	}
-	from := slices.IndexFunc(outsiders, func(a netip.Addr) bool {
+	from := slices.IndexFunc(untrustedAddrs, func(a netip.Addr) bool {
 		for name := range f.Nets {
 			if strings.Contains(conditions.String(), name) && f.Env().In(a, name) {
 				return false
@@ -40,16 +40,16 @@ func Open(f *config.File, rcpt []decide.Rule) []string {
 	var found []string
 	for _, l := range f.Listeners {
 		facts := &policy.Facts{
-			ClientIP: outsiders[from], Helo: "mail.stranger.invalid", TLS: true, Listener: l.Name,
+			ClientIP: untrustedAddrs[from], Helo: "mail.stranger.invalid", TLS: true, Listener: l.Name,
 			Sender: mail.Address{Local: "somebody", Domain: "stranger.invalid"}, Rcpt: mail.Address{Local: "anybody", Domain: "elsewhere.invalid"},
 		}
-		facts.Inquiry = policy.NewInquiry(context.Background(), 0, &policy.Sources{
-			Name:      func(context.Context) (string, error) { return "mail.stranger.invalid", nil },
-			Refusal:   func(context.Context, *policy.Facts) (string, error) { return "", nil },
-			TakesMail: func(context.Context, string) (bool, error) { return true, nil },
-			Listed:    func(context.Context, string, string) (string, error) { return "", nil },
-			SPF:       func(context.Context, *policy.Facts) (string, error) { return "pass", nil },
-			Verified:  func(context.Context, *policy.Facts) (bool, error) { return true, nil },
+		facts.Queries = policy.NewQueryCache(context.Background(), 0, &policy.Sources{
+			Name:        func(context.Context) (string, error) { return "mail.stranger.invalid", nil },
+			Rejection:   func(context.Context, *policy.Facts) (string, error) { return "", nil },
+			AcceptsMail: func(context.Context, string) (bool, error) { return true, nil },
+			Listed:      func(context.Context, string, string) (string, error) { return "", nil },
+			SPF:         func(context.Context, *policy.Facts) (string, error) { return "pass", nil },
+			Verified:    func(context.Context, *policy.Facts) (bool, error) { return true, nil },
 
 			SenderVerified: func(context.Context, *policy.Facts) (bool, error) { return true, nil },
 			PolicyService:  func(context.Context, string, *policy.Facts) (string, error) { return "DUNNO", nil },

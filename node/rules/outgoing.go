@@ -87,15 +87,15 @@ type signerExpressions struct{ condition, domain, selector, identity, key string
 
 // compileInto compiles the expressions into s and loads a key with a constant name. path locates the rule in
 // errors.
-func (t signerExpressions) compileInto(f *config.File, path string, s *outgoing.Signer, keys *outgoing.Keys) error {
+func (e signerExpressions) compileInto(f *config.File, path string, s *outgoing.Signer, keys *outgoing.Keys) error {
 	s.Keys, s.Folder = keys, filepath.Dir(f.Path())
 	groups := outgoing.Groups()
 	var errs [5]error
-	s.If, errs[0] = f.Env().Condition(t.condition, groups...)
+	s.If, errs[0] = f.Env().Condition(e.condition, groups...)
 	for i, text := range []struct {
 		expr string
 		into **policy.Text
-	}{{t.domain, &s.Domain}, {t.selector, &s.Selector}, {t.identity, &s.Identity}, {t.key, &s.Key}} {
+	}{{e.domain, &s.Domain}, {e.selector, &s.Selector}, {e.identity, &s.Identity}, {e.key, &s.Key}} {
 		if text.expr != "" {
 			*text.into, errs[i+1] = f.Env().Text(text.expr, groups...)
 		}
@@ -103,9 +103,9 @@ func (t signerExpressions) compileInto(f *config.File, path string, s *outgoing.
 	if err := errors.Join(errs[:]...); err != nil {
 		return fmt.Errorf("%s (%s): %w", path, s.Name, err)
 	}
-	if name, ok := stringConstant(t.key); ok {
+	if name, ok := stringConstant(e.key); ok {
 		if _, err := s.ReadKey(name); err != nil && !(s.Optional && errors.Is(err, fs.ErrNotExist)) {
-			return f.Fault(path+".key", err.Error())
+			return f.ErrorAt(path+".key", err.Error())
 		}
 	}
 	return nil

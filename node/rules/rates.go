@@ -43,13 +43,13 @@ func compileRate(env *policy.Env, r *value.Rate) (x rates.Rate, err error) {
 			return x, fmt.Errorf("%s: %w", l.Key, err)
 		}
 		of := func(f *policy.Facts) (rates.Bound, error) {
-			said, err := text.Eval(f)
+			rendered, err := text.Eval(f)
 			if err != nil {
 				return rates.Bound{}, err
 			}
-			b, err := l.Parse(said)
+			b, err := l.Parse(rendered)
 			if !text.Constant() { // a constant has been reported by config.File.Warnings
-				err = cmp.Or(err, l.CheckWhole(said))
+				err = cmp.Or(err, l.CheckWhole(rendered))
 			}
 			return rates.Bound(b), err
 		}
@@ -91,7 +91,7 @@ func unusableLimits(f *config.File) (out []string) {
 				return nil
 			}
 			if err := check(m[3]); m[3] != "" && err != nil {
-				out = append(out, f.Fault(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error()).Error())
+				out = append(out, f.ErrorAt(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error()).Error())
 			}
 			out = append(out, invalidValues(f, strings.Trim(m[2], "`"), check)...)
 		}
@@ -114,7 +114,7 @@ func invalidValues(f *config.File, name string, check func(text string) error) (
 			if err := check(a.Text); err != nil && len(out) == maxLimitWarnings {
 				return append(out, cmp.Or(a.File, f.Path())+": further values are invalid too")
 			} else if err != nil {
-				out = append(out, tableWarning(f, fmt.Sprintf("lookups[%d]", i), table.Fault{File: a.File, Line: a.Line, What: err.Error()}))
+				out = append(out, tableWarning(f, fmt.Sprintf("lookups[%d]", i), table.LineError{File: a.File, Line: a.Line, Message: err.Error()}))
 			}
 		}
 	}

@@ -18,11 +18,11 @@ import (
 // Retry compiles the retry rules of f. Invalid steps and error patterns are config.Faults.
 func Retry(f *config.File) (*retry.Rules, error) {
 	var rules []retry.Rule
-	var faults config.Faults
-	fault := func(path string, err error) {
+	var errs config.Faults
+	report := func(path string, err error) {
 		var found config.Faults
-		if errors.As(f.Fault(path, err.Error()), &found) {
-			faults = append(faults, found...)
+		if errors.As(f.ErrorAt(path, err.Error()), &found) {
+			errs = append(errs, found...)
 		}
 	}
 	for i, r := range f.Retry {
@@ -35,25 +35,25 @@ func Retry(f *config.File) (*retry.Rules, error) {
 		for j, text := range r.Steps {
 			step, err := retry.ParseStep(text)
 			if err != nil {
-				fault(fmt.Sprintf("%s.steps[%d]", path, j), err)
+				report(fmt.Sprintf("%s.steps[%d]", path, j), err)
 			}
 			rule.Steps = append(rule.Steps, step)
 		}
 		for j, text := range r.Errors {
 			p, err := retry.ParsePattern(text)
 			if err != nil {
-				fault(fmt.Sprintf("%s.errors[%d]", path, j), err)
+				report(fmt.Sprintf("%s.errors[%d]", path, j), err)
 			}
 			rule.Errors = append(rule.Errors, p)
 		}
 		rules = append(rules, rule)
 	}
-	if len(faults) > 0 {
-		return nil, faults
+	if len(errs) > 0 {
+		return nil, errs
 	}
 	l := f.RetryLimits
 	return retry.New(rules, retry.Options{
-		IntervalMost: time.Duration(l.Interval), Remember: time.Duration(l.Remember),
+		IntervalMost: time.Duration(l.Interval), Remember: time.Duration(l.Retention),
 		AnySender: !l.PerSender, TryAfterCutoff: !l.DelayAfterCutoff,
 	})
 }

@@ -17,9 +17,9 @@ import (
 
 // AliasFiles returns a cache of alias files that can be shared across reloads. It logs errors in them.
 func AliasFiles(log *slog.Logger) *aliases.Files {
-	return &aliases.Files{Now: time.Now, Told: func(path string, faults []aliases.Fault) {
-		for _, fault := range faults {
-			log.Warn("aliases: " + path + ":" + fault.String())
+	return &aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.Fault) {
+		for _, failure := range errs {
+			log.Warn("aliases: " + path + ":" + failure.String())
 		}
 	}}
 }
@@ -108,7 +108,7 @@ func compileRouter(f *config.File, r *config.Router, tables map[string]*Table) (
 		Say:       route.Say{Remove: r.HeadersRemove, Data: c.compileText(r.AddressData)},
 		Flow:      route.Flow{Unseen: r.Unseen, Last: r.More != nil && !*r.More, Pass: r.PassRouter, Redirect: r.RedirectRouter},
 		Transport: r.Transport, Port: DefaultPort(f, r.Transport), TLS: route.TLSMode(r.TLS), Trace: r.Trace,
-		Demand: tlspolicy.Demand{DANE: tlspolicy.Use(r.UsesDANE()), STS: r.UsesMTASTS()},
+		Demand: tlspolicy.Demand{DANE: tlspolicy.DANEMode(r.UsesDANE()), STS: r.UsesMTASTS()},
 	}
 	out.Find.Texts = c.compileHosts(f, r)
 	if r.ErrorsTo != nil {
@@ -136,11 +136,11 @@ func compileRouter(f *config.File, r *config.Router, tables map[string]*Table) (
 // hostFinding returns the settings with which r finds its next hops.
 func hostFinding(f *config.File, r *config.Router) route.Find {
 	out := route.Find{NotFound: route.Action(r.HostFindFailed), Self: route.Action(r.Self), Fallback: r.Fallback}
-	for i, way := range r.WaysOut {
+	for i, upstream := range r.Upstreams {
 		one := r.UpstreamRouter(i)
 		out.WaysOut = append(out.WaysOut, route.WayOut{
 			Hosts: one.Hosts, Transport: one.Transport, Port: DefaultPort(f, one.Transport), TLS: route.TLSMode(one.TLS),
-			Demand: tlspolicy.Demand{DANE: tlspolicy.Use(one.UsesDANE())}, Weight: way.Weight,
+			Demand: tlspolicy.Demand{DANE: tlspolicy.DANEMode(one.UsesDANE())}, Weight: upstream.Weight,
 		})
 	}
 	if r.PassOnTimeout {
@@ -169,9 +169,9 @@ func hostFinding(f *config.File, r *config.Router) route.Find {
 // differently.
 func Aliases(f *config.File) []string {
 	var out []string
-	files := aliases.Files{Now: time.Now, Told: func(path string, faults []aliases.Fault) {
-		for _, fault := range faults {
-			out = append(out, path+":"+fault.String())
+	files := aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.Fault) {
+		for _, failure := range errs {
+			out = append(out, path+":"+failure.String())
 		}
 	}}
 	for _, r := range f.Routers {
@@ -184,8 +184,8 @@ func Aliases(f *config.File) []string {
 				out = append(out, err.Error())
 				continue
 			}
-			for _, note := range table.Notes(r.ErrorsTo != nil) {
-				out = append(out, path+":"+note.String())
+			for _, warning := range table.Notes(r.ErrorsTo != nil) {
+				out = append(out, path+":"+warning.String())
 			}
 		}
 	}

@@ -22,13 +22,13 @@ var (
 
 // Secrets returns warnings about secrets in world-readable configuration files.
 func Secrets(f *config.File) []string {
-	s := secretScanner{f: f, open: map[string]fs.FileMode{}}
+	s := secretScanner{f: f, worldReadable: map[string]fs.FileMode{}}
 	for _, name := range f.Files() {
 		if info, err := os.Stat(name); err == nil && info.Mode().Perm()&0o004 != 0 {
-			s.open[name] = info.Mode().Perm()
+			s.worldReadable[name] = info.Mode().Perm()
 		}
 	}
-	if len(s.open) == 0 {
+	if len(s.worldReadable) == 0 {
 		return nil
 	}
 	for i, l := range f.Lookups {
@@ -63,18 +63,18 @@ func usesEnvVariable(text string) bool { return strings.Contains(text, "${env.")
 // secretScanner collects the warnings of Secrets.
 type secretScanner struct {
 	f *config.File
-	// open maps the world-readable files to their modes.
-	open map[string]fs.FileMode
-	out  []string
+	// worldReadable maps the world-readable files to their modes.
+	worldReadable map[string]fs.FileMode
+	out           []string
 }
 
 // warn adds a warning about the secret at path if its file is world-readable.
-func (s *secretScanner) warn(path, what, beside string) {
-	mode, open := s.open[s.f.FileContaining(path)]
+func (s *secretScanner) warn(path, desc, alternative string) {
+	mode, open := s.worldReadable[s.f.FileContaining(path)]
 	if !open {
 		return
 	}
-	s.out = append(s.out, s.f.Fault(path, fmt.Sprintf("the configuration contains %s here but is readable by all local users (mode %o); restrict it with chmod 640%s", what, mode, beside)).Error())
+	s.out = append(s.out, s.f.ErrorAt(path, fmt.Sprintf("the configuration contains %s here but is readable by all local users (mode %o); restrict it with chmod 640%s", desc, mode, alternative)).Error())
 }
 
 // scanLogins warns about literal relay passwords.

@@ -44,11 +44,11 @@ func Sites(f *config.File, log *slog.Logger) (limit.Rules, error) {
 			if *found != nil {
 				continue
 			}
-			holds, err := all[i].condition.Eval(facts)
+			matches, err := all[i].condition.Eval(facts)
 			if err != nil {
 				log.Error("failed to evaluate the condition of a site rule; applying the rule anyway", "rule", all[i].rule.Name, "site", p.Key, "error", err)
 			}
-			if holds || err != nil {
+			if matches || err != nil {
 				*found = &all[i].rule
 			}
 		}

@@ -40,20 +40,20 @@ type remoteTable struct {
 }
 
 // Find implements policy.Table.
-func (o remoteTable) Find(ctx context.Context, key string) (text string, found bool, err error) {
-	if o.forms == nil {
-		return o.Get(ctx, key)
+func (t remoteTable) Find(ctx context.Context, key string) (text string, found bool, err error) {
+	if t.forms == nil {
+		return t.Get(ctx, key)
 	}
-	values, _, err := o.Table.Find(ctx, slices.Collect(table.Stands(key, o.forms))...)
+	values, _, err := t.Table.Find(ctx, slices.Collect(table.FallbackKeys(key, t.forms))...)
 	return strings.Join(values, ", "), len(values) > 0, err
 }
 
 // Get implements policy.Table.
-func (o remoteTable) Get(ctx context.Context, key string) (text string, found bool, err error) {
+func (t remoteTable) Get(ctx context.Context, key string) (text string, found bool, err error) {
 	if key != "<>" {
 		key = mail.Fold(key)
 	}
-	values, _, err := o.Table.Find(ctx, key)
+	values, _, err := t.Table.Find(ctx, key)
 	return strings.Join(values, ", "), len(values) > 0, err
 }
 
@@ -64,14 +64,14 @@ func (remoteTable) Waits() bool { return true }
 type localTable struct{ table.Table }
 
 // Find implements policy.Table.
-func (h localTable) Find(_ context.Context, key string) (string, bool, error) {
-	a, found, err := h.Lookup(table.Question{Key: key, Whole: true, Mark: policy.Mark})
+func (t localTable) Find(_ context.Context, key string) (string, bool, error) {
+	a, found, err := t.Lookup(table.Query{Key: key, Fallbacks: true, Mark: policy.Mark})
 	return a.Text, found, err
 }
 
 // Get implements policy.Table.
-func (h localTable) Get(_ context.Context, key string) (string, bool, error) {
-	a, found, err := h.Lookup(table.Question{Key: key, Mark: policy.Mark})
+func (t localTable) Get(_ context.Context, key string) (string, bool, error) {
+	a, found, err := t.Lookup(table.Query{Key: key, Mark: policy.Mark})
 	return a.Text, found, err
 }
 
@@ -79,7 +79,7 @@ func (h localTable) Get(_ context.Context, key string) (string, bool, error) {
 type redirectTable struct{ table.Table }
 
 // Find returns the value of the first key that has one. It also tries each address without its +detail.
-func (i redirectTable) Find(_ context.Context, keys ...string) (values []string, key string, err error) {
+func (t redirectTable) Find(_ context.Context, keys ...string) (values []string, key string, err error) {
 	for _, key := range keys {
 		tried := []string{key}
 		if at := strings.LastIndexByte(key, '@'); at > 0 {
@@ -88,7 +88,7 @@ func (i redirectTable) Find(_ context.Context, keys ...string) (values []string,
 			}
 		}
 		for _, one := range tried {
-			a, found, err := i.Lookup(table.Question{Key: one, Mark: policy.Mark})
+			a, found, err := t.Lookup(table.Query{Key: one, Mark: policy.Mark})
 			if err != nil {
 				return nil, one, err
 			}
@@ -109,11 +109,11 @@ func toAliasSyntax(text string) string {
 	if len(text) < 6 || !strings.EqualFold(text[:6], "error:") {
 		return text
 	}
-	reply, what := nexthop.Refusal(text[6:], "5.1.1"), ":fail:"
+	reply, desc := nexthop.Refusal(text[6:], "5.1.1"), ":fail:"
 	if reply.Code < 500 {
-		what = ":defer:"
+		desc = ":defer:"
 	}
-	return fmt.Sprintf("%s %d %s %s", what, reply.Code, reply.Enhanced, reply.Text)
+	return fmt.Sprintf("%s %d %s %s", desc, reply.Code, reply.Enhanced, reply.Text)
 }
 
 // openLocalTable opens a table in a file, a directory or inline pairs. With single, each line of the file is
@@ -127,29 +127,29 @@ func openLocalTable(l *lookups.Lookup, single bool) (table.Table, error) {
 		o.Form = table.Patterns
 	}
 	switch {
-	case l.Folder != "":
-		return table.OpenFolder(l.Folder)
+	case l.Dir != "":
+		return table.OpenDir(l.Dir)
 	case l.PerDomain():
 		return table.OpenDomains(l.File, o)
 	case l.Optional:
-		return table.OpenLater(l.File, o)
+		return table.OpenLazy(l.File, o)
 	case l.File != "":
 		return table.Open(l.File, o)
 	}
 	return table.Pairs(*l.Pairs, o)
 }
 
-// tableFaults converts a table error to config.Faults, located in the table's files or else at path in the
+// tableErrors converts a table error to config.Faults, located in the table's files or else at path in the
 // configuration.
-func tableFaults(f *config.File, path string, err error) error {
+func tableErrors(f *config.File, path string, err error) error {
 	var all config.Faults
-	for _, x := range table.FaultsOf(err) {
+	for _, x := range table.ErrorsOf(err) {
 		if x.File != "" {
-			all = append(all, config.Fault{File: x.File, Line: max(x.Line, 1), Column: 1, What: x.What})
+			all = append(all, config.Fault{File: x.File, Line: max(x.Line, 1), Column: 1, Message: x.Message})
 			continue
 		}
 		var placed config.Faults
-		if !errors.As(f.Fault(path, x.What), &placed) {
+		if !errors.As(f.ErrorAt(path, x.Message), &placed) {
 			return err
 		}
 		all = append(all, placed...)
@@ -158,12 +158,12 @@ func tableFaults(f *config.File, path string, err error) error {
 }
 
 // lineSkipper is a table that skips invalid lines.
-type lineSkipper interface{ Skipped() table.Faults }
+type lineSkipper interface{ Skipped() table.LineErrors }
 
 // Dead returns warnings about table lines that are invalid, unreachable or partly ignored, and about empty tables.
 func Dead(f *config.File) []string {
 	var out []string
-	note := func(l *lookups.Lookup, single bool, path string) {
+	record := func(l *lookups.Lookup, single bool, path string) {
 		t, err := openLocalTable(l, single)
 		if err != nil {
 			return // reported elsewhere
@@ -173,7 +173,7 @@ func Dead(f *config.File) []string {
 				out = append(out, x.Error()+"; the line is skipped")
 			}
 		}
-		if d, ok := t.(interface{ Dead() table.Faults }); ok {
+		if d, ok := t.(interface{ Dead() table.LineErrors }); ok {
 			for _, x := range d.Dead() {
 				out = append(out, tableWarning(f, path, x))
 			}
@@ -190,17 +190,17 @@ func Dead(f *config.File) []string {
 	}
 	for i := range f.Lookups {
 		if l := &f.Lookups[i]; l.File != "" || l.Pairs != nil {
-			note(l, false, fmt.Sprintf("lookups[%d]", i))
+			record(l, false, fmt.Sprintf("lookups[%d]", i))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Nets)) {
 		if file := f.Nets[name].File; file != "" {
-			note(&lookups.Lookup{File: file, Form: "nets"}, true, "nets."+name)
+			record(&lookups.Lookup{File: file, Form: "nets"}, true, "nets."+name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Lists)) {
 		if file := f.Lists[name].File; file != "" {
-			note(&lookups.Lookup{File: file}, true, "lists."+name)
+			record(&lookups.Lookup{File: file}, true, "lists."+name)
 		}
 	}
 	out = append(out, unusableLimits(f)...)
@@ -213,11 +213,11 @@ func Dead(f *config.File) []string {
 }
 
 // tableWarning formats a fault in the table that the configuration defines at path.
-func tableWarning(f *config.File, path string, x table.Fault) string {
+func tableWarning(f *config.File, path string, x table.LineError) string {
 	if x.File != "" {
 		return x.Error()
 	}
-	return f.Fault(path+".pairs", fmt.Sprintf("pair %d: %s", x.Line, x.What)).Error()
+	return f.ErrorAt(path+".pairs", fmt.Sprintf("pair %d: %s", x.Line, x.Message)).Error()
 }
 
 // pollInterval is how often Watch checks the table files.
@@ -256,7 +256,7 @@ func (d *Directories) Watch(ctx context.Context, log *slog.Logger) error {
 type tableStatus struct {
 	// stale is set while its changed file is rejected.
 	stale   bool
-	skipped table.Faults
+	skipped table.LineErrors
 }
 
 // pollTable reloads one table if its file has changed, and logs and records changes in its status.
@@ -267,15 +267,15 @@ func (d *Directories) pollTable(ctx context.Context, w namedTable, last *tableSt
 		d.changes.markChanged(time.Now())
 		defer func() { d.changes.markChanged(time.Now()) }() // loading takes time
 	}
-	if err := w.table.Look(); err != nil {
+	if err := w.table.Poll(); err != nil {
 		log.ErrorContext(ctx, "changed table file failed validation; using the previous version until the file is fixed or SIGHUP forces a reload", "table", w.name, "error", err)
 		last.stale = true
-		d.changes.refused.Store(w.name, true)
+		d.changes.rejected.Store(w.name, true)
 		d.stale.Record(ctx, 1, name)
 	} else if last.stale && w.table.Fresh() {
 		log.InfoContext(ctx, "table reloaded and up to date again", "table", w.name)
 		last.stale = false
-		d.changes.refused.Delete(w.name)
+		d.changes.rejected.Delete(w.name)
 		d.stale.Record(ctx, 0, name)
 	}
 }
@@ -291,7 +291,7 @@ func (d *Directories) reportSkippedLines(ctx context.Context, w namedTable, last
 	if slices.Equal(skipped, last.skipped) {
 		return
 	}
-	opens := slices.ContainsFunc(skipped, func(f table.Fault) bool { return f.Refuses })
+	opens := slices.ContainsFunc(skipped, func(f table.LineError) bool { return f.Rejects })
 	switch last.skipped = skipped; {
 	case len(skipped) == 0:
 		log.InfoContext(ctx, "table has no more invalid lines", "table", w.name)

@@ -70,8 +70,8 @@ func TestReloadReusesUnchangedTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	facts := policy.Facts{ClientIP: netip.MustParseAddr("10.1.2.3"), Rcpt: mail.Address{Local: "x", Domain: "corp.example"}}
-	if holds, err := condition.Eval(&facts); !holds || err != nil {
-		t.Errorf("Eval() = %t, %v; want true, nil", holds, err)
+	if matches, err := condition.Eval(&facts); !matches || err != nil {
+		t.Errorf("Eval() = %t, %v; want true, nil", matches, err)
 	}
 	second, err := d.Open(loaded(t, dir, map[string]string{"shapes": "/^a/ other\n"}))
 	if err != nil {
@@ -82,8 +82,8 @@ func TestReloadReusesUnchangedTables(t *testing.T) {
 	}
 	second.Keep()
 	_, err = d.Open(loaded(t, dir, map[string]string{"shapes": "/^a(?=b)/ c\n", "virtual": "", "nets": "corp.example\n"}))
-	var faults config.Faults
-	if !errors.As(err, &faults) || len(faults) != 2 {
+	var errs config.Faults
+	if !errors.As(err, &errs) || len(errs) != 2 {
 		t.Fatalf("error = %v, want 2 config.Faults", err)
 	}
 	for _, want := range []string{"shapes:1:1: invalid regular expression", `nets:1:1: "corp.example" is not a valid network`} {
@@ -141,17 +141,17 @@ func TestWatchReloadsChangedTables(t *testing.T) {
 	}
 	o.Keep()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	told := make(logged, 10)
+	warnings := make(logged, 10)
 	var watching sync.WaitGroup
-	watching.Go(func() { _ = d.Watch(ctx, slog.New(slog.NewTextHandler(told, nil))) })
+	watching.Go(func() { _ = d.Watch(ctx, slog.New(slog.NewTextHandler(warnings, nil))) })
 	defer watching.Wait()
 	defer cancel()
-	says := func() string {
+	read := func() string {
 		text, _, _ := o.Tables["virtual"].Find(ctx, "ann@corp.example")
 		return text
 	}
 	loaded(t, dir, map[string]string{"virtual": "ann@corp.example new\n"})
-	for says() != "new" {
+	for read() != "new" {
 		if ctx.Err() != nil {
 			t.Fatal("timed out waiting for the table to be reloaded")
 		}
@@ -168,7 +168,7 @@ func TestWatchReloadsChangedTables(t *testing.T) {
 	} {
 		loaded(t, dir, map[string]string{x.file: x.text})
 		select {
-		case line := <-told:
+		case line := <-warnings:
 			for _, want := range x.want {
 				if !strings.Contains(line, want) {
 					t.Errorf("want %q in the log line %s", want, line)
@@ -178,7 +178,7 @@ func TestWatchReloadsChangedTables(t *testing.T) {
 			t.Fatal("timed out waiting for a log line")
 		}
 	}
-	if got := says(); got != "new" {
+	if got := read(); got != "new" {
 		t.Errorf("value = %q, want the last valid version kept", got)
 	}
 }

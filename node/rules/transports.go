@@ -28,17 +28,17 @@ import (
 // Transports builds the transports of f by name. Configuration errors are config.Faults.
 func Transports(f *config.File) (map[string]site.Transport, error) {
 	list := map[string]site.Transport{}
-	var faults config.Faults
+	var errs config.Faults
 	for i, t := range f.Transports {
 		if t.SMTP != nil {
-			how, err := smtpTransport(f, t.SMTP)
+			settings, err := smtpTransport(f, t.SMTP)
 			if err != nil {
 				return nil, fmt.Errorf("transport %s: %w", t.Name, err)
 			}
-			for j := range how.Egress.Logins {
-				how.Egress.Logins[j].OAuth = tokenName(&t, j)
+			for j := range settings.Egress.Logins {
+				settings.Egress.Logins[j].OAuth = tokenName(&t, j)
 			}
-			list[t.Name] = how
+			list[t.Name] = settings
 			continue
 		}
 		if t.NeedsHosts() {
@@ -47,16 +47,16 @@ func Transports(f *config.File) (map[string]site.Transport, error) {
 			list[t.Name] = site.Transport{SMTP: o}
 			continue
 		}
-		way, err := localTransport(f, fmt.Sprintf("transports[%d]", i), &t)
+		opener, err := localTransport(f, fmt.Sprintf("transports[%d]", i), &t)
 		var found config.Faults
 		if err != nil && !errors.As(err, &found) {
 			return nil, err
 		}
-		faults = append(faults, found...)
-		list[t.Name] = site.Transport{Local: way, Recipients: t.MaxRecipients(), Verifies: t.LMTP != nil && t.LMTP.Verify}
+		errs = append(errs, found...)
+		list[t.Name] = site.Transport{Local: opener, Recipients: t.MaxRecipients(), Verifies: t.LMTP != nil && t.LMTP.Verify}
 	}
-	if len(faults) > 0 {
-		return nil, faults
+	if len(errs) > 0 {
+		return nil, errs
 	}
 	return list, nil
 }
@@ -85,7 +85,7 @@ func ActsForOthers(f *config.File, node owner.Owner) bool {
 			return true // the user depends on the recipient
 		}
 		if name := transportUser(t); name != "" {
-			if who, err := owner.Lookup(name); err == nil && !who.Is(node) {
+			if runAs, err := owner.Lookup(name); err == nil && !runAs.Is(node) {
 				return true
 			}
 		}
@@ -107,13 +107,13 @@ func Foreign(f *config.File, describe func(owner.Owner) string) config.Faults {
 		case t.Pipe == nil || t.Pipe.Account != "":
 			continue
 		}
-		who, err := owner.Lookup(cmp.Or(transportUser(t), f.User))
-		if err != nil || who.Permitted() == nil {
+		runAs, err := owner.Lookup(cmp.Or(transportUser(t), f.User))
+		if err != nil || runAs.Permitted() == nil {
 			continue
 		}
-		var faults config.Faults
-		if errors.As(f.Fault(path, describe(who)), &faults) {
-			all = append(all, faults...)
+		var errs config.Faults
+		if errors.As(f.ErrorAt(path, describe(runAs)), &errs) {
+			all = append(all, errs...)
 		}
 	}
 	return all
@@ -155,7 +155,7 @@ func maildirTransport(f *config.File, path string, m *config.Maildir) (transport
 		}
 	}
 	if o.Owner, err = owner.Lookup(cmp.Or(m.User, f.User)); err != nil {
-		return nil, f.Fault(path+".user", err.Error())
+		return nil, f.ErrorAt(path+".user", err.Error())
 	}
 	return maildir.New(o), nil
 }
@@ -172,11 +172,11 @@ func mboxTransport(f *config.File, path string, m *config.Mbox) (transport.Opene
 	if m.User == "" {
 		return mbox.New(o), nil
 	}
-	who, err := owner.Lookup(m.User)
+	runAs, err := owner.Lookup(m.User)
 	if err != nil {
-		return nil, f.Fault(path+".user", err.Error())
+		return nil, f.ErrorAt(path+".user", err.Error())
 	}
-	o.Owner = &who
+	o.Owner = &runAs
 	return mbox.New(o), nil
 }
 
@@ -219,10 +219,10 @@ func pipeTransport(f *config.File, path string, p *config.Pipe) (transport.Opene
 		return pipe.New(o), nil
 	}
 	if o.Owner, err = owner.Lookup(cmp.Or(p.User, f.User)); err != nil {
-		return nil, f.Fault(path+".user", err.Error())
+		return nil, f.ErrorAt(path+".user", err.Error())
 	}
 	if o.Owner.UID() == 0 {
-		return nil, f.Fault(path, "the command would run as root; set \"user\" to an unprivileged account, either in this transport or at the top level of the configuration")
+		return nil, f.ErrorAt(path, "the command would run as root; set \"user\" to an unprivileged account, either in this transport or at the top level of the configuration")
 	}
 	return pipe.New(o), nil
 }
@@ -249,7 +249,7 @@ func webhookTransport(f *config.File, path string, h *config.HTTP) (transport.Op
 	if h.CA != "" {
 		roots, err := textfile.Roots(h.CA)
 		if err != nil {
-			return nil, f.Fault(path+".ca", err.Error())
+			return nil, f.ErrorAt(path+".ca", err.Error())
 		}
 		o.TLS = &tls.Config{RootCAs: roots}
 	}
@@ -260,7 +260,7 @@ func webhookTransport(f *config.File, path string, h *config.HTTP) (transport.Op
 func compileTemplate(f *config.File, path, text string) (*policy.Template, error) {
 	x, err := f.Env().Template(text, config.RouterFacts()...)
 	if err != nil {
-		return x, f.Fault(path, err.Error())
+		return x, f.ErrorAt(path, err.Error())
 	}
 	return x, nil
 }

@@ -9,15 +9,15 @@ import (
 // LookAtVars returns a function that reports whether outbound expressions for a transport read rule variables.
 // If so, recipients with different variables need separate transactions.
 func LookAtVars(f *config.File) func(transport string) bool {
-	looks := func(v any) bool { return containsText(reflect.ValueOf(v), "vars") }
-	if looks(f.DKIM) || looks(f.ARC) || looks(f.Rewrites) {
+	usesVars := func(v any) bool { return containsText(reflect.ValueOf(v), "vars") }
+	if usesVars(f.DKIM) || usesVars(f.ARC) || usesVars(f.Rewrites) {
 		return func(string) bool { return true }
 	}
-	some := map[string]bool{}
+	names := map[string]bool{}
 	for i := range f.Transports {
-		if t := &f.Transports[i]; looks(t) {
-			some[t.Name] = true
+		if t := &f.Transports[i]; usesVars(t) {
+			names[t.Name] = true
 		}
 	}
-	return func(transport string) bool { return some[transport] }
+	return func(transport string) bool { return names[transport] }
 }

@@ -60,7 +60,7 @@ func TestPoliciesAreSharedBetweenNodes(t *testing.T) {
 		t.Error("Load() found a policy in an empty cache")
 	}
 	now := time.Now().UTC().Truncate(time.Second)
-	want := mtasts.Remembered{
+	want := mtasts.CachedPolicy{
 		Policy: mtasts.Policy{Mode: mtasts.Enforce, MX: []string{"*.example.com"}, MaxAge: time.Hour, Lines: []string{"version: STSv1"}},
 		ID:     "1", Fetched: now, Until: now.Add(time.Hour),
 	}

@@ -71,9 +71,9 @@ func TestSystemdsSockets(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	child := func(asked, names string) *exec.Cmd {
+	child := func(requested, names string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", `LISTEN_PID=$$ exec "$0" -test.v -test.run='^TestSystemdsSockets$'`, os.Args[0])
-		cmd.Env = append(os.Environ(), "ASKED_FOR="+asked, "LISTEN_FDS=2", "LISTEN_FDNAMES="+names)
+		cmd.Env = append(os.Environ(), "ASKED_FOR="+requested, "LISTEN_FDS=2", "LISTEN_FDNAMES="+names)
 		cmd.ExtraFiles = []*os.File{file, file}
 		return cmd
 	}
@@ -93,8 +93,8 @@ func TestSystemdsSockets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if said, err := io.ReadAll(conn); err != nil || string(said) != "220 here" {
-		t.Errorf("read %q, %v; want \"220 here\"", said, err)
+	if output, err := io.ReadAll(conn); err != nil || string(output) != "220 here" {
+		t.Errorf("read %q, %v; want \"220 here\"", output, err)
 	}
 	if err := cmd.Wait(); err != nil {
 		t.Error(err)

@@ -62,16 +62,16 @@ type Options struct {
 
 // Rooms holds the alert watcher and, if configured, the web UI server.
 type Rooms struct {
-	alarms *alert.Watcher
-	view   *webui.Server
+	alerts *alert.Watcher
+	webUI  *webui.Server
 }
 
 // Run runs both until ctx ends.
 func (r *Rooms) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return r.alarms.Run(ctx) })
-	if r.view != nil {
-		g.Go(func() error { return r.view.Run(ctx) })
+	g.Go(func() error { return r.alerts.Run(ctx) })
+	if r.webUI != nil {
+		g.Go(func() error { return r.webUI.Run(ctx) })
 	}
 	return g.Wait()
 }
@@ -81,67 +81,67 @@ func New(o Options) (*Rooms, error) {
 	o.Cluster.Handle(callSites, call.HandlerOf(func(_ context.Context, name string) (*api.Sites, error) { return o.Admin.LocalSites(name), nil }))
 	o.Admin.SetSiteCollector(siteCollector(o))
 	o.Cluster.Handle(callApps, call.HandlerOf(func(context.Context, struct{}) ([]api.Application, error) { return o.Applications(), nil }))
-	r := &Rooms{alarms: newAlertWatcher(o)}
-	if o.File.View.Listen == "" {
+	r := &Rooms{alerts: newAlertWatcher(o)}
+	if o.File.Web.Listen == "" {
 		return r, nil
 	}
 	var err error
-	r.view, err = newWebServer(o)
+	r.webUI, err = newWebServer(o)
 	return r, err
 }
 
 // RPCs for a node's web UI URL, session keys, destinations, operation progress and applications.
 const (
-	callWhere = "view.where"
-	callKeys  = "view.keys"
-	callSites = "view.sites"
-	callWork  = "view.work"
-	callApps  = "view.applications"
+	callURL      = "view.where"
+	callKeys     = "view.keys"
+	callSites    = "view.sites"
+	callProgress = "view.work"
+	callApps     = "view.applications"
 )
 
 // newWebServer creates the web UI server and registers the RPCs that only it needs.
 func newWebServer(o Options) (*webui.Server, error) {
-	f := &o.File.View
-	keys := access.NewKeys(func(ctx context.Context, ours []access.Key) []access.Key {
-		ours = withOwner(ours, o.Cluster.Name())
-		all := ours // keep the keys of unresponsive members
-		for node, theirs := range callOthers[[]access.Key, []access.Key](ctx, o.Cluster, callKeys, ours) {
-			all = append(all, withOwner(theirs, node)...)
+	f := &o.File.Web
+	keys := access.NewKeys(func(ctx context.Context, local []access.Key) []access.Key {
+		local = withOwner(local, o.Cluster.Name())
+		all := local // keep the keys of unresponsive members
+		for node, remote := range callOthers[[]access.Key, []access.Key](ctx, o.Cluster, callKeys, local) {
+			all = append(all, withOwner(remote, node)...)
 		}
 		return dropRemovedMembers(all, o.Cluster.Nodes())
 	})
-	o.Cluster.Handle(callKeys, call.HandlerOf(func(_ context.Context, theirs []access.Key) ([]access.Key, error) {
-		return keys.Merge(dropRemovedMembers(theirs, o.Cluster.Nodes())), nil
+	o.Cluster.Handle(callKeys, call.HandlerOf(func(_ context.Context, remote []access.Key) ([]access.Key, error) {
+		return keys.Merge(dropRemovedMembers(remote, o.Cluster.Nodes())), nil
 	}))
-	o.Cluster.Handle(callWhere, call.HandlerOf(func(context.Context, struct{}) (string, error) { return URL(o.File), nil }))
-	door, err := newAuthenticator(o, keys)
+	o.Cluster.Handle(callURL, call.HandlerOf(func(context.Context, struct{}) (string, error) { return URL(o.File), nil }))
+	authenticator, err := newAuthenticator(o, keys)
 	if err != nil {
 		return nil, err
 	}
-	shown, err := webTLSConfig(o)
+	tlsConfig, err := webTLSConfig(o)
 	if err != nil {
 		return nil, err
 	}
-	o.Admin.SetLinkMaker(func(name, role string) string { return URL(o.File) + door.Link(name, role) })
-	elsewhere := &peerURLs{cluster: o.Cluster}
+	o.Admin.SetLinkMaker(func(name, role string) string { return URL(o.File) + authenticator.LoginLink(name, role) })
+	urls := &peerURLs{cluster: o.Cluster}
 	server, err := webui.New(webui.Options{
-		Node: o.File.Node, Listen: f.Listen, TLS: shown, Door: door, Keys: keys, Guard: o.Ports, Log: o.Log, Elsewhere: elsewhere.current, Forecast: o.Admin.Forecast,
+		Node: o.File.Node, Listen: f.Listen, TLS: tlsConfig, Auth: authenticator, Keys: keys, Guard: o.Ports, Log: o.Log, PeerURLs: urls.current, Preview: o.Admin.PreviewConfiguration,
 		Sites: siteCollector(o), Records: o.Admin,
 		Apps: func(ctx context.Context) []api.Application { return clusterApplications(ctx, o) },
 		Unsuppress: func(ctx context.Context, application, address, by string) error {
 			err := o.Unsuppress(ctx, application, address, by)
 			if err == nil {
-				o.Admin.Audit(ctx, audit.Act{By: by, What: "lift", How: "application " + application, Touched: []string{address}, Count: 1})
+				o.Admin.Audit(ctx, audit.Record{By: by, Action: "lift", Arguments: "application " + application, Affected: []string{address}, Count: 1})
 			}
 			return err
 		},
-		Work: func(ctx context.Context, node, id string) (*webui.Work, error) {
-			return call.Do[string, *webui.Work](ctx, o.Cluster.Call, node, callWork, id)
+		BulkProgress: func(ctx context.Context, node, id string) (*webui.BulkProgress, error) {
+			return call.Do[string, *webui.BulkProgress](ctx, o.Cluster.Call, node, callProgress, id)
 		},
-		As: func(name, role string) *api.Client { return o.Admin.As(name, cluster.Role(role)) },
+		ClientFor: func(name, role string) *api.Client { return o.Admin.ClientFor(name, cluster.Role(role)) },
 	})
 	if err == nil {
-		o.Cluster.Handle(callWork, call.HandlerOf(func(_ context.Context, id string) (*webui.Work, error) { return server.Work(id), nil }))
+		o.Cluster.Handle(callProgress, call.HandlerOf(func(_ context.Context, id string) (*webui.BulkProgress, error) { return server.BulkProgress(id), nil }))
 	}
 	return server, err
 }
@@ -165,13 +165,13 @@ func dropRemovedMembers(keys []access.Key, nodes []cluster.NodeStatus) []access.
 // clusterApplications merges the applications of all nodes, since not every node has the API port and key
 // file. It returns nil if none has.
 func clusterApplications(ctx context.Context, o Options) (all []api.Application) {
-	theirs := callOthers[struct{}, []api.Application](ctx, o.Cluster, callApps, struct{}{})
-	theirs[o.Cluster.Name()] = o.Applications()
-	for _, node := range slices.Sorted(maps.Keys(theirs)) {
-		if theirs[node] != nil && all == nil {
+	remote := callOthers[struct{}, []api.Application](ctx, o.Cluster, callApps, struct{}{})
+	remote[o.Cluster.Name()] = o.Applications()
+	for _, node := range slices.Sorted(maps.Keys(remote)) {
+		if remote[node] != nil && all == nil {
 			all = []api.Application{}
 		}
-		for _, a := range theirs[node] {
+		for _, a := range remote[node] {
 			if !slices.ContainsFunc(all, func(b api.Application) bool { return a.Name == b.Name }) {
 				all = append(all, a)
 			}
@@ -187,7 +187,7 @@ func siteCollector(o Options) func(context.Context, string) map[string]*api.Site
 	return func(ctx context.Context, name string) map[string]*api.Sites {
 		all := callOthers[string, *api.Sites](ctx, o.Cluster, callSites, name)
 		for _, n := range o.Cluster.Nodes() {
-			if _, answered := all[n.Name]; !answered {
+			if _, responded := all[n.Name]; !responded {
 				all[n.Name] = nil
 			}
 		}
@@ -198,15 +198,15 @@ func siteCollector(o Options) func(context.Context, string) map[string]*api.Site
 
 // URL returns the base URL of a node's web UI.
 func URL(f *config.File) string {
-	if f.View.URL != "" {
-		return strings.TrimSuffix(f.View.URL, "/")
+	if f.Web.URL != "" {
+		return strings.TrimSuffix(f.Web.URL, "/")
 	}
-	host, port, _ := net.SplitHostPort(f.View.Listen) // already validated
+	host, port, _ := net.SplitHostPort(f.Web.Listen) // already validated
 	if ip, err := netip.ParseAddr(host); host == "" || err == nil && ip.IsUnspecified() {
 		host = f.Hostname
 	}
 	scheme := "https"
-	if f.View.TLS == "off" {
+	if f.Web.TLS == "off" {
 		scheme = "http"
 	}
 	return scheme + "://" + net.JoinHostPort(host, port)
@@ -216,10 +216,10 @@ func URL(f *config.File) string {
 // but must come from the cluster CA.
 func webTLSConfig(o Options) (*tls.Config, error) {
 	switch {
-	case o.File.View.TLS == "off":
+	case o.File.Web.TLS == "off":
 		return nil, nil
 	case o.Shown == nil:
-		return nil, o.File.Fault("web", `the web UI has no TLS certificate; configure one, or set web.tls to "off" if a proxy on this host terminates TLS`)
+		return nil, o.File.ErrorAt("web", `the web UI has no TLS certificate; configure one, or set web.tls to "off" if a proxy on this host terminates TLS`)
 	}
 	first, err := textfile.Roots(o.File.Cluster.TLS.CA) // used until the CA is rotated
 	if err != nil {
@@ -242,36 +242,36 @@ func webTLSConfig(o Options) (*tls.Config, error) {
 
 // newAuthenticator returns the web UI's authentication, with the configured passwords, backends and OpenID
 // provider.
-func newAuthenticator(o Options, keys *access.Keys) (*access.Door, error) {
-	f := &o.File.View
-	door := access.Options{
-		Roles: access.Roles(f.Roles), Keys: keys, Secure: strings.HasPrefix(URL(o.File), "https:"), Log: o.Log, Guesses: o.Guesses, Bars: o.Bars,
+func newAuthenticator(o Options, keys *access.Keys) (*access.Authenticator, error) {
+	f := &o.File.Web
+	authenticator := access.Options{
+		Roles: access.Roles(f.Roles), Keys: keys, Secure: strings.HasPrefix(URL(o.File), "https:"), Log: o.Log, FailedLogins: o.Guesses, Lockouts: o.Bars,
 		RoleOf:   func(cert *x509.Certificate) string { return string(o.Cluster.RoleOf(cert)) },
 		Entitled: func(name string, since time.Time) bool { return hasAccessSince(o.Cluster.Map(), name, since) },
 	}
 	var err error
 	if f.Passwords != "" {
-		if door.Passwords, err = access.OpenFile(f.Passwords); err != nil {
-			return nil, o.File.Fault("web.passwords", err.Error())
+		if authenticator.Passwords, err = access.OpenFile(f.Passwords); err != nil {
+			return nil, o.File.ErrorAt("web.passwords", err.Error())
 		}
 	}
 	if len(f.Logins) > 0 {
-		door.Check = func(ctx context.Context, client netip.Addr, name, password string) (string, error) {
+		authenticator.Check = func(ctx context.Context, client netip.Addr, name, password string) (string, error) {
 			return o.Logins.Check(ctx, f.Logins, client, name, password)
 		}
-		door.Proof = func(name string) string { return o.Logins.Proof(f.Logins, name) }
-		door.Proven = func(ctx context.Context, name, proof string) bool { return o.Logins.Proven(ctx, f.Logins, name, proof) }
+		authenticator.Fingerprint = func(name string) string { return o.Logins.Proof(f.Logins, name) }
+		authenticator.FingerprintValid = func(ctx context.Context, name, proof string) bool { return o.Logins.Proven(ctx, f.Logins, name, proof) }
 	}
 	if f.OpenID != nil {
-		if door.OpenID, err = newOpenIDProvider(f); err != nil {
-			return nil, o.File.Fault("web.openid", err.Error())
+		if authenticator.OpenID, err = newOpenIDProvider(f); err != nil {
+			return nil, o.File.ErrorAt("web.openid", err.Error())
 		}
 	}
-	return access.New(door), nil
+	return access.New(authenticator), nil
 }
 
 // newOpenIDProvider returns the configured OpenID provider.
-func newOpenIDProvider(f *config.View) (*access.OpenID, error) {
+func newOpenIDProvider(f *config.Web) (*access.OpenID, error) {
 	p := &access.OpenID{Issuer: f.OpenID.Issuer, ClientID: f.OpenID.ClientID, URL: f.URL, NameClaim: f.OpenID.Name, GroupClaim: f.OpenID.Groups}
 	if f.OpenID.SecretFile != "" {
 		text, err := textfile.Read(f.OpenID.SecretFile)
@@ -296,42 +296,42 @@ func newOpenIDProvider(f *config.View) (*access.OpenID, error) {
 type peerURLs struct {
 	cluster *cluster.Node
 
-	mu    sync.Mutex // guards all below
-	known map[string]string
-	asked time.Time
+	mu        sync.Mutex // guards all below
+	known     map[string]string
+	fetchedAt time.Time
 }
 
 // current returns the cached URLs. It refreshes them in the background at most every 30 s, so pages never
 // wait.
-func (a *peerURLs) current() map[string]string {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if time.Since(a.asked) > 30*time.Second {
-		a.asked = time.Now()
+func (p *peerURLs) current() map[string]string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Since(p.fetchedAt) > 30*time.Second {
+		p.fetchedAt = time.Now()
 		go func() {
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 			defer cancel()
-			found := callOthers[struct{}, string](ctx, a.cluster, callWhere, struct{}{})
-			a.mu.Lock()
-			defer a.mu.Unlock()
+			found := callOthers[struct{}, string](ctx, p.cluster, callURL, struct{}{})
+			p.mu.Lock()
+			defer p.mu.Unlock()
 			next := map[string]string{}
-			for name, at := range a.known {
+			for name, at := range p.known {
 				next[name] = at // an unresponsive node may return
 			}
 			for name, at := range found {
 				next[name] = cmp.Or(at, next[name])
 			}
-			a.known = next
+			p.known = next
 		}()
 	}
-	return a.known
+	return p.known
 }
 
 // callOthers calls all other live members concurrently and returns the successful responses by name.
 func callOthers[Q, A any](ctx context.Context, c *cluster.Node, name string, q Q) map[string]A {
 	var mu sync.Mutex
 	var all sync.WaitGroup
-	answers := map[string]A{}
+	responses := map[string]A{}
 	for _, n := range c.Nodes() {
 		if n.Name == c.Name() || !n.Alive {
 			continue
@@ -343,11 +343,11 @@ func callOthers[Q, A any](ctx context.Context, c *cluster.Node, name string, q Q
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			answers[n.Name] = a
+			responses[n.Name] = a
 		})
 	}
 	all.Wait()
-	return answers
+	return responses
 }
 
 // hasAccessSince reports whether the administrator by, as the admin port names callers, has had access

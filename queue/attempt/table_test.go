@@ -32,18 +32,18 @@ func TestASentAttemptWaitsUntilItsOutcomeIsRecorded(t *testing.T) {
 
 func TestAttemptIsLostOnlyIfDataMayHaveEnded(t *testing.T) {
 	tab := NewTable()
-	sent, unsent, taken := Key{"a", 1}, Key{"a", 2}, Key{"a", 3}
-	for _, k := range []Key{sent, unsent, taken} {
+	sent, unsent, revoked := Key{"a", 1}, Key{"a", 2}, Key{"a", 3}
+	for _, k := range []Key{sent, unsent, revoked} {
 		tab.Begin(k, []uint32{0})
 	}
 	tab.Send(sent)
-	tab.Send(taken)
-	tab.Unsend(taken)
-	for _, k := range []Key{sent, unsent, taken, {"b", 1}} {
+	tab.Send(revoked)
+	tab.Unsend(revoked)
+	for _, k := range []Key{sent, unsent, revoked, {"b", 1}} {
 		tab.Lose(k)
 	}
-	if tab.Query(sent) != Lost || tab.Query(unsent) != Unsent || tab.Query(taken) != Unsent {
-		t.Errorf("Query() of lost attempts = %d, %d, %d, want Lost, Unsent, Unsent", tab.Query(sent), tab.Query(unsent), tab.Query(taken))
+	if tab.Query(sent) != Lost || tab.Query(unsent) != Unsent || tab.Query(revoked) != Unsent {
+		t.Errorf("Query() of lost attempts = %d, %d, %d, want Lost, Unsent, Unsent", tab.Query(sent), tab.Query(unsent), tab.Query(revoked))
 	}
 	if tab.Has(sent) || tab.Has(unsent) {
 		t.Error("Has() = true for a lost attempt, want false")

@@ -90,29 +90,29 @@ type Waiting struct {
 
 // Writer batches the groups of a shard's active leader into log entries. It is safe for concurrent use.
 type Writer struct {
-	atOnce    int
-	roundTrip func() time.Duration
-	spawn     func(func()) bool
-	commit    func([]Waiting) // see office/commit.go
+	maxInFlight int
+	roundTrip   func() time.Duration
+	spawn       func(func()) bool
+	commit      func([]Waiting) // see office/commit.go
 
-	mu      sync.Mutex
-	waiting []Waiting
-	bytes   int       // estimated size of the waiting groups
-	since   time.Time // when the current batch started to wait
-	writing int       // entries in flight
-	begun   time.Time // when the newest entry started
+	mu        sync.Mutex
+	waiting   []Waiting
+	bytes     int       // estimated size of the waiting groups
+	since     time.Time // when the current batch started to wait
+	writing   int       // entries in flight
+	lastStart time.Time // when the newest entry started
 	// timer starts an entry at due. due is zero while the timer is stopped.
 	timer  *time.Timer
 	due    time.Time
 	closed bool
 }
 
-// New returns a Writer. It calls commit from up to atOnce goroutines, or more while roundTrip is at least Far.
+// New returns a Writer. It calls commit from up to maxInFlight goroutines, or more while roundTrip is at least Far.
 // commit must write its groups as one entry and call each one's Settled; it may do so after returning, so that
 // other entries are not delayed. Groups keep their order within an entry, but concurrent entries may be
 // reordered. spawn starts a goroutine, or returns false during shutdown.
 func New(atOnce int, roundTrip func() time.Duration, spawn func(func()) bool, commit func([]Waiting)) *Writer {
-	return &Writer{atOnce: atOnce, roundTrip: roundTrip, spawn: spawn, commit: commit}
+	return &Writer{maxInFlight: atOnce, roundTrip: roundTrip, spawn: spawn, commit: commit}
 }
 
 // Add queues a group for the log. settled is called with the verdict, possibly before Add returns.
@@ -152,15 +152,15 @@ func (w *Writer) Enqueue(g Waiting) error {
 // startLocked proposes the pending groups as one log entry, now or by timer, if the concurrency limit allows.
 // It returns false if no goroutine can be started, in which case the groups would wait forever.
 func (w *Writer) startLocked() bool {
-	way, most := w.roundTrip(), w.atOnce
-	if way >= Far {
-		most = max(most, maxPipelined)
+	rtt, maxInFlight := w.roundTrip(), w.maxInFlight
+	if rtt >= Far {
+		maxInFlight = max(maxInFlight, maxPipelined)
 	}
-	if w.writing > 0 && (w.writing >= most || way < Far && !w.fullLocked()) {
+	if w.writing > 0 && (w.writing >= maxInFlight || rtt < Far && !w.fullLocked()) {
 		return true
 	}
-	if rest := w.delayLocked(w.writing, way); rest > 0 {
-		w.armTimerLocked(rest)
+	if delay := w.delayLocked(w.writing, rtt); delay > 0 {
+		w.armTimerLocked(delay)
 		return true
 	}
 	if !w.spawn(w.writeLoop) {
@@ -175,15 +175,15 @@ func (w *Writer) fullLocked() bool { return len(w.waiting) >= MostGroups || w.by
 
 // delayLocked returns how much longer the waiting groups should wait for others, given the number of other
 // entries in flight and the round-trip time.
-func (w *Writer) delayLocked(others int, way time.Duration) time.Duration {
-	var rest time.Duration
-	if others > 0 && way >= Far && !w.fullLocked() {
-		rest = way/entriesPerRoundTrip - time.Since(w.begun)
+func (w *Writer) delayLocked(inFlight int, rtt time.Duration) time.Duration {
+	var delay time.Duration
+	if inFlight > 0 && rtt >= Far && !w.fullLocked() {
+		delay = rtt/entriesPerRoundTrip - time.Since(w.lastStart)
 	}
-	if (others == 0 || way >= Far) && w.mayWaitLocked() {
-		rest = max(rest, maxBatchDelay-time.Since(w.since))
+	if (inFlight == 0 || rtt >= Far) && w.mayWaitLocked() {
+		delay = max(delay, maxBatchDelay-time.Since(w.since))
 	}
-	return rest
+	return delay
 }
 
 // mayWaitLocked reports whether the batch is still small and recent, and contains no urgent group.
@@ -193,17 +193,17 @@ func (w *Writer) mayWaitLocked() bool {
 }
 
 // armTimerLocked schedules an entry to start after the delay, unless one is scheduled earlier.
-func (w *Writer) armTimerLocked(rest time.Duration) {
-	due := time.Now().Add(rest)
+func (w *Writer) armTimerLocked(delay time.Duration) {
+	due := time.Now().Add(delay)
 	if !w.due.IsZero() && !due.Before(w.due) {
 		return
 	}
 	w.due = due
 	if w.timer == nil {
-		w.timer = time.AfterFunc(rest, w.onTimer)
+		w.timer = time.AfterFunc(delay, w.onTimer)
 		return
 	}
-	w.timer.Reset(rest)
+	w.timer.Reset(delay)
 }
 
 // onTimer starts an entry when the batching delay has passed.
@@ -237,8 +237,8 @@ func (w *Writer) nextBatch() []Waiting {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.waiting) > 0 {
-		if rest := w.delayLocked(w.writing-1, w.roundTrip()); rest > 0 {
-			w.armTimerLocked(rest)
+		if delay := w.delayLocked(w.writing-1, w.roundTrip()); delay > 0 {
+			w.armTimerLocked(delay)
 			w.writing--
 			return nil
 		}
@@ -258,8 +258,8 @@ func (w *Writer) nextBatch() []Waiting {
 		return nil
 	}
 	batch := w.waiting[:n:n]
-	w.begun = time.Now()
-	w.waiting, w.since = w.waiting[n:], w.begun
+	w.lastStart = time.Now()
+	w.waiting, w.since = w.waiting[n:], w.lastStart
 	return batch
 }
 

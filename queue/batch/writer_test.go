@@ -135,7 +135,7 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 	h.occupy(l)
 	var mu sync.Mutex
 	settled := 0
-	fact := Waiting{Group: event.Group{Events: []event.Event{&event.Released{}}}, Settled: func(Verdict) {}}
+	ev := Waiting{Group: event.Group{Events: []event.Event{&event.Released{}}}, Settled: func(Verdict) {}}
 	part := Waiting{
 		Group: event.Group{ID: "a", Events: []event.Event{&event.BodyPart{Content: make([]byte, event.MaxPart)}}},
 		Settled: func(Verdict) {
@@ -144,23 +144,23 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 			settled++
 		},
 	}
-	taken := 0
+	accepted := 0
 	for l.Enqueue(part) == nil {
-		taken++
+		accepted++
 	}
-	if most := maxWaitingBytes/4*3/event.MaxPart + 1; taken < most-2 || taken > most {
-		t.Errorf("Enqueue() accepted %d parts, want about %d", taken, most)
+	if maxInFlight := maxWaitingBytes/4*3/event.MaxPart + 1; accepted < maxInFlight-2 || accepted > maxInFlight {
+		t.Errorf("Enqueue() accepted %d parts, want about %d", accepted, maxInFlight)
 	}
 	if err := l.Enqueue(part); !errors.Is(err, ErrBusy) {
 		t.Errorf("Enqueue() on a full writer = %v, want ErrBusy", err)
 	}
-	if err := l.Enqueue(fact); err != nil {
+	if err := l.Enqueue(ev); err != nil {
 		t.Errorf("Enqueue() of a small event on a writer full of content = %v, want nil", err)
 	}
 	close(h.gate)
 	h.running.Wait()
-	if settled != taken {
-		t.Errorf("%d groups were settled, want %d", settled, taken)
+	if settled != accepted {
+		t.Errorf("%d groups were settled, want %d", settled, accepted)
 	}
 	if err := l.Enqueue(part); err != nil {
 		t.Error(err)
@@ -181,7 +181,7 @@ func TestOnlyFullEntriesAreProposedConcurrently(t *testing.T) {
 			l.Add(event.Group{ID: "a", Events: []event.Event{ev}}, func(Verdict) {})
 			synctest.Wait() // until a started entry has taken its groups
 		}
-		flying := func() int {
+		inFlight := func() int {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			return l.writing
@@ -189,18 +189,18 @@ func TestOnlyFullEntriesAreProposedConcurrently(t *testing.T) {
 		for range 20 {
 			add(&event.Released{})
 		}
-		if n := flying(); n != 1 {
+		if n := inFlight(); n != 1 {
 			t.Errorf("%d entries in flight for a few small groups, want 1", n)
 		}
 		for range 2 * flights {
 			add(&event.BodyPart{Content: make([]byte, event.MaxPart)})
 		}
-		if n := flying(); n != flights {
+		if n := inFlight(); n != flights {
 			t.Errorf("%d entries in flight for %d parts, want %d", n, 2*flights, flights)
 		}
 		close(h.gate)
 		h.running.Wait()
-		if n := flying(); n != 0 {
+		if n := inFlight(); n != 0 {
 			t.Errorf("%d entries in flight when idle, want 0", n)
 		}
 	})
@@ -227,12 +227,12 @@ func TestClaimsAndOutcomesAreDelayedForBatching(t *testing.T) {
 				h := &harness{gate: make(chan struct{})}
 				close(h.gate)
 				l := New(1, near, h.spawn, h.commit)
-				began, settled := time.Now(), 0
+				start, settled := time.Now(), 0
 				for _, ev := range c.waiting {
 					l.Add(event.Group{ID: "a", Events: []event.Event{ev}}, func(Verdict) {
 						settled++
-						if took := time.Since(began); took != c.after {
-							t.Errorf("settled after %v, want %v", took, c.after)
+						if elapsed := time.Since(start); elapsed != c.after {
+							t.Errorf("settled after %v, want %v", elapsed, c.after)
 						}
 					})
 				}
@@ -296,9 +296,9 @@ func TestSizeEstimateBoundsEncodedSize(t *testing.T) {
 		note := &event.Noted{Key: "key", Value: strings.Repeat("v", event.MaxNoteValue)}
 		for _, e := range []event.Event{a, note} {
 			g := event.Group{ID: "a", Events: []event.Event{e}}
-			takes := len(event.Encode(event.Entry{Groups: []event.Group{g}}))
-			if n := estimateSize(g); n < takes || n > 2*takes {
-				t.Errorf("estimateSize(%v) = %d, want 1 to 2 times the encoded size %d", e.Kind(), n, takes)
+			size := len(event.Encode(event.Entry{Groups: []event.Group{g}}))
+			if n := estimateSize(g); n < size || n > 2*size {
+				t.Errorf("estimateSize(%v) = %d, want 1 to 2 times the encoded size %d", e.Kind(), n, size)
 			}
 		}
 	}
@@ -308,37 +308,37 @@ func TestSizeEstimateBoundsEncodedSize(t *testing.T) {
 // one.
 func TestEntriesArePipelinedAtHighLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const way = 80 * time.Millisecond
+		const rtt = 80 * time.Millisecond
 		var running sync.WaitGroup
 		entries := 0
 		var mu sync.Mutex
-		w := New(1, func() time.Duration { return way }, func(f func()) bool { running.Go(f); return true }, func(batch []Waiting) {
+		w := New(1, func() time.Duration { return rtt }, func(f func()) bool { running.Go(f); return true }, func(batch []Waiting) {
 			mu.Lock()
 			entries++
 			mu.Unlock()
-			time.Sleep(way)
+			time.Sleep(rtt)
 			for _, one := range batch {
 				one.Settled(Verdict{})
 			}
 		})
 		var longest time.Duration
 		for range 1000 {
-			began := time.Now()
+			start := time.Now()
 			w.Add(event.Group{Events: []event.Event{&event.Accepted{}}}, func(Verdict) {
 				mu.Lock()
 				defer mu.Unlock()
-				longest = max(longest, time.Since(began))
+				longest = max(longest, time.Since(start))
 			})
 			time.Sleep(time.Millisecond)
 		}
 		running.Wait()
 		time.Sleep(time.Second)
 		running.Wait()
-		if most := way + way/entriesPerRoundTrip + time.Millisecond; longest > most {
-			t.Errorf("longest wait = %v, want at most %v", longest, most)
+		if maxInFlight := rtt + rtt/entriesPerRoundTrip + time.Millisecond; longest > maxInFlight {
+			t.Errorf("longest wait = %v, want at most %v", longest, maxInFlight)
 		}
-		if most := 1000/int(way/entriesPerRoundTrip/time.Millisecond) + 10; entries > most {
-			t.Errorf("%d entries, want %d at most", entries, most)
+		if maxInFlight := 1000/int(rtt/entriesPerRoundTrip/time.Millisecond) + 10; entries > maxInFlight {
+			t.Errorf("%d entries, want %d at most", entries, maxInFlight)
 		}
 	})
 }

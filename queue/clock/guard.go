@@ -28,18 +28,18 @@ const (
 // Guard compares a node's wall clock with its monotonic one and with the
 // clocks of the other members. Its methods are safe for concurrent use.
 type Guard struct {
-	mu         sync.Mutex
-	confidence Confidence
-	alone      bool          // there were no other members at the last comparison
-	off        bool          // the clock is too far from the members' median
-	offset     time.Duration // the estimated correction for this clock
-	wall       time.Time     // at the last Tick
-	steady     time.Duration // monotonic reading at the last Tick
-	ticked     bool
-	distrust   time.Duration // monotonic reading at which the probation ends
-	jumps      int           // jumps detected so far
-	asked      int           // the value of jumps at BeginCompare
-	checked    int           // the value of jumps at the last comparison with a majority
+	mu           sync.Mutex
+	confidence   Confidence
+	singleNode   bool          // there were no other members at the last comparison
+	skewed       bool          // the clock is too far from the members' median
+	offset       time.Duration // the estimated correction for this clock
+	wall         time.Time     // at the last Tick
+	monotonic    time.Duration // monotonic reading at the last Tick
+	ticked       bool
+	probationEnd time.Duration // monotonic reading at which the probation ends
+	jumps        int           // jumps detected so far
+	jumpsAtQuery int           // the value of jumps at BeginCompare
+	jumpsAtCheck int           // the value of jumps at the last comparison with a majority
 }
 
 // Tick records simultaneous readings of the wall clock and the monotonic clock. It returns how far the wall
@@ -47,22 +47,22 @@ type Guard struct {
 func (g *Guard) Tick(wall time.Time, steady time.Duration) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	jump := wall.Round(0).Sub(g.wall) - (steady - g.steady)
+	jump := wall.Round(0).Sub(g.wall) - (steady - g.monotonic)
 	if !g.ticked || jump.Abs() <= maxOffset {
 		jump = 0
 	}
-	g.wall, g.steady, g.ticked = wall.Round(0), steady, true
+	g.wall, g.monotonic, g.ticked = wall.Round(0), steady, true
 	if jump == 0 {
 		return 0
 	}
-	if !g.off && steady >= g.distrust {
+	if !g.skewed && steady >= g.probationEnd {
 		g.offset = 0 // any earlier jump has been corrected or accepted
 	}
-	g.distrust = steady + probation
+	g.probationEnd = steady + probation
 	g.offset -= jump
 	g.jumps++
-	if g.alone && g.offset.Abs() <= maxOffset { // the jump undid an earlier one
-		g.distrust = 0
+	if g.singleNode && g.offset.Abs() <= maxOffset { // the jump undid an earlier one
+		g.probationEnd = 0
 	}
 	return jump
 }
@@ -82,32 +82,32 @@ func (g *Guard) Offset(steady time.Duration) time.Duration {
 func (g *Guard) BeginCompare() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.asked = g.jumps
+	g.jumpsAtQuery = g.jumps
 }
 
 // Compare updates the guard with how far the responding members' clocks are ahead of this one, and returns the
 // median. members includes this node. If there is no majority, or the clock has jumped since BeginCompare, it
 // changes nothing and returns the current offset.
-func (g *Guard) Compare(ahead []time.Duration, members int) time.Duration {
-	all := append(slices.Clone(ahead), 0)
+func (g *Guard) Compare(offsets []time.Duration, members int) time.Duration {
+	all := append(slices.Clone(offsets), 0)
 	median := medianOffset(all)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if 2*len(all) <= members || g.asked != g.jumps {
+	if 2*len(all) <= members || g.jumpsAtQuery != g.jumps {
 		return g.offset
 	}
-	g.checked = g.jumps
-	if g.alone = len(ahead) == 0; g.alone { // no other clock confirms or contradicts this one
-		g.confidence, g.off = Confirmed, false
+	g.jumpsAtCheck = g.jumps
+	if g.singleNode = len(offsets) == 0; g.singleNode { // no other clock confirms or contradicts this one
+		g.confidence, g.skewed = Confirmed, false
 		return 0
 	}
-	g.confidence, g.off = max(g.confidence, Disputed), median.Abs() > maxOffset
-	if !g.off {
-		g.distrust = 0
+	g.confidence, g.skewed = max(g.confidence, Disputed), median.Abs() > maxOffset
+	if !g.skewed {
+		g.probationEnd = 0
 	}
 	// One clock against another proves nothing, so the node does not adopt the other's time.
 	agreeing := slices.DeleteFunc(slices.Clone(all), func(d time.Duration) bool { return (d - median).Abs() > maxOffset })
-	if !g.off || 2*len(agreeing) > len(all) {
+	if !g.skewed || 2*len(agreeing) > len(all) {
 		g.confidence, g.offset = Confirmed, median
 	}
 	return median
@@ -138,7 +138,7 @@ func (g *Guard) Confidence() Confidence {
 func (g *Guard) needsComparison() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.confidence != Confirmed || g.checked != g.jumps
+	return g.confidence != Confirmed || g.jumpsAtCheck != g.jumps
 }
 
 // Trusted reports whether the clock may be used to expire mail at the given monotonic reading. It does not
@@ -152,5 +152,5 @@ func (g *Guard) Trusted(steady time.Duration) bool {
 // trustedLocked is Trusted for callers that hold g.mu.
 func (g *Guard) trustedLocked(steady time.Duration) bool {
 	// A node without peers follows a backward jump at once: it cannot make anything expire.
-	return !g.off && (steady >= g.distrust || g.alone && g.offset > 0)
+	return !g.skewed && (steady >= g.probationEnd || g.singleNode && g.offset > 0)
 }

@@ -90,12 +90,12 @@ func (w *Watch) Run(ctx context.Context) {
 	for trusted := true; ctx.Err() == nil; w.waitForNextRound(ctx) {
 		w.checkForJump()
 		w.Guard.BeginCompare()
-		ahead, members := w.queryOffsets(ctx)
+		skew, members := w.queryOffsets(ctx)
 		w.checkForJump()
 		if ctx.Err() != nil {
 			return
 		}
-		offset := w.Guard.Compare(ahead, members)
+		offset := w.Guard.Compare(skew, members)
 		w.o.Observe(offset)
 		if !w.Guard.Compared() {
 			continue
@@ -128,38 +128,38 @@ func (w *Watch) waitForNextRound(ctx context.Context) {
 
 // queryOffsets returns how far each responding member's clock is ahead, and the number of members including
 // this node. The first comparison is made as soon as a majority has responded.
-func (w *Watch) queryOffsets(ctx context.Context) (ahead []time.Duration, members int) {
+func (w *Watch) queryOffsets(ctx context.Context) (skew []time.Duration, members int) {
 	others := w.o.Others()
 	members = len(others) + 1
 	var mu sync.Mutex
-	var asking sync.WaitGroup
+	var queries sync.WaitGroup
 	for _, node := range others {
-		asking.Go(func() {
+		queries.Go(func() {
 			offset, ok := w.queryOffset(ctx, node)
 			if !ok {
 				return
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			ahead = append(ahead, offset)
+			skew = append(skew, offset)
 			if !w.Guard.Compared() {
-				w.Guard.Compare(ahead, members)
+				w.Guard.Compare(skew, members)
 			}
 		})
 	}
-	asking.Wait()
-	return ahead, members
+	queries.Wait()
+	return skew, members
 }
 
 // queryOffset returns how far a node's clock is ahead, allowing for half the round trip.
-func (w *Watch) queryOffset(ctx context.Context, node string) (ahead time.Duration, ok bool) {
+func (w *Watch) queryOffset(ctx context.Context, node string) (skew time.Duration, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	asked := time.Now()
-	there, err := w.o.Ask(ctx, node)
+	sentAt := time.Now()
+	remote, err := w.o.Ask(ctx, node)
 	if err != nil {
 		return 0, false
 	}
-	here := w.o.Now().Round(0).Add(-time.Since(asked) / 2)
-	return there.Sub(here), true
+	local := w.o.Now().Round(0).Add(-time.Since(sentAt) / 2)
+	return remote.Sub(local), true
 }

@@ -32,20 +32,20 @@ type Digests struct {
 
 // Hash computes the digest of inbound content. It is not safe for concurrent use.
 type Hash struct {
-	to       *Digests
-	by       event.Hash
-	sum      hash.Hash
-	checksum *xxh3.Hasher
+	digests   *Digests
+	algorithm event.Hash
+	sum       hash.Hash
+	checksum  *xxh3.Hasher
 }
 
 // New returns a Hash that uses the given hash function.
-func (d *Digests) New(with event.Hash) *Hash {
-	if with == event.BLAKE3 {
+func (d *Digests) New(algorithm event.Hash) *Hash {
+	if algorithm == event.BLAKE3 {
 		if h, ok := d.hashes.Get().(*Hash); ok {
 			return h
 		}
 	}
-	return &Hash{to: d, by: with, sum: newHasher(with), checksum: xxh3.New()}
+	return &Hash{digests: d, algorithm: algorithm, sum: newHasher(algorithm), checksum: xxh3.New()}
 }
 
 // newHasher returns a new instance of the hash function.
@@ -64,12 +64,12 @@ func (h *Hash) Write(b []byte) (int, error) {
 
 // Sum returns the digest and caches its checksum. The Hash must not be used afterward.
 func (h *Hash) Sum() event.Digest {
-	digest := event.Digest{Sum: Sum(h.sum.Sum(nil)), By: h.by}
-	h.to.cacheChecksum(digest, h.checksum.Sum64())
-	if h.by == event.BLAKE3 {
+	digest := event.Digest{Sum: Sum(h.sum.Sum(nil)), By: h.algorithm}
+	h.digests.cacheChecksum(digest, h.checksum.Sum64())
+	if h.algorithm == event.BLAKE3 {
 		h.sum.Reset()
 		h.checksum.Reset()
-		h.to.hashes.Put(h)
+		h.digests.hashes.Put(h)
 	}
 	return digest
 }
@@ -107,8 +107,8 @@ func (d *Digests) Match(content []byte, digest event.Digest) bool {
 // Reader returns a reader over the parts that load fetches. It returns the last part only if the whole content
 // matches the digest. Otherwise it calls repair with the running digests of the parts already returned; repair
 // returns the correct last part, or the error for Read.
-func (d *Digests) Reader(parts uint32, digest event.Digest, load func(n uint32) ([]byte, error), mend func(given []Sum) ([]byte, error)) io.ReadCloser {
-	r := &reader{want: digest.Sum, parts: parts, load: load, repair: mend}
+func (d *Digests) Reader(parts uint32, digest event.Digest, load func(n uint32) ([]byte, error), repair func(sums []Sum) ([]byte, error)) io.ReadCloser {
+	r := &reader{want: digest.Sum, parts: parts, load: load, repair: repair}
 	if cheap, ok := d.cachedChecksum(digest); ok {
 		// The running sums are then checksums, not digests. After a mismatch repair cannot verify the parts
 		// already returned, so the whole content must be read again.

@@ -12,30 +12,30 @@ type reader struct {
 	want   Sum
 	parts  uint32
 	load   func(n uint32) ([]byte, error)
-	repair func(given []Sum) ([]byte, error)
+	repair func(sums []Sum) ([]byte, error)
 
-	sum   hash.Hash
-	given []Sum // the running sum after each part returned
-	left  []byte
-	err   error
+	sum  hash.Hash
+	sums []Sum // the running sum after each part returned
+	rest []byte
+	err  error
 }
 
 // Read implements io.Reader.
 func (r *reader) Read(b []byte) (int, error) {
-	for len(r.left) == 0 && r.err == nil {
-		r.left, r.err = r.nextPart()
+	for len(r.rest) == 0 && r.err == nil {
+		r.rest, r.err = r.nextPart()
 	}
-	if len(r.left) == 0 {
+	if len(r.rest) == 0 {
 		return 0, r.err
 	}
-	n := copy(b, r.left)
-	r.left = r.left[n:]
+	n := copy(b, r.rest)
+	r.rest = r.rest[n:]
 	return n, nil
 }
 
 // nextPart loads the next part. Before it returns the last one, it verifies the whole content.
 func (r *reader) nextPart() ([]byte, error) {
-	n := uint32(len(r.given))
+	n := uint32(len(r.sums))
 	if n == r.parts {
 		return nil, io.EOF
 	}
@@ -47,18 +47,18 @@ func (r *reader) nextPart() ([]byte, error) {
 	var sum Sum
 	r.sum.Sum(sum[:0])
 	if n+1 == r.parts && sum != r.want {
-		if b, err = r.repair(r.given); err != nil {
+		if b, err = r.repair(r.sums); err != nil {
 			return nil, err
 		}
 		sum = r.want
 	}
-	r.given = append(r.given, sum)
+	r.sums = append(r.sums, sum)
 	return b, nil
 }
 
 // Close implements io.Closer.
 func (r *reader) Close() error {
-	r.left, r.err = nil, io.ErrClosedPipe
+	r.rest, r.err = nil, io.ErrClosedPipe
 	return nil
 }
 

@@ -32,13 +32,13 @@ func TestPartsAreReadAsOne(t *testing.T) {
 func TestCorruptContentFailsBeforeLastPart(t *testing.T) {
 	broken := errors.New("damaged")
 	load := func(uint32) ([]byte, error) { return []byte("x"), nil }
-	var given []Sum
-	r := new(Digests).Reader(2, event.Digest{}, load, func(parts []Sum) ([]byte, error) { given = parts; return nil, broken })
+	var sums []Sum
+	r := new(Digests).Reader(2, event.Digest{}, load, func(parts []Sum) ([]byte, error) { sums = parts; return nil, broken })
 	if b, err := io.ReadAll(r); !errors.Is(err, broken) || string(b) != "x" {
 		t.Errorf("ReadAll() = %q, %v, want only the first part and the repair error", b, err)
 	}
-	if len(given) != 1 || given[0] != sha("x").Sum {
-		t.Errorf("the repair function got the sums %x, want that of the first part", given)
+	if len(sums) != 1 || sums[0] != sha("x").Sum {
+		t.Errorf("the repair function got the sums %x, want that of the first part", sums)
 	}
 	lost := new(Digests).Reader(1, event.Digest{}, func(uint32) ([]byte, error) { return nil, broken }, nil)
 	if _, err := io.ReadAll(lost); !errors.Is(err, broken) {
@@ -71,17 +71,17 @@ func TestVerify(t *testing.T) {
 // Content hashed on this node is verified with a cheaper checksum, which also detects damage. The repair
 // function then gets no sums that match the parts already read.
 func TestLocallyHashedContentUsesCachedChecksum(t *testing.T) {
-	for _, with := range []event.Hash{event.SHA256, event.BLAKE3} {
+	for _, algorithm := range []event.Hash{event.SHA256, event.BLAKE3} {
 		var d Digests
-		d.New(with).Sum() // leave a used hasher behind
-		h := d.New(with)
+		d.New(algorithm).Sum() // leave a used hasher behind
+		h := d.New(algorithm)
 		for _, part := range []string{"o", "ne two"} {
 			if n, err := h.Write([]byte(part)); n != len(part) || err != nil {
 				t.Fatalf("Write() = %d, %v, want %d", n, err, len(part))
 			}
 		}
 		digest := h.Sum()
-		if digest.By != with || !d.Match([]byte("one two"), digest) || d.Match([]byte("one too"), digest) ||
+		if digest.By != algorithm || !d.Match([]byte("one two"), digest) || d.Match([]byte("one too"), digest) ||
 			!new(Digests).Match([]byte("one two"), digest) {
 			t.Error("Match() gives the wrong result for the digest")
 		}
@@ -99,9 +99,9 @@ func TestLocallyHashedContentUsesCachedChecksum(t *testing.T) {
 			t.Errorf("Verify() = %v for intact and %v for damaged parts, want true and false", ok, damaged)
 		}
 		broken := errors.New("damaged")
-		r := d.Reader(2, digest, load, func(given []Sum) ([]byte, error) {
-			if len(given) != 1 || given[0] == right[0] || given[0] == wrong[0] {
-				t.Errorf("the repair function got the sums %x, want one that matches nothing", given)
+		r := d.Reader(2, digest, load, func(sums []Sum) ([]byte, error) {
+			if len(sums) != 1 || sums[0] == right[0] || sums[0] == wrong[0] {
+				t.Errorf("the repair function got the sums %x, want one that matches nothing", sums)
 			}
 			return nil, broken
 		})
@@ -113,11 +113,11 @@ func TestLocallyHashedContentUsesCachedChecksum(t *testing.T) {
 
 // The digests match the standard test vectors.
 func TestKnownDigests(t *testing.T) {
-	for with, want := range map[event.Hash]string{
+	for algorithm, want := range map[event.Hash]string{
 		event.SHA256: "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad",
 		event.BLAKE3: "6437b3ac38465133ffb63b75273a8db548c558465d79db03fd359c6cd5bd9d85",
 	} {
-		h := new(Digests).New(with)
+		h := new(Digests).New(algorithm)
 		if _, err := h.Write([]byte("abc")); err != nil {
 			t.Fatal(err)
 		}

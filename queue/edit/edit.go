@@ -48,12 +48,12 @@ func Plan(m *state.Message, w *Wish, since int) (*event.Edited, error) {
 		return nil, fmt.Errorf("%w: a message can have at most %d recipients", ErrRefused, maxRecipients)
 	}
 	p := plan{
-		m: m, since: since, open: map[string][]uint32{}, used: map[uint32]bool{},
-		fact: event.Edited{Count: uint32(len(m.Recipients))},
+		m: m, since: since, queued: map[string][]uint32{}, used: map[uint32]bool{},
+		edited: event.Edited{Count: uint32(len(m.Recipients))},
 	}
 	for i := range m.Recipients {
 		if r := &m.Recipients[i]; r.Phase.Open() && r.Item == "" {
-			p.open[r.Address.Key()] = append(p.open[r.Address.Key()], uint32(i))
+			p.queued[r.Address.Key()] = append(p.queued[r.Address.Key()], uint32(i))
 		}
 	}
 	for _, a := range w.Drop {
@@ -69,25 +69,25 @@ func Plan(m *state.Message, w *Wish, since int) (*event.Edited, error) {
 	for _, a := range w.Add {
 		p.add(a)
 	}
-	if len(p.fact.Drop)+len(p.fact.Add) == 0 {
+	if len(p.edited.Drop)+len(p.edited.Add) == 0 {
 		return nil, nil
 	}
-	return &p.fact, nil
+	return &p.edited, nil
 }
 
 // plan builds an Edited event.
 type plan struct {
 	m     *state.Message
 	since int
-	// open indexes the queued recipients by address, which aliases can repeat. used marks those already named.
-	open map[string][]uint32
-	used map[uint32]bool
-	fact event.Edited
+	// queued indexes the queued recipients by address, which aliases can repeat. used marks those already named.
+	queued map[string][]uint32
+	used   map[uint32]bool
+	edited event.Edited
 }
 
 // find returns the queued recipients with an address. Finding none is an error, except on a retry.
 func (p *plan) find(a mail.Address) ([]uint32, error) {
-	found := p.open[a.Key()]
+	found := p.queued[a.Key()]
 	if len(found) == 0 && p.since == 0 {
 		return nil, fmt.Errorf("%w: <%s> is not a queued recipient of this message", ErrRefused, a)
 	}
@@ -103,7 +103,7 @@ func (p *plan) find(a mail.Address) ([]uint32, error) {
 // drop removes the queued recipients with an address.
 func (p *plan) drop(a mail.Address) error {
 	found, err := p.find(a)
-	p.fact.Drop = append(p.fact.Drop, found...)
+	p.edited.Drop = append(p.edited.Drop, found...)
 	return err
 }
 
@@ -123,14 +123,14 @@ func (p *plan) replace(r Replacement) error {
 			of.Original = "rfc822;" + of.Address.String()
 		}
 		of.Address = r.New
-		p.fact.Add = append(p.fact.Add, event.Addition{Recipient: of, Instead: n + 1})
+		p.edited.Add = append(p.edited.Add, event.Addition{Recipient: of, Instead: n + 1})
 	}
 	return nil
 }
 
 // add adds a recipient unless it is already queued. A completed recipient gets another copy, as requested.
 func (p *plan) add(a mail.Address) {
-	for _, n := range p.open[a.Key()] {
+	for _, n := range p.queued[a.Key()] {
 		if !p.used[n] {
 			return
 		}
@@ -140,11 +140,11 @@ func (p *plan) add(a mail.Address) {
 			return
 		}
 	}
-	for i := range p.fact.Add {
-		if p.fact.Add[i].Address.Key() == a.Key() {
+	for i := range p.edited.Add {
+		if p.edited.Add[i].Address.Key() == a.Key() {
 			return
 		}
 	}
 	// The sender did not name this recipient and gets no DSN about it.
-	p.fact.Add = append(p.fact.Add, event.Addition{Recipient: mail.Recipient{Address: a, Notify: mail.NotifyNever}})
+	p.edited.Add = append(p.edited.Add, event.Addition{Recipient: mail.Recipient{Address: a, Notify: mail.NotifyNever}})
 }

@@ -19,13 +19,13 @@ func address(s string) mail.Address {
 	return a
 }
 
-// wish parses "-drop", "+add" and "old=new".
-func wish(text string) *Wish {
+// parseRequest parses "-drop", "+add" and "old=new".
+func parseRequest(text string) *Wish {
 	var w Wish
 	for word := range strings.FieldsSeq(text) {
-		switch old, young, both := strings.Cut(word, "="); {
+		switch old, newer, both := strings.Cut(word, "="); {
 		case both:
-			w.Replace = append(w.Replace, Replacement{address(old), address(young)})
+			w.Replace = append(w.Replace, Replacement{address(old), address(newer)})
 		case word[0] == '-':
 			w.Drop = append(w.Drop, address(word[1:]))
 		default:
@@ -35,7 +35,7 @@ func wish(text string) *Wish {
 	return &w
 }
 
-func draw(e *event.Edited) string {
+func format(e *event.Edited) string {
 	if e == nil {
 		return "nothing"
 	}
@@ -58,9 +58,9 @@ func TestPlan(t *testing.T) {
 	}}
 	never, success := mail.NotifyNever, mail.NotifySuccess
 	for _, test := range []struct {
-		wish  string
-		since int
-		want  string
+		request string
+		since   int
+		want    string
 	}{
 		{"-a@x -d@X", 0, "of 5: drop [0 3]"},
 		{"+b@x", 0, "nothing"},
@@ -78,17 +78,17 @@ func TestPlan(t *testing.T) {
 		{"-c@x +c@x", 3, fmt.Sprintf("of 5: drop [], <c@x> for 0  %d", never)},
 		{"c@x=d@x", 3, "nothing"},
 	} {
-		e, err := Plan(m, wish(test.wish), test.since)
-		got := draw(e)
+		e, err := Plan(m, parseRequest(test.request), test.since)
+		got := format(e)
 		if err != nil {
 			got = err.Error()
 		}
 		if got != test.want || err != nil && !errors.Is(err, ErrRefused) {
-			t.Errorf("Plan(%.40s) since %d:\n got %s\nwant %s", test.wish, test.since, got, test.want)
+			t.Errorf("Plan(%.40s) since %d:\n got %s\nwant %s", test.request, test.since, got, test.want)
 		}
 	}
 	m.Recipients = make([]state.Recipient, maxRecipients)
-	if _, err := Plan(m, wish("+one@x"), 0); !errors.Is(err, ErrRefused) {
+	if _, err := Plan(m, parseRequest("+one@x"), 0); !errors.Is(err, ErrRefused) {
 		t.Errorf("Plan() beyond the recipient limit = %v, want ErrRefused", err)
 	}
 }

@@ -37,9 +37,9 @@ func isDSNID(id string) bool {
 // null sender, and a DSN about a message with the null sender is a double bounce. So is a DSN about
 // one of our DSNs that left with a rewritten sender and came back. The caller must write the returned
 // HeaderID into the Message-ID header of a DSN.
-func (a *Accepted) Derive(how Derivation, draft Accepted) *Accepted {
+func (a *Accepted) Derive(derivation Derivation, draft Accepted) *Accepted {
 	draft.Envelope.RequireTLS = a.Envelope.RequireTLS
-	switch how {
+	switch derivation {
 	case AsDSN:
 		if a.IsDoubleBounce() {
 			return nil

@@ -10,13 +10,13 @@ import (
 func TestDerive(t *testing.T) {
 	origin := &Accepted{ID: "origin", Due: time.Unix(1e9, 0)}
 	origin.Envelope = mail.Envelope{From: mail.Address{Local: "ann", Domain: "a.example"}, RequireTLS: true}
-	for _, how := range []Derivation{AsDSN, AsJournal, AsResend} {
-		d := origin.Derive(how, Accepted{})
-		if !d.Envelope.RequireTLS || d.Cause+d.Resent.Of != origin.ID || d.Journal != (how == AsJournal) {
-			t.Errorf("Derive(%d) = %+v, want RequireTLS, a link to the origin, and Journal only for a journal report", how, d)
+	for _, derivation := range []Derivation{AsDSN, AsJournal, AsResend} {
+		d := origin.Derive(derivation, Accepted{})
+		if !d.Envelope.RequireTLS || d.Cause+d.Resent.Of != origin.ID || d.Journal != (derivation == AsJournal) {
+			t.Errorf("Derive(%d) = %+v, want RequireTLS, a link to the origin, and Journal only for a journal report", derivation, d)
 		}
-		if scheduled := d.NotBefore().Equal(origin.Due); scheduled != (how == AsResend) {
-			t.Errorf("derivation %d has the release time %v", how, d.NotBefore())
+		if scheduled := d.NotBefore().Equal(origin.Due); scheduled != (derivation == AsResend) {
+			t.Errorf("derivation %d has the release time %v", derivation, d.NotBefore())
 		}
 	}
 	origin.HeaderID = doubleBounceID + "forged@a.example>" // has no effect with a sender

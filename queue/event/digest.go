@@ -1,7 +1,7 @@
 package event
 
-// hashLevel is the first format version that allows BLAKE3 digests.
-const hashLevel = 6
+// hashVersion is the first format version that allows BLAKE3 digests.
+const hashVersion = 6
 
 // Digest is the hash of a message's content.
 type Digest struct {
@@ -21,7 +21,7 @@ const (
 
 // HashAt returns the hash function for new content at a format version.
 func HashAt(level int) Hash {
-	if level >= hashLevel {
+	if level >= hashVersion {
 		return BLAKE3
 	}
 	return SHA256

@@ -6,12 +6,12 @@ import (
 	"quorumta/mail"
 )
 
-// detailedErrorsLevel is the format version that added the error kinds after ErrorInternal.
-const detailedErrorsLevel = 3
+// detailedErrorsVersion is the format version that added the error kinds after ErrorInternal.
+const detailedErrorsVersion = 3
 
-// taintMarkersLevel is the first format version that allows taint markers in mail.Handling.Data, and
+// taintMarkersVersion is the first format version that allows taint markers in mail.Handling.Data, and
 // mail.Handling.Vars.
-const taintMarkersLevel = 7
+const taintMarkersVersion = 7
 
 // NewestError is the highest ErrorKind.
 const NewestError = ErrorQuota
@@ -35,7 +35,7 @@ func (k ErrorKind) legacyKind() ErrorKind {
 // while older members remain. It removes newer fields, taint markers and error kinds. It does not modify the
 // events of g.
 func AtLevel(level int, g Group) Group {
-	if level >= taintMarkersLevel {
+	if level >= taintMarkersVersion {
 		return g
 	}
 	events := slices.Clone(g.Events)
@@ -54,7 +54,7 @@ func AtLevel(level int, g Group) Group {
 			plain.Recalled = false
 			events[i] = &plain
 		}
-		if level < detailedErrorsLevel {
+		if level < detailedErrorsVersion {
 			events[i] = withLegacyErrorKind(events[i])
 		}
 	}

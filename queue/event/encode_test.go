@@ -147,14 +147,14 @@ func TestOlderEncodings(t *testing.T) {
 		if err != nil || !bytes.Equal(Encode(e), old) {
 			t.Errorf("%s: Decode() = %+v, %v, want an entry that encodes to the same bytes", file, e, err)
 		}
-		most := 6
+		limit := 6
 		if strings.HasSuffix(file, "_7.hex") {
-			most = 7
+			limit = 7
 		} else if strings.HasSuffix(file, "_8.hex") {
-			most = 8
+			limit = 8
 		}
-		if level := LevelOf(e.Groups[0].Events[0]); level > most {
-			t.Errorf("%s: LevelOf() = %d, want at most %d", file, level, most)
+		if level := LevelOf(e.Groups[0].Events[0]); level > limit {
+			t.Errorf("%s: LevelOf() = %d, want at most %d", file, level, limit)
 		}
 	}
 	if level := LevelOf(full(KindAccepted).Groups[0].Events[0]); level != 9 {
@@ -186,16 +186,16 @@ func TestProtoFileListsAllKinds(t *testing.T) {
 // Truncating, changing or extending an encoding yields either an error or a different entry.
 func TestCorruptionIsDetected(t *testing.T) {
 	for _, k := range allKinds() {
-		good := Encode(full(k))
-		for i := range good {
-			checkCanonical(t, good[:i])
+		valid := Encode(full(k))
+		for i := range valid {
+			checkCanonical(t, valid[:i])
 			for _, flip := range []byte{1, 2, 4, 8, 16, 32, 64, 128} {
-				damaged := bytes.Clone(good)
+				damaged := bytes.Clone(valid)
 				damaged[i] ^= flip
 				checkCanonical(t, damaged)
 			}
 		}
-		checkCanonical(t, append(bytes.Clone(good), 0))
+		checkCanonical(t, append(bytes.Clone(valid), 0))
 	}
 }
 
@@ -274,10 +274,10 @@ func TestDecodeRejectsMalformedInput(t *testing.T) {
 	join := func(parts ...[]byte) []byte { return bytes.Join(parts, nil) }
 	id := Encode(Entry{Groups: []Group{{ID: "0123456789abcdefghjk"}}})
 	tests := []struct {
-		name string
-		b    []byte
-		want error
-		says string
+		name     string
+		b        []byte
+		want     error
+		wantText string
 	}{
 		{"unknown kind", event(in(30, nil)), ErrUnknownKind, "event type 30"},
 		{"kind 0", event(nil), ErrUnknownKind, "event type 0"},
@@ -312,8 +312,8 @@ func TestDecodeRejectsMalformedInput(t *testing.T) {
 	}
 	for _, tt := range tests {
 		_, err := Decode(tt.b)
-		if !errors.Is(err, tt.want) || !strings.Contains(err.Error(), tt.says) {
-			t.Errorf("%s: got %v, want %v with %q", tt.name, err, tt.want, tt.says)
+		if !errors.Is(err, tt.want) || !strings.Contains(err.Error(), tt.wantText) {
+			t.Errorf("%s: got %v, want %v with %q", tt.name, err, tt.want, tt.wantText)
 		}
 	}
 }

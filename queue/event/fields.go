@@ -34,7 +34,7 @@ func (e *Accepted) fields(f *codec.Fields) {
 	f.Bytes(14, &e.Content)
 	codec.Enum(f, 15, &e.Digest.By, BLAKE3)
 	codec.List(f, 16, &e.Header, describeHeaderEdit)
-	codec.List(f, 17, &e.Treatments, describeTreatment)
+	codec.List(f, 17, &e.Treatments, describePolicyAction)
 	f.Array(18, e.Key[:])
 	codec.Message(f, 19, &e.Application, describeApplication)
 	describeMessageID(f, 20, &e.JournalReport)
@@ -267,8 +267,8 @@ func describeHeaderEdit(f *codec.Fields, e *mail.HeaderEdit) {
 	codec.String(f, 4, &e.Put)
 }
 
-// describeTreatment encodes or decodes a Treatment.
-func describeTreatment(f *codec.Fields, t *Treatment) {
+// describePolicyAction encodes or decodes a Treatment.
+func describePolicyAction(f *codec.Fields, t *Treatment) {
 	f.Uint32s(1, &t.Recipients)
 	codec.Message(f, 2, &t.Handling, DescribeHandling)
 	f.Bool(3, &t.Hold)

@@ -63,14 +63,14 @@ const Newest = 10
 // Discarded.
 const KeptContent = 9
 
-// journalLevel is the first format version that allows Accepted.JournalReport, Accepted.Journal,
+// journalVersion is the first format version that allows Accepted.JournalReport, Accepted.Journal,
 // BounceReceived and ComplaintReceived.
-const journalLevel = 8
+const journalVersion = 8
 
-// policyActionsLevel is the first format version that allows Accepted.Header, Accepted.Key,
+// policyActionsVersion is the first format version that allows Accepted.Header, Accepted.Key,
 // Accepted.Application, Accepted.Treatments and Released.Recipients. An older member would stop at them, or
 // send the message unedited or despite a hold.
-const policyActionsLevel = 7
+const policyActionsVersion = 7
 
 // Level returns the format version that introduced the kind.
 func (k Kind) Level() int {
@@ -78,7 +78,7 @@ func (k Kind) Level() int {
 	case k >= KindDiscarded:
 		return KeptContent
 	case k >= KindBounceReceived:
-		return journalLevel
+		return journalVersion
 	case k == KindExpanded:
 		return 3 // in its current form; earlier versions never proposed it
 	case k >= KindNoted:
@@ -96,11 +96,11 @@ func LevelOf(e Event) int {
 		case a.Keep, a.Resent != (Resent{}), a.Inputs != "":
 			return KeptContent
 		case a.JournalReport != "", a.Journal:
-			return journalLevel
+			return journalVersion
 		case len(a.Header)+len(a.Treatments) > 0, a.Key != (Key{}), a.Application.Name != "":
-			return policyActionsLevel
+			return policyActionsVersion
 		case a.Digest.By != SHA256:
-			return hashLevel
+			return hashVersion
 		case hasExtendedParameters(&a.Envelope):
 			return 3
 		}
@@ -109,7 +109,7 @@ func LevelOf(e Event) int {
 		return 3
 	}
 	if r, ok := e.(*Released); ok && len(r.Recipients) > 0 {
-		return policyActionsLevel
+		return policyActionsVersion
 	}
 	return e.Kind().Level()
 }

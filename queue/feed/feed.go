@@ -34,7 +34,7 @@ type Follower[R any] struct {
 	feed *Feed[R]
 	// Guarded by feed.mu:
 	pending []R
-	behind  bool
+	overrun bool
 
 	maxPending int // how many may wait
 	wake       chan struct{}
@@ -51,7 +51,7 @@ func (f *Feed[R]) Publish(records []R) {
 	for w := range f.followers {
 		w.pending = append(w.pending, records...)
 		if len(w.pending) > w.maxPending {
-			w.pending, w.behind = nil, true
+			w.pending, w.overrun = nil, true
 		}
 		select {
 		case w.wake <- struct{}{}:
@@ -66,7 +66,7 @@ func (f *Feed[R]) Skip() {
 	defer f.mu.Unlock()
 	f.recent = nil
 	for w := range f.followers {
-		w.pending, w.behind = nil, true
+		w.pending, w.overrun = nil, true
 		select {
 		case w.wake <- struct{}{}:
 		default:
@@ -104,14 +104,14 @@ func (f *Feed[R]) FollowUpTo(maxPending int) *Follower[R] {
 
 // Next waits for records and returns all that there are. It fails with
 // ErrBehind, with ErrClosed after the last record, or with the context's error.
-func (w *Follower[R]) Next(ctx context.Context) ([]R, error) {
+func (f *Follower[R]) Next(ctx context.Context) ([]R, error) {
 	for {
-		w.feed.mu.Lock()
-		records, behind, closed := w.pending, w.behind, w.feed.closed
-		w.pending = nil
-		w.feed.mu.Unlock()
+		f.feed.mu.Lock()
+		records, overrun, closed := f.pending, f.overrun, f.feed.closed
+		f.pending = nil
+		f.feed.mu.Unlock()
 		switch {
-		case behind:
+		case overrun:
 			return nil, ErrBehind
 		case len(records) > 0:
 			return records, nil
@@ -119,7 +119,7 @@ func (w *Follower[R]) Next(ctx context.Context) ([]R, error) {
 			return nil, ErrClosed
 		}
 		select {
-		case <-w.wake:
+		case <-f.wake:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -128,24 +128,24 @@ func (w *Follower[R]) Next(ctx context.Context) ([]R, error) {
 
 // Take returns the pending records without blocking, and reuses into as the next buffer. It fails as Next
 // does, but can continue after ErrBehind.
-func (w *Follower[R]) Take(into []R) ([]R, error) {
-	w.feed.mu.Lock()
-	defer w.feed.mu.Unlock()
-	records := w.pending
-	w.pending = into[:0]
+func (f *Follower[R]) Take(into []R) ([]R, error) {
+	f.feed.mu.Lock()
+	defer f.feed.mu.Unlock()
+	records := f.pending
+	f.pending = into[:0]
 	switch {
-	case w.behind:
-		w.behind = false
+	case f.overrun:
+		f.overrun = false
 		return records, ErrBehind
-	case len(records) == 0 && w.feed.closed:
+	case len(records) == 0 && f.feed.closed:
 		return records, ErrClosed
 	}
 	return records, nil
 }
 
 // Close ends the subscription.
-func (w *Follower[R]) Close() {
-	w.feed.mu.Lock()
-	defer w.feed.mu.Unlock()
-	delete(w.feed.followers, w)
+func (f *Follower[R]) Close() {
+	f.feed.mu.Lock()
+	defer f.feed.mu.Unlock()
+	delete(f.feed.followers, f)
 }

@@ -16,21 +16,21 @@ import (
 // Fingerprint identifies a submission for deduplication (PROTOCOL 36). It is created before the content
 // arrives and is not safe for concurrent use. A nil Fingerprint disables deduplication.
 type Fingerprint struct {
-	// home selects the owner shard. It does not depend on the content.
-	home uint64
-	sum  hash.Hash // nil if key is already complete
-	key  event.Key
-	// named marks an idempotency key. Only the owner shard may accept such a message, because the client
+	// ownerHash selects the owner shard. It does not depend on the content.
+	ownerHash uint64
+	sum       hash.Hash // nil if key is already complete
+	key       event.Key
+	// idempotencyKey marks an idempotency key. Only the owner shard may accept such a message, because the client
 	// relies on deduplication.
-	named bool
-	// repeated is set if the message turned out to be a resubmission.
-	repeated bool
+	idempotencyKey bool
+	// duplicate is set if the message turned out to be a resubmission.
+	duplicate bool
 }
 
-// NewFingerprint starts the fingerprint of a message from who (a user or client) with the Message-ID id. It
+// NewFingerprint starts the fingerprint of a message from submitter (a user or client) with the Message-ID id. It
 // returns nil if id is "", because identical messages may then be distinct. Rejected recipients are excluded,
 // so that a resubmission for them counts as new.
-func NewFingerprint(who string, e *mail.Envelope, id string) *Fingerprint {
+func NewFingerprint(submitter string, e *mail.Envelope, id string) *Fingerprint {
 	if id == "" {
 		return nil
 	}
@@ -41,17 +41,17 @@ func NewFingerprint(who string, e *mail.Envelope, id string) *Fingerprint {
 	slices.SortFunc(names, strings.Compare)
 	f := &Fingerprint{sum: sha256.New()}
 	names = slices.Compact(names)
-	f.add("message", who, e.From.String(), id, strconv.Itoa(len(names)))
+	f.add("message", submitter, e.From.String(), id, strconv.Itoa(len(names)))
 	f.add(names...)
-	f.home = hashPrefix(f.sum)
+	f.ownerHash = hashPrefix(f.sum)
 	return f
 }
 
 // NamedFingerprint returns the fingerprint for a client's idempotency key. It ignores the content.
-func NamedFingerprint(who, key string) *Fingerprint {
-	f := &Fingerprint{sum: sha256.New(), named: true}
-	f.add("key", who, key)
-	f.home, f.key, f.sum = hashPrefix(f.sum), event.Key(f.sum.Sum(nil)), nil
+func NamedFingerprint(submitter, key string) *Fingerprint {
+	f := &Fingerprint{sum: sha256.New(), idempotencyKey: true}
+	f.add("key", submitter, key)
+	f.ownerHash, f.key, f.sum = hashPrefix(f.sum), event.Key(f.sum.Sum(nil)), nil
 	return f
 }
 
@@ -66,10 +66,10 @@ func (f *Fingerprint) add(texts ...string) {
 }
 
 // Repeated reports, after Commit, whether the message was a resubmission.
-func (f *Fingerprint) Repeated() bool { return f != nil && f.repeated }
+func (f *Fingerprint) Repeated() bool { return f != nil && f.duplicate }
 
 // Named reports whether the fingerprint is an idempotency key.
-func (f *Fingerprint) Named() bool { return f != nil && f.named }
+func (f *Fingerprint) Named() bool { return f != nil && f.idempotencyKey }
 
 // hashPrefix returns the first 64 bits of the current hash.
 func hashPrefix(h hash.Hash) uint64 { return binary.BigEndian.Uint64(h.Sum(nil)) }
@@ -101,7 +101,7 @@ func (f *Fingerprint) Homes(shards []uint16) []uint16 {
 
 // rank hashes the fingerprint with a shard ID, using the SplitMix64 finalizer.
 func (f *Fingerprint) rank(shard uint16) uint64 {
-	x := f.home ^ uint64(shard)*0x9e3779b97f4a7c15
+	x := f.ownerHash ^ uint64(shard)*0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31

@@ -9,12 +9,12 @@ import (
 )
 
 // keyed returns the fingerprint of a message with the given envelope and content.
-func keyed(who, from, id, content string, to ...string) *Fingerprint {
+func keyed(submitter, from, id, content string, to ...string) *Fingerprint {
 	e := mail.Envelope{From: mail.Address{Local: from, Domain: "a.example"}}
 	for _, name := range to {
 		e.Recipients = append(e.Recipients, mail.Recipient{Address: mail.Address{Local: name, Domain: "b.example"}})
 	}
-	m := NewFingerprint(who, &e, id)
+	m := NewFingerprint(submitter, &e, id)
 	for _, c := range []byte(content) { // the size of the writes must not matter
 		_, _ = m.Write([]byte{c})
 	}
@@ -23,20 +23,20 @@ func keyed(who, from, id, content string, to ...string) *Fingerprint {
 
 func TestFingerprints(t *testing.T) {
 	m := keyed("ann", "x", "<1>", "text", "a", "b")
-	for what, same := range map[string]*Fingerprint{
+	for desc, same := range map[string]*Fingerprint{
 		"as it was": keyed("ann", "x", "<1>", "text", "a", "b"), "in another order": keyed("ann", "x", "<1>", "text", "b", "a", "b"),
 	} {
-		if same.Key() != m.Key() || same.home != m.home {
-			t.Errorf("%s: the fingerprint differs, want the same", what)
+		if same.Key() != m.Key() || same.ownerHash != m.ownerHash {
+			t.Errorf("%s: the fingerprint differs, want the same", desc)
 		}
 	}
-	for what, other := range map[string]*Fingerprint{
+	for desc, other := range map[string]*Fingerprint{
 		"login": keyed("bob", "x", "<1>", "text", "a", "b"), "sender": keyed("ann", "y", "<1>", "text", "a", "b"),
 		"id": keyed("ann", "x", "<2>", "text", "a", "b"), "content": keyed("ann", "x", "<1>", "Text", "a", "b"),
 		"recipients": keyed("ann", "x", "<1>", "text", "a"), "name": NamedFingerprint("ann", "x"), "nothing": nil,
 	} {
 		if other.Key() == m.Key() {
-			t.Errorf("a different %s gives the same fingerprint", what)
+			t.Errorf("a different %s gives the same fingerprint", desc)
 		}
 	}
 	if keyed("ann", "x", "", "text", "a") != nil {
@@ -54,7 +54,7 @@ func TestFingerprintsSpreadOverShards(t *testing.T) {
 	const fingerprints = 3000
 	led, moved := map[uint16]int{}, 0
 	for i := range uint64(fingerprints) {
-		m := &Fingerprint{home: i}
+		m := &Fingerprint{ownerHash: i}
 		before, after := m.Homes([]uint16{1, 2, 3}), m.Homes([]uint16{4, 3, 2, 1})
 		led[before[0]]++
 		if before[0] != after[0] {

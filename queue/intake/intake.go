@@ -78,14 +78,14 @@ type Clients interface {
 
 // Intake accepts new messages into the queue.
 type Intake struct {
-	o      Options
-	meters meters
-	rooms  inFlightLimiter // for parts
-	whole  inFlightLimiter // for single-part messages, so that they do not wait behind large ones
-	spool  *spool.Room
-	blocks bufferPool
-	strain commitLatency
-	outage outage
+	o              Options
+	meters         meters
+	partLimiter    inFlightLimiter // for parts
+	messageLimiter inFlightLimiter // for single-part messages, so that they do not wait behind large ones
+	spool          *spool.Room
+	buffers        bufferPool
+	latency        commitLatency
+	outage         outage
 }
 
 // New returns an Intake with the given options.
@@ -95,8 +95,8 @@ func New(o Options) *Intake {
 
 // meters are the intake's instruments.
 type meters struct {
-	accepted, repeated, moved, unsettled metric.Int64Counter
-	duration                             metric.Float64Histogram
+	accepted, repeated, moved, unconfirmed metric.Int64Counter
+	duration                               metric.Float64Histogram
 }
 
 // newMeters creates the metric instruments. A failure is logged and does not stop mail.
@@ -107,7 +107,7 @@ func newMeters(o Options) meters {
 		metric.WithDescription("Messages accepted by this node"))
 	x.moved, errs[1] = o.Meter.Int64Counter("quorumta_queue_moved",
 		metric.WithDescription("Inbound messages that were moved to another shard before they were committed"))
-	x.unsettled, errs[2] = o.Meter.Int64Counter("quorumta_queue_unsettled",
+	x.unconfirmed, errs[2] = o.Meter.Int64Counter("quorumta_queue_unsettled",
 		metric.WithDescription("Messages that got a 451 reply although they may have been committed"))
 	x.duration, errs[3] = o.Meter.Float64Histogram("quorumta_queue_submit_duration", metric.WithUnit("s"),
 		metric.WithDescription("Histogram: time from the start of a message until it is committed or rejected; by verdict"))
@@ -117,14 +117,14 @@ func newMeters(o Options) meters {
 		o.Log.Warn("failed to register some inbound queue metrics", "error", err)
 		return x
 	}
-	for _, c := range []metric.Int64Counter{x.accepted, x.repeated, x.moved, x.unsettled} {
+	for _, c := range []metric.Int64Counter{x.accepted, x.repeated, x.moved, x.unconfirmed} {
 		c.Add(context.Background(), 0) // export 0, so that the first event shows as an increase
 	}
 	return x
 }
 
 // observeSubmission records the duration and result of an upload.
-func (x *meters) observeSubmission(ctx context.Context, took time.Duration, err error) {
+func (m *meters) observeSubmission(ctx context.Context, elapsed time.Duration, err error) {
 	verdict := "failed"
 	switch {
 	case err == nil:
@@ -138,5 +138,5 @@ func (x *meters) observeSubmission(ctx context.Context, took time.Duration, err 
 	case errors.Is(err, ErrUnavailable):
 		verdict = "unavailable"
 	}
-	x.duration.Record(ctx, took.Seconds(), metric.WithAttributes(attribute.String("verdict", verdict)))
+	m.duration.Record(ctx, elapsed.Seconds(), metric.WithAttributes(attribute.String("verdict", verdict)))
 }

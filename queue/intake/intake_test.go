@@ -221,13 +221,13 @@ func TestWriteWaitsForTheShard(t *testing.T) {
 // Concurrent large uploads wait for each other, instead of overloading the shard and restarting.
 func TestConcurrentUploadsWaitForCapacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var flying, most atomic.Int64
+		var inFlight, peak atomic.Int64
 		s := &shards{verdict: func(_ uint16, ev event.Event) batch.Verdict {
 			if part, ok := ev.(*event.BodyPart); ok {
-				n := flying.Add(int64(len(part.Content)))
-				most.Store(max(most.Load(), n))
+				n := inFlight.Add(int64(len(part.Content)))
+				peak.Store(max(peak.Load(), n))
 				time.Sleep(time.Millisecond)
-				flying.Add(-int64(len(part.Content)))
+				inFlight.Add(-int64(len(part.Content)))
 			}
 			return batch.Verdict{Result: state.Applied}
 		}}
@@ -247,7 +247,7 @@ func TestConcurrentUploadsWaitForCapacity(t *testing.T) {
 			})
 		}
 		sessions.Wait()
-		if n := most.Load(); n > maxInFlightBytes || n < maxInFlightBytes/2 {
+		if n := peak.Load(); n > maxInFlightBytes || n < maxInFlightBytes/2 {
 			t.Errorf("peak bytes in flight = %d, want between half of maxInFlightBytes and all of it", n)
 		}
 	})
@@ -264,8 +264,8 @@ func TestCommittedPartsAreReleased(t *testing.T) {
 		s.events = nil
 		s.mu.Unlock()
 	}
-	u.at.running.Wait()
-	if held := len(u.at.landed) * event.MaxPart; held > spool.Memory || held == 0 {
+	u.placement.running.Wait()
+	if held := len(u.placement.committed) * event.MaxPart; held > spool.Memory || held == 0 {
 		t.Errorf("%d MB of a %d MB message are in memory, want some but at most spool.Memory", held>>20, 2*spool.Memory>>20)
 	}
 }
@@ -284,15 +284,15 @@ func refusing(kind event.Kind, v batch.Verdict) func(uint16, event.Event) batch.
 // shard may accept it.
 func TestWithdrawnMessageMovesToAnotherShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var asked atomic.Bool // whether Abandoned was proposed
+		var queried atomic.Bool // whether Abandoned was proposed
 		s := &shards{verdict: func(shard uint16, ev event.Event) batch.Verdict {
 			switch {
 			case shard != 1:
 				return batch.Verdict{Result: state.Applied}
 			case ev.Kind() == event.KindAbandoned:
-				asked.Store(true)
+				queried.Store(true)
 				return batch.Verdict{Result: state.Stale}
-			case asked.Load():
+			case queried.Load():
 				return batch.Verdict{Result: state.Abandoned}
 			}
 			return batch.Verdict{Err: context.DeadlineExceeded}
@@ -390,13 +390,13 @@ func TestFirstVerdictDeterminesFinalShard(t *testing.T) {
 				s := &shards{verdict: c.verdict}
 				u := begin(t, s.options(t))
 				write(t, u, 2*event.MaxPart)
-				began := time.Now()
+				start := time.Now()
 				id, err := u.Commit(Submission{})
 				if !errors.Is(err, c.err) || id.Shard() != c.shard {
 					t.Errorf("Commit() = %q on shard %d, %v, want shard %d, %v", id, id.Shard(), err, c.shard, c.err)
 				}
-				if took := time.Since(began); took > 35*time.Second {
-					t.Errorf("Commit() took %v, want at most 35s", took)
+				if elapsed := time.Since(start); elapsed > 35*time.Second {
+					t.Errorf("Commit() took %v, want at most 35s", elapsed)
 				}
 				s.running.Wait()
 			})
@@ -435,10 +435,10 @@ func TestUploadFailsQuicklyWithoutAnotherShard(t *testing.T) {
 		s.mu.Lock()
 		s.placed = ErrDiskFull
 		s.mu.Unlock()
-		began := time.Now()
+		start := time.Now()
 		_, err := u.Write(make([]byte, 8*event.MaxPart))
-		if !errors.Is(err, ErrDiskFull) || time.Since(began) > 2*time.Second {
-			t.Errorf("Write() = %v after %v, want ErrDiskFull within 2s", err, time.Since(began))
+		if !errors.Is(err, ErrDiskFull) || time.Since(start) > 2*time.Second {
+			t.Errorf("Write() = %v after %v, want ErrDiskFull within 2s", err, time.Since(start))
 		}
 		if _, again := u.Write(nil); !errors.Is(again, ErrDiskFull) {
 			t.Errorf("next Write() = %v, want ErrDiskFull", again)
@@ -516,25 +516,25 @@ func TestAbandonIsRetriedUntilCommitted(t *testing.T) {
 
 // A shard that stalls and then rejects a message leaves enough time for another shard to accept it.
 func TestStalledShardLeavesTimeForOthers(t *testing.T) {
-	for name, silent := range map[string]struct {
+	for name, unresponsive := range map[string]struct {
 		kind event.Kind
 		size int
 	}{"a part": {event.KindBodyPart, 2 * event.MaxPart}, "all of it": {event.KindAccepted, 10}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var refusals atomic.Int32
+				var rejections atomic.Int32
 				s := &shards{verdict: func(shard uint16, ev event.Event) batch.Verdict {
-					if shard == 1 && ev.Kind() == silent.kind {
+					if shard == 1 && ev.Kind() == unresponsive.kind {
 						time.Sleep(2500 * time.Millisecond)
 						return batch.Verdict{Err: batch.ErrBusy}
 					}
-					if refusals.Add(1) < 3 && shard == 2 {
+					if rejections.Add(1) < 3 && shard == 2 {
 						return batch.Verdict{Err: batch.ErrNoOffice} // it is electing a leader
 					}
 					return batch.Verdict{Result: state.Applied}
 				}}
 				u := begin(t, s.options(t))
-				write(t, u, silent.size)
+				write(t, u, unresponsive.size)
 				if id, err := u.Commit(Submission{}); err != nil || id.Shard() != 2 {
 					t.Errorf("Commit() = %q on shard %d, %v, want shard 2", id, id.Shard(), err)
 				}
@@ -547,17 +547,17 @@ func TestStalledShardLeavesTimeForOthers(t *testing.T) {
 // Shards that reject immediately are retried with a pause.
 func TestRejectingShardsAreRetriedWithPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		asked := 0
+		queried := 0
 		s := &shards{verdict: func(uint16, event.Event) batch.Verdict {
-			if asked++; asked > 1000 {
+			if queried++; queried > 1000 {
 				return batch.Verdict{Result: state.Applied} // otherwise virtual time would never advance
 			}
 			return batch.Verdict{Err: batch.ErrNoOffice}
 		}}
 		u := begin(t, s.options(t))
 		write(t, u, 10)
-		if _, err := u.Commit(Submission{}); !errors.Is(err, ErrUnavailable) || asked > 100 {
-			t.Errorf("Commit() = %v after %d proposals, want ErrUnavailable after at most 100", err, asked)
+		if _, err := u.Commit(Submission{}); !errors.Is(err, ErrUnavailable) || queried > 100 {
+			t.Errorf("Commit() = %v after %d proposals, want ErrUnavailable after at most 100", err, queried)
 		}
 	})
 }
@@ -567,12 +567,12 @@ func TestRejectingShardsAreRetriedWithPause(t *testing.T) {
 func TestResubmissionStaysWithItsShard(t *testing.T) {
 	for _, vouches := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
+			start := time.Now()
 			s := &shards{verdict: func(shard uint16, ev event.Event) batch.Verdict {
 				switch {
 				case shard != 1:
 					t.Errorf("the message was proposed to shard %d, want only shard 1", shard)
-				case vouches && time.Since(began) > 3*time.Second:
+				case vouches && time.Since(start) > 3*time.Second:
 				case ev.Kind() == event.KindAccepted:
 					return batch.Verdict{Err: batch.ErrRepeats}
 				}

@@ -29,8 +29,8 @@ type Frame struct {
 }
 
 // mayJournal returns ErrJournal until the cluster's format version allows journal reports.
-func (n *Intake) mayJournal() error {
-	if event.LevelOf(&event.Accepted{Journal: true}) > n.o.Level() {
+func (in *Intake) mayJournal() error {
+	if event.LevelOf(&event.Accepted{Journal: true}) > in.o.Level() {
 		return fmt.Errorf("%w: the cluster's format version does not support journaling yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrJournal)
 	}
 	return nil
@@ -41,21 +41,21 @@ func (n *Intake) mayJournal() error {
 func (u *Upload) propose(s Submission) error {
 	a := u.buildAccepted(s)
 	if s.Journal == nil {
-		return u.n.commitAccepted(u.ctx, a)
+		return u.intake.commitAccepted(u.ctx, a)
 	}
 	// The report needs no spool, because it is regenerated on another shard.
-	r := &Upload{n: u.n, ctx: u.ctx}
+	r := &Upload{intake: u.intake, ctx: u.ctx}
 	report, err := u.writeJournal(r, a, s.Journal)
 	if err == nil {
 		a.JournalReport = report.ID
-		err = u.n.commitAccepted(u.ctx, a, report)
+		err = u.intake.commitAccepted(u.ctx, a, report)
 	}
 	if err != nil {
 		// This is safe if the outcome is unknown: if it commits first, both the message and its report are
 		// rejected.
 		r.discard()
 	}
-	r.at.cancel()
+	r.placement.cancel()
 	return err
 }
 
@@ -67,23 +67,23 @@ func (u *Upload) writeJournal(r *Upload, a *event.Accepted, j *Journal) (*event.
 		frame = j.Frame(id, a.ID)
 		return frame.Before
 	}
-	if err := r.startOnShard(u.at.shard); err != nil {
+	if err := r.startOnShard(u.placement.shard); err != nil {
 		return nil, err
 	}
 	written, err := u.Content()
 	if err == nil {
 		message := header.Edited(io.MultiReader(bytes.NewReader(u.prefix(a.ID)), written), a.Header)
-		_, err = io.Copy(feeder{r}, io.MultiReader(message, bytes.NewReader(frame.After)))
+		_, err = io.Copy(spoolWriter{r}, io.MultiReader(message, bytes.NewReader(frame.After)))
 	}
 	// The group may hold no more content than a single message (PROTOCOL 12).
-	if err == nil && r.at.parts == 0 && len(a.Content)+len(r.at.part) > event.MaxPart {
+	if err == nil && r.placement.parts == 0 && len(a.Content)+len(r.placement.part) > event.MaxPart {
 		err = r.flush()
 	}
 	if err == nil {
 		err = r.commitParts()
 	}
 	switch {
-	case errors.Is(err, errElsewhere):
+	case errors.Is(err, errTryOtherShard):
 		return nil, err
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrJournal, err)

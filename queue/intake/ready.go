@@ -12,7 +12,7 @@ import (
 
 // outage tracks a period in which no shard accepts mail. It is safe for concurrent use.
 type outage struct {
-	noted atomic.Pointer[span] // nil: there is none
+	current atomic.Pointer[span] // nil: there is none
 }
 
 type span struct{ since, last time.Time }
@@ -23,32 +23,32 @@ const outageGap = 10 * time.Second
 // extend records that no shard accepts mail at now, and returns the outage's duration.
 func (o *outage) extend(now time.Time) time.Duration {
 	s := span{since: now, last: now}
-	if known := o.noted.Load(); known != nil && now.Sub(known.last) < outageGap {
+	if known := o.current.Load(); known != nil && now.Sub(known.last) < outageGap {
 		s.since = known.since
 	}
-	o.noted.Store(&s)
+	o.current.Store(&s)
 	return now.Sub(s.since)
 }
 
 // end records that a shard accepts mail again.
 func (o *outage) end() {
-	if o.noted.Load() != nil {
-		o.noted.Store(nil)
+	if o.current.Load() != nil {
+		o.current.Store(nil)
 	}
 }
 
 // Ready returns a shard that accepts mail, waiting briefly for an election if necessary. Once an outage has
 // lasted moveTimeout it fails immediately, so that clients can try another node. It returns ErrUnavailable or
 // ErrDiskFull.
-func (n *Intake) Ready(ctx context.Context) (shard uint16, err error) {
+func (in *Intake) Ready(ctx context.Context) (shard uint16, err error) {
 	defer tracing.Waited(ctx, "queue.await_leader", time.Now())
 	for {
-		shard, err = n.o.Place(nil)
+		shard, err = in.o.Place(nil)
 		if !errors.Is(err, ErrUnavailable) {
-			n.outage.end()
+			in.outage.end()
 			return shard, err
 		}
-		if n.outage.extend(time.Now()) >= moveTimeout || !clock.Pause(ctx, turnPause) {
+		if in.outage.extend(time.Now()) >= moveTimeout || !clock.Pause(ctx, retryPause) {
 			return 0, err
 		}
 	}

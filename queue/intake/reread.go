@@ -8,8 +8,8 @@ import (
 	"quorumta/mail"
 )
 
-// errNotKept means that the content did not fit in memory and spooling it failed.
-var errNotKept = errors.New("cannot read the received message from the spool; check the spool directory")
+// errNotSpooled means that the content did not fit in memory and spooling it failed.
+var errNotSpooled = errors.New("cannot read the received message from the spool; check the spool directory")
 
 // Content returns a reader over everything written so far, without the prefix and without copying. It may be
 // called repeatedly. The reader is valid until the next Write, Commit or Abort.
@@ -18,10 +18,10 @@ func (u *Upload) Content() (io.Reader, error) {
 	case u.err != nil:
 		return nil, u.err
 	case u.spool == nil:
-		return nil, errNotKept
+		return nil, errNotSpooled
 	}
 	rest := max(0, u.written()-u.spooled)
-	return io.MultiReader(u.spool.Reader(), bytes.NewReader(u.at.part[int64(len(u.at.part))-rest:])), nil
+	return io.MultiReader(u.spool.Reader(), bytes.NewReader(u.placement.part[int64(len(u.placement.part))-rest:])), nil
 }
 
 // storedHeaderEdits converts the submission's header edits to offsets in the stored content, which starts with

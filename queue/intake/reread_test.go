@@ -20,19 +20,19 @@ func TestContentIsReadAgain(t *testing.T) {
 	random := rand.NewChaCha8([32]byte{})
 	for name, x := range map[string]struct {
 		size    int
-		refuses bool // the first shard rejects the second part
+		rejects bool // the first shard rejects the second part
 	}{
 		"nothing":            {size: 0},
 		"one piece":          {size: 100_000},
 		"a whole part":       {size: event.MaxPart},
 		"parts":              {size: 3*event.MaxPart + 5},
 		"on disk":            {size: spool.Memory + 3*event.MaxPart + 5},
-		"turned away":        {size: 4*event.MaxPart + 5, refuses: true},
-		"turned away, disks": {size: spool.Memory + 3*event.MaxPart, refuses: true},
+		"turned away":        {size: 4*event.MaxPart + 5, rejects: true},
+		"turned away, disks": {size: spool.Memory + 3*event.MaxPart, rejects: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &shards{verdict: func(shard uint16, ev event.Event) batch.Verdict {
-				if part, ok := ev.(*event.BodyPart); ok && x.refuses && shard == 1 && part.N == 1 {
+				if part, ok := ev.(*event.BodyPart); ok && x.rejects && shard == 1 && part.N == 1 {
 					return batch.Verdict{Err: batch.ErrNoOffice}
 				}
 				return batch.Verdict{Result: state.Applied}
@@ -40,7 +40,7 @@ func TestContentIsReadAgain(t *testing.T) {
 			u := begin(t, s.options(t))
 			written := make([]byte, x.size)
 			_, _ = random.Read(written)
-			look := func() {
+			check := func() {
 				t.Helper()
 				for range 2 {
 					r, err := u.Content()
@@ -58,13 +58,13 @@ func TestContentIsReadAgain(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			look()
+			check()
 			more := []byte("and more")
 			if _, err := u.Write(more); err != nil {
 				t.Fatal(err)
 			}
 			written = append(written, more...)
-			look()
+			check()
 			header := []mail.HeaderEdit{{At: 3, Cut: 2, Was: "X"}}
 			if _, err := u.Commit(Submission{Header: header}); err != nil {
 				t.Fatal(err)
@@ -73,7 +73,7 @@ func TestContentIsReadAgain(t *testing.T) {
 			if len(a.Header) != 1 || a.Header[0].At != 3+uint32(len(a.ID)) || header[0].At != 3 {
 				t.Errorf("header edits = %+v, want one, shifted by the length of the prefix", a.Header)
 			}
-			if _, err := u.Content(); !errors.Is(err, errOver) {
+			if _, err := u.Content(); !errors.Is(err, errFinished) {
 				t.Errorf("Content() after Commit() = %v, want errOver", err)
 			}
 		})
@@ -87,7 +87,7 @@ func TestContentFailsWithoutSpool(t *testing.T) {
 	o.SpoolDir += "/none"
 	u := begin(t, o)
 	write(t, u, spool.Memory+2*event.MaxPart)
-	if _, err := u.Content(); !errors.Is(err, errNotKept) {
+	if _, err := u.Content(); !errors.Is(err, errNotSpooled) {
 		t.Errorf("Content() = %v, want errNotKept", err)
 	}
 	if _, err := u.Commit(Submission{}); err != nil {

@@ -49,7 +49,7 @@ type Submission struct {
 // buildAccepted returns the Accepted event for the upload. Without a release time, the message is due at the
 // entry's timestamp.
 func (u *Upload) buildAccepted(s Submission) *event.Accepted {
-	p := u.at
+	p := u.placement
 	a := &event.Accepted{
 		ID:        p.id,
 		Submitter: p.submitter,
@@ -66,11 +66,11 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 		Header:    storedHeaderEdits(p.head, s),
 	}
 	a.Treatments, a.Application, a.Resent = s.Treatments, s.Application, s.Resent
-	if u.n.o.Level() >= event.KeptContent {
-		a.Keep, a.Inputs = u.n.o.KeepContent, s.Inputs
+	if u.intake.o.Level() >= event.KeptContent {
+		a.Keep, a.Inputs = u.intake.o.KeepContent, s.Inputs
 		a.SetTraceState(trace.SpanContextFromContext(u.ctx).TraceState().String())
 	}
-	if u.fingerprint != nil && u.n.canDeduplicate() {
+	if u.fingerprint != nil && u.intake.canDeduplicate() {
 		a.Key = u.fingerprint.Key()
 	}
 	if !s.Release.IsZero() {
@@ -83,93 +83,93 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 }
 
 // proposeAccepted commits a message and its reports. While the outcome is unknown it repeats the proposal,
-// which the shard recognizes by submitter and digest (PROTOCOL 19). It returns errElsewhere if the shard
+// which the shard recognizes by submitter and digest (PROTOCOL 19). It returns errTryOtherShard if the shard
 // certainly did not accept it, and ErrUnsettled if that stays unknown.
-func (n *Intake) proposeAccepted(ctx context.Context, a *event.Accepted, reports ...*event.Accepted) error {
+func (in *Intake) proposeAccepted(ctx context.Context, a *event.Accepted, reports ...*event.Accepted) error {
 	g, size := event.Group{ID: a.ID, Events: []event.Event{a}}, len(a.Content)
 	for _, r := range reports {
 		g.Events, size = append(g.Events, r), size+len(r.Content)
 	}
-	waiting, cancel := context.WithTimeout(ctx, n.o.SubmitWait)
+	waiting, cancel := context.WithTimeout(ctx, in.o.SubmitWait)
 	defer cancel()
-	leave, err := n.whole.acquireWithin(waiting, a.ID.Shard(), size, n.o.SubmitWait/2)
+	release, err := in.messageLimiter.acquireWithin(waiting, a.ID.Shard(), size, in.o.SubmitWait/2)
 	if err != nil {
 		return err
 	}
-	defer leave()
-	defer n.o.Clients.Await(a.ID)()
+	defer release()
+	defer in.o.Clients.Await(a.ID)()
 	unknown := false
-	for began := time.Now(); ; {
-		v := n.o.Shards.Propose(waiting, a.ID.Shard(), g)
+	for start := time.Now(); ; {
+		v := in.o.Shards.Propose(waiting, a.ID.Shard(), g)
 		repeats := errors.Is(v.Err, batch.ErrRepeats)
 		switch {
 		case v.Definite():
-			return n.handleAcceptResult(ctx, g, v.Result, unknown)
+			return in.handleAcceptResult(ctx, g, v.Result, unknown)
 		case !unknown && !repeats && (v.Err == nil || v.NotProposed()):
-			return fmt.Errorf("%w: %w", errElsewhere, v.Error())
+			return fmt.Errorf("%w: %w", errTryOtherShard, v.Error())
 		}
 		unknown = unknown || !repeats
 		traceRetry(ctx, v.Error())
-		if clock.Pause(waiting, retryDelay(began)) {
+		if clock.Pause(waiting, retryDelay(start)) {
 			continue
 		}
-		err := errElsewhere
+		err := errTryOtherShard
 		if unknown {
-			err = n.abandon(ctx, g)
+			err = in.abandon(ctx, g)
 		}
-		if repeats && errors.Is(err, errElsewhere) { // another shard would create a duplicate
+		if repeats && errors.Is(err, errTryOtherShard) { // another shard would create a duplicate
 			err = fmt.Errorf("%w: %w", ErrUnavailable, v.Err)
 		}
 		return err
 	}
 }
 
-// retryDelay returns the pause before a proposal that was first made at began is repeated. It adds at most a
+// retryDelay returns the pause before a proposal that was first made at start is repeated. It adds at most a
 // tenth to the time that a client waits for a failover.
-func retryDelay(began time.Time) time.Duration {
-	return min(max(time.Since(began)/10, 20*time.Millisecond), 500*time.Millisecond)
+func retryDelay(start time.Time) time.Duration {
+	return min(max(time.Since(start)/10, 20*time.Millisecond), 500*time.Millisecond)
 }
 
 // handleAcceptResult converts the definite result of an Accepted to an error. unknown means that an earlier
 // try may still commit, so the message must be abandoned before it moves.
-func (n *Intake) handleAcceptResult(ctx context.Context, g event.Group, r state.Result, unknown bool) error {
+func (in *Intake) handleAcceptResult(ctx context.Context, g event.Group, r state.Result, unknown bool) error {
 	switch r {
 	case state.Applied, state.Duplicate:
 		return nil
 	case state.Repeated:
-		return errRepeated
+		return errDuplicate
 	case state.Abandoned:
 		return errAbandoned
 	case state.Conflict, state.Missing:
 		if unknown && r == state.Missing {
-			return n.abandon(ctx, g)
+			return in.abandon(ctx, g)
 		}
-		return fmt.Errorf("%w: its queue ID is already in use, or part of its content is missing (result %q)", errElsewhere, r)
+		return fmt.Errorf("%w: its queue ID is already in use, or part of its content is missing (result %q)", errTryOtherShard, r)
 	}
-	n.o.Log.Error("the queue rejected a submitted message; this is a bug",
+	in.o.Log.Error("the queue rejected a submitted message; this is a bug",
 		"id", g.ID, "result", uint8(r))
 	return fmt.Errorf("%w: internal error: the queue returned the unexpected result %q for the message", ErrUnavailable, r)
 }
 
-// errAbandoned is an errElsewhere: the shard has recorded that it rejects the message, even if an earlier
+// errAbandoned is an errTryOtherShard: the shard has recorded that it rejects the message, even if an earlier
 // proposal commits late.
-var errAbandoned = fmt.Errorf("%w: the submission was aborted because its commit could not be confirmed", errElsewhere)
+var errAbandoned = fmt.Errorf("%w: the submission was aborted because its commit could not be confirmed", errTryOtherShard)
 
 // abandon resolves an unknown commit outcome by proposing Abandoned; whichever event commits first wins. It
 // returns nil if the message was accepted, errAbandoned if not, and ErrUnsettled on timeout.
-func (n *Intake) abandon(ctx context.Context, g event.Group) error {
+func (in *Intake) abandon(ctx context.Context, g event.Group) error {
 	a := g.Events[0].(*event.Accepted)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(abandonTimeout, n.o.SubmitWait))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(abandonTimeout, in.o.SubmitWait))
 	defer cancel()
 	abandoned := &event.Abandoned{Submitter: a.Submitter}
-	for began := time.Now(); ; {
-		v := n.o.Shards.Propose(ctx, a.ID.Shard(), event.Group{ID: a.ID, Events: []event.Event{abandoned}})
+	for start := time.Now(); ; {
+		v := in.o.Shards.Propose(ctx, a.ID.Shard(), event.Group{ID: a.ID, Events: []event.Event{abandoned}})
 		if v.Definite() && v.Result.OK() {
-			n.o.Log.Warn("abandoned", "id", a.ID, "from", a.Envelope.From.String(), "client", a.Client.IP)
+			in.o.Log.Warn("abandoned", "id", a.ID, "from", a.Envelope.From.String(), "client", a.Client.IP)
 			return errAbandoned
 		}
 		if v.Definite() { // refused: Accepted came first
-			v = n.o.Shards.Propose(ctx, a.ID.Shard(), g)
+			v = in.o.Shards.Propose(ctx, a.ID.Shard(), g)
 			switch {
 			case v.Definite() && v.Result.OK():
 				return nil
@@ -177,10 +177,10 @@ func (n *Intake) abandon(ctx context.Context, g event.Group) error {
 				return errAbandoned
 			}
 		}
-		if !clock.Pause(ctx, retryDelay(began)) {
-			n.meters.unsettled.Add(ctx, 1)
-			n.o.Log.Error("unsettled", "id", a.ID, "from", a.Envelope.From.String(), "client", a.Client.IP, "step", "withdrawing the message", "error", v.Err)
-			n.o.Clients.Keep(a)
+		if !clock.Pause(ctx, retryDelay(start)) {
+			in.meters.unconfirmed.Add(ctx, 1)
+			in.o.Log.Error("unsettled", "id", a.ID, "from", a.Envelope.From.String(), "client", a.Client.IP, "step", "withdrawing the message", "error", v.Err)
+			in.o.Clients.Keep(a)
 			return ErrUnsettled
 		}
 	}

@@ -14,28 +14,28 @@ import (
 // commitTraced runs commit within the queue.submit span. The span does not begin with the upload, because the
 // queue would then be blamed for slow clients and filters.
 func (u *Upload) commitTraced(s Submission) error {
-	ctx, span := u.n.o.Tracer.Start(u.ctx, "queue.submit")
+	ctx, span := u.intake.o.Tracer.Start(u.ctx, "queue.submit")
 	if !span.IsRecording() {
 		return u.commit(s)
 	}
 	u.ctx = ctx
 	err := u.commit(s)
-	span.SetAttributes(attribute.String("quorumta.message.id", string(u.at.id)), attribute.String("message.id", string(u.at.id)),
-		attribute.Int64("quorumta.message.size", u.at.size), attribute.Int64("message.size", u.at.size))
+	span.SetAttributes(attribute.String("quorumta.message.id", string(u.placement.id)), attribute.String("message.id", string(u.placement.id)),
+		attribute.Int64("quorumta.message.size", u.placement.size), attribute.Int64("message.size", u.placement.size))
 	tracing.End(span, err)
 	return err
 }
 
 // commitAccepted runs proposeAccepted within the raft.commit span. A resubmission is not a failure.
-func (n *Intake) commitAccepted(ctx context.Context, a *event.Accepted, reports ...*event.Accepted) error {
+func (in *Intake) commitAccepted(ctx context.Context, a *event.Accepted, reports ...*event.Accepted) error {
 	if !trace.SpanFromContext(ctx).IsRecording() {
-		return n.proposeAccepted(ctx, a, reports...)
+		return in.proposeAccepted(ctx, a, reports...)
 	}
-	ctx, span := n.o.Tracer.Start(ctx, "raft.commit", trace.WithAttributes(
+	ctx, span := in.o.Tracer.Start(ctx, "raft.commit", trace.WithAttributes(
 		attribute.String("quorumta.message.id", string(a.ID)), attribute.String("message.id", string(a.ID)),
 		attribute.Int("quorumta.shard", int(a.ID.Shard())), attribute.Int("shard", int(a.ID.Shard()))))
-	err := n.proposeAccepted(ctx, a, reports...)
-	if errors.Is(err, errRepeated) {
+	err := in.proposeAccepted(ctx, a, reports...)
+	if errors.Is(err, errDuplicate) {
 		span.End()
 	} else {
 		tracing.End(span, err)
@@ -44,8 +44,8 @@ func (n *Intake) commitAccepted(ctx context.Context, a *event.Accepted, reports 
 }
 
 // traceRetry records why a proposal is being repeated.
-func traceRetry(ctx context.Context, why error) {
+func traceRetry(ctx context.Context, cause error) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
-		span.RecordError(why)
+		span.RecordError(cause)
 	}
 }

@@ -24,12 +24,12 @@ func TestSpansNameTheirMessage(t *testing.T) {
 		t.Errorf("got %d spans, want 2", n)
 	}
 	for _, s := range spans.Ended() {
-		said := map[attribute.Key]string{}
+		attrs := map[attribute.Key]string{}
 		for _, kv := range s.Attributes() {
-			said[kv.Key] = kv.Value.String()
+			attrs[kv.Key] = kv.Value.String()
 		}
-		if said["quorumta.message.id"] != string(id) || said["message.id"] != string(id) || said["quorumta.message.size"] != said["message.size"] {
-			t.Errorf("span %s has attributes %v, want the message ID and size under both the old and new names", s.Name(), said)
+		if attrs["quorumta.message.id"] != string(id) || attrs["message.id"] != string(id) || attrs["quorumta.message.size"] != attrs["message.size"] {
+			t.Errorf("span %s has attributes %v, want the message ID and size under both the old and new names", s.Name(), attrs)
 		}
 	}
 }

@@ -22,44 +22,44 @@ const (
 	// window is the number of parts in flight per upload. With the part being filled, that limits its memory
 	// to 1 MiB.
 	window = 3
-	// largeFrom is the size at which content gets a full part buffer, to avoid repeated copying.
-	largeFrom = 64 << 10
+	// largeThreshold is the size at which content gets a full part buffer, to avoid repeated copying.
+	largeThreshold = 64 << 10
 	// moveTimeout is how long an upload looks for a shard, excluding time spent on unresponsive ones. A leader
-	// that has just stepped down rejects immediately, so after quickTurns tries the upload pauses for
-	// turnPause between them.
+	// that has just stepped down rejects immediately, so after fastRetries tries the upload pauses for
+	// retryPause between them.
 	moveTimeout = 1500 * time.Millisecond
-	quickTurns  = 2
-	turnPause   = 20 * time.Millisecond
+	fastRetries = 2
+	retryPause  = 20 * time.Millisecond
 )
 
-// errElsewhere means that this shard certainly has not accepted the message, so another may.
-var errElsewhere = errors.New("the chosen shard did not accept the message")
+// errTryOtherShard means that this shard certainly has not accepted the message, so another may.
+var errTryOtherShard = errors.New("the chosen shard did not accept the message")
 
-// errOver: the upload was committed or aborted.
-var errOver = errors.New("internal error: cannot write or commit the message: its submission has already finished")
+// errFinished: the upload was committed or aborted.
+var errFinished = errors.New("internal error: cannot write or commit the message: its submission has already finished")
 
 // Upload is a message that is being received. It is not safe for concurrent use.
 type Upload struct {
-	n      *Intake
-	ctx    context.Context
-	cancel context.CancelFunc
-	began  time.Time
-	prefix func(mail.MessageID) []byte
+	intake    *Intake
+	ctx       context.Context
+	cancel    context.CancelFunc
+	startedAt time.Time
+	prefix    func(mail.MessageID) []byte
 
-	at    *placement
-	avoid map[uint16]bool // shards that did not take it
-	mute  map[uint16]bool // those of them that were unresponsive
+	placement    *placement
+	avoid        map[uint16]bool // shards that did not take it
+	unresponsive map[uint16]bool // those of them that were unresponsive
 	// spool holds the first spooled bytes of the content, for a retry on another shard. It is nil if spooling
 	// failed.
 	spool   *spool.File
 	spooled int64
-	err     error // what Write failed with, or errOver
+	err     error // what Write failed with, or errFinished
 
 	fingerprint *Fingerprint
 	// waited is the time spent in nextShard.
 	waited time.Duration
-	// first is the original ID if the message is a resubmission.
-	first mail.MessageID
+	// originalID is the original ID if the message is a resubmission.
+	originalID mail.MessageID
 }
 
 // placement is an upload's state on one shard.
@@ -75,37 +75,37 @@ type placement struct {
 	touched   time.Time // when a part or Renewed was last proposed
 	discarded bool
 
-	flights
+	partsInFlight
 }
 
-// flights tracks the parts in flight.
-type flights struct {
-	ctx     context.Context // ends with the placement
-	cancel  context.CancelFunc
-	slots   chan struct{} // has one element for each part under way
-	running sync.WaitGroup
-	mu      sync.Mutex
-	lost    error    // why a part was not committed
-	landed  [][]byte // buffers of committed parts that the spool still uses
+// partsInFlight tracks the parts in flight.
+type partsInFlight struct {
+	ctx       context.Context // ends with the placement
+	cancel    context.CancelFunc
+	slots     chan struct{} // has one element for each part under way
+	running   sync.WaitGroup
+	mu        sync.Mutex
+	commitErr error    // why a part was not committed
+	committed [][]byte // buffers of committed parts that the spool still uses
 }
 
 // Begin starts a message. prefix builds the header fields stored before the content, given the message's ID.
 // It is called again if the message moves to another shard.
-func (n *Intake) Begin(ctx context.Context, prefix func(mail.MessageID) []byte) (*Upload, error) {
-	return n.BeginOnce(ctx, nil, prefix)
+func (in *Intake) Begin(ctx context.Context, prefix func(mail.MessageID) []byte) (*Upload, error) {
+	return in.BeginOnce(ctx, nil, prefix)
 }
 
 // BeginOnce is Begin with deduplication. The caller writes the content to f before Commit. If a transaction
 // produces several messages, only one may use the fingerprint.
-func (n *Intake) BeginOnce(ctx context.Context, f *Fingerprint, prefix func(mail.MessageID) []byte) (*Upload, error) {
-	shard, err := n.Ready(ctx)
+func (in *Intake) BeginOnce(ctx context.Context, f *Fingerprint, prefix func(mail.MessageID) []byte) (*Upload, error) {
+	shard, err := in.Ready(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if home, _ := n.ownerShard(f); home != 0 {
-		shard = home
+	if owner, _ := in.ownerShard(f); owner != 0 {
+		shard = owner
 	}
-	u := &Upload{n: n, prefix: prefix, avoid: map[uint16]bool{}, mute: map[uint16]bool{}, began: time.Now(), spool: n.spool.Create(), fingerprint: f}
+	u := &Upload{intake: in, prefix: prefix, avoid: map[uint16]bool{}, unresponsive: map[uint16]bool{}, startedAt: time.Now(), spool: in.spool.Create(), fingerprint: f}
 	u.ctx, u.cancel = context.WithCancel(ctx)
 	if err := u.startOnShard(shard); err != nil {
 		u.end(err)
@@ -117,15 +117,15 @@ func (n *Intake) BeginOnce(ctx context.Context, f *Fingerprint, prefix func(mail
 // startOnShard starts a new placement, with a new ID, on the shard.
 func (u *Upload) startOnShard(shard uint16) error {
 	p := &placement{
-		shard:     shard,
-		id:        u.n.o.Draw(shard),
-		submitter: u.n.o.Submitter(),
-		digest:    u.n.o.Digests.New(event.HashAt(u.n.o.Level())),
-		touched:   time.Now(),
-		flights:   flights{slots: make(chan struct{}, window)},
+		shard:         shard,
+		id:            u.intake.o.Draw(shard),
+		submitter:     u.intake.o.Submitter(),
+		digest:        u.intake.o.Digests.New(event.HashAt(u.intake.o.Level())),
+		touched:       time.Now(),
+		partsInFlight: partsInFlight{slots: make(chan struct{}, window)},
 	}
 	p.ctx, p.cancel = context.WithCancel(u.ctx)
-	u.at = p
+	u.placement = p
 	head := u.prefix(p.id)
 	p.head = int64(len(head))
 	return u.feed(head)
@@ -139,8 +139,8 @@ func (u *Upload) Write(content []byte) (int, error) {
 	}
 	before := u.written()
 	err := u.feed(content)
-	if errors.Is(err, errElsewhere) {
-		u.spoolTail(u.at.part) // spool this before the content that was not fed
+	if errors.Is(err, errTryOtherShard) {
+		u.spoolTail(u.placement.part) // spool this before the content that was not fed
 		u.appendToSpool(bytes.Clone(content[u.written()-before:]))
 		err = u.move(err)
 	}
@@ -152,11 +152,11 @@ func (u *Upload) Write(content []byte) (int, error) {
 }
 
 // written returns the number of content bytes in the placement, excluding the prefix.
-func (u *Upload) written() int64 { return u.at.size - u.at.head }
+func (u *Upload) written() int64 { return u.placement.size - u.placement.head }
 
 // spoolTail spools the content that is not spooled yet, from part, the last part. It reports whether the spool
 // references part, which must then not be modified.
-func (u *Upload) spoolTail(part []byte) (refers bool) {
+func (u *Upload) spoolTail(part []byte) (retained bool) {
 	more := u.written() - u.spooled
 	if more <= 0 {
 		return false
@@ -172,17 +172,17 @@ func (u *Upload) appendToSpool(content []byte) {
 		return
 	}
 	if err := u.spool.Add(content); err != nil {
-		u.n.o.Log.Warn("cannot spool a large message, so it cannot be retried on another shard if its shard fails; check the spool directory",
-			"dir", u.n.o.SpoolDir, "error", err)
+		u.intake.o.Log.Warn("cannot spool a large message, so it cannot be retried on another shard if its shard fails; check the spool directory",
+			"dir", u.intake.o.SpoolDir, "error", err)
 		u.spool.Close()
 		u.spool = nil
 	}
 }
 
-// feed appends content to the placement and proposes each full part. It returns errElsewhere if the shard
+// feed appends content to the placement and proposes each full part. It returns errTryOtherShard if the shard
 // rejects one.
 func (u *Upload) feed(content []byte) error {
-	p := u.at
+	p := u.placement
 	p.digest.Write(content)
 	for len(content) > 0 {
 		if len(p.part) == event.MaxPart {
@@ -191,14 +191,14 @@ func (u *Upload) feed(content []byte) error {
 			}
 		}
 		n := min(len(content), event.MaxPart-len(p.part))
-		if more := len(p.part) + n; more > cap(p.part) && (p.parts > 0 || more > largeFrom) {
-			p.part = append(u.n.blocks.get(), p.part...)
+		if more := len(p.part) + n; more > cap(p.part) && (p.parts > 0 || more > largeThreshold) {
+			p.part = append(u.intake.buffers.get(), p.part...)
 		}
 		p.part = append(p.part, content[:n]...)
 		p.size += int64(n)
 		content = content[n:]
 	}
-	if p.parts > 0 && time.Since(p.touched) > u.n.o.UploadTimeout/4 {
+	if p.parts > 0 && time.Since(p.touched) > u.intake.o.UploadTimeout/4 {
 		u.renew()
 	}
 	return nil
@@ -207,31 +207,31 @@ func (u *Upload) feed(content []byte) error {
 // flush proposes the current part, after waiting for capacity.
 func (u *Upload) flush() error {
 	defer tracing.Waited(u.ctx, "queue.write", time.Now())
-	p := u.at
+	p := u.placement
 	select {
 	case p.slots <- struct{}{}:
 	case <-u.ctx.Done():
 		return u.ctx.Err()
 	}
-	leave, err := u.n.rooms.acquire(u.ctx, p.shard, len(p.part))
+	release, err := u.intake.partLimiter.acquire(u.ctx, p.shard, len(p.part))
 	if err != nil {
 		return err
 	}
 	if err := p.failure(); err != nil {
-		leave()
+		release()
 		return err
 	}
-	kept := u.spoolTail(p.part)
+	retained := u.spoolTail(p.part)
 	part := &event.BodyPart{Submitter: p.submitter, N: p.parts, Content: p.part}
 	p.parts++
 	p.touched = time.Now()
 	p.part = nil
 	p.running.Go(func() {
-		v := u.n.o.Shards.Propose(p.ctx, p.shard, event.Group{ID: p.id, Events: []event.Event{part}})
-		if free := p.finishPart(part.Content, v, kept); free {
-			u.n.blocks.put([][]byte{part.Content})
+		v := u.intake.o.Shards.Propose(p.ctx, p.shard, event.Group{ID: p.id, Events: []event.Event{part}})
+		if free := p.finishPart(part.Content, v, retained); free {
+			u.intake.buffers.put([][]byte{part.Content})
 		}
-		leave()
+		release()
 		<-p.slots
 	})
 	return nil
@@ -239,39 +239,39 @@ func (u *Upload) flush() error {
 
 // renew keeps the parts of a slow upload from being swept.
 func (u *Upload) renew() {
-	p := u.at
+	p := u.placement
 	p.touched = time.Now()
 	p.running.Go(func() {
 		renewed := &event.Renewed{Submitter: p.submitter}
-		u.n.o.Shards.Propose(p.ctx, p.shard, event.Group{ID: p.id, Events: []event.Event{renewed}})
+		u.intake.o.Shards.Propose(p.ctx, p.shard, event.Group{ID: p.id, Events: []event.Event{renewed}})
 	})
 }
 
 // finishPart records a part's verdict and reports whether its buffer can be reused. After an error it cannot,
 // because the log may still read it.
-func (p *flights) finishPart(part []byte, v batch.Verdict, kept bool) (free bool) {
+func (p *partsInFlight) finishPart(part []byte, v batch.Verdict, retained bool) (free bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if v.Err == nil && v.Result.OK() {
-		if kept {
-			p.landed = append(p.landed, part)
+		if retained {
+			p.committed = append(p.committed, part)
 		}
-		return !kept
+		return !retained
 	}
-	p.lost = fmt.Errorf("%w: part of the content was not committed: %w", errElsewhere, v.Error())
+	p.commitErr = fmt.Errorf("%w: part of the content was not committed: %w", errTryOtherShard, v.Error())
 	return false
 }
 
 // failure returns the error of a part that was not committed, or nil.
-func (p *flights) failure() error {
+func (p *partsInFlight) failure() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.lost
+	return p.commitErr
 }
 
 // commitParts proposes the last part and waits until all parts are committed.
 func (u *Upload) commitParts() error {
-	p := u.at
+	p := u.placement
 	if p.parts > 0 && len(p.part) > 0 {
 		if err := u.flush(); err != nil {
 			return err
@@ -283,18 +283,18 @@ func (u *Upload) commitParts() error {
 
 // move restarts the message on another shard. This is safe because parts alone do not create a message
 // (PROTOCOL 11).
-func (u *Upload) move(why error) error {
-	u.spoolTail(u.at.part)
-	began := time.Now().Add(-u.waited)
+func (u *Upload) move(cause error) error {
+	u.spoolTail(u.placement.part)
+	start := time.Now().Add(-u.waited)
 	for wait := 10 * time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
-		u.avoid[u.at.shard] = true
+		u.avoid[u.placement.shard] = true
 		u.discard()
 		if u.spool == nil {
-			return fmt.Errorf("%w: %w", ErrUnavailable, why)
+			return fmt.Errorf("%w: %w", ErrUnavailable, cause)
 		}
 		shard, err := u.nextShard()
 		if err == nil {
-			u.n.meters.moved.Add(u.ctx, 1)
+			u.intake.meters.moved.Add(u.ctx, 1)
 			err = u.replay(shard)
 		}
 		switch {
@@ -302,8 +302,8 @@ func (u *Upload) move(why error) error {
 			return nil
 		case u.ctx.Err() != nil:
 			return u.ctx.Err()
-		case time.Since(began)-u.waited > u.moveLimit() || !clock.Pause(u.ctx, wait):
-			if errors.Is(err, errElsewhere) {
+		case time.Since(start)-u.waited > u.moveLimit() || !clock.Pause(u.ctx, wait):
+			if errors.Is(err, errTryOtherShard) {
 				err = fmt.Errorf("%w: %w", ErrUnavailable, err)
 			}
 			return err
@@ -316,15 +316,15 @@ func (u *Upload) replay(shard uint16) error {
 	if err := u.startOnShard(shard); err != nil {
 		return err
 	}
-	_, err := io.Copy(feeder{u}, u.spool.Reader())
+	_, err := io.Copy(spoolWriter{u}, u.spool.Reader())
 	return err
 }
 
-// feeder is an upload as the target of a copy from its spool.
-type feeder struct{ u *Upload }
+// spoolWriter is an upload as the target of a copy from its spool.
+type spoolWriter struct{ u *Upload }
 
 // Write implements io.Writer.
-func (f feeder) Write(b []byte) (int, error) {
+func (f spoolWriter) Write(b []byte) (int, error) {
 	if err := f.u.feed(b); err != nil {
 		return 0, err
 	}
@@ -343,16 +343,16 @@ func (u *Upload) Commit(s Submission) (mail.MessageID, error) {
 	if err != nil {
 		return "", err
 	}
-	if u.first != "" {
-		return u.first, nil
+	if u.originalID != "" {
+		return u.originalID, nil
 	}
-	u.n.meters.accepted.Add(u.ctx, 1)
-	return u.at.id, nil
+	u.intake.meters.accepted.Add(u.ctx, 1)
+	return u.placement.id, nil
 }
 
 // commit proposes the message, moving it between shards until one accepts it or time runs out.
 func (u *Upload) commit(s Submission) error {
-	s, err := u.n.normalize(s)
+	s, err := u.intake.normalize(s)
 	if err != nil {
 		return err
 	}
@@ -360,30 +360,30 @@ func (u *Upload) commit(s Submission) error {
 		return err
 	}
 	started := time.Now()
-	search := shardSearch{began: started, submitWait: u.n.o.SubmitWait}
-	for turn := 1; ; turn++ {
-		begun := time.Now()
+	search := shardSearch{startedAt: started, submitWait: u.intake.o.SubmitWait}
+	for attempt := 1; ; attempt++ {
+		startedAt := time.Now()
 		err := u.commitParts()
 		if err == nil {
 			err = u.propose(s)
 		}
-		if errors.Is(err, errRepeated) {
+		if errors.Is(err, errDuplicate) {
 			err = u.resolveDuplicate(u.fingerprint.Key())
 		}
 		if err == nil {
 			now := time.Now()
-			u.n.strain.observe(now, now.Sub(started))
+			u.intake.latency.observe(now, now.Sub(started))
 		}
-		if !errors.Is(err, errElsewhere) {
+		if !errors.Is(err, errTryOtherShard) {
 			return err
 		}
-		took := time.Since(begun)
-		u.mute[u.at.shard] = took >= slowRejection
-		search.silent, u.waited = search.silent+u.waited, 0
-		if !search.shouldContinue(err, took) {
+		elapsed := time.Since(startedAt)
+		u.unresponsive[u.placement.shard] = elapsed >= slowRejection
+		search.unresponsive, u.waited = search.unresponsive+u.waited, 0
+		if !search.shouldContinue(err, elapsed) {
 			return u.finalError(err)
 		}
-		if turn > quickTurns && !clock.Pause(u.ctx, turnPause) {
+		if attempt > fastRetries && !clock.Pause(u.ctx, retryPause) {
 			return u.ctx.Err()
 		}
 		if err := u.move(err); err != nil {
@@ -397,7 +397,7 @@ func (u *Upload) finalError(err error) error {
 	if errors.Is(err, errAbandoned) {
 		return fmt.Errorf("the submission was aborted because its commit could not be confirmed%.0w", ErrUnsettled)
 	}
-	if _, now := u.n.o.Place(nil); now != nil {
+	if _, now := u.intake.o.Place(nil); now != nil {
 		return now
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, err)
@@ -408,10 +408,10 @@ func (u *Upload) Abort() { u.end(context.Canceled) }
 
 // end finishes the upload and releases its resources. Later calls do nothing.
 func (u *Upload) end(err error) {
-	if errors.Is(u.err, errOver) {
+	if errors.Is(u.err, errFinished) {
 		return
 	}
-	u.err = errOver
+	u.err = errFinished
 	if err != nil {
 		u.discard()
 	}
@@ -420,15 +420,15 @@ func (u *Upload) end(err error) {
 		u.spool.Close()
 		u.spool = nil
 	}
-	u.n.blocks.put(u.at.landed)
-	u.at.landed = nil
-	u.n.meters.observeSubmission(u.ctx, time.Since(u.began), err)
+	u.intake.buffers.put(u.placement.committed)
+	u.placement.committed = nil
+	u.intake.meters.observeSubmission(u.ctx, time.Since(u.startedAt), err)
 }
 
 // discard abandons the placement and has its parts deleted now, since they would fill the disk until the next
 // sweep.
 func (u *Upload) discard() {
-	p := u.at
+	p := u.placement
 	p.cancel()
 	p.running.Wait()
 	if p.parts == 0 || p.discarded {
@@ -436,12 +436,12 @@ func (u *Upload) discard() {
 	}
 	p.discarded = true
 	parent := context.WithoutCancel(u.ctx)
-	u.n.o.Spawn(func(closing context.Context) {
+	u.intake.o.Spawn(func(closing context.Context) {
 		ctx, cancel := context.WithTimeout(parent, abandonTimeout)
 		defer cancel()
 		abandoned := event.Group{ID: p.id, Events: []event.Event{&event.Abandoned{Submitter: p.submitter}}}
 		// It may share an entry with a part, and fail with it.
-		for wait := 20 * time.Millisecond; !u.n.o.Shards.Propose(ctx, p.shard, abandoned).Definite(); wait *= 2 {
+		for wait := 20 * time.Millisecond; !u.intake.o.Shards.Propose(ctx, p.shard, abandoned).Definite(); wait *= 2 {
 			if ctx.Err() != nil || !clock.Pause(closing, wait) {
 				return
 			}

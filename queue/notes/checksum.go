@@ -22,7 +22,7 @@ func hashEntry(n Note) uint64 {
 func (b *Board) Checksum(shard uint16) uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s := b.shards[shard]; s != nil && s.read && s.sure {
+	if s := b.shards[shard]; s != nil && s.loaded && s.current {
 		return s.sum
 	}
 	return 0
@@ -36,7 +36,7 @@ func (b *Board) matchesLeader(shard uint16) bool {
 	reported, shards := b.o.Reported(shard), b.o.Leaders.Shards()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s := b.cacheLocked(shard); !s.sure || s.sum != reported {
+	if s := b.cacheLocked(shard); !s.current || s.sum != reported {
 		return false
 	}
 	// A report can be older than a local write, so only a fetch confirms one.

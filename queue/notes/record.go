@@ -23,8 +23,8 @@ var (
 )
 
 const (
-	// recordTime limits how long a caller waits for the commit.
-	recordTime = 10 * time.Second
+	// commitTimeout limits how long a caller waits for the commit.
+	commitTimeout = 10 * time.Second
 	// maxLocalWrites limits the pending local writes.
 	maxLocalWrites = 1000
 )
@@ -41,16 +41,16 @@ func (b *Board) Put(ctx context.Context, n Note) error {
 }
 
 // Remove deletes the entry with the key, if any. It waits and fails as Put does.
-func (b *Board) Remove(ctx context.Context, key, by, why string) error {
-	if key == "" || len(key) > event.MaxNoteKey || len(by)+len(why) > event.MaxNoteValue {
+func (b *Board) Remove(ctx context.Context, key, by, reason string) error {
+	if key == "" || len(key) > event.MaxNoteKey || len(by)+len(reason) > event.MaxNoteValue {
 		return ErrTooLong
 	}
-	return b.write(ctx, &localWrite{Note: Note{Key: key, By: by, Why: why}, ends: true})
+	return b.write(ctx, &localWrite{Note: Note{Key: key, By: by, Why: reason}, deletes: true})
 }
 
 // write makes a change effective on this node immediately, and then commits it.
 func (b *Board) write(ctx context.Context, o *localWrite) error {
-	o.At, o.busy = b.o.Clock.Now(), true
+	o.At, o.proposing = b.o.Clock.Now(), true
 	b.mu.Lock()
 	if _, known := b.own[o.Key]; !known && len(b.own) >= maxLocalWrites {
 		b.mu.Unlock()
@@ -59,7 +59,7 @@ func (b *Board) write(ctx context.Context, o *localWrite) error {
 	b.own[o.Key] = o
 	b.signalChangeLocked()
 	b.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, recordTime)
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 	return b.commitWrite(ctx, o)
 }
@@ -69,11 +69,11 @@ func (b *Board) commitWrite(ctx context.Context, o *localWrite) error {
 	err := b.propose(ctx, o)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	o.busy = false
+	o.proposing = false
 	switch {
 	case b.own[o.Key] != o: // already applied, or superseded
 	case err == nil:
-		o.recorded = b.o.Clock.Now()
+		o.committedAt = b.o.Clock.Now()
 	case errors.Is(err, ErrNoRoom):
 		delete(b.own, o.Key)
 		b.signalChangeLocked()
@@ -82,11 +82,11 @@ func (b *Board) commitWrite(ctx context.Context, o *localWrite) error {
 }
 
 // event returns the Noted or Unnoted event for the write.
-func (o *localWrite) event() event.Event {
-	if o.ends {
-		return &event.Unnoted{Key: o.Key, By: o.By, Why: o.Why}
+func (w *localWrite) event() event.Event {
+	if w.deletes {
+		return &event.Unnoted{Key: w.Key, By: w.By, Why: w.Why}
 	}
-	return &event.Noted{Key: o.Key, Value: o.Value, Until: o.Until, By: o.By, Why: o.Why}
+	return &event.Noted{Key: w.Key, Value: w.Value, Until: w.Until, By: w.By, Why: w.Why}
 }
 
 // propose retries a write until the owner shard gives a definite result or ctx ends.

@@ -46,32 +46,32 @@ func (a *arrivals) take(into []state.DueRow) []state.DueRow {
 
 // Arrived returns a channel that is signaled when Arrivals may have new messages. It must have only one
 // reader.
-func (o *Leader) Arrived() <-chan struct{} { return o.arrivals.signal }
+func (l *Leader) Arrived() <-chan struct{} { return l.arrivals.signal }
 
 // Arrivals returns the due index rows of the messages accepted since the last call. They are already
 // committed, and may have completed. Under heavy load some are omitted and must be found in the due index.
 // into, the result of an earlier call, is reused as a buffer.
-func (o *Leader) Arrivals(into []state.DueRow) []state.DueRow { return o.arrivals.take(into) }
+func (l *Leader) Arrivals(into []state.DueRow) []state.DueRow { return l.arrivals.take(into) }
 
 // Offer adds messages that were withheld on arrival to Arrivals. It also wakes the delivery scheduler to scan
 // for other mail that can now be sent.
-func (o *Leader) Offer(ids []mail.MessageID) {
-	now := o.Now()
+func (l *Leader) Offer(ids []mail.MessageID) {
+	now := l.Now()
 	for _, id := range ids {
-		m, open := o.Message(id)
+		m, open := l.Message(id)
 		if !open || m.Attempts > 0 {
 			continue
 		}
 		if report := m.Accepted.JournalReport; report != "" {
-			o.arrivals.add(state.DueRow{Due: m.At, ID: report})
+			l.arrivals.add(state.DueRow{Due: m.At, ID: report})
 		}
 		due := m.At
 		if !m.Accepted.Due.IsZero() {
 			due = m.Accepted.Due
 		}
-		if !due.After(now) && !o.arrivals.add(state.DueRow{Due: due, ID: id}) {
+		if !due.After(now) && !l.arrivals.add(state.DueRow{Due: due, ID: id}) {
 			break
 		}
 	}
-	o.Wake()
+	l.Wake()
 }

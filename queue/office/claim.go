@@ -36,8 +36,8 @@ type Claim struct {
 func (c Claim) Key() attempt.Key { return attempt.Key{ID: c.ID, Number: c.Number} }
 
 // Claim claims recipients of a message as Begin does, and waits until the claim is committed.
-func (o *Leader) Claim(ctx context.Context, id mail.MessageID, recipients []uint32) (Claim, error) {
-	c, err := o.Begin(id, recipients)
+func (l *Leader) Claim(ctx context.Context, id mail.MessageID, recipients []uint32) (Claim, error) {
+	c, err := l.Begin(id, recipients)
 	if err != nil {
 		return Claim{}, err
 	}
@@ -47,14 +47,14 @@ func (o *Leader) Claim(ctx context.Context, id mail.MessageID, recipients []uint
 // Begin proposes a claim on recipients of a message without waiting for the commit. The caller must call Wait
 // before the final dot. Begin returns ErrStale if a recipient is no longer pending or the message is held, and
 // ErrLeadershipLost if this node no longer leads the shard.
-func (o *Leader) Begin(id mail.MessageID, recipients []uint32) (*Claiming, error) {
-	if !o.hasLease() {
+func (l *Leader) Begin(id mail.MessageID, recipients []uint32) (*Claiming, error) {
+	if !l.hasLease() {
 		return nil, ErrLeadershipLost
 	}
-	if o.withheld(id) {
+	if l.withheld(id) {
 		return nil, ErrStale
 	}
-	return o.startClaim(id, recipients)
+	return l.startClaim(id, recipients)
 }
 
 // Claiming is a proposed claim. Its exported methods are not safe for concurrent use.
@@ -108,16 +108,16 @@ func (c *Claiming) awaitVerdict(ctx context.Context, limit time.Duration) error 
 		defer timer.Stop()
 		late = timer.C
 	}
-	why := context.DeadlineExceeded
+	cause := context.DeadlineExceeded
 	select {
 	case v := <-c.settled:
 		return claimError(v)
 	case <-ctx.Done():
-		why = ctx.Err()
+		cause = ctx.Err()
 	case <-late:
 	}
 	if c.decided.CompareAndSwap(false, true) {
-		return fmt.Errorf("cannot start delivering %s: the queue could not record the attempt: %w", c.claim.ID, why)
+		return fmt.Errorf("cannot start delivering %s: the queue could not record the attempt: %w", c.claim.ID, cause)
 	}
 	return claimError(<-c.settled)
 }
@@ -136,19 +136,19 @@ func claimError(v batch.Verdict) error {
 }
 
 // startClaim numbers a claim and passes it to the log writer, which calls finishClaim with the verdict.
-func (o *Leader) startClaim(id mail.MessageID, recipients []uint32) (*Claiming, error) {
+func (l *Leader) startClaim(id mail.MessageID, recipients []uint32) (*Claiming, error) {
 	c := &Claiming{settled: make(chan batch.Verdict, 1)}
 	c.claim = Claim{ID: id, Recipients: slices.Clone(recipients)}
 	free := func() (f state.Free, ok bool) {
-		o.view(func(r state.Reader) { f, ok = state.ToClaim(r, id, recipients) })
+		l.view(func(r state.Reader) { f, ok = state.ToClaim(r, id, recipients) })
 		return f, ok
 	}
-	entered, err := o.overlay.enter(id, recipients, free, func(f state.Free, number uint32) error {
+	entered, err := l.overlay.enter(id, recipients, free, func(f state.Free, number uint32) error {
 		c.claim.Number, c.more = number, f.More
-		claimed := &event.Claimed{Number: number, Recipients: c.claim.Recipients, By: o.opt.Self}
-		return o.log.Enqueue(batch.Waiting{
+		claimed := &event.Claimed{Number: number, Recipients: c.claim.Recipients, By: l.opt.Self}
+		return l.log.Enqueue(batch.Waiting{
 			Group:   event.Group{ID: id, Events: []event.Event{claimed}},
-			Settled: func(v batch.Verdict) { o.finishClaim(c, v) },
+			Settled: func(v batch.Verdict) { l.finishClaim(c, v) },
 		})
 	})
 	switch {
@@ -162,47 +162,47 @@ func (o *Leader) startClaim(id mail.MessageID, recipients []uint32) (*Claiming, 
 
 // finishClaim handles the verdict on a claim: it registers the attempt, or returns the claim if the caller has
 // given up.
-func (o *Leader) finishClaim(c *Claiming, v batch.Verdict) {
-	made := v.Err == nil && v.Result == state.Applied
-	wanted := made && c.decided.CompareAndSwap(false, true)
+func (l *Leader) finishClaim(c *Claiming, v batch.Verdict) {
+	applied := v.Err == nil && v.Result == state.Applied
+	wanted := applied && c.decided.CompareAndSwap(false, true)
 	if wanted {
-		o.opt.Attempts.Begin(c.claim.Key(), c.claim.Recipients)
+		l.opt.Attempts.Begin(c.claim.Key(), c.claim.Recipients)
 	}
-	o.overlay.leave(c.claim.ID, c.claim.Recipients)
-	if made {
-		o.opt.Counters.Claims.Add(o.ctx, 1)
+	l.overlay.leave(c.claim.ID, c.claim.Recipients)
+	if applied {
+		l.opt.Counters.Claims.Add(l.ctx, 1)
 	}
-	if made && !wanted {
-		o.returnClaim(c.claim, "its claimant went away")
+	if applied && !wanted {
+		l.returnClaim(c.claim, "its claimant went away")
 	}
-	if !made || c.more {
-		o.Wake() // the message is visible in the due index again
+	if !applied || c.more {
+		l.Wake() // the message is visible in the due index again
 	}
 	c.settledAt.Store(time.Now().UnixNano())
 	c.settled <- v
 }
 
 // returnClaim proposes to make the recipients of an unused claim pending again.
-func (o *Leader) returnClaim(c Claim, why string) {
-	returned := &event.Returned{Number: c.Number, Recipients: c.Recipients, Why: why}
-	o.log.Add(event.Group{ID: c.ID, Events: []event.Event{returned}}, func(batch.Verdict) {})
+func (l *Leader) returnClaim(c Claim, cause string) {
+	returned := &event.Returned{Number: c.Number, Recipients: c.Recipients, Why: cause}
+	l.log.Add(event.Group{ID: c.ID, Events: []event.Event{returned}}, func(batch.Verdict) {})
 }
 
 // MaySend is the fencing check immediately before the final dot. It returns nil if the claim is current for
 // all its recipients, the message is not held, its client was not told to retry, and the lease is valid. From
 // then on this process tells any new leader that the dot may have been sent. Otherwise it returns ErrStale or
 // ErrLeadershipLost. If the server rejected some recipients, pass only the others.
-func (o *Leader) MaySend(c Claim) error {
-	if o.opt.Unsettled.Has(c.ID) || !o.claimIsCurrent(c) {
+func (l *Leader) MaySend(c Claim) error {
+	if l.opt.Unsettled.Has(c.ID) || !l.claimIsCurrent(c) {
 		return ErrStale
 	}
-	if !o.opt.Attempts.Send(c.Key()) {
+	if !l.opt.Attempts.Send(c.Key()) {
 		return ErrStale
 	}
 	// The lease is checked last. A new leader that asked this process before Send was told
 	// "not sent", and the attempt is revoked; one that asks later is told "sent".
-	if !o.hasLease() {
-		o.opt.Attempts.Unsend(c.Key())
+	if !l.hasLease() {
+		l.opt.Attempts.Unsend(c.Key())
 		return ErrLeadershipLost
 	}
 	return nil
@@ -210,8 +210,8 @@ func (o *Leader) MaySend(c Claim) error {
 
 // claimIsCurrent reports whether, in the latest state, the claim is the current attempt of all its recipients
 // and the message is neither held nor suspended.
-func (o *Leader) claimIsCurrent(c Claim) bool {
-	v := o.opt.View(o.shard)
+func (l *Leader) claimIsCurrent(c Claim) bool {
+	v := l.opt.View(l.shard)
 	defer v.Close()
 	return len(c.Recipients) > 0 && state.Current(v, c.ID, c.Number, c.Recipients)
 }

@@ -33,11 +33,11 @@ func Known(level int, g event.Group) error {
 
 // Propose appends the event groups to the Raft log and returns one verdict per group. The groups may be split
 // across entries. It is safe for concurrent use.
-func (o *Leader) Propose(ctx context.Context, groups []event.Group) []batch.Verdict {
+func (l *Leader) Propose(ctx context.Context, groups []event.Group) []batch.Verdict {
 	all := make([]batch.Verdict, len(groups))
 	waiting := make([]<-chan batch.Verdict, len(groups))
 	for i, g := range groups {
-		waiting[i] = o.enqueue(ctx, g)
+		waiting[i] = l.enqueue(ctx, g)
 	}
 	for i, settled := range waiting {
 		all[i] = awaitVerdict(ctx, settled)
@@ -46,38 +46,38 @@ func (o *Leader) Propose(ctx context.Context, groups []event.Group) []batch.Verd
 }
 
 // ProposeOne is Propose for one group.
-func (o *Leader) ProposeOne(ctx context.Context, g event.Group) batch.Verdict {
-	return awaitVerdict(ctx, o.enqueue(ctx, g))
+func (l *Leader) ProposeOne(ctx context.Context, g event.Group) batch.Verdict {
+	return awaitVerdict(ctx, l.enqueue(ctx, g))
 }
 
 // enqueue passes a group to the log writer and returns the channel that will receive its verdict.
-func (o *Leader) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdict {
+func (l *Leader) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdict {
 	settled := make(chan batch.Verdict, 1)
-	level := o.opt.Level()
+	level := l.opt.Level()
 	if err := Known(level, g); err != nil {
 		settled <- batch.Verdict{Err: err}
 		return settled
 	}
-	if o.opt.Exclusive != nil && slices.ContainsFunc(g.Events, stopsDelivery) {
-		if err := o.opt.Exclusive(ctx, o.shard, o.term); err != nil {
+	if l.opt.Exclusive != nil && slices.ContainsFunc(g.Events, stopsDelivery) {
+		if err := l.opt.Exclusive(ctx, l.shard, l.term); err != nil {
 			settled <- batch.Verdict{Err: fmt.Errorf("%w: %w", batch.ErrNoOffice, err)}
 			return settled
 		}
 	}
-	if o.retriesScheduled(g) {
+	if l.retriesScheduled(g) {
 		settled <- batch.Verdict{Result: state.Stale}
 		return settled
 	}
 	w := batch.Waiting{
-		Group: event.AtLevel(level, o.adaptToImport(g)), Settled: func(v batch.Verdict) { settled <- v }, Span: trace.SpanContextFromContext(ctx),
+		Group: event.AtLevel(level, l.adaptToImport(g)), Settled: func(v batch.Verdict) { settled <- v }, Span: trace.SpanContextFromContext(ctx),
 	}
-	if o.opt.Zones != nil {
-		if first := o.findOriginal(w.Group); first != "" {
-			o.enqueueResubmission(w, first)
+	if l.opt.Zones != nil {
+		if first := l.findOriginal(w.Group); first != "" {
+			l.enqueueResubmission(w, first)
 			return settled
 		}
 	}
-	if err := o.log.Enqueue(w); err != nil {
+	if err := l.log.Enqueue(w); err != nil {
 		settled <- batch.Verdict{Err: err}
 	}
 	return settled
@@ -105,55 +105,55 @@ func awaitVerdict(ctx context.Context, settled <-chan batch.Verdict) batch.Verdi
 
 // commit timestamps the groups, commits them as one entry in this leader's term, and delivers their verdicts.
 // The log writer calls it.
-func (o *Leader) commit(groups []batch.Waiting) {
-	if o.opt.Zones != nil {
-		if groups = o.registerZoneWaits(groups); len(groups) == 0 {
+func (l *Leader) commit(groups []batch.Waiting) {
+	if l.opt.Zones != nil {
+		if groups = l.registerZoneWaits(groups); len(groups) == 0 {
 			return
 		}
 	}
-	entry := event.Entry{Term: o.term, Groups: make([]event.Group, len(groups))}
-	stamp, timeline := o.stamp()
+	entry := event.Entry{Term: l.term, Groups: make([]event.Group, len(groups))}
+	stamp, timeline := l.stamp()
 	at := timeline.Wall(stamp)
 	for i, w := range groups {
-		entry.Groups[i] = timeline.Group(w.Group, stamp, o.releaseTime(w.Group, at, timeline))
-		o.retried.recordProposal(w.Group, o.opt.Clock.Now())
+		entry.Groups[i] = timeline.Group(w.Group, stamp, l.releaseTime(w.Group, at, timeline))
+		l.retried.recordProposal(w.Group, l.opt.Clock.Now())
 	}
-	ctx, cancel := context.WithTimeout(withFirstSpan(o.ctx, groups), o.opt.SubmitWait)
-	results, err := o.opt.Shards.Commit(ctx, o.shard, o.term, event.Encode(entry))
+	ctx, cancel := context.WithTimeout(withFirstSpan(l.ctx, groups), l.opt.SubmitWait)
+	results, err := l.opt.Shards.Commit(ctx, l.shard, l.term, event.Encode(entry))
 	cancel()
 	if err == nil && len(results) != len(groups) {
 		err = fmt.Errorf("internal error: the shard returned %d results for a batch of %d queue updates", len(results), len(groups))
 	}
 	due := err != nil
-	var far []zoneWaiter
+	var zoneWaiters []zoneWaiter
 	for i, w := range groups {
 		v := batch.Verdict{Err: err}
 		if err == nil {
-			v.Result = o.resultFor(w.Group, results[i])
-			o.logApplied(entry.Groups[i], v.Result)
+			v.Result = l.resultFor(w.Group, results[i])
+			l.logApplied(entry.Groups[i], v.Result)
 		}
-		if o.opt.Zones != nil && isNewMessage(w.Group) {
+		if l.opt.Zones != nil && isNewMessage(w.Group) {
 			if err == nil && (v.Result.OK() || v.Result == state.Repeated) {
-				far = append(far, zoneWaiter{w, v, at})
+				zoneWaiters = append(zoneWaiters, zoneWaiter{w, v, at})
 				continue
 			}
-			o.zoneWaits.leave(w.Group.ID)
+			l.zoneWaits.leave(w.Group.ID)
 		}
 		if err == nil {
-			due = o.announceArrivals(w.Group, at) || due
+			due = l.announceArrivals(w.Group, at) || due
 		}
 		w.Settled(v)
 	}
-	o.awaitZones(far)
+	l.awaitZones(zoneWaiters)
 	if due {
-		o.Wake()
+		l.Wake()
 	}
 }
 
 // resultFor returns the result to report to the submitter. A repeated proposal of a withdrawn message is
 // applied as Duplicate, but must be reported as Abandoned.
-func (o *Leader) resultFor(g event.Group, r state.Result) state.Result {
-	if r == state.Duplicate && isNewMessage(g) && o.wasWithdrawn(g.ID) {
+func (l *Leader) resultFor(g event.Group, r state.Result) state.Result {
+	if r == state.Duplicate && isNewMessage(g) && l.wasWithdrawn(g.ID) {
 		return state.Abandoned
 	}
 	return r
@@ -173,7 +173,7 @@ func withFirstSpan(ctx context.Context, groups []batch.Waiting) context.Context 
 
 // announceArrivals adds the group's new messages, accepted at the given time, to Arrivals. It reports whether
 // the group may have added other rows to the due index.
-func (o *Leader) announceArrivals(g event.Group, at time.Time) (others bool) {
+func (l *Leader) announceArrivals(g event.Group, at time.Time) (others bool) {
 	for _, ev := range g.Events {
 		switch ev := ev.(type) {
 		case *event.BodyPart, *event.Renewed, *event.Claimed, *event.Delivered,
@@ -186,7 +186,7 @@ func (o *Leader) announceArrivals(g event.Group, at time.Time) (others bool) {
 			if !ev.Due.IsZero() {
 				due = ev.Due
 			}
-			if due.After(at) || !o.arrivals.add(state.DueRow{Due: due, ID: id}) {
+			if due.After(at) || !l.arrivals.add(state.DueRow{Due: due, ID: id}) {
 				others = true
 			}
 		default:
@@ -198,18 +198,18 @@ func (o *Leader) announceArrivals(g event.Group, at time.Time) (others bool) {
 
 // logApplied logs and counts the events of an applied group that matter to operators, and signals operator
 // actions to the delivery scheduler.
-func (o *Leader) logApplied(g event.Group, r state.Result) {
+func (l *Leader) logApplied(g event.Group, r state.Result) {
 	if r != state.Applied {
 		return
 	}
 	// Most groups log nothing, so create the logger lazily.
-	log := func() *slog.Logger { return o.opt.Log.With("id", g.ID, "shard", o.shard) }
+	log := func() *slog.Logger { return l.opt.Log.With("id", g.ID, "shard", l.shard) }
 	for _, ev := range g.Events {
-		o.signalOperation(ev)
+		l.signalOperation(ev)
 		switch ev := ev.(type) {
 		case *event.Doubted:
-			recipients := o.recipientsInDoubt(g.ID, ev)
-			o.opt.Counters.Doubted.Add(o.ctx, int64(len(recipients)))
+			recipients := l.recipientsInDoubt(g.ID, ev)
+			l.opt.Counters.Doubted.Add(l.ctx, int64(len(recipients)))
 			log().Warn("in doubt", "recipients", recipients, "attempt", ev.Number, "claimed_by", ev.By.Node, "term", ev.Term, "held", ev.Hold)
 		case *event.Held:
 			log().Info("held", "by", ev.By, "why", ev.Why)
@@ -227,7 +227,7 @@ func (o *Leader) logApplied(g event.Group, r state.Result) {
 			}
 		case *event.Retried:
 			log().Info("retried", "by", ev.By)
-			o.retried.add(g.ID)
+			l.retried.add(g.ID)
 		case *event.Removed:
 			log().Info("removed", "by", ev.By, "why", ev.Why)
 		case *event.Edited:
@@ -242,11 +242,11 @@ func (o *Leader) logApplied(g event.Group, r state.Result) {
 
 // recipientsInDoubt returns the recipients of an applied Doubted event. With Recalled they are determined when
 // the event is applied, so they are read from the history.
-func (o *Leader) recipientsInDoubt(id mail.MessageID, e *event.Doubted) (recipients []uint32) {
+func (l *Leader) recipientsInDoubt(id mail.MessageID, e *event.Doubted) (recipients []uint32) {
 	if !e.Recalled {
 		return e.Recipients
 	}
-	o.view(func(r state.Reader) {
+	l.view(func(r state.Reader) {
 		history, _ := state.History(r, id)
 		for _, record := range history {
 			if e, ok := record.Event.(*event.Doubted); ok && e.Recalled {

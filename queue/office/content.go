@@ -43,12 +43,12 @@ type partRef struct {
 }
 
 // Content loads a queued message and returns a reader for its content, as Open does, and the content's size.
-func (o *Leader) Content(id mail.MessageID) (io.ReadCloser, int64, error) {
-	m, ok := o.Message(id)
+func (l *Leader) Content(id mail.MessageID) (io.ReadCloser, int64, error) {
+	m, ok := l.Message(id)
 	if !ok {
 		return nil, 0, fmt.Errorf("%w: %s", ErrNotFound, id)
 	}
-	r, err := o.Open(&m.Accepted)
+	r, err := l.Open(&m.Accepted)
 	return r, m.Accepted.Size, err
 }
 
@@ -59,54 +59,54 @@ func (o *Leader) Content(id mail.MessageID) (io.ReadCloser, int64, error) {
 // Missing or corrupt content is fetched from another replica. If none has an intact copy, the message is held,
 // never bounced, and the error is ErrDamaged (PROTOCOL 13). After ErrElsewhere, the next attempt reads the
 // intact copy.
-func (o *Leader) Open(a *event.Accepted) (io.ReadCloser, error) {
+func (l *Leader) Open(a *event.Accepted) (io.ReadCloser, error) {
 	if a.Parts > 0 {
-		mend := func(given []content.Sum) ([]byte, error) { return o.repairLastPart(a, given) }
-		return o.opt.Digests.Reader(a.Parts, a.Digest, o.partLoader(a), mend), nil
+		repair := func(partSums []content.Sum) ([]byte, error) { return l.repairLastPart(a, partSums) }
+		return l.opt.Digests.Reader(a.Parts, a.Digest, l.partLoader(a), repair), nil
 	}
-	whole := func(b []byte) bool { return o.opt.Digests.Match(b, a.Digest) }
-	b, ok := o.readPart(partRef{a.ID, 0}, whole)
+	whole := func(b []byte) bool { return l.opt.Digests.Match(b, a.Digest) }
+	b, ok := l.readPart(partRef{a.ID, 0}, whole)
 	if !ok {
-		return nil, o.holdDamaged(a)
+		return nil, l.holdDamaged(a)
 	}
 	return io.NopCloser(bytes.NewReader(b)), nil
 }
 
 // partLoader returns a function that loads one part of the message at a time, so that no store snapshot stays
 // open while a slow host receives it.
-func (o *Leader) partLoader(a *event.Accepted) func(uint32) ([]byte, error) {
-	there := o.intact.nodeFor(a.ID)
+func (l *Leader) partLoader(a *event.Accepted) func(uint32) ([]byte, error) {
+	source := l.intact.nodeFor(a.ID)
 	return func(n uint32) ([]byte, error) {
 		p := partRef{a.ID, n}
-		if there != "" {
-			if b, err := o.fetchPart(there, p); err == nil && len(b) > 0 {
+		if source != "" {
+			if b, err := l.fetchPart(source, p); err == nil && len(b) > 0 {
 				return b, nil
 			}
 		}
-		if b, ok := o.readPart(p, func(b []byte) bool { return len(b) > 0 }); ok {
+		if b, ok := l.readPart(p, func(b []byte) bool { return len(b) > 0 }); ok {
 			return b, nil
 		}
-		return nil, o.holdDamaged(a)
+		return nil, l.holdDamaged(a)
 	}
 }
 
 // repairLastPart finds a node with an intact copy of the content. It returns that node's last part if the
 // parts already returned were correct, and otherwise ErrElsewhere.
-func (o *Leader) repairLastPart(a *event.Accepted, given []content.Sum) ([]byte, error) {
-	o.opt.Log.Error("message content is corrupt on this node; fetching it from another replica", "id", a.ID)
-	for _, node := range call.Holders(o.opt.Members, o.shard) {
-		load := func(n uint32) ([]byte, error) { return o.fetchPart(node, partRef{a.ID, n}) }
+func (l *Leader) repairLastPart(a *event.Accepted, partSums []content.Sum) ([]byte, error) {
+	l.opt.Log.Error("message content is corrupt on this node; fetching it from another replica", "id", a.ID)
+	for _, node := range call.Holders(l.opt.Members, l.shard) {
+		load := func(n uint32) ([]byte, error) { return l.fetchPart(node, partRef{a.ID, n}) }
 		sums, last, ok := content.Verify(a.Parts, a.Digest, load)
 		if !ok {
 			continue
 		}
-		o.intact.set(a.ID, node)
-		if slices.Equal(sums[:len(given)], given) {
+		l.intact.set(a.ID, node)
+		if slices.Equal(sums[:len(partSums)], partSums) {
 			return last, nil
 		}
 		return nil, fmt.Errorf("message %s: %w, but intact on %s", a.ID, ErrElsewhere, node)
 	}
-	return nil, o.holdDamaged(a)
+	return nil, l.holdDamaged(a)
 }
 
 // maxIntactCopies limits the size of intactCopies.
@@ -119,34 +119,34 @@ type intactCopies struct {
 }
 
 // set records that the node has an intact copy of the message.
-func (m *intactCopies) set(id mail.MessageID, node string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.nodes == nil || len(m.nodes) >= maxIntactCopies {
-		m.nodes = map[mail.MessageID]string{} // evicted entries can be found again
+func (c *intactCopies) set(id mail.MessageID, node string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.nodes == nil || len(c.nodes) >= maxIntactCopies {
+		c.nodes = map[mail.MessageID]string{} // evicted entries can be found again
 	}
-	m.nodes[id] = node
+	c.nodes[id] = node
 }
 
 // nodeFor returns the node with an intact copy of the message, or "".
-func (m *intactCopies) nodeFor(id mail.MessageID) string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.nodes[id]
+func (c *intactCopies) nodeFor(id mail.MessageID) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.nodes[id]
 }
 
-// readPart returns a copy of the part that satisfies good, from the local replica or another one.
-func (o *Leader) readPart(p partRef, good func([]byte) bool) ([]byte, bool) {
-	b, found := o.readLocalPart(p)
-	if found && good(b) {
+// readPart returns a copy of the part that satisfies valid, from the local replica or another one.
+func (l *Leader) readPart(p partRef, valid func([]byte) bool) ([]byte, bool) {
+	b, found := l.readLocalPart(p)
+	if found && valid(b) {
 		return b, true
 	}
-	if _, open := o.Message(p.ID); !open {
+	if _, open := l.Message(p.ID); !open {
 		return nil, false
 	}
-	o.opt.Log.Error("message content is missing or corrupt on this node; fetching it from another replica", "id", p.ID, "part", p.N, "found", found)
-	for _, node := range call.Holders(o.opt.Members, o.shard) {
-		if b, err := o.fetchPart(node, p); err == nil && good(b) {
+	l.opt.Log.Error("message content is missing or corrupt on this node; fetching it from another replica", "id", p.ID, "part", p.N, "found", found)
+	for _, node := range call.Holders(l.opt.Members, l.shard) {
+		if b, err := l.fetchPart(node, p); err == nil && valid(b) {
 			return b, true
 		}
 	}
@@ -154,8 +154,8 @@ func (o *Leader) readPart(p partRef, good func([]byte) bool) ([]byte, bool) {
 }
 
 // readLocalPart reads a part from this node's replica.
-func (o *Leader) readLocalPart(p partRef) ([]byte, bool) {
-	v := o.opt.View(o.shard)
+func (l *Leader) readLocalPart(p partRef) ([]byte, bool) {
+	v := l.opt.View(l.shard)
 	defer v.Close()
 	return state.Content(v, p.ID, p.N)
 }
@@ -167,10 +167,10 @@ func AskContent(id mail.MessageID, n uint32) []byte {
 }
 
 // fetchPart reads a part from another node's replica.
-func (o *Leader) fetchPart(node string, p partRef) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(o.ctx, fetchTimeout)
+func (l *Leader) fetchPart(node string, p partRef) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(l.ctx, fetchTimeout)
 	defer cancel()
-	return o.opt.Members.Call(ctx, node, CallContent, AskContent(p.ID, p.N))
+	return l.opt.Members.Call(ctx, node, CallContent, AskContent(p.ID, p.N))
 }
 
 // ServeContent returns the part of a message's content that the request names.
@@ -192,13 +192,13 @@ func ServeContent(view func(shard uint16, f func(state.Reader)) error, request [
 
 // holdDamaged holds a message whose content is unreadable and returns ErrDamaged, or returns ErrNotFound if it
 // has completed.
-func (o *Leader) holdDamaged(a *event.Accepted) error {
-	if _, open := o.Message(a.ID); !open {
+func (l *Leader) holdDamaged(a *event.Accepted) error {
+	if _, open := l.Message(a.ID); !open {
 		return fmt.Errorf("%w: %s has already left the queue", ErrNotFound, a.ID)
 	}
-	o.opt.Counters.Damaged.Add(o.ctx, 1)
-	o.opt.Log.Error("message content is corrupt on every reachable replica; the message has been put on hold", "id", a.ID)
+	l.opt.Counters.Damaged.Add(l.ctx, 1)
+	l.opt.Log.Error("message content is corrupt on every reachable replica; the message has been put on hold", "id", a.ID)
 	held := &event.Held{By: "quorumta", Why: "the stored content is damaged"}
-	o.log.Add(event.Group{ID: a.ID, Events: []event.Event{held}}, func(batch.Verdict) {})
+	l.log.Add(event.Group{ID: a.ID, Events: []event.Event{held}}, func(batch.Verdict) {})
 	return fmt.Errorf("message %s: %w", a.ID, ErrDamaged)
 }

@@ -15,12 +15,12 @@ import (
 // therefore proposed only after another zone has the first message.
 
 // findOriginal returns the committed message that the group resubmits, or "".
-func (o *Leader) findOriginal(g event.Group) (first mail.MessageID) {
+func (l *Leader) findOriginal(g event.Group) (first mail.MessageID) {
 	key := dedupKey(g)
 	if key == (event.Key{}) {
 		return ""
 	}
-	o.view(func(r state.Reader) { first = state.First(r, key) })
+	l.view(func(r state.Reader) { first = state.First(r, key) })
 	if first == g.ID {
 		return "" // the same submission, proposed again
 	}
@@ -37,29 +37,29 @@ func dedupKey(g event.Group) event.Key {
 
 // enqueueResubmission queues a resubmission for the log, in the background, once another zone has the first
 // message.
-func (o *Leader) enqueueResubmission(w batch.Waiting, first mail.MessageID) {
+func (l *Leader) enqueueResubmission(w batch.Waiting, first mail.MessageID) {
 	wait := func() {
-		ctx, cancel := context.WithTimeout(o.ctx, zoneTimeout)
+		ctx, cancel := context.WithTimeout(l.ctx, zoneTimeout)
 		defer cancel()
-		has, err := o.opt.Zones.AwaitZones(ctx, o.shard, o.term)
-		if err != nil || !has || o.zoneWaits.has(first) {
+		has, err := l.opt.Zones.AwaitZones(ctx, l.shard, l.term)
+		if err != nil || !has || l.zoneWaits.has(first) {
 			w.Settled(batch.Verdict{Err: batch.ErrRepeats})
 			return
 		}
-		if err := o.log.Enqueue(w); err != nil {
+		if err := l.log.Enqueue(w); err != nil {
 			w.Settled(batch.Verdict{Err: err})
 		}
 	}
-	if !o.opt.Spawn(wait) {
+	if !l.opt.Spawn(wait) {
 		w.Settled(batch.Verdict{Err: batch.ErrNoOffice})
 	}
 }
 
 // registerZoneWaits adds the new messages among the groups to the zone wait list. It rejects resubmissions of
 // messages that are still waiting, and returns the other groups.
-func (o *Leader) registerZoneWaits(groups []batch.Waiting) []batch.Waiting {
+func (l *Leader) registerZoneWaits(groups []batch.Waiting) []batch.Waiting {
 	return slices.DeleteFunc(groups, func(w batch.Waiting) bool {
-		repeats := isNewMessage(w.Group) && !o.zoneWaits.enter(w.Group.ID, dedupKey(w.Group))
+		repeats := isNewMessage(w.Group) && !l.zoneWaits.enter(w.Group.ID, dedupKey(w.Group))
 		if repeats {
 			w.Settled(batch.Verdict{Err: batch.ErrRepeats})
 		}

@@ -10,8 +10,8 @@ import (
 
 // Held returns the held messages among the next limit queued messages after an ID, in ID order. next is the ID
 // to continue from, or "" at the end. It returns immediately if nothing is held.
-func (o *Leader) Held(after mail.MessageID, most int) (held []state.HeldMessage, next mail.MessageID) {
-	v := o.opt.View(o.shard)
+func (l *Leader) Held(after mail.MessageID, limit int) (held []state.HeldMessage, next mail.MessageID) {
+	v := l.opt.View(l.shard)
 	defer v.Close()
 	if state.Count(v).Held == 0 {
 		return nil, ""
@@ -21,10 +21,10 @@ func (o *Leader) Held(after mail.MessageID, most int) (held []state.HeldMessage,
 			held = append(held, state.HeldMessage{Message: m, Since: heldSince(v, m)})
 		}
 		next = id
-		most--
-		return most > 0
+		limit--
+		return limit > 0
 	})
-	if most > 0 {
+	if limit > 0 {
 		next = ""
 	}
 	return held, next

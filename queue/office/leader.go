@@ -94,7 +94,7 @@ type Leader struct {
 	retried   retried
 	zoneWaits zoneWaitList
 	overlay   overlay
-	settling  settling
+	settling  settleState
 	intact    intactCopies
 }
 
@@ -109,63 +109,63 @@ func New(opt *Options, shard uint16, term uint64) *Leader {
 }
 
 // End ends the leadership and rejects the groups that are waiting for an entry.
-func (o *Leader) End() {
-	o.cancel()
-	o.log.Close()
+func (l *Leader) End() {
+	l.cancel()
+	l.log.Close()
 }
 
 // view calls f with a view of the shard's current state.
-func (o *Leader) view(f func(state.Reader)) {
-	v := o.opt.View(o.shard)
+func (l *Leader) view(f func(state.Reader)) {
+	v := l.opt.View(l.shard)
 	defer v.Close()
 	f(v)
 }
 
 // Context returns a context that is canceled when the leadership ends.
-func (o *Leader) Context() context.Context { return o.ctx }
+func (l *Leader) Context() context.Context { return l.ctx }
 
 // Shard returns the ID of the shard.
-func (o *Leader) Shard() uint16 { return o.shard }
+func (l *Leader) Shard() uint16 { return l.shard }
 
 // Far reports whether the replicas are so far apart that a claim may take longer than a delivery. It does not
 // block.
-func (o *Leader) Far() bool { return o.opt.Shards.RoundTrip(o.shard) >= batch.Far }
+func (l *Leader) Far() bool { return l.opt.Shards.RoundTrip(l.shard) >= batch.Far }
 
 // Term returns the Raft term of this leadership.
-func (o *Leader) Term() uint64 { return o.term }
+func (l *Leader) Term() uint64 { return l.term }
 
 // hasLease reports whether this node still leads the shard in the same term, with a valid lease (PROTOCOL 25).
-func (o *Leader) hasLease() bool {
-	term, ok := o.opt.Leaders.Term(o.shard)
-	return ok && term == o.term && o.ctx.Err() == nil
+func (l *Leader) hasLease() bool {
+	term, ok := l.opt.Leaders.Term(l.shard)
+	return ok && term == l.term && l.ctx.Err() == nil
 }
 
 // Changed returns a channel that is closed when the due index may have gained rows, or rows have become due
 // earlier. New messages that Arrivals returns do not count.
-func (o *Leader) Changed() <-chan struct{} {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.changed
+func (l *Leader) Changed() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.changed
 }
 
 // Wake closes the channel from Changed, so that the delivery scheduler rescans the due index.
-func (o *Leader) Wake() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	close(o.changed)
-	o.changed = make(chan struct{})
+func (l *Leader) Wake() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	close(l.changed)
+	l.changed = make(chan struct{})
 }
 
 // Due returns due messages as state.Due does, omitting those that are withheld or being claimed. A message
 // whose claim is just being applied may still be listed; claiming it again returns ErrStale.
-func (o *Leader) Due(after state.DueRow, until time.Time, limit int) []state.DueRow {
-	v := o.opt.View(o.shard)
+func (l *Leader) Due(after state.DueRow, until time.Time, limit int) []state.DueRow {
+	v := l.opt.View(l.shard)
 	defer v.Close()
 	var free []state.DueRow
 	for len(free) < limit {
 		rows := state.Due(v, after, until, limit)
 		for _, row := range rows {
-			if len(free) < limit && !o.unclaimable(row.ID) {
+			if len(free) < limit && !l.unclaimable(row.ID) {
 				free = append(free, row)
 			}
 		}
@@ -178,58 +178,58 @@ func (o *Leader) Due(after state.DueRow, until time.Time, limit int) []state.Due
 }
 
 // Message returns a queued message of the shard.
-func (o *Leader) Message(id mail.MessageID) (*state.Message, bool) {
-	v := o.opt.View(o.shard)
+func (l *Leader) Message(id mail.MessageID) (*state.Message, bool) {
+	v := l.opt.View(l.shard)
 	defer v.Close()
 	return state.Load(v, id)
 }
 
 // Same reports whether a message that was loaded earlier is still up to date for the given recipients. Its
 // cost depends on their number, not on the total.
-func (o *Leader) Same(m *state.Message, recipients []uint32) bool {
-	v := o.opt.View(o.shard)
+func (l *Leader) Same(m *state.Message, recipients []uint32) bool {
+	v := l.opt.View(l.shard)
 	defer v.Close()
 	return state.Same(v, m, recipients)
 }
 
 // Goes reports whether a message that was loaded earlier is still deliverable: it has not been completed, held
 // or rerouted, and is not waiting for its cause.
-func (o *Leader) Goes(m *state.Message) bool {
-	if o.WaitsForCause(m) {
+func (l *Leader) Goes(m *state.Message) bool {
+	if l.WaitsForCause(m) {
 		return false
 	}
-	v := o.opt.View(o.shard)
+	v := l.opt.View(l.shard)
 	defer v.Close()
 	return state.Goes(v, m)
 }
 
 // Rerouted reports whether an operator has rerouted a message since it was loaded.
-func (o *Leader) Rerouted(m *state.Message) bool {
-	v := o.opt.View(o.shard)
+func (l *Leader) Rerouted(m *state.Message) bool {
+	v := l.opt.View(l.shard)
 	defer v.Close()
 	return state.Rerouted(v, m)
 }
 
 // Phase returns the delivery status of recipient n of a queued message.
-func (o *Leader) Phase(id mail.MessageID, n uint32) (state.Phase, bool) {
-	v := o.opt.View(o.shard)
+func (l *Leader) Phase(id mail.MessageID, n uint32) (state.Phase, bool) {
+	v := l.opt.View(l.shard)
 	defer v.Close()
 	return state.PhaseOf(v, id, n)
 }
 
 // unclaimable reports whether the message is being claimed or is withheld from delivery.
-func (o *Leader) unclaimable(id mail.MessageID) bool {
-	return o.overlay.has(id) || o.withheld(id)
+func (l *Leader) unclaimable(id mail.MessageID) bool {
+	return l.overlay.has(id) || l.withheld(id)
 }
 
 // withheld reports whether the message must not be sent, because its client has received or may still receive
 // a temporary failure.
-func (o *Leader) withheld(id mail.MessageID) bool {
-	return o.opt.Unsettled.Has(id) || o.opt.Zones != nil && o.zoneWaits.has(id)
+func (l *Leader) withheld(id mail.MessageID) bool {
+	return l.opt.Unsettled.Has(id) || l.opt.Zones != nil && l.zoneWaits.has(id)
 }
 
 // WaitsForCause reports whether m is the journal report of a withheld message. Both may still be withdrawn
 // (PROTOCOL 53).
-func (o *Leader) WaitsForCause(m *state.Message) bool {
-	return m.Accepted.Journal && o.withheld(m.Accepted.Cause)
+func (l *Leader) WaitsForCause(m *state.Message) bool {
+	return m.Accepted.Journal && l.withheld(m.Accepted.Cause)
 }

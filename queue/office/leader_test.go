@@ -39,13 +39,13 @@ type shard struct {
 	trusted bool
 	fail    error  // returned by proposals
 	term    uint64 // the term in which entries are committed
-	office  *Leader
+	leader  *Leader
 }
 
 func newShard(t *testing.T) *shard {
 	s := &shard{t: t, others: map[string]*memory.Rows{}, trusted: true, term: 1}
 	count, _ := metricnoop.Meter{}.Int64Counter("")
-	s.office = New(&Options{
+	s.leader = New(&Options{
 		Self:   event.Process{Node: "n1", Boot: 1},
 		Shards: s, Members: s, Leaders: s, View: s.view,
 		Spawn:      func(f func()) bool { s.running.Go(f); return true },
@@ -59,7 +59,7 @@ func newShard(t *testing.T) *shard {
 		Log:      slog.New(slog.DiscardHandler),
 	}, 1, 1)
 	t.Cleanup(func() {
-		s.office.End()
+		s.leader.End()
 		s.running.Wait()
 	})
 	return s
@@ -154,7 +154,7 @@ func (s *shard) accept(parts ...string) mail.MessageID {
 
 func (s *shard) do(id mail.MessageID, events ...event.Event) {
 	s.t.Helper()
-	if v := s.office.Propose(s.t.Context(), []event.Group{{ID: id, Events: events}})[0]; v.Err != nil || !v.Result.OK() {
+	if v := s.leader.Propose(s.t.Context(), []event.Group{{ID: id, Events: events}})[0]; v.Err != nil || !v.Result.OK() {
 		s.t.Fatalf("Propose() = %+v, want OK", v)
 	}
 }
@@ -171,14 +171,14 @@ func corruptPart(r *memory.Rows, id mail.MessageID, n byte, to string) {
 
 // read reads a message's content, and reports whether the message is held afterward.
 func (s *shard) read(id mail.MessageID) (text string, held bool, err error) {
-	r, _, err := s.office.Content(id)
+	r, _, err := s.leader.Content(id)
 	if err == nil {
 		var b []byte
 		b, err = io.ReadAll(r)
 		text = string(b)
 	}
 	s.running.Wait() // for the writers
-	m, ok := s.office.Message(id)
+	m, ok := s.leader.Message(id)
 	return text, ok && m.Held, err
 }
 
@@ -218,8 +218,8 @@ func TestContentIsFetchedFromAReplica(t *testing.T) {
 // PROTOCOL 13: if no replica has intact content, the message is held and its last part is never returned.
 func TestContentCorruptOnAllReplicasIsHeld(t *testing.T) {
 	for name, parts := range map[string][]string{"one piece": {"abc"}, "parts": {"ab", "cd"}} {
-		for how, damage := range map[string]string{"damaged": "zz", "missing": ""} {
-			t.Run(name+" "+how, func(t *testing.T) {
+		for mode, damage := range map[string]string{"damaged": "zz", "missing": ""} {
+			t.Run(name+" "+mode, func(t *testing.T) {
 				s := newShard(t)
 				id := s.accept(parts...)
 				last := byte(len(parts) - 1)
@@ -238,7 +238,7 @@ func TestContentCorruptOnAllReplicasIsHeld(t *testing.T) {
 func TestContentOfCompletedMessageIsNotFound(t *testing.T) {
 	s := newShard(t)
 	id := s.accept("ab", "cd")
-	r, size, err := s.office.Content(id)
+	r, size, err := s.leader.Content(id)
 	if err != nil || size != 4 {
 		t.Fatalf("Content() = size %d, %v, want 4", size, err)
 	}
@@ -263,30 +263,30 @@ func TestFailedClaimLeavesNoState(t *testing.T) {
 		s.mu.Lock()
 		c.set()
 		s.mu.Unlock()
-		if _, err := s.office.Claim(t.Context(), id, []uint32{0}); !errors.Is(err, c.wants) {
+		if _, err := s.leader.Claim(t.Context(), id, []uint32{0}); !errors.Is(err, c.wants) {
 			t.Errorf("err = %v, want %v", err, c.wants)
 		}
 	}
 	s.mu.Lock()
 	s.term = 1
 	s.mu.Unlock()
-	if rows := s.office.Due(state.DueRow{}, time.Now(), 10); len(rows) != 1 {
+	if rows := s.leader.Due(state.DueRow{}, time.Now(), 10); len(rows) != 1 {
 		t.Errorf("Due() = %v, want one row", rows)
 	}
 	for _, list := range [][]uint32{nil, {7}} {
-		if _, err := s.office.Claim(t.Context(), id, list); !errors.Is(err, ErrStale) {
+		if _, err := s.leader.Claim(t.Context(), id, list); !errors.Is(err, ErrStale) {
 			t.Errorf("Claim(%v) = %v, want ErrStale", list, err)
 		}
 	}
-	c, err := s.office.Claim(t.Context(), id, []uint32{0})
+	c, err := s.leader.Claim(t.Context(), id, []uint32{0})
 	if err != nil || c.Number != 1 {
 		t.Errorf("Claim() = %+v, %v, want attempt number 1", c, err)
 	}
-	if err := s.office.MaySend(c); err != nil {
+	if err := s.leader.MaySend(c); err != nil {
 		t.Error(err)
 	}
-	s.office.End()
-	if _, err := s.office.Claim(t.Context(), id, []uint32{0}); !errors.Is(err, ErrLeadershipLost) {
+	s.leader.End()
+	if _, err := s.leader.Claim(t.Context(), id, []uint32{0}); !errors.Is(err, ErrLeadershipLost) {
 		t.Errorf("Claim() after End() = %v, want ErrLeadershipLost", err)
 	}
 }
@@ -295,10 +295,10 @@ func TestFailedClaimLeavesNoState(t *testing.T) {
 // newest entry instead.
 func TestUncomparedClockDoesNotSetShardTime(t *testing.T) {
 	s := newShard(t)
-	if !s.office.writeTimeline(t.Context(), state.Timeline{}.Correct(time.Unix(1, 0), time.Unix(0, 0)), time.Now()) {
+	if !s.leader.writeTimeline(t.Context(), state.Timeline{}.Correct(time.Unix(1, 0), time.Unix(0, 0)), time.Now()) {
 		t.Fatal("no entry was written")
 	}
-	options := *s.office.opt
+	options := *s.leader.opt
 	options.Clock = clock.NewWatch(clock.Options{Now: func() time.Time { return time.Now().Add(8 * time.Hour) }, Others: s.uncompared, Log: options.Log})
 	next := New(&options, 1, 2)
 	defer next.End()
@@ -324,21 +324,21 @@ func TestTheDotToAnEarlierHostWasSent(t *testing.T) {
 	g := accepted(1)
 	g.Events[0].(*event.Accepted).Envelope.Recipients = make([]mail.Recipient, 2)
 	s.do(g.ID, g.Events...)
-	c, err := s.office.Claim(t.Context(), g.ID, []uint32{0, 1})
+	c, err := s.leader.Claim(t.Context(), g.ID, []uint32{0, 1})
 	if err == nil {
-		err = s.office.MaySend(c)
+		err = s.leader.MaySend(c)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.running.Wait()
-	s.office.opt.Leaders = notLeader{s}
+	s.leader.opt.Leaders = notLeader{s}
 	rest := c
 	rest.Recipients = []uint32{1}
-	if err := s.office.MaySend(rest); !errors.Is(err, ErrLeadershipLost) {
+	if err := s.leader.MaySend(rest); !errors.Is(err, ErrLeadershipLost) {
 		t.Errorf("MaySend() at the next hop = %v, want ErrLeadershipLost", err)
 	}
-	if k := s.office.opt.Attempts.Query(c.Key()); k != attempt.Waiting {
+	if k := s.leader.opt.Attempts.Query(c.Key()); k != attempt.Waiting {
 		t.Errorf("Query() = %v, want Waiting: otherwise a new leader would resend without recording a doubt", k)
 	}
 }
@@ -348,12 +348,12 @@ func TestAHeldMessageIsNotSent(t *testing.T) {
 	s := newShard(t)
 	g := accepted(1)
 	s.do(g.ID, g.Events...)
-	c, err := s.office.Claim(t.Context(), g.ID, []uint32{0})
+	c, err := s.leader.Claim(t.Context(), g.ID, []uint32{0})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.do(g.ID, &event.Held{By: "op"})
-	if err := s.office.MaySend(c); !errors.Is(err, ErrStale) {
+	if err := s.leader.MaySend(c); !errors.Is(err, ErrStale) {
 		t.Errorf("MaySend() = %v, want ErrStale", err)
 	}
 }
@@ -361,8 +361,8 @@ func TestAHeldMessageIsNotSent(t *testing.T) {
 // A hold is not committed while an earlier leader may still send the message (PROTOCOL 25).
 func TestHoldWaitsForEarlierLeases(t *testing.T) {
 	s := newShard(t)
-	s.office.opt.Exclusive = func(context.Context, uint16, uint64) error { return context.DeadlineExceeded }
-	v := s.office.ProposeOne(t.Context(), event.Group{Events: []event.Event{&event.Held{By: "test"}}})
+	s.leader.opt.Exclusive = func(context.Context, uint16, uint64) error { return context.DeadlineExceeded }
+	v := s.leader.ProposeOne(t.Context(), event.Group{Events: []event.Event{&event.Held{By: "test"}}})
 	if !v.NotProposed() || len(s.kinds) != 0 {
 		t.Errorf("ProposeOne(Held) = %+v and committed %v, want nothing proposed", v, s.kinds)
 	}

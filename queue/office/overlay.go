@@ -23,23 +23,23 @@ type pendingClaims struct {
 }
 
 // has reports whether the message has a proposed claim.
-func (v *overlay) has(id mail.MessageID) bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.pending[id] != nil
+func (o *overlay) has(id mail.MessageID) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.pending[id] != nil
 }
 
 // enter numbers a claim, calls propose and records the claim, all under the lock so that claims reach the log
 // in order. free checks the recipients in the latest state and must be fast. enter returns false if a
 // recipient cannot be claimed or propose fails.
-func (v *overlay) enter(id mail.MessageID, recipients []uint32, free func() (state.Free, bool), propose func(f state.Free, number uint32) error) (bool, error) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (o *overlay) enter(id mail.MessageID, recipients []uint32, free func() (state.Free, bool), propose func(f state.Free, number uint32) error) (bool, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	f, ok := free()
 	if !ok {
 		return false, nil
 	}
-	a := v.pending[id]
+	a := o.pending[id]
 	number := f.Attempts + 1
 	if a != nil {
 		if slices.ContainsFunc(recipients, func(n uint32) bool { return slices.Contains(a.recipients, n) }) {
@@ -50,19 +50,19 @@ func (v *overlay) enter(id mail.MessageID, recipients []uint32, free func() (sta
 	if err := propose(f, number); err != nil {
 		return false, err
 	}
-	v.addLocked(id, number, recipients)
+	o.addLocked(id, number, recipients)
 	return true, nil
 }
 
 // addLocked records a proposed claim.
-func (v *overlay) addLocked(id mail.MessageID, number uint32, recipients []uint32) {
-	if v.pending == nil {
-		v.pending = map[mail.MessageID]*pendingClaims{}
+func (o *overlay) addLocked(id mail.MessageID, number uint32, recipients []uint32) {
+	if o.pending == nil {
+		o.pending = map[mail.MessageID]*pendingClaims{}
 	}
-	a := v.pending[id]
+	a := o.pending[id]
 	if a == nil {
 		a = &pendingClaims{}
-		v.pending[id] = a
+		o.pending[id] = a
 	}
 	a.claims++
 	a.number = number
@@ -70,15 +70,15 @@ func (v *overlay) addLocked(id mail.MessageID, number uint32, recipients []uint3
 }
 
 // leave removes a claim that has received its verdict.
-func (v *overlay) leave(id mail.MessageID, recipients []uint32) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	a := v.pending[id]
+func (o *overlay) leave(id mail.MessageID, recipients []uint32) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	a := o.pending[id]
 	if a == nil {
 		return
 	}
 	if a.claims--; a.claims == 0 {
-		delete(v.pending, id)
+		delete(o.pending, id)
 		return
 	}
 	a.recipients = slices.DeleteFunc(a.recipients, func(n uint32) bool { return slices.Contains(recipients, n) })

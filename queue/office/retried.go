@@ -62,36 +62,36 @@ func (r *retried) add(id mail.MessageID) {
 
 // Retrying returns a channel that is signaled when Retried may have new messages. It must have only one
 // reader.
-func (o *Leader) Retrying() <-chan struct{} { return o.retried.signal }
+func (l *Leader) Retrying() <-chan struct{} { return l.retried.signal }
 
 // Retried returns the messages that an operator has retried since the last call. They are already due.
-func (o *Leader) Retried() []mail.MessageID {
-	o.retried.mu.Lock()
-	defer o.retried.mu.Unlock()
-	ids := o.retried.ids
-	o.retried.ids = nil
+func (l *Leader) Retried() []mail.MessageID {
+	l.retried.mu.Lock()
+	defer l.retried.mu.Unlock()
+	ids := l.retried.ids
+	l.retried.ids = nil
 	return ids
 }
 
 // WasRetried reports whether an operator has just retried the message, in which case it must be tried
 // regardless of its host's status.
-func (o *Leader) WasRetried(id mail.MessageID) bool {
-	o.retried.mu.Lock()
-	defer o.retried.mu.Unlock()
-	at, ok := o.retried.times[id]
-	return ok && o.opt.Clock.Now().Sub(at) < retriedFor
+func (l *Leader) WasRetried(id mail.MessageID) bool {
+	l.retried.mu.Lock()
+	defer l.retried.mu.Unlock()
+	at, ok := l.retried.times[id]
+	return ok && l.opt.Clock.Now().Sub(at) < retriedFor
 }
 
 // Operated returns a channel that is signaled when a message is held, released, resumed, removed, bounced or
 // edited. It must have only one reader.
-func (o *Leader) Operated() <-chan struct{} { return o.retried.operated }
+func (l *Leader) Operated() <-chan struct{} { return l.retried.operated }
 
 // signalOperation signals the Operated channel if the event is one of those actions.
-func (o *Leader) signalOperation(ev event.Event) {
+func (l *Leader) signalOperation(ev event.Event) {
 	switch ev.(type) {
 	case *event.Held, *event.Released, *event.Resumed, *event.Removed, *event.Bounced, *event.Edited:
 		select {
-		case o.retried.operated <- struct{}{}:
+		case l.retried.operated <- struct{}{}:
 		default:
 		}
 	}

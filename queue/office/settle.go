@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxSilence is how long a process may fail to respond before its claims are marked in doubt.
-	maxSilence = time.Second
+	// maxUnresponsive is how long a process may fail to respond before its claims are marked in doubt.
+	maxUnresponsive = time.Second
 	// queryTimeout limits one query to a process, and retryInterval is the delay after a failed one.
 	queryTimeout  = 450 * time.Millisecond
 	retryInterval = 100 * time.Millisecond
@@ -25,18 +25,18 @@ const (
 	idleInterval = 5 * time.Second
 )
 
-// settling is the state kept between calls of Settle. The goroutine that calls Settle owns it.
-type settling struct {
-	// silentSince records when each process first failed to respond.
-	silentSince map[event.Process]time.Time
+// settleState is the state kept between calls of Settle. The goroutine that calls Settle owns it.
+type settleState struct {
+	// unresponsiveSince records when each process first failed to respond.
+	unresponsiveSince map[event.Process]time.Time
 	// exclusive is set once all earlier leases are known to have ended.
 	exclusive bool
 }
 
 // settleLoop calls Settle until ctx ends.
-func (o *Leader) settleLoop(ctx context.Context) {
+func (l *Leader) settleLoop(ctx context.Context) {
 	for ctx.Err() == nil {
-		if !clock.Pause(ctx, o.Settle(ctx)) {
+		if !clock.Pause(ctx, l.Settle(ctx)) {
 			return
 		}
 	}
@@ -46,22 +46,22 @@ func (o *Leader) settleLoop(ctx context.Context) {
 // claiming process for their status and records the result (PROTOCOL 33). It returns how long to wait before
 // the next call. New claims can proceed meanwhile, because recipients in flight cannot be claimed. It must be
 // called from one goroutine, as Run does.
-func (o *Leader) Settle(ctx context.Context) time.Duration {
+func (l *Leader) Settle(ctx context.Context) time.Duration {
 	wait := idleInterval
-	for p, claims := range o.orphanedClaims() {
-		wait = min(wait, o.settleProcess(ctx, p, claims))
+	for p, claims := range l.orphanedClaims() {
+		wait = min(wait, l.settleProcess(ctx, p, claims))
 	}
 	return wait
 }
 
 // orphanedClaims returns, by process, the claims of earlier terms and those of this term that this process is
 // not working on.
-func (o *Leader) orphanedClaims() map[event.Process][]state.Claim {
+func (l *Leader) orphanedClaims() map[event.Process][]state.Claim {
 	old := map[event.Process][]state.Claim{}
-	o.view(func(r state.Reader) {
+	l.view(func(r state.Reader) {
 		state.Claims(r, func(c state.Claim) bool {
-			ours := c.Term >= o.term
-			if ours && (o.overlay.has(c.ID) || o.opt.Attempts.Has(attempt.Key{ID: c.ID, Number: c.Number})) {
+			ownTerm := c.Term >= l.term
+			if ownTerm && (l.overlay.has(c.ID) || l.opt.Attempts.Has(attempt.Key{ID: c.ID, Number: c.Number})) {
 				return true
 			}
 			old[c.By] = append(old[c.By], c)
@@ -73,25 +73,25 @@ func (o *Leader) orphanedClaims() map[event.Process][]state.Claim {
 
 // settleProcess asks a process about its claims and resolves those that it will not report itself. It returns
 // how long to wait before the next try.
-func (o *Leader) settleProcess(ctx context.Context, p event.Process, claims []state.Claim) time.Duration {
-	known, answered := o.queryProcess(ctx, p, claims)
+func (l *Leader) settleProcess(ctx context.Context, p event.Process, claims []state.Claim) time.Duration {
+	known, responded := l.queryProcess(ctx, p, claims)
 	if ctx.Err() != nil {
 		return 0
 	}
 	// While its lease is valid, an earlier leader can still begin an attempt whose claim it did not yet know to
 	// be committed. Its "not sent" is final only if the query was made after that lease had ended.
-	if slices.Contains(known, attempt.Unsent) && o.opt.Exclusive != nil && !o.settling.exclusive {
-		if o.opt.Exclusive(ctx, o.shard, o.term) != nil {
+	if slices.Contains(known, attempt.Unsent) && l.opt.Exclusive != nil && !l.settling.exclusive {
+		if l.opt.Exclusive(ctx, l.shard, l.term) != nil {
 			return retryInterval
 		}
-		o.settling.exclusive = true
-		return o.settleProcess(ctx, p, claims)
+		l.settling.exclusive = true
+		return l.settleProcess(ctx, p, claims)
 	}
-	if !answered && o.settling.silentFor(p) < maxSilence {
+	if !responded && l.settling.unresponsiveFor(p) < maxUnresponsive {
 		return retryInterval
 	}
-	if answered {
-		delete(o.settling.silentSince, p)
+	if responded {
+		delete(l.settling.unresponsiveSince, p)
 	}
 	wait := idleInterval
 	var groups []event.Group
@@ -105,66 +105,66 @@ func (o *Leader) settleProcess(ctx context.Context, p event.Process, claims []st
 			wait = pollInterval
 			continue
 		}
-		groups = append(groups, event.Group{ID: c.ID, Events: []event.Event{o.resolutionEvent(c, k)}})
+		groups = append(groups, event.Group{ID: c.ID, Events: []event.Event{l.resolutionEvent(c, k)}})
 		ended = append(ended, c)
 	}
-	for some := range slices.Chunk(groups, batch.MostGroups) {
-		for _, v := range o.proposeResolutions(ctx, some, ended) {
+	for chunk := range slices.Chunk(groups, batch.MostGroups) {
+		for _, v := range l.proposeResolutions(ctx, chunk, ended) {
 			if !v.Definite() {
 				wait = min(wait, retryInterval)
 			}
 		}
-		ended = ended[len(some):]
+		ended = ended[len(chunk):]
 	}
 	return wait
 }
 
-// silentFor returns how long a process has failed to respond. The first call starts the timer.
-func (s *settling) silentFor(p event.Process) time.Duration {
-	since, before := s.silentSince[p]
+// unresponsiveFor returns how long a process has failed to respond. The first call starts the timer.
+func (s *settleState) unresponsiveFor(p event.Process) time.Duration {
+	since, before := s.unresponsiveSince[p]
 	if before {
 		return time.Since(since)
 	}
-	if s.silentSince == nil {
-		s.silentSince = map[event.Process]time.Time{}
+	if s.unresponsiveSince == nil {
+		s.unresponsiveSince = map[event.Process]time.Time{}
 	}
-	s.silentSince[p] = time.Now()
+	s.unresponsiveSince[p] = time.Now()
 	return 0
 }
 
 // resolutionEvent returns the event that ends an orphaned claim: Returned if no final dot was sent, and
 // otherwise Doubted.
-func (o *Leader) resolutionEvent(c state.Claim, k attempt.Knowledge) event.Event {
+func (l *Leader) resolutionEvent(c state.Claim, k attempt.Knowledge) event.Event {
 	if k == attempt.Unsent {
 		return &event.Returned{Number: c.Number, Recipients: c.Recipients, Why: "the leader changed before it was sent"}
 	}
 	return &event.Doubted{
-		Number: c.Number, Recipients: c.Recipients, By: c.By, Term: c.Term, Hold: o.opt.HoldDoubts,
+		Number: c.Number, Recipients: c.Recipients, By: c.By, Term: c.Term, Hold: l.opt.HoldDoubts,
 	}
 }
 
-// queryProcess asks a process for the status of its claims. answered is false if its node does not respond;
+// queryProcess asks a process for the status of its claims. responded is false if its node does not respond;
 // known is nil if the process has exited.
-func (o *Leader) queryProcess(ctx context.Context, p event.Process, claims []state.Claim) (known []attempt.Knowledge, answered bool) {
-	ask := attempt.Question{Boot: p.Boot}
+func (l *Leader) queryProcess(ctx context.Context, p event.Process, claims []state.Claim) (known []attempt.Knowledge, responded bool) {
+	query := attempt.Question{Boot: p.Boot}
 	for _, c := range claims {
-		ask.Attempts = append(ask.Attempts, attempt.Named{ID: c.ID, Number: c.Number})
+		query.Attempts = append(query.Attempts, attempt.Named{ID: c.ID, Number: c.Number})
 	}
-	if p.Node == o.opt.Self.Node {
-		return o.opt.Attempts.Reply(o.opt.Self.Boot, ask).Known, true
+	if p.Node == l.opt.Self.Node {
+		return l.opt.Attempts.Reply(l.opt.Self.Boot, query).Known, true
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	return attempt.AskProcess(ctx, o.opt.Members.Call, p, ask)
+	return attempt.AskProcess(ctx, l.opt.Members.Call, p, query)
 }
 
 // Run resolves orphaned claims, deletes expired data and saves the timeline until ctx ends.
-func (o *Leader) Run(ctx context.Context) {
-	o.opt.Log.Info("became the active leader of the shard", "shard", o.shard, "term", o.term)
+func (l *Leader) Run(ctx context.Context) {
+	l.opt.Log.Info("became the active leader of the shard", "shard", l.shard, "term", l.term)
 	var tasks sync.WaitGroup
-	tasks.Go(func() { o.settleLoop(ctx) })
-	tasks.Go(func() { o.sweepLoop(ctx) })
-	tasks.Go(func() { o.saveTimeline(ctx) })
+	tasks.Go(func() { l.settleLoop(ctx) })
+	tasks.Go(func() { l.sweepLoop(ctx) })
+	tasks.Go(func() { l.saveTimeline(ctx) })
 	tasks.Wait()
-	o.opt.Log.Info("no longer the active leader of the shard", "shard", o.shard, "term", o.term)
+	l.opt.Log.Info("no longer the active leader of the shard", "shard", l.shard, "term", l.term)
 }

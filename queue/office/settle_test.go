@@ -35,15 +35,15 @@ func TestClaimIsNotReturnedWhileItsLeaseMayBeValid(t *testing.T) {
 		s.do(g.ID, g.Events...)
 		s.do(g.ID, &event.Claimed{Number: 1, Recipients: []uint32{0}, By: event.Process{Node: "n2", Boot: old.boot}})
 		s.running.Wait()
-		s.office.opt.Members = old
-		s.office.opt.Exclusive = func(context.Context, uint16, uint64) error {
+		s.leader.opt.Members = old
+		s.leader.opt.Exclusive = func(context.Context, uint16, uint64) error {
 			if key := (attempt.Key{ID: g.ID, Number: 1}); sends { // just before the lease ends
 				old.attempts.Begin(key, []uint32{0})
 				old.attempts.Send(key)
 			}
 			return nil
 		}
-		s.office.Settle(t.Context())
+		s.leader.Settle(t.Context())
 		s.running.Wait()
 		if returned := slices.Contains(s.kinds, event.KindReturned); returned == sends {
 			t.Errorf("dot sent = %t: committed %v, want Returned only if no dot was sent", sends, s.kinds)

@@ -21,15 +21,15 @@ const (
 
 // sweepLoop periodically deletes expired uploads, retained content and history until ctx ends. It deletes
 // nothing while the clock is untrusted.
-func (o *Leader) sweepLoop(ctx context.Context) {
-	every := min(o.opt.UploadTimeout/4, sweepInterval)
+func (l *Leader) sweepLoop(ctx context.Context) {
+	every := min(l.opt.UploadTimeout/4, sweepInterval)
 	for {
 		// Read the time first, so that Trusted detects any jump that affected it.
-		if now := o.Now(); o.opt.Clock.Trusted() && o.hasLease() {
-			for _, ev := range o.Outdated(now) {
-				o.log.Add(event.Group{Events: []event.Event{ev}}, func(batch.Verdict) {})
+		if now := l.Now(); l.opt.Clock.Trusted() && l.hasLease() {
+			for _, ev := range l.Outdated(now) {
+				l.log.Add(event.Group{Events: []event.Event{ev}}, func(batch.Verdict) {})
 			}
-			o.discardExpiredContent(ctx, now)
+			l.discardExpiredContent(ctx, now)
 		}
 		if !clock.Pause(ctx, every) {
 			return
@@ -39,12 +39,12 @@ func (o *Leader) sweepLoop(ctx context.Context) {
 
 // discardExpiredContent deletes the retained content that has expired at now. It commits one batch at a time,
 // so that mail can flow in between.
-func (o *Leader) discardExpiredContent(ctx context.Context, now time.Time) {
+func (l *Leader) discardExpiredContent(ctx context.Context, now time.Time) {
 	for {
 		var before time.Time
-		o.view(func(r state.Reader) {
+		l.view(func(r state.Reader) {
 			if timeline := state.TimelineOf(r); state.HasKept(r, timeline.Stamp(now)) {
-				if end := timeline.Stamp(now.Add(-o.opt.KeepContent(o.shard))); state.HasKept(r, end) {
+				if end := timeline.Stamp(now.Add(-l.opt.KeepContent(l.shard))); state.HasKept(r, end) {
 					before = end.UTC().Truncate(time.Millisecond)
 				}
 			}
@@ -53,7 +53,7 @@ func (o *Leader) discardExpiredContent(ctx context.Context, now time.Time) {
 			return
 		}
 		done := make(chan batch.Verdict, 1)
-		o.log.Add(event.Group{Events: []event.Event{&event.Discarded{Before: before}}}, func(v batch.Verdict) { done <- v })
+		l.log.Add(event.Group{Events: []event.Event{&event.Discarded{Before: before}}}, func(v batch.Verdict) { done <- v })
 		select {
 		case v := <-done:
 			if v.Err != nil || v.Result != state.Applied {
@@ -66,12 +66,12 @@ func (o *Leader) discardExpiredContent(ctx context.Context, now time.Time) {
 }
 
 // Outdated returns the events that delete the uploads and days of history that have expired at now.
-func (o *Leader) Outdated(now time.Time) []event.Event {
+func (l *Leader) Outdated(now time.Time) []event.Event {
 	var events []event.Event
-	o.view(func(r state.Reader) {
+	l.view(func(r state.Reader) {
 		var ids []mail.MessageID
 		state.Uploads(r, func(u state.Upload) bool {
-			if now.Sub(u.Renewed) > o.opt.UploadTimeout {
+			if now.Sub(u.Renewed) > l.opt.UploadTimeout {
 				ids = append(ids, u.ID)
 			}
 			return len(ids) < maxSwept
@@ -85,7 +85,7 @@ func (o *Leader) Outdated(now time.Time) []event.Event {
 		for _, d := range state.Days(r) {
 			end := time.Unix(0, 0).Add(time.Duration(d+1) * day)
 			// The state refuses to prune a day that ended less than an hour ago by its timestamps.
-			if now.Sub(timeline.Wall(end)) > o.opt.History && timeline.Stamp(now).Sub(end) > time.Hour {
+			if now.Sub(timeline.Wall(end)) > l.opt.History && timeline.Stamp(now).Sub(end) > time.Hour {
 				events = append(events, &event.Pruned{Day: d})
 			}
 		}

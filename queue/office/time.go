@@ -48,23 +48,23 @@ type shardClock struct {
 // Now returns the shard's wall-clock time. All decisions about what is due must use it, because
 // it agrees with the times that are read from the state even if this node's clock is wrong. It
 // goes back when a clock that was ahead is corrected.
-func (o *Leader) Now() time.Time {
-	o.clock.mu.Lock()
-	defer o.clock.mu.Unlock()
-	return o.nowLocked()
+func (l *Leader) Now() time.Time {
+	l.clock.mu.Lock()
+	defer l.clock.mu.Unlock()
+	return l.nowLocked()
 }
 
 // Timeline returns the shard's timeline if this leader has changed it. It may be newer than the
 // one in the state.
-func (o *Leader) Timeline() *state.Timeline { return o.clock.changed.Load() }
+func (l *Leader) Timeline() *state.Timeline { return l.clock.changed.Load() }
 
 // stamp returns the timestamp of the next entry, which is never below that of an earlier one,
 // and the timeline that it belongs to.
-func (o *Leader) stamp() (time.Time, state.Timeline) {
-	c := &o.clock
+func (l *Leader) stamp() (time.Time, state.Timeline) {
+	c := &l.clock
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now := o.nowLocked()
+	now := l.nowLocked()
 	if stamp := c.timeline.Stamp(now); stamp.After(c.last) {
 		c.last = stamp
 	}
@@ -73,33 +73,33 @@ func (o *Leader) stamp() (time.Time, state.Timeline) {
 
 // releaseTime returns the release time of the message that a group defers, which must not be
 // converted to a timestamp. It returns the zero time if there is none, or nothing is converted.
-func (o *Leader) releaseTime(g event.Group, now time.Time, timeline state.Timeline) time.Time {
+func (l *Leader) releaseTime(g event.Group, now time.Time, timeline state.Timeline) time.Time {
 	defers := func(e event.Event) bool { return e.Kind() == event.KindDeferred }
 	if !now.Before(timeline.End()) || !slices.ContainsFunc(g.Events, defers) {
 		return time.Time{}
 	}
-	if m, ok := o.Message(g.ID); ok && m.Accepted.Cause == "" {
+	if m, ok := l.Message(g.ID); ok && m.Accepted.Cause == "" {
 		return m.Accepted.Due
 	}
 	return time.Time{}
 }
 
-// nowLocked is Now for callers that hold o.clock.mu. It loads the timeline on first use and corrects it if
+// nowLocked is Now for callers that hold l.clock.mu. It loads the timeline on first use and corrects it if
 // necessary.
-func (o *Leader) nowLocked() time.Time {
-	c := &o.clock
+func (l *Leader) nowLocked() time.Time {
+	c := &l.clock
 	if c.loaded.IsZero() {
-		o.view(func(r state.Reader) { c.last, c.timeline = state.LastTime(r), state.TimelineOf(r) })
+		l.view(func(r state.Reader) { c.last, c.timeline = state.LastTime(r), state.TimelineOf(r) })
 		c.loaded, c.resumed = time.Now(), c.timeline.Wall(c.last)
 		c.inherited = c.resumed
 	}
-	now, confidence := o.opt.Clock.Read()
+	now, confidence := l.opt.Clock.Read()
 	switch {
 	case c.last.IsZero():
 		c.loaded, c.resumed = time.Now(), now
 		return now
 	case confidence == clock.Confirmed:
-		o.correctLocked(now)
+		l.correctLocked(now)
 	default:
 		// Nobody knows the time, so it continues from the newest entry. Before the first
 		// comparison, which takes only a moment, that entry may itself be from the future.
@@ -115,44 +115,44 @@ func (o *Leader) nowLocked() time.Time {
 }
 
 // correctLocked changes the timeline if it contradicts the clock.
-func (o *Leader) correctLocked(now time.Time) {
-	c := &o.clock
+func (l *Leader) correctLocked(now time.Time) {
+	c := &l.clock
 	idle := now.Sub(c.timeline.Wall(c.last))
 	switch _, step := c.timeline.Corrected(); {
 	case idle < -maxSkew:
 		c.timeline = c.timeline.Correct(c.last, now)
 		c.last = c.timeline.Stamp(now)
-		o.opt.Log.Warn("the shard's timestamps are in the future, because a clock was ahead or is now behind; "+
-			"delivery follows the current clock; check time synchronization", "shard", o.shard, "ahead", -idle)
+		l.opt.Log.Warn("the shard's timestamps are in the future, because a clock was ahead or is now behind; "+
+			"delivery follows the current clock; check time synchronization", "shard", l.shard, "ahead", -idle)
 	case c.last.Before(c.timeline.End()) && idle >= step-step/10:
 		// The clock has skipped about as far as it went back, so it was the clock that was behind.
 		// Without the correction, times can only become later, and nothing expires early.
 		c.timeline = c.timeline.Revoke()
-		o.opt.Log.Info("the clock agrees with the shard's timestamps again", "shard", o.shard)
+		l.opt.Log.Info("the clock agrees with the shard's timestamps again", "shard", l.shard)
 	default:
 		return
 	}
 	timeline := c.timeline
 	c.changed.Store(&timeline)
 	c.unsaved = true
-	o.Wake()
+	l.Wake()
 }
 
 // saveTimeline writes the timeline to the log when it has changed, until ctx ends. While
 // timestamps are catching up it also writes it whenever the shard is idle, so that an idle shard
 // is not mistaken for a clock that has skipped ahead.
-func (o *Leader) saveTimeline(ctx context.Context) {
-	c := &o.clock
+func (l *Leader) saveTimeline(ctx context.Context) {
+	c := &l.clock
 	for ok := true; ok; ok = clock.Pause(ctx, checkInterval) {
 		c.mu.Lock()
-		now := o.nowLocked()
+		now := l.nowLocked()
 		timeline := c.timeline
 		_, step := timeline.Corrected()
 		idle := !c.last.IsZero() && c.last.Before(timeline.End()) && now.Sub(timeline.Wall(c.last)) >= min(step/4, maxIdle)
 		write := c.unsaved || idle
 		c.unsaved = false
 		c.mu.Unlock()
-		if write && !o.writeTimeline(ctx, timeline, now) {
+		if write && !l.writeTimeline(ctx, timeline, now) {
 			c.mu.Lock()
 			c.unsaved = true
 			c.mu.Unlock()
@@ -162,14 +162,14 @@ func (o *Leader) saveTimeline(ctx context.Context) {
 
 // writeTimeline proposes the timeline's note and reports whether it was applied. It is an ordinary
 // note, so replicas of every version apply it alike.
-func (o *Leader) writeTimeline(ctx context.Context, timeline state.Timeline, now time.Time) bool {
-	var e event.Event = &event.Unnoted{Key: state.TimelineKey(o.shard)}
+func (l *Leader) writeTimeline(ctx context.Context, timeline state.Timeline, now time.Time) bool {
+	var e event.Event = &event.Unnoted{Key: state.TimelineKey(l.shard)}
 	if value := timeline.Encode(); value != "" {
-		until := timeline.End().Add(o.opt.History + timelineRetention).Truncate(time.Millisecond)
-		e = &event.Noted{Key: state.TimelineKey(o.shard), Value: value, Until: until}
+		until := timeline.End().Add(l.opt.History + timelineRetention).Truncate(time.Millisecond)
+		e = &event.Noted{Key: state.TimelineKey(l.shard), Value: value, Until: until}
 	}
 	var random [5]byte
 	_, _ = rand.Read(random[:]) // never fails
-	v := o.ProposeOne(ctx, event.Group{ID: mail.NewMessageID(now, o.shard, random), Events: []event.Event{e}})
+	v := l.ProposeOne(ctx, event.Group{ID: mail.NewMessageID(now, l.shard, random), Events: []event.Event{e}})
 	return v.Err == nil && (v.Result == state.Applied || v.Result == state.Stale)
 }

@@ -44,31 +44,31 @@ type zoneWaitList struct {
 // zoneDecision is the decision to accept or withdraw a waiting message. The message may be proposed several
 // times, and the first decision applies to all proposals.
 type zoneDecision struct {
-	key                event.Key
-	waiting            int // log entries that contain the message
-	taken, withdrawing bool
+	key                   event.Key
+	waiting               int // log entries that contain the message
+	accepted, withdrawing bool
 }
 
 // enter registers a new message before it is proposed. It returns false for a resubmission of a message that
 // is still waiting.
-func (a *zoneWaitList) enter(id mail.MessageID, key event.Key) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.ids == nil {
-		a.ids, a.keys = map[mail.MessageID]*zoneDecision{}, map[event.Key]mail.MessageID{}
+func (z *zoneWaitList) enter(id mail.MessageID, key event.Key) bool {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	if z.ids == nil {
+		z.ids, z.keys = map[mail.MessageID]*zoneDecision{}, map[event.Key]mail.MessageID{}
 	}
-	if first, known := a.keys[key]; known && first != id {
-		if !a.ids[first].taken {
+	if first, known := z.keys[key]; known && first != id {
+		if !z.ids[first].accepted {
 			return false
 		}
 		key = event.Key{} // the key stays with the first message
 	}
-	f := a.ids[id]
+	f := z.ids[id]
 	if f == nil {
 		f = &zoneDecision{key: key}
-		a.ids[id] = f
+		z.ids[id] = f
 		if key != (event.Key{}) {
-			a.keys[key] = id
+			z.keys[key] = id
 		}
 	}
 	f.waiting++
@@ -76,39 +76,39 @@ func (a *zoneWaitList) enter(id mail.MessageID, key event.Key) bool {
 }
 
 // leave undoes one successful call of enter.
-func (a *zoneWaitList) leave(id mail.MessageID) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if f := a.ids[id]; f != nil {
+func (z *zoneWaitList) leave(id mail.MessageID) {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	if f := z.ids[id]; f != nil {
 		if f.waiting--; f.waiting == 0 {
-			delete(a.ids, id)
+			delete(z.ids, id)
 			if f.key != (event.Key{}) {
-				delete(a.keys, f.key)
+				delete(z.keys, f.key)
 			}
 		}
 	}
 }
 
 // has reports whether the message is waiting and has not been accepted.
-func (a *zoneWaitList) has(id mail.MessageID) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	f := a.ids[id]
-	return f != nil && !f.taken
+func (z *zoneWaitList) has(id mail.MessageID) bool {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	f := z.ids[id]
+	return f != nil && !f.accepted
 }
 
 // decide accepts or withdraws the message, unless that is already decided, and reports whether it is accepted.
-func (a *zoneWaitList) decide(id mail.MessageID, take bool) (taken bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	f := a.ids[id]
+func (z *zoneWaitList) decide(id mail.MessageID, accept bool) (confirmed bool) {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	f := z.ids[id]
 	if f == nil {
-		return take
+		return accept
 	}
-	if !f.taken && !f.withdrawing {
-		f.taken, f.withdrawing = take, !take
+	if !f.accepted && !f.withdrawing {
+		f.accepted, f.withdrawing = accept, !accept
 	}
-	return f.taken
+	return f.accepted
 }
 
 // isNewMessage reports whether the group submits a new message, for which a client is waiting.
@@ -125,41 +125,41 @@ type zoneWaiter struct {
 
 // awaitZones waits in the background for a second zone to store the groups of one entry. It then acknowledges
 // them, or withdraws them if no zone did.
-func (o *Leader) awaitZones(groups []zoneWaiter) {
+func (l *Leader) awaitZones(groups []zoneWaiter) {
 	wait := func() {
-		ctx, cancel := context.WithTimeout(o.ctx, zoneTimeout)
+		ctx, cancel := context.WithTimeout(l.ctx, zoneTimeout)
 		defer cancel()
-		taken, err := o.opt.Zones.AwaitZones(ctx, o.shard, o.term)
-		if err = errors.Join(err, o.ctx.Err()); err != nil {
-			o.notifySubmitters(groups, unknownVerdict("cannot confirm that the message was replicated to a second zone", err))
+		confirmed, err := l.opt.Zones.AwaitZones(ctx, l.shard, l.term)
+		if err = errors.Join(err, l.ctx.Err()); err != nil {
+			l.notifySubmitters(groups, unknownVerdict("cannot confirm that the message was replicated to a second zone", err))
 			return
 		}
 		var left []zoneWaiter
 		for _, w := range groups {
 			switch {
-			case o.zoneWaits.decide(w.Group.ID, taken || o.alreadyAttempted(w)):
-				o.notifySubmitter(w, w.verdict)
+			case l.zoneWaits.decide(w.Group.ID, confirmed || l.alreadyAttempted(w)):
+				l.notifySubmitter(w, w.verdict)
 			case w.verdict.Result == state.Repeated: // this submission was not stored
-				o.notifySubmitter(w, batch.Verdict{Err: batch.ErrRepeats})
+				l.notifySubmitter(w, batch.Verdict{Err: batch.ErrRepeats})
 			default:
 				left = append(left, w)
 			}
 		}
-		o.withdraw(left)
+		l.withdraw(left)
 	}
-	if len(groups) > 0 && !o.opt.Spawn(wait) {
-		o.notifySubmitters(groups, batch.Verdict{Err: errors.New("the queue shut down before the message was replicated to a second zone")})
+	if len(groups) > 0 && !l.opt.Spawn(wait) {
+		l.notifySubmitters(groups, batch.Verdict{Err: errors.New("the queue shut down before the message was replicated to a second zone")})
 	}
 }
 
 // alreadyAttempted reports whether a repeated proposal is for a message that has been tried or has completed.
 // A waiting message cannot be claimed, so it must have been accepted earlier without its submitter learning
 // that.
-func (o *Leader) alreadyAttempted(w zoneWaiter) (did bool) {
+func (l *Leader) alreadyAttempted(w zoneWaiter) (did bool) {
 	if w.verdict.Result != state.Duplicate {
 		return false
 	}
-	o.view(func(r state.Reader) {
+	l.view(func(r state.Reader) {
 		m, open := state.Load(r, w.Group.ID)
 		did = open && m.Attempts > 0 || !open && !wasWithdrawn(r, w.Group.ID)
 	})
@@ -167,24 +167,24 @@ func (o *Leader) alreadyAttempted(w zoneWaiter) (did bool) {
 }
 
 // notifySubmitters passes the same verdict to the submitters of all groups.
-func (o *Leader) notifySubmitters(groups []zoneWaiter, v batch.Verdict) {
+func (l *Leader) notifySubmitters(groups []zoneWaiter, v batch.Verdict) {
 	for _, w := range groups {
-		o.notifySubmitter(w, v)
+		l.notifySubmitter(w, v)
 	}
 }
 
 // notifySubmitter passes the verdict to the group's submitter and wakes the delivery scheduler.
-func (o *Leader) notifySubmitter(w zoneWaiter, v batch.Verdict) {
-	o.zoneWaits.leave(w.Group.ID)
-	if o.announceArrivals(w.Group, w.at) || v.Err != nil {
-		o.Wake()
+func (l *Leader) notifySubmitter(w zoneWaiter, v batch.Verdict) {
+	l.zoneWaits.leave(w.Group.ID)
+	if l.announceArrivals(w.Group, w.at) || v.Err != nil {
+		l.Wake()
 	}
 	w.Settled(v)
 }
 
 // withdraw removes messages that no other zone has, and reports them as Abandoned. A message stays if a
 // resubmission of it has been acknowledged; its outcome is then reported as unknown.
-func (o *Leader) withdraw(groups []zoneWaiter) {
+func (l *Leader) withdraw(groups []zoneWaiter) {
 	for len(groups) > 0 {
 		removals := make([]event.Group, len(groups))
 		for i, w := range groups {
@@ -193,30 +193,30 @@ func (o *Leader) withdraw(groups []zoneWaiter) {
 			}}}
 		}
 		var left []zoneWaiter
-		for i, v := range o.Propose(o.ctx, removals) {
+		for i, v := range l.Propose(l.ctx, removals) {
 			switch {
-			case v.Definite() && o.wasWithdrawn(groups[i].Group.ID):
-				o.notifySubmitter(groups[i], batch.Verdict{Result: state.Abandoned})
-			case v.Definite() || o.ctx.Err() != nil:
-				o.notifySubmitter(groups[i], unknownVerdict("the message did not reach a second zone and could not be withdrawn", v.Error()))
+			case v.Definite() && l.wasWithdrawn(groups[i].Group.ID):
+				l.notifySubmitter(groups[i], batch.Verdict{Result: state.Abandoned})
+			case v.Definite() || l.ctx.Err() != nil:
+				l.notifySubmitter(groups[i], unknownVerdict("the message did not reach a second zone and could not be withdrawn", v.Error()))
 			default:
 				left = append(left, groups[i])
 			}
 		}
 		groups = left
-		clock.Pause(o.ctx, withdrawPause)
+		clock.Pause(l.ctx, withdrawPause)
 	}
 }
 
 // unknownVerdict returns the verdict for a committed group whose fate is unknown. It does not wrap err, which
 // may be an ErrNotProposed about something else, such as the withdrawal.
-func unknownVerdict(what string, err error) batch.Verdict {
-	return batch.Verdict{Err: fmt.Errorf("%s: %v", what, err)}
+func unknownVerdict(msg string, err error) batch.Verdict {
+	return batch.Verdict{Err: fmt.Errorf("%s: %v", msg, err)}
 }
 
 // wasWithdrawn reports whether the history shows that the message was withdrawn and its client told to retry.
-func (o *Leader) wasWithdrawn(id mail.MessageID) (is bool) {
-	o.view(func(r state.Reader) { is = wasWithdrawn(r, id) })
+func (l *Leader) wasWithdrawn(id mail.MessageID) (is bool) {
+	l.view(func(r state.Reader) { is = wasWithdrawn(r, id) })
 	return is
 }
 

@@ -62,14 +62,14 @@ func (z lateZone) AwaitZones(context.Context, uint16, uint64) (bool, error) {
 func TestWithdrawnMessageIsNotAcceptedLater(t *testing.T) {
 	for _, level := range []int{6, event.Newest} {
 		s := newShard(t)
-		s.office.opt.Level = func() int { return level }
-		s.office.opt.Zones = oneZone{}
+		s.leader.opt.Level = func() int { return level }
+		s.leader.opt.Zones = oneZone{}
 		id := mail.NewMessageID(time.Now(), 1, [5]byte{1})
 		g := event.Group{ID: id, Events: []event.Event{&event.Accepted{
 			ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Digest: event.Digest{Sum: sha256.Sum256([]byte("x"))}, Content: []byte("x"),
 		}}}
 		for range 2 {
-			if v := s.office.ProposeOne(t.Context(), g); v.Err != nil || v.Result != state.Abandoned {
+			if v := s.leader.ProposeOne(t.Context(), g); v.Err != nil || v.Result != state.Abandoned {
 				t.Errorf("format version %d: ProposeOne() = %+v, want Abandoned", level, v)
 			}
 		}
@@ -89,15 +89,15 @@ func TestMessageInDeliveryIsNotWithdrawn(t *testing.T) {
 			ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Digest: event.Digest{Sum: sha256.Sum256([]byte("x"))}, Content: []byte("x"),
 		}
 		s.do(id, a)
-		if _, err := s.office.Claim(t.Context(), id, []uint32{0}); err != nil {
+		if _, err := s.leader.Claim(t.Context(), id, []uint32{0}); err != nil {
 			t.Fatal(err)
 		}
 		for _, e := range after {
 			s.do(id, e)
 		}
 		s.running.Wait()
-		s.office.opt.Zones = oneZone{}
-		if v := s.office.ProposeOne(t.Context(), event.Group{ID: id, Events: []event.Event{a}}); v.Err != nil || v.Result != state.Duplicate {
+		s.leader.opt.Zones = oneZone{}
+		if v := s.leader.ProposeOne(t.Context(), event.Group{ID: id, Events: []event.Event{a}}); v.Err != nil || v.Result != state.Duplicate {
 			t.Errorf("%s: ProposeOne() = %+v, want Duplicate", name, v)
 		}
 	}
@@ -118,8 +118,8 @@ func TestResubmissionIsNotProposedWithOneZone(t *testing.T) {
 	first := accepted(1)
 	s.do(first.ID, first.Events...)
 	s.running.Wait()
-	s.office.opt.Zones = oneZone{}
-	if v := s.office.ProposeOne(t.Context(), accepted(2)); !v.NotProposed() || !errors.Is(v.Err, batch.ErrRepeats) {
+	s.leader.opt.Zones = oneZone{}
+	if v := s.leader.ProposeOne(t.Context(), accepted(2)); !v.NotProposed() || !errors.Is(v.Err, batch.ErrRepeats) {
 		t.Errorf("ProposeOne() = %+v, want not proposed with ErrRepeats", v)
 	}
 }
@@ -134,11 +134,11 @@ func TestWhatNobodyWasToldOfIsWithdrawn(t *testing.T) {
 			s.do(first.ID, first.Events...)
 			s.running.Wait()
 		}
-		s.office.opt.Zones = oneZone{}
+		s.leader.opt.Zones = oneZone{}
 		if together {
 			known := make(lateZone)
-			s.office.opt.Zones = known
-			one, two := s.office.enqueue(t.Context(), first), s.office.enqueue(t.Context(), second)
+			s.leader.opt.Zones = known
+			one, two := s.leader.enqueue(t.Context(), first), s.leader.enqueue(t.Context(), second)
 			close(known)
 			v := []batch.Verdict{<-one, <-two}
 			if v[0].Result != state.Abandoned || !errors.Is(v[1].Err, batch.ErrRepeats) {
@@ -146,10 +146,10 @@ func TestWhatNobodyWasToldOfIsWithdrawn(t *testing.T) {
 			}
 			continue
 		}
-		if v := s.office.ProposeOne(t.Context(), second); !errors.Is(v.Err, batch.ErrRepeats) {
+		if v := s.leader.ProposeOne(t.Context(), second); !errors.Is(v.Err, batch.ErrRepeats) {
 			t.Errorf("ProposeOne(second) = %+v, want ErrRepeats", v)
 		}
-		if v := s.office.ProposeOne(t.Context(), first); v.Err != nil || v.Result != state.Abandoned {
+		if v := s.leader.ProposeOne(t.Context(), first); v.Err != nil || v.Result != state.Abandoned {
 			t.Errorf("ProposeOne(first) = %+v, want Abandoned", v)
 		}
 	}
@@ -164,14 +164,14 @@ func (twoZones) AwaitZones(context.Context, uint16, uint64) (bool, error) { retu
 // A resubmission is acknowledged if a second zone has the original.
 func TestResubmissionIsAcknowledgedWithTwoZones(t *testing.T) {
 	s := newShard(t)
-	s.office.opt.Zones = twoZones{}
+	s.leader.opt.Zones = twoZones{}
 	for n, want := range []state.Result{state.Applied, state.Repeated} {
-		if v := s.office.ProposeOne(t.Context(), accepted(byte(n))); v.Err != nil || v.Result != want {
+		if v := s.leader.ProposeOne(t.Context(), accepted(byte(n))); v.Err != nil || v.Result != want {
 			t.Errorf("ProposeOne() = %+v, want %v", v, want)
 		}
 	}
-	if len(s.office.zoneWaits.ids)+len(s.office.zoneWaits.keys) > 0 {
-		t.Errorf("zone waits = %+v, want none left", &s.office.zoneWaits)
+	if len(s.leader.zoneWaits.ids)+len(s.leader.zoneWaits.keys) > 0 {
+		t.Errorf("zone waits = %+v, want none left", &s.leader.zoneWaits)
 	}
 }
 
@@ -182,7 +182,7 @@ type leaving struct{ *shard }
 func (l leaving) Commit(ctx context.Context, id uint16, term uint64, b []byte) ([]state.Result, error) {
 	e, err := event.Decode(bytes.Clone(b))
 	if err == nil && e.Groups[0].Events[0].Kind() == event.KindRemoved {
-		time.AfterFunc(time.Millisecond, l.office.End)
+		time.AfterFunc(time.Millisecond, l.leader.End)
 		return nil, batch.ErrNoOffice
 	}
 	return l.shard.Commit(ctx, id, term, b)
@@ -193,11 +193,11 @@ func (l leaving) Commit(ctx context.Context, id uint16, term uint64, b []byte) (
 func TestWhatWasNotWithdrawnWasProposed(t *testing.T) {
 	for range 20 { // either the end of leadership or the rejection may come first
 		s := newShard(t)
-		s.office.opt.Shards = leaving{s}
-		s.office.opt.Zones = oneZone{}
+		s.leader.opt.Shards = leaving{s}
+		s.leader.opt.Zones = oneZone{}
 		g := accepted(1)
-		v := s.office.ProposeOne(t.Context(), g)
-		if _, open := s.office.Message(g.ID); !open {
+		v := s.leader.ProposeOne(t.Context(), g)
+		if _, open := s.leader.Message(g.ID); !open {
 			t.Fatal("the message is not committed")
 		}
 		if v.Err == nil || v.NotProposed() {

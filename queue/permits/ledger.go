@@ -24,25 +24,25 @@ type report struct {
 type ledger struct {
 	term uint64
 	// complete is set once all grants of earlier leaders are known or have expired.
-	complete bool
-	began    time.Time
-	keys     map[string]map[string]*holder // by key and node
+	complete  bool
+	startedAt time.Time
+	keys      map[string]map[string]*holder // by key and node
 }
 
 // holder is a node that holds part of a limit. A node may not know yet that its grant has shrunk, so the
 // larger of the granted and reported amounts counts.
 type holder struct {
-	given, held    Grant
+	granted, held  Grant
 	active, wanted int
 	rates          bool
 	until          time.Time
 }
 
 // connections returns the number of connections that the node may be using.
-func (h *holder) connections() int { return max(h.given.Connections, h.held.Connections, h.active) }
+func (h *holder) connections() int { return max(h.granted.Connections, h.held.Connections, h.active) }
 
 // share returns the share of the rates that the node may be using.
-func (h *holder) share() float64 { return max(h.given.Share, h.held.Share) }
+func (h *holder) share() float64 { return max(h.granted.Share, h.held.Share) }
 
 // ledgers holds the ledger of each shard that this node leads.
 type ledgers struct {
@@ -51,11 +51,11 @@ type ledgers struct {
 }
 
 // recordReport drops the key's expired holders, stores the node's report and returns its entry.
-func (b *ledger) recordReport(node string, r report, now time.Time) *holder {
-	holders := b.keys[r.Key]
+func (l *ledger) recordReport(node string, r report, now time.Time) *holder {
+	holders := l.keys[r.Key]
 	if holders == nil {
 		holders = map[string]*holder{}
-		b.keys[r.Key] = holders
+		l.keys[r.Key] = holders
 	}
 	for name, h := range holders {
 		if now.After(h.until) {
@@ -76,19 +76,19 @@ func (b *ledger) recordReport(node string, r report, now time.Time) *holder {
 }
 
 // grant records a report, and computes and records the node's new grant. nodes is the number of members.
-func (b *ledger) grant(node string, r report, nodes int, now time.Time) Grant {
-	h := b.recordReport(node, r, now)
+func (l *ledger) grant(node string, r report, nodes int, now time.Time) Grant {
+	h := l.recordReport(node, r, now)
 	g := h.held
-	b.complete = b.complete || now.Sub(b.began) > leaseDuration
-	if b.complete {
-		holders := b.keys[r.Key]
+	l.complete = l.complete || now.Sub(l.startedAt) > leaseDuration
+	if l.complete {
+		holders := l.keys[r.Key]
 		g.Connections = min(fairConnections(holders, h, r.Limit), r.Limit-sumOthers(holders, h, (*holder).connections))
 		fair := h.fairShare(holders)
 		g.Share = min(fair, 1-sumOthers(holders, h, (*holder).share))
 		g.More = g.Share < fair-1e-9
 	}
 	g.Connections, g.Share, g.Nodes = max(g.Connections, 0), max(g.Share, 0), nodes
-	h.given, h.until = g, now.Add(leaseDuration)
+	h.granted, h.until = g, now.Add(leaseDuration)
 	return g
 }
 
@@ -120,15 +120,15 @@ func (h *holder) fairShare(holders map[string]*holder) float64 {
 // fairConnections returns h's max-min fair share of limit. No node gets more than it wants, and nodes that
 // want more than an equal share all get the same number, rounded up.
 func fairConnections(holders map[string]*holder, h *holder, limit int) int {
-	left, hungry := limit, 0
+	left, unsatisfied := limit, 0
 	for _, o := range holders {
 		if o.wanted > 0 {
-			hungry++
+			unsatisfied++
 		}
 	}
 	level := 0
-	for done := map[*holder]bool{}; hungry > 0; {
-		level = left / hungry
+	for done := map[*holder]bool{}; unsatisfied > 0; {
+		level = left / unsatisfied
 		below := 0
 		for _, o := range holders {
 			if !done[o] && o.wanted > 0 && o.wanted <= level {
@@ -137,15 +137,15 @@ func fairConnections(holders map[string]*holder, h *holder, limit int) int {
 				below++
 			}
 		}
-		if hungry -= below; below == 0 {
+		if unsatisfied -= below; below == 0 {
 			// Round up: the remainder goes to the first nodes to ask while it is free.
-			if left%hungry > 0 {
+			if left%unsatisfied > 0 {
 				level++
 			}
 			break
 		}
 	}
-	if hungry == 0 {
+	if unsatisfied == 0 {
 		return h.wanted
 	}
 	return min(h.wanted, level)

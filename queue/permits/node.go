@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	callAsk  = "queue.permits"
-	callHeld = "queue.permits.held"
+	callGrant = "queue.permits"
+	callHeld  = "queue.permits.held"
 	// refreshInterval is how often the leaders are polled. A change in demand triggers an earlier poll, but
 	// polls are at least minRefreshGap apart.
 	refreshInterval = 250 * time.Millisecond
@@ -52,14 +52,14 @@ func New(o Options) *Node {
 
 // Permit returns this node's permit for key, creating it if necessary. connections is the cluster-wide
 // connection limit, or 0 for none.
-func (d *Node) Permit(key string, connections int) *Permit {
-	d.permitsMu.Lock()
-	defer d.permitsMu.Unlock()
-	p := d.permits[key]
+func (nd *Node) Permit(key string, connections int) *Permit {
+	nd.permitsMu.Lock()
+	defer nd.permitsMu.Unlock()
+	p := nd.permits[key]
 	if p == nil {
-		now := d.o.Now()
-		p = &Permit{key: key, node: d, until: now, seen: now}
-		d.permits[key] = p
+		now := nd.o.Now()
+		p = &Permit{key: key, node: nd, until: now, seen: now}
+		nd.permits[key] = p
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -68,14 +68,14 @@ func (d *Node) Permit(key string, connections int) *Permit {
 }
 
 // livePermits evicts long-unused permits and returns the rest.
-func (d *Node) livePermits() []*Permit {
-	d.permitsMu.Lock()
-	defer d.permitsMu.Unlock()
-	list := make([]*Permit, 0, len(d.permits))
-	now := d.o.Now()
-	for key, p := range d.permits {
+func (nd *Node) livePermits() []*Permit {
+	nd.permitsMu.Lock()
+	defer nd.permitsMu.Unlock()
+	list := make([]*Permit, 0, len(nd.permits))
+	now := nd.o.Now()
+	for key, p := range nd.permits {
 		if p.evictable(now) {
-			delete(d.permits, key)
+			delete(nd.permits, key)
 			continue
 		}
 		list = append(list, p)
@@ -84,19 +84,19 @@ func (d *Node) livePermits() []*Permit {
 }
 
 // wake triggers an early refresh.
-func (d *Node) wake() { notify(d.wakeup) }
+func (nd *Node) wake() { notify(nd.wakeup) }
 
 // notify sends on a channel without blocking.
-func notify(bell chan struct{}) {
+func notify(ch chan struct{}) {
 	select {
-	case bell <- struct{}{}:
+	case ch <- struct{}{}:
 	default:
 	}
 }
 
 // Granted returns a channel that is signaled when one of this node's grants grows. It must have only one
 // receiver.
-func (d *Node) Granted() <-chan struct{} { return d.granted }
+func (nd *Node) Granted() <-chan struct{} { return nd.granted }
 
 // ownerShard returns the shard whose leader divides the limit for key, or false if there are no shards.
 func ownerShard(shards []uint16, key string) (uint16, bool) {
@@ -142,25 +142,25 @@ type holdings struct {
 }
 
 // Handlers returns the RPC handlers that other nodes call, by method name.
-func (d *Node) Handlers() map[string]call.Handler {
-	return map[string]call.Handler{callAsk: call.HandlerOf(d.serve), callHeld: call.HandlerOf(d.serveHeld)}
+func (nd *Node) Handlers() map[string]call.Handler {
+	return map[string]call.Handler{callGrant: call.HandlerOf(nd.serve), callHeld: call.HandlerOf(nd.serveHeld)}
 }
 
 // Run keeps renewing this node's permits until ctx is canceled.
-func (d *Node) Run(ctx context.Context) {
+func (nd *Node) Run(ctx context.Context) {
 	tick := time.NewTicker(refreshInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		d.refresh(ctx)
-		rest := time.NewTimer(minRefreshGap)
+		nd.refresh(ctx)
+		timer := time.NewTimer(minRefreshGap)
 		select {
 		case <-ctx.Done():
-		case <-rest.C:
+		case <-timer.C:
 		}
-		rest.Stop()
+		timer.Stop()
 		select {
 		case <-ctx.Done():
-		case <-d.wakeup:
+		case <-nd.wakeup:
 		case <-tick.C:
 		}
 	}
@@ -168,11 +168,11 @@ func (d *Node) Run(ctx context.Context) {
 
 // refresh reports the permits in use to the leaders of their owner shards, concurrently, and stores the new
 // grants.
-func (d *Node) refresh(ctx context.Context) {
-	now, shards := d.o.Now(), d.o.Leaders.Shards()
-	asked := map[string]*Permit{}
+func (nd *Node) refresh(ctx context.Context) {
+	now, shards := nd.o.Now(), nd.o.Leaders.Shards()
+	requested := map[string]*Permit{}
 	byShard := map[uint16]*grantRequest{}
-	for _, p := range d.livePermits() {
+	for _, p := range nd.livePermits() {
 		r, inUse := p.report(now)
 		shard, ok := ownerShard(shards, p.key)
 		if !inUse || !ok {
@@ -180,23 +180,23 @@ func (d *Node) refresh(ctx context.Context) {
 		}
 		q := byShard[shard]
 		if q == nil {
-			q = &grantRequest{Shard: shard, Node: d.o.Node}
+			q = &grantRequest{Shard: shard, Node: nd.o.Node}
 			byShard[shard] = q
 		}
 		if len(q.Reports) < maxKeys {
 			q.Reports = append(q.Reports, r)
-			asked[p.key] = p
+			requested[p.key] = p
 		}
 	}
 	var wg sync.WaitGroup
 	for _, q := range byShard {
 		wg.Go(func() {
-			a, err := d.requestGrants(ctx, *q)
+			a, err := nd.requestGrants(ctx, *q)
 			if err != nil || len(a.Grants) != len(q.Reports) {
 				return
 			}
 			for i, r := range q.Reports {
-				asked[r.Key].storeGrant(a.Grants[i], now, a.Term)
+				requested[r.Key].storeGrant(a.Grants[i], now, a.Term)
 			}
 		})
 	}
@@ -205,32 +205,32 @@ func (d *Node) refresh(ctx context.Context) {
 
 // requestGrants sends q to the shard's leader. It serves q locally if this node is the leader or none is
 // known.
-func (d *Node) requestGrants(ctx context.Context, q grantRequest) (grantResponse, error) {
+func (nd *Node) requestGrants(ctx context.Context, q grantRequest) (grantResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	leader := d.o.Leaders.Leader(q.Shard)
-	if _, led := d.o.Leaders.Term(q.Shard); led || leader == "" || leader == d.o.Node {
-		return d.serve(ctx, q)
+	leader := nd.o.Leaders.Leader(q.Shard)
+	if _, isLeader := nd.o.Leaders.Term(q.Shard); isLeader || leader == "" || leader == nd.o.Node {
+		return nd.serve(ctx, q)
 	}
-	return call.Do[grantRequest, grantResponse](ctx, d.o.Members.Call, leader, callAsk, q)
+	return call.Do[grantRequest, grantResponse](ctx, nd.o.Members.Call, leader, callGrant, q)
 }
 
 // serve computes a grant for each report. The response is empty unless this node leads the shard.
-func (d *Node) serve(ctx context.Context, q grantRequest) (grantResponse, error) {
-	term, ok := d.o.Leaders.Term(q.Shard)
+func (nd *Node) serve(ctx context.Context, q grantRequest) (grantResponse, error) {
+	term, ok := nd.o.Leaders.Term(q.Shard)
 	if !ok {
 		return grantResponse{}, nil
 	}
-	d.ensureLedger(ctx, q.Shard, term)
+	nd.ensureLedger(ctx, q.Shard, term)
 	a := grantResponse{Term: term, Grants: make([]Grant, len(q.Reports))}
-	nodes := len(d.o.Members.Others()) + 1
-	d.ledgers.mu.Lock()
-	b := d.ledgers.byShard[q.Shard]
+	nodes := len(nd.o.Members.Others()) + 1
+	nd.ledgers.mu.Lock()
+	b := nd.ledgers.byShard[q.Shard]
 	for i, r := range q.Reports {
-		a.Grants[i] = b.grant(q.Node, r, nodes, d.o.Now())
+		a.Grants[i] = b.grant(q.Node, r, nodes, nd.o.Now())
 	}
-	d.ledgers.mu.Unlock()
-	if now, ok := d.o.Leaders.Term(q.Shard); !ok || now != term {
+	nd.ledgers.mu.Unlock()
+	if now, ok := nd.o.Leaders.Term(q.Shard); !ok || now != term {
 		return grantResponse{}, nil // lost leadership in the meantime
 	}
 	return a, nil
@@ -238,34 +238,34 @@ func (d *Node) serve(ctx context.Context, q grantRequest) (grantResponse, error)
 
 // ensureLedger must be called before a leader makes grants. On the first call in a term, it creates the ledger
 // and asks all members for their grants from earlier terms.
-func (d *Node) ensureLedger(ctx context.Context, shard uint16, term uint64) {
-	d.ledgers.mu.Lock()
-	b := d.ledgers.byShard[shard]
+func (nd *Node) ensureLedger(ctx context.Context, shard uint16, term uint64) {
+	nd.ledgers.mu.Lock()
+	b := nd.ledgers.byShard[shard]
 	if b != nil && b.term == term {
-		d.ledgers.mu.Unlock()
+		nd.ledgers.mu.Unlock()
 		return
 	}
-	b = &ledger{term: term, began: d.o.Now(), keys: map[string]map[string]*holder{}}
-	d.ledgers.byShard[shard] = b
-	d.ledgers.mu.Unlock()
+	b = &ledger{term: term, startedAt: nd.o.Now(), keys: map[string]map[string]*holder{}}
+	nd.ledgers.byShard[shard] = b
+	nd.ledgers.mu.Unlock()
 
-	members := append(d.o.Members.Others(), d.o.Node)
+	members := append(nd.o.Members.Others(), nd.o.Node)
 	responses := make([]holdings, len(members))
 	errs := make([]error, len(members))
 	var wg sync.WaitGroup
 	for i, node := range members {
 		wg.Go(func() {
-			if node == d.o.Node {
-				responses[i], errs[i] = d.serveHeld(ctx, holdingsRequest{shard, term})
+			if node == nd.o.Node {
+				responses[i], errs[i] = nd.serveHeld(ctx, holdingsRequest{shard, term})
 				return
 			}
-			responses[i], errs[i] = call.Do[holdingsRequest, holdings](ctx, d.o.Members.Call, node, callHeld, holdingsRequest{shard, term})
+			responses[i], errs[i] = call.Do[holdingsRequest, holdings](ctx, nd.o.Members.Call, node, callHeld, holdingsRequest{shard, term})
 		})
 	}
 	wg.Wait()
-	d.ledgers.mu.Lock()
-	defer d.ledgers.mu.Unlock()
-	settled, now := true, d.o.Now()
+	nd.ledgers.mu.Lock()
+	defer nd.ledgers.mu.Unlock()
+	settled, now := true, nd.o.Now()
 	for i, node := range members {
 		settled = settled && errs[i] == nil
 		for _, r := range responses[i].Reports {
@@ -278,10 +278,10 @@ func (d *Node) ensureLedger(ctx context.Context, shard uint16, term uint64) {
 }
 
 // serveHeld returns this node's current grants to a new leader, and fences off earlier terms.
-func (d *Node) serveHeld(_ context.Context, q holdingsRequest) (holdings, error) {
+func (nd *Node) serveHeld(_ context.Context, q holdingsRequest) (holdings, error) {
 	var all holdings
-	now, shards := d.o.Now(), d.o.Leaders.Shards()
-	for _, p := range d.livePermits() {
+	now, shards := nd.o.Now(), nd.o.Leaders.Shards()
+	for _, p := range nd.livePermits() {
 		if shard, _ := ownerShard(shards, p.key); shard != q.Shard {
 			continue
 		}

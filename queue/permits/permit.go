@@ -47,9 +47,9 @@ type Permit struct {
 	// call to Rates or Connection.
 	active, wanted     int
 	denied, used, seen time.Time
-	// callInterval is the longest recent gap between two calls. gained is when the grant last grew.
+	// callInterval is the longest recent gap between two calls. grewAt is when the grant last grew.
 	callInterval time.Duration
-	gained       time.Time
+	grewAt       time.Time
 	// held is the latest grant, until is its expiry, and term is the newest leader term seen.
 	held  Grant
 	until time.Time
@@ -67,29 +67,29 @@ func (p *Permit) Connection(active, wanted int) bool {
 		p.mu.Unlock()
 		return true
 	}
-	may := active < p.grantLocked(now).Connections
-	if may {
+	allowed := active < p.grantLocked(now).Connections
+	if allowed {
 		p.active++
 	} else {
 		p.wanted, p.denied = max(p.wanted, wanted, active+1), now
 	}
 	p.mu.Unlock()
-	if !may {
+	if !allowed {
 		p.node.wake()
 	}
-	return may
+	return allowed
 }
 
-// Ended records that a connection has closed and active remain. sated means that there is nothing more to
+// Ended records that a connection has closed and active remain. satisfied means that there is nothing more to
 // send, which frees the rest of the grant for other nodes immediately.
-func (p *Permit) Ended(active int, sated bool) {
+func (p *Permit) Ended(active int, satisfied bool) {
 	p.mu.Lock()
 	p.active = active
-	if sated {
+	if satisfied {
 		p.denied, p.used = time.Time{}, time.Time{}
 	}
 	p.mu.Unlock()
-	if sated {
+	if satisfied {
 		p.node.wake()
 	}
 }
@@ -150,12 +150,12 @@ func (p *Permit) grantLocked(now time.Time) Grant {
 
 // fallbackGrant returns the equal share that a node uses when it cannot reach a leader. The shares of all
 // nodes add up to the limit.
-func (d *Node) fallbackGrant(key string, limit int) Grant {
-	members := append(d.o.Members.Others(), d.o.Node)
+func (nd *Node) fallbackGrant(key string, limit int) Grant {
+	members := append(nd.o.Members.Others(), nd.o.Node)
 	slices.SortFunc(members, func(a, b string) int { return strings.Compare(rank(key, a), rank(key, b)) })
 	n := len(members)
 	g := Grant{Connections: limit / n, Share: 1 / float64(n), Nodes: n}
-	if slices.Index(members, d.o.Node) < limit%n {
+	if slices.Index(members, nd.o.Node) < limit%n {
 		g.Connections++
 	}
 	return g
@@ -184,29 +184,29 @@ func (p *Permit) report(now time.Time) (report, bool) {
 	return r, p.active > 0 || now.Sub(p.seen) <= idleTimeout
 }
 
-// wantsLocked reports whether a demand made at the time asked is still current.
-func (p *Permit) wantsLocked(asked, now time.Time) bool {
-	since := now.Sub(asked)
-	return since <= demandTTL || asked.Before(p.gained) && since <= min(graceCalls*p.callInterval, leaseDuration)
+// wantsLocked reports whether a demand made at the time requestedAt is still current.
+func (p *Permit) wantsLocked(requestedAt, now time.Time) bool {
+	since := now.Sub(requestedAt)
+	return since <= demandTTL || requestedAt.Before(p.grewAt) && since <= min(graceCalls*p.callInterval, leaseDuration)
 }
 
-// storeGrant stores a grant from a request sent at the time asked, unless the grant has expired or comes from
+// storeGrant stores a grant from a request sent at the time requestedAt, unless the grant has expired or comes from
 // an earlier term. The node times the lease from the request and the leader from the response, so it expires
 // on the node first.
-func (p *Permit) storeGrant(g Grant, asked time.Time, term uint64) {
+func (p *Permit) storeGrant(g Grant, requestedAt time.Time, term uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if term < p.term || p.node.o.Now().Sub(asked) >= leaseDuration {
+	if term < p.term || p.node.o.Now().Sub(requestedAt) >= leaseDuration {
 		return
 	}
 	if g.More || g.Share < p.held.Share {
 		p.node.wake() // to collect more, or to acknowledge the reduction
 	}
 	if g.Share > p.held.Share || g.Connections > p.held.Connections {
-		p.gained = p.node.o.Now()
+		p.grewAt = p.node.o.Now()
 		notify(p.node.granted)
 	}
-	p.held, p.until, p.term = g, asked.Add(leaseDuration), term
+	p.held, p.until, p.term = g, requestedAt.Add(leaseDuration), term
 }
 
 // observeTerm records a new leader's term. Grants from earlier terms are ignored from then on.

@@ -104,7 +104,7 @@ type users struct {
 	w       *testCluster
 	mu      sync.Mutex
 	active  map[string]int
-	most    int
+	peak    int
 	seconds float64 // connection-seconds
 	by      map[string]float64
 }
@@ -117,10 +117,10 @@ func (u *users) used(name string) float64 {
 }
 
 // all returns the peak number of connections of all nodes, and their connection-seconds.
-func (u *users) all() (most int, seconds float64) {
+func (u *users) all() (peak int, seconds float64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.most, u.seconds
+	return u.peak, u.seconds
 }
 
 func (u *users) use(name, key string, limit, wanted int, hold time.Duration) {
@@ -133,13 +133,13 @@ func (u *users) use(name, key string, limit, wanted int, hold time.Duration) {
 			for _, n := range u.active {
 				total += n
 			}
-			u.most = max(u.most, total)
-			lasts := time.Duration(1 + rand.Int64N(int64(2*hold)))
-			time.AfterFunc(lasts, func() {
+			u.peak = max(u.peak, total)
+			duration := time.Duration(1 + rand.Int64N(int64(2*hold)))
+			time.AfterFunc(duration, func() {
 				u.mu.Lock()
 				defer u.mu.Unlock()
-				u.seconds += lasts.Seconds()
-				u.by[name] += lasts.Seconds()
+				u.seconds += duration.Seconds()
+				u.by[name] += duration.Seconds()
 				u.active[name]--
 				p.Ended(u.active[name], false)
 			})
@@ -160,8 +160,8 @@ func TestALimitHoldsWhileItsLeaderMoves(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			w.lead(w.names[i%3])
 		}
-		if most, seconds := u.all(); most > 10 || seconds/120 < 9 {
-			t.Errorf("peak %d connections, mean %.1f, want a peak of at most 10 and a mean of at least 9", most, seconds/120)
+		if peak, seconds := u.all(); peak > 10 || seconds/120 < 9 {
+			t.Errorf("peak %d connections, mean %.1f, want a peak of at most 10 and a mean of at least 9", peak, seconds/120)
 		}
 	})
 }
@@ -184,8 +184,8 @@ func TestUnwantedConnectionsGoToOtherNodes(t *testing.T) {
 		if mean := (u.used("n3") - before) / 20; mean < 3 || mean > 6 {
 			t.Errorf("n3 had %.1f connections on average, want 3 to 6", mean)
 		}
-		if most, _ := u.all(); most > 10 {
-			t.Errorf("peak %d connections, want at most 10", most)
+		if peak, _ := u.all(); peak > 10 {
+			t.Errorf("peak %d connections, want at most 10", peak)
 		}
 	})
 }
@@ -194,28 +194,28 @@ func TestUnwantedConnectionsGoToOtherNodes(t *testing.T) {
 func TestDemandExpires(t *testing.T) {
 	inCluster(t, 2, func(w *testCluster) {
 		one, two := w.nodes["n1"].Permit("site", 10), w.nodes["n2"].Permit("site", 10)
-		begun, others := 0, 0
+		started, others := 0, 0
 		for range 100 { // both want all connections
 			if one.Connection(others, 10) {
 				others++
 			}
-			if two.Connection(begun, 10) {
-				begun++
+			if two.Connection(started, 10) {
+				started++
 			}
 			time.Sleep(50 * time.Millisecond)
 		}
-		if begun+others != 10 {
-			t.Fatalf("the nodes got %d and %d connections, want 10 in total", begun, others)
+		if started+others != 10 {
+			t.Fatalf("the nodes got %d and %d connections, want 10 in total", started, others)
 		}
 		one.Ended(0, false)
 		for range 40 {
-			if two.Connection(begun, 10) {
-				begun++
+			if two.Connection(started, 10) {
+				started++
 			}
 			time.Sleep(50 * time.Millisecond)
 		}
-		if begun != 10 {
-			t.Errorf("n2 has %d connections two seconds after n1 went idle, want 10", begun)
+		if started != 10 {
+			t.Errorf("n2 has %d connections two seconds after n1 went idle, want 10", started)
 		}
 	})
 }
@@ -224,8 +224,8 @@ func TestDemandExpires(t *testing.T) {
 func TestSlowNodesGetTheirShare(t *testing.T) {
 	inCluster(t, 2, func(w *testCluster) {
 		for _, pause := range []time.Duration{300 * time.Millisecond, 900 * time.Millisecond, 1700 * time.Millisecond, 3 * time.Second} {
-			connections, shares, looks := 0, 0, 20
-			for range looks {
+			connections, shares, checks := 0, 0, 20
+			for range checks {
 				for i, name := range w.names {
 					p := w.nodes[name].Permit("site "+pause.String(), 10)
 					if share, _ := p.Rates(); share > 0.4 && i == 0 {
@@ -238,8 +238,8 @@ func TestSlowNodesGetTheirShare(t *testing.T) {
 				}
 				time.Sleep(pause)
 			}
-			if connections < looks/3 || shares < looks/3 {
-				t.Errorf("calling every %v got a connection %d of %d times and a rate share %d times, want at least a third each", pause, connections, looks, shares)
+			if connections < checks/3 || shares < checks/3 {
+				t.Errorf("calling every %v got a connection %d of %d times and a rate share %d times, want at least a third each", pause, connections, checks, shares)
 			}
 		}
 	})
@@ -351,11 +351,11 @@ func TestIdlePermitWaitsForNewGrant(t *testing.T) {
 func TestFinishedNodeReleasesItsGrant(t *testing.T) {
 	inCluster(t, 3, func(w *testCluster) {
 		one, two := w.nodes["n1"].Permit("site", 10), w.nodes["n2"].Permit("site", 10)
-		begun, others := 0, 0
-		look := func() (share float64) {
+		started, others := 0, 0
+		check := func() (share float64) {
 			share, _ = two.Rates()
-			if two.Connection(begun, 10) {
-				begun++
+			if two.Connection(started, 10) {
+				started++
 			}
 			return share
 		}
@@ -364,26 +364,26 @@ func TestFinishedNodeReleasesItsGrant(t *testing.T) {
 			if one.Connection(others, 10) {
 				others++
 			}
-			look()
+			check()
 			time.Sleep(50 * time.Millisecond)
 		}
 		for range len(w.nodes["n2"].Granted()) {
 			<-w.nodes["n2"].Granted()
 		}
 		one.Ended(0, true)
-		began := time.Now()
-		for share := 0.0; share < 1 || begun < 10; share = look() {
+		start := time.Now()
+		for share := 0.0; share < 1 || started < 10; share = check() {
 			select {
 			case <-w.nodes["n2"].Granted():
 			case <-time.After(2 * time.Second):
-				t.Fatalf("Granted() was not signaled; n2 has %d connections and a share of %.2f, want 10 and 1", begun, share)
+				t.Fatalf("Granted() was not signaled; n2 has %d connections and a share of %.2f, want 10 and 1", started, share)
 			}
-			for two.Connection(begun, 10) {
-				begun++
+			for two.Connection(started, 10) {
+				started++
 			}
 		}
-		if took := time.Since(began); took > 400*time.Millisecond {
-			t.Errorf("the handover took %v, want at most 400ms", took)
+		if elapsed := time.Since(start); elapsed > 400*time.Millisecond {
+			t.Errorf("the handover took %v, want at most 400ms", elapsed)
 		}
 	})
 }
@@ -396,11 +396,11 @@ func TestNodesSplitLimitEquallyWithoutLeader(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		w.lead("")
-		began := time.Now()
-		for time.Since(began) < 3*leaseDuration {
+		start := time.Now()
+		for time.Since(start) < 3*leaseDuration {
 			each, total := w.shares("site", w.names...)
 			if total > 1.0001 {
-				t.Fatalf("after %v: shares = %v, want a sum of at most 1", time.Since(began), each)
+				t.Fatalf("after %v: shares = %v, want a sum of at most 1", time.Since(start), each)
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
@@ -430,7 +430,7 @@ func TestNewLeaderWaitsForUnresponsiveHolder(t *testing.T) {
 		w.cut["n1"] = true
 		w.mu.Unlock()
 		w.lead("n2")
-		began := time.Now()
+		start := time.Now()
 		var waited time.Duration
 		for waited == 0 {
 			_, total := w.shares("site", "n2", "n3")
@@ -439,10 +439,10 @@ func TestNewLeaderWaitsForUnresponsiveHolder(t *testing.T) {
 				total += held.Share
 			}
 			if total > 1.0001 {
-				t.Fatalf("after %v: the shares in use add up to %v, want at most 1", time.Since(began), total)
+				t.Fatalf("after %v: the shares in use add up to %v, want at most 1", time.Since(start), total)
 			}
 			if share, _ := w.nodes["n2"].Permit("site", 0).Rates(); share > 0.4 {
-				waited = time.Since(began)
+				waited = time.Since(start)
 			}
 			time.Sleep(50 * time.Millisecond)
 		}

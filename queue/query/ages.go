@@ -31,8 +31,8 @@ type Ages [len(AgeBounds) + 1]uint64
 
 // Sum returns the total of all buckets.
 func (a Ages) Sum() (n uint64) {
-	for _, some := range a {
-		n += some
+	for _, part := range a {
+		n += part
 	}
 	return n
 }
@@ -70,7 +70,7 @@ type agesRequest struct {
 	After     mail.MessageID `json:"after,omitempty"`
 }
 
-func (c agesRequest) shardID() uint16 { return c.Shard }
+func (r agesRequest) shardID() uint16 { return r.Shard }
 
 // agesResponse covers all messages up to and including Until. More is set if there are queued messages after
 // that.
@@ -85,7 +85,7 @@ type agesResponse struct {
 func (a *Asker) serveAges(ctx context.Context, req agesRequest) (agesResponse, error) {
 	c := agesResponse{Groups: map[string]Ages{}}
 	now := a.o.Now()
-	fits, err := a.compile(req.Selection, now)
+	matches, err := a.compile(req.Selection, now)
 	if err != nil {
 		return c, err
 	}
@@ -103,7 +103,7 @@ func (a *Asker) serveAges(ctx context.Context, req agesRequest) (agesResponse, e
 				return true
 			}
 			var take bool
-			if take, err = fits(m); take {
+			if take, err = matches(m); take {
 				c.Totals.count(m, req.Selection.State, now)
 				c.group(m, req, now)
 			}
@@ -143,7 +143,7 @@ func (t *Totals) add(o Totals) {
 
 // group adds m's queued recipients to their groups. If the selection names a domain, only that domain's
 // recipients count.
-func (c *agesResponse) group(m *state.Message, req agesRequest, now time.Time) {
+func (resp *agesResponse) group(m *state.Message, req agesRequest, now time.Time) {
 	if req.By == "" {
 		return
 	}
@@ -164,9 +164,9 @@ func (c *agesResponse) group(m *state.Message, req agesRequest, now time.Time) {
 		case BySender:
 			name = m.Accepted.Envelope.From.String()
 		}
-		ages := c.Groups[name]
+		ages := resp.Groups[name]
 		ages[column]++
-		c.Groups[name] = ages
+		resp.Groups[name] = ages
 	}
 }
 

@@ -25,18 +25,18 @@ func TestMessagesAreCountedByAge(t *testing.T) {
 		accept(2, "shop.example", "New.example")
 		time.Sleep(5 * time.Minute)
 		accept(3, "bank.example", "new.example")
-		for who, asker := range map[string]*Asker{"with a replica": n.a, "without one": n.b} {
-			all, err := asker.CountChosen(t.Context(), Selection{}, ByDomain)
+		for name, querier := range map[string]*Asker{"with a replica": n.a, "without one": n.b} {
+			all, err := querier.CountChosen(t.Context(), Selection{}, ByDomain)
 			if err != nil || all.Total != 3 || all.Due != 3 || len(all.Groups) != 2 {
-				t.Fatalf("%s: CountChosen() = %+v, %v, want 3 due messages in 2 groups", who, all, err)
+				t.Fatalf("%s: CountChosen() = %+v, %v, want 3 due messages in 2 groups", name, all, err)
 			}
 			if g := all.Groups[0]; g.Name != "new.example" || g.Ages != (Ages{1, 1, 9: 1}) {
-				t.Errorf("%s: first group = %+v, want new.example with one recipient each in buckets 0, 1 and 9", who, g)
+				t.Errorf("%s: first group = %+v, want new.example with one recipient each in buckets 0, 1 and 9", name, g)
 			}
 		}
-		some, err := n.a.CountChosen(t.Context(), Selection{Domain: "new.example", Sender: "shop.example", OlderThan: time.Hour}, BySender)
-		if err != nil || some.Total != 1 || len(some.Groups) != 1 || some.Groups[0].Name != "a@shop.example" || some.Groups[0].Ages != (Ages{9: 1}) {
-			t.Errorf("CountChosen() for one domain = %+v, %v, want one old recipient under a@shop.example", some, err)
+		subset, err := n.a.CountChosen(t.Context(), Selection{Domain: "new.example", Sender: "shop.example", OlderThan: time.Hour}, BySender)
+		if err != nil || subset.Total != 1 || len(subset.Groups) != 1 || subset.Groups[0].Name != "a@shop.example" || subset.Groups[0].Ages != (Ages{9: 1}) {
+			t.Errorf("CountChosen() for one domain = %+v, %v, want one old recipient under a@shop.example", subset, err)
 		}
 		if _, err := n.a.CountChosen(t.Context(), Selection{}, "colour"); err == nil {
 			t.Error("CountChosen() with an unknown grouping succeeded, want an error")

@@ -15,7 +15,7 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-const callTold = "queue.told"
+const callAppEvents = "queue.told"
 
 // ErrForgotten means that the events after a cursor have expired from the history.
 var ErrForgotten = errors.New("the events after this cursor have expired from the history")
@@ -30,7 +30,7 @@ type appEventsRequest struct {
 	Limit int    `json:"limit"`
 }
 
-func (t appEventsRequest) shardID() uint16 { return t.Shard }
+func (r appEventsRequest) shardID() uint16 { return r.Shard }
 
 // appEventsResponse holds events and the histories of their messages. Each record is encoded by encodeRecord.
 type appEventsResponse struct {
@@ -71,8 +71,8 @@ func (t *Told) Application() string {
 // fewer events, but never different ones.
 func (a *Asker) serveAppEvents(ctx context.Context, req appEventsRequest) (appEventsResponse, error) {
 	t := appEventsResponse{Next: req.After, Histories: map[mail.MessageID][][]byte{}}
-	news := true // clients poll constantly, and usually there is nothing new
-	if err := a.o.Replicas.Glance(req.Shard, func(r state.Reader) { news = state.Untold(r, req.After) }); err != nil || !news {
+	hasNew := true // clients poll constantly, and usually there is nothing new
+	if err := a.o.Replicas.Glance(req.Shard, func(r state.Reader) { hasNew = state.Untold(r, req.After) }); err != nil || !hasNew {
 		return t, err
 	}
 	limit, size := min(max(req.Limit, 1), maxListed), 0
@@ -106,7 +106,7 @@ func (a *Asker) ToldEnd(ctx context.Context, application string) (map[uint16]sta
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {
-			responses[i], _, errs[i] = queryLeader(ctx, a, id, callTold, a.serveAppEvents, appEventsRequest{id, application, state.Place{}, math.MaxUint32, 1})
+			responses[i], _, errs[i] = queryLeader(ctx, a, id, callAppEvents, a.serveAppEvents, appEventsRequest{id, application, state.Place{}, math.MaxUint32, 1})
 		})
 	}
 	wg.Wait()
@@ -136,7 +136,7 @@ func (a *Asker) ApplicationEvents(ctx context.Context, application string, after
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {
-			responses[i], _, errs[i] = queryLeader(ctx, a, id, callTold, a.serveAppEvents, appEventsRequest{id, application, after[id], from, limit})
+			responses[i], _, errs[i] = queryLeader(ctx, a, id, callAppEvents, a.serveAppEvents, appEventsRequest{id, application, after[id], from, limit})
 		})
 	}
 	wg.Wait()
@@ -150,28 +150,28 @@ func (a *Asker) ApplicationEvents(ctx context.Context, application string, after
 			failed++
 			continue
 		}
-		some, err := responses[i].events(id, application)
+		events, err := responses[i].events(id, application)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, some...)
+		all = append(all, events...)
 	}
 	if failed == len(shards) {
 		return nil, errors.Join(errs...)
 	}
 	slices.SortStableFunc(all, func(a, b Told) int { return a.Event().At.Compare(b.Event().At) })
-	taken := all[:min(len(all), limit)]
+	page := all[:min(len(all), limit)]
 	for i, id := range shards {
-		if errs[i] == nil && !slices.ContainsFunc(all[len(taken):], func(t Told) bool { return t.Shard == id }) {
+		if errs[i] == nil && !slices.ContainsFunc(all[len(page):], func(t Told) bool { return t.Shard == id }) {
 			after[id] = responses[i].Next
 		}
 	}
-	for _, t := range taken {
+	for _, t := range page {
 		if after[t.Shard].Before(t.Place) {
 			after[t.Shard] = t.Place
 		}
 	}
-	return taken, nil
+	return page, nil
 }
 
 // dropExpiredPositions deletes the positions whose following events have expired, and returns ErrForgotten if
@@ -187,9 +187,9 @@ func dropExpiredPositions(after map[uint16]state.Place, shards []uint16, respons
 }
 
 // events decodes the response into the application's events, each with its history.
-func (t *appEventsResponse) events(shard uint16, application string) ([]Told, error) {
+func (r *appEventsResponse) events(shard uint16, application string) ([]Told, error) {
 	histories := map[mail.MessageID][]state.Record{}
-	for id, rows := range t.Histories {
+	for id, rows := range r.Histories {
 		for _, row := range rows {
 			rec, err := decodeRecord(row)
 			if err != nil {
@@ -199,7 +199,7 @@ func (t *appEventsResponse) events(shard uint16, application string) ([]Told, er
 		}
 	}
 	var list []Told
-	for _, e := range t.Events {
+	for _, e := range r.Events {
 		if h := histories[e.ID]; int(e.Record) < len(h) && submittedBy(h, application) { // otherwise expired, or another application's
 			list = append(list, Told{Shard: shard, Place: e.Place, History: h, Record: int(e.Record)})
 		}

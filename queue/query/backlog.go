@@ -76,10 +76,10 @@ type backlogScan struct {
 }
 
 // fresh reports whether the scan is still running or its result has not expired.
-func (g *backlogScan) fresh() bool {
+func (s *backlogScan) fresh() bool {
 	select {
-	case <-g.done:
-		return time.Now().Before(g.response.until)
+	case <-s.done:
+		return time.Now().Before(s.response.until)
 	default:
 		return true
 	}
@@ -116,7 +116,7 @@ func (a *Asker) serveBacklog(ctx context.Context, req countRequest) (backlogResp
 
 // scanBacklog scans a shard's queued messages and sums them by recipient domain.
 func (a *Asker) scanBacklog(ctx context.Context, shard uint16) (backlogResponse, error) {
-	began := time.Now()
+	start := time.Now()
 	domains := map[string]*Backlog{}
 	err := a.o.Replicas.View(shard, func(r state.Reader) {
 		state.Open(r, "", func(id mail.MessageID) bool {
@@ -133,8 +133,8 @@ func (a *Asker) scanBacklog(ctx context.Context, shard uint16) (backlogResponse,
 	for _, b := range domains {
 		now.Domains = append(now.Domains, *b)
 	}
-	if took := time.Since(began); took > 20*time.Millisecond {
-		now.until = time.Now().Add(max(backlogTTL, backlogTTLFactor*took))
+	if elapsed := time.Since(start); elapsed > 20*time.Millisecond {
+		now.until = time.Now().Add(max(backlogTTL, backlogTTLFactor*elapsed))
 	}
 	return now, nil
 }

@@ -27,16 +27,16 @@ func TestSlowBacklogScanOutlivesItsCaller(t *testing.T) {
 		n.accept(1)
 		n.a.o.Replicas = slow{n.a.o.Replicas.(replica)}
 		var err error
-		for asked := range 3 {
-			patient, cancel := context.WithTimeout(ctx, 4*time.Second)
+		for queried := range 3 {
+			longCtx, cancel := context.WithTimeout(ctx, 4*time.Second)
 			var b backlogResponse
-			b, err = n.a.serveBacklog(patient, countRequest{1})
+			b, err = n.a.serveBacklog(longCtx, countRequest{1})
 			cancel()
 			if err == nil && len(b.Domains) != 1 {
 				t.Errorf("serveBacklog() = %+v, want one domain", b)
 			}
-			if err == nil && asked < 2 || err != nil && !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("call %d: serveBacklog() = %v, want a timeout on the first two calls", asked+1, err)
+			if err == nil && queried < 2 || err != nil && !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("call %d: serveBacklog() = %v, want a timeout on the first two calls", queried+1, err)
 			}
 		}
 		if err != nil {

@@ -32,11 +32,11 @@ type dueCount struct {
 
 // estimate extrapolates the due count from the current number of queued messages. It assumes that every
 // message added or removed since the count was due.
-func (t dueCount) estimate(messages uint64) uint64 {
-	if messages >= t.messages {
-		return t.count + messages - t.messages
+func (c dueCount) estimate(messages uint64) uint64 {
+	if messages >= c.messages {
+		return c.count + messages - c.messages
 	}
-	return t.count - min(t.count, t.messages-messages)
+	return c.count - min(c.count, c.messages-messages)
 }
 
 // Due returns the number of messages in a shard that are due at now. Above 10,000, the result may be an
@@ -46,8 +46,8 @@ func (a *Asker) Due(shard uint16, r state.Reader, now time.Time) uint64 {
 	t.mu.Lock()
 	known := t.shards[shard]
 	t.mu.Unlock()
-	began := time.Now()
-	if known.count > maxExactDue && began.Before(known.until) {
+	start := time.Now()
+	if known.count > maxExactDue && start.Before(known.until) {
 		return known.estimate(state.Count(r).Messages)
 	}
 	messages := state.Count(r).Messages
@@ -58,6 +58,6 @@ func (a *Asker) Due(shard uint16, r state.Reader, now time.Time) uint64 {
 	if t.shards == nil {
 		t.shards = map[uint16]dueCount{}
 	}
-	t.shards[shard] = dueCount{count, messages, ended.Add(max(dueTTL, dueTTLFactor*ended.Sub(began)))}
+	t.shards[shard] = dueCount{count, messages, ended.Add(max(dueTTL, dueTTLFactor*ended.Sub(start)))}
 	return count
 }

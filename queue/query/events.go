@@ -96,7 +96,7 @@ func (a *Asker) open(ctx context.Context, r readRequest) (source, error) {
 
 // openLocal returns a source that reads this node's replica.
 func (a *Asker) openLocal(r readRequest) *stream {
-	s := &stream{asker: a, shard: r.Shard, id: r.ID, sent: map[string]bool{}}
+	s := &stream{querier: a, shard: r.Shard, id: r.ID, sent: map[string]bool{}}
 	if r.Follow {
 		s.follower = a.o.Replicas.Follow(r.Shard)
 	}
@@ -137,7 +137,7 @@ func (a *Asker) timeline(shard uint16) (t state.Timeline) {
 
 // stream is a source that reads the history, and then new records, from this node's replica.
 type stream struct {
-	asker    *Asker
+	querier  *Asker
 	shard    uint16
 	id       mail.MessageID               // "" for all
 	follower *feed.Follower[state.Record] // nil: none
@@ -155,9 +155,9 @@ func (s *stream) history(ctx context.Context, f func(state.Record) bool) (bool, 
 	if s.skipHistory {
 		return true, nil
 	}
-	level := s.asker.catchUp(ctx, s.shard)
+	level := s.querier.catchUp(ctx, s.shard)
 	more := true
-	err := s.asker.o.Replicas.View(s.shard, func(r state.Reader) { more = s.read(ctx, r, f) })
+	err := s.querier.o.Replicas.View(s.shard, func(r state.Reader) { more = s.read(ctx, r, f) })
 	if err == nil && !level && s.follower == nil {
 		err = ErrIncomplete // a follower receives the rest later
 	}
@@ -213,7 +213,7 @@ func (s *stream) next(ctx context.Context) ([]state.Record, error) {
 		return nil, err
 	}
 	batch = slices.DeleteFunc(batch, func(rec state.Record) bool { return !s.isNew(rec) })
-	return s.asker.timeline(s.shard).Records(batch), nil
+	return s.querier.timeline(s.shard).Records(batch), nil
 }
 
 func (s *stream) close() {

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	callPast = "queue.past"
+	callHistories = "queue.past"
 	// historyPageSize is how many messages a scan reads from each day, and from the queue, for one response.
 	historyPageSize = 1000
 	// lastID sorts after all message IDs.
@@ -67,7 +67,7 @@ func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
 	// The lowest IDs may be in any day or among the queued messages. Each full page lowers the bound for the
 	// remaining scans.
 	seen := 0
-	room := func(id mail.MessageID) bool {
+	hasSpace := func(id mail.MessageID) bool {
 		if seen++; seen > historyPageSize {
 			end, next = id, id
 		}
@@ -78,7 +78,7 @@ func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
 			continue
 		}
 		state.Ended(r, day, s.From, end, func(p state.Past) bool {
-			more := room(p.ID)
+			more := hasSpace(p.ID)
 			if more && (s.Since.IsZero() || !p.Last().Before(s.Since)) {
 				entries = append(entries, entry{p.ID, History{Records: p.History()}})
 			}
@@ -87,7 +87,7 @@ func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
 	}
 	seen = 0
 	state.OpenFrom(r, s.From, end, func(id mail.MessageID) bool {
-		more := room(id)
+		more := hasSpace(id)
 		if more {
 			records, _ := state.History(r, id)
 			entries = append(entries, entry{id, History{records, true}})
@@ -182,7 +182,7 @@ func (a *Asker) Histories(ctx context.Context, s Span, f func(*History) error) (
 	pages := make([]historiesResponse, len(shards))
 	fill := func(i int, from mail.MessageID) (err error) {
 		for req := (historiesRequest{shards[i], Span{from, s.Before, s.Since}}); ; req.From = pages[i].Next {
-			pages[i], err = queryReplica(ctx, a, req.Shard, callPast, a.serveHistories, req)
+			pages[i], err = queryReplica(ctx, a, req.Shard, callHistories, a.serveHistories, req)
 			if err = errors.Join(err, ctx.Err()); err != nil || len(pages[i].Histories) > 0 || pages[i].Next == "" {
 				return err
 			}

@@ -196,8 +196,8 @@ func (a *Asker) serveList(ctx context.Context, req listRequest) (listResponse, e
 
 // overdue reports whether a scan has exceeded maxScanTime. A scan always covers at least one message, so that
 // paging makes progress.
-func (a *Asker) overdue(began time.Time, scanned int) bool {
-	return scanned > 0 && a.o.Now().Sub(began) >= maxScanTime
+func (a *Asker) overdue(start time.Time, scanned int) bool {
+	return scanned > 0 && a.o.Now().Sub(start) >= maxScanTime
 }
 
 // List returns up to limit selected messages after the cursor, in ID order.
@@ -283,8 +283,8 @@ func (a *Asker) serveCount(_ context.Context, req countRequest) (countResponse, 
 		if n.Held > 0 {
 			c.Restored += a.countImported(req.Shard, r)
 		}
-		if why, ok := state.Suspended(r); ok {
-			c.Suspended = []Suspension{{Shard: req.Shard, At: why.At, By: why.By, Backup: why.Backup}}
+		if reason, ok := state.Suspended(r); ok {
+			c.Suspended = []Suspension{{Shard: req.Shard, At: reason.At, By: reason.By, Backup: reason.Backup}}
 		}
 		c.Due = a.Due(req.Shard, r, a.o.Now())
 		// A message with one recipient in flight and another due counts as both. The remainder is deferred.

@@ -118,16 +118,16 @@ func (n *nodes) apply(id mail.MessageID, events ...event.Event) {
 	if r := state.Apply(n.state, n.state, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})[0]; r != state.Applied {
 		n.t.Fatalf("applying the group = %v, want Applied", r)
 	}
-	var told []state.Record
+	var reported []state.Record
 	for _, ev := range events {
 		if a, ok := ev.(*event.Accepted); ok {
 			bare := *a
 			bare.Content = nil
 			ev = &bare
 		}
-		told = append(told, state.Record{ID: id, At: g.At, Term: 1, Event: ev})
+		reported = append(reported, state.Record{ID: id, At: g.At, Term: 1, Event: ev})
 	}
-	n.feed.Publish(told)
+	n.feed.Publish(reported)
 }
 
 func (n *nodes) accept(k int) mail.MessageID {
@@ -184,7 +184,7 @@ func TestNodeWithoutReplicaServesQueries(t *testing.T) {
 func TestIncompleteHistoryReturnsError(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		n.accept(1)
-		for what, by := range map[string]struct {
+		for desc, by := range map[string]struct {
 			leader string
 			ahead  bool
 			whole  bool
@@ -195,11 +195,11 @@ func TestIncompleteHistoryReturnsError(t *testing.T) {
 			"behind the leader":   {leader: "n3", ahead: true},
 		} {
 			n.leader, n.ahead = by.leader, by.ahead
-			for name, asker := range map[string]*Asker{"replica": n.a, "elsewhere": n.b} {
+			for name, querier := range map[string]*Asker{"replica": n.a, "elsewhere": n.b} {
 				records := 0
-				err := asker.Events(t.Context(), "", false, func(state.Record) bool { records++; return true })
+				err := querier.Events(t.Context(), "", false, func(state.Record) bool { records++; return true })
 				if records != 1 || (err == nil) != by.whole || err != nil && !strings.Contains(err.Error(), "may be missing") {
-					t.Errorf("%s, %s: Events() = %d records, %v, want 1 record, and ErrIncomplete unless the replica is current", what, name, records, err)
+					t.Errorf("%s, %s: Events() = %d records, %v, want 1 record, and ErrIncomplete unless the replica is current", desc, name, records, err)
 				}
 			}
 		}
@@ -233,14 +233,14 @@ func TestRemoteHistoryEqualsLocal(t *testing.T) {
 			ids = append(ids, n.accept(k))
 		}
 		n.apply(ids[7], &event.Removed{By: "op"})
-		var here, there, one recordLog
-		for asker, list := range map[*Asker]*recordLog{n.a: &here, n.b: &there} {
-			if err := asker.Events(t.Context(), "", false, list.add); err != nil {
+		var localLog, remoteLog, one recordLog
+		for querier, list := range map[*Asker]*recordLog{n.a: &localLog, n.b: &remoteLog} {
+			if err := querier.Events(t.Context(), "", false, list.add); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if here.len() != len(ids)+1 || !slices.Equal(here.list, there.list) {
-			t.Errorf("Events() returned %d records locally and %d remotely, want the same %d", here.len(), there.len(), len(ids)+1)
+		if localLog.len() != len(ids)+1 || !slices.Equal(localLog.list, remoteLog.list) {
+			t.Errorf("Events() returned %d records locally and %d remotely, want the same %d", localLog.len(), remoteLog.len(), len(ids)+1)
 		}
 		if err := n.b.Events(t.Context(), ids[7], false, one.add); err != nil || one.len() != 2 {
 			t.Errorf("Events() for one message = %v, %v, want 2 records", one.list, err)
@@ -299,7 +299,7 @@ func TestRemoteReadersAreLimited(t *testing.T) {
 			t.Error("serveRead() beyond maxReaders succeeded, want an error")
 		}
 		time.Sleep(2 * readerIdleTimeout) // virtual time
-		if _, err := n.a.serveNext(t.Context(), ticket{1}); !errors.Is(err, errReaderClosed) {
+		if _, err := n.a.serveNext(t.Context(), readerHandle{1}); !errors.Is(err, errReaderClosed) {
 			t.Errorf("serveNext() on an idle reader = %v, want errReaderClosed", err)
 		}
 		if _, err := n.b.serveRead(t.Context(), readRequest{Shard: 1}); err == nil {

@@ -37,8 +37,8 @@ type readRequest struct {
 	New bool `json:"new,omitempty"`
 }
 
-// ticket identifies a reader on the node that runs it.
-type ticket struct {
+// readerHandle identifies a reader on the node that runs it.
+type readerHandle struct {
 	Number uint64 `json:"number"`
 }
 
@@ -90,13 +90,13 @@ func (r *readerTable) end(number uint64) {
 }
 
 // serveRead starts a reader on this node's replica and returns its ticket.
-func (a *Asker) serveRead(_ context.Context, r readRequest) (ticket, error) {
+func (a *Asker) serveRead(_ context.Context, r readRequest) (readerHandle, error) {
 	if !a.hasReplica(r.Shard) {
-		return ticket{}, fmt.Errorf("this node has no replica of shard %d", r.Shard)
+		return readerHandle{}, fmt.Errorf("this node has no replica of shard %d", r.Shard)
 	}
 	number, pieces, ok := a.readers.begin()
 	if !ok {
-		return ticket{}, errors.New("too many message history queries are running on this node; try again later")
+		return readerHandle{}, errors.New("too many message history queries are running on this node; try again later")
 	}
 	s := a.openLocal(r)
 	running := a.o.Spawn(func(ctx context.Context) {
@@ -107,9 +107,9 @@ func (a *Asker) serveRead(_ context.Context, r readRequest) (ticket, error) {
 	if !running {
 		s.close()
 		a.readers.end(number)
-		return ticket{}, errors.New("this node is shutting down")
+		return readerHandle{}, errors.New("this node is shutting down")
 	}
-	return ticket{number}, nil
+	return readerHandle{number}, nil
 }
 
 // chunkSender streams records to another node. It runs in its own goroutine.
@@ -122,39 +122,39 @@ type chunkSender struct {
 
 // run sends the history of s and, if follow is set, new records, until an error occurs or the client stops
 // polling.
-func (e *chunkSender) run(s source, follow bool) {
-	more, err := s.history(e.ctx, func(rec state.Record) bool {
-		e.add(rec)
-		return len(e.next.Records) < maxChunkRecords && e.bytes < maxChunkBytes || e.flush()
+func (cs *chunkSender) run(s source, follow bool) {
+	more, err := s.history(cs.ctx, func(rec state.Record) bool {
+		cs.add(rec)
+		return len(cs.next.Records) < maxChunkRecords && cs.bytes < maxChunkBytes || cs.flush()
 	})
 	if !more {
 		return // the client stopped polling
 	}
-	if errors.Is(err, ErrIncomplete) && !e.flush() {
+	if errors.Is(err, ErrIncomplete) && !cs.flush() {
 		return
 	}
-	e.next.Told = err == nil
-	for err == nil && e.flush() && follow {
+	cs.next.Told = err == nil
+	for err == nil && cs.flush() && follow {
 		var batch []state.Record
-		batch, err = e.wait(s)
-		for some := range slices.Chunk(batch, maxChunkRecords) {
-			for _, rec := range some {
-				e.add(rec)
+		batch, err = cs.wait(s)
+		for records := range slices.Chunk(batch, maxChunkRecords) {
+			for _, rec := range records {
+				cs.add(rec)
 			}
-			if len(some) == maxChunkRecords && !e.flush() {
+			if len(records) == maxChunkRecords && !cs.flush() {
 				return
 			}
 		}
 	}
 	if err != nil {
-		e.next.Failed = err.Error()
-		e.flush()
+		cs.next.Failed = err.Error()
+		cs.flush()
 	}
 }
 
 // wait returns new records, or none after pollTimeout.
-func (e *chunkSender) wait(s source) ([]state.Record, error) {
-	ctx, cancel := context.WithTimeout(e.ctx, pollTimeout)
+func (cs *chunkSender) wait(s source) ([]state.Record, error) {
+	ctx, cancel := context.WithTimeout(cs.ctx, pollTimeout)
 	defer cancel()
 	batch, err := s.next(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
@@ -164,29 +164,29 @@ func (e *chunkSender) wait(s source) ([]state.Record, error) {
 }
 
 // add appends rec to the pending chunk.
-func (e *chunkSender) add(rec state.Record) {
+func (cs *chunkSender) add(rec state.Record) {
 	row := encodeRecord(rec)
-	e.next.Records = append(e.next.Records, row)
-	e.bytes += len(row)
+	cs.next.Records = append(cs.next.Records, row)
+	cs.bytes += len(row)
 }
 
 // flush hands the pending chunk to the client's next poll. It returns false if none arrives within
 // readerIdleTimeout or the node stops.
-func (e *chunkSender) flush() bool {
+func (cs *chunkSender) flush() bool {
 	idle := time.NewTimer(readerIdleTimeout)
 	defer idle.Stop()
 	select {
-	case e.chunks <- e.next:
-		e.next, e.bytes = chunk{}, 0
+	case cs.chunks <- cs.next:
+		cs.next, cs.bytes = chunk{}, 0
 		return true
 	case <-idle.C:
-	case <-e.ctx.Done():
+	case <-cs.ctx.Done():
 	}
 	return false
 }
 
 // serveNext waits for and returns the next chunk of a reader.
-func (a *Asker) serveNext(ctx context.Context, t ticket) (chunk, error) {
+func (a *Asker) serveNext(ctx context.Context, t readerHandle) (chunk, error) {
 	pieces := a.readers.get(t.Number)
 	if pieces == nil {
 		return chunk{}, errReaderClosed
@@ -207,9 +207,9 @@ var errReaderClosed = errors.New("the message history query has already been clo
 
 // remote is a source that another node reads on this node's behalf.
 type remote struct {
-	asker       *Asker
+	querier     *Asker
 	node        string
-	ticket      ticket
+	handle      readerHandle
 	historyDone bool
 }
 
@@ -218,9 +218,9 @@ type remote struct {
 func (a *Asker) openRemote(ctx context.Context, r readRequest) (source, error) {
 	err := errors.New("no other node is available to answer the query")
 	for _, node := range call.Holders(a.o.Members, r.Shard) {
-		var t ticket
-		if t, err = queryNode[readRequest, ticket](ctx, a, node, callRead, r); err == nil {
-			return &remote{asker: a, node: node, ticket: t}, nil
+		var t readerHandle
+		if t, err = queryNode[readRequest, readerHandle](ctx, a, node, callRead, r); err == nil {
+			return &remote{querier: a, node: node, handle: t}, nil
 		}
 	}
 	return nil, fmt.Errorf("this node has no replica of the shard, and no other node can provide its message history: %w", err)
@@ -246,7 +246,7 @@ func (r *remote) history(ctx context.Context, f func(state.Record) bool) (bool, 
 func (r *remote) next(ctx context.Context) ([]state.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, readerIdleTimeout)
 	defer cancel()
-	l, err := call.Do[ticket, chunk](ctx, r.asker.o.Members.Call, r.node, callNext, r.ticket)
+	l, err := call.Do[readerHandle, chunk](ctx, r.querier.o.Members.Call, r.node, callNext, r.handle)
 	if err != nil {
 		return nil, fmt.Errorf("node %s stopped serving the history; try again: %w", r.node, err)
 	}

@@ -53,7 +53,7 @@ func (a *Asker) serveSearch(ctx context.Context, req searchRequest) (search.Page
 	case <-ctx.Done():
 		return search.Page{}, errors.New("too many searches are running; try again later")
 	}
-	here := search.Shard{
+	local := search.Shard{
 		Timeline: a.timeline(req.Shard),
 		View:     func(f func(state.Reader)) error { return a.o.Replicas.View(req.Shard, f) },
 		Count: func() (open uint64, err error) {
@@ -62,11 +62,11 @@ func (a *Asker) serveSearch(ctx context.Context, req searchRequest) (search.Page
 		},
 	}
 	if x := a.o.Index; x != nil {
-		here.Index = func(q words.Query, open int, from time.Time, before mail.MessageID) (search.Walk, error) {
+		local.Index = func(q words.Query, open int, from time.Time, before mail.MessageID) (search.Walk, error) {
 			return x.Find(req.Shard, index.Clauses(q), open, from, before)
 		}
 	}
-	return here.Find(ctx, req.Request, a.o.Now())
+	return local.Find(ctx, req.Request, a.o.Now())
 }
 
 // Search returns the queued and completed messages that match q and are older than the cursor. After a few
@@ -126,19 +126,19 @@ func (a *Asker) searchRound(ctx context.Context, shards []uint16, req search.Req
 // each shard that failed or responded without a leader.
 func queryBestEffort[Q, R any](ctx context.Context, a *Asker, shards []uint16, method string, local func(context.Context, Q) (R, error), req func(uint16) Q) (responses []R, missing []string) {
 	responses = make([]R, len(shards))
-	notes := make([]string, len(shards))
+	warnings := make([]string, len(shards))
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {
 			r, stale, err := queryLeader(ctx, a, id, method, local, req(id))
 			switch responses[i] = r; {
 			case err != nil:
-				notes[i] = fmt.Sprintf("shard %d is not responding: %v", id, err)
+				warnings[i] = fmt.Sprintf("shard %d is not responding: %v", id, err)
 			case stale:
-				notes[i] = fmt.Sprintf("shard %d has no reachable leader, so its newest messages may be missing", id)
+				warnings[i] = fmt.Sprintf("shard %d has no reachable leader, so its newest messages may be missing", id)
 			}
 		})
 	}
 	wg.Wait()
-	return responses, slices.DeleteFunc(notes, func(note string) bool { return note == "" })
+	return responses, slices.DeleteFunc(warnings, func(warning string) bool { return warning == "" })
 }

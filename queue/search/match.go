@@ -12,17 +12,17 @@ import (
 
 // match reports whether the message satisfies all terms of q, and returns the recipients that q is about.
 // Terms about delivery are tested on those recipients only.
-func (m *message) match(q words.Query, now time.Time) (about selection, ok bool) {
+func (m *message) match(q words.Query, now time.Time) (selected selection, ok bool) {
 	fails := func(delivery bool) bool {
 		return slices.ContainsFunc(q.Terms, func(t words.Term) bool {
-			return isAboutDelivery(t.Kind) == delivery && m.matchesTerm(&t, about, now) == t.Not
+			return isAboutDelivery(t.Kind) == delivery && m.matchesTerm(&t, selected, now) == t.Not
 		})
 	}
 	if m.last.Before(q.Touched) || fails(false) {
 		return nil, false
 	}
-	about = m.selectRecipients(q)
-	return about, (about == nil || slices.Contains(about, true)) && !fails(true)
+	selected = m.selectRecipients(q)
+	return selected, (selected == nil || slices.Contains(selected, true)) && !fails(true)
 }
 
 // isAboutDelivery reports whether terms of a kind can hold for one recipient of a message and not for another.
@@ -31,7 +31,7 @@ func isAboutDelivery(k words.Kind) bool {
 }
 
 // matchesTerm reports whether the message matches t, ignoring t.Not.
-func (m *message) matchesTerm(t *words.Term, about selection, now time.Time) bool {
+func (m *message) matchesTerm(t *words.Term, selected selection, now time.Time) bool {
 	client := &m.accepted.Client
 	switch t.Kind {
 	case words.Accepted:
@@ -49,7 +49,7 @@ func (m *message) matchesTerm(t *words.Term, about selection, now time.Time) boo
 	case words.From:
 		return m.matchesSender(t.Text)
 	case words.Host:
-		return m.matchesHost(t.Text, about)
+		return m.matchesHost(t.Text, selected)
 	case words.Client:
 		return matchesClient(client, t.Text)
 	case words.Login:
@@ -64,11 +64,11 @@ func (m *message) matchesTerm(t *words.Term, about selection, now time.Time) boo
 	case words.Subject:
 		return words.Within(words.Plain(m.subject()), t.Text)
 	case words.Reply:
-		return m.hasReply(t.Text, about)
+		return m.hasReply(t.Text, selected)
 	case words.Text:
-		return words.Within(words.Plain(m.subject()), t.Text) || m.hasReply(t.Text, about)
+		return words.Within(words.Plain(m.subject()), t.Text) || m.hasReply(t.Text, selected)
 	case words.Is:
-		return words.IsIn(m.status(about, now).name, t.Text)
+		return words.IsIn(m.status(selected, now).name, t.Text)
 	}
 	return false
 }
@@ -82,8 +82,8 @@ func (m *message) matchesRecipient(text string) bool {
 }
 
 // matchesHost reports whether any attempt for the selected recipients went to the host that text names.
-func (m *message) matchesHost(text string, about selection) bool {
-	return slices.ContainsFunc(m.attempts, func(a attempt) bool { return a.isAt(text) && about.hasAny(a.recipients) })
+func (m *message) matchesHost(text string, selected selection) bool {
+	return slices.ContainsFunc(m.attempts, func(a attempt) bool { return a.isAt(text) && selected.hasAny(a.recipients) })
 }
 
 // isAt reports whether the attempt went to the given IP address, host name or a name under it.
@@ -96,19 +96,19 @@ func matchesClient(c *event.Client, text string) bool {
 }
 
 // hasReply reports whether any reply for the selected recipients contains the words in text.
-func (m *message) hasReply(text string, about selection) bool {
+func (m *message) hasReply(text string, selected selection) bool {
 	return slices.ContainsFunc(m.attempts, func(a attempt) bool {
-		return about.hasAny(a.recipients) && words.Within(words.Plain(a.Reply.String()), text)
+		return selected.hasAny(a.recipients) && words.Within(words.Plain(a.Reply.String()), text)
 	})
 }
 
 // lastAttempt returns the latest attempt for the selected recipients, or nil. Attempts at a host that q names
 // are preferred.
-func (m *message) lastAttempt(q words.Query, about selection) *attempt {
+func (m *message) lastAttempt(q words.Query, selected selection) *attempt {
 	var anywhere *attempt
 	for i := len(m.attempts) - 1; i >= 0; i-- {
 		a := &m.attempts[i]
-		if !about.hasAny(a.recipients) {
+		if !selected.hasAny(a.recipients) {
 			continue
 		}
 		if !slices.ContainsFunc(q.Terms, func(t words.Term) bool { return t.Kind == words.Host && !t.Not && !a.isAt(t.Text) }) {
@@ -120,8 +120,8 @@ func (m *message) lastAttempt(q words.Query, about selection) *attempt {
 }
 
 // namedBy reports whether q names the recipient.
-func (p *recipient) namedBy(q words.Query) bool {
+func (r *recipient) namedBy(q words.Query) bool {
 	return slices.ContainsFunc(q.Terms, func(t words.Term) bool {
-		return !t.Not && slices.Contains([]words.Kind{words.To, words.Address, words.Place}, t.Kind) && words.Names(p.address, t.Text)
+		return !t.Not && slices.Contains([]words.Kind{words.To, words.Address, words.Place}, t.Kind) && words.Names(r.address, t.Text)
 	})
 }

@@ -38,8 +38,8 @@ const maxTo = 3
 type recipient struct {
 	address mail.Address
 	phase   state.Phase
-	// doubt is set if the last attempt may have delivered the message.
-	doubt bool
+	// inDoubt is set if the last attempt may have delivered the message.
+	inDoubt bool
 	// original is set for recipients of the original envelope.
 	original bool
 	// parent is 1 plus the index of the recipient that this one replaced, or 0 for none.
@@ -61,8 +61,8 @@ type message struct {
 	attempts   []attempt
 	// last is the time of the newest record.
 	last time.Time
-	// open is the queued message, or nil once it has completed.
-	open *state.Message
+	// queued is the queued message, or nil once it has completed.
+	queued *state.Message
 }
 
 // subject returns the decoded subject.
@@ -73,13 +73,13 @@ func summarize(history []state.Record) (*message, bool) {
 	if len(history) == 0 {
 		return nil, false
 	}
-	born, ok := history[0].Event.(*event.Accepted)
+	accepted, ok := history[0].Event.(*event.Accepted)
 	if !ok {
 		return nil, false // an abandoned ID, or a shared key-value entry
 	}
-	m := &message{accepted: born, at: history[0].At, last: history[len(history)-1].At, recipients: make([]recipient, 0, len(born.Envelope.Recipients))}
-	for i := range born.Envelope.Recipients {
-		m.recipients = append(m.recipients, recipient{address: born.Envelope.Recipients[i].Address, original: true})
+	m := &message{accepted: accepted, at: history[0].At, last: history[len(history)-1].At, recipients: make([]recipient, 0, len(accepted.Envelope.Recipients))}
+	for i := range accepted.Envelope.Recipients {
+		m.recipients = append(m.recipients, recipient{address: accepted.Envelope.Recipients[i].Address, original: true})
 	}
 	for _, r := range history[1:] {
 		m.apply(r)
@@ -91,7 +91,7 @@ func summarize(history []state.Record) (*message, bool) {
 func (m *message) apply(r state.Record) {
 	switch e := r.Event.(type) {
 	case *event.Doubted:
-		m.updateQueued(e.Recipients, func(p *recipient) { p.doubt = true })
+		m.updateQueued(e.Recipients, func(p *recipient) { p.inDoubt = true })
 	case *event.Delivered:
 		m.addAttempt(r.At, e.Recipients, state.Delivered, e.Attempt)
 	case *event.Deferred:
@@ -141,7 +141,7 @@ func (m *message) updateQueued(numbers []uint32, change func(*recipient)) {
 // addAttempt records an attempt and moves its queued recipients to phase.
 func (m *message) addAttempt(at time.Time, numbers []uint32, phase state.Phase, a event.Attempt) {
 	m.attempts = append(m.attempts, attempt{a, numbers, at})
-	m.updateQueued(numbers, func(p *recipient) { p.phase, p.doubt = phase, false })
+	m.updateQueued(numbers, func(p *recipient) { p.phase, p.inDoubt = phase, false })
 }
 
 // finishAll moves all queued recipients to phase.
@@ -170,25 +170,25 @@ type status struct {
 
 // status returns the state of the selected recipients at now: that of the queued ones if there are any, and
 // otherwise the worst outcome.
-func (m *message) status(about selection, now time.Time) status {
-	if queued, ok := m.filter(about, m.isQueued); ok {
-		part, doubts := *m.open, false
+func (m *message) status(selected selection, now time.Time) status {
+	if queued, ok := m.filter(selected, m.isQueued); ok {
+		part, doubts := *m.queued, false
 		part.Recipients = nil
 		for n := range queued {
 			if queued[n] {
-				part.Recipients = append(part.Recipients, m.open.Recipients[n])
-				doubts = doubts || m.recipients[n].doubt
+				part.Recipients = append(part.Recipients, m.queued.Recipients[n])
+				doubts = doubts || m.recipients[n].inDoubt
 			}
 		}
 		name, next := Standing(&part, doubts, now)
 		return status{name, next, queued}
 	}
 	for _, end := range failureStates {
-		if failed, ok := m.filter(about, func(n int) bool { return m.recipients[n].phase == end.phase }); ok {
+		if failed, ok := m.filter(selected, func(n int) bool { return m.recipients[n].phase == end.phase }); ok {
 			return status{name: end.name, cause: failed}
 		}
 	}
-	return status{name: words.Delivered, cause: about}
+	return status{name: words.Delivered, cause: selected}
 }
 
 // Standing returns the state of a queued message at now, one of words.States, and the time of its next
@@ -218,12 +218,12 @@ func Standing(m *state.Message, doubts bool, now time.Time) (name string, next t
 
 // result returns the message as a search result. Its state and last attempt are those of the selected
 // recipients, and the recipients that q names are listed first.
-func (m *message) result(q words.Query, about selection, now time.Time) Found {
+func (m *message) result(q words.Query, selected selection, now time.Time) Found {
 	f := Found{
 		ID: m.accepted.ID, At: m.at, From: m.accepted.Envelope.From.String(), Subject: m.subject(),
 		Recipients: len(m.accepted.Envelope.Recipients), To: []string{},
 	}
-	s := m.status(about, now)
+	s := m.status(selected, now)
 	f.State, f.Next = s.name, s.next
 	if tags := m.accepted.Application.Tags; len(tags) > 0 {
 		f.Tags = make(map[string]string, len(tags))

@@ -29,11 +29,11 @@ func TestResultShowsSubjectAndRelevantReply(t *testing.T) {
 		"rückrufсчет": "mx.b.example", "to:a.example": "mx.a.example", "host:mx.a.example": "mx.a.example", "to:c.example": "",
 	} {
 		q, err := words.Parse(query, time.Now())
-		about, ok := m.match(q, time.Now())
+		selected, ok := m.match(q, time.Now())
 		if err != nil || !ok {
 			t.Fatalf("query %s does not match the message; parse error: %v", query, err)
 		}
-		if f := m.result(q, about, time.Now()); f.Host != host || f.Subject != "Rückrufсчёт" {
+		if f := m.result(q, selected, time.Now()); f.Host != host || f.Subject != "Rückrufсчёт" {
 			t.Errorf("query %s: result() = %+v, want host %q and the decoded subject", query, f, host)
 		}
 	}
@@ -58,7 +58,7 @@ func TestStateAndReplyBelongToNamedRecipients(t *testing.T) {
 		{Event: &event.Delivered{Recipients: []uint32{4}, Attempt: at("mx.home.example", 250, "home")}},
 		{Event: &event.Delivered{Recipients: []uint32{0}, Attempt: at("mx.bank.example", 250, "ok")}},
 	})
-	m.open = &state.Message{Recipients: []state.Recipient{
+	m.queued = &state.Message{Recipients: []state.Recipient{
 		{Phase: state.Delivered}, {Phase: state.Pending, Due: now.Add(time.Hour)}, {Phase: state.Failed}, {Phase: state.Expanded}, {Phase: state.Delivered},
 	}}
 	for query, want := range map[string]string{
@@ -83,8 +83,8 @@ func TestStateAndReplyBelongToNamedRecipients(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := ""
-		if about, ok := m.match(q, now); ok {
-			f := m.result(q, about, now)
+		if selected, ok := m.match(q, now); ok {
+			f := m.result(q, selected, now)
 			got = f.State + " " + f.Reply
 		}
 		if got != want {

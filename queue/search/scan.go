@@ -66,25 +66,25 @@ type Walk interface {
 
 // Find returns the shard's messages that match the request, newest first, until the limit is reached or ctx is
 // canceled.
-func (h Shard) Find(ctx context.Context, req Request, now time.Time) (p Page, err error) {
+func (sh Shard) Find(ctx context.Context, req Request, now time.Time) (p Page, err error) {
 	var walk Walk
-	if h.Index != nil && req.Query.ByID() == "" {
-		open, err := h.Count()
+	if sh.Index != nil && req.Query.ByID() == "" {
+		open, err := sh.Count()
 		if err != nil {
 			return p, err
 		}
-		from, until := idTimeRange(req, now, h.Timeline)
+		from, until := idTimeRange(req, now, sh.Timeline)
 		before := firstID(until)
 		if req.Before != "" {
 			before = min(before, req.Before)
 		}
 		// The snapshot is taken afterward, so it contains everything that the index knows.
-		if walk, err = h.Index(req.Query, int(open), from, before); err != nil {
+		if walk, err = sh.Index(req.Query, int(open), from, before); err != nil {
 			walk = nil // fall back to scanning the history
 		}
 	}
-	err = h.View(func(r state.Reader) {
-		s := &scan{ctx: ctx, r: r, req: req, now: now, timeline: h.Timeline, days: state.Days(r)}
+	err = sh.View(func(r state.Reader) {
+		s := &scan{ctx: ctx, r: r, req: req, now: now, timeline: sh.Timeline, days: state.Days(r)}
 		if req.Query.OnlyOpen() {
 			s.days = nil // no completed message can match
 		}
@@ -92,7 +92,7 @@ func (h Shard) Find(ctx context.Context, req Request, now time.Time) (p Page, er
 			s.days = slices.DeleteFunc(slices.Clone(s.days), func(day uint32) bool { return day < keys.DayOf(touched) })
 		}
 		p = s.page(walk)
-		p.Since = h.Timeline.Wall(historyStart(r, state.Days(r)))
+		p.Since = sh.Timeline.Wall(historyStart(r, state.Days(r)))
 	})
 	return p, err
 }
@@ -132,14 +132,14 @@ func (s *scan) page(walk Walk) (p Page) {
 			hi = s.req.Before.Time().Add(time.Millisecond)
 		}
 	}
-	stretch := firstWindow
+	window := firstWindow
 	if hi.After(s.now) { // future IDs come only from clocks that are ahead
-		stretch += hi.Sub(s.now)
+		window += hi.Sub(s.now)
 	}
 	for hi.After(from) && hi.UnixMilli() > 0 {
-		lo := hi.Add(-stretch)
-		if stretch > minWindow && s.crowded(lo, hi) {
-			stretch = max(stretch/4, minWindow)
+		lo := hi.Add(-window)
+		if window > minWindow && s.isDense(lo, hi) {
+			window = max(window/4, minWindow)
 			continue
 		}
 		seen := s.scanWindow(lo, hi)
@@ -149,7 +149,7 @@ func (s *scan) page(walk Walk) (p Page) {
 		}
 		p.Messages = append(p.Messages, s.takeMatches()...)
 		if hi = lo; seen < minPerWindow {
-			stretch *= 8
+			window *= 8
 		}
 		if s.finishIfFull(&p) {
 			break
@@ -250,8 +250,8 @@ type scan struct {
 
 // throttle makes a long search sleep half of the time, so that it does not starve mail processing.
 type throttle struct {
-	began time.Time
-	done  int
+	startedAt time.Time
+	done      int
 }
 
 const (
@@ -262,17 +262,17 @@ const (
 )
 
 // step must be called for each message. It sleeps when the time slice is used up.
-func (p *throttle) step() {
-	if p.done++; p.done%64 != 0 {
+func (t *throttle) step() {
+	if t.done++; t.done%64 != 0 {
 		return
 	}
 	now := time.Now()
-	if p.began.IsZero() {
-		p.began = now.Add(throttleAfter)
+	if t.startedAt.IsZero() {
+		t.startedAt = now.Add(throttleAfter)
 	}
-	if now.Sub(p.began) > throttleSlice {
+	if now.Sub(t.startedAt) > throttleSlice {
 		time.Sleep(throttleSlice)
-		p.began = time.Now()
+		t.startedAt = time.Now()
 	}
 }
 
@@ -293,8 +293,8 @@ func (s *scan) idRange(from, until time.Time) (lo, hi mail.MessageID) {
 	return lo, hi
 }
 
-// crowded reports whether a time window has more than maxPerWindow messages, without decoding them.
-func (s *scan) crowded(from, until time.Time) bool {
+// isDense reports whether a time window has more than maxPerWindow messages, without decoding them.
+func (s *scan) isDense(from, until time.Time) bool {
 	lo, hi := s.idRange(from, until)
 	seen := 0
 	state.OpenFrom(s.r, lo, hi, func(mail.MessageID) bool {
@@ -349,8 +349,8 @@ func (s *scan) checkHistory(history []state.Record, open *state.Message) {
 	if !ok {
 		return
 	}
-	m.open = open
-	if about, ok := m.match(s.req.Query, s.now); ok {
-		s.found = append(s.found, m.result(s.req.Query, about, s.now))
+	m.queued = open
+	if selected, ok := m.match(s.req.Query, s.now); ok {
+		s.found = append(s.found, m.result(s.req.Query, selected, s.now))
 	}
 }

@@ -81,13 +81,13 @@ func (w *world) apply(id mail.MessageID, events ...event.Event) {
 	if r := state.Apply(w.state, w.state, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})[0]; r != state.Applied {
 		w.t.Fatalf("applying %v = %v, want Applied", events, r)
 	}
-	var told []state.Record
+	var reported []state.Record
 	for _, e := range events {
 		if id != "" {
-			told = append(told, state.Record{ID: id, At: g.At, Term: 1, Event: e})
+			reported = append(reported, state.Record{ID: id, At: g.At, Term: 1, Event: e})
 		}
 	}
-	w.feed.Publish(told)
+	w.feed.Publish(reported)
 }
 
 func (w *world) pick(of ...string) string { return of[w.rand.IntN(len(of))] }
@@ -219,8 +219,8 @@ func (w *world) counts() (indexed, recorded map[string]int) {
 		}
 	}
 	first := state.Days(w.state)[0]
-	tell := func(history []state.Record) {
-		born, _ := history[0].Event.(*event.Accepted)
+	report := func(history []state.Record) {
+		accepted, _ := history[0].Event.(*event.Accepted)
 		for _, r := range history {
 			n := 10_000
 			switch r.Event.(type) {
@@ -232,28 +232,28 @@ func (w *world) counts() (indexed, recorded map[string]int) {
 			}
 			if hour := uint32(r.At.Unix() / 3600); hour/24 >= first {
 				recorded[fmt.Sprint(index.Hour{Hour: hour})] += 2 * n
-				for _, to := range born.Envelope.Recipients {
+				for _, to := range accepted.Envelope.Recipients {
 					recorded[fmt.Sprint(index.Hour{Hour: hour, Domain: mail.Fold(to.Address.Domain)})] += n
 				}
 			}
 		}
 	}
 	for _, day := range state.Days(w.state) {
-		state.Ended(w.state, day, "", "~", func(p state.Past) bool { tell(p.History()); return true })
+		state.Ended(w.state, day, "", "~", func(p state.Past) bool { report(p.History()); return true })
 	}
 	state.Open(w.state, "", func(id mail.MessageID) bool {
 		history, _ := state.History(w.state, id)
-		tell(history)
+		report(history)
 		return true
 	})
 	return indexed, recorded
 }
 
 // checkCounts checks that the index's outcome counts match the history.
-func (w *world) checkCounts(when string) {
+func (w *world) checkCounts(phase string) {
 	w.t.Helper()
 	if indexed, recorded := w.counts(); !maps.Equal(indexed, recorded) {
-		w.t.Errorf("%s: indexed outcomes:\n%v\nwant:\n%v", when, indexed, recorded)
+		w.t.Errorf("%s: indexed outcomes:\n%v\nwant:\n%v", phase, indexed, recorded)
 	}
 }
 
@@ -354,9 +354,9 @@ func TestTimedOutSearchReturnsCursor(t *testing.T) {
 	shard := Shard{View: w.view, Count: w.count, Index: func(q words.Query, open int, from time.Time, before mail.MessageID) (Walk, error) {
 		return w.index.Find(1, index.Clauses(q), open, from, before)
 	}}
-	over, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	first, err := shard.Find(over, Request{Query: q, Limit: 40}, w.now)
+	first, err := shard.Find(canceled, Request{Query: q, Limit: 40}, w.now)
 	if _, bad := mail.ParseMessageID(string(first.Until)); err != nil || bad != nil || !first.More {
 		t.Fatalf("canceled Find() = %+v, %v, want More and a valid cursor; cursor error: %v", first, err, bad)
 	}

@@ -38,14 +38,14 @@ func (m *message) selectRecipients(q words.Query) selection {
 			hosts = append(hosts, t.Text)
 		}
 	}
-	var about selection
+	var selected selection
 	if len(names) > 0 {
-		about = m.selectNamed(names)
+		selected = m.selectNamed(names)
 	}
 	if len(hosts) > 0 {
-		about = m.selectTriedAt(hosts, about, byState)
+		selected = m.selectTriedAt(hosts, selected, byState)
 	}
-	return about
+	return selected
 }
 
 // selectNamed returns the recipients that have one of the names, and those that replaced them.
@@ -65,10 +65,10 @@ func (m *message) selectTriedAt(hosts []string, among selection, latest bool) se
 	tried := make(selection, len(m.recipients))
 	for i := range m.attempts {
 		a := &m.attempts[i]
-		there := slices.ContainsFunc(hosts, a.isAt)
+		matchesHost := slices.ContainsFunc(hosts, a.isAt)
 		for _, n := range a.recipients {
-			if int(n) < len(tried) && among.has(n) && (there || latest && m.isQueued(int(n))) {
-				tried[n] = there
+			if int(n) < len(tried) && among.has(n) && (matchesHost || latest && m.isQueued(int(n))) {
+				tried[n] = matchesHost
 			}
 		}
 	}
@@ -77,7 +77,7 @@ func (m *message) selectTriedAt(hosts []string, among selection, latest bool) se
 
 // isQueued reports whether recipient n is still queued.
 func (m *message) isQueued(n int) bool {
-	return m.open != nil && n < len(m.open.Recipients) && m.open.Recipients[n].Phase.Open()
+	return m.queued != nil && n < len(m.queued.Recipients) && m.queued.Recipients[n].Phase.Open()
 }
 
 // filter returns those of the given recipients for which keep is true, or false if there are none.

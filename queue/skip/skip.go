@@ -83,8 +83,8 @@ func (s *skipper) try(f func()) (ended bool) {
 
 // hold atomically holds a message, if it is queued and not already held.
 func (s *skipper) hold(id mail.MessageID) (event.Group, bool) {
-	why := fmt.Sprintf("entry %d of the log, which names it, was skipped", s.index)
-	g := event.Group{ID: id, At: s.at, Events: []event.Event{&event.Held{By: "quorumta", Why: why}}}
+	reason := fmt.Sprintf("entry %d of the log, which names it, was skipped", s.index)
+	g := event.Group{ID: id, At: s.at, Events: []event.Event{&event.Held{By: "quorumta", Why: reason}}}
 	var late stagedWriter
 	applied := false
 	ended := s.try(func() {

@@ -31,7 +31,7 @@ func NewRoom(dir string) *Room {
 
 // File is spooled content, in memory and then on disk. It is not safe for concurrent use.
 type File struct {
-	room  *Room
+	spool *Room
 	parts [][]byte // before what is in f
 	held  int64    // bytes of memory
 	f     *os.File // nil before it is needed
@@ -39,7 +39,7 @@ type File struct {
 }
 
 // Create makes an empty file.
-func (r *Room) Create() *File { return &File{room: r} }
+func (r *Room) Create() *File { return &File{spool: r} }
 
 // open returns an empty, unlinked file, so that a crash leaves nothing behind.
 func (r *Room) open() (*os.File, error) {
@@ -60,20 +60,20 @@ func (r *Room) open() (*os.File, error) {
 }
 
 // Add appends a part. Parts kept in memory are not copied and must not be modified.
-func (s *File) Add(part []byte) (err error) {
-	if s.f == nil {
+func (sf *File) Add(part []byte) (err error) {
+	if sf.f == nil {
 		n := int64(cap(part))
-		if s.room.free.Add(-n) >= 0 {
-			s.parts, s.held = append(s.parts, part), s.held+n
+		if sf.spool.free.Add(-n) >= 0 {
+			sf.parts, sf.held = append(sf.parts, part), sf.held+n
 			return nil
 		}
-		s.room.free.Add(n)
-		if s.f, err = s.room.open(); err != nil {
+		sf.spool.free.Add(n)
+		if sf.f, err = sf.spool.open(); err != nil {
 			return err
 		}
 	}
-	n, err := s.f.WriteAt(part, s.size)
-	s.size += int64(n)
+	n, err := sf.f.WriteAt(part, sf.size)
+	sf.size += int64(n)
 	if err != nil {
 		return fmt.Errorf("cannot write the spool file: %w", err)
 	}
@@ -81,31 +81,31 @@ func (s *File) Add(part []byte) (err error) {
 }
 
 // OnDisk reports whether new parts go to disk, in which case they are not retained.
-func (s *File) OnDisk() bool { return s.f != nil }
+func (sf *File) OnDisk() bool { return sf.f != nil }
 
 // Reader reads what has been added so far, from its start.
-func (s *File) Reader() io.Reader {
+func (sf *File) Reader() io.Reader {
 	var all []io.Reader
-	for _, p := range s.parts {
+	for _, p := range sf.parts {
 		all = append(all, bytes.NewReader(p))
 	}
-	if s.f != nil {
-		all = append(all, io.NewSectionReader(s.f, 0, s.size))
+	if sf.f != nil {
+		all = append(all, io.NewSectionReader(sf.f, 0, sf.size))
 	}
 	return io.MultiReader(all...)
 }
 
 // Close discards the content and releases its memory and file.
-func (s *File) Close() error {
-	s.room.free.Add(s.held)
-	f := s.f
-	s.parts, s.held, s.f = nil, 0, nil
+func (sf *File) Close() error {
+	sf.spool.free.Add(sf.held)
+	f := sf.f
+	sf.parts, sf.held, sf.f = nil, 0, nil
 	if f == nil {
 		return nil
 	}
 	if f.Truncate(0) == nil {
 		select {
-		case s.room.idle <- f:
+		case sf.spool.idle <- f:
 			return nil
 		default:
 		}

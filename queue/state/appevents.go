@@ -27,15 +27,15 @@ type Place struct {
 type appEventRange struct {
 	// first is the first indexed day, or 0 if nothing has been indexed.
 	first uint32
-	// newest is the place of the last event. Cursors before forgotten have missed deleted events.
-	newest, forgotten Place
+	// newest is the place of the last event. Cursors before pruned have missed deleted events.
+	newest, pruned Place
 }
 
 // describeAppEventRange encodes or decodes an appEventRange.
 func describeAppEventRange(f *codec.Fields, l *appEventRange) {
 	f.Uint32(1, &l.first)
 	codec.Message(f, 2, &l.newest, describePlace)
-	codec.Message(f, 3, &l.forgotten, describePlace)
+	codec.Message(f, 3, &l.pruned, describePlace)
 }
 
 // describePlace encodes or decodes a Place.
@@ -63,29 +63,29 @@ type appEventPosition struct {
 
 // indexRecords adds the draft's new records to the application event index. It must be called before they are
 // written.
-func (f *applier) indexRecords(d *draft) {
+func (ap *applier) indexRecords(d *draft) {
 	day := keys.DayOf(d.at)
-	if f.shard.appEvents.first == 0 {
-		f.shard.appEvents.first = day
+	if ap.shard.appEvents.first == 0 {
+		ap.shard.appEvents.first = day
 	}
 	for i := range d.records {
 		row := binary.BigEndian.AppendUint32([]byte(d.id), d.st.records+uint32(i))
-		f.w.Insert(f.key.ApplicationEvent(day, d.st.application, f.index, f.appEventCount), row)
-		f.shard.appEvents.newest = Place{Day: day, Index: f.index, N: f.appEventCount}
-		f.appEventCount++
+		ap.w.Insert(ap.key.ApplicationEvent(day, d.st.application, ap.index, ap.appEventCount), row)
+		ap.shard.appEvents.newest = Place{Day: day, Index: ap.index, N: ap.appEventCount}
+		ap.appEventCount++
 	}
 }
 
 // pruneAppEvents deletes the application event index up to and including a day.
-func (f *applier) pruneAppEvents(day uint32) {
-	l := &f.shard.appEvents
+func (ap *applier) pruneAppEvents(day uint32) {
+	l := &ap.shard.appEvents
 	if l.first == 0 || l.first > day {
 		return
 	}
-	f.w.DeleteRange(keys.ToldKey(0, 0, 0, 0), keys.ToldKey(day+1, 0, 0, 0))
-	l.first, l.forgotten = day+1, Place{Day: day + 1}
+	ap.w.DeleteRange(keys.ToldKey(0, 0, 0, 0), keys.ToldKey(day+1, 0, 0, 0))
+	l.first, l.pruned = day+1, Place{Day: day + 1}
 	if l.newest.Day <= day { // a reader that has seen the newest event has missed nothing
-		l.forgotten = l.newest
+		l.pruned = l.newest
 	}
 }
 
@@ -96,10 +96,10 @@ func ToldSince(r Reader) uint32 { return readShard(r).appEvents.first }
 // cursor predates the index.
 func Forgotten(r Reader, after Place) bool {
 	l := readShard(r).appEvents
-	if l.forgotten == (Place{}) {
+	if l.pruned == (Place{}) {
 		return after != Place{} && after.Day < l.first
 	}
-	return after.Before(l.forgotten)
+	return after.Before(l.pruned)
 }
 
 // Untold reports whether there may be application events after a cursor. It reads one row, which a Recaller

@@ -18,7 +18,7 @@ type appShard struct {
 	index uint64
 }
 
-func (f *appShard) fold(at time.Time, id mail.MessageID, events ...event.Event) Result {
+func (f *appShard) apply(at time.Time, id mail.MessageID, events ...event.Event) Result {
 	f.t.Helper()
 	f.index++
 	return Apply(f.s, f.s, f.index, 1, event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: at, Events: events}}})[0]
@@ -32,11 +32,11 @@ func (f *appShard) accept(at time.Time, application, key string) (mail.MessageID
 		Application: event.Application{Name: application, Known: 7 * 24 * time.Hour},
 	}
 	copy(a.Key[:], key)
-	return a.ID, f.fold(at, a.ID, a)
+	return a.ID, f.apply(at, a.ID, a)
 }
 
 // events lists up to most of the application's events after a position.
-func (f *appShard) events(application string, after Place, most int) (list []string, end Place) {
+func (f *appShard) events(application string, after Place, limit int) (list []string, end Place) {
 	end = ApplicationEvents(f.s, application, after, 0, func(_ Place, id mail.MessageID, n uint32) bool {
 		h, ok := History(f.s, id)
 		if !ok || int(n) >= len(h) {
@@ -44,7 +44,7 @@ func (f *appShard) events(application string, after Place, most int) (list []str
 			return false
 		}
 		list = append(list, fmt.Sprint(id, " ", h[n].Event.Kind()))
-		return len(list) < most
+		return len(list) < limit
 	})
 	return list, end
 }
@@ -64,29 +64,29 @@ func TestApplicationGetsEachEventOnceInOrder(t *testing.T) {
 		}
 		want = append(want, fmt.Sprint(id, " accepted"))
 		if i%2 == 0 {
-			f.fold(at, id, &event.Held{By: "op"}, &event.Removed{By: "op"})
+			f.apply(at, id, &event.Held{By: "op"}, &event.Removed{By: "op"})
 			want = append(want, fmt.Sprint(id, " held"), fmt.Sprint(id, " removed"))
 		}
-		f.fold(at, other, &event.Removed{By: "op"})
+		f.apply(at, other, &event.Removed{By: "op"})
 		last = id
 	}
-	for _, most := range []int{1, 2, 100} {
+	for _, limit := range []int{1, 2, 100} {
 		var all []string
 		var at Place
 		for {
-			some, end := f.events("shop", at, most)
-			if len(some) == 0 {
+			subset, end := f.events("shop", at, limit)
+			if len(subset) == 0 {
 				break
 			}
 			if !at.Before(end) {
 				t.Fatalf("the position %+v is not after %+v", end, at)
 			}
-			all, at = append(all, some...), end
+			all, at = append(all, subset...), end
 		}
 		if !slices.Equal(all, want) {
-			t.Errorf("events with page size %d = %q, want %q", most, all, want)
+			t.Errorf("events with page size %d = %q, want %q", limit, all, want)
 		}
-		f.fold(day.Add(60*time.Hour), last, &event.Retried{By: "op", Due: day})
+		f.apply(day.Add(60*time.Hour), last, &event.Retried{By: "op", Due: day})
 		if more, _ := f.events("shop", at, 100); len(more) != 1 {
 			t.Errorf("new events = %q, want one", more)
 		}
@@ -95,12 +95,12 @@ func TestApplicationGetsEachEventOnceInOrder(t *testing.T) {
 	if none, _ := f.events("nobody", Place{}, 1); len(none) != 0 {
 		t.Errorf("events of an unknown application = %q, want none", none)
 	}
-	forgotten := keys.DayOf(day)
-	if r := f.fold(day.Add(72*time.Hour), "", &event.Pruned{Day: forgotten}); r != Applied {
+	pruned := keys.DayOf(day)
+	if r := f.apply(day.Add(72*time.Hour), "", &event.Pruned{Day: pruned}); r != Applied {
 		t.Fatalf("applying Pruned = %v, want Applied", r)
 	}
-	if since := ToldSince(f.s); since != forgotten+1 {
-		t.Errorf("ToldSince() = %d, want the day after %d", since, forgotten)
+	if since := ToldSince(f.s); since != pruned+1 {
+		t.Errorf("ToldSince() = %d, want the day after %d", since, pruned)
 	}
 	if left, _ := f.events("shop", Place{}, 100); len(left) == 0 || len(left) >= len(want) {
 		t.Errorf("%d of %d events are left after pruning, want some but not all", len(left), len(want))
@@ -118,19 +118,19 @@ func TestIdleCursorSurvivesPruning(t *testing.T) {
 	if Forgotten(f.s, before) || !Forgotten(f.s, Place{Day: 5, Index: 1, N: 1}) {
 		t.Error("Forgotten() must be false for a position from before the first event, and true for an older day")
 	}
-	f.fold(day.Add(time.Hour), id, &event.Removed{By: "op"})
+	f.apply(day.Add(time.Hour), id, &event.Removed{By: "op"})
 	_, seen := f.events("shop", Place{}, 1)
-	f.fold(day.Add(2*time.Hour), other, &event.Removed{By: "op"})
+	f.apply(day.Add(2*time.Hour), other, &event.Removed{By: "op"})
 	_, end := f.events("shop", seen, 100)
-	if r := f.fold(day.Add(72*time.Hour), "", &event.Pruned{Day: keys.DayOf(day)}); r != Applied {
+	if r := f.apply(day.Add(72*time.Hour), "", &event.Pruned{Day: keys.DayOf(day)}); r != Applied {
 		t.Fatalf("applying Pruned = %v, want Applied", r)
 	}
 	if Forgotten(f.s, end) || !Forgotten(f.s, seen) || !Forgotten(f.s, before) {
 		t.Errorf("Forgotten() = %v at the end, %v after the first event, %v at the start; want false, true, true", Forgotten(f.s, end), Forgotten(f.s, seen), Forgotten(f.s, before))
 	}
 	next, _ := f.accept(day.Add(96*time.Hour), "shop", "c")
-	if news, _ := f.events("shop", end, 100); Forgotten(f.s, end) || !slices.Equal(news, []string{fmt.Sprint(next, " accepted")}) {
-		t.Errorf("new events = %q, want only the new message", news)
+	if events, _ := f.events("shop", end, 100); Forgotten(f.s, end) || !slices.Equal(events, []string{fmt.Sprint(next, " accepted")}) {
+		t.Errorf("new events = %q, want only the new message", events)
 	}
 	if now := ApplicationEvents(f.s, "shop", Place{}, keys.DayOf(day)+100, nil); Forgotten(f.s, now) || now.Day != keys.DayOf(day)+4 {
 		t.Errorf("end position = %+v, want a valid position on the newest day", now)

@@ -24,27 +24,27 @@ func Apply(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
 type copyingWriter struct{ Writer }
 
 // Set implements Writer.
-func (k copyingWriter) Set(key, value []byte) { k.Writer.Set(bytes.Clone(key), bytes.Clone(value)) }
+func (w copyingWriter) Set(key, value []byte) { w.Writer.Set(bytes.Clone(key), bytes.Clone(value)) }
 
 // Insert implements Writer.
-func (k copyingWriter) Insert(key, value []byte) {
-	k.Writer.Insert(bytes.Clone(key), bytes.Clone(value))
+func (w copyingWriter) Insert(key, value []byte) {
+	w.Writer.Insert(bytes.Clone(key), bytes.Clone(value))
 }
 
 // Delete implements Writer.
-func (k copyingWriter) Delete(key []byte) { k.Writer.Delete(bytes.Clone(key)) }
+func (w copyingWriter) Delete(key []byte) { w.Writer.Delete(bytes.Clone(key)) }
 
 // Applier applies consecutive log entries and reuses its buffers between them. It is not safe for concurrent
 // use. The zero value is ready.
 type Applier struct{ f applier }
 
 // Ended returns the messages that the last entry completed. The slice is valid until the next Apply.
-func (o *Applier) Ended() []mail.MessageID { return o.f.completed }
+func (a *Applier) Ended() []mail.MessageID { return a.f.completed }
 
 // Apply applies an entry like the function Apply, except that the Writer must not retain keys or values.
-func (o *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
-	f := &o.f
-	f.r, f.w, f.decided, f.term, f.shard = r, w, e.Term, term, shard{}
+func (a *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
+	f := &a.f
+	f.r, f.w, f.proposedTerm, f.term, f.shard = r, w, e.Term, term, shard{}
 	f.appEventPosition, f.completed = appEventPosition{index: index}, f.completed[:0]
 	if row, ok := r.Get(f.key.Shard()); ok {
 		mustRead(f.key.Shard(), codec.Get(&f.in, row, &f.shard, describeShard))
@@ -66,8 +66,8 @@ func (o *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) [
 type applier struct {
 	r Reader
 	w Writer
-	// decided is the term in which the entry was proposed, and term the one in which it was committed.
-	decided, term uint64
+	// proposedTerm is the term in which the entry was proposed, and term the one in which it was committed.
+	proposedTerm, term uint64
 	appEventPosition
 	// shard is written back once, after the last group.
 	shard shard
@@ -83,25 +83,25 @@ type applier struct {
 
 // scratchLists holds reusable lists.
 type scratchLists struct {
-	flights []uint32
+	inFlight []uint32
 	// completed lists the messages that the entry has completed.
 	completed []mail.MessageID
 }
 
 // applyGroup checks a group's term and timestamp, applies it, and returns the result.
-func (f *applier) applyGroup(g *event.Group) Result {
+func (ap *applier) applyGroup(g *event.Group) Result {
 	if g.At.IsZero() || len(g.Events) == 0 {
 		return Malformed
 	}
-	if f.decided != f.term && slices.ContainsFunc(g.Events, bindsTerm) {
+	if ap.proposedTerm != ap.term && slices.ContainsFunc(g.Events, bindsTerm) {
 		return Late
 	}
-	if g.At.Before(f.shard.last) {
-		g.At = f.shard.last
+	if g.At.Before(ap.shard.last) {
+		g.At = ap.shard.last
 	}
-	result := f.dispatch(*g, g.At)
+	result := ap.dispatch(*g, g.At)
 	if result == Applied {
-		f.shard.last = g.At
+		ap.shard.last = g.At
 	}
 	return result
 }
@@ -120,60 +120,60 @@ func bindsTerm(e event.Event) bool {
 
 // dispatch applies a group according to its first event. An event about the shard, an upload or a shared entry
 // must be alone in its group.
-func (f *applier) dispatch(g event.Group, at time.Time) Result {
-	alone := len(g.Events) == 1
+func (ap *applier) dispatch(g event.Group, at time.Time) Result {
+	single := len(g.Events) == 1
 	switch e := g.Events[0].(type) {
 	case *event.Pruned:
-		if alone && g.ID == "" {
-			return f.pruneHistory(e, at)
+		if single && g.ID == "" {
+			return ap.pruneHistory(e, at)
 		}
 	case *event.Discarded:
-		if alone && g.ID == "" && !e.Before.IsZero() {
-			return f.discardRetained(e)
+		if single && g.ID == "" && !e.Before.IsZero() {
+			return ap.discardRetained(e)
 		}
 	case *event.Swept:
-		if alone && g.ID == "" {
-			return f.sweepUploads(e)
+		if single && g.ID == "" {
+			return ap.sweepUploads(e)
 		}
 	case *event.Suspended:
-		if alone && g.ID == "" {
-			return f.suspend(e, at)
+		if single && g.ID == "" {
+			return ap.suspend(e, at)
 		}
 	case *event.Resumed:
 		if g.ID != "" {
-			return f.applyMessageGroup(g, at)
+			return ap.applyMessageGroup(g, at)
 		}
-		if alone {
-			return f.resume()
+		if single {
+			return ap.resume()
 		}
 	case *event.BodyPart:
-		if alone && g.ID != "" {
-			return f.storePart(g.ID, e, at)
+		if single && g.ID != "" {
+			return ap.storePart(g.ID, e, at)
 		}
 	case *event.Noted, *event.Unnoted:
-		if alone && g.ID != "" {
-			return f.applyNote(g.ID, e, at)
+		if single && g.ID != "" {
+			return ap.applyNote(g.ID, e, at)
 		}
 	case *event.Renewed:
-		if alone && g.ID != "" {
-			return f.renewUpload(g.ID, e, at)
+		if single && g.ID != "" {
+			return ap.renewUpload(g.ID, e, at)
 		}
 	case *event.Abandoned:
-		if alone && g.ID != "" {
-			return f.abandon(g.ID, e, at)
+		if single && g.ID != "" {
+			return ap.abandon(g.ID, e, at)
 		}
 	case *event.BounceReceived, *event.ComplaintReceived:
-		return f.applyFeedback(g, at)
+		return ap.applyFeedback(g, at)
 	case *event.Doubted:
-		if alone && e.Recalled {
-			return f.applyRecalledDoubt(g.ID, e, at)
+		if single && e.Recalled {
+			return ap.applyRecalledDoubt(g.ID, e, at)
 		}
 		if g.ID != "" {
-			return f.applyMessageGroup(g, at)
+			return ap.applyMessageGroup(g, at)
 		}
 	default:
 		if g.ID != "" {
-			return f.applyMessageGroup(g, at)
+			return ap.applyMessageGroup(g, at)
 		}
 	}
 	return Malformed
@@ -185,10 +185,10 @@ func (f *applier) dispatch(g event.Group, at time.Time) Result {
 // An outcome affects only the recipients for which it is still current, possibly none. The group is Stale only
 // if no event has any effect. A recipient that a late Delivered has completed therefore does not block the
 // outcome of the others.
-func (f *applier) applyMessageGroup(g event.Group, at time.Time) Result {
+func (ap *applier) applyMessageGroup(g event.Group, at time.Time) Result {
 	var reports []*event.Accepted
-	var told groupEffects
-	d, events, result := f.draftForGroup(g, at)
+	var effects groupEffects
+	d, events, result := ap.draftForGroup(g, at)
 	if result != Applied {
 		return result
 	}
@@ -200,16 +200,16 @@ func (f *applier) applyMessageGroup(g event.Group, at time.Time) Result {
 		result := d.apply(e)
 		switch {
 		case result == Applied:
-			d.records = append(d.records, f.encodeRecord(at, e))
+			d.records = append(d.records, ap.encodeRecord(at, e))
 		case result != Stale || !isOutcome(e):
 			return result
 		}
-		told.add(e, result == Applied)
+		effects.add(e, result == Applied)
 	}
-	if !d.isNew() && !told.anyApplied {
+	if !d.isNew() && !effects.anyApplied {
 		return Stale
 	}
-	drafts, result := f.acceptReports(g.ID, reports, told, at)
+	drafts, result := ap.acceptReports(g.ID, reports, effects, at)
 	if result != Applied {
 		return result
 	}
@@ -217,10 +217,10 @@ func (f *applier) applyMessageGroup(g event.Group, at time.Time) Result {
 		return Malformed
 	}
 	for _, report := range drafts {
-		f.commit(report)
+		ap.commit(report)
 	}
-	f.commit(d)
-	f.withdrawJournalReport(d.withdrawn, at)
+	ap.commit(d)
+	ap.withdrawJournalReport(d.withdrawn, at)
 	return Applied
 }
 
@@ -233,24 +233,24 @@ func hasJournalReport(a *event.Accepted, reports []*draft) bool {
 }
 
 // withdrawJournalReport removes the journal report of a message that was withdrawn before any attempt.
-func (f *applier) withdrawJournalReport(report mail.MessageID, at time.Time) {
+func (ap *applier) withdrawJournalReport(report mail.MessageID, at time.Time) {
 	if report == "" {
 		return
 	}
-	if d, open := f.loadDraft(report, at); open && d.closeAll(Removed) == Applied {
-		d.records = append(d.records, f.encodeRecord(at, &event.Removed{By: "quorumta", Why: "its message was withdrawn"}))
-		f.commit(d)
+	if d, open := ap.loadDraft(report, at); open && d.closeAll(Removed) == Applied {
+		d.records = append(d.records, ap.encodeRecord(at, &event.Removed{By: "quorumta", Why: "its message was withdrawn"}))
+		ap.commit(d)
 	}
 }
 
 // draftForGroup returns the draft of the group's new or queued message, and the events that remain to be
 // applied.
-func (f *applier) draftForGroup(g event.Group, at time.Time) (*draft, []event.Event, Result) {
+func (ap *applier) draftForGroup(g event.Group, at time.Time) (*draft, []event.Event, Result) {
 	if a, ok := g.Events[0].(*event.Accepted); ok && a.ID == g.ID {
-		d, result := f.accept(a, at)
+		d, result := ap.accept(a, at)
 		return d, g.Events[1:], result
 	}
-	d, ok := f.loadDraft(g.ID, at)
+	d, ok := ap.loadDraft(g.ID, at)
 	if !ok {
 		return nil, nil, Unknown
 	}
@@ -276,28 +276,28 @@ type groupEffects struct {
 }
 
 // add records an event and whether it took effect.
-func (v *groupEffects) add(e event.Event, applied bool) {
-	v.anyApplied = v.anyApplied || applied
+func (g *groupEffects) add(e event.Event, applied bool) {
+	g.anyApplied = g.anyApplied || applied
 	switch e.Kind() {
 	case event.KindFailed, event.KindExpired, event.KindWarned, event.KindBounced:
-		v.hasFailure = true
-		v.failureApplied = v.failureApplied || applied
+		g.hasFailure = true
+		g.failureApplied = g.failureApplied || applied
 	}
 }
 
 // acceptReports returns the drafts of the DSNs and journal reports in a group. It drops them if all of the
 // group's failures were stale.
-func (f *applier) acceptReports(cause mail.MessageID, reports []*event.Accepted, told groupEffects, at time.Time) ([]*draft, Result) {
-	if told.hasFailure && !told.failureApplied {
+func (ap *applier) acceptReports(cause mail.MessageID, reports []*event.Accepted, effects groupEffects, at time.Time) ([]*draft, Result) {
+	if effects.hasFailure && !effects.failureApplied {
 		return nil, Applied
 	}
 	var drafts []*draft
 	for _, a := range reports {
-		twice := slices.ContainsFunc(drafts, func(d *draft) bool { return d.id == a.ID })
-		if a.Cause != cause || a.ID == cause || twice {
+		duplicate := slices.ContainsFunc(drafts, func(d *draft) bool { return d.id == a.ID })
+		if a.Cause != cause || a.ID == cause || duplicate {
 			return nil, Malformed
 		}
-		d, result := f.accept(a, at)
+		d, result := ap.accept(a, at)
 		switch result {
 		case Applied:
 			drafts = append(drafts, d)

@@ -17,12 +17,12 @@ const (
 	// maxKeys limits each of the two generations of keys. Under a higher load the older generation is dropped
 	// early.
 	maxKeys = 1 << 20
-	// Idempotency keys are retained as long as the application specifies, up to maxNamedKeyTime. Their limit,
-	// maxNamedKeys, is higher because they take less space than the history of their messages.
-	maxNamedKeyTime = 400 * 24 * time.Hour
-	maxNamedKeys    = 1 << 26
-	// firstNamed is the lower of the two generation numbers for idempotency keys.
-	firstNamed = 2
+	// Idempotency keys are retained as long as the application specifies, up to maxIdempotencyKeyTime. Their limit,
+	// maxIdempotencyKeys, is higher because they take less space than the history of their messages.
+	maxIdempotencyKeyTime = 400 * 24 * time.Hour
+	maxIdempotencyKeys    = 1 << 26
+	// firstIdempotencyTable is the lower of the two generation numbers for idempotency keys.
+	firstIdempotencyTable = 2
 )
 
 // dedupTable describes where one class of deduplication keys is stored, and for how long.
@@ -38,20 +38,20 @@ func (s *shard) dedupTable(a *event.Accepted) dedupTable {
 	if a.Application.Name == "" {
 		return dedupTable{&s.fingerprints, 0, KeyTime, maxKeys}
 	}
-	return dedupTable{&s.named, firstNamed, min(max(a.Application.Known, KeyTime), maxNamedKeyTime), maxNamedKeys}
+	return dedupTable{&s.idempotencyKeys, firstIdempotencyTable, min(max(a.Application.Known, KeyTime), maxIdempotencyKeyTime), maxIdempotencyKeys}
 }
 
 // generations is the state of a dedupTable, stored in the shard's row. Keys expire in bulk: the older
 // generation is dropped when the younger one is full or has reached the retention time.
 type generations struct {
-	young byte      // 0 or 1, relative to dedupTable.first
-	since time.Time // when the younger generation started
-	keys  uint32    // keys in the younger generation
+	current byte      // 0 or 1, relative to dedupTable.first
+	since   time.Time // when the younger generation started
+	keys    uint32    // keys in the younger generation
 }
 
 // describeGenerations encodes or decodes the state of a dedupTable.
 func describeGenerations(f *codec.Fields, g *generations) {
-	f.Byte(1, &g.young)
+	f.Byte(1, &g.current)
 	f.Time(2, &g.since)
 	f.Uint32(3, &g.keys)
 }
@@ -72,11 +72,11 @@ func describeDedupRow(f *codec.Fields, s *dedupRow) {
 }
 
 // find returns the newest row for a key, and its generation.
-func (g dedupTable) find(r Reader, b *keys.Buffer, key event.Key) (s dedupRow, in byte, ok bool) {
-	if key == (event.Key{}) || g.since.IsZero() {
+func (t dedupTable) find(r Reader, b *keys.Buffer, key event.Key) (s dedupRow, in byte, ok bool) {
+	if key == (event.Key{}) || t.since.IsZero() {
 		return s, 0, false
 	}
-	for _, in := range [2]byte{g.first + g.young, g.first + 1 - g.young} {
+	for _, in := range [2]byte{t.first + t.current, t.first + 1 - t.current} {
 		k := b.Again(in, key)
 		if row, ok := r.Get(k); ok {
 			return decodeRow(k, row, describeDedupRow), in, true
@@ -87,31 +87,31 @@ func (g dedupTable) find(r Reader, b *keys.Buffer, key event.Key) (s dedupRow, i
 
 // checkResubmission reports whether the shard already has a message with the same key. If so, it marks that
 // message as acknowledged, because the client will receive its ID.
-func (f *applier) checkResubmission(a *event.Accepted, at time.Time) bool {
-	g := f.shard.dedupTable(a)
-	s, in, ok := g.find(f.r, &f.key, a.Key)
+func (ap *applier) checkResubmission(a *event.Accepted, at time.Time) bool {
+	g := ap.shard.dedupTable(a)
+	s, in, ok := g.find(ap.r, &ap.key, a.Key)
 	if !ok || at.Sub(s.at) >= g.retention {
 		return false
 	}
 	if !s.acknowledged {
 		s.acknowledged = true
-		f.w.Set(f.key.Again(in, a.Key), codec.Put(&f.out, &s, describeDedupRow))
+		ap.w.Set(ap.key.Again(in, a.Key), codec.Put(&ap.out, &s, describeDedupRow))
 	}
 	return true
 }
 
 // storeDedupKey stores the key of a new message, and starts a new generation if necessary.
-func (f *applier) storeDedupKey(d *draft) {
-	g := f.shard.dedupTable(d.accepted)
+func (ap *applier) storeDedupKey(d *draft) {
+	g := ap.shard.dedupTable(d.accepted)
 	if g.since.IsZero() {
 		g.since = d.at
 	}
 	if g.keys >= g.maxKeys || d.at.Sub(g.since) >= g.retention {
-		*g.generations = generations{young: 1 - g.young, since: d.at}
-		f.w.DeleteRange([]byte{keys.Again, g.first + g.young}, []byte{keys.Again, g.first + g.young + 1})
+		*g.generations = generations{current: 1 - g.current, since: d.at}
+		ap.w.DeleteRange([]byte{keys.Again, g.first + g.current}, []byte{keys.Again, g.first + g.current + 1})
 	}
 	g.keys++
-	f.w.Set(f.key.Again(g.first+g.young, d.accepted.Key), codec.Put(&f.out, &dedupRow{id: d.id, at: d.at}, describeDedupRow))
+	ap.w.Set(ap.key.Again(g.first+g.current, d.accepted.Key), codec.Put(&ap.out, &dedupRow{id: d.id, at: d.at}, describeDedupRow))
 }
 
 // withdraw removes a message whose client received a temporary failure, and deletes its key so that a
@@ -140,7 +140,7 @@ func (d *draft) withdraw() Result {
 // First returns the message that was submitted with a deduplication key, or "".
 func First(r Reader, key event.Key) mail.MessageID {
 	s := readShard(r)
-	for _, g := range [2]dedupTable{{generations: &s.fingerprints}, {generations: &s.named, first: firstNamed}} {
+	for _, g := range [2]dedupTable{{generations: &s.fingerprints}, {generations: &s.idempotencyKeys, first: firstIdempotencyTable}} {
 		if first, _, ok := g.find(r, new(keys.Buffer), key); ok {
 			return first.id
 		}

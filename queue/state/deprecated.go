@@ -17,6 +17,6 @@ func Fold(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
 // Fold is the former name of Apply.
 //
 // Deprecated: Use [Applier.Apply].
-func (o *Applier) Fold(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
-	return o.Apply(r, w, index, term, e)
+func (a *Applier) Fold(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
+	return a.Apply(r, w, index, term, e)
 }

@@ -22,10 +22,10 @@ type draft struct {
 	// accepted is set if this group creates the message, and upload if its content arrived in parts.
 	accepted *event.Accepted
 	upload   *upload
-	// due, free and counts are the stored values, before the changes.
-	due    time.Time
-	free   uint32
-	counts Counts
+	// due, exemptEra and counts are the stored values, before the changes.
+	due       time.Time
+	exemptEra uint32
+	counts    Counts
 	// claims and records are those that the group adds.
 	claims  []*event.Claimed
 	records [][]byte
@@ -36,28 +36,28 @@ type draft struct {
 }
 
 // loadDraft returns a draft of a queued message, or false if the message is not queued.
-func (f *applier) loadDraft(id mail.MessageID, at time.Time) (*draft, bool) {
-	key := f.key.ID(keys.Status, id)
-	row, ok := f.r.Get(key)
+func (ap *applier) loadDraft(id mail.MessageID, at time.Time) (*draft, bool) {
+	key := ap.key.ID(keys.Status, id)
+	row, ok := ap.r.Get(key)
 	if !ok {
 		return nil, false
 	}
-	d := f.newDraft(id, at)
-	mustRead(key, codec.Get(&f.in, row, &d.st, describeStatus))
+	d := ap.newDraft(id, at)
+	mustRead(key, codec.Get(&ap.in, row, &d.st, describeStatus))
 	sum := d.st.roster.Summarize()
-	d.due, d.free, d.counts = d.st.due(sum), d.st.free, d.st.counts(sum, f.shard.era)
+	d.due, d.exemptEra, d.counts = d.st.due(sum), d.st.exemptEra, d.st.counts(sum, ap.shard.era)
 	return d, true
 }
 
 // newDraft returns an empty draft for a message.
-func (f *applier) newDraft(id mail.MessageID, at time.Time) *draft {
-	d := &draft{f: f, id: id, at: at}
-	d.st.roster.Of(id, roster.Source{Rows: f.r, In: &f.in})
+func (ap *applier) newDraft(id mail.MessageID, at time.Time) *draft {
+	d := &draft{f: ap, id: id, at: at}
+	d.st.roster.Of(id, roster.Source{Rows: ap.r, In: &ap.in})
 	return d
 }
 
 // accept validates an Accepted event and returns the draft of the new message.
-func (f *applier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
+func (ap *applier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 	inline := a.Parts == 0
 	switch {
 	case a.ID == "", len(a.Envelope.Recipients) == 0, a.Size < 0, a.Parts > maxParts, !validTreatments(a),
@@ -65,34 +65,34 @@ func (f *applier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 		!inline && len(a.Content) != 0:
 		return nil, Malformed
 	}
-	if who, known := f.lookupID(a.ID); known {
-		return nil, who.resultForAccepted(a)
+	if existing, known := ap.lookupID(a.ID); known {
+		return nil, existing.resultForAccepted(a)
 	}
-	if f.checkResubmission(a, at) {
+	if ap.checkResubmission(a, at) {
 		return nil, Repeated
 	}
-	u, ok := readRow(f.r, f.key.ID(keys.Upload, a.ID), describeUpload)
+	u, ok := readRow(ap.r, ap.key.ID(keys.Upload, a.ID), describeUpload)
 	switch {
 	case ok && (inline || u.submitter != a.Submitter):
 		return nil, Conflict
 	case !inline && (!ok || !u.complete(a.Parts, a.Size)):
 		return nil, Missing
 	}
-	d := f.newDraft(a.ID, at)
+	d := ap.newDraft(a.ID, at)
 	d.accepted, d.upload = a, u
 	d.st.size, d.st.parts = a.Size, max(a.Parts, 1)
 	d.st.application, d.st.keep = applicationNumber(a.Application.Name), a.Keep
-	if f.shard.suspends(0) {
-		d.st.free = f.shard.era
+	if ap.shard.suspends(0) {
+		d.st.exemptEra = ap.shard.era
 	}
 	d.st.roster.Expect(len(a.Envelope.Recipients))
 	for range a.Envelope.Recipients {
 		d.st.roster.Add(Recipient{Due: timeOrDefault(a.Due, at)})
 	}
 	d.applyPolicyHolds(a.Treatments)
-	f.bare = *a
-	f.bare.Content = nil
-	d.records = append(d.records, f.encodeRecord(at, &f.bare))
+	ap.bare = *a
+	ap.bare.Content = nil
+	d.records = append(d.records, ap.encodeRecord(at, &ap.bare))
 	return d, Applied
 }
 
@@ -120,143 +120,143 @@ func timeOrDefault(t, at time.Time) time.Time {
 func (d *draft) isNew() bool { return d.accepted != nil }
 
 // encodeRecord returns the encoded history record of an event.
-func (f *applier) encodeRecord(at time.Time, e event.Event) []byte {
-	f.entry = Record{At: at, Term: f.term, Event: e}
-	return codec.Put(&f.out, &f.entry, describeRecord)
+func (ap *applier) encodeRecord(at time.Time, e event.Event) []byte {
+	ap.entry = Record{At: at, Term: ap.term, Event: e}
+	return codec.Put(&ap.out, &ap.entry, describeRecord)
 }
 
 // commit writes a draft's changes, each row once regardless of the number of events. It closes the message if
 // all recipients have completed.
-func (f *applier) commit(d *draft) {
+func (ap *applier) commit(d *draft) {
 	if d.isNew() {
-		f.storeNewMessage(d)
+		ap.storeNewMessage(d)
 	}
 	if d.staleDedupKey != nil {
-		f.w.Delete(d.staleDedupKey)
+		ap.w.Delete(d.staleDedupKey)
 	}
 	sum := d.st.roster.Summarize()
-	f.shard.counts.subtract(d.counts)
-	f.releaseClaims(d, sum)
-	f.insertClaims(d)
+	ap.shard.counts.subtract(d.counts)
+	ap.releaseClaims(d, sum)
+	ap.insertClaims(d)
 	if d.st.application != 0 {
-		f.indexRecords(d)
+		ap.indexRecords(d)
 	}
 	if sum.Open == 0 {
-		f.closeMessage(d)
+		ap.closeMessage(d)
 		return
 	}
-	f.shard.counts.add(d.st.counts(sum, f.shard.era))
+	ap.shard.counts.add(d.st.counts(sum, ap.shard.era))
 	for _, row := range d.records {
-		f.w.Insert(f.key.Record(d.id, d.st.records), row)
+		ap.w.Insert(ap.key.Record(d.id, d.st.records), row)
 		d.st.records++
 	}
-	f.reschedule(d, d.st.due(sum))
-	d.st.roster.Write(f.w, &f.key, &f.out)
-	put := f.w.Set
+	ap.reschedule(d, d.st.due(sum))
+	d.st.roster.Write(ap.w, &ap.key, &ap.out)
+	put := ap.w.Set
 	if d.isNew() {
-		put = f.w.Insert
+		put = ap.w.Insert
 	}
-	put(f.key.ID(keys.Status, d.id), codec.Put(&f.out, &d.st, describeStatus))
+	put(ap.key.ID(keys.Status, d.id), codec.Put(&ap.out, &d.st, describeStatus))
 }
 
 // storeNewMessage stores a new message's deduplication key and its content, or takes over its upload.
-func (f *applier) storeNewMessage(d *draft) {
+func (ap *applier) storeNewMessage(d *draft) {
 	if d.accepted.Key != (event.Key{}) {
-		f.storeDedupKey(d)
+		ap.storeDedupKey(d)
 	}
 	if d.upload == nil {
-		f.w.Insert(f.key.Numbered(keys.Content, d.id, 0), d.accepted.Content)
+		ap.w.Insert(ap.key.Numbered(keys.Content, d.id, 0), d.accepted.Content)
 		return
 	}
-	f.w.Delete(f.key.ID(keys.Upload, d.id))
-	f.shard.counts.Uploads--
+	ap.w.Delete(ap.key.ID(keys.Upload, d.id))
+	ap.shard.counts.Uploads--
 }
 
 // releaseClaims removes recipients that are no longer in flight from the claims index.
-func (f *applier) releaseClaims(d *draft, sum roster.Summary) {
-	f.flights = f.flights[:0]
+func (ap *applier) releaseClaims(d *draft, sum roster.Summary) {
+	ap.inFlight = ap.inFlight[:0]
 	d.st.roster.Landed(func(number uint32) {
-		if !slices.Contains(f.flights, number) {
-			f.flights = append(f.flights, number)
+		if !slices.Contains(ap.inFlight, number) {
+			ap.inFlight = append(ap.inFlight, number)
 		}
 	})
-	for _, number := range f.flights {
-		f.claim = Claim{}
+	for _, number := range ap.inFlight {
+		ap.claim = Claim{}
 		if sum.Flying > 0 { // otherwise no recipient remains, and the row need not be read
-			key := f.key.Numbered(keys.Claim, d.id, number)
-			row, ok := f.r.Get(key)
+			key := ap.key.Numbered(keys.Claim, d.id, number)
+			row, ok := ap.r.Get(key)
 			if !ok {
 				panic("internal error: a delivery attempt of message " + string(d.id) + " is missing from the queue's database")
 			}
-			mustRead(key, codec.Get(&f.in, row, &f.claim, describeClaim))
+			mustRead(key, codec.Get(&ap.in, row, &ap.claim, describeClaim))
 		}
-		f.putClaim(d, number, f.w.Set)
+		ap.putClaim(d, number, ap.w.Set)
 	}
 }
 
 // insertClaims adds the draft's new claims to the claims index.
-func (f *applier) insertClaims(d *draft) {
+func (ap *applier) insertClaims(d *draft) {
 	for _, e := range d.claims {
-		f.claim = Claim{Recipients: slices.Clone(e.Recipients), By: e.By, Term: f.term, At: d.at}
-		f.putClaim(d, e.Number, f.w.Insert)
+		ap.claim = Claim{Recipients: slices.Clone(e.Recipients), By: e.By, Term: ap.term, At: d.at}
+		ap.putClaim(d, e.Number, ap.w.Insert)
 	}
 }
 
-// putClaim writes f.claim with put, omitting recipients that have left the attempt. It deletes the row if none
+// putClaim writes ap.claim with put, omitting recipients that have left the attempt. It deletes the row if none
 // remain.
-func (f *applier) putClaim(d *draft, number uint32, put func(key, value []byte)) {
-	f.claim.Recipients = slices.DeleteFunc(f.claim.Recipients, func(n uint32) bool {
+func (ap *applier) putClaim(d *draft, number uint32, put func(key, value []byte)) {
+	ap.claim.Recipients = slices.DeleteFunc(ap.claim.Recipients, func(n uint32) bool {
 		return d.st.roster.Left(n, number)
 	})
-	key := f.key.Numbered(keys.Claim, d.id, number)
-	if len(f.claim.Recipients) == 0 {
-		f.w.Delete(key)
+	key := ap.key.Numbered(keys.Claim, d.id, number)
+	if len(ap.claim.Recipients) == 0 {
+		ap.w.Delete(key)
 		return
 	}
-	put(key, codec.Put(&f.out, &f.claim, describeClaim))
+	put(key, codec.Put(&ap.out, &ap.claim, describeClaim))
 }
 
 // reschedule moves the message's row in the due index. A zero due time removes it.
-func (f *applier) reschedule(d *draft, due time.Time) {
-	if due.Equal(d.due) && d.st.free == d.free {
+func (ap *applier) reschedule(d *draft, due time.Time) {
+	if due.Equal(d.due) && d.st.exemptEra == d.exemptEra {
 		return
 	}
 	if !d.due.IsZero() {
-		f.w.Delete(f.key.Due(d.free, d.due, d.id))
+		ap.w.Delete(ap.key.Due(d.exemptEra, d.due, d.id))
 	}
 	if !due.IsZero() {
-		f.w.Insert(f.key.Due(d.st.free, due, d.id), nil)
+		ap.w.Insert(ap.key.Due(d.st.exemptEra, due, d.id), nil)
 	}
 }
 
 // closeMessage moves a completed message's history to the closed history, and deletes its other rows except
 // for retained content.
-func (f *applier) closeMessage(d *draft) {
-	rows := slices.Grow(f.closed.rows[:0], int(d.st.records)+len(d.records))
+func (ap *applier) closeMessage(d *draft) {
+	rows := slices.Grow(ap.closed.rows[:0], int(d.st.records)+len(d.records))
 	for n := range d.st.records {
-		rows = append(rows, f.recordRow(d.id, n))
-		f.w.Delete(f.key.Record(d.id, n))
+		rows = append(rows, ap.recordRow(d.id, n))
+		ap.w.Delete(ap.key.Record(d.id, n))
 	}
-	f.closed.rows = append(rows, d.records...)
-	f.completed = append(f.completed, d.id)
-	f.storeClosedHistory(d.id, d.at)
+	ap.closed.rows = append(rows, d.records...)
+	ap.completed = append(ap.completed, d.id)
+	ap.storeClosedHistory(d.id, d.at)
 	if d.st.keep {
-		f.retainContent(d)
+		ap.retainContent(d)
 	} else {
-		f.deleteContent(d.id, d.st.parts)
+		ap.deleteContent(d.id, d.st.parts)
 	}
-	d.st.roster.Erase(f.w, &f.key)
-	f.reschedule(d, time.Time{})
-	f.w.Delete(f.key.ID(keys.Status, d.id))
+	d.st.roster.Erase(ap.w, &ap.key)
+	ap.reschedule(d, time.Time{})
+	ap.w.Delete(ap.key.ID(keys.Status, d.id))
 }
 
-// storeClosedHistory writes f.closed as the message's closed history, under closedDay.
-func (f *applier) storeClosedHistory(id mail.MessageID, at time.Time) {
+// storeClosedHistory writes ap.closed as the message's closed history, under closedDay.
+func (ap *applier) storeClosedHistory(id mail.MessageID, at time.Time) {
 	day := closedDay(id, at)
-	f.w.Set(f.key.Closed(day, id), codec.Put(&f.out, &f.closed, describeRecords))
-	clear(f.closed.rows) // do not retain rows that may be large
-	if i, ok := slices.BinarySearch(f.shard.days, day); !ok {
-		f.shard.days = slices.Insert(f.shard.days, i, day)
+	ap.w.Set(ap.key.Closed(day, id), codec.Put(&ap.out, &ap.closed, describeRecords))
+	clear(ap.closed.rows) // do not retain rows that may be large
+	if i, ok := slices.BinarySearch(ap.shard.days, day); !ok {
+		ap.shard.days = slices.Insert(ap.shard.days, i, day)
 	}
 }
 
@@ -277,7 +277,7 @@ func (s *status) due(sum roster.Summary) time.Time {
 // counts returns the message's contribution to the shard's counters in the era.
 func (s *status) counts(sum roster.Summary, era uint32) Counts {
 	c := Counts{Messages: 1, Held: boolToCount(s.held || sum.Held > 0), InFlight: boolToCount(sum.Flying > 0), Content: uint64(s.size)}
-	if era > 0 && s.free == era {
+	if era > 0 && s.exemptEra == era {
 		c.Free, c.FreeHeld = 1, c.Held
 	}
 	return c

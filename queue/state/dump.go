@@ -19,9 +19,9 @@ func Dump(r Reader) string {
 	fmt.Fprintf(&b, "time %s\n", formatTime(LastTime(r)))
 	fmt.Fprintf(&b, "messages %d, held %d, in flight %d, content %d, uploads %d\n",
 		c.Messages, c.Held, c.InFlight, c.Content, c.Uploads)
-	if why, ok := Suspended(r); ok {
+	if suspension, ok := Suspended(r); ok {
 		fmt.Fprintf(&b, "suspended at %s by %q, backup of %s, free %d, held %d\n",
-			formatTime(why.At), why.By, formatTime(why.Backup), c.Free, c.FreeHeld)
+			formatTime(suspension.At), suspension.By, formatTime(suspension.Backup), c.Free, c.FreeHeld)
 	}
 	for _, row := range Due(r, DueRow{}, time.UnixMilli(1<<48-1), 1<<31-1) {
 		fmt.Fprintf(&b, "due %s %s\n", formatTime(row.Due), row.ID)

@@ -43,26 +43,26 @@ func FeedbackOf(history []Record) *Feedback {
 }
 
 // Take reports whether the history accepts a bounce or complaint event, and if so marks it as seen.
-func (b *Feedback) Take(e event.Event) bool {
+func (f *Feedback) Take(e event.Event) bool {
 	list := feedbackKeys(e)
-	if len(list) == 0 || len(b.Reached) == 0 || b.count+len(list) > MaxFeedback {
+	if len(list) == 0 || len(f.Reached) == 0 || f.count+len(list) > MaxFeedback {
 		return false
 	}
 	for i, k := range list {
-		_, has := slices.BinarySearch(b.Reached, uint32(k.recipient))
-		if b.seen[k] || !has && k.recipient != unnamed || slices.Contains(list[:i], k) {
+		_, reached := slices.BinarySearch(f.Reached, uint32(k.recipient))
+		if f.seen[k] || !reached && k.recipient != unnamed || slices.Contains(list[:i], k) {
 			return false
 		}
 	}
-	b.add(list)
+	f.add(list)
 	return true
 }
 
 // add marks the keys as seen.
-func (b *Feedback) add(list []feedbackKey) {
-	b.count += len(list)
+func (f *Feedback) add(list []feedbackKey) {
+	f.count += len(list)
 	for _, k := range list {
-		b.seen[k] = true
+		f.seen[k] = true
 	}
 }
 
@@ -96,16 +96,16 @@ func malformedFeedback(e event.Event) bool {
 
 // applyFeedback atomically adds a group of bounces and complaints to the history of a queued or completed
 // message.
-func (f *applier) applyFeedback(g event.Group, at time.Time) Result {
+func (ap *applier) applyFeedback(g event.Group, at time.Time) Result {
 	if g.ID == "" || slices.ContainsFunc(g.Events, malformedFeedback) {
 		return Malformed
 	}
-	d, open := f.loadDraft(g.ID, at)
+	d, open := ap.loadDraft(g.ID, at)
 	var day uint32
 	var rows [][]byte
 	if open {
-		rows = f.openRecordRows(d)
-	} else if ended, closed, ok := f.findClosedHistory(g.ID); ok {
+		rows = ap.openRecordRows(d)
+	} else if ended, closed, ok := ap.findClosedHistory(g.ID); ok {
 		day, rows = ended, closed.rows
 	}
 	history := make([]Record, len(rows))
@@ -117,7 +117,7 @@ func (f *applier) applyFeedback(g event.Group, at time.Time) Result {
 	}
 	b := FeedbackOf(history)
 	if !open {
-		d = f.newDraft(g.ID, at)
+		d = ap.newDraft(g.ID, at)
 		d.st.records = uint32(len(rows))
 		d.st.application = applicationNumber(history[0].Event.(*event.Accepted).Application.Name)
 	}
@@ -125,28 +125,28 @@ func (f *applier) applyFeedback(g event.Group, at time.Time) Result {
 		if !b.Take(e) {
 			return Stale
 		}
-		d.records = append(d.records, f.encodeRecord(at, e))
+		d.records = append(d.records, ap.encodeRecord(at, e))
 	}
 	if open {
-		f.commit(d)
+		ap.commit(d)
 	} else {
-		f.appendClosedHistory(d, day, rows)
+		ap.appendClosedHistory(d, day, rows)
 	}
 	return Applied
 }
 
 // openRecordRows returns the encoded history records of a queued message.
-func (f *applier) openRecordRows(d *draft) [][]byte {
+func (ap *applier) openRecordRows(d *draft) [][]byte {
 	rows := make([][]byte, d.st.records)
 	for n := range d.st.records {
-		rows[n] = f.recordRow(d.id, n)
+		rows[n] = ap.recordRow(d.id, n)
 	}
 	return rows
 }
 
 // recordRow returns encoded history record n of a queued message. It panics if the row is missing.
-func (f *applier) recordRow(id mail.MessageID, n uint32) []byte {
-	row, ok := f.r.Get(f.key.Record(id, n))
+func (ap *applier) recordRow(id mail.MessageID, n uint32) []byte {
+	row, ok := ap.r.Get(ap.key.Record(id, n))
 	if !ok {
 		panic("internal error: a history entry of message " + string(id) + " is missing from the queue's database")
 	}
@@ -155,13 +155,13 @@ func (f *applier) recordRow(id mail.MessageID, n uint32) []byte {
 
 // appendClosedHistory adds the draft's records to a closed history that is stored under day. The history moves
 // to the current day, so that applications have the full retention period to read the new events.
-func (f *applier) appendClosedHistory(d *draft, day uint32, rows [][]byte) {
+func (ap *applier) appendClosedHistory(d *draft, day uint32, rows [][]byte) {
 	if d.st.application != 0 {
-		f.indexRecords(d)
+		ap.indexRecords(d)
 	}
-	f.closed.rows = append(append(f.closed.rows[:0], rows...), d.records...)
+	ap.closed.rows = append(append(ap.closed.rows[:0], rows...), d.records...)
 	if day != closedDay(d.id, d.at) {
-		f.w.Delete(f.key.Closed(day, d.id))
+		ap.w.Delete(ap.key.Closed(day, d.id))
 	}
-	f.storeClosedHistory(d.id, d.at)
+	ap.storeClosedHistory(d.id, d.at)
 }

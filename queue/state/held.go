@@ -48,7 +48,7 @@ func (d *draft) release(e *event.Released) Result {
 	}
 	result := Stale
 	if d.st.held {
-		d.st.held, d.st.heldBy, d.st.heldWhy = false, "", ""
+		d.st.held, d.st.heldBy, d.st.heldReason = false, "", ""
 		result = Applied
 	}
 	if e.Own || d.st.roster.Summarize().Held == 0 {

@@ -40,7 +40,7 @@ func TestRandomHistories(t *testing.T) {
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			st := h.step()
 			steps = append(steps, st)
-			results = append(results, h.fold(st))
+			results = append(results, h.apply(st))
 		}
 		other, verdicts := replay(t, steps, &recent.Rows{Most: rapid.IntRange(1, 4096).Draw(t, "most")})
 		if !h.s.equal(other) {
@@ -54,7 +54,7 @@ func TestRandomHistories(t *testing.T) {
 	})
 }
 
-func (h *historian) fold(st step) Result {
+func (h *historian) apply(st step) Result {
 	before := maps.Clone(h.s)
 	entry := event.Entry{Term: st.decided, Groups: []event.Group{st.group}}
 	result := Apply(h.s, h.s, 1, st.term, reencode(h.t, entry))[0]
@@ -79,8 +79,8 @@ func replay(t *rapid.T, steps []step, rows *recent.Rows) (mapStore, []Result) {
 	index := uint64(0)
 	for i := 0; i < len(steps); {
 		entry := event.Entry{Term: steps[i].decided}
-		term, most := steps[i].term, rapid.IntRange(1, 8).Draw(t, "batch")
-		for ; i < len(steps) && len(entry.Groups) < most; i++ {
+		term, limit := steps[i].term, rapid.IntRange(1, 8).Draw(t, "batch")
+		for ; i < len(steps) && len(entry.Groups) < limit; i++ {
 			if steps[i].decided != entry.Term || steps[i].term != term {
 				break
 			}
@@ -114,23 +114,23 @@ type cachedStore struct {
 func checkMemory(t *rapid.T, s mapStore, rows *recent.Rows) {
 	for n := 1; n <= 6; n++ {
 		id := messageOf(n)
-		stored, there := Load(s, id)
+		stored, present := Load(s, id)
 		if m, ok := Load(cachedStore{s, rows}, id); ok {
 			m.Recipients[0].Host, m.Held = "changed", !m.Held // the caller owns this copy
 		}
-		known, remembered := Load(cachedStore{s, rows}, id)
-		if there != remembered || !reflect.DeepEqual(stored, known) {
+		known, cached := Load(cachedStore{s, rows}, id)
+		if present != cached || !reflect.DeepEqual(stored, known) {
 			t.Fatalf("Load(%s) = %+v from the store, but %+v from the cache", id, stored, known)
 		}
-		content, there := Content(s, id, 0)
-		if c, ok := Content(cachedStore{s, rows}, id, 0); ok != there || string(c) != string(content) {
+		content, present := Content(s, id, 0)
+		if c, ok := Content(cachedStore{s, rows}, id, 0); ok != present || string(c) != string(content) {
 			t.Fatalf("Content(%s) = %q from the store, but %q from the cache", id, content, c)
 		}
-		free, may := ToClaim(s, id, []uint32{0})
-		if f, ok := ToClaim(cachedStore{s, rows}, id, []uint32{0}); ok != may || f != free {
-			t.Fatalf("ToClaim(%s) = %v %+v from the store, but %v %+v from the cache", id, may, free, ok, f)
+		free, claimable := ToClaim(s, id, []uint32{0})
+		if f, ok := ToClaim(cachedStore{s, rows}, id, []uint32{0}); ok != claimable || f != free {
+			t.Fatalf("ToClaim(%s) = %v %+v from the store, but %v %+v from the cache", id, claimable, free, ok, f)
 		}
-		if remembered && !Same(cachedStore{s, rows}, known, []uint32{0}) {
+		if cached && !Same(cachedStore{s, rows}, known, []uint32{0}) {
 			t.Fatalf("Same(%s) = false for an unchanged message", id)
 		}
 		for _, attempt := range []uint32{1, 2} {
@@ -141,8 +141,8 @@ func checkMemory(t *rapid.T, s mapStore, rows *recent.Rows) {
 	}
 }
 
-func (h *historian) chance(percent int, what string) bool {
-	return rapid.IntRange(1, 100).Draw(h.t, what) <= percent
+func (h *historian) chance(percent int, desc string) bool {
+	return rapid.IntRange(1, 100).Draw(h.t, desc) <= percent
 }
 
 func (h *historian) step() step {

@@ -20,11 +20,11 @@ const (
 
 // ImportHold returns the event that suspends an imported message. If by is not "", the message is also on hold,
 // and stays so when it is resumed.
-func ImportHold(by, why string) *event.Held {
+func ImportHold(by, reason string) *event.Held {
 	if by == "" {
 		return &event.Held{By: importHolder, Why: importReason}
 	}
-	return &event.Held{By: importHolder + importSeparator + by, Why: why}
+	return &event.Held{By: importHolder + importSeparator + by, Why: reason}
 }
 
 // IsImportHold reports whether the event was made by ImportHold.
@@ -83,9 +83,9 @@ func ForImported(r Reader, id mail.MessageID, e event.Event) []event.Event {
 	case *event.Resumed:
 		events := []event.Event{&event.Released{By: e.By, Own: true}}
 		if by != "" {
-			events = append(events, &event.Held{By: by, Why: st.heldWhy})
+			events = append(events, &event.Held{By: by, Why: st.heldReason})
 		}
-		if s.suspends(st.free) {
+		if s.suspends(st.exemptEra) {
 			events = append(events, e)
 		}
 		return events
@@ -104,7 +104,7 @@ func CountImported(r Reader) (all, additional uint64) {
 		st := decodeRow(key, row, describeStatus)
 		if _, imported := parseImportHolder(st.heldBy); imported {
 			all++
-			additional += boolToCount(!s.suspends(st.free))
+			additional += boolToCount(!s.suspends(st.exemptEra))
 		}
 		return true
 	})

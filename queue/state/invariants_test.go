@@ -31,7 +31,7 @@ func checkInvariants(t failer, s mapStore) {
 		c.Content += uint64(m.Accepted.Size)
 		owners[id] = max(m.Accepted.Parts, 1)
 		var earliest time.Time
-		flying, some := uint64(0), m.Held // some: the message or a recipient is held
+		inFlight, anyHeld := uint64(0), m.Held // some: the message or a recipient is held
 		for i, r := range m.Recipients {
 			switch r.Phase {
 			case Pending:
@@ -39,27 +39,27 @@ func checkInvariants(t failer, s mapStore) {
 					earliest = r.Due
 				}
 			case InFlight:
-				flying = 1
+				inFlight = 1
 				flights[flight{id, r.Attempt}] += fmt.Sprint(i, " ")
 			case Held:
-				some = true
+				anyHeld = true
 			}
 		}
-		c.InFlight += flying
+		c.InFlight += inFlight
 		st, _ := readRow(s, keys.IDKey(keys.Status, id), describeStatus)
-		if free := readShard(s).era; free > 0 && st.free == free {
+		if free := readShard(s).era; free > 0 && st.exemptEra == free {
 			c.Free++
-			if some {
+			if anyHeld {
 				c.FreeHeld++
 			}
 		}
 		if m.Suspended {
 			waiting++
 		}
-		if m.Suspended || some {
+		if m.Suspended || anyHeld {
 			heldBack++
 		}
-		if some {
+		if anyHeld {
 			c.Held++
 		}
 		if !m.Held && !earliest.IsZero() && !m.Suspended {

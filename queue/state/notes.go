@@ -58,20 +58,20 @@ func (n *Note) size() uint64 { return uint64(len(n.Key) + len(n.Value) + len(n.B
 
 // applyNote applies a Noted or Unnoted event. An operator's change is also recorded as a closed history under
 // id.
-func (f *applier) applyNote(id mail.MessageID, e event.Event, at time.Time) Result {
-	if _, known := f.lookupID(id); known {
+func (ap *applier) applyNote(id mail.MessageID, e event.Event, at time.Time) Result {
+	if _, known := ap.lookupID(id); known {
 		return Conflict
 	}
-	result, ordered := applyNoteEvent(f.r, f.w, e, at)
-	if ordered && result == Applied {
-		f.closed.rows = append(f.closed.rows[:0], f.encodeRecord(at, e))
-		f.storeClosedHistory(id, at)
+	result, byOperator := applyNoteEvent(ap.r, ap.w, e, at)
+	if byOperator && result == Applied {
+		ap.closed.rows = append(ap.closed.rows[:0], ap.encodeRecord(at, e))
+		ap.storeClosedHistory(id, at)
 	}
 	return result
 }
 
-// applyNoteEvent writes or deletes a shared entry. ordered is true if an operator made the change.
-func applyNoteEvent(r Reader, w Writer, e event.Event, at time.Time) (result Result, ordered bool) {
+// applyNoteEvent writes or deletes a shared entry. byOperator is true if an operator made the change.
+func applyNoteEvent(r Reader, w Writer, e event.Event, at time.Time) (result Result, byOperator bool) {
 	switch e := e.(type) {
 	case *event.Noted:
 		return putNote(r, w, Note{Key: e.Key, Value: e.Value, At: at, Until: e.Until, By: e.By, Why: e.Why}), e.By != ""

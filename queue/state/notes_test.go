@@ -14,35 +14,35 @@ import (
 func TestNotesAreLimited(t *testing.T) {
 	var rows memory.Rows
 	at := time.UnixMilli(1_700_000_000_000).UTC()
-	fold := func(e event.Event) Result {
+	apply := func(e event.Event) Result {
 		r, _ := applyNoteEvent(&rows, &rows, e, at)
 		return r
 	}
 	large := strings.Repeat("x", event.MaxNoteValue)
 	n := 0
-	for fold(&event.Noted{Key: fmt.Sprintf("large/%03d", n), Value: large}) == Applied {
+	for apply(&event.Noted{Key: fmt.Sprintf("large/%03d", n), Value: large}) == Applied {
 		n++
 	}
 	if n != MaxNoteBytes/len(large)-1 { // keys count too
 		t.Errorf("%d entries of %d bytes fit, want one fewer than MaxNoteBytes allows for the values alone", n, len(large))
 	}
-	if r := fold(&event.Noted{Key: "large/000", Value: large}); r != Applied {
+	if r := apply(&event.Noted{Key: "large/000", Value: large}); r != Applied {
 		t.Errorf("replacing an entry = %s, want Applied", r)
 	}
-	if r := fold(&event.Unnoted{Key: "large/001"}); r != Applied {
+	if r := apply(&event.Unnoted{Key: "large/001"}); r != Applied {
 		t.Errorf("deleting an entry = %s, want Applied", r)
 	}
-	if r := fold(&event.Noted{Key: "large/001", Value: large}); r != Applied {
+	if r := apply(&event.Noted{Key: "large/001", Value: large}); r != Applied {
 		t.Errorf("adding an entry after a deletion = %s, want Applied", r)
 	}
 	for i := range n {
-		fold(&event.Unnoted{Key: fmt.Sprintf("large/%03d", i)})
+		apply(&event.Unnoted{Key: fmt.Sprintf("large/%03d", i)})
 	}
 	if HasNotes(&rows) {
 		t.Error("HasNotes() = true after deleting all entries")
 	}
 	n = 0
-	for fold(&event.Noted{Key: fmt.Sprint(n)}) == Applied {
+	for apply(&event.Noted{Key: fmt.Sprint(n)}) == Applied {
 		n++
 	}
 	if n != MaxNotes {
@@ -51,7 +51,7 @@ func TestNotesAreLimited(t *testing.T) {
 	for _, e := range []*event.Noted{
 		{}, {Key: strings.Repeat("k", event.MaxNoteKey+1)}, {Key: "k", Value: large + "x"}, {Key: "k", Why: large + "x"},
 	} {
-		if r := fold(e); r != Malformed {
+		if r := apply(e); r != Malformed {
 			t.Errorf("applying the invalid entry %.20s = %s, want Malformed", e.Key, r)
 		}
 	}

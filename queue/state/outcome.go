@@ -52,9 +52,9 @@ func (d *draft) apply(e event.Event) Result {
 	return Malformed
 }
 
-// updateRecipients calls change for each listed recipient that satisfies concerns. It returns Stale if none
+// updateRecipients calls change for each listed recipient that satisfies applies. It returns Stale if none
 // does.
-func (d *draft) updateRecipients(list []uint32, concerns func(*Recipient) bool, change func(*Recipient)) Result {
+func (d *draft) updateRecipients(list []uint32, applies func(*Recipient) bool, change func(*Recipient)) Result {
 	if len(list) == 0 {
 		return Malformed
 	}
@@ -64,7 +64,7 @@ func (d *draft) updateRecipients(list []uint32, concerns func(*Recipient) bool, 
 		if !ok {
 			return Malformed
 		}
-		if concerns(r) {
+		if applies(r) {
 			change(r)
 			result = Applied
 		}
@@ -88,7 +88,7 @@ func (d *draft) claim(e *event.Claimed) Result {
 	if len(e.Recipients) == 0 {
 		return Malformed
 	}
-	if d.st.held || d.f.shard.suspends(d.st.free) || e.Number != d.st.attempts+1 {
+	if d.st.held || d.f.shard.suspends(d.st.exemptEra) || e.Number != d.st.attempts+1 {
 		return Stale
 	}
 	for _, n := range e.Recipients {
@@ -127,7 +127,7 @@ func (d *draft) markInDoubt(e *event.Doubted) Result {
 		r.Doubts++
 	})
 	if result == Applied && e.Hold && !d.st.held {
-		d.st.held, d.st.heldBy, d.st.heldWhy = true, "", "in doubt"
+		d.st.held, d.st.heldBy, d.st.heldReason = true, "", "in doubt"
 	}
 	return result
 }
@@ -240,16 +240,16 @@ func (d *draft) hold(e *event.Held) Result {
 	if d.st.held || d.st.roster.Summarize().Open == 0 {
 		return Stale
 	}
-	d.st.held, d.st.heldBy, d.st.heldWhy = true, e.By, e.Why
+	d.st.held, d.st.heldBy, d.st.heldReason = true, e.By, e.Why
 	return Applied
 }
 
 // resume exempts the message from the shard's current suspension.
 func (d *draft) resume() Result {
-	if !d.f.shard.suspends(d.st.free) {
+	if !d.f.shard.suspends(d.st.exemptEra) {
 		return Stale
 	}
-	d.st.free = d.f.shard.era
+	d.st.exemptEra = d.f.shard.era
 	return Applied
 }
 

@@ -19,7 +19,7 @@ type Recaller interface {
 	// supply all of them. The rows must not be modified.
 	Recall(keys ...[]byte) (rows [][]byte, ok bool)
 	// Note caches the decoded form of a row for as long as the row is cached. Noted returns it, or nil.
-	Note(key, row []byte, says any)
+	Note(key, row []byte, decoded any)
 	Noted(key, row []byte) any
 }
 
@@ -76,14 +76,14 @@ func load(r Reader, id mail.MessageID) (*Message, bool) {
 // loaded is a decoded message and the era in which it is free.
 type loaded struct {
 	Message
-	free uint32
+	exemptEra uint32
 }
 
 // message returns a copy of the message, with Suspended set from the shard's current state.
 func (l *loaded) message(s *shard) *Message {
 	m := l.Message
 	m.Recipients = slices.Clone(m.Recipients)
-	m.Suspended = m.Suspended || s.suspends(l.free)
+	m.Suspended = m.Suspended || s.suspends(l.exemptEra)
 	return &m
 }
 
@@ -93,10 +93,10 @@ func assemble(r Reader, id mail.MessageID, rows [][]byte) *loaded {
 	if rows[1] == nil {
 		panic("internal error: the envelope of message " + string(id) + " is missing from the queue's database")
 	}
-	birth := decodeRow(keys.IDKey(keys.Message, id), rows[1], describeRecord)
-	l := &loaded{free: st.free, Message: Message{
-		Accepted: *birth.Event.(*event.Accepted), At: birth.At, Recipients: make([]Recipient, st.roster.Count()),
-		Attempts: st.attempts, Held: st.held, HeldBy: st.heldBy, HeldWhy: st.heldWhy, Hosts: st.hosts,
+	accepted := decodeRow(keys.IDKey(keys.Message, id), rows[1], describeRecord)
+	l := &loaded{exemptEra: st.exemptEra, Message: Message{
+		Accepted: *accepted.Event.(*event.Accepted), At: accepted.At, Recipients: make([]Recipient, st.roster.Count()),
+		Attempts: st.attempts, Held: st.held, HeldBy: st.heldBy, HeldWhy: st.heldReason, Hosts: st.hosts,
 	}}
 	st.roster.Of(id, roster.Source{Rows: r, In: new(codec.Fields)})
 	st.roster.All(func(n uint32, p *Recipient) { l.Recipients[n] = *p })
@@ -135,7 +135,7 @@ func (m *Message) DueAt(now time.Time) []uint32 {
 // held nor suspended. It is the fencing check before the final dot, and reads only these recipients' rows.
 func Current(r Reader, id mail.MessageID, number uint32, recipients []uint32) bool {
 	st, s, ok := loadStatus(r, id)
-	if !ok || st.held || s.suspends(st.free) {
+	if !ok || st.held || s.suspends(st.exemptEra) {
 		return false
 	}
 	for _, n := range recipients {
@@ -201,8 +201,8 @@ func scheduledAfter(r Reader, key []byte, until time.Time) bool {
 	if !due.After(until) {
 		return false
 	}
-	birth, ok := readRow(r, keys.IDKey(keys.Message, id), describeRecord)
-	return ok && isRelease(due, birth.Event.(*event.Accepted))
+	accepted, ok := readRow(r, keys.IDKey(keys.Message, id), describeRecord)
+	return ok && isRelease(due, accepted.Event.(*event.Accepted))
 }
 
 // Claims calls f for each attempt in progress, ordered by message ID and attempt number.
@@ -233,9 +233,9 @@ func History(r Reader, id mail.MessageID) ([]Record, bool) {
 		history = append(history, record)
 		return true
 	}
-	birth := keys.IDKey(keys.Message, id)
-	if row, ok := r.Get(birth); ok {
-		add(birth, row)
+	accepted := keys.IDKey(keys.Message, id)
+	if row, ok := r.Get(accepted); ok {
+		add(accepted, row)
 		r.Scan(keys.NumberedKey(keys.History, id, 0), keys.After(keys.NumberedKey(keys.History, id, 1<<32-1)), add)
 		return history, true
 	}

@@ -195,14 +195,14 @@ func TestDuplicateWithFutureIDIsRecognized(t *testing.T) {
 	s := mapStore{}
 	id := mail.NewMessageID(epoch.Add(100*24*time.Hour), 1, [5]byte{1})
 	a := &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}}
-	fold := func(events ...event.Event) Result {
+	apply := func(events ...event.Event) Result {
 		g := event.Group{ID: id, At: epoch, Events: events}
 		return Apply(s, s, 1, 1, reencode(t, event.Entry{Term: 1, Groups: []event.Group{g}}))[0]
 	}
-	if r := fold(a, &event.Removed{}); r != Applied {
+	if r := apply(a, &event.Removed{}); r != Applied {
 		t.Fatalf("Apply() = %v, want Applied", r)
 	}
-	if r := fold(a); r != Duplicate {
+	if r := apply(a); r != Duplicate {
 		t.Errorf("applying Accepted again = %v, want Duplicate", r)
 	}
 }

@@ -13,7 +13,7 @@ func Then(history []Record, at time.Time) (*Message, bool) {
 	if len(history) == 0 || history[0].At.After(at) {
 		return nil, false
 	}
-	born, ok := history[0].Event.(*event.Accepted)
+	accepted, ok := history[0].Event.(*event.Accepted)
 	if !ok {
 		return nil, false
 	}
@@ -24,14 +24,14 @@ func Then(history []Record, at time.Time) (*Message, bool) {
 			break
 		}
 		if i == 0 { // omit the content and the journal report
-			r.Event = &event.Accepted{ID: born.ID, Envelope: born.Envelope, Due: born.Due, Treatments: born.Treatments}
+			r.Event = &event.Accepted{ID: accepted.ID, Envelope: accepted.Envelope, Due: accepted.Due, Treatments: accepted.Treatments}
 		}
-		group := event.Group{ID: born.ID, At: r.At, Events: []event.Event{r.Event}}
+		group := event.Group{ID: accepted.ID, At: r.At, Events: []event.Event{r.Event}}
 		a.Apply(&rows, &rows, uint64(i+1), r.Term, event.Entry{Term: r.Term, Groups: []event.Group{group}})
 	}
-	m, open := Load(&rows, born.ID)
+	m, open := Load(&rows, accepted.ID)
 	if open {
-		m.Accepted = *born
+		m.Accepted = *accepted
 	}
 	return m, open
 }

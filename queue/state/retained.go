@@ -10,21 +10,21 @@ import (
 )
 
 // retainContent adds a completed message to the index of retained content, where Discarded finds it.
-func (f *applier) retainContent(d *draft) {
-	f.w.Insert(f.key.Kept(d.at, d.id), binary.BigEndian.AppendUint32(nil, d.st.parts))
+func (ap *applier) retainContent(d *draft) {
+	ap.w.Insert(ap.key.Kept(d.at, d.id), binary.BigEndian.AppendUint32(nil, d.st.parts))
 }
 
 // deleteContent deletes all parts of a message's content.
-func (f *applier) deleteContent(id mail.MessageID, parts uint32) {
+func (ap *applier) deleteContent(id mail.MessageID, parts uint32) {
 	for n := range parts {
-		f.w.Delete(f.key.Numbered(keys.Content, id, n))
+		ap.w.Delete(ap.key.Numbered(keys.Content, id, n))
 	}
 }
 
 // discardRetained applies a Discarded event: it deletes the oldest retained content.
-func (f *applier) discardRetained(e *event.Discarded) Result {
+func (ap *applier) discardRetained(e *event.Discarded) Result {
 	var list []Kept
-	EachKept(f.r, e.Before, func(k Kept) bool {
+	EachKept(ap.r, e.Before, func(k Kept) bool {
 		list = append(list, k)
 		return len(list) < event.MaxDiscarded
 	})
@@ -32,11 +32,11 @@ func (f *applier) discardRetained(e *event.Discarded) Result {
 		return Stale
 	}
 	for _, k := range list {
-		f.deleteContent(k.ID, k.Parts)
+		ap.deleteContent(k.ID, k.Parts)
 	}
 	// Delete a range, or the next scan would have to skip one tombstone per row.
 	last := list[len(list)-1]
-	f.w.DeleteRange([]byte{keys.Kept}, keys.After(f.key.Kept(last.Ended, last.ID)))
+	ap.w.DeleteRange([]byte{keys.Kept}, keys.After(ap.key.Kept(last.Ended, last.ID)))
 	return Applied
 }
 
@@ -62,10 +62,10 @@ func EachKept(r Reader, before time.Time, f func(Kept) bool) {
 
 // HasKept reports whether any message that completed before a time has retained content. The zero time means
 // no limit.
-func HasKept(r Reader, before time.Time) (has bool) {
+func HasKept(r Reader, before time.Time) (reached bool) {
 	EachKept(r, before, func(Kept) bool {
-		has = true
+		reached = true
 		return false
 	})
-	return has
+	return reached
 }

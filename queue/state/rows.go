@@ -23,9 +23,9 @@ type shard struct {
 	era        uint32
 	// fingerprints is the state of the deduplication keys derived from content.
 	fingerprints generations
-	// named is the same for idempotency keys. appEvents describes the index of application events.
-	named     generations
-	appEvents appEventRange
+	// idempotencyKeys is the same for idempotency keys. appEvents describes the index of application events.
+	idempotencyKeys generations
+	appEvents       appEventRange
 }
 
 // suspends reports whether the current suspension applies to a message that is free in the given era.
@@ -46,7 +46,7 @@ func describeShard(f *codec.Fields, s *shard) {
 	f.Uint64(10, &s.counts.Free)
 	f.Uint64(11, &s.counts.FreeHeld)
 	codec.Message(f, 12, &s.fingerprints, describeGenerations) // format version 7; absent until the first key
-	codec.Message(f, 13, &s.named, describeGenerations)
+	codec.Message(f, 13, &s.idempotencyKeys, describeGenerations)
 	codec.Message(f, 14, &s.appEvents, describeAppEventRange)
 }
 
@@ -63,16 +63,16 @@ type status struct {
 	size  int64
 	parts uint32
 	// records is the number of history records, including the Accepted.
-	records  uint32
-	attempts uint32
-	held     bool
-	heldBy   string
-	heldWhy  string
-	hosts    []string
+	records    uint32
+	attempts   uint32
+	held       bool
+	heldBy     string
+	heldReason string
+	hosts      []string
 	// roster holds the recipients, or loads them on demand.
 	roster roster.Roster
-	// free is the era in which the message is exempt from suspension, or 0.
-	free uint32
+	// exemptEra is the era in which the message is exempt from suspension, or 0.
+	exemptEra uint32
 	// application is the applicationNumber of the submitter, or 0.
 	application uint64
 	// keep retains the content after the message completes.
@@ -87,10 +87,10 @@ func describeStatus(f *codec.Fields, s *status) {
 	f.Uint32(4, &s.attempts)
 	f.Bool(5, &s.held)
 	codec.String(f, 6, &s.heldBy)
-	codec.String(f, 7, &s.heldWhy)
+	codec.String(f, 7, &s.heldReason)
 	codec.Strings(f, 8, &s.hosts)
 	s.roster.DescribeHead(f)
-	f.Uint32(12, &s.free) // format version 2
+	f.Uint32(12, &s.exemptEra) // format version 2
 	s.roster.DescribeTail(f)
 	f.Uint64(14, &s.application) // format version 7
 	f.Bool(15, &s.keep)          // format version 9

@@ -87,7 +87,7 @@ func (s *script) run(text string) string {
 				out.WriteString("> " + l)
 			}
 		default:
-			out.WriteString("> " + s.fold(line) + "\n")
+			out.WriteString("> " + s.apply(line) + "\n")
 		}
 		checkInvariants(s.t, s.store)
 	}
@@ -102,7 +102,7 @@ func (s *script) names(text string) string {
 	return strings.ReplaceAll(text, "2026-01-", "")
 }
 
-func (s *script) fold(line string) string {
+func (s *script) apply(line string) string {
 	entry := event.Entry{Term: 1}
 	term, at := uint64(1), epoch
 	for text := range strings.SplitSeq(line, "|") {

@@ -21,7 +21,7 @@ type Free struct {
 // held nor suspended. It reads only their rows, because a message can have very many recipients.
 func ToClaim(r Reader, id mail.MessageID, recipients []uint32) (Free, bool) {
 	st, s, ok := loadStatus(r, id)
-	if !ok || st.held || len(recipients) == 0 || s.suspends(st.free) {
+	if !ok || st.held || len(recipients) == 0 || s.suspends(st.exemptEra) {
 		return Free{}, false
 	}
 	for _, n := range recipients {
@@ -37,7 +37,7 @@ func ToClaim(r Reader, id mail.MessageID, recipients []uint32) (Free, bool) {
 // recipients. It reads only their rows.
 func Same(r Reader, m *Message, recipients []uint32) bool {
 	st, s, ok := loadStatus(r, m.Accepted.ID)
-	if !ok || !st.matchesHeld(m.Held) || !slices.Equal(st.hosts, m.Hosts) || s.suspends(st.free) != m.Suspended {
+	if !ok || !st.matchesHeld(m.Held) || !slices.Equal(st.hosts, m.Hosts) || s.suspends(st.exemptEra) != m.Suspended {
 		return false
 	}
 	timeline := TimelineOf(r)
@@ -59,7 +59,7 @@ func Same(r Reader, m *Message, recipients []uint32) bool {
 // suspended, and has not been rerouted since.
 func Goes(r Reader, m *Message) bool {
 	st, s, ok := loadStatus(r, m.Accepted.ID)
-	return ok && !st.held && !s.suspends(st.free) && slices.Equal(st.hosts, m.Hosts)
+	return ok && !st.held && !s.suspends(st.exemptEra) && slices.Equal(st.hosts, m.Hosts)
 }
 
 // Rerouted reports whether a message that was loaded earlier is still queued and has been rerouted since.

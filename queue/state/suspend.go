@@ -8,19 +8,19 @@ import (
 
 // suspend suspends all queued messages by starting a new era. It writes only the shard's row, because each era
 // has its own due index.
-func (f *applier) suspend(e *event.Suspended, at time.Time) Result {
-	f.shard.suspension = Suspension{At: at, By: e.By, Backup: e.Backup}
-	f.shard.era++
-	f.shard.counts.Free, f.shard.counts.FreeHeld = 0, 0
+func (ap *applier) suspend(e *event.Suspended, at time.Time) Result {
+	ap.shard.suspension = Suspension{At: at, By: e.By, Backup: e.Backup}
+	ap.shard.era++
+	ap.shard.counts.Free, ap.shard.counts.FreeHeld = 0, 0
 	return Applied
 }
 
 // resume ends the suspension of the shard.
-func (f *applier) resume() Result {
-	if !f.shard.suspends(0) {
+func (ap *applier) resume() Result {
+	if !ap.shard.suspends(0) {
 		return Stale
 	}
-	f.shard.suspension = Suspension{}
+	ap.shard.suspension = Suspension{}
 	return Applied
 }
 

@@ -231,14 +231,14 @@ func (t Timeline) Record(r Record) Record {
 		return r
 	}
 	// A due time belongs to the correction that was the newest when it was written.
-	then := t
-	for len(then.corrections) > 1 && r.At.UnixMilli() < then.newest().stamp {
-		then = then.Revoke()
+	before := t
+	for len(before.corrections) > 1 && r.At.UnixMilli() < before.newest().stamp {
+		before = before.Revoke()
 	}
 	wall := t.Wall(r.At)
 	switch {
-	case r.At.UnixMilli() >= then.newest().stamp:
-		r.Event = convertDue(r.Event, then.dueWall)
+	case r.At.UnixMilli() >= before.newest().stamp:
+		r.Event = convertDue(r.Event, before.dueWall)
 	case wall.Before(r.At):
 		r.Event = convertDue(r.Event, func(due time.Time) time.Time { return wall.Add(due.Sub(r.At)) })
 	}

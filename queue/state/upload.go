@@ -15,17 +15,17 @@ const maxParts = 1 << 16
 
 // storePart applies a BodyPart event. A part for a message that the same submitter has already completed is a
 // Duplicate.
-func (f *applier) storePart(id mail.MessageID, p *event.BodyPart, at time.Time) Result {
+func (ap *applier) storePart(id mail.MessageID, p *event.BodyPart, at time.Time) Result {
 	if p.N >= maxParts || len(p.Content) == 0 || len(p.Content) > event.MaxPart {
 		return Malformed
 	}
-	u, ok := readRow(f.r, f.key.ID(keys.Upload, id), describeUpload)
+	u, ok := readRow(ap.r, ap.key.ID(keys.Upload, id), describeUpload)
 	if !ok {
-		if who, known := f.lookupID(id); known {
-			return who.resultFor(p.Submitter, Duplicate)
+		if existing, known := ap.lookupID(id); known {
+			return existing.resultFor(p.Submitter, Duplicate)
 		}
 		u = &upload{submitter: p.Submitter}
-		f.shard.counts.Uploads++
+		ap.shard.counts.Uploads++
 	}
 	if u.submitter != p.Submitter {
 		return Conflict
@@ -33,20 +33,20 @@ func (f *applier) storePart(id mail.MessageID, p *event.BodyPart, at time.Time) 
 	if u.have.has(p.N) {
 		return Duplicate
 	}
-	f.w.Insert(f.key.Numbered(keys.Content, id, p.N), p.Content)
+	ap.w.Insert(ap.key.Numbered(keys.Content, id, p.N), p.Content)
 	u.add(p.N, len(p.Content))
 	u.renewed = at
-	put := f.w.Set
+	put := ap.w.Set
 	if !ok {
-		put = f.w.Insert
+		put = ap.w.Insert
 	}
-	put(f.key.ID(keys.Upload, id), codec.Put(&f.out, u, describeUpload))
+	put(ap.key.ID(keys.Upload, id), codec.Put(&ap.out, u, describeUpload))
 	return Applied
 }
 
 // renewUpload applies a Renewed event, which postpones the upload's expiry.
-func (f *applier) renewUpload(id mail.MessageID, e *event.Renewed, at time.Time) Result {
-	u, ok := readRow(f.r, f.key.ID(keys.Upload, id), describeUpload)
+func (ap *applier) renewUpload(id mail.MessageID, e *event.Renewed, at time.Time) Result {
+	u, ok := readRow(ap.r, ap.key.ID(keys.Upload, id), describeUpload)
 	switch {
 	case !ok:
 		return Unknown
@@ -54,33 +54,33 @@ func (f *applier) renewUpload(id mail.MessageID, e *event.Renewed, at time.Time)
 		return Conflict
 	}
 	u.renewed = at
-	f.w.Set(f.key.ID(keys.Upload, id), codec.Put(&f.out, u, describeUpload))
+	ap.w.Set(ap.key.ID(keys.Upload, id), codec.Put(&ap.out, u, describeUpload))
 	return Applied
 }
 
 // abandon cancels an ID before it becomes a message, and deletes its upload. The ID is recorded in the closed
 // history, so that a later Accepted is rejected.
-func (f *applier) abandon(id mail.MessageID, e *event.Abandoned, at time.Time) Result {
-	if who, known := f.lookupID(id); known {
-		if who.abandoned && who.submitter == e.Submitter {
+func (ap *applier) abandon(id mail.MessageID, e *event.Abandoned, at time.Time) Result {
+	if existing, known := ap.lookupID(id); known {
+		if existing.abandoned && existing.submitter == e.Submitter {
 			return Duplicate
 		}
-		return who.resultFor(e.Submitter, Stale)
+		return existing.resultFor(e.Submitter, Stale)
 	}
-	u, ok := readRow(f.r, f.key.ID(keys.Upload, id), describeUpload)
+	u, ok := readRow(ap.r, ap.key.ID(keys.Upload, id), describeUpload)
 	if ok && u.submitter != e.Submitter {
 		return Conflict
 	}
 	if ok {
-		f.dropUpload(id, u)
+		ap.dropUpload(id, u)
 	}
-	f.closed.rows = append(f.closed.rows[:0], f.encodeRecord(at, e))
-	f.storeClosedHistory(id, at)
+	ap.closed.rows = append(ap.closed.rows[:0], ap.encodeRecord(at, e))
+	ap.storeClosedHistory(id, at)
 	return Applied
 }
 
 // sweepUploads deletes unfinished uploads. It returns Stale, and deletes none, if one no longer exists.
-func (f *applier) sweepUploads(e *event.Swept) Result {
+func (ap *applier) sweepUploads(e *event.Swept) Result {
 	if len(e.IDs) == 0 {
 		return Malformed
 	}
@@ -89,38 +89,38 @@ func (f *applier) sweepUploads(e *event.Swept) Result {
 		if slices.Contains(e.IDs[:i], id) {
 			return Malformed
 		}
-		u, ok := readRow(f.r, f.key.ID(keys.Upload, id), describeUpload)
+		u, ok := readRow(ap.r, ap.key.ID(keys.Upload, id), describeUpload)
 		if !ok {
 			return Stale
 		}
 		uploads[i] = u
 	}
 	for i, id := range e.IDs {
-		f.dropUpload(id, uploads[i])
+		ap.dropUpload(id, uploads[i])
 	}
 	return Applied
 }
 
 // dropUpload deletes an upload and its parts.
-func (f *applier) dropUpload(id mail.MessageID, u *upload) {
-	u.have.each(func(n uint32) { f.w.Delete(f.key.Numbered(keys.Content, id, n)) })
-	f.w.Delete(f.key.ID(keys.Upload, id))
-	f.shard.counts.Uploads--
+func (ap *applier) dropUpload(id mail.MessageID, u *upload) {
+	u.have.each(func(n uint32) { ap.w.Delete(ap.key.Numbered(keys.Content, id, n)) })
+	ap.w.Delete(ap.key.ID(keys.Upload, id))
+	ap.shard.counts.Uploads--
 }
 
 // pruneHistory deletes one day's closed history. IDs remain known for at least an hour after completion,
 // regardless of the retention (PROTOCOL 17).
-func (f *applier) pruneHistory(e *event.Pruned, at time.Time) Result {
+func (ap *applier) pruneHistory(e *event.Pruned, at time.Time) Result {
 	if at.Before(keys.DayEnd(e.Day).Add(time.Hour)) {
 		return Malformed
 	}
-	i, ok := slices.BinarySearch(f.shard.days, e.Day)
+	i, ok := slices.BinarySearch(ap.shard.days, e.Day)
 	if !ok {
 		return Stale
 	}
-	f.w.DeleteRange(keys.ClosedKey(e.Day, ""), keys.ClosedKey(e.Day+1, ""))
-	f.shard.days = slices.Delete(f.shard.days, i, i+1)
-	f.pruneAppEvents(e.Day)
+	ap.w.DeleteRange(keys.ClosedKey(e.Day, ""), keys.ClosedKey(e.Day+1, ""))
+	ap.shard.days = slices.Delete(ap.shard.days, i, i+1)
+	ap.pruneAppEvents(e.Day)
 	return Applied
 }
 
@@ -145,10 +145,10 @@ func (i identity) resultFor(s event.Submitter, own Result) Result {
 
 // lookupID returns the identity behind an ID that is queued, completed or abandoned, and false for an unused
 // ID.
-func (f *applier) lookupID(id mail.MessageID) (identity, bool) {
-	row, ok := f.r.Get(f.key.ID(keys.Message, id))
+func (ap *applier) lookupID(id mail.MessageID) (identity, bool) {
+	row, ok := ap.r.Get(ap.key.ID(keys.Message, id))
 	if !ok {
-		_, closed, ended := f.findClosedHistory(id)
+		_, closed, ended := ap.findClosedHistory(id)
 		if !ended {
 			return identity{}, false
 		}
@@ -168,10 +168,10 @@ func (f *applier) lookupID(id mail.MessageID) (identity, bool) {
 
 // findClosedHistory returns a completed message's records and the day that they are stored under. That day is
 // never earlier than the one in the ID, so earlier days are skipped.
-func (f *applier) findClosedHistory(id mail.MessageID) (day uint32, closed *records, ok bool) {
-	i, _ := slices.BinarySearch(f.shard.days, keys.DayOf(id.Time()))
-	for _, day := range f.shard.days[i:] {
-		if closed, ok := readRow(f.r, f.key.Closed(day, id), describeRecords); ok {
+func (ap *applier) findClosedHistory(id mail.MessageID) (day uint32, closed *records, ok bool) {
+	i, _ := slices.BinarySearch(ap.shard.days, keys.DayOf(id.Time()))
+	for _, day := range ap.shard.days[i:] {
+		if closed, ok := readRow(ap.r, ap.key.Closed(day, id), describeRecords); ok {
 			return day, closed, true
 		}
 	}

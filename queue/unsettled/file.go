@@ -79,7 +79,7 @@ func (l *List) appendToFile(id mail.MessageID, s event.Submitter) error {
 func (l *List) hasUnresolved() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.ids)+len(l.watched) > 0 || l.beyond
+	return len(l.ids)+len(l.watched) > 0 || l.overflowed
 }
 
 // emptyFile empties the file once all is settled.

@@ -7,15 +7,15 @@ import (
 	"quorumta/queue/clock"
 )
 
-// guardTime is how often Guard checks for a process pause.
-const guardTime = 100 * time.Millisecond
+// guardInterval is how often Guard checks for a process pause.
+const guardInterval = 100 * time.Millisecond
 
 // Guard repeats Recall after each long pause of this process, until ctx ends. A paused process can remain
 // leader if a quorum was paused with it, while clients of other nodes have timed out. The shard's mail is
 // withheld until Recall returns.
 func (l *List) Guard(ctx context.Context, shard uint16) {
-	for last := l.pace(); clock.Pause(ctx, guardTime); last = l.pace() {
-		if l.pace().Sub(last) < max(l.o.Wait/2, time.Second) {
+	for last := l.now(); clock.Pause(ctx, guardInterval); last = l.now() {
+		if l.now().Sub(last) < max(l.o.Wait/2, time.Second) {
 			continue
 		}
 		l.o.Log.Warn("this process was paused; checking whether other nodes replied 451 to queued messages in the meantime", "shard", shard)
@@ -31,8 +31,8 @@ func (l *List) withholdShard(shard uint16, on bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !on {
-		delete(l.doubted, shard)
+		delete(l.withheld, shard)
 		return
 	}
-	l.doubted[shard] = struct{}{}
+	l.withheld[shard] = struct{}{}
 }

@@ -27,9 +27,9 @@ const (
 	Method = "queue.unsettled"
 	// maxMessages limits each in-memory set.
 	maxMessages = 65536
-	// recallTime is how long a new leader waits for nodes that may be down, and aliveTime for responsive ones.
-	recallTime = 300 * time.Millisecond
-	aliveTime  = 2 * time.Second
+	// downNodeTimeout is how long a new leader waits for nodes that may be down, and liveNodeTimeout for responsive ones.
+	downNodeTimeout = 300 * time.Millisecond
+	liveNodeTimeout = 2 * time.Second
 )
 
 // Options configures a List. Every field except File is required, and the functions must be safe for
@@ -61,26 +61,26 @@ type List struct {
 	// node. pending are those of locally led shards whose clients are waiting on any node.
 	ids, awaited, pending map[mail.MessageID]struct{}
 	// watched are messages that are delivered despite a 451.
-	watched map[mail.MessageID]struct{}
-	doubted map[uint16]struct{} // shards that are withheld entirely
-	beyond  bool                // some messages are only in the file
+	watched    map[mail.MessageID]struct{}
+	withheld   map[uint16]struct{} // shards that are withheld entirely
+	overflowed bool                // some messages are only in the file
 
 	// file is locked while the file is emptied. mu is not, because claims need it and the disk may hang.
 	file sync.RWMutex
 
-	pace func() time.Time // time.Now, but for tests
+	now func() time.Time // time.Now, but for tests
 }
 
 // New makes an empty list.
 func New(o Options) *List {
 	return &List{
-		o:       o,
-		ids:     map[mail.MessageID]struct{}{},
-		awaited: map[mail.MessageID]struct{}{},
-		pending: map[mail.MessageID]struct{}{},
-		watched: map[mail.MessageID]struct{}{},
-		doubted: map[uint16]struct{}{},
-		pace:    time.Now,
+		o:        o,
+		ids:      map[mail.MessageID]struct{}{},
+		awaited:  map[mail.MessageID]struct{}{},
+		pending:  map[mail.MessageID]struct{}{},
+		watched:  map[mail.MessageID]struct{}{},
+		withheld: map[uint16]struct{}{},
+		now:      time.Now,
 	}
 }
 
@@ -88,10 +88,10 @@ func New(o Options) *List {
 func (l *List) Has(id mail.MessageID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, told := l.ids[id]
+	_, deferred := l.ids[id]
 	_, pending := l.pending[id]
-	_, doubted := l.doubted[id.Shard()]
-	return told || pending || doubted
+	_, withheld := l.withheld[id.Shard()]
+	return deferred || pending || withheld
 }
 
 // Len returns the number of unconfirmed messages.
@@ -150,7 +150,7 @@ func (l *List) add(id mail.MessageID) bool {
 		return false
 	}
 	if len(l.ids) >= maxMessages {
-		l.beyond = true
+		l.overflowed = true
 		return false
 	}
 	l.ids[id] = struct{}{}

@@ -58,9 +58,9 @@ func TestRecall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var removed []mail.MessageID
-		mine, other, old := []mail.MessageID{testID(1, 1), testID(1, 2)}, testID(2, 3), testID(1, 4)
+		own, other, old := []mail.MessageID{testID(1, 1), testID(1, 2)}, testID(2, 3), testID(1, 4)
 		far := New(Options{Spawn: func(func(context.Context)) bool { return true }})
-		for _, id := range append(mine, other) {
+		for _, id := range append(own, other) {
 			far.Keep(&event.Accepted{ID: id})
 		}
 		near := New(Options{
@@ -98,13 +98,13 @@ func TestRecall(t *testing.T) {
 			},
 			Log: slog.New(slog.DiscardHandler),
 		})
-		began := time.Now()
+		start := time.Now()
 		near.Recall(t.Context(), 1)
-		if took := time.Since(began); took > recallTime {
-			t.Errorf("Recall() took %v, want at most recallTime", took)
+		if elapsed := time.Since(start); elapsed > downNodeTimeout {
+			t.Errorf("Recall() took %v, want at most recallTime", elapsed)
 		}
 		slices.Sort(removed)
-		if want := append(mine, old); !slices.Equal(removed, want) {
+		if want := append(own, old); !slices.Equal(removed, want) {
 			t.Errorf("removed %v, want %v", removed, want)
 		}
 	})
@@ -161,10 +161,10 @@ func TestRecallBlocksMessagesUntilRemoved(t *testing.T) {
 			},
 			Log: slog.New(slog.DiscardHandler),
 		})
-		began := time.Now()
+		start := time.Now()
 		near.Recall(t.Context(), 1)
-		if took := time.Since(began); took > recallTime {
-			t.Errorf("Recall() took %v, want at most recallTime", took)
+		if elapsed := time.Since(start); elapsed > downNodeTimeout {
+			t.Errorf("Recall() took %v, want at most recallTime", elapsed)
 		}
 		if !near.Has(id) {
 			t.Error("Has() = false, so a message that got 451 could be claimed")
@@ -205,7 +205,7 @@ func TestPausedLeaderQueriesOtherNodes(t *testing.T) {
 			},
 			Log: slog.New(slog.DiscardHandler),
 		})
-		l.pace = func() time.Time { return time.Now().Add(time.Duration(jump.Load())) }
+		l.now = func() time.Time { return time.Now().Add(time.Duration(jump.Load())) }
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go l.Guard(ctx, 1)
@@ -229,14 +229,14 @@ func TestPausedLeaderQueriesOtherNodes(t *testing.T) {
 func TestUnresponsiveNodeDoesNotBlockMessagesForever(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		id := testID(1, 1)
-		var silent atomic.Bool
+		var unresponsive atomic.Bool
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		l := New(Options{
 			Freed: func(uint16, []mail.MessageID) {},
 			Wait:  30 * time.Second,
 			Members: members{names: []string{"far"}, alive: true, call: func(ctx context.Context, _, method string) ([]byte, error) {
-				if silent.Load() {
+				if unresponsive.Load() {
 					<-ctx.Done()
 					return nil, ctx.Err()
 				}
@@ -256,7 +256,7 @@ func TestUnresponsiveNodeDoesNotBlockMessagesForever(t *testing.T) {
 		if !l.Has(id) {
 			t.Error("Has() = false while the client is waiting")
 		}
-		silent.Store(true)
+		unresponsive.Store(true)
 		time.Sleep(30 * time.Second)
 		if !l.Has(id) {
 			t.Error("Has() = false while the client may still be waiting")

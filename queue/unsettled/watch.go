@@ -9,8 +9,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// watchTime is the longest interval between checks for completion. History is kept for at least an hour.
-const watchTime = 10 * time.Minute
+// maxWatchInterval is the longest interval between checks for completion. History is kept for at least an hour.
+const maxWatchInterval = 10 * time.Minute
 
 // watchUntilCompleted handles a message whose 451 is so old that a resubmission can no longer be ruled out.
 // The message is delivered, because a duplicate does less harm than a loss, and its recipients are then
@@ -22,14 +22,14 @@ func (l *List) watchUntilCompleted(id mail.MessageID) {
 	if !known && !full {
 		l.watched[id] = struct{}{}
 	}
-	l.beyond = l.beyond || !known && full // the next process finds it in the file
+	l.overflowed = l.overflowed || !known && full // the next process finds it in the file
 	l.mu.Unlock()
 	if known || full {
 		return
 	}
 	l.o.Log.Warn("delivering a message that got a 451 reply too long ago to be withdrawn; it may arrive twice", "id", id)
 	l.o.Spawn(func(ctx context.Context) {
-		for wait := time.Second; clock.Pause(ctx, wait); wait = min(2*wait, watchTime) {
+		for wait := time.Second; clock.Pause(ctx, wait); wait = min(2*wait, maxWatchInterval) {
 			v := l.proposeRemoval(ctx, id)
 			if ended := v.Definite() && v.Result != state.Stale; ended && l.recordDoubt(ctx, id) || v.NotProposed() && l.o.Gone(id) {
 				l.mu.Lock()

@@ -22,7 +22,7 @@ func TestOld451IsEventuallyRecordedAsInDoubt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		id := mail.NewMessageID(time.Now().Add(-state.KeyTime), 1, [5]byte{1})
 		ends := time.Now().Add(3 * time.Hour)
-		doubted := 0
+		inDoubt := 0
 		ctx, end := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		l := New(Options{
@@ -32,7 +32,7 @@ func TestOld451IsEventuallyRecordedAsInDoubt(t *testing.T) {
 				switch g.Events[0].(type) {
 				case *event.Doubted:
 					if !open {
-						doubted++
+						inDoubt++
 						return batch.Verdict{Result: state.Applied}
 					}
 				case *event.Removed, *event.Abandoned:
@@ -60,8 +60,8 @@ func TestOld451IsEventuallyRecordedAsInDoubt(t *testing.T) {
 		}
 		time.Sleep(4 * time.Hour)
 		synctest.Wait()
-		if doubted != 1 {
-			t.Errorf("Doubted was committed %d times, want once", doubted)
+		if inDoubt != 1 {
+			t.Errorf("Doubted was committed %d times, want once", inDoubt)
 		}
 		if info, err := os.Stat(l.o.File); err != nil || info.Size() > 0 {
 			t.Errorf("the file is not empty, or unreadable, after the message completed: %v", err)

@@ -11,9 +11,9 @@ type Open struct {
 	by map[string]int64
 }
 
-// add adds n to a key's count unless that would exceed most. A negative most means no limit, and a negative n
+// add adds n to a key's count unless that would exceed maximum. A negative maximum means no limit, and a negative n
 // decrements.
-func (o *Open) add(set, key string, n, most int64) Count {
+func (o *Open) add(set, key string, n, maximum int64) Count {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.by == nil {
@@ -21,7 +21,7 @@ func (o *Open) add(set, key string, n, most int64) Count {
 	}
 	name := set + "\x00" + key
 	used := o.by[name]
-	if n > 0 && most >= 0 && used+n > most {
+	if n > 0 && maximum >= 0 && used+n > maximum {
 		return Count{Used: used, Over: true}
 	}
 	if used += n; used <= 0 {
@@ -33,11 +33,11 @@ func (o *Open) add(set, key string, n, most int64) Count {
 }
 
 // add updates the cluster-wide counter for x, or the node's Open counter if x has no time window.
-func (t *Table) add(ctx context.Context, x counted, most int64) (Count, error) {
+func (t *Table) add(ctx context.Context, x counted, maximum int64) (Count, error) {
 	if x.per == 0 {
-		return t.Open.add(x.set, x.key, x.n, most), nil
+		return t.Open.add(x.set, x.key, x.n, maximum), nil
 	}
-	return t.Counters.Add(ctx, x.set, x.key, x.n, x.per, most)
+	return t.Counters.Add(ctx, x.set, x.key, x.n, x.per, maximum)
 }
 
 // Leave releases the concurrent counts in r when a connection closes.

@@ -70,7 +70,7 @@ type Count struct {
 type Counters interface {
 	// Add adds n to a key unless that would exceed most within the window per. With n = 0 it reports whether
 	// one more would fit. A negative n decrements, and a negative most is unlimited.
-	Add(ctx context.Context, set, key string, n int64, per time.Duration, most int64) (Count, error)
+	Add(ctx context.Context, set, key string, n int64, per time.Duration, maximum int64) (Count, error)
 }
 
 // Table holds all rates. A nil Table has none.
@@ -82,7 +82,7 @@ type Table struct {
 }
 
 // Set returns the name of the counter set for a rate and a quantity.
-func Set(rate string, what What) string { return rate + "." + string(what) }
+func Set(rate string, unit What) string { return rate + "." + string(unit) }
 
 // Receipt lists the increments made, so that Settle can correct them.
 type Receipt []counted
@@ -95,14 +95,14 @@ type counted struct {
 
 // Count adds n of what to every matching rate. If a limit is exceeded, it rolls back and returns that rate's
 // decision. An error is a temporary failure.
-func (t *Table) Count(ctx context.Context, what What, n int64, f *policy.Facts) (policy.Decision, Receipt, []rules.Note, error) {
+func (t *Table) Count(ctx context.Context, unit What, n int64, f *policy.Facts) (policy.Decision, Receipt, []rules.Note, error) {
 	var done Receipt
 	var notes []rules.Note
 	for i := range t.rates() {
 		r := &t.Rates[i]
-		d, x, err := t.countRate(ctx, r, what, n, f)
+		d, x, err := t.countRate(ctx, r, unit, n, f)
 		switch {
-		case err != nil && r.Skip && !policy.NotKept(err):
+		case err != nil && r.Skip && !policy.IsNotRecorded(err):
 			notes = append(notes, rules.Note{Rule: r.Name, Err: err})
 		case err != nil:
 			t.Settle(ctx, done, 0)
@@ -137,17 +137,17 @@ func (t *Table) Message(ctx context.Context, size int64, f *policy.Facts) (d pol
 }
 
 // Taken corrects the counted size of a message to its actual size, or to zero if it was not accepted.
-func (t *Table) Taken(ctx context.Context, r Receipt, taken bool, size int64) {
-	if !taken {
+func (t *Table) Taken(ctx context.Context, r Receipt, accepted bool, size int64) {
+	if !accepted {
 		size = 0
 	}
 	t.Settle(ctx, r, size)
 }
 
-// Counts reports whether any rate limits what.
-func (t *Table) Counts(what What) bool {
+// Counts reports whether any rate limits unit.
+func (t *Table) Counts(unit What) bool {
 	return slices.ContainsFunc(t.rates(), func(r Rate) bool {
-		return slices.ContainsFunc(r.Limits, func(l Limit) bool { return l.What == what })
+		return slices.ContainsFunc(r.Limits, func(l Limit) bool { return l.What == unit })
 	})
 }
 
@@ -166,21 +166,21 @@ type limit struct {
 }
 
 // limitFor returns the rate's limit on what for the mail in f. ok is false if none applies.
-func (r *Rate) limitFor(what What, f *policy.Facts) (x limit, ok bool, err error) {
+func (r *Rate) limitFor(unit What, f *policy.Facts) (x limit, ok bool, err error) {
 	for _, l := range r.Limits {
-		if l.What != what || f.Resubmitted {
+		if l.What != unit || f.Resubmitted {
 			continue
 		}
-		if holds, err := r.If.Eval(f); err != nil || !holds {
+		if matches, err := r.If.Eval(f); err != nil || !matches {
 			return x, false, err
 		}
 		f = rules.Counted(f)
-		x.set = Set(r.Name, what)
+		x.set = Set(r.Name, unit)
 		if x.key, err = r.Per.Eval(f); err != nil || x.key == "" && r.Per != nil {
 			return x, false, err
 		}
 		if x.Bound, err = l.Of(f); err != nil {
-			return x, false, fmt.Errorf("%s: %w", what, err)
+			return x, false, fmt.Errorf("%s: %w", unit, err)
 		}
 		return x, true, nil
 	}
@@ -188,16 +188,16 @@ func (r *Rate) limitFor(what What, f *policy.Facts) (x limit, ok bool, err error
 }
 
 // countRate counts against a single rate and returns its decision.
-func (t *Table) countRate(ctx context.Context, r *Rate, what What, n int64, f *policy.Facts) (policy.Decision, Receipt, error) {
-	x, ok, err := r.limitFor(what, f)
+func (t *Table) countRate(ctx context.Context, r *Rate, unit What, n int64, f *policy.Facts) (policy.Decision, Receipt, error) {
+	x, ok, err := r.limitFor(unit, f)
 	if err != nil || !ok {
 		return policy.Decision{}, nil, err
 	}
-	if what == Failures {
-		if over, err := t.failureRateExceeded(ctx, r, x); err != nil || !over {
+	if unit == Failures {
+		if exceeded, err := t.failureRateExceeded(ctx, r, x); err != nil || !exceeded {
 			return policy.Decision{}, nil, err
 		}
-		d, err := r.exceededDecision(what, f)
+		d, err := r.exceededDecision(unit, f)
 		return d, nil, err
 	}
 	counts := counted{x.set, x.key, n, x.Per}
@@ -205,12 +205,12 @@ func (t *Table) countRate(ctx context.Context, r *Rate, what What, n int64, f *p
 	if err != nil || !count.Over {
 		return policy.Decision{}, Receipt{counts}, err
 	}
-	d, err := r.exceededDecision(what, f)
+	d, err := r.exceededDecision(unit, f)
 	return d, nil, err
 }
 
 // exceededDecision returns the decision for mail that exceeds the rate's limit.
-func (r *Rate) exceededDecision(what What, f *policy.Facts) (d policy.Decision, err error) {
+func (r *Rate) exceededDecision(unit What, f *policy.Facts) (d policy.Decision, err error) {
 	d = policy.Decision{Rule: r.Name, Do: r.Do, Reply: r.Reply, Limited: true}
 	if d.Do == "" {
 		d.Do = policy.Defer
@@ -221,18 +221,18 @@ func (r *Rate) exceededDecision(what What, f *policy.Facts) (d policy.Decision, 
 		}
 	}
 	if d.Reply == (mail.Reply{}) {
-		d.Reply = defaultReply(d.Do, what)
+		d.Reply = defaultReply(d.Do, unit)
 	}
 	return d, nil
 }
 
 // defaultReply returns the reply for an exceeded limit if the rate configures none.
-func defaultReply(do policy.Verdict, what What) mail.Reply {
+func defaultReply(do policy.Verdict, unit What) mail.Reply {
 	text := map[What]string{
 		Messages: "Message rate limit exceeded", Recipients: "Recipient rate limit exceeded", Bytes: "Data rate limit exceeded",
 		Connections: "Connection rate limit exceeded", FailedLogins: "Too many failed login attempts",
 		Failures: "Too many of your recent messages have failed",
-	}[what]
+	}[unit]
 	switch do {
 	case policy.Defer:
 		return mail.Reply{Code: 450, Enhanced: "4.7.1", Text: text + ", try again later"}
@@ -243,11 +243,11 @@ func defaultReply(do policy.Verdict, what What) mail.Reply {
 }
 
 // Note adds n of what to every matching rate without enforcing limits.
-func (t *Table) Note(ctx context.Context, what What, n int64, f *policy.Facts) error {
+func (t *Table) Note(ctx context.Context, unit What, n int64, f *policy.Facts) error {
 	var errs []error
 	for i := range t.rates() {
 		r := &t.Rates[i]
-		x, ok, err := r.limitFor(what, f)
+		x, ok, err := r.limitFor(unit, f)
 		if err == nil && ok {
 			_, err = t.add(ctx, counted{x.set, x.key, n, x.Per}, -1)
 		}

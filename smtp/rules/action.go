@@ -22,7 +22,7 @@ func (r *Rule) evalVerdict(f *policy.Facts, a *ruleResult) error {
 		return r.Restrictions.apply(r.Name, x.Restrictions, f, a)
 	}
 	a.setVerdict(r.Name, &x)
-	a.note, a.warn = x.Note, x.Warn
+	a.note, a.warn = x.LogText, x.Warn
 	if x.Field != "" {
 		if name, _, ok := strings.Cut(x.Field, ":"); !ok || !header.IsName(name) {
 			return fmt.Errorf(`invalid action %q; expected "PREPEND Name: value"`, text)
@@ -43,20 +43,20 @@ func (r *Rule) evalVerdict(f *policy.Facts, a *ruleResult) error {
 }
 
 // setVerdict stores the verdict of an action, as conditional if the action is.
-func (a *ruleResult) setVerdict(rule string, x *policy.Action) {
+func (r *ruleResult) setVerdict(rule string, x *policy.Action) {
 	d := policy.Decision{Rule: rule, Do: policy.Verdict(x.Do), Reply: x.Reply}
 	switch policy.Verdict(x.If) {
 	case policy.Accept:
-		a.ifTaken = d
+		r.ifAccepted = d
 	case policy.Reject:
-		a.ifRefused = d
+		r.ifRejected = d
 	default:
-		a.decision = d
+		r.decision = d
 	}
 }
 
 // addRouting adds an action's REDIRECT, BCC and FILTER targets to the effects.
-func (a *ruleResult) addRouting(x *policy.Action) error {
+func (r *ruleResult) addRouting(x *policy.Action) error {
 	to, err := policy.ParseAddresses(x.To)
 	if err != nil {
 		return fmt.Errorf("REDIRECT: %w", err)
@@ -66,11 +66,11 @@ func (a *ruleResult) addRouting(x *policy.Action) error {
 		return fmt.Errorf("BCC: %w", err)
 	}
 	if len(to) > 0 {
-		a.effects.To = to
+		r.effects.To = to
 	}
-	a.effects.Copies = append(a.effects.Copies, copies...)
+	r.effects.Copies = append(r.effects.Copies, copies...)
 	if x.Next != "" {
-		a.effects.Handling.Vars = a.effects.Handling.Vars.With(policy.FilterVar, x.Next)
+		r.effects.Handling.Vars = r.effects.Handling.Vars.With(policy.FilterVar, x.Next)
 	}
 	return nil
 }

@@ -100,13 +100,13 @@ func (j *Judgement) applyOutcomes(l Letter, outcomes []Outcome) {
 	for i := range outcomes {
 		o, r := &outcomes[i], l.Recipients[i]
 		to := []mail.Address{r.Address}
-		for _, said := range o.Said {
-			copies, j.Archives = append(copies, said.Copies...), append(j.Archives, said.Archives...)
-			if len(said.To) > 0 {
-				to = said.To // the last redirect wins
+		for _, effects := range o.Said {
+			copies, j.Archives = append(copies, effects.Copies...), append(j.Archives, effects.Archives...)
+			if len(effects.To) > 0 {
+				to = effects.To // the last redirect wins
 			}
-			if len(said.To)+len(said.Copies)+len(said.Archives) > 0 {
-				j.addRule(said.Rule)
+			if len(effects.To)+len(effects.Copies)+len(effects.Archives) > 0 {
+				j.addRule(effects.Rule)
 			}
 		}
 		j.addRule(o.Rule)
@@ -119,13 +119,13 @@ func (j *Judgement) applyOutcomes(l Letter, outcomes []Outcome) {
 			j.Letter.Recipients = append(j.Letter.Recipients, r.Instead(a))
 		}
 	}
-	treated := Treated{List: reindexTreatments(l.Treatments, places)}
+	actions := Treated{List: reindexTreatments(l.Treatments, places)}
 	for i := range outcomes {
 		for _, n := range places[i] {
-			treated.Add(n, &outcomes[i])
+			actions.Add(n, &outcomes[i])
 		}
 	}
-	j.Letter.Treatments = treated.List
+	j.Letter.Treatments = actions.List
 	for _, a := range copies {
 		// The sender must not get DSNs about copies.
 		j.Letter.addRecipient(mail.Recipient{Address: a, Notify: mail.NotifyNever})
@@ -135,12 +135,12 @@ func (j *Judgement) applyOutcomes(l Letter, outcomes []Outcome) {
 	}
 }
 
-// Led returns l with the redirects and copies of the rules before DATA applied. said holds the effects per
+// Led returns l with the redirects and copies of the rules before DATA applied. effects holds the effects per
 // recipient.
-func (l Letter) Led(said [][]Said) Letter {
+func (l Letter) Led(effects [][]Said) Letter {
 	var j Judgement
-	outcomes := make([]Outcome, len(said))
-	for i, list := range said {
+	outcomes := make([]Outcome, len(effects))
+	for i, list := range effects {
 		for _, x := range list { // Handling is already in the treatments
 			outcomes[i].Said = append(outcomes[i].Said, Said{Rule: x.Rule, To: x.To, Copies: x.Copies})
 		}
@@ -149,25 +149,25 @@ func (l Letter) Led(said [][]Said) Letter {
 	return j.Letter
 }
 
-// Changed returns l with the addresses in without removed and the recipients in with added.
-func (l Letter) Changed(without []mail.Address, with []mail.Recipient) Letter {
+// Changed returns l with the addresses in removed dropped and the recipients in added appended.
+func (l Letter) Changed(removed []mail.Address, added []mail.Recipient) Letter {
 	places := make([][]uint32, len(l.Recipients))
 	var to Letter
-	gone, there := map[mail.Address]bool{}, map[mail.Address]bool{}
-	for _, a := range without {
-		gone[a] = true
+	isRemoved, present := map[mail.Address]bool{}, map[mail.Address]bool{}
+	for _, a := range removed {
+		isRemoved[a] = true
 	}
 	for i, r := range l.Recipients {
-		if !gone[r.Address] {
-			there[r.Address] = true
+		if !isRemoved[r.Address] {
+			present[r.Address] = true
 			places[i] = []uint32{uint32(len(to.Recipients))}
 			to.Recipients = append(to.Recipients, r)
 		}
 	}
 	to.Treatments = reindexTreatments(l.Treatments, places)
-	for _, r := range with {
-		if !there[r.Address] {
-			there[r.Address] = true
+	for _, r := range added {
+		if !present[r.Address] {
+			present[r.Address] = true
 			to.Recipients = append(to.Recipients, r)
 		}
 	}

@@ -119,10 +119,10 @@ func TestRecipientIndependentRulesRunOnce(t *testing.T) {
 		{Name: "each", If: b.condition(`rcpt.local != "b"`), Own: true, Effects: Effects{Set: []Setting{{"x", b.template("1")}}}},
 		{Name: "vars", If: b.condition(`vars.x == "1"`), Do: policy.Accept},
 	}
-	asked := map[string]int{}
-	j, err := Judge(t.Context(), rules, &policy.Facts{Helo: "x"}, Letter{Recipients: to("a", "b", "c", "d")}, func(s Step) { asked[fmt.Sprint(s.Rule, s.Rcpt.Local)]++ })
+	queried := map[string]int{}
+	j, err := Judge(t.Context(), rules, &policy.Facts{Helo: "x"}, Letter{Recipients: to("a", "b", "c", "d")}, func(s Step) { queried[fmt.Sprint(s.Rule, s.Rcpt.Local)]++ })
 	want := map[string]int{"all": 1, "eacha": 1, "eachb": 1, "eachc": 1, "eachd": 1, "vars": 2}
-	if err != nil || !reflect.DeepEqual(asked, want) || len(j.Notes) != 1 {
-		t.Errorf("evaluations = %v with notes %v, %v; want %v with one note", asked, j.Notes, errors.Unwrap(err), want)
+	if err != nil || !reflect.DeepEqual(queried, want) || len(j.Notes) != 1 {
+		t.Errorf("evaluations = %v with notes %v, %v; want %v with one note", queried, j.Notes, errors.Unwrap(err), want)
 	}
 }

@@ -44,36 +44,36 @@ type Field struct {
 }
 
 // eval evaluates the effects for the mail in f.
-func (e *Effects) eval(f *policy.Facts) (said Said, delay time.Duration, err error) {
-	h := &said.Handling
+func (e *Effects) eval(f *policy.Facts) (effects Said, delay time.Duration, err error) {
+	h := &effects.Handling
 	for _, s := range e.Set {
 		text, err := s.To.Marked(f)
 		if err != nil {
-			return said, 0, fmt.Errorf("cannot set the variable %s: %w", s.Name, err)
+			return effects, 0, fmt.Errorf("cannot set the variable %s: %w", s.Name, err)
 		}
 		h.Vars = h.Vars.With(s.Name, text)
 	}
 	for _, field := range e.Add {
 		text, err := field.eval(f)
 		if err != nil {
-			return said, 0, fmt.Errorf("headers_add: %w", err)
+			return effects, 0, fmt.Errorf("headers_add: %w", err)
 		}
 		if text != "" {
 			h.Add = append(h.Add, text)
 		}
 	}
 	h.Remove = e.Remove
-	if said.To, err = e.To.Addresses(f); err != nil {
-		return said, 0, fmt.Errorf("redirect: %w", err)
+	if effects.To, err = e.To.Addresses(f); err != nil {
+		return effects, 0, fmt.Errorf("redirect: %w", err)
 	}
-	if said.Copies, err = e.Copy.Addresses(f); err != nil {
-		return said, 0, fmt.Errorf("copy: %w", err)
+	if effects.Copies, err = e.Copy.Addresses(f); err != nil {
+		return effects, 0, fmt.Errorf("copy: %w", err)
 	}
-	if said.Archives, err = e.Journal.Addresses(f); err != nil {
-		return said, 0, fmt.Errorf("journal: %w", err)
+	if effects.Archives, err = e.Journal.Addresses(f); err != nil {
+		return effects, 0, fmt.Errorf("journal: %w", err)
 	}
 	delay, err = e.evalDelay(f)
-	return said, delay, err
+	return effects, delay, err
 }
 
 // evalDelay evaluates Delay and caps it at MostDelay.
@@ -93,19 +93,19 @@ func (e *Effects) evalDelay(f *policy.Facts) (delay time.Duration, err error) {
 
 // eval returns the header field, or "" for none. Untrusted input can only be part of the value, never the name
 // or a second field.
-func (x *Field) eval(f *policy.Facts) (string, error) {
+func (fd *Field) eval(f *policy.Facts) (string, error) {
 	text, err := "", error(nil)
-	if x.Made != nil {
-		text, err = x.Made.Marked(f)
+	if fd.Made != nil {
+		text, err = fd.Made.Marked(f)
 	} else {
-		text, err = x.Written.Marked(f)
+		text, err = fd.Written.Marked(f)
 	}
 	if err != nil || text == "" {
 		return "", err
 	}
 	name, _, ok := strings.Cut(text, ":")
 	switch {
-	case policy.Foreign(name):
+	case policy.IsTainted(name):
 		return "", fmt.Errorf("the header name %q is built from message data, which is not allowed; use a fixed name", policy.Plain(name))
 	case !ok || !header.IsName(name):
 		return "", fmt.Errorf(`invalid header %q; expected "Name: value"`, policy.Plain(text))

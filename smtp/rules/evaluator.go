@@ -29,8 +29,8 @@ type ruleResult struct {
 	effects  Said
 	delay    time.Duration
 	decision policy.Decision
-	// ifTaken and ifRefused are as in Outcome.
-	ifTaken, ifRefused policy.Decision
+	// ifAccepted and ifRejected are as in Outcome.
+	ifAccepted, ifRejected policy.Decision
 	// note is logged.
 	note string
 	warn bool
@@ -38,22 +38,22 @@ type ruleResult struct {
 }
 
 // displayDecision returns the rule's verdict, or else its conditional verdict, for logs and explanations.
-func (a *ruleResult) displayDecision() policy.Decision {
-	for _, d := range []policy.Decision{a.decision, a.ifTaken, a.ifRefused} {
+func (r *ruleResult) displayDecision() policy.Decision {
+	for _, d := range []policy.Decision{r.decision, r.ifAccepted, r.ifRejected} {
 		if d.Do != "" {
 			return d
 		}
 	}
-	return a.decision
+	return r.decision
 }
 
 // decide implements Decide for the recipient in f.
-func (d *evaluator) decide(f *policy.Facts) (Outcome, error) {
+func (e *evaluator) decide(f *policy.Facts) (Outcome, error) {
 	o := Outcome{Vars: f.Vars}
-	seen := d.varsKey(f.Vars)
-	for i := range d.rules {
-		r := &d.rules[i]
-		a, again := d.evaluate(i, f, seen)
+	seen := e.varsKey(f.Vars)
+	for i := range e.rules {
+		r := &e.rules[i]
+		a, again := e.evaluate(i, f, seen)
 		switch {
 		case a == nil:
 			continue
@@ -70,7 +70,7 @@ func (d *evaluator) decide(f *policy.Facts) (Outcome, error) {
 			continue // such a rule has no effects
 		}
 		if o.merge(a); len(a.effects.Handling.Vars) > 0 {
-			f.Vars, seen = o.Vars, d.varsKey(o.Vars)
+			f.Vars, seen = o.Vars, e.varsKey(o.Vars)
 		}
 		if a.decision.Do != "" {
 			break
@@ -84,7 +84,7 @@ func (d *evaluator) decide(f *policy.Facts) (Outcome, error) {
 // purpose, so that never skips a rule that may reject. A replay never skips for missing inputs.
 func (r *Rule) skipsOnError(err error) bool {
 	admits := r.Do == policy.Accept || r.Do == "" && r.Verdict == nil && r.Greylist == nil
-	return r.Skip && !policy.NotKept(err) && (admits || !errors.Is(err, parts.ErrMalformed) && !errors.Is(err, header.ErrTooLong))
+	return r.Skip && !policy.IsNotRecorded(err) && (admits || !errors.Is(err, parts.ErrMalformed) && !errors.Is(err, header.ErrTooLong))
 }
 
 // Final returns d, or the conditional verdict (IfTaken or IfRefused) that replaces it.
@@ -108,49 +108,49 @@ func (o *Outcome) merge(a *ruleResult) {
 		o.Decision = a.decision
 	}
 	if o.IfTaken.Do == "" {
-		o.IfTaken = a.ifTaken
+		o.IfTaken = a.ifAccepted
 	}
 	if o.IfRefused.Do == "" {
-		o.IfRefused = a.ifRefused
+		o.IfRefused = a.ifRejected
 	}
 }
 
 // evaluate returns the result of rule i, and whether it came from the cache. The result is nil if the rule
 // does not match, and is valid until the next call.
-func (d *evaluator) evaluate(i int, f *policy.Facts, seen string) (a *ruleResult, again bool) {
-	r := &d.rules[i]
-	once := d.cache != nil && !r.Own
+func (e *evaluator) evaluate(i int, f *policy.Facts, seen string) (a *ruleResult, again bool) {
+	r := &e.rules[i]
+	once := e.cache != nil && !r.Own
 	if once {
-		if a, again = d.cache[i][seen]; again {
+		if a, again = e.cache[i][seen]; again {
 			return a, true
 		}
 	}
-	a = r.evaluate(f, &d.last)
+	a = r.evaluate(f, &e.last)
 	if once {
 		if a != nil {
 			a = new(*a)
 		}
-		if d.cache[i] == nil {
-			d.cache[i] = map[string]*ruleResult{}
+		if e.cache[i] == nil {
+			e.cache[i] = map[string]*ruleResult{}
 		}
-		d.cache[i][seen] = a
+		e.cache[i][seen] = a
 	}
-	if d.explain != nil {
+	if e.explain != nil {
 		step := Step{Rule: r.Name}
 		if a != nil {
 			step.Holds, step.Decision, step.Err = a.matched, a.displayDecision(), a.err
 		}
-		if d.cache != nil && r.Own {
+		if e.cache != nil && r.Own {
 			step.Rcpt = f.Rcpt
 		}
-		d.explain(step)
+		e.explain(step)
 	}
 	return a, false
 }
 
 // varsKey returns the cache key for a set of variables.
-func (d *evaluator) varsKey(v mail.Vars) string {
-	if d.cache == nil || len(v) == 0 {
+func (e *evaluator) varsKey(v mail.Vars) string {
+	if e.cache == nil || len(v) == 0 {
 		return ""
 	}
 	var b strings.Builder

@@ -128,8 +128,8 @@ func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *pol
 	case r.If == "":
 		return x, false, nil
 	}
-	holds, err := rs.evalCondition(strings.Replace(r.If, "%s", strconv.Quote(argument), 1), f)
-	if holds {
+	matches, err := rs.evalCondition(strings.Replace(r.If, "%s", strconv.Quote(argument), 1), f)
+	if matches {
 		x.Do, x.Reply = string(policy.Reject), r.Reply
 		if r.Reply.Code < 500 {
 			x.Do = string(policy.Defer)

@@ -103,11 +103,11 @@ func Decide(rules []Rule, f *policy.Facts, explain func(Step)) (Outcome, error) 
 // evaluate stores the rule's result in a and returns a, or returns nil if the rule does not match. It leaves f
 // unchanged.
 func (r *Rule) evaluate(f *policy.Facts, a *ruleResult) *ruleResult {
-	holds, err := r.If.Eval(f)
-	if err == nil && !holds {
+	matches, err := r.If.Eval(f)
+	if err == nil && !matches {
 		return nil
 	}
-	*a = ruleResult{matched: holds, err: err}
+	*a = ruleResult{matched: matches, err: err}
 	if err != nil {
 		return a
 	}
@@ -131,13 +131,13 @@ func (r *Rule) evaluate(f *policy.Facts, a *ruleResult) *ruleResult {
 
 // makeProvisional clears an accept or hold verdict, so that later rules decide. A hold still applies if they
 // accept.
-func (a *ruleResult) makeProvisional() {
-	switch d := a.decision; d.Do {
+func (r *ruleResult) makeProvisional() {
+	switch d := r.decision; d.Do {
 	case policy.Hold:
-		a.ifTaken = d
+		r.ifAccepted = d
 		fallthrough
 	case policy.Accept:
-		a.decision = policy.Decision{}
+		r.decision = policy.Decision{}
 	}
 }
 
@@ -145,12 +145,12 @@ func (a *ruleResult) makeProvisional() {
 func (r *Rule) fixedDecision(f *policy.Facts) (policy.Decision, error) {
 	d := policy.Decision{Rule: r.Name, Do: r.Do, Reply: r.Reply}
 	if r.Greylist != nil {
-		grey, err := r.Greylist.decide(f)
-		if d.Do = grey.Do; err != nil || d.Do == "" {
+		greylisted, err := r.Greylist.decide(f)
+		if d.Do = greylisted.Do; err != nil || d.Do == "" {
 			return d, err
 		}
 		if d.Reply == (mail.Reply{}) {
-			d.Reply = grey.Reply
+			d.Reply = greylisted.Reply
 		}
 	}
 	if r.Words != nil {

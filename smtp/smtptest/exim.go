@@ -69,9 +69,9 @@ begin authenticators
 %[7]s
 `
 
-// removeOverridden removes from conf the settings that others defines, since Exim rejects duplicates.
-func removeOverridden(conf, others string) string {
-	for line := range strings.Lines(others) {
+// removeOverridden removes from conf the settings that overrides defines, since Exim rejects duplicates.
+func removeOverridden(conf, overrides string) string {
+	for line := range strings.Lines(overrides) {
 		name, _, _ := strings.Cut(line, " =")
 		if before, rest, ok := strings.Cut(conf, "\n"+name+" ="); ok && name != "" {
 			_, after, _ := strings.Cut(rest, "\n")
@@ -89,8 +89,8 @@ func Exim(t testing.TB, relay string, more ...string) *Server {
 	server := requireRootProgram(t, "exim4-daemon-light", "exim4")
 	testenv.User(t, "exim4-base", "Debian-exim")
 	dir := sharedTempDir(t, "spool", "log", "mail")
-	for _, folder := range []string{"spool", "log", "mail"} {
-		if out, err := exec.Command("chown", "Debian-exim:Debian-exim", filepath.Join(dir, folder)).CombinedOutput(); err != nil {
+	for _, subdir := range []string{"spool", "log", "mail"} {
+		if out, err := exec.Command("chown", "Debian-exim:Debian-exim", filepath.Join(dir, subdir)).CombinedOutput(); err != nil {
 			t.Fatalf("chown: %v: %s", err, out)
 		}
 	}
@@ -105,8 +105,8 @@ func Exim(t testing.TB, relay string, more ...string) *Server {
 	t.Cleanup(func() {
 		if t.Failed() {
 			for _, name := range []string{"mainlog", "paniclog"} {
-				said, _ := os.ReadFile(filepath.Join(dir, "log", name))
-				t.Logf("exim's %s:\n%s", name, said)
+				logged, _ := os.ReadFile(filepath.Join(dir, "log", name))
+				t.Logf("exim's %s:\n%s", name, logged)
 			}
 		}
 	})

@@ -81,9 +81,9 @@ type Mailboxes struct {
 	// UID owns the mailboxes.
 	UID int
 
-	conf, said string
-	program    string
-	imap, pop3 int
+	conf, outputFile string
+	program          string
+	imap, pop3       int
 }
 
 // DovecotMailboxes configures a Dovecot with one mailbox per user. A user is an address, optionally followed
@@ -116,23 +116,23 @@ func DovecotMailboxes(t testing.TB, users ...string) *Mailboxes {
 	}
 	lmtp := testenv.Port(t)
 	d.imap, d.pop3, d.Address = testenv.Port(t), testenv.Port(t), fmt.Sprintf("127.0.0.1:%d", lmtp)
-	d.conf, d.said = filepath.Join(dir, "dovecot.conf"), filepath.Join(dir, "said")
+	d.conf, d.outputFile = filepath.Join(dir, "dovecot.conf"), filepath.Join(dir, "said")
 	writeFile(t, filepath.Join(dir, "users"), "%s", rows.String())
 	writeFile(t, d.conf, mailboxesConf, dir, d.imap, d.pop3, lmtp)
 	t.Cleanup(func() {
 		if t.Failed() {
-			said, _ := os.ReadFile(filepath.Join(dir, "log"))
-			t.Logf("Dovecot logged:\n%s", said)
+			logged, _ := os.ReadFile(filepath.Join(dir, "log"))
+			t.Logf("Dovecot logged:\n%s", logged)
 		}
 	})
 	return d
 }
 
 // Start runs Dovecot until the test ends.
-func (d *Mailboxes) Start(t testing.TB) {
+func (m *Mailboxes) Start(t testing.TB) {
 	t.Helper()
-	startProgram(t, d.said, nil, d.program, "-F", "-c", d.conf)
-	waitUntil(t, "Dovecot's LMTP", func() bool { return isListening(t, d.Socket) })
+	startProgram(t, m.outputFile, nil, m.program, "-F", "-c", m.conf)
+	waitUntil(t, "Dovecot's LMTP", func() bool { return isListening(t, m.Socket) })
 }
 
 // The clients use Python's standard library, as an independent implementation.
@@ -157,15 +157,15 @@ box.quit()
 `
 
 // IMAP returns the messages in a user's mailbox, with CRLF line endings, fetched by IMAP.
-func (d *Mailboxes) IMAP(t testing.TB, user string) []string {
+func (m *Mailboxes) IMAP(t testing.TB, user string) []string {
 	t.Helper()
-	return runClient(t, imapClient, d.imap, user)
+	return runClient(t, imapClient, m.imap, user)
 }
 
 // POP3 returns the messages in a user's mailbox, with CRLF line endings, fetched by POP3.
-func (d *Mailboxes) POP3(t testing.TB, user string) []string {
+func (m *Mailboxes) POP3(t testing.TB, user string) []string {
 	t.Helper()
-	return runClient(t, pop3Client, d.pop3, user)
+	return runClient(t, pop3Client, m.pop3, user)
 }
 
 // runClient runs a Python client script and returns the messages that it prints as JSON.

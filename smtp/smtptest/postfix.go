@@ -80,8 +80,8 @@ func Postfix(t testing.TB, relay string, settings ...string) *Server {
 	t.Helper()
 	requireRootProgram(t, "postfix", "postfix")
 	dir := sharedTempDir(t, "etc", "queue", "data", "mail")
-	for owner, folder := range map[string]string{"nobody": "mail", "postfix": "data"} {
-		if out, err := exec.Command("chown", owner, filepath.Join(dir, folder)).CombinedOutput(); err != nil {
+	for owner, subdir := range map[string]string{"nobody": "mail", "postfix": "data"} {
+		if out, err := exec.Command("chown", owner, filepath.Join(dir, subdir)).CombinedOutput(); err != nil {
 			t.Fatalf("chown: %v: %s", err, out)
 		}
 	}

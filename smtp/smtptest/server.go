@@ -90,19 +90,19 @@ func startProgram(t testing.TB, log string, end func(), name string, args ...str
 			end()
 		}
 		_ = cmd.Process.Signal(os.Interrupt)
-		over := time.AfterFunc(waitTimeout, func() { _ = cmd.Process.Kill() })
+		killTimer := time.AfterFunc(waitTimeout, func() { _ = cmd.Process.Kill() })
 		_ = cmd.Wait()
-		over.Stop()
+		killTimer.Stop()
 		_ = out.Close()
 		if t.Failed() {
-			said, _ := os.ReadFile(log)
-			t.Logf("%s said:\n%s", name, said)
+			logged, _ := os.ReadFile(log)
+			t.Logf("%s said:\n%s", name, logged)
 		}
 	})
 }
 
 // sharedTempDir creates a temporary directory with the given subdirectories, accessible to the server's users.
-func sharedTempDir(t testing.TB, folders ...string) string {
+func sharedTempDir(t testing.TB, dirs ...string) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "smtptest")
 	if err != nil {
@@ -112,7 +112,7 @@ func sharedTempDir(t testing.TB, folders ...string) string {
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for _, f := range folders {
+	for _, f := range dirs {
 		if err := os.MkdirAll(filepath.Join(dir, f), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -148,15 +148,15 @@ func awaitGreeting(t testing.TB, address string) {
 }
 
 // waitUntil polls a condition until it is true, and fails the test after waitTimeout.
-func waitUntil(t testing.TB, what string, yes func() bool) {
+func waitUntil(t testing.TB, desc string, condition func() bool) {
 	t.Helper()
 	deadline := time.After(waitTimeout)
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for !yes() {
+	for !condition() {
 		select {
 		case <-deadline:
-			t.Fatalf("timed out waiting for %s", what)
+			t.Fatalf("timed out waiting for %s", desc)
 		case <-tick.C:
 		}
 	}

@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// fieldKept is the number of bytes kept of a field.
-	fieldKept = 256
-	// lineKept is the number of bytes examined of a line, and kept of a subject, whose encoded words may be
+	// maxFieldBytes is the number of bytes kept of a field.
+	maxFieldBytes = 256
+	// maxLineBytes is the number of bytes examined of a line, and kept of a subject, whose encoded words may be
 	// four times as long as its text.
-	lineKept = 1024
+	maxLineBytes = 1024
 )
 
 // Header counts Received fields and keeps the unfolded start of a few others. The zero value is ready to use.
@@ -28,7 +28,7 @@ type Header struct {
 	subject     string
 	tlsRequired string
 	contentType string
-	line        []byte // current line without its terminator, truncated to lineKept
+	line        []byte // current line without its terminator, truncated to maxLineBytes
 	field       *string
 }
 
@@ -47,9 +47,9 @@ func (h *Header) Pass(p []byte) {
 	}
 }
 
-// bufferLine appends p to the current line, up to lineKept bytes.
+// bufferLine appends p to the current line, up to maxLineBytes bytes.
 func (h *Header) bufferLine(p []byte) {
-	h.line = append(h.line, p[:min(len(p), lineKept-len(h.line))]...)
+	h.line = append(h.line, p[:min(len(p), maxLineBytes-len(h.line))]...)
 }
 
 // scanLine processes one complete header line.
@@ -102,15 +102,15 @@ func (h *Header) appendValue(value []byte) {
 	}
 	if h.field == &h.subject {
 		h.subject = strings.TrimLeft(h.subject+string(value), " \t")
-		if len(h.subject) > lineKept {
-			h.subject, h.field = h.subject[:lineKept], nil
+		if len(h.subject) > maxLineBytes {
+			h.subject, h.field = h.subject[:maxLineBytes], nil
 		}
 		return
 	}
 	text := *h.field + strings.ToValidUTF8(string(value), "\uFFFD")
 	text = strings.TrimLeft(text, " \t")
-	if len(text) > fieldKept {
-		text = strings.ToValidUTF8(text[:fieldKept], "")
+	if len(text) > maxFieldBytes {
+		text = strings.ToValidUTF8(text[:maxFieldBytes], "")
 		*h.field, h.field = text, nil
 		return
 	}
@@ -121,10 +121,10 @@ func (h *Header) appendValue(value []byte) {
 // too long.
 func (h *Header) Subject() string {
 	text := encoded.Unlabelled(h.subject)
-	if len(text) > fieldKept {
+	if len(text) > maxFieldBytes {
 		text = encoded.Words(text)
 	}
-	return strings.ToValidUTF8(text[:min(len(text), fieldKept)], "")
+	return strings.ToValidUTF8(text[:min(len(text), maxFieldBytes)], "")
 }
 
 // TLSOptional reports whether the header has "TLS-Required: No", the only defined value (RFC 8689, section 3).

@@ -219,10 +219,10 @@ func isValidUserName(s string) bool {
 // rejectLogin replies to a failed login after an increasing delay, to slow down password guessing.
 func (c *Conn) rejectLogin() {
 	c.failures++
-	rest := time.NewTimer(time.Duration(c.failures) * failureDelay)
-	defer rest.Stop()
+	timer := time.NewTimer(time.Duration(c.failures) * failureDelay)
+	defer timer.Stop()
 	select {
-	case <-rest.C:
+	case <-timer.C:
 	case <-c.ctx.Done():
 	}
 	c.replyStatus(535, 5, 7, 8, "Invalid user name or password")

@@ -53,7 +53,7 @@ func (w *authSession) Mail(from string, o *gosmtp.MailOptions) error {
 
 // logIn plays a dialogue over a connection that counts as TLS, and returns the replies, the log and the
 // duration.
-func (d *authBackend) logIn(t *testing.T, input string, step int) (replies, logged string, took time.Duration) {
+func (d *authBackend) logIn(t *testing.T, input string, step int) (replies, logged string, elapsed time.Duration) {
 	t.Helper()
 	var log bytes.Buffer
 	synctest.Test(t, func(t *testing.T) {
@@ -63,17 +63,17 @@ func (d *authBackend) logIn(t *testing.T, input string, step int) (replies, logg
 		c := NewConn(t.Context(), conn, o)
 		c.tls = &tls.ConnectionState{}
 		c.in.logins = true
-		began := time.Now()
+		start := time.Now()
 		c.Serve()
-		replies, took = conn.out.String(), time.Since(began)
+		replies, elapsed = conn.out.String(), time.Since(start)
 	})
-	return replies, log.String(), took
+	return replies, log.String(), elapsed
 }
 
 func TestLogin(t *testing.T) {
 	good := encodeBase64("\x00ann\x00sesame")
 	long := encodeBase64("\x00ann\x00" + strings.Repeat("x", 9208)) // 12284 octets
-	for name, x := range map[string]struct{ say, want string }{
+	for name, x := range map[string]struct{ input, want string }{
 		"PLAIN":                   {"AUTH PLAIN " + good + "\r\n", "235/2.7.0"},
 		"PLAIN in two steps":      {"auth plain\r\n" + good + "\r\n", "334 235/2.7.0"},
 		"for oneself":             {"AUTH PLAIN " + encodeBase64("ANN\x00ann\x00sesame") + "\r\n", "235/2.7.0"},
@@ -102,7 +102,7 @@ func TestLogin(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, step := range []int{1, 7, 1 << 20} {
-				replies, logged, _ := new(authBackend).logIn(t, hello4+x.say+"QUIT\r\n", step)
+				replies, logged, _ := new(authBackend).logIn(t, hello4+x.input+"QUIT\r\n", step)
 				if got := codes(replies); got != "220 250 "+x.want+" 221/2.0.0" {
 					t.Errorf("step %d: codes = %s\n%s\nwant %s after EHLO", step, got, replies, x.want)
 				}
@@ -124,12 +124,12 @@ func TestEmptyPasswordIsNotChecked(t *testing.T) {
 
 func TestRepeatedFailedLoginsCloseConnection(t *testing.T) {
 	wrong := "AUTH PLAIN " + encodeBase64("\x00ann\x00guess") + "\r\n"
-	replies, _, took := new(authBackend).logIn(t, hello4+strings.Repeat(wrong, 9), 1<<20)
+	replies, _, elapsed := new(authBackend).logIn(t, hello4+strings.Repeat(wrong, 9), 1<<20)
 	if got := codes(replies); got != "220 250 535/5.7.8 535/5.7.8 535/5.7.8 535/5.7.8 421/4.7.0" {
 		t.Errorf("codes = %s, want four 535 replies and then 421", got)
 	}
-	if took != 10*time.Second {
-		t.Errorf("the dialogue took %v, want 10s", took)
+	if elapsed != 10*time.Second {
+		t.Errorf("the dialogue took %v, want 10s", elapsed)
 	}
 }
 

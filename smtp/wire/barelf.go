@@ -17,53 +17,53 @@ type crlfNormalizer struct {
 	strict        bool // it ended with CRLF
 	cr            bool // the previous byte was CR
 	bare          bool // the previous line ended with a bare LF
-	begins        bool // at the start of a line
+	atLineStart   bool // at the start of a line
 	dot           bool // the line so far is a single dot
 }
 
 // Read implements io.Reader. It passes on the connection's errors, including EAGAIN.
-func (m *crlfNormalizer) Read(p []byte) (int, error) {
-	if len(m.pending) > 0 {
-		return m.readPending(p), nil
+func (cn *crlfNormalizer) Read(p []byte) (int, error) {
+	if len(cn.pending) > 0 {
+		return cn.readPending(p), nil
 	}
 	// Each byte expands to at most two, and one of them to three. Read into the end of p, so that the output
 	// never overtakes the input.
 	if k := (len(p) - 1) / 2; k > 0 {
 		in := p[len(p)-k:]
-		n, err := m.src.Read(in)
-		return len(m.appendNormalized(p[:0], in[:n])), err
+		n, err := cn.src.Read(in)
+		return len(cn.appendNormalized(p[:0], in[:n])), err
 	}
 	var in [1]byte
-	n, err := m.src.Read(in[:min(1, len(p))])
-	m.pending = m.appendNormalized(nil, in[:n])
-	return m.readPending(p), err
+	n, err := cn.src.Read(in[:min(1, len(p))])
+	cn.pending = cn.appendNormalized(nil, in[:n])
+	return cn.readPending(p), err
 }
 
 // readPending moves pending output to p and returns the number of bytes.
-func (m *crlfNormalizer) readPending(p []byte) int {
-	n := copy(p, m.pending)
-	m.pending = m.pending[n:]
+func (cn *crlfNormalizer) readPending(p []byte) int {
+	n := copy(p, cn.pending)
+	cn.pending = cn.pending[n:]
 	return n
 }
 
 // appendNormalized appends in to out with its line endings normalized.
-func (m *crlfNormalizer) appendNormalized(out, in []byte) []byte {
+func (cn *crlfNormalizer) appendNormalized(out, in []byte) []byte {
 	for _, c := range in {
-		alone := c == '\n' && !m.cr
-		if c == '\n' && !m.firstLineSeen {
-			m.firstLineSeen, m.strict = true, m.cr
+		bare := c == '\n' && !cn.cr
+		if c == '\n' && !cn.firstLineSeen {
+			cn.firstLineSeen, cn.strict = true, cn.cr
 		}
-		if m.strict && m.dot && (alone || m.bare && c == '\r') {
+		if cn.strict && cn.dot && (bare || cn.bare && c == '\r') {
 			out = append(out, '.')
 		}
-		if alone {
+		if bare {
 			out = append(out, '\r')
 		}
 		out = append(out, c)
-		m.dot = m.begins && c == '.'
-		m.begins, m.cr = c == '\n', c == '\r'
-		if m.begins {
-			m.bare = alone
+		cn.dot = cn.atLineStart && c == '.'
+		cn.atLineStart, cn.cr = c == '\n', c == '\r'
+		if cn.atLineStart {
+			cn.bare = bare
 		}
 	}
 	return out

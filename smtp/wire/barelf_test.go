@@ -45,11 +45,11 @@ func TestBareLFIsNormalized(t *testing.T) {
 func FuzzMender(f *testing.F) {
 	f.Add("a\r\nb\n.\n.\r\n..\n", 3)
 	f.Add("a\nb\n.\r\n", 1)
-	f.Fuzz(func(t *testing.T, text string, room int) {
-		read := func(room int) string {
+	f.Fuzz(func(t *testing.T, text string, bufSize int) {
+		read := func(bufSize int) string {
 			var b strings.Builder
 			m := &crlfNormalizer{src: strings.NewReader(text)}
-			p := make([]byte, room)
+			p := make([]byte, bufSize)
 			for {
 				n, err := m.Read(p)
 				b.Write(p[:n])
@@ -62,8 +62,8 @@ func FuzzMender(f *testing.F) {
 		if strings.Count(all, "\n") != strings.Count(all, "\r\n") {
 			t.Errorf("%q became %q, want no bare LF", text, all)
 		}
-		if got := read(1 + room&15); got != all {
-			t.Errorf("the output is %q, but with reads of %d bytes it is %q", all, 1+room&15, got)
+		if got := read(1 + bufSize&15); got != all {
+			t.Errorf("the output is %q, but with reads of %d bytes it is %q", all, 1+bufSize&15, got)
 		}
 	})
 }

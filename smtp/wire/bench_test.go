@@ -85,7 +85,7 @@ func BenchmarkContent(b *testing.B) {
 			defer perCore(b, len(content))()
 			for b.Loop() {
 				g := newContentValidator(size, 1<<20)
-				for p := text; len(p) > 0 && g.fault == noFault; p = p[min(32<<10, len(p)):] {
+				for p := text; len(p) > 0 && g.violation == noError; p = p[min(32<<10, len(p)):] {
 					g.scan(p[:min(32<<10, len(p))])
 				}
 			}
@@ -97,9 +97,9 @@ func BenchmarkContent(b *testing.B) {
 // load.
 func perCore(b *testing.B, size int) func() {
 	b.SetBytes(int64(size))
-	began := cpuTime()
+	start := cpuTime()
 	return func() {
-		b.ReportMetric(float64(size)*float64(b.N)/1e6/(cpuTime()-began).Seconds(), "MB/core-s")
+		b.ReportMetric(float64(size)*float64(b.N)/1e6/(cpuTime()-start).Seconds(), "MB/core-s")
 	}
 }
 

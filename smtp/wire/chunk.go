@@ -34,7 +34,7 @@ func (c *Conn) bdat(arg string) {
 		// The chunk follows whatever the reply is (RFC 3030, section 2).
 		r.beginChunk(size, last)
 		if err := r.discardRest(); err != nil {
-			c.abortContent(err, r.validator.fault)
+			c.abortContent(err, r.validator.violation)
 			return
 		}
 		if withheld {
@@ -53,9 +53,9 @@ func (c *Conn) bdat(arg string) {
 		// The command that aborted the message is pending and is handled next.
 		c.reset()
 	case broken != nil:
-		c.abortContent(broken, r.validator.fault)
+		c.abortContent(broken, r.validator.violation)
 	default:
-		c.replyToContent(err, r.validator.fault)
+		c.replyToContent(err, r.validator.violation)
 	}
 }
 
@@ -89,20 +89,20 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 	if len(p) < 2 {
 		return 0, io.ErrShortBuffer // the final CRLF needs two bytes
 	}
-	for r.left == 0 && !r.last && r.err == nil && r.validator.fault == noFault {
+	for r.left == 0 && !r.last && r.err == nil && r.validator.violation == noError {
 		r.err = r.nextChunk()
 	}
 	switch {
-	case r.validator.fault != noFault:
-		return 0, r.validator.fault.reply()
+	case r.validator.violation != noError:
+		return 0, r.validator.violation.reply()
 	case r.err != nil:
 		return 0, r.err
 	case r.left == 0:
 		return r.readEnd(p)
 	}
 	n, err := r.readChunk(p)
-	if r.validator.fault != noFault {
-		return 0, r.validator.fault.reply()
+	if r.validator.violation != noError {
+		return 0, r.validator.violation.reply()
 	}
 	return n, err
 }
@@ -111,8 +111,8 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 func (r *chunkReader) readEnd(p []byte) (int, error) {
 	r.c.in.releaseLargeBuffer() // the session now waits for its commit
 	r.validator.checkEnd()
-	if r.validator.fault != noFault {
-		return 0, r.validator.fault.reply()
+	if r.validator.violation != noError {
+		return 0, r.validator.violation.reply()
 	}
 	if r.validator.col == 0 {
 		return 0, io.EOF
@@ -176,8 +176,8 @@ func (r *chunkReader) discardRest() error {
 	if r.err != nil {
 		return r.err
 	}
-	if r.validator.fault != noFault && r.left > 2*r.validator.max+largeBuffer {
-		return errTooMuch
+	if r.validator.violation != noError && r.left > 2*r.validator.max+largeBuffer {
+		return errExcessData
 	}
 	if r.left == 0 {
 		return nil

@@ -57,12 +57,12 @@ type hello struct {
 
 // transaction is the protocol state of the mail transaction.
 type transaction struct {
-	open       bool             // MAIL was accepted
-	utf8       bool             // MAIL had SMTPUTF8
-	recipients int              // accepted
-	announced  int64            // SIZE, even if MAIL was rejected
-	wishes     parameter.Wishes // from the latest MAIL
-	offers     parameter.Offers // extensions offered at that time
+	open         bool             // MAIL was accepted
+	utf8         bool             // MAIL had SMTPUTF8
+	recipients   int              // accepted
+	declaredSize int64            // SIZE, even if MAIL was rejected
+	params       parameter.Wishes // from the latest MAIL
+	offers       parameter.Offers // extensions offered at that time
 }
 
 // readWait describes the current wait for input, from which read deadlines are computed.
@@ -76,7 +76,7 @@ type readWait struct {
 type drainGate struct {
 	mu       sync.Mutex
 	conn     net.Conn
-	between  bool
+	idle     bool
 	draining bool
 	ended    bool // only waiting for the client to close
 }
@@ -88,7 +88,7 @@ func NewConn(ctx context.Context, conn net.Conn, o *Options) *Conn {
 	c := &Conn{o: o, ctx: ctx, conn: conn}
 	c.in = reader{src: conn, socket: socket, before: c.beforeRead, pools: &o.buffers, smallSize: max(smallBuffer, o.MaxCommand)}
 	c.out = replyWriter{conn: conn}
-	c.gate = drainGate{conn: conn, between: true}
+	c.gate = drainGate{conn: conn, idle: true}
 	return c
 }
 
@@ -98,7 +98,7 @@ func Recorded(ctx context.Context, login string) *Conn {
 }
 
 // Wishes returns the MAIL parameters that MailOptions lacks. They are set before the session's Mail is called.
-func (c *Conn) Wishes() parameter.Wishes { return c.tx.wishes }
+func (c *Conn) Wishes() parameter.Wishes { return c.tx.params }
 
 // Context returns a context that ends when the server aborts the connection.
 func (c *Conn) Context() context.Context { return c.ctx }
@@ -118,7 +118,7 @@ func (c *Conn) Drain() {
 		return
 	}
 	until := time.Unix(1, 0)
-	if !c.gate.between {
+	if !c.gate.idle {
 		until = time.Now().Add(min(c.o.Idle, drainingIdle))
 	}
 	_ = c.gate.conn.SetReadDeadline(until) // affects a read in progress
@@ -145,8 +145,8 @@ func (c *Conn) Serve() {
 }
 
 // handleNext reads and handles one command, and reports whether the loop should continue.
-func (c *Conn) handleNext() (goesOn bool) {
-	defer func() { goesOn = c.handlePanic(recover()) || goesOn }()
+func (c *Conn) handleNext() (keepOpen bool) {
+	defer func() { keepOpen = c.handlePanic(recover()) || keepOpen }()
 	cmd, err := c.readCommand()
 	if err != nil {
 		return c.handleReadError(err)
@@ -246,7 +246,7 @@ func (c *Conn) reply(code int, enhanced gosmtp.EnhancedCode, text string) {
 	}
 	c.out.add(code, enhanced, text)
 	c.o.observe(c.current.verb, code)
-	c.reportRefusal(code, enhanced, text)
+	c.reportRejection(code, enhanced, text)
 	if code == 421 || code == 521 {
 		c.closing = true
 	}
@@ -293,22 +293,22 @@ func (c *Conn) beforeRead() error {
 	}
 	c.gate.mu.Lock()
 	defer c.gate.mu.Unlock()
-	if c.gate.draining && c.gate.between {
+	if c.gate.draining && c.gate.idle {
 		return errDraining
 	}
-	patience := c.o.Idle
+	timeout := c.o.Idle
 	if c.gate.draining {
-		patience = min(patience, drainingIdle)
+		timeout = min(timeout, drainingIdle)
 	}
-	deadline := c.wait.since.Add(patience)
+	deadline := c.wait.since.Add(timeout)
 	if c.wait.content {
-		now, earned := time.Now(), (c.in.total-c.wait.before)/c.o.minRate()
-		deadline = c.wait.since.Add(c.o.Idle + time.Duration(earned)*time.Second)
+		now, allowance := time.Now(), (c.in.total-c.wait.before)/c.o.minRate()
+		deadline = c.wait.since.Add(c.o.Idle + time.Duration(allowance)*time.Second)
 		if now.After(deadline) {
 			return errSlow
 		}
-		if silent := now.Add(patience); silent.Before(deadline) {
-			deadline = silent
+		if idleDeadline := now.Add(timeout); idleDeadline.Before(deadline) {
+			deadline = idleDeadline
 		}
 	}
 	return c.conn.SetReadDeadline(deadline)
@@ -318,30 +318,30 @@ func (c *Conn) beforeRead() error {
 func (g *drainGate) drainingBetween() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.draining && g.between
+	return g.draining && g.idle
 }
 
 // set records whether the connection is between transactions, and the net.Conn that Drain must interrupt.
 func (g *drainGate) set(between bool, conn net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.between, g.conn = between, conn
+	g.idle, g.conn = between, conn
 }
 
 // linger half-closes the connection and briefly discards input. Closing with unread input would reset the
 // connection and lose the final reply.
 func (c *Conn) linger() {
-	const most, patience = 256 << 10, time.Second
+	const maxBytes, timeout = 256 << 10, time.Second
 	half, ok := c.conn.(interface{ CloseWrite() error })
 	if !ok || half.CloseWrite() != nil {
 		return
 	}
 	c.gate.mu.Lock()
 	c.gate.ended = true
-	err := c.conn.SetReadDeadline(time.Now().Add(patience))
+	err := c.conn.SetReadDeadline(time.Now().Add(timeout))
 	c.gate.mu.Unlock()
 	if err == nil {
-		_, _ = io.CopyN(io.Discard, c.conn, most)
+		_, _ = io.CopyN(io.Discard, c.conn, maxBytes)
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"io"
 )
 
-// errTooMuch means that a rejected message continues far beyond the size limit. The connection is closed.
-var errTooMuch = errors.New("the client keeps sending data for a message that has been rejected")
+// errExcessData means that a rejected message continues far beyond the size limit. The connection is closed.
+var errExcessData = errors.New("the client keeps sending data for a message that has been rejected")
 
 // lineStart says whether the scan is at the start of a line, and how the previous line ended.
 type lineStart uint8
@@ -23,13 +23,13 @@ const (
 // contentValidator checks the size, line lengths, line endings and NUL bytes of content. It keeps the first
 // fault.
 type contentValidator struct {
-	max   int64 // maximum content size
-	line  int   // maximum line length, including CRLF
-	size  int64
-	col   int  // length of the current line so far
-	cr    bool // the previous byte was CR
-	at    lineStart
-	fault fault
+	max       int64 // maximum content size
+	line      int   // maximum line length, including CRLF
+	size      int64
+	col       int  // length of the current line so far
+	cr        bool // the previous byte was CR
+	at        lineStart
+	violation protocolError
 	// repaired is set if a contentRepairer follows, so that bare CR and NUL are not faults.
 	repaired bool
 }
@@ -40,11 +40,11 @@ func newContentValidator(size int64, line int) contentValidator {
 }
 
 // scan validates the next bytes of the content.
-func (g *contentValidator) scan(p []byte) {
+func (v *contentValidator) scan(p []byte) {
 	for len(p) > 0 {
-		n := g.scanValidLines(p, false)
+		n := v.scanValidLines(p, false)
 		if n == 0 {
-			n = g.scanLine(p)
+			n = v.scanLine(p)
 		}
 		p = p[n:]
 	}
@@ -53,17 +53,17 @@ func (g *contentValidator) scan(p []byte) {
 // scanValidLines is the fast path: it consumes well-formed lines and returns the number of bytes, or zero if
 // scanLine is needed. With dots, it stops before a line that starts with a dot. It makes one search per line
 // and detects bare LFs by counting all LFs.
-func (g *contentValidator) scanValidLines(p []byte, dots bool) int {
-	if g.cr || g.fault != noFault {
+func (v *contentValidator) scanValidLines(p []byte, dots bool) int {
+	if v.cr || v.violation != noError {
 		return 0
 	}
-	n, lines, col := 0, 0, g.col
+	n, lines, col := 0, 0, v.col
 	for {
 		i := bytes.IndexByte(p[n:], '\r')
 		if i < 0 {
 			i = len(p) - n
 		}
-		if col+i+len("\r\n") > g.line {
+		if col+i+len("\r\n") > v.line {
 			break
 		}
 		if n+i+1 >= len(p) { // the line is incomplete
@@ -79,83 +79,83 @@ func (g *contentValidator) scanValidLines(p []byte, dots bool) int {
 		}
 	}
 	if bytes.Count(p[:n], []byte("\n")) != lines {
-		g.fail(bareLF)
+		v.fail(bareLF)
 		return 0
 	}
 	if n > 0 {
-		g.checkSizeAndNUL(p[:n])
-		g.col, g.at = col, midLine
+		v.checkSizeAndNUL(p[:n])
+		v.col, v.at = col, midLine
 		if col == 0 {
-			g.at = afterCRLF
+			v.at = afterCRLF
 		}
 	}
 	return n
 }
 
 // scanLine validates the bytes up to and including the next LF, and returns their number.
-func (g *contentValidator) scanLine(p []byte) int {
+func (v *contentValidator) scanLine(p []byte) int {
 	i := bytes.IndexByte(p, '\n')
 	if i < 0 {
-		g.checkSizeAndNUL(p)
-		g.scanText(p)
+		v.checkSizeAndNUL(p)
+		v.scanText(p)
 		return len(p)
 	}
-	g.checkSizeAndNUL(p[:i+1])
-	g.scanText(p[:i])
-	g.at = afterCRLF
-	if !g.cr {
-		g.at = afterLF
-		g.fail(bareLF)
+	v.checkSizeAndNUL(p[:i+1])
+	v.scanText(p[:i])
+	v.at = afterCRLF
+	if !v.cr {
+		v.at = afterLF
+		v.fail(bareLF)
 	}
-	if g.col++; g.col > g.line {
-		g.fail(longLine)
+	if v.col++; v.col > v.line {
+		v.fail(longLine)
 	}
-	g.col, g.cr = 0, false
+	v.col, v.cr = 0, false
 	return i + 1
 }
 
 // scanText validates part of a line, which must not contain LF.
-func (g *contentValidator) scanText(p []byte) {
+func (v *contentValidator) scanText(p []byte) {
 	if len(p) == 0 {
 		return
 	}
-	if g.cr || bytes.IndexByte(p[:len(p)-1], '\r') >= 0 {
-		g.fail(bareCR)
+	if v.cr || bytes.IndexByte(p[:len(p)-1], '\r') >= 0 {
+		v.fail(bareCR)
 	}
-	g.cr, g.at = p[len(p)-1] == '\r', midLine
-	if g.col += len(p); g.col > g.line {
-		g.fail(longLine)
+	v.cr, v.at = p[len(p)-1] == '\r', midLine
+	if v.col += len(p); v.col > v.line {
+		v.fail(longLine)
 	}
 }
 
 // checkSizeAndNUL adds p to the size and performs the checks that do not depend on lines.
-func (g *contentValidator) checkSizeAndNUL(p []byte) {
-	if g.size += int64(len(p)); g.size > g.max {
-		g.fail(tooBig)
+func (v *contentValidator) checkSizeAndNUL(p []byte) {
+	if v.size += int64(len(p)); v.size > v.max {
+		v.fail(tooBig)
 	}
 	if bytes.IndexByte(p, 0) >= 0 {
-		g.fail(nul)
+		v.fail(nul)
 	}
 }
 
 // checkEnd rejects content that ends with a bare CR.
-func (g *contentValidator) checkEnd() {
-	if g.cr {
-		g.fail(bareCR)
+func (v *contentValidator) checkEnd() {
+	if v.cr {
+		v.fail(bareCR)
 	}
 }
 
 // fail records f unless there is an earlier fault.
-func (g *contentValidator) fail(f fault) {
-	if g.fault == noFault && !(g.repaired && (f == bareCR || f == nul)) {
-		g.fault = f
+func (v *contentValidator) fail(f protocolError) {
+	if v.violation == noError && !(v.repaired && (f == bareCR || f == nul)) {
+		v.violation = f
 	}
 }
 
-// discard reads and drops content up to its end. It returns errTooMuch if the client continues far beyond the
+// discard reads and drops content up to its end. It returns errExcessData if the client continues far beyond the
 // size limit.
-func (g *contentValidator) discard(next func([]byte) (int, error)) error {
-	limit := 2*g.max + largeBuffer
+func (v *contentValidator) discard(next func([]byte) (int, error)) error {
+	limit := 2*v.max + largeBuffer
 	scratch := make([]byte, 4<<10)
 	for {
 		_, err := next(scratch)
@@ -164,8 +164,8 @@ func (g *contentValidator) discard(next func([]byte) (int, error)) error {
 			return nil
 		case err != nil:
 			return err
-		case g.size > limit:
-			return errTooMuch
+		case v.size > limit:
+			return errExcessData
 		}
 	}
 }
@@ -189,12 +189,12 @@ func newDotReader(in *reader, size int64, line int) *dotReader {
 
 // Read implements io.Reader.
 func (d *dotReader) Read(p []byte) (int, error) {
-	if d.validator.fault != noFault {
-		return 0, d.validator.fault.reply()
+	if d.validator.violation != noError {
+		return 0, d.validator.violation.reply()
 	}
 	n, err := d.decode(p)
-	if d.validator.fault != noFault {
-		return 0, d.validator.fault.reply()
+	if d.validator.violation != noError {
+		return 0, d.validator.violation.reply()
 	}
 	return n, err
 }

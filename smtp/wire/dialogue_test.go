@@ -104,7 +104,7 @@ func TestSessionRefusesEarly(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := &recorder{refuse: func(n int) error {
 				if n > 200 {
-					return refusal(451, 4, 3, 0, "no")
+					return rejection(451, 4, 3, 0, "no")
 				}
 				return nil
 			}}

@@ -21,12 +21,12 @@ var ErrGone = errors.New("the client disconnected or stopped waiting")
 
 // Attend returns a context that is canceled with ErrGone soon after the waiting client disconnects, or after
 // clientTimeout. Once stop has returned, Attend no longer cancels it.
-func (c *Conn) Attend(ctx context.Context) (attended context.Context, stop func()) {
+func (c *Conn) Attend(ctx context.Context) (watchCtx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var mu sync.Mutex // guards over
-	over, until := false, time.Now().Add(clientTimeout)
+	done, until := false, time.Now().Add(clientTimeout)
 	// A client that has pipelined more input, such as QUIT, may have half-closed and still read our reply.
-	look := c.in.socket != nil && len(c.in.buffered()) == 0
+	pollSocket := c.in.socket != nil && len(c.in.buffered()) == 0
 	_, secure := c.conn.(*tls.Conn)
 	var timer *time.Timer
 	mu.Lock()
@@ -35,8 +35,8 @@ func (c *Conn) Attend(ctx context.Context) (attended context.Context, stop func(
 		mu.Lock()
 		defer mu.Unlock()
 		switch {
-		case over:
-		case look && c.in.socket.peerClosed(secure), time.Now().After(until):
+		case done:
+		case pollSocket && c.in.socket.peerClosed(secure), time.Now().After(until):
 			cancel(ErrGone)
 		default:
 			timer.Reset(disconnectPollInterval)
@@ -46,7 +46,7 @@ func (c *Conn) Attend(ctx context.Context) (attended context.Context, stop func(
 		timer.Stop()
 		mu.Lock()
 		defer mu.Unlock()
-		over = true
+		done = true
 	}
 }
 

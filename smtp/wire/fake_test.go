@@ -80,7 +80,7 @@ func (s *recording) Mail(from string, o *gosmtp.MailOptions) error {
 
 func (s *recording) Rcpt(to string, o *gosmtp.RcptOptions) error {
 	if strings.HasPrefix(to, "no@") {
-		return refusal(550, 5, 1, 1, "No such user")
+		return rejection(550, 5, 1, 1, "No such user")
 	}
 	s.now.to = append(s.now.to, to)
 	return nil
@@ -114,7 +114,7 @@ func (s *recording) Data(r io.Reader) error {
 	return nil
 }
 
-func refusal(code, a, b, c int, text string) error {
+func rejection(code, a, b, c int, text string) error {
 	return &gosmtp.SMTPError{Code: code, EnhancedCode: gosmtp.EnhancedCode{a, b, c}, Message: text}
 }
 

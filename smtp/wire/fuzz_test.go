@@ -10,7 +10,7 @@ import (
 
 // strict is the reference decoder for DATA. Content ends at the first CR LF . CR LF, and is valid only without
 // bare CR, bare LF, NUL or overlong lines. rest is the input that follows.
-func strict(in string, maxLine, maxSize int) (content, rest string, ended, sound bool) {
+func strict(in string, maxLine, maxSize int) (content, rest string, ended, valid bool) {
 	raw, rest, ended := strings.Cut("\r\n"+in, "\r\n.\r\n")
 	if !ended {
 		return "", "", false, false
@@ -48,15 +48,15 @@ func FuzzDataNeverSmuggles(f *testing.F) {
 		NewConn(context.Background(), conn, o).Serve()
 
 		got := b.all()
-		want, _, ended, sound := strict(string(data), o.MaxLine, int(o.MaxMessage))
+		want, _, ended, valid := strict(string(data), o.MaxLine, int(o.MaxMessage))
 		switch {
-		case ended && sound && (len(got) == 0 || got[0].content != want):
+		case ended && valid && (len(got) == 0 || got[0].content != want):
 			t.Fatalf("the sound message %q was not taken; taken: %q", want, got)
-		case (!ended || !sound) && len(got) > 0 && got[0].from == "a@example.org" && got[0].content == want:
+		case (!ended || !valid) && len(got) > 0 && got[0].from == "a@example.org" && got[0].content == want:
 			t.Fatalf("invalid content was accepted: %q", got)
 		}
 		for i, m := range got {
-			if i == 0 && ended && sound {
+			if i == 0 && ended && valid {
 				continue
 			}
 			checkAppearsInInput(t, data, m.content)

@@ -42,8 +42,8 @@ func (c *Conn) sendGreeting() {
 }
 
 // awaitSilence waits for the given time and reports whether the client sent nothing.
-func (c *Conn) awaitSilence(most time.Duration) bool {
-	until := time.Now().Add(most)
+func (c *Conn) awaitSilence(timeout time.Duration) bool {
+	until := time.Now().Add(timeout)
 	before := c.in.before
 	c.in.before = func() error { return c.conn.SetReadDeadline(until) }
 	defer func() { c.in.before = before }()

@@ -156,7 +156,7 @@ func (c *Conn) offers() parameter.Offers {
 
 // mail handles the MAIL command.
 func (c *Conn) mail(arg string) {
-	c.tx.announced = 0
+	c.tx.declaredSize = 0
 	switch {
 	case !c.ensureSession():
 		return
@@ -173,12 +173,12 @@ func (c *Conn) mail(arg string) {
 		return
 	}
 	offers := c.offers()
-	opts, wishes, refused := parameter.Mail(rest, offers, c.o.now())
+	opts, params, refused := parameter.Mail(rest, offers, c.o.now())
 	if refused != nil {
 		c.replyError(refused)
 		return
 	}
-	switch c.tx.announced = opts.Size; {
+	switch c.tx.declaredSize = opts.Size; {
 	case opts.RequireTLS && (c.tls == nil || !c.o.mayRequireTLS()):
 		c.replyError(parameter.Unknown())
 		return
@@ -189,12 +189,12 @@ func (c *Conn) mail(arg string) {
 		c.replyError(tooBig.reply())
 		return
 	}
-	c.tx.wishes = wishes
+	c.tx.params = params
 	if err := c.session.Mail(from, opts); err != nil {
 		c.replyError(err)
 		return
 	}
-	c.tx = transaction{open: true, utf8: opts.UTF8, wishes: wishes, offers: offers}
+	c.tx = transaction{open: true, utf8: opts.UTF8, params: params, offers: offers}
 	c.gate.set(false, c.conn)
 	c.replyStatus(250, 2, 1, 0, "Ok")
 }
@@ -263,10 +263,10 @@ func (c *Conn) data(cmd command) {
 	d.doubledCR = cmd.doubledCR && c.repairs
 	err := requireFullRead(c.session.Data(c.contentForSession(d, &d.validator)), d.done)
 	if broken := d.discardRest(); broken != nil {
-		c.abortContent(broken, d.validator.fault)
+		c.abortContent(broken, d.validator.violation)
 		return
 	}
-	c.replyToContent(err, d.validator.fault)
+	c.replyToContent(err, d.validator.violation)
 }
 
 // requireFullRead returns errUnread if a session accepted content without reading all of it, and err
@@ -287,12 +287,12 @@ func isAccepted(err error) bool {
 
 // replyToContent replies at the end of the content and resets the transaction. A content fault takes
 // precedence over the session's result.
-func (c *Conn) replyToContent(err error, f fault) {
-	if f == noFault && isAccepted(err) {
+func (c *Conn) replyToContent(err error, f protocolError) {
+	if f == noError && isAccepted(err) {
 		c.errors = 0
 	}
 	switch {
-	case f != noFault:
+	case f != noError:
 		c.replyError(f.reply())
 	case err != nil:
 		c.replyError(err)
@@ -304,7 +304,7 @@ func (c *Conn) replyToContent(err error, f fault) {
 
 // abortContent closes the connection after an error inside the content, since the start of the next command is
 // unknown.
-func (c *Conn) abortContent(err error, f fault) {
+func (c *Conn) abortContent(err error, f protocolError) {
 	if c.closing {
 		return // the reason has already been sent
 	}
@@ -312,7 +312,7 @@ func (c *Conn) abortContent(err error, f fault) {
 	switch {
 	case errors.As(err, &e):
 		c.replyError(e)
-	case err == errTooMuch && f != noFault:
+	case err == errExcessData && f != noError:
 		c.replyError(f.reply())
 	case !c.handleReadError(err):
 		c.out.err = err // the client is gone; suppress further replies

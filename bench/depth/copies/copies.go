@@ -106,49 +106,49 @@ func newSectionPlan(rows []row, count int64) (*sectionPlan, error) {
 
 // generateIDs gives each copy an ID with a unique suffix and the prefix of an arbitrary original, so that
 // copies of one message are not adjacent and do not compress against each other.
-func (b *sectionPlan) generateIDs(ids []string, count int64) {
-	b.clones = make([]clone, count)
-	b.clonesOf = make([][]int, len(ids))
-	for i := range b.clones {
+func (p *sectionPlan) generateIDs(ids []string, count int64) {
+	p.clones = make([]clone, count)
+	p.clonesOf = make([][]int, len(ids))
+	for i := range p.clones {
 		// Multiplying by an odd number is a permutation, so suffixes are unique.
 		end := uint64(i) * 0x9e3779b97f4a7c15 & (1<<(5*randomLength) - 1)
-		t := &b.clones[i]
+		t := &p.clones[i]
 		t.original = i % len(ids)
 		copy(t.id[:], ids[end%uint64(len(ids))])
 		for j := range randomLength {
 			t.id[idLength-1-j] = alphabet[end>>(5*j)&31]
 		}
 	}
-	slices.SortFunc(b.clones, func(x, y clone) int { return bytes.Compare(x.id[:], y.id[:]) })
-	for i, t := range b.clones {
-		b.clonesOf[t.original] = append(b.clonesOf[t.original], i)
+	slices.SortFunc(p.clones, func(x, y clone) int { return bytes.Compare(x.id[:], y.id[:]) })
+	for i, t := range p.clones {
+		p.clonesOf[t.original] = append(p.clonesOf[t.original], i)
 	}
 }
 
 // groupRows divides rows into groups.
-func (b *sectionPlan) groupRows(rows []row) {
+func (p *sectionPlan) groupRows(rows []row) {
 	for _, r := range rows {
-		at, of := b.findMessageID(r.key)
+		at, of := p.findMessageID(r.key)
 		if at < 0 {
-			b.groups = append(b.groups, group{single: r})
+			p.groups = append(p.groups, group{single: r})
 			continue
 		}
 		prefix := r.key[:at]
-		last := len(b.groups) - 1
-		if last < 0 || !bytes.Equal(b.groups[last].prefix, prefix) {
-			b.groups = append(b.groups, group{prefix: prefix, rows: map[int][]row{}})
+		last := len(p.groups) - 1
+		if last < 0 || !bytes.Equal(p.groups[last].prefix, prefix) {
+			p.groups = append(p.groups, group{prefix: prefix, rows: map[int][]row{}})
 			last++
 		}
-		g := b.groups[last]
+		g := p.groups[last]
 		g.rows[of] = append(g.rows[of], row{r.key[at+idLength:], r.value})
 	}
 }
 
 // findMessageID returns the offset of a message ID in key and the index of that message. The offset is -1 if
 // key has none.
-func (b *sectionPlan) findMessageID(key []byte) (at, of int) {
+func (p *sectionPlan) findMessageID(key []byte) (at, of int) {
 	for at := 1; at+idLength <= len(key); at++ {
-		if n, ok := b.messages[string(key[at:at+idLength])]; ok {
+		if n, ok := p.messages[string(key[at:at+idLength])]; ok {
 			return at, n
 		}
 	}
@@ -196,9 +196,9 @@ func (g group) write(b *sectionPlan, pair func(row)) {
 }
 
 // originalIDs returns the IDs of the original messages, by index.
-func (b *sectionPlan) originalIDs() [][]byte {
-	names := make([][]byte, len(b.messages))
-	for id, n := range b.messages {
+func (p *sectionPlan) originalIDs() [][]byte {
+	names := make([][]byte, len(p.messages))
+	for id, n := range p.messages {
 		names[n] = []byte(id)
 	}
 	return names

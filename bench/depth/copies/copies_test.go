@@ -158,12 +158,12 @@ func TestCopiesMatchAppliedMessages(t *testing.T) {
 		}
 		small = append(small, m)
 	}
-	many := filepath.Join(t.TempDir(), "many")
-	if err := Multiply(save(t, small...), many, 201); err != nil {
+	inflated := filepath.Join(t.TempDir(), "many")
+	if err := Multiply(save(t, small...), inflated, 201); err != nil {
 		t.Fatal(err)
 	}
 	total := 0
-	for i, got := range load(t, many) {
+	for i, got := range load(t, inflated) {
 		want := memory{}
 		state.Open(got, "", func(id mail.MessageID) bool {
 			if id.Shard() != uint16(i+1) {
@@ -187,10 +187,10 @@ func TestCopiesMatchAppliedMessages(t *testing.T) {
 
 func TestMultiplyRequiresIdleQueuedMessages(t *testing.T) {
 	id := mail.NewMessageID(epoch, 1, [5]byte{1})
-	flying, ended := memory{}, memory{}
-	flying.apply(t, messageEvents(0, id)[:2]...)
+	inFlight, ended := memory{}, memory{}
+	inFlight.apply(t, messageEvents(0, id)[:2]...)
 	ended.apply(t, messageEvents(0, id)[0], event.Group{ID: id, At: epoch, Events: []event.Event{&event.Removed{By: "op"}}})
-	for name, m := range map[string]memory{"in flight": flying, "ended": ended, "empty": {}} {
+	for name, m := range map[string]memory{"in flight": inFlight, "ended": ended, "empty": {}} {
 		if err := Multiply(save(t, m), filepath.Join(t.TempDir(), "many"), 10); err == nil {
 			t.Errorf("%s: Multiply succeeded, want an error", name)
 		}

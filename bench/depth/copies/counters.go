@@ -21,17 +21,17 @@ const (
 var errCounters = errors.New("cannot decode the counters row")
 
 // updateCounters adjusts the counters row to match the copies.
-func (b *sectionPlan) updateCounters() error {
+func (p *sectionPlan) updateCounters() error {
 	var bytes int64
-	for _, g := range b.groups {
+	for _, g := range p.groups {
 		if g.rows != nil && g.prefix[0] == content {
-			g.each(b, func(times int64, r row) { bytes += times * int64(len(r.value)) })
+			g.each(p, func(times int64, r row) { bytes += times * int64(len(r.value)) })
 		}
 	}
-	for i := range b.groups {
-		if g := &b.groups[i]; g.rows == nil && len(g.single.key) == 1 && g.single.key[0] == counters {
+	for i := range p.groups {
+		if g := &p.groups[i]; g.rows == nil && len(g.single.key) == 1 && g.single.key[0] == counters {
 			var err error
-			g.single.value, err = recount(g.single.value, int64(len(b.clones)), bytes)
+			g.single.value, err = recount(g.single.value, int64(len(p.clones)), bytes)
 			return err
 		}
 	}

@@ -26,9 +26,9 @@ const (
 	streamFixed   = 4 + 2 + 66
 	sumSize       = 4
 	digestSize    = 32
-	sectionMark   = 'S'
+	sectionTag    = 'S'
 	sectionHead   = 1 + 8 + sumSize
-	trailerMark   = 'E'
+	trailerTag    = 'E'
 	streamTrailer = 4 + 8 + digestSize + sumSize
 )
 
@@ -60,17 +60,17 @@ func readBackup(path string) (header []byte, sections []section, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	c := &cursor{left: text}
+	c := &cursor{rest: text}
 	header = c.takeHeader(backupMagic, backupFixed)
-	for c.ok() && c.left[0] == sectionMark {
+	for c.ok() && c.rest[0] == sectionTag {
 		n := binary.BigEndian.Uint64(c.take(sectionHead)[1:])
-		stream := &cursor{left: c.take(int(min(n, uint64(len(text)))))}
+		stream := &cursor{rest: c.take(int(min(n, uint64(len(text)))))}
 		s := section{header: stream.takeHeader(streamMagic, streamFixed)}
 		s.rows = stream.takeRows()
-		c.bad = c.bad || stream.bad || len(stream.left) != 0
+		c.bad = c.bad || stream.bad || len(stream.rest) != 0
 		sections = append(sections, s)
 	}
-	if mark := c.take(1); c.bad || mark[0] != trailerMark || len(sections) == 0 {
+	if tag := c.take(1); c.bad || tag[0] != trailerTag || len(sections) == 0 {
 		return nil, nil, fmt.Errorf("read %s: %w", path, errFormat)
 	}
 	return header, sections, nil
@@ -78,32 +78,32 @@ func readBackup(path string) (header []byte, sections []section, err error) {
 
 // cursor parses a byte slice. Reading past the end returns zeros and sets bad.
 type cursor struct {
-	left []byte
+	rest []byte
 	bad  bool
 }
 
 // ok reports whether unread bytes remain and no read has failed.
-func (c *cursor) ok() bool { return !c.bad && len(c.left) > 0 }
+func (c *cursor) ok() bool { return !c.bad && len(c.rest) > 0 }
 
 // take consumes and returns the next n bytes.
 func (c *cursor) take(n int) []byte {
-	if n < 0 || n > len(c.left) {
-		c.bad, c.left = true, nil
+	if n < 0 || n > len(c.rest) {
+		c.bad, c.rest = true, nil
 		return make([]byte, max(n, 0))
 	}
-	b := c.left[:n:n]
-	c.left = c.left[n:]
+	b := c.rest[:n:n]
+	c.rest = c.rest[n:]
 	return b
 }
 
 // takeHeader consumes and returns a header: fixed bytes that start with magic, the cluster name and a
 // checksum.
 func (c *cursor) takeHeader(magic string, fixed int) []byte {
-	all := c.left
+	all := c.rest
 	begin := c.take(fixed)
 	c.take(int(binary.BigEndian.Uint16(c.take(2))) + sumSize)
 	c.bad = c.bad || string(begin[:len(magic)]) != magic
-	return all[:len(all)-len(c.left)]
+	return all[:len(all)-len(c.rest)]
 }
 
 // takeRows consumes the frames and trailer of a stream and returns their rows.
@@ -114,7 +114,7 @@ func (c *cursor) takeRows() (rows []row) {
 			c.take(streamTrailer - 4)
 			return rows
 		}
-		frame := &cursor{left: c.take(n)}
+		frame := &cursor{rest: c.take(n)}
 		c.take(sumSize)
 		for frame.ok() {
 			rows = append(rows, row{key: frame.takePrefixed(), value: frame.takePrefixed()})
@@ -126,9 +126,9 @@ func (c *cursor) takeRows() (rows []row) {
 
 // takePrefixed consumes a uvarint length and returns that many bytes.
 func (c *cursor) takePrefixed() []byte {
-	n, width := binary.Uvarint(c.left)
-	if width <= 0 || n > uint64(len(c.left)) {
-		c.bad, c.left = true, nil
+	n, width := binary.Uvarint(c.rest)
+	if width <= 0 || n > uint64(len(c.rest)) {
+		c.bad, c.rest = true, nil
 		return nil
 	}
 	c.take(width)

@@ -58,7 +58,7 @@ func (o *output) write(b []byte) {
 func (o *output) writeSection(header []byte, pairs, size int64, rows func(pair func(row))) error {
 	count := (pairs + perFrame - 1) / perFrame
 	length := int64(len(header)) + size + count*(4+sumSize) + streamTrailer
-	o.write(appendSum(binary.BigEndian.AppendUint64([]byte{sectionMark}, uint64(length))))
+	o.write(appendSum(binary.BigEndian.AppendUint64([]byte{sectionTag}, uint64(length))))
 	o.write(header)
 	s := frameWriter{out: o, digest: sha256.New()}
 	rows(s.writePair)
@@ -72,7 +72,7 @@ func (o *output) writeSection(header []byte, pairs, size int64, rows func(pair f
 
 // close writes the trailer and closes the file.
 func (o *output) close() error {
-	o.write(binary.BigEndian.AppendUint32([]byte{trailerMark}, o.sections))
+	o.write(binary.BigEndian.AppendUint32([]byte{trailerTag}, o.sections))
 	o.write(o.digest.Sum(nil))
 	return errors.Join(o.err, o.buffered.Flush(), o.file.Close())
 }
@@ -88,38 +88,38 @@ type frameWriter struct {
 }
 
 // writePair appends a pair to the current frame. It does not retain r.
-func (s *frameWriter) writePair(r row) {
-	if len(s.frame) == 0 {
-		s.frame = append(s.frame, 0, 0, 0, 0)
+func (w *frameWriter) writePair(r row) {
+	if len(w.frame) == 0 {
+		w.frame = append(w.frame, 0, 0, 0, 0)
 	}
-	before := len(s.frame)
-	s.frame = append(binary.AppendUvarint(s.frame, uint64(len(r.key))), r.key...)
-	s.frame = append(binary.AppendUvarint(s.frame, uint64(len(r.value))), r.value...)
-	s.size += int64(len(s.frame) - before)
-	binary.BigEndian.PutUint32(s.head[:4], uint32(len(r.key)))
-	binary.BigEndian.PutUint32(s.head[4:], uint32(len(r.value)))
-	for _, b := range [][]byte{s.head[:], r.key, r.value} {
-		_, _ = s.digest.Write(b) // a hash never fails
+	before := len(w.frame)
+	w.frame = append(binary.AppendUvarint(w.frame, uint64(len(r.key))), r.key...)
+	w.frame = append(binary.AppendUvarint(w.frame, uint64(len(r.value))), r.value...)
+	w.size += int64(len(w.frame) - before)
+	binary.BigEndian.PutUint32(w.head[:4], uint32(len(r.key)))
+	binary.BigEndian.PutUint32(w.head[4:], uint32(len(r.value)))
+	for _, b := range [][]byte{w.head[:], r.key, r.value} {
+		_, _ = w.digest.Write(b) // a hash never fails
 	}
-	if s.pairs++; s.pairs%perFrame == 0 {
-		s.flush()
+	if w.pairs++; w.pairs%perFrame == 0 {
+		w.flush()
 	}
 }
 
 // flush writes the current frame, if it is not empty.
-func (s *frameWriter) flush() {
-	if len(s.frame) == 0 {
+func (w *frameWriter) flush() {
+	if len(w.frame) == 0 {
 		return
 	}
-	binary.BigEndian.PutUint32(s.frame, uint32(len(s.frame)-4))
-	s.frame = appendSum(s.frame)
-	s.out.write(s.frame)
-	s.frame = s.frame[:0]
+	binary.BigEndian.PutUint32(w.frame, uint32(len(w.frame)-4))
+	w.frame = appendSum(w.frame)
+	w.out.write(w.frame)
+	w.frame = w.frame[:0]
 }
 
 // end writes the last frame and the trailer.
-func (s *frameWriter) end() {
-	s.flush()
-	b := binary.BigEndian.AppendUint64(make([]byte, 4, streamTrailer), uint64(s.pairs))
-	s.out.write(appendSum(s.digest.Sum(b)))
+func (w *frameWriter) end() {
+	w.flush()
+	b := binary.BigEndian.AppendUint64(make([]byte, 4, streamTrailer), uint64(w.pairs))
+	w.out.write(appendSum(w.digest.Sum(b)))
 }

@@ -21,9 +21,9 @@ const (
 	deepKind    = 'M'
 	length      = 17
 
-	// The last maxRecords checkpoints are remembered. At most one view is pinned, for at most viewLife.
+	// The last maxRecords checkpoints are remembered. At most one view is pinned, for at most viewTTL.
 	maxRecords = 8
-	viewLife   = 15 * time.Second // short, because a replayed checkpoint is never asked for, and a view delays reclaiming
+	viewTTL    = 15 * time.Second // short, because a replayed checkpoint is never asked for, and a view delays reclaiming
 )
 
 // Digest is a replica's running digest immediately after the entry Applied. For a deep checkpoint it also has
@@ -79,56 +79,56 @@ func New() *Digests { return &Digests{changed: make(chan struct{})} }
 
 // Note records the applied index and running digest at a checkpoint. For a deep checkpoint it also calls open
 // to pin a view. It must be called between two updates of the state.
-func (s *Digests) Note(checkpoint []byte, index uint64, chain [32]byte, open func() View) {
+func (ds *Digests) Note(checkpoint []byte, index uint64, chain [32]byte, open func() View) {
 	n := &record{checkpoint: bytes.Clone(checkpoint), digest: Digest{Applied: index, Chain: hex.EncodeToString(chain[:])}}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
 	if checkpoint[0] == deepKind {
-		for _, old := range s.records {
+		for _, old := range ds.records {
 			old.dropView()
 		}
 		n.view = open()
-		n.expire = time.AfterFunc(viewLife, func() {
-			s.mu.Lock()
-			defer s.mu.Unlock()
+		n.expire = time.AfterFunc(viewTTL, func() {
+			ds.mu.Lock()
+			defer ds.mu.Unlock()
 			n.dropView()
 		})
 	}
-	if len(s.records) == maxRecords {
-		s.records[0].dropView()
-		s.records = s.records[1:]
+	if len(ds.records) == maxRecords {
+		ds.records[0].dropView()
+		ds.records = ds.records[1:]
 	}
-	s.records = append(s.records, n)
-	close(s.changed)
-	s.changed = make(chan struct{})
+	ds.records = append(ds.records, n)
+	close(ds.changed)
+	ds.changed = make(chan struct{})
 }
 
 // dropView closes the pinned view, if any. The caller must hold Digests.mu.
-func (n *record) dropView() {
-	if n.view != nil {
-		n.expire.Stop()
-		n.view.Close()
-		n.view = nil
+func (r *record) dropView() {
+	if r.view != nil {
+		r.expire.Stop()
+		r.view.Close()
+		r.view = nil
 	}
 }
 
 // Clear forgets all checkpoints and closes their views.
-func (s *Digests) Clear() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, n := range s.records {
+func (ds *Digests) Clear() {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	for _, n := range ds.records {
 		n.dropView()
 	}
-	s.records = nil
+	ds.records = nil
 }
 
 // Wait blocks until the replica has applied the checkpoint, and returns its digest there.
-func (s *Digests) Wait(ctx context.Context, checkpoint []byte) (Digest, error) {
+func (ds *Digests) Wait(ctx context.Context, checkpoint []byte) (Digest, error) {
 	for {
-		s.mu.Lock()
-		d, view, ok := s.takeLocked(checkpoint)
-		changed := s.changed
-		s.mu.Unlock()
+		ds.mu.Lock()
+		d, view, ok := ds.takeLocked(checkpoint)
+		changed := ds.changed
+		ds.mu.Unlock()
 		if ok {
 			if view != nil {
 				sum := view.SHA256()
@@ -146,8 +146,8 @@ func (s *Digests) Wait(ctx context.Context, checkpoint []byte) (Digest, error) {
 }
 
 // takeLocked looks up a checkpoint, and passes ownership of its view, if any, to the caller.
-func (s *Digests) takeLocked(checkpoint []byte) (Digest, View, bool) {
-	for _, n := range s.records {
+func (ds *Digests) takeLocked(checkpoint []byte) (Digest, View, bool) {
+	for _, n := range ds.records {
 		if bytes.Equal(n.checkpoint, checkpoint) {
 			view := n.view
 			if view != nil {

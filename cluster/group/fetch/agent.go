@@ -93,7 +93,7 @@ func NewAgent(o Options, stream raft.StreamLayer) *Agent {
 
 // Handle serves a snapshot request from the replica with the Raft ID from.
 func (a *Agent) Handle(from string, request []byte) ([]byte, error) {
-	if len(request) > 0 && request[0] == kindPackedChunk {
+	if len(request) > 0 && request[0] == kindCompressedChunk {
 		return a.servePackedChunk(from, request)
 	}
 	back := func(ctx context.Context, request []byte) ([]byte, error) { return a.callSource(ctx, from, request) }
@@ -163,7 +163,7 @@ type manifestBody struct {
 var _ transport.Standing = manifestBody{}
 
 // StandsFor implements transport.Standing.
-func (s manifestBody) StandsFor() int64 { return s.size }
+func (b manifestBody) StandsFor() int64 { return b.size }
 
 // awaitFetch tells the follower to fetch the snapshot, and polls it until it has finished. It gives up if this
 // node loses leadership or the follower is removed.

@@ -27,7 +27,7 @@ import (
 //
 //	'F'  the manifest; the response is a progress in JSON
 //	'C'  ID (16 bytes), chunk number (4 bytes, big endian); the response is the chunk
-//	'Z'  the same, between zones (see kindPackedChunk)
+//	'Z'  the same, between zones (see kindCompressedChunk)
 const (
 	kindFetch = 'F'
 	kindChunk = 'C'
@@ -89,9 +89,9 @@ type callFunc func(ctx context.Context, request []byte) ([]byte, error)
 
 // pollFetch tells a follower to fetch the snapshot that the manifest describes, and returns its progress.
 func pollFetch(ctx context.Context, call callFunc, manifest []byte) (p progress, err error) {
-	answer, err := call(ctx, append([]byte{kindFetch}, manifest...))
+	resp, err := call(ctx, append([]byte{kindFetch}, manifest...))
 	if err == nil {
-		err = json.Unmarshal(answer, &p)
+		err = json.Unmarshal(resp, &p)
 	}
 	return p, err
 }
@@ -105,7 +105,7 @@ type Fetcher struct {
 	status       progress
 	lastPoll     time.Time // when the leader last polled this download
 	running      bool
-	taking       bool // the download is being turned into a snapshot
+	installing   bool // the download is being turned into a snapshot
 	cancel       context.CancelFunc
 	taken        int
 }
@@ -135,27 +135,27 @@ func (f *Fetcher) serve(request []byte, call callFunc, start func(func(context.C
 // request different snapshots. The second then waits as long as the first keeps polling; otherwise each would
 // cancel the other's download.
 func (f *Fetcher) fetch(manifest []byte, call callFunc, start func(func(context.Context)) bool) progress {
-	what, now := sha256.Sum256(manifest), time.Now()
+	hash, now := sha256.Sum256(manifest), time.Now()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	wanted := (f.running || f.status.Done) && now.Sub(f.lastPoll) < pollExpiry
 	switch {
-	case f.taking || f.manifestHash != what && wanted:
+	case f.installing || f.manifestHash != hash && wanted:
 		return progress{}
-	case f.manifestHash != what && f.running:
+	case f.manifestHash != hash && f.running:
 		f.cancel() // abandoned; the next poll starts the new download
 		return progress{}
 	}
 	f.lastPoll = now
 	switch {
-	case f.manifestHash == what && (f.running || f.status.Done):
+	case f.manifestHash == hash && (f.running || f.status.Done):
 		return f.status
-	case f.manifestHash == what && f.status.Error != "":
-		told := f.status // report the error once; the next poll resumes
+	case f.manifestHash == hash && f.status.Error != "":
+		status := f.status // report the error once; the next poll resumes
 		f.status.Error = ""
-		return told
+		return status
 	}
-	f.manifestHash, f.status, f.cancel = what, progress{}, func() {}
+	f.manifestHash, f.status, f.cancel = hash, progress{}, func() {}
 	f.running = start(func(ctx context.Context) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -179,7 +179,7 @@ func (f *Fetcher) download(ctx context.Context, manifest []byte, call callFunc) 
 	if err != nil {
 		return err
 	}
-	began, size := time.Now(), 0
+	start, size := time.Now(), 0
 	for {
 		i, more := d.Next()
 		f.setProgress(i)
@@ -192,7 +192,7 @@ func (f *Fetcher) download(ctx context.Context, manifest []byte, call callFunc) 
 		}
 		size += n
 		select {
-		case <-time.After(time.Duration(size)*time.Second/fetchRate - time.Since(began)):
+		case <-time.After(time.Duration(size)*time.Second/fetchRate - time.Since(start)):
 		case <-ctx.Done():
 			return errors.Join(ctx.Err(), d.Close())
 		}
@@ -203,8 +203,8 @@ func (f *Fetcher) download(ctx context.Context, manifest []byte, call callFunc) 
 func fetchChunk(ctx context.Context, d Download, id [16]byte, i int, call callFunc) (n int, err error) {
 	request := binary.BigEndian.AppendUint32(append([]byte{kindChunk}, id[:]...), uint32(i))
 	for range chunkTries {
-		within, cancel := context.WithTimeout(ctx, chunkTimeout)
-		chunk, err := call(within, request)
+		chunkCtx, cancel := context.WithTimeout(ctx, chunkTimeout)
+		chunk, err := call(chunkCtx, request)
 		cancel()
 		if err != nil {
 			return 0, fmt.Errorf("cannot fetch snapshot chunk %d: %w", i, err)
@@ -227,16 +227,16 @@ func (f *Fetcher) setProgress(have int) {
 // during the call, and a download can be taken only once.
 func (f *Fetcher) take(manifest []byte, use func() error) error {
 	f.mu.Lock()
-	if f.manifestHash != sha256.Sum256(manifest) || !f.status.Done || f.taking {
+	if f.manifestHash != sha256.Sum256(manifest) || !f.status.Done || f.installing {
 		f.mu.Unlock()
 		return errors.New("cannot install the shard's snapshot: this node has not finished downloading it, or is already installing it")
 	}
-	f.status, f.taking = progress{}, true
+	f.status, f.installing = progress{}, true
 	f.mu.Unlock()
 	err := use()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.taking = false
+	f.installing = false
 	if err == nil {
 		f.taken++
 	}
@@ -248,7 +248,7 @@ func (f *Fetcher) take(manifest []byte, use func() error) error {
 func (f *Fetcher) Discard(after time.Duration, remove func() error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.running || f.taking || time.Since(f.lastPoll) < after {
+	if f.running || f.installing || time.Since(f.lastPoll) < after {
 		return nil
 	}
 	f.status = progress{}

@@ -147,12 +147,12 @@ func (s *sender) receive(t *testing.T, f *Fetcher) progress {
 		return true
 	}
 	for {
-		answer, err := f.serve(append([]byte{kindFetch}, encoded...), s.call, start)
+		resp, err := f.serve(append([]byte{kindFetch}, encoded...), s.call, start)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var at progress
-		if err := json.Unmarshal(answer, &at); err != nil {
+		if err := json.Unmarshal(resp, &at); err != nil {
 			t.Fatal(err)
 		}
 		if at.Done || at.Error != "" {
@@ -208,8 +208,8 @@ func TestInterruptedDownloadResumes(t *testing.T) {
 func TestMalformedRequestsAreRejected(t *testing.T) {
 	s := newSender(t)
 	for _, request := range [][]byte{nil, {'X'}, {kindFetch}, {kindFetch, 1, 2}, {kindChunk}, append([]byte{kindChunk}, make([]byte, 20)...)} {
-		if answer, err := New(testChunks{s.pins, vfs.NewMem()}).serve(request, nil, nil); err == nil {
-			t.Errorf("serve(%q) = %q, want an error", request, answer)
+		if resp, err := New(testChunks{s.pins, vfs.NewMem()}).serve(request, nil, nil); err == nil {
+			t.Errorf("serve(%q) = %q, want an error", request, resp)
 		}
 	}
 }
@@ -225,15 +225,15 @@ func TestSecondTransferWaits(t *testing.T) {
 			running.Go(func() { run(context.Background()) })
 			return true
 		}
-		began := make(chan struct{})
+		startTime := make(chan struct{})
 		stuck := func(ctx context.Context, _ []byte) ([]byte, error) {
-			began <- struct{}{}
+			startTime <- struct{}{}
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}
 		first, second := s.another(t).encoded(t), s.encoded(t)
 		f.fetch(first, stuck, start)
-		<-began
+		<-startTime
 		for range 10 {
 			f.fetch(second, s.call, start)
 			time.Sleep(sendPoll)

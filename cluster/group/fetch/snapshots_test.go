@@ -17,9 +17,9 @@ func (emptyStore) List() ([]*raft.SnapshotMeta, error) { return nil, nil }
 // Raft may retry a snapshot that cannot be opened, which must not become a busy loop.
 func TestFailedOpenPausesBeforeReturning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
-		if _, _, err := (snapshots{emptyStore{}, &Agent{}}).Open("gone"); err == nil || time.Since(began) < failedPause {
-			t.Errorf("Open() = %v after %v, want an error after failedPause", err, time.Since(began))
+		start := time.Now()
+		if _, _, err := (snapshots{emptyStore{}, &Agent{}}).Open("gone"); err == nil || time.Since(start) < failedPause {
+			t.Errorf("Open() = %v after %v, want an error after failedPause", err, time.Since(start))
 		}
 	})
 }

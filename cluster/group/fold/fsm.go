@@ -37,7 +37,7 @@ type Options struct {
 	// Kept returns a reference to an entry's data if it is stored outside the log.
 	Kept func(l *raft.Log) (store.Ref, bool)
 	// Applied is called with the duration and size of each batch, and Skipped for each skipped entry.
-	Applied func(took time.Duration, entries int)
+	Applied func(elapsed time.Duration, entries int)
 	Skipped func()
 	Log     *slog.Logger
 }
@@ -50,9 +50,9 @@ type FSM struct {
 	// Digests holds the replica's digests at recent checkpoints.
 	Digests *checkpoint.Digests
 
-	// broken receives the error that stopped the FSM, such as a panic or a failed restore. Nothing is applied
+	// fatal receives the error that stopped the FSM, such as a panic or a failed restore. Nothing is applied
 	// afterward, and the group stops.
-	broken chan error
+	fatal  chan error
 	failed atomic.Bool
 
 	epoch time.Time    // the origin of since
@@ -86,7 +86,7 @@ func New(o Options) *FSM {
 		o:       o,
 		log:     o.Log.With("shard", o.Shard),
 		Digests: checkpoint.New(),
-		broken:  make(chan error, 1),
+		fatal:   make(chan error, 1),
 		epoch:   time.Now(),
 	}
 }
@@ -103,26 +103,26 @@ func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 // ApplyBatch implements raft.BatchingFSM. Each response is a Folded, or nil if the entry was not passed to the
 // machine or the batch failed.
 func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
-	answers := make([]any, len(logs))
+	responses := make([]any, len(logs))
 	if err := f.o.Durable(logs[len(logs)-1].Index); err != nil {
 		f.fail(fmt.Errorf("cannot apply Raft log entries that have not been written to disk: %w", err))
-		return answers
+		return responses
 	}
 	f.recordConfigurations(logs)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.failed.Load() {
-		return answers
+		return responses
 	}
 	start := time.Now()
 	f.beginEntry()
 	defer f.since.Store(0)
-	if err := f.applyLogs(logs, answers); err != nil {
+	if err := f.applyLogs(logs, responses); err != nil {
 		f.fail(err)
-		clear(answers)
+		clear(responses)
 	}
 	f.o.Applied(time.Since(start), len(logs))
-	return answers
+	return responses
 }
 
 // beginEntry restarts the timer that Age reads.
@@ -140,13 +140,13 @@ func (f *FSM) Age() time.Duration {
 // fail stops the shard, not the node (PROTOCOL 22).
 func (f *FSM) fail(err error) {
 	if f.failed.CompareAndSwap(false, true) {
-		f.broken <- err
+		f.fatal <- err
 	}
 }
 
 // applyLogs applies a batch as one update of the state. It commits early at each checkpoint, so that the
 // digest is taken exactly there. A panic is returned as a *poison.Error.
-func (f *FSM) applyLogs(logs []*raft.Log, answers []any) (err error) {
+func (f *FSM) applyLogs(logs []*raft.Log, responses []any) (err error) {
 	u := f.o.State.Update()
 	at := logs[0]
 	defer func() {
@@ -177,15 +177,15 @@ func (f *FSM) applyLogs(logs []*raft.Log, answers []any) (err error) {
 			f.Digests.Note(place, applied, chain, func() checkpoint.View { return f.o.State.View() })
 			u, pending = f.o.State.Update(), false
 		case l.Type == raft.LogCommand:
-			ref, kept := f.o.Kept(l)
+			ref, stored := f.o.Kept(l)
 			u.From(l.Data, ref)
 			results := f.apply(u, Entry{Index: l.Index, Term: l.Term, Data: l.Data})
 			sum := rows.SumOf(ref)
-			if !kept {
+			if !stored {
 				sum = xxhash.Sum64(l.Data)
 			}
 			chain = extendDigest(chain, l, sum, results)
-			answers[i] = Folded{results, l.Index}
+			responses[i] = Folded{results, l.Index}
 		}
 	}
 	if !pending {
@@ -214,8 +214,8 @@ func (f *FSM) commit(u *store.Update, applied, term uint64, chain [32]byte) {
 // It detects accidental divergence, not forgery: a member that could craft a collision is trusted with all the
 // mail anyway. A cryptographic hash of the data would dominate the cost.
 func extendDigest(chain [32]byte, l *raft.Log, sum uint64, results []Result) [32]byte {
-	var room [128]byte // exceeded only by entries with many groups
-	next := append(room[:0], chain[:]...)
+	var buf [128]byte // exceeded only by entries with many groups
+	next := append(buf[:0], chain[:]...)
 	next = binary.BigEndian.AppendUint64(next, l.Index)
 	next = binary.BigEndian.AppendUint64(next, l.Term)
 	next = append(next, byte(l.Type))

@@ -41,7 +41,7 @@ func (f *FSM) Mend() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	select {
-	case <-f.broken:
+	case <-f.fatal:
 	default:
 	}
 	f.failed.Store(false)
@@ -51,4 +51,4 @@ func (f *FSM) Mend() {
 func (f *FSM) Failed() bool { return f.failed.Load() }
 
 // Broken returns a channel that receives the cause each time the FSM fails.
-func (f *FSM) Broken() <-chan error { return f.broken }
+func (f *FSM) Broken() <-chan error { return f.fatal }

@@ -50,10 +50,10 @@ type Transfers struct {
 	ended time.Time
 }
 
-// Begin registers a transfer, and waits at most patience for pending proposals to complete.
-func (t *Transfers) Begin(patience time.Duration) {
+// Begin registers a transfer, and waits at most timeout for pending proposals to complete.
+func (t *Transfers) Begin(timeout time.Duration) {
 	t.open.Add(1)
-	for began := time.Now(); t.proposals.Load() > 0 && time.Since(began) < patience; {
+	for start := time.Now(); t.proposals.Load() > 0 && time.Since(start) < timeout; {
 		time.Sleep(time.Millisecond)
 	}
 }

@@ -20,10 +20,10 @@ func TestProposalsAndTransfersDoNotOverlap(t *testing.T) {
 			}
 			all.Proposed()
 		}()
-		began := time.Now()
+		start := time.Now()
 		all.Begin(time.Second)
-		if took := time.Since(began); took < 20*time.Millisecond || took > 25*time.Millisecond {
-			t.Errorf("Begin() returned after %v, want 20ms", took)
+		if elapsed := time.Since(start); elapsed < 20*time.Millisecond || elapsed > 25*time.Millisecond {
+			t.Errorf("Begin() returned after %v, want 20ms", elapsed)
 		}
 		if all.None(0) {
 			t.Error("None() = true during a transfer, want false")
@@ -32,10 +32,10 @@ func TestProposalsAndTransfersDoNotOverlap(t *testing.T) {
 		if !all.Propose() {
 			t.Error("Propose() = false after the transfer, want true")
 		}
-		began = time.Now()
+		start = time.Now()
 		all.Begin(time.Second) // the pending proposal never completes
-		if took := time.Since(began).Round(10 * time.Millisecond); took != time.Second {
-			t.Errorf("Begin() returned after %v, want 1s", took)
+		if elapsed := time.Since(start).Round(10 * time.Millisecond); elapsed != time.Second {
+			t.Errorf("Begin() returned after %v, want 1s", elapsed)
 		}
 	})
 }

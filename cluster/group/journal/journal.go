@@ -110,13 +110,13 @@ func (j *Journal) StoreLogs(logs []*raft.Log) error {
 	if err := j.Begin(); err != nil {
 		return fmt.Errorf("cannot mark the new replica as initialized on disk: %w", err)
 	}
-	leads := j.Leads()
-	if !leads && !j.replaces && j.pausedForSpace() {
+	isLeader := j.Leads()
+	if !isLeader && !j.replaces && j.pausedForSpace() {
 		return ErrRests
 	}
 	tail := logs[len(logs)-1]
 	synced := func() { j.Mark.Raise(tail.Term, tail.Index) }
-	if leads && !slices.ContainsFunc(logs, needsImmediateSync) {
+	if isLeader && !slices.ContainsFunc(logs, needsImmediateSync) {
 		return j.Log.StoreSoon(logs, synced)
 	}
 	if err := j.Log.StoreLogs(logs); err != nil {
@@ -124,9 +124,9 @@ func (j *Journal) StoreLogs(logs []*raft.Log) error {
 	}
 	j.replaces = false
 	synced()
-	if !leads {
-		folded, _ := j.Folded()
-		j.Uncache(folded)
+	if !isLeader {
+		applied, _ := j.Folded()
+		j.Uncache(applied)
 	}
 	return nil
 }

@@ -12,9 +12,9 @@ import (
 type Lease interface {
 	// Lengthen records that the follower has agreed to a timeout in the numbered request. Its responses to
 	// anything sent from now on in the term count for that timeout.
-	Lengthen(term uint64, peer raft.ServerID, patience time.Duration, request uint64)
+	Lengthen(term uint64, peer raft.ServerID, heartbeatTimeout time.Duration, request uint64)
 	// Shorten caps the timeout for which any response counts.
-	Shorten(patience time.Duration)
+	Shorten(heartbeatTimeout time.Duration)
 	// Agreed returns the request number last passed to Lengthen for the follower in the term. It returns 0 if
 	// there is none, or if the follower has become a voter since.
 	Agreed(term uint64, peer raft.ServerID) (request uint64)

@@ -61,30 +61,30 @@ type Store interface {
 // Promise is the time that a replica has promised to wait for an unresponsive leader. It survives reopening
 // and restarts, and is safe for concurrent use.
 type Promise struct {
-	store Store
-	least time.Duration
-	kept  atomic.Int64 // time.Duration
+	store   Store
+	minimum time.Duration
+	current atomic.Int64 // time.Duration
 
-	// turn is held while a request is handled, and guards the fields below. It is not a mutex because its
+	// lock is held while a request is handled, and guards the fields below. It is not a mutex because its
 	// holder writes to the disk, which may stall.
-	turn         chan struct{}
+	lock         chan struct{}
 	term, number uint64 // of the newest request
 }
 
-// Open loads a replica's promise from the store. least is the minimum timeout, which applies without any
+// Open loads a replica's promise from the store. minimum is the minimum timeout, which applies without any
 // request.
-func Open(store Store, least time.Duration) (*Promise, error) {
-	p := &Promise{store: store, least: least, turn: make(chan struct{}, 1)}
-	kept, err := store.GetUint64([]byte(key))
+func Open(store Store, minimum time.Duration) (*Promise, error) {
+	p := &Promise{store: store, minimum: minimum, lock: make(chan struct{}, 1)}
+	stored, err := store.GetUint64([]byte(key))
 	if err != nil && err.Error() != "not found" { // the error that Raft requires for a missing key
 		return nil, fmt.Errorf("cannot read the stored heartbeat timeout: %w", err)
 	}
-	p.kept.Store(max(int64(kept), int64(least)))
+	p.current.Store(max(int64(stored), int64(minimum)))
 	return p, nil
 }
 
 // Kept returns the promised timeout.
-func (p *Promise) Kept() time.Duration { return time.Duration(p.kept.Load()) }
+func (p *Promise) Kept() time.Duration { return time.Duration(p.current.Load()) }
 
 // Voter is the replica that makes the promise.
 type Voter interface {
@@ -98,8 +98,8 @@ type Voter interface {
 // requested time for its leader, even after a restart.
 func (p *Promise) Handle(ctx context.Context, v Voter, b []byte) error {
 	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
+	case p.lock <- struct{}{}:
+		defer func() { <-p.lock }()
 		return p.accept(v, decode(b))
 	case <-ctx.Done():
 		return ctx.Err()
@@ -115,12 +115,12 @@ func (p *Promise) accept(v Voter, r request) error {
 	if r.term != term || (r.term == p.term && r.number < p.number) {
 		return ErrLate
 	}
-	kept := max(r.length, p.least)
-	if kept != p.Kept() {
-		if err := p.store.SetUint64([]byte(key), uint64(kept)); err != nil {
+	stored := max(r.length, p.minimum)
+	if stored != p.Kept() {
+		if err := p.store.SetUint64([]byte(key), uint64(stored)); err != nil {
 			return fmt.Errorf("cannot store the heartbeat timeout: %w", err)
 		}
-		p.kept.Store(int64(kept))
+		p.current.Store(int64(stored))
 	}
 	p.term, p.number = r.term, r.number
 	v.Wait()

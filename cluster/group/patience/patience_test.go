@@ -44,8 +44,8 @@ func TestPromiseAcceptsLatestRequestAndPersists(t *testing.T) {
 	v := &voter{term: 5, promise: p}
 	for _, c := range []struct {
 		request
-		late bool
-		kept time.Duration
+		late   bool
+		stored time.Duration
 	}{
 		{request{5, 1, 2 * time.Second}, false, 2 * time.Second},
 		{request{5, 1, 2 * time.Second}, false, 2 * time.Second},
@@ -60,8 +60,8 @@ func TestPromiseAcceptsLatestRequestAndPersists(t *testing.T) {
 		if !Concerns(b) {
 			t.Fatalf("Concerns(%+v) = false, want true", c.request)
 		}
-		if err := p.Handle(t.Context(), v, b); errors.Is(err, ErrLate) != c.late || p.Kept() != c.kept || v.waits != c.kept {
-			t.Errorf("Handle(%+v) = %v with Kept() = %s and timeout %s, want late = %t and %s", c.request, err, p.Kept(), v.waits, c.late, c.kept)
+		if err := p.Handle(t.Context(), v, b); errors.Is(err, ErrLate) != c.late || p.Kept() != c.stored || v.waits != c.stored {
+			t.Errorf("Handle(%+v) = %v with Kept() = %s and timeout %s, want late = %t and %s", c.request, err, p.Kept(), v.waits, c.late, c.stored)
 		}
 	}
 	again, err := Open(store, time.Second)
@@ -106,11 +106,11 @@ func TestAClosedReplicaPromisesNothing(t *testing.T) {
 // stalledStore blocks writes until well is closed.
 type stalledStore struct {
 	memStore
-	well chan struct{}
+	healthy chan struct{}
 }
 
 func (h stalledStore) SetUint64(key []byte, value uint64) error {
-	<-h.well
+	<-h.healthy
 	return h.memStore.SetUint64(key, value)
 }
 
@@ -131,7 +131,7 @@ func TestRequestTimesOutBehindHungDisk(t *testing.T) {
 		if err := p.Handle(ctx, v, request{5, 2, 5 * time.Second}.encode()); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("Handle() = %v, want DeadlineExceeded", err)
 		}
-		close(h.well)
+		close(h.healthy)
 		if err := <-first; err != nil {
 			t.Error(err)
 		}
@@ -161,10 +161,10 @@ func TestLeaderCountsOnWhatIsKept(t *testing.T) {
 	lease := &fakeLease{}
 	between := func() {}
 	fails := false
-	check := func(when string) {
+	check := func(phase string) {
 		t.Helper()
 		if lease.agreed > v.waits {
-			t.Errorf("%s: the lease relies on %s, but the follower waits only %s", when, lease.agreed, v.waits)
+			t.Errorf("%s: the lease relies on %s, but the follower waits only %s", phase, lease.agreed, v.waits)
 		}
 	}
 	l := NewLeader(lease, func(_ context.Context, _ string, b []byte) ([]byte, error) {
@@ -177,27 +177,27 @@ func TestLeaderCountsOnWhatIsKept(t *testing.T) {
 		}
 		return nil, err
 	}, time.Second)
-	ask := func(length time.Duration) {
+	query := func(length time.Duration) {
 		l.Want(5, length)
 		check("when it is wanted")
 		l.Request(t.Context(), "n2/i")
 		check("at the end")
 	}
-	ask(2 * time.Second)
+	query(2 * time.Second)
 	if lease.agreed != 2*time.Second {
 		t.Errorf("the lease relies on %s, want 2s", lease.agreed)
 	}
-	if ask(time.Second); v.waits != time.Second {
+	if query(time.Second); v.waits != time.Second {
 		t.Errorf("the follower waits %s, want 1s", v.waits)
 	}
 	fails = true
-	ask(5 * time.Second)
+	query(5 * time.Second)
 	if lease.agreed != time.Second {
 		t.Errorf("without a response the lease relies on %s, want 1s", lease.agreed)
 	}
 	fails = false
 	between = func() { l.Want(5, 1500*time.Millisecond) }
-	ask(3 * time.Second)
+	query(3 * time.Second)
 	if lease.agreed != time.Second {
 		t.Errorf("after a superseded response the lease relies on %s, want 1s", lease.agreed)
 	}
@@ -214,9 +214,9 @@ func TestTimeoutGrowsAtOnceAndShrinksSlowly(t *testing.T) {
 	p := Pace{Least: time.Second, Most: Most}
 	p.Begin(start, time.Second)
 	for _, c := range []struct {
-		at       time.Duration
-		distance time.Duration
-		want     time.Duration
+		at      time.Duration
+		latency time.Duration
+		want    time.Duration
 	}{
 		{0, 0, time.Second},
 		{1, 100 * time.Millisecond, time.Second},
@@ -228,8 +228,8 @@ func TestTimeoutGrowsAtOnceAndShrinksSlowly(t *testing.T) {
 		{122, time.Millisecond, time.Second},
 		{123, 10 * time.Second, 5 * time.Second},
 	} {
-		if got := p.Next(start.Add(c.at*time.Second), c.distance); got != c.want {
-			t.Errorf("at %d s, Next(%s) = %s, want %s", c.at, c.distance, got, c.want)
+		if got := p.Next(start.Add(c.at*time.Second), c.latency); got != c.want {
+			t.Errorf("at %d s, Next(%s) = %s, want %s", c.at, c.latency, got, c.want)
 		}
 	}
 	fixed := Pace{Least: 3 * time.Second, Most: 3 * time.Second}

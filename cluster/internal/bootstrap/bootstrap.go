@@ -198,7 +198,7 @@ func listOf(members []control.Member, statuses map[string]Status) string {
 // explain turns failed polls into advice for the operator.
 func explain(failures map[string]error) error {
 	var reasons []error
-	var silent []string
+	var unresponsive []string
 	for _, name := range slices.Sorted(maps.Keys(failures)) {
 		switch err := failures[name]; {
 		case errors.Is(err, wire.ErrForeign):
@@ -206,12 +206,12 @@ func explain(failures map[string]error) error {
 		case errors.Is(err, wire.ErrNoMethod):
 			reasons = append(reasons, fmt.Errorf("%s runs an older version: start a new cluster with the same version on all nodes", name))
 		default:
-			silent = append(silent, name)
+			unresponsive = append(unresponsive, name)
 		}
 	}
-	if len(silent) > 0 {
+	if len(unresponsive) > 0 {
 		reasons = append(reasons, fmt.Errorf("waiting for %s: this node has a new data directory, so it must reach either an existing cluster or all initial members of a new cluster. "+
-			"If this cluster has never run, you can start it without a missing member: run quorumta cluster bootstrap --without NODE", strings.Join(silent, ", ")))
+			"If this cluster has never run, you can start it without a missing member: run quorumta cluster bootstrap --without NODE", strings.Join(unresponsive, ", ")))
 	}
 	return errors.Join(reasons...)
 }

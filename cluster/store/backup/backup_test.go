@@ -109,18 +109,18 @@ func TestMetadataRoundTrip(t *testing.T) {
 	if plain[5] != plainVersion {
 		t.Errorf("a backup without metadata has version %d, want 1", plain[5])
 	}
-	for _, kept := range []string{"", "a configuration"} {
-		h, sections, err := Verify(bytes.NewReader(writeKept(t, kept, shard(1, 2))))
-		if err != nil || h.Kept != kept || len(sections) != 1 {
-			t.Errorf("Verify with metadata %q = %+v, %d sections, %v, want that metadata and 1 section", kept, h, len(sections), err)
+	for _, metadata := range []string{"", "a configuration"} {
+		h, sections, err := Verify(bytes.NewReader(writeKept(t, metadata, shard(1, 2))))
+		if err != nil || h.Kept != metadata || len(sections) != 1 {
+			t.Errorf("Verify with metadata %q = %+v, %d sections, %v, want that metadata and 1 section", metadata, h, len(sections), err)
 		}
 	}
 }
 
-func writeKept(t *testing.T, kept string, s Source) []byte {
+func writeKept(t *testing.T, metadata string, s Source) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	w := NewWriter(t.Context(), &b, Options{Cluster: "c1", Made: made, Kept: kept})
+	w := NewWriter(t.Context(), &b, Options{Cluster: "c1", Made: made, Kept: metadata})
 	_, err := w.Add(s)
 	if _, bad := w.Close(); err != nil || bad != nil {
 		t.Fatalf("Add = %v and Close = %v, want no errors", err, bad)

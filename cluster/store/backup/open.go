@@ -25,7 +25,7 @@ func Open(r io.ReaderAt, size int64) (Header, []*stream.Index, error) {
 		if _, err := r.ReadAt(head, at); err != nil {
 			return in.header, nil, badf("the file ends after section %d: %w", len(shards), err)
 		}
-		if head[0] == trailerMark {
+		if head[0] == trailerTag {
 			if n := binary.BigEndian.Uint32(head[1:]); int(n) != len(shards) || at+1+4+32 != size {
 				return in.header, nil, badf("the data is not the expected length")
 			}
@@ -34,7 +34,7 @@ func Open(r io.ReaderAt, size int64) (Header, []*stream.Index, error) {
 		length := binary.BigEndian.Uint64(head[1:])
 		at += int64(len(head))
 		sum := binary.BigEndian.Uint32(head[sectionSize:])
-		if head[0] != sectionMark || sum != crc32.Checksum(head[:sectionSize], castagnoli) || length > uint64(size-at) {
+		if head[0] != sectionTag || sum != crc32.Checksum(head[:sectionSize], castagnoli) || length > uint64(size-at) {
 			return in.header, nil, badf("section %d is truncated or damaged", len(shards)+1)
 		}
 		x, err := stream.NewIndex(io.NewSectionReader(r, at, int64(length)), int64(length))

@@ -50,7 +50,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, badf("the file does not begin with the backup signature %q", magic)
 	}
 	v := binary.BigEndian.Uint16(fixed[4:])
-	if v != plainVersion && v != keptVersion {
+	if v != plainVersion && v != metadataVersion {
 		return nil, fmt.Errorf("the backup has version %d; restore it with the newer version of quorumta that wrote it", v)
 	}
 	b, err := in.readChecked(fixed, int(binary.BigEndian.Uint16(fixed[headerFixed-2:])))
@@ -58,7 +58,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, badf("cannot read the header: %w", err)
 	}
 	in.header = Header{Cluster: string(b), Made: time.Unix(0, int64(binary.BigEndian.Uint64(fixed[6:]))).UTC()}
-	if v == keptVersion {
+	if v == metadataVersion {
 		if in.header.Kept, err = in.readMetadata(); err != nil {
 			return nil, badf("cannot read the backup's metadata: %w", err)
 		}
@@ -67,8 +67,8 @@ func NewReader(r io.Reader) (*Reader, error) {
 }
 
 // readMetadata reads the cluster metadata of a version 2 backup.
-func (in *Reader) readMetadata() (string, error) {
-	length, err := in.readChecked(nil, 4)
+func (r *Reader) readMetadata() (string, error) {
+	length, err := r.readChecked(nil, 4)
 	if err != nil {
 		return "", err
 	}
@@ -76,27 +76,27 @@ func (in *Reader) readMetadata() (string, error) {
 	if n > maxMetadata {
 		return "", fmt.Errorf("the backup's metadata has %d bytes, but the limit is %d", n, maxMetadata)
 	}
-	b, err := in.readChecked(nil, int(n))
+	b, err := r.readChecked(nil, int(n))
 	return string(b), err
 }
 
 // readFull fills b and adds it to the digest. End of file is an error.
-func (in *Reader) readFull(b []byte) error {
-	_, err := io.ReadFull(in.r, b)
+func (r *Reader) readFull(b []byte) error {
+	_, err := io.ReadFull(r.r, b)
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF // io.EOF would signal a complete backup
 	}
 	if err != nil {
 		return err
 	}
-	_, _ = in.hash.Write(b) // a hash never fails
+	_, _ = r.hash.Write(b) // a hash never fails
 	return nil
 }
 
 // readChecked reads n bytes and verifies the following checksum, which covers before and those bytes.
-func (in *Reader) readChecked(before []byte, n int) ([]byte, error) {
+func (r *Reader) readChecked(before []byte, n int) ([]byte, error) {
 	b := make([]byte, n+sumSize)
-	if err := in.readFull(b); err != nil {
+	if err := r.readFull(b); err != nil {
 		return nil, err
 	}
 	if binary.BigEndian.Uint32(b[n:]) != crc32.Update(crc32.Checksum(before, castagnoli), castagnoli, b[:n]) {
@@ -106,58 +106,58 @@ func (in *Reader) readChecked(before []byte, n int) ([]byte, error) {
 }
 
 // Header returns the backup's header.
-func (in *Reader) Header() Header { return in.header }
+func (r *Reader) Header() Header { return r.header }
 
 // Next returns the next shard's stream, which is valid until the next call. If it is not read to the end, its
 // damage may go unnoticed until the trailer. After the last stream, Next verifies the trailer and returns
 // io.EOF.
-func (in *Reader) Next() (io.Reader, error) {
-	if in.rest != nil {
-		if _, err := io.Copy(io.Discard, in.rest); err != nil {
-			return nil, badf("section %d: %w", in.sections, err)
+func (r *Reader) Next() (io.Reader, error) {
+	if r.rest != nil {
+		if _, err := io.Copy(io.Discard, r.rest); err != nil {
+			return nil, badf("section %d: %w", r.sections, err)
 		}
-		if in.rest.N > 0 {
-			return nil, badf("section %d is truncated", in.sections)
+		if r.rest.N > 0 {
+			return nil, badf("section %d is truncated", r.sections)
 		}
-		in.rest = nil
+		r.rest = nil
 	}
-	mark := make([]byte, 1)
-	if err := in.readFull(mark); err != nil {
-		return nil, badf("the file ends after section %d: %w", in.sections, err)
+	tag := make([]byte, 1)
+	if err := r.readFull(tag); err != nil {
+		return nil, badf("the file ends after section %d: %w", r.sections, err)
 	}
-	switch mark[0] {
-	case sectionMark:
-		b, err := in.readChecked(mark, sectionSize-1)
+	switch tag[0] {
+	case sectionTag:
+		b, err := r.readChecked(tag, sectionSize-1)
 		if err != nil {
-			return nil, badf("cannot read the header of section %d: %w", in.sections+1, err)
+			return nil, badf("cannot read the header of section %d: %w", r.sections+1, err)
 		}
-		in.sections++
-		in.rest = &io.LimitedReader{R: io.TeeReader(in.r, in.hash), N: int64(binary.BigEndian.Uint64(b))}
-		return in.rest, nil
-	case trailerMark:
-		return nil, in.checkTrailer()
+		r.sections++
+		r.rest = &io.LimitedReader{R: io.TeeReader(r.r, r.hash), N: int64(binary.BigEndian.Uint64(b))}
+		return r.rest, nil
+	case trailerTag:
+		return nil, r.checkTrailer()
 	}
-	return nil, badf("unknown section type %d", mark[0])
+	return nil, badf("unknown section type %d", tag[0])
 }
 
 // checkTrailer reads the trailer and returns io.EOF if it matches the data read.
-func (in *Reader) checkTrailer() error {
+func (r *Reader) checkTrailer() error {
 	count := make([]byte, 4)
-	if err := in.readFull(count); err != nil {
+	if err := r.readFull(count); err != nil {
 		return badf("cannot read the trailer: %w", err)
 	}
-	sum := in.hash.Sum(nil)
+	sum := r.hash.Sum(nil)
 	digest := make([]byte, len(sum))
-	if err := in.readFull(digest); err != nil {
+	if err := r.readFull(digest); err != nil {
 		return badf("cannot read the trailer: %w", err)
 	}
 	switch n := binary.BigEndian.Uint32(count); {
-	case n != in.sections:
-		return badf("the file has %d sections instead of %d", in.sections, n)
+	case n != r.sections:
+		return badf("the file has %d sections instead of %d", r.sections, n)
 	case !bytes.Equal(sum, digest):
 		return badf("the overall checksum does not match")
 	}
-	switch _, err := in.r.ReadByte(); {
+	switch _, err := r.r.ReadByte(); {
 	case err == nil:
 		return badf("unexpected data after the end marker")
 	case !errors.Is(err, io.EOF):

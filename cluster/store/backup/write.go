@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	magic        = "QTBK"
-	plainVersion = 1
-	keptVersion  = 2 // adds the cluster metadata
-	headerFixed  = 4 + 2 + 8 + 2
-	sectionMark  = 'S'
-	sectionSize  = 1 + 8
-	trailerMark  = 'E'
-	sumSize      = 4
-	maxMetadata  = 256 << 20 // maxMetadata is in bytes; it is read into memory
+	magic           = "QTBK"
+	plainVersion    = 1
+	metadataVersion = 2 // adds the cluster metadata
+	headerFixed     = 4 + 2 + 8 + 2
+	sectionTag      = 'S'
+	sectionSize     = 1 + 8
+	trailerTag      = 'E'
+	sumSize         = 4
+	maxMetadata     = 256 << 20 // maxMetadata is in bytes; it is read into memory
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -89,7 +89,7 @@ func NewWriter(ctx context.Context, w io.Writer, o Options) *Writer {
 	}
 	version := uint16(plainVersion)
 	if o.Kept != "" {
-		version = keptVersion
+		version = metadataVersion
 	}
 	b := binary.BigEndian.AppendUint16([]byte(magic), version)
 	b = binary.BigEndian.AppendUint64(b, uint64(o.Made.UnixNano()))
@@ -129,7 +129,7 @@ func (w *Writer) add(source Source) (Section, error) {
 	if err != nil {
 		return Section{}, err
 	}
-	w.write(appendSum(binary.BigEndian.AppendUint64([]byte{sectionMark}, uint64(size))))
+	w.write(appendSum(binary.BigEndian.AppendUint64([]byte{sectionTag}, uint64(size))))
 	if w.err != nil {
 		return Section{}, w.err
 	}
@@ -200,7 +200,7 @@ func readSection(r io.Reader) (s Section, err error) {
 // Close writes the trailer, without which the backup is incomplete, and returns the sections. It neither syncs
 // nor closes the destination.
 func (w *Writer) Close() ([]Section, error) {
-	b := binary.BigEndian.AppendUint32([]byte{trailerMark}, uint32(len(w.sections)))
+	b := binary.BigEndian.AppendUint32([]byte{trailerTag}, uint32(len(w.sections)))
 	w.write(b)
 	w.write(w.hash.Sum(nil))
 	if w.err != nil {

@@ -31,8 +31,8 @@ const refillEvery = 10 * time.Second
 type Ballast struct {
 	o       BallastOptions
 	dropped atomic.Int64
-	// lacking is set while the file is missing for lack of space.
-	lacking atomic.Bool
+	// missing is set while the file is missing for lack of space.
+	missing atomic.Bool
 	// fullAt is when a write last found the disk full, and loggedAt when that was last logged, in Unix
 	// nanoseconds.
 	fullAt, loggedAt atomic.Int64
@@ -45,7 +45,7 @@ type Ballast struct {
 // OpenBallast creates the ballast file unless it already has the right size. If free space is less than twice
 // that size, it continues without the file.
 func OpenBallast(o BallastOptions) (*Ballast, error) {
-	b := &Ballast{o: o, spaceWait: spaceWait{over: make(chan struct{})}}
+	b := &Ballast{o: o, spaceWait: spaceWait{done: make(chan struct{})}}
 	if o.Bytes <= 0 {
 		return b, b.remove()
 	}
@@ -54,7 +54,7 @@ func OpenBallast(o BallastOptions) (*Ballast, error) {
 	}
 	if !b.hasSpace() {
 		o.Log.Warn("the disk is too full to create the ballast file; free some space", "path", o.Path, "ballast", o.Bytes)
-		b.lacking.Store(true)
+		b.missing.Store(true)
 		return b, b.remove()
 	}
 	if err := b.create(); err != nil {
@@ -73,8 +73,8 @@ func (b *Ballast) hasSpace() bool {
 // Lacking reports whether the ballast is missing because the disk was full. It also tries to recreate the
 // file, at most every refillEvery.
 func (b *Ballast) Lacking() bool {
-	if !b.lacking.Load() || !b.mu.TryLock() {
-		return b.lacking.Load()
+	if !b.missing.Load() || !b.mu.TryLock() {
+		return b.missing.Load()
 	}
 	defer b.mu.Unlock()
 	if time.Since(b.tried) < refillEvery {
@@ -88,7 +88,7 @@ func (b *Ballast) Lacking() bool {
 		_ = b.remove()
 		return true
 	}
-	b.lacking.Store(false)
+	b.missing.Store(false)
 	b.o.Log.Info("the disk has free space again", "path", b.o.Path)
 	return false
 }
@@ -133,9 +133,9 @@ func (b *Ballast) drop() {
 	now := time.Now().UnixNano()
 	b.dropped.Add(1)
 	b.fullAt.Store(now)
-	b.lacking.Store(true)
+	b.missing.Store(true)
 	err := b.remove()
-	if told := b.loggedAt.Load(); err != nil || now-told > int64(fullLogInterval) && b.loggedAt.CompareAndSwap(told, now) {
+	if loggedAt := b.loggedAt.Load(); err != nil || now-loggedAt > int64(fullLogInterval) && b.loggedAt.CompareAndSwap(loggedAt, now) {
 		b.o.Log.Error("the disk is full: this node accepts no mail and leads no shard, and its writes will block once the ballast is used up; free some space",
 			"dir", b.o.FS.PathDir(b.o.Path), "err", err)
 	}

@@ -46,17 +46,17 @@ func TestBallastHasConfiguredSize(t *testing.T) {
 
 // On a full disk or quota, the ballast is deleted and the write succeeds. It is recreated once there is space.
 func TestFullDiskDeletesAndRecreatesBallast(t *testing.T) {
-	for _, why := range []error{syscall.ENOSPC, syscall.EDQUOT} {
-		synctest.Test(t, func(t *testing.T) { fillUp(t, why) })
+	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT} {
+		synctest.Test(t, func(t *testing.T) { fillUp(t, cause) })
 	}
 }
 
-func fillUp(t *testing.T, why error) {
+func fillUp(t *testing.T, cause error) {
 	mem := vfs.NewMem()
 	var armed atomic.Bool
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if armed.Load() && op.Kind == errorfs.OpFileWrite && size(mem) >= 0 {
-			return why
+			return cause
 		}
 		return nil
 	}))

@@ -13,8 +13,8 @@ import (
 func TestBlobFailureIsReportedBeforePebbleSeesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fault := &errorfs.Toggle{Injector: errorfs.ErrInjected.If(errorfs.Writes)}
-		told := 0
-		fs := ReportBlobs(errorfs.Wrap(vfs.NewMem(), fault), func(error) { told++ })
+		reported := 0
+		fs := ReportBlobs(errorfs.Wrap(vfs.NewMem(), fault), func(error) { reported++ })
 		create := func(name string) vfs.File {
 			f, err := fs.Create(name, vfs.WriteCategoryUnspecified)
 			if err != nil {
@@ -26,18 +26,18 @@ func TestBlobFailureIsReportedBeforePebbleSeesIt(t *testing.T) {
 			return f
 		}
 		table, blob := create("1.sst"), create("2.blob")
-		if told != 0 {
+		if reported != 0 {
 			t.Error("a successful write was reported as failed")
 		}
 		fault.On()
-		if err := table.Sync(); err == nil || told != 0 {
-			t.Errorf("Sync of a table = %v with %d reports, want an error and no report", err, told)
+		if err := table.Sync(); err == nil || reported != 0 {
+			t.Errorf("Sync of a table = %v with %d reports, want an error and no report", err, reported)
 		}
-		began := time.Now()
-		if err := blob.Sync(); err == nil || told != 1 {
-			t.Errorf("Sync of a blob file = %v with %d reports, want an error and 1 report", err, told)
+		start := time.Now()
+		if err := blob.Sync(); err == nil || reported != 1 {
+			t.Errorf("Sync of a blob file = %v with %d reports, want an error and 1 report", err, reported)
 		}
-		if held := time.Since(began); held != blobFailureDelay {
+		if held := time.Since(start); held != blobFailureDelay {
 			t.Errorf("the error was returned after %v, want blobFailureDelay", held)
 		}
 	})

@@ -76,10 +76,10 @@ func checkManifest(fs vfs.FS, dir string, synced Length) error {
 	switch {
 	case err != nil:
 		return err
-	case m.good == 0:
+	case m.validEnd == 0:
 		return fmt.Errorf("%s has no valid first record: %w", path, ErrDamaged)
-	case number == synced.Number && m.good < synced.Bytes:
-		return fmt.Errorf("%s contains only %d valid bytes, although %d had been written to disk: %w", path, m.good, synced.Bytes, ErrDamaged)
+	case number == synced.Number && m.validEnd < synced.Bytes:
+		return fmt.Errorf("%s contains only %d valid bytes, although %d had been written to disk: %w", path, m.validEnd, synced.Bytes, ErrDamaged)
 	}
 	// Anything torn beyond that was still being written at the crash, so nothing depends on it.
 	return nil
@@ -108,8 +108,8 @@ func checkWALs(fs vfs.FS, dir string, since uint64) error {
 		case err != nil:
 			return err
 		case f.damaged:
-			return fmt.Errorf("%s is unreadable from byte %d onward: %w", path, f.good, ErrDamaged)
-		case f.good > 0 && open != "":
+			return fmt.Errorf("%s is unreadable from byte %d onward: %w", path, f.validEnd, ErrDamaged)
+		case f.validEnd > 0 && open != "":
 			return fmt.Errorf("%s is truncated: its end marker is missing: %w", open, ErrDamaged)
 		case !f.closed:
 			open = path
@@ -120,9 +120,9 @@ func checkWALs(fs vfs.FS, dir string, since uint64) error {
 
 // recordScan is the result of scanning a WAL or MANIFEST.
 type recordScan struct {
-	good    int64 // end offset of the last valid record
-	closed  bool  // the file has a trailer
-	damaged bool  // later data shows that more had been synced
+	validEnd int64 // end offset of the last valid record
+	closed   bool  // the file has a trailer
+	damaged  bool  // later data shows that more had been synced
 }
 
 // scanRecords reads a WAL or MANIFEST to its end and reports how much of it is valid.
@@ -143,12 +143,12 @@ func scanRecords(fs vfs.FS, path string, number uint64) (found recordScan, err e
 			_, err = io.Copy(io.Discard, in)
 		}
 		if err == nil {
-			found.good = r.Offset()
+			found.validEnd = r.Offset()
 		}
 	}
 	switch {
 	case errors.Is(err, io.EOF):
-		found.closed = info.Size()-found.good >= trailerSize
+		found.closed = info.Size()-found.validEnd >= trailerSize
 	case errors.Is(err, record.ErrUnexpectedEOF): // torn or truncated
 	case errors.Is(err, record.ErrInvalidChunk), errors.Is(err, record.ErrZeroedChunk):
 		found.damaged = true

@@ -142,32 +142,32 @@ func replace(t *testing.T, fs vfs.FS, path string, b []byte) {
 func TestCheckDetectsDamagedManifest(t *testing.T) {
 	fs, known := crashed(t)
 	path := slices.Max(files(t, fs, "MANIFEST-", ""))
-	good := content(t, fs, path)
-	if known.Manifest.Bytes != int64(len(good)) {
-		t.Fatalf("%d bytes were synced of %d", known.Manifest.Bytes, len(good))
+	valid := content(t, fs, path)
+	if known.Manifest.Bytes != int64(len(valid)) {
+		t.Fatalf("%d bytes were synced of %d", known.Manifest.Bytes, len(valid))
 	}
-	check := func(what string, b []byte, refused bool) {
+	check := func(desc string, b []byte, refused bool) {
 		t.Helper()
 		replace(t, fs, path, b)
 		switch err := Check(fs, "db", known); {
 		case !refused && err != nil:
-			t.Errorf("%s: Check = %v, want nil", what, err)
+			t.Errorf("%s: Check = %v, want nil", desc, err)
 		case refused && (!errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), path)):
-			t.Errorf("%s: Check = %v, want ErrDamaged with the path", what, err)
+			t.Errorf("%s: Check = %v, want ErrDamaged with the path", desc, err)
 		}
 	}
-	check("whole", good, false)
-	for i := range good {
-		b := bytes.Clone(good)
+	check("whole", valid, false)
+	for i := range valid {
+		b := bytes.Clone(valid)
 		b[i] ^= 0x20
 		check(fmt.Sprintf("byte %d changed", i), b, true)
-		check(fmt.Sprintf("cut at %d", i), good[:i], true)
+		check(fmt.Sprintf("cut at %d", i), valid[:i], true)
 	}
-	check("torn behind it", append(bytes.Clone(good), good[:40]...), false)
-	check("torn behind it", append(bytes.Clone(good), 1, 2, 3), false)
+	check("torn behind it", append(bytes.Clone(valid), valid[:40]...), false)
+	check("torn behind it", append(bytes.Clone(valid), 1, 2, 3), false)
 	known.Manifest.Number-- // the node crashed before recording the new MANIFEST
-	check("newer than known", good[:len(good)-1], false)
-	check("newer than known, without a beginning", good[:9], true)
+	check("newer than known", valid[:len(valid)-1], false)
+	check("newer than known, without a beginning", valid[:9], true)
 }
 
 // A closed WAL must be intact and have its trailer. The newest one may be truncated.
@@ -186,22 +186,22 @@ func TestCheckDetectsDamagedWAL(t *testing.T) {
 	if err := check(); err != nil {
 		t.Fatal(err)
 	}
-	named := func(what, path string) {
+	named := func(desc, path string) {
 		t.Helper()
 		if err := check(); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), path) {
-			t.Errorf("%s: Check = %v, want ErrDamaged with the path", what, err)
+			t.Errorf("%s: Check = %v, want ErrDamaged with the path", desc, err)
 		}
 	}
 	older, newest := wals[0], wals[len(wals)-1]
-	good := content(t, fs, older)
-	for _, n := range []int{0, 1, 100, 32 << 10, len(good) / 2, len(good) - 1, len(good) - 12} {
-		if n < len(good) {
-			replace(t, fs, older, good[:n])
-			named(fmt.Sprintf("older cut at %d of %d", n, len(good)), older)
+	valid := content(t, fs, older)
+	for _, n := range []int{0, 1, 100, 32 << 10, len(valid) / 2, len(valid) - 1, len(valid) - 12} {
+		if n < len(valid) {
+			replace(t, fs, older, valid[:n])
+			named(fmt.Sprintf("older cut at %d of %d", n, len(valid)), older)
 		}
 	}
-	for _, at := range []int{5, 30, len(good) / 2} {
-		b := bytes.Clone(good)
+	for _, at := range []int{5, 30, len(valid) / 2} {
+		b := bytes.Clone(valid)
 		b[at] ^= 1
 		replace(t, fs, older, b)
 		named(fmt.Sprintf("older changed at %d", at), older)
@@ -211,10 +211,10 @@ func TestCheckDetectsDamagedWAL(t *testing.T) {
 		t.Errorf("Check with a damaged obsolete WAL = %v, want nil", err)
 	}
 	known.WAL--
-	replace(t, fs, older, good)
-	good = content(t, fs, newest)
-	for n := 0; n < len(good); n += 97 {
-		replace(t, fs, newest, good[:n])
+	replace(t, fs, older, valid)
+	valid = content(t, fs, newest)
+	for n := 0; n < len(valid); n += 97 {
+		replace(t, fs, newest, valid[:n])
 		if err := check(); err != nil {
 			t.Fatalf("Check with the newest WAL truncated at %d = %v, want nil", n, err)
 		}
@@ -251,15 +251,15 @@ func TestWatchRejectsDamagedBlobFooter(t *testing.T) {
 	if err := open(); err != nil {
 		t.Fatal(err)
 	}
-	good := content(t, mem, blobs[0])
+	valid := content(t, mem, blobs[0])
 	for i := range footerSize {
-		b := bytes.Clone(good)
+		b := bytes.Clone(valid)
 		b[len(b)-1-i] ^= 8
 		replace(t, mem, blobs[0], b)
 		if err := open(); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), blobs[0]) {
 			t.Errorf("Open with byte %d from the end changed = %v, want ErrDamaged with the path", i, err)
 		}
-		replace(t, mem, blobs[0], good[:i])
+		replace(t, mem, blobs[0], valid[:i])
 		if err := open(); !errors.Is(err, ErrDamaged) {
 			t.Errorf("Open of a %d-byte blob file = %v, want ErrDamaged", i, err)
 		}

@@ -65,14 +65,14 @@ func TestSyncedDataSurvivesPowerFailures(t *testing.T) {
 			}
 			for i := range random.IntN(200) {
 				key := fmt.Sprint(round, " ", i)
-				how := pebble.NoSync
+				mode := pebble.NoSync
 				if random.IntN(3) > 0 {
-					how = pebble.Sync
+					mode = pebble.Sync
 				}
-				if err := db.Set([]byte(key), make([]byte, random.IntN(9000)), how); err != nil {
+				if err := db.Set([]byte(key), make([]byte, random.IntN(9000)), mode); err != nil {
 					t.Fatal(err)
 				}
-				if how == pebble.Sync {
+				if mode == pebble.Sync {
 					synced[key] = true
 				}
 			}

@@ -21,21 +21,21 @@ const (
 
 // spaceWait controls whether writes wait for free space.
 type spaceWait struct {
-	begun   atomic.Bool
+	enabled atomic.Bool
 	waiting atomic.Int64
 	once    sync.Once
-	over    chan struct{} // closed when writes may no longer wait
+	done    chan struct{} // closed when writes may no longer wait
 }
 
 // Wait makes writes block on a full disk from now on. Until then they fail, so that opening a store on a full
 // disk reports an error.
-func (p *spaceWait) Wait() { p.begun.Store(true) }
+func (w *spaceWait) Wait() { w.enabled.Store(true) }
 
 // Hurry makes current and future writes fail instead of waiting, so that the process can exit.
-func (p *spaceWait) Hurry() { p.once.Do(func() { close(p.over) }) }
+func (w *spaceWait) Hurry() { w.once.Do(func() { close(w.done) }) }
 
 // Waits reports whether a write is waiting for free space.
-func (p *spaceWait) Waits() bool { return p.waiting.Load() > 0 }
+func (w *spaceWait) Waits() bool { return w.waiting.Load() > 0 }
 
 // waitingFS is a file system whose writes block, holding no lock, while the disk is full. Table writes fail
 // instead: Pebble then deletes the partial table, which frees space, and would retry in a tight loop without
@@ -55,7 +55,7 @@ func writerRetries(name string) bool {
 // retryWhileFull calls do until it stops failing with ENOSPC, or writes may not wait.
 func retryWhileFull(b *Ballast, do func() error) error {
 	err := do()
-	if !errors.Is(err, syscall.ENOSPC) || !b.begun.Load() {
+	if !errors.Is(err, syscall.ENOSPC) || !b.enabled.Load() {
 		return err
 	}
 	b.waiting.Add(1)
@@ -63,7 +63,7 @@ func retryWhileFull(b *Ballast, do func() error) error {
 	for errors.Is(err, syscall.ENOSPC) {
 		select {
 		case <-time.After(spaceRetryInterval):
-		case <-b.over:
+		case <-b.done:
 			return err
 		}
 		err = do()
@@ -72,60 +72,60 @@ func retryWhileFull(b *Ballast, do func() error) error {
 }
 
 // Unwrap implements vfs.FS.
-func (p waitingFS) Unwrap() vfs.FS { return p.FS }
+func (w waitingFS) Unwrap() vfs.FS { return w.FS }
 
 // Create implements vfs.FS.
-func (p waitingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (w waitingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if strings.HasSuffix(name, ".sst") {
-		time.Sleep(time.Until(time.Unix(0, p.ballast.fullAt.Load()).Add(tablePause)))
+		time.Sleep(time.Until(time.Unix(0, w.ballast.fullAt.Load()).Add(tablePause)))
 	}
-	return p.open(name, func() (vfs.File, error) { return p.FS.Create(name, c) })
+	return w.open(name, func() (vfs.File, error) { return w.FS.Create(name, c) })
 }
 
 // OpenReadWrite implements vfs.FS.
-func (p waitingFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
-	return p.open(name, func() (vfs.File, error) { return p.FS.OpenReadWrite(name, c, o...) })
+func (w waitingFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
+	return w.open(name, func() (vfs.File, error) { return w.FS.OpenReadWrite(name, c, o...) })
 }
 
 // ReuseForWrite implements vfs.FS.
-func (p waitingFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return p.open(to, func() (vfs.File, error) { return p.FS.ReuseForWrite(from, to, c) })
+func (w waitingFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	return w.open(to, func() (vfs.File, error) { return w.FS.ReuseForWrite(from, to, c) })
 }
 
 // Link implements vfs.FS.
-func (p waitingFS) Link(from, to string) error {
-	return retryWhileFull(p.ballast, func() error { return p.FS.Link(from, to) })
+func (w waitingFS) Link(from, to string) error {
+	return retryWhileFull(w.ballast, func() error { return w.FS.Link(from, to) })
 }
 
 // Rename implements vfs.FS.
-func (p waitingFS) Rename(from, to string) error {
-	return retryWhileFull(p.ballast, func() error { return p.FS.Rename(from, to) })
+func (w waitingFS) Rename(from, to string) error {
+	return retryWhileFull(w.ballast, func() error { return w.FS.Rename(from, to) })
 }
 
 // MkdirAll implements vfs.FS.
-func (p waitingFS) MkdirAll(dir string, perm os.FileMode) error {
-	return retryWhileFull(p.ballast, func() error { return p.FS.MkdirAll(dir, perm) })
+func (w waitingFS) MkdirAll(dir string, perm os.FileMode) error {
+	return retryWhileFull(w.ballast, func() error { return w.FS.MkdirAll(dir, perm) })
 }
 
 // open opens a file for writing. Unless its writer retries by itself, both the open and later writes wait for
 // free space.
-func (p waitingFS) open(name string, open func() (vfs.File, error)) (f vfs.File, err error) {
+func (w waitingFS) open(name string, open func() (vfs.File, error)) (f vfs.File, err error) {
 	if writerRetries(name) {
 		return open()
 	}
-	err = retryWhileFull(p.ballast, func() (err error) { f, err = open(); return err })
+	err = retryWhileFull(w.ballast, func() (err error) { f, err = open(); return err })
 	if err != nil {
 		return nil, err
 	}
-	return waitingFile{f, p.ballast, strings.HasSuffix(name, ".log")}, nil
+	return waitingFile{f, w.ballast, strings.HasSuffix(name, ".log")}, nil
 }
 
 // waitingFile is a file whose writes wait for free space.
 type waitingFile struct {
 	vfs.File
 	ballast *Ballast
-	// ahead is set for a WAL, where WriteAt writes only optional zeros (see WriteAhead).
-	ahead bool
+	// isWAL is set for a WAL, where WriteAt writes only optional zeros (see WriteAhead).
+	isWAL bool
 }
 
 // Write implements vfs.File.
@@ -140,7 +140,7 @@ func (f waitingFile) Write(b []byte) (done int, err error) {
 
 // WriteAt implements vfs.File.
 func (f waitingFile) WriteAt(b []byte, at int64) (done int, err error) {
-	if f.ahead {
+	if f.isWAL {
 		return f.File.WriteAt(b, at)
 	}
 	err = retryWhileFull(f.ballast, func() error {

@@ -18,9 +18,9 @@ import (
 // On a full disk, Pebble retries a flush about once a second instead of in a tight loop.
 func TestFlushOnFullDiskBacksOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
+		start := time.Now()
 		full := errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, ".sst") && time.Since(began) < 10*time.Second {
+			if op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, ".sst") && time.Since(start) < 10*time.Second {
 				return syscall.ENOSPC
 			}
 			return nil
@@ -68,29 +68,29 @@ func TestWritesWaitForFreeSpace(t *testing.T) {
 			}
 			files[name] = f
 		}
-		write := func(name string) (took time.Duration, err error) {
-			began := time.Now()
+		write := func(name string) (elapsed time.Duration, err error) {
+			start := time.Now()
 			_, err = files[name].Write([]byte("x"))
-			return time.Since(began), err
+			return time.Since(start), err
 		}
 		full.Store(true)
-		if took, err := write("1.log"); err == nil || took != 0 {
-			t.Errorf("a write before Wait took %v and returned %v, want an immediate error", took, err)
+		if elapsed, err := write("1.log"); err == nil || elapsed != 0 {
+			t.Errorf("a write before Wait took %v and returned %v, want an immediate error", elapsed, err)
 		}
 		b.Wait()
 		for name := range files {
 			full.Store(true)
 			time.AfterFunc(time.Hour, func() { full.Store(false) })
-			took, err := write(name)
-			if waits := took >= time.Hour; waits == writerRetries(name) || waits != (err == nil) {
-				t.Errorf("writing %s took %v and returned %v, want a wait and success unless its writer retries", name, took, err)
+			elapsed, err := write(name)
+			if waits := elapsed >= time.Hour; waits == writerRetries(name) || waits != (err == nil) {
+				t.Errorf("writing %s took %v and returned %v, want a wait and success unless its writer retries", name, elapsed, err)
 			}
 			time.Sleep(2 * time.Hour)
 		}
 		full.Store(true)
 		time.AfterFunc(time.Minute, b.Hurry)
-		if took, err := write("1.log"); !errors.Is(err, syscall.ENOSPC) || took != time.Minute {
-			t.Errorf("with Hurry after a minute, the write took %v and returned %v, want 1m and ENOSPC", took, err)
+		if elapsed, err := write("1.log"); !errors.Is(err, syscall.ENOSPC) || elapsed != time.Minute {
+			t.Errorf("with Hurry after a minute, the write took %v and returned %v, want 1m and ENOSPC", elapsed, err)
 		}
 	})
 }

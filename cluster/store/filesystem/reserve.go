@@ -23,19 +23,19 @@ const (
 	refillInterval = time.Second
 )
 
-// Each cache of open files holds at most keptOpen files, and at most 1/openShare of the process's limit.
+// Each cache of open files holds at most maxOpenFiles files, and at most 1/openFilesDivisor of the process's limit.
 const (
-	keptOpen  = 1000
-	openShare = 16
+	maxOpenFiles     = 1000
+	openFilesDivisor = 16
 )
 
 // KeptOpen returns the maximum size of each of the storage's caches of open files.
 func KeptOpen() int {
 	var l syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
-		return keptOpen
+		return maxOpenFiles
 	}
-	return int(min(l.Cur/openShare, keptOpen))
+	return int(min(l.Cur/openFilesDivisor, maxOpenFiles))
 }
 
 // Reserve returns a file system that holds spare file descriptors and releases them when the process or
@@ -51,29 +51,29 @@ func Reserve(fs vfs.FS, log *slog.Logger) vfs.FS {
 type reserve struct {
 	log *slog.Logger
 
-	mu    sync.Mutex // guards all below
-	kept  []*os.File
-	tried time.Time
-	lacks bool
+	mu        sync.Mutex // guards all below
+	spares    []*os.File
+	tried     time.Time
+	exhausted bool
 }
 
 // fill replenishes the reserve as far as possible, at most every refillInterval.
 func (r *reserve) fill() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.kept) == reserved || time.Since(r.tried) < refillInterval {
+	if len(r.spares) == reserved || time.Since(r.tried) < refillInterval {
 		return
 	}
 	r.tried = time.Now()
-	for len(r.kept) < reserved {
+	for len(r.spares) < reserved {
 		f, err := os.Open(os.DevNull)
 		if err != nil {
 			return
 		}
-		r.kept = append(r.kept, f)
+		r.spares = append(r.spares, f)
 	}
-	if r.lacks {
-		r.lacks = false
+	if r.exhausted {
+		r.exhausted = false
 		r.log.Info("file descriptors are available again")
 	}
 }
@@ -82,16 +82,16 @@ func (r *reserve) fill() {
 func (r *reserve) releaseOne() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.lacks {
-		r.lacks = true
+	if !r.exhausted {
+		r.exhausted = true
 		r.log.Warn("out of file descriptors: storage is using its reserve and will then wait; raise LimitNOFILE in the node's unit, or ulimit -n")
 	}
-	last := len(r.kept) - 1
+	last := len(r.spares) - 1
 	if last < 0 {
 		return false
 	}
-	_ = r.kept[last].Close()
-	r.kept, r.tried = r.kept[:last], time.Now()
+	_ = r.spares[last].Close()
+	r.spares, r.tried = r.spares[:last], time.Now()
 	return true
 }
 
@@ -108,7 +108,7 @@ func openWithReserve[T any](r *reserve, open func() (T, error)) (T, error) {
 		r.fill()
 		return f, err
 	}
-	for began := time.Now(); outOfDescriptors(err) && time.Since(began) < fileTimeout; f, err = open() {
+	for start := time.Now(); outOfDescriptors(err) && time.Since(start) < fileTimeout; f, err = open() {
 		if !r.releaseOne() { // another goroutine may have taken the freed one
 			time.Sleep(filePause)
 		}

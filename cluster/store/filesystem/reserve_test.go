@@ -15,21 +15,21 @@ import (
 
 // When descriptors run out, storage uses its reserve, and waits once that is empty.
 func TestReserveSurvivesDescriptorExhaustion(t *testing.T) {
-	for _, why := range []error{syscall.EMFILE, syscall.ENFILE} {
-		synctest.Test(t, func(t *testing.T) { useUp(t, why) })
+	for _, cause := range []error{syscall.EMFILE, syscall.ENFILE} {
+		synctest.Test(t, func(t *testing.T) { useUp(t, cause) })
 	}
 }
 
-func useUp(t *testing.T, why error) {
-	refusals := 0
+func useUp(t *testing.T, cause error) {
+	rejections := 0
 	fs := Reserve(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if refusals == 0 || op.Kind == errorfs.OpRename {
+		if rejections == 0 || op.Kind == errorfs.OpRename {
 			return nil
 		}
-		refusals--
-		return &os.PathError{Op: "open", Path: op.Path, Err: why}
+		rejections--
+		return &os.PathError{Op: "open", Path: op.Path, Err: cause}
 	})), slog.New(slog.DiscardHandler))
-	kept := func() int { return len(fs.(reservingFS).reserve.kept) }
+	kept := func() int { return len(fs.(reservingFS).reserve.spares) }
 	if kept() != reserved {
 		t.Fatalf("the reserve has %d descriptors, want it full", kept())
 	}
@@ -40,21 +40,21 @@ func useUp(t *testing.T, why error) {
 		}
 		return err
 	}
-	refusals = 3
+	rejections = 3
 	if err := create(); err != nil || kept() != reserved-3 {
 		t.Errorf("Create after 3 failures = %v with %d in reserve, want success and 3 fewer", err, kept())
 	}
-	refusals = reserved + 50
-	began := time.Now()
-	if err := create(); err != nil || time.Since(began) == 0 || kept() != 0 {
-		t.Errorf("Create beyond the reserve = %v after %v with %d in reserve, want success after a wait and 0", err, time.Since(began), kept())
+	rejections = reserved + 50
+	start := time.Now()
+	if err := create(); err != nil || time.Since(start) == 0 || kept() != 0 {
+		t.Errorf("Create beyond the reserve = %v after %v with %d in reserve, want success after a wait and 0", err, time.Since(start), kept())
 	}
 	time.Sleep(refillInterval)
 	if _, err := fs.List(""); err != nil || kept() != reserved {
 		t.Errorf("List = %v with %d in reserve, want the reserve refilled", err, kept())
 	}
-	refusals = 1 << 30
-	if err := create(); !errors.Is(err, why) {
+	rejections = 1 << 30
+	if err := create(); !errors.Is(err, cause) {
 		t.Errorf("Create with lasting exhaustion = %v, want the original error", err)
 	}
 }
@@ -86,11 +86,11 @@ func TestReuseForWriteRetriesAfterRename(t *testing.T) {
 // reuses is a file system whose ReuseForWrite renames the file and then fails to open it.
 type reuses struct {
 	vfs.FS
-	why func() error
+	reason func() error
 }
 
 func (r reuses) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	if err := r.why(); err != nil {
+	if err := r.reason(); err != nil {
 		return nil, errors.Join(err, os.Rename(from, to))
 	}
 	return r.FS.ReuseForWrite(from, to, c)

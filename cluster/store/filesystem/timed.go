@@ -7,13 +7,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TimeSyncs returns a file system that calls took with the duration of each successful WAL sync, on the
+// TimeSyncs returns a file system that calls observe with the duration of each successful WAL sync, on the
 // syncing goroutine.
-func TimeSyncs(fs vfs.FS, took func(time.Duration)) vfs.FS { return syncTimingFS{fs, took} }
+func TimeSyncs(fs vfs.FS, observe func(time.Duration)) vfs.FS { return syncTimingFS{fs, observe} }
 
 type syncTimingFS struct {
 	vfs.FS
-	took func(time.Duration)
+	observe func(time.Duration)
 }
 
 // Unwrap implements vfs.FS.
@@ -36,12 +36,12 @@ func (t syncTimingFS) wrap(name string, f vfs.File, err error) (vfs.File, error)
 	if err != nil || !strings.HasSuffix(name, ".log") {
 		return f, err
 	}
-	return syncTimingFile{f, t.took}, nil
+	return syncTimingFile{f, t.observe}, nil
 }
 
 type syncTimingFile struct {
 	vfs.File
-	took func(time.Duration)
+	observe func(time.Duration)
 }
 
 // Sync implements vfs.File.
@@ -52,10 +52,10 @@ func (f syncTimingFile) SyncData() error { return f.timeSync(f.File.SyncData) }
 
 // timeSync calls sync and reports its duration if it succeeds.
 func (f syncTimingFile) timeSync(sync func() error) error {
-	began := time.Now()
+	start := time.Now()
 	err := sync()
 	if err == nil {
-		f.took(time.Since(began))
+		f.observe(time.Since(start))
 	}
 	return err
 }
@@ -88,7 +88,7 @@ type timedReader struct {
 }
 
 // ReadAt implements vfs.File.
-func (f timedReader) ReadAt(b []byte, at int64) (int, error) {
-	defer f.start()()
-	return f.File.ReadAt(b, at)
+func (r timedReader) ReadAt(b []byte, at int64) (int, error) {
+	defer r.start()()
+	return r.File.ReadAt(b, at)
 }

@@ -34,7 +34,7 @@ const (
 	version  = 2
 	slotSize = 4096
 	size     = 4 + 2 + 2 + 8 + 8 + 8 + 8 + 4
-	sizeOf1  = size - 8
+	sizeV1   = size - 8
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -76,7 +76,7 @@ type Mark struct {
 	onDisk value
 }
 
-type value struct{ term, index, ballots uint64 }
+type value struct{ term, index, stableWrites uint64 }
 
 // less orders marks by term and then index.
 func (v value) less(w value) bool {
@@ -189,7 +189,7 @@ func encode(shard uint16, seq uint64, v value) []byte {
 	b := append(make([]byte, 0, size), magic...)
 	b = binary.BigEndian.AppendUint16(b, version)
 	b = binary.BigEndian.AppendUint16(b, shard)
-	for _, n := range []uint64{seq, v.term, v.index, v.ballots} {
+	for _, n := range []uint64{seq, v.term, v.index, v.stableWrites} {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
@@ -203,7 +203,7 @@ func decode(b []byte, shard uint16) (seq uint64, v value, ok bool) {
 	length := size
 	switch binary.BigEndian.Uint16(b[4:]) {
 	case 1:
-		length = sizeOf1
+		length = sizeV1
 	case version:
 	default:
 		return 0, value{}, false
@@ -213,7 +213,7 @@ func decode(b []byte, shard uint16) (seq uint64, v value, ok bool) {
 	}
 	v = value{term: binary.BigEndian.Uint64(b[16:]), index: binary.BigEndian.Uint64(b[24:])}
 	if length == size {
-		v.ballots = binary.BigEndian.Uint64(b[32:])
+		v.stableWrites = binary.BigEndian.Uint64(b[32:])
 	}
 	return binary.BigEndian.Uint64(b[8:]), v, true
 }
@@ -317,13 +317,13 @@ func (m *Mark) Raise(term, index uint64) {
 func (m *Mark) Ballots() uint64 {
 	m.file.mu.Lock()
 	defer m.file.mu.Unlock()
-	return m.onDisk.ballots
+	return m.onDisk.stableWrites
 }
 
 // CountBallots records the number of synced term and vote writes, and the file is written after Lag. The count
 // never decreases.
 func (m *Mark) CountBallots(n uint64) {
-	m.raise(func(v *value) { v.ballots = max(v.ballots, n) })
+	m.raise(func(v *value) { v.stableWrites = max(v.stableWrites, n) })
 }
 
 // raise applies change to the pending value and wakes the writer if it differs.

@@ -25,7 +25,7 @@ func open(t testing.TB, fs vfs.FS) *File {
 	return f
 }
 
-func shut(t testing.TB, f *File) {
+func mustClose(t testing.TB, f *File) {
 	t.Helper()
 	if err := f.Close(); err != nil {
 		t.Error(err)
@@ -76,14 +76,14 @@ func TestRaiseFollowsWithinLag(t *testing.T) {
 		want(t, m, 1, 7)
 		m.Raise(1, 8)
 		lost := fs.CrashClone(vfs.CrashCloneCfg{})
-		shut(t, f) // writes the raised mark
+		mustClose(t, f) // writes the raised mark
 		f = open(t, fs)
 		want(t, shard(t, f, 1), 1, 8)
-		shut(t, f)
+		mustClose(t, f)
 		f = open(t, lost)
 		want(t, shard(t, f, 1), 1, 7)
 		want(t, shard(t, f, 2), 7, 7)
-		shut(t, f)
+		mustClose(t, f)
 	})
 }
 
@@ -108,7 +108,7 @@ func TestTornWriteKeepsPreviousMark(t *testing.T) {
 		t.Fatal(err)
 	}
 	torn := slotOffset(1, m.seq)
-	shut(t, f)
+	mustClose(t, f)
 	scribble(t, fs, torn+20, []byte("torn"))
 	f = open(t, fs)
 	m = shard(t, f, 1)
@@ -116,10 +116,10 @@ func TestTornWriteKeepsPreviousMark(t *testing.T) {
 	if err := m.Lower(1, 15); err != nil {
 		t.Fatal(err)
 	}
-	shut(t, f)
+	mustClose(t, f)
 	f = open(t, fs)
 	want(t, shard(t, f, 1), 1, 15)
-	shut(t, f)
+	mustClose(t, f)
 }
 
 func TestDamageIsAnError(t *testing.T) {
@@ -129,12 +129,12 @@ func TestDamageIsAnError(t *testing.T) {
 	if err := errors.Join(m.Lower(1, 10), m.Lower(1, 20)); err != nil {
 		t.Fatal(err)
 	}
-	shut(t, f)
+	mustClose(t, f)
 	for slot := range uint64(2) {
 		scribble(t, fs, slotOffset(1, slot), []byte("damage"))
 	}
 	f = open(t, fs)
-	defer shut(t, f)
+	defer mustClose(t, f)
 	if _, err := f.Shard(1, false); !errors.Is(err, ErrDamaged) {
 		t.Errorf("Shard with both slots damaged = %v, want ErrDamaged", err)
 	}

@@ -22,22 +22,24 @@ import (
 // unset. extension is the length of ext, and data is the rest. There is no checksum, because Pebble's blocks
 // and WAL have their own.
 const (
-	inline = 1
-	apart  = 2
-	fixed  = 1 + 1 + 8 + 8
+	inline    = 1
+	external  = 2
+	fixedSize = 1 + 1 + 8 + 8
 
-	referred = 4 + len(Ref{})
+	refSize = 4 + len(Ref{})
 )
 
-// Data of at least apartFrom bytes goes to a bulk file, unless the extension is long, so the row of such an
+// Data of at least minExternalBytes bytes goes to a bulk file, unless the extension is long, so the row of such an
 // entry is always short.
 const (
-	apartFrom = 16 << 10
-	maxRefRow = 1 << 10 // maxRefRow exceeds the size of every row that refers to a bulk file
+	minExternalBytes = 16 << 10
+	maxRefRow        = 1 << 10 // maxRefRow exceeds the size of every row that refers to a bulk file
 )
 
 // isLarge reports whether the entry's data qualifies for a bulk file.
-func isLarge(l *raft.Log) bool { return len(l.Data) >= apartFrom && len(l.Extensions) <= maxRefRow/2 }
+func isLarge(l *raft.Log) bool {
+	return len(l.Data) >= minExternalBytes && len(l.Extensions) <= maxRefRow/2
+}
 
 // dataChecksum returns the XXH64 of an entry's data. It uses the one in the extension (8 BE), or computes it
 // and stores it there if the extension is empty. Followers thus reuse the leader's checksum, which TLS
@@ -58,7 +60,7 @@ var ErrDecode = errors.New("a Raft log entry cannot be decoded")
 
 // encodedSize returns the length of the entry when encoded with inline data.
 func encodedSize(l *raft.Log) int {
-	return fixed + uvarintLen(uint64(len(l.Extensions))) + len(l.Extensions) + len(l.Data)
+	return fixedSize + uvarintLen(uint64(len(l.Extensions))) + len(l.Extensions) + len(l.Data)
 }
 
 // encodeInline encodes the entry with its data into b, whose length must be encodedSize(l).
@@ -67,7 +69,7 @@ func encodeInline(b []byte, l *raft.Log) { copy(b[encodeHeader(b, inline, l):], 
 // encodeWithRef encodes an entry whose data is in a bulk file at r.
 func encodeWithRef(l *raft.Log, r Ref) []byte {
 	b := make([]byte, encodedSize(l)-len(l.Data), maxRefRow)
-	b = binary.BigEndian.AppendUint32(b[:encodeHeader(b, apart, l)], uint32(len(l.Data)))
+	b = binary.BigEndian.AppendUint32(b[:encodeHeader(b, external, l)], uint32(len(l.Data)))
 	return append(b, r[:]...)
 }
 
@@ -80,13 +82,13 @@ func encodeHeader(b []byte, version byte, l *raft.Log) int {
 		at = l.AppendedAt.UnixNano()
 	}
 	binary.BigEndian.PutUint64(b[10:], uint64(at))
-	n := fixed + binary.PutUvarint(b[fixed:], uint64(len(l.Extensions)))
+	n := fixedSize + binary.PutUvarint(b[fixedSize:], uint64(len(l.Extensions)))
 	return n + copy(b[n:], l.Extensions)
 }
 
 // RefOf returns the bulk file reference in an encoded entry, or false if its data is inline.
 func RefOf(b []byte) (Ref, bool) {
-	if len(b) < fixed+1+referred || b[0] != apart {
+	if len(b) < fixedSize+1+refSize || b[0] != external {
 		return Ref{}, false
 	}
 	return Ref(b[len(b)-len(Ref{}):]), true
@@ -97,23 +99,23 @@ func inlineSize(b []byte) int {
 	if _, ok := RefOf(b); !ok {
 		return len(b)
 	}
-	return len(b) - referred + int(binary.BigEndian.Uint32(b[len(b)-referred:]))
+	return len(b) - refSize + int(binary.BigEndian.Uint32(b[len(b)-refSize:]))
 }
 
 // decode parses b into l, copying the bytes. If the data is in a bulk file, l.Data holds the encoded
 // reference.
 func decode(b []byte, index uint64, l *raft.Log) error {
-	if len(b) < fixed {
+	if len(b) < fixedSize {
 		return fmt.Errorf("%w: entry %d is too short (%d bytes)", ErrDecode, index, len(b))
 	}
-	if b[0] != inline && b[0] != apart {
+	if b[0] != inline && b[0] != external {
 		return fmt.Errorf("%w: entry %d has version %d, which requires a newer version of quorumta", ErrDecode, index, b[0])
 	}
-	ext, n := binary.Uvarint(b[fixed:])
-	if n <= 0 || ext > uint64(len(b)-fixed-n) {
+	ext, n := binary.Uvarint(b[fixedSize:])
+	if n <= 0 || ext > uint64(len(b)-fixedSize-n) {
 		return fmt.Errorf("%w: entry %d is truncated", ErrDecode, index)
 	}
-	rest := append([]byte(nil), b[fixed+n:]...)
+	rest := append([]byte(nil), b[fixedSize+n:]...)
 	*l = raft.Log{
 		Index: index,
 		Term:  binary.BigEndian.Uint64(b[2:]),

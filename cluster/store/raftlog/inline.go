@@ -49,14 +49,14 @@ func (l *Log) inlineEntry(index uint64, ref Ref, data []byte) error {
 		return nil
 	}
 	var entry raft.Log
-	now, apart := RefOf(row)
+	now, isExternal := RefOf(row)
 	if err == nil {
 		err = errors.Join(decode(row, index, &entry), closer.Close())
 	}
 	if err != nil {
 		return l.o.Fail(fmt.Errorf("shard %d: error reading Raft log entry %d: %w", l.shard, index, err))
 	}
-	if !apart || now != ref {
+	if !isExternal || now != ref {
 		return nil
 	}
 	entry.Data = data
@@ -70,7 +70,7 @@ func (l *Log) inlineEntry(index uint64, ref Ref, data []byte) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.oldestRef.found = false
-	l.oldestRef.cuts++
+	l.oldestRef.invalidations++
 	return nil
 }
 
@@ -81,8 +81,8 @@ func (l *Log) refers(index uint64, ref Ref) bool {
 	if err != nil {
 		return true
 	}
-	now, apart := RefOf(row)
-	return closer.Close() != nil || apart && now == ref
+	now, isExternal := RefOf(row)
+	return closer.Close() != nil || isExternal && now == ref
 }
 
 // BytesFrom estimates the size of the entries from the index to the end of the log.

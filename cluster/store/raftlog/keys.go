@@ -11,11 +11,11 @@ import "encoding/binary"
 //
 // A kind's value is never reused.
 const (
-	kindEntry  byte = 1
-	kindStable byte = 2 // raft's stable store
-	kindSize   byte = 3 // cumulative size of the entries up to the index
-	kindGuard  byte = 4 // the shard has a mark
-	kindBallot byte = 5 // number of writes to the stable store, 8 BE
+	kindEntry        byte = 1
+	kindStable       byte = 2 // raft's stable store
+	kindSize         byte = 3 // cumulative size of the entries up to the index
+	kindGuard        byte = 4 // the shard has a mark
+	kindStableWrites byte = 5 // number of writes to the stable store, 8 BE
 
 	prefixLen = 3
 	indexLen  = prefixLen + 8

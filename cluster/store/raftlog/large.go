@@ -41,10 +41,10 @@ func (l *Log) storeLarge(logs []*raft.Log, again bool) (pending, error) {
 	var indexes []uint64
 	var data [][]byte
 	var sums []uint64
-	apart := l.o.Apart()
+	isExternal := l.o.Apart()
 	for _, e := range logs {
 		r.bytes += 2 * (prefixLen + 16)
-		if !apart || !isLarge(e) {
+		if !isExternal || !isLarge(e) {
 			r.bytes += encodedSize(e)
 			continue
 		}
@@ -72,8 +72,8 @@ func (l *Log) storeLarge(logs []*raft.Log, again bool) (pending, error) {
 }
 
 // set adds an entry to the batch, by reference if its data is in a bulk file.
-func (r pending) set(b *pebble.Batch, shard uint16, e *raft.Log) error {
-	if ref, ok := r.refs[e.Index]; ok {
+func (p pending) set(b *pebble.Batch, shard uint16, e *raft.Log) error {
+	if ref, ok := p.refs[e.Index]; ok {
 		return b.Set(indexKey(shard, kindEntry, e.Index), encodeWithRef(e, ref), nil)
 	}
 	op := b.SetDeferred(indexLen, encodedSize(e))
@@ -84,15 +84,15 @@ func (r pending) set(b *pebble.Batch, shard uint16, e *raft.Log) error {
 
 // inspectEntry returns the encodedSize of the entry at the iterator, and its reference if its data is in a
 // bulk file. It does not read long rows.
-func inspectEntry(it *pebble.Iterator) (n int, r Ref, apart bool, err error) {
+func inspectEntry(it *pebble.Iterator) (n int, r Ref, isExternal bool, err error) {
 	if v := it.LazyValue(); v.Len() > maxRefRow {
 		return v.Len(), r, false, nil
 	}
 	row, err := it.ValueAndErr()
 	if err == nil {
-		r, apart = RefOf(row)
+		r, isExternal = RefOf(row)
 	}
-	return inlineSize(row), r, apart, err
+	return inlineSize(row), r, isExternal, err
 }
 
 // trimTornTail truncates the log at the first entry whose row survived a power failure but whose data did not.
@@ -106,9 +106,9 @@ func (l *Log) trimTornTail() error {
 	var first, last uint64 // the range to delete
 	seen := 0
 	for ok := it.Last(); ok && err == nil && seen < uncertainTail; ok = it.Prev() {
-		n, ref, apart, failed := inspectEntry(it)
+		n, ref, isExternal, failed := inspectEntry(it)
 		whole := true
-		if failed == nil && apart {
+		if failed == nil && isExternal {
 			whole, failed = l.o.Bulk.Whole(ref)
 		}
 		if !whole {
@@ -141,10 +141,10 @@ func (l *Log) RefOf(entry *raft.Log) (Ref, bool) {
 // oldest caches the oldest entry with data in a bulk file. If found is false, no such entry precedes index.
 // Truncating the log's tail invalidates it, because other entries may take those indexes.
 type oldest struct {
-	index uint64
-	ref   Ref
-	found bool
-	cuts  int // number of invalidations
+	index         uint64
+	ref           Ref
+	found         bool
+	invalidations int // number of invalidations
 }
 
 // OldestRef returns the log's oldest reference to a bulk file, or false if there is none.
@@ -159,10 +159,10 @@ func (l *Log) OldestRef() (r Ref, ok bool, err error) {
 	if err != nil {
 		return r, false, l.o.Fail(fmt.Errorf("error reading the Raft log: %w", err))
 	}
-	now.cuts = known.cuts
+	now.invalidations = known.invalidations
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.oldestRef.cuts == known.cuts {
+	if l.oldestRef.invalidations == known.invalidations {
 		l.oldestRef = now
 	}
 	return now.ref, now.found, nil

@@ -18,10 +18,10 @@ import (
 type Options struct {
 	DB *pebble.DB
 	// Commit commits a batch and closes it. An error means that the store has failed.
-	Commit func(what string, b *pebble.Batch, o *pebble.WriteOptions) error
+	Commit func(op string, b *pebble.Batch, o *pebble.WriteOptions) error
 	// Soon commits a batch without waiting for its sync. If it returns nil, the changes are readable, and
 	// another goroutine later closes the batch and calls synced.
-	Soon func(what string, b *pebble.Batch, synced func(error)) error
+	Soon func(op string, b *pebble.Batch, synced func(error)) error
 	// Fail is called when a read fails or finds invalid data, and stops the node. Its result is returned to
 	// the caller.
 	Fail func(error) error
@@ -37,14 +37,14 @@ type Options struct {
 // return once they and all earlier writes are synced. Entries passed to or returned by it must not be
 // modified.
 type Log struct {
-	o         Options
-	shard     uint16
-	appended  atomic.Int64
-	writes    Stopwatch
-	dropped   atomic.Bool // dropped is set by Retire
-	ballots   ballots
-	unsynced  unsynced
-	committed commitNote
+	o            Options
+	shard        uint16
+	appended     atomic.Int64
+	writes       Stopwatch
+	dropped      atomic.Bool // dropped is set by Retire
+	stableWrites stableWrites
+	unsynced     unsynced
+	committed    commitNote
 	// rewriting is a lock that serializes deletions and Inline. It is held during their writes.
 	rewriting chan struct{}
 
@@ -187,7 +187,7 @@ func (l *Log) Tail() (index, term uint64) {
 func (l *Log) GetLog(index uint64, log *raft.Log) error {
 	l.mu.RLock()
 	e, ok := l.recent.Get(index)
-	held := l.holdsLocked(index)
+	held := l.containsLocked(index)
 	l.mu.RUnlock()
 	switch {
 	case ok:
@@ -207,14 +207,14 @@ func (l *Log) Uncache(index uint64) {
 	l.recent.Cut(index+1, l.last)
 }
 
-// holds reports whether index is within the log.
-func (l *Log) holds(index uint64) bool {
+// contains reports whether index is within the log.
+func (l *Log) contains(index uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.holdsLocked(index)
+	return l.containsLocked(index)
 }
 
-func (l *Log) holdsLocked(index uint64) bool {
+func (l *Log) containsLocked(index uint64) bool {
 	return l.first != 0 && index >= l.first && index <= l.last
 }
 
@@ -222,7 +222,7 @@ func (l *Log) holdsLocked(index uint64) bool {
 func (l *Log) read(index uint64, log *raft.Log) error {
 	v, closer, err := l.o.DB.Get(indexKey(l.shard, kindEntry, index))
 	if errors.Is(err, pebble.ErrNotFound) {
-		if !l.holds(index) { // deleted meanwhile
+		if !l.contains(index) { // deleted meanwhile
 			return raft.ErrLogNotFound
 		}
 		return l.o.Fail(fmt.Errorf("shard %d: %w: entry %d is missing from the middle of the log", l.shard, ErrDamaged, index))
@@ -240,7 +240,7 @@ func (l *Log) read(index uint64, log *raft.Log) error {
 			}
 		}
 	}
-	if err != nil && !l.holds(index) { // deleted meanwhile, along with its data
+	if err != nil && !l.contains(index) { // deleted meanwhile, along with its data
 		return raft.ErrLogNotFound
 	}
 	if err != nil {
@@ -324,11 +324,11 @@ func (l *Log) publish(logs []*raft.Log, points []sizePoint, total uint64) {
 }
 
 // commit commits a batch unless the shard was dropped.
-func (l *Log) commit(what string, batch *pebble.Batch, o *pebble.WriteOptions) error {
+func (l *Log) commit(op string, batch *pebble.Batch, o *pebble.WriteOptions) error {
 	if l.dropped.Load() {
-		return errors.Join(fmt.Errorf("shard %d: cannot %s: %w", l.shard, what, ErrDropped), batch.Close())
+		return errors.Join(fmt.Errorf("shard %d: cannot %s: %w", l.shard, op, ErrDropped), batch.Close())
 	}
-	return l.o.Commit(what, batch, o)
+	return l.o.Commit(op, batch, o)
 }
 
 // DeleteRange implements raft.LogStore for a prefix, a suffix or the whole log. Except for a suffix, it may
@@ -345,9 +345,9 @@ func (l *Log) DeleteRange(lo, hi uint64) error {
 	case lo == first && hi == last:
 		return l.deleteAll(lo, hi)
 	case lo == first:
-		return l.cutHead(lo, hi)
+		return l.truncateHead(lo, hi)
 	case hi == last:
-		return l.cutTail(lo, hi)
+		return l.truncateTail(lo, hi)
 	}
 	return fmt.Errorf("internal error: cannot delete entries %d to %d from the middle of the Raft log of shard %d (entries %d to %d)", lo, hi, l.shard, first, last)
 }
@@ -373,7 +373,7 @@ func (l *Log) Drop() error {
 func (l *Log) clearLocked() {
 	l.first, l.last, l.lastTerm = 0, 0, 0
 	l.recent.Clear()
-	l.sizes, l.oldestRef = sizes{}, oldest{cuts: l.oldestRef.cuts + 1}
+	l.sizes, l.oldestRef = sizes{}, oldest{invalidations: l.oldestRef.invalidations + 1}
 }
 
 // deleteAll deletes [lo, hi], which was the whole log. Entries appended meanwhile are kept.
@@ -381,15 +381,15 @@ func (l *Log) deleteAll(lo, hi uint64) error {
 	l.mu.Lock()
 	if l.last != hi {
 		l.mu.Unlock()
-		return l.cutHead(lo, hi)
+		return l.truncateHead(lo, hi)
 	}
 	l.clearLocked()
 	l.mu.Unlock()
 	return l.delete(lo, hi, pebble.Sync)
 }
 
-// cutHead deletes the prefix [lo, hi]. It hides the entries from readers before deleting them on disk.
-func (l *Log) cutHead(lo, hi uint64) error {
+// truncateHead deletes the prefix [lo, hi]. It hides the entries from readers before deleting them on disk.
+func (l *Log) truncateHead(lo, hi uint64) error {
 	l.mu.Lock()
 	if l.first == 0 || l.last <= hi { // dropped meanwhile
 		l.mu.Unlock()
@@ -402,14 +402,14 @@ func (l *Log) cutHead(lo, hi uint64) error {
 	return l.delete(lo, hi, pebble.NoSync)
 }
 
-// cutTail deletes the suffix [lo, hi]. Only the appending goroutine may call it.
-func (l *Log) cutTail(lo, hi uint64) error {
+// truncateTail deletes the suffix [lo, hi]. Only the appending goroutine may call it.
+func (l *Log) truncateTail(lo, hi uint64) error {
 	var tail raft.Log
 	if err := l.GetLog(lo-1, &tail); err != nil {
 		return err
 	}
 	l.mu.Lock()
-	l.last, l.lastTerm, l.oldestRef = tail.Index, tail.Term, oldest{cuts: l.oldestRef.cuts + 1}
+	l.last, l.lastTerm, l.oldestRef = tail.Index, tail.Term, oldest{invalidations: l.oldestRef.invalidations + 1}
 	l.recent.Cut(l.first, l.last)
 	l.sizes.Cut(l.first, l.last)
 	point := l.sizes.Last()

@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// ballots counts the writes to the stable store, so that a vote lost with the end of the WAL is detected.
-type ballots struct {
+// stableWrites counts the writes to the stable store, so that a vote lost with the end of the WAL is detected.
+type stableWrites struct {
 	sync.Mutex // guards the fields below and serializes writes
 	n          uint64
 	onSync     func(uint64) // onSync receives each new count; may be nil
@@ -18,7 +18,7 @@ type ballots struct {
 
 // loadBallots reads the number of stable store writes from disk.
 func (l *Log) loadBallots() error {
-	v, closer, err := l.o.DB.Get(nameKey(l.shard, kindBallot, nil))
+	v, closer, err := l.o.DB.Get(nameKey(l.shard, kindStableWrites, nil))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil
 	}
@@ -26,7 +26,7 @@ func (l *Log) loadBallots() error {
 		return l.o.Fail(fmt.Errorf("shard %d: error reading the stored Raft term or vote: %w", l.shard, err))
 	}
 	if len(v) == 8 {
-		l.ballots.n = binary.BigEndian.Uint64(v)
+		l.stableWrites.n = binary.BigEndian.Uint64(v)
 	}
 	if err := closer.Close(); err != nil {
 		return l.o.Fail(fmt.Errorf("shard %d: error reading the stored Raft term or vote: %w", l.shard, err))
@@ -36,16 +36,16 @@ func (l *Log) loadBallots() error {
 
 // Ballots returns the number of writes to the stable store in the shard's lifetime.
 func (l *Log) Ballots() uint64 {
-	l.ballots.Lock()
-	defer l.ballots.Unlock()
-	return l.ballots.n
+	l.stableWrites.Lock()
+	defer l.stableWrites.Unlock()
+	return l.stableWrites.n
 }
 
-// CountBallots registers note to be called with the new count after each stable store write is synced.
-func (l *Log) CountBallots(note func(uint64)) {
-	l.ballots.Lock()
-	defer l.ballots.Unlock()
-	l.ballots.onSync = note
+// CountBallots registers onSync to be called with the new count after each stable store write is synced.
+func (l *Log) CountBallots(onSync func(uint64)) {
+	l.stableWrites.Lock()
+	defer l.stableWrites.Unlock()
+	l.stableWrites.onSync = onSync
 }
 
 // Guarded reports whether Guard has ever been called for the shard.
@@ -81,13 +81,13 @@ const voteTerm, voteFor = "LastVoteTerm", "LastVoteCand"
 // candidate that may lack entries.
 func (l *Log) Set(key, value []byte) error {
 	defer l.writes.Start()()
-	l.ballots.Lock()
-	defer l.ballots.Unlock()
-	n := l.ballots.n + 1
+	l.stableWrites.Lock()
+	defer l.stableWrites.Unlock()
+	n := l.stableWrites.n + 1
 	batch := l.o.DB.NewBatch()
 	err := errors.Join(
 		batch.Set(nameKey(l.shard, kindStable, key), value, nil),
-		batch.Set(nameKey(l.shard, kindBallot, nil), binary.BigEndian.AppendUint64(nil, n), nil))
+		batch.Set(nameKey(l.shard, kindStableWrites, nil), binary.BigEndian.AppendUint64(nil, n), nil))
 	if string(key) == voteTerm {
 		err = errors.Join(err, batch.Delete(nameKey(l.shard, kindStable, []byte(voteFor)), nil))
 	}
@@ -97,9 +97,9 @@ func (l *Log) Set(key, value []byte) error {
 	if err := l.commit("write the Raft term or vote", batch, pebble.Sync); err != nil {
 		return err
 	}
-	l.ballots.n = n
-	if l.ballots.onSync != nil {
-		l.ballots.onSync(n)
+	l.stableWrites.n = n
+	if l.stableWrites.onSync != nil {
+		l.stableWrites.onSync(n)
 	}
 	return nil
 }

@@ -14,28 +14,28 @@ type Stopwatch struct {
 }
 
 // Start registers an operation and returns the function that ends it.
-func (w *Stopwatch) Start() (stop func()) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.since == nil {
-		w.since = map[uint64]time.Time{}
+func (s *Stopwatch) Start() (stop func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.since == nil {
+		s.since = map[uint64]time.Time{}
 	}
-	id := w.next
-	w.next++
-	w.since[id] = time.Now()
+	id := s.next
+	s.next++
+	s.since[id] = time.Now()
 	return func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		delete(w.since, id)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.since, id)
 	}
 }
 
 // Oldest returns the age of the oldest operation in progress, or 0 if there is none.
-func (w *Stopwatch) Oldest() time.Duration {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (s *Stopwatch) Oldest() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	var d time.Duration
-	for _, t := range w.since {
+	for _, t := range s.since {
 		d = max(d, time.Since(t))
 	}
 	return d

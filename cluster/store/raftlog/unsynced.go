@@ -23,7 +23,7 @@ var ErrStopped = errors.New("stopped waiting for the Raft log to be written to d
 // stays below them and Await blocks. StoreSoon itself blocks while too much is unsynced. Only one goroutine at
 // a time may call StoreSoon or StoreLogs.
 func (l *Log) StoreSoon(logs []*raft.Log, done func()) error {
-	if err := l.unsynced.await(nil, func(under []span) bool { return totalBytes(under) <= unsyncedLimit }); err != nil {
+	if err := l.unsynced.await(nil, func(inFlight []span) bool { return totalBytes(inFlight) <= unsyncedLimit }); err != nil {
 		return err
 	}
 	stop := l.writes.Start()
@@ -56,12 +56,12 @@ func (l *Log) StoreSoon(logs []*raft.Log, done func()) error {
 // Await waits until the entries stored by StoreSoon are synced up to index. An error means that they never
 // will be.
 func (l *Log) Await(index uint64) error {
-	return l.unsynced.await(nil, func(under []span) bool { return len(under) == 0 || under[0].first > index })
+	return l.unsynced.await(nil, func(inFlight []span) bool { return len(inFlight) == 0 || inFlight[0].first > index })
 }
 
 // Settle waits until all entries are synced. It returns ErrStopped if stop is closed first.
 func (l *Log) Settle(stop <-chan struct{}) error {
-	return l.unsynced.await(stop, func(under []span) bool { return len(under) == 0 })
+	return l.unsynced.await(stop, func(inFlight []span) bool { return len(inFlight) == 0 })
 }
 
 // Synced returns the index up to which all entries are synced, or math.MaxUint64 if none is pending.
@@ -134,10 +134,10 @@ func (u *unsynced) syncedIndex() uint64 {
 	return u.inFlight[0].first - 1
 }
 
-// await waits until enough returns true for the unsynced appends, a sync has failed, or stop is closed.
-func (u *unsynced) await(stop <-chan struct{}, enough func(under []span) bool) error {
+// await waits until satisfied returns true for the unsynced appends, a sync has failed, or stop is closed.
+func (u *unsynced) await(stop <-chan struct{}, satisfied func(inFlight []span) bool) error {
 	for {
-		ended, err := u.waitChannel(enough)
+		ended, err := u.waitChannel(satisfied)
 		if ended == nil {
 			return err
 		}
@@ -149,12 +149,12 @@ func (u *unsynced) await(stop <-chan struct{}, enough func(under []span) bool) e
 	}
 }
 
-// waitChannel returns a channel that is closed when the next sync ends. It returns nil if enough is already
+// waitChannel returns a channel that is closed when the next sync ends. It returns nil if satisfied is already
 // true, or with the error if a sync has failed.
-func (u *unsynced) waitChannel(enough func(under []span) bool) (ended <-chan struct{}, err error) {
+func (u *unsynced) waitChannel(satisfied func(inFlight []span) bool) (ended <-chan struct{}, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.err != nil || enough(u.inFlight) {
+	if u.err != nil || satisfied(u.inFlight) {
 		return nil, u.err
 	}
 	if u.ended == nil {

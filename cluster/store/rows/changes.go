@@ -23,8 +23,8 @@ type Changes struct {
 	last map[string]*change // by key, without the shard and kind prefix
 	size int
 	data int // bytes of entry data kept alive by values that are slices of it
-	// spent locates the entries whose last slice was replaced or deleted since Release.
-	spent []Ref
+	// released locates the entries whose last slice was replaced or deleted since Release.
+	released []Ref
 }
 
 type change struct {
@@ -86,7 +86,7 @@ func (c *Changes) add(key string, n *change) {
 func (c *Changes) replace(key string, old, n *change) {
 	c.account(old, -1)
 	if d := old.data; d != nil && d.pieces == 0 && d != n.data {
-		c.spent = append(c.spent, d.At)
+		c.released = append(c.released, d.At)
 	}
 	if old.fresh && n.row == nil {
 		delete(c.last, key)
@@ -129,15 +129,15 @@ func (c *Changes) Full() bool { return c.size > maxChangeBytes }
 // Release evicts from f's cache the entries that no buffered value uses anymore, because their mail has been
 // delivered.
 func (c *Changes) Release(f *Files) {
-	f.evict(c.spent)
-	c.spent = c.spent[:0]
+	f.evict(c.released)
+	c.released = c.released[:0]
 }
 
-// Shed frees entry data once it exceeds room bytes. Starting with the oldest, it replaces slices with bulk
-// file references until half of room is free. This is deferred because most slices are deleted first and never
+// Shed frees entry data once it exceeds budget bytes. Starting with the oldest, it replaces slices with bulk
+// file references until half of budget is free. This is deferred because most slices are deleted first and never
 // need a checksum.
-func (c *Changes) Shed(r *Rows, room int64) {
-	if int64(c.data) <= room {
+func (c *Changes) Shed(r *Rows, budget int64) {
+	if int64(c.data) <= budget {
 		return
 	}
 	var pieces []*change
@@ -148,7 +148,7 @@ func (c *Changes) Shed(r *Rows, room int64) {
 	}
 	slices.SortFunc(pieces, func(a, b *change) int { return bytes.Compare(a.data.At[:], b.data.At[:]) })
 	for _, n := range pieces {
-		if int64(c.data) <= room/2 {
+		if int64(c.data) <= budget/2 {
 			return
 		}
 		c.account(n, -1)
@@ -163,7 +163,7 @@ func (c *Changes) Append(later *Changes) {
 		*c, *later = *later, *c
 		return
 	}
-	c.spent, later.spent = append(c.spent, later.spent...), nil
+	c.released, later.released = append(c.released, later.released...), nil
 	for _, n := range later.last { // each entry is accounted in only one of the two
 		later.account(n, -1)
 	}

@@ -66,15 +66,15 @@ func (r *Rows) inline(shard uint16, state State, file uint64, move bool) (moved 
 		moved += int64(lengthOf(ref))
 		return r.inlineRow(key, row, ref, state)
 	}
-	some := false
+	progressed := false
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
-		some = true
+		progressed = true
 		var list []byte
 		if list, err = it.ValueAndErr(); err == nil {
 			err = eachListedKey(list, visit)
 		}
 	}
-	if err = errors.Join(err, it.Close()); err != nil || !some {
+	if err = errors.Join(err, it.Close()); err != nil || !progressed {
 		return moved, err
 	}
 	batch := r.DB.NewBatch()
@@ -87,14 +87,14 @@ func (r *Rows) inline(shard uint16, state State, file uint64, move bool) (moved 
 }
 
 // inlineRow replaces the row, which holds the reference ref, with its value.
-func (r *Rows) inlineRow(key, was []byte, ref Ref, state State) error {
+func (r *Rows) inlineRow(key, old []byte, ref Ref, state State) error {
 	value, err := r.Files.Read(ref)
 	if err != nil {
 		return err
 	}
 	state.Lock()
 	defer state.Unlock()
-	if now, _, err := r.readRef(key); err != nil || !bytes.Equal(now, was) {
+	if now, _, err := r.readRef(key); err != nil || !bytes.Equal(now, old) {
 		return err // the row has changed in the meantime
 	}
 	batch := r.DB.NewBatchWithSize(len(value) + 128)

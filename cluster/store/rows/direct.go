@@ -36,9 +36,9 @@ func openDirect(f vfs.File, path string) *os.File {
 // contiguous, except that direct writes in place give each its own pages.
 func layOut(values [][]byte, size int64, direct bool) (at []int64, end int64) {
 	at = make([]int64, len(values))
-	apart := direct && !fitsStagingBuffer(values)
+	pageAligned := direct && !fitsStagingBuffer(values)
 	for i, v := range values {
-		if apart { // keep the same offset within a page as in memory
+		if pageAligned { // keep the same offset within a page as in memory
 			size = pageUp(size) + int64(addressOf(v)%page)
 		}
 		at[i] = size

@@ -85,14 +85,14 @@ func (f *file) close() (err error) {
 }
 
 // OpenFiles lists the bulk files in the existing directory dir. The first Append starts a new one. memory is
-// the node's memory budget in bytes, and kept limits the descriptors kept open for sealed files.
-func OpenFiles(fs vfs.FS, dir string, memory int64, kept int) (*Files, error) {
+// the node's memory budget in bytes, and maxOpen limits the descriptors kept open for sealed files.
+func OpenFiles(fs vfs.FS, dir string, memory int64, maxOpen int) (*Files, error) {
 	names, err := fs.List(dir)
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the message data files: %w", err)
 	}
-	most := min(max(memory/8, minFileSize), maxFileSize)
-	f := &Files{fs: fs, dir: dir, sealSize: most, maxOpen: kept, files: map[uint64]*file{}, recent: recent{limit: most / 2}}
+	sealSize := min(max(memory/8, minFileSize), maxFileSize)
+	f := &Files{fs: fs, dir: dir, sealSize: sealSize, maxOpen: maxOpen, files: map[uint64]*file{}, recent: recent{limit: sealSize / 2}}
 	for _, n := range names {
 		info, err := fs.Stat(fs.PathJoin(dir, n))
 		if err != nil {
@@ -170,16 +170,16 @@ func (f *Files) write(values [][]byte, again bool) (*file, []int64, error) {
 // earlier ones are durable.
 func (f *Files) sync(to *file) error {
 	f.mu.Lock()
-	var owed []*file
+	var pending []*file
 	for _, each := range f.files {
 		if each.number <= to.number && each.unsynced > 0 {
 			each.use.RLock() // keep it open
-			owed = append(owed, each)
+			pending = append(pending, each)
 		}
 	}
 	f.mu.Unlock()
 	var err error
-	for _, each := range owed {
+	for _, each := range pending {
 		if err == nil {
 			err = each.SyncData()
 		}
@@ -201,7 +201,7 @@ func (f *Files) reserve(values [][]byte, again bool) (*file, []int64, error) {
 	at, end := layOut(values, f.newest.size, f.newest.direct != nil)
 	if again {
 		for i, v := range values {
-			f.recent.add(placed{f.newest.number, uint32(at[i]), v})
+			f.recent.add(locatedValue{f.newest.number, uint32(at[i]), v})
 		}
 	}
 	f.newest.size = end
@@ -363,33 +363,33 @@ func (f *Files) Size() (total int64) {
 // reused under another number.
 func (f *Files) Remove(number uint64) error {
 	f.mu.Lock()
-	gone := f.files[number]
+	obsolete := f.files[number]
 	delete(f.files, number)
 	f.mu.Unlock()
-	if gone == nil {
+	if obsolete == nil {
 		return nil
 	}
-	gone.use.Lock()
-	defer gone.use.Unlock()
+	obsolete.use.Lock()
+	defer obsolete.use.Unlock()
 	var err error
-	if gone.File != nil {
-		err = gone.close()
+	if obsolete.File != nil {
+		err = obsolete.close()
 	}
-	if err = errors.Join(err, f.recycleOrRemove(gone)); err != nil {
+	if err = errors.Join(err, f.recycleOrRemove(obsolete)); err != nil {
 		return fmt.Errorf("cannot remove a message data file: %w", err)
 	}
 	return nil
 }
 
 // recycleOrRemove keeps a closed file as a spare, or deletes it.
-func (f *Files) recycleOrRemove(gone *file) error {
+func (f *Files) recycleOrRemove(obsolete *file) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.cached || gone.number < f.recycleFrom || len(f.spares) >= maxSpares {
-		return f.fs.Remove(f.path(gone.number))
+	if f.cached || obsolete.number < f.recycleFrom || len(f.spares) >= maxSpares {
+		return f.fs.Remove(f.path(obsolete.number))
 	}
-	s := spare{fmt.Sprintf("%06d%s", gone.number, spareSuffix), gone.size}
-	if err := f.fs.Rename(f.path(gone.number), f.fs.PathJoin(f.dir, s.name)); err != nil {
+	s := spare{fmt.Sprintf("%06d%s", obsolete.number, spareSuffix), obsolete.size}
+	if err := f.fs.Rename(f.path(obsolete.number), f.fs.PathJoin(f.dir, s.name)); err != nil {
 		return err
 	}
 	f.spares = append(f.spares, s)

@@ -195,23 +195,23 @@ func TestSyncCoversEarlierFiles(t *testing.T) {
 
 func TestSyncsAreShared(t *testing.T) {
 	var syncs sharedSync
-	begun, end := make(chan int), make(chan error)
+	started, end := make(chan int), make(chan error)
 	n := 0
 	sync := func() error {
 		n++
-		begun <- n
+		started <- n
 		return <-end
 	}
 	failed := errors.New("broken")
 	first := syncs.request(sync)
-	<-begun
+	<-started
 	// These requests arrive during the first sync, which may not cover their writes.
 	second, third := syncs.request(sync), syncs.request(sync)
 	end <- nil
 	if err := first(); err != nil {
 		t.Error(err)
 	}
-	<-begun
+	<-started
 	end <- failed
 	if err := errors.Join(second(), third()); n != 2 || !errors.Is(err, failed) {
 		t.Errorf("got %d syncs and %v, want 2 syncs and the second one's error", n, err)
@@ -254,18 +254,18 @@ func TestReadersEndWithinTwoEpochs(t *testing.T) {
 	var p Readers
 	var reading sync.WaitGroup
 	var mu sync.Mutex
-	gone, current := map[int]bool{}, 0
-	var over atomic.Bool
+	removed, current := map[int]bool{}, 0
+	var done atomic.Bool
 	for range 4 {
 		reading.Go(func() {
-			for !over.Load() {
+			for !done.Load() {
 				epoch := p.Enter()
 				mu.Lock()
 				seen := current
 				mu.Unlock()
 				for range 3 {
 					mu.Lock()
-					if gone[seen] {
+					if removed[seen] {
 						t.Errorf("version %d was removed while it was being read", seen)
 					}
 					mu.Unlock()
@@ -275,19 +275,19 @@ func TestReadersEndWithinTwoEpochs(t *testing.T) {
 		})
 	}
 	old, since := -1, uint64(0)
-	for n := 0; len(gone) < 100; n++ {
+	for n := 0; len(removed) < 100; n++ {
 		mu.Lock()
 		if old < 0 { // readers that start from now on do not see it
 			old, current = current, n+1
 			since = p.Epoch()
 		}
 		if p.Epoch() >= since+2 {
-			gone[old] = true
+			removed[old] = true
 			old = -1
 		}
 		mu.Unlock()
 	}
-	over.Store(true)
+	done.Store(true)
 	reading.Wait()
 }
 
@@ -414,7 +414,7 @@ func TestOpenFilesAreLimited(t *testing.T) {
 	if n := count(); n > f.maxOpen+1 {
 		t.Errorf("%d files are open after appends, want at most 5", n)
 	}
-	owed, synced, err := appendTo(f, value(minFileSize, 'z'))
+	pending, synced, err := appendTo(f, value(minFileSize, 'z'))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -436,7 +436,7 @@ func TestOpenFilesAreLimited(t *testing.T) {
 	if err := synced(); err != nil {
 		t.Errorf("the sync of a pending append failed: %v", err)
 	}
-	if whole, err := f.Whole(owed[0]); !whole || err != nil {
+	if whole, err := f.Whole(pending[0]); !whole || err != nil {
 		t.Errorf("Whole of the pending append = %v, %v, want true, nil", whole, err)
 	}
 }

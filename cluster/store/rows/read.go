@@ -58,7 +58,7 @@ func (f *Files) ReadThrough(db *pebble.DB, shard uint16, find func(row []byte) (
 	from, to := Span(shard)
 	err := Walk(db, from, to, func(it *pebble.Iterator) bool {
 		row, err := it.ValueAndErr()
-		if r, apart := find(row); err == nil && apart {
+		if r, isExternal := find(row); err == nil && isExternal {
 			_, err = f.Stored(r)
 		}
 		failed = err

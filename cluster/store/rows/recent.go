@@ -10,23 +10,23 @@ import (
 type recent struct {
 	limit  int64 // bytes
 	bytes  int64
-	values []placed // ordered by file and offset
+	values []locatedValue // ordered by file and offset
 }
 
-// placed is a value with its location.
-type placed struct {
+// locatedValue is a value with its location.
+type locatedValue struct {
 	file   uint64
 	offset uint32
 	value  []byte
 }
 
 // add caches a value located after all others, and evicts the oldest beyond the limit.
-func (r *recent) add(p placed) {
+func (r *recent) add(p locatedValue) {
 	r.values = append(r.values, p)
 	r.bytes += int64(len(p.value))
 	for r.bytes > r.limit {
 		r.bytes -= int64(len(r.values[0].value))
-		r.values[0] = placed{} // let the garbage collector free the value
+		r.values[0] = locatedValue{} // let the garbage collector free the value
 		r.values = r.values[1:]
 	}
 }
@@ -34,11 +34,11 @@ func (r *recent) add(p placed) {
 // find returns the index of the last cached value that starts at or before ref in the same file.
 func (r *recent) find(ref Ref) (int, bool) {
 	file, offset := FileOf(ref), offsetOf(ref)
-	behind := sort.Search(len(r.values), func(i int) bool {
+	after := sort.Search(len(r.values), func(i int) bool {
 		p := r.values[i]
 		return p.file > file || p.file == file && p.offset > offset
 	})
-	return behind - 1, behind > 0 && r.values[behind-1].file == file
+	return after - 1, after > 0 && r.values[after-1].file == file
 }
 
 // evict removes the value that starts at ref, if it is cached.

@@ -74,17 +74,17 @@ type References struct {
 
 // Row returns the row to store for value, and records key if that row is a reference. value may be a slice of
 // d, which may be nil, or already a reference.
-func (s *References) Row(r *Rows, key, value []byte, d *Data) []byte {
+func (refs *References) Row(r *Rows, key, value []byte, d *Data) []byte {
 	row := r.rowFor(value, d)
 	ref, ok := r.tag.parse(row)
 	if !ok {
 		return row
 	}
-	if s.keys == nil {
-		s.keys = map[uint64][]byte{}
+	if refs.keys == nil {
+		refs.keys = map[uint64][]byte{}
 	}
-	list := binary.AppendUvarint(s.keys[FileOf(ref)], uint64(len(key)))
-	s.keys[FileOf(ref)] = append(list, key...)
+	list := binary.AppendUvarint(refs.keys[FileOf(ref)], uint64(len(key)))
+	refs.keys[FileOf(ref)] = append(list, key...)
 	return row
 }
 
@@ -101,8 +101,8 @@ func (r *Rows) rowFor(value []byte, d *Data) []byte {
 }
 
 // Write adds the key lists to a batch that advances the shard to index.
-func (s *References) Write(b *pebble.Batch, shard uint16, index uint64) error {
-	for file, list := range s.keys {
+func (refs *References) Write(b *pebble.Batch, shard uint16, index uint64) error {
+	for file, list := range refs.keys {
 		if err := b.Set(listKey(shard, file, index), list, nil); err != nil {
 			return err
 		}

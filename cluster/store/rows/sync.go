@@ -6,13 +6,13 @@ import "sync"
 type sharedSync struct {
 	mu      sync.Mutex // guards the rest
 	running bool
-	waiting *oneSync // the next sync; nil until it is requested
+	waiting *syncCall // the next sync; nil until it is requested
 }
 
-// oneSync is one sync call and its result.
-type oneSync struct {
-	over chan struct{}
-	err  error // set before over is closed
+// syncCall is one sync call and its result.
+type syncCall struct {
+	done chan struct{}
+	err  error // set before done is closed
 }
 
 // request schedules a sync to start once none is running, and returns a function that waits for it.
@@ -20,16 +20,16 @@ func (s *sharedSync) request(sync func() error) (wait func() error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.waiting == nil {
-		s.waiting = &oneSync{over: make(chan struct{})}
+		s.waiting = &syncCall{done: make(chan struct{})}
 	}
-	mine := s.waiting
+	call := s.waiting
 	if !s.running {
 		s.running = true
 		go s.run(sync)
 	}
 	return func() error {
-		<-mine.over
-		return mine.err
+		<-call.done
+		return call.err
 	}
 }
 
@@ -45,6 +45,6 @@ func (s *sharedSync) run(sync func() error) {
 			return
 		}
 		now.err = sync()
-		close(now.over)
+		close(now.done)
 	}
 }

@@ -59,7 +59,7 @@ func (d *dir) load() error {
 	}
 	id := ""
 	for _, name := range names {
-		if other, ok := strings.CutSuffix(name, labelSuffix); ok {
+		if other, ok := strings.CutSuffix(name, metadataSuffix); ok {
 			id = max(id, other) // IDs start with the sequence number
 		}
 	}
@@ -67,11 +67,11 @@ func (d *dir) load() error {
 	if id != "" {
 		newest, err := d.readLabel(id)
 		if err != nil {
-			return fmt.Errorf("%s: %w", d.file(id+labelSuffix), err)
+			return fmt.Errorf("%s: %w", d.file(id+metadataSuffix), err)
 		}
 		d.newest.Store(newest)
 		d.seq = newest.Seq
-		keep[id+labelSuffix] = true
+		keep[id+metadataSuffix] = true
 		keep[id+dataSuffix] = newest.Kind == Received
 	}
 	for _, name := range names {
@@ -90,7 +90,7 @@ func (d *dir) file(name string) string { return d.fs.PathJoin(d.path, name) }
 
 // readLabel reads the label with the given ID and checks that it matches its file name.
 func (d *dir) readLabel(id string) (*Label, error) {
-	f, err := d.fs.Open(d.file(id + labelSuffix))
+	f, err := d.fs.Open(d.file(id + metadataSuffix))
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (d *dir) Keep(l *Label) (left, err error) {
 		return nil, nil
 	}
 	if old.ID() != l.ID() {
-		left = d.fs.Remove(d.file(old.ID() + labelSuffix))
+		left = d.fs.Remove(d.file(old.ID() + metadataSuffix))
 	}
 	if old.Kind == Received {
 		left = errors.Join(left, d.fs.Remove(d.file(old.ID()+dataSuffix)))
@@ -140,7 +140,7 @@ func (d *dir) Keep(l *Label) (left, err error) {
 
 // writeLabel atomically and durably writes a label's file.
 func (d *dir) writeLabel(l *Label) error {
-	path := d.file(l.ID() + labelSuffix)
+	path := d.file(l.ID() + metadataSuffix)
 	f, err := d.fs.Create(path+tempSuffix, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err

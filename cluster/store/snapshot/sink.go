@@ -10,7 +10,7 @@ import (
 // or Take.
 type sink struct {
 	snapshots *Store
-	label     *Label
+	metadata  *Label
 	data      *incoming // nil until the first Write
 	header    Header    // header of the data; set by verify or Take
 	fetched   int64     // size passed to Take
@@ -28,7 +28,7 @@ type Taker interface {
 var _ Taker = (*sink)(nil)
 
 // ID implements raft.SnapshotSink.
-func (s *sink) ID() string { return s.label.ID() }
+func (s *sink) ID() string { return s.metadata.ID() }
 
 // Write implements raft.SnapshotSink. It fails as soon as the stream turns out to be invalid.
 func (s *sink) Write(b []byte) (int, error) {
@@ -81,17 +81,17 @@ func (s *sink) Close() error {
 		return errors.Join(err, s.Cancel())
 	}
 	s.closed = true
-	return s.snapshots.saveLabel(s.label)
+	return s.snapshots.saveLabel(s.metadata)
 }
 
 // closeMarker checks that the state is durable up to the marker's index, and stores the marker.
 func (s *sink) closeMarker() error {
 	state := s.snapshots.o.State
-	if durable := state.Durable(); state.Restoring() || durable < s.label.Index {
-		return fmt.Errorf("shard %d: cannot take a snapshot at log entry %d: the data has been written to disk only up to entry %d", s.snapshots.o.Shard, s.label.Index, durable)
+	if durable := state.Durable(); state.Restoring() || durable < s.metadata.Index {
+		return fmt.Errorf("shard %d: cannot take a snapshot at log entry %d: the data has been written to disk only up to entry %d", s.snapshots.o.Shard, s.metadata.Index, durable)
 	}
-	s.label.Lineage = state.Lineage()
-	return s.snapshots.saveLabel(s.label)
+	s.metadata.Lineage = state.Lineage()
+	return s.snapshots.saveLabel(s.metadata)
 }
 
 // closeReceived checks the received data, makes it durable, and updates the label.
@@ -104,8 +104,8 @@ func (s *sink) closeReceived() error {
 		}
 	}
 	h := s.header
-	if h.Applied < s.label.Index {
-		return fmt.Errorf("cannot install the received snapshot: %w (the data ends at log entry %d instead of %d)", ErrBehind, h.Applied, s.label.Index)
+	if h.Applied < s.metadata.Index {
+		return fmt.Errorf("cannot install the received snapshot: %w (the data ends at log entry %d instead of %d)", ErrBehind, h.Applied, s.metadata.Index)
 	}
 	finish := func() error { return s.snapshots.dir.Take(s.ID()) }
 	if s.data != nil {
@@ -114,7 +114,7 @@ func (s *sink) closeReceived() error {
 	if err := finish(); err != nil {
 		return s.snapshots.o.Fail(err)
 	}
-	s.label.Kind, s.label.Size, s.label.Lineage = Received, size, h.Lineage
+	s.metadata.Kind, s.metadata.Size, s.metadata.Lineage = Received, size, h.Lineage
 	return nil
 }
 

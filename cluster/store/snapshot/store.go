@@ -79,7 +79,7 @@ func New(o Options) (*Store, error) {
 
 // Resume reconciles the newest snapshot with the state after a restart, and reports whether there is one. It
 // fails with ErrLineage if the state does not match a marker.
-func (s *Store) Resume() (some bool, err error) {
+func (s *Store) Resume() (resumed bool, err error) {
 	l := s.dir.Newest()
 	switch {
 	case l == nil:
@@ -128,7 +128,7 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configu
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &sink{snapshots: s, label: &Label{
+	return &sink{snapshots: s, metadata: &Label{
 		Seq:         s.dir.Next(),
 		Kind:        Marker,
 		Version:     version,

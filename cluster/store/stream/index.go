@@ -53,13 +53,13 @@ func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 	}
 	x := &Index{Header: head, r: r}
 	at := int64(headerFixed + len(head.Cluster) + sumSize)
-	look := make([]byte, 4+keyPeek)
+	peek := make([]byte, 4+keyPeek)
 	for {
-		n, err := r.ReadAt(look[:min(int64(len(look)), max(size-at, 0))], at)
+		n, err := r.ReadAt(peek[:min(int64(len(peek)), max(size-at, 0))], at)
 		if n < 4 {
 			return nil, badf("the data ends unexpectedly after %d blocks: %w", len(x.frames), err)
 		}
-		length := binary.BigEndian.Uint32(look)
+		length := binary.BigEndian.Uint32(peek)
 		switch end := at + 4 + int64(length) + sumSize; {
 		case length == 0 && at+4+trailerSize+sumSize != size:
 			return nil, badf("the data is not the expected length")
@@ -69,7 +69,7 @@ func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 			return nil, badf("block %d is truncated", len(x.frames)+1)
 		}
 		f := frame{at: at + 4, n: length}
-		if f.key, err = x.firstKey(look[4:n], f); err != nil {
+		if f.key, err = x.firstKey(peek[4:n], f); err != nil {
 			return nil, err
 		}
 		x.frames = append(x.frames, f)
@@ -78,13 +78,13 @@ func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 }
 
 // firstKey returns the first key of f, given the leading bytes of its pairs.
-func (x *Index) firstKey(look []byte, f frame) ([]byte, error) {
-	n, w := binary.Uvarint(look)
+func (x *Index) firstKey(peek []byte, f frame) ([]byte, error) {
+	n, w := binary.Uvarint(peek)
 	if w <= 0 || n > uint64(f.n) {
 		return nil, badf("a record is truncated")
 	}
 	key := make([]byte, n)
-	if copy(key, look[w:]) < len(key) {
+	if copy(key, peek[w:]) < len(key) {
 		if _, err := x.r.ReadAt(key, f.at+int64(w)); err != nil {
 			return nil, badf("a database key is truncated: %w", err)
 		}

@@ -41,13 +41,13 @@ func TestIndexFindsPairs(t *testing.T) {
 
 // NewIndex rejects a truncated stream, and Get panics on a damaged frame.
 func TestIndexDetectsTruncationAndDamage(t *testing.T) {
-	good := encoded(t, Header{Cluster: "c1"}, 3, 0, 200)
-	for i := range good {
-		if _, err := NewIndex(bytes.NewReader(good[:i]), int64(i)); !errors.Is(err, ErrBad) {
+	valid := encoded(t, Header{Cluster: "c1"}, 3, 0, 200)
+	for i := range valid {
+		if _, err := NewIndex(bytes.NewReader(valid[:i]), int64(i)); !errors.Is(err, ErrBad) {
 			t.Errorf("NewIndex of the first %d bytes = %v, want ErrBad", i, err)
 		}
 	}
-	bad := bytes.Clone(good)
+	bad := bytes.Clone(valid)
 	bad[len(bad)-100] ^= 1
 	x, err := NewIndex(bytes.NewReader(bad), int64(len(bad)))
 	if err != nil {

@@ -35,14 +35,14 @@ func badf(format string, args ...any) error {
 
 // readChecked reads n bytes and verifies the following checksum, which covers before and those bytes. Memory
 // grows with the data received, not with n. The result is valid until the next call.
-func (r *Reader) readChecked(what string, before []byte, n int) ([]byte, error) {
+func (r *Reader) readChecked(part string, before []byte, n int) ([]byte, error) {
 	r.part.Reset()
 	if _, err := io.CopyN(&r.part, r.r, int64(n)+sumSize); err != nil {
-		return nil, badf("the %s is truncated: %w", what, err)
+		return nil, badf("the %s is truncated: %w", part, err)
 	}
 	b := r.part.Bytes()
 	if binary.BigEndian.Uint32(b[n:]) != crc32.Update(crc32.Checksum(before, castagnoli), castagnoli, b[:n]) {
-		return nil, badf("the %s does not match its checksum", what)
+		return nil, badf("the %s does not match its checksum", part)
 	}
 	return b[:n], nil
 }

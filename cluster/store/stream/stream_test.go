@@ -51,21 +51,21 @@ func TestStreamIsReadAsWritten(t *testing.T) {
 
 // Any changed byte or changed length is detected.
 func TestEveryByteIsChecked(t *testing.T) {
-	good := encoded(t, Header{Cluster: "c1"}, 3, 0, 200)
-	for i := range good {
-		b := bytes.Clone(good)
+	valid := encoded(t, Header{Cluster: "c1"}, 3, 0, 200)
+	for i := range valid {
+		b := bytes.Clone(valid)
 		b[i] ^= 0x10
 		if err := verify(b); !errors.Is(err, ErrBad) {
 			t.Errorf("verify with byte %d changed = %v, want ErrBad", i, err)
 		}
-		if err := verify(good[:i]); !errors.Is(err, ErrBad) {
+		if err := verify(valid[:i]); !errors.Is(err, ErrBad) {
 			t.Errorf("verify of the first %d bytes = %v, want ErrBad", i, err)
 		}
 	}
-	if err := verify(append(bytes.Clone(good), 0)); !errors.Is(err, ErrBad) {
+	if err := verify(append(bytes.Clone(valid), 0)); !errors.Is(err, ErrBad) {
 		t.Errorf("verify with an extra byte = %v, want ErrBad", err)
 	}
-	if err := verify(good); err != nil {
+	if err := verify(valid); err != nil {
 		t.Error(err)
 	}
 }

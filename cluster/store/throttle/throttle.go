@@ -28,42 +28,42 @@ func NewWriter(ctx context.Context, w io.Writer, rate int64) io.Writer {
 }
 
 // Write implements io.Writer.
-func (t *writer) Write(b []byte) (n int, err error) {
+func (w *writer) Write(b []byte) (n int, err error) {
 	for len(b) > 0 {
 		part := b[:min(len(b), piece)]
-		if err := t.wait(len(part)); err != nil {
+		if err := w.wait(len(part)); err != nil {
 			return n, err
 		}
-		m, err := t.w.Write(part)
+		m, err := w.w.Write(part)
 		n += m
 		if err != nil {
 			return n, err
 		}
 		b = b[m:]
 	}
-	return n, t.ctx.Err()
+	return n, w.ctx.Err()
 }
 
 // wait blocks until n bytes may be written. Unused time counts as credit only if it is at most grace.
-func (t *writer) wait(n int) error {
-	if t.rate <= 0 {
-		return t.ctx.Err()
+func (w *writer) wait(n int) error {
+	if w.rate <= 0 {
+		return w.ctx.Err()
 	}
 	now := time.Now()
-	if now.Sub(t.free) > grace {
-		t.free = now
+	if now.Sub(w.free) > grace {
+		w.free = now
 	}
-	delay := t.free.Sub(now)
-	t.free = t.free.Add(time.Duration(n) * time.Second / time.Duration(t.rate))
+	delay := w.free.Sub(now)
+	w.free = w.free.Add(time.Duration(n) * time.Second / time.Duration(w.rate))
 	if delay <= 0 {
-		return t.ctx.Err()
+		return w.ctx.Err()
 	}
 	timer := time.NewTimer(delay)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 		return nil
-	case <-t.ctx.Done():
-		return t.ctx.Err()
+	case <-w.ctx.Done():
+		return w.ctx.Err()
 	}
 }

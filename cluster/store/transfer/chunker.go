@@ -68,13 +68,13 @@ func firstKey(frame []byte) ([]byte, error) {
 // regenerate rebuilds chunk i from the same view and verifies its digest.
 func (c *chunker) regenerate(view View, i int) ([]byte, error) {
 	chunk := c.chunks[i]
-	b := limitedBuffer{room: int(chunk.Size)}
+	b := limitedBuffer{remaining: int(chunk.Size)}
 	b.Grow(int(chunk.Size))
 	if i == 0 {
 		_, _ = b.Write(c.head) // always fits
 	}
 	if i == len(c.chunks)-1 {
-		b.room -= len(c.tail)
+		b.remaining -= len(c.tail)
 	}
 	if c.starts[i] != nil {
 		if err := view.WriteFrames(&b, c.starts[i]); err != nil && !errors.Is(err, errFull) {
@@ -82,7 +82,7 @@ func (c *chunker) regenerate(view View, i int) ([]byte, error) {
 		}
 	}
 	if i == len(c.chunks)-1 {
-		b.room += len(c.tail)
+		b.remaining += len(c.tail)
 		_, _ = b.Write(c.tail) // always fits
 	}
 	if sha256.Sum256(b.Bytes()) != chunk.Digest {
@@ -97,18 +97,18 @@ var errFull = errors.New("the snapshot chunk is full")
 // limitedBuffer is a buffer that returns errFull once it reaches or would exceed room bytes.
 type limitedBuffer struct {
 	bytes.Buffer
-	room int
+	remaining int
 }
 
 var _ io.Writer = (*limitedBuffer)(nil)
 
 // Write implements io.Writer.
 func (l *limitedBuffer) Write(b []byte) (int, error) {
-	if len(b) > l.room-l.Len() {
+	if len(b) > l.remaining-l.Len() {
 		return 0, errFull
 	}
 	n, _ := l.Buffer.Write(b) // never fails
-	if l.Len() == l.room {
+	if l.Len() == l.remaining {
 		return n, errFull
 	}
 	return n, nil

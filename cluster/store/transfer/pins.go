@@ -55,7 +55,7 @@ type pin struct {
 	users    int // guarded by Pins.mu, as are the fields below
 	released bool
 	idle     *time.Timer
-	life     *time.Timer
+	expiry   *time.Timer
 }
 
 // NewPins returns an empty set.
@@ -107,19 +107,19 @@ func (p *Pins) reuseOrRelease(n *pin, index uint64) bool {
 
 // buildManifest opens a view for n, reads it once to compute its manifest, and starts the expiry timers.
 func (p *Pins) buildManifest(ctx context.Context, n *pin, rate int64, open func() View) (*Manifest, error) {
-	view, cut := open(), newChunker()
+	view, splitter := open(), newChunker()
 	// Throttle a parallel writer, because the chunker needs whole frames.
-	_, err := view.WriteTo(io.MultiWriter(cut, throttle.NewWriter(ctx, io.Discard, rate)))
-	m := &Manifest{Chunks: cut.chunks}
+	_, err := view.WriteTo(io.MultiWriter(splitter, throttle.NewWriter(ctx, io.Discard, rate)))
+	m := &Manifest{Chunks: splitter.chunks}
 	_, _ = rand.Read(m.ID[:]) // never fails
 	if err == nil {
-		m.Header, err = stream.NewReader(bytes.NewReader(cut.head)).Header()
+		m.Header, err = stream.NewReader(bytes.NewReader(splitter.head)).Header()
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	defer close(n.ready)
 	defer p.leaveLocked(n)
-	n.view, n.chunker = view, cut
+	n.view, n.chunker = view, splitter
 	switch {
 	case err != nil:
 		n.err = fmt.Errorf("cannot determine the size of shard %d: %w", n.shard, err)
@@ -129,7 +129,7 @@ func (p *Pins) buildManifest(ctx context.Context, n *pin, rate int64, open func(
 	default:
 		n.manifest = m
 		n.idle = time.AfterFunc(Idle, func() { p.expire(n) })
-		n.life = time.AfterFunc(Life, func() { p.expire(n) })
+		n.expiry = time.AfterFunc(Life, func() { p.expire(n) })
 	}
 	return n.manifest, n.err
 }
@@ -225,7 +225,7 @@ func (p *Pins) releaseLocked(n *pin) {
 	}
 	if n.idle != nil {
 		n.idle.Stop()
-		n.life.Stop()
+		n.expiry.Stop()
 	}
 	if n.users == 0 {
 		n.view.Close()

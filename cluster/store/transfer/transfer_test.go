@@ -33,7 +33,7 @@ func open(t testing.TB, fs vfs.FS) *store.Store {
 	return s
 }
 
-func shut(t testing.TB, s *store.Store) {
+func mustClose(t testing.TB, s *store.Store) {
 	t.Helper()
 	if err := s.Close(); err != nil {
 		t.Error(err)
@@ -92,7 +92,7 @@ func stream(t testing.TB, st *store.State) []byte {
 
 func TestChunksReassembleToStream(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	for i, shape := range [][]int{nil, {5}, {1 << 20}, {1 << 20, 1}, {3 << 20, 3 << 20}, sizes()} {
 		p := transfer.NewPins()
 		st := state(t, s, uint64(i+1), shape...)
@@ -134,7 +134,7 @@ func TestChunksReassembleToStream(t *testing.T) {
 
 func TestManifestIsReadAsWritten(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	p := transfer.NewPins()
 	defer p.Close()
 	m := pin(t, p, state(t, s, 9, sizes()...), 9)
@@ -164,7 +164,7 @@ func TestManifestIsReadAsWritten(t *testing.T) {
 // One pinned view serves all requests for an index that it has applied.
 func TestPinsAreShared(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	defer shut(t, s)
+	defer mustClose(t, s)
 	p := transfer.NewPins()
 	defer p.Close()
 	st := state(t, s, 5, sizes()...)
@@ -203,7 +203,7 @@ func TestPinsAreShared(t *testing.T) {
 func TestPinsExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, vfs.NewMem())
-		defer shut(t, s)
+		defer mustClose(t, s)
 		p := transfer.NewPins()
 		defer p.Close()
 		st := state(t, s, 5, 1, 2, 3)
@@ -234,7 +234,7 @@ func TestPinsExpire(t *testing.T) {
 func TestPinCanBeCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, vfs.NewMem())
-		defer shut(t, s)
+		defer mustClose(t, s)
 		p := transfer.NewPins()
 		st := state(t, s, 5, sizes()...)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -253,8 +253,8 @@ func TestPinCanBeCanceled(t *testing.T) {
 }
 
 // fetch downloads up to most missing chunks, and finishes the download if it is complete.
-func fetch(p *transfer.Pins, d *transfer.Download, m *transfer.Manifest, most int) error {
-	for range most {
+func fetch(p *transfer.Pins, d *transfer.Download, m *transfer.Manifest, limit int) error {
+	for range limit {
 		i, ok := d.Next()
 		if !ok {
 			return d.Finish()
@@ -274,7 +274,7 @@ func fetch(p *transfer.Pins, d *transfer.Download, m *transfer.Manifest, most in
 // transfer, and is then installed.
 func TestSnapshotIsFetchedAndInstalled(t *testing.T) {
 	from := open(t, vfs.NewMem())
-	defer shut(t, from)
+	defer mustClose(t, from)
 	p := transfer.NewPins()
 	defer p.Close()
 	sender := state(t, from, 50, sizes()...)
@@ -321,7 +321,7 @@ func TestSnapshotIsFetchedAndInstalled(t *testing.T) {
 				t.Fatal(err)
 			}
 			if round%2 == 1 {
-				shut(t, to)
+				mustClose(t, to)
 				mem = crashed
 				to = open(t, mem)
 			}
@@ -338,7 +338,7 @@ func TestSnapshotIsFetchedAndInstalled(t *testing.T) {
 		}
 		break
 	}
-	shut(t, to)
+	mustClose(t, to)
 }
 
 // install does what the group does when it receives the manifest through Raft.
@@ -347,15 +347,15 @@ func install(n *store.Snapshots, m *transfer.Manifest) error {
 	if err != nil {
 		return err
 	}
-	taker, ok := k.(snapshot.Taker)
+	adopter, ok := k.(snapshot.Taker)
 	if !ok {
 		return errors.New("the sink takes nothing")
 	}
 	h := snapshot.Header{Applied: m.Header.Applied, Lineage: m.Header.Lineage}
-	if err := taker.Take(h, m.Size()-1); err == nil {
+	if err := adopter.Take(h, m.Size()-1); err == nil {
 		return errors.New("a file of another length was taken")
 	}
-	if err := taker.Take(h, m.Size()); err != nil {
+	if err := adopter.Take(h, m.Size()); err != nil {
 		return err
 	}
 	return k.Close()
@@ -378,7 +378,7 @@ func restore(n *store.Snapshots, st *store.State) error {
 
 func FuzzDecode(f *testing.F) {
 	s := open(f, vfs.NewMem())
-	defer shut(f, s)
+	defer mustClose(f, s)
 	p := transfer.NewPins()
 	defer p.Close()
 	b, err := pin(f, p, state(f, s, 9, 1, 2), 9).Encode()

@@ -84,7 +84,7 @@ func readConfig() (*config, error) {
 	if len(c.Nodes) == 0 {
 		c.Nodes = []string{submitSocket}
 	}
-	c.Drop = cmp.Or(c.Drop, value.DropFolder)
+	c.Drop = cmp.Or(c.Drop, value.DropDir)
 	c.Queue, c.Admin = cmp.Or(c.Queue, queueSocket), cmp.Or(c.Admin, adminSocket)
 	c.Domain = cmp.Or(c.Domain, mailHostname())
 	return c, nil
@@ -174,31 +174,31 @@ func (c *config) readNodeSockets(path string) error {
 // directory of path.
 func (c *config) decode(path string, text []byte) error {
 	d := &strict.Decoder{
-		File: path, Where: map[string]strict.Position{},
+		File: path, Positions: map[string]strict.Position{},
 		Suggest: func(_ string, known []string) string { return "valid keys: " + strings.Join(known, ", ") },
 	}
 	var doc yaml.Node
 	if err := yaml.Unmarshal(text, &doc); err != nil {
-		m := strict.FindMistake(text, err)
-		d.Fault(m.Position, "invalid YAML: "+m.What, m.Hint)
-		return d.Faults
+		m := strict.FindSyntaxError(text, err)
+		d.AddError(m.Position, "invalid YAML: "+m.Message, m.Hint)
+		return d.Errors
 	}
 	if len(doc.Content) > 0 {
 		d.Decode(doc.Content[0], reflect.ValueOf(c).Elem(), "")
 	}
 	if !slices.Contains([]string{"", "off", "try", "require", "verify"}, c.TLS) {
-		d.FaultAt("tls", c.TLS+" is not a valid TLS mode", "use off, try, require or verify")
+		d.AddErrorAt("tls", c.TLS+" is not a valid TLS mode", "use off, try, require or verify")
 	}
 	if c.Domain != "" && !isDomain(c.Domain) {
-		d.FaultAt("domain", c.Domain+" is not a valid domain name", "")
+		d.AddErrorAt("domain", c.Domain+" is not a valid domain name", "")
 	}
 	for _, p := range []*string{&c.Drop, &c.Queue, &c.Admin, &c.CA} {
 		if *p != "" && !filepath.IsAbs(*p) {
 			*p = filepath.Join(filepath.Dir(path), *p)
 		}
 	}
-	if len(d.Faults) > 0 {
-		return d.Faults.Sorted()
+	if len(d.Errors) > 0 {
+		return d.Errors.Sorted()
 	}
 	return nil
 }

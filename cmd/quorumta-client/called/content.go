@@ -10,8 +10,8 @@ import (
 )
 
 // printContent prints a message's header (vh), body (vb) or both (vc), like Exim's -M options.
-func (p *program) printContent(ctx context.Context, id, what string) error {
-	var said struct {
+func (p *program) printContent(ctx context.Context, id, part string) error {
+	var response struct {
 		Text  []byte `json:"text"`
 		Whole bool   `json:"whole"`
 	}
@@ -19,14 +19,14 @@ func (p *program) printContent(ctx context.Context, id, what string) error {
 		ID string `json:"id"`
 		By string `json:"by"`
 	}{id, currentAccount().Name}
-	if err := callAPI(ctx, p.conf.Admin, "QueueContent", q, &said); err != nil {
+	if err := callAPI(ctx, p.conf.Admin, "QueueContent", q, &response); err != nil {
 		return err
 	}
-	text := bytes.ReplaceAll(said.Text, []byte("\r\n"), []byte("\n"))
+	text := bytes.ReplaceAll(response.Text, []byte("\r\n"), []byte("\n"))
 	header, body, _ := bytes.Cut(text, []byte("\n\n"))
 	out := mail.Terminal(p.out)
 	var err error
-	switch what {
+	switch part {
 	case "vh":
 		_, err = fmt.Fprint(out, formatEximHeader(string(header)))
 	case "vb":
@@ -34,7 +34,7 @@ func (p *program) printContent(ctx context.Context, id, what string) error {
 	default:
 		_, err = out.Write(text)
 	}
-	if err == nil && !said.Whole && what != "vh" {
+	if err == nil && !response.Whole && part != "vh" {
 		_, err = fmt.Fprintln(p.err, "output truncated: only the first 1 MiB of the message is shown")
 	}
 	return err

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"quorumta/internal/sendmail"
-	"quorumta/internal/sendmail/drop"
+	"quorumta/internal/sendmail/maildrop"
 	"quorumta/internal/sendmail/submit"
 	"quorumta/mail"
 )
@@ -33,7 +33,7 @@ func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
 		return &sendmail.Failure{Status: sendmail.Data, Err: err}
 	}
 	if err != nil {
-		return &sendmail.Failure{Status: sendmail.InOut, Err: err}
+		return &sendmail.Failure{Status: sendmail.IOError, Err: err}
 	}
 	if len(r.Refused) == len(m.To) {
 		return rejectionError(r.Refused)
@@ -42,7 +42,7 @@ func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
 		return err
 	}
 	if c.Verbose {
-		fmt.Fprintf(p.out, "%d recipients accepted by a node, %d rejected, %d spooled on this host\n", len(r.Taken), len(r.Refused), len(r.Left))
+		fmt.Fprintf(p.out, "%d recipients accepted by a node, %d rejected, %d spooled on this host\n", len(r.Accepted), len(r.Refused), len(r.Remaining))
 	}
 	if len(r.Refused) == 0 {
 		return nil
@@ -65,13 +65,13 @@ func rejectionError(list []submit.Refused) error {
 	if strings.HasPrefix(list[0].Reply.Enhanced, "5.1.") {
 		status = sendmail.NoUser
 	}
-	const most = 10
+	const maxAttempts = 10
 	var lines []string
-	for _, r := range list[:min(len(list), most)] {
+	for _, r := range list[:min(len(list), maxAttempts)] {
 		lines = append(lines, fmt.Sprintf("<%s>: %s", mail.Printable(r.To), mail.Printable(r.Reply.String())))
 	}
-	if len(list) > most {
-		lines = append(lines, fmt.Sprintf("and %d more", len(list)-most))
+	if len(list) > maxAttempts {
+		lines = append(lines, fmt.Sprintf("and %d more", len(list)-maxAttempts))
 	}
 	return sendmail.Fail(status, "%s", strings.Join(lines, "\n"))
 }
@@ -79,17 +79,17 @@ func rejectionError(list []submit.Refused) error {
 // spoolRemaining writes the message to the local spool for the recipients that no node accepted, and logs to
 // syslog that it is not replicated.
 func (p *program) spoolRemaining(m *submit.Message, r submit.Result) error {
-	if len(r.Left) == 0 {
+	if len(r.Remaining) == 0 {
 		return nil
 	}
 	rest := *m
-	rest.To = r.Left
-	if err := drop.Folder(p.conf.Drop).Put(&rest); err != nil {
-		return &sendmail.Failure{Status: sendmail.Later, Err: fmt.Errorf("no node accepted the message: %w; spooling it on this host also failed: %w", r.Why, err)}
+	rest.To = r.Remaining
+	if err := maildrop.Dir(p.conf.Drop).Put(&rest); err != nil {
+		return &sendmail.Failure{Status: sendmail.TempFail, Err: fmt.Errorf("no node accepted the message: %w; spooling it on this host also failed: %w", r.Err, err)}
 	}
 	if log, err := syslog.New(syslog.LOG_MAIL|syslog.LOG_WARNING, "quorumta-client"); err == nil {
 		_ = log.Warning(fmt.Sprintf("no node is accepting mail; message spooled on this host without replication: id=%s from=%s recipients=%d folder=%s reason=%q",
-			m.ID, mail.Printable(m.From), len(r.Left), p.conf.Drop, r.Why))
+			m.ID, mail.Printable(m.From), len(r.Remaining), p.conf.Drop, r.Err))
 		_ = log.Close() // the mail is spooled even if logging fails
 	}
 	return nil
@@ -141,11 +141,11 @@ func (p *program) proxySMTP(ctx context.Context) error {
 	if err != nil {
 		return &sendmail.Failure{Status: sendmail.Config, Err: err}
 	}
-	why := errors.New("no nodes are configured")
+	reason := errors.New("no nodes are configured")
 	for _, n := range s.Nodes {
 		conn, err := n.Dial(ctx)
 		if err != nil {
-			why = err
+			reason = err
 			continue
 		}
 		defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
@@ -156,10 +156,10 @@ func (p *program) proxySMTP(ctx context.Context) error {
 			}
 		}()
 		if _, err = io.Copy(p.out, conn); err != nil && !errors.Is(err, net.ErrClosed) {
-			return &sendmail.Failure{Status: sendmail.InOut, Err: err}
+			return &sendmail.Failure{Status: sendmail.IOError, Err: err}
 		}
 		return nil
 	}
 	_, _ = fmt.Fprint(p.out, "421 4.3.2 No node is accepting mail, try again later\r\n")
-	return &sendmail.Failure{Status: sendmail.Later, Err: why}
+	return &sendmail.Failure{Status: sendmail.TempFail, Err: reason}
 }

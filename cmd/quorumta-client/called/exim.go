@@ -14,9 +14,9 @@ import (
 )
 
 // writeEximEntry writes a queue listing entry in the format of Exim's -bp.
-func (w *queuedMessage) writeEximEntry(b *bytes.Buffer, to, _ []string) {
-	frozen := map[string]string{"held": " *** frozen ***"}[w.State]
-	fmt.Fprintf(b, "%3s %5d %s <%s>%s\n", formatAge(time.Since(w.At)), w.Size, w.eximID(), mail.Printable(w.From), frozen)
+func (m *queuedMessage) writeEximEntry(b *bytes.Buffer, to, _ []string) {
+	frozen := map[string]string{"held": " *** frozen ***"}[m.State]
+	fmt.Fprintf(b, "%3s %5d %s <%s>%s\n", formatAge(time.Since(m.At)), m.Size, m.eximID(), mail.Printable(m.From), frozen)
 	for _, one := range to {
 		fmt.Fprintf(b, "          %s\n", mail.Printable(one))
 	}
@@ -36,16 +36,16 @@ func formatAge(d time.Duration) string {
 
 // eximID returns the message ID in Exim's format, as it appears in the log with log.format exim. A locally
 // spooled message has a different kind of ID, so its Exim ID is derived from a hash.
-func (w *queuedMessage) eximID() string {
-	if id := mail.MessageID(w.ID).Exim(); id != "" {
+func (m *queuedMessage) eximID() string {
+	if id := mail.MessageID(m.ID).Exim(); id != "" {
 		return id
 	}
-	sum := sha256.Sum256([]byte(w.ID))
-	return mail.NewMessageID(w.At, 0, [5]byte(sum[:5])).Exim()
+	sum := sha256.Sum256([]byte(m.ID))
+	return mail.NewMessageID(m.At, 0, [5]byte(sum[:5])).Exim()
 }
 
 // eximActions maps the letters after Exim's -M option to the queue action and the confirmation to print.
-var eximActions = map[string]struct{ act, said string }{
+var eximActions = map[string]struct{ action, pastTense string }{
 	"":   {"retry", "is being retried"},
 	"f":  {"hold", "is now frozen"},
 	"t":  {"release", "is no longer frozen"},
@@ -59,7 +59,7 @@ var eximActions = map[string]struct{ act, said string }{
 
 // runEximAction implements Exim's -M options, which hosting control panels use to view and manage messages.
 func (p *program) runEximAction(ctx context.Context, c *sendmail.Call) error {
-	act, known := eximActions[c.Detail]
+	action, known := eximActions[c.Detail]
 	if !known {
 		return sendmail.Fail(sendmail.Usage, "option -M%s is not supported; run quorumta help queue to see the available actions", c.Detail)
 	}
@@ -81,15 +81,15 @@ func (p *program) runEximAction(ctx context.Context, c *sendmail.Call) error {
 			Act string `json:"act,omitempty"`
 			ID  string `json:"id"`
 			By  string `json:"by"`
-		}{act.act, id, currentAccount().Name}
+		}{action.action, id, currentAccount().Name}
 		method := "QueueAct"
-		if act.act == "" {
+		if action.action == "" {
 			method = "QueueBounce"
 		}
 		if err := callAPI(ctx, p.conf.Admin, method, q, &struct{}{}); err != nil {
 			return err
 		}
-		if _, err := fmt.Fprintf(p.out, "Message %s %s\n", mail.Printable(name), act.said); err != nil {
+		if _, err := fmt.Fprintf(p.out, "Message %s %s\n", mail.Printable(name), action.pastTense); err != nil {
 			return err
 		}
 	}
@@ -97,11 +97,11 @@ func (p *program) runEximAction(ctx context.Context, c *sendmail.Call) error {
 }
 
 // viewMessage prints a message's history (vl), or its header or body.
-func (p *program) viewMessage(ctx context.Context, id, what string) error {
-	if what == "vl" {
+func (p *program) viewMessage(ctx context.Context, id, part string) error {
+	if part == "vl" {
 		return p.printHistory(ctx, id)
 	}
-	return p.printContent(ctx, id, what)
+	return p.printContent(ctx, id, part)
 }
 
 // resolveMessageID converts a message ID in quorumta's or Exim's format to quorumta's. For Exim's format, it
@@ -126,7 +126,7 @@ func (p *program) resolveMessageID(ctx context.Context, name string) (string, er
 
 // printHistory prints a message's events, like Exim's -Mvl.
 func (p *program) printHistory(ctx context.Context, id string) error {
-	var shown struct {
+	var response struct {
 		History []struct {
 			Event     string    `json:"event"`
 			At        time.Time `json:"at"`
@@ -141,10 +141,10 @@ func (p *program) printHistory(ctx context.Context, id string) error {
 	q := struct {
 		ID string `json:"id"`
 	}{id}
-	if err := callAPI(ctx, p.conf.Admin, "QueueShow", q, &shown); err != nil {
+	if err := callAPI(ctx, p.conf.Admin, "QueueShow", q, &response); err != nil {
 		return err
 	}
-	for _, e := range shown.History {
+	for _, e := range response.History {
 		line := fmt.Sprintf("%s %s: %s %s", e.Recipient, e.Event, e.Host, cmp.Or(e.Reply, e.Error))
 		switch e.Event {
 		case "accepted":

@@ -21,24 +21,24 @@ const postfixQueue = "/var/spool/postfix"
 
 // importPostfixQueue submits the messages left in the queue of a stopped Postfix, and removes each file once
 // it has been submitted or spooled. Held messages are skipped unless their directory is named.
-func (p *program) importPostfixQueue(ctx context.Context, folder string) error {
-	if text, err := os.ReadFile(filepath.Join(folder, "pid/master.pid")); err == nil {
+func (p *program) importPostfixQueue(ctx context.Context, dir string) error {
+	if text, err := os.ReadFile(filepath.Join(dir, "pid/master.pid")); err == nil {
 		pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
 		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
 		if strings.TrimSpace(string(name)) == "master" && syscall.Kill(pid, 0) == nil {
 			return sendmail.Fail(sendmail.Unavailable, "Postfix is still running and may deliver these messages itself; run postfix stop first")
 		}
 	}
-	folders := []string{folder}
-	if _, err := os.Stat(filepath.Join(folder, "deferred")); err == nil {
-		folders = nil
+	dirs := []string{dir}
+	if _, err := os.Stat(filepath.Join(dir, "deferred")); err == nil {
+		dirs = nil
 		for _, name := range []string{"maildrop", "incoming", "active", "deferred"} {
-			folders = append(folders, filepath.Join(folder, name))
+			dirs = append(dirs, filepath.Join(dir, name))
 		}
 	}
 	sent, left := 0, 0
-	for _, folder := range folders {
-		err := filepath.WalkDir(folder, func(path string, e fs.DirEntry, err error) error {
+	for _, dir := range dirs {
+		err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 			if err != nil || ctx.Err() != nil || !e.Type().IsRegular() {
 				return errors.Join(err, ctx.Err())
 			}
@@ -57,9 +57,9 @@ func (p *program) importPostfixQueue(ctx context.Context, folder string) error {
 			return err
 		}
 	}
-	fmt.Fprintf(p.out, "%d messages sent, %d remain in %s\n", sent, left, folder)
+	fmt.Fprintf(p.out, "%d messages sent, %d remain in %s\n", sent, left, dir)
 	if left > 0 {
-		return sendmail.Fail(sendmail.Later, "some messages were not sent; fix the errors above and run the command again")
+		return sendmail.Fail(sendmail.TempFail, "some messages were not sent; fix the errors above and run the command again")
 	}
 	return nil
 }
@@ -88,12 +88,12 @@ func (p *program) submitQueueFile(ctx context.Context, path string) error {
 // queueFile reads a Postfix queue file. Each record consists of a type byte, a length in 7-bit groups with the
 // lowest first, and that many bytes. Postfix's rec_type.h lists the types.
 type queueFile struct {
-	file  *os.File
-	in    *bufio.Reader
-	jumps int
-	left  []byte // unread rest of the current line
-	begun bool
-	ended bool
+	file      *os.File
+	in        *bufio.Reader
+	jumps     int
+	remaining []byte // unread rest of the current line
+	started   bool
+	ended     bool
 }
 
 const (
@@ -113,14 +113,14 @@ const (
 var errQueueFile = errors.New("incomplete or invalid Postfix queue file")
 
 // nextRecord returns the next record, following the pointer records that milter edits leave.
-func (l *queueFile) nextRecord() (kind byte, text []byte, err error) {
+func (f *queueFile) nextRecord() (kind byte, text []byte, err error) {
 	for {
-		if kind, err = l.in.ReadByte(); err != nil {
+		if kind, err = f.in.ReadByte(); err != nil {
 			return 0, nil, errQueueFile
 		}
 		length := 0
 		for shift := 0; ; shift += 7 {
-			b, err := l.in.ReadByte()
+			b, err := f.in.ReadByte()
 			if err != nil || shift > 28 {
 				return 0, nil, errQueueFile
 			}
@@ -132,18 +132,18 @@ func (l *queueFile) nextRecord() (kind byte, text []byte, err error) {
 			return 0, nil, errQueueFile
 		}
 		text = make([]byte, length)
-		if _, err := io.ReadFull(l.in, text); err != nil {
+		if _, err := io.ReadFull(f.in, text); err != nil {
 			return 0, nil, errQueueFile
 		}
 		if kind != recordPointer {
 			return kind, text, nil
 		}
 		at, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
-		if l.jumps++; err != nil || l.jumps > maxJumps {
+		if f.jumps++; err != nil || f.jumps > maxJumps {
 			return 0, nil, errQueueFile
 		}
 		if at > 0 {
-			if err := l.seek(at); err != nil {
+			if err := f.seek(at); err != nil {
 				return 0, nil, err
 			}
 		}
@@ -151,21 +151,21 @@ func (l *queueFile) nextRecord() (kind byte, text []byte, err error) {
 }
 
 // seek continues reading at the given file offset.
-func (l *queueFile) seek(at int64) error {
-	if _, err := l.file.Seek(at, io.SeekStart); err != nil {
+func (f *queueFile) seek(at int64) error {
+	if _, err := f.file.Seek(at, io.SeekStart); err != nil {
 		return err
 	}
-	l.in = bufio.NewReader(l.file)
+	f.in = bufio.NewReader(f.file)
 	return nil
 }
 
 // readEnvelope reads the whole file to find the sender and the undelivered recipients, then rewinds it.
-func (l *queueFile) readEnvelope() (from string, to []string, err error) {
-	if err := l.seek(0); err != nil {
+func (f *queueFile) readEnvelope() (from string, to []string, err error) {
+	if err := f.seek(0); err != nil {
 		return "", nil, err
 	}
 	for {
-		switch kind, text, err := l.nextRecord(); {
+		switch kind, text, err := f.nextRecord(); {
 		case err != nil:
 			return "", nil, err
 		case kind == recordFrom:
@@ -175,33 +175,33 @@ func (l *queueFile) readEnvelope() (from string, to []string, err error) {
 		case kind == recordRecipient:
 			to = append(to, string(text))
 		case kind == recordEnd:
-			l.jumps = 0
-			return from, to, l.seek(0)
+			f.jumps = 0
+			return from, to, f.seek(0)
 		}
 	}
 }
 
 // Read implements io.Reader for the message content, with LF line endings.
-func (l *queueFile) Read(b []byte) (int, error) {
-	for len(l.left) == 0 {
-		if l.ended {
+func (f *queueFile) Read(b []byte) (int, error) {
+	for len(f.remaining) == 0 {
+		if f.ended {
 			return 0, io.EOF
 		}
-		kind, text, err := l.nextRecord()
+		kind, text, err := f.nextRecord()
 		switch {
 		case err != nil:
 			return 0, err
 		case kind == recordContent:
-			l.begun = true
+			f.started = true
 		case kind == recordAfter || kind == recordEnd:
-			l.ended = true
-		case l.begun && kind == recordLine:
-			l.left = append(text, '\n')
-		case l.begun && kind == recordPart:
-			l.left = text
+			f.ended = true
+		case f.started && kind == recordLine:
+			f.remaining = append(text, '\n')
+		case f.started && kind == recordPart:
+			f.remaining = text
 		}
 	}
-	n := copy(b, l.left)
-	l.left = l.left[n:]
+	n := copy(b, f.remaining)
+	f.remaining = f.remaining[n:]
 	return n, nil
 }

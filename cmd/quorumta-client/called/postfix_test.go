@@ -56,11 +56,11 @@ func TestPostfixQueueIsImported(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(left, "damaged"), []byte("C\x05ab"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	node := &nodetest.Node{Most: 9}
+	node := &nodetest.Node{MaxRecipients: 9}
 	node.Start(t, "unix", h.socket)
-	status, out, said := h.call("quorumta-client postfix "+left, "")
-	if status == 0 || !strings.Contains(out, "2 messages sent, 1 remain") || !strings.Contains(said, "damaged was not sent: incomplete or invalid") {
-		t.Errorf("exit %d: %s%s; want a failure with 2 messages sent and the corrupt one reported", status, out, said)
+	status, out, response := h.call("quorumta-client postfix "+left, "")
+	if status == 0 || !strings.Contains(out, "2 messages sent, 1 remain") || !strings.Contains(response, "damaged was not sent: incomplete or invalid") {
+		t.Errorf("exit %d: %s%s; want a failure with 2 messages sent and the corrupt one reported", status, out, response)
 	}
 	mails := node.Mails()
 	if len(mails) != 2 {

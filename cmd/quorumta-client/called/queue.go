@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"quorumta/internal/sendmail"
-	"quorumta/internal/sendmail/drop"
+	"quorumta/internal/sendmail/maildrop"
 	"quorumta/mail"
 )
 
@@ -35,13 +35,13 @@ type recipient struct {
 }
 
 // pendingRecipients returns the recipients that are still queued and, for each, its last failure.
-func (w *queuedMessage) pendingRecipients() (to, why []string) {
-	for _, r := range w.Recipients {
+func (m *queuedMessage) pendingRecipients() (to, reason []string) {
+	for _, r := range m.Recipients {
 		if r.State == "pending" || r.State == "in_flight" || r.State == "held" {
-			to, why = append(to, r.Address), append(why, cmp.Or(r.Reply, r.Error))
+			to, reason = append(to, r.Address), append(reason, cmp.Or(r.Reply, r.Error))
 		}
 	}
-	return to, why
+	return to, reason
 }
 
 // callAPI calls an admin API method over a Unix socket. It sends request and decodes the reply into response,
@@ -59,19 +59,19 @@ func callAPI(ctx context.Context, socket, method string, request, response any) 
 		return err
 	}
 	r.Header.Set("Content-Type", "application/json")
-	answer, err := client.Do(r)
+	httpResponse, err := client.Do(r)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		var said struct {
+	defer httpResponse.Body.Close()
+	if httpResponse.StatusCode != http.StatusOK {
+		var decoded struct {
 			Message string `json:"message"`
 		}
-		_ = json.NewDecoder(answer.Body).Decode(&said) // fall back to the HTTP status
-		return errors.New(mail.Printable(cmp.Or(said.Message, answer.Status)))
+		_ = json.NewDecoder(httpResponse.Body).Decode(&decoded) // fall back to the HTTP status
+		return errors.New(mail.Printable(cmp.Or(decoded.Message, httpResponse.Status)))
 	}
-	return json.NewDecoder(answer.Body).Decode(response)
+	return json.NewDecoder(httpResponse.Body).Decode(response)
 }
 
 // forEachQueued calls f for each message in the cluster's queue.
@@ -107,16 +107,16 @@ func (p *program) listQueue(ctx context.Context, c *sendmail.Call) error {
 	}
 	count, size := 0, int64(0)
 	show := func(w *queuedMessage) {
-		if to, why := w.pendingRecipients(); len(to) > 0 {
+		if to, reason := w.pendingRecipients(); len(to) > 0 {
 			count, size = count+1, size+w.Size
-			write(w, &b, to, why)
+			write(w, &b, to, reason)
 		}
 	}
-	asked := p.forEachQueued(ctx, show)
-	if err := p.forEachSpooled(show); asked != nil && err != nil {
-		return &sendmail.Failure{Status: sendmail.Unavailable, Err: fmt.Errorf("cannot reach a node at %s; check that it is running and that admin.queue is set in its configuration: %w", p.conf.Queue, asked)}
+	queryErr := p.forEachQueued(ctx, show)
+	if err := p.forEachSpooled(show); queryErr != nil && err != nil {
+		return &sendmail.Failure{Status: sendmail.Unavailable, Err: fmt.Errorf("cannot reach a node at %s; check that it is running and that admin.queue is set in its configuration: %w", p.conf.Queue, queryErr)}
 	}
-	if asked != nil {
+	if queryErr != nil {
 		fmt.Fprintln(p.err, "cannot reach a node; showing only the mail spooled on this host")
 	}
 	var err error
@@ -136,13 +136,13 @@ func (p *program) listQueue(ctx context.Context, c *sendmail.Call) error {
 
 // forEachSpooled calls f for each message in this host's spool directory.
 func (p *program) forEachSpooled(f func(*queuedMessage)) error {
-	folder := drop.Folder(p.conf.Drop)
-	names, err := folder.Names()
+	dir := maildrop.Dir(p.conf.Drop)
+	names, err := dir.Names()
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		m, err := folder.Open(name)
+		m, err := dir.Open(name)
 		if err != nil {
 			continue // already forwarded, or not a message
 		}
@@ -158,13 +158,13 @@ func (p *program) forEachSpooled(f func(*queuedMessage)) error {
 
 // writePostfixEntry writes a queue listing entry in the format of Postfix's mailq. The ID is in hex, because
 // programs that parse the listing expect that.
-func (w *queuedMessage) writePostfixEntry(b *bytes.Buffer, to, why []string) {
-	mark := map[string]string{"held": "!", "in_flight": "*"}[w.State]
-	fmt.Fprintf(b, "%-11s %8d %s  %s\n", cmp.Or(mail.MessageID(w.ID).Hex(), fmt.Sprintf("%X", w.ID[:min(6, len(w.ID))]))+mark, w.Size, w.At.Local().Format("Mon Jan _2 15:04:05"), cmp.Or(mail.Printable(w.From), "MAILER-DAEMON"))
+func (m *queuedMessage) writePostfixEntry(b *bytes.Buffer, to, reason []string) {
+	marker := map[string]string{"held": "!", "in_flight": "*"}[m.State]
+	fmt.Fprintf(b, "%-11s %8d %s  %s\n", cmp.Or(mail.MessageID(m.ID).Hex(), fmt.Sprintf("%X", m.ID[:min(6, len(m.ID))]))+marker, m.Size, m.At.Local().Format("Mon Jan _2 15:04:05"), cmp.Or(mail.Printable(m.From), "MAILER-DAEMON"))
 	last := ""
 	for i := range to {
-		if why[i] != last && why[i] != "" {
-			last = why[i]
+		if reason[i] != last && reason[i] != "" {
+			last = reason[i]
 			fmt.Fprintf(b, "(%s)\n", mail.Printable(last))
 		}
 		fmt.Fprintf(b, "%41s%s\n", "", mail.Printable(to[i]))
@@ -182,16 +182,16 @@ func (p *program) flush(ctx context.Context, c *sendmail.Call) error {
 		Sender string `json:"sender,omitempty"`
 		Domain string `json:"domain,omitempty"`
 	}{Act: "retry", By: currentAccount().Name, All: true}
-	what := strings.TrimLeft(c.Detail, "qifl")  // ignore Exim's queue run modifiers
-	if len(what) == 1 && len(c.Arguments) > 0 { // exim -R example.com
-		what += c.Arguments[0]
+	options := strings.TrimLeft(c.Detail, "qifl")  // ignore Exim's queue run modifiers
+	if len(options) == 1 && len(c.Arguments) > 0 { // exim -R example.com
+		options += c.Arguments[0]
 	}
-	if len(what) > 1 {
-		switch q.All = false; what[0] {
+	if len(options) > 1 {
+		switch q.All = false; options[0] {
 		case 'R':
-			q.Domain = what[max(1, strings.LastIndexByte(what, '@')+1):]
+			q.Domain = options[max(1, strings.LastIndexByte(options, '@')+1):]
 		case 'S':
-			q.Sender = what[1:]
+			q.Sender = options[1:]
 		default:
 			return sendmail.Fail(sendmail.Usage, "option -q%s is not supported; nodes retry automatically according to the \"retry\" section of their configuration", c.Detail)
 		}

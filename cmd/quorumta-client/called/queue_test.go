@@ -12,26 +12,26 @@ import (
 )
 
 // serveAPI serves fixed API responses on a Unix socket, and returns the list to which it appends the requests.
-func (h *host) serveAPI(name string, answers map[string]string) *[]string {
+func (h *host) serveAPI(name string, results map[string]string) *[]string {
 	h.t.Helper()
 	l, err := net.Listen("unix", filepath.Join(h.dir, name))
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	var asked []string
+	var queryErr []string
 	s := &http.Server{ReadTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		text, _ := io.ReadAll(r.Body)
-		asked = append(asked, r.URL.Path+" "+string(text))
-		answer, ok := answers[r.URL.Path]
+		queryErr = append(queryErr, r.URL.Path+" "+string(text))
+		httpResponse, ok := results[r.URL.Path]
 		if !ok {
 			w.WriteHeader(http.StatusForbidden)
-			answer = `{"code":"permission_denied","message":"you may not"}`
+			httpResponse = `{"code":"permission_denied","message":"you may not"}`
 		}
-		_, _ = io.WriteString(w, answer)
+		_, _ = io.WriteString(w, httpResponse)
 	})}
 	go func() { _ = s.Serve(l) }()
 	h.t.Cleanup(func() { _ = s.Close() })
-	return &asked
+	return &queryErr
 }
 
 const queued = `{"messages":[
@@ -43,11 +43,11 @@ const queued = `{"messages":[
 func TestMailqAndEximQueueOptions(t *testing.T) {
 	h := newHost(t)
 	h.configure("nodes: [none]\ndrop: drop\nqueue: queue\nadmin: admin\n")
-	if status, out, said := h.call("mailq", ""); status != 0 || out != "Mail queue is empty\n" || !strings.Contains(said, "cannot reach a node") {
-		t.Errorf("mailq without a node: exit %d, stdout %q, stderr %q; want an empty queue and a warning", status, out, said)
+	if status, out, response := h.call("mailq", ""); status != 0 || out != "Mail queue is empty\n" || !strings.Contains(response, "cannot reach a node") {
+		t.Errorf("mailq without a node: exit %d, stdout %q, stderr %q; want an empty queue and a warning", status, out, response)
 	}
 	h.serveAPI("queue", map[string]string{"/v1/QueueList": queued})
-	asked := h.serveAPI("admin", map[string]string{"/v1/QueueAct": `{"count":1}`, "/v1/QueueShow": `{"history":[
+	queryErr := h.serveAPI("admin", map[string]string{"/v1/QueueAct": `{"count":1}`, "/v1/QueueShow": `{"history":[
 		{"event":"accepted","at":"2026-12-21T08:00:00Z","from":"ann@x.example","size":10},{"event":"deferred","at":"2026-12-21T08:00:01Z","recipient":"bob@x.example","reply":"451 later"}]}`,
 		"/v1/QueueContent": `{"whole":true,"text":"U3ViamVjdDogb25lDQogdHdvDQpUbzogYm9iDQoNCmhlbGxvG1sySg0K"}`})
 	_, out, _ := h.call("exim -bp", "")
@@ -67,11 +67,11 @@ func TestMailqAndEximQueueOptions(t *testing.T) {
 		"sendmail -q":           `^$`,
 		"sendmail -qRx.example": `^$`,
 	} {
-		if status, out, said := h.call(line, ""); status != 0 || said != "" || !regexp.MustCompile(want).MatchString(out) {
-			t.Errorf("%s: exit %d, stdout %q, stderr %q; want success and output matching %s", line, status, out, said, want)
+		if status, out, response := h.call(line, ""); status != 0 || response != "" || !regexp.MustCompile(want).MatchString(out) {
+			t.Errorf("%s: exit %d, stdout %q, stderr %q; want success and output matching %s", line, status, out, response, want)
 		}
 	}
-	all := strings.Join(*asked, "\n")
+	all := strings.Join(*queryErr, "\n")
 	for _, want := range []string{`"act":"remove","id":"065wzsb8fc0504106105"`, `"act":"retry","by":"`, `"all":true`, `"domain":"x.example"`} {
 		if !strings.Contains(all, want) {
 			t.Errorf("no request contains %s:\n%s", want, all)
@@ -80,7 +80,7 @@ func TestMailqAndEximQueueOptions(t *testing.T) {
 	if status, _, _ := h.call("exim -Mrm 000000-000000-00", ""); status != 1 {
 		t.Errorf("exim -Mrm for an unknown message: exit %d, want 1", status)
 	}
-	if status, _, said := h.call("exim -Mg "+id[1], ""); status != 75 || !strings.Contains(said, "you may not") {
-		t.Errorf("exim -Mg without permission: exit %d, stderr %q; want 75 and the node's error", status, said)
+	if status, _, response := h.call("exim -Mg "+id[1], ""); status != 75 || !strings.Contains(response, "you may not") {
+		t.Errorf("exim -Mg without permission: exit %d, stderr %q; want 75 and the node's error", status, response)
 	}
 }

@@ -35,10 +35,10 @@ func (c *accessListCmd) Run(ctx context.Context, s console.Streams) error {
 		fmt.Fprintln(w, "NAME\tROLE\tTYPE\tISSUED\tEXPIRES\tISSUED BY")
 		for _, a := range list.Access {
 			expires := a.Expires.Format(time.DateOnly)
-			if a.Void {
+			if a.Invalidated {
 				expires = "invalid (old CA)"
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", a.Name, api.RoleName(a.Role), a.Kind, a.Given.Format(time.DateOnly), expires, a.By)
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", a.Name, api.RoleName(a.Role), a.Kind, a.Issued.Format(time.DateOnly), expires, a.By)
 		}
 		initial := "any certificate with this name"
 		if list.InitialSince != nil {
@@ -48,7 +48,7 @@ func (c *accessListCmd) Run(ctx context.Context, s console.Streams) error {
 			initial += ", signed by the CA created " + list.CASince.Format(time.RFC3339)
 		}
 		fmt.Fprintf(w, "admin\tadmin\t%s\n", initial)
-		if slices.ContainsFunc(list.Access, func(a api.Access) bool { return a.Void }) {
+		if slices.ContainsFunc(list.Access, func(a api.Access) bool { return a.Invalidated }) {
 			fmt.Fprintln(s.Err, "certificates signed before the CA was rotated no longer work; replace each with quorumta cluster certificate issue NAME")
 		}
 		return w.Flush()
@@ -87,7 +87,7 @@ type issueCmd struct {
 // Run generates a private key locally, asks the cluster to issue a certificate for it, and writes both to the
 // directory.
 func (c *issueCmd) Run(ctx context.Context, s console.Streams) error {
-	life, err := parseLifetime(c.For)
+	lifetime, err := parseLifetime(c.For)
 	if err != nil {
 		return err
 	}
@@ -95,14 +95,14 @@ func (c *issueCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	ask := func(client *api.Client, ctx context.Context) (*api.Access, error) {
-		a, err := client.Grant(ctx, api.AccessRequest{Name: c.Name, Role: api.StoredRole(c.Role), Key: public, LifeSeconds: api.Life(life), By: console.Whoami()})
+	send := func(client *api.Client, ctx context.Context) (*api.Access, error) {
+		a, err := client.Grant(ctx, api.AccessRequest{Name: c.Name, Role: api.StoredRole(c.Role), Key: public, LifetimeSeconds: api.LifetimeSeconds(lifetime), By: console.Whoami()})
 		if err != nil {
 			return nil, err
 		}
 		return a, writeCredentials(c.Dir, a, key)
 	}
-	return console.Query(ctx, &c.Target, s, ask, func(a *api.Access) error {
+	return console.Query(ctx, &c.Target, s, send, func(a *api.Access) error {
 		_, err := fmt.Fprintf(s.Out, "%s has the %s role until %s; add these flags to commands: --admin HOST:PORT --credentials %s\n", a.Name, api.RoleName(a.Role), a.Expires.Format(time.DateOnly), c.Dir)
 		return err
 	})
@@ -110,14 +110,14 @@ func (c *issueCmd) Run(ctx context.Context, s console.Streams) error {
 
 // parseLifetime parses the --for flag, which must be at least one second.
 func parseLifetime(text string) (time.Duration, error) {
-	life, err := value.ParseDuration(text)
+	lifetime, err := value.ParseDuration(text)
 	if err != nil {
 		return 0, console.UsageError{Text: "--for " + text + ": " + err.Error()}
 	}
-	if life < time.Second {
+	if lifetime < time.Second {
 		return 0, console.UsageError{Text: "--for " + text + ": the validity period must be at least 1s"}
 	}
-	return life, nil
+	return lifetime, nil
 }
 
 // newKey generates a private key and returns it with its public key in PKIX DER form. It fails if dir, the
@@ -159,7 +159,7 @@ func (c *rotateCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.Admin != "" && c.Dir == "" {
 		return console.UsageError{Text: "--dir is required with --admin: the certificate in " + c.Credentials + " will stop working after the rotation, and the new one is written to --dir"}
 	}
-	request := api.ExchangeRequest{By: console.Whoami()}
+	request := api.RotateRequest{By: console.Whoami()}
 	var key *ecdsa.PrivateKey
 	if c.Dir != "" {
 		request.Name = c.Name
@@ -173,14 +173,14 @@ func (c *rotateCmd) Run(ctx context.Context, s console.Streams) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
-	ask := func(client *api.Client, ctx context.Context) (*api.Exchanged, error) {
-		e, err := client.ExchangeAuthority(ctx, request)
+	send := func(client *api.Client, ctx context.Context) (*api.Exchanged, error) {
+		e, err := client.RotateCA(ctx, request)
 		if err != nil || e.Access == nil {
 			return e, err
 		}
 		return e, writeCredentials(c.Dir, e.Access, key)
 	}
-	return console.Query(ctx, &c.Target, s, ask, func(e *api.Exchanged) error {
+	return console.Query(ctx, &c.Target, s, send, func(e *api.Exchanged) error {
 		fmt.Fprintf(s.Out, "%v now have certificates from the new CA (SHA-256 %s); the old CA is no longer trusted\n", e.Members, e.SHA256)
 		fmt.Fprintf(s.Out, "the new CA's private key is stored on %v, in credentials.json in the data directory\n", e.Signers)
 		fmt.Fprintln(s.Err, "next, give each administrator a new certificate: quorumta cluster certificate issue")

@@ -12,11 +12,11 @@ import (
 
 // printAlerts prints each active alert with its advice, under a heading for its severity. Scripts match the
 // prefixes "ALARM:" and "look:".
-func printAlerts(w io.Writer, alarms []api.Alarm) {
+func printAlerts(w io.Writer, alerts []api.Alert) {
 	previous := ""
-	for _, a := range alert.Merge(alarms) {
+	for _, a := range alert.Merge(alerts) {
 		heading, prefix := "Warnings:", "look"
-		if a.Urgent {
+		if a.Critical {
 			heading, prefix = "Critical alerts:", "ALARM"
 		}
 		if heading != previous {
@@ -27,6 +27,6 @@ func printAlerts(w io.Writer, alarms []api.Alarm) {
 		if a.Node != "" {
 			by = " (" + a.Node + ")"
 		}
-		fmt.Fprintf(w, "%s: %s%s, since %s\n    %s\n", prefix, console.OneLine(a.What), by, a.Since.Format(time.RFC3339), a.Do)
+		fmt.Fprintf(w, "%s: %s%s, since %s\n    %s\n", prefix, console.OneLine(a.Summary), by, a.Since.Format(time.RFC3339), a.Action)
 	}
 }

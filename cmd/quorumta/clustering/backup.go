@@ -105,15 +105,15 @@ func (c *backupCmd) stream(ctx context.Context, s console.Streams, rate int64) e
 	r, w := io.Pipe()
 	var verifying sync.WaitGroup
 	var done *backupSummary
-	var damage error
+	var verifyErr error
 	verifying.Go(func() {
-		done, damage = verifyBackup(r, c.File)
-		_ = r.CloseWithError(damage)
+		done, verifyErr = verifyBackup(r, c.File)
+		_ = r.CloseWithError(verifyErr)
 	})
 	err = client.Backup(ctx, io.MultiWriter(s.Binary, w), rate, progressPrinter(s.Err))
 	_ = w.Close()
 	verifying.Wait()
-	if err = cmp.Or(err, damage); err != nil {
+	if err = cmp.Or(err, verifyErr); err != nil {
 		return fmt.Errorf("backup failed; discard the output: %w", err)
 	}
 	return c.printSummary(s.Err, done)

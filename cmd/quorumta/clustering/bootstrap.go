@@ -24,10 +24,10 @@ func (c *bootstrapCmd) Run(_ context.Context, s console.Streams) error {
 	if err := setup.Bootstrap(f, c.Without); err != nil {
 		return err
 	}
-	how := "with an empty queue"
+	description := "with an empty queue"
 	if len(c.Without) > 0 {
-		how = "without " + strings.Join(c.Without, ", ")
+		description = "without " + strings.Join(c.Without, ", ")
 	}
-	_, err = fmt.Fprintf(s.Out, "Start or restart %s to bootstrap a new cluster %s.\n", f.Node, how)
+	_, err = fmt.Fprintf(s.Out, "Start or restart %s to bootstrap a new cluster %s.\n", f.Node, description)
 	return err
 }

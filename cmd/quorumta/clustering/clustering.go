@@ -58,11 +58,11 @@ type target struct{ console.Target }
 
 // runAction calls f with a client for the target node. On success it prints answer if --json is set, and words
 // otherwise.
-func (t *target) runAction(ctx context.Context, s console.Streams, answer api.Done, words string, f func(*api.Client, context.Context) error) error {
+func (t *target) runAction(ctx context.Context, s console.Streams, response api.Done, message string, f func(*api.Client, context.Context) error) error {
 	return console.Query(ctx, &t.Target, s,
-		func(client *api.Client, ctx context.Context) (api.Done, error) { return answer, f(client, ctx) },
+		func(client *api.Client, ctx context.Context) (api.Done, error) { return response, f(client, ctx) },
 		func(api.Done) error {
-			_, err := fmt.Fprintln(s.Out, words)
+			_, err := fmt.Fprintln(s.Out, message)
 			return err
 		})
 }
@@ -98,16 +98,16 @@ func printStatus(s console.Streams, status *api.Status) error {
 	// A node that is waiting to bootstrap or join knows no shards, so none of them is idle.
 	waiting := len(status.Shards) == 0 && status.Control.Leader == ""
 	if status.Control.Leader == "" && !waiting {
-		flows := "mail is still flowing"
+		mailStatus := "mail is still flowing"
 		if len(idle) > 0 {
-			flows = "this does not itself stop mail"
+			mailStatus = "this does not itself stop mail"
 		}
-		fmt.Fprintf(w, "\nthe control group (which manages membership) has no leader: %s, but nodes and shards cannot be changed\n", flows)
+		fmt.Fprintf(w, "\nthe control group (which manages membership) has no leader: %s, but nodes and shards cannot be changed\n", mailStatus)
 	}
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	printAlerts(s.Out, status.Alarms)
+	printAlerts(s.Out, status.Alerts)
 	if len(idle) == 0 && !waiting {
 		return nil
 	}
@@ -116,7 +116,7 @@ func printStatus(s console.Streams, status *api.Status) error {
 		fmt.Fprintf(s.Out, "\nno leader for shards %s: their queued mail is delayed, and the other shards accept new mail\n", shards)
 		return nil
 	}
-	return fmt.Errorf("%w: this node sees no leader for any shard, so no mail is being accepted or delivered; start the nodes that are down", api.ErrNoMajority)
+	return fmt.Errorf("%w: this node sees no leader for any shard, so no mail is being accepted or delivered; start the nodes that are down", api.ErrNoQuorum)
 }
 
 // formatCounts formats a shard's term, commit index, applied index and queue size, with "-" for those that are
@@ -158,22 +158,22 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 		case n.SlowDisk:
 			alive = "disk slow"
 		}
-		leads := strings.Trim(fmt.Sprint(n.Leads), "[]")
+		leaderOf := strings.Trim(fmt.Sprint(n.LeaderOf), "[]")
 		if n.Witness {
-			leads = "witness"
+			leaderOf = "witness"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, n.Address, alive, leads, n.Version, configLabel(n.Own), certificateExpiry(n.Own))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, n.Address, alive, leaderOf, n.Version, configLabel(n.LocalStatus), certificateExpiry(n.LocalStatus))
 	}
 	var all []string
 	for _, n := range status.Nodes {
 		if n.NotReady.RejectsMail() {
 			all = append(all, n.Name+": not ready: "+console.OneLine(n.NotReady.Detail))
 		}
-		if len(n.Lacking) > 0 {
-			all = append(all, fmt.Sprintf("%s: this witness no longer has the log entries needed by %s; keep the other full nodes running until replication has caught up", n.Name, strings.Join(n.Lacking, " and ")))
+		if len(n.LaggingMembers) > 0 {
+			all = append(all, fmt.Sprintf("%s: this witness no longer has the log entries needed by %s; keep the other full nodes running until replication has caught up", n.Name, strings.Join(n.LaggingMembers, " and ")))
 		}
-		for _, what := range append(certificateWarnings(n.Own, now), configWarnings(n.Own, status.Configurations)...) {
-			all = append(all, n.Name+": "+what)
+		for _, warning := range append(certificateWarnings(n.LocalStatus, now), configWarnings(n.LocalStatus, status.Configurations)...) {
+			all = append(all, n.Name+": "+warning)
 		}
 	}
 	if status.Unconfirmed != nil {
@@ -188,7 +188,7 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 func tokenLines(nodes []api.Node, now time.Time) (lines []string) {
 	by := map[string][]string{}
 	for _, n := range nodes {
-		for _, t := range n.Own.Tokens {
+		for _, t := range n.LocalStatus.Tokens {
 			line := console.OneLine(t.Summary(now))
 			if by[line] == nil {
 				lines = append(lines, line)

@@ -47,11 +47,11 @@ func (c *pushCmd) Run(ctx context.Context, s console.Streams) error {
 	}
 	q := api.PushRequest{Text: text, Check: c.Check, Force: c.Force, By: console.Whoami()}
 	if c.Confirm != "" {
-		within, err := value.ParseDuration(c.Confirm)
-		if err != nil || within < time.Second {
+		timeout, err := value.ParseDuration(c.Confirm)
+		if err != nil || timeout < time.Second {
 			return console.UsageError{Text: "--confirm " + c.Confirm + ": expected a duration of at least 1s, such as 10m"}
 		}
-		q.ConfirmSeconds = int64(within / time.Second)
+		q.ConfirmSeconds = int64(timeout / time.Second)
 	}
 	return push(ctx, &c.Target, s, q, shared)
 }
@@ -86,7 +86,7 @@ func (c *rollbackCmd) Run(ctx context.Context, s console.Streams) error {
 			return err
 		}
 		if reject {
-			return confirm(ctx, &c.Target, s, api.ConfirmRequest{Number: c.Number, Back: true, By: console.Whoami()})
+			return confirm(ctx, &c.Target, s, api.ConfirmRequest{Number: c.Number, Rollback: true, By: console.Whoami()})
 		}
 	}
 	return push(ctx, &c.Target, s, api.PushRequest{Number: c.Number, Force: c.Force, By: console.Whoami()}, scope.Part{})
@@ -102,8 +102,8 @@ func mapPositions(line string, shared scope.Part) string {
 		m := pushedPosition.FindStringSubmatch(found)
 		at, _ := strconv.Atoi(m[1])
 		column, _ := strconv.Atoi(m[2])
-		if place, ok := shared.Origin(at, column); ok {
-			return place
+		if location, ok := shared.Origin(at, column); ok {
+			return location
 		}
 		return found
 	})
@@ -114,21 +114,21 @@ func mapPositions(line string, shared scope.Part) string {
 // it.
 func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushRequest, shared scope.Part) error {
 	whole := true
-	ask := func(client *api.Client, ctx context.Context) (*api.PushAnswer, error) {
+	request := func(client *api.Client, ctx context.Context) (*api.PushAnswer, error) {
 		done, err := client.Push(ctx, q)
 		if err != nil {
 			return nil, err
 		}
 		for i, n := range done.Nodes {
-			for j, line := range n.Said {
-				done.Nodes[i].Said[j] = mapPositions(line, shared)
+			for j, line := range n.Output {
+				done.Nodes[i].Output[j] = mapPositions(line, shared)
 			}
-			whole = whole && !n.Wrong && (n.Runs || n.Away || q.Check)
+			whole = whole && !n.Invalid && (n.Active || n.Down || q.Check)
 		}
-		whole = whole && (done.Unconfirmed == nil || done.Unconfirmed.TakenBack == "")
+		whole = whole && (done.Unconfirmed == nil || done.Unconfirmed.RollbackReason == "")
 		return done, nil
 	}
-	err := console.Query(ctx, t, s, ask, func(done *api.PushAnswer) error { return printPushResult(s, done, q) })
+	err := console.Query(ctx, t, s, request, func(done *api.PushAnswer) error { return printPushResult(s, done, q) })
 	if err == nil && !whole {
 		return console.ErrSaid
 	}
@@ -138,15 +138,15 @@ func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushR
 // printPushResult prints each distinct diagnostic from the nodes once, followed by the outcome of the push.
 func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest) error {
 	var lines []string
-	by, wrong, stops := map[string][]string{}, false, false
+	by, invalid, stopsMail := map[string][]string{}, false, false
 	for _, n := range done.Nodes {
-		wrong = wrong || n.Wrong
-		said := n.Said
+		invalid = invalid || n.Invalid
+		output := n.Output
 		if n.Error != "" {
-			said = append(said, n.Error)
+			output = append(output, n.Error)
 		}
-		stops = stops || n.Stops != "" // the diagnostics already give the reason
-		for _, line := range said {
+		stopsMail = stopsMail || n.StopsMail != "" // the diagnostics already give the reason
+		for _, line := range output {
 			if by[line] == nil {
 				lines = append(lines, line)
 			}
@@ -160,16 +160,16 @@ func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest)
 		fmt.Fprintln(s.Err, console.OneLine(note))
 	}
 	switch {
-	case wrong:
+	case invalid:
 		fmt.Fprintln(s.Err, "the push was rejected because of the errors above; all nodes keep their current configuration")
 		return nil
-	case stops && !q.Force && !q.Check:
+	case stopsMail && !q.Force && !q.Check:
 		fmt.Fprintln(s.Err, "nothing was changed because this configuration would stop all mail; use --force to apply it anyway")
 		return nil
 	case q.Check:
 		_, err := fmt.Fprintln(s.Out, "the configuration is valid on all nodes that responded; nothing was changed")
 		return err
-	case done.Unconfirmed != nil && done.Unconfirmed.TakenBack != "":
+	case done.Unconfirmed != nil && done.Unconfirmed.RollbackReason != "":
 		fmt.Fprintln(s.Err, describeUnconfirmed(done.Unconfirmed))
 		return nil
 	case done.ReplacedBy != nil:
@@ -184,11 +184,11 @@ func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest)
 	}
 	for _, n := range done.Nodes {
 		switch {
-		case n.Away && done.Unchanged:
+		case n.Down && done.Unchanged:
 			fmt.Fprintf(s.Err, "%s is not responding; if its file was edited locally, push again when it returns\n", n.Name)
-		case n.Runs:
+		case n.Active:
 			fmt.Fprintf(s.Out, "%s runs configuration %d\n", n.Name, done.Pushed.Number)
-		case n.Away:
+		case n.Down:
 			fmt.Fprintf(s.Err, "%s is not responding; it will apply the configuration when it returns\n", n.Name)
 		default:
 			fmt.Fprintf(s.Err, "%s has not applied the configuration yet and will keep trying; see quorumta cluster status\n", n.Name)
@@ -241,24 +241,24 @@ func (c *confirmCmd) Run(ctx context.Context, s console.Streams) error {
 // confirm confirms the configuration that awaits confirmation, or rolls it back if q.Back is set, and prints
 // the result.
 func confirm(ctx context.Context, t *console.Target, s console.Streams, q api.ConfirmRequest) error {
-	ask := func(client *api.Client, ctx context.Context) (*api.Unconfirmed, error) { return client.Confirm(ctx, q) }
-	return console.Query(ctx, t, s, ask, func(u *api.Unconfirmed) error {
-		what := "stays"
-		if q.Back {
-			what = "is being rolled back: the nodes are returning to the previous configuration"
+	request := func(client *api.Client, ctx context.Context) (*api.Unconfirmed, error) { return client.Confirm(ctx, q) }
+	return console.Query(ctx, t, s, request, func(u *api.Unconfirmed) error {
+		status := "stays"
+		if q.Rollback {
+			status = "is being rolled back: the nodes are returning to the previous configuration"
 		}
-		_, err := fmt.Fprintln(s.Out, "configuration", u.Number, what)
+		_, err := fmt.Fprintln(s.Out, "configuration", u.Number, status)
 		return err
 	})
 }
 
 // describeUnconfirmed explains when an unconfirmed configuration will be rolled back, or why it already was.
 func describeUnconfirmed(u *api.Unconfirmed) string {
-	if u.TakenBack != "" {
-		return fmt.Sprintf("configuration %d was ROLLED BACK: %s", u.Number, console.OneLine(u.TakenBack))
+	if u.RollbackReason != "" {
+		return fmt.Sprintf("configuration %d was ROLLED BACK: %s", u.Number, console.OneLine(u.RollbackReason))
 	}
 	return fmt.Sprintf("configuration %d will be rolled back at %s, or sooner if more than %.0f%% of recipients and logins are rejected or %.0f%% of first delivery attempts fail\n"+
-		"    to keep it: quorumta cluster config confirm", u.Number, u.Until.Local().Format(time.DateTime), 100*u.Most.Refused, 100*u.Most.Undelivered)
+		"    to keep it: quorumta cluster config confirm", u.Number, u.Until.Local().Format(time.DateTime), 100*u.Limits.Refused, 100*u.Limits.Undelivered)
 }
 
 type showCmd struct {
@@ -271,15 +271,15 @@ func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 	show := func(client *api.Client, ctx context.Context) (*api.ShownConfiguration, error) {
 		return client.ShowConfiguration(ctx, c.Number)
 	}
-	return console.Query(ctx, &c.Target, s, show, func(shown *api.ShownConfiguration) error {
-		_, err := io.WriteString(s.Out, shown.Text)
+	return console.Query(ctx, &c.Target, s, show, func(stored *api.ShownConfiguration) error {
+		_, err := io.WriteString(s.Out, stored.Text)
 		return err
 	})
 }
 
 // configLabel identifies the configuration that a node runs by its number or, if it has none, by a prefix of
 // its digest. It returns "-" if the configuration is unknown.
-func configLabel(own api.Own) string {
+func configLabel(own api.LocalStatus) string {
 	c := own.Configuration
 	switch {
 	case c == nil:
@@ -292,7 +292,7 @@ func configLabel(own api.Own) string {
 
 // configWarnings returns warnings for a node that is not running the latest pushed configuration, or that
 // needs a reload or restart.
-func configWarnings(own api.Own, all []api.Pushed) (warnings []string) {
+func configWarnings(own api.LocalStatus, all []api.Pushed) (warnings []string) {
 	c := own.Configuration
 	if c == nil {
 		return nil
@@ -302,7 +302,7 @@ func configWarnings(own api.Own, all []api.Pushed) (warnings []string) {
 	} else if len(all) > 0 && c.Digest != all[len(all)-1].Digest {
 		warnings = append(warnings, fmt.Sprintf("its configuration DIFFERS from the latest pushed configuration (%d) because its file was edited locally or it has not caught up yet", all[len(all)-1].Number))
 	}
-	if c.Unread {
+	if c.ReloadPending {
 		warnings = append(warnings, "its configuration file has changed but has not been reloaded")
 	}
 	if len(c.Restart) > 0 {

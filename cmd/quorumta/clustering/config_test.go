@@ -23,7 +23,7 @@ func TestReplacedPushDoesNotPromiseToBeApplied(t *testing.T) {
 	var out strings.Builder
 	done := &api.PushAnswer{
 		Pushed: api.Pushed{Number: 7}, ReplacedBy: &api.Pushed{Number: 9, By: "bob"},
-		Nodes: []api.PushedNode{{Name: "n1"}, {Name: "n2", Runs: true}, {Name: "n3", Away: true}},
+		Nodes: []api.PushedNode{{Name: "n1"}, {Name: "n2", Active: true}, {Name: "n3", Down: true}},
 	}
 	const want = "configuration 7 was stored, but configuration 9 (bob) has already replaced it; review it with quorumta cluster config show\n"
 	if err := printPushResult(console.Streams{Out: &out, Err: &out}, done, api.PushRequest{}); err != nil || out.String() != want {

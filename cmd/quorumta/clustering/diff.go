@@ -64,15 +64,15 @@ func (c *diffCmd) compareConcealed(ctx context.Context, client *api.Client, shar
 	if err != nil {
 		return nil, err
 	}
-	shown, err := client.ShowConfiguration(ctx, c.Number)
+	stored, err := client.ShowConfiguration(ctx, c.Number)
 	if err != nil {
 		return nil, err
 	}
 	d := &api.ConfigurationDiff{
-		ShownConfiguration: *shown, Diff: udiff.Unified(shown.Pushed.DiffName(), c.File, shown.Text, string(text)),
+		ShownConfiguration: *stored, Diff: udiff.Unified(stored.Pushed.DiffName(), c.File, stored.Text, string(text)),
 		Notes: []string{"Hidden values and node-specific settings, such as listeners, were not compared: that requires the admin role and an upgraded node."},
 	}
-	if d.Diff == "" && shown.Pushed.Number != 0 && shown.Pushed.Digest != shared.Digest {
+	if d.Diff == "" && stored.Pushed.Number != 0 && stored.Pushed.Digest != shared.Digest {
 		d.Diff = "only the secrets differ\n"
 	}
 	return d, nil
@@ -94,11 +94,11 @@ func (c *diffCmd) previewImpact(ctx context.Context, s console.Streams, text str
 	}
 	defer client.Close()
 	out := bufio.NewWriter(s.Out)
-	lines, told := json.NewEncoder(out), time.Now()
+	lines, lastReport := json.NewEncoder(out), time.Now()
 	var result *api.Forecast
-	err = client.Forecast(ctx, api.ForecastRequest{Text: text, Since: *since, Until: until, Details: c.Details}, func(p *api.ForecastPart) error {
-		if result = p.Forecast; p.Reached != nil && time.Since(told) >= progressEvery {
-			told = time.Now()
+	err = client.Preview(ctx, api.ForecastRequest{Text: text, Since: *since, Until: until, Details: c.Details}, func(p *api.ForecastPart) error {
+		if result = p.Forecast; p.Reached != nil && time.Since(lastReport) >= progressEvery {
+			lastReport = time.Now()
 			fmt.Fprintln(s.Err, "replayed mail up to", p.Reached.Local().Format(time.DateTime))
 		}
 		for i := range p.Decisions {
@@ -142,7 +142,7 @@ func printImpact(w io.Writer, f *api.Forecast) {
 		for _, e := range section.effects {
 			fmt.Fprintln(w, console.OneLine(e.Text))
 			for _, d := range e.Examples {
-				fmt.Fprintf(w, "    %s  %s\n", cmp.Or(d.ID, "rejected "+d.At.Local().Format(time.DateTime)), console.OneLine(d.Words(e.Kind)))
+				fmt.Fprintf(w, "    %s  %s\n", cmp.Or(d.ID, "rejected "+d.At.Local().Format(time.DateTime)), console.OneLine(d.Describe(e.Kind)))
 			}
 		}
 	}

@@ -24,7 +24,7 @@ func printDifferences(w io.Writer, status *api.Status) {
 		if n.Configuration == nil || n.Witness {
 			continue
 		}
-		d := configLabel(n.Own)
+		d := configLabel(n.LocalStatus)
 		if by[d] == nil {
 			digests = append(digests, d)
 		}

@@ -10,7 +10,7 @@ import (
 // Settings that must be identical but differ are printed with each node's value.
 func TestStatusReportsDifferingSettings(t *testing.T) {
 	node := func(name, digest string) api.Node {
-		return api.Node{Name: name, Own: api.Own{Configuration: &api.Configuration{Digest: digest}}}
+		return api.Node{Name: name, LocalStatus: api.LocalStatus{Configuration: &api.Configuration{Digest: digest}}}
 	}
 	witness := node("w", "cc")
 	witness.Witness = true

@@ -21,18 +21,18 @@ type tokenCmd struct {
 
 // Run creates a join token and prints it. With --role, it creates an access token instead.
 func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
-	life, err := value.ParseDuration(c.For)
+	lifetime, err := value.ParseDuration(c.For)
 	if err != nil {
 		return console.UsageError{Text: "--for " + c.For + ": " + err.Error()}
 	}
-	if life < time.Second {
+	if lifetime < time.Second {
 		return console.UsageError{Text: "--for " + c.For + ": the validity period must be at least 1s"}
 	}
 	if c.Role != "" || c.Name != "" || c.Dir != "" {
-		return c.createAccessToken(ctx, s, life)
+		return c.createAccessToken(ctx, s, lifetime)
 	}
-	draw := func(client *api.Client, ctx context.Context) (*api.Token, error) { return client.Token(ctx, life) }
-	return console.Query(ctx, &c.Target, s, draw, func(t *api.Token) error {
+	generate := func(client *api.Client, ctx context.Context) (*api.Token, error) { return client.Token(ctx, lifetime) }
+	return console.Query(ctx, &c.Target, s, generate, func(t *api.Token) error {
 		fmt.Fprintf(s.Err, "this token can be used once, until %s; on the new machine, run quorumta init --join HOST:PORT --token TOKEN --dir DIR\n", t.Expires.Format(time.RFC3339))
 		_, err := fmt.Fprintln(s.Out, t.Token)
 		return err
@@ -40,7 +40,7 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 }
 
 // createAccessToken creates a token for the admin port, and prints it or writes it to --dir.
-func (c *tokenCmd) createAccessToken(ctx context.Context, s console.Streams, life time.Duration) error {
+func (c *tokenCmd) createAccessToken(ctx context.Context, s console.Streams, lifetime time.Duration) error {
 	if c.Role == "" || c.Name == "" {
 		return console.UsageError{Text: "an access token needs both --role and --name; omit --role, --name and --dir to create a join token"}
 	}
@@ -49,14 +49,14 @@ func (c *tokenCmd) createAccessToken(ctx context.Context, s console.Streams, lif
 			return err
 		}
 	}
-	draw := func(client *api.Client, ctx context.Context) (*api.Access, error) {
-		a, err := client.Grant(ctx, api.AccessRequest{Name: c.Name, Role: api.StoredRole(c.Role), LifeSeconds: api.Life(life), By: console.Whoami()})
+	generate := func(client *api.Client, ctx context.Context) (*api.Access, error) {
+		a, err := client.Grant(ctx, api.AccessRequest{Name: c.Name, Role: api.StoredRole(c.Role), LifetimeSeconds: api.LifetimeSeconds(lifetime), By: console.Whoami()})
 		if err != nil || c.Dir == "" {
 			return a, err
 		}
 		return a, writeCredentials(c.Dir, a, nil)
 	}
-	return console.Query(ctx, &c.Target, s, draw, func(a *api.Access) error {
+	return console.Query(ctx, &c.Target, s, generate, func(a *api.Access) error {
 		if c.Dir != "" {
 			_, err := fmt.Fprintf(s.Out, "%s has the %s role until %s; add these flags to commands: --admin HOST:PORT --credentials %s\n", a.Name, api.RoleName(a.Role), a.Expires.Format(time.RFC3339), c.Dir)
 			return err
@@ -97,14 +97,14 @@ func (c *removeCmd) Run(ctx context.Context, s console.Streams) error {
 	defer cancel()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
-	for answered := time.Now(); ; {
+	for lastResponse := time.Now(); ; {
 		status, err := client.Status(waiting)
 		switch {
 		case err == nil && !isMember(status, c.Node):
 			return c.printResult(s, true)
 		case err == nil:
-			answered = time.Now()
-		case time.Since(answered) > maxSilence:
+			lastResponse = time.Now()
+		case time.Since(lastResponse) > maxSilence:
 			cancel()
 		}
 		select {
@@ -125,17 +125,17 @@ type removeResult struct {
 	Gone bool `json:"gone"`
 }
 
-// printResult reports that the node has left the cluster or, if gone is false, that it is leaving.
-func (c *removeCmd) printResult(s console.Streams, gone bool) error {
+// printResult reports that the node has left the cluster or, if removed is false, that it is leaving.
+func (c *removeCmd) printResult(s console.Streams, removed bool) error {
 	if c.JSON {
-		return console.PrintJSON(s.Out, removeResult{c.Node, gone})
+		return console.PrintJSON(s.Out, removeResult{c.Node, removed})
 	}
-	word := "is leaving"
-	if gone {
-		word = "has left"
+	status := "is leaving"
+	if removed {
+		status = "has left"
 		fmt.Fprintf(s.Err, "if the node held the CA's private key (cluster.tls.ca_key), destroy its disk or run quorumta cluster certificate rotate\n")
 	}
-	_, err := fmt.Fprintln(s.Out, c.Node, word)
+	_, err := fmt.Fprintln(s.Out, c.Node, status)
 	return err
 }
 

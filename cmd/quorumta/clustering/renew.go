@@ -42,7 +42,7 @@ func (c *renewCmd) Run(ctx context.Context, s console.Streams) error {
 }
 
 // certificateExpiry returns the expiry date of a node's cluster certificate, or "-" if the node reported none.
-func certificateExpiry(own api.Own) string {
+func certificateExpiry(own api.LocalStatus) string {
 	for _, c := range own.Certificates {
 		if c.Name == api.ClusterCertificate {
 			return c.Expires.Format(time.DateOnly)
@@ -57,20 +57,20 @@ const expiryWarningPeriod = 14 * 24 * time.Hour
 
 // certificateWarnings returns a warning for each certificate that has expired, expires soon or is failing to
 // renew.
-func certificateWarnings(own api.Own, now time.Time) (all []string) {
+func certificateWarnings(own api.LocalStatus, now time.Time) (all []string) {
 	for _, c := range own.Certificates {
 		left := c.Expires.Sub(now)
-		what := fmt.Sprintf("the certificate %s expires on %s", c.Name, c.Expires.Format(time.DateTime))
+		warning := fmt.Sprintf("the certificate %s expires on %s", c.Name, c.Expires.Format(time.DateTime))
 		switch {
 		case left < 0:
-			what = fmt.Sprintf("the certificate %s EXPIRED on %s", c.Name, c.Expires.Format(time.DateOnly))
+			warning = fmt.Sprintf("the certificate %s EXPIRED on %s", c.Name, c.Expires.Format(time.DateOnly))
 		case left > expiryWarningPeriod && c.Error == "":
 			continue
 		}
 		if c.Error != "" {
-			what += ", and renewal is failing: " + c.Error
+			warning += ", and renewal is failing: " + c.Error
 		}
-		all = append(all, what)
+		all = append(all, warning)
 	}
 	return all
 }

@@ -26,7 +26,7 @@ func (c *restoreCmd) Run(s console.Streams) error {
 		return err
 	}
 	defer release()
-	r, err := salvage.Restore(f, path, console.Version(), func(what string) { fmt.Fprintln(s.Err, what) })
+	r, err := salvage.Restore(f, path, console.Version(), func(warning string) { fmt.Fprintln(s.Err, warning) })
 	if err != nil {
 		return withInputName(err, c.File, path)
 	}

@@ -28,23 +28,23 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	binary := testenv.Binary(t)
-	taker, err := sink.Listen(sink.Options{Listen: "127.0.0.1:0"})
+	receiver, err := sink.Listen(sink.Options{Listen: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- taker.Run(ctx) }()
+	go func() { ended <- receiver.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
 		<-ended
 	})
-	c, err := proc.New(t.Context(), proc.Options{Binary: binary, Dir: filepath.Join(t.TempDir(), "c"), Nodes: 1, Smarthost: taker.Address()})
+	c, err := proc.New(t.Context(), proc.Options{Binary: binary, Dir: filepath.Join(t.TempDir(), "c"), Nodes: 1, Smarthost: receiver.Address()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	s := &site{T: t, Cluster: c, sink: taker}
+	s := &site{T: t, Cluster: c, sink: receiver}
 	s.start(c.Nodes[0])
 	for _, flags := range [][]string{nil, {"--witness"}} {
 		name := fmt.Sprint("n", len(c.Nodes)+1)
@@ -73,7 +73,7 @@ func (s *site) start(n *proc.Node) {
 }
 
 // until repeats try until it succeeds, and fails the test after two minutes.
-func (s *site) until(what string, try func() error) {
+func (s *site) until(warning string, try func() error) {
 	s.Helper()
 	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(proc.QueryEvery) {
 		err := try()
@@ -81,7 +81,7 @@ func (s *site) until(what string, try func() error) {
 			return
 		}
 		if time.Now().After(end) {
-			s.Fatalf("%s: %v", what, err)
+			s.Fatalf("%s: %v", warning, err)
 		}
 	}
 }
@@ -94,8 +94,8 @@ func (s *site) awaitPlacement() {
 		if err := s.Query(s.Context(), &status, "cluster", "status"); err != nil {
 			return err
 		}
-		if lack := status.Missing(3, 3); lack != "" {
-			return fmt.Errorf("%s", lack)
+		if missing := status.Missing(3, 3); missing != "" {
+			return fmt.Errorf("%s", missing)
 		}
 		if len(status.Shards) != 2 {
 			return fmt.Errorf("%d shards", len(status.Shards))

@@ -15,15 +15,15 @@ func printZones(w io.Writer, status *api.Status) {
 		fmt.Fprintln(w)
 	}
 	for _, z := range status.Zones {
-		fmt.Fprintf(w, "if zone %s (%s) fails: %s\n", z.Name, strings.Join(z.Nodes, ", "), z.Without(len(status.Shards)))
+		fmt.Fprintf(w, "if zone %s (%s) fails: %s\n", z.Name, strings.Join(z.Nodes, ", "), z.LossImpact(len(status.Shards)))
 	}
-	var alone []string
+	var singleZone []string
 	for _, sh := range status.Shards {
 		if sh.OneZone {
-			alone = append(alone, fmt.Sprint(sh.ID))
+			singleZone = append(singleZone, fmt.Sprint(sh.ID))
 		}
 	}
-	if len(alone) > 0 {
-		fmt.Fprintf(w, "\nshards %s are not accepting new mail: cluster.acknowledge is set to zones, but no replica in a second zone is up to date\n", strings.Join(alone, " "))
+	if len(singleZone) > 0 {
+		fmt.Fprintf(w, "\nshards %s are not accepting new mail: cluster.acknowledge is set to zones, but no replica in a second zone is up to date\n", strings.Join(singleZone, " "))
 	}
 }

@@ -30,8 +30,8 @@ import (
 // or has changed its meaning. An item is either "name: meaning" or just a name.
 func Check(t testing.TB, list string, offered []string) {
 	t.Helper()
-	for _, fault := range compare(readBaseline(t, list, offered), offered) {
-		t.Error(fault)
+	for _, problem := range compare(readBaseline(t, list, offered), offered) {
+		t.Error(problem)
 	}
 }
 
@@ -58,22 +58,22 @@ var relaxableSuffixes = []string{", required", ", may be absent"}
 
 // compare returns an error message for each item of was that is missing from is or has an incompatible meaning
 // there.
-func compare(was, is []string) (faults []string) {
-	means := map[string]string{}
-	for _, item := range is {
+func compare(old, current []string) (problems []string) {
+	meanings := map[string]string{}
+	for _, item := range current {
 		name, meaning, _ := strings.Cut(item, ": ")
-		means[name] = meaning
+		meanings[name] = meaning
 	}
-	for _, item := range was {
+	for _, item := range old {
 		name, meaning, _ := strings.Cut(item, ": ")
-		switch now, ok := means[name]; {
+		switch now, ok := meanings[name]; {
 		case !ok:
-			faults = append(faults, name+" was offered and is missing: keep it beside what takes its place")
+			problems = append(problems, name+" was offered and is missing: keep it beside what takes its place")
 		case !isCompatible(now, meaning):
-			faults = append(faults, name+" was "+meaning+" and is "+now+": what it meant must go on working")
+			problems = append(problems, name+" was "+meaning+" and is "+now+": what it meant must go on working")
 		}
 	}
-	return faults
+	return problems
 }
 
 // isCompatible reports whether an item's current meaning, now, still works for users who rely on its old

@@ -101,7 +101,7 @@ func keys(of reflect.Type, path string) (items []string) {
 	case reflect.Map:
 		return keys(of.Elem(), path+".NAME")
 	case reflect.Struct:
-		if _, ok := reflect.PointerTo(of).MethodByName("Written"); ok { // can be abbreviated to the value of its first key
+		if _, ok := reflect.PointerTo(of).MethodByName("Shorthand"); ok { // can be abbreviated to the value of its first key
 			switch of.Field(0).Type.Kind() {
 			case reflect.String, reflect.Slice:
 				items = keys(of.Field(0).Type, path)
@@ -133,7 +133,7 @@ func values(v reflect.Value, path string) (items []string) {
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
-		if _, ok := v.Type().MethodByName("Written"); ok {
+		if _, ok := v.Type().MethodByName("Shorthand"); ok {
 			return values(v.Elem(), path)
 		}
 		if v.Elem().Kind() != reflect.Struct {
@@ -151,7 +151,7 @@ func values(v reflect.Value, path string) (items []string) {
 		}
 		return items
 	case reflect.Struct:
-		if _, ok := reflect.PointerTo(v.Type()).MethodByName("Written"); ok {
+		if _, ok := reflect.PointerTo(v.Type()).MethodByName("Shorthand"); ok {
 			switch v.Field(0).Kind() {
 			case reflect.String:
 				items = append(items, fmt.Sprintf("%s: %v", path, v.Field(0)))

@@ -29,34 +29,34 @@ func TestOfferedJSON(t *testing.T) {
 		})
 	}
 	for _, f := range files {
-		here := func(name string) *ast.StructType { return types[f.Name.Name+"."+name] }
+		lookupType := func(name string) *ast.StructType { return types[f.Name.Name+"."+name] }
 		ast.Inspect(f, func(n ast.Node) bool {
 			if s, ok := n.(*ast.StructType); ok {
-				if keys := jsonKeys(s, here); len(keys) > 0 {
+				if keys := jsonKeys(s, lookupType); len(keys) > 0 {
 					objects = append(objects, strings.Join(keys, ", "))
 				}
 			}
 			return true
 		})
 	}
-	for _, was := range readBaseline(t, "testdata/json.txt", objects) {
-		if missing := leastMissing(strings.Split(was, ", "), objects); len(missing) > 0 {
-			t.Errorf("no object has all keys of {%s}; the closest one lacks %s", was, strings.Join(missing, ", "))
+	for _, old := range readBaseline(t, "testdata/json.txt", objects) {
+		if missing := leastMissing(strings.Split(old, ", "), objects); len(missing) > 0 {
+			t.Errorf("no object has all keys of {%s}; the closest one lacks %s", old, strings.Join(missing, ", "))
 		}
 	}
 }
 
 // leastMissing returns the keys that are missing from the closest matching object.
 func leastMissing(keys, objects []string) []string {
-	least := keys
+	fewest := keys
 	for _, o := range objects {
 		has := strings.Split(o, ", ")
 		missing := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(has, key) })
-		if len(missing) < len(least) {
-			least = missing
+		if len(missing) < len(fewest) {
+			fewest = missing
 		}
 	}
-	return least
+	return fewest
 }
 
 // jsonKeys lists a struct's JSON keys with their formats. It includes those of embedded structs, which it

@@ -21,8 +21,8 @@ const root = "../../.."
 var program = sync.OnceValues(func() ([]*ast.File, error) { return parseSources("") })
 
 // parseSources parses the Go files under folder, except tests and test tools.
-func parseSources(folder string) (files []*ast.File, err error) {
-	err = filepath.WalkDir(filepath.Join(root, folder), func(path string, d fs.DirEntry, err error) error {
+func parseSources(dir string) (files []*ast.File, err error) {
+	err = filepath.WalkDir(filepath.Join(root, dir), func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -98,12 +98,12 @@ func TestOfferedNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	named := constants(files)
-	add := func(what string, e ast.Expr) {
+	add := func(kind string, e ast.Expr) {
 		if name, ok := e.(*ast.Ident); ok {
 			e = named[name.Name]
 		}
 		if s, ok := stringLiteral(e); ok && s != "" {
-			names = append(names, what+" "+s)
+			names = append(names, kind+" "+s)
 		}
 	}
 	for name, value := range named {

@@ -67,7 +67,7 @@ func Status(err error) int {
 		return ExitUsage
 	case errors.As(err, &exit):
 		return int(exit)
-	case errors.Is(err, api.ErrNoMajority):
+	case errors.Is(err, api.ErrNoQuorum):
 		return ExitNoMajority
 	}
 	return ExitFailed

@@ -94,14 +94,14 @@ func Query[A any](ctx context.Context, t *Target, s Streams, request func(*api.C
 		return err
 	}
 	defer client.Close()
-	answer, err := request(client, ctx)
+	response, err := request(client, ctx)
 	if err != nil {
 		return err
 	}
 	if t.JSON {
-		return PrintJSON(s.Out, answer)
+		return PrintJSON(s.Out, response)
 	}
-	return printText(answer)
+	return printText(response)
 }
 
 // PrintJSON writes v to w as indented JSON.

@@ -95,8 +95,8 @@ func Begin(ctx context.Context, binary, dir string, nodes int) (*Stage, error) {
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s := &Stage{cancel: cancel, originCheck: http.NewCrossOriginProtection()}
 	s.wg.Go(func() { hops.Run(running) })
-	starting, late := context.WithTimeout(ctx, 2*time.Minute)
-	defer late()
+	starting, cancelStart := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancelStart()
 	s.Trial, err = trial.Start(starting, trial.Options{
 		Binary: binary, Dir: dir, Nodes: nodes,
 		Edit: func(_ string, config []byte) []byte {

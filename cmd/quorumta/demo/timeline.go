@@ -156,10 +156,10 @@ func (l *timeline) restart(ctx context.Context, n *proc.Node) error {
 }
 
 // awaitStatus polls the cluster status until it lists shards and satisfies done.
-func (l *timeline) awaitStatus(ctx context.Context, what string, done func(proc.Status) bool) (s proc.Status, err error) {
+func (l *timeline) awaitStatus(ctx context.Context, description string, done func(proc.Status) bool) (s proc.Status, err error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	err = trial.Wait(ctx, what, proc.QueryEvery, func() (bool, error) {
+	err = trial.Wait(ctx, description, proc.QueryEvery, func() (bool, error) {
 		s = proc.Status{}
 		return l.trial.Cluster.Query(ctx, &s, "cluster", "status") == nil && len(s.Shards) > 0 && done(s), nil
 	})

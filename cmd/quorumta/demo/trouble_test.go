@@ -90,7 +90,7 @@ func (o *operator) reconfigure(old, replacement string) {
 }
 
 // await waits until the text that read returns contains all of want and none of unwanted.
-func (o *operator) await(what string, read func() string, want []string, unwanted ...string) {
+func (o *operator) await(description string, read func() string, want []string, unwanted ...string) {
 	o.t.Helper()
 	for deadline := time.Now().Add(browserTimeout); ; time.Sleep(250 * time.Millisecond) {
 		text := read()
@@ -99,7 +99,7 @@ func (o *operator) await(what string, read func() string, want []string, unwante
 			return
 		}
 		if time.Now().After(deadline) {
-			o.t.Fatalf("%s should contain %q and not %q:\n%s", what, want, unwanted, text)
+			o.t.Fatalf("%s should contain %q and not %q:\n%s", description, want, unwanted, text)
 		}
 	}
 }
@@ -140,7 +140,7 @@ type trouble struct {
 	// overview holds the problem and the next step.
 	overview []string
 	// command must print says during the trouble, and not after it.
-	command, says string
+	command, want string
 	// inspect, if set, checks other pages.
 	inspect func()
 }
@@ -153,7 +153,7 @@ func (o *operator) endure(all ...trouble) {
 		o.t.Log(x.name)
 		x.cause()
 		o.await("the overview", o.text, x.overview)
-		o.awaitCommand(x.command, []string{x.says})
+		o.awaitCommand(x.command, []string{x.want})
 		o.capture(x.name)
 		if x.inspect != nil {
 			x.inspect()
@@ -161,7 +161,7 @@ func (o *operator) endure(all ...trouble) {
 		}
 		x.repair()
 		o.await("the overview", o.text, []string{"Mail is flowing.\n", "No mail is waiting."}, x.overview...)
-		o.awaitCommand(x.command, nil, x.says)
+		o.awaitCommand(x.command, nil, x.want)
 	}
 }
 
@@ -193,7 +193,7 @@ func TestOverviewReportsReplies(t *testing.T) {
 	o.endure(trouble{
 		name: "host rejects everything", cause: func() { big.reply("RCPT", blocked); three("") },
 		overview: []string{big.address + " (next hop for big.example) is rejecting mail", blocked, "suspend or reroute the destination"},
-		command:  "site list", says: "rejecting mail: 127.0.0.1: " + blocked,
+		command:  "site list", want: "rejecting mail: 127.0.0.1: " + blocked,
 		inspect: func() {
 			o.awaitPage("/site/big.example", []string{"Recent mail to big.example failed", blocked})
 			o.awaitPage("/sites", []string{big.address + "\tRejecting mail"})
@@ -202,12 +202,12 @@ func TestOverviewReportsReplies(t *testing.T) {
 	}, trouble{
 		name: "host defers everything", cause: func() { big.reply("RCPT", busy); three(sender) },
 		overview: []string{"is deferring mail", "Mail for 3 recipients is queued", busy, "contact the host’s administrator"},
-		command:  "site list", says: "deferring mail: 127.0.0.1: " + busy,
+		command:  "site list", want: "deferring mail: 127.0.0.1: " + busy,
 		repair: func() { big.reply("RCPT", ""); o.run("queue retry --all") },
 	}, trouble{
 		name: "partly delivered message", cause: func() { campus.reply("RCPT", full); o.mail(sender, "pay@bank.example", "maria@campus.example") },
 		overview: []string{"Mail to campus.example is deferred: the mailbox is full", "1 recipient is waiting", "Ask the recipient to free up space"},
-		command:  "queue list", says: full,
+		command:  "queue list", want: full,
 		inspect: func() {
 			o.awaitPage("/site/bank.example", []string{"bank.example is accepting mail"}, "waits", full)
 			o.awaitPage("/site/"+bank.address, []string{bank.address + " is accepting mail"}, "waits", full) // same host, other port
@@ -220,7 +220,7 @@ func TestOverviewReportsReplies(t *testing.T) {
 	}, trouble{
 		name: "forgotten suspension", cause: func() { o.run("site suspend --domain bank.example --reason audit") },
 		overview: []string{"Mail to bank.example has been suspended", "stays queued until it is resumed"},
-		command:  "site list", says: "suspended by",
+		command:  "site list", want: "suspended by",
 		repair: func() { o.run("site resume --domain bank.example") },
 	})
 }
@@ -229,29 +229,29 @@ func TestOverviewReportsConfigurationErrors(t *testing.T) {
 	t.Parallel()
 	isp, plain, dir := startNextHop(t), startNextHop(t), t.TempDir()
 	isp.requireLogin("relay", "right")
-	wrong, key := testenv.Address(t).String(), filepath.Join(dir, "shop.example.key")
+	invalid, key := testenv.Address(t).String(), filepath.Join(dir, "shop.example.key")
 	o := operate(t, filepath.Join(dir, "nodes"), 1, withRouters(fmt.Sprintf(`transports: [{name: isp, smtp: {auth: {user: relay, password: outdated, over: clear}}}]
 dkim: [{name: news, if: sender.local == "news", selector: '"s1"', key: '"%s/" + from.domain + ".key"'}]
-`, dir), routeTo("isp", isp.address, ", transport: isp"), routeTo("typo", wrong, ""), routeTo("secure", plain.address, ", tls: require")))
+`, dir), routeTo("isp", isp.address, ", transport: isp"), routeTo("typo", invalid, ""), routeTo("secure", plain.address, ", tls: require")))
 	o.endure(trouble{
 		name: "wrong smarthost password", cause: func() { o.mail(sender, "bob@isp.example") },
 		overview: []string{"Mail is being accepted, but not delivered", "does not accept the relay credentials", "535 5.7.8", "Correct the user name and password"},
-		command:  "site list", says: "535 5.7.8",
+		command:  "site list", want: "535 5.7.8",
 		repair: func() { o.reconfigure("outdated", "right"); o.run("queue retry --all") },
 	}, trouble{
 		name: "wrong smarthost address", cause: func() { o.mail(sender, "bob@typo.example") },
-		overview: []string{wrong + " (next hop for typo.example) is refusing connections", "Check that the host is running"},
-		command:  "site list", says: wrong,
-		repair: func() { o.reconfigure(wrong, plain.address); o.run("queue retry --all") },
+		overview: []string{invalid + " (next hop for typo.example) is refusing connections", "Check that the host is running"},
+		command:  "site list", want: invalid,
+		repair: func() { o.reconfigure(invalid, plain.address); o.run("queue retry --all") },
 	}, trouble{
 		name: "host without TLS", cause: func() { o.mail(sender, "bob@secure.example") },
 		overview: []string{"does not meet the TLS policy", "Check the host’s STARTTLS support"},
-		command:  "site list", says: "failing",
+		command:  "site list", want: "failing",
 		repair: func() { o.run("queue remove --all --reason obsolete") },
 	}, trouble{
 		name: "missing DKIM key", cause: func() { o.mail("news@shop.example", "bob@typo.example") },
 		overview: []string{"this relay could not prepare the message", "the signing key is missing", "Fix the file or setting"},
-		command:  "queue list", says: "the signing key is missing",
+		command:  "queue list", want: "the signing key is missing",
 		inspect: func() {
 			o.awaitPage("/site/typo.example", []string{"From this relay, not from a remote host"}, "Deferring mail")
 			o.awaitPage("/messages?q=is:deferred", []string{"the signing key is missing"}, "127.0.0.1")
@@ -285,7 +285,7 @@ func TestOverviewReportsFullDisk(t *testing.T) {
 			o.must(os.WriteFile(filler, make([]byte, int64(fs.Bavail)*fs.Bsize-30e6), 0o600))
 		},
 		overview: []string{"not accepting new mail", "Free disk space is below keep.free_disk", "Free up space on the data disk", "Disk full"},
-		command:  "cluster status", says: "Free disk space is below keep.free_disk",
+		command:  "cluster status", want: "Free disk space is below keep.free_disk",
 		repair: func() { o.must(os.Remove(filler)) },
 	})
 }
@@ -305,12 +305,12 @@ func TestOverviewReportsNodeFailures(t *testing.T) {
 		name:     "node down",
 		cause:    func() { o.watchFailover(others[1].Kill) },
 		overview: []string{"Node n3 is gone", "Restart the node."},
-		command:  "cluster status", says: "Node n3 is gone",
+		command:  "cluster status", want: "Node n3 is gone",
 		repair: func() {
 			o.endure(trouble{
 				name: "lost quorum", cause: others[0].Kill, repair: restart,
 				overview: []string{"The cluster is not accepting mail", "The remaining nodes have no quorum", "Restart the node."},
-				command:  "cluster status", says: "The remaining nodes have no quorum",
+				command:  "cluster status", want: "The remaining nodes have no quorum",
 			})
 		},
 	})

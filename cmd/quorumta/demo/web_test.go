@@ -149,9 +149,9 @@ func (b *browser) awaitText(text string) {
 
 // hasText reports whether the page contains text now. It returns false during navigation.
 func (b *browser) hasText(text string) bool {
-	var there bool
-	err := b.try(chromedp.Evaluate(fmt.Sprintf("document.body.innerText.includes(%q)", text), &there))
-	return err == nil && there
+	var exists bool
+	err := b.try(chromedp.Evaluate(fmt.Sprintf("document.body.innerText.includes(%q)", text), &exists))
+	return err == nil && exists
 }
 
 func (b *browser) click(selector string) {
@@ -186,11 +186,11 @@ func (b *browser) send(s *Stage, l scene.Letter) {
 // deliver sends a message and returns the URL of its page once a search finds it.
 func (b *browser) deliver(s *Stage, l scene.Letter) (page string) {
 	b.t.Helper()
-	mark := strings.ToLower(rand.Text()[:12])
-	l.Subject += " " + mark
+	marker := strings.ToLower(rand.Text()[:12])
+	l.Subject += " " + marker
 	b.send(s, l)
 	for range 100 {
-		b.do(chromedp.Navigate(s.URL(s.firstRunningNode())+"/messages?q=subject:"+mark), chromedp.WaitVisible("h1", chromedp.ByQuery),
+		b.do(chromedp.Navigate(s.URL(s.firstRunningNode())+"/messages?q=subject:"+marker), chromedp.WaitVisible("h1", chromedp.ByQuery),
 			chromedp.Evaluate(`document.querySelector(".mail a")?.href ?? ""`, &page))
 		if page != "" {
 			return page
@@ -206,7 +206,7 @@ func TestPagesRenderAndAreAccessible(t *testing.T) {
 	message := b.deliver(s, scene.Letter{From: "pages@" + scene.Well, To: []string{"maria@" + scene.Full, "lena@" + scene.Well}, Subject: "Invoice 2218"})
 	base := s.URL(s.firstRunningNode())
 	axe := axeSource(t)
-	for _, page := range []struct{ at, says string }{
+	for _, page := range []struct{ at, want string }{
 		{base + "/", "Mail is flowing."},
 		{base + "/messages", "Search examples"},
 		{base + "/messages?q=" + scene.Full, "452 4.2.2 Mailbox is full"},
@@ -233,10 +233,10 @@ func TestPagesRenderAndAreAccessible(t *testing.T) {
 		for _, size := range [][2]int64{{1400, 900}, {380, 800}} {
 			var sideways bool
 			b.do(chromedp.EmulateViewport(size[0], size[1]), theme(size[0]), chromedp.Navigate(page.at))
-			for deadline := time.Now().Add(browserTimeout); strings.Contains(page.at, "/messages?") && !b.hasText(page.says) && time.Now().Before(deadline); {
+			for deadline := time.Now().Add(browserTimeout); strings.Contains(page.at, "/messages?") && !b.hasText(page.want) && time.Now().Before(deadline); {
 				b.do(chromedp.Reload()) // the page does not refresh itself, and a busy node offers no suggestions
 			}
-			b.awaitText(page.says)
+			b.awaitText(page.want)
 			b.do(chromedp.Evaluate("document.documentElement.scrollWidth > innerWidth", &sideways))
 			if sideways {
 				t.Errorf("%s scrolls sideways at %d pixels", page.at, size[0])
@@ -275,14 +275,14 @@ func TestAccessibilityCheckFindsPlantedViolations(t *testing.T) {
 	axe := axeSource(t)
 	b, s := browse(t), stage(t)
 	b.logIn(s)
-	for fault, plant := range map[string]string{
+	for defect, plant := range map[string]string{
 		"image-alt":      `const x = new Image(); x.src = "/look/icon.svg"; main.append(x)`,
 		"label":          `main.append(document.createElement("input"))`,
 		"color-contrast": `const x = document.createElement("p"); x.textContent = "pale"; x.className = "pale"; main.append(x); x.style.color = "rgb(200, 200, 200)"; x.style.background = "rgb(255, 255, 255)"`,
 	} {
 		b.do(chromedp.Navigate(s.URL(s.firstRunningNode())+"/messages"), chromedp.Evaluate(`{ const main = document.getElementById("main"); `+plant+` }`, nil))
-		if found := b.violations(axe); len(found) != 1 || !strings.HasPrefix(found[0], fault+": ") {
-			t.Errorf("planted %s, but axe-core found %q", fault, found)
+		if found := b.violations(axe); len(found) != 1 || !strings.HasPrefix(found[0], defect+": ") {
+			t.Errorf("planted %s, but axe-core found %q", defect, found)
 		}
 	}
 }
@@ -322,25 +322,25 @@ func TestQueueActionsInWebUI(t *testing.T) {
 	b.do(chromedp.Navigate(page))
 	b.click(`form[action="/act/retry"] button`)
 	b.awaitText("Retried")
-	act := func(name, why string, more ...chromedp.Action) {
+	action := func(name, reason string, more ...chromedp.Action) {
 		t.Helper()
 		b.do(chromedp.Navigate(page), follow(`a[href^="/act/`+name+`"]`), chromedp.WaitVisible("form.panel", chromedp.ByQuery))
 		b.do(more...)
-		if why != "" {
-			b.do(chromedp.SendKeys("#why", why, chromedp.ByQuery))
+		if reason != "" {
+			b.do(chromedp.SendKeys("#why", reason, chromedp.ByQuery))
 		}
 		b.do(follow("form.panel button"), chromedp.WaitNotPresent("form.panel", chromedp.ByQuery), chromedp.Navigate(page)) // a slow action shows a progress page first
 	}
-	act("hold", "wrong price, ask sales")
+	action("hold", "wrong price, ask sales")
 	b.awaitText("Held by root")
 	b.awaitText("wrong price, ask sales")
-	act("release", "")
+	action("release", "")
 	b.awaitText("Released")
-	act("edit", "a new address", chromedp.SetValue("#recipients", "nobody@campus.example\nann@partner.example", chromedp.ByQuery))
+	action("edit", "a new address", chromedp.SetValue("#recipients", "nobody@campus.example\nann@partner.example", chromedp.ByQuery))
 	b.awaitText("substituted for")
-	act("reroute", "the other way", chromedp.SendKeys("#hosts", "127.0.0.1:1", chromedp.ByQuery))
+	action("reroute", "the other way", chromedp.SendKeys("#hosts", "127.0.0.1:1", chromedp.ByQuery))
 	b.awaitText("Rerouted")
-	act("bounce", "closed until January")
+	action("bounce", "closed until January")
 	b.awaitText("Bounced by root")
 
 	const others = "many@" + scene.Well
@@ -418,15 +418,15 @@ func TestResendAndRerouteInWebUI(t *testing.T) {
 	b.awaitText("has already been resent")
 
 	site := s.URL(s.firstRunningNode()) + "/site/new.example"
-	for _, x := range []struct{ hosts, says string }{{"mx.new.example", "Rerouted to mx.new.example by root"}, {"", "is not suspended or rerouted"}} {
+	for _, x := range []struct{ hosts, want string }{{"mx.new.example", "Rerouted to mx.new.example by root"}, {"", "is not suspended or rerouted"}} {
 		b.do(chromedp.Navigate(site), follow(`a[href$="/reroute"]`), chromedp.WaitVisible("#hosts", chromedp.ByQuery),
 			chromedp.Evaluate(fmt.Sprintf("document.getElementById('hosts').value = %q", x.hosts), nil),
 			chromedp.SendKeys("#why", "they move", chromedp.ByQuery), follow("form.panel button"))
-		b.awaitText(x.says)
+		b.awaitText(x.want)
 	}
 	b.do(chromedp.Navigate(s.URL(s.firstRunningNode()) + "/audit"))
-	for _, act := range []string{"Resent " + path.Base(page), "Rerouted the domain new.example", "Restored normal routing for new.example"} {
-		b.awaitText(act)
+	for _, action := range []string{"Resent " + path.Base(page), "Rerouted the domain new.example", "Restored normal routing for new.example"} {
+		b.awaitText(action)
 	}
 }
 

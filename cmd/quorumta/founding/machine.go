@@ -103,7 +103,7 @@ func joinLocalNode(ctx context.Context, n setup.Newcomer) (*setup.Admission, err
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	who, err := owner.Lookup(account)
+	user, err := owner.Lookup(account)
 	if err != nil {
 		return nil, err
 	}
@@ -120,17 +120,17 @@ func joinLocalNode(ctx context.Context, n setup.Newcomer) (*setup.Admission, err
 		}
 	}
 	a.Config = filepath.Join(settingsDir, "quorumta.yaml")
-	return a, errors.Join(os.RemoveAll(dir), who.Take(settingsDir), who.TakeIn(settingsDir, names...))
+	return a, errors.Join(os.RemoveAll(dir), user.Take(settingsDir), user.TakeIn(settingsDir, names...))
 }
 
 // chownNodeFiles makes the service account the owner of the node's generated files. The administrator's
 // certificate remains owned by root.
 func chownNodeFiles(m setup.Machine) error {
-	who, err := owner.Lookup(m.User)
+	user, err := owner.Lookup(m.User)
 	if err != nil {
 		return err
 	}
-	if err := who.Take(m.Dir); err != nil {
+	if err := user.Take(m.Dir); err != nil {
 		return err
 	}
 	n := m.Nodes[0].Name
@@ -138,7 +138,7 @@ func chownNodeFiles(m setup.Machine) error {
 	if m.Login != nil {
 		files = append(files, setup.SmarthostPasswordFile)
 	}
-	return who.TakeIn(m.Dir, files...)
+	return user.TakeIn(m.Dir, files...)
 }
 
 // planLocalNode returns the setup plan for this machine, built from the flags, the host name and the system's

@@ -64,7 +64,7 @@ func configurationPage(program string) string {
 	p.writeSection("KEYS")
 	link := regexp.MustCompile(`\[([^\]]+)\]\([^)]*\)`)
 	for _, k := range keydocs.Keys() {
-		fmt.Fprintf(p, ".TP\n.B %s\n%s\n", escape(k.Path), escape(link.ReplaceAllString(fmt.Sprintf("%s. Type: %s. Default: %s.", strings.TrimSuffix(k.What, "."), k.Type, k.Default), "$1")))
+		fmt.Fprintf(p, ".TP\n.B %s\n%s\n", escape(k.Path), escape(link.ReplaceAllString(fmt.Sprintf("%s. Type: %s. Default: %s.", strings.TrimSuffix(k.Description, "."), k.Type, k.Default), "$1")))
 	}
 	p.writeSection("SEE ALSO")
 	fmt.Fprintf(p, ".BR %s (8),\n.I /usr/share/doc/quorumta/configuration.md\n", escape(program))

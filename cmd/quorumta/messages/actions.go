@@ -20,32 +20,32 @@ type actionArgs struct {
 }
 
 // apply performs act on the messages selected by the command line and prints how many were affected.
-func (c *actionArgs) apply(ctx context.Context, s console.Streams, act api.Act) error {
+func (c *actionArgs) apply(ctx context.Context, s console.Streams, action api.Action) error {
 	sel, err := c.parseSelection()
 	if err != nil {
 		return err
 	}
-	return c.applyToSelection(ctx, s, act, sel)
+	return c.applyToSelection(ctx, s, action, sel)
 }
 
 // applyToSelection is like apply, but uses sel instead of the selection flags.
-func (c *actionArgs) applyToSelection(ctx context.Context, s console.Streams, act api.Act, sel api.Selection) error {
-	name := string(act)
-	if act == api.ActResume {
-		name = string(api.ActRelease) // print the name of the command that the user typed
+func (c *actionArgs) applyToSelection(ctx context.Context, s console.Streams, action api.Action, sel api.Selection) error {
+	name := string(action)
+	if action == api.ActionResume {
+		name = string(api.ActionRelease) // print the name of the command that the user typed
 	}
 	return c.applyEach(s, name, sel, func(client *api.Client, id mail.MessageID) (int, error) {
-		q := api.ActRequest{Act: act, ID: id, By: console.Whoami(), Why: c.Why}
+		q := api.ActionRequest{Action: action, ID: id, By: console.Whoami(), Reason: c.Why}
 		if id == "" {
 			q.Selection, q.All = sel, c.All
 		}
-		return client.Act(ctx, q)
+		return client.ApplyAction(ctx, q)
 	})
 }
 
 // applyEach calls act for each message ID on the command line, or once with an empty ID for a selection, and
 // prints the total count. A failure for one message does not stop the others.
-func (c *actionArgs) applyEach(s console.Streams, name string, sel api.Selection, act func(*api.Client, mail.MessageID) (int, error)) error {
+func (c *actionArgs) applyEach(s console.Streams, name string, sel api.Selection, action func(*api.Client, mail.MessageID) (int, error)) error {
 	if len(c.IDs) == 0 && sel == (api.Selection{}) && !c.All {
 		return console.UsageError{Text: "no messages selected; give message IDs, selection flags such as --domain, or --all"}
 	}
@@ -67,10 +67,10 @@ func (c *actionArgs) applyEach(s console.Streams, name string, sel api.Selection
 	defer client.Close()
 	total := 0
 	if len(ids) == 0 {
-		total, err = act(client, "")
+		total, err = action(client, "")
 	}
 	for _, id := range ids {
-		n, failed := act(client, id)
+		n, failed := action(client, id)
 		total += n
 		if failed != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", id, failed))
@@ -92,7 +92,7 @@ type holdCmd struct{ actionArgs }
 
 // Run puts the selected messages on hold.
 func (c *holdCmd) Run(ctx context.Context, s console.Streams) error {
-	return c.apply(ctx, s, api.ActHold)
+	return c.apply(ctx, s, api.ActionHold)
 }
 
 type releaseCmd struct {
@@ -107,18 +107,18 @@ func (c *releaseCmd) Run(ctx context.Context, s console.Streams) error {
 		return c.releaseRecipients(ctx, s)
 	}
 	if !c.Restored {
-		return c.apply(ctx, s, api.ActRelease)
+		return c.apply(ctx, s, api.ActionRelease)
 	}
 	sel, err := c.parseSelection()
 	if err != nil {
 		return err
 	}
 	if len(c.IDs) > 0 {
-		return c.applyToSelection(ctx, s, api.ActResume, sel)
+		return c.applyToSelection(ctx, s, api.ActionResume, sel)
 	}
 	if sel != (api.Selection{}) {
 		sel.Restored = true
-		return c.applyToSelection(ctx, s, api.ActResume, sel)
+		return c.applyToSelection(ctx, s, api.ActionResume, sel)
 	}
 	client, err := c.Dial()
 	if err != nil {
@@ -140,8 +140,8 @@ func (c *releaseCmd) releaseRecipients(ctx context.Context, s console.Streams) e
 	if len(c.IDs) != 1 || c.Restored {
 		return console.UsageError{Text: "--recipient requires exactly one message ID and cannot be combined with --restored"}
 	}
-	return c.applyEach(s, string(api.ActRelease), api.Selection{}, func(client *api.Client, id mail.MessageID) (int, error) {
-		return client.Act(ctx, api.ActRequest{Act: api.ActRelease, ID: id, Recipients: c.Recipient, By: console.Whoami(), Why: c.Why})
+	return c.applyEach(s, string(api.ActionRelease), api.Selection{}, func(client *api.Client, id mail.MessageID) (int, error) {
+		return client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionRelease, ID: id, Recipients: c.Recipient, By: console.Whoami(), Reason: c.Why})
 	})
 }
 
@@ -149,14 +149,14 @@ type retryCmd struct{ actionArgs }
 
 // Run makes the selected messages due for delivery now.
 func (c *retryCmd) Run(ctx context.Context, s console.Streams) error {
-	return c.apply(ctx, s, api.ActRetry)
+	return c.apply(ctx, s, api.ActionRetry)
 }
 
 type removeCmd struct{ actionArgs }
 
 // Run removes the selected messages from the queue without notifying their senders.
 func (c *removeCmd) Run(ctx context.Context, s console.Streams) error {
-	return c.apply(ctx, s, api.ActRemove)
+	return c.apply(ctx, s, api.ActionRemove)
 }
 
 type bounceCmd struct{ actionArgs }
@@ -173,13 +173,13 @@ func (c *bounceCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	return c.applyEach(s, "bounce", sel, func(client *api.Client, id mail.MessageID) (int, error) {
-		q := api.BounceRequest{ID: id, By: console.Whoami(), Why: c.Why}
+		q := api.BounceRequest{ID: id, By: console.Whoami(), Reason: c.Why}
 		if id == "" {
 			q.Selection, q.All = sel, c.All
 		}
 		done, err := client.Bounce(ctx, q)
-		for _, why := range done.Left {
-			fmt.Fprintln(s.Err, why)
+		for _, reason := range done.Skipped {
+			fmt.Fprintln(s.Err, reason)
 		}
 		return done.Count, err
 	})

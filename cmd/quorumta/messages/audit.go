@@ -23,7 +23,7 @@ type Audit struct {
 
 // Run fetches up to --limit matching audit log entries and prints them.
 func (c *Audit) Run(ctx context.Context, s console.Streams) error {
-	q, now := api.AuditRequest{Words: strings.Join(c.Words, " ")}, time.Now()
+	q, now := api.AuditRequest{Query: strings.Join(c.Words, " ")}, time.Now()
 	var err error
 	if q.Since, q.Until, err = console.Between(c.Since, c.Until, now); err != nil {
 		return err
@@ -36,16 +36,16 @@ func (c *Audit) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	defer client.Close()
-	all := &api.Audit{Acts: []api.AuditedAct{}, More: true}
-	for all.More && len(all.Acts) < c.Limit {
-		q.Limit = min(1000, c.Limit-len(all.Acts))
+	all := &api.Audit{Records: []api.AuditRecord{}, More: true}
+	for all.More && len(all.Records) < c.Limit {
+		q.Limit = min(1000, c.Limit-len(all.Records))
 		page, err := client.Audit(ctx, q)
 		if err != nil {
 			return err
 		}
-		page.Acts = append(all.Acts, page.Acts...)
+		page.Records = append(all.Records, page.Records...)
 		if all = page; all.More {
-			q.Until = &all.Acts[len(all.Acts)-1].At
+			q.Until = &all.Records[len(all.Records)-1].At
 		}
 	}
 	if c.JSON {
@@ -58,37 +58,37 @@ func (c *Audit) Run(ctx context.Context, s console.Streams) error {
 // incomplete.
 func printAuditLog(s console.Streams, all *api.Audit, now time.Time) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
-	if len(all.Acts) > 0 {
+	if len(all.Records) > 0 {
 		fmt.Fprintln(w, "TIME\tUSER\tACTION\tTARGET\tREASON")
 	}
-	for i := range all.Acts {
-		a := &all.Acts[i]
-		what, touched := a.Command(), strings.Join(a.Touched[:min(len(a.Touched), 2)], ", ")
-		if a.How != "" {
-			what += " (" + a.How + ")"
+	for i := range all.Records {
+		a := &all.Records[i]
+		command, touched := a.Command(), strings.Join(a.Affected[:min(len(a.Affected), 2)], ", ")
+		if a.Arguments != "" {
+			command += " (" + a.Arguments + ")"
 		}
 		if a.Unknown {
-			what += ", outcome unknown: " + a.Error
+			command += ", outcome unknown: " + a.Error
 		} else if a.Error != "" {
-			what += ", failed: " + a.Error
+			command += ", failed: " + a.Error
 		}
-		if a.Count > min(len(a.Touched), 2) {
+		if a.Count > min(len(a.Affected), 2) {
 			touched = strings.TrimSuffix(fmt.Sprintf("%d messages: %s", a.Count, touched), ": ")
 		}
 		fmt.Fprint(w, formatShortTime(a.At.Local(), now))
-		for _, text := range []string{a.By, what, touched, a.Why} {
+		for _, text := range []string{a.By, command, touched, a.Reason} {
 			fmt.Fprint(w, "\t", console.OneLine(cmp.Or(text, "-")))
 		}
 		fmt.Fprintln(w)
 	}
 	err := w.Flush()
-	for _, why := range all.Missing {
-		fmt.Fprintln(s.Err, "the list may be incomplete:", why)
+	for _, reason := range all.Missing {
+		fmt.Fprintln(s.Err, "the list may be incomplete:", reason)
 	}
 	switch {
 	case all.More:
 		fmt.Fprintln(s.Err, "the audit log has older entries; raise --limit or use --until to see them")
-	case len(all.Acts) == 0:
+	case len(all.Records) == 0:
 		fmt.Fprintln(s.Err, "no matching audit log entries found")
 	}
 	return err

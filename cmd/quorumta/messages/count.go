@@ -31,10 +31,10 @@ func (c *countCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	defer from.Close()
-	ask := func() (*api.Totals, error) {
+	query := func() (*api.Totals, error) {
 		return from.Count(ctx, api.CountRequest{Selection: chosen, By: c.By, Limit: c.Limit})
 	}
-	t, err := retryWhileStale(ctx, ask, func(t *api.Totals) []uint16 { return t.Stale })
+	t, err := retryWhileStale(ctx, query, func(t *api.Totals) []uint16 { return t.Stale })
 	switch {
 	case err != nil:
 		return err
@@ -49,13 +49,13 @@ func (c *countCmd) Run(ctx context.Context, s console.Streams) error {
 // printTotals prints the queue totals or the age table, after a notice for each shard whose restored mail is
 // paused.
 func printTotals(s console.Streams, t *api.Totals) error {
-	for _, why := range t.Suspended {
-		how := "restored from a backup"
-		if why.By == salvage.ByRecover {
-			how = "recovered from a surviving node"
+	for _, reason := range t.Suspended {
+		description := "restored from a backup"
+		if reason.By == salvage.ByRecover {
+			description = "recovered from a surviving node"
 		}
 		fmt.Fprintf(s.Err, "shard %d was %s as of %s; its mail is not delivered until you run quorumta queue release --restored\n",
-			why.Shard, how, why.Backup.Format(time.RFC3339))
+			reason.Shard, description, reason.Backup.Format(time.RFC3339))
 	}
 	if t.Ages != nil {
 		return printAges(s, t.Ages)

@@ -16,9 +16,9 @@ type delivery struct {
 	// Type is success, defer, failure or inprogress.
 	Type  string         `json:"type"`
 	MsgID mail.MessageID `json:"msgid"`
-	sent
+	senderInfo
 	Recipient string `json:"recipient"`
-	way
+	routeInfo
 	Size int64 `json:"size"`
 	// Message is the server's reply, or else the error category.
 	Message    string `json:"message,omitempty"`
@@ -28,8 +28,8 @@ type delivery struct {
 	HeaderID   string `json:"header_id,omitempty"`
 }
 
-// sent identifies the sender and client of a message.
-type sent struct {
+// senderInfo identifies the sender and client of a message.
+type senderInfo struct {
 	Sender     string `json:"sender"`
 	SenderAuth string `json:"senderauth,omitempty"`
 	SenderIP   string `json:"senderip,omitempty"`
@@ -37,8 +37,8 @@ type sent struct {
 	Domain     string `json:"domain,omitempty"`
 }
 
-// way describes the route that a delivery attempt took.
-type way struct {
+// routeInfo describes the route that a delivery attempt took.
+type routeInfo struct {
 	Router    string `json:"router,omitempty"`
 	Transport string `json:"transport,omitempty"`
 	Host      string `json:"host,omitempty"`
@@ -62,11 +62,11 @@ type reporter struct {
 // newReporter returns a reporter that uses client to fetch message histories.
 func newReporter(ctx context.Context, client *api.Client) *reporter {
 	return &reporter{accepted: map[mail.MessageID]api.Event{}, show: func(id mail.MessageID) ([]api.Event, error) {
-		shown, err := client.Show(ctx, api.ShowRequest{ID: id})
+		response, err := client.Show(ctx, api.ShowRequest{ID: id})
 		if err != nil {
 			return nil, err
 		}
-		return shown.History, nil
+		return response.History, nil
 	}}
 }
 
@@ -80,17 +80,17 @@ func (r *reporter) toDelivery(e *api.Event) (*delivery, error) {
 	if kind == "" || e.Event == "in_doubt" && e.Node == "" { // no attempt was made: the client was told to resubmit
 		return nil, nil
 	}
-	birth, err := r.acceptedEvent(e.ID)
+	accepted, err := r.acceptedEvent(e.ID)
 	if err != nil {
 		return nil, err
 	}
 	d := &delivery{Type: kind, MsgID: e.ID, Recipient: e.Recipient, ActionTime: e.At.Unix()}
-	if a := e.Attempted; a != nil {
+	if a := e.AttemptDetails; a != nil {
 		d.Router, d.Transport, d.Host, d.IP, d.Message = a.Router, a.Transport, a.Host, a.IP, cmp.Or(a.Reply, a.Error)
 	}
-	if b := birth.Born; b != nil {
+	if b := accepted.Acceptance; b != nil {
 		d.Sender, d.SenderAuth, d.SenderIP, d.SenderHost = b.From, b.Login, b.Client, b.Helo
-		d.Size, d.Subject, d.HeaderID, d.SendTime = b.Size, b.Subject, b.HeaderID, birth.At.Unix()
+		d.Size, d.Subject, d.HeaderID, d.SendTime = b.Size, b.Subject, b.HeaderID, accepted.At.Unix()
 		d.Domain = b.From[strings.LastIndexByte(b.From, '@')+1:]
 	}
 	return d, nil

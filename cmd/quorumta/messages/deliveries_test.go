@@ -15,19 +15,19 @@ import (
 // shown.
 func TestDeliveryRecordsIncludeSenderDetails(t *testing.T) {
 	at := api.Time{Time: time.Unix(1_700_000_000, 0)}
-	birth := func(id mail.MessageID) api.Event {
-		return api.Event{Event: "accepted", ID: id, At: at, Born: &api.Born{From: "ann@shop.example", Size: 7, Subject: "Order",
+	accepted := func(id mail.MessageID) api.Event {
+		return api.Event{Event: "accepted", ID: id, At: at, Acceptance: &api.Acceptance{From: "ann@shop.example", Size: 7, Subject: "Order",
 			Caller: api.Caller{Client: "192.0.2.7", Helo: "web1", Login: "ann"}}}
 	}
-	asked := 0
+	requested := 0
 	r := &reporter{accepted: map[mail.MessageID]api.Event{}, show: func(id mail.MessageID) ([]api.Event, error) {
-		asked++
+		requested++
 		if id == "gone" {
 			return nil, errors.New("no such message")
 		}
-		return []api.Event{birth(id)}, nil
+		return []api.Event{accepted(id)}, nil
 	}}
-	first := birth("a")
+	first := accepted("a")
 	if d, err := r.toDelivery(&first); d != nil || err != nil {
 		t.Errorf("toDelivery(accepted) = %+v, %v; want nil", d, err)
 	}
@@ -36,7 +36,7 @@ func TestDeliveryRecordsIncludeSenderDetails(t *testing.T) {
 	}
 	for _, id := range []mail.MessageID{"a", "b", "b"} {
 		d, err := r.toDelivery(&api.Event{Event: "deferred", ID: id, At: at, Recipient: "bob@x.example",
-			Attempted: &api.Attempted{Router: "mx", Transport: "smtp", Host: "mx.x.example", IP: "192.0.2.8", Reply: "451 later"}})
+			AttemptDetails: &api.AttemptDetails{Router: "mx", Transport: "smtp", Host: "mx.x.example", IP: "192.0.2.8", Reply: "451 later"}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -48,8 +48,8 @@ func TestDeliveryRecordsIncludeSenderDetails(t *testing.T) {
 			t.Errorf("toDelivery(deferred) = %s, %v; want\n%s", got, err, want)
 		}
 	}
-	if asked != 1 {
-		t.Errorf("the history was fetched %d times, want 1", asked)
+	if requested != 1 {
+		t.Errorf("the history was fetched %d times, want 1", requested)
 	}
 	if _, err := r.toDelivery(&api.Event{Event: "failed", ID: "gone"}); err == nil || !strings.Contains(err.Error(), "no such") {
 		t.Errorf("toDelivery() for an unknown message = %v, want the lookup error", err)

@@ -32,7 +32,7 @@ func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	return c.applyEach(s, "reroute", sel, func(client *api.Client, id mail.MessageID) (int, error) {
-		q := api.RerouteRequest{ID: id, Hosts: c.Host, By: console.Whoami(), Why: c.Why}
+		q := api.RerouteRequest{ID: id, Hosts: c.Host, By: console.Whoami(), Reason: c.Why}
 		if id == "" {
 			q.Selection, q.All = sel, c.All
 		}
@@ -55,7 +55,7 @@ func (c *editCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return console.UsageError{Text: fmt.Sprintf("%s: %v", c.ID, err)}
 	}
-	q := api.EditRequest{ID: id, Drop: c.Drop, Add: c.Add, By: console.Whoami(), Why: c.Why}
+	q := api.EditRequest{ID: id, Drop: c.Drop, Add: c.Add, By: console.Whoami(), Reason: c.Why}
 	for _, text := range append(c.Drop, c.Add...) {
 		if !isAddress(text) {
 			return console.UsageError{Text: text + " is not a valid email address; use the form user@domain"}
@@ -126,13 +126,13 @@ func (c *resendCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	defer client.Close()
-	made, err := client.Resend(ctx, api.ResendRequest{ID: id, To: c.To, By: console.Whoami(), Why: c.Why})
+	resent, err := client.Resend(ctx, api.ResendRequest{ID: id, To: c.To, By: console.Whoami(), Reason: c.Why})
 	if err != nil {
 		return err
 	}
 	if c.JSON {
-		return console.PrintJSON(s.Out, made)
+		return console.PrintJSON(s.Out, resent)
 	}
-	_, err = fmt.Fprintf(s.Out, "resend: %s was queued again as %s\n", id, made.ID)
+	_, err = fmt.Fprintf(s.Out, "resend: %s was queued again as %s\n", id, resent.ID)
 	return err
 }

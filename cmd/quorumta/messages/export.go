@@ -34,10 +34,10 @@ func (c *Events) export(ctx context.Context, s console.Streams, client *api.Clie
 		s.Out = s.Binary
 	}
 	out := bufio.NewWriterSize(s.Out, 256<<10)
-	table, rows, told := tables.New(c.Format, out), 0, time.Now()
+	table, rows, lastReport := tables.New(c.Format, out), 0, time.Now()
 	write := func(e *api.Numbered) error {
-		if rows++; rows%1000 == 0 && time.Since(told) >= progressEvery {
-			told = time.Now()
+		if rows++; rows%1000 == 0 && time.Since(lastReport) >= progressEvery {
+			lastReport = time.Now()
 			fmt.Fprintln(s.Err, rows, "events exported so far")
 		}
 		return table.Write(e)
@@ -62,7 +62,7 @@ func forEachEvent(ctx context.Context, client *api.Client, q api.EventPageReques
 			return err
 		}
 		if len(page.Missing) > 0 {
-			return fmt.Errorf("the export is incomplete because %w (%s)", api.ErrNoMajority, strings.Join(page.Missing, "; "))
+			return fmt.Errorf("the export is incomplete because %w (%s)", api.ErrNoQuorum, strings.Join(page.Missing, "; "))
 		}
 		for i := range page.Events {
 			if err := f(&page.Events[i]); err != nil {

@@ -125,7 +125,7 @@ func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 		if c.Limit > 0 {
 			limit = min(limit, c.Limit-len(all.Messages))
 		}
-		q := api.ListRequest{Selection: chosen, Cursor: all.Cursor, Limit: limit, Waits: !c.JSON && len(all.Messages) == 0, At: at}
+		q := api.ListRequest{Selection: chosen, Cursor: all.Cursor, Limit: limit, WaitReasons: !c.JSON && len(all.Messages) == 0, At: at}
 		page, err := retryWhileStale(ctx, func() (*api.List, error) { return client.List(ctx, q) }, func(l *api.List) []uint16 {
 			if len(all.Stale) > 0 {
 				return nil // an earlier page has already waited for a leader
@@ -155,7 +155,7 @@ func staleShardsError(stale []uint16) error {
 	if len(stale) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w, so the output may be out of date; these shards have no reachable leader: %s", api.ErrNoMajority, strings.Trim(fmt.Sprint(stale), "[]"))
+	return fmt.Errorf("%w, so the output may be out of date; these shards have no reachable leader: %s", api.ErrNoQuorum, strings.Trim(fmt.Sprint(stale), "[]"))
 }
 
 // failoverWait is how long a command waits for shards to elect a new leader.
@@ -272,14 +272,14 @@ func formatEventDetails(e api.Event) string {
 			parts = append(parts, label+value)
 		}
 	}
-	if a := e.Attempted; a != nil {
+	if a := e.AttemptDetails; a != nil {
 		add("by ", a.Router)
 		add("at ", a.Host)
 		add("said ", a.Reply)
 		add("forwarded to ", a.FinalRecipient)
 		add("type ", a.FeedbackType)
 	}
-	if b := e.Born; b != nil {
+	if b := e.Acceptance; b != nil {
 		add("from ", "<"+b.From+">")
 		add("client ", b.Client)
 		add("login ", b.Login)
@@ -294,8 +294,8 @@ func formatEventDetails(e api.Event) string {
 		}
 		add("rules ", strings.Join(b.Rules, ","))
 		add("header ", strings.Join(b.Header, ", "))
-		for i := range b.Treatments {
-			add("", formatTreatment(&b.Treatments[i]))
+		for i := range b.PolicyActions {
+			add("", formatPolicyAction(&b.PolicyActions[i]))
 		}
 		add("journal report ", string(b.JournalReport))
 		if b.Journal {
@@ -307,6 +307,6 @@ func formatEventDetails(e api.Event) string {
 		add("due ", e.Due.Format(time.RFC3339))
 	}
 	add("by ", e.By)
-	add("because ", e.Why)
+	add("because ", e.Reason)
 	return strings.Join(parts, "; ")
 }

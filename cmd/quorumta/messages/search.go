@@ -99,29 +99,29 @@ func (c *Search) Run(ctx context.Context, s console.Streams) error {
 			break
 		}
 	}
-	refused, err := c.findRefusals(ctx, client, all.OnlyRefused)
+	refused, err := c.findRejections(ctx, client, all.OnlyRefused)
 	switch {
 	case err != nil:
 		return err
 	case c.JSON:
 		return console.PrintJSON(s.Out, struct {
 			*api.Search
-			Refused *api.Refusals `json:"refused,omitempty"`
+			Refused *api.Rejections `json:"refused,omitempty"`
 		}{all, refused})
 	case all.OnlyRefused:
-		return printRefusals(s, refused, true, time.Now())
+		return printRejections(s, refused, true, time.Now())
 	}
 	if err := printSearchResult(s, all, time.Now()); err != nil || refused == nil {
 		return err
 	}
-	return printRefusals(s, refused, false, time.Now())
+	return printRejections(s, refused, false, time.Now())
 }
 
 // needsNextPage reports whether to fetch another page, given the requested page size and the number of
 // messages fetched earlier. A short page means that the node used up its time limit, so the search stops
 // there.
-func (c *Search) needsNextPage(page *api.Search, asked, before int) bool {
-	return page.Cursor != "" && len(page.Messages) == asked && before+asked < c.Limit
+func (c *Search) needsNextPage(page *api.Search, requested, before int) bool {
+	return page.Cursor != "" && len(page.Messages) == requested && before+requested < c.Limit
 }
 
 // printSearchResult prints the matching messages, and notes on standard error if the result is empty or
@@ -132,8 +132,8 @@ func printSearchResult(s console.Streams, found *api.Search, now time.Time) erro
 			return err
 		}
 	}
-	for _, why := range found.Missing {
-		fmt.Fprintln(s.Err, "results may be incomplete:", why)
+	for _, reason := range found.Missing {
+		fmt.Fprintln(s.Err, "results may be incomplete:", reason)
 	}
 	since := "the history is empty"
 	if found.Since != nil {
@@ -145,15 +145,15 @@ func printSearchResult(s console.Streams, found *api.Search, now time.Time) erro
 	case found.Cursor != "":
 		fmt.Fprintf(s.Err, "more results: repeat the command with --cursor %s\n", found.Cursor)
 	case len(found.Messages) == 0:
-		looked := "any message"
-		if len(found.Understood) > 0 {
-			looked = strings.Join(found.Understood, ", and ")
+		searched := "any message"
+		if len(found.Interpretation) > 0 {
+			searched = strings.Join(found.Interpretation, ", and ")
 		}
 		scope := ""
 		if len(found.Missing) > 0 {
 			scope = " in the available data"
 		}
-		fmt.Fprintf(s.Err, "no messages found%s; searched for %s; %s\n", scope, looked, since)
+		fmt.Fprintf(s.Err, "no messages found%s; searched for %s; %s\n", scope, searched, since)
 	}
 	return nil
 }

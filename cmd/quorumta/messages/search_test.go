@@ -40,7 +40,7 @@ func TestSearchOutputExplainsEmptyAndPartialResults(t *testing.T) {
 	now := time.Now()
 	at := func(d time.Duration) *api.Time { return &api.Time{Time: now.Add(d)} }
 	for want, found := range map[string]api.Search{
-		"no messages found; searched for client 192.0.2.1; the history begins on": {Since: at(-time.Hour), Understood: []string{"client 192.0.2.1"}},
+		"no messages found; searched for client 192.0.2.1; the history begins on": {Since: at(-time.Hour), Interpretation: []string{"client 192.0.2.1"}},
 		"no messages found; searched for any message; the history is empty":       {},
 		"no matches so far; continue the search with --cursor 07":                 {Cursor: "07"},
 		"results may be incomplete: shard 3 does not answer":                      {Missing: []string{"shard 3 does not answer"}},
@@ -58,9 +58,9 @@ func TestSearchOutputExplainsEmptyAndPartialResults(t *testing.T) {
 func TestSearchStopsAfterShortPage(t *testing.T) {
 	c := Search{Limit: 1500}
 	for _, x := range []struct {
-		found, asked, before int
-		cursor               string
-		more                 bool
+		found, requested, before int
+		cursor                   string
+		more                     bool
 	}{
 		{0, 1000, 0, "x", false},
 		{999, 1000, 0, "x", false},
@@ -69,7 +69,7 @@ func TestSearchStopsAfterShortPage(t *testing.T) {
 		{500, 500, 1000, "x", false},
 	} {
 		page := &api.Search{Cursor: x.cursor, Messages: make([]api.Found, x.found)}
-		if more := c.needsNextPage(page, x.asked, x.before); more != x.more {
+		if more := c.needsNextPage(page, x.requested, x.before); more != x.more {
 			t.Errorf("needsNextPage(%+v) = %t, want the opposite", x, more)
 		}
 	}

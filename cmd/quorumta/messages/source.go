@@ -73,7 +73,7 @@ func copyContent(ctx context.Context, from reader, id mail.MessageID, to io.Writ
 	if err != nil {
 		return err
 	}
-	if !c.Whole {
+	if !c.Complete {
 		return fmt.Errorf("message %s is too large to fetch from a node (the limit is %d bytes); run quorumta cluster backup, then read the message with --backup FILE", id, len(c.Text))
 	}
 	_, err = to.Write(c.Text)

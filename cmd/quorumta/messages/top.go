@@ -44,12 +44,12 @@ func (c *Top) Run(ctx context.Context, s console.Streams) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, strings.ToUpper(c.By)+"\tMESSAGES\tRECIPIENTS\tBYTES\tREFUSED\tDELIVERED\tDEFERRED\tFAILED\tBOUNCES\tCOMPLAINTS\tMEDIAN TIME")
 	for _, r := range top.Rows {
-		took := "-"
-		if r.HalfWithinMS > 0 {
-			took = (time.Duration(r.HalfWithinMS) * time.Millisecond).String()
+		elapsed := "-"
+		if r.MedianMS > 0 {
+			elapsed = (time.Duration(r.MedianMS) * time.Millisecond).String()
 		}
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n",
-			console.OneLine(r.Name), r.Messages, r.Recipients, r.Bytes, r.Refused, r.Delivered, r.Deferred, r.Failed, r.Bounces, r.Complaints, took)
+			console.OneLine(r.Name), r.Messages, r.Recipients, r.Bytes, r.Refused, r.Delivered, r.Deferred, r.Failed, r.Bounces, r.Complaints, elapsed)
 	}
 	if top.Partial {
 		defer fmt.Fprintln(s.Err, "there were too many distinct names to track them all, so small counts may be too low")

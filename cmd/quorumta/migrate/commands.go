@@ -50,7 +50,7 @@ func (c *postfixCmd) Run(s console.Streams, checker Checker) error {
 	if err != nil {
 		return err
 	}
-	source := postfix.Source{Main: absolutePath(c.Main), Hostname: host, Postconf: postfix.FindPostconf(), LeaveOut: c.LeaveOut, Programs: c.sendmailSocket()}
+	source := postfix.Source{Main: absolutePath(c.Main), Hostname: host, Postconf: postfix.FindPostconf(), OmitUnsupported: c.LeaveOut, Programs: c.sendmailSocket()}
 	if c.Master != "" {
 		source.Master = absolutePath(c.Master)
 	}
@@ -72,7 +72,7 @@ func (c *eximCmd) Run(s console.Streams, checker Checker) error {
 	if err != nil {
 		return err
 	}
-	result, err := exim.Convert(exim.Source{Path: absolutePath(c.Config), Hostname: host, LeaveOut: c.LeaveOut, Programs: c.sendmailSocket(), Program: exim.FindProgram()})
+	result, err := exim.Convert(exim.Source{Path: absolutePath(c.Config), Hostname: host, OmitUnsupported: c.LeaveOut, Programs: c.sendmailSocket(), Program: exim.FindProgram()})
 	if err != nil {
 		return err
 	}
@@ -177,11 +177,11 @@ func (o *output) writeFile(path string, stream io.Writer, write func(io.Writer) 
 	if path == "" {
 		return write(stream)
 	}
-	how := os.O_WRONLY | os.O_CREATE | os.O_EXCL
+	flags := os.O_WRONLY | os.O_CREATE | os.O_EXCL
 	if o.Force {
-		how = os.O_WRONLY | os.O_CREATE | os.O_TRUNC
+		flags = os.O_WRONLY | os.O_CREATE | os.O_TRUNC
 	}
-	f, err := os.OpenFile(path, how, 0o600)
+	f, err := os.OpenFile(path, flags, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%s already exists; choose a different file name or use --force to overwrite it", path)
 	}
@@ -199,8 +199,8 @@ var (
 )
 
 // extractNodeSections returns the node-specific sections of a configuration, with relative paths resolved
-// against folder.
-func extractNodeSections(text, folder string) string {
+// against dir.
+func extractNodeSections(text, dir string) string {
 	var b strings.Builder
 	inside := false
 	for line := range strings.Lines(text) {
@@ -210,7 +210,7 @@ func extractNodeSections(text, folder string) string {
 		if inside {
 			b.WriteString(relativePath.ReplaceAllStringFunc(line, func(pair string) string {
 				key, path, _ := strings.Cut(pair, ": ")
-				return key + ": " + filepath.Join(folder, path)
+				return key + ": " + filepath.Join(dir, path)
 			}))
 		}
 	}

@@ -23,8 +23,8 @@ func passesCheck(path string, w io.Writer) bool {
 
 // An existing file is overwritten only with --force, and the report goes to the requested place.
 func TestImportWritesConfigurationAndReport(t *testing.T) {
-	folder := t.TempDir()
-	path := func(name string) string { return filepath.Join(folder, name) }
+	dir := t.TempDir()
+	path := func(name string) string { return filepath.Join(dir, name) }
 	for name, text := range map[string]string{
 		"main.cf": "myhostname = a.example\nmynetworks = 192.0.2.0/24\nsmtpd_proxy_filter = 127.0.0.1:1\n",
 		"n1.yaml": "# a comment\nnode: n7\nhostname: n7.example\ndata: data\ncluster:\n  tls: {ca: ca.pem, cert: n7.pem, key: n7.key}\nkeep: {free_disk: 1GB}\n",
@@ -73,8 +73,8 @@ func TestImportWritesConfigurationAndReport(t *testing.T) {
 
 // Every importer keeps the listener for the sendmail command, and accepts its mail before all other rules.
 func TestImportKeepsSendmailListener(t *testing.T) {
-	folder := t.TempDir()
-	path := func(name string) string { return filepath.Join(folder, name) }
+	dir := t.TempDir()
+	path := func(name string) string { return filepath.Join(dir, name) }
 	for name, text := range map[string]string{
 		"main.cf": "smtpd_client_restrictions = reject\n", "exim.conf": "acl_smtp_connect = deny\n", "sendmail.mc": "DAEMON_OPTIONS(`Name=local')\n",
 		"n1.yaml": strings.Replace(newConfig, "listeners: [", "listeners: [{name: cron, address: /run/mail/in, submission: {}}, ", 1), "ca.pem": "", "n1.pem": "", "n1.key": "",

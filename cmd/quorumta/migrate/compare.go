@@ -90,7 +90,7 @@ func (c *compareCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	out := &x.comparison
-	if out.Headless = v.Headless; out.Recipients+out.Headless == 0 {
+	if out.Headless = v.UnknownSender; out.Recipients+out.Headless == 0 {
 		return fmt.Errorf("%s: no Postfix, Exim or Sendmail mail records found; check that these are mail log files", strings.Join(c.Logs, ", "))
 	}
 	out.Groups = summarizeGroups(slices.Collect(maps.Values(x.groups)))
@@ -126,7 +126,7 @@ const maxCachedResults = 20_000
 // cachedResult returns what the new configuration does with r, from the cache if possible. It fails only if an
 // address is invalid.
 func (c *comparer) cachedResult(r *logs.Recipient) (*result, error) {
-	key := strings.Join([]string{r.IP, r.Name, r.Helo, r.Login, r.Service, r.Sender, r.Original, r.Refused, strconv.FormatInt(r.Size, 10)}, "\x00")
+	key := strings.Join([]string{r.IP, r.Name, r.Helo, r.Login, r.Service, r.Sender, r.Original, r.Rejection, strconv.FormatInt(r.Size, 10)}, "\x00")
 	if now, ok := c.cache[key]; ok {
 		return now, nil
 	}
@@ -152,13 +152,13 @@ func (c *comparer) resultFor(r *logs.Recipient) (*result, error) {
 	if err != nil || !now.isFilteredBy(r.IP) {
 		return now, err
 	}
-	if was, _ := describeDifference(r, now); was == "" {
+	if before, _ := describeDifference(r, now); before == "" {
 		return now, nil
 	}
 	for _, l := range c.evaluator.file.Listeners {
-		back := *r
-		back.Service = l.Name
-		if other, err := c.cachedResult(&back); err == nil && !l.Local() && other.reply == "" && !other.isFilteredBy(r.IP) {
+		reversed := *r
+		reversed.Service = l.Name
+		if other, err := c.cachedResult(&reversed); err == nil && !l.Local() && other.reply == "" && !other.isFilteredBy(r.IP) {
 			assumed := *other
 			assumed.unknowns = append(slices.Clone(other.unknowns), "the listener that took mail back from the content filter")
 			return &assumed, nil
@@ -169,7 +169,7 @@ func (c *comparer) resultFor(r *logs.Recipient) (*result, error) {
 
 // compareRecipient compares the logged outcome for one recipient with the new result, and updates the counts.
 func (c *comparer) compareRecipient(r logs.Recipient) error {
-	if r.Waits {
+	if r.Deferred {
 		return c.ctx.Err() // a later line has the final outcome
 	}
 	c.Recipients++
@@ -178,14 +178,14 @@ func (c *comparer) compareRecipient(r logs.Recipient) error {
 		c.Unread++
 		return c.ctx.Err()
 	}
-	for _, what := range now.unknowns {
-		c.Untold[what]++
+	for _, unknown := range now.unknowns {
+		c.Untold[unknown]++
 	}
-	switch was, is := describeDifference(&r, now); {
-	case now.dnsFailed && (was != "" || now.reply != ""):
+	switch before, after := describeDifference(&r, now); {
+	case now.dnsFailed && (before != "" || now.reply != ""):
 		c.NoDNS++
-	case was != "":
-		c.addDifference(&r, now, was, is)
+	case before != "":
+		c.addDifference(&r, now, before, after)
 	default:
 		c.Same++
 	}
@@ -220,14 +220,14 @@ func (c *comparer) findExtraRecipients(all []logs.Recipient) error {
 }
 
 // addDifference counts a difference in its group, creating the group with r as its example if necessary.
-func (c *comparer) addDifference(r *logs.Recipient, now *result, was, is string) {
-	name := strings.Join([]string{was, is, now.by}, "\x00")
+func (c *comparer) addDifference(r *logs.Recipient, now *result, before, after string) {
+	name := strings.Join([]string{before, after, now.by}, "\x00")
 	if c.groups[name] == nil {
-		hangs := now.unknowns
-		if now.usedDNS && !slices.Contains(hangs, unknownPastDNS) {
-			hangs = append(slices.Clone(hangs), unknownPastDNS)
+		dependencies := now.unknowns
+		if now.usedDNS && !slices.Contains(dependencies, unknownPastDNS) {
+			dependencies = append(slices.Clone(dependencies), unknownPastDNS)
 		}
-		c.groups[name] = &group{Was: was, Now: is, By: now.by, Hangs: hangs, File: r.File, Line: r.Line, example: *r}
+		c.groups[name] = &group{Was: before, Now: after, By: now.by, Hangs: dependencies, File: r.File, Line: r.Line, example: *r}
 	}
 	c.groups[name].Count++
 }
@@ -239,17 +239,17 @@ const maxSimilarGroups = 10
 // summarizeGroups sorts groups by size, largest first, and merges similar groups beyond maxSimilarGroups.
 func summarizeGroups(groups []*group) (out []*group) {
 	slices.SortFunc(groups, func(a, b *group) int { return cmp.Or(b.Count-a.Count, strings.Compare(a.Line, b.Line)) })
-	alike := map[string][]*group{}
+	similar := map[string][]*group{}
 	for _, g := range groups {
-		was, _, _ := strings.Cut(g.Was, " ")
+		before, _, _ := strings.Cut(g.Was, " ")
 		now, _, _ := strings.Cut(g.Now, " ")
-		kind := strings.Join([]string{was, now, g.By}, "\x00")
-		if all := alike[kind]; len(all) == maxSimilarGroups {
+		kind := strings.Join([]string{before, now, g.By}, "\x00")
+		if all := similar[kind]; len(all) == maxSimilarGroups {
 			all[maxSimilarGroups-1].Count += g.Count
 			all[maxSimilarGroups-1].Like++
 			continue
 		}
-		alike[kind] = append(alike[kind], g)
+		similar[kind] = append(similar[kind], g)
 		out = append(out, g)
 	}
 	slices.SortStableFunc(out, func(a, b *group) int { return b.Count - a.Count })
@@ -273,8 +273,8 @@ func (c *comparison) print(w io.Writer) error {
 		g.print(&b)
 	}
 	b.WriteString("\nContent rules (policy.content, filters) were not compared, because logs do not contain message content.")
-	for _, what := range slices.Sorted(maps.Keys(c.Untold)) {
-		fmt.Fprintf(&b, " %d results depend on %s.", c.Untold[what], what)
+	for _, unknown := range slices.Sorted(maps.Keys(c.Untold)) {
+		fmt.Fprintf(&b, " %d results depend on %s.", c.Untold[unknown], unknown)
 	}
 	b.WriteString("\n")
 	_, err := io.WriteString(w, b.String())

@@ -45,16 +45,16 @@ routers:
 
 // Equal results are counted, and each difference is reported with a log line and the deciding rule.
 func TestCompare(t *testing.T) {
-	folder := t.TempDir()
+	dir := t.TempDir()
 	for name, text := range map[string]string{"new.yaml": newConfig, "mail.log": postfixLog, "ca.pem": "", "n1.pem": "", "n1.key": ""} {
-		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	run := func(asJSON bool) string {
 		t.Helper()
 		var out bytes.Buffer
-		c := compareCmd{Config: filepath.Join(folder, "new.yaml"), Logs: []string{filepath.Join(folder, "mail.log")}, JSON: asJSON}
+		c := compareCmd{Config: filepath.Join(dir, "new.yaml"), Logs: []string{filepath.Join(dir, "mail.log")}, JSON: asJSON}
 		if err := c.Run(context.Background(), console.Streams{Out: &out, Err: &out}); !errors.Is(err, exitDiffers) {
 			t.Fatalf("Run() = %v, want exitDiffers: %s", err, out.String())
 		}
@@ -88,15 +88,15 @@ func TestCompareWithoutDNS(t *testing.T) {
 		"router": {"hosts: [10.0.0.5]", "mx: {}"},
 		"rule":   {`if: rcpt.domain == "ours.test"`, "if: dns.takes_mail(sender.domain)"},
 	} {
-		folder := t.TempDir()
+		dir := t.TempDir()
 		first, _, _ := strings.Cut(postfixLog, "Dec 21 10:00:03")
 		for name, text := range map[string]string{"new.yaml": strings.Replace(newConfig, change[0], change[1], 1), "mail.log": first, "ca.pem": "", "n1.pem": "", "n1.key": ""} {
-			if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
 		var out bytes.Buffer
-		c := compareCmd{Config: filepath.Join(folder, "new.yaml"), Logs: []string{filepath.Join(folder, "mail.log")}}
+		c := compareCmd{Config: filepath.Join(dir, "new.yaml"), Logs: []string{filepath.Join(dir, "mail.log")}}
 		err := c.Run(t.Context(), console.Streams{Out: &out, Err: &out})
 		if text := out.String(); !errors.Is(err, exitDiffers) || !strings.Contains(text, "2 could not be compared") || strings.Contains(text, "by the old relay") {
 			t.Errorf("%s: Run() = %v: %s; want exitDiffers, 2 not compared and no differences", name, err, text)

@@ -40,7 +40,7 @@ type generated struct {
 // regular expression reported.
 type excuse struct {
 	reported string
-	covers   func(probed) bool
+	covers   func(probeResult) bool
 }
 
 // runDifferential imports generated configurations and fails on any answer that differs from the real
@@ -54,16 +54,16 @@ func runDifferential(t *testing.T, program, main string, generate func(*rand.Ran
 			g := generate(rand.New(rand.NewPCG(seed, 0)))
 			dir := writeGenerated(t, g)
 			report, all := importAndProbe(t, program, filepath.Join(dir, main))
-			var wrong []string
+			var invalid []string
 			for _, p := range all {
 				if total++; p.outcome == probe.Same {
 					same++
 				} else if !slices.ContainsFunc(g.excuses, func(e excuse) bool { return e.covers(p) && reports(report, e.reported) }) {
-					wrong = append(wrong, fmt.Sprintf("%v\n  %s: %v, sender %s\n  import: %v, sender %s (%s)", p.Probe, program, p.was, p.was.Sender, p.now, p.now.Sender, p.by))
+					invalid = append(invalid, fmt.Sprintf("%v\n  %s: %v, sender %s\n  import: %v, sender %s (%s)", p.Probe, program, p.before, p.before.Sender, p.after, p.after.Sender, p.by))
 				}
 			}
-			if len(wrong) > 0 {
-				t.Errorf("%d of %d answers differ without being reported:\n%s\n%s", len(wrong), len(all), strings.Join(wrong[:min(3, len(wrong))], "\n"), g.files[main])
+			if len(invalid) > 0 {
+				t.Errorf("%d of %d answers differ without being reported:\n%s\n%s", len(invalid), len(all), strings.Join(invalid[:min(3, len(invalid))], "\n"), g.files[main])
 			}
 		})
 	}
@@ -101,7 +101,7 @@ func writeGenerated(t *testing.T, g generated) string {
 
 // importAndProbe imports the file at path, requires the result to pass the check, and returns the report and
 // both sides' answers to all probes.
-func importAndProbe(t *testing.T, program, path string) (report migrate.Report, all []probed) {
+func importAndProbe(t *testing.T, program, path string) (report migrate.Report, all []probeResult) {
 	t.Helper()
 	dir := t.TempDir()
 	for _, name := range []string{"ca.pem", "n1.pem", "n1.key"} {
@@ -125,7 +125,7 @@ func importAndProbe(t *testing.T, program, path string) (report migrate.Report, 
 		t.Fatal(err)
 	}
 	if reports(report, "^Check: failed") {
-		t.Fatalf("the result fails the check: %s", report[2].Why)
+		t.Fatalf("the result fails the check: %s", report[2].Reason)
 	}
 	f, err := config.LoadAny(o.Out, "")
 	if err != nil {
@@ -135,7 +135,7 @@ func importAndProbe(t *testing.T, program, path string) (report migrate.Report, 
 	if err != nil {
 		t.Fatal(err)
 	}
-	if all, err = askBoth(t.Context(), old, f, old.Subjects().Probes()); err != nil || len(all) == 0 {
+	if all, err = queryBoth(t.Context(), old, f, old.Subjects().Probes()); err != nil || len(all) == 0 {
 		t.Fatalf("askBoth() = %d answers, %v", len(all), err)
 	}
 	return report, all
@@ -144,6 +144,6 @@ func importAndProbe(t *testing.T, program, path string) (report migrate.Report, 
 // reports returns whether an entry that is not "taken" matches pattern.
 func reports(report migrate.Report, pattern string) bool {
 	return slices.ContainsFunc(report, func(l migrate.Line) bool {
-		return l.Fate != migrate.Taken && regexp.MustCompile(pattern).MatchString(l.What+": "+l.Why)
+		return l.Outcome != migrate.Converted && regexp.MustCompile(pattern).MatchString(l.Option+": "+l.Reason)
 	})
 }

@@ -96,62 +96,62 @@ const unknownRates = "rate limits"
 
 // policySources returns stand-ins for the external checks that policy rules can call. They infer the answer
 // from the log where possible; otherwise they return a neutral answer and record it in unknowns.
-func (j *evaluator) policySources() policy.Sources {
-	untold := func(what string) { j.unknowns[what] = true }
+func (e *evaluator) policySources() policy.Sources {
+	markUnknown := func(unknown string) { e.unknowns[unknown] = true }
 	return policy.Sources{
-		Refusal: func(ctx context.Context, f *policy.Facts) (string, error) {
-			if j.current.Original == "" { // the client was rejected before it named a recipient
+		Rejection: func(ctx context.Context, f *policy.Facts) (string, error) {
+			if e.current.Original == "" { // the client was rejected before it named a recipient
 				return "", nil
 			}
 			facts := *f
-			facts.Rcpt = j.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)
-			return verify.Refusal(ctx, j.table, &facts)
+			facts.Rcpt = e.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)
+			return verify.Refusal(ctx, e.table, &facts)
 		},
-		TakesMail: func(ctx context.Context, domain string) (bool, error) {
-			if strings.Contains(j.current.Refused, "Domain not found") {
+		AcceptsMail: func(ctx context.Context, domain string) (bool, error) {
+			if strings.Contains(e.current.Rejection, "Domain not found") {
 				return false, nil
 			}
-			takes, err := j.resolver.TakesMail(ctx, domain)
-			if !takes {
-				untold(unknownPastDNS)
+			accepts, err := e.resolver.TakesMail(ctx, domain)
+			if !accepts {
+				markUnknown(unknownPastDNS)
 			}
-			return takes, err
+			return accepts, err
 		},
 		Listed: func(_ context.Context, zone, _ string) (string, error) {
-			if strings.Contains(j.current.Refused, zone) {
+			if strings.Contains(e.current.Rejection, zone) {
 				return "listed at the time", nil
 			}
-			untold("block lists")
+			markUnknown("block lists")
 			return "", nil
 		},
-		SPF: func(context.Context, *policy.Facts) (string, error) { untold("SPF"); return "none", nil },
+		SPF: func(context.Context, *policy.Facts) (string, error) { markUnknown("SPF"); return "none", nil },
 		Verified: func(context.Context, *policy.Facts) (bool, error) {
-			untold("address verification callouts")
+			markUnknown("address verification callouts")
 			return true, nil
 		},
 		SenderVerified: func(context.Context, *policy.Facts) (bool, error) {
-			untold("address verification callouts")
+			markUnknown("address verification callouts")
 			return true, nil
 		},
 		PolicyService: func(context.Context, string, *policy.Facts) (string, error) {
-			untold("policy services")
+			markUnknown("policy services")
 			return "DUNNO", nil
 		},
-		Used: func(context.Context, string, *policy.Facts) (int64, error) { untold(unknownRates); return 0, nil },
+		Used: func(context.Context, string, *policy.Facts) (int64, error) { markUnknown(unknownRates); return 0, nil },
 	}
 }
 
 // close releases the lookup tables and the resolver.
-func (j *evaluator) close() {
-	j.opened.Drop()
-	j.resolver.Close()
+func (e *evaluator) close() {
+	e.opened.Drop()
+	e.resolver.Close()
 }
 
 // servicePorts maps service names in logs to port suffixes of listener addresses.
 var servicePorts = map[string]string{"submission": ":587", "submissions": ":465", "smtps": ":465"}
 
 // listenerFor returns the name of the listener that corresponds to the logged service, or "" if there is none.
-func (j *evaluator) listenerFor(r *logs.Recipient) string {
+func (e *evaluator) listenerFor(r *logs.Recipient) string {
 	port := servicePorts[r.Service]
 	if port == "" && r.Service != "" && strings.Trim(r.Service, "0123456789") == "" {
 		port = ":" + r.Service
@@ -159,17 +159,17 @@ func (j *evaluator) listenerFor(r *logs.Recipient) string {
 	if port == "" {
 		port = ":25"
 	}
-	for _, l := range j.file.Listeners {
+	for _, l := range e.file.Listeners {
 		if l.Name == r.Service {
 			return l.Name
 		}
 	}
-	for _, l := range j.file.Listeners {
+	for _, l := range e.file.Listeners {
 		if strings.HasSuffix(l.Address, port) && (r.Login == "" || len(l.Logins) > 0) {
 			return l.Name
 		}
 	}
-	for _, l := range j.file.Listeners {
+	for _, l := range e.file.Listeners {
 		if r.Login != "" && len(l.Logins) > 0 {
 			return l.Name
 		}
@@ -178,10 +178,10 @@ func (j *evaluator) listenerFor(r *logs.Recipient) string {
 }
 
 // facts builds the policy variables for a logged recipient.
-func (j *evaluator) facts(ctx context.Context, r *logs.Recipient) (*policy.Facts, error) {
-	f := &policy.Facts{ClientName: strings.ToLower(r.Name), Helo: r.Helo, Login: strings.ToLower(r.Login), TLS: r.TLS, Listener: j.listenerFor(r), Size: r.Size, Recipients: 1}
+func (e *evaluator) facts(ctx context.Context, r *logs.Recipient) (*policy.Facts, error) {
+	f := &policy.Facts{ClientName: strings.ToLower(r.Name), Helo: r.Helo, Login: strings.ToLower(r.Login), TLS: r.TLS, Listener: e.listenerFor(r), Size: r.Size, Recipients: 1}
 	f.ClientIP, _ = netip.ParseAddr(r.IP)
-	if f.Helo == "" && r.Refused == "" { // the log omits the HELO name, but it was accepted
+	if f.Helo == "" && r.Rejection == "" { // the log omits the HELO name, but it was accepted
 		if f.Helo = r.Name; f.Helo == "" {
 			f.Helo = "[" + r.IP + "]"
 		}
@@ -190,49 +190,49 @@ func (j *evaluator) facts(ctx context.Context, r *logs.Recipient) (*policy.Facts
 	if f.Sender, err = mail.ParseAddress(r.Sender); err != nil {
 		return nil, err
 	}
-	if f.Rcpt = mail.Address(j.file.Postmaster); r.Original != "" {
+	if f.Rcpt = mail.Address(e.file.Postmaster); r.Original != "" {
 		if f.Rcpt, err = mail.ParseAddress(r.Original); err != nil {
 			return nil, err
 		}
 	}
 	for _, a := range []*mail.Address{&f.Sender, &f.Rcpt} {
 		if a.Domain == "" && a.Local != "" {
-			a.Domain = j.file.Hostname
+			a.Domain = e.file.Hostname
 		}
 	}
-	f.Inquiry = policy.NewInquiry(ctx, 10*time.Second, &j.sources)
+	f.Queries = policy.NewQueryCache(ctx, 10*time.Second, &e.sources)
 	return f, nil
 }
 
 // evaluate runs the policy rules and routers for a logged recipient and returns the result.
-func (j *evaluator) evaluate(ctx context.Context, r *logs.Recipient) (result, error) {
-	clear(j.unknowns)
-	j.current = r
+func (e *evaluator) evaluate(ctx context.Context, r *logs.Recipient) (result, error) {
+	clear(e.unknowns)
+	e.current = r
 	out := result{nextHops: map[string][]hop{}}
-	f, err := j.facts(ctx, r)
+	f, err := e.facts(ctx, r)
 	if err != nil {
 		return out, err
 	}
-	isPostmaster := strings.EqualFold(f.Rcpt.Local, "postmaster") && strings.EqualFold(f.Rcpt.Domain, j.file.Hostname)
+	isPostmaster := strings.EqualFold(f.Rcpt.Local, "postmaster") && strings.EqualFold(f.Rcpt.Domain, e.file.Hostname)
 	if isPostmaster { // always accepted (RFC 5321, section 4.5.1)
-		f.Rcpt, out.by = mail.Address(j.file.Postmaster), "rule postmaster"
+		f.Rcpt, out.by = mail.Address(e.file.Postmaster), "rule postmaster"
 	}
 	to := []mail.Recipient{{Address: f.Rcpt}}
 	if f.ClientIP.IsValid() && !isPostmaster { // mail from a local program has no client to check
-		if to, err = j.applyPolicy(f, &out); err != nil || out.reply != "" {
-			out.unknowns = j.sortedUnknowns()
+		if to, err = e.applyPolicy(f, &out); err != nil || out.reply != "" {
+			out.unknowns = e.sortedUnknowns()
 			return out, err
 		}
 	}
-	f.Sender = j.rewriteAddress(f, f.Sender, rewrite.EnvelopeFrom)
+	f.Sender = e.rewriteAddress(f, f.Sender, rewrite.EnvelopeFrom)
 	out.sender = f.Sender.String()
 	for _, x := range to {
 		facts := *f
-		if facts.Rcpt = x.Address; r.Refused == "" {
-			err = cmp.Or(err, j.routeRecipient(ctx, &out, route.Request{Facts: &facts}, map[string]bool{}))
+		if facts.Rcpt = x.Address; r.Rejection == "" {
+			err = cmp.Or(err, e.routeRecipient(ctx, &out, route.Request{Facts: &facts}, map[string]bool{}))
 		}
 	}
-	out.unknowns = j.sortedUnknowns()
+	out.unknowns = e.sortedUnknowns()
 	return out, err
 }
 
@@ -241,22 +241,22 @@ const sizeAllowance = 2_000
 
 // applyPolicy applies the size limit and the connect and RCPT rules, and records the decision in out. It
 // returns the recipients to route, or none if the mail is rejected, deferred or discarded.
-func (j *evaluator) applyPolicy(f *policy.Facts, out *result) ([]mail.Recipient, error) {
-	if most := int64(j.file.Limits.Message); most > 0 && f.Size > most+sizeAllowance {
-		out.by, out.reply = "limits.message", fmt.Sprintf("552 5.3.4 more than %d bytes", most)
+func (e *evaluator) applyPolicy(f *policy.Facts, out *result) ([]mail.Recipient, error) {
+	if limit := int64(e.file.Limits.Message); limit > 0 && f.Size > limit+sizeAllowance {
+		out.by, out.reply = "limits.message", fmt.Sprintf("552 5.3.4 more than %d bytes", limit)
 		return nil, nil
 	}
-	o, err := decide.Decide(j.connect, &policy.Facts{ClientIP: f.ClientIP, ClientName: f.ClientName, Listener: f.Listener, Fields: policy.Fields{Inquiry: f.Inquiry}}, nil)
-	said := [][]decide.Said{o.Said}
+	o, err := decide.Decide(e.connect, &policy.Facts{ClientIP: f.ClientIP, ClientName: f.ClientName, Listener: f.Listener, Fields: policy.Fields{Queries: f.Queries}}, nil)
+	decisions := [][]decide.Said{o.Said}
 	if err == nil && o.Do != policy.Reject && o.Do != policy.Defer {
-		f.Rcpt = j.rewriteAddress(f, f.Rcpt, rewrite.SMTP)
+		f.Rcpt = e.rewriteAddress(f, f.Rcpt, rewrite.SMTP)
 		f.Vars = o.Vars
-		if o, err = decide.Decide(j.rcpt, f, nil); o.Do == "" {
+		if o, err = decide.Decide(e.rcpt, f, nil); o.Do == "" {
 			if o.Decision = o.IfRefused; o.Do == "" {
 				o.Do = policy.Reject
 			}
 		}
-		said[0] = append(said[0], o.Said...)
+		decisions[0] = append(decisions[0], o.Said...)
 	}
 	if err != nil {
 		return nil, err
@@ -272,21 +272,21 @@ func (j *evaluator) applyPolicy(f *policy.Facts, out *result) ([]mail.Recipient,
 	case policy.Discard:
 		return nil, nil
 	}
-	to := decide.Letter{Recipients: []mail.Recipient{{Address: j.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)}}}
-	return to.Led(said).Recipients, nil
+	to := decide.Letter{Recipients: []mail.Recipient{{Address: e.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)}}}
+	return to.Led(decisions).Recipients, nil
 }
 
 // rewriteAddress returns a as rewritten by the rules for the given place. It returns a unchanged if no rule
 // matches or rewriting fails.
-func (j *evaluator) rewriteAddress(f *policy.Facts, a mail.Address, in rewrite.Place) mail.Address {
-	if steps, err := j.rewrites.Rewrite(f, a, in, true); err == nil && len(steps) > 0 {
+func (e *evaluator) rewriteAddress(f *policy.Facts, a mail.Address, in rewrite.Place) mail.Address {
+	if steps, err := e.rewrites.Rewrite(f, a, in, true); err == nil && len(steps) > 0 {
 		return steps[len(steps)-1].Address
 	}
 	return a
 }
 
 // sortedUnknowns returns, in sorted order, the missing information on which the last result depended.
-func (j *evaluator) sortedUnknowns() []string { return slices.Sorted(maps.Keys(j.unknowns)) }
+func (e *evaluator) sortedUnknowns() []string { return slices.Sorted(maps.Keys(e.unknowns)) }
 
 // maxRouted limits the addresses that are routed for one recipient.
 const maxRouted = 10_000
@@ -296,11 +296,11 @@ var errLoop = errors.New("alias loop detected")
 
 // routeRecipient routes a recipient, expanding aliases recursively, and records the next hops or the failure
 // in out.
-func (j *evaluator) routeRecipient(ctx context.Context, out *result, q route.Request, seen map[string]bool) error {
+func (e *evaluator) routeRecipient(ctx context.Context, out *result, q route.Request, seen map[string]bool) error {
 	if out.routed++; len(q.Ancestors) > 30 || out.routed > maxRouted {
 		return errLoop
 	}
-	d := j.table.Route(ctx, q)
+	d := e.table.Route(ctx, q)
 	name := strings.ToLower(q.Facts.Rcpt.String())
 	switch d.Kind {
 	case route.Deliver:
@@ -313,7 +313,7 @@ func (j *evaluator) routeRecipient(ctx context.Context, out *result, q route.Req
 			out.nextHops[name] = append(out.nextHops[name], hop{})
 		}
 		out.usedDNS = out.usedDNS || !d.Target.Named
-		out.routes = append(out.routes, probe.Route{Address: name, Hop: j.firstHop(d.Target)})
+		out.routes = append(out.routes, probe.Route{Address: name, Hop: e.firstHop(d.Target)})
 	case route.Expand:
 		out.by = "router " + d.Router
 		delete(seen, expand.Key(q.Facts.Rcpt, q.Item)) // as on a node, an expanded address may appear again
@@ -326,7 +326,7 @@ func (j *evaluator) routeRecipient(ctx context.Context, out *result, q route.Req
 			facts := *q.Facts
 			facts.Rcpt = c.Address
 			next := route.Request{Facts: &facts, Item: c.Item, Ancestors: append([]route.Ancestor{{Address: q.Facts.Rcpt, Router: d.Router}}, q.Ancestors...)}
-			if err := j.routeRecipient(ctx, out, next, seen); err != nil {
+			if err := e.routeRecipient(ctx, out, next, seen); err != nil {
 				return err
 			}
 		}
@@ -339,8 +339,8 @@ func (j *evaluator) routeRecipient(ctx context.Context, out *result, q route.Req
 }
 
 // firstHop returns the first next hop of a target as a value for probe.Route.
-func (j *evaluator) firstHop(t route.Target) string {
-	if slices.ContainsFunc(j.file.Transports, func(x config.Transport) bool { return x.Name == t.Transport && x.Discard != nil }) {
+func (e *evaluator) firstHop(t route.Target) string {
+	if slices.ContainsFunc(e.file.Transports, func(x config.Transport) bool { return x.Name == t.Transport && x.Discard != nil }) {
 		return probe.Discarded
 	}
 	if len(t.Hosts) == 0 {

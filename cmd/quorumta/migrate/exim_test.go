@@ -17,7 +17,9 @@ func TestImportAgreesWithExim(t *testing.T) {
 // generateExim composes an Exim configuration and its tables.
 func generateExim(r *rand.Rand) generated {
 	c := chooser{r}
-	list := func(items ...string) string { return strings.Join(append(c.some(2, items...), c.one(items...)), " : ") }
+	list := func(items ...string) string {
+		return strings.Join(append(c.subset(2, items...), c.one(items...)), " : ")
+	}
 	text := "SMARTHOST = smtp.isp.example\n" + c.lines(2, "primary_hostname = mail.corp.example", "qualify_domain = corp.example", "daemon_smtp_ports = 25 : 587") +
 		"domainlist local_domains = " + list("@", "corp.example", "@/domains", "lsearch;@/domains") + " : corp.example\n" +
 		"domainlist relay_domains = " + list("branch.example", "*.branch.example", "!sub.branch.example", "*branch.example", "partial-lsearch;@/routes") + "\n" +
@@ -41,13 +43,13 @@ begin retry
 ` + c.lines(1, "begin rewrite\n"+c.one("*@old.example $1@corp.example F", "*@*.old.example $1@$2.example Ff", `\N^(a.*)@old\.\N $1@public.example F`,
 		"*@+local_domains ${lookup{$local_part}lsearch{@/senders.map}{$value}fail} F", "*-user@old.example $1@corp.example T"))
 	// Exim verifies a sender after rewriting it.
-	rewritten := excuse{"verify = sender: .*rewrite rules", func(p probed) bool {
+	rewritten := excuse{"verify = sender: .*rewrite rules", func(p probeResult) bool {
 		return strings.Contains(p.Sender, "old.example") || strings.HasPrefix(p.Sender, "ann@")
 	}}
 	// The catch-all entry for shop.example leads back to itself if its target keeps the domain.
 	loops := strings.Contains(text, "qualify_preserve_domain") || strings.Contains(text, "qualify_domain = $domain")
-	looped := excuse{"^alias loops", func(p probed) bool {
-		return loops && strings.HasSuffix(p.Recipient, "@shop.example") && strings.HasPrefix(p.was.Reply, "5") && p.now.String() == "accepted (bounced)"
+	looped := excuse{"^alias loops", func(p probeResult) bool {
+		return loops && strings.HasSuffix(p.Recipient, "@shop.example") && strings.HasPrefix(p.before.Reply, "5") && p.after.String() == "accepted (bounced)"
 	}}
 	return generated{excuses: []excuse{rewritten, looped}, files: map[string]string{
 		"exim.conf":   text,

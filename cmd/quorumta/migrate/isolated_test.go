@@ -96,8 +96,8 @@ type chooser struct{ *rand.Rand }
 // one returns one of the choices.
 func (c chooser) one(choices ...string) string { return choices[c.IntN(len(choices))] }
 
-// some returns up to n different choices in random order.
-func (c chooser) some(n int, choices ...string) (chosen []string) {
+// subset returns up to n different choices in random order.
+func (c chooser) subset(n int, choices ...string) (chosen []string) {
 	for _, i := range c.Perm(len(choices))[:c.IntN(min(n, len(choices))+1)] {
 		chosen = append(chosen, choices[i])
 	}
@@ -106,5 +106,5 @@ func (c chooser) some(n int, choices ...string) (chosen []string) {
 
 // lines is like some, but returns the choices as the lines of a file.
 func (c chooser) lines(n int, choices ...string) string {
-	return strings.Join(append(c.some(n, choices...), ""), "\n")
+	return strings.Join(append(c.subset(n, choices...), ""), "\n")
 }

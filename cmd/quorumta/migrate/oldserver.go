@@ -48,7 +48,7 @@ func eximReply(ctx context.Context, r *logs.Recipient) string {
 			return "Exim is not installed on this machine"
 		}
 	}
-	if r.Refused == "" {
+	if r.Rejection == "" {
 		out, _ := exec.CommandContext(ctx, program, "-f", r.Sender, "-bt", r.Original).CombinedOutput()
 		return strings.TrimSpace(string(out))
 	}
@@ -74,7 +74,7 @@ func postfixReply(ctx context.Context, r *logs.Recipient) string {
 	uid, _ := strconv.ParseUint(owner.Uid, 10, 32)
 	gid, _ := strconv.ParseUint(owner.Gid, 10, 32)
 	// A distinct syslog name keeps these rejections out of later comparisons.
-	cmd := exec.CommandContext(ctx, settings[0]+"/smtpd", "-S", "-o", "smtpd_authorized_xclient_hosts=static:all", "-o", "syslog_name="+logs.Asked)
+	cmd := exec.CommandContext(ctx, settings[0]+"/smtpd", "-S", "-o", "smtpd_authorized_xclient_hosts=static:all", "-o", "syslog_name="+logs.ProbeSyslogName)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
 	address := r.IP
 	if strings.Contains(address, ":") {

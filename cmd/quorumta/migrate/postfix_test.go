@@ -34,8 +34,8 @@ type postfixGenerator struct {
 // pick returns one of the choices.
 func (g *postfixGenerator) pick(choices ...string) string { return choices[g.IntN(len(choices))] }
 
-// some returns between one and three of the choices, in random order.
-func (g *postfixGenerator) some(choices ...string) []string {
+// subset returns between one and three of the choices, in random order.
+func (g *postfixGenerator) subset(choices ...string) []string {
 	g.Shuffle(len(choices), func(i, j int) { choices[i], choices[j] = choices[j], choices[i] })
 	return choices[:1+g.IntN(min(3, len(choices)))]
 }
@@ -49,7 +49,7 @@ func (g *postfixGenerator) maybe(n int, name string, values ...string) {
 
 // table returns a file or inline table with some of the entries.
 func (g *postfixGenerator) table(name string, entries ...string) string {
-	entries = g.some(entries...)
+	entries = g.subset(entries...)
 	if g.IntN(4) > 0 {
 		return g.file("texthash", name, entries...)
 	}
@@ -75,19 +75,19 @@ func generatePostfix(r *rand.Rand) generated {
 	g.addRewriting()
 	g.addRouting()
 	g.excuses = append(g.excuses,
-		excuse{"^postmaster@", func(p probed) bool { return p.Recipient == "postmaster@mx.corp.example" }},
-		excuse{"also matches user\\+detail", func(p probed) bool { return strings.Contains(p.Sender+p.Recipient, "+") }},
-		excuse{"never change the null sender", func(p probed) bool { return p.Sender == "" && p.was.Sender != "" }},
-		excuse{"^REDIRECT", func(p probed) bool {
+		excuse{"^postmaster@", func(p probeResult) bool { return p.Recipient == "postmaster@mx.corp.example" }},
+		excuse{"also matches user\\+detail", func(p probeResult) bool { return strings.Contains(p.Sender+p.Recipient, "+") }},
+		excuse{"never change the null sender", func(p probeResult) bool { return p.Sender == "" && p.before.Sender != "" }},
+		excuse{"^REDIRECT", func(p probeResult) bool {
 			// Postfix bypasses the content filter, so the target may end up deferred, bounced or discarded.
-			redirected := strings.Contains(p.was.String(), "trap@") || p.by == "router access_filter"
-			return p.outcome == probe.OtherRoute && redirected && strings.Contains(p.now.String(), "trap@")
+			redirected := strings.Contains(p.before.String(), "trap@") || p.by == "router access_filter"
+			return p.outcome == probe.OtherRoute && redirected && strings.Contains(p.after.String(), "trap@")
 		}},
-		excuse{"^DEFER_IF_PERMIT", func(p probed) bool {
-			return strings.HasPrefix(p.was.Reply, "450 4.7.1") && strings.HasPrefix(p.by, "rule unknown")
+		excuse{"^DEFER_IF_PERMIT", func(p probeResult) bool {
+			return strings.HasPrefix(p.before.Reply, "450 4.7.1") && strings.HasPrefix(p.by, "rule unknown")
 		}},
-		excuse{"^content filter", func(p probed) bool { return p.outcome == probe.OtherRoute && p.by == "router access_filter" }},
-		excuse{"entries without a next hop", func(p probed) bool { return p.by == "router by_sender" }})
+		excuse{"^content filter", func(p probeResult) bool { return p.outcome == probe.OtherRoute && p.by == "router access_filter" }},
+		excuse{"entries without a next hop", func(p probeResult) bool { return p.by == "router by_sender" }})
 	g.files["master.cf"] = g.master
 	for _, name := range slices.Sorted(maps.Keys(g.main)) {
 		g.files["main.cf"] += name + " = " + g.main[name] + "\n"
@@ -104,7 +104,7 @@ func (g *postfixGenerator) addDomains() {
 	g.maybe(1, "mynetworks", "127.0.0.0/8", "127.0.0.0/8, 10.1.0.0/16 [2001:db8::]/64", "!10.1.2.0/24 10.0.0.0/8 127.0.0.1",
 		"127.0.0.0/8 "+g.file("cidr", "trusted", "10.4.0.0/22 OK"), g.file("", "networks", "127.0.0.0/8, 10.5.0.0/24", "10.6.0.1"))
 	g.maybe(1, "mydestination", "", "$myhostname, localhost", "$myhostname $mydomain", g.file("", "local", "mx.corp.example", "corp.example"))
-	g.main["alias_maps"] = g.file("texthash", "aliases", append(g.some("sales ann@far.example, root", "news daemon", "old ben@branch.example", "trash /dev/null"), "postmaster root")...)
+	g.main["alias_maps"] = g.file("texthash", "aliases", append(g.subset("sales ann@far.example, root", "news daemon", "old ben@branch.example", "trash /dev/null"), "postmaster root")...)
 	g.maybe(2, "relay_domains", "branch.example", "branch.example, .shop.example corp.example", "!sub.branch.example branch.example", g.table("relays", "branch.example OK", "shop.example OK"))
 	g.maybe(3, "relay_recipient_maps", g.table("recipients", "ben@branch.example x", "@shop.example x", "cat@corp.example x"))
 	g.maybe(3, "virtual_alias_domains", "alias.example", "alias.example corp.example")
@@ -133,7 +133,7 @@ func (g *postfixGenerator) addRestrictions() {
 		"reject_non_fqdn_sender", "reject_unknown_client_hostname", "warn_if_reject reject_non_fqdn_helo_hostname", "reject_unlisted_recipient", "permit_auth_destination",
 	}
 	for _, list := range []string{"client", "helo", "sender", "recipient"} {
-		g.maybe(2, "smtpd_"+list+"_restrictions", strings.Join(g.some(checks...), ", "))
+		g.maybe(2, "smtpd_"+list+"_restrictions", strings.Join(g.subset(checks...), ", "))
 	}
 	g.maybe(2, "smtpd_relay_restrictions", "permit_mynetworks, reject_unauth_destination", "permit_mynetworks permit_auth_destination Reject", checks[1]+" permit_mynetworks defer_unauth_destination")
 	if g.IntN(3) == 0 {

@@ -65,17 +65,17 @@ func (c *compareCmd) oldConfiguration() (program, path string, err error) {
 	return program, absolutePath(path), nil
 }
 
-// probed is a probe with both answers.
-type probed struct {
+// probeResult is a probe with both answers.
+type probeResult struct {
 	probe.Probe
-	was, now probe.Answer
+	before, after probe.Answer
 	// by names the rule or router that decided in the new configuration.
 	by      string
 	outcome probe.Outcome
 }
 
-// askBoth puts the probes to the old server and to the new configuration.
-func askBoth(ctx context.Context, old probe.Server, f *config.File, probes []probe.Probe) ([]probed, error) {
+// queryBoth puts the probes to the old server and to the new configuration.
+func queryBoth(ctx context.Context, old probe.Server, f *config.File, probes []probe.Probe) ([]probeResult, error) {
 	j, err := newEvaluator(f, true)
 	if err != nil {
 		return nil, err
@@ -85,27 +85,27 @@ func askBoth(ctx context.Context, old probe.Server, f *config.File, probes []pro
 	if err != nil {
 		return nil, err
 	}
-	all := make([]probed, len(probes))
+	all := make([]probeResult, len(probes))
 	for i, p := range probes {
 		now, by := j.evaluateProbe(ctx, p)
-		all[i] = probed{p, answers[i], now, by, probe.Compare(answers[i], now)}
+		all[i] = probeResult{p, answers[i], now, by, probe.Compare(answers[i], now)}
 	}
 	return all, ctx.Err()
 }
 
 // evaluateProbe returns what the configuration does with a probe, and the rule or router that decides it.
-func (j *evaluator) evaluateProbe(ctx context.Context, p probe.Probe) (probe.Answer, string) {
-	listener := j.listenerAt(p.Listener)
+func (e *evaluator) evaluateProbe(ctx context.Context, p probe.Probe) (probe.Answer, string) {
+	listener := e.listenerAt(p.Listener)
 	if listener == "" {
 		return probe.Answer{Unknown: "the new configuration has no listener at " + p.Listener}, ""
 	}
-	if p.Login != "" && slices.ContainsFunc(j.file.Listeners, func(l config.Listener) bool { return l.Name == listener && len(l.Logins) == 0 }) {
+	if p.Login != "" && slices.ContainsFunc(e.file.Listeners, func(l config.Listener) bool { return l.Name == listener && len(l.Logins) == 0 }) {
 		return probe.Answer{Reply: "502 5.5.1 AUTH is not offered"}, "listener " + listener
 	}
 	from := logs.From{IP: p.Client.String(), Name: p.Name, Helo: p.Helo, Login: p.Login, Service: listener}
-	now, err := j.evaluate(ctx, &logs.Recipient{Envelope: logs.Envelope{From: from, Sender: p.Sender}, Original: p.Recipient})
-	unknowns := slices.DeleteFunc(now.unknowns, func(what string) bool { return what == unknownPastDNS || what == unknownRates })
-	switch failed := j.resolver.checkAndClearFailed(); {
+	now, err := e.evaluate(ctx, &logs.Recipient{Envelope: logs.Envelope{From: from, Sender: p.Sender}, Original: p.Recipient})
+	unknowns := slices.DeleteFunc(now.unknowns, func(unknown string) bool { return unknown == unknownPastDNS || unknown == unknownRates })
+	switch failed := e.resolver.checkAndClearFailed(); {
 	case failed:
 		return probe.Answer{Unknown: "DNS lookups failed"}, ""
 	case len(unknowns) > 0:
@@ -123,17 +123,17 @@ func (j *evaluator) evaluateProbe(ctx context.Context, p probe.Probe) (probe.Ans
 // listenerAt returns the name of the listener with the given address or, failing that, the same port. If the
 // listeners have been moved for a trial, it falls back to the name that the import gives to a listener on that
 // port.
-func (j *evaluator) listenerAt(address string) string {
+func (e *evaluator) listenerAt(address string) string {
 	_, port, _ := net.SplitHostPort(address)
-	for _, fits := range []func(config.Listener) bool{
+	for _, matches := range []func(config.Listener) bool{
 		func(l config.Listener) bool { return l.Address == address },
 		func(l config.Listener) bool { return strings.HasSuffix(l.Address, ":"+port) },
 		func(l config.Listener) bool {
 			return l.Name == "port"+port || servicePorts[l.Name] == ":"+port || l.Name == "smtp" && port == "25"
 		},
 	} {
-		if i := slices.IndexFunc(j.file.Listeners, fits); i >= 0 {
-			return j.file.Listeners[i].Name
+		if i := slices.IndexFunc(e.file.Listeners, matches); i >= 0 {
+			return e.file.Listeners[i].Name
 		}
 	}
 	return ""
@@ -163,7 +163,7 @@ func (c *compareCmd) runProbes(ctx context.Context, f *config.File, s console.St
 	if len(probes) == 0 {
 		return errors.New(path + " has no SMTP listener, so there is nothing to compare; pass log files instead")
 	}
-	all, err := askBoth(ctx, old, f, probes)
+	all, err := queryBoth(ctx, old, f, probes)
 	if err != nil {
 		return err
 	}
@@ -180,25 +180,25 @@ func (c *compareCmd) runProbes(ctx context.Context, f *config.File, s console.St
 }
 
 // summarizeProbes counts the outcomes and groups the differences.
-func summarizeProbes(all []probed, path string) *probeComparison {
+func summarizeProbes(all []probeResult, path string) *probeComparison {
 	out := &probeComparison{Probes: len(all), NotCompared: map[string]int{}}
 	groups := map[string]*group{}
 	for _, p := range all {
-		p.was.Reply = addressInReply.ReplaceAllString(p.was.Reply, "") // so that similar rejections form a group
-		was, now := p.was.String(), p.now.String()
+		p.before.Reply = addressInReply.ReplaceAllString(p.before.Reply, "") // so that similar rejections form a group
+		before, now := p.before.String(), p.after.String()
 		switch p.outcome {
 		case probe.Same:
 			out.Same++
 			continue
 		case probe.NotCompared:
-			out.NotCompared[cmp.Or(p.was.Unknown, p.now.Unknown, "the old mail server did not report a route")]++
+			out.NotCompared[cmp.Or(p.before.Unknown, p.after.Unknown, "the old mail server did not report a route")]++
 			continue
 		case probe.OtherSender:
-			was, now = "sent from "+p.was.Sender, "sent from "+p.now.Sender
+			before, now = "sent from "+p.before.Sender, "sent from "+p.after.Sender
 		}
-		name := was + "\x00" + now + "\x00" + p.by
+		name := before + "\x00" + now + "\x00" + p.by
 		if groups[name] == nil {
-			groups[name] = &group{Was: was, Now: now, By: p.by, File: path, Line: p.String()}
+			groups[name] = &group{Was: before, Now: now, By: p.by, File: path, Line: p.String()}
 		}
 		groups[name].Count++
 	}
@@ -210,8 +210,8 @@ func summarizeProbes(all []probed, path string) *probeComparison {
 func (c *probeComparison) print(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "of %d probes, %d would get the same result\n", c.Probes, c.Same)
-	for _, why := range slices.Sorted(maps.Keys(c.NotCompared)) {
-		fmt.Fprintf(&b, "%d could not be compared: %s\n", c.NotCompared[why], console.OneLine(why))
+	for _, reason := range slices.Sorted(maps.Keys(c.NotCompared)) {
+		fmt.Fprintf(&b, "%d could not be compared: %s\n", c.NotCompared[reason], console.OneLine(reason))
 	}
 	for _, g := range c.Groups {
 		g.print(&b)

@@ -76,13 +76,13 @@ func offer(t *testing.T, server, client, sender string, to ...string) (refused i
 // files that the result names.
 func importConfig(t *testing.T, server *smtptest.Server) string {
 	t.Helper()
-	folder := t.TempDir()
+	dir := t.TempDir()
 	for _, name := range []string{"ca.pem", "n1.pem", "n1.key"} {
-		if err := os.WriteFile(filepath.Join(folder, name), nil, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	path := filepath.Join(folder, "new.yaml")
+	path := filepath.Join(dir, "new.yaml")
 	var out bytes.Buffer
 	s, o := console.Streams{Out: &out, Err: &out}, output{Out: path}
 	err := (&eximCmd{Config: server.Config, output: o}).Run(s, passesCheck)
@@ -99,7 +99,7 @@ func importConfig(t *testing.T, server *smtptest.Server) string {
 // awaitComparison repeats "import compare" until the log covers n recipients, and returns its output.
 func awaitComparison(t *testing.T, config, log string, n int) string {
 	t.Helper()
-	began := fmt.Sprintf("of %d recipients, ", n)
+	start := fmt.Sprintf("of %d recipients, ", n)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -108,7 +108,7 @@ func awaitComparison(t *testing.T, config, log string, n int) string {
 		var out bytes.Buffer
 		c := compareCmd{Config: config, Logs: []string{log}}
 		err := c.Run(ctx, console.Streams{Out: &out, Err: &out})
-		if strings.HasPrefix(out.String(), began) && (err == nil || errors.Is(err, exitDiffers)) {
+		if strings.HasPrefix(out.String(), start) && (err == nil || errors.Is(err, exitDiffers)) {
 			return out.String()
 		}
 		select {
@@ -185,14 +185,14 @@ func TestCompareWithRealPostfix(t *testing.T) {
 		"smtpd_recipient_restrictions = check_sender_access texthash:"+file("senders")+", permit_mynetworks, reject_unauth_destination")
 	n := 0
 	for i := range 20 {
-		far := []string{"info@ours.example", "all@ours.example", "cat@ours.example", "old@ours.example", "nobody@ours.example", fmt.Sprintf("x%d@far.example", i)}
-		if refused := offer(t, server.Address, "127.0.0.2", "joe@a.example", far...); refused != 2 {
+		external := []string{"info@ours.example", "all@ours.example", "cat@ours.example", "old@ours.example", "nobody@ours.example", fmt.Sprintf("x%d@far.example", i)}
+		if refused := offer(t, server.Address, "127.0.0.2", "joe@a.example", external...); refused != 2 {
 			t.Fatalf("%d recipients of an outside client were rejected, want 2", refused)
 		}
 		if refused := offer(t, server.Address, "127.0.0.1", "ann@ours.example", "y@far.example", "cat@ours.example"); refused != 0 {
 			t.Fatalf("%d recipients of an inside client were rejected, want 0", refused)
 		}
-		n += len(far) + 1 + 2 // one alias expands to two recipients
+		n += len(external) + 1 + 2 // one alias expands to two recipients
 	}
 	n += offer(t, server.Address, "127.0.0.2", "x@spam.example", "ann@ours.example")
 	n += 1 + offer(t, server.Address, "127.0.0.2", "large@a.example", "ann@ours.example")

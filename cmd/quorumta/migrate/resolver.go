@@ -33,16 +33,16 @@ type resolver struct {
 // dns.ErrTemporary without running the query.
 func (r *resolver) lookUp(query func() error) error {
 	r.mu.Lock()
-	givenUp := r.failureTime > maxFailureTime
+	abandoned := r.failureTime > maxFailureTime
 	r.mu.Unlock()
-	began, err := time.Now(), dns.ErrTemporary
-	if !givenUp {
+	start, err := time.Now(), dns.ErrTemporary
+	if !abandoned {
 		err = query()
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if errors.Is(err, dns.ErrTemporary) || errors.Is(err, context.DeadlineExceeded) {
-		r.failed, r.failureTime = true, r.failureTime+time.Since(began)
+		r.failed, r.failureTime = true, r.failureTime+time.Since(start)
 	} else {
 		r.failureTime = 0
 	}
@@ -76,9 +76,9 @@ func (r *resolver) LookupNamed(ctx context.Context, name string) (host dns.Named
 }
 
 // TakesMail reports whether DNS shows that the domain can receive mail.
-func (r *resolver) TakesMail(ctx context.Context, domain string) (takes bool, err error) {
-	err = r.lookUp(func() error { takes, err = r.Resolver.AcceptsMail(ctx, domain); return err })
-	return takes, err
+func (r *resolver) TakesMail(ctx context.Context, domain string) (accepts bool, err error) {
+	err = r.lookUp(func() error { accepts, err = r.Resolver.AcceptsMail(ctx, domain); return err })
+	return accepts, err
 }
 
 // blocklists returns a function that queries DNS blocklists and records failures.

@@ -53,13 +53,13 @@ type result struct {
 
 // hopsFor returns the next hops for a final recipient in the log, or nil if that recipient would not receive
 // the mail.
-func (n *result) hopsFor(to string) []hop {
+func (r *result) hopsFor(to string) []hop {
 	to = strings.ToLower(to)
 	if strings.Contains(to, "@") && !strings.HasPrefix(to, "|") && !strings.HasPrefix(to, "/") {
-		return n.nextHops[to]
+		return r.nextHops[to]
 	}
 	// The recipient is a local mailbox, file or command.
-	for name, hops := range n.nextHops {
+	for name, hops := range r.nextHops {
 		if local, _, _ := strings.Cut(name, "@"); hops[0] == (hop{}) && (local == to || to == "" || to[0] == '|' || to[0] == '/') {
 			return hops
 		}
@@ -68,11 +68,11 @@ func (n *result) hopsFor(to string) []hop {
 }
 
 // isFilteredBy reports whether the mail goes to a content filter that may connect from the given IP address.
-func (n *result) isFilteredBy(ip string) bool {
-	if !strings.HasPrefix(n.by, "router "+policy.FilterVar) {
+func (r *result) isFilteredBy(ip string) bool {
+	if !strings.HasPrefix(r.by, "router "+policy.FilterVar) {
 		return false
 	}
-	for _, hops := range n.nextHops {
+	for _, hops := range r.nextHops {
 		if slices.ContainsFunc(hops, func(h hop) bool { return h.host == ip }) {
 			return true
 		}
@@ -81,17 +81,17 @@ func (n *result) isFilteredBy(ip string) bool {
 }
 
 // describe returns a phrase for what happens to accepted mail, such as "held" or "sent to HOST".
-func (n *result) describe() string {
+func (r *result) describe() string {
 	switch {
-	case n.held:
+	case r.held:
 		return "held"
-	case len(n.nextHops) > 0:
-		names := slices.Sorted(maps.Keys(n.nextHops))
-		return "sent to " + n.nextHops[names[0]][0].String()
-	case n.deferred:
-		return "deferred with " + n.failure
-	case n.failure != "":
-		return "bounced with " + n.failure
+	case len(r.nextHops) > 0:
+		names := slices.Sorted(maps.Keys(r.nextHops))
+		return "sent to " + r.nextHops[names[0]][0].String()
+	case r.deferred:
+		return "deferred with " + r.failure
+	case r.failure != "":
+		return "bounced with " + r.failure
 	}
 	return "discarded"
 }
@@ -107,15 +107,15 @@ func describeRejection(reply string) string {
 
 // describeDifference describes the logged outcome and the new result for a recipient. It returns two empty
 // strings if they are equivalent.
-func describeDifference(r *logs.Recipient, now *result) (was, is string) {
+func describeDifference(r *logs.Recipient, now *result) (before, after string) {
 	switch {
-	case r.Refused != "" && now.reply != "":
-		if r.Refused[0] == now.reply[0] {
+	case r.Rejection != "" && now.reply != "":
+		if r.Rejection[0] == now.reply[0] {
 			return "", ""
 		}
-		return describeRejection(r.Refused), "refused with " + now.reply
-	case r.Refused != "":
-		return describeRejection(r.Refused), "accepted"
+		return describeRejection(r.Rejection), "refused with " + now.reply
+	case r.Rejection != "":
+		return describeRejection(r.Rejection), "accepted"
 	case now.reply != "" && r.Failed:
 		return "", "" // the mail still fails; the sender only learns it sooner
 	case now.reply != "":
@@ -138,11 +138,11 @@ func describeDifference(r *logs.Recipient, now *result) (was, is string) {
 			return "", ""
 		}
 	}
-	if was = "sent to " + old.String(); hops != nil && !now.held {
-		return was, "sent to " + hops[0].String()
+	if before = "sent to " + old.String(); hops != nil && !now.held {
+		return before, "sent to " + hops[0].String()
 	}
 	if len(now.nextHops) > 0 && !now.held {
-		return was, "sent to other recipients: " + strings.Join(slices.Sorted(maps.Keys(now.nextHops)), ", ")
+		return before, "sent to other recipients: " + strings.Join(slices.Sorted(maps.Keys(now.nextHops)), ", ")
 	}
-	return was, now.describe()
+	return before, now.describe()
 }

@@ -23,7 +23,7 @@ type Checker func(path string, w io.Writer) bool
 
 // scratch is a temporary copy of a generated configuration, on which the importer checks its own output.
 type scratch struct {
-	folder, path string
+	dir, path string
 	// err is the first failure to write the copy.
 	err error
 }
@@ -31,14 +31,14 @@ type scratch struct {
 // newScratch creates the directory for the copy. It has empty stand-ins for the certificates that migrate.Node
 // names, whose absence would hide other errors.
 func newScratch() (*scratch, error) {
-	folder, err := os.MkdirTemp("", "quorumta-import-")
+	dir, err := os.MkdirTemp("", "quorumta-import-")
 	if err != nil {
 		return nil, err
 	}
-	s := &scratch{folder: folder, path: filepath.Join(folder, "quorumta.yaml")}
-	s.err = os.Chmod(folder, 0o711) // check reads the file as the node's user
+	s := &scratch{dir: dir, path: filepath.Join(dir, "quorumta.yaml")}
+	s.err = os.Chmod(dir, 0o711) // check reads the file as the node's user
 	for _, name := range []string{"ca.pem", "n1.pem", "n1.key"} {
-		s.err = errors.Join(s.err, os.WriteFile(filepath.Join(folder, name), nil, 0o600))
+		s.err = errors.Join(s.err, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
 	return s, nil
 }
@@ -51,15 +51,15 @@ func validate(r *migrate.Result, checker Checker, nodeSection, name string, leav
 	if err != nil {
 		return migrate.Check{}, err
 	}
-	defer os.RemoveAll(s.folder)
-	r.RemoveUnsupported(nodeSection, leaveOut, s.faults)
+	defer os.RemoveAll(s.dir)
+	r.RemoveUnsupported(nodeSection, leaveOut, s.loadErrors)
 	if !leaveOut {
 		r.DropPlaceholders(nodeSection, s.mayBeOpenRelay)
 	}
 	check := s.check(checker, r.Print("", nodeSection), name)
 	r.NoteTableWarnings(check, name)
 	if check.Passed && s.mayBeOpenRelay(r.Print("", nodeSection)) {
-		r.Note(migrate.Line{File: name, Line: 1, What: "policy.rcpt", Fate: migrate.Open, Why: "the rules let any client send to any recipient; unless a firewall keeps untrusted clients out, restrict them to trusted networks or authenticated users"})
+		r.Note(migrate.Line{File: name, Line: 1, Option: "policy.rcpt", Outcome: migrate.MorePermissive, Reason: "the rules let any client send to any recipient; unless a firewall keeps untrusted clients out, restrict them to trusted networks or authenticated users"})
 	}
 	return check, s.err
 }
@@ -81,13 +81,13 @@ func (s *scratch) write(text string) {
 	}
 }
 
-// faults returns the errors that loading text yields.
-func (s *scratch) faults(text string) (list []migrate.Fault) {
+// loadErrors returns the errors that loading text yields.
+func (s *scratch) loadErrors(text string) (list []migrate.ValidationError) {
 	s.write(text)
-	var faults config.Faults
-	if _, err := config.Load(s.path, ""); errors.As(err, &faults) {
-		for _, f := range faults {
-			list = append(list, migrate.Fault{Line: f.Line, What: f.What})
+	var errs config.Faults
+	if _, err := config.Load(s.path, ""); errors.As(err, &errs) {
+		for _, f := range errs {
+			list = append(list, migrate.ValidationError{Line: f.Line, Message: f.Message})
 		}
 	}
 	return list
@@ -119,8 +119,8 @@ func (s *scratch) check(checker Checker, text, name string) migrate.Check {
 	var out strings.Builder
 	check := migrate.Check{Passed: checker(s.path, &out)}
 	for line := range strings.Lines(strings.ReplaceAll(out.String(), s.path, name)) {
-		if standIn, ok := strings.CutPrefix(line, s.folder+"/"); ok {
-			file, _, _ := strings.Cut(standIn, " ")
+		if placeholder, ok := strings.CutPrefix(line, s.dir+"/"); ok {
+			file, _, _ := strings.Cut(placeholder, " ")
 			line = file + " was not checked; use --node to refer to the certificates that quorumta init has created"
 		}
 		check.Output = append(check.Output, strings.TrimSpace(line))

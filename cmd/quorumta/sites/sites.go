@@ -59,18 +59,18 @@ func printSites(ctx context.Context, s console.Streams, t console.Target, name s
 	if t.JSON {
 		return console.PrintJSON(s.Out, all)
 	}
-	if name != "" && len(all.Orders)+len(all.Reroutes)+len(all.Lessons)+len(all.Sites)+len(all.Cluster)+len(all.WarmUps) == 0 {
+	if name != "" && len(all.Suspensions)+len(all.Reroutes)+len(all.Throttles)+len(all.Sites)+len(all.Cluster)+len(all.WarmUps) == 0 {
 		return fmt.Errorf("this node has no deliveries, suspensions or throttling for %s; run quorumta site list to see the known destinations", console.OneLine(name))
 	}
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
-	for _, o := range all.Orders {
-		fmt.Fprintf(w, "%s %s\tsuspended by %s%s\t%s\n", o.Subject, console.OneLine(o.Name), console.OneLine(o.By), formatUntil(o.Until), console.OneLine(o.Why))
+	for _, o := range all.Suspensions {
+		fmt.Fprintf(w, "%s %s\tsuspended by %s%s\t%s\n", o.Subject, console.OneLine(o.Name), console.OneLine(o.By), formatUntil(o.Until), console.OneLine(o.Reason))
 	}
 	for _, r := range all.Reroutes {
-		fmt.Fprintf(w, "domain %s\trerouted to %s by %s%s\t%s\n", console.OneLine(r.Domain), console.OneLine(strings.Join(r.Hosts, ", ")), console.OneLine(r.By), formatUntil(r.Until), console.OneLine(r.Why))
+		fmt.Fprintf(w, "domain %s\trerouted to %s by %s%s\t%s\n", console.OneLine(r.Domain), console.OneLine(strings.Join(r.Hosts, ", ")), console.OneLine(r.By), formatUntil(r.Until), console.OneLine(r.Reason))
 	}
-	for _, l := range all.Lessons {
-		fmt.Fprintf(w, "throttled\t%s\t%s\n", strings.TrimSpace(formatUntil(l.Until)), console.OneLine(string(l.Lesson)))
+	for _, l := range all.Throttles {
+		fmt.Fprintf(w, "throttled\t%s\t%s\n", strings.TrimSpace(formatUntil(l.Until)), console.OneLine(string(l.Details)))
 	}
 	for _, x := range all.WarmUps {
 		fmt.Fprintf(w, "warm-up %s at %s\t%s\t\n", x.Address, x.Provider, formatWarmUp(x))
@@ -96,8 +96,8 @@ func printDestinations(w io.Writer, all *api.Sites, idle bool) {
 			continue
 		}
 		usage := "used by other nodes"
-		if here, ok := local[x.Key]; ok {
-			usage = fmt.Sprintf("%d of %d connections, %d waiting%s", here.Connections, here.Limit, here.Waiting, formatRestrictions(here))
+		if localSite, ok := local[x.Key]; ok {
+			usage = fmt.Sprintf("%d of %d connections, %d waiting%s", localSite.Connections, localSite.Limit, localSite.Waiting, formatRestrictions(localSite))
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\n", console.OneLine(x.Key), usage, console.OneLine(formatState(x)))
 	}
@@ -105,14 +105,14 @@ func printDestinations(w io.Writer, all *api.Sites, idle bool) {
 
 // formatState returns a destination's state, followed by the failure that explains it.
 func formatState(x *api.Site) string {
-	state, why := x.State(), x.Why
-	if last := x.LastFailure(); why == "" && last != nil && state != api.SiteWorks {
-		why = strings.TrimPrefix(last.Host+": "+last.Reply, ": ")
+	state, reason := x.State(), x.Reason
+	if last := x.LastFailure(); reason == "" && last != nil && state != api.SiteHealthy {
+		reason = strings.TrimPrefix(last.Host+": "+last.Reply, ": ")
 	}
 	if x.Recent == nil {
-		return why
+		return reason
 	}
-	return strings.TrimSuffix(string(state)+": "+why, ": ")
+	return strings.TrimSuffix(string(state)+": "+reason, ": ")
 }
 
 // formatUntil returns " until TIME", or "" if t is nil.
@@ -144,7 +144,7 @@ func formatRestrictions(x api.Site) string {
 	if x.Share != nil {
 		text += fmt.Sprintf(", throttled to %.0f%% of its rate limits", 100**x.Share)
 	}
-	if x.Ordered {
+	if x.MailSuspended {
 		text += ", suspended"
 	}
 	if x.Suspended != nil {
@@ -164,10 +164,10 @@ type subject struct {
 	Why    string `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
-// sendOrder fills in the subject of the suspend or resume request q, sends it, and prints done as the
+// sendSuspension fills in the subject of the suspend or resume request q, sends it, and prints done as the
 // confirmation.
-func (c *subject) sendOrder(ctx context.Context, s console.Streams, q api.OrderRequest, done string) error {
-	q.Subject, q.Name, q.By, q.Why = "site", c.Name, console.Whoami(), c.Why
+func (c *subject) sendSuspension(ctx context.Context, s console.Streams, q api.SuspendRequest, done string) error {
+	q.Subject, q.Name, q.By, q.Reason = "site", c.Name, console.Whoami(), c.Why
 	switch {
 	case c.Sender:
 		q.Subject = "sender"
@@ -181,11 +181,11 @@ func (c *subject) sendOrder(ctx context.Context, s console.Streams, q api.OrderR
 		return err
 	}
 	defer client.Close()
-	n, err := client.Order(ctx, q)
+	n, err := client.Suspend(ctx, q)
 	if err != nil {
 		return err
 	}
-	if q.Subject == "site" && !q.End && !matchesDestination(ctx, client, c.Name) {
+	if q.Subject == "site" && !q.Resume && !matchesDestination(ctx, client, c.Name) {
 		fmt.Fprintf(s.Err, "warning: %s matches no destination that this node is using, so the suspension may have no effect; "+
 			"quorumta site list shows their names, and --domain selects a recipient domain\n", c.Name)
 	}
@@ -214,7 +214,7 @@ func (c *suspendCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	return c.sendOrder(ctx, s, api.OrderRequest{Until: end}, "suspended")
+	return c.sendSuspension(ctx, s, api.SuspendRequest{Until: end}, "suspended")
 }
 
 // parseEndTime parses the --for flag and returns the time that far from now, or nil if the flag is empty.
@@ -233,7 +233,7 @@ type resumeCmd struct{ subject }
 
 // Run resumes delivery of the selected mail.
 func (c *resumeCmd) Run(ctx context.Context, s console.Streams) error {
-	return c.sendOrder(ctx, s, api.OrderRequest{End: true}, "resumed")
+	return c.sendSuspension(ctx, s, api.SuspendRequest{Resume: true}, "resumed")
 }
 
 type rerouteCmd struct {
@@ -259,16 +259,16 @@ func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	defer client.Close()
-	if err := client.RerouteDomain(ctx, api.Reroute{Domain: c.Domain, Hosts: c.Host, Until: end, By: console.Whoami(), Why: c.Why}); err != nil {
+	if err := client.RerouteDomain(ctx, api.Reroute{Domain: c.Domain, Hosts: c.Host, Until: end, By: console.Whoami(), Reason: c.Why}); err != nil {
 		return err
 	}
 	if c.JSON {
 		return console.PrintJSON(s.Out, api.Done{Count: 1})
 	}
-	where := "to " + strings.Join(c.Host, ", ")
+	destination := "to " + strings.Join(c.Host, ", ")
 	if c.Clear {
-		where = "by its normal route"
+		destination = "by its normal route"
 	}
-	fmt.Fprintf(s.Out, "domain %s: mail now goes %s; queued mail follows at its next attempt (to retry now: quorumta queue retry --domain %[1]s)\n", c.Domain, where)
+	fmt.Fprintf(s.Out, "domain %s: mail now goes %s; queued mail follows at its next attempt (to retry now: quorumta queue retry --domain %[1]s)\n", c.Domain, destination)
 	return nil
 }

@@ -47,10 +47,10 @@ type messageFlags struct {
 
 // facts builds the policy variables from the flags, for the recipient to. Pass the null address if there is no
 // recipient.
-func (w *messageFlags) facts(to mail.Address) (*policy.Facts, error) {
-	f := &policy.Facts{Login: w.Login, Helo: w.Helo, Listener: w.Listener, Size: w.Size, Recipients: 1, Rcpt: to}
+func (m *messageFlags) facts(to mail.Address) (*policy.Facts, error) {
+	f := &policy.Facts{Login: m.Login, Helo: m.Helo, Listener: m.Listener, Size: m.Size, Recipients: 1, Rcpt: to}
 	var text strings.Builder
-	for _, field := range w.Header {
+	for _, field := range m.Header {
 		name, _, ok := strings.Cut(field, ":")
 		if !ok || !header.IsName(name) {
 			return nil, console.UsageError{Text: "--header " + field + ": expected a header in the form 'Name: value'"}
@@ -59,13 +59,13 @@ func (w *messageFlags) facts(to mail.Address) (*policy.Facts, error) {
 	}
 	f.Header = func() (map[string]string, error) { return header.Texts([]byte(text.String())), nil }
 	var err error
-	if w.Client != "" {
-		if f.ClientIP, err = netip.ParseAddr(w.Client); err != nil {
-			return nil, console.UsageError{Text: "--client " + w.Client + ": not a valid IP address"}
+	if m.Client != "" {
+		if f.ClientIP, err = netip.ParseAddr(m.Client); err != nil {
+			return nil, console.UsageError{Text: "--client " + m.Client + ": not a valid IP address"}
 		}
 	}
-	if f.Sender, err = mail.ParseAddress(w.Sender); err != nil {
-		return nil, console.UsageError{Text: fmt.Sprintf("--sender %s: %v", w.Sender, err)}
+	if f.Sender, err = mail.ParseAddress(m.Sender); err != nil {
+		return nil, console.UsageError{Text: fmt.Sprintf("--sender %s: %v", m.Sender, err)}
 	}
 	return f, nil
 }
@@ -79,8 +79,8 @@ type addressCmd struct {
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// answer is the routing result for one address. It is also the JSON output.
-type answer struct {
+// routeResult is the routing result for one address. It is also the JSON output.
+type routeResult struct {
 	Address string `json:"address"`
 	// Item is "|command" or "/file" if the alias target is a pipe or a file.
 	Item string `json:"item,omitempty"`
@@ -95,7 +95,7 @@ type answer struct {
 	HeadersRemove []string `json:"headers_remove,omitempty"`
 	Data          string   `json:"address_data,omitempty"`
 	// Into holds the results for the addresses that this one expands to.
-	Into []*answer `json:"into,omitempty"`
+	Into []*routeResult `json:"into,omitempty"`
 }
 
 // Run routes the address and prints the result. Its exit status shows whether the mail would be delivered,
@@ -134,9 +134,9 @@ func (c *addressCmd) Run(ctx context.Context, s console.Streams) error {
 
 // exitStatus returns exitBounced if any address in the tree would bounce, otherwise exitDeferred if any would
 // be deferred, and otherwise nil.
-func (a *answer) exitStatus() error {
+func (a *routeResult) exitStatus() error {
 	worst := console.Exit(0)
-	a.walk(func(a *answer) {
+	a.walk(func(a *routeResult) {
 		switch {
 		case a.Result == "fail":
 			worst = exitBounced
@@ -151,7 +151,7 @@ func (a *answer) exitStatus() error {
 }
 
 // walk calls f for a and all its descendants, parents first.
-func (a *answer) walk(f func(*answer)) {
+func (a *routeResult) walk(f func(*routeResult)) {
 	f(a)
 	for _, child := range a.Into {
 		child.walk(f)
@@ -194,62 +194,62 @@ func newSimulator(f *config.File, warnings io.Writer) (*simulator, error) {
 	return t, t.setUpTracer(f, log)
 }
 
-// route routes an address and, recursively, the addresses that it expands to. above is the handling inherited
+// route routes an address and, recursively, the addresses that it expands to. inherited is the handling inherited
 // from its ancestors.
-func (t *simulator) route(ctx context.Context, q route.Request, above mail.Handling) *answer {
+func (s *simulator) route(ctx context.Context, q route.Request, inherited mail.Handling) *routeResult {
 	rcpt := q.Facts.Rcpt
-	a := &answer{Address: rcpt.String(), Item: q.Item}
+	a := &routeResult{Address: rcpt.String(), Item: q.Item}
 	var d route.Decision
-	a.Trace, d = t.tracer.Trace(ctx, q, &mail.Envelope{From: q.Facts.Sender})
-	said := above.And(d.Handling)
+	a.Trace, d = s.tracer.Trace(ctx, q, &mail.Envelope{From: q.Facts.Sender})
+	handling := inherited.And(d.Handling)
 	switch a.Result {
 	case "deliver":
-		a.addHandling(said)
-		a.Out = t.previewDelivery(ctx, q, said, d.Target.Transport, len(a.Hosts) == 0)
+		a.addHandling(handling)
+		a.Out = s.previewDelivery(ctx, q, handling, d.Target.Transport, len(a.Hosts) == 0)
 	case "expand", "discard":
-		delete(t.seen, expand.Key(rcpt, q.Item)) // as on a node, an expanded address may appear again
-		come := make([]bool, len(d.Into))
+		delete(s.seen, expand.Key(rcpt, q.Item)) // as on a node, an expanded address may appear again
+		follow := make([]bool, len(d.Into))
 		for i, c := range d.Into {
 			key := expand.Key(c.Address, c.Item)
-			come[i] = (c.Self || !t.seen[key]) && t.shown < maxExpansions
-			if come[i] {
-				t.seen[key] = true
-				t.shown++
+			follow[i] = (c.Self || !s.seen[key]) && s.shown < maxExpansions
+			if follow[i] {
+				s.seen[key] = true
+				s.shown++
 			}
 		}
 		for i, c := range d.Into {
-			if !come[i] {
-				a.Into = append(a.Into, &answer{Address: c.Address.String(), Item: c.Item, Trace: explain.Trace{Steps: []route.Step{}, Result: "duplicate"}})
+			if !follow[i] {
+				a.Into = append(a.Into, &routeResult{Address: c.Address.String(), Item: c.Item, Trace: explain.Trace{Steps: []route.Step{}, Result: "duplicate"}})
 				continue
 			}
-			a.Into = append(a.Into, t.routeChild(ctx, q, c, d.Router, above, said))
+			a.Into = append(a.Into, s.routeChild(ctx, q, c, d.Router, inherited, handling))
 		}
 	}
 	return a
 }
 
 // routeChild routes c, one of the addresses that router produced when it expanded parent.
-func (t *simulator) routeChild(ctx context.Context, parent route.Request, c route.Child, router string, above, said mail.Handling) *answer {
+func (s *simulator) routeChild(ctx context.Context, parent route.Request, c route.Child, router string, inherited, handling mail.Handling) *routeResult {
 	if c.Self {
-		said = above
+		handling = inherited
 	}
 	facts := *parent.Facts
-	facts.Rcpt, facts.Data = c.Address, said.Data
+	facts.Rcpt, facts.Data = c.Address, handling.Data
 	ancestors := append([]route.Ancestor{{Address: parent.Facts.Rcpt, Router: router}}, parent.Ancestors...)
-	return t.route(ctx, route.Request{Facts: &facts, Item: c.Item, Ancestors: ancestors, Explain: true}, said)
+	return s.route(ctx, route.Request{Facts: &facts, Item: c.Item, Ancestors: ancestors, Explain: true}, handling)
 }
 
 // addHandling records the bounce address, header changes and address data that the routers set.
-func (a *answer) addHandling(said mail.Handling) {
-	if said.Errors != nil {
-		to := said.Errors.String()
+func (a *routeResult) addHandling(handling mail.Handling) {
+	if handling.Errors != nil {
+		to := handling.Errors.String()
 		a.ErrorsTo = &to
 	}
-	a.HeadersAdd, a.HeadersRemove, a.Data = said.Add, said.Remove, said.Data
+	a.HeadersAdd, a.HeadersRemove, a.Data = handling.Add, handling.Remove, handling.Data
 }
 
 // printTree prints a routing result and its expansions as an indented tree.
-func printTree(w io.Writer, a *answer, indent string) error {
+func printTree(w io.Writer, a *routeResult, indent string) error {
 	var b strings.Builder
 	name := a.Address
 	if a.Item != "" {
@@ -282,7 +282,7 @@ func printTree(w io.Writer, a *answer, indent string) error {
 }
 
 // writeHandling writes the bounce address, header changes and address data that the routers set.
-func (a *answer) writeHandling(b *strings.Builder, indent string) {
+func (a *routeResult) writeHandling(b *strings.Builder, indent string) {
 	if a.ErrorsTo != nil {
 		fmt.Fprintf(b, "%sbounces go to <%s>\n", indent, *a.ErrorsTo)
 	}

@@ -163,7 +163,7 @@ func TestAddressAsJSON(t *testing.T) {
 	if err := c.Run(t.Context(), console.Streams{Out: &out, Err: t.Output()}); console.Status(err) != 2 {
 		t.Errorf("Run() exited with %d, want 2: %v", console.Status(err), err)
 	}
-	var a answer
+	var a routeResult
 	if err := json.Unmarshal(out.Bytes(), &a); err != nil {
 		t.Fatal(err)
 	}
@@ -285,9 +285,9 @@ func TestExpressions(t *testing.T) {
 		var out bytes.Buffer
 		c := expressionCmd{Expression: expr, Rcpt: "ann@corp.example", Config: path, messageFlags: messageFlags{Sender: "robot@x.example", Client: "192.0.2.1"}}
 		err := c.Run(console.Streams{Out: &out, Err: t.Output()})
-		if wrong, ok := strings.CutPrefix(want, "!"); ok {
-			if err == nil || !strings.Contains(err.Error(), wrong) {
-				t.Errorf("Run(%s) = %q, %v; want an error containing %q", expr, out.String(), err, wrong)
+		if compileErr, ok := strings.CutPrefix(want, "!"); ok {
+			if err == nil || !strings.Contains(err.Error(), compileErr) {
+				t.Errorf("Run(%s) = %q, %v; want an error containing %q", expr, out.String(), err, compileErr)
 			}
 		} else if err != nil || out.String() != want {
 			t.Errorf("Run(%s) = %q, %v; want %q", expr, out.String(), err, want)

@@ -38,13 +38,13 @@ func (c *expressionCmd) Run(s console.Streams) error {
 	}
 	defer opened.Drop()
 	var result any
-	condition, wrong := f.Env().Condition(c.Expression, config.RouterConditions()...)
-	if wrong == nil {
+	condition, compileErr := f.Env().Condition(c.Expression, config.RouterConditions()...)
+	if compileErr == nil {
 		result, err = condition.Eval(facts)
 	} else if text, other := f.Env().Text(c.Expression, config.RouterConditions()...); other == nil {
 		result, err = text.Eval(facts)
 	} else {
-		return wrong
+		return compileErr
 	}
 	if err != nil {
 		return err

@@ -26,8 +26,8 @@ type lookupCmd struct {
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// lookupAnswer is the result of a lookup. It is also the JSON output.
-type lookupAnswer struct {
+// lookupResult is the result of a lookup. It is also the JSON output.
+type lookupResult struct {
 	Found bool   `json:"found"`
 	Text  string `json:"text"`
 	// Key is the key of the matching entry; File and Line give its location.
@@ -67,27 +67,27 @@ func (c *lookupCmd) Run(ctx context.Context, s console.Streams) error {
 }
 
 // lookUp looks up the key in t. For a local table, the result includes the location of the matching entry.
-func (c *lookupCmd) lookUp(ctx context.Context, t *rules.Table) (a lookupAnswer, err error) {
+func (c *lookupCmd) lookUp(ctx context.Context, t *rules.Table) (a lookupResult, err error) {
 	if t.Here == nil {
 		a.Text, a.Found, err = t.Get(ctx, c.Key)
 		a.Key = c.Key
 		return a, err
 	}
-	said, found, err := t.Here.Lookup(table.Question{Key: c.Key, Whole: !c.Get, Explain: true})
-	return lookupAnswer{Found: found, Text: said.Text, Key: said.Key, File: said.File, Line: said.Line}, err
+	result, found, err := t.Here.Lookup(table.Query{Key: c.Key, Fallbacks: !c.Get, Explain: true})
+	return lookupResult{Found: found, Text: result.Text, Key: result.Key, File: result.File, Line: result.Line}, err
 }
 
 // print writes the value with its matching key and location, or "not found".
-func (a *lookupAnswer) print(w io.Writer) error {
+func (a *lookupResult) print(w io.Writer) error {
 	if !a.Found {
 		_, err := fmt.Fprintln(w, "not found")
 		return err
 	}
-	where := ""
+	location := ""
 	if a.Line > 0 {
-		where = fmt.Sprintf(", %s:%d", a.File, a.Line)
+		location = fmt.Sprintf(", %s:%d", a.File, a.Line)
 	}
-	_, err := fmt.Fprintf(w, "%s\n  matched key %s%s\n", console.OneLine(a.Text), console.OneLine(a.Key), where)
+	_, err := fmt.Fprintf(w, "%s\n  matched key %s%s\n", console.OneLine(a.Text), console.OneLine(a.Key), location)
 	return err
 }
 

@@ -46,49 +46,49 @@ type retrySummary struct {
 
 // setUpTracer loads the transports, destination limits, retry rules and outbound rules that are needed to
 // explain a delivery.
-func (t *simulator) setUpTracer(f *config.File, log *slog.Logger) error {
+func (s *simulator) setUpTracer(f *config.File, log *slog.Logger) error {
 	transports, err := rules.Transports(f)
 	if err != nil {
 		return err
 	}
 	sites := site.New(site.Options{})
 	sites.SetTransports(transports)
-	policies := mtasts.New(mtasts.Options{TXT: t.lookupTXT, Dial: t.resolver.DialContext, Log: log})
-	t.tracer = explain.Tracer{
-		Router: t.table, Known: f.ProviderProfiles(), TLS: &tlspolicy.Checker{Resolver: t.resolver, STS: policies}, Now: time.Now,
+	policies := mtasts.New(mtasts.Options{TXT: s.lookupTXT, Dial: s.resolver.DialContext, Log: log})
+	s.tracer = explain.Tracer{
+		Router: s.table, Known: f.ProviderProfiles(), TLS: &tlspolicy.Checker{Resolver: s.resolver, STS: policies}, Now: time.Now,
 		Leaving: func(x route.Target, f *policy.Facts) (route.Target, error) { return sites.Leaving(x, f, "") },
 	}
-	if t.tracer.Limits, err = rules.Sites(f, log); err != nil {
+	if s.tracer.Limits, err = rules.Sites(f, log); err != nil {
 		return err
 	}
-	if t.retries, err = rules.Retry(f); err != nil {
+	if s.retries, err = rules.Retry(f); err != nil {
 		return err
 	}
 	// Signing keys and secrets may be readable only by the relay's user. Routes can be shown without them, so
 	// an error here is not fatal.
-	t.outgoing, t.outgoingErr = rules.Outgoing(f, rules.Keys(log), rules.Lookup(t.resolver))
+	s.outgoing, s.outgoingErr = rules.Outgoing(f, rules.Keys(log), rules.Lookup(s.resolver))
 	return nil
 }
 
 // lookupTXT returns the TXT records of name, for MTA-STS.
-func (t *simulator) lookupTXT(ctx context.Context, name string) ([]string, error) {
-	texts, _, err := t.resolver.LookupTXT(ctx, name)
+func (s *simulator) lookupTXT(ctx context.Context, name string) ([]string, error) {
+	texts, _, err := s.resolver.LookupTXT(ctx, name)
 	return texts, err
 }
 
 // previewDelivery prepares a minimal message for the transport and returns its return path, signatures and
 // retry rules. local is true for delivery on this machine.
-func (t *simulator) previewDelivery(ctx context.Context, q route.Request, said mail.Handling, transport string, local bool) *deliveryPreview {
-	from := said.ReturnPath(q.Facts.Sender)
-	p := &deliveryPreview{ReturnPath: from.String(), Retry: t.summarizeRetryRules(q.Facts)}
-	if t.outgoingErr != nil {
-		p.Unprepared = t.outgoingErr.Error()
+func (s *simulator) previewDelivery(ctx context.Context, q route.Request, handling mail.Handling, transport string, local bool) *deliveryPreview {
+	from := handling.ReturnPath(q.Facts.Sender)
+	p := &deliveryPreview{ReturnPath: from.String(), Retry: s.summarizeRetryRules(q.Facts)}
+	if s.outgoingErr != nil {
+		p.Unprepared = s.outgoingErr.Error()
 		return p
 	}
 	text := []byte("From: <" + q.Facts.Sender.String() + ">\r\n\r\n")
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(text)), nil }
 	forwarded := len(q.Ancestors) > 0 && q.Ancestors[len(q.Ancestors)-1].Address != q.Facts.Rcpt
-	form, err := t.outgoing.Prepare(ctx, outgoing.Letter{
+	form, err := s.outgoing.Prepare(ctx, outgoing.Letter{
 		Content: bytes.NewReader(text), Open: open, Size: int64(len(text)), Facts: q.Facts, From: from, Forwarded: forwarded, Delivers: local, Now: time.Now(), Transport: transport,
 	})
 	if err != nil {
@@ -124,7 +124,7 @@ func signatureTags(field string) string {
 }
 
 // summarizeRetryRules groups the types of delivery error by the retry rule that would apply to them.
-func (t *simulator) summarizeRetryRules(f *policy.Facts) []retrySummary {
+func (s *simulator) summarizeRetryRules(f *policy.Facts) []retrySummary {
 	var list []retrySummary
 	for _, name := range retry.PatternNames() {
 		e, ok := retry.Example(name)
@@ -132,7 +132,7 @@ func (t *simulator) summarizeRetryRules(f *policy.Facts) []retrySummary {
 			continue // quota_<time>, which depends on the mailbox
 		}
 		e.Recipient, e.Sender, e.Now = f.Rcpt, f.Sender, time.Now()
-		plan := t.retries.Plan(e)
+		plan := s.retries.Plan(e)
 		i := slices.IndexFunc(list, func(r retrySummary) bool { return r.Rule == plan.Rule })
 		if i < 0 {
 			r := retrySummary{Rule: plan.Rule, Steps: []string{}}

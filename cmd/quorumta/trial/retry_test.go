@@ -187,20 +187,20 @@ func TestRetryRuleChoiceMatchesExim(t *testing.T) {
 		if err := c.Run(console.Streams{Out: &out, Err: &out}); err != nil {
 			t.Fatal(err)
 		}
-		var ours retryPlan
-		if err := json.Unmarshal(out.Bytes(), &ours); err != nil {
+		var got retryPlan
+		if err := json.Unmarshal(out.Bytes(), &got); err != nil {
 			t.Fatal(err)
 		}
 		want := "No retry information found"
 		if test.rule != "" {
-			want = strings.ReplaceAll(strings.Join(ours.Steps, ";"), " ", ",")
+			want = strings.ReplaceAll(strings.Join(got.Steps, ";"), " ", ",")
 		}
-		said := exim("-f", "<"+test.sender+">", "-brt", test.address, test.failed)
-		if rule, ok := strings.CutPrefix(said, "Retry rule: "); ok {
-			said = strings.Join(strings.Fields(rule)[2:], "") // skip the pattern and the error
+		handling := exim("-f", "<"+test.sender+">", "-brt", test.address, test.failed)
+		if rule, ok := strings.CutPrefix(handling, "Retry rule: "); ok {
+			handling = strings.Join(strings.Fields(rule)[2:], "") // skip the pattern and the error
 		}
-		if said = strings.TrimRight(said, ";\n"); ours.Rule != test.rule || said != want {
-			t.Errorf("%+v: got rule %q with steps %v, and Exim printed %s; want them to agree", test, ours.Rule, ours.Steps, said)
+		if handling = strings.TrimRight(handling, ";\n"); got.Rule != test.rule || handling != want {
+			t.Errorf("%+v: got rule %q with steps %v, and Exim printed %s; want them to agree", test, got.Rule, got.Steps, handling)
 		}
 	}
 }
@@ -219,10 +219,10 @@ func TestRetryRejectsInvalidInput(t *testing.T) {
 		}
 	}
 	broken := writeConfig(t, strings.Replace(strings.Replace(file, "F 1h 5m", "F 1h", 1), "lost_connection", "lost_conection", 1))
-	var faults config.Faults
+	var errs config.Faults
 	c := retryCmd{Address: "a@b.example", Error: "*", Config: broken}
 	err := c.Run(console.Streams{Out: &bytes.Buffer{}, Err: &bytes.Buffer{}})
-	if !errors.As(err, &faults) || len(faults) != 2 || faults[0].Line != 9 || faults[1].Line != 10 {
+	if !errors.As(err, &errs) || len(errs) != 2 || errs[0].Line != 9 || errs[1].Line != 10 {
 		t.Errorf("Run() with an invalid configuration = %v, want errors on lines 9 and 10", err)
 	}
 }

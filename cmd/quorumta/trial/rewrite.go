@@ -61,7 +61,7 @@ func (c *rewriteCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	list, err := c.rewriteInPlaces(all.Leaving("smtp", true), a)
+	list, err := c.rewriteInPlaces(all.ForTransport("smtp", true), a)
 	if err != nil {
 		return err
 	}

@@ -111,7 +111,7 @@ nowhere:
 `
 
 // leaves returns the final recipients in the tree, sorted and without duplicates.
-func (a *answer) leaves() []string {
+func (a *routeResult) leaves() []string {
 	if a.Result == "deliver" {
 		return []string{a.Address}
 	}
@@ -147,13 +147,13 @@ func eximWith(t *testing.T, config string) func(args ...string) string {
 func TestExpandedAddressesAreRewritten(t *testing.T) {
 	exim := eximWith(t, eximLists)
 	path := writeConfig(t, rewritingLists)
-	ask := func(address string) (answer, string) {
+	query := func(address string) (routeResult, string) {
 		var out bytes.Buffer
 		c := addressCmd{Address: address, Config: path, JSON: true, messageFlags: messageFlags{Sender: "ann@corp.example"}}
 		if err := c.Run(t.Context(), console.Streams{Out: &out, Err: t.Output()}); console.Status(err) > 1 {
 			t.Fatal(err)
 		}
-		var a answer
+		var a routeResult
 		if err := json.Unmarshal(out.Bytes(), &a); err != nil {
 			t.Fatal(err)
 		}
@@ -165,24 +165,24 @@ func TestExpandedAddressesAreRewritten(t *testing.T) {
 		{"boss@corp.example", "boss@corp.example journal@new.example"},
 		{"ann@old.example", "ann@old.example"}, // rewritten at reception, if at all
 	} {
-		a, text := ask(c.address)
+		a, text := query(c.address)
 		ours := strings.Join(a.leaves(), " ")
 		if ours != c.want || strings.Contains(c.want, "new.example") != strings.Contains(text, "data, rewritten by canonical") {
 			t.Errorf("%s is routed to %s, want %s\n%s", c.address, ours, c.want, text)
 		}
 		out := exim("-f", "ann@corp.example", "-bt", c.address)
-		var theirs []string
+		var want []string
 		for line := range strings.Lines(out) {
 			if name, _, _ := strings.Cut(strings.TrimSpace(line), " "); line[0] != ' ' && strings.Contains(name, "@") {
-				theirs = append(theirs, name)
+				want = append(want, name)
 			}
 		}
-		slices.Sort(theirs)
-		if got := strings.Join(slices.Compact(theirs), " "); got != ours && c.address != "ann@old.example" {
+		slices.Sort(want)
+		if got := strings.Join(slices.Compact(want), " "); got != ours && c.address != "ann@old.example" {
 			t.Errorf("%s is routed to %s, but Exim routes it to %s\n%s", c.address, ours, got, out)
 		}
 	}
-	if a, text := ask("bad@corp.example"); a.Result != "defer" || !strings.Contains(text, "4.3.5") || !strings.Contains(text, "rewrite rule broken, broken@new.example") {
+	if a, text := query("bad@corp.example"); a.Result != "defer" || !strings.Contains(text, "4.3.5") || !strings.Contains(text, "rewrite rule broken, broken@new.example") {
 		t.Errorf("output = %s, want a 4.3.5 deferral by rule broken", text)
 	}
 }

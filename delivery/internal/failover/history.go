@@ -115,9 +115,9 @@ func (t *Try) isTransaction() bool { return t.Fault < NoSession }
 // sparing returns the class of the try's reply if the destination's other hosts would repeat it.
 func (t *Try) sparing() (providers.Class, bool) {
 	if t.isTransaction() {
-		return t.Sparing, t.Sparing.Do.SparesOtherHosts()
+		return t.Sparing, t.Sparing.Action.SparesOtherHosts()
 	}
-	return t.Class, t.Class.Temporary && t.Class.Do.Slows()
+	return t.Class, t.Class.Temporary && t.Class.Action.Slows()
 }
 
 // History is what is known about one delivery attempt.

@@ -93,7 +93,7 @@ func Next(h *History) Step {
 
 // repeat returns the step, if any, that gives the host of the last try another chance.
 func (h *History) repeat(t *Try) (Step, bool) {
-	all, do := t.Recipients > 0 && t.Deferred == t.Recipients, t.Class.Do
+	all, do := t.Recipients > 0 && t.Deferred == t.Recipients, t.Class.Action
 	switch {
 	case t.Fault == TLSRefused:
 		return Step{Do: LowerTLS, Level: Plaintext}, t.Level < Plaintext && t.Weakest == Plaintext
@@ -170,7 +170,7 @@ func (h *History) remaining() []Address {
 		if !spares {
 			continue
 		}
-		if class.Scope == providers.ScopeSender || class.Scope == providers.ScopeRecipient || class.Means == providers.Quota {
+		if class.Scope == providers.ScopeSender || class.Scope == providers.ScopeRecipient || class.Meaning == providers.Quota {
 			return nil
 		}
 		// The other hosts would reply the same, except that the other family sees another address of ours.

@@ -32,7 +32,7 @@ func randomTry(r *rand.Rand, a Address, level, weakest Level) Try {
 	}
 	t.Recipients, t.Deferred, t.Rejected, t.InDoubt = 2, r.IntN(2), r.IntN(2), r.IntN(10) == 0
 	if t.Deferred > 0 && r.IntN(5) == 0 {
-		t.Sparing = providers.Class{Scope: providers.ScopeIP, Do: providers.Slow}
+		t.Sparing = providers.Class{Scope: providers.ScopeIP, Action: providers.Slow}
 	}
 	return t
 }
@@ -60,7 +60,7 @@ func TestAttemptsKeepTheInvariants(t *testing.T) {
 			case step.Do == Bounce && (try.Rejected == 0 || level > Best || h.count((*Try).isTransaction) > trustedSessions):
 				bad = "bounces mail that may be deliverable"
 			case step.Do == Defer && len(h.Tries) < min(len(h.Addresses), maxTransactions) &&
-				h.count(func(t *Try) bool { return t.InDoubt || t.Sparing.Do != "" }) == 0:
+				h.count(func(t *Try) bool { return t.InDoubt || t.Sparing.Action != "" }) == 0:
 				bad = "leaves an address untried"
 			}
 			if bad != "" {

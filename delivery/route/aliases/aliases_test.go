@@ -119,7 +119,7 @@ func TestParseItems(t *testing.T) {
 }
 
 func TestParseTable(t *testing.T) {
-	table, faults := ParseTable(`# comment
+	table, errs := ParseTable(`# comment
   # and one that begins with white space
 postmaster: root
 Root:	admin,
@@ -156,23 +156,23 @@ bad: a b@
 14 void = :blackhole:
 15 gone = :fail: no more
 18 bad = a b@`
-	if s := strings.Join(got, "\n"); s != want || len(table.places) != 10 {
-		t.Errorf("got %d entries\n%s\nwant\n%s", len(table.places), s, want)
+	if s := strings.Join(got, "\n"); s != want || len(table.index) != 10 {
+		t.Errorf("got %d entries\n%s\nwant\n%s", len(table.index), s, want)
 	}
 	wantFaults := `12: expected an entry of the form name: targets
 13: "nocolon": expected an entry of the form name: targets
 16: expected an entry of the form name: targets
 17: duplicate entry for root; the one on line 4 is used
 18: "a b@": not a mail address`
-	var told []string
-	for _, f := range faults {
-		told = append(told, f.String())
+	var reported []string
+	for _, f := range errs {
+		reported = append(reported, f.String())
 	}
-	if s := strings.Join(told, "\n"); !strings.HasPrefix(s, wantFaults) || !strings.HasSuffix(s, `19: "\"open: x": missing closing quote`) {
+	if s := strings.Join(reported, "\n"); !strings.HasPrefix(s, wantFaults) || !strings.HasSuffix(s, `19: "\"open: x": missing closing quote`) {
 		t.Errorf("got errors:\n%s\nwant them to start with:\n%s", s, wantFaults)
 	}
-	if _, faults := ParseTable(" x: y\n"); len(faults) != 1 {
-		t.Errorf("errors for a leading continuation line = %v, want 1", faults)
+	if _, errs := ParseTable(" x: y\n"); len(errs) != 1 {
+		t.Errorf("errors for a leading continuation line = %v, want 1", errs)
 	}
 }
 
@@ -204,11 +204,11 @@ func TestChangedFileIsReloadedOnceStable(t *testing.T) {
 	c := &clock{time.Now()}
 	f, dir := files(t, c, map[string]string{"aliases": "a: b\n"})
 	path := filepath.Join(dir, "aliases")
-	expect := func(when, want string) {
+	expect := func(phase, want string) {
 		t.Helper()
 		_, e, _, err := f.Lookup(path, "none", "a")
 		if err != nil || strings.TrimSpace(e.Items) != want {
-			t.Errorf("%s: got %q, %v; want %q", when, e.Items, err, want)
+			t.Errorf("%s: got %q, %v; want %q", phase, e.Items, err, want)
 		}
 	}
 	expect("at first", "b")
@@ -234,15 +234,15 @@ func TestChangedFileIsReloadedOnceStable(t *testing.T) {
 func TestErrorsAreReportedOnce(t *testing.T) {
 	c := &clock{time.Now()}
 	f, dir := files(t, c, map[string]string{"aliases": "a: b c@\nx\n"})
-	told := 0
-	f.Told = func(_ string, faults []Fault) { told += len(faults) }
+	reported := 0
+	f.Told = func(_ string, errs []Fault) { reported += len(errs) }
 	for range 3 {
 		if _, _, ok, err := f.Lookup(filepath.Join(dir, "aliases"), "a"); !ok || err != nil {
 			t.Errorf("Lookup() = %v, %v, want the entry", ok, err)
 		}
 	}
-	if told != 2 {
-		t.Errorf("%d errors were reported, want 2", told)
+	if reported != 2 {
+		t.Errorf("%d errors were reported, want 2", reported)
 	}
 }
 
@@ -303,9 +303,9 @@ func TestNotesDescribeDifferencesFromPostfixAndExim(t *testing.T) {
 	for owned, want := range map[bool]string{
 		false: "2: bounces for a go to the sender; Postfix sends them to owner-a (likewise for 1 more). ", true: "4: x: this alias contains :fail: or :defer:",
 	} {
-		notes := table.Notes(owned)
-		if len(notes) == 0 || !strings.HasPrefix(notes[0].String(), want) || len(notes) != map[bool]int{false: 2, true: 1}[owned] {
-			t.Errorf("Notes(%v) = %v, want the first to start with %q", owned, notes, want)
+		warnings := table.Notes(owned)
+		if len(warnings) == 0 || !strings.HasPrefix(warnings[0].String(), want) || len(warnings) != map[bool]int{false: 2, true: 1}[owned] {
+			t.Errorf("Notes(%v) = %v, want the first to start with %q", owned, warnings, want)
 		}
 	}
 }

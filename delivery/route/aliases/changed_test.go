@@ -24,28 +24,28 @@ func TestLookupUsesOldTableDuringReload(t *testing.T) {
 			close(reading)
 			<-done
 		}}
-		asked := func() string {
+		query := func() string {
 			t.Helper()
-			began := time.Now()
+			start := time.Now()
 			_, e, _, err := files.Lookup(path, "info")
-			if took := time.Since(began); err != nil || took > time.Second {
-				t.Errorf("Lookup() took %v with error %v, want at most 1s and none", took, err)
+			if elapsed := time.Since(start); err != nil || elapsed > time.Second {
+				t.Errorf("Lookup() took %v with error %v, want at most 1s and none", elapsed, err)
 			}
 			return strings.TrimSpace(e.Items)
 		}
-		if got := asked(); got != "anna" {
+		if got := query(); got != "anna" {
 			t.Errorf("first lookup = %q, want anna", got)
 		}
 		write("info: bernhard\nnothing-more\n")
 		for range 3 {
-			if got := asked(); got != "anna" {
+			if got := query(); got != "anna" {
 				t.Errorf("lookup during the reload = %q, want anna", got)
 			}
 		}
 		<-reading
 		close(done)
 		synctest.Wait()
-		if got := asked(); got != "bernhard" {
+		if got := query(); got != "bernhard" {
 			t.Errorf("lookup after the reload = %q, want bernhard", got)
 		}
 	})

@@ -13,10 +13,10 @@ func TestBOMIsIgnoredAndInvalidUTF8IsReported(t *testing.T) {
 	if err := os.WriteFile(path, []byte("\uFEFFinfo: anna\n# B\xfcro\nm\xfcller: bert\nsales: carl\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var told []string
-	files := Files{Now: time.Now, Told: func(path string, faults []Fault) {
-		for _, f := range faults {
-			told = append(told, f.String())
+	var reported []string
+	files := Files{Now: time.Now, Told: func(path string, errs []Fault) {
+		for _, f := range errs {
+			reported = append(reported, f.String())
 		}
 	}}
 	for key, want := range map[string]string{"info": " anna", "sales": " carl"} {
@@ -24,8 +24,8 @@ func TestBOMIsIgnoredAndInvalidUTF8IsReported(t *testing.T) {
 			t.Errorf("Lookup(%s) = %+v, %v, %v, want %q", key, e, ok, err, want)
 		}
 	}
-	if len(told) != 1 || told[0] != "3: the line is not valid UTF-8: save the file as UTF-8" {
-		t.Errorf("reported errors = %q, want one about UTF-8 in line 3", told)
+	if len(reported) != 1 || reported[0] != "3: the line is not valid UTF-8: save the file as UTF-8" {
+		t.Errorf("reported errors = %q, want one about UTF-8 in line 3", reported)
 	}
 }
 
@@ -33,14 +33,14 @@ func TestSpreadsheetLinesAreReported(t *testing.T) {
 	for line, want := range map[string]int{
 		"info, ann": 1, "info;ann bob": 1, "info,:fail: gone": 1, `"info","ann, bob"`: 1, "info ; ann": 1, `"a,b": ann, bob`: 0,
 	} {
-		if table, faults := ParseTable(line + "\n"); len(faults) != want || table.unread != want {
-			t.Errorf("%q gives the errors %v, want %d", line, faults, want)
+		if table, errs := ParseTable(line + "\n"); len(errs) != want || table.invalidLines != want {
+			t.Errorf("%q gives the errors %v, want %d", line, errs, want)
 		}
 	}
 }
 
 func TestQuotedListIsReported(t *testing.T) {
-	if _, faults := ParseTable("staff\t\"ann@corp.example, bob@corp.example\"\n"); len(faults) != 1 {
-		t.Errorf("errors = %v, want one", faults)
+	if _, errs := ParseTable("staff\t\"ann@corp.example, bob@corp.example\"\n"); len(errs) != 1 {
+		t.Errorf("errors = %v, want one", errs)
 	}
 }

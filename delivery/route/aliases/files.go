@@ -36,7 +36,7 @@ type Files struct {
 	// Now is the wall clock.
 	Now func() time.Time
 	// Told, if set, receives the problems found when a file is loaded.
-	Told func(path string, faults []Fault)
+	Told func(path string, errs []Fault)
 
 	mu    sync.Mutex
 	known map[fileKey]*file
@@ -146,9 +146,9 @@ func (in *inclusion) include(items []Item, depth int) ([]Item, error) {
 		if in.items += len(inner); err == nil && in.items > maxItems {
 			err = errTooMany
 		}
-		var mistake *Mistake
-		if errors.As(err, &mistake) { // omit the item's text, because the error may appear in replies
-			return nil, fmt.Errorf("%s:%d: %w", item.Text, mistake.Line, mistake.Err)
+		var syntaxErr *Mistake
+		if errors.As(err, &syntaxErr) { // omit the item's text, because the error may appear in replies
+			return nil, fmt.Errorf("%s:%d: %w", item.Text, syntaxErr.Line, syntaxErr.Err)
 		}
 		if err == nil {
 			inner, err = in.include(inner, depth+1)
@@ -182,15 +182,15 @@ func (f *Files) refresh(u fileKey) (*file, *fileLoad, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	most := int64(maxFile)
+	limit := int64(maxFile)
 	if u.list {
-		most = maxList
+		limit = maxList
 	}
 	switch {
 	case !info.Mode().IsRegular():
 		return nil, nil, fmt.Errorf("%s: not a regular file", u.path)
-	case info.Size() > most:
-		return nil, nil, fmt.Errorf("%s: the file is larger than the limit of %d bytes", u.path, most)
+	case info.Size() > limit:
+		return nil, nil, fmt.Errorf("%s: the file is larger than the limit of %d bytes", u.path, limit)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -209,18 +209,18 @@ func (f *Files) refresh(u fileKey) (*file, *fileLoad, error) {
 
 // fileLoad is a load in progress. file and err are valid once done is closed.
 type fileLoad struct {
-	began time.Time
-	done  chan struct{}
-	file  *file
-	err   error
+	startedAt time.Time
+	done      chan struct{}
+	file      *file
+	err       error
 }
 
 // waitBriefly waits until reloadWait after the load began and reports whether it has finished.
-func (r *fileLoad) waitBriefly() bool {
-	timer := time.NewTimer(time.Until(r.began.Add(reloadWait)))
+func (l *fileLoad) waitBriefly() bool {
+	timer := time.NewTimer(time.Until(l.startedAt.Add(reloadWait)))
 	defer timer.Stop()
 	select {
-	case <-r.done:
+	case <-l.done:
 		return true
 	case <-timer.C:
 		return false
@@ -230,7 +230,7 @@ func (r *fileLoad) waitBriefly() bool {
 // startLoadLocked loads a file in a goroutine, which runs to completion even if nobody waits for it. before is
 // the previous version, or nil.
 func (f *Files) startLoadLocked(u fileKey, info os.FileInfo, before *file) *fileLoad {
-	r := &fileLoad{began: time.Now(), done: make(chan struct{})}
+	r := &fileLoad{startedAt: time.Now(), done: make(chan struct{})}
 	if f.reading == nil {
 		f.known, f.reading = map[fileKey]*file{}, map[fileKey]*fileLoad{}
 	}
@@ -279,27 +279,27 @@ func (f *Files) read(u fileKey, info os.FileInfo, before *file) (*file, error) {
 		return nil, errors.New(u.path + ": the file contains a web page instead of aliases; check the job that downloads it")
 	}
 	text = textfile.NormalizeSpaces(text)
-	faults := encodingFaults(text)
+	errs := encodingErrors(text)
 	x := &file{stamp: filestamp.Of(info)}
 	var more []Fault
 	if u.list {
 		x.text = string(text)
 		_, more, _ = ParseFile(x.text) // Include reports the error when the list is used
-	} else if x.table, more = ParseTable(string(text)); mostlyInvalid(len(x.table.places), x.table.unread) {
-		return nil, fmt.Errorf("%s:%s (%d invalid lines, %d valid)", u.path, more[0], x.table.unread, len(x.table.places))
+	} else if x.table, more = ParseTable(string(text)); mostlyInvalid(len(x.table.index), x.table.invalidLines) {
+		return nil, fmt.Errorf("%s:%s (%d invalid lines, %d valid)", u.path, more[0], x.table.invalidLines, len(x.table.index))
 	}
-	faults = append(faults, more...)
-	if f.Told != nil && len(faults) > 0 {
-		f.Told(u.path, faults)
+	errs = append(errs, more...)
+	if f.Told != nil && len(errs) > 0 {
+		f.Told(u.path, errs)
 	}
 	return x, nil
 }
 
-// encodingFaults returns a fault for lines that are not UTF-8, since their entries can never match.
-func encodingFaults(text []byte) []Fault {
-	var faults []Fault
-	for _, f := range textfile.EncodingFaults(text, "#") {
-		faults = append(faults, Fault{f.Line, f.What})
+// encodingErrors returns a fault for lines that are not UTF-8, since their entries can never match.
+func encodingErrors(text []byte) []Fault {
+	var errs []Fault
+	for _, f := range textfile.EncodingErrors(text, "#") {
+		errs = append(errs, Fault{f.Line, f.Message})
 	}
-	return faults
+	return errs
 }

@@ -84,32 +84,32 @@ func Parse(list string) ([]Item, error) {
 type listParser struct {
 	items   []Item
 	unknown bool
-	// ended holds the item that overrides all others, if one was found.
-	ended []Item
+	// override holds the item that overrides all others, if one was found.
+	override []Item
 	// skip, if set, reports whether an invalid item should be skipped.
 	skip func(m *Mistake) bool
 }
 
 // result returns the parsed items, applying the rules for overriding items and :unknown:.
-func (r *listParser) result() []Item {
+func (p *listParser) result() []Item {
 	switch {
-	case r.ended != nil:
-		return r.ended
-	case r.unknown && len(r.items) == 0:
+	case p.override != nil:
+		return p.override
+	case p.unknown && len(p.items) == 0:
 		return []Item{{Kind: Unknown}}
 	}
-	return r.items
+	return p.items
 }
 
 // parse adds the items of list, which starts at the given line number.
-func (r *listParser) parse(list string, line int) error {
+func (p *listParser) parse(list string, line int) error {
 	counted := list // newlines before this point are already counted
 	for rest := skipSeparators(list); rest != ""; rest = skipSeparators(rest) {
 		line += strings.Count(counted[:len(counted)-len(rest)], "\n")
 		counted = rest
 		if kind, text, ok := cutDirective(rest); ok && (kind == Fail || kind == Defer) {
 			text, _, _ = strings.Cut(text, "\n")
-			r.ended = []Item{{Kind: kind, Text: cleanReplyText(text)}}
+			p.override = []Item{{Kind: kind, Text: cleanReplyText(text)}}
 			return nil
 		}
 		end, err := itemEnd(rest)
@@ -122,23 +122,23 @@ func (r *listParser) parse(list string, line int) error {
 			found, err = parseItem(text)
 		}
 		if err != nil {
-			if m := (&Mistake{Line: line, Item: text, Err: err}); r.skip == nil || !r.skip(m) {
+			if m := (&Mistake{Line: line, Item: text, Err: err}); p.skip == nil || !p.skip(m) {
 				return m
 			}
 			found = nil
 		}
 		if len(found) == 1 && found[0].overridesList() {
-			r.ended = found
+			p.override = found
 			return nil
 		}
 		for _, item := range found {
 			if item.Kind == Unknown {
-				r.unknown = true
+				p.unknown = true
 				continue
 			}
-			r.items = append(r.items, item)
+			p.items = append(p.items, item)
 		}
-		if len(r.items) > maxItems {
+		if len(p.items) > maxItems {
 			return errTooMany
 		}
 		rest = rest[end:]
@@ -239,14 +239,14 @@ func parseItem(s string) ([]Item, error) {
 		}
 		return one(parseNonAddress(s))
 	}
-	bare, here := strings.CutPrefix(s, `\`)
+	bare, escaped := strings.CutPrefix(s, `\`)
 	a, err := parseAddress(bare)
 	if err != nil {
 		if items := parseSpaceSeparated(s); len(items) > 0 {
 			return items, nil
 		}
 	}
-	return one(Item{Kind: Address, Address: a, Here: here && a.Domain == ""}, err)
+	return one(Item{Kind: Address, Address: a, Here: escaped && a.Domain == ""}, err)
 }
 
 // parseSpaceSeparated parses addresses separated only by white space, as Postfix does. It returns nil if s
@@ -349,9 +349,9 @@ func cutQuoted(s string) (inside, rest string, ok bool) {
 
 // shorten truncates s to its first line and 60 bytes for error messages.
 func shorten(s string) string {
-	const most = 60
-	if line, _, more := strings.Cut(s, "\n"); more || len(line) > most {
-		return line[:min(len(line), most)] + "…"
+	const limit = 60
+	if line, _, more := strings.Cut(s, "\n"); more || len(line) > limit {
+		return line[:min(len(line), limit)] + "…"
 	}
 	return s
 }

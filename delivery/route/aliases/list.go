@@ -2,8 +2,8 @@ package aliases
 
 import "strings"
 
-// maxFaults limits how many invalid items of a list are reported.
-const maxFaults = 20
+// maxErrors limits how many invalid items of a list are reported.
+const maxErrors = 20
 
 // ParseFile parses an included list. Invalid items are skipped and returned as faults, so the other members
 // still get mail. An unclosed quote affects only its own line.
@@ -12,14 +12,14 @@ const maxFaults = 20
 // the whole list.
 func ParseFile(list string) ([]Item, []Fault, error) {
 	var first *Mistake
-	var faults []Fault
-	unread := 0
+	var errs []Fault
+	reportInvalid := 0
 	r := listParser{skip: func(m *Mistake) bool {
-		if unread++; first == nil {
+		if reportInvalid++; first == nil {
 			first = m
 		}
-		if unread <= maxFaults {
-			faults = append(faults, Fault{m.Line, m.Error() + "; this entry is skipped, and the other list members still receive mail"})
+		if reportInvalid <= maxErrors {
+			errs = append(errs, Fault{m.Line, m.Error() + "; this entry is skipped, and the other list members still receive mail"})
 		}
 		return !strings.HasPrefix(strings.TrimLeft(m.Item, `"`), ":")
 	}}
@@ -29,15 +29,17 @@ func ParseFile(list string) ([]Item, []Fault, error) {
 		if err := r.parse(line, number); err != nil {
 			return nil, nil, err
 		}
-		if r.ended != nil {
+		if r.override != nil {
 			break
 		}
 	}
-	if mostlyInvalid(len(r.items), unread) && r.ended == nil {
+	if mostlyInvalid(len(r.items), reportInvalid) && r.override == nil {
 		return nil, nil, first
 	}
-	return r.result(), faults, nil
+	return r.result(), errs, nil
 }
 
 // mostlyInvalid reports whether so few entries are valid that the file is probably not an alias file.
-func mostlyInvalid(read, unread int) bool { return unread > 0 && read*10 < max(unread, 10) }
+func mostlyInvalid(read, reportInvalid int) bool {
+	return reportInvalid > 0 && read*10 < max(reportInvalid, 10)
+}

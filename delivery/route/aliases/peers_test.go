@@ -51,9 +51,9 @@ func TestTableMatchesPostfix(t *testing.T) {
 	if out, err := run(database); err != nil {
 		t.Fatalf("postalias: %v\n%s", err, out)
 	}
-	table, faults := ParseTable(oddities)
-	if len(faults) > 0 {
-		t.Errorf("ParseTable() errors = %v, want none", faults)
+	table, errs := ParseTable(oddities)
+	if len(errs) > 0 {
+		t.Errorf("ParseTable() errors = %v, want none", errs)
 	}
 	squeeze := func(s string) string {
 		return strings.ReplaceAll(strings.Join(strings.Fields(s), " "), " ,", ",")

@@ -23,14 +23,14 @@ type Entry struct {
 type Table struct {
 	text string
 	seed maphash.Seed
-	// places is sorted by hash and then by offset.
-	places []place
-	// unread counts the invalid lines.
-	unread int
+	// index is sorted by hash and then by offset.
+	index []indexEntry
+	// invalidLines counts the invalid lines.
+	invalidLines int
 }
 
-// place is an index entry: the hash of a key and the entry's offset and line.
-type place struct {
+// indexEntry is an index entry: the hash of a key and the entry's offset and line.
+type indexEntry struct {
 	hash     uint64
 	at, line uint32
 }
@@ -47,43 +47,43 @@ func (f Fault) String() string { return fmt.Sprintf("%d: %s", f.Line, f.What) }
 // ParseTable parses an alias file. Invalid lines are skipped and returned as faults.
 func ParseTable(text string) (*Table, []Fault) {
 	t := &Table{text: text, seed: maphash.MakeSeed()}
-	var faults []Fault
-	fault := func(line int, what string) { faults = append(faults, Fault{line, what}) }
-	unread := func(line int, what string) {
-		t.unread++
-		fault(line, what)
+	var errs []Fault
+	report := func(line int, msg string) { errs = append(errs, Fault{line, msg}) }
+	reportInvalid := func(line int, msg string) {
+		t.invalidLines++
+		report(line, msg)
 	}
 	scanEntries(text, func(at, line int, entry string) bool {
 		key, items, err := cutKey(entry)
 		if err != nil {
-			unread(line, err.Error())
+			reportInvalid(line, err.Error())
 			return true
 		}
 		if key = Fold(key); key == "" || strings.TrimSpace(items) == "" {
-			unread(line, "expected an entry of the form name: targets")
+			reportInvalid(line, "expected an entry of the form name: targets")
 			return true
 		}
-		t.places = append(t.places, place{maphash.String(t.seed, key), uint32(at), uint32(line)})
+		t.index = append(t.index, indexEntry{maphash.String(t.seed, key), uint32(at), uint32(line)})
 		if parsed, err := Parse(items); err != nil {
-			fault(line, err.Error()) // mail to this alias is deferred
+			report(line, err.Error()) // mail to this alias is deferred
 		} else if slices.ContainsFunc(parsed, isQuotedList) {
-			fault(line, "a quoted list of addresses counts as one address; remove the quotes")
+			report(line, "a quoted list of addresses counts as one address; remove the quotes")
 		}
 		return true
-	}, unread)
-	t.places = slices.Clip(t.places)
-	slices.SortFunc(t.places, func(a, b place) int { return cmp.Or(cmp.Compare(a.hash, b.hash), cmp.Compare(a.at, b.at)) })
-	for i := 1; i < len(t.places); i++ {
-		if t.places[i].hash != t.places[i-1].hash {
+	}, reportInvalid)
+	t.index = slices.Clip(t.index)
+	slices.SortFunc(t.index, func(a, b indexEntry) int { return cmp.Or(cmp.Compare(a.hash, b.hash), cmp.Compare(a.at, b.at)) })
+	for i := 1; i < len(t.index); i++ {
+		if t.index[i].hash != t.index[i-1].hash {
 			continue
 		}
-		key, _ := t.entryAt(t.places[i])
-		if first, ok := t.Find(key); ok && first.Line != int(t.places[i].line) {
-			fault(int(t.places[i].line), fmt.Sprintf("duplicate entry for %s; the one on line %d is used", key, first.Line))
+		key, _ := t.entryAt(t.index[i])
+		if first, ok := t.Find(key); ok && first.Line != int(t.index[i].line) {
+			report(int(t.index[i].line), fmt.Sprintf("duplicate entry for %s; the one on line %d is used", key, first.Line))
 		}
 	}
-	sortByLine(faults)
-	return t, faults
+	sortByLine(errs)
+	return t, errs
 }
 
 // isQuotedList reports whether an item looks like several addresses that a spreadsheet has quoted as one cell.
@@ -94,9 +94,9 @@ func isQuotedList(i Item) bool {
 // Find returns the entry for a key that was normalized with Fold.
 func (t *Table) Find(key string) (Entry, bool) {
 	hash := maphash.String(t.seed, key)
-	i, _ := slices.BinarySearchFunc(t.places, hash, func(p place, hash uint64) int { return cmp.Compare(p.hash, hash) })
-	for ; i < len(t.places) && t.places[i].hash == hash; i++ {
-		if k, e := t.entryAt(t.places[i]); k == key {
+	i, _ := slices.BinarySearchFunc(t.index, hash, func(p indexEntry, hash uint64) int { return cmp.Compare(p.hash, hash) })
+	for ; i < len(t.index) && t.index[i].hash == hash; i++ {
+		if k, e := t.entryAt(t.index[i]); k == key {
 			return e, true
 		}
 	}
@@ -105,7 +105,7 @@ func (t *Table) Find(key string) (Entry, bool) {
 
 // All iterates over the entries in no particular order, skipping duplicates.
 func (t *Table) All(yield func(key string, e Entry) bool) {
-	for _, p := range t.places {
+	for _, p := range t.index {
 		key, e := t.entryAt(p)
 		if first, _ := t.Find(key); first.Line == e.Line && !yield(key, e) {
 			return
@@ -114,7 +114,7 @@ func (t *Table) All(yield func(key string, e Entry) bool) {
 }
 
 // entryAt parses the entry at p and returns it with its normalized key.
-func (t *Table) entryAt(p place) (key string, e Entry) {
+func (t *Table) entryAt(p indexEntry) (key string, e Entry) {
 	scanEntries(t.text[p.at:], func(_, _ int, entry string) bool {
 		key, e.Items, _ = cutKey(entry)
 		return false
@@ -125,22 +125,22 @@ func (t *Table) entryAt(p place) (key string, e Entry) {
 
 // scanEntries calls yield with the offset, line number and unfolded text of each entry, until yield returns
 // false.
-func scanEntries(text string, yield func(at, line int, entry string) bool, fault func(line int, what string)) {
+func scanEntries(text string, yield func(at, line int, entry string) bool, report func(line int, msg string)) {
 	entry, more := "", strings.Builder{} // more accumulates a multiline entry
-	at, begun, number, offset := 0, 0, 0, 0
+	at, startLine, number, offset := 0, 0, 0, 0
 	end := func() bool {
-		if begun == 0 {
+		if startLine == 0 {
 			return true
 		}
 		if more.Len() > 0 {
 			entry = more.String()
 			more.Reset()
 		}
-		return yield(at, begun, entry)
+		return yield(at, startLine, entry)
 	}
 	for line := range strings.Lines(text) {
 		number++
-		here := offset
+		lineOffset := offset
 		offset += len(line)
 		line = strings.TrimRight(line, "\r\n")
 		trimmed := strings.TrimLeft(line, " \t")
@@ -150,9 +150,9 @@ func scanEntries(text string, yield func(at, line int, entry string) bool, fault
 			if !end() {
 				return
 			}
-			at, begun, entry = here, number, line
-		case begun == 0:
-			fault(number, "the line begins with whitespace, but there is no entry for it to continue")
+			at, startLine, entry = lineOffset, number, line
+		case startLine == 0:
+			report(number, "the line begins with whitespace, but there is no entry for it to continue")
 		default:
 			if more.Len() == 0 {
 				more.WriteString(entry)

@@ -50,7 +50,7 @@ func Parse(text string) (Hop, error) {
 		hosts, err := parseHosts(text)
 		return Hop{Hosts: hosts}, err
 	}
-	if policy.Foreign(transport) {
+	if policy.IsTainted(transport) {
 		return Hop{}, ErrForeign
 	}
 	h := Hop{Transport: strings.ToLower(transport)}
@@ -78,8 +78,8 @@ func cutTransport(text string) (transport, rest string, ok bool) {
 	if end := strings.IndexAny(text, ", \t"); end >= 0 {
 		first = text[:end]
 	}
-	transport, behind, ok := strings.Cut(first, ":")
-	if _, err := netip.ParseAddr(first); !ok || err == nil || strings.HasPrefix(text, "[") || isDigits(behind) {
+	transport, after, ok := strings.Cut(first, ":")
+	if _, err := netip.ParseAddr(first); !ok || err == nil || strings.HasPrefix(text, "[") || isDigits(after) {
 		return "", text, false
 	}
 	return transport, text[len(transport)+1:], true
@@ -108,22 +108,22 @@ func parseHost(item string) (h Host, rest string, err error) {
 	if addr, err := netip.ParseAddr(item); err == nil {
 		return Host{Name: addr.String()}, "", nil
 	}
-	name, behind, colon := strings.Cut(item, ":")
+	name, after, colon := strings.Cut(item, ":")
 	h.MX = true
 	if strings.HasPrefix(item, "[") {
 		var closed bool
-		if name, behind, closed = strings.Cut(item[1:], "]"); !closed {
+		if name, after, closed = strings.Cut(item[1:], "]"); !closed {
 			return h, "", fmt.Errorf("host %q: missing closing bracket", policy.Plain(item))
 		}
 		if len(name) > 5 && strings.EqualFold(name[:5], "ipv6:") {
 			name = name[5:]
 		}
 		h.MX = false
-		if behind, colon = strings.CutPrefix(behind, ":"); !colon && behind != "" {
+		if after, colon = strings.CutPrefix(after, ":"); !colon && after != "" {
 			return h, "", fmt.Errorf("host %q: expected a colon and a port after the bracket", policy.Plain(item))
 		}
 	}
-	if policy.Foreign(name) {
+	if policy.IsTainted(name) {
 		return h, "", fmt.Errorf("host %q: %w", policy.Plain(name), ErrForeign)
 	}
 	if h.Name = strings.TrimSuffix(name, "/mx"); h.Name == "" {
@@ -135,10 +135,10 @@ func parseHost(item string) (h Host, rest string, err error) {
 	if !colon {
 		return h, "", nil
 	}
-	port, rest, _ := strings.Cut(behind, ":")
+	port, rest, _ := strings.Cut(after, ":")
 	if strings.ContainsAny(port, ".[") {
 		h.Leads = h.MX
-		return h, behind, nil
+		return h, after, nil
 	}
 	h.Port, err = parsePort(port)
 	if err != nil {
@@ -150,7 +150,7 @@ func parseHost(item string) (h Host, rest string, err error) {
 // parsePort parses a port number or, unless it is untrusted, a service name.
 func parsePort(text string) (uint16, error) {
 	n, err := strconv.ParseUint(text, 10, 16)
-	if err != nil && text != "" && !isDigits(text) && !policy.Foreign(text) {
+	if err != nil && text != "" && !isDigits(text) && !policy.IsTainted(text) {
 		var named int
 		named, err = net.LookupPort("tcp", text)
 		n = uint64(named)

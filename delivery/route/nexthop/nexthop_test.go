@@ -63,8 +63,8 @@ func TestParseAcceptsTransportTableSyntax(t *testing.T) {
 			}
 			continue
 		}
-		if drawn := draw(got); drawn != want {
-			t.Errorf("Parse(%q) = %s, want %s", text, drawn, want)
+		if formatted := draw(got); formatted != want {
+			t.Errorf("Parse(%q) = %s, want %s", text, formatted, want)
 		}
 	}
 }

@@ -97,13 +97,13 @@ func (l Login) newFixedExchange(name, host string) Exchange {
 		return &fixedExchange{later: []string{l.User, l.Password}}
 	case xoauth2:
 		// Error details arrive as a challenge, which needs an empty response.
-		return &fixedExchange{first: "user=" + l.User + "\x01auth=Bearer " + l.Token + "\x01\x01", later: []string{""}, begins: true}
+		return &fixedExchange{first: "user=" + l.User + "\x01auth=Bearer " + l.Token + "\x01\x01", later: []string{""}, hasInitial: true}
 	case oauthBearer:
-		return &fixedExchange{first: l.bearerResponse(host), later: []string{"\x01"}, begins: true} // RFC 7628, section 3.2.3
+		return &fixedExchange{first: l.bearerResponse(host), later: []string{"\x01"}, hasInitial: true} // RFC 7628, section 3.2.3
 	case external:
-		return &fixedExchange{first: l.User, begins: true} // RFC 4422, appendix A
+		return &fixedExchange{first: l.User, hasInitial: true} // RFC 4422, appendix A
 	}
-	return &fixedExchange{first: "\x00" + l.User + "\x00" + l.Password, begins: true} // RFC 4616, section 2
+	return &fixedExchange{first: "\x00" + l.User + "\x00" + l.Password, hasInitial: true} // RFC 4616, section 2
 }
 
 // bearerResponse returns the OAUTHBEARER initial response (RFC 7628, section 3.1).
@@ -117,28 +117,28 @@ func (l Login) bearerResponse(host string) string {
 
 // fixedExchange sends predetermined responses in order.
 type fixedExchange struct {
-	first  string
-	begins bool // first is sent as the initial response
-	later  []string
+	first      string
+	hasInitial bool // first is sent as the initial response
+	later      []string
 }
 
 // Begin implements Exchange.
-func (s *fixedExchange) Begin() ([]byte, error) {
-	if !s.begins {
+func (e *fixedExchange) Begin() ([]byte, error) {
+	if !e.hasInitial {
 		return nil, nil
 	}
-	return []byte(s.first), nil
+	return []byte(e.first), nil
 }
 
 // Respond implements Exchange.
-func (s *fixedExchange) Respond([]byte) ([]byte, error) {
-	if len(s.later) == 0 {
+func (e *fixedExchange) Respond([]byte) ([]byte, error) {
+	if len(e.later) == 0 {
 		return nil, errors.New("the server sent an unexpected SASL challenge")
 	}
-	next := s.later[0]
-	s.later = s.later[1:]
+	next := e.later[0]
+	e.later = e.later[1:]
 	return []byte(next), nil
 }
 
 // Done implements Exchange.
-func (s *fixedExchange) Done() error { return nil }
+func (e *fixedExchange) Done() error { return nil }

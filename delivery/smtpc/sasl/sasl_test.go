@@ -72,13 +72,13 @@ func scramServer(t *testing.T, hash scram.HashGeneratorFcn, rounds int) *scram.S
 
 // run performs a complete exchange with a SCRAM server.
 func run(x Exchange, server *scram.ServerConversation) error {
-	said, err := x.Begin()
+	response, err := x.Begin()
 	for err == nil {
-		challenge, refusal := server.Step(string(said))
-		if refusal != nil {
-			return fmt.Errorf("server: %w", refusal)
+		challenge, rejection := server.Step(string(response))
+		if rejection != nil {
+			return fmt.Errorf("server: %w", rejection)
 		}
-		if said, err = x.Respond([]byte(challenge)); err == nil && server.Done() {
+		if response, err = x.Respond([]byte(challenge)); err == nil && server.Done() {
 			return x.Done()
 		}
 	}
@@ -91,12 +91,12 @@ func TestScramIsBoundToTLSSession(t *testing.T) {
 		ours, theirs := session(t, version)
 		other, _ := session(t, version)
 		for _, c := range []struct {
-			name  string
-			hash  scram.HashGeneratorFcn
-			offer []string
-			state *tls.ConnectionState
-			uses  string
-			works bool
+			name     string
+			hash     scram.HashGeneratorFcn
+			offer    []string
+			state    *tls.ConnectionState
+			uses     string
+			succeeds bool
 		}{
 			{"bound", scram.SHA256, []string{"PLAIN", "SCRAM-SHA-256", "scram-sha-256-plus"}, &ours, scramSHA256Plus, true},
 			{"bound, SHA-1", scram.SHA1, []string{"SCRAM-SHA-1", "SCRAM-SHA-1-PLUS"}, &ours, scramSHA1Plus, true},
@@ -114,8 +114,8 @@ func TestScramIsBoundToTLSSession(t *testing.T) {
 					t.Fatal("the TLS session has no channel binding")
 				}
 				server := scramServer(t, c.hash, 4096).NewConversationWithChannelBinding(binding)
-				if err := run(x, server); (err == nil) != c.works {
-					t.Errorf("login error = %v, want success: %v", err, c.works)
+				if err := run(x, server); (err == nil) != c.succeeds {
+					t.Errorf("login error = %v, want success: %v", err, c.succeeds)
 				}
 			})
 		}
@@ -139,8 +139,8 @@ func TestScramRejectsBadServerMessages(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			said, err := x.Begin()
-			_, nonce, _ := strings.Cut(string(said), "r=")
+			response, err := x.Begin()
+			_, nonce, _ := strings.Cut(string(response), "r=")
 			for _, challenge := range c.challenges {
 				if err == nil {
 					_, err = x.Respond([]byte(strings.ReplaceAll(challenge, "%s", nonce+"y")))

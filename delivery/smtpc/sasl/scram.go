@@ -64,10 +64,10 @@ func bindingOf(state *tls.ConnectionState) (scram.ChannelBinding, bool) {
 }
 
 // Begin implements Exchange.
-func (x *exchange) Begin() ([]byte, error) { return x.step("") }
+func (e *exchange) Begin() ([]byte, error) { return e.step("") }
 
 // Respond implements Exchange.
-func (x *exchange) Respond(challenge []byte) ([]byte, error) {
+func (e *exchange) Respond(challenge []byte) ([]byte, error) {
 	for field := range strings.SplitSeq(string(challenge), ",") {
 		if digits, ok := strings.CutPrefix(field, "i="); ok {
 			if n, err := strconv.Atoi(digits); err == nil && n > maxIterations {
@@ -75,18 +75,18 @@ func (x *exchange) Respond(challenge []byte) ([]byte, error) {
 			}
 		}
 	}
-	return x.step(string(challenge))
+	return e.step(string(challenge))
 }
 
 // step advances the SCRAM conversation and returns the next response.
-func (x *exchange) step(challenge string) ([]byte, error) {
-	response, err := x.conversation.Step(challenge)
+func (e *exchange) step(challenge string) ([]byte, error) {
+	response, err := e.conversation.Step(challenge)
 	return []byte(response), err
 }
 
 // Done implements Exchange.
-func (x *exchange) Done() error {
-	if !x.conversation.Valid() {
+func (e *exchange) Done() error {
+	if !e.conversation.Valid() {
 		return errors.New("SCRAM authentication failed: the server did not prove that it knows the password")
 	}
 	return nil

@@ -30,7 +30,7 @@ func asMailboxOwner(box string, f func(*os.Root) error) error {
 	if uid == 0 {
 		name = nobody
 	}
-	who, err := owner.Lookup(name)
+	runAs, err := owner.Lookup(name)
 	if err != nil {
 		return fmt.Errorf("%w: cannot deliver as the owner of %s: %w; set \"user: NAME\" on the transport", local.ErrSetup, at, err)
 	}
@@ -41,29 +41,29 @@ func asMailboxOwner(box string, f func(*os.Root) error) error {
 	defer func() { _ = found.Close() }()
 	root := found
 	if at != box {
-		below := strings.TrimPrefix(strings.TrimPrefix(box, at), "/")
-		makeIt := func() error { return mkdirAllIn(found, below) }
+		relative := strings.TrimPrefix(strings.TrimPrefix(box, at), "/")
+		create := func() error { return mkdirAllIn(found, relative) }
 		if uid != 0 {
-			err = who.Do(makeIt)
+			err = runAs.Do(create)
 		} else {
-			err = makeIt()
+			err = create()
 		}
 		if err != nil {
 			return err
 		}
-		if root, err = found.OpenRoot(below); err != nil {
+		if root, err = found.OpenRoot(relative); err != nil {
 			return err
 		}
 		defer func() { _ = root.Close() }()
 	}
 	if uid == 0 {
 		for _, name := range []string{".", "tmp", "new", "cur"} {
-			if err := chownRootDir(root, name, who); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err := chownRootDir(root, name, runAs); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}
 	}
-	return who.Do(func() error { return f(root) })
+	return runAs.Do(func() error { return f(root) })
 }
 
 // nearestExisting returns box or its nearest existing ancestor, and the UID of its owner.
@@ -97,8 +97,8 @@ func mkdirAllIn(root *os.Root, name string) error {
 	return syncDir(root, path.Dir(name))
 }
 
-// chownRootDir changes the owner of a directory to who if it belongs to root.
-func chownRootDir(root *os.Root, name string, who owner.Owner) error {
+// chownRootDir changes the owner of a directory to runAs if it belongs to root.
+func chownRootDir(root *os.Root, name string, runAs owner.Owner) error {
 	d, err := root.OpenFile(name, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
@@ -108,5 +108,5 @@ func chownRootDir(root *os.Root, name string, who owner.Owner) error {
 	if err != nil || info.Sys().(*syscall.Stat_t).Uid != 0 {
 		return err
 	}
-	return d.Chown(who.UID(), -1)
+	return d.Chown(runAs.UID(), -1)
 }

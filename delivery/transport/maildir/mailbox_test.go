@@ -56,13 +56,13 @@ func TestLinksInsideMailboxAreNotFollowed(t *testing.T) {
 	for _, name := range []string{"tmp", "new", "cur", sizeFile, "pipe"} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			box, away := filepath.Join(dir, "them.example", "anna"), filepath.Join(dir, "away")
-			for _, d := range []string{box, away} {
+			box, outside := filepath.Join(dir, "them.example", "anna"), filepath.Join(dir, "away")
+			for _, d := range []string{box, outside} {
 				if err := os.MkdirAll(d, 0o700); err != nil {
 					t.Fatal(err)
 				}
 			}
-			precious := filepath.Join(away, "precious")
+			precious := filepath.Join(outside, "precious")
 			if err := os.WriteFile(precious, []byte("1000000S\n1 1\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -73,22 +73,22 @@ func TestLinksInsideMailboxAreNotFollowed(t *testing.T) {
 			case "pipe":
 				err = syscall.Mkfifo(filepath.Join(box, sizeFile), 0o600)
 			default:
-				err = os.Symlink(away, filepath.Join(box, name))
+				err = os.Symlink(outside, filepath.Join(box, name))
 			}
 			if err != nil {
 				t.Fatal(err)
 			}
-			began := time.Now()
+			start := time.Now()
 			res, err := send(t, boxes(t, dir, Quota{Bytes: 1_000_000}), message("x\r\n", "anna@them.example"))
 			want := "451 4.3.0"
 			if name == sizeFile || name == "pipe" { // the size file is recalculated and replaced
 				want = "250 2.0.0"
 			}
-			if err != nil || codes(res) != want || time.Since(began) > time.Minute {
+			if err != nil || codes(res) != want || time.Since(start) > time.Minute {
 				t.Errorf("Send() = %+v, %v, want %s promptly", res, err, want)
 			}
 			text, err := os.ReadFile(precious)
-			if names := files(t, away); err != nil || len(names) != 1 || string(text) != "1000000S\n1 1\n" {
+			if names := files(t, outside); err != nil || len(names) != 1 || string(text) != "1000000S\n1 1\n" {
 				t.Errorf("link target has files %v and content %q, %v, want it untouched", names, text, err)
 			}
 		})
@@ -97,12 +97,12 @@ func TestLinksInsideMailboxAreNotFollowed(t *testing.T) {
 
 func TestOnlyRootOwnedMailboxLinkIsFollowed(t *testing.T) {
 	testenv.Root(t, "it creates links owned by different users")
-	dir, away := t.TempDir(), t.TempDir()
+	dir, outside := t.TempDir(), t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "them.example"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	box := filepath.Join(dir, "them.example", "anna")
-	if err := os.Symlink(away, box); err != nil {
+	if err := os.Symlink(outside, box); err != nil {
 		t.Fatal(err)
 	}
 	for uid, want := range map[int]string{0: "250 2.0.0", lookup(t, "nobody").UID(): "451 4.3.5"} {

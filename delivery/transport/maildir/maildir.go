@@ -76,21 +76,21 @@ type pendingFile struct {
 func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
 	n := len(m.Recipients)
 	res := transport.Result{Rcpts: make([]mail.Reply, n), Finals: make([]mail.Reply, n)}
-	letters := make([]pendingFile, n)
-	defer c.removeTemps(letters)
+	pending := make([]pendingFile, n)
+	defer c.removeTemps(pending)
 	written := 0
 	for i := range m.Recipients {
-		fault, err := c.writeTemp(ctx, m, i, &letters[i])
+		mailboxErr, err := c.writeTemp(ctx, m, i, &pending[i])
 		switch {
 		case err != nil:
 			return withoutFinals(res), err
-		case fault != nil:
-			res.Finals[i] = errorReply(fault)
+		case mailboxErr != nil:
+			res.Finals[i] = errorReply(mailboxErr)
 			if res.Finals[i].Enhanced == mailboxFullCode {
 				if res.Unread == nil {
 					res.Unread = make([]time.Duration, n)
 				}
-				res.Unread[i] = c.timeSinceRead(letters[i].box)
+				res.Unread[i] = c.timeSinceRead(pending[i].box)
 			}
 		default:
 			written++
@@ -104,14 +104,14 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	}
 	res.Dot = true
 	var unknown error
-	for i := range letters {
-		if letters[i].name == "" {
+	for i := range pending {
+		if pending[i].name == "" {
 			continue
 		}
-		linked, err := c.linkIntoNew(&letters[i])
+		linked, err := c.linkIntoNew(&pending[i])
 		switch {
 		case err == nil:
-			res.Finals[i] = mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "delivered to " + letters[i].box}
+			res.Finals[i] = mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "delivered to " + pending[i].box}
 		case linked:
 			unknown = err
 		default:
@@ -130,14 +130,14 @@ func withoutFinals(res transport.Result) transport.Result {
 	return res
 }
 
-// writeTemp writes and syncs the message in tmp of recipient i's Maildir. fault is a failure of that mailbox,
+// writeTemp writes and syncs the message in tmp of recipient i's Maildir. mailboxErr is a failure of that mailbox,
 // and err a failure that aborts the whole delivery.
-func (c *conn) writeTemp(ctx context.Context, m *transport.Message, i int, l *pendingFile) (fault, err error) {
+func (c *conn) writeTemp(ctx context.Context, m *transport.Message, i int, l *pendingFile) (mailboxErr, err error) {
 	if ctx.Err() != nil {
 		return nil, &transport.Error{Phase: transport.PhaseContent, Err: context.Cause(ctx), Ours: true}
 	}
-	if l.box, fault = local.Place(c.o.Path, m, i); fault != nil {
-		return fault, nil
+	if l.box, mailboxErr = local.Place(c.o.Path, m, i); mailboxErr != nil {
+		return mailboxErr, nil
 	}
 	content := m.Content
 	if i > 0 { // the first recipient has consumed m.Content
@@ -149,7 +149,7 @@ func (c *conn) writeTemp(ctx context.Context, m *transport.Message, i int, l *pe
 		content = again
 	}
 	var f *os.File
-	fault = c.withMailbox(l.box, func(root *os.Root) error {
+	mailboxErr = c.withMailbox(l.box, func(root *os.Root) error {
 		if err := c.prepareMailbox(root, m.Size); err != nil {
 			return err
 		}
@@ -158,25 +158,25 @@ func (c *conn) writeTemp(ctx context.Context, m *transport.Message, i int, l *pe
 		f, err = root.OpenFile("tmp/"+l.name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		return err
 	})
-	if fault != nil {
+	if mailboxErr != nil {
 		l.name = ""
-		return fmt.Errorf("delivery as %s failed: %w", c.o.Owner, fault), nil
+		return fmt.Errorf("delivery as %s failed: %w", c.o.Owner, mailboxErr), nil
 	}
-	l.size, l.virtual, fault = local.Letter(f, m, i, content)
-	if fault == nil {
-		fault = f.Sync()
+	l.size, l.virtual, mailboxErr = local.Letter(f, m, i, content)
+	if mailboxErr == nil {
+		mailboxErr = f.Sync()
 	}
-	if closed := f.Close(); fault == nil {
-		fault = closed
+	if closed := f.Close(); mailboxErr == nil {
+		mailboxErr = closed
 	}
-	if fault != nil {
+	if mailboxErr != nil {
 		c.removeTemp(l)
 	}
 	var unread *transport.Error
-	if errors.As(fault, &unread) {
+	if errors.As(mailboxErr, &unread) {
 		return nil, unread
 	}
-	return fault, nil
+	return mailboxErr, nil
 }
 
 // prepareMailbox creates missing tmp, new and cur directories, and checks that a message of the given size
@@ -224,9 +224,9 @@ func (c *conn) linkIntoNew(l *pendingFile) (linked bool, err error) {
 }
 
 // removeTemps removes the temporary files that were not linked.
-func (c *conn) removeTemps(letters []pendingFile) {
-	for i := range letters {
-		c.removeTemp(&letters[i])
+func (c *conn) removeTemps(pending []pendingFile) {
+	for i := range pending {
+		c.removeTemp(&pending[i])
 	}
 }
 

@@ -112,10 +112,10 @@ func files(t *testing.T, dir string) []string {
 func TestSendWritesOneFilePerRecipient(t *testing.T) {
 	dir := t.TempDir()
 	b := boxes(t, dir, Quota{})
-	asked := 0
+	queried := 0
 	m := message("Subject: x\r\n\r\na\r\n.b\r\n", "anna@them.example", "otto@them.example")
 	m.BeforeDot = func() error {
-		asked++
+		queried++
 		for _, name := range files(t, dir) {
 			if !strings.Contains(name, "/tmp/") {
 				t.Errorf("%s is visible before the fencing check", name)
@@ -124,19 +124,19 @@ func TestSendWritesOneFilePerRecipient(t *testing.T) {
 		return nil
 	}
 	res, err := send(t, b, m)
-	if err != nil || !res.Dot || asked != 1 || codes(res) != "250 2.0.0, 250 2.0.0" {
-		t.Fatalf("Send() = %+v, %v with %d fencing checks, want 250 for both and 1 check", res, err, asked)
+	if err != nil || !res.Dot || queried != 1 || codes(res) != "250 2.0.0, 250 2.0.0" {
+		t.Fatalf("Send() = %+v, %v with %d fencing checks, want 250 for both and 1 check", res, err, queried)
 	}
 	names := files(t, dir)
 	if len(names) != 2 {
 		t.Fatalf("files = %v, want 2", names)
 	}
-	for i, who := range []string{"anna", "otto"} {
-		if !strings.HasPrefix(names[i], "them.example/"+who+"/new/") || !strings.Contains(names[i], `.us\0721\057x,S=`) {
-			t.Errorf("file name = %s, want it in %s/new with the escaped host name", names[i], who)
+	for i, localPart := range []string{"anna", "otto"} {
+		if !strings.HasPrefix(names[i], "them.example/"+localPart+"/new/") || !strings.Contains(names[i], `.us\0721\057x,S=`) {
+			t.Errorf("file name = %s, want it in %s/new with the escaped host name", names[i], localPart)
 		}
 		got, err := os.ReadFile(filepath.Join(dir, names[i]))
-		want := "Return-Path: <me@us.example>\nDelivered-To: " + who + "@them.example\nSubject: x\n\na\n.b\n"
+		want := "Return-Path: <me@us.example>\nDelivered-To: " + localPart + "@them.example\nSubject: x\n\na\n.b\n"
 		if err != nil || string(got) != want {
 			t.Errorf("file content = %q, %v, want %q", got, err, want)
 		}

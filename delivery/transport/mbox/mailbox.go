@@ -26,96 +26,96 @@ const staleLockAge = 5 * time.Minute
 
 // mailbox is an open, locked mbox file.
 type mailbox struct {
-	path string
-	who  owner.Owner
-	mode fs.FileMode // used if the file is created
-	f    *os.File
+	path  string
+	runAs owner.Owner
+	mode  fs.FileMode // used if the file is created
+	f     *os.File
 	// created is set if the file is new, so that its directory must be synced.
 	created bool
 }
 
 // mailboxOwner returns the user that writes a mailbox, and the mode for creating it. If the directory is
 // group-writable, like /var/mail, that group is used and gets access too.
-func (c *conn) mailboxOwner(path string) (who owner.Owner, mode fs.FileMode, err error) {
+func (c *conn) mailboxOwner(path string) (runAs owner.Owner, mode fs.FileMode, err error) {
 	if c.o.Owner != nil {
 		return *c.o.Owner, 0o600, nil
 	}
 	dir, err := os.Stat(filepath.Dir(path))
 	if err != nil {
-		return who, 0, err
+		return runAs, 0, err
 	}
 	group, mode := "", fs.FileMode(0o600)
 	if dir.Mode().Perm()&0o020 != 0 {
 		group, mode = ":"+strconv.Itoa(int(dir.Sys().(*syscall.Stat_t).Gid)), 0o660
 	}
 	if u, err := user.Lookup(filepath.Base(path)); err == nil {
-		who, err = owner.Lookup(u.Uid + group)
-		return who, mode, err
+		runAs, err = owner.Lookup(u.Uid + group)
+		return runAs, mode, err
 	}
 	if info, err := os.Lstat(path); err == nil {
 		if uid := int(info.Sys().(*syscall.Stat_t).Uid); uid != 0 { // a root-owned file is a mailbox only for root itself
-			who, err = owner.Lookup(strconv.Itoa(uid) + group)
-			return who, mode, err
+			runAs, err = owner.Lookup(strconv.Itoa(uid) + group)
+			return runAs, mode, err
 		}
 	}
-	who, err = owner.Lookup("")
-	return who, mode, err
+	runAs, err = owner.Lookup("")
+	return runAs, mode, err
 }
 
 // open opens and locks the mailbox, or fails immediately with errLocked. It must run as the owner.
-func (b *mailbox) open() (err error) {
+func (m *mailbox) open() (err error) {
 	const flags = os.O_RDWR | syscall.O_NOFOLLOW | syscall.O_NONBLOCK
-	b.f, err = os.OpenFile(b.path, flags, 0)
+	m.f, err = os.OpenFile(m.path, flags, 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		b.f, err = os.OpenFile(b.path, flags|os.O_CREATE|os.O_EXCL, b.mode)
-		b.created = err == nil
-		if b.created {
-			err = b.f.Chmod(b.mode)
+		m.f, err = os.OpenFile(m.path, flags|os.O_CREATE|os.O_EXCL, m.mode)
+		m.created = err == nil
+		if m.created {
+			err = m.f.Chmod(m.mode)
 		}
 		if errors.Is(err, fs.ErrExist) {
 			return errLocked // another program has just created it
 		}
 	}
 	if err == nil {
-		err = b.lock()
+		err = m.lock()
 	}
-	if err != nil && b.f != nil {
-		_ = b.f.Close()
+	if err != nil && m.f != nil {
+		_ = m.f.Close()
 	}
 	return err
 }
 
 // lock takes the fcntl lock and the lock file, after checking that the mailbox is a regular file without extra
 // hard links that belongs to the owner.
-func (b *mailbox) lock() error {
-	info, err := b.f.Stat()
+func (m *mailbox) lock() error {
+	info, err := m.f.Stat()
 	if err != nil {
 		return err
 	}
-	if s := info.Sys().(*syscall.Stat_t); !info.Mode().IsRegular() || s.Nlink > 1 || int(s.Uid) != b.who.UID() {
-		return fmt.Errorf("%w: %s must be a regular file, be owned by %s and have no other hard links; check it and fix the owner with chown", local.ErrSetup, b.path, b.who)
+	if s := info.Sys().(*syscall.Stat_t); !info.Mode().IsRegular() || s.Nlink > 1 || int(s.Uid) != m.runAs.UID() {
+		return fmt.Errorf("%w: %s must be a regular file, be owned by %s and have no other hard links; check it and fix the owner with chown", local.ErrSetup, m.path, m.runAs)
 	}
 	// Use an open file description lock, since this process may have the file open twice.
 	whole := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
-	err = unix.FcntlFlock(b.f.Fd(), unix.F_OFD_SETLK, &whole)
+	err = unix.FcntlFlock(m.f.Fd(), unix.F_OFD_SETLK, &whole)
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
 		return errLocked
 	}
 	if err != nil {
-		return fmt.Errorf("cannot lock %s: %w", b.path, err)
+		return fmt.Errorf("cannot lock %s: %w", m.path, err)
 	}
-	return b.createLockFile()
+	return m.createLockFile()
 }
 
-func (b *mailbox) lockFilePath() string { return b.path + ".lock" }
+func (m *mailbox) lockFilePath() string { return m.path + ".lock" }
 
 // createLockFile creates NAME.lock, or returns errLocked if it exists. It removes a stale one, so that the
 // next try succeeds.
-func (b *mailbox) createLockFile() error {
-	f, err := os.OpenFile(b.lockFilePath(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+func (m *mailbox) createLockFile() error {
+	f, err := os.OpenFile(m.lockFilePath(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if errors.Is(err, fs.ErrExist) {
-		if info, err := os.Lstat(b.lockFilePath()); err == nil && time.Since(info.ModTime()) > staleLockAge {
-			_ = os.Remove(b.lockFilePath())
+		if info, err := os.Lstat(m.lockFilePath()); err == nil && time.Since(info.ModTime()) > staleLockAge {
+			_ = os.Remove(m.lockFilePath())
 		}
 		return errLocked
 	}
@@ -128,36 +128,36 @@ func (b *mailbox) createLockFile() error {
 
 // appendMessage appends text to the mailbox and syncs it. After an error, undone reports whether the mailbox
 // was restored.
-func (b *mailbox) appendMessage(text io.Reader) (undone bool, err error) {
-	end, err := b.f.Seek(0, io.SeekEnd)
+func (m *mailbox) appendMessage(text io.Reader) (undone bool, err error) {
+	end, err := m.f.Seek(0, io.SeekEnd)
 	if err != nil {
 		return true, err
 	}
-	gap, err := b.missingSeparator(end)
+	gap, err := m.missingSeparator(end)
 	if err == nil {
-		_, err = io.WriteString(b.f, gap)
+		_, err = io.WriteString(m.f, gap)
 	}
 	if err == nil {
-		_, err = io.Copy(b.f, text)
+		_, err = io.Copy(m.f, text)
 	}
 	if err == nil {
-		err = b.f.Sync()
+		err = m.f.Sync()
 	}
-	if err == nil && b.created {
-		err = b.who.Do(func() error { return syncDir(filepath.Dir(b.path)) })
+	if err == nil && m.created {
+		err = m.runAs.Do(func() error { return syncDir(filepath.Dir(m.path)) })
 	}
 	if err == nil {
 		return false, nil
 	}
-	cut := errors.Join(b.f.Truncate(end), b.f.Sync())
-	return cut == nil, errors.Join(err, cut)
+	truncateErr := errors.Join(m.f.Truncate(end), m.f.Sync())
+	return truncateErr == nil, errors.Join(err, truncateErr)
 }
 
 // missingSeparator returns the newlines needed before the next message. Another program may have been
 // interrupted, even within a header, which takes an extra empty line to end.
-func (b *mailbox) missingSeparator(end int64) (string, error) {
+func (m *mailbox) missingSeparator(end int64) (string, error) {
 	last := make([]byte, min(end, 2))
-	if _, err := b.f.ReadAt(last, end-int64(len(last))); err != nil {
+	if _, err := m.f.ReadAt(last, end-int64(len(last))); err != nil {
 		return "", err
 	}
 	switch {
@@ -178,7 +178,7 @@ func syncDir(path string) error {
 }
 
 // close unlocks and closes the mailbox.
-func (b *mailbox) close() {
-	_ = b.who.Do(func() error { return os.Remove(b.lockFilePath()) })
-	_ = b.f.Close()
+func (m *mailbox) close() {
+	_ = m.runAs.Do(func() error { return os.Remove(m.lockFilePath()) })
+	_ = m.f.Close()
 }

@@ -98,7 +98,7 @@ func (c *conn) spoolMessage(m *transport.Message) (*os.File, error) {
 		_, err = io.WriteString(f, local.FromLine(m.From, time.Now()))
 	}
 	if err == nil {
-		_, _, err = local.Letter(&fromQuoter{w: f, begins: true}, m, 0, m.Content)
+		_, _, err = local.Letter(&fromQuoter{w: f, inPrefix: true}, m, 0, m.Content)
 	}
 	if err == nil {
 		_, err = io.WriteString(f, "\n")
@@ -117,20 +117,20 @@ const lockTimeout = 30 * time.Second
 
 // openMailbox opens and locks a mailbox, retrying for up to lockTimeout while it is locked.
 func (c *conn) openMailbox(ctx context.Context, path string) (*mailbox, error) {
-	who, mode, err := c.mailboxOwner(path)
+	runAs, mode, err := c.mailboxOwner(path)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
-		b := &mailbox{path: path, who: who, mode: mode}
-		err := who.Do(b.open)
+		b := &mailbox{path: path, runAs: runAs, mode: mode}
+		err := runAs.Do(b.open)
 		if err == nil {
 			return b, nil
 		}
 		if !errors.Is(err, errLocked) {
-			return nil, fmt.Errorf("delivery as %s failed: %w", who, err)
+			return nil, fmt.Errorf("delivery as %s failed: %w", runAs, err)
 		}
 		select {
 		case <-time.After(pause):

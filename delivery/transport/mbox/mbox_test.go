@@ -104,14 +104,14 @@ func TestMailutilsReadsDeliveredMail(t *testing.T) {
 		}
 		return string(out)
 	}
-	said := mail("headers\nprint 1\nprint 3\ndelete 1 2\nquit\n")
+	output := mail("headers\nprint 1\nprint 3\ndelete 1 2\nquit\n")
 	for _, want := range []string{"first", "cut", "third", "\nFrom here on\n>From there\nFro\n", "\nFrom me\n", "Return-Path: <me@us.example>"} {
-		if !strings.Contains(said, want) {
-			t.Errorf("mail does not show %q in\n%s", want, said)
+		if !strings.Contains(output, want) {
+			t.Errorf("mail does not show %q in\n%s", want, output)
 		}
 	}
-	if said := mail("headers\nquit\n"); strings.Contains(said, "first") || !strings.Contains(said, "third") {
-		t.Errorf("after deleting two messages, want only the third; got %s", said)
+	if output := mail("headers\nquit\n"); strings.Contains(output, "first") || !strings.Contains(output, "third") {
+		t.Errorf("after deleting two messages, want only the third; got %s", output)
 	}
 }
 
@@ -128,23 +128,23 @@ func TestConcurrentDeliveriesAreSerializedByLock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	letters := strings.Split(string(text), "\n\nFrom me@us.example ")
-	for _, l := range letters {
+	messages := strings.Split(string(text), "\n\nFrom me@us.example ")
+	for _, l := range messages {
 		if strings.Count(l, "0123456789\n") < 19_999 {
 			t.Errorf("a message is truncated to %d octets", len(l))
 		}
 	}
-	if names, _ := filepath.Glob(dir + "/*"); len(letters) != 8 || len(names) != 1 {
-		t.Errorf("got %d messages and files %q, want 8 messages and no lock file", len(letters), names)
+	if names, _ := filepath.Glob(dir + "/*"); len(messages) != 8 || len(names) != 1 {
+		t.Errorf("got %d messages and files %q, want 8 messages and no lock file", len(messages), names)
 	}
 	lock := &mailbox{path: filepath.Join(dir, "ann"), mode: 0o600}
-	if lock.who, err = owner.Lookup(""); err != nil {
+	if lock.runAs, err = owner.Lookup(""); err != nil {
 		t.Fatal(err)
 	}
 	if err := lock.open(); err != nil {
 		t.Fatal(err)
 	}
-	second := &mailbox{path: lock.path, who: lock.who}
+	second := &mailbox{path: lock.path, runAs: lock.runAs}
 	if err := second.open(); !errors.Is(err, errLocked) {
 		t.Errorf("open() of a locked mailbox = %v, want errLocked", err)
 	}
@@ -187,11 +187,11 @@ func TestMailboxIsWrittenAsItsAccount(t *testing.T) {
 
 func owns(t *testing.T, u *user.User, info os.FileInfo) bool {
 	t.Helper()
-	who, err := owner.Lookup(u.Username)
+	runAs, err := owner.Lookup(u.Username)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return who.Owns(info) || who.UID() == 0
+	return runAs.Owns(info) || runAs.UID() == 0
 }
 
 func FuzzQuoting(f *testing.F) {
@@ -201,7 +201,7 @@ func FuzzQuoting(f *testing.F) {
 		s += "\n"
 		n = max(1, n%16)
 		var out strings.Builder
-		q := fromQuoter{w: &out, begins: true}
+		q := fromQuoter{w: &out, inPrefix: true}
 		for rest := s; rest != ""; {
 			k := min(n, len(rest))
 			if _, err := q.Write([]byte(rest[:k])); err != nil {

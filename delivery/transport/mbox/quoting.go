@@ -12,10 +12,10 @@ const fromPrefix = "From "
 // remove one ">" again.
 type fromQuoter struct {
 	w io.Writer
-	// begins is set while the current line consists only of ">" and a partial fromPrefix. held is the length
+	// inPrefix is set while the current line consists only of ">" and a partial fromPrefix. held is the length
 	// of that partial match, which has not been written yet.
-	begins bool
-	held   int
+	inPrefix bool
+	held     int
 }
 
 // Write implements io.Writer. A partial match at the very end is never written, but content always ends with a
@@ -23,9 +23,9 @@ type fromQuoter struct {
 func (q *fromQuoter) Write(p []byte) (int, error) {
 	var out []byte
 	for rest := p; len(rest) > 0; {
-		if !q.begins {
+		if !q.inPrefix {
 			end := bytes.IndexByte(rest, '\n') + 1
-			if q.begins = end > 0; !q.begins {
+			if q.inPrefix = end > 0; !q.inPrefix {
 				end = len(rest)
 			}
 			out, rest = append(out, rest[:end]...), rest[end:]
@@ -42,7 +42,7 @@ func (q *fromQuoter) Write(p []byte) (int, error) {
 			out = append(out, '>')
 		}
 		out = append(out, fromPrefix[:q.held]...)
-		q.begins, q.held = false, 0
+		q.inPrefix, q.held = false, 0
 	}
 	if _, err := q.w.Write(out); err != nil {
 		return 0, err

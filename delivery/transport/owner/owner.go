@@ -40,18 +40,18 @@ func Lookup(name string) (Owner, error) {
 	if name == "" {
 		return nodeUser(), nil
 	}
-	who, group, _ := strings.Cut(name, ":")
-	u, err := user.Lookup(who)
+	userName, group, _ := strings.Cut(name, ":")
+	u, err := user.Lookup(userName)
 	if err != nil {
-		if u, err = user.LookupId(who); err != nil {
-			return Owner{}, fmt.Errorf("user %q does not exist on this host", who)
+		if u, err = user.LookupId(userName); err != nil {
+			return Owner{}, fmt.Errorf("user %q does not exist on this host", userName)
 		}
 	}
 	o := Owner{Name: name, home: u.HomeDir}
 	o.uid, _ = strconv.Atoi(u.Uid)
 	o.gid, _ = strconv.Atoi(u.Gid)
 	if o.groups, err = groupsOf(u); err != nil {
-		return Owner{}, fmt.Errorf("cannot find the groups of user %s: %w", who, err)
+		return Owner{}, fmt.Errorf("cannot find the groups of user %s: %w", userName, err)
 	}
 	if group != "" {
 		g, err := user.LookupGroup(group)

@@ -44,7 +44,7 @@ func TestUntrustedInputCannotBecomeAnOption(t *testing.T) {
 			if err != nil || got.Code != 553 || got.Enhanced != c.want || res.Dot {
 				t.Errorf("from %s to %s: Send() = %v, %v, want 553 %s", c.from, c.rcpt, got, err, c.want)
 			}
-		} else if _, said, _ := strings.Cut(got.Text, ":\n"); err != nil || said != c.want {
+		} else if _, output, _ := strings.Cut(got.Text, ":\n"); err != nil || output != c.want {
 			t.Errorf("from %s to %s: Send() = %v, %v, want arguments %s", c.from, c.rcpt, got, err, c.want)
 		}
 	}

@@ -98,7 +98,7 @@ func (c *conn) Leave(context.Context) { c.slots.Release(1) }
 // Send implements transport.Conn, for a message of one recipient.
 func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
 	res := transport.Result{Rcpts: make([]mail.Reply, 1), Finals: make([]mail.Reply, 1)}
-	cmd, who, err := c.buildCommand(m)
+	cmd, runAs, err := c.buildCommand(m)
 	switch {
 	case errors.Is(err, errDash):
 		res.Finals[0] = mail.Reply{Code: 553, Enhanced: "5.1.3", Text: err.Error()}
@@ -125,8 +125,8 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	if err := m.Look(); err != nil {
 		return res, err
 	}
-	if err := who.Start(cmd, c.o.Gain); err != nil {
-		res.Finals[0] = mail.Reply{Code: 451, Enhanced: "4.3.5", Text: fmt.Sprintf("cannot run the command as %s: %v", who, err)}
+	if err := runAs.Start(cmd, c.o.Gain); err != nil {
+		res.Finals[0] = mail.Reply{Code: 451, Enhanced: "4.3.5", Text: fmt.Sprintf("cannot run the command as %s: %v", runAs, err)}
 		return res, nil
 	}
 	res.Dot = true
@@ -139,26 +139,26 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 }
 
 // buildCommand returns the command for the message's recipient, and the user to run it as.
-func (c *conn) buildCommand(m *transport.Message) (cmd *exec.Cmd, who owner.Owner, err error) {
+func (c *conn) buildCommand(m *transport.Message) (cmd *exec.Cmd, runAs owner.Owner, err error) {
 	facts := m.Again.Facts(0)
 	line, err := c.commandLine(facts)
 	if err != nil {
-		return nil, who, err
+		return nil, runAs, err
 	}
-	if who, err = c.runAsUser(facts); err != nil {
-		return nil, who, err
+	if runAs, err = c.runAsUser(facts); err != nil {
+		return nil, runAs, err
 	}
 	cmd = &exec.Cmd{Path: line[0], Args: line, Dir: "/"}
-	cmd.Env = baseEnvironment(m, facts, who)
+	cmd.Env = baseEnvironment(m, facts, runAs)
 	for name, x := range c.o.Environment {
 		value, err := x.Fill(facts, func(_, _, value string) (string, error) { return value, nil })
 		if err != nil {
-			return nil, who, err
+			return nil, runAs, err
 		}
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
 	cmd.WaitDelay = killGrace // do not wait for children that inherited the output
-	return cmd, who, nil
+	return cmd, runAs, nil
 }
 
 // runAsUser returns the user that runs the command for a recipient. An account name may be untrusted input, so
@@ -174,14 +174,14 @@ func (c *conn) runAsUser(f *policy.Facts) (owner.Owner, error) {
 	if strings.Trim(name, "+-0123456789") == "" || strings.Contains(name, ":") {
 		return owner.Owner{}, fmt.Errorf("cannot run the command as %q: not a valid account name", name)
 	}
-	who, err := owner.Lookup(name)
+	runAs, err := owner.Lookup(name)
 	switch {
 	case err != nil:
-		return who, err
-	case who.UID() == 0:
-		return who, errors.New("refusing to run the command as root; alias this recipient to another user")
+		return runAs, err
+	case runAs.UID() == 0:
+		return runAs, errors.New("refusing to run the command as root; alias this recipient to another user")
 	}
-	return who, who.Permitted()
+	return runAs, runAs.Permitted()
 }
 
 // commandLine returns the program's path and arguments. After a configured "--", arguments may start with a
@@ -212,8 +212,8 @@ func (c *conn) aliasCommandLine(f *policy.Facts) ([]string, error) {
 		if word == "--" {
 			break
 		}
-		for _, stranger := range []string{f.Rcpt.Local, f.Sender.Local} {
-			if strings.HasPrefix(stranger, "-") && strings.HasPrefix(word, stranger) {
+		for _, untrusted := range []string{f.Rcpt.Local, f.Sender.Local} {
+			if strings.HasPrefix(untrusted, "-") && strings.HasPrefix(word, untrusted) {
 				return nil, fmt.Errorf("%w: %s", errDash, word)
 			}
 		}
@@ -269,15 +269,15 @@ func (c *conn) wait(ctx context.Context, cmd *exec.Cmd) (*os.ProcessState, error
 	go func() { ended <- cmd.Wait() }()
 	timer := time.NewTimer(c.o.Timeout)
 	defer timer.Stop()
-	var why error
-	ours := false
+	var cause error
+	isLocal := false
 	select {
 	case <-ended:
 		return cmd.ProcessState, nil
 	case <-timer.C:
-		why = fmt.Errorf("the command timed out after %v and was killed", c.o.Timeout)
+		cause = fmt.Errorf("the command timed out after %v and was killed", c.o.Timeout)
 	case <-ctx.Done():
-		why, ours = context.Cause(ctx), true
+		cause, isLocal = context.Cause(ctx), true
 	}
 	group := -cmd.Process.Pid
 	_ = syscall.Kill(group, syscall.SIGTERM)
@@ -285,5 +285,5 @@ func (c *conn) wait(ctx context.Context, cmd *exec.Cmd) (*os.ProcessState, error
 	<-ended
 	last.Stop()
 	_ = syscall.Kill(group, syscall.SIGKILL) // kill any remaining children
-	return nil, &transport.Error{Phase: transport.PhaseDot, Err: why, Ours: ours}
+	return nil, &transport.Error{Phase: transport.PhaseDot, Err: cause, Ours: isLocal}
 }

@@ -78,17 +78,17 @@ func TestCommandGetsMessageArgumentsAndCleanEnvironment(t *testing.T) {
 	o := shell(t, `cat > "$1"; printf '%s\n' "$2" "$3" > "$1.args"; env > "$1.env"; pwd >> "$1.args"`,
 		filepath.Join(dir, "got"), "${rcpt.local}", "<${sender.address}>")
 	o.Environment = map[string]*policy.Template{"LIST": template(t, "all-${rcpt.domain}")}
-	asked := false
+	queried := false
 	m := message("Subject: x\r\n\r\n.a\r\n")
 	m.BeforeDot = func() error {
-		asked = true
+		queried = true
 		if _, err := os.Stat(filepath.Join(dir, "got")); err == nil {
 			t.Error("the command ran before the fencing check")
 		}
 		return nil
 	}
 	res, err := send(t, t.Context(), o, m)
-	if err != nil || !res.Dot || !asked || res.FinalOf(0).Code != 250 {
+	if err != nil || !res.Dot || !queried || res.FinalOf(0).Code != 250 {
 		t.Fatalf("Send() = %+v, %v, want 250 after the fencing check", res, err)
 	}
 	read := func(name string) string {
@@ -157,7 +157,7 @@ func TestUnreadInputAndLargeOutputAreHandled(t *testing.T) {
 // The delivery is then in doubt.
 func TestTimeoutOrShutdownKillsProcessGroup(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	for name, ours := range map[string]bool{"time": false, "end": true} {
+	for name, isLocal := range map[string]bool{"time": false, "end": true} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			started := filepath.Join(dir, "started")
@@ -165,13 +165,13 @@ func TestTimeoutOrShutdownKillsProcessGroup(t *testing.T) {
 			o.Timeout = time.Hour
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			if !ours {
+			if !isLocal {
 				o.Timeout = time.Second
 			}
 			tick := time.NewTicker(10 * time.Millisecond)
 			defer tick.Stop()
 			go func() {
-				for ours && ctx.Err() == nil {
+				for isLocal && ctx.Err() == nil {
 					if _, err := os.Stat(started); err == nil {
 						cancel()
 					}
@@ -183,7 +183,7 @@ func TestTimeoutOrShutdownKillsProcessGroup(t *testing.T) {
 			}()
 			res, err := send(t, ctx, o, message("x\r\n"))
 			var e *transport.Error
-			if !errors.As(err, &e) || e.Ours != ours || e.Phase != transport.PhaseDot || !res.Dot || res.FinalOf(0).Code != 0 {
+			if !errors.As(err, &e) || e.Ours != isLocal || e.Phase != transport.PhaseDot || !res.Dot || res.FinalOf(0).Code != 0 {
 				t.Fatalf("Send() = %+v, %v, want an in-doubt result with an error at PhaseDot", res, err)
 			}
 			b, err := os.ReadFile(started)

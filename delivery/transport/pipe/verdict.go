@@ -23,7 +23,7 @@ var sysexits = map[int]struct{ name, code string }{
 // shell or loader) and death by signal are local problems, and always temporary.
 func (t *Transport) exitReply(state *os.ProcessState, printed string) mail.Reply {
 	status := state.ExitCode()
-	what := fmt.Sprintf("the command exited with status %d", status)
+	msg := fmt.Sprintf("the command exited with status %d", status)
 	if ws, ok := state.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
 		return mail.Reply{Code: 451, Enhanced: "4.3.0", Text: withOutput("the command was killed by signal "+ws.Signal().String(), printed)}
 	}
@@ -32,11 +32,11 @@ func (t *Transport) exitReply(state *os.ProcessState, printed string) mail.Reply
 	}
 	word, ok := sysexits[status]
 	if ok {
-		what += " (" + word.name + ")"
+		msg += " (" + word.name + ")"
 	} else {
 		word.code = "3.0"
 	}
-	r := mail.Reply{Code: 554, Enhanced: "5." + word.code, Text: withOutput(what, printed)}
+	r := mail.Reply{Code: 554, Enhanced: "5." + word.code, Text: withOutput(msg, printed)}
 	if status == 126 || status == 127 || slices.Contains(t.o.Temporary, status) {
 		r.Code, r.Enhanced = 451, "4."+word.code
 	}
@@ -44,11 +44,11 @@ func (t *Transport) exitReply(state *os.ProcessState, printed string) mail.Reply
 }
 
 // withOutput appends the command's output, if any, to a description.
-func withOutput(what, printed string) string {
+func withOutput(msg, printed string) string {
 	if printed == "" {
-		return what
+		return msg
 	}
-	return what + ":\n" + printed
+	return msg + ":\n" + printed
 }
 
 // outputBuffer keeps the first limit bytes of a command's output.

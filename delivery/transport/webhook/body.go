@@ -15,11 +15,11 @@ type body struct {
 	mu sync.Mutex
 	r  *bufio.Reader
 	m  *transport.Message
-	// begun is set by the first Read, and checked once the fencing check has run. fault is the error from that
+	// started is set by the first Read, and checked once the fencing check has run. err is the error from that
 	// check or from reading the content.
-	begun, checked bool
-	fault          error
-	ended          bool
+	started, checked bool
+	err              error
+	ended            bool
 }
 
 func newBody(m *transport.Message) *body {
@@ -35,25 +35,25 @@ func (b *body) Read(p []byte) (int, error) {
 	switch {
 	case b.ended:
 		return 0, errEnded
-	case b.fault != nil:
-		return 0, b.fault
+	case b.err != nil:
+		return 0, b.err
 	}
-	b.begun = true
+	b.started = true
 	n, err := b.r.Read(p)
 	if err == nil {
 		_, err = b.r.Peek(1) // detect the last block
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		b.fault = err
+		b.err = err
 		return 0, err
 	}
 	if err != nil && !b.checked {
 		b.checked = true
 		if b.m.BeforeDot != nil {
-			b.fault = b.m.BeforeDot()
+			b.err = b.m.BeforeDot()
 		}
-		if b.fault != nil {
-			return 0, b.fault
+		if b.err != nil {
+			return 0, b.err
 		}
 	}
 	if n == 0 {

@@ -52,8 +52,8 @@ func (c *conn) applyRetryAfter(resp *http.Response) {
 	c.paused = true
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if most := now.Add(maxRetryAfter); until.After(most) {
-		until = most
+	if latest := now.Add(maxRetryAfter); until.After(latest) {
+		until = latest
 	}
 	if until.After(c.pausedUntil) {
 		c.pausedUntil = until

@@ -81,7 +81,7 @@ func New(o Options) *Transport {
 func (t *Transport) Open(context.Context) (transport.Conn, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if rest := t.pausedUntil.Sub(t.o.Now()); rest > 0 {
+	if remaining := t.pausedUntil.Sub(t.o.Now()); remaining > 0 {
 		text := "the server asked not to be retried until " + t.pausedUntil.UTC().Format(time.RFC3339)
 		return nil, &transport.Error{Reply: mail.Reply{Code: 451, Enhanced: "4.3.2", Text: text}}
 	}
@@ -130,7 +130,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	}
 	body.stopReads()
 	if err != nil {
-		res.Dot = body.checked && body.fault == nil
+		res.Dot = body.checked && body.err == nil
 		return res, c.requestError(ctx, body, err)
 	}
 	res.Finals[0] = c.responseReply(resp, respBody)
@@ -174,10 +174,10 @@ func metadataHeaders(m *transport.Message, f *policy.Facts) map[string]string {
 	if m.UTF8 {
 		kind = "message/global" // RFC 6532, section 3.7
 	}
-	who := sha256.Sum256([]byte(f.Rcpt.String()))
+	rcptHash := sha256.Sum256([]byte(f.Rcpt.String()))
 	fields := map[string]string{
 		"Content-Type": kind, "User-Agent": "quorumta",
-		"Idempotency-Key":    fmt.Sprintf(`"%s-%x"`, m.ID, who[:8]),
+		"Idempotency-Key":    fmt.Sprintf(`"%s-%x"`, m.ID, rcptHash[:8]),
 		"Quorumta-Id":        string(m.ID),
 		"Quorumta-Sender":    m.From.String(),
 		"Quorumta-Recipient": f.Rcpt.String(),
@@ -199,14 +199,14 @@ func encodeHeaderValue(s string) string { return mime.QEncoding.Encode("utf-8", 
 func (c *conn) requestError(ctx context.Context, b *body, err error) error {
 	e := &transport.Error{Err: err}
 	switch {
-	case b.fault != nil:
-		e.Phase, e.Err, e.Ours = transport.PhaseContent, b.fault, true
+	case b.err != nil:
+		e.Phase, e.Err, e.Ours = transport.PhaseContent, b.err, true
 	case b.checked:
 		e.Phase = transport.PhaseDot
-	case b.begun:
+	case b.started:
 		e.Phase = transport.PhaseContent
 	}
-	if ctx.Err() != nil && b.fault == nil {
+	if ctx.Err() != nil && b.err == nil {
 		e.Err, e.Ours = context.Cause(ctx), true
 	}
 	return e

@@ -120,13 +120,13 @@ func TestPostSendsMessageAndMetadata(t *testing.T) {
 			})
 			x := to(t, s)
 			large := "Subject: x\r\n\r\n" + strings.Repeat("0123456789\r\n", 100_000)
-			for _, who := range []string{"a/b ü", "a/b ü", "otto"} {
-				looks := 0
-				m := message(large, who)
-				m.BeforeDot = func() error { looks++; return nil }
+			for _, localPart := range []string{"a/b ü", "a/b ü", "otto"} {
+				checks := 0
+				m := message(large, localPart)
+				m.BeforeDot = func() error { checks++; return nil }
 				res, err := send(t, x, m)
-				if err != nil || !res.Dot || res.FinalOf(0).String() != "250 2.0.0 HTTP 202 Accepted" || looks != 1 {
-					t.Fatalf("Send() = %+v, %v with %d fencing checks, want 250 and 1 check", res, err, looks)
+				if err != nil || !res.Dot || res.FinalOf(0).String() != "250 2.0.0 HTTP 202 Accepted" || checks != 1 {
+					t.Fatalf("Send() = %+v, %v with %d fencing checks, want 250 and 1 check", res, err, checks)
 				}
 			}
 			if s.connections != 1 {
@@ -211,7 +211,7 @@ type bad struct{ err error }
 func (b bad) Read([]byte) (int, error) { return 0, b.err }
 
 func TestMissingResponseIsInDoubtOnlyAfterLastBlock(t *testing.T) {
-	silent := serve(t, false, func(_ http.ResponseWriter, r *http.Request) {
+	unresponsive := serve(t, false, func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		<-r.Context().Done()
 	})
@@ -227,7 +227,7 @@ func TestMissingResponseIsInDoubtOnlyAfterLastBlock(t *testing.T) {
 		phase transport.Phase
 		dot   bool
 		late  bool
-	}{{"silent", silent, transport.PhaseDot, true, true}, {"gone", gone, 0, false, false}, {"hangs up", hangsUp, transport.PhaseDot, true, false}} {
+	}{{"silent", unresponsive, transport.PhaseDot, true, true}, {"gone", gone, 0, false, false}, {"hangs up", hangsUp, transport.PhaseDot, true, false}} {
 		x := to(t, c.s)
 		x.client.Transport.(*http.Transport).ResponseHeaderTimeout = 100 * time.Millisecond
 		res, err := send(t, x, message("x\r\n", "a"))
@@ -239,7 +239,7 @@ func TestMissingResponseIsInDoubtOnlyAfterLastBlock(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	m := message("x\r\n", "a")
 	m.BeforeDot = func() error { cancel(); return nil }
-	res, err := (&conn{Transport: to(t, silent)}).Send(ctx, m)
+	res, err := (&conn{Transport: to(t, unresponsive)}).Send(ctx, m)
 	var e *transport.Error
 	if !errors.As(err, &e) || !e.Ours || !errors.Is(err, context.Canceled) || !res.Dot {
 		t.Errorf("Send() canceled at the last block = %+v, %v, want a local error with Dot set", res, err)
@@ -247,21 +247,21 @@ func TestMissingResponseIsInDoubtOnlyAfterLastBlock(t *testing.T) {
 }
 
 func TestEarlySuccessStillRunsFencingCheck(t *testing.T) {
-	answered := make(chan struct{})
+	responded := make(chan struct{})
 	s := serve(t, false, func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusOK)
 		_ = http.NewResponseController(w).Flush()
-		close(answered)
+		close(responded)
 	})
 	half := strings.Repeat("x", 500_000)
-	looks := 0
+	checks := 0
 	m := message("", "a")
 	m.Size = 2 * int64(len(half))
-	m.Content = io.MultiReader(strings.NewReader(half), after{answered, strings.NewReader(half)})
-	m.BeforeDot = func() error { looks++; return nil }
+	m.Content = io.MultiReader(strings.NewReader(half), after{responded, strings.NewReader(half)})
+	m.BeforeDot = func() error { checks++; return nil }
 	res, err := send(t, to(t, s), m)
-	if err != nil || !res.Dot || !res.FinalOf(0).Positive() || looks != 1 {
-		t.Errorf("Send() = %+v, %v with %d fencing checks, want success and 1 check", res, err, looks)
+	if err != nil || !res.Dot || !res.FinalOf(0).Positive() || checks != 1 {
+		t.Errorf("Send() = %+v, %v with %d fencing checks, want success and 1 check", res, err, checks)
 	}
 }
 

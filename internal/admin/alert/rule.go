@@ -11,25 +11,25 @@ import (
 type Rule struct {
 	// Name identifies the alert in Prometheus and in the log.
 	Name string
-	// Urgent marks a critical alert. All others are warnings.
-	Urgent bool
-	// Common marks an alert about the whole cluster, which is shown once instead of per node.
-	Common bool
-	When   Condition
+	// Critical marks a critical alert. All others are warnings.
+	Critical bool
+	// ClusterWide marks an alert about the whole cluster, which is shown once instead of per node.
+	ClusterWide bool
+	When        Condition
 	// For is how long the condition must hold before the alert fires.
 	For time.Duration
-	// What is the summary and Do the suggested action. Placeholders such as {shard} in What
+	// Summary is the summary and Action the suggested action. Placeholders such as {shard} in Summary
 	// are replaced with the metric's labels.
-	What, Do string
-	// Counted selects the series whose sum replaces {count} in Do.
+	Summary, Action string
+	// Counted selects the series whose sum replaces {count} in Action.
 	Counted Counted
-	// See is the anchor of the relevant section in docs/troubleshooting.md.
-	See string
+	// DocAnchor is the anchor of the relevant section in docs/troubleshooting.md.
+	DocAnchor string
 }
 
-// advice returns Do with its placeholder replaced by count.
+// advice returns Action with its placeholder replaced by count.
 func (r Rule) advice(count uint64) string {
-	return fillPlaceholders(r.Do, func(string) string { return strconv.FormatUint(count, 10) })
+	return fillPlaceholders(r.Action, func(string) string { return strconv.FormatUint(count, 10) })
 }
 
 // Counted selects the series of a node's metric that are summed.
@@ -43,13 +43,13 @@ type Condition struct {
 	// Metric is the name at /metrics, and Where filters its series by label.
 	Metric string
 	Where  []Match
-	// Of optionally names a metric to divide by.
-	Of string
-	Is Test
+	// Divisor optionally names a metric to divide by.
+	Divisor    string
+	Comparison Comparison
 	// Limit is the threshold.
 	Limit float64
-	// Best lists the labels by which the Prometheus query takes the maximum across nodes.
-	Best string
+	// MaxBy lists the labels by which the Prometheus query takes the maximum across nodes.
+	MaxBy string
 }
 
 // Match requires a label to have one of the values or, with Not, none of them.
@@ -59,58 +59,58 @@ type Match struct {
 	Not    bool
 }
 
-// Test is the kind of comparison in a Condition.
-type Test uint8
+// Comparison is the kind of comparison in a Condition.
+type Comparison uint8
 
-// The comparisons. Grew matches any increase of a counter within ten minutes, including its first. Share
-// compares the increase of a counter with that of Of over five minutes.
+// The comparisons. Increased matches any increase of a counter within ten minutes, including its first. Ratio
+// compares the increase of a counter with that of Divisor over five minutes.
 const (
-	Above Test = iota
+	Above Comparison = iota
 	Below
-	Beyond // the absolute value is above the limit
-	Grew
-	Share
+	AbsAbove // the absolute value is above the limit
+	Increased
+	Ratio
 )
 
-// window is the period of Grew, and shareWindow that of Share.
+// window is the period of Increased, and ratioWindow that of Ratio.
 const (
 	window      = 10 * time.Minute
-	shareWindow = 5 * time.Minute
+	ratioWindow = 5 * time.Minute
 )
 
 // Query returns the condition as a PromQL expression.
 func (c Condition) Query() string {
 	m := c.Metric + selector(c.Where)
-	if c.Best != "" {
-		m = fmt.Sprintf("max by (job, %s) (%s)", c.Best, m)
+	if c.MaxBy != "" {
+		m = fmt.Sprintf("max by (job, %s) (%s)", c.MaxBy, m)
 	}
-	switch c.Is {
+	switch c.Comparison {
 	case Below:
 		return fmt.Sprintf("%s%s < %g", m, c.divisor(), c.Limit)
-	case Beyond:
+	case AbsAbove:
 		return fmt.Sprintf("abs(%s) > %g", m, c.Limit)
-	case Grew:
+	case Increased:
 		// increase() misses a counter that first appears with a nonzero value.
 		return fmt.Sprintf("increase(%[1]s[10m]) > 0 or (%[1]s > 0 unless %[1]s offset 10m)", m)
-	case Share:
-		return fmt.Sprintf("sum by (job, instance) (rate(%s[5m])) / sum by (job, instance) (rate(%s[5m])) > %g", m, c.Of, c.Limit)
+	case Ratio:
+		return fmt.Sprintf("sum by (job, instance) (rate(%s[5m])) / sum by (job, instance) (rate(%s[5m])) > %g", m, c.Divisor, c.Limit)
 	}
 	return fmt.Sprintf("%s%s > %g", m, c.divisor(), c.Limit)
 }
 
-// Words returns a short, readable form of the condition in Markdown.
-func (c Condition) Words() string {
+// Describe returns a short, readable form of the condition in Markdown.
+func (c Condition) Describe() string {
 	limit := strconv.FormatFloat(c.Limit, 'f', -1, 64)
 	m := "`" + c.Metric + selector(c.Where) + "`"
-	if c.Of != "" {
-		m += " / `" + c.Of + "`"
+	if c.Divisor != "" {
+		m += " / `" + c.Divisor + "`"
 	}
-	switch c.Is {
+	switch c.Comparison {
 	case Below:
 		return m + " < " + limit
-	case Beyond:
+	case AbsAbove:
 		return m + " > " + limit + " or < -" + limit
-	case Grew:
+	case Increased:
 		return "any increase of " + m
 	}
 	return m + " > " + limit
@@ -118,19 +118,19 @@ func (c Condition) Words() string {
 
 // divisor returns the PromQL suffix that divides by c.Of, or "" if there is none.
 func (c Condition) divisor() string {
-	if c.Of == "" {
+	if c.Divisor == "" {
 		return ""
 	}
-	return " / " + c.Of
+	return " / " + c.Divisor
 }
 
 // selector formats label matches as a PromQL selector.
-func selector(where []Match) string {
-	if len(where) == 0 {
+func selector(matchers []Match) string {
+	if len(matchers) == 0 {
 		return ""
 	}
 	var all []string
-	for _, m := range where {
+	for _, m := range matchers {
 		is := "="
 		switch {
 		case m.Not && len(m.Values) > 1:

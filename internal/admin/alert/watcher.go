@@ -21,10 +21,10 @@ type Options struct {
 	Node string
 	// Gather reads the node's metrics.
 	Gather func() ([]*dto.MetricFamily, error)
-	// Also returns alerts that no local metric covers, such as another node being down.
-	Also func() []api.Alarm
-	// Others fetches the alerts of the other nodes. It must return when ctx is done.
-	Others func(ctx context.Context) []api.Alarm
+	// Extra returns alerts that no local metric covers, such as another node being down.
+	Extra func() []api.Alert
+	// Remote fetches the alerts of the other nodes. It must return when ctx is done.
+	Remote func(ctx context.Context) []api.Alert
 	Log    *slog.Logger
 }
 
@@ -44,8 +44,8 @@ type Watcher struct {
 	readings  map[string][]reading
 
 	mu     sync.Mutex // guards all below
-	own    []api.Alarm
-	others []api.Alarm
+	local  []api.Alert
+	remote []api.Alert
 }
 
 // reading is a counter's value at one time.
@@ -63,45 +63,45 @@ func New(o Options) *Watcher {
 func (w *Watcher) Run(ctx context.Context) error {
 	tick := time.NewTicker(evalInterval)
 	defer tick.Stop()
-	away := 0
-	for met := false; ; met = true {
-		before := away
-		away = len(w.o.Also())
+	down := 0
+	for started := false; ; started = true {
+		before := down
+		down = len(w.o.Extra())
 		w.Evaluate(time.Now())
 		bounded, cancel := context.WithTimeout(ctx, fetchTimeout)
-		others := w.o.Others(bounded)
+		remote := w.o.Remote(bounded)
 		cancel()
 		w.mu.Lock()
-		w.others = others
+		w.remote = remote
 		w.mu.Unlock()
 		next := tick.C
-		if met && away != before { // the other nodes may not have noticed the change yet
+		if started && down != before { // the other nodes may not have noticed the change yet
 			next = time.After(debounceSeconds * time.Second)
 		}
-		if !w.waitForNext(ctx, next, met, away) {
+		if !w.waitForNext(ctx, next, started, down) {
 			return nil
 		}
 	}
 }
 
-// waitForNext waits until the next evaluation is due, and returns false if ctx is done first. away is the
+// waitForNext waits until the next evaluation is due, and returns false if ctx is done first. down is the
 // number of alerts from Options.Also at the last evaluation. A change in that number that lasts for
 // debounceSeconds triggers an early evaluation, since operators will be checking then. A regular evaluation
 // waits out that period too, so that a brief outage raises no alert. Changes are ignored until met is set,
 // which gives the nodes time to connect.
-func (w *Watcher) waitForNext(ctx context.Context, next <-chan time.Time, met bool, away int) bool {
-	soon := time.NewTicker(time.Second)
-	defer soon.Stop()
+func (w *Watcher) waitForNext(ctx context.Context, next <-chan time.Time, started bool, down int) bool {
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
 	for due, seconds := false, 0; seconds < debounceSeconds; {
 		select {
 		case <-next:
 			due = true
-		case <-soon.C:
+		case <-ticker.C:
 			seconds++
 		case <-ctx.Done():
 			return false
 		}
-		if met && len(w.o.Also()) != away {
+		if started && len(w.o.Extra()) != down {
 			continue
 		}
 		if seconds = 0; due {
@@ -111,24 +111,24 @@ func (w *Watcher) waitForNext(ctx context.Context, next <-chan time.Time, met bo
 	return true
 }
 
-// Own returns this node's alerts, critical ones first.
-func (w *Watcher) Own() []api.Alarm {
+// Local returns this node's alerts, critical ones first.
+func (w *Watcher) Local() []api.Alert {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.Clone(w.own)
+	return slices.Clone(w.local)
 }
 
 // All returns the alerts of all responding nodes, critical ones first. A cluster-wide alert appears only once.
-func (w *Watcher) All() []api.Alarm {
+func (w *Watcher) All() []api.Alert {
 	w.mu.Lock()
-	all := slices.Concat(w.own, w.others)
+	all := slices.Concat(w.local, w.remote)
 	w.mu.Unlock()
-	told := map[string]bool{}
-	all = slices.DeleteFunc(all, func(a api.Alarm) bool {
-		key := a.Name + a.Node + a.What
-		was := told[key]
-		told[key] = true
-		return was
+	logged := map[string]bool{}
+	all = slices.DeleteFunc(all, func(a api.Alert) bool {
+		key := a.Name + a.Node + a.Summary
+		wasLogged := logged[key]
+		logged[key] = true
+		return wasLogged
 	})
 	sortAlerts(all)
 	return all
@@ -136,10 +136,10 @@ func (w *Watcher) All() []api.Alarm {
 
 // Merge combines identical alerts from several nodes for display. A merged alert has the position and time of
 // the first, the names of all the nodes, and the sum of their counts.
-func Merge(all []api.Alarm) (merged []api.Alarm) {
-	rules := slices.Concat(Rules, Lesser)
+func Merge(all []api.Alert) (merged []api.Alert) {
+	rules := slices.Concat(Rules, SecondaryRules)
 	for _, a := range all {
-		i := slices.IndexFunc(merged, func(m api.Alarm) bool { return m.Name == a.Name && m.What == a.What })
+		i := slices.IndexFunc(merged, func(m api.Alert) bool { return m.Name == a.Name && m.Summary == a.Summary })
 		if i < 0 {
 			merged = append(merged, a)
 			continue
@@ -149,17 +149,17 @@ func Merge(all []api.Alarm) (merged []api.Alarm) {
 		slices.Sort(nodes)
 		m.Node, m.Count = strings.Join(nodes, " "), m.Count+a.Count
 		if r := slices.IndexFunc(rules, func(r Rule) bool { return r.Name == m.Name }); r >= 0 && m.Count > 0 {
-			m.Do = strings.Replace(rules[r].advice(m.Count), "this node", "these nodes", 1)
+			m.Action = strings.Replace(rules[r].advice(m.Count), "this node", "these nodes", 1)
 		}
 	}
 	return merged
 }
 
 // sortAlerts sorts critical alerts first, then by start time and name.
-func sortAlerts(all []api.Alarm) {
-	slices.SortStableFunc(all, func(a, b api.Alarm) int {
-		if a.Urgent != b.Urgent {
-			if a.Urgent {
+func sortAlerts(all []api.Alert) {
+	slices.SortStableFunc(all, func(a, b api.Alert) int {
+		if a.Critical != b.Critical {
+			if a.Critical {
 				return -1
 			}
 			return 1
@@ -178,37 +178,37 @@ func (w *Watcher) Evaluate(now time.Time) {
 	for _, f := range families {
 		byName[f.GetName()] = f
 	}
-	holds := map[string]api.Alarm{}
-	for _, r := range slices.Concat(Rules, Lesser) {
+	firing := map[string]api.Alert{}
+	for _, r := range slices.Concat(Rules, SecondaryRules) {
 		for _, s := range w.matchingSeries(&r.When, byName, now) {
 			key := r.Name + s.key()
 			if w.markTrue(key, now); now.Sub(w.trueSince[key]) >= r.For {
 				node := w.o.Node
-				if r.Common {
+				if r.ClusterWide {
 					node = ""
 				}
 				count := uint64(sum(findSeries(byName, r.Counted.Metric, r.Counted.Where)))
-				holds[key] = api.Alarm{
-					Name: r.Name, Urgent: r.Urgent, Node: node, Since: api.Time{Time: w.trueSince[key]},
-					What: fillPlaceholders(r.What, s.label), Do: r.advice(count), See: r.See, Count: count, Subject: s.label("site"),
+				firing[key] = api.Alert{
+					Name: r.Name, Critical: r.Critical, Node: node, Since: api.Time{Time: w.trueSince[key]},
+					Summary: fillPlaceholders(r.Summary, s.label), Action: r.advice(count), DocAnchor: r.DocAnchor, Count: count, Subject: s.label("site"),
 				}
 			} else {
-				holds[key] = api.Alarm{} // pending: the condition has not held for long enough
+				firing[key] = api.Alert{} // pending: the condition has not held for long enough
 			}
 		}
 	}
-	for _, a := range w.o.Also() {
-		key := a.Name + a.What
+	for _, a := range w.o.Extra() {
+		key := a.Name + a.Summary
 		w.markTrue(key, now)
 		a.Since = api.Time{Time: w.trueSince[key]}
 		if !w.hasEvaluated(now) { // a node that has just started has not reached the others yet
-			a = api.Alarm{}
+			a = api.Alert{}
 		}
-		holds[key] = a
+		firing[key] = a
 	}
-	maps.DeleteFunc(w.trueSince, func(key string, _ time.Time) bool { _, still := holds[key]; return !still })
-	maps.DeleteFunc(holds, func(_ string, a api.Alarm) bool { return a.Name == "" })
-	w.replaceAlerts(slices.Collect(maps.Values(holds)))
+	maps.DeleteFunc(w.trueSince, func(key string, _ time.Time) bool { _, active := firing[key]; return !active })
+	maps.DeleteFunc(firing, func(_ string, a api.Alert) bool { return a.Name == "" })
+	w.replaceAlerts(slices.Collect(maps.Values(firing)))
 }
 
 // markTrue records now as the time at which a condition became true, unless it already has one.
@@ -219,27 +219,27 @@ func (w *Watcher) markTrue(key string, now time.Time) {
 }
 
 // replaceAlerts replaces this node's alerts, and logs those that started or ended.
-func (w *Watcher) replaceAlerts(now []api.Alarm) {
+func (w *Watcher) replaceAlerts(now []api.Alert) {
 	sortAlerts(now)
 	w.mu.Lock()
-	before := w.own
-	w.own = now
+	before := w.local
+	w.local = now
 	w.mu.Unlock()
-	same := func(a api.Alarm) func(api.Alarm) bool {
-		return func(b api.Alarm) bool { return a.Name == b.Name && a.What == b.What }
+	same := func(a api.Alert) func(api.Alert) bool {
+		return func(b api.Alert) bool { return a.Name == b.Name && a.Summary == b.Summary }
 	}
 	for _, a := range now {
 		if !slices.ContainsFunc(before, same(a)) {
 			level := slog.LevelWarn
-			if a.Urgent {
+			if a.Critical {
 				level = slog.LevelError
 			}
-			w.o.Log.Log(context.Background(), level, "alarm: "+a.What, "alarm", a.Name, "do", a.Do)
+			w.o.Log.Log(context.Background(), level, "alarm: "+a.Summary, "alarm", a.Name, "do", a.Action)
 		}
 	}
 	for _, a := range before {
 		if !slices.ContainsFunc(now, same(a)) {
-			w.o.Log.Info("alarm is over: "+a.What, "alarm", a.Name)
+			w.o.Log.Info("alarm is over: "+a.Summary, "alarm", a.Name)
 		}
 	}
 }
@@ -272,26 +272,26 @@ func (s series) key() string {
 // matchingSeries returns the series that satisfy c.
 func (w *Watcher) matchingSeries(c *Condition, families map[string]*dto.MetricFamily, now time.Time) []series {
 	all := findSeries(families, c.Metric, c.Where)
-	if c.Is == Share {
-		part, whole := w.recordIncrease(c.Metric+selector(c.Where), sum(all), now, shareWindow), w.recordIncrease(c.Of, sum(findSeries(families, c.Of, nil)), now, shareWindow)
+	if c.Comparison == Ratio {
+		part, whole := w.recordIncrease(c.Metric+selector(c.Where), sum(all), now, ratioWindow), w.recordIncrease(c.Divisor, sum(findSeries(families, c.Divisor, nil)), now, ratioWindow)
 		if whole > 0 && part/whole > c.Limit {
 			return []series{{value: part / whole}}
 		}
 		return nil
 	}
 	of := 1.0
-	if c.Of != "" {
-		if of = sum(findSeries(families, c.Of, nil)); of == 0 {
+	if c.Divisor != "" {
+		if of = sum(findSeries(families, c.Divisor, nil)); of == 0 {
 			return nil
 		}
 	}
 	return slices.DeleteFunc(all, func(s series) bool {
-		switch v := s.value / of; c.Is {
+		switch v := s.value / of; c.Comparison {
 		case Below:
 			return v >= c.Limit
-		case Beyond:
+		case AbsAbove:
 			return math.Abs(v) <= c.Limit
-		case Grew:
+		case Increased:
 			return w.recordIncrease(c.Metric+s.key(), v, now, window) == 0
 		default:
 			return v <= c.Limit
@@ -301,23 +301,23 @@ func (w *Watcher) matchingSeries(c *Condition, families map[string]*dto.MetricFa
 
 // recordIncrease records a counter's value and returns its increase within the given period. A new counter
 // starts from 0, except during the watcher's first evaluation.
-func (w *Watcher) recordIncrease(key string, value float64, now time.Time, within time.Duration) float64 {
-	past, known := w.readings[key]
+func (w *Watcher) recordIncrease(key string, value float64, now time.Time, period time.Duration) float64 {
+	history, known := w.readings[key]
 	if !known && len(w.readings) > 0 && w.hasEvaluated(now) {
-		past = []reading{{now.Add(-evalInterval), 0}}
+		history = []reading{{now.Add(-evalInterval), 0}}
 	}
-	for len(past) > 1 && now.Sub(past[1].at) >= within {
-		past = past[1:]
+	for len(history) > 1 && now.Sub(history[1].at) >= period {
+		history = history[1:]
 	}
-	past = append(past, reading{now, value})
-	w.readings[key] = past
-	return max(0, value-past[0].value)
+	history = append(history, reading{now, value})
+	w.readings[key] = history
+	return max(0, value-history[0].value)
 }
 
 // hasEvaluated reports whether the watcher has read a counter before now.
 func (w *Watcher) hasEvaluated(now time.Time) bool {
-	for _, past := range w.readings {
-		if past[0].at.Before(now) {
+	for _, history := range w.readings {
+		if history[0].at.Before(now) {
 			return true
 		}
 	}
@@ -334,7 +334,7 @@ func sum(all []series) (total float64) {
 
 // findSeries returns the series of the named metric that match where. For a histogram, the value is its sample
 // count.
-func findSeries(families map[string]*dto.MetricFamily, name string, where []Match) (found []series) {
+func findSeries(families map[string]*dto.MetricFamily, name string, matchers []Match) (found []series) {
 	f := families[name]
 	if f == nil {
 		f = families[strings.TrimSuffix(name, "_count")]
@@ -349,7 +349,7 @@ func findSeries(families map[string]*dto.MetricFamily, name string, where []Matc
 		case m.Histogram != nil:
 			s.value = float64(m.Histogram.GetSampleCount())
 		}
-		if !slices.ContainsFunc(where, func(w Match) bool { return slices.Contains(w.Values, s.label(w.Label)) == w.Not }) {
+		if !slices.ContainsFunc(matchers, func(w Match) bool { return slices.Contains(w.Values, s.label(w.Label)) == w.Not }) {
 			found = append(found, s)
 		}
 	}

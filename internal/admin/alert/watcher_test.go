@@ -38,7 +38,7 @@ func watch(t *testing.T) *watched {
 			}
 			return all, err
 		},
-		Also: func() []api.Alarm { return nil },
+		Extra: func() []api.Alert { return nil },
 	})
 	return w
 }
@@ -50,26 +50,26 @@ func (w *watched) after(d time.Duration, page string) string {
 	w.Evaluate(w.now)
 	var all []string
 	for _, a := range w.All() {
-		all = append(all, a.What)
+		all = append(all, a.Summary)
 	}
 	return strings.Join(all, "; ")
 }
 
 func TestAlertsFireAndResolve(t *testing.T) {
 	w := watch(t)
-	const due, led = "# TYPE quorumta_queue_oldest_due_age_seconds gauge\nquorumta_queue_oldest_due_age_seconds ", "# TYPE quorumta_raft_has_leader gauge\nquorumta_raft_has_leader{shard=\"2\"} "
+	const due, leading = "# TYPE quorumta_queue_oldest_due_age_seconds gauge\nquorumta_queue_oldest_due_age_seconds ", "# TYPE quorumta_raft_has_leader gauge\nquorumta_raft_has_leader{shard=\"2\"} "
 	for _, step := range []struct {
 		after time.Duration
 		page  string
 		want  string
 	}{
-		{0, due + "3\n" + led + "1\n", ""},
-		{15 * time.Second, due + "3\n" + led + "0\n", ""}, // an election raises no alert
-		{15 * time.Second, due + "3\n" + led + "0\n", "Shard 2 has no leader: its mail is delayed"},
-		{15 * time.Second, due + "3\n" + led + "1\n", ""},
-		{5 * time.Minute, due + "1800\n" + led + "1\n", ""}, // mail for a failing destination, after a failover
-		{15 * time.Second, due + "2101\n" + led + "1\n", ""},
-		{time.Minute, due + "2161\n" + led + "1\n", "Mail has been due for delivery for more than 35 minutes"},
+		{0, due + "3\n" + leading + "1\n", ""},
+		{15 * time.Second, due + "3\n" + leading + "0\n", ""}, // an election raises no alert
+		{15 * time.Second, due + "3\n" + leading + "0\n", "Shard 2 has no leader: its mail is delayed"},
+		{15 * time.Second, due + "3\n" + leading + "1\n", ""},
+		{5 * time.Minute, due + "1800\n" + leading + "1\n", ""}, // mail for a failing destination, after a failover
+		{15 * time.Second, due + "2101\n" + leading + "1\n", ""},
+		{time.Minute, due + "2161\n" + leading + "1\n", "Mail has been due for delivery for more than 35 minutes"},
 	} {
 		if got := w.after(step.after, step.page); got != step.want {
 			t.Errorf("alerts at %v = %q, want %q", w.now, got, step.want)
@@ -100,8 +100,8 @@ func TestNewCounterFiresOnFirstEvent(t *testing.T) {
 
 func TestRatioAlertFiresAndResolves(t *testing.T) {
 	w := watch(t)
-	page := func(well, later string) string {
-		return "# TYPE quorumta_smtp_replies_total counter\nquorumta_smtp_replies_total{class=\"2yz\"} " + well + "\nquorumta_smtp_replies_total{class=\"4yz\"} " + later + "\n"
+	page := func(succeeded, later string) string {
+		return "# TYPE quorumta_smtp_replies_total counter\nquorumta_smtp_replies_total{class=\"2yz\"} " + succeeded + "\nquorumta_smtp_replies_total{class=\"4yz\"} " + later + "\n"
 	}
 	w.after(0, page("1000", "0"))
 	w.after(time.Minute, page("1900", "100"))
@@ -116,7 +116,7 @@ func TestRatioAlertFiresAndResolves(t *testing.T) {
 // A node that has just started has not reached the others yet.
 func TestNoNodeDownAlertAtFirstEvaluation(t *testing.T) {
 	w := watch(t)
-	w.o.Also = func() []api.Alarm { return []api.Alarm{{Name: "QuorumtaNodeDown", What: "Node n2 is gone"}} }
+	w.o.Extra = func() []api.Alert { return []api.Alert{{Name: "QuorumtaNodeDown", Summary: "Node n2 is gone"}} }
 	if got := w.after(0, ""); got != "" {
 		t.Errorf("alerts at the start = %s, want none", got)
 	}
@@ -130,10 +130,10 @@ func TestNodeDownIsReportedPromptly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var gone atomic.Bool
 		w := watch(t)
-		w.o.Others = func(context.Context) []api.Alarm { return nil }
-		w.o.Also = func() []api.Alarm {
+		w.o.Remote = func(context.Context) []api.Alert { return nil }
+		w.o.Extra = func() []api.Alert {
 			if gone.Load() {
-				return []api.Alarm{{Name: "QuorumtaNodeDown", What: "Node n2 is gone"}}
+				return []api.Alert{{Name: "QuorumtaNodeDown", Summary: "Node n2 is gone"}}
 			}
 			return nil
 		}
@@ -144,13 +144,13 @@ func TestNodeDownIsReportedPromptly(t *testing.T) {
 		time.Sleep(2*evalInterval + time.Second)
 		gone.Store(true)
 		time.Sleep((debounceSeconds + 1) * time.Second)
-		if len(w.Own()) != 1 {
-			t.Errorf("alerts %d s after the node went down = %v, want 1", debounceSeconds+1, w.Own())
+		if len(w.Local()) != 1 {
+			t.Errorf("alerts %d s after the node went down = %v, want 1", debounceSeconds+1, w.Local())
 		}
 		gone.Store(false)
 		time.Sleep((debounceSeconds + 1) * time.Second)
-		if len(w.Own()) != 0 {
-			t.Errorf("alerts after the node returned = %v, want none", w.Own())
+		if len(w.Local()) != 0 {
+			t.Errorf("alerts after the node returned = %v, want none", w.Local())
 		}
 	})
 }
@@ -160,15 +160,15 @@ func TestNodeDownIsReportedPromptly(t *testing.T) {
 func TestOtherNodesAlertsAreRefetchedAfterNodeReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const returns = 2*evalInterval + time.Second
-		w, began := watch(t), time.Now()
-		downUntil := func(end time.Duration) []api.Alarm {
-			if time.Since(began) < end {
-				return []api.Alarm{{Name: "QuorumtaNodeDown", What: "Node n2 is gone"}}
+		w, start := watch(t), time.Now()
+		downUntil := func(end time.Duration) []api.Alert {
+			if time.Since(start) < end {
+				return []api.Alert{{Name: "QuorumtaNodeDown", Summary: "Node n2 is gone"}}
 			}
 			return nil
 		}
-		w.o.Also = func() []api.Alarm { return downUntil(returns) }
-		w.o.Others = func(context.Context) []api.Alarm { return downUntil(returns + (debounceSeconds+1)*time.Second) }
+		w.o.Extra = func() []api.Alert { return downUntil(returns) }
+		w.o.Remote = func(context.Context) []api.Alert { return downUntil(returns + (debounceSeconds+1)*time.Second) }
 		ctx, end := context.WithCancel(t.Context())
 		defer synctest.Wait()
 		defer end()
@@ -184,11 +184,11 @@ func TestOtherNodesAlertsAreRefetchedAfterNodeReturns(t *testing.T) {
 // evaluation is due then.
 func TestBriefOutageRaisesNoAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, began := watch(t), time.Now()
-		w.o.Others = func(context.Context) []api.Alarm { return nil }
-		w.o.Also = func() []api.Alarm {
-			if (time.Since(began) - 3*evalInterval).Abs() < time.Second {
-				return []api.Alarm{{Name: "QuorumtaNodeDown", What: "Node n2 is gone"}}
+		w, start := watch(t), time.Now()
+		w.o.Remote = func(context.Context) []api.Alert { return nil }
+		w.o.Extra = func() []api.Alert {
+			if (time.Since(start) - 3*evalInterval).Abs() < time.Second {
+				return []api.Alert{{Name: "QuorumtaNodeDown", Summary: "Node n2 is gone"}}
 			}
 			return nil
 		}
@@ -198,8 +198,8 @@ func TestBriefOutageRaisesNoAlert(t *testing.T) {
 		go func() { _ = w.Run(ctx) }()
 		for range 5 * evalInterval / time.Second {
 			time.Sleep(time.Second)
-			if all := w.Own(); len(all) > 0 {
-				t.Fatalf("alerts after %v = %v, want none", time.Since(began), all)
+			if all := w.Local(); len(all) > 0 {
+				t.Fatalf("alerts after %v = %v, want none", time.Since(start), all)
 			}
 		}
 	})
@@ -208,12 +208,12 @@ func TestBriefOutageRaisesNoAlert(t *testing.T) {
 // Nodes that start together connect one after another, which raises no alert.
 func TestClusterStartupRaisesNoAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, began := watch(t), time.Now()
-		w.o.Others = func(context.Context) []api.Alarm { return nil }
-		w.o.Also = func() (gone []api.Alarm) {
+		w, start := watch(t), time.Now()
+		w.o.Remote = func(context.Context) []api.Alert { return nil }
+		w.o.Extra = func() (gone []api.Alert) {
 			for name, after := range map[string]time.Duration{"n2": time.Second, "n3": 10 * time.Second} {
-				if time.Since(began) < after {
-					gone = append(gone, api.Alarm{Name: "QuorumtaNodeDown", What: "Node " + name + " is gone"})
+				if time.Since(start) < after {
+					gone = append(gone, api.Alert{Name: "QuorumtaNodeDown", Summary: "Node " + name + " is gone"})
 				}
 			}
 			return gone
@@ -224,8 +224,8 @@ func TestClusterStartupRaisesNoAlert(t *testing.T) {
 		go func() { _ = w.Run(ctx) }()
 		for range 2 * evalInterval / time.Second {
 			time.Sleep(time.Second)
-			if all := w.Own(); len(all) > 0 {
-				t.Fatalf("alerts after %v = %v, want none", time.Since(began), all)
+			if all := w.Local(); len(all) > 0 {
+				t.Fatalf("alerts after %v = %v, want none", time.Since(start), all)
 			}
 		}
 	})
@@ -239,7 +239,7 @@ func TestNextHopAlertCountsQueuedMessages(t *testing.T) {
 		"# TYPE quorumta_queue_messages gauge\nquorumta_queue_messages{state=\"held\"} 7\nquorumta_queue_messages{state=\"due\"} 30\nquorumta_queue_messages{state=\"deferred\"} "
 	for _, x := range [][2]string{{"12", "42 messages are waiting"}, {"1200000", "1200030 messages are waiting"}} {
 		w.after(15*time.Second, page+x[0]+"\n")
-		if all := w.All(); len(all) != 1 || !strings.HasPrefix(all[0].Do, x[1]) {
+		if all := w.All(); len(all) != 1 || !strings.HasPrefix(all[0].Action, x[1]) {
 			t.Errorf("alerts = %+v, want one whose advice starts with %s", all, x[1])
 		}
 	}
@@ -250,17 +250,17 @@ func TestNextHopAlertCountsQueuedMessages(t *testing.T) {
 
 // A next hop that fails on several nodes yields one alert with their combined count.
 func TestMergeCombinesIdenticalAlerts(t *testing.T) {
-	var all []api.Alarm
+	var all []api.Alert
 	for _, x := range [][3]string{{"n3", "smart", "30"}, {"n1", "smart", "12"}, {"n2", "other", "5"}} {
 		w := watch(t)
 		w.o.Node = x[0]
 		w.after(15*time.Second, "# TYPE quorumta_delivery_site_failing_seconds gauge\n"+
 			"quorumta_delivery_site_failing_seconds{site=\""+x[1]+"\",named=\"true\"} 200\n"+
 			"# TYPE quorumta_queue_messages gauge\nquorumta_queue_messages{state=\"due\"} "+x[2]+"\n")
-		all = append(all, w.Own()...)
+		all = append(all, w.Local()...)
 	}
 	got := Merge(all)
-	if len(got) != 2 || got[0].Node != "n1 n3" || !strings.HasPrefix(got[0].Do, "42 messages are waiting on these nodes") || got[1] != all[2] {
+	if len(got) != 2 || got[0].Node != "n1 n3" || !strings.HasPrefix(got[0].Action, "42 messages are waiting on these nodes") || got[1] != all[2] {
 		t.Errorf("Merge() = %+v, want one alert for n1 and n3 with 42 messages, and n2's unchanged", got)
 	}
 }
@@ -271,7 +271,7 @@ func TestLeaderlessControlGroupRaisesNoShardAlert(t *testing.T) {
 	for range 3 {
 		w.after(evalInterval, "# TYPE quorumta_raft_has_leader gauge\nquorumta_raft_has_leader{shard=\"0\"} 0\nquorumta_raft_has_leader{shard=\"1\"} 0\n")
 	}
-	if all := w.All(); len(all) != 1 || !strings.HasPrefix(all[0].What, "Shard 1 ") {
+	if all := w.All(); len(all) != 1 || !strings.HasPrefix(all[0].Summary, "Shard 1 ") {
 		t.Errorf("alerts = %+v, want only one, for shard 1", all)
 	}
 }

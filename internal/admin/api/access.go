@@ -34,8 +34,8 @@ type AccessRequest struct {
 	Name string `json:"name"`
 	// Role is viewer, operator or admin, or the stored value of one of them.
 	Role string `json:"role"`
-	// LifeSeconds is the validity period. 0 means a year for a certificate and a day for a token.
-	LifeSeconds int64 `json:"life_seconds,omitempty"`
+	// LifetimeSeconds is the validity period. 0 means a year for a certificate and a day for a token.
+	LifetimeSeconds int64 `json:"life_seconds,omitempty"`
 	// Key is the public key (PKIX, DER) to certify. If it is empty, a token is generated.
 	Key []byte `json:"key,omitempty"`
 	By  string `json:"by,omitempty"`
@@ -47,10 +47,10 @@ type Access struct {
 	Role    string `json:"role"`
 	Kind    string `json:"kind"` // certificate or token
 	By      string `json:"by,omitempty"`
-	Given   Time   `json:"given"`
+	Issued  Time   `json:"given"`
 	Expires Time   `json:"expires"`
-	// Void means that the certificate's CA is no longer trusted, so it grants no access.
-	Void bool `json:"void,omitempty"`
+	// Invalidated means that the certificate's CA is no longer trusted, so it grants no access.
+	Invalidated bool `json:"void,omitempty"`
 
 	Token string `json:"token,omitempty"`
 	// Certificate and CA are PEM.
@@ -75,9 +75,9 @@ type RevokeRequest struct {
 	By   string `json:"by,omitempty"`
 }
 
-// ExchangeRequest rotates the cluster's CA. If Key is set, as in AccessRequest, the caller gets a certificate
+// RotateRequest rotates the cluster's CA. If Key is set, as in AccessRequest, the caller gets a certificate
 // from the new CA.
-type ExchangeRequest struct {
+type RotateRequest struct {
 	Name string `json:"name,omitempty"`
 	Key  []byte `json:"key,omitempty"`
 	By   string `json:"by,omitempty"`
@@ -114,8 +114,8 @@ func (c *Client) Revoke(ctx context.Context, q RevokeRequest) (Done, error) {
 	return *done, nil
 }
 
-// ExchangeAuthority rotates the cluster's CA.
-func (c *Client) ExchangeAuthority(ctx context.Context, q ExchangeRequest) (*Exchanged, error) {
+// RotateCA rotates the cluster's CA.
+func (c *Client) RotateCA(ctx context.Context, q RotateRequest) (*Exchanged, error) {
 	return call[Exchanged](ctx, c, "AuthorityExchange", &q)
 }
 
@@ -144,5 +144,5 @@ func (b bearer) CloseIdleConnections() {
 	}
 }
 
-// Life converts d to whole seconds, for the LifeSeconds field of a request.
-func Life(d time.Duration) int64 { return int64(d / time.Second) }
+// LifetimeSeconds converts d to whole seconds, for the LifetimeSeconds field of a request.
+func LifetimeSeconds(d time.Duration) int64 { return int64(d / time.Second) }

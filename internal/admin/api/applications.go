@@ -17,16 +17,16 @@ type ApplicationWebhook struct {
 	Name   string   `json:"name"`
 	Host   string   `json:"host"`
 	Events []string `json:"events"`
-	// Answered is the latest response, At its time, and Taken whether it accepted the events.
-	Answered string `json:"answered,omitempty"`
-	At       *Time  `json:"at,omitempty"`
-	Taken    bool   `json:"taken,omitempty"`
+	// LastResponse is the latest response, At its time, and Accepted whether it accepted the events.
+	LastResponse string `json:"answered,omitempty"`
+	At           *Time  `json:"at,omitempty"`
+	Accepted     bool   `json:"taken,omitempty"`
 }
 
 // Suppression is a recipient to which an application's mail is not sent.
 type Suppression struct {
 	Address string `json:"address"`
-	Why     string `json:"why,omitempty"`
+	Reason  string `json:"why,omitempty"`
 	Since   Time   `json:"since"`
 	// Until is when the suppression expires, if ever.
 	Until *Time `json:"until,omitempty"`

@@ -10,36 +10,36 @@ import (
 type AuditRequest struct {
 	Since *Time `json:"since,omitempty"`
 	Until *Time `json:"until,omitempty"`
-	// Words must all occur in a record, for example a name, an ID or a command.
-	Words string `json:"words,omitempty"`
+	// Query must all occur in a record, for example a name, an ID or a command.
+	Query string `json:"words,omitempty"`
 	// Limit is at most 1,000; 0 means 100.
 	Limit int `json:"limit,omitempty"`
 }
 
 // Audit is a page of the audit log, newest first.
 type Audit struct {
-	Acts []AuditedAct `json:"acts"`
+	Records []AuditRecord `json:"acts"`
 	// More means that there are older records.
 	More bool `json:"more,omitempty"`
 	// Missing says why records may be missing.
 	Missing []string `json:"missing,omitempty"`
 }
 
-// AuditedAct is one action, or a burst of the same action on several messages.
-type AuditedAct struct {
+// AuditRecord is one action, or a burst of the same action on several messages.
+type AuditRecord struct {
 	At Time `json:"at"`
 	// Until is the time of the last action in a burst.
 	Until *Time `json:"until,omitempty"`
 	// Node is the node that handled the request.
 	Node string `json:"node"`
 	By   string `json:"by"`
-	// What is the command name, such as "queue hold". How holds the rest of the request.
-	What string `json:"what"`
-	How  string `json:"how,omitempty"`
-	Why  string `json:"why,omitempty"`
-	// Touched lists the first 20 affected messages, nodes or names, and Count is their total number.
-	Touched []string `json:"touched,omitempty"`
-	Count   int      `json:"count,omitempty"`
+	// Action is the command name, such as "queue hold". Arguments holds the rest of the request.
+	Action    string `json:"what"`
+	Arguments string `json:"how,omitempty"`
+	Reason    string `json:"why,omitempty"`
+	// Affected lists the first 20 affected messages, nodes or names, and Count is their total number.
+	Affected []string `json:"touched,omitempty"`
+	Count    int      `json:"count,omitempty"`
 	// Error is why the action was rejected or failed.
 	Error string `json:"error,omitempty"`
 	// Unknown is set if the action may have taken effect despite Error.
@@ -48,19 +48,19 @@ type AuditedAct struct {
 
 // Command returns the documented name of the command that the record describes. What keeps the former name of a
 // renamed command, and names the request that carried out a rollback.
-func (a *AuditedAct) Command() string {
+func (a *AuditRecord) Command() string {
 	has := func(prefix string) bool {
-		return slices.ContainsFunc(strings.Split(a.How, "; "), func(field string) bool { return strings.HasPrefix(field, prefix) })
+		return slices.ContainsFunc(strings.Split(a.Arguments, "; "), func(field string) bool { return strings.HasPrefix(field, prefix) })
 	}
 	switch {
-	case a.What == "cluster config back", a.What == "cluster config push" && has("number "), a.What == "cluster config confirm" && has("back"):
+	case a.Action == "cluster config back", a.Action == "cluster config push" && has("number "), a.Action == "cluster config confirm" && has("back"):
 		return "cluster config rollback"
-	case a.What == "cluster certificate exchange":
+	case a.Action == "cluster certificate exchange":
 		return "cluster certificate rotate"
-	case a.What == "view":
+	case a.Action == "view":
 		return "web"
 	}
-	return a.What
+	return a.Action
 }
 
 // Audit returns the matching records of the audit log.

@@ -10,7 +10,7 @@ type BacklogRequest struct {
 
 // Backlog is the queued mail by recipient domain.
 type Backlog struct {
-	Domains []Waiting `json:"domains"`
+	Domains []DomainBacklog `json:"domains"`
 	// Count is the total number of domains.
 	Count int `json:"count"`
 	// AsOf is when the backlog was counted, which may be a while ago for a very large queue.
@@ -19,8 +19,8 @@ type Backlog struct {
 	Missing []string `json:"missing,omitempty"`
 }
 
-// Waiting is the backlog of one recipient domain.
-type Waiting struct {
+// DomainBacklog is the backlog of one recipient domain.
+type DomainBacklog struct {
 	Domain string `json:"domain"`
 	// Recipients counts the queued recipients, and Held those among them that await release.
 	Recipients int `json:"recipients"`

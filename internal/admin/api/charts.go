@@ -54,10 +54,10 @@ type Counts struct {
 	// Bounces and Complaints count feedback on delivered mail.
 	Bounces    uint64 `json:"bounces"`
 	Complaints uint64 `json:"complaints"`
-	// HalfWithinMS and MostWithinMS are the median and p95 delivery latency, rounded up to 10 ms, 20 ms, 40 ms
+	// MedianMS and P95MS are the median and p95 delivery latency, rounded up to 10 ms, 20 ms, 40 ms
 	// and so on.
-	HalfWithinMS int64 `json:"half_within_ms,omitempty"`
-	MostWithinMS int64 `json:"most_within_ms,omitempty"`
+	MedianMS int64 `json:"half_within_ms,omitempty"`
+	P95MS    int64 `json:"most_within_ms,omitempty"`
 }
 
 // AddFlow adds the recipients and rejections of o to c.

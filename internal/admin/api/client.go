@@ -25,9 +25,9 @@ type Client struct {
 	base string
 }
 
-// ErrNoMajority is wrapped by errors that occur because the cluster cannot currently reach a decision. The
+// ErrNoQuorum is wrapped by errors that occur because the cluster cannot currently reach a decision. The
 // same request may succeed later.
-var ErrNoMajority = errors.New("the cluster has no quorum or is still electing a leader, or a node is unreachable")
+var ErrNoQuorum = errors.New("the cluster has no quorum or is still electing a leader, or a node is unreachable")
 
 // ErrOutcomeUnknown is wrapped by errors after which the requested change may or may not take effect.
 var ErrOutcomeUnknown = errors.New("the outcome is unknown: the change may have been applied, or may still be; check the result before you rely on it or try again")
@@ -82,8 +82,8 @@ func (c *Client) Transfer(ctx context.Context, shard uint16, node string) error 
 }
 
 // Token generates a token that lets one node join the cluster.
-func (c *Client) Token(ctx context.Context, life time.Duration) (*Token, error) {
-	return call[Token](ctx, c, "ClusterToken", &TokenRequest{LifeSeconds: int64(life / time.Second)})
+func (c *Client) Token(ctx context.Context, lifetime time.Duration) (*Token, error) {
+	return call[Token](ctx, c, "ClusterToken", &TokenRequest{LifetimeSeconds: int64(lifetime / time.Second)})
 }
 
 // Remove starts the removal of a member, which continues after the call returns.
@@ -138,21 +138,21 @@ func (c *Client) Show(ctx context.Context, q ShowRequest) (*Show, error) {
 }
 
 // affectedCount returns the number of messages that an action affected. A partial failure yields both the
-// count and an error that wraps ErrNoMajority.
+// count and an error that wraps ErrNoQuorum.
 func affectedCount(done *Done, err error) (int, error) {
 	switch {
 	case err != nil:
 		return 0, err
 	case done.Unknown:
-		return done.Count, fmt.Errorf("for some messages, %w (%s)%.0w", ErrOutcomeUnknown, strings.Join(done.Left, "; "), ErrNoMajority)
-	case len(done.Left) > 0:
-		return done.Count, fmt.Errorf("%w (%s)", ErrNoMajority, strings.Join(done.Left, "; "))
+		return done.Count, fmt.Errorf("for some messages, %w (%s)%.0w", ErrOutcomeUnknown, strings.Join(done.Skipped, "; "), ErrNoQuorum)
+	case len(done.Skipped) > 0:
+		return done.Count, fmt.Errorf("%w (%s)", ErrNoQuorum, strings.Join(done.Skipped, "; "))
 	}
 	return done.Count, nil
 }
 
-// Act applies an action to messages and returns how many it affected, which may be nonzero even on error.
-func (c *Client) Act(ctx context.Context, q ActRequest) (int, error) {
+// ApplyAction applies an action to messages and returns how many it affected, which may be nonzero even on error.
+func (c *Client) ApplyAction(ctx context.Context, q ActionRequest) (int, error) {
 	return affectedCount(call[Done](ctx, c, "QueueAct", &q))
 }
 
@@ -192,7 +192,7 @@ func (c *Client) Events(ctx context.Context, q EventsRequest, f func(*Event) err
 type rawResponse []byte
 
 // ReadJSON implements JSONReader.
-func (a *rawResponse) ReadJSON(text []byte) { *a = bytes.Clone(text) }
+func (r *rawResponse) ReadJSON(text []byte) { *r = bytes.Clone(text) }
 
 // procedureClient returns a Connect client for the named procedure.
 func procedureClient(c *Client, name string) *connect.Client[any, rawResponse] {
@@ -274,7 +274,7 @@ func explainError(err error) error {
 	closed := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
 	switch {
 	case remote.Meta().Get(OutcomeHeader) == OutcomeUnknown:
-		return fmt.Errorf("%s%.0w%.0w", remote.Message(), ErrOutcomeUnknown, ErrNoMajority)
+		return fmt.Errorf("%s%.0w%.0w", remote.Message(), ErrOutcomeUnknown, ErrNoQuorum)
 	case errors.Is(err, io.ErrUnexpectedEOF), closed && errors.As(err, &op) && op.Net == "unix":
 		return fmt.Errorf(interrupted, remote.Message(), ErrOutcomeUnknown)
 	case closed:
@@ -284,7 +284,7 @@ func explainError(err error) error {
 	case remote.Code() != connect.CodeUnavailable:
 		return errors.New(remote.Message())
 	case connect.IsWireError(err):
-		return fmt.Errorf("%w (%s)", ErrNoMajority, remote.Message())
+		return fmt.Errorf("%w (%s)", ErrNoQuorum, remote.Message())
 	}
 	return explainConnectError(remote)
 }
@@ -292,17 +292,17 @@ func explainError(err error) error {
 // explainConnectError explains why a node could not be reached, distinguishing permission and certificate
 // problems from network failures.
 func explainConnectError(err *connect.Error) error {
-	var foreign x509.UnknownAuthorityError
-	var shown *tls.CertificateVerificationError
-	var said *net.OpError
+	var unknownCA x509.UnknownAuthorityError
+	var verifyErr *tls.CertificateVerificationError
+	var opErr *net.OpError
 	switch {
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("permission denied on the admin socket; run the command as root or as a member of the socket's group, or use mailq to list the queue (%s)", err.Message())
-	case errors.As(err, &foreign):
+	case errors.As(err, &unknownCA):
 		return fmt.Errorf("the node's certificate is not signed by ca.pem in the --credentials directory; either the CA was rotated and you need new credentials, or the node belongs to another cluster (%s)", err.Message())
-	case errors.As(err, &shown):
+	case errors.As(err, &verifyErr):
 		return fmt.Errorf("cannot verify the node's certificate: %s", err.Message())
-	case errors.As(err, &said) && said.Op == "remote error":
+	case errors.As(err, &opErr) && opErr.Op == "remote error":
 		return fmt.Errorf("the node rejected your certificate, which may have expired or been revoked; ask a cluster administrator to issue a new one (%s)", err.Message())
 	}
 	return fmt.Errorf("cannot reach the node; check that it is running and that the address is correct: %s", err.Message())

@@ -31,7 +31,7 @@ type codec struct {
 }
 
 // ServerOptions returns the options for a handler that uses plain JSON and the default request size limit.
-// Wrap the handler with Bounded.
+// Wrap the handler with LimitBody.
 func ServerOptions() []connect.HandlerOption { return OptionsFor(maxRequestBytes) }
 
 // OptionsFor is like ServerOptions with a custom request size limit.
@@ -46,12 +46,12 @@ func OptionsFor(limit int64) []connect.HandlerOption {
 	}
 }
 
-// Bounded stops reading a request at the default size limit. Connect would otherwise read to the end to report
+// LimitBody stops reading a request at the default size limit. Connect would otherwise read to the end to report
 // its length.
-func Bounded(h http.Handler) http.Handler { return BoundedBy(maxRequestBytes, h) }
+func LimitBody(h http.Handler) http.Handler { return LimitBodyTo(maxRequestBytes, h) }
 
-// BoundedBy is like Bounded with a custom size limit.
-func BoundedBy(limit int64, h http.Handler) http.Handler { return http.MaxBytesHandler(h, limit+1) }
+// LimitBodyTo is like LimitBody with a custom size limit.
+func LimitBodyTo(limit int64, h http.Handler) http.Handler { return http.MaxBytesHandler(h, limit+1) }
 
 // errTooLong is returned when a request decompresses to more than the limit.
 var errTooLong = errors.New("the decompressed request exceeds the size limit")
@@ -63,18 +63,18 @@ type limitedGzipReader struct {
 }
 
 // Reset implements connect.Decompressor.
-func (u *limitedGzipReader) Reset(r io.Reader) error {
-	u.left = u.limit + 1
-	return u.Reader.Reset(r)
+func (z *limitedGzipReader) Reset(r io.Reader) error {
+	z.left = z.limit + 1
+	return z.Reader.Reset(r)
 }
 
 // Read implements io.Reader.
-func (u *limitedGzipReader) Read(b []byte) (int, error) {
-	if u.left <= 0 {
+func (z *limitedGzipReader) Read(b []byte) (int, error) {
+	if z.left <= 0 {
 		return 0, errTooLong
 	}
-	n, err := u.Reader.Read(b[:min(int64(len(b)), u.left)])
-	u.left -= int64(n)
+	n, err := z.Reader.Read(b[:min(int64(len(b)), z.left)])
+	z.left -= int64(n)
 	return n, err
 }
 

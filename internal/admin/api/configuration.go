@@ -14,8 +14,8 @@ type Configuration struct {
 	// configuration, or is 0 if no retained one matches.
 	Digest string `json:"digest"`
 	Number uint64 `json:"number,omitempty"`
-	// Unread means that the node's file has changed but has not been reloaded.
-	Unread bool `json:"unread,omitempty"`
+	// ReloadPending means that the node's file has changed but has not been reloaded.
+	ReloadPending bool `json:"unread,omitempty"`
 	// Restart lists the changed keys that take effect only after a restart.
 	Restart []string `json:"restart,omitempty"`
 	// Error is why the node is not running the latest pushed configuration.
@@ -55,19 +55,19 @@ type PushRequest struct {
 // Unconfirmed is a push that awaits confirmation or has been rolled back.
 type Unconfirmed struct {
 	Number uint64 `json:"number"`
-	// Until is the confirmation deadline. Exceeding the shares in Most triggers an earlier rollback.
-	Until Time   `json:"until"`
-	Most  Shares `json:"most"`
-	// TakenBack is the reason for the rollback, or "" while the push is pending.
-	TakenBack string `json:"taken_back,omitempty"`
+	// Until is the confirmation deadline. Exceeding the shares in Limits triggers an earlier rollback.
+	Until  Time         `json:"until"`
+	Limits FailureRates `json:"most"`
+	// RollbackReason is the reason for the rollback, or "" while the push is pending.
+	RollbackReason string `json:"taken_back,omitempty"`
 }
 
-// ConfirmRequest confirms the pending push or, with Back, rolls it back.
+// ConfirmRequest confirms the pending push or, with Rollback, rolls it back.
 type ConfirmRequest struct {
 	// Number, if not 0, identifies the intended push.
-	Number uint64 `json:"number,omitempty"`
-	Back   bool   `json:"back,omitempty"`
-	By     string `json:"by,omitempty"`
+	Number   uint64 `json:"number,omitempty"`
+	Rollback bool   `json:"back,omitempty"`
+	By       string `json:"by,omitempty"`
 }
 
 // Confirm confirms or rolls back the pending push.
@@ -91,7 +91,7 @@ type PushAnswer struct {
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 	// Unchanged means that the configuration equals the latest one, which Pushed then describes.
 	Unchanged bool `json:"unchanged,omitempty"`
-	// ReplacedBy is set if a later push or rollback ended the wait for the members. Those without Runs may
+	// ReplacedBy is set if a later push or rollback ended the wait for the members. Those without Active may
 	// have applied this configuration briefly.
 	ReplacedBy *Pushed `json:"replaced_by,omitempty"`
 	// Notes name the changes that the push leaves out or that need a restart, one sentence each.
@@ -101,17 +101,17 @@ type PushAnswer struct {
 // PushedNode is the result of a push on one member.
 type PushedNode struct {
 	Name string `json:"name"`
-	// Runs means that the node runs the configuration. Away means that it did not respond, and will apply it
+	// Active means that the node runs the configuration. Down means that it did not respond, and will apply it
 	// when it returns.
-	Runs bool `json:"runs,omitempty"`
-	Away bool `json:"away,omitempty"`
-	// Said holds the lines of "quorumta check" on that node, with locations as pushed:LINE:COLUMN. If Wrong is
+	Active bool `json:"runs,omitempty"`
+	Down   bool `json:"away,omitempty"`
+	// Output holds the lines of "quorumta check" on that node, with locations as pushed:LINE:COLUMN. If Invalid is
 	// set, nothing was pushed.
-	Said  []string `json:"said,omitempty"`
-	Wrong bool     `json:"wrong,omitempty"`
-	// Stops says why the configuration would stop all mail. It is then pushed only with Force.
-	Stops string `json:"stops,omitempty"`
-	Error string `json:"error,omitempty"`
+	Output  []string `json:"said,omitempty"`
+	Invalid bool     `json:"wrong,omitempty"`
+	// StopsMail says why the configuration would stop all mail. It is then pushed only with Force.
+	StopsMail string `json:"stops,omitempty"`
+	Error     string `json:"error,omitempty"`
 }
 
 // ShowConfigurationRequest requests a pushed configuration by number. 0 means the newest or, if none has been

@@ -17,8 +17,8 @@ type ContentRequest struct {
 // Content is the beginning of a message: header, empty line, body.
 type Content struct {
 	Text []byte `json:"text"`
-	// Whole means that Text is the complete message.
-	Whole bool `json:"whole"`
+	// Complete means that Text is the complete message.
+	Complete bool `json:"whole"`
 }
 
 // Content returns the content of a queued message.

@@ -47,15 +47,15 @@ type Forecast struct {
 	// Notes say what was not replayed, one sentence each.
 	Notes []string `json:"notes,omitempty"`
 	// Before holds the recorded shares, and After the predicted ones.
-	Before Shares `json:"before"`
-	After  Shares `json:"after"`
+	Before FailureRates `json:"before"`
+	After  FailureRates `json:"after"`
 	// Diff is the difference between the configurations, without secrets.
 	Diff string `json:"diff"`
 }
 
-// Shares holds two fractions: of recipients that are rejected, and of first attempts that are deferred or
+// FailureRates holds two fractions: of recipients that are rejected, and of first attempts that are deferred or
 // fail.
-type Shares struct {
+type FailureRates struct {
 	Refused     float64 `json:"refused"`
 	Undelivered float64 `json:"undelivered"`
 }
@@ -84,13 +84,13 @@ type Decision struct {
 	From      string `json:"from"`
 	Recipient string `json:"recipient,omitempty"`
 	// Unknown names information that was not recorded. A side that depends on it is nil.
-	Unknown string `json:"unknown,omitempty"`
-	Before  *Fate  `json:"before,omitempty"`
-	After   *Fate  `json:"after,omitempty"`
+	Unknown string            `json:"unknown,omitempty"`
+	Before  *RecipientOutcome `json:"before,omitempty"`
+	After   *RecipientOutcome `json:"after,omitempty"`
 }
 
-// Words describes the decision's sender, client and recipient and, for some kinds of effect, its new outcome.
-func (d *Decision) Words(kind string) string {
+// Describe describes the decision's sender, client and recipient and, for some kinds of effect, its new outcome.
+func (d *Decision) Describe(kind string) string {
 	text := "<" + d.From + "> from " + cmp.Or(d.Client, "this relay")
 	if d.Recipient != "" {
 		text += " to <" + d.Recipient + ">"
@@ -106,12 +106,12 @@ func (d *Decision) Words(kind string) string {
 		}
 		text += ": from <" + strings.TrimPrefix(from, "<>") + ">"
 	case kind == "recipients":
-		const few = 3
+		const maxListed = 3
 		var to []string
-		for _, w := range d.After.To[:min(len(d.After.To), few)] {
+		for _, w := range d.After.To[:min(len(d.After.To), maxListed)] {
 			to = append(to, w.Address)
 		}
-		if len(d.After.To) > few {
+		if len(d.After.To) > maxListed {
 			to = append(to, "and more")
 		}
 		text += ": " + cmp.Or(strings.Join(to, ", "), "nobody")
@@ -119,27 +119,27 @@ func (d *Decision) Words(kind string) string {
 	return text
 }
 
-// Fate is what a configuration does with a recipient.
-type Fate struct {
-	// Do is accept, hold, discard, defer or reject.
-	Do    string `json:"do"`
-	Rule  string `json:"rule,omitempty"`
-	Reply string `json:"reply,omitempty"`
+// RecipientOutcome is what a configuration does with a recipient.
+type RecipientOutcome struct {
+	// Action is accept, hold, discard, defer or reject.
+	Action string `json:"do"`
+	Rule   string `json:"rule,omitempty"`
+	Reply  string `json:"reply,omitempty"`
 	// Unseen means that the mail would get further than it actually did, and could still be rejected there.
 	Unseen bool `json:"unseen,omitempty"`
 	// The remaining fields describe accepted mail. Rules lists the rules that decided on or rewrote the
 	// message. Header lists the fields that rules and routers add, and "-Name" for those they remove.
-	Sender   string   `json:"sender,omitempty"`
-	Priority int      `json:"priority,omitempty"`
-	Rules    []string `json:"rules,omitempty"`
-	Header   []string `json:"header,omitempty"`
-	To       []Way    `json:"to,omitempty"`
+	Sender   string           `json:"sender,omitempty"`
+	Priority int              `json:"priority,omitempty"`
+	Rules    []string         `json:"rules,omitempty"`
+	Header   []string         `json:"header,omitempty"`
+	To       []RecipientRoute `json:"to,omitempty"`
 	// Journal lists the archives that receive a journal report.
 	Journal []string `json:"journal,omitempty"`
 }
 
-// Way is a final recipient and its route.
-type Way struct {
+// RecipientRoute is a final recipient and its route.
+type RecipientRoute struct {
 	Address string `json:"address"`
 	Router  string `json:"router,omitempty"`
 	// Via names the hosts or the transport. Reply is set instead if routing defers or fails the mail.
@@ -153,7 +153,7 @@ type Way struct {
 	Signatures []string `json:"signatures,omitempty"`
 }
 
-// Forecast replays past mail through a configuration, and calls f for each part of the response.
-func (c *Client) Forecast(ctx context.Context, q ForecastRequest, f func(*ForecastPart) error) error {
+// Preview replays past mail through a configuration, and calls f for each part of the response.
+func (c *Client) Preview(ctx context.Context, q ForecastRequest, f func(*ForecastPart) error) error {
 	return stream(ctx, c, "ConfigurationForecast", &q, f)
 }

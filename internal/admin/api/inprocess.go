@@ -6,9 +6,9 @@ import (
 	"net/http"
 )
 
-// Within returns a client that calls h in the same process. Responses are buffered, so it cannot follow
+// NewInProcessClient returns a client that calls h in the same process. Responses are buffered, so it cannot follow
 // events.
-func Within(h http.Handler) *Client {
+func NewInProcessClient(h http.Handler) *Client {
 	return &Client{base: "http://node", http: &http.Client{Transport: handlerTransport{h}}}
 }
 
@@ -20,7 +20,7 @@ type handlerTransport struct{ http.Handler }
 const panicResponse = `{"code":"internal","message":"internal error; see the node's log for details"}`
 
 // RoundTrip implements http.RoundTripper.
-func (w handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Body == nil {
 		r.Body = http.NoBody
 	}
@@ -32,7 +32,7 @@ func (w handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 				a.body.WriteString(panicResponse)
 			}
 		}()
-		w.ServeHTTP(&a, r)
+		t.ServeHTTP(&a, r)
 	}()
 	_ = r.Body.Close()
 	return &http.Response{
@@ -48,6 +48,6 @@ type responseBuffer struct {
 	body   bytes.Buffer
 }
 
-func (a *responseBuffer) Header() http.Header         { return a.header }
-func (a *responseBuffer) WriteHeader(status int)      { a.status = status }
-func (a *responseBuffer) Write(b []byte) (int, error) { return a.body.Write(b) }
+func (rb *responseBuffer) Header() http.Header         { return rb.header }
+func (rb *responseBuffer) WriteHeader(status int)      { rb.status = status }
+func (rb *responseBuffer) Write(b []byte) (int, error) { return rb.body.Write(b) }

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Own is the local status that each member reports about itself.
-type Own struct {
+// LocalStatus is the local status that each member reports about itself.
+type LocalStatus struct {
 	// Certificates lists the node's cluster certificate, named "cluster", and its listeners' certificates, by
 	// file or name.
 	Certificates []Certificate `json:"certificates,omitempty"`

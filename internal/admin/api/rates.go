@@ -5,16 +5,16 @@ import "context"
 // Rates lists the inbound rate limit counters.
 type Rates struct {
 	Counts []RateCount `json:"counts"`
-	// Silent names the members that did not report their counters.
-	Silent string `json:"silent,omitempty"`
+	// Unresponsive names the members that did not report their counters.
+	Unresponsive string `json:"silent,omitempty"`
 }
 
 // RateCount is the state of one key: a counter of a configured rate limit, or an entry that is only
 // remembered, as for greylisting.
 type RateCount struct {
 	Rate string `json:"rate"`
-	// What is messages, recipients, bytes, connections or failed_logins, or "" for a remembered entry.
-	What string `json:"what,omitempty"`
+	// Unit is messages, recipients, bytes, connections or failed_logins, or "" for a remembered entry.
+	Unit string `json:"what,omitempty"`
 	Key  string `json:"key"`
 	Used int64  `json:"used"`
 	// Limit applies per PerSeconds, and is absent if there is none.

@@ -10,9 +10,9 @@ import (
 type ResendRequest struct {
 	ID mail.MessageID `json:"id"`
 	// To lists the recipients. It defaults to the original ones.
-	To  []string `json:"to,omitempty"`
-	By  string   `json:"by"`
-	Why string   `json:"why,omitempty"`
+	To     []string `json:"to,omitempty"`
+	By     string   `json:"by"`
+	Reason string   `json:"why,omitempty"`
 }
 
 // Resent names the new message.

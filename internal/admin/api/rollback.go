@@ -30,10 +30,10 @@ func RolledBackBy(author string) string {
 func PlanRollback(all []Pushed, u *Unconfirmed) (number uint64, reject bool, err error) {
 	const advice = "so nothing was changed; to go further back, give a number from quorumta cluster config list"
 	switch {
-	case u != nil && u.TakenBack == "":
+	case u != nil && u.RollbackReason == "":
 		return u.Number, true, nil
 	case u != nil:
-		return 0, false, fmt.Errorf("configuration %d has already been rolled back (%s), %s", u.Number, u.TakenBack, advice)
+		return 0, false, fmt.Errorf("configuration %d has already been rolled back (%s), %s", u.Number, u.RollbackReason, advice)
 	case len(all) < 2:
 		return 0, false, errors.New("there is no earlier pushed configuration to roll back to; to undo the first push, push the copy that a node saved next to its configuration file FILE: quorumta cluster config push FILE.before")
 	}

@@ -29,8 +29,8 @@ type Search struct {
 	Missing []string `json:"missing,omitempty"`
 	// Since is the start of the history. Messages completed earlier have expired.
 	Since *Time `json:"since,omitempty"`
-	// Understood says how each word of the query was interpreted.
-	Understood []string `json:"understood"`
+	// Interpretation says how each word of the query was interpreted.
+	Interpretation []string `json:"understood"`
 	// OnlyRefused means that the query is for rejections, which RefusalSearch finds.
 	OnlyRefused bool `json:"only_refused,omitempty"`
 }

@@ -7,10 +7,10 @@ import (
 
 // Sites is the state of destinations, both cluster-wide and on the responding node.
 type Sites struct {
-	// Orders lists operators' suspensions, and Lessons the adaptive throttling learned from replies. Both are
+	// Suspensions lists operators' suspensions, and Throttles the adaptive throttling learned from replies. Both are
 	// cluster-wide.
-	Orders  []Order  `json:"orders"`
-	Lessons []Lesson `json:"lessons"`
+	Suspensions []SiteSuspension `json:"orders"`
+	Throttles   []Throttle       `json:"lessons"`
 	// Sites lists the responding node's destinations, and Cluster combines those of all responding nodes.
 	Sites   []Site `json:"sites"`
 	Cluster []Site `json:"cluster,omitempty"`
@@ -36,13 +36,13 @@ type WarmUp struct {
 	Blamed    int `json:"blamed"`
 }
 
-// Order is an operator's suspension of mail.
-type Order struct {
+// SiteSuspension is an operator's suspension of mail.
+type SiteSuspension struct {
 	// Subject is site, sender, domain or login, and Name selects one.
 	Subject string `json:"subject"`
 	Name    string `json:"name"`
 	By      string `json:"by"`
-	Why     string `json:"why,omitempty"`
+	Reason  string `json:"why,omitempty"`
 	At      Time   `json:"at"`
 	Until   *Time  `json:"until,omitempty"`
 }
@@ -53,25 +53,25 @@ type Reroute struct {
 	Domain string   `json:"domain"`
 	Hosts  []string `json:"hosts,omitempty"`
 	By     string   `json:"by"`
-	Why    string   `json:"why,omitempty"`
+	Reason string   `json:"why,omitempty"`
 	At     *Time    `json:"at,omitempty"`
 	Until  *Time    `json:"until,omitempty"`
 }
 
-// Lesson is an adaptive throttling entry for a destination. Its JSON has site, rule, pattern, reply, and one
+// Throttle is an adaptive throttling entry for a destination. Its JSON has site, rule, pattern, reply, and one
 // of suspend, connections and factor.
-type Lesson struct {
-	Lesson json.RawMessage `json:"lesson"`
-	At     Time            `json:"at"`
-	Until  *Time           `json:"until,omitempty"`
+type Throttle struct {
+	Details json.RawMessage `json:"lesson"`
+	At      Time            `json:"at"`
+	Until   *Time           `json:"until,omitempty"`
 }
 
 // Site is one node's state for a destination.
 type Site struct {
 	Key string `json:"key"`
-	// Place is the key without its source, if that differs from Key.
-	Place string   `json:"place,omitempty"`
-	Hosts []string `json:"hosts"`
+	// BaseKey is the key without its source, if that differs from Key.
+	BaseKey string   `json:"place,omitempty"`
+	Hosts   []string `json:"hosts"`
 	// Provider is the provider profile that matches the hosts.
 	Provider string `json:"provider,omitempty"`
 	// Limits describes the current limits, including adaptive throttling, such as "10 connections".
@@ -85,13 +85,13 @@ type Site struct {
 	// shared.
 	Rules []string `json:"rules,omitempty"`
 	Share *float64 `json:"share,omitempty"`
-	// Suspended is the end of the backoff after its hosts failed, and Why the last error.
+	// Suspended is the end of the backoff after its hosts failed, and Reason the last error.
 	Suspended *Time  `json:"suspended,omitempty"`
-	Why       string `json:"why,omitempty"`
+	Reason    string `json:"why,omitempty"`
 	// Failing is when the failures began. It remains set after the backoff until a connection succeeds.
 	Failing *Time `json:"failing,omitempty"`
-	// Ordered means that its mail is suspended by an operator or by adaptive throttling.
-	Ordered bool `json:"ordered,omitempty"`
+	// MailSuspended means that its mail is suspended by an operator or by adaptive throttling.
+	MailSuspended bool `json:"ordered,omitempty"`
 	// Recent is what it has recently done with recipients. Older versions omit it.
 	Recent *SiteOutcomes `json:"recent,omitempty"`
 }
@@ -101,15 +101,15 @@ type SitesRequest struct {
 	Name string `json:"name,omitempty"`
 }
 
-// OrderRequest suspends or resumes mail.
-type OrderRequest struct {
+// SuspendRequest suspends or resumes mail.
+type SuspendRequest struct {
 	Subject string `json:"subject"`
 	Name    string `json:"name"`
-	// End resumes mail. For a destination it also ends adaptive throttling and backoff.
-	End   bool   `json:"end,omitempty"`
-	Until *Time  `json:"until,omitempty"`
-	By    string `json:"by"`
-	Why   string `json:"why,omitempty"`
+	// Resume resumes mail. For a destination it also ends adaptive throttling and backoff.
+	Resume bool   `json:"end,omitempty"`
+	Until  *Time  `json:"until,omitempty"`
+	By     string `json:"by"`
+	Reason string `json:"why,omitempty"`
 }
 
 // Sites returns the state of the destinations that match name, or of all if name is "".
@@ -117,9 +117,9 @@ func (c *Client) Sites(ctx context.Context, name string) (*Sites, error) {
 	return call[Sites](ctx, c, "SiteList", &SitesRequest{Name: name})
 }
 
-// Order suspends or resumes mail. It returns the number of shared entries that changed plus the number of the
+// Suspend suspends or resumes mail. It returns the number of shared entries that changed plus the number of the
 // node's destinations whose backoff ended.
-func (c *Client) Order(ctx context.Context, q OrderRequest) (int, error) {
+func (c *Client) Suspend(ctx context.Context, q SuspendRequest) (int, error) {
 	done, err := call[Done](ctx, c, "SiteOrder", &q)
 	if err != nil {
 		return 0, err

@@ -50,7 +50,7 @@ const (
 	SiteFailing   SiteState = "failing"        // no session could be opened, or it is throttling us
 	SiteRejecting SiteState = "rejecting mail" // its last recipients were rejected
 	SiteDeferring SiteState = "deferring mail" // its last recipients were deferred
-	SiteWorks     SiteState = "works"          // its last recipients were delivered
+	SiteHealthy   SiteState = "works"          // its last recipients were delivered
 	SiteUntried   SiteState = "no result yet"  // no attempt has finished
 	SiteIdle      SiteState = "idle"           // its last failure is stale
 )
@@ -66,7 +66,7 @@ const (
 func (x *Site) State() SiteState {
 	r := x.Recent
 	switch {
-	case x.Ordered:
+	case x.MailSuspended:
 		return SiteSuspended
 	case r != nil && r.Stale:
 		return SiteIdle
@@ -77,7 +77,7 @@ func (x *Site) State() SiteState {
 	}
 	switch last := x.LastFailure(); {
 	case last == nil, r.Undelivered < ProblemRun && r.Delivered != nil && last.At.Sub(r.Delivered.Time) < deliveryGrace:
-		return SiteWorks
+		return SiteHealthy
 	case last.Permanent:
 		return SiteRejecting
 	}
@@ -122,18 +122,18 @@ func MergeSites(nodes map[string]*Sites) []Site {
 func mergeSite(views []Site) Site {
 	all := views[0]
 	all.Connections, all.Limit, all.Waiting = 0, 0, 0
-	all.Suspended, all.Failing, all.Why, all.Recent = nil, nil, "", mergeOutcomes(views)
+	all.Suspended, all.Failing, all.Reason, all.Recent = nil, nil, "", mergeOutcomes(views)
 	for i := range views {
 		x := &views[i]
 		all.Connections, all.Limit, all.Waiting = all.Connections+x.Connections, all.Limit+x.Limit, all.Waiting+x.Waiting
-		all.Ordered = all.Ordered || x.Ordered
+		all.MailSuspended = all.MailSuspended || x.MailSuspended
 		if x.Suspended == nil && x.Failing == nil || x.Recent != nil && x.Recent.Stale && !all.Recent.Stale {
 			continue
 		}
 		if x.Recent == nil && x.Suspended == nil && slices.ContainsFunc(views, isConnected) {
 			continue // an older version, which does not report that its state is stale
 		}
-		all.Suspended, all.Failing, all.Why = earlier(all.Suspended, x.Suspended), earlier(all.Failing, x.Failing), cmp.Or(all.Why, x.Why)
+		all.Suspended, all.Failing, all.Reason = earlier(all.Suspended, x.Suspended), earlier(all.Failing, x.Failing), cmp.Or(all.Reason, x.Reason)
 		if x.Recent != nil {
 			all.Recent.Error = cmp.Or(all.Recent.Error, x.Recent.Error)
 		}

@@ -20,7 +20,7 @@ func TestStateOfMergedDestination(t *testing.T) {
 		return x
 	}
 	down := func(stale bool) Site {
-		return Site{Failing: at(1), Suspended: at(9), Why: "mx: connection refused", Recent: &SiteOutcomes{Stale: stale}}
+		return Site{Failing: at(1), Suspended: at(9), Reason: "mx: connection refused", Recent: &SiteOutcomes{Stale: stale}}
 	}
 	for name, x := range map[string]struct {
 		nodes   []Site
@@ -29,14 +29,14 @@ func TestStateOfMergedDestination(t *testing.T) {
 	}{
 		"connected only":                  {[]Site{{Connections: 1, Recent: &SiteOutcomes{}}}, SiteUntried, false},
 		"one rejection":                   {[]Site{rejected(1, 5)}, SiteRejecting, false},
-		"one rejection among deliveries":  {[]Site{delivered(5), rejected(1, 5)}, SiteWorks, false},
+		"one rejection among deliveries":  {[]Site{delivered(5), rejected(1, 5)}, SiteHealthy, false},
 		"rejections add up":               {[]Site{delivered(1), rejected(1, 5), rejected(2, 6)}, SiteRejecting, true},
-		"a later delivery elsewhere":      {[]Site{rejected(40, 5), delivered(6)}, SiteWorks, false},
+		"a later delivery elsewhere":      {[]Site{rejected(40, 5), delivered(6)}, SiteHealthy, false},
 		"a run that a delivery has ended": {[]Site{rejectedAt(1, 2, 3, 6), delivered(4)}, SiteRejecting, false},
 		"a new run after a delivery":      {[]Site{rejectedAt(1, 5, 6), rejectedAt(2, 7), delivered(4)}, SiteRejecting, true},
 		"mail waits on one node":          {[]Site{down(true), down(false), delivered(6)}, SiteFailing, true},
 		"no mail waits":                   {[]Site{down(true), down(true)}, SiteIdle, false},
-		"a node has not tried it since":   {[]Site{down(true), delivered(6)}, SiteWorks, false},
+		"a node has not tried it since":   {[]Site{down(true), delivered(6)}, SiteHealthy, false},
 		"an older version":                {[]Site{{Failing: at(1)}, down(true)}, SiteFailing, true},
 		"an older version is out of date": {[]Site{{Failing: at(1)}, {Connections: 1}}, SiteUntried, false},
 	} {

@@ -8,8 +8,8 @@ type Status struct {
 	Shards []Shard `json:"shards"`
 	// Control is the Raft group, with ID 0, that stores the cluster map. Mail does not depend on it.
 	Control Shard `json:"control"`
-	// Alarms lists the alerts of all nodes, critical ones first.
-	Alarms []Alarm `json:"alarms"`
+	// Alerts lists the alerts of all nodes, critical ones first.
+	Alerts []Alert `json:"alarms"`
 	// Configurations lists the retained pushed configurations, newest last.
 	Configurations []Pushed `json:"configurations,omitempty"`
 	// Unconfirmed is the push that awaits confirmation, or the last push if it was rolled back.
@@ -30,11 +30,11 @@ type Difference struct {
 
 // Node is a member as seen by the responding node.
 type Node struct {
-	Name    string   `json:"name"`
-	Address string   `json:"address"`
-	Alive   bool     `json:"alive"`
-	Leads   []uint16 `json:"leads"`
-	Version string   `json:"version,omitempty"`
+	Name     string   `json:"name"`
+	Address  string   `json:"address"`
+	Alive    bool     `json:"alive"`
+	LeaderOf []uint16 `json:"leads"`
+	Version  string   `json:"version,omitempty"`
 	Disk
 	Draining bool `json:"draining,omitempty"`
 	// Incarnation is part of its Raft ID, and Level the newest format version that it supports.
@@ -44,12 +44,12 @@ type Node struct {
 	Leaving bool `json:"leaving,omitempty"`
 	// Zone is its zone, or "" if it has none.
 	Zone string `json:"zone,omitempty"`
-	// Witness means that it votes and stores recent log entries but holds no queue. Lacking lists the members
+	// Witness means that it votes and stores recent log entries but holds no queue. LaggingMembers lists the members
 	// that need entries which its logs no longer have.
-	Witness bool     `json:"witness,omitempty"`
-	Lacking []string `json:"lacking,omitempty"`
+	Witness        bool     `json:"witness,omitempty"`
+	LaggingMembers []string `json:"lacking,omitempty"`
 	// Own is empty if the member did not respond.
-	Own
+	LocalStatus
 }
 
 // Disk is the state of a member's data disk.

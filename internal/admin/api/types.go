@@ -76,8 +76,8 @@ type TransferRequest struct {
 
 // TokenRequest requests a token that lets one node join.
 type TokenRequest struct {
-	// LifeSeconds is the validity period; 0 means a day.
-	LifeSeconds int64 `json:"life_seconds,omitempty"`
+	// LifetimeSeconds is the validity period; 0 means a day.
+	LifetimeSeconds int64 `json:"life_seconds,omitempty"`
 }
 
 // Token lets one node join.
@@ -100,8 +100,8 @@ type ShardsRequest struct {
 // Done is the generic response to an action. Count is the number of affected messages or other items.
 type Done struct {
 	Count int `json:"count,omitempty"`
-	// Left says why some selected messages were skipped. Retrying later may succeed.
-	Left []string `json:"left,omitempty"`
+	// Skipped says why some selected messages were skipped. Retrying later may succeed.
+	Skipped []string `json:"left,omitempty"`
 	// Unknown is set if the action may have taken effect on more messages than Count, or still may.
 	Unknown bool `json:"unknown,omitempty"`
 }
@@ -122,17 +122,17 @@ type Selection struct {
 	If string `json:"if,omitempty"`
 }
 
-// Act is an operator's action on messages.
-type Act string
+// Action is an operator's action on messages.
+type Action string
 
 // The actions.
 const (
-	ActHold    Act = "hold"
-	ActRelease Act = "release"
-	ActRetry   Act = "retry"
-	ActRemove  Act = "remove"
-	// ActResume releases a message that is suspended because it was restored.
-	ActResume Act = "resume"
+	ActionHold    Action = "hold"
+	ActionRelease Action = "release"
+	ActionRetry   Action = "retry"
+	ActionRemove  Action = "remove"
+	// ActionResume releases a message that is suspended because it was restored.
+	ActionResume Action = "resume"
 )
 
 // ListRequest requests a page of queued messages.
@@ -141,8 +141,8 @@ type ListRequest struct {
 	Cursor string `json:"cursor,omitempty"`
 	// Limit is at most 1,000; 0 means 100.
 	Limit int `json:"limit,omitempty"`
-	// Waits adds wait reasons to the recipients of the first 100 messages.
-	Waits bool `json:"waits,omitempty"`
+	// WaitReasons adds wait reasons to the recipients of the first 100 messages.
+	WaitReasons bool `json:"waits,omitempty"`
 	// At, if set, requests the queue as it was at that time. All messages then have wait reasons.
 	At *Time `json:"at,omitempty"`
 }
@@ -160,16 +160,16 @@ type Message struct {
 	ID mail.MessageID `json:"id"`
 	At Time           `json:"at"`
 	// State is due, deferred, held or in_flight.
-	State    string         `json:"state"`
-	From     string         `json:"from"`
-	Size     int64          `json:"size"`
-	HeaderID string         `json:"header_id,omitempty"`
-	Subject  string         `json:"subject,omitempty"`
-	Client   string         `json:"client,omitempty"`
-	Cause    mail.MessageID `json:"cause,omitempty"`
-	Held     bool           `json:"held,omitempty"`
-	HeldBy   string         `json:"held_by,omitempty"`
-	HeldWhy  string         `json:"held_why,omitempty"`
+	State      string         `json:"state"`
+	From       string         `json:"from"`
+	Size       int64          `json:"size"`
+	HeaderID   string         `json:"header_id,omitempty"`
+	Subject    string         `json:"subject,omitempty"`
+	Client     string         `json:"client,omitempty"`
+	Cause      mail.MessageID `json:"cause,omitempty"`
+	Held       bool           `json:"held,omitempty"`
+	HeldBy     string         `json:"held_by,omitempty"`
+	HeldReason string         `json:"held_why,omitempty"`
 	// Restored means that it comes from a backup and awaits release.
 	Restored   bool        `json:"restored,omitempty"`
 	Attempts   uint32      `json:"attempts"`
@@ -193,23 +193,23 @@ type Recipient struct {
 	LastFailed  *Time  `json:"last_failed,omitempty"`
 	// Warned counts the delay warnings.
 	Warned uint32 `json:"warned,omitempty"`
-	// Waits is why the recipient is waiting, if requested.
-	Waits *Waits `json:"waits,omitempty"`
+	// WaitReason is why the recipient is waiting, if requested.
+	WaitReason *WaitReason `json:"waits,omitempty"`
 	// Route is its current route, if requested, as a Trace of package delivery/explain.
 	Route json.RawMessage `json:"route,omitempty"`
-	// Doubts counts the attempts that ended in doubt.
-	Doubts uint32 `json:"doubts,omitempty"`
-	// Treatments are the policy actions that apply to it.
-	Treatments []Treatment `json:"treatments,omitempty"`
+	// InDoubtAttempts counts the attempts that ended in doubt.
+	InDoubtAttempts uint32 `json:"doubts,omitempty"`
+	// PolicyActions are the policy actions that apply to it.
+	PolicyActions []PolicyAction `json:"treatments,omitempty"`
 }
 
-// Waits is why a recipient has not been delivered, and what comes next.
-type Waits struct {
+// WaitReason is why a recipient has not been delivered, and what comes next.
+type WaitReason struct {
 	// For is the kind of reason, such as release, answer, routing, site, connection, host, time or sweep.
 	// Until is when it ends, if known.
-	For   string `json:"for"`
-	Until *Time  `json:"until,omitempty"`
-	Why   string `json:"why,omitempty"`
+	For    string `json:"for"`
+	Until  *Time  `json:"until,omitempty"`
+	Reason string `json:"why,omitempty"`
 	// Rule and Step identify the retry rule applied to the last failure. Expires is when a failure becomes
 	// permanent.
 	Rule    string `json:"rule,omitempty"`
@@ -231,31 +231,31 @@ type ShowRequest struct {
 type Show struct {
 	Message *Message `json:"message,omitempty"`
 	History []Event  `json:"history"`
-	// KeptUntil is the time until which a completed message can be resent.
-	KeptUntil *Time `json:"kept_until,omitempty"`
+	// RetainedUntil is the time until which a completed message can be resent.
+	RetainedUntil *Time `json:"kept_until,omitempty"`
 }
 
-// ActRequest applies an action to one message or, without ID, to the selected messages.
-type ActRequest struct {
-	Act Act            `json:"act"`
-	ID  mail.MessageID `json:"id,omitempty"`
+// ActionRequest applies an action to one message or, without ID, to the selected messages.
+type ActionRequest struct {
+	Action Action         `json:"act"`
+	ID     mail.MessageID `json:"id,omitempty"`
 	// Recipients restricts a release to these recipients, which a rule has held. Other actions do not accept
 	// it.
 	Recipients []string `json:"recipients,omitempty"`
 	Selection
 	// All must be set if there is neither an ID nor a selection.
-	All bool   `json:"all,omitempty"`
-	By  string `json:"by"`
-	Why string `json:"why,omitempty"`
+	All    bool   `json:"all,omitempty"`
+	By     string `json:"by"`
+	Reason string `json:"why,omitempty"`
 }
 
 // BounceRequest returns one message or, without ID, the selected messages to their senders.
 type BounceRequest struct {
 	ID mail.MessageID `json:"id,omitempty"`
 	Selection
-	All bool   `json:"all,omitempty"`
-	By  string `json:"by"`
-	Why string `json:"why,omitempty"`
+	All    bool   `json:"all,omitempty"`
+	By     string `json:"by"`
+	Reason string `json:"why,omitempty"`
 }
 
 // RerouteRequest overrides the next hops of one message or, without ID, of the selected messages. Empty Hosts
@@ -263,10 +263,10 @@ type BounceRequest struct {
 type RerouteRequest struct {
 	ID mail.MessageID `json:"id,omitempty"`
 	Selection
-	All   bool     `json:"all,omitempty"`
-	Hosts []string `json:"hosts,omitempty"`
-	By    string   `json:"by"`
-	Why   string   `json:"why,omitempty"`
+	All    bool     `json:"all,omitempty"`
+	Hosts  []string `json:"hosts,omitempty"`
+	By     string   `json:"by"`
+	Reason string   `json:"why,omitempty"`
 }
 
 // EditRequest changes the recipients of a message.
@@ -277,7 +277,7 @@ type EditRequest struct {
 	Add     []string      `json:"add,omitempty"`
 	Replace []Replacement `json:"replace,omitempty"`
 	By      string        `json:"by"`
-	Why     string        `json:"why,omitempty"`
+	Reason  string        `json:"why,omitempty"`
 }
 
 // Replacement replaces one recipient address with another.
@@ -301,18 +301,18 @@ type Event struct {
 	Node      string         `json:"node,omitempty"`
 	Attempt   uint32         `json:"attempt,omitempty"`
 	// The details of a delivery attempt.
-	*Attempted
+	*AttemptDetails
 	Due *Time `json:"due,omitempty"`
 	// The author of an operator's action, and the reason.
-	By  string `json:"by,omitempty"`
-	Why string `json:"why,omitempty"`
+	By     string `json:"by,omitempty"`
+	Reason string `json:"why,omitempty"`
 	// The details of a message's acceptance.
-	*Born
+	*Acceptance
 	Redirection
-	// Noted is the shared entry that was set or removed.
-	Noted *Noted `json:"note,omitempty"`
-	// Refusal holds the details of a "refused" event, which belongs to no message.
-	Refusal *Refusal `json:"refusal,omitempty"`
+	// Entry is the shared entry that was set or removed.
+	Entry *SharedEntry `json:"note,omitempty"`
+	// Rejection holds the details of a "refused" event, which belongs to no message.
+	Rejection *Rejection `json:"refusal,omitempty"`
 }
 
 // Redirection says where mail is sent instead.
@@ -322,23 +322,23 @@ type Redirection struct {
 	Hosts []string `json:"hosts,omitempty"`
 }
 
-// Noted is a shared key-value entry set by an operator, such as a suspension.
-type Noted struct {
+// SharedEntry is a shared key-value entry set by an operator, such as a suspension.
+type SharedEntry struct {
 	Key   string `json:"key"`
 	Value string `json:"value,omitempty"`
 	Until *Time  `json:"until,omitempty"`
 }
 
-// Attempted describes a delivery attempt.
-type Attempted struct {
+// AttemptDetails describes a delivery attempt.
+type AttemptDetails struct {
 	Router    string `json:"router,omitempty"`
 	Transport string `json:"transport,omitempty"`
 	Host      string `json:"host,omitempty"`
 	IP        string `json:"ip,omitempty"`
 	TLS       string `json:"tls,omitempty"`
 	Reply     string `json:"reply,omitempty"`
-	// TookMS is the time from claim to outcome in milliseconds.
-	TookMS int64 `json:"took_ms,omitempty"`
+	// DurationMS is the time from claim to outcome in milliseconds.
+	DurationMS int64 `json:"took_ms,omitempty"`
 	// Error is the kind of error, such as "connect".
 	Error string `json:"error,omitempty"`
 	// Status is the status of a received bounce, such as "5.1.1". Host is then its reporter, IP the client
@@ -350,8 +350,8 @@ type Attempted struct {
 	FeedbackType string `json:"feedback_type,omitempty"`
 }
 
-// Born describes a message as it was accepted.
-type Born struct {
+// Acceptance describes a message as it was accepted.
+type Acceptance struct {
 	From     string   `json:"from"`
 	To       []string `json:"to"`
 	Size     int64    `json:"size"`
@@ -363,7 +363,7 @@ type Born struct {
 	// DeliverBy is the delivery deadline (RFC 2852). If Return is set, mail that misses it is bounced.
 	DeliverBy *Time `json:"deliver_by,omitempty"`
 	Return    bool  `json:"return,omitempty"`
-	Decided
+	PolicyDecisions
 	Trace string         `json:"trace,omitempty"`
 	Cause mail.MessageID `json:"cause,omitempty"`
 	// JournalReport is this message's journal report to an archive. Journal means that this message is the

@@ -6,25 +6,25 @@ import "fmt"
 type Zone struct {
 	Name  string   `json:"name"`
 	Nodes []string `json:"nodes"`
-	// Stopped lists the shards that would lose quorum. Refusing lists those that would accept no new mail
+	// Stopped lists the shards that would lose quorum. Rejecting lists those that would accept no new mail
 	// because it must be stored in two zones.
-	Stopped  []uint16 `json:"stopped"`
-	Refusing []uint16 `json:"refusing"`
+	Stopped   []uint16 `json:"stopped"`
+	Rejecting []uint16 `json:"refusing"`
 }
 
-// Without describes the effect on mail of losing the zone, in a cluster with the given number of shards.
-func (z Zone) Without(shards int) string {
-	stopped, refusing := len(z.Stopped), len(z.Refusing)
+// LossImpact describes the effect on mail of losing the zone, in a cluster with the given number of shards.
+func (z Zone) LossImpact(shards int) string {
+	stopped, rejecting := len(z.Stopped), len(z.Rejecting)
 	switch {
-	case stopped == 0 && refusing == 0:
+	case stopped == 0 && rejecting == 0:
 		return "mail keeps flowing"
 	case stopped == shards:
 		return "no shard has a quorum, so no mail is accepted or delivered"
-	case stopped == 0 && refusing == shards:
+	case stopped == 0 && rejecting == shards:
 		return "queued mail is delivered, but no new mail is accepted because it must be stored in two zones"
 	case stopped == 0:
-		return fmt.Sprintf("mail keeps flowing, but %d of %d shards accept no new mail because it must be stored in two zones", refusing, shards)
-	case stopped+refusing == shards && refusing > 0:
+		return fmt.Sprintf("mail keeps flowing, but %d of %d shards accept no new mail because it must be stored in two zones", rejecting, shards)
+	case stopped+rejecting == shards && rejecting > 0:
 		return fmt.Sprintf("%d of %d shards have no quorum, and the others accept no new mail because it must be stored in two zones", stopped, shards)
 	}
 	return fmt.Sprintf("%d of %d shards have no quorum; their queued mail is delayed, and the other shards accept new mail", stopped, shards)

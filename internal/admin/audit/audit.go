@@ -19,19 +19,19 @@ import (
 	"quorumta/queue/notes"
 )
 
-// Act is an audit record: one action, or a burst of the same action on several messages.
-type Act struct {
+// Record is an audit record: one action, or a burst of the same action on several messages.
+type Record struct {
 	At time.Time `json:"at"`
 	// Node is the node that handled the request.
 	Node string `json:"node"`
 	By   string `json:"by"`
-	// What is the command name, such as "queue hold". How holds the rest of the request.
-	What string `json:"what"`
-	How  string `json:"how,omitempty"`
-	Why  string `json:"why,omitempty"`
-	// Touched lists the first affected messages, nodes or names, and Count is their total number.
-	Touched []string `json:"touched,omitempty"`
-	Count   int      `json:"count,omitempty"`
+	// Action is the command name, such as "queue hold". Arguments holds the rest of the request.
+	Action    string `json:"what"`
+	Arguments string `json:"how,omitempty"`
+	Reason    string `json:"why,omitempty"`
+	// Affected lists the first affected messages, nodes or names, and Count is their total number.
+	Affected []string `json:"touched,omitempty"`
+	Count    int      `json:"count,omitempty"`
 	// Error is why the action was rejected or failed.
 	Error string `json:"error,omitempty"`
 	// Unknown is set if the action may have taken effect despite Error.
@@ -43,15 +43,15 @@ type Act struct {
 }
 
 // Denial returns a as the record of an action that the user by attempted without the required role.
-func Denial(a Act, by, role string) Act {
+func Denial(a Record, by, role string) Record {
 	a.By, a.Denied, a.Error = by, true, "permission denied: this action requires the "+role+" role"
 	return a
 }
 
-// Notes is the queue's store of shared key-value entries.
-type Notes interface {
+// Store is the queue's store of shared key-value entries.
+type Store interface {
 	Note(ctx context.Context, key, value string, until time.Time) error
-	Unnote(ctx context.Context, key, by, why string) error
+	Unnote(ctx context.Context, key, by, reason string) error
 	// EachNote calls f, in key order, for each entry whose key has the prefix.
 	EachNote(prefix string, f func(key, value string, until time.Time))
 }
@@ -66,14 +66,14 @@ const (
 )
 
 const (
-	// Kept is the retention period of a record. maxBytes limits each category to about 5,000 records; the
+	// Retention is the retention period of a record. maxBytes limits each category to about 5,000 records; the
 	// oldest are evicted first.
-	Kept     = 400 * 24 * time.Hour
-	maxBytes = 1_500_000
+	Retention = 400 * 24 * time.Hour
+	maxBytes  = 1_500_000
 	// maxDeniedBytes is the corresponding limit for about 1,000 denied actions.
 	maxDeniedBytes = maxBytes / 5
 	// Limits on the affected items in a record, and on the bytes of each string.
-	maxTouched   = 20
+	maxAffected  = 20
 	maxTextBytes = 500
 	// recordTimeout is how long a request waits for its record. Without a quorum, the record is written later.
 	recordTimeout = time.Second
@@ -85,7 +85,7 @@ const (
 // Trail is one node's access to the cluster's audit log. Its methods are safe for concurrent use.
 type Trail struct {
 	node  string
-	notes Notes
+	store Store
 	now   func() time.Time
 	log   *slog.Logger
 
@@ -95,25 +95,25 @@ type Trail struct {
 
 // burstKey holds the fields that must match for actions to share a record.
 type burstKey struct {
-	by, what, how, why, failure string
-	unknown                     bool
+	by, action, arguments, reason, failure string
+	unknown                                bool
 }
 
 // burst is a record that may still grow. changed is set while a rewrite is scheduled.
 type burst struct {
 	key     string
-	act     Act
+	record  Record
 	changed bool
 	writing sync.Mutex // keeps the writes in order
 }
 
 // New returns the Trail of the named node.
-func New(node string, in Notes, now func() time.Time, log *slog.Logger) *Trail {
-	return &Trail{node: node, notes: in, now: now, log: log, bursts: map[burstKey]*burst{}}
+func New(node string, in Store, now func() time.Time, log *slog.Logger) *Trail {
+	return &Trail{node: node, store: in, now: now, log: log, bursts: map[burstKey]*burst{}}
 }
 
 // Add records an action, filling in its time and node.
-func (t *Trail) Add(ctx context.Context, a Act) {
+func (t *Trail) Add(ctx context.Context, a Record) {
 	if b := t.mergeOrCreate(a); b != nil {
 		t.write(context.WithoutCancel(ctx), b)
 		t.evictOldest(context.WithoutCancel(ctx), categoryPrefix(&a))
@@ -125,24 +125,24 @@ func (t *Trail) write(ctx context.Context, b *burst) {
 	b.writing.Lock()
 	defer b.writing.Unlock()
 	t.mu.Lock()
-	value, _ := json.Marshal(&b.act) // strings and numbers always encode
-	until := b.act.At.Add(Kept)
+	value, _ := json.Marshal(&b.record) // strings and numbers always encode
+	until := b.record.At.Add(Retention)
 	b.changed = false
 	t.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	err := t.notes.Note(ctx, b.key, string(value), until)
+	err := t.store.Note(ctx, b.key, string(value), until)
 	if errors.Is(err, notes.ErrNoRoom) || errors.Is(err, notes.ErrTooLong) { // after other errors the entry is written later
 		t.log.Error("failed to write audit record; the action is recorded only in this node's log", "act", string(value), "error", err)
 	}
 }
 
 // categoryPrefix returns the key prefix for a: one each for denied actions, queue commands and all others.
-func categoryPrefix(a *Act) string {
+func categoryPrefix(a *Record) string {
 	if a.Denied {
 		return deniedPrefix
 	}
-	if strings.HasPrefix(a.What, "queue ") {
+	if strings.HasPrefix(a.Action, "queue ") {
 		return mailPrefix
 	}
 	return othersPrefix
@@ -150,40 +150,40 @@ func categoryPrefix(a *Act) string {
 
 // mergeOrCreate truncates a and merges it into a matching burst, schedules a rewrite of that record and
 // returns nil. If no burst matches, it returns a new record for the caller to write.
-func (t *Trail) mergeOrCreate(a Act) *burst {
+func (t *Trail) mergeOrCreate(a Record) *burst {
 	a.At, a.Node = t.now().UTC().Truncate(time.Millisecond), t.node
-	a.Touched = slices.Clone(a.Touched[:min(len(a.Touched), maxTouched)])
-	for _, text := range append([]*string{&a.By, &a.What, &a.How, &a.Why, &a.Error}, pointers(a.Touched)...) {
+	a.Affected = slices.Clone(a.Affected[:min(len(a.Affected), maxAffected)])
+	for _, text := range append([]*string{&a.By, &a.Action, &a.Arguments, &a.Reason, &a.Error}, pointers(a.Affected)...) {
 		if len(*text) > maxTextBytes {
 			*text = strings.ToValidUTF8((*text)[:maxTextBytes], "") + "…"
 		}
 	}
-	k := burstKey{a.By, a.What, a.How, a.Why, a.Error, a.Unknown}
+	k := burstKey{a.By, a.Action, a.Arguments, a.Reason, a.Error, a.Unknown}
 	if a.Denied { // a user cannot multiply records by varying the request
-		k.how, k.why = "", ""
+		k.arguments, k.reason = "", ""
 	}
-	if len(a.Touched) == 1 {
-		k.failure = strings.ReplaceAll(a.Error, a.Touched[0], "")
+	if len(a.Affected) == 1 {
+		k.failure = strings.ReplaceAll(a.Error, a.Affected[0], "")
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for other, old := range t.bursts {
-		if last := later(old.act.At, old.act.Until); a.At.Sub(last) > burstGap || a.At.Sub(old.act.At) > burstTime {
+		if last := later(old.record.At, old.record.Until); a.At.Sub(last) > burstGap || a.At.Sub(old.record.At) > burstTime {
 			delete(t.bursts, other)
 		}
 	}
 	b := t.bursts[k]
-	repeats := b != nil && slices.ContainsFunc(a.Touched, func(item string) bool { return slices.Contains(b.act.Touched, item) })
-	if b == nil || !a.Denied && (len(a.Touched) != 1 || repeats) {
-		b = &burst{key: fmt.Sprintf("%s%013d-%.8s", categoryPrefix(&a), a.At.UnixMilli(), rand.Text()), act: a}
-		if a.Denied || categoryPrefix(&a) == mailPrefix && len(a.Touched) == 1 {
+	repeats := b != nil && slices.ContainsFunc(a.Affected, func(item string) bool { return slices.Contains(b.record.Affected, item) })
+	if b == nil || !a.Denied && (len(a.Affected) != 1 || repeats) {
+		b = &burst{key: fmt.Sprintf("%s%013d-%.8s", categoryPrefix(&a), a.At.UnixMilli(), rand.Text()), record: a}
+		if a.Denied || categoryPrefix(&a) == mailPrefix && len(a.Affected) == 1 {
 			t.bursts[k] = b
 		}
 		return b
 	}
-	b.act.Until, b.act.Count = a.At, b.act.Count+a.Count
+	b.record.Until, b.record.Count = a.At, b.record.Count+a.Count
 	if !repeats {
-		b.act.Touched = append(b.act.Touched, a.Touched[:min(len(a.Touched), maxTouched-len(b.act.Touched))]...)
+		b.record.Affected = append(b.record.Affected, a.Affected[:min(len(a.Affected), maxAffected-len(b.record.Affected))]...)
 	}
 	if !b.changed {
 		b.changed = true
@@ -209,15 +209,15 @@ func later(a, b time.Time) time.Time {
 }
 
 // evictOldest deletes the oldest records under a key prefix until they fit in its budget.
-func (t *Trail) evictOldest(ctx context.Context, room string) {
+func (t *Trail) evictOldest(ctx context.Context, category string) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	total, limit := 0, maxBytes
-	if room == deniedPrefix {
+	if category == deniedPrefix {
 		limit = maxDeniedBytes
 	}
-	for _, n := range slices.Backward(t.entries(room)) {
-		if total += len(n.Key) + len(n.Value); total > limit && t.notes.Unnote(ctx, n.Key, "", "") != nil {
+	for _, n := range slices.Backward(t.entries(category)) {
+		if total += len(n.Key) + len(n.Value); total > limit && t.store.Unnote(ctx, n.Key, "", "") != nil {
 			return // the next action continues the eviction
 		}
 	}
@@ -225,24 +225,24 @@ func (t *Trail) evictOldest(ctx context.Context, room string) {
 
 // entries returns the shared entries under a key prefix, oldest first within each category.
 func (t *Trail) entries(prefix string) (list []notes.Note) {
-	t.notes.EachNote(prefix, func(key, value string, _ time.Time) { list = append(list, notes.Note{Key: key, Value: value}) })
+	t.store.EachNote(prefix, func(key, value string, _ time.Time) { list = append(list, notes.Note{Key: key, Value: value}) })
 	return list
 }
 
 // List returns the records from since up to but excluding until, newest first. A zero time means no bound.
-func (t *Trail) List(since, until time.Time) (list []Act) {
-	grown := map[string]Act{}
+func (t *Trail) List(since, until time.Time) (list []Record) {
+	updated := map[string]Record{}
 	t.mu.Lock()
 	for _, b := range t.bursts {
-		grown[b.key] = b.act
+		updated[b.key] = b.record
 	}
 	t.mu.Unlock()
 	for _, n := range t.entries(prefix) {
-		a, known := grown[n.Key]
+		a, known := updated[n.Key]
 		if (known || json.Unmarshal([]byte(n.Value), &a) == nil) && !later(a.At, a.Until).Before(since) && (until.IsZero() || a.At.Before(until)) {
 			list = append(list, a)
 		}
 	}
-	slices.SortStableFunc(list, func(a, b Act) int { return b.At.Compare(a.At) })
+	slices.SortStableFunc(list, func(a, b Record) int { return b.At.Compare(a.At) })
 	return list
 }

@@ -51,13 +51,13 @@ func (l *Log) searchNode(ctx context.Context, node string, alive bool, q request
 // members returns all members, including this node, and whether each is alive.
 func (l *Log) members() map[string]bool {
 	all := map[string]bool{l.o.Node: true}
-	maps.Copy(all, l.o.Others())
+	maps.Copy(all, l.o.Peers())
 	return all
 }
 
 // Found is the merged result of a search on all nodes, newest first.
 type Found struct {
-	Refusals []Refusal
+	Rejections []Refusal
 	// More means that there may be older matches.
 	More bool
 	// Since is the time from which every responding node's log is complete. It is zero if none keeps a log.
@@ -88,18 +88,18 @@ func (l *Log) Find(ctx context.Context, q words.Query, before time.Time, limit i
 			} else if !a.Off && a.Since.After(found.Since) {
 				found.Since = a.Since
 			}
-			found.Refusals = append(found.Refusals, a.Refusals...)
+			found.Rejections = append(found.Rejections, a.Rejections...)
 		})
 	}
 	all.Wait()
 	slices.Sort(found.Missing)
-	list := found.Refusals
+	list := found.Rejections
 	slices.SortFunc(list, func(a, b Refusal) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Node, b.Node)) })
 	end := min(len(list), limit)
 	for end > 0 && end < len(list) && list[end].At.Equal(list[end-1].At) { // the next page starts before this time, so include all ties
 		end++
 	}
-	found.Refusals, found.More = list[:end], len(list) > limit
+	found.Rejections, found.More = list[:end], len(list) > limit
 	return found
 }
 
@@ -107,7 +107,7 @@ func (l *Log) Find(ctx context.Context, q words.Query, before time.Time, limit i
 type Reader struct {
 	log   *Log
 	query words.Query
-	// members is cached until the next Again, because Until is called for every event.
+	// members is cached until the next Refresh, because Until is called for every event.
 	members map[string]bool
 	nodes   map[string]*nodeCursor
 	// Missing maps each node that failed its last query to the error.
@@ -147,8 +147,8 @@ func (r *Reader) Until(ctx context.Context, end time.Time, f func(*Refusal) erro
 	return ctx.Err()
 }
 
-// Again refreshes the member list and makes the next Until query the exhausted nodes again.
-func (r *Reader) Again() {
+// Refresh refreshes the member list and makes the next Until query the exhausted nodes again.
+func (r *Reader) Refresh() {
 	r.members = r.log.members()
 	for _, p := range r.nodes {
 		p.exhausted = false
@@ -170,7 +170,7 @@ func (r *Reader) fill(ctx context.Context, node string, alive bool) *nodeCursor 
 	if delete(r.Missing, node); err != nil {
 		r.Missing[node] = err
 	}
-	p.next, p.exhausted = a.Refusals, len(a.Refusals) < page
+	p.next, p.exhausted = a.Rejections, len(a.Rejections) < page
 	if len(p.next) > 0 {
 		p.after = p.next[len(p.next)-1].At.UnixMicro()
 	}

@@ -52,8 +52,8 @@ func (f *files) load() error {
 	entries, err := os.ReadDir(f.dir)
 	var list []file
 	for _, e := range entries {
-		first, unnamed := strconv.ParseInt(e.Name(), 10, 64)
-		if info, gone := e.Info(); unnamed == nil && gone == nil {
+		first, parseErr := strconv.ParseInt(e.Name(), 10, 64)
+		if info, statErr := e.Info(); parseErr == nil && statErr == nil {
 			list = append(list, file{first, max(first, info.ModTime().Add(time.Second).UnixMicro()), info.Size()})
 		}
 	}
@@ -85,9 +85,9 @@ func (f *files) write(lines []byte, last int64) error {
 		}
 		f.writing, list = next, append(list, file{first: first})
 	}
-	packed := s2.Encode(nil, lines)
-	block := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, uint32(len(packed))), crc32.ChecksumIEEE(packed))
-	n, err := f.writing.Write(append(block, packed...))
+	compressed := s2.Encode(nil, lines)
+	block := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, uint32(len(compressed))), crc32.ChecksumIEEE(compressed))
+	n, err := f.writing.Write(append(block, compressed...))
 	if err != nil {
 		f.close()
 	}

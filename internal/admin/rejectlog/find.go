@@ -26,8 +26,8 @@ type request struct {
 
 // response holds one node's matches, and the time from which its log is complete.
 type response struct {
-	Refusals []Refusal `json:"refusals"`
-	Since    time.Time `json:"since"`
+	Rejections []Refusal `json:"refusals"`
+	Since      time.Time `json:"since"`
 	// Off means that the node keeps no rejections.
 	Off bool `json:"off,omitempty"`
 	// Through is a time up to which there are no further matches. It is set only for Oldest.
@@ -49,7 +49,7 @@ func (l *Log) searchLocal(ctx context.Context, q request) (response, error) {
 	waiting, newest := l.waiting, l.newest
 	l.mu.Unlock()
 	list := l.files.all() // the files hold everything that is not in waiting
-	a := response{Since: l.o.Now().Add(-l.o.Keep), Off: l.o.Keep <= 0}
+	a := response{Since: l.o.Now().Add(-l.o.Retention), Off: l.o.Retention <= 0}
 	if total := sizeOf(list); total > l.files.maxSize-2*fileBytes && list[0].first > a.Since.UnixMicro() {
 		a.Since = time.UnixMicro(list[0].first) // older files were deleted to save space
 	}
@@ -81,7 +81,7 @@ func (l *Log) searchLocal(ctx context.Context, q request) (response, error) {
 	for i := range f.found {
 		f.found[i].Node = l.o.Node
 	}
-	a.Refusals = f.found
+	a.Rejections = f.found
 	return a, nil
 }
 
@@ -93,36 +93,36 @@ func sizeOf(list []file) (total int64) {
 	return total
 }
 
-// narrowBounds restricts the time bounds to the query's period, and to times from kept onward.
-func (f *scanner) narrowBounds(kept time.Time) {
-	if f.Before == 0 {
-		f.Before = math.MaxInt64
+// narrowBounds restricts the time bounds to the query's period, and to times from oldest onward.
+func (s *scanner) narrowBounds(oldest time.Time) {
+	if s.Before == 0 {
+		s.Before = math.MaxInt64
 	}
-	from, until := f.Query.Between()
-	if from.After(kept) {
-		kept = from
+	from, until := s.Query.Between()
+	if from.After(oldest) {
+		oldest = from
 	}
-	f.After = max(f.After, kept.UnixMicro()-1)
+	s.After = max(s.After, oldest.UnixMicro()-1)
 	if !until.IsZero() {
-		f.Before = min(f.Before, until.UnixMicro())
+		s.Before = min(s.Before, until.UnixMicro())
 	}
 }
 
 // full reports whether the search has reached its limit.
-func (f *scanner) full() bool { return len(f.found) >= f.Limit }
+func (s *scanner) full() bool { return len(s.found) >= s.Limit }
 
 // searchFile decompresses and searches the blocks of one file, in the requested order.
-func (f *scanner) searchFile(ctx context.Context, from *files, one file) error {
+func (s *scanner) searchFile(ctx context.Context, from *files, one file) error {
 	blocks, err := from.blocks(one)
-	if !f.Oldest {
+	if !s.Oldest {
 		slices.Reverse(blocks)
 	}
 	for _, block := range blocks {
-		if err != nil || f.full() {
+		if err != nil || s.full() {
 			break
 		}
-		if f.lines, err = s2.Decode(f.lines[:cap(f.lines)], block); err == nil {
-			f.searchLines(f.lines)
+		if s.lines, err = s2.Decode(s.lines[:cap(s.lines)], block); err == nil {
+			s.searchLines(s.lines)
 			err = ctx.Err()
 		}
 	}
@@ -131,38 +131,38 @@ func (f *scanner) searchFile(ctx context.Context, from *files, one file) error {
 
 // searchLines collects the matching lines. Each match narrows the time bounds, so that a line that moves from
 // the buffer to a file during the search is not found twice.
-func (f *scanner) searchLines(lines []byte) {
-	candidates := f.candidates(lines)
-	if !f.Oldest {
+func (s *scanner) searchLines(lines []byte) {
+	candidates := s.candidates(lines)
+	if !s.Oldest {
 		slices.Reverse(candidates)
 	}
 	for _, line := range candidates {
 		at := lineTime(line)
-		if f.full() || at <= f.After || at >= f.Before {
+		if s.full() || at <= s.After || at >= s.Before {
 			continue
 		}
 		r := parseLine(line)
-		if !r.matches(f.Query) {
+		if !r.matches(s.Query) {
 			continue
 		}
-		f.found = append(f.found, r)
-		if f.Oldest {
-			f.After = at
+		s.found = append(s.found, r)
+		if s.Oldest {
+			s.After = at
 		} else {
-			f.Before = at
+			s.Before = at
 		}
 	}
 }
 
 // candidates returns the lines that contain the needle, without their newlines.
-func (f *scanner) candidates(lines []byte) (list [][]byte) {
+func (s *scanner) candidates(lines []byte) (list [][]byte) {
 	in := lines
-	if len(f.needle) > 0 {
-		f.lower = lowerASCII(f.lower, lines)
-		in = f.lower
+	if len(s.needle) > 0 {
+		s.lower = lowerASCII(s.lower, lines)
+		in = s.lower
 	}
 	for from := 0; from < len(lines); {
-		i := bytes.Index(in[from:], f.needle)
+		i := bytes.Index(in[from:], s.needle)
 		if i < 0 {
 			break
 		}

@@ -14,11 +14,11 @@ import (
 type Options struct {
 	// Dir is a directory for the Log's exclusive use, and Node the name of this node.
 	Dir, Node string
-	// Keep is the retention period. 0 disables the log.
-	Keep time.Duration
-	// Others returns the other members and whether each is alive. Call sends an RPC to one.
-	Others func() map[string]bool
-	Call   call.Func
+	// Retention is the retention period. 0 disables the log.
+	Retention time.Duration
+	// Peers returns the other members and whether each is alive. Call sends an RPC to one.
+	Peers func() map[string]bool
+	Call  call.Func
 	// Written is called after each write to a file.
 	Written func()
 	Now     func() time.Time
@@ -72,7 +72,7 @@ func New(o Options) *Log {
 
 // Add records a rejection, filling in its time and count. It never waits for the disk.
 func (l *Log) Add(r Refusal) {
-	if l.o.Keep <= 0 {
+	if l.o.Retention <= 0 {
 		return
 	}
 	k := groupKey{client: r.Client, login: r.Login, from: r.From, rule: r.Rule, stage: r.Stage}
@@ -141,7 +141,7 @@ func (l *Log) Run(ctx context.Context) error {
 	tick := time.NewTicker(writeEvery)
 	defer tick.Stop()
 	var warned time.Time
-	for turn := 1; ctx.Err() == nil; turn++ {
+	for round := 1; ctx.Err() == nil; round++ {
 		if err != nil && time.Since(warned) > time.Hour {
 			warned = time.Now()
 			l.o.Log.Warn("failed to store rejected mail records; they will be missing from searches", "error", err)
@@ -150,8 +150,8 @@ func (l *Log) Run(ctx context.Context) error {
 		case <-tick.C:
 		case <-ctx.Done():
 		}
-		if ctx.Err() != nil || turn%int(countEvery/writeEvery) == 0 {
-			l.flushFloods(turn%int(time.Minute/writeEvery) == 0)
+		if ctx.Err() != nil || round%int(countEvery/writeEvery) == 0 {
+			l.flushFloods(round%int(time.Minute/writeEvery) == 0)
 		}
 		err = l.flush()
 	}
@@ -162,11 +162,11 @@ func (l *Log) Run(ctx context.Context) error {
 // so that a search always finds them.
 func (l *Log) flush() (err error) {
 	l.mu.Lock()
-	lines, last, lost := l.waiting, l.newest, l.lost
+	lines, last, dropped := l.waiting, l.newest, l.lost
 	l.lost = 0
 	l.mu.Unlock()
-	if lost > 0 {
-		l.o.Log.Warn("dropped rejected mail records because the disk could not keep up; they will be missing from searches", "count", lost)
+	if dropped > 0 {
+		l.o.Log.Warn("dropped rejected mail records because the disk could not keep up; they will be missing from searches", "count", dropped)
 	}
 	if len(lines) > 0 {
 		err = l.files.write(lines, last)
@@ -175,7 +175,7 @@ func (l *Log) flush() (err error) {
 		l.waiting = append([]byte(nil), l.waiting[len(lines):]...) // copy, since a search may be reading the old buffer
 		l.mu.Unlock()
 	}
-	if e := l.files.prune(l.o.Now().Add(-l.o.Keep).UnixMicro()); err == nil {
+	if e := l.files.prune(l.o.Now().Add(-l.o.Retention).UnixMicro()); err == nil {
 		err = e
 	}
 	return err

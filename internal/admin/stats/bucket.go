@@ -51,17 +51,17 @@ const (
 	Refused           // 4xx and 5xx replies to clients
 	Bounces           // bounces received after delivery
 	Complaints
-	Queue   // queued messages; for an hour, the maximum of its minutes
-	Sampled // nonzero if Queue is known
-	times   // start of the delivery latency histogram: 10 ms, 20 ms, 40 ms, ...
-	numbers = times + 26
+	Queue        // queued messages; for an hour, the maximum of its minutes
+	Sampled      // nonzero if Queue is known
+	latencyStart // start of the delivery latency histogram: 10 ms, 20 ms, 40 ms, ...
+	numColumns   = latencyStart + 26
 )
 
-// shortest is the upper bound of the first latency class.
-const shortest = 10 * time.Millisecond
+// minLatency is the upper bound of the first latency class.
+const minLatency = 10 * time.Millisecond
 
 // Row holds the counts of one name.
-type Row [numbers]uint64
+type Row [numColumns]uint64
 
 // Add adds the counts of other to r. For the queue length it keeps the maximum.
 func (r *Row) Add(other *Row) {
@@ -73,20 +73,20 @@ func (r *Row) Add(other *Row) {
 }
 
 // latencyColumn returns the histogram column for a delivery that took the given time.
-func latencyColumn(took time.Duration) int {
-	return min(times+bits.Len64(uint64(max(took-1, 0)/shortest)), numbers-1)
+func latencyColumn(elapsed time.Duration) int {
+	return min(latencyStart+bits.Len64(uint64(max(elapsed-1, 0)/minLatency)), numColumns-1)
 }
 
-// Within returns the latency within which the given fraction of deliveries completed, rounded up to its
+// Percentile returns the latency within which the given fraction of deliveries completed, rounded up to its
 // histogram class. It returns 0 if there were no deliveries.
-func (r *Row) Within(share float64) time.Duration {
+func (r *Row) Percentile(share float64) time.Duration {
 	var all, seen uint64
-	for _, n := range r[times:] {
+	for _, n := range r[latencyStart:] {
 		all += n
 	}
-	for i, n := range r[times:] {
+	for i, n := range r[latencyStart:] {
 		if seen += n; n > 0 && float64(seen) >= share*float64(all) {
-			return shortest << i
+			return minLatency << i
 		}
 	}
 	return 0
@@ -118,32 +118,32 @@ type bucket struct {
 
 // row returns the row for n, creating it if necessary. If the kind has too many names, it first drops the
 // least active half.
-func (s *bucket) row(n Name) *Row {
-	r := s.rows[n.Kind][n.Text]
+func (bk *bucket) row(n Name) *Row {
+	r := bk.rows[n.Kind][n.Text]
 	if r == nil {
-		if s.rows[n.Kind] == nil {
-			s.rows[n.Kind] = map[string]*Row{}
+		if bk.rows[n.Kind] == nil {
+			bk.rows[n.Kind] = map[string]*Row{}
 		}
-		if len(s.rows[n.Kind]) >= 2*maxNamesPerHour {
-			for _, text := range s.rankedNames(n.Kind)[maxNamesPerHour:] {
-				delete(s.rows[n.Kind], text)
+		if len(bk.rows[n.Kind]) >= 2*maxNamesPerHour {
+			for _, text := range bk.rankedNames(n.Kind)[maxNamesPerHour:] {
+				delete(bk.rows[n.Kind], text)
 			}
-			s.partial |= 1 << n.Kind
+			bk.partial |= 1 << n.Kind
 		}
 		r = new(Row)
-		s.rows[n.Kind][n.Text] = r
+		bk.rows[n.Kind][n.Text] = r
 	}
 	return r
 }
 
 // rankedNames returns the names of a kind, most active first.
-func (s *bucket) rankedNames(k Kind) []string {
+func (bk *bucket) rankedNames(k Kind) []string {
 	type sized struct {
 		text string
 		size uint64
 	}
-	all := make([]sized, 0, len(s.rows[k]))
-	for text, r := range s.rows[k] {
+	all := make([]sized, 0, len(bk.rows[k]))
+	for text, r := range bk.rows[k] {
 		all = append(all, sized{text, r.activity()})
 	}
 	slices.SortFunc(all, func(a, b sized) int { return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.text, b.text)) })
@@ -162,20 +162,20 @@ const format = 1
 var errDamaged = errors.New("the statistics record is corrupt or was written by a newer version")
 
 // encode serializes the bucket, keeping only the given number of the most active names of each kind.
-func (s *bucket) encode(limit int) []byte {
-	partial := s.partial
+func (bk *bucket) encode(limit int) []byte {
+	partial := bk.partial
 	for k := range kinds {
-		if len(s.rows[k]) > limit {
+		if len(bk.rows[k]) > limit {
 			partial |= 1 << k
 		}
 	}
-	b := binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint([]byte{format}, s.weight), s.index), partial)
+	b := binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint([]byte{format}, bk.weight), bk.index), partial)
 	for k := range kinds {
-		names := s.rankedNames(k)
+		names := bk.rankedNames(k)
 		for _, text := range names[:min(len(names), limit)] {
 			b = append(binary.AppendUvarint(append(b, byte(k)), uint64(len(text))), text...)
 			var present uint64
-			r := s.rows[k][text]
+			r := bk.rows[k][text]
 			for i, n := range r {
 				present |= min(n, 1) << i
 			}
@@ -213,7 +213,7 @@ func decode(b []byte, wanted func(k Kind, text []byte) bool) (*bucket, error) {
 		b = b[length:]
 		var r Row
 		for present := next(); present != 0; present &= present - 1 {
-			if i, n := bits.TrailingZeros64(present), next(); i < numbers {
+			if i, n := bits.TrailingZeros64(present), next(); i < numColumns {
 				r[i] = n
 			}
 		}
@@ -233,12 +233,12 @@ func allRows(Kind, []byte) bool { return true }
 // noRows is a filter for decode that keeps only the bucket's header.
 func noRows(Kind, []byte) bool { return false }
 
-// add merges other into s, calling each to combine every pair of rows.
-func (s *bucket) add(other *bucket, each func(to, more *Row)) {
-	s.partial |= other.partial
+// add merges other into bk, calling each to combine every pair of rows.
+func (bk *bucket) add(other *bucket, combine func(to, more *Row)) {
+	bk.partial |= other.partial
 	for k := range kinds {
 		for text, r := range other.rows[k] {
-			each(s.row(Name{k, text}), r)
+			combine(bk.row(Name{k, text}), r)
 		}
 	}
 }

@@ -232,12 +232,12 @@ func (m *message) eachDomain(f func(domain string, recipients int)) {
 		f(m.domains[0], 1)
 		return
 	}
-	each := map[string]int{}
+	perName := map[string]int{}
 	for _, domain := range m.domains {
-		each[domain]++
+		perName[domain]++
 	}
-	delete(each, "")
-	for domain, n := range each {
+	delete(perName, "")
+	for domain, n := range perName {
 		f(domain, n)
 	}
 }

@@ -52,11 +52,11 @@ func greater(a, b uint64) uint64 { return max(a, b) }
 type tallies map[int64]map[string]Tally
 
 // update combines the stored counts of a second and source with t.
-func (all tallies) update(second int64, source string, t Tally, f func(a, b uint64) uint64) {
-	if all[second] == nil {
-		all[second] = map[string]Tally{}
+func (ts tallies) update(second int64, source string, t Tally, f func(a, b uint64) uint64) {
+	if ts[second] == nil {
+		ts[second] = map[string]Tally{}
 	}
-	all[second][source] = all[second][source].combine(t, f)
+	ts[second][source] = ts[second][source].combine(t, f)
 }
 
 // live counts mail per second, in memory only. It is safe for concurrent use.
@@ -143,13 +143,13 @@ func (l *live) expire(now int64) {
 func (l *live) ownFrom(from int64) tallies {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	some := tallies{}
+	subset := tallies{}
 	for second, sources := range l.own {
 		if second >= from {
-			some[second] = maps.Clone(sources)
+			subset[second] = maps.Clone(sources)
 		}
 	}
-	return some
+	return subset
 }
 
 // copyFrom fetches the counts that a node has made since the last copy.
@@ -157,14 +157,14 @@ func (l *live) copyFrom(ctx context.Context, rpc call.Func, node string, now int
 	l.mu.Lock()
 	from := min(l.copiedAt[node], now) - recopySeconds
 	l.mu.Unlock()
-	theirs, err := call.Do[int64, tallies](ctx, rpc, node, callSeconds, from)
+	remote, err := call.Do[int64, tallies](ctx, rpc, node, callSeconds, from)
 	if err != nil {
 		return // the node is down, or runs an older version
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.copiedAt[node] = now
-	for second, sources := range theirs {
+	for second, sources := range remote {
 		for source, t := range sources {
 			l.copied.update(second, source, t, greater)
 		}
@@ -189,22 +189,22 @@ func (l *live) total(second int64) (sum Tally) {
 
 // Live returns the cluster's counts for each second of LiveSpan, oldest first, and the time of the query. The
 // last second is incomplete.
-func (k *Keeper) Live(ctx context.Context) ([]Tally, time.Time, error) {
-	if err := k.waitLoaded(ctx); err != nil {
+func (c *Collector) Live(ctx context.Context) ([]Tally, time.Time, error) {
+	if err := c.waitLoaded(ctx); err != nil {
 		return nil, time.Time{}, err
 	}
-	now := k.o.Now()
+	now := c.o.Now()
 	ctx, cancel := context.WithTimeout(ctx, liveTimeout)
 	defer cancel()
 	var all sync.WaitGroup
-	for _, node := range k.o.Others() {
-		all.Go(func() { k.live.copyFrom(ctx, k.o.Call, node, now.Unix()) })
+	for _, node := range c.o.Peers() {
+		all.Go(func() { c.live.copyFrom(ctx, c.o.Call, node, now.Unix()) })
 	}
-	k.countPending(false)
+	c.countPending(false)
 	all.Wait()
 	seconds := make([]Tally, liveSeconds)
 	for i := range seconds {
-		seconds[i] = k.live.total(now.Unix() - liveSeconds + 1 + int64(i))
+		seconds[i] = c.live.total(now.Unix() - liveSeconds + 1 + int64(i))
 	}
 	return seconds, now, nil
 }

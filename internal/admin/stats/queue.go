@@ -13,21 +13,21 @@ import (
 const (
 	// sampleEvery is how often the length of each shard's queue is recorded.
 	sampleEvery = 10 * time.Second
-	// The sampler reads readAtOnce messages per shard, then pauses restFactor times as long as that took, up
+	// The sampler reads readAtOnce messages per shard, then pauses pauseFactor times as long as that took, up
 	// to a minute. This keeps it to about 1% of a CPU.
-	readAtOnce = 1000
-	restFactor = 100
+	readAtOnce  = 1000
+	pauseFactor = 100
 )
 
 // sampler records queue lengths. A shard's total is always available, but the counts by name require repeated
 // scans, which take minutes for a large queue.
 type sampler struct {
 	counter // used only to intern names
-	shards  map[uint16]*census
+	shards  map[uint16]*queueScan
 }
 
-// census counts a shard's queued messages by name.
-type census struct {
+// queueScan counts a shard's queued messages by name.
+type queueScan struct {
 	// done is the last complete scan. inProgress is the current one, which has reached the message after.
 	done, inProgress *bucket
 	after            mail.MessageID
@@ -35,21 +35,21 @@ type census struct {
 }
 
 // sampleLoop scans the queues and records their lengths until ctx is done.
-func (k *Keeper) sampleLoop(ctx context.Context) {
-	s := sampler{shards: map[uint16]*census{}}
+func (c *Collector) sampleLoop(ctx context.Context) {
+	s := sampler{shards: map[uint16]*queueScan{}}
 	var next time.Time // earliest time of the next scan
-	for noted := (time.Time{}); ; {
-		shards := k.o.Shards()
-		if began := time.Now(); !began.Before(next) {
+	for lastSample := (time.Time{}); ; {
+		shards := c.o.Shards()
+		if start := time.Now(); !start.Before(next) {
 			for _, shard := range shards {
-				s.scanBatch(k, shard)
+				s.scanBatch(c, shard)
 			}
-			next = time.Now().Add(min(restFactor*time.Since(began), time.Minute))
+			next = time.Now().Add(min(pauseFactor*time.Since(start), time.Minute))
 		}
-		if time.Since(noted) >= sampleEvery {
-			noted = time.Now()
+		if time.Since(lastSample) >= sampleEvery {
+			lastSample = time.Now()
 			for _, shard := range shards {
-				s.recordLength(k, shard)
+				s.recordLength(c, shard)
 			}
 		}
 		for shard := range s.shards {
@@ -64,10 +64,10 @@ func (k *Keeper) sampleLoop(ctx context.Context) {
 }
 
 // scanBatch advances the census of a shard by up to readAtOnce messages.
-func (s *sampler) scanBatch(k *Keeper, shard uint16) {
+func (s *sampler) scanBatch(k *Collector, shard uint16) {
 	c := s.shards[shard]
 	if c == nil {
-		c = &census{done: new(bucket), inProgress: new(bucket)}
+		c = &queueScan{done: new(bucket), inProgress: new(bucket)}
 		s.shards[shard] = c
 	}
 	if c.after == "" && time.Since(c.ended) < sampleEvery {
@@ -84,7 +84,7 @@ func (s *sampler) scanBatch(k *Keeper, shard uint16) {
 			return left > 0
 		})
 		if left > 0 {
-			*c = census{done: c.inProgress, inProgress: new(bucket), ended: time.Now()}
+			*c = queueScan{done: c.inProgress, inProgress: new(bucket), ended: time.Now()}
 		}
 	})
 }
@@ -109,7 +109,7 @@ func (s *sampler) countQueued(to *bucket, m *state.Message) {
 
 // recordLength stores the length of a shard's queue for the current minute. The bucket's weight favors the
 // replica that is furthest along in the log.
-func (s *sampler) recordLength(k *Keeper, shard uint16) {
+func (s *sampler) recordLength(k *Collector, shard uint16) {
 	var one bucket
 	var total uint64
 	if k.o.View(shard, func(r state.Reader) {

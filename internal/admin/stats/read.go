@@ -37,15 +37,15 @@ type Series struct {
 }
 
 // Series returns the counts of one name for each step of a span.
-func (k *Keeper) Series(ctx context.Context, n Name, span Span) (Series, error) {
-	now := k.o.Now()
-	if err := k.refresh(ctx); err != nil {
+func (c *Collector) Series(ctx context.Context, n Name, span Span) (Series, error) {
+	now := c.o.Now()
+	if err := c.refresh(ctx); err != nil {
 		return Series{}, err
 	}
 	first := span.firstMinute(now)
 	out := Series{Since: time.Unix(60*first, 0), AsOf: now, Rows: make([]Row, span.Steps)}
 	wanted := func(kind Kind, text []byte) bool { return kind == All || kind == n.Kind && string(text) == n.Text }
-	k.eachStep(first, span, wanted, func(i int, s *bucket) {
+	c.eachStep(first, span, wanted, func(i int, s *bucket) {
 		if r := s.rows[n.Kind][n.Text]; r != nil {
 			out.Rows[i] = *r
 		}
@@ -64,19 +64,19 @@ type Totals struct {
 }
 
 // Totals sums the counts over a span for each name of a kind.
-func (k *Keeper) Totals(ctx context.Context, kind Kind, span Span) (Totals, error) {
-	now := k.o.Now()
-	if err := k.refresh(ctx); err != nil {
+func (c *Collector) Totals(ctx context.Context, kind Kind, span Span) (Totals, error) {
+	now := c.o.Now()
+	if err := c.refresh(ctx); err != nil {
 		return Totals{}, err
 	}
 	sum := func(first int64) (all bucket) {
-		k.eachStep(first, span, func(other Kind, _ []byte) bool { return other == kind }, func(_ int, s *bucket) { all.add(s, (*Row).Add) })
+		c.eachStep(first, span, func(other Kind, _ []byte) bool { return other == kind }, func(_ int, s *bucket) { all.add(s, (*Row).Add) })
 		return all
 	}
 	first := span.firstMinute(now)
 	present := sum(first)
 	out := Totals{Since: time.Unix(60*first, 0), AsOf: now, Now: present.rows[kind], Partial: present.partial&(1<<kind) != 0}
-	if length := int64(span.Steps) * span.stepMinutes(); 2*length <= hoursKept {
+	if length := int64(span.Steps) * span.stepMinutes(); 2*length <= hourRetention {
 		before := sum(first - length)
 		if out.Before = before.rows[kind]; out.Before == nil {
 			out.Before = map[string]*Row{}
@@ -87,14 +87,14 @@ func (k *Keeper) Totals(ctx context.Context, kind Kind, span Span) (Totals, erro
 
 // eachStep calls f with the wanted rows of each step of a span that starts at minute first. It may skip steps
 // that have no data.
-func (k *Keeper) eachStep(first int64, span Span, wanted func(Kind, []byte) bool, f func(step int, s *bucket)) {
+func (c *Collector) eachStep(first int64, span Span, wanted func(Kind, []byte) bool, f func(step int, s *bucket)) {
 	if span.Step == time.Minute {
-		k.eachMinute(first, span.Steps, wanted, f)
+		c.eachMinute(first, span.Steps, wanted, f)
 		return
 	}
-	k.sumHours(math.MaxInt64)
+	c.sumHours(math.MaxInt64)
 	for i := range span.Steps {
-		if s := k.store.read(makeID(sourceHour, first+60*int64(i)), wanted); s != nil {
+		if s := c.store.read(makeID(sourceHour, first+60*int64(i)), wanted); s != nil {
 			f(i, s)
 		}
 	}
@@ -104,9 +104,9 @@ func (k *Keeper) eachStep(first int64, span Span, wanted func(Kind, []byte) bool
 const carryMinutes = 2
 
 // eachMinute calls f for up to count minutes starting at first, with the sum of the buckets of all sources.
-func (k *Keeper) eachMinute(first int64, count int, wanted func(Kind, []byte) bool, f func(step int, s *bucket)) {
+func (c *Collector) eachMinute(first int64, count int, wanted func(Kind, []byte) bool, f func(step int, s *bucket)) {
 	ids := map[int64][]bucketID{}
-	for id := range k.store.weights(first - carryMinutes) {
+	for id := range c.store.weights(first - carryMinutes) {
 		if source, minute := id.parts(); source != sourceHour {
 			ids[minute] = append(ids[minute], id)
 		}
@@ -116,11 +116,11 @@ func (k *Keeper) eachMinute(first int64, count int, wanted func(Kind, []byte) bo
 		minute int64
 	}
 	queues := map[string]sample{}
-	end := min(first+int64(count), minuteOf(k.o.Now())+1)
+	end := min(first+int64(count), minuteOf(c.o.Now())+1)
 	for minute := first - carryMinutes; minute < end; minute++ {
 		var sum bucket
 		for _, id := range ids[minute] {
-			switch s := k.store.read(id, wanted); {
+			switch s := c.store.read(id, wanted); {
 			case s == nil:
 			case strings.HasPrefix(string(id), sourceQueue):
 				source, _ := id.parts()
@@ -143,15 +143,15 @@ func (k *Keeper) eachMinute(first int64, count int, wanted func(Kind, []byte) bo
 }
 
 // sumHours recomputes the hourly buckets that start before the given minute and contain a changed minute.
-func (k *Keeper) sumHours(before int64) {
-	k.adding.Lock()
-	defer k.adding.Unlock()
-	for _, hour := range k.store.takeChanged(before) {
+func (c *Collector) sumHours(before int64) {
+	c.sumMu.Lock()
+	defer c.sumMu.Unlock()
+	for _, hour := range c.store.takeChanged(before) {
 		var sum bucket
-		k.eachMinute(hour, 60, allRows, func(_ int, s *bucket) {
+		c.eachMinute(hour, 60, allRows, func(_ int, s *bucket) {
 			sum.add(s, (*Row).Add)
 			sum.weight += s.weight
 		})
-		k.store.put(makeID(sourceHour, hour), stored{sum.weight, sum.encode(maxNamesPerHour)})
+		c.store.put(makeID(sourceHour, hour), stored{sum.weight, sum.encode(maxNamesPerHour)})
 	}
 }

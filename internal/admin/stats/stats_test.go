@@ -20,13 +20,13 @@ import (
 type world struct {
 	t       *testing.T
 	now     time.Time
-	keepers map[string]*Keeper
+	keepers map[string]*Collector
 	dir     string
 	runs    uint64
 }
 
 func newWorld(t *testing.T, names ...string) *world {
-	w := &world{t: t, now: time.Date(2026, 3, 4, 10, 30, 5, 0, time.UTC), keepers: map[string]*Keeper{}, dir: t.TempDir()}
+	w := &world{t: t, now: time.Date(2026, 3, 4, 10, 30, 5, 0, time.UTC), keepers: map[string]*Collector{}, dir: t.TempDir()}
 	for _, name := range names {
 		w.start(name)
 	}
@@ -34,12 +34,12 @@ func newWorld(t *testing.T, names ...string) *world {
 }
 
 // start starts a new process of a node, with the files of the previous one.
-func (w *world) start(name string) *Keeper {
+func (w *world) start(name string) *Collector {
 	w.runs++
 	k := New(Options{
 		Dir: filepath.Join(w.dir, name), Process: w.runs, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
 		View: func(uint16, func(state.Reader)) error { return errors.New("no replica") },
-		Others: func() (others []string) {
+		Peers: func() (others []string) {
 			for other := range w.keepers {
 				if other != name {
 					others = append(others, other)
@@ -66,7 +66,7 @@ func (w *world) must(err error) {
 
 // sent returns two log entries for message n: its acceptance, and then the delivery of one recipient after
 // took and the failure of the other.
-func (w *world) sent(n int, from string, took time.Duration) []entry {
+func (w *world) sent(n int, from string, elapsed time.Duration) []entry {
 	id := mail.NewMessageID(w.now, 1, [5]byte{byte(n), byte(n >> 8)})
 	sender, err := mail.ParseAddress(from)
 	w.must(err)
@@ -74,7 +74,7 @@ func (w *world) sent(n int, from string, took time.Duration) []entry {
 		{Address: mail.Address{Local: "a", Domain: "One.example"}}, {Address: mail.Address{Local: "b", Domain: "two.example"}},
 	}}}
 	return []entry{
-		{uint64(2 * n), []state.Record{{ID: id, At: w.now.Add(-took), Event: a}}},
+		{uint64(2 * n), []state.Record{{ID: id, At: w.now.Add(-elapsed), Event: a}}},
 		{uint64(2*n + 1), []state.Record{
 			{ID: id, At: w.now, Event: &event.Deferred{Recipients: []uint32{1}}}, // no error, so it is not counted
 			{ID: id, At: w.now, Event: &event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Host: "mx.one.example"}}},
@@ -87,7 +87,7 @@ func (w *world) sent(n int, from string, took time.Duration) []entry {
 func (w *world) apply(name string, first, last int) {
 	for n := first; n <= last; n++ {
 		for _, e := range w.sent(n, "shop@us.example", 300*time.Millisecond) {
-			w.keepers[name].Folded(1, e.index, e.records)
+			w.keepers[name].OnApplied(1, e.index, e.records)
 		}
 	}
 	w.keepers[name].countPending(false)
@@ -118,8 +118,8 @@ func TestMailIsCountedUnderItsNames(t *testing.T) {
 			if got := [5]uint64{r[Messages], r[Recipients], r[Delivered], r[Failed], r[Refused]}; got != want || r[Deferred] != 0 {
 				t.Errorf("%v in the last %s: %v, want %v; %d deferred", name, last, got, want, r[Deferred])
 			}
-			if r[Delivered] > 0 && r.Within(0.5) != 320*time.Millisecond {
-				t.Errorf("%v: median latency = %v, want 320ms", name, r.Within(0.5))
+			if r[Delivered] > 0 && r.Percentile(0.5) != 320*time.Millisecond {
+				t.Errorf("%v: median latency = %v, want 320ms", name, r.Percentile(0.5))
 			}
 		}
 	}
@@ -199,7 +199,7 @@ func TestNamesAreBounded(t *testing.T) {
 			from = "late@us.example"
 		}
 		for _, e := range w.sent(n, from, 0) {
-			k.Folded(1, e.index, e.records)
+			k.OnApplied(1, e.index, e.records)
 		}
 	}
 	span, _ := SpanOf("hour")
@@ -214,15 +214,15 @@ func TestNamesAreBounded(t *testing.T) {
 
 func TestQueuesOfShardsAreAdded(t *testing.T) {
 	w := newWorld(t, "n1")
-	note := func(shard, ago int, length uint64) {
+	record := func(shard, ago int, length uint64) {
 		s := bucket{weight: 1}
 		*s.row(Name{}) = Row{Queue: length, Sampled: 1}
 		w.keepers["n1"].store.put(makeID(fmt.Sprint(sourceQueue, shard), minuteOf(w.now)-int64(ago)), stored{1, s.encode(maxNamesPerMinute)})
 	}
-	note(1, 6, 50)
-	note(1, 1, 5)
-	note(2, 1, 7)
-	note(1, 0, 6) // the other shard has no sample for this minute yet
+	record(1, 6, 50)
+	record(1, 1, 5)
+	record(2, 1, 7)
+	record(1, 0, 6) // the other shard has no sample for this minute yet
 	span, _ := SpanOf("hour")
 	s, err := w.keepers["n1"].Series(t.Context(), Name{}, span)
 	w.must(err)

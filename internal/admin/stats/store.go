@@ -47,17 +47,17 @@ func hourOf(minute int64) int64 { return minute - minute%60 }
 
 // The retention of minute buckets and hourly buckets, in minutes before the current hour.
 const (
-	minutesKept = 2 * 60
-	hoursKept   = 8 * 24 * 60
+	minuteRetention = 2 * 60
+	hourRetention   = 8 * 24 * 60
 )
 
 // expired reports whether the bucket is past its retention period at now.
 func (id bucketID) expired(now time.Time) bool {
 	source, minute := id.parts()
 	if source == sourceHour {
-		return minute < hourOf(minuteOf(now))-hoursKept
+		return minute < hourOf(minuteOf(now))-hourRetention
 	}
-	return minute < hourOf(minuteOf(now))-minutesKept
+	return minute < hourOf(minuteOf(now))-minuteRetention
 }
 
 // store holds a node's buckets, one per file. It is safe for concurrent use.
@@ -89,8 +89,8 @@ func (s *store) load() error {
 	files, err := os.ReadDir(s.dir)
 	for _, f := range files {
 		data, _ := os.ReadFile(filepath.Join(s.dir, f.Name())) // on failure, decode fails too
-		one, unread := decode(data, noRows)
-		if unread != nil || !validID.MatchString(f.Name()) {
+		one, decodeErr := decode(data, noRows)
+		if decodeErr != nil || !validID.MatchString(f.Name()) {
 			err = errors.Join(err, os.Remove(filepath.Join(s.dir, f.Name())))
 			continue
 		}
@@ -177,7 +177,7 @@ func (s *store) takeChanged(before int64) (hours []int64) {
 func (s *store) save(outdated func(bucketID) bool, sources string) (err error) {
 	s.saving.Lock()
 	defer s.saving.Unlock()
-	var gone []bucketID
+	var expired []bucketID
 	fresh := map[bucketID]stored{}
 	s.mu.Lock()
 	for id, one := range s.buckets {
@@ -185,14 +185,14 @@ func (s *store) save(outdated func(bucketID) bool, sources string) (err error) {
 			continue
 		}
 		if outdated(id) {
-			gone = append(gone, id)
+			expired = append(expired, id)
 			delete(s.buckets, id)
 		} else if one.data != nil {
 			fresh[id] = one
 		}
 	}
 	s.mu.Unlock()
-	for _, id := range gone {
+	for _, id := range expired {
 		if e := os.Remove(filepath.Join(s.dir, string(id))); !errors.Is(e, os.ErrNotExist) {
 			err = errors.Join(err, e)
 		}

@@ -33,28 +33,28 @@ var messageActions = map[string]messageAction{
 	"retry": {
 		verb: "Retry", done: "Retried", effect: "Delivery is attempted now. Delay warning and expiry times do not change. Mail for an unreachable server is sent once the server is back, and held mail stays on hold.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
-			return operate(ctx, c, api.ActRetry, id, f)
+			return operate(ctx, c, api.ActionRetry, id, f)
 		},
 	},
 	"hold": {
 		verb: "Hold", done: "Held", effect: "Held mail stays in the queue until it is released. A delivery that is already in progress may still complete.", needsReason: true, hint: "Other operators can read this later.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
-			return operate(ctx, c, api.ActHold, id, f)
+			return operate(ctx, c, api.ActionHold, id, f)
 		},
 	},
 	"release": {
 		verb: "Release", done: "Released", effect: "Delivery resumes. A message that was in doubt may be delivered twice.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
-			return operate(ctx, c, api.ActRelease, id, f)
+			return operate(ctx, c, api.ActionRelease, id, f)
 		},
 	},
 	"reroute": {
 		verb: "Reroute", done: "Rerouted", effect: "All remaining recipients are delivered through the hosts that you enter, regardless of the configured routers.", needsReason: true, hint: "Other operators can read this later.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
-			if _, err := c.Reroute(ctx, api.RerouteRequest{ID: id, Hosts: strings.Fields(strings.ReplaceAll(f.Get("hosts"), ",", " ")), Why: f.Get("why")}); err != nil {
+			if _, err := c.Reroute(ctx, api.RerouteRequest{ID: id, Hosts: strings.Fields(strings.ReplaceAll(f.Get("hosts"), ",", " ")), Reason: f.Get("why")}); err != nil {
 				return err
 			}
-			return operate(ctx, c, api.ActRetry, id, f)
+			return operate(ctx, c, api.ActionRetry, id, f)
 		},
 	},
 	"edit": {
@@ -70,14 +70,14 @@ var messageActions = map[string]messageAction{
 	"bounce": {
 		verb: "Bounce", done: "Bounced", effect: "The mail is returned to its sender with a bounce message. This cannot be undone.", destructive: true, needsReason: true, hint: "Senders see this text in the bounce message.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
-			_, err := c.Bounce(ctx, api.BounceRequest{ID: id, Why: f.Get("why")})
+			_, err := c.Bounce(ctx, api.BounceRequest{ID: id, Reason: f.Get("why")})
 			return err
 		},
 	},
 	"remove": {
 		verb: "Remove", done: "Removed", effect: "The mail is deleted from the queue without notifying its sender. This cannot be undone.", destructive: true, needsReason: true, hint: "Other operators can read this later.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
-			return operate(ctx, c, api.ActRemove, id, f)
+			return operate(ctx, c, api.ActionRemove, id, f)
 		},
 	},
 }
@@ -86,23 +86,23 @@ var messageActions = map[string]messageAction{
 var actionOrder = []string{"retry", "hold", "release", "reroute", "edit", "bounce", "remove"}
 
 // operate applies a queue action to one message, with the reason from the form.
-func operate(ctx context.Context, c *api.Client, act api.Act, id mail.MessageID, f url.Values) error {
-	_, err := c.Act(ctx, api.ActRequest{Act: act, ID: id, Why: f.Get("why")})
+func operate(ctx context.Context, c *api.Client, action api.Action, id mail.MessageID, f url.Values) error {
+	_, err := c.ApplyAction(ctx, api.ActionRequest{Action: action, ID: id, Reason: f.Get("why")})
 	return err
 }
 
 // parseRecipientEdit builds an edit request by comparing the form's original and edited recipient lists. It
 // pairs removed and added addresses as replacements.
 func parseRecipientEdit(id mail.MessageID, f url.Values) (q api.EditRequest, err error) {
-	q = api.EditRequest{ID: id, Why: f.Get("why")}
+	q = api.EditRequest{ID: id, Reason: f.Get("why")}
 	before, after := uniqueLines(f.Get("before")), uniqueLines(f.Get("recipients"))
 	q.Drop = slices.DeleteFunc(slices.Clone(before), func(a string) bool { return slices.Contains(after, a) })
 	q.Add = slices.DeleteFunc(after, func(a string) bool { return slices.Contains(before, a) })
-	both := min(len(q.Drop), len(q.Add))
-	for i := range both {
+	pairs := min(len(q.Drop), len(q.Add))
+	for i := range pairs {
 		q.Replace = append(q.Replace, api.Replacement{Old: q.Drop[i], New: q.Add[i]})
 	}
-	q.Drop, q.Add = q.Drop[both:], q.Add[both:]
+	q.Drop, q.Add = q.Drop[pairs:], q.Add[pairs:]
 	if len(q.Replace)+len(q.Add)+len(q.Drop) == 0 {
 		return q, errors.New("the recipient list is unchanged")
 	}
@@ -134,7 +134,7 @@ func actionButtons(m presenter.Message) (buttons []presenter.Button) {
 			buttons = append(buttons, presenter.Button{Name: "Retry now", To: "/act/retry", ID: string(m.ID)})
 			continue
 		}
-		buttons = append(buttons, presenter.Button{Name: text, Grave: d.destructive, To: "/act/" + name + "?id=" + url.QueryEscape(string(m.ID))})
+		buttons = append(buttons, presenter.Button{Name: text, Destructive: d.destructive, To: "/act/" + name + "?id=" + url.QueryEscape(string(m.ID))})
 	}
 	return buttons
 }
@@ -142,14 +142,14 @@ func actionButtons(m presenter.Message) (buttons []presenter.Button) {
 // chooseAction serves the page that offers bulk actions for the results of a search.
 func (s *Server) chooseAction(v *visit) (page, error) {
 	query := v.FormValue("q")
-	main := notice{Headline: presenter.Of("Choose an action for ", presenter.Those(query)), Notes: []presenter.Line{presenter.Of("The next page shows how many messages are affected and which are skipped. Nothing changes until you confirm there.")}}
+	main := notice{Headline: presenter.Of("Choose an action for ", presenter.DescribeQuery(query)), Notes: []presenter.Line{presenter.Of("The next page shows how many messages are affected and which are skipped. Nothing changes until you confirm there.")}}
 	for _, name := range actionOrder {
 		if name != "edit" {
-			main.Acts = append(main.Acts, presenter.Button{Name: messageActions[name].verb + "…", Grave: messageActions[name].destructive, To: "/act/" + name + "?q=" + url.QueryEscape(query)})
+			main.Actions = append(main.Actions, presenter.Button{Name: messageActions[name].verb + "…", Destructive: messageActions[name].destructive, To: "/act/" + name + "?q=" + url.QueryEscape(query)})
 		}
 	}
-	main.Acts = append(main.Acts, presenter.Button{Name: "Back", To: presenter.SearchURL(query)})
-	return page{name: "done", title: "Choose an action", here: "Messages", query: query, main: main}, nil
+	main.Actions = append(main.Actions, presenter.Button{Name: "Back", To: presenter.SearchURL(query)})
+	return page{name: "done", title: "Choose an action", navEntry: "Messages", query: query, main: main}, nil
 }
 
 // maxSelected is the maximum number of messages in one action. Their IDs are carried in the form.
@@ -158,9 +158,9 @@ const maxSelected = 5000
 // selection is the set of messages that an action will apply to, as shown in its preview.
 type selection struct {
 	ids []string
-	// ended counts matches that have left the queue. more is set if the selection was cut off at maxSelected.
-	ended int
-	more  bool
+	// completed counts matches that have left the queue. more is set if the selection was cut off at maxSelected.
+	completed int
+	more      bool
 	// missing lists the shards that did not respond, and why.
 	missing []string
 	senders map[string]int
@@ -179,7 +179,7 @@ func selectMessages(v *visit) (m selection, err error) {
 		}
 		m.one = show
 		if show.Message == nil {
-			m.ended = 1
+			m.completed = 1
 			return m, nil
 		}
 		m.ids, m.first, m.last = []string{string(show.Message.ID)}, show.Message.At.Time, show.Message.At.Time
@@ -199,7 +199,7 @@ func selectMessages(v *visit) (m selection, err error) {
 			f := &found.Messages[i]
 			switch {
 			case slices.Contains([]string{"delivered", "failed", "expired", "bounced", "removed"}, f.State):
-				m.ended++
+				m.completed++
 				continue
 			case len(m.ids) == maxSelected:
 				m.more = true
@@ -225,26 +225,26 @@ func selectMessages(v *visit) (m selection, err error) {
 
 // form is the template data of a confirmation page.
 type form struct {
-	Question        presenter.Line
-	Means, Mistake  string
-	To, Back, Leave string
-	Facts           []presenter.Fact
-	Hidden          []field
-	Fields          []field
-	Button          string
-	Grave           bool
-	Record          presenter.Line
+	Question              presenter.Line
+	Effect, Error         string
+	To, Back, CancelLabel string
+	Facts                 []presenter.Fact
+	Hidden                []field
+	Fields                []field
+	Button                string
+	Destructive           bool
+	AuditNote             presenter.Line
 }
 
 // auditNotice returns the sentence below a form that says whom the action is attributed to.
 func auditNotice(v *visit) presenter.Line {
-	return presenter.Of("This action is recorded in the audit log under the name ", v.who.Name, ".")
+	return presenter.Of("This action is recorded in the audit log under the name ", v.user.Name, ".")
 }
 
 // field is a visible or hidden form field.
 type field struct {
 	Name, Value, Label, Hint string
-	Needed, Long             bool
+	Required, Multiline      bool
 	Choices                  []field
 }
 
@@ -252,7 +252,7 @@ type field struct {
 func (s *Server) previewAction(v *visit) (page, error) { return s.actionForm(v, "") }
 
 // actionForm builds the confirmation page of a message action, with an optional error message.
-func (s *Server) actionForm(v *visit, mistake string) (page, error) {
+func (s *Server) actionForm(v *visit, errorText string) (page, error) {
 	name := v.PathValue("act")
 	d, ok := messageActions[name]
 	if !ok {
@@ -271,26 +271,26 @@ func (s *Server) actionForm(v *visit, mistake string) (page, error) {
 	if m.one != nil {
 		back = presenter.MessageURL(v.FormValue("id"))
 	}
-	what := presenter.Messages(n)
+	subject := presenter.Messages(n)
 	f := form{
-		Question: presenter.Of(d.verb, " ", what, "?"), Means: d.effect, Mistake: mistake, To: "/act/" + name, Back: back, Leave: "Cancel", Grave: d.destructive,
-		Button: d.verb + " " + what, Facts: selectionFacts(v, d, &m),
-		Hidden: []field{{Name: "ids", Value: strings.Join(m.ids, " ")}, {Name: "back", Value: back}, seen},
-		Record: auditNotice(v),
+		Question: presenter.Of(d.verb, " ", subject, "?"), Effect: d.effect, Error: errorText, To: "/act/" + name, Back: back, CancelLabel: "Cancel", Destructive: d.destructive,
+		Button: d.verb + " " + subject, Facts: selectionFacts(v, d, &m),
+		Hidden:    []field{{Name: "ids", Value: strings.Join(m.ids, " ")}, {Name: "back", Value: back}, seen},
+		AuditNote: auditNotice(v),
 	}
 	if n == 0 {
 		f.Question, f.Button = presenter.Of("There is nothing to ", strings.ToLower(d.verb)), ""
-		f.Means = "No matching message is still in the queue."
+		f.Effect = "No matching message is still in the queue."
 		if len(m.missing) > 0 {
-			f.Question, f.Means = presenter.Of("No messages found to ", strings.ToLower(d.verb), ", but the search is incomplete"), "Some shards did not respond. Try again in a moment."
+			f.Question, f.Effect = presenter.Of("No messages found to ", strings.ToLower(d.verb), ", but the search is incomplete"), "Some shards did not respond. Try again in a moment."
 		}
-		return page{name: "act", title: d.verb, here: "Messages", main: f}, nil
+		return page{name: "act", title: d.verb, navEntry: "Messages", main: f}, nil
 	}
 	f.Fields = actionFields(v, name, d, pendingRecipients(m.one))
 	if name == "edit" {
 		f.Hidden = append(f.Hidden, field{Name: "before", Value: pendingRecipients(m.one)})
 	}
-	return page{name: "act", title: d.verb + " " + what, here: "Messages", query: v.FormValue("q"), main: f}, nil
+	return page{name: "act", title: d.verb + " " + subject, navEntry: "Messages", query: v.FormValue("q"), main: f}, nil
 }
 
 // pendingRecipients returns a message's pending and held recipients, one per line.
@@ -312,10 +312,10 @@ func actionFields(v *visit, name string, d messageAction, open string) (all []fi
 	case "reroute":
 		all = append(all, field{Name: "hosts", Label: "Next hops", Hint: "Host names or IP addresses, tried in order. Leave this empty to restore normal routing.", Value: v.FormValue("hosts")})
 	case "edit":
-		all = append(all, field{Name: "recipients", Label: "Recipients", Hint: "The recipients that are still queued, one per line. You can change, add or remove addresses.", Long: true, Needed: true, Value: open})
+		all = append(all, field{Name: "recipients", Label: "Recipients", Hint: "The recipients that are still queued, one per line. You can change, add or remove addresses.", Multiline: true, Required: true, Value: open})
 	}
 	if d.needsReason {
-		all = append(all, field{Name: "why", Label: "Reason", Hint: d.hint, Needed: true, Value: v.FormValue("why")})
+		all = append(all, field{Name: "why", Label: "Reason", Hint: d.hint, Required: true, Value: v.FormValue("why")})
 	}
 	return all
 }
@@ -324,41 +324,41 @@ func actionFields(v *visit, name string, d messageAction, open string) (all []fi
 func selectionFacts(v *visit, d messageAction, m *selection) (all []presenter.Fact) {
 	if m.one != nil && m.one.Message != nil && len(m.one.Message.Recipients) > 0 {
 		to := m.one.Message.Recipients
-		who := presenter.Of(presenter.Named(to[0].Address))
+		recipient := presenter.Of(presenter.Untrusted(to[0].Address))
 		if len(to) > 1 {
-			who = presenter.Of(who, " and ", presenter.Some(uint64(len(to)-1), "other", "others"))
+			recipient = presenter.Of(recipient, " and ", presenter.Plural(uint64(len(to)-1), "other", "others"))
 		}
 		return []presenter.Fact{
-			{Word: "Subject", Text: presenter.Of(presenter.Named(cmp.Or(m.one.Message.Subject, "none")))},
-			{Word: "From", Text: presenter.Of(presenter.Named(m.one.Message.From))}, {Word: "To", Text: who},
+			{Label: "Subject", Text: presenter.Of(presenter.Untrusted(cmp.Or(m.one.Message.Subject, "none")))},
+			{Label: "From", Text: presenter.Of(presenter.Untrusted(m.one.Message.From))}, {Label: "To", Text: recipient},
 		}
 	}
 	if len(m.ids) > 0 {
-		busiest, most := "", 0
+		busiest, highest := "", 0
 		for from, n := range m.senders {
-			if n > most || n == most && from < busiest {
-				busiest, most = from, n
+			if n > highest || n == highest && from < busiest {
+				busiest, highest = from, n
 			}
 		}
-		text := presenter.Of(presenter.Messages(uint64(len(m.ids))), " from ", presenter.Some(uint64(len(m.senders)), "sender", "senders"))
+		text := presenter.Of(presenter.Messages(uint64(len(m.ids))), " from ", presenter.Plural(uint64(len(m.senders)), "sender", "senders"))
 		if len(m.senders) > 1 {
-			text = presenter.Of(text, "; most are from ", presenter.Named(busiest), " (", presenter.Count(uint64(most)), ")")
+			text = presenter.Of(text, "; most are from ", presenter.Untrusted(busiest), " (", presenter.Count(uint64(highest)), ")")
 		}
-		all = append(all, presenter.Fact{Word: "Selected", Text: presenter.Of(text, ". ", presenter.To(presenter.SearchURL(v.FormValue("q")), "View messages"))})
-		when := "between " + v.clock.At(m.first) + " and " + v.clock.At(m.last)
+		all = append(all, presenter.Fact{Label: "Selected", Text: presenter.Of(text, ". ", presenter.TextLink(presenter.SearchURL(v.FormValue("q")), "View messages"))})
+		period := "between " + v.clock.At(m.first) + " and " + v.clock.At(m.last)
 		if v.clock.At(m.first) == v.clock.At(m.last) {
-			when = v.clock.In(m.last)
+			period = v.clock.In(m.last)
 		}
-		all = append(all, presenter.Fact{Word: "Accepted", Text: presenter.Of(when, ". Mail accepted later is not affected")})
+		all = append(all, presenter.Fact{Label: "Accepted", Text: presenter.Of(period, ". Mail accepted later is not affected")})
 	}
 	if len(m.missing) > 0 {
-		all = append(all, presenter.Fact{Word: "Not searched", Text: presenter.Of(presenter.Named(strings.Join(m.missing, "; ")))})
+		all = append(all, presenter.Fact{Label: "Not searched", Text: presenter.Of(presenter.Untrusted(strings.Join(m.missing, "; ")))})
 	}
 	switch {
 	case m.more:
-		all = append(all, presenter.Fact{Word: "Skipped", Text: presenter.Of("older messages, because one action is limited to 5,000. Repeat the action for the rest")})
-	case m.ended > 0:
-		all = append(all, presenter.Fact{Word: "Skipped", Text: presenter.Of(presenter.Messages(uint64(m.ended)), " no longer in the queue")})
+		all = append(all, presenter.Fact{Label: "Skipped", Text: presenter.Of("older messages, because one action is limited to 5,000. Repeat the action for the rest")})
+	case m.completed > 0:
+		all = append(all, presenter.Fact{Label: "Skipped", Text: presenter.Of(presenter.Messages(uint64(m.completed)), " no longer in the queue")})
 	}
 	return all
 }

@@ -14,11 +14,11 @@ const maxCountedApps = 20
 
 // appsPage lists the applications that send mail over HTTP.
 func (s *Server) appsPage(v *visit) (page, error) {
-	known, answered := s.listApps(v)
+	known, responded := s.listApps(v)
 	for i := range known[:min(len(known), maxCountedApps)] {
 		known[i].Mail = s.appMail(v, known[i].Name)
 	}
-	return page{name: "apps", title: "Applications", here: "Apps", main: presenter.AppsOf(v.clock, known, answered), live: true}, nil
+	return page{name: "apps", title: "Applications", navEntry: "Apps", main: presenter.AppsOf(v.clock, known, responded), live: true}, nil
 }
 
 // appPage shows one application's mail, webhooks and suppressions.
@@ -30,13 +30,13 @@ func (s *Server) appPage(v *visit) (page, error) {
 			one.Mail = s.appMail(v, name)
 			main := struct {
 				presenter.App
-				// Lift is the URL for removing suppressions, or "" if the user lacks permission.
-				Lift string
+				// UnsuppressURL is the URL for removing suppressions, or "" if the user lacks permission.
+				UnsuppressURL string
 			}{App: presenter.AppOf(v.clock, one)}
 			if v.canOperate() {
-				main.Lift = presenter.AppURL(name) + "/lift"
+				main.UnsuppressURL = presenter.AppURL(name) + "/lift"
 			}
-			return page{name: "app", title: name, here: "Apps", main: main, live: true}, nil
+			return page{name: "app", title: name, navEntry: "Apps", main: main, live: true}, nil
 		}
 	}
 	return problem(http.StatusNotFound, "Application not found", "No API key exists for an application named "+name+"."), nil
@@ -45,26 +45,26 @@ func (s *Server) appPage(v *visit) (page, error) {
 // liftSuppression removes an address from an application's suppression list.
 func (s *Server) liftSuppression(v *visit) (page, error) {
 	name := v.PathValue("name")
-	if err := s.o.Unsuppress(v.Context(), name, strings.TrimSpace(v.PostFormValue("address")), v.who.Name); err != nil {
+	if err := s.o.Unsuppress(v.Context(), name, strings.TrimSpace(v.PostFormValue("address")), v.user.Name); err != nil {
 		return page{}, err
 	}
 	return page{to: presenter.AppURL(name)}, nil
 }
 
 // listApps returns the applications, and whether any node serves the HTTP API.
-func (s *Server) listApps(v *visit) (all []presenter.AppKnown, answered bool) {
+func (s *Server) listApps(v *visit) (all []presenter.AppInput, responded bool) {
 	ctx, cancel := context.WithTimeout(v.Context(), nodesTimeout)
 	defer cancel()
 	found := s.o.Apps(ctx)
 	for _, a := range found {
-		all = append(all, presenter.AppKnown{Application: a})
+		all = append(all, presenter.AppInput{Application: a})
 	}
 	return all, found != nil
 }
 
 // appMail returns the cached search for an application's mail of the last day, or nil if it is not available.
 func (s *Server) appMail(v *visit, name string) *api.Search {
-	return cached(s, v, "sent "+name, seldom, func(ctx context.Context) (*api.Search, error) {
+	return cached(s, v, "sent "+name, slowQuery, func(ctx context.Context) (*api.Search, error) {
 		return v.api.Search(ctx, api.SearchRequest{Query: "app:" + name + " since:1d", Limit: 1000})
 	})
 }

@@ -20,9 +20,9 @@ import (
 	"quorumta/mail"
 )
 
-// Work is the progress of a bulk action. The action runs in the background on one node, which reports its
+// BulkProgress is the progress of a bulk action. The action runs in the background on one node, which reports its
 // progress to the others on request.
-type Work struct {
+type BulkProgress struct {
 	// Act is the action's name in URLs, and Back the page from which it was started.
 	Act, Back string
 	// All is the number of selected messages, and Tried how many have been processed.
@@ -37,65 +37,65 @@ type Work struct {
 }
 
 const (
-	// maxWorks is how many actions are remembered.
-	maxWorks = 100
-	// workTimeout limits a whole action, and messageTimeout the work on one message.
-	workTimeout, messageTimeout = 10 * time.Minute, 30 * time.Second
-	// workConcurrency is how many messages are processed at once.
-	workConcurrency = 16
+	// maxBulkJobs is how many actions are remembered.
+	maxBulkJobs = 100
+	// bulkTimeout limits a whole action, and messageTimeout the work on one message.
+	bulkTimeout, messageTimeout = 10 * time.Minute, 30 * time.Second
+	// bulkConcurrency is how many messages are processed at once.
+	bulkConcurrency = 16
 	// maxReasons limits the distinct failure reasons that are kept.
 	maxReasons = 20
-	// workWait is how long a request waits for its action before it redirects to a progress page.
-	workWait = 3 * time.Second
+	// bulkWait is how long a request waits for its action before it redirects to a progress page.
+	bulkWait = 3 * time.Second
 )
 
-// errBroken is the result for a message whose action panicked.
-var errBroken = errors.New("internal error; see the node’s log, and check the state of the message before you try again")
+// errInternal is the result for a message whose action panicked.
+var errInternal = errors.New("internal error; see the node’s log, and check the state of the message before you try again")
 
-// works tracks the background actions of this node.
-type works struct {
-	going sync.WaitGroup
+// bulkJobs tracks the background actions of this node.
+type bulkJobs struct {
+	running sync.WaitGroup
 
-	mu sync.Mutex // guards the fields below
-	by map[string]*Work
+	mu   sync.Mutex // guards the fields below
+	byID map[string]*BulkProgress
 	// order lists the IDs, oldest first.
-	order []string
-	over  bool
+	order  []string
+	closed bool
 }
 
 // shutdown prevents new actions and waits for those in progress.
-func (w *works) shutdown() {
+func (w *bulkJobs) shutdown() {
 	w.mu.Lock()
-	w.over = true
+	w.closed = true
 	w.mu.Unlock()
-	w.going.Wait()
+	w.running.Wait()
 }
 
 // start runs f in a goroutine and registers work under a new ID, evicting the oldest finished entry if there
 // are too many. It returns "" if the server is shutting down.
-func (w *works) start(work *Work, f func()) (id string) {
+func (w *bulkJobs) start(work *BulkProgress, f func()) (id string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.over {
+	if w.closed {
 		return ""
 	}
-	w.going.Go(f)
-	if w.by == nil {
-		w.by = map[string]*Work{}
+	w.running.Go(f)
+	if w.byID == nil {
+		w.byID = map[string]*BulkProgress{}
 	}
-	if len(w.order) >= maxWorks {
-		if i := slices.IndexFunc(w.order, func(id string) bool { return w.by[id].Over }); i >= 0 {
-			delete(w.by, w.order[i])
+	if len(w.order) >= maxBulkJobs {
+		if i := slices.IndexFunc(w.order, func(id string) bool { return w.byID[id].Over }); i >= 0 {
+			delete(w.byID, w.order[i])
 			w.order = slices.Delete(w.order, i, i+1)
 		}
 	}
 	id = strings.ToLower(rand.Text())
-	w.by[id], w.order = work, append(w.order, id)
+	w.byID[id], w.order = work, append(w.order, id)
 	return id
 }
 
 // recordResult counts one processed message and, if err is not nil, its failure reason.
-func (w *works) recordResult(work *Work, err error) {
+func (w *bulkJobs) recordResult(work *BulkProgress, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	work.Tried++
@@ -105,25 +105,25 @@ func (w *works) recordResult(work *Work, err error) {
 	if errors.Is(err, api.ErrOutcomeUnknown) {
 		work.Unknown++
 	}
-	why := err.Error()
-	if _, known := work.Left[why]; !known && len(work.Left) >= maxReasons {
-		why = "other errors; see the node’s log"
+	reason := err.Error()
+	if _, known := work.Left[reason]; !known && len(work.Left) >= maxReasons {
+		reason = "other errors; see the node’s log"
 	}
-	work.Left[why]++
+	work.Left[reason]++
 }
 
 // finish marks work as complete.
-func (w *works) finish(work *Work) {
+func (w *bulkJobs) finish(work *BulkProgress) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	work.Over = true
 }
 
-// Work returns a snapshot of the progress of an action on this node, or nil if the ID is unknown.
-func (s *Server) Work(id string) *Work {
-	s.works.mu.Lock()
-	defer s.works.mu.Unlock()
-	work := s.works.by[id]
+// BulkProgress returns a snapshot of the progress of an action on this node, or nil if the ID is unknown.
+func (s *Server) BulkProgress(id string) *BulkProgress {
+	s.bulkJobs.mu.Lock()
+	defer s.bulkJobs.mu.Unlock()
+	work := s.bulkJobs.byID[id]
 	if work == nil {
 		return nil
 	}
@@ -147,23 +147,23 @@ func (s *Server) submitAction(v *visit) (page, error) {
 	if d.needsReason && strings.TrimSpace(v.PostFormValue("why")) == "" {
 		return problem(http.StatusBadRequest, "A reason is required", "Go back and enter a reason for the audit log."), nil
 	}
-	work := &Work{Act: name, Back: localPath(v.PostFormValue("back")), All: len(ids), Left: map[string]int{}}
+	work := &BulkProgress{Act: name, Back: localPath(v.PostFormValue("back")), All: len(ids), Left: map[string]int{}}
 	if len(ids) == 1 {
 		work.One = ids[0]
 	}
-	over := make(chan struct{})
-	id := s.works.start(work, func() {
-		defer close(over)
+	done := make(chan struct{})
+	id := s.bulkJobs.start(work, func() {
+		defer close(done)
 		s.runAction(v, d, work, ids)
 	})
 	if id == "" {
 		return problem(http.StatusServiceUnavailable, "This node is shutting down", "Nothing was changed. Open this page on another node."), nil
 	}
-	timer := time.NewTimer(workWait)
+	timer := time.NewTimer(bulkWait)
 	defer timer.Stop()
 	select {
-	case <-over:
-		if work.One != "" && len(s.Work(id).Left) == 0 {
+	case <-done:
+		if work.One != "" && len(s.BulkProgress(id).Left) == 0 {
 			return page{to: presenter.MessageURL(work.One)}, nil
 		}
 	case <-timer.C:
@@ -173,29 +173,29 @@ func (s *Server) submitAction(v *visit) (page, error) {
 
 // runAction applies an action to the messages concurrently, skipping those that have changed since the form
 // was opened.
-func (s *Server) runAction(v *visit, d messageAction, work *Work, ids []string) {
-	ctx, cancel := s.backgroundContext(v, workTimeout)
+func (s *Server) runAction(v *visit, d messageAction, work *BulkProgress, ids []string) {
+	ctx, cancel := s.backgroundContext(v, bulkTimeout)
 	defer cancel()
-	defer s.works.finish(work)
+	defer s.bulkJobs.finish(work)
 	defer s.cache.invalidate()
 	var all sync.WaitGroup
 	defer all.Wait()
-	places := make(chan struct{}, workConcurrency)
+	slots := make(chan struct{}, bulkConcurrency)
 	for _, id := range ids {
-		places <- struct{}{}
+		slots <- struct{}{}
 		all.Go(func() {
-			defer func() { <-places }()
-			trying, cancel := context.WithTimeout(ctx, messageTimeout)
+			defer func() { <-slots }()
+			attemptCtx, cancel := context.WithTimeout(ctx, messageTimeout)
 			defer cancel()
-			err := errBroken
+			err := errInternal
 			_ = panics.Try(s.o.Log, "action "+work.Act+" on "+id, func() {
-				if changed := checkUnchanged(trying, v, mail.MessageID(id)); changed != nil {
+				if changed := checkUnchanged(attemptCtx, v, mail.MessageID(id)); changed != nil {
 					err = changed
 					return
 				}
-				err = d.do(trying, v.api, mail.MessageID(id), v.PostForm)
+				err = d.do(attemptCtx, v.api, mail.MessageID(id), v.PostForm)
 			})
-			s.works.recordResult(work, err)
+			s.bulkJobs.recordResult(work, err)
 		})
 	}
 }
@@ -203,9 +203,9 @@ func (s *Server) runAction(v *visit, d messageAction, work *Work, ids []string) 
 // progressPage shows the progress or result of a bulk action.
 func (s *Server) progressPage(v *visit) (page, error) {
 	node := v.PathValue("node")
-	work, err := s.Work(v.PathValue("id")), error(nil)
+	work, err := s.BulkProgress(v.PathValue("id")), error(nil)
 	if node != s.o.Node {
-		work, err = s.o.Work(v.Context(), node, v.PathValue("id"))
+		work, err = s.o.BulkProgress(v.Context(), node, v.PathValue("id"))
 	}
 	switch {
 	case err != nil:
@@ -214,20 +214,20 @@ func (s *Server) progressPage(v *visit) (page, error) {
 		return problem(http.StatusNotFound, "The result of this action is no longer available", "The history of each message shows whether the action was applied."), nil
 	}
 	d := messageActions[work.Act]
-	main := notice{Acts: []presenter.Button{{Name: "Back", To: cmp.Or(work.Back, "/"), Main: work.Over}, {Name: "Overview", To: "/"}}}
+	main := notice{Actions: []presenter.Button{{Name: "Back", To: cmp.Or(work.Back, "/"), Main: work.Over}, {Name: "Overview", To: "/"}}}
 	if strings.HasPrefix(work.Back, "/messages") {
-		main.Acts[0].Name = "View messages"
+		main.Actions[0].Name = "View messages"
 	}
 	if work.One != "" {
-		main.Acts[0] = presenter.Button{Name: "View message", To: presenter.MessageURL(work.One), Main: work.Over}
+		main.Actions[0] = presenter.Button{Name: "View message", To: presenter.MessageURL(work.One), Main: work.Over}
 	}
 	reasons := slices.SortedFunc(maps.Keys(work.Left), func(a, b string) int {
 		return cmp.Or(cmp.Compare(work.Left[b], work.Left[a]), strings.Compare(a, b))
 	})
 	done := work.Tried
-	for _, why := range reasons {
-		done -= work.Left[why]
-		main.Left = append(main.Left, presenter.Of(presenter.Messages(uint64(work.Left[why])), ": ", presenter.Named(why)))
+	for _, reason := range reasons {
+		done -= work.Left[reason]
+		main.Left = append(main.Left, presenter.Of(presenter.Messages(uint64(work.Left[reason])), ": ", presenter.Untrusted(reason)))
 	}
 	main.Headline = presenter.Of(d.done, ": ", presenter.Messages(uint64(done)))
 	if work.Unknown > 0 {
@@ -237,5 +237,5 @@ func (s *Server) progressPage(v *visit) (page, error) {
 		main.Headline = presenter.Of(d.done, " so far: ", presenter.Count(uint64(done)), " of ", presenter.Messages(uint64(work.All)))
 		main.Notes = []presenter.Line{presenter.Of("The action continues if you leave this page.")}
 	}
-	return page{name: "done", title: fmt.Sprint(d.done, " ", done), here: "Messages", main: main, live: true, going: !work.Over}, nil
+	return page{name: "done", title: fmt.Sprint(d.done, " ", done), navEntry: "Messages", main: main, live: true, reload: !work.Over}, nil
 }

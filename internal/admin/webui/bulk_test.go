@@ -27,10 +27,10 @@ func TestLongActionProgressIsVisibleOnAnyNode(t *testing.T) {
 		})
 		keys := access.NewKeys(func(context.Context, []access.Key) []access.Key { return nil })
 		o := Options{
-			Door: access.New(access.Options{Keys: keys, Log: slog.New(slog.DiscardHandler)}), Keys: keys, Log: slog.New(slog.DiscardHandler),
-			Elsewhere: func() map[string]string { return nil }, As: func(string, string) *api.Client { return api.Within(slow) },
+			Auth: access.New(access.Options{Keys: keys, Log: slog.New(slog.DiscardHandler)}), Keys: keys, Log: slog.New(slog.DiscardHandler),
+			PeerURLs: func() map[string]string { return nil }, ClientFor: func(string, string) *api.Client { return api.NewInProcessClient(slow) },
 		}
-		var here *Server
+		var current *Server
 		open := func(node string) *Server {
 			o.Node = node
 			s, err := New(o)
@@ -39,17 +39,17 @@ func TestLongActionProgressIsVisibleOnAnyNode(t *testing.T) {
 			}
 			return s
 		}
-		o.Work = func(_ context.Context, node, id string) (*Work, error) {
+		o.BulkProgress = func(_ context.Context, node, id string) (*BulkProgress, error) {
 			if node != "n1" {
 				return nil, errors.New("gone")
 			}
-			return here.Work(id), nil
+			return current.BulkProgress(id), nil
 		}
-		here = open("n1")
-		there := open("n2")
+		current = open("n1")
+		remote := open("n2")
 		in := httptest.NewRecorder()
-		here.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, o.Door.Link("lena", access.Operate), nil))
-		ask := func(s *Server, method, path string, form url.Values) *httptest.ResponseRecorder {
+		current.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, o.Auth.LoginLink("lena", access.Operator), nil))
+		query := func(s *Server, method, path string, form url.Values) *httptest.ResponseRecorder {
 			r, w := httptest.NewRequest(method, path, strings.NewReader(form.Encode())), httptest.NewRecorder()
 			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 			for _, c := range in.Result().Cookies() {
@@ -58,26 +58,26 @@ func TestLongActionProgressIsVisibleOnAnyNode(t *testing.T) {
 			s.Handler().ServeHTTP(w, r)
 			return w
 		}
-		began := time.Now()
-		w := ask(here, http.MethodPost, "/act/retry", url.Values{"ids": {"06h9agcppr01frnsjry9 06h9agcppr01frnsjry8"}, "back": {"/messages?q=x"}})
+		start := time.Now()
+		w := query(current, http.MethodPost, "/act/retry", url.Values{"ids": {"06h9agcppr01frnsjry9 06h9agcppr01frnsjry8"}, "back": {"/messages?q=x"}})
 		at := w.Header().Get("Location")
-		if w.Code != http.StatusSeeOther || !strings.HasPrefix(at, "/done/n1/") || time.Since(began) > 10*time.Second {
-			t.Fatalf("POST /act/retry = %d to %s after %v, want a prompt redirect to the progress page: %s", w.Code, at, time.Since(began), w.Body)
+		if w.Code != http.StatusSeeOther || !strings.HasPrefix(at, "/done/n1/") || time.Since(start) > 10*time.Second {
+			t.Fatalf("POST /act/retry = %d to %s after %v, want a prompt redirect to the progress page: %s", w.Code, at, time.Since(start), w.Body)
 		}
-		for _, s := range []*Server{here, there} {
-			if w := ask(s, http.MethodGet, at, nil); !strings.Contains(w.Body.String(), "Retried so far: 0 of 2 messages") || !strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
+		for _, s := range []*Server{current, remote} {
+			if w := query(s, http.MethodGet, at, nil); !strings.Contains(w.Body.String(), "Retried so far: 0 of 2 messages") || !strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
 				t.Errorf("progress page on %s = %d %s, want 0 of 2 done and a refresh", s.o.Node, w.Code, w.Body)
 			}
 		}
 		close(release)
 		synctest.Wait()
-		for _, s := range []*Server{here, there} {
-			if w := ask(s, http.MethodGet, at, nil); !strings.Contains(w.Body.String(), "Retried: 2 messages") || strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
+		for _, s := range []*Server{current, remote} {
+			if w := query(s, http.MethodGet, at, nil); !strings.Contains(w.Body.String(), "Retried: 2 messages") || strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
 				t.Errorf("result page on %s = %d %s, want 2 done and no refresh", s.o.Node, w.Code, w.Body)
 			}
 		}
 		for path, status := range map[string]int{"/done/n1/x": http.StatusNotFound, "/done/n3/x": http.StatusServiceUnavailable} {
-			if w := ask(here, http.MethodGet, path, nil); w.Code != status || strings.Contains(w.Body.String(), "<h1>n3") {
+			if w := query(current, http.MethodGet, path, nil); w.Code != status || strings.Contains(w.Body.String(), "<h1>n3") {
 				t.Errorf("GET %s = %d %s, want %d", path, w.Code, w.Body, status)
 			}
 		}

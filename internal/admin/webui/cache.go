@@ -24,80 +24,80 @@ type cacheEntry struct {
 	result any
 	// next is the earliest time of the next refresh.
 	next time.Time
-	// began is when the last refresh started, and took the duration of the last one that finished.
-	began time.Time
-	took  time.Duration
+	// started is when the last refresh started, and duration the duration of the last one that finished.
+	started  time.Time
+	duration time.Duration
 	// refreshed is closed when the refresh in progress completes. It is nil if there is none.
 	refreshed chan struct{}
 }
 
 // entryLocked returns the entry for key, creating it if necessary. It clears a cache that has grown too large.
-func (s *queryCache) entryLocked(key string) *cacheEntry {
-	if s.entries == nil || len(s.entries) > maxCacheEntries {
-		s.entries = map[string]*cacheEntry{}
+func (c *queryCache) entryLocked(key string) *cacheEntry {
+	if c.entries == nil || len(c.entries) > maxCacheEntries {
+		c.entries = map[string]*cacheEntry{}
 	}
-	if s.entries[key] == nil {
-		s.entries[key] = &cacheEntry{}
+	if c.entries[key] == nil {
+		c.entries[key] = &cacheEntry{}
 	}
-	return s.entries[key]
+	return c.entries[key]
 }
 
 // invalidate clears the cache, so that a user who has changed something sees the effect.
-func (s *queryCache) invalidate() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.entries = nil
+func (c *queryCache) invalidate() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entries = nil
 }
 
 // shutdown prevents new queries and waits for those in progress.
-func (s *queryCache) shutdown() {
-	s.mu.Lock()
-	s.closed = true
-	s.mu.Unlock()
-	s.running.Wait()
+func (c *queryCache) shutdown() {
+	c.mu.Lock()
+	c.closed = true
+	c.mu.Unlock()
+	c.running.Wait()
 }
 
-// pace selects the cache policy for a kind of query.
-type pace int
+// queryClass selects the cache policy for a kind of query.
+type queryClass int
 
 const (
-	// seldom is for queries that are slow if the queue is large.
-	seldom pace = iota
-	// often is for data that the overview requires. It comes from other nodes, which may be slow under full
+	// slowQuery is for queries that are slow if the queue is large.
+	slowQuery queryClass = iota
+	// overviewQuery is for data that the overview requires. It comes from other nodes, which may be slow under full
 	// load.
-	often
-	// counts is for data without which a statistics page is empty.
-	counts
+	overviewQuery
+	// statsQuery is for data without which a statistics page is empty.
+	statsQuery
 )
 
 // cachePolicy controls how a cached result is used. A result older than fresh is refreshed in the background.
 // Once it is older than good, a page waits up to maxWait for the refresh. A result older than kept is not
 // shown.
-type cachePolicy struct{ fresh, good, maxWait, kept time.Duration }
+type cachePolicy struct{ fresh, stale, maxWait, retention time.Duration }
 
-var paces = map[pace]cachePolicy{
-	seldom: {fresh: 15 * time.Second, good: 20 * time.Second, maxWait: 60 * time.Millisecond, kept: time.Minute},
-	often:  {fresh: time.Second, good: 5 * time.Second, maxWait: pageTimeout, kept: 5 * time.Second},
-	counts: {fresh: 10 * time.Second, good: 10 * time.Second, maxWait: pageTimeout, kept: 20 * time.Second},
+var cachePolicies = map[queryClass]cachePolicy{
+	slowQuery:     {fresh: 15 * time.Second, stale: 20 * time.Second, maxWait: 60 * time.Millisecond, retention: time.Minute},
+	overviewQuery: {fresh: time.Second, stale: 5 * time.Second, maxWait: pageTimeout, retention: 5 * time.Second},
+	statsQuery:    {fresh: 10 * time.Second, stale: 10 * time.Second, maxWait: pageTimeout, retention: 20 * time.Second},
 }
 
 // policy returns the entry's cache policy. A seldom query that is quick, or has not run yet, is repeated
 // sooner and waited for, so that pages do not lag behind the command line.
-func (r *cacheEntry) policy(p pace) cachePolicy {
-	t := paces[p]
-	if p == seldom && r.took < quickQuery {
-		t.fresh = max(time.Second, restFactor*r.took)
-		t.good, t.maxWait = max(t.fresh, paces[often].good), max(t.maxWait, quickWait-time.Since(r.began))
+func (e *cacheEntry) policy(p queryClass) cachePolicy {
+	t := cachePolicies[p]
+	if p == slowQuery && e.duration < quickQuery {
+		t.fresh = max(time.Second, pauseFactor*e.duration)
+		t.stale, t.maxWait = max(t.fresh, cachePolicies[overviewQuery].stale), max(t.maxWait, quickWait-time.Since(e.started))
 	}
 	return t
 }
 
 const (
-	// A query is quick if it takes less than quickQuery. It is repeated after restFactor times its duration,
+	// A query is quick if it takes less than quickQuery. It is repeated after pauseFactor times its duration,
 	// and pages wait for it until quickWait after it began.
-	quickQuery = 250 * time.Millisecond
-	restFactor = 50
-	quickWait  = 500 * time.Millisecond
+	quickQuery  = 250 * time.Millisecond
+	pauseFactor = 50
+	quickWait   = 500 * time.Millisecond
 	// retryDelay is how long to wait before repeating a failed query.
 	retryDelay = time.Second
 	// maxCacheEntries is the size above which the cache is cleared.
@@ -107,26 +107,26 @@ const (
 // cached returns the cached result for key, refreshing it in the background according to p. It returns nil if
 // no result is available in time; a late one appears on the next page view. The result is shared by all users
 // and must not be modified.
-func cached[A any](s *Server, v *visit, key string, p pace, query func(context.Context) (*A, error)) *A {
+func cached[A any](s *Server, v *visit, key string, p queryClass, query func(context.Context) (*A, error)) *A {
 	s.cache.mu.Lock()
 	r := s.cache.entryLocked(key)
 	before, _ := r.result.(*A)
 	age := time.Since(r.at)
 	if r.refreshed == nil && !time.Now().Before(r.next) && !s.cache.closed {
-		r.refreshed, r.began = make(chan struct{}), time.Now()
+		r.refreshed, r.started = make(chan struct{}), time.Now()
 		s.cache.running.Go(func() { refreshEntry(s, v, key, p, r, query) })
 	}
-	coming, t := r.refreshed, r.policy(p)
+	refreshed, t := r.refreshed, r.policy(p)
 	s.cache.mu.Unlock()
-	good := t.good
+	staleAfter := t.stale
 	if v.isLiveUpdate() {
-		good = t.fresh // the page is already displayed, so its update can afford to wait
+		staleAfter = t.fresh // the page is already displayed, so its update can afford to wait
 	}
-	if coming != nil && !v.prefetch && (before == nil || age >= good) {
+	if refreshed != nil && !v.prefetch && (before == nil || age >= staleAfter) {
 		timer := time.NewTimer(t.maxWait)
 		defer timer.Stop()
 		select {
-		case <-coming:
+		case <-refreshed:
 			s.cache.mu.Lock()
 			before, _ = r.result.(*A)
 			age = time.Since(r.at)
@@ -135,29 +135,29 @@ func cached[A any](s *Server, v *visit, key string, p pace, query func(context.C
 		case <-v.Context().Done():
 		}
 	}
-	if age < t.kept {
+	if age < t.retention {
 		return before
 	}
 	return nil
 }
 
 // refreshEntry runs a query and stores its result in r.
-func refreshEntry[A any](s *Server, v *visit, key string, p pace, r *cacheEntry, query func(context.Context) (*A, error)) {
+func refreshEntry[A any](s *Server, v *visit, key string, p queryClass, r *cacheEntry, query func(context.Context) (*A, error)) {
 	ctx, cancel := s.backgroundContext(v, pageTimeout)
 	defer cancel()
-	var answer *A
+	var response *A
 	_ = panics.Try(s.o.Log, key, func() {
 		var err error
-		if answer, err = query(ctx); err != nil {
-			answer = nil
+		if response, err = query(ctx); err != nil {
+			response = nil
 		}
 	})
 	now := time.Now()
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()
-	r.took = now.Sub(r.began)
-	if r.next = now.Add(retryDelay); answer != nil { // on failure, keep the previous result
-		r.at, r.result, r.next = now, answer, now.Add(r.policy(p).fresh)
+	r.duration = now.Sub(r.started)
+	if r.next = now.Add(retryDelay); response != nil { // on failure, keep the previous result
+		r.at, r.result, r.next = now, response, now.Add(r.policy(p).fresh)
 	}
 	close(r.refreshed)
 	r.refreshed = nil

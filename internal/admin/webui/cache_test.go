@@ -28,8 +28,8 @@ func visiting(t *testing.T, role string, node http.HandlerFunc, sites map[string
 	t.Helper()
 	keys := access.NewKeys(func(context.Context, []access.Key) []access.Key { return nil })
 	s, err := New(Options{
-		Node: "n1", Door: access.New(access.Options{Keys: keys, Log: slog.New(slog.DiscardHandler)}), Keys: keys, Log: slog.New(slog.DiscardHandler),
-		Elsewhere: func() map[string]string { return nil }, As: func(string, string) *api.Client { return api.Within(node) },
+		Node: "n1", Auth: access.New(access.Options{Keys: keys, Log: slog.New(slog.DiscardHandler)}), Keys: keys, Log: slog.New(slog.DiscardHandler),
+		PeerURLs: func() map[string]string { return nil }, ClientFor: func(string, string) *api.Client { return api.NewInProcessClient(node) },
 		Sites: func(_ context.Context, name string) map[string]*api.Sites {
 			if sites[name] == nil {
 				return map[string]*api.Sites{"n1": {}}
@@ -41,7 +41,7 @@ func visiting(t *testing.T, role string, node http.HandlerFunc, sites map[string
 		t.Fatal(err)
 	}
 	in := httptest.NewRecorder()
-	s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Door.Link("lena", role), nil))
+	s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Auth.LoginLink("lena", role), nil))
 	return &visitor{s, in.Result().Cookies()}
 }
 
@@ -59,18 +59,18 @@ func (v *visitor) open(path string) *httptest.ResponseRecorder {
 func TestOverviewIsServedFromCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var version atomic.Int64
-		v := visiting(t, access.Look, func(w http.ResponseWriter, _ *http.Request) {
+		v := visiting(t, access.Viewer, func(w http.ResponseWriter, _ *http.Request) {
 			time.Sleep(300 * time.Millisecond)
 			w.Header().Set("Content-Type", "application/json")
 			_, _ = w.Write([]byte(`{"nodes":[{"name":"n1","alive":true,"version":"v` + strconv.FormatInt(version.Add(1), 10) + `"}]}`))
 		}, nil)
 		defer v.cache.shutdown()
-		open := func(least, most time.Duration) string {
+		open := func(minimum, highest time.Duration) string {
 			t.Helper()
-			began := time.Now()
+			start := time.Now()
 			w := v.open("/")
-			if took := time.Since(began); w.Code != http.StatusOK || took < least || took > most {
-				t.Errorf("GET / = %d after %v, want 200 after %v to %v", w.Code, took, least, most)
+			if elapsed := time.Since(start); w.Code != http.StatusOK || elapsed < minimum || elapsed > highest {
+				t.Errorf("GET / = %d after %v, want 200 after %v to %v", w.Code, elapsed, minimum, highest)
 			}
 			return regexp.MustCompile(`>v\d+`).FindString(w.Body.String())
 		}
@@ -90,7 +90,7 @@ func TestOverviewIsServedFromCache(t *testing.T) {
 
 // After stopping a node, the user is not shown cached results.
 func TestStoppingNodeInvalidatesCache(t *testing.T) {
-	v := visiting(t, access.Operate, func(w http.ResponseWriter, _ *http.Request) {
+	v := visiting(t, access.Operator, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write([]byte(`{}`))
 	}, nil)
@@ -98,7 +98,7 @@ func TestStoppingNodeInvalidatesCache(t *testing.T) {
 	v.open("/")
 	r := httptest.NewRequest(http.MethodPost, "/node/n1/stop", nil)
 	r.SetPathValue("name", "n1")
-	if _, err := v.stopNode(&visit{Request: r, api: v.o.As("lena", access.Operate)}); err != nil {
+	if _, err := v.stopNode(&visit{Request: r, api: v.o.ClientFor("lena", access.Operator)}); err != nil {
 		t.Fatal(err)
 	}
 	v.cache.mu.Lock()
@@ -111,29 +111,29 @@ func TestStoppingNodeInvalidatesCache(t *testing.T) {
 // A failed query does not remove the previous result while that is still valid.
 func TestCachedResultSurvivesFailedRefresh(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := visiting(t, access.Look, func(http.ResponseWriter, *http.Request) {}, nil)
+		v := visiting(t, access.Viewer, func(http.ResponseWriter, *http.Request) {}, nil)
 		defer v.cache.shutdown()
 		visit := &visit{Request: httptest.NewRequest(http.MethodGet, "/", nil)}
 		fails := false
-		ask := func() *int {
-			return cached(v.Server, visit, "x", often, func(context.Context) (*int, error) {
+		query := func() *int {
+			return cached(v.Server, visit, "x", overviewQuery, func(context.Context) (*int, error) {
 				if fails {
 					return nil, errors.New("no leader")
 				}
 				return new(int), nil
 			})
 		}
-		if ask() == nil {
+		if query() == nil {
 			t.Error("cached() = nil, want a result")
 		}
 		fails = true
 		for _, x := range []struct {
-			after time.Duration
-			told  bool
+			after    time.Duration
+			reported bool
 		}{{2 * time.Second, true}, {2 * time.Second, true}, {2 * time.Second, false}, {time.Hour, false}} {
 			time.Sleep(x.after)
-			if got := ask() != nil; got != x.told {
-				t.Errorf("%v later: cached() has a result: %v, want %v", x.after, got, x.told)
+			if got := query() != nil; got != x.reported {
+				t.Errorf("%v later: cached() has a result: %v, want %v", x.after, got, x.reported)
 			}
 			synctest.Wait()
 		}
@@ -142,21 +142,21 @@ func TestCachedResultSurvivesFailedRefresh(t *testing.T) {
 
 // A panic in a page, a query or an action affects only that one.
 func TestPanicsAreContained(t *testing.T) {
-	v := visiting(t, access.Operate, func(http.ResponseWriter, *http.Request) { panic("no such shard") }, nil)
+	v := visiting(t, access.Operator, func(http.ResponseWriter, *http.Request) { panic("no such shard") }, nil)
 	defer v.cache.shutdown()
-	defer v.works.shutdown()
+	defer v.bulkJobs.shutdown()
 	for path, want := range map[string]string{"/apps": "Internal error", "/cluster": "internal error", "/": "is not responding"} {
 		if w := v.open(path); !strings.Contains(w.Body.String(), want) {
 			t.Errorf("GET %s = %d %s, want it to contain %q", path, w.Code, w.Body, want)
 		}
 	}
-	work, over := &Work{Act: "retry", Left: map[string]int{}}, make(chan struct{})
-	v.works.start(work, func() {
-		defer close(over)
+	work, done := &BulkProgress{Act: "retry", Left: map[string]int{}}, make(chan struct{})
+	v.bulkJobs.start(work, func() {
+		defer close(done)
 		v.runAction(&visit{Request: httptest.NewRequest(http.MethodPost, "/", nil)}, messageActions["retry"], work, []string{"06h9agcppr01frnsjry9"})
 	})
-	<-over
-	if work.Left[errBroken.Error()] != 1 || !work.Over {
+	<-done
+	if work.Left[errInternal.Error()] != 1 || !work.Over {
 		t.Errorf("work = %+v, want it finished with one errBroken", work)
 	}
 }
@@ -167,7 +167,7 @@ func TestSuspendFormOffersLikelyScopeFirst(t *testing.T) {
 		"mx1.campus.example": {Sites: []api.Site{{Key: "mx1.campus.example:25 smtp try", Hosts: []string{"mx1.campus.example"}}}},
 		"discard":            {Sites: []api.Site{{Key: "discard"}}},
 	}
-	v := visiting(t, access.Operate, func(w http.ResponseWriter, _ *http.Request) {
+	v := visiting(t, access.Operator, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write([]byte(`{}`))
 	}, host)
@@ -191,7 +191,7 @@ func TestSuspendFormOffersLikelyScopeFirst(t *testing.T) {
 // After a user has resumed mail on this node, a node that has not applied that yet does not bring the suspension
 // back.
 func TestPagesShowThisNodesSuspensions(t *testing.T) {
-	v := visiting(t, access.Operate, func(w http.ResponseWriter, _ *http.Request) {
+	v := visiting(t, access.Operator, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write([]byte(`{}`))
 	}, nil)
@@ -199,7 +199,7 @@ func TestPagesShowThisNodesSuspensions(t *testing.T) {
 	for _, suspendedOn := range []string{"n1", "n2"} {
 		v.o.Sites = func(context.Context, string) map[string]*api.Sites {
 			all := map[string]*api.Sites{"n1": {}, "n2": {}, "n3": nil}
-			all[suspendedOn].Orders = []api.Order{{Subject: "domain", Name: "away.example", By: "lena", Why: "they move"}}
+			all[suspendedOn].Suspensions = []api.SiteSuspension{{Subject: "domain", Name: "away.example", By: "lena", Reason: "they move"}}
 			return all
 		}
 		v.cache.invalidate()

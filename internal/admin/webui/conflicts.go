@@ -47,8 +47,8 @@ func checkUnchanged(ctx context.Context, v *visit, id mail.MessageID) error {
 	return nil
 }
 
-// conflictingOrder returns a suspension of the same mail that was created since the form was opened, or nil.
-func (s *Server) conflictingOrder(v *visit, o orderTarget) *api.Order {
+// conflictingSuspension returns a suspension of the same mail that was created since the form was opened, or nil.
+func (s *Server) conflictingSuspension(v *visit, o suspensionTarget) *api.SiteSuspension {
 	seen, ok := formOpenedAt(v)
 	if !ok {
 		return nil
@@ -57,8 +57,8 @@ func (s *Server) conflictingOrder(v *visit, o orderTarget) *api.Order {
 		if sites == nil {
 			continue
 		}
-		for i := range sites.Orders {
-			other := &sites.Orders[i]
+		for i := range sites.Suspensions {
+			other := &sites.Suspensions[i]
 			same := other.Subject == o.subject || o.subject == "site" && other.Subject == "domain"
 			if same && strings.EqualFold(other.Name, o.name) && other.At.After(seen) {
 				return other

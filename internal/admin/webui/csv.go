@@ -20,7 +20,7 @@ const maxExportRows = 10_000
 // results.
 func (s *Server) exportCSV(v *visit) {
 	query := v.FormValue("q")
-	s.o.Log.InfoContext(v.Context(), "search", "by", v.who.Name, "query", query, "form", "csv")
+	s.o.Log.InfoContext(v.Context(), "search", "by", v.user.Name, "query", query, "form", "csv")
 	req := api.SearchRequest{Query: query, Limit: 1000, Zone: v.clock.Zone.String()}
 	found, err := v.api.Search(v.Context(), req)
 	switch {
@@ -40,7 +40,7 @@ func (s *Server) exportCSV(v *visit) {
 	out := csv.NewWriter(v.w)
 	defer out.Flush()
 	if found.OnlyRefused {
-		exportRefusals(v, out, req)
+		exportRejections(v, out, req)
 		return
 	}
 	_ = out.Write([]string{"id", "accepted", "state", "from", "to", "recipients", "subject", "host", "reply", "next"})
@@ -66,24 +66,24 @@ func (s *Server) exportCSV(v *visit) {
 	}
 }
 
-// exportRefusals writes the rejections that match a search as CSV rows.
-func exportRefusals(v *visit, out *csv.Writer, req api.SearchRequest) {
+// exportRejections writes the rejections that match a search as CSV rows.
+func exportRejections(v *visit, out *csv.Writer, req api.SearchRequest) {
 	_ = out.Write([]string{"refused", "times", "node", "stage", "client", "client_name", "helo", "login", "from", "to", "rule", "reply"})
 	for rows := 0; rows < maxExportRows; {
-		found, err := v.api.Refusals(v.Context(), req)
+		found, err := v.api.Rejections(v.Context(), req)
 		if err != nil {
 			_ = out.Write([]string{"incomplete", cell(err.Error())})
 			return
 		}
-		for i := range found.Refusals {
-			r := &found.Refusals[i]
+		for i := range found.Rejections {
+			r := &found.Rejections[i]
 			row := []string{r.At.In(v.clock.Zone).Format(time.RFC3339), fmt.Sprint(r.Count)}
 			for _, text := range []string{r.Node, r.Stage, r.Client, r.ClientName, r.Helo, r.Login, r.From, strings.Join(r.To, " "), r.Rule, r.Reply} {
 				row = append(row, cell(text))
 			}
 			_ = out.Write(row)
 		}
-		if rows, req.Cursor = rows+len(found.Refusals), found.Cursor; req.Cursor == "" {
+		if rows, req.Cursor = rows+len(found.Rejections), found.Cursor; req.Cursor == "" {
 			for _, missing := range found.Missing {
 				_ = out.Write([]string{"incomplete", cell(missing)})
 			}

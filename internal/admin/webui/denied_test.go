@@ -21,7 +21,7 @@ func (r *recorded) RecordDenial(_ context.Context, user, command, target, role s
 func (r *recorded) RecordFailedLogin(client, name, _ string) { *r = append(*r, client+"|"+name) }
 
 func TestDeniedActionsAndFailedLoginsAreRecorded(t *testing.T) {
-	v, got := visiting(t, access.Look, func(http.ResponseWriter, *http.Request) {}, nil), recorded{}
+	v, got := visiting(t, access.Viewer, func(http.ResponseWriter, *http.Request) {}, nil), recorded{}
 	defer v.cache.shutdown()
 	v.o.Records = &got
 	for _, path := range []string{"/act/remove", "/site/x.example/suspend", "/config/confirm", "/login"} {
@@ -39,7 +39,7 @@ func TestDeniedActionsAndFailedLoginsAreRecorded(t *testing.T) {
 }
 
 func TestFailedLoginFromUnknownAddress(t *testing.T) {
-	v, got := visiting(t, access.Look, func(http.ResponseWriter, *http.Request) {}, nil), recorded{}
+	v, got := visiting(t, access.Viewer, func(http.ResponseWriter, *http.Request) {}, nil), recorded{}
 	defer v.cache.shutdown()
 	v.o.Records = &got
 	r := httptest.NewRequest(http.MethodPost, "/login", strings.NewReader("name=ann&password=outdated"))

@@ -21,18 +21,18 @@ const (
 // and the time of each update.
 func (s *Server) streamUpdates(w http.ResponseWriter, r *http.Request) {
 	at, err := url.Parse(localPath(r.FormValue("page")))
-	who := s.o.Door.Who(r)
-	if err != nil || who.Role == "" {
+	user := s.o.Auth.Authenticate(r)
+	if err != nil || user.Role == "" {
 		http.Error(w, "not logged in", http.StatusUnauthorized)
 		return
 	}
-	leave, ok := s.perUser.Enter(who.Name)
+	release, ok := s.perUser.Acquire(user.Name)
 	if !ok {
 		w.Header().Set("Retry-After", "60")
 		http.Error(w, "live updates are unavailable because you have too many pages open", http.StatusServiceUnavailable)
 		return
 	}
-	defer leave()
+	defer release()
 	select {
 	case s.streams <- struct{}{}:
 		defer func() { <-s.streams }()
@@ -52,7 +52,7 @@ func (s *Server) streamUpdates(w http.ResponseWriter, r *http.Request) {
 	}
 	tick := time.NewTicker(liveInterval)
 	defer tick.Stop()
-	over := time.After(maxStreamAge)
+	expired := time.After(maxStreamAge)
 	for last := []byte(nil); ; {
 		now, known := s.renderMain(r, at)
 		if !known {
@@ -71,14 +71,14 @@ func (s *Server) streamUpdates(w http.ResponseWriter, r *http.Request) {
 			if !sendEvent("wait", "") {
 				return
 			}
-		case !sendEvent("asof", clock.Exactly(clock.Now)):
+		case !sendEvent("asof", clock.WithSeconds(clock.Now)):
 			return
 		default:
 			last = now
 		}
 		select {
 		case <-tick.C:
-		case <-over:
+		case <-expired:
 			return
 		case <-r.Context().Done():
 			return
@@ -89,7 +89,7 @@ func (s *Server) streamUpdates(w http.ResponseWriter, r *http.Request) {
 // renderMain renders the main content of the page at the given URL for the user of r. known is false if the
 // session has ended.
 func (s *Server) renderMain(r *http.Request, at *url.URL) (part []byte, known bool) {
-	if s.o.Door.Who(r).Role == "" {
+	if s.o.Auth.Authenticate(r).Role == "" {
 		return nil, false
 	}
 	ctx := context.WithValue(r.Context(), partKey{}, &part)
@@ -103,6 +103,6 @@ func (s *Server) renderMain(r *http.Request, at *url.URL) (part []byte, known bo
 // discardWriter is a ResponseWriter that discards its output.
 type discardWriter struct{ header http.Header }
 
-func (n discardWriter) Header() http.Header         { return n.header }
-func (n discardWriter) WriteHeader(int)             {}
-func (n discardWriter) Write(b []byte) (int, error) { return len(b), nil }
+func (w discardWriter) Header() http.Header         { return w.header }
+func (w discardWriter) WriteHeader(int)             {}
+func (w discardWriter) Write(b []byte) (int, error) { return len(b), nil }

@@ -14,44 +14,44 @@ import (
 
 // loginForm is the template data of the login page.
 type loginForm struct {
-	Headline, Text, Mistake string
-	Passwords               bool
-	Provider                string
-	Name, Back              string
-	Ways                    []string
+	Headline, Text, Error string
+	Passwords             bool
+	Provider              string
+	Name, Back            string
+	Instructions          []string
 }
 
 // serveUnauthenticated responds to a request without a valid session, normally with the login page. A
 // cross-site GET is first reloaded from our own page, because browsers withhold the SameSite=Strict session
 // cookie from it.
-func (s *Server) serveUnauthenticated(w http.ResponseWriter, r *http.Request, who access.Person) {
+func (s *Server) serveUnauthenticated(w http.ResponseWriter, r *http.Request, user access.User) {
 	if part, ok := r.Context().Value(partKey{}).(*[]byte); ok {
 		*part = nil
 		return
 	}
 	if r.Header.Get("Sec-Fetch-Site") == "cross-site" && r.Method == http.MethodGet {
-		s.render(w, "login", http.StatusOK, templates.Frame{Title: "Redirecting…", Again: templates.Again{To: r.URL.RequestURI()}, Main: loginForm{Headline: "Redirecting…"}})
+		s.render(w, "login", http.StatusOK, templates.Frame{Title: "Redirecting…", Refresh: templates.Refresh{To: r.URL.RequestURI()}, Main: loginForm{Headline: "Redirecting…"}})
 		return
 	}
-	mistake := ""
-	if who.Name != "" {
-		mistake = who.Name + " no longer has access to the web UI."
+	errorText := ""
+	if user.Name != "" {
+		errorText = user.Name + " no longer has access to the web UI."
 	}
 	back := "/"
 	if r.Method == http.MethodGet {
 		back = r.URL.RequestURI()
 	}
-	s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: back, Mistake: mistake})
+	s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: back, Error: errorText})
 }
 
 // renderLogin writes the login page with the configured login methods.
 func (s *Server) renderLogin(w http.ResponseWriter, status int, e loginForm) {
 	e.Headline = "Log in"
-	e.Passwords, e.Provider = s.o.Door.Ways()
+	e.Passwords, e.Provider = s.o.Auth.LoginMethods()
 	if !e.Passwords && e.Provider == "" {
 		e.Text = "Password login is not configured."
 	}
-	e.Ways = append(e.Ways, "To log in without a password, import an administrator certificate into your browser, or run “quorumta web” on a node to get a login link.")
+	e.Instructions = append(e.Instructions, "To log in without a password, import an administrator certificate into your browser, or run “quorumta web” on a node to get a login link.")
 	s.render(w, "login", status, templates.Frame{Title: "Log in", Main: e})
 }
 
@@ -72,7 +72,7 @@ func (s *Server) showLogin(w http.ResponseWriter, r *http.Request) {
 // login handles a password login and redirects to the requested page.
 func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	name, to := r.PostFormValue("name"), localPath(r.PostFormValue("to"))
-	if err := s.o.Door.Login(w, r, name, r.PostFormValue("password")); err != nil {
+	if err := s.o.Auth.Login(w, r, name, r.PostFormValue("password")); err != nil {
 		if s.o.Records != nil {
 			client := "unknown" // a local proxy has not passed on the address
 			if addr := clientlimit.RequestAddr(r); addr.IsValid() {
@@ -80,7 +80,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 			}
 			s.o.Records.RecordFailedLogin(client, name, err.Error())
 		}
-		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: to, Name: name, Mistake: sentence(err.Error())})
+		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: to, Name: name, Error: sentence(err.Error())})
 		return
 	}
 	s.prefetchOverview(r)
@@ -99,26 +99,26 @@ func sentence(text string) string {
 // startOpenID redirects the browser to the OpenID provider.
 func (s *Server) startOpenID(w http.ResponseWriter, r *http.Request) {
 	to := localPath(r.FormValue("to"))
-	if _, provider := s.o.Door.Ways(); provider == "" {
+	if _, provider := s.o.Auth.LoginMethods(); provider == "" {
 		s.renderLogin(w, http.StatusNotFound, loginForm{Back: to})
 		return
 	}
-	if err := s.o.Door.Send(w, r, to); err != nil {
+	if err := s.o.Auth.BeginOpenID(w, r, to); err != nil {
 		s.o.Log.WarnContext(r.Context(), "OpenID login to the web UI is unavailable", "error", err)
-		s.renderLogin(w, http.StatusBadGateway, loginForm{Back: to, Mistake: "The OpenID provider is not responding. Try again in a moment, or use another login method."})
+		s.renderLogin(w, http.StatusBadGateway, loginForm{Back: to, Error: "The OpenID provider is not responding. Try again in a moment, or use another login method."})
 	}
 }
 
 // finishOpenID completes a login when the browser returns from the OpenID provider.
 func (s *Server) finishOpenID(w http.ResponseWriter, r *http.Request) {
-	if _, provider := s.o.Door.Ways(); provider == "" {
+	if _, provider := s.o.Auth.LoginMethods(); provider == "" {
 		s.renderLogin(w, http.StatusNotFound, loginForm{Back: "/"})
 		return
 	}
-	to, err := s.o.Door.Back(w, r)
+	to, err := s.o.Auth.FinishOpenID(w, r)
 	if err != nil {
 		s.o.Log.WarnContext(r.Context(), "OpenID login to the web UI refused", "error", err)
-		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: "/", Mistake: sentence(err.Error())})
+		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: "/", Error: sentence(err.Error())})
 		return
 	}
 	s.prefetchOverview(r)
@@ -128,13 +128,13 @@ func (s *Server) finishOpenID(w http.ResponseWriter, r *http.Request) {
 // redirectByPage serves a page that navigates to the given path. An HTTP redirect would still count as
 // cross-site, and the browser would withhold the session cookie.
 func (s *Server) redirectByPage(w http.ResponseWriter, to string) {
-	s.render(w, "login", http.StatusOK, templates.Frame{Title: "Redirecting…", Again: templates.Again{To: to}, Main: loginForm{Headline: "Redirecting…"}})
+	s.render(w, "login", http.StatusOK, templates.Frame{Title: "Redirecting…", Refresh: templates.Refresh{To: to}, Main: loginForm{Headline: "Redirecting…"}})
 }
 
 // loginByLink starts a session from a link printed by "quorumta web".
 func (s *Server) loginByLink(w http.ResponseWriter, r *http.Request) {
-	if !s.o.Door.Enter(w, r) {
-		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: "/", Mistake: "This login link is invalid or has expired. Run “quorumta web” to get a new one."})
+	if !s.o.Auth.LoginWithLink(w, r) {
+		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: "/", Error: "This login link is invalid or has expired. Run “quorumta web” to get a new one."})
 		return
 	}
 	s.prefetchOverview(r)
@@ -144,7 +144,7 @@ func (s *Server) loginByLink(w http.ResponseWriter, r *http.Request) {
 // logout ends the session and shows the login page.
 func (s *Server) logout(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Sec-Fetch-Site") != "cross-site" { // other sites must not end a session
-		s.o.Door.Leave(w, r)
+		s.o.Auth.Logout(w, r)
 	}
 	s.renderLogin(w, http.StatusOK, loginForm{Back: "/"})
 }

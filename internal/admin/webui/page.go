@@ -20,7 +20,7 @@ import (
 // visit is a request from an authenticated user.
 type visit struct {
 	*http.Request
-	who   access.Person
+	user  access.User
 	api   *api.Client
 	clock presenter.Clock
 	w     http.ResponseWriter
@@ -29,7 +29,7 @@ type visit struct {
 }
 
 // canOperate reports whether the user has at least the operator role.
-func (v *visit) canOperate() bool { return v.who.May(access.Operate) }
+func (v *visit) canOperate() bool { return v.user.HasRole(access.Operator) }
 
 // isLiveUpdate reports whether the request renders an update for a page that is already open.
 func (v *visit) isLiveUpdate() bool { return v.Context().Value(partKey{}) != nil }
@@ -40,15 +40,15 @@ type page struct {
 	name  string
 	main  any
 	title string
-	// here is the active navigation entry.
-	here  string
-	query string
-	// ready focuses the search box.
-	ready bool
+	// navEntry is the active navigation entry.
+	navEntry string
+	query    string
+	// focusSearch focuses the search box.
+	focusSearch bool
 	// live enables live updates.
 	live bool
-	// going makes the page reload soon, even without JavaScript.
-	going  bool
+	// reload makes the page reload soon, even without JavaScript.
+	reload bool
 	status int
 	// to, if set, redirects the browser instead.
 	to string
@@ -64,22 +64,22 @@ type handler func(v *visit)
 // error.
 func (s *Server) requireRole(role string, next handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		who := s.o.Door.Who(r)
+		user := s.o.Auth.Authenticate(r)
 		switch {
-		case who.Role == "":
-			s.serveUnauthenticated(w, r, who)
+		case user.Role == "":
+			s.serveUnauthenticated(w, r, user)
 			return
-		case !who.May(role):
+		case !user.HasRole(role):
 			if r.Method == http.MethodPost && s.o.Records != nil {
-				s.o.Records.RecordDenial(r.Context(), who.Name, commandName(r), cmp.Or(r.PathValue("name"), r.PathValue("id")), roleNames[role])
+				s.o.Records.RecordDenial(r.Context(), user.Name, commandName(r), cmp.Or(r.PathValue("name"), r.PathValue("id")), roleNames[role])
 			}
-			v := &visit{Request: r, who: who, clock: clockOf(r), w: w}
-			s.writePage(v, problem(http.StatusForbidden, "Permission denied", "This page requires the "+roleNames[role]+" role. Your role is "+roleNames[who.Role]+"."))
+			v := &visit{Request: r, user: user, clock: clockOf(r), w: w}
+			s.writePage(v, problem(http.StatusForbidden, "Permission denied", "This page requires the "+roleNames[role]+" role. Your role is "+roleNames[user.Role]+"."))
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 		defer cancel()
-		next(&visit{Request: r.WithContext(ctx), who: who, api: s.o.As(who.Name, who.Role), clock: clockOf(r), w: w})
+		next(&visit{Request: r.WithContext(ctx), user: user, api: s.o.ClientFor(user.Name, user.Role), clock: clockOf(r), w: w})
 	})
 }
 
@@ -95,8 +95,8 @@ func commandName(r *http.Request) string {
 	if _, known := messageActions[r.PathValue("act")]; known {
 		return "queue " + r.PathValue("act")
 	}
-	if order := r.PathValue("order"); order == "suspend" || order == "resume" {
-		return "site " + order
+	if operation := r.PathValue("order"); operation == "suspend" || operation == "resume" {
+		return "site " + operation
 	}
 	return cmp.Or(routeCommands[r.Pattern], r.Pattern)
 }
@@ -119,7 +119,7 @@ func (s *Server) pageHandler(role string, f func(*visit) (page, error)) http.Han
 		}
 		if part, ok := v.Context().Value(partKey{}).(*[]byte); ok {
 			if p.live {
-				*part, _ = s.book.Main(p.name, p.main)
+				*part, _ = s.templates.RenderMain(p.name, p.main)
 			}
 			return
 		}
@@ -134,7 +134,7 @@ func (s *Server) pageHandler(role string, f func(*visit) (page, error)) http.Han
 // isUnavailable reports whether err means that the cluster did not respond, as opposed to rejecting the
 // request.
 func isUnavailable(v *visit, err error) bool {
-	return err != nil && (errors.Is(err, api.ErrNoMajority) || v.Context().Err() != nil)
+	return err != nil && (errors.Is(err, api.ErrNoQuorum) || v.Context().Err() != nil)
 }
 
 // errorPage returns the page for a failed API call.
@@ -150,9 +150,9 @@ func errorPage(v *visit, err error) page {
 
 // problem returns an error page with the given status, headline and notes.
 func problem(status int, headline string, notes ...string) page {
-	main := notice{Headline: presenter.Of(headline), Acts: []presenter.Button{{Name: "Overview", To: "/"}, {Name: "Cluster", To: "/cluster"}}}
+	main := notice{Headline: presenter.Of(headline), Actions: []presenter.Button{{Name: "Overview", To: "/"}, {Name: "Cluster", To: "/cluster"}}}
 	for _, n := range notes {
-		main.Notes = append(main.Notes, presenter.Of(presenter.Named(n)))
+		main.Notes = append(main.Notes, presenter.Of(presenter.Untrusted(n)))
 	}
 	return page{name: "problem", title: headline, main: main, status: status}
 }
@@ -162,44 +162,44 @@ type notice struct {
 	Headline presenter.Line
 	Notes    []presenter.Line
 	Left     []presenter.Line
-	Acts     []presenter.Button
+	Actions  []presenter.Button
 }
 
 // roleNames maps the stored value of a role to the name that users see.
-var roleNames = map[string]string{access.Look: "viewer", access.Operate: "operator", access.Administer: "admin"}
+var roleNames = map[string]string{access.Viewer: "viewer", access.Operator: "operator", access.Admin: "admin"}
 
 // writePage renders p with the navigation and footer, and writes it to the client.
 func (s *Server) writePage(v *visit, p page) {
 	f := templates.Frame{
-		Title: p.title, Who: v.who.Name, Does: roleNames[v.who.Role], CanLeave: v.who.Leaves, Query: p.query, Ready: p.ready,
-		Zone: v.clock.Zone.String(), AsOf: v.clock.Exactly(v.clock.Now), Zoned: v.clock.Called(), Node: s.o.Node, Main: p.main, Again: templates.Again{Soon: p.going},
+		Title: p.title, User: v.user.Name, Role: roleNames[v.user.Role], CanLogOut: v.user.CanLogOut, Query: p.query, FocusSearch: p.focusSearch,
+		Zone: v.clock.Zone.String(), AsOf: v.clock.WithSeconds(v.clock.Now), ZoneNote: v.clock.ZoneNote(), Node: s.o.Node, Main: p.main, Refresh: templates.Refresh{Soon: p.reload},
 	}
 	f.Pages = []templates.Page{
 		{Name: "Overview", To: "/"}, {Name: "Messages", To: "/messages"}, {Name: "Destinations", To: "/sites"}, {Name: "Senders", To: "/senders"},
 		{Name: "Charts", To: "/charts"}, {Name: "Cluster", To: "/cluster"}, {Name: "Apps", To: "/apps"}, {Name: "Audit", To: "/audit"},
 	}
 	for i := range f.Pages {
-		f.Pages[i].Here = f.Pages[i].Name == p.here
+		f.Pages[i].Current = f.Pages[i].Name == p.navEntry
 	}
-	here := v.URL.RequestURI()
+	current := v.URL.RequestURI()
 	if p.live {
-		f.Live = "/live?page=" + url.QueryEscape(here)
+		f.Live = "/live?page=" + url.QueryEscape(current)
 	}
 	connects := "connect-src 'self'"
-	for name, at := range s.o.Elsewhere() {
+	for name, at := range s.o.PeerURLs() {
 		if u, err := url.Parse(at); err == nil && !strings.ContainsAny(u.Host, ";,'[") {
 			connects += " " + u.Scheme + "://" + u.Host // the script probes which nodes respond
 		}
-		f.Elsewhere = append(f.Elsewhere, templates.Page{Name: name, To: strings.TrimSuffix(at, "/") + here})
+		f.OtherNodes = append(f.OtherNodes, templates.Page{Name: name, To: strings.TrimSuffix(at, "/") + current})
 	}
-	slices.SortFunc(f.Elsewhere, func(a, b templates.Page) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(f.OtherNodes, func(a, b templates.Page) int { return strings.Compare(a.Name, b.Name) })
 	v.w.Header().Set("Content-Security-Policy", strings.Replace(policy, "connect-src 'self'", connects, 1))
 	s.render(v.w, p.name, p.status, f)
 }
 
 // render executes the named template and writes the result. A status of 0 means 200.
 func (s *Server) render(w http.ResponseWriter, name string, status int, f templates.Frame) {
-	text, err := s.book.Whole(name, f)
+	text, err := s.templates.RenderPage(name, f)
 	if err != nil {
 		s.o.Log.Error("failed to render web UI page", "page", name, "error", err)
 		http.Error(w, "cannot render this page; see the node’s log for details", http.StatusInternalServerError)

@@ -14,18 +14,18 @@ import (
 
 // overviewPage shows whether mail is flowing and what needs attention.
 func (s *Server) overviewPage(v *visit) (page, error) {
-	return page{name: "overview", title: "Overview", here: "Overview", main: presenter.OverviewOf(v.clock, s.overviewData(v)), live: true, ready: true}, nil
+	return page{name: "overview", title: "Overview", navEntry: "Overview", main: presenter.OverviewOf(v.clock, s.overviewData(v)), live: true, focusSearch: true}, nil
 }
 
 // messagesPage shows the search form, and the messages and rejections that match its query.
 func (s *Server) messagesPage(v *visit) (page, error) {
 	query := strings.TrimSpace(v.FormValue("q"))
 	if query != "" {
-		s.o.Log.InfoContext(v.Context(), "search", "by", v.who.Name, "query", query)
+		s.o.Log.InfoContext(v.Context(), "search", "by", v.user.Name, "query", query)
 	}
-	p := page{name: "messages", title: "Messages", here: "Messages", query: query, ready: query == ""}
+	p := page{name: "messages", title: "Messages", navEntry: "Messages", query: query, focusSearch: query == ""}
 	if query == "" {
-		p.main = presenter.Unsearched("Search messages", "")
+		p.main = presenter.EmptySearchPage("Search messages", "")
 		return p, nil
 	}
 	req := api.SearchRequest{Query: query, Cursor: v.FormValue("cursor"), Limit: 100, Zone: v.clock.Zone.String()}
@@ -34,36 +34,36 @@ func (s *Server) messagesPage(v *visit) (page, error) {
 	case isUnavailable(v, err):
 		return p, err
 	case err != nil:
-		p.status, p.main = http.StatusBadRequest, presenter.Unsearched("Invalid search", sentence(err.Error()))
+		p.status, p.main = http.StatusBadRequest, presenter.EmptySearchPage("Invalid search", sentence(err.Error()))
 		return p, nil
 	}
 	if p.title = presenter.Visible(query); found.OnlyRefused {
-		refused, err := v.api.Refusals(v.Context(), req)
+		refused, err := v.api.Rejections(v.Context(), req)
 		if err == nil {
-			p.main = presenter.RefusalsOf(v.clock, query, found.Understood, refused)
+			p.main = presenter.RejectionsOf(v.clock, query, found.Interpretation, refused)
 		}
 		return p, err
 	}
 	if len(found.Messages) == 1 && found.Cursor == "" && isIDQuery(query, found.Messages[0].ID) {
 		return page{to: presenter.MessageURL(string(found.Messages[0].ID))}, nil
 	}
-	main := presenter.FoundOf(v.clock, query, found, v.canOperate())
-	if req.Limit = fewRefusals; req.Cursor == "" {
-		refused, err := v.api.Refusals(v.Context(), req)
+	main := presenter.SearchPageOf(v.clock, query, found, v.canOperate())
+	if req.Limit = maxShownRejections; req.Cursor == "" {
+		refused, err := v.api.Rejections(v.Context(), req)
 		if err != nil {
-			refused = &api.Refusals{Missing: []string{"rejected mail: " + err.Error()}}
+			refused = &api.Rejections{Missing: []string{"rejected mail: " + err.Error()}}
 		}
-		main.Beside(v.clock, query, refused)
+		main.AddRejections(v.clock, query, refused)
 	}
 	if len(found.Messages)+len(main.Refused.Rows) == 0 && found.Cursor == "" {
-		main.Meant(s.suggestQueries(v, query))
+		main.AddSuggestions(s.suggestQueries(v, query))
 	}
 	p.main = main
 	return p, nil
 }
 
-// fewRefusals is how many rejections are shown alongside the messages that a search finds.
-const fewRefusals = 5
+// maxShownRejections is how many rejections are shown alongside the messages that a search finds.
+const maxShownRejections = 5
 
 // isIDQuery reports whether query is the queue ID id or a Message-ID. Its only match is then opened directly.
 func isIDQuery(query string, id mail.MessageID) bool {
@@ -88,31 +88,31 @@ func (s *Server) messagePage(v *visit) (page, error) {
 	m.ListFrom(first)
 	main := struct {
 		presenter.Message
-		Acts []presenter.Button
+		Actions []presenter.Button
 	}{Message: m}
 	if m.Open {
 		s.addRouteFacts(v, &main.Message)
 	}
 	if m.Open && v.canOperate() {
-		main.Acts = actionButtons(m)
+		main.Actions = actionButtons(m)
 	}
-	if show.KeptUntil != nil && v.canOperate() {
-		main.Acts = []presenter.Button{{Name: "Resend…", To: presenter.MessageURL(string(id)) + "/resend"}}
+	if show.RetainedUntil != nil && v.canOperate() {
+		main.Actions = []presenter.Button{{Name: "Resend…", To: presenter.MessageURL(string(id)) + "/resend"}}
 	}
 	if !m.Open {
 		main.Facts = append(main.Facts, resendFacts(v)...)
 	}
-	if m.Lost.Sender != "" {
+	if m.Failure.Sender != "" {
 		s.findBounce(v, &main.Message)
 	}
-	if m.Lost.Unknown != "" {
+	if m.Failure.Unknown != "" {
 		s.suggestRecipients(v, &main.Message)
 	}
 	title := m.Subject
 	if title == "" {
 		title = string(id)
 	}
-	return page{name: "message", title: presenter.Visible(title), here: "Messages", main: main, live: true}, nil
+	return page{name: "message", title: presenter.Visible(title), navEntry: "Messages", main: main, live: true}, nil
 }
 
 // sitesPage lists the destinations, or redirects to the one named in the form.
@@ -120,25 +120,25 @@ func (s *Server) sitesPage(v *visit) (page, error) {
 	if name := strings.Trim(v.FormValue("name"), " @."); name != "" {
 		return page{to: presenter.SiteURL(mail.Fold(name))}, nil
 	}
-	return page{name: "sites", title: "Destinations", here: "Destinations", main: presenter.SitesOf(v.clock, s.allSites(v), s.backlog(v), v.canOperate()), live: true}, nil
+	return page{name: "sites", title: "Destinations", navEntry: "Destinations", main: presenter.SitesOf(v.clock, s.allSites(v), s.backlog(v), v.canOperate()), live: true}, nil
 }
 
 // sitePage shows the state of one destination or recipient domain.
 func (s *Server) sitePage(v *visit) (page, error) {
-	k := presenter.SiteKnown{Name: v.PathValue("name")}
+	k := presenter.SiteInput{Name: v.PathValue("name")}
 	k.Nodes, k.Backlog = s.sitesByNode(v, k.Name), s.backlog(v)
 	if _, err := netip.ParseAddr(k.Name); err != nil && !strings.ContainsAny(k.Name, " :") { // it may be a domain
 		k.Term = presenter.Term("to", k.Name)
 		k.Open, k.Latest, k.Outcomes = s.search(v, k.Term+" is:open"), s.search(v, k.Term+" since:1d"), s.outcomes(v, k.Name)
 	}
-	if k.Term == "" || k.Nodes.Known() && !hasMessages(k.Open) && !hasMessages(k.Latest) {
+	if k.Term == "" || k.Nodes.HasMatch() && !hasMessages(k.Open) && !hasMessages(k.Latest) {
 		k.UseHost(s.allSites(v))
 		k.Open = s.search(v, k.Term+" is:open")
 	} else if hasMessages(k.Open) {
 		s.resolveDomainSite(v, &k)
 	}
-	k.Day = s.chart(v, k.ChartRequest(), seldom)
-	return page{name: "site", title: presenter.Visible(k.Name), here: "Destinations", main: presenter.SiteOf(v.clock, &k, v.canOperate()), live: true}, nil
+	k.Day = s.chart(v, k.ChartRequest(), slowQuery)
+	return page{name: "site", title: presenter.Visible(k.Name), navEntry: "Destinations", main: presenter.SiteOf(v.clock, &k, v.canOperate()), live: true}, nil
 }
 
 // hasMessages reports whether a search is available and has found anything.
@@ -150,5 +150,5 @@ func (s *Server) clusterPage(v *visit) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	return page{name: "cluster", title: "Cluster", here: "Cluster", main: presenter.ClusterOf(v.clock, status, v.canOperate()), live: true}, nil
+	return page{name: "cluster", title: "Cluster", navEntry: "Cluster", main: presenter.ClusterOf(v.clock, status, v.canOperate()), live: true}, nil
 }

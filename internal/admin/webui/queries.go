@@ -17,34 +17,34 @@ import (
 )
 
 // overviewData concurrently collects everything that the overview shows.
-func (s *Server) overviewData(v *visit) *presenter.Known {
-	k := &presenter.Known{May: v.canOperate()}
+func (s *Server) overviewData(v *visit) *presenter.OverviewInput {
+	k := &presenter.OverviewInput{CanOperate: v.canOperate()}
 	var all panics.Group
-	all.Go(func() { k.Status = cached(s, v, "status", often, v.api.Status) })
+	all.Go(func() { k.Status = cached(s, v, "status", overviewQuery, v.api.Status) })
 	all.Go(func() {
-		k.Totals = cached(s, v, "totals", often, func(ctx context.Context) (*api.Totals, error) { return v.api.Count(ctx, api.CountRequest{}) })
+		k.Totals = cached(s, v, "totals", overviewQuery, func(ctx context.Context) (*api.Totals, error) { return v.api.Count(ctx, api.CountRequest{}) })
 	})
 	all.Go(func() { k.Sites = s.allSites(v) })
-	all.Go(func() { k.Doubts = s.search(v, "is:in-doubt") })
+	all.Go(func() { k.InDoubt = s.search(v, "is:in-doubt") })
 	all.Go(func() { k.Held = s.search(v, "is:held") })
 	all.Go(func() { k.Backlog = s.backlog(v) })
-	all.Go(func() { k.Day = s.chart(v, api.ChartRequest{}, seldom) })
-	all.Go(func() { k.Live = s.chart(v, api.ChartRequest{Last: api.LastLive}, often) })
+	all.Go(func() { k.Day = s.chart(v, api.ChartRequest{}, slowQuery) })
+	all.Go(func() { k.Live = s.chart(v, api.ChartRequest{Last: api.LastLive}, overviewQuery) })
 	all.Wait()
 	return k
 }
 
 // prefetchOverview warms the cache for the overview while the browser follows the redirect after a login.
 func (s *Server) prefetchOverview(r *http.Request) {
-	s.overviewData(&visit{Request: r, api: s.o.As("the view", access.Look), prefetch: true})
+	s.overviewData(&visit{Request: r, api: s.o.ClientFor("the view", access.Viewer), prefetch: true})
 }
 
 // allSites returns every node's destinations from the cache, or nil if they are not available.
-func (s *Server) allSites(v *visit) presenter.Everywhere {
-	all := cached(s, v, "sites", often, func(ctx context.Context) (*presenter.Everywhere, error) {
+func (s *Server) allSites(v *visit) presenter.SitesByNode {
+	all := cached(s, v, "sites", overviewQuery, func(ctx context.Context) (*presenter.SitesByNode, error) {
 		ctx, cancel := context.WithTimeout(ctx, nodesTimeout)
 		defer cancel()
-		all := s.withLocalOrders(s.o.Sites(ctx, ""), "")
+		all := s.withLocalSuspensions(s.o.Sites(ctx, ""), "")
 		return &all, nil
 	})
 	if all == nil {
@@ -55,14 +55,14 @@ func (s *Server) allSites(v *visit) presenter.Everywhere {
 
 // search returns the cached first 100 results of a query, or nil if they are not available.
 func (s *Server) search(v *visit, query string) *api.Search {
-	return cached(s, v, "search "+query, seldom, func(ctx context.Context) (*api.Search, error) {
+	return cached(s, v, "search "+query, slowQuery, func(ctx context.Context) (*api.Search, error) {
 		return v.api.Search(ctx, api.SearchRequest{Query: query, Limit: 100})
 	})
 }
 
 // backlog returns the cached backlog by domain, or nil if it is not available.
 func (s *Server) backlog(v *visit) *api.Backlog {
-	return cached(s, v, "backlog", seldom, func(ctx context.Context) (*api.Backlog, error) {
+	return cached(s, v, "backlog", slowQuery, func(ctx context.Context) (*api.Backlog, error) {
 		return v.api.Backlog(ctx, api.BacklogRequest{})
 	})
 }
@@ -70,7 +70,7 @@ func (s *Server) backlog(v *visit) *api.Backlog {
 // outcomes returns the cached delivery outcomes of a domain for the last day, or nil if they are not
 // available.
 func (s *Server) outcomes(v *visit, domain string) *api.OutcomeList {
-	return cached(s, v, "outcomes "+domain, seldom, func(ctx context.Context) (*api.OutcomeList, error) {
+	return cached(s, v, "outcomes "+domain, slowQuery, func(ctx context.Context) (*api.OutcomeList, error) {
 		return v.api.Outcomes(ctx, api.OutcomesRequest{Domain: domain})
 	})
 }
@@ -92,20 +92,20 @@ type routeTrace struct {
 // showWithRoutes returns a message with its recipients' routes from the cache, or nil. Routing may query the
 // DNS.
 func (s *Server) showWithRoutes(v *visit, q api.ShowRequest) *api.Show {
-	return cached(s, v, "routes "+string(q.ID), seldom, func(ctx context.Context) (*api.Show, error) {
+	return cached(s, v, "routes "+string(q.ID), slowQuery, func(ctx context.Context) (*api.Show, error) {
 		q.Routes = true
 		return v.api.Show(ctx, q)
 	})
 }
 
-// firstRoute returns the address and route of the first recipient that has a route and satisfies fits.
-func firstRoute(show *api.Show, fits func(address string) bool) (address string, r *routeTrace) {
+// firstRoute returns the address and route of the first recipient that has a route and satisfies matches.
+func firstRoute(show *api.Show, matches func(address string) bool) (address string, r *routeTrace) {
 	if show == nil || show.Message == nil {
 		return "", nil
 	}
 	for i := range show.Message.Recipients {
 		one := &show.Message.Recipients[i]
-		if len(one.Route) > 0 && fits(one.Address) {
+		if len(one.Route) > 0 && matches(one.Address) {
 			r = new(routeTrace)
 			if json.Unmarshal(one.Route, r) == nil {
 				return one.Address, r
@@ -116,44 +116,44 @@ func firstRoute(show *api.Show, fits func(address string) bool) (address string,
 }
 
 // resolveDomainSite finds the destination that a domain's mail is routed to, and puts its state into k.Nodes.
-func (s *Server) resolveDomainSite(v *visit, k *presenter.SiteKnown) {
+func (s *Server) resolveDomainSite(v *visit, k *presenter.SiteInput) {
 	show := s.showWithRoutes(v, api.ShowRequest{ID: k.Open.Messages[0].ID})
 	_, r := firstRoute(show, func(a string) bool { return strings.HasSuffix(strings.ToLower(a), "@"+strings.ToLower(k.Name)) })
 	if r == nil || r.Site == "" {
 		return
 	}
-	orders := k.Nodes
+	suspensions := k.Nodes
 	k.Nodes = s.sitesByNode(v, r.Site)
-	k.Nodes.Ordered(orders)
+	k.Nodes.MergeOverrides(suspensions)
 }
 
 // nodesTimeout is how long a page waits for data from other nodes.
 const nodesTimeout = 500 * time.Millisecond
 
 // sitesByNode queries all nodes for the destinations that match name, or for all if name is "".
-func (s *Server) sitesByNode(v *visit, name string) presenter.Everywhere {
-	return s.withLocalOrders(s.querySites(v, name), name)
+func (s *Server) sitesByNode(v *visit, name string) presenter.SitesByNode {
+	return s.withLocalSuspensions(s.querySites(v, name), name)
 }
 
 // querySites returns the unchanged responses of all nodes about the destinations that match name.
-func (s *Server) querySites(v *visit, name string) presenter.Everywhere {
+func (s *Server) querySites(v *visit, name string) presenter.SitesByNode {
 	ctx, cancel := context.WithTimeout(v.Context(), nodesTimeout)
 	defer cancel()
 	return s.o.Sites(ctx, name)
 }
 
-// withLocalOrders replaces the other nodes' suspensions, routing overrides and throttling entries for name with
+// withLocalSuspensions replaces the other nodes' suspensions, routing overrides and throttling entries for name with
 // this node's. They are replicated asynchronously, so only this node is sure to reflect what a user has just done
 // here.
-func (s *Server) withLocalOrders(all presenter.Everywhere, name string) presenter.Everywhere {
+func (s *Server) withLocalSuspensions(all presenter.SitesByNode, name string) presenter.SitesByNode {
 	local := all[s.o.Node]
 	for _, other := range all {
 		if local == nil || other == nil || other == local {
 			continue
 		}
-		other.Orders, other.Reroutes = slices.Clip(local.Orders), local.Reroutes
+		other.Suspensions, other.Reroutes = slices.Clip(local.Suspensions), local.Reroutes
 		if name == "" || len(local.Sites) > 0 { // a node may not find the entries of a destination that it has not used
-			other.Lessons = local.Lessons
+			other.Throttles = local.Throttles
 		}
 	}
 	return all
@@ -166,7 +166,7 @@ func (s *Server) addRouteFacts(v *visit, m *presenter.Message) {
 		return
 	}
 	m.RouteOf = address
-	m.Route = append(m.Route, presenter.Fact{Word: "Router", Text: presenter.Of(presenter.Named(r.Router))})
+	m.Route = append(m.Route, presenter.Fact{Label: "Router", Text: presenter.Of(presenter.Untrusted(r.Router))})
 	var hosts presenter.Line
 	for i, h := range r.Hosts {
 		if i == 4 {
@@ -176,42 +176,42 @@ func (s *Server) addRouteFacts(v *visit, m *presenter.Message) {
 		if i > 0 {
 			hosts = presenter.Of(hosts, ", then ")
 		}
-		hosts = presenter.Of(hosts, presenter.Named(h.Name))
+		hosts = presenter.Of(hosts, presenter.Untrusted(h.Name))
 		if h.Name != h.Address {
-			hosts = presenter.Of(hosts, " [", presenter.Named(h.Address), "]")
+			hosts = presenter.Of(hosts, " [", presenter.Untrusted(h.Address), "]")
 		}
 		if h.Bad != "" {
 			hosts = presenter.Of(hosts, " (failing)")
 		}
 	}
 	if len(hosts) > 0 {
-		m.Route = append(m.Route, presenter.Fact{Word: "Hosts", Text: hosts})
+		m.Route = append(m.Route, presenter.Fact{Label: "Hosts", Text: hosts})
 	}
-	if words := tlsPolicyLabels[r.TLS]; words != "" {
-		m.Route = append(m.Route, presenter.Fact{Word: "TLS", Text: presenter.Of(words)})
+	if label := tlsPolicyLabels[r.TLS]; label != "" {
+		m.Route = append(m.Route, presenter.Fact{Label: "TLS", Text: presenter.Of(label)})
 	}
 	if r.Site != "" {
 		site := api.Site{Key: r.Site}
 		for _, h := range r.Hosts {
 			site.Hosts = append(site.Hosts, h.Name)
 		}
-		m.Route = append(m.Route, presenter.Fact{Word: "Destination", Text: presenter.Of(presenter.SiteLink(&site, nil))})
+		m.Route = append(m.Route, presenter.Fact{Label: "Destination", Text: presenter.Of(presenter.SiteLink(&site, nil))})
 	}
 }
 
 // tlsPolicyLabels describes each TLS policy.
 var tlsPolicyLabels = map[string]string{"off": "Disabled", "try": "Opportunistic (used if the host offers it)", "require": "Required", "verify": "Required, with certificate verification", "dane": "Required, verified with DANE"}
 
-// fewReports is how many DSNs to a sender are examined to find the one for a message.
-const fewReports = 5
+// maxShownReports is how many DSNs to a sender are examined to find the one for a message.
+const maxShownReports = 5
 
 // findBounce looks for the DSN of a failed message among those created at the same moment, and adds the result
 // to m.
 func (s *Server) findBounce(v *visit, m *presenter.Message) {
-	report := cached(s, v, "report "+string(m.ID), seldom, func(ctx context.Context) (*mail.MessageID, error) {
-		at := m.Lost.At.UTC().Truncate(time.Second)
-		found, err := v.api.Search(ctx, api.SearchRequest{Limit: fewReports, Query: fmt.Sprintf(`from:"<>" %s since:%s until:%s`,
-			presenter.Term("to", m.Lost.Sender), at.Add(-time.Second).Format(time.RFC3339), at.Add(time.Second).Format(time.RFC3339))})
+	report := cached(s, v, "report "+string(m.ID), slowQuery, func(ctx context.Context) (*mail.MessageID, error) {
+		at := m.Failure.At.UTC().Truncate(time.Second)
+		found, err := v.api.Search(ctx, api.SearchRequest{Limit: maxShownReports, Query: fmt.Sprintf(`from:"<>" %s since:%s until:%s`,
+			presenter.Term("to", m.Failure.Sender), at.Add(-time.Second).Format(time.RFC3339), at.Add(time.Second).Format(time.RFC3339))})
 		if err != nil {
 			return nil, err
 		}
@@ -220,7 +220,7 @@ func (s *Server) findBounce(v *visit, m *presenter.Message) {
 			if err != nil {
 				return nil, err
 			}
-			if len(show.History) > 0 && show.History[0].Born != nil && show.History[0].Cause == m.ID {
+			if len(show.History) > 0 && show.History[0].Acceptance != nil && show.History[0].Cause == m.ID {
 				return &found.Messages[i].ID, nil
 			}
 		}
@@ -230,6 +230,6 @@ func (s *Server) findBounce(v *visit, m *presenter.Message) {
 		return new(mail.MessageID), nil
 	})
 	if report != nil {
-		m.Heard(*report)
+		m.AddDSNLink(*report)
 	}
 }

@@ -24,7 +24,7 @@ var (
 )
 
 // chart returns cached counts over time, or nil if they are not available.
-func (s *Server) chart(v *visit, q api.ChartRequest, p pace) *api.Chart {
+func (s *Server) chart(v *visit, q api.ChartRequest, p queryClass) *api.Chart {
 	return cached(s, v, fmt.Sprintf("chart %q %d", q, p), p, func(ctx context.Context) (*api.Chart, error) { return v.api.Chart(ctx, q) })
 }
 
@@ -40,16 +40,16 @@ func (s *Server) chartsPage(v *visit) (page, error) {
 	if !live && !slices.Contains(countedLast, q.Last) || (q.Of == "") != (q.Name == "") || q.Of != "" && !slices.Contains(countedBy, q.Of) {
 		return noSuchPage(), nil
 	}
-	pace := counts
+	class := statsQuery
 	if live {
-		pace = often
+		class = overviewQuery
 	}
-	data := s.chart(v, q, pace)
+	data := s.chart(v, q, class)
 	if data == nil {
 		return statsUnavailable(), nil
 	}
 	main := presenter.ChartsOf(v.clock, q, data, v.canOperate())
-	return page{name: "charts", title: main.Headline.String(), here: "Charts", main: main, live: true}, nil
+	return page{name: "charts", title: main.Headline.String(), navEntry: "Charts", main: main, live: true}, nil
 }
 
 // sendersPage shows the top senders or destinations.
@@ -58,17 +58,17 @@ func (s *Server) sendersPage(v *visit) (page, error) {
 	if !slices.Contains(countedBy, q.By) || !slices.Contains(countedLast, q.Last) || !slices.Contains(countedIn, q.Order) {
 		return noSuchPage(), nil
 	}
-	top := cached(s, v, fmt.Sprint("top ", q), counts, func(ctx context.Context) (*api.Top, error) { return v.api.Top(ctx, q) })
+	top := cached(s, v, fmt.Sprint("top ", q), statsQuery, func(ctx context.Context) (*api.Top, error) { return v.api.Top(ctx, q) })
 	if top == nil {
 		return statsUnavailable(), nil
 	}
 	main := presenter.TopOf(v.clock, q, top)
-	return page{name: "senders", title: main.Headline.String(), here: "Senders", main: main, live: true}, nil
+	return page{name: "senders", title: main.Headline.String(), navEntry: "Senders", main: main, live: true}, nil
 }
 
 // auditPage shows the audit log, filtered by day and search words.
 func (s *Server) auditPage(v *visit) (page, error) {
-	day, q := v.FormValue("day"), api.AuditRequest{Words: strings.TrimSpace(v.FormValue("words"))}
+	day, q := v.FormValue("day"), api.AuditRequest{Query: strings.TrimSpace(v.FormValue("words"))}
 	y, m, d := v.clock.Now.In(v.clock.Zone).Date()
 	midnight := func(days int) *api.Time { return &api.Time{Time: time.Date(y, m, d+days, 0, 0, 0, 0, v.clock.Zone)} }
 	switch day {
@@ -83,9 +83,9 @@ func (s *Server) auditPage(v *visit) (page, error) {
 	if before, err := time.Parse(presenter.TimeInURL, v.FormValue("before")); err == nil {
 		q.Until = &api.Time{Time: before}
 	}
-	acts, err := v.api.Audit(v.Context(), q)
+	records, err := v.api.Audit(v.Context(), q)
 	if err != nil {
 		return page{}, err
 	}
-	return page{name: "audit", title: "Audit log", here: "Audit", main: presenter.AuditOf(v.clock, day, q.Words, acts)}, nil
+	return page{name: "audit", title: "Audit log", navEntry: "Audit", main: presenter.AuditOf(v.clock, day, q.Query, records)}, nil
 }

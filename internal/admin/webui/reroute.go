@@ -25,24 +25,24 @@ func (s *Server) previewReroute(v *visit) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	hosts := field{Name: "hosts", Label: "Next hops", Hint: "Host names or IP addresses, tried in order. Add a port if it is not 25.", Needed: before == nil}
+	hosts := field{Name: "hosts", Label: "Next hops", Hint: "Host names or IP addresses, tried in order. Add a port if it is not 25.", Required: before == nil}
 	if before != nil {
 		hosts.Value, hosts.Hint = strings.Join(before.Hosts, " "), hosts.Hint+" Leave this empty to restore normal routing."
 	}
 	f := form{
-		Question: presenter.Of("Reroute mail to ", presenter.Named(name), "?"), To: v.URL.EscapedPath(), Back: presenter.SiteURL(name), Leave: "Cancel", Button: "Reroute mail",
-		Means:  "All mail for this domain is sent through the hosts that you enter, regardless of routers and aliases. This applies to new mail, and to queued mail from its next attempt.",
-		Fields: []field{hosts, {Name: "for", Label: "Duration", Choices: durationChoices}, {Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Needed: true}},
-		Hidden: []field{seen}, Record: auditNotice(v),
+		Question: presenter.Of("Reroute mail to ", presenter.Untrusted(name), "?"), To: v.URL.EscapedPath(), Back: presenter.SiteURL(name), CancelLabel: "Cancel", Button: "Reroute mail",
+		Effect: "All mail for this domain is sent through the hosts that you enter, regardless of routers and aliases. This applies to new mail, and to queued mail from its next attempt.",
+		Fields: []field{hosts, {Name: "for", Label: "Duration", Choices: durationChoices}, {Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Required: true}},
+		Hidden: []field{seen}, AuditNote: auditNotice(v),
 	}
-	return page{name: "act", title: f.Question.String(), here: "Destinations", main: f}, nil
+	return page{name: "act", title: f.Question.String(), navEntry: "Destinations", main: f}, nil
 }
 
 // submitReroute sets or removes a domain's routing override, unless another operator has set one since the
 // form was opened.
 func (s *Server) submitReroute(v *visit) (page, error) {
-	q := api.Reroute{Domain: v.PathValue("name"), Hosts: strings.Fields(strings.ReplaceAll(v.PostFormValue("hosts"), ",", " ")), Why: v.PostFormValue("why")}
-	if strings.TrimSpace(q.Why) == "" {
+	q := api.Reroute{Domain: v.PathValue("name"), Hosts: strings.Fields(strings.ReplaceAll(v.PostFormValue("hosts"), ",", " ")), Reason: v.PostFormValue("why")}
+	if strings.TrimSpace(q.Reason) == "" {
 		return problem(http.StatusBadRequest, "A reason is required", "Go back and enter a reason for the audit log."), nil
 	}
 	other, err := currentReroute(v)
@@ -51,7 +51,7 @@ func (s *Server) submitReroute(v *visit) (page, error) {
 	}
 	if seen, ok := formOpenedAt(v); ok && other != nil && other.At != nil && other.At.After(seen) {
 		return problem(http.StatusConflict, "Another operator made a change first",
-			other.By+" rerouted this domain after you opened the form. Reason: "+other.Why, "Your request was not applied. Review the change, then try again if necessary."), nil
+			other.By+" rerouted this domain after you opened the form. Reason: "+other.Reason, "Your request was not applied. Review the change, then try again if necessary."), nil
 	}
 	if d, err := time.ParseDuration(v.PostFormValue("for")); err == nil && d > 0 {
 		q.Until = &api.Time{Time: v.clock.Now.Add(d)}

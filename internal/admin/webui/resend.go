@@ -17,26 +17,26 @@ func (s *Server) previewResend(v *visit) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	if show.KeptUntil == nil {
+	if show.RetainedUntil == nil {
 		return problem(http.StatusConflict, "This message cannot be resent", "It is still in the queue, or its content was not retained."), nil
 	}
-	born := show.History[0].Born // present whenever the content is retained
-	to, hint := presenter.MessageOf(v.clock, id, show, false).Lost.Addresses, "The recipients for which delivery failed, one per line."
+	acceptance := show.History[0].Acceptance // present whenever the content is retained
+	to, hint := presenter.MessageOf(v.clock, id, show, false).Failure.Addresses, "The recipients for which delivery failed, one per line."
 	if len(to) == 0 {
-		to, hint = born.To, "The original recipients, one per line. Recipients that already received the message get a duplicate."
+		to, hint = acceptance.To, "The original recipients, one per line. Recipients that already received the message get a duplicate."
 	}
 	f := form{
-		Question: presenter.Of("Resend this message?"), Means: "A new message is queued with the same content and sender. This cannot be undone.",
-		To: v.URL.EscapedPath(), Back: presenter.MessageURL(string(id)), Leave: "Cancel", Button: "Resend", Hidden: []field{seen},
-		Facts: []presenter.Fact{{Word: "Subject", Text: presenter.Of(presenter.Named(cmp.Or(born.Subject, "none")))}, {Word: "From", Text: presenter.Of(presenter.Named(born.From))}},
+		Question: presenter.Of("Resend this message?"), Effect: "A new message is queued with the same content and sender. This cannot be undone.",
+		To: v.URL.EscapedPath(), Back: presenter.MessageURL(string(id)), CancelLabel: "Cancel", Button: "Resend", Hidden: []field{seen},
+		Facts: []presenter.Fact{{Label: "Subject", Text: presenter.Of(presenter.Untrusted(cmp.Or(acceptance.Subject, "none")))}, {Label: "From", Text: presenter.Of(presenter.Untrusted(acceptance.From))}},
 		Fields: []field{
-			{Name: "recipients", Label: "Recipients", Hint: hint + " You can change, add or remove addresses.", Long: true, Needed: true, Value: strings.Join(to, "\n")},
-			{Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Needed: true},
+			{Name: "recipients", Label: "Recipients", Hint: hint + " You can change, add or remove addresses.", Multiline: true, Required: true, Value: strings.Join(to, "\n")},
+			{Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Required: true},
 		},
-		Record: auditNotice(v),
+		AuditNote: auditNotice(v),
 	}
 	f.Facts = append(f.Facts, resendFacts(v)...)
-	return page{name: "act", title: "Resend", here: "Messages", main: f}, nil
+	return page{name: "act", title: "Resend", navEntry: "Messages", main: f}, nil
 }
 
 // resendFacts describes the latest resend of the requested message, if any.
@@ -45,17 +45,17 @@ func resendFacts(v *visit) []presenter.Fact {
 	if last == nil {
 		return nil
 	}
-	made := presenter.MessageURL(last.Touched[len(last.Touched)-1])
-	return []presenter.Fact{{Word: "Resent", Text: presenter.Of("by ", presenter.Named(last.By), " ", v.clock.In(last.At.Time), ": ", presenter.To(made, "view the new message"))}}
+	resent := presenter.MessageURL(last.Affected[len(last.Affected)-1])
+	return []presenter.Fact{{Label: "Resent", Text: presenter.Of("by ", presenter.Untrusted(last.By), " ", v.clock.In(last.At.Time), ": ", presenter.TextLink(resent, "view the new message"))}}
 }
 
 // lastResend returns the audit record of the latest successful resend of the requested message, or nil. since
 // optionally limits the search.
-func lastResend(v *visit, since *api.Time) *api.AuditedAct {
+func lastResend(v *visit, since *api.Time) *api.AuditRecord {
 	id := v.PathValue("id")
-	all, err := v.api.Audit(v.Context(), api.AuditRequest{Since: since, Words: "resend " + id})
-	for i := 0; err == nil && i < len(all.Acts); i++ {
-		if a := &all.Acts[i]; a.Error == "" && len(a.Touched) > 0 && a.Touched[0] == id {
+	all, err := v.api.Audit(v.Context(), api.AuditRequest{Since: since, Query: "resend " + id})
+	for i := 0; err == nil && i < len(all.Records); i++ {
+		if a := &all.Records[i]; a.Error == "" && len(a.Affected) > 0 && a.Affected[0] == id {
 			return a
 		}
 	}
@@ -65,20 +65,20 @@ func lastResend(v *visit, since *api.Time) *api.AuditedAct {
 // submitResend resends a message and redirects to the new one. Submitting the same form twice resends it only
 // once.
 func (s *Server) submitResend(v *visit) (page, error) {
-	q := api.ResendRequest{ID: mail.MessageID(v.PathValue("id")), To: uniqueLines(v.PostFormValue("recipients")), Why: v.PostFormValue("why")}
-	if len(q.To) == 0 || strings.TrimSpace(q.Why) == "" {
+	q := api.ResendRequest{ID: mail.MessageID(v.PathValue("id")), To: uniqueLines(v.PostFormValue("recipients")), Reason: v.PostFormValue("why")}
+	if len(q.To) == 0 || strings.TrimSpace(q.Reason) == "" {
 		return problem(http.StatusBadRequest, "Recipients and a reason are required", "Go back and fill in both fields."), nil
 	}
 	s.resending.Lock()
 	defer s.resending.Unlock()
 	if seen, ok := formOpenedAt(v); ok {
 		if other := lastResend(v, &api.Time{Time: seen}); other != nil {
-			return problem(http.StatusConflict, "This message has already been resent", other.By+" resent it after you opened the form. Reason: "+other.Why, "Your request was not applied. Review the change, then try again if necessary."), nil
+			return problem(http.StatusConflict, "This message has already been resent", other.By+" resent it after you opened the form. Reason: "+other.Reason, "Your request was not applied. Review the change, then try again if necessary."), nil
 		}
 	}
-	made, err := v.api.Resend(v.Context(), q)
+	resent, err := v.api.Resend(v.Context(), q)
 	if err != nil {
 		return page{}, err
 	}
-	return page{to: presenter.MessageURL(string(made.ID))}, nil
+	return page{to: presenter.MessageURL(string(resent.ID))}, nil
 }

@@ -24,12 +24,12 @@ type Options struct {
 	// Listen is the host:port to listen on. TLS may be nil only for a loopback address.
 	Listen string
 	TLS    *tls.Config
-	Door   *access.Door
+	Auth   *access.Authenticator
 	Keys   *access.Keys
-	// As returns an admin API client that acts as the given user and role.
-	As func(name, role string) *api.Client
-	// Elsewhere returns the web UI URLs of the other nodes, by node name.
-	Elsewhere func() map[string]string
+	// ClientFor returns an admin API client that acts as the given user and role.
+	ClientFor func(name, role string) *api.Client
+	// PeerURLs returns the web UI URLs of the other nodes, by node name.
+	PeerURLs func() map[string]string
 	// Sites returns each node's destinations, or only those that match name. The value is nil for a node that
 	// does not respond before ctx is done.
 	Sites func(ctx context.Context, name string) map[string]*api.Sites
@@ -37,11 +37,11 @@ type Options struct {
 	Apps func(ctx context.Context) []api.Application
 	// Unsuppress removes an address from an application's suppression list, and records who did so.
 	Unsuppress func(ctx context.Context, application, address, by string) error
-	// Work fetches the progress of an action from the node that runs it. It returns nil if that node no longer
+	// BulkProgress fetches the progress of an action from the node that runs it. It returns nil if that node no longer
 	// has it.
-	Work func(ctx context.Context, node, id string) (*Work, error)
-	// Forecast replays recorded mail through a configuration and reports its progress to the callback.
-	Forecast func(context.Context, api.ForecastRequest, func(*api.ForecastPart) error) (*api.Forecast, error)
+	BulkProgress func(ctx context.Context, node, id string) (*BulkProgress, error)
+	// Preview replays recorded mail through a configuration and reports its progress to the callback.
+	Preview func(context.Context, api.ForecastRequest, func(*api.ForecastPart) error) (*api.Forecast, error)
 	// Records receives denied actions and failed logins. It may be nil.
 	Records Recorder
 	// Guard holds the limits shared with the node's other listeners. The zero value shares none.
@@ -54,21 +54,21 @@ type Recorder interface {
 	// RecordDenial adds an action for which the user lacks the role to the audit log. target may be "".
 	RecordDenial(ctx context.Context, user, command, target, role string)
 	// RecordFailedLogin adds a failed login to the rejection log.
-	RecordFailedLogin(client, name, why string)
+	RecordFailedLogin(client, name, reason string)
 }
 
 // Server serves the web UI.
 type Server struct {
-	o     Options
-	book  *templates.Book
-	pages *http.ServeMux
+	o         Options
+	templates *templates.Set
+	pages     *http.ServeMux
 	// streams is a semaphore for live update streams.
 	streams chan struct{}
 	// perUser limits the streams of one user.
-	perUser   *clientlimit.Limit
-	cache     queryCache
-	works     works
-	forecasts forecasts
+	perUser  *clientlimit.Limit
+	cache    queryCache
+	bulkJobs bulkJobs
+	previews previewStore
 	// resending is held while a message is being resent.
 	resending sync.Mutex
 	// lifetime is canceled when Serve returns, which stops background work.
@@ -80,18 +80,18 @@ const (
 	// The limits on live update streams, in total and per user.
 	maxStreams        = 200
 	maxStreamsPerUser = 50
-	// MostConnections limits the web UI's connections, so that its clients cannot use up the file descriptors
+	// MaxConnections limits the web UI's connections, so that its clients cannot use up the file descriptors
 	// that mail needs.
-	MostConnections = 1000
+	MaxConnections = 1000
 )
 
 // New parses the templates and returns a Server.
 func New(o Options) (*Server, error) {
-	book, err := templates.Open()
+	templateSet, err := templates.Open()
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{o: o, book: book, streams: make(chan struct{}, maxStreams), perUser: clientlimit.NewLimit(maxStreamsPerUser)}
+	s := &Server{o: o, templates: templateSet, streams: make(chan struct{}, maxStreams), perUser: clientlimit.NewLimit(maxStreamsPerUser)}
 	s.lifetime, s.end = context.WithCancel(context.Background())
 	s.pages = s.authenticatedRoutes()
 	return s, nil
@@ -109,7 +109,7 @@ func (s *Server) Run(ctx context.Context) error {
 // Serve serves on l until ctx is done, and closes it.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	// One address may use half of the connections, which is enough for a NAT gateway or a proxy.
-	l = clientlimit.Listen(l, clientlimit.Options{Name: "view", Most: MostConnections, Each: MostConnections / 2, Guard: s.o.Guard})
+	l = clientlimit.Listen(l, clientlimit.Options{Name: "view", MaxTotal: MaxConnections, MaxPerClient: MaxConnections / 2, Guard: s.o.Guard})
 	if s.o.TLS != nil {
 		l = tls.NewListener(l, s.o.TLS)
 	}
@@ -119,12 +119,12 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
 	var keys sync.WaitGroup
-	telling, silence := context.WithCancel(ctx)
-	keys.Go(func() { s.o.Keys.Run(telling) })
+	syncCtx, stopSync := context.WithCancel(ctx)
+	keys.Go(func() { s.o.Keys.Run(syncCtx) })
 	defer keys.Wait()
-	defer silence()
+	defer stopSync()
 	defer s.cache.shutdown()
-	defer s.works.shutdown()
+	defer s.bulkJobs.shutdown()
 	defer s.end()
 	ended := make(chan error, 1)
 	go func() { ended <- h.Serve(l) }()
@@ -148,9 +148,9 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 // the server stops.
 func (s *Server) backgroundContext(v *visit, timeout time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.Context()), timeout)
-	forget := context.AfterFunc(s.lifetime, cancel)
+	stop := context.AfterFunc(s.lifetime, cancel)
 	return ctx, func() {
-		forget()
+		stop()
 		cancel()
 	}
 }
@@ -181,7 +181,7 @@ func limitBody(limit int64, next http.Handler) http.Handler {
 // Handler returns the handler for the whole web UI, with security headers and cross-origin protection.
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /look/", s.book)
+	mux.Handle("GET /look/", s.templates)
 	mux.HandleFunc("GET /live", s.streamUpdates)
 	mux.HandleFunc("GET /login", s.showLogin)
 	mux.Handle("POST /login", limitBody(maxLoginBytes, http.HandlerFunc(s.login)))
@@ -208,38 +208,38 @@ func (s *Server) Handler() http.Handler {
 func (s *Server) authenticatedRoutes() *http.ServeMux {
 	mux := http.NewServeMux()
 	add := func(pattern, role string, f func(*visit) (page, error)) { mux.Handle(pattern, s.pageHandler(role, f)) }
-	add("GET /{$}", access.Look, s.overviewPage)
-	add("GET /messages", access.Look, s.messagesPage)
-	mux.Handle("GET /messages.csv", s.requireRole(access.Look, s.exportCSV))
-	add("GET /message/{id}", access.Look, s.messagePage)
-	add("GET /message/{id}/resend", access.Operate, s.previewResend)
-	add("POST /message/{id}/resend", access.Operate, s.submitResend)
-	add("GET /charts", access.Look, s.chartsPage)
-	add("GET /senders", access.Look, s.sendersPage)
-	add("GET /audit", access.Look, s.auditPage)
-	add("GET /sites", access.Look, s.sitesPage)
-	add("GET /site/{name}", access.Look, s.sitePage)
-	add("GET /cluster", access.Look, s.clusterPage)
-	add("GET /config", access.Administer, s.configPage)
-	add("POST /config/try", access.Administer, s.beginForecast)
-	add("GET /config/try/{id}", access.Administer, s.forecastPage)
-	add("POST /config/try/{id}", access.Administer, s.pushConfig)
-	add("POST /config/confirm", access.Administer, s.confirmConfig)
-	add("GET /apps", access.Look, s.appsPage)
-	add("GET /app/{name}", access.Look, s.appPage)
-	add("POST /app/{name}/lift", access.Operate, s.liftSuppression)
-	add("GET /act", access.Operate, s.chooseAction)
-	add("GET /act/{act}", access.Operate, s.previewAction)
-	add("POST /act/{act}", access.Operate, s.submitAction)
-	add("GET /done/{node}/{id}", access.Operate, s.progressPage)
-	add("GET /site/{name}/reroute", access.Operate, s.previewReroute)
-	add("POST /site/{name}/reroute", access.Operate, s.submitReroute)
-	add("GET /site/{name}/{order}", access.Operate, s.previewOrder)
-	add("POST /site/{name}/{order}", access.Operate, s.submitOrder)
-	add("GET /of/{subject}/{name}/{order}", access.Operate, s.previewOrder)
-	add("POST /of/{subject}/{name}/{order}", access.Operate, s.submitOrder)
-	add("GET /node/{name}/stop", access.Operate, s.previewStop)
-	add("POST /node/{name}/stop", access.Operate, s.stopNode)
-	add("/", access.Look, func(*visit) (page, error) { return noSuchPage(), nil })
+	add("GET /{$}", access.Viewer, s.overviewPage)
+	add("GET /messages", access.Viewer, s.messagesPage)
+	mux.Handle("GET /messages.csv", s.requireRole(access.Viewer, s.exportCSV))
+	add("GET /message/{id}", access.Viewer, s.messagePage)
+	add("GET /message/{id}/resend", access.Operator, s.previewResend)
+	add("POST /message/{id}/resend", access.Operator, s.submitResend)
+	add("GET /charts", access.Viewer, s.chartsPage)
+	add("GET /senders", access.Viewer, s.sendersPage)
+	add("GET /audit", access.Viewer, s.auditPage)
+	add("GET /sites", access.Viewer, s.sitesPage)
+	add("GET /site/{name}", access.Viewer, s.sitePage)
+	add("GET /cluster", access.Viewer, s.clusterPage)
+	add("GET /config", access.Admin, s.configPage)
+	add("POST /config/try", access.Admin, s.beginPreview)
+	add("GET /config/try/{id}", access.Admin, s.previewPage)
+	add("POST /config/try/{id}", access.Admin, s.pushConfig)
+	add("POST /config/confirm", access.Admin, s.confirmConfig)
+	add("GET /apps", access.Viewer, s.appsPage)
+	add("GET /app/{name}", access.Viewer, s.appPage)
+	add("POST /app/{name}/lift", access.Operator, s.liftSuppression)
+	add("GET /act", access.Operator, s.chooseAction)
+	add("GET /act/{act}", access.Operator, s.previewAction)
+	add("POST /act/{act}", access.Operator, s.submitAction)
+	add("GET /done/{node}/{id}", access.Operator, s.progressPage)
+	add("GET /site/{name}/reroute", access.Operator, s.previewReroute)
+	add("POST /site/{name}/reroute", access.Operator, s.submitReroute)
+	add("GET /site/{name}/{order}", access.Operator, s.previewSuspension)
+	add("POST /site/{name}/{order}", access.Operator, s.submitSuspension)
+	add("GET /of/{subject}/{name}/{order}", access.Operator, s.previewSuspension)
+	add("POST /of/{subject}/{name}/{order}", access.Operator, s.submitSuspension)
+	add("GET /node/{name}/stop", access.Operator, s.previewStop)
+	add("POST /node/{name}/stop", access.Operator, s.stopNode)
+	add("/", access.Viewer, func(*visit) (page, error) { return noSuchPage(), nil })
 	return mux
 }

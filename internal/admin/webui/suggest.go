@@ -20,8 +20,8 @@ const (
 // suggestQueries returns variants of a query that found nothing, with its first address replaced by similar
 // addresses from the history.
 func (s *Server) suggestQueries(v *visit, query string) (found []string) {
-	words := strings.Fields(query)
-	for i, word := range words {
+	label := strings.Fields(query)
+	for i, word := range label {
 		key, typed := "", word
 		if k, rest, ok := strings.Cut(word, ":"); ok && (k == "to" || k == "from") {
 			key, typed = k+":", rest
@@ -34,13 +34,13 @@ func (s *Server) suggestQueries(v *visit, query string) (found []string) {
 		defer cancel()
 		addresses := s.recentAddresses(ctx, v, domain, "")
 		if len(addresses) == 0 { // the typo may be in the domain
-			for _, other := range presenter.Alike(domain, s.recentDomains(ctx, v)) {
+			for _, other := range presenter.Suggest(domain, s.recentDomains(ctx, v)) {
 				addresses = append(addresses, s.recentAddresses(ctx, v, other, "")...)
 			}
 		}
-		for _, other := range presenter.Alike(typed, addresses) {
-			words[i] = key + other
-			found = append(found, strings.Join(words, " "))
+		for _, other := range presenter.Suggest(typed, addresses) {
+			label[i] = key + other
+			found = append(found, strings.Join(label, " "))
 		}
 		return found
 	}
@@ -49,13 +49,13 @@ func (s *Server) suggestQueries(v *visit, query string) (found []string) {
 
 // suggestRecipients adds to m the addresses that resemble its unknown recipient and appear in delivered mail.
 func (s *Server) suggestRecipients(v *visit, m *presenter.Message) {
-	found := cached(s, v, "like "+m.Lost.Unknown, seldom, func(ctx context.Context) (*[]string, error) {
-		_, domain, _ := strings.Cut(m.Lost.Unknown, "@")
-		all := presenter.Alike(m.Lost.Unknown, s.recentAddresses(ctx, v, domain, " is:delivered"))
+	found := cached(s, v, "like "+m.Failure.Unknown, slowQuery, func(ctx context.Context) (*[]string, error) {
+		_, domain, _ := strings.Cut(m.Failure.Unknown, "@")
+		all := presenter.Suggest(m.Failure.Unknown, s.recentAddresses(ctx, v, domain, " is:delivered"))
 		return &all, nil
 	})
 	if found != nil {
-		m.Meant(*found)
+		m.AddSuggestions(*found)
 	}
 }
 

@@ -19,24 +19,24 @@ type part struct {
 
 // body builds the MIME tree that mail clients expect: inline images related to the HTML, the HTML after the
 // plain text (RFC 2046, section 5.1.4), and attachments last.
-func (l *Letter) body() *part {
-	var pictures, files []*part
-	for i := range l.Attachments {
-		if a := &l.Attachments[i]; a.ContentID != "" && l.HTML != "" {
-			pictures = append(pictures, a.part("inline"))
+func (m *Message) body() *part {
+	var inline, files []*part
+	for i := range m.Attachments {
+		if a := &m.Attachments[i]; a.ContentID != "" && m.HTML != "" {
+			inline = append(inline, a.part("inline"))
 		} else {
 			files = append(files, a.part("attachment"))
 		}
 	}
 	var texts []*part
-	if l.Text != "" || l.HTML == "" && len(files) == 0 {
-		texts = append(texts, textPart("text/plain", l.Text))
+	if m.Text != "" || m.HTML == "" && len(files) == 0 {
+		texts = append(texts, textPart("text/plain", m.Text))
 	}
-	if l.HTML != "" {
-		texts = append(texts, textPart("text/html", l.HTML))
+	if m.HTML != "" {
+		texts = append(texts, textPart("text/html", m.HTML))
 	}
-	if last := len(texts) - 1; len(pictures) > 0 {
-		texts[last] = multipart("related", map[string]string{"type": "text/html"}, append([]*part{texts[last]}, pictures...))
+	if last := len(texts) - 1; len(inline) > 0 {
+		texts[last] = multipart("related", map[string]string{"type": "text/html"}, append([]*part{texts[last]}, inline...))
 	}
 	if len(texts) > 1 {
 		texts = []*part{multipart("alternative", nil, texts)}

@@ -10,7 +10,7 @@ import (
 )
 
 func TestInlineImagesAreRelatedToHTML(t *testing.T) {
-	l := &Letter{
+	l := &Message{
 		From: &netmail.Address{Address: "shop@x.example"}, Text: "plain", HTML: `<img src="cid:logo">`,
 		Attachments: []Attachment{{Name: "a.pdf", Type: "application/pdf"}, {Name: "logo.png", ContentID: "logo", Data: []byte("PNG")}},
 	}

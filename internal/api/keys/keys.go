@@ -64,38 +64,38 @@ func hash(key string) string {
 // are reported in the error.
 func Parse(text []byte) (map[string]string, error) {
 	all, n := map[string]string{}, 0
-	var wrong []error
+	var errs []error
 	for line := range strings.Lines(string(text)) {
 		n++
 		line, _, _ = strings.Cut(line, "#")
-		words := strings.Fields(line)
-		if len(words) == 0 {
+		fields := strings.Fields(line)
+		if len(fields) == 0 {
 			continue
 		}
-		sum, err := parseLine(words)
-		if other := all[sum]; err == nil && other != "" && other != words[0] {
-			err = fmt.Errorf("application %s has the same key as application %s", words[0], other)
+		sum, err := parseLine(fields)
+		if other := all[sum]; err == nil && other != "" && other != fields[0] {
+			err = fmt.Errorf("application %s has the same key as application %s", fields[0], other)
 		}
 		if err != nil {
-			wrong = append(wrong, fmt.Errorf("line %d: %w", n, err))
+			errs = append(errs, fmt.Errorf("line %d: %w", n, err))
 			continue
 		}
-		all[sum] = words[0]
+		all[sum] = fields[0]
 	}
-	return all, errors.Join(wrong...)
+	return all, errors.Join(errs...)
 }
 
 // parseLine validates the words of a line and returns the key hash.
-func parseLine(words []string) (string, error) {
-	if !validName.MatchString(words[0]) {
+func parseLine(fields []string) (string, error) {
+	if !validName.MatchString(fields[0]) {
 		return "", ErrName
 	}
-	if len(words) < 2 {
-		return "", fmt.Errorf("the key hash is missing; run 'quorumta api key %s' to generate a valid line", words[0])
+	if len(fields) < 2 {
+		return "", fmt.Errorf("the key hash is missing; run 'quorumta api key %s' to generate a valid line", fields[0])
 	}
-	sum := strings.ToLower(words[1])
+	sum := strings.ToLower(fields[1])
 	if raw, err := hex.DecodeString(strings.TrimPrefix(sum, hashPrefix)); !strings.HasPrefix(sum, hashPrefix) || err != nil || len(raw) != sha256.Size {
-		return "", fmt.Errorf("invalid key hash; run 'quorumta api key %s' to generate a valid line", words[0])
+		return "", fmt.Errorf("invalid key hash; run 'quorumta api key %s' to generate a valid line", fields[0])
 	}
 	return sum, nil
 }
@@ -105,11 +105,11 @@ type File struct {
 	path string
 	log  *slog.Logger
 
-	mu        sync.Mutex // guards all below
-	known     map[string]string
-	checked   time.Time
-	stamp     filestamp.Stamp // of the loaded file
-	lastError string          // the last error that was logged
+	mu           sync.Mutex // guards all below
+	applications map[string]string
+	checked      time.Time
+	stamp        filestamp.Stamp // of the loaded file
+	lastError    string          // the last error that was logged
 }
 
 // Open loads a key file. Invalid lines are logged and skipped.
@@ -132,7 +132,7 @@ func (f *File) reload() error {
 		return fmt.Errorf("cannot read the API key file: %w", err)
 	}
 	f.stamp = stamp
-	if f.known, err = Parse(text); err != nil {
+	if f.applications, err = Parse(text); err != nil {
 		f.log.Error("ignoring invalid lines in the API key file; the other keys remain valid", "file", f.path, "error", err)
 	}
 	return nil
@@ -143,7 +143,7 @@ func (f *File) Applications() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.refreshLocked()
-	return slices.Compact(slices.Sorted(maps.Values(f.known)))
+	return slices.Compact(slices.Sorted(maps.Values(f.applications)))
 }
 
 // Count returns the number of keys of each application.
@@ -152,7 +152,7 @@ func (f *File) Count() map[string]int {
 	defer f.mu.Unlock()
 	f.refreshLocked()
 	all := map[string]int{}
-	for _, application := range f.known {
+	for _, application := range f.applications {
 		all[application]++
 	}
 	return all
@@ -167,7 +167,7 @@ func (f *File) Application(key string) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.refreshLocked()
-	return f.known[hash(key)]
+	return f.applications[hash(key)]
 }
 
 // refreshLocked reloads the file at most once per reloadInterval, and logs failures.
@@ -182,9 +182,9 @@ func (f *File) refreshLocked() {
 	case err == nil:
 		f.lastError = ""
 	case err.Error() == f.lastError: // a file that was being replaced would be back by now
-		if errors.Is(err, fs.ErrNotExist) && f.known != nil {
+		if errors.Is(err, fs.ErrNotExist) && f.applications != nil {
 			f.log.Error("the API key file is gone; all API requests are rejected until it is restored", "file", f.path)
-			f.known, f.stamp = nil, filestamp.Stamp{}
+			f.applications, f.stamp = nil, filestamp.Stamp{}
 		}
 	default:
 		f.lastError = err.Error()

@@ -12,14 +12,14 @@ import (
 type Fault struct {
 	File         string
 	Line, Column int
-	What         string
+	Message      string
 	// Hint suggests a fix. It is empty if the fix is obvious.
 	Hint string
 }
 
 // String formats the error as "file:line:column: what; hint".
 func (f Fault) String() string {
-	s := fmt.Sprintf("%s:%d:%d: %s", f.File, f.Line, f.Column, f.What)
+	s := fmt.Sprintf("%s:%d:%d: %s", f.File, f.Line, f.Column, f.Message)
 	if f.Hint != "" {
 		s += "; " + f.Hint
 	}

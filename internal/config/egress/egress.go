@@ -47,8 +47,8 @@ type SMTP struct {
 // written without the list.
 type Logins []Login
 
-// Alone tells package strict that a single entry may be written without the list.
-func (Logins) Alone() {}
+// AllowSingleEntry tells package strict that a single entry may be written without the list.
+func (Logins) AllowSingleEntry() {}
 
 // Login holds the credentials for SMTP AUTH at a next hop. User and Password are templates.
 type Login struct {
@@ -64,9 +64,9 @@ type Login struct {
 	OAuth *OAuth `yaml:"oauth"`
 	// Mechanisms lists the SASL mechanisms to use, in order of preference.
 	Mechanisms []string `yaml:"mechanisms"`
-	// Over is the minimum security for sending credentials: verified (the default), tls or clear.
-	Over string `yaml:"over"`
-	// Optional delivers without AUTH if the server does not offer it or Over is not met.
+	// MinSecurity is the minimum security for sending credentials: verified (the default), tls or clear.
+	MinSecurity string `yaml:"over"`
+	// Optional delivers without AUTH if the server does not offer it or MinSecurity is not met.
 	Optional bool `yaml:"optional"`
 	// PerHost selects credentials for each host, with only that host in site.hosts.
 	PerHost bool `yaml:"per_host"`
@@ -134,8 +134,8 @@ type Address struct {
 
 // Checker collects validation errors. Only one goroutine uses it.
 type Checker interface {
-	// Fault records an error at a key path.
-	Fault(path, what, hint string)
+	// AddError records an error at a key path.
+	AddError(path, message, hint string)
 	// Condition validates a boolean expression, and Text a string expression.
 	Condition(path, expr string)
 	Text(path, expr string)
@@ -165,7 +165,7 @@ func (s *SMTP) Check(c Checker) {
 	for i := range s.Auth {
 		s.Auth[i].check(c, "auth["+strconv.Itoa(i)+"]", s.TLS.Cert != "")
 		if s.Auth[i].OAuth != nil && slices.ContainsFunc(s.Auth, func(l Login) bool { return l.PerHost }) {
-			c.Fault("auth["+strconv.Itoa(i)+"]", "\"per_host\" and \"oauth\" cannot be used in the same transport", "define a separate transport for each provider and list them in the router's upstreams")
+			c.AddError("auth["+strconv.Itoa(i)+"]", "\"per_host\" and \"oauth\" cannot be used in the same transport", "define a separate transport for each provider and list them in the router's upstreams")
 		}
 	}
 	for path, expr := range map[string]string{"helo": s.Helo, "source": s.Source, "pool": s.Pool} {
@@ -174,7 +174,7 @@ func (s *SMTP) Check(c Checker) {
 		}
 	}
 	if s.Source != "" && s.Pool != "" {
-		c.Fault("source", "\"source\" and \"pool\" cannot both be set", "remove \"source\" to use the pool's addresses")
+		c.AddError("source", "\"source\" and \"pool\" cannot both be set", "remove \"source\" to use the pool's addresses")
 	}
 	c.Choice("ip", s.IP, "", "any", "4", "6", "prefer4", "prefer6")
 	c.Choice("eight_bit", s.EightBit, "", "convert", "try", "leave", "refuse")
@@ -186,7 +186,7 @@ func (s *SMTP) Check(c Checker) {
 	s.Proxy.check(c)
 	for path, n := range map[string]int{"connection_max_messages": s.Messages, "max_rcpt": s.Recipients} {
 		if n < 0 {
-			c.Fault(path, path+" must be at least 1", "remove it to use the default limit")
+			c.AddError(path, path+" must be at least 1", "remove it to use the default limit")
 		}
 	}
 }
@@ -202,7 +202,7 @@ func (l *Login) check(c Checker, path string, certificate bool) {
 		c.Condition(path+".if", l.If)
 	}
 	l.checkHosts(c, path+".hosts")
-	c.Choice(path+".over", l.Over, "", "verified", "tls", "clear")
+	c.Choice(path+".over", l.MinSecurity, "", "verified", "tls", "clear")
 	external := len(l.Mechanisms) > 0
 	for i, name := range l.Mechanisms {
 		c.Choice(path+".mechanisms["+strconv.Itoa(i)+"]", name, mechanisms...)
@@ -216,11 +216,11 @@ func (l *Login) check(c Checker, path string, certificate bool) {
 	}
 	switch {
 	case secrets > 1:
-		c.Fault(path, "this auth entry has more than one password or token", "keep only one of password, password_file, token_file and oauth")
+		c.AddError(path, "this auth entry has more than one password or token", "keep only one of password, password_file, token_file and oauth")
 	case secrets == 0 && !(external && certificate):
-		c.Fault(path, "this auth entry has no password or token", "set password_file, token_file, oauth or password, or use a client certificate with tls: {cert: …, key: …} and mechanisms: [EXTERNAL]")
+		c.AddError(path, "this auth entry has no password or token", "set password_file, token_file, oauth or password, or use a client certificate with tls: {cert: …, key: …} and mechanisms: [EXTERNAL]")
 	case l.User == "" && !external:
-		c.Fault(path, "the key \"user\" is missing", "set it to the user name for SMTP AUTH")
+		c.AddError(path, "the key \"user\" is missing", "set it to the user name for SMTP AUTH")
 	}
 	checkSecretFile(c, path+".password_file", l.PasswordFile)
 	checkSecretFile(c, path+".token_file", l.TokenFile)
@@ -232,7 +232,7 @@ func (l *Login) check(c Checker, path string, certificate bool) {
 // checkHosts validates the hosts that an auth entry names.
 func (l *Login) checkHosts(c Checker, path string) {
 	if l.Hosts != nil && len(l.Hosts) == 0 {
-		c.Fault(path, "\"hosts\" is empty", "list the servers that these credentials belong to")
+		c.AddError(path, "\"hosts\" is empty", "list the servers that these credentials belong to")
 	}
 	for i, entry := range l.Hosts {
 		if hostpattern.Parse(entry).Template != "" {
@@ -243,7 +243,7 @@ func (l *Login) checkHosts(c Checker, path string) {
 			name = strings.TrimSuffix(name, "/mx")
 		}
 		if err := value.CheckHost(name); err != nil {
-			c.Fault(path+"["+strconv.Itoa(i)+"]", strconv.Quote(entry)+" is not a valid host", "write it as in the router's hosts, or as *.DOMAIN")
+			c.AddError(path+"["+strconv.Itoa(i)+"]", strconv.Quote(entry)+" is not a valid host", "write it as in the router's hosts, or as *.DOMAIN")
 		}
 	}
 }
@@ -256,16 +256,16 @@ func checkSecretFile(c Checker, path, name string) {
 	info, err := os.Stat(name)
 	switch {
 	case err != nil:
-		c.Fault(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
+		c.AddError(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
 	case textfile.IsExposed(info):
-		c.Fault(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
+		c.AddError(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
 	}
 }
 
 // check validates the TLS settings of an SMTP transport.
 func (t *TLS) check(c Checker) {
 	if (t.Cert == "") != (t.Key == "") {
-		c.Fault("tls", "a client certificate requires both \"cert\" and \"key\"", "")
+		c.AddError("tls", "a client certificate requires both \"cert\" and \"key\"", "")
 	}
 	checkSecretFile(c, "tls.key", t.Key)
 	for path, name := range map[string]string{"tls.cert": t.Cert, "tls.ca": t.CA} {
@@ -273,7 +273,7 @@ func (t *TLS) check(c Checker) {
 			continue
 		}
 		if _, err := os.Stat(name); err != nil {
-			c.Fault(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.AddError(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 	}
 	t.CheckClientMinimum(c)
@@ -300,7 +300,7 @@ func (t *TLS) checkVersionAndCiphers(c Checker, more []*tls.CipherSuite, version
 		c.Choice("tls.ciphers["+strconv.Itoa(i)+"]", name, known...)
 	}
 	if t.Min == "1.3" && len(t.Ciphers) > 0 {
-		c.Fault("tls.ciphers", "cipher suites cannot be configured for TLS 1.3", "remove \"ciphers\", or set \"min\" to 1.2")
+		c.AddError("tls.ciphers", "cipher suites cannot be configured for TLS 1.3", "remove \"ciphers\", or set \"min\" to 1.2")
 	}
 }
 
@@ -310,9 +310,9 @@ func legacyCipherSuites() []*tls.CipherSuite {
 	return slices.DeleteFunc(tls.InsecureCipherSuites(), func(s *tls.CipherSuite) bool { return strings.Contains(s.Name, "RC4") })
 }
 
-// Weak returns the obsolete TLS version and cipher suites that t enables, separated by commas, or "" if there
+// WeakSettings returns the obsolete TLS version and cipher suites that t enables, separated by commas, or "" if there
 // are none.
-func (t *TLS) Weak() string {
+func (t *TLS) WeakSettings() string {
 	var weak []string
 	if t.Min == "1.0" || t.Min == "1.1" {
 		weak = append(weak, "TLS "+t.Min)
@@ -355,13 +355,13 @@ func (t *TLS) Version() uint16 {
 // check validates the settings of a SOCKS5 server.
 func (s *Socks) check(c Checker, path string) {
 	if _, err := netip.ParseAddrPort(s.Address); err != nil {
-		c.Fault(path+".address", strconv.Quote(s.Address)+" is not a valid IP address and port", "use the form 10.0.0.1:1080 (host names are not supported)")
+		c.AddError(path+".address", strconv.Quote(s.Address)+" is not a valid IP address and port", "use the form 10.0.0.1:1080 (host names are not supported)")
 	}
 	if (s.User == "") != (s.PasswordFile == "") {
-		c.Fault(path, "SOCKS authentication requires both \"user\" and \"password_file\"", "")
+		c.AddError(path, "SOCKS authentication requires both \"user\" and \"password_file\"", "")
 	}
 	if s.Weight < 0 {
-		c.Fault(path+".weight", "\"weight\" must be at least 1", "")
+		c.AddError(path+".weight", "\"weight\" must be at least 1", "")
 	}
 	checkSecretFile(c, path+".password_file", s.PasswordFile)
 }
@@ -369,23 +369,23 @@ func (s *Socks) check(c Checker, path string) {
 // check validates the outbound PROXY protocol settings.
 func (p *Proxy) check(c Checker) {
 	if p.Version < 0 || p.Version > 2 {
-		c.Fault("proxy.version", "the PROXY protocol version must be 1 or 2", "")
+		c.AddError("proxy.version", "the PROXY protocol version must be 1 or 2", "")
 	}
 	if p.Server == "" {
 		return
 	}
 	if _, err := netip.ParseAddrPort(p.Server); err != nil {
-		c.Fault("proxy.server", strconv.Quote(p.Server)+" is not a valid IP address and port", "use the form 10.0.0.1:2525")
+		c.AddError("proxy.server", strconv.Quote(p.Server)+" is not a valid IP address and port", "use the form 10.0.0.1:2525")
 	}
 	if p.Version == 0 {
-		c.Fault("proxy", "the PROXY protocol version is missing", "add version: 1 or version: 2")
+		c.AddError("proxy", "the PROXY protocol version is missing", "add version: 1 or version: 2")
 	}
 }
 
 // Check validates the pool and its addresses and reports errors to c.
 func (p *Pool) Check(c Checker) {
 	if len(p.Addresses) == 0 {
-		c.Fault("", "the pool has no addresses", "for example: addresses: [{name: a, source: [192.0.2.10], helo: a.example}]")
+		c.AddError("", "the pool has no addresses", "for example: addresses: [{name: a, source: [192.0.2.10], helo: a.example}]")
 	}
 	seen := map[string]bool{}
 	for i := range p.Addresses {
@@ -393,9 +393,9 @@ func (p *Pool) Check(c Checker) {
 		path := "addresses[" + strconv.Itoa(i) + "]"
 		switch {
 		case a.Name == "":
-			c.Fault(path, "the key \"name\" is missing", "give each address in the pool a unique name")
+			c.AddError(path, "the key \"name\" is missing", "give each address in the pool a unique name")
 		case seen[a.Name]:
-			c.Fault(path+".name", "the name "+a.Name+" is used more than once in this list", "")
+			c.AddError(path+".name", "the name "+a.Name+" is used more than once in this list", "")
 		}
 		seen[a.Name] = true
 		a.check(c, path)
@@ -411,19 +411,19 @@ func (a *Address) check(c Checker, path string) {
 		addr, err := netip.ParseAddr(text)
 		switch {
 		case err != nil:
-			c.Fault(at, strconv.Quote(text)+" is not a valid IP address", "")
+			c.AddError(at, strconv.Quote(text)+" is not a valid IP address", "")
 		case families[addr.Unmap().Is4()]:
-			c.Fault(at, "\"source\" can contain only one IPv4 and one IPv6 address", "add a separate pool entry for each additional address")
+			c.AddError(at, "\"source\" can contain only one IPv4 and one IPv6 address", "add a separate pool entry for each additional address")
 		}
 		families[addr.Unmap().Is4()] = true
 	}
 	if len(a.Source) == 0 {
-		c.Fault(path, "the key \"source\" is missing", "for example: source: [192.0.2.10]")
+		c.AddError(path, "the key \"source\" is missing", "for example: source: [192.0.2.10]")
 	}
 	if a.Weight < 0 {
-		c.Fault(path+".weight", "\"weight\" must be at least 1", "")
+		c.AddError(path+".weight", "\"weight\" must be at least 1", "")
 	}
 	if a.Helo != "" && (strings.ContainsFunc(a.Helo, func(r rune) bool { return r <= ' ' || r >= 0x7f }) || len(a.Helo) > 253) {
-		c.Fault(path+".helo", strconv.Quote(a.Helo)+" is not a valid host name", "")
+		c.AddError(path+".helo", strconv.Quote(a.Helo)+" is not a valid host name", "")
 	}
 }

@@ -54,8 +54,8 @@ func (o *OAuth) check(c Checker, path string, l *Login) {
 	grant := o.UsesGrant()
 	u, err := url.Parse(o.URL)
 	for _, x := range []struct {
-		wrong           bool
-		key, what, hint string
+		invalid            bool
+		key, message, hint string
 	}{
 		{o.Provider == "" && o.URL == "", "", "\"oauth\" requires \"provider\" or \"url\"", "set \"provider\" to microsoft or google, or set \"url\" to the token endpoint"},
 		{o.URL != "" && (err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil), ".url", "\"url\" is not a valid HTTPS URL", "use the token endpoint without credentials, such as https://login.example/oauth2/token"},
@@ -73,13 +73,13 @@ func (o *OAuth) check(c Checker, path string, l *Login) {
 		{o.KeyFile == "" && o.CertFile+o.KeyID != "", "", "cert_file and key_id require key_file", ""},
 		{o.Provider == "microsoft" && o.KeyFile != "" && o.CertFile == "", "", "cert_file is missing", "Microsoft identifies key_file by its certificate"},
 	} {
-		if x.wrong {
-			c.Fault(path+x.key, x.what, x.hint)
+		if x.invalid {
+			c.AddError(path+x.key, x.message, x.hint)
 		}
 	}
 	for _, name := range l.Mechanisms {
 		if name != "OAUTHBEARER" && name != "XOAUTH2" {
-			c.Fault(path, "the SASL mechanism "+name+" cannot be used with OAuth tokens", "remove \"mechanisms\", or list only OAUTHBEARER and XOAUTH2")
+			c.AddError(path, "the SASL mechanism "+name+" cannot be used with OAuth tokens", "remove \"mechanisms\", or list only OAUTHBEARER and XOAUTH2")
 		}
 	}
 	checkSecretFile(c, path+".client_secret_file", o.ClientSecretFile)
@@ -87,7 +87,7 @@ func (o *OAuth) check(c Checker, path string, l *Login) {
 	checkSecretFile(c, path+".key_file", o.KeyFile)
 	for key, name := range map[string]string{".cert_file": o.CertFile, ".ca": o.CA} {
 		if _, err := os.Stat(name); name != "" && err != nil {
-			c.Fault(path+key, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.AddError(path+key, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 	}
 }

@@ -32,13 +32,13 @@ func (p *Pool) checkWarmUp(c Checker) {
 		path, w := "addresses["+strconv.Itoa(i)+"].warm_up", a.WarmUp.WithDefaults()
 		switch fresh++; {
 		case w.FirstDay < 1 || w.FirstDay >= w.Until:
-			c.Fault(path+".first_day", "\"first_day\" must be at least 1 and less than \"until\"", "for example: first_day: 50, until: 100000")
+			c.AddError(path+".first_day", "\"first_day\" must be at least 1 and less than \"until\"", "for example: first_day: 50, until: 100000")
 		case w.Until > maxWarmUpUntil:
-			c.Fault(path+".until", "\"until\" must be at most "+strconv.Itoa(maxWarmUpUntil), "")
+			c.AddError(path+".until", "\"until\" must be at most "+strconv.Itoa(maxWarmUpUntil), "")
 		case !(w.Growth > 1 && w.Growth <= 10):
-			c.Fault(path+".growth", "\"growth\" must be greater than 1 and at most 10", "for example: growth: 1.5")
+			c.AddError(path+".growth", "\"growth\" must be greater than 1 and at most 10", "for example: growth: 1.5")
 		case fresh == len(p.Addresses):
-			c.Fault(path, "every address in the pool has warm_up set, so mail over the daily limits has no address to use",
+			c.AddError(path, "every address in the pool has warm_up set, so mail over the daily limits has no address to use",
 				"add an established address, or replace warm_up with a rule under \"sites\" that has \"per: address\"")
 		}
 	}

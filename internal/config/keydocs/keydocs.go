@@ -24,7 +24,7 @@ var (
 
 // Key documents a configuration key. In Path, [] stands for a list entry and NAME for a name that the
 // administrator chooses.
-type Key struct{ Path, Type, Default, What string }
+type Key struct{ Path, Type, Default, Description string }
 
 // Keys returns all configuration keys in the order of keys.txt.
 func Keys() (all []Key) {

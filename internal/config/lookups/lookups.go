@@ -31,16 +31,16 @@ type Lookup struct {
 	Find []string `yaml:"find"`
 	// Optional allows the file to be missing. Mail that needs it is deferred until it exists.
 	Optional bool `yaml:"optional"`
-	// Folder is a directory in which each file's relative path is a key and its first line is the value.
-	Folder string `yaml:"folder"`
+	// Dir is a directory in which each file's relative path is a key and its first line is the value.
+	Dir string `yaml:"folder"`
 	// Pairs is an inline table, written as "a.example=mail.a.example b.example=…". It may be empty, for
 	// example if it comes from an environment variable.
 	Pairs *string `yaml:"pairs"`
 	// Timeout limits one query; 0 means 5 s.
 	Timeout value.Duration `yaml:"timeout"`
-	// Keep is how long a result is cached, and KeepMissing how long "not found" is. 0 selects the default.
-	Keep        value.Duration `yaml:"cache_ttl"`
-	KeepMissing value.Duration `yaml:"negative_ttl"`
+	// CacheTTL is how long a result is cached, and NegativeTTL how long "not found" is. 0 selects the default.
+	CacheTTL    value.Duration `yaml:"cache_ttl"`
+	NegativeTTL value.Duration `yaml:"negative_ttl"`
 	// Connections is the maximum number of concurrent connections; 0 means 4.
 	Connections int `yaml:"connections"`
 }
@@ -78,15 +78,15 @@ type LDAP struct {
 
 // Checker collects validation errors. Only one goroutine uses it.
 type Checker interface {
-	// Fault records an error at a key path.
-	Fault(path, what, hint string)
+	// AddError records an error at a key path.
+	AddError(path, message, hint string)
 	// Choice checks that a value is one of those that are allowed.
 	Choice(path, value string, allowed ...string)
 }
 
 // Resolve makes the file paths absolute, relative to dir.
 func (l *Lookup) Resolve(dir string) {
-	paths := []*string{&l.File, &l.Folder}
+	paths := []*string{&l.File, &l.Dir}
 	if l.SQL != nil {
 		paths = append(paths, &l.SQL.DSNFile)
 		if l.SQL.Driver == "sqlite" && !strings.HasPrefix(l.SQL.DSN, "file:") {
@@ -106,18 +106,18 @@ func (l *Lookup) Resolve(dir string) {
 // Check validates the lookup and reports errors to c.
 func (l *Lookup) Check(c Checker) {
 	kinds := 0
-	for _, is := range []bool{l.SQL != nil, l.LDAP != nil, l.File != "", l.Folder != "", l.Pairs != nil} {
+	for _, is := range []bool{l.SQL != nil, l.LDAP != nil, l.File != "", l.Dir != "", l.Pairs != nil} {
 		if is {
 			kinds++
 		}
 	}
 	switch {
 	case kinds != 1:
-		c.Fault("", "a lookup requires exactly one of \"file\", \"folder\", \"pairs\", \"sql\" and \"ldap\"", "for example: file: PATH, or sql: {driver: postgres, dsn_file: …, query: …}")
+		c.AddError("", "a lookup requires exactly one of \"file\", \"folder\", \"pairs\", \"sql\" and \"ldap\"", "for example: file: PATH, or sql: {driver: postgres, dsn_file: …, query: …}")
 	case l.Local():
 		l.checkTable(c)
 	case l.File+l.Form+l.Tag != "" || l.Subdomains:
-		c.Fault("", "\"form\", \"tag\" and \"subdomains\" do not apply to sql and ldap lookups", "")
+		c.AddError("", "\"form\", \"tag\" and \"subdomains\" do not apply to sql and ldap lookups", "")
 	case l.SQL != nil:
 		l.SQL.check(c)
 	default:
@@ -126,14 +126,14 @@ func (l *Lookup) Check(c Checker) {
 	for i, form := range l.Find {
 		c.Choice(fmt.Sprintf("find[%d]", i), form, Forms...)
 	}
-	if len(l.Find) > 0 && (l.Form != "" || l.Folder != "" || l.Subdomains) {
-		c.Fault("find", "\"find\" cannot be combined with \"form\", \"folder\" or \"subdomains\"", "remove \"find\" or the conflicting key (to match subdomains, add \"parents\" to \"find\")")
+	if len(l.Find) > 0 && (l.Form != "" || l.Dir != "" || l.Subdomains) {
+		c.AddError("find", "\"find\" cannot be combined with \"form\", \"folder\" or \"subdomains\"", "remove \"find\" or the conflicting key (to match subdomains, add \"parents\" to \"find\")")
 	}
 	if time.Duration(l.Timeout) > time.Minute {
-		c.Fault("timeout", "\"timeout\" must be at most 1m", "use a shorter timeout, because slow lookups hold up other mail")
+		c.AddError("timeout", "\"timeout\" must be at most 1m", "use a shorter timeout, because slow lookups hold up other mail")
 	}
 	if l.Connections < 0 {
-		c.Fault("connections", "\"connections\" must be at least 1", "")
+		c.AddError("connections", "\"connections\" must be at least 1", "")
 	}
 }
 
@@ -141,14 +141,14 @@ func (l *Lookup) Check(c Checker) {
 func (s *SQL) check(c Checker) {
 	c.Choice("sql.driver", s.Driver, "postgres", "mysql", "sqlite")
 	if (s.DSN == "") == (s.DSNFile == "") {
-		c.Fault("sql", "\"sql\" requires exactly one of \"dsn\" and \"dsn_file\"", "use dsn_file if the connection string contains a password")
+		c.AddError("sql", "\"sql\" requires exactly one of \"dsn\" and \"dsn_file\"", "use dsn_file if the connection string contains a password")
 	}
 	checkSecretFile(c, "sql.dsn_file", s.DSNFile)
 	if s.Query == "" {
-		c.Fault("sql.query", "the key \"query\" is missing", "for example: select goto from alias where address = $1 (use ? instead of $1 for mysql and sqlite)")
+		c.AddError("sql.query", "the key \"query\" is missing", "for example: select goto from alias where address = $1 (use ? instead of $1 for mysql and sqlite)")
 	}
 	if strings.Contains(s.Query, "%s") || strings.Contains(s.Query, "%u") {
-		c.Fault("sql.query", "the query must use SQL parameters instead of %s or %u", "write $1 (postgres) or ? (mysql, sqlite) without quotes, and use args: [local, domain] to pass parts of the key")
+		c.AddError("sql.query", "the query must use SQL parameters instead of %s or %u", "write $1 (postgres) or ? (mysql, sqlite) without quotes, and use args: [local, domain] to pass parts of the key")
 	}
 	for i, name := range s.Args {
 		c.Choice("sql.args["+strconv.Itoa(i)+"]", name, "key", "local", "domain")
@@ -158,33 +158,33 @@ func (s *SQL) check(c Checker) {
 // check validates the settings of an LDAP lookup.
 func (l *LDAP) check(c Checker) {
 	if len(l.Servers) == 0 {
-		c.Fault("ldap.servers", "the key \"servers\" is missing", "for example: servers: [ldaps://ldap.corp.example]")
+		c.AddError("ldap.servers", "the key \"servers\" is missing", "for example: servers: [ldaps://ldap.corp.example]")
 	}
 	for i, s := range l.Servers {
 		scheme, ok := ldapScheme(s)
 		if !ok {
-			c.Fault("ldap.servers["+strconv.Itoa(i)+"]", strconv.Quote(s)+" is not a valid LDAP URL", "use ldap://HOST, ldaps://HOST:636 or, for a Unix socket, ldapi://%2Frun%2Fslapd%2Fldapi")
+			c.AddError("ldap.servers["+strconv.Itoa(i)+"]", strconv.Quote(s)+" is not a valid LDAP URL", "use ldap://HOST, ldaps://HOST:636 or, for a Unix socket, ldapi://%2Frun%2Fslapd%2Fldapi")
 			continue
 		}
 		if l.StartTLS && scheme != "ldap" {
-			c.Fault("ldap.starttls", "\"starttls\" applies only to ldap:// servers", "")
+			c.AddError("ldap.starttls", "\"starttls\" applies only to ldap:// servers", "")
 		}
 	}
 	if (l.BindDN == "") != (l.PasswordFile == "") {
-		c.Fault("ldap", "bind_dn and password_file must be set together", "")
+		c.AddError("ldap", "bind_dn and password_file must be set together", "")
 	}
 	checkSecretFile(c, "ldap.password_file", l.PasswordFile)
 	if l.CA != "" {
 		if _, err := os.Stat(l.CA); err != nil {
-			c.Fault("ldap.ca", "cannot read "+l.CA, "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.AddError("ldap.ca", "cannot read "+l.CA, "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 	}
 	c.Choice("ldap.scope", l.Scope, "", "base", "one", "sub")
 	if !strings.Contains(l.Filter, "%") {
-		c.Fault("ldap.filter", "the LDAP filter has no placeholder for the lookup key", `use %s (the whole key), %u (its local part) or %d (its domain), as in filter: "(mail=%s)"`)
+		c.AddError("ldap.filter", "the LDAP filter has no placeholder for the lookup key", `use %s (the whole key), %u (its local part) or %d (its domain), as in filter: "(mail=%s)"`)
 	}
 	if len(l.Attributes) == 0 {
-		c.Fault("ldap.attributes", "the key \"attributes\" is missing", "list the attributes to return, as in attributes: [mailForwardingAddress]")
+		c.AddError("ldap.attributes", "the key \"attributes\" is missing", "list the attributes to return, as in attributes: [mailForwardingAddress]")
 	}
 }
 
@@ -210,8 +210,8 @@ func checkSecretFile(c Checker, path, name string) {
 	info, err := os.Stat(name)
 	switch {
 	case err != nil:
-		c.Fault(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
+		c.AddError(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
 	case textfile.IsExposed(info):
-		c.Fault(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
+		c.AddError(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
 	}
 }

@@ -17,8 +17,8 @@ type Nets struct {
 	File string `yaml:"file"`
 }
 
-// Written returns the list field, which package strict fills if the YAML has a list instead of a mapping.
-func (n *Nets) Written() any { return &n.List }
+// Shorthand returns the list field, which package strict fills if the YAML has a list instead of a mapping.
+func (n *Nets) Shorthand() any { return &n.List }
 
 // Names is a named set of addresses, domains or other strings, given as a list or in a file.
 type Names struct {
@@ -26,8 +26,8 @@ type Names struct {
 	File string `yaml:"file"`
 }
 
-// Written returns the list field, which package strict fills if the YAML has a list instead of a mapping.
-func (n *Names) Written() any { return &n.List }
+// Shorthand returns the list field, which package strict fills if the YAML has a list instead of a mapping.
+func (n *Names) Shorthand() any { return &n.List }
 
 // CheckSet verifies that a set is either listed inline or names a usable file.
 func CheckSet(c Checker, file string, listed bool) {
@@ -35,7 +35,7 @@ func CheckSet(c Checker, file string, listed bool) {
 		return
 	}
 	if file == "" {
-		c.Fault("", "expected a list or a file", "write [a, b], or {file: PATH} to read the first word of each line of a file")
+		c.AddError("", "expected a list or a file", "write [a, b], or {file: PATH} to read the first word of each line of a file")
 		return
 	}
 	checkTableFile(c, "file", file)
@@ -69,16 +69,16 @@ func checkTableFile(c Checker, path, name string) {
 	kind := typePrefix.FindStringSubmatch(name)
 	switch {
 	case err != nil && kind != nil && forms[kind[1]] != "":
-		c.Fault(path, "the table type prefix \""+kind[1]+":\" is not supported", "write file: "+kind[2]+", form: "+forms[kind[1]])
+		c.AddError(path, "the table type prefix \""+kind[1]+":\" is not supported", "write file: "+kind[2]+", form: "+forms[kind[1]])
 	case err != nil && kind != nil:
-		c.Fault(path, "the table type prefix \""+kind[1]+":\" is not supported", "write file: "+kind[2]+" (the source text file, not the compiled database)")
+		c.AddError(path, "the table type prefix \""+kind[1]+":\" is not supported", "write file: "+kind[2]+" (the source text file, not the compiled database)")
 	case err != nil && strings.Contains(name, "${"):
-		c.Fault(path, "cannot read "+name, "the only variable allowed in this path is ${domain}")
+		c.AddError(path, "cannot read "+name, "the only variable allowed in this path is ${domain}")
 	case err != nil:
-		c.Fault(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
+		c.AddError(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
 	case !info.Mode().IsRegular():
-		c.Fault(path, name+" is not a regular file", "")
+		c.AddError(path, name+" is not a regular file", "")
 	case compiledSuffix.MatchString(name) && isBinaryFile(name):
-		c.Fault(path, name+" is a compiled database from postmap, makemap or newaliases", "use the source text file instead, which is read directly and reloaded when it changes")
+		c.AddError(path, name+" is a compiled database from postmap, makemap or newaliases", "use the source text file instead, which is read directly and reloaded when it changes")
 	}
 }

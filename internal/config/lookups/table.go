@@ -17,33 +17,33 @@ func (l *Lookup) PerDomain() bool { return strings.Contains(l.File, domainPlaceh
 
 // checkTable validates a lookup that uses file, folder or pairs.
 func (l *Lookup) checkTable(c Checker) {
-	for key, set := range map[string]bool{"timeout": l.Timeout != 0, "cache_ttl": l.Keep != 0, "negative_ttl": l.KeepMissing != 0, "connections": l.Connections != 0} {
+	for key, set := range map[string]bool{"timeout": l.Timeout != 0, "cache_ttl": l.CacheTTL != 0, "negative_ttl": l.NegativeTTL != 0, "connections": l.Connections != 0} {
 		if set {
-			c.Fault(key, "this setting applies only to sql and ldap lookups", "remove it (table files are reloaded automatically when they change)")
+			c.AddError(key, "this setting applies only to sql and ldap lookups", "remove it (table files are reloaded automatically when they change)")
 		}
 	}
 	c.Choice("form", l.Form, "", "nets", "patterns")
 	if l.File == "" && l.Form != "" {
-		c.Fault("form", "\"form\" applies only to lookups that use \"file\"", "")
+		c.AddError("form", "\"form\" applies only to lookups that use \"file\"", "")
 	}
-	if plain := l.Folder == "" && l.Form == ""; !plain && (l.Tag != "" || l.Subdomains) {
-		c.Fault("", "\"tag\" and \"subdomains\" cannot be combined with \"form\" or \"folder\"", "these two keys apply only to key-value tables")
+	if plain := l.Dir == "" && l.Form == ""; !plain && (l.Tag != "" || l.Subdomains) {
+		c.AddError("", "\"tag\" and \"subdomains\" cannot be combined with \"form\" or \"folder\"", "these two keys apply only to key-value tables")
 	}
 	if l.Optional && (l.File == "" || l.PerDomain()) {
-		c.Fault("optional", "\"optional\" applies only to lookups that use a single file", "")
+		c.AddError("optional", "\"optional\" applies only to lookups that use a single file", "")
 	}
 	if l.Tag != "" && !strings.HasSuffix(l.Tag, ":") {
-		c.Fault("tag", "\"tag\" must end with a colon", `write tag: "`+l.Tag+`:"`)
+		c.AddError("tag", "\"tag\" must end with a colon", `write tag: "`+l.Tag+`:"`)
 	}
 	switch {
-	case l.Folder != "":
-		if info, err := os.Stat(l.Folder); err != nil || !info.IsDir() {
-			c.Fault("folder", "cannot read "+l.Folder+": it is missing or not a directory", "check that the path exists (relative paths start at the main configuration file's directory)")
+	case l.Dir != "":
+		if info, err := os.Stat(l.Dir); err != nil || !info.IsDir() {
+			c.AddError("folder", "cannot read "+l.Dir+": it is missing or not a directory", "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 	case l.PerDomain():
 		dir := filepath.Dir(l.File[:strings.Index(l.File, domainPlaceholder)] + "x")
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-			c.Fault("file", "cannot read "+dir+": it is missing or not a directory", "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.AddError("file", "cannot read "+dir+": it is missing or not a directory", "check that the path exists (relative paths start at the main configuration file's directory)")
 		}
 	case l.File != "" && !l.Optional:
 		checkTableFile(c, "file", l.File)

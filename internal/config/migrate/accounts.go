@@ -24,10 +24,10 @@ func Accounts() (all []Account) {
 	return all
 }
 
-// Home returns an expression for the home directory of the recipient's account, and adds the lookup that it
+// HomeDir returns an expression for the home directory of the recipient's account, and adds the lookup that it
 // needs.
-func (r *Result) Home() Expression {
-	return r.Lookup("accounts", Row{}.With("file", passwd)).Call("get", Member("rcpt.local")).Call("split", Text(":")).Index(4)
+func (r *Result) HomeDir() Expression {
+	return r.Lookup("accounts", Mapping{}.With("file", passwd)).Call("get", Member("rcpt.local")).Call("split", Text(":")).Index(4)
 }
 
 // LocalPartIn returns a condition that matches recipients whose local part is one of names.
@@ -49,7 +49,7 @@ var filterOrCommand = regexp.MustCompile(`(?im)\A\s*#\s*(exim|sieve)\s+filter|^(
 // Forwards returns routers for the .forward files that exist at import time, along with the outcome and
 // explanation for the report. Mail for an account is deferred if its file is unreadable or contains anything
 // other than addresses.
-func (r *Result) Forwards(name string, when Expression, domain string, path func(Account) string) (rows []Row, fate Fate, why string) {
+func (r *Result) Forwards(name string, cond Expression, domain string, path func(Account) string) (rows []Mapping, outcome Outcome, reason string) {
 	var plain, waiting []string
 	var files []Expression
 	for _, a := range Accounts() {
@@ -61,18 +61,18 @@ func (r *Result) Forwards(name string, when Expression, domain string, path func
 			plain, files = append(plain, a.Name), append(files, Member(Text(a.Name).Text+": "+Text(":include:"+path(a)).Text))
 		}
 	}
-	fate, why = Partly, "no account currently has a forward file; files created later are not read"
+	outcome, reason = Partial, "no account currently has a forward file; files created later are not read"
 	if len(plain) > 0 {
 		data := "{" + commaSeparated(files) + "}[rcpt.local.lowerAscii()]"
-		rows = append(rows, Row{}.With("name", name).Condition(And(when, LocalPartIn(plain))).With("redirect", Row{}.With("data", data).With("qualify_domain", domain)))
-		why = "the forward files of " + strings.Join(plain, ", ") + " are used; files created later are not read"
+		rows = append(rows, Mapping{}.With("name", name).Condition(And(cond, LocalPartIn(plain))).With("redirect", Mapping{}.With("data", data).With("qualify_domain", domain)))
+		reason = "the forward files of " + strings.Join(plain, ", ") + " are used; files created later are not read"
 	}
 	if len(waiting) > 0 {
 		data := Text(":defer: 451 4.3.5 The recipient's mail filter has not been migrated yet").Text
-		rows = append(rows, Row{}.With("name", name+"_waits").Condition(And(when, LocalPartIn(waiting))).With("redirect", Row{}.With("data", data)))
-		fate, why = Stricter, "mail for "+strings.Join(waiting, ", ")+" is deferred (451) until you edit the router "+name+"_waits, because their forward files contain filters or commands, or are unreadable"
+		rows = append(rows, Mapping{}.With("name", name+"_waits").Condition(And(cond, LocalPartIn(waiting))).With("redirect", Mapping{}.With("data", data)))
+		outcome, reason = Stricter, "mail for "+strings.Join(waiting, ", ")+" is deferred (451) until you edit the router "+name+"_waits, because their forward files contain filters or commands, or are unreadable"
 	}
-	return rows, fate, why
+	return rows, outcome, reason
 }
 
 // RecipientAccount returns an expression for the account that runs a delivery command: the recipient's own, or

@@ -12,35 +12,37 @@ const credentialsComment = `# If you change a router's hosts, also update transp
 `
 
 // authenticates reports whether a transport has credentials for its next hops.
-func authenticates(transport Row) bool {
-	smtp, _ := transport.Get("smtp").(Row)
+func authenticates(transport Mapping) bool {
+	smtp, _ := transport.Get("smtp").(Mapping)
 	return smtp.Get("auth") != nil
 }
 
 // routerHosts marks an auth entry for ForRouterHosts.
-type routerHosts struct{ elsewhere Row }
+type routerHosts struct{ elsewhere Mapping }
 
 // ForRouterHosts marks an auth entry whose expressions do not tie its credentials to hosts. In the generated
 // file it names the hosts of the imported routers, so that neither MX hosts nor routers that are added later
 // receive the credentials. elsewhere is the entry for MX hosts, or nil.
-func (r Row) ForRouterHosts(elsewhere Row) Row { return append(r, Key{Value: routerHosts{elsewhere}}) }
+func (m Mapping) ForRouterHosts(elsewhere Mapping) Mapping {
+	return append(m, Key{Value: routerHosts{elsewhere}})
+}
 
 // transportsWithBoundCredentials returns a copy of the transports in which the marked auth entries name their
 // hosts. An entry that serves only MX hosts has none to name, and "quorumta check" warns about it.
-func (r *Result) transportsWithBoundCredentials() []Row {
+func (r *Result) transportsWithBoundCredentials() []Mapping {
 	all := slices.Clone(r.Transports)
 	for i, t := range all {
 		name, _ := t.Get("name").(string)
-		smtp, _ := t.Get("smtp").(Row)
-		auth, _ := smtp.Get("auth").(Row)
+		smtp, _ := t.Get("smtp").(Mapping)
+		auth, _ := smtp.Get("auth").(Mapping)
 		mark, marked := auth.Get("").(routerHosts)
 		hosts, mx := r.nextHops(name)
 		if !marked || len(hosts) == 0 {
 			continue
 		}
-		bound := slices.Concat(Row{{"hosts", hosts}}, auth)
+		bound := slices.Concat(Mapping{{"hosts", hosts}}, auth)
 		if mx && mark.elsewhere != nil {
-			smtp = smtp.replacing(Key{"auth", []Row{bound, mark.elsewhere}})
+			smtp = smtp.replacing(Key{"auth", []Mapping{bound, mark.elsewhere}})
 		} else {
 			smtp = smtp.replacing(Key{"auth", bound})
 		}
@@ -68,8 +70,8 @@ func (r *Result) nextHops(transport string) (hosts []string, mx bool) {
 }
 
 // replacing returns a copy of the row in which k takes the place of the key with its name.
-func (r Row) replacing(k Key) Row {
-	out := slices.Clone(r)
+func (m Mapping) replacing(k Key) Mapping {
+	out := slices.Clone(m)
 	out[slices.IndexFunc(out, func(x Key) bool { return x.Name == k.Name })] = k
 	return out
 }

@@ -11,9 +11,9 @@ import (
 
 // Placeholders for the lookup key, its local part and its domain in a query.
 const (
-	MarkKey    = "\x01"
-	MarkLocal  = "\x02"
-	MarkDomain = "\x03"
+	PlaceholderKey    = "\x01"
+	PlaceholderLocal  = "\x02"
+	PlaceholderDomain = "\x03"
 )
 
 // placeholderArgs maps each placeholder to its name in lookups[].sql.args.
@@ -28,11 +28,11 @@ type Database struct {
 
 // Query returns the settings of a lookup that runs query. Placeholders must appear inside quotes, and become
 // bind parameters.
-func (d Database) Query(query string) (Row, error) {
+func (d Database) Query(query string) (Mapping, error) {
 	var b strings.Builder
 	var args []string
 	for {
-		at := strings.IndexAny(query, `'"`+MarkKey+MarkLocal+MarkDomain)
+		at := strings.IndexAny(query, `'"`+PlaceholderKey+PlaceholderLocal+PlaceholderDomain)
 		if at < 0 {
 			break
 		}
@@ -49,7 +49,7 @@ func (d Database) Query(query string) (Row, error) {
 		return nil, errors.New("the SQL query does not use the lookup key")
 	}
 	query = strings.TrimSpace(b.String() + query)
-	return Row{}.With("sql", Row{}.With("driver", d.Driver).With("dsn", d.dsn()).With("query", query).With("args", args)), nil
+	return Mapping{}.With("sql", Mapping{}.With("driver", d.Driver).With("dsn", d.dsn()).With("query", query).With("args", args)), nil
 }
 
 // parameterize returns an SQL expression for the string literal text with its placeholders replaced by bind
@@ -57,7 +57,7 @@ func (d Database) Query(query string) (Row, error) {
 func (d Database) parameterize(quote, text string, args *[]string) string {
 	var parts []string
 	for text != "" {
-		at := strings.IndexAny(text, MarkKey+MarkLocal+MarkDomain)
+		at := strings.IndexAny(text, PlaceholderKey+PlaceholderLocal+PlaceholderDomain)
 		if at != 0 {
 			if at < 0 {
 				at = len(text)
@@ -90,11 +90,11 @@ func (d Database) dsn() string {
 	case "sqlite":
 		return d.Name
 	case "postgres":
-		where := url.URL{Scheme: "postgres", User: url.UserPassword(d.User, d.Password), Host: d.Host, Path: "/" + d.Name}
+		dbURL := url.URL{Scheme: "postgres", User: url.UserPassword(d.User, d.Password), Host: d.Host, Path: "/" + d.Name}
 		if isSocket {
-			where.Host, where.RawQuery = "", url.Values{"host": {d.Host}}.Encode()
+			dbURL.Host, dbURL.RawQuery = "", url.Values{"host": {d.Host}}.Encode()
 		}
-		return where.String()
+		return dbURL.String()
 	}
 	address := "tcp(" + d.Host + ")"
 	if isSocket {
@@ -113,9 +113,9 @@ type Search struct {
 }
 
 // Settings returns the settings of a lookup that performs the search.
-func (s Search) Settings() (Row, error) {
+func (s Search) Settings() (Mapping, error) {
 	switch {
-	case strings.ContainsAny(s.Base, "%"+MarkKey+MarkLocal+MarkDomain):
+	case strings.ContainsAny(s.Base, "%"+PlaceholderKey+PlaceholderLocal+PlaceholderDomain):
 		return nil, errors.New("an LDAP search base that depends on the lookup key cannot be converted")
 	case !strings.Contains(s.Filter, "%") || len(s.Attributes) == 0:
 		return nil, errors.New("the LDAP search must use the lookup key in its filter and name a result attribute")
@@ -123,11 +123,11 @@ func (s Search) Settings() (Row, error) {
 	if !strings.HasPrefix(s.Filter, "(") {
 		s.Filter = "(" + s.Filter + ")"
 	}
-	row := Row{}.With("servers", s.Servers).With("starttls", s.StartTLS)
+	row := Mapping{}.With("servers", s.Servers).With("starttls", s.StartTLS)
 	if s.BindDN != "" && s.Password != "" {
 		row = row.With("bind_dn", s.BindDN).With("password", s.Password)
 	}
-	return Row{}.With("ldap", row.With("base", s.Base).With("scope", s.Scope).With("filter", s.Filter).With("attributes", s.Attributes)), nil
+	return Mapping{}.With("ldap", row.With("base", s.Base).With("scope", s.Scope).With("filter", s.Filter).With("attributes", s.Attributes)), nil
 }
 
 // ExtractLDAPPasswords replaces each LDAP bind password in the lookups with a password_file setting, since
@@ -136,12 +136,12 @@ func (s Search) Settings() (Row, error) {
 func (r *Result) ExtractLDAPPasswords(prefix string) map[string]string {
 	files := map[string]string{}
 	for _, lookup := range r.Lookups {
-		search, _ := lookup.Get("ldap").(Row)
+		search, _ := lookup.Get("ldap").(Mapping)
 		for i, k := range search {
 			if password, ok := k.Value.(string); ok && k.Name == "password" {
 				path := fmt.Sprintf("%s.%s.password", prefix, lookup.Get("name"))
 				files[path], search[i] = password, Key{"password_file", path}
-				r.Note(Line{File: path, Line: 1, What: "password", Fate: Partly, Why: "the LDAP bind password was written to this file; copy it to every node"})
+				r.Note(Line{File: path, Line: 1, Option: "password", Outcome: Partial, Reason: "the LDAP bind password was written to this file; copy it to every node"})
 			}
 		}
 	}

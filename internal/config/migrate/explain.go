@@ -21,14 +21,14 @@ const maxListed = 12
 // describes the value or row. Call it after the configuration is complete.
 func (r *Result) Explain() {
 	all := r.tree()
-	rules := map[Line][]Row{} // keyed by source file and line
+	rules := map[Line][]Mapping{} // keyed by source file and line
 	for _, row := range slices.Concat(r.Connect, r.Rcpt, r.Content) {
 		from, _ := row.Get("").(Line)
 		at := Line{File: from.File, Line: from.Line}
 		rules[at] = append(rules[at], row)
 	}
-	named := map[string][]Row{}
-	for kind, rows := range map[string][]Row{"rule": r.Rcpt, "router": r.Routers, "listener": r.Listeners, "transport": r.Transports} {
+	named := map[string][]Mapping{}
+	for kind, rows := range map[string][]Mapping{"rule": r.Rcpt, "router": r.Routers, "listener": r.Listeners, "transport": r.Transports} {
 		for _, row := range rows {
 			name, _ := row.Get("name").(string)
 			for _, n := range slices.Compact([]string{name, uniqueSuffix.ReplaceAllString(name, "")}) {
@@ -39,27 +39,27 @@ func (r *Result) Explain() {
 	values := map[string]string{} // by key path
 	for i := range r.Report {
 		l := &r.Report[i]
-		row, own := namedRow.FindStringSubmatch(l.Why), rules[Line{File: l.File, Line: l.Line}]
-		section, key, _ := strings.Cut(l.Why, "[].")
-		owners := named["the "+strings.TrimSuffix(section, "s")+" "+l.Of]
+		row, own := namedRow.FindStringSubmatch(l.Reason), rules[Line{File: l.File, Line: l.Line}]
+		section, key, _ := strings.Cut(l.Reason, "[].")
+		owners := named["the "+strings.TrimSuffix(section, "s")+" "+l.Parent]
 		switch {
-		case l.Fate != Taken:
+		case l.Outcome != Converted:
 		case row != nil:
-			l.Why = describeRows(row[1], named[l.Why])
-		case !keyPath.MatchString(l.Why):
-		case strings.HasPrefix(l.Why, "policy.") && len(own) > 0:
-			l.Why = describeRows("rule", own)
-		case l.Of != "" && len(owners) > 0:
-			l.Why = describeSetting(l.Why, valuesAt(owners, strings.Split(key, ".")))
-		case l.Of != "" && strings.HasPrefix(l.Why, "policy."):
-			l.Why = "converted as part of the preceding " + l.Of + " statement"
-		case strings.HasPrefix(l.Why, "policy.") && key == "":
-			l.Why = "no separate rule is needed in " + l.Why
+			l.Reason = describeRows(row[1], named[l.Reason])
+		case !keyPath.MatchString(l.Reason):
+		case strings.HasPrefix(l.Reason, "policy.") && len(own) > 0:
+			l.Reason = describeRows("rule", own)
+		case l.Parent != "" && len(owners) > 0:
+			l.Reason = describeSetting(l.Reason, valuesAt(owners, strings.Split(key, ".")))
+		case l.Parent != "" && strings.HasPrefix(l.Reason, "policy."):
+			l.Reason = "converted as part of the preceding " + l.Parent + " statement"
+		case strings.HasPrefix(l.Reason, "policy.") && key == "":
+			l.Reason = "no separate rule is needed in " + l.Reason
 		default:
-			if values[l.Why] == "" {
-				values[l.Why] = describeSetting(l.Why, valuesAt(all, strings.Split(strings.ReplaceAll(l.Why, "[]", ""), ".")))
+			if values[l.Reason] == "" {
+				values[l.Reason] = describeSetting(l.Reason, valuesAt(all, strings.Split(strings.ReplaceAll(l.Reason, "[]", ""), ".")))
 			}
-			l.Why = values[l.Why]
+			l.Reason = values[l.Reason]
 		}
 	}
 }
@@ -88,7 +88,7 @@ func valuesAt(value any, path []string) (values []string) {
 	switch v := value.(type) {
 	case nil:
 		return nil
-	case []Row:
+	case []Mapping:
 		for _, row := range v {
 			for _, text := range valuesAt(row, path) {
 				if name, ok := row.Get("name").(string); ok && len(path) > 0 {
@@ -98,7 +98,7 @@ func valuesAt(value any, path []string) (values []string) {
 			}
 		}
 		return values
-	case Row:
+	case Mapping:
 		if len(path) > 0 && path[0] != "" {
 			return valuesAt(v.Get(path[0]), path[1:])
 		}
@@ -108,22 +108,22 @@ func valuesAt(value any, path []string) (values []string) {
 }
 
 // withoutSecrets returns a copy of row with its credentials masked.
-func withoutSecrets(row Row) Row {
-	shown := slices.Clone(row)
-	for i, k := range shown {
-		if inner, ok := k.Value.(Row); ok {
-			shown[i].Value = withoutSecrets(inner)
-		} else if rows, ok := k.Value.([]Row); ok {
-			masked := make([]Row, len(rows))
+func withoutSecrets(row Mapping) Mapping {
+	display := slices.Clone(row)
+	for i, k := range display {
+		if inner, ok := k.Value.(Mapping); ok {
+			display[i].Value = withoutSecrets(inner)
+		} else if rows, ok := k.Value.([]Mapping); ok {
+			masked := make([]Mapping, len(rows))
 			for j := range rows {
 				masked[j] = withoutSecrets(rows[j])
 			}
-			shown[i].Value = masked
+			display[i].Value = masked
 		} else if k.Name == "password" || k.Name == "dsn" || k.Name == "user" && row.Get("password") != nil {
-			shown[i].Value = hidden
+			display[i].Value = hidden
 		}
 	}
-	return shown
+	return display
 }
 
 // actions maps each key of a rule, router, listener or transport to a description, in which %s is the value.
@@ -135,28 +135,28 @@ var actions = map[string]string{
 }
 
 // describeRows returns one sentence per row that states what the row does and under which condition.
-func describeRows(kind string, rows []Row) string {
+func describeRows(kind string, rows []Mapping) string {
 	if len(rows) == 0 {
 		return "it applies to no mail, so no " + kind + " was generated"
 	}
 	var sentences []string
 	for _, row := range rows {
-		var does []string
+		var effects []string
 		for _, k := range withoutSecrets(row) {
 			switch {
 			case k.Name == "do":
-				does = append(does, strings.TrimSuffix(fmt.Sprintf("%ss (%v)", k.Value, row.Get("reply")), " (<nil>)"))
+				effects = append(effects, strings.TrimSuffix(fmt.Sprintf("%ss (%v)", k.Value, row.Get("reply")), " (<nil>)"))
 			case k.Name == "mx":
-				does = append(does, "sends mail to the MX hosts of the recipient's domain")
+				effects = append(effects, "sends mail to the MX hosts of the recipient's domain")
 			case k.Name == "dry_run":
-				does = append(does, "as a dry run (logged only)")
+				effects = append(effects, "as a dry run (logged only)")
 			case actions[k.Name] != "":
-				does = append(does, strings.TrimSuffix(fmt.Sprintf(actions[k.Name], formatFlow(k.Value)), " with {}"))
+				effects = append(effects, strings.TrimSuffix(fmt.Sprintf(actions[k.Name], formatFlow(k.Value)), " with {}"))
 			}
 		}
-		sentence := fmt.Sprintf("the %s %q %s", kind, row.Get("name"), strings.Join(does, ", "))
-		if when, ok := row.Get("if").(string); ok {
-			sentence += " if " + when
+		sentence := fmt.Sprintf("the %s %q %s", kind, row.Get("name"), strings.Join(effects, ", "))
+		if cond, ok := row.Get("if").(string); ok {
+			sentence += " if " + cond
 		}
 		sentences = append(sentences, sentence)
 	}

@@ -9,8 +9,8 @@ import (
 // Expression is the source text of an expression in the policy language. It tracks the precedence of its
 // outermost operator, so that parentheses are added only where needed.
 type Expression struct {
-	Text  string
-	binds precedence
+	Text       string
+	precedence precedence
 	// parts holds the operands if the expression is a string concatenation.
 	parts []Expression
 	// choice holds the condition and both branches if the expression is a conditional.
@@ -43,14 +43,14 @@ func Never() Expression { return Member(never) }
 
 // Condition wraps the source text of a condition whose outermost operator is unknown. It is parenthesized
 // whenever it is used as an operand.
-func Condition(text string) Expression { return Expression{Text: text, binds: bindsChoice} }
+func Condition(text string) Expression { return Expression{Text: text, precedence: bindsChoice} }
 
 // Member wraps source text that never needs parentheses, such as a name, a call or a literal.
-func Member(text string) Expression { return Expression{Text: text, binds: bindsMember} }
+func Member(text string) Expression { return Expression{Text: text, precedence: bindsMember} }
 
 // Relation returns the binary expression "left operator right", normally a comparison or an "in" test.
 func Relation(left Expression, operator string, right Expression) Expression {
-	return Expression{Text: left.asOperand(bindsSum) + " " + operator + " " + right.asOperand(bindsSum), binds: bindsRelation}
+	return Expression{Text: left.asOperand(bindsSum) + " " + operator + " " + right.asOperand(bindsSum), precedence: bindsRelation}
 }
 
 // Text returns a string literal.
@@ -69,7 +69,7 @@ func (e Expression) Constant() (text string, ok bool) {
 	if raw, found := strings.CutPrefix(e.Text, `r"`); found && strings.Count(raw, `"`) == 1 && strings.HasSuffix(raw, `"`) {
 		return strings.TrimSuffix(raw, `"`), true
 	}
-	if !strings.HasPrefix(e.Text, `"`) || e.binds != bindsMember {
+	if !strings.HasPrefix(e.Text, `"`) || e.precedence != bindsMember {
 		return "", false
 	}
 	text, err := strconv.Unquote(e.Text)
@@ -91,7 +91,7 @@ var (
 
 // asOperand returns the text of e, in parentheses if e binds more loosely than b.
 func (e Expression) asOperand(b precedence) string {
-	if e.binds < b {
+	if e.precedence < b {
 		return "(" + e.Text + ")"
 	}
 	return e.Text
@@ -134,7 +134,7 @@ func And(a, b Expression) Expression {
 	case b.IsAlways():
 		return a
 	}
-	return Expression{Text: a.asOperand(bindsAnd) + " && " + b.asOperand(bindsAnd), binds: bindsAnd}
+	return Expression{Text: a.asOperand(bindsAnd) + " && " + b.asOperand(bindsAnd), precedence: bindsAnd}
 }
 
 // Or returns a || b, simplified if an operand is constant or both are identical.
@@ -147,7 +147,7 @@ func Or(a, b Expression) Expression {
 	case b.IsNever():
 		return a
 	}
-	return Expression{Text: a.asOperand(bindsOr) + " || " + b.asOperand(bindsOr), binds: bindsOr}
+	return Expression{Text: a.asOperand(bindsOr) + " || " + b.asOperand(bindsOr), precedence: bindsOr}
 }
 
 // Not returns the negation of e. It inverts simple comparisons and removes double negations.
@@ -158,12 +158,12 @@ func Not(e Expression) Expression {
 	if e.IsNever() {
 		return Always()
 	}
-	if m := comparison.FindStringSubmatch(e.Text); m != nil && e.binds == bindsRelation {
-		return Expression{Text: m[1] + opposite[m[2]] + m[3], binds: bindsRelation}
+	if m := comparison.FindStringSubmatch(e.Text); m != nil && e.precedence == bindsRelation {
+		return Expression{Text: m[1] + opposite[m[2]] + m[3], precedence: bindsRelation}
 	}
-	if inner, ok := strings.CutPrefix(e.Text, "!"); ok && e.binds == bindsMember {
+	if inner, ok := strings.CutPrefix(e.Text, "!"); ok && e.precedence == bindsMember {
 		if strings.HasPrefix(inner, "(") && strings.HasSuffix(inner, ")") {
-			return Expression{Text: inner[1 : len(inner)-1], binds: bindsChoice}
+			return Expression{Text: inner[1 : len(inner)-1], precedence: bindsChoice}
 		}
 		return Member(inner)
 	}
@@ -180,8 +180,8 @@ func Choice(condition, then, otherwise Expression) Expression {
 		return otherwise
 	}
 	return Expression{
-		Text:  condition.asOperand(bindsOr) + " ? " + then.asOperand(bindsOr) + " : " + otherwise.Text,
-		binds: bindsChoice, choice: []Expression{condition, then, otherwise},
+		Text:       condition.asOperand(bindsOr) + " ? " + then.asOperand(bindsOr) + " : " + otherwise.Text,
+		precedence: bindsChoice, choice: []Expression{condition, then, otherwise},
 	}
 }
 
@@ -227,7 +227,7 @@ func Join(list ...Expression) Expression {
 	for i, e := range parts {
 		texts[i] = e.asOperand(bindsSum)
 	}
-	return Expression{Text: strings.Join(texts, " + "), binds: bindsSum, parts: parts}
+	return Expression{Text: strings.Join(texts, " + "), precedence: bindsSum, parts: parts}
 }
 
 // Template returns e in template syntax: literals appear as plain text and other parts as ${…}.

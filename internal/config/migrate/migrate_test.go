@@ -16,7 +16,7 @@ func TestStringsRoundTripThroughYAML(t *testing.T) {
 				Text yaml.Node `yaml:"text"`
 			} `yaml:"list"`
 		}
-		r := &Result{Sections: Row{{"flow", Row{{"a", []string{text, "b"}}}}, {"list", []Row{{{"text", text}}}}}}
+		r := &Result{Sections: Mapping{{"flow", Mapping{{"a", []string{text, "b"}}}}, {"list", []Mapping{{{"text", text}}}}}}
 		if err := yaml.Unmarshal([]byte(r.Print("x", "")), &back); err != nil {
 			t.Errorf("cannot parse the YAML written for %q: %v\n%s", text, err, r.Print("x", ""))
 			continue
@@ -60,7 +60,7 @@ func TestExpressionsAreSimplifiedAndParenthesized(t *testing.T) {
 // still generated.
 func TestOnlyTheLastListAcceptsMail(t *testing.T) {
 	own := Relation(Member("client.ip"), "in", Member("nets.own"))
-	steps := []Step{{Name: "own", If: own, Do: "accept"}, PlaceholderStep("odd", Member("x")), {Name: "rest", Do: "reject"}, {Name: "never", Do: "accept"}}
+	steps := []Step{{Name: "own", If: own, Action: "accept"}, PlaceholderStep("odd", Member("x")), {Name: "rest", Action: "reject"}, {Name: "never", Action: "accept"}}
 	text := func(last bool) string {
 		var list []string
 		for _, row := range Rules(steps, Always(), last) {
@@ -85,22 +85,22 @@ func TestUnsupportedRulesAreRemovedOrDeferred(t *testing.T) {
 	make := func() *Result {
 		return &Result{
 			Stages: Stages{Rcpt: Rules([]Step{
-				{Name: "own", If: Member("own"), Do: "accept"},
+				{Name: "own", If: Member("own"), Action: "accept"},
 				{Name: "odd", If: Member("known"), Verdict: Member("odd()")},
-				{Name: "worse", If: Member("odd()"), Do: "reject", Reply: "550 no"},
-				{Name: "odd accept", If: Member("odd()"), Do: "accept"},
-				{Name: "rest", Do: "accept"},
+				{Name: "worse", If: Member("odd()"), Action: "reject", Reply: "550 no"},
+				{Name: "odd accept", If: Member("odd()"), Action: "accept"},
+				{Name: "rest", Action: "accept"},
 			}, Always(), true)},
-			Rates: []Row{Row{{"name", "r"}}.From(Line{What: "rate"})},
+			Rates: []Mapping{Mapping{{"name", "r"}}.From(Line{Option: "rate"})},
 		}
 	}
-	check := func(text string) (faults []Fault) {
+	check := func(text string) (errs []ValidationError) {
 		for i, line := range strings.Split(text, "\n") {
 			if strings.Contains(line, "odd()") || line == "rates:" {
-				faults = append(faults, Fault{i + 1, "unknown"})
+				errs = append(errs, ValidationError{i + 1, "unknown"})
 			}
 		}
-		return faults
+		return errs
 	}
 	for leaveOut, want := range map[bool]string{
 		false: `policy:
@@ -121,7 +121,7 @@ func TestUnsupportedRulesAreRemovedOrDeferred(t *testing.T) {
 		if _, got, _ := strings.Cut(r.Print("", ""), "every key.\n"); strings.TrimLeft(got, "\n") != want {
 			t.Errorf("leaveOut=%v: configuration is\n%s\nwant\n%s", leaveOut, got, want)
 		}
-		if n := r.Report.Count(Open) + r.Report.Count(Stricter); n != 3 {
+		if n := r.Report.Count(MorePermissive) + r.Report.Count(Stricter); n != 3 {
 			t.Errorf("leaveOut=%v: report has %d open or stricter lines, want 3: %v", leaveOut, n, r.Report)
 		}
 	}

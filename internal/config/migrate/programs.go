@@ -12,8 +12,8 @@ func FromPrograms() Expression { return Relation(Member("client.listener"), "=="
 // names with domain.
 func (r *Result) ListenForPrograms(socket, domain string) {
 	if socket != "" {
-		row := Row{}.With("name", Programs).With("address", socket)
-		r.Listeners = append(r.Listeners, row.With("submission", Row{}.With("domain", domain)))
+		row := Mapping{}.With("name", Programs).With("address", socket)
+		r.Listeners = append(r.Listeners, row.With("submission", Mapping{}.With("domain", domain)))
 	}
 }
 
@@ -21,10 +21,10 @@ func (r *Result) ListenForPrograms(socket, domain string) {
 // the rate limits, because other MTAs do not apply them to the sendmail command. The steps in before still run
 // first.
 func (r *Result) AcceptPrograms(before ...Step) {
-	if !slices.ContainsFunc(r.Listeners, func(l Row) bool { return l.Get("name") == Programs }) {
+	if !slices.ContainsFunc(r.Listeners, func(l Mapping) bool { return l.Get("name") == Programs }) {
 		return
 	}
-	accept := Step{Name: "programs", Do: "accept"}
+	accept := Step{Name: "programs", Action: "accept"}
 	known := accept // the calling account counts as the authenticated user
 	known.If = Relation(Member("client.login"), "!=", Text(""))
 	r.Rcpt = append(Rules(append(before, known), FromPrograms(), true), r.Rcpt...)
@@ -35,14 +35,14 @@ func (r *Result) AcceptPrograms(before ...Step) {
 }
 
 // ExceptLocalListener returns copies of rows whose conditions exclude mail received on the local listener.
-func ExceptLocalListener(rows []Row) []Row {
-	all := make([]Row, len(rows))
+func ExceptLocalListener(rows []Mapping) []Mapping {
+	all := make([]Mapping, len(rows))
 	for i, row := range rows {
-		when := Not(FromPrograms())
+		cond := Not(FromPrograms())
 		if text, ok := row.Get("if").(string); ok {
-			when = And(when, Condition(text))
+			cond = And(cond, Condition(text))
 		}
-		all[i] = append(slices.Clone(row[:1]).Condition(when), row[1:].without("if")...)
+		all[i] = append(slices.Clone(row[:1]).Condition(cond), row[1:].without("if")...)
 	}
 	return all
 }

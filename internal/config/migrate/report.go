@@ -11,35 +11,35 @@ import (
 	"quorumta/mail"
 )
 
-// Fate is the outcome of converting one line of the source configuration.
-type Fate string
+// Outcome is the outcome of converting one line of the source configuration.
+type Outcome string
 
-// Conversion outcomes. Elsewhere means that mail may go to other recipients or hosts. Open means that mail
+// Conversion outcomes. Rerouted means that mail may go to other recipients or hosts. MorePermissive means that mail
 // that used to be blocked may be accepted. Stricter means that more mail may be deferred or rejected, because
 // a permission or restriction could not be converted.
 const (
-	Elsewhere Fate = "goes elsewhere"
-	Open      Fate = "more open"
-	Stricter  Fate = "stricter"
-	LeftOut   Fate = "left out"
-	Partly    Fate = "partly"
-	Taken     Fate = "taken"
+	Rerouted       Outcome = "goes elsewhere"
+	MorePermissive Outcome = "more open"
+	Stricter       Outcome = "stricter"
+	Omitted        Outcome = "left out"
+	Partial        Outcome = "partly"
+	Converted      Outcome = "taken"
 )
 
-// fateOrder lists the outcomes in report order, with those that need a decision first.
-var fateOrder = []Fate{Elsewhere, Open, Stricter, LeftOut, Partly, Taken}
+// outcomeOrder lists the outcomes in report order, with those that need a decision first.
+var outcomeOrder = []Outcome{Rerouted, MorePermissive, Stricter, Omitted, Partial, Converted}
 
 // Line is one entry of the report: the outcome for a line of the source configuration.
 type Line struct {
 	File string `json:"file"`
 	Line int    `json:"line"`
-	// What is the source option, with its value if that is needed to identify it.
-	What string `json:"what"`
-	Fate Fate   `json:"fate"`
-	// Why names the generated setting, or explains why the line was omitted and what to do about it.
-	Why string `json:"why"`
-	// Of names the router, transport or ACL statement that contains the line, if any.
-	Of string `json:"-"`
+	// Option is the source option, with its value if that is needed to identify it.
+	Option  string  `json:"what"`
+	Outcome Outcome `json:"fate"`
+	// Reason names the generated setting, or explains why the line was omitted and what to do about it.
+	Reason string `json:"why"`
+	// Parent names the router, transport or ACL statement that contains the line, if any.
+	Parent string `json:"-"`
 }
 
 // Report lists the outcome for each line of the source configuration.
@@ -56,14 +56,14 @@ var secret = regexp.MustCompile(`^((?:hide )?(?:client_send|client_secret|server
 
 // Note adds l to the report with its passwords masked, unless the report already has that line.
 func (r *Result) Note(l Line) {
-	l.What, l.Why = secret.ReplaceAllString(l.What, "$1$2$3"+hidden), secret.ReplaceAllString(l.Why, "$1$2$3"+hidden)
-	if r.noted[l] {
+	l.Option, l.Reason = secret.ReplaceAllString(l.Option, "$1$2$3"+hidden), secret.ReplaceAllString(l.Reason, "$1$2$3"+hidden)
+	if r.reported[l] {
 		return
 	}
-	if r.noted == nil {
-		r.noted = map[Line]bool{}
+	if r.reported == nil {
+		r.reported = map[Line]bool{}
 	}
-	r.noted[l] = true
+	r.reported[l] = true
 	r.Report = append(r.Report, l)
 }
 
@@ -72,20 +72,20 @@ func (r *Result) Note(l Line) {
 func (r Report) Sorted() Report {
 	read := map[string]int{}
 	for _, l := range r {
-		if _, there := read[l.File]; !there {
+		if _, exists := read[l.File]; !exists {
 			read[l.File] = len(read)
 		}
 	}
 	sorted := Report{}
-	first := map[Line]int{} // for the same setting, any other outcome overrides Taken
+	first := map[Line]int{} // for the same setting, any other outcome overrides Converted
 	for _, l := range r {
-		about := Line{File: l.File, Line: l.Line, What: l.What}
-		same, there := first[about]
+		key := Line{File: l.File, Line: l.Line, Option: l.Option}
+		same, exists := first[key]
 		switch {
-		case !there || l.Fate != Taken && sorted[same].Fate != Taken:
-			first[about] = len(sorted)
+		case !exists || l.Outcome != Converted && sorted[same].Outcome != Converted:
+			first[key] = len(sorted)
 			sorted = append(sorted, l)
-		case sorted[same].Fate == Taken && l.Fate != Taken:
+		case sorted[same].Outcome == Converted && l.Outcome != Converted:
 			sorted[same] = l
 		}
 	}
@@ -93,7 +93,7 @@ func (r Report) Sorted() Report {
 	slices.SortStableFunc(sorted, func(a, b Line) int {
 		return cmp.Or(
 			cmp.Compare(cipherRank(a), cipherRank(b)),
-			cmp.Compare(slices.Index(fateOrder, a.Fate), slices.Index(fateOrder, b.Fate)),
+			cmp.Compare(slices.Index(outcomeOrder, a.Outcome), slices.Index(outcomeOrder, b.Outcome)),
 			cmp.Compare(read[a.File], read[b.File]), cmp.Compare(a.Line, b.Line))
 	})
 	return sorted
@@ -107,10 +107,10 @@ func mergeCipherLines(list Report) Report {
 	var names []string
 	var first Line
 	rest := slices.DeleteFunc(slices.Clone(list), func(l Line) bool {
-		if !cipherSetting.MatchString(l.What) || l.Fate == Taken && !strings.HasPrefix(l.Why, NotNeeded) {
+		if !cipherSetting.MatchString(l.Option) || l.Outcome == Converted && !strings.HasPrefix(l.Reason, NotNeeded) {
 			return false
 		}
-		name, _, _ := strings.Cut(l.What, " ")
+		name, _, _ := strings.Cut(l.Option, " ")
 		if names = append(names, name); len(names) == 1 {
 			first = l
 		}
@@ -119,7 +119,7 @@ func mergeCipherLines(list Report) Report {
 	if len(names) == 0 {
 		return list
 	}
-	return append(rest, Line{File: first.File, Line: first.Line, What: ciphers + ": " + strings.Join(names, ", "), Fate: LeftOut, Why: "cipher and protocol settings are not converted; TLS 1.2 and 1.3 with secure ciphers are used by default, and tls.min and tls.ciphers on a listener allow older clients"})
+	return append(rest, Line{File: first.File, Line: first.Line, Option: ciphers + ": " + strings.Join(names, ", "), Outcome: Omitted, Reason: "cipher and protocol settings are not converted; TLS 1.2 and 1.3 with secure ciphers are used by default, and tls.min and tls.ciphers on a listener allow older clients"})
 }
 
 // ciphers is the prefix of the merged line about cipher settings.
@@ -127,17 +127,17 @@ const ciphers = "ciphers"
 
 // cipherRank returns 1 for the merged cipher line and 0 for any other, so that it sorts last.
 func cipherRank(l Line) int {
-	if strings.HasPrefix(l.What, ciphers+": ") {
+	if strings.HasPrefix(l.Option, ciphers+": ") {
 		return 1
 	}
 	return 0
 }
 
 // Count returns the number of lines with outcome f.
-func (r Report) Count(f Fate) int {
+func (r Report) Count(f Outcome) int {
 	n := 0
 	for _, l := range r {
-		if l.Fate == f {
+		if l.Outcome == f {
 			n++
 		}
 	}
@@ -146,7 +146,7 @@ func (r Report) Count(f Fate) int {
 
 // String formats the entry as "file:line: outcome: setting: explanation".
 func (l Line) String() string {
-	return fmt.Sprintf("%s:%d: %s: %s: %s", l.File, l.Line, l.Fate, mail.Printable(l.What), mail.Printable(l.Why))
+	return fmt.Sprintf("%s:%d: %s: %s: %s", l.File, l.Line, l.Outcome, mail.Printable(l.Option), mail.Printable(l.Reason))
 }
 
 // Print writes the sorted entries and a summary as text, without a verdict.
@@ -164,5 +164,5 @@ func (r Report) Print(w io.Writer) error {
 // summary returns a line with the number of entries for each outcome.
 func (r Report) summary() string {
 	return fmt.Sprintf("Summary: %d taken (fully converted), %d partly (converted with differences), %d left out (not converted), %d stricter (may defer or reject more mail), %d more open (may accept more mail), %d goes elsewhere (may route mail differently)",
-		r.Count(Taken), r.Count(Partly), r.Count(LeftOut), r.Count(Stricter), r.Count(Open), r.Count(Elsewhere))
+		r.Count(Converted), r.Count(Partial), r.Count(Omitted), r.Count(Stricter), r.Count(MorePermissive), r.Count(Rerouted))
 }

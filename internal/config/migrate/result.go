@@ -11,18 +11,18 @@ import (
 // Result is the configuration generated from another MTA's, together with the import report.
 type Result struct {
 	// Sections holds the top-level settings that have no field of their own below.
-	Sections Row
+	Sections Mapping
 	// Nets, Lists, Lookups and the following fields hold the sections of the same names.
-	Nets, Lists Row
-	Lookups     []Row
-	Logins      []Row
-	Listeners   []Row
-	Rates       []Row
-	Filters     []Row
+	Nets, Lists Mapping
+	Lookups     []Mapping
+	Logins      []Mapping
+	Listeners   []Mapping
+	Rates       []Mapping
+	Filters     []Mapping
 	Stages
-	Rewrites   []Row
-	Transports []Row
-	Routers    []Row
+	Rewrites   []Mapping
+	Transports []Mapping
+	Routers    []Mapping
 	Report     Report
 	// Parser says what read the old configuration, such as "postconf 3.7.11". Empty means BuiltInParser.
 	Parser string
@@ -31,13 +31,13 @@ type Result struct {
 
 // seen records what a Result already contains, to avoid duplicates.
 type seen struct {
-	noted   map[Line]bool
-	lookups map[string]string // lookup names, keyed by their formatted settings
-	names   Names
+	reported map[Line]bool
+	lookups  map[string]string // lookup names, keyed by their formatted settings
+	names    Names
 }
 
 // Stages holds the policy rules of each SMTP stage.
-type Stages struct{ Connect, Rcpt, Content []Row }
+type Stages struct{ Connect, Rcpt, Content []Mapping }
 
 // Node is the default node and cluster section of a generated configuration. It refers to the files that
 // "quorumta init" creates in /etc/quorumta, and is used when no file written by init is available.
@@ -49,53 +49,53 @@ cluster:
 `
 
 // Name reserves and returns an identifier, based on wanted, that no other lookup, list or network set uses.
-func (r *Result) Name(wanted string) string {
+func (r *Result) Name(preferred string) string {
 	if r.names == nil {
 		r.names = Names{}
 	}
-	return r.names.New(Identifier(wanted))
+	return r.names.New(Identifier(preferred))
 }
 
 // Lookup adds a lookup with the given settings and returns an expression that refers to it. An existing lookup
 // with identical settings is reused. If the file is missing, the lookup is marked optional and reported.
-func (r *Result) Lookup(wanted string, settings Row) Expression {
+func (r *Result) Lookup(preferred string, settings Mapping) Expression {
 	text := formatFlow(settings)
-	if name, there := r.lookups[text]; there {
+	if name, exists := r.lookups[text]; exists {
 		return Member("lookups." + name)
 	}
-	name := r.Name(wanted)
+	name := r.Name(preferred)
 	if r.lookups == nil {
 		r.lookups = map[string]string{}
 	}
 	r.lookups[text] = name
 	if path, ok := settings.Get("file").(string); ok && !FileMayExist(path) {
-		r.Note(Line{File: path, Line: 1, What: "table", Fate: Stricter, Why: "file not found; mail that needs this table is deferred (451) until the file exists"})
-		r.Lookups = append(r.Lookups, append(Row{{"name", name}}, append(slices.Clip(settings), Key{"optional", true})...))
+		r.Note(Line{File: path, Line: 1, Option: "table", Outcome: Stricter, Reason: "file not found; mail that needs this table is deferred (451) until the file exists"})
+		r.Lookups = append(r.Lookups, append(Mapping{{"name", name}}, append(slices.Clip(settings), Key{"optional", true})...))
 		return Member("lookups." + name)
 	}
-	r.Lookups = append(r.Lookups, append(Row{{"name", name}}, settings...))
+	r.Lookups = append(r.Lookups, append(Mapping{{"name", name}}, settings...))
 	return Member("lookups." + name)
 }
 
 // FileLookup is like Lookup for a key-value file. It names the lookup after the file.
 func (r *Result) FileLookup(path string, settings ...Key) Expression {
-	return r.Lookup(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), append(Row{{"file", path}}, settings...))
+	return r.Lookup(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), append(Mapping{{"file", path}}, settings...))
 }
 
 // Net adds a network set, or reuses an identical one, and returns an expression that refers to it.
-func (r *Result) Net(wanted string, value any) Expression {
-	return r.addNamed(&r.Nets, "nets.", wanted, value)
+func (r *Result) Net(preferred string, value any) Expression {
+	return r.addNamed(&r.Nets, "nets.", preferred, value)
 }
 
 // List adds a string list, or reuses an identical one, and returns an expression that refers to it.
-func (r *Result) List(wanted string, value any) Expression {
-	return r.addNamed(&r.Lists, "lists.", wanted, value)
+func (r *Result) List(preferred string, value any) Expression {
+	return r.addNamed(&r.Lists, "lists.", preferred, value)
 }
 
 // WithBareLF makes a listener accept bare line feeds from all clients, as the old program does, and reports what
 // else that tolerates. path is the program's configuration file.
-func (r *Result) WithBareLF(listener Row, program, path string) Row {
-	r.Note(Line{File: path, Line: 1, What: "bare line feeds (default)", Fate: Partly, Why: "as in " + program + ", all clients may send them, but listeners[].bare_lf also lets all clients omit HELO " +
+func (r *Result) WithBareLF(listener Mapping, program, path string) Mapping {
+	r.Note(Line{File: path, Line: 1, Option: "bare line feeds (default)", Outcome: Partial, Reason: "as in " + program + ", all clients may send them, but listeners[].bare_lf also lets all clients omit HELO " +
 		"and send malformed commands, envelopes and content that " + program + " may reject (see \"What listeners tolerate\" in docs/configuration.md); to prevent that, set bare_lf to your own network"})
 	return listener.With("bare_lf", strings.TrimPrefix(r.Net("everyone", []string{"0.0.0.0/0", "::/0"}).Text, "nets."))
 }
@@ -109,10 +109,10 @@ func FileMayExist(path string) bool {
 
 // addNamed adds value to rows under a unique name, unless it is already present, and returns a reference to
 // it. A value that names a missing file is reported and replaced by an empty list.
-func (r *Result) addNamed(rows *Row, prefix, wanted string, value any) Expression {
-	if row, ok := value.(Row); ok {
+func (r *Result) addNamed(rows *Mapping, prefix, preferred string, value any) Expression {
+	if row, ok := value.(Mapping); ok {
 		if path, _ := row.Get("file").(string); path != "" && !FileMayExist(path) {
-			r.Note(Line{File: path, Line: 1, What: "list", Fate: Stricter, Why: "file not found; the list is empty until you set its file in " + strings.TrimSuffix(prefix, ".")})
+			r.Note(Line{File: path, Line: 1, Option: "list", Outcome: Stricter, Reason: "file not found; the list is empty until you set its file in " + strings.TrimSuffix(prefix, ".")})
 			value = []string{}
 		}
 	}
@@ -121,7 +121,7 @@ func (r *Result) addNamed(rows *Row, prefix, wanted string, value any) Expressio
 			return Member(prefix + k.Name)
 		}
 	}
-	name := r.Name(wanted)
+	name := r.Name(preferred)
 	*rows = append(*rows, Key{name, value})
 	return Member(prefix + name)
 }
@@ -143,9 +143,9 @@ func (r *Result) Print(source, node string) string {
 }
 
 // tree returns all sections except the node section, in output order.
-func (r *Result) tree() Row {
+func (r *Result) tree() Mapping {
 	return slices.Clone(r.Sections).With("nets", r.Nets).With("lists", r.Lists).With("lookups", r.Lookups).With("logins", r.Logins).
 		With("listeners", r.Listeners).With("rates", r.Rates).With("filters", r.Filters).
-		With("policy", Row(nil).With("connect", r.Connect).With("rcpt", r.Rcpt).With("content", r.Content)).
+		With("policy", Mapping(nil).With("connect", r.Connect).With("rcpt", r.Rcpt).With("content", r.Content)).
 		With("rewrites", r.Rewrites).With("transports", r.transportsWithBoundCredentials()).With("routers", r.Routers)
 }

@@ -10,8 +10,8 @@ import (
 type Step struct {
 	Name string
 	If   Expression
-	// Do is accept, reject, defer, discard or hold. If it is empty, the step only has side effects.
-	Do string
+	// Action is accept, reject, defer, discard or hold. If it is empty, the step only has side effects.
+	Action string
 	// Reply is the template of the SMTP reply.
 	Reply string
 	// Verdict is an expression that yields the action at run time, such as an access table lookup.
@@ -21,19 +21,19 @@ type Step struct {
 	// Missing marks a placeholder for a restriction that cannot be converted. Later steps are still generated,
 	// and take effect once the placeholder is removed.
 	Missing bool
-	// GoesOn marks a step after which evaluation continues, whatever its action.
-	GoesOn bool
+	// Continues marks a step after which evaluation continues, whatever its action.
+	Continues bool
 	// From is the source line of the step.
 	From Line
 	// Effects holds additional keys of the rule, such as set, headers_add, delay and dry_run.
-	Effects Row
+	Effects Mapping
 }
 
-// Rules converts one restriction list to policy rules that apply under the condition here. Only the last list
+// Rules converts one restriction list to policy rules that apply under the condition scopeCond. Only the last list
 // of a stage can accept mail. In an earlier list, an accept just skips the rest of that list, so its negated
 // condition is added to the following rules.
-func Rules(steps []Step, here Expression, last bool) []Row {
-	rows := []Row{}
+func Rules(steps []Step, scopeCond Expression, last bool) []Mapping {
+	rows := []Mapping{}
 	open := Always()
 	for _, s := range steps {
 		if open.IsNever() {
@@ -42,11 +42,11 @@ func Rules(steps []Step, here Expression, last bool) []Row {
 		if s.If.Text == "" {
 			s.If = Always()
 		}
-		when := And(here, And(open, s.If))
-		if when.IsNever() {
+		cond := And(scopeCond, And(open, s.If))
+		if cond.IsNever() {
 			continue
 		}
-		row := Row{{"name", s.Name}, {"", s.From}}.withIf(when)
+		row := Mapping{{"name", s.Name}, {"", s.From}}.withIf(cond)
 		switch {
 		case s.Verdict.Text != "":
 			if canAct(s.Verdict) {
@@ -55,18 +55,18 @@ func Rules(steps []Step, here Expression, last bool) []Row {
 			switch ok := And(s.If, verdictIsOK(s.Verdict)); {
 			case !s.OK || ok.IsNever():
 			case last:
-				rows = append(rows, Row{{"name", s.Name + " OK"}, {"", s.From}}.withIf(And(here, And(open, ok))).With("do", "accept"))
+				rows = append(rows, Mapping{{"name", s.Name + " OK"}, {"", s.From}}.withIf(And(scopeCond, And(open, ok))).With("do", "accept"))
 			default:
 				open = And(open, Not(ok))
 			}
-		case s.Do == "accept" && !last:
+		case s.Action == "accept" && !last:
 			if len(s.Effects) > 0 {
 				rows = append(rows, append(row, s.Effects...))
 			}
 			open = And(open, Not(s.If))
 		default:
-			rows = append(rows, append(row.With("do", s.Do).With("reply", s.Reply), s.Effects...))
-			if s.Do != "" && s.If.IsAlways() && !s.Missing && !s.GoesOn {
+			rows = append(rows, append(row.With("do", s.Action).With("reply", s.Reply), s.Effects...))
+			if s.Action != "" && s.If.IsAlways() && !s.Missing && !s.Continues {
 				open = Never()
 			}
 		}
@@ -96,20 +96,20 @@ func canAct(verdict Expression) bool {
 }
 
 // withIf returns the row with an "if" key, unless the condition is always true.
-func (r Row) withIf(condition Expression) Row {
+func (m Mapping) withIf(condition Expression) Mapping {
 	if condition.IsAlways() {
-		return r
+		return m
 	}
-	return r.With("if", condition.Text)
+	return m.With("if", condition.Text)
 }
 
 // Condition returns the row with an "if" key for c, unless c is always true.
-func (r Row) Condition(c Expression) Row { return r.withIf(c) }
+func (m Mapping) Condition(c Expression) Mapping { return m.withIf(c) }
 
 // PlaceholderStep returns the step that replaces a restriction that cannot be converted. It defers mail that
 // matches when, until an operator has reviewed the rule.
-func PlaceholderStep(name string, when Expression) Step {
-	return Step{Name: name, If: when, Do: "defer", Reply: placeholderReply, Missing: true}
+func PlaceholderStep(name string, cond Expression) Step {
+	return Step{Name: name, If: cond, Action: "defer", Reply: placeholderReply, Missing: true}
 }
 
 // placeholderReply is the SMTP reply of a placeholder rule. It also serves to recognize such rules.
@@ -119,10 +119,10 @@ const placeholderReply = "451 4.7.1 Try again later"
 type Names map[string]int
 
 // New reserves and returns wanted, with a numeric suffix if that name is already taken.
-func (n Names) New(wanted string) string {
-	name := wanted
-	for i := n[wanted] + 1; n[name] > 0; i++ {
-		name, n[wanted] = fmt.Sprintf("%s%d", wanted, i), i
+func (n Names) New(preferred string) string {
+	name := preferred
+	for i := n[preferred] + 1; n[name] > 0; i++ {
+		name, n[preferred] = fmt.Sprintf("%s%d", preferred, i), i
 	}
 	n[name] = 1
 	return name

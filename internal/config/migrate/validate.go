@@ -13,24 +13,24 @@ const Deferred = "; mail that it applies to is deferred (451)"
 // OmittedAndAccepted ends the explanation for a restriction that is omitted.
 const OmittedAndAccepted = "; it is omitted, so mail that it blocked is accepted unless another rule rejects it"
 
-// Fault is an error that the configuration validator reports for a line of the generated file.
-type Fault struct {
-	Line int
-	What string
+// ValidationError is an error that the configuration validator reports for a line of the generated file.
+type ValidationError struct {
+	Line    int
+	Message string
 }
 
 // From returns the row annotated with the source line that it was generated from.
-func (r Row) From(l Line) Row { return append(r, Key{"", l}) }
+func (m Mapping) From(l Line) Mapping { return append(m, Key{"", l}) }
 
 // RemoveUnsupported validates the generated configuration with check, and removes and reports the policy rules
 // and rate limits that fail. A restriction in policy.rcpt is replaced by a deferral instead, unless leaveOut
 // is set.
-func (r *Result) RemoveUnsupported(node string, leaveOut bool, check func(text string) []Fault) {
+func (r *Result) RemoveUnsupported(node string, leaveOut bool, check func(text string) []ValidationError) {
 	for range 5 { // each pass can reveal errors that earlier ones hid
 		text := r.Print("", node)
 		changed := false
-		faults := check(text)
-		for _, f := range slices.Backward(faults) { // last first, so that row indexes stay valid
+		errs := check(text)
+		for _, f := range slices.Backward(errs) { // last first, so that row indexes stay valid
 			changed = r.removeFaultyRow(locateRow(text, f.Line), f, leaveOut) || changed
 		}
 		if !changed {
@@ -56,15 +56,15 @@ func (r *Result) DropPlaceholders(node string, open func(text string) bool) {
 		line, _ := row.Get("").(Line)
 		for j := range r.Report {
 			l := &r.Report[j]
-			if why, _, waits := strings.Cut(l.Why, Deferred); waits && l.File == line.File && l.Fate == Stricter && l.Line >= line.Line && (i+1 == len(all) || l.Line < sourceLine(all[i+1], l.Line+1)) {
-				l.Fate, l.Why = Open, why+OmittedAndAccepted
+			if reason, _, waits := strings.Cut(l.Reason, Deferred); waits && l.File == line.File && l.Outcome == Stricter && l.Line >= line.Line && (i+1 == len(all) || l.Line < sourceLine(all[i+1], l.Line+1)) {
+				l.Outcome, l.Reason = MorePermissive, reason+OmittedAndAccepted
 			}
 		}
 	}
 }
 
 // sourceLine returns the number of the source line that row came from, or otherwise if it is unknown.
-func sourceLine(row Row, otherwise int) int {
+func sourceLine(row Mapping, otherwise int) int {
 	if line, ok := row.Get("").(Line); ok && line.Line > 0 {
 		return line.Line
 	}
@@ -107,14 +107,14 @@ var aboutEnvironment = regexp.MustCompile(`\benv\.|environment variable \w+ is n
 
 // removeFaultyRow removes the rule, rate limit or section at the given position, or replaces the rule with a
 // placeholder. It reports whether it changed anything.
-func (r *Result) removeFaultyRow(at position, f Fault, leaveOut bool) bool {
-	rows := map[string]*[]Row{"connect": &r.Connect, "rcpt": &r.Rcpt, "content": &r.Content, "rates": &r.Rates}[at.section]
-	if rows == nil || aboutEnvironment.MatchString(f.What) || at.row >= len(*rows) {
+func (r *Result) removeFaultyRow(at position, f ValidationError, leaveOut bool) bool {
+	rows := map[string]*[]Mapping{"connect": &r.Connect, "rcpt": &r.Rcpt, "content": &r.Content, "rates": &r.Rates}[at.section]
+	if rows == nil || aboutEnvironment.MatchString(f.Message) || at.row >= len(*rows) {
 		return false
 	}
 	if at.row < 0 {
 		for _, row := range *rows {
-			r.reportRemoved(row, Open, "this version does not support the section "+at.section+", so its rules are omitted")
+			r.reportRemoved(row, MorePermissive, "this version does not support the section "+at.section+", so its rules are omitted")
 		}
 		changed := len(*rows) > 0
 		*rows = nil
@@ -126,16 +126,16 @@ func (r *Result) removeFaultyRow(at position, f Fault, leaveOut bool) bool {
 	case row.Get("reply") == placeholderReply && row.Get("if") == nil:
 		return false
 	case do == "accept":
-		r.reportRemoved(row, Stricter, "this version does not support the converted rule ("+f.What+"); it is omitted, so later rules decide on the mail that it permitted")
+		r.reportRemoved(row, Stricter, "this version does not support the converted rule ("+f.Message+"); it is omitted, so later rules decide on the mail that it permitted")
 	case at.section != "rcpt" || leaveOut || do == nil && row.Get("verdict") == nil:
-		r.reportRemoved(row, Open, "this version does not support the converted rule ("+f.What+"); it is omitted, so mail that it blocked may be accepted")
+		r.reportRemoved(row, MorePermissive, "this version does not support the converted rule ("+f.Message+"); it is omitted, so mail that it blocked may be accepted")
 	default:
-		r.reportRemoved(row, Stricter, "this version does not support the converted rule ("+f.What+")"+Deferred+" until you edit the rule")
-		with := Row{row[0]}
+		r.reportRemoved(row, Stricter, "this version does not support the converted rule ("+f.Message+")"+Deferred+" until you edit the rule")
+		extended := Mapping{row[0]}
 		if row.Get("reply") != placeholderReply { // a placeholder that still fails must have an invalid condition
-			with = with.With("if", row.Get("if"))
+			extended = extended.With("if", row.Get("if"))
 		}
-		(*rows)[at.row] = with.With("do", "defer").With("reply", placeholderReply)
+		(*rows)[at.row] = extended.With("do", "defer").With("reply", placeholderReply)
 		return true
 	}
 	*rows = slices.Delete(*rows, at.row, at.row+1)
@@ -143,11 +143,11 @@ func (r *Result) removeFaultyRow(at position, f Fault, leaveOut bool) bool {
 }
 
 // reportRemoved adds a report line for the source line of a removed rule, if that line is known.
-func (r *Result) reportRemoved(row Row, fate Fate, why string) {
+func (r *Result) reportRemoved(row Mapping, outcome Outcome, reason string) {
 	line, ok := row.Get("").(Line)
 	if !ok {
 		return
 	}
-	line.Fate, line.Why = fate, why
+	line.Outcome, line.Reason = outcome, reason
 	r.Note(line)
 }

@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// Row is an ordered YAML mapping. Values are strings, numbers, booleans, string lists, rows and row lists.
+// Mapping is an ordered YAML mapping. Values are strings, numbers, booleans, string lists, rows and row lists.
 // With omits empty values. A key without a name is not written; it holds the source Line of a rule.
-type Row []Key
+type Mapping []Key
 
-// Key is a key-value pair in a Row.
+// Key is a key-value pair in a Mapping.
 type Key struct {
 	Name  string
 	Value any
@@ -20,16 +20,16 @@ type Key struct {
 const maxLineLength = 150
 
 // With returns the row with the key appended, unless value is empty.
-func (r Row) With(name string, value any) Row {
+func (m Mapping) With(name string, value any) Mapping {
 	if isEmpty(value) {
-		return r
+		return m
 	}
-	return append(r, Key{name, value})
+	return append(m, Key{name, value})
 }
 
 // Get returns the value of the named key, or nil.
-func (r Row) Get(name string) any {
-	for _, k := range r {
+func (m Mapping) Get(name string) any {
+	for _, k := range m {
 		if k.Name == name {
 			return k.Value
 		}
@@ -46,9 +46,9 @@ func isEmpty(value any) bool {
 		return v == ""
 	case []string:
 		return len(v) == 0
-	case []Row:
+	case []Mapping:
 		return len(v) == 0
-	case Row:
+	case Mapping:
 		return v == nil // an empty non-nil row is meaningful, as in mx: {}
 	case bool:
 		return !v
@@ -59,43 +59,43 @@ func isEmpty(value any) bool {
 }
 
 // writeKey writes a key and its value, in flow style if that is readable and in block style otherwise.
-func writeKey(b *strings.Builder, k Key, lead, indent string) {
+func writeKey(b *strings.Builder, k Key, prefix, indent string) {
 	if k.Name == "" {
 		return
 	}
 	line := formatKey(k.Name) + ": " + formatFlow(k.Value)
-	rows, isList := k.Value.([]Row)
-	row, isRow := k.Value.(Row)
-	most := maxLineLength
+	rows, isList := k.Value.([]Mapping)
+	row, isRow := k.Value.(Mapping)
+	limit := maxLineLength
 	if indent == "" {
-		most = 100
+		limit = 100
 	}
 	switch {
-	case isList && (indent == "" || len(indent)+len(line) > most || k.Name == "rcpt" || k.Name == "connect" || k.Name == "content"):
-		fmt.Fprintf(b, "%s%s:\n", lead, formatKey(k.Name))
+	case isList && (indent == "" || len(indent)+len(line) > limit || k.Name == "rcpt" || k.Name == "connect" || k.Name == "content"):
+		fmt.Fprintf(b, "%s%s:\n", prefix, formatKey(k.Name))
 		for _, row := range rows {
 			writeListItem(b, row, indent+"  ")
 		}
-	case isRow && len(row) > 0 && (len(indent)+len(line) > most || k.Name == "policy"):
-		fmt.Fprintf(b, "%s%s:\n", lead, formatKey(k.Name))
+	case isRow && len(row) > 0 && (len(indent)+len(line) > limit || k.Name == "policy"):
+		fmt.Fprintf(b, "%s%s:\n", prefix, formatKey(k.Name))
 		for _, inner := range row {
 			writeKey(b, inner, indent+"  ", indent+"  ")
 		}
 	default:
-		fmt.Fprintf(b, "%s%s\n", lead, line)
+		fmt.Fprintf(b, "%s%s\n", prefix, line)
 	}
 }
 
 // writeListItem writes row as an item of a YAML block sequence.
-func writeListItem(b *strings.Builder, row Row, indent string) {
+func writeListItem(b *strings.Builder, row Mapping, indent string) {
 	if line := formatFlow(row); len(indent)+len(line) < maxLineLength {
 		fmt.Fprintf(b, "%s- %s\n", indent, line)
 		return
 	}
-	lead := indent + "- "
+	prefix := indent + "- "
 	for _, k := range row {
-		writeKey(b, k, lead, indent+"  ")
-		lead = indent + "  "
+		writeKey(b, k, prefix, indent+"  ")
+		prefix = indent + "  "
 	}
 }
 
@@ -103,14 +103,14 @@ func writeListItem(b *strings.Builder, row Row, indent string) {
 func formatFlow(value any) string {
 	var parts []string
 	switch v := value.(type) {
-	case Row:
+	case Mapping:
 		for _, k := range v {
 			if k.Name != "" {
 				parts = append(parts, formatKey(k.Name)+": "+formatFlow(k.Value))
 			}
 		}
 		return "{" + strings.Join(parts, ", ") + "}"
-	case []Row:
+	case []Mapping:
 		for _, row := range v {
 			parts = append(parts, formatFlow(row))
 		}

@@ -63,11 +63,11 @@ func Split(text []byte) (node, shared Part, err error) {
 func splitParts(path string, text []byte) (node, shared Part, err error) {
 	plain := func(string) strict.Form { return strict.Plain }
 	d := &strict.Decoder{ // include paths may contain variables
-		File: path, Where: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Environment: strict.NewEnvironment(os.LookupEnv, plain),
+		File: path, Positions: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Environment: strict.NewEnvironment(os.LookupEnv, plain),
 	}
 	tree := source.Read(d, renamedLine.ReplaceAll(text, nil))
-	if len(d.Faults) > 0 {
-		return node, shared, d.Faults.Sorted()
+	if len(d.Errors) > 0 {
+		return node, shared, d.Errors.Sorted()
 	}
 	if tree.Root == nil || tree.Root.Kind != yaml.MappingNode {
 		return node, shared, errors.New("cannot use the configuration: the file contains no settings")
@@ -80,14 +80,14 @@ func splitParts(path string, text []byte) (node, shared Part, err error) {
 }
 
 // selectKeys returns a mapping with either the node-specific keys of root or all the others.
-func selectKeys(root *yaml.Node, mine bool) *yaml.Node {
-	some := &yaml.Node{Kind: yaml.MappingNode}
+func selectKeys(root *yaml.Node, nodeLocal bool) *yaml.Node {
+	subset := &yaml.Node{Kind: yaml.MappingNode}
 	for i := 0; i+1 < len(root.Content); i += 2 {
-		if slices.Contains(nodeKeys, alias.Standard("", root.Content[i].Value)) == mine {
-			some.Content = append(some.Content, root.Content[i], root.Content[i+1])
+		if slices.Contains(nodeKeys, alias.Standard("", root.Content[i].Value)) == nodeLocal {
+			subset.Content = append(subset.Content, root.Content[i], root.Content[i+1])
 		}
 	}
-	return some
+	return subset
 }
 
 // mergeCommentPrefix starts the comment that Merge writes.
@@ -111,11 +111,11 @@ func encode(d *strict.Decoder, n *yaml.Node, renamed []string) (p Part, err erro
 	if p.Text, err = marshalPortable(restored); err != nil {
 		return p, err
 	}
-	var again yaml.Node
-	if err := yaml.Unmarshal(p.written, &again); err != nil || len(again.Content) == 0 {
+	var reparsed yaml.Node
+	if err := yaml.Unmarshal(p.written, &reparsed); err != nil || len(reparsed.Content) == 0 {
 		return p, fmt.Errorf("internal error: cannot extract the cluster-wide settings: the result is not valid YAML: %w", err)
 	}
-	p.recordOrigins(d, n, again.Content[0])
+	p.recordOrigins(d, n, reparsed.Content[0])
 	return p, nil
 }
 
@@ -132,15 +132,15 @@ func marshal(n *yaml.Node) ([]byte, error) {
 
 // recordOrigins fills p.origins by walking the source tree and its re-parsed copy in parallel.
 func (p *Part) recordOrigins(d *strict.Decoder, from, to *yaml.Node) {
-	at, then := d.At(from), new(strict.Decoder).At(to)
+	at, target := d.At(from), new(strict.Decoder).At(to)
 	file := at.File
 	if file == "" {
 		file = d.File
 	}
 	if at.Line > 0 {
-		p.origins[[2]int{then.Line, then.Column}] = fmt.Sprintf("%s:%d:%d", file, at.Line, at.Column)
-		if _, has := p.origins[[2]int{then.Line, 0}]; !has {
-			p.origins[[2]int{then.Line, 0}] = fmt.Sprintf("%s:%d", file, at.Line)
+		p.origins[[2]int{target.Line, target.Column}] = fmt.Sprintf("%s:%d:%d", file, at.Line, at.Column)
+		if _, has := p.origins[[2]int{target.Line, 0}]; !has {
+			p.origins[[2]int{target.Line, 0}] = fmt.Sprintf("%s:%d", file, at.Line)
 		}
 	}
 	for i := range min(len(from.Content), len(to.Content)) {
@@ -150,17 +150,17 @@ func (p *Part) recordOrigins(d *strict.Decoder, from, to *yaml.Node) {
 
 // Origin returns the source position of a line and column in the part: file:line:column, or file:line if the
 // column is 0 or no value starts there.
-func (p Part) Origin(line, column int) (place string, ok bool) {
-	if place, ok = p.origins[[2]int{line, column}]; !ok {
-		place, ok = p.origins[[2]int{line, 0}]
+func (p Part) Origin(line, column int) (location string, ok bool) {
+	if location, ok = p.origins[[2]int{line, column}]; !ok {
+		location, ok = p.origins[[2]int{line, 0}]
 	}
-	return place, ok
+	return location, ok
 }
 
 // Merge joins a node's own part and the shared part into one file, and returns the line at which the shared
 // part starts. who is written in a comment that names its source.
-func Merge(node, shared Part, who string) (text []byte, line int) {
-	text = slices.Concat(node.written, []byte(mergeCommentPrefix+who+"\n"))
+func Merge(node, shared Part, source string) (text []byte, line int) {
+	text = slices.Concat(node.written, []byte(mergeCommentPrefix+source+"\n"))
 	return append(text, shared.written...), bytes.Count(text, []byte("\n")) + 1
 }
 

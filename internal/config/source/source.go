@@ -33,8 +33,8 @@ type Tree struct {
 	Root *yaml.Node
 	// Files lists the files that were read, starting with the main file.
 	Files []string
-	// Idle holds warnings about include patterns whose directory does not exist.
-	Idle []string
+	// Warnings holds warnings about include patterns whose directory does not exist.
+	Warnings []string
 }
 
 // file is a file that is being read, linked to the file that includes it.
@@ -77,9 +77,9 @@ func (r *reader) parseDocument(f *file, text []byte) *yaml.Node {
 	if f.parent != nil {
 		top = f.path
 	}
-	if foreign := textfile.EncodingFaults(text, ""); len(foreign) > 0 {
-		for _, x := range foreign {
-			r.Fault(strict.Position{File: top, Line: x.Line, Column: 1}, x.What, "")
+	if encodingErrs := textfile.EncodingErrors(text, ""); len(encodingErrs) > 0 {
+		for _, x := range encodingErrs {
+			r.AddError(strict.Position{File: top, Line: x.Line, Column: 1}, x.Message, "")
 		}
 		return nil
 	}
@@ -87,9 +87,9 @@ func (r *reader) parseDocument(f *file, text []byte) *yaml.Node {
 	var doc, second yaml.Node
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	if err := decoder.Decode(&doc); err != nil && !errors.Is(err, io.EOF) {
-		m := strict.FindMistake(text, err)
+		m := strict.FindSyntaxError(text, err)
 		m.File = top
-		r.Fault(m.Position, "invalid YAML: "+m.What, m.Hint)
+		r.AddError(m.Position, "invalid YAML: "+m.Message, m.Hint)
 		return nil
 	}
 	if len(doc.Content) == 0 {
@@ -98,7 +98,7 @@ func (r *reader) parseDocument(f *file, text []byte) *yaml.Node {
 	root := doc.Content[0]
 	if err := decoder.Decode(&second); err == nil {
 		r.recordSourceFile(&second, top)
-		r.Fault(r.At(&second), "the file contains more than one YAML document", "remove the --- separator")
+		r.AddError(r.At(&second), "the file contains more than one YAML document", "remove the --- separator")
 	}
 	r.recordSourceFile(root, top)
 	r.expandListIncludes(root, f)
@@ -136,7 +136,7 @@ func (r *reader) expandListIncludes(n *yaml.Node, f *file) {
 			r.expandListIncludes(row, f)
 			continue
 		case len(row.Content) > 2:
-			r.Fault(r.At(row.Content[at]), "\"include\" must be the only key in its list entry", "move the other keys to a separate list entry")
+			r.AddError(r.At(row.Content[at]), "\"include\" must be the only key in its list entry", "move the other keys to a separate list entry")
 			row.Content = slices.Delete(row.Content, at, at+2)
 			continue
 		}
@@ -146,7 +146,7 @@ func (r *reader) expandListIncludes(n *yaml.Node, f *file) {
 			case other.Kind == yaml.SequenceNode:
 				rows = append(rows, other.Content...)
 			case other.Tag != "!!null":
-				r.Fault(r.At(other), "this included file must contain a list", "the file is included in the list at "+r.location(row)+`, so start each entry with "- "`)
+				r.AddError(r.At(other), "this included file must contain a list", "the file is included in the list at "+r.location(row)+`, so start each entry with "- "`)
 			}
 		}
 		n.Content = slices.Replace(n.Content, i, i+1, rows...)
@@ -168,14 +168,14 @@ func (r *reader) expandSectionIncludes(root *yaml.Node, f *file) {
 	for _, other := range r.readIncludes(patterns, f) {
 		if other.Kind != yaml.MappingNode {
 			if other.Tag != "!!null" {
-				r.Fault(r.At(other), "this included file must contain top-level sections", "the file is included at the top level at "+r.location(patterns)+` (to include list entries, put "- include: …" in that list)`)
+				r.AddError(r.At(other), "this included file must contain top-level sections", "the file is included at the top level at "+r.location(patterns)+` (to include list entries, put "- include: …" in that list)`)
 			}
 			continue
 		}
 		for i := 0; i+1 < len(other.Content); i += 2 {
 			name := other.Content[i]
 			if have := keyIndex(root, name.Value); have >= 0 && r.Files[root.Content[have]] != r.Files[name] {
-				r.Fault(r.At(name), "the section "+strconv.Quote(name.Value)+" is already defined at "+r.location(root.Content[have]), `define each section in one file, and use "- include: …" to add list entries from other files`)
+				r.AddError(r.At(name), "the section "+strconv.Quote(name.Value)+" is already defined at "+r.location(root.Content[have]), `define each section in one file, and use "- include: …" to add list entries from other files`)
 				continue
 			}
 			root.Content = append(root.Content, name, other.Content[i+1])
@@ -221,16 +221,16 @@ func (r *reader) readIncludes(n *yaml.Node, f *file) (roots []*yaml.Node) {
 // readIncludedFile parses one included file. It reports cycles, exceeded limits and read errors at the node
 // by.
 func (r *reader) readIncludedFile(by *yaml.Node, f *file) *yaml.Node {
-	deep := 0
+	depth := 0
 	for x := f.parent; x != nil; x = x.parent {
 		if x.real == f.real {
-			r.Fault(r.At(by), f.path+" includes itself", "the include chain is "+includeChain(f))
+			r.AddError(r.At(by), f.path+" includes itself", "the include chain is "+includeChain(f))
 			return nil
 		}
-		deep++
+		depth++
 	}
-	if deep > maxDepth || len(r.tree.Files) >= maxFiles {
-		r.Fault(r.At(by), fmt.Sprintf("too many includes: the limits are %d levels of nesting and %d files", maxDepth, maxFiles), "")
+	if depth > maxDepth || len(r.tree.Files) >= maxFiles {
+		r.AddError(r.At(by), fmt.Sprintf("too many includes: the limits are %d levels of nesting and %d files", maxDepth, maxFiles), "")
 		return nil
 	}
 	info, err := os.Stat(f.path)
@@ -242,7 +242,7 @@ func (r *reader) readIncludedFile(by *yaml.Node, f *file) *yaml.Node {
 		text, err = textfile.Read(f.path)
 	}
 	if err != nil {
-		r.Fault(r.At(by), "cannot read "+f.path, errorWithoutPath(err)+" (relative paths start at the including file's directory)")
+		r.AddError(r.At(by), "cannot read "+f.path, errorWithoutPath(err)+" (relative paths start at the including file's directory)")
 		return nil
 	}
 	return r.parseDocument(f, text)
@@ -268,13 +268,13 @@ func errorWithoutPath(err error) string {
 // matchingFiles returns the sorted paths that match an include pattern. A pattern without wildcards is
 // returned as a single path.
 func (r *reader) matchingFiles(n *yaml.Node, f *file) []string {
-	r.Where[includeKey] = r.At(n)
+	r.Positions[includeKey] = r.At(n)
 	pattern, ok := r.Text(n, includeKey)
 	if !ok {
 		return nil
 	}
 	if pattern == "" {
-		r.Fault(r.At(n), "\"include\" has no file name", "for example: include: rules/*.yaml")
+		r.AddError(r.At(n), "\"include\" has no file name", "for example: include: rules/*.yaml")
 		return nil
 	}
 	dir := filepath.Dir(f.path)
@@ -289,7 +289,7 @@ func (r *reader) matchingFiles(n *yaml.Node, f *file) []string {
 	}
 	found, err := filepath.Glob(pattern)
 	if err != nil {
-		r.Fault(r.At(n), strconv.Quote(n.Value)+" is not a valid glob pattern", "the wildcards are * (any characters), ? (one character) and [ab] (one of those listed)")
+		r.AddError(r.At(n), strconv.Quote(n.Value)+" is not a valid glob pattern", "the wildcards are * (any characters), ? (one character) and [ab] (one of those listed)")
 		return nil
 	}
 	hidden := strings.HasPrefix(filepath.Base(pattern), ".")
@@ -306,15 +306,15 @@ func (r *reader) matchingFiles(n *yaml.Node, f *file) []string {
 
 // explainNoMatch is called when a pattern matches no files. It warns if the directory is missing, and records
 // an error if it is unreadable.
-func (r *reader) explainNoMatch(n *yaml.Node, folder string) {
-	folder = strings.NewReplacer(`\\`, `\`, `\`, "").Replace(folder)
-	_, err := os.ReadDir(folder)
+func (r *reader) explainNoMatch(n *yaml.Node, dir string) {
+	dir = strings.NewReplacer(`\\`, `\`, `\`, "").Replace(dir)
+	_, err := os.ReadDir(dir)
 	switch {
-	case err == nil || strings.ContainsAny(folder, "*?["):
+	case err == nil || strings.ContainsAny(dir, "*?["):
 	case errors.Is(err, os.ErrNotExist):
-		r.tree.Idle = append(r.tree.Idle, fmt.Sprintf("%s: the include pattern %s matches no files because the directory %s does not exist", r.location(n), n.Value, folder))
+		r.tree.Warnings = append(r.tree.Warnings, fmt.Sprintf("%s: the include pattern %s matches no files because the directory %s does not exist", r.location(n), n.Value, dir))
 	default:
-		r.Fault(r.At(n), "cannot read the directory "+folder, errorWithoutPath(err))
+		r.AddError(r.At(n), "cannot read the directory "+dir, errorWithoutPath(err))
 	}
 }
 

@@ -20,10 +20,10 @@ type flowScanner struct {
 	line int
 }
 
-// findBracketMistake looks for a syntax error inside [...] or {...}.
-func (s *source) findBracketMistake(what string) (Mistake, bool) {
-	if !strings.Contains(what, "did not find expected") && !strings.Contains(what, "unexpected end of stream") {
-		return Mistake{}, false
+// findBracketError looks for a syntax error inside [...] or {...}.
+func (s *source) findBracketError(message string) (SyntaxError, bool) {
+	if !strings.Contains(message, "did not find expected") && !strings.Contains(message, "unexpected end of stream") {
+		return SyntaxError{}, false
 	}
 	f := flowScanner{source: s}
 	for f.line = s.from; f.line < len(s.lines); f.line++ {
@@ -43,60 +43,60 @@ func (s *source) findBracketMistake(what string) (Mistake, bool) {
 		}
 		if len(f.open) == 0 {
 			if f.line >= s.at {
-				return Mistake{}, false
+				return SyntaxError{}, false
 			}
 			f.last = 0
 		}
 	}
-	return f.unclosedMistake()
+	return f.unclosedError()
 }
 
 // scanChar processes the character at text[i], or the whole quoted string that starts there. It returns any
 // mistake found and the index of the last byte consumed.
-func (f *flowScanner) scanChar(text string, i int) (m Mistake, wrong bool, next int) {
+func (f *flowScanner) scanChar(text string, i int) (m SyntaxError, invalid bool, next int) {
 	c := text[i]
 	inside := len(f.open) > 0
 	begins := f.last == 0 || f.last == ':' || inside && strings.IndexByte("[{,", f.last) >= 0 || !inside && f.last == '-'
 	switch {
 	case inside && f.last == ')' && strings.IndexByte(",:]}", c) < 0:
 		if strings.TrimSpace(text[:i]) == "" { // a new line
-			m, wrong = f.unclosedMistake()
-			return m, wrong, i
+			m, invalid = f.unclosedError()
+			return m, invalid, i
 		}
-		m, wrong = mistakeAt(f.line, i, "unexpected text after a closing quote or bracket", "enclose the whole value in single quotes")
-		return m, wrong, i
+		m, invalid = syntaxErrorAt(f.line, i, "unexpected text after a closing quote or bracket", "enclose the whole value in single quotes")
+		return m, invalid, i
 	case (c == '"' || c == '\'') && begins:
 		line, end := f.findClosingQuote(f.line, i)
 		if line != f.line {
-			m, wrong = mistakeAt(f.line, i, "the closing quote is missing on this line", "")
-			return m, wrong, i
+			m, invalid = syntaxErrorAt(f.line, i, "the closing quote is missing on this line", "")
+			return m, invalid, i
 		}
 		f.last = ')'
 		return m, false, end
 	case (c == '[' || c == '{') && begins:
 		f.open = append(f.open, bracket{sign: c, line: f.line, index: i})
 	case (c == '[' || c == '{') && inside:
-		m, wrong = mistakeAt(f.line, i, "a value that contains "+string(c)+" must be quoted inside "+pairs[f.top().sign], "enclose the whole value in single quotes")
-		return m, wrong, i
+		m, invalid = syntaxErrorAt(f.line, i, "a value that contains "+string(c)+" must be quoted inside "+pairs[f.top().sign], "enclose the whole value in single quotes")
+		return m, invalid, i
 	case (c == ']' || c == '}') && inside:
 		if !strings.HasSuffix(pairs[f.top().sign], string(c)) {
-			m, wrong = f.unclosedMistake()
-			return m, wrong, i
+			m, invalid = f.unclosedError()
+			return m, invalid, i
 		}
 		f.open = f.open[:len(f.open)-1]
 		c = ')'
 	case c == ',' && inside:
 		f.top().colon = false
 	case c == '!' && begins && inside && !strings.HasPrefix(text[i:], "!!"):
-		m, wrong = mistakeAt(f.line, i, "a value that starts with ! must be quoted", "enclose the whole value in single quotes")
-		return m, wrong, i
+		m, invalid = syntaxErrorAt(f.line, i, "a value that starts with ! must be quoted", "enclose the whole value in single quotes")
+		return m, invalid, i
 	case c == ':' && inside && f.last == 'x' && i+1 < len(text) && strings.IndexByte(",]}", text[i+1]) >= 0:
-		m, wrong = mistakeAt(f.line, i, "a value that ends with a colon must be quoted inside "+pairs[f.top().sign], "enclose the whole value in single quotes")
-		return m, wrong, i
+		m, invalid = syntaxErrorAt(f.line, i, "a value that ends with a colon must be quoted inside "+pairs[f.top().sign], "enclose the whole value in single quotes")
+		return m, invalid, i
 	case c == ':' && inside && (i+1 == len(text) || text[i+1] == ' '):
 		if f.top().colon {
-			m, wrong = mistakeAt(f.line, i, `this entry contains a second ": "`, "add the missing comma, or enclose the value in single quotes")
-			return m, wrong, i
+			m, invalid = syntaxErrorAt(f.line, i, `this entry contains a second ": "`, "add the missing comma, or enclose the value in single quotes")
+			return m, invalid, i
 		}
 		f.top().colon = true
 	case c == ':' && i+1 < len(text) && text[i+1] != ' ':
@@ -115,11 +115,11 @@ var pairs = map[byte]string{'[': "[…]", '{': "{…}"}
 // top returns the innermost open bracket.
 func (f *flowScanner) top() *bracket { return &f.open[len(f.open)-1] }
 
-// unclosedMistake returns a Mistake for the innermost open bracket, if there is one.
-func (f *flowScanner) unclosedMistake() (Mistake, bool) {
+// unclosedError returns a SyntaxError for the innermost open bracket, if there is one.
+func (f *flowScanner) unclosedError() (SyntaxError, bool) {
 	if len(f.open) == 0 {
-		return Mistake{}, false
+		return SyntaxError{}, false
 	}
 	b := f.top()
-	return mistakeAt(b.line, b.index, "the "+string(b.sign)+" is not closed", "write "+pairs[b.sign])
+	return syntaxErrorAt(b.line, b.index, "the "+string(b.sign)+" is not closed", "write "+pairs[b.sign])
 }

@@ -33,17 +33,17 @@ const (
 type Environment struct {
 	find func(name string) (value string, ok bool)
 	form func(path string) Form
-	// named holds the variables that expressions use, filled the substitutions made, and missing the positions
+	// referenced holds the variables that expressions use, filled the substitutions made, and missing the positions
 	// where substitution failed.
-	named   map[string]string
-	filled  []substitution
-	missing map[Position]bool
+	referenced    map[string]string
+	substitutions []substitution
+	missing       map[Position]bool
 }
 
 // NewEnvironment returns an Environment that looks up variables with find. form returns the Form of the value
 // at a key path.
 func NewEnvironment(find func(string) (string, bool), form func(string) Form) *Environment {
-	return &Environment{find: find, form: form, named: map[string]string{}, missing: map[Position]bool{}}
+	return &Environment{find: find, form: form, referenced: map[string]string{}, missing: map[Position]bool{}}
 }
 
 // substitution records a value that came from variables, and how it is written in the file.
@@ -64,16 +64,16 @@ var (
 // expandedTag marks nodes whose text came from variables, so that it is not expanded again.
 const expandedTag = "!!given"
 
-// Named returns the variables that the file's expressions and templates refer to and that are set.
-func (e *Environment) Named() map[string]string { return maps.Clone(e.named) }
+// Referenced returns the variables that the file's expressions and templates refer to and that are set.
+func (e *Environment) Referenced() map[string]string { return maps.Clone(e.referenced) }
 
-// Conceal replaces the values of variables in text with their references. Values shorter than minConcealLength
+// Redact replaces the values of variables in text with their references. Values shorter than minRedactLength
 // are left alone.
-func (e *Environment) Conceal(text string) string { return e.conceal(Position{}, text) }
+func (e *Environment) Redact(text string) string { return e.redact(Position{}, text) }
 
-// Filled reports whether the value at p came from environment variables.
-func (e *Environment) Filled(p Position) bool {
-	return slices.ContainsFunc(e.filled, func(f substitution) bool { return f.at == p })
+// IsSubstituted reports whether the value at p came from environment variables.
+func (e *Environment) IsSubstituted(p Position) bool {
+	return slices.ContainsFunc(e.substitutions, func(f substitution) bool { return f.at == p })
 }
 
 // lookup returns a variable's value without trailing newlines, which values taken from files and commands
@@ -94,14 +94,14 @@ func (d *Decoder) expandVariables(n *yaml.Node, path string) (string, bool) {
 	var text strings.Builder
 	rest, ok := 0, true
 	for _, m := range reference.FindAllStringSubmatchIndex(n.Value, -1) {
-		here := at
-		here.Column += m[0]
-		value, why, hint := e.expandReference(form, reference.FindStringSubmatch(n.Value[m[0]:m[1]]))
-		if why != "" {
-			d.Fault(here, why, hint)
+		current := at
+		current.Column += m[0]
+		value, reason, hint := e.expandReference(form, reference.FindStringSubmatch(n.Value[m[0]:m[1]]))
+		if reason != "" {
+			d.AddError(current, reason, hint)
 			ok = false
 		} else if form == Plain {
-			e.filled = append(e.filled, substitution{at, value, n.Value[m[0]:m[1]]})
+			e.substitutions = append(e.substitutions, substitution{at, value, n.Value[m[0]:m[1]]})
 		}
 		text.WriteString(n.Value[rest:m[0]] + value)
 		rest = m[1]
@@ -113,7 +113,7 @@ func (d *Decoder) expandVariables(n *yaml.Node, path string) (string, bool) {
 	}
 	if form == Plain {
 		e.recordNamedVariables(reference.ReplaceAllString(n.Value, ""))
-		e.filled = append(e.filled, substitution{at, text.String(), n.Value})
+		e.substitutions = append(e.substitutions, substitution{at, text.String(), n.Value})
 	} else {
 		e.recordNamedVariables(n.Value)
 	}
@@ -122,7 +122,7 @@ func (d *Decoder) expandVariables(n *yaml.Node, path string) (string, bool) {
 
 // expandReference returns the replacement for one variable reference, given its submatches, or else an error
 // message and a hint.
-func (e *Environment) expandReference(form Form, m []string) (text, why, hint string) {
+func (e *Environment) expandReference(form Form, m []string) (text, reason, hint string) {
 	name, otherwise := m[1], m[2] != ""
 	value, set := e.lookup(name)
 	switch {
@@ -146,7 +146,7 @@ func (e *Environment) expandReference(form Form, m []string) (text, why, hint st
 func (e *Environment) recordNamedVariables(text string) {
 	for _, m := range variable.FindAllStringSubmatch(text, -1) {
 		if value, ok := e.lookup(m[1]); ok {
-			e.named[m[1]] = value
+			e.referenced[m[1]] = value
 		}
 	}
 }
@@ -168,13 +168,13 @@ func (d *Decoder) expandToCollection(n *yaml.Node, v reflect.Value, path string)
 	items := strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == ',' })
 	for i, item := range items {
 		if len(items) > 1 {
-			d.Environment.filled = append(d.Environment.filled, substitution{d.At(n), item, "item " + strconv.Itoa(i+1) + " of " + n.Value})
+			d.Environment.substitutions = append(d.Environment.substitutions, substitution{d.At(n), item, "item " + strconv.Itoa(i+1) + " of " + n.Value})
 		}
 		parts := []string{item}
 		if list.Kind == yaml.MappingNode {
 			name, value, ok := strings.Cut(item, "=")
 			if !ok {
-				d.Fault(d.At(n), strconv.Quote(item)+" is not a valid value", "write NAME=VALUE pairs separated by spaces or commas")
+				d.AddError(d.At(n), strconv.Quote(item)+" is not a valid value", "write NAME=VALUE pairs separated by spaces or commas")
 				d.Environment.missing[d.At(n)] = true
 				return list
 			}
@@ -209,34 +209,34 @@ func isScalarCollection(v reflect.Value) bool {
 
 // explainEmptyVariable rewrites an error message to name the variable if the value at p came from an empty
 // one.
-func (e *Environment) explainEmptyVariable(p Position, what string) string {
+func (e *Environment) explainEmptyVariable(p Position, message string) string {
 	if e == nil {
-		return what
+		return message
 	}
-	i := slices.IndexFunc(e.filled, func(f substitution) bool { return f.at == p && f.value == "" && f.written != "" })
+	i := slices.IndexFunc(e.substitutions, func(f substitution) bool { return f.at == p && f.value == "" && f.written != "" })
 	switch {
 	case i < 0:
-		return what
-	case strings.HasPrefix(what, `"" `):
-		return e.filled[i].written + " is empty"
+		return message
+	case strings.HasPrefix(message, `"" `):
+		return e.substitutions[i].written + " is empty"
 	}
-	return e.filled[i].written + " is empty: " + what
+	return e.substitutions[i].written + " is empty: " + message
 }
 
-// minConcealLength is the length below which a value could as well be an ordinary word of the message.
-const minConcealLength = 6
+// minRedactLength is the length below which a value could as well be an ordinary word of the message.
+const minRedactLength = 6
 
-// conceal is like Conceal, but also hides the values substituted at p, whatever their length.
-func (e *Environment) conceal(p Position, text string) string {
+// redact is like Redact, but also hides the values substituted at p, whatever their length.
+func (e *Environment) redact(p Position, text string) string {
 	if e == nil {
 		return text
 	}
-	known := slices.Clone(e.filled)
+	known := slices.Clone(e.substitutions)
 	slices.SortStableFunc(known, func(a, b substitution) int { return len(b.value) - len(a.value) })
 	for _, f := range known {
 		switch {
 		case f.value == f.written:
-		case f.value != "" && (f.at == p || len(f.value) >= minConcealLength):
+		case f.value != "" && (f.at == p || len(f.value) >= minRedactLength):
 			text = replaceWord(text, f.value, f.written)
 			if escaped := strconv.Quote(f.value); escaped[1:len(escaped)-1] != f.value {
 				text = replaceWord(text, escaped[1:len(escaped)-1], f.written)

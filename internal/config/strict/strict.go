@@ -37,13 +37,13 @@ type grouped interface {
 
 // singleEntryList is implemented by lists whose only entry may be written without the list.
 type singleEntryList interface {
-	Alone()
+	AllowSingleEntry()
 }
 
 // shorthand is implemented by sections that may be abbreviated to one of their fields. Written returns a
 // pointer to that field.
 type shorthand interface {
-	Written() any
+	Shorthand() any
 }
 
 // Decoder converts a YAML tree to a Go value. It continues after an error, so that all errors are reported
@@ -51,10 +51,10 @@ type shorthand interface {
 type Decoder struct {
 	// File is the name of the main file, as shown in errors.
 	File string
-	// Where maps a key path, such as "routers[0].hosts", to its position.
-	Where map[string]Position
-	// Faults holds the errors found so far.
-	Faults diagnostic.Faults
+	// Positions maps a key path, such as "routers[0].hosts", to its position.
+	Positions map[string]Position
+	// Errors holds the errors found so far.
+	Errors diagnostic.Faults
 	// Ignored maps the path of each value that was read only in part to an explanation.
 	Ignored map[string]string
 	// Suggest returns a hint for an unknown word, given the known ones.
@@ -85,57 +85,57 @@ func (d *Decoder) At(n *yaml.Node) Position {
 	return p
 }
 
-// Fault records an error at a position. Values of environment variables in the message are replaced by their
+// AddError records an error at a position. Values of environment variables in the message are replaced by their
 // references.
-func (d *Decoder) Fault(p Position, what, hint string) {
+func (d *Decoder) AddError(p Position, message, hint string) {
 	if d.Environment.failedAt(p) {
 		return // the expansion error has already been reported
 	}
-	what, hint = d.Environment.explainEmptyVariable(p, d.Environment.conceal(p, what)), d.Environment.conceal(p, hint)
-	if m := shellVariable.FindStringSubmatch(what); m != nil {
+	message, hint = d.Environment.explainEmptyVariable(p, d.Environment.redact(p, message)), d.Environment.redact(p, hint)
+	if m := shellVariable.FindStringSubmatch(message); m != nil {
 		hint = "environment variables are written as ${env." + m[1] + "}"
 	}
-	f := diagnostic.Fault{File: p.File, Line: p.Line, Column: p.Column, What: what, Hint: hint}
+	f := diagnostic.Fault{File: p.File, Line: p.Line, Column: p.Column, Message: message, Hint: hint}
 	if f.File == "" {
 		f.File = d.File
 	}
-	d.Faults = append(d.Faults, f)
+	d.Errors = append(d.Errors, f)
 }
 
 // failDecode records an error for a value that cannot be decoded, and marks it and its ancestors as broken.
-func (d *Decoder) failDecode(path, what, hint string) {
+func (d *Decoder) failDecode(path, message, hint string) {
 	if d.broken == nil {
 		d.broken = map[string]bool{}
 	}
-	for around := path; around != "" && !d.broken[around]; around = around[:max(strings.LastIndexAny(around, ".["), 0)] {
-		d.broken[around] = true
+	for parent := path; parent != "" && !d.broken[parent]; parent = parent[:max(strings.LastIndexAny(parent, ".["), 0)] {
+		d.broken[parent] = true
 	}
-	d.FaultAt(path, what, hint)
+	d.AddErrorAt(path, message, hint)
 }
 
 // FailedToDecode reports whether the value at path, or one inside it, could not be decoded. Further errors
 // about it would be misleading.
 func (d *Decoder) FailedToDecode(path string) bool { return d.broken[path] }
 
-// FaultAt records an error at the value with the given path, or at its nearest ancestor that is in the file.
-func (d *Decoder) FaultAt(path, what, hint string) {
+// AddErrorAt records an error at the value with the given path, or at its nearest ancestor that is in the file.
+func (d *Decoder) AddErrorAt(path, message, hint string) {
 	for {
-		if p, ok := d.Where[path]; ok {
-			d.Fault(p, what, hint)
+		if p, ok := d.Positions[path]; ok {
+			d.AddError(p, message, hint)
 			return
 		}
-		cut := strings.LastIndexAny(path, ".[")
-		if cut < 0 {
-			d.Fault(Position{Line: 1, Column: 1}, what, hint)
+		sep := strings.LastIndexAny(path, ".[")
+		if sep < 0 {
+			d.AddError(Position{Line: 1, Column: 1}, message, hint)
 			return
 		}
-		path = path[:cut]
+		path = path[:sep]
 	}
 }
 
 // Decode decodes n into v, which must be addressable. path is the key path of n.
 func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
-	d.Where[path] = d.At(n)
+	d.Positions[path] = d.At(n)
 	n = d.expandToCollection(n, v, path)
 	if groups, ok := v.Addr().Interface().(grouped); ok {
 		groups.SetGroups(d.decodeGroups(n, path))
@@ -149,11 +149,11 @@ func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 		n = &yaml.Node{Kind: yaml.SequenceNode, Line: n.Line, Column: n.Column, Content: []*yaml.Node{n}}
 	}
 	if w, ok := v.Addr().Interface().(shorthand); ok && n.Kind != yaml.MappingNode {
-		if list := reflect.ValueOf(w.Written()).Elem(); list.Kind() == reflect.Slice && n.Kind == yaml.ScalarNode && !isNull(n) && !reference.MatchString(n.Value) {
+		if list := reflect.ValueOf(w.Shorthand()).Elem(); list.Kind() == reflect.Slice && n.Kind == yaml.ScalarNode && !isNull(n) && !reference.MatchString(n.Value) {
 			d.failDecode(path, "expected a list", "write ["+n.Value+"], or {"+yamlKeys(v)[0]+": "+n.Value+"}")
 			return
 		}
-		d.Decode(n, reflect.ValueOf(w.Written()).Elem(), path)
+		d.Decode(n, reflect.ValueOf(w.Shorthand()).Elem(), path)
 		return
 	}
 	switch v.Kind() {
@@ -201,7 +201,7 @@ func (d *Decoder) decodeField(v reflect.Value, key, value *yaml.Node, path strin
 			return
 		}
 	}
-	d.Fault(d.At(key), "unknown key "+strconv.Quote(key.Value), d.Suggest(key.Value, yamlKeys(v)))
+	d.AddError(d.At(key), "unknown key "+strconv.Quote(key.Value), d.Suggest(key.Value, yamlKeys(v)))
 }
 
 // keyName returns the standard name of a key in the section at path.
@@ -215,12 +215,12 @@ func (d *Decoder) keyName(path string, key *yaml.Node) string {
 // reportDuplicate reports a key that is already set, under the same name or under an alias.
 func (d *Decoder) reportDuplicate(first, second *yaml.Node, standard string) {
 	at := d.At(first)
-	place := cmp.Or(at.File, d.File) + ":" + strconv.Itoa(at.Line)
+	location := cmp.Or(at.File, d.File) + ":" + strconv.Itoa(at.Line)
 	if first.Value == second.Value {
-		d.Fault(d.At(second), "duplicate key "+strconv.Quote(second.Value), "the same key is already set at "+place)
+		d.AddError(d.At(second), "duplicate key "+strconv.Quote(second.Value), "the same key is already set at "+location)
 		return
 	}
-	d.Fault(d.At(second), fmt.Sprintf("%q and %q (at %s) are two names for the same key", second.Value, first.Value, place), "keep only "+strconv.Quote(standard))
+	d.AddError(d.At(second), fmt.Sprintf("%q and %q (at %s) are two names for the same key", second.Value, first.Value, location), "keep only "+strconv.Quote(standard))
 }
 
 // yamlKeys returns the YAML keys of struct v.
@@ -356,8 +356,8 @@ func (d *Decoder) decodeBool(n *yaml.Node, v reflect.Value, path string) {
 	}
 	if text != "true" && text != "false" {
 		hint := "write true or false"
-		if meant, ok := booleanSpellings[strings.ToLower(text)]; ok {
-			hint = "write " + meant
+		if canonical, ok := booleanSpellings[strings.ToLower(text)]; ok {
+			hint = "write " + canonical
 		}
 		d.failDecode(path, strconv.Quote(text)+" is not a valid boolean", hint)
 		return

@@ -57,28 +57,28 @@ func (a *ACME) Files() map[string]*string {
 // qualifiedHostName matches a lowercase, fully qualified host name.
 var qualifiedHostName = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-// Check validates the acme section and calls fault for each error.
-func (a *ACME) Check(fault func(key, what, hint string)) {
+// Check validates the acme section and calls addError for each error.
+func (a *ACME) Check(addError func(key, message, hint string)) {
 	if u, err := url.Parse(a.Directory); err != nil || u.Scheme != "https" || u.Host == "" {
-		fault("directory", "acme.directory must be the HTTPS URL of an ACME directory", "for Let's Encrypt, use https://acme-v02.api.letsencrypt.org/directory")
+		addError("directory", "acme.directory must be the HTTPS URL of an ACME directory", "for Let's Encrypt, use https://acme-v02.api.letsencrypt.org/directory")
 	}
 	if a.Terms != "accepted" {
-		fault("terms", "the CA's terms of service have not been accepted", "read them, then set \"terms: accepted\"")
+		addError("terms", "the CA's terms of service have not been accepted", "read them, then set \"terms: accepted\"")
 	}
 	if a.Account != nil && (a.Account.ID == "" || a.Account.KeyFile == "") {
-		fault("account", "acme.account requires both \"id\" and \"key_file\"", "use the external account binding credentials issued by the CA")
+		addError("account", "acme.account requires both \"id\" and \"key_file\"", "use the external account binding credentials issued by the CA")
 	}
 	if len(a.Certificates) == 0 {
-		fault("certificates", "acme.certificates is missing", "for example: certificates: [{name: mx, names: [mx1.corp.example]}]")
+		addError("certificates", "acme.certificates is missing", "for example: certificates: [{name: mx, names: [mx1.corp.example]}]")
 	}
 	for i, x := range a.Certificates {
 		path := "certificates[" + strconv.Itoa(i) + "]"
 		if len(x.Names) == 0 {
-			fault(path, "the certificate has no host names", "for example: names: [mx1.corp.example]")
+			addError(path, "the certificate has no host names", "for example: names: [mx1.corp.example]")
 		}
 		for j, name := range x.Names {
 			if !qualifiedHostName.MatchString(name) || len(name) > 253 {
-				fault(path+".names["+strconv.Itoa(j)+"]", strconv.Quote(name)+" is not a valid name for an ACME certificate", "use a fully qualified host name in lowercase (wildcards are not supported)")
+				addError(path+".names["+strconv.Itoa(j)+"]", strconv.Quote(name)+" is not a valid name for an ACME certificate", "use a fully qualified host name in lowercase (wildcards are not supported)")
 			}
 		}
 	}

@@ -49,8 +49,8 @@ func (a *API) Listener() *Listener {
 
 // Checker collects validation errors.
 type Checker interface {
-	// Fault records an error at a path relative to the section.
-	Fault(path, what, hint string)
+	// AddError records an error at a path relative to the section.
+	AddError(path, message, hint string)
 	// Choice checks that a value is one of those that are allowed.
 	Choice(path, value string, allowed ...string)
 }
@@ -60,26 +60,26 @@ type Checker interface {
 func (a *API) Check(c Checker, certified bool) {
 	if a.Listen == "" {
 		if *a != (API{}) {
-			c.Fault("", "api.listen is missing", `add listen: ":8443", or remove the api section`)
+			c.AddError("", "api.listen is missing", `add listen: ":8443", or remove the api section`)
 		}
 		return
 	}
 	if _, _, err := net.SplitHostPort(a.Listen); err != nil && !strings.HasPrefix(a.Listen, "systemd:") {
-		c.Fault("listen", a.Listen+" is not a valid host:port address", `for example, ":8443" listens on all addresses`)
+		c.AddError("listen", a.Listen+" is not a valid host:port address", `for example, ":8443" listens on all addresses`)
 	}
 	mode := a.Listener().TLSMode()
 	c.Choice("tls.mode", mode, "implicit", "off")
 	if mode == "implicit" && !certified {
-		c.Fault("", "the HTTP API requires a TLS certificate", "add a top-level section tls: {cert: …, key: …}, set api.certificate, or set \"tls: off\" in the api section if it is behind a proxy that terminates TLS")
+		c.AddError("", "the HTTP API requires a TLS certificate", "add a top-level section tls: {cert: …, key: …}, set api.certificate, or set \"tls: off\" in the api section if it is behind a proxy that terminates TLS")
 	}
 	if a.Keys == "" {
-		c.Fault("", "api.keys is missing", "set it to the API key file, which you can create with quorumta api key NAME --add FILE")
+		c.AddError("", "api.keys is missing", "set it to the API key file, which you can create with quorumta api key NAME --add FILE")
 	} else if _, err := os.Stat(a.Keys); err != nil {
-		c.Fault("keys", "cannot read "+a.Keys, "create it with quorumta api key NAME --add FILE")
+		c.AddError("keys", "cannot read "+a.Keys, "create it with quorumta api key NAME --add FILE")
 	}
 	if a.Webhooks.CA != "" {
 		if _, err := textfile.Roots(a.Webhooks.CA); err != nil {
-			c.Fault("webhooks.ca", err.Error(), "webhooks.ca must be a PEM file with the CA certificates that sign your webhook servers' certificates")
+			c.AddError("webhooks.ca", err.Error(), "webhooks.ca must be a PEM file with the CA certificates that sign your webhook servers' certificates")
 		}
 	}
 }

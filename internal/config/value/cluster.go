@@ -13,7 +13,7 @@ type Cluster struct {
 	// Members maps node names to addresses, including this node's. They form the cluster at the first start.
 	// Later they are used only to find other nodes, because the cluster tracks its own membership.
 	Members map[string]string `yaml:"members"`
-	TLS     Triple            `yaml:"tls"`
+	TLS     ClusterTLS        `yaml:"tls"`
 	// Shards is the number of shards in a new cluster; 0 means one per member.
 	Shards int `yaml:"shards"`
 	// Replicas is the number of replicas per shard in a new cluster, given enough members.
@@ -27,8 +27,8 @@ type Cluster struct {
 // AcrossZones reports whether a message is acknowledged only after two zones have stored it.
 func (c *Cluster) AcrossZones() bool { return c.Acknowledge == "zones" }
 
-// Triple names a certificate, its key and the CA that signs the peers' certificates.
-type Triple struct {
+// ClusterTLS names a certificate, its key and the CA that signs the peers' certificates.
+type ClusterTLS struct {
 	CA   string `yaml:"ca"`
 	Cert string `yaml:"cert"`
 	Key  string `yaml:"key"`

@@ -67,9 +67,9 @@ func (f *Filter) Servers() Sockets {
 // rspamdURL matches an HTTP or HTTPS URL without a path.
 var rspamdURL = regexp.MustCompile(`^https?://[^/?#@]+/?$`)
 
-// Fault returns the first error in the filter's kind, addresses or timeout as a key suffix, message and hint.
+// Validate returns the first error in the filter's kind, addresses or timeout as a key suffix, message and hint.
 // The message is "" if there is none. The caller must check for an empty socket list.
-func (f *Filter) Fault() (key, what, hint string) {
+func (f *Filter) Validate() (key, message, hint string) {
 	kind := f.Kind()
 	if kind == "" {
 		return "", "a filter requires exactly one of \"rspamd\", \"spamd\", \"clamd\" and \"milter\"",

@@ -22,9 +22,9 @@ type Listener struct {
 	Logins []string `yaml:"logins"`
 	// BareLF names the net whose clients may end lines with LF alone.
 	BareLF string `yaml:"bare_lf"`
-	// Once names the network whose resubmitted messages are deduplicated, in addition to those of
+	// Deduplicate names the network whose resubmitted messages are deduplicated, in addition to those of
 	// authenticated clients. "off" disables deduplication.
-	Once string `yaml:"deduplicate"`
+	Deduplicate string `yaml:"deduplicate"`
 	// Limits overrides the top-level limits.
 	Limits ListenerLimits `yaml:"limits"`
 	// Proxy names the network whose connections must start with a PROXY header, which is trusted.
@@ -54,8 +54,8 @@ type ListenerTLS struct {
 	Ciphers []string `yaml:"ciphers"`
 }
 
-// Written returns the field that package strict fills if the section is abbreviated to its mode.
-func (t *ListenerTLS) Written() any { return &t.Mode }
+// Shorthand returns the field that package strict fills if the section is abbreviated to its mode.
+func (t *ListenerTLS) Shorthand() any { return &t.Mode }
 
 // ListenerLimits overrides the top-level limits for one listener. Zero keeps the top-level value.
 type ListenerLimits struct {

@@ -20,8 +20,8 @@ type Admin struct {
 	Queue string `yaml:"queue"`
 }
 
-// Keep configures retention times and the reserve of free disk space.
-type Keep struct {
+// Retention configures retention times and the reserve of free disk space.
+type Retention struct {
 	History Duration `yaml:"history"`
 	// Content is how long content is retained for resending after a message leaves the queue. Refused is how
 	// long records of rejected mail are retained.
@@ -34,7 +34,7 @@ type Keep struct {
 type Log struct {
 	// Format is json, text, exim or postfix.
 	Format string `yaml:"format"`
-	// To is the log destination, in the syntax of package outlet; "" is standard error.
+	// To is the log destination, in the syntax of package logsink; "" is standard error.
 	To string `yaml:"to"`
 	// Level is debug, info, warn or error.
 	Level string `yaml:"level"`

@@ -82,9 +82,9 @@ func (r *Rate) Limits() []Limit {
 // maxRatePeriod is the longest counting period. Counts are kept in memory.
 const maxRatePeriod = 31 * 24 * time.Hour
 
-// Bound is a parsed limit: at most Most per period Per, or unlimited if Most is negative. For failures, Most
+// RateLimit is a parsed limit: at most Most per period Per, or unlimited if Most is negative. For failures, Most
 // is a percentage that applies once there are Least recipients.
-type Bound struct {
+type RateLimit struct {
 	Most  int64
 	Per   time.Duration
 	Least int64
@@ -92,7 +92,7 @@ type Bound struct {
 
 // Parse parses text as a value for this kind of limit. A connection limit without a period, such as "5",
 // limits concurrent connections and has Per 0.
-func (l Limit) Parse(text string) (b Bound, err error) {
+func (l Limit) Parse(text string) (b RateLimit, err error) {
 	if l.Key == "failures" {
 		return parseFailureLimit(text)
 	}
@@ -102,11 +102,11 @@ func (l Limit) Parse(text string) (b Bound, err error) {
 	}
 	text = strings.TrimSpace(text)
 	if text == "unlimited" {
-		return Bound{Most: -1}, nil
+		return RateLimit{Most: -1}, nil
 	}
 	b.Most, err = strconv.ParseInt(text, 10, 32)
 	if err != nil || b.Most < 0 {
-		return Bound{}, fmt.Errorf("invalid connection limit %q: use a number of concurrent connections, such as 5, or a rate, such as 60/1m", text)
+		return RateLimit{}, fmt.Errorf("invalid connection limit %q: use a number of concurrent connections, such as 5, or a rate, such as 60/1m", text)
 	}
 	return b, nil
 }
@@ -114,28 +114,28 @@ func (l Limit) Parse(text string) (b Bound, err error) {
 // CheckWhole returns an error if Parse ignores part of text.
 func (Limit) CheckWhole(text string) error {
 	count, _, _ := strings.Cut(text, "/")
-	if _, least, ok := strings.Cut(count, "of"); ok {
-		count = least
+	if _, minimum, ok := strings.Cut(count, "of"); ok {
+		count = minimum
 	}
 	return new(Size).CheckWhole(strings.TrimSpace(count))
 }
 
 // parseFailureLimit parses "30% of 50/1h": 30% of recipients may fail within an hour, once there are at least
 // 50.
-func parseFailureLimit(text string) (b Bound, err error) {
-	share, least, ok := strings.Cut(text, "of")
+func parseFailureLimit(text string) (b RateLimit, err error) {
+	share, minimum, ok := strings.Cut(text, "of")
 	if !ok { // unlimited/1h
 		if b.Most, b.Per, err = ParseRate(text); err == nil && b.Most == -1 {
 			return b, nil
 		}
-		return Bound{}, failureLimitError(text)
+		return RateLimit{}, failureLimitError(text)
 	}
 	number, percent := strings.CutSuffix(strings.TrimSpace(share), "%")
 	if b.Most, err = strconv.ParseInt(strings.TrimSpace(number), 10, 32); err != nil || !percent || b.Most < 0 || b.Most > 100 {
-		return Bound{}, failureLimitError(text)
+		return RateLimit{}, failureLimitError(text)
 	}
-	if b.Least, b.Per, err = ParseRate(least); err != nil || b.Least < 1 {
-		return Bound{}, failureLimitError(text)
+	if b.Least, b.Per, err = ParseRate(minimum); err != nil || b.Least < 1 {
+		return RateLimit{}, failureLimitError(text)
 	}
 	return b, nil
 }

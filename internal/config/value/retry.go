@@ -43,8 +43,8 @@ type Retry struct {
 type RetryLimits struct {
 	// Interval is the maximum time between two attempts.
 	Interval Duration `yaml:"interval"`
-	// Remember is how long the failure history of a host or address is retained after its last update.
-	Remember Duration `yaml:"remember"`
+	// Retention is how long the failure history of a host or address is retained after its last update.
+	Retention Duration `yaml:"remember"`
 	// PerSender tracks a recipient's failures separately for each sender.
 	PerSender bool `yaml:"per_sender"`
 	// DelayAfterCutoff tries only one message per interval at a host that has failed for its whole retry

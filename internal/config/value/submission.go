@@ -14,16 +14,16 @@ type Submission struct {
 	Drop string `yaml:"drop"`
 }
 
-// DropFolder is the default drop directory of the sendmail command.
-const DropFolder = "/var/spool/quorumta"
+// DropDir is the default drop directory of the sendmail command.
+const DropDir = "/var/spool/quorumta"
 
-// DropFolder returns the drop directory from which the listener picks up mail, or "" if it has none.
-func (l *Listener) DropFolder() string {
+// DropDir returns the drop directory from which the listener picks up mail, or "" if it has none.
+func (l *Listener) DropDir() string {
 	switch {
 	case l.Submission == nil:
 		return ""
 	case l.Submission.Drop == "" && l.Local():
-		return DropFolder
+		return DropDir
 	}
 	return l.Submission.Drop
 }

@@ -17,10 +17,10 @@ func IsZone(s string) bool { return zone.MatchString(s) }
 // CheckZone validates cluster.zone and cluster.acknowledge.
 func (c *Cluster) CheckZone(k Checker) {
 	if c.Zone != "" && !IsZone(c.Zone) {
-		k.Fault("zone", strconv.Quote(c.Zone)+" is not a valid zone name", ZoneForm)
+		k.AddError("zone", strconv.Quote(c.Zone)+" is not a valid zone name", ZoneForm)
 	}
 	k.Choice("acknowledge", c.Acknowledge, "majority", "zones")
 	if c.AcrossZones() && c.Zone == "" {
-		k.Fault("acknowledge", "\"acknowledge: zones\" requires cluster.zone", "set the zone of each node, as in zone: fra")
+		k.AddError("acknowledge", "\"acknowledge: zones\" requires cluster.zone", "set the zone of each node, as in zone: fra")
 	}
 }

@@ -166,8 +166,8 @@ func (s *Servers) startUnbound(t testing.TB, zones []Zone, source uint16) {
 func (s *Servers) start(t testing.TB, program string, args ...string) {
 	t.Helper()
 	cmd := exec.Command(program, args...)
-	var said strings.Builder
-	cmd.Stdout, cmd.Stderr, cmd.Dir = &said, &said, s.dir
+	var output strings.Builder
+	cmd.Stdout, cmd.Stderr, cmd.Dir = &output, &output, s.dir
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -176,7 +176,7 @@ func (s *Servers) start(t testing.TB, program string, args ...string) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 		if t.Failed() {
-			t.Logf("%s said:\n%s", program, said.String())
+			t.Logf("%s said:\n%s", program, output.String())
 		}
 	})
 }

@@ -26,9 +26,9 @@ type Action struct {
 	To, Copy string
 	// Next overrides the next hop (FILTER), in transport(5) syntax.
 	Next string
-	// Note is text to log, as a warning if Warn is set.
-	Note string
-	Warn bool
+	// LogText is text to log, as a warning if Warn is set.
+	LogText string
+	Warn    bool
 	// Restrictions holds the words of a main.cf restriction list.
 	Restrictions []string
 }
@@ -45,8 +45,8 @@ var argumentActions = map[string]func(a *Action, rest string){
 	"redirect": func(a *Action, rest string) { a.To = rest },
 	"bcc":      func(a *Action, rest string) { a.Copy = rest },
 	"filter":   func(a *Action, rest string) { a.Next = rest },
-	"info":     func(a *Action, rest string) { a.Note = rest },
-	"warn":     func(a *Action, rest string) { a.Note, a.Warn = rest, true },
+	"info":     func(a *Action, rest string) { a.LogText = rest },
+	"warn":     func(a *Action, rest string) { a.LogText, a.Warn = rest, true },
 	"defer_if_permit": func(a *Action, rest string) {
 		a.Do, a.If, a.Reply = "defer", "accept", newReply(0, classes["defer"], rest)
 	},
@@ -58,8 +58,8 @@ var argumentActions = map[string]func(a *Action, rest string){
 // restriction matches the name of a main.cf restriction.
 var restriction = regexp.MustCompile(`^(?:(?:permit|reject|defer|check|warn_if)_[a-z0-9_]+|sleep)$`)
 
-// refusal matches a 4xx or 5xx code, with an optional enhanced code and optional text.
-var refusal = regexp.MustCompile(`^([45]\d\d)(?:[ -]+([245]\.\d{1,3}\.\d{1,3}))?(?:[ -]+(.*))?$`)
+// rejection matches a 4xx or 5xx code, with an optional enhanced code and optional text.
+var rejection = regexp.MustCompile(`^([45]\d\d)(?:[ -]+([245]\.\d{1,3}\.\d{1,3}))?(?:[ -]+(.*))?$`)
 
 // enhanced matches an enhanced status code and optional text.
 var enhanced = regexp.MustCompile(`^([245]\.\d{1,3}\.\d{1,3})(?:[ :]+(.*))?$`)
@@ -80,7 +80,7 @@ func Parse(text string) (a Action, err error) {
 	}
 	if other := argumentActions[word]; other != nil {
 		var a Action // this escapes to the heap; using the result variable would allocate on every call
-		if other(&a, rest); rest == "" && a.Do == "" && a.Note == "" && word != "info" && word != "warn" {
+		if other(&a, rest); rest == "" && a.Do == "" && a.LogText == "" && word != "info" && word != "warn" {
 			return Action{}, fmt.Errorf("action %q has a missing or invalid argument: %s", text, usage[word])
 		}
 		return a, nil
@@ -93,7 +93,7 @@ func Parse(text string) (a Action, err error) {
 	if len(text) > len("error:") && strings.EqualFold(text[:len("error:")], "error:") {
 		refused, code = parseError(text[len("error:"):])
 	}
-	if do, reply, ok := parseRefusal(refused); ok {
+	if do, reply, ok := parseRejection(refused); ok {
 		if code != "" {
 			reply.Enhanced = classes[do] + code[1:]
 		}
@@ -120,9 +120,9 @@ func parseError(text string) (refused, code string) {
 	return strings.TrimSpace(strings.Trim(strings.TrimSpace(text), `"`)), code
 }
 
-// parseRefusal parses a 4xx or 5xx reply. ok is false if text is not one.
-func parseRefusal(text string) (do string, reply mail.Reply, ok bool) {
-	m := refusal.FindStringSubmatch(text)
+// parseRejection parses a 4xx or 5xx reply. ok is false if text is not one.
+func parseRejection(text string) (do string, reply mail.Reply, ok bool) {
+	m := rejection.FindStringSubmatch(text)
 	if m == nil {
 		return "", reply, false
 	}

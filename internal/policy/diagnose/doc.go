@@ -2,8 +2,8 @@
 // suggested fix. It has no mutable state.
 package diagnose
 
-// Mistake is an error in an expression. Line and Column count code points, starting at 1.
-type Mistake struct {
+// Diagnostic is an error in an expression. Line and Column count code points, starting at 1.
+type Diagnostic struct {
 	Line, Column int
-	What         string
+	Message      string
 }

@@ -12,11 +12,11 @@ import (
 const Suggestion = "; did you mean "
 
 // NameHint returns a hint for the unknown dotted name path, such as the closest known name or the members of
-// its group. roots lists the usable first components. alone reports that the name is the whole expression.
-func NameHint(path, known, roots []string, alone bool) string {
+// its group. roots lists the usable first components. standalone reports that the name is the whole expression.
+func NameHint(path, known, roots []string, standalone bool) string {
 	name, group := strings.Join(path[:min(Depth(path[0]), len(path))], "."), path[0]
-	if meant := suggestGroup(path, known, roots); meant != "" {
-		return Suggestion + meant + "?"
+	if suggestion := suggestGroup(path, known, roots); suggestion != "" {
+		return Suggestion + suggestion + "?"
 	}
 	nearest, distance := "", 3
 	var members []string
@@ -47,7 +47,7 @@ func NameHint(path, known, roots []string, alone bool) string {
 		return "; the configuration defines no " + group
 	case len(path) > 1:
 		return fmt.Sprintf("; if you meant a string, quote it: %q", strings.Join(path, "."))
-	case alone:
+	case standalone:
 		return "; available names: " + strings.Join(roots, ", ")
 	}
 	return fmt.Sprintf("; available names: %s; if you meant a string, quote it: %q", strings.Join(roots, ", "), name)

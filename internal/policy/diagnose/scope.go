@@ -24,7 +24,7 @@ type Names struct {
 }
 
 // Check returns an error for each name that is unknown, unavailable or misused.
-func (n Names) Check(parsed *cel.Ast) []Mistake {
+func (n Names) Check(parsed *cel.Ast) []Diagnostic {
 	w := nameWalk{Names: n, info: parsed.NativeRep().SourceInfo(), top: parsed.NativeRep().Expr().ID()}
 	w.walk(parsed.NativeRep().Expr(), nil)
 	return w.found
@@ -34,7 +34,7 @@ type nameWalk struct {
 	Names
 	info  *ast.SourceInfo
 	top   int64 // the whole expression
-	found []Mistake
+	found []Diagnostic
 }
 
 // walk checks the names in e recursively. local lists the variables of the enclosing macros.
@@ -67,7 +67,7 @@ func (w *nameWalk) walk(e ast.Expr, local []string) {
 	case ast.IdentKind, ast.SelectKind:
 		path, root := selection(e)
 		if e.Kind() == ast.SelectKind && e.AsSelect().IsTestOnly() && len(w.Content) > 0 && slices.Equal(path[:len(path)-1], []string{"header"}) {
-			w.addMistake(root, fmt.Sprintf(`has() cannot test for a header, because a missing header reads as "": write %q in header`, path[1]))
+			w.addDiagnostic(root, fmt.Sprintf(`has() cannot test for a header, because a missing header reads as "": write %q in header`, path[1]))
 			return
 		}
 		if root == nil {
@@ -90,37 +90,37 @@ const onlyPolicy = " is available only in policy rules"
 // arguments can be skipped.
 func (w *nameWalk) checkCall(e ast.Expr, local []string) (done bool) {
 	call := e.AsCall()
-	name, target, what := call.FunctionName(), e, ""
+	name, target, message := call.FunctionName(), e, ""
 	switch {
 	case name == operators.Subtract:
 		var path []string
 		path, target = selection(call.Args()[0])
-		what = DashHint(path, w.Known)
+		message = DashHint(path, w.Known)
 	case !call.IsMemberFunction():
 		if (name == "dnsbl" || name == "policy_service") && w.queriesForbidden() {
-			what = name + onlyPolicy
+			message = name + onlyPolicy
 		} else if name == "policy_service" {
-			if what = checkServiceAddress(call.Args()); what != "" {
+			if message = checkServiceAddress(call.Args()); message != "" {
 				target = call.Args()[0]
 			}
 		}
 	case w.isQualifiedCall(call):
 		if target = call.Target(); name == "takes_mail" && w.queriesForbidden() {
-			what = "dns.takes_mail" + onlyPolicy
+			message = "dns.takes_mail" + onlyPolicy
 		}
 	default:
 		var path []string
 		if path, target = selection(call.Target()); target != nil && !slices.Contains(local, path[0]) {
-			what = CallError(path, name, len(call.Args()), w.Known)
+			message = CallError(path, name, len(call.Args()), w.Known)
 		}
-		if what == "" {
+		if message == "" {
 			w.walk(call.Target(), local)
 		}
 	}
-	if what != "" {
-		w.addMistake(target, what)
+	if message != "" {
+		w.addDiagnostic(target, message)
 	}
-	return what != ""
+	return message != ""
 }
 
 // serviceAddress matches the address of a policy service.
@@ -169,24 +169,24 @@ func (w *nameWalk) checkName(root ast.Expr, path []string) {
 	name := strings.TrimPrefix(strings.Join(path[:min(Depth(path[0]), len(path))], "."), ".")
 	group, _, _ := strings.Cut(name, ".")
 	known := slices.Contains(w.Known, name) || slices.Contains(w.Known, group) && (group == "header" || group == "vars")
-	what := ""
+	message := ""
 	switch {
 	case known && (slices.Contains(policyOnlyNames, name) || group == "rates") && w.queriesForbidden():
-		what = name + onlyPolicy
+		message = name + onlyPolicy
 	case known && group == "from" && w.isUnavailable(name):
-		what = fmt.Sprintf("%s is not available here; it comes from the From header, which only policy.content, dkim and arc rules can read", name)
+		message = fmt.Sprintf("%s is not available here; it comes from the From header, which only policy.content, dkim and arc rules can read", name)
 	case known && group == "header" && w.isUnavailable(name):
-		what = "header is not available here; only policy.content rules and the conditions of routers, priorities and dsn can use it"
+		message = "header is not available here; only policy.content rules and the conditions of routers, priorities and dsn can use it"
 	case known && w.needsContent(name):
-		what = name + " is not available here; only policy.content rules can use it, after the message content is received"
+		message = name + " is not available here; only policy.content rules can use it, after the message content is received"
 	case known && w.isUnavailable(name):
-		what = fmt.Sprintf("%s is not available here; you can use only %s, nets and lists", name, strings.Join(w.variableGroups(), ", "))
+		message = fmt.Sprintf("%s is not available here; you can use only %s, nets and lists", name, strings.Join(w.variableGroups(), ", "))
 	case known || w.isTypeName(group):
 		return
 	default:
-		what = "unknown name " + name + NameHint(path, w.Known, w.roots(), root.ID() == w.top)
+		message = "unknown name " + name + NameHint(path, w.Known, w.roots(), root.ID() == w.top)
 	}
-	w.addMistake(root, what)
+	w.addDiagnostic(root, message)
 }
 
 // variableGroups returns Groups without the pseudo-group "asked".
@@ -194,10 +194,10 @@ func (w *nameWalk) variableGroups() []string {
 	return slices.DeleteFunc(slices.Clone(w.Groups), func(group string) bool { return group == "asked" })
 }
 
-// addMistake records an error at the position of an expression.
-func (w *nameWalk) addMistake(at ast.Expr, what string) {
-	where := w.info.GetStartLocation(at.ID())
-	w.found = append(w.found, Mistake{where.Line(), where.Column() + 1, what})
+// addDiagnostic records an error at the position of an expression.
+func (w *nameWalk) addDiagnostic(at ast.Expr, message string) {
+	location := w.info.GetStartLocation(at.ID())
+	w.found = append(w.found, Diagnostic{location.Line(), location.Column() + 1, message})
 }
 
 // globalGroups lists the groups that the configuration and rules define, which are available in every context.

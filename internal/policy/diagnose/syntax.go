@@ -12,22 +12,22 @@ import (
 // Syntax explains why an expression does not parse. line (from 1) and column (from 0) are where the parser
 // failed, which is often unhelpful. Most errors are operators and keywords from other languages, so Syntax
 // looks for those first.
-func Syntax(expr string, line, column int) Mistake {
+func Syntax(expr string, line, column int) Diagnostic {
 	r := scanner{expr: expr, failed: offset(expr, line, column)}
 	for _, m := range token.FindAllStringSubmatchIndex(expr, -1) {
-		if what := r.checkToken(m); what != "" {
-			return r.mistakeAt(m[0], what)
+		if message := r.checkToken(m); message != "" {
+			return r.diagnosticAt(m[0], message)
 		}
 	}
 	switch {
 	case len(r.open) > 0:
 		at := r.open[len(r.open)-1]
-		return r.mistakeAt(at, "the "+expr[at:at+1]+" is not closed")
+		return r.diagnosticAt(at, "the "+expr[at:at+1]+" is not closed")
 	case strings.TrimSpace(expr[r.failed:]) == "":
-		return r.mistakeAt(r.failed, "the expression is incomplete: something is missing at the end")
+		return r.diagnosticAt(r.failed, "the expression is incomplete: something is missing at the end")
 	}
 	word := token.FindString(expr[r.failed:])
-	return r.mistakeAt(r.failed, word+" is not expected here")
+	return r.diagnosticAt(r.failed, word+" is not expected here")
 }
 
 // token matches one token. Its groups are: strings; IPv4 addresses and networks; numbers with separators; a
@@ -46,35 +46,35 @@ type scanner struct {
 }
 
 // checkToken describes the error in the token with submatch indexes m, or returns "".
-func (r *scanner) checkToken(m []int) string {
+func (s *scanner) checkToken(m []int) string {
 	group := func(n int) string {
 		if m[2*n] < 0 {
 			return ""
 		}
-		return r.expr[m[2*n]:m[2*n+1]]
+		return s.expr[m[2*n]:m[2*n+1]]
 	}
-	before := r.last
-	r.last = r.expr[m[0]:m[1]]
+	before := s.last
+	s.last = s.expr[m[0]:m[1]]
 	switch {
-	case r.last[0] == '`' && len(r.last) > 1 && before != ".":
+	case s.last[0] == '`' && len(s.last) > 1 && before != ".":
 		return plainQuotes
 	case group(1) != "":
 		return badEscape(group(1))
 	case group(2) != "":
 		return `write an IP address as ip("` + group(2) + `"), or define a network under nets and test it with client.ip in nets.NAME`
-	case group(3) != "" && r.failed > m[0] && r.failed < m[1]:
+	case group(3) != "" && s.failed > m[0] && s.failed < m[1]:
 		return "numbers cannot contain separators: write " + strings.NewReplacer(",", "", "_", "", "'", "").Replace(group(3))
 	case group(5) != "":
-		if what := unitHint(group(4), group(5)); what != "" {
-			return what
+		if message := unitHint(group(4), group(5)); message != "" {
+			return message
 		}
-		return r.checkWord(group(5), "", m[1])
+		return s.checkWord(group(5), "", m[1])
 	case group(6) != "":
-		return r.checkWord(group(6), before, m[1])
+		return s.checkWord(group(6), before, m[1])
 	case group(7) != "":
 		return operatorHints[group(7)]
 	case group(8) != "":
-		return r.checkPunctuation(group(8), m[0], before)
+		return s.checkPunctuation(group(8), m[0], before)
 	}
 	return ""
 }
@@ -95,7 +95,7 @@ var keywordHints = map[string]string{
 }
 
 // checkWord describes the error in the word that ends at offset end, or returns "".
-func (r *scanner) checkWord(word, before string, end int) string {
+func (s *scanner) checkWord(word, before string, end int) string {
 	low := strings.ToLower(word)
 	if before == "." {
 		if low == "in" {
@@ -106,7 +106,7 @@ func (r *scanner) checkWord(word, before string, end int) string {
 	if low != "not" {
 		return keywordHints[low]
 	}
-	if next := strings.Fields(r.expr[end:]); len(next) > 0 && strings.EqualFold(next[0], "in") {
+	if next := strings.Fields(s.expr[end:]); len(next) > 0 && strings.EqualFold(next[0], "in") {
 		return `write "not in" as !(VALUE in LIST)`
 	}
 	return notIs
@@ -117,18 +117,18 @@ const plainQuotes = `use straight quotes around strings: "…" or '…'`
 const notIs = `use ! for "not", as in !(CONDITION)`
 
 // checkPunctuation tracks brackets and describes the error in the character at offset at, or returns "".
-func (r *scanner) checkPunctuation(sign string, at int, before string) string {
+func (s *scanner) checkPunctuation(sign string, at int, before string) string {
 	switch sign {
 	case "(", "[", "{":
-		r.open = append(r.open, at)
-		r.listed = before == "in" && sign != "["
+		s.open = append(s.open, at)
+		s.listed = before == "in" && sign != "["
 	case ")", "]", "}":
-		if len(r.open) == 0 || strings.IndexByte("([{", r.expr[r.open[len(r.open)-1]]) != strings.Index(")]}", sign) {
+		if len(s.open) == 0 || strings.IndexByte("([{", s.expr[s.open[len(s.open)-1]]) != strings.Index(")]}", sign) {
 			return "the " + sign + " has no matching opening bracket"
 		}
-		r.open, r.listed = r.open[:len(r.open)-1], false
+		s.open, s.listed = s.open[:len(s.open)-1], false
 	case ",":
-		if r.listed {
+		if s.listed {
 			return `write a list with square brackets: ["…", "…"]`
 		}
 	case `"`, "'":
@@ -136,8 +136,8 @@ func (r *scanner) checkPunctuation(sign string, at int, before string) string {
 	case "“", "”", "„", "‘", "’", "«", "»", "`":
 		return plainQuotes
 	case "$":
-		if strings.HasPrefix(r.expr[at:], "${") {
-			return "do not use ${…} inside an expression: write " + strings.TrimSpace(strings.SplitN(r.expr[at+2:], "}", 2)[0])
+		if strings.HasPrefix(s.expr[at:], "${") {
+			return "do not use ${…} inside an expression: write " + strings.TrimSpace(strings.SplitN(s.expr[at+2:], "}", 2)[0])
 		}
 		return sign + " is not valid here: remove it"
 	case "@", "#", ";", `\`:
@@ -210,8 +210,8 @@ func offset(expr string, line, column int) int {
 	return at
 }
 
-// mistakeAt returns a Mistake at the given byte offset.
-func (r *scanner) mistakeAt(at int, what string) Mistake {
-	before := r.expr[:at]
-	return Mistake{strings.Count(before, "\n") + 1, utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:]) + 1, what}
+// diagnosticAt returns a Diagnostic at the given byte offset.
+func (s *scanner) diagnosticAt(at int, message string) Diagnostic {
+	before := s.expr[:at]
+	return Diagnostic{strings.Count(before, "\n") + 1, utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:]) + 1, message}
 }

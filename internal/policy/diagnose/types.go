@@ -21,19 +21,19 @@ var typeNames = strings.NewReplacer(
 
 // Result returns the message for an expression whose result has the wrong type.
 func Result(is, wanted string) string {
-	what := "the expression returns " + typeNames.Replace(is) + ", but " + typeNames.Replace(wanted) + " is required"
+	message := "the expression returns " + typeNames.Replace(is) + ", but " + typeNames.Replace(wanted) + " is required"
 	switch {
 	case is == "lookup":
 		return "the expression returns a lookup table, but " + typeNames.Replace(wanted) + " is required; query the table with lookups.NAME.find(KEY)"
 	case is == "string" && wanted == "bool":
-		return what + `; add a comparison, as in … != ""`
+		return message + `; add a comparison, as in … != ""`
 	}
-	return what
+	return message
 }
 
 // Types rewrites a message from the type checker for administrators, with a suggested fix if there is one.
-func Types(what string) string {
-	if m := unknown.FindStringSubmatch(what); m != nil {
+func Types(message string) string {
+	if m := unknown.FindStringSubmatch(message); m != nil {
 		if strings.EqualFold(m[1], "not") {
 			return notIs
 		}
@@ -45,15 +45,15 @@ func Types(what string) string {
 		}
 		return "unknown function " + m[1]
 	}
-	if field, ok := strings.CutPrefix(what, "undefined field "); ok {
+	if field, ok := strings.CutPrefix(message, "undefined field "); ok {
 		return "a MIME part has no field " + strings.Trim(field, "'") + "; its fields are name, extension, type and size"
 	}
-	if why, ok := strings.CutPrefix(what, "error parsing regexp: "); ok {
-		return explainRegexpError(why)
+	if reason, ok := strings.CutPrefix(message, "error parsing regexp: "); ok {
+		return explainRegexpError(reason)
 	}
-	m := overload.FindStringSubmatch(what)
+	m := overload.FindStringSubmatch(message)
 	if m == nil {
-		return what
+		return message
 	}
 	name := strings.Trim(strings.TrimPrefix(m[1], "@"), "_")
 	if name == "[_]" {
@@ -61,55 +61,55 @@ func Types(what string) string {
 	}
 	target, arguments, method := strings.Cut(m[2], ".(")
 	if !method {
-		return strconv.Quote(name) + " cannot be applied to " + typeNames.Replace(strings.Trim(m[2], "()")) + typeHint(what)
+		return strconv.Quote(name) + " cannot be applied to " + typeNames.Replace(strings.Trim(m[2], "()")) + typeHint(message)
 	}
 	arguments = strings.TrimSuffix(arguments, ")")
 	if arguments == "" {
 		return name + "() cannot be called on " + typeNames.Replace(target) + " without arguments"
 	}
-	return name + "() cannot be called on " + typeNames.Replace(target) + " with " + typeNames.Replace(arguments) + typeHint(what)
+	return name + "() cannot be called on " + typeNames.Replace(target) + " with " + typeNames.Replace(arguments) + typeHint(message)
 }
 
 // explainRegexpError rewrites the error of an invalid regular expression, with a suggested fix.
-func explainRegexpError(why string) string {
-	if _, sign, ok := strings.Cut(why, "`(?"); ok {
+func explainRegexpError(reason string) string {
+	if _, sign, ok := strings.Cut(reason, "`(?"); ok {
 		return "regular expressions do not support (?" + strings.Trim(sign, "`") + `: replace lookahead or lookbehind with a separate condition, such as !TEXT.matches("…")`
 	}
-	return "invalid regular expression: " + why + `; to match a special character literally, escape it with a backslash in a raw string, r"…"`
+	return "invalid regular expression: " + reason + `; to match a special character literally, escape it with a backslash in a raw string, r"…"`
 }
 
 // typeHint returns advice for the most common type errors, or "".
-func typeHint(what string) string {
+func typeHint(message string) string {
 	switch {
-	case strings.Contains(what, "'dnsbl'"):
+	case strings.Contains(message, "'dnsbl'"):
 		return `; write dnsbl("ZONE", client.ip) or dnsbl("ZONE", DOMAIN)`
-	case strings.Contains(what, "'@in' applied to '(net.IP, string)'"):
+	case strings.Contains(message, "'@in' applied to '(net.IP, string)'"):
 		return `; write cidr("…").containsIP(client.ip), or define the network under nets and write client.ip in nets.NAME`
-	case strings.Contains(what, "(net.IP, string)") || strings.Contains(what, "(string, net.IP)"):
+	case strings.Contains(message, "(net.IP, string)") || strings.Contains(message, "(string, net.IP)"):
 		return `; convert the string with ip("…")`
-	case strings.Contains(what, "'@in' applied to '(net.IP, list(string))'"):
+	case strings.Contains(message, "'@in' applied to '(net.IP, list(string))'"):
 		return "; define the networks under nets and write client.ip in nets.NAME"
-	case strings.Contains(what, "'@in' applied to '(net.IP, net.CIDR)'"):
+	case strings.Contains(message, "'@in' applied to '(net.IP, net.CIDR)'"):
 		return `; write cidr("…").containsIP(client.ip)`
-	case strings.Contains(what, "'@in' applied to '(string, net)'"):
+	case strings.Contains(message, "'@in' applied to '(string, net)'"):
 		return "; a network contains IP addresses, such as client.ip"
-	case strings.Contains(what, "'@in' applied to '(net.IP, names)'"):
+	case strings.Contains(message, "'@in' applied to '(net.IP, names)'"):
 		return "; a list contains strings, such as rcpt.domain"
-	case strings.Contains(what, "'@in' applied to '(string, string)'"):
+	case strings.Contains(message, "'@in' applied to '(string, string)'"):
 		return `; write TEXT.contains(PART), or use a list: ["…", "…"]`
-	case strings.Contains(what, "'!_' applied to '(string)'"):
+	case strings.Contains(message, "'!_' applied to '(string)'"):
 		return "; write A != B or !(A == B)"
-	case strings.Contains(what, "(string, lookup)") || strings.Contains(what, "(lookup, string)"):
+	case strings.Contains(message, "(string, lookup)") || strings.Contains(message, "(lookup, string)"):
 		return "; query the table with lookups.NAME.find(KEY)"
-	case strings.Contains(what, "lookup.("):
+	case strings.Contains(message, "lookup.("):
 		return "; the key must be an IP address, a string or a list of strings, and the optional default must be a string"
-	case strings.Contains(what, "(duration, int)") || strings.Contains(what, "(duration, string)"):
+	case strings.Contains(message, "(duration, int)") || strings.Contains(message, "(duration, string)"):
 		return `; write a duration as duration("3h")`
-	case strings.Contains(what, "(double, int)") || strings.Contains(what, "(int, double)"):
+	case strings.Contains(message, "(double, int)") || strings.Contains(message, "(int, double)"):
 		return "; write the number with a decimal point, as in 5.0"
-	case strings.Contains(what, "(int, string)"):
+	case strings.Contains(message, "(int, string)"):
 		return "; write the number without quotes"
-	case strings.Contains(what, "(string, null)"):
+	case strings.Contains(message, "(string, null)"):
 		return `; a missing value is "", not null`
 	}
 	return ""

@@ -18,12 +18,12 @@ type Named struct {
 	If *policy.Condition
 	// ByRcpt reports that If depends on the recipient.
 	ByRcpt bool
-	// Skip lets mail pass unfiltered if the filter fails. Otherwise the mail is deferred.
-	Skip bool
-	// Changes reports that the filter may modify messages. It sees the modifications of earlier filters.
-	Changes bool
-	// Most is the size of the largest message to scan, in octets. 0 means no limit.
-	Most int64
+	// FailOpen lets mail pass unfiltered if the filter fails. Otherwise the mail is deferred.
+	FailOpen bool
+	// Modifies reports that the filter may modify messages. It sees the modifications of earlier filters.
+	Modifies bool
+	// MaxSize is the size of the largest message to scan, in octets. 0 means no limit.
+	MaxSize int64
 	Filter
 
 	meter *meter // nil disables metrics
@@ -32,13 +32,13 @@ type Named struct {
 // Chain is the ordered list of configured filters. It is safe for concurrent use.
 type Chain []Named
 
-// applies evaluates the filter's condition. With Skip, an error counts as false.
+// applies evaluates the filter's condition. With FailOpen, an error counts as false.
 func (n *Named) applies(facts *policy.Facts) (bool, error) {
-	holds, err := n.If.Eval(facts)
-	if err != nil && !n.Skip {
+	matched, err := n.If.Eval(facts)
+	if err != nil && !n.FailOpen {
 		return false, fmt.Errorf("filter %s: %w", n.Name, err)
 	}
-	return holds && err == nil, nil
+	return matched && err == nil, nil
 }
 
 // Rcpt passes a new recipient to each RcptFilter and returns the first rejection or deferral. m.Visit must be
@@ -60,33 +60,33 @@ func (c Chain) Unknown(ctx context.Context, m *Mail, facts *policy.Facts, comman
 	return c.callRcptFilters(ctx, m, facts, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.Unknown(ctx, m, command) })
 }
 
-// callRcptFilters calls each applicable RcptFilter in order, until one rejects, defers or fails without Skip.
-func (c Chain) callRcptFilters(ctx context.Context, m *Mail, facts *policy.Facts, ask func(RcptFilter, *Mail) (policy.Decision, error)) (none policy.Decision, err error) {
+// callRcptFilters calls each applicable RcptFilter in order, until one rejects, defers or fails without FailOpen.
+func (c Chain) callRcptFilters(ctx context.Context, m *Mail, facts *policy.Facts, call func(RcptFilter, *Mail) (policy.Decision, error)) (none policy.Decision, err error) {
 	for i := range c {
 		n := &c[i]
 		f, ok := n.Filter.(RcptFilter)
 		if !ok {
 			continue
 		}
-		asked, err := n.applies(facts)
+		applies, err := n.applies(facts)
 		if err != nil {
 			return none, err
 		}
-		if !asked {
+		if !applies {
 			continue
 		}
-		others, err := n.excludedRecipients(m, facts)
+		skipped, err := n.excludedRecipients(m, facts)
 		if err != nil {
 			return none, err
 		}
-		began := time.Now()
-		d, err := ask(f, m.withoutRecipients(others))
-		n.traceCall(ctx, "envelope", began, d.Do, err)
+		start := time.Now()
+		d, err := call(f, m.withoutRecipients(skipped))
+		n.traceCall(ctx, "envelope", start, d.Do, err)
 		if err != nil {
 			n.meter.count(outcomeError)
 		}
 		switch {
-		case err != nil && !n.Skip:
+		case err != nil && !n.FailOpen:
 			return none, fmt.Errorf("filter %s: %w", n.Name, err)
 		case err == nil && (d.Do == policy.Reject || d.Do == policy.Defer):
 			d.Rule = n.Name
@@ -103,16 +103,16 @@ func (c Chain) Begin(ctx context.Context, m *Mail, facts *policy.Facts) (*Scans,
 	l := &Scans{ctx: ctx, mail: m}
 	for i := range c {
 		n := &c[i]
-		others, err := n.excludedRecipients(m, facts)
-		asked := len(others) < len(m.Envelope.Recipients)
+		skipped, err := n.excludedRecipients(m, facts)
+		applies := len(skipped) < len(m.Envelope.Recipients)
 		if err == nil && !n.ByRcpt {
-			asked, err = n.applies(facts)
+			applies, err = n.applies(facts)
 		}
 		if err != nil {
 			return nil, err
 		}
-		if asked {
-			l.all = append(l.all, &activeFilter{Named: n, excluded: others})
+		if applies {
+			l.all = append(l.all, &activeFilter{Named: n, excluded: skipped})
 		}
 	}
 	return l, nil
@@ -120,30 +120,30 @@ func (c Chain) Begin(ctx context.Context, m *Mail, facts *policy.Facts) (*Scans,
 
 // excludedRecipients returns the recipients for which the filter's condition is false, or nil unless ByRcpt is
 // set.
-func (n *Named) excludedRecipients(m *Mail, facts *policy.Facts) (others []mail.Address, err error) {
+func (n *Named) excludedRecipients(m *Mail, facts *policy.Facts) (skipped []mail.Address, err error) {
 	if !n.ByRcpt {
 		return nil, nil
 	}
 	one := *facts
 	for _, r := range m.Envelope.Recipients {
 		one.Rcpt = r.Address
-		asked, err := n.applies(&one)
+		applies, err := n.applies(&one)
 		if err != nil {
 			return nil, err
 		}
-		if !asked {
-			others = append(others, r.Address)
+		if !applies {
+			skipped = append(skipped, r.Address)
 		}
 	}
-	return others, nil
+	return skipped, nil
 }
 
 // withoutRecipients returns m without the given recipients. It does not modify m.
-func (m *Mail) withoutRecipients(others []mail.Address) *Mail {
-	if len(others) == 0 {
+func (m *Mail) withoutRecipients(skipped []mail.Address) *Mail {
+	if len(skipped) == 0 {
 		return m
 	}
-	some := *m
-	some.Envelope.Recipients = slices.DeleteFunc(slices.Clone(m.Envelope.Recipients), func(r mail.Recipient) bool { return slices.Contains(others, r.Address) })
-	return &some
+	subset := *m
+	subset.Envelope.Recipients = slices.DeleteFunc(slices.Clone(m.Envelope.Recipients), func(r mail.Recipient) bool { return slices.Contains(skipped, r.Address) })
+	return &subset
 }

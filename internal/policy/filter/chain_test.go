@@ -78,19 +78,19 @@ func TestFilterAffectsOnlyItsRecipients(t *testing.T) {
 	}
 	one, other := mail.Recipient{Address: address("a@a.example")}, mail.Recipient{Address: address("b@b.example")}
 	for _, c := range []struct {
-		to   []mail.Recipient
-		told int
+		to    []mail.Recipient
+		calls int
 	}{{[]mail.Recipient{one}, 0}, {[]mail.Recipient{other}, 1}, {[]mail.Recipient{one, other}, 1}} {
 		f := &fakeFilter{finding: Finding{Decision: policy.Decision{Do: policy.Discard}}}
-		l, err := Chain{{Name: "b", Changes: true, If: theirs, ByRcpt: true, Filter: f}}.Begin(t.Context(), &Mail{Envelope: mail.Envelope{Recipients: c.to}}, &policy.Facts{})
+		l, err := Chain{{Name: "b", Modifies: true, If: theirs, ByRcpt: true, Filter: f}}.Begin(t.Context(), &Mail{Envelope: mail.Envelope{Recipients: c.to}}, &policy.Facts{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		found, err := l.Finish(t.Context(), func() (io.Reader, error) { return strings.NewReader(small), nil })
-		if err != nil || len(f.seen) != c.told || c.told > 0 && (len(f.mail.Envelope.Recipients) != 1 || f.mail.Envelope.Recipients[0] != other) {
-			t.Errorf("recipients %v: the filter saw %q, error %v; want %d scans, for its own recipient only", c.to, f.seen, err, c.told)
+		if err != nil || len(f.seen) != c.calls || c.calls > 0 && (len(f.mail.Envelope.Recipients) != 1 || f.mail.Envelope.Recipients[0] != other) {
+			t.Errorf("recipients %v: the filter saw %q, error %v; want %d scans, for its own recipient only", c.to, f.seen, err, c.calls)
 		}
-		if gone := found.All.RemoveRcpt; (found.All.Decision.Do == policy.Discard) != (len(c.to) == 1 && c.told == 1) || (len(gone) == 1) != (len(c.to) == 2) {
+		if gone := found.All.RemoveRcpt; (found.All.Decision.Do == policy.Discard) != (len(c.to) == 1 && c.calls == 1) || (len(gone) == 1) != (len(c.to) == 2) {
 			t.Errorf("recipients %v: All = %+v, want the discard to affect only the filter's recipient", c.to, found.All)
 		}
 	}
@@ -108,7 +108,7 @@ func TestMiltersSeeEarlierModifications(t *testing.T) {
 			}}
 			second := &fakeFilter{finding: Finding{Edits: []Edit{{Do: Replace, At: 1, Name: "x-new", Value: "3"}}, RemoveRcpt: []mail.Address{other}, AddRcpt: []mail.Address{address("a@a.example")}}}
 			scanner := &fakeFilter{finding: Finding{Score: 4.5, Found: "X"}}
-			found, err := show(t, Chain{{Name: "one", Changes: true, Filter: first}, {Name: "scan", Filter: scanner}, {Name: "two", Changes: true, Filter: second}}, content)
+			found, err := show(t, Chain{{Name: "one", Modifies: true, Filter: first}, {Name: "scan", Filter: scanner}, {Name: "two", Modifies: true, Filter: second}}, content)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -130,14 +130,14 @@ func TestMiltersSeeEarlierModifications(t *testing.T) {
 
 // A held message can still be rejected.
 func TestFinalVerdictStopsTheChain(t *testing.T) {
-	says := func(v policy.Verdict) *fakeFilter {
+	returning := func(v policy.Verdict) *fakeFilter {
 		return &fakeFilter{finding: Finding{Found: string(v), Decision: policy.Decision{Do: v}}}
 	}
 	for _, c := range []struct {
-		says []policy.Verdict
-		want policy.Verdict
-		rule string
-		seen int
+		returning []policy.Verdict
+		want      policy.Verdict
+		rule      string
+		seen      int
 	}{
 		{[]policy.Verdict{"", ""}, "", "", 2},
 		{[]policy.Verdict{policy.Hold, policy.Hold}, policy.Hold, "a", 2},
@@ -146,20 +146,20 @@ func TestFinalVerdictStopsTheChain(t *testing.T) {
 	} {
 		var chain Chain
 		var all []*fakeFilter
-		for i, v := range c.says {
-			all = append(all, says(v))
-			chain = append(chain, Named{Name: string(rune('a' + i)), Changes: true, Filter: all[i]})
+		for i, v := range c.returning {
+			all = append(all, returning(v))
+			chain = append(chain, Named{Name: string(rune('a' + i)), Modifies: true, Filter: all[i]})
 		}
 		found, err := show(t, chain, small)
 		if err != nil || found.All.Decision.Do != c.want || found.All.Decision.Rule != c.rule {
-			t.Errorf("verdicts %q: Decision = %+v, %v; want %q from rule %q", c.says, found.All.Decision, err, c.want, c.rule)
+			t.Errorf("verdicts %q: Decision = %+v, %v; want %q from rule %q", c.returning, found.All.Decision, err, c.want, c.rule)
 		}
 		seen := 0
 		for _, f := range all {
 			seen += len(f.seen)
 		}
 		if seen != c.seen {
-			t.Errorf("verdicts %q: %d filters ran, want %d", c.says, seen, c.seen)
+			t.Errorf("verdicts %q: %d filters ran, want %d", c.returning, seen, c.seen)
 		}
 	}
 }
@@ -171,25 +171,25 @@ func TestFailedScanIsRetriedOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		fails  []error
 		middle bool
-		looks  int
+		scans  int
 		want   error
 	}{
 		"once":             {[]error{broken}, false, 2, nil},
 		"in the middle":    {[]error{broken}, true, 2, nil},
 		"twice":            {[]error{broken, broken}, false, 2, broken},
-		"no server":        {[]error{ErrAway, nil}, false, 1, ErrAway},
+		"no server":        {[]error{ErrUnavailable, nil}, false, 1, ErrUnavailable},
 		"not in its time":  {[]error{context.DeadlineExceeded, nil}, false, 1, context.DeadlineExceeded},
 		"twice, in middle": {[]error{broken, broken}, true, 2, broken},
 	} {
 		for _, skip := range []bool{false, true} {
 			f := &fakeFilter{fails: c.fails, middle: c.middle, finding: Finding{Found: "X"}}
-			found, err := show(t, Chain{{Name: "x", Skip: skip, Filter: f}}, small+strings.Repeat("a", maxBuffered))
+			found, err := show(t, Chain{{Name: "x", FailOpen: skip, Filter: f}}, small+strings.Repeat("a", maxBuffered))
 			switch {
-			case len(f.seen) != c.looks:
-				t.Errorf("%s: %d scans, want %d", name, len(f.seen), c.looks)
+			case len(f.seen) != c.scans:
+				t.Errorf("%s: %d scans, want %d", name, len(f.seen), c.scans)
 			case !skip && !errors.Is(err, c.want), skip && err != nil:
 				t.Errorf("%s, skip %t: error = %v, want %v unless skipped", name, skip, err, c.want)
-			case err == nil && (found.By["x"].Found == "X") != (c.want == nil), skip && !errors.Is(found.Passed["x"], c.want):
+			case err == nil && (found.By["x"].Found == "X") != (c.want == nil), skip && !errors.Is(found.Skipped["x"], c.want):
 				t.Errorf("%s, skip %t: Finish() = %+v, want a finding only on success and skipped errors in Passed", name, skip, found)
 			}
 		}
@@ -207,8 +207,8 @@ func TestOversizedAndUnselectedMailIsNotScanned(t *testing.T) {
 	}
 	other, large := &fakeFilter{}, &fakeFilter{finding: Finding{Found: "X"}}
 	content := small + strings.Repeat("a", 100_000)
-	found, err := show(t, Chain{{Name: "other", If: inside, Filter: other}, {Name: "large", Most: 80_000, Filter: large}}, content)
-	if err != nil || len(found.By) != 0 || len(found.Passed) != 0 {
+	found, err := show(t, Chain{{Name: "other", If: inside, Filter: other}, {Name: "large", MaxSize: 80_000, Filter: large}}, content)
+	if err != nil || len(found.By) != 0 || len(found.Skipped) != 0 {
 		t.Errorf("Finish() = %+v, %v; want no findings", found, err)
 	}
 	if len(other.seen) != 0 || len(large.seen) != 1 || len(large.seen[0]) > 80_000 {

@@ -55,15 +55,15 @@ func (c *Conn) Write(p []byte) (int, error) { return c.timedIO(c.conn.Write, p) 
 
 // timedIO runs a read or write within the remaining timeout, and deducts the time spent.
 func (c *Conn) timedIO(do func([]byte) (int, error), p []byte) (int, error) {
-	began := time.Now()
+	start := time.Now()
 	if c.left <= 0 {
 		return 0, c.wrapError(os.ErrDeadlineExceeded)
 	}
-	if err := c.conn.SetDeadline(began.Add(c.left)); err != nil {
+	if err := c.conn.SetDeadline(start.Add(c.left)); err != nil {
 		return 0, c.wrapError(err)
 	}
 	n, err := do(p)
-	c.left -= time.Since(began)
+	c.left -= time.Since(start)
 	if err != nil {
 		err = c.wrapError(err)
 	}
@@ -95,9 +95,9 @@ func (c *Conn) CloseWrite() error {
 }
 
 // ProtocolError returns an error for an invalid response, quoting its beginning.
-func (c *Conn) ProtocolError(answer string) error {
-	const shown = 100
-	return fmt.Errorf("%s: %w: %.*s", c.server.address, errProtocol, shown, mail.Printable(answer))
+func (c *Conn) ProtocolError(response string) error {
+	const maxQuoted = 100
+	return fmt.Errorf("%s: %w: %.*s", c.server.address, errProtocol, maxQuoted, mail.Printable(response))
 }
 
 // Succeed records that the server handled the request. The connection stays open.

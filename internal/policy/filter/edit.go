@@ -27,14 +27,16 @@ type Edit struct {
 	Name string
 	// Value is the exact text after the colon. It must not be altered, because it may be signed.
 	Value string
-	// Most is the size in octets of the longest field that the filter could see. Longer fields do not count
+	// MaxFieldSize is the size in octets of the longest field that the filter could see. Longer fields do not count
 	// toward At. 0 means no limit.
-	Most int
+	MaxFieldSize int
 }
 
-// Shown reports whether f is sent to a filter: it must have a name and be at most limit octets long. A limit
+// IsVisible reports whether f is sent to a filter: it must have a name and be at most limit octets long. A limit
 // of 0 means no limit.
-func Shown(f header.Field, limit int) bool { return f.Name() != "" && (limit == 0 || len(f) <= limit) }
+func IsVisible(f header.Field, limit int) bool {
+	return f.Name() != "" && (limit == 0 || len(f) <= limit)
+}
 
 // Apply returns a copy of the client's header h with the edits applied. above is the number of leading fields
 // that go before our own Received field.
@@ -44,15 +46,15 @@ func Apply(h header.Header, edits []Edit) (changed header.Header, above int) {
 		if !header.IsName(e.Name) {
 			continue
 		}
-		made := header.Exact(e.Name, e.Value)
+		field := header.Exact(e.Name, e.Value)
 		if e.Do == Insert {
 			at := e.At
 			if at <= above {
 				above++
 			} else {
-				at = above + indexAfterShown(h[above:], at-above-1, e.Most)
+				at = above + indexAfterVisible(h[above:], at-above-1, e.MaxFieldSize)
 			}
-			h = slices.Insert(h, at, made)
+			h = slices.Insert(h, at, field)
 			continue
 		}
 		at := len(h)
@@ -61,26 +63,26 @@ func Apply(h header.Header, edits []Edit) (changed header.Header, above int) {
 		}
 		switch {
 		case at == len(h) && (e.Do == Add || e.Value != ""):
-			h = append(h, made)
+			h = append(h, field)
 		case at < len(h) && e.Value == "":
 			h = slices.Delete(h, at, at+1)
 			if at < above {
 				above--
 			}
 		case at < len(h):
-			h[at] = made
+			h[at] = field
 		}
 	}
 	return h, above
 }
 
-// indexAfterShown returns the index after the first n fields that the filter sees.
-func indexAfterShown(h header.Header, n, limit int) int {
+// indexAfterVisible returns the index after the first n fields that the filter sees.
+func indexAfterVisible(h header.Header, n, limit int) int {
 	for i, f := range h {
 		if n <= 0 {
 			return i
 		}
-		if Shown(f, limit) {
+		if IsVisible(f, limit) {
 			n--
 		}
 	}
@@ -91,7 +93,7 @@ func indexAfterShown(h header.Header, n, limit int) int {
 func findEditTarget(h header.Header, e *Edit) int {
 	nth := e.At
 	for i, f := range h {
-		if f.Is(e.Name) && Shown(f, e.Most) {
+		if f.Is(e.Name) && IsVisible(f, e.MaxFieldSize) {
 			if nth--; nth <= 0 {
 				return i
 			}

@@ -44,8 +44,8 @@ type Mail struct {
 	// Size is the content size in octets if the content is complete when the scan begins, and otherwise 0. The
 	// chain sets it.
 	Size int64
-	// Visit holds the filters' state between messages on one client connection. If it is nil, they keep none.
-	Visit *Visit
+	// Session holds the filters' state between messages on one client connection. If it is nil, they keep none.
+	Session *Session
 }
 
 // Filter scans messages. It must be safe for concurrent use.

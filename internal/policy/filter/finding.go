@@ -17,12 +17,12 @@ const maxHeaderBytes = 1 << 20
 
 // AddRecipient adds a recipient, or cancels its earlier removal.
 func (f *Finding) AddRecipient(a mail.Address) {
-	comes, noted := f.recipientChange(a)
+	added, known := f.recipientChange(a)
 	switch {
-	case noted && !comes:
+	case known && !added:
 		f.RemoveRcpt = slices.DeleteFunc(f.RemoveRcpt, func(b mail.Address) bool { return a == b })
 		delete(f.known, a) // an original recipient keeps its DSN parameters
-	case !noted:
+	case !known:
 		f.AddRcpt, f.known[a] = append(f.AddRcpt, a), true
 	}
 }
@@ -37,17 +37,17 @@ func (f *Finding) SetRcptParameters(a mail.Address, parameters string) {
 
 // RemoveRecipient removes a recipient, including one that was added earlier.
 func (f *Finding) RemoveRecipient(a mail.Address) {
-	comes, noted := f.recipientChange(a)
-	if comes {
+	added, known := f.recipientChange(a)
+	if added {
 		f.AddRcpt = slices.DeleteFunc(f.AddRcpt, func(b mail.Address) bool { return a == b })
 	}
-	if comes || !noted {
+	if added || !known {
 		f.RemoveRcpt, f.known[a] = append(f.RemoveRcpt, a), false
 	}
 }
 
 // recipientChange reports whether a is in AddRcpt, and whether it is in either AddRcpt or RemoveRcpt.
-func (f *Finding) recipientChange(a mail.Address) (comes, noted bool) {
+func (f *Finding) recipientChange(a mail.Address) (added, known bool) {
 	if len(f.known) != len(f.AddRcpt)+len(f.RemoveRcpt) || f.known == nil {
 		f.known = map[mail.Address]bool{}
 		for _, b := range f.AddRcpt {
@@ -57,8 +57,8 @@ func (f *Finding) recipientChange(a mail.Address) (comes, noted bool) {
 			f.known[b] = false
 		}
 	}
-	comes, noted = f.known[a]
-	return comes, noted
+	added, known = f.known[a]
+	return added, known
 }
 
 // merge adds the finding of the named filter to those of earlier filters. If several hold the message, the
@@ -93,14 +93,14 @@ func (f *Finding) applyToMail(m *Mail) *Mail {
 	if f.Sender != nil {
 		e.From = *f.Sender
 	}
-	there := map[mail.Address]bool{}
+	present := map[mail.Address]bool{}
 	e.Recipients = slices.DeleteFunc(slices.Clone(e.Recipients), func(r mail.Recipient) bool {
-		comes, noted := f.recipientChange(r.Address)
-		there[r.Address] = !noted || comes
-		return noted && !comes
+		added, known := f.recipientChange(r.Address)
+		present[r.Address] = !known || added
+		return known && !added
 	})
 	for _, a := range f.AddRcpt {
-		if !there[a] {
+		if !present[a] {
 			e.Recipients = append(e.Recipients, mail.Recipient{Address: a})
 		}
 	}
@@ -116,15 +116,15 @@ func (f *Finding) applyToContent(content func() (io.Reader, error)) func() (io.R
 		if err != nil || len(edits) == 0 && body == nil {
 			return r, err
 		}
-		rest := bufio.NewReader(r)
-		h, err := header.Read(rest, maxHeaderBytes)
+		backoff := bufio.NewReader(r)
+		h, err := header.Read(backoff, maxHeaderBytes)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the message header: %w", err)
 		}
 		h, _ = Apply(h, edits)
 		head := bytes.NewReader(h.Bytes())
 		if body == nil {
-			return io.MultiReader(head, rest), nil
+			return io.MultiReader(head, backoff), nil
 		}
 		other, err := body()
 		if err != nil {

@@ -12,9 +12,9 @@ import (
 
 // Meters holds the metrics for filter results and server availability. It outlives the chains that it watches.
 type Meters struct {
-	answers metric.Int64Counter
-	took    metric.Float64Histogram
-	now     atomic.Pointer[Chain]
+	results  metric.Int64Counter
+	duration metric.Float64Histogram
+	current  atomic.Pointer[Chain]
 }
 
 // Outcomes other than verdicts.
@@ -32,9 +32,9 @@ var outcomes = []string{outcomeNone, "reject", "defer", "discard", "hold", outco
 func NewMeters(m metric.Meter) (*Meters, error) {
 	x := &Meters{}
 	var errs [3]error
-	x.answers, errs[0] = m.Int64Counter("quorumta_filter_answers",
+	x.results, errs[0] = m.Int64Counter("quorumta_filter_answers",
 		metric.WithDescription("Filter results: none, reject, defer, discard, hold, too_large (not scanned), error or recipient_refused; by filter, outcome"))
-	x.took, errs[1] = m.Float64Histogram("quorumta_filter_duration_seconds", metric.WithUnit("s"),
+	x.duration, errs[1] = m.Float64Histogram("quorumta_filter_duration_seconds", metric.WithUnit("s"),
 		metric.WithExplicitBucketBoundaries(.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30, 60, 300),
 		metric.WithDescription("Histogram: time that a client waits for a filter after sending its message; by filter"))
 	_, errs[2] = m.Int64ObservableGauge("quorumta_filter_away",
@@ -43,34 +43,34 @@ func NewMeters(m metric.Meter) (*Meters, error) {
 }
 
 // Watch attaches the metrics to c, which replaces the previous chain. c must not be in use yet.
-func (x *Meters) Watch(c Chain) {
+func (ms *Meters) Watch(c Chain) {
 	for i := range c {
-		m := &meter{meters: x, outcomes: map[string]metric.MeasurementOption{}}
+		m := &meter{meters: ms, outcomes: map[string]metric.MeasurementOption{}}
 		name := attribute.String("filter", c[i].Name)
 		m.name = metric.WithAttributeSet(attribute.NewSet(name))
 		for _, o := range outcomes {
 			m.outcomes[o] = metric.WithAttributeSet(attribute.NewSet(name, attribute.String("outcome", o)))
-			x.answers.Add(context.Background(), 0, m.outcomes[o]) // start at 0, so that an alert on increases sees the first event
+			ms.results.Add(context.Background(), 0, m.outcomes[o]) // start at 0, so that an alert on increases sees the first event
 		}
 		c[i].meter = m
 	}
-	x.now.Store(&c)
+	ms.current.Store(&c)
 }
 
 // observeAvailability reports to the gauge whether each server of the current chain is down.
-func (x *Meters) observeAvailability(_ context.Context, to metric.Int64Observer) error {
-	c := x.now.Load()
+func (ms *Meters) observeAvailability(_ context.Context, to metric.Int64Observer) error {
+	c := ms.current.Load()
 	if c == nil {
 		return nil
 	}
 	for i := range *c {
-		asked, ok := (*c)[i].Filter.(interface{ Servers() *Servers })
+		withServers, ok := (*c)[i].Filter.(interface{ Servers() *Servers })
 		if !ok {
 			continue
 		}
-		for address, away := range asked.Servers().Away() {
+		for address, down := range withServers.Servers().Down() {
 			n := int64(0)
-			if away {
+			if down {
 				n = 1
 			}
 			to.Observe(n, metric.WithAttributes(attribute.String("filter", (*c)[i].Name), attribute.String("server", address)))
@@ -89,25 +89,25 @@ type meter struct {
 // count increments the counter for an outcome.
 func (m *meter) count(outcome string) {
 	if m != nil {
-		m.meters.answers.Add(context.Background(), 1, m.outcomes[outcome])
+		m.meters.results.Add(context.Background(), 1, m.outcomes[outcome])
 	}
 }
 
 // countResult records the outcome of a scan and the time since began, in the metrics and the trace.
-func (x *activeFilter) countResult(ctx context.Context, began time.Time, f *Finding) {
-	x.traceCall(ctx, "content", began, f.Decision.Do, x.err)
+func (a *activeFilter) countResult(ctx context.Context, start time.Time, f *Finding) {
+	a.traceCall(ctx, "content", start, f.Decision.Do, a.err)
 	switch {
-	case x.meter == nil || errors.Is(x.err, context.Canceled):
+	case a.meter == nil || errors.Is(a.err, context.Canceled):
 		return // metrics are disabled, or the result is not needed
-	case x.err != nil:
-		x.meter.count(outcomeError)
-	case x.tooLarge:
-		x.meter.count(outcomeTooLarge)
+	case a.err != nil:
+		a.meter.count(outcomeError)
+	case a.tooLarge:
+		a.meter.count(outcomeTooLarge)
 		return
 	case f.Decision.Do != "":
-		x.meter.count(string(f.Decision.Do))
+		a.meter.count(string(f.Decision.Do))
 	default:
-		x.meter.count(outcomeNone)
+		a.meter.count(outcomeNone)
 	}
-	x.meter.meters.took.Record(ctx, time.Since(began).Seconds(), x.meter.name)
+	a.meter.meters.duration.Record(ctx, time.Since(start).Seconds(), a.meter.name)
 }

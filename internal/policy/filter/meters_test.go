@@ -29,8 +29,8 @@ func TestMeters(t *testing.T) {
 		t.Fatal(err)
 	}
 	chain := Chain{
-		{Name: "spam", Skip: true, Most: 5000, Filter: &fakeFilter{fails: []error{errors.New("broken"), errors.New("broken")}}},
-		{Name: "look", Changes: true, Filter: served{&fakeFilter{finding: Finding{Decision: policy.Decision{Do: policy.Hold}}},
+		{Name: "spam", FailOpen: true, MaxSize: 5000, Filter: &fakeFilter{fails: []error{errors.New("broken"), errors.New("broken")}}},
+		{Name: "look", Modifies: true, Filter: served{&fakeFilter{finding: Finding{Decision: policy.Decision{Do: policy.Hold}}},
 			NewServers(ServersOptions{Addresses: []string{"a:1", "b:1"}, Log: slog.New(slog.DiscardHandler)})}},
 	}
 	m.Watch(chain)

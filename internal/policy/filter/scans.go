@@ -22,10 +22,10 @@ type Scans struct {
 	ctx  context.Context
 	mail *Mail
 	all  []*activeFilter
-	// held buffers the content until the scans begin.
-	held  []byte
-	begun bool
-	size  int64
+	// buffered buffers the content until the scans begin.
+	buffered []byte
+	started  bool
+	size     int64
 }
 
 // activeFilter is the state of one filter during a message.
@@ -50,86 +50,86 @@ type Findings struct {
 	// All combines the milters' results: the last sender and body, all edits in order, and the verdict. Its
 	// Decision names the filter as the rule.
 	All Finding
-	// Passed holds the error of each filter that failed and was skipped.
-	Passed map[string]error
+	// Skipped holds the error of each filter that failed and was skipped.
+	Skipped map[string]error
 }
 
 // Write passes more content to the filters. It never fails: Finish reports filter errors.
-func (l *Scans) Write(p []byte) (int, error) {
-	l.size += int64(len(p))
+func (s *Scans) Write(p []byte) (int, error) {
+	s.size += int64(len(p))
 	switch {
-	case len(l.all) == 0:
+	case len(s.all) == 0:
 		return len(p), nil
-	case !l.begun && len(l.held)+len(p) <= maxBuffered:
-		l.held = append(l.held, p...)
+	case !s.started && len(s.buffered)+len(p) <= maxBuffered:
+		s.buffered = append(s.buffered, p...)
 		return len(p), nil
-	case !l.begun:
-		l.begun = true
-		for _, x := range l.streamingFilters() {
-			began := time.Now()
-			x.begin(l.ctx, l.mail)
-			x.write(l.size, l.held)
-			x.traceTransfer(l.ctx, began)
+	case !s.started:
+		s.started = true
+		for _, x := range s.streamingFilters() {
+			start := time.Now()
+			x.begin(s.ctx, s.mail)
+			x.write(s.size, s.buffered)
+			x.traceTransfer(s.ctx, start)
 		}
-		l.held = nil
+		s.buffered = nil
 	}
-	for _, x := range l.streamingFilters() {
-		began := time.Now()
-		x.write(l.size, p)
-		x.traceTransfer(l.ctx, began)
+	for _, x := range s.streamingFilters() {
+		start := time.Now()
+		x.write(s.size, p)
+		x.traceTransfer(s.ctx, start)
 	}
 	return len(p), nil
 }
 
 // streamingFilters returns the filters that see the content as it arrives: all scanners, and the first filter
 // that may modify it.
-func (l *Scans) streamingFilters() []*activeFilter {
-	some, changed := make([]*activeFilter, 0, len(l.all)), false
-	for _, x := range l.all {
-		if !x.Changes || !changed {
-			some = append(some, x)
+func (s *Scans) streamingFilters() []*activeFilter {
+	subset, changed := make([]*activeFilter, 0, len(s.all)), false
+	for _, x := range s.all {
+		if !x.Modifies || !changed {
+			subset = append(subset, x)
 		}
-		changed = changed || x.Changes
+		changed = changed || x.Modifies
 	}
-	return some
+	return subset
 }
 
 // Finish waits for the results after all content has been written. content must return a new reader from the
 // beginning on each call. It is used for filters that run after another, and to retry a failed scan. An error
 // is a temporary failure.
-func (l *Scans) Finish(ctx context.Context, content func() (io.Reader, error)) (*Findings, error) {
+func (s *Scans) Finish(ctx context.Context, content func() (io.Reader, error)) (*Findings, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var mu sync.Mutex
-	again := func() (io.Reader, error) {
+	reopen := func() (io.Reader, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		return content()
 	}
-	found := make([]Finding, len(l.all))
+	found := make([]Finding, len(s.all))
 	var scanners sync.WaitGroup
-	for i, x := range l.all {
-		if !x.Changes {
+	for i, x := range s.all {
+		if !x.Modifies {
 			scanners.Go(func() {
-				began := time.Now()
-				found[i] = x.finish(ctx, l, again)
-				x.countResult(ctx, began, &found[i])
+				start := time.Now()
+				found[i] = x.finish(ctx, s, reopen)
+				x.countResult(ctx, start, &found[i])
 			})
 		}
 	}
-	out := &Findings{By: map[string]Finding{}, Passed: map[string]error{}}
-	decided := l.runModifiers(ctx, again, found, out)
+	out := &Findings{By: map[string]Finding{}, Skipped: map[string]error{}}
+	decided := s.runModifiers(ctx, reopen, found, out)
 	if decided {
 		cancel() // the scanners' results are not needed
 	}
 	scanners.Wait()
-	for i, x := range l.all {
+	for i, x := range s.all {
 		switch {
 		case x.err == nil && x.scan != nil:
 			out.By[x.Name] = found[i]
 		case decided && errors.Is(x.err, context.Canceled):
-		case x.err != nil && x.Skip:
-			out.Passed[x.Name] = x.err
+		case x.err != nil && x.FailOpen:
+			out.Skipped[x.Name] = x.err
 		case x.err != nil && !decided:
 			return nil, fmt.Errorf("filter %s: %w", x.Name, x.err)
 		}
@@ -139,21 +139,21 @@ func (l *Scans) Finish(ctx context.Context, content func() (io.Reader, error)) (
 
 // runModifiers runs the filters that may modify the message in sequence, and reports whether one rejected,
 // deferred or discarded it.
-func (l *Scans) runModifiers(ctx context.Context, content func() (io.Reader, error), found []Finding, out *Findings) bool {
+func (s *Scans) runModifiers(ctx context.Context, content func() (io.Reader, error), found []Finding, out *Findings) bool {
 	first := true
-	for i, x := range l.all {
-		if !x.Changes {
+	for i, x := range s.all {
+		if !x.Modifies {
 			continue
 		}
-		began := time.Now()
+		start := time.Now()
 		if first {
-			found[i] = x.finish(ctx, l, content)
+			found[i] = x.finish(ctx, s, content)
 		} else {
-			found[i] = x.scanWhole(ctx, l, out.All.applyToMail(l.mail), out.All.applyToContent(content))
+			found[i] = x.scanWhole(ctx, s, out.All.applyToMail(s.mail), out.All.applyToContent(content))
 		}
 		first = false
-		x.countResult(ctx, began, &found[i])
-		if x.err != nil && !x.Skip {
+		x.countResult(ctx, start, &found[i])
+		if x.err != nil && !x.FailOpen {
 			return false
 		}
 		x.limitDiscard(&found[i])
@@ -167,95 +167,95 @@ func (l *Scans) runModifiers(ctx context.Context, content func() (io.Reader, err
 }
 
 // Close aborts unfinished scans and releases replacement bodies.
-func (l *Scans) Close() error {
-	for _, x := range l.all {
+func (s *Scans) Close() error {
+	for _, x := range s.all {
 		x.close()
 	}
 	return nil
 }
 
 // begin starts a new scan of m, closing any previous one.
-func (x *activeFilter) begin(ctx context.Context, m *Mail) {
-	x.close()
-	m = m.withoutRecipients(x.excluded)
-	x.recipients = m.Envelope.Recipients
-	x.scan, x.err = x.Begin(ctx, m)
+func (a *activeFilter) begin(ctx context.Context, m *Mail) {
+	a.close()
+	m = m.withoutRecipients(a.excluded)
+	a.recipients = m.Envelope.Recipients
+	a.scan, a.err = a.Begin(ctx, m)
 }
 
 // limitDiscard turns a discard into the removal of the filter's own recipients, if the message also has
 // others.
-func (x *activeFilter) limitDiscard(f *Finding) {
-	if f.Decision.Do != policy.Discard || len(x.excluded) == 0 {
+func (a *activeFilter) limitDiscard(f *Finding) {
+	if f.Decision.Do != policy.Discard || len(a.excluded) == 0 {
 		return
 	}
 	f.Decision = policy.Decision{}
-	for _, r := range x.recipients {
+	for _, r := range a.recipients {
 		f.RemoveRecipient(r.Address)
 	}
 }
 
 // write passes p to the scan. size is the content size including p. If that exceeds the filter's limit, the
 // scan is closed.
-func (x *activeFilter) write(size int64, p []byte) {
-	if x.err != nil || x.tooLarge {
+func (a *activeFilter) write(size int64, p []byte) {
+	if a.err != nil || a.tooLarge {
 		return
 	}
-	if x.tooLarge = x.Most > 0 && size > x.Most; x.tooLarge {
-		x.close()
+	if a.tooLarge = a.MaxSize > 0 && size > a.MaxSize; a.tooLarge {
+		a.close()
 		return
 	}
-	_, x.err = x.scan.Write(p)
+	_, a.err = a.scan.Write(p)
 }
 
 // finish completes the scan, first starting it if the content was only buffered. After a retryable failure it
 // scans the message once more, possibly on another server.
-func (x *activeFilter) finish(ctx context.Context, l *Scans, content func() (io.Reader, error)) (f Finding) {
-	if x.tooLarge = x.tooLarge || x.Most > 0 && l.size > x.Most; x.tooLarge {
+func (a *activeFilter) finish(ctx context.Context, l *Scans, content func() (io.Reader, error)) (f Finding) {
+	if a.tooLarge = a.tooLarge || a.MaxSize > 0 && l.size > a.MaxSize; a.tooLarge {
 		return f
 	}
-	if !l.begun {
-		x.begin(l.ctx, l.mailWithSize())
-		x.write(l.size, l.held)
+	if !l.started {
+		a.begin(l.ctx, l.mailWithSize())
+		a.write(l.size, l.buffered)
 	}
-	if x.err == nil {
-		f, x.err = x.scan.Finish(ctx)
+	if a.err == nil {
+		f, a.err = a.scan.Finish(ctx)
 	}
-	if x.err == nil || isFinal(x.err) || ctx.Err() != nil {
+	if a.err == nil || isFinal(a.err) || ctx.Err() != nil {
 		return f
 	}
-	return x.scanWhole(ctx, l, l.mailWithSize(), content)
+	return a.scanWhole(ctx, l, l.mailWithSize(), content)
 }
 
 // mailWithSize returns the Mail with Size set, for a scan that begins after the content is complete.
-func (l *Scans) mailWithSize() *Mail {
-	m := *l.mail
-	m.Size = l.size
+func (s *Scans) mailWithSize() *Mail {
+	m := *s.mail
+	m.Size = s.size
 	return &m
 }
 
 // scanWhole runs a complete new scan, reading the message from content.
-func (x *activeFilter) scanWhole(ctx context.Context, l *Scans, m *Mail, content func() (io.Reader, error)) (f Finding) {
+func (a *activeFilter) scanWhole(ctx context.Context, l *Scans, m *Mail, content func() (io.Reader, error)) (f Finding) {
 	r, err := content()
 	if err != nil {
-		x.err = err
+		a.err = err
 		return f
 	}
-	x.tooLarge = false
-	x.begin(l.ctx, m)
-	if _, err = io.Copy(&scanWriter{x, 0}, r); err != nil && x.err == nil && !x.tooLarge {
-		x.err = err
+	a.tooLarge = false
+	a.begin(l.ctx, m)
+	if _, err = io.Copy(&scanWriter{a, 0}, r); err != nil && a.err == nil && !a.tooLarge {
+		a.err = err
 	}
-	if x.err == nil && !x.tooLarge {
-		f, x.err = x.scan.Finish(ctx)
+	if a.err == nil && !a.tooLarge {
+		f, a.err = a.scan.Finish(ctx)
 	}
 	return f
 }
 
 // close closes the current scan, if there is one.
-func (x *activeFilter) close() {
-	if x.scan != nil {
-		_ = x.scan.Close() // its result is not needed
-		x.scan = nil
+func (a *activeFilter) close() {
+	if a.scan != nil {
+		_ = a.scan.Close() // its result is not needed
+		a.scan = nil
 	}
 }
 
@@ -269,9 +269,9 @@ type scanWriter struct {
 }
 
 // Write implements io.Writer.
-func (c *scanWriter) Write(p []byte) (int, error) {
-	c.size += int64(len(p))
-	if c.to.write(c.size, p); c.to.err != nil || c.to.tooLarge {
+func (w *scanWriter) Write(p []byte) (int, error) {
+	w.size += int64(len(p))
+	if w.to.write(w.size, p); w.to.err != nil || w.to.tooLarge {
 		return 0, errScanEnded
 	}
 	return len(p), nil
@@ -280,8 +280,8 @@ func (c *scanWriter) Write(p []byte) (int, error) {
 // isFinal reports whether a retry would be pointless: the filter timed out, has no available server, or
 // refuses such messages.
 func isFinal(err error) bool {
-	for _, why := range []error{ErrAway, ErrRefused, os.ErrDeadlineExceeded, context.DeadlineExceeded} {
-		if errors.Is(err, why) {
+	for _, reason := range []error{ErrUnavailable, ErrRefused, os.ErrDeadlineExceeded, context.DeadlineExceeded} {
+		if errors.Is(err, reason) {
 			return true
 		}
 	}

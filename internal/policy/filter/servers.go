@@ -69,11 +69,11 @@ type server struct {
 	last   time.Time
 	dead   bool
 	// relapses counts how often the server was marked dead since its last success. From the second time it
-	// gets one message at a time, and trying reports that it has one.
+	// gets one message at a time, and probing reports that it has one.
 	relapses int
-	trying   bool
-	// wanted is when mail last needed the server.
-	wanted time.Time
+	probing  bool
+	// lastNeeded is when mail last needed the server.
+	lastNeeded time.Time
 }
 
 // NewServers returns the Servers for o, without connecting to any.
@@ -90,9 +90,9 @@ func NewServers(o ServersOptions) *Servers {
 }
 
 // Dial connects to the first healthy server. The connection is closed when ctx ends. If no server is
-// available, the error wraps ErrAway.
+// available, the error wraps ErrUnavailable.
 func (s *Servers) Dial(ctx context.Context) (*Conn, error) {
-	var why []string
+	var reason []string
 	for _, failed := range []bool{false, true} {
 		for _, x := range s.all {
 			if !x.tryAcquire(failed) {
@@ -107,23 +107,23 @@ func (s *Servers) Dial(ctx context.Context) (*Conn, error) {
 				return nil, ctx.Err()
 			}
 			x.recordFailure(err, true)
-			why = append(why, err.Error())
+			reason = append(reason, err.Error())
 		}
 	}
-	if len(why) == 0 {
-		return nil, fmt.Errorf("%s: %w", strings.Join(s.o.Addresses, ", "), ErrAway)
+	if len(reason) == 0 {
+		return nil, fmt.Errorf("%s: %w", strings.Join(s.o.Addresses, ", "), ErrUnavailable)
 	}
-	return nil, fmt.Errorf("%w: %s", ErrAway, strings.Join(why, "; "))
+	return nil, fmt.Errorf("%w: %s", ErrUnavailable, strings.Join(reason, "; "))
 }
 
-// Away yields each server's address and whether it is down.
-func (s *Servers) Away() iter.Seq2[string, bool] {
+// Down yields each server's address and whether it is down.
+func (s *Servers) Down() iter.Seq2[string, bool] {
 	return func(yield func(string, bool) bool) {
 		for _, x := range s.all {
 			x.mu.Lock()
-			away := x.dead
+			down := x.dead
 			x.mu.Unlock()
-			if !yield(x.address, away) {
+			if !yield(x.address, down) {
 				return
 			}
 		}
@@ -132,92 +132,92 @@ func (s *Servers) Away() iter.Seq2[string, bool] {
 
 // tryAcquire reports whether a message may use the server. failed selects servers that have failed recently,
 // as opposed to those that have not.
-func (x *server) tryAcquire(failed bool) bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.wanted = time.Now()
-	if x.dead || x.trying || (x.failed > 0 && time.Since(x.last) < avoidPeriod) != failed {
+func (s *server) tryAcquire(failed bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lastNeeded = time.Now()
+	if s.dead || s.probing || (s.failed > 0 && time.Since(s.last) < avoidPeriod) != failed {
 		return false
 	}
-	x.trying = x.relapses > 1
+	s.probing = s.relapses > 1
 	return true
 }
 
 // dial connects to the server, with a TLS handshake if configured.
-func (x *server) dial(ctx context.Context) (*Conn, error) {
-	within, cancel := context.WithTimeout(ctx, min(connectTimeout, x.owner.o.Timeout))
+func (s *server) dial(ctx context.Context) (*Conn, error) {
+	dialCtx, cancel := context.WithTimeout(ctx, min(connectTimeout, s.owner.o.Timeout))
 	defer cancel()
 	network := "tcp"
-	if strings.HasPrefix(x.address, "/") {
+	if strings.HasPrefix(s.address, "/") {
 		network = "unix"
 	}
-	conn, err := x.owner.o.Dial(within, network, x.address)
-	if err == nil && x.owner.o.TLS != nil {
-		settings := x.owner.o.TLS.Clone()
-		settings.ServerName, _, _ = net.SplitHostPort(x.address)
+	conn, err := s.owner.o.Dial(dialCtx, network, s.address)
+	if err == nil && s.owner.o.TLS != nil {
+		settings := s.owner.o.TLS.Clone()
+		settings.ServerName, _, _ = net.SplitHostPort(s.address)
 		secure := tls.Client(conn, settings)
-		if err = secure.HandshakeContext(within); err != nil {
+		if err = secure.HandshakeContext(dialCtx); err != nil {
 			_ = conn.Close()
-			err = fmt.Errorf("%s: %w", x.address, err)
+			err = fmt.Errorf("%s: %w", s.address, err)
 		}
 		conn = secure
 	}
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{conn: conn, server: x}
+	c := &Conn{conn: conn, server: s}
 	c.Begin(ctx)
 	return c, nil
 }
 
 // release records that a scan was abandoned without showing whether the server is healthy.
-func (x *server) release() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.trying = false
+func (s *server) release() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.probing = false
 }
 
 // recordSuccess resets the server's failure counts.
-func (x *server) recordSuccess() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.failed, x.relapses, x.trying = 0, 0, false
+func (s *server) recordSuccess() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failed, s.relapses, s.probing = 0, 0, false
 }
 
 // recordFailure counts a failure. If the server is unreachable (away) or has failed too often, it is marked
 // dead and probed in the background.
-func (x *server) recordFailure(why error, away bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.trying, x.last = false, time.Now()
-	if x.failed++; x.dead || !away && x.failed < maxFailures && x.relapses < 2 {
+func (s *server) recordFailure(reason error, down bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.probing, s.last = false, time.Now()
+	if s.failed++; s.dead || !down && s.failed < maxFailures && s.relapses < 2 {
 		return
 	}
-	x.dead = true
-	x.relapses++
-	x.owner.o.Log.Warn("filter server is unavailable", "filter", x.owner.o.Name, "server", x.address, "error", why)
-	go x.probeUntilRecovered(x.relapses)
+	s.dead = true
+	s.relapses++
+	s.owner.o.Log.Warn("filter server is unavailable", "filter", s.owner.o.Name, "server", s.address, "error", reason)
+	go s.probeUntilRecovered(s.relapses)
 }
 
 // probeUntilRecovered pings a dead server with backoff until it responds or no mail needs it anymore. In both
 // cases the next message may try it.
-func (x *server) probeUntilRecovered(relapses int) {
-	rest := time.Duration(0) // a single message may have caused the failure
+func (s *server) probeUntilRecovered(relapses int) {
+	backoff := time.Duration(0) // a single message may have caused the failure
 	if relapses > 1 {
-		rest = min(minBackoff<<min(relapses, 10), maxBackoff)
+		backoff = min(minBackoff<<min(relapses, 10), maxBackoff)
 	}
 	for {
-		time.Sleep(rest)
-		rest = min(max(2*rest, minBackoff), maxBackoff)
-		err := x.ping()
-		x.mu.Lock()
-		unwanted := time.Since(x.wanted) > demandWindow
+		time.Sleep(backoff)
+		backoff = min(max(2*backoff, minBackoff), maxBackoff)
+		err := s.ping()
+		s.mu.Lock()
+		unwanted := time.Since(s.lastNeeded) > demandWindow
 		if err == nil || unwanted {
-			x.dead, x.failed = false, 0
+			s.dead, s.failed = false, 0
 		}
-		x.mu.Unlock()
+		s.mu.Unlock()
 		if err == nil {
-			x.owner.o.Log.Info("filter server has recovered", "filter", x.owner.o.Name, "server", x.address)
+			s.owner.o.Log.Info("filter server has recovered", "filter", s.owner.o.Name, "server", s.address)
 		}
 		if err == nil || unwanted {
 			return
@@ -226,23 +226,23 @@ func (x *server) probeUntilRecovered(relapses int) {
 }
 
 // ping checks the server's health on a new connection.
-func (x *server) ping() error {
-	ctx, cancel := context.WithTimeout(context.Background(), min(2*connectTimeout, x.owner.o.Timeout))
+func (s *server) ping() error {
+	ctx, cancel := context.WithTimeout(context.Background(), min(2*connectTimeout, s.owner.o.Timeout))
 	defer cancel()
-	c, err := x.dial(ctx)
+	c, err := s.dial(ctx)
 	if err != nil {
 		return err
 	}
 	defer c.drop()
-	if err = x.owner.o.Ping(c); err == nil {
+	if err = s.owner.o.Ping(c); err == nil {
 		err = ctx.Err()
 	}
 	return err
 }
 
 var (
-	// ErrAway is wrapped when none of a filter's servers is available.
-	ErrAway = errors.New("none of the filter's servers is available")
+	// ErrUnavailable is wrapped when none of a filter's servers is available.
+	ErrUnavailable = errors.New("none of the filter's servers is available")
 	// ErrRefused is wrapped when a server cannot scan a message and a retry would not help.
 	ErrRefused = errors.New("cannot scan the message")
 	// errProtocol is wrapped when a server's response violates its protocol.

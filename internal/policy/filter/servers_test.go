@@ -49,26 +49,26 @@ func TestHangingServerIsSkippedUntilItRecovers(t *testing.T) {
 	}
 	var err error
 	for range 20 {
-		if err = show(); errors.Is(err, filter.ErrAway) {
+		if err = show(); errors.Is(err, filter.ErrUnavailable) {
 			break
 		}
 	}
-	if !errors.Is(err, filter.ErrAway) {
+	if !errors.Is(err, filter.ErrUnavailable) {
 		t.Fatalf("error after 20 scans = %v, want ErrAway", err)
 	}
-	asked := h.streams.Load()
+	applies := h.streams.Load()
 	for range 100 {
-		if err := show(); !errors.Is(err, filter.ErrAway) {
+		if err := show(); !errors.Is(err, filter.ErrUnavailable) {
 			t.Fatalf("Show() error = %v, want ErrAway", err)
 		}
 	}
-	if now := h.streams.Load(); now != asked {
-		t.Errorf("%d more messages reached the hanging server, want 0", now-asked)
+	if now := h.streams.Load(); now != applies {
+		t.Errorf("%d more messages reached the hanging server, want 0", now-applies)
 	}
 	h.hangs.Store(false)
 	h.pongs.Store(true)
-	for began := time.Now(); show() != nil; time.Sleep(10 * time.Millisecond) {
-		if time.Since(began) > time.Minute {
+	for start := time.Now(); show() != nil; time.Sleep(10 * time.Millisecond) {
+		if time.Since(start) > time.Minute {
 			t.Fatal("the recovered server was not used within a minute")
 		}
 	}

@@ -16,8 +16,8 @@ const minTracedWrite = 50 * time.Millisecond
 
 // traceCall records a call of the filter that began at the given time and has just returned. step is envelope,
 // transfer or content. A call that was canceled because its result is not needed has not failed.
-func (n *Named) traceCall(ctx context.Context, step string, began time.Time, verdict policy.Verdict, err error) {
-	_, span := tracing.StartAt(ctx, "filter", began)
+func (n *Named) traceCall(ctx context.Context, step string, start time.Time, verdict policy.Verdict, err error) {
+	_, span := tracing.StartAt(ctx, "filter", start)
 	if !span.IsRecording() {
 		return
 	}
@@ -30,8 +30,8 @@ func (n *Named) traceCall(ctx context.Context, step string, began time.Time, ver
 }
 
 // traceTransfer records a write to the filter that began at the given time, if it was slow.
-func (n *Named) traceTransfer(ctx context.Context, began time.Time) {
-	if time.Since(began) >= minTracedWrite {
-		n.traceCall(ctx, "transfer", began, "", nil)
+func (n *Named) traceTransfer(ctx context.Context, start time.Time) {
+	if time.Since(start) >= minTracedWrite {
+		n.traceCall(ctx, "transfer", start, "", nil)
 	}
 }

@@ -40,13 +40,13 @@ type Options struct {
 	Source Source
 	// Timeout limits one query. The default is 5 s.
 	Timeout time.Duration
-	// Keep is the cache TTL of a result, by default a minute. KeepMissing is the TTL of "not found", by
+	// CacheTTL is the cache TTL of a result, by default a minute. NegativeTTL is the TTL of "not found", by
 	// default a second, so that new users are found promptly. A negative value disables caching.
-	Keep, KeepMissing time.Duration
+	CacheTTL, NegativeTTL time.Duration
 	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
-	// Questions, if not nil, counts queries by lookup name and result.
-	Questions metric.Int64Counter
+	// Queries, if not nil, counts queries by lookup name and result.
+	Queries metric.Int64Counter
 }
 
 const (
@@ -90,8 +90,8 @@ func New(o Options) *Table {
 		}
 	}
 	set(&o.Timeout, 5*time.Second)
-	set(&o.Keep, time.Minute)
-	set(&o.KeepMissing, time.Second)
+	set(&o.CacheTTL, time.Minute)
+	set(&o.NegativeTTL, time.Second)
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -104,12 +104,12 @@ func (t *Table) Close() error { return t.o.Source.Close() }
 // Find tries the keys in order, and returns the values of the first one found, and that key. It returns no
 // values if none is found, and stops at the first error or when ctx ends.
 func (t *Table) Find(ctx context.Context, keys ...string) (values []string, key string, err error) {
-	asked := map[string]bool{}
+	queried := map[string]bool{}
 	for _, key := range keys {
-		if asked[key] {
+		if queried[key] {
 			continue
 		}
-		asked[key] = true
+		queried[key] = true
 		if values, err = t.lookupKey(ctx, key); err != nil || len(values) > 0 {
 			if err != nil {
 				err = fmt.Errorf("lookup %s: %w", t.o.Name, err)
@@ -144,14 +144,14 @@ func (t *Table) lookupKey(ctx context.Context, key string) ([]string, error) {
 
 // awaitQuery starts a query for the key, unless one is running, and waits for its result.
 func (t *Table) awaitQuery(ctx context.Context, key string) ([]string, error) {
-	asking := t.flight.DoChan(key, func() (any, error) {
+	pending := t.flight.DoChan(key, func() (any, error) {
 		// Other callers may still be waiting for this query after ctx has ended.
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), t.o.Timeout)
 		defer cancel()
 		return t.query(bounded, key)
 	})
 	select {
-	case r := <-asking:
+	case r := <-pending:
 		values, _ := r.Val.([]string)
 		return values, r.Err
 	case <-ctx.Done():
@@ -181,9 +181,9 @@ func (t *Table) query(ctx context.Context, key string) ([]string, error) {
 		return nil, err
 	}
 	t.failures, t.until = 0, time.Time{}
-	keep := t.o.Keep
+	keep := t.o.CacheTTL
 	if len(values) == 0 {
-		keep = t.o.KeepMissing
+		keep = t.o.NegativeTTL
 	}
 	t.cacheLocked(key, cacheEntry{values, t.o.Now().Add(keep)})
 	return values, nil
@@ -214,11 +214,11 @@ func (t *Table) recordFailureLocked(err error) {
 	t.failures++
 	t.lastErr = err
 	if t.failures >= maxFailures {
-		rest := maxBackoff
+		backoff := maxBackoff
 		if n := t.failures - maxFailures; n < 5 {
-			rest = min(maxBackoff, minBackoff<<n)
+			backoff = min(maxBackoff, minBackoff<<n)
 		}
-		t.until = t.o.Now().Add(rest)
+		t.until = t.o.Now().Add(backoff)
 	}
 }
 
@@ -255,8 +255,8 @@ func (t *Table) evictLocked(key string) {
 
 // count increments the query counter for a result.
 func (t *Table) count(ctx context.Context, result string) {
-	if t.o.Questions != nil {
-		t.o.Questions.Add(ctx, 1, metric.WithAttributes(attribute.String("lookup", t.o.Name), attribute.String("result", result)))
+	if t.o.Queries != nil {
+		t.o.Queries.Add(ctx, 1, metric.WithAttributes(attribute.String("lookup", t.o.Name), attribute.String("result", result)))
 	}
 }
 

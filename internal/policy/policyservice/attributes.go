@@ -46,7 +46,7 @@ func Attributes(f *policy.Facts) []Attribute {
 		state = "RCPT"
 	}
 	protocol := "ESMTP"
-	if c.Old {
+	if c.UsedHELO {
 		protocol = "SMTP"
 	}
 	name := clientName(f)
@@ -65,7 +65,7 @@ func Attributes(f *policy.Facts) []Attribute {
 		{"recipient", f.Rcpt.String()},
 		{"recipient_count", strconv.Itoa(recipients)},
 		{"queue_id", ""},
-		{"instance", f.Inquiry.ID()},
+		{"instance", f.Queries.ID()},
 		{"size", strconv.FormatInt(f.Size, 10)},
 		{"etrn_domain", ""},
 		{"stress", ""},

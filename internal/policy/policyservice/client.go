@@ -76,14 +76,14 @@ func (c *Client) Query(ctx context.Context, servers string, attributes []Attribu
 		if end, ok := ctx.Deadline(); ok {
 			part, cancel = context.WithTimeout(ctx, time.Until(end)/time.Duration(len(list)-i))
 		}
-		answer, err := c.query(part, server, attributes)
+		response, err := c.query(part, server, attributes)
 		cancel()
 		if errors.Is(err, os.ErrDeadlineExceeded) { // the connection's deadline may fire before that of ctx
 			err = context.DeadlineExceeded
 		}
 		c.recordResult(server, err)
 		if err == nil {
-			return answer, nil
+			return response, nil
 		}
 		failures = append(failures, fmt.Errorf("policy service %s: %w", server, err))
 	}
@@ -94,13 +94,13 @@ func (c *Client) Query(ctx context.Context, servers string, attributes []Attribu
 func (c *Client) orderServers(servers []string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	rests := func(server string) int {
+	inBackoff := func(server string) int {
 		if at, ok := c.failed[server]; ok && c.now().Sub(at) < failureBackoff {
 			return 1
 		}
 		return 0
 	}
-	slices.SortStableFunc(servers, func(a, b string) int { return cmp.Compare(rests(a), rests(b)) })
+	slices.SortStableFunc(servers, func(a, b string) int { return cmp.Compare(inBackoff(a), inBackoff(b)) })
 	return servers
 }
 
@@ -124,21 +124,21 @@ func (c *Client) query(ctx context.Context, server string, attributes []Attribut
 	}
 	for {
 		x := c.takeIdle(server)
-		again := x != nil
-		if !again {
+		reused := x != nil
+		if !reused {
 			nc, err := c.dial(ctx, network, address)
 			if err != nil {
 				return "", err
 			}
 			x = &conn{Conn: nc, r: bufio.NewReader(nc)}
 		}
-		answer, err := x.query(ctx, attributes)
+		response, err := x.query(ctx, attributes)
 		if err == nil {
 			c.putIdle(server, x)
-			return answer, nil
+			return response, nil
 		}
 		_ = x.Close()
-		if !again || ctx.Err() != nil {
+		if !reused || ctx.Err() != nil {
 			return "", err
 		}
 	}
@@ -168,20 +168,20 @@ func (c *Client) takeIdle(server string) *conn {
 
 // isQuiet reports whether the connection is open and has no unsolicited data, which would be mistaken for the
 // response about the next client.
-func (x *conn) isQuiet() bool {
-	socket, ok := x.Conn.(syscall.Conn)
-	if x.r.Buffered() > 0 || !ok {
+func (c *conn) isQuiet() bool {
+	socket, ok := c.Conn.(syscall.Conn)
+	if c.r.Buffered() > 0 || !ok {
 		return false
 	}
 	raw, err := socket.SyscallConn()
 	if err != nil {
 		return false
 	}
-	var why error
+	var reason error
 	err = raw.Control(func(fd uintptr) {
-		_, _, why = syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
+		_, _, reason = syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
 	})
-	return err == nil && why == syscall.EAGAIN
+	return err == nil && reason == syscall.EAGAIN
 }
 
 // putIdle adds a connection to the idle pool, or closes it if the pool is full.
@@ -197,31 +197,31 @@ func (c *Client) putIdle(server string, x *conn) {
 }
 
 // query sends one request and returns the action. It is aborted when ctx ends.
-func (x *conn) query(ctx context.Context, attributes []Attribute) (string, error) {
+func (c *conn) query(ctx context.Context, attributes []Attribute) (string, error) {
 	end, _ := ctx.Deadline()
-	if err := x.SetDeadline(end); err != nil {
+	if err := c.SetDeadline(end); err != nil {
 		return "", err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = x.SetDeadline(time.Unix(1, 0)) })
+	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	if _, err := io.WriteString(x, encodeRequest(attributes)); err != nil {
+	if _, err := io.WriteString(c, encodeRequest(attributes)); err != nil {
 		return "", err
 	}
-	answer, err := x.readReply()
+	response, err := c.readReply()
 	if err != nil && ctx.Err() != nil {
 		return "", ctx.Err()
 	}
 	if err == nil && !stop() {
 		return "", ctx.Err() // the deadline has been expired, so the connection cannot be reused
 	}
-	return answer, err
+	return response, err
 }
 
 // readReply reads attributes up to an empty line, and returns the action.
-func (x *conn) readReply() (string, error) {
-	action, there := "", false
+func (c *conn) readReply() (string, error) {
+	action, found := "", false
 	for left := maxResponseBytes; ; {
-		line, err := x.r.ReadSlice('\n')
+		line, err := c.r.ReadSlice('\n')
 		if left -= len(line); left < 0 || errors.Is(err, bufio.ErrBufferFull) {
 			return "", errors.New("the policy service's response is too long")
 		}
@@ -233,12 +233,12 @@ func (x *conn) readReply() (string, error) {
 		}
 		text := strings.TrimRight(string(line), "\r\n")
 		switch name, value, ok := strings.Cut(text, "="); {
-		case text == "" && there:
+		case text == "" && found:
 			return action, nil
 		case text == "" || !ok:
 			return "", fmt.Errorf("invalid response %q: expected action=…", text)
 		case strings.TrimSpace(name) == "action":
-			action, there = strings.TrimSpace(value), true
+			action, found = strings.TrimSpace(value), true
 		}
 	}
 }

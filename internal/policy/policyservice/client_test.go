@@ -71,7 +71,7 @@ func (s *service) speak(c net.Conn) {
 	defer func() { _ = c.Close() }()
 	r := bufio.NewReader(c)
 	for {
-		told := map[string]string{}
+		reported := map[string]string{}
 		for {
 			line, err := r.ReadString('\n')
 			if err != nil {
@@ -81,26 +81,26 @@ func (s *service) speak(c net.Conn) {
 			if !ok {
 				break
 			}
-			told[name] = value
+			reported[name] = value
 		}
 		s.mu.Lock()
-		s.seen = append(s.seen, told)
+		s.seen = append(s.seen, reported)
 		s.mu.Unlock()
-		answer := "action=DUNNO " + told["sender"] + "\n\n"
-		switch told["sender"] {
+		response := "action=DUNNO " + reported["sender"] + "\n\n"
+		switch reported["sender"] {
 		case "silent":
 			_, _ = io.Copy(io.Discard, r)
 			return
 		case "closes":
 			return
 		case "junk":
-			answer = "hello\n\n"
+			response = "hello\n\n"
 		case "twice":
-			answer += "action=REJECT\n\n"
+			response += "action=REJECT\n\n"
 		case "long":
-			answer = "action=" + strings.Repeat("x", 1<<20)
+			response = "action=" + strings.Repeat("x", 1<<20)
 		}
-		if _, err := io.WriteString(c, answer); err != nil {
+		if _, err := io.WriteString(c, response); err != nil {
 			return
 		}
 	}
@@ -120,9 +120,9 @@ func TestConnectionsAreReusedAndReplaced(t *testing.T) {
 		defer c.Close()
 		for range 2 {
 			for _, sender := range []string{"ann", "a\nsender=b"} {
-				answer, err := c.Query(t.Context(), s.Addr().String(), from(sender))
-				if want := "DUNNO " + strings.ReplaceAll(sender, "\n", "?"); answer != want || err != nil {
-					t.Errorf("Query() = %q, %v; want %q", answer, err, want)
+				response, err := c.Query(t.Context(), s.Addr().String(), from(sender))
+				if want := "DUNNO " + strings.ReplaceAll(sender, "\n", "?"); response != want || err != nil {
+					t.Errorf("Query() = %q, %v; want %q", response, err, want)
 				}
 			}
 			if n := s.hangUp(); n != 1 {
@@ -136,8 +136,8 @@ func TestExtraResponseDoesNotAffectNextQuery(t *testing.T) {
 	s, c := serve(t, "tcp", "127.0.0.1:0"), New()
 	defer c.Close()
 	for _, sender := range []string{"ann", "twice", "bob", "twice", "twice"} {
-		if answer, err := c.Query(t.Context(), s.Addr().String(), from(sender)); answer != "DUNNO "+sender || err != nil {
-			t.Errorf("Query() = %q for %s, %v; want DUNNO with that sender", answer, sender, err)
+		if response, err := c.Query(t.Context(), s.Addr().String(), from(sender)); response != "DUNNO "+sender || err != nil {
+			t.Errorf("Query() = %q for %s, %v; want DUNNO with that sender", response, sender, err)
 		}
 	}
 }
@@ -164,8 +164,8 @@ func TestFailuresNameTheServerAndFailOver(t *testing.T) {
 	}
 	gone := filepath.Join(t.TempDir(), "gone")
 	for range 2 {
-		if answer, err := c.Query(t.Context(), "unix:"+gone+", inet:"+other.Addr().String(), from("ann")); answer != "DUNNO ann" || err != nil {
-			t.Errorf("Query() = %q, %v; want DUNNO ann from the second server", answer, err)
+		if response, err := c.Query(t.Context(), "unix:"+gone+", inet:"+other.Addr().String(), from("ann")); response != "DUNNO ann" || err != nil {
+			t.Errorf("Query() = %q, %v; want DUNNO ann from the second server", response, err)
 		}
 	}
 	if list := c.orderServers([]string{"unix:" + gone, "b"}); !slices.Equal(list, []string{"b", "unix:" + gone}) {
@@ -182,8 +182,8 @@ func TestConcurrentQueriesGetOwnResponses(t *testing.T) {
 		all.Go(func() {
 			for range 10 {
 				sender := fmt.Sprint(i)
-				if answer, err := c.Query(t.Context(), s.Addr().String(), from(sender)); answer != "DUNNO "+sender || err != nil {
-					t.Errorf("Query() for %s = %q, %v; want DUNNO with that sender", sender, answer, err)
+				if response, err := c.Query(t.Context(), s.Addr().String(), from(sender)); response != "DUNNO "+sender || err != nil {
+					t.Errorf("Query() for %s = %q, %v; want DUNNO with that sender", sender, response, err)
 				}
 			}
 		})
@@ -195,7 +195,7 @@ func TestConcurrentQueriesGetOwnResponses(t *testing.T) {
 }
 
 func TestAttributesMatchPostfixInEachStage(t *testing.T) {
-	told := func(f *policy.Facts) map[string]string {
+	reported := func(f *policy.Facts) map[string]string {
 		m := map[string]string{}
 		for _, a := range Attributes(f) {
 			m[a.Name] = a.Value
@@ -205,31 +205,31 @@ func TestAttributesMatchPostfixInEachStage(t *testing.T) {
 	f := &policy.Facts{
 		ClientIP: netip.MustParseAddr("::ffff:192.0.2.1"), Helo: "client.example", Login: "ann", Size: 500, Recipients: 2,
 		Fields: policy.Fields{
-			Inquiry: policy.NewInquiry(t.Context(), time.Second, nil), Name: func() (string, error) { return "mx.example", nil },
+			Queries: policy.NewQueryCache(t.Context(), time.Second, nil), Name: func() (string, error) { return "mx.example", nil },
 			Connection: func() policy.Connection {
 				return policy.Connection{Port: 4711, Server: netip.MustParseAddrPort("192.0.2.9:25"), TLS: "TLSv1.3", Cipher: "TLS_AES_128_GCM_SHA256", Mechanism: "PLAIN"}
 			},
 		},
 	}
-	got := told(f)
+	got := reported(f)
 	for name, want := range map[string]string{
 		"request": "smtpd_access_policy", "protocol_state": "CONNECT", "protocol_name": "ESMTP", "client_address": "192.0.2.1", "client_name": "mx.example",
 		"client_port": "4711", "server_address": "192.0.2.9", "server_port": "25", "helo_name": "client.example", "sasl_username": "ann", "sasl_method": "PLAIN",
-		"encryption_protocol": "TLSv1.3", "encryption_keysize": "128", "size": "500", "recipient_count": "0", "sender": "", "instance": f.Inquiry.ID(),
+		"encryption_protocol": "TLSv1.3", "encryption_keysize": "128", "size": "500", "recipient_count": "0", "sender": "", "instance": f.Queries.ID(),
 	} {
 		if got[name] != want {
 			t.Errorf("%s is %q, want %q", name, got[name], want)
 		}
 	}
 	f.Rcpt = mail.Address{Local: "bob", Domain: "example.org"}
-	if got := told(f); got["protocol_state"] != "RCPT" || got["recipient"] != "bob@example.org" || got["instance"] != f.Inquiry.ID() {
+	if got := reported(f); got["protocol_state"] != "RCPT" || got["recipient"] != "bob@example.org" || got["instance"] != f.Queries.ID() {
 		t.Errorf("Attributes() at RCPT = %v, want state RCPT, the recipient and the same instance", got)
 	}
 	f.Content = &policy.Content{}
-	if got := told(f); got["protocol_state"] != "END-OF-MESSAGE" || got["recipient_count"] != "2" {
+	if got := reported(f); got["protocol_state"] != "END-OF-MESSAGE" || got["recipient_count"] != "2" {
 		t.Errorf("Attributes() with content = %v, want END-OF-MESSAGE and 2 recipients", got)
 	}
-	if got := told(&policy.Facts{}); got["client_name"] != "unknown" || got["client_address"] != "" || got["client_port"] != "" || got["encryption_keysize"] != "0" {
+	if got := reported(&policy.Facts{}); got["client_name"] != "unknown" || got["client_address"] != "" || got["client_port"] != "" || got["encryption_keysize"] != "0" {
 		t.Errorf("Attributes() for a local program = %v, want an unknown client without address, port or TLS", got)
 	}
 }

@@ -31,8 +31,8 @@ func TestPostgrey(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cmd := exec.CommandContext(ctx, program, "--unix="+socket, "--dbdir="+dir, "--delay=1", "--pidfile="+filepath.Join(dir, "pid"), "--greylist-text=Come back")
 	cmd.WaitDelay = 10 * time.Second
-	var said strings.Builder
-	cmd.Stdout, cmd.Stderr = &said, &said
+	var output strings.Builder
+	cmd.Stdout, cmd.Stderr = &output, &output
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func TestPostgrey(t *testing.T) {
 		cancel()
 		_ = cmd.Wait()
 		if t.Failed() {
-			t.Log(said.String())
+			t.Log(output.String())
 		}
 	})
 	c := New()
@@ -50,8 +50,8 @@ func TestPostgrey(t *testing.T) {
 		Sender: mail.Address{Local: "eve", Domain: "example.net"}, Rcpt: mail.Address{Local: "ann", Domain: "example.org"},
 	}
 	end := time.Now().Add(time.Minute)
-	ask := func() (policy.Verdict, string) {
-		facts.Inquiry = policy.NewInquiry(t.Context(), time.Minute, nil)
+	query := func() (policy.Verdict, string) {
+		facts.Queries = policy.NewQueryCache(t.Context(), time.Minute, nil)
 		for {
 			action, err := c.Query(t.Context(), socket, Attributes(facts))
 			if err == nil {
@@ -67,10 +67,10 @@ func TestPostgrey(t *testing.T) {
 			time.Sleep(50 * time.Millisecond) // until it is listening
 		}
 	}
-	if do, action := ask(); do != policy.Defer || !strings.Contains(action, "Come back") {
+	if do, action := query(); do != policy.Defer || !strings.Contains(action, "Come back") {
 		t.Fatalf("action for a new sender = %q, want a deferral with the greylist text", action)
 	}
-	for do, action := ask(); do != ""; do, action = ask() {
+	for do, action := query(); do != ""; do, action = query() {
 		if do != policy.Defer {
 			t.Fatalf("action for the retry = %q, want a deferral or no verdict", action)
 		}

@@ -46,10 +46,10 @@ func (a Action) SparesOtherHosts() bool { return a.Slows() || a == FewerConnecti
 
 // Meanings lists all meanings with their default scopes and actions.
 var Meanings = []struct {
-	Name  Meaning
-	Scope Scope
-	Do    Action
-	Text  string
+	Name   Meaning
+	Scope  Scope
+	Action Action
+	Text   string
 }{
 	{TooFast, ScopeAccount, Slow, "the sending rate is too high"},
 	{Quota, ScopeAccount, Slow, "a sending quota is used up; applies only to hosts that a router names"},
@@ -114,8 +114,8 @@ func defaultAction(m Meaning, s Scope) Action {
 		switch {
 		case x.Name != m:
 		case !s.Narrow() || x.Scope.Narrow():
-			return x.Do
-		case x.Do.SparesOtherHosts():
+			return x.Action
+		case x.Action.SparesOtherHosts():
 			return Wait
 		default:
 			return Retry

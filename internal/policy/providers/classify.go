@@ -59,10 +59,10 @@ type Source struct {
 type Class struct {
 	// Rule is the rule that matched, or nil. It must not be modified.
 	Rule *Row
-	// Means and Do are "" if the reply is not recognized.
-	Means Meaning
-	Scope Scope
-	Do    Action
+	// Meaning and Action are "" if the reply is not recognized.
+	Meaning Meaning
+	Scope   Scope
+	Action  Action
 	// Temporary is set for a 4xx reply, and for a 5xx reply that reports a limit that will pass.
 	Temporary bool
 }
@@ -70,21 +70,21 @@ type Class struct {
 // Limit reports whether the reply is about a limit on all of our mail to the destination. The message itself is
 // acceptable, and can be sent as soon as the limit allows.
 func (c Class) Limit() bool {
-	return c.Temporary && !c.Scope.Narrow() && c.Do != Wait && c.Do != Retry &&
-		slices.Contains([]Meaning{TooFast, Quota, TooManyConnections, TooManyMessages}, c.Means)
+	return c.Temporary && !c.Scope.Narrow() && c.Action != Wait && c.Action != Retry &&
+		slices.Contains([]Meaning{TooFast, Quota, TooManyConnections, TooManyMessages}, c.Meaning)
 }
 
 // Blames reports whether the host objects to us or to the content of our mail, as opposed to a problem with
 // one address or with the host.
 func (c Class) Blames() bool {
-	return c.Scope != ScopeRecipient && c.Scope != ScopeSender && slices.Contains([]Meaning{TooFast, Reputation, Listed, Policy}, c.Means)
+	return c.Scope != ScopeRecipient && c.Scope != ScopeSender && slices.Contains([]Meaning{TooFast, Reputation, Listed, Policy}, c.Meaning)
 }
 
 // FaultsSubmitter reports whether the reply counts against whoever submitted the message: it is about the
 // message or one of its addresses, and reports neither a sending limit nor a problem of the host. That is
 // assumed of a failure without a reply.
 func (c Class) FaultsSubmitter() bool {
-	switch c.Means {
+	switch c.Meaning {
 	case TooFast, Quota, TooManyRecipients, Later:
 		return false
 	case Trouble:
@@ -95,7 +95,7 @@ func (c Class) FaultsSubmitter() bool {
 
 // RejectsRecipient reports whether the reply is recognized as being about the recipient, so that it would be the
 // same by any route.
-func (c Class) RejectsRecipient() bool { return c.Means != "" && c.Scope == ScopeRecipient }
+func (c Class) RejectsRecipient() bool { return c.Meaning != "" && c.Scope == ScopeRecipient }
 
 // Classify returns the classification of a reply: by the first rule that matches, or else by its status code.
 // An unrecognized reply gets the narrowest scope that its stage allows.
@@ -105,15 +105,15 @@ func (t *Table) Classify(from Source, r mail.Reply) Class {
 	}
 	c := Class{Scope: ScopeRecipient, Temporary: r.Transient()}
 	if c.Rule = t.findRow(from, r); c.Rule != nil {
-		c.Means, c.Scope, c.Do = c.Rule.Means, c.Rule.Scope, c.Rule.Do
-		c.Temporary = c.Temporary || c.Rule.Temporary && c.Do != GiveUp && c.Do != Suppress
-	} else if c.Means = t.meaningOfCode(from.Stage, r); c.Means != "" {
-		c.Scope = defaultScope(c.Means)
-		c.Do = defaultAction(c.Means, c.Scope)
+		c.Meaning, c.Scope, c.Action = c.Rule.Meaning, c.Rule.Scope, c.Rule.Action
+		c.Temporary = c.Temporary || c.Rule.Temporary && c.Action != GiveUp && c.Action != Suppress
+	} else if c.Meaning = t.meaningOfCode(from.Stage, r); c.Meaning != "" {
+		c.Scope = defaultScope(c.Meaning)
+		c.Action = defaultAction(c.Meaning, c.Scope)
 	}
 	c = c.attributeLimit(from, r).adjustTo(from)
-	if c.Do != "" {
-		c.Do = c.Do.forReplyClass(!c.Temporary)
+	if c.Action != "" {
+		c.Action = c.Action.forReplyClass(!c.Temporary)
 	}
 	return c
 }
@@ -126,7 +126,7 @@ func (t *Table) findRow(from Source, r mail.Reply) *Row {
 		c := &t.rows[i]
 		// At a host where we have no account, a quota is the recipient's.
 		switch {
-		case c.Provider != "" && c.Provider != from.Provider, c.Means == Quota && !from.Relay, c.match == missed:
+		case c.Provider != "" && c.Provider != from.Provider, c.Meaning == Quota && !from.Relay, c.match == missed:
 		case !c.match.MatchString(line):
 			missed = c.match
 		case (c.also == nil || c.also.MatchString(line)) && (c.unless == nil || !c.unless.MatchString(line)):
@@ -145,7 +145,7 @@ func (t *Table) meaningOfCode(stage Stage, r mail.Reply) Meaning {
 		return MailboxFull
 	case detail == "5.3", detail == "" && stage == AtRcpt && (r.Code == 452 || r.Code == 552):
 		return TooManyRecipients
-	case r.Enhanced == "5.1.1" && !slices.ContainsFunc(t.rows, func(c compiledRow) bool { return c.Means == NoSuchAddress }):
+	case r.Enhanced == "5.1.1" && !slices.ContainsFunc(t.rows, func(c compiledRow) bool { return c.Meaning == NoSuchAddress }):
 		// If there are such rules, they have found that the text contradicts the code.
 		if !contradictsMissingMailbox.MatchString(normalizeReply(r)) {
 			return NoSuchAddress
@@ -173,17 +173,17 @@ func (c Class) attributeLimit(from Source, r mail.Reply) Class {
 		return c
 	}
 	loggedIn := from.Relay && from.Login != ""
-	account := Class{Rule: c.Rule, Means: c.Means, Scope: ScopeAccount, Do: Slow, Temporary: true}
+	account := Class{Rule: c.Rule, Meaning: c.Meaning, Scope: ScopeAccount, Action: Slow, Temporary: true}
 	switch name := c.Rule.Name; {
 	case !loggedIn:
 		// In reply to RCPT, the limit may be that of one mailbox.
-		if name == "rate" && c.Do == Slow && from.Stage == AtRcpt && bareRate.MatchString(normalizeReply(r)) {
-			c.Scope, c.Do = ScopeMessage, Wait
+		if name == "rate" && c.Action == Slow && from.Stage == AtRcpt && bareRate.MatchString(normalizeReply(r)) {
+			c.Scope, c.Action = ScopeMessage, Wait
 		}
-	case name == "mailbox-full" && c.Do == Retry && from.Stage == AtMail: // the host has seen no recipient yet
-		account.Means = Quota
+	case name == "mailbox-full" && c.Action == Retry && from.Stage == AtMail: // the host has seen no recipient yet
+		account.Meaning = Quota
 		return account
-	case c.Do == Wait && (name == "sender-quota" || name == "sender-rate" || name == "address-rate"):
+	case c.Action == Wait && (name == "sender-quota" || name == "sender-rate" || name == "address-rate"):
 		mayBeRecipient := name == "address-rate" && from.Stage == AtRcpt
 		line := normalizeReply(r)
 		oneSender := namesSender.MatchString(line) || strings.Contains(from.Login, "@") && namesUser.MatchString(line)
@@ -207,16 +207,16 @@ func (c Class) adjustTo(from Source) Class {
 	switch {
 	case c.Scope == ScopeAccount && !from.Relay: // the host knows us only by our address
 		c.Scope = ScopeIP
-	case from.Stage == AtSession && (c.Scope == ScopeMessage || c.Scope == ScopeRecipient && c.Means != MailboxBusy && c.Means != MailboxFull):
+	case from.Stage == AtSession && (c.Scope == ScopeMessage || c.Scope == ScopeRecipient && c.Meaning != MailboxBusy && c.Meaning != MailboxFull):
 		c.Scope = ScopeConnection
 	case c.Scope != ScopeRecipient:
-	case from.Stage == AtMail && c.Means != "": // the only address that the host has seen is the sender's
+	case from.Stage == AtMail && c.Meaning != "": // the only address that the host has seen is the sender's
 		c.Scope = ScopeSender
 	case from.Stage == AtMail || from.Stage == AtData: // the reply does not say which recipient
 		c.Scope = ScopeMessage
 	}
-	if c.Do == Suppress && c.Scope != ScopeRecipient {
-		c.Do = GiveUp
+	if c.Action == Suppress && c.Scope != ScopeRecipient {
+		c.Action = GiveUp
 	}
 	return c
 }

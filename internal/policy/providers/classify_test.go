@@ -80,8 +80,8 @@ func TestScopes(t *testing.T) {
 	} {
 		for line := range strings.Lines(c.replies) {
 			reply, _ := ParseReply(line)
-			if got := all.Classify(c.from, reply); got.Scope != c.scope || got.Do != c.do {
-				t.Errorf("Classify(%+v, %s) = %s and %q by rule %q, want %s and %q", c.from, reply, got.Scope, got.Do, ruleName(got), c.scope, c.do)
+			if got := all.Classify(c.from, reply); got.Scope != c.scope || got.Action != c.do {
+				t.Errorf("Classify(%+v, %s) = %s and %q by rule %q, want %s and %q", c.from, reply, got.Scope, got.Action, ruleName(got), c.scope, c.do)
 			}
 		}
 	}
@@ -89,9 +89,9 @@ func TestScopes(t *testing.T) {
 
 func TestBuiltInRulesStayWithinTheirScope(t *testing.T) {
 	for _, r := range table(t, Settings{}).Rows() {
-		wide := r.Do != Retry && r.Do != Wait && r.Do != GiveUp && r.Do != Suppress
-		if wide && r.Scope.Narrow() || r.Do == Suppress && r.Scope != ScopeRecipient || r.Do == OtherAddress && r.Scope != ScopeIP {
-			t.Errorf("rule %s has the action %s in scope %s", r.Name, r.Do, r.Scope)
+		wide := r.Action != Retry && r.Action != Wait && r.Action != GiveUp && r.Action != Suppress
+		if wide && r.Scope.Narrow() || r.Action == Suppress && r.Scope != ScopeRecipient || r.Action == OtherAddress && r.Scope != ScopeIP {
+			t.Errorf("rule %s has the action %s in scope %s", r.Name, r.Action, r.Scope)
 		}
 	}
 }
@@ -104,12 +104,12 @@ func TestSettingsChangeScopeAndPermanence(t *testing.T) {
 		temporary bool
 	}{
 		{Settings{Replies: []Row{{Name: "rate", Scope: ScopeSender}}}, "450 rate limit exceeded", Wait, true},
-		{Settings{Replies: []Row{{Name: "mine", Match: "E17", Means: Quota, Temporary: true}}}, "550 E17", Slow, true},
-		{Settings{Replies: []Row{{Name: "account-quota", Do: GiveUp}}}, "550 daily quota exceeded", GiveUp, false},
+		{Settings{Replies: []Row{{Name: "mine", Match: "E17", Meaning: Quota, Temporary: true}}}, "550 E17", Slow, true},
+		{Settings{Replies: []Row{{Name: "account-quota", Action: GiveUp}}}, "550 daily quota exceeded", GiveUp, false},
 		{Settings{Use: "none"}, "550 5.1.1 no", Suppress, false},
 	} {
 		reply, _ := ParseReply(c.reply)
-		if got := table(t, c.settings).Classify(Source{Relay: true}, reply); got.Do != c.do || got.Temporary != c.temporary {
+		if got := table(t, c.settings).Classify(Source{Relay: true}, reply); got.Action != c.do || got.Temporary != c.temporary {
 			t.Errorf("with %+v, Classify(%s) = %+v, want action %s and temporary %t", c.settings, reply, got, c.do, c.temporary)
 		}
 	}
@@ -137,8 +137,8 @@ func TestProviderRepliesKeepTheirScope(t *testing.T) {
 		{Source{Provider: "gmx", Stage: AtRcpt}, ScopeRecipient, Suppress, "550 Requested action not taken: mailbox unavailable For explanation visit https://postmaster.gmx.net/case?c=r1601&i=ip&v=192.0.2.1"},
 	} {
 		reply, _ := ParseReply(c.reply)
-		if got := all.Classify(c.from, reply); got.Scope != c.scope || got.Do != c.do {
-			t.Errorf("Classify(%+v, %s) = %s and %q by rule %q, want %s and %q", c.from, reply, got.Scope, got.Do, ruleName(got), c.scope, c.do)
+		if got := all.Classify(c.from, reply); got.Scope != c.scope || got.Action != c.do {
+			t.Errorf("Classify(%+v, %s) = %s and %q by rule %q, want %s and %q", c.from, reply, got.Scope, got.Action, ruleName(got), c.scope, c.do)
 		}
 	}
 }
@@ -148,7 +148,7 @@ func TestProviderRepliesKeepTheirScope(t *testing.T) {
 func TestSuppressionNeedsEvidence(t *testing.T) {
 	all := table(t, Settings{})
 	for _, r := range all.Rows() {
-		if r.Do == Suppress && !strings.Contains(r.Unless, notMailbox) {
+		if r.Action == Suppress && !strings.Contains(r.Unless, notMailbox) {
 			t.Errorf("rule %s suppresses recipients, but its \"unless\" lacks notMailbox", r.Name)
 		}
 	}
@@ -169,7 +169,7 @@ func TestSuppressionNeedsEvidence(t *testing.T) {
 		{table(t, Settings{Use: "none"}), "", "550 5.1.1 Temporary lookup failure"},
 	} {
 		reply, _ := ParseReply(c.reply)
-		if got := c.table.Classify(Source{Provider: c.provider, Relay: true, Stage: AtRcpt}, reply); got.Do == Suppress || got.RejectsRecipient() {
+		if got := c.table.Classify(Source{Provider: c.provider, Relay: true, Stage: AtRcpt}, reply); got.Action == Suppress || got.RejectsRecipient() {
 			t.Errorf("Classify(%s) = %+v by rule %q, want no verdict on the recipient", reply, got, ruleName(got))
 		}
 	}

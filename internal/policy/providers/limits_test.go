@@ -96,6 +96,6 @@ func TestBareRateLimitDependsOnStage(t *testing.T) {
 }
 
 func TestLoginLeavesOperatorRulesAlone(t *testing.T) {
-	all := table(t, Settings{Replies: []Row{{Name: "mine", Match: "quota", Means: Quota, Scope: ScopeSender}, {Name: "sender-rate", Do: GiveUp}}})
+	all := table(t, Settings{Replies: []Row{{Name: "mine", Match: "quota", Meaning: Quota, Scope: ScopeSender}, {Name: "sender-rate", Action: GiveUp}}})
 	checkScope(t, all, loggedIn, inTransaction, ScopeSender, false, "550 User a@b.example has used its daily quota\n550 Sender rate limit exceeded")
 }

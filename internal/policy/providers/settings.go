@@ -29,10 +29,10 @@ type Settings struct {
 	Replies   []Row      `yaml:"replies" json:"replies"`
 }
 
-// Fault is an error in Settings.
-type Fault struct {
+// SettingsError is an error in Settings.
+type SettingsError struct {
 	// Path is the location of the error, such as "replies[0].match".
-	Path, What, Hint string
+	Path, Message, Hint string
 }
 
 // Default returns the built-in table.
@@ -42,14 +42,14 @@ func Default() *Table {
 }
 
 // New builds the table for the given settings. It must not be used if any faults are returned.
-func New(s Settings) (*Table, []Fault) {
+func New(s Settings) (*Table, []SettingsError) {
 	var base Settings
 	if err := yaml.Unmarshal(builtIn(), &base); err != nil {
 		panic("providers: table.yaml: " + err.Error())
 	}
 	b := builder{patterns: map[string]*regexp.Regexp{}}
 	if !slices.Contains([]string{"", "all", "general", "none"}, s.Use) {
-		b.addFault("use", fmt.Sprintf("invalid value %q", s.Use), "use all, general or none")
+		b.addError("use", fmt.Sprintf("invalid value %q", s.Use), "use all, general or none")
 	}
 	for i := range base.Providers {
 		base.Providers[i].Off = s.Use == "general" || s.Use == "none"
@@ -59,28 +59,28 @@ func New(s Settings) (*Table, []Fault) {
 	}
 	b.addProviders(base.Providers, s.Providers)
 	b.addRows(base.Replies, s.Replies)
-	return &b.table, b.faults
+	return &b.table, b.errs
 }
 
 // builder assembles a Table and collects errors.
 type builder struct {
-	table  Table
-	faults []Fault
+	table Table
+	errs  []SettingsError
 	// patterns holds the compiled expressions, which rules share.
 	patterns map[string]*regexp.Regexp
 }
 
-func (b *builder) addFault(path, what, hint string) {
-	b.faults = append(b.faults, Fault{path, what, hint})
+func (b *builder) addError(path, message, hint string) {
+	b.errs = append(b.errs, SettingsError{path, message, hint})
 }
 
 // checkName records an error if name is empty or a duplicate, and adds it to seen.
 func (b *builder) checkName(path, name string, seen map[string]bool) {
 	switch {
 	case name == "":
-		b.addFault(path, "the key \"name\" is missing", "run \"quorumta site known\" to list the built-in names")
+		b.addError(path, "the key \"name\" is missing", "run \"quorumta site known\" to list the built-in names")
 	case seen[name]:
-		b.addFault(path+".name", "the name "+name+" is used twice", "")
+		b.addError(path+".name", "the name "+name+" is used twice", "")
 	}
 	seen[name] = true
 }
@@ -98,10 +98,10 @@ func (b *builder) addProviders(base, changes []Provider) {
 		path := fmt.Sprintf("providers[%d]", i)
 		b.checkName(path, p.Name, seen)
 		if p.Name != "" && !providerName.MatchString(p.Name) || p.Name == Others {
-			b.addFault(path+".name", fmt.Sprintf("invalid provider name %q", p.Name), "use lowercase letters, digits and hyphens; the name "+Others+" is reserved")
+			b.addError(path+".name", fmt.Sprintf("invalid provider name %q", p.Name), "use lowercase letters, digits and hyphens; the name "+Others+" is reserved")
 		}
 		if min(p.Connections, p.MessagesPerMinute, p.MessagesPerConnection, p.GrowsTo) < 0 {
-			b.addFault(path, "limits must be greater than 0", "")
+			b.addError(path, "limits must be greater than 0", "")
 		}
 		p.Hosts = b.normalizeDomains(path+".hosts", p.Hosts)
 		at := slices.IndexFunc(base, func(x Provider) bool { return x.Name == p.Name })
@@ -109,7 +109,7 @@ func (b *builder) addProviders(base, changes []Provider) {
 		case at >= 0:
 			base[at] = base[at].withOverrides(p)
 		case len(p.Hosts) == 0:
-			b.addFault(path, "unknown provider "+p.Name+"; a new provider requires \"hosts\"", "add hosts: [mx.big.example], or use a name listed by \"quorumta site known\"")
+			b.addError(path, "unknown provider "+p.Name+"; a new provider requires \"hosts\"", "add hosts: [mx.big.example], or use a name listed by \"quorumta site known\"")
 		default:
 			b.table.providers = append(b.table.providers, p)
 		}
@@ -122,7 +122,7 @@ func (b *builder) normalizeDomains(path string, names []string) (domains []strin
 	for i, name := range names {
 		domain := strings.ToLower(strings.Trim(strings.TrimPrefix(name, "*."), "."))
 		if _, err := mail.ParseAddress("a@" + domain); err != nil {
-			b.addFault(fmt.Sprintf("%s[%d]", path, i), fmt.Sprintf("%q is not a domain", name), "use a name such as big.example, which also matches its subdomains")
+			b.addError(fmt.Sprintf("%s[%d]", path, i), fmt.Sprintf("%q is not a domain", name), "use a name such as big.example, which also matches its subdomains")
 		}
 		domains = append(domains, domain)
 	}
@@ -155,8 +155,8 @@ func (b *builder) addRows(base, changes []Row) {
 		switch {
 		case at >= 0:
 			base[at], paths[r.Name] = base[at].withOverrides(r), path
-		case r.Match == "" || r.Means == "":
-			b.addFault(path, "unknown reply rule "+r.Name+"; a new rule requires \"match\" and \"means\"", "run \"quorumta site known\" to list the built-in names")
+		case r.Match == "" || r.Meaning == "":
+			b.addError(path, "unknown reply rule "+r.Name+"; a new rule requires \"match\" and \"means\"", "run \"quorumta site known\" to list the built-in names")
 		default:
 			b.addRow(path, r)
 		}
@@ -172,11 +172,11 @@ func (b *builder) addRows(base, changes []Row) {
 // withOverrides returns r with the fields that are set in by, and with by's Off. A new meaning resets the
 // scope, the action and Temporary.
 func (r Row) withOverrides(by Row) Row {
-	if by.Means != "" && by.Means != r.Means {
-		r.Means, r.Scope, r.Do, r.Temporary = by.Means, "", "", false
+	if by.Meaning != "" && by.Meaning != r.Meaning {
+		r.Meaning, r.Scope, r.Action, r.Temporary = by.Meaning, "", "", false
 	}
 	r.Scope, r.Temporary = cmp.Or(by.Scope, r.Scope), by.Temporary || r.Temporary
-	r.Provider, r.Do, r.Note = cmp.Or(by.Provider, r.Provider), cmp.Or(by.Do, r.Do), cmp.Or(by.Note, r.Note)
+	r.Provider, r.Action, r.Note = cmp.Or(by.Provider, r.Provider), cmp.Or(by.Action, r.Action), cmp.Or(by.Note, r.Note)
 	r.Match, r.Also, r.Unless = cmp.Or(by.Match, r.Match), cmp.Or(by.Also, r.Also), cmp.Or(by.Unless, r.Unless)
 	r.Off = by.Off
 	return r
@@ -197,12 +197,12 @@ func (b *builder) addRow(path string, r Row) {
 	for _, p := range b.table.providers {
 		providers = append(providers, p.Name)
 	}
-	b.checkChoice(path+".means", string(r.Means), meanings)
-	b.checkChoice(path+".do", string(r.Do), actions)
+	b.checkChoice(path+".means", string(r.Meaning), meanings)
+	b.checkChoice(path+".do", string(r.Action), actions)
 	b.checkChoice(path+".provider", r.Provider, providers)
 	b.checkChoice(path+".scope", string(r.Scope), scopeNames)
-	r.Scope = cmp.Or(r.Scope, defaultScope(r.Means))
-	r.Do = cmp.Or(r.Do, defaultAction(r.Means, r.Scope))
+	r.Scope = cmp.Or(r.Scope, defaultScope(r.Meaning))
+	r.Action = cmp.Or(r.Action, defaultAction(r.Meaning, r.Scope))
 	b.table.rows = append(b.table.rows, compiledRow{
 		r, b.compilePattern(path+".match", r.Match), b.compilePattern(path+".also", r.Also), b.compilePattern(path+".unless", r.Unless),
 	})
@@ -211,7 +211,7 @@ func (b *builder) addRow(path string, r Row) {
 // checkChoice records an error if value is set and is not in allowed.
 func (b *builder) checkChoice(path, value string, allowed []string) {
 	if value != "" && !slices.Contains(allowed, value) {
-		b.addFault(path, fmt.Sprintf("invalid value %q", value), "use one of "+strings.Join(allowed, ", "))
+		b.addError(path, fmt.Sprintf("invalid value %q", value), "use one of "+strings.Join(allowed, ", "))
 	}
 }
 
@@ -223,7 +223,7 @@ func (b *builder) compilePattern(path, expression string) *regexp.Regexp {
 	}
 	p, err := regexp.Compile("(?i)" + expression)
 	if err != nil {
-		b.addFault(path, fmt.Sprintf("invalid reply pattern %q", expression), `use a regular expression such as '^421 .*too many'`)
+		b.addError(path, fmt.Sprintf("invalid reply pattern %q", expression), `use a regular expression such as '^421 .*too many'`)
 	}
 	b.patterns[expression] = p
 	return p

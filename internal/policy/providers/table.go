@@ -32,13 +32,13 @@ type Row struct {
 	Provider string `yaml:"provider" json:"provider,omitempty"`
 	// Match and Also must match the reply, and Unless must not. They are regular expressions, applied to the
 	// reply on one line with each mail address replaced by "@".
-	Match  string  `yaml:"match" json:"match"`
-	Also   string  `yaml:"also" json:"also,omitempty"`
-	Unless string  `yaml:"unless" json:"unless,omitempty"`
-	Means  Meaning `yaml:"means" json:"means"`
-	// Scope is what the reply is about, and Do is the action. "" selects the default for the meaning.
-	Scope Scope  `yaml:"scope" json:"scope"`
-	Do    Action `yaml:"do" json:"do"`
+	Match   string  `yaml:"match" json:"match"`
+	Also    string  `yaml:"also" json:"also,omitempty"`
+	Unless  string  `yaml:"unless" json:"unless,omitempty"`
+	Meaning Meaning `yaml:"means" json:"means"`
+	// Scope is what the reply is about, and Action is the action. "" selects the default for the meaning.
+	Scope  Scope  `yaml:"scope" json:"scope"`
+	Action Action `yaml:"do" json:"do"`
 	// Temporary makes a 5xx reply defer the recipient instead of failing it.
 	Temporary bool   `yaml:"temporary" json:"temporary,omitempty"`
 	Note      string `yaml:"note" json:"note,omitempty"`
@@ -84,8 +84,8 @@ func (t *Table) ProviderOf(hosts ...string) Provider {
 func (p *Provider) ownsHost(host string) bool {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	return slices.ContainsFunc(p.Hosts, func(domain string) bool {
-		front, ok := strings.CutSuffix(host, domain)
-		return ok && (front == "" || strings.HasSuffix(front, "."))
+		prefix, ok := strings.CutSuffix(host, domain)
+		return ok && (prefix == "" || strings.HasSuffix(prefix, "."))
 	})
 }
 

@@ -13,9 +13,9 @@ import (
 
 func table(t *testing.T, s Settings) *Table {
 	t.Helper()
-	table, faults := New(s)
-	if len(faults) > 0 {
-		t.Fatal(faults)
+	table, errs := New(s)
+	if len(errs) > 0 {
+		t.Fatal(errs)
 	}
 	return table
 }
@@ -53,20 +53,20 @@ func TestRealReplies(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		replies, understood := 0, 0
+		replies, recognized := 0, 0
 		for line := range strings.Lines(string(text)) {
 			if line[0] == '#' || line[0] == '\n' {
 				continue
 			}
 			parts := strings.SplitN(line, " | ", 3)
 			replies++
-			if row := match(t, all, parts[0], parts[2]); string(row.Means) == parts[1] {
-				understood++
+			if row := match(t, all, parts[0], parts[2]); string(row.Meaning) == parts[1] {
+				recognized++
 			} else {
-				t.Errorf("rule %q gives the unexpected meaning %q for: %s", ruleName(row), row.Means, line)
+				t.Errorf("rule %q gives the unexpected meaning %q for: %s", ruleName(row), row.Meaning, line)
 			}
 		}
-		t.Logf("%s: %d of %d are understood", name, understood, replies)
+		t.Logf("%s: %d of %d are understood", name, recognized, replies)
 		if replies < 25 {
 			t.Errorf("%s has %d replies, want at least 25", name, replies)
 		}
@@ -113,19 +113,19 @@ func TestActionsForGenericReplies(t *testing.T) {
 		{mail.Reply{Code: 452, Enhanced: "4.4.5"}, NewConnection},
 		{mail.Reply{Code: 250, Text: "no rate limit"}, ""},
 	} {
-		if got := all.Classify(Source{}, c.reply); got.Do != c.want {
-			t.Errorf("Classify(%s) = %q by rule %q, want %q", c.reply, got.Do, ruleName(got), c.want)
+		if got := all.Classify(Source{}, c.reply); got.Action != c.want {
+			t.Errorf("Classify(%s) = %q by rule %q, want %q", c.reply, got.Action, ruleName(got), c.want)
 		}
 	}
 }
 
 func TestOnlyReplyCodeDecidesFailure(t *testing.T) {
 	for _, a := range Actions {
-		all := table(t, Settings{Replies: []Row{{Name: "all", Match: ".", Means: Policy, Do: a.Name}}})
-		if do := match(t, all, "mx.example", "450 no").Do; do == GiveUp || do == Suppress {
+		all := table(t, Settings{Replies: []Row{{Name: "all", Match: ".", Meaning: Policy, Action: a.Name}}})
+		if do := match(t, all, "mx.example", "450 no").Action; do == GiveUp || do == Suppress {
 			t.Errorf("action %s becomes %s after a temporary reply, want one that does not fail the recipient", a.Name, do)
 		}
-		if do := match(t, all, "mx.example", "550 no").Do; do == Retry || do == Wait || do == NewConnection || do == FewerConnections || do == FewerOrNextHost {
+		if do := match(t, all, "mx.example", "550 no").Action; do == Retry || do == Wait || do == NewConnection || do == FewerConnections || do == FewerOrNextHost {
 			t.Errorf("action %s becomes %s after a permanent reply, want one that does not retry", a.Name, do)
 		}
 	}
@@ -153,8 +153,8 @@ func TestUntrustedTextCannotTriggerThrottling(t *testing.T) {
 		"451 4.3.0 <ann@throttle.example>: lookup failed",
 		"550 5.7.1 421 4.7.28 unusual rate, listed at spamhaus - gcdp ID - gsmtp",
 	} {
-		if row := match(t, all, "aspmx.l.google.com", line); row.Do != Retry && row.Do != GiveUp {
-			t.Errorf("Classify(%s) = %s by rule %s, want retry or give_up", line, row.Do, ruleName(row))
+		if row := match(t, all, "aspmx.l.google.com", line); row.Action != Retry && row.Action != GiveUp {
+			t.Errorf("Classify(%s) = %s by rule %s, want retry or give_up", line, row.Action, ruleName(row))
 		}
 	}
 }
@@ -166,9 +166,9 @@ func TestSettingsOverrideBuiltInTable(t *testing.T) {
 		want     Action
 	}{
 		"as it comes":     {Settings{}, Pause},
-		"another action":  {Settings{Replies: []Row{{Name: "gmail-address-rate", Do: Wait}}}, Wait},
-		"another meaning": {Settings{Replies: []Row{{Name: "gmail-address-rate", Means: "trouble"}}}, Retry},
-		"a new row":       {Settings{Replies: []Row{{Name: "mine", Match: "UNUSUAL", Means: "busy"}}}, FewerOrNextHost},
+		"another action":  {Settings{Replies: []Row{{Name: "gmail-address-rate", Action: Wait}}}, Wait},
+		"another meaning": {Settings{Replies: []Row{{Name: "gmail-address-rate", Meaning: "trouble"}}}, Retry},
+		"a new row":       {Settings{Replies: []Row{{Name: "mine", Match: "UNUSUAL", Meaning: "busy"}}}, FewerOrNextHost},
 		"a row is off":    {Settings{Replies: []Row{{Name: "gmail-address-rate", Off: true}}}, Slow},
 		"provider is off": {Settings{Providers: []Provider{{Name: "gmail", Off: true}}}, Slow},
 		"a new provider":  {Settings{Providers: []Provider{{Name: "mine", Hosts: []string{"*.L.google.com."}}}}, Slow},
@@ -176,8 +176,8 @@ func TestSettingsOverrideBuiltInTable(t *testing.T) {
 		"general and one": {Settings{Use: "general", Providers: []Provider{{Name: "gmail"}}}, Pause},
 		"none":            {Settings{Use: "none"}, ""},
 	} {
-		if row := match(t, table(t, c.settings), gmail, fast); row.Do != c.want {
-			t.Errorf("%s: action = %q by rule %q, want %q", name, row.Do, ruleName(row), c.want)
+		if row := match(t, table(t, c.settings), gmail, fast); row.Action != c.want {
+			t.Errorf("%s: action = %q by rule %q, want %q", name, row.Action, ruleName(row), c.want)
 		}
 	}
 	p := table(t, Settings{Providers: []Provider{{Name: "yahoo", Connections: 3}}}).ProviderOf("mta5.am0.yahoodns.net")
@@ -193,15 +193,15 @@ func TestSettingsErrorsHavePaths(t *testing.T) {
 		"providers[0].name":     {Providers: []Provider{{Name: "a/b", Hosts: []string{"a.example"}}}},
 		"providers[0].hosts[0]": {Providers: []Provider{{Name: "a", Hosts: []string{"a b"}}}},
 		"providers[1].name":     {Providers: []Provider{{Name: "gmail"}, {Name: "gmail"}}},
-		"replies[0]":            {Replies: []Row{{Name: "gmail-rat", Do: Wait}}},
+		"replies[0]":            {Replies: []Row{{Name: "gmail-rat", Action: Wait}}},
 		"replies[0].match":      {Replies: []Row{{Name: "rate", Match: "("}}},
-		"replies[0].do":         {Replies: []Row{{Name: "rate", Do: "drop"}}},
+		"replies[0].do":         {Replies: []Row{{Name: "rate", Action: "drop"}}},
 		"replies[0].scope":      {Replies: []Row{{Name: "rate", Scope: "world"}}},
-		"replies[0].means":      {Replies: []Row{{Name: "a", Match: "a", Means: "fast"}}},
-		"replies[0].provider":   {Replies: []Row{{Name: "a", Match: "a", Means: TooFast, Provider: "google"}}},
+		"replies[0].means":      {Replies: []Row{{Name: "a", Match: "a", Meaning: "fast"}}},
+		"replies[0].provider":   {Replies: []Row{{Name: "a", Match: "a", Meaning: TooFast, Provider: "google"}}},
 	} {
-		if _, faults := New(s); len(faults) != 1 || faults[0].Path != path {
-			t.Errorf("New() with an invalid %s = %+v, want one fault at that path", path, faults)
+		if _, errs := New(s); len(errs) != 1 || errs[0].Path != path {
+			t.Errorf("New() with an invalid %s = %+v, want one fault at that path", path, errs)
 		}
 	}
 }

@@ -71,13 +71,13 @@ func TestRewriteMatchesExim(t *testing.T) {
 		if err != nil {
 			t.Fatalf("exim -brw %s: %v\n%s", address, err, err.(*exec.ExitError).Stderr)
 		}
-		asked := 0
+		queried := 0
 		for line := range strings.Lines(string(out)) {
-			label, theirs, ok := strings.Cut(strings.TrimSpace(line), ": ")
+			label, want, ok := strings.Cut(strings.TrimSpace(line), ": ")
 			if !ok || labels[label] == "" {
 				continue
 			}
-			asked++
+			queried++
 			in := ParsePlaces([]string{labels[label]})
 			steps, err := rules.Rewrite(&facts, a, in, false)
 			if err != nil {
@@ -95,16 +95,16 @@ func TestRewriteMatchesExim(t *testing.T) {
 				got = `"` + phrase + `" <` + got + ">"
 			}
 			// Exim preserves the case of a domain that it does not rewrite.
-			if len(steps) == 0 && strings.EqualFold(got, theirs) || got == theirs {
+			if len(steps) == 0 && strings.EqualFold(got, want) || got == want {
 				if len(steps) > 0 {
 					rewritten++
 				}
 				continue
 			}
-			t.Errorf("Rewrite(%s) in %s = %s, want Exim's %s", address, label, got, theirs)
+			t.Errorf("Rewrite(%s) in %s = %s, want Exim's %s", address, label, got, want)
 		}
-		if asked != len(labels) {
-			t.Errorf("%s: Exim reported %d places, want 8\n%s", address, asked, out)
+		if queried != len(labels) {
+			t.Errorf("%s: Exim reported %d places, want 8\n%s", address, queried, out)
 		}
 	}
 	if rewritten < 40 {

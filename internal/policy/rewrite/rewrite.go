@@ -83,7 +83,7 @@ type Rule struct {
 	// Stop skips the remaining rules if this one matched.
 	Stop bool
 	// Transports restricts the rule to the header and envelope sender of mail sent through these transports.
-	// Such a rule takes effect only through Leaving. Nil means all mail.
+	// Such a rule takes effect only through ForTransport. Nil means all mail.
 	Transports []string
 }
 
@@ -160,7 +160,7 @@ func (rules Rules) run(f *policy.Facts, a mail.Address, in Place, utf8 bool) ([]
 		if r.Transports != nil {
 			continue
 		}
-		fitted := false
+		matchedAny := false
 		for n := 0; r.In&in != 0 && n <= maxRepeats && (!now.Address.IsNull() || a.IsNull() && !r.needsAddress()); n++ {
 			step, ok, err := r.apply(&now, in, utf8)
 			if err != nil {
@@ -169,7 +169,7 @@ func (rules Rules) run(f *policy.Facts, a mail.Address, in Place, utf8 bool) ([]
 			if !ok {
 				break
 			}
-			fitted = true
+			matchedAny = true
 			settled := step.Address == now.Address && n > 0
 			if !settled {
 				steps = append(steps, step)
@@ -182,7 +182,7 @@ func (rules Rules) run(f *policy.Facts, a mail.Address, in Place, utf8 bool) ([]
 		if len(steps) > 0 {
 			now.Address = steps[len(steps)-1].Address
 		}
-		if fitted && r.Stop {
+		if matchedAny && r.Stop {
 			break
 		}
 	}
@@ -192,9 +192,9 @@ func (rules Rules) run(f *policy.Facts, a mail.Address, in Place, utf8 bool) ([]
 // apply applies the rule once, and reports whether it matched.
 func (r *Rule) apply(f *policy.AddressFacts, in Place, utf8 bool) (Step, bool, error) {
 	step := Step{Rule: r.Name, Address: f.Address}
-	holds, err := r.If.Eval(f)
-	if err != nil || !holds || r.To == nil {
-		return step, holds, err
+	matched, err := r.If.Eval(f)
+	if err != nil || !matched || r.To == nil {
+		return step, matched, err
 	}
 	text, err := r.To.Marked(f)
 	text = strings.TrimSpace(text)

@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-// poll calls Look often enough to pick up a change, and returns the first error.
+// poll calls Poll often enough to pick up a change, and returns the first error.
 func poll(table Table) error {
 	var first error
 	for range 4 {
-		if err := table.Look(); first == nil {
+		if err := table.Poll(); first == nil {
 			first = err
 		}
 	}
@@ -27,11 +27,11 @@ func TestReloadAcceptsValidChangesOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expect := func(step, want, fault string) {
+	expect := func(step, want, problem string) {
 		t.Helper()
 		err := poll(f)
-		if fault == "" && err != nil || fault != "" && (err == nil || !strings.Contains(err.Error(), fault)) {
-			t.Errorf("%s: got error %v, want %s", step, err, fault)
+		if problem == "" && err != nil || problem != "" && (err == nil || !strings.Contains(err.Error(), problem)) {
+			t.Errorf("%s: got error %v, want %s", step, err, problem)
 		}
 		if again := poll(f); again != nil {
 			t.Errorf("%s: Look() reported %v again, want it only once", step, again)
@@ -39,7 +39,7 @@ func TestReloadAcceptsValidChangesOnly(t *testing.T) {
 		if got := lookupText(t, f, "ann", false); got != want {
 			t.Errorf("%s: got %s, want %s", step, got, want)
 		}
-		if fresh := f.Fresh(); fresh != (fault == "") {
+		if fresh := f.Fresh(); fresh != (problem == "") {
 			t.Errorf("%s: Fresh() = %t, want the opposite", step, fresh)
 		}
 	}
@@ -84,7 +84,7 @@ func TestGrowingFileIsNotReloaded(t *testing.T) {
 	for range 10 {
 		text += "x y\n"
 		write(t, dir, "table", text)
-		if err := f.Look(); err != nil || lookupText(t, f, "ann", false) != "old" {
+		if err := f.Poll(); err != nil || lookupText(t, f, "ann", false) != "old" {
 			t.Fatalf("Look() = %v, want nil and the old entry while the file is changing", err)
 		}
 	}
@@ -126,7 +126,7 @@ func TestFolder(t *testing.T) {
 	if err := os.Symlink("../secret", filepath.Join(dir, "sites/link")); err != nil {
 		t.Fatal(err)
 	}
-	f, err := OpenFolder(filepath.Join(dir, "sites"))
+	f, err := OpenDir(filepath.Join(dir, "sites"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +143,7 @@ func TestFolder(t *testing.T) {
 	if got := lookupText(t, f, "link", true); strings.Contains(got, "outside") {
 		t.Errorf("Lookup() followed a link out of the directory: %s", got)
 	}
-	if _, err := OpenFolder(filepath.Join(dir, "none")); err == nil {
+	if _, err := OpenDir(filepath.Join(dir, "none")); err == nil {
 		t.Error("OpenFolder() of a missing directory succeeded, want an error")
 	}
 }
@@ -156,7 +156,7 @@ func TestDomains(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ask := func(want map[string]string) {
+	s := func(want map[string]string) {
 		t.Helper()
 		for key, want := range want {
 			if got := lookupText(t, d, key, true); got != want {
@@ -164,7 +164,7 @@ func TestDomains(t *testing.T) {
 			}
 		}
 	}
-	ask(map[string]string{
+	s(map[string]string{
 		"ann@Corp.example": "a", "ann+x@corp.example": "a", "bob@corp.example": "b", "eve@corp.example": "rest", "ann@Bücher.example": "c",
 		"ann@far.example": "-", "x@../people/corp.example": "-", "x@[127.0.0.1]": "-", "": "-", "x@..": "-",
 	})
@@ -173,7 +173,7 @@ func TestDomains(t *testing.T) {
 	if err := poll(d); err != nil {
 		t.Error(err)
 	}
-	ask(map[string]string{"ann@far.example": "d", "ann@corp.example": "new", "bob@corp.example": "-"})
+	s(map[string]string{"ann@far.example": "d", "ann@corp.example": "new", "bob@corp.example": "-"})
 	write(t, dir, "people/corp.example", "")
 	if err := poll(d); err == nil || !strings.Contains(err.Error(), "people/corp.example: the file is now empty") {
 		t.Errorf("Look() = %v, want an error about the empty file", err)
@@ -184,14 +184,14 @@ func TestDomains(t *testing.T) {
 	if err := poll(d); err != nil {
 		t.Error(err)
 	}
-	ask(map[string]string{"ann@far.example": "-", "ann@corp.example": "new"})
+	s(map[string]string{"ann@far.example": "-", "ann@corp.example": "new"})
 	if err := os.RemoveAll(filepath.Join(dir, "people")); err != nil {
 		t.Fatal(err)
 	}
 	if err := poll(d); err == nil || !strings.Contains(err.Error(), "all per-domain files have disappeared") {
 		t.Errorf("Look() = %v, want an error that all files have disappeared", err)
 	}
-	ask(map[string]string{"ann@corp.example": "new", "ann@other.example": "error: " + errLost(d.path).Error()})
+	s(map[string]string{"ann@corp.example": "new", "ann@other.example": "error: " + errLost(d.path).Error()})
 }
 
 func TestBrokenFileAffectsOnlyItsDomain(t *testing.T) {
@@ -229,7 +229,7 @@ func TestLeastRecentlyUsedFilesAreEvicted(t *testing.T) {
 	for i := range maxCachedFiles + 5 {
 		d.cacheLocked(strings.Repeat("x", i+1), f)
 	}
-	if n := len(d.known); n > maxCachedFiles || n < maxCachedFiles*8/10 || d.known["x"] != nil {
+	if n := len(d.files); n > maxCachedFiles || n < maxCachedFiles*8/10 || d.files["x"] != nil {
 		t.Errorf("%d files are cached, want 80%% to 100%% of %d, without the oldest", n, maxCachedFiles)
 	}
 }

@@ -34,11 +34,11 @@ type Domains struct {
 	o    Options
 
 	mu    sync.Mutex
-	known map[string]*cachedFile
+	files map[string]*cachedFile
 	// broken holds the files that cannot be loaded. Lookups in them fail temporarily.
 	broken map[string]brokenFile
-	// lost reports that all files have disappeared at once, as when a volume is unmounted.
-	lost bool
+	// allMissing reports that all files have disappeared at once, as when a volume is unmounted.
+	allMissing bool
 }
 
 // cachedFile is a loaded file and the time of its last lookup.
@@ -49,20 +49,20 @@ type cachedFile struct {
 
 // brokenFile holds the stamp and the errors of a file that could not be loaded.
 type brokenFile struct {
-	stamp  filestamp.Stamp
-	faults Faults
+	stamp filestamp.Stamp
+	errs  LineErrors
 }
 
 // domainName matches the domains that may be substituted into a path.
 var domainName = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_.-]{0,251}[a-z0-9_])?$`)
 
 // OpenDomains opens a table whose path contains Domain, and loads the existing files. An invalid file affects
-// only its own domain. The error is a Faults.
+// only its own domain. The error is a LineErrors.
 func OpenDomains(path string, o Options) (*Domains, error) {
 	o.Locals = true
-	d := &Domains{path: path, o: o, known: map[string]*cachedFile{}, broken: map[string]brokenFile{}}
+	d := &Domains{path: path, o: o, files: map[string]*cachedFile{}, broken: map[string]brokenFile{}}
 	if _, err := os.Stat(filepath.Dir(path[:strings.Index(path, Domain)] + "x")); err != nil {
-		return nil, Faults{{File: path, What: "cannot read the per-domain files: their directory does not exist"}}
+		return nil, LineErrors{{File: path, Message: "cannot read the per-domain files: their directory does not exist"}}
 	}
 	for _, path := range d.listFiles() {
 		_, _ = d.open(path)
@@ -77,12 +77,12 @@ func (d *Domains) open(path string) (*File, error) {
 	defer d.mu.Unlock()
 	delete(d.broken, path)
 	if err != nil {
-		if s, gone := (&File{path: path}).stat(); gone == nil && len(d.broken) < maxBrokenFiles {
-			d.broken[path] = brokenFile{s, FaultsOf(err)}
+		if s, missing := (&File{path: path}).stat(); missing == nil && len(d.broken) < maxBrokenFiles {
+			d.broken[path] = brokenFile{s, ErrorsOf(err)}
 		}
 		return nil, err
 	}
-	if u := d.known[path]; u != nil { // another goroutine loaded it first
+	if u := d.files[path]; u != nil { // another goroutine loaded it first
 		return u.File, nil
 	}
 	d.cacheLocked(path, f)
@@ -90,25 +90,25 @@ func (d *Domains) open(path string) (*File, error) {
 }
 
 // Skipped returns the errors of unloadable files and of invalid lines.
-func (d *Domains) Skipped() (all Faults) {
+func (d *Domains) Skipped() (all LineErrors) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, path := range slices.Sorted(maps.Keys(d.broken)) {
-		all = append(all, d.broken[path].faults...)
+		all = append(all, d.broken[path].errs...)
 	}
-	for _, path := range slices.Sorted(maps.Keys(d.known)) {
+	for _, path := range slices.Sorted(maps.Keys(d.files)) {
 		if len(all) < maxBrokenFiles {
-			all = append(all, d.known[path].Skipped()...)
+			all = append(all, d.files[path].Skipped()...)
 		}
 	}
 	return all
 }
 
 // Dead is like File.Dead for the files that are loaded.
-func (d *Domains) Dead() (all Faults) {
+func (d *Domains) Dead() (all LineErrors) {
 	for _, f := range d.loadedFiles() {
 		if len(all) < maxBrokenFiles {
-			all = append(all, f.Dead()...)
+			all = append(all, f.Warnings()...)
 		}
 	}
 	return all
@@ -118,8 +118,8 @@ func (d *Domains) Dead() (all Faults) {
 func (d *Domains) loadedFiles() (files []*File) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, path := range slices.Sorted(maps.Keys(d.known)) {
-		files = append(files, d.known[path].File)
+	for _, path := range slices.Sorted(maps.Keys(d.files)) {
+		files = append(files, d.files[path].File)
 	}
 	return files
 }
@@ -136,19 +136,19 @@ func (d *Domains) retryBroken() {
 	}
 }
 
-// FaultsOf converts an error from this package to Faults. It returns nil for nil.
-func FaultsOf(err error) Faults {
-	var many Faults
-	var one Fault
+// ErrorsOf converts an error from this package to LineErrors. It returns nil for nil.
+func ErrorsOf(err error) LineErrors {
+	var errs LineErrors
+	var one LineError
 	switch {
-	case errors.As(err, &many):
-		return many
+	case errors.As(err, &errs):
+		return errs
 	case errors.As(err, &one):
-		return Faults{one}
+		return LineErrors{one}
 	case err == nil:
 		return nil
 	}
-	return Faults{{What: err.Error()}}
+	return LineErrors{{Message: err.Error()}}
 }
 
 // listFiles returns the paths of up to maxCachedFiles existing per-domain files.
@@ -172,15 +172,15 @@ func (d *Domains) pathFor(domain string) string {
 }
 
 // Lookup implements Table.
-func (d *Domains) Lookup(q Question) (Answer, bool, error) {
+func (d *Domains) Lookup(q Query) (Result, bool, error) {
 	key := normalizeKey(nil, []byte(q.Key))
 	path := d.pathFor(string(key[bytes.LastIndexByte(key, '@')+1:]))
 	if path == "" {
-		return Answer{}, false, nil
+		return Result{}, false, nil
 	}
 	f, err := d.loadFile(path)
 	if f == nil || err != nil {
-		return Answer{}, false, err
+		return Result{}, false, err
 	}
 	return f.Lookup(q)
 }
@@ -189,15 +189,15 @@ func (d *Domains) Lookup(q Question) (Answer, bool, error) {
 // exist.
 func (d *Domains) loadFile(path string) (*File, error) {
 	d.mu.Lock()
-	if u := d.known[path]; u != nil {
+	if u := d.files[path]; u != nil {
 		u.at = time.Now()
 		d.mu.Unlock()
 		return u.File, nil
 	}
-	lost := d.lost
+	allMissing := d.allMissing
 	d.mu.Unlock()
 	if _, err := os.Stat(path); isAbsent(err) {
-		if lost {
+		if allMissing {
 			return nil, errLost(d.path)
 		}
 		return nil, nil
@@ -207,66 +207,66 @@ func (d *Domains) loadFile(path string) (*File, error) {
 
 // cacheLocked caches a file, and evicts the least recently used ones if a limit is exceeded.
 func (d *Domains) cacheLocked(path string, f *File) {
-	d.known[path] = &cachedFile{f, time.Now()}
+	d.files[path] = &cachedFile{f, time.Now()}
 	size := int64(0)
-	for _, u := range d.known {
+	for _, u := range d.files {
 		size += u.current.Load().stamp.Size
 	}
-	if len(d.known) <= maxCachedFiles && size <= maxCachedBytes {
+	if len(d.files) <= maxCachedFiles && size <= maxCachedBytes {
 		return
 	}
 	var old []string
-	for other := range d.known {
+	for other := range d.files {
 		if other != path {
 			old = append(old, other)
 		}
 	}
-	slices.SortFunc(old, func(a, b string) int { return cmp.Compare(d.known[a].at.UnixNano(), d.known[b].at.UnixNano()) })
+	slices.SortFunc(old, func(a, b string) int { return cmp.Compare(d.files[a].at.UnixNano(), d.files[b].at.UnixNano()) })
 	for _, other := range old {
-		if len(d.known) <= maxCachedFiles*9/10 && size <= maxCachedBytes*9/10 {
+		if len(d.files) <= maxCachedFiles*9/10 && size <= maxCachedBytes*9/10 {
 			return
 		}
-		size -= d.known[other].current.Load().stamp.Size
-		delete(d.known, other)
+		size -= d.files[other].current.Load().stamp.Size
+		delete(d.files, other)
 	}
 }
 
 // errLost returns the error for the disappearance of all per-domain files.
 func errLost(path string) error {
-	return Fault{File: path, What: "all per-domain files have disappeared; the entries already loaded remain in use"}
+	return LineError{File: path, Message: "all per-domain files have disappeared; the entries already loaded remain in use"}
 }
 
-// Look implements Table. A deleted file is evicted, which leaves its domain without entries, unless all files
+// Poll implements Table. A deleted file is evicted, which leaves its domain without entries, unless all files
 // have disappeared.
-func (d *Domains) Look() error {
+func (d *Domains) Poll() error {
 	d.retryBroken()
 	d.mu.Lock()
-	files := make(map[string]*File, len(d.known))
-	for path, u := range d.known {
+	files := make(map[string]*File, len(d.files))
+	for path, u := range d.files {
 		files[path] = u.File
 	}
 	d.mu.Unlock()
-	gone := map[string]bool{}
+	missing := map[string]bool{}
 	for path := range files {
 		if _, err := os.Stat(path); isAbsent(err) {
-			gone[path] = true
+			missing[path] = true
 		}
 	}
-	if lost, told := d.updateLost(len(files) > 0 && len(gone) == len(files)); lost {
-		if told {
+	if allMissing, wasMissing := d.updateLost(len(files) > 0 && len(missing) == len(files)); allMissing {
+		if wasMissing {
 			return nil
 		}
 		return errLost(d.path)
 	}
-	var all Faults
+	var all LineErrors
 	for path, f := range files {
-		if gone[path] && f.pending.Size == -1 { // missing in two consecutive polls
+		if missing[path] && f.pending.Size == -1 { // missing in two consecutive polls
 			d.mu.Lock()
-			delete(d.known, path)
+			delete(d.files, path)
 			d.mu.Unlock()
 			continue
 		}
-		all = append(all, FaultsOf(f.Look())...)
+		all = append(all, ErrorsOf(f.Poll())...)
 	}
 	if len(all) > 0 {
 		return all
@@ -276,19 +276,19 @@ func (d *Domains) Look() error {
 
 // updateLost records whether all files have disappeared, and returns the new and the previous state. known
 // reports that all cached files are missing.
-func (d *Domains) updateLost(known bool) (lost, told bool) {
-	lost = known && len(d.listFiles()) == 0
+func (d *Domains) updateLost(known bool) (allMissing, wasMissing bool) {
+	allMissing = known && len(d.listFiles()) == 0
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	told, d.lost = d.lost, lost
-	return lost, told
+	wasMissing, d.allMissing = d.allMissing, allMissing
+	return allMissing, wasMissing
 }
 
 // Fresh implements Table.
 func (d *Domains) Fresh() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, u := range d.known {
+	for _, u := range d.files {
 		if !u.Fresh() {
 			return false
 		}

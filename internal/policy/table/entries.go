@@ -62,7 +62,7 @@ type slot struct{ hash, at uint32 }
 const untaggedPrefix = 0
 
 // parseEntries indexes a file of keys. It records invalid lines in wrong and ineffective ones in dead.
-func parseEntries(text []byte, o Options, wrong, dead *faults) content {
+func parseEntries(text []byte, o Options, errs, warnings *errorCollector) content {
 	lines := bytes.Count(text, []byte("\n")) + 1
 	e := &entries{o: o, text: text, seed: maphash.MakeSeed(), slots: make([]slot, 1<<bits.Len(uint(lines+lines/2)))}
 	number, counted := 1, 0 // the line number at offset counted
@@ -71,7 +71,7 @@ func parseEntries(text []byte, o Options, wrong, dead *faults) content {
 		counted = at
 		return number
 	}
-	var room, other [256]byte
+	var buf, other [256]byte
 	for at := 0; ; {
 		begin, entry, after, ok := nextEntry(text, at, o.Single)
 		if !ok {
@@ -84,7 +84,7 @@ func parseEntries(text []byte, o Options, wrong, dead *faults) content {
 		if o.Single {
 			entry = bytes.TrimLeft(entry, " \t")
 		} else if entry[0] == ' ' || entry[0] == '\t' {
-			wrong.addSkipped(lineOf(begin), entry, errContinues)
+			errs.addSkipped(lineOf(begin), entry, errContinues)
 			continue
 		}
 		raw, value, err := splitEntry(entry, o.Tag)
@@ -95,23 +95,23 @@ func parseEntries(text []byte, o Options, wrong, dead *faults) content {
 			err = errExcludes
 		}
 		if err != nil {
-			wrong.addSkipped(lineOf(begin), entry, err)
+			errs.addSkipped(lineOf(begin), entry, err)
 			continue
 		}
-		if why := wrongFormHint(raw); why != "" && o.Form == Keys {
-			dead.add(lineOf(begin), "%s", why)
-		} else if why := ignoredPart(raw, value, o); why != "" {
-			dead.add(lineOf(begin), "%s", why)
+		if reason := wrongFormHint(raw); reason != "" && o.Form == Keys {
+			warnings.add(lineOf(begin), "%s", reason)
+		} else if reason := ignoredPart(raw, value, o); reason != "" {
+			warnings.add(lineOf(begin), "%s", reason)
 		}
 		if !o.Single && isQuotedCell(entry, value) {
-			dead.add(lineOf(begin), "the quotes are part of the value; remove them if a spreadsheet added them")
+			warnings.add(lineOf(begin), "the quotes are part of the value; remove them if a spreadsheet added them")
 		}
-		key, ok := e.indexKey(room[:0], raw)
+		key, ok := e.indexKey(buf[:0], raw)
 		if !ok {
 			continue
 		}
-		if first, twice := e.insert(key, begin, other[:0]); twice && !o.Single {
-			dead.add(lineOf(begin), "duplicate key %s is ignored: the entry on line %d takes precedence", abbreviateKey(raw), lineAt(text, first))
+		if first, duplicate := e.insert(key, begin, other[:0]); duplicate && !o.Single {
+			warnings.add(lineOf(begin), "duplicate key %s is ignored: the entry on line %d takes precedence", abbreviateKey(raw), lineAt(text, first))
 		}
 	}
 }
@@ -186,9 +186,9 @@ func allowsUntagged(tag string) bool {
 
 // insert indexes the entry at the given offset. For a duplicate key, it keeps the first entry and returns its
 // offset.
-func (e *entries) insert(key []byte, at int, room []byte) (first int, twice bool) {
+func (e *entries) insert(key []byte, at int, buf []byte) (first int, duplicate bool) {
 	hash := maphash.Bytes(e.seed, key)
-	i, first, found := e.probe(key, hash, room)
+	i, first, found := e.probe(key, hash, buf)
 	if found {
 		return first, true
 	}
@@ -203,7 +203,7 @@ func (e *entries) insert(key []byte, at int, room []byte) (first int, twice bool
 }
 
 // probe returns the slot of key and its entry's offset, or else the free slot where it belongs.
-func (e *entries) probe(key []byte, hash uint64, room []byte) (i uint64, at int, found bool) {
+func (e *entries) probe(key []byte, hash uint64, buf []byte) (i uint64, at int, found bool) {
 	mask := uint64(len(e.slots) - 1)
 	for i = hash & mask; e.slots[i].at != 0; i = (i + 1) & mask {
 		if e.slots[i].hash != uint32(hash>>32) {
@@ -212,7 +212,7 @@ func (e *entries) probe(key []byte, hash uint64, room []byte) (i uint64, at int,
 		at = int(e.slots[i].at) - 1
 		_, entry, _, _ := nextEntry(e.text, at, true) // the key is on the first line
 		raw, _, _ := splitEntry(bytes.TrimLeft(entry, " \t"), e.o.Tag)
-		if k, _ := e.indexKey(room, raw); bytes.Equal(k, key) {
+		if k, _ := e.indexKey(buf, raw); bytes.Equal(k, key) {
 			return i, at, true
 		}
 	}
@@ -249,18 +249,18 @@ func (s *search) try(key []byte) (found bool) {
 }
 
 // lookUp implements content.
-func (e *entries) lookUp(q Question) (a Answer, ok bool) {
-	var room [256]byte
+func (e *entries) lookUp(q Query) (a Result, ok bool) {
+	var buf [256]byte
 	s := search{table: e, explain: q.Explain}
-	key := normalizeKey(room[:0], []byte(q.Key))
+	key := normalizeKey(buf[:0], []byte(q.Key))
 	switch {
-	case q.Whole && e.o.Find != nil:
-		for one := range Stands(q.Key, e.o.Find) {
+	case q.Fallbacks && e.o.Find != nil:
+		for one := range FallbackKeys(q.Key, e.o.Find) {
 			if ok = s.try([]byte(one)); ok {
 				break
 			}
 		}
-	case q.Whole:
+	case q.Fallbacks:
 		ok = e.tryFallbacks(key, &s)
 	default:
 		ok = s.try(key) || e.o.Locals && e.tryLocalPart(key, &s)
@@ -281,17 +281,17 @@ func (e *entries) lookUp(q Question) (a Answer, ok bool) {
 }
 
 // tryLocalPart looks up only the local-part of an address.
-func (e *entries) tryLocalPart(key []byte, ask *search) bool {
+func (e *entries) tryLocalPart(key []byte, s *search) bool {
 	at := bytes.LastIndexByte(key, '@')
-	return at > 0 && ask.try(key[:at])
+	return at > 0 && s.try(key[:at])
 }
 
 // contains reports whether the list contains text or a wildcard for a parent of its domain. A domain matches
 // with or without a leading @.
 func (e *entries) contains(text string) bool {
-	var room [256]byte
+	var buf [256]byte
 	s := search{table: e}
-	key := normalizeKey(room[:0], []byte(text))
+	key := normalizeKey(buf[:0], []byte(text))
 	at := bytes.LastIndexByte(key, '@')
 	if s.try(key) || at < 0 && e.hasKind(atDomain) && s.try(append([]byte{'@'}, key...)) || at == 0 && s.try(key[1:]) {
 		return true
@@ -304,9 +304,9 @@ func lineAt(text []byte, at int) int { return bytes.Count(text[:at], []byte("\n"
 
 // abbreviateKey shortens a key for an error message.
 func abbreviateKey(key []byte) string {
-	const most = 60
-	if len(key) > most {
-		return string(key[:most]) + "…"
+	const limit = 60
+	if len(key) > limit {
+		return string(key[:limit]) + "…"
 	}
 	return string(key)
 }

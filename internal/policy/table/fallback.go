@@ -9,53 +9,53 @@ import (
 // address, these are the address without +detail, @domain, the domain, its parents and local-part@. For a
 // domain they are its parents, and for an IP address its prefixes. The last is always *. With Subdomains, a
 // domain also matches its subdomains.
-func (e *entries) tryFallbacks(key []byte, ask *search) bool {
-	if ask.try(key) {
+func (e *entries) tryFallbacks(key []byte, s *search) bool {
+	if s.try(key) {
 		return true
 	}
 	at := bytes.LastIndexByte(key, '@')
 	switch {
 	case string(key) == nullKey:
 	case at < 0 && isIPAddress(key):
-		if tryIPPrefixes(key, ask) {
+		if tryIPPrefixes(key, s) {
 			return true
 		}
 	case at < 0:
-		if e.tryParentDomains(key, ask) {
+		if e.tryParentDomains(key, s) {
 			return true
 		}
-	case e.tryAddressFallbacks(key, at, ask):
+	case e.tryAddressFallbacks(key, at, s):
 		return true
 	}
-	return e.hasKind(star) && ask.try([]byte("*"))
+	return e.hasKind(star) && s.try([]byte("*"))
 }
 
 // tryAddressFallbacks tries the fallback keys of a mail address. at is the index of its @.
-func (e *entries) tryAddressFallbacks(key []byte, at int, ask *search) bool {
+func (e *entries) tryAddressFallbacks(key []byte, at int, s *search) bool {
 	local, domain := key[:at], key[at+1:]
 	plain := local // without +detail
 	if plus := bytes.IndexByte(local, '+'); plus > 0 {
 		plain = local[:plus]
 	}
-	var room [128]byte
+	var buf [128]byte
 	detailed := len(plain) < len(local)
-	if detailed && e.hasKind(address) && ask.try(append(append(room[:0], plain...), key[at:]...)) {
+	if detailed && e.hasKind(address) && s.try(append(append(buf[:0], plain...), key[at:]...)) {
 		return true
 	}
-	if e.o.Locals && (ask.try(local) || detailed && ask.try(plain)) {
+	if e.o.Locals && (s.try(local) || detailed && s.try(plain)) {
 		return true
 	}
-	if e.hasKind(atDomain) && ask.try(key[at:]) || e.hasKind(domains) && ask.try(domain) || e.tryParentDomains(domain, ask) {
+	if e.hasKind(atDomain) && s.try(key[at:]) || e.hasKind(domains) && s.try(domain) || e.tryParentDomains(domain, s) {
 		return true
 	}
 	if !e.hasKind(localAt) {
 		return false
 	}
-	return ask.try(key[:at+1]) || detailed && ask.try(append(append(room[:0], plain...), '@'))
+	return s.try(key[:at+1]) || detailed && s.try(append(append(buf[:0], plain...), '@'))
 }
 
 // tryParentDomains tries the parents of a domain, nearest first.
-func (e *entries) tryParentDomains(domain []byte, ask *search) bool {
+func (e *entries) tryParentDomains(domain []byte, s *search) bool {
 	if !e.hasKind(below) && !e.o.Subdomains || len(domain) > 0 && domain[0] == '[' {
 		return false
 	}
@@ -64,7 +64,7 @@ func (e *entries) tryParentDomains(domain []byte, ask *search) bool {
 		if dot < 0 {
 			return false
 		}
-		if e.hasKind(below) && ask.try(domain[dot:]) || e.o.Subdomains && ask.try(domain[dot+1:]) {
+		if e.hasKind(below) && s.try(domain[dot:]) || e.o.Subdomains && s.try(domain[dot+1:]) {
 			return true
 		}
 		domain = domain[dot+1:]
@@ -80,16 +80,16 @@ func isIPAddress(key []byte) bool {
 }
 
 // tryIPPrefixes tries the prefixes of an IP address, removing one trailing component at a time.
-func tryIPPrefixes(key []byte, ask *search) bool {
+func tryIPPrefixes(key []byte, s *search) bool {
 	for {
-		cut := bytes.LastIndexAny(key, ".:")
-		if cut < 0 {
+		sep := bytes.LastIndexAny(key, ".:")
+		if sep < 0 {
 			return false
 		}
-		if key = bytes.TrimRight(key[:cut], ":"); len(key) == 0 {
+		if key = bytes.TrimRight(key[:sep], ":"); len(key) == 0 {
 			return false
 		}
-		if ask.try(key) {
+		if s.try(key) {
 			return true
 		}
 	}

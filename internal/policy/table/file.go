@@ -21,25 +21,25 @@ type File struct {
 	o       Options
 	current atomic.Pointer[version]
 
-	// These belong to the goroutine that calls Look. pending is the stamp of a change that must stay stable
-	// for rounds more polls. refused is the stamp of a rejected version.
-	pending, refused filestamp.Stamp
-	rounds           int
+	// These belong to the goroutine that calls Poll. pending is the stamp of a change that must stay stable
+	// for rounds more polls. rejected is the stamp of a rejected version.
+	pending, rejected filestamp.Stamp
+	rounds            int
 }
 
 // version is one loaded version of a file.
 type version struct {
 	content
 	stamp filestamp.Stamp
-	// ended reports that the file is empty or ends in a newline.
-	ended bool
-	// skipped lists invalid lines and dead lists ineffective ones. unread is the total number of invalid
+	// terminated reports that the file is empty or ends in a newline.
+	terminated bool
+	// skipped lists invalid lines and dead lists ineffective ones. invalidLines is the total number of invalid
 	// lines.
-	skipped, dead Faults
-	unread        int
+	skipped, ineffective LineErrors
+	invalidLines         int
 }
 
-// Open loads a table from a file. Errors in the file are a Fault or Faults.
+// Open loads a table from a file. Errors in the file are a LineError or LineErrors.
 func Open(path string, o Options) (*File, error) {
 	f := &File{path: path, o: o}
 	v, err := f.read()
@@ -53,17 +53,17 @@ func Open(path string, o Options) (*File, error) {
 // Path returns the path of the file.
 func (f *File) Path() string { return f.path }
 
-// Dead returns warnings about lines that have no effect or are not valid UTF-8.
-func (f *File) Dead() Faults { return f.current.Load().dead }
+// Warnings returns warnings about lines that have no effect or are not valid UTF-8.
+func (f *File) Warnings() LineErrors { return f.current.Load().ineffective }
 
 // Skipped returns the invalid lines, which the table ignores.
-func (f *File) Skipped() Faults { return f.current.Load().skipped }
+func (f *File) Skipped() LineErrors { return f.current.Load().skipped }
 
 // Size returns the number of entries.
 func (f *File) Size() int { return f.current.Load().size() }
 
 // Lookup implements Table.
-func (f *File) Lookup(q Question) (Answer, bool, error) {
+func (f *File) Lookup(q Query) (Result, bool, error) {
 	a, ok := f.current.Load().lookUp(q)
 	if ok && q.Explain {
 		a.File = f.path
@@ -80,9 +80,9 @@ func (f *File) Fresh() bool {
 	return err == nil && s == f.current.Load().stamp
 }
 
-// Look implements Table. A file that is modified in place is reloaded once it has been stable for two more
+// Poll implements Table. A file that is modified in place is reloaded once it has been stable for two more
 // polls, and a file replaced by a rename after one.
-func (f *File) Look() error {
+func (f *File) Poll() error {
 	now := f.current.Load()
 	s, err := f.stat()
 	if err != nil {
@@ -90,9 +90,9 @@ func (f *File) Look() error {
 	}
 	switch {
 	case s == now.stamp:
-		f.pending, f.refused = filestamp.Stamp{}, filestamp.Stamp{}
+		f.pending, f.rejected = filestamp.Stamp{}, filestamp.Stamp{}
 		return nil
-	case s == f.refused:
+	case s == f.rejected:
 		return nil
 	case s != f.pending:
 		f.pending, f.rounds = s, 1
@@ -112,7 +112,7 @@ func (f *File) Look() error {
 		return nil
 	}
 	if err != nil {
-		f.refused = s
+		f.rejected = s
 	}
 	return err
 }
@@ -125,14 +125,14 @@ func (f *File) reload(now *version) error {
 	case err != nil:
 		return err
 	case v.size() == 0 && now.size() > 0:
-		return Fault{File: f.path, What: fmt.Sprintf("the file is now empty, but the loaded version has %d entries", now.size())}
-	case v.unread > v.size() && v.size()*10 < max(v.unread, now.size()):
-		return append(Faults{{File: f.path, What: fmt.Sprintf("most of the file is invalid: %d valid entries and %d invalid lines (the loaded version has %d entries)", v.size(), v.unread, now.size())}}, v.skipped...)
-	case now.ended && !v.ended:
-		return Fault{File: f.path, What: "the last line has no newline, so the file may be only partly written"}
+		return LineError{File: f.path, Message: fmt.Sprintf("the file is now empty, but the loaded version has %d entries", now.size())}
+	case v.invalidLines > v.size() && v.size()*10 < max(v.invalidLines, now.size()):
+		return append(LineErrors{{File: f.path, Message: fmt.Sprintf("most of the file is invalid: %d valid entries and %d invalid lines (the loaded version has %d entries)", v.size(), v.invalidLines, now.size())}}, v.skipped...)
+	case now.terminated && !v.terminated:
+		return LineError{File: f.path, Message: "the last line has no newline, so the file may be only partly written"}
 	}
 	f.current.Store(v)
-	f.refused = filestamp.Stamp{}
+	f.rejected = filestamp.Stamp{}
 	return nil
 }
 
@@ -153,32 +153,32 @@ func (f *File) read() (*version, error) {
 		return nil, fmt.Errorf("%s: %w", f.path, errChanging)
 	}
 	if no := checkIsText(text); len(no) > 0 {
-		return nil, (&faults{list: no}).forFile(f.path)
+		return nil, (&errorCollector{list: no}).forFile(f.path)
 	}
 	text = textfile.NormalizeSpaces(text)
-	c, wrong, dead := parse(text, f.o)
-	if wrong.count() > 0 && c.size() == 0 {
-		return nil, wrong.forFile(f.path)
+	c, errs, warnings := parse(text, f.o)
+	if errs.count() > 0 && c.size() == 0 {
+		return nil, errs.forFile(f.path)
 	}
-	for _, x := range textfile.EncodingFaults(text, "#") { // a legacy encoding, possibly in text that is never used
-		if !slices.ContainsFunc(wrong.list, func(w Fault) bool { return w.Line == x.Line }) {
-			dead.add(x.Line, "%s", x.What)
+	for _, x := range textfile.EncodingErrors(text, "#") { // a legacy encoding, possibly in text that is never used
+		if !slices.ContainsFunc(errs.list, func(w LineError) bool { return w.Line == x.Line }) {
+			warnings.add(x.Line, "%s", x.Message)
 		}
 	}
 	return &version{
-		content: c, stamp: s, ended: len(text) == 0 || text[len(text)-1] == '\n',
-		skipped: wrong.forFile(f.path), unread: wrong.count(), dead: dead.forFile(f.path),
+		content: c, stamp: s, terminated: len(text) == 0 || text[len(text)-1] == '\n',
+		skipped: errs.forFile(f.path), invalidLines: errs.count(), ineffective: warnings.forFile(f.path),
 	}, nil
 }
 
 // checkIsText returns errors if the file as a whole is not a table, but a web page or binary data.
-func checkIsText(text []byte) (no Faults) {
+func checkIsText(text []byte) (no LineErrors) {
 	if textfile.IsErrorPage(text) {
-		return Faults{{Line: 1, What: "the file contains a web page or an HTTP error instead of a table: check the job that downloads it"}}
+		return LineErrors{{Line: 1, Message: "the file contains a web page or an HTTP error instead of a table: check the job that downloads it"}}
 	}
 	if bytes.IndexByte(text, 0) >= 0 {
-		for _, x := range textfile.EncodingFaults(text, "") {
-			no = append(no, Fault{Line: x.Line, What: x.What})
+		for _, x := range textfile.EncodingErrors(text, "") {
+			no = append(no, LineError{Line: x.Line, Message: x.Message})
 		}
 	}
 	return no
@@ -191,18 +191,18 @@ func (f *File) stat() (filestamp.Stamp, error) {
 	case err != nil:
 		return filestamp.Stamp{}, f.readError(err)
 	case !info.Mode().IsRegular():
-		return filestamp.Stamp{}, Fault{File: f.path, What: "not a regular file"}
+		return filestamp.Stamp{}, LineError{File: f.path, Message: "not a regular file"}
 	case info.Size() > maxFileBytes:
-		return filestamp.Stamp{}, Fault{File: f.path, What: fmt.Sprintf("the file is larger than %d bytes", maxFileBytes)}
+		return filestamp.Stamp{}, LineError{File: f.path, Message: fmt.Sprintf("the file is larger than %d bytes", maxFileBytes)}
 	}
 	return filestamp.Of(info), nil
 }
 
-// readError converts an I/O error to a Fault for the file.
+// readError converts an I/O error to a LineError for the file.
 func (f *File) readError(err error) error {
 	var path *os.PathError
 	if errors.As(err, &path) {
 		err = path.Err
 	}
-	return Fault{File: f.path, What: "cannot read the file: " + err.Error()}
+	return LineError{File: f.path, Message: "cannot read the file: " + err.Error()}
 }

@@ -5,7 +5,7 @@ import (
 	"iter"
 )
 
-// Stands yields the fallback keys of key for the named forms, in order. An IP address yields itself and its
+// FallbackKeys yields the fallback keys of key for the named forms, in order. An IP address yields itself and its
 // shorter prefixes, regardless of forms. For ann+x@a.corp.example, the forms are:
 //
 //	address   ann+x@a.corp.example
@@ -18,7 +18,7 @@ import (
 //	parents   corp.example, example
 //	local@    ann+x@, ann@
 //	*         *
-func Stands(key string, forms []string) iter.Seq[string] {
+func FallbackKeys(key string, forms []string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		folded := normalizeKey(nil, []byte(key))
 		at := bytes.LastIndexByte(folded, '@')
@@ -41,11 +41,11 @@ func Stands(key string, forms []string) iter.Seq[string] {
 // yieldIPPrefixes yields the prefixes of an IP address, removing one trailing component at a time.
 func yieldIPPrefixes(key []byte, yield func(string) bool) {
 	for {
-		cut := bytes.LastIndexAny(key, ".:")
-		if cut < 0 {
+		sep := bytes.LastIndexAny(key, ".:")
+		if sep < 0 {
 			return
 		}
-		if key = bytes.TrimRight(key[:cut], ":"); len(key) == 0 || !yield(string(key)) {
+		if key = bytes.TrimRight(key[:sep], ":"); len(key) == 0 || !yield(string(key)) {
 			return
 		}
 	}

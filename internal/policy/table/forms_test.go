@@ -19,7 +19,7 @@ func TestFallbackKeysFollowForms(t *testing.T) {
 		{"", "address domain *", "<> *"},
 		{"ann@[192.0.2.7]", "domain parents", "[192.0.2.7]"},
 	} {
-		if got := strings.Join(slices.Collect(Stands(c.key, strings.Fields(c.forms))), " "); got != c.want {
+		if got := strings.Join(slices.Collect(FallbackKeys(c.key, strings.Fields(c.forms))), " "); got != c.want {
 			t.Errorf("Stands(%s, %s) = %s, want %s", c.key, c.forms, got, c.want)
 		}
 	}
@@ -27,11 +27,11 @@ func TestFallbackKeysFollowForms(t *testing.T) {
 
 func TestLaterFailsUntilFileExists(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "table")
-	l, err := OpenLater(path, Options{})
+	l, err := OpenLazy(path, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, found, err := l.Lookup(Question{Key: "a"}); found || err == nil {
+	if _, found, err := l.Lookup(Query{Key: "a"}); found || err == nil {
 		t.Errorf("Lookup() without a file = %v, %v; want an error", found, err)
 	}
 	if err := os.WriteFile(path, []byte("a b\n"), 0o600); err != nil {
@@ -40,10 +40,10 @@ func TestLaterFailsUntilFileExists(t *testing.T) {
 	if l.Fresh() {
 		t.Error("Fresh() = true after the file appeared, want false")
 	}
-	if err := l.Look(); err != nil {
+	if err := l.Poll(); err != nil {
 		t.Fatal(err)
 	}
-	if a, found, err := l.Lookup(Question{Key: "a"}); !found || a.Text != "b" || err != nil {
+	if a, found, err := l.Lookup(Query{Key: "a"}); !found || a.Text != "b" || err != nil {
 		t.Errorf("Lookup() = %v, %v, %v; want b", a, found, err)
 	}
 }
@@ -58,7 +58,7 @@ func TestFindUsesOnlyConfiguredForms(t *testing.T) {
 		t.Fatal(err)
 	}
 	for key, want := range map[string]string{"x@corp.example": "", "x@post.example": "all", "x@a.shop.example": "", "ann@far.example": ""} {
-		if a, _, err := f.Lookup(Question{Key: key, Whole: true}); err != nil || a.Text != want {
+		if a, _, err := f.Lookup(Query{Key: key, Fallbacks: true}); err != nil || a.Text != want {
 			t.Errorf("Lookup(%s) = %q, %v; want %q", key, a.Text, err, want)
 		}
 	}

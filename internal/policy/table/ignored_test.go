@@ -27,8 +27,8 @@ func TestIgnoredPartOfALineIsReported(t *testing.T) {
 	} {
 		for want, lines := range [][]string{c.quiet, c.reported} {
 			for _, line := range lines {
-				if dead := open(t, c.first+"\n"+line+"\n", c.o).Dead(); len(dead) != want || want == 1 && dead[0].Line != 2 {
-					t.Errorf("%+v: %q gives the warnings %v, want %d", c.o, line, dead, want)
+				if warnings := open(t, c.first+"\n"+line+"\n", c.o).Warnings(); len(warnings) != want || want == 1 && warnings[0].Line != 2 {
+					t.Errorf("%+v: %q gives the warnings %v, want %d", c.o, line, warnings, want)
 				}
 			}
 		}

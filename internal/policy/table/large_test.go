@@ -46,7 +46,7 @@ func BenchmarkMillion(b *testing.B) {
 			}
 			b.ResetTimer()
 			for i := 0; b.Loop(); i++ {
-				if _, _, err := f.Lookup(Question{Key: keys[i%len(keys)], Whole: true}); err != nil {
+				if _, _, err := f.Lookup(Query{Key: keys[i%len(keys)], Fallbacks: true}); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -18,9 +18,9 @@ type nets struct {
 }
 
 // parseNets parses a file of networks. A file with conditions or negations is evaluated line by line.
-func parseNets(text []byte, o Options, wrong, dead *faults) content {
+func parseNets(text []byte, o Options, errs, warnings *errorCollector) content {
 	if hasConditions(text) {
-		rs := parseRules(text, o.Single, wrong, func(pattern, _ string) (matcher, error) {
+		rs := parseRules(text, o.Single, errs, func(pattern, _ string) (matcher, error) {
 			if err := checkSeparator([]byte(pattern), []byte(pattern), nil, o); err != nil {
 				return nil, err
 			}
@@ -28,14 +28,14 @@ func parseNets(text []byte, o Options, wrong, dead *faults) content {
 			return networkMatcher{p}, err
 		})
 		for _, r := range rs {
-			if why := ignoredPart([]byte(r.source), []byte(r.literal), o); why != "" {
-				dead.add(r.line, "%s", why)
+			if reason := ignoredPart([]byte(r.source), []byte(r.literal), o); reason != "" {
+				warnings.add(r.line, "%s", reason)
 			}
 		}
 		return rs
 	}
 	n := &nets{}
-	e := parseEntries(text, o, wrong, dead).(*entries)
+	e := parseEntries(text, o, errs, warnings).(*entries)
 	n.entries = *e
 	var seen4, seen6 [129]bool
 	n.forEachNetwork(func(at int, p netip.Prefix) {
@@ -54,7 +54,7 @@ func parseNets(text []byte, o Options, wrong, dead *faults) content {
 		}
 	}
 	if n.count <= maxShadowCheck {
-		n.reportShadowed(dead)
+		n.reportShadowed(warnings)
 	}
 	return n
 }
@@ -81,31 +81,31 @@ func (n *nets) keyAt(at int) string {
 }
 
 // reportShadowed adds a warning for each network that is contained in an earlier entry.
-func (n *nets) reportShadowed(dead *faults) {
+func (n *nets) reportShadowed(warnings *errorCollector) {
 	if n.o.Single {
 		return // order does not matter in a set
 	}
 	n.forEachNetwork(func(at int, p netip.Prefix) {
 		if first, ok := n.find(p.Addr(), p.Bits()); ok && first < at {
-			dead.add(lineAt(n.text, at), "%s never matches because it is contained in %s on line %d: move it above that line", n.keyAt(at), n.keyAt(first), lineAt(n.text, first))
+			warnings.add(lineAt(n.text, at), "%s never matches because it is contained in %s on line %d: move it above that line", n.keyAt(at), n.keyAt(first), lineAt(n.text, first))
 		}
 	})
 }
 
 // find returns the offset of the first entry that contains a and has a prefix length of at most maxBits.
-func (n *nets) find(a netip.Addr, most int) (first int, found bool) {
+func (n *nets) find(a netip.Addr, limit int) (first int, found bool) {
 	a = a.Unmap().WithZone("")
 	lengths := n.lengths6
 	if a.Is4() {
 		lengths = n.lengths4
 	}
-	var room, other [32]byte
+	var buf, other [32]byte
 	for _, bits := range lengths {
-		if int(bits) > most {
+		if int(bits) > limit {
 			break
 		}
 		p, _ := a.Prefix(int(bits))
-		key := appendNetworkKey(room[:0], p)
+		key := appendNetworkKey(buf[:0], p)
 		if _, at, ok := n.probe(key, maphash.Bytes(n.seed, key), other[:0]); ok && (!found || at < first) {
 			first, found = at, true
 		}
@@ -114,18 +114,18 @@ func (n *nets) find(a netip.Addr, most int) (first int, found bool) {
 }
 
 // lookUp implements content.
-func (n *nets) lookUp(q Question) (Answer, bool) {
+func (n *nets) lookUp(q Query) (Result, bool) {
 	a, err := netip.ParseAddr(q.Key)
 	if err != nil {
-		return Answer{}, false
+		return Result{}, false
 	}
 	at, ok := n.find(a, 128)
 	if !ok {
-		return Answer{}, false
+		return Result{}, false
 	}
 	_, entry, _, _ := nextEntry(n.text, at, n.o.Single)
 	_, text, _ := splitEntry(bytes.TrimLeft(entry, " \t"), "")
-	out := Answer{Text: stripComment(string(text))}
+	out := Result{Text: stripComment(string(text))}
 	if q.Explain {
 		out.Key, out.Line = n.keyAt(at), lineAt(n.text, at)
 	}
@@ -192,9 +192,9 @@ func parseNetwork(text string) (netip.Prefix, error) {
 type networkMatcher struct{ net netip.Prefix }
 
 // match implements matcher.
-func (w networkMatcher) match(key string) (groups []string, ok bool) {
+func (m networkMatcher) match(key string) (groups []string, ok bool) {
 	a, err := netip.ParseAddr(key)
-	return nil, err == nil && w.net.Contains(a.Unmap().WithZone(""))
+	return nil, err == nil && m.net.Contains(a.Unmap().WithZone(""))
 }
 
-func (w networkMatcher) groups() int { return 0 }
+func (m networkMatcher) groups() int { return 0 }

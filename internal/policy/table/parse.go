@@ -21,7 +21,7 @@ type Options struct {
 	Tag string
 	// Subdomains makes a domain also match its subdomains.
 	Subdomains bool
-	// Find lists the fallback key forms to try, as defined by Stands. Nil selects the order of tryFallbacks.
+	// Find lists the fallback key forms to try, as defined by FallbackKeys. Nil selects the order of tryFallbacks.
 	Find []string
 	// Locals makes the bare local-part of an address a key too.
 	Locals bool
@@ -31,47 +31,47 @@ type Options struct {
 
 // content is the parsed form of a file.
 type content interface {
-	lookUp(q Question) (Answer, bool)
+	lookUp(q Query) (Result, bool)
 	size() int
 }
 
-// parse parses the text of a file. wrong lists invalid lines and dead lists ineffective ones. The table works
+// parse parses the text of a file. errs lists invalid lines and dead lists ineffective ones. The table works
 // without both.
-func parse(text []byte, o Options) (c content, wrong, dead faults) {
+func parse(text []byte, o Options) (c content, errs, warnings errorCollector) {
 	switch o.Form {
 	case Nets:
-		c = parseNets(text, o, &wrong, &dead)
+		c = parseNets(text, o, &errs, &warnings)
 	case Patterns:
-		c = parsePatterns(text, &wrong)
+		c = parsePatterns(text, &errs)
 	default:
-		c = parseEntries(text, o, &wrong, &dead)
+		c = parseEntries(text, o, &errs, &warnings)
 	}
-	return c, wrong, dead
+	return c, errs, warnings
 }
 
 // Pairs builds a table from text such as "a.example=mail.a.example b.example=…". A colon may replace the
 // equals sign.
 func Pairs(text string, o Options) (Table, error) {
 	var b strings.Builder
-	var wrong faults
+	var errs errorCollector
 	n := 0
 	for word := range strings.FieldsSeq(text) {
 		n++
-		cut := strings.IndexAny(word, "=:")
-		if cut <= 0 { // the item may be a secret, so the message omits it
-			wrong.add(0, "item %d is not a key=value pair", n)
+		sep := strings.IndexAny(word, "=:")
+		if sep <= 0 { // the item may be a secret, so the message omits it
+			errs.add(0, "item %d is not a key=value pair", n)
 			continue
 		}
-		b.WriteString(quoteKey(word[:cut]) + " " + word[cut+1:] + "\n")
+		b.WriteString(quoteKey(word[:sep]) + " " + word[sep+1:] + "\n")
 	}
-	if len(wrong.list) > 0 {
-		return nil, wrong.forFile("pairs")
+	if len(errs.list) > 0 {
+		return nil, errs.forFile("pairs")
 	}
-	c, wrong, dead := parse([]byte(b.String()), o)
-	if len(wrong.list) > 0 {
-		return nil, wrong.forFile("pairs")
+	c, errs, warnings := parse([]byte(b.String()), o)
+	if len(errs.list) > 0 {
+		return nil, errs.forFile("pairs")
 	}
-	return constant{c, dead.forFile("")}, nil
+	return constant{c, warnings.forFile("")}, nil
 }
 
 // quoteKey quotes a key, so that none of its characters is parsed as a separator or a comment.
@@ -82,21 +82,21 @@ func quoteKey(key string) string {
 // constant is a table without a file.
 type constant struct {
 	content
-	dead Faults
+	dead LineErrors
 }
 
 // Dead is like File.Dead. The faults name no file, and count each pair as a line.
-func (c constant) Dead() Faults { return c.dead }
+func (c constant) Dead() LineErrors { return c.dead }
 
 // Lookup implements Table.
-func (c constant) Lookup(q Question) (Answer, bool, error) {
+func (c constant) Lookup(q Query) (Result, bool, error) {
 	a, ok := c.lookUp(q)
 	a.File, a.Line = "", 0
 	return a, ok, nil
 }
 
-// Look implements Table. The table never changes.
-func (constant) Look() error { return nil }
+// Poll implements Table. The table never changes.
+func (constant) Poll() error { return nil }
 
 // Fresh implements Table.
 func (constant) Fresh() bool { return true }

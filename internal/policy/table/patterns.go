@@ -9,8 +9,8 @@ import (
 )
 
 // parsePatterns parses a file of regular expressions.
-func parsePatterns(text []byte, wrong *faults) content {
-	return parseRules(text, false, wrong, compilePattern)
+func parsePatterns(text []byte, errs *errorCollector) content {
+	return parseRules(text, false, errs, compilePattern)
 }
 
 // pattern is a regular expression.
@@ -64,13 +64,13 @@ func compilePattern(source, flags string) (matcher, error) {
 		source = "(?" + set + ")" + source
 	}
 	re, err := regexp.Compile(source)
-	var wrong *syntax.Error
-	if !errors.As(err, &wrong) {
+	var errs *syntax.Error
+	if !errors.As(err, &errs) {
 		return pattern{re}, err
 	}
-	what := fmt.Sprintf("invalid regular expression: %s: %s", wrong.Code, wrong.Expr)
-	if strings.HasPrefix(wrong.Expr, "(?") || wrong.Code == syntax.ErrInvalidEscape {
-		what += "; lookahead, lookbehind and backreferences are not supported: add a separate rule above this one, or enclose it in if /…/ and endif"
+	message := fmt.Sprintf("invalid regular expression: %s: %s", errs.Code, errs.Expr)
+	if strings.HasPrefix(errs.Expr, "(?") || errs.Code == syntax.ErrInvalidEscape {
+		message += "; lookahead, lookbehind and backreferences are not supported: add a separate rule above this one, or enclose it in if /…/ and endif"
 	}
-	return nil, errors.New(what)
+	return nil, errors.New(message)
 }

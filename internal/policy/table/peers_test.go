@@ -33,14 +33,14 @@ func postmap(t *testing.T, kind, text string, keys ...string) map[string]string 
 			t.Fatalf("postmap: %v\n%s", err, out)
 		}
 	}
-	said := map[string]string{}
+	got := map[string]string{}
 	for _, key := range keys {
 		out, err := exec.CommandContext(t.Context(), program, "-c", dir, "-q", key, kind+":"+path).Output()
-		if said[key] = strings.TrimSuffix(string(out), "\n"); err != nil {
-			said[key] = "-"
+		if got[key] = strings.TrimSuffix(string(out), "\n"); err != nil {
+			got[key] = "-"
 		}
 	}
-	return said
+	return got
 }
 
 const keysOfPostfix = `# transport(5), virtual(5), access(5) and sasl_passwd

@@ -50,7 +50,7 @@ func hasConditions(text []byte) bool {
 
 // parseRules parses a file of ordered rules, using compile to build each matcher. If single is true, each line
 // is an entry, even if it starts with white space.
-func parseRules(text []byte, single bool, wrong *faults, compile func(pattern, flags string) (matcher, error)) rules {
+func parseRules(text []byte, single bool, errs *errorCollector, compile func(pattern, flags string) (matcher, error)) rules {
 	var rs rules
 	var open []int
 	number, counted := 1, 0
@@ -70,7 +70,7 @@ func parseRules(text []byte, single bool, wrong *faults, compile func(pattern, f
 		l := string(entry)
 		if strings.EqualFold(l, "endif") {
 			if len(open) == 0 {
-				wrong.addSkipped(number, entry, errEndif)
+				errs.addSkipped(number, entry, errEndif)
 				continue
 			}
 			rs[open[len(open)-1]].end = len(rs)
@@ -79,7 +79,7 @@ func parseRules(text []byte, single bool, wrong *faults, compile func(pattern, f
 		}
 		r, err := parseRule(l, compile)
 		if err != nil {
-			wrong.addSkipped(number, entry, err)
+			errs.addSkipped(number, entry, err)
 			if r.end == 0 {
 				continue
 			}
@@ -92,7 +92,7 @@ func parseRules(text []byte, single bool, wrong *faults, compile func(pattern, f
 	}
 	for _, i := range open {
 		rs[i].end = len(rs)
-		wrong.addSkipped(rs[i].line, []byte("if "), errIf)
+		errs.addSkipped(rs[i].line, []byte("if "), errIf)
 	}
 	return rs
 }
@@ -208,7 +208,7 @@ func parseReplacement(text string, groups int, not bool) (all []piece, err error
 func (rs rules) size() int { return len(rs) }
 
 // lookUp implements content. It matches only the key as given, without fallback keys.
-func (rs rules) lookUp(q Question) (Answer, bool) {
+func (rs rules) lookUp(q Query) (Result, bool) {
 	for i := 0; i < len(rs); {
 		r := &rs[i]
 		groups, ok := r.match(q.Key)
@@ -218,7 +218,7 @@ func (rs rules) lookUp(q Question) (Answer, bool) {
 		case ok == r.not || r.end > 0:
 			i++
 		default:
-			a := Answer{Text: r.literal}
+			a := Result{Text: r.literal}
 			if r.text != nil {
 				a.Text = expandReplacement(r.text, groups, q.Mark)
 			}
@@ -228,7 +228,7 @@ func (rs rules) lookUp(q Question) (Answer, bool) {
 			return a, true
 		}
 	}
-	return Answer{}, false
+	return Result{}, false
 }
 
 // contains reports whether key is in the set. The first matching line decides, and one with ! excludes the
@@ -236,11 +236,11 @@ func (rs rules) lookUp(q Question) (Answer, bool) {
 func (rs rules) contains(key string) bool {
 	for i := 0; i < len(rs); {
 		r := &rs[i]
-		_, fits := r.match(key)
+		_, matches := r.match(key)
 		switch {
-		case r.end > 0 && fits == r.not:
+		case r.end > 0 && matches == r.not:
 			i = r.end
-		case r.end == 0 && fits:
+		case r.end == 0 && matches:
 			return !r.not
 		default:
 			i++

@@ -28,8 +28,8 @@ func TestSpreadsheetLinesAreReported(t *testing.T) {
 }
 
 func TestQuotedCellIsReported(t *testing.T) {
-	dead := open(t, "a\t\"REJECT no, thanks\"\nb\t\"|/bin/cat x\"\nc\t\"U:c\" \"P:d\"\nd \"text\"\n", Options{}).Dead()
-	if len(dead) != 1 || dead[0].Line != 1 {
-		t.Errorf("warnings = %v, want one for line 1", dead)
+	warnings := open(t, "a\t\"REJECT no, thanks\"\nb\t\"|/bin/cat x\"\nc\t\"U:c\" \"P:d\"\nd \"text\"\n", Options{}).Warnings()
+	if len(warnings) != 1 || warnings[0].Line != 1 {
+		t.Errorf("warnings = %v, want one for line 1", warnings)
 	}
 }

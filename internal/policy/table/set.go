@@ -21,7 +21,7 @@ func (s Set) Contains(a netip.Addr) bool {
 type Names struct{ *File }
 
 // Contains reports whether text is in the set.
-func (s Names) Contains(text string) bool {
-	e, ok := s.current.Load().content.(*entries)
+func (n Names) Contains(text string) bool {
+	e, ok := n.current.Load().content.(*entries)
 	return ok && e.contains(text)
 }

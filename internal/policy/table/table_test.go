@@ -35,7 +35,7 @@ func open(t testing.TB, text string, o Options) *File {
 // lookupText returns the value for a key, "-" if it is not found, or the error.
 func lookupText(t testing.TB, table Table, key string, whole bool) string {
 	t.Helper()
-	a, ok, err := table.Lookup(Question{Key: key, Whole: whole})
+	a, ok, err := table.Lookup(Query{Key: key, Fallbacks: whole})
 	if err != nil {
 		return "error: " + err.Error()
 	}
@@ -113,16 +113,16 @@ func TestEntrySyntax(t *testing.T) {
 			t.Errorf("%q: got %q, want %q", key, got, want)
 		}
 	}
-	a, _, _ := table.Lookup(Question{Key: "x@night shift", Explain: true})
+	a, _, _ := table.Lookup(Query{Key: "x@night shift", Explain: true})
 	if a.Line != 0 {
 		t.Errorf("Lookup() of a missing key = %+v, want no line", a)
 	}
-	a, _, _ = table.Lookup(Question{Key: "ALONE", Explain: true})
+	a, _, _ = table.Lookup(Query{Key: "ALONE", Explain: true})
 	if a.Line != 18 || a.Key != "alone" || a.File != table.path {
 		t.Errorf("Lookup(ALONE) = %+v, want the key alone on line 18 of the file", a)
 	}
-	if dead := table.Dead().Error(); !strings.Contains(dead, "table:20: duplicate key twice is ignored: the entry on line 19 takes precedence") {
-		t.Errorf("Dead() = %s, want the duplicate key on line 20", dead)
+	if warnings := table.Warnings().Error(); !strings.Contains(warnings, "table:20: duplicate key twice is ignored: the entry on line 19 takes precedence") {
+		t.Errorf("Dead() = %s, want the duplicate key on line 20", warnings)
 	}
 }
 
@@ -136,8 +136,8 @@ func TestNets(t *testing.T) {
 			t.Errorf("%q: got %q, want %q", key, got, want)
 		}
 	}
-	if dead := table.Dead().Error(); !strings.HasSuffix(dead, "table:8: 10.1.2.0/24 never matches because it is contained in 10.1 on line 4: move it above that line") {
-		t.Errorf("Dead() = %s, want the shadowed network on line 8", dead)
+	if warnings := table.Warnings().Error(); !strings.HasSuffix(warnings, "table:8: 10.1.2.0/24 never matches because it is contained in 10.1 on line 4: move it above that line") {
+		t.Errorf("Dead() = %s, want the shadowed network on line 8", warnings)
 	}
 	table = open(t, "if 10.0.0.0/8\n!10.1.0.0/16 other\n10.1.2.0/24 inner\nendif\n", Options{Form: Nets})
 	for key, want := range map[string]string{"10.2.0.1": "other", "10.1.2.1": "inner", "10.1.3.1": "-", "11.0.0.1": "-"} {
@@ -208,13 +208,13 @@ func TestErrorsHaveLineAndFix(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{"/^ann@/ REJECT\n": "form: patterns", "10.0.0.0/8 OK\n": "form: nets"} {
-		if dead := open(t, text, Options{}).Dead().Error(); !strings.Contains(dead, want) {
-			t.Errorf("%s: Dead() = %s, want %q", text, dead, want)
+		if warnings := open(t, text, Options{}).Warnings().Error(); !strings.Contains(warnings, want) {
+			t.Errorf("%s: Dead() = %s, want %q", text, warnings, want)
 		}
 	}
-	many := open(t, strings.Repeat("a x\n", 100), Options{}).Dead()
-	if len(many) != maxFaults+1 || !strings.Contains(many[maxFaults].What, "79 more lines") {
-		t.Errorf("Dead() = %v, want 20 faults and a count of 79 more", many)
+	errs := open(t, strings.Repeat("a x\n", 100), Options{}).Warnings()
+	if len(errs) != maxErrors+1 || !strings.Contains(errs[maxErrors].Message, "79 more lines") {
+		t.Errorf("Dead() = %v, want 20 faults and a count of 79 more", errs)
 	}
 }
 
@@ -265,7 +265,7 @@ func TestInvalidLinesAreSkipped(t *testing.T) {
 		}
 		var skipped []string
 		for _, f := range table.Skipped() {
-			skipped = append(skipped, fmt.Sprint(f.Line, map[bool]string{true: "!", false: "-"}[f.Refuses]))
+			skipped = append(skipped, fmt.Sprint(f.Line, map[bool]string{true: "!", false: "-"}[f.Rejects]))
 		}
 		if got := strings.ReplaceAll(strings.Join(skipped, ","), " ", ""); got != strings.ReplaceAll(x.skipped, " ", ",") {
 			t.Errorf("%s: skipped are %s, want %s: %v", name, got, x.skipped, table.Skipped())
@@ -292,7 +292,7 @@ endif
 			t.Errorf("%q: got %q, want %q", key, got, want)
 		}
 	}
-	a, _, _ := table.Lookup(Question{Key: "support-1@corp.example", Explain: true, Mark: func(s string) string { return "<" + s + ">" }})
+	a, _, _ := table.Lookup(Query{Key: "support-1@corp.example", Explain: true, Mark: func(s string) string { return "<" + s + ">" }})
 	if a.Text != "tickets+<1>@corp.example, <1>x <1> $1" || a.Line != 3 || a.Key != `^support-([0-9]+)@corp\.example$` {
 		t.Errorf("Lookup() = %+v, want marked groups from the pattern on line 3", a)
 	}

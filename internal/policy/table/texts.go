@@ -13,15 +13,15 @@ func (f *File) Texts(visit func(line int, text string) bool) {
 
 // Values yields the values that File.Texts visits, for any table that is held in memory. For pairs, File is ""
 // and each pair counts as a line.
-func Values(t Table) iter.Seq[Answer] {
-	return func(yield func(Answer) bool) {
+func Values(t Table) iter.Seq[Result] {
+	return func(yield func(Result) bool) {
 		var files []*File
 		switch t := t.(type) {
 		case constant:
-			visitTexts(t.content, func(line int, text string) bool { return yield(Answer{Text: text, Line: line}) })
+			visitTexts(t.content, func(line int, text string) bool { return yield(Result{Text: text, Line: line}) })
 		case *File:
 			files = append(files, t)
-		case *Later:
+		case *Lazy:
 			files = append(files, t.file.Load())
 		case *Domains:
 			files = t.loadedFiles()
@@ -30,7 +30,7 @@ func Values(t Table) iter.Seq[Answer] {
 		for _, f := range files {
 			if more && f != nil {
 				f.Texts(func(line int, text string) bool {
-					more = yield(Answer{Text: text, File: f.path, Line: line})
+					more = yield(Result{Text: text, File: f.path, Line: line})
 					return more
 				})
 			}

@@ -81,8 +81,8 @@ func isControl(r rune) bool {
 	return r < ' ' || r >= 0x7f && r < 0xa0 || r == '\u2028' || r == '\u2029'
 }
 
-// Foreign reports whether text contains taint markers.
-func Foreign(text string) bool { return strings.ContainsFunc(text, isMarker) }
+// IsTainted reports whether text contains taint markers.
+func IsTainted(text string) bool { return strings.ContainsFunc(text, isMarker) }
 
 // Plain returns text with each marker replaced by its original character.
 func Plain(text string) string {
@@ -98,7 +98,7 @@ const markerLeadByte = 0xf3
 // ParseAddress is like mail.ParseAddress, but treats tainted characters as data in the local-part or domain,
 // never as syntax.
 func ParseAddress(text string) (mail.Address, error) {
-	if !Foreign(text) {
+	if !IsTainted(text) {
 		return mail.ParseAddress(text)
 	}
 	at, quoted := -1, false
@@ -156,7 +156,7 @@ func Path(text string) (string, error) {
 		return "", ErrPath
 	}
 	for part := range strings.SplitSeq(text, "/") {
-		if Foreign(part) && strings.Trim(Plain(part), ".") == "" {
+		if IsTainted(part) && strings.Trim(Plain(part), ".") == "" {
 			return "", ErrPath
 		}
 	}
@@ -166,14 +166,14 @@ func Path(text string) (string, error) {
 // Command converts text with markers to a command line of optionally quoted words. Words with markers are
 // quoted, so that tainted input stays within its word.
 func Command(text string) string {
-	if !Foreign(text) {
+	if !IsTainted(text) {
 		return text
 	}
 	var words []string
 	for rest := strings.TrimLeft(text, " \t"); rest != ""; rest = strings.TrimLeft(rest, " \t") {
 		end := wordEnd(rest)
 		word := rest[:end]
-		if rest = rest[end:]; Foreign(word) {
+		if rest = rest[end:]; IsTainted(word) {
 			word = quoteWord(word)
 		}
 		words = append(words, word)

@@ -116,15 +116,15 @@ func replaceMatches(text string, pattern *regexp.Regexp, by string) (string, err
 // plain only by its markers.
 func markedOffsets(plain, text string) []int {
 	at := make([]int, len(plain)+1)
-	there := 0
+	offset := 0
 	for i := 0; i < len(plain); {
 		_, n := utf8.DecodeRuneInString(plain[i:])
 		for j := range n {
-			at[i+j] = there
+			at[i+j] = offset
 		}
-		_, m := utf8.DecodeRuneInString(text[there:])
-		i, there = i+n, there+m
+		_, m := utf8.DecodeRuneInString(text[offset:])
+		i, offset = i+n, offset+m
 	}
-	at[len(plain)] = there
+	at[len(plain)] = offset
 	return at
 }

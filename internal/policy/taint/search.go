@@ -11,32 +11,32 @@ import (
 func Trim(text string) string {
 	plain := Plain(text)
 	left := utf8.RuneCountInString(plain) - utf8.RuneCountInString(strings.TrimLeftFunc(plain, unicode.IsSpace))
-	kept := utf8.RuneCountInString(strings.TrimSpace(plain))
-	return string([]rune(text)[left : left+kept])
+	length := utf8.RuneCountInString(strings.TrimSpace(plain))
+	return string([]rune(text)[left : left+length])
 }
 
 // findRanges returns the start and end of up to n occurrences of what in text, or of all if n is negative.
-func findRanges(text, what []rune, n int) [][2]int {
+func findRanges(text, substr []rune, n int) [][2]int {
 	var found [][2]int
-	for i := 0; i+len(what) <= len(text) && (n < 0 || len(found) < n); {
-		if !slices.Equal(text[i:i+len(what)], what) {
+	for i := 0; i+len(substr) <= len(text) && (n < 0 || len(found) < n); {
+		if !slices.Equal(text[i:i+len(substr)], substr) {
 			i++
 			continue
 		}
-		found = append(found, [2]int{i, i + len(what)})
-		i += max(len(what), 1)
+		found = append(found, [2]int{i, i + len(substr)})
+		i += max(len(substr), 1)
 	}
 	return found
 }
 
 // Replace is like strings.Replace, but ignores markers when searching and preserves them in the result.
-func Replace(text, what, by string, n int) string {
-	marked, with := []rune(text), []rune(by)
+func Replace(text, substr, by string, n int) string {
+	marked, replacement := []rune(text), []rune(by)
 	var out []rune
 	last := 0
-	for _, cut := range findRanges([]rune(Plain(text)), []rune(what), n) {
-		out = append(append(out, marked[last:cut[0]]...), with...)
-		last = cut[1]
+	for _, match := range findRanges([]rune(Plain(text)), []rune(substr), n) {
+		out = append(append(out, marked[last:match[0]]...), replacement...)
+		last = match[1]
 	}
 	return string(append(out, marked[last:]...))
 }
@@ -52,9 +52,9 @@ func Split(text, by string, n int) []string {
 	marked := []rune(text)
 	var parts []string
 	last := 0
-	for _, cut := range findRanges([]rune(Plain(text)), []rune(by), n) {
-		parts = append(parts, string(marked[last:cut[0]]))
-		last = cut[1]
+	for _, match := range findRanges([]rune(Plain(text)), []rune(by), n) {
+		parts = append(parts, string(marked[last:match[0]]))
+		last = match[1]
 	}
 	return append(parts, string(marked[last:]))
 }

@@ -17,36 +17,36 @@ import (
 func TestLimitAppliesPerClient(t *testing.T) {
 	c := NewLimit(2)
 	at := func(a string) string { return AddrKey(netip.MustParseAddr(a)) }
-	first, ok := c.Enter(at("2001:db8::1"))
-	if _, second := c.Enter(at("2001:db8::2")); !ok || !second {
+	first, ok := c.Acquire(at("2001:db8::1"))
+	if _, second := c.Acquire(at("2001:db8::2")); !ok || !second {
 		t.Fatal("Enter() refused a client within its limit")
 	}
-	if _, third := c.Enter(at("2001:db8::3")); third {
+	if _, third := c.Acquire(at("2001:db8::3")); third {
 		t.Error("Enter() admitted a third address of the same /64")
 	}
-	if _, other := c.Enter(at("2001:db8:0:1::1")); !other {
+	if _, other := c.Acquire(at("2001:db8:0:1::1")); !other {
 		t.Error("Enter() refused a different client")
 	}
 	first()
 	first()
-	if _, again := c.Enter(at("2001:db8::1")); !again {
+	if _, again := c.Acquire(at("2001:db8::1")); !again {
 		t.Error("Enter() refused a client after leave")
 	}
-	if _, more := c.Enter(at("2001:db8::1")); more {
+	if _, more := c.Acquire(at("2001:db8::1")); more {
 		t.Error("calling leave twice freed two slots")
 	}
 	c.Set(3)
-	if _, more := c.Enter(at("2001:db8::1")); !more {
+	if _, more := c.Acquire(at("2001:db8::1")); !more {
 		t.Error("Enter() ignored the raised limit")
 	}
 }
 
 // port is a limited listener whose accepted connections arrive on taken.
 type port struct {
-	t       *testing.T
-	address string
-	taken   chan net.Conn
-	bounded *Listener
+	t        *testing.T
+	address  string
+	accepted chan net.Conn
+	bounded  *Listener
 }
 
 func open(t *testing.T, o Options) *port {
@@ -64,7 +64,7 @@ func open(t *testing.T, o Options) *port {
 			if err != nil {
 				return
 			}
-			p.taken <- conn
+			p.accepted <- conn
 		}
 	}()
 	return p
@@ -91,50 +91,50 @@ func (p *port) closed(conn net.Conn) {
 
 // A connection beyond the client's limit is closed. A new one is accepted once the client is below it.
 func TestListenerLimitsConnectionsPerClient(t *testing.T) {
-	p := open(t, Options{Most: 10, Each: 1})
+	p := open(t, Options{MaxTotal: 10, MaxPerClient: 1})
 	p.dial("127.0.0.1")
-	first := <-p.taken
+	first := <-p.accepted
 	p.closed(p.dial("127.0.0.1"))
 	p.dial("127.0.0.2")
-	<-p.taken
+	<-p.accepted
 	_ = first.Close()
 	_ = first.Close()
 	p.dial("127.0.0.1")
-	<-p.taken
+	<-p.accepted
 	p.bounded.SetLimits(10, 2)
 	p.dial("127.0.0.1")
-	<-p.taken
+	<-p.accepted
 }
 
 // At the total limit, the oldest connection of the busiest client is closed to admit another client.
 func TestListenerEvictsBusiestClient(t *testing.T) {
-	p := open(t, Options{Most: 4})
+	p := open(t, Options{MaxTotal: 4})
 	p.dial("127.0.0.3")
-	<-p.taken
+	<-p.accepted
 	var busy []net.Conn
 	for range 3 {
 		busy = append(busy, p.dial("127.0.0.1"))
-		<-p.taken
+		<-p.accepted
 	}
 	p.closed(p.dial("127.0.0.1")) // the busiest client cannot evict its own connections
 	p.dial("127.0.0.2")
-	<-p.taken
+	<-p.accepted
 	p.closed(busy[0])
 	p.closed(p.dial("127.0.0.2")) // it would have more than the busiest client has left
 	p.dial("127.0.0.4")
-	<-p.taken
+	<-p.accepted
 	p.closed(busy[1])
 	p.dial("127.0.0.5") // evicts one of four clients with one connection each
-	<-p.taken
+	<-p.accepted
 }
 
 func TestListenerClosesConnectionsWhenOutOfDescriptors(t *testing.T) {
-	crowded := true
-	p := open(t, Options{Most: 4, Guard: Guard{Crowded: func(net.Conn) bool { return crowded }}})
+	overloaded := true
+	p := open(t, Options{MaxTotal: 4, Guard: Guard{Overloaded: func(net.Conn) bool { return overloaded }}})
 	p.closed(p.dial("127.0.0.1"))
-	crowded = false
+	overloaded = false
 	p.dial("127.0.0.1")
-	<-p.taken
+	<-p.accepted
 }
 
 // A Unix socket client is identified by its user ID.
@@ -149,8 +149,8 @@ func TestUnixClientIsKeyedByUserID(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if who := ConnKey(c); len(who) < len("account 0") || who[:8] != "account " {
-		t.Errorf("ConnKey() = %q, want \"account UID\"", who)
+	if key := ConnKey(c); len(key) < len("account 0") || key[:8] != "account " {
+		t.Errorf("ConnKey() = %q, want \"account UID\"", key)
 	}
 }
 

@@ -13,15 +13,15 @@ type Limit struct {
 func NewLimit(limit int) *Limit { return &Limit{limit: limit, active: map[string]int{}} }
 
 // Set changes the limit. Operations already admitted are not affected.
-func (l *Limit) Set(most int) {
+func (l *Limit) Set(limit int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.limit = most
+	l.limit = limit
 }
 
-// Enter admits one more operation for client, or returns false if the client is at its limit. Call leave when
+// Acquire admits one more operation for client, or returns false if the client is at its limit. Call leave when
 // the operation ends; repeated calls have no effect.
-func (l *Limit) Enter(client string) (leave func(), ok bool) {
+func (l *Limit) Acquire(client string) (release func(), ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.active[client] >= l.limit {

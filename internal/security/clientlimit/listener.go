@@ -16,18 +16,18 @@ import (
 type Options struct {
 	// Name identifies the port in logs and metrics.
 	Name string
-	// Most limits the total number of connections and Each the number per client. An Each of 0 means no
+	// MaxTotal limits the total number of connections and MaxPerClient the number per client. An MaxPerClient of 0 means no
 	// per-client limit.
-	Most, Each int
+	MaxTotal, MaxPerClient int
 	Guard
 }
 
 // Guard holds the settings that all of a node's ports share.
 type Guard struct {
-	// Crowded reports whether the process is too short of file descriptors to serve a new connection. It may
+	// Overloaded reports whether the process is too short of file descriptors to serve a new connection. It may
 	// be nil.
-	Crowded func(net.Conn) bool
-	Log     *slog.Logger
+	Overloaded func(net.Conn) bool
+	Log        *slog.Logger
 	// Meter may be nil.
 	Meter metric.Meter
 }
@@ -59,10 +59,10 @@ func Listen(l net.Listener, o Options) *Listener {
 }
 
 // SetLimits changes the total and per-client limits. Existing connections stay open.
-func (l *Listener) SetLimits(most, each int) {
+func (l *Listener) SetLimits(limit, perClient int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.o.Most, l.o.Each = most, each
+	l.o.MaxTotal, l.o.MaxPerClient = limit, perClient
 }
 
 // Accept implements net.Listener.
@@ -73,13 +73,13 @@ func (l *Listener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		c := &connection{Conn: conn, from: ConnKey(conn), listener: l}
-		if l.o.Crowded != nil && l.o.Crowded(conn) {
+		if l.o.Overloaded != nil && l.o.Overloaded(conn) {
 			l.closeExcess(c, "files")
 			continue
 		}
-		out, why := l.admit(c)
+		out, reason := l.admit(c)
 		if out != nil {
-			l.closeExcess(out, why)
+			l.closeExcess(out, reason)
 		}
 		if out != c {
 			return c, nil
@@ -89,13 +89,13 @@ func (l *Listener) Accept() (net.Conn, error) {
 
 // admit registers a new connection if the limits allow it. out is the connection that the caller must close: c
 // itself, one evicted in its favor, or nil. why is the reason label.
-func (l *Listener) admit(c *connection) (out *connection, why string) {
+func (l *Listener) admit(c *connection) (out *connection, reason string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.o.Each > 0 && len(l.clients[c.from]) >= l.o.Each {
+	if l.o.MaxPerClient > 0 && len(l.clients[c.from]) >= l.o.MaxPerClient {
 		return c, "client"
 	}
-	if l.total >= l.o.Most {
+	if l.total >= l.o.MaxTotal {
 		busiest := c.from
 		for client, has := range l.clients {
 			if len(has) > len(l.clients[busiest]) {
@@ -127,16 +127,16 @@ func (l *Listener) removeLocked(c *connection) {
 }
 
 // closeExcess closes a connection that exceeds a limit, counts it and logs a rate-limited warning.
-func (l *Listener) closeExcess(c *connection, why string) {
+func (l *Listener) closeExcess(c *connection, reason string) {
 	_ = c.Conn.Close()
 	if l.closed != nil {
-		l.closed.Add(context.Background(), 1, metric.WithAttributes(attribute.String("port", l.o.Name), attribute.String("reason", why)))
+		l.closed.Add(context.Background(), 1, metric.WithAttributes(attribute.String("port", l.o.Name), attribute.String("reason", reason)))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.o.Log != nil && time.Since(l.lastWarning) >= logEvery {
 		l.lastWarning = time.Now()
-		l.o.Log.Warn("closing connections because a connection limit was reached", "port", l.o.Name, "reason", why, "client", c.from, "has", len(l.clients[c.from]), "all", l.total)
+		l.o.Log.Warn("closing connections because a connection limit was reached", "port", l.o.Name, "reason", reason, "client", c.from, "has", len(l.clients[c.from]), "all", l.total)
 	}
 }
 

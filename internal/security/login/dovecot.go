@@ -37,7 +37,7 @@ func NewDovecot(servers []string) *Dovecot {
 	return d
 }
 
-// Close implements BackEnd.
+// Close implements Backend.
 func (d *Dovecot) Close() error {
 	l := <-d.state
 	if l.conn != nil {
@@ -48,9 +48,9 @@ func (d *Dovecot) Close() error {
 	return nil
 }
 
-// Check implements BackEnd. Dovecot may return a different user name. If it returns the same one, it may still
+// Check implements Backend. Dovecot may return a different user name. If it returns the same one, it may still
 // ignore part of it, so the account name is probed.
-func (d *Dovecot) Check(ctx context.Context, a Attempt) (Answer, error) {
+func (d *Dovecot) Check(ctx context.Context, a Attempt) (Result, error) {
 	x, err := d.verify(ctx, a)
 	if err == nil && x.Login != "" && Fold(x.Login) == Fold(a.Login) {
 		x, err = d.resolveAccount(ctx, a, x.Login, d.verify)
@@ -60,20 +60,20 @@ func (d *Dovecot) Check(ctx context.Context, a Attempt) (Answer, error) {
 
 // verify sends one authentication request. It retries once if the connection closes first, because Dovecot
 // closes all connections when it reloads.
-func (d *Dovecot) verify(ctx context.Context, a Attempt) (Answer, error) {
-	for again := false; ; again = true {
+func (d *Dovecot) verify(ctx context.Context, a Attempt) (Result, error) {
+	for retried := false; ; retried = true {
 		c, err := d.connection(ctx)
 		if err != nil {
-			return Answer{}, err
+			return Result{}, err
 		}
 		fields, err := c.request(ctx, formatAuthRequest(a))
 		switch {
 		case err == nil:
 			return parseReply(fields, a)
 		case ctx.Err() != nil:
-			return Answer{}, fmt.Errorf("%s: timed out waiting for a response", c.server)
-		case again:
-			return Answer{}, fmt.Errorf("%s: %w", c.server, err)
+			return Result{}, fmt.Errorf("%s: timed out waiting for a response", c.server)
+		case retried:
+			return Result{}, fmt.Errorf("%s: %w", c.server, err)
 		}
 	}
 }
@@ -82,7 +82,7 @@ func (d *Dovecot) verify(ctx context.Context, a Attempt) (Answer, error) {
 // waiting, it returns that error, so that a hung server does not delay each waiter in turn.
 func (d *Dovecot) connection(ctx context.Context) (*dovecotConn, error) {
 	var l connState
-	begun := time.Now()
+	start := time.Now()
 	select {
 	case l = <-d.state:
 	case <-ctx.Done():
@@ -92,7 +92,7 @@ func (d *Dovecot) connection(ctx context.Context) (*dovecotConn, error) {
 	if l.conn != nil && !l.conn.isClosed() {
 		return l.conn, nil
 	}
-	if l.err != nil && l.failed.After(begun) {
+	if l.err != nil && l.failed.After(start) {
 		return nil, l.err
 	}
 	l = connState{}
@@ -116,13 +116,13 @@ func formatAuthRequest(a Attempt) string {
 	if a.Client.IsValid() {
 		client = "\trip=" + a.Client.String()
 	}
-	word := base64.StdEncoding.EncodeToString([]byte("\x00" + a.Login + "\x00" + a.Password))
-	return "PLAIN\tservice=smtp\tsecured\tnologin" + client + "\tresp=" + word
+	credentials := base64.StdEncoding.EncodeToString([]byte("\x00" + a.Login + "\x00" + a.Password))
+	return "PLAIN\tservice=smtp\tsecured\tnologin" + client + "\tresp=" + credentials
 }
 
 // parseReply converts the fields of a Dovecot response (OK or FAIL, the request ID, and parameters) to an
 // Answer or a temporary error.
-func parseReply(fields []string, a Attempt) (Answer, error) {
+func parseReply(fields []string, a Attempt) (Result, error) {
 	params := map[string]string{}
 	for _, f := range fields[2:] {
 		name, value, _ := strings.Cut(f, "=")
@@ -131,27 +131,27 @@ func parseReply(fields []string, a Attempt) (Answer, error) {
 	has := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { _, ok := params[name]; return ok })
 	}
-	why := ""
+	cause := ""
 	if reason := params["reason"]; reason != "" {
-		why = ": " + reason
+		cause = ": " + reason
 	}
 	switch code := params["code"]; {
 	case fields[0] == "OK" && has("nologin") && !has("proxy", "proxy_maybe", "host"): // nologin has a different meaning with these fields
-		return Answer{Why: "login is disabled for the account" + why}, nil
+		return Result{Reason: "login is disabled for the account" + cause}, nil
 	case fields[0] == "OK" && params["user"] != "":
-		return Answer{Login: params["user"]}, nil // Dovecot may have added a domain
+		return Result{Login: params["user"]}, nil // Dovecot may have added a domain
 	case fields[0] == "OK":
-		return Answer{Login: a.Login}, nil
+		return Result{Login: a.Login}, nil
 	case fields[0] != "FAIL":
-		return Answer{}, fmt.Errorf("Dovecot asked for more than a password, which is not supported (it replied %s)", fields[0])
+		return Result{}, fmt.Errorf("Dovecot asked for more than a password, which is not supported (it replied %s)", fields[0])
 	case has("temp") || code == "temp_fail":
-		return Answer{}, errors.New("temporary failure in Dovecot (see its log)" + why)
+		return Result{}, errors.New("temporary failure in Dovecot (see its log)" + cause)
 	case strings.HasPrefix(code, "mech_"):
-		return Answer{}, fmt.Errorf("Dovecot refused the PLAIN mechanism (%s); check the Dovecot settings \"auth_mechanisms\" and \"disable_plaintext_auth\"", code)
+		return Result{}, fmt.Errorf("Dovecot refused the PLAIN mechanism (%s); check the Dovecot settings \"auth_mechanisms\" and \"disable_plaintext_auth\"", code)
 	case has("user_disabled") || code == "user_disabled":
-		return Answer{Why: "the account is disabled" + why}, nil
+		return Result{Reason: "the account is disabled" + cause}, nil
 	case has("pass_expired") || code == "pass_expired":
-		return Answer{Why: "the password has expired" + why}, nil
+		return Result{Reason: "the password has expired" + cause}, nil
 	}
-	return Answer{}, nil
+	return Result{}, nil
 }

@@ -112,27 +112,27 @@ func (c *dovecotConn) readResponses() {
 		}
 		c.mu.Lock()
 		c.lastRead = time.Now()
-		answer := c.pending[uint32(number)]
+		response := c.pending[uint32(number)]
 		delete(c.pending, uint32(number))
 		c.mu.Unlock()
-		if answer != nil {
-			answer <- fields
+		if response != nil {
+			response <- fields
 		}
 	}
 	c.closeWithError(errEnded)
 }
 
 // closeWithError closes the connection and fails all pending requests. Later requests return why.
-func (c *dovecotConn) closeWithError(why error) {
+func (c *dovecotConn) closeWithError(reason error) {
 	_ = c.conn.Close()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.pending == nil {
 		return
 	}
-	c.closeErr = why
-	for _, answer := range c.pending {
-		close(answer)
+	c.closeErr = reason
+	for _, response := range c.pending {
+		close(response)
 	}
 	c.pending = nil
 }
@@ -146,8 +146,8 @@ func (c *dovecotConn) isClosed() bool {
 
 // request sends an AUTH request and returns the fields of its response. If it times out and the server has
 // sent nothing in the meantime, it closes the connection so that the next request reconnects.
-func (c *dovecotConn) request(ctx context.Context, question string) ([]string, error) {
-	answer, begun := make(chan []string, 1), time.Now()
+func (c *dovecotConn) request(ctx context.Context, payload string) ([]string, error) {
+	response, start := make(chan []string, 1), time.Now()
 	c.mu.Lock()
 	if c.pending == nil {
 		defer c.mu.Unlock()
@@ -155,16 +155,16 @@ func (c *dovecotConn) request(ctx context.Context, question string) ([]string, e
 	}
 	c.lastID++
 	number := c.lastID
-	c.pending[number] = answer
+	c.pending[number] = response
 	c.mu.Unlock()
 	deadline, _ := ctx.Deadline()
 	_ = c.conn.SetWriteDeadline(deadline)
-	if _, err := fmt.Fprintf(c.conn, "AUTH\t%d\t%s\n", number, question); err != nil {
+	if _, err := fmt.Fprintf(c.conn, "AUTH\t%d\t%s\n", number, payload); err != nil {
 		c.closeWithError(errEnded)
 		return nil, errEnded
 	}
 	select {
-	case fields, ok := <-answer:
+	case fields, ok := <-response:
 		if !ok {
 			return nil, errEnded
 		}
@@ -172,9 +172,9 @@ func (c *dovecotConn) request(ctx context.Context, question string) ([]string, e
 	case <-ctx.Done():
 		c.mu.Lock()
 		delete(c.pending, number)
-		silent := c.lastRead.Before(begun)
+		unresponsive := c.lastRead.Before(start)
 		c.mu.Unlock()
-		if silent && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		if unresponsive && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			c.closeWithError(errEnded)
 		}
 		return nil, ctx.Err()

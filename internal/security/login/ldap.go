@@ -20,19 +20,19 @@ type LDAP struct {
 // "uid=%u,ou=people,dc=corp,dc=example". If it is empty, the source's search must return one DN per login.
 func NewLDAP(source *ldapdir.Source, name string) *LDAP { return &LDAP{source, name} }
 
-// Close implements BackEnd.
+// Close implements Backend.
 func (l *LDAP) Close() error { return l.source.Close() }
 
-// Check implements BackEnd. It normalizes the name as the directory does (RFC 4518).
-func (l *LDAP) Check(ctx context.Context, a Attempt) (Answer, error) {
+// Check implements Backend. It normalizes the name as the directory does (RFC 4518).
+func (l *LDAP) Check(ctx context.Context, a Attempt) (Result, error) {
 	a.Login = mail.CleanLogin(a.Login)
 	entry, err := l.findDN(ctx, a.Login)
 	if err != nil || entry == "" {
-		return Answer{Why: "user not found in the directory"}, err
+		return Result{Reason: "user not found in the directory"}, err
 	}
-	fits, err := l.source.CheckPassword(ctx, entry, a.Password)
-	if err != nil || !fits {
-		return Answer{}, err
+	matches, err := l.source.CheckPassword(ctx, entry, a.Password)
+	if err != nil || !matches {
+		return Result{}, err
 	}
 	return resolveAccount(a.Login, func(name string) (bool, error) {
 		other, err := l.findDN(ctx, name)

@@ -28,22 +28,22 @@ type Attempt struct {
 	Client netip.Addr
 }
 
-// Answer is a backend's result. The zero Answer is a rejection.
-type Answer struct {
+// Result is a backend's result. The zero Result is a rejection.
+type Result struct {
 	// Login is the account name, or "" if the credentials are wrong. It omits any part that the backend
 	// ignores, such as the domain in bob@anything.
 	Login string
-	// Bare is set if the backend ignores the domain, so that bob@anything is bob.
-	Bare bool
-	// Why is the reason for a rejection, for the log.
-	Why string
+	// IgnoresDomain is set if the backend ignores the domain, so that bob@anything is bob.
+	IgnoresDomain bool
+	// Reason is the reason for a rejection, for the log.
+	Reason string
 }
 
-// BackEnd verifies passwords.
-type BackEnd interface {
+// Backend verifies passwords.
+type Backend interface {
 	// Check verifies the credentials. It is called concurrently, never with an empty name or password, and
 	// must return when ctx ends. An error means a temporary failure.
-	Check(ctx context.Context, a Attempt) (Answer, error)
+	Check(ctx context.Context, a Attempt) (Result, error)
 	// Close releases the backend's connections. Checks in progress may fail.
 	Close() error
 }
@@ -51,7 +51,7 @@ type BackEnd interface {
 // Source is an authentication backend from the "logins" configuration.
 type Source struct {
 	Name string
-	BackEnd
+	Backend
 	// Timeout limits one check. It must be positive.
 	Timeout time.Duration
 	// Senders returns the logins that may use an address, separated by commas or spaces. If it is nil, any
@@ -112,9 +112,9 @@ func WellFormed(name, password string) bool {
 // sourceResult is the outcome of a check by one source.
 type sourceResult struct {
 	*Source
-	Answer
-	err  error
-	took time.Duration
+	Result
+	err      error
+	duration time.Duration
 }
 
 // Check tries the named sources in order until one accepts the credentials. It returns the normalized login,
@@ -122,25 +122,25 @@ type sourceResult struct {
 // block the next, but if no source accepts and any has failed, the result is an error rather than a rejection.
 func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, name, password string) (login string, err error) {
 	if !WellFormed(name, password) {
-		l.logResult(ctx, sourceResult{Answer: Answer{Why: "malformed user name or password"}}, client, name)
+		l.logResult(ctx, sourceResult{Result: Result{Reason: "malformed user name or password"}}, client, name)
 		return "", nil
 	}
 	a := Attempt{Login: name, Password: password, Client: client}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // cancel the checks that are still running
 	sources, errs := l.orderedSources(names, time.Now())
-	answers := make(chan sourceResult, len(sources))
+	results := make(chan sourceResult, len(sources))
 	for next, running := 0, 0; next < len(sources) || running > 0; {
-		var late <-chan time.Time
+		var hedge <-chan time.Time
 		if next < len(sources) {
-			go func(s *Source) { answers <- s.verify(ctx, a) }(sources[next])
+			go func(s *Source) { results <- s.verify(ctx, a) }(sources[next])
 			next, running = next+1, running+1
 			if next < len(sources) {
-				late = time.After(hedgeDelay)
+				hedge = time.After(hedgeDelay)
 			}
 		}
 		select {
-		case x := <-answers:
+		case x := <-results:
 			running--
 			l.logResult(ctx, x, client, mail.CleanLogin(name))
 			if x.Login != "" {
@@ -149,7 +149,7 @@ func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, n
 			if x.err != nil {
 				errs = append(errs, x.err)
 			}
-		case <-late:
+		case <-hedge:
 			slow := sources[next-1]
 			slow.failed.Store(time.Now().UnixNano())
 			if slow.shouldWarn() {
@@ -163,12 +163,12 @@ func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, n
 // Certificate is the backend for clients that authenticate with a TLS certificate. It rejects every password.
 type Certificate struct{}
 
-// Check implements BackEnd.
-func (Certificate) Check(context.Context, Attempt) (Answer, error) {
-	return Answer{Why: "the backend accepts only client certificates"}, nil
+// Check implements Backend.
+func (Certificate) Check(context.Context, Attempt) (Result, error) {
+	return Result{Reason: "the backend accepts only client certificates"}, nil
 }
 
-// Close implements BackEnd.
+// Close implements Backend.
 func (Certificate) Close() error { return nil }
 
 // Certified logs a client in under the name in its verified certificate and returns the login. It returns ""
@@ -176,7 +176,7 @@ func (Certificate) Close() error { return nil }
 func (l *Logins) Certified(names []string, name string) (login string) {
 	all := *l.sources.Load()
 	for _, n := range names {
-		if s := all[n]; s != nil && s.BackEnd == BackEnd(Certificate{}) {
+		if s := all[n]; s != nil && s.Backend == Backend(Certificate{}) {
 			login = Fold(name)
 			l.records.add(login, authRecord{source: s.Name, since: time.Now()})
 			return login
@@ -215,15 +215,15 @@ func (s *Source) shouldWarn() bool {
 func (s *Source) verify(ctx context.Context, a Attempt) sourceResult {
 	bounded, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	x, began := sourceResult{Source: s}, time.Now()
-	x.Answer, x.err = s.BackEnd.Check(bounded, a)
-	x.took = time.Since(began)
+	x, start := sourceResult{Source: s}, time.Now()
+	x.Result, x.err = s.Backend.Check(bounded, a)
+	x.duration = time.Since(start)
 	switch {
 	case x.err == nil:
 		x.Login = Fold(x.Login)
 		s.failed.Store(0)
 	case ctx.Err() == nil:
-		x.Answer, x.err = Answer{}, fmt.Errorf("authentication backend %s: %w", s.Name, x.err)
+		x.Result, x.err = Result{}, fmt.Errorf("authentication backend %s: %w", s.Name, x.err)
 		s.failed.Store(time.Now().UnixNano())
 	}
 	return x
@@ -238,25 +238,25 @@ func (l *Logins) logResult(ctx context.Context, x sourceResult, client netip.Add
 	count := func(result string) {
 		l.attempts.Add(ctx, 1, metric.WithAttributes(attribute.String("login", source), attribute.String("result", result)))
 	}
-	about := []any{"login", name, "client", client, "by", source}
+	attrs := []any{"login", name, "client", client, "by", source}
 	switch {
 	case x.err != nil:
 		count("error")
-		about = append(about, "took", x.took, "error", x.err)
+		attrs = append(attrs, "took", x.duration, "error", x.err)
 		if x.shouldWarn() {
-			l.log.WarnContext(ctx, "cannot verify passwords, so clients get a temporary failure; check that the authentication backend is running and reachable", about...)
+			l.log.WarnContext(ctx, "cannot verify passwords, so clients get a temporary failure; check that the authentication backend is running and reachable", attrs...)
 			return
 		}
-		l.log.InfoContext(ctx, "login not checked: returning a temporary failure", about...)
+		l.log.InfoContext(ctx, "login not checked: returning a temporary failure", attrs...)
 	case x.Login != "":
 		count("accepted")
-		l.log.DebugContext(ctx, "login accepted", about...)
+		l.log.DebugContext(ctx, "login accepted", attrs...)
 	default:
 		count("refused")
-		if x.Why == "" {
-			x.Why = "wrong user name or password"
+		if x.Reason == "" {
+			x.Reason = "wrong user name or password"
 		}
-		l.log.InfoContext(ctx, "login refused", append(about, "reason", x.Why)...)
+		l.log.InfoContext(ctx, "login refused", append(attrs, "reason", x.Reason)...)
 	}
 }
 
@@ -275,8 +275,8 @@ func (l *Logins) MaySend(ctx context.Context, names []string, login string, a ma
 			errs = append(errs, fmt.Errorf("authentication backend %s was removed from the configuration", x.source))
 			continue
 		}
-		may, err := s.allowsSender(ctx, login, a, x)
-		if may {
+		allowed, err := s.allowsSender(ctx, login, a, x)
+		if allowed {
 			return true, nil
 		}
 		if err != nil {
@@ -298,7 +298,7 @@ func (s *Source) allowsSender(ctx context.Context, login string, a mail.Address,
 	return slices.ContainsFunc(strings.FieldsFunc(text, isSeparator), func(name string) bool {
 		name = Fold(name)
 		local, _, _ := strings.Cut(name, "@")
-		return name == login || name == by.account || by.bare && local == by.account
+		return name == login || name == by.account || by.ignoresDomain && local == by.account
 	}), err
 }
 

@@ -19,27 +19,27 @@ import (
 	"quorumta/mail"
 )
 
-// backEnd adapts a function to BackEnd.
-type backEnd func(ctx context.Context, a Attempt) (Answer, error)
+// backEnd adapts a function to Backend.
+type backEnd func(ctx context.Context, a Attempt) (Result, error)
 
-func (f backEnd) Check(ctx context.Context, a Attempt) (Answer, error) { return f(ctx, a) }
+func (f backEnd) Check(ctx context.Context, a Attempt) (Result, error) { return f(ctx, a) }
 func (backEnd) Close() error                                           { return nil }
 
 // knows returns a backend with one user.
 func knows(login, password string) backEnd {
-	return func(_ context.Context, a Attempt) (Answer, error) {
+	return func(_ context.Context, a Attempt) (Result, error) {
 		if a.Login == login && a.Password == password {
-			return Answer{Login: login}, nil
+			return Result{Login: login}, nil
 		}
-		return Answer{}, nil
+		return Result{}, nil
 	}
 }
 
-func away(context.Context, Attempt) (Answer, error) { return Answer{}, errors.New("it is away") }
+func away(context.Context, Attempt) (Result, error) { return Result{}, errors.New("it is away") }
 
-func hangs(ctx context.Context, _ Attempt) (Answer, error) {
+func hangs(ctx context.Context, _ Attempt) (Result, error) {
 	<-ctx.Done()
-	return Answer{}, ctx.Err()
+	return Result{}, ctx.Err()
 }
 
 // lines is a log buffer that is safe for concurrent use.
@@ -110,25 +110,25 @@ func TestCheckCombinesBackendResults(t *testing.T) {
 				var names []string
 				for i, b := range c.sources {
 					names = append(names, string(rune('a'+i)))
-					sources = append(sources, &Source{Name: names[i], BackEnd: b})
+					sources = append(sources, &Source{Name: names[i], Backend: b})
 				}
 				l, log := logins(t, sources...)
-				for _, patient := range []time.Duration{hedgeDelay, 0} { // the second round tries the failed backend last
+				for _, timeout := range []time.Duration{hedgeDelay, 0} { // the second round tries the failed backend last
 					if strings.HasPrefix(name, "hangs, wrong") {
-						patient = 10 * time.Second
+						timeout = 10 * time.Second
 					}
 					start := time.Now()
 					got, err := l.Check(t.Context(), names, client, c.login, c.password)
 					if got != c.want || (err != nil) != c.fails {
 						t.Errorf("Check() = %q, %v; want %q, error %t", got, err, c.want, c.fails)
 					}
-					if took := time.Since(start); took > patient {
-						t.Errorf("Check() took %v, want at most %v", took, patient)
+					if elapsed := time.Since(start); elapsed > timeout {
+						t.Errorf("Check() took %v, want at most %v", elapsed, timeout)
 					}
 					time.Sleep(10 * time.Second) // let the hung check end
 				}
-				if said := log.String(); strings.Contains(said, "secret") || strings.Contains(said, "sesame") || !strings.Contains(said, "client=192.0.2.7") {
-					t.Errorf("the log contains a password or lacks the client address:\n%s", said)
+				if response := log.String(); strings.Contains(response, "secret") || strings.Contains(response, "sesame") || !strings.Contains(response, "client=192.0.2.7") {
+					t.Errorf("the log contains a password or lacks the client address:\n%s", response)
 				}
 			})
 		})
@@ -143,7 +143,7 @@ func TestOutageWarningsAreRateLimited(t *testing.T) {
 	}{"away": {away, "it is away"}, "hangs": {hangs, "took=2.5s"}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l, log := logins(t, &Source{Name: "boxes", BackEnd: c.slow}, &Source{Name: "staff", BackEnd: knows("bob", "sesame")})
+				l, log := logins(t, &Source{Name: "boxes", Backend: c.slow}, &Source{Name: "staff", Backend: knows("bob", "sesame")})
 				try := func(warnings int) {
 					t.Helper()
 					for range 15 {
@@ -159,8 +159,8 @@ func TestOutageWarningsAreRateLimited(t *testing.T) {
 				try(2) // within ten minutes
 				time.Sleep(warnInterval)
 				try(4)
-				if said := log.String(); !strings.Contains(said, c.want) || !strings.Contains(said, "by=boxes") || !strings.Contains(said, "check that") {
-					t.Errorf("want %q, the backend's name and a hint in the log:\n%s", c.want, said)
+				if response := log.String(); !strings.Contains(response, c.want) || !strings.Contains(response, "by=boxes") || !strings.Contains(response, "check that") {
+					t.Errorf("want %q, the backend's name and a hint in the log:\n%s", c.want, response)
 				}
 			})
 		})
@@ -183,8 +183,8 @@ func TestUnknownSourceIsTemporaryFailure(t *testing.T) {
 func TestLoginEndsOnPasswordChangeOrExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stored, broken := map[string]string{"ann": "secret"}, false
-		l, _ := logins(t, &Source{Name: "server", BackEnd: knows("bob", "sesame")}, &Source{Name: "table", BackEnd: NewPasswords(Stored{
-			Name: "table", Plain: true, Work: NewWork(), Recent: NewRecent(time.Now), Find: func(_ context.Context, login string) (string, error) {
+		l, _ := logins(t, &Source{Name: "server", Backend: knows("bob", "sesame")}, &Source{Name: "table", Backend: NewPasswords(PasswordsOptions{
+			Name: "table", Plain: true, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), Find: func(_ context.Context, login string) (string, error) {
 				if broken {
 					return "", errors.New("no table")
 				}
@@ -199,44 +199,44 @@ func TestLoginEndsOnPasswordChangeOrExpiry(t *testing.T) {
 			}
 			return time.Now()
 		}
-		holds := func(what, login string, at time.Time, want bool) {
+		expectValid := func(probe, login string, at time.Time, want bool) {
 			t.Helper()
 			if got := l.Holds(t.Context(), names, login, at); got != want {
-				t.Errorf("%s: Holds(%s) = %t, want %t", what, login, got, want)
+				t.Errorf("%s: Holds(%s) = %t, want %t", probe, login, got, want)
 			}
 		}
 		ann, bob := enter("ann", "secret"), enter("bob", "sesame")
-		holds("at once", "ann", ann, true)
+		expectValid("at once", "ann", ann, true)
 		time.Sleep(loginLifetime)
-		holds("after an hour", "ann", ann, true)
-		holds("after an hour", "bob", bob, false)
+		expectValid("after an hour", "ann", ann, true)
+		expectValid("after an hour", "bob", bob, false)
 		broken = true
-		holds("while nobody can tell", "ann", ann, true)
+		expectValid("while nobody can tell", "ann", ann, true)
 		broken, stored["ann"] = false, "another"
-		holds("with another password", "ann", ann, false)
-		again := enter("ann", "another")
-		holds("with another password", "ann", ann, false)
-		holds("with the new password", "ann", again, true)
+		expectValid("with another password", "ann", ann, false)
+		retried := enter("ann", "another")
+		expectValid("with another password", "ann", ann, false)
+		expectValid("with the new password", "ann", retried, true)
 		delete(stored, "ann")
-		holds("without a password", "ann", again, false)
+		expectValid("without a password", "ann", retried, false)
 	})
 }
 
 // A sender table entry for bob@corp.example applies to bob if the backend ignores domains.
 func TestSenderTableMatchesLoginWithoutDomain(t *testing.T) {
-	l, _ := logins(t, &Source{Name: "people", Senders: func(context.Context, string, mail.Address) (string, error) { return "bob@corp.example", nil }, BackEnd: NewPasswords(Stored{
-		Name: "people", Plain: true, Work: NewWork(), Recent: NewRecent(time.Now), Find: func(_ context.Context, login string) (string, error) {
+	l, _ := logins(t, &Source{Name: "people", Senders: func(context.Context, string, mail.Address) (string, error) { return "bob@corp.example", nil }, Backend: NewPasswords(PasswordsOptions{
+		Name: "people", Plain: true, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), Find: func(_ context.Context, login string) (string, error) {
 			local, _, _ := strings.Cut(login, "@")
 			return map[string]string{"bob": "secret", "eve": "other"}[local], nil
 		},
 	})})
-	for login, may := range map[string]bool{"bob@corp.example": true, "eve@corp.example": false} {
+	for login, allowed := range map[string]bool{"bob@corp.example": true, "eve@corp.example": false} {
 		got, err := l.Check(t.Context(), []string{"people"}, client, login, map[string]string{"bob@corp.example": "secret", "eve@corp.example": "other"}[login])
 		if err != nil || got == "" {
 			t.Fatalf("Check(%s) = %q, %v; want success", login, got, err)
 		}
-		if ok, err := l.MaySend(t.Context(), []string{"people"}, got, mail.Address{Local: "sales", Domain: "corp.example"}); ok != may || err != nil {
-			t.Errorf("MaySend(%s) = %t, %v; want %t", login, ok, err, may)
+		if ok, err := l.MaySend(t.Context(), []string{"people"}, got, mail.Address{Local: "sales", Domain: "corp.example"}); ok != allowed || err != nil {
+			t.Errorf("MaySend(%s) = %t, %v; want %t", login, ok, err, allowed)
 		}
 	}
 }
@@ -244,18 +244,18 @@ func TestSenderTableMatchesLoginWithoutDomain(t *testing.T) {
 func TestMaySendUsesAuthenticatingSource(t *testing.T) {
 	allowed := map[string]string{"sales@corp.example": "Ann@corp.example,  bob", "ann@corp.example": "ann@corp.example", "none@corp.example": " , "}
 	names := []string{"staff", "any", "else"}
-	l, _ := logins(t, &Source{Name: "any", BackEnd: knows("eve", "x")}, &Source{Name: "else", BackEnd: knows("bob", "y"), Senders: func(context.Context, string, mail.Address) (string, error) {
+	l, _ := logins(t, &Source{Name: "any", Backend: knows("eve", "x")}, &Source{Name: "else", Backend: knows("bob", "y"), Senders: func(context.Context, string, mail.Address) (string, error) {
 		return "bob", nil
 	}}, &Source{Name: "staff", Senders: func(_ context.Context, _ string, a mail.Address) (string, error) {
 		if a.Local == "broken" {
 			return "", errors.New("no table")
 		}
 		return allowed[a.String()], nil
-	}, BackEnd: backEnd(func(_ context.Context, a Attempt) (Answer, error) {
+	}, Backend: backEnd(func(_ context.Context, a Attempt) (Result, error) {
 		if a.Password == "x" && a.Login != "eve" {
-			return Answer{Login: a.Login}, nil
+			return Result{Login: a.Login}, nil
 		}
-		return Answer{}, nil
+		return Result{}, nil
 	})})
 	for _, login := range []string{"ann@corp.example", "Bob", "eve"} {
 		if got, err := l.Check(t.Context(), names, client, login, "x"); got == "" || err != nil {
@@ -288,8 +288,8 @@ func TestMaySendUsesAuthenticatingSource(t *testing.T) {
 }
 
 // passwords returns a backend that reads hashes from a map.
-func passwords(stored map[string]string, recent *Recent) *Passwords {
-	return NewPasswords(Stored{Name: "staff", Work: NewWork(), Recent: recent, Find: func(_ context.Context, login string) (string, error) {
+func passwords(stored map[string]string, recent *SuccessCache) *Passwords {
+	return NewPasswords(PasswordsOptions{Name: "staff", Limiter: NewHashLimiter(), Cache: recent, Find: func(_ context.Context, login string) (string, error) {
 		if login == "broken" {
 			return "", errors.New("no table")
 		}
@@ -317,18 +317,18 @@ func TestAccountOmitsIgnoredNameParts(t *testing.T) {
 	} {
 		t.Run(x.name+" "+x.login, func(t *testing.T) {
 			account := x.reads(x.login)
-			stored := NewPasswords(Stored{Name: "staff", Work: NewWork(), Recent: NewRecent(time.Now), Plain: true, Find: func(_ context.Context, login string) (string, error) {
+			stored := NewPasswords(PasswordsOptions{Name: "staff", Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), Plain: true, Find: func(_ context.Context, login string) (string, error) {
 				if x.reads(login) == account {
 					return "secret", nil
 				}
 				return "", nil
 			}})
-			asked := 0
-			check := func(_ context.Context, a Attempt) (Answer, error) {
-				if asked++; x.reads(a.Login) == account && a.Password == "secret" {
-					return Answer{Login: a.Login}, nil
+			queried := 0
+			check := func(_ context.Context, a Attempt) (Result, error) {
+				if queried++; x.reads(a.Login) == account && a.Password == "secret" {
+					return Result{Login: a.Login}, nil
 				}
-				return Answer{}, nil
+				return Result{}, nil
 			}
 			var h probeCache
 			for range 3 {
@@ -339,8 +339,8 @@ func TestAccountOmitsIgnoredNameParts(t *testing.T) {
 					t.Errorf("resolveAccount() = %+v, %v; want login %q", got, err, x.want)
 				}
 			}
-			if asked > 2 {
-				t.Errorf("the backend was probed %d times, want at most 2", asked)
+			if queried > 2 {
+				t.Errorf("the backend was probed %d times, want at most 2", queried)
 			}
 		})
 	}
@@ -350,14 +350,14 @@ func TestPasswords(t *testing.T) {
 	const sesame = "{SHA}W8r/fyL/UzygmbNAjq2HbA67qac="
 	stored := map[string]string{"ann": sesame, "locked": "!" + sesame, "odd": "{NTLM}x"}
 	now := time.Now()
-	p := passwords(stored, NewRecent(func() time.Time { return now }))
+	p := passwords(stored, NewSuccessCache(func() time.Time { return now }))
 	check := func(login, password string) string {
 		t.Helper()
-		answer, err := p.Check(t.Context(), Attempt{Login: login, Password: password})
+		response, err := p.Check(t.Context(), Attempt{Login: login, Password: password})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return answer.Login + answer.Why
+		return response.Login + response.Reason
 	}
 	for range 2 {
 		for login, want := range map[string]string{"ann": "ann", "locked": "the account is locked", "odd": "the stored hash has an unknown format", "nobody": "no password is stored"} {
@@ -381,23 +381,23 @@ func TestPasswords(t *testing.T) {
 // A successful check is cached for a limited time under a key that others cannot compute.
 func TestRecentCacheExpiresAndIsBounded(t *testing.T) {
 	now := time.Now()
-	r := NewRecent(func() time.Time { return now })
+	r := NewSuccessCache(func() time.Time { return now })
 	key := r.key("staff", "ann", "secret", "hash")
 	r.add(key)
 	if !r.has(key) || r.has(r.key("staff", "ann", "secre", "thash")) || r.has(r.key("staff", "anns", "ecret", "hash")) {
 		t.Error("has() does not match exactly the key that was added")
 	}
-	if strings.Contains(string(key[:]), "secret") || NewRecent(time.Now).key("staff", "ann", "secret", "hash") == key {
+	if strings.Contains(string(key[:]), "secret") || NewSuccessCache(time.Now).key("staff", "ann", "secret", "hash") == key {
 		t.Error("the key is predictable or contains the password")
 	}
-	now = now.Add(recentTTL)
+	now = now.Add(successTTL)
 	if r.has(key) {
 		t.Error("the entry did not expire")
 	}
-	for i := range maxRecent + 10 {
+	for i := range maxCachedSuccesses + 10 {
 		r.add(r.key(string(rune(i))))
 	}
-	if n := len(r.until); n > maxRecent {
+	if n := len(r.until); n > maxCachedSuccesses {
 		t.Errorf("the cache has %d entries, want at most maxRecent", n)
 	}
 }
@@ -405,13 +405,13 @@ func TestRecentCacheExpiresAndIsBounded(t *testing.T) {
 // Work runs no more hashes than it has slots, and rejects callers at once when its queue is full.
 func TestWorkLimitsConcurrencyAndQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &Work{slots: make(chan struct{}, 2)}
-		var most, at, done, busy atomic.Int64
+		w := &HashLimiter{slots: make(chan struct{}, 2)}
+		var peak, at, done, busy atomic.Int64
 		for range 2*(1+maxWaitingPerCPU) + 5 {
 			go func() {
 				err := w.Do(t.Context(), func() {
-					if n := at.Add(1); n > most.Load() {
-						most.Store(n)
+					if n := at.Add(1); n > peak.Load() {
+						peak.Store(n)
 					}
 					time.Sleep(time.Second)
 					at.Add(-1)
@@ -423,8 +423,8 @@ func TestWorkLimitsConcurrencyAndQueue(t *testing.T) {
 			}()
 		}
 		synctest.Wait()
-		if busy.Load() != 5 || most.Load() != 2 {
-			t.Errorf("%d calls were rejected and %d ran at once, want 5 and 2", busy.Load(), most.Load())
+		if busy.Load() != 5 || peak.Load() != 2 {
+			t.Errorf("%d calls were rejected and %d ran at once, want 5 and 2", busy.Load(), peak.Load())
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -446,7 +446,7 @@ func TestNamesOfAnAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	source := func(name string, stored func(login string) string) *Source {
-		return &Source{Name: name, Timeout: time.Minute, BackEnd: NewPasswords(Stored{Name: name, Work: NewWork(), Recent: NewRecent(time.Now), Plain: true,
+		return &Source{Name: name, Timeout: time.Minute, Backend: NewPasswords(PasswordsOptions{Name: name, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), Plain: true,
 			Find: func(_ context.Context, login string) (string, error) { return stored(login), nil }}),
 			Senders: func(context.Context, string, mail.Address) (string, error) { return "bob@corp.example", nil }}
 	}
@@ -462,7 +462,7 @@ func TestNamesOfAnAccount(t *testing.T) {
 	for _, x := range []struct {
 		source, written, password, login string
 		names                            []string
-		may                              bool
+		allowed                          bool
 	}{
 		{"bare", "BOB", "secret", "bob", []string{"bob", "bob@corp.example"}, true},
 		{"bare", "Bob@Corp.example", "secret", "bob@corp.example", []string{"bob", "bob@corp.example"}, true},
@@ -477,8 +477,8 @@ func TestNamesOfAnAccount(t *testing.T) {
 		if names := known.Names([]string{x.source}, login, []string{"corp.example"}); !slices.Equal(names, x.names) {
 			t.Errorf("Names(%s) at %s = %q, want %q", x.written, x.source, names, x.names)
 		}
-		if may, err := known.MaySend(t.Context(), []string{x.source}, login, mail.Address{Local: "bob", Domain: "corp.example"}); may != x.may || err != nil {
-			t.Errorf("MaySend(%s) at %s = %t, %v; want %t", x.written, x.source, may, err, x.may)
+		if allowed, err := known.MaySend(t.Context(), []string{x.source}, login, mail.Address{Local: "bob", Domain: "corp.example"}); allowed != x.allowed || err != nil {
+			t.Errorf("MaySend(%s) at %s = %t, %v; want %t", x.written, x.source, allowed, err, x.allowed)
 		}
 	}
 }

@@ -21,14 +21,14 @@ const (
 // resolveAccount strips the parts of login that the backend ignores: the domain of bob@anything, or the
 // extension of bob+news. Otherwise a user could evade a rule about bob by varying the name. same reports
 // whether another name leads to the same account.
-func resolveAccount(login string, same func(name string) (bool, error)) (Answer, error) {
+func resolveAccount(login string, same func(name string) (bool, error)) (Result, error) {
 	at := strings.LastIndexByte(login, '@')
 	if at <= 0 {
 		at = len(login)
 	}
 	bare, err := same(login[:at] + "@" + probeDomain)
 	if err != nil && at < len(login) {
-		return Answer{}, err
+		return Result{}, err
 	}
 	if bare {
 		login = login[:at]
@@ -36,22 +36,22 @@ func resolveAccount(login string, same func(name string) (bool, error)) (Answer,
 	if plus := strings.IndexByte(login[:at], '+'); plus > 0 {
 		ignored, err := same(login[:plus+1] + probeDetail + login[at:])
 		if err != nil {
-			return Answer{}, err
+			return Result{}, err
 		}
 		if ignored {
 			login = login[:plus] + login[at:]
 		}
 	}
-	return Answer{Login: login, Bare: bare}, nil
+	return Result{Login: login, IgnoresDomain: bare}, nil
 }
 
 // sameAccount reports whether login is the account in x, apart from an extension or a domain that the backend
 // ignores.
-func sameAccount(login string, x Answer) bool {
+func sameAccount(login string, x Result) bool {
 	name, domain, _ := strings.Cut(login, "@")
 	account, at, _ := strings.Cut(x.Login, "@")
 	plain, _, _ := strings.Cut(name, "+")
-	return (name == account || plain == account) && (x.Bare || domain == at)
+	return (name == account || plain == account) && (x.IgnoresDomain || domain == at)
 }
 
 // probeCache remembers which parts of a name a backend ignores, for backends that can only be probed with a
@@ -72,28 +72,28 @@ const probeTTL = time.Hour
 
 // resolveAccount returns the account name of a login that check has accepted, probing with check unless the
 // result is cached. Probes omit the client address, so that their failures do not count against the client.
-func (h *probeCache) resolveAccount(ctx context.Context, a Attempt, login string, check func(context.Context, Attempt) (Answer, error)) (Answer, error) {
+func (c *probeCache) resolveAccount(ctx context.Context, a Attempt, login string, check func(context.Context, Attempt) (Result, error)) (Result, error) {
 	return resolveAccount(login, func(name string) (bool, error) {
-		what := probeDomain
+		probe := probeDomain
 		if !strings.HasSuffix(name, probeDomain) {
-			what = probeDetail
+			probe = probeDetail
 		}
-		h.mu.Lock()
-		known, ok := h.ignores[what]
-		h.mu.Unlock()
+		c.mu.Lock()
+		known, ok := c.ignores[probe]
+		c.mu.Unlock()
 		if ok && time.Now().Before(known.until) {
 			return known.ignored, nil
 		}
-		answer, err := check(ctx, Attempt{Login: name, Password: a.Password})
+		result, err := check(ctx, Attempt{Login: name, Password: a.Password})
 		if err != nil {
 			return false, err
 		}
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		if h.ignores == nil {
-			h.ignores = map[string]probeResult{}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.ignores == nil {
+			c.ignores = map[string]probeResult{}
 		}
-		h.ignores[what] = probeResult{answer.Login != "", time.Now().Add(probeTTL)}
-		return answer.Login != "", nil
+		c.ignores[probe] = probeResult{result.Login != "", time.Now().Add(probeTTL)}
+		return result.Login != "", nil
 	})
 }

@@ -23,7 +23,7 @@ func (l *Logins) LoginOrigin(names []string, login string) string {
 	switch {
 	case len(by) != 1:
 		return ""
-	case by[0].bare:
+	case by[0].ignoresDomain:
 		return by[0].source + "\n" + by[0].account + "\nbare"
 	case by[0].account != login:
 		return by[0].source + "\n" + by[0].account
@@ -35,7 +35,7 @@ func (l *Logins) LoginOrigin(names []string, login string) string {
 // logins. It is for the Logins of a replay, which serves no clients.
 func (l *Logins) Assume(login string, o Origin) {
 	lines := strings.Split(string(o), "\n")
-	by := authRecord{source: lines[0], account: login, bare: len(lines) > 2}
+	by := authRecord{source: lines[0], account: login, ignoresDomain: len(lines) > 2}
 	if len(lines) > 1 {
 		by.account = lines[1]
 	}
@@ -51,13 +51,13 @@ func (l *Logins) StoredPassword(ctx context.Context, source, login string) (fing
 	if s == nil {
 		return "", true, nil
 	}
-	f, ok := s.BackEnd.(fingerprinter)
+	f, ok := s.Backend.(fingerprinter)
 	if !ok {
 		return "", false, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	if fingerprint, err = f.Fingerprint(ctx, login); fingerprint == barredFingerprint {
+	if fingerprint, err = f.Fingerprint(ctx, login); fingerprint == disabledFingerprint {
 		fingerprint = ""
 	}
 	return fingerprint, true, err

@@ -13,24 +13,24 @@ import (
 
 // Passwords is a backend that checks password hashes stored in lookup tables.
 type Passwords struct {
-	o Stored
+	o PasswordsOptions
 	// decoy is a recently used hash. It is computed for unknown logins so that they take as long as known
 	// ones.
 	decoy atomic.Pointer[hash.Stored]
 }
 
-// Stored configures a Passwords backend. All fields are required.
-type Stored struct {
-	// Name distinguishes backends that share a Recent cache.
+// PasswordsOptions configures a Passwords backend. All fields are required.
+type PasswordsOptions struct {
+	// Name distinguishes backends that share a Cache cache.
 	Name string
 	// Find returns the stored hash for a login, or "" if there is none.
 	Find func(ctx context.Context, login string) (string, error)
 	// Plain allows plaintext passwords in the table.
 	Plain bool
-	// Work limits concurrent hashing across all backends.
-	Work *Work
-	// Recent is the shared cache of successful checks.
-	Recent *Recent
+	// Limiter limits concurrent hashing across all backends.
+	Limiter *HashLimiter
+	// Cache is the shared cache of successful checks.
+	Cache *SuccessCache
 }
 
 // defaultDecoyHash is the decoy until a known login shows how expensive the stored hashes are. It belongs to
@@ -38,7 +38,7 @@ type Stored struct {
 const defaultDecoyHash = "$6$0000000000000000$LPuVGbNmyMAGiDADxd9AF9GMx4FyGhcCanmhQDP6RCDBd/dSx3t6C1END59zMEqc.1s5FOoPYIQmWGgL.vLO./"
 
 // NewPasswords returns a backend that checks stored hashes.
-func NewPasswords(o Stored) *Passwords {
+func NewPasswords(o PasswordsOptions) *Passwords {
 	p := &Passwords{o: o}
 	if s, err := hash.Parse(defaultDecoyHash, false); err == nil {
 		p.decoy.Store(&s)
@@ -46,37 +46,37 @@ func NewPasswords(o Stored) *Passwords {
 	return p
 }
 
-// Close implements BackEnd.
+// Close implements Backend.
 func (p *Passwords) Close() error { return nil }
 
-// Check implements BackEnd. An unknown login takes as long as a wrong password, so that timing does not reveal
+// Check implements Backend. An unknown login takes as long as a wrong password, so that timing does not reveal
 // which logins exist.
-func (p *Passwords) Check(ctx context.Context, a Attempt) (Answer, error) {
+func (p *Passwords) Check(ctx context.Context, a Attempt) (Result, error) {
 	a.Login = mail.CleanLogin(a.Login) // Find evaluates an expression, in which client.login is normalized
 	text, err := p.o.Find(ctx, a.Login)
 	if err != nil {
-		return Answer{}, fmt.Errorf("cannot look up the password: %w", err)
+		return Result{}, fmt.Errorf("cannot look up the password: %w", err)
 	}
-	stored, unfit := hash.Parse(text, p.o.Plain)
-	if unfit != nil {
-		if err := p.o.Work.Do(ctx, func() { p.decoy.Load().Matches(a.Password) }); err != nil {
-			return Answer{}, err
+	stored, parseErr := hash.Parse(text, p.o.Plain)
+	if parseErr != nil {
+		if err := p.o.Limiter.Do(ctx, func() { p.decoy.Load().Matches(a.Password) }); err != nil {
+			return Result{}, err
 		}
-		return Answer{Why: unfit.Error()}, nil
+		return Result{Reason: parseErr.Error()}, nil
 	}
-	key := p.o.Recent.key(p.o.Name, a.Login, a.Password, text)
-	if p.o.Recent.has(key) {
+	key := p.o.Cache.key(p.o.Name, a.Login, a.Password, text)
+	if p.o.Cache.has(key) {
 		return p.acceptAccount(ctx, a.Login, text)
 	}
 	p.decoy.Store(&stored)
-	fits := false
-	if err := p.o.Work.Do(ctx, func() { fits = stored.Matches(a.Password) }); err != nil {
-		return Answer{}, err
+	matches := false
+	if err := p.o.Limiter.Do(ctx, func() { matches = stored.Matches(a.Password) }); err != nil {
+		return Result{}, err
 	}
-	if !fits {
-		return Answer{Why: "wrong password"}, nil
+	if !matches {
+		return Result{Reason: "wrong password"}, nil
 	}
-	p.o.Recent.add(key)
+	p.o.Cache.add(key)
 	return p.acceptAccount(ctx, a.Login, text)
 }
 
@@ -88,7 +88,7 @@ func (p *Passwords) Fingerprint(ctx context.Context, login string) (string, erro
 		return "", err
 	}
 	if err := hash.CheckAccountStatus(text, time.Now()); err != nil {
-		return barredFingerprint, nil
+		return disabledFingerprint, nil
 	}
 	sum := sha256.Sum256([]byte(text))
 	return string(sum[:12]), nil
@@ -96,16 +96,16 @@ func (p *Passwords) Fingerprint(ctx context.Context, login string) (string, erro
 
 // acceptAccount completes a check whose password matched the stored entry text. It rejects disabled accounts
 // and resolves the account name.
-func (p *Passwords) acceptAccount(ctx context.Context, login, text string) (Answer, error) {
+func (p *Passwords) acceptAccount(ctx context.Context, login, text string) (Result, error) {
 	if err := hash.CheckAccountStatus(text, time.Now()); err != nil {
-		return Answer{Why: err.Error()}, nil
+		return Result{Reason: err.Error()}, nil
 	}
 	x, err := resolveAccount(login, func(name string) (bool, error) {
 		other, err := p.o.Find(ctx, name)
 		return other == text, err
 	})
 	if err != nil {
-		return Answer{}, fmt.Errorf("cannot check whether other forms of the login name refer to the same account: %w", err)
+		return Result{}, fmt.Errorf("cannot check whether other forms of the login name refer to the same account: %w", err)
 	}
 	return x, nil
 }

@@ -18,15 +18,15 @@ const (
 	loginLifetime = time.Hour
 )
 
-// barredFingerprint is the fingerprint of a disabled account.
-const barredFingerprint = "barred"
+// disabledFingerprint is the fingerprint of a disabled account.
+const disabledFingerprint = "barred"
 
 // authRecord records that a source authenticated a login.
 type authRecord struct {
 	source string
-	// account is the login without the parts that the source ignores. bare is set if it ignores the domain.
-	account string
-	bare    bool
+	// account is the login without the parts that the source ignores. ignoresDomain is set if it ignores the domain.
+	account       string
+	ignoresDomain bool
 	// fingerprint identifies the stored password, or is "" if unavailable. since is when it was first seen.
 	fingerprint string
 	since       time.Time
@@ -47,37 +47,37 @@ type authRecords struct {
 
 // add stores a record for login, replacing any from the same source. It evicts an arbitrary login if the table
 // is full.
-func (v *authRecords) add(login string, by authRecord) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.by == nil {
-		v.by = map[string][]authRecord{}
+func (r *authRecords) add(login string, by authRecord) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.by == nil {
+		r.by = map[string][]authRecord{}
 	}
-	known, ok := v.by[login]
+	known, ok := r.by[login]
 	if i := slices.IndexFunc(known, func(x authRecord) bool { return x.source == by.source }); i >= 0 {
 		if known[i].fingerprint == by.fingerprint {
 			by.since = known[i].since
 		}
 		known = slices.Clone(known)
 		known[i] = by
-		v.by[login] = known
+		r.by[login] = known
 		return
 	}
-	for old := range v.by { // map order is random
-		if ok || len(v.by) < maxRecordedLogins {
+	for old := range r.by { // map order is random
+		if ok || len(r.by) < maxRecordedLogins {
 			break
 		}
-		delete(v.by, old)
+		delete(r.by, old)
 	}
-	v.by[login] = append(slices.Clip(known), by)
+	r.by[login] = append(slices.Clip(known), by)
 }
 
 // find returns the records for login that come from the named sources.
-func (v *authRecords) find(login string, names []string) []authRecord {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (r *authRecords) find(login string, names []string) []authRecord {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	var by []authRecord
-	for _, x := range v.by[login] {
+	for _, x := range r.by[login] {
 		if slices.Contains(names, x.source) {
 			by = append(by, x)
 		}
@@ -89,11 +89,11 @@ func (v *authRecords) find(login string, names []string) []authRecord {
 // name that the client sent, unless the source mapped it to a different account.
 func (l *Logins) recordSuccess(ctx context.Context, x sourceResult, written string) (login string) {
 	login = Fold(written)
-	if !sameAccount(login, x.Answer) {
+	if !sameAccount(login, x.Result) {
 		login = x.Login
 	}
-	by := authRecord{source: x.Name, account: x.Login, bare: x.Bare, since: time.Now()}
-	if m, ok := x.BackEnd.(fingerprinter); ok {
+	by := authRecord{source: x.Name, account: x.Login, ignoresDomain: x.IgnoresDomain, since: time.Now()}
+	if m, ok := x.Backend.(fingerprinter); ok {
 		by.fingerprint, _ = m.Fingerprint(ctx, login) // on error, the login expires after loginLifetime
 	}
 	l.records.add(login, by)
@@ -112,7 +112,7 @@ func (l *Logins) Names(names []string, login string, domains []string) []string 
 	_, written, _ := strings.Cut(login, "@")
 	for _, by := range l.records.find(login, names) {
 		add(by.account)
-		if by.bare {
+		if by.ignoresDomain {
 			for _, domain := range append([]string{written}, domains...) {
 				add(by.account + "@" + domain)
 			}
@@ -136,19 +136,19 @@ func (l *Logins) Proof(names []string, login string) string {
 // Proven reports whether a Proof, possibly from another node, is still valid, meaning that the password has
 // not been changed or removed. It returns true if the backend is temporarily failing.
 func (l *Logins) Proven(ctx context.Context, names []string, login, proof string) bool {
-	source, mark, _ := strings.Cut(proof, " ")
+	source, fingerprint, _ := strings.Cut(proof, " ")
 	s := (*l.sources.Load())[source]
 	if s == nil || !slices.Contains(names, source) {
 		return false
 	}
-	m, ok := s.BackEnd.(fingerprinter)
+	m, ok := s.Backend.(fingerprinter)
 	if !ok {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	now, err := m.Fingerprint(ctx, login)
-	return err != nil || hex.EncodeToString([]byte(now)) == mark
+	return err != nil || hex.EncodeToString([]byte(now)) == fingerprint
 }
 
 // Accounts is like Names, but considers all sources.
@@ -167,17 +167,17 @@ func (l *Logins) Holds(ctx context.Context, names []string, login string, at tim
 		if s == nil {
 			continue
 		}
-		m, ok := s.BackEnd.(fingerprinter)
+		m, ok := s.Backend.(fingerprinter)
 		if !ok || x.fingerprint == "" {
 			if recent {
 				return true
 			}
 			continue
 		}
-		asking, cancel := context.WithTimeout(ctx, s.Timeout)
-		mark, err := m.Fingerprint(asking, login)
+		checkCtx, cancel := context.WithTimeout(ctx, s.Timeout)
+		fingerprint, err := m.Fingerprint(checkCtx, login)
 		cancel()
-		if err != nil || mark == x.fingerprint && !at.Before(x.since) {
+		if err != nil || fingerprint == x.fingerprint && !at.Before(x.since) {
 			return true
 		}
 	}

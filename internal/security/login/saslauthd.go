@@ -27,11 +27,11 @@ func NewSaslauthd(socket string) *Saslauthd {
 	return &Saslauthd{socket: socket, slots: make(chan struct{}, maxSASLRequests)}
 }
 
-// Close implements BackEnd.
+// Close implements Backend.
 func (s *Saslauthd) Close() error { return nil }
 
-// Check implements BackEnd. saslauthd ignores the domain unless it runs with -r.
-func (s *Saslauthd) Check(ctx context.Context, a Attempt) (Answer, error) {
+// Check implements Backend. saslauthd ignores the domain unless it runs with -r.
+func (s *Saslauthd) Check(ctx context.Context, a Attempt) (Result, error) {
 	x, err := s.verify(ctx, a)
 	if err == nil && x.Login != "" {
 		x, err = s.resolveAccount(ctx, a, x.Login, s.verify)
@@ -44,27 +44,27 @@ func (s *Saslauthd) Check(ctx context.Context, a Attempt) (Answer, error) {
 var saslTemporaryFailure = regexp.MustCompile(`(?i)\[ALERT\]|internal|lookup failure|insufficient permission|start error|unavailable|verify_init_creds|temporar`)
 
 // verify sends the credentials to saslauthd and classifies its response.
-func (s *Saslauthd) verify(ctx context.Context, a Attempt) (Answer, error) {
+func (s *Saslauthd) verify(ctx context.Context, a Attempt) (Result, error) {
 	select {
 	case s.slots <- struct{}{}:
 		defer func() { <-s.slots }()
 	case <-ctx.Done():
-		return Answer{}, fmt.Errorf("%s: too many logins are waiting for saslauthd", s.socket)
+		return Result{}, fmt.Errorf("%s: too many logins are waiting for saslauthd", s.socket)
 	}
-	said, err := s.roundTrip(ctx, a)
+	response, err := s.roundTrip(ctx, a)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return Answer{}, fmt.Errorf("%s: timed out waiting for a response", s.socket)
+		return Result{}, fmt.Errorf("%s: timed out waiting for a response", s.socket)
 	case err != nil:
-		return Answer{}, fmt.Errorf("%s: %w", s.socket, err)
-	case strings.HasPrefix(said, "OK"):
-		return Answer{Login: a.Login}, nil
-	case strings.HasPrefix(said, "NO") && saslTemporaryFailure.MatchString(said):
-		return Answer{}, fmt.Errorf("%s: temporary failure in saslauthd: %s", s.socket, strings.TrimSpace(said[2:]))
-	case strings.HasPrefix(said, "NO"):
-		return Answer{Why: strings.TrimSpace(said[2:])}, nil
+		return Result{}, fmt.Errorf("%s: %w", s.socket, err)
+	case strings.HasPrefix(response, "OK"):
+		return Result{Login: a.Login}, nil
+	case strings.HasPrefix(response, "NO") && saslTemporaryFailure.MatchString(response):
+		return Result{}, fmt.Errorf("%s: temporary failure in saslauthd: %s", s.socket, strings.TrimSpace(response[2:]))
+	case strings.HasPrefix(response, "NO"):
+		return Result{Reason: strings.TrimSpace(response[2:])}, nil
 	}
-	return Answer{}, fmt.Errorf("%s: unexpected response; check that this is saslauthd's socket", s.socket)
+	return Result{}, fmt.Errorf("%s: unexpected response; check that this is saslauthd's socket", s.socket)
 }
 
 // roundTrip sends user, password, service and realm as length-prefixed strings on a new connection, and
@@ -80,20 +80,20 @@ func (s *Saslauthd) roundTrip(ctx context.Context, a Attempt) (string, error) {
 	if at := strings.LastIndexByte(user, '@'); at > 0 {
 		user, realm = user[:at], user[at+1:] // as libsasl does; saslauthd -r joins them
 	}
-	var question []byte
+	var request []byte
 	for _, text := range []string{user, a.Password, "smtp", realm} {
-		question = append(binary.BigEndian.AppendUint16(question, uint16(len(text))), text...)
+		request = append(binary.BigEndian.AppendUint16(request, uint16(len(text))), text...)
 	}
-	if _, err := conn.Write(question); err != nil {
+	if _, err := conn.Write(request); err != nil {
 		return "", err
 	}
 	var length [2]byte
 	if _, err := io.ReadFull(conn, length[:]); err != nil {
 		return "", translateEOF(err)
 	}
-	answer := make([]byte, min(binary.BigEndian.Uint16(length[:]), 1024))
-	_, err = io.ReadFull(conn, answer)
-	return string(answer), translateEOF(err)
+	response := make([]byte, min(binary.BigEndian.Uint16(length[:]), 1024))
+	_, err = io.ReadFull(conn, response)
+	return string(response), translateEOF(err)
 }
 
 // translateEOF converts an end-of-file error to errEnded.

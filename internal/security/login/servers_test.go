@@ -55,43 +55,43 @@ const greeting = "VERSION\t1\t2\nMECH\tPLAIN\tplaintext\nSPID\t1\nCUID\t1\nCOOKI
 // "pair" users in reverse order.
 func dovecot(c net.Conn) {
 	_, _ = io.WriteString(c, greeting)
-	var answers []string
+	var results []string
 	for lines := bufio.NewScanner(c); lines.Scan(); {
 		fields := strings.Split(lines.Text(), "\t")
 		if fields[0] != "AUTH" {
 			continue
 		}
-		word, _ := base64.StdEncoding.DecodeString(strings.TrimPrefix(fields[len(fields)-1], "resp="))
-		who := strings.Split(string(word), "\x00")
-		said := "FAIL\t" + fields[1] + "\tuser=" + who[1]
+		credentials, _ := base64.StdEncoding.DecodeString(strings.TrimPrefix(fields[len(fields)-1], "resp="))
+		who := strings.Split(string(credentials), "\x00")
+		response := "FAIL\t" + fields[1] + "\tuser=" + who[1]
 		switch {
 		case who[1] == "bye":
 			return
 		case who[1] == "slow":
 			continue
 		case who[1] == "temporary":
-			said += "\ttemp"
+			response += "\ttemp"
 		case who[1] == "newer":
-			said += "\tcode=temp_fail"
+			response += "\tcode=temp_fail"
 		case who[1] == "mechanism":
-			said += "\tcode=mech_invalid"
+			response += "\tcode=mech_invalid"
 		case who[1] == "barred":
-			said = "OK\t" + fields[1] + "\tuser=barred\tnologin\treason=suspended"
+			response = "OK\t" + fields[1] + "\tuser=barred\tnologin\treason=suspended"
 		case who[1] == "proxied":
-			said = "OK\t" + fields[1] + "\tuser=proxied\tnologin\tproxy\thost=192.0.2.1"
+			response = "OK\t" + fields[1] + "\tuser=proxied\tnologin\tproxy\thost=192.0.2.1"
 		case who[2] == "secret" && strings.Contains(lines.Text(), "\trip=192.0.2.7\t"):
-			said = "OK\t" + fields[1] + "\tuser=" + who[1] + "@corp.example"
+			response = "OK\t" + fields[1] + "\tuser=" + who[1] + "@corp.example"
 		}
-		if answers = append([]string{said}, answers...); len(answers) == 2 || !strings.HasPrefix(who[1], "pair") {
-			_, _ = io.WriteString(c, strings.Join(answers, "\n")+"\n")
-			answers = nil
+		if results = append([]string{response}, results...); len(results) == 2 || !strings.HasPrefix(who[1], "pair") {
+			_, _ = io.WriteString(c, strings.Join(results, "\n")+"\n")
+			results = nil
 		}
 	}
 }
 
-func tryLogin(t *testing.T, b BackEnd, login, password string, patient time.Duration) (Answer, error) {
+func tryLogin(t *testing.T, b Backend, login, password string, timeout time.Duration) (Result, error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patient)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	return b.Check(ctx, Attempt{Login: login, Password: password, Client: client})
 }
@@ -118,12 +118,12 @@ func TestDovecot(t *testing.T) {
 	expect("proxied", "secret", "proxied", false)
 	expect("bye", "secret", "", true)
 	expect("ann", "secret", "ann@corp.example", false) // over a new connection
-	var asking sync.WaitGroup
-	asking.Go(func() { _, _ = tryLogin(t, d, "slow", "x", time.Second) })
+	var checkCtx sync.WaitGroup
+	checkCtx.Go(func() { _, _ = tryLogin(t, d, "slow", "x", time.Second) })
 	for _, login := range []string{"pair1", "pair2"} { // each waits for the other
-		asking.Go(func() { expect(login, "secret", login+"@corp.example", false) })
+		checkCtx.Go(func() { expect(login, "secret", login+"@corp.example", false) })
 	}
-	asking.Wait()
+	checkCtx.Wait()
 }
 
 // A server that hangs, disconnects or speaks another protocol causes a timely error.
@@ -133,7 +133,7 @@ func TestBrokenBackendsReturnErrors(t *testing.T) {
 		return func(c net.Conn) { _, _ = io.WriteString(c, text); _, _ = c.Read(make([]byte, 1)) }
 	}
 	deaf := func(c net.Conn) { _, _ = io.WriteString(c, greeting); silent(c) }
-	for name, b := range map[string]BackEnd{
+	for name, b := range map[string]Backend{
 		"dovecot dead": NewDovecot([]string{"/nonexistent/auth"}), "dovecot hangs": NewDovecot([]string{listen(t, silent)}), "dovecot hangs up": NewDovecot([]string{listen(t, hangUp)}),
 		"dovecot greets in part": NewDovecot([]string{listen(t, half(greeting[:20]))}), "dovecot is deaf": NewDovecot([]string{listen(t, deaf)}),
 		"dovecot is another": NewDovecot([]string{listen(t, half("VERSION\t2\t0\nDONE\n"))}), "dovecot without PLAIN": NewDovecot([]string{listen(t, half("VERSION\t1\t0\nMECH\tLOGIN\nDONE\n"))}),
@@ -144,19 +144,19 @@ func TestBrokenBackendsReturnErrors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			defer func() { _ = b.Close() }()
-			var asking sync.WaitGroup
+			var checkCtx sync.WaitGroup
 			start := time.Now()
 			for range 4 {
-				asking.Go(func() {
+				checkCtx.Go(func() {
 					got, err := tryLogin(t, b, "ann", "secret", time.Second)
 					if err == nil || got.Login != "" || strings.Contains(err.Error(), "secret") {
 						t.Errorf("Check() = %+v, %v; want an error that omits the password", got, err)
 					}
 				})
 			}
-			asking.Wait()
-			if took := time.Since(start); took > 20*time.Second {
-				t.Errorf("the checks took %v, want at most 20s", took)
+			checkCtx.Wait()
+			if elapsed := time.Since(start); elapsed > 20*time.Second {
+				t.Errorf("the checks took %v, want at most 20s", elapsed)
 			}
 		})
 	}
@@ -181,7 +181,7 @@ func TestCommand(t *testing.T) {
 // saslauthd responses about an unavailable server are errors, not rejections. The table lists all of its
 // responses.
 func TestSaslauthdTemporaryFailuresAreErrors(t *testing.T) {
-	for said, fails := range map[string]bool{
+	for response, fails := range map[string]bool{
 		"NO": false, "NO Incorrect password": false, "NO Invalid username": false, "NO PAM auth error": false, "NO PAM acct error": false, "NO Account expired": false, "NO Password expired": false,
 		"NO krb5_get_init_creds_password failed": false, "NO remote server rejected your credentials": false,
 		"NO [ALERT] Couldn't contact remote authentication server": true, "NO [ALERT] The remote authentication server is currently unavailable": true,
@@ -191,10 +191,10 @@ func TestSaslauthdTemporaryFailuresAreErrors(t *testing.T) {
 	} {
 		b := NewSaslauthd(listen(t, func(c net.Conn) {
 			_, _ = c.Read(make([]byte, 1000))
-			_, _ = c.Write(append([]byte{0, byte(len(said))}, said...))
+			_, _ = c.Write(append([]byte{0, byte(len(response))}, response...))
 		}))
 		if got, err := tryLogin(t, b, "ann", "secret", 20*time.Second); got.Login != "" || (err != nil) != fails {
-			t.Errorf("response %q: Check() = %+v, %v; want no login, error %t", said, got, err, fails)
+			t.Errorf("response %q: Check() = %+v, %v; want no login, error %t", response, got, err, fails)
 		}
 	}
 }
@@ -235,7 +235,7 @@ func TestSaslauthd(t *testing.T) {
 	})
 	b := NewSaslauthd(filepath.Join(dir, "mux"))
 	got, err := tryLogin(t, b, "ann@corp.example", "secret", 5*time.Second)
-	for begun := time.Now(); err != nil && time.Since(begun) < 20*time.Second; got, err = tryLogin(t, b, "ann@corp.example", "secret", 5*time.Second) {
+	for start := time.Now(); err != nil && time.Since(start) < 20*time.Second; got, err = tryLogin(t, b, "ann@corp.example", "secret", 5*time.Second) {
 		time.Sleep(20 * time.Millisecond) // it is not listening yet
 	}
 	if err != nil || got.Login != "ann@corp.example" {
@@ -251,11 +251,11 @@ func mailbox(c net.Conn) {
 	defer func() { _ = c.Close() }()
 	_, _ = io.WriteString(c, "* OK ready\r\n")
 	for lines := bufio.NewScanner(c); lines.Scan(); {
-		tag, what, _ := strings.Cut(lines.Text(), " ")
-		said := "NO wrong"
-		if strings.Contains(what, "ann@corp.example") && strings.Contains(what, "secret") || !strings.HasPrefix(strings.ToUpper(what), "LOGIN") {
-			said = "OK done"
+		tag, probe, _ := strings.Cut(lines.Text(), " ")
+		response := "NO wrong"
+		if strings.Contains(probe, "ann@corp.example") && strings.Contains(probe, "secret") || !strings.HasPrefix(strings.ToUpper(probe), "LOGIN") {
+			response = "OK done"
 		}
-		_, _ = fmt.Fprintf(c, "%s %s\r\n", tag, said)
+		_, _ = fmt.Fprintf(c, "%s %s\r\n", tag, response)
 	}
 }

@@ -44,10 +44,10 @@ func (c *Checker) Policy(ctx context.Context, d Demand) *Policy {
 		return p
 	}
 	if d.STS && d.Domain != "" && c.STS != nil {
-		answer := c.STS.Policy(ctx, d.Domain)
-		p.stsErr, p.fetched = answer.Err, answer.Fetched
-		if answer.Policy != nil && answer.Policy.Mode != mtasts.None {
-			p.sts = answer.Policy
+		result := c.STS.Policy(ctx, d.Domain)
+		p.stsErr, p.fetched = result.Err, result.Fetched
+		if result.Policy != nil && result.Policy.Mode != mtasts.None {
+			p.sts = result.Policy
 		}
 	}
 	return p
@@ -65,41 +65,41 @@ func (c *Checker) CountDNSSECFailure(domain string) {
 	})
 }
 
-// Refusal is the reason why mail must not be sent to a host.
-type Refusal struct {
+// Rejection is the reason why mail must not be sent to a host.
+type Rejection struct {
 	Text string
-	// Final is set if the sender's REQUIRETLS cannot be met, which is a permanent failure (RFC 8689, section
+	// Permanent is set if the sender's REQUIRETLS cannot be met, which is a permanent failure (RFC 8689, section
 	// 4.2.1). Enhanced is the enhanced status code.
-	Final    bool
-	Enhanced string
+	Permanent bool
+	Enhanced  string
 }
 
-// Host returns the TLS requirements for connections to host, or a Refusal if no mail may be sent to it.
-func (p *Policy) Host(ctx context.Context, host string, port uint16) (*Rule, *Refusal) {
+// Host returns the TLS requirements for connections to host, or a Rejection if no mail may be sent to it.
+func (p *Policy) Host(ctx context.Context, host string, port uint16) (*Rule, *Rejection) {
 	r := &Rule{policy: p, host: host, level: levels[p.Mode]}
 	if err := p.applyDANE(ctx, r, port); err != nil {
-		r.countRefusal(tlsrpt.Policy{Type: tlsrpt.TLSA, Domain: host}, daneResult(err), err.Error())
-		return nil, p.refusal(err.Error())
+		r.countRejection(tlsrpt.Policy{Type: tlsrpt.TLSA, Domain: host}, daneResult(err), err.Error())
+		return nil, p.rejection(err.Error())
 	}
 	if p.DANE == DANERequire && r.dane.Kind != dane.Authenticate {
 		text := "DANE is required, but " + host + " has no usable TLSA records"
 		if !p.Secure {
 			text = "DANE is required, but the MX records of " + p.Domain + " are not secured by DNSSEC"
 		}
-		r.countRefusal(tlsrpt.Policy{Type: tlsrpt.TLSA, Domain: host}, tlsrpt.DANERequired, text)
-		return nil, p.refusal(text)
+		r.countRejection(tlsrpt.Policy{Type: tlsrpt.TLSA, Domain: host}, tlsrpt.DANERequired, text)
+		return nil, p.rejection(text)
 	}
 	if r.dane.Kind != dane.Authenticate && p.enforced() {
 		if !p.sts.Allows(host) {
 			text := "the MTA-STS policy of " + p.Domain + " does not allow the host " + host
-			r.countRefusal(p.stsPolicy(), tlsrpt.ValidationFailure, "host not in the policy")
-			return nil, p.refusal(text)
+			r.countRejection(p.stsPolicy(), tlsrpt.ValidationFailure, "host not in the policy")
+			return nil, p.rejection(text)
 		}
 		r.level = max(r.level, verified)
 	}
 	if p.Sender == RequireTLS {
 		if !p.Secure && !(p.sts != nil && p.sts.Allows(host)) {
-			return nil, p.refusal("the sender requires REQUIRETLS, but neither DNSSEC nor MTA-STS validates the host name " + host)
+			return nil, p.rejection("the sender requires REQUIRETLS, but neither DNSSEC nor MTA-STS validates the host name " + host)
 		}
 		r.level = max(r.level, verified)
 	}
@@ -143,12 +143,12 @@ func daneResult(err error) tlsrpt.Result {
 	return tlsrpt.ValidationFailure
 }
 
-// refusal returns a Refusal with the given text. It is permanent only if the sender specified REQUIRETLS.
-func (p *Policy) refusal(text string) *Refusal {
+// rejection returns a Rejection with the given text. It is permanent only if the sender specified REQUIRETLS.
+func (p *Policy) rejection(text string) *Rejection {
 	if p.Sender == RequireTLS {
-		return &Refusal{Text: text, Final: true, Enhanced: "5.7.10"}
+		return &Rejection{Text: text, Permanent: true, Enhanced: "5.7.10"}
 	}
-	return &Refusal{Text: text, Enhanced: "4.7.5"}
+	return &Rejection{Text: text, Enhanced: "4.7.5"}
 }
 
 // stsPolicy returns the MTA-STS policy in the form used in TLS reports.

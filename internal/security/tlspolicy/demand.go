@@ -22,15 +22,15 @@ const (
 	Verify Mode = "verify"
 )
 
-// Use is a router's DANE setting.
-type Use string
+// DANEMode is a router's DANE setting.
+type DANEMode string
 
 // DANE settings.
 const (
-	DANEOff Use = "off"
-	DANEOn  Use = "on"
+	DANEOff DANEMode = "off"
+	DANEOn  DANEMode = "on"
 	// DANERequire sends only to hosts that have usable TLSA records.
-	DANERequire Use = "require"
+	DANERequire DANEMode = "require"
 )
 
 // Sender is the TLS requirement of a message's sender (RFC 8689).
@@ -38,7 +38,7 @@ type Sender uint8
 
 // Sender requirements.
 const (
-	Nothing Sender = 0
+	NoRequirement Sender = 0
 	// RequireTLS allows only authenticated TLS to servers that support REQUIRETLS (section 4.2.1).
 	RequireTLS Sender = 1
 	// TLSOptional ignores the recipient domain's TLS policies (section 4.2.2).
@@ -49,7 +49,7 @@ const (
 type Demand struct {
 	Mode Mode
 	// DANE may be "", which means DANEOff.
-	DANE Use
+	DANE DANEMode
 	// STS enables the domain's MTA-STS policy.
 	STS bool
 	// Domain is the next-hop domain whose MX records name the hosts (RFC 8461, section 2), or "" if there is
@@ -94,36 +94,36 @@ func (p *Policy) enforced() bool { return p.sts != nil && p.sts.Mode == mtasts.E
 // Class returns a key suffix that separates targets which have the same hosts and Mode but different TLS
 // requirements, and so must not share connections. It is "" if only Mode applies.
 func (p *Policy) Class(hosts []string) string {
-	var words []string
+	var parts []string
 	switch p.Sender {
 	case RequireTLS:
-		words = append(words, "requiretls")
+		parts = append(parts, "requiretls")
 	case TLSOptional:
 		return " tls-optional"
 	}
 	switch {
 	case p.DANE == DANERequire && !p.Secure:
-		words = append(words, "dane-impossible")
+		parts = append(parts, "dane-impossible")
 	case p.DANE == DANERequire:
-		words = append(words, "dane-require")
+		parts = append(parts, "dane-require")
 	case p.DANE == DANEOn && p.Secure:
-		words = append(words, "dane")
+		parts = append(parts, "dane")
 	}
 	if p.enforced() || p.sts != nil && p.Sender == RequireTLS {
-		words = append(words, "sts")
-		var foreign []string
+		parts = append(parts, "sts")
+		var disallowed []string
 		for _, host := range hosts {
-			if !p.sts.Allows(host) && !slices.Contains(foreign, host) {
-				foreign = append(foreign, host)
+			if !p.sts.Allows(host) && !slices.Contains(disallowed, host) {
+				disallowed = append(disallowed, host)
 			}
 		}
-		slices.Sort(foreign)
-		for _, host := range foreign {
-			words = append(words, "not:"+host)
+		slices.Sort(disallowed)
+		for _, host := range disallowed {
+			parts = append(parts, "not:"+host)
 		}
 	}
-	if len(words) == 0 {
+	if len(parts) == 0 {
 		return ""
 	}
-	return " " + strings.Join(words, " ")
+	return " " + strings.Join(parts, " ")
 }

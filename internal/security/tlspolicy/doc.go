@@ -2,7 +2,7 @@
 // router's settings, DANE (RFC 7672), MTA-STS (RFC 8461) and REQUIRETLS (RFC 8689).
 //
 // A Checker turns a Demand into a Policy for all hosts of a target. Policy.Host then returns either a Rule for
-// one host or a Refusal. The strongest requirement wins. Usable TLSA records alone authenticate a host,
+// one host or a Rejection. The strongest requirement wins. Usable TLSA records alone authenticate a host,
 // because MTA-STS must not override them (RFC 8461, section 2). Otherwise an enforced MTA-STS policy applies,
 // and otherwise the router's mode.
 //

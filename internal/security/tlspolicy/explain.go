@@ -11,12 +11,12 @@ import (
 
 // Reason describes the TLS requirements for a host and where they come from.
 type Reason struct {
-	// Needs is plain, opportunistic, encrypted, verified or dane. It is "" if the host is refused, and Refused
+	// Level is plain, opportunistic, encrypted, verified or dane. It is "" if the host is refused, and Refused
 	// then says why.
-	Needs   string `json:"needs,omitempty"`
+	Level   string `json:"needs,omitempty"`
 	Refused string `json:"refused,omitempty"`
-	// Why has one line for each source of requirements.
-	Why []string `json:"why"`
+	// Sources has one line for each source of requirements.
+	Sources []string `json:"why"`
 }
 
 // levelNames holds the values of Reason.Needs.
@@ -32,22 +32,22 @@ func (p *Policy) Explain(ctx context.Context, host string, port uint16) Reason {
 		c.Count = nil
 		quiet.checker = &c
 	}
-	out := Reason{Why: []string{"tls: " + string(p.Mode)}}
-	rule, refusal := quiet.Host(ctx, host, port)
+	out := Reason{Sources: []string{"tls: " + string(p.Mode)}}
+	rule, rejection := quiet.Host(ctx, host, port)
 	switch {
-	case refusal != nil:
-		out.Refused = refusal.Text
-		out.Why = append(out.Why, quiet.explainDANE(nil))
+	case rejection != nil:
+		out.Refused = rejection.Text
+		out.Sources = append(out.Sources, quiet.explainDANE(nil))
 	default:
-		out.Needs = levelNames[rule.level]
-		out.Why = append(out.Why, quiet.explainDANE(&rule.dane))
+		out.Level = levelNames[rule.level]
+		out.Sources = append(out.Sources, quiet.explainDANE(&rule.dane))
 	}
-	out.Why = append(out.Why, quiet.explainSTS(host))
+	out.Sources = append(out.Sources, quiet.explainSTS(host))
 	switch p.Sender {
 	case RequireTLS:
-		out.Why = append(out.Why, "the sender requires REQUIRETLS")
+		out.Sources = append(out.Sources, "the sender requires REQUIRETLS")
 	case TLSOptional:
-		out.Why = append(out.Why, "the header \"TLS-Required: No\" overrides the domain's TLS policy")
+		out.Sources = append(out.Sources, "the header \"TLS-Required: No\" overrides the domain's TLS policy")
 	}
 	return out
 }

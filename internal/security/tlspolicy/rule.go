@@ -33,18 +33,18 @@ type Rule struct {
 	dane   dane.Policy
 }
 
-// Wanted reports whether to use TLS if the server offers it.
-func (r *Rule) Wanted() bool { return r.level != plain }
+// UseTLS reports whether to use TLS if the server offers it.
+func (r *Rule) UseTLS() bool { return r.level != plain }
 
-// Needed reports whether TLS is mandatory.
-func (r *Rule) Needed() bool { return r.level > opportunistic }
+// RequiresTLS reports whether TLS is mandatory.
+func (r *Rule) RequiresTLS() bool { return r.level > opportunistic }
 
 // StricterThanRouter reports whether the domain or the sender requires more than the router does. A host that
 // fails such a rule may still be usable for other mail.
 func (r *Rule) StricterThanRouter() bool { return r.level > levels[r.policy.Mode] }
 
-// Authentic reports whether the server must be authenticated, by WebPKI or DANE.
-func (r *Rule) Authentic() bool { return r.level >= verified }
+// RequiresAuth reports whether the server must be authenticated, by WebPKI or DANE.
+func (r *Rule) RequiresAuth() bool { return r.level >= verified }
 
 // Config returns a copy of base that verifies the server as the rule requires. Unverified TLS still protects
 // against passive eavesdropping (RFC 7435).
@@ -81,14 +81,14 @@ func (r *Rule) Verification() string {
 	return "unverified"
 }
 
-// CheckRequireTLS returns a Refusal if the sender specified REQUIRETLS and the server has not offered that
+// CheckRequireTLS returns a Rejection if the sender specified REQUIRETLS and the server has not offered that
 // extension over TLS, and nil otherwise.
-func (r *Rule) CheckRequireTLS(offered bool) *Refusal {
+func (r *Rule) CheckRequireTLS(offered bool) *Rejection {
 	if r.policy.Sender != RequireTLS || offered {
 		return nil
 	}
 	// RFC 8689, section 4.2.1.
-	return &Refusal{Text: "the sender requires REQUIRETLS, which the host does not offer", Final: true, Enhanced: "5.7.30"}
+	return &Rejection{Text: "the sender requires REQUIRETLS, which the host does not offer", Permanent: true, Enhanced: "5.7.30"}
 }
 
 // Untrusted reports whether a handshake error was caused by certificate verification, either WebPKI or DANE.
@@ -96,18 +96,18 @@ func Untrusted(err error) bool {
 	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(*dane.Error))
 }
 
-// Failed returns the Refusal for a session that did not meet the rule's TLS requirements.
-func (r *Rule) Failed(text string) *Refusal { return r.policy.refusal(text) }
+// Failed returns the Rejection for a session that did not meet the rule's TLS requirements.
+func (r *Rule) Failed(text string) *Rejection { return r.policy.rejection(text) }
 
-// Ends holds the local and remote IP addresses of a connection, for TLS reports.
-type Ends struct{ Here, There string }
+// Endpoints holds the local and remote IP addresses of a connection, for TLS reports.
+type Endpoints struct{ Local, Remote string }
 
 // ErrNotOffered is passed to Count if the server does not offer STARTTLS.
 var ErrNotOffered = errors.New("STARTTLS is not offered")
 
 // Count records a session for TLS reports. state is nil if TLS was not established. err is the TLS failure,
 // even if the mail was then sent in plaintext. roots are the WebPKI roots, or nil for the system's.
-func (r *Rule) Count(ends Ends, state *tls.ConnectionState, err error, roots *x509.CertPool) {
+func (r *Rule) Count(endpoints Endpoints, state *tls.ConnectionState, err error, roots *x509.CertPool) {
 	p := r.policy
 	if p.checker == nil || p.checker.Count == nil || p.Domain == "" || r.level == plain || p.Sender == TLSOptional {
 		return // RFC 8460, section 5.3: sessions that ignore policies are not counted
@@ -115,20 +115,20 @@ func (r *Rule) Count(ends Ends, state *tls.ConnectionState, err error, roots *x5
 	none := true
 	if r.dane.Kind != dane.None {
 		none = false
-		r.countUnderPolicy(r.tlsaPolicy(), ends, err)
+		r.countUnderPolicy(r.tlsaPolicy(), endpoints, err)
 	}
 	if p.stsErr != nil {
 		none = false
-		r.countUnderPolicy(p.stsPolicy(), ends, p.stsErr)
+		r.countUnderPolicy(p.stsPolicy(), endpoints, p.stsErr)
 	}
 	if p.sts != nil {
 		none = false
 		if !errors.As(err, new(*dane.Error)) { // after a DANE failure, the MTA-STS outcome is unknown
-			r.countUnderPolicy(p.stsPolicy(), ends, r.stsOutcome(state, err, roots))
+			r.countUnderPolicy(p.stsPolicy(), endpoints, r.stsOutcome(state, err, roots))
 		}
 	}
 	if none {
-		r.countUnderPolicy(tlsrpt.Policy{Type: tlsrpt.NoPolicy, Domain: p.Domain}, ends, err)
+		r.countUnderPolicy(tlsrpt.Policy{Type: tlsrpt.NoPolicy, Domain: p.Domain}, endpoints, err)
 	}
 }
 
@@ -162,18 +162,18 @@ func (r *Rule) Verify(state *tls.ConnectionState, roots *x509.CertPool) error {
 }
 
 // countUnderPolicy records a session, failed if err is non-nil, under one policy.
-func (r *Rule) countUnderPolicy(policy tlsrpt.Policy, ends Ends, err error) {
+func (r *Rule) countUnderPolicy(policy tlsrpt.Policy, endpoints Endpoints, err error) {
 	s := tlsrpt.Session{Domain: r.policy.Domain, Policy: policy}
 	if err != nil {
 		s.Failed = &tlsrpt.Failure{
-			Result: resultOf(err), SendingIP: ends.Here, ReceivingIP: ends.There, MXHost: r.host, Reason: reasonOf(err),
+			Result: resultOf(err), SendingIP: endpoints.Local, ReceivingIP: endpoints.Remote, MXHost: r.host, Reason: reasonOf(err),
 		}
 	}
 	r.policy.checker.Count(s)
 }
 
-// countRefusal records a failure for a session that the policy did not allow to start.
-func (r *Rule) countRefusal(policy tlsrpt.Policy, result tlsrpt.Result, reason string) {
+// countRejection records a failure for a session that the policy did not allow to start.
+func (r *Rule) countRejection(policy tlsrpt.Policy, result tlsrpt.Result, reason string) {
 	p := r.policy
 	if p.checker == nil || p.checker.Count == nil || p.Domain == "" {
 		return

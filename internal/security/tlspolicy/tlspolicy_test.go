@@ -99,9 +99,9 @@ func TestErrorsMapToReportResults(t *testing.T) {
 func TestWithoutAChecker(t *testing.T) {
 	var none *Checker
 	p := none.Policy(t.Context(), Demand{Mode: Require, DANE: DANERequire, STS: true, Domain: "example.com", Secure: true})
-	rule, refusal := p.Host(t.Context(), "mx.example.com", 25)
-	if refusal != nil || !rule.Needed() || rule.Authentic() || rule.StricterThanRouter() || p.Class(nil) != "" {
-		t.Errorf("Host() = %+v, %+v; want unverified mandatory TLS", rule, refusal)
+	rule, rejection := p.Host(t.Context(), "mx.example.com", 25)
+	if rejection != nil || !rule.RequiresTLS() || rule.RequiresAuth() || rule.StricterThanRouter() || p.Class(nil) != "" {
+		t.Errorf("Host() = %+v, %+v; want unverified mandatory TLS", rule, rejection)
 	}
 	if cfg := rule.Config(nil); !cfg.InsecureSkipVerify || cfg.ServerName != "mx.example.com" || cfg.MinVersion != tls.VersionTLS12 {
 		t.Errorf("Config() = %+v, want TLS 1.2 or later for mx.example.com without verification", cfg)
@@ -122,7 +122,7 @@ func TestExplain(t *testing.T) {
 	for _, x := range []struct {
 		p                    Policy
 		host, needs, refused string
-		why                  string
+		reason               string
 	}{
 		{p, "mx1.example.com", "verified", "", "tls: try; DANE: on, skipped: the host names are not secured by DNSSEC; MTA-STS: example.com has a policy in mode enforce, fetched 1h0m0s ago, for mx1.example.com, which allows the host"},
 		{p, "mx2.example.com", "", "does not allow the host mx2", "which does not allow the host"},
@@ -131,8 +131,8 @@ func TestExplain(t *testing.T) {
 		{Policy{Demand: Demand{Mode: Require}}, "mx1.example.com", "encrypted", "", "tls: require; DANE: off; MTA-STS: off"},
 	} {
 		got := x.p.Explain(t.Context(), x.host, 25)
-		if got.Needs != x.needs || !strings.Contains(got.Refused, x.refused) || (x.refused == "") != (got.Refused == "") || !strings.Contains(strings.Join(got.Why, "; "), x.why) {
-			t.Errorf("Explain(%s) with %+v = %+v; want needs %q, refusal %q, reason %q", x.host, x.p.Demand, got, x.needs, x.refused, x.why)
+		if got.Level != x.needs || !strings.Contains(got.Refused, x.refused) || (x.refused == "") != (got.Refused == "") || !strings.Contains(strings.Join(got.Sources, "; "), x.reason) {
+			t.Errorf("Explain(%s) with %+v = %+v; want needs %q, refusal %q, reason %q", x.host, x.p.Demand, got, x.needs, x.refused, x.reason)
 		}
 	}
 }
@@ -140,10 +140,10 @@ func TestExplain(t *testing.T) {
 // An address from /etc/hosts causes no TLSA lookup, since there may be no name server. If DANE is required,
 // the host is refused.
 func TestHostsFileAddressSkipsTLSALookup(t *testing.T) {
-	for use, refused := range map[Use]bool{DANEOn: false, DANERequire: true} {
+	for use, refused := range map[DANEMode]bool{DANEOn: false, DANERequire: true} {
 		p := Policy{Demand: Demand{Mode: Try, DANE: use, Secure: true}, checker: &Checker{}} // a lookup would panic on the nil resolver
-		if _, refusal := p.WithUnsignedAddress().Host(t.Context(), "hub", 25); (refusal != nil) != refused {
-			t.Errorf("DANE %s: refusal = %+v, want refused = %t", use, refusal, refused)
+		if _, rejection := p.WithUnsignedAddress().Host(t.Context(), "hub", 25); (rejection != nil) != refused {
+			t.Errorf("DANE %s: refusal = %+v, want refused = %t", use, rejection, refused)
 		}
 	}
 }

@@ -15,9 +15,9 @@ import (
 // "later", and accepts the rest. Like a real node, and unlike go-smtp's server, it accepts addresses without a
 // domain.
 type Node struct {
-	// Most is the recipient limit per transaction. Reply, if set, replaces the 250 reply to the content.
-	Most  int
-	Reply string
+	// MaxRecipients is the recipient limit per transaction. Reply, if set, replaces the 250 reply to the content.
+	MaxRecipients int
+	Reply         string
 
 	mu    sync.Mutex
 	mails []Mail
@@ -103,7 +103,7 @@ func (n *Node) rcptReply(to string, have int) string {
 		return "550-5.1.1 nobody has\r\n550 5.1.1 that name"
 	case strings.HasPrefix(to, "<later"):
 		return "451 4.7.1 later"
-	case have == n.Most:
+	case have == n.MaxRecipients:
 		return "452 4.5.3 too many"
 	}
 	return "250 2.1.5 Ok"

@@ -29,8 +29,8 @@ const (
 type session struct {
 	conn net.Conn
 	text *textproto.Conn
-	// offers maps the keywords of the advertised extensions to their parameters.
-	offers map[string]string
+	// extensions maps the keywords of the advertised extensions to their parameters.
+	extensions map[string]string
 	// domain qualifies bare envelope addresses. If it is "", the node does so.
 	domain string
 }
@@ -46,18 +46,18 @@ func (s *session) formatPath(a mail.Address) string {
 // deadlineConn is a connection that applies ioTimeout to every read and write.
 type deadlineConn struct{ net.Conn }
 
-func (p deadlineConn) Read(b []byte) (int, error) {
-	if err := p.SetReadDeadline(time.Now().Add(ioTimeout)); err != nil {
+func (c deadlineConn) Read(b []byte) (int, error) {
+	if err := c.SetReadDeadline(time.Now().Add(ioTimeout)); err != nil {
 		return 0, err
 	}
-	return p.Conn.Read(b)
+	return c.Conn.Read(b)
 }
 
-func (p deadlineConn) Write(b []byte) (int, error) {
-	if err := p.SetWriteDeadline(time.Now().Add(ioTimeout)); err != nil {
+func (c deadlineConn) Write(b []byte) (int, error) {
+	if err := c.SetWriteDeadline(time.Now().Add(ioTimeout)); err != nil {
 		return 0, err
 	}
-	return p.Conn.Write(b)
+	return c.Conn.Write(b)
 }
 
 // openSession connects to the node and completes the greeting, EHLO and any STARTTLS.
@@ -81,7 +81,7 @@ func (s *session) handshake(n *Node, host string) error {
 	if err := s.hello(host); err != nil || n.TLS == nil {
 		return err
 	}
-	if _, ok := s.offers["STARTTLS"]; !ok {
+	if _, ok := s.extensions["STARTTLS"]; !ok {
 		if n.RequireTLS {
 			return errors.New("the node does not offer STARTTLS, which the \"tls\" setting requires")
 		}
@@ -116,10 +116,10 @@ func (s *session) hello(host string) error {
 	if !r.Positive() {
 		return replyError{r}
 	}
-	s.offers = map[string]string{}
+	s.extensions = map[string]string{}
 	for line := range strings.Lines(r.Text) {
 		keyword, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-		s.offers[strings.ToUpper(keyword)] = value
+		s.extensions[strings.ToUpper(keyword)] = value
 	}
 	return nil
 }
@@ -169,13 +169,13 @@ func (s *session) write(commands ...string) error {
 
 // runCommands sends commands and returns their replies, using pipelining (RFC 2920) if the node offers it.
 func (s *session) runCommands(commands ...string) ([]mail.Reply, error) {
-	together := 1
-	if _, ok := s.offers["PIPELINING"]; ok {
-		together = maxPipelined
+	batchSize := 1
+	if _, ok := s.extensions["PIPELINING"]; ok {
+		batchSize = maxPipelined
 	}
 	replies := make([]mail.Reply, 0, len(commands))
 	for len(commands) > 0 {
-		n := min(together, len(commands))
+		n := min(batchSize, len(commands))
 		if err := s.write(commands[:n]...); err != nil {
 			return nil, err
 		}
@@ -202,7 +202,7 @@ const queueOnlyHoldSeconds = 1800
 func (s *session) mailCommand(m *Message, from mail.Address, c *content) string {
 	line := "MAIL FROM:" + s.formatPath(from)
 	add := func(keyword, parameter string, wanted bool) {
-		if _, ok := s.offers[keyword]; ok && wanted {
+		if _, ok := s.extensions[keyword]; ok && wanted {
 			line += " " + parameter
 		}
 	}
@@ -210,8 +210,8 @@ func (s *session) mailCommand(m *Message, from mail.Address, c *content) string 
 	add("8BITMIME", "BODY=8BITMIME", c.eightBit)
 	add("SMTPUTF8", "SMTPUTF8", m.needsUTF8())
 	// FUTURERELEASE advertises the maximum hold interval, followed by the latest release time.
-	if most, _, _ := strings.Cut(s.offers["FUTURERELEASE"], " "); m.Queued && most != "" {
-		if n, err := strconv.Atoi(most); err == nil {
+	if maxHold, _, _ := strings.Cut(s.extensions["FUTURERELEASE"], " "); m.Queued && maxHold != "" {
+		if n, err := strconv.Atoi(maxHold); err == nil {
 			line += " HOLDFOR=" + strconv.Itoa(min(n, queueOnlyHoldSeconds))
 			add("XQUEUEONLY", "XQUEUEONLY", true) // so that "sendmail -q" can deliver it earlier
 		}
@@ -224,7 +224,7 @@ func (s *session) mailCommand(m *Message, from mail.Address, c *content) string 
 // rcptCommand returns the RCPT command for one recipient.
 func (s *session) rcptCommand(m *Message, to mail.Address) string {
 	line := "RCPT TO:" + s.formatPath(to)
-	if _, ok := s.offers["DSN"]; ok && keywordList.MatchString(m.Notify) {
+	if _, ok := s.extensions["DSN"]; ok && keywordList.MatchString(m.Notify) {
 		line += " NOTIFY=" + m.Notify
 	}
 	return line

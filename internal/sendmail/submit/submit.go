@@ -34,14 +34,14 @@ type Sender struct {
 
 // Result is the outcome of submitting a message.
 type Result struct {
-	// Taken lists the accepted recipients, and Refused the permanently rejected ones.
-	Taken   []string
-	Refused []Refused
-	// Left lists the recipients that no node has accepted yet, and Why is the last error.
-	Left []string
-	Why  error
-	// Silent is true if no session could be opened, so that it is pointless to try other messages now.
-	Silent bool
+	// Accepted lists the accepted recipients, and Refused the permanently rejected ones.
+	Accepted []string
+	Refused  []Refused
+	// Remaining lists the recipients that no node has accepted yet, and Err is the last error.
+	Remaining []string
+	Err       error
+	// Unreachable is true if no session could be opened, so that it is pointless to try other messages now.
+	Unreachable bool
 }
 
 // Refused is a permanently rejected recipient.
@@ -63,7 +63,7 @@ func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
 	if err != nil {
 		return Result{}, fmt.Errorf("invalid sender %s: %w", mail.Printable(m.From), err)
 	}
-	total := Result{Why: errors.New("no nodes are configured"), Silent: true}
+	total := Result{Err: errors.New("no nodes are configured"), Unreachable: true}
 	t := transfer{m: m, from: from}
 	for _, to := range m.To {
 		a, err := parseAddress(to)
@@ -71,24 +71,24 @@ func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
 			total.Refused = append(total.Refused, Refused{to, invalidAddressReply()})
 			continue
 		}
-		t.left = append(t.left, recipient{to, a})
+		t.remaining = append(t.remaining, recipient{to, a})
 	}
 	for _, n := range s.Nodes {
-		if len(t.left) == 0 {
+		if len(t.remaining) == 0 {
 			break
 		}
 		if t.content, err = m.prepareContent(n.Domain, s.Host); err != nil {
 			return total, err
 		}
 		if err := t.submitTo(ctx, &n, s.Host, &total); err != nil {
-			total.Why = fmt.Errorf("%s: %w", n.Name, err)
+			total.Err = fmt.Errorf("%s: %w", n.Name, err)
 		}
 	}
-	for _, r := range t.left {
-		total.Left = append(total.Left, r.given)
+	for _, r := range t.remaining {
+		total.Remaining = append(total.Remaining, r.original)
 	}
-	if len(t.left) == 0 {
-		total.Why = nil
+	if len(t.remaining) == 0 {
+		total.Err = nil
 	}
 	return total, nil
 }
@@ -101,16 +101,16 @@ func invalidAddressReply() mail.Reply {
 
 // recipient is an address in its original and parsed forms.
 type recipient struct {
-	given   string
-	address mail.Address
+	original string
+	address  mail.Address
 }
 
 // transfer is the state of one message's submission.
 type transfer struct {
-	m       *Message
-	from    mail.Address
-	content *content
-	left    []recipient
+	m         *Message
+	from      mail.Address
+	content   *content
+	remaining []recipient
 }
 
 // submitTo submits the message to one node. The error explains why some recipients remain.
@@ -121,22 +121,22 @@ func (t *transfer) submitTo(ctx context.Context, n *Node, host string, total *Re
 	}
 	defer s.close()
 	defer context.AfterFunc(ctx, func() { _ = s.conn.Close() })()
-	total.Silent = false
+	total.Unreachable = false
 	// Recipients beyond the node's limit are sent in further transactions.
-	var why error
-	for todo := t.left; len(todo) > 0; {
-		var later []recipient
-		if later, err = t.runTransaction(s, todo, total); err != nil {
-			why = err
+	var cause error
+	for todo := t.remaining; len(todo) > 0; {
+		var deferred []recipient
+		if deferred, err = t.runTransaction(s, todo, total); err != nil {
+			cause = err
 		}
-		todo = later
+		todo = deferred
 	}
-	return why
+	return cause
 }
 
 // runTransaction runs one SMTP transaction and returns the recipients that exceeded the node's limit. The
 // error explains why any others remain.
-func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (later []recipient, why error) {
+func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (deferred []recipient, cause error) {
 	commands := []string{s.mailCommand(t.m, t.from, t.content)}
 	for _, r := range todo {
 		commands = append(commands, s.rcptCommand(t.m, r.address))
@@ -148,52 +148,52 @@ func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (
 	if first := replies[0]; !first.Positive() {
 		return nil, t.recordReply(todo, first, total)
 	}
-	var taken []recipient
+	var accepted []recipient
 	for i, reply := range replies[1:] {
 		switch {
 		case reply.Positive():
-			taken = append(taken, todo[i])
-		case reply.Enhanced == "4.5.3" && len(taken) > 0:
-			later = append(later, todo[i])
+			accepted = append(accepted, todo[i])
+		case reply.Enhanced == "4.5.3" && len(accepted) > 0:
+			deferred = append(deferred, todo[i])
 		default:
 			if err := t.recordReply(todo[i:i+1], reply, total); err != nil {
-				why = err
+				cause = err
 			}
 		}
 	}
-	if len(taken) == 0 {
+	if len(accepted) == 0 {
 		_, err := s.runCommands("RSET")
-		return nil, errors.Join(why, err)
+		return nil, errors.Join(cause, err)
 	}
 	reply, err := s.sendData(t.content)
 	if err != nil {
 		return nil, err
 	}
-	return later, errors.Join(why, t.recordReply(taken, reply, total))
+	return deferred, errors.Join(cause, t.recordReply(accepted, reply, total))
 }
 
 // recordReply moves recipients to total.Taken or total.Refused according to the reply. A temporary failure
 // leaves them pending and is returned as an error.
-func (t *transfer) recordReply(about []recipient, reply mail.Reply, total *Result) error {
+func (t *transfer) recordReply(recipients []recipient, reply mail.Reply, total *Result) error {
 	if !reply.Positive() && !reply.Permanent() {
 		return replyError{reply}
 	}
-	gone := map[string]bool{}
-	for _, r := range about {
-		gone[r.given] = true
+	done := map[string]bool{}
+	for _, r := range recipients {
+		done[r.original] = true
 		if reply.Positive() {
-			total.Taken = append(total.Taken, r.given)
+			total.Accepted = append(total.Accepted, r.original)
 		} else {
-			total.Refused = append(total.Refused, Refused{r.given, reply})
+			total.Refused = append(total.Refused, Refused{r.original, reply})
 		}
 	}
 	var left []recipient
-	for _, r := range t.left {
-		if !gone[r.given] {
+	for _, r := range t.remaining {
+		if !done[r.original] {
 			left = append(left, r)
 		}
 	}
-	t.left = left
+	t.remaining = left
 	return nil
 }
 
@@ -204,15 +204,15 @@ func (s *Sender) Verify(ctx context.Context, from string, to []string) ([]mail.R
 	if err != nil {
 		return nil, err
 	}
-	why := errors.New("no nodes are configured")
+	cause := errors.New("no nodes are configured")
 	for _, n := range s.Nodes {
 		replies, err := s.verifyAt(ctx, &n, sender, to)
 		if err == nil {
 			return replies, nil
 		}
-		why = fmt.Errorf("%s: %w", n.Name, err)
+		cause = fmt.Errorf("%s: %w", n.Name, err)
 	}
-	return nil, why
+	return nil, cause
 }
 
 // verifyAt sends MAIL and RCPT commands to one node and returns the RCPT replies.

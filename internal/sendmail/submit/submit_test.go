@@ -35,7 +35,7 @@ func newMessage(text string, to ...string) *submit.Message {
 const short = "To: bob\r\nBcc: eve\r\n\r\n.x\r\n"
 
 func TestSendSortsRecipientsByOutcome(t *testing.T) {
-	r := &nodetest.Node{Most: 2}
+	r := &nodetest.Node{MaxRecipients: 2}
 	dead := submit.Node{Name: "dead", Dial: func(context.Context) (net.Conn, error) { return nil, errors.New("no route") }}
 	s := submit.Sender{Host: "web1.corp.example", Nodes: []submit.Node{dead, startNode(t, r)}}
 	m := newMessage(short, "bob", "no@x.example", "carol@x.example", "later@x.example", "dora@x.example", "a b", "x@y> NOTIFY=NEVER")
@@ -44,8 +44,8 @@ func TestSendSortsRecipientsByOutcome(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Equal(got.Taken, []string{"bob", "carol@x.example", "dora@x.example"}) || !slices.Equal(got.Left, []string{"later@x.example"}) ||
-		got.Silent || !strings.Contains(got.Why.Error(), "451 4.7.1 later") {
+	if !slices.Equal(got.Accepted, []string{"bob", "carol@x.example", "dora@x.example"}) || !slices.Equal(got.Remaining, []string{"later@x.example"}) ||
+		got.Unreachable || !strings.Contains(got.Err.Error(), "451 4.7.1 later") {
 		t.Errorf("Send() = %+v, want 3 recipients accepted and 1 deferred", got)
 	}
 	if len(got.Refused) != 3 || got.Refused[0].To != "a b" || got.Refused[2].Reply.String() != "550 5.1.1 nobody has\nthat name" {
@@ -65,11 +65,11 @@ func TestSendSortsRecipientsByOutcome(t *testing.T) {
 
 // TestBareAddressesAreQualifiedForRemoteNodes exists because a remote node does not know this host's domain.
 func TestBareAddressesAreQualifiedForRemoteNodes(t *testing.T) {
-	r := &nodetest.Node{Most: 9}
+	r := &nodetest.Node{MaxRecipients: 9}
 	n := startNode(t, r)
 	n.Domain = "web1.corp.example"
 	s := submit.Sender{Host: "web1.corp.example", Nodes: []submit.Node{n}}
-	if got, err := s.Send(t.Context(), newMessage(short, "bob")); err != nil || len(got.Left) > 0 {
+	if got, err := s.Send(t.Context(), newMessage(short, "bob")); err != nil || len(got.Remaining) > 0 {
 		t.Fatalf("Send() = %+v, %v; want no recipients left", got, err)
 	}
 	if text := r.Mails()[0].Text; !strings.HasPrefix(text, "To: bob@web1.corp.example\nFrom: Ann Example <ann@web1.corp.example>\n") {
@@ -82,10 +82,10 @@ func TestBareAddressesAreQualifiedForRemoteNodes(t *testing.T) {
 
 func TestFinalReplyAppliesToAllRecipients(t *testing.T) {
 	for reply, refused := range map[string]bool{"554 5.3.0 no": true, "451 4.3.0 no": false} {
-		r := &nodetest.Node{Most: 9, Reply: reply}
+		r := &nodetest.Node{MaxRecipients: 9, Reply: reply}
 		s := submit.Sender{Host: "h.example", Nodes: []submit.Node{startNode(t, r)}}
 		got, err := s.Send(t.Context(), newMessage(short, "bob", "carol"))
-		if err != nil || (len(got.Refused) == 2) != refused || (len(got.Left) == 2) == refused || len(got.Taken) > 0 {
+		if err != nil || (len(got.Refused) == 2) != refused || (len(got.Remaining) == 2) == refused || len(got.Accepted) > 0 {
 			t.Errorf("Send() with reply %s = %+v, %v; want both recipients rejected (%t) or else deferred", reply, got, err, refused)
 		}
 	}
@@ -93,7 +93,7 @@ func TestFinalReplyAppliesToAllRecipients(t *testing.T) {
 
 func TestSendWithoutNodesLeavesRecipients(t *testing.T) {
 	s := submit.Sender{Host: "h.example"}
-	if got, err := s.Send(t.Context(), newMessage(short, "bob")); err != nil || !got.Silent || len(got.Left) != 1 || got.Why == nil {
+	if got, err := s.Send(t.Context(), newMessage(short, "bob")); err != nil || !got.Unreachable || len(got.Remaining) != 1 || got.Err == nil {
 		t.Errorf("Send() without nodes = %+v, %v; want Silent and one recipient left", got, err)
 	}
 	m := newMessage(short, "bob")
@@ -104,7 +104,7 @@ func TestSendWithoutNodesLeavesRecipients(t *testing.T) {
 }
 
 func TestVerifyReturnsReplyPerRecipient(t *testing.T) {
-	s := submit.Sender{Host: "h.example", Nodes: []submit.Node{startNode(t, &nodetest.Node{Most: 9})}}
+	s := submit.Sender{Host: "h.example", Nodes: []submit.Node{startNode(t, &nodetest.Node{MaxRecipients: 9})}}
 	got, err := s.Verify(t.Context(), "ann", []string{"bob", "no@x", "a b", "later"})
 	if err != nil || len(got) != 4 || !got[0].Positive() || got[1].Code != 550 || got[2].Code != 501 || !got[3].Transient() {
 		t.Errorf("Verify() = %+v, %v; want 2xx, 550, 501 and 4xx", got, err)
@@ -112,7 +112,7 @@ func TestVerifyReturnsReplyPerRecipient(t *testing.T) {
 }
 
 func TestBounceListsRejectedRecipients(t *testing.T) {
-	r := &nodetest.Node{Most: 9}
+	r := &nodetest.Node{MaxRecipients: 9}
 	s := submit.Sender{Host: "h.example", Nodes: []submit.Node{startNode(t, r)}}
 	m := newMessage("Subject: Öl\r\nBcc: eve\r\n\r\nsecret\r\n", "no@x.example", "bob")
 	got, err := s.Send(t.Context(), m)
@@ -120,7 +120,7 @@ func TestBounceListsRejectedRecipients(t *testing.T) {
 		t.Fatal(err)
 	}
 	report := m.NewBounce(got.Refused, "r1", s.Host, time.Unix(0, 0))
-	if got, err := s.Send(t.Context(), report); err != nil || len(got.Taken) != 1 {
+	if got, err := s.Send(t.Context(), report); err != nil || len(got.Accepted) != 1 {
 		t.Fatalf("Send(bounce) = %+v, %v; want one accepted recipient", got, err)
 	}
 	if mail := r.Mails()[1]; mail.From[:2] != "<>" || !strings.Contains(mail.From, "BODY=8BITMIME") || mail.To[0] != "<ann>" || !strings.Contains(mail.Text, "\nFrom: MAILER-DAEMON\n") ||

@@ -84,8 +84,8 @@ func SyncDir(dir string) error {
 }
 
 // ChownLike gives f the user and group of another file.
-func ChownLike(f *os.File, like fs.FileInfo) error {
-	s, ok := like.Sys().(*syscall.Stat_t)
+func ChownLike(f *os.File, model fs.FileInfo) error {
+	s, ok := model.Sys().(*syscall.Stat_t)
 	if !ok {
 		return nil
 	}

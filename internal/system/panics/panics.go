@@ -14,9 +14,9 @@ type Error struct{ Panic any }
 // Error returns the panic value without the stack trace.
 func (e *Error) Error() string { return fmt.Sprintf("internal error: %v", e.Panic) }
 
-// Caught logs a recovered panic with its stack trace and returns it as an error, or returns nil if panicked is
+// Report logs a recovered panic with its stack trace and returns it as an error, or returns nil if panicked is
 // nil. Call it from a deferred function with the result of recover. at names the operation.
-func Caught(log *slog.Logger, at string, panicked any) error {
+func Report(log *slog.Logger, at string, panicked any) error {
 	if panicked == nil {
 		return nil
 	}

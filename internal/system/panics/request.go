@@ -45,7 +45,7 @@ func (g *Group) Wait() {
 
 // Try calls f. If f panics, Try logs the panic and returns it as an error. at names the operation.
 func Try(log *slog.Logger, at string, f func()) (err error) {
-	defer func() { err = Caught(log, at, recover()) }()
+	defer func() { err = Report(log, at, recover()) }()
 	f()
 	return nil
 }
@@ -60,7 +60,7 @@ func Handler(log func() *slog.Logger, next http.Handler) http.Handler {
 				return
 			}
 			if panicked != http.ErrAbortHandler { //nolint:errorlint // it is panicked with as it is
-				_ = Caught(log(), r.URL.Path, panicked)
+				_ = Report(log(), r.URL.Path, panicked)
 			}
 			panic(http.ErrAbortHandler)
 		}()

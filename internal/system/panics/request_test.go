@@ -24,8 +24,8 @@ func broken(http.ResponseWriter, *http.Request) {
 }
 
 func TestPanicAbortsOnlyItsRequest(t *testing.T) {
-	var said bytes.Buffer
-	log := slog.New(slog.NewTextHandler(&said, nil))
+	var output bytes.Buffer
+	log := slog.New(slog.NewTextHandler(&output, nil))
 	s := httptest.NewServer(Handler(func() *slog.Logger { return log }, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/broken":
@@ -47,7 +47,7 @@ func TestPanicAbortsOnlyItsRequest(t *testing.T) {
 			_ = r.Body.Close()
 		}
 	}
-	if text := said.String(); strings.Count(text, "level=ERROR") != 1 || !strings.Contains(text, "no such shard") || !strings.Contains(text, "panics.broken") {
+	if text := output.String(); strings.Count(text, "level=ERROR") != 1 || !strings.Contains(text, "no such shard") || !strings.Contains(text, "panics.broken") {
 		t.Errorf("log = %s, want one error with the panic value and its original stack", text)
 	}
 }

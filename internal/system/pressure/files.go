@@ -36,30 +36,30 @@ func ClientThreshold(limit int64) int64 { return limit - min(limit/reservedDivis
 
 // RequiredFileLimit returns a process limit whose ClientThreshold is at least open.
 func RequiredFileLimit(open int64) int64 {
-	most := open * reservedDivisor / (reservedDivisor - 1)
-	if most/reservedDivisor > maxReserved {
-		most = open + maxReserved
+	threshold := open * reservedDivisor / (reservedDivisor - 1)
+	if threshold/reservedDivisor > maxReserved {
+		threshold = open + maxReserved
 	}
-	for ClientThreshold(most) < open {
-		most++
+	for ClientThreshold(threshold) < open {
+		threshold++
 	}
-	return most
+	return threshold
 }
 
 // Files tracks how close the process is to its file descriptor limit. It is safe for concurrent use.
 type Files struct {
 	limit     int64
 	log       *slog.Logger
-	began     time.Time
+	started   time.Time
 	lastCount atomic.Int64 // time of the last count, relative to began
 	open      atomic.Int64
-	short     atomic.Bool
+	low       atomic.Bool
 	count     func() (int64, error)
 }
 
 // NewFiles returns a file descriptor monitor and registers its metrics with m.
 func NewFiles(log *slog.Logger, m metric.Meter) (*Files, error) {
-	f := &Files{limit: FileLimit(), log: log, began: time.Now(), count: countFiles}
+	f := &Files{limit: FileLimit(), log: log, started: time.Now(), count: countFiles}
 	f.lastCount.Store(-int64(freshness))
 	_, err := m.Float64ObservableGauge("quorumta_open_files_pressure", metric.WithUnit("1"),
 		metric.WithDescription("Open file descriptors as a fraction of the limit; new clients are rejected above 0.75"),
@@ -68,24 +68,24 @@ func NewFiles(log *slog.Logger, m metric.Meter) (*Files, error) {
 			o.Observe(float64(f.open.Load()) / float64(f.limit))
 			return nil
 		}))
-	_, errMost := m.Int64ObservableGauge("quorumta_open_files_limit",
+	_, errMax := m.Int64ObservableGauge("quorumta_open_files_limit",
 		metric.WithDescription("Maximum number of open file descriptors"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			o.Observe(f.limit)
 			return nil
 		}))
-	return f, errors.Join(err, errMost)
+	return f, errors.Join(err, errMax)
 }
 
-// Short reports whether file descriptors are so scarce that new clients must be rejected.
-func (f *Files) Short() bool {
+// Low reports whether file descriptors are so scarce that new clients must be rejected.
+func (f *Files) Low() bool {
 	f.refresh()
-	return f.short.Load()
+	return f.low.Load()
 }
 
-// Crowded is like Short, but also checks the descriptor of a newly accepted connection. The kernel assigns the
+// Overloaded is like Low, but also checks the descriptor of a newly accepted connection. The kernel assigns the
 // lowest free number, so at least that many are in use.
-func (f *Files) Crowded(conn net.Conn) bool {
+func (f *Files) Overloaded(conn net.Conn) bool {
 	number := int64(-1)
 	if c, ok := conn.(syscall.Conn); ok {
 		if raw, err := c.SyscallConn(); err == nil {
@@ -96,12 +96,12 @@ func (f *Files) Crowded(conn net.Conn) bool {
 		f.recordCount(number)
 		return true
 	}
-	return f.Short()
+	return f.Low()
 }
 
 // refresh recounts the open file descriptors if the last count is stale.
 func (f *Files) refresh() {
-	now, last := int64(time.Since(f.began)), f.lastCount.Load()
+	now, last := int64(time.Since(f.started)), f.lastCount.Load()
 	if now-last < int64(freshness) || !f.lastCount.CompareAndSwap(last, now) {
 		return // still fresh, or another goroutine is refreshing
 	}
@@ -112,15 +112,15 @@ func (f *Files) refresh() {
 
 // countFiles returns the number of open file descriptors. Since Linux 6.2 it is the size of /proc/self/fd.
 func countFiles() (int64, error) {
-	const folder = "/proc/self/fd"
-	info, err := os.Stat(folder)
+	const dir = "/proc/self/fd"
+	info, err := os.Stat(dir)
 	if err != nil {
 		return 0, err
 	}
 	if info.Size() > 0 {
 		return info.Size(), nil
 	}
-	d, err := os.Open(folder)
+	d, err := os.Open(dir)
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
 		return FileLimit(), nil
 	}
@@ -135,12 +135,12 @@ func countFiles() (int64, error) {
 // recordCount stores the number of open file descriptors, and logs when a shortage begins or ends.
 func (f *Files) recordCount(open int64) {
 	f.open.Store(open)
-	most := ClientThreshold(f.limit)
+	threshold := ClientThreshold(f.limit)
 	switch {
-	case open >= most && f.short.CompareAndSwap(false, true):
+	case open >= threshold && f.low.CompareAndSwap(false, true):
 		f.log.Warn("running out of file descriptors, rejecting new clients; if this persists, raise LimitNOFILE in the systemd unit or ulimit -n",
 			"open", open, "limit", f.limit)
-	case open < most-most/16 && f.short.CompareAndSwap(true, false):
+	case open < threshold-threshold/16 && f.low.CompareAndSwap(true, false):
 		f.log.Info("file descriptor usage is back to normal, accepting new clients", "open", open, "limit", f.limit)
 	}
 }

@@ -25,8 +25,8 @@ func TestFileShortageHasHysteresis(t *testing.T) {
 		}{{10, false}, {74, false}, {75, true}, {73, true}, {68, false}, {74, false}, {100, true}} {
 			open = step.open
 			time.Sleep(freshness) // virtual
-			if f.Short() != step.short {
-				t.Errorf("Short() with %d open files = %v, want %v", step.open, f.Short(), step.short)
+			if f.Low() != step.short {
+				t.Errorf("Short() with %d open files = %v, want %v", step.open, f.Low(), step.short)
 			}
 		}
 	})
@@ -34,8 +34,8 @@ func TestFileShortageHasHysteresis(t *testing.T) {
 
 func TestRequiredFileLimitInvertsThreshold(t *testing.T) {
 	for _, n := range []int64{1, 300, 2500, 24_575, 24_576, 24_577, 100_000} {
-		if most := RequiredFileLimit(n); ClientThreshold(most) != n && ClientThreshold(most-1) >= n || ClientThreshold(most) < n {
-			t.Errorf("the limit %d has the client threshold %d, want %d", most, ClientThreshold(most), n)
+		if threshold := RequiredFileLimit(n); ClientThreshold(threshold) != n && ClientThreshold(threshold-1) >= n || ClientThreshold(threshold) < n {
+			t.Errorf("the limit %d has the client threshold %d, want %d", threshold, ClientThreshold(threshold), n)
 		}
 	}
 }
@@ -74,11 +74,11 @@ func TestCrowdedDetectsShortageImmediately(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if f.Crowded(conn) {
+	if f.Overloaded(conn) {
 		t.Errorf("Crowded() = true with %d open files, want false", f.open.Load())
 	}
 	f.limit = 4 // below the connection's descriptor number
-	if !f.Crowded(conn) || !f.Short() {
+	if !f.Overloaded(conn) || !f.Low() {
 		t.Error("Crowded() or Short() = false above the limit, want true")
 	}
 }

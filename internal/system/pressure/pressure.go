@@ -50,21 +50,21 @@ type Options struct {
 
 // Gauge tracks memory pressure. It is safe for concurrent use.
 type Gauge struct {
-	limit int64
-	used  func() int64
-	gc    func()
-	log   *slog.Logger
-	began time.Time
+	limit   int64
+	used    func() int64
+	gc      func()
+	log     *slog.Logger
+	started time.Time
 	// The times of the last reading and the last forced collection, relative to began.
 	lastRead, collected atomic.Int64
-	// share is the last reading, as float64 bits. short is true during a shortage.
-	share atomic.Uint64
-	short atomic.Bool
+	// usage is the last reading, as float64 bits. low is true during a shortage.
+	usage atomic.Uint64
+	low   atomic.Bool
 }
 
 // New returns a memory gauge and registers its metrics.
 func New(o Options) (*Gauge, error) {
-	g := &Gauge{limit: o.Limit, used: o.Used, gc: o.Collect, log: o.Log, began: time.Now()}
+	g := &Gauge{limit: o.Limit, used: o.Used, gc: o.Collect, log: o.Log, started: time.Now()}
 	if g.limit <= 0 {
 		g.limit = debug.SetMemoryLimit(-1) // a negative value only reads the limit
 	}
@@ -89,7 +89,7 @@ func (g *Gauge) registerMetrics(m metric.Meter) error {
 	_, err := m.Float64ObservableGauge("quorumta_memory_pressure", metric.WithUnit("1"),
 		metric.WithDescription("Live memory as a fraction of the limit; new clients are rejected above 0.9"),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
-			o.Observe(g.Share())
+			o.Observe(g.Usage())
 			return nil
 		}))
 	_, errLimit := m.Int64ObservableGauge("quorumta_memory_limit", metric.WithUnit("By"),
@@ -101,43 +101,43 @@ func (g *Gauge) registerMetrics(m metric.Meter) error {
 	return errors.Join(err, errLimit)
 }
 
-// Short reports whether memory is running out. It is cheap to call, because it reads the runtime's metrics at
+// Low reports whether memory is running out. It is cheap to call, because it reads the runtime's metrics at
 // most ten times per second.
-func (g *Gauge) Short() bool {
+func (g *Gauge) Low() bool {
 	g.refresh()
-	return g.short.Load()
+	return g.low.Load()
 }
 
-// Share returns live memory as a fraction of the limit, or 0 if there is no limit.
-func (g *Gauge) Share() float64 {
+// Usage returns live memory as a fraction of the limit, or 0 if there is no limit.
+func (g *Gauge) Usage() float64 {
 	g.refresh()
-	return math.Float64frombits(g.share.Load())
+	return math.Float64frombits(g.usage.Load())
 }
 
 // refresh takes a new reading if the last one is stale, and logs when a shortage begins or ends.
 func (g *Gauge) refresh() {
-	now, last := int64(time.Since(g.began)), g.lastRead.Load()
+	now, last := int64(time.Since(g.started)), g.lastRead.Load()
 	if now-last < int64(freshness) || !g.lastRead.CompareAndSwap(last, now) {
 		return // still fresh, or another goroutine is refreshing
 	}
 	if g.limit == math.MaxInt64 {
 		return
 	}
-	if g.short.Load() && now-g.collected.Load() >= int64(collectEvery) {
+	if g.low.Load() && now-g.collected.Load() >= int64(collectEvery) {
 		g.collected.Store(now)
 		g.gc()
 	}
 	used := g.used()
 	share := float64(used) / float64(g.limit)
-	g.share.Store(math.Float64bits(share))
-	switch was := g.short.Load(); {
-	case !was && share >= highWatermark:
-		g.short.Store(true)
+	g.usage.Store(math.Float64bits(share))
+	switch wasLow := g.low.Load(); {
+	case !wasLow && share >= highWatermark:
+		g.low.Store(true)
 		g.collected.Store(now)
 		g.log.Warn("running out of memory, rejecting new clients; if this persists, raise GOMEMLIMIT",
 			"used", used, "limit", g.limit)
-	case was && share < lowWatermark:
-		g.short.Store(false)
+	case wasLow && share < lowWatermark:
+		g.low.Store(false)
 		g.log.Info("memory usage is back to normal, accepting new clients", "used", used, "limit", g.limit)
 	}
 }

@@ -22,8 +22,8 @@ func TestMemoryShortageHasHysteresis(t *testing.T) {
 		}{{0, false}, {899, false}, {900, true}, {870, true}, {849, false}, {870, false}, {2000, true}} {
 			used.Store(step.used)
 			time.Sleep(freshness) // virtual
-			if g.Short() != step.short || g.Share() != float64(step.used)/1000 {
-				t.Errorf("at %d bytes Short(), Share() = %v, %v; want %v and the used fraction", step.used, g.Short(), g.Share(), step.short)
+			if g.Low() != step.short || g.Usage() != float64(step.used)/1000 {
+				t.Errorf("at %d bytes Short(), Share() = %v, %v; want %v and the used fraction", step.used, g.Low(), g.Usage(), step.short)
 			}
 		}
 	})
@@ -37,7 +37,7 @@ func TestReadingsAreCached(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 1000 {
-			g.Short()
+			g.Low()
 			time.Sleep(time.Millisecond) // virtual
 		}
 		if reads > 11 {
@@ -59,12 +59,12 @@ func TestShortageForcesCollection(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(freshness) // virtual
-		began := time.Now()
-		for g.Short() {
+		start := time.Now()
+		for g.Low() {
 			time.Sleep(freshness)
 		}
-		if took := time.Since(began); took == 0 || took > collectEvery+freshness {
-			t.Errorf("the shortage lasted %v, want about collectEvery", took)
+		if elapsed := time.Since(start); elapsed == 0 || elapsed > collectEvery+freshness {
+			t.Errorf("the shortage lasted %v, want about collectEvery", elapsed)
 		}
 	})
 }

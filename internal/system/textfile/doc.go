@@ -3,5 +3,5 @@
 //
 // Byte-order marks are removed, including those left in the middle of concatenated files, and UTF-16 is
 // decoded. Other bytes are left unchanged, because a comment in a legacy code page must not invalidate the
-// file and a secret may contain any bytes. EncodingFaults finds such bytes so that callers can report them.
+// file and a secret may contain any bytes. EncodingErrors finds such bytes so that callers can report them.
 package textfile

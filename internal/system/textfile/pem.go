@@ -38,11 +38,11 @@ func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	if err == nil {
 		return pair, nil
 	}
-	if why := checkHasCertificate(cert); why != nil {
-		return pair, fmt.Errorf("%s: %w", certFile, why)
+	if cause := checkHasCertificate(cert); cause != nil {
+		return pair, fmt.Errorf("%s: %w", certFile, cause)
 	}
-	if why := checkHasPrivateKey(key); why != nil {
-		return pair, fmt.Errorf("%s: %w", keyFile, why)
+	if cause := checkHasPrivateKey(key); cause != nil {
+		return pair, fmt.Errorf("%s: %w", keyFile, cause)
 	}
 	if n := matchingCertPosition(cert, key); n > 1 {
 		return pair, fmt.Errorf("%s: the key %s matches certificate number %d in this file; put that certificate first, followed by the intermediate certificates", certFile, keyFile, n)
@@ -56,8 +56,8 @@ func Roots(path string) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, err
 	}
-	if why := checkHasCertificate(text); why != nil {
-		return nil, fmt.Errorf("%s: %w", path, why)
+	if cause := checkHasCertificate(text); cause != nil {
+		return nil, fmt.Errorf("%s: %w", path, cause)
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(text) {
@@ -96,29 +96,29 @@ func matchingCertPosition(cert, key []byte) int {
 // checkHasCertificate returns nil if text contains a PEM certificate, and otherwise an error that explains
 // what it contains instead.
 func checkHasCertificate(text []byte) error {
-	why := "the file contains no PEM certificate"
+	cause := "the file contains no PEM certificate"
 	for _, b := range pemBlocks(text) {
 		switch {
 		case b.Type == "CERTIFICATE":
 			return nil
 		case strings.HasSuffix(b.Type, "PRIVATE KEY"):
-			why = "the file contains a private key but no certificate: check whether cert and key are swapped"
+			cause = "the file contains a private key but no certificate: check whether cert and key are swapped"
 		case strings.HasSuffix(b.Type, "CERTIFICATE REQUEST"):
-			why = "the file contains a certificate signing request: use the certificate that the CA issued for it"
+			cause = "the file contains a certificate signing request: use the certificate that the CA issued for it"
 		case b.Type == "PKCS7":
-			why = "the file is in PKCS #7 format: extract the certificates with openssl pkcs7 -print_certs -in FILE -out FILE.pem"
+			cause = "the file is in PKCS #7 format: extract the certificates with openssl pkcs7 -print_certs -in FILE -out FILE.pem"
 		}
 	}
 	if _, err := x509.ParseCertificate(text); err == nil {
-		why = "the file is in DER format: convert it with openssl x509 -inform der -in FILE -out FILE.pem"
+		cause = "the file is in DER format: convert it with openssl x509 -inform der -in FILE -out FILE.pem"
 	}
-	return errorWithPEMHint(text, why)
+	return errorWithPEMHint(text, cause)
 }
 
 // checkHasPrivateKey returns nil if text contains an unencrypted PEM private key, and otherwise an error that
 // explains the problem.
 func checkHasPrivateKey(text []byte) error {
-	why := "the file contains no PEM private key"
+	cause := "the file contains no PEM private key"
 	for _, b := range pemBlocks(text) {
 		switch {
 		case b.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(b.Headers["Proc-Type"], "ENCRYPTED"):
@@ -126,20 +126,20 @@ func checkHasPrivateKey(text []byte) error {
 		case strings.HasSuffix(b.Type, "PRIVATE KEY"):
 			return nil
 		case b.Type == "CERTIFICATE":
-			why = "the file contains a certificate but no private key: check whether cert and key are swapped"
+			cause = "the file contains a certificate but no private key: check whether cert and key are swapped"
 		}
 	}
-	return errorWithPEMHint(text, why)
+	return errorWithPEMHint(text, cause)
 }
 
 // errorWithPEMHint returns why as an error. If it has no hint yet, one is added for damaged or binary files.
-func errorWithPEMHint(text []byte, why string) error {
+func errorWithPEMHint(text []byte, cause string) error {
 	switch {
-	case strings.Contains(why, ":"):
+	case strings.Contains(cause, ":"):
 	case bytes.Contains(text, []byte("-----BEGIN ")):
-		why += ": a BEGIN line has no matching END line, or the data between them is corrupt"
-	case len(text) > 0 && text[0] == 0x30 && len(EncodingFaults(text, "")) > 0: // ASN.1
-		why += ": convert a .p12 or .pfx file with openssl pkcs12 -nodes -in FILE -out FILE.pem, or a DER key with openssl pkey -inform der"
+		cause += ": a BEGIN line has no matching END line, or the data between them is corrupt"
+	case len(text) > 0 && text[0] == 0x30 && len(EncodingErrors(text, "")) > 0: // ASN.1
+		cause += ": convert a .p12 or .pfx file with openssl pkcs12 -nodes -in FILE -out FILE.pem, or a DER key with openssl pkey -inform der"
 	}
-	return errors.New(why)
+	return errors.New(cause)
 }

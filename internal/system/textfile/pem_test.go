@@ -48,7 +48,7 @@ func TestKeyPairLoadsOrExplainsError(t *testing.T) {
 	for name, x := range map[string]struct {
 		cert, key string
 		chain     int
-		fault     string // "" for none
+		problem   string // "" for none
 	}{
 		"as it should be":       {mine.cert, mine.key, 1, ""},
 		"byte-order marks":      {"\uFEFF" + mine.cert + "\uFEFF" + other.cert, "\uFEFF" + mine.key, 2, ""},
@@ -71,12 +71,12 @@ func TestKeyPairLoadsOrExplainsError(t *testing.T) {
 				}
 			}
 			got, err := KeyPair(cert, key)
-			if x.fault == "" {
+			if x.problem == "" {
 				if err != nil || len(got.Certificate) != x.chain {
 					t.Errorf("KeyPair() = %d certificates, %v; want %d", len(got.Certificate), err, x.chain)
 				}
-			} else if err == nil || !strings.Contains(err.Error(), x.fault) {
-				t.Errorf("KeyPair() = %v, want an error containing %q", err, x.fault)
+			} else if err == nil || !strings.Contains(err.Error(), x.problem) {
+				t.Errorf("KeyPair() = %v, want an error containing %q", err, x.problem)
 			}
 		})
 	}
@@ -85,7 +85,7 @@ func TestKeyPairLoadsOrExplainsError(t *testing.T) {
 func TestRootsReadsConcatenatedCertificates(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ca.pem")
 	one, two := newPair(t, "one"), newPair(t, "two")
-	for text, fault := range map[string]string{
+	for text, problem := range map[string]string{
 		"\uFEFF" + strings.TrimSpace(one.cert) + "\uFEFF" + two.cert: "",
 		one.key: "the file contains a private key but no certificate",
 	} {
@@ -93,9 +93,9 @@ func TestRootsReadsConcatenatedCertificates(t *testing.T) {
 			t.Fatal(err)
 		}
 		pool, err := Roots(path)
-		if fault != "" {
-			if err == nil || !strings.Contains(err.Error(), fault) {
-				t.Errorf("Roots() = %v, want an error containing %q", err, fault)
+		if problem != "" {
+			if err == nil || !strings.Contains(err.Error(), problem) {
+				t.Errorf("Roots() = %v, want an error containing %q", err, problem)
 			}
 			continue
 		}

@@ -76,13 +76,13 @@ func utf16Order(raw []byte) (order utf16.Endianness, ok bool) {
 	return utf16.LittleEndian, zeros[1] > len(raw)/4
 }
 
-// blanks holds the UTF-8 prefixes of the characters that NormalizeSpaces changes.
-var blanks = [][]byte{{0xc2, 0x85}, {0xc2, 0xa0}, {0xc2, 0xad}, {0xe1, 0x9a, 0x80}, {0xe2, 0x80}, {0xe2, 0x81}, {0xe3, 0x80, 0x80}}
+// spacePrefixes holds the UTF-8 prefixes of the characters that NormalizeSpaces changes.
+var spacePrefixes = [][]byte{{0xc2, 0x85}, {0xc2, 0xa0}, {0xc2, 0xad}, {0xe1, 0x9a, 0x80}, {0xe2, 0x80}, {0xe2, 0x81}, {0xe3, 0x80, 0x80}}
 
 // NormalizeSpaces replaces Unicode white space with ASCII spaces and removes invisible characters. Text pasted
 // from web pages often contains no-break spaces.
 func NormalizeSpaces(text []byte) []byte {
-	if !slices.ContainsFunc(blanks, func(b []byte) bool { return bytes.Contains(text, b) }) {
+	if !slices.ContainsFunc(spacePrefixes, func(b []byte) bool { return bytes.Contains(text, b) }) {
 		return text
 	}
 	out := make([]byte, 0, len(text))
@@ -103,7 +103,7 @@ func NormalizeSpaces(text []byte) []byte {
 // NormalizeUnquotedSpaces applies NormalizeSpaces outside quoted strings, where a no-break space may be
 // intended. Quotes do not span lines, and an apostrophe after a letter or digit is not a quote.
 func NormalizeUnquotedSpaces(text []byte) []byte {
-	if !slices.ContainsFunc(blanks, func(b []byte) bool { return bytes.Contains(text, b) }) {
+	if !slices.ContainsFunc(spacePrefixes, func(b []byte) bool { return bytes.Contains(text, b) }) {
 		return text
 	}
 	out := make([]byte, 0, len(text))
@@ -134,15 +134,15 @@ var errorPage = regexp.MustCompile(`(?i)^\s*(?:<(?:!doctype|html|head|body|\?xml
 // intended file.
 func IsErrorPage(text []byte) bool { return errorPage.Match(text[:min(len(text), 1000)]) }
 
-// Fault is an encoding error on one line.
-type Fault struct {
+// EncodingError is an encoding error on one line.
+type EncodingError struct {
 	// Line counts from 1.
-	Line int
-	What string
+	Line    int
+	Message string
 }
 
 // String formats the fault as "line: what".
-func (f Fault) String() string { return fmt.Sprintf("%d: %s", f.Line, f.What) }
+func (f EncodingError) String() string { return fmt.Sprintf("%d: %s", f.Line, f.Message) }
 
 // Messages for encoding errors. They never quote the bytes, which may be secret.
 const (
@@ -150,33 +150,33 @@ const (
 	zeros   = "the line contains NUL bytes, which suggests UTF-16 without a byte-order mark: save the file as UTF-8"
 )
 
-// maxFaults is the maximum number of lines that are reported individually.
-const maxFaults = 20
+// maxErrors is the maximum number of lines that are reported individually.
+const maxErrors = 20
 
-// EncodingFaults returns the lines of a decoded text that contain invalid UTF-8 or NUL bytes. Lines beyond
-// maxFaults are summarized in one fault. If comment is not empty, lines that start with it are ignored.
-func EncodingFaults(text []byte, comment string) []Fault {
+// EncodingErrors returns the lines of a decoded text that contain invalid UTF-8 or NUL bytes. Lines beyond
+// maxErrors are summarized in one fault. If comment is not empty, lines that start with it are ignored.
+func EncodingErrors(text []byte, comment string) []EncodingError {
 	if utf8.Valid(text) && bytes.IndexByte(text, 0) < 0 {
 		return nil
 	}
-	var faults []Fault
+	var errs []EncodingError
 	number, more := 0, 0
 	for line := range bytes.Lines(text) {
 		number++
 		switch {
 		case comment != "" && bytes.HasPrefix(bytes.TrimLeft(line, " \t"), []byte(comment)):
-		case len(faults) == maxFaults:
+		case len(errs) == maxErrors:
 			if !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0 {
 				more++
 			}
 		case !utf8.Valid(line):
-			faults = append(faults, Fault{number, notUTF8})
+			errs = append(errs, EncodingError{number, notUTF8})
 		case bytes.IndexByte(line, 0) >= 0:
-			faults = append(faults, Fault{number, zeros})
+			errs = append(errs, EncodingError{number, zeros})
 		}
 	}
 	if more > 0 {
-		faults = append(faults, Fault{number, fmt.Sprintf("%d more lines up to this one have encoding errors", more)})
+		errs = append(errs, EncodingError{number, fmt.Sprintf("%d more lines up to this one have encoding errors", more)})
 	}
-	return faults
+	return errs
 }

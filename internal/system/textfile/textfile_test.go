@@ -86,19 +86,19 @@ func TestReadRemovesByteOrderMark(t *testing.T) {
 }
 
 func TestEncodingErrorsAreLocated(t *testing.T) {
-	if faults := EncodingFaults([]byte("# Büro\nmüller: anna\n"), ""); faults != nil {
-		t.Errorf("faults in valid UTF-8 = %v, want none", faults)
+	if errs := EncodingErrors([]byte("# Büro\nmüller: anna\n"), ""); errs != nil {
+		t.Errorf("faults in valid UTF-8 = %v, want none", errs)
 	}
 	text := []byte("# B\xfcro\nm\xfcller: anna\nb\x00e\x00\n\xe4")
-	got := EncodingFaults(text, "#")
-	if want := []Fault{{2, notUTF8}, {3, zeros}, {4, notUTF8}}; !reflect.DeepEqual(got, want) {
+	got := EncodingErrors(text, "#")
+	if want := []EncodingError{{2, notUTF8}, {3, zeros}, {4, notUTF8}}; !reflect.DeepEqual(got, want) {
 		t.Errorf("faults = %v, want %v", got, want)
 	}
-	if got := EncodingFaults(text, ""); len(got) != 4 {
+	if got := EncodingErrors(text, ""); len(got) != 4 {
 		t.Errorf("faults including comment lines = %v, want 4", got)
 	}
-	many := EncodingFaults(bytes.Repeat([]byte("\xfc\n"), 1000), "")
-	if last := many[len(many)-1]; len(many) != maxFaults+1 || last.String() != "1000: 980 more lines up to this one have encoding errors" {
+	many := EncodingErrors(bytes.Repeat([]byte("\xfc\n"), 1000), "")
+	if last := many[len(many)-1]; len(many) != maxErrors+1 || last.String() != "1000: 980 more lines up to this one have encoding errors" {
 		t.Errorf("1000 bad lines gave %d faults ending in %s, want maxFaults and a summary", len(many), last)
 	}
 }

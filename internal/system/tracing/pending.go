@@ -31,12 +31,12 @@ type Pending struct {
 	// steps lists the root's buffered descendants, parents first.
 	steps []*Pending
 
-	name         string
-	kind         trace.SpanKind
-	began, ended time.Time
-	attributes   []attribute.KeyValue
-	status       codes.Code
-	description  string
+	name           string
+	kind           trace.SpanKind
+	started, ended time.Time
+	attributes     []attribute.KeyValue
+	status         codes.Code
+	description    string
 	// buffered is set once the step is in the root's list.
 	buffered bool
 	// real is nil until the span has been started.
@@ -44,14 +44,14 @@ type Pending struct {
 }
 
 // NewPending returns the stand-in for a span that begins now.
-func NewPending() *Pending { return &Pending{began: time.Now()} }
+func NewPending() *Pending { return &Pending{started: time.Now()} }
 
-// Began returns the start time for the real span. If p is nil, it returns the zero time, which means now.
-func (p *Pending) Began() time.Time {
+// StartTime returns the start time for the real span. If p is nil, it returns the zero time, which means now.
+func (p *Pending) StartTime() time.Time {
 	if p == nil {
 		return time.Time{}
 	}
-	return p.began
+	return p.started
 }
 
 // lock locks the tree that p belongs to and returns its root.
@@ -65,13 +65,13 @@ func (p *Pending) lock() *Pending {
 }
 
 // startChild returns a new step under p.
-func (p *Pending) startChild(name string, began time.Time, kind trace.SpanKind) *Pending {
-	if began.IsZero() {
-		began = time.Now()
+func (p *Pending) startChild(name string, start time.Time, kind trace.SpanKind) *Pending {
+	if start.IsZero() {
+		start = time.Now()
 	}
 	root := p.lock()
 	defer root.mu.Unlock()
-	child := &Pending{root: root, parent: p, name: name, kind: kind, began: began}
+	child := &Pending{root: root, parent: p, name: name, kind: kind, started: start}
 	if root.real != nil || len(root.steps) < maxPendingSteps-reservedSteps {
 		child.keepLocked()
 	}
@@ -99,7 +99,7 @@ func (p *Pending) exportLocked() {
 		return
 	}
 	parent := trace.ContextWithSpan(context.Background(), p.parent.real) // it may have ended already
-	_, p.real = p.root.real.TracerProvider().Tracer(scope).Start(parent, p.name, trace.WithTimestamp(p.began), trace.WithSpanKind(p.kind))
+	_, p.real = p.root.real.TracerProvider().Tracer(scope).Start(parent, p.name, trace.WithTimestamp(p.started), trace.WithSpanKind(p.kind))
 	p.real.SetAttributes(p.attributes...)
 	p.real.SetStatus(p.status, p.description)
 	if !p.ended.IsZero() {
@@ -174,7 +174,7 @@ func (p *Pending) End(...trace.SpanEndOption) {
 	switch {
 	case p.real != nil:
 		p.real.End()
-	case len(root.steps) < maxPendingSteps && (p.status == codes.Error || p.ended.Sub(p.began) >= minWait):
+	case len(root.steps) < maxPendingSteps && (p.status == codes.Error || p.ended.Sub(p.started) >= minWait):
 		p.keepLocked()
 	}
 }

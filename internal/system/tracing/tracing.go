@@ -31,26 +31,26 @@ func Start(ctx context.Context, name string) (context.Context, trace.Span) {
 }
 
 // StartAt is Start for a step that began earlier. The zero time means now.
-func StartAt(ctx context.Context, name string, began time.Time) (context.Context, trace.Span) {
-	return start(ctx, name, began, trace.SpanKindInternal)
+func StartAt(ctx context.Context, name string, started time.Time) (context.Context, trace.Span) {
+	return start(ctx, name, started, trace.SpanKindInternal)
 }
 
 // StartClient is StartAt for a request to another system.
-func StartClient(ctx context.Context, name string, began time.Time) (context.Context, trace.Span) {
-	return start(ctx, name, began, trace.SpanKindClient)
+func StartClient(ctx context.Context, name string, started time.Time) (context.Context, trace.Span) {
+	return start(ctx, name, started, trace.SpanKindClient)
 }
 
 // start implements StartAt for any kind of span.
-func start(ctx context.Context, name string, began time.Time, kind trace.SpanKind) (context.Context, trace.Span) {
+func start(ctx context.Context, name string, started time.Time, kind trace.SpanKind) (context.Context, trace.Span) {
 	parent := trace.SpanFromContext(ctx)
 	if !parent.IsRecording() {
 		return ctx, inert()
 	}
 	if pending, ok := parent.(*Pending); ok {
-		child := pending.startChild(name, began, kind)
+		child := pending.startChild(name, started, kind)
 		return trace.ContextWithSpan(ctx, child), child
 	}
-	return parent.TracerProvider().Tracer(scope).Start(ctx, name, trace.WithTimestamp(began), trace.WithSpanKind(kind))
+	return parent.TracerProvider().Tracer(scope).Start(ctx, name, trace.WithTimestamp(started), trace.WithSpanKind(kind))
 }
 
 // End ends the span, with the status Error if err is not nil.
@@ -64,9 +64,9 @@ func End(span trace.Span, err error) {
 
 // Waited records a step that began at the given time and has just ended, unless it was too short to matter. It
 // is for places that rarely block, where a span for each pass would only clutter the trace.
-func Waited(ctx context.Context, name string, began time.Time) {
-	if time.Since(began) >= minWait {
-		_, span := StartAt(ctx, name, began)
+func Waited(ctx context.Context, name string, started time.Time) {
+	if time.Since(started) >= minWait {
+		_, span := StartAt(ctx, name, started)
 		span.End()
 	}
 }

@@ -59,7 +59,7 @@ func TestPendingStepsKeepTheirTimesAndParents(t *testing.T) {
 		outer.End()
 		_, running := Start(ctx, "running")
 		time.Sleep(time.Second)
-		_, root := tracer.Start(t.Context(), "root", trace.WithTimestamp(pending.Began()))
+		_, root := tracer.Start(t.Context(), "root", trace.WithTimestamp(pending.StartTime()))
 		pending.Resolve(root)
 		_, late := Start(inOuter, "late")
 		time.Sleep(time.Second)

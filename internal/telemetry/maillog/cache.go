@@ -24,22 +24,22 @@ type messageState struct {
 // recipient is one recipient of a message, at the same index as in the queue.
 type recipient struct {
 	address string
-	// instead is the index, plus one, of the recipient that this one replaces, or 0 for an original recipient.
-	instead int
-	open    bool
+	// replaces is the index, plus one, of the recipient that this one replaces, or 0 for an original recipient.
+	replaces int
+	open     bool
 }
 
 // recipientAt returns the address of recipient n and, if it results from an alias, the original address. An
 // invalid index yields "unknown".
-func (m *messageState) recipientAt(n uint32) (address, given string) {
+func (m *messageState) recipientAt(n uint32) (address, original string) {
 	if int(n) >= len(m.to) {
 		return "unknown", ""
 	}
 	r := m.to[n]
-	for up := r.instead; up > 0; up = m.to[up-1].instead {
-		given = m.to[up-1].address
+	for up := r.replaces; up > 0; up = m.to[up-1].replaces {
+		original = m.to[up-1].address
 	}
-	return r.address, given
+	return r.address, original
 }
 
 // pendingRecipients returns the indexes of the recipients that have no final outcome.
@@ -67,7 +67,7 @@ func (m *messageState) apply(r state.Record) {
 			if name == "" {
 				name = e.Into[i].Address.String()
 			}
-			m.to = append(m.to, recipient{address: name, instead: m.index(e.Recipient) + 1, open: true})
+			m.to = append(m.to, recipient{address: name, replaces: m.index(e.Recipient) + 1, open: true})
 		}
 		if !e.More {
 			m.markDone([]uint32{e.Recipient})
@@ -77,7 +77,7 @@ func (m *messageState) apply(r state.Record) {
 		for i := range e.Add {
 			one := recipient{address: e.Add[i].Address.String(), open: true}
 			if n := e.Add[i].Instead; n > 0 {
-				one.instead = m.index(n-1) + 1
+				one.replaces = m.index(n-1) + 1
 				m.markDone([]uint32{n - 1})
 			}
 			m.to = append(m.to, one)
@@ -111,35 +111,35 @@ func (m *messageState) markDone(list []uint32) {
 // messageCache caches the state of queued messages and evicts the oldest first. It is not safe for concurrent
 // use.
 type messageCache struct {
-	past  func(mail.MessageID) []state.Record
-	all   map[mail.MessageID]*messageState
-	order []mail.MessageID // in insertion order, including completed messages
-	size  int              // total number of recipients
+	history func(mail.MessageID) []state.Record
+	all     map[mail.MessageID]*messageState
+	order   []mail.MessageID // in insertion order, including completed messages
+	size    int              // total number of recipients
 }
 
 // stateAfter applies r to its message's state and returns that state, loading it from the history if
 // necessary.
-func (b *messageCache) stateAfter(r state.Record) *messageState {
-	if m := b.all[r.ID]; m != nil && m.term == r.Term {
+func (c *messageCache) stateAfter(r state.Record) *messageState {
+	if m := c.all[r.ID]; m != nil && m.term == r.Term {
 		before := len(m.to)
 		m.apply(r)
-		b.size += len(m.to) - before
+		c.size += len(m.to) - before
 		return m
 	}
-	b.evict(r.ID)
+	c.evict(r.ID)
 	m := &messageState{at: r.ID.Time(), term: r.Term}
-	if _, born := r.Event.(*event.Accepted); !born {
-		b.replayHistory(m, r)
+	if _, accepted := r.Event.(*event.Accepted); !accepted {
+		c.replayHistory(m, r)
 	}
 	m.apply(r)
-	b.insert(r.ID, m)
+	c.insert(r.ID, m)
 	return m
 }
 
 // replayHistory applies the events that precede r to m, for a message that was evicted or handled by another
 // leader.
-func (b *messageCache) replayHistory(m *messageState, r state.Record) {
-	for _, old := range b.past(r.ID) {
+func (c *messageCache) replayHistory(m *messageState, r state.Record) {
+	for _, old := range c.history(r.ID) {
 		if !old.At.Before(r.At) && old.Event.Kind() == r.Event.Kind() {
 			break
 		}
@@ -148,32 +148,32 @@ func (b *messageCache) replayHistory(m *messageState, r state.Record) {
 }
 
 // insert adds a message to the cache and evicts the oldest entries beyond maxCached.
-func (b *messageCache) insert(id mail.MessageID, m *messageState) {
-	if b.all == nil {
-		b.all = map[mail.MessageID]*messageState{}
+func (c *messageCache) insert(id mail.MessageID, m *messageState) {
+	if c.all == nil {
+		c.all = map[mail.MessageID]*messageState{}
 	}
-	b.all[id] = m
-	b.order = append(b.order, id)
-	b.size += len(m.to)
-	for b.size > maxCached && len(b.order) > 1 {
-		b.evict(b.order[0])
-		b.order = b.order[1:]
+	c.all[id] = m
+	c.order = append(c.order, id)
+	c.size += len(m.to)
+	for c.size > maxCached && len(c.order) > 1 {
+		c.evict(c.order[0])
+		c.order = c.order[1:]
 	}
-	if len(b.order) > 2*len(b.all)+maxCached/10 { // most entries in order are stale
-		left := b.order[:0]
-		for _, id := range b.order {
-			if b.all[id] != nil {
+	if len(c.order) > 2*len(c.all)+maxCached/10 { // most entries in order are stale
+		left := c.order[:0]
+		for _, id := range c.order {
+			if c.all[id] != nil {
 				left = append(left, id)
 			}
 		}
-		b.order = left
+		c.order = left
 	}
 }
 
 // evict removes a message from the cache.
-func (b *messageCache) evict(id mail.MessageID) {
-	if m := b.all[id]; m != nil {
-		b.size -= len(m.to)
-		delete(b.all, id)
+func (c *messageCache) evict(id mail.MessageID) {
+	if m := c.all[id]; m != nil {
+		c.size -= len(m.to)
+		delete(c.all, id)
 	}
 }

@@ -33,60 +33,60 @@ func (eximFormat) completedLine(id mail.MessageID) logLine {
 }
 
 // eventLines returns the Exim log lines for a queue event.
-func (w eximFormat) eventLines(m *messageState, r state.Record) []logLine {
+func (ef eximFormat) eventLines(m *messageState, r state.Record) []logLine {
 	var list []logLine
 	id := r.ID.Exim()
-	say := func(format string, args ...any) {
+	emit := func(format string, args ...any) {
 		list = append(list, logLine{Exim, id + " " + fmt.Sprintf(format, args...)})
 	}
 	switch e := r.Event.(type) {
 	case *event.Accepted:
-		say("<= %s", w.arrival(e))
+		emit("<= %s", ef.arrival(e))
 	case *event.Delivered:
 		flag := "=>"
 		for _, n := range e.Recipients {
-			say("%s %s%s C=\"%s\"", flag, eximRecipient(m, n), eximDeliveryFields(&e.Attempt), strings.ReplaceAll(escapeText(e.Attempt.Reply.String()), `"`, `\"`))
+			emit("%s %s%s C=\"%s\"", flag, eximRecipient(m, n), eximDeliveryFields(&e.Attempt), strings.ReplaceAll(escapeText(e.Attempt.Reply.String()), `"`, `\"`))
 			flag = "->"
 		}
 	case *event.Deferred:
 		for _, n := range e.Recipients {
-			say("== %s%s defer (%d)%s: %s", eximRecipient(m, n), eximRouteFields(&e.Attempt), eximErrors[e.Error], eximHostField(&e.Attempt), eximFailureText(m, n, &e.Attempt, e.Error))
+			emit("== %s%s defer (%d)%s: %s", eximRecipient(m, n), eximRouteFields(&e.Attempt), eximErrors[e.Error], eximHostField(&e.Attempt), eximFailureText(m, n, &e.Attempt, e.Error))
 		}
 	case *event.Failed:
 		for _, n := range e.Recipients {
-			say("** %s%s: %s", eximRecipient(m, n), eximDeliveryFields(&e.Attempt), eximFailureText(m, n, &e.Attempt, e.Error))
+			emit("** %s%s: %s", eximRecipient(m, n), eximDeliveryFields(&e.Attempt), eximFailureText(m, n, &e.Attempt, e.Error))
 		}
 	case *event.Expired:
 		for _, n := range e.Recipients {
 			if e.Attempt.Number > 0 {
-				say("== %s%s defer (%d)%s: %s", eximRecipient(m, n), eximRouteFields(&e.Attempt), eximErrors[e.Error], eximHostField(&e.Attempt), eximFailureText(m, n, &e.Attempt, e.Error))
+				emit("== %s%s defer (%d)%s: %s", eximRecipient(m, n), eximRouteFields(&e.Attempt), eximErrors[e.Error], eximHostField(&e.Attempt), eximFailureText(m, n, &e.Attempt, e.Error))
 			}
-			say("** %s%s: retry timeout exceeded", eximRecipient(m, n), eximRouteFields(&e.Attempt))
+			emit("** %s%s: retry timeout exceeded", eximRecipient(m, n), eximRouteFields(&e.Attempt))
 		}
 	case *event.Expanded:
 		if e.Nobody {
-			say("=> :blackhole: <%s> R=%s", eximRecipient(m, e.Recipient), escapeWord(e.Router))
+			emit("=> :blackhole: <%s> R=%s", eximRecipient(m, e.Recipient), escapeWord(e.Router))
 		}
 	case *event.Bounced:
 		for _, n := range m.pendingRecipients() {
-			say("** %s: delivery cancelled by administrator", eximRecipient(m, n))
+			emit("** %s: delivery cancelled by administrator", eximRecipient(m, n))
 		}
 	case *event.Removed:
-		say("removed by %s", escapeWord(e.By))
+		emit("removed by %s", escapeWord(e.By))
 	case *event.Held:
-		say("frozen by %s", escapeWord(cmp.Or(e.By, ownProgram)))
+		emit("frozen by %s", escapeWord(cmp.Or(e.By, ownProgram)))
 	case *event.Released:
-		say("unfrozen by %s", escapeWord(cmp.Or(e.By, ownProgram)))
+		emit("unfrozen by %s", escapeWord(cmp.Or(e.By, ownProgram)))
 	case *event.Edited:
 		for _, n := range e.Drop {
-			say("address <%s> marked delivered by %s", eximRecipient(m, n), escapeWord(e.By))
+			emit("address <%s> marked delivered by %s", eximRecipient(m, n), escapeWord(e.By))
 		}
 		for i := range e.Add {
-			say("address <%s> added by %s", escapeWord(e.Add[i].Address.String()), escapeWord(e.By))
+			emit("address <%s> added by %s", escapeWord(e.Add[i].Address.String()), escapeWord(e.By))
 		}
 	case *event.Doubted:
 		for _, n := range e.Recipients {
-			say("in doubt: %s may have been delivered by %s", eximRecipient(m, n), escapeWord(cmp.Or(e.By.Node, ownProgram)))
+			emit("in doubt: %s may have been delivered by %s", eximRecipient(m, n), escapeWord(cmp.Or(e.By.Node, ownProgram)))
 		}
 	}
 	return list
@@ -136,9 +136,9 @@ func eximCipher(tls string) string { return escapeWord(strings.Join(strings.Fiel
 
 // eximRecipient formats recipient n, followed by the original address if it results from an alias.
 func eximRecipient(m *messageState, n uint32) string {
-	to, given := m.recipientAt(n)
-	if to = escapeWord(to); given != "" {
-		to += " <" + escapeWord(given) + ">"
+	to, original := m.recipientAt(n)
+	if to = escapeWord(to); original != "" {
+		to += " <" + escapeWord(original) + ">"
 	}
 	return to
 }
@@ -202,17 +202,17 @@ func eximFailureText(m *messageState, n uint32, a *event.Attempt, kind event.Err
 }
 
 // rejectionLines returns the Exim log line for a rejection, a discard or a failed login.
-func (eximFormat) rejectionLines(what string, f logAttrs) []logLine {
+func (eximFormat) rejectionLines(message string, f logAttrs) []logLine {
 	reply, from := f.reply(), escapeWord(f["from"])
 	client := "H=" + eximClientName("", f["helo"]) + "[" + escapeWord(f["client"]) + "]"
 	rejected, sender := "rejected", " F="+cmp.Or(from, "<>")
 	if reply.Transient() {
 		rejected = "temporarily rejected"
 	}
-	why := escapeText(reply.Text)
+	reason := escapeText(reply.Text)
 	line := ""
 	switch {
-	case what == "login refused":
+	case message == "login refused":
 		by := strings.Map(func(r rune) rune {
 			if strings.ContainsRune("-. ", r) {
 				return '_'
@@ -220,20 +220,20 @@ func (eximFormat) rejectionLines(what string, f logAttrs) []logLine {
 			return r
 		}, cmp.Or(f["by"], "login"))
 		line = fmt.Sprintf("%s authenticator failed for [%s]: 535 Incorrect authentication data (set_id=%s)", escapeWord(by), escapeWord(f["client"]), escapeWord(f["login"]))
-	case what == "discarded" && f["to"] == "":
+	case message == "discarded" && f["to"] == "":
 		return []logLine{{}} // each recipient has already been logged
-	case what == "discarded" && f["size"] != "":
+	case message == "discarded" && f["size"] != "":
 		line = fmt.Sprintf("%s%s discarded after DATA: %s", client, sender, escapeText(f["rule"]))
-	case what == "discarded":
+	case message == "discarded":
 		line = fmt.Sprintf("%s%s RCPT <%s>: discarded by RCPT ACL: %s", client, sender, escapeWord(f["to"]), escapeText(f["rule"]))
 	case f["stage"] == "connect":
-		line = fmt.Sprintf("H=[%s] %s connection in \"connect\" ACL: %s", escapeWord(f["client"]), rejected, why)
+		line = fmt.Sprintf("H=[%s] %s connection in \"connect\" ACL: %s", escapeWord(f["client"]), rejected, reason)
 	case f["stage"] == "rcpt":
 		line = fmt.Sprintf("%s%s %s RCPT <%s>: %s", client, sender, rejected, escapeWord(f["to"]), eximReason(reply))
 	case f["stage"] == "rates", f["stage"] == "login":
-		line = fmt.Sprintf("%s %s MAIL <%s>: %s", client, rejected, from, why)
+		line = fmt.Sprintf("%s %s MAIL <%s>: %s", client, rejected, from, reason)
 	default:
-		line = fmt.Sprintf("%s%s %s after DATA: %s", client, sender, rejected, why)
+		line = fmt.Sprintf("%s%s %s after DATA: %s", client, sender, rejected, reason)
 	}
 	return []logLine{{Exim, line}}
 }

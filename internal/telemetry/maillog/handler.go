@@ -13,8 +13,8 @@ import (
 type logAttrs map[string]string
 
 // reply parses the "reply" attribute. Text without a code is treated as 550 5.7.1.
-func (f logAttrs) reply() mail.Reply {
-	s := f["reply"]
+func (a logAttrs) reply() mail.Reply {
+	s := a["reply"]
 	code, rest, found := strings.Cut(s, " ")
 	if !found || len(code) != 3 || strings.Trim(code, "0123456789") != "" {
 		return mail.Reply{Code: 550, Enhanced: "5.7.1", Text: s}
@@ -38,8 +38,8 @@ var rejectionMessages = map[string]bool{"refused": true, "discarded": true, "log
 // handler is the slog.Handler that converts the node's own log.
 type handler struct {
 	log *Log
-	// rest handles the records that have no equivalent in the format.
-	rest slog.Handler
+	// fallback handles the records that have no equivalent in the format.
+	fallback slog.Handler
 }
 
 // Handler returns the handler for the node's own log, and directs all of l's output to put.
@@ -55,18 +55,18 @@ func (l *Log) Handler(put Put, o *slog.HandlerOptions) slog.Handler {
 		}
 		return a
 	}
-	return handler{log: l, rest: slog.NewTextHandler(passthroughWriter{l}, &plain)}
+	return handler{log: l, fallback: slog.NewTextHandler(passthroughWriter{l}, &plain)}
 }
 
 // Enabled implements slog.Handler.
 func (h handler) Enabled(ctx context.Context, level slog.Level) bool {
-	return h.rest.Enabled(ctx, level)
+	return h.fallback.Enabled(ctx, level)
 }
 
 // Handle implements slog.Handler.
 func (h handler) Handle(ctx context.Context, r slog.Record) error {
 	if !queueEventMessages[r.Message] && !rejectionMessages[r.Message] {
-		return h.rest.Handle(ctx, r)
+		return h.fallback.Handle(ctx, r)
 	}
 	f := logAttrs{}
 	r.Attrs(func(a slog.Attr) bool {
@@ -78,7 +78,7 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 	}
 	lines := h.log.format.rejectionLines(r.Message, f)
 	if len(lines) == 0 {
-		return h.rest.Handle(ctx, r)
+		return h.fallback.Handle(ctx, r)
 	}
 	h.log.writeLines(r.Time, r.Level, lines)
 	return nil
@@ -86,22 +86,24 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 
 // WithAttrs implements slog.Handler.
 func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return handler{h.log, h.rest.WithAttrs(attrs)}
+	return handler{h.log, h.fallback.WithAttrs(attrs)}
 }
 
 // WithGroup implements slog.Handler.
-func (h handler) WithGroup(name string) slog.Handler { return handler{h.log, h.rest.WithGroup(name)} }
+func (h handler) WithGroup(name string) slog.Handler {
+	return handler{h.log, h.fallback.WithGroup(name)}
+}
 
 // passthroughWriter adds the format's prefix to the lines of slog's TextHandler.
 type passthroughWriter struct{ *Log }
 
 // Write implements io.Writer.
-func (r passthroughWriter) Write(p []byte) (int, error) {
+func (w passthroughWriter) Write(p []byte) (int, error) {
 	level := slog.LevelInfo
 	if rest, found := strings.CutPrefix(string(p[:min(len(p), 16)]), "level="); found {
 		name, _, _ := strings.Cut(rest, " ")
 		_ = level.UnmarshalText([]byte(name))
 	}
-	r.writeLines(time.Now(), level, []logLine{{ownProgram, mail.Printable(strings.TrimSuffix(string(p), "\n"))}})
+	w.writeLines(time.Now(), level, []logLine{{ownProgram, mail.Printable(strings.TrimSuffix(string(p), "\n"))}})
 	return len(p), nil
 }

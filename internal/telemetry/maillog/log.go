@@ -29,14 +29,14 @@ type Options struct {
 	Format string
 	// Host is the host name in Postfix lines.
 	Host string
-	// Bare is true if lines go to syslog, which adds the time and host itself.
-	Bare bool
+	// OmitPrefix is true if lines go to syslog, which adds the time and host itself.
+	OmitPrefix bool
 	// Level is the minimum level to log. Queue events have level Info.
 	Level slog.Leveler
-	// Past returns the history of a message.
-	Past func(mail.MessageID) []state.Record
-	// Lost is called with the number of events dropped because the buffer was full.
-	Lost func(int64)
+	// History returns the history of a message.
+	History func(mail.MessageID) []state.Record
+	// OnDropped is called with the number of events dropped because the buffer was full.
+	OnDropped func(int64)
 }
 
 // Put receives one line, including its newline. It must not block.
@@ -73,14 +73,14 @@ type logFormat interface {
 	// completedLine returns the line for a message that has left the queue.
 	completedLine(id mail.MessageID) logLine
 	// rejectionLines returns the lines for a rejection, or none if the format has no equivalent.
-	rejectionLines(what string, f logAttrs) []logLine
+	rejectionLines(message string, f logAttrs) []logLine
 	// linePrefix returns the start of a line.
 	linePrefix(at time.Time, host, program string, bare bool) string
 }
 
 // New returns a Log. Handler must be called before the Log can write.
 func New(o Options) *Log {
-	l := &Log{o: o, format: eximFormat{}, wake: make(chan struct{}, 1), cache: messageCache{past: o.Past}}
+	l := &Log{o: o, format: eximFormat{}, wake: make(chan struct{}, 1), cache: messageCache{history: o.History}}
 	if o.Format == Postfix {
 		l.format = postfixFormat{uids: map[string]string{}}
 	}
@@ -94,7 +94,7 @@ func (l *Log) Add(records []state.Record, ended []mail.MessageID) {
 		return
 	}
 	if !l.enqueue(eventBatch{records, slices.Clone(ended)}) {
-		l.o.Lost(int64(len(records)))
+		l.o.OnDropped(int64(len(records)))
 		return
 	}
 	select {
@@ -151,7 +151,7 @@ func (l *Log) writeQueued() {
 	l.mu.Unlock()
 	for _, h := range all {
 		if len(h.records) == 0 {
-			l.cache = messageCache{past: l.o.Past}
+			l.cache = messageCache{history: l.o.History}
 		}
 		for _, r := range h.records {
 			if r.ID == "" {
@@ -170,7 +170,7 @@ func (l *Log) writeQueued() {
 func (l *Log) writeLines(at time.Time, level slog.Level, lines []logLine) {
 	for _, s := range lines {
 		if s.text != "" {
-			l.put(level, []byte(l.format.linePrefix(at.Local(), l.o.Host, s.program, l.o.Bare)+s.text+"\n"))
+			l.put(level, []byte(l.format.linePrefix(at.Local(), l.o.Host, s.program, l.o.OmitPrefix)+s.text+"\n"))
 		}
 	}
 }

@@ -20,16 +20,16 @@ type postfixFormat struct {
 }
 
 // uid returns the UID of an account, or that of "nobody" if the account does not exist on this host.
-func (w postfixFormat) uid(login string) string {
-	if n, known := w.uids[login]; known {
+func (p postfixFormat) uid(login string) string {
+	if n, known := p.uids[login]; known {
 		return n
 	}
 	n := "65534"
 	if u, err := user.Lookup(login); err == nil {
 		n = u.Uid
 	}
-	if len(w.uids) < maxCached {
-		w.uids[login] = n
+	if len(p.uids) < maxCached {
+		p.uids[login] = n
 	}
 	return n
 }
@@ -48,19 +48,19 @@ func (postfixFormat) completedLine(id mail.MessageID) logLine {
 }
 
 // eventLines returns the Postfix log lines for a queue event.
-func (w postfixFormat) eventLines(m *messageState, r state.Record) []logLine {
+func (p postfixFormat) eventLines(m *messageState, r state.Record) []logLine {
 	var list []logLine
-	say := func(program, format string, args ...any) {
+	emit := func(program, format string, args ...any) {
 		list = append(list, logLine{"postfix/" + program, r.ID.Hex() + ": " + fmt.Sprintf(format, args...)})
 	}
 	outcomes := func(to []uint32, a *event.Attempt, status string) {
 		for _, n := range to {
-			say(deliveryAgent(a), "to=<%s>%s", postfixRecipient(m, n), w.outcome(m, a, r.At, status))
+			emit(deliveryAgent(a), "to=<%s>%s", postfixRecipient(m, n), p.outcome(m, a, r.At, status))
 		}
 	}
 	switch e := r.Event.(type) {
 	case *event.Accepted:
-		return w.arrival(e)
+		return p.arrival(e)
 	case *event.Delivered:
 		outcomes(e.Recipients, &e.Attempt, "sent")
 	case *event.Deferred:
@@ -71,7 +71,7 @@ func (w postfixFormat) eventLines(m *messageState, r state.Record) []logLine {
 		if e.Attempt.Number > 0 {
 			outcomes(e.Recipients, &e.Attempt, "deferred")
 		}
-		say("qmgr", "from=<%s>, status=expired, returned to sender", escapeWord(m.from.String()))
+		emit("qmgr", "from=<%s>, status=expired, returned to sender", escapeWord(m.from.String()))
 	case *event.Expanded:
 		if e.Nobody {
 			outcomes([]uint32{e.Recipient}, &event.Attempt{Reply: mail.Reply{Text: "discarded"}}, "sent")
@@ -79,25 +79,25 @@ func (w postfixFormat) eventLines(m *messageState, r state.Record) []logLine {
 	case *event.Bounced:
 		outcomes(m.pendingRecipients(), &event.Attempt{Reply: mail.Reply{Enhanced: "5.0.0", Text: "returned by " + e.By + ": " + e.Why}}, "bounced")
 	case *event.Held:
-		say("postsuper", "placed on hold")
+		emit("postsuper", "placed on hold")
 	case *event.Released:
-		say("postsuper", "released from hold")
+		emit("postsuper", "released from hold")
 	case *event.Doubted:
 		for _, n := range e.Recipients {
-			say("qmgr", "to=<%s>, in doubt: %s may have delivered it", postfixRecipient(m, n), escapeWord(cmp.Or(e.By.Node, ownProgram)))
+			emit("qmgr", "to=<%s>, in doubt: %s may have delivered it", postfixRecipient(m, n), escapeWord(cmp.Or(e.By.Node, ownProgram)))
 		}
 	}
 	return list
 }
 
 // arrival returns the lines that Postfix's daemons log for a new message.
-func (w postfixFormat) arrival(e *event.Accepted) []logLine {
+func (p postfixFormat) arrival(e *event.Accepted) []logLine {
 	id, c := e.ID.Hex(), &e.Client
 	var list []logLine
 	switch {
 	case e.Cause != "":
 	case c.IP == "":
-		list = append(list, logLine{"postfix/pickup", fmt.Sprintf("%s: uid=%s from=<%s>", id, w.uid(c.Login), escapeWord(cmp.Or(c.Login, ownProgram)))})
+		list = append(list, logLine{"postfix/pickup", fmt.Sprintf("%s: uid=%s from=<%s>", id, p.uid(c.Login), escapeWord(cmp.Or(c.Login, ownProgram)))})
 	default:
 		login := ""
 		if c.Login != "" {
@@ -115,9 +115,9 @@ func (w postfixFormat) arrival(e *event.Accepted) []logLine {
 
 // postfixRecipient formats recipient n for the to= field, adding orig_to= if it results from an alias.
 func postfixRecipient(m *messageState, n uint32) string {
-	to, given := m.recipientAt(n)
-	if to = escapeWord(to); given != "" {
-		to += ">, orig_to=<" + escapeWord(given)
+	to, original := m.recipientAt(n)
+	if to = escapeWord(to); original != "" {
+		to += ">, orig_to=<" + escapeWord(original)
 	}
 	return to
 }
@@ -140,20 +140,20 @@ func (postfixFormat) outcome(m *messageState, a *event.Attempt, at time.Time, st
 		relay += "[" + escapeWord(a.IP) + "]"
 	}
 	delay := max(0, at.Sub(m.at))
-	took := min(a.Took, delay)
+	elapsed := min(a.Took, delay)
 	enhanced := a.Reply.Enhanced
 	if enhanced == "" {
 		enhanced = map[string]string{"sent": "2.0.0", "deferred": "4.0.0", "bounced": "5.0.0"}[status]
 	}
-	why := a.Reply.Text
+	reason := a.Reply.Text
 	if a.Reply.Code != 0 {
-		why = a.Reply.String()
+		reason = a.Reply.String()
 		if a.Host != "" && status != "sent" {
-			why = fmt.Sprintf("host %s said: %s", relay, why)
+			reason = fmt.Sprintf("host %s said: %s", relay, reason)
 		}
 	}
 	return fmt.Sprintf(", relay=%s, delay=%s, delays=0/%s/0/%s, dsn=%s, status=%s (%s)",
-		relay, formatSeconds(delay), formatSeconds(delay-took), formatSeconds(took), escapeWord(enhanced), status, escapeText(why))
+		relay, formatSeconds(delay), formatSeconds(delay-elapsed), formatSeconds(elapsed), escapeWord(enhanced), status, escapeText(reason))
 }
 
 // formatSeconds formats a delay like Postfix: two significant digits below 10 seconds, and whole seconds
@@ -171,45 +171,45 @@ func formatSeconds(d time.Duration) string {
 }
 
 // rejectionLines returns the Postfix log line for a rejection, a discard or a failed login.
-func (postfixFormat) rejectionLines(what string, f logAttrs) []logLine {
+func (postfixFormat) rejectionLines(message string, f logAttrs) []logLine {
 	reply := f.reply()
 	client := "unknown[" + escapeWord(f["client"]) + "]"
 	from, to := escapeWord(f["from"]), escapeWord(f["to"])
 	if from == "<>" {
 		from = ""
 	}
-	about := fmt.Sprintf("; from=<%s> to=<%s> proto=ESMTP helo=<%s>", from, to, escapeWord(f["helo"]))
+	details := fmt.Sprintf("; from=<%s> to=<%s> proto=ESMTP helo=<%s>", from, to, escapeWord(f["helo"]))
 	code := fmt.Sprintf("%03d %s", reply.Code, cmp.Or(reply.Enhanced, fmt.Sprintf("%d.7.1", reply.Code/100)))
-	why := strings.ReplaceAll(escapeText(reply.Text), ";", ",")
+	reason := strings.ReplaceAll(escapeText(reply.Text), ";", ",")
 	line := ""
 	switch {
-	case what == "login refused":
+	case message == "login refused":
 		line = fmt.Sprintf("warning: %s: SASL LOGIN authentication failed: %s, sasl_username=%s", client, escapeText(f["reason"]), escapeWord(f["login"]))
-	case what == "discarded" && f["to"] == "":
+	case message == "discarded" && f["to"] == "":
 		return []logLine{{}} // each recipient has already been logged
-	case what == "discarded" && f["size"] != "":
-		return []logLine{{"postfix/cleanup", fmt.Sprintf("NOQUEUE: discard: END-OF-MESSAGE from %s: %s%s", client, escapeText(f["rule"]), about)}}
-	case what == "discarded":
-		line = fmt.Sprintf("NOQUEUE: discard: RCPT from %s: <%s>: Recipient address triggers DISCARD %s%s", client, to, escapeText(f["rule"]), about)
+	case message == "discarded" && f["size"] != "":
+		return []logLine{{"postfix/cleanup", fmt.Sprintf("NOQUEUE: discard: END-OF-MESSAGE from %s: %s%s", client, escapeText(f["rule"]), details)}}
+	case message == "discarded":
+		line = fmt.Sprintf("NOQUEUE: discard: RCPT from %s: <%s>: Recipient address triggers DISCARD %s%s", client, to, escapeText(f["rule"]), details)
 	case f["stage"] == "connect":
-		line = fmt.Sprintf("NOQUEUE: reject: CONNECT from %s: %s <%s>: Client host rejected: %s; proto=SMTP", client, code, client, why)
+		line = fmt.Sprintf("NOQUEUE: reject: CONNECT from %s: %s <%s>: Client host rejected: %s; proto=SMTP", client, code, client, reason)
 	case f["stage"] == "rcpt":
-		line = fmt.Sprintf("NOQUEUE: reject: RCPT from %s: %s <%s>: %s%s", client, code, to, postfixReason(reply, why), about)
+		line = fmt.Sprintf("NOQUEUE: reject: RCPT from %s: %s <%s>: %s%s", client, code, to, postfixReason(reply, reason), details)
 	case f["stage"] == "rates", f["stage"] == "login":
-		line = fmt.Sprintf("NOQUEUE: reject: MAIL from %s: %s <%s>: Sender address rejected: %s%s", client, code, from, why, about)
+		line = fmt.Sprintf("NOQUEUE: reject: MAIL from %s: %s <%s>: Sender address rejected: %s%s", client, code, from, reason, details)
 	default:
-		return []logLine{{"postfix/cleanup", fmt.Sprintf("NOQUEUE: milter-reject: END-OF-MESSAGE from %s: %s%s", client, code[4:]+" "+why, about)}}
+		return []logLine{{"postfix/cleanup", fmt.Sprintf("NOQUEUE: milter-reject: END-OF-MESSAGE from %s: %s%s", client, code[4:]+" "+reason, details)}}
 	}
 	return []logLine{{"postfix/smtpd", line}}
 }
 
 // postfixReason returns a rejection's text, in the Postfix wording that fail2ban matches if there is one.
-func postfixReason(r mail.Reply, why string) string {
+func postfixReason(r mail.Reply, reason string) string {
 	switch {
 	case r.Permanent() && r.Text == "Relaying denied":
 		return "Relay access denied"
 	case r.Enhanced == "5.1.1":
 		return "Recipient address rejected: User unknown"
 	}
-	return "Recipient address rejected: " + why
+	return "Recipient address rejected: " + reason
 }

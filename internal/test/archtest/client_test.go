@@ -21,8 +21,8 @@ func TestClientIsSmall(t *testing.T) {
 		todo = append(todo, tr.moduleImports(pkg)...)
 		for _, path := range tr.imports(pkg) {
 			first, _, _ := strings.Cut(path, "/")
-			foreign := strings.Contains(first, ".") && first != "golang.org"
-			if foreign && !slices.Contains([]string{"go.yaml.in/yaml/v3"}, path) {
+			thirdParty := strings.Contains(first, ".") && first != "golang.org"
+			if thirdParty && !slices.Contains([]string{"go.yaml.in/yaml/v3"}, path) {
 				t.Errorf("cmd/quorumta-client depends on %s through %s", path, pkg)
 			}
 		}

@@ -13,9 +13,9 @@ import (
 )
 
 // report fails the test once for each finding.
-func report(t *testing.T, finds []string) {
+func report(t *testing.T, findings []string) {
 	t.Helper()
-	for _, f := range finds {
+	for _, f := range findings {
 		t.Error(f)
 	}
 }
@@ -29,7 +29,7 @@ func exists(name string) bool {
 // TestDocsLinks checks that every link and image refers to an existing file and heading.
 func TestDocsLinks(t *testing.T) { report(t, deadLinks(pages(t))) }
 
-func deadLinks(all []page) (finds []string) {
+func deadLinks(all []page) (findings []string) {
 	byPath := map[string]page{}
 	for _, p := range all {
 		byPath[p.path] = p
@@ -47,13 +47,13 @@ func deadLinks(all []page) (finds []string) {
 			to, isPage := byPath[name]
 			switch {
 			case !isPage && !exists(name):
-				finds = append(finds, fmt.Sprintf("%s: there is no %s", at, name))
+				findings = append(findings, fmt.Sprintf("%s: there is no %s", at, name))
 			case anchor != "" && !to.anchors[anchor]:
-				finds = append(finds, fmt.Sprintf("%s: %s has no heading #%s", at, name, anchor))
+				findings = append(findings, fmt.Sprintf("%s: %s has no heading #%s", at, name, anchor))
 			}
 		})
 	}
-	return finds
+	return findings
 }
 
 // The documentation pages that comments and messages refer to exist.
@@ -79,15 +79,15 @@ var historyPhrases = regexp.MustCompile(`(?i)\b(no longer(?: than)?|used to be|p
 // Pages describe the present. History belongs in commit messages.
 func TestDocsDescribeThePresent(t *testing.T) { report(t, findHistoryPhrases(pages(t))) }
 
-func findHistoryPhrases(all []page) (finds []string) {
+func findHistoryPhrases(all []page) (findings []string) {
 	for _, p := range all {
 		p.each(historyPhrases, func(at string, m []string) {
 			if !strings.HasSuffix(strings.ToLower(m[1]), " than") {
-				finds = append(finds, fmt.Sprintf("%s: %q describes the past; describe the current behavior", at, m[1]))
+				findings = append(findings, fmt.Sprintf("%s: %q describes the past; describe the current behavior", at, m[1]))
 			}
 		})
 	}
-	return finds
+	return findings
 }
 
 // maxCellChars limits the length of a table cell.
@@ -96,7 +96,7 @@ const maxCellChars = 220
 // Long text belongs in a list or paragraph, not in a table cell.
 func TestDocsCells(t *testing.T) { report(t, longCells(pages(t))) }
 
-func longCells(all []page) (finds []string) {
+func longCells(all []page) (findings []string) {
 	for _, p := range all {
 		for i, line := range p.lines {
 			if !strings.HasPrefix(line, "|") {
@@ -104,12 +104,12 @@ func longCells(all []page) (finds []string) {
 			}
 			for cell := range strings.SplitSeq(strings.ReplaceAll(line, `\|`, "/"), "|") {
 				if n := utf8.RuneCountInString(strings.TrimSpace(cell)); n > maxCellChars {
-					finds = append(finds, fmt.Sprintf("%s:%d: a cell has %d characters, at most %d can be read in a table", p.path, i+1, n, maxCellChars))
+					findings = append(findings, fmt.Sprintf("%s:%d: a cell has %d characters, at most %d can be read in a table", p.path, i+1, n, maxCellChars))
 				}
 			}
 		}
 	}
-	return finds
+	return findings
 }
 
 // The page checks find real problems and nothing else.
@@ -126,8 +126,8 @@ func TestPageChecksFindProblems(t *testing.T) {
 		"It is no longer so. It used to be slow. An earlier version was.":                                          3,
 	} {
 		all := []page{newPage("docs/page.md", text), other}
-		if finds := slices.Concat(deadLinks(all), findHistoryPhrases(all), longCells(all)); len(finds) != want {
-			t.Errorf("%s\nhas %d faults, want %d: %q", text, len(finds), want, finds)
+		if findings := slices.Concat(deadLinks(all), findHistoryPhrases(all), longCells(all)); len(findings) != want {
+			t.Errorf("%s\nhas %d faults, want %d: %q", text, len(findings), want, findings)
 		}
 	}
 }

@@ -33,7 +33,7 @@ var allowedImports = map[string][]string{
 	"internal/security/login":       {"mail", "internal/policy/lookup", "internal/policy/lookup/ldapdir", "internal/test/testenv"},
 	"internal/policy/table":         {"mail", "internal/test/testenv"},
 	"internal/policy/providers":     {"mail"},
-	"internal/config":               {"internal/policy/providers", "mail", "mail/header", "internal/policy", "internal/telemetry/outlet"},
+	"internal/config":               {"internal/policy/providers", "mail", "mail/header", "internal/policy", "internal/telemetry/logsink"},
 	"internal/config/migrate":       {"mail"},
 	"internal/telemetry":            {"mail"},
 	"internal/telemetry/maillog":    {"mail", "queue/event", "queue/state", "internal/test/testenv"},
@@ -125,7 +125,7 @@ func isBase(pkg string) bool {
 }
 
 func TestLongestChain(t *testing.T) {
-	const most = 12 // command → node → delivery → policy conditions → message parts
+	const limit = 12 // command → node → delivery → policy conditions → message parts
 	tr := load(t)
 	known := map[string][]string{}
 	var chain func(pkg string) []string
@@ -143,8 +143,8 @@ func TestLongestChain(t *testing.T) {
 		return known[pkg]
 	}
 	for _, pkg := range tr.names() {
-		if c := chain(pkg); len(c) > most {
-			t.Errorf("chain of %d packages, at most %d: %s", len(c), most, strings.Join(c, " → "))
+		if c := chain(pkg); len(c) > limit {
+			t.Errorf("chain of %d packages, at most %d: %s", len(c), limit, strings.Join(c, " → "))
 		}
 	}
 }
@@ -165,9 +165,9 @@ var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "T
 
 func TestPurePackages(t *testing.T) {
 	tr := load(t)
-	for pkg, may := range pure {
+	for pkg, permitted := range pure {
 		for _, path := range tr.imports(pkg) {
-			if !strings.HasPrefix(path, module+"/") && !slices.Contains(may, path) {
+			if !strings.HasPrefix(path, module+"/") && !slices.Contains(permitted, path) {
 				t.Errorf("%s is pure and must not import %s", pkg, path)
 			}
 		}

@@ -28,16 +28,16 @@ func TestDocsCode(t *testing.T) {
 	report(t, deadCode(pages(t), tests))
 }
 
-func deadCode(all []page, tests map[string]bool) (finds []string) {
+func deadCode(all []page, tests map[string]bool) (findings []string) {
 	file := regexp.MustCompile(`^([\w./-]+/[\w.-]+\.go)(?:: (.+))?$`)
-	folder := regexp.MustCompile(`^(?:bench|cluster|cmd|delivery|deploy|internal|mail|node|queue|smtp)/[\w./-]+$`)
+	dirPattern := regexp.MustCompile(`^(?:bench|cluster|cmd|delivery|deploy|internal|mail|node|queue|smtp)/[\w./-]+$`)
 	test := regexp.MustCompile(`^(?:Test|Fuzz|Benchmark)[A-Z]\w*$`)
 	argument := regexp.MustCompile(`(?:^|\s)\./((?:bench|cluster|cmd|delivery|internal|mail|node|queue|smtp)(?:/[\w-]+)*)(?:\s|/\.\.\.|` + "`" + `|$)`)
 	for _, p := range all {
 		for _, lines := range [][]string{p.lines, p.blocks} {
 			p.eachOf(lines, argument, func(at string, m []string) {
 				if !exists(m[1]) {
-					finds = append(finds, fmt.Sprintf("%s: there is no package ./%s", at, m[1]))
+					findings = append(findings, fmt.Sprintf("%s: there is no package ./%s", at, m[1]))
 				}
 			})
 		}
@@ -46,15 +46,15 @@ func deadCode(all []page, tests map[string]bool) (finds []string) {
 			ref := file.FindStringSubmatch(text)
 			switch {
 			case test.MatchString(text) && !tests[text]:
-				finds = append(finds, fmt.Sprintf("%s: there is no test %s", at, text))
-			case ref != nil && !exists(ref[1]), ref == nil && folder.MatchString(text) && !exists(text):
-				finds = append(finds, fmt.Sprintf("%s: there is no %s", at, text))
+				findings = append(findings, fmt.Sprintf("%s: there is no test %s", at, text))
+			case ref != nil && !exists(ref[1]), ref == nil && dirPattern.MatchString(text) && !exists(text):
+				findings = append(findings, fmt.Sprintf("%s: there is no %s", at, text))
 			case ref != nil && ref[2] != "" && !slices.Contains(declarations(ref[1]), ref[2]):
-				finds = append(finds, fmt.Sprintf("%s: %s does not declare %s", at, ref[1], ref[2]))
+				findings = append(findings, fmt.Sprintf("%s: %s does not declare %s", at, ref[1], ref[2]))
 			}
 		})
 	}
-	return finds
+	return findings
 }
 
 // declarations returns the names that a file declares. A method appears as Type.Method and, with a pointer
@@ -122,8 +122,8 @@ func TestDocsPackages(t *testing.T) {
 			t.Errorf("%s: %d of its files have a comment on the package, want one", name, len(texts))
 			continue
 		}
-		if fault := checkSynopsis(tr.packages[name][0].ast.Name.Name, texts[0]); fault != "" {
-			t.Errorf("%s: %s", name, fault)
+		if problem := checkSynopsis(tr.packages[name][0].ast.Name.Name, texts[0]); problem != "" {
+			t.Errorf("%s: %s", name, problem)
 		}
 	}
 }
@@ -159,20 +159,20 @@ func TestDocsCodeFinds(t *testing.T) {
 		"`internal/test/archtest/named_test.go: deadCode` `internal/test/archtest/pages_test.go: (*page).each` `internal/test/archtest` `TestDocsCodeFinds` `text/plain`": 0,
 		"`internal/test/archtest/named_test.go: gone` `internal/test/archtest/pages_test.go: page.gone` `internal/test/archtest/gone.go` `internal/gone` `TestGone`":      5,
 	} {
-		finds := deadCode([]page{newPage("docs/page.md", text)}, map[string]bool{"TestDocsCodeFinds": true})
-		if len(finds) != want {
-			t.Errorf("%s\nhas %d faults, want %d: %q", text, len(finds), want, finds)
+		findings := deadCode([]page{newPage("docs/page.md", text)}, map[string]bool{"TestDocsCodeFinds": true})
+		if len(findings) != want {
+			t.Errorf("%s\nhas %d faults, want %d: %q", text, len(findings), want, findings)
 		}
 	}
-	for text, good := range map[string]bool{
+	for text, valid := range map[string]bool{
 		"Package x keeps rows in memory.":              true,
 		"Package x are commands about rows.":           false,
 		"Package x keeps.":                             false,
 		"It keeps rows in memory.":                     false,
 		"Package x keeps " + strings.Repeat("a ", 110): false,
 	} {
-		if fault := checkSynopsis("x", text); (fault == "") != good {
-			t.Errorf("checkSynopsis(%q) = %q, want valid = %t", text, fault, good)
+		if problem := checkSynopsis("x", text); (problem == "") != valid {
+			t.Errorf("checkSynopsis(%q) = %q, want valid = %t", text, problem, valid)
 		}
 	}
 }

@@ -65,11 +65,11 @@ func TestProtocol(t *testing.T) {
 			t.Errorf("docs/internals/protocol.md: rule %d comes after rule %d", n, last)
 		}
 		last = n
-		said := string(text[at[1]:])
-		if next := heading.FindStringIndex(said); next != nil {
-			said = said[:next[0]]
+		output := string(text[at[1]:])
+		if next := heading.FindStringIndex(output); next != nil {
+			output = output[:next[0]]
 		}
-		rules[n] = said
+		rules[n] = output
 	}
 	known := map[int]bool{}
 	sources(t, func(name, text string) {
@@ -86,8 +86,8 @@ func TestProtocol(t *testing.T) {
 	if len(known) == 0 {
 		t.Error("no file cites a rule")
 	}
-	for n, said := range rules {
-		if !known[n] && !strings.Contains(said, ".go") {
+	for n, output := range rules {
+		if !known[n] && !strings.Contains(output, ".go") {
 			t.Errorf("docs/internals/protocol.md: rule %d is never cited and names no file", n)
 		}
 	}

@@ -27,7 +27,7 @@ const (
 	minCommonError, maxCommonError = 20 * time.Minute, 100 * time.Minute
 	// clockTolerance covers the comparison of clocks over a network, and commit latency.
 	clockTolerance = 5 * time.Second
-	probeNote      = "sim/clock"
+	probeKey       = "sim/clock"
 )
 
 // newClocks returns clocks that are all ahead at the first start. If it can be outvoted, one of
@@ -68,10 +68,10 @@ func (k *clocks) correct() { k.set(0, "", 0) }
 
 // draw returns clock errors that follow each other: one clock is wrong, from a restart or while
 // its node runs, or all clocks are behind.
-func (k *clocks) draw(lasts time.Duration) (s schedule) {
+func (k *clocks) draw(duration time.Duration) (s schedule) {
 	r := k.random
-	for at := between(r, 3*time.Second, 15*time.Second); at < lasts; at += between(r, 15*time.Second, 40*time.Second) {
-		f := fault{at: at, lasts: between(r, time.Second, 12*time.Second)}
+	for at := between(r, 3*time.Second, 15*time.Second); at < duration; at += between(r, 15*time.Second, 40*time.Second) {
+		f := fault{at: at, duration: between(r, time.Second, 12*time.Second)}
 		node, by, restart := r.IntN(maxMembers), k.largeError(), r.IntN(3) == 0
 		f.name = fmt.Sprintf("the clock of %s is off by %s, restart: %t", nth(node), by, restart)
 		f.begin = func(c *Cluster, _ *sink) func() {
@@ -113,7 +113,7 @@ func (k *clocks) start(c *Cluster, in *load) {
 	}
 	q := c.process(c.names[0]).queue
 	for range 20 { // notes need the format version, which the new cluster may still be agreeing on
-		if q.Note(context.Background(), probeNote, "x", q.Time().Add(10*time.Second)) == nil {
+		if q.Note(context.Background(), probeKey, "x", q.Time().Add(10*time.Second)) == nil {
 			break
 		}
 		time.Sleep(500 * time.Millisecond)
@@ -124,9 +124,9 @@ func (k *clocks) start(c *Cluster, in *load) {
 // timeout.
 func submitProbe(in *load, node string, release time.Time, timeout time.Duration) *testMessage {
 	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
-		l := &testMessage{id: fmt.Sprint(len(in.letters) + 1), at: time.Now(), node: node, to: []string{"r0@sink1.example"}, size: 100, release: release}
-		in.letters = append(in.letters, l)
-		if in.submitDirect(l); l.fate == acknowledged {
+		l := &testMessage{id: fmt.Sprint(len(in.messages) + 1), at: time.Now(), node: node, to: []string{"r0@sink1.example"}, size: 100, release: release}
+		in.messages = append(in.messages, l)
+		if in.submitDirect(l); l.result == acknowledged {
 			return l
 		}
 	}
@@ -143,11 +143,11 @@ func (k *clocks) check(c *Cluster, in *load, sink *sink) {
 	node, release := c.names[0], time.Now().Add(10*time.Second)
 	l := submitProbe(in, node, release, time.Minute)
 	if l == nil {
-		c.log.complain("CLOCK: %s accepts no mail although all faults have ended: %s", node, in.letters[len(in.letters)-1].told)
+		c.log.complain("CLOCK: %s accepts no mail although all faults have ended: %s", node, in.messages[len(in.messages)-1].reply)
 		return
 	}
 	q := c.process(node).queue
-	if _, noted := q.Noted(probeNote); noted {
+	if _, noted := q.Noted(probeKey); noted {
 		c.log.complain("CLOCK: a note with a TTL of 10 s still exists")
 	}
 	c.log.complainAll(checkListed(q, l))

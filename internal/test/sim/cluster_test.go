@@ -170,10 +170,10 @@ func (c *Cluster) minFormatVersion(upgraded bool) int {
 	c.mu.Lock()
 	names := c.names
 	c.mu.Unlock()
-	least, runs := event.Newest, false
+	minimum, runs := event.Newest, false
 	for _, name := range names {
 		if p := c.process(name); p != nil {
-			least, runs = min(least, p.node.Map().Level), true
+			minimum, runs = min(minimum, p.node.Map().Level), true
 		} else if upgraded {
 			return 0
 		}
@@ -181,7 +181,7 @@ func (c *Cluster) minFormatVersion(upgraded bool) int {
 	if !runs {
 		return 0 // the current version may not be on every disk
 	}
-	return least
+	return minimum
 }
 
 // Start starts the node unless it is running or marked idle.
@@ -311,11 +311,11 @@ func isObsolete(err error) bool {
 func (c *Cluster) Crash(name string) { c.kill(name, 100) }
 
 // PowerLoss cuts the power to the node's machine. kept is the percentage of unsynced data that survives.
-func (c *Cluster) PowerLoss(name string, kept int) { c.kill(name, kept) }
+func (c *Cluster) PowerLoss(name string, keepPercent int) { c.kill(name, keepPercent) }
 
 // kill makes the node disappear at once. Its remaining goroutines are disconnected from the network and the
 // disk.
-func (c *Cluster) kill(name string, kept int) {
+func (c *Cluster) kill(name string, keepPercent int) {
 	m, p := c.machines[name], c.process(name)
 	if p == nil {
 		return
@@ -325,7 +325,7 @@ func (c *Cluster) kill(name string, kept int) {
 	c.net.Crash(name)
 	c.net.Resume(name)
 	old := m.disk
-	m.disk = old.PowerLoss(kept, c.random)
+	m.disk = old.PowerLoss(keepPercent, c.random)
 	old.Resume()
 	for _, r := range p.components {
 		r.stop()

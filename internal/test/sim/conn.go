@@ -20,15 +20,15 @@ const openingLimit = 256
 
 // pipe is one direction of a connection. The network's mutex guards its fields.
 type pipe struct {
-	net       *Network
-	from, to  string
-	forth     *pipe      // the pipe from the dialer to the listener
-	opening   []byte     // start of the first write; set only on forth
-	changed   *sync.Cond // signals any state change; uses the network's mutex
-	data      []byte
-	inTransit []segment // segments that will follow data
-	closed    bool      // the writer has closed, so the reader gets io.EOF after data
-	gone      bool      // the reader has closed, so writes fail
+	net          *Network
+	from, to     string
+	forward      *pipe      // the pipe from the dialer to the listener
+	opening      []byte     // start of the first write; set only on forth
+	changed      *sync.Cond // signals any state change; uses the network's mutex
+	data         []byte
+	inTransit    []segment // segments that will follow data
+	closed       bool      // the writer has closed, so the reader gets io.EOF after data
+	readerClosed bool      // the reader has closed, so writes fail
 }
 
 // segment is data in transit.
@@ -70,15 +70,15 @@ func (p *pipe) wakeAt(at time.Time) {
 
 // delayLocked returns the transit time for data, and records the connection's opening bytes.
 func (p *pipe) delayLocked(data []byte) time.Duration {
-	if p == p.forth && p.opening == nil {
+	if p == p.forward && p.opening == nil {
 		p.opening = bytes.Clone(data[:min(len(data), openingLimit)])
 	}
 	length := p.net.latencyLocked(p.from, p.to)
-	late := p.net.late[p.to]
+	late := p.net.delays[p.to]
 	if late == nil {
 		return length
 	}
-	return length + late(Sent{From: p.from, To: p.to, Opening: p.forth.opening, Data: data, Back: p != p.forth})
+	return length + late(Sent{From: p.from, To: p.to, Opening: p.forward.opening, Data: data, Back: p != p.forward})
 }
 
 // receiveArrivedLocked moves the segments that have arrived into the read buffer.
@@ -179,19 +179,19 @@ func (c *conn) Write(p []byte) (int, error) {
 			return done, net.ErrClosed
 		case c.brokenLocked():
 			return done, syscall.ECONNRESET
-		case out.gone:
+		case out.readerClosed:
 			return done, io.ErrClosedPipe
 		case done == len(p):
 			return done, nil
 		case c.writeBy.passed():
 			return done, os.ErrDeadlineExceeded
 		}
-		room := pipeLimit - len(out.data)
-		if n.stoppedLocked(out) || n.late[out.to] != nil || n.latency != nil || len(out.inTransit) > 0 {
-			room = len(p) - done
+		capacity := pipeLimit - len(out.data)
+		if n.stoppedLocked(out) || n.delays[out.to] != nil || n.latency != nil || len(out.inTransit) > 0 {
+			capacity = len(p) - done
 		}
-		if room > 0 {
-			k := min(room, len(p)-done)
+		if capacity > 0 {
+			k := min(capacity, len(p)-done)
 			out.sendLocked(p[done : done+k])
 			done += k
 			continue
@@ -215,7 +215,7 @@ func (c *conn) closeLocked() {
 	}
 	c.closed = true
 	c.out.closed = true
-	c.in.gone = true
+	c.in.readerClosed = true
 	c.readBy.setLocked(c.in, time.Time{})
 	c.writeBy.setLocked(c.out, time.Time{})
 	delete(c.net.conns, c)

@@ -36,21 +36,21 @@ func NewDisk() *Disk { return newDisk(vfs.NewCrashableMem()) }
 func newDisk(mem *vfs.MemFS) *Disk { return &Disk{FS: mem, mem: mem, free: -1} }
 
 // PowerLoss returns the disk as found after a power failure. Synced data survives, and each unsynced block and
-// directory entry survives with probability kept, in percent. A value of 100 simulates a killed process.
-func (d *Disk) PowerLoss(kept int, r *rand.Rand) *Disk {
+// directory entry survives with probability keepPercent, in percent. A value of 100 simulates a killed process.
+func (d *Disk) PowerLoss(keepPercent int, r *rand.Rand) *Disk {
 	var found *Disk
-	d.logs.withFlushed(func() { found = newDisk(d.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: kept, RNG: r})) })
+	d.logs.withFlushed(func() { found = newDisk(d.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keepPercent, RNG: r})) })
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	found.free = d.free
 	return found
 }
 
-// Fill limits the free space to room bytes. Writes consume it and removing files returns it.
-func (d *Disk) Fill(room int64) {
+// Fill limits the free space to free bytes. Writes consume it and removing files returns it.
+func (d *Disk) Fill(free int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.free = room
+	d.free = free
 }
 
 // Empty removes the limit set by Fill.
@@ -136,9 +136,9 @@ func (d *Disk) Slow(sync time.Duration) {
 func (d *Disk) waitSync() {
 	d.wait()
 	d.mu.Lock()
-	takes := d.slow
+	delay := d.slow
 	d.mu.Unlock()
-	time.Sleep(takes)
+	time.Sleep(delay)
 }
 
 // wait blocks while the disk hangs. diskWait matches its name in goroutine dumps.

@@ -23,7 +23,7 @@ func (c *Cluster) checkExclusiveLeaders() {
 			}
 			// The first holder is checked again, because it may have handed over between the two calls.
 			if other := c.process(holders[shard]); other != nil {
-				if _, still := other.node.Term(shard); still {
+				if _, stillLeading := other.node.Term(shard); stillLeading {
 					c.log.complain("TWO LEADERS: %s and %s may both deliver the mail of shard %d", holders[shard], name, shard)
 				}
 			}
@@ -43,7 +43,7 @@ func TestEarlyElectionLeavesOneDeliveringLeader(t *testing.T) {
 			term, _ := c.process(old).node.Term(1)
 			for _, name := range c.names {
 				if name != old {
-					c.net.Cut(old, name)
+					c.net.Partition(old, name)
 				}
 			}
 			for end := time.Now().Add(1500 * time.Millisecond); time.Now().Before(end) && !c.log.failed(); time.Sleep(5 * time.Millisecond) {

@@ -15,7 +15,7 @@ import (
 // although deduplicated mail cannot switch to another shard.
 func TestClientsWaitBrieflyForAPartitionedLeader(t *testing.T) {
 	inCluster(t, func(c *Cluster, _ *sink, in *load) {
-		in.rests.Store(true)
+		in.paused.Store(true)
 		jitter := rand.New(rand.NewPCG(1, 5))
 		c.net.SetLatency(func(_, _ string) time.Duration { return between(jitter, 0, 8*time.Millisecond) })
 		for round := range 9 {
@@ -33,10 +33,10 @@ func TestClientsWaitBrieflyForAPartitionedLeader(t *testing.T) {
 					isolate(round, "both").begin(c, nil)
 				}
 				m := &testMessage{id: fmt.Sprint("probe", round, "-", i), at: time.Now(), node: others[i%2], size: 100, to: []string{"r0@sink1.example"}, again: true}
-				in.letters = append(in.letters, m)
+				in.messages = append(in.messages, m)
 				clients.Go(func() {
-					if in.submitDirect(m); m.fate != acknowledged || time.Since(m.at) > time.Second {
-						c.log.complain("message %s on %s at %s: %s after %v: %s", m.id, m.node, c.log.clock(m.at), m.fate, time.Since(m.at), m.told)
+					if in.submitDirect(m); m.result != acknowledged || time.Since(m.at) > time.Second {
+						c.log.complain("message %s on %s at %s: %s after %v: %s", m.id, m.node, c.log.clock(m.at), m.result, time.Since(m.at), m.reply)
 					}
 				})
 				time.Sleep(between(c.random, 0, 40*time.Millisecond))

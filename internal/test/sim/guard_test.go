@@ -46,7 +46,7 @@ func (c *Cluster) electTwice() {
 		}
 		voter := c.names[slices.IndexFunc(c.names, func(name string) bool { return name != old && name != on })]
 		for _, name := range c.names {
-			c.net.Cut(on, name)
+			c.net.Partition(on, name)
 		}
 		c.PowerLoss(voter, 0)
 		elected <- election{on, voter}
@@ -95,10 +95,10 @@ func (c *Cluster) proposeUncommitted(name string) {
 // because a snapshot would overwrite the damage.
 func TestNothingIsWrittenInAnothersTerm(t *testing.T) {
 	inCluster(t, func(c *Cluster, _ *sink, in *load) {
-		const rounds, enough = 12, 3
+		const rounds, required = 12, 3
 		met := 0
 		for range rounds {
-			in.rests.Store(true)
+			in.paused.Store(true)
 			time.Sleep(2 * time.Second) // of virtual time
 			if c.proposeBetween(1) {
 				met++
@@ -108,10 +108,10 @@ func TestNothingIsWrittenInAnothersTerm(t *testing.T) {
 			time.Sleep(4 * time.Second) // virtual time, for the delayed requests to arrive
 			c.log.complainAll(c.checkCounters())
 			c.log.complainAll(c.checkReplicasEqual())
-			if c.log.failed() || met == enough {
+			if c.log.failed() || met == required {
 				return
 			}
-			in.rests.Store(false)
+			in.paused.Store(false)
 			time.Sleep(2 * time.Second) // of virtual time
 		}
 		c.log.complain("only %d of %d leaders learned of the next term in time", met, rounds)

@@ -104,7 +104,7 @@ func (o *operator) startEmpty(name string) []step {
 
 // swapWhileDown replaces the member old while away is down, and then leaves away and the new member
 // alone. They are a majority, so every shard must get a leader although away has never heard of its peer.
-func (o *operator) swapWhileDown(away, old, third string) {
+func (o *operator) swapWhileDown(unreachable, old, third string) {
 	c, fresh := o.cluster, o.newName()
 	down := func(names ...string) step {
 		return do(func() {
@@ -123,8 +123,8 @@ func (o *operator) swapWhileDown(away, old, third string) {
 		})
 	}
 	var moved []control.ShardID
-	o.begin(fmt.Sprintf("replace %s while %s is down", old, away), slices.Concat(
-		[]step{down(away)},
+	o.begin(fmt.Sprintf("replace %s while %s is down", old, unreachable), slices.Concat(
+		[]step{down(unreachable)},
 		o.join(fresh, false),
 		[]step{
 			o.command(old, func(ctx context.Context, node *cluster.Node) error {
@@ -134,10 +134,10 @@ func (o *operator) swapWhileDown(away, old, third string) {
 				return node.Remove(ctx, old, false)
 			}),
 			func() bool {
-				moved = c.groupsWithVoters(fresh, away, third)
+				moved = c.groupsWithVoters(fresh, unreachable, third)
 				return len(moved) > 1 && moved[0] == 0 // the control group and at least one shard
 			},
-			down(old, third), up(away),
+			down(old, third), up(unreachable),
 			func() bool {
 				return !slices.ContainsFunc(moved, func(id control.ShardID) bool { return !c.hasLeader(id) })
 			},
@@ -176,8 +176,8 @@ func (c *Cluster) hasLeader(id control.ShardID) bool {
 	if p == nil {
 		return false
 	}
-	_, leads := p.node.Term(id)
-	return leads
+	_, leading := p.node.Term(id)
+	return leading
 }
 
 func TestRebuiltMachineJoinsAsNewIncarnation(t *testing.T) {

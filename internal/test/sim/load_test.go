@@ -18,26 +18,26 @@ import (
 	"quorumta/queue/event"
 )
 
-// fate is the outcome of a submission as the client saw it.
-type fate string
+// submitResult is the outcome of a submission as the client saw it.
+type submitResult string
 
 const (
-	acknowledged fate = "acknowledged" // 250
-	refused      fate = "refused"      // nothing was proposed
-	unsettled    fate = "unsettled"    // 451 after the dot
-	unknown      fate = "unknown"      // the connection broke
-	permanent    fate = "permanent"    // 5xx, which must never happen
+	acknowledged submitResult = "acknowledged" // 250
+	refused      submitResult = "refused"      // nothing was proposed
+	unsettled    submitResult = "unsettled"    // 451 after the dot
+	unknown      submitResult = "unknown"      // the connection broke
+	permanent    submitResult = "permanent"    // 5xx, which must never happen
 )
 
 // testMessage is a message that a test client submits.
 type testMessage struct {
-	id   string
-	node string
-	at   time.Time
-	smtp bool // otherwise submitted directly to the queue
-	to   []string
-	size int
-	rest time.Duration // how long the client pauses halfway through the content
+	id    string
+	node  string
+	at    time.Time
+	smtp  bool // otherwise submitted directly to the queue
+	to    []string
+	size  int
+	pause time.Duration // how long the client pauses halfway through the content
 	// release is the scheduled release time, or zero for immediate delivery.
 	release time.Time
 	// again makes the client resubmit the message to other nodes, whatever the reply.
@@ -45,10 +45,10 @@ type testMessage struct {
 	// keyless is set if a node that received it did not yet know that the format supports deduplication keys.
 	keyless bool
 
-	fate   fate
-	told   string
-	took   time.Duration  // time since at, excluding the pause
-	queued mail.MessageID // set if acknowledged
+	result  submitResult
+	reply   string
+	elapsed time.Duration  // time since at, excluding the pause
+	queued  mail.MessageID // set if acknowledged
 }
 
 // from returns the sender address, which receives any bounce.
@@ -69,7 +69,7 @@ func (l *testMessage) write(w io.Writer, content string) error {
 	if _, err := io.WriteString(w, content[:len(content)/2]); err != nil {
 		return err
 	}
-	time.Sleep(l.rest)
+	time.Sleep(l.pause)
 	_, err := io.WriteString(w, content[len(content)/2:])
 	return err
 }
@@ -79,7 +79,7 @@ type load struct {
 	cluster *Cluster
 	random  *rand.Rand
 	every   time.Duration
-	rests   atomic.Bool // pauses submissions
+	paused  atomic.Bool // pauses submissions
 	light   atomic.Bool // skips three of four submissions
 	again   bool        // some messages are resubmitted
 	// once overrides again for new messages. resubmitting counts the earlier ones that are still being sent.
@@ -88,7 +88,7 @@ type load struct {
 	// upgraded is set if the cluster started with an older version.
 	upgraded bool
 	sending  sync.WaitGroup
-	letters  []*testMessage // read after sending
+	messages []*testMessage // read after sending
 }
 
 // run submits messages until ctx ends, then waits for the replies.
@@ -98,14 +98,14 @@ func (s *load) run(ctx context.Context) {
 	for n := 0; ; n++ {
 		select {
 		case <-tick.C:
-			if s.rests.Load() || s.light.Load() && n%4 != 0 {
+			if s.paused.Load() || s.light.Load() && n%4 != 0 {
 				continue
 			}
 			l := s.draw()
-			s.letters = append(s.letters, l)
+			s.messages = append(s.messages, l)
 			s.sending.Go(func() {
 				s.send(l)
-				l.took = time.Since(l.at) - l.rest
+				l.elapsed = time.Since(l.at) - l.pause
 			})
 		case <-ctx.Done():
 			s.sending.Wait()
@@ -117,7 +117,7 @@ func (s *load) run(ctx context.Context) {
 func (s *load) draw() *testMessage {
 	r := s.random
 	l := &testMessage{
-		id:   fmt.Sprint(len(s.letters) + 1),
+		id:   fmt.Sprint(len(s.messages) + 1),
 		at:   time.Now(),
 		node: s.cluster.memberAt(r.IntN(60)),
 		smtp: r.IntN(3) > 0,
@@ -127,7 +127,7 @@ func (s *load) draw() *testMessage {
 		l.size = 300_000 + r.IntN(300_000) // streamed in parts
 	}
 	if r.IntN(4) == 0 {
-		l.rest = time.Duration(r.Int64N(int64(3 * time.Second)))
+		l.pause = time.Duration(r.Int64N(int64(3 * time.Second)))
 	}
 	for i := range 1 + r.IntN(3) {
 		l.to = append(l.to, fmt.Sprintf("r%d@sink%d.example", i, 1+r.IntN(2)))
@@ -141,9 +141,9 @@ func (s *load) draw() *testMessage {
 
 func (s *load) send(l *testMessage) {
 	if l.smtp {
-		l.fate, l.told = s.submitSMTP(l)
-		if l.fate == acknowledged {
-			_, id, _ := strings.Cut(l.told, "queued as ")
+		l.result, l.reply = s.submitSMTP(l)
+		if l.result == acknowledged {
+			_, id, _ := strings.Cut(l.reply, "queued as ")
 			l.queued = mail.MessageID(strings.TrimSpace(id))
 		}
 		return
@@ -160,57 +160,57 @@ func (s *load) send(l *testMessage) {
 
 // resubmit submits a message until it is acknowledged, and then once more (PROTOCOL 36).
 func (s *load) resubmit(l *testMessage) {
-	const most = 60
+	const maximum = 60
 	perhaps := false // an earlier attempt may have been accepted
 	next := func() {
-		perhaps = perhaps || l.fate == unknown || l.fate == unsettled
+		perhaps = perhaps || l.result == unknown || l.result == unsettled
 		time.Sleep(time.Second) // of virtual time
 		l.node = s.cluster.memberAt(len(l.id) + l.size + int(time.Now().Unix()))
 		s.submitDirect(l)
 	}
-	for range most {
-		if l.fate == acknowledged {
+	for range maximum {
+		if l.result == acknowledged {
 			break
 		}
 		next()
 	}
-	if l.fate != acknowledged {
+	if l.result != acknowledged {
 		if perhaps {
-			l.fate = unknown
+			l.result = unknown
 		}
 		return
 	}
 	first := l.queued
 	next()
-	if l.fate == acknowledged && l.queued != first && !l.keyless && !s.cluster.log.isLeaderless() && !s.cluster.log.precedesRollback(l) {
+	if l.result == acknowledged && l.queued != first && !l.keyless && !s.cluster.log.isLeaderless() && !s.cluster.log.precedesRollback(l) {
 		s.cluster.log.complain("message %s is %s, and then %s on %s", l.id, first, l.queued, l.node)
 	}
-	l.fate, l.queued = acknowledged, first
+	l.result, l.queued = acknowledged, first
 }
 
 // submitDirect submits a message directly to its node's queue and records the outcome.
 func (s *load) submitDirect(l *testMessage) {
 	p := s.cluster.process(l.node)
 	if p == nil || !p.gate.enter() {
-		l.fate, l.told = refused, "the node is down"
+		l.result, l.reply = refused, "the node is down"
 		return
 	}
 	defer p.gate.inside.Done()
 	l.keyless = l.keyless || p.node.Map().Level < event.LevelOf(&event.Accepted{Key: event.Key{1}})
 	id, err := submit(p.queue, l)
 	if p.dead.Load() || p.fatal.Load() != nil {
-		l.fate, l.told = unknown, "the node died"
+		l.result, l.reply = unknown, "the node died"
 		return
 	}
 	switch {
 	case err == nil:
-		l.fate, l.queued = acknowledged, id
+		l.result, l.queued = acknowledged, id
 	case errors.Is(err, queue.ErrUnavailable), errors.Is(err, queue.ErrDiskFull):
-		l.fate, l.told = refused, err.Error()
+		l.result, l.reply = refused, err.Error()
 	case errors.Is(err, queue.ErrUnsettled):
-		l.fate, l.told = unsettled, err.Error()
+		l.result, l.reply = unsettled, err.Error()
 	default:
-		l.fate, l.told = unknown, err.Error()
+		l.result, l.reply = unknown, err.Error()
 	}
 }
 
@@ -249,7 +249,7 @@ func parse(s string) mail.Address {
 const replyTimeout = time.Minute
 
 // submitSMTP submits a message over SMTP and returns the outcome and the reply.
-func (s *load) submitSMTP(l *testMessage) (fate, string) {
+func (s *load) submitSMTP(l *testMessage) (submitResult, string) {
 	ctx, cancel := context.WithTimeout(context.Background(), replyTimeout)
 	defer cancel()
 	conn, err := s.cluster.net.Host("client").Dial(ctx, l.node+":25")
@@ -258,7 +258,7 @@ func (s *load) submitSMTP(l *testMessage) (fate, string) {
 	}
 	defer func() { _ = conn.Close() }()
 	c := textproto.NewConn(conn)
-	ask := func(expect int, command string) (string, error) {
+	query := func(expect int, command string) (string, error) {
 		if err := conn.SetDeadline(time.Now().Add(replyTimeout)); err != nil {
 			return "", err
 		}
@@ -275,11 +275,11 @@ func (s *load) submitSMTP(l *testMessage) (fate, string) {
 		steps = append(steps, "RCPT TO:<"+to+">")
 	}
 	for _, step := range steps {
-		if _, err := ask(2, step); err != nil {
+		if _, err := query(2, step); err != nil {
 			return fateBeforeData(err)
 		}
 	}
-	if _, err := ask(354, "DATA"); err != nil {
+	if _, err := query(354, "DATA"); err != nil {
 		return fateBeforeData(err)
 	}
 	w := c.DotWriter()
@@ -289,7 +289,7 @@ func (s *load) submitSMTP(l *testMessage) (fate, string) {
 	if err := w.Close(); err != nil {
 		return unknown, err.Error()
 	}
-	text, err := ask(250, "")
+	text, err := query(250, "")
 	var reply *textproto.Error
 	switch {
 	case err == nil:
@@ -303,7 +303,7 @@ func (s *load) submitSMTP(l *testMessage) (fate, string) {
 }
 
 // fateBeforeData returns the outcome for an error that occurred before the content was sent.
-func fateBeforeData(err error) (fate, string) {
+func fateBeforeData(err error) (submitResult, string) {
 	var reply *textproto.Error
 	if errors.As(err, &reply) && reply.Code/100 == 5 {
 		return permanent, err.Error()

@@ -23,14 +23,14 @@ func TestPowerLossKeepsSyncedWALData(t *testing.T) {
 		_, err := log.Write([]byte(s))
 		must(err)
 	}
-	expect := func(kept int, want string) {
+	expect := func(keepPercent int, want string) {
 		t.Helper()
-		f, err := d.PowerLoss(kept, rand.New(rand.NewPCG(1, 1))).Open("1.log")
+		f, err := d.PowerLoss(keepPercent, rand.New(rand.NewPCG(1, 1))).Open("1.log")
 		must(err)
 		got, err := io.ReadAll(f)
 		must(err)
 		if string(got) != want {
-			t.Errorf("with %d %% kept the log has %q, want %q", kept, got, want)
+			t.Errorf("with %d %% kept the log has %q, want %q", keepPercent, got, want)
 		}
 	}
 	write("a")

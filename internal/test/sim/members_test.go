@@ -34,15 +34,15 @@ type operator struct {
 type step func() (done bool)
 
 // begin starts a change, unless one is in progress.
-func (o *operator) begin(what string, steps ...step) {
+func (o *operator) begin(desc string, steps ...step) {
 	if o.busy() {
-		o.cluster.log.logf("skipping %s: the operator is still trying to %s", what, o.change)
+		o.cluster.log.logf("skipping %s: the operator is still trying to %s", desc, o.change)
 		return
 	}
-	o.cluster.log.logf("change: %s", what)
+	o.cluster.log.logf("change: %s", desc)
 	// Each change first waits for the cluster to settle: a second disk must not be lost before the first one's
 	// replicas are rebuilt.
-	o.change, o.steps = what, slices.Concat([]step{o.awaitStable()}, steps)
+	o.change, o.steps = desc, slices.Concat([]step{o.awaitStable()}, steps)
 }
 
 func (o *operator) busy() bool { return len(o.steps) > 0 }
@@ -83,27 +83,27 @@ func (o *operator) awaitStable() step {
 // command returns a step that runs f on a random member other than except, retrying until it succeeds.
 func (o *operator) command(except string, f func(ctx context.Context, node *cluster.Node) error) step {
 	const timeout, pause = 15 * time.Second, time.Second
-	var answer chan error
+	var resp chan error
 	var next time.Time
 	return func() bool {
 		select {
-		case err := <-answer: // answer is nil while no call is in progress
+		case err := <-resp: // answer is nil while no call is in progress
 			if err == nil {
 				return true
 			}
 			o.cluster.log.logf("to %s: %v", o.change, err)
-			answer, next = nil, time.Now().Add(pause)
+			resp, next = nil, time.Now().Add(pause)
 		default:
 		}
-		if answer != nil || time.Now().Before(next) {
+		if resp != nil || time.Now().Before(next) {
 			return false
 		}
 		p := o.randomProcess(except)
 		if p == nil || !p.gate.enter() {
 			return false
 		}
-		asked := make(chan error, 1)
-		answer = asked
+		queried := make(chan error, 1)
+		resp = queried
 		go func() {
 			defer p.gate.inside.Done()
 			ctx, cancel := context.WithTimeout(context.Background(), timeout)
@@ -112,7 +112,7 @@ func (o *operator) command(except string, f func(ctx context.Context, node *clus
 			if err == nil && p.dead.Load() { // it may have written to a disk that is now discarded
 				err = errors.New("the node has died before it answered")
 			}
-			asked <- err
+			queried <- err
 		}()
 		return false
 	}
@@ -160,23 +160,23 @@ func (o *operator) newName() string {
 
 // leave returns the steps that remove a member and wait until it is gone.
 func (o *operator) leave(name string) []step {
-	const patience = time.Minute
+	const timeout = time.Minute
 	var since time.Time
 	return []step{
 		o.command(name, func(ctx context.Context, node *cluster.Node) error {
-			if _, there := node.Map().Member(name); !there {
+			if _, present := node.Map().Member(name); !present {
 				return nil // an earlier attempt succeeded
 			}
 			return node.Remove(ctx, name, false)
 		}),
 		func() bool {
 			now := o.cluster.newestMap()
-			_, there := now.Member(name)
+			_, present := now.Member(name)
 			since = time.Now()
-			return !there && len(now.Members) > 0
+			return !present && len(now.Members) > 0
 		},
 		func() bool { // the node exits by itself if it learns of its removal
-			return o.cluster.process(name) == nil || time.Since(since) > patience
+			return o.cluster.process(name) == nil || time.Since(since) > timeout
 		},
 		do(func() { o.cluster.drop(name) }),
 	}
@@ -234,9 +234,9 @@ func (o *operator) setShards(shards int) {
 }
 
 // drawChanges generates random membership changes for the given duration.
-func drawChanges(r *rand.Rand, lasts time.Duration) schedule {
+func drawChanges(r *rand.Rand, duration time.Duration) schedule {
 	var s schedule
-	for at := between(r, 4*time.Second, 15*time.Second); at < lasts; at += between(r, 8*time.Second, 25*time.Second) {
+	for at := between(r, 4*time.Second, 15*time.Second); at < duration; at += between(r, 8*time.Second, 25*time.Second) {
 		s = append(s, drawChange(r, at))
 	}
 	return s
@@ -246,25 +246,25 @@ func drawChanges(r *rand.Rand, lasts time.Duration) schedule {
 // substituted.
 func drawChange(r *rand.Rand, at time.Duration) fault {
 	node, shards := r.IntN(maxMembers), r.IntN(3)
-	what := []string{"join", "join", "join", "leave", "leave", "wipe", "wipe", "replace", "shards", "shards", "rebuild", "rebuild", "swap", "swap"}[r.IntN(14)]
-	return fault{at: at, name: fmt.Sprintf("change: %s, %s", what, nth(node)), begin: func(c *Cluster, _ *sink) func() {
+	desc := []string{"join", "join", "join", "leave", "leave", "wipe", "wipe", "replace", "shards", "shards", "rebuild", "rebuild", "swap", "swap"}[r.IntN(14)]
+	return fault{at: at, name: fmt.Sprintf("change: %s, %s", desc, nth(node)), begin: func(c *Cluster, _ *sink) func() {
 		o, name, members := c.operator, c.memberAt(node), len(c.names)
 		alone := !c.machines[name].witness && len(c.fullMembers()) == 1
 		switch {
-		case what == "shards" && c.newestMap().WantShards > 0:
+		case desc == "shards" && c.newestMap().WantShards > 0:
 			o.setShards(0)
-		case what == "shards":
+		case desc == "shards":
 			o.setShards(max(members-1+shards, 1))
-		case what == "leave" && members > 1 && !alone, what == "join" && members >= maxMembers:
+		case desc == "leave" && members > 1 && !alone, desc == "join" && members >= maxMembers:
 			o.shrink(name)
 		case alone && members > 1: // no other member has the mail
-		case what == "wipe" && members >= 3:
+		case desc == "wipe" && members >= 3:
 			o.wipe(name)
-		case what == "rebuild" && members >= 3:
+		case desc == "rebuild" && members >= 3:
 			o.rebuild(name)
-		case what == "swap" && members == 3 && len(c.fullMembers()) == 3:
+		case desc == "swap" && members == 3 && len(c.fullMembers()) == 3:
 			o.swapWhileDown(name, c.memberAt(node+1), c.memberAt(node+2))
-		case what == "replace" && members >= 3:
+		case desc == "replace" && members >= 3:
 			o.replace(name)
 		case members < maxMembers:
 			o.grow()
@@ -358,7 +358,7 @@ func (c *Cluster) checkPlacement() error {
 			return fmt.Errorf("%s has map %d, and the newest is %d", name, has, m.Version)
 		}
 		for _, s := range append(p.node.Status(), p.node.ControlStatus()) {
-			if _, holds := p.node.Term(s.ID); holds {
+			if _, leading := p.node.Term(s.ID); leading {
 				led[s.ID] = s
 			}
 		}
@@ -379,14 +379,14 @@ func checkGroup(m control.Map, s control.Shard, led cluster.ShardStatus) error {
 	if mail := slices.DeleteFunc(slices.Clone(members), isWitness); s.ID != 0 && len(mail) != 2 {
 		members = mail // only a pair of full members also uses a witness
 	}
-	least := min(3, len(members))
-	if least == 2 {
-		least = 1 // a second replica would only add a point of failure
+	minimum := min(3, len(members))
+	if minimum == 2 {
+		minimum = 1 // a second replica would only add a point of failure
 	}
 	switch {
 	case led.Leader == "":
 		return errors.New("it has no leader")
-	case len(s.Replicas) < least || len(led.Replicas) != len(s.Replicas):
+	case len(s.Replicas) < minimum || len(led.Replicas) != len(s.Replicas):
 		return fmt.Errorf("it has replicas %+v instead of %v", led.Replicas, s.Replicas)
 	}
 	for _, r := range led.Replicas {
@@ -401,8 +401,8 @@ func checkGroup(m control.Map, s control.Shard, led cluster.ShardStatus) error {
 // awaitSettled waits, after all faults have ended, until the operator's change is complete and all replicas
 // are placed.
 func (c *Cluster) awaitSettled() {
-	const patience = 15 * time.Minute
-	for end := time.Now().Add(patience); !c.log.failed(); time.Sleep(500 * time.Millisecond) {
+	const timeout = 15 * time.Minute
+	for end := time.Now().Add(timeout); !c.log.failed(); time.Sleep(500 * time.Millisecond) {
 		if names := c.Reap(); len(names) > 0 {
 			c.log.complain("%v exited although all faults had ended", names)
 			return

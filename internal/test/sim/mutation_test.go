@@ -299,7 +299,7 @@ var mutations = []mutation{
 		name:      "reports ended for a joint one that is not on record",
 		violation: "a DSN was removed without being merged",
 		plant: []edit{{
-			"delivery/gather.go",
+			"delivery/mergedsn.go",
 			"	if err != nil || !replaced {",
 			"	if err != nil && !replaced && false {",
 		}},

@@ -16,16 +16,16 @@ import (
 // A cut link loses no data: as with TCP, the data arrives when the link heals, unless one side has given up.
 // All methods are safe for concurrent use.
 type Network struct {
-	mu        sync.Mutex
-	changed   *sync.Cond // signals changes to links, hosts and listeners; uses mu
-	listeners map[string]*listener
-	conns     map[*conn]struct{}
-	cut       map[link]bool
-	paused    map[string]bool
-	mute      map[string]bool
-	late      map[string]func(Sent) time.Duration
-	latency   func(from, to string) time.Duration // link latency; nil means none
-	hosts     map[string]*Host                    // the current incarnation of each host
+	mu          sync.Mutex
+	changed     *sync.Cond // signals changes to links, hosts and listeners; uses mu
+	listeners   map[string]*listener
+	conns       map[*conn]struct{}
+	partitioned map[link]bool
+	paused      map[string]bool
+	muted       map[string]bool
+	delays      map[string]func(Sent) time.Duration
+	latency     func(from, to string) time.Duration // link latency; nil means none
+	hosts       map[string]*Host                    // the current incarnation of each host
 }
 
 // link is one direction between two hosts.
@@ -34,13 +34,13 @@ type link struct{ from, to string }
 // NewNetwork returns a network with no hosts.
 func NewNetwork() *Network {
 	n := &Network{
-		listeners: map[string]*listener{},
-		conns:     map[*conn]struct{}{},
-		cut:       map[link]bool{},
-		paused:    map[string]bool{},
-		mute:      map[string]bool{},
-		late:      map[string]func(Sent) time.Duration{},
-		hosts:     map[string]*Host{},
+		listeners:   map[string]*listener{},
+		conns:       map[*conn]struct{}{},
+		partitioned: map[link]bool{},
+		paused:      map[string]bool{},
+		muted:       map[string]bool{},
+		delays:      map[string]func(Sent) time.Duration{},
+		hosts:       map[string]*Host{},
 	}
 	n.changed = sync.NewCond(&n.mu)
 	return n
@@ -75,17 +75,17 @@ func (n *Network) Host(name string) *Host {
 	return h
 }
 
-// Cut blocks traffic between a and b in both directions.
-func (n *Network) Cut(a, b string) {
-	n.CutOneWay(a, b)
-	n.CutOneWay(b, a)
+// Partition blocks traffic between a and b in both directions.
+func (n *Network) Partition(a, b string) {
+	n.PartitionOneWay(a, b)
+	n.PartitionOneWay(b, a)
 }
 
-// CutOneWay blocks traffic in one direction.
-func (n *Network) CutOneWay(from, to string) {
+// PartitionOneWay blocks traffic in one direction.
+func (n *Network) PartitionOneWay(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.cut[link{from, to}] = true
+	n.partitioned[link{from, to}] = true
 	n.wakeAllLocked()
 }
 
@@ -94,7 +94,7 @@ func (n *Network) CutOneWay(from, to string) {
 func (n *Network) Mute(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.mute[host] = true
+	n.muted[host] = true
 	n.wakeAllLocked()
 }
 
@@ -113,7 +113,7 @@ type Sent struct {
 func (n *Network) Delay(host string, late func(Sent) time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.late[host] = late
+	n.delays[host] = late
 }
 
 // SetLatency sets the one-way latency between hosts. It applies to data, dials and resets, preserves order
@@ -133,13 +133,13 @@ func (n *Network) latencyLocked(from, to string) time.Duration {
 	return n.latency(from, to)
 }
 
-// Heal undoes every Cut, Mute and Delay. Data in transit keeps its arrival time.
+// Heal undoes every Partition, Mute and Delay. Data in transit keeps its arrival time.
 func (n *Network) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	clear(n.cut)
-	clear(n.mute)
-	clear(n.late)
+	clear(n.partitioned)
+	clear(n.muted)
+	clear(n.delays)
 	n.wakeAllLocked()
 }
 
@@ -152,7 +152,7 @@ func (n *Network) Healthy() bool {
 			return false
 		}
 	}
-	return len(n.cut)+len(n.mute)+len(n.late) == 0
+	return len(n.partitioned)+len(n.muted)+len(n.delays) == 0
 }
 
 // Pause suspends the host's traffic until Resume, like SIGSTOP. Unlike those of a stopped process, its timers
@@ -200,12 +200,12 @@ func (n *Network) Crash(host string) {
 
 // blockedLocked reports whether the link is cut or either host is paused.
 func (n *Network) blockedLocked(from, to string) bool {
-	return n.cut[link{from, to}] || n.paused[from] || n.paused[to]
+	return n.partitioned[link{from, to}] || n.paused[from] || n.paused[to]
 }
 
 // stoppedLocked reports whether the pipe is blocked or muted.
 func (n *Network) stoppedLocked(p *pipe) bool {
-	return n.blockedLocked(p.from, p.to) || (p == p.forth && n.mute[p.from])
+	return n.blockedLocked(p.from, p.to) || (p == p.forward && n.muted[p.from])
 }
 
 // Listen returns a listener for address, which must not be in use.
@@ -244,7 +244,7 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 		if h.dead {
 			return nil, fmt.Errorf("dial %s: %w", address, syscall.ENETDOWN)
 		}
-		if n.paused[h.name] || n.mute[h.name] {
+		if n.paused[h.name] || n.muted[h.name] {
 			n.changed.Wait()
 			continue
 		}
@@ -276,11 +276,11 @@ func (h *Host) waitRoundTrip(ctx context.Context, address string) {
 
 // connectLocked creates a connection, queues one end for l to accept and returns the dialer's end.
 func (n *Network) connectLocked(from string, l *listener) net.Conn {
-	forth := n.newPipe(from, l.host)
+	forward := n.newPipe(from, l.host)
 	back := n.newPipe(l.host, from)
-	forth.forth, back.forth = forth, forth
-	near := &conn{net: n, in: back, out: forth, local: addr(from), remote: addr(l.address)}
-	far := &conn{net: n, in: forth, out: back, local: addr(l.address), remote: addr(from)}
+	forward.forward, back.forward = forward, forward
+	near := &conn{net: n, in: back, out: forward, local: addr(from), remote: addr(l.address)}
+	far := &conn{net: n, in: forward, out: back, local: addr(l.address), remote: addr(from)}
 	n.conns[near], n.conns[far] = struct{}{}, struct{}{}
 	l.waiting = append(l.waiting, far)
 	n.changed.Broadcast()

@@ -35,7 +35,7 @@ func TestCutLinkDeliversWhenHealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := NewNetwork()
 		near, far := connect(t, n)
-		n.Cut("a", "b")
+		n.Partition("a", "b")
 		if _, err := near.Write([]byte("x")); err != nil {
 			t.Fatal(err)
 		}
@@ -57,15 +57,15 @@ func TestDelayedDataArrivesInOrder(t *testing.T) {
 		n := NewNetwork()
 		near, far := connect(t, n)
 		n.Delay("b", func(Sent) time.Duration { return time.Second })
-		began := time.Now()
+		start := time.Now()
 		_, _ = near.Write([]byte("1"))
 		time.Sleep(300 * time.Millisecond) // of virtual time
 		n.Heal()
 		_, _ = near.Write([]byte("2"))
 		_ = near.Close()
 		got, err := io.ReadAll(far)
-		if err != nil || string(got) != "12" || time.Since(began) != time.Second {
-			t.Errorf("ReadAll() = %q, %v after %s; want 12 after 1s", got, err, time.Since(began))
+		if err != nil || string(got) != "12" || time.Since(start) != time.Second {
+			t.Errorf("ReadAll() = %q, %v after %s; want 12 after 1s", got, err, time.Since(start))
 		}
 	})
 }
@@ -86,7 +86,7 @@ func TestDelayAppliesPerWrite(t *testing.T) {
 				return 0
 			})
 		}
-		began := time.Now()
+		start := time.Now()
 		for _, step := range []struct {
 			from, to net.Conn
 			text     string
@@ -96,8 +96,8 @@ func TestDelayAppliesPerWrite(t *testing.T) {
 				_, _ = step.from.Write([]byte(step.text))
 			}
 			got := make([]byte, len(step.text))
-			if _, err := io.ReadFull(step.to, got); err != nil || string(got) != step.text || time.Since(began) != step.after {
-				t.Errorf("%q, %v after %s, want %q after %s", got, err, time.Since(began), step.text, step.after)
+			if _, err := io.ReadFull(step.to, got); err != nil || string(got) != step.text || time.Since(start) != step.after {
+				t.Errorf("%q, %v after %s, want %q after %s", got, err, time.Since(start), step.text, step.after)
 			}
 		}
 	})
@@ -113,13 +113,13 @@ func TestLatencyAppliesToDialsDataAndResets(t *testing.T) {
 			}
 			return 30 * time.Millisecond
 		})
-		began := time.Now()
-		since := func(what string, want time.Duration) {
+		start := time.Now()
+		since := func(desc string, want time.Duration) {
 			t.Helper()
-			if got := time.Since(began); got != want*time.Millisecond {
-				t.Errorf("%s after %s, want %s", what, got, want*time.Millisecond)
+			if got := time.Since(start); got != want*time.Millisecond {
+				t.Errorf("%s after %s, want %s", desc, got, want*time.Millisecond)
 			}
-			began = time.Now()
+			start = time.Now()
 		}
 		near, far := connect(t, n)
 		since("connected", 40)
@@ -167,7 +167,7 @@ func TestDialOverCutLinkTimesOut(t *testing.T) {
 		n := NewNetwork()
 		l, _ := n.Host("b").Listen("b:1")
 		defer func() { _ = l.Close() }()
-		n.Cut("a", "b")
+		n.Partition("a", "b")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := n.Host("a").Dial(ctx, "b:1"); !errors.Is(err, context.DeadlineExceeded) {

@@ -173,7 +173,7 @@ func (c *Cluster) rollBackToSingle() {
 		return
 	}
 	for _, other := range c.names[1:] {
-		c.net.Cut(first, other)
+		c.net.Partition(first, other)
 	}
 	m.idle = false
 	c.up(first)

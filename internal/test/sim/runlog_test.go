@@ -23,7 +23,7 @@ import (
 // for concurrent use.
 type runLog struct {
 	mu         sync.Mutex
-	began      time.Time
+	startedAt  time.Time
 	text       bytes.Buffer
 	copy       *os.File // may be nil
 	buffered   *bufio.Writer
@@ -32,7 +32,7 @@ type runLog struct {
 	// The history between rolledBackTo and rolledBackAt was lost when a majority of the disks were rolled back.
 	rolledBackTo, rolledBackAt time.Time
 	complaints                 []string
-	heard                      func(on, shard, message string) // observer set by listen; may be nil
+	received                   func(on, shard, message string) // observer set by listen; may be nil
 	// leftBehind is set if a store was abandoned, whose goroutines never exit.
 	leftBehind atomic.Bool
 }
@@ -68,7 +68,7 @@ func newRunLog(t *testing.T) *runLog {
 }
 
 // begin makes the current virtual time the zero of the log's timestamps.
-func (d *runLog) begin() { d.began = time.Now() }
+func (d *runLog) begin() { d.startedAt = time.Now() }
 
 // logf writes a line to the log.
 func (d *runLog) logf(format string, args ...any) {
@@ -76,7 +76,9 @@ func (d *runLog) logf(format string, args ...any) {
 }
 
 // clock formats a time as seconds since the start of the run.
-func (d *runLog) clock(at time.Time) string { return fmt.Sprintf("%8.3f", at.Sub(d.began).Seconds()) }
+func (d *runLog) clock(at time.Time) string {
+	return fmt.Sprintf("%8.3f", at.Sub(d.startedAt).Seconds())
+}
 
 // complain records a violation, which fails the run.
 func (d *runLog) complain(format string, args ...any) {
@@ -109,11 +111,11 @@ func (d *runLog) report(t *testing.T) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	where := "-simlog DIR keeps all of it"
+	hint := "-simlog DIR keeps all of it"
 	if d.copy != nil {
-		where = "all of it is in " + d.copy.Name()
+		hint = "all of it is in " + d.copy.Name()
 	}
-	t.Logf("of the log (%s):\n%s", where, excerpt(d.text.String(), d.complaints))
+	t.Logf("of the log (%s):\n%s", hint, excerpt(d.text.String(), d.complaints))
 	for i, c := range d.complaints {
 		if i == maxComplaints {
 			t.Errorf("and %d more", len(d.complaints)-i)
@@ -189,13 +191,13 @@ func concerns(line string, words []string, near []float64) bool {
 func (d *runLog) listen(f func(on, shard, message string)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.heard = f
+	d.received = f
 }
 
 func (d *runLog) listener() func(on, shard, message string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.heard
+	return d.received
 }
 
 // Write implements io.Writer.
@@ -242,7 +244,7 @@ func (d *runLog) mayBeRolledBack(l *testMessage) bool {
 	precedes := d.precedesRollback(l)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return precedes && !l.at.Add(l.rest+l.took).Before(d.rolledBackTo)
+	return precedes && !l.at.Add(l.pause+l.elapsed).Before(d.rolledBackTo)
 }
 
 // handlerFor returns the log handler for a node.
@@ -295,8 +297,8 @@ func (l listener) Handle(ctx context.Context, r slog.Record) error {
 	if strings.HasPrefix(r.Message, differing) {
 		l.diary.complain("%s says: %s", l.on, r.Message)
 	}
-	if heard := l.diary.listener(); heard != nil {
-		heard(l.on, l.shard, r.Message)
+	if received := l.diary.listener(); received != nil {
+		received(l.on, l.shard, r.Message)
 	}
 	return err
 }

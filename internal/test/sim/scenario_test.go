@@ -50,7 +50,7 @@ const bootTime = 2 * time.Second
 // A graceful restart causes no doubts or duplicates, and only the restarting node refuses mail.
 func TestGracefulRestartCausesNoDuplicates(t *testing.T) {
 	type absence struct{ from, until time.Time }
-	away := map[string]absence{}
+	down := map[string]absence{}
 	var from time.Time
 	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
 		from = time.Now()
@@ -62,18 +62,18 @@ func TestGracefulRestartCausesNoDuplicates(t *testing.T) {
 			time.Sleep(2 * time.Second) // of virtual time
 			c.log.logf("start %s", name)
 			c.Start(name)
-			away[name] = absence{stopped, time.Now().Add(bootTime)}
+			down[name] = absence{stopped, time.Now().Add(bootTime)}
 			time.Sleep(bootTime + 3*time.Second) // of virtual time
 		}
 	}, func(log *runLog, v verdict) {
 		if v.copies > 0 || len(v.doubts) > 0 {
 			log.complain("%d duplicates, in doubt: %v", v.copies, v.doubts)
 		}
-		for _, l := range v.letters {
-			a := away[l.node]
-			excused := l.fate == refused && !l.at.Before(a.from) && l.at.Before(a.until)
-			if l.fate != acknowledged && !l.at.Before(from) && !excused {
-				log.complain("message %s on %s at %s, %s after it stopped: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(a.from), l.fate, l.told)
+		for _, l := range v.messages {
+			a := down[l.node]
+			tolerated := l.result == refused && !l.at.Before(a.from) && l.at.Before(a.until)
+			if l.result != acknowledged && !l.at.Before(from) && !tolerated {
+				log.complain("message %s on %s at %s, %s after it stopped: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(a.from), l.result, l.reply)
 			}
 		}
 	})
@@ -95,9 +95,9 @@ func TestLeadershipTransferCausesNoRefusals(t *testing.T) {
 		if v.copies > 0 || len(v.doubts) > 0 {
 			log.complain("%d duplicates, in doubt: %v", v.copies, v.doubts)
 		}
-		for _, l := range v.letters {
-			if l.fate != acknowledged && !l.at.Before(from) {
-				log.complain("message %s on %s at %s: %s, %q", l.id, l.node, log.clock(l.at), l.fate, l.told)
+		for _, l := range v.messages {
+			if l.result != acknowledged && !l.at.Before(from) {
+				log.complain("message %s on %s at %s: %s, %q", l.id, l.node, log.clock(l.at), l.result, l.reply)
 			}
 		}
 	})
@@ -113,9 +113,9 @@ func TestSurvivingNodesKeepAcceptingMail(t *testing.T) {
 		c.PowerLoss(dead, 0)
 		time.Sleep(10 * time.Second) // of virtual time
 	}, func(log *runLog, v verdict) {
-		for _, l := range v.letters {
-			if l.node != dead && l.at.After(from) && l.fate != acknowledged {
-				log.complain("message %s on %s at %s, %s after it died: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(from), l.fate, l.told)
+		for _, l := range v.messages {
+			if l.node != dead && l.at.After(from) && l.result != acknowledged {
+				log.complain("message %s on %s at %s, %s after it died: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(from), l.result, l.reply)
 			}
 		}
 	})
@@ -137,9 +137,9 @@ func TestReturningNodeCountsTowardQuorum(t *testing.T) {
 		time.Sleep(20 * time.Second)
 	}, func(log *runLog, v verdict) {
 		const takeover = 3 * time.Second
-		for _, l := range v.letters {
-			if l.node != dead && l.at.After(from.Add(takeover)) && (l.fate != acknowledged || l.took > time.Second) {
-				log.complain("message %s on %s at %s, %s after %s died: %s after %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(from), dead, l.fate, l.took, l.told)
+		for _, l := range v.messages {
+			if l.node != dead && l.at.After(from.Add(takeover)) && (l.result != acknowledged || l.elapsed > time.Second) {
+				log.complain("message %s on %s at %s, %s after %s died: %s after %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(from), dead, l.result, l.elapsed, l.reply)
 			}
 		}
 	})
@@ -165,7 +165,7 @@ func TestFailoverWithHighLatencyLosesNothing(t *testing.T) {
 			time.Sleep(6 * time.Second)
 		}
 	}, func(log *runLog, v verdict) {
-		if len(v.letters) == 0 {
+		if len(v.messages) == 0 {
 			log.complain("no letter was sent")
 		}
 	})

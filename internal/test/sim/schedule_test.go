@@ -14,9 +14,9 @@ import (
 
 // fault is a failure that is injected for some time.
 type fault struct {
-	at, lasts time.Duration
-	name      string
-	begin     func(c *Cluster, s *sink) (end func()) // end is nil if the fault needs no cleanup
+	at, duration time.Duration
+	name         string
+	begin        func(c *Cluster, s *sink) (end func()) // end is nil if the fault needs no cleanup
 }
 
 // schedule holds the faults of a run in chronological order.
@@ -26,23 +26,23 @@ type schedule []fault
 func (s schedule) String() string {
 	var b strings.Builder
 	for _, f := range s {
-		fmt.Fprintf(&b, "  %8.3f  for %7.3f  %s\n", f.at.Seconds(), f.lasts.Seconds(), f.name)
+		fmt.Fprintf(&b, "  %8.3f  for %7.3f  %s\n", f.at.Seconds(), f.duration.Seconds(), f.name)
 	}
 	return b.String()
 }
 
 // drawSchedule generates random faults for the given cluster size and duration.
-func drawSchedule(r *rand.Rand, nodes int, lasts time.Duration) schedule {
+func drawSchedule(r *rand.Rand, nodes int, duration time.Duration) schedule {
 	var s schedule
-	for at := 3 * time.Second; at < lasts; at += between(r, 2*time.Second, 12*time.Second) {
+	for at := 3 * time.Second; at < duration; at += between(r, 2*time.Second, 12*time.Second) {
 		f := drawFault(r, nodes)
 		f.at = at
-		if f.lasts == 0 {
-			f.lasts = between(r, time.Second, 10*time.Second)
+		if f.duration == 0 {
+			f.duration = between(r, time.Second, 10*time.Second)
 		}
 		s = append(s, f)
 		if r.IntN(4) > 0 {
-			at += f.lasts // otherwise the next fault overlaps this one
+			at += f.duration // otherwise the next fault overlaps this one
 		}
 	}
 	return s
@@ -53,8 +53,8 @@ func (s schedule) with(other schedule) schedule {
 	return slices.SortedStableFunc(slices.Values(slices.Concat(s, other)), func(a, b fault) int { return cmp.Compare(a.at, b.at) })
 }
 
-func between(r *rand.Rand, least, most time.Duration) time.Duration {
-	return (least + time.Duration(r.Int64N(int64(most-least)))).Truncate(time.Millisecond)
+func between(r *rand.Rand, minimum, maximum time.Duration) time.Duration {
+	return (minimum + time.Duration(r.Int64N(int64(maximum-minimum)))).Truncate(time.Millisecond)
 }
 
 // drawFault generates one fault. Nodes and shards are chosen by number and resolved when the fault starts.
@@ -65,33 +65,33 @@ func drawFault(r *rand.Rand, nodes int) fault {
 		return a, (a + 1 + r.IntN(others)) % nodes
 	}
 	shard := one()
-	kept := []int{0, 0, 30, 70}[r.IntN(4)]
+	keepPercent := []int{0, 0, 30, 70}[r.IntN(4)]
 	switch n := r.IntN(26); n {
 	case 0, 1:
 		a, b := two()
-		return cutBetween("cut %s from %s", a, b, (*sim.Network).Cut)
+		return cutBetween("cut %s from %s", a, b, (*sim.Network).Partition)
 	case 2, 3:
 		a, b := two()
-		return cutBetween("cut one way from %s to %s", a, b, (*sim.Network).CutOneWay)
+		return cutBetween("cut one way from %s to %s", a, b, (*sim.Network).PartitionOneWay)
 	case 4, 5:
 		return isolate(one(), []string{"out", "in", "both"}[r.IntN(3)])
 	case 6, 7, 8:
 		f := leaderFault("pause the leader", shard, (*Cluster).Pause, (*Cluster).Resume)
-		f.lasts = between(r, 500*time.Millisecond, 9*time.Second)
+		f.duration = between(r, 500*time.Millisecond, 9*time.Second)
 		return f
 	case 9:
 		f := leaderFault("hang the disk of the leader", shard, (*Cluster).Hang, (*Cluster).Resume)
-		f.lasts = between(r, time.Second, 20*time.Second)
+		f.duration = between(r, time.Second, 20*time.Second)
 		return f
 	case 10, 11, 12:
 		return leaderFault("kill the leader", shard, (*Cluster).Crash, (*Cluster).Start)
 	case 13, 14:
-		return leaderFault(fmt.Sprintf("lose power, %d %% kept, on the leader", kept), shard,
-			func(c *Cluster, name string) { c.PowerLoss(name, kept) }, (*Cluster).Start)
+		return leaderFault(fmt.Sprintf("lose power, %d %% kept, on the leader", keepPercent), shard,
+			func(c *Cluster, name string) { c.PowerLoss(name, keepPercent) }, (*Cluster).Start)
 	case 15, 16:
-		return outage(fmt.Sprintf("power lost everywhere, %d %% kept", kept), kept, func(int) int { return 0 })
+		return outage(fmt.Sprintf("power lost everywhere, %d %% kept", keepPercent), keepPercent, func(int) int { return 0 })
 	case 17:
-		return outage(fmt.Sprintf("power lost on a majority, %d %% kept", kept), kept, func(nodes int) int { return (nodes - 1) / 2 })
+		return outage(fmt.Sprintf("power lost on a majority, %d %% kept", keepPercent), keepPercent, func(nodes int) int { return (nodes - 1) / 2 })
 	case 18:
 		a := one()
 		return fault{name: fmt.Sprintf("restart %s gracefully", nth(a)), begin: func(c *Cluster, _ *sink) func() {
@@ -115,8 +115,8 @@ func drawFault(r *rand.Rand, nodes int) fault {
 func nth(n int) string { return fmt.Sprintf("node #%d", n+1) }
 
 // cutBetween returns a fault that applies cut to the link between two nodes.
-func cutBetween(what string, a, b int, cut func(n *sim.Network, a, b string)) fault {
-	return fault{name: fmt.Sprintf(what, nth(a), nth(b)), begin: func(c *Cluster, _ *sink) func() {
+func cutBetween(desc string, a, b int, cut func(n *sim.Network, a, b string)) fault {
+	return fault{name: fmt.Sprintf(desc, nth(a), nth(b)), begin: func(c *Cluster, _ *sink) func() {
 		if a, b := c.memberAt(a), c.memberAt(b); a != b {
 			c.log.logf("they are %s and %s", a, b)
 			cut(c.net, a, b)
@@ -127,23 +127,23 @@ func cutBetween(what string, a, b int, cut func(n *sim.Network, a, b string)) fa
 
 // isolate returns a fault that partitions a node from the others in the given direction. "both" also cuts it
 // off from the sinks.
-func isolate(node int, way string) fault {
-	return fault{name: fmt.Sprintf("cut %s off, %s", nth(node), way), begin: func(c *Cluster, _ *sink) func() {
+func isolate(node int, direction string) fault {
+	return fault{name: fmt.Sprintf("cut %s off, %s", nth(node), direction), begin: func(c *Cluster, _ *sink) func() {
 		name := c.memberAt(node)
 		c.log.logf("it is %s", name)
 		others := slices.Clone(c.names)
-		if way == "both" {
+		if direction == "both" {
 			others = append(others, "sink1", "sink2")
 		}
 		for _, other := range others {
 			if other == name {
 				continue
 			}
-			if way != "in" {
-				c.net.CutOneWay(name, other)
+			if direction != "in" {
+				c.net.PartitionOneWay(name, other)
 			}
-			if way != "out" {
-				c.net.CutOneWay(other, name)
+			if direction != "out" {
+				c.net.PartitionOneWay(other, name)
 			}
 		}
 		return c.net.Heal
@@ -151,8 +151,8 @@ func isolate(node int, way string) fault {
 }
 
 // leaderFault returns a fault that applies begin and end to the node that leads a shard when the fault starts.
-func leaderFault(what string, shard int, begin, end func(*Cluster, string)) fault {
-	return fault{name: fmt.Sprintf("%s of shard #%d", what, shard+1), begin: func(c *Cluster, _ *sink) func() {
+func leaderFault(desc string, shard int, begin, end func(*Cluster, string)) fault {
+	return fault{name: fmt.Sprintf("%s of shard #%d", desc, shard+1), begin: func(c *Cluster, _ *sink) func() {
 		id := c.shard(shard)
 		name := c.Leader(id)
 		c.log.logf("it is %s, of shard %d", name, id)
@@ -163,11 +163,11 @@ func leaderFault(what string, shard int, begin, end func(*Cluster, string)) faul
 
 // fillLeaderDisk returns a fault that leaves little free space on a leader's disk. The node then gives up
 // leadership and, if almost nothing is left, rejects mail.
-func fillLeaderDisk(shard int, room int64) fault {
-	return leaderFault(fmt.Sprintf("%d kB are left on the disk of the leader", room>>10), shard,
+func fillLeaderDisk(shard int, free int64) fault {
+	return leaderFault(fmt.Sprintf("%d kB are left on the disk of the leader", free>>10), shard,
 		func(c *Cluster, name string) {
 			if m := c.machines[name]; m != nil && !*sleepless {
-				m.disk.Fill(room)
+				m.disk.Fill(free)
 			}
 		},
 		func(c *Cluster, name string) {
@@ -190,10 +190,10 @@ func (c *Cluster) shard(n int) cluster.ShardID {
 }
 
 // outage returns a fault that cuts the power to all but the spared nodes.
-func outage(what string, kept int, spared func(nodes int) int) fault {
-	return fault{name: what, begin: func(c *Cluster, _ *sink) func() {
+func outage(desc string, keepPercent int, spared func(nodes int) int) fault {
+	return fault{name: desc, begin: func(c *Cluster, _ *sink) func() {
 		for _, name := range c.names[spared(len(c.names)):] {
-			c.PowerLoss(name, kept)
+			c.PowerLoss(name, keepPercent)
 		}
 		return func() {
 			for _, name := range c.names {
@@ -205,18 +205,18 @@ func outage(what string, kept int, spared func(nodes int) int) fault {
 
 func drawSinkFault(r *rand.Rand) fault {
 	m := normalBehavior
-	what := ""
+	desc := ""
 	switch r.IntN(4) {
 	case 0:
-		m.deferDot, what = 30+r.IntN(70), "defer after the dot"
+		m.deferDot, desc = 30+r.IntN(70), "defer after the dot"
 	case 1:
-		m.deferRcpt, what = 30+r.IntN(70), "defer recipients"
+		m.deferRcpt, desc = 30+r.IntN(70), "defer recipients"
 	case 2:
-		m.closeLost, m.closeKept, what = 20, 20, "close after the dot"
+		m.closeLost, m.closeKept, desc = 20, 20, "close after the dot"
 	case 3:
-		m.delay, what = between(r, time.Second, 10*time.Second), "are slow"
+		m.delay, desc = between(r, time.Second, 10*time.Second), "are slow"
 	}
-	return fault{name: fmt.Sprintf("the sinks %s: %+v", what, m), begin: func(_ *Cluster, s *sink) func() {
+	return fault{name: fmt.Sprintf("the sinks %s: %+v", desc, m), begin: func(_ *Cluster, s *sink) func() {
 		s.setBehavior(m)
 		return func() { s.setBehavior(normalBehavior) }
 	}}
@@ -227,14 +227,14 @@ const restartTime = 2 * time.Second
 
 // action is the start or the end of a fault.
 type action struct {
-	at   time.Duration
-	what string
-	do   func()
+	at          time.Duration
+	description string
+	do          func()
 }
 
 // play injects the faults, and returns when all have ended or a violation is found.
 func (s schedule) play(c *Cluster, k *sink) {
-	began := time.Now()
+	start := time.Now()
 	var agenda []action
 	add := func(d action) {
 		i, _ := slices.BinarySearchFunc(agenda, d.at+1, func(x action, at time.Duration) int { return int(x.at - at) })
@@ -246,7 +246,7 @@ func (s schedule) play(c *Cluster, k *sink) {
 			if end == nil {
 				return
 			}
-			add(action{time.Since(began) + f.lasts, "end: " + f.name, end})
+			add(action{time.Since(start) + f.duration, "end: " + f.name, end})
 		}})
 	}
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -254,15 +254,15 @@ func (s schedule) play(c *Cluster, k *sink) {
 	for len(agenda) > 0 && !c.log.failed() {
 		for _, name := range c.Reap() {
 			c.log.logf("%s has exited", name)
-			add(action{time.Since(began) + restartTime, "start " + name, func() { c.Start(name) }})
+			add(action{time.Since(start) + restartTime, "start " + name, func() { c.Start(name) }})
 		}
 		c.operator.advance()
 		c.checkInvariants()
-		if d := agenda[0]; d.at <= time.Since(began) {
+		if d := agenda[0]; d.at <= time.Since(start) {
 			agenda = agenda[1:]
 			// Skip hung disks: reading a state could block on one, and only this goroutine resumes it.
 			c.log.complainAll(c.checkCountersOn(slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return c.machines[name].disk.Hangs() })))
-			c.log.logf("%s", d.what)
+			c.log.logf("%s", d.description)
 			d.do()
 			continue
 		}

@@ -43,7 +43,7 @@ func TestSchedules(t *testing.T) {
 			// other faults. It also runs if -run excludes the first, as it does in its child process.
 			finished := false
 			t.Run("all faults", func(t *testing.T) {
-				if _, finished = sim.TryApart(t, 2, func() { playInVirtualTime(t, seed) }); !finished {
+				if _, finished = sim.TryInSubprocess(t, 2, func() { playInVirtualTime(t, seed) }); !finished {
 					t.Skip("virtual time stalls when this schedule's disks hang or fill up")
 				}
 			})
@@ -51,7 +51,7 @@ func TestSchedules(t *testing.T) {
 				return
 			}
 			t.Run("without blocked disks", func(t *testing.T) {
-				sim.Apart(t, func() {
+				sim.InSubprocess(t, func() {
 					*sleepless = true
 					playInVirtualTime(t, seed)
 				})
@@ -107,10 +107,10 @@ func TestFixedSeedsCoverEveryLayout(t *testing.T) {
 }
 
 func playInVirtualTime(t *testing.T, seed uint64) {
-	began := time.Now()
+	start := time.Now()
 	log := newRunLog(t)
 	inVirtualTime(t, log, func(t *testing.T) { play(t, seed, log) })
-	t.Logf("in %.1f s", time.Since(began).Seconds())
+	t.Logf("in %.1f s", time.Since(start).Seconds())
 }
 
 // inVirtualTime runs f in a synctest bubble. Only an abandoned store may leave goroutines behind.
@@ -162,7 +162,7 @@ func distances(seed uint64) func(from, to string) time.Duration {
 	if seed%4 == 2 {
 		return nil
 	}
-	const most = 100 * time.Millisecond
+	const maximum = 100 * time.Millisecond
 	random := rand.New(rand.NewPCG(seed, 4))
 	return func(from, to string) time.Duration {
 		if from[0] != 'n' || to[0] != 'n' {
@@ -170,7 +170,7 @@ func distances(seed uint64) func(from, to string) time.Duration {
 		}
 		link := fnv.New64a()
 		fmt.Fprint(link, min(from, to), max(from, to))
-		d := rand.New(rand.NewPCG(seed, link.Sum64())).Float64() * float64(most)
+		d := rand.New(rand.NewPCG(seed, link.Sum64())).Float64() * float64(maximum)
 		return time.Duration(d * (0.9 + 0.2*random.Float64()))
 	}
 }
@@ -201,25 +201,25 @@ func runLoad(t *testing.T, l layout, seed uint64, log *runLog, f func(*Cluster, 
 	c.graph.checkEarly(c)
 	defer c.graph.check(c)
 	c.clocks.check(c, in, k)
-	return conclude(t, c, k, in.letters)
+	return conclude(t, c, k, in.messages)
 }
 
 // verdict summarizes a run without violations.
 type verdict struct {
-	letters []*testMessage
-	copies  int             // duplicates
-	doubts  map[doubted]int // recipients in doubt, and how often
+	messages []*testMessage
+	copies   int             // duplicates
+	doubts   map[inDoubt]int // recipients in doubt, and how often
 }
 
 // drainTime is how long the queue may take to empty after all faults have ended.
 const drainTime = 15 * time.Minute
 
 // conclude waits for the queue to empty and then checks all invariants.
-func conclude(t *testing.T, c *Cluster, k *sink, letters []*testMessage) (v verdict) {
+func conclude(t *testing.T, c *Cluster, k *sink, messages []*testMessage) (v verdict) {
 	if c.log.failed() {
 		return v
 	}
-	began := time.Now()
+	start := time.Now()
 	err := c.awaitEmptyQueue(drainTime)
 	c.log.complainAll(c.checkCounters())
 	if err != nil {
@@ -229,14 +229,14 @@ func conclude(t *testing.T, c *Cluster, k *sink, letters []*testMessage) (v verd
 	if c.log.failed() {
 		return v
 	}
-	v.letters = letters
+	v.messages = messages
 	for _, name := range c.names {
 		rec, err := c.readHistoryWithRetry(name)
 		if err != nil {
 			c.log.complain("read the history on %s: %v", name, err)
 			return v
 		}
-		c.log.complainAll(judge(letters, k, rec, c.log))
+		c.log.complainAll(judge(messages, k, rec, c.log))
 		v.doubts = rec.doubts
 		if c.log.failed() {
 			return v
@@ -245,11 +245,11 @@ func conclude(t *testing.T, c *Cluster, k *sink, letters []*testMessage) (v verd
 	for _, n := range k.copies {
 		v.copies += n - 1
 	}
-	fates := map[fate]int{}
-	for _, l := range letters {
-		fates[l.fate]++
+	results := map[submitResult]int{}
+	for _, l := range messages {
+		results[l.result]++
 	}
-	t.Logf("%d messages: %v; %d duplicates, %d doubts; empty after %s", len(letters), fates, v.copies, len(v.doubts), time.Since(began).Round(time.Second))
+	t.Logf("%d messages: %v; %d duplicates, %d doubts; empty after %s", len(messages), results, v.copies, len(v.doubts), time.Since(start).Round(time.Second))
 	c.checkDiskUsage()
 	return v
 }

@@ -115,8 +115,8 @@ func (s *sink) roll() (sinkBehavior, int, time.Duration) {
 // serve runs an SMTP session until the client or the sink's behavior ends it.
 func (s *sink) serve(conn net.Conn) {
 	c := textproto.NewConn(conn)
-	say := func(line string) bool { return c.PrintfLine("%s", line) == nil }
-	if !say("220 sink") {
+	send := func(line string) bool { return c.PrintfLine("%s", line) == nil }
+	if !send("220 sink") {
 		return
 	}
 	var from string
@@ -127,30 +127,30 @@ func (s *sink) serve(conn net.Conn) {
 			return
 		}
 		verb, argument, _ := strings.Cut(line, " ")
-		answer := "250 ok"
+		resp := "250 ok"
 		switch strings.ToUpper(verb) {
 		case "EHLO":
-			answer = "250-sink\r\n250-PIPELINING\r\n250 8BITMIME"
+			resp = "250-sink\r\n250-PIPELINING\r\n250 8BITMIME"
 		case "MAIL":
 			from, to = path(argument), nil
 		case "RCPT":
-			if answer = s.rcpt(path(argument)); answer[0] == '2' {
+			if resp = s.rcpt(path(argument)); resp[0] == '2' {
 				to = append(to, path(argument))
 			}
 		case "DATA":
 			if len(to) == 0 {
-				answer = "503 5.5.1 no recipients"
+				resp = "503 5.5.1 no recipients"
 				break
 			}
-			if !say("354 go on") || !s.data(c, from, to, say) {
+			if !send("354 go on") || !s.data(c, from, to, send) {
 				return
 			}
 			continue
 		case "QUIT":
-			say("221 bye")
+			send("221 bye")
 			return
 		}
-		if !say(answer) {
+		if !send(resp) {
 			return
 		}
 	}
@@ -177,14 +177,14 @@ func (s *sink) rcpt(to string) string {
 }
 
 // data receives the content and replies. It returns false if the connection must close.
-func (s *sink) data(c *textproto.Conn, from string, to []string, say func(string) bool) bool {
+func (s *sink) data(c *textproto.Conn, from string, to []string, send func(string) bool) bool {
 	content, err := io.ReadAll(c.DotReader())
 	if err != nil {
 		return false
 	}
 	mood, luck, delay := s.roll()
 	if luck < mood.deferDot {
-		return say("451 4.3.0 not now")
+		return send("451 4.3.0 not now")
 	}
 	luck -= mood.deferDot
 	if luck >= 0 && luck < mood.closeLost {
@@ -198,7 +198,7 @@ func (s *sink) data(c *textproto.Conn, from string, to []string, say func(string
 	if delay > 0 {
 		time.Sleep(delay) // delay the reply
 	}
-	return say("250 ok")
+	return send("250 ok")
 }
 
 // record counts a received message and verifies its checksum.

@@ -85,18 +85,18 @@ func (c *Cluster) inOneZone() bool {
 func (c *Cluster) sendLarge(node string, number int) {
 	l := &testMessage{id: fmt.Sprint("usage", number), node: node, size: 500_000, to: []string{"r0@sink1.example"}}
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
-		if (&load{cluster: c}).submitDirect(l); l.fate == acknowledged {
+		if (&load{cluster: c}).submitDirect(l); l.result == acknowledged {
 			return
 		}
 		if time.Now().After(end) {
-			c.log.complain("disk usage: %s does not accept mail: %s", node, l.told)
+			c.log.complain("disk usage: %s does not accept mail: %s", node, l.reply)
 			return
 		}
 	}
 }
 
 // awaitBaseline reports whether all running nodes return to the usage of an empty queue in time.
-func (c *Cluster) awaitBaseline(when string) bool {
+func (c *Cluster) awaitBaseline(phase string) bool {
 	for end := time.Now().Add(reclaimTime); !c.log.failed(); time.Sleep(time.Second) {
 		var errs []error
 		for _, name := range c.names {
@@ -107,7 +107,7 @@ func (c *Cluster) awaitBaseline(when string) bool {
 			return true
 		}
 		if time.Now().After(end) {
-			c.log.complain("disk usage: space does not come back %s: %v", when, err)
+			c.log.complain("disk usage: space does not come back %s: %v", phase, err)
 		}
 	}
 	return false

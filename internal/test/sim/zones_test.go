@@ -28,8 +28,8 @@ func TestSingleZoneAcceptsNoMail(t *testing.T) {
 		time.Sleep(10 * time.Second) // of virtual time
 		cut = time.Now()
 		c.log.logf("zone b is cut off")
-		c.net.Cut("n1", "n3")
-		c.net.Cut("n2", "n3")
+		c.net.Partition("n1", "n3")
+		c.net.Partition("n2", "n3")
 		time.Sleep(40 * time.Second) // of virtual time
 		if totals, err := c.process("n1").queue.Count(context.Background()); err != nil || totals.Total > 0 {
 			c.log.complain("queued mail is not delivered: %+v, %v", totals, err)
@@ -42,21 +42,21 @@ func TestSingleZoneAcceptsNoMail(t *testing.T) {
 		c.net.Heal()
 		time.Sleep(20 * time.Second) // of virtual time
 	}, func(log *runLog, v verdict) {
-		taken := 0
-		for _, l := range v.letters {
-			inTwo := l.at.After(healed.Add(soon)) || l.at.Before(cut) && l.at.After(cut.Add(-soon)) && l.rest == 0
-			within := l.at.After(cut.Add(soon)) && l.at.Add(l.rest).Before(healed)
+		accepted := 0
+		for _, l := range v.messages {
+			inTwo := l.at.After(healed.Add(soon)) || l.at.Before(cut) && l.at.After(cut.Add(-soon)) && l.pause == 0
+			during := l.at.After(cut.Add(soon)) && l.at.Add(l.pause).Before(healed)
 			switch {
-			case within && (l.fate == acknowledged || l.took > time.Second):
-				log.complain("message %s on %s at %s, %s after the cut: %s after %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(cut), l.fate, l.took, l.told)
-			case l.at.After(healed.Add(soon)) && l.fate != acknowledged:
-				log.complain("message %s on %s at %s, %s after the zone was back: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(healed), l.fate, l.told)
-			case inTwo && l.fate == acknowledged:
-				taken++
+			case during && (l.result == acknowledged || l.elapsed > time.Second):
+				log.complain("message %s on %s at %s, %s after the cut: %s after %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(cut), l.result, l.elapsed, l.reply)
+			case l.at.After(healed.Add(soon)) && l.result != acknowledged:
+				log.complain("message %s on %s at %s, %s after the zone was back: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(healed), l.result, l.reply)
+			case inTwo && l.result == acknowledged:
+				accepted++
 			}
 		}
-		if taken < 100 {
-			log.complain("only %d messages were accepted while both zones were up", taken)
+		if accepted < 100 {
+			log.complain("only %d messages were accepted while both zones were up", accepted)
 		}
 	}, zonesOfThree...)
 }
@@ -87,8 +87,8 @@ func TestSurvivingZoneHasAllAcknowledgedMail(t *testing.T) {
 		}
 	}, func(log *runLog, v verdict) {
 		count := 0
-		for _, l := range v.letters {
-			if l.fate != acknowledged || l.at.Add(l.rest+l.took).After(died) {
+		for _, l := range v.messages {
+			if l.result != acknowledged || l.at.Add(l.pause+l.elapsed).After(died) {
 				continue
 			}
 			if count++; !has[l.queued] {

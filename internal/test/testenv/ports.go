@@ -65,9 +65,9 @@ func Port(t testing.TB) int {
 	return int(Address(t).Port())
 }
 
-// BothPorts listens on the same port for UDP and TCP, as a DNS server does. If the TCP side of a kernel-chosen
+// ListenUDPAndTCP listens on the same port for UDP and TCP, as a DNS server does. If the TCP side of a kernel-chosen
 // port is taken, it tries another.
-func BothPorts(address string) (packets net.PacketConn, listener net.Listener, err error) {
+func ListenUDPAndTCP(address string) (packets net.PacketConn, listener net.Listener, err error) {
 	for range 100 {
 		if packets, err = net.ListenPacket("udp", address); err != nil {
 			return nil, nil, err

@@ -7,14 +7,14 @@ import (
 
 // 200 purely random ports would almost certainly include a duplicate.
 func TestAddressesAreUnique(t *testing.T) {
-	given := map[netip.AddrPort]bool{}
+	allocated := map[netip.AddrPort]bool{}
 	for range 200 {
 		at := Address(t)
-		if given[at] {
+		if allocated[at] {
 			t.Fatalf("Address() returned %s twice", at)
 		}
-		given[at] = true
-		packets, listener, err := BothPorts(at.String())
+		allocated[at] = true
+		packets, listener, err := ListenUDPAndTCP(at.String())
 		if err != nil {
 			t.Fatal(err)
 		}

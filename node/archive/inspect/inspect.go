@@ -33,7 +33,7 @@ type Backup struct {
 	Shards []*stream.Index
 
 	file    *os.File
-	asker   *query.Asker
+	querier *query.Asker
 	digests content.Digests
 }
 
@@ -55,9 +55,9 @@ func Open(path string) (*Backup, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	made := func() time.Time { return b.Head.Made }
-	b.asker = query.New(query.Options{
-		Members: noMembers{}, Leaders: localLeader{b}, Replicas: replicas{b}, Now: made, Filter: rules.Filter(func() *policy.Env { return env }, made),
+	createdAt := func() time.Time { return b.Head.Made }
+	b.querier = query.New(query.Options{
+		Members: noMembers{}, Leaders: localLeader{b}, Replicas: replicas{b}, Now: createdAt, Filter: rules.Filter(func() *policy.Env { return env }, createdAt),
 		Spawn: func(f func(context.Context)) bool { go f(context.Background()); return true },
 	})
 	return b, nil
@@ -68,7 +68,7 @@ func (b *Backup) Close() { _ = b.file.Close() }
 
 // List lists queued messages, as the admin API does.
 func (b *Backup) List(ctx context.Context, q api.ListRequest) (*api.List, error) {
-	page, err := b.asker.List(ctx, query.Selection(q.Selection), q.Cursor, q.Limit)
+	page, err := b.querier.List(ctx, query.Selection(q.Selection), q.Cursor, q.Limit)
 	if err != nil {
 		return nil, err
 	}
@@ -81,11 +81,11 @@ func (b *Backup) List(ctx context.Context, q api.ListRequest) (*api.List, error)
 
 // Count counts queued messages, as the admin API does.
 func (b *Backup) Count(ctx context.Context, q api.CountRequest) (*api.Totals, error) {
-	c, err := b.asker.CountChosen(ctx, query.Selection(q.Selection), q.By)
+	c, err := b.querier.CountChosen(ctx, query.Selection(q.Selection), q.By)
 	if err != nil {
 		return nil, err
 	}
-	return admin.Chosen(&c, q.By, q.Limit), nil
+	return admin.ToAPITotals(&c, q.By, q.Limit), nil
 }
 
 // Show returns a message and its history, or queue.ErrNotFound.
@@ -111,7 +111,7 @@ func (b *Backup) findMessage(ctx context.Context, id mail.MessageID) (*state.Mes
 	if !slices.Contains(localLeader{b}.Shards(), id.Shard()) {
 		return nil, nil, fmt.Errorf("%w: %s", queue.ErrNotFound, id)
 	}
-	m, history, err := b.asker.Show(ctx, id)
+	m, history, err := b.querier.Show(ctx, id)
 	if err == nil && m == nil && len(history) == 0 {
 		err = fmt.Errorf("%w: %s", queue.ErrNotFound, id)
 	}

@@ -81,7 +81,7 @@ func write(t *testing.T, sections ...*section) string {
 func TestBackupCanBeInspected(t *testing.T) {
 	one, two := &section{shard: 1}, &section{shard: 2}
 	old := one.accept(t, 5*time.Hour, "one.example", "hello\r\n", false)
-	young := two.accept(t, time.Minute, "two.example", "Subject: x\r\n\r\nyou\r\n", false)
+	newer := two.accept(t, time.Minute, "two.example", "Subject: x\r\n\r\nyou\r\n", false)
 	gone := two.accept(t, time.Hour, "two.example", "gone", true)
 	b, err := Open(write(t, one, two))
 	if err != nil {
@@ -94,7 +94,7 @@ func TestBackupCanBeInspected(t *testing.T) {
 		t.Errorf("Summary() = %+v, %v; want 2 queued, 1 completed, 2 shards, 1 configuration", all, err)
 	}
 	for selection, want := range map[api.Selection]mail.MessageID{
-		{OlderThan: time.Hour}: old, {Domain: "two.example"}: young, {If: "age < duration('1h')"}: young,
+		{OlderThan: time.Hour}: old, {Domain: "two.example"}: newer, {If: "age < duration('1h')"}: newer,
 	} {
 		if l, err := b.List(ctx, api.ListRequest{Selection: selection, Limit: 10}); err != nil || len(l.Messages) != 1 || l.Messages[0].ID != want {
 			t.Errorf("List(%+v) = %+v, %v; want only the matching message", selection, l, err)
@@ -104,7 +104,7 @@ func TestBackupCanBeInspected(t *testing.T) {
 		t.Errorf("Show() of a completed message = %+v, %v; want only its history", show, err)
 	}
 	var text strings.Builder
-	if err := b.Text(ctx, young, &text); err != nil || text.String() != "Subject: x\r\n\r\nyou\r\n" {
+	if err := b.Text(ctx, newer, &text); err != nil || text.String() != "Subject: x\r\n\r\nyou\r\n" {
 		t.Errorf("Text() = %q, %v; want the stored content", text.String(), err)
 	}
 	for _, id := range []mail.MessageID{gone, mail.NewMessageID(made, 9, [5]byte{}), mail.NewMessageID(made, 1, [5]byte{})} {
@@ -124,7 +124,7 @@ func TestDamagedBackupIsReported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	look := func(text []byte) (opened, listed, whole error) {
+	check := func(text []byte) (opened, listed, whole error) {
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -140,18 +140,18 @@ func TestDamagedBackupIsReported(t *testing.T) {
 		_, whole = b.Summary(t.Context())
 		return nil, listed, whole
 	}
-	if opened, listed, whole := look(good); errors.Join(opened, listed, whole) != nil {
+	if opened, listed, whole := check(good); errors.Join(opened, listed, whole) != nil {
 		t.Fatalf("intact backup: Open, List, Summary = %v, %v, %v; want no errors", opened, listed, whole)
 	}
 	for at := 0; at < len(good); at += 7 {
 		if at < 4 || at > 5 { // skip the version field, which yields a different error
 			bad := bytes.Clone(good)
 			bad[at] ^= 0x10
-			if _, _, whole := look(bad); !errors.Is(whole, backup.ErrBad) {
+			if _, _, whole := check(bad); !errors.Is(whole, backup.ErrBad) {
 				t.Errorf("Summary() with byte %d corrupted = %v, want ErrBad", at, whole)
 			}
 		}
-		if opened, _, _ := look(good[:at]); !errors.Is(opened, backup.ErrBad) {
+		if opened, _, _ := check(good[:at]); !errors.Is(opened, backup.ErrBad) {
 			t.Errorf("Open() of a file truncated at %d = %v, want ErrBad", at, opened)
 		}
 	}

@@ -126,7 +126,7 @@ func (t *Taker) Run(ctx context.Context) error {
 		close(t.done)
 		return nil
 	}
-	said := ""
+	lastLogged := ""
 	for {
 		changed := t.node.MapChanged()
 		m := t.node.Map()
@@ -134,12 +134,12 @@ func (t *Taker) Run(ctx context.Context) error {
 			break
 		}
 		if t.node.Leader(0) == t.node.Name() {
-			x, content, before, most := nextItem(m, all)
-			err := t.node.Keep(ctx, x, content, before, most)
+			x, content, before, retain := nextItem(m, all)
+			err := t.node.Keep(ctx, x, content, before, retain)
 			if err == nil && x.Name != marker {
 				t.log.Info("restored the previous cluster's configurations and certificates", "what", x.Name)
-			} else if err != nil && said != err.Error() && ctx.Err() == nil {
-				said = err.Error()
+			} else if err != nil && lastLogged != err.Error() && ctx.Err() == nil {
+				lastLogged = err.Error()
 				t.log.Warn("failed to restore the previous cluster's configurations and certificates; retrying", "what", x.Name, "error", err)
 			}
 		}
@@ -159,7 +159,7 @@ func (t *Taker) Run(ctx context.Context) error {
 
 // nextItem returns the next item to store, the number of the item that it replaces, and how many to retain. It
 // skips names under which the cluster has since stored something else. The marker comes last.
-func nextItem(m control.Map, all []savedItem) (x cluster.Item, content []byte, before uint64, most int) {
+func nextItem(m control.Map, all []savedItem) (x cluster.Item, content []byte, before uint64, retain int) {
 	has := map[string][]cluster.Item{}
 	for _, y := range m.Items {
 		has[y.Name] = append(has[y.Name], y)
@@ -169,10 +169,10 @@ func nextItem(m control.Map, all []savedItem) (x cluster.Item, content []byte, b
 		name := p.Item.Name
 		i := count[name]
 		count[name]++
-		switch kept := has[name]; {
+		switch stored := has[name]; {
 		case other[name]:
-		case i < len(kept):
-			other[name] = string(kept[i].Hash) != string(p.Item.Hash)
+		case i < len(stored):
+			other[name] = string(stored[i].Hash) != string(p.Item.Hash)
 		case x.Name == "":
 			x, content, before = p.Item, p.Content, m.Newest(name).Number
 		}

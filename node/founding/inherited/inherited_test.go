@@ -11,11 +11,11 @@ import (
 
 // restoreAll stores the items that nextItem returns until the marker is stored, and returns the names and
 // labels of the map's items.
-func restoreAll(t *testing.T, m control.Map, all []savedItem) (kept []string) {
+func restoreAll(t *testing.T, m control.Map, all []savedItem) (stored []string) {
 	t.Helper()
 	for index := uint64(100); m.Newest(marker).Number == 0; index++ {
-		x, content, before, most := nextItem(m, all)
-		events, err := m.Keep(x, content, before, most, time.Unix(1_800_000_000, 0))
+		x, content, before, retain := nextItem(m, all)
+		events, err := m.Keep(x, content, before, retain, time.Unix(1_800_000_000, 0))
 		if err == nil {
 			m, err = m.Apply(index, control.Change{Base: m.Version, Events: events})
 		}
@@ -24,9 +24,9 @@ func restoreAll(t *testing.T, m control.Map, all []savedItem) (kept []string) {
 		}
 	}
 	for _, x := range m.Items {
-		kept = append(kept, x.Name+x.Label)
+		stored = append(stored, x.Name+x.Label)
 	}
-	return kept
+	return stored
 }
 
 func TestItemsAreRestoredInOrder(t *testing.T) {

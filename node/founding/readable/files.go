@@ -20,14 +20,14 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// unreadablePaths returns a message, with the commands that fix it, for each configured path that who cannot
+// unreadablePaths returns a message, with the commands that fix it, for each configured path that runAs cannot
 // read. It ignores paths under skipped. file reports whether any is not a directory.
-func unreadablePaths(f *config.File, who owner.Owner, name string, skipped ...string) (lines []string, file bool) {
+func unreadablePaths(f *config.File, runAs owner.Owner, name string, skipped ...string) (lines []string, file bool) {
 	for _, path := range configuredPaths(f) {
 		if slices.ContainsFunc(skipped, func(dir string) bool { return strings.HasPrefix(path, dir+"/") }) {
 			continue
 		}
-		if commands := fixCommands(path, who, name); len(commands) > 0 {
+		if commands := fixCommands(path, runAs, name); len(commands) > 0 {
 			lines = append(lines, fmt.Sprintf("%s cannot be read by %s, the user that the node runs as: %s", path, name, strings.Join(commands, " && ")))
 			if info, err := os.Stat(path); err == nil && !info.IsDir() {
 				file = true
@@ -41,12 +41,12 @@ func unreadablePaths(f *config.File, who owner.Owner, name string, skipped ...st
 // file or directory.
 func configuredPaths(f *config.File) []string {
 	paths := f.Files()
-	var look func(v reflect.Value)
-	look = func(v reflect.Value) {
+	var visit func(v reflect.Value)
+	visit = func(v reflect.Value) {
 		switch v.Kind() {
 		case reflect.Pointer, reflect.Interface:
 			if !v.IsNil() {
-				look(v.Elem())
+				visit(v.Elem())
 			}
 		case reflect.Struct:
 			if v.Type() == reflect.TypeFor[value.Pipe]() { // commands run as their own users
@@ -54,16 +54,16 @@ func configuredPaths(f *config.File) []string {
 			}
 			for i := range v.NumField() {
 				if field := v.Type().Field(i); field.IsExported() {
-					look(v.Field(i))
+					visit(v.Field(i))
 				}
 			}
 		case reflect.Slice, reflect.Array:
 			for i := range v.Len() {
-				look(v.Index(i))
+				visit(v.Index(i))
 			}
 		case reflect.Map:
 			for _, key := range v.MapKeys() {
-				look(v.MapIndex(key))
+				visit(v.MapIndex(key))
 			}
 		case reflect.String:
 			if text := v.String(); strings.HasPrefix(text, "/") && text != f.Data && text != f.Log.To {
@@ -73,26 +73,26 @@ func configuredPaths(f *config.File) []string {
 			}
 		}
 	}
-	look(reflect.ValueOf(f).Elem())
+	visit(reflect.ValueOf(f).Elem())
 	slices.Sort(paths)
 	return slices.Compact(paths)
 }
 
-// fixCommands returns the shell commands that let who read path, or none if it already can. It requires root.
+// fixCommands returns the shell commands that let runAs read path, or none if it already can. It requires root.
 // It tests each parent separately, since an inaccessible one hides the rest.
-func fixCommands(path string, who owner.Owner, name string) (commands []string) {
+func fixCommands(path string, runAs owner.Owner, name string) (commands []string) {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
 	for dir := filepath.Dir(path); ; dir = filepath.Dir(dir) {
-		if isDenied(dir, who, func(fd int) error { return unix.Fstatat(fd, ".", new(unix.Stat_t), 0) }) {
+		if isDenied(dir, runAs, func(fd int) error { return unix.Fstatat(fd, ".", new(unix.Stat_t), 0) }) {
 			commands = append([]string{grantTraverseCommand(dir, name)}, commands...)
 		}
 		if dir == "/" {
 			break
 		}
 	}
-	if isDenied(path, who, func(fd int) error {
+	if isDenied(path, runAs, func(fd int) error {
 		f, err := os.Open("/proc/self/fd/" + strconv.Itoa(fd))
 		if err == nil {
 			err = f.Close()
@@ -104,14 +104,14 @@ func fixCommands(path string, who owner.Owner, name string) (commands []string) 
 	return commands
 }
 
-// isDenied reports whether try, run as who on a descriptor for path, fails with a permission error.
-func isDenied(path string, who owner.Owner, try func(fd int) error) bool {
+// isDenied reports whether try, run as runAs on a descriptor for path, fails with a permission error.
+func isDenied(path string, runAs owner.Owner, try func(fd int) error) bool {
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false
 	}
 	defer func() { _ = unix.Close(fd) }()
-	return errors.Is(who.Do(func() error { return try(fd) }), fs.ErrPermission)
+	return errors.Is(runAs.Do(func() error { return try(fd) }), fs.ErrPermission)
 }
 
 // grantTraverseCommand returns a command that lets the user traverse dir, through its group if possible and

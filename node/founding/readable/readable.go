@@ -29,24 +29,24 @@ const checkTimeout = 5 * time.Minute
 // means that the node would not start. Before the first start it ignores the files that init wrote, which that
 // start gives to the user. It returns nothing if the node runs as root.
 func Closed(ctx context.Context, f *config.File) (closed []string, fatal bool) {
-	who, name, ok := nodeUser(f)
+	runAs, name, ok := nodeUser(f)
 	if !ok {
 		return nil, false
 	}
-	folder, err := filepath.Abs(filepath.Dir(f.Path()))
+	dir, err := filepath.Abs(filepath.Dir(f.Path()))
 	if err != nil {
 		return nil, false
 	}
-	if notStarted(folder, f.Data, who) {
-		return unreadablePaths(f, who, name, folder, f.Data)
+	if notStarted(dir, f.Data, runAs) {
+		return unreadablePaths(f, runAs, name, dir, f.Data)
 	}
-	closed, _ = unreadablePaths(f, who, name)
-	said, err := runCheckAs(ctx, f, who)
+	closed, _ = unreadablePaths(f, runAs, name)
+	output, err := runCheckAs(ctx, f, runAs)
 	if err != nil {
-		said += err.Error()
+		output += err.Error()
 	}
 	known := strings.Join(closed, "\n")
-	for line := range strings.Lines(said) {
+	for line := range strings.Lines(output) {
 		if before, _, denied := strings.Cut(line, ": permission denied"); denied && !strings.Contains(known, before[strings.LastIndexByte(before, ' ')+1:]+" cannot be read") {
 			closed = append(closed, strings.TrimSpace(line)+": the node runs as user "+name)
 		}
@@ -54,22 +54,22 @@ func Closed(ctx context.Context, f *config.File) (closed []string, fatal bool) {
 	return closed, err != nil && len(closed) > 0
 }
 
-// notStarted reports whether the node has yet to start as who. The first-start file stays in the data
-// directory, so there it counts only until who owns that directory.
-func notStarted(folder, data string, who owner.Owner) bool {
-	if _, err := os.Stat(filepath.Join(folder, setup.FirstStartFile)); err == nil {
+// notStarted reports whether the node has yet to start as runAs. The first-start file stays in the data
+// directory, so there it counts only until runAs owns that directory.
+func notStarted(dir, data string, runAs owner.Owner) bool {
+	if _, err := os.Stat(filepath.Join(dir, setup.FirstStartFile)); err == nil {
 		return true
 	}
 	if _, err := os.Stat(filepath.Join(data, setup.FirstStartFile)); err != nil {
 		return false
 	}
 	of, err := owner.Of(data)
-	return err == nil && of.UID() != who.UID()
+	return err == nil && of.UID() != runAs.UID()
 }
 
 // nodeUser returns the node's user: the configured one, or else the owner of the data directory, since systemd
 // may start the node as that user. ok is false if that is root, or if the caller is not root.
-func nodeUser(f *config.File) (who owner.Owner, name string, ok bool) {
+func nodeUser(f *config.File) (runAs owner.Owner, name string, ok bool) {
 	name, _, _ = strings.Cut(f.User, ":")
 	if name == "" {
 		of, err := owner.Of(f.Data)
@@ -77,22 +77,22 @@ func nodeUser(f *config.File) (who owner.Owner, name string, ok bool) {
 			of, err = owner.Of(filepath.Dir(f.Data)) // the user who will create it
 		}
 		if err != nil {
-			return who, "", false
+			return runAs, "", false
 		}
 		name = strconv.Itoa(of.UID())
 	}
-	who, err := owner.Lookup(cmp.Or(f.User, name))
-	if err != nil || who.UID() == 0 || os.Geteuid() != 0 {
-		return who, "", false // rules.Check reports unknown users
+	runAs, err := owner.Lookup(cmp.Or(f.User, name))
+	if err != nil || runAs.UID() == 0 || os.Geteuid() != 0 {
+		return runAs, "", false // rules.Check reports unknown users
 	}
-	if u, err := user.LookupId(strconv.Itoa(who.UID())); err == nil {
+	if u, err := user.LookupId(strconv.Itoa(runAs.UID())); err == nil {
 		name = u.Username
 	}
-	return who, name, true
+	return runAs, name, true
 }
 
-// runCheckAs runs this binary's check command as who and returns its standard error.
-func runCheckAs(ctx context.Context, f *config.File, who owner.Owner) (said string, err error) {
+// runCheckAs runs this binary's check command as runAs and returns its standard error.
+func runCheckAs(ctx context.Context, f *config.File, runAs owner.Owner) (output string, err error) {
 	program, err := os.Executable()
 	if err != nil {
 		return "", err
@@ -106,7 +106,7 @@ func runCheckAs(ctx context.Context, f *config.File, who owner.Owner) (said stri
 	var complaints bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, "check", "--force", "--node", f.Node, "--config", path)
 	cmd.Stderr, cmd.WaitDelay = &complaints, time.Second
-	if err := who.Start(cmd, false); err != nil {
+	if err := runAs.Start(cmd, false); err != nil {
 		return "", err
 	}
 	err = cmd.Wait()

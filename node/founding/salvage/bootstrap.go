@@ -22,23 +22,23 @@ const (
 type shardSeed struct {
 	shard   control.Shard
 	lineage [16]byte
-	// hold suspends the shard's mail, as of the backup time made.
-	hold bool
-	made time.Time
-	by   string
+	// hold suspends the shard's mail, as of the backup time createdAt.
+	hold      bool
+	createdAt time.Time
+	by        string
 }
 
 // bootstrapShard creates a shard from a state stream, and suspends its mail if b.hold is set.
-func (r *dataBuilder) bootstrapShard(b shardSeed, cluster string, stream io.Reader) error {
-	err := r.store.Found(b.shard.ID, storeFounding(cluster, b), stream)
+func (db *dataBuilder) bootstrapShard(b shardSeed, cluster string, stream io.Reader) error {
+	err := db.store.Found(b.shard.ID, storeFounding(cluster, b), stream)
 	if err != nil {
 		return err
 	}
-	r.shards = append(r.shards, b.shard.ID)
+	db.shards = append(db.shards, b.shard.ID)
 	if !b.hold {
 		return nil
 	}
-	st, err := r.store.State(b.shard.ID, cluster)
+	st, err := db.store.State(b.shard.ID, cluster)
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (r *dataBuilder) bootstrapShard(b shardSeed, cluster string, stream io.Read
 	defer u.Discard()
 	// The source may itself be restored and still suspended. Resume first, so that the new suspension covers
 	// the mail accepted since.
-	at := b.made.UTC().Truncate(time.Millisecond)
+	at := b.createdAt.UTC().Truncate(time.Millisecond)
 	results := state.Apply(u, u, index, term, event.Entry{Term: term, Groups: []event.Group{
 		{At: at, Events: []event.Event{&event.Resumed{By: b.by}}},
 		{At: at, Events: []event.Event{&event.Suspended{By: b.by, Backup: at}}},
@@ -56,7 +56,7 @@ func (r *dataBuilder) bootstrapShard(b shardSeed, cluster string, stream io.Read
 		return fmt.Errorf("internal error: cannot suspend delivery for the mail in shard %d (result: %s)", b.shard.ID, results[1])
 	}
 	u.Commit(index, term, st.Chain())
-	return r.store.FlushState()
+	return db.store.FlushState()
 }
 
 // initialRaftConfig returns the first Raft configuration of a shard.

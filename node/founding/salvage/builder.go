@@ -70,35 +70,35 @@ const oldDataDir = "before-recover"
 
 // finish closes the store and writes the inherited items, the report, the cluster map and the identity. After
 // it, the only way forward is installData.
-func (r *dataBuilder) finish(m control.Map, kept string, done report) error {
-	err := r.store.Close()
-	r.store = nil
+func (db *dataBuilder) finish(m control.Map, items string, done report) error {
+	err := db.store.Close()
+	db.store = nil
 	if err != nil {
 		return err
 	}
-	if err := inherited.Leave(r.dir, kept); err != nil {
+	if err := inherited.Leave(db.dir, items); err != nil {
 		return err
 	}
-	if err := done.write(r.dir); err != nil {
+	if err := done.write(db.dir); err != nil {
 		return err
 	}
-	return r.writeIdentity(m)
+	return db.writeIdentity(m)
 }
 
 // oldDataMovedFile, in buildDir, records that the old data has been moved aside.
-const emptied = "emptied"
+const oldDataMovedFile = "emptied"
 
 // copyUnsettled copies the list of messages whose clients got 451 with an unknown commit outcome. The new
 // cluster must withdraw them or record them as in doubt.
-func (r *dataBuilder) copyUnsettled() error {
-	text, err := os.ReadFile(filepath.Join(r.data, unsettled.File))
+func (db *dataBuilder) copyUnsettled() error {
+	text, err := os.ReadFile(filepath.Join(db.data, unsettled.File))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("cannot read the file that lists inbound messages with an unconfirmed commit: %w", err)
 	}
-	return atomicfile.Create(filepath.Join(r.dir, unsettled.File), text)
+	return atomicfile.Create(filepath.Join(db.dir, unsettled.File), text)
 }
 
 // installData moves the old data aside and the new data into place, resuming an interrupted call. The "id"
@@ -113,7 +113,7 @@ func installData(f *config.File) error {
 	if err := user.TakeIn(data, ".", buildDir); err != nil {
 		return fmt.Errorf("cannot make the node's user the owner of the new data: %w", err)
 	}
-	if _, err := os.Lstat(filepath.Join(built, emptied)); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Lstat(filepath.Join(built, oldDataMovedFile)); errors.Is(err, fs.ErrNotExist) {
 		names, err := listEntries(data, buildDir, copyDir, oldDataDir, setup.OwnerFile, keyring.File)
 		if err != nil {
 			return err
@@ -125,11 +125,11 @@ func installData(f *config.File) error {
 		if err := user.TakeIn(data, oldDataDir); err != nil {
 			return fmt.Errorf("cannot make the node's user the owner of the old data: %w", err)
 		}
-		if err := atomicfile.Create(filepath.Join(built, emptied), nil); err != nil {
+		if err := atomicfile.Create(filepath.Join(built, oldDataMovedFile), nil); err != nil {
 			return err
 		}
 	}
-	names, err := listEntries(built, emptied)
+	names, err := listEntries(built, oldDataMovedFile)
 	if err != nil {
 		return err
 	}
@@ -184,14 +184,14 @@ func nothingToInstall(data string) bool {
 }
 
 // writeIdentity writes the node's identity and the cluster map.
-func (r *dataBuilder) writeIdentity(m control.Map) error {
+func (db *dataBuilder) writeIdentity(m control.Map) error {
 	// identity.Open rejects data without an identity, so create the files in an empty directory and move them.
-	aside := filepath.Join(r.dir, "papers")
-	if err := os.Mkdir(aside, 0o700); err != nil {
+	stagingDir := filepath.Join(db.dir, "papers")
+	if err := os.Mkdir(stagingDir, 0o700); err != nil {
 		return err
 	}
-	owner := r.owner
-	owner.Dir = aside
+	owner := db.owner
+	owner.Dir = stagingDir
 	p, err := identity.Open(owner)
 	if err != nil {
 		return err
@@ -204,22 +204,22 @@ func (r *dataBuilder) writeIdentity(m control.Map) error {
 			return err
 		}
 	}
-	if err := p.Set(identity.Held, r.shards...); err != nil {
+	if err := p.Set(identity.Held, db.shards...); err != nil {
 		return err
 	}
 	for _, name := range []string{"map", "id"} {
-		if err := os.Rename(filepath.Join(aside, name), filepath.Join(r.dir, name)); err != nil {
+		if err := os.Rename(filepath.Join(stagingDir, name), filepath.Join(db.dir, name)); err != nil {
 			return err
 		}
 	}
-	return errors.Join(os.Remove(aside), atomicfile.SyncDir(r.dir))
+	return errors.Join(os.Remove(stagingDir), atomicfile.SyncDir(db.dir))
 }
 
 // abandon removes the build directory. It does nothing after finish.
-func (r *dataBuilder) abandon() {
-	if r.store == nil {
+func (db *dataBuilder) abandon() {
+	if db.store == nil {
 		return
 	}
-	_ = r.store.Close()
-	_ = os.RemoveAll(r.dir)
+	_ = db.store.Close()
+	_ = os.RemoveAll(db.dir)
 }

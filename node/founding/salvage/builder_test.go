@@ -93,7 +93,7 @@ func installPartially(t *testing.T, data string, old, built []string, steps int)
 		t.Fatal(err)
 	}
 	if steps > len(out) {
-		writeFiles(t, in, "", emptied)
+		writeFiles(t, in, "", oldDataMovedFile)
 		if err := moveDurably(in, data, built[:steps-len(out)-1]); err != nil {
 			t.Fatal(err)
 		}

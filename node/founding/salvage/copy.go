@@ -49,24 +49,24 @@ func openWorkingCopy(data string) (_ *workingCopy, err error) {
 
 // open copies and opens the stores. Immutable files, which are most of the data, are hard-linked if possible.
 // The damage records are left out, so that the store does not refuse a replica that may still be readable.
-func (l *workingCopy) open() (err error) {
-	if err := os.RemoveAll(l.dir); err != nil {
+func (c *workingCopy) open() (err error) {
+	if err := os.RemoveAll(c.dir); err != nil {
 		return fmt.Errorf("cannot remove the working copy left by an earlier attempt: %w", err)
 	}
 	for _, name := range []string{"log", "state", "bulk", "snapshots", "marks"} {
-		if err := copyTree(filepath.Join(l.data, name), filepath.Join(l.dir, name)); err != nil {
+		if err := copyTree(filepath.Join(c.data, name), filepath.Join(c.dir, name)); err != nil {
 			return fmt.Errorf("cannot copy the node's data: %w", err)
 		}
 	}
-	l.store, err = openStore(l.dir)
+	c.store, err = openStore(c.dir)
 	return err
 }
 
 // read calls f with the open copy. Damage makes a store panic and fail for good, so read converts the panic to
 // an error, and the next call gets a new copy.
-func (l *workingCopy) read(f func(*store.Store) error) (err error) {
-	if l.store == nil {
-		if err := l.open(); err != nil {
+func (c *workingCopy) read(f func(*store.Store) error) (err error) {
+	if c.store == nil {
+		if err := c.open(); err != nil {
 			return err
 		}
 	}
@@ -74,34 +74,34 @@ func (l *workingCopy) read(f func(*store.Store) error) (err error) {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("cannot read the replica: %v", p)
 		}
-		if l.store.Err() != nil {
-			_ = l.store.Close() // repeats the failure
-			l.store = nil
+		if c.store.Err() != nil {
+			_ = c.store.Close() // repeats the failure
+			c.store = nil
 		}
 	}()
-	return f(l.store)
+	return f(c.store)
 }
 
 // remove deletes the copy but keeps the locks.
-func (l *workingCopy) remove() error {
-	if len(l.locks) == 0 { // the directory belongs to another process
+func (c *workingCopy) remove() error {
+	if len(c.locks) == 0 { // the directory belongs to another process
 		return nil
 	}
 	var err error
-	if l.store != nil {
-		err = l.store.Close()
-		l.store = nil
+	if c.store != nil {
+		err = c.store.Close()
+		c.store = nil
 	}
-	return errors.Join(err, os.RemoveAll(l.dir))
+	return errors.Join(err, os.RemoveAll(c.dir))
 }
 
 // removeAndUnlock deletes the copy and lets the node start again.
-func (l *workingCopy) removeAndUnlock() error {
-	err := l.remove()
-	for _, lock := range l.locks {
+func (c *workingCopy) removeAndUnlock() error {
+	err := c.remove()
+	for _, lock := range c.locks {
 		err = errors.Join(err, lock.Close())
 	}
-	l.locks = nil
+	c.locks = nil
 	return err
 }
 

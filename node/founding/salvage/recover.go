@@ -90,8 +90,8 @@ func RecoverWith(f *config.File, o Options) (*Recovered, error) {
 	if f.Cluster.Witness {
 		return nil, errWitness
 	}
-	if cutOff, ok, err := pendingReport(f.Data); err != nil || ok {
-		return resumeRecovery(f, cutOff, err, o.Progress)
+	if interrupted, ok, err := pendingReport(f.Data); err != nil || ok {
+		return resumeRecovery(f, interrupted, err, o.Progress)
 	}
 	out := &Recovered{Node: f.Node, Cluster: newClusterID(), Old: filepath.Join(f.Data, oldDataDir), Absent: []uint16{}, Lost: []string{}}
 	if _, err := os.Lstat(out.Old); err == nil {
@@ -130,28 +130,28 @@ func RecoverWith(f *config.File, o Options) (*Recovered, error) {
 	if out.Shards, err = r.recoverShards(from, old, m, &before, o); err != nil {
 		return nil, err
 	}
-	kept, err := exportItems(from, old, &before)
+	items, err := exportItems(from, old, &before)
 	if err != nil {
 		o.Progress(fmt.Sprintf("the cluster's stored configurations and certificates could not be recovered; push the configuration again (%v)", err))
 	}
 	if err := errors.Join(from.remove(), r.copyUnsettled()); err != nil {
 		return nil, err
 	}
-	if err := r.finish(m, kept, report{Recovered: out}); err != nil {
+	if err := r.finish(m, items, report{Recovered: out}); err != nil {
 		return nil, err
 	}
 	return out, installData(f)
 }
 
 // resumeRecovery installs the data that an interrupted recovery has built.
-func resumeRecovery(f *config.File, r report, err error, told func(string)) (*Recovered, error) {
+func resumeRecovery(f *config.File, r report, err error, progress func(string)) (*Recovered, error) {
 	if err != nil {
 		return nil, err
 	}
 	if r.Recovered == nil {
 		return nil, Check(f.Data)
 	}
-	told("resuming an earlier recovery that was interrupted in its final step")
+	progress("resuming an earlier recovery that was interrupted in its final step")
 	return r.Recovered, installData(f)
 }
 
@@ -197,7 +197,7 @@ func Look(f *config.File) (*Recovered, error) {
 
 // inspect replays the rest of the log and describes the shard. On error it describes the state reached.
 func (o *oldShard) inspect(before *control.Map) (*Shard, error) {
-	out := &Shard{ID: o.id, InDoubt: []string{}, Cut: o.cut}
+	out := &Shard{ID: o.id, InDoubt: []string{}, Cut: o.truncation}
 	var err error
 	out.Unconfirmed, err = o.replay(before)
 	out.Index, out.Term = o.lastEntry()
@@ -230,7 +230,7 @@ func conditionOf(stage identity.Stage) string {
 }
 
 // readOldMap returns the old cluster map, and fills in out.Absent and out.Lost.
-func (out *Recovered) readOldMap(old *identity.Identity) (m control.Map, err error) {
+func (r *Recovered) readOldMap(old *identity.Identity) (m control.Map, err error) {
 	text, err := old.Map()
 	if err != nil || text == nil {
 		return m, err
@@ -240,24 +240,24 @@ func (out *Recovered) readOldMap(old *identity.Identity) (m control.Map, err err
 	}
 	for _, s := range m.Shards {
 		if !hasData(old.Stage(s.ID)) {
-			out.Absent = append(out.Absent, s.ID)
+			r.Absent = append(r.Absent, s.ID)
 		}
 	}
 	for _, x := range m.Members {
-		if x.Name != out.Node {
-			out.Lost = append(out.Lost, x.Name)
+		if x.Name != r.Node {
+			r.Lost = append(r.Lost, x.Name)
 		}
 	}
 	return m, nil
 }
 
 // recoverShards builds the new shards from the node's replicas.
-func (r *dataBuilder) recoverShards(from *workingCopy, old *identity.Identity, m control.Map, before *control.Map, o Options) (all []Shard, err error) {
+func (db *dataBuilder) recoverShards(from *workingCopy, old *identity.Identity, m control.Map, before *control.Map, o Options) (all []Shard, err error) {
 	for _, id := range heldShards(old) {
 		o.Progress(fmt.Sprintf("recovering shard %d", id))
 		var shard *Shard
 		err := from.read(func(s *store.Store) (err error) {
-			shard, err = r.recoverShard(s, old.Cluster(), m, id, before, !o.Deliver)
+			shard, err = db.recoverShard(s, old.Cluster(), m, id, before, !o.Deliver)
 			return err
 		})
 		if err != nil && !o.SkipUnreadable {
@@ -266,8 +266,8 @@ func (r *dataBuilder) recoverShards(from *workingCopy, old *identity.Identity, m
 		if err != nil {
 			shard = &Shard{ID: id, InDoubt: []string{}, Cut: err.Error(), Unreadable: true}
 			// The node bootstraps a shard of its map for which it has no replica.
-			r.shards = slices.DeleteFunc(r.shards, func(built uint16) bool { return built == id })
-			if err := r.store.Drop(id); err != nil {
+			db.shards = slices.DeleteFunc(db.shards, func(built uint16) bool { return built == id })
+			if err := db.store.Drop(id); err != nil {
 				return nil, err
 			}
 		}
@@ -278,7 +278,7 @@ func (r *dataBuilder) recoverShards(from *workingCopy, old *identity.Identity, m
 }
 
 // recoverShard replays the rest of a shard's old log and bootstraps the new shard from the result.
-func (r *dataBuilder) recoverShard(from *store.Store, cluster string, m control.Map, id uint16, before *control.Map, hold bool) (*Shard, error) {
+func (db *dataBuilder) recoverShard(from *store.Store, cluster string, m control.Map, id uint16, before *control.Map, hold bool) (*Shard, error) {
 	o, err := openShard(from, id, cluster)
 	if err != nil {
 		return nil, err
@@ -290,8 +290,8 @@ func (r *dataBuilder) recoverShard(from *store.Store, cluster string, m control.
 	view := o.state.View()
 	defer view.Close()
 	shard, _ := m.Shard(id)
-	b := shardSeed{shard: shard, lineage: newLineage(), hold: hold, made: out.Last, by: ByRecover}
-	if b.made.IsZero() {
+	b := shardSeed{shard: shard, lineage: newLineage(), hold: hold, createdAt: out.Last, by: ByRecover}
+	if b.createdAt.IsZero() {
 		b.hold = false // the shard has always been empty
 	}
 	in, w := io.Pipe()
@@ -299,7 +299,7 @@ func (r *dataBuilder) recoverShard(from *store.Store, cluster string, m control.
 		_, err := view.WriteTo(w)
 		_ = w.CloseWithError(err) // never fails
 	}()
-	err = r.bootstrapShard(b, r.owner.Cluster, in)
+	err = db.bootstrapShard(b, db.owner.Cluster, in)
 	_ = in.CloseWithError(errors.New("the recovery stopped before it had read the whole snapshot")) // never fails
 	return out, err
 }
@@ -340,10 +340,10 @@ func readItems(from *store.Store, cluster string, before *control.Map) (string, 
 }
 
 // countMessages returns the number of queued messages in the new shards.
-func (r *dataBuilder) countMessages() (uint64, error) {
+func (db *dataBuilder) countMessages() (uint64, error) {
 	var total uint64
-	for _, id := range r.shards {
-		st, err := r.store.State(id, r.owner.Cluster)
+	for _, id := range db.shards {
+		st, err := db.store.State(id, db.owner.Cluster)
 		if err != nil {
 			return 0, err
 		}

@@ -16,11 +16,11 @@ import (
 
 // oldShard is a replica from the old cluster.
 type oldShard struct {
-	id    uint16
-	log   *store.Log
-	state *store.State
-	snaps *store.Snapshots
-	cut   string // why the log appears truncated, if it does
+	id         uint16
+	log        *store.Log
+	state      *store.State
+	snaps      *store.Snapshots
+	truncation string // why the log appears truncated, if it does
 }
 
 // open opens the shard's log, state and snapshots.
@@ -45,14 +45,14 @@ func openShard(s *store.Store, id uint16, cluster string) (*oldShard, error) {
 	if err := o.restoreReceived(); err != nil {
 		return nil, err
 	}
-	mark, err := s.Mark(id)
+	watermark, err := s.Mark(id)
 	if err != nil {
-		o.cut = err.Error()
+		o.truncation = err.Error()
 		return o, nil
 	}
 	index, term := o.lastEntry()
-	if markTerm, markIndex := mark.Value(); markTerm > term || (markTerm == term && markIndex > index) {
-		o.cut = fmt.Sprintf("entry %d of term %d had been synced to disk, but the log ends at entry %d of term %d", markIndex, markTerm, index, term)
+	if markTerm, markIndex := watermark.Value(); markTerm > term || (markTerm == term && markIndex > index) {
+		o.truncation = fmt.Sprintf("entry %d of term %d had been synced to disk, but the log ends at entry %d of term %d", markIndex, markTerm, index, term)
 	}
 	return o, nil
 }

@@ -42,7 +42,7 @@ func Restore(f *config.File, file, version string, progress func(string)) (*Rest
 	if f.Cluster.Witness {
 		return nil, errWitness
 	}
-	cutOff, ok, err := pendingReport(f.Data)
+	interrupted, ok, err := pendingReport(f.Data)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func Restore(f *config.File, file, version string, progress func(string)) (*Rest
 		return nil, err
 	}
 	if ok {
-		return resumeRestore(f, cutOff, head, progress)
+		return resumeRestore(f, interrupted, head, progress)
 	}
 	if len(sections) == 0 {
 		return nil, errors.New("the backup contains no shards, so there is nothing to restore")
@@ -103,7 +103,7 @@ func Restore(f *config.File, file, version string, progress func(string)) (*Rest
 }
 
 // resumeRestore installs the data that an interrupted restore of the same backup has built.
-func resumeRestore(f *config.File, r report, head backup.Header, told func(string)) (*Restored, error) {
+func resumeRestore(f *config.File, r report, head backup.Header, progress func(string)) (*Restored, error) {
 	switch out := r.Restored; {
 	case out == nil:
 		return nil, Check(f.Data)
@@ -111,7 +111,7 @@ func resumeRestore(f *config.File, r report, head backup.Header, told func(strin
 		return nil, fmt.Errorf("an earlier restore was interrupted in its final step, and it used a different backup (cluster %s, created %s); run the restore again with that backup to finish it",
 			out.From, out.Made.Format(time.RFC3339))
 	}
-	told("resuming an earlier restore that was interrupted in its final step")
+	progress("resuming an earlier restore that was interrupted in its final step")
 	return r.Restored, installRestored(f)
 }
 
@@ -150,8 +150,8 @@ func requireFreshNode(f *config.File) (setup.FirstStart, error) {
 // isSingleNode reports whether the node is its cluster's only member. It can be restored with its old
 // configuration and keys.
 func isSingleNode(f *config.File) bool {
-	_, itself := f.Cluster.Members[f.Node]
-	return itself && len(f.Cluster.Members) == 1
+	_, isMember := f.Cluster.Members[f.Node]
+	return isMember && len(f.Cluster.Members) == 1
 }
 
 // restoredClusterID derives the new cluster's ID from the backup, so that a member that restored another file,
@@ -179,12 +179,12 @@ func initialMembers(f *config.File, first setup.FirstStart, version string) []co
 }
 
 // restoreShards bootstraps from the backup the shards that m assigns to this node.
-func (r *dataBuilder) restoreShards(file io.Reader, m control.Map, sections []backup.Section, made time.Time, told func(string)) error {
+func (db *dataBuilder) restoreShards(file io.Reader, m control.Map, sections []backup.Section, createdAt time.Time, progress func(string)) error {
 	in, err := backup.NewReader(file)
 	if err != nil {
 		return err
 	}
-	self := r.owner.Name + "/" + r.owner.Incarnation
+	self := db.owner.Name + "/" + db.owner.Incarnation
 	for _, section := range sections {
 		stream, err := in.Next()
 		if err != nil {
@@ -194,9 +194,9 @@ func (r *dataBuilder) restoreShards(file io.Reader, m control.Map, sections []ba
 		if !ok || !slices.Contains(shard.Replicas, self) {
 			continue
 		}
-		told(fmt.Sprintf("restoring shard %d: %d bytes", section.Shard, section.Size))
-		b := shardSeed{shard: shard, lineage: backup.Lineage(r.owner.Cluster, section), hold: true, made: made, by: byRestore}
-		if err := r.bootstrapShard(b, r.owner.Cluster, stream); err != nil {
+		progress(fmt.Sprintf("restoring shard %d: %d bytes", section.Shard, section.Size))
+		b := shardSeed{shard: shard, lineage: backup.Lineage(db.owner.Cluster, section), hold: true, createdAt: createdAt, by: byRestore}
+		if err := db.bootstrapShard(b, db.owner.Cluster, stream); err != nil {
 			return err
 		}
 	}

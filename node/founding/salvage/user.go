@@ -30,7 +30,7 @@ func dataOwner(f *config.File) (user owner.Owner, err error) {
 	if f.User == "" {
 		user, err = owner.Of(at)
 	} else if user, err = owner.Lookup(f.User); err != nil {
-		err = f.Fault("user", err.Error())
+		err = f.ErrorAt("user", err.Error())
 	}
 	if err != nil || !missing {
 		return user, err

@@ -37,7 +37,7 @@ func Bootstrap(f *config.File, absent []string) error {
 	if err := atomicfile.Replace(path, append(text, '\n')); err != nil {
 		return fmt.Errorf("cannot write %s: %w", path, err)
 	}
-	return giveToNode(f, path)
+	return chownToNode(f, path)
 }
 
 // bootstrapFile checks that the node may bootstrap, and returns its new first-start file.
@@ -84,9 +84,9 @@ func (s FirstStart) checkAbsent() error {
 	return nil
 }
 
-// giveToNode transfers a file that root has written to the account of the node: the configured user,
+// chownToNode transfers a file that root has written to the account of the node: the configured user,
 // or else the owner of the configuration directory.
-func giveToNode(f *config.File, path string) error {
+func chownToNode(f *config.File, path string) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}

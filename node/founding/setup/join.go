@@ -65,18 +65,18 @@ func (n Newcomer) Join(ctx context.Context) (*Admission, error) {
 		},
 		Key: key, CA: n.Token.CA, Secret: n.Token.Secret[:],
 	}
-	answer, err := a.Apply(ctx, n.Cluster)
+	resp, err := a.Apply(ctx, n.Cluster)
 	if err != nil {
 		return nil, err
 	}
 	path, err := joined{
-		Home: n.Home, Dir: n.Dir, Address: a.Member.Address, Zone: n.Zone, Witness: n.Witness, Incarnation: a.Member.Incarnation, Key: key, Answer: answer, Now: n.Now,
+		Home: n.Home, Dir: n.Dir, Address: a.Member.Address, Zone: n.Zone, Witness: n.Witness, Incarnation: a.Member.Incarnation, Key: key, Answer: resp, Now: n.Now,
 	}.write()
 	if err != nil {
-		return nil, fmt.Errorf("the cluster has admitted %s, but writing its directory failed; create a new token and try again: %w", answer.Name, err)
+		return nil, fmt.Errorf("the cluster has admitted %s, but writing its directory failed; create a new token and try again: %w", resp.Name, err)
 	}
 	return &Admission{
-		Node: answer.Name, Incarnation: a.Member.Incarnation, Cluster: answer.Cluster, Config: path, Members: answer.Members,
+		Node: resp.Name, Incarnation: a.Member.Incarnation, Cluster: resp.Cluster, Config: path, Members: resp.Members,
 	}, nil
 }
 
@@ -154,11 +154,11 @@ func ensureWritableDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	made, err := os.MkdirTemp(dir, ".joining")
+	tempDir, err := os.MkdirTemp(dir, ".joining")
 	if err != nil {
 		return err
 	}
-	return os.Remove(made)
+	return os.Remove(tempDir)
 }
 
 // restrictMode clears the group and other permission bits of a file that are not in mode.

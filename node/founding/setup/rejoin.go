@@ -50,19 +50,19 @@ func Rejoin(ctx context.Context, f *config.File, version string, level int) (*Ad
 		},
 		Key: key, CA: sha256.Sum256(ca), Certificate: pair.Certificate[0],
 	}
-	answer, err := applyWithRenewal(ctx, a, f)
+	resp, err := applyWithRenewal(ctx, a, f)
 	if err != nil {
 		return nil, err
 	}
 	first := FirstStart{
-		Cluster: answer.Cluster, Node: f.Node, Joining: true, Members: answer.Members,
+		Cluster: resp.Cluster, Node: f.Node, Joining: true, Members: resp.Members,
 		Incarnations: map[string]string{f.Node: a.Member.Incarnation},
 	}
-	if err := errors.Join(first.Write(dir), giveToNode(f, filepath.Join(dir, FirstStartFile))); err != nil {
+	if err := errors.Join(first.Write(dir), chownToNode(f, filepath.Join(dir, FirstStartFile))); err != nil {
 		return nil, fmt.Errorf("the cluster has readmitted %s, but first-start.json could not be set up; try again: %w", f.Node, err)
 	}
 	return &Admission{
-		Node: f.Node, Incarnation: a.Member.Incarnation, Cluster: answer.Cluster, Config: f.Path(), Members: answer.Members,
+		Node: f.Node, Incarnation: a.Member.Incarnation, Cluster: resp.Cluster, Config: f.Path(), Members: resp.Members,
 	}, nil
 }
 
@@ -76,16 +76,16 @@ func applyWithRenewal(ctx context.Context, a enroll.Applicant, f *config.File) (
 	staged, err := atomicfile.Stage(path, nil, 0o644, nil) // tests whether the file can be replaced
 	defer staged.Discard()
 	a.Renew = err == nil
-	answer, err := applyToAny(ctx, a, f.Cluster.Members)
+	resp, err := applyToAny(ctx, a, f.Cluster.Members)
 	if err != nil && a.Renew && strings.Contains(err.Error(), enroll.NoKey) {
 		a.Renew = false
-		answer, err = applyToAny(ctx, a, f.Cluster.Members)
+		resp, err = applyToAny(ctx, a, f.Cluster.Members)
 	}
-	if err != nil || answer.Certificate == "" {
-		return answer, err
+	if err != nil || resp.Certificate == "" {
+		return resp, err
 	}
-	if staged, err = atomicfile.Stage(path, []byte(answer.Certificate), 0o644, nil); err == nil {
-		err = giveToNode(f, staged.Name())
+	if staged, err = atomicfile.Stage(path, []byte(resp.Certificate), 0o644, nil); err == nil {
+		err = chownToNode(f, staged.Name())
 	}
 	if err == nil {
 		err = staged.Commit()
@@ -93,7 +93,7 @@ func applyWithRenewal(ctx context.Context, a enroll.Applicant, f *config.File) (
 	if err != nil {
 		return nil, fmt.Errorf("cannot write the node's new certificate; try again: %w", err)
 	}
-	return answer, nil
+	return resp, nil
 }
 
 // requireEmptyNode fails if the node has data or a pending first-start file.
@@ -125,9 +125,9 @@ func applyToAny(ctx context.Context, a enroll.Applicant, members map[string]stri
 		if name == a.Member.Name {
 			continue
 		}
-		answer, err := a.Apply(ctx, members[name])
+		resp, err := a.Apply(ctx, members[name])
 		if err == nil {
-			return answer, nil
+			return resp, nil
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", name, err))
 	}

@@ -21,10 +21,10 @@ func TestInterruptedRejoinCanBeRepeated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	refused := func(what string) {
+	refused := func(desc string) {
 		t.Helper()
 		if a, err := Rejoin(t.Context(), f, "v", 1); err == nil || !strings.Contains(err.Error(), "quorumta serve") {
-			t.Errorf("%s: Rejoin() = %+v, %v; want an error suggesting quorumta serve", what, a, err)
+			t.Errorf("%s: Rejoin() = %+v, %v; want an error suggesting quorumta serve", desc, a, err)
 		}
 	}
 	refused("a founder")

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// challengeLife is how long a challenge is served, and maxChallenges how many are kept.
-	challengeLife = time.Hour
+	// challengeTTL is how long a challenge is served, and maxChallenges how many are kept.
+	challengeTTL  = time.Hour
 	maxChallenges = 1000
 	// maxConnections limits the connections to a challenge port, and connectionTimeout their duration. The
 	// ports are public.
@@ -49,30 +49,30 @@ type responder struct {
 	all []challenge
 }
 
-// add serves a challenge for challengeLife.
-func (a *responder) add(c challenge, now time.Time) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	c.until = now.Add(challengeLife)
-	a.all = append(slices.DeleteFunc(a.all, func(x challenge) bool { return now.After(x.until) }), c)
-	a.all = a.all[max(0, len(a.all)-maxChallenges):]
+// add serves a challenge for challengeTTL.
+func (rs *responder) add(c challenge, now time.Time) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	c.until = now.Add(challengeTTL)
+	rs.all = append(slices.DeleteFunc(rs.all, func(x challenge) bool { return now.After(x.until) }), c)
+	rs.all = rs.all[max(0, len(rs.all)-maxChallenges):]
 }
 
 // find returns the newest challenge that matches f.
-func (a *responder) find(f func(*challenge) bool) (c challenge, ok bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for i := len(a.all) - 1; i >= 0; i-- {
-		if f(&a.all[i]) {
-			return a.all[i], true
+func (rs *responder) find(f func(*challenge) bool) (c challenge, ok bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for i := len(rs.all) - 1; i >= 0; i-- {
+		if f(&rs.all[i]) {
+			return rs.all[i], true
 		}
 	}
 	return c, false
 }
 
 // ServeHTTP serves http-01 challenges (RFC 8555, section 8.3).
-func (a *responder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	c, ok := a.find(func(c *challenge) bool { return c.Path != "" && c.Path == r.URL.Path })
+func (rs *responder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c, ok := rs.find(func(c *challenge) bool { return c.Path != "" && c.Path == r.URL.Path })
 	if !ok {
 		http.NotFound(w, r)
 		return
@@ -82,8 +82,8 @@ func (a *responder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // certificate returns the certificate for a tls-alpn-01 challenge (RFC 8737).
-func (a *responder) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	c, ok := a.find(func(c *challenge) bool { return c.Name != "" && strings.EqualFold(c.Name, hello.ServerName) })
+func (rs *responder) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	c, ok := rs.find(func(c *challenge) bool { return c.Name != "" && strings.EqualFold(c.Name, hello.ServerName) })
 	if !ok {
 		return nil, errors.New("no ACME challenge is pending for the requested host name")
 	}
@@ -93,9 +93,9 @@ func (a *responder) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, e
 
 // serve serves the challenge ports until ctx ends. A port that cannot be opened is only logged, since mail
 // does not depend on it.
-func (a *responder) serve(ctx context.Context, at value.Challenges, log *slog.Logger) {
+func (rs *responder) serve(ctx context.Context, at value.Challenges, log *slog.Logger) {
 	server := &http.Server{
-		Handler: a, ReadTimeout: connectionTimeout, WriteTimeout: connectionTimeout, IdleTimeout: connectionTimeout, MaxHeaderBytes: 8 << 10,
+		Handler: rs, ReadTimeout: connectionTimeout, WriteTimeout: connectionTimeout, IdleTimeout: connectionTimeout, MaxHeaderBytes: 8 << 10,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 	var serving sync.WaitGroup
@@ -104,8 +104,8 @@ func (a *responder) serve(ctx context.Context, at value.Challenges, log *slog.Lo
 	}
 	l := listen(at.TLS, log)
 	if l != nil {
-		shown := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{acme.ALPNProto}, GetCertificate: a.certificate}
-		serving.Go(func() { serveHandshakes(tls.NewListener(l, shown)) })
+		tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{acme.ALPNProto}, GetCertificate: rs.certificate}
+		serving.Go(func() { serveHandshakes(tls.NewListener(l, tlsConfig)) })
 	}
 	<-ctx.Done()
 	_ = server.Close()
@@ -125,14 +125,14 @@ func listen(address string, log *slog.Logger) net.Listener {
 		log.Error("cannot listen for ACME challenges", "error", err)
 		return nil
 	}
-	return clientlimit.Listen(l, clientlimit.Options{Name: "acme", Most: maxConnections, Guard: clientlimit.Guard{Log: log}})
+	return clientlimit.Listen(l, clientlimit.Options{Name: "acme", MaxTotal: maxConnections, Guard: clientlimit.Guard{Log: log}})
 }
 
 // serveHandshakes completes a TLS handshake with each connection and closes it, which is all that tls-alpn-01
 // needs.
 func serveHandshakes(l net.Listener) {
-	var shaking sync.WaitGroup
-	defer shaking.Wait()
+	var handshakes sync.WaitGroup
+	defer handshakes.Wait()
 	for {
 		c, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -142,7 +142,7 @@ func serveHandshakes(l net.Listener) {
 			time.Sleep(100 * time.Millisecond) // for example, out of file descriptors
 			continue
 		}
-		shaking.Go(func() {
+		handshakes.Go(func() {
 			_ = c.SetDeadline(time.Now().Add(connectionTimeout))
 			_ = c.(*tls.Conn).Handshake() // failures of arbitrary clients are expected
 			_ = c.Close()

@@ -66,7 +66,7 @@ func TestCertificateIsIssuedForBothChallengeTypes(t *testing.T) {
 func TestChallengesExpire(t *testing.T) {
 	var a responder
 	now := time.Now()
-	a.add(challenge{Path: "/old"}, now.Add(-2*challengeLife))
+	a.add(challenge{Path: "/old"}, now.Add(-2*challengeTTL))
 	for i := range maxChallenges + 5 {
 		a.add(challenge{Path: "/" + strconv.Itoa(i)}, now)
 	}

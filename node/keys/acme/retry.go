@@ -66,15 +66,15 @@ type boundedWaitTransport struct{ http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
 func (t boundedWaitTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	answer, err := t.RoundTripper.RoundTrip(r)
-	if err != nil || answer.StatusCode >= http.StatusMultipleChoices {
-		return answer, err
+	resp, err := t.RoundTripper.RoundTrip(r)
+	if err != nil || resp.StatusCode >= http.StatusMultipleChoices {
+		return resp, err
 	}
-	if after := retryAfter(answer.Header, time.Now()); after > maxInlineWait {
-		_ = answer.Body.Close()
+	if after := retryAfter(resp.Header, time.Now()); after > maxInlineWait {
+		_ = resp.Body.Close()
 		return nil, retryLaterError{after}
 	}
-	return answer, nil
+	return resp, nil
 }
 
 // requestedDelay returns the delay that the CA requested in a failed order's error, or 0.

@@ -20,7 +20,7 @@ func busyCA(t *testing.T, at string, status int, retry, body string) *acme.Clien
 	mux := http.NewServeMux()
 	s := httptest.NewServer(mux)
 	t.Cleanup(s.Close)
-	say := func(path string, status int, answer any) {
+	send := func(path string, status int, resp any) {
 		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Replay-Nonce", "x")
 			w.Header().Set("Location", s.URL+path)
@@ -28,10 +28,10 @@ func busyCA(t *testing.T, at string, status int, retry, body string) *acme.Clien
 				w.Header().Set("Retry-After", retry)
 			}
 			w.WriteHeader(status)
-			_ = json.NewEncoder(w).Encode(answer)
+			_ = json.NewEncoder(w).Encode(resp)
 		})
 	}
-	answers := map[string]any{
+	responses := map[string]any{
 		"/directory": map[string]string{"newNonce": s.URL + "/nonce", "newAccount": s.URL + "/account", "newOrder": s.URL + "/order"},
 		"/nonce":     nil, "/account": map[string]string{"status": "valid"},
 		"/order": map[string]any{"status": "pending", "authorizations": []string{s.URL + "/authorization"}, "finalize": s.URL + "/finalize"},
@@ -39,15 +39,15 @@ func busyCA(t *testing.T, at string, status int, retry, body string) *acme.Clien
 			"challenges": []map[string]string{{"type": http01, "url": s.URL + "/challenge", "token": "t"}}},
 		"/challenge": map[string]string{"type": http01, "url": s.URL + "/challenge", "token": "t", "status": "pending"},
 	}
-	for path, answer := range answers {
+	for path, resp := range responses {
 		code := map[string]int{"/account": http.StatusCreated, "/order": http.StatusCreated}[path]
 		if code == 0 {
 			code = http.StatusOK
 		}
 		if path == at && status != 0 {
-			code, answer = status, json.RawMessage(body)
+			code, resp = status, json.RawMessage(body)
 		}
-		say(path, code, answer)
+		send(path, code, resp)
 	}
 	key, err := authority.NewKey()
 	if err != nil {
@@ -109,9 +109,9 @@ func TestRetryDelaysRespectExpiryAndRetryAfter(t *testing.T) {
 		left, later time.Duration
 		want        time.Duration
 	}{
-		{0, 30 * day, 0, firstPause}, {3, 30 * day, 0, 8 * firstPause}, {20, 30 * day, 0, longestPause}, {20, -day, 0, longestPause},
-		{20, 8 * time.Hour, 0, time.Hour}, {20, time.Minute, 0, firstPause}, // retry before the certificate expires
-		{0, 30 * day, time.Hour, time.Hour}, {20, time.Hour, 2 * day, 2 * day}, {20, 30 * day, time.Hour, longestPause},
+		{0, 30 * day, 0, minBackoff}, {3, 30 * day, 0, 8 * minBackoff}, {20, 30 * day, 0, maxBackoff}, {20, -day, 0, maxBackoff},
+		{20, 8 * time.Hour, 0, time.Hour}, {20, time.Minute, 0, minBackoff}, // retry before the certificate expires
+		{0, 30 * day, time.Hour, time.Hour}, {20, time.Hour, 2 * day, 2 * day}, {20, 30 * day, time.Hour, maxBackoff},
 	} {
 		if got := retryPause(x.tries, x.left, x.later); got != x.want {
 			t.Errorf("retryPause(%d, %s, %s) = %s, want %s", x.tries, x.left, x.later, got, x.want)

@@ -26,8 +26,8 @@ import (
 
 // Certificate lifetimes. A node's expiry is exported as a metric and causes a warning 30 days ahead.
 const (
-	authorityLife   = 20 * 365 * 24 * time.Hour
-	certificateLife = 5 * 365 * 24 * time.Hour
+	caLifetime          = 20 * 365 * 24 * time.Hour
+	certificateLifetime = 5 * 365 * 24 * time.Hour
 )
 
 // Administrator is the name in the admin certificate that init writes. No node may use it.
@@ -49,7 +49,7 @@ func New(now time.Time) (*Authority, error) {
 		SerialNumber:          randomSerial(),
 		Subject:               pkix.Name{CommonName: "quorumta cluster CA"},
 		NotBefore:             now.Add(-control.Backdating), // other nodes' clocks may be behind
-		NotAfter:              now.Add(authorityLife),
+		NotAfter:              now.Add(caLifetime),
 		IsCA:                  true,
 		MaxPathLenZero:        true,
 		BasicConstraintsValid: true,
@@ -123,12 +123,12 @@ func ReadCertificate(certFile string) ([]byte, error) {
 }
 
 // Sign issues a server and client certificate for key, valid for hosts (names or addresses), in PEM.
-func (a *Authority) Sign(key crypto.PublicKey, who control.Certificate, hosts []string, now time.Time) ([]byte, error) {
+func (a *Authority) Sign(key crypto.PublicKey, subject control.Certificate, hosts []string, now time.Time) ([]byte, error) {
 	t := &x509.Certificate{
 		SerialNumber: randomSerial(),
-		Subject:      who.Subject(),
+		Subject:      subject.Subject(),
 		NotBefore:    now.Add(-control.Backdating),
-		NotAfter:     now.Add(certificateLife),
+		NotAfter:     now.Add(certificateLifetime),
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
@@ -164,13 +164,13 @@ func (a *Authority) sign(t *x509.Certificate, key crypto.PublicKey) ([]byte, err
 }
 
 // Issue generates a key and certificate, and writes them to dir as NAME.key and NAME.pem.
-func (a *Authority) Issue(dir string, who control.Certificate, hosts []string, now time.Time) error {
-	name := who.Name
+func (a *Authority) Issue(dir string, subject control.Certificate, hosts []string, now time.Time) error {
+	name := subject.Name
 	key, err := NewKey()
 	if err != nil {
 		return err
 	}
-	cert, err := a.Sign(&key.PublicKey, who, hosts, now)
+	cert, err := a.Sign(&key.PublicKey, subject, hosts, now)
 	if err != nil {
 		return err
 	}

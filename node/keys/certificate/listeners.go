@@ -52,46 +52,46 @@ func ForListeners(f *config.File, issued *acme.Keeper, log *slog.Logger) (c List
 
 // Listener returns the TLS configuration of l, or nil if it has no certificate. A client certificate may be
 // requested, but never causes a rejection.
-func (c Listeners) Listener(l *config.Listener) *tls.Config {
-	shown := c.Server(l.Certificate)
-	if shown == nil {
+func (ls Listeners) Listener(l *config.Listener) *tls.Config {
+	presented := ls.Server(l.Certificate)
+	if presented == nil {
 		return nil
 	}
 	floor := config.ListenerTLSMinimum(l)
-	shown.MinVersion, shown.CipherSuites = cmp.Or(floor.Version(), shown.MinVersion), floor.Suites()
-	if c.clients != nil {
-		shown.ClientAuth, shown.ClientCAs = tls.RequestClientCert, c.clients.current()
+	presented.MinVersion, presented.CipherSuites = cmp.Or(floor.Version(), presented.MinVersion), floor.Suites()
+	if ls.clients != nil {
+		presented.ClientAuth, presented.ClientCAs = tls.RequestClientCert, ls.clients.current()
 	}
-	return shown
+	return presented
 }
 
 // Clients returns the current CAs for client certificates, or nil if none are configured.
-func (c Listeners) Clients() *x509.CertPool {
-	if c.clients == nil {
+func (ls Listeners) Clients() *x509.CertPool {
+	if ls.clients == nil {
 		return nil
 	}
-	return c.clients.current()
+	return ls.clients.current()
 }
 
 // Server returns a TLS configuration that presents the named certificate, or nil if there is none. If a client
 // requests a name (SNI) that this certificate lacks, it gets the first one that has it. Mail servers request
 // the MX host name, if any, and most verify nothing. A client that cannot use a certificate's key type gets
 // another certificate, so an RSA one can back up an ECDSA one.
-func (c Listeners) Server(name string) *tls.Config {
-	own := c.named[name]
+func (ls Listeners) Server(name string) *tls.Config {
+	own := ls.named[name]
 	if own == nil {
 		return nil
 	}
 	config := own.serverConfig()
 	config.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-		return c.choose(own.Get(), hello), nil
+		return ls.choose(own.Get(), hello), nil
 	}
 	return config
 }
 
 // choose returns the certificate for a client. Among the certificates that it can use, the first one for the
 // requested name is best, then own, then one for the same host as own. Any other still beats a failed handshake.
-func (c Listeners) choose(own *tls.Certificate, hello *tls.ClientHelloInfo) *tls.Certificate {
+func (ls Listeners) choose(own *tls.Certificate, hello *tls.ClientHelloInfo) *tls.Certificate {
 	if own == nil {
 		return nil
 	}
@@ -102,11 +102,11 @@ func (c Listeners) choose(own *tls.Certificate, hello *tls.ClientHelloInfo) *tls
 		return own
 	}
 	candidates := []*tls.Certificate{own}
-	for _, other := range c.all {
+	for _, other := range ls.all {
 		candidates = append(candidates, other.Get())
 	}
-	if c.issued != nil && hello.ServerName != "" {
-		candidates = append(candidates, c.issued.For(hello.ServerName))
+	if ls.issued != nil && hello.ServerName != "" {
+		candidates = append(candidates, ls.issued.For(hello.ServerName))
 	}
 	candidates = slices.DeleteFunc(candidates, func(p *tls.Certificate) bool { return !usable(p) })
 	for _, name := range append([]string{hello.ServerName}, own.Leaf.DNSNames...) {
@@ -120,12 +120,12 @@ func (c Listeners) choose(own *tls.Certificate, hello *tls.ClientHelloInfo) *tls
 }
 
 // List returns the expiry time of each certificate, by file or configured name.
-func (c Listeners) List() (all []api.Certificate) {
-	for _, one := range c.all {
+func (ls Listeners) List() (all []api.Certificate) {
+	for _, one := range ls.all {
 		all = append(all, api.Certificate{Name: filepath.Base(one.certFile), Expires: api.Time{Time: one.Expires()}})
 	}
-	if c.issued != nil {
-		all = append(all, c.issued.List()...)
+	if ls.issued != nil {
+		all = append(all, ls.issued.List()...)
 	}
 	return all
 }

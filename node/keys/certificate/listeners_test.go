@@ -72,7 +72,7 @@ func TestCertificateIsSelectedBySNI(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, test := range []struct{ listener, asked, shown string }{
+	for _, test := range []struct{ listener, serverName, presented string }{
 		{"", "mx.example", "mx.example"},
 		{"", "", "mx.example"},
 		{"", "unknown.example", "mx.example"},
@@ -83,8 +83,8 @@ func TestCertificateIsSelectedBySNI(t *testing.T) {
 		{"partners", "unknown.example", "partners.example"},
 		{"partners", "mx.example", "mx.example"},
 	} {
-		if got := presentedName(t, all.Server(test.listener), test.asked); got != test.shown {
-			t.Errorf("listener %q with SNI %q presented %s, want %s", test.listener, test.asked, got, test.shown)
+		if got := presentedName(t, all.Server(test.listener), test.serverName); got != test.presented {
+			t.Errorf("listener %q with SNI %q presented %s, want %s", test.listener, test.serverName, got, test.presented)
 		}
 	}
 	if all.Server("unknown") != nil {
@@ -173,7 +173,7 @@ func TestRemovedClientCAIsNoLongerTrusted(t *testing.T) {
 }
 
 // presentedName returns the first name in the certificate that OpenSSL's client receives.
-func presentedName(t *testing.T, config *tls.Config, asked string) string {
+func presentedName(t *testing.T, config *tls.Config, serverName string) string {
 	t.Helper()
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", config)
 	if err != nil {
@@ -188,8 +188,8 @@ func presentedName(t *testing.T, config *tls.Config, asked string) string {
 	})
 	defer server.Wait()
 	defer func() { _ = listener.Close() }()
-	name := []string{"-servername", asked}
-	if asked == "" {
+	name := []string{"-servername", serverName}
+	if serverName == "" {
 		name = []string{"-noservername"}
 	}
 	out, err := exec.Command("openssl", append([]string{"s_client", "-connect", listener.Addr().String()}, name...)...).Output()

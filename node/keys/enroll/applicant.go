@@ -58,11 +58,11 @@ func (a *Applicant) Apply(ctx context.Context, address string) (*Answer, error) 
 	if body, err = wire.Join(ctx, network{}, address, a.CA, body); err != nil {
 		return nil, err
 	}
-	var answer Answer
-	if err := json.Unmarshal(body, &answer); err != nil {
+	var resp Answer
+	if err := json.Unmarshal(body, &resp); err != nil {
 		return nil, fmt.Errorf("cannot parse the cluster's response: %w", err)
 	}
-	return &answer, nil
+	return &resp, nil
 }
 
 // completeAddress fills in a missing host in the applicant's address, and rejects an address equal to the
@@ -74,12 +74,12 @@ func (a *Applicant) completeAddress(ctx context.Context, cluster string) error {
 	}
 	if host == "" {
 		// Dialing UDP sends nothing; it only selects the local address.
-		way, err := new(net.Dialer).DialContext(ctx, "udp", cluster)
+		conn, err := new(net.Dialer).DialContext(ctx, "udp", cluster)
 		if err != nil {
 			return fmt.Errorf("cannot reach the cluster at %s: %w", cluster, err)
 		}
-		host, _, err = net.SplitHostPort(way.LocalAddr().String())
-		if err = errors.Join(err, way.Close()); err != nil {
+		host, _, err = net.SplitHostPort(conn.LocalAddr().String())
+		if err = errors.Join(err, conn.Close()); err != nil {
 			return err
 		}
 	}

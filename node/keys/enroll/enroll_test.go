@@ -81,7 +81,7 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 	c.ca, c.token = c.authority("ca")
 	c.registrar = &Registrar{
 		Roster: c, Signer: func() (*authority.Authority, error) { return c.ca, nil }, Roots: func() *x509.CertPool { return wire.Pool([][]byte{c.ca.DER()}) },
-		Admits:  func(who control.Certificate) bool { return c.earlier == "" || who.Incarnation != c.earlier },
+		Admits:  func(cert control.Certificate) bool { return c.earlier == "" || cert.Incarnation != c.earlier },
 		Pattern: func() (*Pattern, error) { return &Pattern{Domain: "example.com"}, nil },
 		Log:     slog.New(slog.DiscardHandler), Now: time.Now,
 	}
@@ -219,7 +219,7 @@ func TestInvalidJoinRequestsAreRejected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for what, change := range map[string]func(*Applicant){
+	for desc, change := range map[string]func(*Applicant){
 		"the token belongs to another cluster": func(a *Applicant) { a.CA = foreign.CA },
 		"cluster token":                        func(a *Applicant) { a.Secret[0]++ },
 		`"admin" is reserved`:                  func(a *Applicant) { a.Member.Name = "admin" },
@@ -234,8 +234,8 @@ func TestInvalidJoinRequestsAreRejected(t *testing.T) {
 	} {
 		a := c.applicant("n2")
 		change(a)
-		if _, err := c.apply(a); err == nil || !strings.Contains(err.Error(), what) {
-			t.Errorf("want an error containing %q, got %v", what, err)
+		if _, err := c.apply(a); err == nil || !strings.Contains(err.Error(), desc) {
+			t.Errorf("want an error containing %q, got %v", desc, err)
 		}
 	}
 	if len(c.joined) > 0 || c.spent {
@@ -264,9 +264,9 @@ func TestWipedNodeRejoinsWithCertificate(t *testing.T) {
 		t.Errorf("joining as a removed node = %v, want an error that asks for a token", err)
 	}
 	c.members["n3"] = "127.0.0.1:7903"
-	answer, err := c.apply(a)
-	if err != nil || answer.Cluster != "c1" || answer.Certificate != "" || answer.Members["n3"] == "" {
-		t.Errorf("apply() = %+v, %v; want cluster c1 with n3 and no new certificate", answer, err)
+	resp, err := c.apply(a)
+	if err != nil || resp.Cluster != "c1" || resp.Certificate != "" || resp.Members["n3"] == "" {
+		t.Errorf("apply() = %+v, %v; want cluster c1 with n3 and no new certificate", resp, err)
 	}
 	if m := c.joined[0]; m.Certified != "first" || m.Issued == 0 {
 		t.Errorf("joined member = %+v, want the existing certificate recorded", m)
@@ -276,11 +276,11 @@ func TestWipedNodeRejoinsWithCertificate(t *testing.T) {
 		t.Errorf("renewing at a member without the CA key = %v, want NoKey", err)
 	}
 	c.registrar.Signer = func() (*authority.Authority, error) { return c.ca, nil }
-	answer, err = c.apply(a)
+	resp, err = c.apply(a)
 	if err != nil {
 		t.Fatal(err)
 	}
-	block, _ := pem.Decode([]byte(answer.Certificate))
+	block, _ := pem.Decode([]byte(resp.Certificate))
 	if cert, err := x509.ParseCertificate(block.Bytes); err != nil || control.ReadCertificate(cert).Incarnation != a.Member.Incarnation {
 		t.Errorf("the new certificate does not name the new incarnation (error %v)", err)
 	}

@@ -12,16 +12,16 @@ import (
 // Ways returns the settings of l for Listener.More. The values are JSON, which is valid YAML.
 func Ways(l *config.Listener) map[string]string {
 	more := map[string]string{}
-	put := func(key string, value any, is bool) {
+	set := func(key string, value any, is bool) {
 		if text, err := json.Marshal(value); is && err == nil {
 			more[key] = string(text)
 		}
 	}
-	put("banner", l.Banner, l.Banner != "")
-	put("bare_lf", l.BareLF, l.BareLF != "")
-	put("logins", l.Logins, len(l.Logins) > 0)
-	put("once", l.Once, l.Once != "") // the legacy name of deduplicate: the joining node may run an older version
-	put("mode", l.Mode, l.Mode != "")
+	set("banner", l.Banner, l.Banner != "")
+	set("bare_lf", l.BareLF, l.BareLF != "")
+	set("logins", l.Logins, len(l.Logins) > 0)
+	set("once", l.Deduplicate, l.Deduplicate != "") // the legacy name of deduplicate: the joining node may run an older version
+	set("mode", l.Mode, l.Mode != "")
 	if t := l.TLS; t != nil && (t.Min != "" || len(t.Ciphers) > 0) {
 		section := map[string]any{"mode": l.TLSMode()}
 		if t.Min != "" {
@@ -30,7 +30,7 @@ func Ways(l *config.Listener) map[string]string {
 		if len(t.Ciphers) > 0 {
 			section["ciphers"] = t.Ciphers
 		}
-		put("tls", section, true)
+		set("tls", section, true)
 	}
 	limits := map[string]int{}
 	for key, n := range map[string]int{"message": int(l.Limits.Message), "recipients": l.Limits.Recipients, "per_client": l.Limits.PerClient} {
@@ -38,16 +38,16 @@ func Ways(l *config.Listener) map[string]string {
 			limits[key] = n
 		}
 	}
-	put("limits", limits, len(limits) > 0)
-	put("priority", l.Priority, l.Priority != "")
+	set("limits", limits, len(limits) > 0)
+	set("priority", l.Priority, l.Priority != "")
 	if r := l.FutureRelease; r != nil {
-		put("future_release", map[string]string{"from": r.From, "max": formatSeconds(r.Max)}, true)
+		set("future_release", map[string]string{"from": r.From, "max": formatSeconds(r.Max)}, true)
 	}
 	if d := l.DeliverBy; d != nil {
-		put("deliver_by", map[string]string{"from": d.From, "min": formatSeconds(d.Min)}, true)
+		set("deliver_by", map[string]string{"from": d.From, "min": formatSeconds(d.Min)}, true)
 	}
 	if s := l.Submission; s != nil {
-		put("submission", submissionSection(s), true)
+		set("submission", submissionSection(s), true)
 	}
 	return more
 }

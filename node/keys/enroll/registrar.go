@@ -53,15 +53,15 @@ type Registrar struct {
 	Now func() time.Time
 }
 
-// refusal is an error that may be shown to the joining node. It says what to do and reveals no internal
+// joinError is an error that may be shown to the joining node. It says what to do and reveals no internal
 // details.
-type refusal struct{ text string }
+type joinError struct{ text string }
 
 // Error implements error.
-func (e refusal) Error() string { return e.text }
+func (e joinError) Error() string { return e.text }
 
 // refuse returns a refusal with a formatted message.
-func refuse(format string, args ...any) error { return refusal{fmt.Sprintf(format, args...)} }
+func refuse(format string, args ...any) error { return joinError{fmt.Sprintf(format, args...)} }
 
 // NoKey starts the refusal of a member that cannot sign. Other versions match this text, so it must not
 // change.
@@ -72,66 +72,66 @@ const NoKey = "this member has no cluster.tls.ca_key to sign with"
 const sharedLimit = 40 << 10
 
 // Handle handles one join request. An error is safe to send to the joining node.
-func (d *Registrar) Handle(ctx context.Context, body []byte) ([]byte, error) {
-	answer, err := d.processRequest(ctx, body)
+func (reg *Registrar) Handle(ctx context.Context, body []byte) ([]byte, error) {
+	resp, err := reg.processRequest(ctx, body)
 	if err == nil {
-		return json.Marshal(answer)
+		return json.Marshal(resp)
 	}
-	var known refusal
+	var known joinError
 	if errors.As(err, &known) {
 		return nil, known
 	}
-	d.Log.Error("failed to admit a node", "error", err)
+	reg.Log.Error("failed to admit a node", "error", err)
 	return nil, errors.New("this member cannot admit a node at the moment (see its log); try again, or join through another member")
 }
 
 // processRequest authenticates a join request, admits the node and returns the answer.
-func (d *Registrar) processRequest(ctx context.Context, body []byte) (*Answer, error) {
+func (reg *Registrar) processRequest(ctx context.Context, body []byte) (*Answer, error) {
 	var r Request
 	if err := json.Unmarshal(body, &r); err != nil || r.Version != requestVersion {
 		return nil, refuse("cannot parse the join request: use the same version of quorumta on both nodes")
 	}
 	key, err := r.verifyProof()
 	if err != nil {
-		return nil, refusal{err.Error()}
+		return nil, joinError{err.Error()}
 	}
-	if err := d.validateApplicant(&r, key); err != nil {
+	if err := reg.validateApplicant(&r, key); err != nil {
 		return nil, err
 	}
-	answer := &Answer{Cluster: d.Roster.ClusterID(), Name: r.Member.Name, Witness: r.Member.Witness}
+	resp := &Answer{Cluster: reg.Roster.ClusterID(), Name: r.Member.Name, Witness: r.Member.Witness}
 	if len(r.Certificate) > 0 && !r.Renew {
-		err = asRefusal(d.Roster.Join(ctx, r.Member))
+		err = asJoinError(reg.Roster.Join(ctx, r.Member))
 	} else {
-		err = d.signAndAdmit(ctx, r, key, answer)
+		err = reg.signAndAdmit(ctx, r, key, resp)
 	}
 	if err != nil {
 		return nil, err
 	}
-	answer.Members = maps.Clone(d.Roster.Members())
-	answer.Members[r.Member.Name] = r.Member.Address
-	d.Log.Info("a node has joined", "member", r.Member.Name, "incarnation", r.Member.Incarnation, "address", r.Member.Address)
-	return answer, nil
+	resp.Members = maps.Clone(reg.Roster.Members())
+	resp.Members[r.Member.Name] = r.Member.Address
+	reg.Log.Info("a node has joined", "member", r.Member.Name, "incarnation", r.Member.Incarnation, "address", r.Member.Address)
+	return resp, nil
 }
 
 // validateApplicant checks the joining node's address, name and credentials, and assigns a name if it has
 // none.
-func (d *Registrar) validateApplicant(r *Request, key crypto.PublicKey) error {
+func (reg *Registrar) validateApplicant(r *Request, key crypto.PublicKey) error {
 	m := &r.Member
 	if host, port, err := net.SplitHostPort(m.Address); err != nil || host == "" || port == "0" {
 		return refuse("invalid node address %q: expected host:port", m.Address)
 	} else if ip, err := netip.ParseAddr(host); err == nil && ip.IsUnspecified() {
 		return refuse("%s is a wildcard address: set --host to an address that the other nodes can reach", host)
-	} else if other := d.conflictingName(host, m.Name); other != "" {
+	} else if other := reg.conflictingName(host, m.Name); other != "" {
 		return refuse("%s is the name of another member: use --host with this machine's own address", other)
 	}
 	if len(r.Certificate) > 0 {
-		return d.verifyCertificate(r, key)
+		return reg.verifyCertificate(r, key)
 	}
 	if len(r.Secret) != token.SecretSize {
 		return refuse("the join request has neither a token nor a certificate")
 	}
 	if m.Name == "" {
-		m.Name = firstFreeName(d.Roster.Members())
+		m.Name = firstFreeName(reg.Roster.Members())
 	}
 	if !config.IsNodeName(m.Name) || m.Name == authority.Administrator {
 		return refuse("invalid node name %q: use letters, digits, - and _ (%q is reserved)", m.Name, authority.Administrator)
@@ -141,9 +141,9 @@ func (d *Registrar) validateApplicant(r *Request, key crypto.PublicKey) error {
 
 // conflictingName returns the member other than own, or the administrator, whose name equals host. A
 // certificate for that host could impersonate it.
-func (d *Registrar) conflictingName(host, own string) string {
+func (reg *Registrar) conflictingName(host, own string) string {
 	host = strings.ToLower(strings.TrimRight(host, "."))
-	for _, name := range append(slices.Sorted(maps.Keys(d.Roster.Members())), authority.Administrator) {
+	for _, name := range append(slices.Sorted(maps.Keys(reg.Roster.Members())), authority.Administrator) {
 		if name != own && strings.ToLower(name) == host {
 			return name
 		}
@@ -153,13 +153,13 @@ func (d *Registrar) conflictingName(host, own string) string {
 
 // verifyCertificate checks that the request's certificate is trusted, matches key and belongs to the named
 // member.
-func (d *Registrar) verifyCertificate(r *Request, key crypto.PublicKey) error {
+func (reg *Registrar) verifyCertificate(r *Request, key crypto.PublicKey) error {
 	cert, err := x509.ParseCertificate(r.Certificate)
 	if err != nil {
 		return refuse("the certificate in the join request cannot be parsed")
 	}
 	_, err = cert.Verify(x509.VerifyOptions{
-		Roots: d.Roots(), CurrentTime: d.Now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		Roots: reg.Roots(), CurrentTime: reg.Now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})
 	if err != nil {
 		return refuse("the certificate was not issued by this cluster's CA, or has expired: join with a token (quorumta cluster token)")
@@ -170,77 +170,77 @@ func (d *Registrar) verifyCertificate(r *Request, key crypto.PublicKey) error {
 	if cert.Subject.CommonName != r.Member.Name || r.Member.Name == authority.Administrator {
 		return refuse("the certificate belongs to %q, not to %q: use the node's own certificate", cert.Subject.CommonName, r.Member.Name)
 	}
-	if _, has := d.Roster.Members()[r.Member.Name]; !has {
+	if _, has := reg.Roster.Members()[r.Member.Name]; !has {
 		return refuse("%q is not a member: a new or removed node must join with a token (quorumta cluster token)", r.Member.Name)
 	}
-	says := control.ReadCertificate(cert)
-	if !d.Admits(says) {
+	subject := control.ReadCertificate(cert)
+	if !reg.Admits(subject) {
 		return refuse("the certificate belongs to an earlier member named %q: join with a token (quorumta cluster token)", r.Member.Name)
 	}
-	r.Member.Certified, r.Member.Issued = says.Incarnation, says.Issued
+	r.Member.Certified, r.Member.Issued = subject.Incarnation, subject.Issued
 	return nil
 }
 
 // signAndAdmit issues a certificate and admits the node. Everything that can fail happens before the token is
 // consumed.
-func (d *Registrar) signAndAdmit(ctx context.Context, r Request, key crypto.PublicKey, answer *Answer) error {
-	ca, err := d.Signer()
+func (reg *Registrar) signAndAdmit(ctx context.Context, r Request, key crypto.PublicKey, resp *Answer) error {
+	ca, err := reg.Signer()
 	if errors.Is(err, keyring.ErrNoKey) {
-		return d.redirect(ctx)
+		return reg.redirect(ctx)
 	}
 	if err != nil {
-		d.Log.Error("cannot sign the certificate of a joining node", "error", err)
+		reg.Log.Error("cannot sign the certificate of a joining node", "error", err)
 		return refuse("%s, because it cannot read the key file; join through another member; the token is still valid", NoKey)
 	}
 	host, _, _ := net.SplitHostPort(r.Member.Address)
-	says, now := control.Certificate{Name: r.Member.Name, Incarnation: r.Member.Incarnation}, d.Now()
-	cert, err := ca.Sign(key, says, []string{r.Member.Name, host}, now)
+	subject, now := control.Certificate{Name: r.Member.Name, Incarnation: r.Member.Incarnation}, reg.Now()
+	cert, err := ca.Sign(key, subject, []string{r.Member.Name, host}, now)
 	if err != nil {
 		return err
 	}
 	if len(r.Certificate) == 0 {
-		r.Member.Certified, r.Member.Issued = says.Incarnation, now.Unix()
+		r.Member.Certified, r.Member.Issued = subject.Incarnation, now.Unix()
 	} // otherwise the old certificate stays valid until the new one is used, since the answer may be lost
-	if answer.Pattern, err = d.Pattern(); err != nil {
+	if resp.Pattern, err = reg.Pattern(); err != nil {
 		return err
 	}
-	if len(answer.Pattern.Shared) > sharedLimit {
-		answer.Pattern.Shared = ""
+	if len(resp.Pattern.Shared) > sharedLimit {
+		resp.Pattern.Shared = ""
 	}
-	answer.Certificate, answer.CA = string(cert), string(ca.PEM())
+	resp.Certificate, resp.CA = string(cert), string(ca.PEM())
 	if len(r.Certificate) > 0 {
-		return asRefusal(d.Roster.Join(ctx, r.Member))
+		return asJoinError(reg.Roster.Join(ctx, r.Member))
 	}
-	return asRefusal(d.Roster.Redeem(ctx, r.Secret, r.Member))
+	return asJoinError(reg.Roster.Redeem(ctx, r.Secret, r.Member))
 }
 
 // redirect returns the refusal of a member without the CA key, which says where to join instead.
-func (d *Registrar) redirect(ctx context.Context) error {
-	if d.Signers == nil {
+func (reg *Registrar) redirect(ctx context.Context) error {
+	if reg.Signers == nil {
 		return refuse("%s: join through another member; the token is still valid", NoKey)
 	}
-	if names := d.Signers(ctx); len(names) > 0 {
-		return refuse("%s: use --join %s (%s); the token is still valid", NoKey, d.Roster.Members()[names[0]], names[0])
+	if names := reg.Signers(ctx); len(names) > 0 {
+		return refuse("%s: use --join %s (%s); the token is still valid", NoKey, reg.Roster.Members()[names[0]], names[0])
 	}
 	return refuse("%s, and no other running member has one. Copy ca.key to a member, set cluster.tls.ca_key and restart it. "+
 		"If the key is lost, remove the dead nodes (quorumta cluster remove NODE), create a new CA (quorumta cluster certificate rotate), "+
 		"then get a new token and join through the member that created the CA", NoKey)
 }
 
-// asRefusal passes a cluster error on to the joining node, which either is authenticated or learns only that
+// asJoinError passes a cluster error on to the joining node, which either is authenticated or learns only that
 // its token is invalid.
-func asRefusal(err error) error {
+func asJoinError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return refusal{err.Error()}
+	return joinError{err.Error()}
 }
 
 // firstFreeName returns the first of n1, n2, … that no member uses.
 func firstFreeName(members map[string]string) string {
 	for i := 1; ; i++ {
 		name := "n" + strconv.Itoa(i)
-		if _, taken := members[name]; !taken {
+		if _, exists := members[name]; !exists {
 			return name
 		}
 	}

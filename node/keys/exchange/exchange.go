@@ -116,17 +116,17 @@ func (e *Exchange) nextHosts() []string {
 }
 
 // missingHosts returns the node's hosts that its current certificate does not cover.
-func (e *Exchange) missingHosts() (some []string) {
+func (e *Exchange) missingHosts() (missing []string) {
 	m, known := e.Node.Map(), certificateHosts(e.Shown())
 	for _, host := range e.Hosts {
 		if ip, err := netip.ParseAddr(host); err == nil {
 			host = ip.Unmap().WithZone("").String()
 		}
 		if host != "" && !slices.Contains(known, host) && !impersonatesOther(m, e.Node.Name(), host) {
-			some, known = append(some, host), append(known, host)
+			missing, known = append(missing, host), append(known, host)
 		}
 	}
-	return some
+	return missing
 }
 
 // certificateHosts returns the DNS names and IP addresses in a certificate.
@@ -160,11 +160,11 @@ func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 	if err != nil {
 		return nil, err
 	}
-	both := append(slices.Clone(old), ca.DER())
-	if len(both) > 3 {
-		both = both[len(both)-3:] // left by interrupted rotations; the newest are in use
+	combined := append(slices.Clone(old), ca.DER())
+	if len(combined) > 3 {
+		combined = combined[len(combined)-3:] // left by interrupted rotations; the newest are in use
 	}
-	if err := e.Node.Trust(ctx, before.Authorities, both); err != nil {
+	if err := e.Node.Trust(ctx, before.Authorities, combined); err != nil {
 		return nil, fmt.Errorf("cannot add the new CA to the cluster's trusted CAs: %w", err)
 	}
 	out, err := e.reissueAll(ctx, ca, members)
@@ -174,7 +174,7 @@ func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w; both the old and the new CA remain trusted: run the rotation again", err)
 	}
-	if err := e.Node.Trust(ctx, both, [][]byte{ca.DER()}); err != nil {
+	if err := e.Node.Trust(ctx, combined, [][]byte{ca.DER()}); err != nil {
 		return nil, fmt.Errorf("every member has its new certificate, but the old CA is still trusted (%w); run the rotation again", err)
 	}
 	return out, nil
@@ -203,12 +203,12 @@ func (e *Exchange) reissueAll(ctx context.Context, ca *authority.Authority, memb
 	if err != nil {
 		return nil, err
 	}
-	asked := make([]beginResponse, len(members))
+	responses := make([]beginResponse, len(members))
 	for i, x := range members {
-		if asked[i], err = e.beginOnMember(ctx, x.Name, ca.DER()); err != nil {
+		if responses[i], err = e.beginOnMember(ctx, x.Name, ca.DER()); err != nil {
 			return nil, fmt.Errorf("%s failed to start the rotation: %w", x.Name, err)
 		}
-		if asked[i].Signs {
+		if responses[i].Signs {
 			out.Signers = append(out.Signers, x.Name)
 		}
 	}
@@ -216,11 +216,11 @@ func (e *Exchange) reissueAll(ctx context.Context, ca *authority.Authority, memb
 		out.Signers = []string{e.Node.Name()}
 	}
 	for i, x := range members {
-		public, err := x509.ParsePKIXPublicKey(asked[i].Key)
+		public, err := x509.ParsePKIXPublicKey(responses[i].Key)
 		if err != nil {
 			return nil, fmt.Errorf("cannot parse the public key that node %s sent: %w", x.Name, err)
 		}
-		cert, err := ca.Sign(public, e.Node.Map().Renewal(x), asked[i].Hosts, e.Node.Now())
+		cert, err := ca.Sign(public, e.Node.Map().Renewal(x), responses[i].Hosts, e.Node.Now())
 		if err != nil {
 			return nil, err
 		}
@@ -264,8 +264,8 @@ func (e *Exchange) beginOnMember(ctx context.Context, name string, ca []byte) (b
 }
 
 // call makes a JSON RPC to a member.
-func (e *Exchange) call(ctx context.Context, node, method string, request, answer any) error {
-	return jsoncall.Call(e.Node.Call).Do(ctx, node, method, request, answer)
+func (e *Exchange) call(ctx context.Context, node, method string, request, resp any) error {
+	return jsoncall.Call(e.Node.Call).Do(ctx, node, method, request, resp)
 }
 
 // CA returns the newest trusted CA certificate in PEM.

@@ -111,8 +111,8 @@ func (e *Exchange) Keep(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		shown := e.Shown()
-		if !Due(shown, e.Node.Now()) && len(e.missingHosts()) == 0 {
+		presented := e.Shown()
+		if !Due(presented, e.Node.Now()) && len(e.missingHosts()) == 0 {
 			retryAt, pause = time.Time{}, checkInterval
 			continue
 		}
@@ -120,7 +120,7 @@ func (e *Exchange) Keep(ctx context.Context) error {
 			continue
 		}
 		if _, err := e.renewLocally(ctx); err != nil && ctx.Err() == nil {
-			e.Log.Warn("failed to renew the node's certificate; retrying", "expires", shown.NotAfter, "after", pause.String(), "error", err)
+			e.Log.Warn("failed to renew the node's certificate; retrying", "expires", presented.NotAfter, "after", pause.String(), "error", err)
 		}
 		retryAt, pause = time.Now().Add(pause-checkInterval/2), min(2*pause, longestPause)
 	}
@@ -205,7 +205,7 @@ func (e *Exchange) handleCertify(_ context.Context, from string, body []byte) ([
 		return nil, fmt.Errorf("cannot parse the node's public key: %w", err)
 	}
 	m := e.Node.Map()
-	who, has := m.Member(from)
+	member, has := m.Member(from)
 	if !has {
 		return nil, fmt.Errorf("cannot issue a certificate to %s, which is not a member of the cluster", from)
 	}
@@ -217,7 +217,7 @@ func (e *Exchange) handleCertify(_ context.Context, from string, body []byte) ([
 		return nil, err
 	}
 	own := slices.DeleteFunc(c.Hosts, func(host string) bool { return impersonatesOther(m, from, host) })
-	cert, err := ca.Sign(public, m.Renewal(who), own, e.Node.Now())
+	cert, err := ca.Sign(public, m.Renewal(member), own, e.Node.Now())
 	if err != nil {
 		return nil, err
 	}

@@ -16,10 +16,10 @@ var ErrNothing = errors.New("nothing to install: the node's certificate files ar
 // data directory. It returns the files written. It can be repeated after an interruption, and is safe while
 // the node runs.
 func (r *Ring) Install(certFile, keyFile string) (written []string, err error) {
-	if r.given == nil {
+	if r.issued == nil {
 		return nil, ErrNothing
 	}
-	g := r.given
+	g := r.issued
 	type file struct {
 		path, text string
 		mode       fs.FileMode
@@ -54,12 +54,12 @@ func (r *Ring) Install(certFile, keyFile string) (written []string, err error) {
 // Finish completes an interrupted Install, which leaves a mismatched certificate and key that prevent startup.
 // It reports whether it did.
 func (r *Ring) Finish(certFile, keyFile string) bool {
-	if r.given == nil {
+	if r.issued == nil {
 		return false
 	}
 	cert, _ := os.ReadFile(certFile) // an unreadable file simply does not match
 	key, _ := os.ReadFile(keyFile)
-	if string(cert) != r.given.Certificate && string(key) != r.given.Key {
+	if string(cert) != r.issued.Certificate && string(key) != r.issued.Key {
 		return false
 	}
 	_, err := r.Install(certFile, keyFile)

@@ -30,10 +30,10 @@ type Ring struct {
 	// caFile and keyFile are the configured CA and its key. keyFile is "" if the node does not sign.
 	caFile, keyFile string
 
-	keeping sync.Mutex // held while File is written
+	writeMu sync.Mutex // held while File is written
 
 	mu      sync.Mutex         // guards the rest
-	given   *issuedCredentials // nil if the cluster has issued nothing
+	issued  *issuedCredentials // nil if the cluster has issued nothing
 	next    *ecdsa.PrivateKey
 	current [sha256.Size]byte // hash of the configured certificate
 }
@@ -69,7 +69,7 @@ func Open(data, caFile, keyFile string) (*Ring, error) {
 	if err != nil {
 		return r, fmt.Errorf("cannot read the cluster-issued certificate in %s: %w: %w", r.path, ErrDamaged, err)
 	}
-	r.given = g
+	r.issued = g
 	return r, nil
 }
 
@@ -82,10 +82,10 @@ func parseCredentials(text []byte) (*issuedCredentials, error) {
 	return g, g.parseKeyPair()
 }
 
-// parseKeyPair sets g.pair from the PEM fields.
-func (g *issuedCredentials) parseKeyPair() error {
-	pair, err := tls.X509KeyPair([]byte(g.Certificate), []byte(g.Key))
-	g.pair = &pair
+// parseKeyPair sets c.pair from the PEM fields.
+func (c *issuedCredentials) parseKeyPair() error {
+	pair, err := tls.X509KeyPair([]byte(c.Certificate), []byte(c.Key))
+	c.pair = &pair
 	return err
 }
 
@@ -104,8 +104,8 @@ func (r *Ring) InPlaceOf(configured *tls.Certificate) *tls.Certificate {
 // activeLocked returns the issued credentials if they replace the currently configured certificate, and
 // otherwise nil.
 func (r *Ring) activeLocked() *issuedCredentials {
-	if r.given != nil && string(r.given.Replaces) == string(r.current[:]) {
-		return r.given
+	if r.issued != nil && string(r.issued.Replaces) == string(r.current[:]) {
+		return r.issued
 	}
 	return nil
 }
@@ -128,11 +128,11 @@ func (r *Ring) Signer() (*authority.Authority, error) {
 	r.mu.Lock()
 	g := r.activeLocked()
 	r.mu.Unlock()
-	given := g != nil && g.CA != ""
+	hasIssuedCA := g != nil && g.CA != ""
 	switch {
-	case given && g.CAKey != "":
+	case hasIssuedCA && g.CAKey != "":
 		return authority.Parse([]byte(g.CA), []byte(g.CAKey))
-	case given || r.keyFile == "":
+	case hasIssuedCA || r.keyFile == "":
 		return nil, ErrNoKey
 	}
 	return authority.Load(r.caFile, r.keyFile)
@@ -153,8 +153,8 @@ func (r *Ring) Begin() ([]byte, error) {
 // Adopt activates a certificate for the key from Begin, with its CA and, if the node is to sign, the CA key,
 // all in PEM. They are durable when it returns nil.
 func (r *Ring) Adopt(cert, ca, caKey string) error {
-	r.keeping.Lock()
-	defer r.keeping.Unlock()
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
 	r.mu.Lock()
 	next, current := r.next, r.current
 	r.mu.Unlock()
@@ -167,7 +167,7 @@ func (r *Ring) Adopt(cert, ca, caKey string) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.given, r.next = g, nil
+	r.issued, r.next = g, nil
 	return nil
 }
 

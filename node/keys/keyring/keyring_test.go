@@ -111,7 +111,7 @@ func TestRenewedCertificateIsUsedAndInstalled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shown := r.InPlaceOf(&configured)
+	presented := r.InPlaceOf(&configured)
 	key, err := authority.NewKey()
 	if err != nil {
 		t.Fatal(err)
@@ -121,13 +121,13 @@ func TestRenewedCertificateIsUsedAndInstalled(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, foreign, _ := issued(t)
-	if err := r.Renew(shown.Leaf, key, string(cert), string(foreign.PEM())); !errors.Is(err, ErrChanged) {
+	if err := r.Renew(presented.Leaf, key, string(cert), string(foreign.PEM())); !errors.Is(err, ErrChanged) {
 		t.Errorf("Renew() with another CA = %v, want ErrChanged", err)
 	}
-	if err := r.Renew(shown.Leaf, key, string(cert), string(ca.PEM())); err != nil {
+	if err := r.Renew(presented.Leaf, key, string(cert), string(ca.PEM())); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.Renew(shown.Leaf, key, string(cert), string(ca.PEM())); !errors.Is(err, ErrChanged) {
+	if err := r.Renew(presented.Leaf, key, string(cert), string(ca.PEM())); !errors.Is(err, ErrChanged) {
 		t.Errorf("Renew() of a superseded certificate = %v, want ErrChanged", err)
 	}
 	if r, err = Open(data, filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.key")); err != nil {

@@ -17,8 +17,8 @@ var ErrChanged = errors.New("the node's certificate changed during the renewal")
 // Renew replaces old, which must be the active certificate, with cert (PEM) for key. ca (PEM) must be the
 // current CA, whose key is kept. The change is durable when Renew returns nil.
 func (r *Ring) Renew(old *x509.Certificate, key *ecdsa.PrivateKey, cert, ca string) error {
-	r.keeping.Lock()
-	defer r.keeping.Unlock()
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
 	r.mu.Lock()
 	before, current := r.activeLocked(), r.current
 	r.mu.Unlock()
@@ -40,29 +40,29 @@ func (r *Ring) Renew(old *x509.Certificate, key *ecdsa.PrivateKey, cert, ca stri
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.given = g
+	r.issued = g
 	return nil
 }
 
 // InstallRenewed is Install after a renewal. It does nothing after a CA rotation, whose installation is left
 // to an operator.
 func (r *Ring) InstallRenewed(certFile, keyFile string) error {
-	r.keeping.Lock()
-	defer r.keeping.Unlock()
-	if r.given == nil || r.given.CA != "" {
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
+	if r.issued == nil || r.issued.CA != "" {
 		return nil
 	}
 	_, err := r.Install(certFile, keyFile)
 	return err
 }
 
-// isCurrentCA reports whether ca equals given, or the configured CA if given is empty.
-func (r *Ring) isCurrentCA(given, ca string) (bool, error) {
+// isCurrentCA reports whether ca equals issuedCA, or the configured CA if issuedCA is empty.
+func (r *Ring) isCurrentCA(issuedCA, ca string) (bool, error) {
 	block, _ := pem.Decode([]byte(ca))
 	if block == nil {
 		return false, errors.New("the renewal returned a CA certificate that is not valid PEM")
 	}
-	if own, _ := pem.Decode([]byte(given)); own != nil {
+	if own, _ := pem.Decode([]byte(issuedCA)); own != nil {
 		return bytes.Equal(own.Bytes, block.Bytes), nil
 	}
 	own, err := authority.ReadCertificate(r.caFile)

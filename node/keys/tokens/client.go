@@ -21,14 +21,14 @@ const (
 	// interval while waiting for another node or after an error, and the minimum time between two tokens.
 	checkInterval = 10 * time.Second
 	pollInterval  = time.Second
-	// A turn is respected for turnTime. Its request starts within turnStart or not at all.
-	turnStart = 10 * time.Second
-	turnTime  = turnStart + oauth.Timeout + 5*time.Second
-	// After a failed request all nodes back off exponentially from firstPause to longestPause. As the token
-	// nears expiry the pause shrinks again, down to lastPause.
-	firstPause   = time.Second
-	lastPause    = 5 * time.Second
-	longestPause = time.Minute
+	// A lease is respected for leaseDuration. Its request starts within leaseStartWindow or not at all.
+	leaseStartWindow = 10 * time.Second
+	leaseDuration    = leaseStartWindow + oauth.Timeout + 5*time.Second
+	// After a failed request all nodes back off exponentially from minBackoff to maxBackoff. As the token
+	// nears expiry the pause shrinks again, down to expiryBackoff.
+	minBackoff    = time.Second
+	expiryBackoff = 5 * time.Second
+	maxBackoff    = time.Minute
 	// retestInterval is how often a node retries changed credentials that have failed while others' work.
 	retestInterval = 5 * time.Minute
 	// logDelay is how long an error from the cluster must persist to be logged. A restarted node cannot read
@@ -43,8 +43,8 @@ type status struct {
 	// record comes from the store with this name.
 	record
 	store string
-	// unreadable is the error from the client's files, and trouble the error from the cluster.
-	unreadable, trouble error
+	// unreadable is the error from the client's files, and lastErr the error from the cluster.
+	unreadable, lastErr error
 	// rejected is the Serial of a token that a next hop rejected on this node. retry skips the backoff.
 	rejected uint64
 	retry    bool
@@ -55,7 +55,7 @@ type status struct {
 
 // problem returns why the token cannot be renewed, or "".
 func (s *status) problem() string {
-	if err := cmp.Or(s.unreadable, s.trouble); err != nil {
+	if err := cmp.Or(s.unreadable, s.lastErr); err != nil {
 		return err.Error()
 	}
 	return cmp.Or(s.Error, s.testError)
@@ -68,11 +68,11 @@ type client struct {
 	settings oauth.Client
 	wake     chan struct{}
 
-	// store, turn and turnAt belong to run. store is nil until the files have been read. turn is the unused
-	// turn last requested, at turnAt.
-	store  *store
-	turn   turn
-	turnAt time.Time
+	// store, lease and leaseAt belong to run. store is nil until the files have been read. lease is the unused
+	// lease last requested, at leaseAt.
+	store   *store
+	lease   lease
+	leaseAt time.Time
 	// digest and testAt also belong to run. digest identifies the credentials last read. Unless they are known
 	// to work, testAt is when to request a token with them; otherwise it is zero.
 	digest string
@@ -96,17 +96,17 @@ func (c *client) run(ctx context.Context) {
 	var failingSince time.Time
 	logged := false
 	for ctx.Err() == nil {
-		changed, began := c.o.Cluster.MapChanged(), time.Now()
+		changed, start := c.o.Cluster.MapChanged(), time.Now()
 		wait, err := c.step(ctx, work)
 		if errors.Is(err, cluster.ErrOvertaken) {
 			err = nil // another node was faster
 		}
-		c.updateStatus(func(s *status) { s.trouble = err })
+		c.updateStatus(func(s *status) { s.lastErr = err })
 		switch {
 		case err == nil, errors.Is(err, control.ErrFounding):
 			failingSince, logged = time.Time{}, false
 		case failingSince.IsZero():
-			failingSince = began
+			failingSince = start
 		case !logged && time.Since(failingSince) >= logDelay && ctx.Err() == nil:
 			c.o.Log.Warn("OAuth token renewal is temporarily unavailable", "token", c.name, "error", err)
 			logged = true
@@ -145,8 +145,8 @@ func (c *client) step(ctx, work context.Context) (wait time.Duration, err error)
 		return pollInterval, nil
 	}
 	c.scheduleTest(credentials.Digest())
-	if (c.turn != turn{}) && c.turn == c.store.committed.Turn && time.Since(c.turnAt) < turnStart {
-		c.turn = turn{}
+	if (c.lease != lease{}) && c.lease == c.store.committed.Turn && time.Since(c.leaseAt) < leaseStartWindow {
+		c.lease = lease{}
 		result := c.requestToken(work, credentials)
 		c.finishTest(result.Error)
 		c.store.stageResult(result)
@@ -159,7 +159,7 @@ func (c *client) step(ctx, work context.Context) (wait time.Duration, err error)
 	if wait := c.untilDue(&r, s.retry); wait > 0 {
 		return wait, nil
 	}
-	return pollInterval, c.takeTurn(ctx, r)
+	return pollInterval, c.acquireLease(ctx, r)
 }
 
 // scheduleTest makes the token due if the credentials have changed, so that a mistake is reported while the old
@@ -208,15 +208,15 @@ func (c *client) publish() {
 func (c *client) untilDue(r *record, retry bool) time.Duration {
 	age, now := time.Since(c.store.seen), c.o.Now()
 	switch {
-	case r.Turn != turn{}:
+	case r.Turn != lease{}:
 		// A node that seems dead may only be slow, and a refresh token may be single-use. Take over its turn
 		// early only if mail would otherwise be delayed.
-		urgent := r.Rejected || r.Expires.Sub(now) < 2*turnTime
+		urgent := r.Rejected || r.Expires.Sub(now) < 2*leaseDuration
 		restarted := r.Turn.Node == c.o.Name && r.Turn.Process != c.process
-		if restarted || r.Turn == c.turn || urgent && r.Turn.Node != c.o.Name && !c.o.Alive(r.Turn.Node) {
+		if restarted || r.Turn == c.lease || urgent && r.Turn.Node != c.o.Name && !c.o.Alive(r.Turn.Node) {
 			return 0
 		}
-		return min(turnTime-age, pollInterval)
+		return min(leaseDuration-age, pollInterval)
 	case r.Error != "" && retry:
 		return 0
 	case r.Error != "" && r.FailedAt == c.o.Name:
@@ -231,16 +231,16 @@ func (c *client) untilDue(r *record, retry bool) time.Duration {
 	return max(half-max(now.Sub(r.Requested), age), pollInterval-age)
 }
 
-// takeTurn tries to write this node's turn into the record. The next step sees whether it won.
-func (c *client) takeTurn(ctx context.Context, r record) error {
+// acquireLease tries to write this node's turn into the record. The next step sees whether it won.
+func (c *client) acquireLease(ctx context.Context, r record) error {
 	if err := c.o.Cluster.Map().MayKeep(); err != nil {
 		return err
 	}
 	// The last requested turn may be committed but not yet visible in the map.
-	if c.turn == (turn{}) || c.turn == r.Turn || time.Since(c.turnAt) >= turnStart {
-		c.turn, c.turnAt = turn{Node: c.o.Name, Process: c.process, ID: rand.Text()}, time.Now()
+	if c.lease == (lease{}) || c.lease == r.Turn || time.Since(c.leaseAt) >= leaseStartWindow {
+		c.lease, c.leaseAt = lease{Node: c.o.Name, Process: c.process, ID: rand.Text()}, time.Now()
 	}
-	r.Turn = c.turn
+	r.Turn = c.lease
 	c.updateStatus(func(s *status) { s.retry = false })
 	return c.store.write(ctx, r)
 }
@@ -267,14 +267,14 @@ func (c *client) requestToken(ctx context.Context, credentials *oauth.Credential
 	if r.Refresh != token.Refresh {
 		r.Serial, r.Refresh = r.Serial+1, token.Refresh
 	}
-	r.Pause = min(firstPause<<min(r.Failures, 10), longestPause)
+	r.Pause = min(minBackoff<<min(r.Failures, 10), maxBackoff)
 	if left := r.Expires.Sub(c.o.Now()); left > 0 {
-		r.Pause = min(r.Pause, max(left/4, lastPause))
+		r.Pause = min(r.Pause, max(left/4, expiryBackoff))
 	}
 	if failure := new(oauth.Error); errors.As(err, &failure) {
 		r.Pause = max(r.Pause, failure.RetryAfter)
 	}
-	r.Error, r.FailedAt, r.Failures, r.Turn = err.Error(), c.o.Name, r.Failures+1, turn{}
+	r.Error, r.FailedAt, r.Failures, r.Turn = err.Error(), c.o.Name, r.Failures+1, lease{}
 	c.o.Log.Error("failed to renew OAuth token; mail will be deferred once the current token expires",
 		"token", c.name, "expires", r.Expires, "again_after", r.Pause.String(), "error", err)
 	return r

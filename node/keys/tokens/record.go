@@ -37,11 +37,11 @@ type record struct {
 	Failures int           `json:"failures,omitempty"`
 	Pause    time.Duration `json:"pause,omitempty"`
 	// Turn identifies the request in progress.
-	Turn turn `json:"turn,omitzero"`
+	Turn lease `json:"turn,omitzero"`
 }
 
-// turn is the right to make one request.
-type turn struct {
+// lease is the right to make one request.
+type lease struct {
 	Node    string `json:"node"`
 	Process string `json:"process"`
 	ID      string `json:"id"`
@@ -58,7 +58,7 @@ type store struct {
 	seen      time.Time
 	// unsaved is the result of this node's request in the turn unsavedIn, until the cluster has stored it.
 	unsaved   *record
-	unsavedIn turn
+	unsavedIn lease
 }
 
 // openStore returns a store, with any unsaved result that an earlier run left on disk.
@@ -138,7 +138,7 @@ func (s *store) stageResult(r record) {
 // save stores the staged result in the cluster. New tokens replace older ones regardless of whose turn it is,
 // since the refresh token may be the only valid one. A failure is stored only during its own turn.
 func (s *store) save(ctx context.Context) error {
-	if s.unsaved.Serial > s.committed.Serial || s.unsavedIn != (turn{}) && s.unsavedIn == s.committed.Turn {
+	if s.unsaved.Serial > s.committed.Serial || s.unsavedIn != (lease{}) && s.unsavedIn == s.committed.Turn {
 		if err := s.write(ctx, *s.unsaved); err != nil {
 			return err
 		}

@@ -131,10 +131,10 @@ func (b *fixture) requireValidTokenFor(d time.Duration, keepers ...*Keeper) {
 	}
 }
 
-func (b *fixture) requests(least, most int) {
+func (b *fixture) requests(minimum, maximum int) {
 	b.t.Helper()
-	if forms, granted := b.server.Requests(); len(forms) < least || len(forms) > most {
-		b.t.Errorf("%d requests, %d granted; want %d to %d", len(forms), granted, least, most)
+	if forms, granted := b.server.Requests(); len(forms) < minimum || len(forms) > maximum {
+		b.t.Errorf("%d requests, %d granted; want %d to %d", len(forms), granted, minimum, maximum)
 	}
 }
 
@@ -181,13 +181,13 @@ func TestTokenServerOutageIsSurvived(t *testing.T) {
 				}
 			}
 			time.Sleep(20 * time.Second)
-			began := time.Now()
-			if _, err := one.Token(t.Context(), "out"); err == nil || !strings.Contains(err.Error(), want) || time.Since(began) > 0 {
-				t.Errorf("Token() after expiry = %v after %v, want the renewal error immediately", err, time.Since(began))
+			start := time.Now()
+			if _, err := one.Token(t.Context(), "out"); err == nil || !strings.Contains(err.Error(), want) || time.Since(start) > 0 {
+				t.Errorf("Token() after expiry = %v after %v, want the renewal error immediately", err, time.Since(start))
 			}
 			b.requests(4, 20)
 			b.server.Break(nil)
-			time.Sleep(longestPause + oauth.Timeout)
+			time.Sleep(maxBackoff + oauth.Timeout)
 			b.requireValidToken(one, two)
 			if list := two.List(); list[0].Error != "" {
 				t.Errorf("List() = %+v, want no error", list)
@@ -235,7 +235,7 @@ func TestRenewalFailsOverAfterNodeDies(t *testing.T) {
 			if err := s.read(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			s.committed.Turn, s.committed.Rejected = turn{Node: "n1", Process: "gone", ID: "x"}, urgent
+			s.committed.Turn, s.committed.Rejected = lease{Node: "n1", Process: "gone", ID: "x"}, urgent
 			if err := s.write(t.Context(), s.committed); err != nil {
 				t.Fatal(err)
 			}
@@ -245,7 +245,7 @@ func TestRenewalFailsOverAfterNodeDies(t *testing.T) {
 			if renewed := b.requireValidToken(k) != old; renewed != urgent {
 				t.Errorf("with urgent = %v, renewed after 20 s = %v; want them equal", urgent, renewed)
 			}
-			b.requireValidTokenFor(turnTime, k)
+			b.requireValidTokenFor(leaseDuration, k)
 			b.requests(2, 2)
 		})
 	}

@@ -122,8 +122,8 @@ func (f *Fields) Refuse(err error) {
 }
 
 // failMalformed stops decoding with an ErrMalformed about field n.
-func (f *Fields) failMalformed(n Number, what string) {
-	f.Refuse(fmt.Errorf("%w: field %d %s", ErrMalformed, n, what))
+func (f *Fields) failMalformed(n Number, problem string) {
+	f.Refuse(fmt.Errorf("%w: field %d %s", ErrMalformed, n, problem))
 }
 
 // checkEnd fails decoding if any input is left.

@@ -194,8 +194,8 @@ func TestMalformedInputIsRejected(t *testing.T) {
 	number := func(n Number, x uint64) []byte { return protowire.AppendVarint(tag(n, protowire.VarintType), x) }
 	bytesOf := func(n Number, b ...byte) []byte { return protowire.AppendBytes(tag(n, protowire.BytesType), b) }
 	for _, c := range []struct {
-		b    []byte
-		says string
+		b        []byte
+		wantText string
 	}{
 		{number(2, 1<<32), "field 2 has a value of more than 32 bits"},
 		{number(5, 256), "field 5 has an unknown value"},
@@ -217,8 +217,8 @@ func TestMalformedInputIsRejected(t *testing.T) {
 	} {
 		var v everything
 		err := Decode(c.b, &v, describeOptional)
-		if !errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("Decode(%x) = %v, want %q", c.b, err, c.says)
+		if !errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), c.wantText) {
+			t.Errorf("Decode(%x) = %v, want %q", c.b, err, c.wantText)
 		}
 	}
 }

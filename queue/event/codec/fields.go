@@ -216,8 +216,8 @@ func Strings[T ~string | ~[]byte](f *Fields, n Number, v *[]T) {
 		}
 		return
 	}
-	if ahead := f.countRepeated(n); ahead > 0 {
-		*v = make([]T, 0, ahead)
+	if count := f.countRepeated(n); count > 0 {
+		*v = make([]T, 0, count)
 	}
 	for f.consumeTag(n, protowire.BytesType) {
 		if s := f.readLengthPrefixed(n); f.err == nil {
@@ -278,8 +278,8 @@ func (f *Fields) Always(n Number, describe func(*Fields)) bool {
 // List encodes or decodes a list of structs, including empty ones.
 func List[T any](f *Fields, n Number, v *[]T, describe func(*Fields, *T)) {
 	if f.reading {
-		if ahead := f.countRepeated(n); ahead > 0 {
-			*v = make([]T, 0, ahead)
+		if count := f.countRepeated(n); count > 0 {
+			*v = make([]T, 0, count)
 		}
 		for f.consumeTag(n, protowire.BytesType) {
 			body := f.readLengthPrefixed(n)

@@ -23,7 +23,7 @@ var messages = flag.Int("messages", 100_000, "how many messages BenchmarkFind ha
 // fill indexes count delivered messages, one per millisecond.
 func fill(b *testing.B, s *shard, count int) {
 	at := time.Now().Add(-time.Duration(count) * time.Millisecond)
-	born := &event.Accepted{Client: event.Client{IP: "192.0.2.1", Helo: "app1.shop.example", Login: "shop"},
+	accepted := &event.Accepted{Client: event.Client{IP: "192.0.2.1", Helo: "app1.shop.example", Login: "shop"},
 		Envelope: mail.Envelope{From: mail.Address{Local: "billing", Domain: "shop.example"}, Recipients: make([]mail.Recipient, 1)}}
 	sent := &event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Number: 1, IP: "192.0.2.7", Reply: mail.Reply{Code: 250, Enhanced: "2.0.0"}}}
 	s.mu.Lock()
@@ -31,10 +31,10 @@ func fill(b *testing.B, s *shard, count int) {
 	for n := range count {
 		at = at.Add(time.Millisecond)
 		id := mail.NewMessageID(at, 1, [5]byte{byte(n >> 16), byte(n >> 8), byte(n)})
-		born.ID, born.Subject, born.HeaderID = id, fmt.Sprint("Invoice ", n), fmt.Sprintf("<inv-%d@shop.example>", n)
-		born.Envelope.Recipients[0].Address = mail.Address{Local: fmt.Sprint("customer", n/3), Domain: fmt.Sprintf("d%d.example", n%5000)}
+		accepted.ID, accepted.Subject, accepted.HeaderID = id, fmt.Sprint("Invoice ", n), fmt.Sprintf("<inv-%d@shop.example>", n)
+		accepted.Envelope.Recipients[0].Address = mail.Address{Local: fmt.Sprint("customer", n/3), Domain: fmt.Sprintf("d%d.example", n%5000)}
 		sent.Attempt.Host, sent.Attempt.Reply.Text = fmt.Sprintf("mx.d%d.example", n%5000), fmt.Sprintf("Ok: queued as 4X%xyZ", n)
-		for _, e := range []event.Event{born, sent} {
+		for _, e := range []event.Event{accepted, sent} {
 			if err := s.indexRecords([]state.Record{{ID: id, At: at, Event: e}}, nil); err != nil {
 				b.Fatal(err)
 			}
@@ -76,9 +76,9 @@ func BenchmarkFind(b *testing.B) {
 		}
 		time.Sleep(time.Millisecond)
 	}
-	began := time.Now()
+	start := time.Now()
 	fill(b, x.shard(1), *messages)
-	b.Logf("%d messages in %v", *messages, time.Since(began))
+	b.Logf("%d messages in %v", *messages, time.Since(start))
 	for _, typed := range []string{"customer77@d231.example", "<inv-777@shop.example>", "4X309yZ", `subject:"invoice 777"`, "to:d77.example subject:77"} {
 		b.Run(typed, func(b *testing.B) {
 			for range b.N {

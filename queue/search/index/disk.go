@@ -55,39 +55,39 @@ type output struct {
 }
 
 // Write implements vfs.File.
-func (w output) Write(p []byte) (int, error) {
-	_, err := w.File.Write(p)
-	w.failed(err)
+func (o output) Write(p []byte) (int, error) {
+	_, err := o.File.Write(p)
+	o.failed(err)
 	return len(p), nil
 }
 
 // Sync implements vfs.File.
-func (w output) Sync() error {
-	w.failed(w.File.Sync())
+func (o output) Sync() error {
+	o.failed(o.File.Sync())
 	return nil
 }
 
 // SyncData implements vfs.File.
-func (w output) SyncData() error {
-	w.failed(w.File.SyncData())
+func (o output) SyncData() error {
+	o.failed(o.File.SyncData())
 	return nil
 }
 
 // SyncTo implements vfs.File.
-func (w output) SyncTo(length int64) (bool, error) {
-	full, err := w.File.SyncTo(length)
-	w.failed(err)
+func (o output) SyncTo(length int64) (bool, error) {
+	full, err := o.File.SyncTo(length)
+	o.failed(err)
 	return full, nil
 }
 
 // Preallocate implements vfs.File.
-func (w output) Preallocate(offset, length int64) error {
-	w.failed(w.File.Preallocate(offset, length))
+func (o output) Preallocate(offset, length int64) error {
+	o.failed(o.File.Preallocate(offset, length))
 	return nil
 }
 
 // Close implements vfs.File.
-func (w output) Close() error {
-	w.failed(w.File.Close())
+func (o output) Close() error {
+	o.failed(o.File.Close())
 	return nil
 }

@@ -77,19 +77,19 @@ func (x *Index) Find(id uint16, clauses []Clause, open int, from time.Time, befo
 // find returns the messages of the in-memory segment that match c.
 func (b *builder) find(c Clause) set {
 	found := newSet(b.count())
-	for i, marks := range c.Marks {
-		some := newSet(b.count())
+	for i, hashes := range c.Marks {
+		matches := newSet(b.count())
 		for _, p := range b.postings {
-			for _, mark := range marks {
-				if markOf(p) == markOf(mark) {
-					some.add(uint16(p))
+			for _, hash := range hashes {
+				if hashOf(p) == hashOf(hash) {
+					matches.add(uint16(p))
 				}
 			}
 		}
 		if i == 0 {
-			found = some
+			found = matches
 		}
-		found.intersect(some)
+		found.intersect(matches)
 	}
 	return found
 }
@@ -217,16 +217,16 @@ func (w *Walk) hits(seg segment) (set, error) {
 	}
 	wanted[seg.number] = seg
 	var day map[uint32]set
-	for i, marks := range w.clause.Marks {
-		some, err := w.matchAny(seg.day, marks, wanted)
+	for i, hashes := range w.clause.Marks {
+		matches, err := w.matchAny(seg.day, hashes, wanted)
 		if err != nil {
 			return nil, err
 		}
 		if i == 0 {
-			day = some
+			day = matches
 		}
 		for number, hits := range day {
-			if hits.intersect(some[number]); hits.count() == 0 {
+			if hits.intersect(matches[number]); hits.count() == 0 {
 				delete(day, number)
 			}
 		}
@@ -240,15 +240,15 @@ func (w *Walk) hits(seg segment) (set, error) {
 	return day[seg.number], nil
 }
 
-// matchAny returns, by segment number, the messages in a day's wanted segments that have any of the marks.
-func (w *Walk) matchAny(day uint32, marks []uint64, wanted map[uint32]segment) (map[uint32]set, error) {
+// matchAny returns, by segment number, the messages in a day's wanted segments that have any of the hashes.
+func (w *Walk) matchAny(day uint32, hashes []uint64, wanted map[uint32]segment) (map[uint32]set, error) {
 	found := map[uint32]set{}
-	for _, mark := range marks {
+	for _, hash := range hashes {
 		read := map[uint16]bool{}
 		for _, seg := range wanted {
-			if begin := bucketPrefix(mark, seg.bits); !read[begin] {
+			if begin := bucketPrefix(hash, seg.bits); !read[begin] {
 				read[begin] = true
-				if err := w.scanBuckets(day, begin, mark, wanted, found); err != nil {
+				if err := w.scanBuckets(day, begin, hash, wanted, found); err != nil {
 					return nil, err
 				}
 			}
@@ -257,8 +257,8 @@ func (w *Walk) matchAny(day uint32, marks []uint64, wanted map[uint32]segment) (
 	return found, nil
 }
 
-// scanBuckets reads a day's buckets with the prefix begin, and adds the messages that have mark to into.
-func (w *Walk) scanBuckets(day uint32, begin uint16, mark uint64, wanted map[uint32]segment, into map[uint32]set) error {
+// scanBuckets reads a day's buckets with the prefix begin, and adds the messages that have hash to into.
+func (w *Walk) scanBuckets(day uint32, begin uint16, hash uint64, wanted map[uint32]segment, into map[uint32]set) error {
 	prefix := binary.BigEndian.AppendUint16(dayKey(rowBucket, w.shard, day), begin)
 	it, err := dbOf(w.index).NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: prefixEnd(prefix)})
 	if err != nil {
@@ -266,16 +266,16 @@ func (w *Walk) scanBuckets(day uint32, begin uint16, mark uint64, wanted map[uin
 	}
 	for ok := it.First(); ok; ok = it.Next() {
 		number := binary.BigEndian.Uint32(it.Key()[len(prefix):])
-		seg, there := wanted[number]
-		if !there || bucketPrefix(mark, seg.bits) != begin {
+		seg, found := wanted[number]
+		if !found || bucketPrefix(hash, seg.bits) != begin {
 			continue
 		}
 		hits := into[number]
 		if hits == nil {
 			hits = newSet(int(seg.count))
 		}
-		if hits.addFromBucket(it.Value(), mark) {
-			row, err := w.index.get(setKey(w.shard, seg, mark))
+		if hits.addFromBucket(it.Value(), hash) {
+			row, err := w.index.get(setKey(w.shard, seg, hash))
 			if err != nil {
 				return errors.Join(err, it.Close())
 			}

@@ -128,14 +128,14 @@ func (x *Index) deleteOrphans() error {
 	if err != nil {
 		return err
 	}
-	var gone []uint16
+	var removed []uint16
 	for ok := it.First(); ok; ok = it.Next() {
 		if id := binary.BigEndian.Uint16(it.Key()[1:]); x.shard(id) == nil {
-			gone = append(gone, id)
+			removed = append(removed, id)
 		}
 	}
 	err = it.Close()
-	for _, id := range gone {
+	for _, id := range removed {
 		err = errors.Join(err, x.clear(id))
 	}
 	return err
@@ -239,14 +239,14 @@ func (x *Index) hasFree(bytes uint64) bool {
 // follow indexes applied records until the index fails or ctx is canceled.
 func (x *Index) follow(ctx context.Context) error {
 	for {
-		began := time.Now()
-		var done turn
+		start := time.Now()
+		var done roundResult
 		for _, s := range x.allShards() {
 			one, err := s.advance()
 			if err != nil {
 				return err
 			}
-			done.more, done.mail = done.more || one.more, done.mail || one.mail
+			done.more, done.applied = done.more || one.more, done.applied || one.applied
 		}
 		if err := x.failure(); err != nil {
 			return err
@@ -255,7 +255,7 @@ func (x *Index) follow(ctx context.Context) error {
 			return errors.New("the disk is nearly full, and the remaining space is reserved for mail")
 		}
 		select {
-		case <-time.After(done.pause(time.Since(began))):
+		case <-time.After(done.pause(time.Since(start))):
 		case <-ctx.Done():
 			return nil
 		}

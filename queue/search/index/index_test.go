@@ -78,13 +78,13 @@ func TestBulkMailUsesBoundedMemory(t *testing.T) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	const recipients = 5000
-	most, known := 0, 0
+	peak, known := 0, 0
 	for n := range 500 {
 		s.mustIndex(t, acceptedRecord(n, recipients))
-		most, known = max(most, len(s.live.postings)), max(known, len(s.domains))
+		peak, known = max(peak, len(s.live.postings)), max(known, len(s.domains))
 	}
-	if most > maxPostings+4*recipients || len(s.segments) == 0 {
-		t.Errorf("peak of %d postings in memory with %d segments written, want about maxPostings at most, and some segments", most, len(s.segments))
+	if peak > maxPostings+4*recipients || len(s.segments) == 0 {
+		t.Errorf("peak of %d postings in memory with %d segments written, want about maxPostings at most, and some segments", peak, len(s.segments))
 	}
 	if known > maxCachedRecipients/recipients {
 		t.Errorf("the domains of %d messages are cached, want at most maxCachedRecipients recipients", known)
@@ -103,9 +103,9 @@ func TestExpiryDuringSearchDoesNotBreakIndex(t *testing.T) {
 		}
 	}
 	s.mu.Unlock()
-	var m marker
+	var m termHasher
 	m.add(ofSubject, "all")
-	w, err := x.Find(1, []Clause{{Marks: [][]uint64{m.marks}}}, 0, time.Time{}, "~")
+	w, err := x.Find(1, []Clause{{Marks: [][]uint64{m.hashes}}}, 0, time.Time{}, "~")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,9 +135,9 @@ func TestRebuildDuringSearchReturnsErrNotReady(t *testing.T) {
 		}
 	}
 	s.mu.Unlock()
-	var m marker
+	var m termHasher
 	m.add(ofSubject, "all")
-	w, err := x.Find(1, []Clause{{Marks: [][]uint64{m.marks}}}, 0, time.Time{}, "~")
+	w, err := x.Find(1, []Clause{{Marks: [][]uint64{m.hashes}}}, 0, time.Time{}, "~")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -181,11 +181,11 @@ func TestBatchOpensOneSnapshot(t *testing.T) {
 
 // A backfill runs at full speed unless mail is flowing.
 func TestBackfillYieldsToMail(t *testing.T) {
-	const took = interval / 10
-	for done, want := range map[turn]time.Duration{
-		{}: interval, {mail: true}: interval, {more: true}: 0, {more: true, mail: true}: took,
+	const elapsed = interval / 10
+	for done, want := range map[roundResult]time.Duration{
+		{}: interval, {applied: true}: interval, {more: true}: 0, {more: true, applied: true}: elapsed,
 	} {
-		if got := done.pause(took); got != want {
+		if got := done.pause(elapsed); got != want {
 			t.Errorf("%+v.pause() = %v, want %v", done, got, want)
 		}
 	}
@@ -197,11 +197,11 @@ func TestBackfillYieldsToMail(t *testing.T) {
 	s.follower = records.Follow()
 	for n := range 2 {
 		records.Publish([]state.Record{*acceptedRecord(n, 1)})
-		if some, err := s.indexPending(); !some || err != nil {
-			t.Errorf("indexPending() with a new record = %v, %v, want true", some, err)
+		if progressed, err := s.indexPending(); !progressed || err != nil {
+			t.Errorf("indexPending() with a new record = %v, %v, want true", progressed, err)
 		}
-		if some, err := s.indexPending(); some || err != nil {
-			t.Errorf("indexPending() without new records = %v, %v, want false", some, err)
+		if progressed, err := s.indexPending(); progressed || err != nil {
+			t.Errorf("indexPending() without new records = %v, %v, want false", progressed, err)
 		}
 	}
 }
@@ -211,15 +211,15 @@ func TestMissedDoesNotBlock(t *testing.T) {
 	x, _ := startIndex(t, vfs.Default)
 	s := x.shard(1)
 	s.mu.Lock() // as during a backfill
-	told := make(chan struct{})
-	go func() { x.Missed(1); close(told) }()
+	reported := make(chan struct{})
+	go func() { x.Missed(1); close(reported) }()
 	select {
-	case <-told:
+	case <-reported:
 	case <-time.After(10 * time.Second):
 		t.Error("Missed() blocked on the shard's lock")
 	}
 	s.mu.Unlock()
-	<-told
+	<-reported
 }
 
 // Records are not buffered while the index is down.

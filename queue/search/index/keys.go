@@ -15,7 +15,7 @@ import (
 //	s shard(2) day(4) number(4)            segment
 //	i shard(2) day(4) number(4) row(2)     IDs of 128 messages of a segment
 //	p shard(2) day(4) begin(2) number(4)   bucket: postings whose marks start with begin
-//	t shard(2) day(4) mark(8) number(4)    bitmap of the segment's messages with a common mark
+//	t shard(2) day(4) mark(8) number(4)    bitmap of the segment's messages with a common hash
 //	o shard(2) day(4) hour(1) domain       outcomes of an hour
 //
 // A day's buckets with the same prefix are adjacent, because a search reads one from each segment. An index
@@ -55,18 +55,18 @@ func idsKey(shard uint16, s segment, row uint16) []byte {
 	return binary.BigEndian.AppendUint16(k, row)
 }
 
-// bucketPrefix returns the top bits of mark, padded with zeros to 16 bits.
-func bucketPrefix(mark uint64, bits uint8) uint16 { return uint16(mark>>48) &^ (0xffff >> bits) }
+// bucketPrefix returns the top bits of hash, padded with zeros to 16 bits.
+func bucketPrefix(hash uint64, bits uint8) uint16 { return uint16(hash>>48) &^ (0xffff >> bits) }
 
-// bucketKey returns the key of the segment's bucket that holds mark.
-func bucketKey(shard uint16, s segment, mark uint64) []byte {
-	k := binary.BigEndian.AppendUint16(dayKey(rowBucket, shard, s.day), bucketPrefix(mark, s.bits))
+// bucketKey returns the key of the segment's bucket that holds hash.
+func bucketKey(shard uint16, s segment, hash uint64) []byte {
+	k := binary.BigEndian.AppendUint16(dayKey(rowBucket, shard, s.day), bucketPrefix(hash, s.bits))
 	return binary.BigEndian.AppendUint32(k, s.number)
 }
 
-// setKey returns the key of the segment's bitmap for a common mark.
-func setKey(shard uint16, s segment, mark uint64) []byte {
-	k := binary.BigEndian.AppendUint64(dayKey(rowSet, shard, s.day), markOf(mark))
+// setKey returns the key of the segment's bitmap for a common hash.
+func setKey(shard uint16, s segment, hash uint64) []byte {
+	k := binary.BigEndian.AppendUint64(dayKey(rowSet, shard, s.day), hashOf(hash))
 	return binary.BigEndian.AppendUint32(k, s.number)
 }
 

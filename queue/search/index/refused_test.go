@@ -62,12 +62,12 @@ func survives(t *testing.T, n int64) bool {
 		s.mu.Unlock()
 		ready(t, x)
 	}
-	was := refused()
+	old := refused()
 	cancel()
 	select {
 	case <-ended:
 	case <-time.After(time.Minute):
 		t.Fatalf("Run() did not return after write %d failed", n)
 	}
-	return was
+	return old
 }

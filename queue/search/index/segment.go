@@ -16,10 +16,10 @@ const (
 	// maxPostings limits the memory of a segment being built, since messages with many recipients have many
 	// marks.
 	maxPostings = 4 << 20
-	// A mark shared by more than 1 in commonShare messages of a segment is stored as a bitmap, which is
+	// A hash shared by more than 1 in commonDivisor messages of a segment is stored as a bitmap, which is
 	// smaller. Its posting then has inSet as the message number.
-	inSet       = 0xffff
-	commonShare = 48
+	inSet         = 0xffff
+	commonDivisor = 48
 	// idsInRow is the number of IDs per row.
 	idsInRow = 128
 	// A bucket holds a segment's postings whose marks share a prefix, about postingsInBucket of them.
@@ -50,7 +50,7 @@ func toPlainID(id mail.MessageID) (p plainID) {
 
 // builder accumulates a segment in memory. It is guarded by its shard's mutex.
 type builder struct {
-	marker
+	termHasher
 	day   uint32
 	ids   []byte // concatenated message IDs
 	known map[plainID]uint16
@@ -70,9 +70,9 @@ func (b *builder) count() int { return len(b.ids) / keys.IDLength }
 
 // add adds the postings for r. The builder must not be full.
 func (b *builder) add(r *state.Record) {
-	marks := b.eventMarks(r.Event)
+	hashes := b.eventHashes(r.Event)
 	b.last = r.At
-	if len(marks) == 0 {
+	if len(hashes) == 0 {
 		return
 	}
 	n, ok := b.known[toPlainID(r.ID)]
@@ -87,11 +87,11 @@ func (b *builder) add(r *state.Record) {
 		b.ids = append(b.ids, r.ID...)
 		b.known[toPlainID(r.ID)] = n
 	}
-	if len(b.postings)+len(marks) > cap(b.postings) { // append's growth would copy five times as much
-		b.postings = slices.Grow(b.postings, max(len(b.postings), len(marks), maxMessages))
+	if len(b.postings)+len(hashes) > cap(b.postings) { // append's growth would copy five times as much
+		b.postings = slices.Grow(b.postings, max(len(b.postings), len(hashes), maxMessages))
 	}
-	for _, mark := range marks {
-		b.postings = append(b.postings, mark&^0xffff|uint64(n))
+	for _, hash := range hashes {
+		b.postings = append(b.postings, hash&^0xffff|uint64(n))
 	}
 }
 
@@ -129,9 +129,9 @@ func (b *builder) write(to setter, shard uint16, number uint32) (segment, error)
 		if len(bucket) == 0 {
 			continue
 		}
-		first, sets := bucket[0], b.commonMarks(bucket)
-		for mark, common := range sets {
-			if err := to.Set(setKey(shard, s, mark), common.encode(), nil); err != nil {
+		first, sets := bucket[0], b.commonHashes(bucket)
+		for hash, common := range sets {
+			if err := to.Set(setKey(shard, s, hash), common.encode(), nil); err != nil {
 				return s, err
 			}
 		}
@@ -165,27 +165,27 @@ func (b *builder) buckets(bits uint8) [][]uint64 {
 	return list
 }
 
-// markOf returns the top 48 bits of a posting or mark, which are the ones that are compared.
-func markOf(posting uint64) uint64 { return posting &^ 0xffff }
+// hashOf returns the top 48 bits of a posting or mark, which are the ones that are compared.
+func hashOf(posting uint64) uint64 { return posting &^ 0xffff }
 
-// commonMarks returns a bitmap for each mark in the bucket that many messages share.
-func (b *builder) commonMarks(bucket []uint64) map[uint64]set {
-	many := max(b.count()/commonShare, postingsInBucket)
-	if len(bucket) <= many {
+// commonHashes returns a bitmap for each mark in the bucket that many messages share.
+func (b *builder) commonHashes(bucket []uint64) map[uint64]set {
+	threshold := max(b.count()/commonDivisor, postingsInBucket)
+	if len(bucket) <= threshold {
 		return nil
 	}
 	counts := map[uint64]int{}
 	for _, p := range bucket {
-		counts[markOf(p)]++
+		counts[hashOf(p)]++
 	}
 	sets := map[uint64]set{}
-	for mark, n := range counts {
-		if n > many {
-			sets[mark] = newSet(b.count())
+	for hash, n := range counts {
+		if n > threshold {
+			sets[hash] = newSet(b.count())
 		}
 	}
 	for _, p := range bucket {
-		if common := sets[markOf(p)]; common != nil {
+		if common := sets[hashOf(p)]; common != nil {
 			common.add(uint16(p))
 		}
 	}
@@ -195,24 +195,24 @@ func (b *builder) commonMarks(bucket []uint64) map[uint64]set {
 // appendBucket appends the encoded postings of a bucket to row. Each is bits 16 to 47 of the mark and the
 // message number.
 func appendBucket(row []byte, bucket []uint64, sets map[uint64]set) []byte {
-	add := func(mark uint64, n uint16) {
-		row = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint32(row, uint32(mark>>16)), n)
+	add := func(hash uint64, n uint16) {
+		row = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint32(row, uint32(hash>>16)), n)
 	}
-	for mark := range sets {
-		add(mark, inSet)
+	for hash := range sets {
+		add(hash, inSet)
 	}
 	for _, p := range bucket {
-		if sets[markOf(p)] == nil {
+		if sets[hashOf(p)] == nil {
 			add(p, uint16(p))
 		}
 	}
 	return row
 }
 
-// addFromBucket adds the messages that have mark in an encoded bucket. It returns true if they are stored in a
+// addFromBucket adds the messages that have hash in an encoded bucket. It returns true if they are stored in a
 // separate bitmap instead.
-func (s set) addFromBucket(row []byte, mark uint64) (common bool) {
-	want := uint32(mark >> 16)
+func (s set) addFromBucket(row []byte, hash uint64) (common bool) {
+	want := uint32(hash >> 16)
 	for ; len(row) >= postingLength; row = row[postingLength:] {
 		if binary.BigEndian.Uint32(row) != want {
 			continue

@@ -65,32 +65,32 @@ func (s *shard) reset() {
 	s.loaded, s.written, s.missing, s.backfill = false, written{}, false, nil
 }
 
-// turn is the result of one indexing round.
-type turn struct {
-	// more is set if history remains to be read, and mail if new records were applied.
-	more, mail bool
+// roundResult is the result of one indexing round.
+type roundResult struct {
+	// more is set if history remains to be read, and applied if new records were applied.
+	more, applied bool
 }
 
-// pause returns how long to wait after a round that lasted took. While mail is flowing, a backfill uses only
+// pause returns how long to wait after a round that lasted elapsed. While mail is flowing, a backfill uses only
 // about half of the time.
-func (t turn) pause(took time.Duration) time.Duration {
+func (t roundResult) pause(elapsed time.Duration) time.Duration {
 	switch {
 	case !t.more:
 		return interval
-	case t.mail:
-		return min(took, interval)
+	case t.applied:
+		return min(elapsed, interval)
 	}
 	return 0
 }
 
 // advance runs one round: it indexes new records, backfills some history if needed, and periodically prunes.
-func (s *shard) advance() (done turn, err error) {
+func (s *shard) advance() (done roundResult, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.load(); err != nil || !s.loaded {
 		return done, err
 	}
-	if done.mail, err = s.indexPending(); err != nil {
+	if done.applied, err = s.indexPending(); err != nil {
 		return done, err
 	}
 	if s.missing {
@@ -153,7 +153,7 @@ func (s *shard) loadSegments() error {
 }
 
 // indexPending indexes the records waiting in the feed, and reports whether there were any.
-func (s *shard) indexPending() (some bool, err error) {
+func (s *shard) indexPending() (progressed bool, err error) {
 	records, err := s.follower.Take(s.records)
 	if s.index.o.Timeline != nil {
 		s.timeline = s.index.o.Timeline(s.id)
@@ -191,8 +191,8 @@ func (s *shard) indexRecords(records []state.Record, v state.Reader) error {
 	for i := range records {
 		if !s.countOutcomes(&records[i], v) {
 			var err error
-			gone := s.view(func(v state.Reader) { err = s.indexRecords(records[i:], v) })
-			if gone != nil {
+			viewErr := s.view(func(v state.Reader) { err = s.indexRecords(records[i:], v) })
+			if viewErr != nil {
 				return nil // the replica is gone, so there are no searches
 			}
 			return err
@@ -321,11 +321,11 @@ type backfill struct {
 	sums ledger
 	// Messages whose last record is before since are skipped. Records after until go to the live builder.
 	since, until time.Time
-	// open is set once the completed messages are done. day and past are the position of the last message
+	// queuedPhase is set once the completed messages are done. day and lastID are the position of the last message
 	// read.
-	open bool
-	day  uint32
-	past mail.MessageID
+	queuedPhase bool
+	day         uint32
+	lastID      mail.MessageID
 	// seen counts the messages read in this round.
 	seen int
 }
@@ -357,10 +357,10 @@ func (s *shard) continueBackfill() (more bool, err error) {
 		if p.until.IsZero() {
 			p.until = state.LastTime(r)
 		}
-		if !p.open {
-			p.open = !p.readCompleted(r, add)
+		if !p.queuedPhase {
+			p.queuedPhase = !p.readCompleted(r, add)
 		}
-		more = !p.open || p.readQueued(r, add)
+		more = !p.queuedPhase || p.readQueued(r, add)
 	})
 	if err != nil || viewed != nil || more {
 		return more && viewed == nil, err
@@ -379,47 +379,47 @@ func (s *shard) continueBackfill() (more bool, err error) {
 }
 
 // admit reports whether this round has room for another message, and if so advances the position to id.
-func (p *backfill) admit(id mail.MessageID) bool {
-	if p.seen == backfillBatch {
+func (b *backfill) admit(id mail.MessageID) bool {
+	if b.seen == backfillBatch {
 		return false
 	}
-	p.seen++
-	p.past = id
+	b.seen++
+	b.lastID = id
 	return true
 }
 
 // readCompleted passes the next completed messages to add, and reports whether more remain.
-func (p *backfill) readCompleted(r state.Reader, add func([]state.Record, uint32) bool) (more bool) {
+func (b *backfill) readCompleted(r state.Reader, add func([]state.Record, uint32) bool) (more bool) {
 	for _, day := range state.Days(r) {
-		if day < p.day {
+		if day < b.day {
 			continue
 		}
-		if day > p.day {
-			p.day, p.past = day, ""
+		if day > b.day {
+			b.day, b.lastID = day, ""
 		}
-		state.Ended(r, day, p.past+"\x00", "~", func(e state.Past) bool {
-			if more = !p.admit(e.ID); more {
+		state.Ended(r, day, b.lastID+"\x00", "~", func(e state.Past) bool {
+			if more = !b.admit(e.ID); more {
 				return false
 			}
-			return !p.since.IsZero() && e.Last().Before(p.since) || add(e.History(), day)
+			return !b.since.IsZero() && e.Last().Before(b.since) || add(e.History(), day)
 		})
 		if more {
 			return true
 		}
 	}
-	p.past = ""
+	b.lastID = ""
 	return false
 }
 
 // readQueued passes the next queued messages to add, and reports whether more remain.
-func (p *backfill) readQueued(r state.Reader, add func([]state.Record, uint32) bool) (more bool) {
+func (b *backfill) readQueued(r state.Reader, add func([]state.Record, uint32) bool) (more bool) {
 	today := keys.DayOf(state.LastTime(r))
-	state.Open(r, p.past, func(id mail.MessageID) bool {
-		if more = !p.admit(id); more {
+	state.Open(r, b.lastID, func(id mail.MessageID) bool {
+		if more = !b.admit(id); more {
 			return false
 		}
 		history, _ := state.History(r, id)
-		return len(history) == 0 || history[len(history)-1].At.Before(p.since) || add(history, today)
+		return len(history) == 0 || history[len(history)-1].At.Before(b.since) || add(history, today)
 	})
 	return more
 }

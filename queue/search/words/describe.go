@@ -13,24 +13,24 @@ var meanings = map[Kind]string{
 
 // String describes how the term was interpreted. Times are shown in their own location.
 func (t Term) String() string {
-	var said string
+	var description string
 	switch t.Kind {
 	case Accepted:
-		said = "accepted " + formatRange(t.From, t.Until)
+		description = "accepted " + formatRange(t.From, t.Until)
 	case Text, Subject, Reply:
-		said = meanings[t.Kind] + `"` + displayForm(t.Text) + `"`
+		description = meanings[t.Kind] + `"` + displayForm(t.Text) + `"`
 	case From:
-		said = meanings[From] + t.Text
+		description = meanings[From] + t.Text
 		if t.Text == "<>" {
-			said = "null sender"
+			description = "null sender"
 		}
 	default:
-		said = meanings[t.Kind] + t.Text
+		description = meanings[t.Kind] + t.Text
 	}
 	if t.Not {
-		return "not " + said
+		return "not " + description
 	}
-	return said
+	return description
 }
 
 // formatRange describes a time range as briefly as possible.
@@ -53,13 +53,13 @@ func formatRange(from, until time.Time) string {
 
 // Says returns a description of how each term was interpreted.
 func (q Query) Says() []string {
-	said := make([]string, 0, len(q.Terms))
+	description := make([]string, 0, len(q.Terms))
 	for _, t := range q.Terms {
 		text := strings.TrimSpace(t.String())
 		if t.Kind == Accepted && q.OnlyRefused() {
 			text = strings.Replace(text, "accepted ", "", 1)
 		}
-		said = append(said, text)
+		description = append(description, text)
 	}
-	return said
+	return description
 }

@@ -131,8 +131,8 @@ var keySynonyms = map[string]string{
 func parseKeyed(w word, now time.Time) (Term, error) {
 	if !slices.Contains(keys, w.key) {
 		hint := ""
-		if near := nearestKey(w.key); near != "" {
-			hint = "; did you mean " + near + ":?"
+		if suggestion := nearestKey(w.key); suggestion != "" {
+			hint = "; did you mean " + suggestion + ":?"
 		}
 		return Term{}, syntaxErrorf("unknown search key %q%s The keys are %s. To search for text that contains a colon, put it in quotation marks", w.key, hintOrPeriod(hint), strings.Join(keys, ", "))
 	}
@@ -195,8 +195,8 @@ func addressTerm(kind Kind, text string) (Term, error) {
 	if kind == From && text == "<>" {
 		return Term{Kind: From, Text: "<>"}, nil
 	}
-	if why := mail.Misspelt(text); why != "" {
-		return Term{}, syntaxErrorf("%q is not a valid address or domain: %s", text, why)
+	if problem := mail.Misspelt(text); problem != "" {
+		return Term{}, syntaxErrorf("%q is not a valid address or domain: %s", text, problem)
 	}
 	return Term{Kind: kind, Text: mail.Fold(text)}, nil
 }

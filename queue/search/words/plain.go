@@ -54,12 +54,12 @@ func appendUnicode(b []byte, text string) []byte {
 			b = append(b, ' ')
 		}
 	}
-	alone := false // the last letter is a word by itself
+	standalone := false // the last letter is a word by itself
 	for i, r := range runes {
 		switch {
 		case unicode.IsLetter(r), unicode.IsDigit(r):
-			before := alone
-			if alone = unspaced(r); alone || before {
+			before := standalone
+			if standalone = unspaced(r); standalone || before {
 				space()
 			}
 			b = utf8.AppendRune(b, r)

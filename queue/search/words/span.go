@@ -7,13 +7,13 @@ import (
 
 // timeRange holds the moments before and after the ".." of a range.
 type timeRange struct {
-	ends   [2]moment
+	ends   [2]timeSpec
 	ranged bool
 }
 
 // add extends the range with one more word. If the word does not fit, it returns false and changes nothing.
-func (s *timeRange) add(text string, now time.Time) bool {
-	next := *s
+func (r *timeRange) add(text string, now time.Time) bool {
+	next := *r
 	for i, piece := range strings.Split(text, "..") {
 		if i > 0 && next.ranged {
 			return false
@@ -37,7 +37,7 @@ func (s *timeRange) add(text string, now time.Time) bool {
 		}
 		*side = m
 	}
-	*s = next
+	*r = next
 	return true
 }
 
@@ -65,7 +65,7 @@ func parseTimeTerm(list []word, now time.Time) (t Term, used int, err error) {
 
 // window returns the acceptance times that m matches on its own: the whole day, or timeTolerance around a time
 // of day.
-func (m moment) window(now time.Time) (from, until time.Time) {
+func (m timeSpec) window(now time.Time) (from, until time.Time) {
 	day := today(now)
 	if !m.timed() {
 		return m.on(day), m.end(day)
@@ -77,8 +77,8 @@ func (m moment) window(now time.Time) (from, until time.Time) {
 }
 
 // resolve returns the start and end of the range. A time without a day means its most recent occurrence.
-func (s *timeRange) resolve(now time.Time) (from, until time.Time) {
-	a, b, day := s.ends[0], s.ends[1], today(now)
+func (r *timeRange) resolve(now time.Time) (from, until time.Time) {
+	a, b, day := r.ends[0], r.ends[1], today(now)
 	begin := a
 	if a.unit == 0 {
 		begin = b

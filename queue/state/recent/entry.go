@@ -64,7 +64,7 @@ func (e *Entry) Get(key []byte) ([]byte, bool) {
 		}
 		return e.r.Get(key)
 	}
-	if row, ok := e.rows.lookUp(key); ok {
+	if row, ok := e.rows.lookup(key); ok {
 		return row, row != nil
 	}
 	row, ok := e.r.Get(key)
@@ -98,7 +98,7 @@ func (e *Entry) willBeCached(key []byte) bool {
 	if c, ok := e.written[string(key)]; ok {
 		return c.row != nil
 	}
-	row, _ := e.rows.lookUp(key)
+	row, _ := e.rows.lookup(key)
 	return row != nil
 }
 
@@ -135,9 +135,9 @@ func (e *Entry) recordWrite(key, value []byte) {
 		return
 	}
 	// A key that the cache knows nothing about needs no invalidation.
-	_, here := e.written[string(key)]
-	_, known := e.rows.lookUp(key)
-	if here || known || len(e.floors) > 0 {
+	_, written := e.written[string(key)]
+	_, known := e.rows.lookup(key)
+	if written || known || len(e.floors) > 0 {
 		e.written[string(key)] = change{}
 	}
 }

@@ -20,12 +20,12 @@ type Rows struct {
 
 	// mu guards the remaining fields. Only the goroutine that applies the log changes rows and floors, so it
 	// reads them without mu.
-	mu         sync.RWMutex
-	last       uint64 // index of the last entry; 0 if the cache was cleared
-	young, old map[string][]byte
-	size       int // of young
-	floors     map[string]string
-	decoded    map[string]decodedRow
+	mu                sync.RWMutex
+	last              uint64 // index of the last entry; 0 if the cache was cleared
+	current, previous map[string][]byte
+	size              int // of young
+	floors            map[string]string
+	decoded           map[string]decodedRow
 }
 
 // decodedRow is the decoded form of the row whose first byte is at first.
@@ -36,13 +36,13 @@ type decodedRow struct {
 
 // Entry starts applying the log entry at index; call End on the result afterward. If contents is true, larger
 // rows are cached, because message content will be read.
-func (s *Rows) Entry(index uint64, r Reader, w Writer, contents bool) *Entry {
-	if s.young == nil || index != s.last+1 {
-		s.Forget()
+func (c *Rows) Entry(index uint64, r Reader, w Writer, contents bool) *Entry {
+	if c.current == nil || index != c.last+1 {
+		c.Forget()
 	}
-	e := &s.entry
+	e := &c.entry
 	clear(e.written)
-	*e = Entry{rows: s, index: index, r: r, w: w, written: e.written, misses: e.misses, longest: maxRowBytes}
+	*e = Entry{rows: c, index: index, r: r, w: w, written: e.written, misses: e.misses, longest: maxRowBytes}
 	if contents {
 		e.longest = maxContentBytes
 	}
@@ -53,22 +53,22 @@ func (s *Rows) Entry(index uint64, r Reader, w Writer, contents bool) *Entry {
 }
 
 // Forget clears the cache. Call it when the state changes other than through Entry.
-func (s *Rows) Forget() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.last, s.size = 0, 0
-	s.young, s.old, s.floors = map[string][]byte{}, nil, map[string]string{}
-	s.decoded = map[string]decodedRow{}
+func (c *Rows) Forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.last, c.size = 0, 0
+	c.current, c.previous, c.floors = map[string][]byte{}, nil, map[string]string{}
+	c.decoded = map[string]decodedRow{}
 }
 
 // Recall returns a consistent set of cached rows, with nil for those known not to exist. ok is false on any
 // cache miss. The rows must not be modified.
-func (s *Rows) Recall(keys ...[]byte) (rows [][]byte, ok bool) {
+func (c *Rows) Recall(keys ...[]byte) (rows [][]byte, ok bool) {
 	rows = make([][]byte, len(keys))
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	c.mu.RLock()
+	defer c.mu.RUnlock()
 	for i, key := range keys {
-		if rows[i], ok = s.lookUp(key); !ok {
+		if rows[i], ok = c.lookup(key); !ok {
 			return nil, false
 		}
 	}
@@ -76,33 +76,33 @@ func (s *Rows) Recall(keys ...[]byte) (rows [][]byte, ok bool) {
 }
 
 // Note caches the decoded form of a row from Recall, for as long as the row stays cached.
-func (s *Rows) Note(key, row []byte, says any) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if now, _ := s.lookUp(key); len(row) > 0 && len(now) > 0 && &now[0] == &row[0] {
-		s.decoded[string(key)] = decodedRow{&row[0], says}
+func (c *Rows) Note(key, row []byte, decoded any) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now, _ := c.lookup(key); len(row) > 0 && len(now) > 0 && &now[0] == &row[0] {
+		c.decoded[string(key)] = decodedRow{&row[0], decoded}
 	}
 }
 
 // Noted returns the decoded form that Note cached for the row, or nil.
-func (s *Rows) Noted(key, row []byte) any {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if n, ok := s.decoded[string(key)]; ok && len(row) > 0 && n.first == &row[0] {
+func (c *Rows) Noted(key, row []byte) any {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if n, ok := c.decoded[string(key)]; ok && len(row) > 0 && n.first == &row[0] {
 		return n.value
 	}
 	return nil
 }
 
-// lookUp returns the cached row, or nil if it is known not to exist. It returns false on a cache miss.
-func (s *Rows) lookUp(key []byte) ([]byte, bool) {
-	if row, ok := s.young[string(key)]; ok {
+// lookup returns the cached row, or nil if it is known not to exist. It returns false on a cache miss.
+func (c *Rows) lookup(key []byte) ([]byte, bool) {
+	if row, ok := c.current[string(key)]; ok {
 		return row, true
 	}
-	if row, ok := s.old[string(key)]; ok {
+	if row, ok := c.previous[string(key)]; ok {
 		return row, true
 	}
-	floor, ok := s.floors[string(prefix(key))]
+	floor, ok := c.floors[string(prefix(key))]
 	return nil, ok && string(key) >= floor
 }
 
@@ -114,38 +114,38 @@ const idLength = 20
 func prefix(key []byte) []byte { return key[:max(len(key)-idLength, 0)] }
 
 // putLocked caches a row, or evicts it if row is nil.
-func (s *Rows) putLocked(key string, row []byte) {
-	if before, ok := s.young[key]; ok {
-		s.size -= len(key) + len(before) + overhead
+func (c *Rows) putLocked(key string, row []byte) {
+	if before, ok := c.current[key]; ok {
+		c.size -= len(key) + len(before) + overhead
 	}
-	delete(s.decoded, key)
+	delete(c.decoded, key)
 	if row == nil {
-		delete(s.young, key)
-		delete(s.old, key)
+		delete(c.current, key)
+		delete(c.previous, key)
 		return
 	}
-	s.young[key] = row
-	s.size += len(key) + len(row) + overhead
+	c.current[key] = row
+	c.size += len(key) + len(row) + overhead
 }
 
 // rotateLocked drops the older generation if the younger one is full.
-func (s *Rows) rotateLocked() {
-	if s.size < s.Most || s.Most == 0 && s.size < defaultGenerationBytes {
+func (c *Rows) rotateLocked() {
+	if c.size < c.Most || c.Most == 0 && c.size < defaultGenerationBytes {
 		return
 	}
-	for key := range s.old { // the order is irrelevant, because floors only rise
-		if _, ok := s.young[key]; !ok {
-			s.raiseFloorLocked(key)
-			delete(s.decoded, key)
+	for key := range c.previous { // the order is irrelevant, because floors only rise
+		if _, ok := c.current[key]; !ok {
+			c.raiseFloorLocked(key)
+			delete(c.decoded, key)
 		}
 	}
-	s.young, s.old, s.size = map[string][]byte{}, s.young, 0
+	c.current, c.previous, c.size = map[string][]byte{}, c.current, 0
 }
 
 // raiseFloorLocked moves the floor of the key's prefix, if any, above a key that may exist but is not cached.
-func (s *Rows) raiseFloorLocked(key string) {
+func (c *Rows) raiseFloorLocked(key string) {
 	p := key[:max(len(key)-idLength, 0)]
-	if floor, ok := s.floors[p]; ok && key >= floor {
-		s.floors[p] = key + "\x00"
+	if floor, ok := c.floors[p]; ok && key >= floor {
+		c.floors[p] = key + "\x00"
 	}
 }

@@ -57,8 +57,8 @@ func mutate(t *rapid.T, e *Entry, store *memory.Rows, key []byte) {
 		e.Set(key, bytes.Repeat([]byte{'v'}, size))
 	}
 	got, ok := e.Get(key)
-	if want, there := store.Get(key); ok != there || !bytes.Equal(got, want) {
-		t.Fatalf("%s: the store has %q, %v, but Get() = %q, %v", key, want, there, got, ok)
+	if want, present := store.Get(key); ok != present || !bytes.Equal(got, want) {
+		t.Fatalf("%s: the store has %q, %v, but Get() = %q, %v", key, want, present, got, ok)
 	}
 }
 

@@ -41,16 +41,16 @@ type Source struct {
 }
 
 // Of binds the roster to a message and to the source from which it loads further rows.
-func (l *Roster) Of(id mail.MessageID, from Source) { l.id, l.rows = id, from }
+func (ro *Roster) Of(id mail.MessageID, from Source) { ro.id, ro.rows = id, from }
 
 // Expect resets an empty roster with capacity for n recipients, up to one chunk.
-func (l *Roster) Expect(n int) { l.inline = make([]slot, 0, min(n, ChunkSize)) }
+func (ro *Roster) Expect(n int) { ro.inline = make([]slot, 0, min(n, ChunkSize)) }
 
 // Count returns the number of recipients.
-func (l *Roster) Count() uint32 { return l.count }
+func (ro *Roster) Count() uint32 { return ro.count }
 
 // Chunked reports whether the recipients are stored outside the status row.
-func (l *Roster) Chunked() bool { return len(l.sections) > 0 }
+func (ro *Roster) Chunked() bool { return len(ro.sections) > 0 }
 
 // slot is a recipient in a roster. The address of an envelope recipient is omitted, because the Accepted
 // record has it.
@@ -89,14 +89,14 @@ func describeSummary(f *codec.Fields, s *Summary) {
 }
 
 // DescribeHead encodes or decodes fields 9 and 10 of the status row: the count and the inline recipients.
-func (l *Roster) DescribeHead(f *codec.Fields) {
-	f.Uint32(9, &l.count)
-	codec.List(f, 10, &l.inline, describeSlot)
+func (ro *Roster) DescribeHead(f *codec.Fields) {
+	f.Uint32(9, &ro.count)
+	codec.List(f, 10, &ro.inline, describeSlot)
 }
 
 // DescribeTail encodes or decodes field 13 of the status row: the section summaries.
-func (l *Roster) DescribeTail(f *codec.Fields) {
-	codec.List(f, 13, &l.sections, func(f *codec.Fields, s *section) { describeSummary(f, &s.Summary) })
+func (ro *Roster) DescribeTail(f *codec.Fields) {
+	codec.List(f, 13, &ro.sections, func(f *codec.Fields, s *section) { describeSummary(f, &s.Summary) })
 }
 
 // describeSection encodes or decodes a section row.
@@ -160,33 +160,33 @@ func (r *Recipient) InFlightIn() uint32 {
 }
 
 // loadSection returns the section of recipient n, reading it if necessary.
-func (l *Roster) loadSection(n uint32) *section {
-	s := &l.sections[n/SectionSize]
+func (ro *Roster) loadSection(n uint32) *section {
+	s := &ro.sections[n/SectionSize]
 	if s.chunks == nil {
-		l.readRow(keys.Section, n/SectionSize, func(row []byte) error {
-			return codec.Get(l.rows.In, row, &s.chunks, describeSection)
+		ro.readRow(keys.Section, n/SectionSize, func(row []byte) error {
+			return codec.Get(ro.rows.In, row, &s.chunks, describeSection)
 		})
 	}
 	return s
 }
 
 // loadChunk returns the chunk of recipient n, reading it if necessary.
-func (l *Roster) loadChunk(n uint32) *chunk {
-	c := &l.loadSection(n).chunks[n%SectionSize/ChunkSize]
+func (ro *Roster) loadChunk(n uint32) *chunk {
+	c := &ro.loadSection(n).chunks[n%SectionSize/ChunkSize]
 	if c.slots == nil {
-		l.readRow(keys.Chunk, n/ChunkSize, func(row []byte) error {
-			return codec.Get(l.rows.In, row, &c.slots, describeChunk)
+		ro.readRow(keys.Chunk, n/ChunkSize, func(row []byte) error {
+			return codec.Get(ro.rows.In, row, &c.slots, describeChunk)
 		})
 	}
 	return c
 }
 
 // readRow reads a section or chunk row and passes it to get. It panics if the row is missing or corrupt.
-func (l *Roster) readRow(prefix byte, n uint32, get func(row []byte) error) {
-	key := keys.NumberedKey(prefix, l.id, n)
-	row, ok := l.rows.Rows.Get(key)
+func (ro *Roster) readRow(prefix byte, n uint32, get func(row []byte) error) {
+	key := keys.NumberedKey(prefix, ro.id, n)
+	row, ok := ro.rows.Rows.Get(key)
 	if !ok {
-		panic("internal error: recipients of message " + string(l.id) + " are missing from the queue's database")
+		panic("internal error: recipients of message " + string(ro.id) + " are missing from the queue's database")
 	}
 	if err := get(row); err != nil {
 		panic(fmt.Sprintf("internal error: row %q of the queue's database cannot be read: %v", key, err))
@@ -194,64 +194,64 @@ func (l *Roster) readRow(prefix byte, n uint32, get func(row []byte) error) {
 }
 
 // At returns a modifiable pointer to recipient n, or false if n is out of range.
-func (l *Roster) At(n uint32) (*Recipient, bool) {
+func (ro *Roster) At(n uint32) (*Recipient, bool) {
 	switch {
-	case n >= l.count:
+	case n >= ro.count:
 		return nil, false
-	case l.sections == nil:
-		return &l.inline[n].Recipient, true
+	case ro.sections == nil:
+		return &ro.inline[n].Recipient, true
 	}
-	return &l.loadChunk(n).slots[n%ChunkSize].Recipient, true
+	return &ro.loadChunk(n).slots[n%ChunkSize].Recipient, true
 }
 
 // Left reports whether recipient n is no longer in flight in the attempt. A recipient whose row has not been
 // loaded cannot have left it.
-func (l *Roster) Left(n, number uint32) bool {
-	if l.sections == nil {
-		return l.inline[n].InFlightIn() != number
+func (ro *Roster) Left(n, number uint32) bool {
+	if ro.sections == nil {
+		return ro.inline[n].InFlightIn() != number
 	}
-	s := &l.sections[n/SectionSize]
+	s := &ro.sections[n/SectionSize]
 	if s.chunks == nil {
 		return false
 	}
-	seats := s.chunks[n%SectionSize/ChunkSize].slots
-	return seats != nil && seats[n%ChunkSize].InFlightIn() != number
+	slots := s.chunks[n%SectionSize/ChunkSize].slots
+	return slots != nil && slots[n%ChunkSize].InFlightIn() != number
 }
 
 // All calls f for every recipient.
-func (l *Roster) All(f func(n uint32, r *Recipient)) {
-	for n := range l.count {
-		r, _ := l.At(n)
+func (ro *Roster) All(f func(n uint32, r *Recipient)) {
+	for n := range ro.count {
+		r, _ := ro.At(n)
 		f(n, r)
 	}
 }
 
 // Add appends a recipient.
-func (l *Roster) Add(r Recipient) {
-	n := l.count
-	l.count++
+func (ro *Roster) Add(r Recipient) {
+	n := ro.count
+	ro.count++
 	if n < ChunkSize {
-		l.inline = append(l.inline, slot{Recipient: r})
+		ro.inline = append(ro.inline, slot{Recipient: r})
 		return
 	}
 	if n == ChunkSize {
-		l.sections, l.inline = []section{{chunks: []chunk{{slots: l.inline}}}}, nil
+		ro.sections, ro.inline = []section{{chunks: []chunk{{slots: ro.inline}}}}, nil
 	}
 	if n%SectionSize == 0 {
-		l.sections = append(l.sections, section{chunks: []chunk{}})
+		ro.sections = append(ro.sections, section{chunks: []chunk{}})
 	}
-	if s := l.loadSection(n); n%ChunkSize == 0 {
+	if s := ro.loadSection(n); n%ChunkSize == 0 {
 		s.chunks = append(s.chunks, chunk{slots: make([]slot, 0, ChunkSize)})
 	}
-	c := l.loadChunk(n)
+	c := ro.loadChunk(n)
 	c.slots = append(c.slots, slot{Recipient: r})
 }
 
 // Summarize recomputes the summaries of the loaded rows and returns the total for all recipients.
-func (l *Roster) Summarize() Summary {
-	total := summarize(l.inline)
-	for i := range l.sections {
-		s := &l.sections[i]
+func (ro *Roster) Summarize() Summary {
+	total := summarize(ro.inline)
+	for i := range ro.sections {
+		s := &ro.sections[i]
 		if s.chunks != nil {
 			s.Summary = Summary{}
 		}
@@ -295,18 +295,18 @@ func (s *Summary) add(o Summary) {
 
 // Landed calls f with the attempt number of each recipient that has left its attempt since it was loaded.
 // Numbers may repeat.
-func (l *Roster) Landed(f func(number uint32)) {
-	landed := func(seats []slot) {
-		for i := range seats {
-			if s := &seats[i]; s.flight != 0 && s.flight != s.InFlightIn() {
+func (ro *Roster) Landed(f func(number uint32)) {
+	visitFinished := func(slots []slot) {
+		for i := range slots {
+			if s := &slots[i]; s.flight != 0 && s.flight != s.InFlightIn() {
 				f(s.flight)
 			}
 		}
 	}
-	landed(l.inline)
-	for i := range l.sections {
-		for _, c := range l.sections[i].chunks {
-			landed(c.slots)
+	visitFinished(ro.inline)
+	for i := range ro.sections {
+		for _, c := range ro.sections[i].chunks {
+			visitFinished(c.slots)
 		}
 	}
 }
@@ -319,29 +319,29 @@ type Writer interface {
 
 // Write stores the loaded chunk and section rows, but not the status row. The Writer must not retain keys or
 // values.
-func (l *Roster) Write(w Writer, key *keys.Buffer, out *codec.Fields) {
-	for i := range l.sections {
-		s := &l.sections[i]
+func (ro *Roster) Write(w Writer, key *keys.Buffer, out *codec.Fields) {
+	for i := range ro.sections {
+		s := &ro.sections[i]
 		if s.chunks == nil {
 			continue
 		}
 		for j := range s.chunks {
 			if c := &s.chunks[j]; c.slots != nil {
-				at := key.Numbered(keys.Chunk, l.id, uint32(i*SectionSize/ChunkSize+j))
+				at := key.Numbered(keys.Chunk, ro.id, uint32(i*SectionSize/ChunkSize+j))
 				w.Set(at, codec.Put(out, &c.slots, describeChunk))
 			}
 		}
-		at := key.Numbered(keys.Section, l.id, uint32(i))
+		at := key.Numbered(keys.Section, ro.id, uint32(i))
 		w.Set(at, codec.Put(out, &s.chunks, describeSection))
 	}
 }
 
 // Erase deletes all chunk and section rows.
-func (l *Roster) Erase(w Writer, key *keys.Buffer) {
-	for i := range l.sections {
-		w.Delete(key.Numbered(keys.Section, l.id, uint32(i)))
+func (ro *Roster) Erase(w Writer, key *keys.Buffer) {
+	for i := range ro.sections {
+		w.Delete(key.Numbered(keys.Section, ro.id, uint32(i)))
 	}
-	for n := uint32(0); l.sections != nil && n < l.count; n += ChunkSize {
-		w.Delete(key.Numbered(keys.Chunk, l.id, n/ChunkSize))
+	for n := uint32(0); ro.sections != nil && n < ro.count; n += ChunkSize {
+		w.Delete(key.Numbered(keys.Chunk, ro.id, n/ChunkSize))
 	}
 }

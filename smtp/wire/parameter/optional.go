@@ -68,9 +68,9 @@ func (o Offers) Extensions(now time.Time) []string {
 	if o.Priority {
 		list = append(list, "MT-PRIORITY")
 	}
-	switch least := o.Least / time.Second; {
-	case o.DeliverBy && least > 0:
-		list = append(list, "DELIVERBY "+strconv.FormatInt(int64(least), 10))
+	switch minimum := o.Least / time.Second; {
+	case o.DeliverBy && minimum > 0:
+		list = append(list, "DELIVERBY "+strconv.FormatInt(int64(minimum), 10))
 	case o.DeliverBy:
 		list = append(list, "DELIVERBY")
 	}
@@ -83,12 +83,12 @@ func (o Offers) parseOptional(w *Wishes, p parameter, now time.Time) *gosmtp.SMT
 	case p.keyword == "AUTH" && o.Auth:
 		// The value is passed to filters but not trusted. Section 5 leaves that to servers that trust the
 		// client.
-		who, ok := decodeXtext(p.value)
-		if !ok || who == "" {
+		identity, ok := decodeXtext(p.value)
+		if !ok || identity == "" {
 			return badAuth.reply()
 		}
-		if who != "<>" {
-			w.Author = who
+		if identity != "<>" {
+			w.Author = identity
 		}
 		return nil
 	case p.keyword == "HOLDFOR" && o.Hold > 0:

@@ -19,9 +19,9 @@ const (
 
 // parameter is one ESMTP parameter (RFC 5321, section 4.1.2).
 type parameter struct {
-	keyword string // in upper case
-	value   string
-	valued  bool
+	keyword  string // in upper case
+	value    string
+	hasValue bool
 }
 
 // parse splits s into parameters, and rejects bad syntax and duplicates.
@@ -29,9 +29,9 @@ func parse(s string) ([]parameter, *gosmtp.SMTPError) {
 	var list []parameter
 	for word := range strings.FieldsSeq(s) {
 		var p parameter
-		p.keyword, p.value, p.valued = strings.Cut(word, "=")
+		p.keyword, p.value, p.hasValue = strings.Cut(word, "=")
 		p.keyword = strings.ToUpper(p.keyword)
-		if !isKeyword(p.keyword) || p.valued && (p.value == "" || strings.Contains(p.value, "=")) {
+		if !isKeyword(p.keyword) || p.hasValue && (p.value == "" || strings.Contains(p.value, "=")) {
 			return nil, syntax.reply()
 		}
 		for _, other := range list {
@@ -58,10 +58,10 @@ func isKeyword(s string) bool {
 // Mail parses the parameters of MAIL for a client with the given offers. Relative times start at now. An error
 // is the reply to send.
 func Mail(s string, offers Offers, now time.Time) (*gosmtp.MailOptions, Wishes, *gosmtp.SMTPError) {
-	var wishes Wishes
+	var params Wishes
 	list, refused := parse(s)
 	if refused != nil {
-		return nil, wishes, refused
+		return nil, params, refused
 	}
 	opts := &gosmtp.MailOptions{}
 	for _, p := range list {
@@ -69,14 +69,14 @@ func Mail(s string, offers Offers, now time.Time) (*gosmtp.MailOptions, Wishes, 
 		if offers.allows(p) {
 			refused = setMailOption(opts, p)
 		}
-		if refused == &faults[unknown] {
-			refused = offers.parseOptional(&wishes, p, now)
+		if refused == &errorReplies[unknown] {
+			refused = offers.parseOptional(&params, p, now)
 		}
 		if refused != nil {
-			return nil, wishes, refused
+			return nil, params, refused
 		}
 	}
-	return opts, wishes, wishes.validate(now)
+	return opts, params, params.validate(now)
 }
 
 // setMailOption stores a MAIL parameter in opts. It returns Unknown() for one that it does not handle.
@@ -98,12 +98,12 @@ func setMailOption(opts *gosmtp.MailOptions, p parameter) *gosmtp.SMTPError {
 			return badBody.reply()
 		}
 	case "SMTPUTF8":
-		if p.valued {
+		if p.hasValue {
 			return syntax.reply()
 		}
 		opts.UTF8 = true
 	case "REQUIRETLS":
-		if p.valued {
+		if p.hasValue {
 			return syntax.reply()
 		}
 		opts.RequireTLS = true

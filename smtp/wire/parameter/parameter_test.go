@@ -15,7 +15,7 @@ var now = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 func TestFutureReleaseParameters(t *testing.T) {
 	offers := Offers{Hold: 24 * time.Hour}
 	for _, c := range []struct {
-		said    string
+		input   string
 		refused string // the expected rejection, or "" for none
 		release time.Time
 	}{
@@ -37,12 +37,12 @@ func TestFutureReleaseParameters(t *testing.T) {
 		{"HOLDFOR=1 HOLDFOR=2", "501 5.5.4 Duplicate parameter", time.Time{}},
 		{"HOLDFOREVER=1", "555 5.5.4", time.Time{}},
 	} {
-		wantReply(t, c.said, offers, c.refused)
-		if _, wishes, refused := Mail(c.said, offers, now); refused == nil && !wishes.Release.Equal(c.release) {
-			t.Errorf("Mail(%s): Release = %v, want %v", c.said, wishes.Release, c.release)
+		wantReply(t, c.input, offers, c.refused)
+		if _, params, refused := Mail(c.input, offers, now); refused == nil && !params.Release.Equal(c.release) {
+			t.Errorf("Mail(%s): Release = %v, want %v", c.input, params.Release, c.release)
 		}
-		if !strings.HasPrefix(c.said, "HOLDFOREVER") {
-			wantReply(t, c.said[strings.Index(strings.ToUpper(c.said), "HOLD"):], Offers{}, "555 5.5.4", "501 5.5.4 Duplicate parameter")
+		if !strings.HasPrefix(c.input, "HOLDFOREVER") {
+			wantReply(t, c.input[strings.Index(strings.ToUpper(c.input), "HOLD"):], Offers{}, "555 5.5.4", "501 5.5.4 Duplicate parameter")
 		}
 	}
 	if got := offers.Extensions(now); len(got) != 2 || got[0] != "FUTURERELEASE 86400 2026-03-02T12:00:00Z" || got[1] != "XQUEUEONLY" {
@@ -56,14 +56,14 @@ func TestFutureReleaseParameters(t *testing.T) {
 // Clients that were offered MT-PRIORITY can set a priority (RFC 6710).
 func TestPriority(t *testing.T) {
 	offers := Offers{Priority: true}
-	for said, want := range map[string]mail.Priority{"MT-PRIORITY=-9": -9, "mt-priority=0": 0, "SIZE=1 MT-PRIORITY=9": 9} {
-		if _, wishes, refused := Mail(said, offers, now); refused != nil || wishes.Priority != want {
-			t.Errorf("Mail(%s): Priority = %d, %v; want %d", said, wishes.Priority, refused, want)
+	for input, want := range map[string]mail.Priority{"MT-PRIORITY=-9": -9, "mt-priority=0": 0, "SIZE=1 MT-PRIORITY=9": 9} {
+		if _, params, refused := Mail(input, offers, now); refused != nil || params.Priority != want {
+			t.Errorf("Mail(%s): Priority = %d, %v; want %d", input, params.Priority, refused, want)
 		}
 	}
-	for _, said := range []string{"MT-PRIORITY=10", "MT-PRIORITY=-10", "MT-PRIORITY=300", "MT-PRIORITY=x", "MT-PRIORITY=+1", "MT-PRIORITY"} {
-		wantReply(t, said, offers, "501 5.5.4 MT-PRIORITY")
-		wantReply(t, said, Offers{}, "555 5.5.4")
+	for _, input := range []string{"MT-PRIORITY=10", "MT-PRIORITY=-10", "MT-PRIORITY=300", "MT-PRIORITY=x", "MT-PRIORITY=+1", "MT-PRIORITY"} {
+		wantReply(t, input, offers, "501 5.5.4 MT-PRIORITY")
+		wantReply(t, input, Offers{}, "555 5.5.4")
 	}
 	if got := (Offers{Hold: time.Hour, Priority: true}).Extensions(now); len(got) != 3 || got[2] != "MT-PRIORITY" {
 		t.Errorf("Extensions() = %q, want MT-PRIORITY as the third", got)
@@ -71,9 +71,9 @@ func TestPriority(t *testing.T) {
 }
 
 // wantReply checks that the client gets one of the given replies.
-func wantReply(t *testing.T, said string, offers Offers, want ...string) {
+func wantReply(t *testing.T, input string, offers Offers, want ...string) {
 	t.Helper()
-	_, _, refused := Mail(said, offers, now)
+	_, _, refused := Mail(input, offers, now)
 	got := ""
 	if refused != nil {
 		e := refused.EnhancedCode
@@ -84,7 +84,7 @@ func wantReply(t *testing.T, said string, offers Offers, want ...string) {
 			return
 		}
 	}
-	t.Errorf("%s: %q, want %q", said, got, want)
+	t.Errorf("%s: %q, want %q", input, got, want)
 }
 
 // Clients that were offered DELIVERBY can set a deadline and the action when it passes (RFC 2852).
@@ -93,7 +93,7 @@ func TestDeliverByParameter(t *testing.T) {
 	in := func(d time.Duration, back, trace bool) mail.DeliverBy {
 		return mail.DeliverBy{At: now.Add(d), Return: back, Trace: trace}
 	}
-	for said, want := range map[string]mail.DeliverBy{
+	for input, want := range map[string]mail.DeliverBy{
 		"BY=120;R":              in(2*time.Minute, true, false),
 		"SIZE=1 by=60;rt":       in(time.Minute, true, true),
 		"BY=+59;N":              in(59*time.Second, false, false),
@@ -103,12 +103,12 @@ func TestDeliverByParameter(t *testing.T) {
 		"HOLDFOR=119 BY=120;NT": in(2*time.Minute, false, true),
 		"BY=-60;N HOLDUNTIL=" + now.Add(-time.Second).Format(time.RFC3339): in(-time.Minute, false, false), // both times passed in transit
 	} {
-		if _, wishes, refused := Mail(said, offers, now); refused != nil || wishes.DeliverBy != want {
-			t.Errorf("Mail(%s): DeliverBy = %+v, %v; want %+v", said, wishes.DeliverBy, refused, want)
+		if _, params, refused := Mail(input, offers, now); refused != nil || params.DeliverBy != want {
+			t.Errorf("Mail(%s): DeliverBy = %+v, %v; want %+v", input, params.DeliverBy, refused, want)
 		}
-		wantReply(t, said[strings.Index(strings.ToUpper(said), "BY"):], Offers{}, "555 5.5.4")
+		wantReply(t, input[strings.Index(strings.ToUpper(input), "BY"):], Offers{}, "555 5.5.4")
 	}
-	for said, refusal := range map[string]string{
+	for input, rejection := range map[string]string{
 		"BY=59;R":              "555 5.5.4 BY time",
 		"BY=0;R":               "501 5.5.4 BY must be",
 		"BY=-1;R":              "501 5.5.4 BY must be",
@@ -127,7 +127,7 @@ func TestDeliverByParameter(t *testing.T) {
 		"BY=-5;NT HOLDFOR=1":   "501 5.5.4 BY deadline",
 		"BY=10;N HOLDUNTIL=" + now.Add(time.Minute).Format(time.RFC3339): "501 5.5.4 BY deadline",
 	} {
-		wantReply(t, said, offers, refusal)
+		wantReply(t, input, offers, rejection)
 	}
 	if got := offers.Extensions(now); len(got) != 3 || got[2] != "DELIVERBY 60" {
 		t.Errorf("Extensions() = %q, want DELIVERBY 60 as the third", got)

@@ -28,9 +28,9 @@ const (
 
 // Hops is an SMTP server that acts as the next hop for the simulated recipient domains, except Away.
 type Hops struct {
-	server *smtp.Server
-	at     net.Listener
-	away   string
+	server      *smtp.Server
+	at          net.Listener
+	unreachable string
 }
 
 // Open returns a Hops that listens on a loopback port. Call Run to serve connections.
@@ -43,7 +43,7 @@ func Open() (*Hops, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Hops{at: l, away: closed.Addr().String()}
+	h := &Hops{at: l, unreachable: closed.Addr().String()}
 	if err := closed.Close(); err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func Open() (*Hops, error) {
 }
 
 // Away returns a loopback address that refuses connections.
-func (h *Hops) Away() string { return h.away }
+func (h *Hops) Away() string { return h.unreachable }
 
 // Run serves SMTP connections until ctx is canceled.
 func (h *Hops) Run(ctx context.Context) {
@@ -71,7 +71,7 @@ func (h *Hops) Edit(config []byte) []byte {
 	routers := fmt.Sprintf(`
   - {name: away, if: rcpt.domain == %q, hosts: [%q]}
   - {name: scene, if: 'rcpt.domain in [%q, %q, %q, %q]', hosts: [%q]}
-`, Away, h.away, Well, Full, Strict, Leisure, h.at.Addr())
+`, Away, h.unreachable, Well, Full, Strict, Leisure, h.at.Addr())
 	config = bytes.Replace(config, []byte("history: 7d"), []byte("history: 7d, content: 1d"), 1)
 	config = bytes.Replace(config, []byte("\n  rcpt:"), fmt.Appendf(nil, "\n  rcpt:\n    - {name: listed, if: sender.domain == %q, do: reject}\n#", Listed), 1)
 	i := bytes.Index(config, []byte("\nrouters:"))

@@ -22,15 +22,15 @@ type Shop struct {
 }
 
 // Sell registers the webhook and sends an order confirmation at each interval until ctx is canceled.
-func (s *Shop) Sell(ctx context.Context, every time.Duration) {
+func (s *Shop) Sell(ctx context.Context, interval time.Duration) {
 	customers := []string{"ann@" + Full, "lena@" + Strict, "hall@" + Strict, "tom@" + Well, "ann@" + Leisure}
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	hooked := false
+	webhookSet := false
 	for i := 0; ; i++ {
 		at := s.At[i%len(s.At)]
-		if !hooked {
-			hooked = s.request(ctx, at, "WebhookSet", map[string]any{"name": "orders", "url": "https://" + s.Away + "/orders"}) == nil
+		if !webhookSet {
+			webhookSet = s.request(ctx, at, "WebhookSet", map[string]any{"name": "orders", "url": "https://" + s.Away + "/orders"}) == nil
 		}
 		order := 4000 + i
 		_ = s.request(ctx, at, "MessageSend", map[string]any{ // ignore errors: the node may be down

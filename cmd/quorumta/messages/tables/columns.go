@@ -31,14 +31,14 @@ const (
 // row is an event whose optional parts have been replaced by zero values, so that none is nil.
 type row struct {
 	*api.Numbered
-	attempt  *api.Attempted
-	accepted *api.Born
-	refusal  *api.Refusal
+	attempt   *api.AttemptDetails
+	accepted  *api.Acceptance
+	rejection *api.Rejection
 }
 
 // newRow wraps an event in a row.
 func newRow(e *api.Numbered) *row {
-	return &row{e, orZero(e.Attempted), orZero(e.Born), orZero(e.Refusal)}
+	return &row{e, orZero(e.AttemptDetails), orZero(e.Acceptance), orZero(e.Rejection)}
 }
 
 // orZero returns p, or a pointer to a zero value if p is nil.
@@ -59,8 +59,8 @@ func firstNonEmpty(a, b []string) []string {
 
 // rules returns the policy rule that rejected the mail, or else the rules recorded when it was accepted.
 func (r *row) rules() []string {
-	if r.refusal.Rule != "" {
-		return []string{r.refusal.Rule}
+	if r.rejection.Rule != "" {
+		return []string{r.rejection.Rule}
 	}
 	return r.accepted.Rules
 }
@@ -82,30 +82,30 @@ var Columns = []Column{
 	{"id", Text, "message ID", func(r *row) any { return string(r.ID) }},
 	{"recipient", Text, "recipient that the event concerns", func(r *row) any { return r.Recipient }},
 	{"node", Text, "node that performed the action", func(r *row) any { return r.Node }},
-	{"sender", Text, "envelope sender; null for a DSN. This column and those down to `count` are set only for `accepted` and `refused`", func(r *row) any { return r.accepted.From + r.refusal.From }},
-	{"recipients", List, "envelope recipients", func(r *row) any { return firstNonEmpty(r.accepted.To, r.refusal.To) }},
+	{"sender", Text, "envelope sender; null for a DSN. This column and those down to `count` are set only for `accepted` and `refused`", func(r *row) any { return r.accepted.From + r.rejection.From }},
+	{"recipients", List, "envelope recipients", func(r *row) any { return firstNonEmpty(r.accepted.To, r.rejection.To) }},
 	{"size", Number, "message size in bytes", func(r *row) any { return r.accepted.Size }},
 	{"subject", Text, "beginning of the Subject header", func(r *row) any { return r.accepted.Subject }},
 	{"header_id", Text, "Message-ID header", func(r *row) any { return r.accepted.HeaderID }},
-	{"client", Text, "IP address of the client", func(r *row) any { return r.accepted.Client + r.refusal.Client }},
-	{"helo", Text, "HELO or EHLO name of the client", func(r *row) any { return r.accepted.Helo + r.refusal.Helo }},
-	{"login", Text, "authenticated user", func(r *row) any { return r.accepted.Login + r.refusal.Login }},
-	{"application", Text, "application that submitted the message through the HTTP API", func(r *row) any { return r.accepted.Application + r.refusal.Application }},
+	{"client", Text, "IP address of the client", func(r *row) any { return r.accepted.Client + r.rejection.Client }},
+	{"helo", Text, "HELO or EHLO name of the client", func(r *row) any { return r.accepted.Helo + r.rejection.Helo }},
+	{"login", Text, "authenticated user", func(r *row) any { return r.accepted.Login + r.rejection.Login }},
+	{"application", Text, "application that submitted the message through the HTTP API", func(r *row) any { return r.accepted.Application + r.rejection.Application }},
 	{"rules", List, "policy rules that decided the outcome", func(r *row) any { return r.rules() }},
 	{"cause", Text, "ID of the message that a DSN or other report refers to", func(r *row) any { return string(r.accepted.Cause) }},
-	{"stage", Text, "SMTP stage at which the mail was rejected", func(r *row) any { return r.refusal.Stage }},
-	{"count", Number, "number of rejections that the row represents", func(r *row) any { return int64(r.refusal.Count) }},
+	{"stage", Text, "SMTP stage at which the mail was rejected", func(r *row) any { return r.rejection.Stage }},
+	{"count", Number, "number of rejections that the row represents", func(r *row) any { return int64(r.rejection.Count) }},
 	{"attempt", Number, "number of the delivery attempt for this message, starting at 1", func(r *row) any { return int64(r.Attempt) }},
 	{"router", Text, "router name. This column and those down to `error` describe a delivery attempt", func(r *row) any { return r.attempt.Router }},
 	{"transport", Text, "transport name", func(r *row) any { return r.attempt.Transport }},
 	{"host", Text, "name of the next hop", func(r *row) any { return r.attempt.Host }},
 	{"ip", Text, "IP address of the next hop", func(r *row) any { return r.attempt.IP }},
 	{"tls", Text, "TLS version, cipher and verification method", func(r *row) any { return r.attempt.TLS }},
-	{"reply", Text, "reply from the next hop; for `refused`, the reply to the client", func(r *row) any { return r.attempt.Reply + r.refusal.Reply }},
-	{"took_ms", Number, "duration of the attempt in milliseconds", func(r *row) any { return r.attempt.TookMS }},
+	{"reply", Text, "reply from the next hop; for `refused`, the reply to the client", func(r *row) any { return r.attempt.Reply + r.rejection.Reply }},
+	{"took_ms", Number, "duration of the attempt in milliseconds", func(r *row) any { return r.attempt.DurationMS }},
 	{"error", Text, "error category, such as `connect`", func(r *row) any { return r.attempt.Error }},
 	{"due", Time, "time of the next attempt", func(r *row) any { return r.due() }},
 	{"targets", List, "new addresses for `expanded`, new hosts for `rerouted`", func(r *row) any { return firstNonEmpty(r.Into, r.Hosts) }},
 	{"operator", Text, "user who performed the action", func(r *row) any { return r.By }},
-	{"why", Text, "reason given for the action", func(r *row) any { return r.Why }},
+	{"why", Text, "reason given for the action", func(r *row) any { return r.Reason }},
 }

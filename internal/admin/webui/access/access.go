@@ -19,35 +19,35 @@ import (
 // The stored values of the viewer, operator and admin roles, as in the admin API. A user without a role has no
 // access.
 const (
-	Look       = "look"
-	Operate    = "operate"
-	Administer = "administer"
+	Viewer   = "look"
+	Operator = "operate"
+	Admin    = "administer"
 )
 
 // ranks orders the roles by privilege.
-var ranks = map[string]int{Look: 1, Operate: 2, Administer: 3}
+var ranks = map[string]int{Viewer: 1, Operator: 2, Admin: 3}
 
-// Person is a user of the web UI.
-type Person struct {
+// User is a user of the web UI.
+type User struct {
 	Name, Role string
-	// Leaves is true if the user has a session to log out of.
-	Leaves bool
+	// CanLogOut is true if the user has a session to log out of.
+	CanLogOut bool
 }
 
-// May reports whether the user has at least the given role.
-func (p Person) May(role string) bool { return ranks[p.Role] >= ranks[role] }
+// HasRole reports whether the user has at least the given role.
+func (p User) HasRole(role string) bool { return ranks[p.Role] >= ranks[role] }
 
 // Roles lists the users and OpenID groups that have each role. "*" matches everyone who can log in. The
 // prefixes "user:" and "group:" restrict an entry to one kind.
-type Roles struct{ Look, Operate, Administer []string }
+type Roles struct{ Viewer, Operator, Admin []string }
 
 // highestRole returns the highest role that applies to t, or "".
 func (r Roles) highestRole(t ticket) string {
 	for _, one := range []struct {
-		role string
-		who  []string
-	}{{Administer, r.Administer}, {Operate, r.Operate}, {Look, r.Look}} {
-		if slices.ContainsFunc(one.who, t.matches) {
+		role    string
+		members []string
+	}{{Admin, r.Admin}, {Operator, r.Operator}, {Viewer, r.Viewer}} {
+		if slices.ContainsFunc(one.members, t.matches) {
 			return one.role
 		}
 	}
@@ -60,20 +60,20 @@ const userPrefix, groupPrefix = "user:", "group:"
 // user could take the name of a group. An entry without a prefix therefore matches an OpenID user's name only
 // if that is a verified address or the subject ID.
 func (t ticket) matches(entry string) bool {
-	person, named := strings.CutPrefix(entry, userPrefix)
+	user, named := strings.CutPrefix(entry, userPrefix)
 	group, _ := strings.CutPrefix(entry, groupPrefix)
 	switch {
 	case entry == "*" || slices.Contains(t.Groups, entry) || !named && slices.Contains(t.Groups, group):
 		return true
-	case !named && (group != entry || t.Chosen):
+	case !named && (group != entry || t.SelfAsserted):
 		return false
 	}
-	return t.Name != "" && login.Fold(person) == login.Fold(t.Name)
+	return t.Name != "" && login.Fold(user) == login.Fold(t.Name)
 }
 
 // relevantGroups returns the groups that appear in any role.
 func (r Roles) relevantGroups(groups []string) []string {
-	all := slices.Concat(r.Look, r.Operate, r.Administer)
+	all := slices.Concat(r.Viewer, r.Operator, r.Admin)
 	return slices.DeleteFunc(slices.Clone(groups), func(g string) bool {
 		return !slices.Contains(all, g) && !slices.Contains(all, groupPrefix+g)
 	})
@@ -86,28 +86,28 @@ type Options struct {
 	// user's name, "" if the password is wrong, or an error if the result is unknown.
 	Passwords *File
 	Check     func(ctx context.Context, client netip.Addr, name, password string) (string, error)
-	// Proof returns a fingerprint of the stored credentials of a user whom Check accepted, or "" if they
-	// cannot be checked again. Proven reports whether a fingerprint is still valid. Both are nil if Check is.
-	Proof  func(name string) string
-	Proven func(ctx context.Context, name, proof string) bool
-	OpenID *OpenID
+	// Fingerprint returns a fingerprint of the stored credentials of a user whom Check accepted, or "" if they
+	// cannot be checked again. FingerprintValid reports whether a fingerprint is still valid. Both are nil if Check is.
+	Fingerprint      func(name string) string
+	FingerprintValid func(ctx context.Context, name, proof string) bool
+	OpenID           *OpenID
 	// Entitled reports whether an administrator who created a login link at the given time still has access.
 	// If it is nil, all do.
 	Entitled func(name string, since time.Time) bool
 	// RoleOf returns the role of a client certificate from the cluster's CA.
 	RoleOf func(*x509.Certificate) string
 	Keys   *Keys
-	// Guesses counts failed logins; if it is nil, a private table is used. Bars optionally supplies the
+	// FailedLogins counts failed logins; if it is nil, a private table is used. Lockouts optionally supplies the
 	// cluster-wide lockouts.
-	Guesses *lockout.Table
-	Bars    func() Bars
+	FailedLogins *lockout.Table
+	Lockouts     func() Bars
 	// Secure is true if browsers connect over TLS.
 	Secure bool
 	Log    *slog.Logger
 }
 
-// Door authenticates web UI users and manages their sessions. It is safe for concurrent use.
-type Door struct {
+// Authenticator authenticates web UI users and manages their sessions. It is safe for concurrent use.
+type Authenticator struct {
 	o Options
 
 	mu sync.Mutex // guards proofs
@@ -115,15 +115,15 @@ type Door struct {
 	proofs map[string]time.Time
 }
 
-// New returns a Door with the given login methods.
-func New(o Options) *Door {
-	if o.Guesses == nil {
-		o.Guesses = new(lockout.Table)
+// New returns a Authenticator with the given login methods.
+func New(o Options) *Authenticator {
+	if o.FailedLogins == nil {
+		o.FailedLogins = new(lockout.Table)
 	}
 	if o.Passwords != nil {
 		o.Passwords.setLogger(o.Log)
 	}
-	return &Door{o: o}
+	return &Authenticator{o: o}
 }
 
 // ticket is the content of a session cookie or login link.
@@ -132,55 +132,55 @@ type ticket struct {
 	ID     string   `json:"i,omitempty"`
 	Name   string   `json:"n"`
 	Groups []string `json:"g,omitempty"`
-	// Chosen means that users can choose this name at the provider, so it does not prove their identity.
-	Chosen bool `json:"c,omitempty"`
+	// SelfAsserted means that users can choose this name at the provider, so it does not prove their identity.
+	SelfAsserted bool `json:"c,omitempty"`
 	// Unproven means that the credentials cannot be checked again, which shortens the session.
 	Unproven bool      `json:"-"`
 	Until    time.Time `json:"u"`
 	// Proof is the fingerprint from Options.Proof. Older versions ignore it.
 	Proof string `json:"p,omitempty"`
-	// Mark is the fingerprint of the password file entry used to log in. Role is set for login links.
-	Mark string `json:"m,omitempty"`
-	Role string `json:"r,omitempty"`
+	// FileFingerprint is the fingerprint of the password file entry used to log in. Role is set for login links.
+	FileFingerprint string `json:"m,omitempty"`
+	Role            string `json:"r,omitempty"`
 }
 
 const (
 	cookie = "quorumta"
 	// Signing purposes.
 	forSession, forLink = "session", "link"
-	// linkLife is how long a login link is valid.
-	linkLife = 5 * time.Minute
+	// linkLifetime is how long a login link is valid.
+	linkLifetime = 5 * time.Minute
 )
 
-// Who authenticates r by its client certificate or session cookie. An unknown user has no role.
-func (d *Door) Who(r *http.Request) Person {
-	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 && d.o.RoleOf != nil {
+// Authenticate authenticates r by its client certificate or session cookie. An unknown user has no role.
+func (a *Authenticator) Authenticate(r *http.Request) User {
+	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 && a.o.RoleOf != nil {
 		cert := r.TLS.PeerCertificates[0]
-		if role := d.o.RoleOf(cert); role != "" {
-			return Person{Name: cert.Subject.CommonName, Role: role}
+		if role := a.o.RoleOf(cert); role != "" {
+			return User{Name: cert.Subject.CommonName, Role: role}
 		}
 	}
 	c, err := r.Cookie(cookie)
 	if err != nil {
-		return Person{}
+		return User{}
 	}
 	var t ticket
-	if d.o.Keys.open(r.Context(), forSession, c.Value, &t) != nil || time.Now().After(t.Until) {
-		return Person{}
+	if a.o.Keys.open(r.Context(), forSession, c.Value, &t) != nil || time.Now().After(t.Until) {
+		return User{}
 	}
-	if t.Mark != "" && (d.o.Passwords == nil || d.o.Passwords.fingerprint(t.Name) != t.Mark) {
-		return Person{} // the password was changed or the user was removed
+	if t.FileFingerprint != "" && (a.o.Passwords == nil || a.o.Passwords.fingerprint(t.Name) != t.FileFingerprint) {
+		return User{} // the password was changed or the user was removed
 	}
-	if t.Proof != "" && !d.credentialsValid(r.Context(), t) {
-		return Person{}
+	if t.Proof != "" && !a.credentialsValid(r.Context(), t) {
+		return User{}
 	}
-	if t.Role != "" && d.o.Entitled != nil && !d.o.Entitled(t.Name, t.Until.Add(-sessionLife)) {
-		return Person{}
+	if t.Role != "" && a.o.Entitled != nil && !a.o.Entitled(t.Name, t.Until.Add(-sessionLifetime)) {
+		return User{}
 	}
 	if t.Role == "" {
-		t.Role = d.o.Roles.highestRole(t)
+		t.Role = a.o.Roles.highestRole(t)
 	}
-	return Person{Name: t.Name, Role: t.Role, Leaves: true}
+	return User{Name: t.Name, Role: t.Role, CanLogOut: true}
 }
 
 const (
@@ -192,76 +192,76 @@ const (
 
 // credentialsValid reports whether the credentials that started the session are still valid. It caches
 // positive results for proofTTL.
-func (d *Door) credentialsValid(ctx context.Context, t ticket) bool {
-	if d.o.Proven == nil {
+func (a *Authenticator) credentialsValid(ctx context.Context, t ticket) bool {
+	if a.o.FingerprintValid == nil {
 		return false
 	}
 	now, key := time.Now(), t.Name+" "+t.Proof
-	d.mu.Lock()
-	at, known := d.proofs[key]
-	d.mu.Unlock()
+	a.mu.Lock()
+	at, known := a.proofs[key]
+	a.mu.Unlock()
 	if known && now.Sub(at) < proofTTL {
 		return true
 	}
-	holds := d.o.Proven(ctx, t.Name, t.Proof)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.proofs == nil || len(d.proofs) >= maxProofs {
-		d.proofs = map[string]time.Time{}
+	valid := a.o.FingerprintValid(ctx, t.Name, t.Proof)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.proofs == nil || len(a.proofs) >= maxProofs {
+		a.proofs = map[string]time.Time{}
 	}
-	if delete(d.proofs, key); holds {
-		d.proofs[key] = now
+	if delete(a.proofs, key); valid {
+		a.proofs[key] = now
 	}
-	return holds
+	return valid
 }
 
-// Link returns a path that logs a user in with the given role. It is valid for linkLife.
-func (d *Door) Link(name, role string) string {
-	return "/enter?key=" + d.o.Keys.seal(forLink, ticket{Name: name, Role: role, Until: time.Now().Add(linkLife)})
+// LoginLink returns a path that logs a user in with the given role. It is valid for linkLifetime.
+func (a *Authenticator) LoginLink(name, role string) string {
+	return "/enter?key=" + a.o.Keys.seal(forLink, ticket{Name: name, Role: role, Until: time.Now().Add(linkLifetime)})
 }
 
-// Enter starts a session from a login link, and reports whether the link was valid.
-func (d *Door) Enter(w http.ResponseWriter, r *http.Request) bool {
+// LoginWithLink starts a session from a login link, and reports whether the link was valid.
+func (a *Authenticator) LoginWithLink(w http.ResponseWriter, r *http.Request) bool {
 	var t ticket
-	if d.o.Keys.open(r.Context(), forLink, r.FormValue("key"), &t) != nil || time.Now().After(t.Until) {
+	if a.o.Keys.open(r.Context(), forLink, r.FormValue("key"), &t) != nil || time.Now().After(t.Until) {
 		return false
 	}
-	d.startSession(w, r, t)
+	a.startSession(w, r, t)
 	return true
 }
 
 // startSession logs the login and sets a signed session cookie.
-func (d *Door) startSession(w http.ResponseWriter, r *http.Request, t ticket) {
-	t.ID, t.Until = rand.Text(), time.Now().Add(sessionLife).Truncate(time.Second)
+func (a *Authenticator) startSession(w http.ResponseWriter, r *http.Request, t ticket) {
+	t.ID, t.Until = rand.Text(), time.Now().Add(sessionLifetime).Truncate(time.Second)
 	if t.Unproven {
-		t.Until = time.Now().Add(unprovenLife).Truncate(time.Second)
+		t.Until = time.Now().Add(unprovenLifetime).Truncate(time.Second)
 	}
-	d.o.Log.InfoContext(r.Context(), "web UI login succeeded", "by", t.Name, "peer", r.RemoteAddr)
-	http.SetCookie(w, d.cookie(cookie, d.o.Keys.seal(forSession, t), sessionLife, http.SameSiteStrictMode))
+	a.o.Log.InfoContext(r.Context(), "web UI login succeeded", "by", t.Name, "peer", r.RemoteAddr)
+	http.SetCookie(w, a.cookie(cookie, a.o.Keys.seal(forSession, t), sessionLifetime, http.SameSiteStrictMode))
 }
 
-// Leave ends the session in the browser and revokes it on all nodes.
-func (d *Door) Leave(w http.ResponseWriter, r *http.Request) {
+// Logout ends the session in the browser and revokes it on all nodes.
+func (a *Authenticator) Logout(w http.ResponseWriter, r *http.Request) {
 	var t ticket
-	if c, err := r.Cookie(cookie); err == nil && d.o.Keys.open(r.Context(), forSession, c.Value, &t) == nil {
-		d.o.Keys.revoke(context.WithoutCancel(r.Context()), c.Value, t.Until)
+	if c, err := r.Cookie(cookie); err == nil && a.o.Keys.open(r.Context(), forSession, c.Value, &t) == nil {
+		a.o.Keys.revoke(context.WithoutCancel(r.Context()), c.Value, t.Until)
 	}
-	http.SetCookie(w, d.cookie(cookie, "", -1, http.SameSiteStrictMode))
+	http.SetCookie(w, a.cookie(cookie, "", -1, http.SameSiteStrictMode))
 }
 
-// cookie builds an HttpOnly cookie. A negative life deletes it.
-func (d *Door) cookie(name, value string, life time.Duration, site http.SameSite) *http.Cookie {
-	c := &http.Cookie{Name: name, Value: value, Path: "/", HttpOnly: true, Secure: d.o.Secure, SameSite: site, MaxAge: int(life / time.Second)}
-	if life < 0 {
+// cookie builds an HttpOnly cookie. A negative lifetime deletes it.
+func (a *Authenticator) cookie(name, value string, lifetime time.Duration, site http.SameSite) *http.Cookie {
+	c := &http.Cookie{Name: name, Value: value, Path: "/", HttpOnly: true, Secure: a.o.Secure, SameSite: site, MaxAge: int(lifetime / time.Second)}
+	if lifetime < 0 {
 		c.MaxAge = -1
 	}
 	return c
 }
 
-// Ways reports whether password login is enabled, and the name of the OpenID provider, if any.
-func (d *Door) Ways() (passwords bool, provider string) {
-	if d.o.OpenID != nil {
-		provider = d.o.OpenID.Name()
+// LoginMethods reports whether password login is enabled, and the name of the OpenID provider, if any.
+func (a *Authenticator) LoginMethods() (passwords bool, provider string) {
+	if a.o.OpenID != nil {
+		provider = a.o.OpenID.Name()
 	}
-	return d.o.Passwords != nil || d.o.Check != nil, provider
+	return a.o.Passwords != nil || a.o.Check != nil, provider
 }

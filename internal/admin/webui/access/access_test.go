@@ -60,7 +60,7 @@ func TestPasswordLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := New(Options{
-		Passwords: file, Roles: Roles{Look: []string{"tom", "ann"}, Operate: []string{"Lena"}}, Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler),
+		Passwords: file, Roles: Roles{Viewer: []string{"tom", "ann"}, Operator: []string{"Lena"}}, Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler),
 		Check: func(_ context.Context, _ netip.Addr, name, password string) (string, error) {
 			switch {
 			case name == "down":
@@ -81,12 +81,12 @@ func TestPasswordLogin(t *testing.T) {
 		name, password, role string
 		err                  error
 	}{
-		{"LENA", "secret", Operate, nil}, {"tom", "secret", Look, nil}, {"ann", "elsewhere", Look, nil},
-		{"tom", "wrong", "", ErrWrong}, {"eve", "secret", "", ErrWrong}, {"eve", "elsewhere", "", ErrNoRole}, {"down", "x", "", ErrNobody}, {"", "", "", ErrWrong},
+		{"LENA", "secret", Operator, nil}, {"tom", "secret", Viewer, nil}, {"ann", "elsewhere", Viewer, nil},
+		{"tom", "wrong", "", ErrBadCredentials}, {"eve", "secret", "", ErrBadCredentials}, {"eve", "elsewhere", "", ErrNoRole}, {"down", "x", "", ErrBackendUnavailable}, {"", "", "", ErrBadCredentials},
 	} {
 		v, err := login(x.name, x.password)
-		if who := d.Who(v.request()); !errors.Is(err, x.err) || who.Role != x.role {
-			t.Errorf("Login(%s, %q) = %v, %+v, want %v and role %q", x.name, x.password, err, who, x.err, x.role)
+		if user := d.Authenticate(v.request()); !errors.Is(err, x.err) || user.Role != x.role {
+			t.Errorf("Login(%s, %q) = %v, %+v, want %v and role %q", x.name, x.password, err, user, x.err, x.role)
 		}
 	}
 	lena, err := login("lena", "secret")
@@ -94,13 +94,13 @@ func TestPasswordLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	write("lena:" + other + "\nunfinished\n")
-	if who := d.Who(lena.request()); who.Role != "" {
-		t.Errorf("Who() after a password change = %+v, want no role", who)
+	if user := d.Authenticate(lena.request()); user.Role != "" {
+		t.Errorf("Who() after a password change = %+v, want no role", user)
 	}
 	for range lockout.MaxFailures {
 		_, _ = login("tom", "wrong")
 	}
-	if _, err = login("lena", "other"); !errors.Is(err, ErrOften) {
+	if _, err = login("lena", "other"); !errors.Is(err, ErrLockedOut) {
 		t.Errorf("Login() after many failures = %v, want ErrOften", err)
 	}
 }
@@ -112,7 +112,7 @@ func TestLongPasswordsAreNotHashed(t *testing.T) {
 		return "", nil
 	}})
 	for name, password := range map[string]string{"lena": strings.Repeat("x", 1<<20), strings.Repeat("x", 1<<20): "x"} {
-		if err := d.Login(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/login", nil), name, password); !errors.Is(err, ErrWrong) {
+		if err := d.Login(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/login", nil), name, password); !errors.Is(err, ErrBadCredentials) {
 			t.Errorf("Login() = %v, want ErrWrong", err)
 		}
 	}
@@ -129,16 +129,16 @@ func TestLockoutKeyGroupsClients(t *testing.T) {
 		{" tom", " lena", false}, {" tom", " Tom", true}, // a proxy hides the client's address
 	} {
 		var g lockout.Table
-		who := func(text string) string {
+		user := func(text string) string {
 			address, name, _ := strings.Cut(text, " ")
 			client, _ := netip.ParseAddr(address)
 			return lockoutKey(client, name)
 		}
 		now := time.Now()
 		for range lockout.MaxFailures {
-			g.BeginAttempt(who(x.a), now)
+			g.BeginAttempt(user(x.a), now)
 		}
-		if g.BeginAttempt(who(x.b), now) == x.same {
+		if g.BeginAttempt(user(x.b), now) == x.same {
 			t.Errorf("after failed logins by %q, want May(%q) = %t", x.a, x.b, !x.same)
 		}
 	}
@@ -147,11 +147,11 @@ func TestLockoutKeyGroupsClients(t *testing.T) {
 // Concurrent attempts get no more guesses than sequential ones.
 func TestConcurrentGuessesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var asked atomic.Int32
-		answer := make(chan struct{})
+		var queried atomic.Int32
+		result := make(chan struct{})
 		d := New(Options{Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler), Check: func(context.Context, netip.Addr, string, string) (string, error) {
-			asked.Add(1)
-			<-answer
+			queried.Add(1)
+			<-result
 			return "", nil
 		}})
 		var all sync.WaitGroup
@@ -161,9 +161,9 @@ func TestConcurrentGuessesAreLimited(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		close(answer)
-		if all.Wait(); asked.Load() != lockout.MaxFailures {
-			t.Errorf("%d passwords were tried, want %d", asked.Load(), lockout.MaxFailures)
+		close(result)
+		if all.Wait(); queried.Load() != lockout.MaxFailures {
+			t.Errorf("%d passwords were tried, want %d", queried.Load(), lockout.MaxFailures)
 		}
 	})
 }
@@ -172,7 +172,7 @@ func TestConcurrentGuessesAreLimited(t *testing.T) {
 func TestLockoutIsPerClientAndSharedWithSMTP(t *testing.T) {
 	known := &bars{}
 	d := New(Options{
-		Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler), Roles: Roles{Look: []string{"*"}}, Bars: func() Bars { return known },
+		Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler), Roles: Roles{Viewer: []string{"*"}}, Lockouts: func() Bars { return known },
 		Check: func(_ context.Context, _ netip.Addr, name, password string) (string, error) {
 			if password == "right" {
 				return name, nil
@@ -189,7 +189,7 @@ func TestLockoutIsPerClientAndSharedWithSMTP(t *testing.T) {
 	for range lockout.MaxFailures + 1 {
 		_ = login("203.0.113.66", "guess")
 	}
-	if err := login("203.0.113.66", "right"); !errors.Is(err, ErrOften) {
+	if err := login("203.0.113.66", "right"); !errors.Is(err, ErrLockedOut) {
 		t.Errorf("Login() by the guessing client = %v, want ErrOften", err)
 	}
 	if err := login("192.0.2.7", "right"); err != nil {
@@ -199,7 +199,7 @@ func TestLockoutIsPerClientAndSharedWithSMTP(t *testing.T) {
 		t.Errorf("Bars received %d failed logins, want lockout.Most", known.wrong)
 	}
 	known.barred = netip.MustParseAddr("192.0.2.7")
-	if err := login("192.0.2.7", "right"); !errors.Is(err, ErrOften) {
+	if err := login("192.0.2.7", "right"); !errors.Is(err, ErrLockedOut) {
 		t.Errorf("Login() by a client locked out of SMTP = %v, want ErrOften", err)
 	}
 }
@@ -234,33 +234,33 @@ func TestSessionsAreValidOnOtherNodes(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	v, w := &visitor{}, httptest.NewRecorder()
 	a, b := New(Options{Keys: first, Log: log}), New(Options{Keys: second, Log: log})
-	r := httptest.NewRequest(http.MethodGet, a.Link("root", Administer), nil)
-	if !a.Enter(w, r) {
+	r := httptest.NewRequest(http.MethodGet, a.LoginLink("root", Admin), nil)
+	if !a.LoginWithLink(w, r) {
 		t.Fatal("Enter rejected a valid link")
 	}
 	v.keep(w)
-	if who := b.Who(v.request()); who.Role != Administer || who.Name != "root" {
-		t.Errorf("Who() on another node = %+v, want root as admin", who)
+	if user := b.Authenticate(v.request()); user.Role != Admin || user.Name != "root" {
+		t.Errorf("Who() on another node = %+v, want root as admin", user)
 	}
 	first = nil
-	if who := b.Who(v.request()); who.Role != Administer {
-		t.Errorf("Who() after the first node failed = %+v, want an admin", who)
+	if user := b.Authenticate(v.request()); user.Role != Admin {
+		t.Errorf("Who() after the first node failed = %+v, want an admin", user)
 	}
 	v.jar[0].Value = v.jar[0].Value[:len(v.jar[0].Value)-4] + "AAAA"
-	if who := b.Who(v.request()); who.Role != "" {
-		t.Errorf("Who() with a forged signature = %+v, want no role", who)
+	if user := b.Authenticate(v.request()); user.Role != "" {
+		t.Errorf("Who() with a forged signature = %+v, want no role", user)
 	}
 	// A link's token is not valid as a session.
 	v.jar[0].Value = r.URL.Query().Get("key")
-	if who := b.Who(v.request()); who.Role != "" {
-		t.Errorf("Who() with a link's token as cookie = %+v, want no role", who)
+	if user := b.Authenticate(v.request()); user.Role != "" {
+		t.Errorf("Who() with a link's token as cookie = %+v, want no role", user)
 	}
 }
 
 // members is a set of nodes, by name, that exchange keys.
 type members map[string]*Keys
 
-func (m members) add(name string) *Door {
+func (m members) add(name string) *Authenticator {
 	m[name] = NewKeys(func(_ context.Context, ours []Key) (all []Key) {
 		for other, k := range m {
 			if other != name && m[name] != nil {
@@ -269,22 +269,22 @@ func (m members) add(name string) *Door {
 		}
 		return all
 	})
-	return New(Options{Keys: m[name], Roles: Roles{Look: []string{"lena"}}, Log: slog.New(slog.DiscardHandler)})
+	return New(Options{Keys: m[name], Roles: Roles{Viewer: []string{"lena"}}, Log: slog.New(slog.DiscardHandler)})
 }
 
 // The other nodes reject the sessions of a removed node, which has never seen their private keys.
 func TestSessionsOfRemovedMembersAreRejected(t *testing.T) {
 	all := members{}
 	n1, n2 := all.add("n1"), all.add("n2")
-	begin := func(d *Door) *visitor {
+	begin := func(d *Authenticator) *visitor {
 		v, w := &visitor{}, httptest.NewRecorder()
-		d.startSession(w, v.request(), ticket{Name: "nobody", Role: Administer})
+		d.startSession(w, v.request(), ticket{Name: "nobody", Role: Admin})
 		v.keep(w)
 		return v
 	}
 	before := begin(n2)
-	if who := n1.Who(before.request()); who.Role != Administer {
-		t.Fatalf("Who() with a member's session = %+v, want an admin", who)
+	if user := n1.Authenticate(before.request()); user.Role != Admin {
+		t.Fatalf("Who() with a member's session = %+v, want an admin", user)
 	}
 	for _, key := range all["n1"].Merge(nil) {
 		text, err := json.Marshal(key)
@@ -295,8 +295,8 @@ func TestSessionsOfRemovedMembersAreRejected(t *testing.T) {
 	delete(all, "n2")
 	all["n1"].exchange(t.Context())
 	for _, v := range []*visitor{before, begin(n2)} {
-		if who := n1.Who(v.request()); who.Role != "" {
-			t.Errorf("Who() after the node was removed = %+v, want no role", who)
+		if user := n1.Authenticate(v.request()); user.Role != "" {
+			t.Errorf("Who() after the node was removed = %+v, want no role", user)
 		}
 	}
 }
@@ -310,23 +310,23 @@ func TestLogoutEndsSessionOnAllNodes(t *testing.T) {
 		v, w := &visitor{}, httptest.NewRecorder()
 		n1.startSession(w, v.request(), ticket{Name: "lena"})
 		v.keep(w)
-		if who := n2.Who(v.request()); who.Role != Look {
-			t.Fatalf("Who() = %+v, want a viewer", who)
+		if user := n2.Authenticate(v.request()); user.Role != Viewer {
+			t.Fatalf("Who() = %+v, want a viewer", user)
 		}
 		sessions = append(sessions, v)
 	}
 	w := httptest.NewRecorder()
-	n2.Leave(w, sessions[0].request())
+	n2.Logout(w, sessions[0].request())
 	if c := w.Result().Cookies(); len(c) != 1 || c[0].MaxAge >= 0 {
 		t.Errorf("Leave set the cookies %v, want the session cookie deleted", c)
 	}
 	n3 := all.add("n3")
-	for name, d := range map[string]*Door{"n1": n1, "n2": n2, "n3, which has come later": n3} {
-		if who := d.Who(sessions[0].request()); who.Role != "" {
-			t.Errorf("%s: Who() after logout = %+v, want no role", name, who)
+	for name, d := range map[string]*Authenticator{"n1": n1, "n2": n2, "n3, which has come later": n3} {
+		if user := d.Authenticate(sessions[0].request()); user.Role != "" {
+			t.Errorf("%s: Who() after logout = %+v, want no role", name, user)
 		}
-		if who := d.Who(sessions[1].request()); who.Role != Look {
-			t.Errorf("%s: Who() for another session = %+v, want a viewer", name, who)
+		if user := d.Authenticate(sessions[1].request()); user.Role != Viewer {
+			t.Errorf("%s: Who() for another session = %+v, want a viewer", name, user)
 		}
 	}
 }
@@ -357,36 +357,36 @@ func TestSessionsEndWhenAccessIsRevoked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stored, entitled := "first", true
 		keys := NewKeys(noPeers)
-		door := func() *Door {
+		authenticator := func() *Authenticator {
 			return New(Options{
-				Keys: keys, Roles: Roles{Look: []string{"ann", "eve"}}, Log: slog.New(slog.DiscardHandler),
+				Keys: keys, Roles: Roles{Viewer: []string{"ann", "eve"}}, Log: slog.New(slog.DiscardHandler),
 				Check: func(_ context.Context, _ netip.Addr, name, _ string) (string, error) { return name, nil },
-				Proof: func(name string) string {
+				Fingerprint: func(name string) string {
 					if name == "eve" {
 						return "" // a backend that cannot be queried without the password
 					}
 					return stored
 				},
-				Proven:   func(_ context.Context, _, proof string) bool { return proof == stored },
-				Entitled: func(string, time.Time) bool { return entitled },
+				FingerprintValid: func(_ context.Context, _, proof string) bool { return proof == stored },
+				Entitled:         func(string, time.Time) bool { return entitled },
 			})
 		}
-		here, there := door(), door()
+		first, second := authenticator(), authenticator()
 		begin := func(name string) *visitor {
 			v, w := &visitor{}, httptest.NewRecorder()
-			if err := here.Login(w, v.request(), name, "x"); err != nil {
+			if err := first.Login(w, v.request(), name, "x"); err != nil {
 				t.Fatal(err)
 			}
 			v.keep(w)
 			return v
 		}
 		ann, eve, linked, w := begin("ann"), begin("eve"), &visitor{}, httptest.NewRecorder()
-		if !here.Enter(w, httptest.NewRequest(http.MethodGet, here.Link("certificate tom", Administer), nil)) {
+		if !first.LoginWithLink(w, httptest.NewRequest(http.MethodGet, first.LoginLink("certificate tom", Admin), nil)) {
 			t.Fatal("Enter rejected a valid link")
 		}
 		linked.keep(w)
 		in := func(v *visitor) bool {
-			a, b := here.Who(v.request()).Role, there.Who(v.request()).Role
+			a, b := first.Authenticate(v.request()).Role, second.Authenticate(v.request()).Role
 			if a != b {
 				t.Errorf("the role is %q on one node and %q on the other, want them equal", a, b)
 			}

@@ -37,20 +37,20 @@ func (c claims) text(name string) string {
 // list returns the groups in a claim. Providers send them as an array, a comma-separated string or the keys of
 // an object.
 func (c claims) list(name string) (all []string) {
-	switch said := c.find(name).(type) {
+	switch value := c.find(name).(type) {
 	case string:
-		all = append(all, said)
-		for part := range strings.SplitSeq(said, ",") {
+		all = append(all, value)
+		for part := range strings.SplitSeq(value, ",") {
 			all = append(all, strings.TrimSpace(part))
 		}
 	case []any:
-		for _, one := range said {
+		for _, one := range value {
 			if text, ok := one.(string); ok {
 				all = append(all, text)
 			}
 		}
 	case map[string]any:
-		all = slices.Sorted(maps.Keys(said))
+		all = slices.Sorted(maps.Keys(value))
 	}
 	return slices.DeleteFunc(all, func(text string) bool { return text == "" })
 }
@@ -77,6 +77,6 @@ func (c claims) add(more claims) {
 // verified reports whether the email address counts as verified, which it does if the claim is absent. Some
 // providers send the claim as a string or number.
 func (c claims) verified() bool {
-	said, ok := c[verifiedClaim]
-	return !ok || slices.Contains([]string{"true", "1", "yes"}, strings.ToLower(fmt.Sprint(said)))
+	value, ok := c[verifiedClaim]
+	return !ok || slices.Contains([]string{"true", "1", "yes"}, strings.ToLower(fmt.Sprint(value)))
 }

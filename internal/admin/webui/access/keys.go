@@ -22,19 +22,19 @@ type Key struct {
 	Node   string    `json:"node,omitempty"`
 	Public []byte    `json:"public"`
 	Until  time.Time `json:"until"`
-	// Ended maps the revoked sessions signed with this key to their expiry times. The map is replaced, never
+	// Revoked maps the revoked sessions signed with this key to their expiry times. The map is replaced, never
 	// modified.
-	Ended map[string]time.Time `json:"ended,omitempty"`
+	Revoked map[string]time.Time `json:"ended,omitempty"`
 
 	private ed25519.PrivateKey // nil for other nodes' keys
 }
 
 const (
-	// sessionLife is the lifetime of a session, and unprovenLife that of one whose credentials cannot be
+	// sessionLifetime is the lifetime of a session, and unprovenLifetime that of one whose credentials cannot be
 	// checked again. renewal is how long a key signs new sessions.
-	sessionLife  = 12 * time.Hour
-	unprovenLife = time.Hour
-	renewal      = 24 * time.Hour
+	sessionLifetime  = 12 * time.Hour
+	unprovenLifetime = time.Hour
+	rotationInterval = 24 * time.Hour
 	// maxKeys limits the keys accepted from other nodes. A key is rotated once it has maxRevoked revoked
 	// sessions.
 	maxKeys    = 1000
@@ -49,19 +49,19 @@ const (
 
 // Keys holds the signing keys of all nodes, as far as this node knows them. It is safe for concurrent use.
 type Keys struct {
-	// others exchanges keys with the other nodes.
-	others func(context.Context, []Key) []Key
+	// syncPeers exchanges keys with the other nodes.
+	syncPeers func(context.Context, []Key) []Key
 
-	mu    sync.Mutex // guards the fields below
-	own   Key
-	known map[string]Key
-	asked time.Time
+	mu        sync.Mutex // guards the fields below
+	own       Key
+	known     map[string]Key
+	lastFetch time.Time
 }
 
-// NewKeys returns this node's key set. others must send the given keys to all other nodes and return the valid
+// NewKeys returns this node's key set. syncPeers must send the given keys to all other nodes and return the valid
 // keys of all members, including unresponsive ones. It must return when its context is done.
-func NewKeys(others func(context.Context, []Key) []Key) *Keys {
-	return &Keys{others: others, known: map[string]Key{}}
+func NewKeys(syncPeers func(context.Context, []Key) []Key) *Keys {
+	return &Keys{syncPeers: syncPeers, known: map[string]Key{}}
 }
 
 // Run periodically exchanges keys with the other nodes until ctx is done.
@@ -79,12 +79,12 @@ func (k *Keys) Run(ctx context.Context) {
 }
 
 // Merge adds the keys received from another node, and returns all unexpired keys that are known here.
-func (k *Keys) Merge(theirs []Key) []Key {
+func (k *Keys) Merge(remote []Key) []Key {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
 	k.signingKeyLocked(now)
-	for _, one := range theirs {
+	for _, one := range remote {
 		k.learnLocked(one, now)
 	}
 	maps.DeleteFunc(k.known, func(_ string, one Key) bool { return !one.Until.After(now) })
@@ -99,7 +99,7 @@ func (k *Keys) Merge(theirs []Key) []Key {
 func (k *Keys) learnLocked(one Key, now time.Time) {
 	known, ok := k.known[one.ID]
 	if !ok {
-		if len(k.known) >= maxKeys || len(one.Public) != ed25519.PublicKeySize || !one.Until.After(now) || !one.Until.Before(now.Add(2*(renewal+sessionLife))) {
+		if len(k.known) >= maxKeys || len(one.Public) != ed25519.PublicKeySize || !one.Until.After(now) || !one.Until.Before(now.Add(2*(rotationInterval+sessionLifetime))) {
 			return
 		}
 		one.private = nil
@@ -107,18 +107,18 @@ func (k *Keys) learnLocked(one Key, now time.Time) {
 		return
 	}
 	if bytes.Equal(known.Public, one.Public) {
-		k.revokeLocked(known, one.Ended, now)
+		k.revokeLocked(known, one.Revoked, now)
 	}
 }
 
 // revokeLocked adds revoked sessions to a key, and drops the expired ones.
 func (k *Keys) revokeLocked(key Key, more map[string]time.Time, now time.Time) {
 	ended := map[string]time.Time{}
-	for _, some := range []map[string]time.Time{key.Ended, more} {
-		maps.Copy(ended, some)
+	for _, revoked := range []map[string]time.Time{key.Revoked, more} {
+		maps.Copy(ended, revoked)
 	}
 	maps.DeleteFunc(ended, func(_ string, until time.Time) bool { return !until.After(now) })
-	key.Ended = ended
+	key.Revoked = ended
 	k.known[key.ID] = key
 }
 
@@ -127,28 +127,28 @@ func (k *Keys) revokeLocked(key Key, more map[string]time.Time, now time.Time) {
 func (k *Keys) exchange(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, fetchInterval)
 	defer cancel()
-	ours := k.Merge(nil)
-	theirs := k.others(ctx, ours)
+	local := k.Merge(nil)
+	remote := k.syncPeers(ctx, local)
 	count := map[string]bool{}
-	for _, one := range theirs {
+	for _, one := range remote {
 		count[one.ID] = true
 	}
 	k.mu.Lock()
-	for _, one := range ours {
+	for _, one := range local {
 		if one.private == nil && !count[one.ID] {
 			delete(k.known, one.ID)
 		}
 	}
 	k.mu.Unlock()
-	k.Merge(theirs)
+	k.Merge(remote)
 }
 
 // signingKeyLocked returns this node's current signing key, generating a new one when rotation is due.
 func (k *Keys) signingKeyLocked(now time.Time) Key {
-	if k.own.Until.Before(now.Add(sessionLife)) || len(k.known[k.own.ID].Ended) >= maxRevoked {
+	if k.own.Until.Before(now.Add(sessionLifetime)) || len(k.known[k.own.ID].Revoked) >= maxRevoked {
 		public, private, _ := ed25519.GenerateKey(nil) // cannot fail
 		id := sha256.Sum256(append([]byte("id"), public...))
-		k.own = Key{ID: base64.RawURLEncoding.EncodeToString(id[:6]), Public: public, Until: now.Add(renewal + sessionLife), private: private}
+		k.own = Key{ID: base64.RawURLEncoding.EncodeToString(id[:6]), Public: public, Until: now.Add(rotationInterval + sessionLifetime), private: private}
 		k.known[k.own.ID] = k.own
 	}
 	return k.own
@@ -187,7 +187,7 @@ func (k *Keys) open(ctx context.Context, purpose, sealed string, v any) error {
 	if err != nil || !known || !ed25519.Verify(key.Public, signedBytes(purpose, body), signature) {
 		return errUnsigned
 	}
-	if _, ended := key.Ended[fingerprint(body)]; ended {
+	if _, ended := key.Revoked[fingerprint(body)]; ended {
 		return errUnsigned
 	}
 	text, err := base64.RawURLEncoding.DecodeString(body[len(id)+1:])
@@ -228,9 +228,9 @@ func (k *Keys) allowFetch() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
-	if now.Sub(k.asked) < fetchInterval {
+	if now.Sub(k.lastFetch) < fetchInterval {
 		return false
 	}
-	k.asked = now
+	k.lastFetch = now
 	return true
 }

@@ -49,9 +49,9 @@ type authState struct {
 }
 
 const (
-	authStateCookie = "quorumta-openid"
-	forAuthState    = "openid"
-	authStateLife   = 10 * time.Minute
+	authStateCookie   = "quorumta-openid"
+	forAuthState      = "openid"
+	authStateLifetime = 10 * time.Minute
 	// providerTimeout limits the requests to the provider that complete a login.
 	providerTimeout = 10 * time.Second
 )
@@ -74,53 +74,53 @@ func (o *OpenID) config(ctx context.Context) (*oauth2.Config, *oidc.Provider, er
 	}, o.provider, nil
 }
 
-// Send redirects the browser to the provider. After the login, Back returns the path to.
-func (d *Door) Send(w http.ResponseWriter, r *http.Request, to string) error {
-	config, _, err := d.o.OpenID.config(r.Context())
+// BeginOpenID redirects the browser to the provider. After the login, Back returns the path to.
+func (a *Authenticator) BeginOpenID(w http.ResponseWriter, r *http.Request, to string) error {
+	config, _, err := a.o.OpenID.config(r.Context())
 	if err != nil {
 		return err
 	}
-	e := authState{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), To: to, Until: time.Now().Add(authStateLife)}
+	e := authState{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), To: to, Until: time.Now().Add(authStateLifetime)}
 	// The return from the provider is cross-site, so a Strict cookie would be withheld.
-	http.SetCookie(w, d.cookie(authStateCookie, d.o.Keys.seal(forAuthState, e), authStateLife, http.SameSiteLaxMode))
+	http.SetCookie(w, a.cookie(authStateCookie, a.o.Keys.seal(forAuthState, e), authStateLifetime, http.SameSiteLaxMode))
 	http.Redirect(w, r, config.AuthCodeURL(e.State, oidc.Nonce(e.Nonce), oauth2.S256ChallengeOption(e.Verifier)), http.StatusSeeOther)
 	return nil
 }
 
-// Back completes an OpenID login, starts the session and returns the page that the user requested.
-func (d *Door) Back(w http.ResponseWriter, r *http.Request) (to string, err error) {
+// FinishOpenID completes an OpenID login, starts the session and returns the page that the user requested.
+func (a *Authenticator) FinishOpenID(w http.ResponseWriter, r *http.Request) (to string, err error) {
 	var e authState
 	c, err := r.Cookie(authStateCookie)
-	if err != nil || d.o.Keys.open(r.Context(), forAuthState, c.Value, &e) != nil || time.Now().After(e.Until) || e.State != r.FormValue("state") {
+	if err != nil || a.o.Keys.open(r.Context(), forAuthState, c.Value, &e) != nil || time.Now().After(e.Until) || e.State != r.FormValue("state") {
 		return "", errors.New("this login timed out or was started in another browser; log in again")
 	}
-	http.SetCookie(w, d.cookie(authStateCookie, "", -1, http.SameSiteLaxMode))
-	if said := cmp.Or(r.FormValue("error_description"), r.FormValue("error")); said != "" {
-		return "", fmt.Errorf("OpenID provider %s returned an error: %s", d.o.OpenID.Name(), said)
+	http.SetCookie(w, a.cookie(authStateCookie, "", -1, http.SameSiteLaxMode))
+	if received := cmp.Or(r.FormValue("error_description"), r.FormValue("error")); received != "" {
+		return "", fmt.Errorf("OpenID provider %s returned an error: %s", a.o.OpenID.Name(), received)
 	}
-	ctx, cancel := context.WithTimeout(oidc.ClientContext(r.Context(), d.o.OpenID.Client), providerTimeout)
+	ctx, cancel := context.WithTimeout(oidc.ClientContext(r.Context(), a.o.OpenID.Client), providerTimeout)
 	defer cancel()
-	t, unsure, err := d.o.OpenID.identify(ctx, r.FormValue("code"), &e)
+	t, claimsErr, err := a.o.OpenID.identify(ctx, r.FormValue("code"), &e)
 	if err != nil {
 		return "", err
 	}
-	t.Groups = d.o.Roles.relevantGroups(t.Groups)
+	t.Groups = a.o.Roles.relevantGroups(t.Groups)
 	switch {
-	case d.o.Roles.highestRole(t) != "":
-	case unsure != nil:
-		return "", unsure
-	case t.Chosen:
+	case a.o.Roles.highestRole(t) != "":
+	case claimsErr != nil:
+		return "", claimsErr
+	case t.SelfAsserted:
 		return "", fmt.Errorf("%s: %w as %s%s (the prefix is required because the OpenID provider lets users choose their own names)", t.Name, ErrNoRole, userPrefix, t.Name)
 	default:
 		return "", fmt.Errorf("%s: %w", t.Name, ErrNoRole)
 	}
-	d.startSession(w, r, t)
+	a.startSession(w, r, t)
 	return e.To, nil
 }
 
-// identify exchanges the authorization code and returns the user's identity. unsure is set if the UserInfo
+// identify exchanges the authorization code and returns the user's identity. claimsErr is set if the UserInfo
 // request failed, in which case groups may be missing.
-func (o *OpenID) identify(ctx context.Context, code string, e *authState) (t ticket, unsure, err error) {
+func (o *OpenID) identify(ctx context.Context, code string, e *authState) (t ticket, claimsErr, err error) {
 	config, provider, err := o.config(ctx)
 	if err != nil {
 		return t, nil, err
@@ -137,30 +137,30 @@ func (o *OpenID) identify(ctx context.Context, code string, e *authState) (t tic
 	if id.Nonce != e.Nonce {
 		return t, nil, errors.New("the ID token belongs to a different login attempt; log in again")
 	}
-	said := claims{}
-	if err := id.Claims(&said); err != nil {
+	received := claims{}
+	if err := id.Claims(&received); err != nil {
 		return t, nil, fmt.Errorf("cannot parse the claims from OpenID provider %s: %w", o.Name(), err)
 	}
 	name, groups := cmp.Or(o.NameClaim, emailClaim), cmp.Or(o.GroupClaim, "groups")
-	if said.incomplete(name, groups) && provider.UserInfoEndpoint() != "" {
+	if received.incomplete(name, groups) && provider.UserInfoEndpoint() != "" {
 		more, err := o.fetchUserInfo(ctx, provider, token, id.Subject)
-		if err != nil && (said.text(name) == "" || said.find(groups) == nil) {
-			unsure = fmt.Errorf("cannot fetch missing user or group claims from OpenID provider %s: %w", o.Name(), err)
+		if err != nil && (received.text(name) == "" || received.find(groups) == nil) {
+			claimsErr = fmt.Errorf("cannot fetch missing user or group claims from OpenID provider %s: %w", o.Name(), err)
 		}
-		said.add(more)
+		received.add(more)
 	}
-	t.Name, t.Groups = said.text(name), said.list(groups)
-	address := said.text(emailClaim)
+	t.Name, t.Groups = received.text(name), received.list(groups)
+	address := received.text(emailClaim)
 	switch {
-	case t.Name == "" && unsure != nil:
-		return t, nil, unsure
+	case t.Name == "" && claimsErr != nil:
+		return t, nil, claimsErr
 	case t.Name == "":
 		return t, nil, fmt.Errorf("OpenID provider %s did not return the claim %q; set web.openid.name to a claim that it returns", o.Name(), name)
-	case t.Name == address && !said.verified():
+	case t.Name == address && !received.verified():
 		return t, nil, fmt.Errorf("OpenID provider %s has not verified the email address %s", o.Name(), t.Name)
 	}
-	t.Chosen = t.Name != address && name != "sub"
-	return t, unsure, nil
+	t.SelfAsserted = t.Name != address && name != "sub"
+	return t, claimsErr, nil
 }
 
 // fetchUserInfo fetches claims from the UserInfo endpoint (OpenID Connect Core 1.0, section 5.3). Many

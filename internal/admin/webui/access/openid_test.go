@@ -34,7 +34,7 @@ func newProvider(t *testing.T) *provider {
 	}
 	p := &provider{t: t, key: key}
 	mux := http.NewServeMux()
-	answer := func(path string, f func(r *http.Request) any) {
+	result := func(path string, f func(r *http.Request) any) {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
 			if err := json.NewEncoder(w).Encode(f(r)); err != nil {
@@ -42,13 +42,13 @@ func newProvider(t *testing.T) *provider {
 			}
 		})
 	}
-	answer("/.well-known/openid-configuration", func(*http.Request) any {
+	result("/.well-known/openid-configuration", func(*http.Request) any {
 		return map[string]any{
 			"issuer": p.URL, "authorization_endpoint": p.URL + "/auth", "token_endpoint": p.URL + "/token", "jwks_uri": p.URL + "/keys", "userinfo_endpoint": p.URL + "/info",
 			"id_token_signing_alg_values_supported": []string{"RS256"},
 		}
 	})
-	answer("/keys", func(*http.Request) any {
+	result("/keys", func(*http.Request) any {
 		return jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: &key.PublicKey, KeyID: "k", Algorithm: "RS256", Use: "sig"}}}
 	})
 	mux.HandleFunc("/info", func(w http.ResponseWriter, _ *http.Request) {
@@ -59,7 +59,7 @@ func newProvider(t *testing.T) *provider {
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(p.info)
 	})
-	answer("/token", func(r *http.Request) any {
+	result("/token", func(r *http.Request) any {
 		if r.FormValue("code") != "good" || r.FormValue("code_verifier") == "" {
 			t.Errorf("token request = %v, want the code and a PKCE verifier", r.Form)
 		}
@@ -101,52 +101,52 @@ func TestOpenID(t *testing.T) {
 	p := newProvider(t)
 	for _, x := range []struct {
 		name, groups string // the claims that the configuration names
-		said, info   claim
+		value, info  claim
 		role         string
 		err          string
 	}{
-		{said: claim{"email": "lena@corp.example", "email_verified": true}, role: Operate},
-		{said: claim{"email": "Lena@CORP.example", "email_verified": "true"}, role: Operate},
-		{said: claim{"email": "tom@corp.example", "groups": []string{"staff", "football"}}, role: Look},
-		{said: claim{"email": "tom@corp.example", "groups": "staff"}, role: Look},
-		{said: claim{"email": "tom@corp.example", "groups": "football, staff"}, role: Look},
-		{said: claim{"email": "eve@corp.example", "groups": []string{}}, role: "", err: "has no role"},
-		{said: claim{"email": "lena@corp.example", "email_verified": false}, err: "has not verified"},
-		{said: claim{"email": "lena@corp.example", "email_verified": "False"}, err: "has not verified"},
-		{said: claim{"email": "lena@corp.example", "nonce": "of another login"}, err: "different login attempt"},
-		{said: claim{"email": "lena@corp.example", "aud": "another"}, err: "verify the ID token"},
+		{value: claim{"email": "lena@corp.example", "email_verified": true}, role: Operator},
+		{value: claim{"email": "Lena@CORP.example", "email_verified": "true"}, role: Operator},
+		{value: claim{"email": "tom@corp.example", "groups": []string{"staff", "football"}}, role: Viewer},
+		{value: claim{"email": "tom@corp.example", "groups": "staff"}, role: Viewer},
+		{value: claim{"email": "tom@corp.example", "groups": "football, staff"}, role: Viewer},
+		{value: claim{"email": "eve@corp.example", "groups": []string{}}, role: "", err: "has no role"},
+		{value: claim{"email": "lena@corp.example", "email_verified": false}, err: "has not verified"},
+		{value: claim{"email": "lena@corp.example", "email_verified": "False"}, err: "has not verified"},
+		{value: claim{"email": "lena@corp.example", "nonce": "of another login"}, err: "different login attempt"},
+		{value: claim{"email": "lena@corp.example", "aud": "another"}, err: "verify the ID token"},
 
 		// Claims missing from the token are fetched from UserInfo.
-		{info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": true}, role: Operate},
+		{info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": true}, role: Operator},
 		{info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": false}, err: "has not verified"},
 		{info: claim{"sub": "2", "email": "lena@corp.example", "email_verified": true}, err: "different user"},
-		{said: claim{"email": "lena@corp.example"}, info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": false}, err: "has not verified"},
-		{said: claim{"email": "tom@corp.example"}, info: claim{"sub": "1", "groups": []string{"staff"}}, role: Look},
+		{value: claim{"email": "lena@corp.example"}, info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": false}, err: "has not verified"},
+		{value: claim{"email": "tom@corp.example"}, info: claim{"sub": "1", "groups": []string{"staff"}}, role: Viewer},
 		{err: "fetch missing user or group claims"},
-		{said: claim{"email": "tom@corp.example"}, err: "fetch missing user or group claims"},
+		{value: claim{"email": "tom@corp.example"}, err: "fetch missing user or group claims"},
 
 		// Nested claims, and claims with dots in their names.
-		{groups: "realm_access.roles", said: claim{"email": "tom@corp.example", "realm_access": claim{"roles": []string{"staff"}}}, role: Look},
-		{groups: "https://corp.example/groups", said: claim{"email": "tom@corp.example", "https://corp.example/groups": []string{"staff"}}, role: Look},
-		{groups: "project.roles", said: claim{"email": "tom@corp.example", "project.roles": claim{"staff": claim{}}}, role: Look},
+		{groups: "realm_access.roles", value: claim{"email": "tom@corp.example", "realm_access": claim{"roles": []string{"staff"}}}, role: Viewer},
+		{groups: "https://corp.example/groups", value: claim{"email": "tom@corp.example", "https://corp.example/groups": []string{"staff"}}, role: Viewer},
+		{groups: "project.roles", value: claim{"email": "tom@corp.example", "project.roles": claim{"staff": claim{}}}, role: Viewer},
 
 		// A user named like a group does not get its role, nor a group named like a user.
-		{name: "preferred_username", said: claim{"preferred_username": "staff", "groups": []string{}}, err: "add it to web.roles as user:staff"},
-		{name: "preferred_username", said: claim{"preferred_username": "Staff", "groups": []string{}}, err: "has no role"},
-		{name: "preferred_username", said: claim{"preferred_username": "mail-admins", "groups": []string{}}, err: "has no role"},
-		{name: "preferred_username", said: claim{"preferred_username": "lena@corp.example", "groups": []string{}}, err: "has no role"},
-		{name: "preferred_username", said: claim{"preferred_username": "max", "groups": []string{}}, role: Administer},
-		{said: claim{"email": "tom@corp.example", "groups": []string{"max"}}, err: "has no role"},
-		{said: claim{"email": "tom@corp.example", "groups": []string{"mail-admins"}}, role: Administer},
-		{name: "sub", said: claim{"groups": []string{}}, role: Look},
+		{name: "preferred_username", value: claim{"preferred_username": "staff", "groups": []string{}}, err: "add it to web.roles as user:staff"},
+		{name: "preferred_username", value: claim{"preferred_username": "Staff", "groups": []string{}}, err: "has no role"},
+		{name: "preferred_username", value: claim{"preferred_username": "mail-admins", "groups": []string{}}, err: "has no role"},
+		{name: "preferred_username", value: claim{"preferred_username": "lena@corp.example", "groups": []string{}}, err: "has no role"},
+		{name: "preferred_username", value: claim{"preferred_username": "max", "groups": []string{}}, role: Admin},
+		{value: claim{"email": "tom@corp.example", "groups": []string{"max"}}, err: "has no role"},
+		{value: claim{"email": "tom@corp.example", "groups": []string{"mail-admins"}}, role: Admin},
+		{name: "sub", value: claim{"groups": []string{}}, role: Viewer},
 	} {
 		d := New(Options{
-			Roles: Roles{Look: []string{"staff", "1"}, Operate: []string{"lena@corp.example"}, Administer: []string{"user:max", "group:mail-admins"}},
+			Roles: Roles{Viewer: []string{"staff", "1"}, Operator: []string{"lena@corp.example"}, Admin: []string{"user:max", "group:mail-admins"}},
 			Keys:  NewKeys(noPeers), Log: slog.New(slog.DiscardHandler),
 			OpenID: &OpenID{Issuer: p.URL, ClientID: "view", URL: "https://mail.example:8443/", NameClaim: x.name, GroupClaim: x.groups, Client: p.Client()},
 		})
 		v, w := &visitor{}, httptest.NewRecorder()
-		if err := d.Send(w, v.request(), "/cluster"); err != nil {
+		if err := d.BeginOpenID(w, v.request(), "/cluster"); err != nil {
 			t.Fatal(err)
 		}
 		v.keep(w)
@@ -154,14 +154,14 @@ func TestOpenID(t *testing.T) {
 		if err != nil || !strings.HasPrefix(at.String(), p.URL+"/auth?") || at.Query().Get("redirect_uri") != "https://mail.example:8443/login/openid/back" {
 			t.Fatalf("Send redirected to %v, %v, want the provider with our redirect URI", at, err)
 		}
-		p.asked, p.claims, p.info = at.Query(), x.said, x.info
+		p.asked, p.claims, p.info = at.Query(), x.value, x.info
 		r := v.request()
 		r.URL.RawQuery = url.Values{"code": {"good"}, "state": {p.asked.Get("state")}}.Encode()
 		w = httptest.NewRecorder()
-		to, err := d.Back(w, r)
+		to, err := d.FinishOpenID(w, r)
 		v.keep(w)
-		if who := d.Who(v.request()); who.Role != x.role || x.err == "" && (err != nil || to != "/cluster") || x.err != "" && (err == nil || !strings.Contains(err.Error(), x.err)) {
-			t.Errorf("claims %v, UserInfo %v: got %+v, redirect %q, error %v; want role %q, error %q", x.said, x.info, who, to, err, x.role, x.err)
+		if user := d.Authenticate(v.request()); user.Role != x.role || x.err == "" && (err != nil || to != "/cluster") || x.err != "" && (err == nil || !strings.Contains(err.Error(), x.err)) {
+			t.Errorf("claims %v, UserInfo %v: got %+v, redirect %q, error %v; want role %q, error %q", x.value, x.info, user, to, err, x.role, x.err)
 		}
 	}
 }
@@ -171,7 +171,7 @@ func TestUnsolicitedOpenIDCallbackIsRejected(t *testing.T) {
 	p := newProvider(t)
 	d := New(Options{Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler), OpenID: &OpenID{Issuer: p.URL, ClientID: "view", URL: "https://mail.example", Client: p.Client()}})
 	r := httptest.NewRequest(http.MethodGet, "/login/openid/back?code=good&state=x", nil)
-	if _, err := d.Back(httptest.NewRecorder(), r); err == nil {
+	if _, err := d.FinishOpenID(httptest.NewRecorder(), r); err == nil {
 		t.Error("Back succeeded without a state cookie, want an error")
 	}
 }

@@ -27,17 +27,17 @@ type File struct {
 	check *login.Passwords
 	log   *slog.Logger // nil disables logging of invalid lines
 
-	mu     sync.Mutex // guards the fields below
-	stamp  filestamp.Stamp
-	hashes map[string]string
-	wrong  error // describes the invalid lines
+	mu       sync.Mutex // guards the fields below
+	stamp    filestamp.Stamp
+	hashes   map[string]string
+	parseErr error // describes the invalid lines
 }
 
 // OpenFile loads a password file. Invalid lines are skipped, and reported by Mistakes.
 func OpenFile(path string) (*File, error) {
 	f := &File{path: path}
-	f.check = login.NewPasswords(login.Stored{
-		Name: "view", Work: login.NewWork(), Recent: login.NewRecent(time.Now),
+	f.check = login.NewPasswords(login.PasswordsOptions{
+		Name: "view", Limiter: login.NewHashLimiter(), Cache: login.NewSuccessCache(time.Now),
 		Find: func(_ context.Context, name string) (string, error) { return f.lookupHash(name) },
 	})
 	_, err := f.lookupHash("")
@@ -54,8 +54,8 @@ func (f *File) setLogger(log *slog.Logger) {
 
 // reportLocked logs the invalid lines, if there are any and a logger is set.
 func (f *File) reportLocked() {
-	if f.wrong != nil && f.log != nil {
-		f.log.Error("ignoring invalid lines in the web UI password file", "file", f.path, "error", f.wrong)
+	if f.parseErr != nil && f.log != nil {
+		f.log.Error("ignoring invalid lines in the web UI password file", "file", f.path, "error", f.parseErr)
 	}
 }
 
@@ -63,7 +63,7 @@ func (f *File) reportLocked() {
 // more than once, and returns an error that lists them all.
 func ReadHashes(text []byte) (map[string]string, error) {
 	hashes, seen := map[string]string{}, map[string]bool{}
-	var wrong []error
+	var errs []error
 	n := 0
 	for line := range strings.Lines(string(text)) {
 		n++
@@ -77,16 +77,16 @@ func ReadHashes(text []byte) (map[string]string, error) {
 		name, hash = login.Fold(name), strings.TrimSpace(hash)
 		switch {
 		case !ok || name == "" || hash == "":
-			wrong = append(wrong, fmt.Errorf("line %d: expected NAME:HASH; generate a hash with openssl passwd -6", n))
+			errs = append(errs, fmt.Errorf("line %d: expected NAME:HASH; generate a hash with openssl passwd -6", n))
 			continue
 		case seen[name]: // one of them may be a password that was meant to be revoked
 			delete(hashes, name)
-			wrong = append(wrong, fmt.Errorf("line %d: duplicate user %s", n, name))
+			errs = append(errs, fmt.Errorf("line %d: duplicate user %s", n, name))
 			continue
 		}
 		seen[name], hashes[name] = true, hash
 	}
-	return hashes, errors.Join(wrong...)
+	return hashes, errors.Join(errs...)
 }
 
 // lookupHash returns a user's password hash, or "" if there is none. It first reloads the file if that has
@@ -103,7 +103,7 @@ func (f *File) lookupHash(name string) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("cannot read the web UI password file: %w", err)
 		}
-		f.hashes, f.wrong = ReadHashes(text)
+		f.hashes, f.parseErr = ReadHashes(text)
 		f.stamp = stamp
 		f.reportLocked()
 	}
@@ -122,55 +122,55 @@ func (f *File) fingerprint(name string) string {
 
 // Errors from Login. Their text is shown to the user.
 var (
-	ErrWrong  = errors.New("incorrect user name or password")
-	ErrOften  = errors.New("too many failed login attempts; try again in ten minutes")
-	ErrNobody = errors.New("cannot verify the password because the authentication backend is unavailable; try again later")
-	ErrNoRole = errors.New("your account has no role in the web UI; ask an administrator to add it to web.roles")
+	ErrBadCredentials     = errors.New("incorrect user name or password")
+	ErrLockedOut          = errors.New("too many failed login attempts; try again in ten minutes")
+	ErrBackendUnavailable = errors.New("cannot verify the password because the authentication backend is unavailable; try again later")
+	ErrNoRole             = errors.New("your account has no role in the web UI; ask an administrator to add it to web.roles")
 )
 
 // Login verifies a name and password, subject to lockouts, and starts a session.
-func (d *Door) Login(w http.ResponseWriter, r *http.Request, name, password string) error {
+func (a *Authenticator) Login(w http.ResponseWriter, r *http.Request, name, password string) error {
 	if !login.WellFormed(name, password) { // hashing a very long password costs as much as many attempts
-		return ErrWrong
+		return ErrBadCredentials
 	}
-	client, began := clientlimit.RequestAddr(r), time.Now()
-	who := lockoutKey(client, name)
-	if !d.o.Guesses.BeginAttempt(who, began) {
-		return ErrOften
+	client, start := clientlimit.RequestAddr(r), time.Now()
+	key := lockoutKey(client, name)
+	if !a.o.FailedLogins.BeginAttempt(key, start) {
+		return ErrLockedOut
 	}
-	t, err := d.checkUnlessBarred(r.Context(), client, name, password)
+	t, err := a.checkUnlessLockedOut(r.Context(), client, name, password)
 	if err != nil || t.Name != "" {
-		d.o.Guesses.Forgive(who, began)
+		a.o.FailedLogins.Forgive(key, start)
 	}
 	switch {
-	case errors.Is(err, ErrOften):
-		return ErrOften
+	case errors.Is(err, ErrLockedOut):
+		return ErrLockedOut
 	case err != nil:
-		d.o.Log.WarnContext(r.Context(), "cannot verify web UI login", "by", name, "error", err)
-		return ErrNobody
+		a.o.Log.WarnContext(r.Context(), "cannot verify web UI login", "by", name, "error", err)
+		return ErrBackendUnavailable
 	case t.Name == "":
-		d.o.Log.WarnContext(r.Context(), "web UI login refused", "by", name, "peer", r.RemoteAddr)
-		return ErrWrong
-	case d.o.Roles.highestRole(t) == "":
+		a.o.Log.WarnContext(r.Context(), "web UI login refused", "by", name, "peer", r.RemoteAddr)
+		return ErrBadCredentials
+	case a.o.Roles.highestRole(t) == "":
 		return ErrNoRole
 	}
-	d.startSession(w, r, t)
+	a.startSession(w, r, t)
 	return nil
 }
 
 // checkPassword verifies a password against the file, and then against the other backends. The ticket has no
 // name if the password is wrong.
-func (d *Door) checkPassword(ctx context.Context, client netip.Addr, name, password string) (t ticket, err error) {
-	if f := d.o.Passwords; f != nil {
-		answer, err := f.check.Check(ctx, login.Attempt{Login: login.Fold(name), Password: password, Client: client})
-		if err != nil || answer.Login != "" {
-			return ticket{Name: answer.Login, Mark: f.fingerprint(answer.Login)}, err
+func (a *Authenticator) checkPassword(ctx context.Context, client netip.Addr, name, password string) (t ticket, err error) {
+	if f := a.o.Passwords; f != nil {
+		result, err := f.check.Check(ctx, login.Attempt{Login: login.Fold(name), Password: password, Client: client})
+		if err != nil || result.Login != "" {
+			return ticket{Name: result.Login, FileFingerprint: f.fingerprint(result.Login)}, err
 		}
 	}
-	if d.o.Check != nil {
-		t.Name, err = d.o.Check(ctx, client, name, password)
-		if t.Name != "" && d.o.Proof != nil {
-			t.Proof = d.o.Proof(t.Name)
+	if a.o.Check != nil {
+		t.Name, err = a.o.Check(ctx, client, name, password)
+		if t.Name != "" && a.o.Fingerprint != nil {
+			t.Proof = a.o.Fingerprint(t.Name)
 			t.Unproven = t.Proof == ""
 		}
 	}
@@ -183,17 +183,17 @@ type Bars interface {
 	Tried(ctx context.Context, client netip.Addr, name string, right bool)
 }
 
-// checkUnlessBarred calls checkPassword unless the client is locked out cluster-wide, and reports the attempt
+// checkUnlessLockedOut calls checkPassword unless the client is locked out cluster-wide, and reports the attempt
 // to Bars.
-func (d *Door) checkUnlessBarred(ctx context.Context, client netip.Addr, name, password string) (t ticket, err error) {
-	if d.o.Bars == nil {
-		return d.checkPassword(ctx, client, name, password)
+func (a *Authenticator) checkUnlessLockedOut(ctx context.Context, client netip.Addr, name, password string) (t ticket, err error) {
+	if a.o.Lockouts == nil {
+		return a.checkPassword(ctx, client, name, password)
 	}
-	bars := d.o.Bars()
-	if barred, err := bars.Barred(ctx, client, name); barred || err != nil {
-		return t, cmp.Or(err, ErrOften)
+	bars := a.o.Lockouts()
+	if lockedOut, err := bars.Barred(ctx, client, name); lockedOut || err != nil {
+		return t, cmp.Or(err, ErrLockedOut)
 	}
-	if t, err = d.checkPassword(ctx, client, name, password); err == nil {
+	if t, err = a.checkPassword(ctx, client, name, password); err == nil {
 		bars.Tried(ctx, client, name, t.Name != "")
 	}
 	return t, err

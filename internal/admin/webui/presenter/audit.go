@@ -12,17 +12,17 @@ import (
 type Audit struct {
 	Headline Line
 	Days     []Filter
-	// Day and Words are the active filters.
-	Day, Words string
+	// Day and Query are the active filters.
+	Day, Query string
 	Rows       []AuditRow
-	On         []Button
+	PageLinks  []Button
 	Note       Line
 }
 
 // AuditRow is one audit record. Day is a heading to show before it, or "".
 type AuditRow struct {
-	Day, Time, Node string
-	Who, What, More Line
+	Day, Time, Node      string
+	User, Action, Detail Line
 	// Failed is the error, if the action failed.
 	Failed Line
 	// Unknown is set if the action may have taken effect despite the error.
@@ -30,33 +30,33 @@ type AuditRow struct {
 }
 
 // auditDays lists the day filters with their URL values, button labels and headline wording.
-var auditDays = []struct{ day, button, words string }{{"", "All", ""}, {"today", "Today", " for today"}, {"yesterday", "Yesterday", " for yesterday"}}
+var auditDays = []struct{ day, button, description string }{{"", "All", ""}, {"today", "Today", " for today"}, {"yesterday", "Yesterday", " for yesterday"}}
 
 // AuditOf builds the audit log page. day ("", "today" or "yesterday") and words are the filters that were
 // applied.
-func AuditOf(c Clock, day, words string, all *api.Audit) Audit {
-	out := Audit{Day: day, Words: words}
-	page := func(day string) string { return "/audit?" + url.Values{"day": {day}, "words": {words}}.Encode() }
+func AuditOf(c Clock, day, description string, all *api.Audit) Audit {
+	out := Audit{Day: day, Query: description}
+	page := func(day string) string { return "/audit?" + url.Values{"day": {day}, "words": {description}}.Encode() }
 	for _, d := range auditDays {
-		out.Days = append(out.Days, Filter{Name: d.button, To: page(d.day), Here: d.day == day})
+		out.Days = append(out.Days, Filter{Name: d.button, To: page(d.day), Current: d.day == day})
 		if d.day == day {
-			out.Headline = Of("Audit log", d.words)
+			out.Headline = Of("Audit log", d.description)
 		}
 	}
 	last := ""
-	for i := range all.Acts {
-		row := auditRow(c, &all.Acts[i])
-		if day := c.Day(all.Acts[i].At.Time); day != last {
+	for i := range all.Records {
+		row := auditRow(c, &all.Records[i])
+		if day := c.Day(all.Records[i].At.Time); day != last {
 			row.Day, last = day, day
 		}
 		out.Rows = append(out.Rows, row)
 	}
 	if all.More {
-		out.On = []Button{{Name: "Show older", To: page(day) + "&before=" + escape(all.Acts[len(all.Acts)-1].At.UTC().Format(TimeInURL))}}
+		out.PageLinks = []Button{{Name: "Show older", To: page(day) + "&before=" + escape(all.Records[len(all.Records)-1].At.UTC().Format(TimeInURL))}}
 	}
 	out.Note = Of("The audit log is replicated to all nodes and cannot be edited. Entries are retained for 400 days, up to about 5,000 actions on messages, 5,000 other actions and 1,000 denied ones.")
 	if len(all.Missing) > 0 {
-		out.Note = Of("Results may be incomplete: ", Named(strings.Join(all.Missing, "; ")), ". ", out.Note)
+		out.Note = Of("Results may be incomplete: ", Untrusted(strings.Join(all.Missing, "; ")), ". ", out.Note)
 	}
 	return out
 }
@@ -75,45 +75,45 @@ var pastTense = map[string]string{
 }
 
 // auditRow formats one audit record.
-func auditRow(c Clock, a *api.AuditedAct) AuditRow {
-	row := AuditRow{Time: c.Exactly(a.At.Time), Node: a.Node, Who: Of(Named(a.By)), What: Of(Quoted(a.Command()))}
-	switch verb := pastTense[a.What]; {
-	case a.What == "site reroute" && a.How == "" && a.Error == "":
-		row.What = Of("Restored normal routing for")
-	case a.What == "cluster config push" && a.Command() != a.What && a.Error == "":
-		row.What = Of("Rolled back to an earlier configuration, now stored as")
+func auditRow(c Clock, a *api.AuditRecord) AuditRow {
+	row := AuditRow{Time: c.WithSeconds(a.At.Time), Node: a.Node, User: Of(Untrusted(a.By)), Action: Of(Quoted(a.Command()))}
+	switch verb := pastTense[a.Action]; {
+	case a.Action == "site reroute" && a.Arguments == "" && a.Error == "":
+		row.Action = Of("Restored normal routing for")
+	case a.Action == "cluster config push" && a.Command() != a.Action && a.Error == "":
+		row.Action = Of("Rolled back to an earlier configuration, now stored as")
 	case verb != "" && (a.Error == "" || a.Count > 0):
-		row.What = Of(verb)
+		row.Action = Of(verb)
 	}
 	var touched []Piece
-	for _, name := range a.Touched {
-		piece := Named(name)
+	for _, name := range a.Affected {
+		piece := Untrusted(name)
 		if id, err := mail.ParseMessageID(name); err == nil {
-			piece = Leading(MessageURL(string(id)), name)
+			piece = NameLink(MessageURL(string(id)), name)
 		}
 		touched = append(touched, piece)
 	}
 	switch {
-	case a.What == "queue resend" && len(touched) == 2:
-		row.What = Of(row.What, " ", touched[0], " as ", touched[1])
-	case strings.HasPrefix(a.What, "queue ") && a.What != "queue release --restored" && (a.Count > 1 || len(touched) == 0 && a.Error == ""):
-		row.What = Of(row.What, " ", Messages(uint64(a.Count)))
-		if shown := touched[:min(len(touched), fewNames)]; len(shown) == a.Count && a.Count > 0 {
-			row.What = Of(row.What, ": ", joinList(fewNames, shown))
+	case a.Action == "queue resend" && len(touched) == 2:
+		row.Action = Of(row.Action, " ", touched[0], " as ", touched[1])
+	case strings.HasPrefix(a.Action, "queue ") && a.Action != "queue release --restored" && (a.Count > 1 || len(touched) == 0 && a.Error == ""):
+		row.Action = Of(row.Action, " ", Messages(uint64(a.Count)))
+		if shown := touched[:min(len(touched), maxShownNames)]; len(shown) == a.Count && a.Count > 0 {
+			row.Action = Of(row.Action, ": ", joinList(maxShownNames, shown))
 		} else if len(shown) > 0 {
-			row.What = Of(row.What, ", including ", joinList(fewNames, shown))
+			row.Action = Of(row.Action, ", including ", joinList(maxShownNames, shown))
 		}
 	case len(touched) > 0:
-		row.What = Of(row.What, " ", joinList(fewNames, touched))
+		row.Action = Of(row.Action, " ", joinList(maxShownNames, touched))
 	}
-	if a.Why != "" {
-		row.What = Of(row.What, ": ", Quoted(a.Why))
+	if a.Reason != "" {
+		row.Action = Of(row.Action, ": ", Quoted(a.Reason))
 	}
-	if a.How != "" {
-		row.More = Of(Named(a.How))
+	if a.Arguments != "" {
+		row.Detail = Of(Untrusted(a.Arguments))
 	}
 	if a.Error != "" {
-		row.Failed, row.Unknown = Of(Named(a.Error)), a.Unknown
+		row.Failed, row.Unknown = Of(Untrusted(a.Error)), a.Unknown
 	}
 	return row
 }

@@ -46,14 +46,14 @@ const stepWidth = 10
 type series string
 
 const (
-	queued        series = "Messages"
-	takenIn       series = "Accepted"
-	sentOut       series = "Delivered"
-	deferrals     series = "Deferred"
-	failures      series = "Failed"
-	refusals      series = "Rejected"
-	medianLatency series = "Median"
-	p95Latency    series = "p95"
+	queued          series = "Messages"
+	acceptedSeries  series = "Accepted"
+	deliveredSeries series = "Delivered"
+	deferrals       series = "Deferred"
+	failures        series = "Failed"
+	rejections      series = "Rejected"
+	medianLatency   series = "Median"
+	p95Latency      series = "p95"
 )
 
 // value returns the series' value at p, and whether it is known.
@@ -64,20 +64,20 @@ func (s series) value(p *api.Point) (n uint64, known bool) {
 			return 0, false
 		}
 		return *p.Queue, true
-	case takenIn:
+	case acceptedSeries:
 		return p.Recipients, true
-	case sentOut:
+	case deliveredSeries:
 		return p.Delivered, true
 	case deferrals:
 		return p.Deferred, true
 	case failures:
 		return p.Failed, true
-	case refusals:
+	case rejections:
 		return p.Refused, true
 	case medianLatency:
-		return uint64(p.HalfWithinMS), p.HalfWithinMS > 0
+		return uint64(p.MedianMS), p.MedianMS > 0
 	}
-	return uint64(p.MostWithinMS), p.MostWithinMS > 0
+	return uint64(p.P95MS), p.P95MS > 0
 }
 
 // scale maps values to heights between 0 and 1, and formats them.
@@ -88,27 +88,27 @@ type scale struct {
 }
 
 // linearScale returns a scale from 0 to a round number whose half is also round.
-func linearScale(_, most uint64) scale {
+func linearScale(_, highest uint64) scale {
 	unit := uint64(1)
-	for most > 30*unit {
+	for highest > 30*unit {
 		unit *= 10
 	}
-	top := max(2, (most+2*unit-1)/(2*unit)*2*unit)
+	top := max(2, (highest+2*unit-1)/(2*unit)*2*unit)
 	return scale{[3]string{Count(top), Count(top / 2), "0"}, func(n uint64) float64 { return float64(n) / float64(top) }, Count}
 }
 
 // logScale returns a base-2 logarithmic scale for milliseconds.
-func logScale(least, most uint64) scale {
-	foot := max(least, 10) / 2
-	steps := max(2, (bits.Len64(most/foot))/2*2)
+func logScale(lowest, highest uint64) scale {
+	base := max(lowest, 10) / 2
+	steps := max(2, (bits.Len64(highest/base))/2*2)
 	return scale{
-		[3]string{Took(foot << steps), Took(foot << (steps / 2)), Took(foot)},
-		func(n uint64) float64 { return float64(bits.Len64(n/foot)-1) / float64(steps) }, Took,
+		[3]string{FormatLatency(base << steps), FormatLatency(base << (steps / 2)), FormatLatency(base)},
+		func(n uint64) float64 { return float64(bits.Len64(n/base)-1) / float64(steps) }, FormatLatency,
 	}
 }
 
-// Took formats a latency given in milliseconds, rounding up.
-func Took(ms uint64) string {
+// FormatLatency formats a latency given in milliseconds, rounding up.
+func FormatLatency(ms uint64) string {
 	up := func(unit uint64) string { return strconv.FormatUint((ms+unit-1)/unit, 10) }
 	switch {
 	case ms < 1000:
@@ -159,26 +159,26 @@ func (f *frame) axis() (list []string) {
 // format formats t with seconds if the steps are shorter than a minute, and with otherwise if not.
 func (f *frame) format(t time.Time, otherwise func(time.Time) string) string {
 	if f.step < time.Minute {
-		return f.clock.Exactly(t)
+		return f.clock.WithSeconds(t)
 	}
 	return otherwise(t)
 }
 
 // draw builds a chart with the first series as bars and the second, if any, as a line.
-func (f *frame) draw(title string, scaled func(least, most uint64) scale, all ...series) *Chart {
-	var least, most uint64
+func (f *frame) draw(title string, scaled func(lowest, highest uint64) scale, all ...series) *Chart {
+	var lowest, highest uint64
 	chart := &Chart{Title: title, Axis: f.axis(), Days: f.days, Width: f.slots * stepWidth}
 	for _, s := range all {
 		chart.Names = append(chart.Names, string(s))
 		for i := range f.points {
 			if n, known := s.value(&f.points[i]); known {
-				if most = max(most, n); least == 0 || n < least {
-					least = n
+				if highest = max(highest, n); lowest == 0 || n < lowest {
+					lowest = n
 				}
 			}
 		}
 	}
-	sc := scaled(least, most)
+	sc := scaled(lowest, highest)
 	chart.Scale = sc.marks
 	var bars, line strings.Builder
 	for i, drawing := 0, false; i < len(f.points); i++ {
@@ -207,7 +207,7 @@ func (f *frame) draw(title string, scaled func(least, most uint64) scale, all ..
 			}
 		}
 		if n := f.points[i].NewLeaders; n > 0 {
-			step.Tip += "\nNew leader for " + Some(n, "shard", "shards")
+			step.Tip += "\nNew leader for " + Plural(n, "shard", "shards")
 			chart.LeaderChanges += fmt.Sprintf("M%d -8V100", step.X)
 		}
 		chart.Steps = append(chart.Steps, step)
@@ -221,14 +221,14 @@ func (f *frame) draw(title string, scaled func(least, most uint64) scale, all ..
 }
 
 // sum returns the total of a series, its peak value and the time of the peak.
-func (f *frame) sum(s series) (total, most uint64, at time.Time) {
+func (f *frame) sum(s series) (total, highest uint64, at time.Time) {
 	for i := range f.points {
 		n, _ := s.value(&f.points[i])
-		if total += n; n > most {
-			most, at = n, f.points[i].At.Time
+		if total += n; n > highest {
+			highest, at = n, f.points[i].At.Time
 		}
 	}
-	return total, most, at
+	return total, highest, at
 }
 
 // describeTotals returns a sentence with the total of each series and the peak of the first.
@@ -239,8 +239,8 @@ func (f *frame) describeTotals(all ...series) string {
 		parts = append(parts, Count(total)+" "+strings.ToLower(string(s)))
 	}
 	text := strings.Join(parts, ", ") + "."
-	if _, most, at := f.sum(all[0]); most > 0 {
-		text += " Peak: " + Count(most) + " " + strings.ToLower(string(all[0])) + " " + f.clock.In(at) + "."
+	if _, highest, at := f.sum(all[0]); highest > 0 {
+		text += " Peak: " + Count(highest) + " " + strings.ToLower(string(all[0])) + " " + f.clock.In(at) + "."
 	}
 	return text
 }
@@ -271,8 +271,8 @@ func (f *frame) queueChart() *Chart {
 	}
 	chart := f.draw(title, linearScale, queued)
 	chart.Sentence = "The queue was empty in every sample."
-	if _, most, at := f.sum(queued); most > 0 {
-		chart.Sentence = "Peak: " + Count(most) + " " + f.clock.In(at) + "."
+	if _, highest, at := f.sum(queued); highest > 0 {
+		chart.Sentence = "Peak: " + Count(highest) + " " + f.clock.In(at) + "."
 	}
 	now, _ := queued.value(&f.points[len(f.points)-1])
 	length := func(i int) (uint64, bool) { return queued.value(&f.points[i]) }
@@ -294,18 +294,18 @@ func (f *frame) queueChart() *Chart {
 // flowChart builds the chart of accepted and delivered recipients. A host has only deliveries.
 func (f *frame) flowChart(of string) *Chart {
 	if of == "host" {
-		return f.countChart("Recipients", sentOut)
+		return f.countChart("Recipients", deliveredSeries)
 	}
-	return f.countChart("Recipients", takenIn, sentOut)
+	return f.countChart("Recipients", acceptedSeries, deliveredSeries)
 }
 
 // latencyChart builds the chart of median and p95 delivery latency.
 func (f *frame) latencyChart(total *api.Counts) *Chart {
 	chart := f.draw("Delivery latency", logScale, medianLatency, p95Latency)
 	chart.Sentence = "Nothing was delivered."
-	if _, most, at := f.sum(medianLatency); most > 0 {
-		chart.Sentence = "Median " + Took(uint64(total.HalfWithinMS)) + ", p95 " + Took(uint64(total.MostWithinMS)) + "."
-		if most > uint64(total.HalfWithinMS) {
+	if _, highest, at := f.sum(medianLatency); highest > 0 {
+		chart.Sentence = "Median " + FormatLatency(uint64(total.MedianMS)) + ", p95 " + FormatLatency(uint64(total.P95MS)) + "."
+		if highest > uint64(total.MedianMS) {
 			chart.Sentence += " Slowest " + f.clock.In(at) + "."
 		}
 	}

@@ -27,7 +27,7 @@ func TestChartHasScaleAndValues(t *testing.T) {
 			p.Queue = new(uint64(max(0, i-39) * 5001))
 		}
 		if i == 30 {
-			p.Counts = api.Counts{Recipients: 7, Delivered: 4, HalfWithinMS: 40, MostWithinMS: 1280}
+			p.Counts = api.Counts{Recipients: 7, Delivered: 4, MedianMS: 40, P95MS: 1280}
 		}
 	}), false).Charts
 	queue, flow, times := all[0], all[1], all[3]
@@ -54,16 +54,16 @@ func TestWeekBeginsAtMidnight(t *testing.T) {
 }
 
 func TestTopListReportsAnomalies(t *testing.T) {
-	row := func(name string, recipients, before uint64, took, tookBefore int64) api.TopRow {
-		return api.TopRow{Name: name, Counts: api.Counts{Recipients: recipients, HalfWithinMS: took}, Before: &api.Counts{Recipients: before, HalfWithinMS: tookBefore}}
+	row := func(name string, recipients, before uint64, elapsed, tookBefore int64) api.TopRow {
+		return api.TopRow{Name: name, Counts: api.Counts{Recipients: recipients, MedianMS: elapsed}, Before: &api.Counts{Recipients: before, MedianMS: tookBefore}}
 	}
 	rows := []api.TopRow{row("more", 900, 300, 80, 20), row("slower", 500, 400, 5120, 640), row("few", 9, 1, 2560, 1280)}
 	for by, want := range map[string]string{"app": "more sent more than in the previous day", "domain": "slower is slower than in the previous day"} {
-		if todo := TopOf(Clock{Zone: time.UTC}, api.TopRequest{By: by, Last: "day"}, &api.Top{Rows: rows}).Todo; len(todo) != 1 || todo[0].What.String() != want {
+		if todo := TopOf(Clock{Zone: time.UTC}, api.TopRequest{By: by, Last: "day"}, &api.Top{Rows: rows}).Issues; len(todo) != 1 || todo[0].Title.String() != want {
 			t.Errorf("TopOf(by %s).Todo = %+v, want only %q", by, todo, want)
 		}
 	}
-	if todo := TopOf(Clock{Zone: time.UTC}, api.TopRequest{By: "app", Last: "day"}, &api.Top{Rows: []api.TopRow{row("first day", 900, 0, 0, 0)}}).Todo; todo != nil {
+	if todo := TopOf(Clock{Zone: time.UTC}, api.TopRequest{By: "app", Last: "day"}, &api.Top{Rows: []api.TopRow{row("first day", 900, 0, 0, 0)}}).Issues; todo != nil {
 		t.Errorf("Todo without earlier counts = %+v, want none", todo)
 	}
 	if name := TopOf(Clock{Zone: time.UTC}, api.TopRequest{By: "sender"}, &api.Top{Rows: []api.TopRow{{Name: "xn--a@xn--bcher-kva.example"}}}).Rows[0].Name; name.String() != "xn--a@bücher.example" {

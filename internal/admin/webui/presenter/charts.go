@@ -11,27 +11,27 @@ import (
 type Charts struct {
 	Headline Line
 	Spans    []Filter
-	Acts     []Button
+	Actions  []Button
 	Charts   []*Chart
 	Note     Line
 }
 
 // spans lists the periods with their button labels and wording in sentences.
-var spans = []struct{ last, button, words string }{{"hour", "Hour", "the last hour"}, {"day", "Day", "the last 24 hours"}, {"week", "Week", "the last week"}}
+var spans = []struct{ last, button, description string }{{"hour", "Hour", "the last hour"}, {"day", "Day", "the last 24 hours"}, {"week", "Week", "the last week"}}
 
 // spanFilters returns the buttons for choosing a period, and the wording of the chosen one.
-func spanFilters(last string, to func(last string) string) (list []Filter, words string) {
+func spanFilters(last string, to func(last string) string) (list []Filter, description string) {
 	for _, s := range spans {
-		list = append(list, Filter{Name: s.button, To: to(s.last), Here: s.last == last})
+		list = append(list, Filter{Name: s.button, To: to(s.last), Current: s.last == last})
 		if s.last == last {
-			words = s.words
+			description = s.description
 		}
 	}
-	return list, words
+	return list, description
 }
 
 // subjectLabels maps each chart subject to its headline wording and search key.
-var subjectLabels = map[string]struct{ words, key string }{
+var subjectLabels = map[string]struct{ description, key string }{
 	"domain": {"Mail to ", "to"}, "host": {"Mail through host ", "host"}, "client": {"Mail from client ", "client"},
 	"login": {"Mail from user ", "login"}, "sender": {"Mail from ", "from"}, "app": {"Mail from application ", "app"},
 }
@@ -45,40 +45,40 @@ func ChartsURL(of, name, last string) string {
 }
 
 // ChartsOf builds the charts page. may is whether the user can perform actions.
-func ChartsOf(c Clock, q api.ChartRequest, data *api.Chart, may bool) Charts {
+func ChartsOf(c Clock, q api.ChartRequest, data *api.Chart, canOperate bool) Charts {
 	var out Charts
 	var during string
 	out.Spans, during = spanFilters(q.Last, func(last string) string { return ChartsURL(q.Of, q.Name, last) })
 	out.Headline = Of("All mail in ", during)
-	out.Acts = []Button{{Name: "Top senders", To: TopURL(api.TopRequest{By: "sender", Last: q.Last})}, {Name: "Rejected mail", To: SearchURL("is:refused")}}
+	out.Actions = []Button{{Name: "Top senders", To: TopURL(api.TopRequest{By: "sender", Last: q.Last})}, {Name: "Rejected mail", To: SearchURL("is:refused")}}
 	if w, named := subjectLabels[q.Of]; named {
 		term := Term(w.key, q.Name)
-		out.Headline = Of(w.words, Named(displayName(q.Name)), " in ", during)
-		out.Acts = []Button{{Name: "View messages", To: SearchURL(term)}}
+		out.Headline = Of(w.description, Untrusted(displayName(q.Name)), " in ", during)
+		out.Actions = []Button{{Name: "View messages", To: SearchURL(term)}}
 		if q.Of != "host" {
-			out.Acts = append(out.Acts, Button{Name: "Rejected mail", To: SearchURL(term + " is:refused")})
+			out.Actions = append(out.Actions, Button{Name: "Rejected mail", To: SearchURL(term + " is:refused")})
 		}
 		if q.Of == "domain" || q.Of == "host" {
-			out.Acts = append(out.Acts, Button{Name: "View destination", To: SiteURL(q.Name)})
-		} else if may {
-			out.Acts = append(out.Acts, suspendButtons(term)...)
+			out.Actions = append(out.Actions, Button{Name: "View destination", To: SiteURL(q.Name)})
+		} else if canOperate {
+			out.Actions = append(out.Actions, suspendButtons(term)...)
 		}
 	}
 	if q.Of == "" {
-		out.Spans = slices.Insert(out.Spans, 0, Filter{Name: "15 minutes", To: ChartsURL("", "", api.LastLive), Here: q.Last == api.LastLive})
+		out.Spans = slices.Insert(out.Spans, 0, Filter{Name: "15 minutes", To: ChartsURL("", "", api.LastLive), Current: q.Last == api.LastLive})
 	}
 	if q.Last == api.LastLive {
 		out.Headline, out.Charts = Of("All mail in the last 15 minutes"), liveCharts(c, data)
-		out.Acts[0].To = TopURL(api.TopRequest{By: "sender", Last: "hour"})
-		out.Note = Of("Data as of ", c.Exactly(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress.")
+		out.Actions[0].To = TopURL(api.TopRequest{By: "sender", Last: "hour"})
+		out.Note = Of("Data as of ", c.WithSeconds(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress.")
 		return out
 	}
 	f := frameOf(c, data)
 	out.Charts = []*Chart{f.queueChart(), f.flowChart(q.Of), f.countChart("Deferred and failed recipients", deferrals, failures), f.latencyChart(&data.Total)}
 	if q.Of != "host" {
-		out.Charts = append(out.Charts, f.countChart("Rejections", refusals))
+		out.Charts = append(out.Charts, f.countChart("Rejections", rejections))
 	}
-	out.Note = Of("Data as of ", c.Exactly(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress. Latencies are rounded up, by at most a factor of two.", partialNote(data.Partial))
+	out.Note = Of("Data as of ", c.WithSeconds(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress. Latencies are rounded up, by at most a factor of two.", partialNote(data.Partial))
 	return out
 }
 
@@ -98,7 +98,7 @@ func dayChart(c Clock, of string, data *api.Chart) *Chart {
 	}
 	f := frameOf(c, data)
 	chart := f.flowChart(of)
-	chart.Sentence += " Data as of " + c.Exactly(data.AsOf.Time) + "."
+	chart.Sentence += " Data as of " + c.WithSeconds(data.AsOf.Time) + "."
 	return chart
 }
 
@@ -108,14 +108,14 @@ func dayOutcomes(data *api.Chart) (all []Outcome) {
 		return nil
 	}
 	t := &data.Total
-	if t.HalfWithinMS > 0 {
-		all = append(all, Outcome{delivered, Of("with a median latency of ", Took(uint64(t.HalfWithinMS)), ", p95 ", Took(uint64(t.MostWithinMS)))})
+	if t.MedianMS > 0 {
+		all = append(all, Outcome{delivered, Of("with a median latency of ", FormatLatency(uint64(t.MedianMS)), ", p95 ", FormatLatency(uint64(t.P95MS)))})
 	}
 	if t.Failed > 0 {
-		all = append(all, Outcome{hasFailed, Of("for ", To(SearchURL("is:failed since:1d"), Some(t.Failed, "recipient", "recipients")))})
+		all = append(all, Outcome{hasFailed, Of("for ", TextLink(SearchURL("is:failed since:1d"), Plural(t.Failed, "recipient", "recipients")))})
 	}
 	if t.Refused > 0 {
-		all = append(all, Outcome{refused, Of(To(SearchURL("is:refused since:1d"), Some(t.Refused, "time", "times")))})
+		all = append(all, Outcome{refused, Of(TextLink(SearchURL("is:refused since:1d"), Plural(t.Refused, "time", "times")))})
 	}
 	return all
 }

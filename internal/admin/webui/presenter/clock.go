@@ -47,8 +47,8 @@ func (c Clock) withDay(t time.Time, at string) string {
 	return "on " + t.In(c.Zone).Format("2 January ") + at + c.timeOfDay(t)
 }
 
-// Exactly formats the time of day with seconds.
-func (c Clock) Exactly(t time.Time) string {
+// WithSeconds formats the time of day with seconds.
+func (c Clock) WithSeconds(t time.Time) string {
 	return c.timeOfDay(t) + t.In(c.Zone).Format(":05")
 }
 
@@ -95,8 +95,8 @@ func (c Clock) Day(t time.Time) string {
 	return local.Format("Monday, 2 January 2006")
 }
 
-// Called returns a sentence that names the time zone: "Times are in Berlin time, UTC+1."
-func (c Clock) Called() string {
+// ZoneNote returns a sentence that names the time zone: "Times are in Berlin time, UTC+1."
+func (c Clock) ZoneNote() string {
 	name := c.Zone.String()
 	if i := strings.LastIndexByte(name, '/'); i >= 0 {
 		name = name[i+1:]
@@ -114,10 +114,10 @@ func (c Clock) Called() string {
 }
 
 // Ago formats the time elapsed since t, such as "2 h 51 min".
-func (c Clock) Ago(t time.Time) string { return For(c.Now.Sub(t)) }
+func (c Clock) Ago(t time.Time) string { return FormatDuration(c.Now.Sub(t)) }
 
-// For formats a duration in at most two units.
-func For(d time.Duration) string {
+// FormatDuration formats a duration in at most two units.
+func FormatDuration(d time.Duration) string {
 	switch {
 	case d < 10*time.Second:
 		return strings.TrimSuffix(fmt.Sprintf("%.1f", max(0, d.Seconds())), ".0") + " s"
@@ -148,16 +148,16 @@ func Count(n uint64) string {
 	return s
 }
 
-// Some formats n with a singular or plural noun: "1 message", "1,204 messages".
-func Some(n uint64, one, many string) string {
+// Plural formats n with a singular or plural noun: "1 message", "1,204 messages".
+func Plural(n uint64, one, plural string) string {
 	if n == 1 {
 		return "1 " + one
 	}
-	return Count(n) + " " + many
+	return Count(n) + " " + plural
 }
 
 // Messages formats n as a number of messages.
-func Messages(n uint64) string { return Some(n, "message", "messages") }
+func Messages(n uint64) string { return Plural(n, "message", "messages") }
 
 // Size formats a size in bytes with a decimal unit: "18 KB".
 func Size(n int64) string {

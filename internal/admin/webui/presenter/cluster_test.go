@@ -7,13 +7,13 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// cluster returns the status of three nodes and two shards. The nodes in gone are down, and the replicas on
+// cluster returns the status of three nodes and two shards. The nodes in down are down, and the replicas on
 // late are lagging.
-func cluster(gone, late string) *api.Status {
+func cluster(down, late string) *api.Status {
 	s := &api.Status{}
 	shard := api.Shard{Leader: "n1", Applied: 5000}
 	for _, name := range []string{"n1", "n2", "n3"} {
-		s.Nodes = append(s.Nodes, api.Node{Name: name, Alive: !strings.Contains(gone, name)})
+		s.Nodes = append(s.Nodes, api.Node{Name: name, Alive: !strings.Contains(down, name)})
 		r := api.Replica{Node: name, Voter: true, Applied: 5000}
 		if name == late {
 			r.Applied = 10
@@ -29,14 +29,14 @@ func cluster(gone, late string) *api.Status {
 }
 
 func TestHeadlineNamesNodesThatCanStop(t *testing.T) {
-	for _, x := range []struct{ gone, late, want string }{
+	for _, x := range []struct{ down, late, want string }{
 		{"", "", "Any one node can be stopped safely"},
 		{"n3", "", "No node can be stopped safely"},
 		// With n2 behind, n1 and n3 are the majority that is up to date.
 		{"", "n2", "n2 can be stopped safely, but n1 and n3 cannot"},
 	} {
-		if got := ClusterOf(noon(), cluster(x.gone, x.late), true).Headline.String(); got != x.want {
-			t.Errorf("gone %q, late %q: %q, want %q", x.gone, x.late, got, x.want)
+		if got := ClusterOf(noon(), cluster(x.down, x.late), true).Headline.String(); got != x.want {
+			t.Errorf("gone %q, late %q: %q, want %q", x.down, x.late, got, x.want)
 		}
 	}
 }
@@ -44,9 +44,9 @@ func TestHeadlineNamesNodesThatCanStop(t *testing.T) {
 // If new mail must be stored in two zones, the only node of a zone cannot be stopped.
 func TestLastNodeOfZoneCannotStop(t *testing.T) {
 	s := cluster("", "")
-	s.Zones = []api.Zone{{Name: "ber", Nodes: []string{"n3"}, Refusing: []uint16{1, 2}}, {Name: "fra", Nodes: []string{"n1", "n2"}, Stopped: []uint16{1, 2}}}
-	if got := ClusterOf(noon(), s, true); got.Headline.String() != "n1 and n2 can be stopped safely, but n3 cannot" || got.More.String() != "Stopping a required node would interrupt mail flow: new mail must be stored in two zones." {
-		t.Errorf("ClusterOf() says %q, %q, want n3 required because of its zone", got.Headline, got.More)
+	s.Zones = []api.Zone{{Name: "ber", Nodes: []string{"n3"}, Rejecting: []uint16{1, 2}}, {Name: "fra", Nodes: []string{"n1", "n2"}, Stopped: []uint16{1, 2}}}
+	if got := ClusterOf(noon(), s, true); got.Headline.String() != "n1 and n2 can be stopped safely, but n3 cannot" || got.Detail.String() != "Stopping a required node would interrupt mail flow: new mail must be stored in two zones." {
+		t.Errorf("ClusterOf() says %q, %q, want n3 required because of its zone", got.Headline, got.Detail)
 	}
 }
 
@@ -56,20 +56,20 @@ func TestOverviewHeadlineReportsMailFlow(t *testing.T) {
 	one := cluster("n2", "")
 	one.Shards[1].Leader = ""
 	stuck := cluster("", "")
-	stuck.Alarms = []api.Alarm{{Name: "QuorumtaMailDoesNotMove", What: "Mail does not move", Urgent: true}}
-	alone := cluster("n3", "")
-	alone.Shards[0].OneZone, alone.Shards[1].OneZone = true, true
+	stuck.Alerts = []api.Alert{{Name: "QuorumtaMailDoesNotMove", Summary: "Mail does not move", Critical: true}}
+	singleReplica := cluster("n3", "")
+	singleReplica.Shards[0].OneZone, singleReplica.Shards[1].OneZone = true, true
 	full := cluster("", "")
 	for i := range full.Nodes {
 		full.Nodes[i].NotReady = &api.NotReady{Reason: "disk_full", Detail: "the disks are full"}
 	}
 	for want, s := range map[string]*api.Status{
 		"The cluster is not accepting new mail: the disks are full":                   full,
-		"The cluster is not accepting new mail: it cannot replicate to a second zone": alone,
+		"The cluster is not accepting new mail: it cannot replicate to a second zone": singleReplica,
 		"Mail is flowing.": cluster("", ""), "The cluster is not accepting mail: n2 and n3 are down": headless, "Mail in shard 2 is delayed: n2 is down": one,
 		"Mail is being accepted, but delivery is stalled": stuck, "Mail status is unknown: the cluster is not responding": nil,
 	} {
-		o := OverviewOf(noon(), &Known{Status: s, Totals: &api.Totals{}})
+		o := OverviewOf(noon(), &OverviewInput{Status: s, Totals: &api.Totals{}})
 		if got := o.Headline.String(); got != want {
 			t.Errorf("OverviewOf().Headline = %q, want %q", got, want)
 		}
@@ -79,28 +79,28 @@ func TestOverviewHeadlineReportsMailFlow(t *testing.T) {
 func TestOverviewShowsNodeThatIsNotReady(t *testing.T) {
 	s := cluster("", "")
 	s.Nodes[2].NotReady = &api.NotReady{Reason: "starting", Detail: "waiting"}
-	o := OverviewOf(noon(), &Known{Status: s, Totals: &api.Totals{}})
-	if first := o.Nodes[0]; first.Name != "n3" || first.State.Word() != "Not ready" || o.Headline.String() != "Mail is flowing." {
+	o := OverviewOf(noon(), &OverviewInput{Status: s, Totals: &api.Totals{}})
+	if first := o.Nodes[0]; first.Name != "n3" || first.State.Label() != "Not ready" || o.Headline.String() != "Mail is flowing." {
 		t.Errorf("first row = %+v under %q, want n3 not ready while mail is flowing", first, o.Headline)
 	}
 }
 
 // Missing data is reported as missing and never shown as zero.
 func TestMissingDataIsReported(t *testing.T) {
-	o := OverviewOf(noon(), &Known{Status: cluster("", ""), Sites: Everywhere{"n1": {}, "n3": nil}})
+	o := OverviewOf(noon(), &OverviewInput{Status: cluster("", ""), Sites: SitesByNode{"n1": {}, "n3": nil}})
 	var notes []string
 	for _, n := range o.Notes {
 		notes = append(notes, n.String())
 	}
-	if got := strings.Join(notes, " "); !strings.Contains(got, "the shards are not responding") || !strings.Contains(got, "n3 is not responding") || len(o.Figures) > 0 || o.Nowhere != "Counting queued mail…" {
-		t.Errorf("notes = %q, figures = %v, backlog note = %q; want the missing data named and no figures", got, o.Figures, o.Nowhere)
+	if got := strings.Join(notes, " "); !strings.Contains(got, "the shards are not responding") || !strings.Contains(got, "n3 is not responding") || len(o.Figures) > 0 || o.BacklogNote != "Counting queued mail…" {
+		t.Errorf("notes = %q, figures = %v, backlog note = %q; want the missing data named and no figures", got, o.Figures, o.BacklogNote)
 	}
-	f := FoundOf(noon(), "a@x.example", &api.Search{Missing: []string{"shard 2: no answer"}}, false)
-	if got := f.Headline.String() + " " + f.Complete.String(); !strings.Contains(got, "some shards did not respond") || !strings.Contains(got, "shard 2: no answer") {
+	f := SearchPageOf(noon(), "a@x.example", &api.Search{Missing: []string{"shard 2: no answer"}}, false)
+	if got := f.Headline.String() + " " + f.Completeness.String(); !strings.Contains(got, "some shards did not respond") || !strings.Contains(got, "shard 2: no answer") {
 		t.Errorf("FoundOf() says %q, want the missing shard named", got)
 	}
-	site := SiteOf(noon(), &SiteKnown{Name: "x.example", Open: &api.Search{Missing: []string{"shard 2: no answer"}}}, false)
-	if got := site.More.String(); strings.Contains(got, "No message") || !strings.Contains(got, "shard 2: no answer") {
+	site := SiteOf(noon(), &SiteInput{Name: "x.example", Open: &api.Search{Missing: []string{"shard 2: no answer"}}}, false)
+	if got := site.Detail.String(); strings.Contains(got, "No message") || !strings.Contains(got, "shard 2: no answer") {
 		t.Errorf("SiteOf() says %q, want the missing shard named", got)
 	}
 }
@@ -124,19 +124,19 @@ func TestSuspendButtonsOnlyForValidSubjects(t *testing.T) {
 // A destination known to two nodes appears once, as does a suspension.
 func TestDestinationsAreMergedAcrossNodes(t *testing.T) {
 	next := at("12:06:00")
-	order := []api.Order{{Subject: "site", Name: "mx.x.example", By: "tom", At: at("09:00:00"), Why: "they move"}}
-	all := Everywhere{
-		"n1": {Orders: order, Sites: []api.Site{{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Waiting: 3, Suspended: &next, Why: "mx.x.example: connection refused"}}},
-		"n2": {Orders: order, Sites: []api.Site{{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Waiting: 4}}},
+	operation := []api.SiteSuspension{{Subject: "site", Name: "mx.x.example", By: "tom", At: at("09:00:00"), Reason: "they move"}}
+	all := SitesByNode{
+		"n1": {Suspensions: operation, Sites: []api.Site{{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Waiting: 3, Suspended: &next, Reason: "mx.x.example: connection refused"}}},
+		"n2": {Suspensions: operation, Sites: []api.Site{{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Waiting: 4}}},
 	}
 	var todo []string
-	for _, x := range SitesOf(noon(), Everywhere{"n1": {Orders: []api.Order{{Subject: "login", Name: "lena"}}}}, nil, false).Todo {
+	for _, x := range SitesOf(noon(), SitesByNode{"n1": {Suspensions: []api.SiteSuspension{{Subject: "login", Name: "lena"}}}}, nil, false).Issues {
 		if to := x.Link[0].To; to != "/messages?q=login%3Alena+is%3Aopen" {
 			t.Errorf("link for a viewer = %s, want a message search", to)
 		}
 	}
-	for _, x := range SitesOf(noon(), all, nil, true).Todo {
-		todo = append(todo, x.What.String()+x.Text.String())
+	for _, x := range SitesOf(noon(), all, nil, true).Issues {
+		todo = append(todo, x.Title.String()+x.Text.String())
 	}
 	want := "mx.x.example is refusing connections. At least 7 messages are queued. Next attempt at 12:06. Last error: connection refused|Mail to destination mx.x.example has been suspended by tom since 9:00: they move"
 	if got := strings.Join(todo, "|"); got != want {

@@ -10,10 +10,10 @@ import (
 
 // Configurations is the data of the page that lists pushed configurations.
 type Configurations struct {
-	Headline, More Line
-	// Waits is the number of the configuration that awaits confirmation, or 0.
-	Waits uint64
-	Rows  []PushedRow
+	Headline, Detail Line
+	// Unconfirmed is the number of the configuration that awaits confirmation, or 0.
+	Unconfirmed uint64
+	Rows        []PushedRow
 }
 
 // PushedRow is one pushed configuration.
@@ -26,12 +26,12 @@ type PushedRow struct {
 func ConfigurationsOf(c Clock, status *api.Status) Configurations {
 	out := Configurations{Headline: Of("Configuration")}
 	switch u := status.Unconfirmed; {
-	case u != nil && u.TakenBack != "":
-		out.Headline, out.More = Of("Configuration ", u.Number, " was rolled back"), Of("Reason: ", Named(u.TakenBack), ".")
+	case u != nil && u.RollbackReason != "":
+		out.Headline, out.Detail = Of("Configuration ", u.Number, " was rolled back"), Of("Reason: ", Untrusted(u.RollbackReason), ".")
 	case u != nil:
-		out.Headline, out.Waits = Of("Configuration ", u.Number, " is awaiting confirmation"), u.Number
-		out.More = Of(fmt.Sprintf("Unless you confirm it, it is rolled back %s. It is rolled back sooner if more than %.0f%% of recipients and logins are rejected or more than %.0f%% of first delivery attempts fail.",
-			c.In(u.Until.Time), 100*u.Most.Refused, 100*u.Most.Undelivered))
+		out.Headline, out.Unconfirmed = Of("Configuration ", u.Number, " is awaiting confirmation"), u.Number
+		out.Detail = Of(fmt.Sprintf("Unless you confirm it, it is rolled back %s. It is rolled back sooner if more than %.0f%% of recipients and logins are rejected or more than %.0f%% of first delivery attempts fail.",
+			c.In(u.Until.Time), 100*u.Limits.Refused, 100*u.Limits.Undelivered))
 	}
 	for _, p := range slices.Backward(status.Configurations) {
 		var nodes []string
@@ -45,8 +45,8 @@ func ConfigurationsOf(c Clock, status *api.Status) Configurations {
 	return out
 }
 
-// Forecast is the data of the impact preview page.
-type Forecast struct {
+// Preview is the data of the impact preview page.
+type Preview struct {
 	Headline Line
 	Summary  string
 	Sections []Effects
@@ -72,12 +72,12 @@ type Effect struct {
 // DiffLine is one line of the diff. Its class is "in" (added), "out" (removed) or "".
 type DiffLine struct{ Class, Text string }
 
-// ForecastOf builds the page for a completed impact preview.
-func ForecastOf(c Clock, f *api.Forecast) Forecast {
-	out := Forecast{Summary: "Replayed the mail recorded " + c.Since(f.Since.Time) + ": " + f.Summary, Notes: f.Notes}
+// PreviewOf builds the page for a completed impact preview.
+func PreviewOf(c Clock, f *api.Forecast) Preview {
+	out := Preview{Summary: "Replayed the mail recorded " + c.Since(f.Since.Time) + ": " + f.Summary, Notes: f.Notes}
 	switch {
 	case f.Changed > 0:
-		out.Headline = Of(Some(uint64(f.Changed), "decision", "decisions"), " would change")
+		out.Headline = Of(Plural(uint64(f.Changed), "decision", "decisions"), " would change")
 	case len(f.Unevaluated) > 0:
 		out.Headline = Of("No changes found, but some settings were not evaluated")
 	case f.Decisions == 0:
@@ -91,12 +91,12 @@ func ForecastOf(c Clock, f *api.Forecast) Forecast {
 		title, class string
 		list         []api.Effect
 	}{{"What would change", "deferred", f.Changes}, {"What cannot be predicted", "doubt", f.Unknowns}} {
-		told := Effects{Title: section.title}
+		effects := Effects{Title: section.title}
 		for i := range section.list {
-			told.List = append(told.List, effectOf(c, &section.list[i], section.class))
+			effects.List = append(effects.List, effectOf(c, &section.list[i], section.class))
 		}
-		if len(told.List) > 0 {
-			out.Sections = append(out.Sections, told)
+		if len(effects.List) > 0 {
+			out.Sections = append(out.Sections, effects)
 		}
 	}
 	for i, line := range slices.Collect(strings.Lines(f.Diff)) {
@@ -109,14 +109,14 @@ func ForecastOf(c Clock, f *api.Forecast) Forecast {
 
 // effectOf formats one effect, with links to its examples.
 func effectOf(c Clock, e *api.Effect, class string) Effect {
-	out := Effect{Class: class, Text: Of(Named(e.Text))}
+	out := Effect{Class: class, Text: Of(Untrusted(e.Text))}
 	for i := range e.Examples {
 		d := &e.Examples[i]
-		link := Leading(MessageURL(d.ID), d.ID)
+		link := NameLink(MessageURL(d.ID), d.ID)
 		if d.ID == "" {
-			link = To("/messages?q="+escape(strings.TrimSpace(d.Client+" is:refused")), "rejected "+c.In(d.At.Time))
+			link = TextLink("/messages?q="+escape(strings.TrimSpace(d.Client+" is:refused")), "rejected "+c.In(d.At.Time))
 		}
-		out.Examples = append(out.Examples, Of(link, " ", Named(d.Words(e.Kind))))
+		out.Examples = append(out.Examples, Of(link, " ", Untrusted(d.Describe(e.Kind))))
 	}
 	return out
 }

@@ -20,9 +20,9 @@ type Piece struct {
 // Kind says where a piece's text comes from and how it is displayed.
 type Kind uint8
 
-// The kinds. Only Words and Link hold our own text.
+// The kinds. Only Plain and Link hold our own text.
 const (
-	Words  Kind = iota
+	Plain  Kind = iota
 	Name        // an untrusted name, such as an address or host
 	Strong      // an untrusted name, emphasized
 	Reply       // quoted text from a server or a person
@@ -48,20 +48,20 @@ func Of(parts ...any) Line {
 	return l
 }
 
-// Named returns a piece for an untrusted name.
-func Named(text string) Piece { return Piece{Text: text, Kind: Name} }
+// Untrusted returns a piece for an untrusted name.
+func Untrusted(text string) Piece { return Piece{Text: text, Kind: Name} }
 
-// About returns a piece for an untrusted name that is emphasized.
-func About(text string) Piece { return Piece{Text: text, Kind: Strong} }
+// Emphasized returns a piece for an untrusted name that is emphasized.
+func Emphasized(text string) Piece { return Piece{Text: text, Kind: Strong} }
 
 // Quoted returns a piece for untrusted text that is shown as a quotation.
 func Quoted(text string) Piece { return Piece{Text: text, Kind: Reply} }
 
-// To returns a link with trusted text.
-func To(url, text string) Piece { return Piece{Text: text, Kind: Link, To: url} }
+// TextLink returns a link with trusted text.
+func TextLink(url, text string) Piece { return Piece{Text: text, Kind: Link, To: url} }
 
-// Leading returns a link whose text is an untrusted name.
-func Leading(url, text string) Piece { return Piece{Text: text, Kind: Anchor, To: url} }
+// NameLink returns a link whose text is an untrusted name.
+func NameLink(url, text string) Piece { return Piece{Text: text, Kind: Anchor, To: url} }
 
 // String returns the line as plain text.
 func (l Line) String() string {

@@ -13,8 +13,8 @@ const (
 	// second, because a failover takes about that long.
 	liveStep    = 5
 	zoomSeconds = 120
-	// fewLeaderChanges limits the times that a caption lists.
-	fewLeaderChanges = 3
+	// maxShownLeaderChanges limits the times that a caption lists.
+	maxShownLeaderChanges = 3
 )
 
 // liveFrames returns the frames for the last 15 minutes and for the last zoomSeconds. data has one point per
@@ -56,7 +56,7 @@ func liveCharts(c Clock, data *api.Chart) []*Chart {
 		return nil
 	}
 	whole, _ := liveFrames(c, data)
-	return append(all, whole.countChart("Deferred and failed recipients", deferrals, failures), whole.countChart("Rejections", refusals))
+	return append(all, whole.countChart("Deferred and failed recipients", deferrals, failures), whole.countChart("Rejections", rejections))
 }
 
 // describeLeaderChanges returns a sentence with the latest times at which shards got new leaders, or "".
@@ -64,14 +64,14 @@ func (f *frame) describeLeaderChanges() string {
 	var times []string
 	for i := range f.points {
 		if f.points[i].NewLeaders > 0 {
-			times = append(times, f.clock.Exactly(f.points[i].At.Time))
+			times = append(times, f.clock.WithSeconds(f.points[i].At.Time))
 		}
 	}
 	if len(times) == 0 {
 		return ""
 	}
-	if len(times) > fewLeaderChanges {
-		times = slices.Insert(times[len(times)-fewLeaderChanges:], 0, "…")
+	if len(times) > maxShownLeaderChanges {
+		times = slices.Insert(times[len(times)-maxShownLeaderChanges:], 0, "…")
 	}
 	return " Leader changes (dashed): " + strings.Join(times, ", ") + "."
 }

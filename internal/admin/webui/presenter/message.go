@@ -13,11 +13,11 @@ import (
 
 // Message is the data of a message's page.
 type Message struct {
-	ID             mail.MessageID
-	Subject        string
-	Headline, More Line
-	Rows, Next     []Row
-	Recipients     []Recipient
+	ID               mail.MessageID
+	Subject          string
+	Headline, Detail Line
+	Rows, Next       []TimelineRow
+	Recipients       []Recipient
 	// Others says which recipients are listed, and links to the other pages.
 	Others       Line
 	Facts, Route []Fact
@@ -25,13 +25,13 @@ type Message struct {
 	RouteOf string
 	// Open means that the message is still queued, and Held that it must be released first.
 	Open, Held bool
-	// Answer is a summary that can be sent to a customer.
-	Answer string
-	Lost   Lost
+	// StatusSummary is a summary that can be sent to a customer.
+	StatusSummary string
+	Failure       FailureDetails
 }
 
-// Lost holds the details of a failed message that the page can investigate further.
-type Lost struct {
+// FailureDetails holds the details of a failed message that the page can investigate further.
+type FailureDetails struct {
 	// Sender is set while no DSN to the sender is known. At is the time of the failure.
 	Sender string
 	At     time.Time
@@ -49,40 +49,40 @@ type Recipient struct {
 
 // Fact is a labeled value.
 type Fact struct {
-	Word string
-	Text Line
+	Label string
+	Text  Line
 }
 
 // maxListed is the number of recipients per page.
 const maxListed = 50
 
-// MessageOf builds a message's page. each lists every attempt instead of collapsing repeated ones.
-func MessageOf(c Clock, id mail.MessageID, show *api.Show, each bool) Message {
-	f := fatesOf(id, show.History)
+// MessageOf builds a message's page. expandRepeats lists every attempt instead of collapsing repeated ones.
+func MessageOf(c Clock, id mail.MessageID, show *api.Show, expandRepeats bool) Message {
+	f := recipientStatesOf(id, show.History)
 	m := Message{ID: id, Open: show.Message != nil, Held: show.Message != nil && (show.Message.Held || show.Message.Restored)}
-	m.Rows = Timeline(c, id, show.History, each)
+	m.Rows = Timeline(c, id, show.History, expandRepeats)
 	if show.Message != nil {
 		f.applyQueueState(show.Message)
 		m.Next = upcomingRows(c, show.Message)
-		m.Headline, m.More = queuedHeadline(c, show.Message, f)
-		m.More = Of(recentRetryNote(c, show.History), m.More)
+		m.Headline, m.Detail = queuedHeadline(c, show.Message, f)
+		m.Detail = Of(recentRetryNote(c, show.History), m.Detail)
 	} else {
-		m.Headline, m.More = completedHeadline(c, f, show.History)
+		m.Headline, m.Detail = completedHeadline(c, f, show.History)
 		m.fillLost(f, acceptedEvent(id, show))
 		switch {
-		case show.KeptUntil != nil:
-			m.More = Of(endSentence(m.More), "It can be resent until ", c.At(show.KeptUntil.Time), ".")
-		case len(m.Lost.Addresses) > 0:
-			m.More = Of(endSentence(m.More), "Only the sender, ", Named(acceptedEvent(id, show).From), ", can resend it, because its content was not retained.")
+		case show.RetainedUntil != nil:
+			m.Detail = Of(endSentence(m.Detail), "It can be resent until ", c.At(show.RetainedUntil.Time), ".")
+		case len(m.Failure.Addresses) > 0:
+			m.Detail = Of(endSentence(m.Detail), "Only the sender, ", Untrusted(acceptedEvent(id, show).From), ", can resend it, because its content was not retained.")
 		}
 	}
 	for _, one := range f.worstFirst() {
-		m.Recipients = append(m.Recipients, Recipient{Address: one.address, For: one.instead, State: StateOf(one.state)})
+		m.Recipients = append(m.Recipients, Recipient{Address: one.address, For: one.replaces, State: StateOf(one.state)})
 	}
 	if b := acceptedEvent(id, show); b != nil {
 		m.Subject, m.Facts = b.Subject, messageFacts(id, b)
 	}
-	m.Answer = customerSummary(c, id, show, f)
+	m.StatusSummary = customerSummary(c, id, show, f)
 	return m
 }
 
@@ -111,55 +111,55 @@ func (m *Message) ListFrom(first int) {
 	m.Recipients = m.Recipients[first:end]
 	m.Others = Of(Count(uint64(first+1)), " to ", Count(uint64(end)), " of ", Count(uint64(all)), ", failed recipients first.")
 	if first > 0 {
-		m.Others = Of(m.Others, " ", To(page(max(first-maxListed, 0)), "Previous"))
+		m.Others = Of(m.Others, " ", TextLink(page(max(first-maxListed, 0)), "Previous"))
 	}
 	if end < all {
-		m.Others = Of(m.Others, " ", To(page(end), "Next"))
+		m.Others = Of(m.Others, " ", TextLink(page(end), "Next"))
 	}
 }
 
 // fillLost sets m.Lost from the failed recipients, unless the message has a null sender.
-func (m *Message) fillLost(f *fates, b *api.Event) {
-	lost := f.inState("failed", "expired")
-	if len(lost) == 0 || b == nil || b.From == "" || b.From == "<>" {
+func (m *Message) fillLost(f *recipientStates, b *api.Event) {
+	failed := f.inState("failed", "expired")
+	if len(failed) == 0 || b == nil || b.From == "" || b.From == "<>" {
 		return
 	}
-	if i := slices.IndexFunc(lost, func(one *fate) bool { return one.failureReason() == statusReasons["1.1"] }); i >= 0 {
-		m.Lost.Unknown = lost[i].address
+	if i := slices.IndexFunc(failed, func(one *recipientState) bool { return one.failureReason() == statusReasons["1.1"] }); i >= 0 {
+		m.Failure.Unknown = failed[i].address
 	}
-	last := lost[len(lost)-1]
+	last := failed[len(failed)-1]
 	if last.report == "" && last.last != nil {
-		m.Lost.Sender, m.Lost.At = b.From, last.last.At.Time
+		m.Failure.Sender, m.Failure.At = b.From, last.last.At.Time
 	}
-	for _, one := range lost {
-		m.Lost.Addresses = append(m.Lost.Addresses, one.address)
+	for _, one := range failed {
+		m.Failure.Addresses = append(m.Failure.Addresses, one.address)
 	}
 }
 
-// Meant adds suggestions for a recipient address that does not exist.
-func (m *Message) Meant(addresses []string) {
+// AddSuggestions adds suggestions for a recipient address that does not exist.
+func (m *Message) AddSuggestions(addresses []string) {
 	var all []Piece
 	for _, a := range addresses {
-		all = append(all, Leading(SearchURL(a), a))
+		all = append(all, NameLink(SearchURL(a), a))
 	}
 	if len(all) > 0 {
-		m.More = Of("Mail has been delivered to a similar address: ", joinList(len(all), all), ". ", m.More)
+		m.Detail = Of("Mail has been delivered to a similar address: ", joinList(len(all), all), ". ", m.Detail)
 	}
 }
 
-// Heard adds a link to the DSN that notified the sender or, if report is "", a note that there was none.
-func (m *Message) Heard(report mail.MessageID) {
+// AddDSNLink adds a link to the DSN that notified the sender or, if report is "", a note that there was none.
+func (m *Message) AddDSNLink(report mail.MessageID) {
 	if report == "" {
-		m.More = Of("The sender was not notified. ", m.More)
+		m.Detail = Of("The sender was not notified. ", m.Detail)
 		return
 	}
-	m.More = Of(Named(m.Lost.Sender), " was notified with a ", To(MessageURL(string(report)), "bounce message"), ". ", m.More)
+	m.Detail = Of(Untrusted(m.Failure.Sender), " was notified with a ", TextLink(MessageURL(string(report)), "bounce message"), ". ", m.Detail)
 }
 
 // acceptedEvent returns the event that accepted the message, or nil if the history lacks it.
 func acceptedEvent(id mail.MessageID, show *api.Show) *api.Event {
 	for i := range show.History {
-		if e := &show.History[i]; e.Event == "accepted" && e.ID == id && e.Born != nil {
+		if e := &show.History[i]; e.Event == "accepted" && e.ID == id && e.Acceptance != nil {
 			return e
 		}
 	}
@@ -168,8 +168,8 @@ func acceptedEvent(id mail.MessageID, show *api.Show) *api.Event {
 
 // messageFacts lists a message's subject, sender, IDs, size, client and rules.
 func messageFacts(id mail.MessageID, e *api.Event) []Fact {
-	b := e.Born
-	all := []Fact{{"Subject", Of(Named(b.Subject))}, {"From", Of(Named(formatSender(b.From)))}, {"Queue ID", Of(Quoted(string(id)))}}
+	b := e.Acceptance
+	all := []Fact{{"Subject", Of(Untrusted(b.Subject))}, {"From", Of(Untrusted(formatSender(b.From)))}, {"Queue ID", Of(Quoted(string(id)))}}
 	if b.HeaderID != "" {
 		all = append(all, Fact{"Message-ID", Of(Quoted(b.HeaderID))})
 	}
@@ -177,15 +177,15 @@ func messageFacts(id mail.MessageID, e *api.Event) []Fact {
 	if b.Client != "" {
 		l := describeClient(b)
 		if b.Protocol != "" {
-			l = Of(l, ", ", Named(b.Protocol))
+			l = Of(l, ", ", Untrusted(b.Protocol))
 		}
 		all = append(all, Fact{"Client", l})
 	}
 	if len(b.Rules) > 0 {
-		all = append(all, Fact{"Rules", Of(Named(strings.Join(b.Rules, ", ")))})
+		all = append(all, Fact{"Rules", Of(Untrusted(strings.Join(b.Rules, ", ")))})
 	}
 	if b.JournalReport != "" {
-		all = append(all, Fact{"Journal", Of(To(MessageURL(string(b.JournalReport)), "View journal report"))})
+		all = append(all, Fact{"Journal", Of(TextLink(MessageURL(string(b.JournalReport)), "View journal report"))})
 	}
 	return all
 }
@@ -200,13 +200,13 @@ func formatSender(from string) string {
 
 // applyQueueState overrides the fates with the state of the queued message, because part of its history may
 // have expired.
-func (f *fates) applyQueueState(m *api.Message) {
+func (f *recipientStates) applyQueueState(m *api.Message) {
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
 		f.add(r.Address, "")
-		one := f.by[r.Address]
+		one := f.byAddress[r.Address]
 		switch {
-		case r.State == "pending" && r.Doubts > 0 && one.state == "in_doubt":
+		case r.State == "pending" && r.InDoubtAttempts > 0 && one.state == "in_doubt":
 		case r.State == "delivered" && one.state == "bounce_received":
 		case r.State == "pending" && r.Error != "":
 			one.state = "deferred"
@@ -219,31 +219,31 @@ func (f *fates) applyQueueState(m *api.Message) {
 }
 
 // upcomingRows returns timeline rows for a queued message's next retry, delay warning and expiry.
-func upcomingRows(c Clock, m *api.Message) []Row {
+func upcomingRows(c Clock, m *api.Message) []TimelineRow {
 	var attempt, warning, failure *api.Time
-	var who []Piece
+	var recipients []Piece
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
-		if r.Waits == nil || m.Held {
+		if r.WaitReason == nil || m.Held {
 			continue
 		}
-		until := cmp.Or(r.Waits.Until, r.Due)
+		until := cmp.Or(r.WaitReason.Until, r.Due)
 		if r.State == "pending" && until != nil && until.After(c.Now) {
-			who = append(who, Named(r.Address))
+			recipients = append(recipients, Untrusted(r.Address))
 			attempt = earlier(attempt, until)
 		}
-		warning, failure = earlier(warning, r.Waits.Warns), earlier(failure, r.Waits.Expires)
+		warning, failure = earlier(warning, r.WaitReason.Warns), earlier(failure, r.WaitReason.Expires)
 	}
-	var rows []Row
+	var rows []TimelineRow
 	add := func(t *api.Time, word string, text Line) {
 		if t != nil && t.After(c.Now) {
-			rows = append(rows, Row{At: t.Time, Time: c.At(t.Time), State: State(word + "/next"), Text: text})
+			rows = append(rows, TimelineRow{At: t.Time, Time: c.At(t.Time), State: State(word + "/next"), Text: text})
 		}
 	}
-	add(attempt, "Retry", Of("For ", joinList(fewNames, who)))
+	add(attempt, "Retry", Of("For ", joinList(maxShownNames, recipients)))
 	if m.From != "" && m.From != "<>" {
-		add(warning, "Warning", Of(Named(m.From), " is sent a delay warning"))
-		add(failure, "Expiry", Of("If still undelivered, the message is returned to ", Named(m.From)))
+		add(warning, "Warning", Of(Untrusted(m.From), " is sent a delay warning"))
+		add(failure, "Expiry", Of("If still undelivered, the message is returned to ", Untrusted(m.From)))
 	} else {
 		add(failure, "Expiry", Of("If still undelivered, the message is discarded"))
 	}
@@ -259,9 +259,9 @@ func earlier(a, b *api.Time) *api.Time {
 }
 
 // queuedHeadline returns the headline and details for a message that is still queued.
-func queuedHeadline(c Clock, m *api.Message, f *fates) (head, more Line) {
+func queuedHeadline(c Clock, m *api.Message, f *recipientStates) (head, more Line) {
 	if m.Held {
-		return Of("Held by ", Named(cmp.Or(m.HeldBy, "a rule"))), reasonSentence(m.HeldWhy)
+		return Of("Held by ", Untrusted(cmp.Or(m.HeldBy, "a rule"))), reasonSentence(m.HeldReason)
 	}
 	if m.Restored {
 		return Of("Held because it was restored from a backup"), Of("It may already have been delivered after the backup was taken. Release it to send it.")
@@ -277,79 +277,79 @@ func queuedHeadline(c Clock, m *api.Message, f *fates) (head, more Line) {
 		return Of("Delivery is finishing"), nil
 	}
 	first := open[0]
-	who := Of(Named(first.Address))
+	recipients := Of(Untrusted(first.Address))
 	if len(open) > 1 {
-		who = Of(Some(uint64(len(open)), "recipient", "recipients"))
+		recipients = Of(Plural(uint64(len(open)), "recipient", "recipients"))
 	}
-	return waitHeadline(c, first, who), Of(otherOutcomes(f), nextAttemptNote(c, open))
+	return waitHeadline(c, first, recipients), Of(otherOutcomes(f), nextAttemptNote(c, open))
 }
 
 // recentRetryNote says that a manual retry in the last two minutes was deferred again. Otherwise it returns
 // nil.
 func recentRetryNote(c Clock, history []api.Event) Line {
 	const moment = 2 * time.Minute
-	var tried, came *api.Event
+	var tried, firstDeferral *api.Event
 	for i := range history {
 		switch e := &history[i]; {
 		case e.Event == "retried":
-			tried, came = e, nil
-		case e.Event == "deferred" && came == nil:
-			came = e
+			tried, firstDeferral = e, nil
+		case e.Event == "deferred" && firstDeferral == nil:
+			firstDeferral = e
 		}
 	}
-	if tried == nil || came == nil || c.Now.Sub(tried.At.Time) > moment {
+	if tried == nil || firstDeferral == nil || c.Now.Sub(tried.At.Time) > moment {
 		return nil
 	}
-	return Of("It was retried at ", c.Exactly(came.At.Time), " and deferred again. ")
+	return Of("It was retried at ", c.WithSeconds(firstDeferral.At.Time), " and deferred again. ")
 }
 
 // reasonSentence returns "Reason: ...", or nil if why is empty.
-func reasonSentence(why string) Line {
-	if why == "" {
+func reasonSentence(reason string) Line {
+	if reason == "" {
 		return nil
 	}
-	return Of("Reason: ", Quoted(why), ".")
+	return Of("Reason: ", Quoted(reason), ".")
 }
 
 // waitHeadline says why a queued recipient has not been delivered yet.
-func waitHeadline(c Clock, r *api.Recipient, who Line) Line {
-	what := ""
-	if r.Waits != nil {
-		what = r.Waits.For
+func waitHeadline(c Clock, r *api.Recipient, recipients Line) Line {
+	description := ""
+	if r.WaitReason != nil {
+		description = r.WaitReason.For
 	}
 	switch {
 	case r.State == "held":
-		return Of("Held by a rule for ", who)
+		return Of("Held by a rule for ", recipients)
 	case r.State == "in_flight":
-		return Of("Being sent to ", who)
-	case what == "order":
-		return Of("Queued for ", who, ": delivery is suspended")
-	case what == "date" && r.Waits.Until != nil:
-		return Of("Scheduled for ", c.At(r.Waits.Until.Time), " at the sender’s request")
-	case what == "site":
-		return Of("Queued for ", who, ": ", backoffReason(r.Waits.Why))
+		return Of("Being sent to ", recipients)
+	case description == "order":
+		return Of("Queued for ", recipients, ": delivery is suspended")
+	case description == "date" && r.WaitReason.Until != nil:
+		return Of("Scheduled for ", c.At(r.WaitReason.Until.Time), " at the sender’s request")
+	case description == "site":
+		return Of("Queued for ", recipients, ": ", backoffReason(r.WaitReason.Reason))
 	case r.Error != "" || r.Reply != "":
-		return Of("Deferred for ", who, ": ", Why(r.Error, r.Reply))
-	case r.Doubts > 0:
-		return Of("In doubt: ", who, " may already have received it")
+		return Of("Deferred for ", recipients, ": ", FailureReason(r.Error, r.Reply))
+	case r.InDoubtAttempts > 0:
+		return Of("In doubt: ", recipients, " may already have received it")
 	}
-	return Of("Queued for delivery to ", who)
+	return Of("Queued for delivery to ", recipients)
 }
 
 // backoffReason explains why a destination is backing off, given its last error.
-func backoffReason(why string) string {
-	why = strings.TrimPrefix(why, "a connection attempt is in progress; last error: ")
-	_, reply, _ := strings.Cut(why, ": ")
+func backoffReason(reason string) string {
+	reason = strings.TrimPrefix(reason, "a connection attempt is in progress; last error: ")
+	_, reply, _ := strings.Cut(reason, ": ")
 	if code.MatchString(reply) {
-		return Why("", reply)
+		return FailureReason("", reply)
 	}
 	return "the server " + describeFailure("", reply)
 }
 
 // otherOutcomes says how many other recipients were delivered or failed.
-func otherOutcomes(f *fates) Line {
-	if lost := len(f.inState("failed", "expired")); lost > 0 {
-		return Of(deliveredNote(len(f.inState("delivered"))), "Delivery failed for ", Some(uint64(lost), "other recipient", "other recipients"), ". ")
+func otherOutcomes(f *recipientStates) Line {
+	if failed := len(f.inState("failed", "expired")); failed > 0 {
+		return Of(deliveredNote(len(f.inState("delivered"))), "Delivery failed for ", Plural(uint64(failed), "other recipient", "other recipients"), ". ")
 	}
 	return deliveredNote(len(f.inState("delivered")))
 }
@@ -369,13 +369,13 @@ func deliveredNote(have int) Line {
 func nextAttemptNote(c Clock, open []*api.Recipient) Line {
 	var next, last *api.Time
 	for _, r := range open {
-		if r.Waits == nil {
+		if r.WaitReason == nil {
 			continue
 		}
 		if r.State == "pending" {
-			next = earlier(next, cmp.Or(r.Waits.Until, r.Due))
+			next = earlier(next, cmp.Or(r.WaitReason.Until, r.Due))
 		}
-		last = earlier(last, r.Waits.Expires)
+		last = earlier(last, r.WaitReason.Expires)
 	}
 	switch {
 	case next == nil || !next.After(c.Now):
@@ -387,8 +387,8 @@ func nextAttemptNote(c Clock, open []*api.Recipient) Line {
 }
 
 // completedHeadline returns the headline and details for a message that has left the queue.
-func completedHeadline(c Clock, f *fates, history []api.Event) (head, more Line) {
-	have, lost := f.inState("delivered"), f.inState("failed", "expired")
+func completedHeadline(c Clock, f *recipientStates, history []api.Event) (head, more Line) {
+	have, failed := f.inState("delivered"), f.inState("failed", "expired")
 	all := f.finalCount()
 	var end time.Time
 	for i := range history {
@@ -396,22 +396,22 @@ func completedHeadline(c Clock, f *fates, history []api.Event) (head, more Line)
 			end = history[i].At.Time
 		}
 	}
-	switch acts := f.inState("removed", "bounced"); {
+	switch actions := f.inState("removed", "bounced"); {
 	case len(history) == 0:
 		return Of("Message not found"), nil
-	case len(lost) > 0:
-		head = Of("Failed for ", Some(uint64(len(lost)), "recipient", "recipients"))
-		if len(lost) == 1 {
-			head = Of("Failed for ", Named(lost[0].address), ": ", lost[0].failureReason())
+	case len(failed) > 0:
+		head = Of("Failed for ", Plural(uint64(len(failed)), "recipient", "recipients"))
+		if len(failed) == 1 {
+			head = Of("Failed for ", Untrusted(failed[0].address), ": ", failed[0].failureReason())
 		}
-		return head, Of(deliveredNote(len(have)), lost[0].senderStatus())
+		return head, Of(deliveredNote(len(have)), failed[0].senderStatus())
 	case len(f.inState("bounce_received")) > 0:
 		return bouncedHeadline(f.inState("bounce_received"), len(have))
-	case len(acts) > 0:
+	case len(actions) > 0:
 		return operatorHeadline(history)
 	case len(have) == 1 && all == 1:
-		return Of("Delivered to ", Named(have[0].address), " ", c.In(have[0].last.At.Time)),
-			Of(Named(cmp.Or(attemptHost(have[0].last), "The local mailbox")), " accepted it: ", replyText("", have[0].last.Reply))
+		return Of("Delivered to ", Untrusted(have[0].address), " ", c.In(have[0].last.At.Time)),
+			Of(Untrusted(cmp.Or(attemptHost(have[0].last), "The local mailbox")), " accepted it: ", replyText("", have[0].last.Reply))
 	case len(have) == all && all > 0:
 		return Of("Delivered to all ", Count(uint64(all)), " recipients"), Of("The last delivery was ", c.In(end), ".")
 	}
@@ -423,26 +423,26 @@ func operatorHeadline(history []api.Event) (head, more Line) {
 	for i := len(history) - 1; i >= 0; i-- {
 		switch e := &history[i]; e.Event {
 		case "removed":
-			return Of("Removed by ", Named(e.By)), Of(reasonSentence(e.Why), " The sender was not notified.")
+			return Of("Removed by ", Untrusted(e.By)), Of(reasonSentence(e.Reason), " The sender was not notified.")
 		case "bounced":
-			return Of("Bounced by ", Named(e.By)), Of(reasonSentence(e.Why), " The sender was notified.")
+			return Of("Bounced by ", Untrusted(e.By)), Of(reasonSentence(e.Reason), " The sender was notified.")
 		}
 	}
 	return Of("No longer in the queue"), nil
 }
 
 // failureReason returns a short reason for the recipient's last failure.
-func (f *fate) failureReason() string {
-	if f.last == nil || f.last.Attempted == nil {
+func (f *recipientState) failureReason() string {
+	if f.last == nil || f.last.AttemptDetails == nil {
 		return "delivery failed"
 	}
-	return Why(f.last.Error, f.last.Reply)
+	return FailureReason(f.last.Error, f.last.Reply)
 }
 
 // senderStatus links to the DSN that notified the sender, or returns nil if there is none.
-func (f *fate) senderStatus() Line {
+func (f *recipientState) senderStatus() Line {
 	if f.report == "" {
 		return nil
 	}
-	return Of("The sender was notified with a ", To(MessageURL(string(f.report)), "bounce message"), ". ")
+	return Of("The sender was notified with a ", TextLink(MessageURL(string(f.report)), "bounce message"), ". ")
 }

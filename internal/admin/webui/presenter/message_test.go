@@ -28,14 +28,14 @@ func at(text string) api.Time {
 }
 
 func tried(event, when, to, host, reply string, node string) api.Event {
-	return api.Event{Event: event, At: at(when), ID: id, Recipient: to, Node: node, Attempted: &api.Attempted{Host: host, Reply: reply, TookMS: 300}}
+	return api.Event{Event: event, At: at(when), ID: id, Recipient: to, Node: node, AttemptDetails: &api.AttemptDetails{Host: host, Reply: reply, DurationMS: 300}}
 }
 
 // history returns the events of an invoice sent to a full mailbox and to an alias.
 func history() []api.Event {
 	const maria, orders, lena, tom = "maria@campus.example", "orders@shop.example", "lena@shop.example", "tom@shop.example"
 	h := []api.Event{
-		{Event: "accepted", At: at("09:31:11"), ID: id, Node: "n2", Born: &api.Born{
+		{Event: "accepted", At: at("09:31:11"), ID: id, Node: "n2", Acceptance: &api.Acceptance{
 			From: "billing@shop.example", To: []string{maria, orders}, Size: 18_204, Subject: "Invoice 2217",
 			Caller: api.Caller{Client: "192.0.2.14", Helo: "app1.shop.example", Login: "billing"},
 		}},
@@ -47,8 +47,8 @@ func history() []api.Event {
 		{Event: "claimed", At: at("09:31:19"), ID: id, Recipient: tom, Node: "n1", Attempt: 2},
 		tried("delivered", "09:31:20", tom, "mail.shop.example", "250 2.0.0 Ok: queued as 4Xz1", "n1"),
 	}
-	for _, when := range []string{"09:46:12", "10:01:12", "11:31:12"} {
-		h = append(h, tried("deferred", when, maria, "mx1.campus.example", "452 4.2.2 Mailbox is full", "n1"))
+	for _, at := range []string{"09:46:12", "10:01:12", "11:31:12"} {
+		h = append(h, tried("deferred", at, maria, "mx1.campus.example", "452 4.2.2 Mailbox is full", "n1"))
 	}
 	return h
 }
@@ -57,7 +57,7 @@ func open() *api.Show {
 	until, expires, warns := at("12:31:00"), api.Time{Time: at("09:31:00").AddDate(0, 0, 4)}, at("14:01:00")
 	return &api.Show{History: history(), Message: &api.Message{
 		ID: id, At: at("09:31:11"), State: "deferred", From: "billing@shop.example", Recipients: []api.Recipient{
-			{Address: "maria@campus.example", State: "pending", Due: &until, Error: "recipient", Reply: "452 4.2.2 Mailbox is full", Waits: &api.Waits{For: "time", Until: &until, Expires: &expires, Warns: &warns}},
+			{Address: "maria@campus.example", State: "pending", Due: &until, Error: "recipient", Reply: "452 4.2.2 Mailbox is full", WaitReason: &api.WaitReason{For: "time", Until: &until, Expires: &expires, Warns: &warns}},
 			{Address: "orders@shop.example", State: "expanded"}, {Address: "lena@shop.example", State: "delivered"}, {Address: "tom@shop.example", State: "delivered"},
 		},
 	}}
@@ -68,12 +68,12 @@ func TestDeferredMessagePage(t *testing.T) {
 	if got := m.Headline.String(); got != "Deferred for maria@campus.example: the mailbox is full" {
 		t.Errorf("Headline = %q, want a deferral because the mailbox is full", got)
 	}
-	if got := m.More.String(); got != "Delivered to 2 other recipients. The next attempt is at 12:31. The message expires on Monday at 9:31." {
+	if got := m.Detail.String(); got != "Delivered to 2 other recipients. The next attempt is at 12:31. The message expires on Monday at 9:31." {
 		t.Errorf("More = %q, want the other deliveries, the next attempt and the expiry", got)
 	}
 	var rows []string
 	for _, r := range append(m.Rows, m.Next...) {
-		rows = append(rows, r.Time+" "+r.State.Word()+" "+r.Text.String())
+		rows = append(rows, r.Time+" "+r.State.Label()+" "+r.Text.String())
 	}
 	want := `9:31:11 Accepted For 2 recipients, from app1.shop.example [192.0.2.14], authenticated as billing, 18 KB
 9:31:11 Expanded orders@shop.example is an alias for lena@shop.example and tom@shop.example
@@ -93,8 +93,8 @@ Mon 9:31 Expiry If still undelivered, the message is returned to billing@shop.ex
 		t.Errorf("each attempt: %d rows, want 10", n)
 	}
 	for _, part := range []string{"“Invoice 2217” from billing@shop.example on 17 December 2026 at 9:31", "maria@campus.example: not delivered yet, the mailbox is full. The receiving server replied on 17 December 2026 at 11:31: “452 4.2.2 Mailbox is full”. We will try again on 17 December 2026 at 12:31.", "Times are in Berlin time, UTC+1."} {
-		if !strings.Contains(m.Answer, part) {
-			t.Errorf("the customer summary lacks %q:\n%s", part, m.Answer)
+		if !strings.Contains(m.StatusSummary, part) {
+			t.Errorf("the customer summary lacks %q:\n%s", part, m.StatusSummary)
 		}
 	}
 }
@@ -103,37 +103,37 @@ Mon 9:31 Expiry If still undelivered, the message is returned to billing@shop.ex
 func TestRetryResultIsShown(t *testing.T) {
 	show := open()
 	show.History = append(show.History, api.Event{Event: "retried", At: at("12:03:00"), ID: id, By: "lena"}, tried("deferred", "12:03:05", "maria@campus.example", "mx1.campus.example", "452 4.2.2 Mailbox is full", "n1"))
-	if got, want := MessageOf(noon(), id, show, false).More.String(), "It was retried at 12:03:05 and deferred again. Delivered to 2"; !strings.HasPrefix(got, want) {
+	if got, want := MessageOf(noon(), id, show, false).Detail.String(), "It was retried at 12:03:05 and deferred again. Delivered to 2"; !strings.HasPrefix(got, want) {
 		t.Errorf("More = %q, want the prefix %q", got, want)
 	}
 }
 
 func TestBackoffReason(t *testing.T) {
-	for why, want := range map[string]string{
+	for reason, want := range map[string]string{
 		"mx.x.example: connection refused":                                                    "the server is refusing connections",
 		"a connection attempt is in progress; last error: mx.x.example: 421 4.3.2 Not now":    "the server is not accepting mail",
 		"a connection attempt is in progress; last error: mx.x.example: dial tcp: no address": "the server is unreachable",
 	} {
-		if got := backoffReason(why); got != want {
-			t.Errorf("backoffReason(%s) = %q, want %q", why, got, want)
+		if got := backoffReason(reason); got != want {
+			t.Errorf("backoffReason(%s) = %q, want %q", reason, got, want)
 		}
 	}
 }
 
 func TestCompletedMessageHeadlines(t *testing.T) {
-	born := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Born: &api.Born{From: "tom@shop.example", To: []string{"a@x.example"}, Subject: "Photos"}}
-	told := api.Event{Event: "accepted", At: at("09:31:12"), ID: report, Born: &api.Born{To: []string{"tom@shop.example"}, Cause: id}}
+	acceptance := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Acceptance: &api.Acceptance{From: "tom@shop.example", To: []string{"a@x.example"}, Subject: "Photos"}}
+	effects := api.Event{Event: "accepted", At: at("09:31:12"), ID: report, Acceptance: &api.Acceptance{To: []string{"tom@shop.example"}, Cause: id}}
 	for want, history := range map[string][]api.Event{
-		"Delivered to a@x.example at 9:31 | mx.x.example accepted it: 250 Ok": {born, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 Ok", "n1")},
-		"Failed for a@x.example: the message is too big | The sender was notified with a bounce message. Only the sender, tom@shop.example, can resend it, because its content was not retained.": {born, tried("failed", "09:31:12", "a@x.example", "mx.x.example", "552 5.3.4 Too big", "n1"), told},
+		"Delivered to a@x.example at 9:31 | mx.x.example accepted it: 250 Ok": {acceptance, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 Ok", "n1")},
+		"Failed for a@x.example: the message is too big | The sender was notified with a bounce message. Only the sender, tom@shop.example, can resend it, because its content was not retained.": {acceptance, tried("failed", "09:31:12", "a@x.example", "mx.x.example", "552 5.3.4 Too big", "n1"), effects},
 		"Delivered to a@x.example at 9:31 | mx.x.example accepted it: 250 2.0.0 Ok": {
-			born, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 2.0.0 Ok", "n1"), {Event: "in_doubt", At: at("09:40:00"), ID: id, Recipient: "a@x.example"},
+			acceptance, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 2.0.0 Ok", "n1"), {Event: "in_doubt", At: at("09:40:00"), ID: id, Recipient: "a@x.example"},
 		},
-		"Removed by lena | Reason: test mail. The sender was not notified.": {born, {Event: "removed", At: at("10:00:00"), ID: id, By: "lena", Why: "test mail"}},
+		"Removed by lena | Reason: test mail. The sender was not notified.": {acceptance, {Event: "removed", At: at("10:00:00"), ID: id, By: "lena", Reason: "test mail"}},
 		"Message not found | ": nil,
 	} {
 		m := MessageOf(noon(), id, &api.Show{History: history}, false)
-		if got := m.Headline.String() + " | " + m.More.String(); got != want {
+		if got := m.Headline.String() + " | " + m.Detail.String(); got != want {
 			t.Errorf("headline and details = %q, want %q", got, want)
 		}
 	}
@@ -144,7 +144,7 @@ func TestTimeAndNumberFormatting(t *testing.T) {
 	for _, x := range []struct{ got, want string }{
 		{c.At(at("09:31:00").Time), "9:31"}, {c.At(c.Now.AddDate(0, 0, -1)), "Wed 12:04"}, {c.At(c.Now.AddDate(0, 0, -10)), "7 Dec 12:04"},
 		{c.In(c.Now.AddDate(0, 0, 1)), "tomorrow at 12:04"}, {c.Since(c.Now.AddDate(0, 0, -1)), "since yesterday, 12:04"},
-		{For(2*time.Hour + 51*time.Minute), "2 h 51 min"}, {For(300 * time.Millisecond), "0.3 s"}, {For(27 * time.Hour), "1 d 3 h"},
+		{FormatDuration(2*time.Hour + 51*time.Minute), "2 h 51 min"}, {FormatDuration(300 * time.Millisecond), "0.3 s"}, {FormatDuration(27 * time.Hour), "1 d 3 h"},
 		{Count(1204), "1,204"}, {Count(187480), "187,480"}, {Size(18_204), "18 KB"}, {Size(1_500_000), "1.5 MB"},
 	} {
 		if x.got != x.want {
@@ -162,14 +162,14 @@ func TestVisibleRevealsControlCharacters(t *testing.T) {
 
 func TestCompletedMessageSentencesAreSeparated(t *testing.T) {
 	kept := at("18:00:00")
-	born := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Born: &api.Born{From: "a@x.example", To: []string{"b@x.example"}}}
+	acceptance := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Acceptance: &api.Acceptance{From: "a@x.example", To: []string{"b@x.example"}}}
 	removed := api.Event{Event: "removed", At: at("09:31:12"), ID: id}
 	for want, last := range map[string]api.Event{
 		"queued as 4XyZ. It can be resent":              tried("delivered", "09:31:12", "b@x.example", "mx.x.example", "250 queued as 4XyZ", "n1"),
 		"The sender was not notified. It can be resent": removed,
 	} {
-		m := MessageOf(noon(), id, &api.Show{History: []api.Event{born, last}, KeptUntil: &kept}, false)
-		if got := m.More.String(); !strings.Contains(got, want) {
+		m := MessageOf(noon(), id, &api.Show{History: []api.Event{acceptance, last}, RetainedUntil: &kept}, false)
+		if got := m.Detail.String(); !strings.Contains(got, want) {
 			t.Errorf("More = %q, want it to contain %q", got, want)
 		}
 	}

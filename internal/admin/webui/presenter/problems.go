@@ -10,17 +10,17 @@ import (
 )
 
 // siteIssues lists the destinations that have a problem, largest backlog first. b and s may be nil.
-func siteIssues(c Clock, known []api.Site, b *api.Backlog, s *api.Status) (all []Todo) {
+func siteIssues(c Clock, known []api.Site, b *api.Backlog, s *api.Status) (all []Issue) {
 	sites := problemSites(known)
 	slices.SortStableFunc(sites, func(a, b api.Site) int { return cmp.Compare(b.Waiting, a.Waiting) })
 	for i := range sites {
-		if i == fewSites {
-			return append(all, Todo{Class: "deferred", What: Of(Count(uint64(len(sites)-i)), " more destinations have problems"), Text: Of("."), Link: Of(To("/sites", "View destinations"))})
+		if i == maxShownSites {
+			return append(all, Issue{Class: "deferred", Title: Of(Count(uint64(len(sites)-i)), " more destinations have problems"), Text: Of("."), Link: Of(TextLink("/sites", "View destinations"))})
 		}
 		t := siteIssue(c, &sites[i], known, b)
 		if last := sites[i].LastFailure(); last != nil && !last.Permanent {
 			if number := rolledBackConfig(s, last.Error, &last.At); number != 0 {
-				t.Do = retryAdvice(number)
+				t.Advice = retryAdvice(number)
 			}
 		}
 		all = append(all, t)
@@ -34,14 +34,14 @@ func problemSites(all []api.Site) []api.Site {
 }
 
 // siteIssue describes the problem of a destination, its effect and the next step.
-func siteIssue(c Clock, x *api.Site, known []api.Site, b *api.Backlog) Todo {
-	name, page := Of(Named(siteName(x, known))), sitePage(x, known)
+func siteIssue(c Clock, x *api.Site, known []api.Site, b *api.Backlog) Issue {
+	name, page := Of(Untrusted(siteName(x, known))), sitePage(x, known)
 	if domain := soleDomain(x, known, b); domain != "" && x.Recent != nil && x.Recent.Configured {
-		name = Of(name, " (next hop for ", Named(domain), ")")
+		name = Of(name, " (next hop for ", Untrusted(domain), ")")
 	} else if domain != "" { // users know the domain better than its MX hosts
-		name, page = Of(Named(domain)), SiteURL(domain)
+		name, page = Of(Untrusted(domain)), SiteURL(domain)
 	}
-	t := Todo{Class: "deferred", What: Of(name, " ", describeProblem(x)), Do: siteAdvice(x), Link: Of(To(page, "View destination"))}
+	t := Issue{Class: "deferred", Title: Of(name, " ", describeProblem(x)), Advice: siteAdvice(x), Link: Of(TextLink(page, "View destination"))}
 	if t.Text = Of(". "); x.Failing != nil || x.Suspended == nil {
 		t.Text = Of(" (", c.Since(problemStart(x)), "). ")
 	}
@@ -50,7 +50,7 @@ func siteIssue(c Clock, x *api.Site, known []api.Site, b *api.Backlog) Todo {
 	}
 	switch n := queuedRecipients(x, known, b); {
 	case n > 0:
-		t.Text = Of(t.Text, "Mail for ", Some(n, "recipient", "recipients"), " is queued. ")
+		t.Text = Of(t.Text, "Mail for ", Plural(n, "recipient", "recipients"), " is queued. ")
 	case x.Waiting == 1:
 		t.Text = Of(t.Text, "1 message is queued. ")
 	case x.Waiting > 1:
@@ -75,7 +75,7 @@ func soleDomain(x *api.Site, known []api.Site, b *api.Backlog) string {
 		domains = slices.Clone(x.Recent.Domains)
 	}
 	for _, w := range waitingAt(x, known, b) {
-		if hasGiven(x, w.Reply) && !slices.Contains(domains, w.Domain) {
+		if hasFailedWith(x, w.Reply) && !slices.Contains(domains, w.Domain) {
 			domains = append(domains, w.Domain)
 		}
 	}
@@ -91,7 +91,7 @@ func lastFailure(x *api.Site) (kind, reply string) {
 		if x.Recent != nil {
 			kind = x.Recent.Error
 		}
-		_, reply, _ = strings.Cut(x.Why, ": ")
+		_, reply, _ = strings.Cut(x.Reason, ": ")
 	} else if last := x.LastFailure(); last != nil {
 		kind, reply = last.Error, last.Reply
 	}
@@ -129,7 +129,7 @@ func describeFailure(kind, reply string) string {
 	case kind == "tls" || kind == "tls_required":
 		return "does not meet the TLS policy"
 	case code.MatchString(reply):
-		return "is not accepting mail: " + Why("", reply)
+		return "is not accepting mail: " + FailureReason("", reply)
 	case strings.Contains(reply, "refused"):
 		return "is refusing connections"
 	case strings.Contains(reply, "timeout"), strings.Contains(reply, "timed out"):
@@ -149,14 +149,14 @@ func siteAdvice(x *api.Site) Line {
 }
 
 // isAboutProblem reports whether an alert only repeats the problem of one of the destinations.
-func isAboutProblem(a *api.Alarm, sites []api.Site) bool {
+func isAboutProblem(a *api.Alert, sites []api.Site) bool {
 	return (a.Name == "QuorumtaNextHostAway" || a.Name == "QuorumtaSiteFails") &&
 		slices.ContainsFunc(sites, func(x api.Site) bool { return x.IsProblem() && a.Subject == x.Key })
 }
 
 // backlogIssues describes the deferred mail that no destination's problem explains, grouped by reason. Mail in
 // blocked could not be offered to a host and needs attention. Mail in retried was deferred by one.
-func backlogIssues(c Clock, sites []api.Site, k *Known) (blocked, retried []Todo) {
+func backlogIssues(c Clock, sites []api.Site, k *OverviewInput) (blocked, retried []Issue) {
 	b := k.Backlog
 	if b == nil {
 		return nil, nil
@@ -168,23 +168,23 @@ func backlogIssues(c Clock, sites []api.Site, k *Known) (blocked, retried []Todo
 		}
 	}
 	var reasons []backlogReason
-	groups := map[backlogReason][]api.Waiting{}
+	groups := map[backlogReason][]api.DomainBacklog{}
 	for _, w := range b.Domains {
 		if w.Deferred == 0 || explained[w.Domain] {
 			continue
 		}
-		why := backlogReason{Why(w.Error, w.Reply), rolledBackConfig(k.Status, w.Error, w.Replied)}
-		if groups[why] == nil {
-			reasons = append(reasons, why)
+		reason := backlogReason{FailureReason(w.Error, w.Reply), rolledBackConfig(k.Status, w.Error, w.Replied)}
+		if groups[reason] == nil {
+			reasons = append(reasons, reason)
 		}
-		groups[why] = append(groups[why], w)
+		groups[reason] = append(groups[reason], w)
 	}
-	for _, why := range reasons {
-		switch group := groups[why]; {
+	for _, reason := range reasons {
+		switch group := groups[reason]; {
 		case !isRemoteKind(group[0].Error):
-			blocked = append(blocked, backlogIssue(c, why, group, k.May))
-		case len(retried) < fewNames:
-			retried = append(retried, backlogIssue(c, why, group, k.May))
+			blocked = append(blocked, backlogIssue(c, reason, group, k.CanOperate))
+		case len(retried) < maxShownNames:
+			retried = append(retried, backlogIssue(c, reason, group, k.CanOperate))
 		}
 	}
 	return blocked, retried
@@ -198,16 +198,16 @@ type backlogReason struct {
 
 // backlogIssue describes domains whose mail is deferred for the same reason, largest first. may is whether the
 // user can perform actions.
-func backlogIssue(c Clock, why backlogReason, group []api.Waiting, may bool) Todo {
+func backlogIssue(c Clock, reason backlogReason, group []api.DomainBacklog, canOperate bool) Issue {
 	var domains []Piece
 	var next *api.Time
 	recipients := uint64(0)
 	for _, w := range group {
-		domains, next, recipients = append(domains, Named(w.Domain)), earlier(next, w.Next), recipients+uint64(w.Deferred)
+		domains, next, recipients = append(domains, Untrusted(w.Domain)), earlier(next, w.Next), recipients+uint64(w.Deferred)
 	}
 	first := &group[0]
-	t := Todo{Class: "deferred", What: Of("Mail to ", joinList(fewNames, domains), " is deferred: ", why.text), Do: Of(advice(first.Error, first.Reply))}
-	t.Text = Of(". ", Some(recipients, "recipient is", "recipients are"), " waiting. ")
+	t := Issue{Class: "deferred", Title: Of("Mail to ", joinList(maxShownNames, domains), " is deferred: ", reason.text), Advice: Of(advice(first.Error, first.Reply))}
+	t.Text = Of(". ", Plural(recipients, "recipient is", "recipients are"), " waiting. ")
 	if next != nil && next.After(c.Now) {
 		t.Text = Of(t.Text, "Next attempt ", c.In(next.Time), ". ")
 	}
@@ -220,11 +220,11 @@ func backlogIssue(c Clock, why backlogReason, group []api.Waiting, may bool) Tod
 	if len(group) == 1 {
 		query = Term("to", first.Domain) + " is:open"
 	}
-	t.Link = Of(To(SearchURL(query), "View messages"))
-	if why.rolledBack != 0 {
-		t.What, t.Do = Of("Mail to ", joinList(fewNames, domains), " is waiting for a retry"), retryAdvice(why.rolledBack)
-		if may {
-			t.Link = Of(To("/act/retry?q="+escape(query), "Retry now…"))
+	t.Link = Of(TextLink(SearchURL(query), "View messages"))
+	if reason.rolledBack != 0 {
+		t.Title, t.Advice = Of("Mail to ", joinList(maxShownNames, domains), " is waiting for a retry"), retryAdvice(reason.rolledBack)
+		if canOperate {
+			t.Link = Of(TextLink("/act/retry?q="+escape(query), "Retry now…"))
 		}
 	}
 	return t
@@ -232,7 +232,7 @@ func backlogIssue(c Clock, why backlogReason, group []api.Waiting, may bool) Tod
 
 // isDeliveryStopped reports whether nothing has been delivered since the start of a problem that can affect
 // all mail: one at a configured next hop, at several MX hosts, or on this relay.
-func isDeliveryStopped(sites []api.Site, k *Known) bool {
+func isDeliveryStopped(sites []api.Site, k *OverviewInput) bool {
 	b := k.Backlog
 	var start, delivered *api.Time
 	problems := len(problemSites(sites))

@@ -24,9 +24,9 @@ var clock = regexp.MustCompile(`^\d{1,2}:\d\d$`)
 
 // describeSearch returns the headline wording of a query: the kind of messages and a phrase for the other
 // terms. Terms that it cannot word are quoted as typed.
-func describeSearch(query string) (k kind, about Line) {
+func describeSearch(query string) (k kind, subject Line) {
 	if strings.Contains(query, `"`) {
-		return k, Of(" matching ", Named(query))
+		return k, Of(" matching ", Untrusted(query))
 	}
 	var rest []string
 	for _, word := range strings.Fields(query) {
@@ -36,28 +36,28 @@ func describeSearch(query string) (k kind, about Line) {
 		case key == "is" && known && k == kind{}:
 			k = one
 		case clock.MatchString(word):
-			about = Of(about, " around ", word)
+			subject = Of(subject, " around ", word)
 		case !plain || value == "":
 			rest = append(rest, word)
 		case before != "":
-			about = Of(about, before, Named(value))
+			subject = Of(subject, before, Untrusted(value))
 		}
 	}
 	if len(rest) > 0 {
-		about = Of(" matching ", Named(strings.Join(rest, " ")), about)
+		subject = Of(" matching ", Untrusted(strings.Join(rest, " ")), subject)
 	}
-	return k, about
+	return k, subject
 }
 
-// Those returns a phrase for the messages that a query matches, such as "the held messages to example.com".
-func Those(query string) Line {
-	k, about := describeSearch(query)
-	return Of("the ", k.before, "messages", k.after, about)
+// DescribeQuery returns a phrase for the messages that a query matches, such as "the held messages to example.com".
+func DescribeQuery(query string) Line {
+	k, subject := describeSearch(query)
+	return Of("the ", k.before, "messages", k.after, subject)
 }
 
-// countPhrase is like Those, but with the count n, as in "3 held messages".
+// countPhrase is like DescribeQuery, but with the count n, as in "3 held messages".
 func countPhrase(n uint64, query string) Line {
-	k, about := describeSearch(query)
+	k, subject := describeSearch(query)
 	number, noun := Count(n), "messages"
 	switch n {
 	case 0:
@@ -65,5 +65,5 @@ func countPhrase(n uint64, query string) Line {
 	case 1:
 		noun = "message"
 	}
-	return Of(number, " ", k.before, noun, k.after, about)
+	return Of(number, " ", k.before, noun, k.after, subject)
 }

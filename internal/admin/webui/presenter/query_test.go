@@ -12,7 +12,7 @@ func TestQueriesAreWordedAsHeadlines(t *testing.T) {
 			t.Errorf("countPhrase(0, %s) = %q, want %q", query, got, want)
 		}
 	}
-	if got := countPhrase(1, "is:failed").String() + "; " + countPhrase(2, "is:sending").String() + "; " + Those("is:due").String(); got != "1 failed message; 2 messages being sent; the messages due now" {
+	if got := countPhrase(1, "is:failed").String() + "; " + countPhrase(2, "is:sending").String() + "; " + DescribeQuery("is:due").String(); got != "1 failed message; 2 messages being sent; the messages due now" {
 		t.Errorf("phrases = %q, want the correct singular, plural and definite forms", got)
 	}
 }

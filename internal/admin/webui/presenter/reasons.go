@@ -27,18 +27,18 @@ var errorReasons = map[string]string{
 
 var enhanced = regexp.MustCompile(`^[245]\d\d[- ][245]\.(\d{1,3}\.\d{1,3})\b`)
 
-// Why returns a short reason for a failure, given the API's error kind and the server's reply.
-func Why(kind, reply string) string {
+// FailureReason returns a short reason for a failure, given the API's error kind and the server's reply.
+func FailureReason(kind, reply string) string {
 	if kind == "internal" && code.MatchString(reply) { // the reply is our own
 		return "this relay could not prepare the message"
 	}
 	if m := enhanced.FindStringSubmatch(reply); m != nil {
-		if why := statusReasons[m[1]]; why != "" {
-			return why
+		if reason := statusReasons[m[1]]; reason != "" {
+			return reason
 		}
 	}
-	if why := errorReasons[kind]; why != "" {
-		return why
+	if reason := errorReasons[kind]; reason != "" {
+		return reason
 	}
 	switch {
 	case strings.HasPrefix(reply, "5"):
@@ -71,7 +71,7 @@ func advice(kind, reply string) string {
 		return "Fix the file or setting that the node’s log names, then retry the queued mail."
 	case kind == "routing":
 		return "Run quorumta test address with one of the recipients, and fix the router, table or DNS record that it names."
-	case Why(kind, reply) == errorReasons["quota"]:
+	case FailureReason(kind, reply) == errorReasons["quota"]:
 		return "Ask the recipient to free up space. Delivery is retried automatically."
 	case code.MatchString(reply):
 		return "Delivery is retried automatically. If the reply persists, contact the host’s administrator or reroute its mail."
@@ -92,12 +92,12 @@ func replyText(kind, reply string) any {
 	if code.MatchString(reply) {
 		return Quoted(reply)
 	}
-	if why := errorReasons[kind]; why != "" {
-		return why
+	if reason := errorReasons[kind]; reason != "" {
+		return reason
 	}
-	for end, means := range networkErrors {
+	for end, meaning := range networkErrors {
 		if strings.HasSuffix(reply, end) {
-			return means
+			return meaning
 		}
 	}
 	if reply == "" {

@@ -12,8 +12,8 @@ import (
 )
 
 // rejectionRows returns the recent rejections of a domain's recipients, or those by a host's destinations.
-func rejectionRows(c Clock, k *SiteKnown, sites []api.Site) (rows []Replies) {
-	if k.Of() == "domain" {
+func rejectionRows(c Clock, k *SiteInput, sites []api.Site) (rows []Replies) {
+	if k.NameKind() == "domain" {
 		return groupReplies(c, k.Latest, k.Term+" since:1d", hasFailed, hasFailedState)
 	}
 	for i := range sites {
@@ -24,7 +24,7 @@ func rejectionRows(c Clock, k *SiteKnown, sites []api.Site) (rows []Replies) {
 			if r.Permanent {
 				query := SearchURL(k.Term + " is:failed" + replyTerms(address.ReplaceAllString(r.Reply, "…@…")))
 				rows = append(rows, Replies{
-					State: hasFailed, Text: Of(replyText(r.Error, r.Reply)), Hosts: Of(Named(siteName(&sites[i], sites))), Times: Of(To(query, Count(uint64(r.Count)))), Last: c.At(r.At.Time),
+					State: hasFailed, Text: Of(replyText(r.Error, r.Reply)), Hosts: Of(Untrusted(siteName(&sites[i], sites))), Times: Of(TextLink(query, Count(uint64(r.Count)))), Last: c.At(r.At.Time),
 				})
 			}
 		}
@@ -50,13 +50,13 @@ func groupReplies(c Clock, found *api.Search, query string, state State, wanted 
 		if m.Reply == "" || !wanted(m) {
 			continue
 		}
-		alike := address.ReplaceAllString(m.Reply, "…@…")
-		g := groups[alike]
+		normalized := address.ReplaceAllString(m.Reply, "…@…")
+		g := groups[normalized]
 		if g == nil {
 			g = &group{reply: m.Reply}
-			groups[alike] = g
+			groups[normalized] = g
 		} else if g.reply != m.Reply {
-			g.reply = alike
+			g.reply = normalized
 		}
 		g.n++
 		if m.Replied != nil && m.Replied.After(g.last) {
@@ -74,9 +74,9 @@ func groupReplies(c Clock, found *api.Search, query string, state State, wanted 
 	for _, g := range all {
 		var hosts []Piece
 		for _, h := range g.hosts {
-			hosts = append(hosts, Named(h))
+			hosts = append(hosts, Untrusted(h))
 		}
-		row := Replies{State: state, Text: Of(replyText("", g.reply)), Hosts: joinList(fewNames, hosts), Times: Of(To(SearchURL(query+replyTerms(g.reply)), Count(g.n))), Last: c.At(g.last)}
+		row := Replies{State: state, Text: Of(replyText("", g.reply)), Hosts: joinList(maxShownNames, hosts), Times: Of(TextLink(SearchURL(query+replyTerms(g.reply)), Count(g.n))), Last: c.At(g.last)}
 		if len(hosts) == 0 {
 			row.Hosts = Of(fromThisRelay)
 		}
@@ -93,8 +93,8 @@ var address = regexp.MustCompile(`[^\s<>@"'(\[:;,]+@[^\s<>@"')\]:;,]+`)
 func replyTerms(reply string) (terms string) {
 	parts := strings.Split(reply, "…@…")
 	for _, part := range parts[:min(len(parts), 2)] {
-		words := strings.Fields(part)
-		if first := strings.Join(words[:min(len(words), 6)], " "); strings.ContainsFunc(first, unicode.IsLetter) || code.MatchString(first) {
+		description := strings.Fields(part)
+		if first := strings.Join(description[:min(len(description), 6)], " "); strings.ContainsFunc(first, unicode.IsLetter) || code.MatchString(first) {
 			terms += " " + Term("reply", first)
 		}
 	}

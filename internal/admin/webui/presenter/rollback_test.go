@@ -25,22 +25,22 @@ func TestOverviewAfterRollback(t *testing.T) {
 		s.Configurations = []api.Pushed{
 			{Number: 1, Digest: "good", At: at("10:00:00")}, {Number: 2, Digest: "bad", At: at("11:00:00")}, {Number: 3, Digest: "good", By: x.author, At: at("11:20:00")},
 		}
-		unsigned := OverviewOf(noon(), &Known{May: true, Status: s, Backlog: &api.Backlog{Domains: []api.Waiting{
+		unsigned := OverviewOf(noon(), &OverviewInput{CanOperate: true, Status: s, Backlog: &api.Backlog{Domains: []api.DomainBacklog{
 			{Domain: "x.example", Recipients: 1, Deferred: 1, Oldest: failed, Replied: &failed, Error: "internal", Reply: "451 4.3.0 the signing key is missing"},
 		}}})
-		denied := OverviewOf(noon(), &Known{Status: s, Sites: Everywhere{"n1": {Sites: []api.Site{{
-			Key: "mx:25", Hosts: []string{"mx"}, Failing: &failed, Why: "mx: 535 5.7.8 no",
+		denied := OverviewOf(noon(), &OverviewInput{Status: s, Sites: SitesByNode{"n1": {Sites: []api.Site{{
+			Key: "mx:25", Hosts: []string{"mx"}, Failing: &failed, Reason: "mx: 535 5.7.8 no",
 			Recent: &api.SiteOutcomes{Undelivered: 1, Error: "auth_failed", Replies: []api.SiteReply{{Error: "auth_failed", Reply: "535 5.7.8 no", At: failed}}},
 		}}}}})
 		for _, o := range []Overview{unsigned, denied} {
-			if len(o.Todo) != 1 {
-				t.Fatalf("%s: issues = %v, want one", x.name, o.Todo)
+			if len(o.Issues) != 1 {
+				t.Fatalf("%s: issues = %v, want one", x.name, o.Issues)
 			}
-			if do := o.Todo[0].Do.String(); strings.Contains(do, "configuration 2, which has been rolled back. Retry") != x.retry {
+			if do := o.Issues[0].Advice.String(); strings.Contains(do, "configuration 2, which has been rolled back. Retry") != x.retry {
 				t.Errorf("%s: next step = %q, want a retry: %v", x.name, do, x.retry)
 			}
 		}
-		headline, link := unsigned.Headline.String(), unsigned.Todo[0].Link[0].To
+		headline, link := unsigned.Headline.String(), unsigned.Issues[0].Link[0].To
 		if strings.Contains(headline, "not delivered") == x.retry || strings.HasPrefix(link, "/act/retry") != x.retry {
 			t.Errorf("%s: headline = %q, link = %s, want a retry: %v", x.name, headline, link, x.retry)
 		}

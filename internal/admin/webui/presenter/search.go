@@ -7,47 +7,47 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Found is the data of the search results page.
-type Found struct {
+// SearchPage is the data of the search results page.
+type SearchPage struct {
 	Headline Line
-	// Mistake holds a query error or a spelling suggestion.
-	Mistake Line
+	// Error holds a query error or a spelling suggestion.
+	Error   Line
 	Notes   []Line
 	Filters []Filter
-	Rows    []FoundRow
-	Acts    []Button
-	// On links to older results.
-	On       []Button
-	Complete Line
-	Help     []Hint
-	Refused  Refused
+	Rows    []SearchRow
+	Actions []Button
+	// PageLinks links to older results.
+	PageLinks    []Button
+	Completeness Line
+	Help         []Hint
+	Refused      RejectionList
 }
 
 // Filter is a link that narrows a list. Here marks the active one.
 type Filter struct {
 	Name, To string
-	Here     bool
+	Current  bool
 }
 
-// FoundRow is one message or rejection in a list.
-type FoundRow struct {
-	State              State
-	At                 string
-	Subject, Who, Last Line
-	// Why is shown below the last reply.
-	Why Line
+// SearchRow is one message or rejection in a list.
+type SearchRow struct {
+	State                    State
+	At                       string
+	Subject, Addresses, Last Line
+	// Reason is shown below the last reply.
+	Reason Line
 }
 
 // Button links to an action or another page.
 type Button struct {
-	Name, To    string
-	Main, Grave bool
+	Name, To          string
+	Main, Destructive bool
 	// ID, if set, is a message that the button acts on without confirmation.
 	ID string
 }
 
 // Hint is an example query.
-type Hint struct{ Typed, To, Finds string }
+type Hint struct{ Query, To, Description string }
 
 // hints are shown on the empty search page.
 var hints = []Hint{
@@ -70,15 +70,15 @@ var searchStates = []struct{ is, name string }{
 // resultState returns the State for a state name in a search result.
 func resultState(name string) State {
 	if name == "in doubt" {
-		return doubtful
+		return inDoubt
 	}
 	return StateOf(name)
 }
 
-// FoundOf builds the results page of a search. may is whether the user can perform actions.
-func FoundOf(c Clock, query string, s *api.Search, may bool) Found {
+// SearchPageOf builds the results page of a search. may is whether the user can perform actions.
+func SearchPageOf(c Clock, query string, s *api.Search, canOperate bool) SearchPage {
 	n := uint64(len(s.Messages))
-	out := Found{Headline: countPhrase(n, query)}
+	out := SearchPage{Headline: countPhrase(n, query)}
 	switch {
 	case n == 0 && s.Cursor == "":
 		if len(s.Missing) > 0 {
@@ -96,27 +96,27 @@ func FoundOf(c Clock, query string, s *api.Search, may bool) Found {
 		counts[m.State]++
 		out.Rows = append(out.Rows, foundRow(c, m))
 	}
-	if len(s.Understood) > 0 {
-		out.Notes = append(out.Notes, Of("Searched for: ", Named(strings.Join(s.Understood, "; "))))
+	if len(s.Interpretation) > 0 {
+		out.Notes = append(out.Notes, Of("Searched for: ", Untrusted(strings.Join(s.Interpretation, "; "))))
 	}
 	out.Filters = stateFilters(query, counts, int(n), s.Cursor != "")
 	if n > 0 {
-		if may {
-			out.Acts = append(out.Acts, Button{Name: "Bulk actions…", To: "/act?q=" + escape(query)})
-			out.Acts = append(out.Acts, suspendButtons(query)...)
+		if canOperate {
+			out.Actions = append(out.Actions, Button{Name: "Bulk actions…", To: "/act?q=" + escape(query)})
+			out.Actions = append(out.Actions, suspendButtons(query)...)
 		}
-		out.Acts = append(out.Acts, Button{Name: "Export CSV", To: "/messages.csv?q=" + escape(query)})
+		out.Actions = append(out.Actions, Button{Name: "Export CSV", To: "/messages.csv?q=" + escape(query)})
 	}
 	if s.Cursor != "" {
-		out.On = append(out.On, Button{Name: "Show older", To: SearchURL(query) + "&cursor=" + escape(s.Cursor), Main: n == 0})
+		out.PageLinks = append(out.PageLinks, Button{Name: "Show older", To: SearchURL(query) + "&cursor=" + escape(s.Cursor), Main: n == 0})
 	}
-	out.Complete = completenessNote(c, s)
+	out.Completeness = completenessNote(c, s)
 	return out
 }
 
 // suspendButtons returns a button to suspend all mail, including future mail, of each login, application or
 // sender in the query.
-func suspendButtons(query string) (acts []Button) {
+func suspendButtons(query string) (actions []Button) {
 	for _, word := range strings.Fields(query) {
 		for key, subject := range map[string]string{"login:": "login", "app:": "login", "from:": "sender"} {
 			name, ok := strings.CutPrefix(word, key)
@@ -124,36 +124,36 @@ func suspendButtons(query string) (acts []Button) {
 				ok = strings.ContainsAny(name, "@.") // the null sender and bare local parts cannot be suspended
 			}
 			if ok && name != "" && !strings.Contains(name, `"`) {
-				acts = append(acts, Button{Name: "Suspend all mail from " + Visible(name) + "…", To: OrderURL(subject, name, "suspend")})
+				actions = append(actions, Button{Name: "Suspend all mail from " + Visible(name) + "…", To: SuspensionURL(subject, name, "suspend")})
 			}
 		}
 	}
-	return acts
+	return actions
 }
 
-// Meant adds "Did you mean" links for the given queries.
-func (f *Found) Meant(queries []string) {
+// AddSuggestions adds "Did you mean" links for the given queries.
+func (f *SearchPage) AddSuggestions(queries []string) {
 	var all []Piece
 	for _, q := range queries {
-		all = append(all, Leading(SearchURL(q), q))
+		all = append(all, NameLink(SearchURL(q), q))
 	}
 	if len(all) > 0 {
-		f.Mistake = Of("Did you mean ", joinList(len(all), all), "?")
+		f.Error = Of("Did you mean ", joinList(len(all), all), "?")
 	}
 }
 
-// Unsearched builds the search page for an empty or invalid query.
-func Unsearched(headline, mistake string) Found {
-	out := Found{Headline: Of(headline), Help: make([]Hint, len(hints)), Acts: []Button{
+// EmptySearchPage builds the search page for an empty or invalid query.
+func EmptySearchPage(headline, errorText string) SearchPage {
+	out := SearchPage{Headline: Of(headline), Help: make([]Hint, len(hints)), Actions: []Button{
 		{Name: "Last hour", To: SearchURL("since:1h")}, {Name: "In the queue", To: SearchURL("is:open")}, {Name: "Failed in the last 24 hours", To: SearchURL("is:failed since:1d")},
 		{Name: "Rejected mail", To: SearchURL("is:refused")},
 	}}
-	if mistake != "" {
-		out.Mistake = Of(Named(mistake))
+	if errorText != "" {
+		out.Error = Of(Untrusted(errorText))
 	}
 	copy(out.Help, hints)
 	for i := range out.Help {
-		out.Help[i].To = SearchURL(out.Help[i].Typed)
+		out.Help[i].To = SearchURL(out.Help[i].Query)
 	}
 	return out
 }
@@ -165,7 +165,7 @@ func stateFilters(query string, counts map[string]int, all int, more bool) []Fil
 		return nil
 	}
 	bare := strings.Join(strings.Fields(withoutStates(query)), " ")
-	list := []Filter{{Name: "All", To: SearchURL(bare), Here: !narrowed}}
+	list := []Filter{{Name: "All", To: SearchURL(bare), Current: !narrowed}}
 	if !narrowed && !more {
 		list[0].Name = "All " + Count(uint64(all))
 	}
@@ -174,7 +174,7 @@ func stateFilters(query string, counts map[string]int, all int, more bool) []Fil
 		if n == 0 {
 			continue
 		}
-		f := Filter{Name: resultState(state.name).Word(), To: SearchURL(strings.TrimSpace(bare + " is:" + state.is)), Here: narrowed}
+		f := Filter{Name: resultState(state.name).Label(), To: SearchURL(strings.TrimSpace(bare + " is:" + state.is)), Current: narrowed}
 		if !more {
 			f.Name += " " + Count(uint64(n))
 		}
@@ -185,9 +185,9 @@ func stateFilters(query string, counts map[string]int, all int, more bool) []Fil
 
 // withoutStates returns query without its "is:" terms.
 func withoutStates(query string) string {
-	words := strings.Fields(query)
-	kept := words[:0]
-	for _, w := range words {
+	description := strings.Fields(query)
+	kept := description[:0]
+	for _, w := range description {
 		if !strings.HasPrefix(w, "is:") {
 			kept = append(kept, w)
 		}
@@ -196,26 +196,26 @@ func withoutStates(query string) string {
 }
 
 // foundRow formats one search result.
-func foundRow(c Clock, m *api.Found) FoundRow {
+func foundRow(c Clock, m *api.Found) SearchRow {
 	subject := cmp.Or(strings.TrimSpace(m.Subject), "(no subject)")
-	r := FoundRow{State: resultState(m.State), At: c.At(m.At.Time), Subject: Of(Leading(MessageURL(string(m.ID)), subject))}
+	r := SearchRow{State: resultState(m.State), At: c.At(m.At.Time), Subject: Of(NameLink(MessageURL(string(m.ID)), subject))}
 	var to []Piece
 	for _, a := range m.To {
-		to = append(to, Named(a))
+		to = append(to, Untrusted(a))
 	}
-	who := joinList(len(to), to)
+	recipients := joinList(len(to), to)
 	if others := m.Recipients - len(to); others > 0 {
-		who = Of(who, " and ", Count(uint64(others)), " more")
+		recipients = Of(recipients, " and ", Count(uint64(others)), " more")
 	}
-	from := Of(Named(m.From))
+	from := Of(Untrusted(m.From))
 	if m.From == "" || m.From == "<>" {
 		from = Of("Null sender")
 	}
-	r.Who = Of(from, " to ", who)
+	r.Addresses = Of(from, " to ", recipients)
 	if m.Reply != "" {
 		r.Last = Of(replyText("", m.Reply))
 		if m.Host != "" {
-			r.Last = Of(Named(m.Host), ": ", r.Last)
+			r.Last = Of(Untrusted(m.Host), ": ", r.Last)
 		}
 	}
 	if m.Next != nil && m.Next.After(c.Now) {
@@ -232,7 +232,7 @@ func completenessNote(c Clock, s *api.Search) Line {
 	var l Line
 	switch {
 	case len(s.Missing) > 0:
-		l = Of("Results may be incomplete: ", Named(strings.Join(s.Missing, "; ")), ".")
+		l = Of("Results may be incomplete: ", Untrusted(strings.Join(s.Missing, "; ")), ".")
 	case s.Cursor != "":
 		l = Of("There may be more results. Choose “Show older” to continue the search.")
 	default:

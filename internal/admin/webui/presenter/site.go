@@ -14,18 +14,18 @@ import (
 
 // Site is the data of one destination's page.
 type Site struct {
-	Headline, More Line
-	Acts           []Button
-	Replies        []Replies
+	Headline, Detail Line
+	Actions          []Button
+	Replies          []Replies
 	// Sample says which messages Replies is based on, if not all of them.
 	Sample string
-	// Silent is shown if there are no replies.
-	Silent Line
-	Day    *Chart
-	Hosts  []Host
-	Limits []Limit
-	Rules  Line
-	Orders []Line
+	// NoReplies is shown if there are no replies.
+	NoReplies Line
+	Day       *Chart
+	Hosts     []Host
+	Limits    []Limit
+	Rules     Line
+	Overrides []Line
 }
 
 // Replies is a group of messages with the same last reply.
@@ -44,18 +44,18 @@ type Host struct {
 
 // Limit is one node's connections and queued mail for a destination.
 type Limit struct {
-	Node, Connections, Waiting, Gone string
+	Node, Connections, Waiting, Unavailable string
 	// Site names the destination if the page has several.
 	Site Line
 }
 
-// SiteKnown is the input of a destination's page.
-type SiteKnown struct {
+// SiteInput is the input of a destination's page.
+type SiteInput struct {
 	Name string
 	// Term is the search term for its mail, by recipient domain or by next hop.
 	Term string
 	// Nodes is each node's state for it, and Open the search result for its queued mail.
-	Nodes Everywhere
+	Nodes SitesByNode
 	Open  *api.Search
 	// host is the host in Term, if it has one. only is set if other destinations use that host too.
 	host string
@@ -71,7 +71,7 @@ type SiteKnown struct {
 
 // UseHost makes the page describe the destinations in k.Nodes instead of a domain. all holds every
 // destination.
-func (k *SiteKnown) UseHost(all Everywhere) {
+func (k *SiteInput) UseHost(all SitesByNode) {
 	k.host, k.Latest, k.Outcomes = k.Name, nil, nil
 	if sites := k.Nodes.merged().Sites; len(sites) > 0 {
 		x := &sites[0]
@@ -89,12 +89,12 @@ func (k *SiteKnown) UseHost(all Everywhere) {
 }
 
 // ChartRequest returns the request for the page's chart.
-func (k *SiteKnown) ChartRequest() api.ChartRequest {
-	return api.ChartRequest{Of: k.Of(), Name: cmp.Or(k.host, k.Name), Last: "day"}
+func (k *SiteInput) ChartRequest() api.ChartRequest {
+	return api.ChartRequest{Of: k.NameKind(), Name: cmp.Or(k.host, k.Name), Last: "day"}
 }
 
-// Of returns "domain" or "host", depending on how the name is interpreted.
-func (k *SiteKnown) Of() string {
+// NameKind returns "domain" or "host", depending on how the name is interpreted.
+func (k *SiteInput) NameKind() string {
 	if k.host != "" {
 		return "host"
 	}
@@ -103,12 +103,12 @@ func (k *SiteKnown) Of() string {
 
 // ownMail returns a copy of k without the queued mail of other destinations on the same host. The history
 // records hosts without ports, so that mail is recognized by its replies.
-func (k *SiteKnown) ownMail() *SiteKnown {
+func (k *SiteInput) ownMail() *SiteInput {
 	if k.only == nil || k.Open == nil {
 		return k
 	}
 	own, open := *k, *k.Open
-	open.Messages = slices.DeleteFunc(slices.Clone(open.Messages), func(m api.Found) bool { return !hasGiven(k.only, m.Reply) })
+	open.Messages = slices.DeleteFunc(slices.Clone(open.Messages), func(m api.Found) bool { return !hasFailedWith(k.only, m.Reply) })
 	if len(open.Messages) == 0 {
 		open.Cursor = ""
 	}
@@ -117,7 +117,7 @@ func (k *SiteKnown) ownMail() *SiteKnown {
 }
 
 // openQuery returns the search query for the queued mail on the page.
-func (k *SiteKnown) openQuery() string {
+func (k *SiteInput) openQuery() string {
 	query := k.Term + " is:open"
 	if k.only != nil && k.Open != nil && len(k.Open.Messages) > 0 {
 		query += replyTerms(address.ReplaceAllString(k.Open.Messages[0].Reply, "…@…"))
@@ -126,11 +126,11 @@ func (k *SiteKnown) openQuery() string {
 }
 
 // backlogTotal sums the backlog of the domain, or of the domains that were last attempted at the host.
-func (k *SiteKnown) backlogTotal() (sum api.Waiting) {
+func (k *SiteInput) backlogTotal() (sum api.DomainBacklog) {
 	if k.Backlog == nil {
 		return sum
 	}
-	host := k.Of() == "host"
+	host := k.NameKind() == "host"
 	for _, w := range k.Backlog.Domains {
 		if host && strings.EqualFold(w.Host, k.host) || !host && strings.EqualFold(w.Domain, k.Name) {
 			if sum.Recipients == 0 || w.Oldest.Before(sum.Oldest.Time) {
@@ -144,7 +144,7 @@ func (k *SiteKnown) backlogTotal() (sum api.Waiting) {
 
 // idleHeadline returns the headline for a page without queued mail or a failing destination. It says that mail
 // is accepted only if recent mail was delivered.
-func idleHeadline(k *SiteKnown, name Piece, sites []api.Site) Line {
+func idleHeadline(k *SiteInput, name Piece, sites []api.Site) Line {
 	if k.Open == nil || len(k.Open.Missing) > 0 {
 		return Of("Information about ", name, " is currently incomplete")
 	}
@@ -155,12 +155,12 @@ func idleHeadline(k *SiteKnown, name Piece, sites []api.Site) Line {
 		}
 	}
 	hostIs := func(state api.SiteState) bool {
-		return k.Of() == "host" && slices.ContainsFunc(sites, func(x api.Site) bool { return x.State() == state })
+		return k.NameKind() == "host" && slices.ContainsFunc(sites, func(x api.Site) bool { return x.State() == state })
 	}
 	switch run := failedRun(k.Latest); {
 	case hostIs(api.SiteRejecting), run >= api.ProblemRun, last.Delivered == 0 && last.Failed+last.Expired+uint64(run) > 0:
 		return Of("Recent mail to ", name, " failed")
-	case hostIs(api.SiteWorks), last.Delivered > 0:
+	case hostIs(api.SiteHealthy), last.Delivered > 0:
 		return Of(name, " is accepting mail")
 	}
 	return Of("No mail is queued for ", name)
@@ -182,9 +182,9 @@ func hasFailedState(m *api.Found) bool { return m.State == "failed" || m.State =
 
 // pageProblem returns the destination whose problem the page reports, or nil. A domain is affected if its
 // destination is failing, but not by replies to the recipients of other domains.
-func pageProblem(k *SiteKnown, sites []api.Site) *api.Site {
+func pageProblem(k *SiteInput, sites []api.Site) *api.Site {
 	for i := range sites {
-		if x := &sites[i]; isFailing(x) || k.Of() == "host" && x.IsProblem() {
+		if x := &sites[i]; isFailing(x) || k.NameKind() == "host" && x.IsProblem() {
 			return x
 		}
 	}
@@ -192,15 +192,15 @@ func pageProblem(k *SiteKnown, sites []api.Site) *api.Site {
 }
 
 // SiteOf builds a destination's page. may is whether the user can perform actions.
-func SiteOf(c Clock, k *SiteKnown, may bool) Site {
+func SiteOf(c Clock, k *SiteInput, canOperate bool) Site {
 	k = k.ownMail()
 	all := k.Nodes.merged()
-	all.Orders = slices.DeleteFunc(slices.Clone(all.Orders), func(o api.Order) bool { return o.Subject != "site" && o.Subject != "domain" })
-	name, problem := Named(k.Name), pageProblem(k, all.Sites)
+	all.Suspensions = slices.DeleteFunc(slices.Clone(all.Suspensions), func(o api.SiteSuspension) bool { return o.Subject != "site" && o.Subject != "domain" })
+	name, problem := Untrusted(k.Name), pageProblem(k, all.Sites)
 	if len(all.Sites) == 1 && all.Sites[0].Key == k.Name {
-		name = Named(hostList(&all.Sites[0]))
+		name = Untrusted(hostList(&all.Sites[0]))
 	}
-	out := Site{Headline: idleHeadline(k, name, all.Sites), Limits: limitRows(k.Nodes, all.Sites), Orders: describeOrders(c, all)}
+	out := Site{Headline: idleHeadline(k, name, all.Sites), Limits: limitRows(k.Nodes, all.Sites), Overrides: describeOverrides(c, all)}
 	out.Hosts, out.Rules = hostRows(c, all.Sites)
 	n := uint64(0)
 	var oldest time.Time
@@ -209,18 +209,18 @@ func SiteOf(c Clock, k *SiteKnown, may bool) Site {
 		oldest = k.Open.Messages[n-1].At.Time
 	}
 	deferrals := groupReplies(c, k.Open, k.Term+" is:open", deferred, func(*api.Found) bool { return true })
-	out.Replies, out.Silent = append(deferrals, rejectionRows(c, k, all.Sites)...), Of("No mail has recently been deferred or rejected here.")
+	out.Replies, out.NoReplies = append(deferrals, rejectionRows(c, k, all.Sites)...), Of("No mail has recently been deferred or rejected here.")
 	if k.Open != nil && k.Open.Cursor != "" || k.Latest != nil && k.Latest.Cursor != "" {
 		out.Sample = "Based on the latest 100 messages."
 	}
 	switch {
-	case len(all.Orders) > 0:
+	case len(all.Suspensions) > 0:
 		out.Headline = Of("Mail to ", name, " is suspended")
 	case len(all.Reroutes) > 0 && problem == nil:
 		out.Headline = Of("Mail to ", name, " is rerouted")
 	case problem != nil:
-		if k.Of() == "host" && len(all.Sites) > 1 {
-			name = Named(siteName(problem, all.Sites))
+		if k.NameKind() == "host" && len(all.Sites) > 1 {
+			name = Untrusted(siteName(problem, all.Sites))
 		}
 		out.Headline = Of(name, " ", describeProblem(problem), " (", c.Since(problemStart(problem)), ")")
 	case n > 0 && len(deferrals) == 0:
@@ -230,13 +230,13 @@ func SiteOf(c Clock, k *SiteKnown, may bool) Site {
 	}
 	var failing *api.Site
 	if problem != nil && isFailing(problem) {
-		host, reply, _ := strings.Cut(problem.Why, ": ")
-		failing, out.Silent = problem, Of("No host is available. The last attempt, at ", Named(host), ", failed: ", replyText("", reply), ".")
+		host, reply, _ := strings.Cut(problem.Reason, ": ")
+		failing, out.NoReplies = problem, Of("No host is available. The last attempt, at ", Untrusted(host), ", failed: ", replyText("", reply), ".")
 	}
-	if out.More = siteDetails(c, k, n, oldest, failing); problem != nil {
-		out.More = Of(out.More, " ", siteAdvice(problem))
+	if out.Detail = siteDetails(c, k, n, oldest, failing); problem != nil {
+		out.Detail = Of(out.Detail, " ", siteAdvice(problem))
 	}
-	out.Acts, out.Day = siteButtons(k, len(all.Orders) > 0, n, may), dayChart(c, k.Of(), k.Day)
+	out.Actions, out.Day = siteButtons(k, len(all.Suspensions) > 0, n, canOperate), dayChart(c, k.NameKind(), k.Day)
 	return out
 }
 
@@ -250,28 +250,28 @@ func hostRows(c Clock, sites []api.Site) (rows []Host, rules Line) {
 			rows = append(rows, Host{Of(SiteLink(x, sites)), state})
 		} else {
 			for _, h := range x.Hosts {
-				rows = append(rows, Host{Of(Named(h)), state})
+				rows = append(rows, Host{Of(Untrusted(h)), state})
 			}
 		}
 		if len(x.Rules) > 0 {
-			rules = Of("Limits set by rules: ", Named(strings.Join(x.Rules, ", ")), ".")
+			rules = Of("Limits set by rules: ", Untrusted(strings.Join(x.Rules, ", ")), ".")
 		}
 	}
 	return rows, rules
 }
 
 // limitRows returns a row for each node that uses the destination or did not respond.
-func limitRows(nodes Everywhere, all []api.Site) (rows []Limit) {
+func limitRows(nodes SitesByNode, all []api.Site) (rows []Limit) {
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
 		if nodes[node] == nil {
-			rows = append(rows, Limit{Node: node, Gone: "not responding"})
+			rows = append(rows, Limit{Node: node, Unavailable: "not responding"})
 			continue
 		}
 		for i := range nodes[node].Sites {
 			x := &nodes[node].Sites[i]
 			row := Limit{Node: node, Connections: formatConnections(x), Waiting: Count(uint64(x.Waiting))}
 			if len(all) > 1 {
-				row.Site = Of(Named(siteName(x, all)))
+				row.Site = Of(Untrusted(siteName(x, all)))
 			}
 			rows = append(rows, row)
 		}
@@ -280,7 +280,7 @@ func limitRows(nodes Everywhere, all []api.Site) (rows []Limit) {
 }
 
 // siteDetails says how much mail is queued for a destination and when it is tried next.
-func siteDetails(c Clock, k *SiteKnown, n uint64, oldest time.Time, failing *api.Site) Line {
+func siteDetails(c Clock, k *SiteInput, n uint64, oldest time.Time, failing *api.Site) Line {
 	l := Of("No messages are queued for this destination.")
 	if n > 0 {
 		waits := " waits"
@@ -290,7 +290,7 @@ func siteDetails(c Clock, k *SiteKnown, n uint64, oldest time.Time, failing *api
 		l = Of(Messages(n), waits, ", the oldest for ", c.Ago(oldest), ".")
 		switch w := k.backlogTotal(); {
 		case k.Open.Cursor != "" && w.Recipients > 0:
-			l = Of("Mail for ", Some(uint64(w.Recipients), "recipient", "recipients"), " is queued, the oldest for ", c.Ago(w.Oldest.Time), ".", backlogAgeNote(c, k.Backlog))
+			l = Of("Mail for ", Plural(uint64(w.Recipients), "recipient", "recipients"), " is queued, the oldest for ", c.Ago(w.Oldest.Time), ".", backlogAgeNote(c, k.Backlog))
 		case k.Open.Cursor != "":
 			l = Of("More than ", Messages(n), " are queued.")
 		}
@@ -300,7 +300,7 @@ func siteDetails(c Clock, k *SiteKnown, n uint64, oldest time.Time, failing *api
 		l = Of("Mail is queued but has not been attempted yet.")
 	}
 	if k.Open != nil && len(k.Open.Missing) > 0 {
-		l = Of(l, " Results may be incomplete: ", Named(strings.Join(k.Open.Missing, "; ")), ".")
+		l = Of(l, " Results may be incomplete: ", Untrusted(strings.Join(k.Open.Missing, "; ")), ".")
 	}
 	if failing != nil && failing.Suspended != nil {
 		l = Of(l, " One message will be tried ", c.In(failing.Suspended.Time), "; if it succeeds, the rest follow.")
@@ -309,60 +309,60 @@ func siteDetails(c Clock, k *SiteKnown, n uint64, oldest time.Time, failing *api
 }
 
 // siteButtons returns the actions and links of a destination's page.
-func siteButtons(k *SiteKnown, ordered bool, n uint64, may bool) (acts []Button) {
+func siteButtons(k *SiteInput, suspended bool, n uint64, canOperate bool) (actions []Button) {
 	name := k.Name
 	query := escape(k.openQuery())
-	if may {
+	if canOperate {
 		if n > 0 {
-			acts = append(acts, Button{Name: "Retry now…", To: "/act/retry?q=" + query})
+			actions = append(actions, Button{Name: "Retry now…", To: "/act/retry?q=" + query})
 		}
-		if ordered {
-			acts = append(acts, Button{Name: "Resume…", To: SiteURL(name) + "/resume"})
+		if suspended {
+			actions = append(actions, Button{Name: "Resume…", To: SiteURL(name) + "/resume"})
 		} else {
-			acts = append(acts, Button{Name: "Suspend…", To: SiteURL(name) + "/suspend"})
+			actions = append(actions, Button{Name: "Suspend…", To: SiteURL(name) + "/suspend"})
 		}
-		if k.Of() == "domain" && !strings.ContainsAny(name, " :") {
-			acts = append(acts, Button{Name: "Reroute…", To: SiteURL(name) + "/reroute"})
+		if k.NameKind() == "domain" && !strings.ContainsAny(name, " :") {
+			actions = append(actions, Button{Name: "Reroute…", To: SiteURL(name) + "/reroute"})
 		} else if n > 0 {
-			acts = append(acts, Button{Name: "Reroute…", To: "/act/reroute?q=" + query})
+			actions = append(actions, Button{Name: "Reroute…", To: "/act/reroute?q=" + query})
 		}
 	}
 	switch {
 	case n > 0 && k.Open.Cursor != "":
-		acts = append(acts, Button{Name: "View messages", To: "/messages?q=" + query})
+		actions = append(actions, Button{Name: "View messages", To: "/messages?q=" + query})
 	case n > 0:
-		acts = append(acts, Button{Name: "View " + Messages(n), To: "/messages?q=" + query})
+		actions = append(actions, Button{Name: "View " + Messages(n), To: "/messages?q=" + query})
 	}
-	return append(acts, Button{Name: "Charts", To: ChartsURL(k.Of(), k.ChartRequest().Name, "day")})
+	return append(actions, Button{Name: "Charts", To: ChartsURL(k.NameKind(), k.ChartRequest().Name, "day")})
 }
 
-// describeOrders describes a destination's suspensions, routing overrides and adaptive throttling.
-func describeOrders(c Clock, s *api.Sites) (all []Line) {
-	for _, o := range s.Orders {
-		l := Of("Suspended by ", Named(o.By), " ", c.Since(o.At.Time))
+// describeOverrides describes a destination's suspensions, routing overrides and adaptive throttling.
+func describeOverrides(c Clock, s *api.Sites) (all []Line) {
+	for _, o := range s.Suspensions {
+		l := Of("Suspended by ", Untrusted(o.By), " ", c.Since(o.At.Time))
 		if o.Until != nil {
 			l = Of(l, ", until ", c.At(o.Until.Time))
 		}
-		if o.Why != "" {
-			l = Of(l, ": ", Quoted(o.Why))
+		if o.Reason != "" {
+			l = Of(l, ": ", Quoted(o.Reason))
 		}
 		all = append(all, l)
 	}
 	for i := range s.Reroutes {
 		all = append(all, Of("Rerouted ", describeReroute(c, &s.Reroutes[i])))
 	}
-	for _, x := range s.Lessons {
-		var about struct {
+	for _, x := range s.Throttles {
+		var subject struct {
 			Rule, Reply, Avoid string
 			Scale              float64
 		}
-		_ = json.Unmarshal(x.Lesson, &about)
-		l := Of("Throttled by the rule “", Named(about.Rule), "” ", c.Since(x.At.Time), ", after the reply ", Quoted(about.Reply))
+		_ = json.Unmarshal(x.Details, &subject)
+		l := Of("Throttled by the rule “", Untrusted(subject.Rule), "” ", c.Since(x.At.Time), ", after the reply ", Quoted(subject.Reply))
 		switch {
-		case about.Avoid != "":
-			l = Of("Not sending from source ", Named(about.Avoid), " ", c.Since(x.At.Time), ", after the reply ", Quoted(about.Reply))
-		case about.Scale > 0 && about.Reply == "":
-			l = Of("Delivery is going well: limits have been at ", strconv.Itoa(int(100*about.Scale)), "% of those in the rule “", Named(about.Rule), "” ", c.Since(x.At.Time))
+		case subject.Avoid != "":
+			l = Of("Not sending from source ", Untrusted(subject.Avoid), " ", c.Since(x.At.Time), ", after the reply ", Quoted(subject.Reply))
+		case subject.Scale > 0 && subject.Reply == "":
+			l = Of("Delivery is going well: limits have been at ", strconv.Itoa(int(100*subject.Scale)), "% of those in the rule “", Untrusted(subject.Rule), "” ", c.Since(x.At.Time))
 		}
 		all = append(all, l)
 	}

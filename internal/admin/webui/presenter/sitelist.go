@@ -11,26 +11,26 @@ import (
 // Sites is the data of the destinations page.
 type Sites struct {
 	Headline Line
-	Todo     []Todo
+	Issues   []Issue
 	Rows     []SiteRow
 	Note     Line
 }
 
 // SiteRow is one destination in the list. Reply is the failure that explains its state, if any.
 type SiteRow struct {
-	Name, Why, Reply            Line
+	Name, Reason, Reply         Line
 	State                       State
 	Waiting, Connections, Rules string
 }
 
 // SitesOf builds the list of destinations, those with problems first. b may be nil. may is whether the user
 // can perform actions.
-func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
+func SitesOf(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
 	s := all.merged()
-	out := Sites{Todo: slices.Concat(siteIssues(c, s.Sites, b, nil), orderIssues(c, s, may))}
+	out := Sites{Issues: slices.Concat(siteIssues(c, s.Sites, b, nil), suspensionIssues(c, s, canOperate))}
 	out.Headline = Of("No destination needs attention")
-	if len(out.Todo) > 0 {
-		out.Headline = Of(needAttention(len(out.Todo)))
+	if len(out.Issues) > 0 {
+		out.Headline = Of(needAttention(len(out.Issues)))
 	}
 	sites := slices.DeleteFunc(slices.Clone(s.Sites), func(x api.Site) bool { return x.State() == api.SiteIdle })
 	slices.SortStableFunc(sites, func(a, b api.Site) int {
@@ -44,15 +44,15 @@ func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
 	})
 	for i := range sites {
 		x := &sites[i]
-		state, why := siteState(c, x)
+		state, reason := siteState(c, x)
 		waits := Messages(uint64(x.Waiting))
 		if n := queuedRecipients(x, s.Sites, b); n > 0 {
-			waits = Some(n, "recipient", "recipients")
+			waits = Plural(n, "recipient", "recipients")
 		} else if x.Waiting > 1 { // a node counts only its active queue
 			waits = "at least " + waits
 		}
-		row := SiteRow{Name: Of(SiteLink(x, sites)), State: state, Why: why, Waiting: waits, Connections: formatConnections(x), Rules: strings.Join(x.Rules, ", ")}
-		if kind, reply := lastFailure(x); reply != "" && x.State() != api.SiteWorks {
+		row := SiteRow{Name: Of(SiteLink(x, sites)), State: state, Reason: reason, Waiting: waits, Connections: formatConnections(x), Rules: strings.Join(x.Rules, ", ")}
+		if kind, reply := lastFailure(x); reply != "" && x.State() != api.SiteHealthy {
 			row.Reply = Of(replyText(kind, reply))
 		}
 		out.Rows = append(out.Rows, row)
@@ -64,7 +64,7 @@ func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
 // siteStates maps the states of a destination to their labels.
 var siteStates = map[api.SiteState]State{
 	api.SiteSuspended: "Suspended/held", api.SiteFailing: "Failing/failed", api.SiteRejecting: "Rejecting mail/failed", api.SiteDeferring: "Deferring mail/deferred",
-	api.SiteWorks: "Works/delivered", api.SiteUntried: "No result yet/plain", api.SiteIdle: "Idle/plain",
+	api.SiteHealthy: "Works/delivered", api.SiteUntried: "No result yet/plain", api.SiteIdle: "Idle/plain",
 }
 
 // siteState returns a destination's state and, if it is not working, a phrase with the relevant time.

@@ -11,25 +11,25 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Everywhere maps node names to their destination state. The value is nil for a node that did not respond.
-type Everywhere map[string]*api.Sites
+// SitesByNode maps node names to their destination state. The value is nil for a node that did not respond.
+type SitesByNode map[string]*api.Sites
 
 // merged combines the state of all nodes, as api.MergeSites does.
-func (e Everywhere) merged() *api.Sites {
+func (e SitesByNode) merged() *api.Sites {
 	out := &api.Sites{Sites: api.MergeSites(e)}
 	for _, node := range slices.Sorted(maps.Keys(e)) {
 		s := e[node]
 		if s == nil {
 			continue
 		}
-		if len(out.Orders) == 0 {
-			out.Orders = s.Orders // the same on all nodes
+		if len(out.Suspensions) == 0 {
+			out.Suspensions = s.Suspensions // the same on all nodes
 		}
 		if len(out.Reroutes) == 0 {
 			out.Reroutes = s.Reroutes
 		}
-		if len(out.Lessons) == 0 {
-			out.Lessons = s.Lessons
+		if len(out.Throttles) == 0 {
+			out.Throttles = s.Throttles
 		}
 	}
 	return out
@@ -86,7 +86,7 @@ func sitePage(x *api.Site, others []api.Site) string {
 
 // SiteLink returns a link to a destination's page. others lists the destinations to distinguish it from.
 func SiteLink(x *api.Site, others []api.Site) Piece {
-	return Leading(sitePage(x, others), siteName(x, others))
+	return NameLink(sitePage(x, others), siteName(x, others))
 }
 
 // queuedRecipients returns the number of queued recipients whose domain was last attempted at x. It returns 0
@@ -104,7 +104,7 @@ func queuedRecipients(x *api.Site, all []api.Site, b *api.Backlog) (recipients u
 // waitingAt returns the domains of a backlog, which may be nil, that were last attempted at x. If several
 // destinations share a host, a domain belongs to the one that has given its reply, or else to the one that is
 // not failing.
-func waitingAt(x *api.Site, all []api.Site, b *api.Backlog) (domains []api.Waiting) {
+func waitingAt(x *api.Site, all []api.Site, b *api.Backlog) (domains []api.DomainBacklog) {
 	if b == nil {
 		return nil
 	}
@@ -112,15 +112,15 @@ func waitingAt(x *api.Site, all []api.Site, b *api.Backlog) (domains []api.Waiti
 		if !mayHaveDeferred(x, &w) {
 			continue
 		}
-		there := slices.DeleteFunc(slices.Clone(all), func(s api.Site) bool { return !mayHaveDeferred(&s, &w) })
-		if len(there) > 1 {
-			given := slices.ContainsFunc(there, func(s api.Site) bool { return hasGiven(&s, w.Reply) })
-			there = slices.DeleteFunc(there, func(s api.Site) bool { return given && !hasGiven(&s, w.Reply) || !given && isFailing(&s) })
+		matching := slices.DeleteFunc(slices.Clone(all), func(s api.Site) bool { return !mayHaveDeferred(&s, &w) })
+		if len(matching) > 1 {
+			hasReply := slices.ContainsFunc(matching, func(s api.Site) bool { return hasFailedWith(&s, w.Reply) })
+			matching = slices.DeleteFunc(matching, func(s api.Site) bool { return hasReply && !hasFailedWith(&s, w.Reply) || !hasReply && isFailing(&s) })
 		}
-		if len(there) > 1 { // several have given the same reply
-			there = slices.DeleteFunc(there, func(s api.Site) bool { return s.Recent == nil || !slices.Contains(s.Recent.Domains, w.Domain) })
+		if len(matching) > 1 { // several have given the same reply
+			matching = slices.DeleteFunc(matching, func(s api.Site) bool { return s.Recent == nil || !slices.Contains(s.Recent.Domains, w.Domain) })
 		}
-		if len(there) == 1 && there[0].Key == x.Key {
+		if len(matching) == 1 && matching[0].Key == x.Key {
 			domains = append(domains, w)
 		}
 	}
@@ -132,12 +132,12 @@ var remotePort = regexp.MustCompile(`\btcp \S+:(\d+):`)
 
 // mayHaveDeferred reports whether a domain's last attempt may have been at x. The host alone does not show that:
 // the backlog has no ports, and after a restart no node may know the destination that was tried.
-func mayHaveDeferred(x *api.Site, w *api.Waiting) bool {
+func mayHaveDeferred(x *api.Site, w *api.DomainBacklog) bool {
 	replied := code.MatchString(w.Reply)
 	switch port := remotePort.FindStringSubmatch(w.Reply); {
 	case !slices.Contains(x.Hosts, w.Host):
 		return false
-	case hasGiven(x, w.Reply):
+	case hasFailedWith(x, w.Reply):
 		return true
 	case !replied && port != nil && !usesPort(x, port[1]):
 		return false
@@ -155,9 +155,9 @@ func usesPort(x *api.Site, port string) bool {
 	})
 }
 
-// hasGiven reports whether a destination has recently failed with this reply or a similar one.
-func hasGiven(x *api.Site, reply string) bool {
-	return reply != "" && isFailing(x) && strings.HasSuffix(x.Why, reply) ||
+// hasFailedWith reports whether a destination has recently failed with this reply or a similar one.
+func hasFailedWith(x *api.Site, reply string) bool {
+	return reply != "" && isFailing(x) && strings.HasSuffix(x.Reason, reply) ||
 		x.Recent != nil && slices.ContainsFunc(x.Recent.Replies, func(r api.SiteReply) bool { return api.SimilarReplies(r.Reply, reply) })
 }
 
@@ -167,11 +167,11 @@ func backlogAgeNote(c Clock, b *api.Backlog) Line {
 	if b == nil || b.AsOf == nil || c.Now.Sub(b.AsOf.Time) < fresh {
 		return nil
 	}
-	return Of(" Recipients were counted at ", c.Exactly(b.AsOf.Time), ".")
+	return Of(" Recipients were counted at ", c.WithSeconds(b.AsOf.Time), ".")
 }
 
 // unresponsiveNote names the nodes that did not respond, or returns nil if all did.
-func (e Everywhere) unresponsiveNote() Line {
+func (e SitesByNode) unresponsiveNote() Line {
 	var all []Piece
 	for _, node := range slices.Sorted(maps.Keys(e)) {
 		if e[node] == nil {
@@ -187,16 +187,16 @@ func (e Everywhere) unresponsiveNote() Line {
 	return Of(joinList(9, all), " are not responding, so their data is missing.")
 }
 
-// Known reports whether any node has a matching destination.
-func (e Everywhere) Known() bool { return len(e.merged().Sites) > 0 }
+// HasMatch reports whether any node has a matching destination.
+func (e SitesByNode) HasMatch() bool { return len(e.merged().Sites) > 0 }
 
-// Ordered adds the suspensions from others to each node's state, and replaces its routing overrides with
+// MergeOverrides adds the suspensions from others to each node's state, and replaces its routing overrides with
 // theirs.
-func (e Everywhere) Ordered(others Everywhere) {
+func (e SitesByNode) MergeOverrides(others SitesByNode) {
 	more := others.merged()
 	for _, s := range e {
 		if s != nil {
-			s.Orders, s.Reroutes = append(s.Orders, more.Orders...), more.Reroutes
+			s.Suspensions, s.Reroutes = append(s.Suspensions, more.Suspensions...), more.Reroutes
 		}
 	}
 }

@@ -17,31 +17,31 @@ const (
 	maxTypedRunes = 100
 )
 
-// Alike returns spelling suggestions for typed from names, closest first and then most frequent.
-func Alike(typed string, names []string) []string {
+// Suggest returns spelling suggestions for typed from names, closest first and then most frequent.
+func Suggest(typed string, names []string) []string {
 	typed = strings.ToLower(typed)
 	if utf8.RuneCountInString(typed) > maxTypedRunes {
 		return nil
 	}
-	times, far := map[string]int{}, map[string]int{}
+	times, distances := map[string]int{}, map[string]int{}
 	for _, name := range names {
 		name = strings.ToLower(name)
 		if times[name]++; times[name] > 1 {
 			continue
 		}
 		if longer := utf8.RuneCountInString(name) - utf8.RuneCountInString(typed); max(longer, -longer) <= maxEdits {
-			far[name] = spelling.Distance(typed, name)
+			distances[name] = spelling.Distance(typed, name)
 		}
 	}
 	var all []string
-	for name, n := range far {
+	for name, n := range distances {
 		// Allow fewer edits in a short name, where two would make it a different one.
 		if n > 0 && n <= min(maxEdits, len(typed)/4) {
 			all = append(all, name)
 		}
 	}
 	slices.SortFunc(all, func(a, b string) int {
-		return cmp.Or(cmp.Compare(far[a], far[b]), cmp.Compare(times[b], times[a]), strings.Compare(a, b))
+		return cmp.Or(cmp.Compare(distances[a], distances[b]), cmp.Compare(times[b], times[a]), strings.Compare(a, b))
 	})
 	return all[:min(len(all), maxSuggestions)]
 }

@@ -16,7 +16,7 @@ func TestAlike(t *testing.T) {
 		"tom@campus.example":                    nil,
 		strings.Repeat("x", 200) + "@x.example": nil,
 	} {
-		got := Alike(typed, names)
+		got := Suggest(typed, names)
 		if typed == "mara@campus.example" {
 			slices.Sort(got)
 		}

@@ -14,7 +14,7 @@ const maxSummarized = 5
 
 // customerSummary returns a plain-text account of a message's delivery that can be sent to a customer. It
 // names only addresses that the sender used, and no nodes or operators.
-func customerSummary(c Clock, id mail.MessageID, show *api.Show, f *fates) string {
+func customerSummary(c Clock, id mail.MessageID, show *api.Show, f *recipientStates) string {
 	var b strings.Builder
 	if e := acceptedEvent(id, show); e != nil {
 		b.WriteString("We received the message ")
@@ -43,30 +43,30 @@ func customerSummary(c Clock, id mail.MessageID, show *api.Show, f *fates) strin
 			others++
 			continue
 		}
-		fmt.Fprintf(&b, "%s: %s\n", Visible(written), c.describeFate(one, open[one.address], held, f.partlyDelivered(one, written)))
+		fmt.Fprintf(&b, "%s: %s\n", Visible(written), c.describeRecipientState(one, open[one.address], held, f.partlyDelivered(one, written)))
 	}
 	if others > 0 {
-		fmt.Fprintf(&b, "Not listed: %s.\n", Some(uint64(others), "more recipient", "more recipients"))
+		fmt.Fprintf(&b, "Not listed: %s.\n", Plural(uint64(others), "more recipient", "more recipients"))
 	}
-	fmt.Fprintf(&b, "\n%s Our reference is %s.\n", c.Called(), id)
+	fmt.Fprintf(&b, "\n%s Our reference is %s.\n", c.ZoneNote(), id)
 	return b.String()
 }
 
 // originalAddress returns the envelope recipient from which a recipient was derived.
-func (f *fates) originalAddress(one *fate) string {
+func (f *recipientStates) originalAddress(one *recipientState) string {
 	for range f.all { // bounded, because aliases may form a cycle
-		if f.by[one.instead] == nil {
+		if f.byAddress[one.replaces] == nil {
 			break
 		}
-		one = f.by[one.instead]
+		one = f.byAddress[one.replaces]
 	}
 	return one.address
 }
 
 // partlyDelivered reports whether one is undelivered while another recipient derived from the same original
 // address was delivered.
-func (f *fates) partlyDelivered(one *fate, written string) bool {
-	return one.state != "delivered" && slices.ContainsFunc(f.all, func(other *fate) bool {
+func (f *recipientStates) partlyDelivered(one *recipientState, written string) bool {
+	return one.state != "delivered" && slices.ContainsFunc(f.all, func(other *recipientState) bool {
 		return other.state == "delivered" && f.originalAddress(other) == written
 	})
 }
@@ -76,8 +76,8 @@ func (c Clock) fullDate(t api.Time) string {
 	return "on " + t.In(c.Zone).Format("2 January 2006") + " at " + c.timeOfDay(t.Time)
 }
 
-// describeFate describes one recipient's delivery status for the customer summary.
-func (c Clock) describeFate(f *fate, open *api.Recipient, held, partly bool) string {
+// describeRecipientState describes one recipient's delivery status for the customer summary.
+func (c Clock) describeRecipientState(f *recipientState, open *api.Recipient, held, partial bool) string {
 	text := "not delivered yet, delivery is in progress"
 	switch {
 	case f.state == "delivered":
@@ -93,12 +93,12 @@ func (c Clock) describeFate(f *fate, open *api.Recipient, held, partly bool) str
 	case f.state == "in_doubt":
 		text = "it may have been delivered, and we are sending it again to be sure"
 	}
-	if partly {
+	if partial {
 		text = "delivered to some of the recipients behind this address; for the others: " + text
 	}
 	// Quote only real SMTP replies: other text is an error from our network. A reply about an alias could
 	// reveal its members.
-	if f.last != nil && f.last.Attempted != nil && code.MatchString(f.last.Reply) && f.instead == "" {
+	if f.last != nil && f.last.AttemptDetails != nil && code.MatchString(f.last.Reply) && f.replaces == "" {
 		text += fmt.Sprintf(". The receiving server replied %s: “%s”", c.fullDate(f.last.At), Visible(f.last.Reply))
 	}
 	if open != nil && open.Due != nil && open.Due.After(c.Now) && f.state == "deferred" && !held {

@@ -9,8 +9,8 @@ import (
 	"quorumta/mail"
 )
 
-// Row is one entry of a timeline.
-type Row struct {
+// TimelineRow is one entry of a timeline.
+type TimelineRow struct {
 	At time.Time
 	// Time is At formatted. Day is a heading to show before the row, or "".
 	Time, Day string
@@ -21,10 +21,10 @@ type Row struct {
 
 // timelineBuilder turns a history into rows.
 type timelineBuilder struct {
-	clock Clock
-	id    mail.MessageID
-	each  bool
-	rows  []Row
+	clock         Clock
+	id            mail.MessageID
+	expandRepeats bool
+	rows          []TimelineRow
 	// same holds the last deferral of each set of recipients, to collapse repeats.
 	same map[string]*repeated
 	// lastNode is the node that made the latest attempt.
@@ -39,20 +39,20 @@ type repeated struct {
 	since time.Time
 }
 
-// Timeline returns a message's history as rows, oldest first. Repeated deferrals are collapsed unless each is
+// Timeline returns a message's history as rows, oldest first. Repeated deferrals are collapsed unless expandRepeats is
 // set.
-func Timeline(c Clock, id mail.MessageID, history []api.Event, each bool) []Row {
-	t := &timelineBuilder{clock: c, id: id, each: each, same: map[string]*repeated{}}
+func Timeline(c Clock, id mail.MessageID, history []api.Event, expandRepeats bool) []TimelineRow {
+	t := &timelineBuilder{clock: c, id: id, expandRepeats: expandRepeats, same: map[string]*repeated{}}
 	for i := 0; i < len(history); {
 		n := groupLength(history[i:])
 		t.addRow(history[i : i+n])
 		i += n
 	}
-	slices.SortStableFunc(t.rows, func(a, b Row) int { return a.At.Compare(b.At) })
+	slices.SortStableFunc(t.rows, func(a, b TimelineRow) int { return a.At.Compare(b.At) })
 	day := ""
 	for i := range t.rows {
 		r := &t.rows[i]
-		r.Time = c.Exactly(r.At)
+		r.Time = c.WithSeconds(r.At)
 		if d := c.Day(r.At); d != day {
 			r.Day, day = d, d
 		}
@@ -76,50 +76,50 @@ func groupLength(events []api.Event) int {
 
 // replyKey returns a string for comparing the host and result of attempts.
 func replyKey(e *api.Event) string {
-	if e.Attempted == nil {
+	if e.AttemptDetails == nil {
 		return ""
 	}
 	return e.Host + " " + e.Reply + " " + e.Error + e.FinalRecipient
 }
 
-// fewNames is the maximum number of recipients that a row names.
-const fewNames = 3
+// maxShownNames is the maximum number of recipients that a row names.
+const maxShownNames = 3
 
 // addRow adds the row for a group of events that differ only in their recipient.
 func (t *timelineBuilder) addRow(group []api.Event) {
 	e := &group[0]
-	var who []Piece
+	var recipients []Piece
 	key := ""
 	for i := range group {
-		who = append(who, About(group[i].Recipient))
+		recipients = append(recipients, Emphasized(group[i].Recipient))
 		key += group[i].Recipient + " "
 	}
-	about := joinList(fewNames, who)
+	subject := joinList(maxShownNames, recipients)
 	switch e.Event {
 	case "claimed":
 		t.addClaim(e)
 	case "delivered":
-		t.appendRow(e, delivered, Of(about, " via ", Named(cmp.Or(attemptHost(e), "the local mailbox")), durationSuffix(e), ": ", replyText(e.Error, e.Reply)))
+		t.appendRow(e, delivered, Of(subject, " via ", Untrusted(cmp.Or(attemptHost(e), "the local mailbox")), durationSuffix(e), ": ", replyText(e.Error, e.Reply)))
 	case "deferred":
 		if !t.collapseRepeat(key, e) {
-			t.appendRow(e, deferred, t.describeAttempt(about, e))
+			t.appendRow(e, deferred, t.describeAttempt(subject, e))
 		}
 	case "failed":
-		t.appendRow(e, hasFailed, t.describeAttempt(about, e))
+		t.appendRow(e, hasFailed, t.describeAttempt(subject, e))
 	case "expired":
-		t.appendRow(e, expired, Of(about, ": gave up after ", For(e.At.Sub(t.startTime())), ". Last error: ", replyText(e.Error, e.Reply)))
+		t.appendRow(e, expired, Of(subject, ": gave up after ", FormatDuration(e.At.Sub(t.startTime())), ". Last error: ", replyText(e.Error, e.Reply)))
 	case "in_doubt":
 		if e.Node == "" { // no attempt was interrupted
-			t.appendRow(e, doubtful, Of(about, " received the message, but the submitting client was told to retry, so a duplicate is possible"))
+			t.appendRow(e, inDoubt, Of(subject, " received the message, but the submitting client was told to retry, so a duplicate is possible"))
 			return
 		}
-		t.appendRow(e, doubtful, Of(about, ": ", Named(e.Node), " stopped during delivery, so the outcome is unknown. Another attempt may create a duplicate"))
+		t.appendRow(e, inDoubt, Of(subject, ": ", Untrusted(e.Node), " stopped during delivery, so the outcome is unknown. Another attempt may create a duplicate"))
 	case "bounce_received", "complaint_received":
-		t.addFeedback(e, about)
+		t.addFeedback(e, subject)
 	case "warned":
-		t.appendRow(e, warned, Of("The sender was notified that delivery to ", about, " is delayed"))
+		t.appendRow(e, warned, Of("The sender was notified that delivery to ", subject, " is delayed"))
 	default:
-		t.addActionRow(e, about)
+		t.addActionRow(e, subject)
 	}
 }
 
@@ -133,7 +133,7 @@ func (t *timelineBuilder) startTime() time.Time {
 
 // attemptHost returns the host, IP address or transport of an attempt, or "" if e has none.
 func attemptHost(e *api.Event) string {
-	if e.Attempted == nil {
+	if e.AttemptDetails == nil {
 		return ""
 	}
 	return cmp.Or(e.Host, e.IP, e.Transport)
@@ -141,33 +141,33 @@ func attemptHost(e *api.Event) string {
 
 // durationSuffix returns " in DURATION" for an attempt that took at least 50 ms.
 func durationSuffix(e *api.Event) string {
-	if e.TookMS < 50 {
+	if e.DurationMS < 50 {
 		return ""
 	}
-	return " in " + For(time.Duration(e.TookMS)*time.Millisecond)
+	return " in " + FormatDuration(time.Duration(e.DurationMS)*time.Millisecond)
 }
 
 // describeAttempt describes a failed attempt: its recipients, host and reply.
-func (t *timelineBuilder) describeAttempt(about Line, e *api.Event) Line {
-	if e.Attempted == nil {
-		return about
+func (t *timelineBuilder) describeAttempt(subject Line, e *api.Event) Line {
+	if e.AttemptDetails == nil {
+		return subject
 	}
 	if e.Error == "internal" && code.MatchString(e.Reply) {
-		return Of(about, ": not sent, because ", Why(e.Error, e.Reply), ": ", Quoted(e.Reply))
+		return Of(subject, ": not sent, because ", FailureReason(e.Error, e.Reply), ": ", Quoted(e.Reply))
 	}
 	if h := attemptHost(e); h != "" {
-		return Of(about, " at ", Named(h), ": ", replyText(e.Error, e.Reply))
+		return Of(subject, " at ", Untrusted(h), ": ", replyText(e.Error, e.Reply))
 	}
-	return Of(about, ": ", replyText(e.Error, e.Reply))
+	return Of(subject, ": ", replyText(e.Error, e.Reply))
 }
 
 // collapseRepeat merges a deferral into a summary row if it repeats the previous one for the same recipients,
 // and reports whether it did.
-func (t *timelineBuilder) collapseRepeat(who string, e *api.Event) bool {
+func (t *timelineBuilder) collapseRepeat(recipients string, e *api.Event) bool {
 	key := replyKey(e)
-	last := t.same[who]
-	if t.each || last == nil || last.key != key {
-		t.same[who] = &repeated{key: key, row: -1}
+	last := t.same[recipients]
+	if t.expandRepeats || last == nil || last.key != key {
+		t.same[recipients] = &repeated{key: key, row: -1}
 		return false
 	}
 	if last.row < 0 {
@@ -181,19 +181,19 @@ func (t *timelineBuilder) collapseRepeat(who string, e *api.Event) bool {
 	if last.times > 1 {
 		times = Count(last.times) + " more times " + t.clock.Since(last.since) + ", with the same result"
 	}
-	row.Text = Of(About(e.Recipient), ", ", times, ". ", To("?each=1", "Show all attempts"))
+	row.Text = Of(Emphasized(e.Recipient), ", ", times, ". ", TextLink("?each=1", "Show all attempts"))
 	return true
 }
 
 // addClaim adds a row if a different node has taken over delivery, after a failover or a leadership transfer.
 func (t *timelineBuilder) addClaim(e *api.Event) {
 	if t.lastNode != "" && e.Node != t.lastNode {
-		t.appendRow(e, moved, Of(Named(e.Node), " took over delivery from ", Named(t.lastNode)))
+		t.appendRow(e, moved, Of(Untrusted(e.Node), " took over delivery from ", Untrusted(t.lastNode)))
 	}
 	t.lastNode = e.Node
 }
 
 // appendRow appends a row with the time and node of e.
 func (t *timelineBuilder) appendRow(e *api.Event, s State, text Line) {
-	t.rows = append(t.rows, Row{At: e.At.Time, State: s, Text: text, Node: e.Node})
+	t.rows = append(t.rows, TimelineRow{At: e.At.Time, State: s, Text: text, Node: e.Node})
 }

@@ -15,8 +15,8 @@ import (
 type Top struct {
 	Headline     Line
 	Kinds, Spans []Filter
-	// Todo lists the names whose traffic differs markedly from the previous period.
-	Todo []Todo
+	// Issues lists the names whose traffic differs markedly from the previous period.
+	Issues []Issue
 	// Kind is the heading of the name column.
 	Kind    string
 	Legend  string
@@ -27,8 +27,8 @@ type Top struct {
 
 // Column is a column heading, which links to the list sorted by it. Wide columns are hidden on phones.
 type Column struct {
-	Name, To   string
-	Here, Wide bool
+	Name, To      string
+	Current, Wide bool
 }
 
 // TopRow is one name and its counts.
@@ -61,7 +61,7 @@ var columns = []column{
 	{"Recipients", "recipients", func(c *api.Counts) uint64 { return c.Recipients }, true},
 	{"Messages", "messages", func(c *api.Counts) uint64 { return c.Messages }, false},
 	{"Delivered", "", func(c *api.Counts) uint64 { return c.Delivered }, false},
-	{"Median latency", "time", func(c *api.Counts) uint64 { return uint64(c.HalfWithinMS) }, true},
+	{"Median latency", "time", func(c *api.Counts) uint64 { return uint64(c.MedianMS) }, true},
 	{"Rejected", "refused", func(c *api.Counts) uint64 { return c.Refused }, true},
 	{"Deferred", "deferred", func(c *api.Counts) uint64 { return c.Deferred }, false},
 	{"Failed", "failed", func(c *api.Counts) uint64 { return c.Failed }, false},
@@ -87,7 +87,7 @@ func (c *column) text(counts *api.Counts) string {
 	case c.order != "time":
 		return Count(n)
 	case n > 0:
-		return Took(n)
+		return FormatLatency(n)
 	}
 	return "–"
 }
@@ -110,7 +110,7 @@ func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
 	var during string
 	out.Spans, during = spanFilters(q.Last, func(last string) string { return TopURL(api.TopRequest{By: q.By, Last: last, Order: q.Order}) })
 	for _, k := range countedKinds {
-		out.Kinds = append(out.Kinds, Filter{Name: k.button, To: TopURL(api.TopRequest{By: k.by, Last: q.Last}), Here: k.by == q.By})
+		out.Kinds = append(out.Kinds, Filter{Name: k.button, To: TopURL(api.TopRequest{By: k.by, Last: q.Last}), Current: k.by == q.By})
 		if k.by == q.By {
 			out.Kind = k.head
 		}
@@ -121,14 +121,14 @@ func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
 	}
 	list := columnsOf(q.By)
 	for i, col := range list {
-		here := cmp.Or(col.order, "recipients") == cmp.Or(q.Order, "recipients")
-		out.Columns = append(out.Columns, Column{Name: col.name, To: TopURL(api.TopRequest{By: q.By, Last: q.Last, Order: col.order}), Here: here, Wide: i > 0 && !here && !col.compared || i > 1 && !here && q.Order != ""})
+		current := cmp.Or(col.order, "recipients") == cmp.Or(q.Order, "recipients")
+		out.Columns = append(out.Columns, Column{Name: col.name, To: TopURL(api.TopRequest{By: q.By, Last: q.Last, Order: col.order}), Current: current, Wide: i > 0 && !current && !col.compared || i > 1 && !current && q.Order != ""})
 	}
 	// If the previous period is empty, the cluster may not have existed then, so do not compare.
 	earlier := slices.ContainsFunc(top.Rows, func(r api.TopRow) bool { return r.Before != nil && *r.Before != api.Counts{} })
 	for i := range top.Rows[:min(len(top.Rows), maxTopRows)] {
 		r := &top.Rows[i]
-		row := TopRow{Name: Of(Leading(ChartsURL(q.By, r.Name, q.Last), displayName(r.Name)))}
+		row := TopRow{Name: Of(NameLink(ChartsURL(q.By, r.Name, q.Last), displayName(r.Name)))}
 		for j, col := range list {
 			cell := Cell{Text: col.text(&r.Counts), Wide: out.Columns[j].Wide}
 			if earlier && col.compared && r.Before != nil {
@@ -138,9 +138,9 @@ func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
 		}
 		out.Rows = append(out.Rows, row)
 	}
-	out.Note = Of("Counted from ", c.At(top.Since.Time), " to ", c.Exactly(top.AsOf.Time), ".")
+	out.Note = Of("Counted from ", c.At(top.Since.Time), " to ", c.WithSeconds(top.AsOf.Time), ".")
 	if earlier {
-		out.Todo, out.Legend = anomalies(q, top), "The smaller figures are for the previous "+q.Last+"."
+		out.Issues, out.Legend = anomalies(q, top), "The smaller figures are for the previous "+q.Last+"."
 	}
 	if top.Names > maxTopRows {
 		out.Note = Of(out.Note, " Showing the top ", maxTopRows, " of ", Count(uint64(top.Names)), ".")
@@ -151,23 +151,23 @@ func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
 
 // anomalies lists senders whose volume has doubled, or destinations whose latency has quadrupled. It ignores
 // small values.
-func anomalies(q api.TopRequest, top *api.Top) (all []Todo) {
-	const some, noticed, most = 20, 1000, 5
-	goes, total := q.By == "domain" || q.By == "host", uint64(0)
+func anomalies(q api.TopRequest, top *api.Top) (all []Issue) {
+	const minCount, noticed, maxIssues = 20, 1000, 5
+	byDestination, total := q.By == "domain" || q.By == "host", uint64(0)
 	for i := range top.Rows {
 		total += top.Rows[i].Recipients
 	}
 	for i := range top.Rows {
 		r := &top.Rows[i]
-		t := Todo{Class: "deferred", Link: Of(To(ChartsURL(q.By, r.Name, map[string]string{"hour": "day", "day": "week"}[q.Last]), "View charts"))}
+		t := Issue{Class: "deferred", Link: Of(TextLink(ChartsURL(q.By, r.Name, map[string]string{"hour": "day", "day": "week"}[q.Last]), "View charts"))}
 		switch b := r.Before; {
-		case b == nil || len(all) == most:
+		case b == nil || len(all) == maxIssues:
 			continue
-		case goes && b.HalfWithinMS > 0 && r.HalfWithinMS >= max(4*b.HalfWithinMS, noticed):
-			t.What = Of(Named(displayName(r.Name)), " is slower than in the previous ", q.Last)
-			t.Text = Of(": median latency is ", Took(uint64(r.HalfWithinMS)), ", up from ", Took(uint64(b.HalfWithinMS)), ".")
-		case !goes && r.Recipients >= 2*b.Recipients+max(some, total/100):
-			t.What = Of(Named(displayName(r.Name)), " sent more than in the previous ", q.Last)
+		case byDestination && b.MedianMS > 0 && r.MedianMS >= max(4*b.MedianMS, noticed):
+			t.Title = Of(Untrusted(displayName(r.Name)), " is slower than in the previous ", q.Last)
+			t.Text = Of(": median latency is ", FormatLatency(uint64(r.MedianMS)), ", up from ", FormatLatency(uint64(b.MedianMS)), ".")
+		case !byDestination && r.Recipients >= 2*b.Recipients+max(minCount, total/100):
+			t.Title = Of(Untrusted(displayName(r.Name)), " sent more than in the previous ", q.Last)
 			t.Text = Of(": ", Count(r.Recipients), " recipients, up from ", Count(b.Recipients), ".")
 		default:
 			continue

@@ -11,10 +11,10 @@ func MessageURL(id string) string { return "/message/" + url.PathEscape(id) }
 // SiteURL returns the path of a destination's page.
 func SiteURL(name string) string { return "/site/" + url.PathEscape(name) }
 
-// OrderURL returns the path of the page that suspends or resumes mail. order is suspend or resume, and subject
+// SuspensionURL returns the path of the page that suspends or resumes mail. operation is suspend or resume, and subject
 // is login, sender or domain.
-func OrderURL(subject, name, order string) string {
-	return "/of/" + subject + "/" + url.PathEscape(name) + "/" + order
+func SuspensionURL(subject, name, operation string) string {
+	return "/of/" + subject + "/" + url.PathEscape(name) + "/" + operation
 }
 
 // SearchURL returns the path of the results page for a query.

@@ -27,29 +27,29 @@ var files embed.FS
 // Frame is the template data of the layout that all pages share.
 type Frame struct {
 	Title string
-	// Who and Does are the user's name and role, or "" before login.
-	Who, Does string
-	CanLeave  bool
-	Pages     []Page
-	// Query is the text in the search box, and Ready focuses the box.
-	Query string
-	Ready bool
+	// User and Role are the user's name and role, or "" before login.
+	User, Role string
+	CanLogOut  bool
+	Pages      []Page
+	// Query is the text in the search box, and FocusSearch focuses the box.
+	Query       string
+	FocusSearch bool
 	// Live is the URL of the page's update stream.
 	Live string
 	Zone string
-	// AsOf is the time of the data, Zoned describes the time zone, and Node is the serving node.
-	AsOf, Zoned, Node string
-	// Elsewhere links to the same page on other nodes.
-	Elsewhere []Page
-	// Again makes the browser load a page automatically.
-	Again Again
+	// AsOf is the time of the data, ZoneNote describes the time zone, and Node is the serving node.
+	AsOf, ZoneNote, Node string
+	// OtherNodes links to the same page on other nodes.
+	OtherNodes []Page
+	// Refresh makes the browser load a page automatically.
+	Refresh Refresh
 	// Main is the data for the page's own template.
 	Main any
 }
 
-// Again describes automatic navigation: immediately to the page To, or, with Soon, a reload for browsers
+// Refresh describes automatic navigation: immediately to the page To, or, with Soon, a reload for browsers
 // without JavaScript.
-type Again struct {
+type Refresh struct {
 	To   string
 	Soon bool
 }
@@ -57,11 +57,11 @@ type Again struct {
 // Page is a navigation link. Here marks the current page.
 type Page struct {
 	Name, To string
-	Here     bool
+	Current  bool
 }
 
-// Book holds the parsed templates of all pages. It is safe for concurrent use.
-type Book struct {
+// Set holds the parsed templates of all pages. It is safe for concurrent use.
+type Set struct {
 	pages map[string]*template.Template
 	// stamps holds a content hash for each asset, so that browsers can cache it indefinitely.
 	stamps map[string]string
@@ -71,8 +71,8 @@ type Book struct {
 var mimes = map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
 
 // Open parses the embedded templates.
-func Open() (*Book, error) {
-	b := &Book{pages: map[string]*template.Template{}, stamps: map[string]string{}}
+func Open() (*Set, error) {
+	b := &Set{pages: map[string]*template.Template{}, stamps: map[string]string{}}
 	entries, err := files.ReadDir(".")
 	if err != nil {
 		return nil, err
@@ -112,17 +112,17 @@ func Open() (*Book, error) {
 	return b, nil
 }
 
-// Whole renders a complete page, including its frame.
-func (b *Book) Whole(name string, f Frame) ([]byte, error) {
-	return b.execute(name, "frame.html", f)
+// RenderPage renders a complete page, including its frame.
+func (s *Set) RenderPage(name string, f Frame) ([]byte, error) {
+	return s.execute(name, "frame.html", f)
 }
 
-// Main renders only the main content of a page.
-func (b *Book) Main(name string, data any) ([]byte, error) { return b.execute(name, "main", data) }
+// RenderMain renders only the main content of a page.
+func (s *Set) RenderMain(name string, data any) ([]byte, error) { return s.execute(name, "main", data) }
 
 // execute renders the template named part of the given page.
-func (b *Book) execute(page, part string, data any) ([]byte, error) {
-	t := b.pages[page]
+func (s *Set) execute(page, part string, data any) ([]byte, error) {
+	t := s.pages[page]
 	if t == nil {
 		return nil, fmt.Errorf("internal error: unknown web UI page template %s", page)
 	}
@@ -134,9 +134,9 @@ func (b *Book) execute(page, part string, data any) ([]byte, error) {
 }
 
 // ServeHTTP serves the style sheet, script and icon under /look/.
-func (b *Book) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *Set) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := strings.TrimPrefix(r.URL.Path, "/look/")
-	stamp, ok := b.stamps[name]
+	stamp, ok := s.stamps[name]
 	if !ok {
 		http.NotFound(w, r)
 		return
@@ -160,7 +160,7 @@ func markup(l presenter.Line) template.HTML {
 	for _, p := range l {
 		tag := tags[p.Kind]
 		text := html.EscapeString(presenter.Visible(p.Text))
-		if p.Kind != presenter.Words && p.Kind != presenter.Link && (p.Kind != presenter.Reply || !strings.Contains(p.Text, " ")) {
+		if p.Kind != presenter.Plain && p.Kind != presenter.Link && (p.Kind != presenter.Reply || !strings.Contains(p.Text, " ")) {
 			text = string(breakable(p.Text))
 		}
 		text = tag[0] + text + tag[1]

@@ -29,14 +29,14 @@ func expandAccountPath(t expansion.Text, a migrate.Account) (string, bool) {
 
 // convertForwardRouter converts a redirect router that reads a file of each local account, such as .forward.
 // It returns false for any other router.
-func (c *conversion) convertForwardRouter(d settings.Driver, when migrate.Expression) ([]migrate.Row, bool) {
+func (c *conversion) convertForwardRouter(d settings.Driver, cond migrate.Expression) ([]migrate.Mapping, bool) {
 	o, ok := settings.Get(d.Options, "file")
 	local, _ := settings.Get(d.Options, "check_local_user")
 	t, err := expansion.Parse(o.Value)
 	if _, known := expandAccountPath(t, migrate.Account{}); !ok || err != nil || !known || local.Value != "true" {
 		return nil, false
 	}
-	rows, fate, why := c.result.Forwards(d.Name, when, c.qualifyDomain(), func(a migrate.Account) string {
+	rows, outcome, reason := c.result.Forwards(d.Name, cond, c.qualifyDomain(), func(a migrate.Account) string {
 		path, _ := expandAccountPath(t, a)
 		return path
 	})
@@ -44,7 +44,7 @@ func (c *conversion) convertForwardRouter(d settings.Driver, when migrate.Expres
 		rows[i] = c.withAffixes(d, rows[i])
 	}
 	c.skippedDrivers[d.Line] = true
-	c.note(settings.Option{Line: d.Line}, fate, why)
+	c.note(settings.Option{Line: d.Line}, outcome, reason)
 	return rows, true
 }
 

@@ -35,9 +35,9 @@ func (c *conversion) convertACLs() {
 		if a == nil {
 			if stage.option == "acl_smtp_rcpt" {
 				c.note(o, migrate.Stricter, "the value is not the name of an ACL in this file; all recipients are rejected until you write rules in policy.rcpt")
-				c.result.Rcpt = append(c.result.Rcpt, migrate.Row{}.With("name", "nobody").With("do", "reject"))
+				c.result.Rcpt = append(c.result.Rcpt, migrate.Mapping{}.With("name", "nobody").With("do", "reject"))
 			} else {
-				c.note(o, migrate.Open, "the value is not the name of an ACL in this file"+migrate.OmittedAndAccepted)
+				c.note(o, migrate.MorePermissive, "the value is not the name of an ACL in this file"+migrate.OmittedAndAccepted)
 			}
 			continue
 		}
@@ -45,7 +45,7 @@ func (c *conversion) convertACLs() {
 		last := stage.option == "acl_smtp_rcpt"
 		steps := c.convertStatements(a, stage.rules)
 		if !last {
-			steps = append(steps, migrate.Step{Name: a.Name + " rest", Do: "reject", Reply: "550 5.7.1 Access denied"})
+			steps = append(steps, migrate.Step{Name: a.Name + " rest", Action: "reject", Reply: "550 5.7.1 Access denied"})
 		}
 		rows := migrate.Rules(steps, migrate.Always(), last)
 		switch stage.rules {
@@ -66,13 +66,13 @@ func (c *conversion) convertMIMEACL(o settings.Option) {
 	defer clear(c.knownVars)
 	passes, err := (&stepBuilder{conversion: c, stage: "content"}).convertNestedACL(o)
 	if err != nil {
-		c.note(o, migrate.Open, err.Error()+migrate.OmittedAndAccepted)
+		c.note(o, migrate.MorePermissive, err.Error()+migrate.OmittedAndAccepted)
 		return
 	}
 	c.noteConverted(o, "policy.content")
 	// Files inside an archive have no content type, and Exim does not see them.
 	if refused := migrate.And(migrate.Relation(migrate.Member("p.type"), "!=", migrate.Text("")), migrate.Not(passes)); !refused.IsNever() {
-		row := migrate.Row{}.With("name", o.Value).From(migrate.Line{File: o.File, Line: o.No, What: o.Text})
+		row := migrate.Mapping{}.With("name", o.Value).From(migrate.Line{File: o.File, Line: o.No, Option: o.Text})
 		row = row.Condition(migrate.Member("parts").Call("exists", migrate.Member("p"), refused))
 		c.result.Content = append(c.result.Content, row.With("do", "reject").With("reply", "550 5.7.1 The message contains a prohibited MIME part"))
 	}
@@ -80,7 +80,7 @@ func (c *conversion) convertMIMEACL(o settings.Option) {
 
 // withUniqueNames renames rows in place so that their names differ from each other and from those in before,
 // and returns them.
-func withUniqueNames(before, rows []migrate.Row) []migrate.Row {
+func withUniqueNames(before, rows []migrate.Mapping) []migrate.Mapping {
 	names := migrate.Names{}
 	for _, row := range before {
 		names[row[0].Value.(string)] = 1
@@ -110,23 +110,23 @@ func (c *conversion) convertStatements(a *settings.ACL, stage string) []migrate.
 	open := migrate.Always() // true for mail that no earlier statement has decided
 	defer clear(c.knownVars)
 	for _, s := range a.Statements {
-		b := &stepBuilder{conversion: c, Statement: s, stage: stage, when: migrate.Always(), open: open}
-		b.step = migrate.Step{Name: fmt.Sprintf("%s %d", s.Verb, s.No), Do: verdicts[s.Verb]}
+		b := &stepBuilder{conversion: c, Statement: s, stage: stage, cond: migrate.Always(), reachable: open}
+		b.step = migrate.Step{Name: fmt.Sprintf("%s %d", s.Verb, s.No), Action: verdicts[s.Verb]}
 		// Convert ratelimit last, because it counts only mail that meets all other conditions.
 		isRate := func(o settings.Option) bool { return o.Name == "ratelimit" }
-		rates := slices.DeleteFunc(slices.Clone(s.Said), func(o settings.Option) bool { return !isRate(o) })
-		for _, o := range append(slices.DeleteFunc(slices.Clone(s.Said), isRate), rates...) {
+		rates := slices.DeleteFunc(slices.Clone(s.Options), func(o settings.Option) bool { return !isRate(o) })
+		for _, o := range append(slices.DeleteFunc(slices.Clone(s.Options), isRate), rates...) {
 			if err := b.addOption(o); err != nil {
 				b.failures, c.caveats = append(b.failures, conversionFailure{o, err}), nil
 			}
 		}
 		more := b.finish()
 		for i := range more {
-			more[i].From = migrate.Line{File: s.File, Line: s.No, What: s.Text}
+			more[i].From = migrate.Line{File: s.File, Line: s.No, Option: s.Text}
 		}
 		steps = append(steps, more...)
 		for _, step := range more {
-			if step.Do != "" && step.Verdict.Text == "" && !step.GoesOn {
+			if step.Action != "" && step.Verdict.Text == "" && !step.Continues {
 				open = migrate.And(open, migrate.Not(step.If))
 			}
 		}
@@ -140,8 +140,8 @@ type stepBuilder struct {
 	settings.Statement
 	stage string
 	step  migrate.Step
-	// when combines the conditions converted so far. open is true for mail that reaches the statement.
-	when, open migrate.Expression
+	// cond combines the conditions converted so far. reachable is true for mail that reaches the statement.
+	cond, reachable migrate.Expression
 	// beforeEndpass combines the conditions that precede endpass, and is nil if there is no endpass.
 	beforeEndpass *migrate.Expression
 	// failures lists the conditions that cannot be converted.
@@ -157,8 +157,8 @@ type stepBuilder struct {
 
 // conversionFailure is a condition that cannot be converted, with the reason.
 type conversionFailure struct {
-	of  settings.Option
-	why error
+	option settings.Option
+	err    error
 }
 
 // harmless lists substrings that identify checks for malformed or unwanted mail, as opposed to access control.
@@ -173,26 +173,26 @@ func (b *stepBuilder) addCondition(o settings.Option, e migrate.Expression) {
 	if o.Not {
 		e = migrate.Not(e)
 	}
-	b.when = migrate.And(b.when, e)
+	b.cond = migrate.And(b.cond, e)
 }
 
 // reportUnconvertible reports a condition that cannot be converted. Dropping only that condition would make an
 // accept too permissive and a denial too strict, so an accept is omitted and a denial normally becomes a
 // deferral. It returns true if a denial is to be omitted instead.
-func (b *stepBuilder) reportUnconvertible(o settings.Option, why error) (left bool) {
-	fate, text := migrate.Stricter, why.Error()
+func (b *stepBuilder) reportUnconvertible(o settings.Option, reason error) (left bool) {
+	outcome, text := migrate.Stricter, reason.Error()
 	switch {
 	case b.Verb == "accept" || b.Verb == "discard":
 		text += "; the statement is omitted, so later rules decide on the mail that it matched"
 	case b.Verb == "warn":
-		fate, text = migrate.LeftOut, text+"; the statement is omitted"
-	case b.LeaveOut || b.stage == "content" || slices.ContainsFunc(harmless, func(word string) bool { return strings.Contains(o.Value+text, word) }):
-		fate, left = migrate.Open, true
+		outcome, text = migrate.Omitted, text+"; the statement is omitted"
+	case b.OmitUnsupported || b.stage == "content" || slices.ContainsFunc(harmless, func(word string) bool { return strings.Contains(o.Value+text, word) }):
+		outcome, left = migrate.MorePermissive, true
 		text += migrate.OmittedAndAccepted
 	default:
 		text += migrate.Deferred + " until you replace or remove the placeholder rule"
 	}
-	b.note(o, fate, text)
+	b.note(o, outcome, text)
 	return left
 }
 
@@ -202,48 +202,48 @@ func (b *stepBuilder) finish() []migrate.Step {
 	if b.handledElsewhere {
 		return b.extra
 	}
-	if len(b.failures) > 0 && b.when.IsNever() && b.Verb != "require" { // the statement never matches
+	if len(b.failures) > 0 && b.cond.IsNever() && b.Verb != "require" { // the statement never matches
 		for _, w := range b.failures {
-			b.noteConverted(w.of, migrate.NotNeeded+"the statement never matches")
+			b.noteConverted(w.option, migrate.NotNeeded+"the statement never matches")
 		}
 		return b.extra
 	}
 	if len(b.failures) > 0 {
 		leave := b.Verb == "accept" || b.Verb == "discard" || b.Verb == "warn"
 		for _, w := range b.failures {
-			leave = b.reportUnconvertible(w.of, w.why) || leave
+			leave = b.reportUnconvertible(w.option, w.err) || leave
 		}
 		if leave {
 			return b.extra
 		}
-		when := b.when
+		cond := b.cond
 		if b.Verb == "require" {
-			when = migrate.Always()
+			cond = migrate.Always()
 		}
-		return append(b.extra, migrate.PlaceholderStep(b.step.Name, when))
+		return append(b.extra, migrate.PlaceholderStep(b.step.Name, cond))
 	}
 	if b.usesRouterVerdict {
-		return append(b.extra, migrate.Step{Name: b.step.Name, If: b.when, Verdict: migrate.Member("rcpt.refusal")})
+		return append(b.extra, migrate.Step{Name: b.step.Name, If: b.cond, Verdict: migrate.Member("rcpt.refusal")})
 	}
 	if b.Verb == "warn" && len(b.step.Effects) == 0 {
 		return b.extra
 	}
-	if b.skipOnError || b.Verb == "warn" && !b.when.IsAlways() {
+	if b.skipOnError || b.Verb == "warn" && !b.cond.IsAlways() {
 		b.step.Effects = b.step.Effects.With("on_error", "skip")
 	}
 	if b.Verb == "require" {
-		b.when = migrate.Not(b.when)
+		b.cond = migrate.Not(b.cond)
 	}
 	if b.beforeEndpass != nil { // a condition that fails after endpass rejects the mail
 		not := b.step
-		not.Do, not.If, not.Name = "reject", migrate.And(*b.beforeEndpass, migrate.Not(b.when)), not.Name+" else"
+		not.Action, not.If, not.Name = "reject", migrate.And(*b.beforeEndpass, migrate.Not(b.cond)), not.Name+" else"
 		not.Effects = nil
 		b.extra = append(b.extra, not)
 		b.step.If = *b.beforeEndpass
 		b.step.Reply = ""
 		return append(b.extra, b.step)
 	}
-	b.step.If = b.when
+	b.step.If = b.cond
 	if b.Verb == "accept" {
 		b.step.Reply = ""
 	}
@@ -278,26 +278,26 @@ func (b *stepBuilder) addOption(o settings.Option) error {
 func (b *stepBuilder) setVariable(name string, o settings.Option) error {
 	e, err := b.scope().compileString(o.Value)
 	if err == nil && len(b.failures) > 0 {
-		err = b.failures[0].why
+		err = b.failures[0].err
 	}
 	delete(b.knownVars, name)
 	if err != nil {
 		b.failedVars[name] = err
-		b.note(o, migrate.LeftOut, err.Error()+"; the variable is not set")
+		b.note(o, migrate.Omitted, err.Error()+"; the variable is not set")
 		return nil
 	}
-	if b.when.IsAlways() {
+	if b.cond.IsAlways() {
 		delete(b.failedVars, name)
 		if b.Verb != "warn" {
 			b.knownVars[name] = e
 		}
 	}
 	b.noteConverted(o, "converted to a rule that sets vars."+varName(name))
-	effects := migrate.Row{}.With("set", migrate.Row{{Name: varName(name), Value: e.Template()}})
-	if b.Verb == "warn" && !b.when.IsAlways() {
+	effects := migrate.Mapping{}.With("set", migrate.Mapping{{Name: varName(name), Value: e.Template()}})
+	if b.Verb == "warn" && !b.cond.IsAlways() {
 		effects = effects.With("on_error", "skip")
 	}
-	b.extra = append(b.extra, migrate.Step{Name: fmt.Sprintf("set %d", o.No), If: b.when, Effects: effects})
+	b.extra = append(b.extra, migrate.Step{Name: fmt.Sprintf("set %d", o.No), If: b.cond, Effects: effects})
 	return nil
 }
 
@@ -317,27 +317,27 @@ func (b *stepBuilder) applyModifier(o settings.Option) (bool, error) {
 	case "message":
 		e, err := b.scope().compileString(o.Value)
 		if err != nil {
-			b.note(o, migrate.Partly, err.Error()+"; the default reply text is used")
+			b.note(o, migrate.Partial, err.Error()+"; the default reply text is used")
 			return true, nil
 		}
-		if branchWithCode.MatchString(e.Text) && b.step.Do != "accept" { // the reply code is known only at run time
-			b.step.Verdict, b.step.Do = e, ""
+		if branchWithCode.MatchString(e.Text) && b.step.Action != "accept" { // the reply code is known only at run time
+			b.step.Verdict, b.step.Action = e, ""
 			break
 		}
-		b.step.Reply = replyTemplate(b.step.Do, e)
+		b.step.Reply = replyTemplate(b.step.Action, e)
 	case "endpass":
-		before := b.when
-		b.beforeEndpass, b.when = &before, migrate.Always()
+		before := b.cond
+		b.beforeEndpass, b.cond = &before, migrate.Always()
 	case "delay":
 		b.setDelay(o)
 	case "add_header":
 		for _, field := range strings.Split(strings.ReplaceAll(headerPosition.ReplaceAllString(o.Value, ""), `\n`, "\n"), "\n") {
 			if e, err := b.scope().compileString(strings.TrimSpace(field)); err != nil {
-				b.note(o, migrate.Partly, err.Error()+"; the header is not added")
+				b.note(o, migrate.Partial, err.Error()+"; the header is not added")
 			} else if fieldName.MatchString(e.Template()) {
 				b.appendEffect("headers_add", e.Text)
 			} else if e.Template() != "" {
-				b.note(o, migrate.Partly, "a line that does not start with a header name is not added")
+				b.note(o, migrate.Partial, "a line that does not start with a header name is not added")
 			}
 		}
 	case "remove_header":
@@ -347,7 +347,7 @@ func (b *stepBuilder) applyModifier(o settings.Option) (bool, error) {
 	case "log_message", "logwrite", "log_reject_target":
 		b.noteConverted(o, migrate.NotNeeded+"the log and the message history record the name of the rule instead")
 	case "continue", "queue", "udpsend":
-		b.note(o, migrate.LeftOut, "this modifier is not converted")
+		b.note(o, migrate.Omitted, "this modifier is not converted")
 	default:
 		return false, nil
 	}
@@ -371,12 +371,12 @@ func (b *stepBuilder) appendEffect(key string, texts ...string) {
 func (b *stepBuilder) setDelay(o settings.Option) {
 	d, err := time.ParseDuration(o.Value)
 	if err != nil {
-		b.note(o, migrate.LeftOut, "the delay is not a constant duration, so the reply is not delayed")
+		b.note(o, migrate.Omitted, "the delay is not a constant duration, so the reply is not delayed")
 		return
 	}
 	if d > time.Minute {
 		o.Value = "1m"
-		b.note(o, migrate.Partly, "the delay is reduced to the maximum of one minute")
+		b.note(o, migrate.Partial, "the delay is reduced to the maximum of one minute")
 	}
 	b.step.Effects = without(b.step.Effects, "delay").With("delay", o.Value)
 }

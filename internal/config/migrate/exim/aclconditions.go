@@ -14,8 +14,8 @@ import (
 // listConditions maps the conditions that search a list to the list type and the policy variable to search
 // for.
 var listConditions = map[string]struct {
-	of   listType
-	fact string
+	of       listType
+	variable string
 }{
 	"hosts": {hosts, "client.ip"}, "domains": {domains, "rcpt.domain"}, "local_parts": {localParts, "rcpt.local"},
 	"sender_domains": {domains, "sender.domain"}, "senders": {addresses, "sender.address"}, "recipients": {addresses, "rcpt.address"},
@@ -30,7 +30,7 @@ func (b *stepBuilder) convertCondition(o settings.Option) (migrate.Expression, e
 		if err != nil {
 			return migrate.Expression{}, err
 		}
-		return s.matchList(subject.of, migrate.Member(subject.fact), t)
+		return s.matchList(subject.of, migrate.Member(subject.variable), t)
 	}
 	switch o.Name {
 	case "condition":
@@ -91,14 +91,14 @@ func (b *stepBuilder) convertGenericCondition(o settings.Option, s scope) (migra
 	if !isList || !strings.HasPrefix(table, "lookups.") || !strings.HasSuffix(e.Text, "== client.login.lowerAscii())") && !strings.HasSuffix(e.Text, "== client.login)") {
 		return e, nil
 	}
-	for _, whose := range []string{"sender", "from"} {
-		if strings.Contains(table, whose+".address") {
-			b.senders = migrate.Member(strings.NewReplacer(whose+".address", "address.address", whose+".domain", "address.domain", whose+".local", "address.local").Replace(table))
+	for _, role := range []string{"sender", "from"} {
+		if strings.Contains(table, role+".address") {
+			b.senders = migrate.Member(strings.NewReplacer(role+".address", "address.address", role+".domain", "address.domain", role+".local", "address.local").Replace(table))
 			b.handledElsewhere = true
 			for i := range b.result.Logins {
 				b.result.Logins[i] = without(b.result.Logins[i], "senders").With("senders", b.senders.Text)
 			}
-			b.note(o, migrate.Taken, "converted to logins[].senders, which applies to the envelope sender and the From header")
+			b.note(o, migrate.Converted, "converted to logins[].senders, which applies to the envelope sender and the From header")
 			return migrate.Expression{}, nil
 		}
 	}
@@ -106,8 +106,8 @@ func (b *stepBuilder) convertGenericCondition(o settings.Option, s scope) (migra
 }
 
 // without returns a copy of r that lacks the named key.
-func without(r migrate.Row, name string) migrate.Row {
-	var rest migrate.Row
+func without(r migrate.Mapping, name string) migrate.Mapping {
+	var rest migrate.Mapping
 	for _, k := range r {
 		if k.Name != name {
 			rest = append(rest, k)
@@ -118,26 +118,26 @@ func without(r migrate.Row, name string) migrate.Row {
 
 // convertVerify converts the verify condition, which checks an address or the client.
 func (b *stepBuilder) convertVerify(o settings.Option) (migrate.Expression, error) {
-	what, options, _ := strings.Cut(o.Value, "/")
+	kind, options, _ := strings.Cut(o.Value, "/")
 	callout := strings.Contains(options, "callout")
 	b.skipOnError = b.skipOnError || callout && strings.Contains(options, "defer_ok") && b.Verb != "accept"
 	if strings.Contains(options, "success_on_redirect") || strings.Contains(options, "use_sender") || strings.Contains(options, "random") || strings.Contains(options, "postmaster") {
 		b.caveat("the options of the verification are not converted")
 	}
-	switch what = strings.TrimSpace(what); what {
+	switch kind = strings.TrimSpace(kind); kind {
 	case "recipient":
 		if callout {
 			return migrate.Member("rcpt.verified"), nil
 		}
 		switch {
-		case o.Not && b.step.Do == "reject" && b.Verb != "require": // use the routers' rejection as the verdict
+		case o.Not && b.step.Action == "reject" && b.Verb != "require": // use the routers' rejection as the verdict
 			b.usesRouterVerdict = true
 		case !o.Not && (b.Verb == "require" || b.beforeEndpass != nil) && len(b.failures) == 0:
-			when := b.when
+			cond := b.cond
 			if b.beforeEndpass != nil {
-				when = *b.beforeEndpass
+				cond = *b.beforeEndpass
 			}
-			b.extra = append(b.extra, migrate.Step{Name: fmt.Sprintf("recipient %d", o.No), If: when, Verdict: migrate.Member("rcpt.refusal")})
+			b.extra = append(b.extra, migrate.Step{Name: fmt.Sprintf("recipient %d", o.No), If: cond, Verdict: migrate.Member("rcpt.refusal")})
 		default:
 			return migrate.Member("rcpt.known"), nil
 		}
@@ -176,11 +176,11 @@ func (b *stepBuilder) convertDNSLists(o settings.Option) (migrate.Expression, er
 		if strings.ContainsAny(zone, "&!,$< ") || strings.HasPrefix(key, "<") || strings.HasPrefix(replies, "=") {
 			return is, fmt.Errorf("this form of DNS list entry cannot be converted (%s)", member)
 		}
-		about := migrate.Member("client.ip")
+		subject := migrate.Member("client.ip")
 		if keyed {
 			var err error
-			if about, err = b.scope().compileString(key); err != nil {
-				return about, err
+			if subject, err = b.scope().compileString(key); err != nil {
+				return subject, err
 			}
 		}
 		for reply := range strings.SplitSeq(replies, ",") {
@@ -188,7 +188,7 @@ func (b *stepBuilder) convertDNSLists(o settings.Option) (migrate.Expression, er
 			if picked {
 				list += "=" + strings.TrimSpace(reply)
 			}
-			is = migrate.Or(is, migrate.Relation(migrate.Function("dnsbl", migrate.Text(list), about), "!=", migrate.Text("")))
+			is = migrate.Or(is, migrate.Relation(migrate.Function("dnsbl", migrate.Text(list), subject), "!=", migrate.Text("")))
 		}
 	}
 	return is, nil
@@ -218,24 +218,24 @@ func (b *stepBuilder) convertRateLimit(o settings.Option) (migrate.Expression, e
 			}
 		}
 	}
-	row := migrate.Row{}.With("name", fmt.Sprintf("rate_%d", o.No)).From(migrate.Line{File: o.File, Line: o.No, What: o.Text}).Condition(migrate.And(b.open, b.when)).With("per", per.Text).
+	row := migrate.Mapping{}.With("name", fmt.Sprintf("rate_%d", o.No)).From(migrate.Line{File: o.File, Line: o.No, Option: o.Text}).Condition(migrate.And(b.reachable, b.cond)).With("per", per.Text).
 		With(counts, strings.TrimSpace(parts[0])+"/"+strings.TrimSpace(parts[1]))
-	if b.step.Do == "reject" {
+	if b.step.Action == "reject" {
 		row = row.With("do", "reject")
 	}
-	for _, m := range b.Said {
+	for _, m := range b.Options {
 		if m.Name != "message" {
 			continue
 		}
 		limited := b.scope()
 		limited.names = map[string]migrate.Expression{"sender_rate": migrate.Member("rates." + row.Get("name").(string) + ".used")}
 		if e, err := limited.compileString(m.Value); err == nil {
-			row = row.With("reply", replyTemplate(b.step.Do, e))
+			row = row.With("reply", replyTemplate(b.step.Action, e))
 		}
 	}
 	b.result.Rates = append(b.result.Rates, row)
 	b.handledElsewhere = true
-	b.note(o, migrate.Taken, "rates")
+	b.note(o, migrate.Converted, "rates")
 	return migrate.Expression{}, nil
 }
 
@@ -253,23 +253,23 @@ func (b *stepBuilder) convertNestedACL(o settings.Option) (migrate.Expression, e
 	defer func() { b.depth-- }()
 	is := migrate.Never()
 	for i := len(a.Statements) - 1; i >= 0; i-- {
-		s := &stepBuilder{conversion: b.conversion, Statement: a.Statements[i], stage: b.stage, when: migrate.Always(), open: migrate.Always()}
-		for _, said := range s.Said {
-			if modifier, _ := s.applyModifier(said); modifier {
-				if !strings.HasPrefix(said.Name, "log") {
-					s.note(said, migrate.LeftOut, "modifiers in a nested ACL are not converted")
+		s := &stepBuilder{conversion: b.conversion, Statement: a.Statements[i], stage: b.stage, cond: migrate.Always(), reachable: migrate.Always()}
+		for _, option := range s.Options {
+			if modifier, _ := s.applyModifier(option); modifier {
+				if !strings.HasPrefix(option.Name, "log") {
+					s.note(option, migrate.Omitted, "modifiers in a nested ACL are not converted")
 				}
 				continue
 			}
-			e, err := s.convertCondition(said)
+			e, err := s.convertCondition(option)
 			if err == nil && e.Text == "" {
-				err = fmt.Errorf("the condition %s is supported only in a top-level ACL", said.Name)
+				err = fmt.Errorf("the condition %s is supported only in a top-level ACL", option.Name)
 			}
 			if err != nil {
 				return is, fmt.Errorf("the nested ACL %s cannot be converted: %w", name, err)
 			}
-			s.addCondition(said, e)
-			s.noteConverted(said, "policy."+b.stage)
+			s.addCondition(option, e)
+			s.noteConverted(option, "policy."+b.stage)
 		}
 		if s.beforeEndpass != nil || s.Verb == "defer" || s.Verb == "discard" || len(s.extra) > 0 || s.usesRouterVerdict {
 			return is, fmt.Errorf("the nested ACL %s cannot be converted, because it does more than accept or deny", name)
@@ -277,11 +277,11 @@ func (b *stepBuilder) convertNestedACL(o settings.Option) (migrate.Expression, e
 		b.noteConverted(settings.Option{Line: s.Line}, "inlined in the rule that calls the ACL "+name)
 		switch s.Verb {
 		case "accept":
-			is = migrate.Or(s.when, is)
+			is = migrate.Or(s.cond, is)
 		case "deny", "drop":
-			is = migrate.And(migrate.Not(s.when), is)
+			is = migrate.And(migrate.Not(s.cond), is)
 		case "require":
-			is = migrate.And(s.when, is)
+			is = migrate.And(s.cond, is)
 		}
 	}
 	return is, nil

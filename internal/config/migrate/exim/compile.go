@@ -149,7 +149,7 @@ func (s scope) compileVariable(name string) (migrate.Expression, error) {
 		s.caveat(`$sender_host_authenticated is "login" for every authenticator`)
 		return migrate.Choice(migrate.Relation(migrate.Member("client.login"), "!=", migrate.Text("")), migrate.Text("login"), migrate.Text("")), nil
 	case "home":
-		return s.result.Home(), nil
+		return s.result.HomeDir(), nil
 	case "malware_name":
 		filter, err := s.addScanner("av_scanner", "clamav", "clamd", "")
 		return migrate.Member("filters." + filter + ".found"), err
@@ -295,11 +295,11 @@ func withDefault(lookup, otherwise migrate.Expression) migrate.Expression {
 
 // compileItem converts ${name{…}{…}}.
 func (s scope) compileItem(n expansion.Node) (migrate.Expression, error) {
-	wrong := func(why string) (migrate.Expression, error) {
-		return migrate.Expression{}, fmt.Errorf("${%s…} %s", n.Name, why)
+	fail := func(reason string) (migrate.Expression, error) {
+		return migrate.Expression{}, fmt.Errorf("${%s…} %s", n.Name, reason)
 	}
 	if len(n.Arguments) == 0 {
-		return wrong("has no arguments")
+		return fail("has no arguments")
 	}
 	switch n.Name {
 	case "lookup":
@@ -313,7 +313,7 @@ func (s scope) compileItem(n expansion.Node) (migrate.Expression, error) {
 	case "extract":
 		return s.compileExtract(n)
 	}
-	return wrong("cannot be converted")
+	return fail("cannot be converted")
 }
 
 // constant returns the value of t if it contains nothing to expand.
@@ -360,17 +360,17 @@ func (s scope) compileSubstitution(n expansion.Node) (migrate.Expression, error)
 	}
 	again := s
 	again.groups = func(i int) migrate.Expression { return migrate.Text("$" + strconv.Itoa(i)) }
-	with, err := again.compileString(replacement)
+	replacementExpr, err := again.compileString(replacement)
 	if err != nil {
 		return subject, err
 	}
 	if plain {
-		return subject.Call("replace", migrate.Text(pattern), with), nil
+		return subject.Call("replace", migrate.Text(pattern), replacementExpr), nil
 	}
-	if _, known := with.Constant(); !known {
+	if _, known := replacementExpr.Constant(); !known {
 		return subject, fmt.Errorf("${sg…} cannot be converted because its replacement is not constant")
 	}
-	return subject.Call("replaceMatches", migrate.Text(pattern), with), nil
+	return subject.Call("replaceMatches", migrate.Text(pattern), replacementExpr), nil
 }
 
 // compileExtract converts ${extract{number}{separators}{text}} and ${extract{key}{text}}.
@@ -410,7 +410,7 @@ func (s scope) compileExtract(n expansion.Node) (migrate.Expression, error) {
 	if !isEnv || strings.ContainsAny(name, " (") {
 		return s.compileExtractKey(n, key, from)
 	}
-	table := s.result.Lookup(name, migrate.Row{}.With("pairs", "${env."+name+"}"))
+	table := s.result.Lookup(name, migrate.Mapping{}.With("pairs", "${env."+name+"}"))
 	return s.compileLookupBranches(n, 2, table.Call("get", key), hasExactKey(table, key))
 }
 
@@ -433,15 +433,15 @@ func (s scope) compileExtractKey(n expansion.Node, key, from migrate.Expression)
 
 // compileLookupBranches converts the {yes}{no} arguments of a lookup, given its result and the condition is
 // that it found a match.
-func (s scope) compileLookupBranches(n expansion.Node, from int, answer, is migrate.Expression) (migrate.Expression, error) {
+func (s scope) compileLookupBranches(n expansion.Node, from int, result, is migrate.Expression) (migrate.Expression, error) {
 	yes := s
-	yes.value = answer
+	yes.value = result
 	then, otherwise, err := s.compileBranches(n, from, yes)
 	switch {
 	case err != nil:
-		return answer, err
-	case then.Text == answer.Text:
-		return withDefault(answer, otherwise), nil
+		return result, err
+	case then.Text == result.Text:
+		return withDefault(result, otherwise), nil
 	}
 	return migrate.Choice(is, then, otherwise), nil
 }

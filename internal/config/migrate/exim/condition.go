@@ -99,11 +99,11 @@ func (s scope) compileCondition(c *expansion.Condition) (e migrate.Expression, g
 
 // compileMatch converts a match{subject}{pattern} condition. groups returns the expressions for its captures.
 func (s scope) compileMatch(c *expansion.Condition) (e migrate.Expression, groups func(int) migrate.Expression, err error) {
-	if answer, rest, ok := s.recognizeFileMatch(c.Arguments[0], c.Arguments[1]); ok {
+	if result, rest, ok := s.recognizeFileMatch(c.Arguments[0], c.Arguments[1]); ok {
 		if rest != "" {
-			return answer.Call("matches", migrate.Text("^"+rest)), nil, nil
+			return result.Call("matches", migrate.Text("^"+rest)), nil, nil
 		}
-		return migrate.Relation(answer, "!=", migrate.Text("")), func(int) migrate.Expression { return answer }, nil
+		return migrate.Relation(result, "!=", migrate.Text("")), func(int) migrate.Expression { return result }, nil
 	}
 	subject, err := s.compile(c.Arguments[0])
 	if err != nil {
@@ -136,8 +136,8 @@ func (s scope) compileSimpleCondition(c *expansion.Condition) (migrate.Expressio
 		return migrate.Expression{}, fmt.Errorf("the condition %s cannot be converted", c.Name)
 	}
 	if c.Name == "eq" && len(c.Arguments[1]) == 0 {
-		if takes, ok := s.recognizeMXCheck(c.Arguments[0]); ok {
-			return migrate.Not(takes), nil
+		if acceptsMail, ok := s.recognizeMXCheck(c.Arguments[0]); ok {
+			return migrate.Not(acceptsMail), nil
 		}
 	}
 	if c.Name == "exists" {
@@ -197,16 +197,16 @@ func (s scope) compileExists(path expansion.Text) (migrate.Expression, error) {
 		return s.fileExists(strings.TrimSpace(text)), nil
 	}
 	start := strings.TrimSpace(path[0].Text)
-	cut := strings.LastIndexByte(start, '/')
+	slash := strings.LastIndexByte(start, '/')
 	rest, err := s.compile(path[1:])
 	if err != nil {
 		return rest, err
 	}
-	name := migrate.Join(migrate.Text(start[cut+1:]), rest)
-	if cut < 1 || start[0] != '/' || strings.Contains("/"+name.Template(), "/.") || strings.HasSuffix(name.Template(), "/") {
+	name := migrate.Join(migrate.Text(start[slash+1:]), rest)
+	if slash < 1 || start[0] != '/' || strings.Contains("/"+name.Template(), "/.") || strings.HasSuffix(name.Template(), "/") {
 		return name, errors.New("the file name cannot be converted: it depends on the message, so it must start with a fixed absolute directory and must not name a hidden file")
 	}
-	return s.inDirectory(start[:cut], name), nil
+	return s.inDirectory(start[:slash], name), nil
 }
 
 // fileExists returns a constant condition for whether path exists at import time, and records that assumption
@@ -304,9 +304,9 @@ func (s scope) compileMembership(c *expansion.Condition) (migrate.Expression, er
 // unwrapSpaceSeparated recognizes an expression that turns a space-separated string into an Exim list, and
 // returns that string and a space. Otherwise it returns its arguments unchanged.
 func unwrapSpaceSeparated(e migrate.Expression, separator byte) (migrate.Expression, byte) {
-	for _, blanks := range []string{`" +"`, `" "`, `r"\s+"`, `"[ ]+"`} {
+	for _, spaces := range []string{`" +"`, `" "`, `r"\s+"`, `"[ ]+"`} {
 		for _, method := range []string{"replaceMatches", "replace"} {
-			if inner, ok := strings.CutSuffix(e.Text, "."+method+"("+blanks+`, "`+string(separator)+`")`); ok {
+			if inner, ok := strings.CutSuffix(e.Text, "."+method+"("+spaces+`, "`+string(separator)+`")`); ok {
 				return migrate.Member(inner), ' '
 			}
 		}

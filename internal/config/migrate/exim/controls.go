@@ -14,34 +14,34 @@ func (b *stepBuilder) applyControl(o settings.Option) {
 	case "submission":
 		b.applySubmission(o)
 	case "freeze":
-		hold := migrate.Row{{Name: "final", Value: "false"}} // holding mail does not accept it
+		hold := migrate.Mapping{{Name: "final", Value: "false"}} // holding mail does not accept it
 		if b.stage != "rcpt" {
 			hold = nil
 		}
 		if len(b.failures) == 0 {
-			b.extra = append(b.extra, migrate.Step{Name: b.step.Name + " freeze", If: b.when, Do: "hold", Effects: hold, GoesOn: true})
+			b.extra = append(b.extra, migrate.Step{Name: b.step.Name + " freeze", If: b.cond, Action: "hold", Effects: hold, Continues: true})
 		}
 	case "fakereject", "fakedefer":
-		b.note(o, migrate.Partly, "the client receives a success reply instead of the fake error")
+		b.note(o, migrate.Partial, "the client receives a success reply instead of the fake error")
 	case "dmarc_disable_verify", "dkim_disable_verify", "enforce_sync", "no_delay_flush", "no_callout_flush", "no_multiline_responses":
 		b.noteConverted(o, migrate.NotNeeded+"it does not affect which mail is accepted or how it is routed")
 	case "queue", "queue_only", "caseful_local_part":
-		b.note(o, migrate.Elsewhere, unknownEffect)
+		b.note(o, migrate.Rerouted, unknownEffect)
 	default:
-		b.note(o, migrate.LeftOut, notConverted)
+		b.note(o, migrate.Omitted, notConverted)
 	}
 }
 
 // applySubmission converts "control = submission". A listener can select submissions only by network.
 func (b *stepBuilder) applySubmission(o settings.Option) {
-	s := migrate.Row{}.With("from", b.netMatching(b.when))
-	_, ofLogins := settings.Get(b.Said, "authenticated")
+	s := migrate.Mapping{}.With("from", b.netMatching(b.cond))
+	_, ofLogins := settings.Get(b.Options, "authenticated")
 	if b.submission == nil || b.submission.Get("from") != nil && len(s) == 0 && !ofLogins {
 		b.submission = s
 	}
 	if from := b.submission.Get("from"); from != s.Get("from") {
 		b.caveat("only mail from the clients in listeners[].submission.from is treated as a submission")
-	} else if from == nil && !b.when.IsAlways() {
+	} else if from == nil && !b.cond.IsAlways() {
 		b.caveat("mail from all clients is treated as a submission; set listeners[].submission.from to restrict that")
 	}
 	if strings.Contains(o.Value, "=") {

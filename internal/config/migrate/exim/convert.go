@@ -16,9 +16,9 @@ type Source struct {
 	Path string
 	// Hostname is the machine's host name, used if the file does not set primary_hostname.
 	Hostname string
-	// LeaveOut omits restrictions and routers that cannot be converted, instead of deferring the mail that
+	// OmitUnsupported omits restrictions and routers that cannot be converted, instead of deferring the mail that
 	// they apply to.
-	LeaveOut bool
+	OmitUnsupported bool
 	// Programs is the socket for the sendmail command, or empty if the node has none.
 	Programs string
 	// Program is the path of Exim, or empty to use the built-in parser.
@@ -35,7 +35,7 @@ type conversion struct {
 	// failedVars holds the error for each ACL variable whose value cannot be converted.
 	failedVars map[string]error
 	// submission holds the settings from "control = submission", or nil if it is not used.
-	submission migrate.Row
+	submission migrate.Mapping
 	// senders is the expression for the users who may send from an address.
 	senders  migrate.Expression
 	reported map[settings.Line]bool
@@ -97,7 +97,7 @@ func lineOwners(f *settings.File) map[settings.Line]string {
 	}
 	for _, a := range f.ACLs {
 		for _, s := range a.Statements {
-			for _, o := range s.Said {
+			for _, o := range s.Options {
 				if o.Line != s.Line {
 					all[o.Line] = s.Verb
 				}
@@ -108,34 +108,34 @@ func lineOwners(f *settings.File) map[settings.Line]string {
 }
 
 // note adds the outcome for an option to the report.
-func (c *conversion) note(o settings.Option, fate migrate.Fate, why string) {
+func (c *conversion) note(o settings.Option, outcome migrate.Outcome, reason string) {
 	if o.File == "" {
 		o.Line = settings.Line{Text: o.Name, File: c.Path, No: 1}
 	}
 	c.reported[o.Line] = true
-	c.result.Note(migrate.Line{File: o.File, Line: o.No, What: o.Text, Fate: fate, Why: why, Of: c.owners[o.Line]})
+	c.result.Note(migrate.Line{File: o.File, Line: o.No, Option: o.Text, Outcome: outcome, Reason: reason, Parent: c.owners[o.Line]})
 	c.noteCaveats(o)
 }
 
 // caveat records a difference in the option being converted.
-func (c *conversion) caveat(why string) { c.caveats = append(c.caveats, why) }
+func (c *conversion) caveat(reason string) { c.caveats = append(c.caveats, reason) }
 
 // noteCaveats reports the recorded differences for an option.
 func (c *conversion) noteCaveats(o settings.Option) {
 	all := c.caveats
 	c.caveats = nil
-	for _, why := range all {
-		c.note(o, migrate.Partly, why)
+	for _, reason := range all {
+		c.note(o, migrate.Partial, reason)
 	}
 }
 
 // noteConverted reports an option as converted, with any caveats, unless it is unset or already reported.
-func (c *conversion) noteConverted(o settings.Option, why string) {
+func (c *conversion) noteConverted(o settings.Option, reason string) {
 	if o.File == "" {
 		return
 	}
 	if c.noteCaveats(o); !c.reported[o.Line] {
-		c.note(o, migrate.Taken, why)
+		c.note(o, migrate.Converted, reason)
 	}
 }
 
@@ -192,30 +192,30 @@ func (c *conversion) convertGeneral() {
 				name = e.Template()
 				c.noteConverted(o, "hostname")
 			} else {
-				c.note(o, migrate.LeftOut, "the host name is not converted, because it is not constant")
+				c.note(o, migrate.Omitted, "the host name is not converted, because it is not constant")
 			}
 		}
 	}
-	r := migrate.Row{}.With("hostname", name)
+	r := migrate.Mapping{}.With("hostname", name)
 	c.result.Sections = r
 	r = r.With("postmaster", "postmaster@"+c.convertQualifyDomain(name))
 	if cert, ok := settings.Get(c.file.Main, "tls_certificate"); ok {
-		tls := migrate.Row{}.With("cert", c.staticPath(cert))
+		tls := migrate.Mapping{}.With("cert", c.staticPath(cert))
 		c.noteConverted(cert, "tls.cert")
-		key, there := settings.Get(c.file.Main, "tls_privatekey")
-		if !there {
+		key, exists := settings.Get(c.file.Main, "tls_privatekey")
+		if !exists {
 			key = cert
 		}
 		tls = tls.With("key", c.staticPath(key))
 		c.noteConverted(key, "tls.key")
-		for _, asked := range []string{"tls_verify_hosts", "tls_try_verify_hosts"} {
+		for _, optionName := range []string{"tls_verify_hosts", "tls_try_verify_hosts"} {
 			ca, has := settings.Get(c.file.Main, "tls_verify_certificates")
-			if o, ok := settings.Get(c.file.Main, asked); ok && has && o.Value != "" {
+			if o, ok := settings.Get(c.file.Main, optionName); ok && has && o.Value != "" {
 				if !strings.HasPrefix(ca.Value, "/") {
 					break
 				}
-				if tls = tls.With("clients", ca.Value); asked == "tls_verify_hosts" {
-					c.note(o, migrate.Open, "clients are asked for a certificate, but not required to have one; test client.certificate in policy.rcpt")
+				if tls = tls.With("clients", ca.Value); optionName == "tls_verify_hosts" {
+					c.note(o, migrate.MorePermissive, "clients are asked for a certificate, but not required to have one; test client.certificate in policy.rcpt")
 				}
 				c.noteConverted(o, "tls.clients")
 				c.noteConverted(ca, "tls.clients")
@@ -236,7 +236,7 @@ func (c *conversion) convertQualifyDomain(hostname string) string {
 	if o, ok := settings.Get(c.file.Main, "qualify_domain"); ok {
 		e, err := c.defaultScope().compileString(o.Value)
 		if err != nil {
-			c.note(o, migrate.Elsewhere, "the value cannot be converted, so addresses without a domain get the host name")
+			c.note(o, migrate.Rerouted, "the value cannot be converted, so addresses without a domain get the host name")
 		} else {
 			domain = strings.ReplaceAll(e.Template(), "${hostname}", hostname)
 		}
@@ -244,7 +244,7 @@ func (c *conversion) convertQualifyDomain(hostname string) string {
 	}
 	if o, ok := settings.Get(c.file.Main, "qualify_recipient"); ok {
 		if o.Value != domain {
-			c.note(o, migrate.Elsewhere, "it qualifies only the targets of aliases; submitted recipients without a domain get "+domain+", because listeners[].submission.domain applies to both senders and recipients")
+			c.note(o, migrate.Rerouted, "it qualifies only the targets of aliases; submitted recipients without a domain get "+domain+", because listeners[].submission.domain applies to both senders and recipients")
 		}
 		c.noteConverted(o, "used to qualify addresses that have no domain")
 	}
@@ -260,7 +260,7 @@ func isStatic(e migrate.Expression) bool {
 var limitValue = regexp.MustCompile(`^([1-9]\d*[KkMmGg]?|\$\{env\.\w+\}\w*)$`)
 
 // convertLimits returns the limits section, or nil if no limit is set.
-func (c *conversion) convertLimits() (limits migrate.Row) {
+func (c *conversion) convertLimits() (limits migrate.Mapping) {
 	for _, l := range [][2]string{{"message_size_limit", "message"}, {"recipients_max", "recipients"}, {"smtp_accept_max", "connections"}, {"smtp_accept_max_per_host", "per_client"}, {"received_headers_max", "received"}} {
 		o, ok := settings.Get(c.file.Main, l[0])
 		if !ok {
@@ -269,7 +269,7 @@ func (c *conversion) convertLimits() (limits migrate.Row) {
 		e, err := c.defaultScope().compileString(o.Value)
 		value := e.Template()
 		if err != nil || !limitValue.MatchString(value) {
-			c.note(o, migrate.LeftOut, "only a constant limit other than 0 is converted; the default of limits."+l[1]+" applies")
+			c.note(o, migrate.Omitted, "only a constant limit other than 0 is converted; the default of limits."+l[1]+" applies")
 			continue
 		}
 		if n, err := strconv.Atoi(value); err == nil && l[1] == "recipients" && n < 100 {
@@ -294,7 +294,7 @@ func (c *conversion) staticPath(o settings.Option) string {
 		return "/" + o.Name
 	}
 	path := paths[len(paths)-1][1]
-	c.note(o, migrate.Partly, "the file "+path+" is used for all clients; list certificates for other server names under certificates")
+	c.note(o, migrate.Partial, "the file "+path+" is used for all clients; list certificates for other server names under certificates")
 	return path
 }
 
@@ -302,8 +302,8 @@ func (c *conversion) staticPath(o settings.Option) string {
 var bracedPath = regexp.MustCompile(`\{\s*(/[^{}$\s]+)\s*\}`)
 
 // freezeSettings converts the timeouts for frozen messages.
-func (c *conversion) freezeSettings() migrate.Row {
-	freeze := migrate.Row{}
+func (c *conversion) freezeSettings() migrate.Mapping {
+	freeze := migrate.Mapping{}
 	for _, name := range []string{"ignore_bounce_errors_after", "timeout_frozen_after", "auto_thaw"} {
 		if o, ok := settings.Get(c.file.Main, name); ok && strings.Trim(o.Value, "0smhdw") != "" {
 			freeze = freeze.With(name, o.Value)

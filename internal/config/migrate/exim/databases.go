@@ -31,7 +31,7 @@ var (
 )
 
 // isQuery reports whether the lookup type how takes a query instead of a key and a file.
-func isQuery(how string) bool { return queryPrefix.MatchString(how + ";") }
+func isQuery(lookupType string) bool { return queryPrefix.MatchString(lookupType + ";") }
 
 // dbLookup is an SQL or LDAP query converted to a lookup and its key.
 type dbLookup struct {
@@ -42,7 +42,7 @@ type dbLookup struct {
 
 // compileQueryLookup converts ${lookup mysql{query}{yes}{no}} and the other query-style lookups.
 func (s scope) compileQueryLookup(n expansion.Node) (migrate.Expression, error) {
-	q, err := s.addQueryLookup(n.How, n.Arguments[0])
+	q, err := s.addQueryLookup(n.LookupType, n.Arguments[0])
 	if err != nil {
 		return q.key, err
 	}
@@ -55,28 +55,28 @@ func (s scope) compileQueryLookup(n expansion.Node) (migrate.Expression, error) 
 }
 
 // addQueryLookup adds a lookup for the query t, whose lookup type is how.
-func (s scope) addQueryLookup(how string, t expansion.Text) (q dbLookup, err error) {
+func (s scope) addQueryLookup(lookupType string, t expansion.Text) (q dbLookup, err error) {
 	text, key, err := s.parameterizeQuery(t, false)
 	if err != nil {
 		return q, err
 	}
-	var row migrate.Row
-	if strings.HasPrefix(how, "ldap") {
+	var row migrate.Mapping
+	if strings.HasPrefix(lookupType, "ldap") {
 		row, q.multiColumn, err = s.ldapSettings(text)
 	} else {
-		row, q.multiColumn, err = s.sqlSettings(how, text)
+		row, q.multiColumn, err = s.sqlSettings(lookupType, text)
 	}
 	if err != nil {
 		return q, err
 	}
-	q.table, q.key = s.result.Lookup(how, row), key
+	q.table, q.key = s.result.Lookup(lookupType, row), key
 	return q, nil
 }
 
 // parameterizeQuery returns the query t with placeholders instead of its variables, and the lookup key that
-// those variables form. apart is set on the second pass, after the quote_* operators have been flattened,
+// those variables form. flattened is set on the second pass, after the quote_* operators have been flattened,
 // which a query needs if it has both $local_part@$domain and @$domain.
-func (s scope) parameterizeQuery(t expansion.Text, apart bool) (text string, key migrate.Expression, err error) {
+func (s scope) parameterizeQuery(t expansion.Text, flattened bool) (text string, key migrate.Expression, err error) {
 	parts := make([]migrate.Expression, len(t))
 	var values []string
 	byText := map[string]migrate.Expression{}
@@ -93,10 +93,10 @@ func (s scope) parameterizeQuery(t expansion.Text, apart bool) (text string, key
 			values, byText[parts[i].Text] = append(values, parts[i].Text), parts[i]
 		}
 	}
-	marks := map[string]string{}
+	placeholders := map[string]string{}
 	at := slices.IndexFunc(values, func(v string) bool { return strings.HasSuffix(strings.TrimSuffix(v, ".lowerAscii()"), ".domain") })
 	switch {
-	case len(values) > 1 && !apart:
+	case len(values) > 1 && !flattened:
 		var flat expansion.Text
 		for _, n := range t {
 			if n.Kind == expansion.Operator && strings.HasPrefix(n.Name, "quote_") {
@@ -107,9 +107,9 @@ func (s scope) parameterizeQuery(t expansion.Text, apart bool) (text string, key
 		}
 		return s.parameterizeQuery(flat, true)
 	case len(values) == 1:
-		key, marks[values[0]] = byText[values[0]], migrate.MarkKey
+		key, placeholders[values[0]] = byText[values[0]], migrate.PlaceholderKey
 	case len(values) == 2 && at >= 0:
-		marks[values[1-at]], marks[values[at]] = migrate.MarkLocal, migrate.MarkDomain
+		placeholders[values[1-at]], placeholders[values[at]] = migrate.PlaceholderLocal, migrate.PlaceholderDomain
 		key = migrate.Join(mergeAddresses([]migrate.Expression{byText[values[1-at]], migrate.Text("@"), byText[values[at]]})...)
 	default:
 		return "", key, errors.New("the query cannot be converted: only queries with one variable, or with a local part and a domain, are supported")
@@ -117,30 +117,30 @@ func (s scope) parameterizeQuery(t expansion.Text, apart bool) (text string, key
 	var b strings.Builder
 	for _, part := range parts {
 		constant, _ := part.Constant()
-		b.WriteString(constant + marks[part.Text])
+		b.WriteString(constant + placeholders[part.Text])
 	}
 	return strings.TrimSpace(b.String()), key, nil
 }
 
 // sqlSettings returns the lookup settings for an SQL query, and whether it selects several columns.
-func (s scope) sqlSettings(how, query string) (row migrate.Row, wide bool, err error) {
-	d := migrate.Database{Driver: strings.Replace(how, "pgsql", "postgres", 1)}
-	option := how + "_servers"
-	if how == "sqlite" {
+func (s scope) sqlSettings(lookupType, query string) (row migrate.Mapping, wide bool, err error) {
+	d := migrate.Database{Driver: strings.Replace(lookupType, "pgsql", "postgres", 1)}
+	option := lookupType + "_servers"
+	if lookupType == "sqlite" {
 		option = "sqlite_dbfile"
 	}
 	o, _ := settings.Get(s.file.Main, option)
 	m := server.FindStringSubmatch(append(split(o.Value, ':'), "")[0])
 	switch {
-	case how == "sqlite" && strings.HasPrefix(query, "/"):
+	case lookupType == "sqlite" && strings.HasPrefix(query, "/"):
 		d.Name, query = cutField(query)
-	case how == "sqlite" && o.Value != "":
+	case lookupType == "sqlite" && o.Value != "":
 		d.Name = o.Value
 	case m == nil:
 		return nil, false, fmt.Errorf("%s does not specify a database", option)
 	default:
 		d.Host, d.Name, d.User, d.Password = cmp.Or(m[2], m[1], "localhost"), m[3], m[4], m[5]
-		if how == "pgsql" { // the PostgreSQL driver expects the socket's directory
+		if lookupType == "pgsql" { // the PostgreSQL driver expects the socket's directory
 			d.Host, _, _ = strings.Cut(d.Host, "/.s.PGSQL")
 		}
 	}
@@ -159,9 +159,9 @@ func (s scope) sqlSettings(how, query string) (row migrate.Row, wide bool, err e
 }
 
 // ldapSettings returns the lookup settings for an LDAP query, and whether it requests several attributes.
-func (s scope) ldapSettings(query string) (row migrate.Row, wide bool, err error) {
+func (s scope) ldapSettings(query string) (row migrate.Mapping, wide bool, err error) {
 	m := ldapQuery.FindStringSubmatch(query)
-	if m == nil || strings.ContainsAny(m[1]+m[3], migrate.MarkKey+migrate.MarkLocal+migrate.MarkDomain) {
+	if m == nil || strings.ContainsAny(m[1]+m[3], migrate.PlaceholderKey+migrate.PlaceholderLocal+migrate.PlaceholderDomain) {
 		return nil, false, errors.New("the LDAP query must be a URL with attributes, a scope and a filter, and its server and credentials must be constant")
 	}
 	base, err := url.PathUnescape(m[4])
@@ -169,7 +169,7 @@ func (s scope) ldapSettings(query string) (row migrate.Row, wide bool, err error
 	if err = cmp.Or(err, err2); err != nil {
 		return nil, false, fmt.Errorf("invalid LDAP URL: %w", err)
 	}
-	filter = strings.NewReplacer("%", "%%", migrate.MarkKey, "%s", migrate.MarkLocal, "%u", migrate.MarkDomain, "%d").Replace(filter)
+	filter = strings.NewReplacer("%", "%%", migrate.PlaceholderKey, "%s", migrate.PlaceholderLocal, "%u", migrate.PlaceholderDomain, "%d").Replace(filter)
 	search := migrate.Search{Base: base, Attributes: split(m[5], ','), Scope: cmp.Or(m[6], "base"), Filter: filter}
 	hosts := []string{m[3]}
 	if o, ok := settings.Get(s.file.Main, "ldap_default_servers"); ok && m[3] == "" {

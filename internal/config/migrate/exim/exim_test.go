@@ -141,20 +141,20 @@ func TestAppendfileBecomesMbox(t *testing.T) {
 
 // The debconf answers are ignored for the configuration type "none", and exim4.conf overrides all other files.
 func TestDebianConfigurationPrecedence(t *testing.T) {
-	folder := t.TempDir()
+	dir := t.TempDir()
 	for _, step := range [][3]string{
 		{"exim4.conf.template", ".ifdef DCsmarthost\nprimary_hostname = DCsmarthost\n.else\nprimary_hostname = parts.example\n.endif\n", ""},
 		{"update-exim4.conf.conf", "dc_eximconfig_configtype='smarthost'\ndc_smarthost='isp.example'\n", "isp.example"},
 		{"update-exim4.conf.conf", "dc_eximconfig_configtype='none'\ndc_smarthost='isp.example'\n", "parts.example"},
 		{"exim4.conf", "primary_hostname = own.example\n", "own.example"},
 	} {
-		if err := os.WriteFile(filepath.Join(folder, step[0]), []byte(step[1]), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, step[0]), []byte(step[1]), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if step[2] == "" {
 			continue
 		}
-		r, err := Convert(Source{Path: filepath.Join(folder, "update-exim4.conf.conf")})
+		r, err := Convert(Source{Path: filepath.Join(dir, "update-exim4.conf.conf")})
 		if err != nil || r.Sections.Get("hostname") != step[2] {
 			t.Errorf("want hostname %s, but Convert() = %v, %v", step[2], r, err)
 		}

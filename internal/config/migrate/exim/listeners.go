@@ -57,8 +57,8 @@ func (c *conversion) endpoints() (all []endpoint) {
 			}
 		}
 	}
-	everywhere := slices.Clone(all)
-	all = slices.DeleteFunc(all, func(e endpoint) bool { return e.host != "" && slices.Contains(everywhere, endpoint{port: e.port}) })
+	original := slices.Clone(all)
+	all = slices.DeleteFunc(all, func(e endpoint) bool { return e.host != "" && slices.Contains(original, endpoint{port: e.port}) })
 	for i := range all {
 		all[i].name = names.New("port" + all[i].port)
 	}
@@ -98,17 +98,17 @@ func (c *conversion) convertListeners() {
 		if domain := c.submissionDomain(); domain != c.result.Sections.Get("hostname") {
 			c.submission = c.submission.With("domain", domain)
 		}
-		c.result.Note(migrate.Line{File: c.Path, Line: 1, What: "submissions (default)", Fate: migrate.Partly,
-			Why: "envelope addresses without a domain get @" + c.submissionDomain() + " if listeners[].submission applies to the client; Exim rejects them, except from sender_unqualified_hosts and recipient_unqualified_hosts"})
+		c.result.Note(migrate.Line{File: c.Path, Line: 1, Option: "submissions (default)", Outcome: migrate.Partial,
+			Reason: "envelope addresses without a domain get @" + c.submissionDomain() + " if listeners[].submission applies to the client; Exim rejects them, except from sender_unqualified_hosts and recipient_unqualified_hosts"})
 	}
 	implicit := c.optionItems("tls_on_connect_ports", "")
 	offered, set := settings.Get(c.file.Main, "tls_advertise_hosts")
 	hasCertificate, wanted := c.result.Sections.Get("tls") != nil, !set || offered.Value != ""
 	if wanted && !hasCertificate {
-		c.note(offered, migrate.LeftOut, "tls_certificate is not set, and unlike recent Exim versions quorumta does not generate a certificate; the listeners offer no TLS until you set one in the tls section")
+		c.note(offered, migrate.Omitted, "tls_certificate is not set, and unlike recent Exim versions quorumta does not generate a certificate; the listeners offer no TLS until you set one in the tls section")
 	}
 	for _, e := range c.endpoints() {
-		row := migrate.Row{}.With("name", e.name).With("address", e.host+":"+e.port)
+		row := migrate.Mapping{}.With("name", e.name).With("address", e.host+":"+e.port)
 		switch {
 		case !hasCertificate:
 		case slices.ContainsFunc(implicit, func(port string) bool { return cmp.Or(ports[port], port) == e.port }):
@@ -137,6 +137,6 @@ func (c *conversion) addLocalListener() {
 	c.result.AcceptPrograms()
 	c.result.Filters = migrate.ExceptLocalListener(c.result.Filters)
 	if len(c.result.Content) > 0 {
-		c.result.Content = append(migrate.Rules([]migrate.Step{{Name: "programs", Do: "accept"}}, migrate.FromPrograms(), true), c.result.Content...)
+		c.result.Content = append(migrate.Rules([]migrate.Step{{Name: "programs", Action: "accept"}}, migrate.FromPrograms(), true), c.result.Content...)
 	}
 }

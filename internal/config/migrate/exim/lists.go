@@ -135,7 +135,7 @@ func (s scope) inlineFiles(of listType, list []expansion.Text) (all []expansion.
 					}
 					all = append(all, literal(item))
 				}
-				s.result.Note(migrate.Line{File: path, Line: 1, What: "list", Fate: migrate.Partly, Why: "the file has patterns or exclusions, so its items are copied into the conditions that use it; later changes to it have no effect"})
+				s.result.Note(migrate.Line{File: path, Line: 1, Option: "list", Outcome: migrate.Partial, Reason: "the file has patterns or exclusions, so its items are copied into the conditions that use it; later changes to it have no effect"})
 				continue
 			}
 		}
@@ -173,17 +173,17 @@ func (s scope) matchItems(of listType, subject migrate.Expression, list []expans
 			continue
 		}
 		flush()
-		fits, err := s.matchItem(of, subject, m)
+		matches, err := s.matchItem(of, subject, m)
 		if err != nil {
-			return fits, err
+			return matches, err
 		}
 		switch {
 		case !negated:
-			is = migrate.Or(fits, is)
+			is = migrate.Or(matches, is)
 		case i == len(list)-1:
-			is = migrate.Not(fits)
+			is = migrate.Not(matches)
 		default:
-			is = migrate.And(migrate.Not(fits), is)
+			is = migrate.And(migrate.Not(matches), is)
 		}
 		if text, _ := constant(m); of == hosts && needsName.MatchString(text) { // without a name, Exim abandons the list
 			is = migrate.And(migrate.Relation(migrate.Member("client.name"), "!=", migrate.Text("")), is)
@@ -270,8 +270,8 @@ func (s scope) matchConstants(of listType, subject migrate.Expression, list []st
 
 // matchItem returns a condition that subject matches the single list item m.
 func (s scope) matchItem(of listType, subject migrate.Expression, m expansion.Text) (migrate.Expression, error) {
-	if how := queryPrefix.FindStringSubmatch(m[0].Text); how != nil {
-		q, err := s.addQueryLookup(how[1], append(expansion.Text{{Kind: expansion.Literal, Text: m[0].Text[len(how[0]):]}}, m[1:]...))
+	if lookupType := queryPrefix.FindStringSubmatch(m[0].Text); lookupType != nil {
+		q, err := s.addQueryLookup(lookupType[1], append(expansion.Text{{Kind: expansion.Literal, Text: m[0].Text[len(lookupType[0]):]}}, m[1:]...))
 		if err != nil {
 			return q.key, err
 		}
@@ -332,12 +332,12 @@ func (s scope) matchText(of listType, subject migrate.Expression, text string) (
 		}
 		return migrate.Relation(typedValue(subject), "in", s.result.Net("machine", []string{"127.0.0.1", "::1"})), nil
 	case of == domains || of == localParts:
-		if below, wild := strings.CutPrefix(text, "*"); wild {
+		if below, wildcard := strings.CutPrefix(text, "*"); wildcard {
 			return lower(subject).Call("endsWith", lower(migrate.Text(below))), nil
 		}
 		return migrate.Relation(subject, "==", migrate.Text(text)), nil
 	case of == hosts:
-		if below, wild := strings.CutPrefix(text, "*"); wild {
+		if below, wildcard := strings.CutPrefix(text, "*"); wildcard {
 			return migrate.Member("client.name").Call("endsWith", lower(migrate.Text(below))), nil
 		}
 		s.caveat(text + " matches only clients with that verified reverse DNS name, whereas Exim looks up its addresses")
@@ -346,26 +346,26 @@ func (s scope) matchText(of listType, subject migrate.Expression, text string) (
 	return subject, fmt.Errorf("the list item %s cannot be converted", text)
 }
 
-// matchAddress returns a condition that the address fact matches a pattern such as "ann@corp.example",
+// matchAddress returns a condition that the address variable matches a pattern such as "ann@corp.example",
 // "*-list@*.example" or a bare domain.
-func (s scope) matchAddress(fact, pattern string) (migrate.Expression, error) {
+func (s scope) matchAddress(variable, pattern string) (migrate.Expression, error) {
 	local, domain, whole := strings.Cut(pattern, "@")
 	if !whole {
 		local, domain = "*", pattern
 	}
-	is := migrate.Relation(migrate.Member(fact+".local"), "==", migrate.Text(local))
-	if suffix, wild := strings.CutPrefix(local, "*"); wild && suffix != "" {
-		is = lower(migrate.Member(fact+".local")).Call("endsWith", lower(migrate.Text(suffix)))
-	} else if wild {
+	is := migrate.Relation(migrate.Member(variable+".local"), "==", migrate.Text(local))
+	if suffix, wildcard := strings.CutPrefix(local, "*"); wildcard && suffix != "" {
+		is = lower(migrate.Member(variable+".local")).Call("endsWith", lower(migrate.Text(suffix)))
+	} else if wildcard {
 		is = migrate.Always()
 	}
 	domain, negated := strings.CutPrefix(domain, "!")
-	at, err := s.matchText(domains, migrate.Member(fact+".domain"), domain)
+	at, err := s.matchText(domains, migrate.Member(variable+".domain"), domain)
 	if negated {
 		at = migrate.Not(at)
 	}
 	if is.IsAlways() && (negated || !plainItems[domains].MatchString(domain)) { // the null sender has no domain to match
-		is = migrate.Relation(migrate.Member(fact+".address"), "!=", migrate.Text(""))
+		is = migrate.Relation(migrate.Member(variable+".address"), "!=", migrate.Text(""))
 	}
 	return migrate.And(is, at), err
 }
@@ -380,34 +380,34 @@ func patternSubject(subject migrate.Expression) migrate.Expression {
 }
 
 // inTable returns a condition that subject is a key in the file at path, for the lookup type how.
-func (s scope) inTable(of listType, subject migrate.Expression, how, path string) (migrate.Expression, error) {
-	if of == hosts && (how == "net-lsearch" || how == "file") || how == "net-iplsearch" {
-		if err := s.checkKeys(how, path); err != nil {
+func (s scope) inTable(of listType, subject migrate.Expression, lookupType, path string) (migrate.Expression, error) {
+	if of == hosts && (lookupType == "net-lsearch" || lookupType == "file") || lookupType == "net-iplsearch" {
+		if err := s.checkKeys(lookupType, path); err != nil {
 			return subject, err
 		}
-		return migrate.Relation(migrate.Member("client.ip"), "in", s.result.Net("hosts", migrate.Row{}.With("file", path))), nil
+		return migrate.Relation(migrate.Member("client.ip"), "in", s.result.Net("hosts", migrate.Mapping{}.With("file", path))), nil
 	}
-	if strings.HasPrefix(how, "dsearch") {
+	if strings.HasPrefix(lookupType, "dsearch") {
 		return s.inDirectory(path, subject), nil
 	}
 	subject = patternSubject(subject)
-	if how != "file" {
+	if lookupType != "file" {
 		s.recordLookupData(of, subject, func(otherwise migrate.Expression) migrate.Expression {
-			table, method, err := s.addFileLookup(how, path, subject)
+			table, method, err := s.addFileLookup(lookupType, path, subject)
 			if err != nil { // the same error is returned below
 				return otherwise
 			}
 			return table.Call(method, subject, otherwise)
 		})
 	}
-	if of == addresses && how == "file" {
+	if of == addresses && lookupType == "file" {
 		name := strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt")
-		return migrate.Relation(typedValue(subject), "in", s.result.Lookup(name, migrate.Row{}.With("file", path).With("find", []string{"address", "@domain", "domain", ".parents"}))), nil
+		return migrate.Relation(typedValue(subject), "in", s.result.Lookup(name, migrate.Mapping{}.With("file", path).With("find", []string{"address", "@domain", "domain", ".parents"}))), nil
 	}
-	if how == "file" {
-		return migrate.Relation(subject, "in", s.result.List(strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt"), migrate.Row{}.With("file", path))), nil
+	if lookupType == "file" {
+		return migrate.Relation(subject, "in", s.result.List(strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt"), migrate.Mapping{}.With("file", path))), nil
 	}
-	table, method, err := s.addFileLookup(how, path, subject)
+	table, method, err := s.addFileLookup(lookupType, path, subject)
 	if err != nil {
 		return table, err
 	}
@@ -452,7 +452,7 @@ func (s scope) matchNamedList(of listType, subject migrate.Expression, name stri
 			is, err = s.matchListAs(of, subject, t, name)
 		}
 		if err != nil {
-			s.note(l, migrate.LeftOut, err.Error())
+			s.note(l, migrate.Omitted, err.Error())
 		}
 		s.noteConverted(l, "converted to an entry in nets or lists, or inlined in the conditions that use it")
 		return is, err

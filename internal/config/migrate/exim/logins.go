@@ -22,7 +22,7 @@ func (c *conversion) convertAuthenticators() {
 		}
 		if kind.Value == "dovecot" {
 			if o, ok := settings.Get(d.Options, "server_socket"); ok {
-				c.addLoginBackend(migrate.Row{}.With("dovecot", o.Value), "dovecot")
+				c.addLoginBackend(migrate.Mapping{}.With("dovecot", o.Value), "dovecot")
 				c.noteConverted(o, "logins[].dovecot")
 			}
 			continue
@@ -61,7 +61,7 @@ func (c *conversion) listenerLogins(hasTLS bool) (names []string) {
 		c.note(o, migrate.Stricter, "SMTP AUTH requires TLS, so users cannot authenticate on a listener that has no certificate")
 		return nil
 	case set && !strings.Contains(o.Value, "*") || strings.Contains(o.Value, "!*") || strings.HasPrefix(o.Value, "!"):
-		c.note(o, migrate.Open, "SMTP AUTH is offered to clients on all networks, over TLS")
+		c.note(o, migrate.MorePermissive, "SMTP AUTH is offered to clients on all networks, over TLS")
 	}
 	for _, l := range c.result.Logins {
 		names = append(names, l.Get("name").(string))
@@ -70,13 +70,13 @@ func (c *conversion) listenerLogins(hasTLS bool) (names []string) {
 }
 
 // addLoginBackend adds an authentication backend, unless an identical one exists.
-func (c *conversion) addLoginBackend(row migrate.Row, name string) {
-	for _, there := range c.result.Logins {
-		if there[1].Name == row[0].Name && there[1].Value == row[0].Value {
+func (c *conversion) addLoginBackend(row migrate.Mapping, name string) {
+	for _, existing := range c.result.Logins {
+		if existing[1].Name == row[0].Name && existing[1].Value == row[0].Value {
 			return
 		}
 	}
-	c.result.Logins = append(c.result.Logins, append(migrate.Row{}.With("name", c.result.Name(name)), row...))
+	c.result.Logins = append(c.result.Logins, append(migrate.Mapping{}.With("name", c.result.Name(name)), row...))
 }
 
 // saslauthd matches a server_condition that only queries saslauthd.
@@ -84,9 +84,9 @@ var saslauthd = regexp.MustCompile(`^\$\{if\s+saslauthd\s*\{(\s*\{[^{}]*\}){2,4}
 
 // convertServerCondition converts a server_condition to the settings and name of an authentication backend, or
 // returns nil. user and password name the Exim variables that hold the credentials.
-func (c *conversion) convertServerCondition(value, user, password string) (migrate.Row, string) {
+func (c *conversion) convertServerCondition(value, user, password string) (migrate.Mapping, string) {
 	if saslauthd.MatchString(value) {
-		return migrate.Row{}.With("saslauthd", "/run/saslauthd/mux"), "saslauthd"
+		return migrate.Mapping{}.With("saslauthd", "/run/saslauthd/mux"), "saslauthd"
 	}
 	t, err := expansion.Parse(value)
 	if err != nil || len(t) != 1 {
@@ -100,8 +100,8 @@ func (c *conversion) convertServerCondition(value, user, password string) (migra
 		if inner := n.Arguments[2]; len(inner) == 1 && inner[0].Kind == expansion.Choice {
 			bare := n
 			bare.Arguments = n.Arguments[:2]
-			if answer, err := s.compileLookup(bare); err == nil {
-				s.value = answer
+			if result, err := s.compileLookup(bare); err == nil {
+				s.value = result
 				n = inner[0]
 			}
 		}
@@ -114,7 +114,7 @@ func (c *conversion) convertServerCondition(value, user, password string) (migra
 
 // convertPasswordCheck converts a condition that compares the password with a stored one to the settings and
 // name of an authentication backend, or returns nil.
-func (s scope) convertPasswordCheck(c *expansion.Condition) (migrate.Row, string) {
+func (s scope) convertPasswordCheck(c *expansion.Condition) (migrate.Mapping, string) {
 	if c.Not {
 		return nil, ""
 	}
@@ -146,7 +146,7 @@ func (s scope) convertPasswordCheck(c *expansion.Condition) (migrate.Row, string
 		if _, known := other.Constant(); known {
 			return nil, ""
 		}
-		row := migrate.Row{}.With("password", other.Text)
+		row := migrate.Mapping{}.With("password", other.Text)
 		if plain {
 			row = row.With("plain", true)
 		}
@@ -162,7 +162,7 @@ func isNotEmpty(c *expansion.Condition) bool {
 
 // convertCredentialList converts an inlist condition on an environment variable of the form "name:password
 // name:password" to an authentication backend, or returns nil.
-func (s scope) convertCredentialList(c *expansion.Condition) (migrate.Row, string) {
+func (s scope) convertCredentialList(c *expansion.Condition) (migrate.Mapping, string) {
 	pair, err := s.compile(c.Arguments[0])
 	separator, rest := cutSeparator(c.Arguments[1])
 	list, err2 := s.compile(rest)
@@ -173,6 +173,6 @@ func (s scope) convertCredentialList(c *expansion.Condition) (migrate.Row, strin
 	if !envVariable.MatchString(list.Text) || separator != ' ' {
 		return nil, ""
 	}
-	table := s.result.Lookup(strings.TrimPrefix(list.Text, "env."), migrate.Row{}.With("pairs", list.Template()))
-	return migrate.Row{}.With("password", table.Call("get", migrate.Member("login")).Text).With("plain", true), "staff"
+	table := s.result.Lookup(strings.TrimPrefix(list.Text, "env."), migrate.Mapping{}.With("pairs", list.Template()))
+	return migrate.Mapping{}.With("password", table.Call("get", migrate.Member("login")).Text).With("plain", true), "staff"
 }

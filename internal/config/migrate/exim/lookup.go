@@ -15,41 +15,41 @@ var fileLookupType = regexp.MustCompile(`^((partial[0-2]?-)?(lsearch|dbm|dbmnz|c
 
 // addFileLookup adds a lookup for the file at path with the Exim lookup type how. method is "get" for exact
 // keys, or "find" if partial keys are tried too.
-func (c *conversion) addFileLookup(how, path string, key migrate.Expression) (table migrate.Expression, method string, err error) {
-	if how = strings.TrimSuffix(how, ",cache=no"); !fileLookupType.MatchString(how) {
-		return table, "", fmt.Errorf("the lookup type %s cannot be converted; add the table to the lookups section by hand", how)
+func (c *conversion) addFileLookup(lookupType, path string, key migrate.Expression) (table migrate.Expression, method string, err error) {
+	if lookupType = strings.TrimSuffix(lookupType, ",cache=no"); !fileLookupType.MatchString(lookupType) {
+		return table, "", fmt.Errorf("the lookup type %s cannot be converted; add the table to the lookups section by hand", lookupType)
 	}
 	path = strings.TrimSuffix(path, ".db")
 	if !filepath.IsAbs(path) {
 		return table, "", fmt.Errorf("the lookup file %q is not an absolute path", path)
 	}
-	row := migrate.Row{}.With("file", path)
+	row := migrate.Mapping{}.With("file", path)
 	forms, isAddress := []string{"domain"}, typedValue(key).Text != key.Text || strings.Contains(key.Text, `"@`)
 	if isAddress {
 		forms = []string{"address"}
 	}
-	wild, partial := strings.HasSuffix(how, "wildlsearch"), strings.HasPrefix(how, "partial")
-	if isAddress && (wild || strings.HasSuffix(how, "*@")) {
+	wildcard, partial := strings.HasSuffix(lookupType, "wildlsearch"), strings.HasPrefix(lookupType, "partial")
+	if isAddress && (wildcard || strings.HasSuffix(lookupType, "*@")) {
 		forms = append(forms, "@domain")
 	}
 	if partial && !isAddress {
 		forms = append(forms, ".domain")
 	}
-	if wild || partial {
+	if wildcard || partial {
 		forms = append(forms, ".parents")
 	}
-	if wild || strings.Contains(how, "*") || strings.HasPrefix(how, "partial0") {
+	if wildcard || strings.Contains(lookupType, "*") || strings.HasPrefix(lookupType, "partial0") {
 		forms = append(forms, "*")
 	}
 	switch method = "find"; {
-	case how == "iplsearch":
+	case lookupType == "iplsearch":
 		row = row.With("form", "nets")
 	case len(forms) > 1:
 		row = row.With("find", forms)
 	default:
 		method = "get"
 	}
-	if err := c.checkKeys(how, path); err != nil {
+	if err := c.checkKeys(lookupType, path); err != nil {
 		return table, "", err
 	}
 	name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
@@ -58,23 +58,23 @@ func (c *conversion) addFileLookup(how, path string, key migrate.Expression) (ta
 
 // compileLookup converts ${lookup{key}type{file}{yes}{no}} and the query-style lookups.
 func (s scope) compileLookup(n expansion.Node) (migrate.Expression, error) {
-	if isQuery(n.How) {
+	if isQuery(n.LookupType) {
 		return s.compileQueryLookup(n)
 	}
-	if len(n.Arguments) < 2 || strings.HasPrefix(n.How, "dnsdb") {
-		return migrate.Expression{}, fmt.Errorf("${lookup %s{…}} cannot be converted", n.How)
+	if len(n.Arguments) < 2 || strings.HasPrefix(n.LookupType, "dnsdb") {
+		return migrate.Expression{}, fmt.Errorf("${lookup %s{…}} cannot be converted", n.LookupType)
 	}
 	path, ok := constant(n.Arguments[1])
 	if !ok {
 		return s.compilePerDomainLookup(n)
 	}
-	if strings.HasPrefix(n.How, "dsearch") {
+	if strings.HasPrefix(n.LookupType, "dsearch") {
 		key, err := s.compile(n.Arguments[0])
 		if err != nil {
 			return key, err
 		}
 		found := key
-		if strings.Contains(n.How, "ret=full") {
+		if strings.Contains(n.LookupType, "ret=full") {
 			found = migrate.Join(migrate.Text(strings.TrimSpace(path)+"/"), key)
 		}
 		return s.compileLookupBranches(n, 2, found, s.inDirectory(path, key))
@@ -83,12 +83,12 @@ func (s scope) compileLookup(n expansion.Node) (migrate.Expression, error) {
 	if err != nil {
 		return key, err
 	}
-	table, method, err := s.addFileLookup(n.How, strings.TrimSpace(path), key)
+	table, method, err := s.addFileLookup(n.LookupType, strings.TrimSpace(path), key)
 	if err != nil {
 		return table, err
 	}
 	if key.Text == firstHost {
-		key = migrate.Member(nextHosts)
+		key = migrate.Member(nextHopHosts)
 	}
 	if method == "find" {
 		key = typedValue(key)
@@ -102,7 +102,7 @@ func (s scope) inDirectory(path string, name migrate.Expression) migrate.Express
 	if path = strings.TrimSpace(path); !migrate.FileMayExist(path) {
 		return s.fileExists(path)
 	}
-	return hasExactKey(s.result.Lookup(filepath.Base(path), migrate.Row{}.With("folder", path)), name)
+	return hasExactKey(s.result.Lookup(filepath.Base(path), migrate.Mapping{}.With("folder", path)), name)
 }
 
 // compilePerDomainLookup converts a lookup in a file that is named after the recipient's domain, such as
@@ -117,21 +117,21 @@ func (s scope) compilePerDomainLookup(n expansion.Node) (migrate.Expression, err
 		return key, err
 	}
 	template := strings.ReplaceAll(path.Template(), "${rcpt.domain}", "${domain}")
-	if strings.Count(template, "${") != 1 || !strings.Contains(template, "${domain}") || !strings.HasPrefix(template, "/") || !strings.HasPrefix(n.How, "lsearch") || key.Text != "rcpt.local" && key.Text != "rcpt.address" {
+	if strings.Count(template, "${") != 1 || !strings.Contains(template, "${domain}") || !strings.HasPrefix(template, "/") || !strings.HasPrefix(n.LookupType, "lsearch") || key.Text != "rcpt.local" && key.Text != "rcpt.address" {
 		return migrate.Expression{}, fmt.Errorf("${lookup…} cannot be converted because its file name is not constant")
 	}
-	table := s.result.Lookup(filepath.Base(filepath.Dir(template)), migrate.Row{}.With("file", template))
-	if strings.Contains(n.How, "*") {
+	table := s.result.Lookup(filepath.Base(filepath.Dir(template)), migrate.Mapping{}.With("file", template))
+	if strings.Contains(n.LookupType, "*") {
 		return s.compileLookupBranches(n, 2, table.Call("find", migrate.Member("rcpt")), migrate.Relation(migrate.Member("rcpt"), "in", table))
 	}
 	address := migrate.Member("rcpt.address")
 	return s.compileLookupBranches(n, 2, table.Call("get", address), hasExactKey(table, address))
 }
 
-// nextHosts is the policy variable that lists the next hops, and firstHost is the first of them.
+// nextHopHosts is the policy variable that lists the next hops, and firstHost is the first of them.
 const (
-	nextHosts = "site.hosts"
-	firstHost = "site.hosts[0]"
+	nextHopHosts = "site.hosts"
+	firstHost    = "site.hosts[0]"
 )
 
 // hasExactKey returns a condition that table contains key, even with an empty value. The "in" operator would
@@ -157,7 +157,7 @@ func typedValue(key migrate.Expression) migrate.Expression {
 func (s scope) recognizeMXCheck(t expansion.Text) (migrate.Expression, bool) {
 	domain := ""
 	for _, n := range t {
-		if n.Kind != expansion.Item || n.Name != "lookup" || !strings.HasPrefix(n.How, "dnsdb") || len(n.Arguments) != 1 {
+		if n.Kind != expansion.Item || n.Name != "lookup" || !strings.HasPrefix(n.LookupType, "dnsdb") || len(n.Arguments) != 1 {
 			return migrate.Expression{}, false
 		}
 		query := n.Arguments[0]
@@ -186,21 +186,21 @@ var (
 
 // recognizeFileMatch recognizes a match against ${readfile…} that finds the line for a key, an idiom for keys
 // that lsearch cannot handle. It returns the equivalent lookup, and any pattern that the result must match.
-func (s scope) recognizeFileMatch(subject, pattern expansion.Text) (answer migrate.Expression, rest string, ok bool) {
+func (s scope) recognizeFileMatch(subject, pattern expansion.Text) (result migrate.Expression, rest string, ok bool) {
 	if len(subject) != 1 || subject[0].Name != "readfile" || len(pattern) < 3 {
-		return answer, "", false
+		return result, "", false
 	}
 	path, known := constant(subject[0].Arguments[0])
 	begins := lineBegins.FindStringSubmatch(pattern[0].Text)
 	ends := lineEnds.FindStringSubmatch(pattern[len(pattern)-1].Text)
 	if !known || begins == nil || ends == nil {
-		return answer, "", false
+		return result, "", false
 	}
 	key, err := s.compile(pattern[1 : len(pattern)-1])
 	if err != nil {
-		return answer, "", false
+		return result, "", false
 	}
-	row := migrate.Row{}.With("file", path)
+	row := migrate.Mapping{}.With("file", path)
 	name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 	if begins[1] != "" {
 		row = row.With("tag", begins[1])

@@ -71,7 +71,7 @@ func testsTLS(c *expansion.Condition) bool {
 // carets in its literals.
 func removeCaretEscaping(n expansion.Node) expansion.Node {
 	if n.Name == "sg" && len(n.Arguments) == 3 && len(n.Arguments[0]) == 1 {
-		if with, known := constant(n.Arguments[2]); known && with == "^^" {
+		if separator, known := constant(n.Arguments[2]); known && separator == "^^" {
 			return removeCaretEscaping(n.Arguments[0][0])
 		}
 	}
@@ -87,7 +87,7 @@ func removeCaretEscaping(n expansion.Node) expansion.Node {
 
 // convertRelayAuth returns the transports[].smtp.auth settings for a transport, or nil if it does not
 // authenticate.
-func (c *conversion) convertRelayAuth(d settings.Driver) migrate.Row {
+func (c *conversion) convertRelayAuth(d settings.Driver) migrate.Mapping {
 	var options []settings.Option
 	for _, name := range []string{"hosts_require_auth", "hosts_try_auth"} {
 		if o, ok := settings.Get(d.Options, name); ok && o.Value != "" {
@@ -98,13 +98,13 @@ func (c *conversion) convertRelayAuth(d settings.Driver) migrate.Row {
 		return nil
 	}
 	login, user, secured, err := c.clientCredentials()
-	when := migrate.Never()
+	cond := migrate.Never()
 	for _, o := range options {
 		is := migrate.Never()
 		if err == nil {
 			is, err = c.allHostsInList(o.Value, user)
 		}
-		when = migrate.Or(when, is)
+		cond = migrate.Or(cond, is)
 	}
 	for _, o := range options {
 		if err != nil {
@@ -112,31 +112,31 @@ func (c *conversion) convertRelayAuth(d settings.Driver) migrate.Row {
 		}
 		c.noteConverted(o, "transports[].smtp.auth")
 	}
-	if err != nil || when.IsNever() {
+	if err != nil || cond.IsNever() {
 		return nil
 	}
 	required, _ := settings.Get(d.Options, "hosts_require_tls")
 	verified, _ := settings.Get(d.Options, "tls_verify_hosts")
-	over := "clear"
+	minSecurity := "clear"
 	switch {
 	case !secured && required.Value == "":
 	case c.verifiesAnyHost(verified):
-		over = ""
+		minSecurity = ""
 	default:
-		over = "tls"
+		minSecurity = "tls"
 	}
 	// Without hosts_require_auth, Exim sends mail unauthenticated if it cannot authenticate.
 	optional := options[0].Name == "hosts_try_auth"
-	if _, known := user.Constant(); !optional && !known && !strings.Contains(user.Text, nextHosts) && login.Get("password") != nil {
+	if _, known := user.Constant(); !optional && !known && !strings.Contains(user.Text, nextHopHosts) && login.Get("password") != nil {
 		// If the tables have no credentials, use a user without a password, which defers the mail.
-		nobody := migrate.Relation(user, "==", migrate.Text(""))
-		login = append(migrate.Row{}.With("user", migrate.Choice(nobody, migrate.Text("unknown"), user).Template()), login[1:]...)
+		noUser := migrate.Relation(user, "==", migrate.Text(""))
+		login = append(migrate.Mapping{}.With("user", migrate.Choice(noUser, migrate.Text("unknown"), user).Template()), login[1:]...)
 	}
 	if optional {
-		c.note(options[0], migrate.Partly, "converted to transports[].smtp.auth; "+withoutLogin[over]+"; mail is deferred if the credentials are rejected")
+		c.note(options[0], migrate.Partial, "converted to transports[].smtp.auth; "+withoutLogin[minSecurity]+"; mail is deferred if the credentials are rejected")
 	}
-	auth := append(migrate.Row{}.Condition(when), login...).With("over", over).With("optional", optional).With("per_host", true)
-	if !strings.Contains(when.Text+user.Text, "site.hosts") {
+	auth := append(migrate.Mapping{}.Condition(cond), login...).With("over", minSecurity).With("optional", optional).With("per_host", true)
+	if !strings.Contains(cond.Text+user.Text, "site.hosts") {
 		return auth.ForRouterHosts(nil)
 	}
 	return auth
@@ -157,7 +157,7 @@ func (c *conversion) verifiesAnyHost(o settings.Option) bool {
 
 // clientCredentials returns the credentials from the first convertible client_send option. secured is set if
 // they are sent only over TLS.
-func (c *conversion) clientCredentials() (login migrate.Row, user migrate.Expression, secured bool, err error) {
+func (c *conversion) clientCredentials() (login migrate.Mapping, user migrate.Expression, secured bool, err error) {
 	err = errors.New("no authenticator has a client_send option, so there are no credentials to convert")
 	for _, d := range c.file.Drivers["authenticators"] {
 		o, ok := settings.Get(d.Options, "client_send")
@@ -169,19 +169,19 @@ func (c *conversion) clientCredentials() (login migrate.Row, user migrate.Expres
 			continue
 		}
 		var fields []expansion.Text
-		here := scope{conversion: c, names: map[string]migrate.Expression{"host": migrate.Member(firstHost)}}
+		hostScope := scope{conversion: c, names: map[string]migrate.Expression{"host": migrate.Member(firstHost)}}
 		if fields, err = parseClientSend(o.Value); err != nil {
 			continue
 		}
 		var secret migrate.Expression
-		if user, err = here.compile(fields[0]); err != nil {
+		if user, err = hostScope.compile(fields[0]); err != nil {
 			continue
 		}
 		if password := fields[1]; len(password) == 1 && password[0].Name == "readfile" {
 			file, _ := constant(password[0].Arguments[0])
-			login = migrate.Row{}.With("user", user.Template()).With("password_file", file)
-		} else if secret, err = here.compile(password); err == nil {
-			login = migrate.Row{}.With("user", user.Template()).With("password", secret.Template())
+			login = migrate.Mapping{}.With("user", user.Template()).With("password_file", file)
+		} else if secret, err = hostScope.compile(password); err == nil {
+			login = migrate.Mapping{}.With("user", user.Template()).With("password", secret.Template())
 		} else {
 			continue
 		}
@@ -206,7 +206,7 @@ func (c *conversion) allHostsInList(value string, user migrate.Expression) (migr
 	}
 	names, known := c.hostNames(value, 0)
 	switch {
-	case !known && strings.Contains(user.Text, nextHosts): // a table determines which hosts have credentials
+	case !known && strings.Contains(user.Text, nextHopHosts): // a table determines which hosts have credentials
 		return migrate.Always(), nil
 	case !known:
 		return migrate.Never(), errors.New("the host list cannot be converted because it contains items other than host names")
@@ -217,17 +217,17 @@ func (c *conversion) allHostsInList(value string, user migrate.Expression) (migr
 	}
 	for _, name := range slices.Backward(names) {
 		name, not := strings.CutPrefix(name, "!")
-		fits := migrate.Relation(h, "==", migrate.Text(name))
-		if end, wild := strings.CutPrefix(name, "*"); wild {
-			fits = h.Call("endsWith", migrate.Text(end))
+		matches := migrate.Relation(h, "==", migrate.Text(name))
+		if end, wildcard := strings.CutPrefix(name, "*"); wildcard {
+			matches = h.Call("endsWith", migrate.Text(end))
 		}
 		if not {
-			is = migrate.And(migrate.Not(fits), is)
+			is = migrate.And(migrate.Not(matches), is)
 		} else {
-			is = migrate.Or(fits, is)
+			is = migrate.Or(matches, is)
 		}
 	}
-	return migrate.Member(nextHosts).Call("all", h, is), nil
+	return migrate.Member(nextHopHosts).Call("all", h, is), nil
 }
 
 // isEveryHost reports whether a host list of an smtp transport matches whichever host it connects to.
@@ -277,13 +277,13 @@ func (c *conversion) optionMatchesHosts(d settings.Driver, option string, hosts 
 		return len(names) == 1
 	}
 	if !known || len(hosts) == 0 {
-		c.note(o, migrate.Open, "this option is not applied to hosts that come from DNS or a table; add a separate router with a tls setting for that mail")
+		c.note(o, migrate.MorePermissive, "this option is not applied to hosts that come from DNS or a table; add a separate router with a tls setting for that mail")
 		return false
 	}
 	c.noteConverted(o, "routers[].tls")
 	return slices.ContainsFunc(hosts, func(host string) bool {
 		for _, name := range names {
-			if fits, _ := path.Match(strings.TrimPrefix(name, "!"), host); fits {
+			if matches, _ := path.Match(strings.TrimPrefix(name, "!"), host); matches {
 				return name[0] != '!'
 			}
 		}
@@ -292,7 +292,7 @@ func (c *conversion) optionMatchesHosts(d settings.Driver, option string, hosts 
 }
 
 // withTLSMode returns the router row with the TLS mode that transport d requires for its hosts.
-func (c *conversion) withTLSMode(row migrate.Row, d settings.Driver) migrate.Row {
+func (c *conversion) withTLSMode(row migrate.Mapping, d settings.Driver) migrate.Mapping {
 	var hosts []string
 	all, _ := row.Get("hosts").([]string)
 	for _, host := range all {
@@ -314,7 +314,7 @@ func (c *conversion) withTLSMode(row migrate.Row, d settings.Driver) migrate.Row
 		return row.With("tls", "off")
 	case verified:
 		o, _ := settings.Get(d.Options, "tls_verify_hosts")
-		c.note(o, migrate.Partly, "if a host's certificate is invalid, mail is still sent over TLS, whereas Exim falls back to plaintext")
+		c.note(o, migrate.Partial, "if a host's certificate is invalid, mail is still sent over TLS, whereas Exim falls back to plaintext")
 	}
 	return row
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // withTransportPort returns the router row with the transport's port added to each host that has none.
-func (c *conversion) withTransportPort(row migrate.Row, transport string) migrate.Row {
+func (c *conversion) withTransportPort(row migrate.Mapping, transport string) migrate.Mapping {
 	i := slices.IndexFunc(c.file.Drivers["transports"], func(d settings.Driver) bool { return d.Name == transport })
 	if i < 0 {
 		return slices.Clip(row)
@@ -36,7 +36,7 @@ func (c *conversion) withTransportPort(row migrate.Row, transport string) migrat
 			return row
 		}
 	}
-	c.note(o, migrate.Elsewhere, "port 25 is used instead; add the port to the hosts of the router "+row.Get("name").(string))
+	c.note(o, migrate.Rerouted, "port 25 is used instead; add the port to the hosts of the router "+row.Get("name").(string))
 	return row
 }
 
@@ -66,7 +66,7 @@ func withPort(hosts []string, port string) []string {
 
 // attachTransport returns the router row, converted from d, completed with the settings for delivery through
 // the named transport.
-func (c *conversion) attachTransport(d settings.Driver, row migrate.Row, transport string) ([]migrate.Row, error) {
+func (c *conversion) attachTransport(d settings.Driver, row migrate.Mapping, transport string) ([]migrate.Mapping, error) {
 	i := slices.IndexFunc(c.file.Drivers["transports"], func(t settings.Driver) bool { return t.Name == transport })
 	if i < 0 || !c.hasTransport(transport) {
 		return nil, fmt.Errorf("the router's transport %s cannot be converted", transport)
@@ -75,7 +75,7 @@ func (c *conversion) attachTransport(d settings.Driver, row migrate.Row, transpo
 	kind, _ := settings.Get(d.Options, "driver")
 	own, hasHosts := settings.Get(t.Options, "hosts")
 	override, _ := settings.Get(t.Options, "hosts_override")
-	switch speaks, _ := settings.Get(t.Options, "driver"); {
+	switch driver, _ := settings.Get(t.Options, "driver"); {
 	case hasHosts && (kind.Value == "accept" || isTrue(override.Value)):
 		hops, err := c.convertHostList(own.Value)
 		if err != nil {
@@ -84,15 +84,15 @@ func (c *conversion) attachTransport(d settings.Driver, row migrate.Row, transpo
 		row = without(without(row, "mx"), "hosts").With("hosts", hops)
 		c.noteConverted(own, "routers[].hosts")
 		c.noteConverted(override, "routers[].hosts")
-	case hasHosts && speaks.Value == "smtp":
+	case hasHosts && driver.Value == "smtp":
 		c.noteConverted(own, migrate.NotNeeded+"the router's hosts take precedence")
-	case speaks.Value != "smtp":
-		return []migrate.Row{without(without(slices.Clip(row), "mx"), "hosts").With("accept", transport)}, nil
+	case driver.Value != "smtp":
+		return []migrate.Mapping{without(without(slices.Clip(row), "mx"), "hosts").With("accept", transport)}, nil
 	case kind.Value == "accept":
 		return nil, fmt.Errorf("the router's transport %s has no hosts", transport)
 	}
 	if transport != "smtp" {
 		row = slices.Clip(row).With("transport", transport)
 	}
-	return []migrate.Row{c.withTLSMode(slices.Clip(append(c.withTransportPort(row, transport), c.transportHeaderSettings(transport)...)), t)}, nil
+	return []migrate.Mapping{c.withTLSMode(slices.Clip(append(c.withTransportPort(row, transport), c.transportHeaderSettings(transport)...)), t)}, nil
 }

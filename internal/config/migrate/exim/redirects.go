@@ -11,8 +11,8 @@ import (
 )
 
 // convertRedirect returns the redirect settings for a redirect router.
-func (c *conversion) convertRedirect(d settings.Driver) (migrate.Row, error) {
-	r := migrate.Row{}
+func (c *conversion) convertRedirect(d settings.Driver) (migrate.Mapping, error) {
+	r := migrate.Mapping{}
 	if o, ok := settings.Get(d.Options, "file"); ok {
 		return nil, fmt.Errorf("a per-recipient file (file = %s) cannot be converted", o.Value)
 	}
@@ -58,7 +58,7 @@ func (c *conversion) convertRedirect(d settings.Driver) (migrate.Row, error) {
 		c.reportAliasItem(o, ":fail:", migrate.Stricter, "without allow_fail, Exim defers the mail for :fail:, but now it is rejected")
 	}
 	if files, _ := settings.Get(d.Options, "file_transport"); files.Value == "" {
-		c.reportAliasItem(o, "/dev/null", migrate.Elsewhere, "without file_transport, Exim does not deliver to /dev/null and reports an error, but now the mail is discarded")
+		c.reportAliasItem(o, "/dev/null", migrate.Rerouted, "without file_transport, Exim does not deliver to /dev/null and reports an error, but now the mail is discarded")
 	}
 	for _, name := range []string{"allow_fail", "allow_defer", "check_ancestor", "directory_transport"} {
 		o, _ := settings.Get(d.Options, name)
@@ -68,11 +68,11 @@ func (c *conversion) convertRedirect(d settings.Driver) (migrate.Row, error) {
 }
 
 // reportAliasItem reports each use of item in a redirect router's data option and in the files that it names.
-// fate applies to a use in the option itself.
-func (c *conversion) reportAliasItem(data settings.Option, item string, fate migrate.Fate, why string) {
-	c.checkValues(data.Value, func(value string) bool { return strings.Contains(value, item) }, why)
+// outcome applies to a use in the option itself.
+func (c *conversion) reportAliasItem(data settings.Option, item string, outcome migrate.Outcome, reason string) {
+	c.checkValues(data.Value, func(value string) bool { return strings.Contains(value, item) }, reason)
 	if strings.Contains(data.Value, item) {
-		c.note(data, fate, why)
+		c.note(data, outcome, reason)
 	}
 }
 
@@ -107,7 +107,7 @@ func (c *conversion) withConstantNames(s scope) scope {
 
 // aliasFile returns FILE if t is exactly ${lookup{$local_part}lsearch{FILE}}.
 func aliasFile(t expansion.Text) (string, bool) {
-	if len(t) != 1 || t[0].Name != "lookup" || t[0].How != "lsearch" || len(t[0].Arguments) != 2 {
+	if len(t) != 1 || t[0].Name != "lookup" || t[0].LookupType != "lsearch" || len(t[0].Arguments) != 2 {
 		return "", false
 	}
 	path, ok := constant(t[0].Arguments[1])

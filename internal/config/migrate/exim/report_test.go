@@ -79,7 +79,7 @@ func TestDifferencesAreReported(t *testing.T) {
 		}
 		r := convertFiles(t, "", map[string]string{"exim.conf": c.text, "table": c.table})
 		if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool {
-			return filepath.Base(l.File) == file && l.Line == strings.Count(text, "\n")+1 && l.Fate != migrate.Taken && strings.Contains(text, l.What)
+			return filepath.Base(l.File) == file && l.Line == strings.Count(text, "\n")+1 && l.Outcome != migrate.Converted && strings.Contains(text, l.Option)
 		}) {
 			t.Errorf("the last line of %q is not reported: %v", text, r.Report)
 		}
@@ -152,7 +152,7 @@ func TestEnvironmentVariables(t *testing.T) {
 			t.Errorf("%q gives\n%s\nwant %s", text, got, want)
 		}
 		if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool {
-			return l.Fate != migrate.Taken && strings.Contains(l.Why, "variable IMPORT_")
+			return l.Outcome != migrate.Converted && strings.Contains(l.Reason, "variable IMPORT_")
 		}) {
 			t.Errorf("the variable in %q is not reported: %v", text, r.Report)
 		}
@@ -175,7 +175,7 @@ func TestRoutesToSmarthosts(t *testing.T) {
 	const text = "begin transports\nt:\n driver = smtp\n port = 25\n hosts_require_tls = $host_address\nbegin routers\nr:\n transport = t\n driver = manualroute\n route_list = "
 	for route, want := range map[string]string{"* a.example": "tls: require", "a.example": ":defer: 451"} {
 		r := convertFiles(t, "", map[string]string{"exim.conf": text + route})
-		if got := r.Print("", ""); !strings.Contains(got, want) || r.Report.Count(migrate.Elsewhere)+r.Report.Count(migrate.Open) > 0 {
+		if got := r.Print("", ""); !strings.Contains(got, want) || r.Report.Count(migrate.Rerouted)+r.Report.Count(migrate.MorePermissive) > 0 {
 			t.Errorf("route_list = %s gives\n%s\n%v\nwant %s", route, got, r.Report, want)
 		}
 	}
@@ -202,7 +202,7 @@ func TestClientSendEscapes(t *testing.T) {
 		"admin^ann^password": "",
 	} {
 		r := convertFiles(t, "", map[string]string{"exim.conf": login + value})
-		auth, _ := r.Transports[0].Get("smtp").(migrate.Row).Get("auth").(migrate.Row)
+		auth, _ := r.Transports[0].Get("smtp").(migrate.Mapping).Get("auth").(migrate.Mapping)
 		if want == "" && (auth != nil || r.Report.Count(migrate.Stricter) == 0) || want != "" && (auth.Get("user") != "ann" || auth.Get("password") != want) {
 			t.Errorf("client_send = %s gives %v, want the password %q: %v", value, auth, want, r.Report)
 		}
@@ -215,11 +215,11 @@ func TestClientSendEscapes(t *testing.T) {
 // Submissions get qualify_domain, and the report says what the listeners accept although Exim does not.
 func TestListenerToleranceIsReported(t *testing.T) {
 	r := convertFiles(t, "", map[string]string{"exim.conf": "qualify_domain = corp.example\nacl_smtp_rcpt = r\nbegin acl\nr:\n accept hosts = 127.0.0.1\n control = submission\n"})
-	if got := r.Listeners[0].Get("submission").(migrate.Row).Get("domain"); got != "corp.example" {
+	if got := r.Listeners[0].Get("submission").(migrate.Mapping).Get("domain"); got != "corp.example" {
 		t.Errorf("submission.domain = %v, want corp.example", got)
 	}
 	for _, want := range []string{"without a domain get @corp.example", "omit HELO"} {
-		if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool { return l.Fate != migrate.Taken && strings.Contains(l.Why, want) }) {
+		if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool { return l.Outcome != migrate.Converted && strings.Contains(l.Reason, want) }) {
 			t.Errorf("no difference mentions %q in %v", want, r.Report)
 		}
 	}
@@ -229,7 +229,7 @@ func TestListenerToleranceIsReported(t *testing.T) {
 func TestNullAliasNeedsFileTransport(t *testing.T) {
 	for option, want := range map[string]int{"": 1, " file_transport = t\n": 0} {
 		r := convertFiles(t, "", map[string]string{"aliases": "both: ann,\n  /dev/null\n", "exim.conf": "begin routers\nr:\n driver = redirect\n data = ${lookup{$local_part}lsearch{@/aliases}}\n" + option})
-		if got := r.Report.Count(migrate.Elsewhere); got != want {
+		if got := r.Report.Count(migrate.Rerouted); got != want {
 			t.Errorf("%q: %d lines say that mail goes elsewhere, want %d: %v", option, got, want, r.Report)
 		}
 	}

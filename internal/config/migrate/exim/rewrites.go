@@ -25,7 +25,7 @@ func (c *conversion) convertRewrites() {
 	for _, l := range c.file.Rows["rewrite"] {
 		row, err := c.convertRewrite(l)
 		if err != nil {
-			c.note(settings.Option{Line: l}, migrate.Elsewhere, err.Error()+"; addresses are not rewritten")
+			c.note(settings.Option{Line: l}, migrate.Rerouted, err.Error()+"; addresses are not rewritten")
 			continue
 		}
 		c.noteConverted(settings.Option{Line: l}, "the rewrite "+fmt.Sprintf("%q replaces the address with %v", row.Get("name"), row.Get("to")))
@@ -34,7 +34,7 @@ func (c *conversion) convertRewrites() {
 }
 
 // convertRewrite converts one rewrite rule.
-func (c *conversion) convertRewrite(l settings.Line) (migrate.Row, error) {
+func (c *conversion) convertRewrite(l settings.Line) (migrate.Mapping, error) {
 	m := rewriteRule.FindStringSubmatch(l.Text)
 	if m == nil {
 		return nil, fmt.Errorf("a rewrite rule can be converted only if it has a pattern and a replacement, and does not use the Q flag")
@@ -44,7 +44,7 @@ func (c *conversion) convertRewrite(l settings.Line) (migrate.Row, error) {
 	if err != nil {
 		return nil, err
 	}
-	when, err := s.compileRewritePattern(pattern)
+	cond, err := s.compileRewritePattern(pattern)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (c *conversion) convertRewrite(l settings.Line) (migrate.Row, error) {
 	if err != nil {
 		return nil, err
 	}
-	row := migrate.Row{}.With("name", fmt.Sprintf("rewrite %d", l.No)).Condition(when)
+	row := migrate.Mapping{}.With("name", fmt.Sprintf("rewrite %d", l.No)).Condition(cond)
 	if m[2] != "*" { // {fail} in braces is a plain string, but was surely meant as a forced failure
 		row = row.With("to", strings.ReplaceAll(to.Text, `"fail"`, `""`))
 	}
@@ -92,13 +92,13 @@ func (s *scope) compileRewritePattern(pattern migrate.Expression) (migrate.Expre
 	}
 	var stars []migrate.Expression
 	for _, part := range [][2]string{{local, "address.local"}, {domain, "address.domain"}} {
-		if suffix, wild := strings.CutPrefix(part[0], "*"); wild && suffix != "" {
+		if suffix, wildcard := strings.CutPrefix(part[0], "*"); wildcard && suffix != "" {
 			stars = append(stars, migrate.Member(part[1]).Call("replaceMatches", migrate.Text("(?i)"+regexp.QuoteMeta(suffix)+"$"), migrate.Text("")))
-		} else if wild {
+		} else if wildcard {
 			stars = append(stars, migrate.Member(part[1]))
 		}
 	}
-	when, err := s.matchAddress("address", local+"@"+domain)
+	cond, err := s.matchAddress("address", local+"@"+domain)
 	s.groups = func(n int) migrate.Expression {
 		if n >= 1 && n <= len(stars) {
 			return stars[n-1]
@@ -108,7 +108,7 @@ func (s *scope) compileRewritePattern(pattern migrate.Expression) (migrate.Expre
 		}
 		return migrate.Member("address.address")
 	}
-	return when, err
+	return cond, err
 }
 
 // retryRule matches a retry rule: pattern, error and schedule. It accepts the error names that both programs have.
@@ -116,14 +116,14 @@ var retryRule = regexp.MustCompile(`^(\S+)\s+(\*|(?:mail|rcpt|data)_4[\dx]{2}|lo
 
 // convertRetries converts the retry section, whose schedules need only a change of punctuation.
 func (c *conversion) convertRetries() {
-	var rows []migrate.Row
+	var rows []migrate.Mapping
 	for _, l := range c.file.Rows["retry"] {
 		m := retryRule.FindStringSubmatch(l.Text)
 		if m == nil {
-			c.note(settings.Option{Line: l}, migrate.LeftOut, "this retry rule cannot be converted; the remaining retry rules apply")
+			c.note(settings.Option{Line: l}, migrate.Omitted, "this retry rule cannot be converted; the remaining retry rules apply")
 			continue
 		}
-		row := migrate.Row{}.With("name", fmt.Sprintf("retry %d", l.No))
+		row := migrate.Mapping{}.With("name", fmt.Sprintf("retry %d", l.No))
 		t, err := expansion.Parse(strings.TrimPrefix(m[1], "*@"))
 		if err == nil && strings.Contains(strings.TrimPrefix(m[1], "*@"), "@") {
 			err = errors.New("a retry rule for a specific address cannot be converted; the remaining retry rules apply")
@@ -135,7 +135,7 @@ func (c *conversion) convertRetries() {
 			}
 		}
 		if err != nil {
-			c.note(settings.Option{Line: l}, migrate.LeftOut, err.Error())
+			c.note(settings.Option{Line: l}, migrate.Omitted, err.Error())
 			continue
 		}
 		if m[2] != "*" {
@@ -157,7 +157,7 @@ func (c *conversion) convertTransportRewrites(d settings.Driver) {
 		for i, rule := range split(o.Value, ':') {
 			row, err := c.convertRewrite(settings.Line{Text: rule, No: o.No})
 			if err != nil {
-				c.note(o, migrate.Partly, err.Error()+"; these addresses are not rewritten")
+				c.note(o, migrate.Partial, err.Error()+"; these addresses are not rewritten")
 				continue
 			}
 			row[0].Value = fmt.Sprintf("%s header %d", d.Name, i+1)
@@ -174,7 +174,7 @@ func (c *conversion) convertTransportRewrites(d settings.Driver) {
 		"sender_address_local_part": migrate.Member("address.local"), "sender_address_domain": migrate.Member("address.domain"),
 	}}
 	if to, err := s.compileString(o.Value); ok && err == nil && !strings.Contains(to.Text, "rcpt.") {
-		row := migrate.Row{}.With("name", d.Name+" sender").With("to", to.Text).With("in", []string{"envelope_from"})
+		row := migrate.Mapping{}.With("name", d.Name+" sender").With("to", to.Text).With("in", []string{"envelope_from"})
 		c.result.Rewrites = append(c.result.Rewrites, row.With("transports", []string{d.Name}))
 		c.noteConverted(o, "converted to a sender rewrite for mail sent through the transport "+d.Name)
 	}

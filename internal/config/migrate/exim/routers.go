@@ -24,8 +24,8 @@ func (c *conversion) convertRouters() {
 			c.skippedDrivers[d.Line], c.caveats = true, nil
 			rows = c.placeholderRouter(d, err)
 		}
-		if slices.ContainsFunc(rows, func(r migrate.Row) bool { return strings.Contains(fmt.Sprint(r.Get("if")), "header[") }) {
-			c.note(settings.Option{Line: d.Line}, migrate.Open, "the router tests a header, which is not available at RCPT time; unknown recipients that it might match are accepted and bounced later")
+		if slices.ContainsFunc(rows, func(r migrate.Mapping) bool { return strings.Contains(fmt.Sprint(r.Get("if")), "header[") }) {
+			c.note(settings.Option{Line: d.Line}, migrate.MorePermissive, "the router tests a header, which is not available at RCPT time; unknown recipients that it might match are accepted and bounced later")
 		}
 		c.noteConverted(settings.Option{Line: d.Line}, "the router "+d.Name)
 		c.result.Routers = append(c.result.Routers, rows...)
@@ -34,53 +34,53 @@ func (c *conversion) convertRouters() {
 }
 
 // placeholderRouter reports a router that cannot be converted, and returns one that defers its mail, since
-// later routers would misroute it. It returns nil if the router reads a per-user file or LeaveOut is set.
-func (c *conversion) placeholderRouter(d settings.Driver, why error) []migrate.Row {
+// later routers would misroute it. It returns nil if the router reads a per-user file or OmitUnsupported is set.
+func (c *conversion) placeholderRouter(d settings.Driver, reason error) []migrate.Mapping {
 	at := settings.Option{Line: d.Line}
-	if _, own := settings.Get(d.Options, "file"); own || c.LeaveOut {
-		c.note(at, migrate.Elsewhere, why.Error()+"; the router is omitted, so its mail falls through to later routers")
+	if _, own := settings.Get(d.Options, "file"); own || c.OmitUnsupported {
+		c.note(at, migrate.Rerouted, reason.Error()+"; the router is omitted, so its mail falls through to later routers")
 		return nil
 	}
-	when := migrate.Always()
+	cond := migrate.Always()
 	for _, o := range d.Options {
-		if e, about, err := c.convertPrecondition(d, o); about && err == nil {
-			when = migrate.And(when, e)
+		if e, relevant, err := c.convertPrecondition(d, o); relevant && err == nil {
+			cond = migrate.And(cond, e)
 		}
 	}
-	c.note(at, migrate.Stricter, why.Error()+"; mail that this router might match is deferred (451) until you rewrite the router")
-	return []migrate.Row{c.withAffixes(d, migrate.Row{}.With("name", d.Name).Condition(when)).With("redirect", migrate.Row{}.With("data", migrate.Text(":defer: 451 4.3.5 "+d.Name+" has not been migrated yet").Text))}
+	c.note(at, migrate.Stricter, reason.Error()+"; mail that this router might match is deferred (451) until you rewrite the router")
+	return []migrate.Mapping{c.withAffixes(d, migrate.Mapping{}.With("name", d.Name).Condition(cond)).With("redirect", migrate.Mapping{}.With("data", migrate.Text(":defer: 451 4.3.5 "+d.Name+" has not been migrated yet").Text))}
 }
 
 // convertRouter converts one router. It returns several rows if the router has several route_list rules or
 // transports.
-func (c *conversion) convertRouter(d settings.Driver) ([]migrate.Row, error) {
+func (c *conversion) convertRouter(d settings.Driver) ([]migrate.Mapping, error) {
 	kind, _ := settings.Get(d.Options, "driver")
-	when, err := c.convertPreconditions(d)
+	cond, err := c.convertPreconditions(d)
 	if err != nil {
 		return nil, err
 	}
-	if when.IsNever() { // the router never matches
+	if cond.IsNever() { // the router never matches
 		c.skippedDrivers[d.Line] = true
 		return nil, nil
 	}
-	base := slices.Clip(c.withAffixes(d, migrate.Row{}.With("name", d.Name).Condition(when)))
+	base := slices.Clip(c.withAffixes(d, migrate.Mapping{}.With("name", d.Name).Condition(cond)))
 	unseen, _ := settings.Get(d.Options, "unseen")
-	var rows []migrate.Row
+	var rows []migrate.Mapping
 	switch kind.Value {
 	case "dnslookup":
-		rows = []migrate.Row{base.With("mx", migrate.Row{})}
+		rows = []migrate.Mapping{base.With("mx", migrate.Mapping{})}
 		if more, _ := settings.Get(d.Options, "more"); more.Value != "false" { // Exim offers an unknown domain to the next router
 			rows[0] = rows[0].With("host_find_failed", "decline")
 		}
 	case "ipliteral":
 		literal := migrate.Member("rcpt.domain").Call("startsWith", migrate.Text("["))
-		rows = []migrate.Row{migrate.Row{}.With("name", d.Name).Condition(migrate.And(literal, when)).With("mx", migrate.Row{})}
+		rows = []migrate.Mapping{migrate.Mapping{}.With("name", d.Name).Condition(migrate.And(literal, cond)).With("mx", migrate.Mapping{})}
 	case "manualroute":
-		if rows, err = c.convertManualRoute(d, base, when); err != nil {
+		if rows, err = c.convertManualRoute(d, base, cond); err != nil {
 			return nil, err
 		}
 	case "redirect":
-		if rows, ok := c.convertForwardRouter(d, when); ok {
+		if rows, ok := c.convertForwardRouter(d, cond); ok {
 			return rows, nil
 		}
 		r, err := c.convertRedirect(d)
@@ -89,11 +89,11 @@ func (c *conversion) convertRouter(d settings.Driver) ([]migrate.Row, error) {
 		}
 		if data, ok := r.Get("data").(string); ok && unseen.Value == "true" {
 			c.noteConverted(unseen, "routers[].copy")
-			return []migrate.Row{base.With("copy", data)}, nil
+			return []migrate.Mapping{base.With("copy", data)}, nil
 		}
-		rows = []migrate.Row{base.With("redirect", r)}
+		rows = []migrate.Mapping{base.With("redirect", r)}
 	case "accept":
-		rows = []migrate.Row{base}
+		rows = []migrate.Mapping{base}
 	default:
 		return nil, fmt.Errorf("the router driver %s cannot be converted", kind.Value)
 	}
@@ -107,7 +107,7 @@ func (c *conversion) convertRouter(d settings.Driver) ([]migrate.Row, error) {
 		c.noteConverted(unseen, "routers[].unseen")
 	}
 	c.noteConverted(kind, "determines the type of the router "+d.Name)
-	var all []migrate.Row
+	var all []migrate.Mapping
 	for _, row := range rows {
 		more, err := c.applyGenericOptions(d, row)
 		if err != nil {
@@ -120,17 +120,17 @@ func (c *conversion) convertRouter(d settings.Driver) ([]migrate.Row, error) {
 
 // unmatchedRouteList returns a router that fails the addresses which match no rule of a route_list, if d has
 // no_more and its rows do not cover them.
-func (c *conversion) unmatchedRouteList(d settings.Driver, base migrate.Row, rows []migrate.Row) []migrate.Row {
+func (c *conversion) unmatchedRouteList(d settings.Driver, base migrate.Mapping, rows []migrate.Mapping) []migrate.Mapping {
 	more, _ := settings.Get(d.Options, "more")
-	if _, has := settings.Get(d.Options, "route_list"); !has || more.Value != "false" || slices.ContainsFunc(rows, func(r migrate.Row) bool { return r.Get("if") == base.Get("if") }) {
+	if _, has := settings.Get(d.Options, "route_list"); !has || more.Value != "false" || slices.ContainsFunc(rows, func(r migrate.Mapping) bool { return r.Get("if") == base.Get("if") }) {
 		return nil
 	}
-	row := append(migrate.Row{}.With("name", d.Name+"_unmatched"), base[1:]...)
-	return []migrate.Row{row.With("redirect", migrate.Row{}.With("data", migrate.Text(":fail: 550 5.1.2 Unrouteable address").Text))}
+	row := append(migrate.Mapping{}.With("name", d.Name+"_unmatched"), base[1:]...)
+	return []migrate.Mapping{row.With("redirect", migrate.Mapping{}.With("data", migrate.Text(":fail: 550 5.1.2 Unrouteable address").Text))}
 }
 
 // withAffixes returns row with the local part prefixes and suffixes of router d.
-func (c *conversion) withAffixes(d settings.Driver, row migrate.Row) migrate.Row {
+func (c *conversion) withAffixes(d settings.Driver, row migrate.Mapping) migrate.Mapping {
 	for _, name := range affixOptions {
 		if o, ok := settings.Get(d.Options, name); ok {
 			var value any = o.Value == "true"
@@ -144,9 +144,9 @@ func (c *conversion) withAffixes(d settings.Driver, row migrate.Row) migrate.Row
 	return row
 }
 
-// convertPrecondition converts one router option to a condition. about is false if the option is not a
+// convertPrecondition converts one router option to a condition. relevant is false if the option is not a
 // precondition.
-func (c *conversion) convertPrecondition(d settings.Driver, o settings.Option) (e migrate.Expression, about bool, err error) {
+func (c *conversion) convertPrecondition(d settings.Driver, o settings.Option) (e migrate.Expression, relevant bool, err error) {
 	s := c.defaultScope()
 	t, err := expansion.Parse(o.Value)
 	if err != nil {
@@ -156,20 +156,20 @@ func (c *conversion) convertPrecondition(d settings.Driver, o settings.Option) (
 	case "condition":
 		e, err = s.compileBool(t)
 	case "domains", "local_parts", "senders":
-		e, err = s.matchList(listConditions[o.Name].of, migrate.Member(listConditions[o.Name].fact), t)
+		e, err = s.matchList(listConditions[o.Name].of, migrate.Member(listConditions[o.Name].variable), t)
 	case "require_files":
 		e, err = s.requiredFiles(t, slices.ContainsFunc(d.Options, func(o settings.Option) bool { return o.Name == "check_local_user" && o.Value == "true" }))
 	case "check_local_user":
 		if o.Value == "false" {
 			return migrate.Always(), true, nil
 		}
-		c.note(o, migrate.Partly, "converted to routers[].if; accounts are looked up in /etc/passwd on each node")
-		return hasExactKey(c.result.Lookup("accounts", migrate.Row{}.With("file", "/etc/passwd")), migrate.Member("rcpt.local")), true, nil
+		c.note(o, migrate.Partial, "converted to routers[].if; accounts are looked up in /etc/passwd on each node")
+		return hasExactKey(c.result.Lookup("accounts", migrate.Mapping{}.With("file", "/etc/passwd")), migrate.Member("rcpt.local")), true, nil
 	case "verify_only", "expn_only", "address_test_only":
 		if o.Value == "false" {
 			return migrate.Always(), true, nil
 		}
-		c.note(o, migrate.Partly, "the router is omitted because it does not deliver mail; the other routers verify recipients")
+		c.note(o, migrate.Partial, "the router is omitted because it does not deliver mail; the other routers verify recipients")
 		return migrate.Never(), true, nil
 	default:
 		return e, false, nil
@@ -179,24 +179,24 @@ func (c *conversion) convertPrecondition(d settings.Driver, o settings.Option) (
 
 // convertPreconditions returns the conjunction of a router's preconditions.
 func (c *conversion) convertPreconditions(d settings.Driver) (migrate.Expression, error) {
-	when := migrate.Always()
+	cond := migrate.Always()
 	for _, o := range d.Options {
-		e, about, err := c.convertPrecondition(d, o)
+		e, relevant, err := c.convertPrecondition(d, o)
 		switch {
-		case !about:
+		case !relevant:
 			continue
 		case err != nil:
 			return e, fmt.Errorf("%s: %w", o.Name, err)
 		}
 		c.noteConverted(o, "routers[].if")
-		when = migrate.And(when, e)
+		cond = migrate.And(cond, e)
 	}
-	return when, nil
+	return cond, nil
 }
 
 // applyGenericOptions adds the options that are common to all router drivers, and returns one row for each
 // transport that the router can select.
-func (c *conversion) applyGenericOptions(d settings.Driver, row migrate.Row) ([]migrate.Row, error) {
+func (c *conversion) applyGenericOptions(d settings.Driver, row migrate.Mapping) ([]migrate.Mapping, error) {
 	s := c.defaultScope()
 	if o, ok := settings.Get(d.Options, "more"); ok && o.Value == "false" {
 		row = row.With("more", false)
@@ -212,7 +212,7 @@ func (c *conversion) applyGenericOptions(d settings.Driver, row migrate.Row) ([]
 		}
 	}
 	if o, ok := settings.Get(d.Options, "self"); ok {
-		c.note(o, migrate.Partly, "mail is sent to other services on this machine, but never to the node's own listeners; see routers[].self")
+		c.note(o, migrate.Partial, "mail is sent to other services on this machine, but never to the node's own listeners; see routers[].self")
 	}
 	if o, ok := settings.Get(d.Options, "host_find_failed"); ok && slices.Contains([]string{"fail", "defer", "pass", "decline"}, o.Value) {
 		row = row.With("host_find_failed", o.Value)
@@ -223,7 +223,7 @@ func (c *conversion) applyGenericOptions(d settings.Driver, row migrate.Row) ([]
 	}
 	o, ok := settings.Get(d.Options, "transport")
 	if row.Get("redirect") != nil {
-		return []migrate.Row{row}, nil
+		return []migrate.Mapping{row}, nil
 	}
 	if !ok {
 		return nil, errors.New("a router without a transport option cannot be converted")
@@ -237,7 +237,7 @@ func (c *conversion) applyGenericOptions(d settings.Driver, row migrate.Row) ([]
 		return nil, fmt.Errorf("the transport %s cannot be converted because its name is not constant", o.Value)
 	}
 	c.noteConverted(o, "routers[].transport")
-	var rows []migrate.Row
+	var rows []migrate.Mapping
 	for i, name := range names {
 		is := migrate.TestString(e, func(text string) bool { return text == name }, func(migrate.Expression) migrate.Expression { return migrate.Never() })
 		if is.IsNever() || slices.Contains(names[:i], name) {
@@ -256,7 +256,7 @@ func (c *conversion) applyGenericOptions(d settings.Driver, row migrate.Row) ([]
 }
 
 // hasNoDestination reports whether a router lacks all the keys that say where its mail goes.
-func hasNoDestination(row migrate.Row) bool {
+func hasNoDestination(row migrate.Mapping) bool {
 	return !slices.ContainsFunc(row, func(k migrate.Key) bool {
 		return slices.Contains([]string{"hosts", "mx", "upstreams", "accept", "redirect", "copy"}, k.Name)
 	})
@@ -283,11 +283,11 @@ func (c *conversion) ignoredHosts(o settings.Option) []string {
 
 // narrowRouter returns row with the additional condition is. If i is not 0, the name gets the suffix i+1. A
 // condition that is always true leaves row unchanged.
-func narrowRouter(row migrate.Row, is migrate.Expression, i int) migrate.Row {
+func narrowRouter(row migrate.Mapping, is migrate.Expression, i int) migrate.Mapping {
 	if is.IsAlways() {
 		return row
 	}
-	one := migrate.Row{}
+	one := migrate.Mapping{}
 	for _, k := range row {
 		switch k.Name {
 		case "name":
@@ -310,7 +310,7 @@ func narrowRouter(row migrate.Row, is migrate.Expression, i int) migrate.Row {
 
 // convertManualRoute converts a manualroute router to one row for route_data, or one for each rule of
 // route_list.
-func (c *conversion) convertManualRoute(d settings.Driver, base migrate.Row, when migrate.Expression) ([]migrate.Row, error) {
+func (c *conversion) convertManualRoute(d settings.Driver, base migrate.Mapping, cond migrate.Expression) ([]migrate.Mapping, error) {
 	if o, ok := settings.Get(d.Options, "route_data"); ok {
 		e, err := c.defaultScope().compileString(o.Value)
 		if err != nil {
@@ -327,13 +327,13 @@ func (c *conversion) convertManualRoute(d settings.Driver, base migrate.Row, whe
 		}
 		c.checkValues(o.Value, func(value string) bool { return !plainRoute.MatchString(value) }, "only host names, IPv4 addresses and ports are converted in a table of routes; rewrite the entry")
 		c.noteConverted(o, "routers[].hosts")
-		return []migrate.Row{base.With("hosts", hops)}, nil
+		return []migrate.Mapping{base.With("hosts", hops)}, nil
 	}
 	o, ok := settings.Get(d.Options, "route_list")
 	if !ok {
 		return nil, fmt.Errorf("the router has neither route_list nor route_data")
 	}
-	var rows []migrate.Row
+	var rows []migrate.Mapping
 	separator := byte(';')
 	value := o.Value
 	if strings.HasPrefix(value, "<") && len(value) > 1 {
@@ -353,11 +353,11 @@ func (c *conversion) convertManualRoute(d settings.Driver, base migrate.Row, whe
 		if err != nil {
 			return nil, err
 		}
-		row := migrate.Row{}.With("name", d.Name)
+		row := migrate.Mapping{}.With("name", d.Name)
 		if i > 0 {
-			row = migrate.Row{}.With("name", fmt.Sprintf("%s%d", d.Name, i+1))
+			row = migrate.Mapping{}.With("name", fmt.Sprintf("%s%d", d.Name, i+1))
 		}
-		row = row.Condition(migrate.And(when, is))
+		row = row.Condition(migrate.And(cond, is))
 		for _, k := range base {
 			if k.Name != "name" && k.Name != "if" {
 				row = append(row, k)

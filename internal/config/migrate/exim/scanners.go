@@ -37,7 +37,7 @@ func (c *conversion) addScanner(option, name, kind, otherwise string) (string, e
 		}
 	}
 	c.noteConverted(o, "filters")
-	row := migrate.Row{}.With("name", name).With(kind, at)
+	row := migrate.Mapping{}.With("name", name).With(kind, at)
 	if c.scannerIsOptional(map[string]string{"av_scanner": "malware", "spamd_address": "spam"}[option]) {
 		row = row.With("on_error", "skip")
 	}
@@ -50,7 +50,7 @@ func (c *conversion) addScanner(option, name, kind, otherwise string) (string, e
 func (c *conversion) scannerIsOptional(condition string) bool {
 	for _, a := range c.file.ACLs {
 		for _, s := range a.Statements {
-			if o, ok := settings.Get(s.Said, condition); ok && s.Verb != "warn" && !strings.Contains(o.Value, "/defer_ok") {
+			if o, ok := settings.Get(s.Options, condition); ok && s.Verb != "warn" && !strings.Contains(o.Value, "/defer_ok") {
 				return false
 			}
 		}

@@ -134,13 +134,13 @@ func (s *Server) Query(ctx context.Context, probes []probe.Probe) ([]probe.Answe
 			indexes = indexes[r.simulate(ctx, probes, indexes, answers):]
 		}
 	}
-	alike := map[probe.Probe][]int{}
+	similar := map[probe.Probe][]int{}
 	for i, p := range probes {
 		if a := answers[i]; a.Unknown == "" && a.Reply == "" && a.Routes == nil {
-			alike[r.seenByRouters(p)] = append(alike[r.seenByRouters(p)], i)
+			similar[r.seenByRouters(p)] = append(similar[r.seenByRouters(p)], i)
 		}
 	}
-	for p, indexes := range alike {
+	for p, indexes := range similar {
 		r.route(ctx, p, probes, indexes, answers)
 	}
 	return answers, ctx.Err()
@@ -229,7 +229,7 @@ var replyLine = regexp.MustCompile(`(?m)^[245]\d\d [^\r\n]*`)
 
 // simulate puts the probes with the given indexes, which share a client, to one session, and stores the answers.
 // It returns how many it answered before Exim ended the session, which is at least one.
-func (r *run) simulate(ctx context.Context, probes []probe.Probe, indexes []int, answers []probe.Answer) (answered int) {
+func (r *run) simulate(ctx context.Context, probes []probe.Probe, indexes []int, answers []probe.Answer) (count int) {
 	client := probes[indexes[0]]
 	script := "EHLO " + client.Helo + "\r\n"
 	for _, i := range indexes {

@@ -38,8 +38,8 @@ func readEntries(path string) (entries []entry, err error) {
 }
 
 // noteEntry reports an entry of a lookup file. It omits the value, which may be a password.
-func (c *conversion) noteEntry(path string, e entry, fate migrate.Fate, why string) {
-	c.result.Note(migrate.Line{File: path, Line: e.line, What: e.key, Fate: fate, Why: why})
+func (c *conversion) noteEntry(path string, e entry, outcome migrate.Outcome, reason string) {
+	c.result.Note(migrate.Line{File: path, Line: e.line, Option: e.key, Outcome: outcome, Reason: reason})
 }
 
 var (
@@ -50,19 +50,19 @@ var (
 )
 
 // checkKeys reports the keys in a file that match differently than with the Exim lookup type how.
-func (c *conversion) checkKeys(how, path string) error {
+func (c *conversion) checkKeys(lookupType, path string) error {
 	entries, err := readEntries(path)
 	var suffixes []string
 	for _, e := range entries {
-		wild := strings.HasSuffix(how, "wildlsearch")
+		wildcard := strings.HasSuffix(lookupType, "wildlsearch")
 		switch {
-		case wild && !wildcardKey.MatchString(e.key), strings.HasPrefix(how, "partial") && !partialKey.MatchString(e.key),
-			maskNet(e.key) != e.key, how == "net-lsearch" && strings.Contains(e.key, "/"), strings.Contains(how, "*@") && e.key != "" && e.key[0] == '@':
-			c.noteEntry(path, e, migrate.Elsewhere, "this form of key is not converted, so the entry may match different mail; rewrite it")
-		case wild:
+		case wildcard && !wildcardKey.MatchString(e.key), strings.HasPrefix(lookupType, "partial") && !partialKey.MatchString(e.key),
+			maskNet(e.key) != e.key, lookupType == "net-lsearch" && strings.Contains(e.key, "/"), strings.Contains(lookupType, "*@") && e.key != "" && e.key[0] == '@':
+			c.noteEntry(path, e, migrate.Rerouted, "this form of key is not converted, so the entry may match different mail; rewrite it")
+		case wildcard:
 			for _, suffix := range suffixes {
 				if strings.HasSuffix(e.key, suffix) {
-					c.noteEntry(path, e, migrate.Elsewhere, "Exim uses the earlier entry *"+suffix+", but now the most specific entry applies")
+					c.noteEntry(path, e, migrate.Rerouted, "Exim uses the earlier entry *"+suffix+", but now the most specific entry applies")
 					break
 				}
 			}
@@ -75,12 +75,12 @@ func (c *conversion) checkKeys(how, path string) error {
 }
 
 // checkValues reports the entries with a value that unsupported selects, in each file that the expansion names.
-func (c *conversion) checkValues(expansion string, unsupported func(value string) bool, why string) {
+func (c *conversion) checkValues(expansion string, unsupported func(value string) bool, reason string) {
 	for _, m := range bracedPath.FindAllStringSubmatch(expansion, -1) {
 		entries, _ := readEntries(m[1]) // compiling the lookup has rejected a binary file
 		for _, e := range entries {
 			if unsupported(e.value) {
-				c.noteEntry(m[1], e, migrate.Elsewhere, why)
+				c.noteEntry(m[1], e, migrate.Rerouted, reason)
 			}
 		}
 	}

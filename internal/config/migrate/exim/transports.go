@@ -16,11 +16,11 @@ import (
 func (c *conversion) convertTransports() {
 	for _, d := range c.file.Drivers["transports"] {
 		kind, _ := settings.Get(d.Options, "driver")
-		row := migrate.Row{}.With("name", d.Name)
+		row := migrate.Mapping{}.With("name", d.Name)
 		protocol, _ := settings.Get(d.Options, "protocol")
 		switch {
 		case kind.Value == "smtp" && protocol.Value == "lmtp":
-			row = row.With("lmtp", migrate.Row{})
+			row = row.With("lmtp", migrate.Mapping{})
 			c.noteConverted(protocol, "transports[].lmtp")
 		case kind.Value == "smtp":
 			row = row.With("smtp", c.convertSMTPTransport(d))
@@ -29,14 +29,14 @@ func (c *conversion) convertTransports() {
 			}
 		case kind.Value == "lmtp" && slices.ContainsFunc(d.Options, func(o settings.Option) bool { return o.Name == "socket" && !strings.Contains(o.Value, "$") }):
 			o, _ := settings.Get(d.Options, "socket")
-			row = row.With("lmtp", migrate.Row{}.With("socket", o.Value))
+			row = row.With("lmtp", migrate.Mapping{}.With("socket", o.Value))
 			c.noteConverted(o, "transports[].lmtp.socket")
 		case kind.Value == "appendfile":
 			row = c.convertAppendfile(d, row)
 		case kind.Value == "pipe":
 			row = c.convertPipe(d, row)
 		default:
-			c.note(settings.Option{Line: d.Line}, migrate.LeftOut, "the transport driver "+kind.Value+" cannot be converted; define a replacement in transports")
+			c.note(settings.Option{Line: d.Line}, migrate.Omitted, "the transport driver "+kind.Value+" cannot be converted; define a replacement in transports")
 			row = nil
 		}
 		if row == nil {
@@ -64,12 +64,12 @@ var commandWord = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'|\S+`)
 
 // convertPipe adds the settings of a pipe transport to row, or returns nil if it cannot be converted. Without
 // a command, the transport runs those that aliases specify.
-func (c *conversion) convertPipe(d settings.Driver, row migrate.Row) migrate.Row {
+func (c *conversion) convertPipe(d settings.Driver, row migrate.Mapping) migrate.Mapping {
 	user, ofAccounts := c.deliveryUser(d)
 	command, runs := settings.Get(d.Options, "command")
-	p := migrate.Row{}
+	p := migrate.Mapping{}
 	if strings.Contains(user.Value, "$") && !ofAccounts {
-		c.note(user, migrate.LeftOut, "the transport is omitted because a command must run as a fixed user or as the recipient's account")
+		c.note(user, migrate.Omitted, "the transport is omitted because a command must run as a fixed user or as the recipient's account")
 		return nil
 	}
 	if runs {
@@ -78,7 +78,7 @@ func (c *conversion) convertPipe(d settings.Driver, row migrate.Row) migrate.Row
 			err = errors.New("no user is set for the command")
 		}
 		if err != nil {
-			c.note(command, migrate.LeftOut, err.Error()+"; define a replacement in transports")
+			c.note(command, migrate.Omitted, err.Error()+"; define a replacement in transports")
 			return nil
 		}
 		p = p.With("command", words)
@@ -147,27 +147,27 @@ func (c *conversion) deliveryUser(d settings.Driver) (user settings.Option, ofAc
 
 // convertAppendfile adds the settings of a Maildir or mbox transport to row, or returns nil if the path cannot
 // be converted.
-func (c *conversion) convertAppendfile(d settings.Driver, row migrate.Row) migrate.Row {
-	m, kind := migrate.Row{}, "maildir"
-	place, ok := settings.Get(d.Options, "directory")
+func (c *conversion) convertAppendfile(d settings.Driver, row migrate.Mapping) migrate.Mapping {
+	m, kind := migrate.Mapping{}, "maildir"
+	location, ok := settings.Get(d.Options, "directory")
 	if _, isMaildir := settings.Get(d.Options, "maildir_format"); !ok && !isMaildir {
 		kind = "mbox"
-		place, ok = settings.Get(d.Options, "file")
+		location, ok = settings.Get(d.Options, "file")
 	}
 	if ok { // otherwise aliases supply the path
-		e, err := c.localDeliveryScope().compileString(place.Value)
+		e, err := c.localDeliveryScope().compileString(location.Value)
 		if err != nil {
-			c.note(place, migrate.LeftOut, err.Error())
+			c.note(location, migrate.Omitted, err.Error())
 			return nil
 		}
-		if kind == "maildir" && strings.Contains(place.Value, "home") {
-			c.note(place, migrate.Partly, "the Maildir is written as its owner, which requires the node to run as root")
+		if kind == "maildir" && strings.Contains(location.Value, "home") {
+			c.note(location, migrate.Partial, "the Maildir is written as its owner, which requires the node to run as root")
 		}
-		c.noteConverted(place, "transports[]."+kind+".path")
+		c.noteConverted(location, "transports[]."+kind+".path")
 		m = m.With("path", e.Text)
 	}
 	if o, _ := c.deliveryUser(d); strings.Contains(o.Value, "$") {
-		c.note(o, migrate.Partly, "each mailbox is written as its owner, which requires the node to run as root")
+		c.note(o, migrate.Partial, "each mailbox is written as its owner, which requires the node to run as root")
 	} else if o.Value != "" {
 		m = m.With("user", o.Value)
 		c.noteConverted(o, "transports[]."+kind+".user")
@@ -177,10 +177,10 @@ func (c *conversion) convertAppendfile(d settings.Driver, row migrate.Row) migra
 
 // convertSMTPTransport returns the settings of an smtp transport, and also converts its DKIM and rewrite
 // options.
-func (c *conversion) convertSMTPTransport(d settings.Driver) migrate.Row {
-	s := migrate.Row{}
+func (c *conversion) convertSMTPTransport(d settings.Driver) migrate.Mapping {
+	s := migrate.Mapping{}
 	s0 := c.defaultScope()
-	tls := migrate.Row{}
+	tls := migrate.Mapping{}
 	if ca, ok := settings.Get(d.Options, "tls_verify_certificates"); ok && strings.HasPrefix(ca.Value, "/") && !strings.Contains(ca.Value, "$") {
 		tls = tls.With("ca", ca.Value)
 		c.noteConverted(ca, "transports[].smtp.tls.ca")
@@ -192,10 +192,10 @@ func (c *conversion) convertSMTPTransport(d settings.Driver) migrate.Row {
 		s = s.With("tls", tls)
 	}
 	for _, o := range [][2]string{{"helo_data", "helo"}, {"interface", "source"}} {
-		if said, ok := settings.Get(d.Options, o[0]); ok {
-			if e, err := s0.compileString(said.Value); err == nil {
+		if option, ok := settings.Get(d.Options, o[0]); ok {
+			if e, err := s0.compileString(option.Value); err == nil {
 				s = s.With(o[1], e.Text)
-				c.noteConverted(said, "transports[].smtp."+o[1])
+				c.noteConverted(option, "transports[].smtp."+o[1])
 			}
 		}
 	}
@@ -209,8 +209,8 @@ func (c *conversion) convertSMTPTransport(d settings.Driver) migrate.Row {
 
 // transportHeaderSettings converts a transport's headers_add and headers_remove options, which are router
 // settings in quorumta.
-func (c *conversion) transportHeaderSettings(transport string) migrate.Row {
-	r := migrate.Row{}
+func (c *conversion) transportHeaderSettings(transport string) migrate.Mapping {
+	r := migrate.Mapping{}
 	for _, d := range c.file.Drivers["transports"] {
 		if d.Name != transport {
 			continue
@@ -239,7 +239,7 @@ func (c *conversion) convertDKIM(d settings.Driver) {
 		return
 	}
 	s := c.defaultScope()
-	row := migrate.Row{}.With("name", "dkim")
+	row := migrate.Mapping{}.With("name", "dkim")
 	of, err := s.compileString(domain.Value)
 	if err == nil {
 		row = row.With("domain", of.Text)
@@ -251,12 +251,12 @@ func (c *conversion) convertDKIM(d settings.Driver) {
 		}
 	}
 	if err != nil {
-		c.note(key, migrate.LeftOut, err.Error()+"; mail is sent unsigned until you configure the dkim section")
+		c.note(key, migrate.Omitted, err.Error()+"; mail is sent unsigned until you configure the dkim section")
 		return
 	}
 	path, optional, err := s.compileKeyFile(key.Value)
 	if err != nil {
-		c.note(key, migrate.LeftOut, err.Error()+"; mail is sent unsigned until you configure the dkim section")
+		c.note(key, migrate.Omitted, err.Error()+"; mail is sent unsigned until you configure the dkim section")
 		return
 	}
 	signs := migrate.Always() // Exim does not sign if one of these is empty
@@ -273,7 +273,7 @@ func (c *conversion) convertDKIM(d settings.Driver) {
 	}) {
 		c.caveat("mail is also signed if it leaves through another transport")
 	}
-	c.result.Sections = c.result.Sections.With("dkim", []migrate.Row{row})
+	c.result.Sections = c.result.Sections.With("dkim", []migrate.Mapping{row})
 	for _, o := range []settings.Option{key, selector, domain} {
 		c.noteConverted(o, "dkim")
 	}
@@ -286,13 +286,13 @@ func (s scope) compileKeyFile(value string) (path migrate.Expression, optional b
 	if err != nil {
 		return path, false, err
 	}
-	if len(t) == 1 && t[0].Name == "lookup" && strings.HasPrefix(t[0].How, "dsearch") && len(t[0].Arguments) >= 2 {
+	if len(t) == 1 && t[0].Name == "lookup" && strings.HasPrefix(t[0].LookupType, "dsearch") && len(t[0].Arguments) >= 2 {
 		name, err := s.compile(t[0].Arguments[0])
 		if err != nil {
 			return path, false, err
 		}
-		folder, err := s.compile(t[0].Arguments[1])
-		return migrate.Join(folder, migrate.Text("/"), name), true, err
+		dir, err := s.compile(t[0].Arguments[1])
+		return migrate.Join(dir, migrate.Text("/"), name), true, err
 	}
 	if len(t) == 1 && t[0].Kind == expansion.Choice && t[0].Condition.Name == "exists" && len(t[0].Arguments) > 0 {
 		path, err = s.compile(t[0].Arguments[0])

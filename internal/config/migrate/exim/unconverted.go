@@ -13,13 +13,13 @@ import (
 // optionKind describes the options that have one outcome. pattern matches "name" or "name=value".
 type optionKind struct {
 	pattern *regexp.Regexp
-	fate    migrate.Fate
-	why     string
+	outcome migrate.Outcome
+	reason  string
 }
 
 // kind returns an optionKind for the alternatives in pattern.
-func kind(pattern string, fate migrate.Fate, why string) optionKind {
-	return optionKind{regexp.MustCompile("^(" + pattern + ")(=|$)"), fate, why}
+func kind(pattern string, outcome migrate.Outcome, reason string) optionKind {
+	return optionKind{regexp.MustCompile("^(" + pattern + ")(=|$)"), outcome, reason}
 }
 
 // Explanations for options that no converter has claimed.
@@ -30,36 +30,36 @@ const (
 
 // mainKinds classifies the main options that no converter has claimed. The first match applies.
 var mainKinds = []optionKind{
-	kind(`daemon_smtp_ports|local_interfaces`, migrate.Taken, "listeners"),
-	kind(`tls_on_connect_ports|tls_advertise_hosts=\*?$`, migrate.Taken, "listeners[].tls"),
-	kind(`auth_advertise_hosts`, migrate.Taken, "listeners[].logins"),
-	kind(`disable_ipv6`, migrate.Taken, "transports[].smtp.ip"),
-	kind(`exim_(path|user|group)|(split_)?spool_directory|pid_file_path|(keep|add)_environment|never_users|deliver_drop_privilege`, migrate.Taken, migrate.NotNeeded+"it concerns Exim's own processes and files"),
-	kind(`log_\w+|syslog_\w+|write_rejectlog|message_logs|preserve_message_logs|slow_lookup_log`, migrate.Taken, migrate.NotNeeded+"every step of a message is logged; see the log section"),
-	kind(`rfc1413_\w+`, migrate.Taken, migrate.NotNeeded+"ident (RFC 1413) lookups are never made"),
-	kind(`host_lookup(_order)?`, migrate.Taken, migrate.NotNeeded+"the client's host name is looked up when a rule needs it"),
+	kind(`daemon_smtp_ports|local_interfaces`, migrate.Converted, "listeners"),
+	kind(`tls_on_connect_ports|tls_advertise_hosts=\*?$`, migrate.Converted, "listeners[].tls"),
+	kind(`auth_advertise_hosts`, migrate.Converted, "listeners[].logins"),
+	kind(`disable_ipv6`, migrate.Converted, "transports[].smtp.ip"),
+	kind(`exim_(path|user|group)|(split_)?spool_directory|pid_file_path|(keep|add)_environment|never_users|deliver_drop_privilege`, migrate.Converted, migrate.NotNeeded+"it concerns Exim's own processes and files"),
+	kind(`log_\w+|syslog_\w+|write_rejectlog|message_logs|preserve_message_logs|slow_lookup_log`, migrate.Converted, migrate.NotNeeded+"every step of a message is logged; see the log section"),
+	kind(`rfc1413_\w+`, migrate.Converted, migrate.NotNeeded+"ident (RFC 1413) lookups are never made"),
+	kind(`host_lookup(_order)?`, migrate.Converted, migrate.NotNeeded+"the client's host name is looked up when a rule needs it"),
 	kind(`accept_8bitmime=true|smtp_enforce_sync=true|helo_allow_chars|helo_accept_junk_hosts|allow_domain_literals=true|(queue_only|strip_\w+)=false|local_from_check=false|local_sender_retain=true|untrusted_set_sender=\*$`,
-		migrate.Taken, migrate.NotNeeded+"quorumta behaves like this by default"),
-	kind(`(system_filter|hold_domains|queue_domains|queue_smtp_domains|percent_hack_domains|\w+_unqualified_hosts|hosts_proxy|acl_\w+)=$`, migrate.Taken, migrate.NotNeeded+"the option is empty"),
-	kind(`acl_smtp_(not)?quit|acl_smtp_(vrfy|expn|etrn|data_prdr)`, migrate.LeftOut, notConverted),
-	kind(`acl_\w+|host_reject_connection|helo_verify_hosts|tls_verify_hosts`, migrate.Open, "not converted"+migrate.OmittedAndAccepted),
-	kind(`queue_(only\w*|domains|smtp_domains)|dns_again_means_nonexist`, migrate.Elsewhere, unknownEffect),
+		migrate.Converted, migrate.NotNeeded+"quorumta behaves like this by default"),
+	kind(`(system_filter|hold_domains|queue_domains|queue_smtp_domains|percent_hack_domains|\w+_unqualified_hosts|hosts_proxy|acl_\w+)=$`, migrate.Converted, migrate.NotNeeded+"the option is empty"),
+	kind(`acl_smtp_(not)?quit|acl_smtp_(vrfy|expn|etrn|data_prdr)`, migrate.Omitted, notConverted),
+	kind(`acl_\w+|host_reject_connection|helo_verify_hosts|tls_verify_hosts`, migrate.MorePermissive, "not converted"+migrate.OmittedAndAccepted),
+	kind(`queue_(only\w*|domains|smtp_domains)|dns_again_means_nonexist`, migrate.Rerouted, unknownEffect),
 	kind(`\w+_unqualified_hosts`, migrate.Stricter, "not converted; addresses without a domain are accepted only from the clients in listeners[].submission"),
 	kind(`(smtp|tls|dns|queue|bounce|return|gecos|gnutls|openssl|check|local|trusted|admin|delay_warning|received|header|message|remote|deliver|retry|dkim|dmarc|spf|pipelining|chunking|prdr|dsn|callout|`+
-		`errors|freeze|keep|helo_try|untrusted|ldap|mysql|pgsql|sqlite|av|spamd|recipients|print|auto|ignore|timeout|daemon|smtputf8|tcp|envelope|delivery|extract|timezone|unknown|uucp)\w*`, migrate.LeftOut, notConverted),
+		`errors|freeze|keep|helo_try|untrusted|ldap|mysql|pgsql|sqlite|av|spamd|recipients|print|auto|ignore|timeout|daemon|smtputf8|tcp|envelope|delivery|extract|timezone|unknown|uucp)\w*`, migrate.Omitted, notConverted),
 }
 
 // driverKinds classifies the unclaimed options of routers, transports and authenticators.
 var driverKinds = []optionKind{
 	kind(`debug_print|server_debug_print|driver|expn|log_\w+|disable_logging|retry_use_local_part|same_domain_copy_routing|maildir_format=true|create_directory=true|return_path_add=true|multi_domain=true`,
-		migrate.Taken, migrate.NotNeeded+"it does not change how mail is handled"),
-	kind(`(more|verify|repeat_use)=true|(unseen|caseful_local_part|hosts_randomize|qualify_preserve_domain)=false`, migrate.Taken, migrate.NotNeeded+"it is the default"),
-	kind(`verify(_sender|_recipient)?=false`, migrate.Partly, "the router is also used to verify addresses, so those that only it handles count as known"),
-	kind(`host_find_failed=ignore`, migrate.Partly, "hosts without an address are skipped, and mail is deferred if none remains"),
-	kind(`hosts_require_(dane|ocsp|helo|alpn)|forbid_\w+|fail_verify\w*`, migrate.Open, "not converted, so this restriction does not apply"),
+		migrate.Converted, migrate.NotNeeded+"it does not change how mail is handled"),
+	kind(`(more|verify|repeat_use)=true|(unseen|caseful_local_part|hosts_randomize|qualify_preserve_domain)=false`, migrate.Converted, migrate.NotNeeded+"it is the default"),
+	kind(`verify(_sender|_recipient)?=false`, migrate.Partial, "the router is also used to verify addresses, so those that only it handles count as known"),
+	kind(`host_find_failed=ignore`, migrate.Partial, "hosts without an address are skipped, and mail is deferred if none remains"),
+	kind(`hosts_require_(dane|ocsp|helo|alpn)|forbid_\w+|fail_verify\w*`, migrate.MorePermissive, "not converted, so this restriction does not apply"),
 	kind(`cannot_route_message|user|group|initgroups|\w*mode\w*|\w+_add|headers_remove|return_\w*output|message_(prefix|suffix|size_limit|linelength_limit)|hosts_(try|avoid|max|noproxy|nopass|request|randomize)\w*|`+
 		`tls_\w+|dkim_\w+|dnssec_\w+|\w*timeout\w*|max_rcpt|connection_max_messages|multi_domain|batch_\w+|quota\w*|maildir\w+|create_\w+|\w*directory|path|environment|temp_errors|check_string|escape_string|`+
-		`use_\w+|reply_transport|\w*syntax_errors\w*|allow_filter=false|dsn_lasthop|delay_after_cutoff|helo_data|server_\w+|client_\w+`, migrate.LeftOut, notConverted),
+		`use_\w+|reply_transport|\w*syntax_errors\w*|allow_filter=false|dsn_lasthop|delay_after_cutoff|helo_data|server_\w+|client_\w+`, migrate.Omitted, notConverted),
 }
 
 // reportOption reports an option that no converter has claimed.
@@ -68,10 +68,10 @@ func (c *conversion) reportOption(o settings.Option, kinds []optionKind) {
 		return
 	}
 	if i := slices.IndexFunc(kinds, func(k optionKind) bool { return k.pattern.MatchString(o.Name + "=" + o.Value) }); i >= 0 {
-		c.note(o, kinds[i].fate, kinds[i].why)
+		c.note(o, kinds[i].outcome, kinds[i].reason)
 		return
 	}
-	c.note(o, migrate.Elsewhere, unknownEffect)
+	c.note(o, migrate.Rerouted, unknownEffect)
 }
 
 // reportUnconverted adds a report line for each option, list, statement and section that has none yet, and for
@@ -87,13 +87,13 @@ func (c *conversion) reportUnconverted() {
 	for _, a := range c.file.ACLs {
 		for _, s := range a.Statements {
 			if !c.reported[s.Line] {
-				c.note(settings.Option{Line: s.Line}, migrate.LeftOut, "the ACL "+a.Name+" is not converted")
+				c.note(settings.Option{Line: s.Line}, migrate.Omitted, "the ACL "+a.Name+" is not converted")
 			}
 		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(c.fileChecks)) {
 		is := map[bool]string{true: "exists", false: "does not exist"}[c.fileChecks[path]]
-		c.result.Note(migrate.Line{File: path, Line: 1, What: "exists", Fate: migrate.Partly, Why: "the file " + is + " at import time, and the generated rules assume that this does not change"})
+		c.result.Note(migrate.Line{File: path, Line: 1, Option: "exists", Outcome: migrate.Partial, Reason: "the file " + is + " at import time, and the generated rules assume that this does not change"})
 	}
 	for _, t := range c.file.Drivers["transports"] {
 		if !slices.ContainsFunc(c.file.Drivers["routers"], func(r settings.Driver) bool {
@@ -116,7 +116,7 @@ func (c *conversion) reportUnconverted() {
 	for _, section := range slices.Sorted(maps.Keys(c.file.Rows)) {
 		for _, l := range c.file.Rows[section] {
 			if !c.reported[l] {
-				c.note(settings.Option{Line: l}, migrate.Elsewhere, "the section "+section+" is not converted")
+				c.note(settings.Option{Line: l}, migrate.Rerouted, "the section "+section+" is not converted")
 			}
 		}
 	}
@@ -125,11 +125,11 @@ func (c *conversion) reportUnconverted() {
 
 // reportDefaults reports the defaults of Exim that the generated configuration does not share.
 func (c *conversion) reportDefaults() {
-	note := func(what, why string) {
-		c.result.Note(migrate.Line{File: c.Path, Line: 1, What: what + " (default)", Fate: migrate.Partly, Why: why})
+	note := func(option, reason string) {
+		c.result.Note(migrate.Line{File: c.Path, Line: 1, Option: option + " (default)", Outcome: migrate.Partial, Reason: reason})
 	}
 	note("postmaster", "mail for the postmaster is always accepted, whatever the rules say")
-	if slices.ContainsFunc(c.result.Routers, func(r migrate.Row) bool { return r.Get("redirect") != nil }) {
+	if slices.ContainsFunc(c.result.Routers, func(r migrate.Mapping) bool { return r.Get("redirect") != nil }) {
 		note("alias loops", "a recipient whose alias leads back to itself counts as verified, so its mail is accepted and may bounce")
 	}
 	var accepted []string

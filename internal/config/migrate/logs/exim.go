@@ -63,7 +63,7 @@ func (r *reader) parseExim(text, line string) error {
 	if to == nil {
 		return nil
 	}
-	d := Recipient{To: strings.TrimSuffix(to[1], ":"), Original: to[3], Failed: x[2] == "**", Waits: x[2] == "=="}
+	d := Recipient{To: strings.TrimSuffix(to[1], ":"), Original: to[3], Failed: x[2] == "**", Deferred: x[2] == "=="}
 	if h := eximHost.FindStringSubmatch(x[3]); h != nil {
 		if d.Host, d.Port = h[1], h[4]; d.Host == "" {
 			d.Host = h[3]

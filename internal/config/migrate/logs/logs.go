@@ -21,11 +21,11 @@ type Recipient struct {
 	// To is the final recipient, and Original the recipient as received. For a local delivery by Exim, To is a
 	// bare local part, "/file" or "|command". Both are empty if the client was rejected before RCPT.
 	To, Original string
-	// Refused is the SMTP reply that rejected the client, or empty if the mail was accepted.
-	Refused string
-	// Failed means that the mail was accepted and delivery failed permanently. Waits means that it was
+	// Rejection is the SMTP reply that rejected the client, or empty if the mail was accepted.
+	Rejection string
+	// Failed means that the mail was accepted and delivery failed permanently. Deferred means that it was
 	// deferred.
-	Failed, Waits bool
+	Failed, Deferred bool
 	// Unknown means that delivery failed because the MTA itself could not route the address. Discarded means
 	// that the mail was deliberately dropped.
 	Unknown, Discarded bool
@@ -55,12 +55,12 @@ type Visitor struct {
 	Recipient func(Recipient) error
 	// Message is called with all recipients of each message whose start and end both appear in the logs.
 	Message func([]Recipient) error
-	// Headless counts recipients whose sender is unknown because the message arrived before the logs begin.
-	Headless int
+	// UnknownSender counts recipients whose sender is unknown because the message arrived before the logs begin.
+	UnknownSender int
 }
 
-// Asked is the syslog name under which Postfix logs synthetic test queries. Read skips those lines.
-const Asked = "postfix-asked"
+// ProbeSyslogName is the syslog name under which Postfix logs synthetic test queries. Read skips those lines.
+const ProbeSyslogName = "postfix-asked"
 
 // maxTracked limits the number of incomplete messages and their recipients that are held in memory.
 const maxTracked = 200_000
@@ -157,10 +157,10 @@ func (r *reader) parseLine(line string) error {
 
 // dispatch passes a log message to the parser for the MTA that the program name belongs to.
 func (r *reader) dispatch(name, text, line string) error {
-	switch folder, last := splitProgram(name); {
-	case folder == Asked:
-	case folder != "":
-		return r.parsePostfix(folder, last, text, line)
+	switch dir, last := splitProgram(name); {
+	case dir == ProbeSyslogName:
+	case dir != "":
+		return r.parsePostfix(dir, last, text, line)
 	case strings.HasPrefix(name, "exim"):
 		return r.parseExim(text, line)
 	case strings.Contains(name, "sendmail") || strings.HasPrefix(name, "sm-"):
@@ -171,7 +171,7 @@ func (r *reader) dispatch(name, text, line string) error {
 }
 
 // splitProgram splits a syslog program name at its last slash.
-func splitProgram(name string) (folder, last string) {
+func splitProgram(name string) (dir, last string) {
 	i := strings.LastIndexByte(name, '/')
 	return name[:max(i, 0)], name[i+1:]
 }
@@ -206,18 +206,18 @@ func (r *reader) finishMessage(id string) error {
 	return r.visitor.Message(m.to)
 }
 
-// emitDelivery passes the outcome of a delivery attempt to the visitor, or counts it as Headless if the sender
+// emitDelivery passes the outcome of a delivery attempt to the visitor, or counts it as UnknownSender if the sender
 // is unknown.
 func (r *reader) emitDelivery(line string, m *message, x Recipient) error {
 	if !m.hasSender {
-		r.visitor.Headless++
+		r.visitor.UnknownSender++
 		return nil
 	}
 	x.File, x.Line, x.Program, x.Envelope = r.file, line, r.mta, m.Envelope
 	if x.Original == "" {
 		x.Original = x.To
 	}
-	if !x.Waits && m.complete {
+	if !x.Deferred && m.complete {
 		m.to = append(m.to, x)
 		r.tracked++
 	}
@@ -226,5 +226,5 @@ func (r *reader) emitDelivery(line string, m *message, x Recipient) error {
 
 // emitRejection passes a rejection to the visitor.
 func (r *reader) emitRejection(line string, e Envelope, to, reply string) error {
-	return r.visitor.Recipient(Recipient{File: r.file, Line: line, Program: r.mta, Envelope: e, To: to, Original: to, Refused: reply})
+	return r.visitor.Recipient(Recipient{File: r.file, Line: line, Program: r.mta, Envelope: e, To: to, Original: to, Rejection: reply})
 }

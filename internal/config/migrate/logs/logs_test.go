@@ -86,14 +86,14 @@ func summary(t *testing.T, text []byte) string {
 	var b strings.Builder
 	v := Visitor{Recipient: func(r Recipient) error {
 		fmt.Fprintf(&b, "%s/%s/%s/%s %s>%s(%s)", r.IP, r.Name, r.Helo, r.Login, r.Sender, r.To, r.Original)
-		if r.Refused != "" {
-			fmt.Fprintf(&b, " refused %.3s\n", r.Refused)
+		if r.Rejection != "" {
+			fmt.Fprintf(&b, " refused %.3s\n", r.Rejection)
 			return nil
 		}
 		fmt.Fprintf(&b, " at %s:%s", r.Host, r.Port)
-		for what, is := range map[string]bool{" failed": r.Failed && !r.Unknown, " failed unknown": r.Unknown, " waits": r.Waits, " discarded": r.Discarded} {
+		for suffix, is := range map[string]bool{" failed": r.Failed && !r.Unknown, " failed unknown": r.Unknown, " waits": r.Deferred, " discarded": r.Discarded} {
 			if is {
-				b.WriteString(what)
+				b.WriteString(suffix)
 			}
 		}
 		b.WriteString("\n")
@@ -105,7 +105,7 @@ func summary(t *testing.T, text []byte) string {
 	if err := Read([]string{path}, &v); err != nil {
 		t.Fatal(err)
 	}
-	fmt.Fprintf(&b, "%d headless\n", v.Headless)
+	fmt.Fprintf(&b, "%d headless\n", v.UnknownSender)
 	return b.String()
 }
 

@@ -24,7 +24,7 @@ var (
 func parseFields(text string) map[string]string {
 	all := map[string]string{}
 	for _, m := range field.FindAllStringSubmatch(text, -1) {
-		if _, there := all[m[1]]; !there {
+		if _, exists := all[m[1]]; !exists {
 			all[m[1]] = m[2] + m[3]
 		}
 	}
@@ -49,26 +49,26 @@ func (r *reader) parsePostfix(service, program, text, line string) error {
 	if text = x[2]; text == "removed" {
 		return r.finishMessage(x[1])
 	}
-	switch said := parseFields(text); program {
+	switch fields := parseFields(text); program {
 	case "smtpd":
 		if c := postfixClient.FindStringSubmatch(text); c != nil {
 			m := r.trackMessage(x[1])
 			// This line does not record TLS. Assume it, since accepted mail met any TLS requirement.
-			m.From, m.complete = From{IP: c[2], Name: clientName(c[1]), Login: said["sasl_username"], Service: service, TLS: true}, true
+			m.From, m.complete = From{IP: c[2], Name: clientName(c[1]), Login: fields["sasl_username"], Service: service, TLS: true}, true
 		}
 	case "pickup":
 		r.trackMessage(x[1]).complete = true
 	case "qmgr":
-		if from, ok := said["from"]; ok {
+		if from, ok := fields["from"]; ok {
 			m := r.trackMessage(x[1])
 			m.Sender, m.hasSender = from, true
-			m.Size, _ = strconv.ParseInt(said["size"], 10, 64)
+			m.Size, _ = strconv.ParseInt(fields["size"], 10, 64)
 		}
 	case "smtp", "lmtp", "local", "virtual", "pipe", "error", "discard":
-		if said["to"] != "" && said["status"] != "" {
-			_, why, _ := strings.Cut(text, " (")
-			d := Recipient{To: said["to"], Original: said["orig_to"], Unknown: program == "error" || strings.Contains(strings.ToLower(why), "unknown user"), Discarded: program == "discard"}
-			return r.parsePostfixDelivery(r.trackMessage(x[1]), d, said, why, line)
+		if fields["to"] != "" && fields["status"] != "" {
+			_, reason, _ := strings.Cut(text, " (")
+			d := Recipient{To: fields["to"], Original: fields["orig_to"], Unknown: program == "error" || strings.Contains(strings.ToLower(reason), "unknown user"), Discarded: program == "discard"}
+			return r.parsePostfixDelivery(r.trackMessage(x[1]), d, fields, reason, line)
 		}
 	}
 	return nil
@@ -85,23 +85,23 @@ func (r *reader) parsePostfixRejection(service string, x []string, line string) 
 	if x[1] != "RCPT" && strings.HasPrefix(reply[1:], "52 ") { // rejected for its size, which is not logged
 		return nil
 	}
-	said := parseFields(rest)
-	from := From{IP: x[3], Name: clientName(x[2]), Helo: said["helo"], Login: said["sasl_username"], Service: service}
-	return r.emitRejection(line, Envelope{From: from, Sender: said["from"]}, said["to"], reply)
+	fields := parseFields(rest)
+	from := From{IP: x[3], Name: clientName(x[2]), Helo: fields["helo"], Login: fields["sasl_username"], Service: service}
+	return r.emitRejection(line, Envelope{From: from, Sender: fields["from"]}, fields["to"], reply)
 }
 
 // parsePostfixDelivery fills in the status and next hop of a delivery attempt and reports it to the visitor.
-func (r *reader) parsePostfixDelivery(m *message, x Recipient, said map[string]string, why, line string) error {
-	x.Failed, x.Waits = said["status"] == "bounced", said["status"] == "deferred"
+func (r *reader) parsePostfixDelivery(m *message, x Recipient, fields map[string]string, reason, line string) error {
+	x.Failed, x.Deferred = fields["status"] == "bounced", fields["status"] == "deferred"
 	x.Unknown = x.Unknown && x.Failed
-	if h := postfixRelay.FindStringSubmatch(said["relay"]); h != nil {
+	if h := postfixRelay.FindStringSubmatch(fields["relay"]); h != nil {
 		if _, err := netip.ParseAddr(h[2]); err == nil { // otherwise it is a socket path
 			x.Host, x.Port = h[1], h[3]
 		}
 	}
 	// A forwarded message has its own queue ID and log lines. A message for which no host was found has no
 	// next hop to report.
-	if strings.HasPrefix(why, "forwarded as ") || x.Failed && !x.Unknown && said["relay"] == "none" {
+	if strings.HasPrefix(reason, "forwarded as ") || x.Failed && !x.Unknown && fields["relay"] == "none" {
 		m.complete = false
 		return nil
 	}

@@ -27,7 +27,7 @@ func (r *reader) parseSendmail(text, line string) error {
 	if relay != nil && relay[2] != "" {
 		from.IP, from.Name = relay[2], strings.TrimSuffix(relay[1], ".")
 	}
-	said := parseFields(text)
+	fields := parseFields(text)
 	if no := sendmailRejection.FindStringSubmatch(text); no != nil {
 		e := Envelope{From: from}
 		if m := r.open[x[1]]; m != nil {
@@ -41,10 +41,10 @@ func (r *reader) parseSendmail(text, line string) error {
 		}
 		return r.emitRejection(line, e, no[2], no[4])
 	}
-	if sender, ok := said["from"]; ok {
+	if sender, ok := fields["from"]; ok {
 		m := r.trackMessage(x[1])
 		m.Envelope, m.hasSender = Envelope{From: from, Sender: sender}, true
-		m.Size, _ = strconv.ParseInt(said["size"], 10, 64)
+		m.Size, _ = strconv.ParseInt(fields["size"], 10, 64)
 		return nil
 	}
 	to := sendmailTo.FindStringSubmatch(text)
@@ -52,10 +52,10 @@ func (r *reader) parseSendmail(text, line string) error {
 	if to == nil || !ended {
 		return nil
 	}
-	d := Recipient{Original: said["ctladdr"], Waits: strings.HasPrefix(stat, "Deferred") || strings.HasPrefix(stat, "queued")}
-	d.Failed = !d.Waits && !strings.HasPrefix(stat, "Sent")
-	d.Unknown = d.Failed && strings.HasPrefix(stat, "User unknown") && said["mailer"] == "local"
-	if relay != nil && said["mailer"] != "local" {
+	d := Recipient{Original: fields["ctladdr"], Deferred: strings.HasPrefix(stat, "Deferred") || strings.HasPrefix(stat, "queued")}
+	d.Failed = !d.Deferred && !strings.HasPrefix(stat, "Sent")
+	d.Unknown = d.Failed && strings.HasPrefix(stat, "User unknown") && fields["mailer"] == "local"
+	if relay != nil && fields["mailer"] != "local" {
 		d.Host = strings.TrimSuffix(relay[1], ".")
 	}
 	if !strings.Contains(d.Original, "@") { // a local account

@@ -17,7 +17,7 @@ func (c *conversion) convertAccessCheck(p *parameters, word, argument string, de
 	if word == "check_policy_service" && len(words(argument)) > 0 {
 		address := words(argument)[0]
 		if len(words(argument)) > 1 {
-			c.result.Note(migrate.Line{File: c.Main, Line: 1, What: word + " { " + argument + " }", Fate: migrate.Partly, Why: "the options are not converted; mail is deferred if the service fails, unless you set on_error in the rule"})
+			c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: word + " { " + argument + " }", Outcome: migrate.Partial, Reason: "the options are not converted; mail is deferred if the service fails, unless you set on_error in the rule"})
 		}
 		address = strings.TrimPrefix(address, "inet:")
 		if path, ok := strings.CutPrefix(address, "unix:"); ok {
@@ -27,8 +27,8 @@ func (c *conversion) convertAccessCheck(p *parameters, word, argument string, de
 					if strings.Contains(strings.Join(s.words, " "), "spf") {
 						return c.replaceSPFService(s), nil
 					}
-					c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Partly,
-						Why: "policy.rcpt queries this policy service at " + address + ", but Postfix is what starts it; run it as a separate service on that socket"})
+					c.result.Note(migrate.Line{File: s.file, Line: s.line, Option: s.name + " " + s.text, Outcome: migrate.Partial,
+						Reason: "policy.rcpt queries this policy service at " + address + ", but Postfix is what starts it; run it as a separate service on that socket"})
 				}
 			}
 		}
@@ -73,23 +73,23 @@ func (c *conversion) clientVerdict(t table, spec string) migrate.Expression {
 	if !slices.Contains(indexed, kind) && drivers[kind] == "" {
 		return t(c.accessKey(name), t(c.accessKey("client.ip"), emptyString()))
 	}
-	both := c.accessKey(name)
-	both.whole = migrate.List(both.whole, migrate.Member("client.ip"))
-	return t(both, emptyString())
+	combined := c.accessKey(name)
+	combined.whole = migrate.List(combined.whole, migrate.Member("client.ip"))
+	return t(combined, emptyString())
 }
 
 // replaceSPFService returns a built-in SPF check to replace a policy service such as policyd-spf that Postfix
 // spawns.
 func (c *conversion) replaceSPFService(s service) []migrate.Step {
-	c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Partly,
-		Why: "replaced by the rule \"SPF\", which rejects mail with an SPF result of fail; the policy service's own settings are not read, and no Received-SPF header is added"})
+	c.result.Note(migrate.Line{File: s.file, Line: s.line, Option: s.name + " " + s.text, Outcome: migrate.Partial,
+		Reason: "replaced by the rule \"SPF\", which rejects mail with an SPF result of fail; the policy service's own settings are not read, and no Received-SPF header is added"})
 	remote := migrate.Not(migrate.Member("client.ip").Call("isLoopback"))
 	return reject("SPF", migrate.And(remote, migrate.Relation(migrate.Member("spf.result"), "==", migrate.Text("fail"))), "550 5.7.23 SPF does not allow ${client.ip} to send mail for ${sender.domain}")
 }
 
 // notFinal returns the setting that leaves acceptance to later rules, so that a verdict such as HOLD does not
 // permit relaying.
-func notFinal() migrate.Row { return migrate.Row{{Name: "final", Value: "false"}} }
+func notFinal() migrate.Mapping { return migrate.Mapping{{Name: "final", Value: "false"}} }
 
 // convertSenderLoginCheck converts a reject_*sender_login_mismatch restriction, which ties sender addresses to
 // the users who own them.
@@ -102,22 +102,22 @@ func (c *conversion) convertSenderLoginCheck(p *parameters, word string) ([]migr
 	login := migrate.Relation(migrate.Member("client.login"), "!=", emptyString())
 	owned := isFound(owners)
 	owns := migrate.Relation(migrate.Member("client.login"), "in", owners.Call("replaceMatches", migrate.Text(`[,\s]+`), migrate.Text(" ")).Call("split", migrate.Text(" ")))
-	var when migrate.Expression
+	var cond migrate.Expression
 	switch strings.TrimSuffix(strings.TrimPrefix(word, "reject_"), "sender_login_mismatch") {
 	case "":
-		when = migrate.Or(login, owned)
+		cond = migrate.Or(login, owned)
 	case "authenticated_":
-		when = login
+		cond = login
 	case "known_":
-		when = owned
+		cond = owned
 	case "unauthenticated_":
-		when = migrate.And(migrate.Not(login), owned)
+		cond = migrate.And(migrate.Not(login), owned)
 	default:
 		return nil, fmt.Errorf("%s cannot be converted", word)
 	}
-	c.note(p, "smtpd_sender_login_maps", migrate.Taken, "the rule owner")
-	when = migrate.And(nonEmpty("sender.address"), migrate.And(when, migrate.Not(owns)))
-	return reject("owner", when, "553 5.7.1 You are not authorized to send as ${sender}"), nil
+	c.note(p, "smtpd_sender_login_maps", migrate.Converted, "the rule owner")
+	cond = migrate.And(nonEmpty("sender.address"), migrate.And(cond, migrate.Not(owns)))
+	return reject("owner", cond, "553 5.7.1 You are not authorized to send as ${sender}"), nil
 }
 
 // expandTableRestrictions returns step followed by steps for the table results in texts that name restrictions
@@ -127,18 +127,18 @@ func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, t
 	for _, text := range texts {
 		word, _ := splitEntry(text)
 		c.filtered = c.filtered || strings.EqualFold(word, "FILTER")
-		if why := inexactActions[strings.ToUpper(word)]; why != "" {
-			c.result.Note(migrate.Line{File: c.Main, Line: 1, What: strings.ToUpper(word) + " in access tables", Fate: migrate.Partly, Why: why})
+		if reason := inexactActions[strings.ToUpper(word)]; reason != "" {
+			c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: strings.ToUpper(word) + " in access tables", Outcome: migrate.Partial, Reason: reason})
 		}
 		c.verifies = c.verifies || strings.Contains(text, "reject_unverified_")
 		if word == "" || isNativeVerdict(text) {
 			continue
 		}
-		when := migrate.Relation(step.Verdict, "==", migrate.Text(text))
+		cond := migrate.Relation(step.Verdict, "==", migrate.Text(text))
 		if _, constants := step.Verdict.Constant(); constants || len(step.Verdict.Texts()) > 0 {
-			when = migrate.EqualFold(step.Verdict, text)
+			cond = migrate.EqualFold(step.Verdict, text)
 		}
-		if when.IsNever() {
+		if cond.IsNever() {
 			continue
 		}
 		restrictions := text
@@ -149,7 +149,7 @@ func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, t
 			if s.If.Text == "" {
 				s.If = migrate.Always()
 			}
-			s.If = migrate.And(when, s.If)
+			s.If = migrate.And(cond, s.If)
 			more = append(more, s)
 		}
 		if len(step.Verdict.Texts()) > 0 {
@@ -159,7 +159,7 @@ func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, t
 		if step.If.Text == "" {
 			step.If = migrate.Always()
 		}
-		step.If = migrate.And(step.If, migrate.Not(when))
+		step.If = migrate.And(step.If, migrate.Not(cond))
 	}
 	return append([]migrate.Step{step}, more...), nil
 }

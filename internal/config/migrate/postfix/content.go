@@ -37,7 +37,7 @@ func (c *conversion) loadHeaderChecks(p *parameters, name string) []headerCheck 
 		inner, _, inline := cutBraces(strings.TrimSpace(path))
 		switch {
 		case kind != "regexp" && kind != "pcre":
-			c.note(p, name, migrate.Open, spec+" is not a regexp or pcre table"+migrate.OmittedAndAccepted)
+			c.note(p, name, migrate.MorePermissive, spec+" is not a regexp or pcre table"+migrate.OmittedAndAccepted)
 		case inline:
 			var rows []logicalLine
 			for _, row := range words(inner) {
@@ -45,12 +45,12 @@ func (c *conversion) loadHeaderChecks(p *parameters, name string) []headerCheck 
 			}
 			list = append(list, c.parseHeaderChecks(s.file, rows)...)
 		case !migrate.FileMayExist(c.resolve(path)):
-			c.note(p, name, migrate.Open, path+" does not exist"+migrate.OmittedAndAccepted)
+			c.note(p, name, migrate.MorePermissive, path+" does not exist"+migrate.OmittedAndAccepted)
 		default:
 			list = append(list, c.parseHeaderChecks(c.resolve(path), c.readTable(c.resolve(path)))...)
 		}
 	}
-	c.note(p, name, migrate.Taken, "the table entries are copied into rules, so later changes to the table have no effect")
+	c.note(p, name, migrate.Converted, "the table entries are copied into rules, so later changes to the table have no effect")
 	return list
 }
 
@@ -59,35 +59,35 @@ const maxPassEntries = 20
 
 // parseHeaderChecks parses the entries of one table and reports those that cannot be converted.
 func (c *conversion) parseHeaderChecks(file string, rows []logicalLine) (list []headerCheck) {
-	var within, passes []pattern
+	var enclosing, passes []pattern
 	for _, row := range rows {
-		at := migrate.Line{File: file, Line: row.line, What: row.text, Fate: migrate.Open}
+		at := migrate.Line{File: file, Line: row.line, Option: row.text, Outcome: migrate.MorePermissive}
 		if condition, ok := strings.CutPrefix(row.text, "if "); ok {
 			p, err := parsePattern(condition + " DUNNO")
 			if err != nil {
 				p = pattern{}
 			}
-			within = append(within, p)
+			enclosing = append(enclosing, p)
 			continue
 		}
 		if row.text == "endif" {
-			within = within[:max(len(within)-1, 0)]
+			enclosing = enclosing[:max(len(enclosing)-1, 0)]
 			continue
 		}
 		p, err := parsePattern(row.text)
-		if err != nil || slices.Contains(within, pattern{}) || len(passes) > maxPassEntries {
-			at.Why = "this entry, or one that it depends on, has a pattern that cannot be converted" + migrate.OmittedAndAccepted
+		if err != nil || slices.Contains(enclosing, pattern{}) || len(passes) > maxPassEntries {
+			at.Reason = "this entry, or one that it depends on, has a pattern that cannot be converted" + migrate.OmittedAndAccepted
 			c.result.Note(at)
 			continue
 		}
-		one := headerCheck{at: at, guards: slices.Concat(within, passes)}
+		one := headerCheck{at: at, guards: slices.Concat(enclosing, passes)}
 		one.action, p.text = splitEntry(p.text)
 		one.action, one.pattern = strings.ToUpper(one.action), p
-		if m := headerNamePattern.FindStringSubmatch(p.is); m != nil && !p.not && len(one.guards) == 0 {
+		if m := headerNamePattern.FindStringSubmatch(p.expr); m != nil && !p.not && len(one.guards) == 0 {
 			one.names = strings.Split(m[1]+m[2], "|")
 		}
 		if one.action == "DUNNO" || one.action == "OK" {
-			passes = append(passes, pattern{is: p.is, not: !p.not})
+			passes = append(passes, pattern{expr: p.expr, not: !p.not})
 		}
 		list = append(list, one)
 	}
@@ -95,10 +95,10 @@ func (c *conversion) parseHeaderChecks(file string, rows []logicalLine) (list []
 }
 
 // matches returns a condition that the header field matches the entry's pattern and all its guards.
-func (row headerCheck) matches(field migrate.Expression) migrate.Expression {
+func (h headerCheck) matches(field migrate.Expression) migrate.Expression {
 	is := migrate.Always()
-	for _, p := range append([]pattern{row.pattern}, row.guards...) {
-		one := field.Call("matches", migrate.Text(p.is))
+	for _, p := range append([]pattern{h.pattern}, h.guards...) {
+		one := field.Call("matches", migrate.Text(p.expr))
 		if p.not {
 			one = migrate.Not(one)
 		}
@@ -115,7 +115,7 @@ func (c *conversion) cleanupParameters(listener *parameters) *parameters {
 // hidesClients reports whether a header check replaces the Received header of a listener's mail.
 func (c *conversion) hidesClients(listener *parameters) bool {
 	return slices.ContainsFunc(append(c.loadHeaderChecks(c.cleanupParameters(listener), "header_checks"), c.loadHeaderChecks(c.main, "smtp_header_checks")...), func(row headerCheck) bool {
-		return row.action == "REPLACE" && receivedPattern.MatchString(row.is)
+		return row.action == "REPLACE" && receivedPattern.MatchString(row.expr)
 	})
 }
 
@@ -136,34 +136,34 @@ func (c *conversion) convertContentChecks() {
 	names := migrate.Names{}
 	for _, name := range []string{"header_checks", "mime_header_checks"} {
 		for _, g := range c.groupByChecks(name) {
-			if name == "mime_header_checks" && g.alike == g.p.value("header_checks") { // the default
-				if g.alike != "" {
-					c.note(g.p, name, migrate.Partly, "header_checks applies to the main header and to attachment file names, but not to other headers of MIME parts or attached messages")
+			if name == "mime_header_checks" && g.signature == g.p.value("header_checks") { // the default
+				if g.signature != "" {
+					c.note(g.p, name, migrate.Partial, "header_checks applies to the main header and to attachment file names, but not to other headers of MIME parts or attached messages")
 				}
-				c.note(g.p, name, migrate.Taken, "the value is the same as that of header_checks")
+				c.note(g.p, name, migrate.Converted, "the value is the same as that of header_checks")
 				continue
 			}
-			here := migrate.Always()
+			scopeCond := migrate.Always()
 			if len(g.listeners) < len(c.result.Listeners) {
-				here = onListeners(g.listeners)
+				scopeCond = onListeners(g.listeners)
 			}
 			for _, row := range c.loadHeaderChecks(g.p, name) {
-				c.addContentRule(names.New("header"), here, row, name == "mime_header_checks")
+				c.addContentRule(names.New("header"), scopeCond, row, name == "mime_header_checks")
 			}
 		}
 	}
 	if fields := words(c.main.value("message_drop_headers")); len(fields) > 0 {
-		c.result.Content = append(c.result.Content, migrate.Row{}.With("name", "dropped headers").With("headers_remove", fields))
+		c.result.Content = append(c.result.Content, migrate.Mapping{}.With("name", "dropped headers").With("headers_remove", fields))
 		c.noteConverted("message_drop_headers", "these headers are removed from all mail")
 	}
 	for _, row := range c.loadHeaderChecks(c.main, "smtp_header_checks") {
-		switch row.at.Fate = migrate.Taken; {
+		switch row.at.Outcome = migrate.Converted; {
 		case row.action == "IGNORE" && row.names != nil:
-			row.at.Why = "the header is removed from mail sent by SMTP"
-		case row.action == "REPLACE" && receivedPattern.MatchString(row.is):
-			row.at.Why = hiddenClients
+			row.at.Reason = "the header is removed from mail sent by SMTP"
+		case row.action == "REPLACE" && receivedPattern.MatchString(row.expr):
+			row.at.Reason = hiddenClients
 		default:
-			row.at.Fate, row.at.Why = migrate.LeftOut, "this action cannot be converted; the header is sent unchanged"
+			row.at.Outcome, row.at.Reason = migrate.Omitted, "this action cannot be converted; the header is sent unchanged"
 		}
 		c.result.Note(row.at)
 	}
@@ -171,15 +171,15 @@ func (c *conversion) convertContentChecks() {
 		for _, name := range []string{"smtpd_data_restrictions", "smtpd_end_of_data_restrictions"} {
 			for _, word := range words(p.value(name)) {
 				if word = strings.ToLower(word); word != "reject_unauth_pipelining" && !strings.HasPrefix(word, "permit") && !strings.Contains(word, ":") {
-					c.note(p, name, migrate.Open, word+" cannot be converted"+migrate.OmittedAndAccepted)
+					c.note(p, name, migrate.MorePermissive, word+" cannot be converted"+migrate.OmittedAndAccepted)
 				}
 			}
-			c.note(p, name, migrate.Taken, "clients that send commands out of turn are always rejected")
+			c.note(p, name, migrate.Converted, "clients that send commands out of turn are always rejected")
 		}
 		if hasOverride(p, "no_address_mappings") {
-			c.note(p, "receive_override_options", migrate.Partly, "aliases and rewrites apply to mail from all listeners, but aliases are not expanded for mail that is sent to a content filter")
+			c.note(p, "receive_override_options", migrate.Partial, "aliases and rewrites apply to mail from all listeners, but aliases are not expanded for mail that is sent to a content filter")
 		}
-		c.note(p, "receive_override_options", migrate.Taken, "the listed checks and milters are disabled for this listener")
+		c.note(p, "receive_override_options", migrate.Converted, "the listed checks and milters are disabled for this listener")
 	}
 }
 
@@ -194,12 +194,12 @@ func (c *conversion) groupByChecks(name string) (all []*listenerGroup) {
 			continue
 		}
 		if hasOverride(s.options, "no_header_body_checks") {
-			c.note(p, name, migrate.Taken, "the table does not apply to listeners with no_header_body_checks")
+			c.note(p, name, migrate.Converted, "the table does not apply to listeners with no_header_body_checks")
 			continue
 		}
-		i := slices.IndexFunc(all, func(g *listenerGroup) bool { return g.alike == p.value(name) })
+		i := slices.IndexFunc(all, func(g *listenerGroup) bool { return g.signature == p.value(name) })
 		if i < 0 {
-			i, all = len(all), append(all, &listenerGroup{p: p, alike: p.value(name)})
+			i, all = len(all), append(all, &listenerGroup{p: p, signature: p.value(name)})
 		}
 		all[i].listeners = append(all[i].listeners, strings.Fields(listener)...)
 	}
@@ -211,47 +211,47 @@ const hiddenClients = "converted to submission.hide_client, which omits the subm
 
 // addContentRule converts a header check to a rule in policy.content. A pattern that mentions "name" is also
 // tested against the file names of attachments.
-func (c *conversion) addContentRule(name string, here migrate.Expression, row headerCheck, mime bool) {
+func (c *conversion) addContentRule(name string, scopeCond migrate.Expression, row headerCheck, mime bool) {
 	is := migrate.Member("fields").Call("exists", migrate.Member("f"), row.matches(migrate.Member("f")))
 	line := row.at
-	line.Fate, line.Why = migrate.Taken, "policy.content"
-	if strings.Contains(strings.ToLower(row.is), "name") && !row.not {
+	line.Outcome, line.Reason = migrate.Converted, "policy.content"
+	if strings.Contains(strings.ToLower(row.expr), "name") && !row.not {
 		field := migrate.Join(migrate.Text(`Content-Disposition: attachment; filename="`), migrate.Member("p.name"), migrate.Text(`"`))
 		other := migrate.Join(migrate.Text("Content-Type: "), migrate.Member("p.type"), migrate.Text(`; name="`), migrate.Member("p.name"), migrate.Text(`"`))
 		attached := migrate.And(migrate.And(nonEmpty("p.name"), nonEmpty("p.type")), migrate.Or(row.matches(field), row.matches(other)))
 		is = migrate.Or(is, migrate.Member("parts").Call("exists", migrate.Member("p"), attached))
 	} else if mime && (row.action == "IGNORE" || row.action == "REPLACE") {
-		line.Fate, line.Why = migrate.LeftOut, "the headers of MIME parts are not changed"
+		line.Outcome, line.Reason = migrate.Omitted, "the headers of MIME parts are not changed"
 		c.result.Note(line)
 		return
 	} else if mime {
-		line.Fate, line.Why = migrate.Open, "only MIME header checks that match attachment file names can be converted"+migrate.OmittedAndAccepted
+		line.Outcome, line.Reason = migrate.MorePermissive, "only MIME header checks that match attachment file names can be converted"+migrate.OmittedAndAccepted
 		c.result.Note(line)
 		return
 	}
-	rule := migrate.Row{}.With("name", name).From(row.at)
+	rule := migrate.Mapping{}.With("name", name).From(row.at)
 	switch {
 	case row.action == "IGNORE" && row.names != nil:
-		rule = rule.Condition(here).With("headers_remove", row.names)
-	case row.action == "IGNORE" && !row.not && len(row.guards) == 0 && !receivedPattern.MatchString(row.is):
-		rule = rule.Condition(here).With("headers_remove", []string{"/" + row.is + "/"})
-	case row.action == "REPLACE" && receivedPattern.MatchString(row.is):
-		rule, line.Why = nil, hiddenClients
+		rule = rule.Condition(scopeCond).With("headers_remove", row.names)
+	case row.action == "IGNORE" && !row.not && len(row.guards) == 0 && !receivedPattern.MatchString(row.expr):
+		rule = rule.Condition(scopeCond).With("headers_remove", []string{"/" + row.expr + "/"})
+	case row.action == "REPLACE" && receivedPattern.MatchString(row.expr):
+		rule, line.Reason = nil, hiddenClients
 	case row.action == "REJECT" || row.action == "DISCARD" || row.action == "HOLD":
-		rule = rule.Condition(migrate.And(here, is)).With("do", strings.ToLower(row.action))
+		rule = rule.Condition(migrate.And(scopeCond, is)).With("do", strings.ToLower(row.action))
 		if row.action == "REJECT" && row.text != "" {
 			rule = rule.With("reply", "550 5.7.1 "+groupReference.ReplaceAllString(row.text, ""))
 		}
 	case row.action == "PREPEND" && !groupReference.MatchString(row.text):
-		rule = rule.Condition(migrate.And(here, is)).With("headers_add", []string{migrate.Text(row.text).Text})
+		rule = rule.Condition(migrate.And(scopeCond, is)).With("headers_add", []string{migrate.Text(row.text).Text})
 	case (row.action == "REDIRECT" || row.action == "BCC") && !groupReference.MatchString(row.text):
-		rule = rule.Condition(migrate.And(here, is)).With(map[string]string{"REDIRECT": "redirect", "BCC": "copy"}[row.action], row.text)
+		rule = rule.Condition(migrate.And(scopeCond, is)).With(map[string]string{"REDIRECT": "redirect", "BCC": "copy"}[row.action], row.text)
 	case row.action == "REDIRECT" || row.action == "BCC" || row.action == "FILTER":
-		rule, line.Fate, line.Why = nil, migrate.Elsewhere, "this action cannot be converted; mail with a matching header is routed normally"
+		rule, line.Outcome, line.Reason = nil, migrate.Rerouted, "this action cannot be converted; mail with a matching header is routed normally"
 	case row.action == "DUNNO" || row.action == "OK":
-		rule, line.Why = nil, "later entries do not apply to a header that matches this one"
+		rule, line.Reason = nil, "later entries do not apply to a header that matches this one"
 	default:
-		rule, line.Fate, line.Why = nil, migrate.LeftOut, "this action cannot be converted; mail with a matching header passes unchanged"
+		rule, line.Outcome, line.Reason = nil, migrate.Omitted, "this action cannot be converted; mail with a matching header passes unchanged"
 	}
 	if rule != nil {
 		c.result.Content = append(c.result.Content, rule)

@@ -17,9 +17,9 @@ type Source struct {
 	Hostname string
 	// Postconf is the path of postconf(1). If it is empty, only the built-in parser is used.
 	Postconf string
-	// LeaveOut omits restrictions and routing tables that cannot be converted, instead of deferring the mail
+	// OmitUnsupported omits restrictions and routing tables that cannot be converted, instead of deferring the mail
 	// that they apply to.
-	LeaveOut bool
+	OmitUnsupported bool
 	// Programs is the socket for the sendmail command, or empty if the node has none.
 	Programs string
 }
@@ -77,20 +77,22 @@ func Convert(s Source) (*migrate.Result, error) {
 
 // note adds the outcome for a parameter to the report. A parameter that is not set explicitly is reported only
 // if the outcome is not Taken.
-func (c *conversion) note(p *parameters, name string, fate migrate.Fate, why string) {
+func (c *conversion) note(p *parameters, name string, outcome migrate.Outcome, reason string) {
 	s, ok := p.find(name)
 	if !ok {
-		if fate == migrate.Taken {
+		if outcome == migrate.Converted {
 			return
 		}
 		s = setting{name: name, text: strings.TrimSpace(p.value(name) + " (default)"), file: c.Main, line: 1}
 	}
 	c.reported[s] = true
-	c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " = " + s.text, Fate: fate, Why: why})
+	c.result.Note(migrate.Line{File: s.file, Line: s.line, Option: s.name + " = " + s.text, Outcome: outcome, Reason: reason})
 }
 
 // noteConverted reports a main.cf parameter as fully converted.
-func (c *conversion) noteConverted(name, why string) { c.note(c.main, name, migrate.Taken, why) }
+func (c *conversion) noteConverted(name, reason string) {
+	c.note(c.main, name, migrate.Converted, reason)
+}
 
 // isEnabled reports whether a boolean parameter is "yes".
 func isEnabled(p *parameters, name string) bool { return p.value(name) == "yes" }
@@ -106,7 +108,7 @@ func (c *conversion) readOrigin() {
 		c.noteConverted("myorigin", "the domain in this file, "+lines[0].text+", is used")
 		s.text = lines[0].text
 	} else {
-		c.note(c.main, "myorigin", migrate.Elsewhere, "the file is missing or empty, so addresses without a domain get myhostname")
+		c.note(c.main, "myorigin", migrate.Rerouted, "the file is missing or empty, so addresses without a domain get myhostname")
 		s.text = c.main.value("myhostname")
 	}
 	c.main.replace(s)
@@ -116,17 +118,17 @@ func (c *conversion) readOrigin() {
 // convertGeneral converts the node-wide settings: host name, postmaster, TLS and limits.
 func (c *conversion) convertGeneral() {
 	m := c.main
-	home := m.value("myorigin")
+	origin := m.value("myorigin")
 	if slices.Contains(words(m.value("mydestination")), m.value("myhostname")) { // mail for postmaster@myhostname stays local
-		home = m.value("myhostname")
+		origin = m.value("myhostname")
 	}
-	r := migrate.Row{}.With("hostname", m.value("myhostname")).With("postmaster", "postmaster@"+home)
+	r := migrate.Mapping{}.With("hostname", m.value("myhostname")).With("postmaster", "postmaster@"+origin)
 	c.noteConverted("myhostname", "hostname")
 	c.noteConverted("mydomain", "its value is substituted wherever other parameters refer to it")
 	c.noteConverted("myorigin", "appended to addresses that have no domain")
 	if cert := m.value("smtpd_tls_cert_file"); cert != "" && cert != "none" {
 		key := m.value("smtpd_tls_key_file")
-		tls := migrate.Row{}.With("cert", c.resolve(cert)).With("key", c.resolve(key))
+		tls := migrate.Mapping{}.With("cert", c.resolve(cert)).With("key", c.resolve(key))
 		if ca := m.value("smtpd_tls_CAfile"); ca != "" && (isEnabled(m, "smtpd_tls_ask_ccert") || isEnabled(m, "smtpd_tls_req_ccert")) {
 			tls = tls.With("clients", c.resolve(ca))
 		}
@@ -140,13 +142,13 @@ func (c *conversion) convertGeneral() {
 		if len(chain) > 1 && !slices.ContainsFunc(c.readTable(cert), func(l logicalLine) bool { return strings.Contains(l.text, "BEGIN CERTIFICATE") }) {
 			cert = chain[1]
 		}
-		r = r.With("tls", migrate.Row{}.With("cert", cert).With("key", chain[0]))
+		r = r.With("tls", migrate.Mapping{}.With("cert", cert).With("key", chain[0]))
 		c.noteConverted("smtpd_tls_chain_files", "tls")
 		if len(chain) > 2 || len(chain) == 2 && cert == chain[0] {
-			c.note(m, "smtpd_tls_chain_files", migrate.Partly, "only the first key and its certificate file are used; see certificates")
+			c.note(m, "smtpd_tls_chain_files", migrate.Partial, "only the first key and its certificate file are used; see certificates")
 		}
 	}
-	limits := migrate.Row{}
+	limits := migrate.Mapping{}
 	if size := m.value("message_size_limit"); size == "0" {
 		limits = limits.With("message", "1TB")
 	} else if m.isValid("message_size_limit") {
@@ -160,7 +162,7 @@ func (c *conversion) convertGeneral() {
 			continue
 		}
 		if l[1] == "recipients" && n < minRecipients {
-			c.note(m, l[0], migrate.Partly, "limits.recipients is raised to its minimum of "+strconv.Itoa(minRecipients)+" (RFC 5321, section 4.5.3.1.8)")
+			c.note(m, l[0], migrate.Partial, "limits.recipients is raised to its minimum of "+strconv.Itoa(minRecipients)+" (RFC 5321, section 4.5.3.1.8)")
 			n = minRecipients
 		}
 		limits = limits.With(l[1], strconv.Itoa(n))

@@ -136,7 +136,7 @@ const (
 // description of that behavior.
 var onlyIf = map[string]struct {
 	values []string
-	why    string
+	reason string
 }{
 	"allow_percent_hack":              {[]string{"no"}, "user%site is never rewritten"},
 	"append_at_myorigin":              {[]string{"yes"}, "addresses without a domain are always qualified or rejected"},

@@ -45,8 +45,8 @@ func (k key) searchRounds() []key {
 }
 
 // exactKey returns a key that looks up the value of a policy variable, without partial keys.
-func exactKey(fact string) key {
-	return key{whole: migrate.Member(fact), text: migrate.Member(fact), exact: true}
+func exactKey(variable string) key {
+	return key{whole: migrate.Member(variable), text: migrate.Member(variable), exact: true}
 }
 
 // withExtensionForm adds the address without its +extension to forms, if recipient_delimiter includes "+".
@@ -67,19 +67,19 @@ func (c *conversion) parentDomainForm(user string) string {
 }
 
 // addressKey returns the key for an address in canonical(5), virtual(5) and most other tables.
-func (c *conversion) addressKey(fact string) key {
+func (c *conversion) addressKey(variable string) key {
 	return key{
-		whole: migrate.Member(fact), text: migrate.Member(fact + ".address"),
-		forms: c.withExtensionForm("address", "@domain"), domain: fact + ".domain",
+		whole: migrate.Member(variable), text: migrate.Member(variable + ".address"),
+		forms: c.withExtensionForm("address", "@domain"), domain: variable + ".domain",
 	}
 }
 
 // accessKey returns the key for a policy variable in an access(5) table.
-func (c *conversion) accessKey(fact string) key {
-	k := key{whole: migrate.Member(fact), text: migrate.Member(fact), forms: c.withExtensionForm("address", "domain", c.parentDomainForm("smtpd_access_maps"), "local@")}
-	switch fact {
+func (c *conversion) accessKey(variable string) key {
+	k := key{whole: migrate.Member(variable), text: migrate.Member(variable), forms: c.withExtensionForm("address", "domain", c.parentDomainForm("smtpd_access_maps"), "local@")}
+	switch variable {
 	case "sender", "rcpt":
-		k.text = migrate.Member(fact + ".address")
+		k.text = migrate.Member(variable + ".address")
 	case "client.ip":
 		k.text = migrate.Function("string", migrate.Member("client.ip"))
 	}

@@ -17,7 +17,7 @@ func (c *conversion) convertListeners() {
 	for i, s := range c.services {
 		screened := s.kind == "inet" && s.text == "postscreen"
 		if screened { // postscreen hands its clients to the smtpd service of type pass
-			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " postscreen", Fate: migrate.Taken, Why: "the postscreen access and DNSBL checks are converted to rules in policy.rcpt"})
+			c.result.Note(migrate.Line{File: s.file, Line: s.line, Option: s.name + " postscreen", Outcome: migrate.Converted, Reason: "the postscreen access and DNSBL checks are converted to rules in policy.rcpt"})
 			s.options = c.postscreenParameters(s)
 			c.services[i].options = s.options
 		}
@@ -26,14 +26,14 @@ func (c *conversion) convertListeners() {
 		}
 		addresses := c.listenAddresses(s)
 		if len(addresses) == 0 {
-			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " smtpd", Fate: migrate.Stricter, Why: "the listener is omitted because it has no valid address and port; add it to listeners"})
+			c.result.Note(migrate.Line{File: s.file, Line: s.line, Option: s.name + " smtpd", Outcome: migrate.Stricter, Reason: "the listener is omitted because it has no valid address and port; add it to listeners"})
 			continue
 		}
 		name := names.New(listenerName(s.name))
 		c.services[i].text, c.services[i].kind = "smtpd", "inet"
 		c.services[i].options.set["#listener"] = setting{name: "#listener", text: name}
 		for n, address := range addresses {
-			row := migrate.Row{}
+			row := migrate.Mapping{}
 			if n == 0 {
 				row = row.With("name", name)
 			} else {
@@ -43,7 +43,7 @@ func (c *conversion) convertListeners() {
 			row = row.With("address", address)
 			c.result.Listeners = append(c.result.Listeners, c.configureListener(row, s.options))
 		}
-		c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " smtpd", Fate: migrate.Taken, Why: "the listener " + name})
+		c.result.Note(migrate.Line{File: s.file, Line: s.line, Option: s.name + " smtpd", Outcome: migrate.Converted, Reason: "the listener " + name})
 	}
 	c.noteConverted("inet_interfaces", "listeners[].address")
 }
@@ -95,7 +95,7 @@ func (c *conversion) listenAddresses(s service) []string {
 			return []string{":" + port}
 		case on == "loopback-only" || on == "localhost":
 			if s.options.value("inet_protocols") != "ipv4" {
-				c.note(s.options, "inet_interfaces", migrate.Partly, on+" becomes 127.0.0.1; add a listener if clients connect to ::1")
+				c.note(s.options, "inet_interfaces", migrate.Partial, on+" becomes 127.0.0.1; add a listener if clients connect to ::1")
 			}
 			on = "127.0.0.1"
 		case strings.Contains(on, ":") && !strings.HasPrefix(on, "["):
@@ -111,7 +111,7 @@ func (c *conversion) listenAddresses(s service) []string {
 }
 
 // configureListener adds a service's TLS, authentication, extension, banner and submission settings to row.
-func (c *conversion) configureListener(row migrate.Row, p *parameters) migrate.Row {
+func (c *conversion) configureListener(row migrate.Mapping, p *parameters) migrate.Mapping {
 	tls := map[string]string{"may": "offer", "encrypt": "require"}[p.value("smtpd_tls_security_level")]
 	switch {
 	case isEnabled(p, "smtpd_tls_wrappermode"):
@@ -129,7 +129,7 @@ func (c *conversion) configureListener(row migrate.Row, p *parameters) migrate.R
 		tls = ""
 	}
 	for _, name := range []string{"smtpd_tls_security_level", "smtpd_tls_wrappermode", "smtpd_use_tls", "smtpd_enforce_tls"} {
-		c.note(p, name, migrate.Taken, "listeners[].tls")
+		c.note(p, name, migrate.Converted, "listeners[].tls")
 	}
 	row = row.With("tls", tls)
 	if isEnabled(p, "smtpd_sasl_auth_enable") {
@@ -139,13 +139,13 @@ func (c *conversion) configureListener(row migrate.Row, p *parameters) migrate.R
 		case login != "":
 			row = row.With("logins", []string{login})
 			if tls == "offer" && !isEnabled(p, "smtpd_tls_auth_only") {
-				c.note(p, "smtpd_sasl_auth_enable", migrate.Partly, "converted to listeners[].logins, which requires TLS; clients cannot authenticate over plaintext connections")
+				c.note(p, "smtpd_sasl_auth_enable", migrate.Partial, "converted to listeners[].logins, which requires TLS; clients cannot authenticate over plaintext connections")
 			}
 		}
 	}
-	c.note(p, "smtpd_sasl_auth_enable", migrate.Taken, "listeners[].logins")
+	c.note(p, "smtpd_sasl_auth_enable", migrate.Converted, "listeners[].logins")
 	if words := words(strings.ToUpper(p.value("smtpd_discard_ehlo_keywords"))); len(words) > 0 {
-		extensions := migrate.Row{}
+		extensions := migrate.Mapping{}
 		for _, name := range []string{"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8"} {
 			if slices.Contains(words, name) {
 				extensions = extensions.With(name, c.netName("nobody"))
@@ -154,39 +154,39 @@ func (c *conversion) configureListener(row migrate.Row, p *parameters) migrate.R
 		if len(extensions) > 0 {
 			row = row.With("extensions", extensions)
 		}
-		c.note(p, "smtpd_discard_ehlo_keywords", migrate.Taken, "listeners[].extensions")
+		c.note(p, "smtpd_discard_ehlo_keywords", migrate.Converted, "listeners[].extensions")
 		if len(extensions) < len(words) {
-			c.note(p, "smtpd_discard_ehlo_keywords", migrate.Partly, "listeners[].extensions can withhold only DSN, CHUNKING, PIPELINING and SMTPUTF8")
+			c.note(p, "smtpd_discard_ehlo_keywords", migrate.Partial, "listeners[].extensions can withhold only DSN, CHUNKING, PIPELINING and SMTPUTF8")
 		}
 	}
 	if s, set := p.find("smtpd_banner"); set {
 		if banner := strings.TrimSpace(strings.TrimPrefix(p.value("smtpd_banner"), p.value("myhostname"))); strings.Contains(s.text, "$mail_name") || banner == "" || banner == "ESMTP" {
-			c.note(p, "smtpd_banner", migrate.Taken, "the greeting contains only the host name")
+			c.note(p, "smtpd_banner", migrate.Converted, "the greeting contains only the host name")
 		} else {
 			row = row.With("banner", strings.TrimPrefix(banner, "ESMTP "))
-			c.note(p, "smtpd_banner", migrate.Taken, "listeners[].banner")
+			c.note(p, "smtpd_banner", migrate.Converted, "listeners[].banner")
 		}
 	}
 	return c.withSubmission(c.withClientSettings(row, p), p)
 }
 
 // withClientSettings adds the settings for load balancers and for clients that end lines with a bare LF.
-func (c *conversion) withClientSettings(row migrate.Row, p *parameters) migrate.Row {
+func (c *conversion) withClientSettings(row migrate.Mapping, p *parameters) migrate.Mapping {
 	for _, name := range []string{"smtpd_upstream_proxy_protocol", "postscreen_upstream_proxy_protocol"} {
 		if screened := p.value("#screen") != ""; p.value(name) == "haproxy" && screened == strings.HasPrefix(name, "postscreen") {
 			row = row.With("proxy", c.netName("balancers", "127.0.0.0/8", "::1", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"))
-			c.note(p, name, migrate.Open, "listeners[].proxy needs the addresses of the load balancers, which Postfix does not; nets.balancers has all private networks, so replace them with those addresses")
+			c.note(p, name, migrate.MorePermissive, "listeners[].proxy needs the addresses of the load balancers, which Postfix does not; nets.balancers has all private networks, so replace them with those addresses")
 		}
 	}
 	const forbid = "smtpd_forbid_bare_newline"
 	if _, set := p.find(forbid + "_exclusions"); set && p.value(forbid+"_exclusions") != p.value("mynetworks") {
-		c.note(p, forbid+"_exclusions", migrate.Partly, "listeners[].bare_lf allows bare line feeds from the clients in mynetworks instead")
+		c.note(p, forbid+"_exclusions", migrate.Partial, "listeners[].bare_lf allows bare line feeds from the clients in mynetworks instead")
 	}
-	c.note(p, forbid+"_exclusions", migrate.Taken, "listeners[].bare_lf")
+	c.note(p, forbid+"_exclusions", migrate.Converted, "listeners[].bare_lf")
 	if p.value(forbid) == "reject" {
-		c.note(p, forbid, migrate.Taken, "listeners[].bare_lf")
+		c.note(p, forbid, migrate.Converted, "listeners[].bare_lf")
 	} else {
-		c.note(p, forbid, migrate.Partly, "a bare LF is accepted only from clients in mynetworks; to accept it from others, change listeners[].bare_lf")
+		c.note(p, forbid, migrate.Partial, "a bare LF is accepted only from clients in mynetworks; to accept it from others, change listeners[].bare_lf")
 	}
 	return row.With("bare_lf", c.trustedNetName(p))
 }
@@ -201,13 +201,13 @@ func appliesToTrusted(p *parameters, restriction string) bool {
 
 // withSubmission adds submission settings to row. Postfix qualifies the envelope addresses of all clients and
 // completes the headers of some. One setting does both here, so it applies to the trusted clients.
-func (c *conversion) withSubmission(row migrate.Row, p *parameters) migrate.Row {
-	const whose = "local_header_rewrite_clients"
-	s := migrate.Row{}
+func (c *conversion) withSubmission(row migrate.Mapping, p *parameters) migrate.Mapping {
+	const parameter = "local_header_rewrite_clients"
+	s := migrate.Mapping{}
 	hide := c.hidesClients(p)
-	all := slices.Contains(words(p.value(whose)), "static:all") || isEnabled(c.cleanupParameters(p), "always_add_missing_headers") ||
+	all := slices.Contains(words(p.value(parameter)), "static:all") || isEnabled(c.cleanupParameters(p), "always_add_missing_headers") ||
 		hide && c.cleanupParameters(p) != c.cleanupParameters(c.main) // a dedicated cleanup service indicates a submission port
-	c.note(c.cleanupParameters(p), "always_add_missing_headers", migrate.Taken, "converted to listeners[].submission, which also qualifies addresses that have no domain")
+	c.note(c.cleanupParameters(p), "always_add_missing_headers", migrate.Converted, "converted to listeners[].submission, which also qualifies addresses that have no domain")
 	senders, recipients := appliesToTrusted(p, "reject_non_fqdn_sender"), appliesToTrusted(p, "reject_non_fqdn_recipient")
 	switch {
 	case senders != recipients && !all && !hide:
@@ -215,18 +215,18 @@ func (c *conversion) withSubmission(row migrate.Row, p *parameters) migrate.Row 
 		if recipients {
 			restriction, command = "reject_non_fqdn_recipient", "MAIL FROM:<root>"
 		}
-		c.note(p, whose, migrate.Stricter, command+" and other addresses without a domain are rejected (501) even from mynetworks, although Postfix qualifies them, and missing headers are not added; "+
+		c.note(p, parameter, migrate.Stricter, command+" and other addresses without a domain are rejected (501) even from mynetworks, although Postfix qualifies them, and missing headers are not added; "+
 			"listeners[].submission would do both, but is omitted because it also qualifies the addresses that "+restriction+" rejects")
 		return row
 	case senders && recipients && !all && !hide:
-		c.note(p, whose, migrate.Partly, "a listener whose restrictions reject unqualified addresses from all clients has no submission setting, so it qualifies no address and adds no missing headers")
+		c.note(p, parameter, migrate.Partial, "a listener whose restrictions reject unqualified addresses from all clients has no submission setting, so it qualifies no address and adds no missing headers")
 		return row
 	case senders || recipients:
-		c.note(p, whose, migrate.Partly, "listeners[].submission qualifies addresses that have no domain before reject_non_fqdn_sender and reject_non_fqdn_recipient see them")
+		c.note(p, parameter, migrate.Partial, "listeners[].submission qualifies addresses that have no domain before reject_non_fqdn_sender and reject_non_fqdn_recipient see them")
 	case all:
-		c.note(p, whose, migrate.Taken, "listeners[].submission")
+		c.note(p, parameter, migrate.Converted, "listeners[].submission")
 	default:
-		c.note(p, whose, migrate.Partly, "listeners[].submission qualifies addresses that have no domain, and adds missing headers, for all clients in mynetworks; unqualified envelope addresses from other clients are rejected")
+		c.note(p, parameter, migrate.Partial, "listeners[].submission qualifies addresses that have no domain, and adds missing headers, for all clients in mynetworks; unqualified envelope addresses from other clients are rejected")
 	}
 	if !all {
 		s = s.With("from", c.trustedNetName(p))
@@ -241,7 +241,7 @@ func (c *conversion) withSubmission(row migrate.Row, p *parameters) migrate.Row 
 // returns "" for an unsupported SASL type.
 func (c *conversion) addLoginBackend(p *parameters) string {
 	path := p.value("smtpd_sasl_path")
-	row := migrate.Row{}
+	row := migrate.Mapping{}
 	switch p.value("smtpd_sasl_type") {
 	case "dovecot":
 		if host, ok := strings.CutPrefix(path, "inet:"); ok {
@@ -256,14 +256,14 @@ func (c *conversion) addLoginBackend(p *parameters) string {
 		c.note(p, "smtpd_sasl_type", migrate.Stricter, "this SASL type is not supported; users cannot authenticate until you add a backend to logins")
 		return ""
 	}
-	c.note(p, "smtpd_sasl_type", migrate.Taken, "logins")
-	c.note(p, "smtpd_sasl_path", migrate.Taken, "logins")
+	c.note(p, "smtpd_sasl_type", migrate.Converted, "logins")
+	c.note(p, "smtpd_sasl_path", migrate.Converted, "logins")
 	names := migrate.Names{}
-	for _, there := range c.result.Logins {
-		if there[1] == row[1] {
-			return there.Get("name").(string)
+	for _, existing := range c.result.Logins {
+		if existing[1] == row[1] {
+			return existing.Get("name").(string)
 		}
-		names[there.Get("name").(string)] = 1
+		names[existing.Get("name").(string)] = 1
 	}
 	row[0].Value = names.New(row.Get("name").(string))
 	c.result.Logins = append(c.result.Logins, row)

@@ -57,16 +57,16 @@ func (c *conversion) inlineListFiles(items []string, depth int) (all []string) {
 		if strings.HasPrefix(item, "/") && depth < maxNesting {
 			for _, l := range c.readTable(item) {
 				text, _, _ := strings.Cut(l.text, "#")
-				some := words(text)
-				inner = append(inner, some...)
-				plain = plain && len(some) == 1 && !strings.ContainsAny(text[:1], "/!.") && (!strings.Contains(text, ":") || isNetwork(normalizeNetwork(some[0])))
+				entries := words(text)
+				inner = append(inner, entries...)
+				plain = plain && len(entries) == 1 && !strings.ContainsAny(text[:1], "/!.") && (!strings.Contains(text, ":") || isNetwork(normalizeNetwork(entries[0])))
 			}
 		}
 		if plain {
 			all = append(all, item)
 			continue
 		}
-		c.result.Note(migrate.Line{File: item, Line: 1, What: "list", Fate: migrate.Partly, Why: "its items are copied into the configuration, so later changes to the file have no effect"})
+		c.result.Note(migrate.Line{File: item, Line: 1, Option: "list", Outcome: migrate.Partial, Reason: "its items are copied into the configuration, so later changes to the file have no effect"})
 		all = append(all, c.inlineListFiles(inner, depth+1)...)
 	}
 	return all
@@ -88,7 +88,7 @@ func firstMatch(all []list, has func(list) migrate.Expression) migrate.Expressio
 // inMyNetworks returns a condition that the client is in mynetworks.
 func (c *conversion) inMyNetworks(p *parameters) migrate.Expression {
 	if _, set := p.find("mynetworks"); !set && c.main.parsed != nil {
-		c.note(p, "mynetworks", migrate.Open, "Postfix derives these networks from the interfaces of this machine; check that nets.mynetworks is right for the nodes")
+		c.note(p, "mynetworks", migrate.MorePermissive, "Postfix derives these networks from the interfaces of this machine; check that nets.mynetworks is right for the nodes")
 	} else if !set {
 		c.note(p, "mynetworks", migrate.Stricter, "mynetworks is not set, so Postfix derives it from the network interfaces; nets.mynetworks contains only the loopback addresses, so add your networks there")
 	}
@@ -98,10 +98,10 @@ func (c *conversion) inMyNetworks(p *parameters) migrate.Expression {
 		return migrate.Never()
 	}
 	if len(all) == 0 {
-		c.note(p, "mynetworks", migrate.Taken, "the list is empty, so no client may relay based on its IP address")
+		c.note(p, "mynetworks", migrate.Converted, "the list is empty, so no client may relay based on its IP address")
 	}
 	is := firstMatch(all, c.clientInList)
-	c.note(p, "mynetworks", migrate.Taken, "a client is trusted if "+is.Text)
+	c.note(p, "mynetworks", migrate.Converted, "a client is trusted if "+is.Text)
 	return is
 }
 
@@ -113,7 +113,7 @@ func (c *conversion) clientInList(l list) migrate.Expression {
 	for _, text := range l.texts {
 		switch net, err := netip.ParsePrefix(withPrefixLength(text)); {
 		case isNetwork(text) && (err != nil || net != net.Masked()):
-			c.result.Note(migrate.Line{File: c.Main, Line: max(c.main.set["mynetworks"].line, 1), What: "mynetworks: " + text, Fate: migrate.Stricter, Why: "this is not a valid network, so it is omitted"})
+			c.result.Note(migrate.Line{File: c.Main, Line: max(c.main.set["mynetworks"].line, 1), Option: "mynetworks: " + text, Outcome: migrate.Stricter, Reason: "this is not a valid network, so it is omitted"})
 		case isNetwork(text):
 			nets = append(nets, text)
 		case text == "localhost":
@@ -130,7 +130,7 @@ func (c *conversion) clientInList(l list) migrate.Expression {
 		is = migrate.Relation(ip, "in", c.result.Net("mynetworks", nets))
 	}
 	for _, file := range l.files {
-		is = migrate.Or(is, migrate.Relation(ip, "in", c.result.Net("mynetworks", migrate.Row{}.With("file", file))))
+		is = migrate.Or(is, migrate.Relation(ip, "in", c.result.Net("mynetworks", migrate.Mapping{}.With("file", file))))
 	}
 	for _, spec := range l.tables {
 		if t, err := c.convertTable(spec); err == nil {
@@ -144,8 +144,8 @@ func (c *conversion) clientInList(l list) migrate.Expression {
 }
 
 // netName adds a network set, or reuses an identical one, and returns its name.
-func (c *conversion) netName(wanted string, nets ...string) string {
-	return strings.TrimPrefix(c.result.Net(wanted, append([]string{}, nets...)).Text, "nets.")
+func (c *conversion) netName(preferred string, nets ...string) string {
+	return strings.TrimPrefix(c.result.Net(preferred, append([]string{}, nets...)).Text, "nets.")
 }
 
 // trustedNetName returns the name of one network set for mynetworks, for listener settings that accept no
@@ -170,9 +170,9 @@ func (c *conversion) domainInParameter(p *parameters, name, subject string) migr
 		return migrate.Never()
 	}
 	if len(all) == 0 {
-		c.note(p, name, migrate.Taken, migrate.NotNeeded+"no domains are listed")
+		c.note(p, name, migrate.Converted, migrate.NotNeeded+"no domains are listed")
 	}
-	c.note(p, name, migrate.Taken, "mail for these domains is accepted from any client")
+	c.note(p, name, migrate.Converted, "mail for these domains is accepted from any client")
 	above := ""
 	if name == "relay_domains" { // the other lists do not match subdomains
 		above = c.parentDomainForm(name)
@@ -202,10 +202,10 @@ func (c *conversion) domainInList(l list, name, subject, above string) migrate.E
 	}
 	for _, file := range l.files {
 		if above == "parents" {
-			is = migrate.Or(is, migrate.Relation(of, "in", c.result.Lookup(name, migrate.Row{}.With("file", file).With("find", k.forms))))
+			is = migrate.Or(is, migrate.Relation(of, "in", c.result.Lookup(name, migrate.Mapping{}.With("file", file).With("find", k.forms))))
 			continue
 		}
-		is = migrate.Or(is, migrate.Relation(of, "in", c.result.List(name, migrate.Row{}.With("file", file))))
+		is = migrate.Or(is, migrate.Relation(of, "in", c.result.List(name, migrate.Mapping{}.With("file", file))))
 	}
 	for _, spec := range l.tables {
 		if t, err := c.convertTable(spec); err == nil {
@@ -216,8 +216,8 @@ func (c *conversion) domainInList(l list, name, subject, above string) migrate.E
 }
 
 // isFound returns a condition that a lookup result is not empty.
-func isFound(answer migrate.Expression) migrate.Expression {
-	return migrate.Relation(answer, "!=", emptyString())
+func isFound(result migrate.Expression) migrate.Expression {
+	return migrate.Relation(result, "!=", emptyString())
 }
 
 // inAcceptedDomains returns a condition that the recipient is in a local, virtual or relay domain, for which
@@ -235,7 +235,7 @@ func (c *conversion) inAcceptedDomains(p *parameters) migrate.Expression {
 // relay such mail.
 func (c *conversion) isAuthDestination(p *parameters) migrate.Expression {
 	if isEnabled(p, "allow_untrusted_routing") {
-		c.note(p, "allow_untrusted_routing", migrate.Taken, "local parts may contain @, % and !")
+		c.note(p, "allow_untrusted_routing", migrate.Converted, "local parts may contain @, % and !")
 		return c.inAcceptedDomains(p)
 	}
 	return migrate.And(c.inAcceptedDomains(p), migrate.Not(migrate.Member("rcpt.local").Call("matches", migrate.Text("[@%!]"))))

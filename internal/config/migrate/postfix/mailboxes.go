@@ -8,71 +8,71 @@ import (
 )
 
 // addForwardRouters adds the routers for the .forward files of local accounts.
-func (c *conversion) addForwardRouters(here migrate.Expression) {
+func (c *conversion) addForwardRouters(isLocal migrate.Expression) {
 	if c.main.raw("forward_path") == "" {
 		c.noteConverted("forward_path", ".forward files are not read")
 		return
 	}
-	rows, fate, why := c.result.Forwards("forward", here, c.main.value("myorigin"), func(a migrate.Account) string { return a.Home + "/.forward" })
+	rows, outcome, reason := c.result.Forwards("forward", isLocal, c.main.value("myorigin"), func(a migrate.Account) string { return a.Home + "/.forward" })
 	for _, row := range rows {
 		c.result.Routers = append(c.result.Routers, c.withSuffixes(row, "\x00"))
 	}
 	if len(rows) > 0 {
-		c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "~/.forward", Fate: fate, Why: why})
+		c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: "~/.forward", Outcome: outcome, Reason: reason})
 	}
 }
 
 // addAccountDelivery adds the router and transport that deliver to local accounts, through mailbox_command or
 // to an mbox file or Maildir.
-func (c *conversion) addAccountDelivery(here migrate.Expression) {
+func (c *conversion) addAccountDelivery(isLocal migrate.Expression) {
 	m := c.main
 	account := migrate.Member("rcpt.local.lowerAscii()")
-	known := migrate.And(here, isFound(c.result.Lookup("accounts", migrate.Row{}.With("file", "/etc/passwd")).Call("get", account)))
+	known := migrate.And(isLocal, isFound(c.result.Lookup("accounts", migrate.Mapping{}.With("file", "/etc/passwd")).Call("get", account)))
 	if m.raw("mailbox_command") != "" {
-		c.addTransport(migrate.Row{}.With("name", "accounts").With("pipe", mailboxCommand(m.raw("mailbox_command"))))
-		c.addRouter("accounts", known, c.withSuffixes(migrate.Row{}.With("accept", "accounts"), "\x00"))
+		c.addTransport(migrate.Mapping{}.With("name", "accounts").With("pipe", mailboxCommand(m.raw("mailbox_command"))))
+		c.addRouter("accounts", known, c.withSuffixes(migrate.Mapping{}.With("accept", "accounts"), "\x00"))
 		c.noteConverted("mailbox_command", "the transport accounts")
 		for _, name := range []string{"home_mailbox", "mail_spool_directory"} {
 			c.noteConverted(name, migrate.NotNeeded+"mailbox_command takes precedence")
 		}
 		return
 	}
-	place, name := m.value("mail_spool_directory"), "mail_spool_directory"
-	path := migrate.Join(migrate.Text(strings.TrimSuffix(place, "/")+"/"), account)
+	location, name := m.value("mail_spool_directory"), "mail_spool_directory"
+	path := migrate.Join(migrate.Text(strings.TrimSuffix(location, "/")+"/"), account)
 	if own := m.value("home_mailbox"); own != "" {
-		place, name = own, "home_mailbox"
-		path = migrate.Join(c.result.Home(), migrate.Text("/"+strings.TrimSuffix(own, "/")))
-		c.note(m, name, migrate.Partly, "the transport \"accounts\" writes to each user's home directory, which requires the node to run as root")
+		location, name = own, "home_mailbox"
+		path = migrate.Join(c.result.HomeDir(), migrate.Text("/"+strings.TrimSuffix(own, "/")))
+		c.note(m, name, migrate.Partial, "the transport \"accounts\" writes to each user's home directory, which requires the node to run as root")
 	}
 	kind := "mbox"
-	if strings.HasSuffix(place, "/") {
+	if strings.HasSuffix(location, "/") {
 		kind = "maildir"
 	}
-	c.addTransport(migrate.Row{}.With("name", "accounts").With(kind, migrate.Row{}.With("path", path.Text)))
-	c.addRouter("accounts", known, c.withSuffixes(migrate.Row{}.With("accept", "accounts"), "\x00"))
+	c.addTransport(migrate.Mapping{}.With("name", "accounts").With(kind, migrate.Mapping{}.With("path", path.Text)))
+	c.addRouter("accounts", known, c.withSuffixes(migrate.Mapping{}.With("accept", "accounts"), "\x00"))
 	c.noteConverted(name, "the transport accounts")
 }
 
 // mailboxCommand returns the settings of a pipe transport that runs command in a shell as the recipient's
 // account. As in local(8), untrusted input reaches the command only in environment variables, with shell
 // metacharacters replaced.
-func mailboxCommand(command string) migrate.Row {
-	variables := migrate.Row{}
+func mailboxCommand(command string) migrate.Mapping {
+	variables := migrate.Mapping{}
 	for _, v := range [][2]string{
 		{"SENDER", "sender.address"}, {"DOMAIN", "rcpt.domain"}, {"LOCAL", "(rcpt.local + rcpt.suffix)"},
 		{"RECIPIENT", `(rcpt.local + rcpt.suffix + "@" + rcpt.domain)`}, {"EXTENSION", `rcpt.suffix.replaceMatches("^.", "")`},
 	} {
 		variables = variables.With(v[0], migrate.Member(v[1]).Call("replaceMatches", migrate.Text("[^0-9A-Za-z!@%_=+:,./-]"), migrate.Text("_")).Template())
 	}
-	return migrate.Row{}.With("command", []string{"/bin/sh", "-c", strings.ReplaceAll(command, "${", `${"${"}`)}).
+	return migrate.Mapping{}.With("command", []string{"/bin/sh", "-c", strings.ReplaceAll(command, "${", `${"${"}`)}).
 		With("account", migrate.RecipientAccount().Text).With("from_line", true).With("environment", variables)
 }
 
 // addVirtualMailboxes adds the routers and transports for virtual_mailbox_domains.
 func (c *conversion) addVirtualMailboxes() {
 	m := c.main
-	here := migrate.Or(c.domainInParameter(m, "virtual_mailbox_domains", "rcpt.domain"), c.tableSelects("virtual"))
-	if here.IsNever() {
+	isLocal := migrate.Or(c.domainInParameter(m, "virtual_mailbox_domains", "rcpt.domain"), c.tableSelects("virtual"))
+	if isLocal.IsNever() {
 		return
 	}
 	transport, _, _ := strings.Cut(m.value("virtual_transport"), ":")
@@ -82,20 +82,20 @@ func (c *conversion) addVirtualMailboxes() {
 		c.note(m, "virtual_uid_maps", migrate.Stricter, "virtual mailboxes are converted only for static:UID with an account that exists on this machine; create the account and import again")
 	}
 	if c.transportKind(transport) != "virtual" || owner < 0 || m.value("virtual_mailbox_base") == "" {
-		c.routeOrDefer("mailboxes", "virtual_transport", here)
+		c.routeOrDefer("mailboxes", "virtual_transport", isLocal)
 		return
 	}
-	place, ok := c.routingLookup("virtual_mailbox_maps", c.addressKey("rcpt"))
+	location, ok := c.routingLookup("virtual_mailbox_maps", c.addressKey("rcpt"))
 	if !ok {
 		return
 	}
-	path := migrate.Join(migrate.Text(strings.TrimSuffix(m.value("virtual_mailbox_base"), "/")+"/"), place.Call("replaceMatches", migrate.Text("/$"), emptyString()))
-	settings := migrate.Row{}.With("path", path.Text).With("user", accounts[owner].Name)
-	c.addTransport(migrate.Row{}.With("name", "maildirs").With("maildir", settings))
-	c.addTransport(migrate.Row{}.With("name", "mboxes").With("mbox", settings))
-	c.addRouter("mailboxes", migrate.And(here, place.Call("endsWith", migrate.Text("/"))), migrate.Row{}.With("accept", "maildirs"))
-	c.addRouter("mailboxes", migrate.And(here, isFound(place)), migrate.Row{}.With("accept", "mboxes"))
-	c.addUnknownUserRouter("virtual mailbox", here)
+	path := migrate.Join(migrate.Text(strings.TrimSuffix(m.value("virtual_mailbox_base"), "/")+"/"), location.Call("replaceMatches", migrate.Text("/$"), emptyString()))
+	settings := migrate.Mapping{}.With("path", path.Text).With("user", accounts[owner].Name)
+	c.addTransport(migrate.Mapping{}.With("name", "maildirs").With("maildir", settings))
+	c.addTransport(migrate.Mapping{}.With("name", "mboxes").With("mbox", settings))
+	c.addRouter("mailboxes", migrate.And(isLocal, location.Call("endsWith", migrate.Text("/"))), migrate.Mapping{}.With("accept", "maildirs"))
+	c.addRouter("mailboxes", migrate.And(isLocal, isFound(location)), migrate.Mapping{}.With("accept", "mboxes"))
+	c.addUnknownUserRouter("virtual mailbox", isLocal)
 	for _, name := range []string{"virtual_transport", "virtual_mailbox_base", "virtual_uid_maps", "virtual_gid_maps"} {
 		c.noteConverted(name, "the transport maildirs")
 	}
@@ -103,13 +103,13 @@ func (c *conversion) addVirtualMailboxes() {
 
 // routeOrDefer adds a router for the transport that the named parameter specifies. If that transport cannot be
 // converted, the router defers the mail.
-func (c *conversion) routeOrDefer(router, name string, when migrate.Expression) {
-	if c.routeToTransport(router, name, when) {
+func (c *conversion) routeOrDefer(router, name string, cond migrate.Expression) {
+	if c.routeToTransport(router, name, cond) {
 		return
 	}
 	transport, _, _ := strings.Cut(c.main.value(name), ":")
 	c.note(c.main, name, migrate.Stricter, "the transport "+transport+" cannot be converted; its mail is deferred (451) until you set a destination in the router "+router)
-	c.addRouter(router, when, redirect(migrate.Text(":defer: 451 4.3.5 "+transport+" has not been migrated yet")))
+	c.addRouter(router, cond, redirect(migrate.Text(":defer: 451 4.3.5 "+transport+" has not been migrated yet")))
 }
 
 // socketPath resolves a socket path as the named transport sees it. For a chrooted transport, queue_directory

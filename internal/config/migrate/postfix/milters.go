@@ -11,7 +11,7 @@ import (
 
 // milterUse is a milter and the listeners whose mail it filters.
 type milterUse struct {
-	row      migrate.Row
+	row      migrate.Mapping
 	on       []string
 	programs bool // it filters locally submitted mail
 }
@@ -22,11 +22,11 @@ const maxFilterTimeout = 5 * time.Minute
 // convertMilters adds a filter for each distinct milter of any service, in order of appearance.
 func (c *conversion) convertMilters() {
 	var all []*milterUse
-	var unread []string // unparsable milters of the current parameter
+	var unparsable []string // unparsable milters of the current parameter
 	add := func(spec string, s service) *milterUse {
 		row, ok := c.parseMilter(spec, s)
 		if !ok {
-			unread = append(unread, spec)
+			unparsable = append(unparsable, spec)
 			return &milterUse{}
 		}
 		for _, m := range all {
@@ -47,8 +47,8 @@ func (c *conversion) convertMilters() {
 				m := add(spec, s)
 				m.on = append(m.on, strings.Fields(s.options.set["#listener"].text)...)
 			}
-			c.noteMilters(s.options, "smtpd_milters", "filters", unread)
-			unread = nil
+			c.noteMilters(s.options, "smtpd_milters", "filters", unparsable)
+			unparsable = nil
 		}
 		if s.text == "cleanup" {
 			programs.chroot = s.chroot
@@ -58,10 +58,10 @@ func (c *conversion) convertMilters() {
 		m := add(spec, programs)
 		m.programs, m.on = true, append(m.on, migrate.Programs)
 	}
-	c.noteMilters(c.main, "non_smtpd_milters", "converted to filters for mail submitted through the local socket (the sendmail command)", unread)
+	c.noteMilters(c.main, "non_smtpd_milters", "converted to filters for mail submitted through the local socket (the sendmail command)", unparsable)
 	names := migrate.Names{}
 	for _, m := range all {
-		c.result.Filters = append(c.result.Filters, append(migrate.Row{{Name: "name", Value: names.New(milterName(m.row.Get("milter").(string)))}}, m.conditionalRow(c.result.Listeners)...))
+		c.result.Filters = append(c.result.Filters, append(migrate.Mapping{{Name: "name", Value: names.New(milterName(m.row.Get("milter").(string)))}}, m.conditionalRow(c.result.Listeners)...))
 	}
 	if len(all) == 0 {
 		return
@@ -70,26 +70,26 @@ func (c *conversion) convertMilters() {
 	case "accept", "tempfail":
 		c.noteConverted("milter_default_action", "filters[].on_error")
 	default:
-		c.note(c.main, "milter_default_action", migrate.Partly, "this action is not supported by filters[].on_error; mail is deferred if a milter fails")
+		c.note(c.main, "milter_default_action", migrate.Partial, "this action is not supported by filters[].on_error; mail is deferred if a milter fails")
 	}
 	c.noteConverted("milter_content_timeout", "filters[].timeout")
 	if c.main.value("smtpd_milter_maps") != "" {
-		c.note(c.main, "smtpd_milter_maps", migrate.LeftOut, "per-client milter selection is not converted, so milters see mail from all clients; use filters[].if to exclude clients")
+		c.note(c.main, "smtpd_milter_maps", migrate.Omitted, "per-client milter selection is not converted, so milters see mail from all clients; use filters[].if to exclude clients")
 	}
 }
 
 // noteMilters reports a milter parameter as converted, or lists the milters whose addresses could not be
 // parsed.
-func (c *conversion) noteMilters(p *parameters, name, why string, unread []string) {
-	fate := migrate.Taken
-	if len(unread) > 0 {
-		fate, why = migrate.Open, "these milters are omitted because their addresses are not of the form inet:HOST:PORT or unix:PATH: "+strings.Join(unread, ", ")
+func (c *conversion) noteMilters(p *parameters, name, reason string, unparsable []string) {
+	outcome := migrate.Converted
+	if len(unparsable) > 0 {
+		outcome, reason = migrate.MorePermissive, "these milters are omitted because their addresses are not of the form inet:HOST:PORT or unix:PATH: "+strings.Join(unparsable, ", ")
 	}
-	c.note(p, name, fate, why)
+	c.note(p, name, outcome, reason)
 }
 
 // conditionalRow returns the filter's settings, with a condition if the milter applies to only some listeners.
-func (m *milterUse) conditionalRow(listeners []migrate.Row) migrate.Row {
+func (m *milterUse) conditionalRow(listeners []migrate.Mapping) migrate.Mapping {
 	var on, off []string
 	for _, l := range listeners {
 		if name := l.Get("name").(string); slices.Contains(m.on, name) {
@@ -109,7 +109,7 @@ func (m *milterUse) conditionalRow(listeners []migrate.Row) migrate.Row {
 
 // parseMilter converts inet:host:port, unix:path or { inet:host:port, default_action=accept } to filter
 // settings.
-func (c *conversion) parseMilter(spec string, s service) (row migrate.Row, ok bool) {
+func (c *conversion) parseMilter(spec string, s service) (row migrate.Mapping, ok bool) {
 	parts := words(spec)
 	if len(parts) == 0 {
 		return nil, false

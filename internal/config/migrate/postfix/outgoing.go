@@ -45,30 +45,30 @@ func (c *conversion) serviceParameters(transport string) *parameters {
 
 // addSMTPRouters adds a router for mail sent through an SMTP transport. It is preceded by one router for each
 // different TLS mode that smtp_tls_policy_maps can select.
-func (c *conversion) addSMTPRouters(name string, when migrate.Expression, settings migrate.Row, transport string, hop migrate.Expression) {
+func (c *conversion) addSMTPRouters(name string, cond migrate.Expression, settings migrate.Mapping, transport string, hop migrate.Expression) {
 	row := c.withTransportSettings(settings, transport, hop)
 	const maps = "smtp_tls_policy_maps"
 	if value := c.main.value(maps); value != "" {
 		t, err := c.convertTables(value)
 		if err != nil {
-			c.note(c.main, maps, migrate.Open, err.Error()+"; only smtp_tls_security_level applies")
+			c.note(c.main, maps, migrate.MorePermissive, err.Error()+"; only smtp_tls_security_level applies")
 		} else {
-			said := t(key{whole: hop, text: hop, forms: []string{"domain", ".parents"}}, emptyString())
+			result := t(key{whole: hop, text: hop, forms: []string{"domain", ".parents"}}, emptyString())
 			for _, level := range c.policyLevels(value) {
 				if tlsModes[level] == tlsModes[securityLevel(c.serviceParameters(transport))] {
 					continue
 				}
-				is := migrate.TestString(said, func(text string) bool { return strings.HasPrefix(strings.ToLower(text)+" ", level+" ") }, func(e migrate.Expression) migrate.Expression {
+				is := migrate.TestString(result, func(text string) bool { return strings.HasPrefix(strings.ToLower(text)+" ", level+" ") }, func(e migrate.Expression) migrate.Expression {
 					return e.Call("matches", migrate.Text("(?i)^"+level+`(\s|$)`))
 				})
 				if !is.IsNever() {
-					c.addRouter(name+"_"+strings.ReplaceAll(level, "-", "_"), migrate.And(when, is), withSecurityLevel(row, level))
+					c.addRouter(name+"_"+strings.ReplaceAll(level, "-", "_"), migrate.And(cond, is), withSecurityLevel(row, level))
 				}
 			}
 			c.noteConverted(maps, "routers[].tls")
 		}
 	}
-	c.addRouter(name, when, row)
+	c.addRouter(name, cond, row)
 }
 
 // policyLevels returns the distinct TLS security levels that appear in the tables listed in value.
@@ -81,10 +81,10 @@ func (c *conversion) policyLevels(value string) (list []string) {
 		for _, text := range texts {
 			level, attributes := splitEntry(strings.ToLower(text))
 			if line := c.resultLine("smtp_tls_policy_maps", spec, text); tlsModes[level] == "" {
-				line.Fate, line.Why = migrate.Open, "this is not a TLS security level; smtp_tls_security_level applies instead"
+				line.Outcome, line.Reason = migrate.MorePermissive, "this is not a TLS security level; smtp_tls_security_level applies instead"
 				c.result.Note(line)
 			} else if attributes != "" || level == "fingerprint" {
-				line.Fate, line.Why = migrate.Partly, "only the level is converted; certificates are verified by name, and attributes such as match are ignored"
+				line.Outcome, line.Reason = migrate.Partial, "only the level is converted; certificates are verified by name, and attributes such as match are ignored"
 				c.result.Note(line)
 			}
 			if tlsModes[level] != "" && !slices.Contains(list, level) {
@@ -96,8 +96,8 @@ func (c *conversion) policyLevels(value string) (list []string) {
 }
 
 // withSecurityLevel returns a copy of a router with the TLS settings of a Postfix security level.
-func withSecurityLevel(row migrate.Row, level string) migrate.Row {
-	other := migrate.Row{}
+func withSecurityLevel(row migrate.Mapping, level string) migrate.Mapping {
+	other := migrate.Mapping{}
 	for _, k := range row {
 		if k.Name != "tls" && k.Name != "dane" {
 			other = append(other, k)
@@ -114,14 +114,14 @@ func withSecurityLevel(row migrate.Row, level string) migrate.Row {
 
 // withTransportSettings adds a transport's name, TLS mode and removed headers to a router. If passwords or
 // commands depend on the next hop, it stores hop, in Postfix syntax, as address_data.
-func (c *conversion) withTransportSettings(r migrate.Row, transport string, hop migrate.Expression) migrate.Row {
+func (c *conversion) withTransportSettings(r migrate.Mapping, transport string, hop migrate.Expression) migrate.Mapping {
 	p := c.serviceParameters(transport)
 	if builtIn[transport] == "" {
 		r = r.With("transport", transport)
 	}
 	level := securityLevel(p)
 	if builtIn[transport] != "" && isEnabled(p, "smtp_tls_wrappermode") != isEnabled(c.serviceParameters("smtp"), "smtp_tls_wrappermode") {
-		c.note(p, "smtp_tls_wrappermode", migrate.Partly, "the service "+transport+" shares the transport smtp, whose tls.implicit setting applies instead; port 465 always uses implicit TLS")
+		c.note(p, "smtp_tls_wrappermode", migrate.Partial, "the service "+transport+" shares the transport smtp, whose tls.implicit setting applies instead; port 465 always uses implicit TLS")
 	}
 	if tls := tlsModes[level]; tls != "try" {
 		r = r.With("tls", tls)
@@ -130,11 +130,11 @@ func (c *conversion) withTransportSettings(r migrate.Row, transport string, hop 
 		r = r.With("dane", "require")
 	}
 	if level == "fingerprint" {
-		c.note(p, "smtp_tls_security_level", migrate.Partly, "converted to routers[].tls, but certificates are verified by name, not by fingerprint")
+		c.note(p, "smtp_tls_security_level", migrate.Partial, "converted to routers[].tls, but certificates are verified by name, not by fingerprint")
 	}
-	c.note(p, "smtp_tls_security_level", migrate.Taken, "routers[].tls")
-	c.note(p, "smtp_use_tls", migrate.Taken, "routers[].tls")
-	c.note(p, "smtp_enforce_tls", migrate.Taken, "routers[].tls")
+	c.note(p, "smtp_tls_security_level", migrate.Converted, "routers[].tls")
+	c.note(p, "smtp_use_tls", migrate.Converted, "routers[].tls")
+	c.note(p, "smtp_enforce_tls", migrate.Converted, "routers[].tls")
 	if c.needsHop || isEnabled(c.main, "smtp_sasl_auth_enable") && c.hasSeveralNextHops() {
 		r = r.With("address_data", hop.Text)
 	}
@@ -168,7 +168,7 @@ func (c *conversion) convertHosts(hops []string) []string {
 
 // addTableRouters adds a router whose next hop is the table result to. Each custom SMTP transport with a
 // different TLS level gets its own router.
-func (c *conversion) addTableRouters(name, parameter string, when, to migrate.Expression) {
+func (c *conversion) addTableRouters(name, parameter string, cond, to migrate.Expression) {
 	if parameter != "transport_maps" && slices.ContainsFunc(words(c.main.value(parameter)), func(spec string) bool { return slices.Contains(c.allResults(spec), "DUNNO") }) {
 		to = to.Call("replaceMatches", migrate.Text("^DUNNO$"), emptyString())
 	}
@@ -186,10 +186,10 @@ func (c *conversion) addTableRouters(name, parameter string, when, to migrate.Ex
 		if s.kind != "unix" || s.text != "smtp" || builtIn[s.name] != "" || securityLevel(s.options) == securityLevel(c.main) || !c.parameterUsesTransport(c.main, parameter, s.name) {
 			continue
 		}
-		by := migrate.And(when, to.Call("startsWith", migrate.Text(s.name+":")))
-		c.addSMTPRouters(name+"_"+s.name, by, migrate.Row{}.With("hosts", []string{to.Template()}), s.name, hop)
+		by := migrate.And(cond, to.Call("startsWith", migrate.Text(s.name+":")))
+		c.addSMTPRouters(name+"_"+s.name, by, migrate.Mapping{}.With("hosts", []string{to.Template()}), s.name, hop)
 	}
-	c.addSMTPRouters(name, when, migrate.Row{}.With("hosts", []string{to.Template()}), "smtp", hop)
+	c.addSMTPRouters(name, cond, migrate.Mapping{}.With("hosts", []string{to.Template()}), "smtp", hop)
 }
 
 // convertHost converts a Postfix next hop to the syntax of routers[].hosts. A name without brackets is
@@ -217,11 +217,11 @@ func convertHost(hop string) string {
 // default_transport for the rest. Both use relayhost unless they specify a next hop.
 func (c *conversion) addOutboundRouters() {
 	m := c.main
-	way := func(name string) string {
+	resolveHop := func(name string) string {
 		transport, next, _ := strings.Cut(m.value(name), ":")
 		return cmp.Or(builtIn[transport], transport) + ":" + next
 	}
-	inner, outer := way("relay_transport"), way("default_transport")
+	inner, outer := resolveHop("relay_transport"), resolveHop("default_transport")
 	if is := c.domainInParameter(m, "relay_domains", "rcpt.domain"); !is.IsNever() && (inner != outer || m.value("sender_dependent_default_transport_maps") != "") {
 		c.addRoutersForTransport("relay", "relay_transport", is)
 	}
@@ -246,7 +246,7 @@ func (c *conversion) withDefaultNextHop(name string, to migrate.Expression) migr
 		}
 	}
 	if len(bare) > 0 && c.main.value("sender_dependent_relayhost_maps") != "" {
-		c.note(c.main, name, migrate.Elsewhere, "entries without a next hop do not consult sender_dependent_relayhost_maps; add the next hop to them")
+		c.note(c.main, name, migrate.Rerouted, "entries without a next hop do not consult sender_dependent_relayhost_maps; add the next hop to them")
 	}
 	if len(bare) == 0 || c.main.value("relayhost") == "" {
 		return to
@@ -256,25 +256,25 @@ func (c *conversion) withDefaultNextHop(name string, to migrate.Expression) migr
 
 // addRoutersForTransport adds the routers for mail sent through the transport that the named parameter
 // specifies. Router names start with prefix.
-func (c *conversion) addRoutersForTransport(prefix, name string, when migrate.Expression) {
+func (c *conversion) addRoutersForTransport(prefix, name string, cond migrate.Expression) {
 	m := c.main
 	transport, next, _ := strings.Cut(m.value(name), ":")
-	called := func(name string) string { return strings.TrimPrefix(prefix+"_"+name, "_") }
+	transportName := func(name string) string { return strings.TrimPrefix(prefix+"_"+name, "_") }
 	if transport == "" {
 		transport = "smtp"
 	}
 	if kind := c.transportKind(transport); kind != "smtp" {
-		c.routeOrDefer(called("outside"), name, when)
+		c.routeOrDefer(transportName("outside"), name, cond)
 		return
 	}
 	if next != "" {
-		c.noteConverted(name, "the router "+called("outside"))
-		c.addSMTPRouters(called("outside"), when, migrate.Row{}.With("hosts", c.convertHosts(words(next))), transport, migrate.Text(next))
+		c.noteConverted(name, "the router "+transportName("outside"))
+		c.addSMTPRouters(transportName("outside"), cond, migrate.Mapping{}.With("hosts", c.convertHosts(words(next))), transport, migrate.Text(next))
 		return
 	}
 	c.noteConverted(name, "mail is sent through the transport "+transport)
 	if to, ok := c.routingLookup("sender_dependent_relayhost_maps", c.addressKey("sender")); ok {
-		c.addTableRouters(called("by_sender"), "sender_dependent_relayhost_maps", when, to)
+		c.addTableRouters(transportName("by_sender"), "sender_dependent_relayhost_maps", cond, to)
 	}
 	var fallback []string
 	for _, hop := range words(m.value("smtp_fallback_relay")) {
@@ -283,32 +283,32 @@ func (c *conversion) addRoutersForTransport(prefix, name string, when migrate.Ex
 	c.noteConverted("smtp_fallback_relay", "routers[].fallback")
 	if hops := words(m.value("relayhost")); len(hops) > 0 {
 		c.noteConverted("relayhost", "the router relayhost")
-		c.addSMTPRouters(called("relayhost"), when, migrate.Row{}.With("hosts", c.convertHosts(hops)).With("fallback", fallback), transport, migrate.Text(hops[0]))
+		c.addSMTPRouters(transportName("relayhost"), cond, migrate.Mapping{}.With("hosts", c.convertHosts(hops)).With("fallback", fallback), transport, migrate.Text(hops[0]))
 		return
 	}
 	if prefix == "" {
 		prefix = "internet"
 	}
-	c.addSMTPRouters(prefix, when, migrate.Row{}.With("mx", migrate.Row{}).With("fallback", fallback), transport, migrate.Member("rcpt.domain"))
+	c.addSMTPRouters(prefix, cond, migrate.Mapping{}.With("mx", migrate.Mapping{}).With("fallback", fallback), transport, migrate.Member("rcpt.domain"))
 }
 
 // addSMTPTransport converts the smtp_* parameters in m to a transport. It omits the default transport if that
 // needs no settings.
 func (c *conversion) addSMTPTransport(name string, m *parameters) {
-	s := migrate.Row{}
+	s := migrate.Mapping{}
 	if isEnabled(m, "smtp_sasl_auth_enable") {
 		s = s.With("auth", c.convertRelayAuth(m))
 	}
-	c.note(m, "smtp_sasl_auth_enable", migrate.Taken, "transports[].smtp.auth")
+	c.note(m, "smtp_sasl_auth_enable", migrate.Converted, "transports[].smtp.auth")
 	if family := map[string]string{"ipv4": "4", "ipv6": "6"}[strings.Join(words(m.value("inet_protocols")), " ")]; family != "" {
 		s = s.With("ip", family)
-		c.note(m, "inet_protocols", migrate.Taken, "transports[].smtp.ip")
+		c.note(m, "inet_protocols", migrate.Converted, "transports[].smtp.ip")
 	}
-	tls := migrate.Row{}
+	tls := migrate.Mapping{}
 	for _, file := range [][2]string{{"smtp_tls_cert_file", "cert"}, {"smtp_tls_key_file", "key"}, {"smtp_tls_CAfile", "ca"}} {
 		if path := m.value(file[0]); path != "" {
 			tls = tls.With(file[1], c.resolve(path))
-			c.note(m, file[0], migrate.Taken, "transports[].smtp.tls."+file[1])
+			c.note(m, file[0], migrate.Converted, "transports[].smtp.tls."+file[1])
 		}
 	}
 	if tls.Get("cert") != nil && tls.Get("key") == nil {
@@ -317,41 +317,41 @@ func (c *conversion) addSMTPTransport(name string, m *parameters) {
 	if isEnabled(m, "smtp_tls_wrappermode") {
 		tls = tls.With("implicit", true)
 	}
-	c.note(m, "smtp_tls_wrappermode", migrate.Taken, "transports[].smtp.tls.implicit")
+	c.note(m, "smtp_tls_wrappermode", migrate.Converted, "transports[].smtp.tls.implicit")
 	if len(tls) > 0 {
 		s = s.With("tls", tls)
 	}
 	if _, set := m.find("smtp_helo_name"); set && m.value("smtp_helo_name") != m.value("myhostname") {
 		s = s.With("helo", migrate.Text(m.value("smtp_helo_name")).Text)
 	}
-	c.note(m, "smtp_helo_name", migrate.Taken, "transports[].smtp.helo")
+	c.note(m, "smtp_helo_name", migrate.Converted, "transports[].smtp.helo")
 	if address := m.value("smtp_bind_address"); address != "" {
 		if address != "0.0.0.0" { // 0.0.0.0 lets the operating system choose
 			s = s.With("source", migrate.Text(address).Text)
 		}
-		c.note(m, "smtp_bind_address", migrate.Taken, "transports[].smtp.source")
+		c.note(m, "smtp_bind_address", migrate.Converted, "transports[].smtp.source")
 	}
 	if len(s) > 0 || name != "smtp" {
-		c.addTransport(migrate.Row{}.With("name", name).With("smtp", s))
+		c.addTransport(migrate.Mapping{}.With("name", name).With("smtp", s))
 	}
 }
 
 // convertRelayAuth returns the transports[].smtp.auth settings for the user:password entries of
 // smtp_sasl_password_maps. Entries are found by sender (if enabled), by the connected host, or by the next hop
 // as a parameter or table spells it.
-func (c *conversion) convertRelayAuth(m *parameters) migrate.Row {
+func (c *conversion) convertRelayAuth(m *parameters) migrate.Mapping {
 	t, err := c.convertTables(m.value("smtp_sasl_password_maps"))
 	if err != nil {
 		c.note(m, "smtp_sasl_password_maps", migrate.Stricter, err.Error()+"; next hops that require authentication will reject mail until you set transports[].smtp.auth")
 		return nil
 	}
-	c.note(m, "smtp_sasl_password_maps", migrate.Taken, "transports[].smtp.auth")
+	c.note(m, "smtp_sasl_password_maps", migrate.Converted, "transports[].smtp.auth")
 	hops := c.connectedNextHop(m)
 	all := migrate.Relation(migrate.Member("site.hosts"), "+", migrate.List(hops))
 	byHop := t(key{whole: all, text: hops, exact: true}, emptyString())
 	followsHop := strings.Contains(byHop.Text, "rcpt.data")
 	if isEnabled(m, "smtp_sender_dependent_authentication") {
-		c.note(m, "smtp_sender_dependent_authentication", migrate.Taken, "transports[].smtp.auth")
+		c.note(m, "smtp_sender_dependent_authentication", migrate.Converted, "transports[].smtp.auth")
 		auth := c.authEntry(m, t(c.addressKey("sender"), byHop))
 		switch {
 		case auth == nil:
@@ -369,8 +369,8 @@ func (c *conversion) convertRelayAuth(m *parameters) migrate.Row {
 }
 
 // authEntry returns the auth entry for an expression that yields user:password, or nil if it is always empty.
-func (c *conversion) authEntry(m *parameters, login migrate.Expression) migrate.Row {
-	auth := migrate.Row{}
+func (c *conversion) authEntry(m *parameters, login migrate.Expression) migrate.Mapping {
+	auth := migrate.Mapping{}
 	if text, ok := login.Constant(); ok {
 		user, password, _ := strings.Cut(text, ":")
 		if user == "" {
@@ -392,9 +392,9 @@ func (c *conversion) authEntry(m *parameters, login migrate.Expression) migrate.
 		auth = auth.With("over", "clear").With("optional", true)
 	default:
 		auth = auth.With("over", "tls")
-		c.note(m, "smtp_sasl_auth_enable", migrate.Partly, "converted to transports[].smtp.auth; mail is deferred if the table has credentials for a host that does not offer both TLS and AUTH")
+		c.note(m, "smtp_sasl_auth_enable", migrate.Partial, "converted to transports[].smtp.auth; mail is deferred if the table has credentials for a host that does not offer both TLS and AUTH")
 	}
-	c.note(m, "smtp_sasl_security_options", migrate.Taken, "transports[].smtp.auth.over")
+	c.note(m, "smtp_sasl_security_options", migrate.Converted, "transports[].smtp.auth.over")
 	return auth.With("per_host", true)
 }
 
@@ -416,7 +416,7 @@ func (c *conversion) connectedNextHop(m *parameters) migrate.Expression {
 	for _, other := range others {
 		name, _, bracketed := strings.Cut(strings.TrimPrefix(other, "["), "]")
 		if !bracketed {
-			c.note(m, "smtp_sasl_password_maps", migrate.Elsewhere, "the MX hosts of "+other+" receive the credentials of the preceding next hop, unless that hop is in brackets or the table lists the MX hosts by name")
+			c.note(m, "smtp_sasl_password_maps", migrate.Rerouted, "the MX hosts of "+other+" receive the credentials of the preceding next hop, unless that hop is in brackets or the table lists the MX hosts by name")
 			continue
 		}
 		hop = migrate.Choice(migrate.Relation(connected, "==", migrate.Text(strings.ToLower(name))), migrate.Text(other), hop)
@@ -432,14 +432,14 @@ func (c *conversion) addFilterRouters() {
 		return
 	}
 	if c.main.value("virtual_alias_maps")+c.main.value("always_bcc")+c.main.value("sender_bcc_maps")+c.main.value("recipient_bcc_maps") != "" {
-		c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "content filter", Fate: migrate.Partly, Why: "virtual aliases and BCC copies are applied once, when the filter hands the mail back, and never before it"})
+		c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: "content filter", Outcome: migrate.Partial, Reason: "virtual aliases and BCC copies are applied once, when the filter hands the mail back, and never before it"})
 	}
 	to := migrate.Member("vars." + name)
 	hop, hosts := to.Call("replaceMatches", migrate.Text("^[^:]*:"), emptyString()), []string{to.Template()}
 	for _, s := range c.services {
 		if s.kind == "unix" && s.text == "smtp" && builtIn[s.name] == "" && securityLevel(s.options) != securityLevel(c.serviceParameters("smtp")) && c.usesTransport(s.name) {
-			c.addRouter(name+"_"+s.name, to.Call("startsWith", migrate.Text(s.name+":")), c.withTransportSettings(migrate.Row{}.With("hosts", hosts), s.name, hop))
+			c.addRouter(name+"_"+s.name, to.Call("startsWith", migrate.Text(s.name+":")), c.withTransportSettings(migrate.Mapping{}.With("hosts", hosts), s.name, hop))
 		}
 	}
-	c.addRouter(name, isFound(to), c.withTransportSettings(migrate.Row{}.With("hosts", hosts), "smtp", hop))
+	c.addRouter(name, isFound(to), c.withTransportSettings(migrate.Mapping{}.With("hosts", hosts), "smtp", hop))
 }

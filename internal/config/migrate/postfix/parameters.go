@@ -81,7 +81,7 @@ func readMain(path, hostname string) (*parameters, error) {
 
 // assign sets a parameter, replacing any earlier assignment.
 func (p *parameters) assign(s setting) {
-	if _, there := p.set[s.name]; !there {
+	if _, exists := p.set[s.name]; !exists {
 		p.order = append(p.order, s.name)
 	}
 	p.set[s.name] = s
@@ -191,13 +191,13 @@ func isNameChar(c byte) bool {
 
 // closingBracket returns the index of the bracket that matches the one at index open, or -1.
 func closingBracket(text string, open int) int {
-	shut := map[byte]byte{'{': '}', '(': ')'}[text[open]]
+	closer := map[byte]byte{'{': '}', '(': ')'}[text[open]]
 	depth := 0
 	for i := open; i < len(text); i++ {
 		switch text[i] {
 		case text[open]:
 			depth++
-		case shut:
+		case closer:
 			if depth--; depth == 0 {
 				return i
 			}
@@ -211,7 +211,7 @@ var comparison = regexp.MustCompile(`^\s*(==|!=|<=|>=|<|>)(?:level\b)?\s*`)
 
 // expandBraced evaluates the text between the braces of ${…}.
 func (p *parameters) expandBraced(text string, depth int) string {
-	holds := false
+	result := false
 	rest := ""
 	if strings.HasPrefix(text, "{") {
 		left, after, ok := cutBraces(text)
@@ -220,7 +220,7 @@ func (p *parameters) expandBraced(text string, depth int) string {
 		if !ok || !ok2 || operator == "" {
 			return ""
 		}
-		holds = compare(p.expand(left, depth), strings.TrimSuffix(strings.TrimSpace(operator), "level"), p.expand(right, depth))
+		result = compare(p.expand(left, depth), strings.TrimSuffix(strings.TrimSpace(operator), "level"), p.expand(right, depth))
 		rest = strings.TrimSpace(tail)
 	} else {
 		end := 0
@@ -232,7 +232,7 @@ func (p *parameters) expandBraced(text string, depth int) string {
 		if rest == "" {
 			return value
 		}
-		holds = value != ""
+		result = value != ""
 	}
 	then, otherwise := "", ""
 	if after, ok := strings.CutPrefix(rest, "?"); ok {
@@ -249,7 +249,7 @@ func (p *parameters) expandBraced(text string, depth int) string {
 	if inner, tail, ok := cutBraces(strings.TrimSpace(otherwise)); ok && strings.TrimSpace(tail) == "" {
 		otherwise = inner
 	}
-	if holds {
+	if result {
 		return p.expand(then, depth)
 	}
 	return p.expand(otherwise, depth)

@@ -26,14 +26,14 @@ var relayGuards = []string{
 	"reject", "defer", "defer_if_permit", "reject_unauth_destination", "defer_unauth_destination", "check_relay_domains",
 }
 
-// refusal is the policy variable that holds the routers' rejection of a recipient.
-const refusal = "rcpt.refusal"
+// rcptRefusalVar is the policy variable that holds the routers' rejection of a recipient.
+const rcptRefusalVar = "rcpt.refusal"
 
 // listenerGroup is a set of listeners that share the same policy settings.
 type listenerGroup struct {
 	p         *parameters
 	listeners []string
-	alike     string
+	signature string
 	// others holds the settings of the services that share the rules generated from p.
 	others []*parameters
 }
@@ -53,22 +53,22 @@ func (c *conversion) convertPolicy() {
 		for _, class := range words(s.options.value("smtpd_restriction_classes")) {
 			all = append(all, s.options.value(class))
 		}
-		alike := strings.Join(all, "\n")
-		i := slices.IndexFunc(groups, func(g *listenerGroup) bool { return g.alike == alike })
+		signature := strings.Join(all, "\n")
+		i := slices.IndexFunc(groups, func(g *listenerGroup) bool { return g.signature == signature })
 		if i < 0 {
 			i = len(groups)
-			groups = append(groups, &listenerGroup{p: s.options, alike: alike})
+			groups = append(groups, &listenerGroup{p: s.options, signature: signature})
 		} else {
 			groups[i].others = append(groups[i].others, s.options)
 		}
 		groups[i].listeners = append(groups[i].listeners, strings.Fields(listener)...)
 	}
 	for _, g := range groups {
-		here, suffix := migrate.Always(), ""
+		scopeCond, suffix := migrate.Always(), ""
 		if len(groups) > 1 {
-			here, suffix = onListeners(g.listeners), " ("+strings.Join(g.listeners, ", ")+")"
+			scopeCond, suffix = onListeners(g.listeners), " ("+strings.Join(g.listeners, ", ")+")"
 		}
-		c.addGroupRules(g.p, here, suffix)
+		c.addGroupRules(g.p, scopeCond, suffix)
 		c.noteSharedSettings(g)
 	}
 }
@@ -82,7 +82,7 @@ func (c *conversion) noteSharedSettings(g *listenerGroup) {
 		}
 		for _, p := range g.others {
 			if s, own := p.set[name]; own && s.file != "" && !c.reported[s] {
-				c.note(p, name, migrate.Taken, "the value is the same as for the listener "+g.listeners[0]+", whose rules and report entries apply")
+				c.note(p, name, migrate.Converted, "the value is the same as for the listener "+g.listeners[0]+", whose rules and report entries apply")
 			}
 		}
 	}
@@ -115,9 +115,9 @@ func (c *conversion) preventsRelaying(p *parameters) bool {
 	return is
 }
 
-// addGroupRules generates the policy.rcpt rules for the listeners that the condition here selects, and appends
+// addGroupRules generates the policy.rcpt rules for the listeners that the condition scopeCond selects, and appends
 // suffix to their names.
-func (c *conversion) addGroupRules(p *parameters, here migrate.Expression, suffix string) {
+func (c *conversion) addGroupRules(p *parameters, scopeCond migrate.Expression, suffix string) {
 	steps := [][]migrate.Step{c.screeningSteps(p)}
 	last := ""
 	for _, name := range c.orderedLists(p) {
@@ -127,11 +127,11 @@ func (c *conversion) addGroupRules(p *parameters, here migrate.Expression, suffi
 			c.note(p, name, migrate.Stricter, "no restriction prevents open relaying, which Postfix itself refuses to run with; the default Postfix relay restrictions are used instead")
 		}
 		if value == "" {
-			c.note(p, name, migrate.Taken, migrate.NotNeeded+"the list is empty")
+			c.note(p, name, migrate.Converted, migrate.NotNeeded+"the list is empty")
 			continue
 		}
 		list := c.convertRestrictions(p, name, value, 0)
-		c.note(p, name, migrate.Taken, "policy.rcpt")
+		c.note(p, name, migrate.Converted, "policy.rcpt")
 		if value == last && len(steps) > 1 { // repeating the same list cannot change the result
 			steps = steps[:len(steps)-1]
 		}
@@ -153,15 +153,15 @@ func (c *conversion) addGroupRules(p *parameters, here migrate.Expression, suffi
 	if isEnabled(p, "smtpd_reject_unlisted_sender") {
 		sender, _ := c.convertRestriction(p, "reject_unlisted_sender", "", 0)
 		final = append(sender, final...)
-		c.note(p, "smtpd_reject_unlisted_sender", migrate.Taken, "the rule unlisted sender")
+		c.note(p, "smtpd_reject_unlisted_sender", migrate.Converted, "the rule unlisted sender")
 	}
-	steps[len(steps)-1] = append(final, migrate.Step{Name: "rest", Do: "accept"})
+	steps[len(steps)-1] = append(final, migrate.Step{Name: "rest", Action: "accept"})
 	names := migrate.Names{}
 	for _, row := range c.result.Rcpt {
 		names[row.Get("name").(string)] = 1
 	}
 	for i, list := range steps {
-		for _, row := range migrate.Rules(list, here, i == len(steps)-1) {
+		for _, row := range migrate.Rules(list, scopeCond, i == len(steps)-1) {
 			row[0].Value = names.New(row[0].Value.(string) + suffix)
 			c.result.Rcpt = append(c.result.Rcpt, row)
 		}
@@ -171,7 +171,7 @@ func (c *conversion) addGroupRules(p *parameters, here migrate.Expression, suffi
 // mayDefer reports whether a step could defer or discard an unknown recipient in one of the server's own
 // domains.
 func mayDefer(s migrate.Step) bool {
-	return s.Do == "defer" && s.Name != "relay" || s.Verdict.Text != "" && s.Verdict.Text != refusal
+	return s.Action == "defer" && s.Name != "relay" || s.Verdict.Text != "" && s.Verdict.Text != rcptRefusalVar
 }
 
 // unlistedRecipientSteps returns the steps that reject recipients who are not in the tables of their address
@@ -186,7 +186,7 @@ func (c *conversion) unlistedRecipientSteps(p *parameters) []migrate.Step {
 		}
 		is := c.inAddressClass(p, class[0], "rcpt.domain")
 		if class[0] == "mydestination" && !is.IsNever() {
-			c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "aliases for unknown users", Fate: migrate.Partly, Why: "a local recipient whose aliases lead only to a user that does not exist is rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it"})
+			c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: "aliases for unknown users", Outcome: migrate.Partial, Reason: "a local recipient whose aliases lead only to a user that does not exist is rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it"})
 		}
 		if reply := c.buildReply(p, "unknown_"+class[1]+"_reject_code", ".1.1", "User unknown"); !strings.HasPrefix(reply, "550") {
 			steps = append(steps, reject("unknown "+class[1], migrate.And(migrate.And(is, migrate.Not(migrate.Or(c.isMapped(p, "rcpt"), c.routedToError()))), migrate.Not(migrate.Member("rcpt.known"))), reply)...)
@@ -194,7 +194,7 @@ func (c *conversion) unlistedRecipientSteps(p *parameters) []migrate.Step {
 		routed = migrate.Or(routed, is)
 	}
 	if !routed.IsNever() {
-		steps = append(steps, migrate.Step{Name: "unknown", If: migrate.And(routed, migrate.Not(c.isMapped(p, "rcpt"))), Verdict: migrate.Member(refusal)})
+		steps = append(steps, migrate.Step{Name: "unknown", If: migrate.And(routed, migrate.Not(c.isMapped(p, "rcpt"))), Verdict: migrate.Member(rcptRefusalVar)})
 	}
 	for _, class := range addressClasses {
 		steps = append(steps, reject("unknown "+class[2], c.notInTables(p, class, "rcpt"),
@@ -228,39 +228,39 @@ var addressClasses = [][3]string{
 	{"mydestination", "local_recipient_maps", "local recipient"},
 }
 
-// notInTables returns a condition that the address fact is in a domain of the class but in none of its tables.
-func (c *conversion) notInTables(p *parameters, class [3]string, fact string) migrate.Expression {
-	is := c.inAddressClass(p, class[0], fact+".domain")
+// notInTables returns a condition that the address variable is in a domain of the class but in none of its tables.
+func (c *conversion) notInTables(p *parameters, class [3]string, variable string) migrate.Expression {
+	is := c.inAddressClass(p, class[0], variable+".domain")
 	if is.IsNever() || p.value(class[1]) == "" {
 		if !is.IsNever() && class[0] == "mydestination" && c.routersKnowAccounts(p) {
-			c.note(p, class[1], migrate.Partly, "recipients without an account or alias are rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
+			c.note(p, class[1], migrate.Partial, "recipients without an account or alias are rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
 		}
-		c.note(p, class[1], migrate.Taken, migrate.NotNeeded+"this parameter does not reject any recipients")
+		c.note(p, class[1], migrate.Converted, migrate.NotNeeded+"this parameter does not reject any recipients")
 		return migrate.Never()
 	}
 	if class[0] == "mydestination" {
 		if c.routersKnowAccounts(p) {
-			c.note(p, class[1], migrate.Taken, "the routers determine which recipients exist")
+			c.note(p, class[1], migrate.Converted, "the routers determine which recipients exist")
 			return migrate.Never()
 		}
 		always := migrate.List(migrate.Text("postmaster"), migrate.Text("mailer-daemon")) // smtpd(8) does not look these up
-		is = migrate.And(is, migrate.Not(migrate.Relation(migrate.Member(fact+".local.lowerAscii()"), "in", always)))
+		is = migrate.And(is, migrate.Not(migrate.Relation(migrate.Member(variable+".local.lowerAscii()"), "in", always)))
 	}
-	known, err := c.inAnyTable(p.value(class[1]), fact)
+	known, err := c.inAnyTable(p.value(class[1]), variable)
 	if err != nil {
-		c.note(p, class[1], migrate.Open, err.Error()+"; recipients are not checked against this table")
+		c.note(p, class[1], migrate.MorePermissive, err.Error()+"; recipients are not checked against this table")
 		return migrate.Never()
 	}
-	c.note(p, class[1], migrate.Taken, "the rule unknown "+class[2])
-	return migrate.And(is, migrate.Not(migrate.Or(known, c.isMapped(p, fact))))
+	c.note(p, class[1], migrate.Converted, "the rule unknown "+class[2])
+	return migrate.And(is, migrate.Not(migrate.Or(known, c.isMapped(p, variable))))
 }
 
-// isMapped returns a condition that the address fact is in a virtual alias or canonical table, which makes it
+// isMapped returns a condition that the address variable is in a virtual alias or canonical table, which makes it
 // valid for smtpd(8).
-func (c *conversion) isMapped(p *parameters, fact string) migrate.Expression {
+func (c *conversion) isMapped(p *parameters, variable string) migrate.Expression {
 	is := migrate.Never()
-	for _, name := range []string{"virtual_alias_maps", map[string]string{"rcpt": "recipient", "sender": "sender"}[fact] + "_canonical_maps", "canonical_maps"} {
-		if found, err := c.inAnyTable(p.value(name), fact); err == nil {
+	for _, name := range []string{"virtual_alias_maps", map[string]string{"rcpt": "recipient", "sender": "sender"}[variable] + "_canonical_maps", "canonical_maps"} {
+		if found, err := c.inAnyTable(p.value(name), variable); err == nil {
 			is = migrate.Or(is, found)
 		}
 	}
@@ -317,8 +317,8 @@ func (c *conversion) mayOverlap(outer, inner string) bool {
 	})
 }
 
-// inAnyTable returns a condition that the address fact is in one of the tables listed in value.
-func (c *conversion) inAnyTable(value, fact string) (migrate.Expression, error) {
+// inAnyTable returns a condition that the address variable is in one of the tables listed in value.
+func (c *conversion) inAnyTable(value, variable string) (migrate.Expression, error) {
 	is := migrate.Never()
 	for _, spec := range words(value) {
 		if c.isMissingDefaultAliases(spec) {
@@ -328,7 +328,7 @@ func (c *conversion) inAnyTable(value, fact string) (migrate.Expression, error) 
 		if err != nil {
 			return is, err
 		}
-		is = migrate.Or(is, isFound(t(c.addressKey(fact), emptyString())))
+		is = migrate.Or(is, isFound(t(c.addressKey(variable), emptyString())))
 	}
 	return is, nil
 }
@@ -336,7 +336,7 @@ func (c *conversion) inAnyTable(value, fact string) (migrate.Expression, error) 
 // convertRateLimits converts the anvil(8) rate limits, which apply to clients outside mynetworks.
 func (c *conversion) convertRateLimits() {
 	const exceptions = "smtpd_client_event_limit_exceptions"
-	row, period := migrate.Row{}, c.main.value("anvil_rate_time_unit")
+	row, period := migrate.Mapping{}, c.main.value("anvil_rate_time_unit")
 	if number.MatchString(period) {
 		period += "s"
 	}
@@ -346,15 +346,15 @@ func (c *conversion) convertRateLimits() {
 		if s, set := c.main.find(r[0]); set && c.main.value(r[0]) != "0" {
 			row = row.With(r[1], c.main.value(r[0])+"/"+period)
 			c.noteConverted(r[0], "rates")
-			row = row.From(migrate.Line{File: s.file, Line: s.line, What: s.name + " = " + s.text})
+			row = row.From(migrate.Line{File: s.file, Line: s.line, Option: s.name + " = " + s.text})
 		}
 	}
 	if len(row) == 0 {
 		return
 	}
 	if s, set := c.main.find(exceptions); set && s.text != "$mynetworks" {
-		c.note(c.main, exceptions, migrate.Partly, "the rate limits apply to all clients except those in mynetworks")
+		c.note(c.main, exceptions, migrate.Partial, "the rate limits apply to all clients except those in mynetworks")
 	}
 	c.noteConverted(exceptions, "rates[].if")
-	c.result.Rates = append(c.result.Rates, append(migrate.Row{}.With("name", "clients").Condition(migrate.Not(c.inMyNetworks(c.main))).With("per", "string(client.ip)"), row...))
+	c.result.Rates = append(c.result.Rates, append(migrate.Mapping{}.With("name", "clients").Condition(migrate.Not(c.inMyNetworks(c.main))).With("per", "string(client.ip)"), row...))
 }

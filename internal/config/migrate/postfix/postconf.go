@@ -111,8 +111,8 @@ func (s Source) runPostconf() (*parsed, error) {
 	}
 	p := &parsed{raw: run(), expanded: run("-x"), custom: run("-C", "user"), overrides: run("-P")}
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {
-		_, why, _ := strings.Cut(string(exit.Stderr), "fatal: ")
-		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(strings.ReplaceAll(why, dir+"/", "")))
+		_, reason, _ := strings.Cut(string(exit.Stderr), "fatal: ")
+		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(strings.ReplaceAll(reason, dir+"/", "")))
 	}
 	if err != nil {
 		return nil, err

@@ -19,12 +19,12 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 func TestConvertMatchesGoldenFiles(t *testing.T) {
 	for _, name := range []string{"border", "office"} {
 		t.Run(name, func(t *testing.T) {
-			folder, err := filepath.Abs(filepath.Join("testdata", name))
+			dir, err := filepath.Abs(filepath.Join("testdata", name))
 			if err != nil {
 				t.Fatal(err)
 			}
-			source := Source{Main: filepath.Join(folder, "main.cf"), Hostname: "machine.example"}
-			if master := filepath.Join(folder, "master.cf"); exists(master) {
+			source := Source{Main: filepath.Join(dir, "main.cf"), Hostname: "machine.example"}
+			if master := filepath.Join(dir, "master.cf"); exists(master) {
 				source.Master = master
 			}
 			result, err := Convert(source)
@@ -38,8 +38,8 @@ func TestConvertMatchesGoldenFiles(t *testing.T) {
 			}
 			compare := func(file, text string) {
 				t.Helper()
-				text = strings.ReplaceAll(text, folder, "/etc/postfix")
-				path := filepath.Join(folder, file)
+				text = strings.ReplaceAll(text, dir, "/etc/postfix")
+				path := filepath.Join(dir, file)
 				if *update {
 					if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 						t.Fatal(err)
@@ -68,17 +68,17 @@ func exists(path string) bool {
 func TestPostconf(t *testing.T) {
 	postconf := testenv.Program(t, "postfix", "postconf")
 	for _, name := range []string{"border", "office"} {
-		folder := t.TempDir()
+		dir := t.TempDir()
 		for _, file := range []string{"main.cf", "master.cf"} {
 			text, err := os.ReadFile(filepath.Join("testdata", name, file))
 			if err != nil && file == "main.cf" {
 				t.Fatal(err)
 			}
-			if err := os.WriteFile(filepath.Join(folder, file), text, 0o644); err != nil {
+			if err := os.WriteFile(filepath.Join(dir, file), text, 0o644); err != nil {
 				t.Fatal(err)
 			}
 		}
-		p, err := readMain(filepath.Join(folder, "main.cf"), "machine.example")
+		p, err := readMain(filepath.Join(dir, "main.cf"), "machine.example")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -88,7 +88,7 @@ func TestPostconf(t *testing.T) {
 				names = append(names, name)
 			}
 		}
-		out, err := exec.CommandContext(t.Context(), postconf, append([]string{"-x", "-c", folder}, names...)...).Output()
+		out, err := exec.CommandContext(t.Context(), postconf, append([]string{"-x", "-c", dir}, names...)...).Output()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -155,7 +155,7 @@ func TestUnparsableMilterIsReported(t *testing.T) {
 	if len(r.Filters) != 1 || r.Filters[0].Get("milter") != "127.0.0.1:8893" {
 		t.Errorf("Filters = %v, want only the milter at 127.0.0.1:8893", r.Filters)
 	}
-	if r.Report.Count(migrate.Open) != 1 {
+	if r.Report.Count(migrate.MorePermissive) != 1 {
 		t.Errorf("Report = %v, want exactly one \"more open\" line", r.Report)
 	}
 }
@@ -181,8 +181,8 @@ func TestLocalAccountsKeepTheirMailboxes(t *testing.T) {
 // An SQL table becomes a lookup with bind parameters. An unquoted placeholder or an unsupported result_format
 // is an error.
 func TestSQLTablesUseBindParameters(t *testing.T) {
-	folder := t.TempDir()
-	c := &conversion{main: &parameters{set: map[string]setting{"queue_directory": {text: folder}}}}
+	dir := t.TempDir()
+	c := &conversion{main: &parameters{set: map[string]setting{"queue_directory": {text: dir}}}}
 	for text, want := range map[string]string{
 		"user = u\npassword = p\nhosts = db.example\ndbname = mail\nquery = SELECT a FROM b WHERE l='%u' AND d='%d'": `sql: {driver: mysql, dsn: u:p@tcp(db.example)/mail, query: "SELECT a FROM b WHERE l=? AND d=?", args: [local, domain]}`,
 		"user = u\ndbname = mail\ntable = t\nselect_field = a\nwhere_field = k":                                      `sql: {driver: mysql, dsn: u:@unix(/run/mysqld/mysqld.sock)/mail, query: "SELECT a FROM t WHERE k = ?", args: [key]}`,
@@ -190,7 +190,7 @@ func TestSQLTablesUseBindParameters(t *testing.T) {
 		"query = SELECT a FROM b WHERE l = %s":                                                                       "",
 		"result_format = x%u\nquery = SELECT '%s'":                                                                   "",
 	} {
-		if err := os.WriteFile(filepath.Join(folder, "table.cf"), []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, "table.cf"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		c.result = &migrate.Result{}

@@ -36,8 +36,8 @@ func (c *conversion) convertRestrictions(p *parameters, list, value string, dept
 			continue
 		}
 		if slices.Contains(words(p.value("smtpd_restriction_classes")), word) && depth < maxDepth {
-			c.note(p, "smtpd_restriction_classes", migrate.Taken, "each class is expanded wherever it is used")
-			c.note(p, word, migrate.Taken, "the restrictions of this class are expanded into rules wherever the class is used")
+			c.note(p, "smtpd_restriction_classes", migrate.Converted, "each class is expanded wherever it is used")
+			c.note(p, word, migrate.Converted, "the restrictions of this class are expanded into rules wherever the class is used")
 			steps = append(steps, c.convertRestrictions(p, list, p.value(word), depth+1)...)
 			continue
 		}
@@ -73,20 +73,20 @@ func implicitSubject(list string) string {
 
 // handleUnconvertible reports a restriction that cannot be converted, and returns the steps that replace it.
 // Omitting a permit_* restriction is merely stricter. Omitting any other must not create an open relay, so a
-// placeholder defers mail to external domains, unless LeaveOut is set or another restriction prevents
+// placeholder defers mail to external domains, unless OmitUnsupported is set or another restriction prevents
 // relaying.
-func (c *conversion) handleUnconvertible(p *parameters, list, word string, why error) []migrate.Step {
+func (c *conversion) handleUnconvertible(p *parameters, list, word string, reason error) []migrate.Step {
 	line := c.restrictionLine(p, list, word)
 	defer func() { c.result.Note(line) }()
 	switch {
 	case strings.HasPrefix(word, "permit_"):
-		line.Why = why.Error() + "; it is omitted, so later rules decide on the mail that it permitted"
+		line.Reason = reason.Error() + "; it is omitted, so later rules decide on the mail that it permitted"
 		return nil
-	case c.LeaveOut || c.preventsRelaying(p):
-		line.Fate, line.Why = migrate.Open, why.Error()+migrate.OmittedAndAccepted
+	case c.OmitUnsupported || c.preventsRelaying(p):
+		line.Outcome, line.Reason = migrate.MorePermissive, reason.Error()+migrate.OmittedAndAccepted
 		return nil
 	}
-	line.Why = why.Error() + "; mail to external domains is deferred (451) until you replace or remove the placeholder rule"
+	line.Reason = reason.Error() + "; mail to external domains is deferred (451) until you replace or remove the placeholder rule"
 	return []migrate.Step{migrate.PlaceholderStep(word, migrate.Not(c.inAcceptedDomains(p)))}
 }
 
@@ -96,12 +96,12 @@ func (c *conversion) restrictionLine(p *parameters, list, word string) migrate.L
 	if s.file == "" {
 		s.file, s.line = c.Main, 1
 	}
-	return migrate.Line{File: s.file, Line: s.line, What: list + ": " + word, Fate: migrate.Stricter}
+	return migrate.Line{File: s.file, Line: s.line, Option: list + ": " + word, Outcome: migrate.Stricter}
 }
 
 // nonEmpty returns a condition that a policy variable is not the empty string.
-func nonEmpty(fact string) migrate.Expression {
-	return migrate.Relation(migrate.Member(fact), "!=", migrate.Text(""))
+func nonEmpty(variable string) migrate.Expression {
+	return migrate.Relation(migrate.Member(variable), "!=", migrate.Text(""))
 }
 
 // acceptsMail returns a condition that, according to DNS, the domain can receive mail.
@@ -110,8 +110,8 @@ func acceptsMail(domain string) migrate.Expression {
 }
 
 // reject returns a single step that rejects matching mail with reply, or defers it if reply is 4xx.
-func reject(name string, when migrate.Expression, reply string) []migrate.Step {
-	return []migrate.Step{{Name: name, If: when, Do: actionForReply(reply), Reply: reply}}
+func reject(name string, cond migrate.Expression, reply string) []migrate.Step {
+	return []migrate.Step{{Name: name, If: cond, Action: actionForReply(reply), Reply: reply}}
 }
 
 // actionForReply returns "defer" for a 4xx reply and "reject" for any other.
@@ -126,7 +126,7 @@ func actionForReply(reply string) string {
 // same class.
 func (c *conversion) buildReply(p *parameters, name, enhanced, text string) string {
 	code := p.value(name)
-	c.note(p, name, migrate.Taken, "used as the reply code of the corresponding rules in policy.rcpt")
+	c.note(p, name, migrate.Converted, "used as the reply code of the corresponding rules in policy.rcpt")
 	if len(code) != 3 || code[0] != '4' && code[0] != '5' {
 		code = "450"
 	}
@@ -135,8 +135,8 @@ func (c *conversion) buildReply(p *parameters, name, enhanced, text string) stri
 
 // convertRestriction converts one restriction and its argument to steps.
 func (c *conversion) convertRestriction(p *parameters, word, argument string, depth int) ([]migrate.Step, error) {
-	accept := func(name string, when migrate.Expression) ([]migrate.Step, error) {
-		return []migrate.Step{{Name: name, If: when, Do: "accept"}}, nil
+	accept := func(name string, cond migrate.Expression) ([]migrate.Step, error) {
+		return []migrate.Step{{Name: name, If: cond, Action: "accept"}}, nil
 	}
 	switch word {
 	case "permit":
@@ -157,9 +157,9 @@ func (c *conversion) convertRestriction(p *parameters, word, argument string, de
 	case "permit_auth_destination":
 		return accept("ours", c.isAuthDestination(p))
 	case "reject":
-		return []migrate.Step{{Name: "reject", Do: "reject", Reply: "554 5.7.1 Access denied"}}, nil
+		return []migrate.Step{{Name: "reject", Action: "reject", Reply: "554 5.7.1 Access denied"}}, nil
 	case "defer":
-		return []migrate.Step{{Name: "defer", Do: "defer", Reply: "450 4.7.1 Try again later"}}, nil
+		return []migrate.Step{{Name: "defer", Action: "defer", Reply: "450 4.7.1 Try again later"}}, nil
 	case "reject_unauth_destination":
 		return reject("relay", migrate.Not(c.isAuthDestination(p)), c.buildReply(p, "relay_domains_reject_code", ".7.1", "Relay access denied")), nil
 	case "defer_unauth_destination":
@@ -171,7 +171,7 @@ func (c *conversion) convertRestriction(p *parameters, word, argument string, de
 		if err != nil {
 			return nil, fmt.Errorf("%q is not a number of seconds", argument)
 		}
-		return []migrate.Step{{Name: "sleep", Effects: migrate.Row{}.With("delay", strconv.Itoa(seconds)+"s")}}, nil
+		return []migrate.Step{{Name: "sleep", Effects: migrate.Mapping{}.With("delay", strconv.Itoa(seconds)+"s")}}, nil
 	case "reject_unauth_pipelining":
 		return nil, nil // the SMTP server always enforces this
 	case "reject_unlisted_sender":
@@ -222,7 +222,7 @@ func (c *conversion) convertValidityCheck(p *parameters, word string) ([]migrate
 		return reject("unknown HELO", migrate.Not(is), c.buildReply(p, "unknown_hostname_reject_code", ".7.1", "HELO name ${client.helo} not found in DNS")), nil
 	case "reject_unknown_reverse_client_hostname":
 		line := c.restrictionLine(p, "smtpd_client_restrictions", word)
-		line.Why = "a client is also rejected if its reverse DNS name does not resolve back to its IP address"
+		line.Reason = "a client is also rejected if its reverse DNS name does not resolve back to its IP address"
 		c.result.Note(line)
 		fallthrough
 	case "reject_unknown_client_hostname", "reject_unknown_client":
@@ -253,7 +253,7 @@ func (c *conversion) convertDNSList(p *parameters, word, argument string) ([]mig
 	reason := migrate.Function("dnsbl", migrate.Text(argument), migrate.Member(subject))
 	is := migrate.Relation(reason, "!=", migrate.Text(""))
 	if strings.HasPrefix(word, "permit_") {
-		return []migrate.Step{{Name: zone, If: is, Do: "accept"}}, nil
+		return []migrate.Step{{Name: zone, If: is, Action: "accept"}}, nil
 	}
 	return reject(zone, is, c.buildReply(p, "maps_rbl_reject_code", ".7.1", "${"+subject+"} is listed at "+zone)), nil
 }

@@ -10,10 +10,10 @@ import (
 // convertRetries converts the backoff times, queue lifetimes and delay_warning_time, if main.cf sets them.
 func (c *conversion) convertRetries() {
 	m := c.main
-	given := false
+	isSet := false
 	for _, name := range []string{"minimal_backoff_time", "maximal_backoff_time", "maximal_queue_lifetime", "bounce_queue_lifetime"} {
 		_, set := m.find(name)
-		given = given || set
+		isSet = isSet || set
 		c.noteConverted(name, "retry")
 	}
 	value := func(name, otherwise string) string {
@@ -26,26 +26,26 @@ func (c *conversion) convertRetries() {
 		}
 		return text
 	}
-	if given {
-		first, longest, life := value("minimal_backoff_time", "300s"), value("maximal_backoff_time", "4000s"), value("maximal_queue_lifetime", "5d")
-		rows := []migrate.Row{}
-		if reports := value("bounce_queue_lifetime", "5d"); reports != life {
-			rows = append(rows, migrate.Row{}.With("name", "reports").With("if", `sender.address == ""`).With("steps", retrySteps(first, longest, reports)))
+	if isSet {
+		first, longest, lifetime := value("minimal_backoff_time", "300s"), value("maximal_backoff_time", "4000s"), value("maximal_queue_lifetime", "5d")
+		rows := []migrate.Mapping{}
+		if reports := value("bounce_queue_lifetime", "5d"); reports != lifetime {
+			rows = append(rows, migrate.Mapping{}.With("name", "reports").With("if", `sender.address == ""`).With("steps", retrySteps(first, longest, reports)))
 		}
-		rows = append(rows, migrate.Row{}.With("name", "default").With("steps", retrySteps(first, longest, life)))
+		rows = append(rows, migrate.Mapping{}.With("name", "default").With("steps", retrySteps(first, longest, lifetime)))
 		c.result.Sections = c.result.Sections.With("retry", rows)
 	}
 	if warn := value("delay_warning_time", "0h"); strings.Trim(warn, "0smhdw") != "" {
-		c.result.Sections = c.result.Sections.With("dsn", migrate.Row{}.With("warn_after", []string{warn}))
+		c.result.Sections = c.result.Sections.With("dsn", migrate.Mapping{}.With("warn_after", []string{warn}))
 	}
 	c.noteConverted("delay_warning_time", "dsn.warn_after")
 }
 
 // retrySteps returns a schedule that retries at the interval first until longest has elapsed, and then at the
 // interval longest until life has elapsed.
-func retrySteps(first, longest, life string) []string {
-	if first == longest || life == "0d" {
-		return []string{"F " + life + " " + first}
+func retrySteps(first, longest, lifetime string) []string {
+	if first == longest || lifetime == "0d" {
+		return []string{"F " + lifetime + " " + first}
 	}
-	return []string{"F " + longest + " " + first, "F " + life + " " + longest}
+	return []string{"F " + longest + " " + first, "F " + lifetime + " " + longest}
 }

@@ -43,10 +43,10 @@ func (c *conversion) convertRewrites() {
 		if m.value(r[1]) == "" {
 			c.noteConverted(r[0], migrate.NotNeeded+r[1]+" is empty")
 		} else if to := c.rewriteExpression(r[0]); to != "" {
-			c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", strings.TrimSuffix(r[0], "_maps")).With("to", to).With("in", targetsForClasses(m.value(r[1]))).With("repeat", true))
+			c.result.Rewrites = append(c.result.Rewrites, migrate.Mapping{}.With("name", strings.TrimSuffix(r[0], "_maps")).With("to", to).With("in", targetsForClasses(m.value(r[1]))).With("repeat", true))
 			c.noteConverted(r[1], "rewrites[].in")
 			if strings.Contains(m.value(r[1]), "envelope_sender") && patternTable.MatchString(m.value(r[0])) {
-				c.note(m, r[0], migrate.Partly, "converted to rewrites, which never change the null sender")
+				c.note(m, r[0], migrate.Partial, "converted to rewrites, which never change the null sender")
 			}
 		}
 	}
@@ -58,8 +58,8 @@ func (c *conversion) convertRewrites() {
 				transports = append(transports, s.name)
 			}
 		}
-		c.note(m, "smtp_generic_maps", migrate.Partly, "the rewrite \"generic\" changes the envelope sender and the headers of outbound mail, but not the envelope recipient")
-		c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", "generic").With("to", to).With("transports", transports))
+		c.note(m, "smtp_generic_maps", migrate.Partial, "the rewrite \"generic\" changes the envelope sender and the headers of outbound mail, but not the envelope recipient")
+		c.result.Rewrites = append(c.result.Rewrites, migrate.Mapping{}.With("name", "generic").With("to", to).With("transports", transports))
 	}
 }
 
@@ -72,7 +72,7 @@ func (c *conversion) rewriteExpression(name string) string {
 	}
 	t, err := c.convertTables(value)
 	if err != nil {
-		c.note(c.main, name, migrate.Elsewhere, err.Error()+"; addresses are not rewritten")
+		c.note(c.main, name, migrate.Rerouted, err.Error()+"; addresses are not rewritten")
 		return ""
 	}
 	c.noteConverted(name, "rewrites")
@@ -102,7 +102,7 @@ func (c *conversion) convertMasquerade() {
 		except = migrate.Relation(migrate.Member("address.local"), "in", c.result.List("masquerade_exceptions", names))
 		c.noteConverted("masquerade_exceptions", "rewrites")
 		if strings.ContainsAny(m.value("masquerade_exceptions"), ":/!") {
-			c.note(m, "masquerade_exceptions", migrate.Elsewhere, "only plain user names are converted; other exceptions are masqueraded")
+			c.note(m, "masquerade_exceptions", migrate.Rerouted, "only plain user names are converted; other exceptions are masqueraded")
 		}
 	}
 	below := func(domain string) migrate.Expression {
@@ -111,17 +111,17 @@ func (c *conversion) convertMasquerade() {
 	names := migrate.Names{}
 	domains := words(m.value("masquerade_domains"))
 	for i, domain := range domains {
-		if kept, ok := strings.CutPrefix(domain, "!"); ok {
-			except = migrate.Or(except, migrate.Or(below(kept), migrate.Relation(migrate.Member("address.domain"), "==", migrate.Text(kept))))
+		if excluded, ok := strings.CutPrefix(domain, "!"); ok {
+			except = migrate.Or(except, migrate.Or(below(excluded), migrate.Relation(migrate.Member("address.domain"), "==", migrate.Text(excluded))))
 			continue
 		}
-		when := migrate.And(below(domain), migrate.Not(except))
+		cond := migrate.And(below(domain), migrate.Not(except))
 		if i+1 < len(domains) { // the first matching domain ends the search
 			except = migrate.Or(except, migrate.Relation(migrate.Member("address.domain"), "==", migrate.Text(domain)))
 		}
 		to := migrate.Join(migrate.Member("address.local"), migrate.Text("@"+domain))
 		c.result.Rewrites = append(c.result.Rewrites,
-			migrate.Row{}.With("name", names.New("masquerade")).Condition(when).With("to", to.Text).With("in", targetsForClasses(m.value("masquerade_classes"))))
+			migrate.Mapping{}.With("name", names.New("masquerade")).Condition(cond).With("to", to.Text).With("in", targetsForClasses(m.value("masquerade_classes"))))
 	}
 	c.noteConverted("masquerade_domains", "rewrites")
 	c.noteConverted("masquerade_classes", "rewrites[].in")

@@ -61,7 +61,7 @@ func (c *conversion) addCopyRouter() {
 		all[0] = joinFound(all)
 	}
 	if len(all) > 0 {
-		c.addRouter("bcc", migrate.Always(), migrate.Row{}.With("copy", all[0].Text))
+		c.addRouter("bcc", migrate.Always(), migrate.Mapping{}.With("copy", all[0].Text))
 	}
 }
 
@@ -72,7 +72,7 @@ var routerNames = map[string]string{
 }
 
 // routingLookup returns an expression that looks up k in the named parameter's tables, and false if they are
-// unset or cannot be converted. In the latter case it adds a router that defers all mail, unless LeaveOut is
+// unset or cannot be converted. In the latter case it adds a router that defers all mail, unless OmitUnsupported is
 // set.
 func (c *conversion) routingLookup(name string, k key) (migrate.Expression, bool) {
 	value := c.main.value(name)
@@ -84,8 +84,8 @@ func (c *conversion) routingLookup(name string, k key) (migrate.Expression, bool
 		c.noteConverted(name, "the router "+cmp.Or(routerNames[name], name))
 		return t(k, emptyString()), true
 	}
-	if c.LeaveOut {
-		c.note(c.main, name, migrate.Elsewhere, err.Error()+"; mail is routed as if this table did not exist")
+	if c.OmitUnsupported {
+		c.note(c.main, name, migrate.Rerouted, err.Error()+"; mail is routed as if this table did not exist")
 		return emptyString(), false
 	}
 	c.note(c.main, name, migrate.Stricter, err.Error()+"; all mail is deferred (451) until you edit the router "+name)
@@ -94,17 +94,17 @@ func (c *conversion) routingLookup(name string, k key) (migrate.Expression, bool
 }
 
 // addRouter appends a router, making its name unique.
-func (c *conversion) addRouter(name string, when migrate.Expression, settings migrate.Row) {
+func (c *conversion) addRouter(name string, cond migrate.Expression, settings migrate.Mapping) {
 	names := migrate.Names{}
 	for _, r := range c.result.Routers {
 		names[r.Get("name").(string)] = 1
 	}
-	c.result.Routers = append(c.result.Routers, append(migrate.Row{}.With("name", names.New(name)).Condition(when), settings...))
+	c.result.Routers = append(c.result.Routers, append(migrate.Mapping{}.With("name", names.New(name)).Condition(cond), settings...))
 }
 
 // redirect returns the settings of a redirect router whose targets are the value of data.
-func redirect(data migrate.Expression) migrate.Row {
-	return migrate.Row{}.With("redirect", migrate.Row{}.With("data", data.Text))
+func redirect(data migrate.Expression) migrate.Mapping {
+	return migrate.Mapping{}.With("redirect", migrate.Mapping{}.With("data", data.Text))
 }
 
 // addUnknownUserRouter adds a router that fails all remaining recipients in an address class with "User
@@ -118,13 +118,13 @@ func (c *conversion) addUnknownUserRouter(table string, class migrate.Expression
 
 // withSuffixes makes a router also match addresses with an extension, according to recipient_delimiter. It
 // skips the delimiter known, which indexed tables handle themselves.
-func (c *conversion) withSuffixes(r migrate.Row, known string) migrate.Row {
+func (c *conversion) withSuffixes(r migrate.Mapping, known string) migrate.Mapping {
 	var list []string
 	for _, delimiter := range strings.ReplaceAll(c.main.value("recipient_delimiter"), known, "") {
 		list = append(list, string(delimiter)+"*")
 	}
 	if strings.Trim(c.main.value("recipient_delimiter"), "+") != "" {
-		c.note(c.main, "recipient_delimiter", migrate.Partly, "aliases and local accounts honor this delimiter, but other tables recognize only +")
+		c.note(c.main, "recipient_delimiter", migrate.Partial, "aliases and local accounts honor this delimiter, but other tables recognize only +")
 	}
 	c.noteConverted("recipient_delimiter", "table lookups also try the address without its +extension")
 	if len(list) == 0 {
@@ -150,17 +150,17 @@ func (c *conversion) addVirtualAliases() {
 	if !ok {
 		return
 	}
-	r := migrate.Row{}.With("data", c.propagateExtension("virtual_alias_maps", "virtual", "rcpt", to).Text).With("qualify_domain", c.main.value("myorigin"))
-	if slices.ContainsFunc(c.result.Rewrites, func(r migrate.Row) bool { return r.Get("transports") == nil }) {
+	r := migrate.Mapping{}.With("data", c.propagateExtension("virtual_alias_maps", "virtual", "rcpt", to).Text).With("qualify_domain", c.main.value("myorigin"))
+	if slices.ContainsFunc(c.result.Rewrites, func(r migrate.Mapping) bool { return r.Get("transports") == nil }) {
 		r = r.With("rewrite", "false") // Postfix rewrites a recipient only before it expands virtual aliases
 	}
-	c.addRouter("virtual", migrate.Always(), c.withSuffixes(migrate.Row{}.With("redirect", r), "+"))
+	c.addRouter("virtual", migrate.Always(), c.withSuffixes(migrate.Mapping{}.With("redirect", r), "+"))
 }
 
-// propagateExtension returns to, the result of looking up the address fact in the tables of parameter, modified
+// propagateExtension returns to, the result of looking up the address variable in the tables of parameter, modified
 // to keep the +extension of an address that matched without it. feature is the keyword that enables this. The
 // extension is untrusted input, so it is propagated only if it cannot add another item to a list.
-func (c *conversion) propagateExtension(parameter, feature, fact string, to migrate.Expression) migrate.Expression {
+func (c *conversion) propagateExtension(parameter, feature, variable string, to migrate.Expression) migrate.Expression {
 	const name = "propagate_unmatched_extensions"
 	t, err := c.convertTables(c.main.value(parameter))
 	features := words(c.main.value(name))
@@ -169,9 +169,9 @@ func (c *conversion) propagateExtension(parameter, feature, fact string, to migr
 	}
 	c.noteConverted(name, "virtual aliases and canonical tables keep the +extension")
 	if slices.ContainsFunc(features, func(f string) bool { return f != "virtual" && f != "canonical" }) {
-		c.note(c.main, name, migrate.Partly, "only virtual aliases and canonical tables keep the +extension")
+		c.note(c.main, name, migrate.Partial, "only virtual aliases and canonical tables keep the +extension")
 	}
-	local, k := migrate.Member(fact+".local"), c.addressKey(fact)
+	local, k := migrate.Member(variable+".local"), c.addressKey(variable)
 	k.noCatchAll = true
 	plain := t(k, emptyString())
 	is := migrate.And(local.Call("matches", migrate.Text("^[^+]+[+][A-Za-z0-9_.=+-]+$")), migrate.And(migrate.Not(isFound(t(exactKey(k.text.Text), emptyString()))), isFound(plain)))
@@ -180,14 +180,14 @@ func (c *conversion) propagateExtension(parameter, feature, fact string, to migr
 }
 
 // addAliasRouters adds a redirect router for each table in alias_maps, keyed by the local part.
-func (c *conversion) addAliasRouters(when migrate.Expression) {
+func (c *conversion) addAliasRouters(cond migrate.Expression) {
 	for _, spec := range words(c.main.value("alias_maps")) {
 		if c.isMissingDefaultAliases(spec) {
 			continue
 		}
 		spec = strings.TrimPrefix(spec, "proxy:")
 		kind, path, _ := strings.Cut(spec, ":")
-		r := migrate.Row{}
+		r := migrate.Mapping{}
 		switch kind {
 		case "hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash":
 			path = c.resolve(path)
@@ -195,61 +195,61 @@ func (c *conversion) addAliasRouters(when migrate.Expression) {
 		default:
 			t, err := c.convertTable(spec)
 			if err != nil {
-				c.note(c.main, "alias_maps", migrate.Elsewhere, err.Error()+"; the aliases in that table are not expanded")
+				c.note(c.main, "alias_maps", migrate.Rerouted, err.Error()+"; the aliases in that table are not expanded")
 				continue
 			}
 			r = r.With("data", t(exactKey("rcpt.local"), emptyString()).Text)
 		}
 		r = c.withAliasTransports(r.With("qualify_domain", c.main.value("myorigin")), path)
-		c.addRouter("aliases", when, c.withSuffixes(migrate.Row{}.With("redirect", r), "\x00"))
+		c.addRouter("aliases", cond, c.withSuffixes(migrate.Mapping{}.With("redirect", r), "\x00"))
 	}
 	c.noteConverted("alias_maps", "the router aliases")
 }
 
 // withAliasTransports adds pipe and file transports to the redirect r if the alias file at path delivers to
 // commands or files.
-func (c *conversion) withAliasTransports(r migrate.Row, path string) migrate.Row {
-	command, file, folder := false, false, false
+func (c *conversion) withAliasTransports(r migrate.Mapping, path string) migrate.Mapping {
+	command, file, dir := false, false, false
 	for _, l := range c.readTable(path) {
 		name, items, _ := strings.Cut(l.text, ":")
 		if strings.HasPrefix(strings.ToLower(name), "owner-") {
-			c.result.Note(migrate.Line{File: path, Line: l.line, What: name, Fate: migrate.Partly, Why: "bounces for the members of the list go to the sender, not to this alias; see routers[].errors_to"})
+			c.result.Note(migrate.Line{File: path, Line: l.line, Option: name, Outcome: migrate.Partial, Reason: "bounces for the members of the list go to the sender, not to this alias; see routers[].errors_to"})
 		}
 		for item := range strings.SplitSeq(items, ",") {
 			item = strings.Trim(strings.TrimSpace(item), `"`)
 			command = command || strings.HasPrefix(item, "|")
 			isPath := strings.HasPrefix(item, "/") && item != "/dev/null"
-			folder = folder || isPath && strings.HasSuffix(item, "/")
+			dir = dir || isPath && strings.HasSuffix(item, "/")
 			file = file || isPath && !strings.HasSuffix(item, "/")
 		}
 	}
 	if command {
-		c.addTransport(migrate.Row{}.With("name", "commands").With("pipe", migrate.Row{}.With("user", "nobody")))
+		c.addTransport(migrate.Mapping{}.With("name", "commands").With("pipe", migrate.Mapping{}.With("user", "nobody")))
 		r = r.With("pipe_transport", "commands")
 	}
-	if file || folder {
-		kind, settings := "mbox", migrate.Row{}.With("user", "nobody") // the default value of default_privs
+	if file || dir {
+		kind, settings := "mbox", migrate.Mapping{}.With("user", "nobody") // the default value of default_privs
 		if !file {
-			kind, settings = "maildir", migrate.Row{}
+			kind, settings = "maildir", migrate.Mapping{}
 		}
-		c.addTransport(migrate.Row{}.With("name", "files").With(kind, settings))
+		c.addTransport(migrate.Mapping{}.With("name", "files").With(kind, settings))
 		r = r.With("file_transport", "files")
 	}
-	if file && folder {
-		c.note(c.main, "alias_maps", migrate.Partly, "the aliases deliver to both Maildirs and files; aliases whose path ends in / need a separate redirect router with a maildir transport")
+	if file && dir {
+		c.note(c.main, "alias_maps", migrate.Partial, "the aliases deliver to both Maildirs and files; aliases whose path ends in / need a separate redirect router with a maildir transport")
 	}
 	return r
 }
 
 // addTransport appends a transport, unless one with the same name exists.
-func (c *conversion) addTransport(t migrate.Row) {
+func (c *conversion) addTransport(t migrate.Mapping) {
 	if !c.hasTransport(t.Get("name").(string)) {
 		c.result.Transports = append(c.result.Transports, t)
 	}
 }
 
 func (c *conversion) hasTransport(name string) bool {
-	return slices.ContainsFunc(c.result.Transports, func(r migrate.Row) bool { return r.Get("name") == name })
+	return slices.ContainsFunc(c.result.Transports, func(r migrate.Mapping) bool { return r.Get("name") == name })
 }
 
 // hasMailboxFallback reports whether a transport parameter or luser_relay can deliver mail for $mydestination
@@ -266,44 +266,44 @@ func (c *conversion) hasMailboxFallback() bool {
 // addLocalRouters adds the routers for $mydestination: aliases and .forward files first, then mailboxes.
 func (c *conversion) addLocalRouters() {
 	m := c.main
-	here := migrate.Or(c.domainInParameter(m, "mydestination", "rcpt.domain"), c.tableSelects("local"))
-	if here.IsNever() {
+	isLocal := migrate.Or(c.domainInParameter(m, "mydestination", "rcpt.domain"), c.tableSelects("local"))
+	if isLocal.IsNever() {
 		for _, name := range []string{"alias_maps", "local_recipient_maps", "luser_relay", "local_transport", "mailbox_transport", "mailbox_command", "home_mailbox"} {
 			c.noteConverted(name, migrate.NotNeeded+"mydestination is empty")
 		}
 		return
 	}
 	if kind, _, _ := strings.Cut(m.value("local_transport"), ":"); kind != "local" && !c.tableSelects("local").IsNever() {
-		c.note(m, "transport_maps", migrate.Elsewhere, "entries that select the local transport get local_transport instead")
+		c.note(m, "transport_maps", migrate.Rerouted, "entries that select the local transport get local_transport instead")
 	}
 	if text, ok := strings.CutPrefix(m.value("local_transport"), "error:"); ok {
-		c.addRouter("local", here, redirect(migrate.Text(":fail: 550 5.1.1 "+text)))
+		c.addRouter("local", isLocal, redirect(migrate.Text(":fail: 550 5.1.1 "+text)))
 		c.noteConverted("local_transport", "the router local")
 		return
 	}
 	if kind, _, _ := strings.Cut(m.value("local_transport"), ":"); kind == "local" {
-		c.addAliasRouters(here)
-		c.addForwardRouters(here)
+		c.addAliasRouters(isLocal)
+		c.addForwardRouters(isLocal)
 		c.noteConverted("local_transport", "mail for mydestination is expanded through aliases and then delivered to local mailboxes")
 	} else {
-		c.routeOrDefer("local", "local_transport", here)
+		c.routeOrDefer("local", "local_transport", isLocal)
 		return
 	}
 	if m.value("mailbox_transport") != "" {
-		c.routeOrDefer("mailboxes", "mailbox_transport", here)
+		c.routeOrDefer("mailboxes", "mailbox_transport", isLocal)
 		return
 	}
-	c.addAccountDelivery(here)
+	c.addAccountDelivery(isLocal)
 	if m.value("fallback_transport") != "" {
-		c.routeOrDefer("others", "fallback_transport", here)
+		c.routeOrDefer("others", "fallback_transport", isLocal)
 		return
 	}
 	if to, set := m.find("luser_relay"); set && to.text != "" {
-		c.addRouter("others", here, redirect(convertLuserRelay(to.text, m.value("myorigin"))))
+		c.addRouter("others", isLocal, redirect(convertLuserRelay(to.text, m.value("myorigin"))))
 		c.noteConverted("luser_relay", "the router others")
 		return
 	}
-	c.addUnknownUserRouter("local recipient", here)
+	c.addUnknownUserRouter("local recipient", isLocal)
 }
 
 // convertLuserRelay converts the value of luser_relay to an expression, substituting $user, $local, $domain
@@ -328,36 +328,36 @@ func convertLuserRelay(text, origin string) migrate.Expression {
 
 // routeToTransport adds a router for the transport:nexthop value of the named parameter. It returns false if
 // the transport has no equivalent.
-func (c *conversion) routeToTransport(router, name string, when migrate.Expression) bool {
-	transport, where, _ := strings.Cut(c.main.value(name), ":")
-	settings := migrate.Row{}
-	path, isUnix := strings.CutPrefix(where, "unix:")
+func (c *conversion) routeToTransport(router, name string, cond migrate.Expression) bool {
+	transport, nextHop, _ := strings.Cut(c.main.value(name), ":")
+	settings := migrate.Mapping{}
+	path, isUnix := strings.CutPrefix(nextHop, "unix:")
 	kind := c.transportKind(transport)
 	switch {
 	case kind == "lmtp" && isUnix:
-		called := c.lmtpTransport(c.socketPath(transport, path))
-		settings = settings.With("accept", called)
+		transportName := c.lmtpTransport(c.socketPath(transport, path))
+		settings = settings.With("accept", transportName)
 	case kind == "lmtp":
-		c.addTransport(migrate.Row{}.With("name", transport).With("lmtp", migrate.Row{}))
-		settings = settings.With("hosts", []string{strings.NewReplacer("[", "", "]", "").Replace(strings.TrimPrefix(where, "inet:"))}).With("transport", transport)
+		c.addTransport(migrate.Mapping{}.With("name", transport).With("lmtp", migrate.Mapping{}))
+		settings = settings.With("hosts", []string{strings.NewReplacer("[", "", "]", "").Replace(strings.TrimPrefix(nextHop, "inet:"))}).With("transport", transport)
 	case kind == "pipe" && c.hasTransport(transport):
 		settings = settings.With("accept", transport)
-		if where != "" {
-			settings = settings.With("address_data", migrate.Text(where).Text)
+		if nextHop != "" {
+			settings = settings.With("address_data", migrate.Text(nextHop).Text)
 		}
-	case kind == "smtp" && where != "":
-		settings = c.withTransportSettings(migrate.Row{}.With("hosts", c.convertHosts(words(where))), transport, migrate.Text(where))
+	case kind == "smtp" && nextHop != "":
+		settings = c.withTransportSettings(migrate.Mapping{}.With("hosts", c.convertHosts(words(nextHop))), transport, migrate.Text(nextHop))
 	case kind == "discard":
-		c.addTransport(migrate.Row{}.With("name", "nowhere").With("discard", migrate.Row{}))
+		c.addTransport(migrate.Mapping{}.With("name", "nowhere").With("discard", migrate.Mapping{}))
 		settings = settings.With("accept", "nowhere")
 	case transport == "retry":
-		settings = redirect(migrate.Text(":defer: 450 4.3.0 " + where))
+		settings = redirect(migrate.Text(":defer: 450 4.3.0 " + nextHop))
 	case kind == "error":
-		settings = redirect(migrate.Text(":fail: 550 5.1.1 " + where))
+		settings = redirect(migrate.Text(":fail: 550 5.1.1 " + nextHop))
 	default:
 		return false
 	}
-	c.addRouter(router, when, settings)
+	c.addRouter(router, cond, settings)
 	c.noteConverted(name, "the router "+router)
 	return true
 }
@@ -365,7 +365,7 @@ func (c *conversion) routeToTransport(router, name string, when migrate.Expressi
 // lmtpTransport returns the name of the transport for the LMTP socket at path, adding one if necessary.
 func (c *conversion) lmtpTransport(path string) string {
 	for _, t := range c.result.Transports {
-		if l, ok := t.Get("lmtp").(migrate.Row); ok && l.Get("socket") == path {
+		if l, ok := t.Get("lmtp").(migrate.Mapping); ok && l.Get("socket") == path {
 			return t.Get("name").(string)
 		}
 	}
@@ -374,6 +374,6 @@ func (c *conversion) lmtpTransport(path string) string {
 		names[t.Get("name").(string)] = 1
 	}
 	name := names.New("mailboxes")
-	c.addTransport(migrate.Row{}.With("name", name).With("lmtp", migrate.Row{}.With("socket", path).With("verify", c.verifies)))
+	c.addTransport(migrate.Mapping{}.With("name", name).With("lmtp", migrate.Mapping{}.With("socket", path).With("verify", c.verifies)))
 	return name
 }

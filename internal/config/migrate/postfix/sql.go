@@ -66,7 +66,7 @@ func (c *conversion) restrictToDomains(t table, domains string) (table, error) {
 
 // databaseSettings converts a mysql_table(5), pgsql_table(5), sqlite_table(5) or ldap_table(5) configuration
 // to lookup settings.
-func databaseSettings(kind string, get func(string) string) (migrate.Row, error) {
+func databaseSettings(kind string, get func(string) string) (migrate.Mapping, error) {
 	for _, name := range []string{"special_result_attribute", "terminal_result_attribute", "leaf_result_attribute", "option_file"} {
 		if get(name) != "" {
 			return nil, fmt.Errorf("the table setting %s has no equivalent in quorumta", name)
@@ -87,7 +87,7 @@ func databaseSettings(kind string, get func(string) string) (migrate.Row, error)
 		Driver: drivers[kind], Host: strings.TrimPrefix(strings.TrimPrefix(host, "inet:"), "unix:"),
 		Name: cmp.Or(get("dbpath"), get("dbname")), User: get("user"), Password: get("password"),
 	}
-	return d.Query(strings.NewReplacer("%%", "%", "%s", migrate.MarkKey, "%u", migrate.MarkLocal, "%d", migrate.MarkDomain).Replace(query))
+	return d.Query(strings.NewReplacer("%%", "%", "%s", migrate.PlaceholderKey, "%u", migrate.PlaceholderLocal, "%d", migrate.PlaceholderDomain).Replace(query))
 }
 
 // ldapSearch builds an LDAP search from an ldap_table(5) configuration.

@@ -68,12 +68,12 @@ func (c *conversion) convertTable(spec string) (table, error) {
 		if isInline {
 			return inlinePatternTable(words(inline))
 		}
-		return c.fileTable(name, migrate.Row{}.With("form", "patterns")), nil
+		return c.fileTable(name, migrate.Mapping{}.With("form", "patterns")), nil
 	case "cidr":
 		if isInline {
 			return inlineCIDRTable(words(inline))
 		}
-		return c.fileTable(name, migrate.Row{}.With("form", "nets")), nil
+		return c.fileTable(name, migrate.Mapping{}.With("form", "nets")), nil
 	case "static":
 		if isInline {
 			name = inline
@@ -99,9 +99,9 @@ func (c *conversion) convertTable(spec string) (table, error) {
 }
 
 // fileTable returns a table backed by a file. It reads the source file instead of the compiled .db file.
-func (c *conversion) fileTable(path string, settings migrate.Row) table {
+func (c *conversion) fileTable(path string, settings migrate.Mapping) table {
 	path = c.resolve(strings.TrimSuffix(path, ".db"))
-	return c.lookupTable(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), append(migrate.Row{}.With("file", path), settings...))
+	return c.lookupTable(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), append(migrate.Mapping{}.With("file", path), settings...))
 }
 
 // noteStaleTable reports a table whose source was edited after it was last compiled.
@@ -109,7 +109,7 @@ func (c *conversion) noteStaleTable(kind, path string) {
 	suffix := map[string]string{"hash": ".db", "btree": ".db", "lmdb": ".lmdb", "cdb": ".cdb"}[kind]
 	source, err := os.Stat(path)
 	if compiled, bad := os.Stat(path + suffix); err == nil && bad == nil && source.ModTime().After(compiled.ModTime().Add(time.Minute)) {
-		c.result.Note(migrate.Line{File: path, Line: 1, What: "table", Fate: migrate.Partly, Why: "the file is newer than " + path + suffix + ", so it may have changes that Postfix does not use yet"})
+		c.result.Note(migrate.Line{File: path, Line: 1, Option: "table", Outcome: migrate.Partial, Reason: "the file is newer than " + path + suffix + ", so it may have changes that Postfix does not use yet"})
 	}
 }
 
@@ -117,8 +117,8 @@ func (c *conversion) noteStaleTable(kind, path string) {
 var accounts = map[string]string{"passwd.byname": "/etc/passwd", "group.byname": "/etc/group"}
 
 // lookupTable returns a table backed by an entry in lookups, which is added on first use.
-func (c *conversion) lookupTable(name string, settings migrate.Row) table {
-	ask := func(k key, forms []string, otherwise migrate.Expression) migrate.Expression {
+func (c *conversion) lookupTable(name string, settings migrate.Mapping) table {
+	lookup := func(k key, forms []string, otherwise migrate.Expression) migrate.Expression {
 		row, method := settings, "find"
 		forms = slices.DeleteFunc(slices.Clone(forms), func(form string) bool { return k.noCatchAll && form == "@domain" })
 		switch {
@@ -139,15 +139,15 @@ func (c *conversion) lookupTable(name string, settings migrate.Row) table {
 			return otherwise
 		}
 		if at := slices.Index(k.forms, "@domain"); k.domain != "" && at >= 0 && c.hasBareNames(settings) {
-			return migrate.Choice(c.isLocal(k.domain), ask(k, slices.Insert(slices.Clone(k.forms), at, "local"), otherwise), ask(k, k.forms, otherwise))
+			return migrate.Choice(c.isLocal(k.domain), lookup(k, slices.Insert(slices.Clone(k.forms), at, "local"), otherwise), lookup(k, k.forms, otherwise))
 		}
-		return ask(k, k.forms, otherwise)
+		return lookup(k, k.forms, otherwise)
 	}
 }
 
 // hasBareNames reports whether a table has a key that is a local part without a domain. It assumes that SQL
 // and LDAP tables do.
-func (c *conversion) hasBareNames(settings migrate.Row) bool {
+func (c *conversion) hasBareNames(settings migrate.Mapping) bool {
 	path, ok := settings.Get("file").(string)
 	if !ok || settings.Get("form") != nil {
 		return !ok
@@ -169,11 +169,11 @@ func (c *conversion) unionTable(specs []string) (table, error) {
 		list = append(list, t)
 	}
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
-		var answers []migrate.Expression
+		var results []migrate.Expression
 		for _, t := range list {
-			answers = append(answers, t(k, emptyString()))
+			results = append(results, t(k, emptyString()))
 		}
-		all := joinFound(answers)
+		all := joinFound(results)
 		return migrate.Choice(migrate.Relation(all, "==", emptyString()), otherwise, all)
 	}, nil
 }
@@ -289,7 +289,7 @@ var patternEntry = regexp.MustCompile(`^(!?)/((?:[^/\\]|\\.)*)/([a-zA-Z]*)\s+(.*
 
 // pattern is an entry of a regexp or pcre table.
 type pattern struct {
-	is   string // in Go syntax
+	expr string // in Go syntax
 	not  bool
 	text string
 }
@@ -305,8 +305,8 @@ func parsePattern(line string) (pattern, error) {
 	if strings.Contains(m[3], "i") {
 		flags = ""
 	}
-	p := pattern{is: flags + strings.ReplaceAll(m[2], `\/`, "/"), not: m[1] == "!", text: m[4]}
-	if _, err := regexp.Compile(p.is); err != nil {
+	p := pattern{expr: flags + strings.ReplaceAll(m[2], `\/`, "/"), not: m[1] == "!", text: m[4]}
+	if _, err := regexp.Compile(p.expr); err != nil {
 		return p, fmt.Errorf("the regular expression /%s/ is not valid RE2 syntax: %w", m[2], err)
 	}
 	return p, nil
@@ -327,13 +327,13 @@ func inlinePatternTable(list []string) (table, error) {
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
 		for i := len(rows) - 1; i >= 0 && !k.partial; i-- {
 			row := rows[i]
-			is := k.text.Call("matches", migrate.Text(row.is))
+			is := k.text.Call("matches", migrate.Text(row.expr))
 			if row.not {
 				is = migrate.Not(is)
 			}
 			text := migrate.Text(row.text)
 			if groupReference.MatchString(row.text) {
-				text = k.text.Call("replaceMatches", migrate.Text("(?s)^.*?(?:"+row.is+").*$"), migrate.Text(groupReference.ReplaceAllString(row.text, "$$$1$2$3")))
+				text = k.text.Call("replaceMatches", migrate.Text("(?s)^.*?(?:"+row.expr+").*$"), migrate.Text(groupReference.ReplaceAllString(row.text, "$$$1$2$3")))
 			}
 			otherwise = migrate.Choice(is, text, otherwise)
 		}
@@ -383,13 +383,13 @@ func (c *conversion) pipeTable(specs []string) (table, error) {
 		return nil, fmt.Errorf("the pipemap table does not list any tables")
 	}
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
-		there := migrate.Always()
+		exists := migrate.Always()
 		for _, t := range list[:len(list)-1] {
-			answer := t(k, emptyString())
-			there = migrate.And(there, migrate.Relation(answer, "!=", emptyString()))
-			k = key{whole: answer, text: answer, exact: true}
+			result := t(k, emptyString())
+			exists = migrate.And(exists, migrate.Relation(result, "!=", emptyString()))
+			k = key{whole: result, text: result, exact: true}
 		}
-		return migrate.Choice(there, list[len(list)-1](k, otherwise), otherwise)
+		return migrate.Choice(exists, list[len(list)-1](k, otherwise), otherwise)
 	}, nil
 }
 

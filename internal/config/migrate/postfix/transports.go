@@ -32,24 +32,24 @@ func (c *conversion) convertTransports() {
 		if s.kind != "unix" || builtIn[s.name] != "" || !c.usesTransport(s.name) && !c.transportMapsUseDatabase() {
 			continue
 		}
-		note := func(fate migrate.Fate, why string) {
-			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: fate, Why: why})
+		note := func(outcome migrate.Outcome, reason string) {
+			c.result.Note(migrate.Line{File: s.file, Line: s.line, Option: s.name + " " + s.text, Outcome: outcome, Reason: reason})
 		}
 		switch s.text {
 		case "smtp":
 			c.addSMTPTransport(s.name, s.options)
-			note(migrate.Taken, "the transport "+s.name)
+			note(migrate.Converted, "the transport "+s.name)
 		case "lmtp":
-			c.addTransport(migrate.Row{}.With("name", s.name).With("lmtp", migrate.Row{}))
-			note(migrate.Taken, "the transport "+s.name)
+			c.addTransport(migrate.Mapping{}.With("name", s.name).With("lmtp", migrate.Mapping{}))
+			note(migrate.Converted, "the transport "+s.name)
 		case "pipe":
 			if row, ok := c.convertPipe(s); !c.usesTransport(s.name) && !(ok && isInstalled(row)) {
-				note(migrate.LeftOut, "the service's user or command does not exist on this machine; if transport_maps refers to the service, that mail is deferred")
+				note(migrate.Omitted, "the service's user or command does not exist on this machine; if transport_maps refers to the service, that mail is deferred")
 			} else if ok && !userExists(row) {
 				note(migrate.Stricter, "the service's user does not exist on this machine; its mail is deferred until you create the user and import again")
 			} else if ok {
 				c.addTransport(row)
-				note(migrate.Taken, "the transport "+s.name)
+				note(migrate.Converted, "the transport "+s.name)
 			} else {
 				note(migrate.Stricter, "the pipe command cannot be converted; its mail is deferred until you define the transport "+s.name)
 			}
@@ -67,13 +67,13 @@ func (c *conversion) transportMapsUseDatabase() bool {
 }
 
 // isInstalled reports whether the user and the program of a pipe transport exist on this machine.
-func isInstalled(transport migrate.Row) bool {
-	return migrate.FileMayExist(transport.Get("pipe").(migrate.Row).Get("command").([]string)[0]) && userExists(transport)
+func isInstalled(transport migrate.Mapping) bool {
+	return migrate.FileMayExist(transport.Get("pipe").(migrate.Mapping).Get("command").([]string)[0]) && userExists(transport)
 }
 
 // userExists reports whether the user of a pipe transport exists on this machine.
-func userExists(transport migrate.Row) bool {
-	name, _, _ := strings.Cut(transport.Get("pipe").(migrate.Row).Get("user").(string), ":")
+func userExists(transport migrate.Mapping) bool {
+	name, _, _ := strings.Cut(transport.Get("pipe").(migrate.Mapping).Get("user").(string), ":")
 	_, err := user.Lookup(name)
 	return err == nil
 }
@@ -159,10 +159,10 @@ func (c *conversion) hasNextHop(transport string) bool {
 
 // convertPipe converts a pipe(8) service to a transport. It returns false if the user or command is missing,
 // or a macro is unsupported.
-func (c *conversion) convertPipe(s service) (migrate.Row, bool) {
-	p := migrate.Row{}
+func (c *conversion) convertPipe(s service) (migrate.Mapping, bool) {
+	p := migrate.Mapping{}
 	var command []string
-	folds := false // the u flag lowercases the recipient
+	lowercase := false // the u flag lowercases the recipient
 	for _, word := range s.words {
 		name, value, ok := strings.Cut(word, "=")
 		switch {
@@ -172,15 +172,15 @@ func (c *conversion) convertPipe(s service) (migrate.Row, bool) {
 			}
 			known := true
 			word = pipeMacro.ReplaceAllStringFunc(word, func(found string) string {
-				fact := c.convertPipeMacro(s.name, pipeMacro.FindStringSubmatch(found)[1])
-				known = known && fact != ""
-				if fact == "rcpt" {
-					fact = "rcpt.address"
+				variable := c.convertPipeMacro(s.name, pipeMacro.FindStringSubmatch(found)[1])
+				known = known && variable != ""
+				if variable == "rcpt" {
+					variable = "rcpt.address"
 				}
-				if folds && strings.HasPrefix(fact, "rcpt.") {
-					fact += ".lowerAscii()"
+				if lowercase && strings.HasPrefix(variable, "rcpt.") {
+					variable += ".lowerAscii()"
 				}
-				return "${" + fact + "}"
+				return "${" + variable + "}"
 			})
 			if !known {
 				return nil, false
@@ -189,12 +189,12 @@ func (c *conversion) convertPipe(s service) (migrate.Row, bool) {
 		case name == "user":
 			p = p.With("user", value)
 		case name == "flags":
-			p, folds = p.With("from_line", strings.Contains(value, "F")), strings.Contains(value, "u")
+			p, lowercase = p.With("from_line", strings.Contains(value, "F")), strings.Contains(value, "u")
 			if other := strings.Trim(strings.NewReplacer("F", "", "u", "", "h", "").Replace(value), " "); other != "" && c.usesTransport(s.name) {
-				c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + word, Fate: migrate.Partly, Why: "the flags " + other + " are not converted"})
+				c.result.Note(migrate.Line{File: s.file, Line: s.line, Option: s.name + " " + word, Outcome: migrate.Partial, Reason: "the flags " + other + " are not converted"})
 			}
 		case ok && c.usesTransport(s.name):
-			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + word, Fate: migrate.LeftOut, Why: "not converted"})
+			c.result.Note(migrate.Line{File: s.file, Line: s.line, Option: s.name + " " + word, Outcome: migrate.Omitted, Reason: "not converted"})
 		}
 	}
 	if len(command) == 0 || p.Get("user") == nil {
@@ -203,7 +203,7 @@ func (c *conversion) convertPipe(s service) (migrate.Row, bool) {
 	if !strings.HasPrefix(command[0], "/") { // pipe(8) searches /usr/bin
 		command[0] = "/usr/bin/" + command[0]
 	}
-	return migrate.Row{}.With("name", s.name).With("pipe", append(migrate.Row{{Name: "command", Value: command}}, p...)), true
+	return migrate.Mapping{}.With("name", s.name).With("pipe", append(migrate.Mapping{{Name: "command", Value: command}}, p...)), true
 }
 
 // tableSelects returns a condition that transport_maps gives the recipient a standard transport of the given
@@ -236,23 +236,23 @@ func (c *conversion) scanTransportTables(name string) {
 			transport, next, _ := strings.Cut(text, ":")
 			kind, line := c.transportKind(transport), c.resultLine(name, spec, text)
 			if kind == "lmtp" {
-				lmtp := migrate.Row{}
+				lmtp := migrate.Mapping{}
 				if socket, isUnix := strings.CutPrefix(next, "unix:"); isUnix {
 					lmtp = lmtp.With("socket", c.socketPath(transport, socket)).With("verify", c.verifies)
 				}
-				c.addTransport(migrate.Row{}.With("name", transport).With("lmtp", lmtp))
+				c.addTransport(migrate.Mapping{}.With("name", transport).With("lmtp", lmtp))
 			}
 			switch {
 			case text == ":" || text == "DUNNO" && name != "transport_maps":
 			case transport == "":
-				line.Fate, line.Why = migrate.Elsewhere, "an entry without a transport uses smtp, not the transport of the recipient's address class"
+				line.Outcome, line.Reason = migrate.Rerouted, "an entry without a transport uses smtp, not the transport of the recipient's address class"
 			case name == "transport_maps" && (transport == "local" || transport == "virtual"):
 			case builtIn[transport] == "" && !c.hasTransport(transport) || kind == "local" || kind == "virtual":
-				line.Fate, line.Why = migrate.Stricter, "the transport "+transport+" is not available; mail that matches such an entry is deferred until you define it in transports or change the entry"
+				line.Outcome, line.Reason = migrate.Stricter, "the transport "+transport+" is not available; mail that matches such an entry is deferred until you define it in transports or change the entry"
 			case kind == "smtp" && strings.ContainsAny(next, "%@/<>*"):
-				line.Fate, line.Why = migrate.Stricter, next+" is not a valid next hop; mail that matches this entry is deferred until you correct it"
+				line.Outcome, line.Reason = migrate.Stricter, next+" is not a valid next hop; mail that matches this entry is deferred until you correct it"
 			}
-			if line.Why != "" {
+			if line.Reason != "" {
 				c.result.Note(line)
 			}
 		}
@@ -264,7 +264,7 @@ func (c *conversion) resultLine(name, spec, result string) migrate.Line {
 	_, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
 	for _, l := range c.readTable(c.resolve(path)) {
 		if strings.HasSuffix(l.text, result) {
-			return migrate.Line{File: c.resolve(path), Line: l.line, What: l.text}
+			return migrate.Line{File: c.resolve(path), Line: l.line, Option: l.text}
 		}
 	}
 	return c.restrictionLine(c.main, name, result)

@@ -51,23 +51,23 @@ func notConverted(name string) string {
 // reportUnconverted adds a report line for each parameter and service that has none yet, and for each value
 // that was not understood.
 func (c *conversion) reportUnconverted() {
-	mentioned := c.referencedParameters()
-	c.reportParameters(c.main, mentioned)
+	referenced := c.referencedParameters()
+	c.reportParameters(c.main, referenced)
 	for _, s := range c.services {
-		line := migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Taken}
+		line := migrate.Line{File: s.file, Line: s.line, Option: s.name + " " + s.text, Outcome: migrate.Converted}
 		used := builtIn[s.name] != "" || c.usesTransport(s.name) || c.hasTransport(s.name)
 		switch {
 		case s.kind == "inet" && s.text != "smtpd":
-			line.Fate, line.Why = migrate.Stricter, "not converted; nothing listens on this port"
+			line.Outcome, line.Reason = migrate.Stricter, "not converted; nothing listens on this port"
 		case slices.Contains([]string{"smtp", "lmtp", "pipe", "error", "discard", "local", "virtual"}, s.text) && !used:
-			line.Why = migrate.NotNeeded + "no parameter or table refers to this transport"
+			line.Reason = migrate.NotNeeded + "no parameter or table refers to this transport"
 		case s.text == "spawn" || !slices.Contains(daemons, s.text):
-			line.Fate, line.Why = migrate.LeftOut, "not converted; if this program is still needed, run it as a separate service"
+			line.Outcome, line.Reason = migrate.Omitted, "not converted; if this program is still needed, run it as a separate service"
 		default:
-			c.reportParameters(s.options, mentioned)
+			c.reportParameters(s.options, referenced)
 			continue
 		}
-		if !slices.ContainsFunc(c.result.Report, func(l migrate.Line) bool { return l.File == s.file && l.What == line.What }) {
+		if !slices.ContainsFunc(c.result.Report, func(l migrate.Line) bool { return l.File == s.file && l.Option == line.Option }) {
 			c.result.Note(line)
 		}
 	}
@@ -80,33 +80,33 @@ var daemons = []string{
 }
 
 // reportParameters reports the settings of main.cf or of one service that no converter has used or understood.
-func (c *conversion) reportParameters(p *parameters, mentioned map[string]bool) {
+func (c *conversion) reportParameters(p *parameters, referenced map[string]bool) {
 	for _, name := range p.order {
 		value := p.value(name)
-		why, known := notNeeded[name]
+		reason, known := notNeeded[name]
 		differs, conditional := onlyIf[name]
 		switch {
 		case !p.isValid(name):
 			c.note(p, name, migrate.Stricter, "this is not a valid value, so its intent is unknown; correct it and import again")
 		case c.reported[p.set[name]]:
 		case known:
-			c.note(p, name, migrate.Taken, migrate.NotNeeded+why)
+			c.note(p, name, migrate.Converted, migrate.NotNeeded+reason)
 		case conditional && slices.Contains(differs.values, strings.ToLower(value)):
-			c.note(p, name, migrate.Taken, migrate.NotNeeded+differs.why)
+			c.note(p, name, migrate.Converted, migrate.NotNeeded+differs.reason)
 		case conditional:
-			c.note(p, name, migrate.LeftOut, "not converted: "+differs.why)
-		case mentioned[name] && p.isCustom(name), name == "virtual_maps" && p.parent == nil && !c.isSet("virtual_alias_maps"):
-			c.note(p, name, migrate.Taken, "its value is substituted wherever other parameters refer to it")
+			c.note(p, name, migrate.Omitted, "not converted: "+differs.reason)
+		case referenced[name] && p.isCustom(name), name == "virtual_maps" && p.parent == nil && !c.isSet("virtual_alias_maps"):
+			c.note(p, name, migrate.Converted, "its value is substituted wherever other parameters refer to it")
 		case value == "" && p.inherited(name) == "":
-			c.note(p, name, migrate.Taken, migrate.NotNeeded+"the value is empty")
+			c.note(p, name, migrate.Converted, migrate.NotNeeded+"the value is empty")
 		case p.parent != nil && value == p.inherited(name) && c.reported[c.main.set[name]]:
-			c.note(p, name, migrate.Taken, "the value is the same as in main.cf")
+			c.note(p, name, migrate.Converted, "the value is the same as in main.cf")
 		case restrictingParameter.MatchString(name) && value != "" && value != "no":
-			c.note(p, name, migrate.Open, notConverted(name)+migrate.OmittedAndAccepted)
+			c.note(p, name, migrate.MorePermissive, notConverted(name)+migrate.OmittedAndAccepted)
 		case routingParameter.MatchString(name) && value != "no":
-			c.note(p, name, migrate.Elsewhere, notConverted(name))
+			c.note(p, name, migrate.Rerouted, notConverted(name))
 		default:
-			c.note(p, name, migrate.LeftOut, notConverted(name))
+			c.note(p, name, migrate.Omitted, notConverted(name))
 		}
 	}
 }
@@ -148,14 +148,14 @@ func (c *conversion) referencedParameters() map[string]bool {
 func (c *conversion) reportDefaults() {
 	m := c.main
 	if c.Master == "" {
-		c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "master.cf", Fate: migrate.Partly, Why: "it was not given, so there is one listener, on port 25, and no custom transport"})
+		c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: "master.cf", Outcome: migrate.Partial, Reason: "it was not given, so there is one listener, on port 25, and no custom transport"})
 	}
-	c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "postmaster@" + m.value("myhostname"), Fate: migrate.Partly, Why: "this address is accepted from every client and bypasses rules and content_filter; its mail goes to the address in the postmaster key"})
-	c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "user@[ADDRESS]", Fate: migrate.Partly, Why: "Postfix treats the IP addresses in inet_interfaces and proxy_interfaces as local domains; here mail for them is relayed or rejected like mail for any other domain"})
+	c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: "postmaster@" + m.value("myhostname"), Outcome: migrate.Partial, Reason: "this address is accepted from every client and bypasses rules and content_filter; its mail goes to the address in the postmaster key"})
+	c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: "user@[ADDRESS]", Outcome: migrate.Partial, Reason: "Postfix treats the IP addresses in inet_interfaces and proxy_interfaces as local domains; here mail for them is relayed or rejected like mail for any other domain"})
 	for _, d := range []struct {
 		name    string
 		differs bool
-		why     string
+		reason  string
 	}{
 		{"append_dot_mydomain", isEnabled(m, "append_dot_mydomain"), "mydomain is not appended to domains without a dot"},
 		{"recipient_delimiter", !strings.Contains(m.value("recipient_delimiter"), "+"), "a table entry for user or user@, without a domain, also matches user+detail"},
@@ -168,7 +168,7 @@ func (c *conversion) reportDefaults() {
 		{"message_drop_headers", !c.isSet("message_drop_headers") && m.value("message_drop_headers") == "", "Bcc, Content-Length, Resent-Bcc and Return-Path headers are not removed from relayed mail; see policy.content[].headers_remove"},
 	} {
 		if d.differs {
-			c.note(m, d.name, migrate.Partly, d.why)
+			c.note(m, d.name, migrate.Partial, d.reason)
 		}
 	}
 }

@@ -72,7 +72,9 @@ func TestWhatIsNotUnderstoodIsReported(t *testing.T) {
 		{want: "resolve_dequoted_address"},
 	} {
 		report := convertText(t, "", c.main, c.master).Report.Sorted()
-		if !slices.ContainsFunc(report, func(l migrate.Line) bool { return l.Fate != migrate.Taken && strings.Contains(l.String(), c.want) }) {
+		if !slices.ContainsFunc(report, func(l migrate.Line) bool {
+			return l.Outcome != migrate.Converted && strings.Contains(l.String(), c.want)
+		}) {
 			t.Errorf("%s%s: no difference mentions %q in %v", c.main, c.master, c.want, report)
 		}
 	}
@@ -97,7 +99,7 @@ func TestConvertedDefaultsAreNotReported(t *testing.T) {
 	testenv.SkipIfShort(t, "it runs postconf")
 	const main = "mynetworks = 127.0.0.0/8\nsmtpd_banner = $myhostname ESMTP $mail_name\nheader_checks = regexp:{ {/^Subject: x/ REJECT} }"
 	for _, l := range convertText(t, testenv.Program(t, "postfix", "postconf"), main, "").Report.Sorted() {
-		if l.Fate != migrate.Taken && (l.Fate != migrate.Partly || strings.HasPrefix(l.What, "message_drop_headers")) {
+		if l.Outcome != migrate.Converted && (l.Outcome != migrate.Partial || strings.HasPrefix(l.Option, "message_drop_headers")) {
 			t.Errorf("the report has %v", l)
 		}
 	}
@@ -108,7 +110,7 @@ func TestIndirectlyConvertedSettingsAreTaken(t *testing.T) {
 	const options = " inet n - n - - smtpd\n -o smtpd_client_restrictions=permit_mynetworks,reject\n -o smtpd_recipient_restrictions=\n"
 	r := convertText(t, "", "virtual_maps = inline:{a@a.example=b@b.example}\nsmtpd_recipient_restrictions = reject_unauth_destination", "submission"+options+"smtps"+options)
 	for _, l := range r.Report {
-		if l.Fate != migrate.Taken && (strings.Contains(l.What, "_restrictions") || strings.HasPrefix(l.What, "virtual_maps")) {
+		if l.Outcome != migrate.Converted && (strings.Contains(l.Option, "_restrictions") || strings.HasPrefix(l.Option, "virtual_maps")) {
 			t.Errorf("%v; want it to be taken", l)
 		}
 	}

@@ -80,12 +80,12 @@ func (c *conversion) repairValues() {
 	for _, name := range m.order {
 		s := m.set[name]
 		if before, _, found := strings.Cut(s.text, " #"); found && !strings.Contains(before, "{") && !strings.HasSuffix(name, "_command") && name != "smtpd_banner" {
-			c.note(m, name, migrate.Elsewhere, "Postfix reads the text after # as part of the value; the import ignores it, so check the result")
+			c.note(m, name, migrate.Rerouted, "Postfix reads the text after # as part of the value; the import ignores it, so check the result")
 			s.text = strings.TrimSpace(before)
 			m.replace(s)
 		}
 		if strings.HasPrefix(name, "my") && name != "mynetworks_style" && !m.isValid(name) {
-			c.note(m, name, migrate.Elsewhere, "this is not a valid host name, so the default is used")
+			c.note(m, name, migrate.Rerouted, "this is not a valid host name, so the default is used")
 			s.text = map[string]string{"myhostname": c.Hostname, "mydomain": "localdomain", "myorigin": "$myhostname"}[name]
 			m.replace(s)
 			c.reported[s] = true

@@ -131,22 +131,22 @@ const (
 
 // Compare compares the old server's answer with the new configuration's. A rejection matches an acceptance
 // by the old server that ends in a bounce.
-func Compare(was, now Answer) Outcome {
+func Compare(before, after Answer) Outcome {
 	class := func(a Answer) string { return a.Reply[:min(1, len(a.Reply))] }
 	switch {
-	case was.Unknown != "" || now.Unknown != "":
+	case before.Unknown != "" || after.Unknown != "":
 		return NotCompared
-	case was.Reply == "" && class(now) == "5" && slices.Equal(was.destinations(), []string{Bounced}):
+	case before.Reply == "" && class(after) == "5" && slices.Equal(before.destinations(), []string{Bounced}):
 		return Same
-	case class(was) != class(now):
+	case class(before) != class(after):
 		return OtherReply
-	case was.Reply != "":
+	case before.Reply != "":
 		return Same
-	case len(was.Routes) == 0 || len(now.Routes) == 0:
+	case len(before.Routes) == 0 || len(after.Routes) == 0:
 		return NotCompared
-	case !slices.Equal(was.destinations(), now.destinations()):
+	case !slices.Equal(before.destinations(), after.destinations()):
 		return OtherRoute
-	case was.Sender != "" && !strings.EqualFold(was.Sender, now.Sender):
+	case before.Sender != "" && !strings.EqualFold(before.Sender, after.Sender):
 		return OtherSender
 	}
 	return Same

@@ -13,8 +13,8 @@ func TestCompareNeverCountsAMissingAnswerAsAMatch(t *testing.T) {
 		return a
 	}
 	for _, c := range []struct {
-		was, now Answer
-		want     Outcome
+		before, after Answer
+		want          Outcome
 	}{
 		{Answer{Unknown: "no DNS"}, Answer{Unknown: "no DNS"}, NotCompared},
 		{Answer{}, to(Local), NotCompared},
@@ -27,8 +27,8 @@ func TestCompareNeverCountsAMissingAnswerAsAMatch(t *testing.T) {
 		{to(Discarded), to(Local), OtherRoute},
 		{Answer{Routes: to(Local).Routes, Sender: "a@a.example"}, Answer{Routes: to(Local).Routes, Sender: "b@a.example"}, OtherSender},
 	} {
-		if got := Compare(c.was, c.now); got != c.want {
-			t.Errorf("Compare(%v, %v) = %d, want %d", c.was, c.now, got, c.want)
+		if got := Compare(c.before, c.after); got != c.want {
+			t.Errorf("Compare(%v, %v) = %d, want %d", c.before, c.after, got, c.want)
 		}
 	}
 }

@@ -23,13 +23,13 @@ var classWord = regexp.MustCompile(`^\w([\w.-]*\w)?$`)
 func (c *conversion) class(macro, name string, words ...string) class {
 	set := class{name: name, words: words}
 	for _, call := range c.all(macro) {
-		c.note(call, migrate.Taken, "used in the conditions of rules, routers or rewrites")
+		c.note(call, migrate.Converted, "used in the conditions of rules, routers or rewrites")
 		for _, word := range strings.Fields(c.expandHost(strings.Join(call.Args, " "))) {
 			switch {
 			case classWord.MatchString(word):
 				set.words = append(set.words, strings.ToLower(word))
 			case word != "$={VirtHost}" || macro != "RELAY_DOMAIN": // convertPolicy adds the virtual domains
-				c.note(call, migrate.Elsewhere, "the entry "+word+" is not converted, because it is not a plain name")
+				c.note(call, migrate.Rerouted, "the entry "+word+" is not converted, because it is not a plain name")
 			}
 		}
 	}
@@ -47,15 +47,15 @@ func (c *conversion) addClassFile(set *class, call *mc.Call, spec string) {
 	m := classFile.FindStringSubmatch(spec)
 	switch {
 	case m == nil:
-		c.note(call, migrate.Elsewhere, "the class is not converted, because "+spec+" is not a plain file")
+		c.note(call, migrate.Rerouted, "the class is not converted, because "+spec+" is not a plain file")
 	case !migrate.FileMayExist(m[1]):
-		c.note(call, migrate.Partly, "the file "+m[1]+" does not exist, so it is not used")
+		c.note(call, migrate.Partial, "the file "+m[1]+" does not exist, so it is not used")
 	default:
-		c.note(call, migrate.Taken, "the file "+m[1]+" is used in the conditions of rules, routers or rewrites")
+		c.note(call, migrate.Converted, "the file "+m[1]+" is used in the conditions of rules, routers or rewrites")
 		set.files = append(set.files, m[1])
 		for _, e := range c.readEntries(m[1]) {
 			if !classWord.MatchString(e.key) {
-				c.noteEntry(e, migrate.Elsewhere, "the entry is not a plain name, so it may match differently")
+				c.noteEntry(e, migrate.Rerouted, "the entry is not a plain name, so it may match differently")
 			}
 		}
 	}
@@ -71,7 +71,7 @@ func (c *conversion) contains(set class, variable string) migrate.Expression {
 		is = migrate.Relation(migrate.Member(variable), "in", c.result.List(set.name, set.words))
 	}
 	for _, file := range set.files {
-		is = migrate.Or(is, migrate.Relation(migrate.Member(variable), "in", c.result.List(baseName(file), migrate.Row{}.With("file", file))))
+		is = migrate.Or(is, migrate.Relation(migrate.Member(variable), "in", c.result.List(baseName(file), migrate.Mapping{}.With("file", file))))
 	}
 	return is
 }
@@ -80,7 +80,7 @@ func (c *conversion) contains(set class, variable string) migrate.Expression {
 func (c *conversion) covers(set class, variable string) migrate.Expression {
 	is := migrate.Never()
 	if len(set.words) > 0 {
-		pairs := migrate.Row{}.With("pairs", strings.Join(set.words, "=yes ")+"=yes").With("find", []string{"domain", "parents"})
+		pairs := migrate.Mapping{}.With("pairs", strings.Join(set.words, "=yes ")+"=yes").With("find", []string{"domain", "parents"})
 		is = migrate.Relation(migrate.Member(variable), "in", c.result.Lookup(set.name, pairs))
 	}
 	for _, file := range set.files {

@@ -107,16 +107,16 @@ func (c *conversion) addImpliedCalls() {
 }
 
 // note adds the outcome for a call to the report. It does nothing if call is nil.
-func (c *conversion) note(call *mc.Call, fate migrate.Fate, why string) {
+func (c *conversion) note(call *mc.Call, outcome migrate.Outcome, reason string) {
 	if call != nil {
 		c.reported[call] = true
-		c.result.Note(migrate.Line{File: call.File, Line: call.Line, What: call.Text, Fate: fate, Why: why})
+		c.result.Note(migrate.Line{File: call.File, Line: call.Line, Option: call.Text, Outcome: outcome, Reason: reason})
 	}
 }
 
 // noteDefault reports a difference between Sendmail's defaults and the generated configuration.
-func (c *conversion) noteDefault(what string, fate migrate.Fate, why string) {
-	c.result.Note(migrate.Line{File: c.Path, Line: 1, What: what + " (default)", Fate: fate, Why: why})
+func (c *conversion) noteDefault(setting string, outcome migrate.Outcome, reason string) {
+	c.result.Note(migrate.Line{File: c.Path, Line: 1, Option: setting + " (default)", Outcome: outcome, Reason: reason})
 }
 
 // all returns the calls of the named macro. If first is given, it must be their first argument.
@@ -133,7 +133,7 @@ func (c *conversion) all(name string, first ...string) (calls []*mc.Call) {
 // ones as overridden.
 func (c *conversion) last(name, first string) (last *mc.Call) {
 	for _, call := range c.all(name, first) {
-		c.note(last, migrate.Taken, migrate.NotNeeded+"a later line overrides it")
+		c.note(last, migrate.Converted, migrate.NotNeeded+"a later line overrides it")
 		last = call
 	}
 	return last
@@ -146,15 +146,15 @@ func (c *conversion) define(name string) (string, *mc.Call) {
 		return "", nil
 	}
 	if call.Arg(1) == "" {
-		c.note(call, migrate.Taken, migrate.NotNeeded+"the setting is empty")
+		c.note(call, migrate.Converted, migrate.NotNeeded+"the setting is empty")
 	}
 	return call.Arg(1), call
 }
 
 // feature reports whether a feature without arguments is enabled, and claims its call.
-func (c *conversion) feature(name, why string) bool {
+func (c *conversion) feature(name, reason string) bool {
 	call := c.last("FEATURE", name)
-	c.note(call, migrate.Taken, why)
+	c.note(call, migrate.Converted, reason)
 	return call != nil
 }
 
@@ -175,40 +175,40 @@ var (
 func (c *conversion) convertGeneral() {
 	if name, call := c.define("confDOMAIN_NAME"); hostName.MatchString(c.expandHost(name)) {
 		c.host = strings.ToLower(c.expandHost(name))
-		c.note(call, migrate.Taken, "hostname")
+		c.note(call, migrate.Converted, "hostname")
 	}
-	r := migrate.Row{}.With("hostname", c.host).With("postmaster", "postmaster@"+c.host)
+	r := migrate.Mapping{}.With("hostname", c.host).With("postmaster", "postmaster@"+c.host)
 	if cert, call := c.define("confSERVER_CERT"); strings.HasPrefix(cert, "/") && !strings.Contains(cert, ",") {
 		key, keyCall := c.define("confSERVER_KEY")
-		r = r.With("tls", migrate.Row{}.With("cert", cert).With("key", cmp.Or(key, cert)))
-		c.note(call, migrate.Taken, "tls.cert")
-		c.note(keyCall, migrate.Taken, "tls.key")
+		r = r.With("tls", migrate.Mapping{}.With("cert", cert).With("key", cmp.Or(key, cert)))
+		c.note(call, migrate.Converted, "tls.cert")
+		c.note(keyCall, migrate.Converted, "tls.key")
 	}
-	var limits migrate.Row
+	var limits migrate.Mapping
 	for _, l := range []struct {
 		variable, key string
-		least         int
+		minimum       int
 	}{{"confMAX_MESSAGE_SIZE", "message", 1}, {"confMAX_RCPTS_PER_MESSAGE", "recipients", 100}, {"confMAX_HOP", "received", 1}} {
 		value, call := c.define(l.variable)
-		if n, err := strconv.Atoi(value); err == nil && n >= l.least {
+		if n, err := strconv.Atoi(value); err == nil && n >= l.minimum {
 			limits = limits.With(l.key, strconv.Itoa(n))
-			c.note(call, migrate.Taken, "limits."+l.key)
+			c.note(call, migrate.Converted, "limits."+l.key)
 		} else if err == nil && n > 0 {
-			limits = limits.With(l.key, strconv.Itoa(l.least))
-			c.note(call, migrate.Partly, "limits."+l.key+" is set to its minimum of "+strconv.Itoa(l.least))
+			limits = limits.With(l.key, strconv.Itoa(l.minimum))
+			c.note(call, migrate.Partial, "limits."+l.key+" is set to its minimum of "+strconv.Itoa(l.minimum))
 		}
 	}
 	if limits.Get("message") == nil {
-		c.noteDefault("MaxMessageSize", migrate.Partly, "Sendmail has no size limit, but limits.message is 50MB")
+		c.noteDefault("MaxMessageSize", migrate.Partial, "Sendmail has no size limit, but limits.message is 50MB")
 	}
 	r = r.With("limits", limits)
-	if life, call := c.define("confTO_QUEUERETURN"); duration.MatchString(life) {
-		r = r.With("retry", []migrate.Row{migrate.Row{}.With("name", "default").With("steps", []string{"F " + life + " 30m"})})
-		c.note(call, migrate.Taken, "retry")
+	if lifetime, call := c.define("confTO_QUEUERETURN"); duration.MatchString(lifetime) {
+		r = r.With("retry", []migrate.Mapping{migrate.Mapping{}.With("name", "default").With("steps", []string{"F " + lifetime + " 30m"})})
+		c.note(call, migrate.Converted, "retry")
 	}
 	if warn, call := c.define("confTO_QUEUEWARN"); duration.MatchString(warn) {
-		r = r.With("dsn", migrate.Row{}.With("warn_after", []string{warn}))
-		c.note(call, migrate.Taken, "dsn.warn_after")
+		r = r.With("dsn", migrate.Mapping{}.With("warn_after", []string{warn}))
+		c.note(call, migrate.Converted, "dsn.warn_after")
 	}
 	c.result.Sections = r
 }
@@ -220,7 +220,7 @@ func (c *conversion) convertDomains() {
 	if feature := c.last("FEATURE", "use_cw_file"); feature != nil {
 		c.addClassFile(&c.local, feature, cmp.Or(file, c.settingsFile("local-host-names")))
 	}
-	c.note(call, migrate.Taken, "it names the file for FEATURE(`use_cw_file')")
-	c.noteDefault("class w", migrate.Partly, "Sendmail also treats the names and addresses of the machine's network interfaces as local; add those that receive mail to lists.local")
+	c.note(call, migrate.Converted, "it names the file for FEATURE(`use_cw_file')")
+	c.noteDefault("class w", migrate.Partial, "Sendmail also treats the names and addresses of the machine's network interfaces as local; add those that receive mail to lists.local")
 	c.virtual = c.class("VIRTUSER_DOMAIN", "virtual")
 }

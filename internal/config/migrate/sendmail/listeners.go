@@ -30,7 +30,7 @@ func fields(args []string) (pairs [][2]string) {
 
 // parseDaemon returns the listener that a DAEMON_OPTIONS call defines, and whether its address is valid.
 func (c *conversion) parseDaemon(call *mc.Call) (l listener, ok bool) {
-	c.note(call, migrate.Taken, "listeners")
+	c.note(call, migrate.Converted, "listeners")
 	for _, f := range fields(call.Args) {
 		switch key := f[0]; {
 		case strings.EqualFold(key, "P"):
@@ -40,12 +40,12 @@ func (c *conversion) parseDaemon(call *mc.Call) (l listener, ok bool) {
 		case strings.EqualFold(key, "M"):
 			l.flags = f[1]
 		case !strings.Contains("NnFfLl", key): // the name, address family and backlog
-			c.note(call, migrate.Open, "the option "+key+"="+f[1]+" is not converted")
+			c.note(call, migrate.MorePermissive, "the option "+key+"="+f[1]+" is not converted")
 		}
 	}
 	for _, flag := range l.flags {
 		if !strings.ContainsRune("asSAEO", flag) {
-			c.note(call, migrate.Open, "the modifier "+string(flag)+" is not converted")
+			c.note(call, migrate.MorePermissive, "the modifier "+string(flag)+" is not converted")
 		}
 	}
 	l.port = cmp.Or(ports[l.port], l.port)
@@ -87,26 +87,26 @@ func (c *conversion) convertListeners() {
 			l.name = names.New("port" + l.port)
 			c.addListener(l)
 		} else if o := c.listeners[i]; strings.Trim(o.flags, "EO") != strings.Trim(l.flags, "EO") {
-			c.noteDefault("DAEMON_OPTIONS for port "+l.port, migrate.Open, "the daemons on this port have different modifiers, but share the listener "+o.name)
+			c.noteDefault("DAEMON_OPTIONS for port "+l.port, migrate.MorePermissive, "the daemons on this port have different modifiers, but share the listener "+o.name)
 		}
 	}
-	c.noteDefault("unqualified addresses", migrate.Partly, "only clients on this machine may use addresses without a domain, and only their mail gets missing headers; widen listeners[].submission.from for others")
+	c.noteDefault("unqualified addresses", migrate.Partial, "only clients on this machine may use addresses without a domain, and only their mail gets missing headers; widen listeners[].submission.from for others")
 }
 
 // addListener adds a listener. Like Sendmail, it accepts bare line feeds.
 func (c *conversion) addListener(l listener) {
 	c.listeners = append(c.listeners, l)
-	row := migrate.Row{}.With("name", l.name).With("address", net.JoinHostPort(l.host, l.port))
+	row := migrate.Mapping{}.With("name", l.name).With("address", net.JoinHostPort(l.host, l.port))
 	switch hasCertificate := c.result.Sections.Get("tls") != nil; {
 	case hasCertificate && strings.Contains(l.flags, "s"):
 		row = row.With("tls", "implicit")
 	case strings.Contains(l.flags, "s"):
-		c.noteDefault("DAEMON_OPTIONS for port "+l.port, migrate.Open, "the listener does not use TLS, because there is no certificate; set tls and listeners[].tls")
+		c.noteDefault("DAEMON_OPTIONS for port "+l.port, migrate.MorePermissive, "the listener does not use TLS, because there is no certificate; set tls and listeners[].tls")
 	case hasCertificate && !strings.Contains(l.flags, "S"):
 		row = row.With("tls", "offer")
 	}
 	row = c.result.WithBareLF(row, "Sendmail", c.Path)
-	c.result.Listeners = append(c.result.Listeners, row.With("submission", migrate.Row{}.With("from", strings.TrimPrefix(c.machine().Text, "nets."))))
+	c.result.Listeners = append(c.result.Listeners, row.With("submission", migrate.Mapping{}.With("from", strings.TrimPrefix(c.machine().Text, "nets."))))
 }
 
 // machine returns the network set of the addresses that Sendmail treats as the local machine.
@@ -123,7 +123,7 @@ func (c *conversion) convertMilters() {
 			order = append(order, call.Arg(0))
 		case call.Name == "define" && call.Arg(0) == "confINPUT_MAIL_FILTERS":
 			order = strings.FieldsFunc(call.Arg(1), func(r rune) bool { return strings.ContainsRune(",; \t\n", r) })
-			c.note(call, migrate.Taken, "it selects and orders the filters")
+			c.note(call, migrate.Converted, "it selects and orders the filters")
 		}
 	}
 	for _, name := range order {
@@ -135,7 +135,7 @@ func (c *conversion) convertMilters() {
 
 // addMilter adds the filter that a MAIL_FILTER or INPUT_MAIL_FILTER call defines.
 func (c *conversion) addMilter(call *mc.Call) {
-	c.note(call, migrate.Taken, "filters")
+	c.note(call, migrate.Converted, "filters")
 	address, onError := "", "skip"
 	for _, f := range fields(call.Args[1:]) {
 		kind, at, _ := strings.Cut(f[1], ":")
@@ -151,15 +151,15 @@ func (c *conversion) addMilter(call *mc.Call) {
 		case f[0] == "S" || f[0] == "F" && f[1] == "":
 		case f[0] == "F":
 			if onError = ""; f[1] != "T" {
-				c.note(call, migrate.Partly, "mail is deferred while the milter is down")
+				c.note(call, migrate.Partial, "mail is deferred while the milter is down")
 			}
 		default:
-			c.note(call, migrate.Partly, "the option "+f[0]+"="+f[1]+" is not converted; see filters[].timeout")
+			c.note(call, migrate.Partial, "the option "+f[0]+"="+f[1]+" is not converted; see filters[].timeout")
 		}
 	}
 	if address == "" {
-		c.note(call, migrate.Open, "the milter is omitted because its socket address cannot be parsed")
+		c.note(call, migrate.MorePermissive, "the milter is omitted because its socket address cannot be parsed")
 		return
 	}
-	c.result.Filters = append(c.result.Filters, migrate.Row{}.With("name", c.result.Name(call.Arg(0))).With("milter", address).With("on_error", onError))
+	c.result.Filters = append(c.result.Filters, migrate.Mapping{}.With("name", c.result.Name(call.Arg(0))).With("milter", address).With("on_error", onError))
 }

@@ -21,7 +21,7 @@ func (c *conversion) findAccess(name, tag string, order []string, key string) mi
 	if c.access.path == "" {
 		return migrate.Text("")
 	}
-	return c.result.Lookup(name, migrate.Row{}.With("file", c.access.path).With("tag", tag).With("find", order)).Call("find", migrate.Member(key))
+	return c.result.Lookup(name, migrate.Mapping{}.With("file", c.access.path).With("tag", tag).With("find", order)).Call("find", migrate.Member(key))
 }
 
 // is returns a condition that the result of a lookup is one of the keywords.
@@ -33,41 +33,41 @@ func is(result migrate.Expression, keywords ...string) migrate.Expression {
 }
 
 // addRule appends a uniquely named rule to policy.rcpt, unless it never applies.
-func (c *conversion) addRule(name string, when migrate.Expression, keys migrate.Row) {
+func (c *conversion) addRule(name string, cond migrate.Expression, keys migrate.Mapping) {
 	names := migrate.Names{}
 	for _, row := range c.result.Rcpt {
 		names[row.Get("name").(string)] = 1
 	}
-	if !when.IsNever() {
-		c.result.Rcpt = append(c.result.Rcpt, append(migrate.Row{}.With("name", names.New(name)).Condition(when), keys...))
+	if !cond.IsNever() {
+		c.result.Rcpt = append(c.result.Rcpt, append(migrate.Mapping{}.With("name", names.New(name)).Condition(cond), keys...))
 	}
 }
 
 // reject appends a rule that rejects mail.
-func (c *conversion) reject(name string, when migrate.Expression, reply string) {
-	c.addRule(name, when, migrate.Row{}.With("do", "reject").With("reply", reply))
+func (c *conversion) reject(name string, cond migrate.Expression, reply string) {
+	c.addRule(name, cond, migrate.Mapping{}.With("do", "reject").With("reply", reply))
 }
 
 // applyAccess appends a rule that applies the result of an access lookup. OK and RELAY never end the checks.
-func (c *conversion) applyAccess(name string, when, result migrate.Expression) {
+func (c *conversion) applyAccess(name string, cond, result migrate.Expression) {
 	if _, none := result.Constant(); none {
 		return
 	}
 	if slices.ContainsFunc(c.access.entries, func(e entry) bool { return quotedReply.MatchString(e.value) }) {
 		result = result.Call("replaceMatches", migrate.Text(`^"(.*)"$`), migrate.Text("$1"))
 	}
-	c.addRule(name, when, migrate.Row{}.With("verdict", result.Text).With("final", "false"))
+	c.addRule(name, cond, migrate.Mapping{}.With("verdict", result.Text).With("final", "false"))
 }
 
 // convertPolicy generates policy.rcpt from Sendmail's check_relay, check_mail and check_rcpt. Unlike in Postfix,
 // clients that may relay are subject to all of them.
 func (c *conversion) convertPolicy() {
-	c.access = c.openTable("access_db", "access", migrate.Open, "converted to tagged lookups and rules in policy.rcpt")
+	c.access = c.openTable("access_db", "access", migrate.MorePermissive, "converted to tagged lookups and rules in policy.rcpt")
 	anonymous := migrate.Relation(migrate.Member("client.login"), "==", migrate.Text(""))
 	for _, l := range c.listeners {
 		if strings.Contains(l.flags, "a") {
 			c.reject("login on "+l.name, migrate.And(migrate.Relation(migrate.Member("client.listener"), "==", migrate.Text(l.name)), anonymous), "530 5.7.0 Authentication required")
-			c.noteDefault("AUTH on port "+l.port, migrate.Partly, "the listener requires a login, but Cyrus SASL is not converted; it accepts no mail until you set logins and listeners[].logins")
+			c.noteDefault("AUTH on port "+l.port, migrate.Partial, "the listener requires a login, but Cyrus SASL is not converted; it accepts no mail until you set logins and listeners[].logins")
 		}
 	}
 	untrusted := migrate.Always()
@@ -82,7 +82,7 @@ func (c *conversion) convertPolicy() {
 		c.checkSender(migrate.Always())
 		c.checkRecipient(untrusted)
 	} else {
-		c.note(delayed, migrate.Taken, "the rules check the recipient, then the sender, then the client")
+		c.note(delayed, migrate.Converted, "the rules check the recipient, then the sender, then the client")
 		c.checkRecipient(untrusted)
 		mode = strings.ToLower(cmp.Or(delayed.Arg(1), " ")[:1])
 		checked := untrusted
@@ -102,9 +102,9 @@ func (c *conversion) findRecipient(name, tag string, order []string) migrate.Exp
 }
 
 // checkClient appends the rules of check_relay: the access database, then the DNS blocklists.
-func (c *conversion) checkClient(when migrate.Expression) {
+func (c *conversion) checkClient(cond migrate.Expression) {
 	result := c.findAccess("clients", "Connect:", byDomain, "[client.name, client.ip]")
-	c.applyAccess("client", when, result)
+	c.applyAccess("client", cond, result)
 	for _, call := range c.all("FEATURE", "dnsbl", "enhdnsbl") {
 		zone, onError := strings.TrimSuffix(call.Arg(1), "."), "skip"
 		if !hostName.MatchString(zone) {
@@ -117,42 +117,42 @@ func (c *conversion) checkClient(when migrate.Expression) {
 				if reply = strings.TrimSuffix(strings.TrimSpace(reply), "."); hostName.MatchString(reply) {
 					listed = migrate.Or(listed, migrate.Relation(migrate.Function("dnsbl", migrate.Text(zone+"="+reply), migrate.Member("client.ip")), "!=", migrate.Text("")))
 				} else {
-					c.note(call, migrate.Open, "the pattern "+reply+" is not converted"+migrate.OmittedAndAccepted)
+					c.note(call, migrate.MorePermissive, "the pattern "+reply+" is not converted"+migrate.OmittedAndAccepted)
 				}
 			}
 		}
 		if call.Arg(3) != "" {
 			onError = ""
 		}
-		action := migrate.Row{}.With("do", "reject").With("reply", "550 5.7.1 ${client.ip} is listed at "+zone)
+		action := migrate.Mapping{}.With("do", "reject").With("reply", "550 5.7.1 ${client.ip} is listed at "+zone)
 		switch message := strings.Trim(call.Arg(2), `" `); {
 		case message == "discard":
-			action = migrate.Row{}.With("do", "discard")
+			action = migrate.Mapping{}.With("do", "discard")
 		case message == "quarantine":
-			action = migrate.Row{}.With("do", "hold").With("final", "false")
+			action = migrate.Mapping{}.With("do", "hold").With("final", "false")
 		case strings.HasPrefix(message, "4"):
-			action = migrate.Row{}.With("do", "defer").With("reply", "451 4.7.1 ${client.ip} is listed at "+zone)
+			action = migrate.Mapping{}.With("do", "defer").With("reply", "451 4.7.1 ${client.ip} is listed at "+zone)
 		case message != "":
-			c.note(call, migrate.Partly, "the rule "+zone+" uses a standard reply text")
+			c.note(call, migrate.Partial, "the rule "+zone+" uses a standard reply text")
 		}
-		c.addRule(zone, migrate.And(migrate.And(when, migrate.Not(is(result, "OK", "RELAY"))), listed), action.With("on_error", onError))
-		c.note(call, migrate.Taken, "the rule "+zone)
+		c.addRule(zone, migrate.And(migrate.And(cond, migrate.Not(is(result, "OK", "RELAY"))), listed), action.With("on_error", onError))
+		c.note(call, migrate.Converted, "the rule "+zone)
 	}
 }
 
 // checkSender appends the rules of check_mail, and returns a condition that the access database permits the
 // sender.
-func (c *conversion) checkSender(when migrate.Expression) (permitted migrate.Expression) {
+func (c *conversion) checkSender(cond migrate.Expression) (permitted migrate.Expression) {
 	notNull := migrate.Relation(migrate.Member("sender.address"), "!=", migrate.Text(""))
 	domain := migrate.Member("sender.domain")
 	localhost := migrate.Relation(domain, "==", migrate.Text("localhost"))
-	c.reject("localhost", migrate.And(when, migrate.And(localhost, migrate.Not(c.isLocalClient()))), "553 5.5.4 The sender address needs a real domain name")
+	c.reject("localhost", migrate.And(cond, migrate.And(localhost, migrate.Not(c.isLocalClient()))), "553 5.5.4 The sender address needs a real domain name")
 	result := c.findAccess("senders", "From:", byAddress, "sender")
-	c.applyAccess("sender", migrate.And(when, notNull), result)
+	c.applyAccess("sender", migrate.And(cond, notNull), result)
 	permitted = migrate.And(notNull, is(result, "OK", "RELAY"))
 	if !c.feature("accept_unresolvable_domains", "sender domains are not checked in DNS") {
 		known := migrate.Or(migrate.Relation(domain, "in", migrate.List(migrate.Text(c.host), migrate.Text("localhost"))), migrate.Or(permitted, migrate.Function("dns.takes_mail", domain)))
-		c.reject("sender's domain", migrate.And(when, migrate.Not(known)), "553 5.1.8 ${sender.domain} does not exist")
+		c.reject("sender's domain", migrate.And(cond, migrate.Not(known)), "553 5.1.8 ${sender.domain} does not exist")
 	}
 	return permitted
 }
@@ -205,12 +205,12 @@ func (c *conversion) checkAccessEntries(usesSpam bool) {
 		switch {
 		case strings.HasPrefix(strings.ToLower(e.key), "authinfo:"): // see convertAuthInfo
 		case throttleKey.MatchString(e.key):
-			c.noteEntry(e, migrate.LeftOut, "not converted; see rates and the delay of policy.connect rules")
+			c.noteEntry(e, migrate.Omitted, "not converted; see rates and the delay of policy.connect rules")
 		case m == nil:
-			c.noteEntry(e, migrate.Open, "this tag or form of key is not converted, so the entry has no effect")
+			c.noteEntry(e, migrate.MorePermissive, "this tag or form of key is not converted, so the entry has no effect")
 		case strings.EqualFold(m[1], "Spam") && (!usesSpam || strings.EqualFold(e.value, "FRIEND") || strings.EqualFold(e.value, "HATER")):
 		case !accessValue.MatchString(e.value):
-			c.noteEntry(e, migrate.Open, "this value is not converted, so mail that the entry matches may be deferred or accepted; use OK, RELAY, REJECT, DISCARD or a reply such as 550 text")
+			c.noteEntry(e, migrate.MorePermissive, "this value is not converted, so mail that the entry matches may be deferred or accepted; use OK, RELAY, REJECT, DISCARD or a reply such as 550 text")
 		}
 	}
 }

@@ -22,9 +22,9 @@ func (c *conversion) convertRewrites() {
 	if c.feature("masquerade_envelope", "the envelope sender is rewritten like sender headers") {
 		places = append(places, "envelope_from")
 	}
-	add := func(name string, when, to migrate.Expression) {
-		if !when.IsNever() {
-			c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", name).Condition(when).With("to", to.Text).With("in", places).With("stop", true))
+	add := func(name string, cond, to migrate.Expression) {
+		if !cond.IsNever() {
+			c.result.Rewrites = append(c.result.Rewrites, migrate.Mapping{}.With("name", name).Condition(cond).With("to", to.Text).With("in", places).With("stop", true))
 		}
 	}
 	local := migrate.Member("address.local")
@@ -33,8 +33,8 @@ func (c *conversion) convertRewrites() {
 	if c.feature("generics_entire_domain", "the genericstable also applies to subdomains") {
 		matches = c.covers
 	}
-	if t := c.openTable("genericstable", "genericstable", migrate.Elsewhere, "rewrites"); t.path != "" && !generic.isEmpty() {
-		c.checkEntries(t.entries, genericsKey, genericsValue, migrate.Elsewhere)
+	if t := c.openTable("genericstable", "genericstable", migrate.Rerouted, "rewrites"); t.path != "" && !generic.isEmpty() {
+		c.checkEntries(t.entries, genericsKey, genericsValue, migrate.Rerouted)
 		found := c.result.FileLookup(t.path, migrate.Key{Name: "find", Value: []string{"address", "plain", "@domain", "local"}}).Call("find", migrate.Member("address"))
 		add("genericstable", migrate.And(matches(generic, "address.domain"), migrate.Relation(found, "!=", migrate.Text(""))), found.Call("replace", migrate.Text("%1"), local))
 	}
@@ -43,18 +43,18 @@ func (c *conversion) convertRewrites() {
 	as, call := c.define("MASQUERADE_NAME")
 	if as = c.expandHost(as); !hostName.MatchString(as) {
 		if as != "" {
-			c.note(call, migrate.Elsewhere, "addresses are not masqueraded, because "+as+" is not a domain")
+			c.note(call, migrate.Rerouted, "addresses are not masqueraded, because "+as+" is not a domain")
 		}
 		return
 	}
 	if matches = c.contains; entire {
 		matches = c.covers
 	}
-	when := matches(masqueraded, "address.domain")
+	cond := matches(masqueraded, "address.domain")
 	if !limited {
-		when = migrate.Or(c.contains(c.local, "address.domain"), when)
+		cond = migrate.Or(c.contains(c.local, "address.domain"), cond)
 	}
-	when = migrate.And(when, migrate.Not(migrate.Or(c.covers(exceptions, "address.domain"), c.contains(exposed, "address.local"))))
-	add("masquerade", when, migrate.Join(local, migrate.Text("@"+strings.ToLower(as))))
-	c.note(call, migrate.Taken, "rewrites")
+	cond = migrate.And(cond, migrate.Not(migrate.Or(c.covers(exceptions, "address.domain"), c.contains(exposed, "address.local"))))
+	add("masquerade", cond, migrate.Join(local, migrate.Text("@"+strings.ToLower(as))))
+	c.note(call, migrate.Converted, "rewrites")
 }

@@ -11,19 +11,19 @@ import (
 )
 
 // addRouter appends a router, unless it never applies.
-func (c *conversion) addRouter(name string, when migrate.Expression, keys migrate.Row) {
-	if !when.IsNever() {
-		c.result.Routers = append(c.result.Routers, append(migrate.Row{}.With("name", name).Condition(when), keys...))
+func (c *conversion) addRouter(name string, cond migrate.Expression, keys migrate.Mapping) {
+	if !cond.IsNever() {
+		c.result.Routers = append(c.result.Routers, append(migrate.Mapping{}.With("name", name).Condition(cond), keys...))
 	}
 }
 
 // redirectTo returns the keys of a router that redirects to the alias item data.
-func redirectTo(data migrate.Expression) migrate.Row {
-	return migrate.Row{}.With("redirect", migrate.Row{}.With("data", data.Text))
+func redirectTo(data migrate.Expression) migrate.Mapping {
+	return migrate.Mapping{}.With("redirect", migrate.Mapping{}.With("data", data.Text))
 }
 
 // withDetail returns the router keys with those that make it ignore a +detail.
-func withDetail(keys migrate.Row) migrate.Row {
+func withDetail(keys migrate.Mapping) migrate.Mapping {
 	return keys.With("suffix", []string{"+*"}).With("suffix_optional", true)
 }
 
@@ -46,37 +46,37 @@ func (c *conversion) convertRouting() {
 		c.addRouter("moved", moved, redirectTo(migrate.Join(migrate.Text(":fail: 551 5.1.1 The user has moved to "), reply)))
 	}
 	qualify := c.host
-	if t := c.openTable("virtusertable", "virtusertable", migrate.Elsewhere, "the router virtual"); t.path != "" {
-		c.checkEntries(t.entries, virtualKey, virtualValue, migrate.Elsewhere)
-		when := migrate.Or(local, c.contains(c.virtual, "rcpt.domain"))
-		verified = when
+	if t := c.openTable("virtusertable", "virtusertable", migrate.Rerouted, "the router virtual"); t.path != "" {
+		c.checkEntries(t.entries, virtualKey, virtualValue, migrate.Rerouted)
+		cond := migrate.Or(local, c.contains(c.virtual, "rcpt.domain"))
+		verified = cond
 		// Sendmail does not look up a bare user name in this table, so it must not be qualified with a domain that is.
 		if slices.ContainsFunc(t.entries, func(e entry) bool { return strings.HasSuffix(strings.ToLower(e.key), "@"+c.host) }) {
 			qualify = "localhost"
 		}
 		name := strings.TrimPrefix(c.result.FileLookup(t.path).Text, "lookups.")
-		c.addRouter("virtual", when, migrate.Row{}.With("redirect", migrate.Row{}.With("lookups", []string{name}).With("qualify_domain", qualify)))
+		c.addRouter("virtual", cond, migrate.Mapping{}.With("redirect", migrate.Mapping{}.With("lookups", []string{name}).With("qualify_domain", qualify)))
 	}
 	c.convertAliases(local, qualify)
 	hubs := c.convertLocalDelivery(local, qualify)
-	t := c.openTable("mailertable", "mailertable", migrate.Elsewhere, "the router mailertable")
+	t := c.openTable("mailertable", "mailertable", migrate.Rerouted, "the router mailertable")
 	if t.path != "" {
-		c.checkEntries(t.entries, mailerKey, mailerValue, migrate.Elsewhere)
+		c.checkEntries(t.entries, mailerKey, mailerValue, migrate.Rerouted)
 		next := c.result.FileLookup(t.path, migrate.Key{Name: "find", Value: []string{"domain", ".parents", "*"}}).Call("find", migrate.Member("rcpt.domain"))
-		c.addRouter("mailertable", migrate.Always(), migrate.Row{}.With("hosts", []string{next.Template()}))
+		c.addRouter("mailertable", migrate.Always(), migrate.Mapping{}.With("hosts", []string{next.Template()}))
 		verified = migrate.Or(verified, next.Call("startsWith", migrate.Text("error:")))
 	}
 	if smart, call := c.define("SMART_HOST"); smart != "" {
 		c.addRouter("smarthost", migrate.Always(), c.convertHosts(call, "smarthost"))
 	} else {
-		c.addRouter("internet", migrate.Always(), migrate.Row{{Name: "mx", Value: migrate.Row{}}})
+		c.addRouter("internet", migrate.Always(), migrate.Mapping{{Name: "mx", Value: migrate.Mapping{}}})
 	}
 	c.result.Routers = append(c.result.Routers, hubs...) // reached only through redirect_router
 	c.reportMailerPorts(t.entries)
-	c.addRule("unknown", verified, migrate.Row{}.With("verdict", "rcpt.refusal"))
-	c.addRule("rest", migrate.Always(), migrate.Row{}.With("do", "accept"))
-	c.noteDefault("canonification", migrate.Partly, "domains in addresses are not replaced by their canonical DNS names, nor localhost by the host name, and routing characters (%, ! and a quoted @) in local parts are not interpreted")
-	c.noteDefault("user@[ADDRESS]", migrate.Partly, "Sendmail sends mail for an address literal with its esmtp mailer, also to a smarthost; here it is routed like mail for any other remote domain")
+	c.addRule("unknown", verified, migrate.Mapping{}.With("verdict", "rcpt.refusal"))
+	c.addRule("rest", migrate.Always(), migrate.Mapping{}.With("do", "accept"))
+	c.noteDefault("canonification", migrate.Partial, "domains in addresses are not replaced by their canonical DNS names, nor localhost by the host name, and routing characters (%, ! and a quoted @) in local parts are not interpreted")
+	c.noteDefault("user@[ADDRESS]", migrate.Partial, "Sendmail sends mail for an address literal with its esmtp mailer, also to a smarthost; here it is routed like mail for any other remote domain")
 }
 
 var (
@@ -88,7 +88,7 @@ var (
 
 // convertHosts returns the keys of the named router for the next hop that call defines. If that cannot be
 // converted, the router defers its mail.
-func (c *conversion) convertHosts(call *mc.Call, router string) migrate.Row {
+func (c *conversion) convertHosts(call *mc.Call, router string) migrate.Mapping {
 	m := nextHop.FindStringSubmatch(c.expandHost(call.Arg(1)))
 	if m == nil {
 		c.note(call, migrate.Stricter, "this form of next hop is not converted; its mail is deferred (451) until you set hosts in the router "+router)
@@ -98,7 +98,7 @@ func (c *conversion) convertHosts(call *mc.Call, router string) migrate.Row {
 	arguments, argumentsCall := c.define(strings.ToUpper(cmp.Or(m[1], "relay")) + "_MAILER_ARGS")
 	if a := mailerArguments.FindStringSubmatch(arguments); a != nil {
 		port = strings.TrimSuffix(":"+a[1], ":")
-		c.note(argumentsCall, migrate.Taken, "sets the port of the router "+router)
+		c.note(argumentsCall, migrate.Converted, "sets the port of the router "+router)
 	}
 	var hosts []string
 	for host := range strings.SplitSeq(m[2], ":") {
@@ -108,8 +108,8 @@ func (c *conversion) convertHosts(call *mc.Call, router string) migrate.Row {
 			hosts = append(hosts, strings.TrimSuffix(host, ".")+port+"/mx")
 		}
 	}
-	c.note(call, migrate.Taken, "the router "+router)
-	return migrate.Row{}.With("hosts", hosts)
+	c.note(call, migrate.Converted, "the router "+router)
+	return migrate.Mapping{}.With("hosts", hosts)
 }
 
 // reportMailerPorts reports each SMTP mailer that has its own port and is used by a router that ignores it.
@@ -121,9 +121,9 @@ func (c *conversion) reportMailerPorts(mailertable []entry) {
 		switch {
 		case m == nil:
 		case m[1] != "" && m[1] != "25" && (smart == "" && mailer == "esmtp" || slices.ContainsFunc(mailertable, func(e entry) bool { return strings.HasPrefix(e.value, mailer+":") })):
-			c.note(call, migrate.Elsewhere, "the routers mailertable and internet use port 25 instead; add the port to their hosts")
+			c.note(call, migrate.Rerouted, "the routers mailertable and internet use port 25 instead; add the port to their hosts")
 		case !c.reported[call]:
-			c.note(call, migrate.Taken, migrate.NotNeeded+"no mail uses this mailer with another port")
+			c.note(call, migrate.Converted, migrate.NotNeeded+"no mail uses this mailer with another port")
 		}
 	}
 }
@@ -143,20 +143,20 @@ func (c *conversion) convertAuthInfo() {
 		return
 	}
 	c.checkEntries(entries, regexp.MustCompile(`^\w+:([\w.-]*[A-Za-z])?$`), authInfoValue, migrate.Stricter)
-	logins, host := c.result.Lookup("authinfo", migrate.Row{}.With("file", t.path).With("tag", "AuthInfo:").With("find", order)), migrate.Member("site.hosts")
+	logins, host := c.result.Lookup("authinfo", migrate.Mapping{}.With("file", t.path).With("tag", "AuthInfo:").With("find", order)), migrate.Member("site.hosts")
 	auth := authEntry(logins.Call("find", host))
 	if slices.ContainsFunc(entries, func(e entry) bool { return strings.EqualFold(e.key, "AuthInfo:") }) { // the default entry
-		fallback := c.result.Lookup("default_login", migrate.Row{}.With("file", t.path)).Call("get", migrate.Text("AuthInfo"))
+		fallback := c.result.Lookup("default_login", migrate.Mapping{}.With("file", t.path)).Call("get", migrate.Text("AuthInfo"))
 		auth = authEntry(logins.Call("find", host, fallback)).ForRouterHosts(auth)
 	}
-	c.result.Transports = append(c.result.Transports, migrate.Row{}.With("name", "smtp").With("smtp", migrate.Row{}.With("auth", auth)))
-	c.noteDefault("AuthInfo", migrate.Partly, "mail is deferred if a host with credentials does not offer both TLS and AUTH, and M: is ignored; see transports[].smtp.auth")
+	c.result.Transports = append(c.result.Transports, migrate.Mapping{}.With("name", "smtp").With("smtp", migrate.Mapping{}.With("auth", auth)))
+	c.noteDefault("AuthInfo", migrate.Partial, "mail is deferred if a host with credentials does not offer both TLS and AUTH, and M: is ignored; see transports[].smtp.auth")
 }
 
 // authEntry returns the auth entry for an expression that yields the value of an AuthInfo entry.
-func authEntry(found migrate.Expression) migrate.Row {
+func authEntry(found migrate.Expression) migrate.Mapping {
 	// I: is the name that logs in, and defaults to U:.
 	user := found.Call("replaceMatches", migrate.Text(`^.*"I:([^"]*)".*$|^.*"U:([^"]*)".*$`), migrate.Text("$1$2"))
 	password := found.Call("replaceMatches", migrate.Text(`^.*"P:([^"]*)".*$`), migrate.Text("$1"))
-	return migrate.Row{}.With("user", user.Template()).With("password", password.Template()).With("over", "tls").With("per_host", true)
+	return migrate.Mapping{}.With("user", user.Template()).With("password", password.Template()).With("over", "tls").With("per_host", true)
 }

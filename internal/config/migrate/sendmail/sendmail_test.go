@@ -52,7 +52,7 @@ func TestUnsupportedSettingsAreDecisions(t *testing.T) {
 		}
 		file := map[bool]string{true: "sendmail.mc", false: "table"}[c.table == ""]
 		if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool {
-			return filepath.Base(l.File) == file && l.Line == 2 && slices.Contains([]migrate.Fate{migrate.Elsewhere, migrate.Open, migrate.Stricter}, l.Fate)
+			return filepath.Base(l.File) == file && l.Line == 2 && slices.Contains([]migrate.Outcome{migrate.Rerouted, migrate.MorePermissive, migrate.Stricter}, l.Outcome)
 		}) {
 			t.Errorf("%s %s: the report has no decision for %s:2: %v", c.setting, c.table, file, r.Report)
 		}
@@ -91,8 +91,8 @@ func TestReportOmitsCredentials(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	i := slices.IndexFunc(r.Report, func(l migrate.Line) bool { return strings.HasPrefix(l.What, "AuthInfo:a.example") })
-	if i < 0 || strings.Contains(r.Report[i].What+r.Report[i].Why, "c2VjcmV0") {
+	i := slices.IndexFunc(r.Report, func(l migrate.Line) bool { return strings.HasPrefix(l.Option, "AuthInfo:a.example") })
+	if i < 0 || strings.Contains(r.Report[i].Option+r.Report[i].Reason, "c2VjcmV0") {
 		t.Errorf("want the entry reported without its password: %v", r.Report)
 	}
 }
@@ -102,7 +102,9 @@ func TestListenerToleranceIsReported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool { return l.Fate != migrate.Taken && strings.Contains(l.Why, "omit HELO") }) {
+	if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool {
+		return l.Outcome != migrate.Converted && strings.Contains(l.Reason, "omit HELO")
+	}) {
 		t.Errorf("no difference mentions that clients may omit HELO: %v", r.Report)
 	}
 }

@@ -26,9 +26,9 @@ type entry struct {
 // mapSpecification matches a map of a file-based type, without flags that change its keys or values.
 var mapSpecification = regexp.MustCompile(`^(?:hash|btree|dbm|cdb)(?:\s+(?:-o|-T<TMPF>))*\s+(/\S+)$`)
 
-// openTable reads the table of a feature. name is its default file name, and fate the consequence of not
+// openTable reads the table of a feature. name is its default file name, and outcome the consequence of not
 // converting it.
-func (c *conversion) openTable(feature, name string, fate migrate.Fate, why string) table {
+func (c *conversion) openTable(feature, name string, outcome migrate.Outcome, reason string) table {
 	call := c.last("FEATURE", feature)
 	if call == nil {
 		return table{}
@@ -36,18 +36,18 @@ func (c *conversion) openTable(feature, name string, fate migrate.Fate, why stri
 	spec := cmp.Or(call.Arg(1), "hash "+c.settingsFile(name))
 	m := mapSpecification.FindStringSubmatch(spec)
 	if m == nil {
-		c.note(call, fate, "the table is not converted, because it is not a plain file; define it in lookups")
+		c.note(call, outcome, "the table is not converted, because it is not a plain file; define it in lookups")
 		return table{}
 	}
 	path := strings.TrimSuffix(m[1], ".db")
 	if slices.Contains(strings.Fields(spec), "-o") && !migrate.FileMayExist(path) && !migrate.FileMayExist(path+".db") {
-		c.note(call, migrate.Partly, "the optional table "+path+" does not exist, so it is not used")
+		c.note(call, migrate.Partial, "the optional table "+path+" does not exist, so it is not used")
 		return table{}
 	}
-	c.note(call, migrate.Taken, why)
+	c.note(call, migrate.Converted, reason)
 	for i := 2; i < len(call.Args); i++ {
 		if call.Arg(i) != "" && call.Arg(i) != "skip" { // SKIP entries are reported individually
-			c.note(call, fate, "the argument "+call.Arg(i)+" is not converted")
+			c.note(call, outcome, "the argument "+call.Arg(i)+" is not converted")
 		}
 	}
 	return table{path, c.readEntries(path)}
@@ -57,10 +57,10 @@ func (c *conversion) openTable(feature, name string, fate migrate.Fate, why stri
 // in a copy of /etc/mail, it returns that path.
 func (c *conversion) settingsFile(name string) string {
 	dir, call := c.define("MAIL_SETTINGS_DIR")
-	c.note(call, migrate.Taken, "it is the default directory of the tables")
-	path, beside := filepath.Join(cmp.Or(dir, "/etc/mail"), name), filepath.Join(filepath.Dir(c.Path), name)
-	if !migrate.FileMayExist(path) && migrate.FileMayExist(beside) {
-		return beside
+	c.note(call, migrate.Converted, "it is the default directory of the tables")
+	path, sibling := filepath.Join(cmp.Or(dir, "/etc/mail"), name), filepath.Join(filepath.Dir(c.Path), name)
+	if !migrate.FileMayExist(path) && migrate.FileMayExist(sibling) {
+		return sibling
 	}
 	return path
 }
@@ -72,7 +72,7 @@ func baseName(path string) string { return strings.TrimSuffix(filepath.Base(path
 func (c *conversion) readEntries(path string) (entries []entry) {
 	text, err := textfile.Read(path)
 	if err != nil && migrate.FileMayExist(path) {
-		c.result.Note(migrate.Line{File: path, Line: 1, What: "table", Fate: migrate.Elsewhere, Why: "its entries were not checked: " + err.Error()})
+		c.result.Note(migrate.Line{File: path, Line: 1, Option: "table", Outcome: migrate.Rerouted, Reason: "its entries were not checked: " + err.Error()})
 	}
 	c.files = append(c.files, path)
 	for i, line := range strings.Split(string(text), "\n") {
@@ -84,21 +84,21 @@ func (c *conversion) readEntries(path string) (entries []entry) {
 }
 
 // noteEntry reports a line of a table. It omits the value of credentials.
-func (c *conversion) noteEntry(e entry, fate migrate.Fate, why string) {
+func (c *conversion) noteEntry(e entry, outcome migrate.Outcome, reason string) {
 	if strings.HasPrefix(strings.ToLower(e.key), "authinfo") {
 		e.value = ""
 	}
-	c.result.Note(migrate.Line{File: e.file, Line: e.line, What: strings.TrimSpace(e.key + " " + e.value), Fate: fate, Why: why})
+	c.result.Note(migrate.Line{File: e.file, Line: e.line, Option: strings.TrimSpace(e.key + " " + e.value), Outcome: outcome, Reason: reason})
 }
 
 // checkEntries reports the entries whose key or value does not match the patterns.
-func (c *conversion) checkEntries(entries []entry, key, value *regexp.Regexp, fate migrate.Fate) {
+func (c *conversion) checkEntries(entries []entry, key, value *regexp.Regexp, outcome migrate.Outcome) {
 	for _, e := range entries {
 		switch {
 		case !key.MatchString(e.key):
-			c.noteEntry(e, fate, "this form of key is not converted, so the entry may match different mail; rewrite it")
+			c.noteEntry(e, outcome, "this form of key is not converted, so the entry may match different mail; rewrite it")
 		case !value.MatchString(e.value):
-			c.noteEntry(e, fate, "this form of value is not converted, so mail that the entry matches may be deferred or treated differently; rewrite it")
+			c.noteEntry(e, outcome, "this form of value is not converted, so mail that the entry matches may be deferred or treated differently; rewrite it")
 		}
 	}
 }

@@ -13,34 +13,34 @@ import (
 // "FEATURE name", "MAILER name" or the name of another macro.
 type settingKind struct {
 	pattern *regexp.Regexp
-	fate    migrate.Fate
-	why     string
+	outcome migrate.Outcome
+	reason  string
 }
 
 // kind returns a settingKind for the alternatives in pattern.
-func kind(pattern string, fate migrate.Fate, why string) settingKind {
-	return settingKind{regexp.MustCompile("^(" + pattern + ")$"), fate, why}
+func kind(pattern string, outcome migrate.Outcome, reason string) settingKind {
+	return settingKind{regexp.MustCompile("^(" + pattern + ")$"), outcome, reason}
 }
 
 // unclaimedKinds classifies the calls that no converter has claimed. The first match applies.
 var unclaimedKinds = []settingKind{
-	kind(`s?include|VERSIONID|confCF_VERSION|_USE_ETC_MAIL_|_FFR_(MILTER|MAIL_MACRO)|DEBIAN_MTA|DATABASE_MAP_TYPE`, migrate.Taken, migrate.NotNeeded+"it affects only how sendmail.cf is built"),
-	kind(`MAILER (e?smtp|local|procmail)`, migrate.Taken, migrate.NotNeeded+"routers and transports determine how mail is delivered"),
-	kind(`MAIL_FILTER|INPUT_MAIL_FILTER`, migrate.Taken, migrate.NotNeeded+"the milter is not among the input filters"),
-	kind(`FEATURE (nocanonify|always_add_domain|nouucp|smrsh)`, migrate.Partly, "not converted: addresses are qualified but never canonicalized, UUCP is not supported, and aliases run no commands"),
+	kind(`s?include|VERSIONID|confCF_VERSION|_USE_ETC_MAIL_|_FFR_(MILTER|MAIL_MACRO)|DEBIAN_MTA|DATABASE_MAP_TYPE`, migrate.Converted, migrate.NotNeeded+"it affects only how sendmail.cf is built"),
+	kind(`MAILER (e?smtp|local|procmail)`, migrate.Converted, migrate.NotNeeded+"routers and transports determine how mail is delivered"),
+	kind(`MAIL_FILTER|INPUT_MAIL_FILTER`, migrate.Converted, migrate.NotNeeded+"the milter is not among the input filters"),
+	kind(`FEATURE (nocanonify|always_add_domain|nouucp|smrsh)`, migrate.Partial, "not converted: addresses are qualified but never canonicalized, UUCP is not supported, and aliases run no commands"),
 	kind(`FEATURE promiscuous_relay`, migrate.Stricter, "an open relay is never generated; list the networks that may relay in nets, and accept them in policy.rcpt"),
 	kind(`FEATURE (relay_\w+|loose_relay_check|accept_unqualified_senders)`, migrate.Stricter, "not converted, so relaying and sender checks may give different results; edit policy.rcpt"),
-	kind(`FEATURE (greet_pause|ratecontrol|conncontrol)|conf(CONNECTION_RATE_\w+|BAD_RCPT_\w+|MAX_DAEMON_CHILDREN)`, migrate.LeftOut, "not converted; see rates, limits and the delay of policy.connect rules"),
-	kind(`FEATURE (badmx|block_bad_helo|require_rdns|rhsbl|compat_check|mtamark|lookupdotdomain|(enh)?dnsbl)`, migrate.Open, "not converted"+migrate.OmittedAndAccepted),
-	kind(`FEATURE local_(procmail|lmtp)|(LOCAL|PROCMAIL|USENET|UUCP)_(MAILER|SHELL)_\w+`, migrate.LeftOut, "not converted; local mail is appended to /var/mail/NAME, without a delivery agent"),
+	kind(`FEATURE (greet_pause|ratecontrol|conncontrol)|conf(CONNECTION_RATE_\w+|BAD_RCPT_\w+|MAX_DAEMON_CHILDREN)`, migrate.Omitted, "not converted; see rates, limits and the delay of policy.connect rules"),
+	kind(`FEATURE (badmx|block_bad_helo|require_rdns|rhsbl|compat_check|mtamark|lookupdotdomain|(enh)?dnsbl)`, migrate.MorePermissive, "not converted"+migrate.OmittedAndAccepted),
+	kind(`FEATURE local_(procmail|lmtp)|(LOCAL|PROCMAIL|USENET|UUCP)_(MAILER|SHELL)_\w+`, migrate.Omitted, "not converted; local mail is appended to /var/mail/NAME, without a delivery agent"),
 	kind(`STATUS_FILE|HELP_FILE|QUEUE_DIR|MSP_QUEUE_DIR|UUCP_MAILER_MAX|FEATURE use_ct_file|`+
 		`conf(EBINDIR|PID_FILE|CONTROL_SOCKET_NAME|PROCESS_TITLE_PREFIX|HOST_STATUS_DIRECTORY|DEAD_LETTER_DROP|\w+_FILE_MODE|SAFE_QUEUE|SAFE_FILE_ENV|DONT_BLAME_SENDMAIL|`+
 		`TRUSTED_USERS?|CT_FILE|DEF_USER_ID|RUN_AS_USER|(MILTER_)?LOG_LEVEL|(QUEUE|REFUSE|DELAY)_LA|MAX_RUNNERS_PER_QUEUE|MAX_QUEUE_\w+|MIN_QUEUE_AGE|QUEUE_SORT_ORDER|MCI_\w+|`+
 		`MIN_FREE_BLOCKS|SHARED_MEMORY_\w+|SEPARATE_PROC|ALIAS_WAIT|AUTO_REBUILD|CHECK_ALIASES|WORK_\w+|CHECKPOINT_INTERVAL|DONT_PROBE_INTERFACES|BIND_OPTS|ME_TOO)`,
-		migrate.LeftOut, "not converted: it concerns Sendmail's own files, processes and queue runs"),
+		migrate.Omitted, "not converted: it concerns Sendmail's own files, processes and queue runs"),
 	kind(`conf(TO_\w+|SMTP_LOGIN_MSG|PRIVACY_FLAGS|RECEIVED_HEADER|MUST_QUOTE_CHARS|MAX_(MIME_)?HEADERS?_LENGTH|RRT_IMPLIES_DSN|REJECT_NUL|NO_RCPT_ACTION|DEF_CHAR_SET|HELO_NAME|MAILER_NAME|`+
 		`AUTH_\w+|CACERT\w*|CLIENT_(CERT|KEY)|SERVER_KEY|CRL\w*|TLS_SRV_OPTIONS|CIPHER_LIST|\w+_SSL_OPTIONS|DH_PARAMETERS|MILTER_MACROS_\w+|DOUBLE_BOUNCE_ADDRESS|COPY_ERRORS_TO|TRY_NULL_MX_LIST|MIME_FORMAT_ERRORS|ALLOW_BOGUS_HELO)|_REC_\w+`,
-		migrate.LeftOut, "not converted; quorumta's default applies"),
+		migrate.Omitted, "not converted; quorumta's default applies"),
 	kind(`conf(MAX_MESSAGE_SIZE|MAX_RCPTS_PER_MESSAGE)`, migrate.Stricter, "the value is not converted; the default in limits applies"),
 }
 
@@ -55,60 +55,60 @@ func (c *conversion) reportUnconverted() {
 	isCF := len(c.all(mc.RuleSets)) > 0
 	for i := range c.Calls {
 		if call := &c.Calls[i]; !c.reported[call] {
-			fate, why := c.classify(call, isCF)
-			c.note(call, fate, why)
+			outcome, reason := c.classify(call, isCF)
+			c.note(call, outcome, reason)
 		}
 	}
-	c.noteDefault("postmaster", migrate.Partly, "mail for the postmaster is always accepted, whatever the rules say")
+	c.noteDefault("postmaster", migrate.Partial, "mail for the postmaster is always accepted, whatever the rules say")
 	if len(c.all("MAILER", "smtp")) == 0 && !isCF {
-		c.noteDefault("MAILER(`smtp')", migrate.Elsewhere, "Sendmail has no SMTP mailer, but the routers deliver to remote hosts")
+		c.noteDefault("MAILER(`smtp')", migrate.Rerouted, "Sendmail has no SMTP mailer, but the routers deliver to remote hosts")
 	}
 	if call := c.all("FEATURE", "msp"); call != nil {
-		c.note(call[0], migrate.Elsewhere, "this file configures Sendmail's submission program; import sendmail.mc instead")
+		c.note(call[0], migrate.Rerouted, "this file configures Sendmail's submission program; import sendmail.mc instead")
 	}
 }
 
 // classify returns the outcome for a call that no converter has claimed. isCF is set for a sendmail.cf file.
-func (c *conversion) classify(call *mc.Call, isCF bool) (migrate.Fate, string) {
+func (c *conversion) classify(call *mc.Call, isCF bool) (migrate.Outcome, string) {
 	name := call.Name
 	switch name {
 	case "define":
 		name = call.Arg(0)
 	case "FEATURE", "MAILER":
 		name += " " + call.Arg(0)
-	case mc.Unread:
-		return migrate.Elsewhere, "the settings in this file are missing: " + call.Arg(0)
+	case mc.Unparsed:
+		return migrate.Rerouted, "the settings in this file are missing: " + call.Arg(0)
 	case mc.RuleSets:
-		return migrate.Elsewhere, "the standard rule sets are assumed, so features that consist only of rules, such as blocklists and envelope masquerading, are missing; import sendmail.mc if you have it"
+		return migrate.Rerouted, "the standard rule sets are assumed, so features that consist only of rules, such as blocklists and envelope masquerading, are missing; import sendmail.mc if you have it"
 	case mc.RawLine:
 		if isCF || harmlessLine.MatchString(call.Text) {
-			return migrate.LeftOut, "this line in sendmail.cf syntax is not converted"
+			return migrate.Omitted, "this line in sendmail.cf syntax is not converted"
 		}
-		return migrate.Elsewhere, "this line in sendmail.cf syntax is " + unknownEffect
+		return migrate.Rerouted, "this line in sendmail.cf syntax is " + unknownEffect
 	case "OSTYPE", "DOMAIN":
 		if c.Expanded {
-			return migrate.Taken, "the settings in its file are reported separately"
+			return migrate.Converted, "the settings in its file are reported separately"
 		} else if name == "OSTYPE" {
-			return migrate.LeftOut, "its file is not read; set the paths of tables explicitly if they are not in /etc/mail"
+			return migrate.Omitted, "its file is not read; set the paths of tables explicitly if they are not in /etc/mail"
 		}
-		return migrate.Elsewhere, "its file is not read, so its settings are missing; import on a machine that has m4 and Sendmail's macros"
+		return migrate.Rerouted, "its file is not read, so its settings are missing; import on a machine that has m4 and Sendmail's macros"
 	case "MODIFY_MAILER_FLAGS":
 		name = call.Arg(0) + "_MAILER_FLAGS"
 	}
 	if i := slices.IndexFunc(unclaimedKinds, func(k settingKind) bool { return k.pattern.MatchString(name) }); i >= 0 {
-		return unclaimedKinds[i].fate, unclaimedKinds[i].why
+		return unclaimedKinds[i].outcome, unclaimedKinds[i].reason
 	}
 	switch {
 	case mc.IsSection(name):
-		return migrate.Taken, "the lines that follow it are reported separately"
+		return migrate.Converted, "the lines that follow it are reported separately"
 	case strings.HasPrefix(call.Text, "undefine"):
-		return migrate.Taken, migrate.NotNeeded + "the setting is off"
+		return migrate.Converted, migrate.NotNeeded + "the setting is off"
 	case name == "confUSERDB_SPEC" && strings.HasPrefix(call.Arg(1), "/") && !migrate.FileMayExist(call.Arg(1)):
-		return migrate.Partly, "the user database does not exist, so it is not used"
+		return migrate.Partial, "the user database does not exist, so it is not used"
 	case call.Name == "define" && !sendmailVariable.MatchString(name):
-		return migrate.Taken, "not a Sendmail setting; the macro is expanded where it is used"
+		return migrate.Converted, "not a Sendmail setting; the macro is expanded where it is used"
 	}
-	return migrate.Elsewhere, unknownEffect
+	return migrate.Rerouted, unknownEffect
 }
 
 // harmlessLine matches the options that select ciphers and protocol versions.

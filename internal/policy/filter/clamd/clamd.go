@@ -31,20 +31,20 @@ func ping(c *filter.Conn) error {
 	if _, err := io.WriteString(c, "zPING\x00"); err != nil {
 		return err
 	}
-	answer, err := readResponse(c)
-	if err == nil && answer != "PONG" {
-		err = c.ProtocolError(answer)
+	response, err := readResponse(c)
+	if err == nil && response != "PONG" {
+		err = c.ProtocolError(response)
 	}
 	return err
 }
 
 // readResponse reads a NUL-terminated response (clamd(8), "zCOMMAND").
 func readResponse(c *filter.Conn) (string, error) {
-	answer, err := bufio.NewReader(io.LimitReader(c, maxResponseBytes)).ReadString(0)
+	response, err := bufio.NewReader(io.LimitReader(c, maxResponseBytes)).ReadString(0)
 	if err == io.EOF {
-		return "", c.ProtocolError(answer)
+		return "", c.ProtocolError(response)
 	}
-	return strings.TrimSpace(strings.TrimSuffix(answer, "\x00")), err
+	return strings.TrimSpace(strings.TrimSuffix(response, "\x00")), err
 }
 
 // scan streams a message to clamd as chunks, each preceded by a four-byte length. A length of 0 ends the
@@ -69,65 +69,65 @@ func (f *Filter) Begin(ctx context.Context, _ *filter.Mail) (filter.Scan, error)
 }
 
 // Write implements filter.Scan.
-func (l *scan) Write(p []byte) (int, error) {
+func (s *scan) Write(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil // an empty chunk would end the stream
 	}
-	_, err := l.out.Write(binary.BigEndian.AppendUint32(nil, uint32(len(p))))
+	_, err := s.out.Write(binary.BigEndian.AppendUint32(nil, uint32(len(p))))
 	if err == nil {
-		_, err = l.out.Write(p)
+		_, err = s.out.Write(p)
 	}
 	if err != nil {
-		return 0, l.explainWriteError(err)
+		return 0, s.explainWriteError(err)
 	}
 	return len(p), nil
 }
 
 // Finish implements filter.Scan.
-func (l *scan) Finish(ctx context.Context) (filter.Finding, error) {
-	l.conn.BindContext(ctx)
-	_, err := l.out.Write(make([]byte, 4))
+func (s *scan) Finish(ctx context.Context) (filter.Finding, error) {
+	s.conn.BindContext(ctx)
+	_, err := s.out.Write(make([]byte, 4))
 	if err == nil {
-		err = l.out.Flush()
+		err = s.out.Flush()
 	}
 	if err != nil {
-		return filter.Finding{}, l.explainWriteError(err)
+		return filter.Finding{}, s.explainWriteError(err)
 	}
-	answer, err := readResponse(l.conn)
+	response, err := readResponse(s.conn)
 	if err != nil {
-		return filter.Finding{}, l.conn.Fail(err)
+		return filter.Finding{}, s.conn.Fail(err)
 	}
-	return l.parseResult(answer)
+	return s.parseResult(response)
 }
 
 // parseResult parses "stream: OK", "stream: NAME FOUND" or "… ERROR", and records the outcome on the
 // connection.
-func (l *scan) parseResult(answer string) (f filter.Finding, err error) {
-	_, what, _ := strings.Cut(answer, ": ")
-	name, virus := strings.CutSuffix(what, " FOUND")
+func (s *scan) parseResult(response string) (f filter.Finding, err error) {
+	_, result, _ := strings.Cut(response, ": ")
+	name, virus := strings.CutSuffix(result, " FOUND")
 	switch {
-	case strings.Contains(answer, "size limit exceeded"), virus && strings.HasPrefix(name, "Heuristics.Limits.Exceeded"):
-		l.conn.Succeed()
+	case strings.Contains(response, "size limit exceeded"), virus && strings.HasPrefix(name, "Heuristics.Limits.Exceeded"):
+		s.conn.Succeed()
 		return f, fmt.Errorf("%w: it exceeds a limit in clamd.conf, such as StreamMaxLength or MaxScanSize; raise the limit, or set \"size\" or \"on_error: skip\" on the filter", filter.ErrRefused)
 	case virus:
 		f.Found = mail.Printable(name)
-	case what != "OK":
-		return f, l.conn.Fail(l.conn.ProtocolError(answer))
+	case result != "OK":
+		return f, s.conn.Fail(s.conn.ProtocolError(response))
 	}
-	l.conn.Succeed()
+	s.conn.Succeed()
 	return f, nil
 }
 
 // explainWriteError returns clamd's reason for closing the connection if it sent one, and otherwise fails with
 // err.
-func (l *scan) explainWriteError(err error) error {
-	if answer, _ := readResponse(l.conn); answer != "" {
-		if _, why := l.parseResult(answer); why != nil {
-			return why
+func (s *scan) explainWriteError(err error) error {
+	if response, _ := readResponse(s.conn); response != "" {
+		if _, reason := s.parseResult(response); reason != nil {
+			return reason
 		}
 	}
-	return l.conn.Fail(err)
+	return s.conn.Fail(err)
 }
 
 // Close implements filter.Scan.
-func (l *scan) Close() error { return l.conn.Close() }
+func (s *scan) Close() error { return s.conn.Close() }

@@ -19,10 +19,10 @@ import (
 
 func open(o filter.ServersOptions) filter.Filter { return New(o) }
 
-func TestFaultyServers(t *testing.T) { filtertest.Faults(t, open) }
+func TestFaultyServers(t *testing.T) { filtertest.CheckFailures(t, open) }
 
 // scripted starts a fake clamd that gives one response to every stream, and sends the streams to the channel.
-func scripted(t *testing.T, answer string, most int) (string, <-chan string) {
+func scripted(t *testing.T, response string, limit int) (string, <-chan string) {
 	streams := make(chan string, 10)
 	return filtertest.Listen(t, func(c net.Conn) {
 		in := bufio.NewReader(c)
@@ -39,18 +39,18 @@ func scripted(t *testing.T, answer string, most int) (string, <-chan string) {
 			if _, err := io.CopyN(&stream, in, int64(n)); err != nil {
 				return
 			}
-			if n == 0 || most > 0 && stream.Len() > most {
+			if n == 0 || limit > 0 && stream.Len() > limit {
 				break
 			}
 		}
 		streams <- stream.String()
-		_, _ = io.WriteString(c, answer+"\x00")
+		_, _ = io.WriteString(c, response+"\x00")
 	}), streams
 }
 
 func TestResponsesAreParsed(t *testing.T) {
 	content := "Subject: a\r\n\r\n" + strings.Repeat("zPING\x00\r\n", 30_000)
-	for answer, want := range map[string]struct{ found, err string }{
+	for response, want := range map[string]struct{ found, err string }{
 		"stream: OK":                                           {"", ""},
 		"stream: Eicar-Test-Signature FOUND":                   {"Eicar-Test-Signature", ""},
 		"stream: a\r\nb\x1b[2J FOUND":                          {`a b\u001b[2J`, ""},
@@ -60,13 +60,13 @@ func TestResponsesAreParsed(t *testing.T) {
 		"UNKNOWN COMMAND":                                      {"", "invalid response"},
 		"stream: " + strings.Repeat("a", 100_000):              {"", "invalid response"},
 	} {
-		address, streams := scripted(t, answer, 0)
+		address, streams := scripted(t, response, 0)
 		found, err := filtertest.Show(t, open(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader(content))
 		if found.Found != want.found || (err == nil) != (want.err == "") || err != nil && !strings.Contains(err.Error(), want.err) {
-			t.Errorf("response %.50q: Show() = %+v, %v; want %+v", answer, found, err, want)
+			t.Errorf("response %.50q: Show() = %+v, %v; want %+v", response, found, err, want)
 		}
 		if got := <-streams; got != content {
-			t.Errorf("%.50q: clamd has seen %d octets, want %d", answer, len(got), len(content))
+			t.Errorf("%.50q: clamd has seen %d octets, want %d", response, len(got), len(content))
 		}
 	}
 }

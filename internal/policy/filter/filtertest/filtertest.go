@@ -79,7 +79,7 @@ func Mail() *filter.Mail {
 // Show scans a message with a chain that contains only f.
 func Show(t testing.TB, f filter.Filter, m *filter.Mail, content io.ReadSeeker) (filter.Finding, error) {
 	t.Helper()
-	found, err := Chain(t, filter.Chain{{Name: "x", Filter: f, Changes: true}}, m, content)
+	found, err := Chain(t, filter.Chain{{Name: "x", Filter: f, Modifies: true}}, m, content)
 	if err != nil {
 		return filter.Finding{}, err
 	}
@@ -104,9 +104,9 @@ func Chain(t testing.TB, c filter.Chain, m *filter.Mail, content io.ReadSeeker) 
 	})
 }
 
-// Faults checks that a filter fails within its timeout against servers that are down, silent, not reading,
+// CheckFailures checks that a filter fails within its timeout against servers that are down, silent, not reading,
 // closing early, or sending invalid or endless responses.
-func Faults(t *testing.T, open func(filter.ServersOptions) filter.Filter) {
+func CheckFailures(t *testing.T, open func(filter.ServersOptions) filter.Filter) {
 	const timeout = 2 * time.Second
 	servers := map[string]func(net.Conn){
 		"silent":               func(c net.Conn) { _, _ = io.Copy(io.Discard, c) },
@@ -127,29 +127,29 @@ func Faults(t *testing.T, open func(filter.ServersOptions) filter.Filter) {
 		for size, content := range map[string]string{"small": "Subject: a\r\n\r\nb\r\n", "large": "Subject: a\r\n\r\n" + strings.Repeat("a line of a text\r\n", 200_000)} {
 			t.Run(name+", "+size, func(t *testing.T) {
 				t.Parallel()
-				began := time.Now()
+				start := time.Now()
 				f := open(Options(t, timeout, Listen(t, serve)))
 				found, err := Show(t, f, Mail(), strings.NewReader(content))
 				if err == nil {
 					t.Errorf("Show() = %+v, nil; want an error", found)
 				}
-				if took := time.Since(began); took > 20*timeout { // allow for a busy machine
-					t.Errorf("Show() took %s, want it to end near the timeout", took)
+				if elapsed := time.Since(start); elapsed > 20*timeout { // allow for a busy machine
+					t.Errorf("Show() took %s, want it to end near the timeout", elapsed)
 				}
 			})
 		}
 	}
 	t.Run("dead", func(t *testing.T) {
 		f := open(Options(t, timeout, testenv.Address(t).String()))
-		if _, err := Show(t, f, Mail(), strings.NewReader("\r\n")); !errors.Is(err, filter.ErrAway) {
+		if _, err := Show(t, f, Mail(), strings.NewReader("\r\n")); !errors.Is(err, filter.ErrUnavailable) {
 			t.Errorf("Show() error = %v, want ErrAway", err)
 		}
 	})
 	t.Run("deaf", func(t *testing.T) {
 		t.Parallel()
-		over := make(chan struct{})
-		f := open(Options(t, timeout, Listen(t, func(net.Conn) { <-over })))
-		t.Cleanup(func() { close(over) })
+		done := make(chan struct{})
+		f := open(Options(t, timeout, Listen(t, func(net.Conn) { <-done })))
+		t.Cleanup(func() { close(done) })
 		if _, err := Show(t, f, Mail(), strings.NewReader(strings.Repeat("a line of a text\r\n", 2_000_000))); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("Show() error = %v, want a timeout", err)
 		}

@@ -19,10 +19,10 @@ import (
 // the test fails.
 func Run(t testing.TB, program string, args ...string) {
 	t.Helper()
-	var said output
+	var text output
 	cmd := exec.Command(program, args...)
 	cmd.Env = append(os.Environ(), "LC_ALL=C", "TMPDIR="+sharedTempDir(t))
-	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.Stdout, cmd.Stderr = &text, &text
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = time.Second
 	if err := cmd.Start(); err != nil {
@@ -32,7 +32,7 @@ func Run(t testing.TB, program string, args ...string) {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the whole process group
 		_ = cmd.Wait()
 		if t.Failed() {
-			t.Logf("%s %s:\n%s", program, strings.Join(args, " "), said.String())
+			t.Logf("%s %s:\n%s", program, strings.Join(args, " "), text.String())
 		}
 	})
 }
@@ -74,7 +74,7 @@ const startupTimeout = 5 * time.Minute
 func WaitUntilReady(t testing.TB, f filter.Filter) {
 	t.Helper()
 	var err error
-	for began := time.Now(); time.Since(began) < startupTimeout; time.Sleep(100 * time.Millisecond) {
+	for start := time.Now(); time.Since(start) < startupTimeout; time.Sleep(100 * time.Millisecond) {
 		if _, err = Show(t, f, Mail(), strings.NewReader("Subject: is anybody there?\r\n\r\n")); err == nil {
 			return
 		}

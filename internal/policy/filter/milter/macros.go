@@ -76,11 +76,11 @@ var macroValues = map[string]func(m *filter.Mail, to mail.Address) string{
 
 // refusedMacros encodes the macros for a recipient that was rejected elsewhere. As in Sendmail and Postfix,
 // the reply replaces the routing information.
-func (t *session) refusedMacros(m *filter.Mail, reply mail.Reply) string {
-	said := map[string]string{"rcpt_mailer": "error", "rcpt_host": reply.Enhanced, "rcpt_addr": reply.Text}
+func (s *session) refusedMacros(m *filter.Mail, reply mail.Reply) string {
+	values := map[string]string{"rcpt_mailer": "error", "rcpt_host": reply.Enhanced, "rcpt_addr": reply.Text}
 	var b strings.Builder
-	for _, name := range t.macroNames(atRcpt) {
-		if value := said[strings.Trim(name, "{}")]; value != "" {
+	for _, name := range s.macroNames(atRcpt) {
+		if value := values[strings.Trim(name, "{}")]; value != "" {
 			b.WriteString(cString("{"+strings.Trim(name, "{}")+"}") + cString(mail.Printable(value)))
 			continue
 		}

@@ -35,11 +35,11 @@ func New(o filter.ServersOptions, dir string) *Filter {
 
 // Rcpt implements filter.RcptFilter.
 func (f *Filter) Rcpt(ctx context.Context, m *filter.Mail, to mail.Recipient) (policy.Decision, error) {
-	with := *m
-	with.Envelope.Recipients = append(slices.Clip(m.Envelope.Recipients), to)
+	copied := *m
+	copied.Envelope.Recipients = append(slices.Clip(m.Envelope.Recipients), to)
 	var refused policy.Decision
-	t, err := f.withSession(ctx, m.Visit, func(t *session) (err error) {
-		refused, err = t.sendEnvelope(&with)
+	t, err := f.withSession(ctx, m.Session, func(t *session) (err error) {
+		refused, err = t.sendEnvelope(&copied)
 		return err
 	})
 	if err != nil {
@@ -58,7 +58,7 @@ func (f *Filter) Refused(ctx context.Context, m *filter.Mail, to mail.Recipient,
 	if f.ignoresRefused.Load() {
 		return nil
 	}
-	t, err := f.withSession(ctx, m.Visit, func(t *session) error {
+	t, err := f.withSession(ctx, m.Session, func(t *session) error {
 		_, err := t.sendEnvelope(m)
 		if err != nil || t.done || t.steps&refusedRcpt == 0 {
 			return err
@@ -76,7 +76,7 @@ func (f *Filter) Refused(ctx context.Context, m *filter.Mail, to mail.Recipient,
 // Unknown implements filter.RcptFilter.
 func (f *Filter) Unknown(ctx context.Context, m *filter.Mail, command string) (policy.Decision, error) {
 	var x response
-	t, err := f.withSession(ctx, m.Visit, func(t *session) (err error) {
+	t, err := f.withSession(ctx, m.Session, func(t *session) (err error) {
 		if err = t.sendClient(m); err == nil && !t.clientAccepted && t.clientVerdict.Do == "" {
 			x, err = t.command(noUnknown, quietUnknown, cmdUnknown, "", cString(command))
 		}
@@ -95,7 +95,7 @@ func (f *Filter) Servers() *filter.Servers { return f.servers }
 // message is rejected, because only one reply remains.
 func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Scan, error) {
 	l := &scan{owner: f, mail: m}
-	t, err := f.withSession(ctx, m.Visit, func(t *session) error {
+	t, err := f.withSession(ctx, m.Session, func(t *session) error {
 		refused, err := t.sendEnvelope(m)
 		if err == nil && !t.done && refused.Do != "" {
 			t.verdict, t.done = refused, true
@@ -115,11 +115,11 @@ func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Scan, error)
 
 // withSession runs exchange on the client's existing milter session. If there is none, or it fails other than
 // by a timeout, exchange runs on a new one.
-func (f *Filter) withSession(ctx context.Context, v *filter.Visit, tell func(*session) error) (*session, error) {
+func (f *Filter) withSession(ctx context.Context, v *filter.Session, send func(*session) error) (*session, error) {
 	if v != nil {
 		if t, ok := v.Take(f).(*session); ok {
 			t.Begin(ctx)
-			err := tell(t)
+			err := send(t)
 			if err == nil {
 				return t, nil
 			}
@@ -136,7 +136,7 @@ func (f *Filter) withSession(ctx context.Context, v *filter.Visit, tell func(*se
 	t := newSession(c)
 	if err = t.negotiate(); err == nil {
 		f.ignoresRefused.Store(t.steps&refusedRcpt == 0)
-		err = tell(t)
+		err = send(t)
 	}
 	if err != nil {
 		return nil, t.Fail(err)

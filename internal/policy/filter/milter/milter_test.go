@@ -22,7 +22,7 @@ import (
 )
 
 func TestFaultyServers(t *testing.T) {
-	filtertest.Faults(t, func(o filter.ServersOptions) filter.Filter { return New(o, t.TempDir()) })
+	filtertest.CheckFailures(t, func(o filter.ServersOptions) filter.Filter { return New(o, t.TempDir()) })
 }
 
 // script is a fake milter that gives scripted responses and records the commands.
@@ -30,29 +30,29 @@ type script struct {
 	version uint32 // 0 means 6
 	steps   uint32
 	chosen  string
-	// says maps commands to responses. The default is "c". The prefix "!" closes the connection, "~" waits a
+	// responses maps commands to responses. The default is "c". The prefix "!" closes the connection, "~" waits a
 	// minute, and "=" sends raw bytes. Commands in quiet get no response.
-	says  map[byte][]string
-	quiet string
+	responses map[byte][]string
+	quiet     string
 
-	mu    sync.Mutex
-	heard []string
-	conns int
+	mu       sync.Mutex
+	received []string
+	conns    int
 }
 
-func (s *script) note(line string) {
+func (s *script) record(line string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.heard = append(s.heard, line)
+	s.received = append(s.received, line)
 }
 
 // take returns and clears the recorded commands.
 func (s *script) take() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	heard := s.heard
-	s.heard = nil
-	return heard
+	received := s.received
+	s.received = nil
+	return received
 }
 
 func (s *script) serve(c net.Conn) {
@@ -84,18 +84,18 @@ func (s *script) serve(c net.Conn) {
 		if command == 'B' && len(packet) > 100 {
 			line = fmt.Sprintf("B%d", len(packet)-1)
 		}
-		s.note(line)
+		s.record(line)
 		if command == 'Q' {
 			return
 		}
 		if strings.IndexByte("DA"+s.quiet, command) >= 0 {
 			continue
 		}
-		says := s.says[command]
-		if says == nil {
-			says = []string{"c"}
+		responses := s.responses[command]
+		if responses == nil {
+			responses = []string{"c"}
 		}
-		for _, x := range says {
+		for _, x := range responses {
 			switch x[0] {
 			case '!':
 				return
@@ -134,30 +134,30 @@ func TestCommandsAndMacrosMatchPostfix(t *testing.T) {
 		"DRi|tx1|{rcpt_addr}|bob@corp.example|{rcpt_host}|corp.example|{rcpt_mailer}|smtp", "R<bob@corp.example>",
 		"DTi|tx1", "T", "LSubject|one\n\ttwo", "LX-Empty|", "LX-Zero|aX-Moreb", "DNi|tx1", "N", "Bbody\r\n", "DEi|tx1", "E", "Q",
 	}
-	var heard []string
+	var received []string
 	for range 1000 { // the quit command may arrive a little later
-		if heard = append(heard, s.take()...); len(heard) >= len(want) {
+		if received = append(received, s.take()...); len(received) >= len(want) {
 			break
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	if !slices.Equal(heard, want) {
-		t.Errorf("the milter received\n%q\nwant\n%q", heard, want)
+	if !slices.Equal(received, want) {
+		t.Errorf("the milter received\n%q\nwant\n%q", received, want)
 	}
 }
 
 // Declined commands are omitted, requested macros are sent, and no response is awaited for quiet commands.
 func TestNegotiatedOptionsAreHonored(t *testing.T) {
 	s := script{
-		steps:  noConnect | noHelo | noData | noHeadEnd | leadingBlank | quietMail | quietRcpt | quietHeaders | quietBody,
+		steps:  noConnect | noHelo | noData | noHeadEnd | leadingSpace | quietMail | quietRcpt | quietHeaders | quietBody,
 		chosen: "\x00\x00\x00\x02{client_addr} {daemon_name}\x00\x00\x00\x00\x03\x00", quiet: "MRLB",
 	}
 	large := "A: b\r\nC:d\r\n\r\n" + strings.Repeat("a line of text\r\n", 10_000)
 	if _, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(large)); err != nil {
 		t.Fatal(err)
 	}
-	heard, size := s.take(), 0
-	heard = slices.DeleteFunc(heard, func(line string) bool {
+	received, size := s.take(), 0
+	received = slices.DeleteFunc(received, func(line string) bool {
 		if line[0] == 'B' {
 			n := 0
 			_, _ = fmt.Sscanf(line, "B%d", &n)
@@ -170,18 +170,18 @@ func TestNegotiatedOptionsAreHonored(t *testing.T) {
 		"DM{client_addr}|192.0.2.7|{daemon_name}|mx", "M<ann@sender.example>", "R<bob@corp.example>",
 		"DTi|tx1", "LA| b", "LC|d", "DNi|tx1", "DEi|tx1", "E",
 	}
-	if !slices.Equal(heard, want) || size != 160_000 {
-		t.Errorf("the milter received\n%q\nand %d body octets, want 160000 and\n%q", heard, size, want)
+	if !slices.Equal(received, want) || size != 160_000 {
+		t.Errorf("the milter received\n%q\nand %d body octets, want 160000 and\n%q", received, size, want)
 	}
 }
 
 func TestResponsesBecomeVerdicts(t *testing.T) {
 	for _, c := range []struct {
-		command byte
-		says    string
-		do      policy.Verdict
-		reply   string
-		heard   byte // the last command other than abort and quit
+		command   byte
+		responses string
+		do        policy.Verdict
+		reply     string
+		received  byte // the last command other than abort and quit
 	}{
 		{'C', "r", policy.Reject, "550 5.7.1 Command rejected", 'C'},
 		{'C', "a", "", "000 ", 'C'},
@@ -198,20 +198,20 @@ func TestResponsesBecomeVerdicts(t *testing.T) {
 		{'E', "d", policy.Discard, "000 ", 'E'},
 		{'E', "r", policy.Reject, "550 5.7.1 Command rejected", 'E'},
 	} {
-		s := script{says: map[byte][]string{c.command: {"p", c.says}}}
+		s := script{responses: map[byte][]string{c.command: {"p", c.responses}}}
 		found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content))
 		if d := found.Decision; err != nil || d.Do != c.do || d.Reply.String() != c.reply {
-			t.Errorf("%c answered with %q: decision = %q %q, %v; want %q %q", c.command, c.says, d.Do, d.Reply, err, c.do, c.reply)
+			t.Errorf("%c answered with %q: decision = %q %q, %v; want %q %q", c.command, c.responses, d.Do, d.Reply, err, c.do, c.reply)
 		}
-		heard := slices.DeleteFunc(s.take(), func(line string) bool { return strings.Contains("AQD", line[:1]) })
-		if last := heard[len(heard)-1]; last[0] != c.heard {
-			t.Errorf("%c answered with %q: last command = %q, want %c", c.command, c.says, last, c.heard)
+		received := slices.DeleteFunc(s.take(), func(line string) bool { return strings.Contains("AQD", line[:1]) })
+		if last := received[len(received)-1]; last[0] != c.received {
+			t.Errorf("%c answered with %q: last command = %q, want %c", c.command, c.responses, last, c.received)
 		}
 	}
 }
 
 func TestAllModificationsAreRecorded(t *testing.T) {
-	s := script{says: map[byte][]string{'E': {
+	s := script{responses: map[byte][]string{'E': {
 		"hX-New\x00one\n\ttwo\x00", "i\x00\x00\x00\x01X-First\x00 1\x00", "m\x00\x00\x00\x02Received\x00\x00", "e<other@sender.example>\x00SIZE=1\x00",
 		"+<c@corp.example>\x00", "2<d@corp.example>\x00NOTIFY=NEVER\x00", "-<bob@corp.example>\x00", "+root\x00", "p",
 		"bone\r", "b\ntwo\nthree\rfour\r\n", "qa bad\r\nthing\x00", "c",
@@ -221,8 +221,8 @@ func TestAllModificationsAreRecorded(t *testing.T) {
 		t.Fatal(err)
 	}
 	edits := []filter.Edit{
-		{Do: filter.Add, Name: "X-New", Value: " one\n\ttwo", Most: 65535}, {Do: filter.Insert, At: 1, Name: "X-First", Value: "  1", Most: 65535},
-		{Do: filter.Replace, At: 2, Name: "Received", Most: 65535},
+		{Do: filter.Add, Name: "X-New", Value: " one\n\ttwo", MaxFieldSize: 65535}, {Do: filter.Insert, At: 1, Name: "X-First", Value: "  1", MaxFieldSize: 65535},
+		{Do: filter.Replace, At: 2, Name: "Received", MaxFieldSize: 65535},
 	}
 	if !slices.Equal(found.Edits, edits) || found.Sender == nil || found.Sender.String() != "other@sender.example" || found.Decision.Do != policy.Hold || found.Found != "a bad thing" {
 		t.Errorf("Show() = %+v, want the edits %+v, the new sender and a hold", found, edits)
@@ -236,13 +236,13 @@ func TestAllModificationsAreRecorded(t *testing.T) {
 }
 
 func TestExtraResponseDoesNotAffectNextMessage(t *testing.T) {
-	s := script{says: map[byte][]string{'E': {"=\x00\x00\x00\x01c\x00\x00\x00\x01r"}}}
-	var v filter.Visit
+	s := script{responses: map[byte][]string{'E': {"=\x00\x00\x00\x01c\x00\x00\x00\x01r"}}}
+	var v filter.Session
 	defer v.Close()
 	f := s.open(t)
 	for _, id := range []string{"tx1", "tx2"} {
 		m := filtertest.Mail()
-		m.Visit, m.ID = &v, id
+		m.Session, m.ID = &v, id
 		if found, err := filtertest.Show(t, f, m, strings.NewReader(content)); err != nil || found.Decision.Do != "" {
 			t.Errorf("%s: decision = %+v, %v; want none", id, found.Decision, err)
 		}
@@ -250,7 +250,7 @@ func TestExtraResponseDoesNotAffectNextMessage(t *testing.T) {
 }
 
 func TestRecipientRemovalIgnoresSpelling(t *testing.T) {
-	s := script{says: map[byte][]string{'E': {"-<ANN@Corp.Example>\x00", "-<\"carl\"@corp.example>\x00", "c"}}}
+	s := script{responses: map[byte][]string{'E': {"-<ANN@Corp.Example>\x00", "-<\"carl\"@corp.example>\x00", "c"}}}
 	m := filtertest.Mail()
 	m.Envelope.Recipients = nil
 	for _, name := range []string{"Ann", "bob", "Carl"} {
@@ -282,23 +282,23 @@ func read(t *testing.T, f filter.Finding) string {
 }
 
 func TestProgressRestartsTimeout(t *testing.T) {
-	for most, fails := range map[time.Duration]bool{time.Minute + time.Second: false, time.Minute - time.Second: true} {
+	for limit, fails := range map[time.Duration]bool{time.Minute + time.Second: false, time.Minute - time.Second: true} {
 		synctest.Test(t, func(t *testing.T) {
-			s := script{says: map[byte][]string{'E': append(slices.Repeat([]string{"~", "p"}, 10), "c")}}
+			s := script{responses: map[byte][]string{'E': append(slices.Repeat([]string{"~", "p"}, 10), "c")}}
 			var all sync.WaitGroup
 			defer all.Wait()
-			o := filtertest.Options(t, most, "in memory")
+			o := filtertest.Options(t, limit, "in memory")
 			o.Dial = func(context.Context, string, string) (net.Conn, error) {
-				here, there := net.Pipe()
+				client, server := net.Pipe()
 				all.Go(func() {
-					s.serve(there)
-					_ = there.Close()
+					s.serve(server)
+					_ = server.Close()
 				})
-				return here, nil
+				return client, nil
 			}
 			_, err := filtertest.Show(t, New(o, t.TempDir()), filtertest.Mail(), strings.NewReader(content))
 			if errors.Is(err, os.ErrDeadlineExceeded) != fails || err != nil && !fails {
-				t.Errorf("progress every minute with a timeout of %v: error = %v, want a timeout to be %t", most, err, fails)
+				t.Errorf("progress every minute with a timeout of %v: error = %v, want a timeout to be %t", limit, err, fails)
 			}
 		})
 	}
@@ -306,7 +306,7 @@ func TestProgressRestartsTimeout(t *testing.T) {
 
 func TestDiscardAtConnectOrHeloIsIgnored(t *testing.T) {
 	for _, command := range []byte("CH") {
-		s := script{says: map[byte][]string{command: {"d"}}}
+		s := script{responses: map[byte][]string{command: {"d"}}}
 		found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content))
 		if err != nil || found.Decision.Do != "" || !slices.Contains(s.take(), "E") {
 			t.Errorf("discard at %c: decision = %q, %v; want none, and a complete scan", command, found.Decision.Do, err)
@@ -317,8 +317,8 @@ func TestDiscardAtConnectOrHeloIsIgnored(t *testing.T) {
 // A field longer than a packet is not sent, and does not count in the milter's indexes. The limit depends on
 // the negotiated packet size.
 func TestOversizedFieldIsHidden(t *testing.T) {
-	for steps, size := range map[uint32]int{0: 65535, takes256K: 262143, takes1M: 1048575} {
-		s := script{steps: steps, says: map[byte][]string{'E': {"m\x00\x00\x00\x01To\x00two\x00", "i\x00\x00\x00\x02X\x00y\x00", "c"}}}
+	for steps, size := range map[uint32]int{0: 65535, maxData256K: 262143, maxData1M: 1048575} {
+		s := script{steps: steps, responses: map[byte][]string{'E': {"m\x00\x00\x00\x01To\x00two\x00", "i\x00\x00\x00\x02X\x00y\x00", "c"}}}
 		long := strings.Repeat("a@b.example,\r\n ", size/15+1)
 		text := "To: " + long + "\r\nTo: " + long[:size-20] + "\r\nTo: c\r\n\r\nbody\r\n"
 		if size > 1<<18 {
@@ -342,19 +342,19 @@ func TestOversizedFieldIsHidden(t *testing.T) {
 }
 
 func TestSkippingHeadersStillSendsBody(t *testing.T) {
-	s := script{says: map[byte][]string{'L': {"s"}}}
+	s := script{responses: map[byte][]string{'L': {"s"}}}
 	if _, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err != nil {
 		t.Fatal(err)
 	}
-	if heard := s.take(); !slices.Contains(heard, "Bbody\r\n") || slices.Contains(heard, "LX-Empty|") {
-		t.Errorf("the milter received %q, want the body and no further header fields", heard)
+	if received := s.take(); !slices.Contains(received, "Bbody\r\n") || slices.Contains(received, "LX-Empty|") {
+		t.Errorf("the milter received %q, want the body and no further header fields", received)
 	}
 }
 
 func TestLargeReplacementBodyCanBeReread(t *testing.T) {
 	piece := strings.Repeat("a line of text\r\n", 4000)
-	says := slices.Repeat([]string{"b" + piece}, 100)
-	s := script{says: map[byte][]string{'E': append(says, "b.", "c")}}
+	responses := slices.Repeat([]string{"b" + piece}, 100)
+	s := script{responses: map[byte][]string{'E': append(responses, "b.", "c")}}
 	found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content))
 	if err != nil {
 		t.Fatal(err)
@@ -368,10 +368,10 @@ func TestLargeReplacementBodyCanBeReread(t *testing.T) {
 
 // This includes incomplete and excessive modifications.
 func TestInvalidResponsesFail(t *testing.T) {
-	for _, says := range []string{"hX-New\x00", "h\x00a\x00", "hX Y\x00a\x00", "hA: b\r\nC\x00a\x00", "i\x00", "m\x00\x00\x00\x01", "+<>\x00", "+a@b@c d\x00", "ybad\x00", "y250 2.0.0 fine\x00", "y\x00", "z", "hA\x00" + strings.Repeat("a", 900_000) + "\x00"} {
-		s := script{says: map[byte][]string{'E': {says, says, "c"}}}
+	for _, responses := range []string{"hX-New\x00", "h\x00a\x00", "hX Y\x00a\x00", "hA: b\r\nC\x00a\x00", "i\x00", "m\x00\x00\x00\x01", "+<>\x00", "+a@b@c d\x00", "ybad\x00", "y250 2.0.0 fine\x00", "y\x00", "z", "hA\x00" + strings.Repeat("a", 900_000) + "\x00"} {
+		s := script{responses: map[byte][]string{'E': {responses, responses, "c"}}}
 		if found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err == nil {
-			t.Errorf("response %.20q: Show() = %.200v, want an error", says, found)
+			t.Errorf("response %.20q: Show() = %.200v, want an error", responses, found)
 		}
 	}
 	for _, version := range []uint32{1, 7} {
@@ -384,12 +384,12 @@ func TestInvalidResponsesFail(t *testing.T) {
 
 // Recipients are rejected at RCPT.
 func TestVisitReusesOneConnection(t *testing.T) {
-	s := script{says: map[byte][]string{}}
+	s := script{responses: map[byte][]string{}}
 	f := s.open(t)
-	chain := filter.Chain{{Name: "m", Filter: f, Changes: true}}
-	var v filter.Visit
+	chain := filter.Chain{{Name: "m", Filter: f, Modifies: true}}
+	var v filter.Session
 	m := filtertest.Mail()
-	m.Visit, m.Envelope.Recipients = &v, nil
+	m.Session, m.Envelope.Recipients = &v, nil
 	rcpt := func(to string) policy.Verdict {
 		t.Helper()
 		a, err := mail.ParseAddress(to)
@@ -420,11 +420,11 @@ func TestVisitReusesOneConnection(t *testing.T) {
 		return all
 	}
 	rcpt("a@corp.example")
-	s.says['R'] = []string{"r"}
+	s.responses['R'] = []string{"r"}
 	if got := rcpt("b@corp.example"); got != policy.Reject {
 		t.Errorf("Rcpt() = %q, want reject", got)
 	}
-	delete(s.says, 'R')
+	delete(s.responses, 'R')
 	rcpt("c@corp.example")
 	show()
 	if got := commands(); got != "CHMRRRTLNE" {
@@ -439,12 +439,12 @@ func TestVisitReusesOneConnection(t *testing.T) {
 	if got := commands(); got != "MRAMRAMRTLNE" {
 		t.Errorf("commands for the next messages = %s, want MRAMRAMRTLNE", got)
 	}
-	s.says['R'] = []string{"!"}
+	s.responses['R'] = []string{"!"}
 	m.ID, m.Envelope.Recipients = "tx4", nil
 	if _, err := f.Rcpt(t.Context(), m, mail.Recipient{Address: mail.Address{Local: "a", Domain: "b.example"}}); err == nil || s.conns != 2 {
 		t.Errorf("Rcpt() made %d connections with error %v, want 2 and an error", s.conns, err)
 	}
-	delete(s.says, 'R')
+	delete(s.responses, 'R')
 	show()
 	if d, err := chain.Unknown(t.Context(), m, &policy.Facts{}, "XYZ a"); err != nil || d.Do != "" || !slices.Contains(s.take(), "UXYZ a") {
 		t.Errorf("Unknown() = %v, %v; want the command passed on and no decision", d, err)

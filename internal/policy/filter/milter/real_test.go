@@ -51,11 +51,11 @@ func TestLibmilter(t *testing.T) {
 	f := New(filtertest.Options(t, time.Minute, "127.0.0.1:"+port), t.TempDir())
 	filtertest.WaitUntilReady(t, f)
 	text := "Subject: one\r\nX-Old: 1\r\nX-Old: 2\r\n\r\n" + strings.Repeat("a line of text\r\n", 10_000)
-	var v filter.Visit
+	var v filter.Session
 	defer v.Close()
 	for _, id := range []string{"tx1", "tx2"} {
 		m := filtertest.Mail()
-		m.Visit, m.ID = &v, id
+		m.Session, m.ID = &v, id
 		d, err := f.Rcpt(t.Context(), m, mail.Recipient{Address: mail.Address{Local: "nobody", Domain: "corp.example"}})
 		if err != nil || d.Do != policy.Reject || d.Reply.String() != "550 5.1.1 There is nobody, 100 % sure" {
 			t.Errorf("Rcpt() = %q %q, %v; want the milter's 550 reply", d.Do, d.Reply, err)

@@ -40,51 +40,51 @@ type scan struct {
 }
 
 // startData sends the DATA command and starts buffering the header.
-func (l *scan) startData() error {
-	l.head = make([]byte, 0, 4<<10)
-	return l.step(noData, quietData, cmdData, l.macros(atData, l.mail, mail.Address{}))
+func (sc *scan) startData() error {
+	sc.head = make([]byte, 0, 4<<10)
+	return sc.step(noData, quietData, cmdData, sc.macros(atData, sc.mail, mail.Address{}))
 }
 
 // step sends a command about the message and records the response, unless the milter is done with the message
 // or skips that command.
-func (l *scan) step(without, quiet uint32, command byte, macros string, data ...string) error {
-	if l.done || l.skip == command {
+func (sc *scan) step(skipFlag, noReplyFlag uint32, command byte, macros string, data ...string) error {
+	if sc.done || sc.skip == command {
 		return nil
 	}
-	x, err := l.command(without, quiet, command, macros, data...)
+	x, err := sc.command(skipFlag, noReplyFlag, command, macros, data...)
 	if err != nil {
 		return err
 	}
 	if x.skip {
-		l.skip = command
+		sc.skip = command
 	}
-	l.verdict, l.done = x.Decision, x.accepted || x.Do != ""
+	sc.verdict, sc.done = x.Decision, x.accepted || x.Do != ""
 	return nil
 }
 
 // Write implements filter.Scan.
-func (l *scan) Write(p []byte) (int, error) {
+func (sc *scan) Write(p []byte) (int, error) {
 	n := len(p)
-	if l.head != nil && !l.done {
-		from := max(0, len(l.head)-len("\n\r"))
-		l.head = append(l.head, p...)
-		end := headEnd(l.head, from)
+	if sc.head != nil && !sc.done {
+		from := max(0, len(sc.head)-len("\n\r"))
+		sc.head = append(sc.head, p...)
+		end := headEnd(sc.head, from)
 		switch {
-		case end < 0 && len(l.head) > maxHeaderBytes:
+		case end < 0 && len(sc.head) > maxHeaderBytes:
 			return 0, fmt.Errorf("%w: %w", filter.ErrRefused, header.ErrTooLong)
 		case end < 0:
 			return n, nil
 		}
-		p = l.head[end:]
-		if err := l.sendHeader(l.head[:end]); err != nil {
-			return 0, l.Fail(err)
+		p = sc.head[end:]
+		if err := sc.sendHeader(sc.head[:end]); err != nil {
+			return 0, sc.Fail(err)
 		}
 	}
-	for len(p) > 0 && l.skip != cmdBody && !l.done {
+	for len(p) > 0 && sc.skip != cmdBody && !sc.done {
 		piece := p[:min(len(p), maxChunkBytes)]
 		p = p[len(piece):]
-		if err := l.sendBodyChunk(piece); err != nil {
-			return 0, l.Fail(err)
+		if err := sc.sendBodyChunk(piece); err != nil {
+			return 0, sc.Fail(err)
 		}
 	}
 	return n, nil
@@ -119,108 +119,108 @@ func headEnd(b []byte, from int) int {
 // sendHeader sends the header fields and the end of the header. It omits malformed lines, and fields too long
 // for the milter, since a signing milter would sign a truncated field. As in Sendmail and Postfix, values have
 // no final CRLF and are folded with LF.
-func (l *scan) sendHeader(head []byte) error {
-	l.head = nil
+func (sc *scan) sendHeader(head []byte) error {
+	sc.head = nil
 	h, err := header.Read(bufio.NewReader(bytes.NewReader(head)), len(head))
 	if err != nil {
 		return err
 	}
 	for _, f := range h {
-		if !filter.Shown(f, maxDataBytes(l.steps)) {
+		if !filter.IsVisible(f, maxDataBytes(sc.steps)) {
 			continue
 		}
 		value := strings.ReplaceAll(f.Value(), "\r\n", "\n")
-		if l.steps&leadingBlank == 0 {
+		if sc.steps&leadingSpace == 0 {
 			value = strings.TrimPrefix(value, " ")
 		}
-		if err := l.step(noHeaders, quietHeaders, cmdHeader, "", cString(f.Name()), cString(value)); err != nil {
+		if err := sc.step(noHeaders, quietHeaders, cmdHeader, "", cString(f.Name()), cString(value)); err != nil {
 			return err
 		}
 	}
-	return l.step(noHeadEnd, quietHeadEnd, cmdHeadEnd, l.macros(atHeadEnd, l.mail, mail.Address{}))
+	return sc.step(noHeadEnd, quietHeadEnd, cmdHeadEnd, sc.macros(atHeadEnd, sc.mail, mail.Address{}))
 }
 
 // sendBodyChunk sends a chunk of the body and records the response.
-func (l *scan) sendBodyChunk(p []byte) error {
-	if l.steps&noBody != 0 {
-		l.skip = cmdBody
+func (sc *scan) sendBodyChunk(p []byte) error {
+	if sc.steps&noBody != 0 {
+		sc.skip = cmdBody
 		return nil
 	}
-	_, _ = l.out.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(p)+1)), cmdBody))
-	if _, err := l.out.Write(p); err != nil {
+	_, _ = sc.out.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(p)+1)), cmdBody))
+	if _, err := sc.out.Write(p); err != nil {
 		return err
 	}
-	if l.steps&quietBody != 0 {
+	if sc.steps&quietBody != 0 {
 		return nil
 	}
-	answer, text, err := l.receive()
+	response, text, err := sc.receive()
 	if err != nil {
 		return err
 	}
-	x, err := l.parseResponse(answer, text)
+	x, err := sc.parseResponse(response, text)
 	if err != nil {
 		return err
 	}
 	if x.skip {
-		l.skip = cmdBody
+		sc.skip = cmdBody
 	}
-	l.verdict, l.done = x.Decision, x.accepted || x.Do != ""
+	sc.verdict, sc.done = x.Decision, x.accepted || x.Do != ""
 	return nil
 }
 
 // Finish implements filter.Scan.
-func (l *scan) Finish(ctx context.Context) (filter.Finding, error) {
-	l.BindContext(ctx)
-	if l.head != nil {
-		if err := l.sendHeader(l.head); err != nil {
-			return filter.Finding{}, l.Fail(err)
+func (sc *scan) Finish(ctx context.Context) (filter.Finding, error) {
+	sc.BindContext(ctx)
+	if sc.head != nil {
+		if err := sc.sendHeader(sc.head); err != nil {
+			return filter.Finding{}, sc.Fail(err)
 		}
 	}
-	f := filter.Finding{Decision: l.verdict}
-	if !l.done {
+	f := filter.Finding{Decision: sc.verdict}
+	if !sc.done {
 		var err error
-		if f, err = l.endMessage(); err != nil {
-			return filter.Finding{}, l.Fail(err)
+		if f, err = sc.endMessage(); err != nil {
+			return filter.Finding{}, sc.Fail(err)
 		}
-		l.inMessage = false
+		sc.inMessage = false
 	}
-	l.park(l.owner, l.mail)
-	l.session = nil
+	sc.park(sc.owner, sc.mail)
+	sc.session = nil
 	return f, nil
 }
 
 // endMessage sends the end of the message, and reads modifications up to the final verdict.
-func (l *scan) endMessage() (f filter.Finding, err error) {
-	if names := l.macros(atEnd, l.mail, mail.Address{}); names != "" {
-		l.send(cmdMacro, string(rune(cmdEnd)), names)
+func (sc *scan) endMessage() (f filter.Finding, err error) {
+	if names := sc.macros(atEnd, sc.mail, mail.Address{}); names != "" {
+		sc.send(cmdMacro, string(rune(cmdEnd)), names)
 	}
-	l.send(cmdEnd)
-	for said := 0; ; {
-		answer, data, err := l.receive()
+	sc.send(cmdEnd)
+	for total := 0; ; {
+		response, data, err := sc.receive()
 		if err != nil {
 			return f, err
 		}
-		if answer == respBody {
-			if l.body == nil {
-				l.body = &body{dir: l.owner.dir}
-				f.Body = l.body.open
+		if response == respBody {
+			if sc.body == nil {
+				sc.body = &body{dir: sc.owner.dir}
+				f.Body = sc.body.open
 			}
-			if err := l.body.add(data); err != nil {
+			if err := sc.body.add(data); err != nil {
 				return f, err
 			}
 			continue
 		}
-		if said += len(data) + 1; said > maxChangeBytes {
-			return f, l.ProtocolError(fmt.Sprintf("more than %d bytes of modifications", maxChangeBytes))
+		if total += len(data) + 1; total > maxChangeBytes {
+			return f, sc.ProtocolError(fmt.Sprintf("more than %d bytes of modifications", maxChangeBytes))
 		}
-		known, err := l.recordModification(&f, answer, data)
+		known, err := sc.recordModification(&f, response, data)
 		switch {
 		case err != nil:
 			return f, err
 		case known:
 			continue
 		}
-		x, err := l.parseResponse(answer, data)
+		x, err := sc.parseResponse(response, data)
 		if x.Do != "" {
 			f.Decision = x.Decision
 		}
@@ -232,25 +232,25 @@ func (l *scan) endMessage() (f filter.Finding, err error) {
 var errChange = errors.New("the milter sent an incomplete modification request")
 
 // recordModification adds a modification request to f. It returns false if the response is of another kind.
-func (l *scan) recordModification(f *filter.Finding, answer byte, data []byte) (bool, error) {
+func (sc *scan) recordModification(f *filter.Finding, response byte, data []byte) (bool, error) {
 	at := 0
-	if answer == respInsHeader || answer == respChgHeader {
+	if response == respInsHeader || response == respChgHeader {
 		if len(data) < 4 {
-			return false, l.ProtocolError(errChange.Error())
+			return false, sc.ProtocolError(errChange.Error())
 		}
 		at, data = int(min(binary.BigEndian.Uint32(data), maxChangeBytes)), data[4:]
 	}
-	words := splitCStrings(data)
-	switch answer {
+	args := splitCStrings(data)
+	switch response {
 	case respAddHeader, respInsHeader, respChgHeader:
-		if len(words) < 2 || !header.IsName(words[0]) {
-			return false, l.ProtocolError(errChange.Error())
+		if len(args) < 2 || !header.IsName(args[0]) {
+			return false, sc.ProtocolError(errChange.Error())
 		}
-		e := filter.Edit{Do: filter.Add, At: at, Name: words[0], Value: words[1], Most: maxDataBytes(l.steps)}
-		if l.steps&leadingBlank == 0 && e.Value != "" {
+		e := filter.Edit{Do: filter.Add, At: at, Name: args[0], Value: args[1], MaxFieldSize: maxDataBytes(sc.steps)}
+		if sc.steps&leadingSpace == 0 && e.Value != "" {
 			e.Value = " " + e.Value
 		}
-		switch answer {
+		switch response {
 		case respInsHeader:
 			e.Do = filter.Insert
 		case respChgHeader:
@@ -259,29 +259,29 @@ func (l *scan) recordModification(f *filter.Finding, answer byte, data []byte) (
 		f.Edits = append(f.Edits, e)
 		return true, nil
 	case respQuarantine:
-		f.Found, f.Decision = mail.Printable(words[0]), policy.Decision{Do: policy.Hold}
+		f.Found, f.Decision = mail.Printable(args[0]), policy.Decision{Do: policy.Hold}
 		return true, nil
 	case respSender, respAddRcpt, respAddRcptArgs, respDelRcpt:
 	default:
 		return false, nil
 	}
-	a, err := l.parseAddress(words[0])
+	a, err := sc.parseAddress(args[0])
 	switch {
-	case err != nil || a.IsNull() && answer != respSender:
-		return false, l.ProtocolError("invalid address " + words[0])
-	case answer == respSender:
+	case err != nil || a.IsNull() && response != respSender:
+		return false, sc.ProtocolError("invalid address " + args[0])
+	case response == respSender:
 		f.Sender, f.Parameters.Mail = &a, ""
-		if len(words) > 1 {
-			f.Parameters.Mail = words[1]
+		if len(args) > 1 {
+			f.Parameters.Mail = args[1]
 		}
-	case answer == respDelRcpt:
+	case response == respDelRcpt:
 		f.RemoveRecipient(a)
-		for _, same := range l.matchingRecipients(a) {
+		for _, same := range sc.matchingRecipients(a) {
 			f.RemoveRecipient(same)
 		}
 	default:
-		if f.AddRecipient(a); answer == respAddRcptArgs && len(words) > 1 {
-			f.SetRcptParameters(a, words[1])
+		if f.AddRecipient(a); response == respAddRcptArgs && len(args) > 1 {
+			f.SetRcptParameters(a, args[1])
 		}
 	}
 	return true, nil
@@ -289,33 +289,33 @@ func (l *scan) recordModification(f *filter.Finding, answer byte, data []byte) (
 
 // matchingRecipients returns the recipients that are equivalent to a. Milters may return an address in
 // lowercase or without quotes.
-func (l *scan) matchingRecipients(a mail.Address) []mail.Address {
-	if l.byKey == nil {
-		l.byKey = map[string][]mail.Address{}
-		for _, r := range l.mail.Envelope.Recipients {
-			l.byKey[r.Address.Key()] = append(l.byKey[r.Address.Key()], r.Address)
+func (sc *scan) matchingRecipients(a mail.Address) []mail.Address {
+	if sc.byKey == nil {
+		sc.byKey = map[string][]mail.Address{}
+		for _, r := range sc.mail.Envelope.Recipients {
+			sc.byKey[r.Address.Key()] = append(sc.byKey[r.Address.Key()], r.Address)
 		}
 	}
-	return l.byKey[a.Key()]
+	return sc.byKey[a.Key()]
 }
 
 // parseAddress parses an address from a milter. Angle brackets are optional, and the domain defaults to our
 // host name.
-func (l *scan) parseAddress(s string) (mail.Address, error) {
+func (sc *scan) parseAddress(s string) (mail.Address, error) {
 	s = strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(s), "<"), ">")
 	if s != "" && !strings.Contains(s, "@") {
-		s += "@" + l.mail.Client.Hostname
+		s += "@" + sc.mail.Client.Hostname
 	}
 	return mail.ParseAddress(s)
 }
 
 // Close implements filter.Scan.
-func (l *scan) Close() error {
-	if l.body != nil {
-		l.body.close()
+func (sc *scan) Close() error {
+	if sc.body != nil {
+		sc.body.close()
 	}
-	if l.session == nil {
+	if sc.session == nil {
 		return nil
 	}
-	return l.session.Close()
+	return sc.session.Close()
 }

@@ -38,43 +38,43 @@ type session struct {
 }
 
 // negotiate performs the option negotiation.
-func (t *session) negotiate() error {
+func (s *session) negotiate() error {
 	offer := binary.BigEndian.AppendUint32(nil, version)
 	offer = binary.BigEndian.AppendUint32(offer, offeredActions)
 	offer = binary.BigEndian.AppendUint32(offer, offeredSteps)
-	t.send(cmdOffer, string(offer))
-	answer, data, err := t.receive()
+	s.send(cmdOffer, string(offer))
+	resp, data, err := s.receive()
 	if err != nil {
 		return err
 	}
-	if answer != cmdOffer || len(data) < 12 {
-		return t.ProtocolError("no option negotiation; check that the server is a milter")
+	if resp != cmdOffer || len(data) < 12 {
+		return s.ProtocolError("no option negotiation; check that the server is a milter")
 	}
 	v := binary.BigEndian.Uint32(data)
 	if v < 2 || v > version {
-		return t.ProtocolError(fmt.Sprintf("unsupported milter protocol version %d (supported: 2 to %d)", v, version))
+		return s.ProtocolError(fmt.Sprintf("unsupported milter protocol version %d (supported: 2 to %d)", v, version))
 	}
-	t.steps = binary.BigEndian.Uint32(data[8:])
+	s.steps = binary.BigEndian.Uint32(data[8:])
 	if v < 4 {
-		t.steps |= noData
+		s.steps |= noData
 	}
 	if v < 3 {
-		t.steps |= noUnknown
+		s.steps |= noUnknown
 	}
-	return t.parseMacroRequests(data[12:])
+	return s.parseMacroRequests(data[12:])
 }
 
 // parseMacroRequests parses the milter's macro lists, each a four-byte stage followed by names separated by
 // spaces or commas.
-func (t *session) parseMacroRequests(data []byte) error {
-	t.chosen = map[stage][]string{}
+func (s *session) parseMacroRequests(data []byte) error {
+	s.chosen = map[stage][]string{}
 	for len(data) > 4 {
 		at := stage(binary.BigEndian.Uint32(data))
 		names, rest, ok := strings.Cut(string(data[4:]), "\x00")
 		if !ok {
-			return t.ProtocolError("malformed macro list")
+			return s.ProtocolError("malformed macro list")
 		}
-		t.chosen[at] = strings.FieldsFunc(names, func(r rune) bool { return r == ' ' || r == ',' })
+		s.chosen[at] = strings.FieldsFunc(names, func(r rune) bool { return r == ' ' || r == ',' })
 		data = []byte(rest)
 	}
 	return nil
@@ -91,27 +91,27 @@ type response struct {
 
 // command sends a command with its macros and reads the response. If the flag without was negotiated, only the
 // macros are sent. If the flag quiet was, no response is read.
-func (t *session) command(without, quiet uint32, command byte, macros string, data ...string) (response, error) {
+func (s *session) command(skipFlag, noReplyFlag uint32, command byte, macros string, data ...string) (response, error) {
 	if macros != "" {
-		t.send(cmdMacro, string(rune(command)), macros)
+		s.send(cmdMacro, string(rune(command)), macros)
 	}
-	if t.steps&without != 0 {
+	if s.steps&skipFlag != 0 {
 		return response{}, nil
 	}
-	t.send(command, data...)
-	if t.steps&quiet != 0 {
+	s.send(command, data...)
+	if s.steps&noReplyFlag != 0 {
 		return response{}, nil
 	}
-	answer, text, err := t.receive()
+	resp, text, err := s.receive()
 	if err != nil {
 		return response{}, err
 	}
-	return t.parseResponse(answer, text)
+	return s.parseResponse(resp, text)
 }
 
 // parseResponse parses a response that is not a modification request.
-func (t *session) parseResponse(answer byte, text []byte) (response, error) {
-	switch answer {
+func (s *session) parseResponse(resp byte, text []byte) (response, error) {
+	switch resp {
 	case respContinue:
 		return response{}, nil
 	case respAccept:
@@ -129,7 +129,7 @@ func (t *session) parseResponse(answer byte, text []byte) (response, error) {
 			return response{Decision: d}, nil
 		}
 	}
-	return response{}, t.ProtocolError(string(answer) + string(text))
+	return response{}, s.ProtocolError(string(resp) + string(text))
 }
 
 // parseReply parses a 4xx or 5xx reply such as "550 5.7.1 text", joining multiple lines. Percent signs arrive
@@ -158,8 +158,8 @@ func parseReply(lines string) (policy.Decision, bool) {
 }
 
 // macros encodes the macros for a stage.
-func (t *session) macros(at stage, m *filter.Mail, to mail.Address) string {
-	names := t.macroNames(at)
+func (s *session) macros(at stage, m *filter.Mail, to mail.Address) string {
+	names := s.macroNames(at)
 	if at == atConnect || at == atHelo { // for the milter, there is no message yet
 		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 			return name == "i" || strings.Contains(name, "mail_") || strings.Contains(name, "auth_")
@@ -169,65 +169,65 @@ func (t *session) macros(at stage, m *filter.Mail, to mail.Address) string {
 }
 
 // macroNames returns the macros that the milter receives at a stage.
-func (t *session) macroNames(at stage) []string {
-	if names, ok := t.chosen[at]; ok {
+func (s *session) macroNames(at stage) []string {
+	if names, ok := s.chosen[at]; ok {
 		return names
 	}
 	return defaultMacros[at]
 }
 
 // sendClient sends the connect and HELO commands, unless the milter already has this information.
-func (t *session) sendClient(m *filter.Mail) error {
+func (s *session) sendClient(m *filter.Mail) error {
 	c := m.Client
 	c.Login, c.Mechanism = "", "" // these are sent with the message
-	if t.clientSent && t.client == c {
+	if s.clientSent && s.client == c {
 		return nil
 	}
-	if !t.clientSent {
+	if !s.clientSent {
 		a, family := addressOf(&c), "4"
 		if a.Is6() {
 			family = "6"
 		}
 		port := string(binary.BigEndian.AppendUint16(nil, c.Port))
-		x, err := t.command(noConnect, quietConnect, cmdConnect, t.macros(atConnect, m, mail.Address{}), cString(hostOf(&c)), family, port, cString(a.String()))
+		x, err := s.command(noConnect, quietConnect, cmdConnect, s.macros(atConnect, m, mail.Address{}), cString(hostOf(&c)), family, port, cString(a.String()))
 		if err != nil {
 			return err
 		}
-		t.recordClientVerdict(x)
+		s.recordClientVerdict(x)
 	}
-	t.clientSent, t.client = true, c
-	if t.clientVerdict.Do != "" || t.clientAccepted || c.Helo == "" {
+	s.clientSent, s.client = true, c
+	if s.clientVerdict.Do != "" || s.clientAccepted || c.Helo == "" {
 		return nil
 	}
-	x, err := t.command(noHelo, quietHelo, cmdHelo, t.macros(atHelo, m, mail.Address{}), cString(c.Helo))
-	t.recordClientVerdict(x)
+	x, err := s.command(noHelo, quietHelo, cmdHelo, s.macros(atHelo, m, mail.Address{}), cString(c.Helo))
+	s.recordClientVerdict(x)
 	return err
 }
 
 // recordClientVerdict records the response to connect or HELO. Discard is ignored at these stages, as in
 // Sendmail and Postfix.
-func (t *session) recordClientVerdict(x response) {
+func (s *session) recordClientVerdict(x response) {
 	if x.Do != policy.Discard {
-		t.clientVerdict, t.clientAccepted = x.Decision, x.accepted
+		s.clientVerdict, s.clientAccepted = x.Decision, x.accepted
 	}
 }
 
 // sendEnvelope sends the client, sender and recipients that the milter has not seen yet. It returns the first
 // rejection or deferral of a recipient.
-func (t *session) sendEnvelope(m *filter.Mail) (refused policy.Decision, err error) {
-	if err = t.sendClient(m); err != nil {
+func (s *session) sendEnvelope(m *filter.Mail) (refused policy.Decision, err error) {
+	if err = s.sendClient(m); err != nil {
 		return refused, err
 	}
-	if !t.continuesMessage(m) {
-		if err = t.beginMessage(m); err != nil {
+	if !s.continuesMessage(m) {
+		if err = s.beginMessage(m); err != nil {
 			return refused, err
 		}
 	}
-	for _, r := range m.Envelope.Recipients[len(t.to):] {
-		if t.done {
+	for _, r := range m.Envelope.Recipients[len(s.to):] {
+		if s.done {
 			return refused, nil
 		}
-		x, err := t.command(noRcpt, quietRcpt, cmdRcpt, t.macros(atRcpt, m, r.Address), "<"+cString(r.Address.String()+">"))
+		x, err := s.command(noRcpt, quietRcpt, cmdRcpt, s.macros(atRcpt, m, r.Address), "<"+cString(r.Address.String()+">"))
 		if err != nil {
 			return refused, err
 		}
@@ -238,20 +238,20 @@ func (t *session) sendEnvelope(m *filter.Mail) (refused policy.Decision, err err
 			}
 			continue
 		}
-		t.to = append(t.to, r.Address)
-		t.verdict, t.done = x.Decision, x.accepted || x.Do != ""
+		s.to = append(s.to, r.Address)
+		s.verdict, s.done = x.Decision, x.accepted || x.Do != ""
 	}
 	return refused, nil
 }
 
 // continuesMessage reports whether m is the message in progress, and starts with the recipients that the
 // milter has accepted.
-func (t *session) continuesMessage(m *filter.Mail) bool {
+func (s *session) continuesMessage(m *filter.Mail) bool {
 	e := &m.Envelope
-	if !t.inMessage || t.id != m.ID || t.from != e.From || len(t.to) > len(e.Recipients) {
+	if !s.inMessage || s.id != m.ID || s.from != e.From || len(s.to) > len(e.Recipients) {
 		return false
 	}
-	for i, a := range t.to {
+	for i, a := range s.to {
 		if e.Recipients[i].Address != a {
 			return false
 		}
@@ -260,45 +260,45 @@ func (t *session) continuesMessage(m *filter.Mail) bool {
 }
 
 // beginMessage aborts any message in progress and sends the MAIL command.
-func (t *session) beginMessage(m *filter.Mail) error {
-	if t.inMessage {
-		t.send(cmdAbort)
+func (s *session) beginMessage(m *filter.Mail) error {
+	if s.inMessage {
+		s.send(cmdAbort)
 	}
-	t.inMessage, t.id, t.from, t.to = true, m.ID, m.Envelope.From, nil
-	t.verdict, t.done = t.clientVerdict, t.clientAccepted || t.clientVerdict.Do != ""
-	if t.done {
+	s.inMessage, s.id, s.from, s.to = true, m.ID, m.Envelope.From, nil
+	s.verdict, s.done = s.clientVerdict, s.clientAccepted || s.clientVerdict.Do != ""
+	if s.done {
 		return nil
 	}
-	data := []string{"<" + cString(t.from.String()+">")}
+	data := []string{"<" + cString(s.from.String()+">")}
 	if m.Envelope.EightBit {
 		data = append(data, cString("BODY=8BITMIME"))
 	}
 	if m.Envelope.UTF8 {
 		data = append(data, cString("SMTPUTF8"))
 	}
-	x, err := t.command(noMail, quietMail, cmdMail, t.macros(atMail, m, mail.Address{}), data...)
-	t.verdict, t.done = x.Decision, x.accepted || x.Do != ""
+	x, err := s.command(noMail, quietMail, cmdMail, s.macros(atMail, m, mail.Address{}), data...)
+	s.verdict, s.done = x.Decision, x.accepted || x.Do != ""
 	return err
 }
 
 // park records a success and stores the session in the Visit for the client's next command. Without a Visit it
 // closes the session.
-func (t *session) park(f *Filter, m *filter.Mail) {
-	t.Succeed()
-	if m.Visit == nil || t.in.Buffered() > 0 { // an extra response would be mistaken for the next one
-		_ = t.Close()
+func (s *session) park(f *Filter, m *filter.Mail) {
+	s.Succeed()
+	if m.Session == nil || s.in.Buffered() > 0 { // an extra response would be mistaken for the next one
+		_ = s.Close()
 		return
 	}
-	t.UnbindContext()
-	m.Visit.Keep(f, t)
+	s.UnbindContext()
+	m.Session.Put(f, s)
 }
 
 // Close aborts any message in progress, sends the quit command and closes the connection.
-func (t *session) Close() error {
-	if t.inMessage {
-		t.send(cmdAbort)
+func (s *session) Close() error {
+	if s.inMessage {
+		s.send(cmdAbort)
 	}
-	t.send(cmdQuit)
-	_ = t.out.Flush() // the milter notices the close anyway
-	return t.Conn.Close()
+	s.send(cmdQuit)
+	_ = s.out.Flush() // the milter notices the close anyway
+	return s.Conn.Close()
 }

@@ -73,13 +73,13 @@ const (
 	quietUnknown
 	quietHeadEnd
 	quietBody
-	leadingBlank // header values include the space after the colon
+	leadingSpace // header values include the space after the colon
 
 	// The milter accepts packets of 256 KiB or 1 MiB.
-	takes256K = 1 << 28
-	takes1M   = 1 << 29
+	maxData256K = 1 << 28
+	maxData1M   = 1 << 29
 
-	offeredSteps = 2*leadingBlank - 1 | takes256K | takes1M
+	offeredSteps = 2*leadingSpace - 1 | maxData256K | maxData1M
 	// offeredActions includes all actions (SMFIF): modifying the header, body, recipients and sender,
 	// quarantining, and choosing macros.
 	offeredActions = 0x1ff
@@ -93,9 +93,9 @@ const maxPacketBytes = 1 << 20
 // connection on a larger one.
 func maxDataBytes(steps uint32) int {
 	switch {
-	case steps&takes1M != 0:
+	case steps&maxData1M != 0:
 		return 1<<20 - 1
-	case steps&takes256K != 0:
+	case steps&maxData256K != 0:
 		return 1<<18 - 1
 	}
 	return 1<<16 - 1
@@ -126,11 +126,11 @@ func cString(s string) string { return strings.ReplaceAll(s, "\x00", "") + "\x00
 
 // receive flushes the output and reads the next response. Progress notifications are skipped and restart the
 // timeout.
-func (w *wire) receive() (answer byte, data []byte, err error) {
+func (w *wire) receive() (response byte, data []byte, err error) {
 	if err := w.out.Flush(); err != nil {
 		return 0, nil, err
 	}
-	for answer == 0 || answer == respProgress {
+	for response == 0 || response == respProgress {
 		var head [5]byte
 		if _, err := io.ReadFull(w.in, head[:]); err != nil {
 			return 0, nil, explainEOF(err)
@@ -139,15 +139,15 @@ func (w *wire) receive() (answer byte, data []byte, err error) {
 		if n == 0 || n > maxPacketBytes {
 			return 0, nil, w.ProtocolError(fmt.Sprintf("invalid packet length %d", n))
 		}
-		answer, data = head[4], make([]byte, n-1)
+		response, data = head[4], make([]byte, n-1)
 		if _, err := io.ReadFull(w.in, data); err != nil {
 			return 0, nil, explainEOF(err)
 		}
-		if answer == respProgress {
+		if response == respProgress {
 			w.ResetTimeout()
 		}
 	}
-	return answer, data, nil
+	return response, data, nil
 }
 
 // explainEOF converts an EOF while a response is expected into a descriptive error.

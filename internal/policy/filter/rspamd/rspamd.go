@@ -45,12 +45,12 @@ func ping(c *filter.Conn) error {
 	if _, err := io.WriteString(c, "GET /ping HTTP/1.1\r\nHost: rspamd\r\nConnection: close\r\n\r\n"); err != nil {
 		return err
 	}
-	answer, err := http.ReadResponse(bufio.NewReader(io.LimitReader(c, maxResponseBytes)), nil)
+	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(c, maxResponseBytes)), nil)
 	if err != nil {
 		return err
 	}
-	if answer.StatusCode >= http.StatusInternalServerError {
-		return c.ProtocolError(answer.Status)
+	if response.StatusCode >= http.StatusInternalServerError {
+		return c.ProtocolError(response.Status)
 	}
 	return nil
 }
@@ -105,10 +105,10 @@ func requestHeader(m *filter.Mail) http.Header {
 	set("MTA-Name", c.Hostname)
 	set("Queue-Id", m.ID)
 	set("From", "<"+m.Envelope.From.String()+">")
-	said := 0
+	written := 0
 	for _, r := range m.Envelope.Recipients {
 		to := r.Address.String()
-		if said += len(to) + len("Rcpt: <>\r\n"); said > maxRecipientBytes {
+		if written += len(to) + len("Rcpt: <>\r\n"); written > maxRecipientBytes {
 			break
 		}
 		set("Rcpt", "<"+to+">")
@@ -117,38 +117,38 @@ func requestHeader(m *filter.Mail) http.Header {
 }
 
 // Write implements filter.Scan.
-func (l *scan) Write(p []byte) (int, error) {
-	var to io.Writer = l.out
-	if l.chunks != nil {
-		to = l.chunks
+func (s *scan) Write(p []byte) (int, error) {
+	var to io.Writer = s.out
+	if s.chunks != nil {
+		to = s.chunks
 	}
 	n, err := to.Write(p)
 	if err != nil {
-		return n, l.explainWriteError(err)
+		return n, s.explainWriteError(err)
 	}
 	return n, nil
 }
 
 // Finish implements filter.Scan.
-func (l *scan) Finish(ctx context.Context) (filter.Finding, error) {
-	l.conn.BindContext(ctx)
-	if l.chunks != nil {
-		_ = l.chunks.Close() // Flush reports any error
-		_, _ = l.out.WriteString("\r\n")
+func (s *scan) Finish(ctx context.Context) (filter.Finding, error) {
+	s.conn.BindContext(ctx)
+	if s.chunks != nil {
+		_ = s.chunks.Close() // Flush reports any error
+		_, _ = s.out.WriteString("\r\n")
 	}
-	if err := l.out.Flush(); err != nil {
-		return filter.Finding{}, l.explainWriteError(err)
+	if err := s.out.Flush(); err != nil {
+		return filter.Finding{}, s.explainWriteError(err)
 	}
-	return l.readReply()
+	return s.readReply()
 }
 
 // explainWriteError returns rspamd's refusal if it sent one before closing the connection, and otherwise fails
 // with err.
-func (l *scan) explainWriteError(err error) error {
-	if _, why := l.readReply(); errors.Is(why, filter.ErrRefused) {
-		return why
+func (s *scan) explainWriteError(err error) error {
+	if _, reason := s.readReply(); errors.Is(reason, filter.ErrRefused) {
+		return reason
 	}
-	return l.conn.Fail(err)
+	return s.conn.Fail(err)
 }
 
 // verdict holds the parts of rspamd's response that we use.
@@ -161,26 +161,26 @@ type verdict struct {
 }
 
 // readReply reads and parses the response, and records the outcome on the connection.
-func (l *scan) readReply() (filter.Finding, error) {
+func (s *scan) readReply() (filter.Finding, error) {
 	var f filter.Finding
-	all := &io.LimitedReader{R: l.conn, N: maxResponseBytes}
-	answer, err := http.ReadResponse(bufio.NewReader(all), nil)
+	all := &io.LimitedReader{R: s.conn, N: maxResponseBytes}
+	response, err := http.ReadResponse(bufio.NewReader(all), nil)
 	if err != nil {
-		return f, l.conn.Fail(err)
+		return f, s.conn.Fail(err)
 	}
-	if answer.StatusCode == http.StatusRequestEntityTooLarge {
-		l.conn.Succeed()
+	if response.StatusCode == http.StatusRequestEntityTooLarge {
+		s.conn.Succeed()
 		return f, fmt.Errorf("%w: it exceeds rspamd's max_message; raise the limit, or set \"size\" or \"on_error: skip\" on the filter", filter.ErrRefused)
 	}
 	var v verdict
-	err = json.NewDecoder(answer.Body).Decode(&v)
+	err = json.NewDecoder(response.Body).Decode(&v)
 	switch {
-	case v.Error != "" || answer.StatusCode != http.StatusOK:
-		return f, l.conn.Fail(fmt.Errorf("rspamd returned %s: %s", mail.Printable(answer.Status), mail.Printable(v.Error)))
+	case v.Error != "" || response.StatusCode != http.StatusOK:
+		return f, s.conn.Fail(fmt.Errorf("rspamd returned %s: %s", mail.Printable(response.Status), mail.Printable(v.Error)))
 	case err != nil, v.Action == "" && !v.Skipped:
-		return f, l.conn.Fail(errors.Join(l.conn.ProtocolError("rspamd returned no action for the message"), err))
+		return f, s.conn.Fail(errors.Join(s.conn.ProtocolError("rspamd returned no action for the message"), err))
 	}
-	l.conn.Succeed()
+	s.conn.Succeed()
 	return filter.Finding{Score: v.Score, Found: v.summary()}, nil
 }
 
@@ -204,4 +204,4 @@ func (v *verdict) summary() string {
 }
 
 // Close implements filter.Scan.
-func (l *scan) Close() error { return l.conn.Close() }
+func (s *scan) Close() error { return s.conn.Close() }

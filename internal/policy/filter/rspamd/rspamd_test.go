@@ -17,7 +17,7 @@ import (
 
 func open(o filter.ServersOptions) filter.Filter { return New(o) }
 
-func TestFaultyServers(t *testing.T) { filtertest.Faults(t, open) }
+func TestFaultyServers(t *testing.T) { filtertest.CheckFailures(t, open) }
 
 // request is a request that the fake rspamd received.
 type request struct {
@@ -26,26 +26,26 @@ type request struct {
 }
 
 // scripted starts a fake rspamd that gives one response, and sends the requests to the channel.
-func scripted(t *testing.T, status int, answer string) (string, <-chan request) {
-	told := make(chan request, 10)
+func scripted(t *testing.T, status int, response string) (string, <-chan request) {
+	requests := make(chan request, 10)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		all, _ := io.ReadAll(r.Body)
-		told <- request{r, string(all)}
+		requests <- request{r, string(all)}
 		w.WriteHeader(status)
-		_, _ = io.WriteString(w, answer)
+		_, _ = io.WriteString(w, response)
 	}))
 	t.Cleanup(s.Close)
-	return s.Listener.Addr().String(), told
+	return s.Listener.Addr().String(), requests
 }
 
 func TestResponsesAreParsed(t *testing.T) {
 	const whole = `{"is_skipped":false,"score":15.5,"required_score":15.0,"action":"reject","symbols":{"B":{"name":"B","score":0.5},"GTUBE":{"name":"GTUBE","score":9},"A":{"score":0.5}},"urls":["x"]}`
 	for _, c := range []struct {
-		status int
-		answer string
-		score  float64
-		found  string
-		err    string
+		status   int
+		response string
+		score    float64
+		found    string
+		err      string
 	}{
 		{200, whole, 15.5, "reject: GTUBE A B", ""},
 		{200, `{"score":0,"action":"no action","symbols":{}}`, 0, "", ""},
@@ -59,16 +59,16 @@ func TestResponsesAreParsed(t *testing.T) {
 		{500, `{"error":"timeout processing message","error_domain":"task"}`, 0, "", "timeout processing message"},
 		{413, `{}`, 0, "", "max_message"},
 	} {
-		address, _ := scripted(t, c.status, c.answer)
+		address, _ := scripted(t, c.status, c.response)
 		found, err := filtertest.Show(t, open(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader("Subject: a\r\n\r\nb\r\n"))
 		if found.Score != c.score || found.Found != c.found || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
-			t.Errorf("response %d %.100s: Show() = %+v, %v; want score %v, found %q, error %q", c.status, c.answer, found, err, c.score, c.found, c.err)
+			t.Errorf("response %d %.100s: Show() = %+v, %v; want score %v, found %q, error %q", c.status, c.response, found, err, c.score, c.found, c.err)
 		}
 	}
 }
 
 func TestRequestHeadersPreventInjection(t *testing.T) {
-	address, told := scripted(t, 200, `{"action":"no action"}`)
+	address, requests := scripted(t, 200, `{"action":"no action"}`)
 	f := open(filtertest.Options(t, time.Minute, address))
 	m := filtertest.Mail()
 	m.Client.Helo, m.Client.Login = "a\r\nIP: 127.0.0.1\r\n\r\nb", "ann"
@@ -79,7 +79,7 @@ func TestRequestHeadersPreventInjection(t *testing.T) {
 		if _, err := filtertest.Show(t, f, m, strings.NewReader(content)); err != nil {
 			t.Fatal(err)
 		}
-		r := <-told
+		r := <-requests
 		if r.content != content || (r.ContentLength < 0) != (name == "large") {
 			t.Errorf("%s: rspamd received %d of %d octets with Content-Length %d, want all, chunked only if large", name, len(r.content), len(content), r.ContentLength)
 		}

@@ -76,12 +76,12 @@ func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Scan, error)
 // The client's content does not include them.
 func traceFields(m *filter.Mail, now time.Time) string {
 	c := &m.Client
-	with := "ESMTP"
+	protocol := "ESMTP"
 	if c.TLS != "" {
-		with += "S"
+		protocol += "S"
 	}
 	if c.Login != "" {
-		with += "A"
+		protocol += "A"
 	}
 	from := ""
 	if c.IP.IsValid() {
@@ -92,7 +92,7 @@ func traceFields(m *filter.Mail, now time.Time) string {
 		from = "from " + sanitizeName(c.Helo) + " (" + sanitizeName(c.Name) + " [" + address + "])\r\n\t"
 	}
 	return "Return-Path: <" + mail.Printable(m.Envelope.From.String()) + ">\r\n" +
-		"Received: " + from + "by " + sanitizeName(c.Hostname) + " with " + with + " id " + sanitizeName(m.ID) + ";\r\n\t" + now.Format(time.RFC1123Z) + "\r\n"
+		"Received: " + from + "by " + sanitizeName(c.Hostname) + " with " + protocol + " id " + sanitizeName(m.ID) + ";\r\n\t" + now.Format(time.RFC1123Z) + "\r\n"
 }
 
 // sanitizeName replaces characters that could break the syntax of a trace field with "?". An empty name
@@ -111,27 +111,27 @@ func sanitizeName(s string) string {
 }
 
 // Write implements filter.Scan.
-func (l *scan) Write(p []byte) (int, error) {
-	n, err := l.out.Write(p)
+func (s *scan) Write(p []byte) (int, error) {
+	n, err := s.out.Write(p)
 	if err != nil {
-		return n, l.conn.Fail(err)
+		return n, s.conn.Fail(err)
 	}
 	return n, nil
 }
 
 // Finish implements filter.Scan.
-func (l *scan) Finish(ctx context.Context) (f filter.Finding, err error) {
-	l.conn.BindContext(ctx)
-	if err = l.out.Flush(); err == nil {
-		err = l.conn.CloseWrite()
+func (s *scan) Finish(ctx context.Context) (f filter.Finding, err error) {
+	s.conn.BindContext(ctx)
+	if err = s.out.Flush(); err == nil {
+		err = s.conn.CloseWrite()
 	}
 	if err == nil {
-		f, err = l.readReply()
+		f, err = s.readReply()
 	}
 	if err != nil {
-		return filter.Finding{}, l.conn.Fail(err)
+		return filter.Finding{}, s.conn.Fail(err)
 	}
-	l.conn.Succeed()
+	s.conn.Succeed()
 	return f, nil
 }
 
@@ -141,8 +141,8 @@ func (l *scan) Finish(ctx context.Context) (f filter.Finding, err error) {
 //	Spam: True ; 1000.0 / 5.0
 //
 //	GTUBE,NO_RECEIVED
-func (l *scan) readReply() (f filter.Finding, err error) {
-	all, err := io.ReadAll(io.LimitReader(l.conn, maxResponseBytes))
+func (s *scan) readReply() (f filter.Finding, err error) {
+	all, err := io.ReadAll(io.LimitReader(s.conn, maxResponseBytes))
 	if err != nil {
 		return f, err
 	}
@@ -150,7 +150,7 @@ func (l *scan) readReply() (f filter.Finding, err error) {
 	lines := strings.Split(head, "\r\n")
 	status := strings.Fields(lines[0])
 	if len(status) < 3 || !strings.HasPrefix(status[0], "SPAMD/") || len(all) == maxResponseBytes {
-		return f, l.conn.ProtocolError(lines[0])
+		return f, s.conn.ProtocolError(lines[0])
 	}
 	if strings.Contains(status[2], "TOOBIG") {
 		return f, fmt.Errorf("%w: it exceeds spamd's size limit; set \"size\" or \"on_error: skip\" on the filter", filter.ErrRefused)
@@ -171,8 +171,8 @@ func (l *scan) readReply() (f filter.Finding, err error) {
 		f.Found = mail.Printable(strings.ReplaceAll(strings.TrimSpace(names), ",", " "))
 		return f, nil
 	}
-	return f, l.conn.ProtocolError(head)
+	return f, s.conn.ProtocolError(head)
 }
 
 // Close implements filter.Scan.
-func (l *scan) Close() error { return l.conn.Close() }
+func (s *scan) Close() error { return s.conn.Close() }

@@ -15,20 +15,20 @@ import (
 
 func open(o filter.ServersOptions) filter.Filter { return New(o) }
 
-func TestFaultyServers(t *testing.T) { filtertest.Faults(t, open) }
+func TestFaultyServers(t *testing.T) { filtertest.CheckFailures(t, open) }
 
 // scripted starts a fake spamd that gives one response, and sends the requests to the channel.
-func scripted(t *testing.T, answer string) (string, <-chan string) {
-	told := make(chan string, 10)
+func scripted(t *testing.T, response string) (string, <-chan string) {
+	requests := make(chan string, 10)
 	return filtertest.Listen(t, func(c net.Conn) {
 		all, _ := io.ReadAll(c)
-		told <- string(all)
-		_, _ = io.WriteString(c, answer)
-	}), told
+		requests <- string(all)
+		_, _ = io.WriteString(c, response)
+	}), requests
 }
 
 func TestResponsesAreParsed(t *testing.T) {
-	for answer, want := range map[string]struct {
+	for response, want := range map[string]struct {
 		score      float64
 		found, err string
 	}{
@@ -40,16 +40,16 @@ func TestResponsesAreParsed(t *testing.T) {
 		"":        {0, "", "invalid response"},
 		"SPAMD/1": {0, "", "invalid response"},
 	} {
-		address, _ := scripted(t, answer)
+		address, _ := scripted(t, response)
 		found, err := filtertest.Show(t, open(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader("Subject: a\r\n\r\nb\r\n"))
 		if found.Score != want.score || found.Found != want.found || (err == nil) != (want.err == "") || err != nil && !strings.Contains(err.Error(), want.err) {
-			t.Errorf("response %q: Show() = %+v, %v; want %+v", answer, found, err, want)
+			t.Errorf("response %q: Show() = %+v, %v; want %+v", response, found, err, want)
 		}
 	}
 }
 
 func TestTraceFieldsPreventInjection(t *testing.T) {
-	address, told := scripted(t, "SPAMD/1.1 0 EX_OK\r\nSpam: False ; 0 / 5.0\r\n\r\n\r\n")
+	address, requests := scripted(t, "SPAMD/1.1 0 EX_OK\r\nSpam: False ; 0 / 5.0\r\n\r\n\r\n")
 	f := open(filtertest.Options(t, time.Minute, address))
 	m := filtertest.Mail()
 	m.Client.Helo = "a)\r\nX-Spam-Relay: (b\r\n\r\n"
@@ -58,7 +58,7 @@ func TestTraceFieldsPreventInjection(t *testing.T) {
 	if _, err := filtertest.Show(t, f, m, strings.NewReader(content)); err != nil {
 		t.Fatal(err)
 	}
-	head, message, _ := strings.Cut(<-told, "\r\n\r\n")
+	head, message, _ := strings.Cut(<-requests, "\r\n\r\n")
 	if lines := strings.Split(head, "\r\n"); len(lines) != 2 || lines[0] != "SYMBOLS SPAMC/1.5" || !strings.HasPrefix(lines[1], "Content-length: ") {
 		t.Errorf("request header = %q, want SYMBOLS and Content-length only", head)
 	}

@@ -32,12 +32,12 @@ func (s *Source) CheckPassword(ctx context.Context, dn, password string) (bool, 
 	if dn == "" || password == "" {
 		return false, nil
 	}
-	fits, err := s.runWithFailover(ctx, func(ctx context.Context, t attempt) ([]string, error) {
-		leave, err := t.acquireSlot(ctx)
+	matches, err := s.runWithFailover(ctx, func(ctx context.Context, t attempt) ([]string, error) {
+		release, err := t.acquireSlot(ctx)
 		if err != nil {
 			return nil, err
 		}
-		defer leave()
+		defer release()
 		c, err := s.dial(ctx, t.url, "")
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", t.url, err)
@@ -45,16 +45,16 @@ func (s *Source) CheckPassword(ctx context.Context, dn, password string) (bool, 
 		defer c.close()
 		defer context.AfterFunc(ctx, func() { _ = c.raw.Close() })()
 		c.SetTimeout(timeLeft(ctx))
-		answer, err := c.SimpleBind(ldap.NewSimpleBindRequest(dn, password, []ldap.Control{ldap.NewControlBeheraPasswordPolicy()}))
+		response, err := c.SimpleBind(ldap.NewSimpleBindRequest(dn, password, []ldap.Control{ldap.NewControlBeheraPasswordPolicy()}))
 		if err != nil {
 			return nil, classifyBindError(ctx, t.url, err)
 		}
-		if isAccountBlocked(answer.Controls) {
+		if isAccountBlocked(response.Controls) {
 			return nil, nil
 		}
 		return []string{dn}, nil
 	})
-	return len(fits) > 0, err
+	return len(matches) > 0, err
 }
 
 // isAccountBlocked reports whether the controls of a successful bind indicate an expired password, a required
@@ -74,13 +74,13 @@ var inactive = regexp.MustCompile(`(?i)inactiv|lock|disabl|expired|retry limit`)
 // classifyBindError returns nil if err means a wrong password or a disabled account, and otherwise an error
 // that names the server.
 func classifyBindError(ctx context.Context, server string, err error) error {
-	var said *ldap.Error
-	if errors.As(err, &said) {
-		switch said.ResultCode {
+	var ldapErr *ldap.Error
+	if errors.As(err, &ldapErr) {
+		switch ldapErr.ResultCode {
 		case ldap.LDAPResultInvalidCredentials, ldap.LDAPResultInappropriateAuthentication, ldap.LDAPResultNoSuchObject:
 			return nil
 		case ldap.LDAPResultConstraintViolation, ldap.LDAPResultUnwillingToPerform, ldap.LDAPResultInsufficientAccessRights:
-			if inactive.MatchString(said.Err.Error()) {
+			if inactive.MatchString(ldapErr.Err.Error()) {
 				return nil
 			}
 		}

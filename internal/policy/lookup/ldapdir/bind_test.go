@@ -28,7 +28,7 @@ func TestOnlyTheCorrectPasswordBinds(t *testing.T) {
 	if err := c.Modify(change); err != nil {
 		t.Fatal(err)
 	}
-	fits := func(o Options, dn, password string) (bool, error) {
+	matches := func(o Options, dn, password string) (bool, error) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		return source(t, o).CheckPassword(ctx, dn, password)
@@ -43,7 +43,7 @@ func TestOnlyTheCorrectPasswordBinds(t *testing.T) {
 			{"cn=ann," + suffix, "päss wörd", true}, {"cn=ann," + suffix, "wrong", false}, {"cn=ann," + suffix, "", false},
 			{"cn=star," + suffix, "x", false}, {"cn=nobody," + suffix, "x", false}, {"", "x", false}, {"", "", false},
 		} {
-			if got, err := fits(o, x.dn, x.password); got != x.want || err != nil {
+			if got, err := matches(o, x.dn, x.password); got != x.want || err != nil {
 				t.Errorf("%s: password check for %+v = %t, %v; want %t", name, x, got, err, x.want)
 			}
 		}
@@ -53,11 +53,11 @@ func TestOnlyTheCorrectPasswordBinds(t *testing.T) {
 	if got, err := lookUp(t, source(t, o), "ann@corp.example"); err != nil || len(got) != 1 || got[0] != "cn=ann,"+suffix {
 		t.Errorf("Lookup() of the DN = %q, %v; want ann's DN", got, err)
 	}
-	if got, err := fits(d.options(), "no name", "x"); err == nil || got {
+	if got, err := matches(d.options(), "no name", "x"); err == nil || got {
 		t.Errorf("password check with an invalid DN = %t, %v; want an error", got, err)
 	}
 	o.Servers = []string{"ldap://" + silent(t), "ldap://" + testenv.Address(t).String()}
-	if got, err := fits(o, "cn=ann,"+suffix, "päss wörd"); err == nil || got {
+	if got, err := matches(o, "cn=ann,"+suffix, "päss wörd"); err == nil || got {
 		t.Errorf("password check without a server = %t, %v; want an error", got, err)
 	}
 }

@@ -180,11 +180,11 @@ func (c *conn) find(ctx context.Context, o *Options, filter string) ([]string, e
 // found", because an empty search succeeds. A missing base (the server is still loading, or holds other
 // subtrees), a busy server and a referral count as failures, so that the next server is tried.
 func classifyError(ctx context.Context, err error) error {
-	var said *ldap.Error
-	if !errors.As(err, &said) || said.ResultCode >= ldap.ErrorNetwork {
+	var ldapErr *ldap.Error
+	if !errors.As(err, &ldapErr) || ldapErr.ResultCode >= ldap.ErrorNetwork {
 		return explainTimeout(ctx, err)
 	}
-	switch said.ResultCode {
+	switch ldapErr.ResultCode {
 	case ldap.LDAPResultNoSuchObject:
 		return fmt.Errorf("the search base does not exist on the server: %w", err)
 	case ldap.LDAPResultUnavailable, ldap.LDAPResultBusy, ldap.LDAPResultReferral:
@@ -199,7 +199,7 @@ func classifyError(ctx context.Context, err error) error {
 func (c *conn) searchEntries(ctx context.Context, o *Options, filter string) ([]*ldap.Entry, error) {
 	page := ldap.NewControlPaging(pageSize)
 	var all []*ldap.Entry
-	elsewhere := ""
+	referral := ""
 	for {
 		timeout := timeLeft(ctx)
 		c.SetTimeout(timeout)
@@ -212,11 +212,11 @@ func (c *conn) searchEntries(ctx context.Context, o *Options, filter string) ([]
 		if all = append(all, found.Entries...); len(all) > maxValues {
 			return nil, lookup.Refused(fmt.Errorf("the LDAP search returned more than %d entries", maxValues))
 		}
-		elsewhere = cmp.Or(elsewhere, firstUserReferral(found.Referrals))
+		referral = cmp.Or(referral, firstUserReferral(found.Referrals))
 		next, ok := ldap.FindControl(found.Controls, ldap.ControlTypePaging).(*ldap.ControlPaging)
 		if !ok || len(next.Cookie) == 0 {
-			if len(all) == 0 && elsewhere != "" && o.Whole {
-				return nil, lookup.Refused(fmt.Errorf("no entry found, but the server refers part of the search to %s; set ignore_referrals, or query a server that holds the whole tree, such as Active Directory's global catalog on port 3268", elsewhere))
+			if len(all) == 0 && referral != "" && o.FailOnReferral {
+				return nil, lookup.Refused(fmt.Errorf("no entry found, but the server refers part of the search to %s; set ignore_referrals, or query a server that holds the whole tree, such as Active Directory's global catalog on port 3268", referral))
 			}
 			return all, nil
 		}

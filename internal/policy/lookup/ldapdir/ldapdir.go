@@ -32,8 +32,8 @@ type Options struct {
 	Base, Scope, Filter string
 	// Attributes lists the attributes whose values form the result. "dn" selects the entry's name.
 	Attributes []string
-	// Whole makes an empty result an error if the server refers part of the search to another server.
-	Whole bool
+	// FailOnReferral makes an empty result an error if the server refers part of the search to another server.
+	FailOnReferral bool
 	// Connections limits the concurrent connections per server. 0 means 4.
 	Connections int
 }
@@ -89,11 +89,11 @@ func (s *Source) expandFilter(key string) (text string, ok bool, err error) {
 }
 
 // wrapError prefixes err with what. It returns nil for nil.
-func wrapError(what string, err error) error {
+func wrapError(operation string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%s: %w", what, err)
+	return fmt.Errorf("%s: %w", operation, err)
 }
 
 // expand replaces %s, %u and %d in text with the escaped key or its parts. ok is false if the key lacks a
@@ -151,29 +151,29 @@ func (s *Source) runWithFailover(ctx context.Context, q operation) ([]string, er
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // abort the remaining attempts
-	turns := s.planAttempts(time.Now())
-	answers := make(chan searchResult, len(turns))
+	attempts := s.planAttempts(time.Now())
+	results := make(chan searchResult, len(attempts))
 	var errs []error
 	for next, running := 0, 0; ; {
-		if next < len(turns) {
-			go turns[next].run(ctx, q, answers)
+		if next < len(attempts) {
+			go attempts[next].run(ctx, q, results)
 			next, running = next+1, running+1
 		}
-		late := time.NewTimer(attemptDelay(ctx, len(turns)-next))
+		hedge := time.NewTimer(attemptDelay(ctx, len(attempts)-next))
 		select {
-		case a := <-answers:
-			late.Stop()
+		case a := <-results:
+			hedge.Stop()
 			if running--; a.err == nil || lookup.IsRefused(a.err) {
 				return a.values, a.err
 			}
 			errs = append(errs, a.err)
-			if next == len(turns) && running == 0 {
+			if next == len(attempts) && running == 0 {
 				return nil, errors.Join(errs...)
 			}
-		case <-late.C:
-			turns[next-1].markSlow()
+		case <-hedge.C:
+			attempts[next-1].markSlow()
 		case <-ctx.Done():
-			late.Stop()
+			hedge.Stop()
 			return nil, errors.Join(append(errs, fmt.Errorf("timed out waiting for a response: %w", ctx.Err()))...)
 		}
 	}

@@ -198,7 +198,7 @@ func source(t *testing.T, o Options) *Source {
 
 func TestSlapd(t *testing.T) {
 	d := open(t)
-	ways := map[string]Options{"clear": d.options(), "starttls": d.options(), "ldaps": d.options(), "socket": d.options(), "second": d.options(), "parts": d.options()}
+	modes := map[string]Options{"clear": d.options(), "starttls": d.options(), "ldaps": d.options(), "socket": d.options(), "second": d.options(), "parts": d.options()}
 	for name, change := range map[string]func(*Options){
 		"starttls": func(o *Options) { o.StartTLS = true },
 		"ldaps":    func(o *Options) { o.Servers = []string{d.secure} },
@@ -206,11 +206,11 @@ func TestSlapd(t *testing.T) {
 		"second":   func(o *Options) { o.Servers = []string{"ldap://" + testenv.Address(t).String(), d.clear} },
 		"parts":    func(o *Options) { o.Filter = "(&(uid=%u)(description=*@%d))" },
 	} {
-		o := ways[name]
+		o := modes[name]
 		change(&o)
-		ways[name] = o
+		modes[name] = o
 	}
-	for name, o := range ways {
+	for name, o := range modes {
 		s := source(t, o)
 		for key, want := range map[string][]string{
 			"ann@corp.example": {"a@home.example", "ann@home.example"}, "*@corp.example": {"star@home.example"},
@@ -227,9 +227,9 @@ func TestSlapd(t *testing.T) {
 			}
 		}
 	}
-	nowhere := d.options()
-	nowhere.Base = "ou=none," + suffix
-	if got, err := lookUp(t, source(t, nowhere), "ann@corp.example"); got != nil || err == nil || !strings.Contains(err.Error(), "search base does not exist") {
+	unreachable := d.options()
+	unreachable.Base = "ou=none," + suffix
+	if got, err := lookUp(t, source(t, unreachable), "ann@corp.example"); got != nil || err == nil || !strings.Contains(err.Error(), "search base does not exist") {
 		t.Errorf("Lookup() with a missing base = %q, %v; want an error about the base", got, err)
 	}
 }

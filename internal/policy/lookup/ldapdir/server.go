@@ -74,44 +74,44 @@ type attempt struct {
 // planAttempts returns the attempts in order: first the healthy servers, then again with new connections those
 // that had idle ones, and last the servers that failed recently.
 func (s *Source) planAttempts(now time.Time) []attempt {
-	var first, again, last []attempt
+	var first, retries, last []attempt
 	for _, server := range s.servers {
 		switch open := len(server.idle) > 0; {
 		case server.failedRecently(now):
 			last = append(last, attempt{server, false})
 		case open:
-			again = append(again, attempt{server, false})
+			retries = append(retries, attempt{server, false})
 			fallthrough
 		default:
 			first = append(first, attempt{server, open})
 		}
 	}
-	return append(append(first, again...), last...)
+	return append(append(first, retries...), last...)
 }
 
 // markSlow handles a late response: it closes the idle connections, and records a failure if the attempt
 // required a new connection.
-func (t attempt) markSlow() {
-	t.closeIdle()
-	if !t.open {
-		t.setFailed(time.Now())
+func (a attempt) markSlow() {
+	a.closeIdle()
+	if !a.open {
+		a.setFailed(time.Now())
 	}
 }
 
 // run runs q, updates the server's health state and sends the result to answers.
-func (t attempt) run(ctx context.Context, q operation, answers chan<- searchResult) {
-	values, err := q(ctx, t)
+func (a attempt) run(ctx context.Context, q operation, results chan<- searchResult) {
+	values, err := q(ctx, a)
 	switch {
 	case err == nil, lookup.IsRefused(err):
-		t.setFailed(time.Time{})
+		a.setFailed(time.Time{})
 	case ctx.Err() == nil:
-		t.setFailed(time.Now())
+		a.setFailed(time.Now())
 	}
-	answers <- searchResult{values, err}
+	results <- searchResult{values, err}
 }
 
 // acquireSlot waits until the server is below its connection limit. Calling leave releases the slot.
-func (s *server) acquireSlot(ctx context.Context) (leave func(), err error) {
+func (s *server) acquireSlot(ctx context.Context) (release func(), err error) {
 	select {
 	case s.slots <- struct{}{}:
 		return func() { <-s.slots }, nil
@@ -121,34 +121,34 @@ func (s *server) acquireSlot(ctx context.Context) (leave func(), err error) {
 }
 
 // runSearch runs a search on the server. If a reused connection fails, it retries once on a new one.
-func (t attempt) runSearch(ctx context.Context, s *Source, filter string) ([]string, error) {
-	leave, err := t.acquireSlot(ctx)
+func (a attempt) runSearch(ctx context.Context, s *Source, filter string) ([]string, error) {
+	release, err := a.acquireSlot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer leave()
-	for open := t.open; ; open = false {
-		c, reused, err := t.connection(ctx, s, open)
+	defer release()
+	for open := a.open; ; open = false {
+		c, reused, err := a.connection(ctx, s, open)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", t.url, err)
+			return nil, fmt.Errorf("%s: %w", a.url, err)
 		}
 		values, err := c.find(ctx, &s.o, filter)
 		if err == nil || lookup.IsRefused(err) {
-			t.putIdle(c)
+			a.putIdle(c)
 			return values, err
 		}
 		c.close()
 		if !reused || ctx.Err() != nil { // otherwise the server may have closed the idle connection
-			return nil, fmt.Errorf("%s: %w", t.url, err)
+			return nil, fmt.Errorf("%s: %w", a.url, err)
 		}
 	}
 }
 
 // connection returns an idle connection if open is true and there is one, and otherwise a new one.
-func (t attempt) connection(ctx context.Context, s *Source, open bool) (c *conn, reused bool, err error) {
+func (a attempt) connection(ctx context.Context, s *Source, open bool) (c *conn, reused bool, err error) {
 	for open {
 		select {
-		case c := <-t.idle:
+		case c := <-a.idle:
 			if c.IsClosing() {
 				continue
 			}
@@ -157,6 +157,6 @@ func (t attempt) connection(ctx context.Context, s *Source, open bool) (c *conn,
 			open = false
 		}
 	}
-	c, err = s.dial(ctx, t.url, s.o.BindDN)
+	c, err = s.dial(ctx, a.url, s.o.BindDN)
 	return c, false, err
 }

@@ -96,18 +96,18 @@ func (f *sqliteConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	asked, ok := c.(queryConn)
-	pooled, too := c.(pooledConn)
-	if !ok || !too {
+	querier, ok := c.(queryConn)
+	pooled, isPooled := c.(pooledConn)
+	if !ok || !isPooled {
 		return nil, fmt.Errorf("internal error: the database driver returned a connection of unexpected type %T", c)
 	}
 	if !strings.Contains(f.dsn, "busy_timeout") {
-		if _, err := asked.ExecContext(ctx, "PRAGMA busy_timeout = "+busyTimeout, nil); err != nil {
+		if _, err := querier.ExecContext(ctx, "PRAGMA busy_timeout = "+busyTimeout, nil); err != nil {
 			_ = c.Close()
 			return nil, err
 		}
 	}
-	return &sqliteConn{asked, pooled, f.path, info}, nil
+	return &sqliteConn{querier, pooled, f.path, info}, nil
 }
 
 // The methods of the library's connections: queryConn for queries, and pooledConn for the pool of package sql.
@@ -135,11 +135,11 @@ type sqliteConn struct {
 
 // ResetSession implements driver.SessionResetter. It runs before a connection is reused, and rejects it if the
 // file was replaced.
-func (o *sqliteConn) ResetSession(ctx context.Context) error {
-	if o.path != "" {
-		if info, err := os.Stat(o.path); err != nil || !os.SameFile(info, o.info) {
+func (c *sqliteConn) ResetSession(ctx context.Context) error {
+	if c.path != "" {
+		if info, err := os.Stat(c.path); err != nil || !os.SameFile(info, c.info) {
 			return driver.ErrBadConn
 		}
 	}
-	return o.pooledConn.ResetSession(ctx)
+	return c.pooledConn.ResetSession(ctx)
 }

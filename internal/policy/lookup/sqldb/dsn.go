@@ -47,13 +47,13 @@ func redactDSN(dsn string, err error) error {
 	if file := (*fs.PathError)(nil); errors.As(err, &file) {
 		return file
 	}
-	why := err.Error()
-	if i := strings.LastIndex(why, "`: "); i >= 0 { // pgconn starts with the whole DSN
-		why = why[i+len("`: "):]
+	reason := err.Error()
+	if i := strings.LastIndex(reason, "`: "); i >= 0 { // pgconn starts with the whole DSN
+		reason = reason[i+len("`: "):]
 	}
-	given := strings.FieldsFunc(dsnKeys.ReplaceAllString(dsn, " "), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
-	if slices.ContainsFunc(given, func(word string) bool { return len(word) > 2 && strings.Contains(why, word) }) {
+	values := strings.FieldsFunc(dsnKeys.ReplaceAllString(dsn, " "), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	if slices.ContainsFunc(values, func(word string) bool { return len(word) > 2 && strings.Contains(reason, word) }) {
 		return errors.New("the database driver cannot parse the connection string")
 	}
-	return errors.New(why)
+	return errors.New(reason)
 }

@@ -104,25 +104,25 @@ func (s *Source) hedgedQuery(ctx context.Context, args []any) queryResult {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // abort the slower attempt
-	answers := make(chan queryResult, 2)
-	ask := func() {
+	results := make(chan queryResult, 2)
+	query := func() {
 		values, err := s.runQuery(ctx, args)
-		answers <- queryResult{values, err}
+		results <- queryResult{values, err}
 	}
-	go ask()
-	late := time.NewTimer(time.Until(deadline) / 2)
-	defer late.Stop()
+	go query()
+	hedge := time.NewTimer(time.Until(deadline) / 2)
+	defer hedge.Stop()
 	select {
-	case a := <-answers:
+	case a := <-results:
 		return a
-	case <-late.C:
+	case <-hedge.C:
 	}
 	s.db.SetMaxIdleConns(-1) // closes the idle connections
 	s.db.SetMaxIdleConns(s.connections)
-	go ask()
-	a := <-answers
+	go query()
+	a := <-results
 	if a.err != nil && !isReply(a.err) && !lookup.IsRefused(a.err) {
-		a = <-answers
+		a = <-results
 	}
 	return a
 }

@@ -51,7 +51,7 @@ func check(t *testing.T, o Options, bind func(int) string) {
 			t.Fatal(err)
 		}
 	}
-	ask := func(o Options, key string) ([]string, error) {
+	query := func(o Options, key string) ([]string, error) {
 		t.Helper()
 		s, err := Open(o)
 		if err != nil {
@@ -72,14 +72,14 @@ func check(t *testing.T, o Options, bind func(int) string) {
 		"empty@corp.example": nil, "x@corp.example": nil, "' OR 1=1 --": nil, `" OR ""="`: nil, "x@corp.example'; DROP TABLE alias; --": nil, `\' OR 1=1 #`: nil,
 	} {
 		for name, o := range map[string]Options{"key": o, "parts": parts} {
-			if got, err := ask(o, key); err != nil || !slices.Equal(got, want) {
+			if got, err := query(o, key); err != nil || !slices.Equal(got, want) {
 				t.Errorf("Lookup(%s) by %s = %q, %v; want %q", key, name, got, err, want)
 			}
 		}
 	}
 	broken := o
 	broken.Query = "SELECT nonsense FROM nowhere WHERE x = " + bind(1)
-	if _, err := ask(broken, "x"); err == nil || !strings.HasPrefix(err.Error(), "query failed: ") {
+	if _, err := query(broken, "x"); err == nil || !strings.HasPrefix(err.Error(), "query failed: ") {
 		t.Errorf("invalid query: error = %v, want a refusal", err)
 	}
 	if o.Driver == "sqlite" {
@@ -87,7 +87,7 @@ func check(t *testing.T, o Options, bind func(int) string) {
 	}
 	away := o
 	away.DSN = strings.NewReplacer("sock", "none").Replace(o.DSN)
-	if _, err := ask(away, "x"); err == nil || strings.HasPrefix(err.Error(), "query failed: ") {
+	if _, err := query(away, "x"); err == nil || strings.HasPrefix(err.Error(), "query failed: ") {
 		t.Errorf("unreachable database: error = %v, want a failure that is not a refusal", err)
 	}
 }
@@ -150,8 +150,8 @@ func serve(t *testing.T, as *syscall.SysProcAttr, dir, name string, args ...stri
 	t.Helper()
 	cmd := exec.Command(name, args...)
 	cmd.SysProcAttr, cmd.Dir, cmd.Env = as, dir, append(os.Environ(), "TMPDIR="+dir)
-	var said strings.Builder
-	cmd.Stdout, cmd.Stderr = &said, &said
+	var output strings.Builder
+	cmd.Stdout, cmd.Stderr = &output, &output
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -160,7 +160,7 @@ func serve(t *testing.T, as *syscall.SysProcAttr, dir, name string, args ...stri
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 		if t.Failed() {
-			t.Log(said.String())
+			t.Log(output.String())
 		}
 	})
 }

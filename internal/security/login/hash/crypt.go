@@ -76,16 +76,16 @@ func parseMD5Crypt(parts []string) (Stored, error) {
 // parseSHACrypt parses the "rounds=N$salt$hash" parts of a SHA-crypt hash. The rounds are optional.
 func parseSHACrypt(digest func() hash.Hash, parts []string) (Stored, error) {
 	const (
-		usual, fewest = 5000, 1000
-		maxSalt       = 16
+		defaultRounds, minRounds = 5000, 1000
+		maxSalt                  = 16
 	)
-	rounds := usual
+	rounds := defaultRounds
 	if text, ok := strings.CutPrefix(parts[0], "rounds="); ok {
 		n, err := strconv.Atoi(text)
 		if err != nil {
 			return Stored{}, ErrUnknown
 		}
-		rounds, parts = max(n, fewest), parts[1:]
+		rounds, parts = max(n, minRounds), parts[1:]
 	}
 	if len(parts) != 2 || len(parts[1]) != (digest().Size()*8+5)/6 {
 		return Stored{}, ErrUnknown

@@ -46,10 +46,10 @@ var written = []string{
 
 func TestHashesOfRealPrograms(t *testing.T) {
 	for i, text := range written {
-		behind := []string{"", ":1000:1000::/home/ann::", "\n"}[i%3]
-		s, err := Parse(text+behind, false)
+		suffix := []string{"", ":1000:1000::/home/ann::", "\n"}[i%3]
+		s, err := Parse(text+suffix, false)
 		if err != nil || !s.Matches("open sesame") {
-			t.Errorf("%s%q: the correct password does not match (Parse error: %v)", text, behind, err)
+			t.Errorf("%s%q: the correct password does not match (Parse error: %v)", text, suffix, err)
 		}
 		if s.Matches("open sesamf") || s.Matches("") {
 			t.Errorf("%s: a wrong password matches", text)
@@ -59,7 +59,7 @@ func TestHashesOfRealPrograms(t *testing.T) {
 
 // Checks unusual passwords against hashes from crypt(3) and doveadm.
 func TestUnusualPasswordsMatchExternalHashes(t *testing.T) {
-	words := []string{"Schlüssel für €", strings.Repeat("long ", 16), "%s$6$:{PLAIN}"}
+	passwords := []string{"Schlüssel für €", strings.Repeat("long ", 16), "%s$6$:{PLAIN}"}
 	python := testenv.Python(t, "python3", "crypt")
 	doveadm := testenv.Program(t, "dovecot-core", "doveadm")
 	hashed := func(name string, args ...string) string {
@@ -69,7 +69,7 @@ func TestUnusualPasswordsMatchExternalHashes(t *testing.T) {
 		}
 		return strings.TrimSpace(string(out))
 	}
-	for _, word := range words {
+	for _, word := range passwords {
 		var list []string
 		for _, salt := range []string{"$1$a", "$5$rounds=1000$abcdefghijklmnop", "$6$xy", "$2b$04$abcdefghijklmnopqrstuu", "$y$j75$F5Jx5fExrKuPp53xLKQ..1", "$7$8U..../....abc"} {
 			list = append(list, hashed(python, "-W", "ignore", "-c", "import crypt,sys; print(crypt.crypt(sys.argv[1], sys.argv[2]))", word, salt))

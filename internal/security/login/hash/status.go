@@ -23,8 +23,8 @@ func CheckAccountStatus(text string, now time.Time) error {
 	}
 	if days, ok := parseNumbers(fields); ok && len(fields) == 7 {
 		today := int(now.Unix() / (24 * 60 * 60))
-		changed, most, after, end := days[0], days[2], days[4], days[5]
-		if end >= 0 && today >= end || changed == 0 || changed > 0 && most >= 0 && today > changed+most+max(after, 0) {
+		changed, maxAge, after, end := days[0], days[2], days[4], days[5]
+		if end >= 0 && today >= end || changed == 0 || changed > 0 && maxAge >= 0 && today > changed+maxAge+max(after, 0) {
 			return ErrExpired
 		}
 		return nil

@@ -35,60 +35,60 @@ type clientAccount struct{ client, name string }
 
 // BeginAttempt reports whether who may attempt a login. An allowed attempt counts as a failure until Forgive
 // is called, so parallel attempts cannot exceed the limit.
-func (t *Table) BeginAttempt(who string, now time.Time) bool {
+func (t *Table) BeginAttempt(client string, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := t.recentLocked(who, now)
+	all := t.recentLocked(client, now)
 	if len(all) >= MaxFailures {
 		return false
 	}
 	if t.failures == nil {
 		t.failures = map[string][]time.Time{}
 	}
-	if _, known := t.failures[who]; !known && len(t.failures) >= maxEntries {
+	if _, known := t.failures[client]; !known && len(t.failures) >= maxEntries {
 		t.evictLocked(now)
 	}
-	t.failures[who] = append(all, now)
+	t.failures[client] = append(all, now)
 	return true
 }
 
 // RecordWrongKey counts a failure for who, but only once per distinct key within the window: a program that
 // retries an outdated key is not guessing.
-func (t *Table) RecordWrongKey(who, key string, now time.Time) {
-	one := who + " " + key
+func (t *Table) RecordWrongKey(client, key string, now time.Time) {
+	one := client + " " + key
 	t.mu.Lock()
 	repeated := len(t.recentLocked(one, now)) > 0
 	t.mu.Unlock()
 	if !repeated && t.BeginAttempt(one, now) {
-		t.BeginAttempt(who, now)
+		t.BeginAttempt(client, now)
 	}
 }
 
 // IsLockedOut reports whether who has reached the limit of failed attempts.
-func (t *Table) IsLockedOut(who string, now time.Time) bool {
+func (t *Table) IsLockedOut(client string, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.recentLocked(who, now)) >= MaxFailures
+	return len(t.recentLocked(client, now)) >= MaxFailures
 }
 
 // Forgive removes the attempt that started at began, because it was not a wrong guess.
-func (t *Table) Forgive(who string, began time.Time) {
+func (t *Table) Forgive(client string, start time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := t.failures[who]
-	if i := slices.IndexFunc(all, began.Equal); i >= 0 {
+	all := t.failures[client]
+	if i := slices.IndexFunc(all, start.Equal); i >= 0 {
 		all = slices.Delete(all, i, i+1)
 	}
 	if len(all) == 0 {
-		delete(t.failures, who)
+		delete(t.failures, client)
 		return
 	}
-	t.failures[who] = all
+	t.failures[client] = all
 }
 
 // recentLocked returns the times of the failures of who within the window.
-func (t *Table) recentLocked(who string, now time.Time) []time.Time {
-	all := t.failures[who]
+func (t *Table) recentLocked(client string, now time.Time) []time.Time {
+	all := t.failures[client]
 	for len(all) > 0 && now.Sub(all[0]) > window {
 		all = all[1:]
 	}
@@ -98,21 +98,21 @@ func (t *Table) recentLocked(who string, now time.Time) []time.Time {
 // evictLocked removes one key from a random sample: the one with the fewest recent failures or, among equals,
 // the oldest last failure.
 func (t *Table) evictLocked(now time.Time) {
-	least, guesses, newest, seen := "", 0, time.Time{}, 0
-	for who := range t.failures { // map order is random
-		all := t.recentLocked(who, now)
+	victim, failures, newest, seen := "", 0, time.Time{}, 0
+	for client := range t.failures { // map order is random
+		all := t.recentLocked(client, now)
 		end := time.Time{}
 		if len(all) > 0 {
 			end = all[len(all)-1]
 		}
-		if seen == 0 || len(all) < guesses || len(all) == guesses && end.Before(newest) {
-			least, guesses, newest = who, len(all), end
+		if seen == 0 || len(all) < failures || len(all) == failures && end.Before(newest) {
+			victim, failures, newest = client, len(all), end
 		}
 		if seen++; seen == evictionSample {
 			break
 		}
 	}
-	delete(t.failures, least)
+	delete(t.failures, victim)
 }
 
 // RecordResult records whether client gave the right password for the account name. See IsKnownClient.
@@ -137,11 +137,11 @@ func (t *Table) RecordResult(client, name string, right bool) {
 
 // addStrikeLocked counts a failure of a known client, and forgets the client after maxStrikes.
 func (t *Table) addStrikeLocked(at clientAccount) {
-	wrong, known := t.knownClients[at]
+	strikes, known := t.knownClients[at]
 	if !known {
 		return
 	}
-	if t.knownClients[at] = wrong + 1; wrong+1 >= maxStrikes {
+	if t.knownClients[at] = strikes + 1; strikes+1 >= maxStrikes {
 		delete(t.knownClients, at)
 	}
 }

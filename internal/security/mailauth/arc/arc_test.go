@@ -110,11 +110,11 @@ func (w world) status(t *testing.T, text string) (Status, error) {
 	h, body := parse(t, text)
 	c := Read(h)
 	form, _ := c.Body()
-	s, why, err := c.Verify(t.Context(), h, sum(form, body), w.lookup, time.Now())
+	s, reason, err := c.Verify(t.Context(), h, sum(form, body), w.lookup, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s, why
+	return s, reason
 }
 
 // seal puts the relay's set before the text.
@@ -150,17 +150,17 @@ func (w world) arcverify(t *testing.T, text string) string {
 func TestChainWithDkimpy(t *testing.T) {
 	one, two, three := newRelay(t, "one.example", false), newRelay(t, "two.example", false), newRelay(t, "three.example", false)
 	w := names(one, two, three)
-	if s, why := w.status(t, message); s != None {
-		t.Fatalf("status of the unsealed message = %s, %v; want none", s, why)
+	if s, reason := w.status(t, message); s != None {
+		t.Fatalf("status of the unsealed message = %s, %v; want none", s, reason)
 	}
 	text := w.seal(t, one, message)
-	check := func(who string) {
+	check := func(name string) {
 		t.Helper()
-		if s, why := w.status(t, text); s != Pass {
-			t.Errorf("after seal %s: Verify() = %s, %v; want pass", who, s, why)
+		if s, reason := w.status(t, text); s != Pass {
+			t.Errorf("after seal %s: Verify() = %s, %v; want pass", name, s, reason)
 		}
 		if out := w.arcverify(t, text); !strings.Contains(out, "cv=b'pass'") {
-			t.Errorf("after seal %s: dkimpy printed %s, want cv=pass", who, out)
+			t.Errorf("after seal %s: dkimpy printed %s, want cv=pass", name, out)
 		}
 	}
 	check("one")
@@ -194,8 +194,8 @@ func TestEd25519ChainWithMixedCanonicalization(t *testing.T) {
 	one.Canon = canon.Pair{Header: canon.Simple, Body: canon.Simple}
 	w := names(one, two)
 	text := w.seal(t, two, w.seal(t, one, message))
-	if s, why := w.status(t, text); s != Pass {
-		t.Errorf("Verify() = %s, %v; want pass", s, why)
+	if s, reason := w.status(t, text); s != Pass {
+		t.Errorf("Verify() = %s, %v; want pass", s, reason)
 	}
 }
 
@@ -232,9 +232,9 @@ func TestBrokenChains(t *testing.T) {
 		if text == good {
 			t.Fatalf("%s: the test case did not modify the message", name)
 		}
-		s, why := w.status(t, text)
-		if s != Fail || why == nil {
-			t.Errorf("%s: Verify() = %s, %v; want fail with a reason", name, s, why)
+		s, reason := w.status(t, text)
+		if s != Fail || reason == nil {
+			t.Errorf("%s: Verify() = %s, %v; want fail with a reason", name, s, reason)
 		}
 	}
 }
@@ -269,9 +269,9 @@ func TestKeyLookupFailureIsTemporary(t *testing.T) {
 	h, body := parse(t, text)
 	c := Read(h)
 	lost := errors.New("no answer")
-	_, why, err := c.Verify(t.Context(), h, sum(canon.Relaxed, body), func(context.Context, string) ([]string, error) { return nil, lost }, time.Now())
-	if !errors.Is(err, lost) || why != nil {
-		t.Errorf("Verify() reason = %v, error = %v; want only the lookup error", why, err)
+	_, reason, err := c.Verify(t.Context(), h, sum(canon.Relaxed, body), func(context.Context, string) ([]string, error) { return nil, lost }, time.Now())
+	if !errors.Is(err, lost) || reason != nil {
+		t.Errorf("Verify() reason = %v, error = %v; want only the lookup error", reason, err)
 	}
 }
 

@@ -156,7 +156,7 @@ func (c *Chain) Sealer() string {
 
 // CheckStructure returns the chain's status without verifying signatures. Pass means well formed, and why
 // explains a Fail.
-func (c *Chain) CheckStructure() (s Status, why error) {
+func (c *Chain) CheckStructure() (s Status, reason error) {
 	switch {
 	case c.broken != nil:
 		return Fail, c.broken
@@ -168,17 +168,17 @@ func (c *Chain) CheckStructure() (s Status, why error) {
 
 // Verify validates the chain (RFC 8617, section 5.2), given the header and the body hash in the
 // canonicalization that Body returns. why explains a Fail. err is a temporary failure to look up a key.
-func (c *Chain) Verify(ctx context.Context, h header.Header, bodyHash []byte, lookup Lookup, now time.Time) (s Status, why, err error) {
-	if s, why = c.CheckStructure(); s != Pass {
-		return s, why, nil
+func (c *Chain) Verify(ctx context.Context, h header.Header, bodyHash []byte, lookup Lookup, now time.Time) (s Status, reason, err error) {
+	if s, reason = c.CheckStructure(); s != Pass {
+		return s, reason, nil
 	}
-	why = c.verifySignatures(ctx, h, bodyHash, lookup, now)
+	reason = c.verifySignatures(ctx, h, bodyHash, lookup, now)
 	var t temporary
 	switch {
-	case errors.As(why, &t):
+	case errors.As(reason, &t):
 		return Fail, nil, t.error
-	case why != nil:
-		return Fail, why, nil
+	case reason != nil:
+		return Fail, reason, nil
 	}
 	return Pass, nil, nil
 }
@@ -216,11 +216,11 @@ func (c *Chain) sealedFields(n int, s *set) []header.Field {
 // body is not protected.
 func checkMessage(ctx context.Context, s *set, h header.Header, bodyHash []byte, lookup Lookup, now time.Time) error {
 	tags := s.messageTags
-	c, given := tags["c"]
+	c, present := tags["c"]
 	form, ok := canon.ParsePair(c)
 	fields, named := tags["h"]
 	names := strings.Split(fields, ":")
-	if !ok || given && c == "" || !named || slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, sealName) }) {
+	if !ok || present && c == "" || !named || slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, sealName) }) {
 		return errors.New("invalid canonicalization (c=) or list of signed headers (h=)") // section 4.1.2
 	}
 	if _, part := tags["l"]; part {
@@ -235,7 +235,7 @@ func checkMessage(ctx context.Context, s *set, h header.Header, bodyHash []byte,
 		return errors.New("the body has changed since it was signed")
 	}
 	err := verifySignature(ctx, tags, dkim.Hash(h, names, form.Header, dkim.StripSignatureValue(s.message)), lookup)
-	if !given && errors.Is(err, dkim.ErrBadSignature) {
+	if !present && errors.Is(err, dkim.ErrBadSignature) {
 		// A signer that omits c= may mean relaxed, as for the seal.
 		return verifySignature(ctx, tags, dkim.Hash(h, names, canon.Relaxed, dkim.StripSignatureValue(s.message)), lookup)
 	}

@@ -17,21 +17,21 @@ const maxFromDomains = 5
 // fromDomains returns the distinct domains in the From fields, in ASCII. wrong describes a malformed From
 // header. The domains are returned even then, so that a forger cannot evade DMARC by adding a second field or
 // address. hidden is set if some domains may have been missed.
-func fromDomains(h header.Header) (domains []string, wrong string, hidden bool) {
+func fromDomains(h header.Header) (domains []string, problem string, hidden bool) {
 	fields := h.All("From")
 	switch {
 	case len(fields) == 0:
 		return nil, "no From header", false
 	case len(fields) > 1:
-		wrong = "multiple From headers"
+		problem = "multiple From headers"
 	}
 	for _, f := range fields {
-		some := false
+		found := false
 		for domain := range header.Domains(f.Value()) {
-			some = true
+			found = true
 			switch {
 			case domain == "":
-				wrong, hidden = "invalid domain in the From header", true
+				problem, hidden = "invalid domain in the From header", true
 			case slices.Contains(domains, domain):
 			case len(domains) == maxFromDomains:
 				return domains, fmt.Sprintf("From has more than %d domains", maxFromDomains), true
@@ -39,8 +39,8 @@ func fromDomains(h header.Header) (domains []string, wrong string, hidden bool) 
 				domains = append(domains, domain)
 			}
 		}
-		if !some {
-			wrong = "the From header has no address"
+		if !found {
+			problem = "the From header has no address"
 		}
 	}
 	// A display name with "@" and a comma looks like an address: Ann @ Home, Inc. <ann@home.example>
@@ -48,30 +48,30 @@ func fromDomains(h header.Header) (domains []string, wrong string, hidden bool) 
 	if slices.ContainsFunc(domains, hasDot) {
 		domains = slices.DeleteFunc(domains, func(domain string) bool { return !hasDot(domain) })
 	}
-	return domains, wrong, hidden
+	return domains, problem, hidden
 }
 
 // checkDMARC evaluates DMARC for each From domain. It returns the worst result and, among equal results, the
 // strictest policy (RFC 9989, section 11.5).
 func (m *message) checkDMARC(ctx context.Context, r *Results) DMARC {
-	domains, wrong, hidden := fromDomains(m.header)
+	domains, problem, hidden := fromDomains(m.header)
 	otherwise := PermError
 	if hidden {
 		otherwise = Fail
 	}
 	if len(domains) == 0 {
-		return DMARC{Result: otherwise, Reason: wrong}
+		return DMARC{Result: otherwise, Reason: problem}
 	}
 	all, by := make([]dmarc.Finding, len(domains)), r.identities()
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, domain := range domains {
-		asked.Go(func() {
+		wg.Go(func() {
 			bounded, cancel := context.WithTimeout(ctx, m.timeout)
 			defer cancel()
 			all[i] = dmarc.Check(bounded, m.resolver, domain, by)
 		})
 	}
-	asked.Wait()
+	wg.Wait()
 	var worst dmarc.Finding
 	of := ""
 	for i, domain := range domains {
@@ -81,8 +81,8 @@ func (m *message) checkDMARC(ctx context.Context, r *Results) DMARC {
 		}
 	}
 	d := DMARC{Result: verdicts[worst.Result], Policy: string(worst.Policy), Domain: of, Reason: worst.Reason}
-	if wrong != "" && worst.Result != dmarc.Fail {
-		d.Result, d.Reason = otherwise, wrong
+	if problem != "" && worst.Result != dmarc.Fail {
+		d.Result, d.Reason = otherwise, problem
 	}
 	return d
 }
@@ -92,7 +92,7 @@ var verdicts = map[dmarc.Result]string{dmarc.Pass: Pass, dmarc.None: None, dmarc
 
 // strictness ranks a DMARC policy. Stricter policies rank higher.
 func strictness(p dmarc.Policy) int {
-	return slices.Index([]dmarc.Policy{dmarc.Nothing, dmarc.Quarantine, dmarc.Reject}, p)
+	return slices.Index([]dmarc.Policy{dmarc.PolicyNone, dmarc.Quarantine, dmarc.Reject}, p)
 }
 
 // identities returns the domains that SPF or DKIM authenticated, and those whose check failed temporarily.

@@ -235,17 +235,17 @@ func TestChain(t *testing.T) {
 
 // One domain's unresponsive name servers do not prevent another domain's DMARC check.
 func TestDNSTimeoutsAreIndependentPerDomain(t *testing.T) {
-	silent, err := net.ListenPacket("udp", "127.0.0.1:0")
+	unresponsive, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer silent.Close()
+	defer unresponsive.Close()
 	zone := filepath.Join(t.TempDir(), "zone")
 	if err := os.WriteFile(zone, []byte("$TTL 300\n@ SOA ns a 1 1 1 1 1\n_dmarc.corp TXT \"v=DMARC1; p=reject\"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	settings, err := dns.Prepare(dns.Options{
-		Servers: []netip.AddrPort{netip.MustParseAddrPort(silent.LocalAddr().String())}, Timeout: time.Minute,
+		Servers: []netip.AddrPort{netip.MustParseAddrPort(unresponsive.LocalAddr().String())}, Timeout: time.Minute,
 		Zones: []dns.Zone{{Name: "example", File: zone}},
 	})
 	if err != nil {

@@ -81,7 +81,7 @@ type signed struct {
 // startKeyLookups parses the DKIM signatures and looks up their keys in the background. Wait on the result
 // before reading m.signed's records.
 func (m *message) startKeyLookups(ctx context.Context) *sync.WaitGroup {
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	fields := m.header.All("DKIM-Signature")
 	m.signed = make([]signed, min(len(fields), maxSignatures))
 	for i := range m.signed {
@@ -89,14 +89,14 @@ func (m *message) startKeyLookups(ctx context.Context) *sync.WaitGroup {
 		if s.Received, s.err = dkim.Parse(fields[i]); s.err != nil {
 			continue
 		}
-		asked.Go(func() { s.records, s.lookupErr = m.lookupTXT(ctx, dkim.RecordName(s.Selector, s.Domain)) })
+		wg.Go(func() { s.records, s.lookupErr = m.lookupTXT(ctx, dkim.RecordName(s.Selector, s.Domain)) })
 	}
-	return &asked
+	return &wg
 }
 
 // lookupTXT returns the TXT records of name. A negative answer is not an error.
 func (m *message) lookupTXT(ctx context.Context, name string) ([]string, error) {
-	records, err := m.resolver.Texts(ctx, name)
+	records, err := m.resolver.LookupTXT(ctx, name)
 	if errors.Is(err, dns.ErrNotFound) || errors.Is(err, dns.ErrNoData) {
 		return nil, nil
 	}
@@ -173,13 +173,13 @@ func (m *message) verifyARC(ctx context.Context) ARC {
 	defer cancel()
 	form, _ := m.chain.Body()
 	found := ARC{Domain: m.chain.Sealer()}
-	status, why, err := m.chain.Verify(ctx, m.header, m.sums[form], lookup, m.now)
+	status, reason, err := m.chain.Verify(ctx, m.header, m.sums[form], lookup, m.now)
 	found.Result = string(status)
 	if err != nil {
-		found.Result, why = TempError, errors.New(dns.Reason(err))
+		found.Result, reason = TempError, errors.New(dns.Reason(err))
 	}
-	if why != nil {
-		found.Reason = why.Error()
+	if reason != nil {
+		found.Reason = reason.Error()
 	}
 	return found
 }

@@ -46,7 +46,7 @@ func TestResultsMatchPythonImplementations(t *testing.T) {
 	python := testenv.Python(t, "python3-spf, python3-dkim, python3-nacl and python3-authres", "authres", "dkim", "nacl", "spf")
 	corp, lists := newSigner(t, "corp.example"), newSigner(t, "lists.example")
 	signed := lists.sign(t, corp.sign(t, testMessage))
-	questions := []question{
+	queries := []question{
 		{IP: "192.0.2.1", Sender: "ann@corp.example", Content: testMessage},
 		{IP: "192.0.2.2", Sender: "ann@corp.example", Content: signed},
 		{IP: "2001:db8::1", Sender: "bounces@lists.example", Content: strings.Replace(signed, "Subject:", "X: y\r\nSubject:", 1)},
@@ -67,8 +67,8 @@ rest.example. TXT "v=spf1 ~all"
 `
 	c := New(Options{Resolver: authtest.Resolver(t, world), Hostname: "mx.example.org"})
 	var want []answer
-	for i := range questions {
-		q := &questions[i]
+	for i := range queries {
+		q := &queries[i]
 		found := c.SPF(t.Context(), netip.MustParseAddr(q.IP), "helo.example", address(t, q.Sender))
 		r, err := c.Message(t.Context(), strings.NewReader(q.Content), found)
 		if err != nil {
@@ -86,7 +86,7 @@ rest.example. TXT "v=spf1 ~all"
 		ours.Field = append(ours.Field, "dmarc="+r.DMARC.Result)
 		want = append(want, ours)
 	}
-	text, err := json.Marshal(questions)
+	text, err := json.Marshal(queries)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,8 +95,8 @@ rest.example. TXT "v=spf1 ~all"
 		t.Fatal(err, out)
 	}
 	lines := strings.Split(out, "\n")
-	if len(lines) != len(questions) {
-		t.Fatalf("want %d lines of output, got:\n%s", len(questions), out)
+	if len(lines) != len(queries) {
+		t.Fatalf("want %d lines of output, got:\n%s", len(queries), out)
 	}
 	for i, line := range lines {
 		var theirs answer
@@ -104,7 +104,7 @@ rest.example. TXT "v=spf1 ~all"
 			t.Fatal(err, line)
 		}
 		if d := cmp.Diff(want[i], theirs, cmpopts.EquateEmpty()); d != "" {
-			t.Errorf("%s from %s: ours -, theirs +\n%s", questions[i].Sender, questions[i].IP, d)
+			t.Errorf("%s from %s: ours -, theirs +\n%s", queries[i].Sender, queries[i].IP, d)
 		}
 	}
 }

@@ -94,8 +94,8 @@ func runChild(path string) error {
 	if err != nil {
 		return err
 	}
-	var what task
-	if err := json.Unmarshal(text, &what); err != nil {
+	var job task
+	if err := json.Unmarshal(text, &job); err != nil {
 		return err
 	}
 	resolv := path + ".resolv"
@@ -108,14 +108,14 @@ func runChild(path string) error {
 	if out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
-	w, err := parseRecords(what.Records)
+	w, err := parseRecords(job.Records)
 	if err != nil {
 		return err
 	}
 	if _, _, err := w.serve("127.0.0.1:53"); err != nil {
 		return err
 	}
-	cmd := exec.Command(what.Command[0], what.Command[1:]...)
+	cmd := exec.Command(job.Command[0], job.Command[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	var exit *exec.ExitError
 	if err := cmd.Run(); errors.As(err, &exit) {

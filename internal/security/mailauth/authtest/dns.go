@@ -28,13 +28,13 @@ func parseRecords(records string) (recordSet, error) {
 }
 
 // ServeDNS implements dns.Handler.
-func (w recordSet) ServeDNS(to dns.ResponseWriter, q *dns.Msg) {
+func (rs recordSet) ServeDNS(to dns.ResponseWriter, q *dns.Msg) {
 	r := new(dns.Msg)
 	r.SetReply(q)
 	r.RecursionAvailable = true
 	name := q.Question[0].Name
 	r.Rcode = dns.RcodeNameError
-	for _, record := range w {
+	for _, record := range rs {
 		h := record.Header()
 		if !dns.IsSubDomain(strings.ToLower(name), strings.ToLower(h.Name)) {
 			continue
@@ -54,12 +54,12 @@ func (w recordSet) ServeDNS(to dns.ResponseWriter, q *dns.Msg) {
 }
 
 // serve answers queries at address over UDP and TCP until the returned servers are shut down.
-func (w recordSet) serve(address string) (at netip.AddrPort, servers []*dns.Server, err error) {
-	packets, listener, err := testenv.BothPorts(address)
+func (rs recordSet) serve(address string) (at netip.AddrPort, servers []*dns.Server, err error) {
+	packets, listener, err := testenv.ListenUDPAndTCP(address)
 	if err != nil {
 		return at, nil, err
 	}
-	servers = []*dns.Server{{PacketConn: packets, Handler: w}, {Listener: listener, Handler: w}}
+	servers = []*dns.Server{{PacketConn: packets, Handler: rs}, {Listener: listener, Handler: rs}}
 	for _, s := range servers {
 		go func() { _ = s.ActivateAndServe() }()
 	}

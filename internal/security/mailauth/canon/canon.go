@@ -50,18 +50,18 @@ func (f Form) Field(field header.Field) string {
 	b.Grow(len(field))
 	b.WriteString(strings.ToLower(strings.TrimRight(name, " \t")))
 	b.WriteByte(':')
-	white := false
+	whitespace := false
 	start := b.Len()
 	for i := range len(value) {
 		switch c := value[i]; c {
 		case ' ', '\t':
-			white = true
+			whitespace = true
 		case '\r', '\n': // unfold; the whitespace that follows still counts
 		default:
-			if white && b.Len() > start {
+			if whitespace && b.Len() > start {
 				b.WriteByte(' ')
 			}
-			white = false
+			whitespace = false
 			b.WriteByte(c)
 		}
 	}
@@ -76,8 +76,8 @@ type Body struct {
 	out  []byte
 	// pendingCRLFs, white and cr track line endings, whitespace and a CR that have not been hashed yet,
 	// because they may turn out to end the body or the line.
-	pendingCRLFs int
-	white, cr    bool
+	pendingCRLFs   int
+	whitespace, cr bool
 	// nonEmpty is set once any octet has been hashed.
 	nonEmpty bool
 }
@@ -102,12 +102,12 @@ func (b *Body) Write(p []byte) (int, error) {
 			b.cr = true
 			p = p[1:]
 		case c == '\n' && b.cr:
-			b.cr, b.white = false, false
+			b.cr, b.whitespace = false, false
 			b.pendingCRLFs++
 			p = p[1:]
 		case (c == ' ' || c == '\t') && b.form == Relaxed:
 			b.flushBareCR()
-			b.white = true
+			b.whitespace = true
 			p = p[1:]
 		default:
 			b.flushBareCR()
@@ -152,8 +152,8 @@ func (b *Body) writeText(p []byte) {
 	for ; b.pendingCRLFs > 0; b.pendingCRLFs-- {
 		b.writeBuffered([]byte("\r\n"))
 	}
-	if b.white {
-		b.white = false
+	if b.whitespace {
+		b.whitespace = false
 		b.writeBuffered([]byte(" "))
 	}
 	b.writeBuffered(p)
@@ -180,7 +180,7 @@ func (b *Body) writeBuffered(p []byte) {
 // 3.4.4).
 func (b *Body) Sum() []byte {
 	b.flushBareCR()
-	b.pendingCRLFs, b.white = 0, false
+	b.pendingCRLFs, b.whitespace = 0, false
 	if b.nonEmpty || b.form == Simple {
 		b.writeBuffered([]byte("\r\n"))
 	}

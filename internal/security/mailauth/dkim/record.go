@@ -108,14 +108,14 @@ func (k *PublicKey) Verify(algorithm string, hash []byte, signature string) erro
 	if err != nil || algorithm != k.algorithm {
 		return ErrBadSignature
 	}
-	good := false
+	valid := false
 	switch key := k.key.(type) {
 	case *rsa.PublicKey:
-		good = rsa.VerifyPKCS1v15(key, crypto.SHA256, hash, data) == nil
+		valid = rsa.VerifyPKCS1v15(key, crypto.SHA256, hash, data) == nil
 	case ed25519.PublicKey:
-		good = ed25519.Verify(key, hash, data)
+		valid = ed25519.Verify(key, hash, data)
 	}
-	if !good {
+	if !valid {
 		return ErrBadSignature
 	}
 	return nil

@@ -154,11 +154,11 @@ func IsDomain(s string) bool {
 func (s *Signature) signedFieldNames(h header.Header) []string {
 	var names []string
 	seen := map[string]bool{}
-	places := indexByName(h)
+	indexes := indexByName(h)
 	add := func(name string, more int) {
 		if key := strings.ToLower(name); !seen[key] {
 			seen[key] = true
-			for range len(places[key]) + more {
+			for range len(indexes[key]) + more {
 				names = append(names, name)
 			}
 		}
@@ -210,10 +210,10 @@ func Hash(h header.Header, names []string, form canon.Form, signature header.Fie
 	left := indexByName(h)
 	for _, name := range names {
 		key := strings.ToLower(name)
-		if places := left[key]; key != "" && len(places) > 0 {
-			last := len(places) - 1
-			_, _ = sum.Write([]byte(form.Field(h[places[last]])))
-			left[key] = places[:last]
+		if indexes := left[key]; key != "" && len(indexes) > 0 {
+			last := len(indexes) - 1
+			_, _ = sum.Write([]byte(form.Field(h[indexes[last]])))
+			left[key] = indexes[:last]
 		}
 	}
 	last := form.Field(signature)
@@ -223,10 +223,10 @@ func Hash(h header.Header, names []string, form canon.Form, signature header.Fie
 
 // indexByName maps each lowercase field name to its positions in h.
 func indexByName(h header.Header) map[string][]int {
-	places := make(map[string][]int, len(h))
+	indexes := make(map[string][]int, len(h))
 	for i, f := range h {
 		name := strings.ToLower(f.Name())
-		places[name] = append(places[name], i)
+		indexes[name] = append(indexes[name], i)
 	}
-	return places
+	return indexes
 }

@@ -97,9 +97,9 @@ func (t *Tags) appendSignature(k *Key, hash func(unsigned header.Field) []byte) 
 		return "", err
 	}
 	text := base64.StdEncoding.EncodeToString(signature)
-	for room := lineLength - t.width; len(text) > room; room = lineLength - 1 {
-		t.write(text[:room])
-		text = text[room:]
+	for available := lineLength - t.width; len(text) > available; available = lineLength - 1 {
+		t.write(text[:available])
+		text = text[available:]
 		t.fold()
 	}
 	t.write(text)
@@ -133,7 +133,7 @@ func ParseTags(value string) (map[string]string, error) {
 		if !ok || !tagName.MatchString(name) {
 			return nil, errTags
 		}
-		if _, twice := tags[name]; twice {
+		if _, duplicate := tags[name]; duplicate {
 			return nil, fmt.Errorf("%w: the tag %s= appears twice", errTags, name)
 		}
 		tags[name] = strings.Join(strings.Fields(v), "")

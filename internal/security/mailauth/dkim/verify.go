@@ -91,7 +91,7 @@ func Parse(f header.Field) (*Received, error) {
 }
 
 // parseExpiry stores the expiration time (x=) and checks that it follows the timestamp (t=).
-func (s *Received) parseExpiry(made, expires string) error {
+func (r *Received) parseExpiry(created, expires string) error {
 	if expires == "" {
 		return nil
 	}
@@ -99,15 +99,15 @@ func (s *Received) parseExpiry(made, expires string) error {
 	if err != nil {
 		return errors.New("invalid expiration time (x=)")
 	}
-	s.expires = x
-	if t, err := strconv.ParseInt(made, 10, 64); made != "" && (err != nil || t >= x) {
+	r.expires = x
+	if t, err := strconv.ParseInt(created, 10, 64); created != "" && (err != nil || t >= x) {
 		return errors.New("the signature's timestamp (t=) is invalid or not before its expiration time (x=)")
 	}
 	return nil
 }
 
 // Body returns the canonicalization of the body hash that Verify needs.
-func (s *Received) Body() canon.Form { return s.canon.Body }
+func (r *Received) Body() canon.Form { return r.canon.Body }
 
 // maxKeyRecords limits the records tried per selector. There should be only one.
 const maxKeyRecords = 3
@@ -115,37 +115,37 @@ const maxKeyRecords = 3
 // Verify checks the signature against the header, the body hash and the selector's key records. ErrBodyChanged
 // and ErrBadSignature mean that the message was modified or the signature is forged. Other errors mean that
 // the signature or its key is unusable.
-func (s *Received) Verify(h header.Header, bodyHash []byte, records []string, now time.Time) error {
-	if s.expires != 0 && now.Unix() > s.expires {
+func (r *Received) Verify(h header.Header, bodyHash []byte, records []string, now time.Time) error {
+	if r.expires != 0 && now.Unix() > r.expires {
 		return ErrExpired
 	}
 	err := ErrNoKey
-	hash := Hash(h, s.names, s.canon.Header, StripSignatureValue(s.field))
+	hash := Hash(h, r.names, r.canon.Header, StripSignatureValue(r.field))
 	for _, record := range records[:min(len(records), maxKeyRecords)] {
-		if err = s.verifyWithRecord(hash, record); err == nil {
+		if err = r.verifyWithRecord(hash, record); err == nil {
 			break
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if s.bodyHash == base64.StdEncoding.EncodeToString(bodyHash) {
+	if r.bodyHash == base64.StdEncoding.EncodeToString(bodyHash) {
 		return nil
 	}
-	if s.hasBodyLength {
+	if r.hasBodyLength {
 		return ErrPartialBody
 	}
 	return ErrBodyChanged
 }
 
 // verifyWithRecord verifies the header hash with the key in one DNS record.
-func (s *Received) verifyWithRecord(hash []byte, record string) error {
+func (r *Received) verifyWithRecord(hash []byte, record string) error {
 	key, err := ParseRecord(record)
 	if err != nil {
 		return err
 	}
-	if key.strict && s.identity != s.Domain {
+	if key.strict && r.identity != r.Domain {
 		return errors.New("the identity (i=) is in a subdomain, but the key record forbids subdomains (t=s)")
 	}
-	return key.Verify(s.Algorithm, hash, s.Value)
+	return key.Verify(r.Algorithm, hash, r.Value)
 }

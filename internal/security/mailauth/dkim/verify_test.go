@@ -147,7 +147,7 @@ func TestWrongSignatures(t *testing.T) {
 	record := func(with string) func() error {
 		return func() error { return verifyAll(t, []byte(message), map[string]string{name: with}, time.Now())[0] }
 	}
-	for what, c := range map[string]struct {
+	for name, c := range map[string]struct {
 		try  func() error
 		want error // nil: any
 	}{
@@ -164,12 +164,12 @@ func TestWrongSignatures(t *testing.T) {
 		err := c.try()
 		if c.want == errors.ErrUnsupported { // marks a case that must verify
 			if err != nil {
-				t.Errorf("%s: verification failed: %v", what, err)
+				t.Errorf("%s: verification failed: %v", name, err)
 			}
 			continue
 		}
 		if err == nil || c.want != nil && !errors.Is(err, c.want) {
-			t.Errorf("%s: %v, want %v", what, err, c.want)
+			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}
 }

@@ -86,7 +86,7 @@ func (t *tree) lookupRecord(name string) (node, error) {
 	if n, ok := t.known[name]; ok {
 		return n, nil
 	}
-	texts, err := t.resolver.Texts(t.ctx, "_dmarc."+name)
+	texts, err := t.resolver.LookupTXT(t.ctx, "_dmarc."+name)
 	if err != nil && !errors.Is(err, dns.ErrNotFound) && !errors.Is(err, dns.ErrNoData) {
 		return node{}, err
 	}
@@ -179,7 +179,7 @@ func (t *tree) findPolicy(author string) (*record, Policy, error) {
 
 // exists reports whether name exists in DNS, with records of any type (section 3.2.13).
 func (t *tree) exists(name string) (bool, error) {
-	_, err := t.resolver.Addresses(t.ctx, name, false)
+	_, err := t.resolver.LookupAddrs(t.ctx, name, false)
 	switch {
 	case errors.Is(err, dns.ErrNotFound):
 		return false, nil

@@ -45,9 +45,9 @@ func TestCheck(t *testing.T) {
 		{"a.b.plain.example", []Identity{spf("c.plain.example")}, Pass, Reject},
 		{"nothing.example", []Identity{dkim("nothing.example")}, None, ""},
 		{"there.sub.example", nil, Fail, Quarantine},
-		{"gone.sub.example", nil, Fail, Nothing},
+		{"gone.sub.example", nil, Fail, PolicyNone},
 		{"sub.example", nil, Fail, Reject},
-		{"own.sub.example", []Identity{dkim("sub.example")}, Pass, Nothing},
+		{"own.sub.example", []Identity{dkim("sub.example")}, Pass, PolicyNone},
 		{"strict.example", []Identity{dkim("mail.strict.example"), spf("mail.strict.example")}, Fail, Quarantine},
 		{"strict.example", []Identity{dkim("strict.example")}, Pass, Quarantine},
 		{"test.example", nil, Fail, Quarantine},
@@ -60,7 +60,7 @@ func TestCheck(t *testing.T) {
 		{"unit.big.example", []Identity{dkim("big.example")}, Fail, Quarantine},
 		{"x.unit.big.example", []Identity{dkim("y.unit.big.example")}, Pass, Quarantine},
 		{"big.example", []Identity{dkim("unit.big.example")}, Fail, Reject},
-		{"two.example", nil, None, ""}, {"typo.example", nil, None, ""}, {"reports.example", nil, Fail, Nothing},
+		{"two.example", nil, None, ""}, {"typo.example", nil, None, ""}, {"reports.example", nil, Fail, PolicyNone},
 		{"old.example", nil, None, ""}, {"late.example", nil, None, ""},
 		{"a.b.c.d.e.f.g.h.i.j.deep.example", []Identity{dkim("deep.example")}, Pass, Reject},
 	} {
@@ -96,11 +96,11 @@ func TestTemporaryFailureYieldsUnknown(t *testing.T) {
 }
 
 func TestTreeWalkShortensLongNames(t *testing.T) {
-	asked := []string{}
+	queried := []string{}
 	for name := "a.b.c.d.e.f.g.h.i.j.mail.example.com"; name != ""; name = parentName(name) {
-		asked = append(asked, name)
+		queried = append(queried, name)
 	}
-	if len(asked) != 8 || asked[1] != "g.h.i.j.mail.example.com" || asked[7] != "com" {
-		t.Errorf("tree walk = %q, want 8 names that skip to 7 labels and end with com", asked)
+	if len(queried) != 8 || queried[1] != "g.h.i.j.mail.example.com" || queried[7] != "com" {
+		t.Errorf("tree walk = %q, want 8 names that skip to 7 labels and end with com", queried)
 	}
 }

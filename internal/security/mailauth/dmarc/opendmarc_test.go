@@ -42,13 +42,13 @@ func TestOpenDMARC(t *testing.T) {
 	if err := os.WriteFile(registries, []byte("example\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	type question struct {
+	type query struct {
 		Author string
 		By     []Identity
 	}
 	spf := func(d string) Identity { return Identity{Domain: d, SPF: true} }
 	dkim := func(d string) Identity { return Identity{Domain: d} }
-	questions := []question{
+	queries := []query{
 		{"plain.example", nil}, {"plain.example", []Identity{dkim("plain.example")}}, {"plain.example", []Identity{spf("bounces.plain.example")}},
 		{"plain.example", []Identity{dkim("other.example"), spf("third.example")}}, {"a.b.plain.example", []Identity{spf("c.plain.example")}},
 		{"there.sub.example", nil}, {"there.sub.example", []Identity{dkim("sub.example")}}, {"sub.example", nil}, {"own.sub.example", nil}, {"nothing.example", []Identity{dkim("nothing.example")}},
@@ -56,11 +56,11 @@ func TestOpenDMARC(t *testing.T) {
 	}
 	r := authtest.Resolver(t, records)
 	var want []string
-	for _, q := range questions {
+	for _, q := range queries {
 		f := Check(t.Context(), r.Clients(), q.Author, q.By)
 		want = append(want, map[Result]string{Pass: "pass", None: "absent", Fail: string(f.Policy)}[f.Result])
 	}
-	text, err := json.Marshal(questions)
+	text, err := json.Marshal(queries)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestOpenDMARC(t *testing.T) {
 	if len(got) != len(want) {
 		t.Fatalf("want %d lines of output, got:\n%s", len(want), out)
 	}
-	for i, q := range questions {
+	for i, q := range queries {
 		if got[i] != want[i] {
 			t.Errorf("%s by %v: %s, OpenDMARC says %s", q.Author, q.By, want[i], got[i])
 		}

@@ -7,13 +7,13 @@ type Policy string
 
 // Policies (RFC 9989, section 4.7), from least to most strict.
 const (
-	Nothing    Policy = "none"
+	PolicyNone Policy = "none"
 	Quarantine Policy = "quarantine"
 	Reject     Policy = "reject"
 )
 
 // valid reports whether p is a defined policy.
-func (p Policy) valid() bool { return p == Nothing || p == Quarantine || p == Reject }
+func (p Policy) valid() bool { return p == PolicyNone || p == Quarantine || p == Reject }
 
 // record is a parsed DMARC record.
 type record struct {
@@ -53,7 +53,7 @@ func parseRecord(text string) *record {
 	if !r.p.valid() || r.sp != "" && !r.sp.valid() || r.np != "" && !r.np.valid() {
 		// An invalid policy counts as p=none if the record requests reports (section 4.10.1).
 		r.broken = !strings.Contains(tags["rua"], ":")
-		r.p, r.sp, r.np = Nothing, "", ""
+		r.p, r.sp, r.np = PolicyNone, "", ""
 	}
 	return r
 }
@@ -61,7 +61,7 @@ func parseRecord(text string) *record {
 func trimWSP(s string) string { return strings.Trim(s, " \t") }
 
 // milder maps each policy to the next less strict one.
-var milder = map[Policy]Policy{Reject: Quarantine, Quarantine: Nothing, Nothing: Nothing}
+var milder = map[Policy]Policy{Reject: Quarantine, Quarantine: PolicyNone, PolicyNone: PolicyNone}
 
 // effectivePolicy returns the policy for the record's own domain or, if below is set, for a subdomain, which
 // may or may not exist.

@@ -42,10 +42,10 @@ const (
 	maxSize = 64 << 10
 )
 
-// New returns a Store that decodes files with parse and uses the clock now. fault is called when a loaded file
+// New returns a Store that decodes files with parse and uses the clock now. reportError is called when a loaded file
 // becomes unusable; its previous value then stays in use.
-func New[T any](parse func([]byte) (T, error), now func() time.Time, fault func(path string, err error)) *Store[T] {
-	return &Store[T]{parse: parse, now: now, onError: fault, files: map[string]*file[T]{}}
+func New[T any](parse func([]byte) (T, error), now func() time.Time, reportError func(path string, err error)) *Store[T] {
+	return &Store[T]{parse: parse, now: now, onError: reportError, files: map[string]*file[T]{}}
 }
 
 // Get returns the parsed contents of the file, at most checkEvery out of date. It fails if the file has been
@@ -64,15 +64,15 @@ func (s *Store[T]) Get(path string) (T, error) {
 
 // refresh loads the file if it is new or has changed, updates the cache and returns the current value.
 func (s *Store[T]) refresh(path string, now time.Time) (T, error) {
-	value, mark, err := s.readIfChanged(path, s.cachedStamp(path))
+	value, stamp, err := s.readIfChanged(path, s.cachedStamp(path))
 	s.mu.Lock()
 	f := s.files[path]
 	switch {
-	case err == nil && mark == (filestamp.Stamp{}) && f != nil: // unchanged
+	case err == nil && stamp == (filestamp.Stamp{}) && f != nil: // unchanged
 		f.checked = now
 		value = f.value
 	case err == nil:
-		s.files[path] = &file[T]{value, mark, now}
+		s.files[path] = &file[T]{value, stamp, now}
 	case f == nil:
 	case errors.Is(err, fs.ErrNotExist):
 		delete(s.files, path) // the file was removed
@@ -99,31 +99,31 @@ func (s *Store[T]) cachedStamp(path string) filestamp.Stamp {
 
 // readIfChanged checks the file's type and permissions and parses it. If its stamp equals have, it returns the
 // zero stamp without reading.
-func (s *Store[T]) readIfChanged(path string, have filestamp.Stamp) (value T, mark filestamp.Stamp, err error) {
+func (s *Store[T]) readIfChanged(path string, have filestamp.Stamp) (value T, stamp filestamp.Stamp, err error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return value, mark, fmt.Errorf("cannot read the key: %w", err)
+		return value, stamp, fmt.Errorf("cannot read the key: %w", err)
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	switch {
 	case err != nil:
-		return value, mark, fmt.Errorf("cannot read the key: %w", err)
+		return value, stamp, fmt.Errorf("cannot read the key: %w", err)
 	case !info.Mode().IsRegular():
-		return value, mark, fmt.Errorf("cannot read the key: %s is not a regular file", path)
+		return value, stamp, fmt.Errorf("cannot read the key: %s is not a regular file", path)
 	case textfile.IsExposed(info):
-		return value, mark, fmt.Errorf("cannot use the key %s (mode %o): %w", path, info.Mode().Perm(), ErrShared)
+		return value, stamp, fmt.Errorf("cannot use the key %s (mode %o): %w", path, info.Mode().Perm(), ErrShared)
 	}
-	mark = filestamp.Of(info)
-	if mark == have {
+	stamp = filestamp.Of(info)
+	if stamp == have {
 		return value, filestamp.Stamp{}, nil
 	}
 	text, err := io.ReadAll(io.LimitReader(f, maxSize))
 	if err != nil {
-		return value, mark, fmt.Errorf("cannot read the key: %w", err)
+		return value, stamp, fmt.Errorf("cannot read the key: %w", err)
 	}
 	if value, err = s.parse(textfile.Decode(text)); err != nil {
-		return value, mark, fmt.Errorf("cannot read the key %s: %w", path, err)
+		return value, stamp, fmt.Errorf("cannot read the key %s: %w", path, err)
 	}
-	return value, mark, nil
+	return value, stamp, nil
 }

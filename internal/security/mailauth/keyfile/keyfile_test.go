@@ -12,7 +12,7 @@ import (
 func TestStore(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	now := time.Unix(1000, 0)
-	var faults []string
+	var errs []string
 	bad := errors.New("bad text")
 	reads := 0
 	s := New(func(text []byte) (string, error) {
@@ -25,7 +25,7 @@ func TestStore(t *testing.T) {
 		if !errors.Is(err, bad) && !errors.Is(err, ErrShared) {
 			t.Error(err)
 		}
-		faults = append(faults, path)
+		errs = append(errs, path)
 	})
 	write := func(text string, mode os.FileMode) {
 		t.Helper()
@@ -33,7 +33,7 @@ func TestStore(t *testing.T) {
 			t.Fatal(err)
 		}
 		// Give each write a distinct modification time.
-		if err := os.Chtimes(path, now, now.Add(time.Duration(len(faults)+reads)*time.Hour)); err != nil {
+		if err := os.Chtimes(path, now, now.Add(time.Duration(len(errs)+reads)*time.Hour)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -61,8 +61,8 @@ func TestStore(t *testing.T) {
 	if reads != before+1 {
 		t.Errorf("the file was parsed %d times after one change, want 1", reads-before)
 	}
-	if len(faults) > 0 {
-		t.Errorf("errors were reported for %v, want none", faults)
+	if len(errs) > 0 {
+		t.Errorf("errors were reported for %v, want none", errs)
 	}
 	write("bad", 0o600)
 	now = now.Add(checkEvery)
@@ -70,8 +70,8 @@ func TestStore(t *testing.T) {
 	now = now.Add(checkEvery)
 	write("three", 0o644)
 	expect("two!", nil)
-	if len(faults) != 2 {
-		t.Errorf("%d errors were reported, want 2", len(faults))
+	if len(errs) != 2 {
+		t.Errorf("%d errors were reported, want 2", len(errs))
 	}
 	write("three", 0o600)
 	now = now.Add(checkEvery)

@@ -43,11 +43,11 @@ func (r *Rules) RewriteSender(f *policy.Facts, id mail.MessageID, forwarded bool
 		return f.Sender, nil
 	}
 	if forwarded && r.SRS != nil {
-		holds, err := r.SRSIf.Eval(f)
+		matched, err := r.SRSIf.Eval(f)
 		if err != nil {
 			return f.Sender, fmt.Errorf("srs.if: %w", err)
 		}
-		if holds {
+		if matched {
 			a, _ := r.SRS.Forward(f.Sender, now) // unchanged if it would be too long
 			return a, nil
 		}
@@ -55,11 +55,11 @@ func (r *Rules) RewriteSender(f *policy.Facts, id mail.MessageID, forwarded bool
 	if r.BATV == nil || forwarded {
 		return f.Sender, nil
 	}
-	holds, err := r.BATVIf.Eval(f)
+	matched, err := r.BATVIf.Eval(f)
 	if err != nil {
 		return f.Sender, fmt.Errorf("batv.if: %w", err)
 	}
-	if !holds {
+	if !matched {
 		return f.Sender, nil
 	}
 	a, _ := r.BATV.TagMessage(f.Sender, id, now)
@@ -108,13 +108,13 @@ func (r *Rules) DecodeRecipient(f *policy.Facts, now time.Time) (to mail.Address
 	if !f.Sender.IsNull() || r.Check == nil || strings.EqualFold(f.Rcpt.Local, "postmaster") {
 		return f.Rcpt, false, nil
 	}
-	holds, err := r.Check.Eval(f)
+	matched, err := r.Check.Eval(f)
 	switch {
 	case err != nil:
 		return f.Rcpt, false, fmt.Errorf("batv.check: %w", err)
-	case holds && batv.Tagged(f.Rcpt):
+	case matched && batv.Tagged(f.Rcpt):
 		return f.Rcpt, false, ErrForged
-	case holds:
+	case matched:
 		return f.Rcpt, false, ErrBackscatter
 	}
 	return f.Rcpt, false, nil

@@ -117,9 +117,9 @@ func parseDomain(s string) (macroString, error) {
 }
 
 // expand returns the string with its macros expanded. value supplies the value of each macro letter.
-func (t macroString) expand(value func(letter byte) string) string {
+func (m macroString) expand(value func(letter byte) string) string {
 	var b strings.Builder
-	for _, p := range t {
+	for _, p := range m {
 		if p.letter == 0 {
 			b.WriteString(p.literal)
 			continue

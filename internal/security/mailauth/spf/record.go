@@ -160,13 +160,13 @@ func parsePrefixLength(s string, limit int) (int, error) {
 
 // parseNet parses the address or network of an ip4 or ip6 mechanism.
 func parseNet(mechanism, s string) (netip.Prefix, error) {
-	address, length, cut := strings.Cut(s, "/")
+	address, length, found := strings.Cut(s, "/")
 	addr, err := netip.ParseAddr(address)
 	if err != nil || addr.Is4() != (mechanism == "ip4") || addr.Zone() != "" {
 		return netip.Prefix{}, fmt.Errorf("%q is not a valid %s address", address, mechanism)
 	}
 	n := addr.BitLen()
-	if cut {
+	if found {
 		if n, err = parsePrefixLength(length, n); err != nil {
 			return netip.Prefix{}, err
 		}

@@ -164,7 +164,7 @@ func wellFormed(name string) bool {
 
 // lookupRecord fetches and parses the domain's SPF record. It returns nil if there is none.
 func (e *evaluation) lookupRecord(name string) (*record, error) {
-	texts, err := e.resolver.Texts(e.ctx, name)
+	texts, err := e.resolver.LookupTXT(e.ctx, name)
 	if err != nil && !isNegative(err) {
 		return nil, err
 	}
@@ -239,10 +239,10 @@ func (e *evaluation) matches(d *directive, domain string) (bool, error) {
 	case "include":
 		return e.matchInclude(name)
 	case "a":
-		addrs, err := e.resolver.Addresses(e.ctx, name, e.q.IP.Is6())
+		addrs, err := e.resolver.LookupAddrs(e.ctx, name, e.q.IP.Is6())
 		return e.clientInNetworks(addrs, d), e.checkLookup(len(addrs), err)
 	case "exists":
-		addrs, err := e.resolver.Addresses(e.ctx, name, false)
+		addrs, err := e.resolver.LookupAddrs(e.ctx, name, false)
 		return len(addrs) > 0, e.checkLookup(len(addrs), err)
 	case "mx":
 		return e.matchMX(name, d)
@@ -279,7 +279,7 @@ func (e *evaluation) clientInNetworks(addrs []netip.Addr, d *directive) bool {
 
 // matchMX evaluates an mx mechanism (section 5.4).
 func (e *evaluation) matchMX(name string, d *directive) (bool, error) {
-	hosts, err := e.resolver.Exchangers(e.ctx, name)
+	hosts, err := e.resolver.LookupMX(e.ctx, name)
 	if err := e.checkLookup(len(hosts), err); err != nil {
 		return false, err
 	}
@@ -287,7 +287,7 @@ func (e *evaluation) matchMX(name string, d *directive) (bool, error) {
 		return false, permanentError(fmt.Sprintf("%s has more than %d MX hosts", name, maxHosts))
 	}
 	for _, host := range hosts {
-		addrs, err := e.resolver.Addresses(e.ctx, host, e.q.IP.Is6())
+		addrs, err := e.resolver.LookupAddrs(e.ctx, host, e.q.IP.Is6())
 		if err != nil && !isNegative(err) {
 			return false, err
 		}

@@ -79,12 +79,12 @@ func (e *evaluation) validatedNameIn(domain string) string {
 // loadValidatedNames looks up the client's PTR names and keeps those that resolve to its address. Names whose
 // lookup fails are skipped (section 5.5).
 func (e *evaluation) loadValidatedNames() {
-	names, err := e.resolver.Names(e.ctx, e.q.IP)
+	names, err := e.resolver.LookupPTR(e.ctx, e.q.IP)
 	if err != nil {
 		return
 	}
 	for _, name := range names[:min(len(names), maxHosts)] {
-		if addrs, _ := e.resolver.Addresses(e.ctx, name, e.q.IP.Is6()); slices.Contains(addrs, e.q.IP) {
+		if addrs, _ := e.resolver.LookupAddrs(e.ctx, name, e.q.IP.Is6()); slices.Contains(addrs, e.q.IP) {
 			e.names = append(e.names, name)
 		}
 	}
@@ -98,7 +98,7 @@ func (e *evaluation) explain(found finding) string {
 	if found.explanation == nil {
 		return ""
 	}
-	texts, err := e.resolver.Texts(e.ctx, e.targetName(found.explanation, found.domain))
+	texts, err := e.resolver.LookupTXT(e.ctx, e.targetName(found.explanation, found.domain))
 	if err != nil || len(texts) != 1 {
 		return ""
 	}

@@ -163,9 +163,9 @@ func (r *Rewriter) validHash(sum string, texts ...string) bool {
 		return false
 	}
 	return slices.ContainsFunc(r.Secrets, func(secret []byte) bool {
-		made := r.hash(secret, texts...)
-		return len(sum) <= len(made) &&
-			hmac.Equal([]byte(strings.ToLower(made[:len(sum)])), []byte(strings.ToLower(sum)))
+		computed := r.hash(secret, texts...)
+		return len(sum) <= len(computed) &&
+			hmac.Equal([]byte(strings.ToLower(computed[:len(sum)])), []byte(strings.ToLower(sum)))
 	})
 }
 

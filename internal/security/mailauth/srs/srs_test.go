@@ -41,20 +41,20 @@ func TestForwardAndReverseRoundTrip(t *testing.T) {
 			r := rewriter()
 			r.SHA1 = sha1
 			sender := address(t, a)
-			there, err := r.Forward(sender, now)
-			if err != nil || there.Domain != "srs.example" {
-				t.Fatalf("Forward(%s) = %v, %v; want an address in srs.example", a, there, err)
+			forwarded, err := r.Forward(sender, now)
+			if err != nil || forwarded.Domain != "srs.example" {
+				t.Fatalf("Forward(%s) = %v, %v; want an address in srs.example", a, forwarded, err)
 			}
-			back, err := r.Reverse(there, now.AddDate(0, 0, 21))
+			back, err := r.Reverse(forwarded, now.AddDate(0, 0, 21))
 			want := sender.String()
 			if strings.HasPrefix(a, "srs1+") { // straight to the first forwarder
 				want = "SRS0=abcd=EF=x.example=y@first.example"
 			}
 			if err != nil || back.String() != want {
-				t.Errorf("Reverse(%s) = %s, %v; want %s", there, back, err, want)
+				t.Errorf("Reverse(%s) = %s, %v; want %s", forwarded, back, err, want)
 			}
 			// Simulate a host that lowercases the address.
-			small := mail.Address{Local: strings.ToLower(there.Local), Domain: there.Domain}
+			small := mail.Address{Local: strings.ToLower(forwarded.Local), Domain: forwarded.Domain}
 			if back, err := r.Reverse(small, now); err != nil || !strings.EqualFold(back.String(), want) {
 				t.Errorf("Reverse(%s) = %s, %v; want %s", small, back, err, want)
 			}
@@ -65,29 +65,29 @@ func TestForwardAndReverseRoundTrip(t *testing.T) {
 func TestRotation(t *testing.T) {
 	old := rewriter()
 	old.Secrets = old.Secrets[1:]
-	there, _ := old.Forward(address(t, "joe@sender.example"), now)
-	if back, err := rewriter().Reverse(there, now); err != nil || back.String() != "joe@sender.example" {
+	forwarded, _ := old.Forward(address(t, "joe@sender.example"), now)
+	if back, err := rewriter().Reverse(forwarded, now); err != nil || back.String() != "joe@sender.example" {
 		t.Errorf("Reverse() with the old secret = %v, %v; want joe@sender.example", back, err)
 	}
 	old.Secrets = [][]byte{[]byte("another")}
-	if _, err := old.Reverse(there, now); !errors.Is(err, ErrForged) {
+	if _, err := old.Reverse(forwarded, now); !errors.Is(err, ErrForged) {
 		t.Errorf("Reverse() with another secret: error = %v, want ErrForged", err)
 	}
 }
 
 func TestReverseRejectsInvalidAddresses(t *testing.T) {
 	r := rewriter()
-	there, _ := r.Forward(address(t, "joe@sender.example"), now)
+	forwarded, _ := r.Forward(address(t, "joe@sender.example"), now)
 	for _, c := range []struct {
 		address string
-		when    time.Time
+		at      time.Time
 		want    error
 	}{
-		{there.String(), now.AddDate(0, 0, 22), ErrExpired},
-		{there.String(), now.AddDate(0, 0, -1), ErrExpired},
-		{strings.Replace(there.String(), "joe", "jim", 1), now, ErrForged},
-		{strings.Replace(there.String(), "sender.", "other.", 1), now, ErrForged},
-		{strings.Replace(there.String(), "srs.example", "other.example", 1), now, ErrNone},
+		{forwarded.String(), now.AddDate(0, 0, 22), ErrExpired},
+		{forwarded.String(), now.AddDate(0, 0, -1), ErrExpired},
+		{strings.Replace(forwarded.String(), "joe", "jim", 1), now, ErrForged},
+		{strings.Replace(forwarded.String(), "sender.", "other.", 1), now, ErrForged},
+		{strings.Replace(forwarded.String(), "srs.example", "other.example", 1), now, ErrNone},
 		{"SRS0=@srs.example", now, ErrNone},
 		{"SRS0=x@srs.example", now, ErrForged},
 		{"SRS0=x=y@srs.example", now, ErrForged},
@@ -95,12 +95,12 @@ func TestReverseRejectsInvalidAddresses(t *testing.T) {
 		{"SRS1=x=y@srs.example", now, ErrForged},
 		{"joe@srs.example", now, ErrNone},
 	} {
-		if a, err := r.Reverse(address(t, c.address), c.when); !errors.Is(err, c.want) {
-			t.Errorf("%s at %s: %v, %v; want %v", c.address, c.when, a, err, c.want)
+		if a, err := r.Reverse(address(t, c.address), c.at); !errors.Is(err, c.want) {
+			t.Errorf("%s at %s: %v, %v; want %v", c.address, c.at, a, err, c.want)
 		}
 	}
 	// A truncated hash would be easy to guess.
-	if _, err := r.Reverse(mail.Address{Local: strings.Replace(there.Local, "=", "=", 1)[:5] + there.Local[7:], Domain: there.Domain}, now); !errors.Is(err, ErrForged) {
+	if _, err := r.Reverse(mail.Address{Local: strings.Replace(forwarded.Local, "=", "=", 1)[:5] + forwarded.Local[7:], Domain: forwarded.Domain}, now); !errors.Is(err, ErrForged) {
 		t.Errorf("Reverse() with a two-character hash: error = %v, want ErrForged", err)
 	}
 }
@@ -160,11 +160,11 @@ func tcpTableClient(t *testing.T, port string) func(string) string {
 		if _, err := fmt.Fprintf(conn, "get %s\n", key); err != nil {
 			t.Fatal(err)
 		}
-		answer, err := in.ReadString('\n')
+		response, err := in.ReadString('\n')
 		if err != nil {
 			t.Fatal(err)
 		}
-		return strings.TrimSpace(answer)
+		return strings.TrimSpace(response)
 	}
 }
 
@@ -191,9 +191,9 @@ func TestPostsrsd(t *testing.T) {
 		}
 	}
 	for _, forged := range []string{"SRS0=aaaa=AA=x.example=y@srs.example", "SRS1=aaaa=x.example==y@srs.example"} {
-		answer := reverse(forged)
-		if _, err := r.Reverse(address(t, forged), time.Now()); err == nil || strings.HasPrefix(answer, "200") {
-			t.Errorf("forged %s: Reverse() error = %v, postsrsd returns %s; want both to reject it", forged, err, answer)
+		response := reverse(forged)
+		if _, err := r.Reverse(address(t, forged), time.Now()); err == nil || strings.HasPrefix(response, "200") {
+			t.Errorf("forged %s: Reverse() error = %v, postsrsd returns %s; want both to reject it", forged, err, response)
 		}
 	}
 }

@@ -104,8 +104,8 @@ func TestVerify(t *testing.T) {
 	otherRoot := issue(t, nil, "other", nil)
 	late := func(c *x509.Certificate) { c.NotBefore, c.NotAfter = day.AddDate(-1, 0, 0), day.AddDate(0, 0, -1) }
 	expired := issue(t, middle, "mx.example", late)
-	foreign := issue(t, middle, "else.example", nil)
-	wild := issue(t, middle, "*.example", nil)
+	unrelated := issue(t, middle, "else.example", nil)
+	wildcard := issue(t, middle, "*.example", nil)
 	deep := issue(t, middle, "*.mx.example", nil)
 	domain := issue(t, middle, "corp.example", nil)
 	common := issue(t, middle, "mx.example", func(c *x509.Certificate) { c.DNSNames, c.Subject.CommonName = nil, "mx.example" })
@@ -142,8 +142,8 @@ func TestVerify(t *testing.T) {
 		{"TA beside the chain", ta(otherRoot), []*issued{leaf, otherRoot}, ResultTrust},
 		{"TA: what lies between is missing", ta(root), []*issued{leaf, root}, ResultTrust},
 		{"TA: expired", ta(middle), []*issued{expired, middle}, ResultExpired},
-		{"TA: another name", ta(middle), []*issued{foreign, middle}, ResultName},
-		{"TA: wildcard", ta(middle), []*issued{wild, middle}, "depth 1"},
+		{"TA: another name", ta(middle), []*issued{unrelated, middle}, ResultName},
+		{"TA: wildcard", ta(middle), []*issued{wildcard, middle}, "depth 1"},
 		{"TA: wildcard for what is below", ta(middle), []*issued{deep, middle}, ResultName},
 		{"TA: the next hop's name", ta(middle), []*issued{domain, middle}, "depth 1"},
 		{"TA: common name", ta(middle), []*issued{common, middle}, "depth 1"},
@@ -239,12 +239,12 @@ func TestConfig(t *testing.T) {
 			_, _ = c.Write([]byte("x"))
 			done <- c.ConnectionState().ServerName
 		}()
-		here, err := net.Dial("tcp", listener.Addr().String())
+		client, err := net.Dial("tcp", listener.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer here.Close()
-		c := tls.Client(here, p.Config(base, clock))
+		defer client.Close()
+		c := tls.Client(client, p.Config(base, clock))
 		if err = c.Handshake(); err == nil {
 			_, _ = c.Read(make([]byte, 1))
 		}

@@ -49,8 +49,8 @@ func New(base string, port uint16, records []dns.TLSA, names ...string) Policy {
 	var texts []string
 	for _, record := range records {
 		text := formatRecord(record)
-		if why := unusableReason(record); why != "" {
-			text += " (unusable: " + why + ")"
+		if reason := unusableReason(record); reason != "" {
+			text += " (unusable: " + reason + ")"
 		} else {
 			p.Records = append(p.Records, record)
 		}

@@ -264,7 +264,7 @@ func (s *scene) postfix(t *testing.T, servers *dnstest.Servers, domain string) s
 	t.Helper()
 	cmd := servers.Command(t.Context(), t, "posttls-finger", "-c", "-l", "dane", "-L", "verbose", fmt.Sprintf("%s:%d", domain, s.port))
 	out, _ := cmd.CombinedOutput() // its status says nothing of DANE
-	for _, sign := range []struct{ text, means string }{
+	for _, sign := range []struct{ text, meaning string }{
 		{"MX RRset insecure", "none"}, // Postfix verifies then, too, and calls it trusted at most
 		{"Matched DANE", "verified"},
 		{": server certificate verification failed", "refused"},
@@ -276,7 +276,7 @@ func (s *scene) postfix(t *testing.T, servers *dnstest.Servers, domain string) s
 		{": setting up TLS connection", "none"},
 	} {
 		if strings.Contains(string(out), sign.text) {
-			return sign.means
+			return sign.meaning
 		}
 	}
 	t.Errorf("unrecognized output from posttls-finger:\n%s", out)

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Remembered is a cached policy, valid until Until.
-type Remembered struct {
+// CachedPolicy is a cached policy, valid until Until.
+type CachedPolicy struct {
 	Policy Policy
 	// ID is the policy ID from the TXT record.
 	ID string
@@ -19,9 +19,9 @@ type Remembered struct {
 // process has its own cache and missing policies are fetched again.
 type Cache interface {
 	// Load returns the domain's cached policy, even if it has expired.
-	Load(ctx context.Context, domain string) (Remembered, bool)
+	Load(ctx context.Context, domain string) (CachedPolicy, bool)
 	// Store caches a policy until it expires.
-	Store(ctx context.Context, domain string, r Remembered)
+	Store(ctx context.Context, domain string, r CachedPolicy)
 }
 
 // maxCachedPolicies limits the size of a Memory.
@@ -30,11 +30,11 @@ const maxCachedPolicies = 16384
 // Memory is an in-process Cache. The zero value is empty and ready to use.
 type Memory struct {
 	mu       sync.Mutex
-	policies map[string]Remembered
+	policies map[string]CachedPolicy
 }
 
 // Load implements Cache.
-func (m *Memory) Load(_ context.Context, domain string) (Remembered, bool) {
+func (m *Memory) Load(_ context.Context, domain string) (CachedPolicy, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r, ok := m.policies[domain]
@@ -42,11 +42,11 @@ func (m *Memory) Load(_ context.Context, domain string) (Remembered, bool) {
 }
 
 // Store implements Cache. If the cache is full, it evicts an entry first.
-func (m *Memory) Store(_ context.Context, domain string, r Remembered) {
+func (m *Memory) Store(_ context.Context, domain string, r CachedPolicy) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.policies == nil {
-		m.policies = map[string]Remembered{}
+		m.policies = map[string]CachedPolicy{}
 	}
 	if _, ok := m.policies[domain]; !ok && len(m.policies) >= maxCachedPolicies {
 		m.evictLocked()

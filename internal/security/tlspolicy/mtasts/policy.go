@@ -135,7 +135,7 @@ func (p Policy) Allows(host string) bool {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	_, parent, dotted := strings.Cut(host, ".")
 	for _, mx := range p.MX {
-		if rest, wild := strings.CutPrefix(mx, "*."); wild {
+		if rest, wildcard := strings.CutPrefix(mx, "*."); wildcard {
 			if dotted && rest == parent {
 				return true
 			}

@@ -32,8 +32,8 @@ type published struct {
 	answer http.HandlerFunc
 	file   string
 	want   string
-	// theirs is the result of postfix-mta-sts-resolver if it differs from ours, and why justifies ours.
-	theirs, why string
+	// theirs is the result of postfix-mta-sts-resolver if it differs from ours, and reason justifies ours.
+	theirs, reason string
 }
 
 const (
@@ -64,21 +64,21 @@ var domains = []published{
 	{name: "tight", file: strings.ReplaceAll(good, ": ", ":"), want: enforced},
 	{name: "space-before", file: but("mode:", "mode :"), want: unusable},
 	{name: "future", file: good + "new.key: of tomorrow\r\n", want: enforced},
-	{name: "umlaut", file: good + "new: für morgen\r\n", want: enforced, theirs: unusable, why: "RFC 8461, section 3.2: values are UTF-8"},
+	{name: "umlaut", file: good + "new: für morgen\r\n", want: enforced, theirs: unusable, reason: "RFC 8461, section 3.2: values are UTF-8"},
 	{name: "two-modes", file: good + "mode: none\r\n", want: enforced, theirs: "none" + strings.TrimPrefix(enforced, "enforce"),
-		why: "RFC 8461, section 3.2: of a key that is not to be repeated the first counts"},
+		reason: "RFC 8461, section 3.2: of a key that is not to be repeated the first counts"},
 	{name: "other-mode", file: but("enforce", "Enforce"), want: unusable},
 	{name: "no-mode", file: but("mode: enforce\r\n", ""), want: unusable},
 	{name: "no-mx", file: "version: STSv1\nmode: enforce\nmax_age: 86400\n", want: unusable},
 	{name: "star", file: but("*.example.net", "*"), want: unusable, theirs: "enforce mail.example.com,* 604800",
-		why: "RFC 8461, section 3.2: a name stands behind the star"},
-	{name: "blank-line", file: but("mode", "\r\nmode"), want: unusable, theirs: enforced, why: "RFC 8461, section 3.2: each line is a pair"},
+		reason: "RFC 8461, section 3.2: a name stands behind the star"},
+	{name: "blank-line", file: but("mode", "\r\nmode"), want: unusable, theirs: enforced, reason: "RFC 8461, section 3.2: each line is a pair"},
 	{name: "ageless", file: but("max_age: 604800\r\n", ""), want: unusable},
 	{name: "age-of-words", file: but("604800", "a week"), want: unusable},
 	{name: "negative", file: but("604800", "-1"), want: unusable},
-	{name: "underscore", file: but("604800", "604_800"), want: unusable, theirs: enforced, why: "RFC 8461, section 3.2: max_age is digits"},
+	{name: "underscore", file: but("604800", "604_800"), want: unusable, theirs: enforced, reason: "RFC 8461, section 3.2: max_age is digits"},
 	{name: "eternal", file: but("604800", "99999999"), want: "enforce mail.example.com,*.example.net 31557600", theirs: unusable,
-		why: "RFC 8461, section 3.2, has a year as the most: the domain is not left without protection for asking for more"},
+		reason: "RFC 8461, section 3.2, has a year as the most: the domain is not left without protection for asking for more"},
 	{name: "too-large", file: good + strings.Repeat("x: "+strings.Repeat("y", 900)+"\n", 80), want: unusable},
 
 	{name: "missing", answer: http.NotFound, want: unusable},
@@ -96,11 +96,11 @@ var domains = []published{
 	{name: "two", records: announced + "\n@ TXT \"v=STSv1; id=2\"", file: good, want: absent},
 	{name: "beside", records: announced + "\n@ TXT \"v=spf1 -all\"", file: good, want: enforced},
 	{name: "beside-next", records: announced + "\n@ TXT \"v=STSv10; id=2\"", file: good, want: enforced, theirs: absent,
-		why: "RFC 8461, section 3.1: what does not begin with v=STSv1; is left out before records are counted"},
+		reason: "RFC 8461, section 3.1: what does not begin with v=STSv1; is left out before records are counted"},
 	{name: "next", records: `@ TXT "v=STSv2; id=1"`, file: good, want: absent},
 	{name: "nameless", records: `@ TXT "v=STSv1;"`, file: good, want: absent},
 	{name: "odd-id", records: `@ TXT "v=STSv1; id=2026-12-20"`, file: good, want: absent, theirs: enforced,
-		why: "RFC 8461, section 3.1: an id is letters and digits, and a record that is not well-formed counts as none"},
+		reason: "RFC 8461, section 3.1: an id is letters and digits, and a record that is not well-formed counts as none"},
 	{name: "strings", records: `@ TXT "v=STS" "v1; i" "d=1;"`, file: good, want: enforced},
 	{name: "alias", records: "@ CNAME _mta-sts.plain", file: good, want: enforced},
 }
@@ -127,10 +127,10 @@ func publish(t *testing.T) (zone string, trusted []byte) {
 		}
 	}
 	in := time.Now().Add(time.Hour)
-	fits, _ := certificate(t, in, names...)
+	matches, _ := certificate(t, in, names...)
 	late, _ := certificate(t, time.Now().Add(-time.Hour), "mta-sts.expired.sts.example")
 	unknown, _ := certificate(t, in, "mta-sts.unvouched.sts.example")
-	for _, c := range []tls.Certificate{fits, late} {
+	for _, c := range []tls.Certificate{matches, late} {
 		trusted = append(trusted, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Certificate[0]})...)
 	}
 	web := dnstest.Web(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -139,7 +139,7 @@ func publish(t *testing.T) (zone string, trusted []byte) {
 			return
 		}
 		hosts[r.Host](w, r)
-	}), fits, late, unknown)
+	}), matches, late, unknown)
 	for _, d := range domains {
 		if d.records == "" {
 			d.records = announced
@@ -185,8 +185,8 @@ func TestResultsMatchPostfixResolver(t *testing.T) {
 	var complaints bytes.Buffer
 	cmd.Stderr = &complaints
 	out, err := cmd.Output()
-	theirs := strings.Split(string(out), "\n")
-	if err != nil || len(theirs) != len(domains)+1 {
+	shared := strings.Split(string(out), "\n")
+	if err != nil || len(shared) != len(domains)+1 {
 		t.Fatalf("postfix-mta-sts-resolver failed: %v: %s\n%s", err, out, complaints.String())
 	}
 	source := ours(t, servers.Resolver, trusted)
@@ -194,11 +194,11 @@ func TestResultsMatchPostfixResolver(t *testing.T) {
 		if got := verdict(source.Policy(t.Context(), d.name+".sts.example")); got != d.want {
 			t.Errorf("%s: got %s, want %s", d.name, got, d.want)
 		}
-		if d.why == "" {
+		if d.reason == "" {
 			d.theirs = d.want
 		}
-		if theirs[i] != d.theirs {
-			t.Errorf("%s: postfix-mta-sts-resolver returned %s, want %s", d.name, theirs[i], d.theirs)
+		if shared[i] != d.theirs {
+			t.Errorf("%s: postfix-mta-sts-resolver returned %s, want %s", d.name, shared[i], d.theirs)
 		}
 	}
 }
@@ -226,8 +226,8 @@ func ours(t *testing.T, server netip.AddrPort, trusted []byte) *Source {
 	})
 }
 
-// verdict formats an Answer like the other resolver's output.
-func verdict(a Answer) string {
+// verdict formats an Result like the other resolver's output.
+func verdict(a Result) string {
 	switch {
 	case a.Policy != nil:
 		return fmt.Sprintf("%s %s %.0f", a.Policy.Mode, strings.Join(a.Policy.MX, ","), a.Policy.MaxAge.Seconds())

@@ -67,7 +67,7 @@ type failure struct {
 // flight is a fetch in progress. done is closed when it ends.
 type flight struct {
 	done  chan struct{}
-	found Remembered
+	found CachedPolicy
 	err   error
 	// abandoned is set if the fetching caller's context ended first.
 	abandoned bool
@@ -84,8 +84,8 @@ func New(o Options) *Source {
 	return &Source{o: o, fetcher: newFetcher(o.Dial, o.Roots), failures: map[string]failure{}, flights: map[string]*flight{}}
 }
 
-// Answer is the result of a policy lookup.
-type Answer struct {
+// Result is the result of a policy lookup.
+type Result struct {
 	// Policy is nil if the domain has no policy, in which case MTA-STS does not apply.
 	Policy *Policy
 	// Fetched is when the policy was downloaded.
@@ -96,25 +96,25 @@ type Answer struct {
 
 // Policy returns the domain's current policy, fetching it if the announced ID is not cached. It may take up to
 // a minute.
-func (s *Source) Policy(ctx context.Context, domain string) Answer {
+func (s *Source) Policy(ctx context.Context, domain string) Result {
 	domain, err := idna.Lookup.ToASCII(strings.TrimSuffix(domain, "."))
 	if err != nil || domain == "" || net.ParseIP(domain) != nil {
-		return Answer{}
+		return Result{}
 	}
 	id, err := s.lookupPolicyID(ctx, domain)
 	have, ok := s.cachedPolicy(ctx, domain, id)
 	if id != "" && !(ok && have.ID == id) {
-		var fresh Remembered
+		var fresh CachedPolicy
 		if fresh, err = s.fetchOnce(ctx, domain, id, have); err == nil {
-			return Answer{Policy: &fresh.Policy, Fetched: fresh.Fetched}
+			return Result{Policy: &fresh.Policy, Fetched: fresh.Fetched}
 		}
 	} else if !errors.Is(err, ErrBadRecord) {
 		err = nil // a missing record is not an error
 	}
 	if !ok {
-		return Answer{Err: err}
+		return Result{Err: err}
 	}
-	return Answer{Policy: &have.Policy, Fetched: have.Fetched, Err: err}
+	return Result{Policy: &have.Policy, Fetched: have.Fetched, Err: err}
 }
 
 // lookupPolicyID returns the policy ID in the domain's TXT record, or "" and an error.
@@ -128,31 +128,31 @@ func (s *Source) lookupPolicyID(ctx context.Context, domain string) (string, err
 
 // cachedPolicy returns the domain's unexpired cached policy. Unless the local entry already matches id, a
 // newer one from the shared cache is preferred.
-func (s *Source) cachedPolicy(ctx context.Context, domain, id string) (Remembered, bool) {
+func (s *Source) cachedPolicy(ctx context.Context, domain, id string) (CachedPolicy, bool) {
 	now := s.o.Now()
 	have, ok := s.memory.Load(ctx, domain)
 	ok = ok && now.Before(have.Until)
 	if s.o.Shared == nil || ok && (id == "" || have.ID == id) {
 		return have, ok
 	}
-	theirs, known := s.o.Shared.Load(ctx, domain)
-	if !known || !now.Before(theirs.Until) || ok && !theirs.Fetched.After(have.Fetched) {
+	shared, known := s.o.Shared.Load(ctx, domain)
+	if !known || !now.Before(shared.Until) || ok && !shared.Fetched.After(have.Fetched) {
 		return have, ok
 	}
-	s.memory.Store(ctx, domain, theirs)
-	return theirs, true
+	s.memory.Store(ctx, domain, shared)
+	return shared, true
 }
 
 // fetchOnce fetches the policy with the given ID, merging concurrent fetches for a domain and backing off
 // after a failure. If the fetching caller gives up, a waiting caller takes over. seen is the cached entry that
 // the caller found.
-func (s *Source) fetchOnce(ctx context.Context, domain, id string, seen Remembered) (Remembered, error) {
+func (s *Source) fetchOnce(ctx context.Context, domain, id string, seen CachedPolicy) (CachedPolicy, error) {
 	defer tracing.Waited(ctx, "mta_sts.fetch", time.Now())
 	for {
 		s.mu.Lock()
 		if last, ok := s.failures[domain]; ok && last.id == id && s.o.Now().Sub(last.at) < fetchBackoff {
 			s.mu.Unlock()
-			return Remembered{}, last.err
+			return CachedPolicy{}, last.err
 		}
 		if now, ok := s.memory.Load(ctx, domain); ok && now.ID == id && (seen.ID != id || now.Fetched.After(seen.Fetched)) && s.o.Now().Before(now.Until) {
 			s.mu.Unlock()
@@ -173,7 +173,7 @@ func (s *Source) fetchOnce(ctx context.Context, domain, id string, seen Remember
 				return f.found, f.err
 			}
 		case <-ctx.Done():
-			return Remembered{}, context.Cause(ctx)
+			return CachedPolicy{}, context.Cause(ctx)
 		}
 	}
 }
@@ -200,7 +200,7 @@ func (s *Source) runFetch(ctx context.Context, f *flight, domain, id string) {
 		return
 	}
 	now := s.o.Now()
-	f.found = Remembered{Policy: policy, ID: id, Fetched: now, Until: now.Add(policy.MaxAge)}
+	f.found = CachedPolicy{Policy: policy, ID: id, Fetched: now, Until: now.Add(policy.MaxAge)}
 	s.memory.Store(ctx, domain, f.found)
 	if s.o.Shared != nil {
 		s.o.Shared.Store(ctx, domain, f.found)
@@ -233,8 +233,8 @@ func (s *Source) Run(ctx context.Context) error {
 func (s *Source) refresh(ctx context.Context, domain string) {
 	have, _ := s.memory.Load(ctx, domain)
 	if s.o.Shared != nil {
-		if theirs, ok := s.o.Shared.Load(ctx, domain); ok && s.o.Now().Sub(theirs.Fetched) < refreshAfter {
-			s.memory.Store(ctx, domain, theirs)
+		if shared, ok := s.o.Shared.Load(ctx, domain); ok && s.o.Now().Sub(shared.Fetched) < refreshAfter {
+			s.memory.Store(ctx, domain, shared)
 			return
 		}
 	}

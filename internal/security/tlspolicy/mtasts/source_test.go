@@ -43,9 +43,9 @@ func newWorld(t *testing.T, names ...string) *world {
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		w.fetched.Add(1)
 		w.mu.Lock()
-		answer := w.answer
+		response := w.answer
 		w.mu.Unlock()
-		answer(rw, r)
+		response(rw, r)
 	}))
 	server.TLS = &tls.Config{Certificates: []tls.Certificate{cert}}
 	server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
@@ -101,10 +101,10 @@ func (w *world) source(shared Cache) *Source {
 }
 
 // publish sets the announced policy ID and the policy host's handler.
-func (w *world) publish(id string, answer http.HandlerFunc) {
+func (w *world) publish(id string, response http.HandlerFunc) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.texts, w.answer = nil, answer
+	w.texts, w.answer = nil, response
 	if id != "" {
 		w.texts = []string{"v=STSv1; id=" + id}
 	}
@@ -179,8 +179,8 @@ func TestCachedPolicySurvivesFailuresUntilExpiry(t *testing.T) {
 // Fetching follows RFC 8461, section 3.3.
 func TestFetchRules(t *testing.T) {
 	for name, c := range map[string]struct {
-		answer http.HandlerFunc
-		want   error
+		response http.HandlerFunc
+		want     error
 	}{
 		"redirect": {func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, "https://mta-sts.example.com/other", http.StatusMovedPermanently)
@@ -219,7 +219,7 @@ func TestFetchRules(t *testing.T) {
 		}, ErrBadPolicy},
 	} {
 		w := newWorld(t, "mta-sts.example.com")
-		w.publish("1", c.answer)
+		w.publish("1", c.response)
 		w.expect(t, w.source(nil), name, "", c.want)
 		if w.fetched.Load() != 1 {
 			t.Errorf("%s: fetched %d times, want 1", name, w.fetched.Load())
@@ -291,15 +291,15 @@ func TestRefresh(t *testing.T) {
 func TestOneFetchAtATime(t *testing.T) {
 	w := newWorld(t, "mta-sts.example.com")
 	s := w.source(nil)
-	asked, goOn := make(chan struct{}), make(chan struct{})
+	queried, goOn := make(chan struct{}), make(chan struct{})
 	w.publish("1", func(rw http.ResponseWriter, r *http.Request) {
-		close(asked)
+		close(queried)
 		<-goOn
 		serve("enforce", "a.example.com")(rw, r)
 	})
 	var all sync.WaitGroup
 	all.Go(func() { w.expect(t, s, "first", "a.example.com", nil) })
-	<-asked
+	<-queried
 	for range 10 {
 		all.Go(func() { w.expect(t, s, "another", "a.example.com", nil) })
 	}
@@ -321,7 +321,7 @@ func TestJustFinishedFetchIsReused(t *testing.T) {
 	s := w.source(nil)
 	w.publish("1", serve("enforce", "a.example.com"))
 	w.expect(t, s, "first", "a.example.com", nil)
-	if got, err := s.fetchOnce(t.Context(), "example.com", "1", Remembered{}); err != nil || got.ID != "1" || w.fetched.Load() != 1 {
+	if got, err := s.fetchOnce(t.Context(), "example.com", "1", CachedPolicy{}); err != nil || got.ID != "1" || w.fetched.Load() != 1 {
 		t.Errorf("fetchOnce() = %+v, %v after %d fetches; want ID 1 after one fetch", got, err, w.fetched.Load())
 	}
 }
@@ -330,7 +330,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	var m Memory
 	now := time.Now()
 	for i := range maxCachedPolicies + 100 {
-		m.Store(t.Context(), fmt.Sprint(i), Remembered{Until: now.Add(time.Duration(i))})
+		m.Store(t.Context(), fmt.Sprint(i), CachedPolicy{Until: now.Add(time.Duration(i))})
 	}
 	if len(m.policies) != maxCachedPolicies {
 		t.Errorf("the cache has %d policies, want maxCachedPolicies", len(m.policies))
@@ -340,7 +340,7 @@ func TestMemoryIsBounded(t *testing.T) {
 func TestNoDomainNoPolicy(t *testing.T) {
 	w := newWorld(t, "mta-sts.example.com")
 	for _, domain := range []string{"", "192.0.2.1", "a b"} {
-		if a := w.source(nil).Policy(t.Context(), domain); a != (Answer{}) {
+		if a := w.source(nil).Policy(t.Context(), domain); a != (Result{}) {
 			t.Errorf("Policy(%q) = %+v, want the zero Answer", domain, a)
 		}
 	}

@@ -31,7 +31,7 @@ func example() *Report {
 		Policies: Counts{{
 			Policy:   Policy{Type: STS, Strings: []string{"version: STSv1", "mode: testing"}, Domain: "example.com", MX: []string{"*.mail.example.com"}},
 			Summary:  Summary{5326, 303},
-			Failures: []Failing{{Failure{Result: CertificateExpired, SendingIP: "2001:db8::1", MXHost: "mx1.mail.example.com", ReceivingIP: "203.0.113.56"}, 100}},
+			Failures: []FailureCount{{Failure{Result: CertificateExpired, SendingIP: "2001:db8::1", MXHost: "mx1.mail.example.com", ReceivingIP: "203.0.113.56"}, 100}},
 		}},
 	}
 }

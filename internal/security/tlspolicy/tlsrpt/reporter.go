@@ -233,7 +233,7 @@ func (o Options) send(ctx context.Context, r *Report) error {
 	if err != nil {
 		return err
 	}
-	var faults []error
+	var errs []error
 	done := false
 	for _, to := range record.Mail {
 		text, err := r.Message(o.From, to, o.Now())
@@ -241,17 +241,17 @@ func (o Options) send(ctx context.Context, r *Report) error {
 			err = o.Submit(ctx, o.From, to, text)
 		}
 		done = done || err == nil
-		faults = append(faults, err)
+		errs = append(errs, err)
 	}
 	for _, url := range record.HTTPS {
 		err := o.post(ctx, url, r)
 		done = done || err == nil
-		faults = append(faults, err)
+		errs = append(errs, err)
 	}
 	if done {
 		return nil
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 // lookupRecord fetches and parses the domain's TLSRPT record.

@@ -62,9 +62,9 @@ type Session struct {
 
 // PolicyCounts holds the session counts for one policy.
 type PolicyCounts struct {
-	Policy   Policy    `json:"policy"`
-	Summary  Summary   `json:"summary"`
-	Failures []Failing `json:"failure-details,omitempty"`
+	Policy   Policy         `json:"policy"`
+	Summary  Summary        `json:"summary"`
+	Failures []FailureCount `json:"failure-details,omitempty"`
 }
 
 // Summary counts sessions.
@@ -73,8 +73,8 @@ type Summary struct {
 	Failed     int64 `json:"total-failure-session-count"`
 }
 
-// Failing counts the sessions with the same Failure.
-type Failing struct {
+// FailureCount counts the sessions with the same Failure.
+type FailureCount struct {
 	Failure
 	Sessions int64 `json:"failed-session-count"`
 }

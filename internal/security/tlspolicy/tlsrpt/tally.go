@@ -49,7 +49,7 @@ func (t *Tally) Count(now time.Time, s Session) {
 		one.Summary.Successful = 1
 	} else {
 		one.Summary.Failed = 1
-		one.Failures = []Failing{{Failure: *s.Failed, Sessions: 1}}
+		one.Failures = []FailureCount{{Failure: *s.Failed, Sessions: 1}}
 	}
 	day, domain := DayOf(now), strings.ToLower(s.Domain)
 	t.mu.Lock()
@@ -86,14 +86,14 @@ func (t *Tally) Changed() map[Day]map[string]Counts {
 func (t *Tally) Take(day Day) map[string]Counts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	taken := t.days[day]
+	counts := t.days[day]
 	for d := range t.days {
 		if d <= day {
 			delete(t.days, d)
 			delete(t.changed, d)
 		}
 	}
-	return taken
+	return counts
 }
 
 // Add returns the sum of c and other without modifying either.
@@ -128,7 +128,7 @@ func (c Counts) merge(p PolicyCounts) Counts {
 	have.Summary.Successful += p.Summary.Successful
 	have.Summary.Failed += p.Summary.Failed
 	for _, f := range p.Failures {
-		j := slices.IndexFunc(have.Failures, func(x Failing) bool { return x.Failure == f.Failure })
+		j := slices.IndexFunc(have.Failures, func(x FailureCount) bool { return x.Failure == f.Failure })
 		switch {
 		case j >= 0:
 			have.Failures[j].Sessions += f.Sessions

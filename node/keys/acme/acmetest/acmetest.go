@@ -77,12 +77,12 @@ func (c *CA) Lead(t *testing.T, name, address string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer, err := http.Post(c.names+"/add-a", "application/json", bytes.NewReader(text))
+	resp, err := http.Post(c.names+"/add-a", "application/json", bytes.NewReader(text))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _ = answer.Body.Close(); answer.StatusCode != http.StatusOK {
-		t.Fatalf("POST /add-a = %s, want 200 OK", answer.Status)
+	if _ = resp.Body.Close(); resp.StatusCode != http.StatusOK {
+		t.Fatalf("POST /add-a = %s, want 200 OK", resp.Status)
 	}
 }
 

@@ -27,8 +27,8 @@ type Node struct {
 	// Text is the value of a literal. Name is the name of a variable, operator or item.
 	Text, Name string
 	Arguments  []Text
-	// How is the lookup type, such as lsearch.
-	How string
+	// LookupType is the lookup type, such as lsearch.
+	LookupType string
 	// Condition is the condition of a Choice node.
 	Condition *Condition
 	// fails is set if the keyword "fail" replaces the last argument.
@@ -246,7 +246,7 @@ func (p *parser) parseItem(name string) (Node, error) {
 			case word == "fail":
 				n.fails = true
 			default:
-				n.How += word
+				n.LookupType += word
 			}
 		}
 	}

@@ -37,22 +37,22 @@ var (
 // readDebian reads the files from which update-exim4.conf builds the configuration, if path is the answers
 // file or the template. It reports whether it handled path.
 func (r *reader) readDebian(path string) (is bool, err error) {
-	folder := filepath.Dir(path)
+	dir := filepath.Dir(path)
 	if name := filepath.Base(path); name != answersFile && name != templateFile {
 		return false, nil
 	}
-	text, err := textfile.Read(filepath.Join(folder, answersFile))
+	text, err := textfile.Read(filepath.Join(dir, answersFile))
 	if err != nil {
 		return filepath.Base(path) == answersFile, err // a template without answers is an ordinary configuration file
 	}
-	if own := filepath.Join(folder, overrideFile); exists(own) {
+	if own := filepath.Join(dir, overrideFile); exists(own) {
 		return true, r.include(own, 0)
 	}
 	answers := map[string]string{}
 	for _, m := range answerLine.FindAllStringSubmatch(string(text), -1) {
 		answers[m[1]] = strings.TrimSpace(m[2] + m[3] + m[4])
 	}
-	if local := filepath.Join(folder, localMacros); exists(local) {
+	if local := filepath.Join(dir, localMacros); exists(local) {
 		if err := r.include(local, 0); err != nil {
 			return true, err
 		}
@@ -61,15 +61,15 @@ func (r *reader) readDebian(path string) (is bool, err error) {
 		r.defineMacros(answers)
 	}
 	if answers["dc_use_split_config"] != "true" {
-		return true, r.include(filepath.Join(folder, templateFile), 0)
+		return true, r.include(filepath.Join(dir, templateFile), 0)
 	}
 	for _, section := range sections {
-		files, err := os.ReadDir(filepath.Join(folder, "conf.d", section))
+		files, err := os.ReadDir(filepath.Join(dir, "conf.d", section))
 		if err != nil {
 			return true, err
 		}
 		for _, f := range files { // sorted by name
-			file := filepath.Join(folder, "conf.d", section, f.Name())
+			file := filepath.Join(dir, "conf.d", section, f.Name())
 			if !partName.MatchString(f.Name()) || f.IsDir() {
 				continue
 			}
@@ -136,8 +136,8 @@ func (r *reader) defineMacros(a map[string]string) {
 
 // define adds a macro, unless one with that name exists.
 func (r *reader) define(m macro) {
-	for _, there := range r.macros {
-		if there.name == m.name {
+	for _, existing := range r.macros {
+		if existing.name == m.name {
 			return
 		}
 	}

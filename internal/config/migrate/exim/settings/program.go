@@ -18,8 +18,8 @@ import (
 // listTimeout limits a run of exim -bP.
 const listTimeout = 20 * time.Second
 
-// concealed is what Exim prints instead of a hidden value if the caller is not one of its administrators.
-const concealed = "<value not displayable>"
+// hiddenValue is what Exim prints instead of a hidden value if the caller is not one of its administrators.
+const hiddenValue = "<value not displayable>"
 
 // readWithExim returns the logical lines of the configuration at path as the installed Exim sees them. The
 // built-in parser supplies their locations, which Exim does not print.
@@ -83,21 +83,21 @@ func createLogDirectory(program, dir string, quiet []string) error {
 var configurationError = regexp.MustCompile(`Exim configuration error(.*\n.*)`)
 
 // list runs exim -bP what on a configuration that consists of lines, and returns the non-empty output lines.
-func list(program, dir string, lines []string, what string) (listing []string, err error) {
+func list(program, dir string, lines []string, kind string) (listing []string, err error) {
 	path := filepath.Join(dir, "exim.conf")
 	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), listTimeout)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, program, "-C", path, "-bP", what).Output()
+	out, err := exec.CommandContext(ctx, program, "-C", path, "-bP", kind).Output()
 	var failed *exec.ExitError
 	if errors.As(err, &failed) {
 		if m := configurationError.FindSubmatch(failed.Stderr); m != nil {
 			return nil, fmt.Errorf("the installed Exim reports an error %s", strings.Join(strings.Fields(string(m[1])), " "))
 		}
-		if why := strings.Fields(string(failed.Stderr)); len(why) > 0 {
-			err = fmt.Errorf("%w: %s", err, strings.Join(why, " "))
+		if reason := strings.Fields(string(failed.Stderr)); len(reason) > 0 {
+			err = fmt.Errorf("%w: %s", err, strings.Join(reason, " "))
 		}
 	}
 	if err != nil {
@@ -117,7 +117,7 @@ func locate(listing []string, parsed []Line, path string) (lines []Line) {
 	compact := func(text string) string { return strings.Join(strings.Fields(text), "") }
 	at := Line{File: path, No: 1}
 	for _, text := range listing {
-		want, isConcealed := strings.CutSuffix(text, concealed)
+		want, isConcealed := strings.CutSuffix(text, hiddenValue)
 		want = compact(want)
 		at.Text = text
 		if i := slices.IndexFunc(parsed, func(l Line) bool {

@@ -37,10 +37,10 @@ type Driver struct {
 	Line
 }
 
-// Statement is an ACL statement: a verb with its conditions and modifiers, which are in Said.
+// Statement is an ACL statement: a verb with its conditions and modifiers, which are in Options.
 type Statement struct {
-	Verb string
-	Said []Option
+	Verb    string
+	Options []Option
 	Line
 }
 
@@ -233,8 +233,8 @@ func (r *reader) applyDirective(word, argument string, l Line, depth int) error 
 	outer := n >= 0 && r.skips[n].out
 	switch word {
 	case "ifdef", "ifndef":
-		holds := defined() == (word == "ifdef")
-		r.skips = append(r.skips, skip{out: outer || !holds, taken: outer || holds})
+		active := defined() == (word == "ifdef")
+		r.skips = append(r.skips, skip{out: outer || !active, taken: outer || active})
 		return nil
 	case "include", "include_if_exists":
 		if outer {
@@ -259,15 +259,15 @@ func (r *reader) applyDirective(word, argument string, l Line, depth int) error 
 	case "else":
 		r.skips[n] = skip{out: r.skips[n].taken, taken: true}
 	default:
-		holds := defined() == (word == "elifdef")
-		r.skips[n] = skip{out: r.skips[n].taken || !holds, taken: r.skips[n].taken || holds}
+		active := defined() == (word == "elifdef")
+		r.skips[n] = skip{out: r.skips[n].taken || !active, taken: r.skips[n].taken || active}
 	}
 	return nil
 }
 
 // addToSection parses a line according to the current section and stores it.
 func (f *File) addToSection(l Line) error {
-	wrong := func() error {
+	syntaxError := func() error {
 		return fmt.Errorf("%s:%d: cannot parse %q in the %s section", l.File, l.No, l.Text, f.section)
 	}
 	switch f.section {
@@ -279,7 +279,7 @@ func (f *File) addToSection(l Line) error {
 		}
 		f.Main = append(f.Main, parseOption(l))
 	case "acl":
-		return f.parseACLLine(l, wrong)
+		return f.parseACLLine(l, syntaxError)
 	case "routers", "transports", "authenticators":
 		if m := header.FindStringSubmatch(l.Text); m != nil {
 			f.Drivers[f.section] = append(f.Drivers[f.section], Driver{Name: m[1], Line: l})
@@ -287,7 +287,7 @@ func (f *File) addToSection(l Line) error {
 		}
 		all := f.Drivers[f.section]
 		if len(all) == 0 {
-			return wrong()
+			return syntaxError()
 		}
 		d := &all[len(all)-1]
 		d.Options = append(d.Options, parseOption(l))
@@ -297,14 +297,14 @@ func (f *File) addToSection(l Line) error {
 	return nil
 }
 
-// parseACLLine parses and stores a line of the acl section. wrong returns the error for invalid syntax.
-func (f *File) parseACLLine(l Line, wrong func() error) error {
+// parseACLLine parses and stores a line of the acl section. syntaxError returns the error for invalid syntax.
+func (f *File) parseACLLine(l Line, syntaxError func() error) error {
 	if m := header.FindStringSubmatch(l.Text); m != nil {
 		f.ACLs = append(f.ACLs, ACL{Name: m[1]})
 		return nil
 	}
 	if len(f.ACLs) == 0 {
-		return wrong()
+		return syntaxError()
 	}
 	a := &f.ACLs[len(f.ACLs)-1]
 	rest := l.Text
@@ -315,18 +315,18 @@ func (f *File) parseACLLine(l Line, wrong func() error) error {
 		}
 	}
 	if len(a.Statements) == 0 {
-		return wrong()
+		return syntaxError()
 	}
 	s := &a.Statements[len(a.Statements)-1]
 	if rest == "endpass" {
-		s.Said = append(s.Said, Option{Name: rest, Line: l})
+		s.Options = append(s.Options, Option{Name: rest, Line: l})
 		return nil
 	}
 	m := setting.FindStringSubmatch(rest)
 	if m == nil {
-		return wrong()
+		return syntaxError()
 	}
-	s.Said = append(s.Said, Option{Name: strings.Join(strings.Fields(m[2]), " "), Value: Unquote(m[3]), Not: m[1] != "", Line: l})
+	s.Options = append(s.Options, Option{Name: strings.Join(strings.Fields(m[2]), " "), Value: Unquote(m[3]), Not: m[1] != "", Line: l})
 	return nil
 }
 
@@ -338,8 +338,8 @@ func parseOption(l Line) Option {
 		name += "s"
 	}
 	if value = strings.TrimSpace(value); ok {
-		if truth := map[string]string{"yes": "true", "true": "true", "no": "false", "false": "false"}[strings.ToLower(value)]; truth != "" && name != "data" {
-			value = truth
+		if boolean := map[string]string{"yes": "true", "true": "true", "no": "false", "false": "false"}[strings.ToLower(value)]; boolean != "" && name != "data" {
+			value = boolean
 		}
 		return Option{Name: name, Value: Unquote(value), Line: l}
 	}

@@ -200,64 +200,64 @@ func start(c Config) (x *instance, err error) {
 }
 
 // createFiles writes the configuration and creates the queue directories.
-func (x *instance) createFiles() error {
-	owner, err := user.Lookup(x.Value("mail_owner"))
+func (in *instance) createFiles() error {
+	owner, err := user.Lookup(in.Value("mail_owner"))
 	if err != nil {
 		return err
 	}
 	uid, _ := strconv.Atoi(owner.Uid)
 	gid, _ := strconv.Atoi(owner.Gid)
-	err = errors.Join(os.Chown(x.dir, 0, gid), os.Chmod(x.dir, 0o750), os.Mkdir(x.queue(""), 0o755), os.Chmod(x.queue(""), 0o755), os.Mkdir(x.queue("pid"), 0o755))
+	err = errors.Join(os.Chown(in.dir, 0, gid), os.Chmod(in.dir, 0o750), os.Mkdir(in.queue(""), 0o755), os.Chmod(in.queue(""), 0o755), os.Mkdir(in.queue("pid"), 0o755))
 	for name := range strings.FieldsSeq("../data active bounce corrupt defer deferred flush hold incoming private public saved trace") {
-		err = errors.Join(err, os.Mkdir(x.queue(name), 0o700), os.Chown(x.queue(name), uid, gid))
+		err = errors.Join(err, os.Mkdir(in.queue(name), 0o700), os.Chown(in.queue(name), uid, gid))
 	}
 	past := time.Now().Add(-time.Hour) // Postfix waits for a file that has just changed
-	for name, text := range map[string]string{"main.cf": x.mainCF(x.dir), "master.cf": x.masterCF()} {
-		path := filepath.Join(x.dir, name)
+	for name, text := range map[string]string{"main.cf": in.mainCF(in.dir), "master.cf": in.masterCF()} {
+		path := filepath.Join(in.dir, name)
 		err = errors.Join(err, os.WriteFile(path, []byte(text), 0o640), os.Chown(path, 0, gid), os.Chtimes(path, past, past))
 	}
 	return err
 }
 
 // queue returns the path of a file in the instance's queue directory.
-func (x *instance) queue(name string) string { return filepath.Join(x.dir, "queue", name) }
+func (in *instance) queue(name string) string { return filepath.Join(in.dir, "queue", name) }
 
 // stop ends the instance's processes and removes its directory.
-func (x *instance) stop() {
-	if x.master != nil && x.master.Process != nil {
-		_ = x.master.Process.Signal(syscall.SIGTERM) // it may have exited already
-		<-x.exited
+func (in *instance) stop() {
+	if in.master != nil && in.master.Process != nil {
+		_ = in.master.Process.Signal(syscall.SIGTERM) // it may have exited already
+		<-in.exited
 	}
-	if x.log != nil {
-		x.log.close()
+	if in.log != nil {
+		in.log.close()
 	}
-	_ = os.RemoveAll(x.dir)
+	_ = os.RemoveAll(in.dir)
 }
 
 // pollInterval is the pause between two checks of a condition.
 const pollInterval = 5 * time.Millisecond
 
 // await waits until done returns true. It fails if the instance exits or ctx ends first.
-func (x *instance) await(ctx context.Context, done func() bool) error {
+func (in *instance) await(ctx context.Context, done func() bool) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for !done() {
 		select {
 		case <-tick.C:
-		case <-x.exited:
-			return x.failure(errors.New("the Postfix instance exited unexpectedly; check syslog for the reason"))
+		case <-in.exited:
+			return in.failure(errors.New("the Postfix instance exited unexpectedly; check syslog for the reason"))
 		case <-ctx.Done():
-			return x.failure(ctx.Err())
+			return in.failure(ctx.Err())
 		}
 	}
 	return nil
 }
 
 // failure adds the first fatal error in the log to err.
-func (x *instance) failure(err error) error {
-	for _, line := range x.log.lines() {
-		if _, why, ok := strings.Cut(line, "fatal: "); ok {
-			err = errors.New(why)
+func (in *instance) failure(err error) error {
+	for _, line := range in.log.lines() {
+		if _, reason, ok := strings.Cut(line, "fatal: "); ok {
+			err = errors.New(reason)
 			break
 		}
 	}
@@ -265,10 +265,10 @@ func (x *instance) failure(err error) error {
 }
 
 // dial connects to the smtpd service with the given index.
-func (x *instance) dial(ctx context.Context, service int) (conn net.Conn, err error) {
+func (in *instance) dial(ctx context.Context, service int) (conn net.Conn, err error) {
 	var dialer net.Dialer
-	failed := x.await(ctx, func() bool { // master may still be starting
-		conn, err = dialer.DialContext(ctx, "unix", x.queue("public/smtpd"+strconv.Itoa(service)))
+	failed := in.await(ctx, func() bool { // master may still be starting
+		conn, err = dialer.DialContext(ctx, "unix", in.queue("public/smtpd"+strconv.Itoa(service)))
 		return err == nil
 	})
 	return conn, failed

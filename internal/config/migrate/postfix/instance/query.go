@@ -59,15 +59,15 @@ func Query(ctx context.Context, c Config, probes []probe.Probe) ([]probe.Answer,
 var ownFailure = regexp.MustCompile(`^451 4\.3\.[05] .*(Server configuration|Temporary lookup failure|queue file write error)`)
 
 // offer runs an SMTP session for a probe. It returns the rejection, or else the queue ID.
-func (x *instance) offer(ctx context.Context, p probe.Probe) (a probe.Answer, id string, err error) {
-	service := slices.IndexFunc(x.Services, func(s Service) bool { return s.Command == "smtpd" && s.Name == p.Listener })
+func (in *instance) offer(ctx context.Context, p probe.Probe) (a probe.Answer, id string, err error) {
+	service := slices.IndexFunc(in.Services, func(s Service) bool { return s.Command == "smtpd" && s.Name == p.Listener })
 	if service < 0 {
 		return probe.Answer{Unknown: "Postfix has no listener at " + p.Listener}, "", nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
-	defer context.AfterFunc(x.log.broken, cancel)()
-	conn, err := x.dial(ctx, service)
+	defer context.AfterFunc(in.log.broken, cancel)()
+	conn, err := in.dial(ctx, service)
 	if err != nil {
 		return a, "", err
 	}
@@ -87,7 +87,7 @@ func (x *instance) offer(ctx context.Context, p probe.Probe) (a probe.Answer, id
 		}
 		code, message, err := text.ReadResponse(0)
 		if err != nil {
-			return a, "", x.failure(errors.Join(ctx.Err(), err))
+			return a, "", in.failure(errors.Join(ctx.Err(), err))
 		}
 		reply := strconv.Itoa(code) + " " + message
 		switch {
@@ -103,14 +103,14 @@ func (x *instance) offer(ctx context.Context, p probe.Probe) (a probe.Answer, id
 
 // isIdle reports whether all mail has been processed: the queues are empty, and nothing was logged while they
 // were read.
-func (x *instance) isIdle() bool {
-	before := len(x.log.lines())
+func (in *instance) isIdle() bool {
+	before := len(in.log.lines())
 	for _, name := range []string{"incoming", "active", "incoming"} {
-		if files, err := os.ReadDir(x.queue(name)); err != nil || len(files) > 0 {
+		if files, err := os.ReadDir(in.queue(name)); err != nil || len(files) > 0 {
 			return false
 		}
 	}
-	return len(x.log.lines()) == before
+	return len(in.log.lines()) == before
 }
 
 // message is what the log says about one queue ID.
@@ -129,7 +129,7 @@ var (
 )
 
 // parseLog returns the logged messages by queue ID.
-func (x *instance) parseLog(lines []string) map[string]message {
+func (in *instance) parseLog(lines []string) map[string]message {
 	all := map[string]message{}
 	for _, line := range lines {
 		if r := senderRecord.FindStringSubmatch(line); r != nil {
@@ -141,7 +141,7 @@ func (x *instance) parseLog(lines []string) map[string]message {
 			if id, ok := strings.CutPrefix(r[5], "forwarded as "); ok {
 				m.forwarded = append(m.forwarded, id)
 			} else {
-				m.routes = append(m.routes, probe.Route{Address: r[3], Hop: x.hop(r[1], r[3], r[4], r[5])})
+				m.routes = append(m.routes, probe.Route{Address: r[3], Hop: in.hop(r[1], r[3], r[4], r[5])})
 			}
 			all[r[2]] = m
 		}
@@ -150,31 +150,31 @@ func (x *instance) parseLog(lines []string) map[string]message {
 }
 
 // follow returns the answer for an accepted message, including the routes of its forwarded copies.
-func (x *instance) follow(messages map[string]message, id string) probe.Answer {
+func (in *instance) follow(messages map[string]message, id string) probe.Answer {
 	m, queued := messages[id]
 	if !queued {
-		if _, err := os.Stat(x.queue("hold/" + id)); err == nil {
+		if _, err := os.Stat(in.queue("hold/" + id)); err == nil {
 			return probe.Answer{Routes: []probe.Route{{Hop: probe.Held}}}
 		}
 		return probe.Answer{Routes: []probe.Route{{Hop: probe.Discarded}}}
 	}
 	a := probe.Answer{Sender: m.sender, Routes: m.routes}
 	for _, copied := range slices.Compact(m.forwarded) {
-		a.Routes = append(a.Routes, x.follow(messages, copied).Routes...)
+		a.Routes = append(a.Routes, in.follow(messages, copied).Routes...)
 	}
 	return a
 }
 
 // hop returns the probe.Route.Hop for a delivery record. If discard(8) stands in for the transport, the reason
 // is the next hop.
-func (x *instance) hop(transport, recipient, status, reason string) string {
+func (in *instance) hop(transport, recipient, status, reason string) string {
 	command := ""
-	if i := slices.IndexFunc(x.Services, func(s Service) bool { return s.Command != "smtpd" && s.Name == transport }); i >= 0 {
-		command = x.Services[i].Command
+	if i := slices.IndexFunc(in.Services, func(s Service) bool { return s.Command != "smtpd" && s.Name == transport }); i >= 0 {
+		command = in.Services[i].Command
 	}
 	user := recipient[:max(strings.IndexAny(recipient, "+@"), 0)]
 	switch {
-	case strings.HasSuffix(reason, "file is restricted") && slices.Contains(x.Discarding, strings.ToLower(user)):
+	case strings.HasSuffix(reason, "file is restricted") && slices.Contains(in.Discarding, strings.ToLower(user)):
 		return probe.Discarded
 	case strings.HasSuffix(reason, " is restricted"): // an alias delivers to a command or file
 		return probe.Local

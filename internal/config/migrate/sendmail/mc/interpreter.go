@@ -78,7 +78,7 @@ func interpret(path, text string) ([]Call, error) {
 func (p *interpreter) expandArguments() []Call {
 	for _, c := range p.calls {
 		for i := range c.Args {
-			if i == 0 && (c.Name == "define" || c.Name == "undefine" || c.Name == Unread) {
+			if i == 0 && (c.Name == "define" || c.Name == "undefine" || c.Name == Unparsed) {
 				continue
 			}
 			value := &interpreter{defined: p.defined, inputs: []input{{text: c.Args[i]}}}
@@ -270,7 +270,7 @@ func (p *interpreter) apply(c Call, at input) {
 		delete(p.defined, args[0])
 	case "include", "sinclude":
 		if err := p.include(c.Arg(0), at); err != nil && c.Name == "include" {
-			c.Name, c.Args = Unread, []string{err.Error()}
+			c.Name, c.Args = Unparsed, []string{err.Error()}
 		}
 	}
 	p.calls = append(p.calls, c)

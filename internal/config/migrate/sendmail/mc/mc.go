@@ -14,8 +14,8 @@ import (
 const (
 	// RawLine is a line in sendmail.cf syntax that has no equivalent macro.
 	RawLine = "(line)"
-	// Unread is an included file that could not be read. Its argument is the reason.
-	Unread = "(unread)"
+	// Unparsed is an included file that could not be read. Its argument is the reason.
+	Unparsed = "(unread)"
 	// RuleSets stands for all rule sets of a sendmail.cf file.
 	RuleSets = "(rule sets)"
 )
@@ -58,16 +58,16 @@ func Read(path, m4 string) (*Config, error) {
 	if strings.HasSuffix(path, ".cf") {
 		return &Config{Calls: parseCF(path, text), CF: text}, nil
 	}
-	why := "m4 is not installed"
+	reason := "m4 is not installed"
 	if m4 != "" {
 		c, err := runM4(m4, path, text)
 		if err == nil {
 			return c, nil
 		}
-		why = err.Error()
+		reason = err.Error()
 	}
 	calls, err := interpret(path, text)
-	return &Config{Calls: calls, Fallback: why}, err
+	return &Config{Calls: calls, Fallback: reason}, err
 }
 
 // newCall returns a call with its report text.

@@ -1,0 +1,114 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+
+	"quorumta/bench/plot"
+	"quorumta/bench/work"
+)
+
+// chart is a chart from package plot.
+type chart interface {
+	WriteSVG(w io.Writer) error
+}
+
+// draw writes a chart to out-NAME.svg. It does nothing if out is empty.
+func draw(out, name string, d chart) error {
+	if out == "" {
+		return nil
+	}
+	f, err := os.Create(out + "-" + name + ".svg")
+	if err != nil {
+		return fmt.Errorf("draw %s: %w", name, err)
+	}
+	return errors.Join(d.WriteSVG(f), f.Close())
+}
+
+// drawComparison plots the medians as bar charts, and the latency distribution of the first cell.
+func drawComparison(out string, r work.Report) error {
+	return errors.Join(
+		draw(out, "rate", barChart(r.Medians, "Messages relayed per second", "messages/s", func(r work.Result) float64 {
+			if r.RelayRate == 0 {
+				return r.AcceptRate
+			}
+			return r.RelayRate
+		})),
+		draw(out, "accept", barChart(r.Medians, "Messages accepted per second", "messages/s", func(r work.Result) float64 { return r.AcceptRate })),
+		draw(out, "p99", barChart(r.Medians, "Latency of the reply to the final dot, p99", "ms", func(r work.Result) float64 { return r.Latency.P99 })),
+		draw(out, "cpu", barChart(r.Medians, "CPU time per message, all nodes", "ms", work.Result.CPU)),
+		drawLatencies(out, r.Results),
+	)
+}
+
+// barChart returns a bar chart of one metric, with a group per cell and a bar per subject.
+func barChart(medians []work.Result, title, unit string, of func(work.Result) float64) plot.Bars {
+	b := plot.Bars{Title: title, YLabel: unit}
+	for _, m := range medians {
+		if !slices.Contains(b.Groups, m.Cell.String()) {
+			b.Groups = append(b.Groups, m.Cell.String())
+		}
+		if !slices.Contains(b.Names, m.Subject) {
+			b.Names = append(b.Names, m.Subject)
+		}
+	}
+	slices.Sort(b.Names)
+	for range b.Groups {
+		b.Values = append(b.Values, slices.Repeat([]float64{-1}, len(b.Names)))
+	}
+	for _, m := range medians {
+		b.Values[slices.Index(b.Groups, m.Cell.String())][slices.Index(b.Names, m.Subject)] = of(m)
+	}
+	return b
+}
+
+// drawLatencies plots, for the first cell and over all rounds, the percentage of messages whose end-of-data
+// latency exceeded each value.
+func drawLatencies(out string, rs []work.Result) error {
+	l := plot.Lines{
+		Title:  "Latency of the reply to the final dot, " + rs[0].Cell.String(),
+		XLabel: "latency, ms", YLabel: "of 100 messages", LogX: true, LogY: true,
+	}
+	counts := map[string]map[float64]int64{}
+	for _, r := range rs {
+		if r.Cell.Size != rs[0].Cell.Size || r.Cell.Sessions != rs[0].Cell.Sessions || r.Cell.PerConnection != rs[0].Cell.PerConnection ||
+			r.Cell.Share != rs[0].Cell.Share || r.Cell.With != rs[0].Cell.With {
+			continue
+		}
+		if counts[r.Subject] == nil {
+			counts[r.Subject] = map[float64]int64{}
+		}
+		for _, b := range r.Histogram {
+			counts[r.Subject][b.UpTo] += b.Count
+		}
+	}
+	for _, name := range sortedKeys(counts) {
+		l.Series = append(l.Series, plot.Series{Name: name, Points: tailPercentages(counts[name])})
+	}
+	return draw(out, "latency", l)
+}
+
+// tailPercentages returns, for each histogram bound, the percentage of samples above it.
+func tailPercentages(counts map[float64]int64) []plot.Point {
+	var total int64
+	for _, n := range counts {
+		total += n
+	}
+	var points []plot.Point
+	left := total
+	for _, bound := range sortedKeys(counts) {
+		left -= counts[bound]
+		if left > 0 {
+			points = append(points, plot.Point{X: bound, Y: 100 * float64(left) / float64(total)})
+		}
+	}
+	return points
+}
+
+// sortedKeys returns the keys of m in ascending order.
+func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }

@@ -1,0 +1,86 @@
+package netns
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// Way is a one-way path between two hosts.
+type Way struct{ From, To *Host }
+
+// Between returns the paths between h and others, in both directions.
+func Between(h *Host, others ...*Host) []Way {
+	return append(To(h, others...), From(h, others...)...)
+}
+
+// To returns the paths from others to h.
+func To(h *Host, others ...*Host) []Way {
+	var links []Way
+	for _, o := range others {
+		links = append(links, Way{From: o, To: h})
+	}
+	return links
+}
+
+// From returns the paths from h to others.
+func From(h *Host, others ...*Host) []Way {
+	var links []Way
+	for _, o := range others {
+		links = append(links, Way{From: h, To: o})
+	}
+	return links
+}
+
+// Others returns all hosts except the given ones.
+func (l *Lab) Others(excluded ...*Host) []*Host {
+	var others []*Host
+	for _, h := range l.Hosts {
+		among := false
+		for _, t := range excluded {
+			among = among || t == h
+		}
+		if !among {
+			others = append(others, h)
+		}
+	}
+	return others
+}
+
+// Cut drops all packets on the given paths, in addition to earlier cuts.
+func (l *Lab) Cut(ctx context.Context, links ...Way) error {
+	for _, h := range l.Hosts {
+		var rules strings.Builder
+		for _, w := range links {
+			if w.To == h {
+				fmt.Fprintf(&rules, "-A INPUT -s %s -j DROP\n", w.From.Address)
+			}
+		}
+		if rules.Len() == 0 {
+			continue
+		}
+		if err := h.applyRules(ctx, "filter", rules.String()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Heal undoes all cuts on all hosts.
+func (l *Lab) Heal(ctx context.Context) error {
+	var errs []error
+	for _, h := range l.Hosts {
+		errs = append(errs, h.applyRules(ctx, "filter", "-F INPUT\n"))
+	}
+	return errors.Join(errs...)
+}
+
+// applyRules applies iptables rules to a table on the host.
+func (h *Host) applyRules(ctx context.Context, table, rules string) error {
+	err := runWithInput(ctx, "*"+table+"\n"+rules+"COMMIT\n", "ip", "netns", "exec", h.namespace, "iptables-restore", "--noflush", "--wait", "5")
+	if err != nil {
+		return fmt.Errorf("packet filter of host %s: %w", h.Name, err)
+	}
+	return nil
+}

@@ -1,0 +1,138 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"quorumta/cluster/control"
+)
+
+// Values of Order.Act. They may change only with the cluster's format version.
+const (
+	Join     = "join"
+	Remove   = "remove"
+	Token    = "token"
+	Redeem   = "redeem"
+	Shards   = "shards"
+	Upgrade  = "upgrade"
+	Skip     = "skip"
+	Announce = "announce"
+	Grant    = "grant"
+	Revoke   = "revoke"
+	Trust    = "trust"
+	Keep     = "keep"
+)
+
+// Order is a command for the leader of the control group.
+type Order struct {
+	Act     string          `json:"act"`
+	Member  control.Member  `json:"member,omitzero"`
+	Name    string          `json:"name,omitempty"`
+	Force   bool            `json:"force,omitempty"`
+	Secret  []byte          `json:"secret,omitempty"`
+	Expires time.Time       `json:"expires,omitzero"`
+	Count   int             `json:"count,omitempty"`
+	Shard   control.ShardID `json:"shard,omitempty"`
+	Index   uint64          `json:"index,omitempty"`
+	By      string          `json:"by,omitempty"`
+	Access  *control.Access `json:"access,omitempty"`
+
+	Before      [][]byte `json:"before,omitempty"`
+	Authorities [][]byte `json:"authorities,omitempty"`
+
+	Item *control.Item `json:"item,omitempty"`
+	// Content is the item's content. For Keep, Index is the number of the previous version, and Count is how
+	// many versions to retain.
+	Content []byte `json:"content,omitempty"`
+}
+
+// Here executes a command on this node, which must lead the control group. If the cluster is still
+// bootstrapping, it retries for up to bootstrapTimeout.
+func (c *Controller) Here(ctx context.Context, o Order) error {
+	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
+	defer cancel()
+	for {
+		err := c.execute(ctx, o)
+		if !errors.Is(err, control.ErrFounding) {
+			return err
+		}
+		select {
+		case <-time.After(commandRetryDelay):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// execute turns a command into events and commits them.
+func (c *Controller) execute(ctx context.Context, o Order) error {
+	return c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) {
+		switch o.Act {
+		case Join:
+			return m.Join(o.Member, c.o.Sight.Alive)
+		case Remove:
+			return m.Remove(o.Name, o.Force, c.o.Sight.Alive)
+		case Token:
+			return m.MakeToken(o.Secret, c.o.Now(), o.Expires)
+		case Redeem:
+			return m.Redeem(o.Secret, c.o.Now(), o.Member, c.o.Sight.Alive)
+		case Shards:
+			return m.Count(o.Count)
+		case Upgrade:
+			return m.Upgrade()
+		case Skip:
+			return m.Skip(o.Shard, o.Index, o.Force, c.o.Sight.poisonedReplicas(o.Shard))
+		case Announce:
+			return m.Announce(o.Member)
+		case Grant:
+			if o.Access == nil {
+				break
+			}
+			return m.Grant(*o.Access, c.o.Now())
+		case Revoke:
+			return m.Revoke(o.Name, o.By, c.o.Now())
+		case Trust:
+			return m.Trust(o.Before, o.Authorities)
+		case Keep:
+			if o.Item == nil {
+				break
+			}
+			return m.Keep(*o.Item, o.Content, o.Index, o.Count, c.o.Now())
+		}
+		return nil, fmt.Errorf("the leader of the control group is too old to support the command %q; upgrade all nodes, then try again", o.Act)
+	})
+}
+
+// Order sends a command to the leader of the control group, and retries for up to commandTimeout while there is
+// none. A command may therefore be executed more than once. If an attempt had an unknown outcome, the returned
+// error wraps that attempt's error, whatever the later ones report.
+func (c *Controller) Order(ctx context.Context, o Order) error {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	last := c.o.NotLeader
+	var unknown error
+	for {
+		if leader := c.o.Group.Leader(); leader != "" {
+			err := c.o.Ask(ctx, leader, o)
+			if err == nil {
+				return nil
+			}
+			if last = err; unknown != nil {
+				last = fmt.Errorf("%w%.0w", err, unknown)
+			}
+			if !c.o.Again(err) {
+				return last
+			}
+			if unknown == nil && !errors.Is(err, c.o.NotLeader) {
+				unknown = err
+			}
+		}
+		select {
+		case <-time.After(commandRetryDelay):
+		case <-ctx.Done():
+			return fmt.Errorf("cannot change the cluster's membership or settings: the control group has no quorum; a majority of its members must be running (last error: %w)%.0w", last, c.o.NotLeader)
+		}
+	}
+}

@@ -1,0 +1,52 @@
+package patience
+
+import "time"
+
+const (
+	// roundTrips is how many quorum round trips must fit into the timeout. The lease is 80% of the timeout,
+	// and several heartbeats in a row may be lost.
+	roundTrips = 8
+	// shrinkDelay is how long a shorter timeout must have been sufficient before it is requested.
+	shrinkDelay = time.Minute
+)
+
+// steps lists the timeouts that a leader chooses from. They are coarse so that changes are rare.
+var steps = []time.Duration{time.Second, 1500 * time.Millisecond, 2 * time.Second, 3 * time.Second, 5 * time.Second}
+
+// Most is the longest timeout that a leader requests by default.
+const Most = 5 * time.Second
+
+// Pace computes the heartbeat timeout that a leader needs. The timeout grows immediately, and shrinks once a
+// shorter one has been sufficient for a minute.
+type Pace struct {
+	// Least and Most are the minimum and maximum timeout.
+	Least, Most time.Duration
+
+	length time.Duration
+	needed time.Duration // the longest timeout needed after since
+	since  time.Time
+}
+
+// Begin resets the timeout to length, the value agreed with the previous leader.
+func (p *Pace) Begin(now time.Time, length time.Duration) {
+	p.length, p.needed, p.since = min(max(length, p.Least), p.Most), 0, now
+}
+
+// Now returns the current timeout.
+func (p *Pace) Now() time.Duration { return p.length }
+
+// Next updates and returns the timeout, given the time that a quorum currently takes to respond.
+func (p *Pace) Next(now time.Time, latency time.Duration) time.Duration {
+	need := p.Most
+	for _, step := range steps {
+		if step >= roundTrips*latency {
+			need = min(max(step, p.Least), p.Most)
+			break
+		}
+	}
+	p.needed = max(p.needed, need)
+	if p.needed >= p.length || now.Sub(p.since) >= shrinkDelay {
+		p.length, p.needed, p.since = p.needed, 0, now
+	}
+	return p.length
+}

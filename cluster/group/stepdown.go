@@ -1,0 +1,88 @@
+package group
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"quorumta/cluster/group/fetch"
+	"quorumta/cluster/group/journal"
+	"quorumta/cluster/group/patience"
+)
+
+const (
+	// diskInterval is how often a leader checks whether its disk has stalled and, while it has, looks for a
+	// successor.
+	diskInterval = 50 * time.Millisecond
+	// maxHealthyDiskAge is the longest pending write with which a replica still takes over from a leader whose
+	// disk has stalled. It is below SlowDisk because shared storage that stalls all replicas stalls the
+	// leader's write a moment earlier.
+	maxHealthyDiskAge = SlowDisk / 2
+)
+
+// registerHandler serves the requests that other replicas send outside Raft.
+func (r *replica) registerHandler(stream raft.StreamLayer) {
+	layer, ok := stream.(fetch.Caller)
+	if !ok {
+		return
+	}
+	layer.Serve(func(ctx context.Context, from string, request []byte) ([]byte, error) {
+		if isSuccession(request) {
+			return r.handleSuccession(ctx, raft.ServerID(from), request)
+		}
+		if len(request) > 0 && request[0] == queryHistory {
+			return r.handleComparison(raft.ServerID(from), request)
+		}
+		if patience.Concerns(request) {
+			return nil, r.g.promise.Handle(ctx, follower{r}, request)
+		}
+		return r.agent.Handle(from, request)
+	})
+}
+
+// watchDisk gives up leadership, at most once per term, if this replica is the leader and its disk stalls
+// (PROTOCOL 30).
+func (r *replica) watchDisk(ctx context.Context) {
+	tick := time.NewTicker(diskInterval)
+	defer tick.Stop()
+	var steppedDownTerm uint64
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		if term := r.raft.CurrentTerm(); term != steppedDownTerm && r.isRaftLeader(term) && r.g.mustStepDown() && r.stepDown(ctx, term) {
+			steppedDownTerm = term
+		}
+	}
+}
+
+// stepDown offers leadership to another replica if enough healthy voters remain to elect one, and reports
+// whether it did. The lease ends before the offer is sent.
+func (r *replica) stepDown(ctx context.Context, term uint64) bool {
+	voters := r.voters()
+	others := slices.DeleteFunc(slices.Clone(voters), func(id raft.ServerID) bool { return id == r.g.o.Self })
+	candidates := r.pollSuccessors(ctx, term, others)
+	if len(candidates) <= len(voters)/2 || !r.g.mustStepDown() {
+		return false
+	}
+	r.trans.Resign(term)
+	select {
+	case r.steppedDown <- term:
+	case <-ctx.Done():
+	}
+	to, err := r.offerLeadership(ctx, term, candidates)
+	r.g.metrics.countResignation()
+	r.g.o.Log.Warn("the disk is unresponsive; offering leadership to another replica", "shard", r.g.o.Shard, "term", term, "age", r.g.DiskAge(), "to", to, "err", err)
+	return true
+}
+
+// lastPosition returns the end of this replica's log or snapshot, whichever is later.
+func (r *replica) lastPosition() journal.Position {
+	last, term := r.g.o.Entries.Tail()
+	label, labelTerm := r.g.o.Snapshots.Label()
+	return journal.Position{Term: term, Index: last}.Later(journal.Position{Term: labelTerm, Index: label})
+}

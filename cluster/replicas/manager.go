@@ -1,0 +1,139 @@
+package replicas
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"quorumta/cluster/control"
+	"quorumta/cluster/identity"
+	"quorumta/cluster/store"
+)
+
+// openRetryDelay is how long to wait after a replica has failed to open.
+const openRetryDelay = 30 * time.Second
+
+// Replica is an open replica.
+type Replica interface {
+	// Shard returns the replica's shard.
+	Shard() uint16
+	// Sealed returns the version of the cluster map that had sealed the shard when the replica was opened, or
+	// 0.
+	Sealed() uint64
+	// Stopped returns why the replica has stopped, or nil. poison is the index of the entry that panicked, if
+	// that is the reason.
+	Stopped() (poison uint64, reason error)
+	// Resume restarts a stopped replica.
+	Resume() error
+}
+
+// Node opens, closes and deletes a node's replicas. Only the Keeper calls it.
+type Node interface {
+	// Replicas returns the open replicas in order of shard.
+	Replicas() []Replica
+	// Open opens the replica of a shard.
+	Open(s control.Shard) error
+	// Close closes a replica and reports whether it was open. When it returns, the replica has no running
+	// goroutines or pending proposals.
+	Close(shard uint16) bool
+	// Drop deletes the data of a closed replica.
+	Drop(shard uint16) error
+}
+
+// Options configures a Keeper. Every field except SetAside is required.
+type Options struct {
+	Self     string // the node's Raft ID
+	Identity *identity.Identity
+	Node     Node
+	// Released sends the request to the shard's leader. It returns false if there is no response.
+	Released func(ctx context.Context, r Request) bool
+	// SetAside preserves the data of a closed replica and returns its location. It may be nil if the replicas
+	// hold nothing that must outlive them.
+	SetAside func(shard uint16, now time.Time) (string, error)
+	Log      *slog.Logger
+}
+
+// Keeper reconciles a node's replicas with the cluster map. It is not safe for concurrent use.
+type Keeper struct {
+	o       Options
+	retryAt map[uint16]time.Time // when to retry shards that failed to open
+}
+
+// NewKeeper returns a Keeper.
+func NewKeeper(o Options) *Keeper { return &Keeper{o: o, retryAt: map[uint16]time.Time{}} }
+
+// Act opens, resumes, rebuilds and deletes replicas to match m. The map must already be on disk, so that the
+// next start sees it too.
+func (k *Keeper) Act(ctx context.Context, m control.Map) {
+	k.reopenSealed(m)
+	k.openAssigned(m)
+	k.resumeSkipped(m)
+	k.closeDamaged()
+	k.deleteReleased(ctx, m)
+}
+
+// reopenSealed reopens the replicas of newly sealed shards, so that no earlier proposal is still in flight. A
+// shard is deleted if its leader finds it empty after that.
+func (k *Keeper) reopenSealed(m control.Map) {
+	for _, r := range k.o.Node.Replicas() {
+		s, ok := m.Shard(r.Shard())
+		if ok && s.Sealed != 0 && r.Sealed() != s.Sealed {
+			k.o.Node.Close(s.ID)
+			k.openReplica(s)
+		}
+	}
+}
+
+// openAssigned opens the replicas that the map assigns to this node and that are not open yet.
+func (k *Keeper) openAssigned(m control.Map) {
+	open := map[uint16]bool{}
+	for _, r := range k.o.Node.Replicas() {
+		open[r.Shard()] = true
+	}
+	for _, s := range m.Groups() {
+		if open[s.ID] || !slices.Contains(s.Replicas, k.o.Self) || time.Now().Before(k.retryAt[s.ID]) {
+			continue
+		}
+		if stage := k.o.Identity.Stage(s.ID); stage != identity.Damaged && stage != identity.Dropping {
+			k.openReplica(s)
+		}
+	}
+}
+
+// openReplica opens one replica. After a failure, it delays the next attempt by openRetryDelay.
+func (k *Keeper) openReplica(s control.Shard) {
+	if err := k.o.Node.Open(s); err != nil {
+		k.o.Log.Error("cannot open a replica", "shard", s.ID, "err", err)
+		k.retryAt[s.ID] = time.Now().Add(openRetryDelay)
+	}
+}
+
+// resumeSkipped resumes replicas that stopped at an entry that the map now marks as skipped.
+func (k *Keeper) resumeSkipped(m control.Map) {
+	for _, r := range k.o.Node.Replicas() {
+		if poison, _ := r.Stopped(); poison != 0 && m.Skipped(r.Shard(), poison) {
+			if err := r.Resume(); err != nil {
+				k.o.Log.Info("failed to resume a replica", "shard", r.Shard(), "err", err)
+			}
+		}
+	}
+}
+
+// closeDamaged marks replicas that stopped with store.ErrDamaged as damaged and closes them, so that they are
+// rebuilt.
+func (k *Keeper) closeDamaged() {
+	for _, r := range k.o.Node.Replicas() {
+		_, reason := r.Stopped()
+		if !errors.Is(reason, store.ErrDamaged) {
+			continue
+		}
+		if err := k.o.Identity.Set(identity.Damaged, r.Shard()); err != nil {
+			k.o.Log.Error("a replica is damaged, and the damage could not be recorded on disk", "shard", r.Shard(), "err", err)
+			continue
+		}
+		k.o.Log.Error("a replica is damaged; rebuilding it from the other replicas", "shard", r.Shard(), "err", reason)
+		k.o.Node.Close(r.Shard())
+	}
+}

@@ -1,0 +1,110 @@
+package snapshot
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/hashicorp/raft"
+)
+
+// Label is a snapshot's metadata. A snapshot exists only once its label does. The file "<id>.label" contains:
+//
+//	magic 4 · version 2 · kind 1 · snapshot version 2 · index 8 · term 8 ·
+//	configuration index 8 · size of the data 8 · lineage 16 · configuration
+//	(as raft encodes it) · CRC32C 4
+//
+// Numbers are big-endian, and the checksum covers all preceding bytes. The ID consists of the snapshot's
+// sequence number in 16 hexadecimal digits, its term and its index.
+type Label struct {
+	Seq         uint64
+	Kind        Kind
+	Version     raft.SnapshotVersion
+	Index, Term uint64
+	Config      raft.Configuration
+	ConfigIndex uint64
+	Size        int64 // of the received data
+	Lineage     [16]byte
+}
+
+// ErrDamaged means that the newest label is unreadable, so the state cannot be checked against it. The replica
+// must be rebuilt.
+var ErrDamaged = errors.New("the snapshot metadata is damaged")
+
+// Kind distinguishes snapshots with and without data.
+type Kind byte
+
+const (
+	// Marker is a metadata-only snapshot. The state itself is durable up to its index.
+	Marker Kind = 1
+	// Received is a snapshot with data from another member.
+	Received Kind = 2
+)
+
+const (
+	metadataMagic     = "QTSL"
+	metadataVersion   = 1
+	metadataFixedSize = 4 + 2 + 1 + 2 + 4*8 + 16
+	metadataSuffix    = ".label"
+	dataSuffix        = ".data"
+	tempSuffix        = ".tmp"
+)
+
+// ID returns the snapshot's ID for Raft.
+func (l *Label) ID() string { return fmt.Sprintf("%016x-%d-%d", l.Seq, l.Term, l.Index) }
+
+// Meta converts the label to Raft's metadata. For a marker, Size is 0.
+func (l *Label) Meta() *raft.SnapshotMeta {
+	return &raft.SnapshotMeta{
+		Version:            l.Version,
+		ID:                 l.ID(),
+		Index:              l.Index,
+		Term:               l.Term,
+		Configuration:      l.Config,
+		ConfigurationIndex: l.ConfigIndex,
+		Size:               l.Size,
+	}
+}
+
+// encode returns the contents of the label's file.
+func (l *Label) encode() []byte {
+	b := append(make([]byte, 0, 512), metadataMagic...)
+	b = binary.BigEndian.AppendUint16(b, metadataVersion)
+	b = append(b, byte(l.Kind))
+	b = binary.BigEndian.AppendUint16(b, uint16(l.Version))
+	for _, n := range []uint64{l.Index, l.Term, l.ConfigIndex, uint64(l.Size)} {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	b = append(b, l.Lineage[:]...)
+	b = append(b, raft.EncodeConfiguration(l.Config)...)
+	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+}
+
+// decode is the inverse of encode. It leaves Seq unset, since that comes from the file name.
+func decode(b []byte) (l *Label, err error) {
+	n := len(b) - 4
+	switch {
+	case n < metadataFixedSize || string(b[:4]) != metadataMagic || binary.BigEndian.Uint32(b[n:]) != crc32.Checksum(b[:n], castagnoli):
+		return nil, ErrDamaged
+	case binary.BigEndian.Uint16(b[4:]) != metadataVersion || Kind(b[6]) != Marker && Kind(b[6]) != Received:
+		return nil, errors.New("the snapshot metadata requires a newer version of quorumta")
+	}
+	// Raft panics on an invalid configuration, which a good checksum should rule out.
+	defer func() {
+		if r := recover(); r != nil {
+			err = fmt.Errorf("the snapshot metadata has no valid Raft configuration: %v", r)
+		}
+	}()
+	l = &Label{
+		Kind:        Kind(b[6]),
+		Version:     raft.SnapshotVersion(binary.BigEndian.Uint16(b[7:])),
+		Index:       binary.BigEndian.Uint64(b[9:]),
+		Term:        binary.BigEndian.Uint64(b[17:]),
+		ConfigIndex: binary.BigEndian.Uint64(b[25:]),
+		Size:        int64(binary.BigEndian.Uint64(b[33:])),
+		Config:      raft.DecodeConfiguration(b[metadataFixedSize:n]),
+		Lineage:     [16]byte(b[41:]),
+	}
+	return l, nil
+}

@@ -1,0 +1,114 @@
+package outgoing
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"quorumta/delivery/convert"
+	"quorumta/delivery/egress"
+	"quorumta/mail"
+	"quorumta/mail/header"
+)
+
+// Fit converts 8-bit content and overlong lines as how specifies, or returns a *Refusal if the message cannot
+// be sent. sevenBit is set if the server lacks 8BITMIME. Call Fit before Prepare, so that signatures cover the
+// converted message. It may read the content one extra time.
+func (l *Letter) Fit(sevenBit bool, settings egress.Convert) error {
+	eightBit := sevenBit && settings.EightBit != egress.EightBitLeave
+	long := settings.LongLines == egress.LinesRepair || settings.LongLines == egress.LinesRefuse
+	byDefault, err := l.repairsByDefault(settings)
+	if err != nil || !eightBit && !long && !byDefault {
+		return err
+	}
+	survey, err := l.survey()
+	switch {
+	case err != nil:
+		return err
+	case long && settings.LongLines == egress.LinesRefuse && survey.LongLines:
+		return permanentError("5.6.0", fmt.Sprintf("the message has lines longer than %d bytes", convert.MaxLine))
+	case eightBit && settings.EightBit == egress.EightBitRefuse && survey.EightBit:
+		return permanentError("5.6.3", "the message has 8-bit content, which the server does not accept")
+	}
+	want := convert.Want{
+		SevenBit: eightBit, Header: eightBit && !l.UTF8, Lines: byDefault || settings.LongLines == egress.LinesRepair, KeepPlain: byDefault,
+	}
+	plan, err := survey.Plan(want)
+	if err != nil && byDefault { // the server may accept the long lines
+		want.Lines = false
+		plan, err = survey.Plan(want)
+	}
+	if err != nil {
+		return conversionFailure(settings, err)
+	}
+	if plan != nil {
+		if l.stored.open == nil {
+			l.stored.open = l.Open
+		}
+		l.Content, l.Open, l.Size = plan.Reader(l.Content), convertedOpener(plan, l.Open), plan.Size()
+	}
+	return nil
+}
+
+// repairsByDefault reports whether overlong lines are to be repaired although the transport does not say so. A
+// message that keeps a DKIM or ARC signature is left alone: the repair would certainly break the signature, whereas
+// the server may accept the lines.
+func (l *Letter) repairsByDefault(settings egress.Convert) (bool, error) {
+	if settings.LongLines != "" || !l.stored.longLines || l.Delivers {
+		return false, nil
+	}
+	content, err := l.Open()
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = content.Close() }()
+	h, err := header.Read(bufio.NewReader(content), maxHeader)
+	if errors.Is(err, header.ErrTooLong) {
+		return false, nil
+	}
+	removed := header.Select(l.Remove)
+	signed := slices.ContainsFunc(h, func(f header.Field) bool {
+		return (f.Is("DKIM-Signature") || f.Is("ARC-Message-Signature")) && !removed(f)
+	})
+	return !signed, err
+}
+
+// survey scans the content for 8-bit data and overlong lines.
+func (l *Letter) survey() (*convert.Survey, error) {
+	content, err := l.Open()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = content.Close() }()
+	return convert.Look(content)
+}
+
+// conversionFailure handles a message that cannot be converted (RFC 6152, section 3). It returns nil under
+// EightBitTry, which sends it unchanged, and otherwise a permanent Refusal.
+func conversionFailure(settings egress.Convert, err error) error {
+	if settings.EightBit == egress.EightBitTry {
+		return nil
+	}
+	return permanentError("5.6.3", "the message cannot be converted to a format that the server accepts: "+err.Error())
+}
+
+// permanentError returns a Refusal with reply code 554.
+func permanentError(enhanced, text string) error {
+	return &Refusal{Reply: mail.Reply{Code: 554, Enhanced: enhanced, Text: text}, Err: errors.New(text)}
+}
+
+// convertedOpener wraps open so that it returns the content converted by plan.
+func convertedOpener(plan *convert.Plan, open func() (io.ReadCloser, error)) func() (io.ReadCloser, error) {
+	return func() (io.ReadCloser, error) {
+		content, err := open()
+		if err != nil {
+			return nil, err
+		}
+		return struct {
+			io.Reader
+			io.Closer
+		}{plan.Reader(content), content}, nil
+	}
+}

@@ -1,0 +1,86 @@
+package route
+
+import (
+	"fmt"
+	"strings"
+
+	"quorumta/internal/policy"
+	"quorumta/mail"
+)
+
+// Say holds the settings that a router attaches to the recipients it takes, for use by transports and DSNs.
+// Empty fields have no effect.
+type Say struct {
+	// Errors yields the reverse-path, which receives DSNs. An empty result means the null sender.
+	Errors *policy.Text
+	// Add lists header fields to add, each as "Name: value".
+	Add []*policy.Text
+	// Remove lists the names of header fields to remove. A trailing * matches any suffix.
+	Remove []string
+	// Data is passed to the transport and to later routers. Taint markers identify the parts that come from
+	// the message.
+	Data *policy.Text
+	// Journal yields the archives that receive a journal report. Only Preview evaluates it.
+	Journal *policy.Template
+}
+
+// eval evaluates the settings for one recipient. An error indicates a configuration problem.
+func (s *Say) eval(f *policy.Facts) (mail.Handling, error) {
+	h := mail.Handling{Remove: s.Remove}
+	if s.Errors != nil {
+		text, err := s.Errors.Marked(f)
+		if err != nil {
+			return h, fmt.Errorf("errors_to: %w", err)
+		}
+		a, err := policy.ParseAddress(text)
+		if err != nil || a.Domain == "" && !a.IsNull() {
+			return h, fmt.Errorf("errors_to: %q is not a valid mail address", policy.Plain(text))
+		}
+		h.Errors = &a
+	}
+	for _, field := range s.Add {
+		text, err := field.Marked(f)
+		if err != nil {
+			return h, fmt.Errorf("headers_add: %w", err)
+		}
+		if text == "" {
+			continue
+		}
+		if name, _, _ := strings.Cut(text, ":"); policy.IsTainted(name) {
+			return h, fmt.Errorf("headers_add: the header name %q is built from message data, which is not allowed; use a fixed name", policy.Plain(name))
+		}
+		text = policy.Plain(text)
+		if err := CheckField(text); err != nil {
+			return h, fmt.Errorf("headers_add: %w", err)
+		}
+		h.Add = append(h.Add, text)
+	}
+	var err error
+	if h.Data, err = s.Data.Marked(f); err != nil {
+		return h, fmt.Errorf("address_data: %w", err)
+	}
+	return h, nil
+}
+
+// CheckField verifies that text is a header field on a single line, so that client input cannot inject another
+// field (RFC 5322, section 2.2).
+func CheckField(text string) error {
+	name, _, ok := strings.Cut(text, ":")
+	if !ok || !isFieldName(name) {
+		return fmt.Errorf(`invalid header %q; expected "Name: value"`, text)
+	}
+	if strings.ContainsAny(text, "\r\n\x00") {
+		return fmt.Errorf("header %s has more than one line", name)
+	}
+	return nil
+}
+
+// isFieldName reports whether name is a valid header field name.
+func isFieldName(name string) bool {
+	for i := range len(name) {
+		if name[i] <= ' ' || name[i] >= 0x7f || name[i] == ':' {
+			return false
+		}
+	}
+	return name != ""
+}

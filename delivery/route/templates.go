@@ -1,0 +1,254 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/delivery/route/nexthop"
+	"quorumta/internal/policy"
+)
+
+// Texts supports routers whose hosts contain expressions.
+type Texts struct {
+	// Hosts maps each entry of Router.Hosts and Find.Fallback that has expressions to its template.
+	Hosts map[string]*policy.Template
+	// Transports lists the transports that a template may name.
+	Transports map[string]Carrier
+}
+
+// Carrier describes a transport for the purpose of routing.
+type Carrier struct {
+	// Hosts is set if the transport connects to the router's hosts, and LMTP if it speaks LMTP.
+	Hosts, LMTP bool
+}
+
+// defaultPort returns 24 for LMTP and 25 for SMTP.
+func (c Carrier) defaultPort() uint16 {
+	if c.LMTP {
+		return 24
+	}
+	return 25
+}
+
+// lookupTimeout is an upper limit for each query to an external table, which also has its own timeout.
+const lookupTimeout = time.Minute
+
+// hasTemplates reports whether any of the hosts contains expressions.
+func (t *Texts) hasTemplates(groups ...[]string) bool {
+	return slices.ContainsFunc(groups, func(group []string) bool {
+		return slices.ContainsFunc(group, func(host string) bool { return t.Hosts[host] != nil })
+	})
+}
+
+// hostEval evaluates a router's host templates for one recipient.
+type hostEval struct {
+	*router
+	facts *policy.Facts
+	// transport is the transport that the templates have named so far, or "".
+	transport string
+	// switched is set if that differs from the router's transport. Constant hosts are then skipped.
+	switched bool
+	// domain is set if the mail goes to the recipient's own domain.
+	domain bool
+	// decision is set if the templates decide the outcome themselves, for example with a rejection.
+	decision *Decision
+}
+
+// evalHostTemplates returns the router with its host templates evaluated for one recipient. The result has
+// constant hosts, uses MX or has a transport without hosts. It is nil if the Decision is final.
+func (w *walk) evalHostTemplates(ctx context.Context, r *router, f *policy.Facts) (*router, Decision) {
+	if !r.Find.Texts.hasTemplates(r.Hosts...) && !r.Find.Texts.hasTemplates(r.Find.Fallback) {
+		return r, Decision{}
+	}
+	if f.Queries == nil {
+		queryFacts := *f
+		queryFacts.Queries = policy.NewQueryCache(ctx, lookupTimeout, nil)
+		f = &queryFacts
+	}
+	resolved := *r
+	s := hostEval{router: &resolved, facts: f}
+	err := s.evalPrimary()
+	if err == nil && s.decision == nil && s.Accept == "" {
+		err = s.evalFallback()
+	}
+	switch {
+	case errors.Is(err, nexthop.ErrForeign):
+		return nil, failed(r.Name, 550, "5.1.2", "the next hop was built from the address and is not a valid host name")
+	case err != nil:
+		return nil, deferred(r.Name, "4.3.5", "router "+r.Name+": "+policy.Plain(err.Error()))
+	case s.decision != nil:
+		return nil, *s.decision
+	}
+	return &resolved, Decision{}
+}
+
+// evalPrimary evaluates the router's hosts and updates its hosts, kind and transport accordingly.
+func (he *hostEval) evalPrimary() error {
+	if he.MX {
+		return nil
+	}
+	groups, err := he.evalGroups(he.Hosts)
+	if err != nil || he.decision != nil {
+		return err
+	}
+	if he.transport != "" && he.transport != he.Transport {
+		he.Transport, he.switched = he.transport, true
+		if groups, err = he.evalGroups(he.Hosts); err != nil {
+			return err
+		}
+	}
+	carrier, known := he.Find.Texts.Transports[he.Transport]
+	switch {
+	case known && !carrier.Hosts:
+		he.Hosts, he.Accept = nil, he.Transport
+	case he.domain:
+		he.Hosts, he.MX = nil, true
+	case len(groups) == 0:
+		d := declined(he.Name, "its hosts setting yields no host for this address")
+		he.decision = &d
+	}
+	he.groups, he.key = groups, siteKey(&he.Router, groups)
+	return nil
+}
+
+// evalFallback evaluates the fallback hosts, which may not change the transport or the outcome.
+func (he *hostEval) evalFallback() error {
+	var list [][]string
+	for _, host := range he.Find.Fallback {
+		list = append(list, []string{host})
+	}
+	he.domain = false
+	groups, err := he.evalGroups(list)
+	if err == nil && (he.decision != nil || he.domain || he.transport != "" && he.transport != he.Transport) {
+		err = errors.New(`the "fallback" expression must return host names, not a transport or an action`)
+	}
+	he.fallback, he.Find.Fallback = groups, nil
+	for _, group := range groups {
+		he.Find.Fallback = append(he.Find.Fallback, group[0].String())
+	}
+	return err
+}
+
+// evalGroups evaluates groups of hosts. If a template is alone in its group, its hosts are tried in the order
+// given.
+func (he *hostEval) evalGroups(groups [][]string) (all [][]endpoint, err error) {
+	for _, group := range groups {
+		var hosts []endpoint
+		for _, host := range group {
+			found, err := he.evalHost(host)
+			if err != nil || he.decision != nil {
+				return nil, err
+			}
+			hosts = append(hosts, found...)
+		}
+		if len(group) > 1 && len(hosts) > 0 {
+			all = append(all, hosts)
+			continue
+		}
+		for _, e := range hosts {
+			all = append(all, []endpoint{e})
+		}
+	}
+	return all, nil
+}
+
+// evalHost evaluates one host entry into endpoints, or sets he.ended.
+func (he *hostEval) evalHost(host string) ([]endpoint, error) {
+	template := he.Find.Texts.Hosts[host]
+	if template == nil && he.switched {
+		return nil, nil
+	}
+	if template == nil {
+		e, err := parseEndpoint(host, he.Port)
+		return []endpoint{e}, err
+	}
+	text, err := template.Marked(he.facts)
+	if err != nil {
+		return nil, err
+	}
+	hop, err := nexthop.Parse(text)
+	if err != nil {
+		return nil, fmt.Errorf("next hop %q: %w", text, err)
+	}
+	switch {
+	case hop.Reply.Code >= 500:
+		he.decision = &Decision{Kind: Fail, Router: he.Name, Reply: hop.Reply}
+		return nil, nil
+	case hop.Reply.Code != 0:
+		he.decision = &Decision{Kind: Defer, Router: he.Name, Reply: hop.Reply}
+		return nil, nil
+	case hop.Transport == "discard" && !he.hasTransport("discard"):
+		he.decision = &Decision{Kind: Expand, Router: he.Name} // an empty expansion discards the mail
+		return nil, nil
+	}
+	carrier, port, err := he.selectTransport(hop.Transport)
+	if err != nil {
+		return nil, fmt.Errorf("next hop %q: %w", text, err)
+	}
+	he.domain = he.domain || hop.Transport != "" && carrier.Hosts && len(hop.Hosts) == 0
+	var found []endpoint
+	for _, h := range hop.Hosts {
+		if h.Leads && strings.EqualFold(h.Name, hop.Transport) {
+			continue // the transport name is repeated before each host
+		}
+		if h.Leads && he.isTransportName(strings.ToLower(h.Name)) {
+			return nil, fmt.Errorf("next hop %q: the transport %q must come before all hosts", text, h.Name)
+		}
+		if h.Port == 0 {
+			h.Port = port
+		}
+		e, err := parseEndpoint(h.Name, h.Port)
+		if err != nil {
+			return nil, err
+		}
+		e.mx, e.template = h.MX && !carrier.LMTP, host
+		e.configured = false // part of the name may come from the message
+		found = append(found, e)
+	}
+	return found, nil
+}
+
+// hasTransport reports whether the transport is configured.
+func (he *hostEval) hasTransport(transport string) bool {
+	_, ok := he.Find.Texts.Transports[transport]
+	return ok
+}
+
+// isTransportName reports whether name is a configured or well-known transport name.
+func (he *hostEval) isTransportName(name string) bool {
+	return he.hasTransport(name) || slices.Contains([]string{"smtp", "esmtp", "relay", "lmtp"}, name)
+}
+
+// selectTransport resolves a transport name from a template and returns its default port. "" means the
+// router's transport. If that uses SMTP, it also stands in for undefined names such as "esmtp" and "relay".
+func (he *hostEval) selectTransport(name string) (Carrier, uint16, error) {
+	own, ok := he.Find.Texts.Transports[he.Transport]
+	if !ok {
+		own.Hosts = true
+	}
+	if name == "" {
+		return own, he.Port, nil
+	}
+	named, port := own, he.Port
+	if he.hasTransport(name) {
+		named = he.Find.Texts.Transports[name]
+		port = named.defaultPort()
+	} else {
+		// Postfix's master.cf has services such as smtp-amavis that differ only in their settings.
+		if name != "esmtp" && name != "relay" && (!strings.HasPrefix(name, "smtp") || name == "smtps") {
+			return own, 0, fmt.Errorf(`unknown transport %q; add it to the "transports" section or correct the table`, name)
+		}
+		if name = he.Transport; own.LMTP {
+			name, named, port = "smtp", Carrier{Hosts: true}, 25
+		}
+	}
+	if he.transport != "" && he.transport != name {
+		return own, 0, fmt.Errorf(`the hosts of a router must share one transport, but they use %q and %q; set "upstreams" to use several transports`, he.transport, name)
+	}
+	he.transport = name
+	return named, port, nil
+}

@@ -1,0 +1,97 @@
+package route
+
+import (
+	"context"
+	"fmt"
+	"hash/fnv"
+	"math/rand/v2"
+	"slices"
+
+	"quorumta/internal/security/tlspolicy"
+	"quorumta/mail"
+)
+
+// WayOut is one of a router's upstreams: hosts with their own transport, forming their own destination. The
+// fields are those of Router.
+type WayOut struct {
+	Hosts     [][]string
+	Transport string
+	Port      uint16
+	TLS       TLSMode
+	Demand    tlspolicy.Demand
+	// Weight is its share of the mail among adjacent upstreams that also have a weight. With 0 it keeps its
+	// position.
+	Weight int
+}
+
+// WaysOut lists the upstreams that may take a recipient's mail.
+type WaysOut struct {
+	// Targets are in the router's order.
+	Targets []Target
+	// Incomplete is set if an upstream is missing because of a temporary failure. It may later accept mail
+	// that all others reject.
+	Incomplete bool
+}
+
+// parseUpstreams builds one router per upstream.
+func parseUpstreams(r *Router) ([]router, error) {
+	var all []router
+	for i, upstream := range r.Find.WaysOut {
+		one := *r
+		one.Find.WaysOut = nil
+		one.Hosts, one.Transport, one.Port, one.TLS, one.Demand = upstream.Hosts, upstream.Transport, upstream.Port, upstream.TLS, upstream.Demand
+		checked, err := newRouter(one)
+		if err != nil {
+			return nil, fmt.Errorf("upstream %d: %w", i+1, err)
+		}
+		all = append(all, checked)
+	}
+	return all, nil
+}
+
+// routeByUpstreams resolves all upstreams and omits those without hosts. If none is left, the recipient is
+// deferred, unless an Action overrides that for every upstream.
+func (t *Table) routeByUpstreams(ctx context.Context, r *router) Decision {
+	var upstreams WaysOut
+	var none Decision
+	for i := range r.upstreams {
+		d := t.routeByHosts(ctx, &r.upstreams[i])
+		if d.Kind == Deliver {
+			d.Target.Weight = r.Find.WaysOut[i].Weight
+			upstreams.Targets = append(upstreams.Targets, d.Target)
+			continue
+		}
+		upstreams.Incomplete = upstreams.Incomplete || d.Kind == Defer
+		if none.Kind != Defer {
+			none = d
+		}
+	}
+	if len(upstreams.Targets) == 0 {
+		return none
+	}
+	return Decision{Kind: Deliver, Router: r.Name, Target: upstreams.Targets[0], WaysOut: &upstreams}
+}
+
+// Ordered returns the targets in the order in which a message tries them. Adjacent targets with weights are
+// shuffled by weight. The order depends only on id, so the recipients of a message stay together.
+func (w *WaysOut) Ordered(id mail.MessageID) []Target {
+	seed := fnv.New64a()
+	_, _ = seed.Write([]byte(id)) // writing to a hash never fails
+	random := rand.New(rand.NewPCG(seed.Sum64(), 0))
+	list := slices.Clone(w.Targets)
+	for i := range list {
+		total := 0
+		for j := i; j < len(list) && list[j].Weight > 0; j++ {
+			total += list[j].Weight
+		}
+		if total == 0 {
+			continue
+		}
+		j := i
+		for n := random.IntN(total); n >= list[j].Weight; j++ {
+			n -= list[j].Weight
+		}
+		list[i], list[j] = list[j], list[i]
+	}
+	return list
+}

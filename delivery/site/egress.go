@@ -1,0 +1,135 @@
+package site
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"quorumta/delivery/egress"
+	"quorumta/delivery/route"
+	"quorumta/delivery/warmup"
+	"quorumta/internal/policy"
+	"quorumta/internal/policy/providers"
+	"quorumta/internal/system/hostpattern"
+	"quorumta/mail"
+)
+
+// Assign returns t with the egress settings for one recipient. If the source address is being warmed up, the
+// recipient counts against its quota, at most once a day. An error means that the mail cannot be sent now.
+func (s *Set) Assign(ctx context.Context, t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error) {
+	return s.chooseEgress(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.Take(ctx, share, string(id)+f.Rcpt.Key()) })
+}
+
+// Leaving returns t with the source address, proxy and credentials that a delivery would use. Unlike Assign,
+// it does not count against warm-up quotas, so it suits callers that send no mail.
+func (s *Set) Leaving(t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error) {
+	return s.chooseEgress(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.HasRoom(share, string(id)+f.Rcpt.Key()) })
+}
+
+// chooseEgress implements Assign and Leaving. hasCapacity decides whether an address being warmed up may take the
+// recipient.
+func (s *Set) chooseEgress(t route.Target, f *policy.Facts, id mail.MessageID, hasCapacity func(warmup.Share) bool) (route.Target, error) {
+	settings, _ := s.transport(t)
+	if settings.Egress == nil {
+		return t, nil
+	}
+	to := *f
+	if t.Data != "" {
+		to.Data = t.Data
+	}
+	for _, h := range t.Hosts {
+		if !slices.Contains(to.Hosts, h.Name) {
+			to.Hosts = append(to.Hosts, h.Name)
+		}
+	}
+	r := s.rules.Load()
+	throttle := r.throttleRule(t.Key)
+	choice := egress.Choice{Pool: throttle.Pool, Avoid: throttle.Avoid}
+	for _, h := range t.Hosts {
+		choice.Hosts = append(choice.Hosts, hostpattern.Host{Name: h.Name, Port: h.Port, Alias: h.Alias, Template: h.Template})
+	}
+	choice.Paused = func(egressKey string) bool { return s.addressPaused(AddressKey(t.Key + egressKey)) }
+	if s.o.WarmUp != nil {
+		choice.HasRoom = func(a *egress.Address) bool {
+			return hasCapacity(shareOf(a, r.known.ProviderOf(hostNames(t.Hosts)...).Name))
+		}
+	}
+	egressSettings, err := settings.Egress.Way(&to, id, choice)
+	if err != nil {
+		return t, fmt.Errorf("transport %s: %w", t.Transport, err)
+	}
+	t.Way, t.Key = egressSettings, t.Key+egressSettings.Key
+	return t, nil
+}
+
+// AddressKey returns the part of a destination key that names the hosts and the pool address, in lowercase, or ""
+// if the destination uses no pool. Destinations that differ only in login or TLS policy share it.
+func AddressKey(key string) string {
+	hosts, rest, ok := strings.Cut(key, egress.PoolKey)
+	if !ok {
+		return ""
+	}
+	address, _, _ := strings.Cut(rest, " ")
+	return strings.ToLower(hosts + egress.PoolKey + address)
+}
+
+// addressPaused reports whether a destination with the given AddressKey is suspended or backing off.
+func (s *Set) addressPaused(key string) bool {
+	if x, ok := s.backoffs.Load(key); ok {
+		if _, _, waits := x.(*Site).Suspended(); waits {
+			return true
+		}
+	}
+	return s.rules.Load().throttleRule(key).Suspended
+}
+
+// recordBackoffLocked lets addressPaused find the destination if its source address is being warmed up.
+func (s *Site) recordBackoffLocked() {
+	if w := s.target.Way; w != nil && w.Pooled != nil && w.Pooled.WarmUp != nil {
+		s.set.backoffs.Store(AddressKey(s.key), s)
+	}
+}
+
+// HasFallback reports whether the source address is being warmed up and an established one can send instead.
+func (s *Site) HasFallback() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.target.Way != nil && s.target.Way.HasFallback
+}
+
+// Yields reports whether the destination's mail should be routed again, because its source address is paused and
+// has a fallback.
+func (s *Site) Yields() bool { return s.HasFallback() && s.set.addressPaused(AddressKey(s.key)) }
+
+// shareOf returns the warm-up quota of a source address at a provider.
+func shareOf(a *egress.Address, provider string) warmup.Share {
+	return warmup.Share{Address: a.ID(), Provider: cmp.Or(provider, providers.Others), Plan: *a.WarmUp}
+}
+
+// Address returns the ID of the destination's source address, or "" if it does not come from a pool.
+func (s *Site) Address() string {
+	if a := s.poolAddress(); a != nil {
+		return a.ID()
+	}
+	return ""
+}
+
+// poolAddress returns the destination's source address if it comes from a pool, or nil.
+func (s *Site) poolAddress() *egress.Address {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.target.Way == nil {
+		return nil
+	}
+	return s.target.Way.Pooled
+}
+
+// CountReplies records how many recipients the destination accepted and how many it rejected because of our
+// reputation. The counts decide whether an address being warmed up gets more mail.
+func (s *Site) CountReplies(delivered, rejected int) {
+	if a := s.poolAddress(); a != nil && a.WarmUp != nil && s.set.o.WarmUp != nil && delivered+rejected > 0 {
+		s.set.o.WarmUp.Count(shareOf(a, s.Provider()), delivered, rejected)
+	}
+}

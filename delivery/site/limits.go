@@ -1,0 +1,434 @@
+package site
+
+import (
+	"context"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"quorumta/delivery/limit"
+	"quorumta/delivery/route"
+	"quorumta/internal/policy/providers"
+	"quorumta/mail"
+)
+
+// Permit is this node's leased share of a cluster-wide limit. Its methods are called concurrently and under a
+// lock, and must not block.
+type Permit interface {
+	// Connection reports whether another connection may be opened in addition to the active ones. wanted is
+	// how many the destination would accept.
+	Connection(active, wanted int) bool
+	// Keeps reports whether this many connections may stay open.
+	Keeps(active int) bool
+	// Ended reports the number of remaining connections. sated means that no more mail is waiting.
+	Ended(active int, satisfied bool)
+	// Rates returns this node's share of the rate limits and the maximum number of nodes sharing them.
+	Rates() (share float64, nodes int)
+}
+
+// rules is an immutable snapshot of the operator's limits, the provider profiles and adaptive throttling.
+type rules struct {
+	find      limit.Rules
+	known     *providers.Table
+	throttles Lessons
+}
+
+// Lessons returns the adaptive throttling state for a destination key or place key.
+type Lessons func(key string) limit.Learnt
+
+// SetRules replaces the operator's limits; find may be nil. A destination picks them up the next time mail is
+// routed to it.
+func (s *Set) SetRules(find limit.Rules) {
+	s.updateRules(func(r *rules) { r.find = find })
+}
+
+// SetKnown replaces the provider profiles. They take effect as for SetRules.
+func (s *Set) SetKnown(table *providers.Table) {
+	s.updateRules(func(r *rules) { r.known = table })
+}
+
+// Known returns the provider profiles.
+func (s *Set) Known() *providers.Table { return s.rules.Load().known }
+
+// SetLessons replaces the source of adaptive throttling state, which may be nil. It takes effect as for
+// SetRules.
+func (s *Set) SetLessons(throttles Lessons) {
+	s.updateRules(func(r *rules) { r.throttles = throttles })
+}
+
+// updateRules applies f to a copy of the rules and publishes the copy.
+func (s *Set) updateRules(f func(*rules)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	changed := *s.rules.Load()
+	f(&changed)
+	s.rules.Store(&changed)
+}
+
+// throttleRule returns the adaptive throttling state for a destination key or place key.
+func (r *rules) throttleRule(key string) limit.Learnt {
+	if r.throttles == nil {
+		return limit.Learnt{}
+	}
+	return r.throttles(key)
+}
+
+// limiter enforces one rule for a destination or a source address. All destinations with the same key share
+// it.
+type limiter struct {
+	grant atomic.Pointer[limitGrant]
+	pace  limit.Pace
+
+	mu     sync.Mutex
+	active int // open connections
+}
+
+// limitGrant is a rule and this node's permit for it. permit is nil if the rule is not shared or there is no
+// cluster.
+type limitGrant struct {
+	rule   *limit.Rule
+	permit Permit
+}
+
+// limiters is the list of limiters that apply to one destination.
+type limiters []*limiter
+
+// resolveLimitsLocked selects the destination's limiters and provider profile, once per version of the rules.
+// The caller must also hold the Set's lock.
+func (s *Site) resolveLimitsLocked(origin Origin) {
+	now := s.set.rules.Load()
+	if now == s.resolvedFrom {
+		return
+	}
+	s.resolvedFrom = now
+	p := PlaceOf(s.target, origin)
+	var site, address *limit.Rule
+	if now.find != nil {
+		site, address = now.find(p)
+	}
+	key, throttle := "site/"+p.Key, now.throttleRule(s.key)
+	reader := &replyMatcher{table: now.known, provider: now.known.ProviderOf(p.Hosts...), relay: s.target.Named && len(s.target.Hosts) > 0}
+	if egressSettings := s.target.Way; egressSettings != nil && egressSettings.Login != nil {
+		reader.login = egressSettings.Login.User
+	}
+	if site == nil { // an operator's rule replaces all limits of the provider profile
+		if site = ProviderRule(reader.provider, s.target, throttle.Scale); site != nil {
+			key, reader.scaled = providerKey(s.key), true
+		}
+	}
+	s.matcher.Store(reader)
+	if throttle.Connections > 0 || throttle.Factor > 0 {
+		if site == nil {
+			site = &limit.Rule{}
+		}
+		site = site.Eased(throttle.Connections, throttle.Factor, s.maxConcurrencyLocked())
+	}
+	var found limiters
+	if site != nil {
+		found = append(found, s.set.limiterLocked(key, site))
+	}
+	if address != nil && p.Address != "" {
+		found = append(found, s.set.limiterLocked("address/"+p.Address, address))
+	}
+	s.limiters.Store(&found)
+	if len(found) == 0 {
+		s.limiters.Store(nil)
+	}
+}
+
+// PlaceOf returns the attributes of a target that limit rules match on.
+func PlaceOf(t route.Target, origin Origin) limit.Place {
+	// Destinations that differ only in TLS policy reach the same hosts, so they share limits.
+	key := strings.TrimSuffix(t.Key, policyOf(t).Class(hostNames(t.Hosts)))
+	p := limit.Place{Key: key, Hosts: hostNames(t.Hosts), Router: origin.Router, Domain: origin.Domain}
+	if w := t.Way; w != nil {
+		p.Key = strings.TrimSuffix(key, w.Key)
+		p.Address = sourceAddress(t)
+	}
+	return p
+}
+
+// sourceAddress returns the target's source IP address, or "" if the system chooses it.
+func sourceAddress(t route.Target) string {
+	switch w := t.Way; {
+	case w == nil:
+		return ""
+	case w.From4.IsValid():
+		return w.From4.String()
+	case w.From6.IsValid():
+		return w.From6.String()
+	}
+	return ""
+}
+
+// limiterLocked returns the limiter for key, creating it if necessary, and sets its rule.
+func (s *Set) limiterLocked(key string, rule *limit.Rule) *limiter {
+	a := s.limiters[key]
+	if a == nil {
+		a = &limiter{}
+		s.limiters[key] = a
+	}
+	t := &limitGrant{rule: rule}
+	if rule.Shared() && s.o.Permit != nil {
+		t.permit = s.o.Permit(key, rule.Connections)
+	}
+	a.grant.Store(t)
+	return a
+}
+
+// hostNames returns the names of hosts, omitting consecutive duplicates.
+func hostNames(hosts []route.Host) []string {
+	var list []string
+	for i, h := range hosts {
+		if i == 0 || h.Name != hosts[i-1].Name {
+			list = append(list, h.Name)
+		}
+	}
+	return list
+}
+
+// maxStartDelay is the longest rate limit wait for which a new connection is still opened.
+const maxStartDelay = 250 * time.Millisecond
+
+// signalDemand tells the permits that mail is waiting. Shares without demand go to other nodes.
+func (l limiters) signalDemand() {
+	for _, a := range l {
+		if t := a.grant.Load(); t.rule.Rated() {
+			t.rateShare()
+		}
+	}
+}
+
+// acquireConnection takes a connection slot from every limiter, or from none, and reports success. wanted is
+// how many connections the destination would accept.
+func (l limiters) acquireConnection(wanted int, now time.Time) bool {
+	for _, a := range l {
+		if t := a.grant.Load(); t.rule.Rated() && !a.pace.Ready(t.rule, t.rateShare(), now, maxStartDelay) {
+			return false
+		}
+	}
+	for i, a := range l {
+		if !a.acquireConnection(wanted) {
+			l[:i].releaseConnection()
+			return false
+		}
+	}
+	return true
+}
+
+// acquireConnection takes a connection slot if the rule and the permit allow it.
+func (l *limiter) acquireConnection(wanted int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	t := l.grant.Load()
+	for _, maximum := range []int{t.rule.PerNode, t.rule.Connections} {
+		if maximum > 0 && l.active >= maximum {
+			return false
+		}
+		if maximum > 0 {
+			wanted = min(wanted, maximum)
+		}
+	}
+	if t.permit != nil && !t.permit.Connection(l.active, wanted) {
+		return false
+	}
+	l.active++
+	return true
+}
+
+// releaseConnection returns a connection slot to every limiter.
+func (l limiters) releaseConnection() {
+	for _, a := range l {
+		a.mu.Lock()
+		a.active--
+		if t := a.grant.Load(); t.permit != nil {
+			t.permit.Ended(a.active, false)
+		}
+		a.mu.Unlock()
+	}
+}
+
+// Sated reports that no more mail is waiting for the destination, so that other nodes can use its share of
+// cluster-wide limits immediately.
+func (s *Site) Sated() {
+	l := s.limiters.Load()
+	if l == nil {
+		return
+	}
+	for _, a := range *l {
+		a.mu.Lock()
+		if t := a.grant.Load(); t.permit != nil {
+			t.permit.Ended(a.active, true)
+		}
+		a.mu.Unlock()
+	}
+}
+
+// mayKeepConnections reports whether the permit still covers the open connections.
+func (l *limiter) mayKeepConnections(t *limitGrant) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return t.permit == nil || t.rule.Connections == 0 || t.permit.Keeps(l.active)
+}
+
+// rateShare returns this node's share of the rate limits.
+func (t *limitGrant) rateShare() limit.Part {
+	if t.permit == nil {
+		return limit.Part{Share: 1, Nodes: 1}
+	}
+	share, nodes := t.permit.Rates()
+	return limit.Part{Share: share, Nodes: max(nodes, 1)}
+}
+
+// Take reserves rate limit capacity for one message with the given number of recipients and returns how long
+// to wait before sending. It returns false if the wait would exceed maxWait, the destination is throttling us,
+// or the node holds too many connections. The job then keeps waiting without a connection.
+func (s *Site) Take(recipients int, timeout time.Duration) (wait time.Duration, ok bool) {
+	if s.isPaused() {
+		return 0, false
+	}
+	l := s.limiters.Load()
+	if l == nil {
+		return 0, true
+	}
+	now := s.set.o.Now()
+	for i, a := range *l {
+		w, ok := a.take(recipients, now, timeout)
+		if !ok || w > 0 {
+			s.limited.Store(true)
+		}
+		if !ok {
+			(*l)[:i].release(recipients)
+			return 0, false
+		}
+		wait = max(wait, w)
+	}
+	return wait, true
+}
+
+// take is Site.Take for a single limiter.
+func (l *limiter) take(recipients int, now time.Time, timeout time.Duration) (time.Duration, bool) {
+	t := l.grant.Load()
+	if !l.mayKeepConnections(t) {
+		return 0, false
+	}
+	if !t.rule.Rated() {
+		return 0, true
+	}
+	return l.pace.Take(t.rule, t.rateShare(), recipients, now, timeout)
+}
+
+// Await calls Take and sleeps for the returned duration. It returns false, with nothing reserved, if Take does
+// or ctx is canceled.
+func (s *Site) Await(ctx context.Context, recipients int, timeout time.Duration) bool {
+	wait, ok := s.Take(recipients, timeout)
+	if !ok || wait == 0 {
+		return ok
+	}
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		s.Return(recipients)
+		return false
+	}
+}
+
+// Return releases the capacity that Take reserved for a message that was not sent.
+func (s *Site) Return(recipients int) {
+	if l := s.limiters.Load(); l != nil {
+		l.release(recipients)
+	}
+}
+
+// release returns the rate capacity of one message to every limiter.
+func (l limiters) release(recipients int) {
+	for _, a := range l {
+		if t := a.grant.Load(); t.rule.Rated() {
+			a.pace.Return(t.rule, recipients)
+		}
+	}
+}
+
+// Heard returns the first operator-defined pattern that matches a reply and the name of its rule, or nil.
+func (s *Site) Heard(r mail.Reply) (pattern *limit.Pattern, rule string) {
+	l := s.limiters.Load()
+	if l == nil {
+		return nil, ""
+	}
+	for _, a := range *l {
+		t := a.grant.Load()
+		if p := limit.Heard(t.rule.Patterns, r); p != nil {
+			return p, t.rule.Name
+		}
+	}
+	return nil, ""
+}
+
+// Place returns the destination's key without the egress and TLS policy parts.
+func (s *Site) Place() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return PlaceOf(s.target, Origin{}).Key
+}
+
+// Names returns the destination's key and the names of its hosts, first alone and then as host:port.
+func (s *Site) Names() (key string, hosts []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	hosts = hostNames(s.target.Hosts)
+	for _, h := range s.target.Hosts {
+		hosts = append(hosts, net.JoinHostPort(h.Name, strconv.Itoa(int(h.Port))))
+	}
+	return s.key, hosts
+}
+
+// contendedIdleTimeout is the idle timeout under a cluster-wide connection limit, where another node may be waiting for
+// the slot.
+const contendedIdleTimeout = 250 * time.Millisecond
+
+// Idle returns how long a connection may wait for the next message, capped at upper.
+func (s *Site) Idle(maximum time.Duration) time.Duration {
+	if l := s.limiters.Load(); l != nil {
+		for _, a := range *l {
+			if t := a.grant.Load(); t.permit != nil && t.rule.Connections > 0 {
+				maximum = min(maximum, contendedIdleTimeout)
+			}
+		}
+	}
+	return maximum
+}
+
+// Messages returns the maximum number of messages per connection, capped at upper.
+func (s *Site) Messages(maximum int) int {
+	return s.lowestLimit(maximum, func(r *limit.Rule) int { return r.MessagesPerConnection })
+}
+
+// Recipients returns the maximum number of recipients per transaction, capped at upper.
+func (s *Site) Recipients(maximum int) int {
+	s.mu.Lock()
+	target := s.target
+	s.mu.Unlock()
+	maximum = s.AcceptedRecipients(maximum)
+	if settings, ok := s.set.transport(target); ok && settings.Recipients > 0 {
+		maximum = min(maximum, settings.Recipients)
+	}
+	return s.lowestLimit(maximum, func(r *limit.Rule) int { return r.RecipientsPerMessage })
+}
+
+// lowestLimit returns the minimum of upper and the positive values of field across the destination's rules.
+func (s *Site) lowestLimit(maximum int, of func(*limit.Rule) int) int {
+	if l := s.limiters.Load(); l != nil {
+		for _, a := range *l {
+			if n := of(a.grant.Load().rule); n > 0 {
+				maximum = min(maximum, n)
+			}
+		}
+	}
+	return maximum
+}

@@ -1,0 +1,183 @@
+package site
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"quorumta/delivery/egress"
+	"quorumta/delivery/limit"
+	"quorumta/delivery/route"
+	"quorumta/internal/security/tlspolicy"
+)
+
+// permit is a Permit with a fixed number of connections and a fixed share of the rates.
+type permit struct {
+	connections, active int
+	share               float64
+	satisfied           bool
+}
+
+func (p *permit) Connection(active, _ int) bool {
+	if active >= p.connections {
+		return false
+	}
+	p.active = active + 1
+	return true
+}
+func (p *permit) Keeps(active int) bool { return active <= p.connections }
+func (p *permit) Ended(active int, satisfied bool) {
+	p.active, p.satisfied = active, p.satisfied || satisfied
+}
+func (p *permit) Rates() (share float64, n int) { return p.share, 3 }
+
+// A destination without a rule is unaffected.
+func TestRulesAndPermitsLimitSites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
+		cluster := &permit{connections: 2, share: 0.5}
+		set := New(Options{Dial: n.dial, Permit: func(key string, connections int) Permit {
+			if key != "site/big" || connections != 10 {
+				t.Errorf("Permit(%s, %d) was called, want site/big and 10", key, connections)
+			}
+			return cluster
+		}})
+		var queried []limit.Place
+		rule := &limit.Rule{Name: "big", Connections: 10, PerNode: 3, MessagesPerMinute: 60, MessagesPerConnection: 7, RecipientsPerMessage: 8}
+		set.SetRules(func(p limit.Place) (site, address *limit.Rule) {
+			queried = append(queried, p)
+			if p.Key == "big" {
+				return rule, nil
+			}
+			return nil, nil
+		})
+		reach := func(key string) *Site {
+			dest := target(route.TLSOff, host("a", "192.0.2.1", 0))
+			dest.Key = key
+			return set.Reach(dest, Origin{Router: "internet", Domain: key + ".example"})
+		}
+		other := reach("other")
+		for range 5 {
+			if !other.Begin() {
+				t.Fatal("Begin() = false for a destination without a rule")
+			}
+		}
+		if wait, ok := other.Take(1000, 0); wait != 0 || !ok || other.Messages(100) != 100 || other.Recipients(100) != 100 {
+			t.Error("a destination without a rule is limited")
+		}
+		s := reach("big")
+		reach("big")
+		if len(queried) != 2 || queried[1].Domain != "big.example" || queried[1].Router != "internet" || queried[1].Hosts[0] != "a" {
+			t.Errorf("rules were queried for %+v, want once per destination with its router, domain and hosts", queried)
+		}
+		if one, two, three := s.Begin(), s.Begin(), s.Begin(); !one || !two || three || cluster.active != 2 {
+			t.Errorf("the permit has %d active connections, want exactly 2 granted", cluster.active)
+		}
+		if s.Sated(); !cluster.satisfied || cluster.active != 2 {
+			t.Errorf("after Sated: sated = %t with %d connections, want true and 2", cluster.satisfied, cluster.active)
+		}
+		if s.Idle(time.Minute) != contendedIdleTimeout || s.Idle(0) != 0 || other.Idle(time.Minute) != time.Minute {
+			t.Error("Idle() must shorten the idle time only for a destination with scarce connections")
+		}
+		if s.Messages(100) != 7 || s.Messages(5) != 5 || s.Recipients(100) != 8 {
+			t.Error("Messages() or Recipients() ignores the rule's limit")
+		}
+		// The node has half of 60 per minute, with a small burst.
+		sent, start := 0, time.Now()
+		for time.Since(start) < 2*time.Minute {
+			wait, ok := s.Take(1, 2*time.Second)
+			if !ok {
+				time.Sleep(time.Second)
+				continue
+			}
+			time.Sleep(wait)
+			sent++
+		}
+		if sent < 54 || sent > 62 {
+			t.Errorf("sent %d messages in two minutes, want 54 to 62", sent)
+		}
+		// The cluster revokes a connection.
+		cluster.connections = 1
+		if _, ok := s.Take(1, time.Hour); ok {
+			t.Error("Take() succeeded on a connection beyond the permit")
+		}
+		s.End()
+		if cluster.active != 1 {
+			t.Errorf("the permit has %d active connections after End, want 1", cluster.active)
+		}
+		// Removing the rules lifts the limits.
+		set.SetRules(nil)
+		reach("big")
+		if wait, ok := s.Take(1, 0); wait != 0 || !ok {
+			t.Error("Take() is still limited after the rules were removed")
+		}
+	})
+}
+
+// Destinations share a source address's limit, and source addresses share a destination's.
+func TestSourceAddressAndSiteLimitsAreShared(t *testing.T) {
+	set := New(Options{Permit: func(string, int) Permit { return &permit{connections: 100, share: 1} }})
+	set.SetRules(func(p limit.Place) (site, address *limit.Rule) {
+		return &limit.Rule{Connections: 3}, &limit.Rule{PerNode: 2}
+	})
+	reach := func(key, from string) *Site {
+		w := &egress.Way{Key: " from=" + from, From4: netip.MustParseAddr(from)}
+		return set.Site(route.Target{Key: key + w.Key, Way: w})
+	}
+	a1, b1, a2 := reach("a", "192.0.2.1"), reach("b", "192.0.2.1"), reach("a", "192.0.2.2")
+	if !a1.Begin() || !b1.Begin() || b1.Begin() || a1.Begin() {
+		t.Error("want exactly 2 connections from one source address")
+	}
+	if one, two, three := a2.Begin(), a2.Begin(), a2.Begin(); !one || !two || three {
+		t.Error("want 2 more connections from a second address, and no third")
+	}
+	a1.End()
+	if !b1.Begin() || a2.Begin() {
+		t.Error("a released connection must go to the destination that has capacity")
+	}
+}
+
+func TestLimitIsSharedAcrossTLSPolicies(t *testing.T) {
+	set := New(Options{})
+	rule := &limit.Rule{Name: "big", PerNode: 3}
+	set.SetRules(func(p limit.Place) (site, address *limit.Rule) {
+		if p.Key != "big" {
+			t.Errorf("rules were queried for %q, want big", p.Key)
+		}
+		return rule, nil
+	})
+	started := 0
+	for _, sender := range []tlspolicy.Sender{tlspolicy.NoRequirement, tlspolicy.TLSOptional, tlspolicy.RequireTLS} {
+		dest := target(route.TLSTry, host("a", "192.0.2.1", 0))
+		dest.Policy = new(tlspolicy.Checker).Policy(t.Context(), tlspolicy.Demand{Mode: tlspolicy.Try, Sender: sender})
+		dest.Key = "big" + dest.Policy.Class([]string{"a"})
+		s := set.Reach(dest, Origin{})
+		for s.Begin() {
+			started++
+		}
+	}
+	if started != 3 {
+		t.Errorf("%d connections, want 3", started)
+	}
+}
+
+func TestCanceledAwaitReleasesItsReservation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		set := New(Options{})
+		set.SetRules(func(limit.Place) (site, address *limit.Rule) { return &limit.Rule{MessagesPerMinute: 10}, nil })
+		s := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
+		s.Take(1, time.Hour)
+		before := s.Status().Used[0].Wait
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if s.Await(ctx, 1, time.Hour) {
+			t.Fatal("Await() = true with a canceled context")
+		}
+		if after := s.Status().Used[0].Wait; after != before {
+			t.Errorf("the next message waits %v, want %v as before", after, before)
+		}
+	})
+}

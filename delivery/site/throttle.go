@@ -1,0 +1,172 @@
+package site
+
+import (
+	"time"
+
+	"quorumta/internal/policy/providers"
+)
+
+// throttleState records how a destination has throttled us.
+type throttleState struct {
+	// throttleReplies counts throttling replies since the last accepted message. Nothing is sent before pausedUntil.
+	throttleReplies int
+	pausedUntil     time.Time
+	// rejectedAtConns is the connection count at which the destination refused one, or 0. That count may be tried
+	// again at the time retryLimitAt.
+	rejectedAtConns int
+	retryLimitAt    time.Time
+	// opened counts all connections ever established.
+	opened uint64
+	// accepted is when the destination last accepted a message. broken is set if the last transaction ended with
+	// a timeout or a lost connection.
+	accepted time.Time
+	broken   bool
+	// maxRecipients is the learned limit on recipients per transaction, which applies until maxRecipientsUntil.
+	maxRecipients      int
+	maxRecipientsUntil time.Time
+}
+
+const (
+	// reducedLimitTTL is how long the connection limit stays reduced after a refusal.
+	reducedLimitTTL = time.Minute
+	// closeDelay is how long a host may take to notice that a connection has closed.
+	closeDelay = 500 * time.Millisecond
+	// ratePause is the first backoff after a destination that was accepting mail reports a limit. It is enough for
+	// a limit on messages per second.
+	ratePause = time.Second
+	// recipientLimitTTL is how long a learned limit on recipients per transaction applies.
+	recipientLimitTTL = time.Hour
+)
+
+// Slow records that the destination is throttling us. It backs off exponentially, is then probed with one
+// connection, and its connection limit is halved.
+func (s *Site) Slow(f Failure) {
+	c := s.Classify(f.Kind, f.Reply)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.set.o.Now()
+	if now.Before(s.pausedUntil) { // a reply to one of several concurrent transactions
+		return
+	}
+	if s.failures+s.throttleReplies == 0 {
+		s.since = now
+	}
+	wait := backoff(s.throttleReplies, s.set.o.Suspend, s.set.o.SuspendMost)
+	if c.Limit() && c.Meaning != providers.Quota && s.throttleReplies == 0 && now.Sub(s.accepted) < s.set.o.Suspend {
+		wait = min(wait, ratePause)
+	}
+	s.pausedUntil = now.Add(wait)
+	s.recordBackoffLocked()
+	s.throttleReplies++
+	s.last = f
+	s.limit = max(1, s.limit/2)
+	s.growAfter = now.Add(reducedLimitTTL)
+}
+
+// Open returns the number of open connections.
+func (s *Site) Open() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.open
+}
+
+// CountOpen starts observing the open connections. The returned function gives a lower bound on how many were
+// open at once since then, allowing for one that opened and closed in between.
+func (s *Site) CountOpen() (maximum func() int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	open, opened := s.open, s.opened
+	return func() int {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.opened != opened {
+			return max(open, s.open, 2) // the new connection plus the caller's
+		}
+		return open
+	}
+}
+
+// Fewer lowers the connection limit after a host refused one of open connections. Call it after closing that
+// connection.
+func (s *Site) Fewer(open int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.reduceLimitLocked(open)
+	s.until = s.set.o.Now().Add(closeDelay)
+}
+
+// reduceLimitLocked caps the limit at the open connections and remembers the count that was refused.
+func (s *Site) reduceLimitLocked(refused int) {
+	exceed := s.set.o.Now().Add(reducedLimitTTL)
+	if exceed.Sub(s.retryLimitAt) < closeDelay { // one of several concurrent refusals
+		refused = max(refused, s.rejectedAtConns)
+	}
+	s.limit = max(1, s.open)
+	s.rejectedAtConns, s.retryLimitAt = refused, exceed
+}
+
+// Worked records an accepted message and raises the connection limit by one if allowed. A count that was
+// refused is retried only occasionally.
+func (s *Site) Worked() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.set.o.Now()
+	s.throttleReplies, s.accepted = 0, now
+	switch {
+	case s.limit >= s.maxConcurrencyLocked() || now.Before(s.growAfter):
+	case s.rejectedAtConns == 0 || s.limit+1 < s.rejectedAtConns:
+		s.limit++
+	case !now.Before(s.retryLimitAt):
+		s.limit++
+		s.rejectedAtConns, s.retryLimitAt = s.limit+1, now.Add(reducedLimitTTL)
+	}
+}
+
+// SetBroken records whether the last transaction ended with a timeout or a lost connection.
+func (s *Site) SetBroken(broken bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.broken = broken
+}
+
+// StuckSince reports whether the destination is failing or breaks off transactions, and has accepted no message
+// since t. Unlike Failing, it covers a host that greets and then hangs.
+func (s *Site) StuckSince(t time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return (s.failures+s.throttleReplies > 0 || s.broken) && s.accepted.Before(t)
+}
+
+// LimitRecipients records that the destination should get at most n recipients per transaction.
+func (s *Site) LimitRecipients(n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now := s.set.o.Now(); n <= s.maxRecipients || !now.Before(s.maxRecipientsUntil) {
+		s.maxRecipients, s.maxRecipientsUntil = n, now.Add(recipientLimitTTL)
+	}
+}
+
+// AcceptedRecipients returns how many of n recipients fit in one transaction, according to LimitRecipients.
+func (s *Site) AcceptedRecipients(n int) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.maxRecipients > 0 && s.set.o.Now().Before(s.maxRecipientsUntil) {
+		return min(n, s.maxRecipients)
+	}
+	return n
+}
+
+// backoffEndLocked returns the time before which no connection may be opened.
+func (s *Site) backoffEndLocked() time.Time {
+	if s.pausedUntil.After(s.until) {
+		return s.pausedUntil
+	}
+	return s.until
+}
+
+// isPaused reports whether throttling forbids sending, even over open connections.
+func (s *Site) isPaused() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.set.o.Now().Before(s.pausedUntil)
+}

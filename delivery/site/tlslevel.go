@@ -1,0 +1,106 @@
+package site
+
+import (
+	"cmp"
+	"crypto/tls"
+	"errors"
+
+	"quorumta/delivery/internal/failover"
+	"quorumta/queue/event"
+)
+
+// weakestLevel returns the weakest level that the policy permits. Authenticated sessions are never downgraded.
+func (n *negotiation) weakestLevel() failover.Level {
+	switch {
+	case n.rule.RequiresAuth() || !n.rule.UseTLS():
+		return failover.Best
+	case n.rule.RequiresTLS() || n.host.Port == smtps || n.usesImplicitTLS():
+		return failover.Legacy
+	}
+	return failover.Plaintext
+}
+
+// recordFailure adds a failed session to the history. again is set if it was not the first with this address.
+func (n *negotiation) recordFailure(f *Failure, again bool) {
+	try := failover.Try{
+		Address: addressOf(n.host), Level: n.level, Class: n.Classify(f.Kind, f.Reply),
+		Setup: failover.Setup{Weakest: n.weakestLevel(), SameTurn: again, Unfit: f.Final},
+	}
+	switch {
+	case f.Kind != event.ErrorTLS:
+		try.Fault = failover.NoSession
+	case f.Reply.Code == 421:
+		try.Fault = failover.TLSClosed
+	case f.Reply.Code != 0:
+		try.Fault = failover.TLSRefused
+	default:
+		try.Fault, try.BrokenTLS = failover.HandshakeFailed, n.known == failover.Plaintext || n.isDownForTLS()
+		if n.handshakeFailed = true; n.known == failover.Legacy {
+			n.set.health.markDowngraded(n.endpointOf(n.host), failover.Best)
+		}
+	}
+	n.history.Tries = append(n.history.Tries, try)
+}
+
+// isDownForTLS reports whether the whole destination has been unusable for PlaintextAfter, most recently because
+// of TLS. Its few probes may then all go to new messages, which would keep the old ones waiting.
+func (s *Site) isDownForTLS() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.failures > 0 && s.last.Kind == event.ErrorTLS && s.set.o.Now().Sub(s.since) >= s.set.o.PlaintextAfter
+}
+
+// recallDowngrade sets the first level to try. That is never plaintext, so TLS is used as soon as it recovers.
+func (n *negotiation) recallDowngrade() {
+	if n.known = n.set.health.levelFor(n.endpointOf(n.host)); n.known == failover.Legacy {
+		n.level = min(n.known, n.weakestLevel())
+	}
+}
+
+// rememberDowngrade saves later sessions a wait, once this one has delivered a message: the timeout of a host
+// that ignores modern handshakes, or PlaintextAfter. A working handshake ends the latter.
+func (n *negotiation) rememberDowngrade(s *session) {
+	health, at, level := n.set.health, n.endpointOf(n.host), n.level
+	if s.TLS() != nil && n.known == failover.Plaintext {
+		health.markDowngraded(at, failover.Best)
+	}
+	if level == failover.Legacy && n.timedOut || level == failover.Plaintext && n.handshakeFailed {
+		s.onDelivery = func() { health.markDowngraded(at, level) }
+	}
+}
+
+// allowLegacyTLS changes cfg to work with old servers: RSA key exchange, obsolete ciphers and a small
+// ClientHello of TLS 1.2 or earlier. The operator's settings take precedence. Mandatory TLS still requires
+// version 1.2.
+func (n *negotiation) allowLegacyTLS(cfg *tls.Config) {
+	if cfg.MaxVersion = tls.VersionTLS12; !n.rule.RequiresTLS() {
+		cfg.MinVersion = cmp.Or(n.baseTLS.MinVersion, tls.VersionTLS10)
+	}
+	cfg.CurvePreferences = []tls.CurveID{tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521}
+	if cfg.CipherSuites != nil {
+		return
+	}
+	for _, suite := range append(tls.CipherSuites(), tls.InsecureCipherSuites()...) {
+		cfg.CipherSuites = append(cfg.CipherSuites, suite.ID)
+	}
+}
+
+// errSerial rejects certificates that the process parses only for the sake of unverified sessions
+// (cmd/quorumta/debug.go).
+var errSerial = errors.New("the certificate has a negative serial number (RFC 5280, section 4.1.2.2)")
+
+// rejectNegativeSerials makes cfg reject peer certificates with a negative serial number.
+func rejectNegativeSerials(cfg *tls.Config) {
+	more := cfg.VerifyConnection
+	cfg.VerifyConnection = func(state tls.ConnectionState) error {
+		for _, c := range state.PeerCertificates {
+			if c.SerialNumber.Sign() < 0 {
+				return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: errSerial}
+			}
+		}
+		if more == nil {
+			return nil
+		}
+		return more(state)
+	}
+}

@@ -1,0 +1,39 @@
+package delivery
+
+import (
+	"quorumta/delivery/site"
+	"quorumta/delivery/sorting"
+	"quorumta/delivery/window"
+	"quorumta/queue/state"
+)
+
+// chooseUpstream sets the target of g to its best usable upstream and returns all upstreams, or nil if the
+// router has none. If none is usable, it picks the first one that is not suspended.
+func (d *Deliverer) chooseUpstream(g *sorting.Group, m *state.Message) *window.WaysOut {
+	if g.WaysOut == nil {
+		return nil
+	}
+	upstreams := &window.WaysOut{Moves: len(g.WaysOut.Targets) - 1, MayTakeLater: g.WaysOut.Incomplete}
+	allowed := -1
+	for i, t := range g.WaysOut.Targets {
+		g.Target = t
+		s := d.siteOf(*g, m)
+		upstreams.Sites = append(upstreams.Sites, s)
+		if allowed < 0 && !d.suspensions.Waits(s) {
+			allowed = i
+		}
+	}
+	best := d.workers.FirstUsable(upstreams.Sites)
+	if best < 0 {
+		best = max(allowed, 0)
+	}
+	g.Target = g.WaysOut.Targets[best]
+	return upstreams
+}
+
+// divertJobs moves jobs that are waiting for an unavailable upstream to one that is ready.
+func (d *Deliverer) divertJobs() {
+	for _, l := range d.window.Divert(func(s *site.Site) bool { return d.suspensions.Waits(s) }) {
+		d.workers.Start(l)
+	}
+}

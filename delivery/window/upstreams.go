@@ -1,0 +1,143 @@
+package window
+
+import (
+	"slices"
+	"time"
+
+	"quorumta/delivery/site"
+)
+
+// WaysOut lists the upstreams of a job whose router has several. It is immutable once a job refers to it.
+type WaysOut struct {
+	// Sites lists the upstreams that have not rejected the job, best first, including the lane's own.
+	Sites []*site.Site
+	// Moves is how many more times the job may switch upstreams after a connection failure.
+	Moves int
+	// MayTakeLater is set if an upstream missing from Sites has not rejected the job permanently.
+	MayTakeLater bool
+}
+
+const (
+	// shareWait is how long a job waits for its destination's rate limit before it is diverted. A node that
+	// has been idle needs a moment to obtain its share of the rate.
+	shareWait = time.Second
+	// maxDiverted is the lane length up to which jobs are diverted into it. The rest of a backlog stays where
+	// it is until there is space.
+	maxDiverted = 1000
+)
+
+// PassOn creates a job at another destination for some recipients of old. The caller must still call Done for
+// old. It returns the new lane if a worker must be started for it, and otherwise nil.
+func (w *Window) PassOn(old *Job, recipients []uint32, upstreams *WaysOut, to *site.Site) *Lane {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	e := w.entries[old.Key]
+	if w.closed || e == nil {
+		return nil
+	}
+	j := *old
+	j.Recipients, j.WaysOut = recipients, upstreams
+	e.jobs = append(e.jobs, &j)
+	w.trackDeadlineLocked(&j)
+	if !w.moveLocked(&j, to) {
+		return nil
+	}
+	return j.Lane
+}
+
+// Divert moves jobs from failing, suspended or rate-limited destinations to their best other upstream that is
+// ready. It returns one lane for each worker to start. suspended is called with the window's lock held.
+func (w *Window) Divert(suspended func(*site.Site) bool) (starts []*Lane) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	d := diversion{w: w, suspended: suspended, capacity: map[*site.Site]int{}}
+	for _, l := range w.lanes {
+		if l.divertible && l.queue.len() > 0 {
+			d.takeFrom(l)
+		}
+	}
+	w.waiting -= len(d.moves)
+	for _, m := range d.moves {
+		// Copy the job, because its Lane is read without the lock.
+		j := *m.job
+		if e := w.entries[j.Key]; e != nil {
+			e.jobs = append(slices.DeleteFunc(e.jobs, func(x *Job) bool { return x == m.job }), &j)
+		}
+		if w.moveLocked(&j, m.to) {
+			starts = append(starts, j.Lane)
+		}
+	}
+	return starts
+}
+
+// diversion holds the state of one call of Divert.
+type diversion struct {
+	w         *Window
+	suspended func(*site.Site) bool
+	// capacity caches how many more jobs each destination can take.
+	capacity map[*site.Site]int
+	moves    []move
+}
+
+type move struct {
+	job *Job
+	to  *site.Site
+}
+
+// takeFrom removes the jobs that should be diverted from l and adds them to d.moves.
+func (d *diversion) takeFrom(l *Lane) {
+	before := d.w.now()
+	switch state := l.Site.Readiness(); {
+	case d.suspended(l.Site) || state == site.Down || state == site.Recovering:
+	case state == site.Ready:
+		return
+	default:
+		before = before.Add(-shareWait)
+	}
+	l.queue.filter(func(j *Job) bool {
+		if j.WaysOut == nil || j.arrived.After(before) {
+			return true
+		}
+		for _, s := range j.WaysOut.Sites {
+			if s.Key() != l.Site.Key() && d.capacityAt(s) > 0 {
+				d.capacity[s]--
+				d.moves = append(d.moves, move{j, s})
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// capacityAt returns how many more jobs may be diverted to s.
+func (d *diversion) capacityAt(s *site.Site) int {
+	capacity, known := d.capacity[s]
+	if known {
+		return capacity
+	}
+	switch state := s.Readiness(); {
+	case d.suspended(s):
+	case state == site.Ready || state == site.NoShare:
+		capacity = maxDiverted
+	case state == site.Recovering:
+		capacity = 1
+	}
+	if l := d.w.lanes[s.Key()]; l != nil {
+		capacity -= l.queue.len()
+	}
+	d.capacity[s] = capacity
+	return capacity
+}
+
+// moveLocked puts a job that is in no lane into the lane of to. It ignores the destination's share of the
+// window, since the job already had a place. It reports whether a worker must be started.
+func (w *Window) moveLocked(j *Job, to *site.Site) (start bool) {
+	j.Plan = nil // the plan refers to the old destination
+	l := w.assignLocked(j, to)
+	if l.handToIdle(j) {
+		return false
+	}
+	l.queue.push(j)
+	w.waiting++
+	return w.acquireWorkerLocked(l)
+}

@@ -1,0 +1,118 @@
+package worker
+
+import (
+	"context"
+	"slices"
+
+	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/outcome"
+	"quorumta/delivery/site"
+	"quorumta/delivery/window"
+	"quorumta/internal/policy/providers"
+	"quorumta/mail"
+)
+
+// widestDeferral returns the deferral that affects the most mail: the first that is about all mail for the
+// destination, or else the first. It is zero if there is none. all reports whether every recipient was deferred.
+func widestDeferral(verdicts []outcome.Verdict) (widest outcome.Verdict, all bool) {
+	all = true
+	for i := range verdicts {
+		switch v := &verdicts[i]; {
+		case v.What != outcome.Deferred:
+			all = false
+		case widest.What == 0 || isWide(v.Class) && !isWide(widest.Class):
+			widest = *v
+		}
+	}
+	return widest, all
+}
+
+// isWide reports whether a reply calls for an action on the connection or the destination.
+func isWide(c providers.Class) bool { return c.Limit() || c.Action.Slows() }
+
+// blamesHost reports whether a session that ended with a reply of class c, or with none, counts as a failure of
+// the host. It does not if the reply is handled otherwise.
+func blamesHost(c providers.Class) bool {
+	return !c.Action.SparesOtherHosts() && c.Scope != providers.ScopeSender && c.Scope != providers.ScopeRecipient && c.Meaning != providers.TooManyRecipients
+}
+
+// slowDown makes the destination back off if the deferral indicates throttling.
+func (w *worker) slowDown(a *Attempt, refused *outcome.Verdict) {
+	if do := refused.Class.Action; do.Slows() || do == providers.FewerConnections || do == providers.FewerOrNextHost {
+		w.lane.Site.Slow(site.Failure{Kind: refused.Kind, Host: a.Host, IP: a.IP, Reply: refused.Reply})
+	}
+}
+
+// hastenIfYielding marks deferred recipients for an early retry if they can be sent from another source address.
+func (w *worker) hastenIfYielding(verdicts []outcome.Verdict) {
+	for i := range verdicts {
+		if v := &verdicts[i]; v.What == outcome.Deferred && !v.Class.Scope.Narrow() && w.lane.Site.HasFallback() {
+			v.Soon = true
+		}
+	}
+}
+
+// dropExcessConnection closes a connection that exceeds the host's limit, lowers the destination's concurrency
+// and returns the recipients to the queue.
+func (w *worker) dropExcessConnection(ctx context.Context, a *Attempt, j *window.Job, x *transaction) {
+	if from, ok := site.HostOf(w.conn); ok && x.err != nil {
+		w.lane.Site.Avoid(from)
+	}
+	w.disconnect()
+	w.lane.Site.Fewer(x.try.Open)
+	for i := range x.verdicts {
+		x.verdicts[i].What = outcome.Returned
+	}
+	a.traceOutcome(ctx, x.verdicts)
+	w.recordAsync(a, j, x.verdicts, failover.ShedConnection)
+}
+
+// learnFrom feeds the replies of an attempt into the metrics, IP warm-up and adaptive throttling.
+func (w *worker) learnFrom(verdicts []outcome.Verdict) {
+	s, delivered, rejected := w.lane.Site, 0, 0
+	var last mail.Reply
+	for i := range verdicts {
+		v := &verdicts[i]
+		if v.What == outcome.Delivered {
+			delivered++
+		}
+		if v.Reply.Code < 400 {
+			continue
+		}
+		w.o.Meters.Refused(s.Provider(), v.Class.Meaning)
+		if v.Class.Blames() {
+			rejected++
+		}
+		if v.Reply != last {
+			last = v.Reply
+			w.o.Suspensions.HeedClassified(s, v.Reply, v.Class)
+		}
+	}
+	s.CountReplies(delivered, rejected)
+	if delivered > 0 {
+		w.o.Suspensions.Delivered(s)
+	}
+}
+
+// sameVerdict returns an identical verdict for each recipient.
+func sameVerdict(recipients []uint32, kind outcome.What, cause site.Failure) []outcome.Verdict {
+	verdicts := make([]outcome.Verdict, len(recipients))
+	for i, n := range recipients {
+		verdicts[i] = outcome.Verdict{Recipient: n, What: kind, Kind: cause.Kind, Reply: cause.Reply}
+	}
+	return verdicts
+}
+
+// siteVerdicts is like sameVerdict for a failure of the destination s, and classifies the reply.
+func siteVerdicts(s *site.Site, recipients []uint32, kind outcome.What, cause site.Failure) []outcome.Verdict {
+	verdicts, class := sameVerdict(recipients, kind, cause), s.Classify(cause.Kind, cause.Reply)
+	for i := range verdicts {
+		verdicts[i].Class, verdicts[i].Soon = class, class.Limit()
+	}
+	return verdicts
+}
+
+// endsSession reports whether the host said that the session has reached a limit.
+func endsSession(verdicts []outcome.Verdict) bool {
+	return slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.Class.Action == providers.NewConnection })
+}

@@ -1,0 +1,106 @@
+package worker
+
+import (
+	"slices"
+	"time"
+
+	"quorumta/delivery/outcome"
+	"quorumta/delivery/retry"
+	"quorumta/delivery/site"
+	"quorumta/delivery/window"
+)
+
+// FirstUsable returns the index of the first destination that is neither suspended nor down, or -1. A
+// rate-limited destination counts as usable, because the window diverts jobs that wait there.
+func (p *Pool) FirstUsable(sites []*site.Site) int {
+	return slices.IndexFunc(sites, func(s *site.Site) bool {
+		return s.Readiness() != site.Down && !p.o.Suspensions.Waits(s)
+	})
+}
+
+// rerouteTime returns when a job that was not tried should be routed again: now if its destination is
+// suspended and it has other upstreams or source addresses, and otherwise the zero time.
+func (p *Pool) rerouteTime(j *window.Job) time.Time {
+	if j.WaysOut != nil && p.o.Suspensions.Waits(j.Lane.Site) || j.Lane.Site.Yields() {
+		return p.o.Now()
+	}
+	return time.Time{}
+}
+
+// handover describes recipients of a job that move to another upstream. If to is nil they were deferred
+// instead, and suspended lists the upstreams that may take them later.
+type handover struct {
+	recipients []uint32
+	upstreams  *window.WaysOut
+	to         *site.Site
+	suspended  []*site.Site
+}
+
+// planHandover selects the recipients that another upstream may accept and changes their verdicts to Returned.
+// Delivered and in-doubt recipients never move. If no upstream is left the verdicts stand, except that
+// failures become deferrals when another upstream may accept the mail later.
+func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdict) (h handover) {
+	if j.WaysOut == nil {
+		return h
+	}
+	var open []*outcome.Verdict
+	refused, final := false, false
+	for i := range verdicts {
+		if v := &verdicts[i]; v.What == outcome.Deferred || v.What == outcome.Failed && !v.Class.RejectsRecipient() {
+			open = append(open, v)
+			final = final || v.What == outcome.Failed
+			refused = refused || v.What == outcome.Failed || retry.ClassOf(v.Kind) != retry.Host
+		}
+	}
+	if len(open) == 0 {
+		return h
+	}
+	upstreams := *j.WaysOut
+	others := slices.DeleteFunc(slices.Clone(upstreams.Sites), func(s *site.Site) bool { return s.Key() == j.Lane.Site.Key() })
+	next := p.FirstUsable(others)
+	if final && next < 0 {
+		// Waiting for an upstream that is down is better than bouncing. A suspended upstream
+		// cannot hold the job: it would be routed again and offered to this one at once.
+		next = slices.IndexFunc(others, func(s *site.Site) bool { return !p.o.Suspensions.Waits(s) })
+		upstreams.MayTakeLater = upstreams.MayTakeLater || next < 0 && len(others) > 0
+	}
+	if next < 0 || !refused && upstreams.Moves == 0 {
+		for _, v := range open {
+			if upstreams.MayTakeLater {
+				v.What = outcome.Deferred
+			}
+			h.recipients = append(h.recipients, v.Recipient)
+		}
+		h.suspended = slices.DeleteFunc(others, func(s *site.Site) bool { return !p.o.Suspensions.Waits(s) })
+		return h
+	}
+	if refused {
+		upstreams.Sites = others
+	} else {
+		upstreams.Moves--
+	}
+	p.o.Log.InfoContext(p.o.Records, "trying the next upstream", "id", a.Message.Accepted.ID, "transport", a.Transport,
+		"host", a.Host, "reply", open[0].Reply.String(), "next", others[next].Key())
+	for _, v := range open {
+		upstreams.MayTakeLater = upstreams.MayTakeLater || refused && v.What == outcome.Deferred
+		h.recipients = append(h.recipients, v.Recipient)
+		v.What = outcome.Returned
+		v.Reply.Text = "trying the next upstream after " + a.Host + ": " + v.Reply.String()
+	}
+	h.upstreams, h.to = &upstreams, others[next]
+	return h
+}
+
+// handOver passes recipients to the next upstream. Their verdicts must already be committed.
+func (p *Pool) handOver(j *window.Job, h handover) {
+	for _, s := range h.suspended {
+		p.waiters.add(s, j.ID, h.recipients)
+		p.RetryResumed() // the suspension may have ended in the meantime
+	}
+	if h.to == nil {
+		return
+	}
+	if l := p.o.Window.PassOn(j, h.recipients, h.upstreams, h.to); l != nil {
+		p.Start(l)
+	}
+}

@@ -1,0 +1,48 @@
+package api
+
+import "context"
+
+// Rejections is a page of rejections from all nodes, newest first.
+type Rejections struct {
+	Rejections []Rejection `json:"refusals"`
+	// Cursor continues with older rejections. It is "" if there are no more.
+	Cursor string `json:"cursor,omitempty"`
+	// Missing lists the nodes that did not respond. Each node stores only its own rejections.
+	Missing []string `json:"missing,omitempty"`
+	// Since is the time from which the log is complete, or nil if no node keeps one.
+	Since *Time `json:"since,omitempty"`
+}
+
+// Rejection is a 4xx or 5xx reply to a client, or a summary of many that differ only in their recipients.
+type Rejection struct {
+	At   Time   `json:"at"`
+	Node string `json:"node"`
+	// Count is the number of rejections represented. If it is above one, they occurred between Since and At,
+	// and To is from the last.
+	Count int   `json:"count"`
+	Since *Time `json:"since,omitempty"`
+	// Stage is the rejected SMTP stage: connect, ehlo, auth, mail, rcpt or data.
+	Stage string `json:"stage"`
+	RefusedClient
+	// From is "<>" for the null sender, and "" before MAIL. To has 20 recipients at most.
+	From  string   `json:"from,omitempty"`
+	To    []string `json:"to,omitempty"`
+	Rule  string   `json:"rule,omitempty"`
+	Reply string   `json:"reply"`
+}
+
+// RefusedClient identifies a rejected client, as far as it was known. ClientName is set only if a rule looked
+// it up in the DNS.
+type RefusedClient struct {
+	Client      string `json:"client,omitempty"`
+	ClientName  string `json:"client_name,omitempty"`
+	Helo        string `json:"helo,omitempty"`
+	Login       string `json:"login,omitempty"`
+	Application string `json:"application,omitempty"`
+	Listener    string `json:"listener,omitempty"`
+}
+
+// Rejections searches for rejections, with the same query language as Search.
+func (c *Client) Rejections(ctx context.Context, q SearchRequest) (*Rejections, error) {
+	return call[Rejections](ctx, c, "RefusalSearch", &q)
+}

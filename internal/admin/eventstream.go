@@ -1,0 +1,313 @@
+package admin
+
+import (
+	"container/heap"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/system/panics"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/search/words"
+	"quorumta/queue/state"
+)
+
+const (
+	// skew is the largest clock difference between nodes for which events are still sent in order.
+	skew = 2 * time.Second
+	// readAhead is the number of message histories that are read concurrently.
+	readAhead = 32
+)
+
+// eventStream is the state of one event stream in chronological order.
+type eventStream struct {
+	server     *Server
+	request    *api.EventsRequest
+	recipients recipientCache
+	// senders caches envelope senders if the request filters by sender.
+	senders map[mail.MessageID]mail.Address
+	send    func(*api.Event) error
+	pending recordHeap
+	refused rejectionEvents
+	// sent holds the keys of the most recent history records that were sent, so that following does not repeat
+	// them.
+	sent map[string]bool
+	// started is when the stream started, and caughtUp when the history had been sent, plus skew.
+	started, caughtUp time.Time
+	pushed            int
+}
+
+// streamChronologically sends the events that match a request's time, recipient or sender filter in
+// chronological order, together with rejections. It then follows new events if requested.
+func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, req *api.EventsRequest, send func(*api.Event) error) error {
+	if req.Follow && req.Until != nil {
+		return invalid("cannot follow events when an end time (\"until\") is set; omit one of the two")
+	}
+	c := &eventStream{
+		server: s, request: req, send: send, sent: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, started: time.Now(),
+		recipients: recipientCache{queue: s.queue, entries: map[mail.MessageID][]string{}},
+	}
+	if c.refused = s.newRejectionEvents(req, send); req.Refused {
+		return c.refused.streamRejections(ctx, req.Follow)
+	}
+	var follow follower
+	if req.Follow {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		follow.start(ctx, s)
+		defer follow.wait()
+		defer cancel()
+	}
+	if !req.Follow || req.Since != nil {
+		if err := c.sendHistory(ctx, id); err != nil {
+			return withCode(err)
+		}
+	}
+	if !req.Follow {
+		return nil
+	}
+	c.caughtUp = time.Now().Add(skew)
+	for {
+		records, err := follow.next(ctx)
+		if err != nil {
+			return withCode(err)
+		}
+		if err := c.refused.sendNew(ctx); err != nil && ctx.Err() == nil {
+			return err
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		for _, r := range records {
+			if (id != "" && r.ID != id) || r.At.Before(c.caughtUp) && c.sent[recordKey(r)] {
+				continue
+			}
+			if err := c.sendRecord(ctx, r); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// sendHistory sends the matching events that are already recorded. If some shards did not respond, it sends
+// what it has and returns an error.
+func (s *eventStream) sendHistory(ctx context.Context, id mail.MessageID) error {
+	ids, missing := []mail.MessageID{id}, []string(nil)
+	if id == "" {
+		var err error
+		if ids, missing, err = s.findMessages(ctx); err != nil {
+			return err
+		}
+	}
+	for batch := range slices.Chunk(ids, readAhead) {
+		histories, errs := make([][]state.Record, len(batch)), make([]error, len(batch))
+		var wg panics.Group
+		for i, id := range batch {
+			wg.Go(func() { _, histories[i], errs[i] = s.server.queue.Show(ctx, id) })
+		}
+		wg.Wait()
+		if err := errors.Join(errs...); err != nil {
+			return err
+		}
+		// IDs are in order of time, so no event still to be read is older than the first ID of this batch.
+		if err := s.sendBefore(ctx, batch[0].Time().Add(-skew)); err != nil {
+			return err
+		}
+		for _, history := range histories {
+			s.push(ctx, history)
+		}
+	}
+	if err := s.sendBefore(ctx, time.Time{}); err != nil {
+		return err
+	}
+	if err := s.refused.sendBefore(ctx, time.Time{}); err != nil {
+		return err
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("the event list is incomplete: %s", strings.Join(missing, "; "))
+	}
+	return nil
+}
+
+// push adds the records of one message's history to the pending heap, unless the sender does not match. Each
+// record carries its recipients: the recipient cache is smaller than a large backlog and would have to fetch
+// each message again.
+func (s *eventStream) push(ctx context.Context, history []state.Record) {
+	if len(history) == 0 || s.request.Sender != "" && !s.matchesSender(ctx, history[0]) {
+		return
+	}
+	to, all := historyRecipients(history[:1]), historyRecipients(history)
+	for _, r := range history {
+		if k := r.Event.Kind(); k == event.KindExpanded || k == event.KindEdited {
+			to = all
+		}
+		s.pushed++
+		heap.Push(&s.pending, pendingRecord{r, to, s.pushed})
+	}
+}
+
+// findMessages returns the IDs of the messages that may have matching events, oldest first, and the reasons
+// why any may be missing.
+func (s *eventStream) findMessages(ctx context.Context) (ids []mail.MessageID, missing []string, err error) {
+	q := addressQuery(s.request)
+	if s.request.Since != nil {
+		q.Touched = s.request.Since.Time
+	}
+	if s.request.Until != nil {
+		q.Terms = append(q.Terms, words.Term{Kind: words.Accepted, Until: s.request.Until.Time})
+	}
+	for cursor := ""; ; {
+		found, err := s.server.queue.Search(ctx, q, cursor, maxLimit)
+		if err != nil {
+			return nil, nil, err
+		}
+		for i := range found.Messages {
+			ids = append(ids, found.Messages[i].ID)
+		}
+		for _, reason := range found.Missing {
+			if !slices.Contains(missing, reason) {
+				missing = append(missing, reason)
+			}
+		}
+		if cursor = found.Cursor; cursor == "" || ctx.Err() != nil {
+			slices.Reverse(ids)
+			return ids, missing, ctx.Err()
+		}
+	}
+}
+
+// addressQuery builds a search query for the sender and recipient in an events request.
+func addressQuery(req *api.EventsRequest) (q words.Query) {
+	for kind, text := range map[words.Kind]string{words.To: req.Recipient, words.From: req.Sender} {
+		if text != "" {
+			q.Terms = append(q.Terms, words.Term{Kind: kind, Text: foldAddress(text)})
+		}
+	}
+	return q
+}
+
+// foldAddress normalizes an address or domain for comparison. It leaves the null sender "<>" unchanged.
+func foldAddress(text string) string {
+	if text == "<>" {
+		return text
+	}
+	return mail.Fold(text)
+}
+
+// sendBefore sends the pending records that are older than end, interleaved with rejections. A zero end sends
+// all of them.
+func (s *eventStream) sendBefore(ctx context.Context, end time.Time) error {
+	for len(s.pending) > 0 && (end.IsZero() || s.pending[0].At.Before(end)) {
+		r := heap.Pop(&s.pending).(pendingRecord)
+		if since := s.request.Since; since != nil && r.At.Before(since.Time) || s.request.Until != nil && !r.At.Before(s.request.Until.Time) {
+			continue
+		}
+		if err := s.refused.sendBefore(ctx, r.At); err != nil {
+			return err
+		}
+		if s.request.Follow && r.At.After(s.started.Add(-skew)) {
+			s.sent[recordKey(r.Record)] = true
+		}
+		if err := s.sendEvents(r.Record, r.to); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// recordKey returns a string that identifies a record, for deduplication.
+func recordKey(r state.Record) string {
+	return fmt.Sprint(r.ID, r.At.UnixMilli(), r.Event.Kind(), r.Event)
+}
+
+// sendRecord sends the events of a new record if its message matches the sender filter.
+func (s *eventStream) sendRecord(ctx context.Context, r state.Record) error {
+	if s.request.Sender != "" && !s.matchesSender(ctx, r) {
+		return nil
+	}
+	return s.sendEvents(r, s.recipients.lookup(ctx, r))
+}
+
+// sendEvents sends the events of r that match the recipient filter. to lists the recipients of the message.
+func (s *eventStream) sendEvents(r state.Record, to []string) error {
+	for _, e := range toAPIEvents(r, to) {
+		if s.request.Recipient != "" && !concernsRecipient(&e, to, mail.Fold(s.request.Recipient)) {
+			continue
+		}
+		if err := s.send(&e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// matchesSender reports whether the message of r matches the request's sender filter.
+func (s *eventStream) matchesSender(ctx context.Context, r state.Record) bool {
+	from, ok := s.senders[r.ID]
+	if !ok {
+		if len(s.senders) >= maxCachedMessages {
+			clear(s.senders)
+		}
+		history := []state.Record{r}
+		if _, accepted := r.Event.(*event.Accepted); !accepted {
+			_, history, _ = s.server.queue.Show(ctx, r.ID) // the sender is unknown if the history has expired
+		}
+		if len(history) > 0 {
+			if a, accepted := history[0].Event.(*event.Accepted); accepted {
+				from = a.Envelope.From
+				s.senders[r.ID] = from
+			}
+		}
+	}
+	return words.Names(from, foldAddress(s.request.Sender))
+}
+
+// concernsRecipient reports whether e concerns a recipient that matches wanted, an address or a domain. An
+// event about the whole message concerns every recipient in to.
+func concernsRecipient(e *api.Event, to []string, wanted string) bool {
+	matches := func(address string) bool {
+		a, err := mail.ParseAddress(address)
+		return err == nil && words.Names(a, wanted)
+	}
+	if e.Recipient != "" {
+		return matches(e.Recipient) || slices.ContainsFunc(e.Into, matches)
+	}
+	return slices.ContainsFunc(to, matches)
+}
+
+// pendingRecord is a record waiting to be sent, with the recipients of its message and a sequence number that
+// breaks ties.
+type pendingRecord struct {
+	state.Record
+	to []string
+	n  int
+}
+
+// recordHeap is a min-heap of records, ordered by time.
+type recordHeap []pendingRecord
+
+func (h recordHeap) Len() int { return len(h) }
+func (h recordHeap) Less(i, j int) bool {
+	if !h[i].At.Equal(h[j].At) {
+		return h[i].At.Before(h[j].At)
+	}
+	return h[i].n < h[j].n
+}
+func (h recordHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+
+// Push implements heap.Interface.
+func (h *recordHeap) Push(r any) { *h = append(*h, r.(pendingRecord)) }
+
+// Pop implements heap.Interface.
+func (h *recordHeap) Pop() any {
+	last := len(*h) - 1
+	r := (*h)[last]
+	(*h)[last] = pendingRecord{}
+	*h = (*h)[:last]
+	return r
+}

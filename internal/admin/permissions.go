@@ -1,0 +1,200 @@
+package admin
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"quorumta/cluster"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/token"
+	"quorumta/internal/system/panics"
+)
+
+// requiredRoles maps procedures to the role they require. Unlisted procedures require the admin role.
+var requiredRoles = map[string]cluster.Role{
+	"ClusterStatus": cluster.Look, "ClusterDigest": cluster.Look, "ClusterUpgradeStatus": cluster.Look,
+	"QueueList": cluster.Look, "QueueCount": cluster.Look, "QueueShow": cluster.Look, "MessageSearch": cluster.Look, "QueueBacklog": cluster.Look, "OutcomeList": cluster.Look, "SiteList": cluster.Look, "RateList": cluster.Look, "Events": cluster.Look,
+	"ConfigurationShow": cluster.Look, "RefusalSearch": cluster.Look, "ChartShow": cluster.Look, "TopList": cluster.Look, "AuditList": cluster.Look, "EventPage": cluster.Look,
+	"QueueImportCheck": cluster.Look,
+
+	"QueueAct": cluster.Operate, "QueueBounce": cluster.Operate, "QueueReroute": cluster.Operate, "QueueEdit": cluster.Operate,
+	"QueueResume": cluster.Operate, "SiteOrder": cluster.Operate, "RateReset": cluster.Operate, "ClusterDrain": cluster.Operate, "ClusterTransfer": cluster.Operate,
+	"QueueResend": cluster.Operate, "SiteReroute": cluster.Operate,
+}
+
+// requiredRole returns the role required for a request path or procedure name.
+func requiredRole(path string) cluster.Role {
+	if role, ok := requiredRoles[strings.TrimPrefix(path, "/v1/")]; ok {
+		return role
+	}
+	return cluster.Administer
+}
+
+// caller is an authenticated client and its role. A user of the socket is an admin, because the socket's file
+// mode controls access.
+type caller struct {
+	name string
+	role cluster.Role
+}
+
+// authenticate identifies the caller of r: an in-process client, a socket user, a certificate or a bearer
+// token. An unknown caller has no role.
+func (s *Server) authenticate(r *http.Request) caller {
+	if inProcess, ok := r.Context().Value(callerKey{}).(caller); ok {
+		return inProcess
+	}
+	if r.TLS == nil {
+		principal, _ := r.Context().Value(peerKey{}).(string)
+		return caller{principal, cluster.Administer}
+	}
+	if len(r.TLS.PeerCertificates) > 0 {
+		cert := r.TLS.PeerCertificates[0]
+		return caller{"certificate " + cert.Subject.CommonName, s.node.RoleOf(cert)}
+	}
+	if bearer, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok {
+		if secret, err := token.ParseAccess(bearer); err == nil {
+			role, name := s.node.RoleOfToken(secret)
+			return caller{"token " + name, role}
+		}
+	}
+	return caller{name: "nobody"}
+}
+
+// authorize wraps next to reject callers that lack the required role. It puts the caller's name in the
+// context, and tracks TLS connections so that they can be closed when access is revoked.
+func (s *Server) authorize(next http.Handler, open *connTracker) http.Handler {
+	errorWriter := connect.NewErrorWriter()
+	next = panics.Handler(func() *slog.Logger { return s.log }, api.LimitBody(next))
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		principal, required := s.authenticate(r), requiredRole(r.URL.Path)
+		if !principal.role.Includes(required) {
+			s.log.WarnContext(r.Context(), "operator refused", "method", r.URL.Path, "by", principal.name, "role", string(principal.role), "needed", string(required), "peer", r.RemoteAddr)
+			err := connect.NewError(connect.CodePermissionDenied,
+				fmt.Errorf("permission denied for %s: this action requires the %q role, which a cluster administrator can grant", principal.name, api.RoleName(string(required))))
+			if principal.role == "" { // anybody can cause this, so it is only logged
+				w.Header().Set("Connection", "close")
+			} else {
+				s.auditDenied(r, principal, required)
+			}
+			if err := errorWriter.Write(w, r, err); err != nil {
+				s.log.Debug("failed to send a permission error to an admin client", "err", err)
+			}
+			return
+		}
+		if r.TLS != nil {
+			open.add(r, principal, func() bool { return s.authenticate(r).role.Includes(principal.role) })
+		}
+		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), peerKey{}, principal.name)))
+	})
+}
+
+// connKey is the context key of a request's connection.
+type connKey struct{}
+
+// connTracker tracks the open TCP connections and the callers that have used each.
+type connTracker struct {
+	mu   sync.Mutex // guards open
+	open map[net.Conn]map[string]func() bool
+}
+
+// add records that a caller has used the request's connection. entitled reports whether the caller still has
+// its role.
+func (t *connTracker) add(r *http.Request, principal caller, entitled func() bool) {
+	conn, ok := r.Context().Value(connKey{}).(net.Conn)
+	if !ok {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.open[conn] == nil {
+		t.open[conn] = map[string]func() bool{}
+	}
+	t.open[conn][principal.name] = entitled
+}
+
+// onStateChange is the http.Server.ConnState hook. It stops tracking connections that are closed or hijacked.
+func (t *connTracker) onStateChange(conn net.Conn, s http.ConnState) {
+	if s == http.StateClosed || s == http.StateHijacked {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.open, conn)
+	}
+}
+
+// closeRevoked closes the connections whose callers have lost their role.
+func (t *connTracker) closeRevoked(log *slog.Logger) {
+	t.mu.Lock()
+	var revoked []net.Conn
+	for conn, all := range t.open {
+		for principal, entitled := range all {
+			if !entitled() {
+				log.Info("closed an admin connection because its access was revoked or has expired", "by", principal, "peer", conn.RemoteAddr().String())
+				revoked = append(revoked, conn)
+				break
+			}
+		}
+	}
+	t.mu.Unlock()
+	for _, conn := range revoked {
+		_ = conn.Close()
+	}
+}
+
+// reviewInterval is how often connections are checked for expired access.
+const reviewInterval = 5 * time.Second
+
+// watchAccess closes connections whose access has ended, whenever the cluster map changes and every
+// reviewInterval, until ctx is done.
+func (s *Server) watchAccess(ctx context.Context, open *connTracker) {
+	tick := time.NewTicker(reviewInterval)
+	defer tick.Stop()
+	for {
+		changed := s.node.MapChanged()
+		open.closeRevoked(s.log)
+		select {
+		case <-changed:
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// tlsConfig returns the admin port's TLS configuration. It accepts client certificates that are signed by a
+// currently trusted CA and have a role. A certificate is optional if the cluster has issued tokens. Session
+// resumption is disabled so that every connection authenticates again.
+func (s *Server) tlsConfig(base *tls.Config) *tls.Config {
+	config := base.Clone()
+	config.SessionTicketsDisabled = true
+	config.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		c := base.Clone()
+		c.SessionTicketsDisabled = true
+		if pool := s.node.AuthorityPool(); pool != nil {
+			c.ClientCAs = pool
+		}
+		if s.node.HasTokens() {
+			c.ClientAuth = tls.VerifyClientCertIfGiven
+		}
+		c.VerifyConnection = func(state tls.ConnectionState) error {
+			if len(state.PeerCertificates) == 0 {
+				return nil // each request must then carry a token
+			}
+			cert := state.PeerCertificates[0]
+			if s.node.RoleOf(cert) == "" {
+				return fmt.Errorf("the certificate of %q does not grant access to the admin port", cert.Subject.CommonName)
+			}
+			return nil
+		}
+		return c, nil
+	}
+	return config
+}

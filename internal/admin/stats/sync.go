@@ -1,0 +1,137 @@
+package stats
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"quorumta/queue/call"
+)
+
+// The RPCs that list a node's buckets with their weights, and that fetch buckets.
+const (
+	callWeights = "stats.weights"
+	callBuckets = "stats.sheets"
+)
+
+const (
+	// copyEvery is how often a node compares its buckets of the last minutes with those of the other nodes.
+	// Every allEvery rounds it compares all buckets.
+	copyEvery   = 15 * time.Second
+	lastMinutes = 3
+	allEvery    = 20
+	// copyTimeout limits the copying from one node, and copyAtOnce the buckets in one RPC.
+	copyTimeout = 30 * time.Second
+	copyAtOnce  = 8
+)
+
+// Handlers returns the RPC handlers, by method name, that serve buckets to other nodes.
+func (c *Collector) Handlers() map[string]call.Handler {
+	return map[string]call.Handler{
+		callWeights: call.HandlerOf(func(ctx context.Context, from int64) (map[bucketID]uint64, error) {
+			if err := c.waitLoaded(ctx); err != nil {
+				return nil, err
+			}
+			c.countPending(true)
+			return c.store.weights(from), nil
+		}),
+		callSeconds: call.HandlerOf(func(ctx context.Context, from int64) (tallies, error) {
+			if err := c.waitLoaded(ctx); err != nil {
+				return nil, err
+			}
+			c.countPending(false)
+			return c.live.ownFrom(from), nil
+		}),
+		callBuckets: call.HandlerOf(func(_ context.Context, ids []bucketID) (map[bucketID][]byte, error) {
+			buckets := map[bucketID][]byte{}
+			for _, id := range ids[:min(len(ids), copyAtOnce)] {
+				buckets[id] = c.store.data(id)
+			}
+			return buckets, nil
+		}),
+	}
+}
+
+// waitLoaded waits until the bucket files have been loaded or ctx is done.
+func (c *Collector) waitLoaded(ctx context.Context) error {
+	select {
+	case <-c.loaded:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// copyLoop periodically copies buckets from the other nodes until ctx is done. It compares all buckets with a
+// node that failed to respond in the previous round.
+func (c *Collector) copyLoop(ctx context.Context) {
+	var responded []string
+	for round, wait := 0, time.Second; pause(ctx, wait); round, wait = round+1, copyEvery {
+		if round%allEvery == 0 {
+			responded = nil
+		}
+		before := responded
+		responded = nil
+		c.countPending(true) // buckets that are complete here need not be copied
+		for _, node := range c.o.Peers() {
+			from := int64(0)
+			if slices.Contains(before, node) {
+				from = minuteOf(c.o.Now()) - lastMinutes
+			}
+			copying, cancel := context.WithTimeout(ctx, copyTimeout)
+			if c.copyFrom(copying, node, from) == nil {
+				responded = append(responded, node)
+			}
+			cancel()
+		}
+	}
+}
+
+// refreshTimeout is how long a query waits for the latest counts from other nodes.
+const refreshTimeout = time.Second
+
+// refresh updates the store before a query, with the local counts and those of the nodes that respond within
+// refreshTimeout.
+func (c *Collector) refresh(ctx context.Context) error {
+	if err := c.waitLoaded(ctx); err != nil {
+		return err
+	}
+	c.countPending(true)
+	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
+	defer cancel()
+	var all sync.WaitGroup
+	for _, node := range c.o.Peers() {
+		all.Go(func() { _ = c.copyFrom(ctx, node, minuteOf(c.o.Now())-lastMinutes) })
+	}
+	all.Wait()
+	return nil
+}
+
+// copyFrom copies the buckets, starting at minute from, that have a greater weight on the other node than
+// here.
+func (c *Collector) copyFrom(ctx context.Context, node string, from int64) error {
+	remote, err := call.Do[int64, map[bucketID]uint64](ctx, c.o.Call, node, callWeights, from)
+	if err != nil {
+		return err
+	}
+	var newer []bucketID
+	now := c.o.Now()
+	for id, weight := range remote {
+		if local, _ := c.store.weight(id); weight > local && validID.MatchString(string(id)) && !id.expired(now) {
+			newer = append(newer, id)
+		}
+	}
+	for ids := range slices.Chunk(newer, copyAtOnce) {
+		buckets, err := call.Do[[]bucketID, map[bucketID][]byte](ctx, c.o.Call, node, callBuckets, ids)
+		if err != nil {
+			return err
+		}
+		for _, id := range ids {
+			if s, err := decode(buckets[id], noRows); err == nil {
+				c.store.put(id, stored{s.weight, buckets[id]})
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,163 @@
+package webui
+
+import (
+	"cmp"
+	"net/http"
+	"net/netip"
+	"strings"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/webui/presenter"
+)
+
+// durationChoices are the durations offered for a suspension or routing override.
+var durationChoices = []field{{Name: "Until canceled", Value: "0"}, {Name: "1 hour", Value: "1h"}, {Name: "4 hours", Value: "4h"}, {Name: "1 day", Value: "24h"}}
+
+// suspensionTarget identifies the mail that a suspension applies to.
+type suspensionTarget struct{ subject, name string }
+
+// subjects maps the subjects other than "site" to the words that introduce their names.
+var subjects = map[string]string{"login": "from user ", "sender": "from ", "domain": "to "}
+
+// parseSuspensionTarget reads the target of a suspension from the request. ok is false if its subject is unknown.
+func parseSuspensionTarget(v *visit) (o suspensionTarget, ok bool) {
+	o = suspensionTarget{v.PathValue("subject"), v.PathValue("name")}
+	if o.subject != "" {
+		return o, subjects[o.subject] != ""
+	}
+	o.subject = "site"
+	if v.PostFormValue("of") == "domain" {
+		o.subject = "domain"
+	}
+	return o, true
+}
+
+// scopeChoices returns the possible scopes for suspending a name, most likely first: mail addressed to that
+// domain, or all mail sent through that host.
+func (s *Server) scopeChoices(v *visit, name string) []field {
+	host := field{Name: "All mail sent through this host", Value: "site"}
+	domain := field{Name: "All mail addressed to this domain", Value: "domain"}
+	if _, err := netip.ParseAddr(name); err == nil || strings.ContainsAny(name, " :") {
+		return []field{host} // cannot be a domain
+	}
+	known := s.sitesByNode(v, name).HasMatch()
+	if known && !strings.Contains(name, ".") {
+		return []field{host} // a transport or a local host name
+	}
+	addressed := s.search(v, presenter.Term("to", name)+" since:7d")
+	if known && (addressed == nil || len(addressed.Messages) == 0) {
+		return []field{host, domain}
+	}
+	return []field{domain, host}
+}
+
+// describe returns a phrase such as "mail from user NAME".
+func (o suspensionTarget) describe() presenter.Line {
+	return presenter.Of("mail ", cmp.Or(subjects[o.subject], "to "), presenter.Untrusted(o.name))
+}
+
+// pageURL returns the path of the page that shows the suspension.
+func (o suspensionTarget) pageURL() string {
+	if o.subject == "site" || o.subject == "domain" {
+		return presenter.SiteURL(o.name)
+	}
+	return "/sites"
+}
+
+// previewSuspension serves the confirmation page for suspending or resuming mail.
+func (s *Server) previewSuspension(v *visit) (page, error) {
+	o, ok := parseSuspensionTarget(v)
+	resume := v.PathValue("order") == "resume"
+	if !ok || !resume && v.PathValue("order") != "suspend" {
+		return noSuchPage(), nil
+	}
+	f := form{
+		Question: presenter.Of("Suspend ", o.describe(), "?"), Effect: "On all nodes, matching mail is still accepted but stays in the queue. This includes mail that arrives later. No delivery attempts are made.",
+		Hidden: []field{openedAtField()}, To: v.URL.EscapedPath(), Back: o.pageURL(), CancelLabel: "Cancel", Button: "Suspend " + o.describe().String(),
+		Fields:    []field{{Name: "for", Label: "Duration", Choices: durationChoices}, {Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Required: true}},
+		AuditNote: auditNotice(v),
+	}
+	if choices := []field(nil); o.subject == "site" && !resume {
+		if choices = s.scopeChoices(v, o.name); len(choices) > 1 {
+			f.Fields = append([]field{{Name: "of", Label: "Scope", Choices: choices}}, f.Fields...)
+		}
+	}
+	if resume {
+		f.Question, f.Effect, f.Button = presenter.Of("Resume ", o.describe(), "?"), "Delivery of the queued mail starts immediately.", "Resume "+o.describe().String()
+		f.Fields, f.AuditNote = nil, auditNotice(v)
+	}
+	return page{name: "act", title: f.Question.String(), navEntry: "Destinations", main: f}, nil
+}
+
+// submitSuspension suspends or resumes mail, unless another operator has suspended it since the form was opened.
+func (s *Server) submitSuspension(v *visit) (page, error) {
+	o, ok := parseSuspensionTarget(v)
+	q := api.SuspendRequest{Subject: o.subject, Name: o.name, Reason: v.PostFormValue("why")}
+	switch newer := s.conflictingSuspension(v, o); {
+	case !ok:
+		return noSuchPage(), nil
+	case newer != nil:
+		return problem(http.StatusConflict, "Another operator made a change first",
+			newer.By+" suspended "+o.describe().String()+" after you opened the form. Reason: "+newer.Reason, "Your request was not applied. Review the change, then try again if necessary."), nil
+	case v.PathValue("order") == "resume":
+		q.Resume = true
+		if v.PathValue("subject") == "" { // the destination page shows both site and domain suspensions, so end both
+			q.Subject = "domain"
+			if _, err := v.api.Suspend(v.Context(), q); err != nil {
+				return page{}, err
+			}
+			q.Subject = "site"
+		}
+	case v.PathValue("order") == "suspend":
+		if strings.TrimSpace(q.Reason) == "" {
+			return problem(http.StatusBadRequest, "A reason is required", "Go back and enter a reason for the audit log."), nil
+		}
+		if d, err := time.ParseDuration(v.PostFormValue("for")); err == nil && d > 0 {
+			q.Until = &api.Time{Time: v.clock.Now.Add(d)}
+		}
+	default:
+		return noSuchPage(), nil
+	}
+	if _, err := v.api.Suspend(v.Context(), q); err != nil {
+		return page{}, err
+	}
+	s.cache.invalidate()
+	return page{to: o.pageURL()}, nil
+}
+
+// previewStop serves the confirmation page for stopping a node.
+func (s *Server) previewStop(v *visit) (page, error) {
+	name := v.PathValue("name")
+	status, err := v.api.Status(v.Context())
+	if err != nil {
+		return page{}, err
+	}
+	f := form{
+		Question: presenter.Of("Stop ", presenter.Untrusted(name), "?"), To: "/node/" + name + "/stop", Back: "/cluster", CancelLabel: "Cancel",
+		Effect:    "The node transfers its shard leadership to other nodes, finishes the work in progress and exits. You cannot start it again from the web UI.",
+		AuditNote: auditNotice(v),
+	}
+	for _, n := range presenter.NodesOf(v.clock, status) {
+		if n.Name == name {
+			f.Facts = []presenter.Fact{{Label: "Safe to stop?", Text: presenter.Of(n.Stop)}, {Label: "Leader of", Text: presenter.Of(n.LeaderOf)}}
+			f.Button, f.Destructive = "Stop "+name, n.Stop != "Yes"
+		}
+	}
+	if f.Button != "" && len(status.Nodes) > 1 && status.StopImpact(name) != "" {
+		f.Question, f.Button = presenter.Of(presenter.Untrusted(name), " cannot be stopped safely"), ""
+		f.Effect, f.AuditNote = "Stopping this node would interrupt mail flow.", presenter.Of("To stop it anyway, run “quorumta cluster drain --force” on the node.")
+	} else if f.Button == "" {
+		return problem(http.StatusNotFound, "Node not found", "The cluster has no node named "+name+". The Cluster page lists all nodes."), nil
+	}
+	return page{name: "act", title: "Stop " + name, navEntry: "Cluster", main: f}, nil
+}
+
+// stopNode tells a node to drain and exit.
+func (s *Server) stopNode(v *visit) (page, error) {
+	if err := v.api.Drain(v.Context(), v.PathValue("name"), false); err != nil {
+		return page{}, err
+	}
+	s.cache.invalidate()
+	return page{to: "/cluster"}, nil
+}

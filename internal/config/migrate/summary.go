@@ -1,0 +1,95 @@
+package migrate
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"quorumta/mail"
+)
+
+// BuiltInParser is the value of Result.Parser if the old program did not parse its own files.
+const BuiltInParser = "the built-in parser"
+
+// Check is the result of running "quorumta check" on the generated configuration.
+type Check struct {
+	Passed bool
+	// Output holds the errors and warnings, one per line.
+	Output []string
+}
+
+// opening returns the entries that precede the report: the verdict, the parser and the result of the check.
+// The verdict has the most urgent outcome in the report.
+func (r *Result) opening(check Check) Report {
+	lines := r.Report.Sorted()
+	decisions := lines.Count(Rerouted) + lines.Count(MorePermissive) + lines.Count(Stricter)
+	verdict := Line{Option: "Verdict", Outcome: Converted, Reason: "ready; every setting was converted"}
+	checked := Line{Option: "Check", Outcome: Converted, Reason: "passed"}
+	switch {
+	case decisions > 0:
+		verdict.Outcome, verdict.Reason = lines[0].Outcome, fmt.Sprintf("not ready; decisions to make before you switch: %d", decisions)
+	case lines.Count(Converted) < len(lines):
+		verdict.Outcome, verdict.Reason = Partial, fmt.Sprintf("ready, with differences to review: %d", len(lines)-lines.Count(Converted))
+	}
+	if !check.Passed {
+		verdict.Outcome, verdict.Reason = Stricter, fmt.Sprintf("not ready; fix the errors of quorumta check. Other decisions to make before you switch: %d", decisions)
+		checked.Outcome, checked.Reason = Stricter, "failed"
+	}
+	checked.Reason = strings.Join(append([]string{checked.Reason}, check.Output...), "\n")
+	return Report{verdict, {Option: "Parser", Outcome: Converted, Reason: cmp.Or(r.Parser, BuiltInParser)}, checked}
+}
+
+// FullReport returns the verdict, the parser and the result of the check as entries without a file, followed
+// by the sorted report.
+func (r *Result) FullReport(check Check) Report {
+	return append(r.opening(check), r.Report.Sorted()...)
+}
+
+// PrintReport writes the full report as text, with the decisions first.
+func (r *Result) PrintReport(w io.Writer, check Check) error {
+	var b strings.Builder
+	for _, l := range r.opening(check) {
+		lines := strings.Split(l.Reason, "\n")
+		for i := range lines {
+			lines[i] = mail.Printable(lines[i])
+		}
+		fmt.Fprintf(&b, "%s: %s\n", l.Option, strings.Join(lines, "\n  "))
+	}
+	lines := r.Report.Sorted()
+	for _, section := range []struct {
+		title    string
+		outcomes []Outcome
+	}{{"Decisions", []Outcome{Rerouted, MorePermissive, Stricter}}, {"Other differences", []Outcome{Omitted, Partial}}, {"Converted", []Outcome{Converted}}} {
+		title := "\n" + section.title + ":\n"
+		for _, l := range lines {
+			if slices.Contains(section.outcomes, l.Outcome) {
+				b.WriteString(title + l.String() + "\n")
+				title = ""
+			}
+		}
+	}
+	_, err := io.WriteString(w, b.String()+"\n"+lines.summary()+"\n")
+	return err
+}
+
+// tableWarning matches a message of check about a line of a file, and captures the file, line and message.
+var tableWarning = regexp.MustCompile(`^(/[^:]+):(\d+): (.*)$`)
+
+// NoteTableWarnings adds the table lines that check has found invalid or ineffective to the report. name is what
+// check calls the configuration itself.
+func (r *Result) NoteTableWarnings(check Check, name string) {
+	for _, text := range check.Output {
+		if m := tableWarning.FindStringSubmatch(text); m != nil && m[1] != name {
+			l := Line{File: m[1], Option: "entry of " + filepath.Base(m[1]), Outcome: Partial, Reason: m[3]}
+			if l.Line, _ = strconv.Atoi(m[2]); strings.HasSuffix(text, "skipped") {
+				l.Outcome, l.Reason = Rerouted, l.Reason+", so mail that it matched may be accepted, rejected or routed differently"
+			}
+			r.Note(l)
+		}
+	}
+}

@@ -1,0 +1,17 @@
+package config
+
+import "quorumta/internal/config/value"
+
+// Web configures the web UI.
+type Web = value.Web
+
+// checkWebUI validates the web section.
+func (c *checker) checkWebUI() {
+	v := &c.file.Web
+	c.checkHostPort("web.listen", v.Listen, false)
+	v.Check(sectionChecker{c, "web"}.AddError, c.file.hasCertificate(v.Certificate))
+	for path, name := range v.Files() {
+		c.checkFile("web."+path, *name)
+	}
+	c.checkListenerLogins("web", &Listener{Logins: v.Logins})
+}

@@ -1,0 +1,70 @@
+package table
+
+import (
+	"os"
+	"sync/atomic"
+)
+
+// Lazy is a table whose file may not exist yet. Until it does, lookups fail temporarily.
+type Lazy struct {
+	path string
+	o    Options
+	file atomic.Pointer[File]
+}
+
+// OpenLazy returns a Lazy, and loads the file if it exists. Errors are as for Open.
+func OpenLazy(path string, o Options) (*Lazy, error) {
+	l := &Lazy{path: path, o: o}
+	return l, l.Poll()
+}
+
+// Lookup implements Table.
+func (l *Lazy) Lookup(q Query) (Result, bool, error) {
+	if f := l.file.Load(); f != nil {
+		return f.Lookup(q)
+	}
+	return Result{}, false, LineError{File: l.path, Message: "the file does not exist yet"}
+}
+
+// Poll implements Table.
+func (l *Lazy) Poll() error {
+	if f := l.file.Load(); f != nil {
+		return f.Poll()
+	}
+	if _, err := os.Stat(l.path); isAbsent(err) {
+		return nil
+	}
+	f, err := Open(l.path, l.o)
+	if err == nil {
+		l.file.Store(f)
+	}
+	return err
+}
+
+// Skipped returns the invalid lines, which the table ignores.
+func (l *Lazy) Skipped() LineErrors {
+	if f := l.file.Load(); f != nil {
+		return f.Skipped()
+	}
+	return nil
+}
+
+// Dead is like File.Dead.
+func (l *Lazy) Dead() LineErrors {
+	if f := l.file.Load(); f != nil {
+		return f.Warnings()
+	}
+	return nil
+}
+
+// Fresh implements Table.
+func (l *Lazy) Fresh() bool {
+	if f := l.file.Load(); f != nil {
+		return f.Fresh()
+	}
+	_, err := os.Stat(l.path)
+	return isAbsent(err)
+}
+
+// Waits implements Table.
+func (l *Lazy) Waits() bool { return false }

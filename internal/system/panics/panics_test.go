@@ -1,0 +1,29 @@
+package panics
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+)
+
+func TestCaught(t *testing.T) {
+	var output bytes.Buffer
+	log := slog.New(slog.NewTextHandler(&output, nil))
+	work := func(f func()) (err error) {
+		defer func() { err = Report(log, "a test", recover()) }()
+		f()
+		return nil
+	}
+	if err := work(func() {}); err != nil || output.Len() > 0 {
+		t.Errorf("Caught() without a panic = %v with log %s, want nil and no log", err, &output)
+	}
+	var e *Error
+	if err := work(func() { panic("bad") }); !errors.As(err, &e) || e.Panic != "bad" {
+		t.Errorf("Caught() = %v, want an *Error with the panic value", err)
+	}
+	if s := output.String(); !strings.Contains(s, "a test") || !strings.Contains(s, "TestCaught") {
+		t.Errorf("the log lacks the operation or the stack:\n%s", s)
+	}
+}

@@ -1,0 +1,77 @@
+package logsink
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"sync/atomic"
+	"time"
+)
+
+// rotationCheckInterval is how often the file is checked for rotation.
+const rotationCheckInterval = time.Second
+
+// file is a log file that is reopened after an external tool, such as logrotate, renames it.
+type file struct {
+	path      string
+	reopen    atomic.Bool
+	f         *os.File
+	lastCheck time.Time
+}
+
+// openFile returns an outlet that appends to the file at path.
+func openFile(path string) (*file, error) {
+	f, err := openForAppend(path)
+	if err != nil {
+		return nil, err
+	}
+	return &file{path: path, f: f, lastCheck: time.Now()}, nil
+}
+
+// newFileMode makes new log files group-readable regardless of the umask. Existing files keep their mode.
+const newFileMode = 0o640
+
+// openForAppend opens a file for appending, and creates it with newFileMode if necessary.
+func openForAppend(path string) (*os.File, error) {
+	const flags = os.O_WRONLY | os.O_CREATE | os.O_APPEND
+	f, err := os.OpenFile(path, flags|os.O_EXCL, newFileMode)
+	switch {
+	case err == nil:
+		_ = f.Chmod(newFileMode) // some file systems do not support modes
+	case errors.Is(err, fs.ErrExist):
+		f, err = os.OpenFile(path, flags, newFileMode)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot open the log: %w", err)
+	}
+	return f, nil
+}
+
+// Reopen implements Sink.
+func (lf *file) Reopen() { lf.reopen.Store(true) }
+
+// Write implements io.Writer.
+func (lf *file) Write(p []byte) (int, error) {
+	if now := time.Now(); lf.reopen.Swap(false) || now.Sub(lf.lastCheck) >= rotationCheckInterval {
+		lf.lastCheck = now
+		lf.reopenIfRotated()
+	}
+	return lf.f.Write(p)
+}
+
+// reopenIfRotated reopens the path if it no longer refers to the open file. If that fails, the old file stays
+// in use, so that no lines are lost.
+func (lf *file) reopenIfRotated() {
+	have, err := lf.f.Stat()
+	if err != nil {
+		return
+	}
+	if current, err := os.Stat(lf.path); err == nil && os.SameFile(have, current) {
+		return
+	}
+	if f, err := openForAppend(lf.path); err == nil {
+		_ = lf.f.Close()
+		lf.f = f
+	}
+}

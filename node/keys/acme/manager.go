@@ -1,0 +1,435 @@
+// Package acme obtains listener certificates from an ACME CA (RFC 8555) and shares them among all nodes.
+//
+// The leader of the control group orders and renews them. Every node serves the challenges, so a name may
+// point to any of them. Certificates and keys are stored as items of the cluster map, with a copy on each
+// node's disk. Until one is issued, or if renewal fails, mail continues with the existing or a self-signed
+// certificate.
+package acme
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"quorumta/cluster"
+	"quorumta/cluster/control"
+	"quorumta/cluster/jsoncall"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
+	"quorumta/internal/config/value"
+	"quorumta/internal/system/atomicfile"
+	"quorumta/node/keys/authority"
+)
+
+const (
+	// Item names of the account key and, as a prefix, of the certificates.
+	accountItem     = "acme/account"
+	certificateItem = "acme/certificate/"
+	// methodChallenge is the RPC that gives a member a challenge to serve.
+	methodChallenge = "acme.answer"
+	// checkInterval is how often certificates are checked. Failed orders back off exponentially from
+	// minBackoff to maxBackoff, because CAs enforce rate limits.
+	checkInterval = time.Minute
+	minBackoff    = 2 * time.Minute
+	maxBackoff    = 12 * time.Hour
+	// publishTimeout limits sending a challenge to the members.
+	publishTimeout = 5 * time.Second
+)
+
+// Options configures a Keeper. All fields are required.
+type Options struct {
+	Node *cluster.Node
+	// Data is the data directory.
+	Data string
+	// Listen holds this node's challenge ports.
+	Listen value.Challenges
+	Log    *slog.Logger
+	// Orders counts orders, by result.
+	Orders metric.Int64Counter
+}
+
+// Keeper manages the ACME certificates. It is safe for concurrent use.
+type Keeper struct {
+	o         Options
+	responder responder
+	wake      chan struct{} // wakes Run after a configuration change
+
+	mu       sync.Mutex // guards the rest
+	wanted   *config.ACME
+	held     map[string]*certState // by name
+	notReady error                 // why the cluster cannot store certificates yet
+}
+
+// certState holds a certificate, or its temporary substitute, and the state of its orders.
+type certState struct {
+	pair *tls.Certificate
+	// number is the item that it came from, and names the names that it was ordered for.
+	number uint64
+	names  string
+	// failed is the last order error on this node, tries the number of failures, and next the earliest retry.
+	// The CA at blockedBy forbids retries before blockedUntil, even after a configuration change.
+	failed             error
+	tries              int
+	next, blockedUntil time.Time
+	blockedBy          string
+	// renewed is when this node last obtained a certificate.
+	renewed time.Time
+}
+
+// New returns a Keeper for the certificates in wanted, which may be nil.
+func New(o Options, wanted *config.ACME) (*Keeper, error) {
+	k := &Keeper{o: o, wake: make(chan struct{}, 1), held: map[string]*certState{}}
+	o.Node.Handle(methodChallenge, jsoncall.Handler(func(_ context.Context, c challenge) (struct{}, error) {
+		k.responder.add(c, time.Now())
+		return struct{}{}, nil
+	}))
+	return k, k.Want(wanted)
+}
+
+// Want replaces the set of certificates to maintain.
+func (k *Keeper) Want(wanted *config.ACME) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if wanted != nil {
+		for _, x := range wanted.Certificates {
+			if k.held[x.Name] != nil {
+				if h := k.held[x.Name]; h.blockedBy == wanted.Directory {
+					h.next = h.blockedUntil
+				} else {
+					h.next = time.Time{}
+				}
+				continue
+			}
+			h, err := k.initialState(x)
+			if err != nil {
+				return err
+			}
+			k.held[x.Name] = h
+		}
+	}
+	k.wanted = wanted
+	select {
+	case k.wake <- struct{}{}:
+	default:
+	}
+	return nil
+}
+
+// initialState returns the copy on disk, or else a self-signed certificate.
+func (k *Keeper) initialState(x value.Issued) (*certState, error) {
+	text, err := os.ReadFile(k.localPath(x.Name))
+	if err == nil {
+		var pair tls.Certificate
+		if pair, err = tls.X509KeyPair(text, text); err == nil {
+			return &certState{pair: &pair}, nil
+		}
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		k.o.Log.Warn("failed to read the local copy of an ACME certificate; using the cluster's copy instead", "name", x.Name, "error", err)
+	}
+	pair, err := selfSigned(x.Names, time.Now())
+	return &certState{pair: pair}, err
+}
+
+// localPath returns the path of the local copy of a certificate and its key.
+func (k *Keeper) localPath(name string) string {
+	return filepath.Join(k.o.Data, "acme", fmt.Sprintf("%x.pem", name))
+}
+
+// selfSigned returns a temporary self-signed certificate. Most mail servers accept one.
+func selfSigned(names []string, now time.Time) (*tls.Certificate, error) {
+	key, err := authority.NewKey()
+	if err != nil {
+		return nil, err
+	}
+	return authority.Unsigned(key, names, now)
+}
+
+// Get returns the certificate with the given configured name, or nil.
+func (k *Keeper) Get(name string) *tls.Certificate {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if h := k.held[name]; h != nil {
+		return h.pair
+	}
+	return nil
+}
+
+// For returns the first certificate that is valid for host, or nil.
+func (k *Keeper) For(host string) *tls.Certificate {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.wanted == nil {
+		return nil
+	}
+	for _, x := range k.wanted.Certificates {
+		if h := k.held[x.Name]; h != nil && h.pair.Leaf.VerifyHostname(host) == nil {
+			return h.pair
+		}
+	}
+	return nil
+}
+
+// List returns the expiry time and any error of each certificate.
+func (k *Keeper) List() (all []api.Certificate) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.wanted == nil {
+		return nil
+	}
+	for _, x := range k.wanted.Certificates {
+		h := k.held[x.Name]
+		if h == nil {
+			continue
+		}
+		c := api.Certificate{Name: x.Name, Expires: api.Time{Time: h.pair.Leaf.NotAfter}}
+		if h.failed != nil {
+			c.Error = h.failed.Error()
+		} else if k.notReady != nil {
+			c.Error = k.notReady.Error()
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// Run serves challenges and fetches new certificates until ctx ends. While this node leads the control group,
+// it also places orders.
+func (k *Keeper) Run(ctx context.Context) error {
+	var responders sync.WaitGroup
+	responders.Go(func() { k.responder.serve(ctx, k.o.Listen, k.o.Log) })
+	defer responders.Wait()
+	tick := time.NewTicker(checkInterval)
+	defer tick.Stop()
+	for {
+		changed := k.o.Node.MapChanged()
+		k.mu.Lock()
+		wanted := k.wanted
+		k.mu.Unlock()
+		if wanted != nil {
+			k.reconcile(ctx, wanted)
+		}
+		select {
+		case <-changed:
+		case <-k.wake:
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// reconcile fetches the certificates that other nodes ordered, and orders those that are due. It does nothing
+// while the cluster cannot store them; the map changes once it can.
+func (k *Keeper) reconcile(ctx context.Context, wanted *config.ACME) {
+	if !k.mayOrder(k.o.Node.Map()) {
+		return
+	}
+	for _, x := range wanted.Certificates {
+		if err := k.fetchFromCluster(ctx, x.Name); err != nil {
+			if !errors.Is(err, cluster.ErrOvertaken) { // the next map lists a newer certificate
+				k.o.Log.Warn("failed to fetch an ACME certificate that another node ordered", "name", x.Name, "error", err)
+			}
+			continue
+		}
+		if k.o.Node.Leader(0) == k.o.Node.Name() && k.orderDue(x, k.o.Node.Now()) {
+			k.order(ctx, wanted, x)
+		}
+	}
+}
+
+// mayOrder reports whether the cluster can store certificates yet. If not, that must not count as a failed
+// order, whose backoff would delay the first one.
+func (k *Keeper) mayOrder(m control.Map) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.notReady = m.MayKeep()
+	return k.notReady == nil
+}
+
+// fetchFromCluster installs the cluster's certificate and saves a local copy, if it differs from this node's.
+func (k *Keeper) fetchFromCluster(ctx context.Context, name string) error {
+	x := k.o.Node.Map().Newest(certificateItem + name)
+	k.mu.Lock()
+	known := k.held[name].number == x.Number
+	k.mu.Unlock()
+	if known {
+		return nil
+	}
+	text, err := k.o.Node.Content(ctx, x)
+	if err != nil {
+		return err
+	}
+	pair, err := tls.X509KeyPair(text, text)
+	if err != nil {
+		return err
+	}
+	k.mu.Lock()
+	h := k.held[name]
+	h.pair, h.number, h.names, h.failed, h.tries, h.next = &pair, x.Number, x.Label, nil, 0, time.Time{}
+	k.mu.Unlock()
+	k.o.Log.Info("ACME certificate installed", "name", name, "expires", pair.Leaf.NotAfter)
+	path := k.localPath(name)
+	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), atomicfile.Replace(path, text))
+}
+
+// orderDue reports whether a certificate is missing, has other names, or has less than a third of its lifetime
+// left, as CAs advise. It is false during a backoff. now is the cluster's time.
+func (k *Keeper) orderDue(x value.Issued, now time.Time) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	h := k.held[x.Name]
+	if time.Now().Before(h.next) {
+		return false
+	}
+	if h.number == 0 || h.names != namesLabel(x) {
+		return true
+	}
+	// To a clock that is ahead, every new certificate looks expired. Ordering again at once would exhaust the
+	// CA's rate limit for days.
+	leaf := h.pair.Leaf
+	third := leaf.NotAfter.Sub(leaf.NotBefore) / 3
+	return leaf.NotAfter.Sub(now) < third && time.Since(h.renewed) >= third
+}
+
+// namesLabel returns the sorted names of a certificate, as its item label.
+func namesLabel(x value.Issued) string {
+	return strings.Join(slices.Sorted(slices.Values(x.Names)), " ")
+}
+
+// order runs one order, and schedules a retry if it fails.
+func (k *Keeper) order(ctx context.Context, wanted *config.ACME, x value.Issued) {
+	k.mu.Lock()
+	tries := k.held[x.Name].tries
+	k.mu.Unlock()
+	bounded, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	err := k.tryOrder(bounded, wanted, x, tries)
+	if ctx.Err() != nil {
+		return
+	}
+	result := "signed"
+	if err != nil {
+		result = "failed"
+	}
+	k.o.Orders.Add(ctx, 1, metric.WithAttributes(attribute.String("result", result)))
+	if err == nil {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.held[x.Name].renewed = time.Now()
+		return // fetchFromCluster installs it
+	}
+	now := time.Now()
+	k.mu.Lock()
+	h := k.held[x.Name]
+	pause := retryPause(tries, h.pair.Leaf.NotAfter.Sub(now), requestedDelay(err, now))
+	err = withRetryTime(err, now)
+	h.failed, h.tries, h.next = err, tries+1, now.Add(pause)
+	h.blockedUntil, h.blockedBy = now.Add(requestedDelay(err, now)), wanted.Directory
+	k.mu.Unlock()
+	k.o.Log.Error("ACME certificate order failed; keeping the current certificate and retrying later", "name", x.Name, "after", pause.String(), "error", err)
+}
+
+// retryPause returns the backoff after tries failures. It is shortened for a certificate that expires in left,
+// but never below the CA's requested delay, later.
+func retryPause(tries int, left, later time.Duration) time.Duration {
+	pause := min(minBackoff<<min(tries, 10), maxBackoff)
+	if left > 0 {
+		pause = max(min(pause, left/8), minBackoff)
+	}
+	return max(pause, later)
+}
+
+// tryOrder obtains a certificate and stores it in the cluster. It alternates between the available challenge
+// types on retries.
+func (k *Keeper) tryOrder(ctx context.Context, wanted *config.ACME, x value.Issued, tries int) error {
+	key, err := k.accountKey(ctx)
+	if err != nil {
+		return err
+	}
+	client, err := newClient(wanted, key)
+	if err != nil {
+		return err
+	}
+	if err := register(ctx, client, wanted); err != nil {
+		return err
+	}
+	kinds := []string{http01}
+	switch {
+	case k.o.Listen.HTTP == "":
+		kinds = []string{alpn01}
+	case k.o.Listen.TLS != "":
+		kinds = append(kinds, alpn01)
+	}
+	o := order{client: client, kind: kinds[tries%len(kinds)], publish: k.publishChallenge}
+	text, err := o.obtainCertificate(ctx, x.Names)
+	if err != nil {
+		return err
+	}
+	name := certificateItem + x.Name
+	item := cluster.Item{Name: name, Label: namesLabel(x), By: k.o.Node.Name()}
+	return k.o.Node.Keep(ctx, item, text, k.o.Node.Map().Newest(name).Number, 1)
+}
+
+// publishChallenge makes all live members serve a challenge.
+func (k *Keeper) publishChallenge(ctx context.Context, c challenge) error {
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	defer cancel()
+	k.responder.add(c, time.Now())
+	var notifications sync.WaitGroup
+	for _, x := range k.o.Node.Nodes() {
+		if x.Alive && x.Name != k.o.Node.Name() {
+			notifications.Go(func() {
+				if err := jsoncall.Call(k.o.Node.Call).Do(ctx, x.Name, methodChallenge, c, &struct{}{}); err != nil {
+					k.o.Log.Warn("failed to send an ACME challenge to a cluster member", "member", x.Name, "error", err)
+				}
+			})
+		}
+	}
+	notifications.Wait()
+	return ctx.Err()
+}
+
+// accountKey returns the cluster's ACME account key, generating and storing it on first use.
+func (k *Keeper) accountKey(ctx context.Context) (*ecdsa.PrivateKey, error) {
+	x := k.o.Node.Map().Newest(accountItem)
+	if x.Number == 0 {
+		key, err := authority.NewKey()
+		if err != nil {
+			return nil, err
+		}
+		text, err := authority.KeyPEM(key)
+		if err != nil {
+			return nil, err
+		}
+		return key, k.o.Node.Keep(ctx, cluster.Item{Name: accountItem, By: k.o.Node.Name()}, text, 0, 1)
+	}
+	text, err := k.o.Node.Content(ctx, x)
+	if err != nil {
+		return nil, err
+	}
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return nil, errors.New("the ACME account key is not valid PEM")
+	}
+	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+	if own, ok := key.(*ecdsa.PrivateKey); ok {
+		return own, nil
+	}
+	return nil, errors.Join(errors.New("the ACME account key is not a valid ECDSA key"), err)
+}

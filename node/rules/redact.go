@@ -1,0 +1,243 @@
+package rules
+
+import (
+	"bytes"
+	_ "embed" // for the table
+	"errors"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"quorumta/internal/config/alias"
+	"quorumta/internal/config/scope"
+)
+
+// redactedText replaces a concealed value.
+const redactedText = "(hidden)"
+
+// displayModesText lists the display mode of each configuration key.
+//
+//go:embed shown.txt
+var displayModesText string
+
+// displayModes parses displayModesText into a map from key paths, without list markers, to display modes. Parent keys
+// map to "".
+func displayModes() map[string]string {
+	all := map[string]string{}
+	for line := range strings.Lines(displayModesText) {
+		mode, key, ok := strings.Cut(strings.TrimSpace(line), " ")
+		if !ok || mode == "#" {
+			continue
+		}
+		key = strings.ReplaceAll(strings.TrimSpace(key), "[]", "")
+		all[key] = mode
+		for i := range key {
+			if _, known := all[key[:i]]; key[i] == '.' && !known {
+				all[key[:i]] = ""
+			}
+		}
+	}
+	return all
+}
+
+// Conceal returns a configuration's text for viewers, without comments and with only the values that are known
+// to be harmless.
+func Conceal(text []byte) ([]byte, error) {
+	root, err := parseRoot(text)
+	if root == nil {
+		return nil, err
+	}
+	redactNode(displayModes(), root, "")
+	return encodeRoot(root)
+}
+
+// parseRoot parses a configuration and restores the key names that the administrator wrote. It returns nil if
+// the text has only comments.
+func parseRoot(text []byte) (*yaml.Node, error) {
+	var doc yaml.Node
+	if err := yaml.Unmarshal(text, &doc); err != nil {
+		return nil, fmt.Errorf("cannot read the configuration: %w", err)
+	}
+	if len(doc.Content) == 0 {
+		return nil, nil
+	}
+	return alias.ToStandard(doc.Content[0], scope.RenamedKeys(text)), nil
+}
+
+// encodeRoot reverses parseRoot.
+func encodeRoot(root *yaml.Node) ([]byte, error) {
+	if root == nil {
+		return nil, nil
+	}
+	var out bytes.Buffer
+	e := yaml.NewEncoder(&out)
+	e.SetIndent(2)
+	err := errors.Join(e.Encode(root), e.Close())
+	return out.Bytes(), err
+}
+
+// keyBelow returns the documented key for the entry name in the section at path.
+func keyBelow(keys map[string]string, path, name string) string {
+	if path == "policy.connect" || path == "policy.content" { // all stages have the same rule keys
+		path = "policy.rcpt"
+	}
+	child := strings.TrimPrefix(path+"."+alias.Standard(path, name), ".")
+	if _, known := keys[child]; !known {
+		return path + ".NAME"
+	}
+	return child
+}
+
+// redactNode hides potential secrets under n, whose key has the given path.
+func redactNode(keys map[string]string, n *yaml.Node, path string) {
+	n.HeadComment, n.LineComment, n.FootComment = "", "", ""
+	switch n.Kind {
+	case yaml.MappingNode:
+		for i := 0; i+1 < len(n.Content); i += 2 {
+			name := n.Content[i]
+			name.HeadComment, name.LineComment, name.FootComment = "", "", ""
+			child := keyBelow(keys, path, name.Value)
+			if name.Value == "include" { // may name files in any list
+				child = "data"
+			}
+			redactNode(keys, n.Content[i+1], child)
+		}
+	case yaml.SequenceNode:
+		for i, x := range n.Content {
+			if keys[path] == "program" && i > 0 && x.Kind == yaml.ScalarNode {
+				setScalar(x, hideValue(x.Value))
+				continue
+			}
+			redactNode(keys, x, path)
+		}
+	case yaml.ScalarNode:
+		if n.Value != "" && n.Tag != "!!null" {
+			setScalar(n, displayValue(keys[path], path, n.Value))
+		}
+	}
+}
+
+// setScalar replaces the value of a YAML scalar with a plain string, if it differs.
+func setScalar(n *yaml.Node, text string) {
+	if text != n.Value {
+		n.Value, n.Tag, n.Style = text, "!!str", 0
+	}
+}
+
+// operand matches part of an expression that has no comparison, conditional or unclosed call.
+const operand = `([\w\s."+]|\([^()]*\))*`
+
+var (
+	// envVariable matches an environment variable reference with its optional default.
+	envVariable = regexp.MustCompile(`\$\{env\.([A-Za-z0-9_]+)(:-[^}]*)?\}`)
+	// urlParts matches a URL and captures its scheme, credentials, host and port, path and remainder.
+	urlParts = regexp.MustCompile(`^([A-Za-z][A-Za-z0-9+.-]*://)([^/?#]*@)?([^/?#@]*)([^?#]*)(.*)$`)
+	// stringLiteral matches a string in an expression.
+	stringLiteral = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`)
+	// resultStart and resultEnd match the text around a literal in a result: the whole expression or a branch of a
+	// conditional, which may be a concatenation or a list.
+	resultStart = regexp.MustCompile(`(^|[?:])\s*(\[(\s*""\s*,)*|` + operand + `\+)?\s*$`)
+	resultEnd   = regexp.MustCompile(`^\s*((,\s*""\s*)*\]|\+` + operand + `)?\s*($|:|\)\s*($|:))`)
+	// plainWords matches words and paths, plainName an address or domain, plainReply an SMTP reply, and
+	// plainNumber a number.
+	plainWords  = regexp.MustCompile(`^[\pL ./_@*:,;<>-]*$`)
+	plainName   = regexp.MustCompile(`^[a-z0-9._*@+-]+\.[a-z]{2,}\.?$`)
+	plainReply  = regexp.MustCompile(`^[245]\d\d `)
+	plainNumber = regexp.MustCompile(`^\d{1,5}[smhdwkKMG]?B?$`)
+)
+
+// displayValue returns value with the parts hidden that the display mode how does not allow. Whatever it
+// omits leaves a placeholder, so that Redacted recognizes the result.
+func displayValue(mode, path, value string) string {
+	if mode != "shown" && !isExpression(mode) && mode != "url" && mode != "host" && mode != "program" {
+		return hideValue(value)
+	}
+	value = hideDefaults(value)
+	switch mode {
+	case "expression", "result":
+		value = redactLiterals(mode, path, value, func(_, _ string) string { return redactedText })
+	case "url", "host":
+		m := urlParts.FindStringSubmatch(value)
+		switch {
+		case m == nil && (mode == "host" || strings.ContainsAny(value, "@?")):
+			return hideValue(value)
+		case m == nil:
+			return value
+		case mode == "host" && strings.Trim(m[4], "/") != "":
+			m[4], m[5] = "/"+redactedText, ""
+		}
+		if m[2] != "" {
+			m[2] = redactedText + "@"
+		}
+		if m[5] != "" {
+			m[5] = "?" + redactedText
+		}
+		value = strings.Join(m[1:], "")
+	case "program":
+		if program, _, hasArguments := strings.Cut(value, " "); hasArguments {
+			value = program + " " + redactedText
+		}
+	}
+	if hasPassword(value) {
+		return redactedText
+	}
+	return value
+}
+
+// isExpression reports whether a display mode is for expressions.
+func isExpression(mode string) bool { return mode == "expression" || mode == "result" }
+
+// redactLiterals replaces the content of each string literal in an expression that may be a secret with the
+// result of replace, which receives the text before the literal and the literal's content. before is "" if the
+// expression or its place names a secret. how is the display mode.
+func redactLiterals(mode, place, expression string, replace func(before, content string) string) string {
+	secret := secretName.MatchString(place) || secretName.MatchString(expression)
+	var out strings.Builder
+	done := 0
+	for _, at := range stringLiteral.FindAllStringIndex(expression, -1) {
+		before, content := expression[:at[0]], expression[at[0]+1:at[1]-1]
+		if secret {
+			content = replace("", content)
+		} else if !isHarmless(content) && !(mode == "result" && isResult(before, expression[at[1]:])) {
+			content = replace(before, content)
+		}
+		out.WriteString(expression[done:at[0]+1] + content)
+		done = at[1] - 1
+	}
+	return out.String() + expression[done:]
+}
+
+// isResult reports whether the literal between two parts of an expression goes into its result, as opposed to
+// being compared or passed to a function.
+func isResult(before, after string) bool {
+	return resultStart.MatchString(stringLiteral.ReplaceAllString(before, `""`)) && resultEnd.MatchString(stringLiteral.ReplaceAllString(after, `""`))
+}
+
+// hideValue hides a potentially secret value, unless it consists only of environment variable references.
+func hideValue(value string) string {
+	if value == "" || envVariable.ReplaceAllString(value, "") != "" {
+		return redactedText
+	}
+	return hideDefaults(value)
+}
+
+// hideDefaults hides the defaults in environment variable references.
+func hideDefaults(value string) string {
+	return envVariable.ReplaceAllStringFunc(value, func(text string) string {
+		if name, _, has := strings.Cut(text, ":-"); has {
+			return name + ":-" + redactedText + "}"
+		}
+		return text
+	})
+}
+
+// isHarmless reports whether a string literal is clearly no secret: words, an address, a network, a reply or a
+// number.
+func isHarmless(text string) bool {
+	_, notNet := netip.ParsePrefix(text)
+	_, notIP := netip.ParseAddr(text)
+	return notNet == nil || notIP == nil || plainWords.MatchString(text) || plainName.MatchString(text) || plainReply.MatchString(text) || plainNumber.MatchString(text)
+}

@@ -1,0 +1,90 @@
+package rules
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"time"
+
+	"quorumta/internal/config"
+	"quorumta/internal/security/mailauth/batv"
+	"quorumta/internal/security/mailauth/keyfile"
+	"quorumta/internal/security/mailauth/returnpath"
+	"quorumta/internal/security/mailauth/srs"
+)
+
+// Returns compiles the SRS and BATV settings of f, or returns nil if it has none. Unreadable secrets are
+// config.Faults.
+func Returns(f *config.File) (*returnpath.Rules, error) {
+	if f.SRS == nil && f.BATV == nil {
+		return nil, nil
+	}
+	r := &returnpath.Rules{}
+	var err error
+	if s := f.SRS; s != nil {
+		if r.SRSIf, err = f.Env().Condition(s.If, returnpath.OutGroups()...); err != nil {
+			return nil, err
+		}
+		secrets, err := readSecrets(f, s.Secret)
+		if err != nil {
+			return nil, f.ErrorAt("srs.secret", err.Error())
+		}
+		r.SRS = &srs.Rewriter{
+			Domain: s.Domain, Secrets: secrets, SHA1: s.Hash == "sha1", Length: orDefault(s.Length, 4),
+			MaxAge: orDefault(inDays(s.MaxAge), 21), Separator: orDefault(s.Separator, "=")[0],
+		}
+	}
+	if b := f.BATV; b != nil {
+		if r.BATVIf, err = f.Env().Condition(b.If, returnpath.OutGroups()...); err != nil {
+			return nil, err
+		}
+		if b.Check != "" {
+			if r.Check, err = f.Env().Condition(b.Check, returnpath.InGroups()...); err != nil {
+				return nil, err
+			}
+		}
+		r.BATV = &batv.Tagger{Keys: map[int][]byte{}, Key: int(b.Key[0] - '0'), Days: orDefault(inDays(b.MaxAge), 7), WithID: b.WithID}
+		for number, path := range b.Keys {
+			key, err := readSecrets(f, path)
+			if err != nil {
+				return nil, f.ErrorAt("batv.keys."+number, err.Error())
+			}
+			r.BATV.Keys[int(number[0]-'0')] = key[0]
+		}
+	}
+	return r, nil
+}
+
+// orDefault returns value, or otherwise if it is zero.
+func orDefault[T comparable](value, otherwise T) T {
+	if value == *new(T) {
+		return otherwise
+	}
+	return value
+}
+
+// inDays returns d in whole days.
+func inDays(d config.Duration) int { return int(time.Duration(d) / (24 * time.Hour)) }
+
+// readSecrets reads one secret per line from a file that only its owner may access.
+func readSecrets(f *config.File, path string) ([][]byte, error) {
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(filepath.Dir(f.Path()), path)
+	}
+	parse := func(text []byte) ([][]byte, error) {
+		var list [][]byte
+		for line := range bytes.Lines(text) {
+			if line = bytes.TrimSpace(line); len(line) > 0 {
+				list = append(list, line)
+			}
+		}
+		if len(list) == 0 {
+			return nil, errors.New("the file contains no secret")
+		}
+		return list, nil
+	}
+	return keyfile.New(parse, time.Now, func(path string, err error) {
+		slog.Error("failed to reload SRS or BATV secret", "file", path, "error", err)
+	}).Get(path)
+}

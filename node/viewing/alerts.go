@@ -1,0 +1,109 @@
+package viewing
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/cluster"
+	"quorumta/internal/admin/alert"
+	"quorumta/internal/admin/api"
+	"quorumta/queue/call"
+)
+
+// callAlerts is the RPC that returns a member's own alerts.
+const callAlerts = "alarms"
+
+// newAlertWatcher returns the node's alert watcher, and makes the alerts of all nodes available in the admin
+// API.
+func newAlertWatcher(o Options) *alert.Watcher {
+	c, down := o.Cluster, downSince{}
+	w := alert.New(alert.Options{
+		Node: c.Name(), Gather: o.Gather, Log: o.Log,
+		Extra: func() []api.Alert { return down.alerts(c.Nodes(), c.Status(), time.Now()) },
+		Remote: func(ctx context.Context) (all []api.Alert) {
+			for _, remote := range callOthers[struct{}, []api.Alert](ctx, c, callAlerts, struct{}{}) {
+				all = append(all, remote...)
+			}
+			return all
+		},
+	})
+	c.Handle(callAlerts, call.HandlerOf(func(context.Context, struct{}) ([]api.Alert, error) { return w.Local(), nil }))
+	o.Admin.Alerts(w.All)
+	return w
+}
+
+// restartGrace is how long a node that drained, or has not yet been seen, may be down without an alert. It is
+// probably restarting or starting.
+const restartGrace = 5 * time.Minute
+
+// downSince records when each member went down. Only the alert watcher uses it.
+type downSince map[string]time.Time
+
+// alerts returns an alert for each unresponsive member, with the consequences for quorum.
+func (d downSince) alerts(nodes []cluster.NodeStatus, shards []cluster.ShardStatus, now time.Time) (all []api.Alert) {
+	var dead, alive []string
+	expected, leaving := map[string]bool{}, map[string]bool{}
+	for _, n := range nodes {
+		if n.Alive {
+			alive = append(alive, n.Name)
+			delete(d, n.Name)
+			continue
+		}
+		dead = append(dead, n.Name)
+		if _, known := d[n.Name]; !known {
+			d[n.Name] = now
+		}
+		expected[n.Name] = (n.Draining || n.Boot == 0) && now.Sub(d[n.Name]) < restartGrace
+		leaving[n.Name] = n.Leaving
+	}
+	need := (len(dead)+len(alive))/2 + 1
+	hasLiveLeader := func(s cluster.ShardStatus) bool { return s.ID != 0 && slices.Contains(alive, s.Leader) }
+	for _, name := range dead {
+		a := api.Alert{Name: "QuorumtaNodeDown", Summary: "Node " + name + " is gone", Subject: name, DocAnchor: "a-node-is-down"}
+		switch spare := len(alive) - need; {
+		case spare < 0 && slices.ContainsFunc(shards, hasLiveLeader):
+			a.Critical, a.Action = true, "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one, and restart the node."
+		case spare < 0:
+			a.Critical, a.Action = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx). Restart the node."
+		case expected[name]:
+			continue
+		case slices.ContainsFunc(shards, func(s cluster.ShardStatus) bool { return !slices.Contains(alive, s.Leader) }):
+			a.Action = "Some shards have no leader, so their mail is not being delivered. Run quorumta cluster status to see which, and restart their nodes."
+		case leaving[name]:
+			a.Action = fmt.Sprintf("Its work has moved to %s, and it is being removed. Run quorumta cluster status to see its remaining replicas.", joinNames(alive))
+		case spare == 0:
+			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, the cluster loses quorum and stops accepting mail. Restart the node.", joinNames(alive))
+		case slices.ContainsFunc(shards, func(s cluster.ShardStatus) bool { return hasNoSpareVoter(s, alive) }):
+			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, some shards may lose quorum and stop delivering their mail. Restart the node.", joinNames(alive))
+		default:
+			a.Action = fmt.Sprintf("Its work has moved to %s. Restart the node.", joinNames(alive))
+		}
+		all = append(all, a)
+	}
+	return all
+}
+
+// hasNoSpareVoter reports whether the shard needs all of its live voters for a quorum.
+func hasNoSpareVoter(s cluster.ShardStatus, alive []string) bool {
+	voters, up := 0, 0
+	for _, r := range s.Replicas {
+		if !r.Voter {
+			continue
+		}
+		if voters++; slices.Contains(alive, r.Node) {
+			up++
+		}
+	}
+	return up == voters/2+1
+}
+
+// joinNames joins names as "a, b and c".
+func joinNames(names []string) string {
+	if len(names) < 2 {
+		return strings.Join(names, "")
+	}
+	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
+}

@@ -1,0 +1,145 @@
+package intake
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+)
+
+// Size limits of a message's policy actions, in bytes. They are part of its event and of every response about
+// it.
+const (
+	maxVarName     = 64
+	maxVarText     = 4 << 10
+	maxActionBytes = 64 << 10
+	// actionOverhead is the size of a treatment without its strings, and indexBytes that of one recipient.
+	actionOverhead, indexBytes = 16, 2
+)
+
+// actionMerger merges identical policy actions, which rules produce separately for each recipient.
+type actionMerger struct {
+	list []event.Treatment
+	// same maps an action to its newest treatment. last holds 1 + the index of each recipient's newest
+	// treatment, and all the same for treatments of all recipients.
+	same map[string]int
+	last []int
+	all  int
+}
+
+// compactActions merges the policy actions, drops empty ones and renumbers them for an envelope without the
+// recipients in removed. It returns ErrTreatments if they are invalid or too large.
+func compactActions(actions []event.Treatment, removed []uint32, recipients int) ([]event.Treatment, error) {
+	b := actionMerger{same: map[string]int{}, last: make([]int, recipients)}
+	for i := range actions {
+		t := actions[i]
+		if t.Handling.IsZero() && !t.Hold {
+			continue
+		}
+		if len(t.Recipients) > 0 {
+			if t.Recipients = renumber(t.Recipients, removed); len(t.Recipients) == 0 {
+				continue
+			}
+			if last := t.Recipients[len(t.Recipients)-1]; int(last) >= recipients {
+				return nil, fmt.Errorf("%w: rule %s refers to recipient %d, but the message has only %d", ErrTreatments, t.Rule, last, recipients)
+			}
+		}
+		b.add(t)
+	}
+	size := 0
+	for i := range b.list {
+		t := &b.list[i]
+		slices.Sort(t.Recipients)
+		if len(t.Recipients) == recipients {
+			t.Recipients = nil
+		}
+		n, err := actionSize(t)
+		if err != nil {
+			return nil, err
+		}
+		size += n
+	}
+	if size > maxActionBytes {
+		return nil, fmt.Errorf("%w: the policy actions for this message need %d bytes of storage, but the limit is %d", ErrTreatments, size, maxActionBytes)
+	}
+	return b.list, nil
+}
+
+// renumber returns the sorted, unique indexes as they are after removing those in removed.
+func renumber(list, removed []uint32) []uint32 {
+	list = slices.Compact(slices.Sorted(slices.Values(list)))
+	kept := list[:0]
+	for _, n := range list {
+		if before, found := slices.BinarySearch(removed, n); !found {
+			kept = append(kept, n-uint32(before))
+		}
+	}
+	return kept
+}
+
+// add merges a treatment into an identical earlier one, unless that would change the order of a recipient's
+// actions.
+func (m *actionMerger) add(t event.Treatment) {
+	key := strconv.Quote(t.Rule) + strconv.FormatBool(t.Hold) + t.Handling.Key()
+	at, known := m.same[key]
+	since := func(n uint32) bool { return m.last[n] > at }
+	if known && len(t.Recipients) > 0 && m.all <= at && !slices.ContainsFunc(t.Recipients, since) {
+		m.list[at].Recipients = append(m.list[at].Recipients, t.Recipients...)
+	} else {
+		at = len(m.list)
+		m.list = append(m.list, t)
+		m.same[key] = at
+	}
+	if len(t.Recipients) == 0 {
+		m.all = at + 1
+	}
+	for _, n := range t.Recipients {
+		m.last[n] = at + 1
+	}
+}
+
+// actionSize returns a treatment's approximate stored size, or an error if a variable is too large.
+func actionSize(t *event.Treatment) (int, error) {
+	size := actionOverhead + len(t.Rule) + len(t.Handling.Data) + indexBytes*len(t.Recipients)
+	for _, v := range t.Handling.Vars {
+		text := len(mail.Unmarked(v.Text)) // without taint markers
+		switch {
+		case len(v.Name) > maxVarName:
+			return 0, fmt.Errorf("%w: rule %s uses a variable name that is too long (%d bytes); the limit is %d", ErrTreatments, t.Rule, len(v.Name), maxVarName)
+		case text > maxVarText:
+			return 0, fmt.Errorf("%w: rule %s sets %s to a string of %d bytes, but the limit is %d", ErrTreatments, t.Rule, v.Name, text, maxVarText)
+		}
+		size += len(v.Name) + len(v.Text)
+	}
+	for _, fields := range [][]string{t.Handling.Add, t.Handling.Remove} {
+		for _, f := range fields {
+			size += len(f)
+		}
+	}
+	return size, nil
+}
+
+// normalize removes duplicate recipients from a submission and compacts its policy actions. It returns
+// ErrTreatments or ErrJournal if they cannot be stored at the cluster's format version.
+func (in *Intake) normalize(s Submission) (Submission, error) {
+	if s.Journal != nil {
+		if err := in.mayJournal(); err != nil {
+			return s, err
+		}
+	}
+	var removed []uint32
+	s.Envelope, removed = dedupRecipients(s.Envelope)
+	if len(s.Treatments) == 0 {
+		return s, nil
+	}
+	var err error
+	if s.Treatments, err = compactActions(s.Treatments, removed, len(s.Envelope.Recipients)); err != nil {
+		return s, err
+	}
+	if event.LevelOf(&event.Accepted{Treatments: s.Treatments}) > in.o.Level() {
+		return s, fmt.Errorf("%w: the cluster's format version does not support them yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrTreatments)
+	}
+	return s, nil
+}

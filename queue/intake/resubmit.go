@@ -1,0 +1,124 @@
+package intake
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/clock"
+	"quorumta/queue/event"
+)
+
+// ownerTimeout replaces moveTimeout for a message that only its owner shard may accept.
+const ownerTimeout = 10 * time.Second
+
+// Homes locates the owner shards that deduplicate resubmitted messages. It is safe for concurrent use.
+type Homes interface {
+	// Home returns the fingerprint's owner shard, or 0 if there is none. ready is false while that shard
+	// awaits a leader. It does not block.
+	Home(f *Fingerprint) (shard uint16, ready bool)
+	// First asks the shard's leader for the message with the key, or "" if there is none.
+	First(ctx context.Context, shard uint16, key event.Key) (mail.MessageID, error)
+	// Earlier looks for the message in the fingerprint's former owner shards, and returns "" if none has it.
+	Earlier(ctx context.Context, f *Fingerprint, owner uint16) (mail.MessageID, error)
+}
+
+// errDuplicate means that the shard has an earlier submission of the message.
+var errDuplicate = errors.New("the message is already queued")
+
+// ownerShard returns the fingerprint's owner shard, or 0 if the message may go to any shard.
+func (in *Intake) ownerShard(f *Fingerprint) (shard uint16, ready bool) {
+	if f == nil || !in.canDeduplicate() {
+		return 0, false
+	}
+	return in.o.Homes.Home(f)
+}
+
+// canDeduplicate reports whether the cluster's format version allows deduplication keys.
+func (in *Intake) canDeduplicate() bool {
+	return event.LevelOf(&event.Accepted{Key: event.Key{1}}) <= in.o.Level()
+}
+
+// nextShard chooses the shard on which to retry the message. It waits for the owner shard, if there is one.
+func (u *Upload) nextShard() (uint16, error) {
+	start := time.Now()
+	defer func() { u.waited += time.Since(start) }()
+	for {
+		shard, ready := u.intake.ownerShard(u.fingerprint)
+		if ready {
+			return shard, nil
+		}
+		if u.fingerprint.Named() && (shard == 0 || time.Since(start) > ownerTimeout) {
+			return 0, fmt.Errorf("%w: the shard that stores the idempotency key is unavailable", ErrUnavailable)
+		}
+		if shard == 0 {
+			break
+		}
+		if _, err := u.intake.o.Place(nil); err != nil {
+			return 0, err // no shard accepts mail
+		}
+		if !clock.Pause(u.ctx, retryPause) {
+			return 0, u.ctx.Err()
+		}
+	}
+	shard, err := u.intake.o.Place(u.avoid)
+	if u.avoid[shard] && !u.unresponsive[u.placement.shard] {
+		// All have been tried. Those that rejected it quickly may have a leader by now.
+		shard, err = u.intake.o.Place(u.unresponsive)
+	}
+	return shard, err
+}
+
+// moveLimit returns how long to keep looking for a shard. It allows an owner shard time for a failover.
+func (u *Upload) moveLimit() time.Duration {
+	if _, ready := u.intake.ownerShard(u.fingerprint); ready {
+		return ownerTimeout
+	}
+	return moveTimeout
+}
+
+// findInFormerOwners reports whether a former owner shard has a message with the same idempotency key, and if
+// so discards the upload.
+func (u *Upload) findInFormerOwners() (bool, error) {
+	if !u.fingerprint.Named() {
+		return false, nil
+	}
+	if owner, _ := u.intake.ownerShard(u.fingerprint); owner != u.placement.shard {
+		return false, fmt.Errorf("%w: the shard that stores the idempotency key is not accepting mail", ErrUnavailable)
+	}
+	ctx, cancel := context.WithTimeout(u.ctx, ownerTimeout)
+	defer cancel()
+	first, err := u.intake.o.Homes.Earlier(ctx, u.fingerprint, u.placement.shard)
+	if err != nil {
+		return false, fmt.Errorf("%w: cannot check whether the message was already submitted: %w", ErrUnavailable, err)
+	}
+	if first != "" {
+		u.discard()
+		u.originalID, u.fingerprint.duplicate = first, true
+		u.intake.meters.repeated.Add(u.ctx, 1)
+	}
+	return first != "", nil
+}
+
+// resolveDuplicate looks up the original ID of a resubmitted message and discards the upload.
+func (u *Upload) resolveDuplicate(key event.Key) error {
+	ctx, cancel := context.WithTimeout(u.ctx, u.intake.o.SubmitWait)
+	defer cancel()
+	for start := time.Now(); ; {
+		first, err := u.intake.o.Homes.First(ctx, u.placement.shard, key)
+		switch {
+		case err == nil && first == "":
+			return fmt.Errorf("%w: the message is a duplicate, but the record of the original expired during the check", errTryOtherShard)
+		case err == nil:
+			u.discard()
+			u.originalID, u.fingerprint.duplicate = first, true
+			u.intake.meters.repeated.Add(u.ctx, 1)
+			u.intake.o.Log.Info("deduplicated a resubmitted message", "id", first)
+			return nil
+		case !clock.Pause(ctx, retryDelay(start)):
+			return fmt.Errorf("%w: cannot look up the ID of the original message: %w", ErrUnavailable, err)
+		}
+	}
+}

@@ -1,0 +1,36 @@
+package intake
+
+import (
+	"errors"
+	"time"
+)
+
+// slowRejection is the response time from which a shard counts as unresponsive.
+const slowRejection = 100 * time.Millisecond
+
+// shardSearch limits how long a complete upload looks for a shard that accepts it.
+type shardSearch struct {
+	startedAt    time.Time
+	submitWait   time.Duration
+	unresponsive time.Duration // time spent on unresponsive shards
+	abandoned    bool          // one shard has recorded the message as abandoned
+}
+
+// shouldContinue reports whether to try another shard after a definite rejection. Time spent on unresponsive
+// shards is excluded, so that a hung leader leaves time for the others, but a client waits for at most two of
+// them.
+func (s *shardSearch) shouldContinue(cause error, elapsed time.Duration) bool {
+	if errors.Is(cause, errAbandoned) {
+		again := !s.abandoned
+		s.abandoned = true
+		return again
+	}
+	if errors.Is(cause, errBackpressure) && time.Since(s.startedAt) >= s.submitWait {
+		return false
+	}
+	if elapsed >= slowRejection {
+		s.unresponsive += elapsed
+	}
+	waited := time.Since(s.startedAt)
+	return waited-s.unresponsive <= moveTimeout && waited <= s.submitWait+moveTimeout
+}

@@ -1,0 +1,319 @@
+package notes
+
+import (
+	"context"
+	"maps"
+	"strings"
+	"sync"
+	"time"
+
+	"quorumta/queue/call"
+	"quorumta/queue/clock"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+const (
+	callNotes = "queue.notes"
+	// pollInterval is how often this node checks other shards and retries its own writes. cleanupInterval is how
+	// often a leader looks for expired or misplaced entries.
+	pollInterval        = 500 * time.Millisecond
+	initialPollInterval = 100 * time.Millisecond // until all shards are loaded
+	cleanupInterval     = 10 * time.Second
+	// attemptTimeout limits one poll, and each retry of local writes.
+	attemptTimeout = 3 * time.Second
+	// maxCleanupBatch is how many entries of a shard are deleted or moved at a time.
+	maxCleanupBatch = 200
+)
+
+// listRequest asks for a shard's entries. Sum is the checksum of the caller's copy.
+type listRequest struct {
+	Shard uint16 `json:"shard"`
+	Sum   uint64 `json:"sum"`
+}
+
+// listResponse has all of the shard's entries, unless the checksums match.
+type listResponse struct {
+	Same  bool        `json:"same,omitempty"`
+	Notes []wireEntry `json:"notes,omitempty"`
+}
+
+// wireEntry is an entry in a response. It uses bytes because JSON strings must be UTF-8. Times are milliseconds
+// since 1970, or 0.
+type wireEntry struct {
+	Key   []byte `json:"key"`
+	Value []byte `json:"value"`
+	By    []byte `json:"by,omitempty"`
+	Why   []byte `json:"why,omitempty"`
+	At    int64  `json:"at"`
+	Until int64  `json:"until,omitempty"`
+}
+
+// Handlers returns the RPC handlers, by method name.
+func (b *Board) Handlers() map[string]call.Handler {
+	return map[string]call.Handler{callNotes: call.HandlerOf(b.serveList)}
+}
+
+// serveList returns a shard's entries to another node, unless its copy is current.
+func (b *Board) serveList(_ context.Context, q listRequest) (listResponse, error) {
+	if b.o.Leaders.Led(q.Shard) && q.Sum != 0 && q.Sum == b.Checksum(q.Shard) {
+		return listResponse{Same: true}, nil
+	}
+	local, err := b.readReplica(q.Shard)
+	if err != nil {
+		return listResponse{}, err
+	}
+	if checksum(local) == q.Sum {
+		return listResponse{Same: true}, nil
+	}
+	var a listResponse
+	for _, n := range local {
+		c := wireEntry{Key: []byte(n.Key), Value: []byte(n.Value), By: []byte(n.By), Why: []byte(n.Why), At: n.At.UnixMilli()}
+		if !n.Until.IsZero() {
+			c.Until = n.Until.UnixMilli()
+		}
+		a.Notes = append(a.Notes, c)
+	}
+	return a, nil
+}
+
+// readReplica returns all entries in the local replica of a shard.
+func (b *Board) readReplica(shard uint16) (map[string]Note, error) {
+	local := map[string]Note{}
+	err := b.o.Replicas.View(shard, func(r state.Reader) {
+		state.EachNote(r, "", func(n Note) bool {
+			local[n.Key] = n
+			return true
+		})
+	})
+	return local, err
+}
+
+// Run keeps the board up to date until ctx ends.
+func (b *Board) Run(ctx context.Context) {
+	tick := time.NewTicker(pollInterval)
+	defer tick.Stop()
+	var lastCleanup time.Time
+	for ctx.Err() == nil {
+		b.refresh(ctx)
+		b.retryLocalWrites(ctx)
+		if now := time.Now(); now.Sub(lastCleanup) >= cleanupInterval {
+			lastCleanup = now
+			b.cleanUp(ctx)
+		}
+		if !b.Known() {
+			clock.Pause(ctx, initialPollInterval)
+			continue
+		}
+		select {
+		case <-ctx.Done():
+		case <-b.reload:
+		case <-tick.C:
+		}
+	}
+}
+
+// refresh loads unread local replicas, fetches the remaining shards if they have changed, and drops shards that
+// no longer exist.
+func (b *Board) refresh(ctx context.Context) {
+	shards := b.o.Leaders.Shards()
+	known := map[uint16]bool{}
+	var queries sync.WaitGroup
+	for _, shard := range shards {
+		known[shard] = true
+		if !b.o.Replicas.Here(shard) {
+			if !b.matchesLeader(shard) {
+				queries.Go(func() { b.fetch(ctx, shard) })
+			}
+			continue
+		}
+		isLeader := b.o.Leaders.Led(shard)
+		b.mu.Lock()
+		read, current := b.cacheLocked(shard).loaded, b.cacheLocked(shard).current
+		b.mu.Unlock()
+		// Once loaded, Fold keeps the cache current. A second load could miss an event that has been folded
+		// but not yet written.
+		if !read {
+			end := b.beginLoad(shard)
+			all, err := b.readReplica(shard)
+			if read = err == nil; read {
+				b.replaceEntries(shard, all)
+			}
+			end()
+		}
+		if isLeader {
+			b.markCurrent(shard, read && b.o.Leaders.Led(shard))
+		} else if !current { // this replica may be behind
+			queries.Go(func() { b.fetch(ctx, shard) })
+		}
+	}
+	queries.Wait()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(shards) > 0 {
+		maps.DeleteFunc(b.shards, func(shard uint16, _ *shardCache) bool { return !known[shard] })
+	}
+}
+
+// fetch loads a shard's entries from its leader. Without a local replica, it falls back to any other.
+func (b *Board) fetch(ctx context.Context, shard uint16) {
+	defer b.beginLoad(shard)()
+	b.mu.Lock()
+	known := b.cacheLocked(shard).sum
+	b.mu.Unlock()
+	leader, start := b.o.Leaders.Leader(shard), b.o.Clock.Now()
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	for _, node := range call.Holders(b.o.Members, shard) {
+		if node != leader && b.o.Replicas.Here(shard) {
+			continue // it may be further behind than this node
+		}
+		a, err := call.Do[listRequest, listResponse](ctx, b.o.Members.Call, node, callNotes, listRequest{shard, known})
+		if err != nil {
+			continue
+		}
+		if !a.Same {
+			b.replaceEntries(shard, decodeEntries(a.Notes))
+		}
+		if node == leader {
+			b.dropConfirmedWrites(shard, start)
+			b.markCurrent(shard, true)
+		}
+		return
+	}
+}
+
+// markCurrent records, if current is true, that the cache has matched the leader's state.
+func (b *Board) markCurrent(shard uint16, current bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := b.cacheLocked(shard)
+	s.current = s.current || current
+}
+
+// dropConfirmedWrites drops local writes that were committed before the shard's leader was polled.
+func (b *Board) dropConfirmedWrites(shard uint16, polledAt time.Time) {
+	shards := b.o.Leaders.Shards()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for key, o := range b.own {
+		if at, _ := ownerShard(shards, key); at == shard && !o.committedAt.IsZero() && o.committedAt.Before(polledAt) {
+			delete(b.own, key)
+			b.signalChangeLocked()
+		}
+	}
+}
+
+// decodeEntries converts the entries of a response to a map by key.
+func decodeEntries(list []wireEntry) map[string]Note {
+	all := map[string]Note{}
+	for _, c := range list {
+		n := Note{Key: string(c.Key), Value: string(c.Value), By: string(c.By), Why: string(c.Why), At: time.UnixMilli(c.At).UTC()}
+		if c.Until != 0 {
+			n.Until = time.UnixMilli(c.Until).UTC()
+		}
+		all[n.Key] = n
+	}
+	return all
+}
+
+// retryLocalWrites proposes uncommitted local writes again, and drops those that have expired or been
+// superseded.
+func (b *Board) retryLocalWrites(ctx context.Context) {
+	now := b.o.Clock.Now()
+	var waiting []*localWrite
+	b.mu.Lock()
+	for key, o := range b.own {
+		o.followClock(now)
+		newer, known := b.newestCommittedLocked(key)
+		switch {
+		case o.proposing:
+		case o.Ended(now), known && newer.At.After(o.At), !o.committedAt.IsZero() && now.Sub(o.committedAt) > cleanupInterval:
+			delete(b.own, key)
+			b.signalChangeLocked()
+		case o.committedAt.IsZero():
+			o.proposing = true
+			waiting = append(waiting, o)
+		}
+	}
+	b.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	for _, o := range waiting {
+		_ = b.commitWrite(ctx, o) // retried in the next round
+	}
+}
+
+// followClock moves the times of a note back if it was written by a clock that has since been
+// corrected, so that it keeps its TTL.
+func (w *localWrite) followClock(now time.Time) {
+	ahead := w.At.Sub(now)
+	if w.proposing || ahead <= time.Minute {
+		return
+	}
+	for _, t := range []*time.Time{&w.At, &w.Until, &w.committedAt} {
+		if !t.IsZero() {
+			*t = t.Add(-ahead)
+		}
+	}
+}
+
+// cleanUp deletes expired entries from the shards that this node leads, and moves entries whose owner shard has
+// changed.
+func (b *Board) cleanUp(ctx context.Context) {
+	now, shards := b.o.Clock.Now(), b.o.Leaders.Shards()
+	ctx, cancel := context.WithTimeout(ctx, cleanupInterval)
+	defer cancel()
+	for _, shard := range shards {
+		if !b.o.Leaders.Led(shard) {
+			continue
+		}
+		var expired, misplaced []Note
+		b.mu.Lock()
+		s := b.cacheLocked(shard)
+		for _, stored := range s.entries {
+			n := s.timeline.Note(stored)
+			at, _ := ownerShard(shards, n.Key)
+			switch {
+			case len(expired)+len(misplaced) >= maxCleanupBatch:
+			case n.Ended(now):
+				if stored.Ended(s.timeline.Stamp(now)) { // the state checks this, by its timestamps
+					expired = append(expired, stored)
+				}
+			case at != shard && !strings.HasPrefix(n.Key, state.TimelinePrefix):
+				misplaced = append(misplaced, n)
+			}
+		}
+		b.mu.Unlock()
+		if b.o.Clock.Trusted() {
+			for _, n := range expired {
+				b.proposeDelete(ctx, shard, &event.Unnoted{Key: n.Key, Until: n.Until})
+			}
+		}
+		for _, n := range misplaced {
+			b.moveToOwner(ctx, shard, n)
+		}
+	}
+}
+
+// moveToOwner moves an entry to its owner shard, unless a newer one exists.
+func (b *Board) moveToOwner(ctx context.Context, shard uint16, n Note) {
+	b.mu.Lock()
+	newest, _ := b.newestCommittedLocked(n.Key)
+	b.mu.Unlock()
+	moved := newest != n
+	if !moved {
+		moved = b.propose(ctx, &localWrite{Note: n}) == nil
+	}
+	if moved {
+		b.proposeDelete(ctx, shard, &event.Unnoted{Key: n.Key})
+	}
+}
+
+// proposeDelete tries once to delete an entry. On failure, tidy finds it again.
+func (b *Board) proposeDelete(ctx context.Context, shard uint16, e *event.Unnoted) {
+	g := event.Group{ID: b.o.Draw(shard), Events: []event.Event{e}}
+	if b.o.Known(g) == nil {
+		b.o.Shards.Propose(ctx, shard, g)
+	}
+}

@@ -1,0 +1,65 @@
+package queue
+
+import (
+	"errors"
+	"fmt"
+
+	"quorumta/cluster"
+)
+
+// chooseShard selects a shard for a new message. It prefers shards that this node leads, then those led in
+// this node's zone, then any with a reachable leader. Shards in avoid are a last resort. It returns
+// ErrUnavailable or ErrDiskFull if no shard accepts mail.
+func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
+	shards := q.members.Shards()
+	first := int(q.rotation.Add(1))
+	full, accepting := 0, len(shards)
+	ranks := make([]int, len(shards))
+	for i, id := range shards {
+		ranks[i] = q.shardRank(id, avoid)
+	}
+	for rank := range 6 {
+		for i := range shards {
+			k := (first + i) % len(shards)
+			id := shards[k]
+			if ranks[k] != rank {
+				continue
+			}
+			// Look up other leaders only if no locally led shard accepts the message.
+			if rank%3 == remoteLeaderRank && !q.members.node.Near(q.members.Leader(id)) {
+				ranks[k]++
+				continue
+			}
+			err := q.members.Accepting(id)
+			if err == nil {
+				return id, nil
+			}
+			switch {
+			case errors.Is(err, cluster.ErrDiskFull):
+				full++
+			case errors.Is(err, cluster.ErrRetires):
+				accepting-- // regardless of its disk space
+			}
+		}
+	}
+	if full > 0 && full == accepting {
+		return 0, ErrDiskFull
+	}
+	return 0, fmt.Errorf("%w: no shard is accepting mail", ErrUnavailable)
+}
+
+// remoteLeaderRank is the rank of a shard that another node leads. If that node is in another zone, the rank is
+// one higher.
+const remoteLeaderRank = 1
+
+// shardRank returns the preference for a shard in chooseShard, ignoring zones. The best rank is 0.
+func (q *Queue) shardRank(id uint16, avoid map[uint16]bool) int {
+	rank := 0
+	if q.shards.activeLeader(id) == nil {
+		rank = remoteLeaderRank
+	}
+	if avoid[id] {
+		rank += 3
+	}
+	return rank
+}

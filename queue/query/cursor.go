@@ -1,0 +1,202 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sort"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// A client that copies the history receives each record exactly once, from whichever replica responds. Log
+// timestamps never decrease, so a replica has all records older than its newest timestamp, and some with that
+// timestamp. A cursor is therefore a timestamp plus a list of the records already sent for that millisecond.
+
+const (
+	callSinceCursor = "queue.news"
+	// maxSent is the maximum number of messages whose records are sent for a shard's newest timestamp.
+	maxSent = 1000
+	// quietPeriod is how old a shard's newest timestamp must be before its records are sent. While mail is
+	// flowing, cursors therefore need no list.
+	quietPeriod = 500 * time.Millisecond
+)
+
+// Mark is a cursor into a shard's history. Times are Unix milliseconds.
+type Mark struct {
+	// All records before From have been sent. For messages with records at exactly From, Sent holds the number
+	// of their records sent so far.
+	From int64                  `json:"from"`
+	Sent map[mail.MessageID]int `json:"sent,omitempty"`
+	// Until is nonzero while a scan for the records before that time is in progress. The scan has covered the
+	// IDs below Next.
+	Until int64          `json:"until,omitempty"`
+	Next  mail.MessageID `json:"next,omitempty"`
+}
+
+// News is a message history in which Records[First:End] are new.
+type News struct {
+	History History `json:"history"`
+	First   int     `json:"first"`
+	End     int     `json:"end"`
+}
+
+// cursorRequest asks a replica for the records after Mark and, unless End is 0, before End.
+type cursorRequest struct {
+	Shard uint16 `json:"shard"`
+	Mark  Mark   `json:"mark"`
+	End   int64  `json:"end,omitempty"`
+}
+
+// cursorResponse holds new records and the cursor after them. More is set if further records may be available
+// immediately.
+type cursorResponse struct {
+	News []News `json:"news"`
+	Mark Mark   `json:"mark"`
+	More bool   `json:"more,omitempty"`
+}
+
+// add appends the records of h that come after the cursor and before until, if there are any.
+func (n *cursorResponse) add(h History, cursor *Mark, until int64) {
+	before := func(ms int64) int {
+		return sort.Search(len(h.Records), func(i int) bool { return h.Records[i].At.UnixMilli() >= ms })
+	}
+	if first, end := max(before(cursor.From), cursor.Sent[h.Records[0].ID]), before(until); first < end {
+		n.News = append(n.News, News{h, first, end})
+	}
+}
+
+// serveSinceCursor returns the next records after a cursor from this node's replica. A replica that is behind the
+// cursor returns none.
+func (a *Asker) serveSinceCursor(_ context.Context, req cursorRequest) (cursorResponse, error) {
+	out, m := cursorResponse{Mark: req.Mark}, &req.Mark
+	t := a.recentChanges.lockShard(req.Shard, a.o.Replicas.Follow)
+	defer t.mu.Unlock()
+	if t.follower == nil {
+		return out, fmt.Errorf("this node has no replica of shard %d", req.Shard)
+	}
+	timeline := a.timeline(req.Shard)
+	if req.End != 0 {
+		req.End = timeline.Stamp(time.UnixMilli(req.End)).UnixMilli()
+	}
+	err := a.o.Replicas.View(req.Shard, func(r state.Reader) {
+		r = state.Raw(r) // cursors hold raw log timestamps
+		last := state.LastTime(r)
+		until := last.UnixMilli()
+		if req.End != 0 {
+			until = min(until, req.End)
+		}
+		if last.IsZero() || until < max(m.From, m.Until) || until == m.From && until == req.End {
+			return
+		}
+		switch {
+		case m.Until != 0:
+			out.scan(r, m, m.Until)
+		case !t.update(r):
+			out.More = true
+		case m.From < t.since:
+			out.scan(r, m, until)
+		case m.From < until:
+			until = t.pageEnd(m.From, until)
+			out.read(r, m, t.between(m.From, until), until)
+			out.Mark, out.More = Mark{From: until}, true
+		case a.o.Now().Sub(timeline.Wall(last)) >= quietPeriod:
+			out.addNewest(r, m, t.between(m.From, until+1))
+		default:
+			out.More = req.End != 0 // a caller with an end time needs these records too
+		}
+	})
+	for i := range out.News {
+		h := &out.News[i].History
+		h.Records = timeline.Records(h.Records)
+	}
+	return out, err
+}
+
+// scan reads the next page of the history, adds its records before until, and advances the cursor.
+func (n *cursorResponse) scan(r state.Reader, m *Mark, until int64) {
+	found, next := scan(r, Span{From: m.Next, Before: FirstID(time.UnixMilli(until).Add(idSkew)), Since: time.UnixMilli(m.From)})
+	for _, h := range found {
+		n.add(h, m, until)
+	}
+	n.Mark, n.More = Mark{From: m.From, Sent: m.Sent, Until: until, Next: next}, true
+	if next == "" {
+		n.Mark = Mark{From: until}
+	}
+}
+
+// read adds the new records before until of the given messages.
+func (n *cursorResponse) read(r state.Reader, m *Mark, ids []mail.MessageID, until int64) {
+	for i := 0; i < len(ids); i++ {
+		records, _ := state.History(r, ids[i])
+		if !isMessage(records) {
+			continue
+		}
+		h := History{Records: records}
+		n.add(h, m, until)
+		// Removing a message also removes its journal report, with an event that was never proposed.
+		removed := records[len(records)-1].Event.Kind() == event.KindRemoved
+		if report := h.Accepted().JournalReport; removed && report != "" && !slices.Contains(ids, report) {
+			ids = append(ids, report)
+		}
+	}
+}
+
+// addNewest adds the records with the shard's newest timestamp, which may still gain more records. If they
+// cover more than maxSent messages, they wait until a later record exists.
+func (n *cursorResponse) addNewest(r state.Reader, m *Mark, ids []mail.MessageID) {
+	if len(ids) > maxSent {
+		return
+	}
+	n.read(r, m, ids, m.From+1)
+	n.Mark.Sent = map[mail.MessageID]int{}
+	maps.Copy(n.Mark.Sent, m.Sent)
+	for i := range n.News {
+		n.Mark.Sent[n.News[i].History.Records[0].ID] = n.News[i].End
+	}
+}
+
+// NewsPage holds the records that follow the cursors of all shards.
+type NewsPage struct {
+	List []News
+	// More is set if further records may be available immediately. Silent describes the shards that did not
+	// respond.
+	More   bool
+	Silent []string
+}
+
+// News returns the records after cursors and advances the cursors. A shard without a mark starts at since. Each
+// record is returned once, and the records of a message are in order. If end is nonzero, only earlier records
+// are returned, and a shard without a mark is reported in Silent if its local replica cannot catch up with the
+// leader.
+func (a *Asker) News(ctx context.Context, cursors map[uint16]Mark, since, end time.Time) (NewsPage, error) {
+	shards, err := a.shards()
+	if err != nil {
+		return NewsPage{}, err
+	}
+	var all NewsPage
+	for _, shard := range shards {
+		req := cursorRequest{Shard: shard, Mark: Mark{From: since.UnixMilli()}}
+		if m, known := cursors[shard]; known {
+			req.Mark = m
+		}
+		if !end.IsZero() {
+			req.End = end.UnixMilli()
+			if _, hasCursor := cursors[shard]; !hasCursor && a.hasReplica(shard) && !a.catchUp(ctx, shard) {
+				all.Silent = append(all.Silent, fmt.Sprintf("shard %d: %v", shard, ErrIncomplete))
+				continue
+			}
+		}
+		response, err := queryReplica(ctx, a, shard, callSinceCursor, a.serveSinceCursor, req)
+		if err != nil {
+			all.Silent = append(all.Silent, err.Error())
+			continue
+		}
+		cursors[shard], all.List, all.More = response.Mark, append(all.List, response.News...), all.More || response.More
+	}
+	return all, ctx.Err()
+}

@@ -1,0 +1,182 @@
+package query
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"quorumta/queue/call"
+	"quorumta/queue/feed"
+	"quorumta/queue/search/index"
+	"quorumta/queue/state"
+)
+
+// queryTimeout is how long this node waits for a leader before falling back to its own replica.
+const queryTimeout = 5 * time.Second
+
+// maxScanTime is how long a shard scans messages for one response. It is far below queryTimeout, so that a
+// busy leader returns a shorter page instead of appearing unreachable.
+const maxScanTime = time.Second
+
+// Options holds the dependencies of an Asker. All fields except Filter, Imported and Index are required. The functions
+// are called concurrently.
+type Options struct {
+	// Node is this node's name.
+	Node     string
+	Members  call.Members
+	Leaders  call.Leaders
+	Replicas Replicas
+	// Spawn runs f in a goroutine whose context is canceled when the queue stops. It returns false if the
+	// queue is already stopping.
+	Spawn func(f func(context.Context)) bool
+	Now   func() time.Time
+	// Filter compiles the expression of a Selection. If it is nil, expressions are rejected.
+	Filter func(expr string) (func(*state.Message) (bool, error), error)
+	// Imported returns the number of a shard's imported messages that state.HeldBack does not count as
+	// suspended. If it is nil, every count scans the shard.
+	Imported func(shard uint16, r state.Reader) uint64
+	// Index is the search index. If it is nil, searches scan the history.
+	Index *index.Index
+}
+
+// Replicas gives access to this node's shard replicas. Its methods are called concurrently.
+type Replicas interface {
+	// View calls f with a snapshot of the shard's state. It fails if this node has no replica.
+	View(shard uint16, f func(state.Reader)) error
+	// Glance is like View for a single lookup, and is cheaper if the data is cached. It may see newer data
+	// than View.
+	Glance(shard uint16, f func(state.Reader)) error
+	// Follow subscribes to the records applied from now on. It returns nil if this node has no replica.
+	Follow(shard uint16) *feed.Follower[state.Record]
+}
+
+// Asker runs queries across shards. Its methods are safe for concurrent use.
+type Asker struct {
+	o             Options
+	readers       readerTable
+	dueCache      dueCache
+	backlogs      backlogs
+	recentChanges recentChanges
+	// searches is a semaphore that limits concurrent searches on this node.
+	searches chan struct{}
+}
+
+// New returns an Asker that uses o.
+func New(o Options) *Asker { return &Asker{o: o, searches: make(chan struct{}, maxSearches)} }
+
+// anyReplica is the suffix of RPC methods that any replica serves, not only the leader.
+const anyReplica = ".any"
+
+// Handlers returns the RPC handlers that other nodes call, by method name.
+func (a *Asker) Handlers() map[string]call.Handler {
+	handlers := map[string]call.Handler{
+		callHistories:   call.HandlerOf(a.serveHistories),
+		callSinceCursor: call.HandlerOf(a.serveSinceCursor),
+		callRead:        call.HandlerOf(a.serveRead),
+		callNext:        call.HandlerOf(a.serveNext),
+	}
+	addLeaderQuery(handlers, callList, leaderOnly(a, a.serveList), a.serveList)
+	addLeaderQuery(handlers, callCount, leaderOnly(a, a.serveCount), a.serveCount)
+	addLeaderQuery(handlers, callShow, leaderOnly(a, a.serveShow), a.serveShow)
+	addLeaderQuery(handlers, callAges, leaderOnly(a, a.serveAges), a.serveAges)
+	addLeaderQuery(handlers, callAppEvents, leaderOnly(a, a.serveAppEvents), a.serveAppEvents)
+	addLeaderQuery(handlers, callSearch, a.serveSearch, a.serveSearch)
+	addLeaderQuery(handlers, callBacklog, a.serveBacklog, a.serveBacklog)
+	addLeaderQuery(handlers, callOutcomes, a.serveOutcomes, a.serveOutcomes)
+	return handlers
+}
+
+// addLeaderQuery registers both methods that queryLeader calls: the leader's, and the fallback on any replica.
+func addLeaderQuery[Q, R any](handlers map[string]call.Handler, method string, leader, replica func(context.Context, Q) (R, error)) {
+	handlers[method], handlers[method+anyReplica] = call.HandlerOf(leader), call.HandlerOf(replica)
+}
+
+// request is a query addressed to one shard.
+type request interface{ shardID() uint16 }
+
+// errNotLeader means that the caller took this node for the leader, but it is not the active leader yet, or no
+// longer is.
+var errNotLeader = errors.New("this node is not the shard's leader, so its replica may be out of date")
+
+// leaderOnly wraps serve so that it fails unless this node is the shard's active leader. A node that has just
+// won an election may not have applied all entries yet.
+func leaderOnly[Q request, R any](a *Asker, serve func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
+	return func(ctx context.Context, q Q) (R, error) {
+		if !a.o.Leaders.Led(q.shardID()) {
+			var none R
+			return none, errNotLeader
+		}
+		return serve(ctx, q)
+	}
+}
+
+// ErrNoMap means that this node has joined the cluster but has not yet received the list of shards.
+var ErrNoMap = errors.New("this node has not received the cluster map (membership and shard placement) yet; try again in a moment, or use another node")
+
+// ErrNoReplica means that no node with a replica of the shard responds.
+var ErrNoReplica = errors.New("no leader or replica is reachable; start the nodes that are down")
+
+// shards returns all shard IDs. It fails with ErrNoMap if they are not known yet, because an empty result
+// would look like an empty queue.
+func (a *Asker) shards() ([]uint16, error) {
+	if shards := a.o.Leaders.Shards(); len(shards) > 0 {
+		return shards, nil
+	}
+	return nil, ErrNoMap
+}
+
+// queryAllShards queries all shard leaders concurrently. It also returns the shards for which another replica
+// responded, whose results may be stale.
+func queryAllShards[Q, R any](ctx context.Context, a *Asker, method string, local func(context.Context, Q) (R, error), req func(uint16) Q) ([]R, []uint16, error) {
+	shards, err := a.shards()
+	if err != nil {
+		return nil, nil, err
+	}
+	responses, stale, errs := make([]R, len(shards)), make([]bool, len(shards)), make([]error, len(shards))
+	var wg sync.WaitGroup
+	for i, id := range shards {
+		wg.Go(func() { responses[i], stale[i], errs[i] = queryLeader(ctx, a, id, method, local, req(id)) })
+	}
+	wg.Wait()
+	var old []uint16
+	for i, id := range shards {
+		if stale[i] {
+			old = append(old, id)
+		}
+	}
+	return responses, old, errors.Join(errs...)
+}
+
+// queryLeader sends a query to the shard's leader. If that fails, it falls back to this node's replica or, if
+// there is none, to any other node's, and marks the result as stale.
+func queryLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method string, local func(context.Context, Q) (R, error), req Q) (r R, stale bool, err error) {
+	isLeader := a.o.Leaders.Led(shard)
+	if leader := a.o.Leaders.Leader(shard); !isLeader && leader != "" && leader != a.o.Node {
+		if r, err := queryNode[Q, R](ctx, a, leader, method, req); err == nil {
+			return r, false, nil
+		}
+	}
+	if r, err = local(ctx, req); err == nil || a.hasReplica(shard) {
+		return r, !isLeader, err
+	}
+	for _, node := range call.Holders(a.o.Members, shard) {
+		if r, replicaErr := queryNode[Q, R](ctx, a, node, method+anyReplica, req); replicaErr == nil {
+			return r, true, nil
+		}
+	}
+	return r, true, fmt.Errorf("shard %d: %w (last error: %w)", shard, ErrNoReplica, err)
+}
+
+// queryNode makes one RPC to node, limited to queryTimeout.
+func queryNode[Q, R any](ctx context.Context, a *Asker, node, method string, req Q) (R, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	return call.Do[Q, R](ctx, a.o.Members.Call, node, method, req)
+}
+
+// hasReplica reports whether this node has a replica of the shard.
+func (a *Asker) hasReplica(shard uint16) bool {
+	return a.o.Replicas.View(shard, func(state.Reader) {}) == nil
+}

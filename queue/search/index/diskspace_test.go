@@ -1,0 +1,36 @@
+package index
+
+import (
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// nearlyFullFS is a disk with an adjustable amount of free space.
+type nearlyFullFS struct {
+	vfs.FS
+	left *atomic.Uint64
+}
+
+func (d nearlyFullFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: d.left.Load()}, nil
+}
+
+// The index deletes itself when the disk is nearly full, because mail needs the space.
+func TestIndexIsDeletedWhenDiskIsNearlyFull(t *testing.T) {
+	disk := nearlyFullFS{vfs.Default, new(atomic.Uint64)}
+	disk.left.Store(minFreeToRebuild)
+	x, _ := startIndex(t, disk)
+	disk.left.Store(minFreeToKeep - 1)
+	for until := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Millisecond) {
+		if _, err := os.Stat(x.o.Dir); os.IsNotExist(err) {
+			return
+		}
+		if time.Now().After(until) {
+			t.Fatal("the index was not deleted from a nearly full disk")
+		}
+	}
+}

@@ -1,0 +1,86 @@
+package state
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/event/codec"
+)
+
+// applyRecalledDoubt records which recipients may get a duplicate, because a message completed although its
+// client received a temporary failure and will resubmit it. It returns Stale if a resubmission has already
+// been deduplicated.
+func (ap *applier) applyRecalledDoubt(id mail.MessageID, e *event.Doubted, at time.Time) Result {
+	day, closed, ok := ap.findClosedHistory(id)
+	if !ok {
+		return Unknown
+	}
+	history := make([]event.Event, len(closed.rows))
+	for i, row := range closed.rows {
+		history[i] = decodeRow([]byte(id), row, describeRecord).Event
+	}
+	a, accepted := history[0].(*event.Accepted)
+	if !accepted || ap.wasAcknowledged(id, a) || slices.ContainsFunc(history, isRecalledDoubt) {
+		return Stale
+	}
+	if e.Recipients = reachedRecipients(history); len(e.Recipients) == 0 {
+		return Stale
+	}
+	closed.rows = append(closed.rows, ap.encodeRecord(at, e))
+	ap.w.Set(ap.key.Closed(day, id), codec.Put(&ap.out, closed, describeRecords))
+	return Applied
+}
+
+// isRecalledDoubt reports whether e is a Doubted event with Recalled set.
+func isRecalledDoubt(e event.Event) bool {
+	d, ok := e.(*event.Doubted)
+	return ok && d.Recalled
+}
+
+// wasAcknowledged reports whether a resubmission of the message was answered with its ID.
+func (ap *applier) wasAcknowledged(id mail.MessageID, a *event.Accepted) bool {
+	s, _, ok := ap.shard.dedupTable(a).find(ap.r, &ap.key, a.Key)
+	return ok && s.id == id && s.acknowledged
+}
+
+// reachedRecipients returns the sorted recipients who may have received a message: those that were delivered
+// or in doubt, or have an attempt without an outcome.
+func reachedRecipients(history []event.Event) []uint32 {
+	const inFlight, reached = 1, 2
+	progress := map[uint32]int{}
+	finish := func(list []uint32) {
+		for _, n := range list {
+			if progress[n] == inFlight {
+				delete(progress, n)
+			}
+		}
+	}
+	for _, e := range history {
+		switch e := e.(type) {
+		case *event.Claimed:
+			for _, n := range e.Recipients {
+				progress[n] = max(progress[n], inFlight)
+			}
+		case *event.Doubted:
+			for _, n := range e.Recipients {
+				progress[n] = reached
+			}
+		case *event.Delivered:
+			for _, n := range e.Recipients {
+				progress[n] = reached
+			}
+		case *event.Returned:
+			finish(e.Recipients)
+		case *event.Deferred:
+			finish(e.Recipients)
+		case *event.Failed:
+			finish(e.Recipients)
+		case *event.Expired:
+			finish(e.Recipients)
+		}
+	}
+	return slices.Sorted(maps.Keys(progress))
+}

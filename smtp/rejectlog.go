@@ -1,0 +1,70 @@
+package smtp
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+
+	gosmtp "github.com/emersion/go-smtp"
+
+	"quorumta/internal/policy"
+	"quorumta/queue/event"
+	"quorumta/smtp/caller"
+	"quorumta/smtp/wire"
+)
+
+// Refusal describes a reply that rejected or deferred a client's mail.
+type Refusal struct {
+	// Stage is connect, ehlo, auth, mail, rcpt or data.
+	Stage  string
+	Client event.Client
+	// App is the API application that sent the message, or "" for an SMTP client.
+	App string
+	// User is the user name of a failed login. Unlike Client.Login, it has not been verified.
+	User string
+	// From is "<>" for the null sender and "" before MAIL. To lists the first recipients.
+	From string
+	To   []string
+	// Rule is the rule that decided, if any.
+	Rule  string
+	Reply string
+	// Inputs is the data that rules saw. It is empty if no configuration could change the reply.
+	Inputs policy.Inputs
+}
+
+// reportRejection adds session details to a rejection and passes it to Options.Refused.
+func (p *port) reportRejection(c *wire.Conn, rejected wire.Refusal) {
+	v := connStateFrom(c.Context())
+	r := Refusal{Stage: rejected.Stage, Reply: rejected.Reply, App: v.app.Event().Name, Rule: v.rejectedBy, User: rejected.User}
+	v.rejectedBy = ""
+	s, ok := c.Session().(*session)
+	if !ok {
+		s = newSession(p, c, v)
+	}
+	r.Client = s.client
+	r.Client.Login, r.Inputs = c.Login(), s.refusedInputs(&rejected, r.Rule)
+	if s.tx != nil {
+		r.From = cmp.Or(s.tx.originalSender.String(), "<>")
+	}
+	switch {
+	case rejected.Stage == "mail":
+		r.From = rejected.Address
+	case rejected.Stage == "rcpt":
+		r.To = []string{rejected.Address}
+	case rejected.Stage == "data" && s.tx != nil:
+		recipients := s.tx.envelope.Recipients
+		for i := range recipients[:min(len(recipients), loggedRecipients)] {
+			r.To = append(r.To, recipients[i].Address.String())
+		}
+	}
+	p.server.o.Refused(r)
+}
+
+// reportRejectedConnection passes a connection that is not served to Options.Refused.
+func (p *port) reportRejectedConnection(conn net.Conn, code gosmtp.EnhancedCode, cause error) {
+	r := Refusal{Stage: "connect", Client: event.Client{Listener: p.Name}, Reply: fmt.Sprintf("421 %d.%d.%d %v", code[0], code[1], code[2], cause)}
+	if addr := caller.Addr(conn); addr.IsValid() {
+		r.Client.IP = addr.String()
+	}
+	p.server.o.Refused(r)
+}

@@ -1,0 +1,43 @@
+package rules
+
+import (
+	"quorumta/internal/policy"
+	"quorumta/queue/event"
+)
+
+// Treated collects the per-recipient policy actions of a transaction, to be stored with the message.
+type Treated struct {
+	List []event.Treatment
+	// indexes maps a rule and its actions to an index in List, since most recipients share the same actions.
+	indexes map[string]int
+}
+
+// Add records the actions in o for recipient n.
+func (t *Treated) Add(n uint32, o *Outcome) {
+	for _, effects := range o.Said {
+		if !effects.Handling.IsZero() {
+			t.addAction(n, event.Treatment{Rule: effects.Rule, Handling: effects.Handling})
+		}
+	}
+	if o.Do == policy.Hold {
+		t.addAction(n, event.Treatment{Rule: o.Rule, Hold: true})
+	}
+}
+
+// addAction applies x to recipient n, reusing an identical entry of List if there is one.
+func (t *Treated) addAction(n uint32, x event.Treatment) {
+	key := x.Rule + "\x00" + x.Handling.Key()
+	if x.Hold {
+		key += "\x00"
+	}
+	if at, ok := t.indexes[key]; ok {
+		t.List[at].Recipients = append(t.List[at].Recipients, n)
+		return
+	}
+	if t.indexes == nil {
+		t.indexes = map[string]int{}
+	}
+	t.indexes[key] = len(t.List)
+	x.Recipients = []uint32{n}
+	t.List = append(t.List, x)
+}

@@ -1,0 +1,64 @@
+package wire
+
+import (
+	"fmt"
+	"strconv"
+
+	gosmtp "github.com/emersion/go-smtp"
+)
+
+// Refusal describes a reply that rejected or deferred a client's mail.
+type Refusal struct {
+	// Stage is connect, ehlo, auth, mail, rcpt or data.
+	Stage string
+	// Address is the path of MAIL or RCPT as the client wrote it, or "<>" for the null sender.
+	Address string
+	Reply   string
+	// User is the unverified user name of a failed login, or "".
+	User string
+	// Size is the size announced by MAIL, or the limit that the content exceeded, or 0.
+	Size int64
+}
+
+// stages maps the verbs whose rejections are reported to their stage.
+var stages = map[string]string{
+	"CONNECT": "connect", "EHLO": "ehlo", "HELO": "ehlo", "AUTH": "auth", "MAIL": "mail", "RCPT": "rcpt", "DATA": "data", "BDAT": "data", "DOT": "data",
+}
+
+// reportRejection passes a rejection to Options.Refused. It ignores follow-up errors, such as those for RCPT and
+// DATA pipelined after a rejected MAIL.
+func (c *Conn) reportRejection(code int, enhanced gosmtp.EnhancedCode, text string) {
+	tooMany := code == 421 && c.tooManyErrors() // the command's own reply was already reported
+	if code < 400 || code == 503 || tooMany || c.o.Refused == nil {
+		return
+	}
+	r := Refusal{Stage: stages[c.current.verb], Reply: strconv.Itoa(code) + " " + text}
+	if r.Stage == "" || r.Stage == "data" && c.tx.recipients == 0 {
+		return
+	}
+	if enhanced != gosmtp.NoEnhancedCode {
+		r.Reply = fmt.Sprintf("%d %d.%d.%d %s", code, enhanced[0], enhanced[1], enhanced[2], text)
+	}
+	if keyword := map[string]string{"mail": "FROM:", "rcpt": "TO:"}[r.Stage]; keyword != "" {
+		switch address, _, ok := c.cutPath(c.current.arg, keyword); {
+		case !ok:
+			r.Address = c.current.arg
+		case address == "":
+			r.Address = "<>"
+		default:
+			r.Address = address
+		}
+	}
+	switch {
+	case r.Stage == "auth":
+		r.User = c.claimed
+	case r.Stage == "mail":
+		r.Size = c.tx.declaredSize
+	case r.Stage == "data" && text == tooBig.reply().Message:
+		r.Size = c.o.MaxMessage
+	}
+	c.o.Refused(c, r)
+}
+
+// Session returns the session of the last EHLO or HELO, or nil.
+func (c *Conn) Session() gosmtp.Session { return c.session }
