@@ -17,13 +17,6 @@ import (
 	"quorumta/bench/work"
 )
 
-// allFlags are the flags of "bench peers --all".
-type allFlags struct {
-	All   bool   `help:"Run every workload in docs/internals/measurements.md on three nodes and print a verdict. Each workload sets its own sizes and durations. Takes about 40 minutes."`
-	Older string `help:"With --all: another quorumta binary, which runs each workload alternately with --binary." type:"existingfile"`
-	Kept  string `help:"With --all: the JSON file of an earlier run (see --out) to compare each workload with." type:"existingfile"`
-}
-
 const (
 	// currentSubject and older are the subject names of the clusters that run --binary and --older.
 	currentSubject = "quorumta-3"

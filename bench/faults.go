@@ -28,19 +28,17 @@ type faultsCmd struct {
 	Table   bool          `help:"Print a Markdown table of earlier reports instead of running faults."`
 	Reports []string      `arg:"" optional:"" help:"With --table: reports written by --json." type:"existingfile"`
 	Seed    uint64        `help:"Random seed, to repeat an earlier sequence; 0 generates one." default:"0"`
-	faultsClusterFlags
-	Dir  string `help:"Directory in which to keep configurations and logs." type:"path"`
-	JSON string `help:"File to write the JSON report to." type:"path" name:"json"`
-}
 
-// faultsClusterFlags configure the cluster under test and its load.
-type faultsClusterFlags struct {
+	// These flags configure the cluster under test and its load.
 	Nodes int           `help:"Number of nodes (default 3, or 5 with --month)."`
 	For   time.Duration `help:"Duration of the load in each round (default 15s, or 2m with --month)."`
 	Rate  float64       `help:"Messages per second (default 50, or 150 with --month)."`
 	Plain bool          `help:"Run without network namespaces and dedicated file systems, and skip the faults that need them."`
 	Leads int           `help:"Before a leader fails, make it lead this many shards (default: leave leadership as it is)."`
 	Login bool          `help:"Make the clients authenticate over TLS."`
+
+	Dir  string `help:"Directory in which to keep configurations and logs." type:"path"`
+	JSON string `help:"File to write the JSON report to." type:"path" name:"json"`
 }
 
 // faultsReport is the output of --json.

@@ -53,12 +53,7 @@ type cli struct {
 
 	Zones far.Command `cmd:"" help:"Test distant zones while one fails or is partitioned, or while their links are degraded."`
 
-	performanceCommands
-	helperCommands
-}
-
-// performanceCommands measure speed and cost.
-type performanceCommands struct {
+	// These commands measure speed and cost.
 	Memory  memoryCmd  `cmd:"" help:"Measure the memory used by a large message and by idle connections."`
 	Backlog backlogCmd `cmd:"" help:"Queue mail for hosts that refuse connections or do not respond, then drain the queue."`
 	Relay   relayCmd   `cmd:"" help:"Measure end-to-end relay throughput."`
@@ -71,11 +66,7 @@ type performanceCommands struct {
 
 	Checked checkedCmd `cmd:"" help:"Run the submit workload with SPF, DKIM, DMARC, a milter, signing and outbound TLS, compared with Postfix and its filters."`
 
-	searchCommands
-}
-
-// searchCommands measure the response time of queries and generate the data for them.
-type searchCommands struct {
+	// These commands measure the response time of queries and generate the data for them.
 	History historyCmd `cmd:"" help:"Generate the backup of a cluster that has relayed millions of messages."`
 	Search  searchCmd  `cmd:"" help:"Measure search latency with a large history, while new mail arrives."`
 	View    webUICmd   `cmd:"" help:"Measure web UI response times under full load."`
@@ -83,10 +74,8 @@ type searchCommands struct {
 	Refusals refusals.Command `cmd:"" help:"Measure the cost of a million rejections, and the time to find one of them."`
 	Replay   replay.Command   `cmd:"" help:"Measure the time to replay a day of traffic against another configuration, and the effect on new mail."`
 	Foretold replay.Foretold  `cmd:"" help:"Check that configuration changes have the effects that their impact previews predict."`
-}
 
-// helperCommands are hidden commands that other commands run as subprocesses.
-type helperCommands struct {
+	// These commands are hidden. Other commands run them as subprocesses.
 	FloorNode baselineNodeCmd `cmd:"" hidden:""`
 	Lines     netns.Lines     `cmd:"" hidden:""`
 }

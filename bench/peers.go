@@ -22,7 +22,12 @@ import (
 type peersCmd struct {
 	clusterFlags
 	gridFlags
-	allFlags
+
+	// These flags belong to "bench peers --all".
+	All   bool   `help:"Run every workload in docs/internals/measurements.md on three nodes and print a verdict. Each workload sets its own sizes and durations. Takes about 40 minutes."`
+	Older string `help:"With --all: another quorumta binary, which runs each workload alternately with --binary." type:"existingfile"`
+	Kept  string `help:"With --all: the JSON file of an earlier run (see --out) to compare each workload with." type:"existingfile"`
+
 	Peer    []string `help:"Mail server to compare with (default: all). Repeatable." enum:"postfix,chasquid"`
 	Rooms   string   `help:"Directory in which the other servers are installed and kept; must not be under /usr, /etc, /var or /run." type:"path"`
 	Share   float64  `help:"Offer every server this fraction (such as 0.7) of the maximum acceptance rate of --of; 0 means as fast as possible." default:"0"`

@@ -42,8 +42,16 @@ type Node struct {
 	disk        *disk.Watch
 	health      health
 	first       firstStart
-	serving
-	hosted
+
+	// These fields record whether this process accepts mail (see OnLeaving).
+	stopServing func(context.Context) error // set by OnLeaving
+	serves      atomic.Bool                 // stopServing is set and has not returned yet
+
+	// These fields hold the state machines of this node's replicas.
+	machine func(ShardID) Machine // set by Host
+	// machines holds the machines that have been created and not closed. It is owned by the goroutine that
+	// calls Host, and later by the mapFollower.
+	machines map[ShardID]Machine
 }
 
 // local is a Node together with its store and replicas, whose types refer to Pebble's. The compiler
@@ -58,20 +66,6 @@ type local struct {
 
 // localOf returns the node with access to its store and replicas.
 func localOf(n *Node) *local { return n.local.(*local) }
-
-// serving records whether this process accepts mail (see OnLeaving).
-type serving struct {
-	stopServing func(context.Context) error // set by OnLeaving
-	serves      atomic.Bool                 // stopServing is set and has not returned yet
-}
-
-// hosted holds the state machines of this node's replicas.
-type hosted struct {
-	machine func(ShardID) Machine // set by Host
-	// machines holds the machines that have been created and not closed. It is owned by the goroutine that
-	// calls Host, and later by the mapFollower.
-	machines map[ShardID]Machine
-}
 
 // Format versions that change how nodes store or exchange data. Until the cluster reaches one, its nodes can
 // be downgraded to a version without that feature.
@@ -90,7 +84,7 @@ const (
 
 // newNode creates the parts of a node that need no disk access.
 func newNode(o Options) *Node {
-	n := &Node{o: o, hosted: hosted{machines: map[ShardID]Machine{}}}
+	n := &Node{o: o, machines: map[ShardID]Machine{}}
 	n.local = &local{Node: n, replicas: replicas.NewSet[*replica]()}
 	n.peers = peers.New(n.ping, n.handleReport)
 	n.leaderMover = n.newMover()

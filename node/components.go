@@ -42,18 +42,8 @@ type node struct {
 	version string
 	cluster *cluster.Node
 	queue   *queue.Queue
-	inbound
-	outbound
-	administration
-	credentials
-	settings
-	reporting
-	resourceGauges
-	shutdownState
-}
 
-// inbound holds the components that accept mail.
-type inbound struct {
+	// These fields hold the components that accept mail.
 	smtp *smtp.Server
 	// readiness decides whether the node should be given new mail.
 	readiness *readiness.Monitor
@@ -75,10 +65,8 @@ type inbound struct {
 	// routers and callouts verify recipients before they are accepted.
 	routers  atomic.Pointer[route.Table]
 	callouts *callouts
-}
 
-// outbound holds the components that deliver mail.
-type outbound struct {
+	// These fields hold the components that deliver mail.
 	delivery *delivery.Deliverer
 	ruleBuilder
 	// loopGuard recognizes the addresses of the cluster's own listeners.
@@ -87,29 +75,25 @@ type outbound struct {
 	security *security.Security
 	// tokens holds the OAuth tokens for next hops.
 	tokens *tokens.Keeper
-}
 
-// administration holds the components that serve operators.
-type administration struct {
+	// These fields hold the components that serve operators.
 	admin        *admin.Server
 	adminOptions admin.Options
 	webUI        *viewing.Rooms
 	records      admin.Records
 	// archive serves backups.
 	archive *archive.Archive
-}
 
-// credentials identify the node within its cluster.
-type credentials struct {
+	// These fields identify the node within its cluster.
+	//
 	// clusterCert is the node's certificate, which authority renews. ca is the hash of the configured CA
 	// certificate.
 	clusterCert *certificate.Certificate
 	ca          [sha256.Size]byte
 	authority   *exchange.Exchange
-}
 
-// settings holds the state that a reload replaces or compares against.
-type settings struct {
+	// These fields hold the state that a reload replaces or compares against.
+	//
 	// loaded is the most recently applied configuration. The goroutine that wires and reloads owns it.
 	loaded  *config.File
 	reloads reloadMetrics
@@ -121,23 +105,18 @@ type settings struct {
 	grace atomic.Int64
 	// minLogLevel is the lowest level that is logged.
 	minLogLevel slog.LevelVar
-}
 
-// reporting holds the node's log and telemetry.
-type reporting struct {
+	// These fields hold the node's log and telemetry.
 	logOutput *nodeLog
 	telemetry *telemetry.Telemetry
 	log       *slog.Logger
-}
 
-// resourceGauges report memory and file descriptor pressure.
-type resourceGauges struct {
+	// These fields report memory and file descriptor pressure.
 	memory *pressure.Gauge
 	files  *pressure.Files
-}
 
-// shutdownState tracks the progress of a drain.
-type shutdownState struct {
+	// These fields track the progress of a drain.
+	//
 	// drain receives drain requests. draining makes /readyz fail. inboundStopped is set once the node accepts
 	// no more mail and may leave the cluster.
 	drain           chan struct{}

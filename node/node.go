@@ -160,17 +160,9 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	serve.stop()
 	receive.stop()
 	deliver.stop()
-	for _, c := range []*component{secure, tables, renew, push, issue, tokens, take, sweep} {
+	for _, c := range []*component{secure, tables, renew, push, issue, tokens, take, sweep, rejectLog, stats, ready, queue, count, cluster, webServer, adminServer} {
 		c.stop()
 	}
-	rejectLog.stop()
-	stats.stop()
-	ready.stop()
-	queue.stop()
-	count.stop()
-	cluster.stop()
-	webServer.stop()
-	adminServer.stop()
 	n.resolver.Close()
 	metricsLoop.stop()
 	write.stop()

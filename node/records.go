@@ -61,7 +61,7 @@ func (n *node) recordRejection(r smtp.Refusal) {
 	c := &r.Client
 	record := rejectlog.Refusal{
 		Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply, Inputs: string(r.Inputs),
-		Caller: rejectlog.Caller{Client: c.IP, Name: c.Name, Helo: c.Helo, Login: c.Login, App: r.App, Listener: c.Listener},
+		Client: c.IP, Name: c.Name, Helo: c.Helo, Login: c.Login, App: r.App, Listener: c.Listener,
 	}
 	n.pushes.Rejected(record)
 	record.Login = cmp.Or(c.Login, r.User) // only for searches, since it may be unverified

@@ -113,7 +113,10 @@ type Queue struct {
 	o    Options
 	self event.Process
 
-	counters
+	// These fields are reset when the process starts.
+	seq      atomic.Uint64 // for Submitter.Seq
+	rotation atomic.Uint64 // rotates the first shard that chooseShard tries
+
 	members       *members
 	attempts      *attempt.Table
 	digests       content.Digests
@@ -123,22 +126,13 @@ type Queue struct {
 	leaderOptions *office.Options // shared by all active leaders on this node
 	intake        *intake.Intake
 	queries       *query.Asker
-	shared        // cluster-wide state
 
-	unconfirmed *unsettled.List
-}
-
-// shared groups the cluster-wide services: the key-value store, the shared limits and deduplication.
-type shared struct {
+	// These fields hold the cluster-wide services: the key-value store, the shared limits and deduplication.
 	notes   *notes.Board
 	permits *permits.Node
 	owners  ownerShards
-}
 
-// counters are reset when the process starts.
-type counters struct {
-	seq      atomic.Uint64 // for Submitter.Seq
-	rotation atomic.Uint64 // rotates the first shard that chooseShard tries
+	unconfirmed *unsettled.List
 }
 
 // New creates the queue of a node. It must be called before the node's Run, because it registers the state
@@ -162,7 +156,7 @@ func newQueue(node *cluster.Node, w clusterTransport, o Options) *Queue {
 	q.leaderOptions = q.newLeaderOptions()
 	q.intake = q.newIntake()
 	q.queries = q.newQueries()
-	q.shared = shared{notes: q.newNotes(), permits: q.newPermits(), owners: ownerShards{q: q}}
+	q.notes, q.permits, q.owners = q.newNotes(), q.newPermits(), ownerShards{q: q}
 	node.Host(func(id cluster.ShardID) cluster.Machine { return q.shards.host(id) })
 	q.registerHandlers()
 	return q

@@ -6,48 +6,16 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/internal/policy"
-	"quorumta/internal/policy/filter"
 	"quorumta/mail"
 	"quorumta/mail/feedback"
 	"quorumta/queue/event"
-	"quorumta/smtp/rates"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/watch"
 )
-
-// policyState holds the lookups and results of rules in one transaction.
-type policyState struct {
-	// lookups caches the lookups of conditions.
-	lookups *policy.QueryCache
-	// delayed is the total reply delay so far.
-	delayed time.Duration
-	actions rules.Treated
-	// effects holds the rule effects for each accepted recipient. redirected is set if any of them redirects
-	// or copies the mail.
-	effects    [][]rules.Said
-	redirected bool
-	// counted is the receipt for the size counted against rate limits. overLimit is the discard decision of an
-	// exceeded limit.
-	counted   rates.Receipt
-	overLimit policy.Decision
-	// senderAuth holds the sender authentication state, or nil if that is disabled.
-	senderAuth *senderAuth
-	// filters and mail cache the results of filterChain and filterMail. found lists the filters' findings for
-	// the log.
-	filters filter.Chain
-	mail    *filter.Mail
-	found   []string
-	// archives lists the recipients of a journal report, possibly with duplicates.
-	archives []mail.Address
-	// returnPathID is the message ID encoded in a recipient that is one of our signed return paths.
-	returnPathID mail.MessageID
-	recorded     recording
-}
 
 // treatments returns the actions that connect rules apply to all mail of the connection.
 func (c *connState) treatments() []event.Treatment {

@@ -9,12 +9,14 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/filter"
 	"quorumta/internal/policy/rewrite"
 	"quorumta/internal/policy/submission"
 	"quorumta/internal/security/mailauth/returnpath"
 	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/smtp/rates"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/wire"
 	"quorumta/smtp/wire/parameter"
@@ -57,7 +59,35 @@ type transaction struct {
 	startedAt      time.Time
 	// pending collects the steps before trace is set. It is nil if this node records no spans.
 	pending *tracing.Pending
-	policyState
+
+	// These fields hold the lookups and results of rules in one transaction.
+	//
+	// lookups caches the lookups of conditions.
+	lookups *policy.QueryCache
+	// delayed is the total reply delay so far.
+	delayed time.Duration
+	actions rules.Treated
+	// effects holds the rule effects for each accepted recipient. redirected is set if any of them redirects
+	// or copies the mail.
+	effects    [][]rules.Said
+	redirected bool
+	// counted is the receipt for the size counted against rate limits. overLimit is the discard decision of an
+	// exceeded limit.
+	counted   rates.Receipt
+	overLimit policy.Decision
+	// senderAuth holds the sender authentication state, or nil if that is disabled.
+	senderAuth *senderAuth
+	// filters and mail cache the results of filterChain and filterMail. found lists the filters' findings for
+	// the log.
+	filters filter.Chain
+	mail    *filter.Mail
+	found   []string
+	// archives lists the recipients of a journal report, possibly with duplicates.
+	archives []mail.Address
+	// returnPathID is the message ID encoded in a recipient that is one of our signed return paths.
+	returnPathID mail.MessageID
+	recorded     recording
+
 	trace    *transactionSpan // nil until the header has been read
 	accepted bool
 	size     int64
@@ -140,7 +170,7 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 		policy:         s.server.policy.Load(),
 		startedAt:      s.server.o.Now(),
 		pending:        pending,
-		policyState:    policyState{actions: rules.Treated{List: s.state.treatments()}},
+		actions:        rules.Treated{List: s.state.treatments()},
 	}
 	if s.conn.Wishes().QueueOnly {
 		s.tx.rules = []string{event.QueueOnly}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"math"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -23,14 +22,6 @@ const (
 	// transferGap is the longest pause between two chunks of a running snapshot transfer.
 	transferGap = 30 * time.Second
 )
-
-// progress is what CompactLog has observed of the other replicas.
-type progress struct {
-	lags map[raft.ServerID]lag // replicas that are behind this one; owned by CompactLog
-	// confirmed is an index that all replicas have applied. A replica reports less for a
-	// while after a restart, but still has those entries in its log.
-	confirmed atomic.Uint64
-}
 
 // lag is the applied index of a replica, and when it was last seen to make progress.
 type lag struct {

@@ -116,13 +116,6 @@ type Peers interface {
 	Standing(ctx context.Context, peer raft.ServerID, shard uint16, dead raft.ServerID) (Standing, error)
 }
 
-// timing holds the state from which Raft's timeouts are derived. It outlives each replica.
-type timing struct {
-	reloads   sync.Mutex // held while Raft's configuration is read and changed
-	promise   *patience.Promise
-	roundTrip atomic.Int64 // returned by RoundTrip
-}
-
 // Group is one shard on this node. Its methods are safe for concurrent use.
 type Group struct {
 	o        Options
@@ -132,8 +125,17 @@ type Group struct {
 	chunks   sharedSnapshots // serves snapshots to other replicas
 	fetcher  *fetch.Fetcher  // downloads snapshots from them
 	warnings witnessWarnings // owned by the replica's main loop
-	timing
-	progress
+
+	// These fields hold the state from which Raft's timeouts are derived. They outlive each replica.
+	reloads   sync.Mutex // held while Raft's configuration is read and changed
+	promise   *patience.Promise
+	roundTrip atomic.Int64 // returned by RoundTrip
+
+	// These fields record what CompactLog has observed of the other replicas.
+	lags map[raft.ServerID]lag // replicas that are behind this one; owned by CompactLog
+	// confirmed is an index that all replicas have applied. A replica reports less for a
+	// while after a restart, but still has those entries in its log.
+	confirmed atomic.Uint64
 
 	history      *history.History
 	observed     history.Peers
@@ -166,7 +168,7 @@ func New(o Options) (*Group, error) {
 		history:  h,
 		o:        o,
 		metrics:  m,
-		timing:   timing{promise: promise},
+		promise:  promise,
 		inFlight: semaphore.NewWeighted(largeInFlight),
 		chunks:   newSharedSnapshots(o.Shard, o.State, o.Snapshots),
 		wake:     make(chan struct{}, 1),

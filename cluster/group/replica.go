@@ -32,8 +32,20 @@ type replica struct {
 	raft  *raft.Raft
 	trans *transport.Transport
 	agent *fetch.Agent // transfers snapshots
-	leaderState
-	followerState
+
+	// These fields hold the leader's lease and the timeout requests on which its length depends.
+	lease           *transport.Lease
+	timeoutRequests *patience.Leader
+	// steppedDown receives the term in which leadership was offered to another replica because of a stalled disk.
+	steppedDown chan uint64
+	exclusivity atomic.Pointer[exclusivity] // nil unless this replica is the leader
+
+	// These fields hold what a replica owes its leaders, and what it knows about their failure.
+	grace     time.Time // no vote is granted before this time
+	promises  promiseLedger
+	lost      chan raft.ServerID        // peers whose connection broke
+	suspicion atomic.Pointer[suspicion] // the latest one, which may have ended
+	failover  atomic.Pointer[failover]  // the failover in progress, while elections cannot be early
 
 	notify     chan bool     // from Raft: leadership won or lost
 	reopen     chan string   // reasons to reopen the replica
@@ -47,24 +59,6 @@ type replica struct {
 
 	futures futures.Futures
 	helpers sync.WaitGroup // this replica's goroutines
-}
-
-// leaderState holds the leader's lease and the timeout requests on which its length depends.
-type leaderState struct {
-	lease           *transport.Lease
-	timeoutRequests *patience.Leader
-	// steppedDown receives the term in which leadership was offered to another replica because of a stalled disk.
-	steppedDown chan uint64
-	exclusivity atomic.Pointer[exclusivity] // nil unless this replica is the leader
-}
-
-// followerState holds what a replica owes its leaders, and what it knows about their failure.
-type followerState struct {
-	grace     time.Time // no vote is granted before this time
-	promises  promiseLedger
-	lost      chan raft.ServerID        // peers whose connection broke
-	suspicion atomic.Pointer[suspicion] // the latest one, which may have ended
-	failover  atomic.Pointer[failover]  // the failover in progress, while elections cannot be early
 }
 
 // raftConfig returns the hashicorp/raft configuration for a group.
@@ -98,12 +92,12 @@ func (g *Group) open() (*replica, error) {
 	config.HeartbeatTimeout = g.promise.Kept()
 	config.ElectionTimeout = config.HeartbeatTimeout
 	r := &replica{
-		g:             g,
-		opened:        make(chan struct{}),
-		reopen:        make(chan string, 1),
-		notify:        make(chan bool, 1),
-		followerState: followerState{lost: make(chan raft.ServerID, 1), grace: time.Now().Add(config.HeartbeatTimeout)},
-		leaderState:   leaderState{lease: transport.NewLease(config.LeaderLeaseTimeout, g.o.Self), steppedDown: make(chan uint64, 1)},
+		g:      g,
+		opened: make(chan struct{}),
+		reopen: make(chan string, 1),
+		notify: make(chan bool, 1),
+		lost:   make(chan raft.ServerID, 1), grace: time.Now().Add(config.HeartbeatTimeout),
+		lease: transport.NewLease(config.LeaderLeaseTimeout, g.o.Self), steppedDown: make(chan uint64, 1),
 	}
 	r.closing, r.cancel = context.WithCancel(context.Background())
 	r.promises.extend("", r.grace)

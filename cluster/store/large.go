@@ -71,7 +71,7 @@ func (s *Store) shards() (all []shardData, complete bool, err error) {
 	slices.Sort(ids)
 	complete = true
 	for _, id := range slices.Compact(ids) {
-		switch log, state := s.openShards.get(id); {
+		switch log, state := s.openShard(id); {
 		case s.Damaged(id) != nil, log == nil || state == nil:
 			complete = false
 		default:

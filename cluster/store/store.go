@@ -71,7 +71,15 @@ type Store struct {
 	logWatermarks  *mark.File // high-water marks of the logs
 	fileWatermarks *mark.File // high-water marks of the MANIFEST and WAL files
 
-	failure
+	// These fields record that the store has failed.
+	cause   atomic.Pointer[error] // why the store is dead; nil until then
+	dead    chan struct{}         // closed when cause is set
+	handled chan struct{}         // closed when Options.Fatal has returned
+	// wedge closes wedged. It is called if closing a database would block forever, because a panicking commit
+	// holds Pebble's lock or a flush or compaction cannot end.
+	wedged chan struct{}
+	wedge  func()
+
 	stalls atomic.Int64
 	reads  raftlog.Stopwatch
 	// syncing tracks the commits whose sync runs in the background.
@@ -81,22 +89,7 @@ type Store struct {
 	rows    *rows.Rows // the state's rows and the bulk files
 	erasure erasure
 
-	openShards
-}
-
-// failure records that the store has failed.
-type failure struct {
-	cause   atomic.Pointer[error] // why the store is dead; nil until then
-	dead    chan struct{}         // closed when cause is set
-	handled chan struct{}         // closed when Options.Fatal has returned
-	// wedge closes wedged. It is called if closing a database would block forever, because a panicking commit
-	// holds Pebble's lock or a flush or compaction cannot end.
-	wedged chan struct{}
-	wedge  func()
-}
-
-// openShards holds the logs and states that have been opened.
-type openShards struct {
+	// These fields hold the logs and states that have been opened.
 	mu       sync.Mutex // guards states and logs
 	states   map[uint16]*State
 	logs     map[uint16]*Log
@@ -106,11 +99,11 @@ type openShards struct {
 	droppedDamage sync.Map
 }
 
-// get returns a shard's log and state, each nil unless it is open.
-func (o *openShards) get(shard uint16) (*Log, *State) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.logs[shard], o.states[shard]
+// openShard returns a shard's log and state, each nil unless it is open.
+func (s *Store) openShard(shard uint16) (*Log, *State) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.logs[shard], s.states[shard]
 }
 
 // Open opens or creates the store. The error names the damaged file if Pebble identifies one.
@@ -126,12 +119,10 @@ func Open(o Options) (*Store, error) {
 	}
 	wedged := make(chan struct{})
 	s := &Store{
-		o: o,
-		failure: failure{
-			dead: make(chan struct{}), handled: make(chan struct{}),
-			wedged: wedged, wedge: sync.OnceFunc(func() { close(wedged) }),
-		},
-		openShards: openShards{states: map[uint16]*State{}, logs: map[uint16]*Log{}},
+		o:    o,
+		dead: make(chan struct{}), handled: make(chan struct{}),
+		wedged: wedged, wedge: sync.OnceFunc(func() { close(wedged) }),
+		states: map[uint16]*State{}, logs: map[uint16]*Log{},
 	}
 	for _, dir := range []string{"log", "state", "bulk", "snapshots", "marks", "damaged"} {
 		if err := o.FS.MkdirAll(s.path(dir), 0o700); err != nil {

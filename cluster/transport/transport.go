@@ -101,7 +101,12 @@ type Transport struct {
 	campaigns       campaigns
 	steppedDownTerm atomic.Uint64 // the newest term passed to Resign
 
-	paths
+	// These fields hold what a transport knows about the network paths to other members.
+	rtts    rttTracker
+	windows sendWindows
+	remote  remoteZones // used as the leader
+	cache   entryCache  // used as a follower
+
 	heartbeats heartbeats    // outgoing heartbeats
 	links      linkPool      // idle outgoing connections
 	appends    chan raft.RPC // incoming appends

@@ -26,14 +26,6 @@ const (
 	maxRetainedBuffer = 1 << 20
 )
 
-// paths holds what a transport knows about the network paths to other members.
-type paths struct {
-	rtts    rttTracker
-	windows sendWindows
-	remote  remoteZones // used as the leader
-	cache   entryCache  // used as a follower
-}
-
 // remoteZones is a leader's state for followers in other zones. One follower per zone, the carrier, receives
 // the data of entries, and its neighbors in that zone fetch the data from it.
 type remoteZones struct {

@@ -49,11 +49,9 @@ type Verdict struct {
 	Overdue bool
 	// Unread is how long a full mailbox has not been read.
 	Unread time.Duration
-	assessment
-}
 
-// assessment holds what has been concluded from a verdict's reply and from the message's age.
-type assessment struct {
+	// These fields hold what has been concluded from a verdict's reply and from the message's age.
+	//
 	// Class is the classification of Reply. It is zero unless a host rejected the recipient.
 	Class providers.Class
 	// Soon is set if a deferred recipient need not wait for the next retry step, because it can be sent as soon

@@ -12,16 +12,6 @@ import (
 	"quorumta/queue/event"
 )
 
-// providerState holds the destination's provider profile and tracks whether its limits are too tight.
-type providerState struct {
-	matcher atomic.Pointer[replyMatcher]
-	// limited is set if mail has waited for a limit since the time periodStart, and periodAccepted counts the messages
-	// accepted since then. Site.mu guards periodStart and periodAccepted.
-	limited        atomic.Bool
-	periodStart    time.Time
-	periodAccepted int
-}
-
 // replyMatcher classifies the replies of one destination using the provider profiles.
 type replyMatcher struct {
 	table    *providers.Table

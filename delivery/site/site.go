@@ -176,7 +176,7 @@ func (s *Set) Reach(t route.Target, origin Origin) *Site {
 	found := s.sites[t.Key]
 	if found == nil {
 		s.evictLocked()
-		found = &Site{set: s, key: t.Key, limit: s.o.Initial, outage: outage{recoveredAt: s.startedAt}}
+		found = &Site{set: s, key: t.Key, limit: s.o.Initial, recoveredAt: s.startedAt}
 		s.sites[t.Key] = found
 	}
 	found.update(t, origin)
@@ -223,19 +223,9 @@ type Site struct {
 	lastGrant time.Time
 	// growAfter is the earliest time at which limit may grow.
 	growAfter time.Time
-	outage
-	throttleState
-	providerState
 
-	// limiters holds the limiters, or nil, as resolved from the rules snapshot resolvedFrom. charged holds the
-	// limiters charged for each slot, in the order of Begin.
-	limiters     atomic.Pointer[limiters]
-	resolvedFrom *rules
-	charged      []*limiters
-}
-
-// outage is the failure state of a destination.
-type outage struct {
+	// These fields hold the failure state of a destination.
+	//
 	// failures counts consecutive connection failures. No connection is made before the time until.
 	failures int
 	since    time.Time // time of the first failure
@@ -249,6 +239,39 @@ type outage struct {
 	reached bool
 	// history is used only to report the destination's state.
 	history history
+
+	// These fields record how a destination has throttled us.
+	//
+	// throttleReplies counts throttling replies since the last accepted message. Nothing is sent before pausedUntil.
+	throttleReplies int
+	pausedUntil     time.Time
+	// rejectedAtConns is the connection count at which the destination refused one, or 0. That count may be tried
+	// again at the time retryLimitAt.
+	rejectedAtConns int
+	retryLimitAt    time.Time
+	// opened counts all connections ever established.
+	opened uint64
+	// accepted is when the destination last accepted a message. broken is set if the last transaction ended with
+	// a timeout or a lost connection.
+	accepted time.Time
+	broken   bool
+	// maxRecipients is the learned limit on recipients per transaction, which applies until maxRecipientsUntil.
+	maxRecipients      int
+	maxRecipientsUntil time.Time
+
+	// These fields hold the destination's provider profile and track whether its limits are too tight.
+	matcher atomic.Pointer[replyMatcher]
+	// limited is set if mail has waited for a limit since the time periodStart, and periodAccepted counts the messages
+	// accepted since then. Site.mu guards periodStart and periodAccepted.
+	limited        atomic.Bool
+	periodStart    time.Time
+	periodAccepted int
+
+	// limiters holds the limiters, or nil, as resolved from the rules snapshot resolvedFrom. charged holds the
+	// limiters charged for each slot, in the order of Begin.
+	limiters     atomic.Pointer[limiters]
+	resolvedFrom *rules
+	charged      []*limiters
 }
 
 // Key returns the key of the destination's target.

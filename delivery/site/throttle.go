@@ -6,26 +6,6 @@ import (
 	"quorumta/internal/policy/providers"
 )
 
-// throttleState records how a destination has throttled us.
-type throttleState struct {
-	// throttleReplies counts throttling replies since the last accepted message. Nothing is sent before pausedUntil.
-	throttleReplies int
-	pausedUntil     time.Time
-	// rejectedAtConns is the connection count at which the destination refused one, or 0. That count may be tried
-	// again at the time retryLimitAt.
-	rejectedAtConns int
-	retryLimitAt    time.Time
-	// opened counts all connections ever established.
-	opened uint64
-	// accepted is when the destination last accepted a message. broken is set if the last transaction ended with
-	// a timeout or a lost connection.
-	accepted time.Time
-	broken   bool
-	// maxRecipients is the learned limit on recipients per transaction, which applies until maxRecipientsUntil.
-	maxRecipients      int
-	maxRecipientsUntil time.Time
-}
-
 const (
 	// reducedLimitTTL is how long the connection limit stays reduced after a refusal.
 	reducedLimitTTL = time.Minute

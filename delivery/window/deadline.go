@@ -6,12 +6,6 @@ import (
 	"time"
 )
 
-// reminders holds the times at which messages must be routed again: alarms and job deadlines.
-type reminders struct {
-	timers    []reminder
-	deadlines map[Key]time.Time
-}
-
 // trackDeadlineLocked registers a job's deadline, even one that passed while a worker had the job.
 func (w *Window) trackDeadlineLocked(j *Job) {
 	if !j.Deadline.IsZero() {

@@ -42,7 +42,11 @@ type Window struct {
 	entries map[Key]*entry
 	lanes   map[string]*Lane
 	parked  map[Key]parking
-	reminders
+
+	// These fields hold the times at which messages must be routed again: alarms and job deadlines.
+	timers    []reminder
+	deadlines map[Key]time.Time
+
 	// waiting counts the jobs in lanes, and workers the granted worker slots.
 	waiting, workers int
 	closed           bool
@@ -65,7 +69,7 @@ func New(l Limits, now func() time.Time) *Window {
 		lanes:   map[string]*Lane{},
 		parked:  map[Key]parking{},
 
-		reminders:    reminders{deadlines: map[Key]time.Time{}},
+		deadlines:    map[Key]time.Time{},
 		workerExited: make(chan struct{}, 1),
 		sweep:        make(chan struct{}),
 	}

@@ -9,6 +9,8 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/delivery/egress"
+	"quorumta/delivery/failures"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/outgoing"
 	"quorumta/delivery/recipient"
@@ -17,6 +19,7 @@ import (
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/transport"
 	"quorumta/internal/policy"
+	"quorumta/internal/security/tlspolicy"
 	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 	"quorumta/queue"
@@ -30,8 +33,30 @@ const claimTimeout = 30 * time.Second
 // Attempt is one execution of a job. It must be used by one goroutine at a time.
 type Attempt struct {
 	outcome.Attempt
-	routeState
-	hostFailover
+
+	// These fields hold the hosts that an attempt may use, how to reach them, and which of them have failed.
+	hosts  []route.Host
+	failed []failures.Key
+	// policy is the TLS policy for connections.
+	policy *tlspolicy.Policy
+	// egressSettings holds the egress settings. If nil, the system defaults apply.
+	egressSettings *egress.Way
+	// traced is set if the hosts receive a traceparent header.
+	traced bool
+	// ownRetryTime is set if the mail has other upstreams. Its retry time then must not count from failures that
+	// other mail saw at these hosts.
+	ownRetryTime bool
+
+	// These fields track an attempt's progress from address to address.
+	//
+	// settled counts the recipients whose outcome was decided at an earlier host. more is set if some of them
+	// are due again immediately.
+	settled int
+	more    bool
+	// singleUse is set if the connection is only for this message. A lower-preference host receives only mail
+	// that other hosts have deferred, and every message gets its own chance of TLS.
+	singleUse bool
+
 	pool       *Pool
 	leader     *queue.Leader
 	recipients []uint32
@@ -46,11 +71,9 @@ type Attempt struct {
 	// spanContext is the attempt's span, and routeSpan that of the routing which led to it. Each is invalid if
 	// there is none.
 	spanContext, routeSpan trace.SpanContext
-	claimState
-}
 
-// claimState tracks the claim of an attempt.
-type claimState struct {
+	// These fields track the claim of an attempt.
+	//
 	// proposed is set once the claim has been proposed. claiming is non-nil until its result is known, and
 	// claimErr is set if it failed.
 	proposed bool

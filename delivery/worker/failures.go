@@ -3,35 +3,18 @@ package worker
 import (
 	"time"
 
-	"quorumta/delivery/egress"
 	"quorumta/delivery/failures"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/internal/security/tlspolicy"
 	"quorumta/queue/event"
 )
 
-// routeState holds the hosts that an attempt may use, how to reach them, and which of them have failed.
-type routeState struct {
-	hosts  []route.Host
-	failed []failures.Key
-	// policy is the TLS policy for connections.
-	policy *tlspolicy.Policy
-	// egressSettings holds the egress settings. If nil, the system defaults apply.
-	egressSettings *egress.Way
-	// traced is set if the hosts receive a traceparent header.
-	traced bool
-	// ownRetryTime is set if the mail has other upstreams. Its retry time then must not count from failures that
-	// other mail saw at these hosts.
-	ownRetryTime bool
-}
-
 // peerKeys returns the failure table keys for the given host and IP address, or nil if it is not one of the
 // attempt's hosts.
-func (r *routeState) peerKeys(host, ip string) []failures.Key {
-	for _, h := range r.hosts {
+func (a *Attempt) peerKeys(host, ip string) []failures.Key {
+	for _, h := range a.hosts {
 		if h.Name == host && h.Addr.String() == ip {
 			return failures.Hosts([]route.Host{h})
 		}
@@ -41,14 +24,14 @@ func (r *routeState) peerKeys(host, ip string) []failures.Key {
 
 // failedHostKeys returns the keys of the hosts that a connection failure applies to. Any domain can list a
 // large provider's hosts after its own, so hosts that were not tried must not be marked as failing.
-func (r *routeState) failedHostKeys(f *site.Failure) []failures.Key {
+func (a *Attempt) failedHostKeys(f *site.Failure) []failures.Key {
 	switch {
 	case f.Demand:
-		return r.failed
+		return a.failed
 	case f.Alone:
-		return r.peerKeys(f.Host, f.IP)
+		return a.peerKeys(f.Host, f.IP)
 	}
-	return failures.Hosts(r.hosts)
+	return failures.Hosts(a.hosts)
 }
 
 // recordFailures updates the cluster's failure table from the verdicts. It must run before the retry rules,

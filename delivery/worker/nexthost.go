@@ -10,17 +10,6 @@ import (
 	"quorumta/queue/event"
 )
 
-// hostFailover tracks an attempt's progress from address to address.
-type hostFailover struct {
-	// settled counts the recipients whose outcome was decided at an earlier host. more is set if some of them
-	// are due again immediately.
-	settled int
-	more    bool
-	// singleUse is set if the connection is only for this message. A lower-preference host receives only mail
-	// that other hosts have deferred, and every message gets its own chance of TLS.
-	singleUse bool
-}
-
 // beginHistory empties the worker's history for a new attempt, and keeps its memory.
 func (w *worker) beginHistory(a *Attempt, upstreams bool) {
 	w.history = failover.History{Tries: w.history.Tries[:0], Upstreams: upstreams}

@@ -197,8 +197,8 @@ func acceptanceDetails(e *event.Accepted) *api.Acceptance {
 	b := &api.Acceptance{
 		From: e.Envelope.From.String(), To: envelopeRecipients(e.Envelope), Size: e.Size, Priority: int(e.Envelope.Priority),
 		Digest: formatDigest(e.Digest), HeaderID: e.HeaderID, Subject: encoded.Words(e.Subject),
-		Caller:          api.Caller{Client: e.Client.IP, Helo: e.Client.Helo, Protocol: e.Client.Protocol, Login: e.Client.Login},
-		PolicyDecisions: api.PolicyDecisions{Rules: event.RuleNames(e.Rules), ResentOf: e.Resent.Of}, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
+		Client: e.Client.IP, Helo: e.Client.Helo, Protocol: e.Client.Protocol, Login: e.Client.Login,
+		Rules: event.RuleNames(e.Rules), ResentOf: e.Resent.Of, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
 		DeliverBy: optionalTime(e.Envelope.DeliverBy.At), Return: e.Envelope.DeliverBy.Return,
 	}
 	for _, edit := range e.Header {

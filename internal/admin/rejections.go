@@ -130,7 +130,7 @@ func (r *rejectionEvents) streamRejections(ctx context.Context, follow bool) err
 func (s *Server) RecordFailedLogin(client, name, reason string) {
 	if s.records.Rejections != nil {
 		s.records.Rejections.Add(rejectlog.Refusal{
-			Stage: "auth", Caller: rejectlog.Caller{Client: client, Login: name, Listener: "web"}, Reply: "web UI: " + reason,
+			Stage: "auth", Client: client, Login: name, Listener: "web", Reply: "web UI: " + reason,
 		})
 	}
 }

@@ -26,7 +26,7 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 		x, _ := m.Member(n.Name)
 		out.Nodes = append(out.Nodes, api.Node{
 			Name: n.Name, Address: n.Address, Alive: n.Alive, LeaderOf: leaderOf,
-			Version: n.Version, Disk: api.Disk{Free: n.Free, Low: n.Low, SlowDisk: n.SlowDisk}, Draining: n.Draining,
+			Version: n.Version, Free: n.Free, Low: n.Low, SlowDisk: n.SlowDisk, Draining: n.Draining,
 			Incarnation: x.Incarnation, Level: x.Level, Leaving: x.Leaving, Zone: x.Zone,
 			Witness: n.Witness, LaggingMembers: n.Lacking,
 		})

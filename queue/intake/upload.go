@@ -75,11 +75,7 @@ type placement struct {
 	touched   time.Time // when a part or Renewed was last proposed
 	discarded bool
 
-	partsInFlight
-}
-
-// partsInFlight tracks the parts in flight.
-type partsInFlight struct {
+	// These fields track the parts in flight.
 	ctx       context.Context // ends with the placement
 	cancel    context.CancelFunc
 	slots     chan struct{} // has one element for each part under way
@@ -117,12 +113,12 @@ func (in *Intake) BeginOnce(ctx context.Context, f *Fingerprint, prefix func(mai
 // startOnShard starts a new placement, with a new ID, on the shard.
 func (u *Upload) startOnShard(shard uint16) error {
 	p := &placement{
-		shard:         shard,
-		id:            u.intake.o.Draw(shard),
-		submitter:     u.intake.o.Submitter(),
-		digest:        u.intake.o.Digests.New(event.HashAt(u.intake.o.Level())),
-		touched:       time.Now(),
-		partsInFlight: partsInFlight{slots: make(chan struct{}, window)},
+		shard:     shard,
+		id:        u.intake.o.Draw(shard),
+		submitter: u.intake.o.Submitter(),
+		digest:    u.intake.o.Digests.New(event.HashAt(u.intake.o.Level())),
+		touched:   time.Now(),
+		slots:     make(chan struct{}, window),
 	}
 	p.ctx, p.cancel = context.WithCancel(u.ctx)
 	u.placement = p
@@ -249,7 +245,7 @@ func (u *Upload) renew() {
 
 // finishPart records a part's verdict and reports whether its buffer can be reused. After an error it cannot,
 // because the log may still read it.
-func (p *partsInFlight) finishPart(part []byte, v batch.Verdict, retained bool) (free bool) {
+func (p *placement) finishPart(part []byte, v batch.Verdict, retained bool) (free bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if v.Err == nil && v.Result.OK() {
@@ -263,7 +259,7 @@ func (p *partsInFlight) finishPart(part []byte, v batch.Verdict, retained bool) 
 }
 
 // failure returns the error of a part that was not committed, or nil.
-func (p *partsInFlight) failure() error {
+func (p *placement) failure() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.commitErr

@@ -78,11 +78,8 @@ type applier struct {
 	bare    event.Accepted
 	claim   Claim
 	closed  records
-	scratchLists
-}
 
-// scratchLists holds reusable lists.
-type scratchLists struct {
+	// These fields hold reusable lists.
 	inFlight []uint32
 	// completed lists the messages that the entry has completed.
 	completed []mail.MessageID

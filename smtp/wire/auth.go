@@ -2,7 +2,6 @@ package wire
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/base64"
 	"strings"
 	"time"
@@ -24,20 +23,6 @@ const (
 
 // external is the SASL mechanism of clients that are identified without a password.
 const external = "EXTERNAL"
-
-// identity holds the client's TLS and authentication state.
-type identity struct {
-	tls   *tls.ConnectionState // nil without TLS
-	login string
-	// mechanism is the SASL mechanism used (RFC 4422).
-	mechanism   string
-	claimed     string    // the user name given to the current AUTH command
-	since       time.Time // time of a password login, or zero
-	failures    int       // failed logins
-	allowBareLF bool      // lines may end with a bare LF
-	tolerant    bool      // malformed commands are repaired
-	repairs     bool      // bare CR and NUL in content are repaired
-}
 
 // Login returns the authenticated user, or "". Neither RSET nor EHLO clears it.
 func (c *Conn) Login() string { return c.login }

@@ -36,7 +36,19 @@ type Conn struct {
 
 	session gosmtp.Session // nil before EHLO
 	hello   hello
-	identity
+
+	// These fields hold the client's TLS and authentication state.
+	tls   *tls.ConnectionState // nil without TLS
+	login string
+	// mechanism is the SASL mechanism used (RFC 4422).
+	mechanism   string
+	claimed     string    // the user name given to the current AUTH command
+	since       time.Time // time of a password login, or zero
+	failures    int       // failed logins
+	allowBareLF bool      // lines may end with a bare LF
+	tolerant    bool      // malformed commands are repaired
+	repairs     bool      // bare CR and NUL in content are repaired
+
 	tx      transaction
 	pending *command // read between BDAT chunks and not yet handled
 	errors  int      // 5xx replies since the last accepted message
@@ -94,7 +106,7 @@ func NewConn(ctx context.Context, conn net.Conn, o *Options) *Conn {
 
 // Recorded returns a stub connection for replaying a session. It cannot be served.
 func Recorded(ctx context.Context, login string) *Conn {
-	return &Conn{ctx: ctx, identity: identity{login: login}}
+	return &Conn{ctx: ctx, login: login}
 }
 
 // Wishes returns the MAIL parameters that MailOptions lacks. They are set before the session's Mail is called.

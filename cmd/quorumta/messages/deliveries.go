@@ -16,9 +16,22 @@ type delivery struct {
 	// Type is success, defer, failure or inprogress.
 	Type  string         `json:"type"`
 	MsgID mail.MessageID `json:"msgid"`
-	senderInfo
+
+	// These fields identify the sender and client of a message.
+	Sender     string `json:"sender"`
+	SenderAuth string `json:"senderauth,omitempty"`
+	SenderIP   string `json:"senderip,omitempty"`
+	SenderHost string `json:"senderhost,omitempty"`
+	Domain     string `json:"domain,omitempty"`
+
 	Recipient string `json:"recipient"`
-	routeInfo
+
+	// These fields describe the route that a delivery attempt took.
+	Router    string `json:"router,omitempty"`
+	Transport string `json:"transport,omitempty"`
+	Host      string `json:"host,omitempty"`
+	IP        string `json:"ip,omitempty"`
+
 	Size int64 `json:"size"`
 	// Message is the server's reply, or else the error category.
 	Message    string `json:"message,omitempty"`
@@ -26,23 +39,6 @@ type delivery struct {
 	ActionTime int64  `json:"actionunixtime"`
 	Subject    string `json:"subject,omitempty"`
 	HeaderID   string `json:"header_id,omitempty"`
-}
-
-// senderInfo identifies the sender and client of a message.
-type senderInfo struct {
-	Sender     string `json:"sender"`
-	SenderAuth string `json:"senderauth,omitempty"`
-	SenderIP   string `json:"senderip,omitempty"`
-	SenderHost string `json:"senderhost,omitempty"`
-	Domain     string `json:"domain,omitempty"`
-}
-
-// routeInfo describes the route that a delivery attempt took.
-type routeInfo struct {
-	Router    string `json:"router,omitempty"`
-	Transport string `json:"transport,omitempty"`
-	Host      string `json:"host,omitempty"`
-	IP        string `json:"ip,omitempty"`
 }
 
 // outcomes maps event types to delivery types. Other events are not reported.

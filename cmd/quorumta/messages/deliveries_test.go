@@ -17,7 +17,7 @@ func TestDeliveryRecordsIncludeSenderDetails(t *testing.T) {
 	at := api.Time{Time: time.Unix(1_700_000_000, 0)}
 	accepted := func(id mail.MessageID) api.Event {
 		return api.Event{Event: "accepted", ID: id, At: at, Acceptance: &api.Acceptance{From: "ann@shop.example", Size: 7, Subject: "Order",
-			Caller: api.Caller{Client: "192.0.2.7", Helo: "web1", Login: "ann"}}}
+			Client: "192.0.2.7", Helo: "web1", Login: "ann"}}
 	}
 	requested := 0
 	r := &reporter{accepted: map[mail.MessageID]api.Event{}, show: func(id mail.MessageID) ([]api.Event, error) {

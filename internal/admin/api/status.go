@@ -35,7 +35,14 @@ type Node struct {
 	Alive    bool     `json:"alive"`
 	LeaderOf []uint16 `json:"leads"`
 	Version  string   `json:"version,omitempty"`
-	Disk
+
+	// These fields describe the state of a member's data disk.
+	Free uint64 `json:"free_disk,omitempty"`
+	// Low means that free space is below free_disk. SlowDisk means that the disk is stalled or much slower
+	// than the others. Either way the node leads no shards.
+	Low      bool `json:"low_disk,omitempty"`
+	SlowDisk bool `json:"slow_disk,omitempty"`
+
 	Draining bool `json:"draining,omitempty"`
 	// Incarnation is part of its Raft ID, and Level the newest format version that it supports.
 	Incarnation string `json:"incarnation,omitempty"`
@@ -50,15 +57,6 @@ type Node struct {
 	LaggingMembers []string `json:"lacking,omitempty"`
 	// Own is empty if the member did not respond.
 	LocalStatus
-}
-
-// Disk is the state of a member's data disk.
-type Disk struct {
-	Free uint64 `json:"free_disk,omitempty"`
-	// Low means that free space is below free_disk. SlowDisk means that the disk is stalled or much slower
-	// than the others. Either way the node leads no shards.
-	Low      bool `json:"low_disk,omitempty"`
-	SlowDisk bool `json:"slow_disk,omitempty"`
 }
 
 // Shard is a shard as seen by the responding node.

@@ -308,18 +308,17 @@ type Event struct {
 	Reason string `json:"why,omitempty"`
 	// The details of a message's acceptance.
 	*Acceptance
-	Redirection
+
+	// These fields say where mail is sent instead.
+	//
+	// Into lists the recipients from an expansion or edit, and Hosts the next hops from a reroute.
+	Into  []string `json:"into,omitempty"`
+	Hosts []string `json:"hosts,omitempty"`
+
 	// Entry is the shared entry that was set or removed.
 	Entry *SharedEntry `json:"note,omitempty"`
 	// Rejection holds the details of a "refused" event, which belongs to no message.
 	Rejection *Rejection `json:"refusal,omitempty"`
-}
-
-// Redirection says where mail is sent instead.
-type Redirection struct {
-	// Into lists the recipients from an expansion or edit, and Hosts the next hops from a reroute.
-	Into  []string `json:"into,omitempty"`
-	Hosts []string `json:"hosts,omitempty"`
 }
 
 // SharedEntry is a shared key-value entry set by an operator, such as a suspension.
@@ -358,23 +357,9 @@ type Acceptance struct {
 	Digest   string   `json:"digest"` // in hexadecimal: SHA-256, or BLAKE3 with the prefix "blake3:"
 	HeaderID string   `json:"header_id,omitempty"`
 	Subject  string   `json:"subject,omitempty"`
-	Caller
-	Priority int `json:"priority,omitempty"`
-	// DeliverBy is the delivery deadline (RFC 2852). If Return is set, mail that misses it is bounced.
-	DeliverBy *Time `json:"deliver_by,omitempty"`
-	Return    bool  `json:"return,omitempty"`
-	PolicyDecisions
-	Trace string         `json:"trace,omitempty"`
-	Cause mail.MessageID `json:"cause,omitempty"`
-	// JournalReport is this message's journal report to an archive. Journal means that this message is the
-	// journal report for Cause.
-	JournalReport mail.MessageID `json:"journal_report,omitempty"`
-	Journal       bool           `json:"journal,omitempty"`
-}
 
-// Caller identifies the submitting client: its address, HELO name, protocol and login. Application and Tags
-// are set for mail sent through the HTTP API.
-type Caller struct {
+	// These fields identify the submitting client: its address, HELO name, protocol and login. Application and Tags
+	// are set for mail sent through the HTTP API.
 	Client   string `json:"client,omitempty"`
 	Helo     string `json:"helo,omitempty"`
 	Protocol string `json:"protocol,omitempty"`
@@ -382,4 +367,25 @@ type Caller struct {
 
 	Application string            `json:"application,omitempty"`
 	Tags        map[string]string `json:"tags,omitempty"`
+
+	Priority int `json:"priority,omitempty"`
+	// DeliverBy is the delivery deadline (RFC 2852). If Return is set, mail that misses it is bounced.
+	DeliverBy *Time `json:"deliver_by,omitempty"`
+	Return    bool  `json:"return,omitempty"`
+
+	// These fields record the policy decisions made when a message was accepted: the rules that applied and the header
+	// changes, as "-Name" for a removed field and "+Name: value" for an added one.
+	Rules  []string `json:"rules,omitempty"`
+	Header []string `json:"header,omitempty"`
+	// PolicyActions are the policy actions for individual recipients.
+	PolicyActions []PolicyAction `json:"treatments,omitempty"`
+	// ResentOf is the original message if an operator resent it as this one. The event names the operator.
+	ResentOf mail.MessageID `json:"resent_of,omitempty"`
+
+	Trace string         `json:"trace,omitempty"`
+	Cause mail.MessageID `json:"cause,omitempty"`
+	// JournalReport is this message's journal report to an archive. Journal means that this message is the
+	// journal report for Cause.
+	JournalReport mail.MessageID `json:"journal_report,omitempty"`
+	Journal       bool           `json:"journal,omitempty"`
 }

@@ -27,7 +27,16 @@ type Refusal struct {
 	Since time.Time `json:"since,omitzero"`
 	// Stage is the rejected SMTP stage: connect, ehlo, auth, mail, rcpt or data.
 	Stage string `json:"stage"`
-	Caller
+
+	// These fields identify the rejected client, as far as it was known. At the auth stage, Login is the name that it
+	// failed to log in with.
+	Client   string `json:"client,omitempty"`
+	Name     string `json:"name,omitempty"`
+	Helo     string `json:"helo,omitempty"`
+	Login    string `json:"login,omitempty"`
+	App      string `json:"app,omitempty"`
+	Listener string `json:"listener,omitempty"`
+
 	// From is "<>" for the null sender, and "" before MAIL.
 	From  string   `json:"from,omitempty"`
 	To    []string `json:"to,omitempty"`
@@ -36,17 +45,6 @@ type Refusal struct {
 	// Inputs holds the inputs of the policy rules in the encoding of policy.Inputs, which has no control
 	// characters.
 	Inputs string `json:"inputs,omitempty"`
-}
-
-// Caller identifies the rejected client, as far as it was known. At the auth stage, Login is the name that it
-// failed to log in with.
-type Caller struct {
-	Client   string `json:"client,omitempty"`
-	Name     string `json:"name,omitempty"`
-	Helo     string `json:"helo,omitempty"`
-	Login    string `json:"login,omitempty"`
-	App      string `json:"app,omitempty"`
-	Listener string `json:"listener,omitempty"`
 }
 
 // Limits on a record's recipients, and on the bytes of each string.

@@ -79,9 +79,9 @@ func (w *world) rules(text string) string {
 func TestFindSupportsMessageSearchTerms(t *testing.T) {
 	w := newWorld(t, "n1")
 	l := w.logs["n1"]
-	l.Add(Refusal{Rule: "a", From: "Ann@Partner.example", To: []string{"x@us.example", "Y@us.example"}, Reply: "550 5.7.1 Relaying denied", Caller: Caller{Client: "192.0.2.1", Helo: "mx.Partner.example"}})
-	l.Add(Refusal{Rule: "b", From: "jörg@Bücher.example", To: []string{"new\nline\t@us.example"}, Reply: "451 Später", Caller: Caller{Client: "192.0.2.10", Login: "Jörg", App: "shop"}})
-	l.Add(Refusal{Rule: "c", From: "<>", Reply: "554 listed \xff", Caller: Caller{Client: "2001:db8::1", Name: "bot.example"}})
+	l.Add(Refusal{Rule: "a", From: "Ann@Partner.example", To: []string{"x@us.example", "Y@us.example"}, Reply: "550 5.7.1 Relaying denied", Client: "192.0.2.1", Helo: "mx.Partner.example"})
+	l.Add(Refusal{Rule: "b", From: "jörg@Bücher.example", To: []string{"new\nline\t@us.example"}, Reply: "451 Später", Client: "192.0.2.10", Login: "Jörg", App: "shop"})
+	l.Add(Refusal{Rule: "c", From: "<>", Reply: "554 listed \xff", Client: "2001:db8::1", Name: "bot.example"})
 	for range 2 { // first from the buffer, then from the file
 		for text, want := range map[string]string{
 			"": "c b a", "is:refused": "c b a", "-is:delivered": "c b a", "is:failed": "", "-is:refused": "", "subject:denied": "", "-host:x.example": "c b a",

@@ -26,11 +26,8 @@ type Result struct {
 	Report     Report
 	// Parser says what read the old configuration, such as "postconf 3.7.11". Empty means BuiltInParser.
 	Parser string
-	seen
-}
 
-// seen records what a Result already contains, to avoid duplicates.
-type seen struct {
+	// These fields record what a Result already contains, to avoid duplicates.
 	reported map[Line]bool
 	lookups  map[string]string // lookup names, keyed by their formatted settings
 	names    Names

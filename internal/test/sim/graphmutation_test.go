@@ -13,14 +13,14 @@ func init() {
 	}, mutation{
 		name:      "an edit releases scheduled mail",
 		violation: "EARLY: ",
-		plant:     []edit{{"delivery/prepare.go", "release.After(p.office.Now()) {", "false {"}},
+		plant:     []edit{{"delivery/prepare.go", "release.After(p.leader.Now()) {", "false {"}},
 		run:       "^TestSchedules$", args: args,
 	}, mutation{
 		// Two defenses: the pause after stalled attempts would contain the first bug.
 		name:      "failover to a suspended upstream",
 		violation: "TIGHT LOOP: ",
 		plant: []edit{
-			{"delivery/worker/upstreams.go", "return !p.o.Suspensions.Waits(s) })\n		ways.", "return true })\n		ways."},
+			{"delivery/worker/upstreams.go", "return !p.o.Suspensions.Waits(s) })\n		upstreams.", "return true })\n		upstreams."},
 			{"delivery/worker/stall.go", "	if count%stallsPerPause != 0 {", "	if count > 0 {"},
 		},
 		run: "^TestSchedules$", args: args,

@@ -11,7 +11,7 @@ func incidentSchedule(seed int) []string {
 
 // The planted bugs that only an incident exposes.
 func init() {
-	neverDisqualify := edit{"cluster/group/guard.go", "	if g.disqualified.CompareAndSwap(nil, &why) {", "	if false {"}
+	neverDisqualify := edit{"cluster/group/guard.go", "	if g.disqualified.CompareAndSwap(nil, &reason) {", "	if false {"}
 	mutations = append(mutations, mutation{
 		name:      "a witness forgets the term before its log",
 		violation: "UNAVAILABLE: ",

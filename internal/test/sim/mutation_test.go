@@ -40,8 +40,8 @@ var asynchronous = []edit{{
 	"beside.Store(t, f)",
 }, {
 	"cluster/transport/serve.go",
-	"	select {\n	case t.appends <- raft.RPC{Command: whole, RespChan: answered}:",
-	"	to, rpc := t.appends, raft.RPC{Command: whole, RespChan: answered}\n	if f, ok := beside.Load(t); ok && isHeartbeat(whole) {\n		f.(func(raft.RPC))(rpc)\n		to = make(chan raft.RPC, 1)\n	}\n" +
+	"	select {\n	case t.appends <- raft.RPC{Command: whole, RespChan: responses}:",
+	"	to, rpc := t.appends, raft.RPC{Command: whole, RespChan: responses}\n	if f, ok := beside.Load(t); ok && isHeartbeat(whole) {\n		f.(func(raft.RPC))(rpc)\n		to = make(chan raft.RPC, 1)\n	}\n" +
 		"	select {\n	case to <- rpc:",
 }}
 
@@ -146,8 +146,8 @@ var mutations = []mutation{
 		violation: "replicas of .* differ",
 		plant: []edit{{
 			"queue/state/draft.go",
-			"d.records = append(d.records, f.encodeRecord(at, &f.bare))",
-			"d.records = append(d.records, f.encodeRecord(time.Now(), &f.bare))",
+			"d.records = append(d.records, ap.encodeRecord(at, &ap.bare))",
+			"d.records = append(d.records, ap.encodeRecord(time.Now(), &ap.bare))",
 		}},
 		run:  "^TestSchedules$",
 		args: shortSchedule(1, "10s"),
@@ -161,8 +161,8 @@ var mutations = []mutation{
 			"	return nil\n",
 		}, { // also disable the check that would notice
 			"cluster/store/snapshot/sink.go",
-			"state.Restoring() || durable < s.label.Index {",
-			"state.Restoring() || durable > s.label.Index+1<<60 {",
+			"state.Restoring() || durable < s.metadata.Index {",
+			"state.Restoring() || durable > s.metadata.Index+1<<60 {",
 		}},
 		run: "^TestStatesSurvivePowerLoss$",
 	},
@@ -186,7 +186,7 @@ var mutations = []mutation{
 		violation: `was decided in term \d+ and committed in term`,
 		plant: []edit{{
 			"queue/state/apply.go",
-			"	if f.decided != f.term && slices.ContainsFunc(g.Events, bindsTerm) {",
+			"	if ap.proposedTerm != ap.term && slices.ContainsFunc(g.Events, bindsTerm) {",
 			"	if false && slices.ContainsFunc(g.Events, bindsTerm) {",
 		}},
 		run: "^TestOldDecisionsAreRefused$",
@@ -216,8 +216,8 @@ var mutations = []mutation{
 		violation: "has no content",
 		plant: []edit{{
 			"queue/state/draft.go",
-			"	f.shard.counts.add(d.st.counts(sum, f.shard.era))\n",
-			"	f.shard.counts.add(d.st.counts(sum, f.shard.era))\n	if !d.isNew() && sum.Flying == 0 {\n		for n := range d.st.parts {\n			f.w.Delete(f.key.Numbered(keys.Content, d.id, n))\n		}\n	}\n",
+			"	ap.shard.counts.add(d.st.counts(sum, ap.shard.era))\n",
+			"	ap.shard.counts.add(d.st.counts(sum, ap.shard.era))\n	if !d.isNew() && sum.Flying == 0 {\n		for n := range d.st.parts {\n			ap.w.Delete(ap.key.Numbered(keys.Content, d.id, n))\n		}\n	}\n",
 		}},
 		run:  "^TestSchedules$",
 		args: shortSchedule(1, "10s"),
@@ -238,8 +238,8 @@ var mutations = []mutation{
 		violation: "want to wait for shard",
 		plant: []edit{{
 			"queue/dedup.go",
-			"		case errors.Is(err, cluster.ErrNotLeader) && h.shouldWait(id):",
-			"		case errors.Is(err, cluster.ErrOneZone) && !f.Named():\n		case errors.Is(err, cluster.ErrNotLeader) && h.shouldWait(id):",
+			"		case errors.Is(err, cluster.ErrNotLeader) && own.shouldWait(id):",
+			"		case errors.Is(err, cluster.ErrOneZone) && !f.Named():\n		case errors.Is(err, cluster.ErrNotLeader) && own.shouldWait(id):",
 		}},
 		room: "queue",
 		run:  "^TestAHomeIsWaitedFor$",
@@ -249,8 +249,8 @@ var mutations = []mutation{
 		violation: "want an unknown outcome",
 		plant: []edit{{
 			"queue/office/zones.go",
-			`fmt.Errorf("%s: %v", what, err)`,
-			`fmt.Errorf("%s: %w", what, err)`,
+			`fmt.Errorf("%s: %v", msg, err)`,
+			`fmt.Errorf("%s: %w", msg, err)`,
 		}},
 		room: "queue/office",
 		run:  "^TestWhatWasNotWithdrawnWasProposed$",
@@ -260,8 +260,8 @@ var mutations = []mutation{
 		violation: "want (Abandoned and )?ErrRepeats",
 		plant: []edit{{
 			"queue/office/commit.go",
-			`if first := o.findOriginal(w.Group); first != "" {`,
-			`if first := o.findOriginal(w.Group); first != "" && false {`,
+			`if first := l.findOriginal(w.Group); first != "" {`,
+			`if first := l.findOriginal(w.Group); first != "" && false {`,
 		}},
 		room: "queue/office",
 		run:  "^TestWhatNobodyWasToldOfIsWithdrawn$",
@@ -271,8 +271,8 @@ var mutations = []mutation{
 		violation: "want ErrStale",
 		plant: []edit{{
 			"queue/state/query.go",
-			"	if !ok || st.held || s.suspends(st.free) {",
-			"	if !ok || s.suspends(st.free) {",
+			"	if !ok || st.held || s.suspends(st.exemptEra) {",
+			"	if !ok || s.suspends(st.exemptEra) {",
 		}},
 		room: "queue/office",
 		run:  "^TestAHeldMessageIsNotSent$",
@@ -291,7 +291,7 @@ var mutations = []mutation{
 	{
 		name:      "a claim returned while the lease of its leader may be valid",
 		violation: "dot sent = true: committed",
-		plant:     []edit{{"queue/office/settle.go", "&& !o.settling.exclusive {", "&& false {"}},
+		plant:     []edit{{"queue/office/settle.go", "&& !l.settling.exclusive {", "&& false {"}},
 		room:      "queue/office",
 		run:       "^TestClaimIsNotReturnedWhileItsLeaseMayBeValid$",
 	},
@@ -322,8 +322,8 @@ var mutations = []mutation{
 		violation: "an unacknowledged append was reported",
 		plant: []edit{{
 			"cluster/transport/serve.go",
-			"		for range together {\n",
-			"		for range len(together) + 1 {\n",
+			"		for range appends {\n",
+			"		for range len(appends) + 1 {\n",
 		}},
 		room: "cluster/transport",
 		run:  "^TestAnAnswerCountsForOneAppend$",

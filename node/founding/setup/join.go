@@ -201,7 +201,7 @@ func (j joined) writeConfig(n Node, hostname, path string) error {
 	p := j.Answer.Pattern
 	page := nodeSettings{
 		Name: n.Name, Hostname: hostname, Listen: j.Address, Zone: j.Zone, Acknowledge: p.Acknowledge, Heartbeat: p.Heartbeat, LogKeep: p.LogKeep,
-		Admin: net.JoinHostPort(n.Host, strconv.Itoa(n.Admin)), Metrics: n.Metrics, role: role{Guest: true, Witness: j.Witness},
+		Admin: net.JoinHostPort(n.Host, strconv.Itoa(n.Admin)), Metrics: n.Metrics, Guest: true, Witness: j.Witness,
 	}
 	page.ACME = !j.Witness && !isLoopback(n.Host) && strings.Contains("\n"+p.Shared, "\nacme:")
 	j.Home.setPaths(&page)

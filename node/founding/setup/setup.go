@@ -232,21 +232,16 @@ type nodeSettings struct {
 	Metrics        int    // port on loopback
 	Replicas       int    // 0 for the default
 	ACME           bool   // the node serves ACME challenges
-	role
-	User string // "" for the user who starts the node
-	paths
-}
 
-// paths holds locations outside the configuration directory.
-type paths struct {
-	Data          string // "" for a directory next to the file
-	Socket, Queue string // "" for a socket next to the file, and for none
-}
-
-// role describes a node's role in the cluster.
-type role struct {
+	// These fields describe a node's role in the cluster.
 	Guest   bool // the node lacks the CA key
 	Witness bool
+
+	User string // "" for the user who starts the node
+
+	// These fields hold locations outside the configuration directory.
+	Data          string // "" for a directory next to the file
+	Socket, Queue string // "" for a socket next to the file, and for none
 }
 
 type member struct{ Name, Address string }

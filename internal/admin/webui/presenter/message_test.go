@@ -37,9 +37,9 @@ func history() []api.Event {
 	h := []api.Event{
 		{Event: "accepted", At: at("09:31:11"), ID: id, Node: "n2", Acceptance: &api.Acceptance{
 			From: "billing@shop.example", To: []string{maria, orders}, Size: 18_204, Subject: "Invoice 2217",
-			Caller: api.Caller{Client: "192.0.2.14", Helo: "app1.shop.example", Login: "billing"},
+			Client: "192.0.2.14", Helo: "app1.shop.example", Login: "billing",
 		}},
-		{Event: "expanded", At: at("09:31:11"), ID: id, Node: "n2", Recipient: orders, Redirection: api.Redirection{Into: []string{lena, tom}}},
+		{Event: "expanded", At: at("09:31:11"), ID: id, Node: "n2", Recipient: orders, Into: []string{lena, tom}},
 		{Event: "claimed", At: at("09:31:11"), ID: id, Recipient: maria, Node: "n2", Attempt: 1},
 		tried("delivered", "09:31:12", lena, "mail.shop.example", "250 2.0.0 Ok: queued as 4XyZ", "n2"),
 		tried("deferred", "09:31:12", maria, "mx1.campus.example", "452 4.2.2 Mailbox is full", "n2"),

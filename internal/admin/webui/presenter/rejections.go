@@ -89,7 +89,7 @@ func rejectionRow(c Clock, r *api.Rejection) SearchRow {
 	if len(to) > 0 {
 		row.Subject = Of(row.Subject, " to ", joinList(maxShownNames, to))
 	}
-	row.Addresses = Of("From ", describeClient(&api.Acceptance{Caller: api.Caller{Client: cmp.Or(r.Client, "this machine"), Helo: cmp.Or(r.ClientName, r.Helo), Login: r.Login}}), " on node ", r.Node)
+	row.Addresses = Of("From ", describeClient(&api.Acceptance{Client: cmp.Or(r.Client, "this machine"), Helo: cmp.Or(r.ClientName, r.Helo), Login: r.Login}), " on node ", r.Node)
 	row.Last = Of(Quoted(r.Reply))
 	if row.Reason = Of(cmp.Or(stages[r.Stage], "The command"), " was rejected"); r.Rule != "" {
 		row.Reason = Of(row.Reason, " by the rule “", Untrusted(r.Rule), "”")
