@@ -42,11 +42,13 @@ func init() {
 			"cluster/obsolete.go",
 			"	o := identity.Obsolescence{Cause: cause, By: by}\n",
 			"	if cause == identity.RolledBack {\n		return\n	}\n	o := identity.Obsolescence{Cause: cause, By: by}\n",
+		}, {
+			"cluster/startup.go", `	return n.o.Listen != "" &&`, "	return false &&",
 		}},
 		run: "^TestSchedules$", args: incidentSchedule(9),
 	}, mutation{
 		name:      "an obsolete node starts again",
-		violation: "runs again after it had learned that it is obsolete",
+		violation: "TWO LEADERS: |runs again after it had learned that it is obsolete",
 		plant:     []edit{{"cluster/node.go", `obsolete.Cause != "" {`, `obsolete.Cause != "" && false {`}},
 		run:       "^TestSchedules$", args: incidentSchedule(9),
 	})

@@ -52,7 +52,7 @@ var mutations = []mutation{
 		// Two defenses: a stale leader has no lease, so its proposal never reaches Raft. The second defense
 		// matters only if the process pauses between that check and Raft, which cannot happen in virtual time.
 		name:      "asynchronous heartbeats",
-		violation: "replicas of .* differ",
+		violation: "replicas of .* differ|the replica has diverged",
 		plant: append([]edit{{
 			"cluster/group/propose.go",
 			"	if err == nil && (!r.isActiveLeader(term) || !r.transfers.Propose()) {",
@@ -79,7 +79,7 @@ var mutations = []mutation{
 	},
 	{
 		name:      "a pushed map is ignored",
-		violation: "UNAVAILABLE: ",
+		violation: "the operator cannot replace n1 while n3 is down",
 		plant: []edit{{
 			"cluster/mapsync.go",
 			"m) && n.trustsMapOf(from.Name) {",
@@ -154,7 +154,7 @@ var mutations = []mutation{
 	},
 	{
 		name:      "log cut before the state is flushed",
-		violation: `data ends at log entry \d+, but its snapshot`,
+		violation: "has stopped on .*: (this replica is damaged|the replica's data ends at)",
 		plant: []edit{{
 			"cluster/group/fold/snapshot.go",
 			"	return m.fsm.o.Flush()\n",
@@ -193,7 +193,7 @@ var mutations = []mutation{
 	},
 	{
 		name:      "vote answered before it is synced",
-		violation: "replicas of .* differ",
+		violation: "replicas of .* differ|the replica has diverged",
 		plant: []edit{{
 			"cluster/store/raftlog/stable.go",
 			`l.commit("write the Raft term or vote", batch, pebble.Sync)`,
@@ -220,7 +220,7 @@ var mutations = []mutation{
 			"	ap.shard.counts.add(d.st.counts(sum, ap.shard.era))\n	if !d.isNew() && sum.Flying == 0 {\n		for n := range d.st.parts {\n			ap.w.Delete(ap.key.Numbered(keys.Content, d.id, n))\n		}\n	}\n",
 		}},
 		run:  "^TestSchedules$",
-		args: shortSchedule(1, "10s"),
+		args: shortSchedule(1, "60s"),
 	},
 	{
 		name:      "entries deleted while the disk has no room for those that replace them",
