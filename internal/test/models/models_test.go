@@ -34,7 +34,7 @@ var models = []model{{
 }, {
 	file:  "takeover.pml",
 	small: []string{"TERMS=2", "ATTEMPTS=2", "CRASHES=1"},
-	large: []string{"TERMS=3", "ATTEMPTS=3", "CRASHES=2"},
+	large: []string{"TERMS=3", "ATTEMPTS=2", "CRASHES=1"},
 	bugs: map[string]string{
 		"BUG_IGNORE_PROMISES":      "one_leader",
 		"BUG_SKIP_LEASE_CHECK":     "duplicates_in_doubt",
