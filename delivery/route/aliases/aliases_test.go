@@ -118,6 +118,38 @@ func TestParseItems(t *testing.T) {
 	}
 }
 
+// No address next to one in angle brackets is dropped: it is a recipient, or its line is reported.
+func TestAddressesNextToAngleBrackets(t *testing.T) {
+	const both, reported = "x@one.test; y@one.test", ""
+	for list, want := range map[string]string{
+		`Ann Lee <x@one.test> y@one.test`:          both,
+		`<x@one.test> <y@one.test>`:                both,
+		`<x@one.test><y@one.test>`:                 both,
+		`x@one.test Ann <y@one.test>`:              both,
+		"Ann <x@one.test>\n Bob <y@one.test>":      both,
+		`Ann <x@one.test>; Bob <y@one.test>;`:      both,
+		`"Ann <x@one.test> y@one.test"`:            both,
+		`<x@one.test> (a <z@one.test>) y@one.test`: both,
+		`Ann <x@one.test> root`:                    "x@one.test; root@?",
+		`x@one.test <x@one.test>`:                  "x@one.test",
+		`"y@one.test" <x@one.test>`:                "x@one.test",
+		`Ann @ Work <x@one.test> # since May`:      "x@one.test",
+		`y@one.test <x@one.test>`:                  reported,
+		`y@@one.test Ann <x@one.test>`:             reported,
+		`Ann <x@one.test Bob <y@one.test>`:         reported,
+		`Ann <x@one.test> |/bin/cat`:               reported,
+		`/var/mail/ann Ann <x@one.test>`:           reported,
+		"Ann <x@one.test> # old\n y@one.test":      reported,
+	} {
+		table, faults := ParseTable("a: " + list + "\n")
+		e, _ := table.Find("a")
+		items, _ := Parse(e.Items)
+		if got := show(items); got != want || (len(faults) > 0) != (want == reported) {
+			t.Errorf("%q: got %q and faults %v, want %q", list, got, faults, want)
+		}
+	}
+}
+
 func TestParseTable(t *testing.T) {
 	table, errs := ParseTable(`# comment
   # and one that begins with white space

@@ -222,6 +222,9 @@ func parseItem(s string) ([]Item, error) {
 		}
 		if at := strings.LastIndexByte(inside, '@'); at >= 0 {
 			// The quotes enclose the whole item, not a local-part.
+			if words := splitNamed(inside); words != nil {
+				return parseNamed(words)
+			}
 			a, err := parseAddress(inside)
 			if err != nil && at > 0 {
 				a, err = parseAddress(mail.Address{Local: inside[:at], Domain: inside[at+1:]}.String())
@@ -234,10 +237,12 @@ func parseItem(s string) ([]Item, error) {
 		return one(parseNonAddress(s))
 	case '/':
 		// X.400 addresses also start with a slash, but have a domain.
-		if a, err := parseAddress(s); err == nil && a.Domain != "" {
-			return one(Item{Kind: Address, Address: a}, nil)
+		if a, err := parseAddress(s); err != nil || a.Domain == "" {
+			return one(parseNonAddress(s))
 		}
-		return one(parseNonAddress(s))
+	}
+	if words := splitNamed(s); words != nil {
+		return parseNamed(words)
 	}
 	bare, escaped := strings.CutPrefix(s, `\`)
 	a, err := parseAddress(bare)
