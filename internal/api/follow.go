@@ -247,7 +247,7 @@ func (s *Server) autoSuppress(ctx context.Context, t *queue.Told) (string, error
 	}
 	for _, e := range toEvents(t) {
 		a, err := mail.ParseAddress(e.Recipient)
-		if err != nil || a.IsNull() {
+		if err != nil || a.IsNull() || isAboutSender(t.History[0].Event, t.Event().Event, a) {
 			continue
 		}
 		if _, known := s.o.Queue.Noted(suppressionKey(t.Application(), a)); known {

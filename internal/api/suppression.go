@@ -156,3 +156,19 @@ func suppresses(table *providers.Table, e event.Event) bool {
 	}
 	return false
 }
+
+// isAboutSender reports whether the failure e of rcpt is really about the sender of the message, whose first event
+// is first.
+func isAboutSender(first, e event.Event, rcpt mail.Address) bool {
+	accepted, ok := first.(*event.Accepted)
+	if !ok {
+		return false
+	}
+	switch e := e.(type) {
+	case *event.Failed:
+		return providers.NamesOnlySender(e.Attempt.Reply, accepted.Envelope.From, rcpt)
+	case *event.BounceReceived:
+		return providers.NamesOnlySender(e.Reply, accepted.Envelope.From, rcpt)
+	}
+	return false
+}

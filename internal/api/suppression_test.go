@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"quorumta/internal/policy/providers"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
@@ -56,6 +57,25 @@ func TestOnlyUnknownMailboxesAreSuppressed(t *testing.T) {
 		}
 		if got := suppresses(table, &event.BounceReceived{Reply: reply}); got != c.want && c.host != microsoft {
 			t.Errorf("suppresses(a bounce with %s) = %v, want %v", c.reply, got, c.want)
+		}
+	}
+}
+
+func TestReplyAboutTheSenderSuppressesNobody(t *testing.T) {
+	accepted := &event.Accepted{Envelope: mail.Envelope{From: mail.Address{Local: "shop", Domain: "corp.example"}}}
+	for text, want := range map[string]bool{
+		"550 5.1.1 <shop@corp.example>: no such user":                           true,
+		"550 5.1.1 Shop@Corp.example... User unknown":                           true,
+		"550 5.1.1 <ann@far.example>: no such user":                             false,
+		"550 5.1.1 no such user, from=<shop@corp.example> to=<ann@far.example>": false,
+		"550 5.1.1 <workshop@corp.example>: no such user":                       false,
+		"550 5.1.1 no such user":                                                false,
+	} {
+		reply, _ := providers.ParseReply(text)
+		for _, e := range []event.Event{&event.Failed{Attempt: event.Attempt{Reply: reply}}, &event.BounceReceived{Reply: reply}} {
+			if got := isAboutSender(accepted, e, mail.Address{Local: "ann", Domain: "far.example"}); got != want {
+				t.Errorf("isAboutSender(%T with %s) = %t, want %t", e, text, got, want)
+			}
 		}
 	}
 }

@@ -202,6 +202,13 @@ func namesAddress(r mail.Reply, address string) bool {
 	})
 }
 
+// NamesOnlySender reports whether the reply contains the sender's address but not the recipient's. Hosts that
+// verify the sender often reject it in reply to RCPT, in the words that they use for a missing recipient.
+func NamesOnlySender(r mail.Reply, sender, rcpt mail.Address) bool {
+	names := func(a mail.Address) bool { return namesAddress(r, a.String()) || namesAddress(r, a.InASCII().String()) }
+	return names(sender) && !names(rcpt)
+}
+
 // adjustTo corrects a scope that is impossible for the source of the reply.
 func (c Class) adjustTo(from Source) Class {
 	switch {

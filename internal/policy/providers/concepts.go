@@ -21,6 +21,7 @@ var concepts = [][2]string{
 // that suppresses a recipient must yield to it. The status codes are those of RFC 4954 and RFC 5248.
 const notMailbox = `\b(ip|rate|spam|virus|sender|helo|ehlo|ptr|rdns|spf|dkim|dmarc|rbl|dnsbl|login|sasl|tls|abuse|relaying|banned|listed|client)([ :;,.)\]]|$)` +
 	`|too many|limit|blocked|bl[ao]ck.?list|spamhaus|reputation|reverse|authenticat|authori[sz]|\bpolic(y|ies)|not (allowed|permitted)|prohibit|preferences|unsolicited` +
+	`|\b(from|by) (an? |the |this )?(unknown|invalid|inactive|disabled|non-?existent)|\baccept\w* (\w+ ){0,2}from\b|(not|n.t) (relay|send|post|submit)([ :;,.)\]]|$)|recipients? (count|number|header)` +
 	`|temporar|(try|retry|again|back) later|retry (in|after)|try again (in|after|soon|shortly)|at (this|the) (time|moment)|for now|(currently|presently) (unavailable|not available)` +
 	`|^5(25|3[0458]) |^5.. 5\.7\.(8|9|1[0-4]) |\byour (user |smtp |e?-?mail )?(account|host|server|address|domain)` +
 	`|^5.. (5\.[07]\.\d+ )?(user |smtp |sending )?account (is |has been |was )?(disabled|deactivated|inactive)`

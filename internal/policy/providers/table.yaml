@@ -327,7 +327,8 @@ replies:
   - {name: poor-reputation, match: 'reputation', means: reputation, do: retry}
   - {name: client-host, match: '^5.*(client host|helo command) .{0,60}(rejected|blocked)', means: policy, scope: ip}
   - name: unknown-recipient
-    match: '^5.*((user|recipient|mailbox|address|account)\b.{0,30}(unknown|not found|not exist|n.t exist|disabled|deactivated|inactive|discontinued|no longer)|(unknown|invalid|no such|inactive|non-?existent|not a valid) (local )?(user|recipient|mailbox|account|e?-?mail address)|user doesn.t have an? |no mailbox here|unroute?able address|account that you tried to reach)'
+    # A phrase such as "unknown user" must end its clause, or it may be the subject of some other statement.
+    match: '^5.*((user|recipient|mailbox|address|account)\b.{0,30}(unknown|not found|not exist|n.t exist|disabled|deactivated|inactive|discontinued|no longer)|no such (local )?(user|recipient|mailbox|account|e?-?mail address)|(unknown|invalid|inactive|non-?existent|not a valid) (local )?(user(name)?|recipient|mailbox|account|e?-?mail address)( ?[^a-z ]|$| (here|name|id|e?-?mail|address|account|mailbox|at|in|on|for|or|rejected|specified|given)\b)|user doesn.t have an? |no mailbox here|unroute?able address|account that you tried to reach)'
     unless: *notMailbox
     means: no_such_address
   - name: rules
