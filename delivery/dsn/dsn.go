@@ -171,6 +171,7 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 	if r.returned, err = r.readReturned(content); err != nil {
 		return nil, fmt.Errorf("cannot build the DSN for message %s: %w", m.Accepted.ID, err)
 	}
+	r.returned.text = withoutBlindCopies(r.returned.text)
 	r.header = header.Texts(r.returned.text)
 	for _, status := range rcpts {
 		if r.shouldReport(status) {

@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"quorumta/mail"
+	"quorumta/mail/header"
 	"quorumta/queue/event"
 )
 
@@ -69,6 +70,26 @@ func (r *report) readReturned(content io.Reader) (returned, error) {
 	}
 	text, err := readHeader(content)
 	return returned{text: foldLongLines(text)}, err
+}
+
+// withoutBlindCopies returns a message or header without its Bcc and Resent-Bcc fields. The stored message still
+// has the fields that delivery removes, and a DSN may go to a list owner or the postmaster instead of the sender.
+func withoutBlindCopies(text []byte) []byte {
+	out := make([]byte, 0, len(text))
+	blind, at := false, 0
+	for line := range bytes.Lines(text) {
+		if string(line) == "\r\n" {
+			break
+		}
+		if line[0] != ' ' && line[0] != '\t' {
+			f := header.Field(line)
+			blind = f.Is("Bcc") || f.Is("Resent-Bcc")
+		}
+		if at += len(line); !blind {
+			out = append(out, line...)
+		}
+	}
+	return append(out, text[at:]...)
 }
 
 // maxLine is the maximum line length, excluding CRLF (RFC 5322, section 2.1.1).
