@@ -67,19 +67,19 @@ func compileRate(env *policy.Env, r *value.Rate) (x rates.Rate, err error) {
 	return x, nil
 }
 
-// limitLookup matches a limit that takes a table's value unchanged. It captures the text before the expression,
+// valueLookup matches a template that takes a table's value unchanged. It captures the text before the expression,
 // the table's name, the default value and the text after the expression.
-var limitLookup = regexp.MustCompile("^([^$]*)\\$\\{\\s*lookups\\.(`[^`]+`|\\w+)\\.(?:get|find)\\((?:[^()]|\\([^()]*\\))*?(?:,\\s*['\"]([^'\"]+)['\"])?\\s*\\)\\s*\\}([^$]*)$")
+var valueLookup = regexp.MustCompile("^([^$]*)\\$\\{\\s*lookups\\.(`[^`]+`|\\w+)\\.(?:get|find)\\((?:[^()]|\\([^()]*\\))*?(?:,\\s*['\"]([^'\"]+)['\"])?\\s*\\)\\s*\\}([^$]*)$")
 
-// maxLimitWarnings limits the warnings about the values of one table.
-const maxLimitWarnings = 20
+// maxValueWarnings limits the warnings about the values of one table.
+const maxValueWarnings = 20
 
 // unusableLimits returns warnings about table values that rate limits cannot use.
 func unusableLimits(f *config.File) (out []string) {
 	for i := range f.Rates {
 		r := &f.Rates[i]
 		for _, l := range r.Limits() {
-			m := limitLookup.FindStringSubmatch(l.Text)
+			m := valueLookup.FindStringSubmatch(l.Text)
 			if m == nil {
 				continue
 			}
@@ -111,7 +111,7 @@ func invalidValues(f *config.File, name string, check func(text string) error) (
 			continue // reported elsewhere
 		}
 		for a := range table.Values(t) {
-			if err := check(a.Text); err != nil && len(out) == maxLimitWarnings {
+			if err := check(a.Text); err != nil && len(out) == maxValueWarnings {
 				return append(out, cmp.Or(a.File, f.Path())+": further values are invalid too")
 			} else if err != nil {
 				out = append(out, tableWarning(f, fmt.Sprintf("lookups[%d]", i), table.LineError{File: a.File, Line: a.Line, Message: err.Error()}))

@@ -204,6 +204,7 @@ func Dead(f *config.File) []string {
 		}
 	}
 	out = append(out, unusableLimits(f)...)
+	out = append(out, unusableNextHops(f)...)
 	seen := map[string]bool{} // several lookups may read the same file
 	return slices.DeleteFunc(out, func(warning string) bool {
 		repeated := seen[warning]

@@ -131,6 +131,8 @@ func parseHost(item string) (h Host, rest string, err error) {
 	}
 	if _, err := netip.ParseAddr(h.Name); err == nil {
 		h.MX = false
+	} else if err := checkName(h.Name); err != nil {
+		return h, "", fmt.Errorf("host %q: %w", policy.Plain(item), err)
 	}
 	if !colon {
 		return h, "", nil
@@ -145,6 +147,23 @@ func parseHost(item string) (h Host, rest string, err error) {
 		err = fmt.Errorf("host %q: %w", policy.Plain(item), err)
 	}
 	return h, rest, err
+}
+
+// checkName returns an error if name, which is not an IP address, cannot be a host name either. The last label of
+// a host name is never numeric (RFC 1123, section 2.1).
+func checkName(name string) error {
+	name = strings.TrimSuffix(policy.Plain(name), ".")
+	switch {
+	case isDigits(name):
+		return errors.New("a number is not a host; write a port after a colon, as in [192.0.2.1]:2525")
+	case isDigits(name[strings.LastIndexByte(name, '.')+1:]):
+		if _, err := netip.ParseAddr(name); err != nil {
+			return errors.New("not a valid IP address")
+		}
+	case strings.ContainsAny(name, `"'#;=<>()*!?|\/@`):
+		return errors.New("not a valid host name")
+	}
+	return nil
 }
 
 // parsePort parses a port number or, unless it is untrusted, a service name.
