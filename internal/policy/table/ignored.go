@@ -10,6 +10,10 @@ import (
 var (
 	// placeholder matches the values that other mail servers require in a table that serves as a list.
 	placeholder = regexp.MustCompile(`(?i)^(ok|relay|permit|accept)(\s+(#|;|//).*)?$`)
+	// attachedComment matches a key whose domain runs into a comment. A local-part may contain #.
+	attachedComment = regexp.MustCompile(`\.\w+#[^@]*$`)
+	// urlScheme matches the key that results from splitting a URL at its colon.
+	urlScheme = regexp.MustCompile(`(?i)^(https?|ftp)$`)
 	// restOfNetwork matches text that continues a network after white space: a netmask, a prefix length or the
 	// end of a range.
 	restOfNetwork = regexp.MustCompile(`(?i)^(((net)?mask\s+|/\s*)?255\.\d+\.\d+\.\d+|/\s*\d{1,3}|(-|–|to\s)\s*[0-9a-f]+[.:][0-9a-f.:]+)(\s|$)`)
@@ -25,6 +29,10 @@ func ignoredPart(key, value []byte, o Options) string {
 		return ignoredColumn(string(first), string(columns)+" "+string(value))
 	}
 	switch {
+	case o.Single && o.Form == Keys && attachedComment.Match(key):
+		return fmt.Sprintf("the # is part of the entry %s: put a space before a comment", abbreviateKey(key))
+	case o.Single && urlScheme.Match(key) && bytes.HasPrefix(value, []byte("//")):
+		return fmt.Sprintf("only %s is listed: write the host name instead of a URL", abbreviateKey(key))
 	case len(value) == 0, !o.Single && o.Form != Nets && !isIPAddress(key):
 	case (o.Form == Nets || isIPAddress(key)) && restOfNetwork.Match(value):
 		return fmt.Sprintf("only %s is the key, and the netmask or range after it does not apply: write a network as one word, such as 192.0.2.0/24", abbreviateKey(key))

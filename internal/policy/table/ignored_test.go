@@ -19,8 +19,8 @@ func TestIgnoredPartOfALineIsReported(t *testing.T) {
 		{Options{Form: Nets, Single: true}, "!10.9.0.1", []string{"192.0.2.0 255.255.255.0", "!192.0.2.1 192.0.2.2"}, []string{"192.0.2.0/24 # office"}},
 		{
 			Options{Single: true}, "a.example",
-			[]string{"Ann Miller <ann@b.example>", "Ann\tann@b.example", "b.example c.example", "mailto:ann@b.example", "ann@b.example Ann"},
-			[]string{"b.example # ours", "b.example RELAY", "b.example:", `"Ann Miller"`},
+			[]string{"Ann Miller <ann@b.example>", "Ann\tann@b.example", "b.example c.example", "mailto:ann@b.example", "ann@b.example Ann", "b.example#old", "http://b.example/"},
+			[]string{"b.example # ours", "b.example RELAY", "b.example:", `"Ann Miller"`, "a.b#c@b.example", "<ann@b.example>"},
 		},
 		{Options{Form: Nets}, "10.9.0.1 OK", []string{"192.0.2.0 255.255.255.0 REJECT", "192.0.2.1 - 192.0.2.9 REJECT"}, []string{"192.0.2.1 192.0.2.9", "192.0.2.1 REJECT go away"}},
 		{Options{}, "a OK", []string{"192.0.2.0 /24 REJECT"}, []string{"a.example /24", "192.0.2.1 500", "192.0.2.1 /var/mail/x"}},
