@@ -347,7 +347,7 @@ func TestForeignDirectoryIsRefused(t *testing.T) {
 		if err := m.fs.Remove("data/id"); err != nil {
 			w.t.Fatal(err)
 		}
-		if _, err := cluster.Open(w.options(m)); err == nil || !strings.Contains(err.Error(), "rejoin") {
+		if _, err := cluster.Open(w.options(m)); err == nil || !strings.Contains(err.Error(), "move the data directory aside, run quorumta cluster join") {
 			w.t.Errorf("Open() without the id file = %v, want advice to rejoin", err)
 		}
 	})

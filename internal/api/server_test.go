@@ -27,13 +27,13 @@ func TestOnlyLargeRequestsReserveMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, x := range []struct {
-		path, encoding string
-		size           int
-		says, accepts  bool
+		path, encoding    string
+		size              int
+		declared, accepts bool
 	}{
-		{path: "MessageEvents", size: 100}, {path: "MessageEvents", size: 100, says: true}, {path: "MessageSend", size: 100}, {path: "MessageSend", size: 100, says: true},
-		{path: "MessageSend", size: smallRequest + 1, accepts: true}, {path: "MessageSend", size: smallRequest + 1, says: true, accepts: true},
-		{path: "MessageSend", size: 100, says: true, encoding: "gzip", accepts: true}, {path: "MessageSend", size: 100, encoding: "gzip", accepts: true},
+		{path: "MessageEvents", size: 100}, {path: "MessageEvents", size: 100, declared: true}, {path: "MessageSend", size: 100}, {path: "MessageSend", size: 100, declared: true},
+		{path: "MessageSend", size: smallRequest + 1, accepts: true}, {path: "MessageSend", size: smallRequest + 1, declared: true, accepts: true},
+		{path: "MessageSend", size: 100, declared: true, encoding: "gzip", accepts: true}, {path: "MessageSend", size: 100, encoding: "gzip", accepts: true},
 	} {
 		reached := false
 		next := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -51,7 +51,7 @@ func TestOnlyLargeRequestsReserveMemory(t *testing.T) {
 			}
 		})
 		r := httptest.NewRequest(http.MethodPost, "/v1/"+x.path, io.MultiReader(bytes.NewReader(make([]byte, x.size)))) // of unknown length
-		if x.says {
+		if x.declared {
 			r.ContentLength = int64(x.size)
 		}
 		r.Header.Set("Content-Encoding", x.encoding)

@@ -309,8 +309,6 @@ type Event struct {
 	// The details of a message's acceptance.
 	*Acceptance
 
-	// These fields say where mail is sent instead.
-	//
 	// Into lists the recipients from an expansion or edit, and Hosts the next hops from a reroute.
 	Into  []string `json:"into,omitempty"`
 	Hosts []string `json:"hosts,omitempty"`
@@ -358,13 +356,13 @@ type Acceptance struct {
 	HeaderID string   `json:"header_id,omitempty"`
 	Subject  string   `json:"subject,omitempty"`
 
-	// These fields identify the submitting client: its address, HELO name, protocol and login. Application and Tags
-	// are set for mail sent through the HTTP API.
+	// Client, Helo, Protocol and Login identify the submitting client.
 	Client   string `json:"client,omitempty"`
 	Helo     string `json:"helo,omitempty"`
 	Protocol string `json:"protocol,omitempty"`
 	Login    string `json:"login,omitempty"`
 
+	// Application and Tags are set for mail sent through the HTTP API.
 	Application string            `json:"application,omitempty"`
 	Tags        map[string]string `json:"tags,omitempty"`
 
@@ -373,8 +371,8 @@ type Acceptance struct {
 	DeliverBy *Time `json:"deliver_by,omitempty"`
 	Return    bool  `json:"return,omitempty"`
 
-	// These fields record the policy decisions made when a message was accepted: the rules that applied and the header
-	// changes, as "-Name" for a removed field and "+Name: value" for an added one.
+	// Rules lists the policy rules that applied at acceptance, and Header their header changes, as "-Name" for a
+	// removed field and "+Name: value" for an added one.
 	Rules  []string `json:"rules,omitempty"`
 	Header []string `json:"header,omitempty"`
 	// PolicyActions are the policy actions for individual recipients.

@@ -48,6 +48,7 @@ var allowedImports = map[string][]string{
 	"internal/admin/webui":          {"internal/admin/api", "internal/security/clientlimit", "internal/security/login", "internal/security/login/lockout", "mail", "internal/test/testenv"},
 	"internal/api":                  {"internal/policy/providers", "queue", "queue/event", "queue/state", "queue/spool", "internal/security/clientlimit", "mail", "mail/header", "internal/admin", "internal/admin/api", "internal/security/login/lockout", "internal/test/testenv"},
 	"internal/mailimport":           {"cluster/store", "cluster/store/", "internal/admin/api", "mail", "queue/content", "queue/event", "queue/state", "queue/state/"},
+	"internal/test/complexity":      {"*"},
 	"internal/test/sim":             {"*"},
 	"internal/test/models":          {"internal/test/testenv"},
 	"internal/test/archtest":        {},
@@ -107,6 +108,9 @@ var base = []string{"internal/system", "internal/test/testenv"}
 
 func TestLayers(t *testing.T) {
 	layer := func(pkg string) int {
+		if pkg == "internal/test/complexity" {
+			return 0 // a command, like those in cmd
+		}
 		top, _, _ := strings.Cut(pkg, "/")
 		return slices.IndexFunc(layers, func(l []string) bool { return slices.Contains(l, top) })
 	}
