@@ -226,9 +226,13 @@ func (c *client) untilDue(r *record, retry bool) time.Duration {
 	case r.Rejected || r.Access == "", !c.testAt.IsZero() && !time.Now().Before(c.testAt):
 		return 0
 	}
-	// The token is at least as old as the record, even if it was requested under a clock that was ahead.
-	half := r.Expires.Sub(r.Requested) / 2
-	return max(half-max(now.Sub(r.Requested), age), pollInterval-age)
+	half, elapsed := r.Expires.Sub(r.Requested)/2, now.Sub(r.Requested)
+	// The token is at least as old as the record, even if it was requested under a clock that was far ahead.
+	// Small differences are ignored, or the node with the slowest clock would renew as early as the others.
+	if age-elapsed > half/2 {
+		elapsed = age
+	}
+	return max(half-elapsed, pollInterval-age)
 }
 
 // acquireLease tries to write this node's turn into the record. The next step sees whether it won.
