@@ -229,8 +229,8 @@ func (t *tally) result() *api.Forecast {
 		f.Notes = append(f.Notes, "The new configuration cannot prepare some of this mail for delivery, so the preview does not show how it would be sent: "+failure+".")
 	}
 	total, tried := t.accepted+t.rejected, t.delivered+t.undelivered
-	f.Before = api.FailureRates{Refused: share(t.rejected, total), Undelivered: share(t.undelivered, tried)}
-	f.After = api.FailureRates{Refused: share(t.rejected+t.netRejected, total), Undelivered: share(t.undelivered+t.netUndelivered, tried)}
+	f.Before = api.Shares{Refused: share(t.rejected, total), Undelivered: share(t.undelivered, tried)}
+	f.After = api.Shares{Refused: share(t.rejected+t.netRejected, total), Undelivered: share(t.undelivered+t.netUndelivered, tried)}
 	if t.diverged > 0 {
 		f.Notes = append(f.Notes, fmt.Sprintf("The current configuration already treats %s differently from the configuration that was in effect at the time. "+
 			"The changes listed are relative to the current configuration.", pluralize(t.diverged, "message")))

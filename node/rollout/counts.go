@@ -61,7 +61,7 @@ func (o *outcomes) add(more outcomes) {
 }
 
 // exceededLimit describes the failure rate that significantly exceeds its limit, or returns "".
-func (o outcomes) exceededLimit(limits api.FailureRates) string {
+func (o outcomes) exceededLimit(limits api.Shares) string {
 	exceeds := func(bad, good int, share float64) bool {
 		all := float64(bad + good)
 		return bad >= minFailures && float64(bad) > all*share+minDeviations*math.Sqrt(all*share*(1-share))

@@ -19,8 +19,8 @@ func TestFailureRatesTriggerRollback(t *testing.T) {
 		{0.9, 0.9, 20, 0, false}, {0.9, 0.9, 920, 80, false}, // most mail already failed before
 	} {
 		share := maxFailureRate(x.before, x.predicted)
-		refused := outcomes{Refused: x.bad, Taken: x.good}.exceededLimit(api.FailureRates{Refused: share})
-		deferred := outcomes{Undelivered: x.bad, Delivered: x.good}.exceededLimit(api.FailureRates{Undelivered: share})
+		refused := outcomes{Refused: x.bad, Taken: x.good}.exceededLimit(api.Shares{Refused: share})
+		deferred := outcomes{Undelivered: x.bad, Delivered: x.good}.exceededLimit(api.Shares{Undelivered: share})
 		if strings.Contains(refused, "rejected") != x.back || strings.Contains(deferred, "deferred") != x.back {
 			t.Errorf("exceededLimit for %+v = %q, %q; want a reason only if back is set", x, refused, deferred)
 		}
@@ -35,7 +35,7 @@ func TestRollbackReasonNamesLogins(t *testing.T) {
 	} {
 		var sum outcomes
 		sum.add(o)
-		if got := sum.exceededLimit(api.FailureRates{Refused: margin}); !strings.HasPrefix(got, want) {
+		if got := sum.exceededLimit(api.Shares{Refused: margin}); !strings.HasPrefix(got, want) {
 			t.Errorf("reason for %+v = %q, want %q", o, got, want)
 		}
 	}

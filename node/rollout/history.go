@@ -41,9 +41,9 @@ type trialLabel struct {
 	Until int64 `json:"until"`
 	// Most holds the failure rates above which it is rolled back immediately. Most.Refused is for older
 	// versions, which count all rejections. MostCaused limits the rejections that the configuration causes.
-	Most       api.FailureRates `json:"most"`
-	MostCaused float64          `json:"most_caused,omitempty"`
-	State      string           `json:"state,omitempty"`
+	Most       api.Shares `json:"most"`
+	MostCaused float64    `json:"most_caused,omitempty"`
+	State      string     `json:"state,omitempty"`
 	// Why is the reason for the rollback.
 	Why string `json:"why,omitempty"`
 }
@@ -56,11 +56,11 @@ type trial struct {
 }
 
 // limits returns the failure rates above which the configuration is rolled back immediately.
-func (t *trial) limits() api.FailureRates {
+func (t *trial) limits() api.Shares {
 	if t.MostCaused == 0 { // an older version started the trial
 		return t.Most
 	}
-	return api.FailureRates{Refused: t.MostCaused, Undelivered: t.Most.Undelivered}
+	return api.Shares{Refused: t.MostCaused, Undelivered: t.Most.Undelivered}
 }
 
 // toAPI converts the trial to its API form.

@@ -56,7 +56,7 @@ func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 	now := r.o.Now().Unix()
 	l := trialLabel{
 		Digest: x.Label, After: h.newest.Number, Since: now, Until: now + q.ConfirmSeconds, MostCaused: maxFailureRate(0, newlyRejected),
-		Most: api.FailureRates{
+		Most: api.Shares{
 			Refused:     maxFailureRate(predicted.Before.Refused, predicted.After.Refused),
 			Undelivered: maxFailureRate(predicted.Before.Undelivered, predicted.After.Undelivered),
 		},

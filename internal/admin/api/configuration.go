@@ -56,8 +56,8 @@ type PushRequest struct {
 type Unconfirmed struct {
 	Number uint64 `json:"number"`
 	// Until is the confirmation deadline. Exceeding the shares in Limits triggers an earlier rollback.
-	Until  Time         `json:"until"`
-	Limits FailureRates `json:"most"`
+	Until  Time   `json:"until"`
+	Limits Shares `json:"most"`
 	// RollbackReason is the reason for the rollback, or "" while the push is pending.
 	RollbackReason string `json:"taken_back,omitempty"`
 }

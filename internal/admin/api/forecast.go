@@ -47,15 +47,15 @@ type Forecast struct {
 	// Notes say what was not replayed, one sentence each.
 	Notes []string `json:"notes,omitempty"`
 	// Before holds the recorded shares, and After the predicted ones.
-	Before FailureRates `json:"before"`
-	After  FailureRates `json:"after"`
+	Before Shares `json:"before"`
+	After  Shares `json:"after"`
 	// Diff is the difference between the configurations, without secrets.
 	Diff string `json:"diff"`
 }
 
-// FailureRates holds two fractions: of recipients that are rejected, and of first attempts that are deferred or
+// Shares holds two fractions: of recipients that are rejected, and of first attempts that are deferred or
 // fail.
-type FailureRates struct {
+type Shares struct {
 	Refused     float64 `json:"refused"`
 	Undelivered float64 `json:"undelivered"`
 }
