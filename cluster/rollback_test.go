@@ -13,6 +13,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"quorumta/cluster"
+	"quorumta/cluster/control"
+	"quorumta/cluster/identity"
 )
 
 // gauges collects the metrics of each node's newest process.
@@ -117,6 +119,42 @@ func TestForkedNodeStaysStopped(t *testing.T) {
 			w.put(1, "after=1")
 			w.kill("n3")
 		}
+	})
+}
+
+// While one node's replica has stopped, the others report it, and a second node cannot give up its data although
+// the control group has a quorum (PROTOCOL 63).
+func TestRejoinThatWouldDestroyAQuorumIsRejected(t *testing.T) {
+	inWorld(t, 3, 1, func(w *world) {
+		w.put(1, "a=1")
+		time.Sleep(10 * time.Second)
+		w.stop("n1")
+		o := w.options(w.nodes["n1"])
+		id, err := identity.Open(identity.Owner{FS: o.FS, Dir: o.Dir, Name: "n1"})
+		if err == nil {
+			err = id.Set(identity.Wrong, 1)
+		}
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		w.start("n1")
+		w.within(3*time.Second, "n2 reports n1's replica", func() bool { return slices.Equal(w.node("n2").Nodes()[0].Stopped, []cluster.ShardID{1}) })
+
+		time.Sleep(10 * time.Second)
+		w.stop("n3")
+		time.Sleep(10 * time.Second)
+		err = w.node("n2").Join(w.t.Context(), control.Member{Name: "n3", Incarnation: "new", Address: "n3:7900", Level: newest})
+		if err == nil || !strings.Contains(err.Error(), "repair n1 first") {
+			w.t.Fatalf("Join() as n3 = %v, want advice to repair n1 first", err)
+		}
+
+		w.start("n3")
+		w.put(1, "b=1")
+		w.stop("n1")
+		time.Sleep(10 * time.Second)
+		w.join("n1")
+		w.awaitPlacement(1, 3)
+		w.equal(1, w.names...)
 	})
 }
 

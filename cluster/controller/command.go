@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,13 +72,15 @@ func (c *Controller) execute(ctx context.Context, o Order) error {
 	return c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) {
 		switch o.Act {
 		case Join:
-			return m.Join(o.Member, c.o.Sight.Alive)
+			events, err := m.Join(o.Member, c.o.Sight.Alive)
+			return events, cmp.Or(err, checkReplacement(m, o.Member, c.o.Sight.liveReports(m)))
 		case Remove:
 			return m.Remove(o.Name, o.Force, c.o.Sight.Alive)
 		case Token:
 			return m.MakeToken(o.Secret, c.o.Now(), o.Expires)
 		case Redeem:
-			return m.Redeem(o.Secret, c.o.Now(), o.Member, c.o.Sight.Alive)
+			events, err := m.Redeem(o.Secret, c.o.Now(), o.Member, c.o.Sight.Alive)
+			return events, cmp.Or(err, checkReplacement(m, o.Member, c.o.Sight.liveReports(m)))
 		case Shards:
 			return m.Count(o.Count)
 		case Upgrade:

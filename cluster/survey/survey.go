@@ -30,6 +30,9 @@ type Node struct {
 	SlowDisk bool
 	// Leads lists the shards that it leads. It is empty if the member is not alive.
 	Leads []control.ShardID
+	// Stopped lists the shards whose replicas on it have stopped, with 0 for the control group. It is empty if
+	// the member is not alive.
+	Stopped []control.ShardID
 	// Draining is set if it is giving up leadership and accepts none.
 	Draining bool
 	// Leaving is set while its replicas move away before its removal.
@@ -76,9 +79,9 @@ type Shard struct {
 
 // OfNode builds a member's status from its entry in the cluster map and its last report.
 func OfNode(x control.Member, r peers.Report, alive bool) Node {
-	var leaderships []control.ShardID
+	var leaderships, stopped []control.ShardID
 	if alive { // other nodes have taken over a dead member's shards
-		leaderships = r.Leads()
+		leaderships, stopped = r.Leads(), stoppedShards(r)
 	}
 	return Node{
 		Name:     x.Name,
@@ -91,12 +94,24 @@ func OfNode(x control.Member, r peers.Report, alive bool) Node {
 		Low:      r.Low,
 		SlowDisk: r.Slow || r.Slower,
 		Leads:    leaderships,
+		Stopped:  stopped,
 		Draining: r.Draining,
 		Leaving:  x.Leaving,
 		Witness:  x.Witness,
 		Lacking:  strandedMembers(r),
 		Alike:    r.Alike,
 	}
+}
+
+// stoppedShards returns the sorted IDs of the shards whose replicas the report shows as stopped.
+func stoppedShards(r peers.Report) (ids []control.ShardID) {
+	for id, at := range r.Shards {
+		if at.Stopped {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // strandedMembers returns the sorted names of the members that need entries that the reporting witness has

@@ -28,7 +28,7 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 			Name: n.Name, Address: n.Address, Alive: n.Alive, LeaderOf: leaderOf,
 			Version: n.Version, Free: n.Free, Low: n.Low, SlowDisk: n.SlowDisk, Draining: n.Draining,
 			Incarnation: x.Incarnation, Level: x.Level, Leaving: x.Leaving, Zone: x.Zone,
-			Witness: n.Witness, LaggingMembers: n.Lacking,
+			Witness: n.Witness, LaggingMembers: n.Lacking, StoppedShards: n.Stopped,
 		})
 	}
 	s.fillLocalStatus(ctx, out.Nodes)

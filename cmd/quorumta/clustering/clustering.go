@@ -116,7 +116,11 @@ func printStatus(s console.Streams, status *api.Status) error {
 		fmt.Fprintf(s.Out, "\nno leader for shards %s: their queued mail is delayed, and the other shards accept new mail\n", shards)
 		return nil
 	}
-	return fmt.Errorf("%w: this node sees no leader for any shard, so no mail is being accepted or delivered; start the nodes that are down", api.ErrNoQuorum)
+	advice := "start the nodes that are down"
+	if slices.ContainsFunc(status.Nodes, func(n api.Node) bool { return len(n.StoppedShards) > 0 }) {
+		advice = "some replicas have stopped. Start any node that is down, with its old data; if the shards still have no leader, see \"Disaster recovery\" in docs/backup.md"
+	}
+	return fmt.Errorf("%w: this node sees no leader for any shard, so no mail is being accepted or delivered; %s", api.ErrNoQuorum, advice)
 }
 
 // formatCounts formats a shard's term, commit index, applied index and queue size, with "-" for those that are
@@ -140,8 +144,8 @@ func formatHeartbeat(sh api.Shard) string {
 	return (time.Duration(sh.HeartbeatMS) * time.Millisecond).String()
 }
 
-// printNodes prints the node table, followed by warnings about readiness, witnesses, certificates and
-// configurations, and the state of OAuth tokens.
+// printNodes prints the node table, followed by warnings about readiness, replicas, witnesses, certificates
+// and configurations, and the state of OAuth tokens.
 func printNodes(w io.Writer, status *api.Status, now time.Time) {
 	fmt.Fprintln(w, "NODE\tADDRESS\tALIVE\tLEADS SHARDS\tVERSION\tCONFIG\tCERT EXPIRES")
 	for _, n := range status.Nodes {
@@ -168,6 +172,10 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 	for _, n := range status.Nodes {
 		if n.NotReady.RejectsMail() {
 			all = append(all, n.Name+": not ready: "+console.OneLine(n.NotReady.Detail))
+		}
+		if len(n.StoppedShards) > 0 {
+			all = append(all, fmt.Sprintf("%s: STOPPED replicas of shards %s, which do not count toward a quorum; run quorumta cluster status on %[1]s for the reason, and keep the other nodes running",
+				n.Name, strings.Trim(fmt.Sprint(n.StoppedShards), "[]")))
 		}
 		if len(n.LaggingMembers) > 0 {
 			all = append(all, fmt.Sprintf("%s: this witness no longer has the log entries needed by %s; keep the other full nodes running until replication has caught up", n.Name, strings.Join(n.LaggingMembers, " and ")))

@@ -55,6 +55,8 @@ type Node struct {
 	// that need entries which its logs no longer have.
 	Witness        bool     `json:"witness,omitempty"`
 	LaggingMembers []string `json:"lacking,omitempty"`
+	// StoppedShards lists the shards whose replicas on it have stopped, with 0 for the control group.
+	StoppedShards []uint16 `json:"stopped_shards,omitempty"`
 	// Own is empty if the member did not respond.
 	LocalStatus
 }
