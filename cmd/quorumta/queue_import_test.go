@@ -30,7 +30,7 @@ func TestMailOfOtherNodesIsImportedAfterRecovery(t *testing.T) {
 		text := "X-Bench-ID: later" + strings.Repeat("x", lines%7) + "\r\n\r\n" + strings.Repeat("a line of the body of the message\r\n", lines)
 		waitFor(t, "a message to be accepted", func(context.Context) bool { return submit(newer.SMTP, "a@b.example", "c@sink.example", text) == nil })
 	}
-	mustFail(t, 1, "could not be imported", "queue", "import", dataOf(newer), "--config", newer.Config) // it is in use
+	mustFail(t, 1, "could not be imported because a node is running on it", "queue", "import", dataOf(newer), "--config", newer.Config)
 	tr.Cluster.Kill()
 
 	id, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: dataOf(old), Name: old.Name})

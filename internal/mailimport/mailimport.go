@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -49,6 +50,8 @@ type Result struct {
 	Incomplete []Incomplete `json:"incomplete"`
 	// Problems describes unreadable data, which may contain further messages.
 	Problems []string `json:"problems"`
+	// InUse is set if nothing was read because a node is running on the directory. Problems has the details.
+	InUse bool `json:"in_use,omitempty"`
 }
 
 // Imported is a message that the cluster lacked.
@@ -71,7 +74,8 @@ func (r *Result) Complete() bool { return len(r.Incomplete)+len(r.Problems) == 0
 
 // importer holds the state of one import.
 type importer struct {
-	o Options
+	o      Options
+	source string // absolute path of the directory
 
 	mu         sync.Mutex // guards the rest
 	result     *Result
@@ -82,13 +86,17 @@ type importer struct {
 // Run imports the mail in one data directory. After an error the result describes what was done until then.
 func Run(ctx context.Context, path string, o Options) (*Result, error) {
 	result := &Result{Directory: path, Imported: []Imported{}, Incomplete: []Incomplete{}, Problems: []string{}}
+	source, err := filepath.Abs(path)
+	if err != nil {
+		return result, err
+	}
 	dir, err := datadir.Open(path)
 	if err != nil {
-		result.Problems = append(result.Problems, err.Error())
+		result.Problems, result.InUse = append(result.Problems, err.Error()), errors.Is(err, datadir.ErrInUse)
 		return result, nil
 	}
 	defer dir.Close()
-	im := &importer{o: o, result: result, settled: map[mail.MessageID]bool{}, incomplete: map[mail.MessageID]string{}}
+	im := &importer{o: o, source: source, result: result, settled: map[mail.MessageID]bool{}, incomplete: map[mail.MessageID]string{}}
 	for _, shard := range dir.Shards() {
 		if err = im.importShard(ctx, dir, shard); err != nil {
 			break
@@ -174,7 +182,7 @@ func (im *importer) importOne(ctx context.Context, r *replica, id, as mail.Messa
 func (im *importer) send(ctx context.Context, r *replica, m *message, done *Imported) error {
 	request := func(events ...event.Event) api.ImportRequest {
 		entry := event.Entry{Groups: []event.Group{{ID: done.ID, Events: events}}}
-		return api.ImportRequest{ID: done.ID, Original: done.Original, By: im.o.By, Events: event.Encode(entry)}
+		return api.ImportRequest{ID: done.ID, Original: done.Original, Directory: im.source, By: im.o.By, Events: event.Encode(entry)}
 	}
 	a := &m.accepted
 	for n := range a.Parts {

@@ -54,14 +54,25 @@ func (c *importCmd) Run(ctx context.Context, s console.Streams) error {
 			break
 		}
 	}
-	if err == nil && slices.ContainsFunc(out.Directories, func(r *mailimport.Result) bool { return !r.Complete() }) {
-		err = errors.New("some data could not be imported; keep the directory, and import the other nodes' directories, which may have intact copies")
+	if err == nil {
+		err = incompleteError(out.Directories)
 	}
 	if c.JSON {
 		return errors.Join(err, console.PrintJSON(s.Out, out))
 	}
 	if !c.DryRun && slices.ContainsFunc(out.Directories, func(r *mailimport.Result) bool { return len(r.Imported) > 0 }) {
 		fmt.Fprintln(s.Err, "the imported mail may already have been delivered; review it with quorumta queue list --state restored, then run quorumta queue release --restored")
+	}
+	return err
+}
+
+// incompleteError returns an error with the next steps if some data was not imported.
+func incompleteError(results []*mailimport.Result) (err error) {
+	if slices.ContainsFunc(results, func(r *mailimport.Result) bool { return r.InUse }) {
+		err = errors.New("a directory could not be imported because a node is running on it; check the path, or stop that node and repeat the import")
+	}
+	if slices.ContainsFunc(results, func(r *mailimport.Result) bool { return !r.InUse && !r.Complete() }) {
+		err = errors.Join(err, errors.New("some data could not be imported; keep the directory, and import the other nodes' directories, which may have intact copies"))
 	}
 	return err
 }
@@ -104,6 +115,10 @@ func (c *importCmd) sources() (dirs []string, err error) {
 
 // printResult prints the counts for one directory, and each message that needs attention.
 func (c *importCmd) printResult(s console.Streams, r *mailimport.Result) {
+	if r.InUse {
+		fmt.Fprintf(s.Out, "NOT READ: %s\n", console.OneLine(r.Problems[0]))
+		return
+	}
 	verb := "imported"
 	if c.DryRun {
 		verb = "to import"

@@ -29,7 +29,9 @@ type ImportRequest struct {
 	Events []byte `json:"events,omitempty"`
 	// Original is the message's ID in the data directory, if that differs from ID. It is only logged.
 	Original mail.MessageID `json:"original,omitempty"`
-	By       string         `json:"by"`
+	// Directory is the absolute path of the data directory on the client's machine. It is only logged.
+	Directory string `json:"directory,omitempty"`
+	By        string `json:"by"`
 }
 
 // Redacted returns the request without the message, for the audit log.

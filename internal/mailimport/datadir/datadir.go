@@ -70,12 +70,15 @@ func Is(path string) bool {
 	})
 }
 
+// ErrInUse means that a node is running on the directory.
+var ErrInUse = errors.New("the data directory is in use")
+
 // Open opens a data directory. It fails if a node is using it, or if neither database can be read.
 func Open(path string) (*Dir, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel() // do not wait for the owner
 	if err := store.AwaitOwner(ctx, path, slog.New(slog.DiscardHandler)); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w%.0w", err, ErrInUse)
 	}
 	d := &Dir{path: path, inWAL: map[uint16]span{}}
 	var logErr, stateErr error
