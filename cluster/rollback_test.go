@@ -65,7 +65,10 @@ func TestRolledBackNodeIsRebuilt(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		image := w.imageOf("n2")
 		w.put(1, "b=1")
-		for _, name := range []string{"n1", "n3"} { // the elections add entries to both groups
+		if _, err := w.node("n1").NewToken(w.t.Context(), time.Hour); err != nil { // an entry of the control group
+			w.t.Fatal(err)
+		}
+		for _, name := range []string{"n1", "n3"} {
 			w.stop(name)
 			w.start(name)
 			time.Sleep(10 * time.Second)
