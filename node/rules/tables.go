@@ -160,6 +160,18 @@ func tableErrors(f *config.File, path string, err error) error {
 // lineSkipper is a table that skips invalid lines.
 type lineSkipper interface{ Skipped() table.LineErrors }
 
+// lineWarner is a table that reports valid lines which probably do not work as intended.
+type lineWarner interface{ Warnings() table.LineErrors }
+
+var (
+	_ lineSkipper = (*table.File)(nil)
+	_ lineSkipper = (*table.Lazy)(nil)
+	_ lineSkipper = (*table.Domains)(nil)
+	_ lineWarner  = (*table.File)(nil)
+	_ lineWarner  = (*table.Lazy)(nil)
+	_ lineWarner  = (*table.Domains)(nil)
+)
+
 // Dead returns warnings about table lines that are invalid, unreachable or partly ignored, and about empty tables.
 func Dead(f *config.File) []string {
 	var out []string
@@ -173,8 +185,8 @@ func Dead(f *config.File) []string {
 				out = append(out, x.Error()+"; the line is skipped")
 			}
 		}
-		if d, ok := t.(interface{ Dead() table.LineErrors }); ok {
-			for _, x := range d.Dead() {
+		if d, ok := t.(lineWarner); ok {
+			for _, x := range d.Warnings() {
 				out = append(out, tableWarning(f, path, x))
 			}
 		}

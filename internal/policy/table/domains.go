@@ -104,8 +104,8 @@ func (d *Domains) Skipped() (all LineErrors) {
 	return all
 }
 
-// Dead is like File.Dead for the files that are loaded.
-func (d *Domains) Dead() (all LineErrors) {
+// Warnings is like File.Warnings for the files that are loaded.
+func (d *Domains) Warnings() (all LineErrors) {
 	for _, f := range d.loadedFiles() {
 		if len(all) < maxBrokenFiles {
 			all = append(all, f.Warnings()...)

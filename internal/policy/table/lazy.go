@@ -49,8 +49,8 @@ func (l *Lazy) Skipped() LineErrors {
 	return nil
 }
 
-// Dead is like File.Dead.
-func (l *Lazy) Dead() LineErrors {
+// Warnings is like File.Warnings.
+func (l *Lazy) Warnings() LineErrors {
 	if f := l.file.Load(); f != nil {
 		return f.Warnings()
 	}

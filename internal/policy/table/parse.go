@@ -85,8 +85,8 @@ type constant struct {
 	dead LineErrors
 }
 
-// Dead is like File.Dead. The faults name no file, and count each pair as a line.
-func (c constant) Dead() LineErrors { return c.dead }
+// Warnings is like File.Warnings. The faults name no file, and count each pair as a line.
+func (c constant) Warnings() LineErrors { return c.dead }
 
 // Lookup implements Table.
 func (c constant) Lookup(q Query) (Result, bool, error) {

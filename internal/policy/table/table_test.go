@@ -122,7 +122,7 @@ func TestEntrySyntax(t *testing.T) {
 		t.Errorf("Lookup(ALONE) = %+v, want the key alone on line 18 of the file", a)
 	}
 	if warnings := table.Warnings().Error(); !strings.Contains(warnings, "table:20: duplicate key twice is ignored: the entry on line 19 takes precedence") {
-		t.Errorf("Dead() = %s, want the duplicate key on line 20", warnings)
+		t.Errorf("Warnings() = %s, want the duplicate key on line 20", warnings)
 	}
 }
 
@@ -137,7 +137,7 @@ func TestNets(t *testing.T) {
 		}
 	}
 	if warnings := table.Warnings().Error(); !strings.HasSuffix(warnings, "table:8: 10.1.2.0/24 never matches because it is contained in 10.1 on line 4: move it above that line") {
-		t.Errorf("Dead() = %s, want the shadowed network on line 8", warnings)
+		t.Errorf("Warnings() = %s, want the shadowed network on line 8", warnings)
 	}
 	table = open(t, "if 10.0.0.0/8\n!10.1.0.0/16 other\n10.1.2.0/24 inner\nendif\n", Options{Form: Nets})
 	for key, want := range map[string]string{"10.2.0.1": "other", "10.1.2.1": "inner", "10.1.3.1": "-", "11.0.0.1": "-"} {
@@ -209,12 +209,12 @@ func TestErrorsHaveLineAndFix(t *testing.T) {
 	}
 	for text, want := range map[string]string{"/^ann@/ REJECT\n": "form: patterns", "10.0.0.0/8 OK\n": "form: nets"} {
 		if warnings := open(t, text, Options{}).Warnings().Error(); !strings.Contains(warnings, want) {
-			t.Errorf("%s: Dead() = %s, want %q", text, warnings, want)
+			t.Errorf("%s: Warnings() = %s, want %q", text, warnings, want)
 		}
 	}
 	errs := open(t, strings.Repeat("a x\n", 100), Options{}).Warnings()
 	if len(errs) != maxErrors+1 || !strings.Contains(errs[maxErrors].Message, "79 more lines") {
-		t.Errorf("Dead() = %v, want 20 faults and a count of 79 more", errs)
+		t.Errorf("Warnings() = %v, want 20 faults and a count of 79 more", errs)
 	}
 }
 
