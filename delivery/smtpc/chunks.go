@@ -24,7 +24,7 @@ const (
 	defaultChunked = 256 << 10
 )
 
-// errChunkRejected means that a chunk was rejected. The reply is in chunkWriter.refused.
+// errChunkRejected means that a chunk was rejected. The reply is in chunkWriter.rejection.
 var errChunkRejected = errors.New("the server rejected a BDAT chunk")
 
 // chunkWriter sends content with BDAT (RFC 3030) in chunks of chunkSize.

@@ -85,7 +85,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 }
 
 // waitForNext waits until the next evaluation is due, and returns false if ctx is done first. down is the
-// number of alerts from Options.Also at the last evaluation. A change in that number that lasts for
+// number of alerts from Options.Extra at the last evaluation. A change in that number that lasts for
 // debounceSeconds triggers an early evaluation, since operators will be checking then. A regular evaluation
 // waits out that period too, so that a brief outage raises no alert. Changes are ignored until met is set,
 // which gives the nodes time to connect.

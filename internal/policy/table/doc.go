@@ -8,7 +8,7 @@
 // matching line wins.
 //
 // Keys are normalized: case, the two forms of an internationalized domain, trailing dots and the spelling of
-// an IPv6 address make no difference. Lookup tries the exact key, and with Query.Whole also its fallback
+// an IPv6 address make no difference. Lookup tries the exact key, and with Query.Fallbacks also its fallback
 // keys, most specific first.
 //
 // Lookups are safe for concurrent use, and a file is reloaded atomically. One goroutine calls Poll

@@ -19,7 +19,7 @@ type Reason struct {
 	Sources []string `json:"why"`
 }
 
-// levelNames holds the values of Reason.Needs.
+// levelNames holds the values of Reason.Level.
 var levelNames = map[level]string{
 	plain: "plain", opportunistic: "opportunistic", encrypted: "encrypted", verified: "verified", authenticated: "dane",
 }
