@@ -257,7 +257,7 @@ var mutations = []mutation{
 	},
 	{
 		name:      "a message submitted again proposed while the first may still be withdrawn",
-		violation: "want (Abandoned and )?ErrRepeats",
+		violation: "could not be withdrawn.*want Abandoned",
 		plant: []edit{{
 			"queue/office/commit.go",
 			`if first := l.findOriginal(w.Group); first != "" {`,
