@@ -6,8 +6,8 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/telemetry"
-	"quorumta/internal/telemetry/maillog"
 	"quorumta/internal/telemetry/logsink"
+	"quorumta/internal/telemetry/maillog"
 	"quorumta/mail"
 	"quorumta/queue/state"
 )
