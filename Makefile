@@ -57,7 +57,7 @@ lint:
 # The detector slows the long simulations down by a factor of 15 or more; TESTFLAGS=-short=false includes them.
 # Tests that use synctest run on one CPU, because the detector can crash if two timers of one bubble fire in
 # parallel (see https://go.dev/issue/78156). It finds unsynchronized accesses on one CPU as well.
-race race-build: PACKAGES := ./cluster/... ./queue/... ./delivery/... ./smtp/... ./node/...
+race race-build: PACKAGES := ./cluster/... ./delivery/... ./queue/... ./smtp/... ./node/...
 race:
 	$(call binary,-race)
 	mkdir -m 1777 "$$dir/races"
