@@ -80,7 +80,7 @@ func (c Class) Blames() bool {
 	return c.Scope != ScopeRecipient && c.Scope != ScopeSender && slices.Contains([]Meaning{TooFast, Reputation, Listed, Policy}, c.Meaning)
 }
 
-// FaultsSubmitter reports whether the reply counts against whoever submitted the message: it is about the
+// FaultsSubmitter reports whether the reply counts against the submitter of the message: it is about the
 // message or one of its addresses, and reports neither a sending limit nor a problem of the host. That is
 // assumed of a failure without a reply.
 func (c Class) FaultsSubmitter() bool {

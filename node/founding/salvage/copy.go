@@ -62,7 +62,7 @@ func (c *workingCopy) open() (err error) {
 	return err
 }
 
-// read calls f with the open copy. Damage makes a store panic and fail for good, so read converts the panic to
+// read calls f with the open copy. Damage makes a store panic and fail permanently, so read converts the panic to
 // an error, and the next call gets a new copy.
 func (c *workingCopy) read(f func(*store.Store) error) (err error) {
 	if c.store == nil {
