@@ -1,7 +1,9 @@
 package policy
 
 import (
+	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -24,6 +26,8 @@ import (
 type Content struct {
 	// Fields returns the unfolded header fields as "Name: value", for the variable fields.
 	Fields func() ([]string, error)
+	// ValidAddresses reports whether the address headers are well formed, for message.valid_addresses.
+	ValidAddresses func() (bool, error)
 	// Parts returns the MIME parts and the files in zip attachments, for the variable parts.
 	Parts func() ([]parts.Part, error)
 	// LongestLine returns the length of the longest line in octets, for message.longest_line.
@@ -83,6 +87,8 @@ func ContentOf(open func() (io.Reader, error)) *Content {
 		Fields:      func() ([]string, error) { s, err := read(); return s.Fields, err },
 		Parts:       func() ([]parts.Part, error) { s, err := read(); return s.Parts, err },
 		LongestLine: func() (int, error) { s, err := read(); return s.Longest, err },
+
+		ValidAddresses: func() (bool, error) { return hasValidAddresses(open) },
 	}
 }
 
@@ -202,9 +208,9 @@ func (r *resolver) resolveFact(ctx context.Context, q query) (ref.Val, error) {
 	case q.kind == queryLongestLine && c.LongestLine != nil:
 		n, err := c.LongestLine()
 		return types.Int(n), err
-	case q.kind == queryValidAddresses && c.Fields != nil:
-		fields, err := c.Fields()
-		return types.Bool(!slices.ContainsFunc(fields, hasInvalidAddress)), err
+	case q.kind == queryValidAddresses && c.ValidAddresses != nil:
+		valid, err := c.ValidAddresses()
+		return types.Bool(valid), err
 	case q.kind == querySPF && c.SPF != nil:
 		return stringValue(c.SPF())
 	case q.kind == querySPF && s.SPF != nil:
@@ -230,10 +236,21 @@ func (r *resolver) resolveFact(ctx context.Context, q query) (ref.Val, error) {
 	return nil, errNoSource
 }
 
-// hasInvalidAddress reports whether field is an address field with a syntax error or an unqualified address.
-func hasInvalidAddress(field string) bool {
-	name, value, _ := strings.Cut(field, ":")
-	return header.HasAddresses(name) && !header.IsAddressList(value)
+// maxHeaderBytes limits the header that hasValidAddresses reads.
+const maxHeaderBytes = 1 << 20
+
+// hasValidAddresses reports whether every address field of a message is well formed. It reads only the header, so
+// that a damaged attachment does not cause a rejection.
+func hasValidAddresses(open func() (io.Reader, error)) (bool, error) {
+	content, err := open()
+	if err != nil {
+		return false, err
+	}
+	h, err := header.Read(bufio.NewReader(content), maxHeaderBytes)
+	if errors.Is(err, header.ErrTooLong) {
+		err = fmt.Errorf("%w: %w", parts.ErrMalformed, err)
+	}
+	return !slices.ContainsFunc(h, func(f header.Field) bool { return header.HasAddresses(f.Name()) && !header.IsAddressList(f.Text()) }), err
 }
 
 // stringValue converts a function's string result to a CEL value.

@@ -183,3 +183,18 @@ func TestContentVariableErrorsSuggestAFix(t *testing.T) {
 		}
 	}
 }
+
+// message.valid_addresses depends only on the header, even if the body cannot be parsed.
+func TestValidAddressesIgnoresTheBody(t *testing.T) {
+	for to, want := range map[string]bool{"=?utf-8?q?B=2C_A?=\r\n <a@b.example>": true, "M\xfcller <a@b.example>": true, "root": false, "<a@b.example": false} {
+		env, f, _ := contentWorld(t)
+		message := "To: " + to + "\r\nContent-Type: multipart/mixed; boundary=" + strings.Repeat("b", 50_000) + "\r\n\r\n"
+		f.Content = ContentOf(func() (io.Reader, error) { return strings.NewReader(message), nil })
+		if _, err := f.Content.Parts(); !errors.Is(err, parts.ErrMalformed) {
+			t.Fatalf("Parts() error = %v, want ErrMalformed", err)
+		}
+		if got, err := mustCondition(t, env, "message.valid_addresses").Eval(f); got != want || err != nil {
+			t.Errorf("%q: Eval() = %v, %v; want %v", to, got, err, want)
+		}
+	}
+}
