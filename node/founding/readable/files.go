@@ -24,6 +24,8 @@ import (
 type account struct {
 	owner.Owner
 	name string
+	// anyone is set if the user stands for every local recipient.
+	anyone bool
 }
 
 // maxFiles limits the unreadable files that are reported for one directory.
@@ -42,7 +44,7 @@ func unusablePaths(f *config.File, needs []config.Need, runAs account, skipped .
 			found = runAs.checkSocket(n.Path)
 			fatal = fatal || found != nil
 		case schema.Program:
-			found = commandUser(f, n, runAs).checkProgram(n.Path)
+			found = commandUser(f, n, runAs).checkProgram(n.Path, runAs)
 		case schema.File:
 			found = runAs.checkReadable(n.Path, n.Secret)
 			fatal = fatal || found != nil
@@ -71,7 +73,7 @@ func commandUser(f *config.File, n config.Need, node account) account {
 		}
 		if o, err := owner.Lookup(spec); spec != "" && err == nil {
 			name, _, _ := strings.Cut(spec, ":")
-			return account{o, name}
+			return account{o, name, t.Pipe.Account != ""}
 		}
 	}
 	return node
@@ -85,7 +87,7 @@ func (a account) checkReadable(path string, secret bool) []string {
 		return nil
 	}
 	real := resolved(path)
-	commands, remark := a.traverseCommands(real), ""
+	commands, remark := a.traverseCommands(path), ""
 	denied := isDenied(real, a.Owner, func(fd int) error {
 		f, err := os.Open("/proc/self/fd/" + strconv.Itoa(fd))
 		if err == nil {
@@ -97,10 +99,13 @@ func (a account) checkReadable(path string, secret bool) []string {
 	switch quoted := shellQuote(real); {
 	case !denied || slices.Contains(commands, a.joinCommand(real, 0o040)):
 	case secret && err == nil && of.UID() != 0: // a secret that a group can read must belong to root
-		commands = append(commands, "chown root:"+primaryGroup(a.name)+" "+quoted+" && chmod 640 "+quoted)
+		commands = append(commands, "chown root:"+a.group()+" "+quoted+" && chmod 640 "+quoted)
 		remark = " (use a copy if its present owner still needs it)"
 	default:
-		commands = append(commands, "chgrp "+primaryGroup(a.name)+" "+quoted+" && chmod g+rX "+quoted)
+		commands = append(commands, a.grantCommand(real, "rX"))
+		if err == nil && of.GID() != 0 && info.Mode().Perm()&0o040 != 0 {
+			remark = " (use a copy if its present group still needs it)"
+		}
 	}
 	if len(commands) == 0 {
 		return nil
@@ -111,9 +116,9 @@ func (a account) checkReadable(path string, secret bool) []string {
 // checkSocket returns a message if the user cannot connect to the socket at path. It suggests only a group to join,
 // because opening a directory to everyone would expose the other sockets in it.
 func (a account) checkSocket(path string) []string {
-	real := filepath.Join(resolved(filepath.Dir(path)), filepath.Base(path))
+	real := resolved(path)
 	var commands []string
-	for _, dir := range a.closedParents(real) {
+	for _, dir := range a.closedParents(path) {
 		commands = append(commands, a.joinCommand(dir, 0o010))
 	}
 	if a.lacks(real, unix.W_OK) {
@@ -124,25 +129,33 @@ func (a account) checkSocket(path string) []string {
 	}
 	remedy := ": " + strings.Join(slices.Compact(commands), " && ")
 	if slices.Contains(commands, "") {
-		remedy = "; make its program listen on a socket that the group " + primaryGroup(a.name) + " can use, for example in /run"
+		remedy = "; make its program listen on a socket that the group " + a.group() + " can use, for example in /run"
 	}
 	return []string{fmt.Sprintf("the socket %s cannot be used by %s, the user that the node runs as%s", path, a.name, remedy)}
 }
 
-// checkProgram returns a message, with the commands that fix it, if the user cannot run the program at path.
-func (a account) checkProgram(path string) []string {
+// checkProgram returns a message, with the remedy, if the user cannot run the program at path. Directories are opened
+// only to the node, since another user would have to join its group.
+func (a account) checkProgram(path string, node account) []string {
 	if _, err := os.Stat(path); err != nil {
 		return nil
 	}
-	real := resolved(path)
-	commands := a.traverseCommands(real)
-	if a.lacks(real, unix.X_OK) {
-		commands = append(commands, "chgrp "+primaryGroup(a.name)+" "+shellQuote(real)+" && chmod g+rx "+shellQuote(real))
+	commands := a.traverseCommands(path)
+	needsCopy := a.anyone || commands != nil && a.UID() != node.UID()
+	if real := resolved(path); a.lacks(real, unix.X_OK) {
+		commands = append(commands, a.grantCommand(real, "rx"))
 	}
-	if len(commands) == 0 {
+	if commands == nil {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s cannot be run by %s, the user that it is started as: %s", path, a.name, strings.Join(commands, " && "))}
+	name, remedy := a.name+", the user that it is started as", ": "+strings.Join(commands, " && ")
+	if a.anyone {
+		name = "every recipient, as whom it is started"
+	}
+	if needsCopy {
+		remedy = "; use a copy without secrets that all users can run, for example in /usr/local/bin"
+	}
+	return []string{fmt.Sprintf("%s cannot be run by %s%s", path, name, remedy)}
 }
 
 // resolved returns path without symbolic links, or unchanged if it does not exist.
@@ -153,33 +166,59 @@ func resolved(path string) string {
 	return path
 }
 
-// closedParents returns the directories above path that the user cannot enter, outermost first. It tests each
-// separately, since an inaccessible one hides the rest.
-func (a account) closedParents(path string) (dirs []string) {
-	for dir := path; dir != filepath.Dir(dir); {
-		if dir = filepath.Dir(dir); isDenied(dir, a.Owner, func(fd int) error { return unix.Fstatat(fd, ".", new(unix.Stat_t), 0) }) {
-			dirs = append([]string{dir}, dirs...)
+// maxLinks is the kernel's limit for the symbolic links in one path.
+const maxLinks = 40
+
+// parents returns the directories that lead to path, including those that lead to the targets of symbolic links.
+// Their names contain no links.
+func parents(path string) (dirs []string) {
+	dir, names := "/", strings.Split(path, "/")
+	for links := 0; len(names) > 0 && links <= maxLinks; {
+		if !slices.Contains(dirs, dir) {
+			dirs = append(dirs, dir)
+		}
+		next := filepath.Join(dir, names[0])
+		target, err := os.Readlink(next)
+		if names = names[1:]; err != nil {
+			dir = next
+			continue
+		}
+		if links, names = links+1, append(strings.Split(target, "/"), names...); filepath.IsAbs(target) {
+			dir = "/"
 		}
 	}
 	return dirs
 }
 
-// traverseCommands returns the commands that let the user reach path, through each directory's group if possible
-// and otherwise by opening it to everyone.
-func (a account) traverseCommands(path string) (commands []string) {
-	for _, dir := range a.closedParents(path) {
-		commands = append(commands, cmp.Or(a.joinCommand(dir, 0o010), "chmod o+x "+shellQuote(dir)))
-	}
-	return commands
+// closedParents returns the parents of path that the user cannot enter. It tests each separately, since an
+// inaccessible one hides the rest.
+func (a account) closedParents(path string) []string {
+	return slices.DeleteFunc(parents(path), func(dir string) bool {
+		return !isDenied(dir, a.Owner, func(fd int) error { return unix.Fstatat(fd, ".", new(unix.Stat_t), 0) })
+	})
 }
 
-// joinCommand returns the command that adds the user to the group of path, or "" if that group is root or lacks the
-// permission.
+// traverseCommands returns the commands that let the user reach path through each directory's group. They never open
+// a directory to everyone, because it may be all that protects the other files in it.
+func (a account) traverseCommands(path string) (commands []string) {
+	for _, dir := range a.closedParents(path) {
+		commands = append(commands, cmp.Or(a.joinCommand(dir, 0o010), a.grantCommand(dir, "x")))
+	}
+	return slices.Compact(commands)
+}
+
+// grantCommand returns the command that gives the user's group the permissions for path, but not that to write.
+func (a account) grantCommand(path, permissions string) string {
+	return "chgrp " + a.group() + " " + shellQuote(path) + " && chmod g+" + permissions + ",g-w " + shellQuote(path)
+}
+
+// joinCommand returns the command that adds the user to the group of path. It returns "" if that group is root or
+// lacks the permission, or if the user is configured with a group and therefore has no others.
 func (a account) joinCommand(path string, permission fs.FileMode) string {
-	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&permission != 0 {
+	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&permission != 0 && !strings.Contains(a.Name, ":") {
 		if of, err := owner.Of(path); err == nil && of.GID() != 0 {
 			if g, err := user.LookupGroupId(strconv.Itoa(of.GID())); err == nil {
-				return "usermod -aG " + g.Name + " " + a.name
+				return "usermod -aG " + shellQuote(g.Name) + " " + shellQuote(a.name)
 			}
 		}
 	}
@@ -201,14 +240,13 @@ func isDenied(path string, runAs owner.Owner, try func(fd int) error) bool {
 	return errors.Is(runAs.Do(func() error { return try(fd) }), fs.ErrPermission)
 }
 
-// primaryGroup returns the name of a user's primary group, or the user name if it is unknown.
-func primaryGroup(name string) string {
-	if u, err := user.Lookup(name); err == nil {
-		if g, err := user.LookupGroupId(u.Gid); err == nil {
-			return g.Name
-		}
+// group returns the user's primary group as an argument for a shell command.
+func (a account) group() string {
+	id := strconv.Itoa(a.GID())
+	if g, err := user.LookupGroupId(id); err == nil {
+		return shellQuote(g.Name)
 	}
-	return name
+	return id
 }
 
 var plain = regexp.MustCompile(`^[A-Za-z0-9/._+=:,@%-]+$`)

@@ -43,10 +43,25 @@ func Unusable(ctx context.Context, f *config.File, needs []config.Need) (closed 
 	if sandbox, ok := installedSandbox(f.Path()); ok {
 		_, err := os.Stat("/run/systemd/system") // without systemd, the unit may never be used
 		for _, b := range sandbox.Blocked(needs) {
-			closed, fatal = append(closed, b.Path+" "+b.Reason), fatal || err == nil && !b.Optional
+			closed, fatal = append(closed, b.Path+" "+b.Reason), fatal || err == nil && (!b.Optional || b.Kind == schema.Socket)
 		}
 	}
 	return closed, fatal
+}
+
+// Denied returns messages about the needs that the node's user lacks the permissions for. Unlike Unusable, it does not
+// consider the systemd unit.
+func Denied(f *config.File, needs []config.Need) []string {
+	runAs, name, ok := nodeUser(f)
+	if !ok {
+		return nil
+	}
+	var skipped []string
+	if dir := filepath.Dir(f.Path()); notStarted(dir, f.Data, runAs) {
+		skipped = []string{dir, f.Data}
+	}
+	closed, _ := unusablePaths(f, needs, account{Owner: runAs, name: name}, skipped...)
+	return closed
 }
 
 // closedToUser is like Unusable, but tests only the permissions of the node's user. Before the first start it ignores
@@ -61,10 +76,10 @@ func closedToUser(ctx context.Context, f *config.File, needs []config.Need) (clo
 		return nil, false
 	}
 	if notStarted(dir, f.Data, runAs) {
-		return unusablePaths(f, needs, account{runAs, name}, dir, f.Data)
+		return unusablePaths(f, needs, account{Owner: runAs, name: name}, dir, f.Data)
 	}
-	closed, _ = unusablePaths(f, needs, account{runAs, name})
-	_, fatal = unusablePaths(f, slices.DeleteFunc(slices.Clone(needs), func(n config.Need) bool { return n.Kind != schema.Socket }), account{runAs, name})
+	closed, _ = unusablePaths(f, needs, account{Owner: runAs, name: name})
+	_, fatal = unusablePaths(f, slices.DeleteFunc(slices.Clone(needs), func(n config.Need) bool { return n.Kind != schema.Socket }), account{Owner: runAs, name: name})
 	output, err := runCheckAs(ctx, f, runAs)
 	if err != nil {
 		output += err.Error()

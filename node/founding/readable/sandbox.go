@@ -105,7 +105,12 @@ type Blocked struct {
 // Blocked returns the needs that the sandbox hides or makes read-only, each path once.
 func (s Sandbox) Blocked(needs []config.Need) (all []Blocked) {
 	for _, n := range needs {
-		reason := s.obstacle(resolved(n.Path), n.Kind == schema.Output)
+		reason := s.obstacle(resolved(n.Path), writtenDir(n))
+		for _, dir := range parents(n.Path) { // a symbolic link can be hidden, too
+			if reason == "" && resolved(n.Path) != n.Path && !Below(resolved(n.Path), dir) {
+				reason = s.obstacle(dir, "")
+			}
+		}
 		if reason != "" && !slices.ContainsFunc(all, func(b Blocked) bool { return b.Path == n.Path }) {
 			all = append(all, Blocked{n, reason})
 		}
@@ -113,23 +118,40 @@ func (s Sandbox) Blocked(needs []config.Need) (all []Blocked) {
 	return all
 }
 
-// obstacle returns what keeps the node from reading path, or from writing it, and the remedy. It returns "" if
-// nothing does.
-func (s Sandbox) obstacle(path string, write bool) string {
-	const remedy = `; use another path, or run "systemctl edit quorumta" and set `
+// writtenDir returns the directory in which the node writes for n, or "" if it only reads.
+func writtenDir(n config.Need) string {
+	switch {
+	case n.Kind != schema.Output:
+		return ""
+	case n.Key == "log.to" || n.Key == "admin.socket" || n.Key == "admin.queue" || strings.HasSuffix(n.Key, ".address"):
+		return resolved(filepath.Dir(n.Path))
+	}
+	return resolved(n.Path)
+}
+
+// obstacle returns what keeps the node from reading path or, if dir is not empty, from writing it there, and the
+// remedy. It returns "" if nothing does.
+func (s Sandbox) obstacle(path, dir string) string {
+	const remedy = `; use another path, or run "systemctl edit quorumta" and under [Service] set `
+	write, allow := dir != "", "ReadWritePaths=-"+dir // without the dash, a missing path keeps the service from starting
+	if _, err := os.Stat(dir); err != nil {
+		allow += ", after creating that directory"
+	}
 	home, writable := s.value("ProtectHome"), s.covers("ReadWritePaths", "/", path) || s.covers("StateDirectory", "/var/lib", path) ||
 		s.covers("LogsDirectory", "/var/log", path) || s.covers("RuntimeDirectory", "/run", path) || s.covers("CacheDirectory", "/var/cache", path)
 	inHome := Below(path, "/home", "/root", "/run/user")
 	switch {
+	case s.covers("InaccessiblePaths", "/", path):
+		return "is hidden from the systemd service by InaccessiblePaths; use another path"
 	case s.covers("BindPaths", "/", path) || !write && s.covers("BindReadOnlyPaths", "/", path):
 	case inHome && home != "" && home != "read-only" && write:
-		return "is hidden from the systemd service" + remedy + "ProtectHome=no and ReadWritePaths=" + path
+		return "is hidden from the systemd service" + remedy + "ProtectHome=no and " + allow
 	case inHome && home != "" && home != "read-only":
 		return "is hidden from the systemd service" + remedy + "ProtectHome=read-only"
 	case Below(path, "/tmp", "/var/tmp") && s.value("PrivateTmp") != "":
 		return "is hidden from the systemd service" + remedy + "PrivateTmp=no"
 	case write && !writable && !Below(path, "/dev") && (s.value("ProtectSystem") == "strict" || inHome && home != ""):
-		return "is read-only for the systemd service" + remedy + "ReadWritePaths=" + path
+		return "is read-only for the systemd service" + remedy + allow
 	}
 	return ""
 }

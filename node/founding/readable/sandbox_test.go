@@ -55,3 +55,23 @@ func TestSandboxFollowsTheUnitAndItsDropIns(t *testing.T) {
 	expect(installed, "/home/ann/.forward /tmp/milter /var/vmail")
 	expect(install("quorumta.service.d/override.conf", "[Service]\nProtectHome=read-only\nReadWritePaths=/var/vmail\n"), "/tmp/milter")
 }
+
+// The advice for a socket or a log names its directory, in a form with which the service starts even if that is missing.
+func TestSandboxAdviceNamesADirectory(t *testing.T) {
+	for key, want := range map[string]string{"log.to": "=-/srv/missing,", "listeners[0].address": "=-/srv/missing,", "data": "=-/srv/missing/x,"} {
+		got := PackagedSandbox().Blocked([]config.Need{{Key: key, Path: "/srv/missing/x", Kind: schema.Output}})
+		if len(got) != 1 || !strings.Contains(got[0].Reason, "ReadWritePaths"+want) {
+			t.Errorf("%s: %+v, want ReadWritePaths%s", key, got, want)
+		}
+	}
+}
+
+func TestSandboxHidesALink(t *testing.T) {
+	dir := resolved(t.TempDir())
+	if err := os.Symlink("/etc/passwd", dir+"/link"); err != nil {
+		t.Fatal(err)
+	}
+	if got := (Sandbox{"InaccessiblePaths": {dir}}).Blocked([]config.Need{{Path: dir + "/link", Kind: schema.File}}); len(got) != 1 {
+		t.Errorf("blocked: %v, want the link", got)
+	}
+}
