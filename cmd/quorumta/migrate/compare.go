@@ -86,14 +86,16 @@ func (c *compareCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	defer j.close()
-	x := comparer{ctx: ctx, evaluator: j, comparison: comparison{Untold: map[string]int{}}, groups: map[string]*group{}, cache: map[string]*result{}}
+	x := comparer{ctx: ctx, evaluator: j, comparison: comparison{Untold: map[string]int{}}, groups: map[string]*group{}, cache: map[string]*result{}, used: map[string]bool{}}
 	v := logs.Visitor{Recipient: x.compareRecipient, Message: x.findExtraRecipients}
 	if err := logs.Read(c.Logs, &v); err != nil {
 		return err
 	}
 	out := &x.comparison
-	out.LeftOut = []string{"senders after rewriting", "headers", "content rules", "filters", "TLS", "access to files and sockets"}
-	if out.Headless = v.UnknownSender; out.Recipients+out.Headless == 0 {
+	out.LeftOut = x.leftOut(c.Logs)
+	if out.Headless = v.UnknownSender; out.Recipients+out.Headless == 0 && x.deferred {
+		return fmt.Errorf("%s: every delivery was deferred, so there is no result to compare; add later log files", strings.Join(c.Logs, ", "))
+	} else if out.Recipients+out.Headless == 0 {
 		return fmt.Errorf("%s: no Postfix, Exim or Sendmail mail records found; check that these are mail log files", strings.Join(c.Logs, ", "))
 	}
 	out.Groups = summarizeGroups(slices.Collect(maps.Values(x.groups)))
@@ -121,6 +123,27 @@ type comparer struct {
 	groups    map[string]*group
 	// cache holds recent results, keyed by client, sender and recipient.
 	cache map[string]*result
+	// used holds the log files that have a result, and deferred is set if any has a deferred delivery.
+	used     map[string]bool
+	deferred bool
+}
+
+// leftOut lists what the comparison of the log files has not covered.
+func (c *comparer) leftOut(files []string) []string {
+	all := []string{"senders after rewriting", "headers", "content rules", "filters", "TLS", "access to files and sockets", "bounces", "retries", "password checks"}
+	all = append(all, slices.Sorted(maps.Keys(c.Untold))...)
+	if !slices.Contains(all, unknownRates) {
+		all = append(all, unknownRates)
+	}
+	if c.deferred {
+		all = append(all, "deliveries that the logs show only as deferred")
+	}
+	for _, file := range files {
+		if !c.used[file] {
+			all = append(all, file+", in which no result was found")
+		}
+	}
+	return all
 }
 
 // maxCachedResults limits the size of comparer.cache.
@@ -139,7 +162,7 @@ func (c *comparer) cachedResult(r *logs.Recipient) (*result, error) {
 		return nil, err
 	}
 	if err != nil { // a node would defer the mail
-		now.reply, now.by = "451 4.3.0 "+err.Error(), "evaluation failed"
+		now.reply, now.by = "451 4.3.0 "+err.Error(), evaluationFailed
 	}
 	if len(c.cache) >= maxCachedResults {
 		clear(c.cache)
@@ -173,9 +196,11 @@ func (c *comparer) resultFor(r *logs.Recipient) (*result, error) {
 // compareRecipient compares the logged outcome for one recipient with the new result, and updates the counts.
 func (c *comparer) compareRecipient(r logs.Recipient) error {
 	if r.Deferred {
+		c.deferred = true
 		return c.ctx.Err() // a later line has the final outcome
 	}
 	c.Recipients++
+	c.used[r.File] = true
 	now, err := c.resultFor(&r)
 	if err != nil {
 		c.Unread++

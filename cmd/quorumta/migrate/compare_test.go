@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/config/migrate/logs"
+	"quorumta/internal/config/migrate/probe"
 )
 
 // postfixLog has some mail that the new configuration handles in the same way, and some that it does not.
@@ -142,5 +144,42 @@ func TestCompareWithSkippedRecipients(t *testing.T) {
 		if text := out.String(); !errors.Is(err, exitDiffers) || !strings.Contains(text, want) || strings.Contains(text, "by the old relay") {
 			t.Errorf("Run() = %v: %s; want exitDiffers, %q and no differences", err, text, want)
 		}
+	}
+}
+
+// The verdict names the files and deliveries that gave no result, and the checks whose answers were assumed.
+func TestVerdictNamesWhatTheLogsLeaveOut(t *testing.T) {
+	lines := strings.SplitAfter(postfixLog, "\n")
+	dir := writeGenerated(t, generated{files: map[string]string{
+		"new.yaml": strings.Replace(newConfig, `if: rcpt.domain == "ours.test"`, `if: spf.result != "fail"`, 1), "ca.pem": "", "n1.pem": "", "n1.key": "",
+		"mail.log": strings.Join(lines[:3], "") + strings.Replace(lines[3], "status=sent", "status=deferred", 1), "other.log": "in an unknown format\n",
+	}})
+	var out bytes.Buffer
+	c := compareCmd{Config: filepath.Join(dir, "new.yaml"), Logs: []string{filepath.Join(dir, "mail.log"), filepath.Join(dir, "other.log")}}
+	err := c.Run(t.Context(), console.Streams{Out: &out, Err: &out})
+	_, verdict, _ := strings.Cut(out.String(), "Verdict:")
+	for _, want := range []string{"SPF", "only as deferred", "other.log, in which"} {
+		if err != nil || !strings.Contains(verdict, want) {
+			t.Errorf("Run() = %v, want %q in the verdict:\n%s", err, want, &out)
+		}
+	}
+}
+
+// An error in the new configuration matches no result of the old server, and a deferral does not match a bounce.
+func TestFailuresAreNotMatches(t *testing.T) {
+	for old, now := range map[*logs.Recipient]*result{
+		{Rejection: "450 4.2.0 greylisted"}: {reply: "451 4.3.0 no table", by: evaluationFailed},
+		{Failed: true}:                      {reply: "451 4.3.5 placeholder"},
+	} {
+		if before, _ := describeDifference(old, now); before == "" {
+			t.Errorf("%+v matches %+v", old, now)
+		}
+	}
+	failed := probeResult{before: probe.Answer{Reply: "450 later"}, after: probe.Answer{Reply: "451 4.3.0 no table"}, by: evaluationFailed, outcome: probe.Same}
+	if got := summarizeProbes([]probeResult{failed}, ""); got.Same != 0 || len(got.NotCompared) != 1 || len(got.LeftOut) != 1 {
+		t.Errorf("summary = %+v, want no match, and routes left out", got)
+	}
+	if got := summarizeProbes([]probeResult{{after: probe.Answer{Form: &probe.Form{}}, outcome: probe.Same}}, ""); len(got.LeftOut) != 1 {
+		t.Errorf("summary = %+v, want the unobserved headers left out", got)
 	}
 }

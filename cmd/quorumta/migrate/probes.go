@@ -112,7 +112,7 @@ func (e *evaluator) evaluateProbe(ctx context.Context, p probe.Probe) (probe.Ans
 	case len(unknowns) > 0:
 		return probe.Answer{Unknown: "the result depends on " + strings.Join(unknowns, ", ")}, ""
 	case err != nil: // a node would defer the mail
-		return probe.Answer{Reply: "451 4.3.0 " + err.Error()}, "evaluation failed"
+		return probe.Answer{Reply: "451 4.3.0 " + err.Error()}, evaluationFailed
 	case now.held:
 		now.routes = []probe.Route{{Hop: probe.Held}}
 	case len(now.routes) == 0:
@@ -152,6 +152,12 @@ type probeComparison struct {
 	LeftOut []string `json:"left_out"`
 }
 
+// unprobed lists the aspects of mail that the probes show for no server.
+var unprobed = []string{
+	"content rules", "filters", "the headers that are added to submissions", "bounces", "rate limits", "TLS", "access to files and sockets",
+	"mail from the sendmail command", "password checks", "size limits", "retries", "addresses, clients and listeners that no probe uses",
+}
+
 // runProbes compares the new configuration with the installed program, and prints the differences.
 func (c *compareCmd) runProbes(ctx context.Context, f *config.File, s console.Streams) error {
 	program, path, err := c.oldConfiguration()
@@ -171,7 +177,7 @@ func (c *compareCmd) runProbes(ctx context.Context, f *config.File, s console.St
 		return err
 	}
 	out := summarizeProbes(all, path)
-	out.LeftOut = append(old.Unobserved(), "content rules", "filters", "the headers that are added to submissions", "bounces", "rate limits", "TLS", "access to files and sockets")
+	out.LeftOut = slices.Concat(old.Unobserved(), unprobed, out.LeftOut)
 	if c.JSON {
 		err = console.PrintJSON(s.Out, out)
 	} else {
@@ -187,12 +193,22 @@ func (c *compareCmd) runProbes(ctx context.Context, f *config.File, s console.St
 func summarizeProbes(all []probeResult, path string) *probeComparison {
 	out := &probeComparison{Probes: len(all), NotCompared: map[string]int{}}
 	groups := map[string]*group{}
+	accepted, formless := 0, 0
 	for _, p := range all {
+		if p.before.Reply == "" && p.after.Reply == "" && p.outcome != probe.NotCompared {
+			accepted++
+		}
 		p.before.Reply = addressInReply.ReplaceAllString(p.before.Reply, "") // so that similar rejections form a group
 		before, now := p.before.String(), p.after.String()
 		switch p.outcome {
 		case probe.Same:
-			out.Same++
+			if p.by == evaluationFailed {
+				out.NotCompared["the new configuration failed with "+p.after.Reply]++
+				continue
+			}
+			if out.Same++; p.before.Form == nil && p.after.Form != nil {
+				formless++
+			}
 			continue
 		case probe.NotCompared:
 			out.NotCompared[cmp.Or(p.before.Unknown, p.after.Unknown, "the old mail server did not report a route")]++
@@ -210,6 +226,12 @@ func summarizeProbes(all []probeResult, path string) *probeComparison {
 		groups[name].Count++
 	}
 	out.Groups = summarizeGroups(slices.Collect(maps.Values(groups)))
+	if accepted == 0 {
+		out.LeftOut = append(out.LeftOut, "routes, envelopes and headers, because no probe was accepted by both")
+	}
+	if formless > 0 {
+		out.LeftOut = append(out.LeftOut, fmt.Sprintf("the outbound envelope and headers of %d probes", formless))
+	}
 	return out
 }
 

@@ -26,6 +26,10 @@ func (h hop) String() string {
 	return net.JoinHostPort(h.host, h.port)
 }
 
+// evaluationFailed takes the place of the deciding rule if the new configuration defers mail because of an error.
+// That never counts as the same result.
+const evaluationFailed = "evaluation failed"
+
 // result is what the new configuration does with a recipient.
 type result struct {
 	// reply is the negative SMTP reply, or "" if the mail is accepted.
@@ -112,13 +116,13 @@ func describeRejection(reply string) string {
 func describeDifference(r *logs.Recipient, now *result) (before, after string) {
 	switch {
 	case r.Rejection != "" && now.reply != "":
-		if r.Rejection[0] == now.reply[0] {
+		if r.Rejection[0] == now.reply[0] && now.by != evaluationFailed {
 			return "", ""
 		}
 		return describeRejection(r.Rejection), "refused with " + now.reply
 	case r.Rejection != "":
 		return describeRejection(r.Rejection), "accepted"
-	case now.reply != "" && r.Failed:
+	case strings.HasPrefix(now.reply, "5") && r.Failed:
 		return "", "" // the mail still fails; the sender only learns it sooner
 	case now.reply != "":
 		return "accepted", "refused with " + now.reply

@@ -61,7 +61,8 @@ type Answer struct {
 	Form *Form
 }
 
-// Form is what a remote host receives. An empty field is unknown.
+// Form is what a remote host receives. An empty field is unknown, except that Whole makes an empty Sender the null
+// sender.
 type Form struct {
 	Sender     string
 	Recipients []string
@@ -94,8 +95,8 @@ func (f *Form) Difference(other *Form) (before, after string) {
 	if f == nil || other == nil {
 		return "", ""
 	}
-	if f.Sender != "" && !strings.EqualFold(f.Sender, other.Sender) {
-		return "sent from " + f.Sender, "sent from " + cmp.Or(other.Sender, "<>")
+	if (f.Sender != "" || f.Whole) && !strings.EqualFold(f.Sender, other.Sender) {
+		return "sent from " + cmp.Or(f.Sender, "<>"), "sent from " + cmp.Or(other.Sender, "<>")
 	}
 	if a, b := missingFrom(other.Recipients, f.Recipients), missingFrom(f.Recipients, other.Recipients); f.Recipients != nil && a+b != "" {
 		return "addressed to " + cmp.Or(a, "no other recipient"), "addressed to " + cmp.Or(b, "no other recipient")
@@ -105,6 +106,9 @@ func (f *Form) Difference(other *Form) (before, after string) {
 			b = missingFrom(f.Header, slices.DeleteFunc(slices.Clone(other.Header), func(field string) bool { return !strings.HasPrefix(field, name+":") }))
 		}
 		return "sent with " + cmp.Or(a, "no other header"), "sent with " + cmp.Or(b, "no such header")
+	}
+	if f.Whole && len(f.Header) != len(other.Header) { // one of them repeats a field
+		return "sent with " + strings.Join(f.Header, ", "), "sent with " + strings.Join(other.Header, ", ")
 	}
 	return "", ""
 }

@@ -55,3 +55,12 @@ func TestProbesCoverEachSubjectAndItsNearMisses(t *testing.T) {
 		t.Error("a probe was derived from a comment")
 	}
 }
+
+func TestWholeFormShowsNullSenderAndRepeatedFields(t *testing.T) {
+	old := &Form{Header: []string{"X-Tag: a"}, Whole: true}
+	for _, other := range []*Form{{Sender: "a@b.example", Header: old.Header}, {Header: []string{"X-Tag: a", "X-Tag: a"}}} {
+		if before, _ := old.Difference(other); before == "" {
+			t.Errorf("%+v matches %+v", old, other)
+		}
+	}
+}
