@@ -1,6 +1,7 @@
 package outgoing
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -49,6 +50,26 @@ func TestTransportRulesSeeTheResultOfGeneralRules(t *testing.T) {
 		err := r.RewriteRecipients(transport, to, func(int) *policy.Facts { return l.Facts }, false)
 		if _, got := prepare(t, r, l); err != nil || got != "From: "+want[0]+"\r\n\r\nx\r\n" || to[0].Address.String() != want[1] {
 			t.Errorf("%s: got %q to %v, %v; want %v", transport, got, to, err, want)
+		}
+	}
+}
+
+// The signature covers the edited header, whatever the sender has put into the fields that the edit copies.
+func TestHeaderEditsPrecedeSigning(t *testing.T) {
+	dir, record := keys(t)
+	p, err := rewrite.ParsePattern("/^Subject:(.*)/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{"Subject: [tag]$1", "Subject: [tag] \u00fc$1", "Subject: [tag]\r\n\r\nBcc: x$1"} {
+		r := &Rules{Sign: []Signer{signer(t, dir)}, Edits: rewrite.Edits{{Name: "tag", Match: []rewrite.Pattern{p}, Do: rewrite.Replace, Text: text}}}
+		for _, subject := range []string{"a\r\n b", "a\r\nSubject: b", "Gr\xfc\xdfe", strings.Repeat("a", 989), strings.Repeat("long\r\n ", 5000) + "a"} {
+			_, got := prepare(t, r, (&store{content: "From: a@corp.example\r\nSubject: " + subject + "\r\n\r\nx\r\n"}).letter())
+			head, body, _ := strings.Cut(got, "\r\n\r\n")
+			tooLong := slices.ContainsFunc(strings.Split(head, "\r\n"), func(line string) bool { return len(line) > 998 })
+			if body != "x\r\n" || tooLong || strings.Contains(head, "\nBcc") || strings.Count(head, "[tag]") != 1+strings.Count(subject, "Subject:") || len(verify(t, got, record)) != 1 {
+				t.Errorf("%q for %.20q gave\n%.900s", text, subject, got)
+			}
 		}
 	}
 }
