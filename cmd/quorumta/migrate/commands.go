@@ -18,7 +18,6 @@ import (
 	"quorumta/internal/config/migrate/exim"
 	"quorumta/internal/config/migrate/postfix"
 	"quorumta/internal/config/migrate/sendmail"
-	"quorumta/internal/system/textfile"
 )
 
 // Commands holds the subcommands of "quorumta import".
@@ -172,11 +171,11 @@ func (o *output) sendmailSocket() string {
 func (o *output) writeResult(r *migrate.Result, from string, s console.Streams, checker Checker) error {
 	node := migrate.Node
 	if o.Node != "" {
-		text, err := textfile.Read(o.Node)
+		all, err := readSections(o.Node)
 		if err != nil {
 			return err
 		}
-		node = extractNodeSections(string(text), o.nodeDir())
+		node = extractNodeSections(all, o.nodeDir())
 		if o.sendmailSocket() == filepath.Join(o.nodeDir(), trialSocket) {
 			r.DropInto(filepath.Join(o.nodeDir(), trialDrop))
 		}
@@ -240,39 +239,14 @@ func (o *output) writeFile(s console.Streams, path string, stream io.Writer, wri
 	return cmp.Or(err, f.Close())
 }
 
-var (
-	// nodeSections matches the top-level keys that describe the node itself rather than how it relays mail.
-	nodeSections = regexp.MustCompile(`^(node|user|data|cluster|admin|encryption|keep|log):`)
-	// relativePath matches a setting in those sections whose value is a relative path.
-	relativePath = regexp.MustCompile(`\b(data|ca|cert|key|ca_key|key_file|socket): ([\w][\w./-]*)`)
-)
+// relativePath matches a setting of a node whose value is a relative path, and captures the path and what precedes it.
+var relativePath = regexp.MustCompile(`(\b(?:data|ca|cert|key|ca_key|key_file|socket)["']?: +["']?)([\w.][\w./-]*)`)
 
-// extractNodeSections returns the node-specific sections of a configuration, with relative paths resolved
-// against dir.
-func extractNodeSections(text, dir string) string {
-	own, _ := splitSections(text, nodeSections)
-	return relativePath.ReplaceAllStringFunc(own, func(pair string) string {
-		key, path, _ := strings.Cut(pair, ": ")
-		return key + ": " + filepath.Join(dir, path)
+// extractNodeSections returns the sections of a configuration that describe the node itself rather than how it
+// relays mail, with relative paths resolved against dir.
+func extractNodeSections(all sections, dir string) string {
+	return relativePath.ReplaceAllStringFunc(all.only(append([]string{"keep", "log"}, identityKeys...)...).String(), func(pair string) string {
+		m := relativePath.FindStringSubmatch(pair)
+		return m[1] + filepath.Join(dir, m[2])
 	})
-}
-
-// splitSections returns the top-level sections of a configuration whose first lines match names, and the rest.
-func splitSections(text string, names *regexp.Regexp) (string, string) {
-	var matching, rest strings.Builder
-	inside := false
-	for line := range strings.Lines(text) {
-		if !strings.HasSuffix(line, "\n") {
-			line += "\n"
-		}
-		if !strings.Contains(" #-", line[:1]) && strings.TrimSpace(line) != "" {
-			inside = names.MatchString(line)
-		}
-		if inside {
-			matching.WriteString(line)
-		} else {
-			rest.WriteString(line)
-		}
-	}
-	return matching.String(), rest.String()
 }

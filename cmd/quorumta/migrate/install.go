@@ -1,21 +1,23 @@
 package migrate
 
 import (
-	"cmp"
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
-	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/delivery/transport/owner"
 	"quorumta/internal/config"
-	"quorumta/internal/config/value"
+	"quorumta/internal/config/schema"
 	"quorumta/internal/system/atomicfile"
-	"quorumta/internal/system/textfile"
+	"quorumta/node/founding/readable"
+	"quorumta/node/rules"
 )
 
 // installCmd implements "quorumta import install". It moves a reviewed configuration from the trial node to the real
@@ -25,126 +27,149 @@ type installCmd struct {
 	Config string `help:"Configuration file to replace. Its node, cluster and admin settings are kept." placeholder:"FILE" default:"/etc/quorumta/quorumta.yaml"`
 }
 
-var (
-	// identitySections matches the top-level keys that always stay as the real node has them.
-	identitySections = regexp.MustCompile(`^(node|user|data|cluster|admin|encryption):`)
-	// clusterCA captures the directory of the node for which a configuration was imported.
-	clusterCA = regexp.MustCompile(`\bca: "?(/[^\n",}]*)/ca\.pem`)
-)
-
 // Run checks the merged configuration next to the node's own, and replaces that only if the check passes.
 func (c *installCmd) Run(s console.Streams, checker Checker) error {
-	old, err := textfile.Read(c.Config)
+	node, err := readConfiguration(c.Config)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s does not exist; run quorumta init first", c.Config)
 	} else if err != nil {
 		return err
 	}
-	node, err := config.LoadAny(c.Config, "")
+	if node.Cluster.ManagedBy == "push" {
+		return fmt.Errorf("%s is unchanged, because with cluster.managed_by: push the node would not use it; run quorumta cluster config push %s, and copy the listeners, hostname and tls to each node's own file", c.Config, c.File)
+	}
+	imported, err := readConfiguration(c.File)
 	if err != nil {
 		return err
 	}
-	imported, err := textfile.Read(c.File)
+	w, err := newNodeWriter(node.File)
 	if err != nil {
 		return err
 	}
-	runAs, err := owner.Of(c.Config)
-	if node.User != "" {
-		runAs, err = owner.Lookup(node.User)
+	defer w.undo()
+	m := newMerge(imported, node)
+	if err := m.copyPasswords(w); err != nil {
+		return err
 	}
+	if err := c.check(m, w, checker, s.Err); err != nil {
+		return err
+	}
+	old, err := os.ReadFile(c.Config)
 	if err != nil {
 		return err
 	}
-	text, err := c.copyPasswords(merge(string(imported), string(old), node), runAs)
+	text, done := []byte(m.String()), "Installed "+c.Config
+	if !bytes.Equal(old, text) {
+		backup, err := w.add(c.Config+".before-import", old)
+		if err != nil {
+			return err
+		}
+		done += "; the original is in " + backup
+	}
+	staged, err := w.stage(atomicfile.Resolve(c.Config), text)
+	defer staged.Discard()
 	if err != nil {
 		return err
 	}
-	staged, err := stageFor(runAs, c.Config, []byte(text))
-	candidate, backup := staged.Name(), c.Config+".before-import"
-	defer os.Remove(candidate)
+	w.added = nil // even a failed commit may have replaced the file
+	if err := staged.Commit(); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(s.Out, "%s. To use it, run: systemctl restart quorumta\n%s", done, m.remarks())
+	return err
+}
+
+// check tests a temporary copy of the merged configuration, and writes its errors and warnings to out.
+func (c *installCmd) check(m *merge, w *nodeWriter, checker Checker, out io.Writer) error {
+	text := []byte(m.String())
+	candidate, err := w.stage(m.node.Path(), text)
+	defer candidate.Discard()
 	if err != nil {
 		return err
 	}
 	var findings strings.Builder
-	passed := checker(candidate, &findings)
-	if fmt.Fprint(s.Err, strings.ReplaceAll(findings.String(), candidate, c.Config)); !passed {
+	var problems []string
+	f, err := config.Decode(text, candidate.Name(), config.Options{})
+	if err != nil {
+		problems = []string{err.Error()}
+	} else {
+		problems = m.problems(f)
+	}
+	passed := problems == nil && checker(candidate.Name(), &findings)
+	if passed { // check only warns about files without which the node still starts
+		needs := slices.DeleteFunc(append(rules.Needs(f), f.IndirectNeeds()...), func(n config.Need) bool { return n.Kind == schema.Program })
+		passed = readable.Denied(f, needs) == nil
+	}
+	for _, problem := range problems {
+		fmt.Fprintln(&findings, problem)
+	}
+	fmt.Fprint(out, strings.ReplaceAll(m.relocate(findings.String(), candidate.Name()), candidate.Name(), c.Config))
+	if !passed {
 		return fmt.Errorf("%s is unchanged, because the node cannot run with %s; correct the errors above and run this command again", c.Config, c.File)
 	}
-	if _, err := os.Stat(backup); err != nil { // a second run keeps the first copy
-		if err := writeFor(runAs, backup, old); err != nil {
-			return err
-		}
-	}
-	if err := staged.Commit(); err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(s.Out, "Installed %s; the original is in %s. To use it, run: systemctl restart quorumta\n", c.Config, backup)
-	return err
+	return nil
 }
 
-// merge returns the imported configuration with the identity of node, whose text is old. The node's certificate and
-// sendmail socket replace those of the trial node.
-func merge(imported, old string, node *config.File) string {
-	trial, rest := splitSections(imported, identitySections)
-	identity, _ := splitSections(old, identitySections)
-	for _, name := range []string{"web", "keep", "log"} {
-		pattern := regexp.MustCompile(`(?m)^` + name + `:`)
-		if section, _ := splitSections(old, pattern); !pattern.MatchString(rest) {
-			identity += section
-		}
-	}
-	if m := clusterCA.FindStringSubmatch(trial); m != nil {
-		socket, drop := defaultSendmailSocket, value.DropDir
-		if l := localListener(node); l != nil {
-			socket, drop = l.Address, l.DropDir()
-		}
-		at := func(name string) string { return filepath.Join(m[1], name) }
-		rest = strings.NewReplacer(at(trialSocket), socket, at(trialDrop), drop, at("mx.pem"), cmp.Or(node.TLS.Cert, at("mx.pem")), at("mx.key"), cmp.Or(node.TLS.Key, at("mx.key"))).Replace(rest)
-	}
-	if origin, body, _ := strings.Cut(rest, "\n"); generatedFrom.MatchString(origin) { // "import compare" reads it
-		return origin + "\n" + identity + body
-	}
-	return identity + rest
+// nodeWriter writes files that only a node and root can read.
+type nodeWriter struct {
+	uid, gid int
+	mode     fs.FileMode
+	// added lists the files that undo removes.
+	added []string
 }
 
-// passwordFile matches a reference to a file that Result.ExtractLDAPPasswords has named, and captures its path and
-// the end of its name.
-var passwordFile = regexp.MustCompile(`password_file: "?(/[^\n",}]*\.(\w+\.password))\b`)
-
-// copyPasswords copies the password files that the import wrote to the node's directory, and returns text with their
-// new paths.
-func (c *installCmd) copyPasswords(text string, runAs owner.Owner) (string, error) {
-	for _, m := range passwordFile.FindAllStringSubmatch(text, -1) {
-		if filepath.Dir(m[1]) != filepath.Dir(absolutePath(c.File)) {
-			continue
-		}
-		password, err := os.ReadFile(m[1])
-		path := absolutePath(c.Config) + "." + m[2]
-		if err == nil {
-			err = writeFor(runAs, path, password)
-		}
-		if err != nil {
-			return "", err
-		}
-		text = strings.ReplaceAll(text, m[1], path)
+// newNodeWriter returns a writer for the node's user: the configured one, or else the owner of the data directory
+// or of the configuration. If that configuration belongs to root, so do the new files.
+func newNodeWriter(node *config.File) (*nodeWriter, error) {
+	file, err := owner.Of(node.Path())
+	if err != nil {
+		return nil, err
 	}
-	return text, nil
+	runAs := file
+	if node.User != "" {
+		if runAs, err = owner.Lookup(node.User); err != nil {
+			return nil, err
+		}
+	} else if data, err := owner.Of(node.Data); err == nil && data.UID() != 0 {
+		runAs = data
+	}
+	if file.UID() == 0 && runAs.UID() != 0 {
+		return &nodeWriter{gid: runAs.GID(), mode: 0o640}, nil
+	}
+	return &nodeWriter{uid: runAs.UID(), gid: runAs.GID(), mode: 0o600}, nil
 }
 
-// stageFor writes the next version of the file at path, which belongs to the user and which nobody else can read.
-func stageFor(user owner.Owner, path string, text []byte) (atomicfile.Staged, error) {
-	staged, err := atomicfile.Stage(path, text, 0o600, nil)
+// stage writes the next version of the file at path.
+func (w *nodeWriter) stage(path string, text []byte) (atomicfile.Staged, error) {
+	staged, err := atomicfile.Stage(path, text, w.mode, nil)
 	if err != nil {
 		return staged, err
 	}
-	return staged, os.Lchown(staged.Name(), user.UID(), user.GID())
+	return staged, os.Lchown(staged.Name(), w.uid, w.gid)
 }
 
-// writeFor is like stageFor, but replaces the file.
-func writeFor(user owner.Owner, path string, text []byte) error {
-	staged, err := stageFor(user, path, text)
-	if err != nil {
-		return err
+// add returns the path of a file that contains text. That is preferred, or a numbered variant if preferred has other
+// content, so that no file is overwritten.
+func (w *nodeWriter) add(preferred string, text []byte) (string, error) {
+	for path, n := preferred, 2; ; path, n = preferred+"."+strconv.Itoa(n), n+1 {
+		switch old, err := os.ReadFile(path); {
+		case errors.Is(err, fs.ErrNotExist):
+			staged, err := w.stage(path, text)
+			if err != nil {
+				staged.Discard()
+				return "", err
+			}
+			w.added = append(w.added, path)
+			return path, staged.Commit()
+		case err != nil || bytes.Equal(old, text):
+			return path, err
+		}
 	}
-	return staged.Commit()
+}
+
+// undo removes the files that add has created.
+func (w *nodeWriter) undo() {
+	for _, path := range w.added {
+		_ = os.Remove(path) // the caller reports the error that made this necessary
+	}
 }

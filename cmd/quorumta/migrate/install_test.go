@@ -1,9 +1,12 @@
 package migrate
 
 import (
+	"errors"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -46,5 +49,116 @@ func TestInstallKeepsTheNodeIdentity(t *testing.T) {
 	}
 	if kept, _ := os.ReadFile(real + ".before-import"); string(kept) != original {
 		t.Errorf("the copy of the original is\n%s", kept)
+	}
+}
+
+// installation is a real node, a trial node and a converted configuration for the latter, each in its own directory.
+type installation struct {
+	installCmd
+	trial string
+}
+
+// newInstallation writes the two configurations. TRIAL and WORK in the converted one stand for the directories of
+// the trial node and of that file.
+func newInstallation(t *testing.T, node, converted string, nodeFiles, workFiles map[string]string) installation {
+	write := func(name, text string, more map[string]string) string {
+		files := map[string]string{name: text, "ca.pem": "", "n1.pem": "", "n1.key": ""}
+		maps.Copy(files, more)
+		return writeGenerated(t, generated{files: files})
+	}
+	const own = "keep: {history: 7d}\n"
+	x := installation{trial: write("quorumta.yaml", newConfig+own, map[string]string{"sendmail-users": "ann\n"})}
+	work := write("new.yaml", "", workFiles)
+	x.File, x.Config = filepath.Join(work, "new.yaml"), filepath.Join(write("quorumta.yaml", node, nodeFiles), "quorumta.yaml")
+	text := strings.NewReplacer("TRIAL", x.trial, "WORK", work, "ca.pem", x.trial+"/ca.pem", "hub.test", "old.test").Replace(converted + own)
+	if err := os.WriteFile(x.File, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return x
+}
+
+// run returns the output of the command.
+func (x installation) run() (string, error) {
+	var out strings.Builder
+	err := x.Run(console.Streams{Out: &out, Err: &out}, passesCheck)
+	return out.String(), err
+}
+
+// nodeFiles returns the content of each file in the real node's directory.
+func (x installation) nodeFiles() map[string]string {
+	all := map[string]string{}
+	names, _ := filepath.Glob(filepath.Join(filepath.Dir(x.Config), "*"))
+	for _, name := range names {
+		text, _ := os.ReadFile(name)
+		all[filepath.Base(name)] = string(text)
+	}
+	return all
+}
+
+// The node's own settings survive however its file is written.
+func TestInstallReadsAnyLayout(t *testing.T) {
+	const own = "admin: {socket: own.sock}\nkeep: {history: 3d}\n"
+	node := newConfig + own + "dsn: {max_body: 1KB}\n"
+	for name, text := range map[string]string{
+		"Windows":  "\ufeff---\r\n" + strings.ReplaceAll(node, "\n", "\r\n") + "...\r\n",
+		"quoted":   strings.NewReplacer("admin:", `"admin":`, "keep:", "# a comment\n'keep' :").Replace(node),
+		"indented": "  " + strings.ReplaceAll(node, "\n", "\n  "),
+		"flow":     "{node: n1, data: data, cluster: {members: {n1: '127.0.0.1:7900'}, tls: {ca: ca.pem, cert: n1.pem, key: n1.key}},\nadmin: {socket: own.sock}, keep: {history: 3d}, dsn: {max_body: 1KB}}",
+		"included": strings.Replace(node, own, "include: own.yaml\n", 1),
+	} {
+		x := newInstallation(t, text, strings.Replace(newConfig, "data:", `"data":`, 1), map[string]string{"own.yaml": own}, nil)
+		out, err := x.run()
+		if err != nil {
+			t.Errorf("%s: %v: %s", name, err, out)
+			continue
+		}
+		f, err := config.LoadAny(x.Config, "")
+		if err != nil || f.Hostname != "old.test" || filepath.Base(f.Admin.Socket) != "own.sock" || !strings.Contains(out, "removed: dsn\n") || !strings.Contains(x.nodeFiles()["quorumta.yaml"], "history: 3d") {
+			t.Errorf("%s: %v: %s\n%s", name, err, out, x.nodeFiles()["quorumta.yaml"])
+		}
+	}
+}
+
+// ldapLookup refers to a password file as the import names it.
+const ldapLookup = "lookups: [{name: people, ldap: {servers: ['ldaps://127.0.0.1:9'], base: 'dc=test', filter: '(mail=%s)', attributes: [mail], bind_dn: 'cn=relay', password_file: WORK/new.yaml.people.password}}]\n"
+
+// A refusal says what to correct and where, and leaves the node's directory as it was.
+func TestFailedInstallChangesNothing(t *testing.T) {
+	work := map[string]string{"new.yaml.people.password": "new\n", "users": "ann\n", "more.yaml": "dsn: {max_body: 1KB}\n"}
+	for want, c := range map[string]struct{ node, more string }{
+		"new.yaml:16:":                           {newConfig, "rewrites: [{name: r, to: nonsense}]\n"},
+		"sendmail-users belongs to the trial":    {newConfig, "lists: {users: {file: TRIAL/sendmail-users}}\n"},
+		"users, which is missing or differs":     {newConfig, "lists: {users: {file: users}}\n"},
+		"more.yaml, which is missing or differs": {newConfig, "include: mor*.yaml\n"},
+		"cluster config push":                    {strings.Replace(newConfig, "cluster: {", "cluster: {managed_by: push, ", 1), ""},
+	} {
+		x := newInstallation(t, c.node, newConfig+ldapLookup+c.more, map[string]string{"quorumta.yaml.people.password": "in use\n", "users": "bob\n"}, work)
+		before := x.nodeFiles()
+		if out, err := x.run(); err == nil || !strings.Contains(out+err.Error(), want) || !maps.Equal(before, x.nodeFiles()) {
+			t.Errorf("Run() = %v: %s; want %q and no change, have %v", err, out, want, slices.Sorted(maps.Keys(x.nodeFiles())))
+		}
+	}
+}
+
+// A repeated installation changes nothing, unless it replaces edits, which it saves. A linked configuration stays so.
+func TestRepeatedInstallLosesNothing(t *testing.T) {
+	x := newInstallation(t, "", newConfig+ldapLookup, map[string]string{"target.yaml": newConfig}, map[string]string{"new.yaml.people.password": "secret\n"})
+	if err := errors.Join(os.Remove(x.Config), os.Symlink("target.yaml", x.Config)); err != nil {
+		t.Fatal(err)
+	}
+	install := func() map[string]string {
+		t.Helper()
+		if out, err := x.run(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return x.nodeFiles()
+	}
+	first := install()
+	if !maps.Equal(first, install()) || first["quorumta.yaml.people.password"] != "secret\n" || !strings.Contains(first["target.yaml"], x.Config+".people.password") {
+		t.Errorf("want the password in the node's directory, and no change by the second run: %v", x.nodeFiles())
+	}
+	edit(t, x.Config, "10.0.0.5", "10.0.0.77")
+	if files := install(); files["quorumta.yaml.before-import"] != newConfig || !strings.Contains(files["quorumta.yaml.before-import.2"], "10.0.0.77") {
+		t.Errorf("want copies of both replaced versions: %v", files)
 	}
 }
