@@ -19,6 +19,9 @@ var stages = []struct{ option, rules string }{
 
 // convertACLs converts the ACLs of the SMTP dialogue to policy rules.
 func (c *conversion) convertACLs() {
+	if o, _ := settings.Get(c.file.Main, "acl_smtp_data_prdr"); acceptsUnchanged(c.findACL(o.Value)) {
+		c.noteConverted(o, migrate.NotNeeded+"this ACL accepts all mail")
+	}
 	for _, stage := range stages {
 		o, ok := settings.Get(c.file.Main, stage.option)
 		if !ok {
@@ -57,6 +60,22 @@ func (c *conversion) convertACLs() {
 			c.result.Content = append(c.result.Content, withUniqueNames(c.result.Content, rows)...)
 		}
 	}
+}
+
+// acceptsUnchanged reports whether an ACL exists and does nothing but set variables, log and accept.
+func acceptsUnchanged(a *settings.ACL) bool {
+	if a == nil {
+		return false
+	}
+	for _, s := range a.Statements {
+		if s.Verb != "warn" {
+			return s.Verb == "accept" && len(s.Options) == 0
+		}
+		if slices.ContainsFunc(s.Options, func(o settings.Option) bool { return changesMail(o) && !strings.HasPrefix(o.Name, "set ") }) {
+			return false
+		}
+	}
+	return false
 }
 
 // convertMIMEACL converts acl_smtp_mime to a content rule. Of a MIME part, only the file name and content type
@@ -351,6 +370,10 @@ func (b *stepBuilder) applyModifier(o settings.Option) (bool, error) {
 			}
 		}
 	case "remove_header":
+		if strings.ContainsAny(o.Value, "$^") {
+			b.note(o, migrate.Changed, "only constant header names are converted; the headers are not removed")
+			break
+		}
 		b.appendEffect("headers_remove", split(o.Value, ':')...)
 	case "control":
 		b.applyControl(o)

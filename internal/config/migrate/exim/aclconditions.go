@@ -118,6 +118,11 @@ func without(r migrate.Mapping, name string) migrate.Mapping {
 
 // convertVerify converts the verify condition, which checks an address or the client.
 func (b *stepBuilder) convertVerify(o settings.Option) (migrate.Expression, error) {
+	if e, err := b.scope().compileString(o.Value); err == nil {
+		if text, known := e.Constant(); known {
+			o.Value = text
+		}
+	}
 	kind, options, _ := strings.Cut(o.Value, "/")
 	callout := strings.Contains(options, "callout")
 	b.skipOnError = b.skipOnError || callout && strings.Contains(options, "defer_ok") && b.Verb != "accept"

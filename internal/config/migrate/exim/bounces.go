@@ -2,6 +2,7 @@ package exim
 
 import (
 	"regexp"
+	"strings"
 
 	"quorumta/internal/config/migrate"
 	"quorumta/internal/config/migrate/exim/settings"
@@ -14,8 +15,11 @@ var warningTimes = regexp.MustCompile(`^(\s*[1-9]\d*[mhd]\s*(:|$))*$`)
 // frozen.
 func (c *conversion) convertBounces() {
 	warnings := []string{"24h"}
-	if o, set := settings.Get(c.file.Main, "delay_warning"); set && warningTimes.MatchString(o.Value) {
-		warnings = append([]string{}, split(o.Value, ':')...)
+	if o, set := settings.Get(c.file.Main, "delay_warning"); set && strings.Trim(o.Value, "0smhdw") == "" {
+		warnings = []string{}
+		c.noteConverted(o, "dsn.warn_after")
+	} else if set && warningTimes.MatchString(o.Value) {
+		warnings = split(o.Value, ':')
 		c.noteConverted(o, "dsn.warn_after")
 	}
 	dsn, full := migrate.Mapping{{Name: "warn_after", Value: warnings}}, true
@@ -25,7 +29,12 @@ func (c *conversion) convertBounces() {
 		c.noteConverted(o, "dsn.return")
 	}
 	if full {
-		dsn = dsn.With("return", "full").With("max_body", "100KB")
+		limit := "100K"
+		if o, set := settings.Get(c.file.Main, "bounce_return_size_limit"); set && limitValue.MatchString(o.Value) {
+			limit = o.Value
+			c.noteConverted(o, "dsn.max_body")
+		}
+		dsn = dsn.With("return", "full").With("max_body", convertSize(limit))
 	}
 	c.result.Sections = c.result.Sections.With("dsn", dsn.With("double_bounce", "freeze"))
 }

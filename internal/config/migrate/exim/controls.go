@@ -41,8 +41,15 @@ func (b *stepBuilder) applySubmission(o settings.Option) {
 		b.noteConverted(o, migrate.NotNeeded+"no client can authenticate")
 		return
 	}
-	if ofLogins && !strings.Contains(o.Value, "sender_retain") {
-		b.caveat(migrate.Changed, "no Sender header is added or removed")
+	retain, set := b.option("local_sender_retain")
+	removes := !strings.Contains(o.Value, "sender_retain") && (!set || !isTrue(retain))
+	if b.submission == nil {
+		b.removesSender = removes
+	} else if removes != b.removesSender {
+		b.caveat(migrate.Changed, "the first statement with this control decides whether submissions keep their Sender header")
+	}
+	if check, set := b.option("local_from_check"); ofLogins && !strings.Contains(o.Value, "sender_retain") && (!set || isTrue(check)) {
+		b.caveat(migrate.Changed, "no Sender header with the user's name is added")
 	}
 	s := migrate.Mapping{}.With("from", b.netMatching(b.cond))
 	if b.submission == nil || b.submission.Get("from") != nil && len(s) == 0 && !ofLogins {

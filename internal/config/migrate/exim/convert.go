@@ -38,6 +38,8 @@ type conversion struct {
 	failedVars map[string]error
 	// submission holds the settings from "control = submission", or nil if it is not used.
 	submission migrate.Mapping
+	// removesSender is set if submissions lose their Sender header.
+	removesSender bool
 	// senders is the expression for the users who may send from an address.
 	senders  migrate.Expression
 	reported map[settings.Line]bool
@@ -234,14 +236,12 @@ func (c *conversion) qualifyDomain() string {
 // convertGeneral converts the node-wide settings: host name, postmaster, TLS, frozen messages and limits.
 func (c *conversion) convertGeneral() {
 	name := c.Hostname
-	for _, option := range []string{"primary_hostname", "smtp_active_hostname"} {
-		if o, ok := settings.Get(c.file.Main, option); ok {
-			if e, err := c.defaultScope().compileString(o.Value); err == nil && isStatic(e) {
-				name = e.Template()
-				c.noteConverted(o, "hostname")
-			} else {
-				c.note(o, migrate.Changed, "the host name is not converted, because it is not constant")
-			}
+	if o, ok := settings.Get(c.file.Main, "primary_hostname"); ok {
+		if e, err := c.defaultScope().compileString(o.Value); err == nil && isStatic(e) {
+			name = e.Template()
+			c.noteConverted(o, "hostname")
+		} else {
+			c.note(o, migrate.Changed, "the host name is not converted, because it is not constant")
 		}
 	}
 	r := migrate.Mapping{}.With("hostname", name)
@@ -319,6 +319,9 @@ func (c *conversion) convertLimits() (limits migrate.Mapping) {
 		}
 		e, err := c.defaultScope().compileString(o.Value)
 		value := e.Template()
+		if value == "0" && l[1] == "message" { // no limit
+			value = "1024G"
+		}
 		if err != nil || !limitValue.MatchString(value) {
 			outcome := migrate.Omitted
 			if l[1] == "message" {

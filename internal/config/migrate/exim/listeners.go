@@ -40,7 +40,8 @@ func (c *conversion) optionItems(name, otherwise string) (texts []string) {
 // endpoints returns the addresses and ports that Exim listens on, each with a listener name.
 func (c *conversion) endpoints() (all []endpoint) {
 	names := migrate.Names{}
-	for _, port := range c.optionItems("daemon_smtp_ports", "smtp") {
+	singular, _ := c.option("daemon_smtp_port") // an older name of the option
+	for _, port := range c.optionItems("daemon_smtp_ports", cmp.Or(singular, "smtp")) {
 		for _, host := range c.optionItems("local_interfaces", "0.0.0.0") {
 			e := endpoint{host: host, port: cmp.Or(ports[port], port)}
 			if m := withOwnPort.FindStringSubmatch(host); m != nil {
@@ -91,6 +92,11 @@ func (c *conversion) receivedAddress() (migrate.Expression, error) {
 // convertListeners adds a listener for each endpoint.
 func (c *conversion) convertListeners() {
 	if o, ok := settings.Get(c.file.Main, "received_header_text"); ok && !regexp.MustCompile(`sender_(host|rcvhost|helo|fullhost)`).MatchString(o.Value) {
+		if c.submission == nil {
+			c.caveat(migrate.Changed, "mail from all clients is treated as a submission, which adds missing headers")
+		} else if c.submission.Get("from") != nil {
+			c.caveat(migrate.Changed, "only the clients in listeners[].submission.from are hidden")
+		}
 		c.submission = c.submission.With("hide_client", true)
 		c.noteConverted(o, "converted to submission.hide_client, which omits the submitting client from the Received header")
 	}
@@ -98,7 +104,11 @@ func (c *conversion) convertListeners() {
 		if domain := c.submissionDomain(); domain != c.result.Sections.Get("hostname") {
 			c.submission = c.submission.With("domain", domain)
 		}
-		c.submission = append(c.submission, migrate.Key{Name: "headers_remove", Value: []string{}}) // Exim keeps Bcc in mail that arrives by SMTP
+		removed := []string{} // Exim keeps Bcc in mail that arrives by SMTP
+		if c.removesSender {
+			removed = append(removed, "Sender")
+		}
+		c.submission = append(c.submission, migrate.Key{Name: "headers_remove", Value: removed})
 		c.result.NoteGeneral(c.Path, "submissions (default)", "if listeners[].submission applies to the client, envelope addresses without a domain get @"+c.submissionDomain()+
 			"; Exim rejects those, except from sender_unqualified_hosts and recipient_unqualified_hosts")
 	}

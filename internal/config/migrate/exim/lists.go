@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -216,6 +217,9 @@ func (s scope) staticItem(of listType, m expansion.Text, separator byte, named b
 			return "", false
 		}
 		return maskNet(text), !special
+	}
+	if name := strings.TrimPrefix(e.Text, "env."); envVariable.MatchString(e.Text) && os.Getenv(name) == "" {
+		return "${env." + name + ":-}", true // as in Exim, the variable need not be set
 	}
 	return e.Template(), isStatic(e)
 }

@@ -14,6 +14,7 @@ import (
 func (c *conversion) convertAuthenticators() {
 	for _, d := range c.file.Drivers["authenticators"] {
 		kind, _ := settings.Get(d.Options, "driver")
+		c.reportAdvertising(d)
 		c.noteConverted(settings.Option{Line: d.Line}, "converted to logins (inbound) or transports[].smtp.auth (outbound)")
 		for _, name := range []string{"driver", "public_name", "server_prompts", "server_set_id", "server_advertise_condition", "server_mail_auth_condition", "client_name", "client_secret"} {
 			if o, ok := settings.Get(d.Options, name); ok {
@@ -47,6 +48,26 @@ func (c *conversion) convertAuthenticators() {
 		}
 		c.addLoginBackend(row, name)
 		c.noteConverted(o, "logins")
+	}
+}
+
+// requiresTLS matches an expansion that tests whether the client uses TLS, and otherVariable any other variable.
+var (
+	requiresTLS   = regexp.MustCompile(`(\$\{?|def:)tls_(in_)?cipher`)
+	otherVariable = regexp.MustCompile(`\$\w|def:|lookup`)
+)
+
+// reportAdvertising reports a server authenticator that Exim does not offer to exactly the clients that use TLS.
+func (c *conversion) reportAdvertising(d settings.Driver) {
+	hosts, restricted := c.option("auth_advertise_hosts")
+	if restricted && hosts == "" || !slices.ContainsFunc(d.Options, func(o settings.Option) bool { return o.Name == "server_condition" || o.Name == "server_socket" }) {
+		return
+	}
+	condition, _ := settings.Get(d.Options, "server_advertise_condition")
+	if otherVariable.MatchString(requiresTLS.ReplaceAllString(condition.Value, "")) {
+		c.note(condition, migrate.MorePermissive, "the condition is not converted; SMTP AUTH is offered to all clients that use TLS, and to no others")
+	} else if !requiresTLS.MatchString(hosts + condition.Value) {
+		c.note(settings.Option{Line: d.Line}, migrate.Stricter, "Exim also offers this authenticator without TLS; clients must now use TLS to log in")
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"path"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -177,6 +178,10 @@ func (c *conversion) clientCredentials() (login migrate.Mapping, user migrate.Ex
 		if user, err = hostScope.compile(fields[0]); err != nil {
 			continue
 		}
+		condition, _ := settings.Get(d.Options, "client_condition")
+		if user, err = c.restrictUser(user, condition.Value); err != nil {
+			return nil, user, false, err
+		}
 		if password := fields[1]; len(password) == 1 && password[0].Name == "readfile" {
 			file, _ := constant(password[0].Arguments[0])
 			login = migrate.Mapping{}.With("user", user.Template()).With("password_file", file)
@@ -185,24 +190,47 @@ func (c *conversion) clientCredentials() (login migrate.Mapping, user migrate.Ex
 		} else {
 			continue
 		}
-		condition, _ := settings.Get(d.Options, "client_condition")
-		if secured = strings.Contains(o.Value+condition.Value, "_cipher"); condition.Value != "" && !strings.Contains(condition.Value, "_cipher") {
-			return nil, user, false, errors.New("client_condition cannot be converted because it tests something other than TLS")
-		}
+		secured = strings.Contains(o.Value+condition.Value, "_cipher")
 		if !strings.Contains(o.Value, "{^^}") { // the expansion does not double the carets itself
 			c.checkValues(o.Value, func(value string) bool { return strings.Contains(value, "^^") }, "Exim sends ^^ in credentials as ^, but now both carets are sent; remove one")
 		}
-		c.noteConverted(condition, "transports[].smtp.auth.over")
+		c.noteConverted(condition, "transports[].smtp.auth")
 		c.noteConverted(o, "transports[].smtp.auth")
 	}
 	return login, user, secured, err
 }
+
+// restrictUser returns an expression for user that is empty unless a client_condition is met. A condition about
+// TLS is left to auth.over.
+func (c *conversion) restrictUser(user migrate.Expression, condition string) (migrate.Expression, error) {
+	if condition == "" || strings.Contains(condition, "_cipher") {
+		return user, nil
+	}
+	t, err := expansion.Parse(condition)
+	if err != nil {
+		return user, err
+	}
+	met, err := c.defaultScope().compileBool(t)
+	if err != nil || !testsEnvironment.MatchString(met.Text) {
+		return user, errors.New("client_condition cannot be converted because it tests something other than TLS or an environment variable")
+	}
+	return migrate.Choice(met, user, migrate.Text("")), nil
+}
+
+// testsEnvironment matches a condition that is always true, or true if an environment variable is set.
+var testsEnvironment = regexp.MustCompile(`^(true|env\.\w+ != "")$`)
 
 // allHostsInList returns a condition that every next hop is in the host list value, so that the password is
 // sent to no other host.
 func (c *conversion) allHostsInList(value string, user migrate.Expression) (migrate.Expression, error) {
 	if isEveryHost(value) {
 		return migrate.Always(), nil
+	}
+	if e, err := c.defaultScope().compileString(value); err == nil && strings.HasPrefix(value, "${if") { // all hosts or none
+		all := migrate.TestString(e, isEveryHost, func(migrate.Expression) migrate.Expression { return migrate.Never() })
+		if texts := e.Texts(); testsEnvironment.MatchString(all.Text) && len(texts) > 0 && strings.Trim(strings.Join(texts, ""), "*") == "" {
+			return all, nil
+		}
 	}
 	names, known := c.hostNames(value, 0)
 	switch {
@@ -302,6 +330,9 @@ func (c *conversion) withTLSMode(row migrate.Mapping, d settings.Driver) migrate
 	}
 	if len(hosts) < len(all) {
 		hosts = nil
+	}
+	if sni, _ := settings.Get(d.Options, "tls_sni"); sni.Value == "$host" || slices.Equal(hosts, []string{strings.ToLower(sni.Value)}) {
+		c.noteConverted(sni, migrate.NotNeeded+"the name of the host is always sent")
 	}
 	required, verified, avoided := c.optionMatchesHosts(d, "hosts_require_tls", hosts), c.optionMatchesHosts(d, "tls_verify_hosts", hosts), c.optionMatchesHosts(d, "hosts_avoid_tls", hosts)
 	needsLogin, _ := settings.Get(d.Options, "hosts_require_auth")

@@ -49,7 +49,7 @@ func TestDifferencesAreReported(t *testing.T) {
 		{"some_future_option = false", ""},
 		{"sender_unqualified_hosts = 10.0.0.0/8", ""},
 		{"tls_advertise_hosts = !10.0.0.0/8", ""},
-		{"message_size_limit = 0", ""},
+		{"message_size_limit = ${if eq{$received_port}{25}{1M}{0}}", ""},
 		{"recipients_max = 5", ""},
 		{"queue_only", ""},
 		{"qualify_recipient = a.example", ""},

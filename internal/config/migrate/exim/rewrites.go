@@ -151,6 +151,9 @@ func (c *conversion) convertRetries() {
 	c.result.Sections = c.result.Sections.With("retry", rows)
 }
 
+// selectsNullSender reports whether a value of return_path can be the null sender, which no rewrite produces.
+func selectsNullSender(value string) bool { return value == "" || strings.Contains(value, "<>") }
+
 // convertTransportRewrites converts a transport's headers_rewrite and return_path options to rewrites.
 func (c *conversion) convertTransportRewrites(d settings.Driver) {
 	if o, ok := settings.Get(d.Options, "headers_rewrite"); ok {
@@ -173,7 +176,7 @@ func (c *conversion) convertTransportRewrites(d settings.Driver) {
 		"sender_address": migrate.Member("address.address"), "return_path": migrate.Member("address.address"),
 		"sender_address_local_part": migrate.Member("address.local"), "sender_address_domain": migrate.Member("address.domain"),
 	}}
-	if to, err := s.compileString(o.Value); ok && err == nil && !strings.Contains(to.Text, "rcpt.") {
+	if to, err := s.compileString(o.Value); ok && err == nil && !strings.Contains(to.Text, "rcpt.") && !selectsNullSender(o.Value) {
 		row := migrate.Mapping{}.With("name", d.Name+" sender").With("to", to.Text).With("in", []string{"envelope_from"})
 		c.result.Rewrites = append(c.result.Rewrites, row.With("transports", []string{d.Name}))
 		c.noteConverted(o, "converted to a sender rewrite for mail sent through the transport "+d.Name)

@@ -200,20 +200,27 @@ func (c *conversion) convertPreconditions(d settings.Driver) (migrate.Expression
 func (c *conversion) applyGenericOptions(d settings.Driver, row migrate.Mapping) ([]migrate.Mapping, error) {
 	s := c.defaultScope()
 	if o, ok := settings.Get(d.Options, "more"); ok && o.Value == "false" {
-		row = row.With("more", false)
 		row = append(row, migrate.Key{Name: "more", Value: "false"})
 		c.noteConverted(o, "routers[].more")
 	}
 	for _, name := range []string{"errors_to", "address_data"} {
 		if o, ok := settings.Get(d.Options, name); ok {
+			// A forced failure would become the null sender, whereas Exim keeps the original one.
+			if t, err := expansion.Parse(o.Value); err != nil || name == "errors_to" && t.CanFail() {
+				continue
+			}
 			if e, err := s.compileString(o.Value); err == nil {
 				row = row.With(name, e.Text)
 				c.noteConverted(o, "routers[]."+name)
 			}
 		}
 	}
-	if o, ok := settings.Get(d.Options, "self"); ok {
+	switch o, _ := settings.Get(d.Options, "self"); {
+	case o.Value == "send" || o.Value == "freeze":
 		c.note(o, migrate.Partial, "mail is sent to other services on this machine, but never to the node's own listeners; see routers[].self")
+	case slices.Contains([]string{"fail", "defer", "pass"}, o.Value) && (row.Get("hosts") != nil || row.Get("mx") != nil):
+		row = row.With("self", o.Value)
+		c.noteConverted(o, "routers[].self")
 	}
 	if o, ok := settings.Get(d.Options, "host_find_failed"); ok && slices.Contains([]string{"fail", "defer", "pass", "decline"}, o.Value) {
 		row = row.With("host_find_failed", o.Value)

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"quorumta/internal/config/migrate"
-	"quorumta/internal/config/migrate/exim/expansion"
 	"quorumta/internal/config/migrate/exim/settings"
 )
 
@@ -92,11 +91,23 @@ func (c *conversion) convertPipe(d settings.Driver, row migrate.Mapping) migrate
 		prefix, set := settings.Get(d.Options, "message_prefix")
 		p = p.With("from_line", !set || strings.HasPrefix(prefix.Value, "From "))
 	}
+	p = p.With("temporary", c.temporaryStatuses(d))
 	c.noteConverted(user, "transports[].pipe.user")
 	if ofAccounts {
 		return row.With("pipe", p.With("account", migrate.RecipientAccount().Text))
 	}
 	return row.With("pipe", p.With("user", cmp.Or(user.Value, "nobody")))
+}
+
+// temporaryStatuses converts temp_errors. It returns nil if the option is not a list of numbers.
+func (c *conversion) temporaryStatuses(d settings.Driver) []string {
+	o, value := c.constantOption(d, "temp_errors")
+	statuses := split(value, ':')
+	if len(statuses) == 0 || slices.ContainsFunc(statuses, func(text string) bool { return !digits.MatchString(text) }) {
+		return nil
+	}
+	c.noteConverted(o, "transports[].pipe.temporary")
+	return statuses
 }
 
 // compileCommand splits a pipe command into its program and arguments, and converts each to a template.
@@ -137,6 +148,11 @@ func (c *conversion) deliveryUser(d settings.Driver) (user settings.Option, ofAc
 		return user, strings.HasPrefix(user.Value, "$") && isAccount(user.Value)
 	}
 	for _, r := range c.file.Drivers["routers"] {
+		if pipes, _ := settings.Get(r.Options, "pipe_transport"); pipes.Value == d.Name {
+			if user, ok := settings.Get(r.Options, "user"); ok && !strings.Contains(user.Value, "$") {
+				return user, false
+			}
+		}
 		if transport, _ := settings.Get(r.Options, "transport"); transport.Value != d.Name {
 			continue
 		}
@@ -190,6 +206,13 @@ func (c *conversion) convertSMTPTransport(d settings.Driver) migrate.Mapping {
 		tls = tls.With("ca", ca.Value)
 		c.noteConverted(ca, "transports[].smtp.tls.ca")
 	}
+	if cert, path := c.constantOption(d, "tls_certificate"); strings.HasPrefix(path, "/") {
+		if key, keyPath := c.constantOption(d, "tls_privatekey"); key.Value == "" || strings.HasPrefix(keyPath, "/") {
+			tls = tls.With("cert", path).With("key", cmp.Or(keyPath, path))
+			c.noteConverted(cert, "transports[].smtp.tls.cert")
+			c.noteConverted(key, "transports[].smtp.tls.key")
+		}
+	}
 	if protocol, _ := settings.Get(d.Options, "protocol"); protocol.Value == "smtps" {
 		tls = tls.With("implicit", true)
 	}
@@ -212,97 +235,52 @@ func (c *conversion) convertSMTPTransport(d settings.Driver) migrate.Mapping {
 	return s.With("auth", c.convertRelayAuth(d))
 }
 
-// transportHeaderSettings converts a transport's headers_add and headers_remove options, which are router
-// settings in quorumta.
-func (c *conversion) transportHeaderSettings(transport string) migrate.Mapping {
-	r := migrate.Mapping{}
-	for _, d := range c.file.Drivers["transports"] {
-		if d.Name != transport {
-			continue
+// constantOption returns an option of a driver and its expanded value, which is empty unless it is constant.
+func (c *conversion) constantOption(d settings.Driver, name string) (settings.Option, string) {
+	o, _ := settings.Get(d.Options, name)
+	before := c.caveats
+	if e, err := c.defaultScope().compileString(o.Value); err == nil {
+		if text, known := e.Constant(); known {
+			return o, text
 		}
-		if o, ok := settings.Get(d.Options, "headers_remove"); ok && !strings.Contains(o.Value, "$") {
-			r = r.With("headers_remove", split(o.Value, ':'))
+	}
+	c.caveats = before
+	return o, ""
+}
+
+// headerSettings converts the headers_add and headers_remove options of a router and of its transport, which are
+// both router settings in quorumta.
+func (c *conversion) headerSettings(drivers ...settings.Driver) migrate.Mapping {
+	var removed, added []string
+	for _, d := range drivers {
+		if o, names := c.constantOption(d, "headers_remove"); names != "" {
+			removed = append(removed, split(names, ':')...)
 			c.noteConverted(o, "routers[].headers_remove")
 		}
-		if o, ok := settings.Get(d.Options, "headers_add"); ok {
-			if e, err := c.defaultScope().compileString(o.Value); err == nil {
-				r = r.With("headers_add", []string{e.Text})
-				c.noteConverted(o, "routers[].headers_add")
-			}
+		o, ok := settings.Get(d.Options, "headers_add")
+		if fields, err := c.compileFields(o.Value); ok && err == nil {
+			added = append(added, fields...)
+			c.noteConverted(o, "routers[].headers_add")
 		}
 	}
-	return r
+	return migrate.Mapping{}.With("headers_remove", removed).With("headers_add", added)
 }
 
-// convertDKIM converts a transport's DKIM options, unless an earlier transport has already set the dkim
-// section.
-func (c *conversion) convertDKIM(d settings.Driver) {
-	key, ok := settings.Get(d.Options, "dkim_private_key")
-	selector, _ := settings.Get(d.Options, "dkim_selector")
-	domain, _ := settings.Get(d.Options, "dkim_domain")
-	if !ok || selector.Value == "" || domain.Value == "" || c.result.Sections.Get("dkim") != nil {
-		return
-	}
-	s := c.defaultScope()
-	row := migrate.Mapping{}.With("name", "dkim")
-	of, err := s.compileString(domain.Value)
-	if err == nil {
-		row = row.With("domain", of.Text)
-		s.names = map[string]migrate.Expression{"dkim_domain": of}
-		var by migrate.Expression
-		if by, err = s.compileString(selector.Value); err == nil {
-			row = row.With("selector", by.Text)
-			s.names["dkim_selector"] = by
+// compileFields returns an expression for each line of a headers_add option. It fails if a line continues a header,
+// or if the break between two lines is inside an expansion item.
+func (c *conversion) compileFields(value string) (fields []string, err error) {
+	for line := range strings.SplitSeq(strings.ReplaceAll(value, `\n`, "\n"), "\n") {
+		if line == "" {
+			continue
 		}
-	}
-	if err != nil {
-		c.note(key, migrate.Changed, err.Error()+"; mail is sent unsigned until you configure the dkim section")
-		return
-	}
-	path, optional, err := s.compileKeyFile(key.Value)
-	if err != nil {
-		c.note(key, migrate.Changed, err.Error()+"; mail is sent unsigned until you configure the dkim section")
-		return
-	}
-	signs := migrate.Always() // Exim does not sign if one of these is empty
-	for _, e := range []migrate.Expression{of, s.names["dkim_selector"], path} {
-		if _, known := e.Constant(); !known && !optional || e.Text == of.Text && !known {
-			signs = migrate.And(signs, migrate.Relation(e, "!=", migrate.Text("")))
-		}
-	}
-	row = append(row[:1:1].Condition(signs), row[1:]...).With("key", path.Text).With("optional", optional)
-	if slices.ContainsFunc(c.file.Drivers["transports"], func(other settings.Driver) bool {
-		kind, _ := settings.Get(other.Options, "driver")
-		_, signed := settings.Get(other.Options, "dkim_domain")
-		return kind.Value == "smtp" && !signed && !c.unused[other.Name]
-	}) {
-		c.caveat(migrate.Changed, "mail is also signed if it leaves through another transport")
-	}
-	c.result.Sections = c.result.Sections.With("dkim", []migrate.Mapping{row})
-	for _, o := range []settings.Option{key, selector, domain} {
-		c.noteConverted(o, "dkim")
-	}
-}
-
-// compileKeyFile converts dkim_private_key to a path expression. optional is set if the value checks that the
-// file exists, through dsearch or exists.
-func (s scope) compileKeyFile(value string) (path migrate.Expression, optional bool, err error) {
-	t, err := expansion.Parse(value)
-	if err != nil {
-		return path, false, err
-	}
-	if len(t) == 1 && t[0].Name == "lookup" && strings.HasPrefix(t[0].LookupType, "dsearch") && len(t[0].Arguments) >= 2 {
-		name, err := s.compile(t[0].Arguments[0])
+		e, err := c.defaultScope().compileString(line)
 		if err != nil {
-			return path, false, err
+			return nil, err
 		}
-		dir, err := s.compile(t[0].Arguments[1])
-		return migrate.Join(dir, migrate.Text("/"), name), true, err
+		if !fieldName.MatchString(e.Template()) {
+			return nil, errors.New("a line does not start with a header name")
+		}
+		fields = append(fields, e.Text)
 	}
-	if len(t) == 1 && t[0].Kind == expansion.Choice && t[0].Condition.Name == "exists" && len(t[0].Arguments) > 0 {
-		path, err = s.compile(t[0].Arguments[0])
-		return path, true, err
-	}
-	path, err = s.compile(t)
-	return path, false, err
+	return fields, nil
 }

@@ -31,7 +31,7 @@ const (
 
 // mainKinds classifies the main options that no converter has claimed. The first match applies.
 var mainKinds = []optionKind{
-	kind(`daemon_smtp_ports|local_interfaces`, migrate.Converted, "listeners"),
+	kind(`daemon_smtp_ports?|local_interfaces`, migrate.Converted, "listeners"),
 	kind(`tls_on_connect_ports|tls_advertise_hosts=\*?$`, migrate.Converted, "listeners[].tls"),
 	kind(`auth_advertise_hosts`, migrate.Converted, "listeners[].logins"),
 	kind(`disable_ipv6`, migrate.Converted, "transports[].smtp.ip"),
@@ -42,13 +42,16 @@ var mainKinds = []optionKind{
 	kind(`accept_8bitmime=true|smtp_enforce_sync=true|helo_allow_chars|helo_accept_junk_hosts|allow_domain_literals=true|(queue_only|strip_\w+)=false|local_from_check=false|local_sender_retain=true|untrusted_set_sender=\*$`,
 		migrate.Converted, migrate.NotNeeded+"quorumta behaves like this by default"),
 	kind(`(system_filter|hold_domains|queue_domains|queue_smtp_domains|percent_hack_domains|\w+_unqualified_hosts|hosts_proxy|acl_\w+)=$`, migrate.Converted, migrate.NotNeeded+"the option is empty"),
-	kind(`acl_smtp_(not)?quit|acl_smtp_(vrfy|expn|etrn|data_prdr)`, migrate.Omitted, notConverted),
-	kind(`acl_\w+|host_reject_connection|helo_verify_hosts|tls_verify_hosts`, migrate.MorePermissive, "not converted"+migrate.OmittedAndAccepted),
+	kind(`allow_(domain_literals|utf8_domains|mx_to_ip)=false|acl_smtp_data_prdr=accept`, migrate.Omitted, notConverted),
+	kind(`acl_smtp_((not)?quit|vrfy|expn|etrn)|queue_only_(load\w*|override)|warn_message_file|helo_lookup_domains|hosts_connection_nolog|system_filter_\w+`, migrate.Omitted, notConverted),
+	kind(`lookup_open_max|finduser_retries|process_log_path|notifier_socket|prod_requires_admin|commandline_\w+|bi_command|debug_store|spool_wireformat|localhost_number|move_frozen_messages|exim_version|redis_servers`,
+		migrate.Converted, migrate.NotNeeded+"it concerns Exim's own processes and files"),
+	kind(`acl_\w+|local_scan_path|host_reject_connection|helo_verify_hosts|tls_verify_hosts`, migrate.MorePermissive, "not converted"+migrate.OmittedAndAccepted),
 	kind(`queue_(only\w*|domains|smtp_domains)|dns_again_means_nonexist`, migrate.Rerouted, unknownEffect),
 	kind(`\w+_unqualified_hosts`, migrate.Stricter, "not converted; addresses without a domain are accepted only from the clients in listeners[].submission"),
 	kind(`smtputf8_advertise_hosts=\*$`, migrate.Converted, migrate.NotNeeded+"it is the default"),
 	kind(`smtp_(ratelimit_\w+|reserve_hosts)|header_(line_)?maxsize|recipients_max_reject|smtputf8_advertise_hosts|tls_crl|dkim_verify_(required|min\w+)`, migrate.MorePermissive, "not converted, so this restriction does not apply"),
-	kind(`tls_advertise_hosts|received_header_text|message_id_header_\w+|local_(from|sender)_\w+|errors_(copy|reply_to)|dsn_from|bounce_sender_authentication|unknown_\w+|dns_(dane_ok|ipv4_lookup)|extract_\w+`, migrate.Changed, mayChangeMail),
+	kind(`tls_advertise_hosts|received_header_text|message_id_header_\w+|local_(from|sender)_\w+|errors_(copy|reply_to)|dsn_from|bounce_sender_authentication|unknown_\w+|dns_(dane_ok|ipv4_lookup)|extract_\w+|delay_warning\w*|ignore_fromline_\w+`, migrate.Changed, mayChangeMail),
 	kind(`(smtp|tls|dns|queue|bounce|return|gecos|gnutls|openssl|check|local|trusted|admin|delay_warning|received|header|message|remote|deliver|retry|dkim|dmarc|spf|pipelining|chunking|prdr|dsn|callout|`+
 		`errors|freeze|keep|helo_try|untrusted|ldap|mysql|pgsql|sqlite|av|spamd|recipients|print|auto|ignore|timeout|daemon|smtputf8|tcp|envelope|delivery|extract|timezone|unknown|uucp)\w*`, migrate.Omitted, notConverted),
 }
@@ -62,11 +65,13 @@ var driverKinds = []optionKind{
 	kind(`client_(send|condition)`, migrate.Converted, migrate.NotNeeded+"no converted transport authenticates with it"),
 	kind(`host_find_failed=ignore`, migrate.Partial, "hosts without an address are skipped, and mail is deferred if none remains"),
 	kind(`hosts_require_(dane|ocsp|helo|alpn)|forbid_\w+|fail_verify\w*`, migrate.MorePermissive, "not converted, so this restriction does not apply"),
-	kind(`(delivery_date|envelope_to)_add|message_size_limit=.*max_received_linelength.*|tls_(verify_certificates=system|try_verify_hosts|tempfail_tryclear=true|dh_min_bits|resumption_hosts)|dkim_(canon|timestamps|hash)|use_\w*lock\w*`, migrate.Omitted, notConverted),
+	kind(`pass_on_timeout=true|(\w+_)?home_directory|include_directory|environment|temp_errors|timeout_defer=true`, migrate.Rerouted, unknownEffect),
+	kind(`max_parallel|serialize_hosts|keepalive|size_addition|dscp|hosts_pipe_connect|\w*retry_include_\w+|lock\w+|umask|notify_comsat|max_output|permit_coredump|address_test|hide_child_in_errmsg`, migrate.Omitted, notConverted),
+	kind(`(delivery_date|envelope_to)_add|message_size_limit=.*max_received_linelength.*|tls_(verify_certificates=system|try_verify_hosts|tempfail_tryclear=true|dh_min_bits|resumption_hosts)|dkim_(canon|timestamps|hash=sha256)|use_\w*lock\w*`, migrate.Omitted, notConverted),
 	kind(`message_size_limit|quota(_filecount)?`, migrate.MorePermissive, "not converted, so this restriction does not apply"),
 	kind(`\w+_add|headers_remove|hosts_(try_auth|avoid_(tls|esmtp))|tls_\w+|dkim_\w+|dnssec_require_domains|use_\w+|helo_data|server_\w+|client_\w+`, migrate.Changed, mayChangeMail),
 	kind(`cannot_route_message|user|group|initgroups|\w*mode\w*|return_\w*output|message_(prefix|suffix|linelength_limit)|hosts_(try|avoid|max|noproxy|nopass|request|randomize)\w*|`+
-		`dnssec_\w+|\w*timeout\w*|max_rcpt|connection_max_messages|multi_domain|batch_\w+|quota\w*|maildir\w+|create_\w+|\w*directory|path|environment|temp_errors|check_string|escape_string|`+
+		`dnssec_\w+|\w*timeout\w*|max_rcpt|connection_max_messages|multi_domain|batch_\w+|quota\w*|maildir\w+|create_\w+|\w*directory|path|check_string|escape_string|`+
 		`reply_transport|\w*syntax_errors\w*|allow_filter=false|dsn_lasthop|delay_after_cutoff`, migrate.Omitted, notConverted),
 }
 
@@ -138,6 +143,9 @@ func (c *conversion) reportDefaults() {
 	note("postmaster", "mail for the postmaster is always accepted, whatever the rules say")
 	if slices.ContainsFunc(c.result.Routers, func(r migrate.Mapping) bool { return r.Get("redirect") != nil }) {
 		note("alias loops", "a recipient whose alias leads back to itself counts as verified, so its mail is accepted and may bounce")
+	}
+	if check, set := c.option("local_from_check"); c.Programs != "" && (!set || isTrue(check)) {
+		note("local_from_check", "local accounts may choose their sender address, and their mail gets no Sender header")
 	}
 	var accepted []string
 	for _, o := range [][2]string{{"helo_accept_junk_hosts", "malformed HELO names"}, {"allow_domain_literals", "addresses with an IP address as their domain"}} {
