@@ -67,9 +67,10 @@ func convert(s Source) (*conversion, error) {
 	c.convertListeners()
 	c.convertMilters()
 	c.convertPolicy()
+	c.convertHeaderChecks()
 	c.convertRewrites()
 	c.convertRouting()
-	c.convertAuthInfo()
+	c.convertSMTPTransport()
 	c.result.ListenForPrograms(s.Programs, "")
 	c.result.AcceptPrograms()
 	c.result.RemoveHeaders("Return-Path")
@@ -209,18 +210,37 @@ func (c *conversion) convertGeneral() {
 		c.note(call, migrate.Converted, "limits.message")
 	}
 	r = r.With("limits", limits)
-	lifetime, warning := c.timeout("confTO_QUEUERETURN", "5d", "retry"), c.timeout("confTO_QUEUEWARN", "4h", "dsn.warn_after")
+	lifetime := c.timeout("confTO_QUEUERETURN", "5d", "retry")
 	r = r.With("retry", []migrate.Mapping{migrate.Mapping{}.With("name", "default").With("steps", []string{"F " + lifetime + " 30m"})})
-	dsn := migrate.Mapping{}.With("warn_after", []string{warning})
-	if !slices.ContainsFunc(c.all("define", "confPRIVACY_FLAGS"), func(call *mc.Call) bool { return strings.Contains(call.Arg(1), "nobodyreturn") }) {
+	c.result.Sections = r.With("dsn", c.convertBounces())
+}
+
+// convertBounces returns the dsn section.
+func (c *conversion) convertBounces() migrate.Mapping {
+	warnings := []string{c.timeout("confTO_QUEUEWARN", "4h", "dsn.warn_after")}
+	if value, call := c.define("confTO_QUEUEWARN"); strings.TrimRight(value, "smhdw") == "0" {
+		warnings = []string{}
+		c.note(call, migrate.Converted, "dsn.warn_after")
+	}
+	dsn := migrate.Mapping{{Name: "warn_after", Value: warnings}}
+	if flags, _ := c.define("confPRIVACY_FLAGS"); !strings.Contains(flags, "nobodyreturn") {
 		dsn = dsn.With("return", "full")
 	}
-	c.result.Sections = r.With("dsn", dsn)
+	if call := c.last("define", "confDOUBLE_BOUNCE_ADDRESS"); call != nil && call.Arg(1) == "" && !strings.HasPrefix(call.Text, "undefine") {
+		dsn = dsn.With("double_bounce", "discard")
+		c.note(call, migrate.Converted, "dsn.double_bounce")
+	}
+	return dsn
 }
 
 // timeout returns the duration that a variable is set to, or otherwise. key is the setting that it converts to.
 func (c *conversion) timeout(variable, otherwise, key string) string {
 	value, call := c.define(variable)
+	if count, ok := strings.CutSuffix(value, "w"); ok {
+		if weeks, err := strconv.Atoi(count); err == nil {
+			value = strconv.Itoa(7*weeks) + "d"
+		}
+	}
 	if !duration.MatchString(value) {
 		return otherwise
 	}

@@ -15,6 +15,12 @@ import (
 // listener is a Sendmail daemon with its modifiers.
 type listener struct{ name, host, port, flags string }
 
+// isPublic reports whether other machines can connect to the listener.
+func (l listener) isPublic() bool {
+	addr, err := netip.ParseAddr(l.host)
+	return err != nil || !addr.IsLoopback()
+}
+
 // ports maps the service names in DAEMON_OPTIONS to port numbers.
 var ports = map[string]string{"": "25", "smtp": "25", "submission": "587", "smtps": "465", "ssmtp": "465", "submissions": "465"}
 
@@ -90,7 +96,9 @@ func (c *conversion) convertListeners() {
 			c.noteDefault("DAEMON_OPTIONS for port "+l.port, migrate.MorePermissive, "the daemons on this port have different modifiers, but share the listener "+o.name)
 		}
 	}
-	c.noteGeneral("unqualified addresses", "only clients on this machine may use envelope addresses without a domain; widen listeners[].submission.from for others")
+	if c.all("FEATURE", "accept_unqualified_senders") == nil {
+		c.noteGeneral("unqualified addresses", "only clients on this machine may use envelope addresses without a domain; widen listeners[].submission.from for others")
+	}
 }
 
 // addListener adds a listener. Like Sendmail, it accepts bare line feeds and completes the headers of all clients.
@@ -107,6 +115,9 @@ func (c *conversion) addListener(l listener) {
 	}
 	row = c.result.WithBareLF(row, "Sendmail", c.Path)
 	submission := migrate.Mapping{}.With("from", strings.TrimPrefix(c.machine().Text, "nets.")).With("headers_from", strings.TrimPrefix(c.result.Everyone().Text, "nets."))
+	if c.feature("accept_unqualified_senders", "listeners[].submission applies to all clients") {
+		submission = migrate.Mapping{}
+	}
 	c.result.Listeners = append(c.result.Listeners, row.With("submission", submission))
 }
 

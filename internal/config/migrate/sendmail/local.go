@@ -1,6 +1,7 @@
 package sendmail
 
 import (
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -83,7 +84,11 @@ func (c *conversion) convertLocalDelivery(local migrate.Expression, qualify stri
 			c.result.Routers = append(c.result.Routers, withDetail(row))
 		}
 		c.noteDefault("~/.forward", outcome, reason)
-		c.note(call, migrate.Partial, "only ~/.forward is read")
+		if usesOtherForwardFiles(path) {
+			c.note(call, migrate.Rerouted, "only ~/.forward is read; move the addresses in other forward files to the aliases")
+		} else {
+			c.note(call, migrate.Partial, "only ~/.forward is read")
+		}
 	}
 	if mailer, call := c.define("confLOCAL_MAILER"); mailer != "" && mailer != "local" { // it has its own users
 		c.note(call, migrate.Stricter, "this mailer is not converted; local mail is deferred (451) until you set a transport in the router mailboxes")
@@ -95,4 +100,17 @@ func (c *conversion) convertLocalDelivery(local migrate.Expression, qualify stri
 	c.addRouter("no_mailbox", local, redirectTo(migrate.Text(":fail: 550 5.1.1 User unknown")))
 	c.noteGeneral("MAILER(`local')", "mail for the accounts in /etc/passwd is appended to /var/mail/NAME; procmail and other delivery agents are not run")
 	return hubs
+}
+
+// usesOtherForwardFiles reports whether a search path for forward files omits ~/.forward, leads outside the home
+// directory, or may find a variant such as ~/.forward+detail that an account has.
+func usesOtherForwardFiles(path string) bool {
+	items := strings.Split(path, ":")
+	if !slices.Contains(items, "$z/.forward") || slices.ContainsFunc(items, func(item string) bool { return !strings.HasPrefix(item, "$z/.forward") }) {
+		return true
+	}
+	return len(items) > 1 && slices.ContainsFunc(migrate.Accounts(), func(a migrate.Account) bool {
+		variants, _ := filepath.Glob(a.Home + "/.forward[.+]*") // a malformed pattern matches nothing
+		return len(variants) > 0
+	})
 }

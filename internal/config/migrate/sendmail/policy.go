@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"quorumta/internal/config/migrate"
@@ -67,7 +68,11 @@ func (c *conversion) convertPolicy() {
 	for _, l := range c.listeners {
 		if strings.Contains(l.flags, "a") {
 			c.reject("login on "+l.name, migrate.And(migrate.Relation(migrate.Member("client.listener"), "==", migrate.Text(l.name)), anonymous), "530 5.7.0 Authentication required")
-			c.noteDefault("AUTH on port "+l.port, migrate.Partial, "the listener requires a login, but Cyrus SASL is not converted; it accepts no mail until you set logins and listeners[].logins")
+			outcome := migrate.Partial // clients on this machine need no login on the other ports
+			if l.isPublic() {
+				outcome = migrate.Stricter
+			}
+			c.noteDefault("AUTH on port "+l.port, outcome, "the listener requires a login, but Cyrus SASL is not converted; it accepts no mail until you set logins and listeners[].logins")
 		}
 	}
 	untrusted := migrate.Always()
@@ -94,6 +99,25 @@ func (c *conversion) convertPolicy() {
 		c.checkClient(migrate.And(checked, migrate.Not(c.checkSender(checked))))
 	}
 	c.checkAccessEntries(mode == "f" || mode == "h")
+}
+
+// convertHeaderChecks adds the content rules for confMAX_HEADERS_LENGTH and confNO_RCPT_ACTION.
+func (c *conversion) convertHeaderChecks() {
+	value, call := c.define("confMAX_HEADERS_LENGTH")
+	if n, err := strconv.Atoi(value); err == nil && n > 0 {
+		tooLong := migrate.Relation(migrate.Member("fields").Call("join", migrate.Text("")).Call("size"), ">", migrate.Member(strconv.Itoa(n)))
+		c.result.Content = append(c.result.Content, migrate.Mapping{}.With("name", "header size").Condition(tooLong).With("do", "reject").With("reply", "552 5.6.0 The header is too large"))
+		c.note(call, migrate.Converted, "the rule header size")
+	}
+	if action, call := c.define("confNO_RCPT_ACTION"); strings.EqualFold(action, "add-to-undisclosed") {
+		missing := migrate.Always()
+		for _, name := range []string{"to", "cc", "bcc", "apparently-to"} {
+			missing = migrate.And(missing, migrate.Relation(migrate.Member(`header["`+name+`"]`), "==", migrate.Text("")))
+		}
+		field := migrate.Text("To: undisclosed-recipients:;").Text
+		c.result.Content = append(c.result.Content, migrate.Mapping{}.With("name", "undisclosed recipients").Condition(missing).With("headers_add", []string{field}))
+		c.note(call, migrate.Converted, "the rule undisclosed recipients")
+	}
 }
 
 // findRecipient searches the access database for the recipient. order applies to local recipients.

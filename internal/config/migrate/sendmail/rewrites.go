@@ -24,7 +24,8 @@ func (c *conversion) convertRewrites() {
 	}
 	// Sendmail rewrites at delivery, so a bounce still goes to the original sender.
 	transports := []string{"smtp"}
-	if mailer, _ := c.define("confLOCAL_MAILER"); mailer == "" || mailer == "local" {
+	exempt := c.feature("local_no_masquerade", "the rewrites apply only to the transport smtp")
+	if mailer, _ := c.define("confLOCAL_MAILER"); !exempt && (mailer == "" || mailer == "local") {
 		transports = append(transports, "accounts")
 	}
 	add := func(name string, cond, to migrate.Expression) {

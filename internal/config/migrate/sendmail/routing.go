@@ -131,16 +131,34 @@ func (c *conversion) reportMailerPorts(mailertable []entry) {
 // authInfoValue matches credentials whose fields are all converted or have no effect on PLAIN and LOGIN.
 var authInfoValue = regexp.MustCompile(`^("[UIPM]:[^"]*"\s*)+$`)
 
-// convertAuthInfo adds an SMTP transport that authenticates with the AuthInfo entries of the authinfo table or
-// the access database.
-func (c *conversion) convertAuthInfo() {
+// convertSMTPTransport adds the transport smtp, if it has credentials, a client certificate or its own HELO name.
+func (c *conversion) convertSMTPTransport() {
+	smtp := migrate.Mapping{}.With("auth", c.convertAuthInfo())
+	if name, call := c.define("confHELO_NAME"); hostName.MatchString(c.expandHost(name)) {
+		smtp = smtp.With("helo", migrate.Text(c.expandHost(name)).Text)
+		c.note(call, migrate.Converted, "transports[].smtp.helo")
+	}
+	if cert, call := c.define("confCLIENT_CERT"); strings.HasPrefix(cert, "/") && !strings.Contains(cert, ",") {
+		key, keyCall := c.define("confCLIENT_KEY")
+		smtp = smtp.With("tls", migrate.Mapping{}.With("cert", cert).With("key", cmp.Or(key, cert)))
+		c.note(call, migrate.Converted, "transports[].smtp.tls.cert")
+		c.note(keyCall, migrate.Converted, "transports[].smtp.tls.key")
+	}
+	if len(smtp) > 0 {
+		c.result.Transports = append(c.result.Transports, migrate.Mapping{}.With("name", "smtp").With("smtp", smtp))
+	}
+}
+
+// convertAuthInfo returns the auth entry for the AuthInfo entries of the authinfo table or the access database, or
+// nil if there are none.
+func (c *conversion) convertAuthInfo() migrate.Mapping {
 	t, order := c.access, byDomain
 	if c.last("FEATURE", "authinfo") != nil {
 		t, order = c.openTable("authinfo", "authinfo", migrate.Stricter, "transports[].smtp.auth"), []string{"domain"}
 	}
 	entries := slices.DeleteFunc(slices.Clone(t.entries), func(e entry) bool { return !strings.HasPrefix(strings.ToLower(e.key), "authinfo:") })
 	if len(entries) == 0 && (t.path == c.access.path || t.path == "" || migrate.FileMayExist(t.path)) {
-		return
+		return nil
 	}
 	c.checkEntries(entries, regexp.MustCompile(`^\w+:([\w.-]*[A-Za-z])?$`), authInfoValue, migrate.Stricter)
 	logins, host := c.result.Lookup("authinfo", migrate.Mapping{}.With("file", t.path).With("tag", "AuthInfo:").With("find", order)), migrate.Member("site.hosts")
@@ -149,8 +167,8 @@ func (c *conversion) convertAuthInfo() {
 		fallback := c.result.Lookup("default_login", migrate.Mapping{}.With("file", t.path)).Call("get", migrate.Text("AuthInfo"))
 		auth = authEntry(logins.Call("find", host, fallback)).ForRouterHosts(auth)
 	}
-	c.result.Transports = append(c.result.Transports, migrate.Mapping{}.With("name", "smtp").With("smtp", migrate.Mapping{}.With("auth", auth)))
 	c.noteDefault("AuthInfo", migrate.Stricter, "mail is deferred if a host with credentials does not offer both TLS and AUTH, and M: is ignored; see transports[].smtp.auth")
+	return auth
 }
 
 // authEntry returns the auth entry for an expression that yields the value of an AuthInfo entry.

@@ -34,6 +34,11 @@ func TestUnsupportedSettingsAreDecisions(t *testing.T) {
 		{"define(`SMART_HOST', `uucp-new:gate')", ""},
 		{"define(`SMART_HOST', `[smtp.example]:587')", ""},
 		{"define(`ESMTP_MAILER_ARGS', `TCP $h 587')", ""},
+		{"define(`confME_TOO', `False')", ""},
+		{"define(`confTRY_NULL_MX_LIST', `True')", ""},
+		{"define(`confDELIVERY_MODE', `queue')", ""},
+		{"define(`confFORWARD_PATH', `/var/forward/$u:$z/.forward')", ""},
+		{"define(`LOCAL_MAILER_MAX', `100000')", ""},
 		{"include(`@/missing.m4')", ""},
 		{"DAEMON_OPTIONS(`Port=smtp, M=f')", ""},
 		{"FEATURE(`access_db', `LDAP')", ""},
@@ -55,6 +60,53 @@ func TestUnsupportedSettingsAreDecisions(t *testing.T) {
 			return filepath.Base(l.File) == file && l.Line == 2 && slices.Contains([]migrate.Outcome{migrate.Rerouted, migrate.MorePermissive, migrate.Stricter}, l.Outcome)
 		}) {
 			t.Errorf("%s %s: the report has no decision for %s:2: %v", c.setting, c.table, file, r.Report)
+		}
+	}
+}
+
+// Frequent settings are converted, and those that cannot affect mail need no decision.
+func TestFrequentSettingsNeedNoDecision(t *testing.T) {
+	for text, want := range map[string]string{
+		"define(`confTRY_NULL_MX_LIST', `True')define(`SMART_HOST', `a.example')":                          "",
+		"define(`confTRY_NULL_MX_LIST', `True')FEATURE(no_default_msa)DAEMON_OPTIONS(`Addr=127.0.0.1')":    "",
+		"define(`confFALLBACK_MX', `a.example')undefine(`confFALLBACK_MX')undefine(`confAUTH_MECHANISMS')": "",
+		"define(`confDELIVERY_MODE', `background')define(`confTLS_SRV_OPTIONS', `V')":                      "",
+		"define(`confPRIVACY_FLAGS', `nobodyreturn')define(`confPRIVACY_FLAGS', `goaway')":                 "return: full",
+		"define(`confMAX_HEADERS_LENGTH', `32768')":                                                        ".size() > 32768",
+		"define(`confNO_RCPT_ACTION', `add-to-undisclosed')":                                               "To: undisclosed-recipients:;",
+		"define(`confTO_QUEUEWARN', `0')":                                                                  "warn_after: []",
+		"define(`confTO_QUEUERETURN', `2w')":                                                               "F 14d 30m",
+		"define(`confDOUBLE_BOUNCE_ADDRESS', `')":                                                          "double_bounce: discard",
+		"undefine(`confDOUBLE_BOUNCE_ADDRESS')":                                                            "return: full}",
+		"define(`confHELO_NAME', `out.$m')":                                                                `helo: '"out.corp.example"'`,
+		"define(`confCLIENT_CERT', `/c')define(`confCLIENT_KEY', `/k')":                                    "{cert: /c, key: /k}",
+		"FEATURE(`accept_unqualified_senders')":                                                            "submission: {}",
+		"MASQUERADE_AS(`a.example')FEATURE(`local_no_masquerade')":                                         "transports: [smtp]",
+	} {
+		r, err := convertFiles(t, map[string]string{"sendmail.mc": "MAILER(smtp)define(`ALIAS_FILE', `@/aliases')\n" + text, "aliases": "postmaster: root\n"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := r.Print("", ""); !strings.Contains(got, want) {
+			t.Errorf("%s gives\n%s\nwant %s", text, got, want)
+		}
+		for _, l := range r.Report {
+			if l.Outcome.IsDecision() {
+				t.Errorf("%s needs a decision: %v", text, l)
+			}
+		}
+	}
+}
+
+// A port that requires a login accepts no mail after the import, which matters if other machines can reach it.
+func TestRequiredLoginIsDecisionOnPublicPort(t *testing.T) {
+	for address, want := range map[string]bool{"127.0.0.1": false, "192.0.2.1": true} {
+		r, err := convertFiles(t, map[string]string{"sendmail.mc": "DAEMON_OPTIONS(`Port=2587, M=a, Addr=" + address + "')"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := slices.ContainsFunc(r.Report, func(l migrate.Line) bool { return strings.HasPrefix(l.Option, "AUTH on") && l.Outcome.IsDecision() }); got != want {
+			t.Errorf("on %s, the login is a decision: %t, want %t", address, got, want)
 		}
 	}
 }
