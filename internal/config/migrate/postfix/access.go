@@ -212,8 +212,8 @@ func (c *conversion) tableResults(spec string) []string {
 			continue
 		}
 		if kind == "regexp" || kind == "pcre" {
-			if m := patternEntry.FindStringSubmatch(l.text); m != nil {
-				text = m[4]
+			if p, ok := splitPattern(l.text); ok {
+				text = p.text
 			}
 		}
 		if text != "" && !seen[text] && !groupReference.MatchString(text) {

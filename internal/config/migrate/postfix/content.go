@@ -1,6 +1,7 @@
 package postfix
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -12,14 +13,6 @@ func (c *conversion) cleanupParameters(listener *parameters) *parameters {
 	return c.serviceParameters(listener.value("cleanup_service_name"))
 }
 
-// hidesClients reports whether a header check replaces the Received header of a listener's mail. Its pattern is
-// written for the header of Postfix, so submission.hide_client makes sure that the client stays hidden.
-func (c *conversion) hidesClients(listener *parameters) bool {
-	return slices.ContainsFunc(append(c.loadHeaderChecks(c.cleanupParameters(listener), "header_checks"), c.loadHeaderChecks(c.main, "smtp_header_checks")...), func(row headerCheck) bool {
-		return row.action == "REPLACE" && strings.HasPrefix(row.header, "received")
-	})
-}
-
 // convertContentChecks converts header checks and message_drop_headers to rules in policy.content and to
 // header_edits, and reports on the data restrictions.
 func (c *conversion) convertContentChecks() {
@@ -27,6 +20,7 @@ func (c *conversion) convertContentChecks() {
 	c.result.RemoveHeaders(words(c.main.value("message_drop_headers"))...)
 	c.noteConverted("message_drop_headers", "these headers are removed from all mail")
 	if rows := c.loadHeaderChecks(c.main, "smtp_header_checks"); len(rows) > 0 {
+		rows = exceptMIME(rows)
 		c.addHeaderEdits(rows, migrate.Mapping{}.With("transports", c.transportsSharing("smtp_header_checks")))
 		for _, row := range slices.DeleteFunc(rows, headerCheck.edits) {
 			c.noteCheck(row, migrate.Converted, migrate.NotNeeded+"in this table, the action does not change the mail")
@@ -35,7 +29,7 @@ func (c *conversion) convertContentChecks() {
 	for _, p := range c.allParameters() {
 		for _, name := range []string{"smtpd_data_restrictions", "smtpd_end_of_data_restrictions"} {
 			for _, word := range words(p.value(name)) {
-				if word = strings.ToLower(word); word != "reject_unauth_pipelining" && !strings.HasPrefix(word, "permit") && !strings.Contains(word, ":") {
+				if word = strings.ToLower(word); word != "reject_unauth_pipelining" && !strings.HasPrefix(word, "permit") && !strings.HasPrefix(word, "inet:") && !strings.HasPrefix(word, "unix:") {
 					c.note(p, name, migrate.MorePermissive, word+" cannot be converted"+migrate.OmittedAndAccepted)
 				}
 			}
@@ -58,9 +52,6 @@ func (c *conversion) convertHeaderChecks() {
 		for _, g := range c.groupByChecks(name) {
 			mime := name == "mime_header_checks"
 			if mime && g.signature == g.p.value("header_checks") { // the default
-				if g.signature != "" {
-					c.note(g.p, name, migrate.Partial, "header_checks applies to the main header and to attachment file names, but not to other headers of MIME parts or attached messages")
-				}
 				c.note(g.p, name, migrate.Converted, "the value is the same as that of header_checks")
 				continue
 			}
@@ -70,17 +61,42 @@ func (c *conversion) convertHeaderChecks() {
 			}
 			rows := c.loadHeaderChecks(g.p, name)
 			if !mime {
+				if g.p.value("mime_header_checks") != g.signature {
+					rows = exceptMIME(rows)
+				}
 				c.addHeaderEdits(rows, migrate.Mapping{}.Condition(migrate.And(migrate.Not(migrate.Member("message.report")), scopeCond)))
 				c.reportLateEdits(rows)
+				c.reportNestedChecks(g.p, rows)
 			}
-			for i, row := range rows {
-				if !row.edits() {
-					c.addContentRule(names.New("header"), scopeCond, row, rows[:i], mime)
-				} else if mime {
-					c.noteCheck(row, migrate.Changed, "the headers of MIME parts are not changed")
+			// Postfix goes on to the next header after HOLD, whereas the first rule that decides is the last.
+			for _, actions := range []func(headerCheck) bool{
+				headerCheck.endsMessage,
+				func(h headerCheck) bool { return !h.endsMessage() && h.action != "HOLD" },
+				func(h headerCheck) bool { return h.action == "HOLD" },
+			} {
+				for i, row := range rows {
+					if actions(row) && !row.edits() {
+						c.addContentRule(names.New("header"), scopeCond, row, rows[:i], mime)
+					} else if actions(row) && mime {
+						c.noteCheck(row, migrate.Changed, "the headers of MIME parts are not changed")
+					}
 				}
 			}
 		}
+	}
+}
+
+// reportNestedChecks reports that the entries of header_checks do not apply to attached messages.
+func (c *conversion) reportNestedChecks(p *parameters, rows []headerCheck) {
+	const name = "nested_header_checks"
+	switch {
+	case p.value(name) == "":
+		c.note(p, name, migrate.Converted, "the headers of attached messages are not checked")
+	case p.value(name) != p.value("header_checks"): // reportUnconverted lists it
+	case slices.ContainsFunc(rows, func(h headerCheck) bool { return (h.endsMessage() || h.action == "HOLD") && !h.testsFileNames() }):
+		c.note(p, name, migrate.MorePermissive, "header_checks does not block mail for the headers of an attached message; to accept that, set "+name+" to an empty value and import again")
+	case len(rows) > 0:
+		c.note(p, name, migrate.Partial, "header_checks applies to the main header and to attachment file names, and leaves attached messages unchanged")
 	}
 }
 
@@ -126,7 +142,7 @@ func (c *conversion) addContentRule(name string, scopeCond migrate.Expression, r
 	case len(earlier) > maxShields:
 		c.noteCheck(row, migrate.MorePermissive, "too many earlier entries take precedence over this one"+migrate.OmittedAndAccepted)
 		return
-	case strings.Contains(strings.ToLower(row.expr), "name") && !row.not:
+	case row.testsFileNames():
 		field := migrate.Join(migrate.Text(`Content-Disposition: attachment; filename="`), migrate.Member("p.name"), migrate.Text(`"`))
 		other := migrate.Join(migrate.Text("Content-Type: "), migrate.Member("p.type"), migrate.Text(`; name="`), migrate.Member("p.name"), migrate.Text(`"`))
 		attached := migrate.And(migrate.And(nonEmpty("p.name"), nonEmpty("p.type")), migrate.Or(row.matches(field, earlier), row.matches(other, earlier)))
@@ -134,16 +150,18 @@ func (c *conversion) addContentRule(name string, scopeCond migrate.Expression, r
 	case mime:
 		c.noteCheck(row, migrate.MorePermissive, "only MIME header checks that match attachment file names can be converted"+migrate.OmittedAndAccepted)
 		return
-	case strings.HasPrefix(row.header, "content-"):
+	case strings.HasPrefix(row.header, "content-") && !row.skipsMIME():
 		outcome, reason = migrate.MorePermissive, "the rule tests only the main header, not the headers of MIME parts"
 	}
 	rule := migrate.Mapping{}.With("name", name).From(row.at).Condition(migrate.And(scopeCond, is))
 	switch {
 	case row.endsMessage() || row.action == "HOLD":
-		rule = rule.With("do", strings.ToLower(row.action))
+		action, reply := strings.ToLower(row.action), ""
 		if row.action == "REJECT" && row.text != "" {
-			rule = rule.With("reply", "550 5.7.1 "+groupReference.ReplaceAllString(row.text, ""))
+			reply = rejectionReply(groupReference.ReplaceAllString(row.text, ""))
+			action = actionForReply(reply)
 		}
+		rule = rule.With("do", action).With("reply", reply)
 	case (row.action == "REDIRECT" || row.action == "BCC") && !groupReference.MatchString(row.text):
 		rule = rule.With(map[string]string{"REDIRECT": "redirect", "BCC": "copy"}[row.action], row.text)
 	default:
@@ -152,4 +170,18 @@ func (c *conversion) addContentRule(name string, scopeCond migrate.Expression, r
 	}
 	c.result.Content = append(c.result.Content, rule)
 	c.noteCheck(row, outcome, reason)
+}
+
+// enhancedCode matches a text that starts with a negative enhanced status code.
+var enhancedCode = regexp.MustCompile(`^[45]\.\d+\.\d+(\s|$)`)
+
+// rejectionReply returns the reply for the text of a REJECT action, whose status code can make it temporary.
+func rejectionReply(text string) string {
+	switch {
+	case !enhancedCode.MatchString(text):
+		return "550 5.7.1 " + text
+	case text[0] == '4':
+		return "451 " + text
+	}
+	return "550 " + text
 }

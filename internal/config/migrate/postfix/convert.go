@@ -42,6 +42,8 @@ type conversion struct {
 	aliasRouters int
 	// filtered is set once a rule can send mail to a content filter.
 	filtered bool
+	// deliversVirtual is set if Postfix gives some mail to virtual(8).
+	deliversVirtual bool
 	// verifies is set once a rule uses address verification, and needsHop once a pipe command uses $nexthop.
 	verifies, needsHop bool
 }
@@ -182,7 +184,7 @@ func (c *conversion) convertGeneral() {
 			continue
 		}
 		if l[1] == "recipients" && n < minRecipients {
-			c.note(m, l[0], migrate.Partial, "limits.recipients is raised to its minimum of "+strconv.Itoa(minRecipients)+" (RFC 5321, section 4.5.3.1.8)")
+			c.note(m, l[0], migrate.MorePermissive, "limits.recipients is raised to its minimum of "+strconv.Itoa(minRecipients)+" (RFC 5321, section 4.5.3.1.8)")
 			n = minRecipients
 		}
 		limits = limits.With(l[1], strconv.Itoa(n))

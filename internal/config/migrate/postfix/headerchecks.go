@@ -56,6 +56,41 @@ func (h headerCheck) edits() bool { return editActions[h.action] != "" }
 // endsMessage reports whether no header is delivered after the entry has matched.
 func (h headerCheck) endsMessage() bool { return h.action == "REJECT" || h.action == "DISCARD" }
 
+// testsFileNames reports whether the entry seems to be about the names of attachments.
+func (h headerCheck) testsFileNames() bool {
+	return strings.Contains(strings.ToLower(h.expr), "name") && !h.not && !h.skipsMIME()
+}
+
+// patterns returns the entry's own pattern, followed by those that enclose it.
+func (h headerCheck) patterns() []pattern { return append([]pattern{h.pattern}, h.enclosing...) }
+
+// matchesField reports whether the entry applies to a header.
+func (h headerCheck) matchesField(field string) bool {
+	return !slices.ContainsFunc(h.patterns(), func(p pattern) bool { return regexp.MustCompile("(?s)"+p.expr).MatchString(field) == p.not })
+}
+
+// mimeHeaders lists the headers that Postfix looks up in mime_header_checks or smtp_mime_header_checks, even if they
+// are in the main header.
+var mimeHeaders = []string{"mime-version:", "content-type:", "content-transfer-encoding:", "content-disposition:", "content-id:", "content-description:"}
+
+// notMIME returns the condition that a header is not in mimeHeaders.
+func notMIME() pattern {
+	return pattern{expr: "(?i)^(" + strings.Join(mimeHeaders, "|") + ")", not: true}
+}
+
+// exceptMIME returns the entries, restricted to the headers that are not in mimeHeaders.
+func exceptMIME(rows []headerCheck) []headerCheck {
+	for i, h := range rows {
+		if slices.ContainsFunc(mimeHeaders, h.mayMatch) {
+			rows[i].enclosing = append(slices.Clip(h.enclosing), notMIME())
+		}
+	}
+	return rows
+}
+
+// skipsMIME reports whether exceptMIME has restricted the entry.
+func (h headerCheck) skipsMIME() bool { return slices.Contains(h.enclosing, notMIME()) }
+
 // editActions maps the actions that change a header to values of header_edits[].do.
 var editActions = map[string]string{"IGNORE": "remove", "STRIP": "remove", "REPLACE": "replace", "PREPEND": "prepend"}
 
@@ -70,11 +105,11 @@ func (c *conversion) loadHeaderChecks(p *parameters, name string) []headerCheck 
 		case kind != "regexp" && kind != "pcre":
 			c.note(p, name, migrate.MorePermissive, spec+" is not a regexp or pcre table"+migrate.OmittedAndAccepted)
 		case inline:
-			list = append(list, c.parseHeaderChecks(s.file, c.patternLines(path, s.line))...)
+			list = append(list, c.parseHeaderChecks(kind, s.file, c.patternLines(path, s.line))...)
 		case !migrate.FileMayExist(c.resolve(path)):
 			c.note(p, name, migrate.MorePermissive, path+" does not exist"+migrate.OmittedAndAccepted)
 		default:
-			list = append(list, c.parseHeaderChecks(c.resolve(path), c.patternLines(path, 0))...)
+			list = append(list, c.parseHeaderChecks(kind, c.resolve(path), c.patternLines(path, 0))...)
 		}
 	}
 	c.note(p, name, migrate.Converted, "the table entries are copied into rules, so later changes to the table have no effect")
@@ -82,11 +117,11 @@ func (c *conversion) loadHeaderChecks(p *parameters, name string) []headerCheck 
 }
 
 // parseHeaderChecks parses the entries of one table and reports those that cannot be converted.
-func (c *conversion) parseHeaderChecks(file string, rows []logicalLine) (list []headerCheck) {
+func (c *conversion) parseHeaderChecks(kind, file string, rows []logicalLine) (list []headerCheck) {
 	var enclosing []pattern
 	for _, row := range rows {
 		if condition, ok := strings.CutPrefix(row.text, "if "); ok {
-			p, err := parsePattern(condition + " DUNNO")
+			p, err := parsePattern(kind, condition+" DUNNO")
 			if err != nil || p.flags != "" {
 				p = pattern{}
 			}
@@ -97,7 +132,7 @@ func (c *conversion) parseHeaderChecks(file string, rows []logicalLine) (list []
 			enclosing = enclosing[:max(len(enclosing)-1, 0)]
 			continue
 		}
-		p, err := parsePattern(row.text)
+		p, err := parsePattern(kind, row.text)
 		one := headerCheck{at: migrate.Line{File: file, Line: row.line, Option: row.text, Outcome: migrate.MorePermissive}, enclosing: slices.Clone(enclosing), header: nameMatchedBy(p)}
 		one.action, p.text = splitEntry(p.text)
 		one.action, one.pattern = strings.ToUpper(one.action), p
@@ -125,7 +160,7 @@ func (c *conversion) noteCheck(h headerCheck, outcome migrate.Outcome, reason st
 // matches returns a condition that the header field matches the entry's patterns, and none of the earlier entries.
 func (h headerCheck) matches(field migrate.Expression, earlier []headerCheck) migrate.Expression {
 	is := migrate.Always()
-	for _, p := range append([]pattern{h.pattern}, h.enclosing...) {
+	for _, p := range h.patterns() {
 		one := field.Call("matches", migrate.Text(p.expr))
 		if p.not {
 			one = migrate.Not(one)
@@ -140,7 +175,7 @@ func (h headerCheck) matches(field migrate.Expression, earlier []headerCheck) mi
 
 // editPatterns returns the value of header_edits[].match for the entry.
 func (h headerCheck) editPatterns() (list []string) {
-	for _, p := range append([]pattern{h.pattern}, h.enclosing...) {
+	for _, p := range h.patterns() {
 		expr, ignoresCase := strings.CutPrefix(p.expr, "(?i)")
 		if !ignoresCase {
 			expr = "(?-i)" + expr
@@ -193,7 +228,7 @@ func (c *conversion) addHeaderEdits(rows []headerCheck, keys migrate.Mapping) {
 			c.noteCheck(h, migrate.Changed, "the text is not a header, or refers to a group that the pattern lacks, so the header is not changed")
 			continue
 		}
-		if c.result.Edits = append(c.result.Edits, row); h.edits() && h.mayMatch("received:") && strings.Contains(strings.ToLower(h.expr), "postfix") {
+		if c.result.Edits = append(c.result.Edits, row); h.edits() && c.expectsPostfixHeader(h) {
 			c.noteCheck(h, migrate.Changed, "the pattern expects the Received header of Postfix; adapt the entry "+strconv.Quote(name)+" of header_edits")
 		}
 	}
@@ -201,6 +236,9 @@ func (c *conversion) addHeaderEdits(rows []headerCheck, keys migrate.Mapping) {
 
 // unsignedHeader matches the start of the names of headers that DKIM signers usually omit.
 var unsignedHeader = regexp.MustCompile(`^(received|x-|user-agent|authentication-results)`)
+
+// milterHeaders lists the starts of the names of headers that common milters add.
+var milterHeaders = []string{"authentication-results:", "x-spam", "x-virus-", "x-rspamd-"}
 
 // reportLateEdits reports the entries of header_checks whose result differs because a node edits headers later
 // than Postfix does.
@@ -210,8 +248,10 @@ func (c *conversion) reportLateEdits(rows []headerCheck) {
 		case !h.edits():
 		case editActions[h.action] == "remove" && slices.Contains([]string{"from", "date", "message-id"}, strings.TrimSuffix(h.header, ":")):
 			c.noteCheck(h, migrate.Changed, "the header is removed, but no new one is added, as Postfix does for local clients")
-		case strings.Contains(strings.ToLower(h.expr), "content-"):
+		case strings.Contains(strings.ToLower(h.expr), "content-") && !h.skipsMIME():
 			c.noteCheck(h, migrate.Changed, "only the main header is changed, not the headers of MIME parts")
+		case len(c.result.Filters) > 0 && h.action != "PREPEND" && h.header != "" && slices.ContainsFunc(milterHeaders, h.mayMatch):
+			c.noteCheck(h, migrate.Changed, "the entry also applies to the headers that milters add, which Postfix exempts")
 		case len(c.result.Filters) > 0 && h.action != "PREPEND" && !unsignedHeader.MatchString(h.header):
 			c.noteCheck(h, migrate.Changed, "the header is changed"+afterMilters)
 		}

@@ -1,6 +1,7 @@
 package postfix
 
 import (
+	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -46,6 +47,10 @@ func (c *conversion) convertListeners() {
 		c.result.Note(migrate.Line{File: s.file, Line: s.line, Option: s.name + " smtpd", Outcome: migrate.Converted, Reason: "the listener " + name})
 	}
 	c.noteConverted("inet_interfaces", "listeners[].address")
+	if c.gainsIPv6() { // a temporary reply makes the client try its next address
+		remote := migrate.Relation(migrate.Member("client.ip"), "in", c.result.Net("ipv6", []string{"2000::/3", "fc00::/7", "fe80::/10"}))
+		c.result.Connect = append(c.result.Connect, migrate.Mapping{}.With("name", "IPv4 only").Condition(remote).With("do", "defer").With("reply", "421 4.3.2 Connect over IPv4"))
+	}
 }
 
 // postscreenParameters returns the parameters of the smtpd service that receives clients from postscreen.
@@ -89,14 +94,13 @@ func (c *conversion) listenAddresses(s service) []string {
 		return []string{host + ":" + port}
 	}
 	var list []string
+	ipv6Loopback := false
 	for _, on := range words(s.options.value("inet_interfaces")) {
 		switch {
 		case on == "all":
 			return []string{":" + port}
 		case on == "loopback-only" || on == "localhost":
-			if s.options.value("inet_protocols") != "ipv4" {
-				c.note(s.options, "inet_interfaces", migrate.Partial, on+" becomes 127.0.0.1; add a listener if clients connect to ::1")
-			}
+			ipv6Loopback = onlyFamily(s.options) != "4" && hasIPv6Loopback()
 			on = "127.0.0.1"
 		case strings.Contains(on, ":") && !strings.HasPrefix(on, "["):
 			on = "[" + on + "]"
@@ -107,7 +111,27 @@ func (c *conversion) listenAddresses(s service) []string {
 			list = append(list, on+":"+port)
 		}
 	}
+	if ipv6Loopback && !slices.Contains(list, "[::1]:"+port) {
+		list = append(list, "[::1]:"+port)
+	}
 	return list
+}
+
+// hasIPv6Loopback reports whether this machine has the address ::1.
+func hasIPv6Loopback() bool {
+	all, _ := net.InterfaceAddrs() // without them, only IPv4 is certain to work
+	return slices.ContainsFunc(all, func(a net.Addr) bool { return a.String() == "::1/128" })
+}
+
+// onlyFamily returns "4" or "6" if inet_protocols selects one IP version, and "" otherwise.
+func onlyFamily(p *parameters) string {
+	return map[string]string{"ipv4": "4", "ipv6": "6"}[strings.Join(words(p.value("inet_protocols")), " ")]
+}
+
+// gainsIPv6 reports whether IPv6 clients can reach a node although Postfix uses only IPv4, because a listener for
+// all addresses accepts both versions.
+func (c *conversion) gainsIPv6() bool {
+	return onlyFamily(c.main) == "4" && slices.Contains(words(c.main.value("inet_interfaces")), "all")
 }
 
 // configureListener adds a service's TLS, authentication, extension, banner and submission settings to row.
@@ -144,24 +168,7 @@ func (c *conversion) configureListener(row migrate.Mapping, p *parameters) migra
 		}
 	}
 	c.note(p, "smtpd_sasl_auth_enable", migrate.Converted, "listeners[].logins")
-	if words := words(strings.ToUpper(p.value("smtpd_discard_ehlo_keywords"))); len(words) > 0 {
-		extensions := migrate.Mapping{}
-		for _, name := range []string{"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8"} {
-			if slices.Contains(words, name) {
-				extensions = extensions.With(name, c.netName("nobody"))
-			}
-		}
-		if len(extensions) > 0 {
-			row = row.With("extensions", extensions)
-		}
-		c.note(p, "smtpd_discard_ehlo_keywords", migrate.Converted, "listeners[].extensions")
-		const limited = "listeners[].extensions can withhold only DSN, CHUNKING, PIPELINING and SMTPUTF8"
-		if slices.Contains(words, "STARTTLS") || slices.Contains(words, "AUTH") {
-			c.note(p, "smtpd_discard_ehlo_keywords", migrate.Changed, limited)
-		} else if len(extensions) < len(words) {
-			c.note(p, "smtpd_discard_ehlo_keywords", migrate.Partial, limited)
-		}
-	}
+	row = c.withExtensions(row, p)
 	if s, set := p.find("smtpd_banner"); set {
 		if banner := strings.TrimSpace(strings.TrimPrefix(p.value("smtpd_banner"), p.value("myhostname"))); strings.Contains(s.text, "$mail_name") || banner == "" || banner == "ESMTP" {
 			c.note(p, "smtpd_banner", migrate.Converted, "the greeting contains only the host name")
@@ -171,6 +178,27 @@ func (c *conversion) configureListener(row migrate.Mapping, p *parameters) migra
 		}
 	}
 	return c.withSubmission(c.withClientSettings(row, p), p)
+}
+
+// withExtensions adds the ESMTP extensions that a service withholds to row.
+func (c *conversion) withExtensions(row migrate.Mapping, p *parameters) migrate.Mapping {
+	const discard, limited = "smtpd_discard_ehlo_keywords", "listeners[].extensions can withhold only DSN, CHUNKING, PIPELINING and SMTPUTF8"
+	var extensions migrate.Mapping
+	others := words(strings.ToUpper(p.value(discard)))
+	for _, name := range []string{"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8"} {
+		if slices.Contains(others, name) || name == "SMTPUTF8" && p.value("smtputf8_enable") == "no" {
+			extensions = extensions.With(name, c.netName("nobody"))
+		}
+		others = slices.DeleteFunc(others, func(word string) bool { return word == name || word == "SILENT-DISCARD" })
+	}
+	c.note(p, "smtputf8_enable", migrate.Converted, "listeners[].extensions")
+	c.note(p, discard, migrate.Converted, "listeners[].extensions")
+	if slices.Contains(others, "STARTTLS") || slices.Contains(others, "AUTH") {
+		c.note(p, discard, migrate.Changed, limited)
+	} else if len(others) > 0 {
+		c.note(p, discard, migrate.Partial, limited)
+	}
+	return row.With("extensions", extensions)
 }
 
 // withClientSettings adds the settings for load balancers and for clients that end lines with a bare LF.

@@ -124,6 +124,12 @@ func (c *conversion) clientInList(l list) migrate.Expression {
 			names = append(names, text, "*."+text)
 		}
 	}
+	if c.gainsIPv6() && slices.ContainsFunc(nets, func(text string) bool {
+		net, err := netip.ParsePrefix(withPrefixLength(text))
+		return err == nil && net.Contains(netip.AddrFrom4([4]byte{127, 0, 0, 1}))
+	}) {
+		nets = append(nets, "::1") // a client that connects to localhost tries this address first
+	}
 	if len(nets) > 0 {
 		seen := migrate.Names{}
 		nets = slices.DeleteFunc(nets, func(text string) bool { return seen.New(text) != text })

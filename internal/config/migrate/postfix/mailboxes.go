@@ -81,6 +81,7 @@ func (c *conversion) addVirtualMailboxes() {
 	transport, _, _ := strings.Cut(m.value("virtual_transport"), ":")
 	accounts := migrate.Accounts()
 	owner := slices.IndexFunc(accounts, func(a migrate.Account) bool { return "static:"+a.UID == m.value("virtual_uid_maps") })
+	c.deliversVirtual = c.transportKind(transport) == "virtual" || !c.tableSelects("virtual").IsNever() && !c.usesDatabase("transport_maps")
 	if c.transportKind(transport) == "virtual" && owner < 0 {
 		c.note(m, "virtual_uid_maps", migrate.Stricter, "virtual mailboxes are converted only for static:UID with an account that exists on this machine; create the account and import again")
 	}

@@ -55,6 +55,9 @@ func (c *conversion) convertMilters() {
 		}
 	}
 	for _, spec := range words(c.main.value("non_smtpd_milters")) {
+		if hasOverride(c.serviceParameters("pickup"), "no_milters") {
+			break
+		}
 		m := add(spec, programs)
 		m.programs, m.on = true, append(m.on, migrate.Programs)
 	}

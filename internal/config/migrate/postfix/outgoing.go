@@ -32,6 +32,14 @@ func securityLevel(p *parameters) string {
 	return "none"
 }
 
+// verifiesServers reports whether a service may require a certificate that one of its CAs has signed.
+func verifiesServers(p *parameters) bool {
+	return tlsModes[securityLevel(p)] == "verify" || p.value("smtp_tls_policy_maps") != ""
+}
+
+// systemCAs matches the paths of the files in which distributions collect their CA certificates.
+var systemCAs = regexp.MustCompile(`/(ca-certificates|ca-bundle(\.trust)?)\.crt$`)
+
 // serviceParameters returns the parameters of the named non-inet service, or those of main.cf if there is no
 // such service.
 func (c *conversion) serviceParameters(transport string) *parameters {
@@ -48,6 +56,9 @@ func (c *conversion) serviceParameters(transport string) *parameters {
 func (c *conversion) addSMTPRouters(name string, cond migrate.Expression, settings migrate.Mapping, transport string, hop migrate.Expression) {
 	row := c.withTransportSettings(settings, transport, hop)
 	const maps = "smtp_tls_policy_maps"
+	if p := c.serviceParameters(transport); settings.Get("mx") != nil && securityLevel(p) == "secure" {
+		c.note(p, "smtp_tls_security_level", migrate.Changed, byMXName)
+	}
 	if value := c.main.value(maps); value != "" {
 		t, err := c.convertTables(value)
 		if err != nil {
@@ -55,6 +66,9 @@ func (c *conversion) addSMTPRouters(name string, cond migrate.Expression, settin
 		} else {
 			result := t(key{whole: hop, text: hop, forms: []string{"domain", ".parents"}}, emptyString())
 			for _, level := range c.policyLevels(value) {
+				if settings.Get("mx") != nil && level == "secure" {
+					c.note(c.main, maps, migrate.Changed, byMXName)
+				}
 				if tlsModes[level] == tlsModes[securityLevel(c.serviceParameters(transport))] {
 					continue
 				}
@@ -70,6 +84,9 @@ func (c *conversion) addSMTPRouters(name string, cond migrate.Expression, settin
 	}
 	c.addRouter(name, cond, row)
 }
+
+// byMXName explains how the level secure differs for mail that is routed by MX records.
+const byMXName = "the level secure becomes verify: the certificate must be valid for the MX host, not for the recipient's domain"
 
 // policyLevels returns the distinct TLS security levels that appear in the tables listed in value.
 func (c *conversion) policyLevels(value string) (list []string) {
@@ -300,16 +317,23 @@ func (c *conversion) addSMTPTransport(name string, m *parameters) {
 		s = s.With("auth", c.convertRelayAuth(m))
 	}
 	c.note(m, "smtp_sasl_auth_enable", migrate.Converted, "transports[].smtp.auth")
-	if family := map[string]string{"ipv4": "4", "ipv6": "6"}[strings.Join(words(m.value("inet_protocols")), " ")]; family != "" {
+	if family := onlyFamily(m); family != "" {
 		s = s.With("ip", family)
 		c.note(m, "inet_protocols", migrate.Converted, "transports[].smtp.ip")
+	} else if preferred, ok := strings.CutPrefix(strings.ToLower(m.value("smtp_address_preference")), "ipv"); ok && (preferred == "4" || preferred == "6") {
+		s = s.With("ip", "prefer"+preferred)
+		c.note(m, "smtp_address_preference", migrate.Converted, "transports[].smtp.ip")
 	}
 	tls := migrate.Mapping{}
 	for _, file := range [][2]string{{"smtp_tls_cert_file", "cert"}, {"smtp_tls_key_file", "key"}, {"smtp_tls_CAfile", "ca"}} {
-		if path := m.value(file[0]); path != "" {
+		// At other levels, Postfix ignores the CAs, but a node would use them to enforce MTA-STS.
+		if path := m.value(file[0]); path != "" && (file[1] != "ca" || verifiesServers(m)) {
 			tls = tls.With(file[1], c.resolve(path))
 			c.note(m, file[0], migrate.Converted, "transports[].smtp.tls."+file[1])
 		}
+	}
+	if ca, _ := tls.Get("ca").(string); ca != "" && m.value("smtp_tls_CApath") != "" && !systemCAs.MatchString(ca) {
+		c.note(m, "smtp_tls_CApath", migrate.Stricter, "only the CAs in smtp_tls_CAfile are trusted; add the others to that file")
 	}
 	if tls.Get("cert") != nil && tls.Get("key") == nil {
 		tls = tls.With("key", tls.Get("cert"))
@@ -395,6 +419,13 @@ func (c *conversion) authEntry(m *parameters, login migrate.Expression) migrate.
 		c.note(m, "smtp_sasl_auth_enable", migrate.Stricter, "converted to transports[].smtp.auth; mail is deferred if the table has credentials for a host that does not offer both TLS and AUTH")
 	}
 	c.note(m, "smtp_sasl_security_options", migrate.Converted, "transports[].smtp.auth.over")
+	if !slices.Contains(words(strings.ToLower(m.value("smtp_sasl_tls_security_options"))), "noplaintext") {
+		c.note(m, "smtp_sasl_tls_security_options", migrate.Converted, "PLAIN and LOGIN are allowed over TLS")
+	}
+	if list := words(strings.ToUpper(m.value("smtp_sasl_mechanism_filter"))); !slices.ContainsFunc(list, func(name string) bool { return name != "PLAIN" && name != "LOGIN" }) {
+		auth = auth.With("mechanisms", slices.Compact(list))
+		c.note(m, "smtp_sasl_mechanism_filter", migrate.Converted, "transports[].smtp.auth.mechanisms")
+	}
 	return auth.With("per_host", true)
 }
 

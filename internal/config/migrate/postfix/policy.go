@@ -40,6 +40,7 @@ type listenerGroup struct {
 
 // convertPolicy groups the listeners by their restrictions, and generates policy.rcpt rules for each group.
 func (c *conversion) convertPolicy() {
+	c.requireHelo()
 	var groups []*listenerGroup
 	for _, s := range c.services {
 		listener := s.options.set["#listener"].text
@@ -70,6 +71,21 @@ func (c *conversion) convertPolicy() {
 		}
 		c.addGroupRules(g.p, scopeCond, suffix)
 		c.noteSharedSettings(g)
+	}
+}
+
+// requireHelo converts smtpd_helo_required to a rule, because a listener lets its trusted clients omit HELO.
+func (c *conversion) requireHelo() {
+	var listeners []string
+	for _, s := range c.services {
+		if names := strings.Fields(s.options.set["#listener"].text); len(names) > 0 && isEnabled(s.options, "smtpd_helo_required") {
+			listeners = append(listeners, names...)
+			c.note(s.options, "smtpd_helo_required", migrate.Converted, "the rule no HELO")
+		}
+	}
+	if len(listeners) > 0 {
+		missing := migrate.And(onListeners(listeners), migrate.Not(nonEmpty("client.helo")))
+		c.result.Rcpt = append(c.result.Rcpt, migrate.Mapping{}.With("name", "no HELO").Condition(missing).With("do", "reject").With("reply", "503 5.5.1 Send HELO or EHLO first"))
 	}
 }
 

@@ -41,6 +41,9 @@ func (c *conversion) convertBounces() {
 	}
 	c.noteConverted("delay_warning_time", "dsn.warn_after")
 	dsn := migrate.Mapping{{Name: "warn_after", Value: warnings}}.With("return", "full")
+	if len(warnings) > 0 { // Postfix also warns the senders of bulk mail
+		dsn = dsn.With("warn_if", migrate.Always().Text)
+	}
 	if c.isSet("bounce_size_limit") && m.isValid("bounce_size_limit") && m.value("bounce_size_limit") != "0" {
 		dsn = dsn.With("max_body", m.value("bounce_size_limit"))
 		c.noteConverted("bounce_size_limit", "dsn.max_body")

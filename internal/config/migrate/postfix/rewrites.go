@@ -63,7 +63,7 @@ func (c *conversion) mayMatch(value, key string) bool {
 			continue
 		}
 		for _, l := range c.patternLines(path, 0) {
-			if p, err := parsePattern(l.text); l.text != "endif" && !strings.HasPrefix(l.text, "if ") && (err != nil || regexp.MustCompile(p.expr).MatchString(key) != p.not) {
+			if p, err := parsePattern(kind, l.text); l.text != "endif" && !strings.HasPrefix(l.text, "if ") && (err != nil || regexp.MustCompile(p.expr).MatchString(key) != p.not) {
 				return true
 			}
 		}
@@ -101,8 +101,10 @@ func (c *conversion) convertRewrites() {
 func (c *conversion) transportsSharing(name string) []string {
 	transports := []string{"smtp"}
 	for _, s := range c.services {
-		if s.text == "smtp" && builtIn[s.name] == "" && c.usesTransport(s.name) && s.options.value(name) == c.main.value(name) {
+		if custom := s.text == "smtp" && builtIn[s.name] == "" && c.mayUseTransport(s.name); custom && s.options.value(name) == c.main.value(name) {
 			transports = append(transports, s.name)
+		} else if custom && s.options.value(name) == "" {
+			c.note(s.options, name, migrate.Converted, "the table in main.cf does not apply to the transport "+s.name)
 		} else if _, own := s.options.set[name]; own && builtIn[s.name] == "smtp" && s.options.value(name) != c.main.value(name) {
 			c.note(s.options, name, migrate.Changed, "the service "+s.name+" shares the transport smtp, to which the value in main.cf applies")
 		}

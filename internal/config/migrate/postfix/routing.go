@@ -129,10 +129,6 @@ func (c *conversion) withSuffixes(r migrate.Mapping, known string) migrate.Mappi
 	for _, delimiter := range strings.ReplaceAll(c.main.value("recipient_delimiter"), known, "") {
 		list = append(list, string(delimiter)+"*")
 	}
-	if strings.Trim(c.main.value("recipient_delimiter"), "+") != "" {
-		c.note(c.main, "recipient_delimiter", migrate.Rerouted, "aliases and local accounts honor this delimiter, but other tables recognize only +")
-	}
-	c.noteConverted("recipient_delimiter", "table lookups also try the address without its +extension")
 	if len(list) == 0 {
 		return r
 	}

@@ -32,7 +32,10 @@ func (c *conversion) withSubmission(row migrate.Mapping, p *parameters) migrate.
 	allHeaders := rewritesAllHeaders(p) || isEnabled(c.cleanupParameters(p), "always_add_missing_headers")
 	all := allHeaders || hide && c.cleanupParameters(p) != c.cleanupParameters(c.main) // a dedicated cleanup service indicates a submission port
 	c.note(c.cleanupParameters(p), "always_add_missing_headers", migrate.Converted, "converted to listeners[].submission, which also qualifies addresses that have no domain")
-	c.note(p, "remote_header_rewrite_domain", migrate.Converted, "converted to listeners[].submission, which qualifies addresses with myorigin instead")
+	if domain := p.value("remote_header_rewrite_domain"); domain != "" && !strings.EqualFold(domain, p.value("myorigin")) {
+		c.note(p, "remote_header_rewrite_domain", migrate.Changed, "converted to listeners[].submission, which qualifies addresses with myorigin instead")
+	}
+	c.note(p, "remote_header_rewrite_domain", migrate.Converted, "listeners[].submission")
 	senders, recipients := appliesToTrusted(p, "reject_non_fqdn_sender"), appliesToTrusted(p, "reject_non_fqdn_recipient")
 	switch {
 	case senders != recipients && !all && !hide:

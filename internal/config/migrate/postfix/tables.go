@@ -66,7 +66,7 @@ func (c *conversion) convertTable(spec string) (table, error) {
 		return c.fileTable(name, nil), nil
 	case "regexp", "pcre":
 		if isInline {
-			return inlinePatternTable(words(inline))
+			return inlinePatternTable(kind, words(inline))
 		}
 		return c.fileTable(name, migrate.Mapping{}.With("form", "patterns")), nil
 	case "cidr":
@@ -284,9 +284,6 @@ func (c *conversion) keyMatches(k key, name string) migrate.Expression {
 	return migrate.Or(form("domain", equal(of, name)), form("parents", of.Call("endsWith", migrate.Text("."+strings.ToLower(name)))))
 }
 
-// patternEntry matches a line of the form [!]/pattern/flags result.
-var patternEntry = regexp.MustCompile(`^(!?)/((?:[^/\\]|\\.)*)/([a-zA-Z]*)\s+(.*)$`)
-
 // pattern is an entry of a regexp or pcre table.
 type pattern struct {
 	expr string // in Go syntax
@@ -296,23 +293,53 @@ type pattern struct {
 	flags string
 }
 
-// parsePattern parses "/pattern/flags result". As in Postfix, matching ignores case unless the i flag is
-// given.
-func parsePattern(line string) (pattern, error) {
-	m := patternEntry.FindStringSubmatch(strings.TrimSpace(line))
-	if m == nil {
+// patternResult matches what follows a pattern: its flags and the result.
+var patternResult = regexp.MustCompile(`^([a-zA-Z]*)\s+(.*)$`)
+
+// splitPattern splits a line of the form [!]/pattern/flags result, which may have another delimiter. It leaves the
+// pattern and its flags as they are.
+func splitPattern(line string) (p pattern, ok bool) {
+	entry, not := strings.CutPrefix(strings.TrimSpace(line), "!")
+	if entry == "" || isNameChar(entry[0]) {
+		return p, false
+	}
+	for i := 1; i < len(entry); i++ {
+		if entry[i] == '\\' {
+			i++
+		} else if entry[i] == entry[0] {
+			m := patternResult.FindStringSubmatch(entry[i+1:])
+			if m == nil {
+				break
+			}
+			return pattern{expr: entry[1:i], not: not, flags: m[1], text: m[2]}, true
+		}
+	}
+	return p, false
+}
+
+// parsePattern parses "/pattern/flags result" for a table of the given kind. As in Postfix, matching ignores case
+// unless the i flag is given.
+func parsePattern(kind, line string) (pattern, error) {
+	source, ok := splitPattern(line)
+	if !ok {
 		return pattern{}, fmt.Errorf("the pattern table entry %q cannot be converted", line)
 	}
-	flags := "(?i)"
-	if strings.Contains(m[3], "i") {
-		flags = ""
+	p := source
+	p.expr, p.flags = strings.ReplaceAll(p.expr, `\/`, "/"), strings.ReplaceAll(p.flags, "i", "")
+	if kind == "pcre" && strings.Contains(p.flags, "x") {
+		p.expr, p.flags = extendedSyntax.ReplaceAllString(p.expr, "$1"), strings.ReplaceAll(p.flags, "x", "")
 	}
-	p := pattern{expr: flags + strings.ReplaceAll(m[2], `\/`, "/"), not: m[1] == "!", text: m[4], flags: strings.ReplaceAll(m[3], "i", "")}
+	if !strings.Contains(source.flags, "i") {
+		p.expr = "(?i)" + p.expr
+	}
 	if _, err := regexp.Compile(p.expr); err != nil {
-		return p, fmt.Errorf("the regular expression /%s/ is not valid RE2 syntax: %w", m[2], err)
+		return p, fmt.Errorf("the regular expression /%s/ is not valid RE2 syntax: %w", source.expr, err)
 	}
 	return p, nil
 }
+
+// extendedSyntax matches what the x flag of PCRE ignores, or else captures an escape or a character class.
+var extendedSyntax = regexp.MustCompile(`(\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*\])|\s+|#.*`)
 
 // patternLines returns the entries of a regexp or pcre table, which is a file or is inline at the given line.
 func (c *conversion) patternLines(name string, line int) (rows []logicalLine) {
@@ -330,12 +357,14 @@ func (c *conversion) patternLines(name string, line int) (rows []logicalLine) {
 var groupReference = regexp.MustCompile(`\$(\d)|\$\{(\d)\}|\$\((\d)\)`)
 
 // inlinePatternTable converts the entries of an inline regexp or pcre table.
-func inlinePatternTable(list []string) (table, error) {
+func inlinePatternTable(kind string, list []string) (table, error) {
 	rows := make([]pattern, len(list))
 	for i, line := range list {
 		var err error
-		if rows[i], err = parsePattern(line); err != nil {
+		if rows[i], err = parsePattern(kind, line); err != nil {
 			return nil, err
+		} else if strings.Trim(rows[i].flags, "ms") != "" { // a key has no line breaks
+			return nil, fmt.Errorf("the flags of the pattern table entry %q cannot be converted", line)
 		}
 	}
 	return func(k key, otherwise migrate.Expression) migrate.Expression {

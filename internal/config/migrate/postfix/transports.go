@@ -29,7 +29,7 @@ func (c *conversion) transportKind(name string) string {
 // convertTransports converts the custom transports in master.cf that are, or might be, referred to.
 func (c *conversion) convertTransports() {
 	for _, s := range c.services {
-		if s.kind != "unix" || builtIn[s.name] != "" || !c.usesTransport(s.name) && !c.transportMapsUseDatabase() {
+		if s.kind != "unix" || builtIn[s.name] != "" || !c.mayUseTransport(s.name) {
 			continue
 		}
 		note := func(outcome migrate.Outcome, reason string) {
@@ -57,10 +57,14 @@ func (c *conversion) convertTransports() {
 	}
 }
 
-// transportMapsUseDatabase reports whether transport_maps includes an SQL or LDAP table, which could return
-// any transport.
-func (c *conversion) transportMapsUseDatabase() bool {
-	return slices.ContainsFunc(words(c.main.value("transport_maps")), func(spec string) bool {
+// mayUseTransport reports whether the configuration refers to the named transport, or a database could.
+func (c *conversion) mayUseTransport(name string) bool {
+	return c.usesTransport(name) || c.usesDatabase("transport_maps") || c.usesDatabase("sender_dependent_default_transport_maps")
+}
+
+// usesDatabase reports whether a parameter includes an SQL or LDAP table, which could return anything.
+func (c *conversion) usesDatabase(name string) bool {
+	return slices.ContainsFunc(words(c.main.value(name)), func(spec string) bool {
 		kind, _, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
 		return drivers[kind] != "" || kind == "ldap"
 	})
@@ -154,7 +158,7 @@ func (c *conversion) hasNextHop(transport string) bool {
 	for _, spec := range words(c.main.value("transport_maps")) {
 		texts = append(texts, c.tableResults(spec)...)
 	}
-	return c.transportMapsUseDatabase() || slices.ContainsFunc(texts, func(text string) bool { return strings.HasPrefix(text, transport+":") && text != transport+":" })
+	return c.usesDatabase("transport_maps") || slices.ContainsFunc(texts, func(text string) bool { return strings.HasPrefix(text, transport+":") && text != transport+":" })
 }
 
 // unneededFlags removes the flags of pipe(8) that are converted, or whose effect every pipe transport has.
@@ -218,7 +222,7 @@ func (c *conversion) tableSelects(kind string) migrate.Expression {
 	value := c.main.value("transport_maps")
 	t, err := c.convertTables(value)
 	pattern := regexp.MustCompile("^" + cmp.Or(map[string]string{"error": "(error|retry)"}[kind], kind) + "(:|$)")
-	if err != nil || !c.transportMapsUseDatabase() && !slices.ContainsFunc(words(value), func(spec string) bool {
+	if err != nil || !c.usesDatabase("transport_maps") && !slices.ContainsFunc(words(value), func(spec string) bool {
 		return slices.ContainsFunc(c.allResults(spec), pattern.MatchString)
 	}) {
 		return migrate.Never()

@@ -1,6 +1,7 @@
 package postfix
 
 import (
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,10 +15,10 @@ var (
 	// routingParameter matches the names of parameters that affect routing.
 	routingParameter = regexp.MustCompile(`^(\w*(transport|command|canonical|alias|generic|bcc|relayhost)_maps|\w+_transport|always_bcc|relayhost|content_filter|smtp_fallback_relay|fallback_relay|defer_transports|forward_path|luser_relay|smtp_tcp_port|myorigin|masquerade_domains)$`)
 	// operationalParameter matches the names of parameters that only tune speed, resources, logging or reply texts.
-	operationalParameter = regexp.MustCompile(`_(timeout|concurrency_\w+|(destination|transport)_(rate_delay|recipient_limit)|destination_concurrency|process_limit|error_limit|sleep_time|cache\w*|ttl|loglevel|` +
+	operationalParameter = regexp.MustCompile(`_(timeout|concurrency_\w+|(destination|transport)_(rate_delay|recipient_limit)|destination_concurrency|process_limit|error_limit|time_limit|connection_count_limit|sleep_time|cache\w*|ttl|loglevel|` +
 		`reject_footer|junk_command_limit|delivery_lock|service_name|directories|greet_(wait|banner)|dh\w+_param_file|eecdh_\w+|fingerprint_digest|mail_macros|(connect|helo|rcpt|data)_macros)$|` +
 		`^(debug|syslog|maillog|qmgr|hash_queue|multi_instance|trigger|ipc|tls_random|address_verify_(map|\w+_time|poll)|smtp_connection_reuse|default_database_type|mail_name|mail_version|` +
-		`enable_long_queue_ids|in_flow_delay|max_(idle|use)|queue_minfree|anvil_status_update_time|(import|export)_environment|show_user_unknown_table_name|smtp_address_preference|smtp_dns_support_level|tls_preempt_cipherlist|authorized_(flush|mailq)_users)`)
+		`enable_long_queue_ids|in_flow_delay|max_(idle|use)|queue_minfree|anvil_status_update_time|(import|export)_environment|show_user_unknown_table_name|smtp_address_preference|error_notice_recipient|tls_preempt_cipherlist|authorized_(flush|mailq)_users)`)
 	// postfixParameter matches names that Postfix may define, for use without postconf.
 	postfixParameter = regexp.MustCompile(`^(smtpd?|lmtp|local|virtual|relay|default|postscreen|milter|mail|mailbox|message|sender|recipient|address|tls|proxy|fallback|masquerade|alias|bounce|unknown)_|_(maps|checks|limit)$`)
 )
@@ -31,7 +32,6 @@ var counterparts = []struct {
 	{regexp.MustCompile(`^smtp_\w+_timeout$`), "transports[].smtp.timeouts"},
 	{regexp.MustCompile(`^smtp_sasl_mechanism_filter$`), "transports[].smtp.auth[].mechanisms"},
 	{regexp.MustCompile(`^smtp_(address_preference|bind_address6)$`), "transports[].smtp.ip and transports[].smtp.source"},
-	{regexp.MustCompile(`^smtp_dns_support_level$`), "dns.trust_ad"},
 	{regexp.MustCompile(`^tls_server_sni_maps$|^smtpd_tls_\w*(cert|key|chain)_files?$`), "certificates"},
 	{regexp.MustCompile(`^(message_size_limit|smtpd_recipient_limit|smtpd_client_connection_count_limit)$`), "listeners[].limits"},
 	{regexp.MustCompile(`_rate_limit$|^anvil_rate_time_unit$`), "rates"},
@@ -57,7 +57,7 @@ func notConverted(name string) string {
 // that was not understood.
 func (c *conversion) reportUnconverted() {
 	referenced := c.referencedParameters()
-	c.reportParameters(c.main, referenced)
+	c.reportParameters(c.main, "", referenced)
 	for _, s := range c.services {
 		line := migrate.Line{File: s.file, Line: s.line, Option: s.name + " " + s.text, Outcome: migrate.Converted}
 		used := builtIn[s.name] != "" || c.usesTransport(s.name) || c.hasTransport(s.name)
@@ -69,7 +69,12 @@ func (c *conversion) reportUnconverted() {
 		case s.text == "spawn" || !slices.Contains(daemons, s.text):
 			line.Outcome, line.Reason = migrate.Omitted, "not converted; if this program is still needed, run it as a separate service"
 		default:
-			c.reportParameters(s.options, referenced)
+			for p := s.options; p != c.main; p = p.parent { // postscreen has two sets of overrides
+				c.reportParameters(p, s.text, referenced)
+			}
+			if i := slices.IndexFunc(s.words, deliveryFlags.MatchString); i >= 0 && s.text != "pipe" {
+				c.result.Note(migrate.Line{File: s.file, Line: s.line, Option: s.name + " " + s.words[i], Outcome: migrate.Changed, Reason: "not converted; these headers are not added"})
+			}
 			continue
 		}
 		if !slices.ContainsFunc(c.result.Report, func(l migrate.Line) bool { return l.File == s.file && l.Option == line.Option }) {
@@ -78,6 +83,9 @@ func (c *conversion) reportUnconverted() {
 	}
 }
 
+// deliveryFlags matches the argument that makes smtp(8) or lmtp(8) add headers.
+var deliveryFlags = regexp.MustCompile(`^flags=.*[DOR]`)
+
 // daemons lists the programs of Postfix whose work a node does itself.
 var daemons = []string{
 	"anvil", "bounce", "cleanup", "discard", "dnsblog", "error", "flush", "lmtp", "local", "nqmgr", "oqmgr", "pickup", "pipe", "postlogd",
@@ -85,17 +93,22 @@ var daemons = []string{
 }
 
 // reportParameters reports the settings of main.cf or of one service that no converter has used or understood.
-func (c *conversion) reportParameters(p *parameters, referenced map[string]bool) {
+// program is the command of that service.
+func (c *conversion) reportParameters(p *parameters, program string, referenced map[string]bool) {
 	for _, name := range p.order {
 		value := p.value(name)
 		reason, known := notNeeded[name]
 		differs, conditional := onlyIf[name]
+		unused := c.whyUnused(program, name)
 		switch {
 		case !p.isValid(name):
 			c.note(p, name, migrate.Stricter, "this is not a valid value, so its intent is unknown; correct it and import again")
 		case c.reported[p.set[name]]:
 		case known:
 			c.note(p, name, migrate.Converted, migrate.NotNeeded+reason)
+		case c.noteHarmless(p, name):
+		case unused != "" && !(referenced[name] && p.isCustom(name)):
+			c.note(p, name, migrate.Converted, migrate.NotNeeded+unused)
 		case conditional && slices.Contains(differs.values, strings.ToLower(value)):
 			c.note(p, name, migrate.Converted, migrate.NotNeeded+differs.reason)
 		case conditional:
@@ -110,7 +123,7 @@ func (c *conversion) reportParameters(p *parameters, referenced map[string]bool)
 			c.note(p, name, migrate.MorePermissive, notConverted(name)+migrate.OmittedAndAccepted)
 		case routingParameter.MatchString(name) && value != "no":
 			c.note(p, name, migrate.Rerouted, notConverted(name))
-		case operationalParameter.MatchString(name) || p.isUnused(name) || value == p.postfixDefault(name):
+		case operationalParameter.MatchString(name) || p.isUnused(name) || value == p.postfixDefault(name) && (p.parent == nil || value == p.inherited(name)):
 			c.note(p, name, migrate.Omitted, notConverted(name))
 		default:
 			c.note(p, name, migrate.Changed, notConverted(name)+"; check whether it affects your mail")
@@ -123,7 +136,7 @@ func (p *parameters) inherited(name string) string {
 	if p.parent != nil {
 		return p.parent.value(name)
 	}
-	return defaults[name]
+	return p.postfixDefault(name)
 }
 
 // postfixDefault returns the default of a parameter according to postconf, or else to the built-in table.
@@ -173,7 +186,18 @@ func (c *conversion) referencedParameters() map[string]bool {
 func (c *conversion) reportDefaults() {
 	m := c.main
 	if c.Master == "" {
-		c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: "master.cf", Outcome: migrate.Partial, Reason: "it was not given, so there is one listener, on port 25, and no custom transport"})
+		c.reportMissingMaster()
+	}
+	if strings.Trim(m.value("recipient_delimiter"), "+") != "" {
+		c.note(m, "recipient_delimiter", migrate.Rerouted, "aliases and local accounts honor this delimiter, but other tables recognize only +")
+	}
+	c.noteConverted("recipient_delimiter", "table lookups also try the address without its +extension")
+	if onlyFamily(m) == "6" {
+		c.note(m, "inet_protocols", migrate.MorePermissive, "mail is sent only over IPv6, but listeners also accept IPv4 clients")
+	}
+	c.result.NoteGeneral(c.Main, "TLS versions", "TLS 1.0 and 1.1 are not used; listeners[].tls.min allows them for old clients")
+	if c.hasTransport("accounts") || c.deliversVirtual {
+		c.result.NoteGeneral(c.Main, "X-Original-To", "mail in local mailboxes gets Delivered-To and Return-Path, but not this header")
 	}
 	c.result.NoteGeneral(c.Main, "postmaster@"+m.value("myhostname"), "this address is accepted from every client and bypasses rules, rewrites and content_filter; its mail goes to the address in the postmaster key")
 	c.result.NoteGeneral(c.Main, "user@[ADDRESS]", "Postfix treats the IP addresses in inet_interfaces and proxy_interfaces as local domains and local clients; here they are like any other, except for loopback clients")
@@ -192,12 +216,27 @@ func (c *conversion) reportDefaults() {
 		{"allow_percent_hack", isEnabled(m, "allow_percent_hack"), migrate.Rerouted, "a local part of the form user%site is not rewritten to user@site"},
 		{"swap_bangpath", isEnabled(m, "swap_bangpath"), migrate.Rerouted, "a local part of the form site!user is not rewritten to user@site"},
 		{"resolve_dequoted_address", m.value("resolve_dequoted_address") != "no", migrate.Rerouted, `a quoted local part such as "user@site" is not treated as an address`},
+		{"mailbox_size_limit", c.hasTransport("accounts") && m.value("mailbox_size_limit") != "0", migrate.MorePermissive, onlyIf["mailbox_size_limit"].reason},
 		{"smtpd_client_event_limit_exceptions", m.value("smtpd_client_connection_count_limit") != "0", migrate.Partial, "limits.per_client also applies to the clients in mynetworks"},
 	} {
 		if d.differs {
 			c.noteDefault(m, d.name, d.outcome, d.reason)
 		}
 	}
+}
+
+// reportMissingMaster reports that master.cf was not given. That needs a decision if the one next to main.cf has
+// other listeners or overrides.
+func (c *conversion) reportMissingMaster() {
+	line := migrate.Line{File: c.Main, Line: 1, Option: "master.cf", Outcome: migrate.Partial, Reason: "it was not given, so there is one listener, on port 25, and no custom transport"}
+	path := filepath.Join(filepath.Dir(c.Main), "master.cf")
+	services, _ := readMaster(path, c.main) // nothing is known about a file that cannot be read
+	if slices.ContainsFunc(services, func(s service) bool {
+		return s.kind == "inet" && (s.name != "smtp" || s.text != "smtpd") || slices.ContainsFunc(s.options.order, func(name string) bool { return notNeeded[name] == "" })
+	}) {
+		line.Outcome, line.Reason = migrate.Changed, path+" has other listeners or overrides, but was not given; import again with both files"
+	}
+	c.result.Note(line)
 }
 
 // reportPrivateSockets reports each socket of the new configuration that is in a directory which only Postfix may

@@ -59,12 +59,10 @@ func TestWhatIsNotUnderstoodIsReported(t *testing.T) {
 		{main: "myhostname = a.example # ours", want: "the text after #"},
 		{main: "mynetworks = 10.1.2.3/8", want: "not a valid network"},
 		{main: "inet_interfaces = 127.0.0.1, 192.168.0.0/24", want: "192.168.0.0/24 is not a host name or IP address"},
-		{main: "inet_interfaces = loopback-only", want: "::1"},
 		{master: "nosuchport inet n - n - - smtpd", want: "stricter: nosuchport smtpd"},
-		{main: "header_checks = regexp:{ {/^Subject: x/ REJECT} }", want: "partly: mime_header_checks"},
+		{main: "header_checks = regexp:{ {/^Subject: x/ REJECT} }", want: "more open: nested_header_checks"},
 		{main: "smtpd_sender_restrictions = reject_non_fqdn_sender", want: "stricter: local_header_rewrite_clients = permit_inet_interfaces (default): RCPT TO:<root>"},
 		{main: "smtpd_recipient_restrictions = reject_non_fqdn_recipient", want: "stricter: local_header_rewrite_clients = permit_inet_interfaces (default): MAIL FROM:<root>"},
-		{main: "smtpd_helo_required = yes", want: "before MAIL, except from"},
 		{main: "strict_rfc821_envelopes = yes", want: "RFC 5321, except from"},
 		{want: "before MAIL, except from"},
 		{want: "bare LF"},
@@ -97,7 +95,7 @@ func TestPostconfIsPreferred(t *testing.T) {
 // The report does not list a difference for a default of postconf that has been converted.
 func TestConvertedDefaultsAreNotReported(t *testing.T) {
 	testenv.SkipIfShort(t, "it runs postconf")
-	const main = "mynetworks = 127.0.0.0/8\nsmtpd_banner = $myhostname ESMTP $mail_name\nheader_checks = regexp:{ {/^Subject: x/ REJECT} }"
+	const main = "mynetworks = 127.0.0.0/8\nsmtpd_banner = $myhostname ESMTP $mail_name\nheader_checks = regexp:{ {/^Subject: x/ IGNORE} }"
 	for _, l := range convertText(t, testenv.Program(t, "postfix", "postconf"), main, "").Report.Sorted() {
 		if l.Outcome != migrate.Converted && (l.Outcome != migrate.Partial || strings.HasPrefix(l.Option, "message_drop_headers")) {
 			t.Errorf("the report has %v", l)
@@ -126,7 +124,6 @@ func TestVerdictCountsWhatChangesMail(t *testing.T) {
 		"mime_header_checks = regexp:{ {/^Content-Description:/ IGNORE} }":                false,
 		"smtpd_milters = inet:8891\nmasquerade_domains = corp.example":                    false,
 		"alias_maps = regexp:{ {/./ ops@a.example} }":                                     false,
-		"smtpd_sasl_authenticated_header = yes":                                           false,
 		"smtp_tls_mandatory_protocols = >=TLSv1.3":                                        false,
 		"undisclosed_recipients_header = To: nobody:;":                                    false,
 		"virtual_mailbox_domains = a.example\nvirtual_transport = lmtp:unix:private/lmtp": false,

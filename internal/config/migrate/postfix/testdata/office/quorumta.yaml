@@ -7,6 +7,7 @@ retry:
   - {name: default, steps: [F 4000s 300s, F 5d 4000s]}
 dsn: {warn_after: [], return: full, double_bounce: discard}
 nets:
+  nobody: []
   mynetworks: [10.1.0.0/16, 127.0.0.0/8]
   machine: [127.0.0.1, "::1"]
   everyone: [0.0.0.0/0, "::/0"]
@@ -21,7 +22,7 @@ lookups:
   - {name: generic, file: /etc/postfix/generic.regexp, form: patterns, optional: true}
   - {name: sasl_passwd, file: /etc/postfix/sasl_passwd, optional: true}
 listeners:
-  - {name: smtp, address: ":25", bare_lf: mynetworks, submission: {from: mynetworks, headers_from: machine}}
+  - {name: smtp, address: ":25", extensions: {SMTPUTF8: nobody}, bare_lf: mynetworks, submission: {from: mynetworks, headers_from: machine}}
 policy:
   rcpt:
     - name: recipient
