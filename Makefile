@@ -131,10 +131,14 @@ long:
 	make fuzz || status=1
 	exit $$status
 
+# The servers mostly wait, so the three programs run at once.
 real-mail:
 	$(call binary)
-	CI=true $(TEST) -run '^TestMailLeavesAsFromPostfix$$' ./cmd/quorumta/migrate -mailed=100 $(TESTFLAGS)
-	CI=true $(TEST) -run '^TestMailLeavesAsFrom(Exim|Sendmail)$$' ./cmd/quorumta/migrate -mailed=50 $(TESTFLAGS)
+	CI=true $(TEST) -run '^TestMailLeavesAsFromPostfix$$' ./cmd/quorumta/migrate -mailed=100 $(TESTFLAGS) &
+	status=0
+	CI=true $(TEST) -run '^TestMailLeavesAsFrom(Exim|Sendmail)$$' ./cmd/quorumta/migrate -mailed=50 $(TESTFLAGS) || status=1
+	wait $$! || status=1
+	exit $$status
 
 migration:
 	$(scratch)

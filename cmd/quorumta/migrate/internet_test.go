@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"net/textproto"
 	"os"
+	"path/filepath"
 	"regexp"
 	"runtime"
 	"slices"
@@ -27,9 +28,10 @@ const (
 	serverAddress = "198.51.100.1"
 )
 
-// farMachine gives the namespaces their own /run and /var/mail, and creates "far".
+// farMachine gives the namespaces their own /run, /var/mail and Postfix spool, and creates "far".
 const farMachine = `mount -t tmpfs -o mode=755 tmpfs /run
 mount -t tmpfs -o mode=1777 tmpfs /var/mail
+[ ! -d /var/spool/postfix ] || { mount -t tmpfs -o mode=755 tmpfs /var/spool/postfix; mkdir /var/spool/postfix/private; }
 ip netns add far
 ip link add near type veth peer name far netns far
 ip address add ` + serverAddress + `/30 dev near
@@ -72,16 +74,20 @@ type internet struct {
 	arrivals map[string][]string
 }
 
-// startInternet serves SMTP and LMTP on all addresses of "far" until the test ends.
+// dovecotSocket is where the generated Postfix configurations expect an LMTP server.
+const dovecotSocket = "/var/spool/postfix/private/dovecot-lmtp"
+
+// startInternet serves SMTP and LMTP on all addresses of "far", and on dovecotSocket if its directory exists, until
+// the test ends.
 func startInternet(t *testing.T) *internet {
 	t.Helper()
 	in := &internet{arrivals: map[string][]string{}}
 	var sessions sync.WaitGroup
 	t.Cleanup(sessions.Wait)
-	for _, port := range []string{"24", "25", "26", "587", "2525", "10024"} {
+	serve := func(network, address string) {
 		var listener net.Listener
 		if err := inFar(func() (err error) {
-			listener, err = new(net.ListenConfig).Listen(t.Context(), "tcp4", ":"+port)
+			listener, err = new(net.ListenConfig).Listen(t.Context(), network, address)
 			return err
 		}); err != nil {
 			t.Fatal(err)
@@ -92,6 +98,13 @@ func startInternet(t *testing.T) *internet {
 				sessions.Go(func() { in.receive(conn) })
 			}
 		})
+	}
+	for _, port := range []string{"24", "25", "26", "587", "2525", "10024"} {
+		serve("tcp4", ":"+port)
+	}
+	if _, err := os.Stat(filepath.Dir(dovecotSocket)); err == nil {
+		serve("unix", dovecotSocket)
+		runScript(t, "chmod 666 "+dovecotSocket)
 	}
 	return in
 }

@@ -34,6 +34,7 @@ type oldProgram struct {
 var runningPostfix = oldProgram{"postfix", "main.cf", generatePostfix, `mkdir -p run/queue/pid
 cd run
 install -d -m 700 -o postfix data $(printf 'queue/%s ' active bounce corrupt defer deferred flush hold incoming private public saved trace)
+ln -s ` + dovecotSocket + ` queue/private/
 cp ../main.cf ../master.cf .
 printf '%s\n' "queue_directory = $PWD/queue" "data_directory = $PWD/data" "maillog_file = /dev/stdout" in_flow_delay=0 biff=no \
   smtpd_tls_security_level=none smtpd_sasl_auth_enable=no >>main.cf
@@ -120,6 +121,7 @@ func compareOneConfiguration(t *testing.T, old oldProgram, in *internet, r *rand
 	}
 	probes := chooseMessages(agreeing)
 	run := func(script string, drain func()) (classes []int, arrivals map[string][]string) {
+		in.take() // a configuration that failed may have left arrivals
 		defer startServer(t, script)()
 		for i, p := range probes {
 			classes = append(classes, send(t, p, i))
