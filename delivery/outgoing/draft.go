@@ -79,7 +79,7 @@ func (d *draft) rewriteHeader(ctx context.Context, edits rewrite.Edits, rules re
 	if err != nil {
 		return configError(err)
 	}
-	if len(edits) == 0 && !rules.In(rewrite.Headers) {
+	if len(edits) == 0 && !rules.In(rewrite.AllHeaders) {
 		return nil
 	}
 	if err := d.loadHeader(); err != nil {

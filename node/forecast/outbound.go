@@ -58,7 +58,7 @@ func (s *side) prepareOutbound(ctx context.Context, p *smtp.Replayed, q *route.R
 func (s *side) planHeader(ctx context.Context, l outgoing.Letter, apiRoute *api.RecipientRoute, f *recipientOutcome) error {
 	l.Content = &lazyReader{open: func() (io.Reader, error) {
 		h, complete, err := s.OutboundHeader()
-		if !complete && s.changes.touch("rewrites") && s.config.Outgoing.Rewrites.ForTransport(l.Transport, true).In(rewrite.Headers&^rewrite.From) {
+		if !complete && s.changes.touch("rewrites") && s.config.Outgoing.Rewrites.ForTransport(l.Transport, true).In(rewrite.AllHeaders&^rewrite.From) {
 			f.uncertain = "the addresses in the header, which rewrite rules need"
 		}
 		return bytes.NewReader(h.Bytes()), err

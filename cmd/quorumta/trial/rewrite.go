@@ -81,7 +81,7 @@ func (c *rewriteCmd) rewriteInPlaces(all rewrite.Rules, a mail.Address) ([]rewri
 	var names []string
 	for _, p := range rewrite.Places() {
 		names = append(names, p.Name)
-		if c.In != "" && c.In != p.Name {
+		if unused := p.Place&rewrite.RareHeaders != 0 && !all.In(p.Place); c.In != p.Name && (c.In != "" || unused) {
 			continue
 		}
 		out := rewritten{In: p.Name, Result: a.String(), Steps: []rewriteStep{}}
@@ -96,7 +96,7 @@ func (c *rewriteCmd) rewriteInPlaces(all rewrite.Rules, a mail.Address) ([]rewri
 		for _, step := range steps {
 			out.Steps = append(out.Steps, rewriteStep{Rule: step.Rule, Result: formatAddress(step.Address)})
 			out.Result = formatAddress(step.Address)
-			if step.Phrase != nil && p.Place&rewrite.Headers != 0 {
+			if step.Phrase != nil && p.Place&rewrite.AllHeaders != 0 {
 				out.Phrase = step.Phrase
 			}
 		}

@@ -13,7 +13,8 @@ import (
 // placeOf returns the Place of a header field, or 0 if it has none. Resent- fields (RFC 5322, section 3.6.6)
 // count as their plain equivalents.
 func placeOf(f header.Field) Place {
-	switch strings.TrimPrefix(strings.ToLower(f.Name()), "resent-") {
+	name := strings.ToLower(f.Name())
+	switch strings.TrimPrefix(name, "resent-") {
 	case "from":
 		return From
 	case "sender":
@@ -27,7 +28,13 @@ func placeOf(f header.Field) Place {
 	case "bcc":
 		return Bcc
 	}
-	return 0
+	return rarePlaces[name]
+}
+
+// rarePlaces maps the names of the RareHeaders, which have no Resent- forms, to their places.
+var rarePlaces = map[string]Place{
+	"errors-to": ErrorsTo, "disposition-notification-to": DispositionNotificationTo, "return-receipt-to": ReturnReceiptTo,
+	"mail-followup-to": MailFollowupTo, "return-path": ReturnPath, "apparently-to": ApparentlyTo,
 }
 
 // Header rewrites the addresses in h, and returns the result and the names of the rules that changed it. If

@@ -26,9 +26,18 @@ const (
 	EnvelopeFrom
 	EnvelopeTo
 	SMTP
+	ErrorsTo
+	DispositionNotificationTo
+	ReturnReceiptTo
+	MailFollowupTo
+	ReturnPath
+	ApparentlyTo
 
 	Headers  = From | Sender | ReplyTo | To | Cc | Bcc
 	Envelope = EnvelopeFrom | EnvelopeTo
+	// RareHeaders are rewritten only by rules that name them.
+	RareHeaders = ErrorsTo | DispositionNotificationTo | ReturnReceiptTo | MailFollowupTo | ReturnPath | ApparentlyTo
+	AllHeaders  = Headers | RareHeaders
 )
 
 // Named is a place with its name in the configuration.
@@ -42,6 +51,8 @@ func Places() []Named {
 	return []Named{
 		{"from", From}, {"sender", Sender}, {"reply_to", ReplyTo}, {"to", To}, {"cc", Cc}, {"bcc", Bcc},
 		{"envelope_from", EnvelopeFrom}, {"envelope_to", EnvelopeTo}, {"smtp", SMTP},
+		{"errors_to", ErrorsTo}, {"disposition_notification_to", DispositionNotificationTo}, {"return_receipt_to", ReturnReceiptTo},
+		{"mail_followup_to", MailFollowupTo}, {"return_path", ReturnPath}, {"apparently_to", ApparentlyTo},
 	}
 }
 
