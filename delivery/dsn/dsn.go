@@ -87,6 +87,8 @@ type Builder struct {
 	MaxBody int64
 	// Return applies if the sender gave no RET parameter. The default is headers only.
 	Return mail.Return
+	// Editor, unless nil, changes the header of the returned message.
+	Editor *Editor
 	// Rules decide which DSNs are sent. Templates supply the text; nil means the built-in templates.
 	Rules     Rules
 	Templates *Templates
@@ -168,7 +170,10 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 	if !slices.ContainsFunc(rcpts, r.notifyRequested) {
 		return nil, nil // the common case; avoid reading the content
 	}
-	if r.returned, err = r.readReturned(content); err != nil {
+	if content, err = r.edited(content, rcpts[0].N); err == nil {
+		r.returned, err = r.readReturned(content)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("cannot build the DSN for message %s: %w", m.Accepted.ID, err)
 	}
 	r.returned.text = withoutBlindCopies(r.returned.text)

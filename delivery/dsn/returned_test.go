@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"quorumta/internal/policy/rewrite"
 	"quorumta/mail"
 )
 
@@ -18,6 +19,29 @@ func TestBlindCopiesAreNotReturned(t *testing.T) {
 		}
 		if dsn := string(got.Content); strings.Contains(dsn, "hidden") || !strings.Contains(dsn, want) {
 			t.Errorf("with RET %v, the DSN should return only %q:\n%s", ret, want, dsn)
+		}
+	}
+}
+
+func TestEditorChangesTheReturnedHeader(t *testing.T) {
+	const dropped = "X-Dropped: hidden\r\n"
+	const text = dropped + "User-Agent: hidden\r\nSubject: kept\r\n\r\nbody\r\n"
+	agent, _ := rewrite.ParsePattern("/^User-Agent:/")
+	subject, _ := rewrite.ParsePattern("/^Subject:/")
+	b := builder()
+	b.Editor = &Editor{Edits: rewrite.Edits{
+		{Match: []rewrite.Pattern{agent}, Do: rewrite.Remove},
+		{Match: []rewrite.Pattern{subject}, Do: rewrite.Remove, Transports: []string{"smtp"}},
+	}}
+	m := testMessage(mail.Recipient{Address: address("a@far.example")})
+	m.Accepted.Envelope.Return, m.Accepted.Header = mail.ReturnFull, []mail.HeaderEdit{{Cut: uint32(len(dropped))}}
+	for content, want := range map[string]string{text: "\r\n\r\nSubject: kept\r\n\r\nbody\r\n", "": "Action: failed"} {
+		got, err := b.Build(Failure, address("owner@corp.example"), m, []Status{refused(0)}, strings.NewReader(content))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if dsn := string(got.Content); strings.Contains(dsn, "hidden") || !strings.Contains(dsn, want) {
+			t.Errorf("the DSN should contain %q and no removed field:\n%s", want, dsn)
 		}
 	}
 }

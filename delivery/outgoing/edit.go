@@ -8,7 +8,7 @@ import (
 )
 
 // Edit applies the header edits recorded when the message was accepted. Call it before Fit and Prepare, which
-// work on the edited message. DSNs still return the stored message, which is the one that the sender knows.
+// work on the edited message. By default, DSNs return the stored message, which is the one that the sender knows.
 func (l *Letter) Edit(edits []mail.HeaderEdit) {
 	if len(edits) == 0 {
 		return

@@ -29,6 +29,15 @@ func Reports(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 	if b.Templates, err = dsn.NewTemplates(dir); err != nil {
 		return nil, f.ErrorAt("dsn.templates", err.Error())
 	}
+	if d.ReturnEdited {
+		b.Editor = &dsn.Editor{}
+		if b.Editor.Edits, err = HeaderEdits(f); err != nil {
+			return nil, err
+		}
+		if b.Editor.Rewrites, err = Rewrites(f); err != nil {
+			return nil, err
+		}
+	}
 	if d.WarnIf != "" {
 		if b.Rules.WarnIf, err = f.Env().ReportCondition(d.WarnIf); err != nil {
 			return nil, fmt.Errorf("dsn.warn_if: %w", err)
