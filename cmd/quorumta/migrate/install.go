@@ -103,7 +103,7 @@ func (c *installCmd) check(m *merge, w *nodeWriter, checker Checker, out io.Writ
 	for _, problem := range problems {
 		fmt.Fprintln(&findings, problem)
 	}
-	fmt.Fprint(out, strings.ReplaceAll(m.relocate(findings.String(), candidate.Name()), candidate.Name(), c.Config))
+	fmt.Fprint(out, strings.ReplaceAll(m.relocate(readable.Retarget(findings.String(), candidate.Name(), m.imported.Path()), candidate.Name()), candidate.Name(), c.Config))
 	if !passed {
 		return fmt.Errorf("%s is unchanged, because the node cannot run with %s; correct the errors above and run this command again", c.Config, c.File)
 	}

@@ -1,7 +1,6 @@
 package readable
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -26,6 +25,8 @@ type account struct {
 	name string
 	// anyone is set if the user stands for every local recipient.
 	anyone bool
+	// config is the path of the configuration, which a remedy may edit.
+	config string
 }
 
 // maxFiles limits the unreadable files that are reported for one directory.
@@ -34,6 +35,7 @@ const maxFiles = 20
 // unusablePaths returns a message, with the remedy, for each file, socket or program in needs that runAs cannot use.
 // It ignores paths under skipped. fatal reports whether any is a file or a socket.
 func unusablePaths(f *config.File, needs []config.Need, runAs account, skipped ...string) (lines []string, fatal bool) {
+	runAs.config = f.Path()
 	for _, n := range append([]config.Need{{Path: f.Path(), Kind: schema.File}}, needs...) {
 		if slices.ContainsFunc(skipped, func(dir string) bool { return strings.HasPrefix(n.Path, dir+"/") }) {
 			continue
@@ -73,7 +75,7 @@ func commandUser(f *config.File, n config.Need, node account) account {
 		}
 		if o, err := owner.Lookup(spec); spec != "" && err == nil {
 			name, _, _ := strings.Cut(spec, ":")
-			return account{o, name, t.Pipe.Account != ""}
+			return account{Owner: o, name: name, anyone: t.Pipe.Account != ""}
 		}
 	}
 	return node
@@ -87,7 +89,7 @@ func (a account) checkReadable(path string, secret bool) []string {
 		return nil
 	}
 	real := resolved(path)
-	commands, remark := a.traverseCommands(path), ""
+	commands := a.traverseCommands(path)
 	denied := isDenied(real, a.Owner, func(fd int) error {
 		f, err := os.Open("/proc/self/fd/" + strconv.Itoa(fd))
 		if err == nil {
@@ -95,22 +97,46 @@ func (a account) checkReadable(path string, secret bool) []string {
 		}
 		return err
 	})
-	of, err := owner.Of(real)
-	switch quoted := shellQuote(real); {
-	case !denied || slices.Contains(commands, a.joinCommand(real, 0o040)):
-	case secret && err == nil && of.UID() != 0: // a secret that a group can read must belong to root
-		commands = append(commands, "chown root:"+a.group()+" "+quoted+" && chmod 640 "+quoted)
-		remark = " (use a copy if its present owner still needs it)"
-	default:
-		commands = append(commands, a.grantCommand(real, "rX"))
-		if err == nil && of.GID() != 0 && info.Mode().Perm()&0o040 != 0 {
-			remark = " (use a copy if its present group still needs it)"
+	if denied {
+		command := a.openCommand(real, 0o040, "rX")
+		if of, err := owner.Of(real); secret && err == nil && of.UID() != 0 {
+			command = "" // a secret that a group can read must belong to root, and its owner may still need it
 		}
+		commands = slices.Compact(append(commands, command))
 	}
 	if len(commands) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s cannot be read by %s, the user that the node runs as%s: %s", path, a.name, remark, strings.Join(commands, " && "))}
+	remedy := ": " + strings.Join(commands, " && ")
+	if slices.Contains(commands, "") {
+		remedy = a.copyRemedy(path, info)
+	}
+	return []string{fmt.Sprintf("%s cannot be read by %s, the user that the node runs as%s", path, a.name, remedy)}
+}
+
+// copyRemedy ends the message about a path that cannot be opened to the user without closing it to someone else. It
+// has commands only for a file that the configuration names literally.
+func (a account) copyRemedy(path string, info fs.FileInfo) string {
+	target := filepath.Join(filepath.Dir(a.config), filepath.Base(path)+".copy")
+	text, _ := os.ReadFile(a.config) // without it, there are no commands
+	pattern := regexp.MustCompile(regexp.QuoteMeta(path) + `([\s"',}\]]|$)`)
+	named := len(pattern.FindAll(text, -1))
+	if _, err := os.Lstat(target); err == nil || info.IsDir() || !sedSafe.MatchString(path+target) || named == 0 || named != strings.Count(string(text), path) {
+		return "; another account needs it as it is, so configure a copy that belongs to root and that the group " + a.group() + " can read"
+	}
+	return fmt.Sprintf(" (another account needs it, so use a copy, and renew that when the file changes): install -m 640 -o root -g %s %s %s && sed -i --follow-symlinks 's|%s|%[3]s%[5]s",
+		a.group(), path, target, strings.ReplaceAll(path, ".", `\.`), sedTarget(a.config))
+}
+
+// sedSafe matches paths in which only the dot is special to sed or a shell.
+var sedSafe = regexp.MustCompile(`^[A-Za-z0-9/._+=@-]+$`)
+
+// sedTarget returns the end of the command that edits the configuration at path.
+func sedTarget(path string) string { return "|g' " + shellQuote(path) }
+
+// Retarget makes the remedies in messages about a temporary configuration edit the file that it was made from.
+func Retarget(messages, temporary, source string) string {
+	return strings.ReplaceAll(messages, sedTarget(temporary), sedTarget(source))
 }
 
 // checkSocket returns a message if the user cannot connect to the socket at path. It suggests only a group to join,
@@ -143,7 +169,7 @@ func (a account) checkProgram(path string, node account) []string {
 	commands := a.traverseCommands(path)
 	needsCopy := a.anyone || commands != nil && a.UID() != node.UID()
 	if real := resolved(path); a.lacks(real, unix.X_OK) {
-		commands = append(commands, a.grantCommand(real, "rx"))
+		commands = append(commands, a.openCommand(real, 0o010, "rx"))
 	}
 	if commands == nil {
 		return nil
@@ -152,7 +178,7 @@ func (a account) checkProgram(path string, node account) []string {
 	if a.anyone {
 		name = "every recipient, as whom it is started"
 	}
-	if needsCopy {
+	if needsCopy || slices.Contains(commands, "") {
 		remedy = "; use a copy without secrets that all users can run, for example in /usr/local/bin"
 	}
 	return []string{fmt.Sprintf("%s cannot be run by %s%s", path, name, remedy)}
@@ -199,16 +225,23 @@ func (a account) closedParents(path string) []string {
 }
 
 // traverseCommands returns the commands that let the user reach path through each directory's group. They never open
-// a directory to everyone, because it may be all that protects the other files in it.
+// a directory to everyone, because it may be all that protects the other files in it. A command is ""
+// if there is no safe one.
 func (a account) traverseCommands(path string) (commands []string) {
 	for _, dir := range a.closedParents(path) {
-		commands = append(commands, cmp.Or(a.joinCommand(dir, 0o010), a.grantCommand(dir, "x")))
+		commands = append(commands, a.openCommand(dir, 0o010, "x"))
 	}
 	return slices.Compact(commands)
 }
 
-// grantCommand returns the command that gives the user's group the permissions for path, but not that to write.
-func (a account) grantCommand(path, permissions string) string {
+// openCommand returns the command that gives the user the permissions for path, but no new permission to write. If
+// another group has access, which it must keep, that is the result of joinCommand for the bit.
+func (a account) openCommand(path string, bit fs.FileMode, permissions string) string {
+	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o070 != 0 {
+		if of, err := owner.Of(path); err == nil && of.GID() != 0 && of.GID() != a.GID() {
+			return a.joinCommand(path, bit)
+		}
+	}
 	return "chgrp " + a.group() + " " + shellQuote(path) + " && chmod g+" + permissions + ",g-w " + shellQuote(path)
 }
 

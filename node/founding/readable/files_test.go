@@ -50,3 +50,33 @@ func TestAdviceOpensALinkedKeyOnlyToTheNode(t *testing.T) {
 		t.Errorf("advice for a program of all recipients = %q, want no single group", got)
 	}
 }
+
+// No advice takes a file away from the group or the account of another service.
+func TestAdviceKeepsTheAccessOfOthers(t *testing.T) {
+	testenv.Root(t, "to become others")
+	dir := t.TempDir()
+	testenv.Reach(t, dir)
+	run := func(script string) {
+		t.Helper()
+		if out, err := exec.Command("sh", "-ec", "cd "+shellQuote(dir)+"; "+script).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v: %s", script, err, out)
+		}
+	}
+	run(`install -m 640 -g mail /dev/null shared; install -m 600 -o mail /dev/null key; echo "key: $PWD/key" >config`)
+	advice := func(spec, name string) string {
+		o, err := owner.Lookup(spec)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, commands, _ := strings.Cut(strings.Join(account{Owner: o, name: "daemon", config: dir + "/config"}.checkReadable(dir+name, true), ""), ": ")
+		return commands
+	}
+	if got := advice("daemon", "/shared"); got != "usermod -aG mail daemon" {
+		t.Errorf("advice for a file of another group = %q, want to join it", got)
+	}
+	if got := advice("daemon:daemon", "/shared"); got != "" {
+		t.Errorf("advice for a user who cannot join a group = %q, want no command", got)
+	}
+	run(advice("daemon", "/key"))
+	run(`test "$(stat -c %U:%a key) $(stat -c %U:%G:%a key.copy) $(cat config)" = "mail:600 root:daemon:640 key: $PWD/key.copy"`)
+}
