@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -81,7 +82,8 @@ func (d *draft) loadRecord(r *signingRule) error {
 }
 
 // relayingNets returns the names of the networks whose clients policy.rcpt accepts without any further condition.
-// Of those, only the two that init defines are known to hold the administrator's own clients.
+// Of those, only the two that init defines are known to hold the administrator's own clients. So do the networks
+// in which an import puts the old server's trusted clients, however its rules test them.
 func relayingNets(f *config.File) (names []string) {
 	for _, name := range []string{"loopback", "trusted"} {
 		if slices.ContainsFunc(f.Policy.RCPT, func(r config.Rule) bool {
@@ -90,7 +92,41 @@ func relayingNets(f *config.File) (names []string) {
 			names = append(names, name)
 		}
 	}
+	tested, _ := clientTests(f)
+	for _, name := range []string{"mynetworks", "relay_from_hosts", "machine"} {
+		if slices.Contains(tested, name) {
+			names = append(names, name)
+		}
+	}
 	return names
+}
+
+// clientTest matches a use of the client's address or name, and captures the network that it is tested against.
+var clientTest = regexp.MustCompile(`client\.(?:ip in nets\.(\w+)|ip\b|name\b)`)
+
+// clientTests returns the networks that policy.rcpt tests clients against, and whether it also identifies them in
+// other ways.
+func clientTests(f *config.File) (nets []string, others bool) {
+	for _, r := range f.Policy.RCPT {
+		for _, m := range clientTest.FindAllStringSubmatch(r.If+" "+r.Verdict, -1) {
+			if others = others || m[1] == ""; m[1] != "" && !r.DryRun {
+				nets = append(nets, m[1])
+			}
+		}
+	}
+	return nets, others
+}
+
+// unsignedWarning returns a line about the new rule if clients that it does not cover may be able to relay.
+func unsignedWarning(f *config.File, rule string) string {
+	covered, signed := relayingNets(f), "bounces and authenticated mail"
+	if nets, others := clientTests(f); !others && !slices.ContainsFunc(nets, func(name string) bool { return !slices.Contains(covered, name) }) {
+		return ""
+	}
+	if covered != nil {
+		signed = "bounces, authenticated mail and mail from nets." + strings.Join(covered, " or nets.")
+	}
+	return fmt.Sprintf("the dkim rule %s signs only %s; if other clients may relay, add them to its condition\n", rule, signed)
 }
 
 // parseDomain parses the domain argument of a command.
@@ -119,7 +155,7 @@ type dkimCreateCmd struct {
 
 // Help implements kong.HelpProvider.
 func (*dkimCreateCmd) Help() string {
-	return "The rule signs bounces, authenticated mail, and mail from the networks \"loopback\" and \"trusted\" if they may relay. " + whereHelp
+	return "The rule signs bounces, authenticated mail, and mail from the networks \"loopback\" and \"trusted\" if they may relay, or from those that an import has created for trusted clients. " + whereHelp
 }
 
 // Run creates a key and its rule, and prints the record.
@@ -145,6 +181,9 @@ func (c *dkimCreateCmd) Run(ctx context.Context, s console.Streams) error {
 		r.signingRule, err = c.create(d, domain, existing, len(existing)+len(computed) > 0)
 		if err == nil {
 			err = d.commit(ctx, s.Err)
+		}
+		if err == nil {
+			fmt.Fprint(s.Err, unsignedWarning(d.file, r.Rule))
 		}
 	case c.Ensure:
 		r = keyResult{existing[i], console.EffectIf(false)}
