@@ -2,6 +2,7 @@ package clustering
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -16,6 +17,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/scope"
 	"quorumta/internal/config/value"
+	"quorumta/internal/system/textfile"
 	"quorumta/node/rules"
 )
 
@@ -55,7 +57,17 @@ func (c *pushCmd) Run(ctx context.Context, s console.Streams) error {
 		}
 		q.ConfirmSeconds = int64(timeout / time.Second)
 	}
-	return push(ctx, &c.Target, s, q, shared)
+	if err = push(ctx, &c.Target, s, q, shared); errors.Is(err, console.ErrSaid) && isImported(c.File) {
+		fmt.Fprintln(s.Err, "an imported configuration needs its own listeners, which a push leaves out; unless you have done so, run quorumta import install on every node, and push the installed file")
+	}
+	return err
+}
+
+// isImported reports whether the file at path has the first line that "quorumta import" writes.
+func isImported(path string) bool {
+	text, _ := textfile.Read(path) // a directory is not an import
+	first, _, _ := strings.Cut(string(text), "\n")
+	return strings.HasPrefix(first, "# Generated from ") && strings.Contains(first, " by quorumta import.")
 }
 
 // readConfig reads a configuration file. text is the form to send to a node: the shared part, so that positions

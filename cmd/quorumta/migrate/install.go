@@ -35,9 +35,6 @@ func (c *installCmd) Run(s console.Streams, checker Checker) error {
 	} else if err != nil {
 		return err
 	}
-	if node.Cluster.ManagedBy == "push" {
-		return fmt.Errorf("%s is unchanged, because with cluster.managed_by: push the node would not use it; run quorumta cluster config push %s, and copy the listeners, hostname and tls to each node's own file", c.Config, c.File)
-	}
 	imported, err := readConfiguration(c.File)
 	if err != nil {
 		return err
@@ -75,7 +72,11 @@ func (c *installCmd) Run(s console.Streams, checker Checker) error {
 	if err := staged.Commit(); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(s.Out, "%s. To use it, run: systemctl restart quorumta\n%s", done, m.remarks())
+	next := "To use it, run: systemctl restart quorumta"
+	if node.Cluster.ManagedBy == "push" { // a restart would combine the new listeners with the previous push
+		next = "It is not in use until it is pushed. Install it on every node, and before you restart any, run: quorumta cluster config push " + c.Config
+	}
+	_, err = fmt.Fprintf(s.Out, "%s. %s\n%s", done, next, m.remarks())
 	return err
 }
 

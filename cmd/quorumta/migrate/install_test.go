@@ -130,7 +130,6 @@ func TestFailedInstallChangesNothing(t *testing.T) {
 		"sendmail-users belongs to the trial":    {newConfig, "lists: {users: {file: TRIAL/sendmail-users}}\n"},
 		"users, which is missing or differs":     {newConfig, "lists: {users: {file: users}}\n"},
 		"more.yaml, which is missing or differs": {newConfig, "include: mor*.yaml\n"},
-		"cluster config push":                    {strings.Replace(newConfig, "cluster: {", "cluster: {managed_by: push, ", 1), ""},
 	} {
 		x := newInstallation(t, c.node, newConfig+ldapLookup+c.more, map[string]string{"quorumta.yaml.people.password": "in use\n", "users": "bob\n"}, work)
 		before := x.nodeFiles()
@@ -160,5 +159,13 @@ func TestRepeatedInstallLosesNothing(t *testing.T) {
 	edit(t, x.Config, "10.0.0.5", "10.0.0.77")
 	if files := install(); files["quorumta.yaml.before-import"] != newConfig || !strings.Contains(files["quorumta.yaml.before-import.2"], "10.0.0.77") {
 		t.Errorf("want copies of both replaced versions: %v", files)
+	}
+}
+
+// A push leaves out listeners, so a node that is managed by pushes needs the installation first.
+func TestInstallPreparesAPush(t *testing.T) {
+	x := newInstallation(t, strings.Replace(newConfig, "cluster: {", "cluster: {managed_by: push, ", 1), newConfig, nil, nil)
+	if out, err := x.run(); err != nil || !strings.Contains(out, "cluster config push "+x.Config) || strings.Contains(out, "systemctl") || !strings.Contains(x.nodeFiles()["quorumta.yaml"], "old.test") {
+		t.Errorf("Run() = %v: %s; want the file installed, and a push as the next step", err, out)
 	}
 }
