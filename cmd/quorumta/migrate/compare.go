@@ -303,14 +303,14 @@ func (c *comparison) print(w io.Writer) error {
 	for _, unknown := range slices.Sorted(maps.Keys(c.Untold)) {
 		fmt.Fprintf(&b, "\n%d results depend on %s.\n", c.Untold[unknown], unknown)
 	}
-	b.WriteString(verdict(len(c.Groups) > 0, c.NoDNS+c.Unread+c.Headless > 0, c.LeftOut))
+	b.WriteString(verdict(len(c.Groups) > 0, c.NoDNS+c.Unread+c.Headless > 0, "", c.LeftOut))
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-// verdict returns the last line of a comparison, which names what it has left out.
-func verdict(differs, incomplete bool, leftOut []string) string {
-	result := "no difference was found"
+// verdict returns the last line of a comparison, which names what it has left out. exception qualifies a match.
+func verdict(differs, incomplete bool, exception string, leftOut []string) string {
+	result := "no difference was found" + exception
 	if differs {
 		result = "some mail would be handled differently"
 	} else if incomplete {

@@ -21,6 +21,7 @@ import (
 	"quorumta/internal/config/migrate/probe"
 	"quorumta/internal/config/migrate/sendmail"
 	"quorumta/internal/system/textfile"
+	"quorumta/mail"
 )
 
 // openServer returns the installed program with the configuration file at path.
@@ -72,6 +73,8 @@ type probeResult struct {
 	// by names the rule or router that decided in the new configuration.
 	by      string
 	outcome probe.Outcome
+	// expected is set if a difference is the one for the postmaster that every import reports.
+	expected bool
 }
 
 // queryBoth puts the probes to the old server and to the new configuration.
@@ -88,9 +91,16 @@ func queryBoth(ctx context.Context, old probe.Server, f *config.File, probes []p
 	all := make([]probeResult, len(probes))
 	for i, p := range probes {
 		now, by := j.evaluateProbe(ctx, p)
-		all[i] = probeResult{p, answers[i], now, by, probe.Compare(answers[i], now)}
+		all[i] = probeResult{p, answers[i], now, by, probe.Compare(answers[i], now), isPostmasterDifference(f, p, answers[i], now)}
 	}
 	return all, ctx.Err()
+}
+
+// isPostmasterDifference reports whether the answers can be expected to differ because a node always accepts
+// postmaster@HOSTNAME, and sends its mail to the configured postmaster.
+func isPostmasterDifference(f *config.File, p probe.Probe, before, after probe.Answer) bool {
+	return strings.EqualFold(p.Recipient, "postmaster@"+f.Hostname) && after.Reply == "" &&
+		(before.Reply != "" || !strings.EqualFold(p.Recipient, mail.Address(f.Postmaster).String()))
 }
 
 // evaluateProbe returns what the configuration does with a probe, and the rule or router that decides it.
@@ -148,6 +158,8 @@ type probeComparison struct {
 	NotCompared map[string]int `json:"not_compared"`
 	// Groups lists the differences, largest group first. Line describes an example.
 	Groups []*group `json:"groups"`
+	// Expected lists the differences for the postmaster, which do not affect the exit status.
+	Expected []*group `json:"expected,omitempty"`
 	// LeftOut lists the aspects of mail that no probe shows.
 	LeftOut []string `json:"left_out"`
 }
@@ -183,7 +195,7 @@ func (c *compareCmd) runProbes(ctx context.Context, f *config.File, s console.St
 	} else {
 		err = out.print(s.Out)
 	}
-	if err == nil && out.Same < out.Probes {
+	if err == nil && len(out.Groups)+len(out.NotCompared) > 0 {
 		return exitDiffers
 	}
 	return err
@@ -192,7 +204,7 @@ func (c *compareCmd) runProbes(ctx context.Context, f *config.File, s console.St
 // summarizeProbes counts the outcomes and groups the differences.
 func summarizeProbes(all []probeResult, path string) *probeComparison {
 	out := &probeComparison{Probes: len(all), NotCompared: map[string]int{}}
-	groups := map[string]*group{}
+	differences, expected := map[string]*group{}, map[string]*group{}
 	accepted, formless := 0, 0
 	for _, p := range all {
 		if p.before.Reply == "" && p.after.Reply == "" && p.outcome != probe.NotCompared {
@@ -219,13 +231,17 @@ func summarizeProbes(all []probeResult, path string) *probeComparison {
 			before, now = p.before.Form.Difference(p.after.Form)
 			p.by = "rewrites and header_edits"
 		}
-		name := before + "\x00" + now + "\x00" + p.by
+		name, groups := before+"\x00"+now+"\x00"+p.by, differences
+		if p.expected {
+			groups = expected
+		}
 		if groups[name] == nil {
 			groups[name] = &group{Was: before, Now: now, By: p.by, File: path, Line: p.String()}
 		}
 		groups[name].Count++
 	}
-	out.Groups = summarizeGroups(slices.Collect(maps.Values(groups)))
+	out.Groups = summarizeGroups(slices.Collect(maps.Values(differences)))
+	out.Expected = summarizeGroups(slices.Collect(maps.Values(expected)))
 	if accepted == 0 {
 		out.LeftOut = append(out.LeftOut, "routes, envelopes and headers, because no probe was accepted by both")
 	}
@@ -245,7 +261,15 @@ func (c *probeComparison) print(w io.Writer) error {
 	for _, g := range c.Groups {
 		g.print(&b)
 	}
-	b.WriteString(verdict(len(c.Groups) > 0, c.Same < c.Probes, c.LeftOut))
+	exception := ""
+	if len(c.Expected) > 0 {
+		exception = ", except for the postmaster"
+		b.WriteString("\nAs in every import, mail for the host's postmaster is always accepted, and goes to the address in the postmaster key:\n")
+	}
+	for _, g := range c.Expected {
+		g.print(&b)
+	}
+	b.WriteString(verdict(len(c.Groups) > 0, len(c.NotCompared) > 0, exception, c.LeftOut))
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -17,6 +17,17 @@ var (
 // maxListed limits the rows or values that one report line lists.
 const maxListed = 12
 
+// maxQuoted is the length of the longest value or condition that a report line repeats from the configuration.
+const maxQuoted = 100
+
+// quoteOr returns text, or substitute if that is too long to repeat.
+func quoteOr(text, substitute string) string {
+	if len(text) > maxQuoted {
+		return substitute
+	}
+	return text
+}
+
 // Explain expands each report line that only names a key or row of the generated configuration, so that it
 // describes the value or row. Call it after the configuration is complete.
 func (r *Result) Explain() {
@@ -102,9 +113,12 @@ func valuesAt(value any, path []string) (values []string) {
 		if len(path) > 0 && path[0] != "" {
 			return valuesAt(v.Get(path[0]), path[1:])
 		}
+		if name, ok := v.Get("name").(string); ok {
+			return []string{quoteOr(formatFlow(withoutSecrets(v)), fmt.Sprintf("the entry %q", name))}
+		}
 		value = withoutSecrets(v)
 	}
-	return []string{formatFlow(value)}
+	return []string{quoteOr(formatFlow(value), "the converted value")}
 }
 
 // withoutSecrets returns a copy of row with its credentials masked.
@@ -151,12 +165,12 @@ func describeRows(kind string, rows []Mapping) string {
 			case k.Name == "dry_run":
 				effects = append(effects, "as a dry run (logged only)")
 			case actions[k.Name] != "":
-				effects = append(effects, strings.TrimSuffix(fmt.Sprintf(actions[k.Name], formatFlow(k.Value)), " with {}"))
+				effects = append(effects, strings.TrimSuffix(fmt.Sprintf(actions[k.Name], quoteOr(formatFlow(k.Value), "the converted value")), " with {}"))
 			}
 		}
 		sentence := fmt.Sprintf("the %s %q %s", kind, row.Get("name"), strings.Join(effects, ", "))
 		if cond, ok := row.Get("if").(string); ok {
-			sentence += " if " + Shorten(cond, maxOption)
+			sentence += " if " + quoteOr(cond, "its condition holds")
 		}
 		sentences = append(sentences, sentence)
 	}

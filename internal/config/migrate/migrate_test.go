@@ -126,3 +126,16 @@ func TestUnsupportedRulesAreRemovedOrDeferred(t *testing.T) {
 		}
 	}
 }
+
+func TestReportLinesAreReadable(t *testing.T) {
+	long := strings.Repeat("expression ", 40)
+	for got, want := range map[string]string{
+		Shorten(long+"end", 45): "expression expression … end",
+		Line{File: "main.cf", Outcome: Partial, Option: "a (default)", Reason: "b"}.String():               "main.cf: partly: a (default): b",
+		describeRows("rule", []Mapping{Mapping{}.With("name", "r").With("if", long).With("do", "reject")}): `the rule "r" rejects if its condition holds`,
+	} {
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -37,7 +37,8 @@ func (o Outcome) IsDecision() bool { return o != Converted && o != Omitted && o 
 // Line is one entry of the report: the outcome for a line of the source configuration.
 type Line struct {
 	File string `json:"file"`
-	Line int    `json:"line"`
+	// Line is 0 if the entry is about a default or the whole file.
+	Line int `json:"line"`
 	// Option is the source option, with its value if that is needed to identify it.
 	Option  string  `json:"what"`
 	Outcome Outcome `json:"fate"`
@@ -76,7 +77,7 @@ func (r *Result) Note(l Line) {
 
 // NoteGeneral adds a difference that every import from a program has. path is that program's configuration file.
 func (r *Result) NoteGeneral(path, subject, reason string) {
-	r.Note(Line{File: path, Line: 1, Option: subject, Outcome: Partial, Reason: reason, General: true})
+	r.Note(Line{File: path, Option: subject, Outcome: Partial, Reason: reason, General: true})
 }
 
 // NoteCommonDifferences adds the general differences from all three programs.
@@ -92,14 +93,21 @@ const (
 	maxReason = 450
 )
 
-// Shorten returns text with its middle left out if it is longer than limit bytes.
+// Shorten returns text with its middle left out if it is longer than limit bytes. It cuts between words if possible.
 func Shorten(text string, limit int) string {
 	const gap = " … "
 	if len(text) <= limit {
 		return text
 	}
 	keep := limit - len(gap)
-	return strings.ToValidUTF8(text[:keep-keep/3], "") + gap + strings.ToValidUTF8(text[len(text)-keep/3:], "")
+	head, tail := text[:keep-keep/3], text[len(text)-keep/3:]
+	if i := strings.LastIndexByte(head, ' '); i > 0 {
+		head = head[:i]
+	}
+	if _, rest, found := strings.Cut(tail, " "); found {
+		tail = rest
+	}
+	return strings.ToValidUTF8(head, "") + gap + strings.ToValidUTF8(tail, "")
 }
 
 // Sorted returns the report ordered by outcome, then by file and line, with the decisions first and the general
@@ -182,9 +190,13 @@ func (r Report) matching(is func(Line) bool) Report {
 	return slices.DeleteFunc(slices.Clone(r), func(l Line) bool { return !is(l) })
 }
 
-// String formats the entry as "file:line: outcome: setting: explanation".
+// String formats the entry as "file:line: outcome: setting: explanation", without a line that is 0.
 func (l Line) String() string {
-	return fmt.Sprintf("%s:%d: %s: %s: %s", l.File, l.Line, l.Outcome, mail.Printable(l.Option), mail.Printable(l.Reason))
+	position := l.File
+	if l.Line > 0 {
+		position += fmt.Sprint(":", l.Line)
+	}
+	return fmt.Sprintf("%s: %s: %s: %s", position, l.Outcome, mail.Printable(l.Option), mail.Printable(l.Reason))
 }
 
 // Print writes the sorted entries and a summary as text, without a verdict.

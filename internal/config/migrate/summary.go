@@ -33,7 +33,7 @@ func isMinor(l Line) bool { return l.Outcome != Converted && !isDecision(l) && !
 func (r *Result) opening(check Check) Report {
 	lines := r.Report.Sorted()
 	decisions, minor := len(lines.matching(isDecision)), len(lines.matching(isMinor))
-	verdict := Line{Option: "Verdict", Outcome: Converted, Reason: "ready; every setting was converted"}
+	verdict := Line{Option: "Verdict", Outcome: Converted, Reason: "ready; every setting was converted, and only the differences in every import remain"}
 	checked := Line{Option: "Check", Outcome: Converted, Reason: "passed"}
 	switch {
 	case decisions > 0:
