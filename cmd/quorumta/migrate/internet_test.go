@@ -213,6 +213,7 @@ func send(t *testing.T, p probe.Probe, number int) (class int) {
 	header := []string{
 		"Return-Path: <old@unrelated.example>", "From: " + p.Author(), "To: " + p.Recipient, "Cc: Ben <ben@branch.example>,\r\n root@hub.corp.example", "Bcc: hidden@unrelated.example",
 		"Reply-To: joe@far.example", fmt.Sprintf("Subject: message-%d-", number), "X-Internal-Id: 7", "X-Mailer: test",
+		"Disposition-Notification-To: " + p.Author(), "Return-Receipt-To: ben@branch.example", "Mail-Followup-To: root@hub.corp.example",
 	}
 	if number%3 > 0 {
 		header = append(header, p.Header()[3:]...) // Date and Message-ID

@@ -67,7 +67,7 @@ func (r *Result) Lookup(preferred string, settings Mapping) Expression {
 	}
 	r.lookups[text] = name
 	if path, ok := settings.Get("file").(string); ok && !FileMayExist(path) {
-		r.Note(Line{File: path, Line: 1, Option: "table", Outcome: Stricter, Reason: "file not found; mail that needs this table is deferred (451) until the file exists"})
+		r.Note(Line{File: path, Option: "table", Outcome: Stricter, Reason: "file not found; mail that needs this table is deferred (451) until the file exists"})
 		r.Lookups = append(r.Lookups, append(Mapping{{"name", name}}, append(slices.Clip(settings), Key{"optional", true})...))
 		return Member("lookups." + name)
 	}
@@ -133,7 +133,7 @@ func FileMayExist(path string) bool {
 func (r *Result) addNamed(rows *Mapping, prefix, preferred string, value any) Expression {
 	if row, ok := value.(Mapping); ok {
 		if path, _ := row.Get("file").(string); path != "" && !FileMayExist(path) {
-			r.Note(Line{File: path, Line: 1, Option: "list", Outcome: Stricter, Reason: "file not found; the list is empty until you set its file in " + strings.TrimSuffix(prefix, ".")})
+			r.Note(Line{File: path, Option: "list", Outcome: Stricter, Reason: "file not found; the list is empty until you set its file in " + strings.TrimSuffix(prefix, ".")})
 			value = []string{}
 		}
 	}

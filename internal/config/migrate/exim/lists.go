@@ -136,7 +136,7 @@ func (s scope) inlineFiles(of listType, list []expansion.Text) (all []expansion.
 					}
 					all = append(all, literal(item))
 				}
-				s.result.Note(migrate.Line{File: path, Line: 1, Option: "list", Outcome: migrate.Partial, Reason: "the file has patterns or exclusions, so its items are copied into the conditions that use it; later changes to it have no effect"})
+				s.result.Note(migrate.Line{File: path, Option: "list", Outcome: migrate.Partial, Reason: "the file has patterns or exclusions, so its items are copied into the conditions that use it; later changes to it have no effect"})
 				continue
 			}
 		}

@@ -106,7 +106,7 @@ func (c *conversion) reportUnconverted() {
 	}
 	for _, path := range slices.Sorted(maps.Keys(c.fileChecks)) {
 		is := map[bool]string{true: "exists", false: "does not exist"}[c.fileChecks[path]]
-		c.result.Note(migrate.Line{File: path, Line: 1, Option: "exists", Outcome: migrate.Partial, Reason: "the file " + is + " at import time, and the generated rules assume that this does not change"})
+		c.result.Note(migrate.Line{File: path, Option: "exists", Outcome: migrate.Partial, Reason: "the file " + is + " at import time, and the generated rules assume that this does not change"})
 	}
 	for _, t := range c.file.Drivers["transports"] {
 		if !c.unused[t.Name] && !slices.ContainsFunc(c.file.Drivers["routers"], func(r settings.Driver) bool {
@@ -140,6 +140,7 @@ func (c *conversion) reportUnconverted() {
 func (c *conversion) reportDefaults() {
 	note := func(option, reason string) { c.result.NoteGeneral(c.Path, option+" (default)", reason) }
 	c.result.NoteCommonDifferences(c.Path)
+	note("bounces", "they have no X-Failed-Recipients header; programs find the addresses in their delivery-status part")
 	note("postmaster", "mail for the postmaster is always accepted, whatever the rules say")
 	if slices.ContainsFunc(c.result.Routers, func(r migrate.Mapping) bool { return r.Get("redirect") != nil }) {
 		note("alias loops", "a recipient whose alias leads back to itself counts as verified, so its mail is accepted and may bounce")

@@ -17,7 +17,7 @@ func (c *conversion) convertAccessCheck(p *parameters, word, argument string, de
 	if word == "check_policy_service" && len(words(argument)) > 0 {
 		address := words(argument)[0]
 		if len(words(argument)) > 1 {
-			c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: word + " { " + argument + " }", Outcome: migrate.Stricter, Reason: "the options are not converted; mail is deferred if the service fails, unless you set on_error in the rule"})
+			c.result.Note(migrate.Line{File: c.Main, Option: word + " { " + argument + " }", Outcome: migrate.Stricter, Reason: "the options are not converted; mail is deferred if the service fails, unless you set on_error in the rule"})
 		}
 		address = strings.TrimPrefix(address, "inet:")
 		if path, ok := strings.CutPrefix(address, "unix:"); ok {
@@ -128,7 +128,7 @@ func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, t
 		word, _ := splitEntry(text)
 		c.filtered = c.filtered || strings.EqualFold(word, "FILTER")
 		if d, differs := inexactActions[strings.ToUpper(word)]; differs {
-			c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: strings.ToUpper(word) + " in access tables", Outcome: d.outcome, Reason: d.reason})
+			c.result.Note(migrate.Line{File: c.Main, Option: strings.ToUpper(word) + " in access tables", Outcome: d.outcome, Reason: d.reason})
 		}
 		c.verifies = c.verifies || strings.Contains(text, "reject_unverified_")
 		if word == "" || isNativeVerdict(text) {

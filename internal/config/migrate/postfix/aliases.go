@@ -59,7 +59,7 @@ func (c *conversion) withAliasTransports(r migrate.Mapping, path string) migrate
 		}
 	}
 	if command || file || dir {
-		c.result.Note(migrate.Line{File: path, Line: 1, Option: "aliases for commands or files", Outcome: migrate.Stricter, Reason: migrate.Sandboxed})
+		c.result.Note(migrate.Line{File: path, Option: "aliases for commands or files", Outcome: migrate.Stricter, Reason: migrate.Sandboxed})
 	}
 	if command {
 		c.addTransport(migrate.Mapping{}.With("name", "commands").With("pipe", migrate.Mapping{}.With("user", "nobody")))

@@ -91,7 +91,7 @@ func (c *conversion) note(p *parameters, name string, outcome migrate.Outcome, r
 		if outcome == migrate.Converted {
 			return
 		}
-		s = setting{name: name, text: strings.TrimSpace(p.value(name) + " (default)"), file: c.Main, line: 1}
+		s = setting{name: name, text: strings.TrimSpace(p.value(name) + " (default)"), file: c.Main}
 	}
 	c.reported[s] = true
 	c.result.Note(migrate.Line{File: s.file, Line: s.line, Option: s.name + " = " + s.text, Outcome: outcome, Reason: reason})

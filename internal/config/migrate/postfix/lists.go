@@ -66,7 +66,7 @@ func (c *conversion) inlineListFiles(items []string, depth int) (all []string) {
 			all = append(all, item)
 			continue
 		}
-		c.result.Note(migrate.Line{File: item, Line: 1, Option: "list", Outcome: migrate.Partial, Reason: "its items are copied into the configuration, so later changes to the file have no effect"})
+		c.result.Note(migrate.Line{File: item, Option: "list", Outcome: migrate.Partial, Reason: "its items are copied into the configuration, so later changes to the file have no effect"})
 		all = append(all, c.inlineListFiles(inner, depth+1)...)
 	}
 	return all
@@ -113,7 +113,7 @@ func (c *conversion) clientInList(l list) migrate.Expression {
 	for _, text := range l.texts {
 		switch net, err := netip.ParsePrefix(withPrefixLength(text)); {
 		case isNetwork(text) && (err != nil || net != net.Masked()):
-			c.result.Note(migrate.Line{File: c.Main, Line: max(c.main.set["mynetworks"].line, 1), Option: "mynetworks: " + text, Outcome: migrate.Stricter, Reason: "this is not a valid network, so it is omitted"})
+			c.result.Note(migrate.Line{File: c.Main, Line: c.main.set["mynetworks"].line, Option: "mynetworks: " + text, Outcome: migrate.Stricter, Reason: "this is not a valid network, so it is omitted"})
 		case isNetwork(text):
 			nets = append(nets, text)
 		case text == "localhost":

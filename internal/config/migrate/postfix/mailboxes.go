@@ -18,7 +18,7 @@ func (c *conversion) addForwardRouters(isLocal migrate.Expression) {
 		c.result.Routers = append(c.result.Routers, c.withSuffixes(row, "\x00"))
 	}
 	if len(rows) > 0 {
-		c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: "~/.forward", Outcome: outcome, Reason: reason})
+		c.result.Note(migrate.Line{File: c.Main, Option: "~/.forward", Outcome: outcome, Reason: reason})
 	}
 }
 

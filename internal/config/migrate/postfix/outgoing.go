@@ -467,7 +467,7 @@ func (c *conversion) addFilterRouters() {
 		if hasOverride(c.main, "no_address_mappings") { // Postfix does the same
 			outcome = migrate.Partial
 		}
-		c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: "content filter", Outcome: outcome, Reason: "virtual aliases and BCC copies are applied once, when the filter hands the mail back, and never before it"})
+		c.result.Note(migrate.Line{File: c.Main, Option: "content filter", Outcome: outcome, Reason: "virtual aliases and BCC copies are applied once, when the filter hands the mail back, and never before it"})
 	}
 	to := migrate.Member("vars." + name)
 	hop, hosts := to.Call("replaceMatches", migrate.Text("^[^:]*:"), emptyString()), []string{to.Template()}

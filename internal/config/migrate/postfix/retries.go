@@ -58,7 +58,7 @@ func (c *conversion) convertBounces() {
 		c.note(m, "notify_classes", migrate.Rerouted, "the postmaster gets only undeliverable bounces, and no other notices; see dsn.copy_to and the alerts")
 	}
 	c.noteConverted("notify_classes", "converted to dsn.double_bounce; failures of the server itself raise alerts")
-	c.result.Sections = c.result.Sections.With("dsn", dsn)
+	c.result.Sections = c.result.Sections.With("dsn", dsn.With("return_edited", true))
 }
 
 // retrySteps returns a schedule that retries at the interval first until longest has elapsed, and then at the

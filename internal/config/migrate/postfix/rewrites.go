@@ -12,9 +12,12 @@ import (
 var rewriteTargets = map[string][]string{
 	"envelope_sender":    {"envelope_from"},
 	"envelope_recipient": {"envelope_to"},
-	"header_sender":      {"from", "sender", "reply_to"},
-	"header_recipient":   {"to", "cc", "bcc"},
+	"header_sender":      append([]string{"from", "sender", "reply_to"}, rareSenderHeaders...),
+	"header_recipient":   {"to", "cc", "bcc", "apparently_to"},
 }
+
+// rareSenderHeaders lists the other headers that Postfix rewrites like From.
+var rareSenderHeaders = []string{"errors_to", "disposition_notification_to", "return_receipt_to", "mail_followup_to", "return_path"}
 
 // addRewrite adds the rules that rewrite the addresses in the classes of a parameter such as canonical_classes.
 // Envelopes are rewritten for all clients, but headers only for some.
@@ -38,7 +41,7 @@ func (c *conversion) addRewrite(name string, cond migrate.Expression, classes st
 		return
 	}
 	if len(c.result.Filters) > 0 {
-		c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: "header rewriting with milters", Outcome: migrate.Changed, Reason: "addresses in headers are rewritten" + afterMilters})
+		c.result.Note(migrate.Line{File: c.Main, Option: "header rewriting with milters", Outcome: migrate.Changed, Reason: "addresses in headers are rewritten" + afterMilters})
 	}
 	if clients := c.rewritesHeaders(); clients.IsAlways() {
 		add(name, cond, append(envelope, headers...))
@@ -92,7 +95,7 @@ func (c *conversion) convertRewrites() {
 	}
 	c.convertMasquerade()
 	if to := c.rewriteExpression("smtp_generic_maps"); to != "" {
-		row := migrate.Mapping{}.With("name", "generic").With("to", to).With("in", []string{"headers", "envelope_from", "envelope_to"})
+		row := migrate.Mapping{}.With("name", "generic").With("to", to).With("in", append([]string{"headers", "envelope_from", "envelope_to", "apparently_to"}, rareSenderHeaders...))
 		c.result.Rewrites = append(c.result.Rewrites, row.With("transports", c.transportsSharing("smtp_generic_maps")))
 	}
 }

@@ -109,7 +109,7 @@ func (c *conversion) noteStaleTable(kind, path string) {
 	suffix := map[string]string{"hash": ".db", "btree": ".db", "lmdb": ".lmdb", "cdb": ".cdb"}[kind]
 	source, err := os.Stat(path)
 	if compiled, bad := os.Stat(path + suffix); err == nil && bad == nil && source.ModTime().After(compiled.ModTime().Add(time.Minute)) {
-		c.result.Note(migrate.Line{File: path, Line: 1, Option: "table", Outcome: migrate.Rerouted, Reason: "the file is newer than " + path + suffix + ", so it may have changes that Postfix does not use yet"})
+		c.result.Note(migrate.Line{File: path, Option: "table", Outcome: migrate.Rerouted, Reason: "the file is newer than " + path + suffix + ", so it may have changes that Postfix does not use yet"})
 	}
 }
 

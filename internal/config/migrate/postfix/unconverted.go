@@ -228,7 +228,7 @@ func (c *conversion) reportDefaults() {
 // reportMissingMaster reports that master.cf was not given. That needs a decision if the one next to main.cf has
 // other listeners or overrides.
 func (c *conversion) reportMissingMaster() {
-	line := migrate.Line{File: c.Main, Line: 1, Option: "master.cf", Outcome: migrate.Partial, Reason: "it was not given, so there is one listener, on port 25, and no custom transport"}
+	line := migrate.Line{File: c.Main, Option: "master.cf", Outcome: migrate.Partial, Reason: "it was not given, so there is one listener, on port 25, and no custom transport"}
 	path := filepath.Join(filepath.Dir(c.Main), "master.cf")
 	services, _ := readMaster(path, c.main) // nothing is known about a file that cannot be read
 	if slices.ContainsFunc(services, func(s service) bool {
@@ -245,7 +245,7 @@ func (c *conversion) reportPrivateSockets() {
 	queue := strings.TrimSuffix(c.main.value("queue_directory"), "/")
 	private := regexp.MustCompile(regexp.QuoteMeta(queue) + `/(private|public)/[\w./-]+`)
 	for _, path := range private.FindAllString(c.result.Print("", ""), -1) {
-		c.result.Note(migrate.Line{File: c.Main, Line: 1, Option: "socket " + path, Outcome: migrate.Stricter,
+		c.result.Note(migrate.Line{File: c.Main, Option: "socket " + path, Outcome: migrate.Stricter,
 			Reason: "only Postfix may enter this directory, so mail or logins that need the socket fail; make its program also listen elsewhere, such as in /run, for the group quorumta, and use that path"})
 	}
 }

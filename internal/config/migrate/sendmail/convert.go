@@ -118,7 +118,7 @@ func (c *conversion) note(call *mc.Call, outcome migrate.Outcome, reason string)
 
 // noteDefault reports a difference between Sendmail's defaults and the generated configuration.
 func (c *conversion) noteDefault(setting string, outcome migrate.Outcome, reason string) {
-	c.result.Note(migrate.Line{File: c.Path, Line: 1, Option: setting + " (default)", Outcome: outcome, Reason: reason})
+	c.result.Note(migrate.Line{File: c.Path, Option: setting + " (default)", Outcome: outcome, Reason: reason})
 }
 
 // noteGeneral reports a difference that every import from Sendmail has.

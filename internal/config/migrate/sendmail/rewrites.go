@@ -15,9 +15,9 @@ var (
 
 // convertRewrites converts the genericstable and masquerading to rewrites.
 func (c *conversion) convertRewrites() {
-	places := []string{"from", "sender", "reply_to"}
+	places := []string{"from", "sender", "reply_to", "errors_to", "disposition_notification_to"}
 	if c.feature("allmasquerade", "recipient headers are rewritten like sender headers") {
-		places = []string{"headers"}
+		places = []string{"headers", "errors_to", "disposition_notification_to", "apparently_to"}
 	}
 	if c.feature("masquerade_envelope", "the envelope sender is rewritten like sender headers") {
 		places = append(places, "envelope_from")

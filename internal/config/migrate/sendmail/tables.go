@@ -72,7 +72,7 @@ func baseName(path string) string { return strings.TrimSuffix(filepath.Base(path
 func (c *conversion) readEntries(path string) (entries []entry) {
 	text, err := textfile.Read(path)
 	if err != nil && migrate.FileMayExist(path) {
-		c.result.Note(migrate.Line{File: path, Line: 1, Option: "table", Outcome: migrate.Rerouted, Reason: "its entries were not checked: " + err.Error()})
+		c.result.Note(migrate.Line{File: path, Option: "table", Outcome: migrate.Rerouted, Reason: "its entries were not checked: " + err.Error()})
 	}
 	c.files = append(c.files, path)
 	for i, line := range strings.Split(string(text), "\n") {
