@@ -259,7 +259,7 @@ func TestRareHeadersAreRewrittenOnlyIfListed(t *testing.T) {
 	for _, name := range []string{"Errors-To", "Disposition-Notification-To", "Return-Receipt-To", "Mail-Followup-To", "Return-Path", "Apparently-To"} {
 		for in, want := range map[string]string{"headers": "<ann@old.example>", strings.ReplaceAll(strings.ToLower(name), "-", "_"): "<ann@new.example>"} {
 			got, _, err := Rules{rule(t, "all", "true", `"@new.example"`, in)}.Header(&policy.Facts{}, header.Header{header.Make(name, "<ann@old.example>")}, false)
-			if err != nil || got.Get(name) != want {
+			if err != nil || got.Get(name).Text() != want {
 				t.Errorf("in %s: %q, %v; want %s", in, got, err, want)
 			}
 		}

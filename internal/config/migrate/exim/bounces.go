@@ -36,7 +36,7 @@ func (c *conversion) convertBounces() {
 		}
 		dsn = dsn.With("return", "full").With("max_body", convertSize(limit))
 	}
-	c.result.Sections = c.result.Sections.With("dsn", dsn.With("double_bounce", "freeze"))
+	c.result.Sections = c.result.Sections.With("dsn", dsn.With("double_bounce", "freeze").With("return_edited", true))
 }
 
 // convertRemovedHeaders adds the rule for the headers that Exim removes from all incoming mail.
