@@ -7,9 +7,10 @@ import (
 	"fmt"
 	"io"
 
-	"quorumta/delivery/recipient"
+	"quorumta/internal/policy"
 	"quorumta/internal/policy/rewrite"
 	"quorumta/mail/header"
+	"quorumta/queue/state"
 )
 
 // Editor makes a DSN return the header that any transport would be given, so that removed fields stay private. The
@@ -17,6 +18,8 @@ import (
 type Editor struct {
 	Edits    rewrite.Edits
 	Rewrites rewrite.Rules
+	// Facts returns the policy variables for recipient n of a message.
+	Facts func(m *state.Message, n uint32) *policy.Facts
 }
 
 // maxEditedHeader is the size of the largest header that can be edited.
@@ -50,7 +53,7 @@ func (r *report) edited(content io.Reader, n int) (io.Reader, error) {
 
 // editHeader applies the edits and rewrites of r.Editor to h.
 func (r *report) editHeader(h header.Header, n int) (header.Header, error) {
-	facts, utf8 := recipient.Facts(r.m, uint32(n)), r.m.Accepted.Envelope.UTF8
+	facts, utf8 := r.Editor.Facts(r.m, uint32(n)), r.m.Accepted.Envelope.UTF8
 	general, _ := r.Editor.Edits.ForTransport("")
 	edits, err := general.Matching(facts)
 	if err != nil {

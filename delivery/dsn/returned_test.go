@@ -4,8 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"quorumta/internal/policy"
 	"quorumta/internal/policy/rewrite"
 	"quorumta/mail"
+	"quorumta/queue/state"
 )
 
 func TestBlindCopiesAreNotReturned(t *testing.T) {
@@ -29,7 +31,7 @@ func TestEditorChangesTheReturnedHeader(t *testing.T) {
 	agent, _ := rewrite.ParsePattern("/^User-Agent:/")
 	subject, _ := rewrite.ParsePattern("/^Subject:/")
 	b := builder()
-	b.Editor = &Editor{Edits: rewrite.Edits{
+	b.Editor = &Editor{Facts: func(*state.Message, uint32) *policy.Facts { return &policy.Facts{} }, Edits: rewrite.Edits{
 		{Match: []rewrite.Pattern{agent}, Do: rewrite.Remove},
 		{Match: []rewrite.Pattern{subject}, Do: rewrite.Remove, Transports: []string{"smtp"}},
 	}}

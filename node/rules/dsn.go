@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"quorumta/delivery/dsn"
+	"quorumta/delivery/recipient"
 	"quorumta/internal/config"
 	"quorumta/mail"
 )
@@ -30,7 +31,7 @@ func Reports(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 		return nil, f.ErrorAt("dsn.templates", err.Error())
 	}
 	if d.ReturnEdited {
-		b.Editor = &dsn.Editor{}
+		b.Editor = &dsn.Editor{Facts: recipient.Facts}
 		if b.Editor.Edits, err = HeaderEdits(f); err != nil {
 			return nil, err
 		}

@@ -7,7 +7,7 @@ limits: {message: 25MB}
 retry:
   - {name: retry 98, if: 'rcpt.domain == "hoster.example"', steps: [F 1h 5m]}
   - {name: retry 99, steps: [F 2h 15m, G 16h 1h 1.5, F 4d 6h]}
-dsn: {warn_after: [24h], return: full, max_body: 100KB, double_bounce: freeze}
+dsn: {warn_after: [24h], return: full, max_body: 100KB, double_bounce: freeze, return_edited: true}
 nets:
   hosts: [203.0.113.0/24]
   relay_from: [127.0.0.1, "::1", 192.0.2.0/24]

@@ -7,7 +7,7 @@ limits: {message: 30000000}
 retry:
   - {name: reports, if: 'sender.address == ""', steps: [F 4000s 300s, F 5d 4000s]}
   - {name: default, steps: [F 4000s 300s, F 3d 4000s]}
-dsn: {warn_after: [6h], return: full, warn_if: true, double_bounce: discard}
+dsn: {warn_after: [6h], return: full, warn_if: true, double_bounce: discard, return_edited: true}
 nets:
   mynetworks: [192.0.2.0/24, "2001:db8:7::/48"]
   machine: [127.0.0.1, "::1"]
@@ -117,7 +117,7 @@ rewrites:
   - name: masquerade headers
     if: 'address.domain.endsWith(".uni.example") && !(address.local in lists.masquerade_exceptions) && (client.ip in nets.machine || !(client.ip in nets.everyone))'
     to: 'address.local + "@uni.example"'
-    in: [from, sender, reply_to, to, cc, bcc]
+    in: [from, sender, reply_to, errors_to, disposition_notification_to, return_receipt_to, mail_followup_to, return_path, to, cc, bcc, apparently_to]
 routers:
   - name: virtual
     redirect:

@@ -5,7 +5,7 @@ postmaster: postmaster@mail.office.example
 limits: {message: 10240000}
 retry:
   - {name: default, steps: [F 4000s 300s, F 5d 4000s]}
-dsn: {warn_after: [], return: full, double_bounce: discard}
+dsn: {warn_after: [], return: full, double_bounce: discard, return_edited: true}
 nets:
   nobody: []
   mynetworks: [10.1.0.0/16, 127.0.0.0/8]
@@ -45,10 +45,10 @@ rewrites:
     if: client.ip in nets.machine || !(client.ip in nets.everyone)
     to: 'address.address == "boss@office.example" ? "ceo@office.example" : ""'
     repeat: true
-    in: [from, sender, reply_to, to, cc, bcc]
+    in: [from, sender, reply_to, errors_to, disposition_notification_to, return_receipt_to, mail_followup_to, return_path, to, cc, bcc, apparently_to]
   - name: generic
     to: 'lookups.generic.find(address).replaceMatches("^[^@]+$", "$0@mail.office.example")'
-    in: [headers, envelope_from, envelope_to]
+    in: [headers, envelope_from, envelope_to, apparently_to, errors_to, disposition_notification_to, return_receipt_to, mail_followup_to, return_path]
     transports: [smtp]
 transports:
   - name: smtp
