@@ -86,6 +86,8 @@ func newMerge(imported, node configuration) *merge {
 		socket, drop := defaultSendmailSocket, value.DropDir
 		if l := localListener(node.File); l != nil {
 			socket, drop = l.Address, l.DropDir()
+		} else if len(node.Cluster.Members) > 1 && strings.HasPrefix(node.Cluster.Listen, "127.") { // the nodes share a machine
+			socket, drop = filepath.Join(home, trialSocket), filepath.Join(home, trialDrop)
 		}
 		rest.replacePath(filepath.Join(m.trial, trialSocket), socket)
 		rest.replacePath(filepath.Join(m.trial, trialDrop), drop)

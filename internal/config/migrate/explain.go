@@ -165,7 +165,7 @@ func describeRows(kind string, rows []Mapping) string {
 			case k.Name == "dry_run":
 				effects = append(effects, "as a dry run (logged only)")
 			case actions[k.Name] != "":
-				effects = append(effects, strings.TrimSuffix(fmt.Sprintf(actions[k.Name], quoteOr(formatFlow(k.Value), "the converted value")), " with {}"))
+				effects = append(effects, strings.TrimSuffix(fmt.Sprintf(actions[k.Name], quoteOr(formatFlow(k.Value), "its "+k.Name+" setting")), " with {}"))
 			}
 		}
 		sentence := fmt.Sprintf("the %s %q %s", kind, row.Get("name"), strings.Join(effects, ", "))
