@@ -48,18 +48,19 @@ exec "$(postconf -c . -h daemon_directory 2>/dev/null)/master" -c "$PWD" -s`,
 	`timeout 60 sh -c 'for i in 1 2 3; do while [ -n "$(find run/queue/incoming run/queue/active -type f 2>&1)" ]; do sleep 0.1; done; sleep 0.05; done'`}
 
 // Exim and Sendmail only queue the mail, so that the end of a queue run shows that they are done. Later runs deliver
-// the bounces.
+// the bounces. Exim's runs are forced, because one deferred address delays its whole domain. Sendmail's exit with 67
+// after an unknown user.
 var (
 	runningExim = oldProgram{"exim", "exim.conf", generateExim, `install -d -o Debian-exim spool
 printf '%s\n' "exim_path = $(command -v exim4)" "spool_directory = $PWD/spool" "log_file_path = $PWD/spool/%slog" "pid_file_path = $PWD/spool/pid" \
   queue_only 'keep_environment =' 'tls_advertise_hosts =' | cat - exim.conf >run.conf
-exec exim4 -C "$PWD/run.conf" -bdf`, `for i in 1 2 3; do exim4 -C "$PWD/run.conf" -q; done`}
+exec exim4 -C "$PWD/run.conf" -bdf`, `for i in 1 2 3; do exim4 -C "$PWD/run.conf" -qf; done`}
 	runningSendmail = oldProgram{"sendmail", "sendmail.mc", generateSendmail, `mkdir -m 700 queue
 printf '#!/bin/sh\nexec cat >/dev/null\n' >deliver
 chmod 755 deliver
 sed "/^Mlocal,/s|P=[^,]*|P=$PWD/deliver|" sendmail.cf >run.cf
 printf 'O %s\n' "QueueDirectory=$PWD/queue" "PidFile=$PWD/pid" "StatusFile=$PWD/status" "DeadLetterDrop=$PWD/dead" DeliveryMode=queue Timeout.ident=0 QueueLA=1000 RefuseLA=1000 >>run.cf
-exec ` + sendmailPrograms + `sendmail -C "$PWD/run.cf" -bD`, `for i in 1 2 3; do ` + sendmailPrograms + `sendmail -C "$PWD/run.cf" -q -v; done`}
+exec ` + sendmailPrograms + `sendmail -C "$PWD/run.cf" -bD`, `for i in 1 2 3; do ` + sendmailPrograms + `sendmail -C "$PWD/run.cf" -q -v || [ $? = 67 ]; done`}
 )
 
 // Mail leaves a node with an imported configuration as it leaves Postfix: for the same next hops, with the same

@@ -19,7 +19,8 @@ func (c *conversion) convertRewrites() {
 	if c.feature("allmasquerade", "recipient headers are rewritten like sender headers") {
 		places = []string{"headers", "errors_to", "disposition_notification_to", "apparently_to"}
 	}
-	if c.feature("masquerade_envelope", "the envelope sender is rewritten like sender headers") {
+	envelope := c.feature("masquerade_envelope", "the envelope sender is rewritten like sender headers")
+	if envelope {
 		places = append(places, "envelope_from")
 	}
 	// Sendmail rewrites at delivery, so a bounce still goes to the original sender.
@@ -52,6 +53,9 @@ func (c *conversion) convertRewrites() {
 			c.note(call, migrate.Rerouted, "addresses are not masqueraded, because "+as+" is not a domain")
 		}
 		return
+	}
+	if envelope { // Sendmail derives the author of a bounce from the rewritten envelope sender
+		c.result.SendBouncesFrom(strings.ToLower(as))
 	}
 	if matches = c.contains; entire {
 		matches = c.covers
