@@ -17,7 +17,14 @@ func submissionSettings(f *config.File, s *config.Submission) *smtp.Submission {
 	if remove == nil { // an empty list removes nothing
 		remove = submission.BlindCopyFields()
 	}
-	return &smtp.Submission{From: s.From, HeadersFrom: s.HeadersFrom, Rules: submission.Rules{
+	var command submission.Command
+	if c := s.Sendmail; c != nil {
+		command = submission.Command{
+			RemoveArguments: c.RemoveArguments, Trusted: c.TrustedUsers, FullName: c.FullName, OwnSender: c.OwnSender,
+			RemoveSender: c.SenderHeader == "remove", AddSender: c.SenderHeader == "replace",
+		}
+	}
+	return &smtp.Submission{From: s.From, HeadersFrom: s.HeadersFrom, UnqualifiedFor: s.UnqualifiedFor, Command: command, Rules: submission.Rules{
 		Domain: cmp.Or(s.Domain, f.Hostname), HideClient: s.HideClient, Remove: remove,
 	}}
 }

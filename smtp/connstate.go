@@ -15,6 +15,8 @@ import (
 type connState struct {
 	addr netip.Addr
 	app  *caller.Application // nil unless the message came through the API
+	// account is the local account of a client on a Unix socket, or "".
+	account string
 	// replayed marks a replay, which has no timeouts or spans.
 	replayed bool
 	// effects, vars and connectDecision are the results of the connect stage. A hold or discard there applies

@@ -78,6 +78,9 @@ func (s *session) addContentFacts(t *transaction, m *Mail) (unread func() error)
 		return firstAuthor(h)
 	})
 	f.Content = policy.ContentOf(m.Content)
+	if len(t.completed) > 0 { // completing the header repairs its addresses
+		f.Content.ValidAddresses = func() (bool, error) { return policy.ContentOf(m.unedited().Content).ValidAddresses() }
+	}
 	if v := t.senderAuth; v != nil {
 		original := m.unedited()
 		v.Arrived(t.trace.ctx, original.Content)

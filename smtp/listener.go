@@ -165,7 +165,7 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
 	if p.TLS == TLSImplicit {
 		stream = wire.Secure(conn, p.Config)
 	}
-	v := &connState{addr: addr, app: caller.ApplicationOf(conn)}
+	v := &connState{addr: addr, app: caller.ApplicationOf(conn), account: client.Account}
 	if tcp, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
 		v.port = uint16(tcp.Port)
 	}
@@ -219,7 +219,7 @@ func ClientOf(ctx context.Context) netip.Addr { return connStateFrom(ctx).addr }
 func (p *port) offers(ctx context.Context) parameter.Offers {
 	addr := connStateFrom(ctx).addr
 	env := p.policy().Env
-	var o parameter.Offers
+	o := parameter.Offers{Private: p.commandSettings(connStateFrom(ctx)).Extension()}
 	for keyword, net := range p.Extensions {
 		if !env.In(addr, net) {
 			o.Withheld = append(o.Withheld, keyword)

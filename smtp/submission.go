@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"quorumta/internal/policy/submission"
@@ -19,6 +20,11 @@ type Submission struct {
 	From string
 	// HeadersFrom names the network of the clients whose headers are completed; "" means those of From.
 	HeadersFrom string
+	// UnqualifiedFor lists the recipient domains for which header addresses are left unchanged, if the client is
+	// only in HeadersFrom.
+	UnqualifiedFor []string
+	// Command applies to local accounts.
+	Command submission.Command
 	submission.Rules
 }
 
@@ -44,10 +50,26 @@ func (p *port) submissionRules(client netip.Addr) *submission.Rules {
 	return &rules
 }
 
-// qualifySender completes the envelope sender of a submission.
+// commandSettings returns the settings for a client's local account, or the zero value if it has none.
+func (p *port) commandSettings(client *connState) submission.Command {
+	if p.Submission == nil {
+		return submission.Command{}
+	}
+	return p.Submission.Command.For(client.account)
+}
+
+// accountAddress returns the address of the client's local account. s.submission must not be nil.
+func (s *session) accountAddress() mail.Address {
+	return mail.Address{Local: s.state.account, Domain: s.submission.Domain}
+}
+
+// qualifySender completes the envelope sender of a submission, or replaces it if the account may not choose it.
 func (s *session) qualifySender(address string) string {
 	if s.submission == nil {
 		return address
+	}
+	if address != "" && s.port.commandSettings(s.state).OwnSender {
+		return s.accountAddress().String()
 	}
 	return s.submission.Sender(address)
 }
@@ -89,9 +111,23 @@ func (s *session) completeHeader(m *Mail) error {
 
 // computeSubmissionEdits stores in the transaction the edits that complete the header h.
 func (s *session) computeSubmissionEdits(h fields.Header) error {
-	edits, err := s.diffHeader(h, s.submission.Header(h, s.submissionOrigin()))
+	rules := *s.submission
+	rules.Bare = rules.Bare || rules.HeaderOnly && h.Get("From") != "" && s.tx.hasOnlyRecipientsIn(s.port.Submission.UnqualifiedFor)
+	completed := s.port.commandSettings(s.state).Header(rules.Header(h, s.submissionOrigin()), s.accountAddress())
+	edits, err := s.diffHeader(h, completed)
 	s.tx.completed = append([]mail.HeaderEdit{}, edits...)
 	return err
+}
+
+// hasOnlyRecipientsIn reports whether there are recipients, and all of them are in the given domains.
+func (t *transaction) hasOnlyRecipientsIn(domains []string) bool {
+	for i := range t.envelope.Recipients {
+		domain := t.envelope.Recipients[i].Address.Domain
+		if !slices.ContainsFunc(domains, func(d string) bool { return strings.EqualFold(d, domain) }) {
+			return false
+		}
+	}
+	return len(t.envelope.Recipients) > 0
 }
 
 // completeHeaderEarly computes the submission edits if head contains the whole header. Priority rules and

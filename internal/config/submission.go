@@ -28,6 +28,9 @@ func (c *checker) checkSubmission(path string, s *Submission) {
 		c.errorAt(path+".domain", strconv.Quote(s.Domain)+" is not a valid domain", "set it to the domain to append to unqualified addresses")
 	}
 	c.checkRemovedHeaders(path+".headers_remove", s.HeadersRemove)
+	if s.Sendmail != nil && !slices.Contains([]string{"", "keep", "remove", "replace"}, s.Sendmail.SenderHeader) {
+		c.errorAt(path+".sendmail.sender_header", strconv.Quote(s.Sendmail.SenderHeader)+" is not a valid value", "use keep, remove or replace")
+	}
 }
 
 // blindCopyWarnings warns about listeners whose headers_remove list leaves blind recipients in the header. An

@@ -13,7 +13,8 @@ func TestSubmissionSettingsAreValidated(t *testing.T) {
 		`{from: office}`:  "16:81: unknown network office; set \"from\" to the name of a network",
 		`{domain: "a b"}`: `"a b" is not a valid domain`,
 		`{headers_remove: [Bcc, "Received: from"]}`: `"Received: from" is not a valid header name`,
-		`true`: "expected a mapping",
+		`{sendmail: {sender_header: add}}`:          "use keep, remove or replace",
+		`true`:                                      "expected a mapping",
 	} {
 		row := strings.TrimSuffix(listener, "}") + ", submission: " + submission + "}"
 		f, err := Load(writeConfig(t, strings.Replace(example, listener, row, 1)), "")

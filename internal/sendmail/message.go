@@ -41,11 +41,12 @@ func (c *Call) ReadMessage(r io.Reader, caller Account, now time.Time) (*submit.
 	if err := c.setSender(m, in.from, caller); err != nil {
 		return nil, err
 	}
-	m.To = c.Recipients()
+	m.To, m.Invocation = c.Recipients(), &submit.Invocation{Login: caller.Name, FullName: caller.FullName}
 	switch {
 	case c.RecipientsFromHeader && c.exim: // Exim removes the arguments from the header's recipients
 		m.To = removeAddresses(headerRecipients(h), m.To)
 	case c.RecipientsFromHeader:
+		m.Invocation.Arguments = c.Recipients()
 		m.To = append(m.To, headerRecipients(h)...)
 	}
 	if m.To = uniqueAddresses(m.To); len(m.To) == 0 {

@@ -35,7 +35,10 @@ func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
 	if err != nil {
 		return &sendmail.Failure{Status: sendmail.IOError, Err: err}
 	}
-	if len(r.Refused) == len(m.To) {
+	if r.Removed == len(m.To) {
+		return sendmail.Fail(sendmail.Data, "no recipients remain, because -t removes the addresses given as arguments")
+	}
+	if len(r.Refused)+r.Removed == len(m.To) {
 		return rejectionError(r.Refused)
 	}
 	if err := p.spoolRemaining(m, r); err != nil {

@@ -18,6 +18,8 @@ type Node struct {
 	// MaxRecipients is the recipient limit per transaction. Reply, if set, replaces the 250 reply to the content.
 	MaxRecipients int
 	Reply         string
+	// Extension is an additional line of the EHLO reply, or "".
+	Extension string
 
 	mu    sync.Mutex
 	mails []Mail
@@ -78,6 +80,9 @@ func (n *Node) serve(c *textproto.Conn) {
 		switch verb, rest, _ := strings.Cut(line, " "); verb {
 		case "EHLO":
 			reply = "250-node.example\r\n250-PIPELINING\r\n250-8BITMIME\r\n250-DSN\r\n250-FUTURERELEASE 600 2026-12-21T05:00:00Z\r\n250-XQUEUEONLY\r\n250 SIZE 1000000"
+			if n.Extension != "" {
+				reply = strings.Replace(reply, "\r\n", "\r\n250-"+n.Extension+"\r\n", 1)
+			}
 		case "MAIL":
 			m, reply = Mail{From: strings.TrimPrefix(rest, "FROM:")}, "250 2.1.0 Ok"
 		case "RCPT":

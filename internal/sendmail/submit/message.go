@@ -34,6 +34,8 @@ type Message struct {
 	EnvelopeID string `json:"envid,omitempty"`
 	// Queued asks the node to delay delivery, if it offers FUTURERELEASE.
 	Queued bool `json:"queued,omitempty"`
+	// Invocation is nil for bounces and for messages from a drop directory.
+	Invocation *Invocation `json:"-"`
 	// Content is the header and the body, with CR LF at the end of each line.
 	Content *io.SectionReader `json:"-"`
 }

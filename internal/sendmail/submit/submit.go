@@ -37,6 +37,8 @@ type Result struct {
 	// Accepted lists the accepted recipients, and Refused the permanently rejected ones.
 	Accepted []string
 	Refused  []Refused
+	// Removed counts the recipients that were left out because they are arguments of "sendmail -t".
+	Removed int
 	// Remaining lists the recipients that no node has accepted yet, and Err is the last error.
 	Remaining []string
 	Err       error
@@ -122,6 +124,9 @@ func (t *transfer) submitTo(ctx context.Context, n *Node, host string, total *Re
 	defer s.close()
 	defer context.AfterFunc(ctx, func() { _ = s.conn.Close() })()
 	total.Unreachable = false
+	if err := t.applyListenerSettings(s, host, total); err != nil {
+		return err
+	}
 	// Recipients beyond the node's limit are sent in further transactions.
 	var cause error
 	for todo := t.remaining; len(todo) > 0; {

@@ -132,3 +132,25 @@ func TestBounceListsRejectedRecipients(t *testing.T) {
 		t.Error("a bounce was generated for a bounce, want nil")
 	}
 }
+
+// A listener can make the command remove its arguments and name the account in a generated From.
+func TestListenerSettingsApply(t *testing.T) {
+	for extension, want := range map[string]string{
+		"":                             "2 From: shop@x.example",
+		"XSENDMAIL REMOVEARGS":         "1 From: shop@x.example",
+		"XSENDMAIL FULLNAME":           "2 From: Ann Example <shop@x.example>",
+		"XSENDMAIL FULLNAME OWNSENDER": "2 From: Ann Example <ann>",
+	} {
+		n := &nodetest.Node{MaxRecipients: 9, Extension: extension}
+		s := submit.Sender{Host: "web1.corp.example", Nodes: []submit.Node{startNode(t, n)}}
+		m := newMessage("To: bob\r\n\r\nx\r\n", "bob", "carol")
+		m.From, m.Name, m.Invocation = "shop@x.example", "", &submit.Invocation{Login: "ann", FullName: "Ann Example", Arguments: []string{"Carol"}}
+		r, err := s.Send(t.Context(), m)
+		if err != nil || len(r.Accepted)+r.Removed != 2 {
+			t.Fatalf("%q: Send() = %+v, %v", extension, r, err)
+		}
+		if got := fmt.Sprint(len(n.Mails()[0].To), " ", strings.Split(n.Mails()[0].Text, "\n")[1]); got != want {
+			t.Errorf("%q: the node received %q, want %q", extension, got, want)
+		}
+	}
+}

@@ -61,6 +61,22 @@ func submissionSection(s *value.Submission) map[string]any {
 	if s.From != "" {
 		section["from"] = s.From
 	}
+	if s.HeadersFrom != "" {
+		section["headers_from"] = s.HeadersFrom
+	}
+	if s.UnqualifiedFor != nil {
+		section["unqualified_for"] = s.UnqualifiedFor
+	}
+	if c := s.Sendmail; c != nil {
+		command := map[string]any{"remove_arguments": c.RemoveArguments, "full_name": c.FullName, "own_sender": c.OwnSender}
+		if c.TrustedUsers != nil {
+			command["trusted_users"] = c.TrustedUsers
+		}
+		if c.SenderHeader != "" {
+			command["sender_header"] = c.SenderHeader
+		}
+		section["sendmail"] = command
+	}
 	if s.Domain != "" {
 		section["domain"] = s.Domain
 	}

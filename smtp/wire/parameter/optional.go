@@ -28,6 +28,8 @@ type Offers struct {
 	// DeliverBy allows BY (RFC 2852). Least is its minimum time in return mode.
 	DeliverBy bool
 	Least     time.Duration
+	// Private is the EHLO line of a private extension that has no commands or parameters, or "".
+	Private string
 }
 
 // Wishes holds the MAIL parameters that go-smtp's MailOptions lacks.
@@ -64,6 +66,9 @@ func (o Offers) Extensions(now time.Time) []string {
 	if o.Hold > 0 {
 		hold := min(o.Hold, maxHold).Truncate(time.Second)
 		list = append(list, "FUTURERELEASE "+strconv.FormatInt(int64(hold/time.Second), 10)+" "+now.Add(hold).UTC().Format(time.RFC3339), "XQUEUEONLY")
+	}
+	if o.Private != "" {
+		list = append(list, o.Private)
 	}
 	if o.Priority {
 		list = append(list, "MT-PRIORITY")

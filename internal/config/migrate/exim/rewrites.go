@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"quorumta/internal/config/migrate"
@@ -154,6 +155,14 @@ func (c *conversion) convertRetries() {
 // selectsNullSender reports whether a value of return_path can be the null sender, which no rewrite produces.
 func selectsNullSender(value string) bool { return value == "" || strings.Contains(value, "<>") }
 
+// hasErrorsTo reports whether any router has the option errors_to.
+func (c *conversion) hasErrorsTo() bool {
+	return slices.ContainsFunc(c.file.Drivers["routers"], func(d settings.Driver) bool {
+		_, set := settings.Get(d.Options, "errors_to")
+		return set
+	})
+}
+
 // convertTransportRewrites converts a transport's headers_rewrite and return_path options to rewrites.
 func (c *conversion) convertTransportRewrites(d settings.Driver) {
 	if o, ok := settings.Get(d.Options, "headers_rewrite"); ok {
@@ -176,6 +185,9 @@ func (c *conversion) convertTransportRewrites(d settings.Driver) {
 		"sender_address": migrate.Member("address.address"), "return_path": migrate.Member("address.address"),
 		"sender_address_local_part": migrate.Member("address.local"), "sender_address_domain": migrate.Member("address.domain"),
 	}}
+	if c.hasErrorsTo() { // it changes $return_path, but not $sender_address
+		s.names = map[string]migrate.Expression{"return_path": migrate.Member("address.address")}
+	}
 	if to, err := s.compileString(o.Value); ok && err == nil && !strings.Contains(to.Text, "rcpt.") && !selectsNullSender(o.Value) {
 		row := migrate.Mapping{}.With("name", d.Name+" sender").With("to", to.Text).With("in", []string{"envelope_from"})
 		c.result.Rewrites = append(c.result.Rewrites, row.With("transports", []string{d.Name}))

@@ -197,7 +197,8 @@ func (s *Server) withoutMXLookups() map[settings.Line]string {
 			return dnsOption.MatchString(o.Name) && !strings.HasPrefix(o.Name, "dnssec_")
 		}) {
 			ignored, _ := settings.Get(d.Options, "ignore_target_hosts")
-			replaced[kind.Line], replaced[ignored.Line] = "driver = manualroute\nroute_data = 192.0.2.1", ""
+			self, _ := settings.Get(d.Options, "self") // this machine may have the substitute address
+			replaced[kind.Line], replaced[ignored.Line], replaced[self.Line] = "driver = manualroute\nroute_data = 192.0.2.1\nself = send", "", ""
 		}
 	}
 	return replaced
@@ -228,6 +229,17 @@ func clientArguments(p probe.Probe) []string {
 // replyLine matches the last line of an SMTP reply.
 var replyLine = regexp.MustCompile(`(?m)^[245]\d\d [^\r\n]*`)
 
+// deferralReason returns the logged reason for a temporary reply to a recipient in parentheses, or "" if there is
+// none or the reply includes it.
+func deferralReason(out, recipient, reply string) string {
+	_, rest, _ := strings.Cut(out, "temporarily rejected RCPT <"+recipient+">: ")
+	reason, _, _ := strings.Cut(rest, "\n")
+	if reply[0] != '4' || strings.Contains(reply, reason) {
+		return ""
+	}
+	return " (" + reason + ")"
+}
+
 // simulate puts the probes with the given indexes, which share a client, to one session, and stores the answers.
 // It returns how many it answered before Exim ended the session, which is at least one.
 func (r *run) simulate(ctx context.Context, probes []probe.Probe, indexes []int, answers []probe.Answer) (count int) {
@@ -242,7 +254,7 @@ func (r *run) simulate(ctx context.Context, probes []probe.Probe, indexes []int,
 		own := append(slices.Clone(replies[:min(2, len(replies))]), replies[min(2+3*n, len(replies)):min(4+3*n, len(replies))]...)
 		switch refused := slices.IndexFunc(own, func(reply string) bool { return reply[0] != '2' }); {
 		case refused >= 0:
-			answers[i].Reply = own[refused]
+			answers[i].Reply = own[refused] + deferralReason(out, probes[i].Recipient, own[refused])
 		case len(own) < 4 && n > 0:
 			return n
 		case len(own) < 4:
@@ -353,6 +365,9 @@ func (s *Server) parseRoutes(out string) (a probe.Answer) {
 				hop = probe.Deferred
 			} else if strings.HasSuffix(line, "-> /dev/null") {
 				hop = probe.Discarded
+			}
+			if _, reason, ok := strings.Cut(line, m[2]+": "); ok && hop == probe.Deferred {
+				a.Reason = reason
 			}
 			a.Routes = append(a.Routes, probe.Route{Hop: hop})
 		} else if m := routerLine.FindStringSubmatch(line); m != nil {

@@ -26,7 +26,7 @@ func kind(pattern string, outcome migrate.Outcome, reason string) optionKind {
 const (
 	notConverted  = "not converted; quorumta's default applies"
 	unknownEffect = "not converted; check whether it affects which mail is accepted or where it goes"
-	mayChangeMail = "not converted, so the headers, encryption or notices of some mail may differ"
+	mayChangeMail = "not converted, so the headers, encryption or notices of some mail may differ; remove the option if you do not need it, or look for an equivalent in docs/reference.md"
 )
 
 // mainKinds classifies the main options that no converter has claimed. The first match applies.
@@ -69,7 +69,8 @@ var driverKinds = []optionKind{
 	kind(`max_parallel|serialize_hosts|keepalive|size_addition|dscp|hosts_pipe_connect|\w*retry_include_\w+|lock\w+|umask|notify_comsat|max_output|permit_coredump|address_test|hide_child_in_errmsg`, migrate.Omitted, notConverted),
 	kind(`(delivery_date|envelope_to)_add|message_size_limit=.*max_received_linelength.*|tls_(verify_certificates=system|try_verify_hosts|tempfail_tryclear=true|dh_min_bits|resumption_hosts)|dkim_(canon|timestamps|hash=sha256)|use_\w*lock\w*`, migrate.Omitted, notConverted),
 	kind(`message_size_limit|quota(_filecount)?`, migrate.MorePermissive, "not converted, so this restriction does not apply"),
-	kind(`\w+_add|headers_remove|hosts_(try_auth|avoid_(tls|esmtp))|tls_\w+|dkim_\w+|dnssec_require_domains|use_\w+|helo_data|server_\w+|client_\w+`, migrate.Changed, mayChangeMail),
+	kind(`headers_(add|remove)`, migrate.Changed, "not converted, so these headers are not changed; set the key of the same name in the routers that deliver this mail, or in a rule in policy.content"),
+	kind(`\w+_add|hosts_(try_auth|avoid_(tls|esmtp))|tls_\w+|dkim_\w+|dnssec_require_domains|use_\w+|helo_data|server_\w+|client_\w+`, migrate.Changed, mayChangeMail),
 	kind(`cannot_route_message|user|group|initgroups|\w*mode\w*|return_\w*output|message_(prefix|suffix|linelength_limit)|hosts_(try|avoid|max|noproxy|nopass|request|randomize)\w*|`+
 		`dnssec_\w+|\w*timeout\w*|max_rcpt|connection_max_messages|multi_domain|batch_\w+|quota\w*|maildir\w+|create_\w+|\w*directory|path|check_string|escape_string|`+
 		`reply_transport|\w*syntax_errors\w*|allow_filter=false|dsn_lasthop|delay_after_cutoff`, migrate.Omitted, notConverted),
@@ -104,10 +105,7 @@ func (c *conversion) reportUnconverted() {
 			}
 		}
 	}
-	for _, path := range slices.Sorted(maps.Keys(c.fileChecks)) {
-		is := map[bool]string{true: "exists", false: "does not exist"}[c.fileChecks[path]]
-		c.result.Note(migrate.Line{File: path, Option: "exists", Outcome: migrate.Partial, Reason: "the file " + is + " at import time, and the generated rules assume that this does not change"})
-	}
+	c.reportFileChecks()
 	for _, t := range c.file.Drivers["transports"] {
 		if !c.unused[t.Name] && !slices.ContainsFunc(c.file.Drivers["routers"], func(r settings.Driver) bool {
 			return slices.ContainsFunc(r.Options, func(o settings.Option) bool { return strings.Contains(o.Value, t.Name) })
@@ -134,6 +132,7 @@ func (c *conversion) reportUnconverted() {
 		}
 	}
 	c.reportDefaults()
+	c.result.Report = mergeRepeats(c.result.Report)
 }
 
 // reportDefaults reports the defaults of Exim that the generated configuration does not share.
@@ -144,9 +143,6 @@ func (c *conversion) reportDefaults() {
 	note("postmaster", "mail for the postmaster is always accepted, whatever the rules say")
 	if slices.ContainsFunc(c.result.Routers, func(r migrate.Mapping) bool { return r.Get("redirect") != nil }) {
 		note("alias loops", "a recipient whose alias leads back to itself counts as verified, so its mail is accepted and may bounce")
-	}
-	if check, set := c.option("local_from_check"); c.Programs != "" && (!set || isTrue(check)) {
-		note("local_from_check", "local accounts may choose their sender address, and their mail gets no Sender header")
 	}
 	var accepted []string
 	for _, o := range [][2]string{{"helo_accept_junk_hosts", "malformed HELO names"}, {"allow_domain_literals", "addresses with an IP address as their domain"}} {

@@ -55,6 +55,8 @@ type Answer struct {
 	// Routes lists the final recipients of accepted mail, after rewriting and alias expansion. If it is empty,
 	// the routes are unknown and the probe does not count as a match.
 	Routes []Route
+	// Reason explains a deferred route, if that is known. It is not compared.
+	Reason string
 	// Sender is the envelope sender after rewriting, or "" if it is null or unknown.
 	Sender string
 	// Form is the message as it leaves for a remote host, or nil if that is unknown.
@@ -173,6 +175,8 @@ func (a Answer) String() string {
 		return "refused with " + a.Reply
 	case len(a.Routes) == 0:
 		return "accepted"
+	case a.Reason != "":
+		return "accepted (" + strings.Join(a.destinations(), ", ") + "): " + a.Reason
 	}
 	return "accepted (" + strings.Join(a.destinations(), ", ") + ")"
 }

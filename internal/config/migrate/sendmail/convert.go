@@ -72,7 +72,8 @@ func convert(s Source) (*conversion, error) {
 	c.convertRouting()
 	c.convertSMTPTransport()
 	c.result.ListenForPrograms(s.Programs, "")
-	c.result.AcceptPrograms()
+	unknown := migrate.And(c.contains(c.local, "rcpt.domain"), migrate.Not(migrate.Member("rcpt.known"))) // the command exits with 67
+	c.result.AcceptPrograms(migrate.Step{Name: "unknown users", If: unknown, Action: "reject", Reply: "550 5.1.1 User unknown"})
 	c.result.RemoveHeaders("Return-Path")
 	c.reportUnconverted()
 	return c, nil

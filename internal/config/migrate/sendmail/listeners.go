@@ -115,10 +115,28 @@ func (c *conversion) addListener(l listener) {
 	}
 	row = c.result.WithBareLF(row, "Sendmail", c.Path)
 	submission := migrate.Mapping{}.With("from", strings.TrimPrefix(c.machine().Text, "nets.")).With("headers_from", strings.TrimPrefix(c.result.Everyone().Text, "nets."))
+	submission = submission.With("unqualified_for", c.mailboxDomains())
 	if c.feature("accept_unqualified_senders", "listeners[].submission applies to all clients") {
 		submission = migrate.Mapping{}
 	}
 	c.result.Listeners = append(c.result.Listeners, row.With("submission", submission))
+}
+
+// mailboxDomains returns the domains whose mail goes to the local mailer, which leaves header addresses unqualified.
+func (c *conversion) mailboxDomains() []string {
+	if c.all("FEATURE", "always_add_domain") != nil || c.all("define", "MAIL_HUB", "LOCAL_RELAY", "confLOCAL_MAILER") != nil {
+		return nil
+	}
+	domains := slices.Clone(c.local.words)
+	for _, path := range c.local.files {
+		for _, e := range c.readEntries(path) {
+			if classWord.MatchString(e.key) {
+				domains = append(domains, strings.ToLower(e.key))
+			}
+		}
+	}
+	slices.Sort(domains)
+	return slices.Compact(domains)
 }
 
 // machine returns the network set of the addresses that Sendmail treats as the local machine.

@@ -74,6 +74,7 @@ func TestFrequentSettingsNeedNoDecision(t *testing.T) {
 		"define(`confPRIVACY_FLAGS', `nobodyreturn')define(`confPRIVACY_FLAGS', `goaway')":                 "return: full",
 		"define(`confMAX_HEADERS_LENGTH', `32768')":                                                        ".size() > 32768",
 		"define(`confNO_RCPT_ACTION', `add-to-undisclosed')":                                               "To: undisclosed-recipients:;",
+		"LOCAL_DOMAIN(`corp.example')":                                                                     "unqualified_for: [corp.example, localhost, relay.corp.example]",
 		"define(`confTO_QUEUEWARN', `0')":                                                                  "warn_after: []",
 		"define(`confTO_QUEUERETURN', `2w')":                                                               "F 14d 30m",
 		"define(`confDOUBLE_BOUNCE_ADDRESS', `')":                                                          "double_bounce: discard",
@@ -158,5 +159,20 @@ func TestListenerToleranceIsReported(t *testing.T) {
 		return l.Outcome != migrate.Converted && strings.Contains(l.Reason, "omit HELO")
 	}) {
 		t.Errorf("no difference mentions that clients may omit HELO: %v", r.Report)
+	}
+}
+
+// The sendmail command learns of an unknown local user at once, as with Sendmail.
+func TestProgramsCannotSendToUnknownUsers(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "sendmail.mc")
+	if err := os.WriteFile(path, []byte("MAILER(smtp)\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r, err := Convert(Source{Path: path, Hostname: "relay.corp.example", Programs: "/run/sendmail"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if cond, _ := r.Rcpt[0].Get("if").(string); !strings.Contains(cond, "!rcpt.known") || r.Rcpt[0].Get("reply") != "550 5.1.1 User unknown" {
+		t.Errorf("the first rule is %v, want it to reject unknown users", r.Rcpt[0])
 	}
 }

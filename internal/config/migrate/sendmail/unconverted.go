@@ -82,6 +82,7 @@ func (c *conversion) reportUnconverted() {
 	}
 	c.result.NoteCommonDifferences(c.Path)
 	c.noteGeneral("postmaster", "mail for the postmaster is always accepted, whatever the rules say")
+	c.noteGeneral("header addresses", "those without a domain are qualified on arrival, unless the client is another machine and all recipients are in listeners[].submission.unqualified_for; Sendmail decides for each delivery. No X-Authentication-Warning header is added")
 	if len(c.all("MAILER", "smtp")) == 0 && !isCF {
 		c.noteDefault("MAILER(`smtp')", migrate.Rerouted, "Sendmail has no SMTP mailer, but the routers deliver to remote hosts")
 	}
