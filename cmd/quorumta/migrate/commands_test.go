@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -94,8 +95,14 @@ func TestImportKeepsSendmailListener(t *testing.T) {
 			if err := c.Run(console.Streams{Out: &out, Err: &report}, passesCheck); err != nil {
 				t.Fatal(err)
 			}
-			for _, want := range []string{"{name: local, address: " + socket + ", submission: {", "  rcpt:\n    - {name: programs, if: 'client.listener == \"local\" && client.login != \"\"', do: accept}"} {
-				if strings.Count(out.String(), want) != 1 || strings.Count(out.String(), "name: local, address") != 1 {
+			// Only Sendmail rejects anything from programs.
+			const accept = `    - \{name: programs, if: 'client.listener == "local" && client.login != ""', do: accept\}`
+			first := ""
+			if _, is := c.(*sendmailCmd); is {
+				first = `    - \{name: unknown users, .*\n`
+			}
+			for _, want := range []string{`name: local,?\s+address: `, `name: local,?\s+address: ` + socket + `,?\s+submission: \{`, "  rcpt:\n" + first + accept} {
+				if len(regexp.MustCompile(want).FindAllString(out.String(), -1)) != 1 {
 					t.Errorf("%T: no %q in\n%s", c, want, &out)
 				}
 			}

@@ -30,7 +30,7 @@ func (c *conversion) commandSettings() migrate.Mapping {
 	} else if !retain {
 		senderHeader = "remove"
 	}
-	c.result.NoteGeneral(c.Path, "sendmail command (default)", "it always removes Bcc, and repairs a malformed From; for mail that it saves while no node is running, -t adds its arguments to the recipients, and a generated From has the address given with -f")
+	c.result.NoteGeneral(c.Path, "sendmail command (default)", "it always removes Bcc, repairs a malformed From, and ends a full name at its first comma; for mail that it saves while no node is running, -t adds its arguments to the recipients, and a generated From has the address given with -f")
 	return migrate.Mapping{}.With("remove_arguments", flag("extract_addresses_remove_arguments", true)).With("trusted_users", c.trustedUsers()).
 		With("full_name", true).With("own_sender", senders.Value != "*").With("sender_header", senderHeader)
 }

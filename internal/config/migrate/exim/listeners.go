@@ -110,7 +110,7 @@ func (c *conversion) convertListeners() {
 		}
 		c.submission = append(c.submission, migrate.Key{Name: "headers_remove", Value: removed})
 		c.result.NoteGeneral(c.Path, "submissions (default)", "if listeners[].submission applies to the client, envelope addresses without a domain get @"+c.submissionDomain()+
-			"; Exim rejects those, except from sender_unqualified_hosts and recipient_unqualified_hosts")
+			"; Exim rejects those, except from sender_unqualified_hosts and recipient_unqualified_hosts. Header addresses are qualified too, and a malformed From is repaired unless a rule rejects it")
 	}
 	implicit := c.optionItems("tls_on_connect_ports", "")
 	offered, set := settings.Get(c.file.Main, "tls_advertise_hosts")
