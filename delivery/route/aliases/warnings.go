@@ -23,7 +23,7 @@ func (t *Table) Notes(owned bool) []Fault {
 		}
 	}
 	if sortByLine(owners); len(owners) > 0 {
-		msg := fmt.Sprintf("bounces for %s go to the sender; Postfix sends them to owner-%[1]s", owners[0].What)
+		msg := fmt.Sprintf("bounces for %s go to the sender; Postfix and Sendmail, unlike Exim, send them to owner-%[1]s", owners[0].What)
 		if n := len(owners) - 1; n > 0 {
 			msg += fmt.Sprintf(" (likewise for %d more)", n)
 		}
