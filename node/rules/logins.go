@@ -76,11 +76,14 @@ func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 	o := &OpenedLogins{parent: l, next: map[string]backend{}}
 	for i, row := range f.Logins {
 		path := fmt.Sprintf("logins[%d]", i)
-		s := &login.Source{Name: row.Name, Timeout: cmp.Or(time.Duration(row.Timeout), defaultLoginTimeout)}
+		s := &login.Source{Name: row.Name, Timeout: cmp.Or(time.Duration(row.Timeout), defaultLoginTimeout), Exact: row.ExactNames}
 		b, err := l.openBackEnd(f, path, row)
 		if err == nil {
 			o.next[row.Name], s.Backend = b, b.Backend
 			s.Senders, err = compileSenders(f, path, row, s.Timeout)
+		}
+		if err == nil && row.ExactNames && (row.Password != "" || row.LDAP != nil) {
+			err = f.ErrorAt(path+".exact_names", `"exact_names" applies only to "dovecot", "saslauthd" and "command"; remove it`)
 		}
 		if err != nil {
 			o.Drop()

@@ -15,6 +15,7 @@ type Login struct {
 	Saslauthd   string     `yaml:"saslauthd" path:"socket" doc:"Authenticates through Cyrus saslauthd at this socket"`
 	Command     []string   `yaml:"command" type:"list of strings" path:"program" doc:"Authenticates by running this program with these arguments. It reads the user name and password from standard input and exits with 0 (valid) or 1 (invalid)"`
 	Certificate bool       `yaml:"certificate" doc:"Authenticates clients by their TLS certificate (SASL EXTERNAL). The name in the certificate becomes the user name"`
+	ExactNames  bool       `yaml:"exact_names" doc:"Makes rules match only the user name that ~dovecot~, ~saslauthd~ or ~command~ reports, as in Postfix. If the backend ignores domains, ~bob@anything~ then escapes rules and limits for ~bob~"`
 	Senders     string     `yaml:"senders" type:"expression" unset:"no restriction" preview:"evaluated" doc:"Returns the users who may send from the address in the variable ~address~, separated by commas or spaces, like ~smtpd_sender_login_maps~ in Postfix"`
 	Timeout     Duration   `yaml:"timeout" unset:"~20s~" doc:"Timeout for one authentication request. The maximum is ~1m~"`
 }

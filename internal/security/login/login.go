@@ -26,6 +26,8 @@ type Attempt struct {
 	Password string
 	// Client is the client's IP address, or the zero Addr if it has none.
 	Client netip.Addr
+	// Exact asks for the name that the backend reports, including any part that it ignores.
+	Exact bool
 }
 
 // Result is a backend's result. The zero Result is a rejection.
@@ -54,6 +56,8 @@ type Source struct {
 	Backend
 	// Timeout limits one check. It must be positive.
 	Timeout time.Duration
+	// Exact gives each account only the name that the backend reports.
+	Exact bool
 	// Senders returns the logins that may use an address, separated by commas or spaces. If it is nil, any
 	// authenticated user may use any address.
 	Senders func(ctx context.Context, login string, a mail.Address) (string, error)
@@ -216,6 +220,7 @@ func (s *Source) verify(ctx context.Context, a Attempt) sourceResult {
 	bounded, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	x, start := sourceResult{Source: s}, time.Now()
+	a.Exact = s.Exact
 	x.Result, x.err = s.Backend.Check(bounded, a)
 	x.duration = time.Since(start)
 	switch {

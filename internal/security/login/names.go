@@ -73,6 +73,9 @@ const probeTTL = time.Hour
 // resolveAccount returns the account name of a login that check has accepted, probing with check unless the
 // result is cached. Probes omit the client address, so that their failures do not count against the client.
 func (c *probeCache) resolveAccount(ctx context.Context, a Attempt, login string, check func(context.Context, Attempt) (Result, error)) (Result, error) {
+	if a.Exact {
+		return Result{Login: login}, nil
+	}
 	return resolveAccount(login, func(name string) (bool, error) {
 		probe := probeDomain
 		if !strings.HasSuffix(name, probeDomain) {

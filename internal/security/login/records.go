@@ -86,10 +86,10 @@ func (r *authRecords) find(login string, names []string) []authRecord {
 }
 
 // recordSuccess records that a source accepted the credentials and returns the login. That is the normalized
-// name that the client sent, unless the source mapped it to a different account.
+// name that the client sent, unless the source is exact or mapped it to a different account.
 func (l *Logins) recordSuccess(ctx context.Context, x sourceResult, written string) (login string) {
 	login = Fold(written)
-	if !sameAccount(login, x.Result) {
+	if x.Exact || !sameAccount(login, x.Result) {
 		login = x.Login
 	}
 	by := authRecord{source: x.Name, account: x.Login, ignoresDomain: x.IgnoresDomain, since: time.Now()}
