@@ -20,7 +20,7 @@ import (
 // This file confines the subjects that Policy.Subjects excludes to the message content.
 
 // subjectInputs are the recorded inputs that contain the subject. Outlook repeats it in Thread-Topic.
-var subjectInputs = []string{inField + "subject", inField + "thread-topic", policy.FieldsInput}
+var subjectInputs = []string{inField + "subject", inField + "thread-topic", policy.FieldsInput, policy.AttachedFieldsInput}
 
 // minRedactedLen is the length of the shortest subject that is removed from other text. A shorter one would
 // match by chance.

@@ -15,14 +15,22 @@ func Request(m *state.Message, n uint32, fields func() (map[string]string, error
 	r := &m.Recipients[n]
 	q := route.Request{Facts: Facts(m, n), Hosts: m.Hosts, Item: r.Item}
 	q.Facts.Header = fields
+	for _, a := range q.Facts.Ancestors {
+		q.Ancestors = append(q.Ancestors, route.Ancestor(a))
+	}
+	return q
+}
+
+// ancestors returns the recipients that recipient n of m was expanded from, nearest first.
+func ancestors(m *state.Message, n uint32) (list []policy.Ancestor) {
 	for _, a := range m.Ancestors(n) {
-		ancestor := route.Ancestor{Address: m.Recipients[a].Address}
+		ancestor := policy.Ancestor{Address: m.Recipients[a].Address}
 		if e := m.Recipients[a].Expansion; e != nil {
 			ancestor.Router = e.Router
 		}
-		q.Ancestors = append(q.Ancestors, ancestor)
+		list = append(list, ancestor)
 	}
-	return q
+	return list
 }
 
 // Facts returns the policy variables for recipient n of m.
@@ -46,6 +54,6 @@ func Facts(m *state.Message, n uint32) *policy.Facts {
 		Recipients:  len(a.Envelope.Recipients),
 		Report:      a.Cause != "",
 		Application: a.Owner(),
-		Fields:      policy.Fields{Vars: handling.Vars},
+		Fields:      policy.Fields{Vars: handling.Vars, Ancestors: ancestors(m, n)},
 	}
 }

@@ -37,6 +37,13 @@ func (t *Table) Route(ctx context.Context, q Request) Decision {
 
 // route handles overrides, items and filters, and otherwise runs the routers in order until one decides.
 func (w *walk) route(ctx context.Context) Decision {
+	if len(w.Ancestors) > 0 {
+		facts := *w.Facts
+		facts.Ancestors, w.Facts = nil, &facts
+		for _, a := range w.Ancestors {
+			facts.Ancestors = append(facts.Ancestors, policy.Ancestor(a))
+		}
+	}
 	switch {
 	case len(w.Hosts) > 0:
 		d := w.routeOverride(ctx, w.Hosts)

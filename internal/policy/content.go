@@ -26,6 +26,8 @@ import (
 type Content struct {
 	// Fields returns the unfolded header fields as "Name: value", for the variable fields.
 	Fields func() ([]string, error)
+	// AttachedFields is like Fields for attached messages, for message.attached_fields.
+	AttachedFields func() ([]string, error)
 	// ValidAddresses reports whether the address headers are well formed, for message.valid_addresses.
 	ValidAddresses func() (bool, error)
 	// Parts returns the MIME parts and the files in zip attachments, for the variable parts.
@@ -88,6 +90,13 @@ func ContentOf(open func() (io.Reader, error)) *Content {
 		Parts:       func() ([]parts.Part, error) { s, err := read(); return s.Parts, err },
 		LongestLine: func() (int, error) { s, err := read(); return s.Longest, err },
 
+		AttachedFields: func() ([]string, error) {
+			s, err := read()
+			if err != nil {
+				return nil, err
+			}
+			return s.AttachedFields()
+		},
 		ValidAddresses: func() (bool, error) { return hasValidAddresses(open) },
 	}
 }
@@ -95,6 +104,7 @@ func ContentOf(open func() (io.Reader, error)) *Content {
 // The kinds of query about the message or transaction, named as in expressions.
 const (
 	queryFields         = "fields"
+	queryAttachedFields = "message.attached_fields"
 	queryParts          = "parts"
 	queryLongestLine    = "message.longest_line"
 	queryValidAddresses = "message.valid_addresses"
@@ -116,7 +126,7 @@ func ContentFacts() []string {
 }
 
 // contentGroups lists the variables and groups that require the message content.
-var contentGroups = []string{"from", "header", queryFields, queryParts, queryLongestLine, queryValidAddresses, "filters", "dkim", "dmarc"}
+var contentGroups = []string{"from", "header", queryFields, queryAttachedFields, queryParts, queryLongestLine, queryValidAddresses, "filters", "dkim", "dmarc"}
 
 // partType is the CEL type of a MIME part.
 var partType = cel.ObjectType("parts.Part")
@@ -124,6 +134,7 @@ var partType = cel.ObjectType("parts.Part")
 // lazyVariables lists the variables about the message that are resolved on demand.
 var lazyVariables = []variable{
 	{queryFields, cel.ListType(cel.StringType)},
+	{queryAttachedFields, cel.ListType(cel.StringType)},
 	{queryParts, cel.ListType(partType)},
 	{queryLongestLine, cel.IntType},
 	{queryValidAddresses, cel.BoolType},
@@ -202,6 +213,8 @@ func (r *resolver) resolveFact(ctx context.Context, q query) (ref.Val, error) {
 	switch {
 	case q.kind == queryFields && c.Fields != nil:
 		return listValueOf(c.Fields())
+	case q.kind == queryAttachedFields && c.AttachedFields != nil:
+		return listValueOf(c.AttachedFields())
 	case q.kind == queryParts && c.Parts != nil:
 		list, err := c.Parts()
 		return types.NewDynamicList(r.env.conditions.env.CELTypeAdapter(), list), err

@@ -62,6 +62,8 @@ type Fields struct {
 	Resubmitted bool
 	// Hosts lists the destination's host names, for site.hosts. Only transports set it.
 	Hosts []string
+	// Ancestors lists the addresses that routers expanded into Rcpt, nearest first, for rcpt.history.
+	Ancestors []Ancestor
 	// Vars holds the variables that rules have set, for vars.NAME. They may contain taint markers.
 	Vars mail.Vars
 	// Content is nil until the message content has been received.
@@ -76,6 +78,12 @@ type Fields struct {
 	// Field, if not nil, returns a single header field, for cases in which reading all of them is too
 	// expensive.
 	Field func(name string) (text string, exists bool, err error)
+}
+
+// Ancestor is an expanded recipient and the router that expanded it.
+type Ancestor struct {
+	Address mail.Address
+	Router  string
 }
 
 // variable is a name that an expression may use.
@@ -105,6 +113,7 @@ var factVariables = []variable{
 	{"rcpt.prefix", cel.StringType},
 	{"rcpt.suffix", cel.StringType},
 	{"rcpt.data", cel.StringType},
+	{"rcpt.history", cel.ListType(cel.MapType(cel.StringType, cel.StringType))},
 	{queryRcptKnown, cel.BoolType},
 	{queryRcptRejection, cel.StringType},
 	{querySenderKnown, cel.BoolType},
@@ -167,6 +176,8 @@ func (f *activation) ResolveName(name string) (any, bool) {
 		return addressPart((*Facts)(f).author(), name), true
 	case "header":
 		return f.header(), true
+	case "rcpt.history":
+		return types.NewDynamicList(types.DefaultTypeAdapter, (*Facts)(f).history()), true
 	case "site.hosts":
 		return types.NewStringList(types.DefaultTypeAdapter, f.Hosts), true
 	case clientLogins:
@@ -206,6 +217,16 @@ func (f *Facts) application() mail.Application {
 		return mail.Application{Kind: mail.KindClient, Name: f.ClientIP.Unmap().String()}
 	}
 	return mail.RelayApplication()
+}
+
+// history returns the recipient and its ancestors, each with the router that produced it.
+func (f *Facts) history() (list []map[string]string) {
+	address := f.Rcpt
+	address.Local = f.Prefix + address.Local + f.Suffix
+	for _, a := range f.Ancestors {
+		list, address = append(list, map[string]string{"address": address.String(), "router": a.Router}), a.Address
+	}
+	return append(list, map[string]string{"address": address.String(), "router": ""})
 }
 
 // author returns the address in the From header, or the null address if it is unavailable.

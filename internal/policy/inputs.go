@@ -38,6 +38,9 @@ const (
 // FieldsInput is the name under which the variable "fields", the whole header, is recorded.
 const FieldsInput = "?" + queryFields
 
+// AttachedFieldsInput is the name under which message.attached_fields is recorded.
+const AttachedFieldsInput = "?" + queryAttachedFields
+
 // NotRecordedError reports that a replayed rule needs a value that was not recorded.
 type NotRecordedError struct {
 	// Name is the value's name in expressions.
@@ -148,7 +151,7 @@ func (q query) isExternal() bool {
 
 // readsContent reports whether q is answered by parsing the message content.
 func (q query) readsContent() bool {
-	return q.kind == queryFields || q.kind == queryParts || q.kind == queryLongestLine || q.kind == queryValidAddresses
+	return q.kind == queryFields || q.kind == queryAttachedFields || q.kind == queryParts || q.kind == queryLongestLine || q.kind == queryValidAddresses
 }
 
 // AddResults returns in plus the results of the transaction's external queries. Router results are included,
@@ -218,7 +221,7 @@ func (r *resolver) recordedResult(q query) (x queryResult, found bool) {
 	case queryLongestLine:
 		n, err := strconv.Atoi(text)
 		x.value, x.err = types.Int(n), err
-	case queryFields, queryDKIM:
+	case queryFields, queryAttachedFields, queryDKIM:
 		var list []string
 		err := json.Unmarshal([]byte(text), &list)
 		x.value, x.err = listValueOf(list, err)

@@ -3,7 +3,6 @@ package parts
 import (
 	"bytes"
 	"slices"
-	"strings"
 
 	"quorumta/mail/header"
 	"quorumta/mail/internal/filename"
@@ -225,10 +224,10 @@ func (m *message) endHeader(line int64) error {
 		if err := Sound(h); err != nil {
 			return err
 		}
-		for _, f := range h {
-			if name := f.Name(); name != "" {
-				m.summary.Fields = append(m.summary.Fields, strings.ToValidUTF8(name+": "+f.Text(), "?"))
-			}
+		m.summary.Fields = appendFields(m.summary.Fields, h)
+	} else if s := m.summary; m.depth == 0 && len(m.open[len(m.open)-1].boundaries) == 0 {
+		if s.attachedBytes += len(text); s.attachedBytes <= maxAttached {
+			s.attached = appendFields(s.attached, h)
 		}
 	}
 	k := parsePartInfo(h, len(m.open) > 0 && m.open[len(m.open)-1].digest)

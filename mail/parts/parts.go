@@ -27,9 +27,32 @@ type Part struct {
 type Summary struct {
 	// Fields lists the unfolded header fields, each as "Name: value".
 	Fields []string
-	Parts  []Part
+	// attached lists the header fields of embedded messages that are not transfer-encoded.
+	attached []string
+	// attachedBytes is the total size of their headers.
+	attachedBytes int
+	Parts         []Part
 	// Longest is the length of the longest line in bytes, excluding the line ending.
 	Longest int
+}
+
+// AttachedFields is like Fields for the embedded messages that are not transfer-encoded. It fails with ErrMalformed if
+// their headers are too large to keep.
+func (s *Summary) AttachedFields() ([]string, error) {
+	if s.attachedBytes > maxAttached {
+		return nil, malformed("the headers of its attached messages exceed %d bytes", maxAttached)
+	}
+	return s.attached, nil
+}
+
+// appendFields appends the fields of h to list, each as "Name: value".
+func appendFields(list []string, h header.Header) []string {
+	for _, f := range h {
+		if name := f.Name(); name != "" {
+			list = append(list, strings.ToValidUTF8(name+": "+f.Text(), "?"))
+		}
+	}
+	return list
 }
 
 // ErrMalformed means that the MIME structure cannot be parsed, for example because it is nested too deeply.
@@ -46,6 +69,8 @@ const (
 	// characters (RFC 2046, section 5.1.1).
 	maxHeader   = 1 << 20
 	maxBoundary = 1000
+	// maxAttached limits the headers of all embedded messages, in bytes.
+	maxAttached = 4 << 20
 	// maxReadings limits the readings of one boundary, each of which is compared with the lines of the body.
 	maxReadings = 8
 	// maxParts limits the parts of a message, including files in archives.

@@ -314,3 +314,21 @@ func FuzzRead(f *testing.F) {
 		}
 	})
 }
+
+func TestAttachedFieldsAreThoseOfEmbeddedMessages(t *testing.T) {
+	const start = "Subject: outer\r\nContent-Type: multipart/mixed; boundary=e\r\n\r\n--e\r\nX-Part: 1\r\n\r\nSubject: text\r\n"
+	const attached = "--e\r\nContent-Type: message/rfc822\r\n\r\nSubject: inner\r\n one\r\n"
+	s, err := Read(strings.NewReader(start + attached + "\r\nSubject: body\r\n--e--\r\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := s.AttachedFields(); len(got) != 1 || got[0] != "Subject: inner one" || err != nil {
+		t.Errorf("AttachedFields() = %q, %v; want only the inner subject", got, err)
+	}
+	if s, err = Read(strings.NewReader(start + strings.Repeat(attached+"X: "+strings.Repeat("x", maxHeader/2)+"\r\n\r\n", 9))); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.AttachedFields(); !errors.Is(err, ErrMalformed) {
+		t.Errorf("AttachedFields() of large headers = %v, want ErrMalformed", err)
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"quorumta/delivery/transport"
 	"quorumta/delivery/transport/discard"
 	"quorumta/delivery/transport/lmtp"
+	"quorumta/delivery/transport/local"
 	"quorumta/delivery/transport/maildir"
 	"quorumta/delivery/transport/mbox"
 	"quorumta/delivery/transport/owner"
@@ -142,6 +143,21 @@ func RootsMailboxes(f *config.File) (names []string) {
 	return names
 }
 
+// deliveryHeaders compiles the keys original_to and delivered_to of the transport at path.
+func deliveryHeaders(f *config.File, path, originalTo, deliveredTo string) (h local.Headers, err error) {
+	if originalTo != "" {
+		if h.OriginalTo, err = f.Env().Text(originalTo, config.RouterFacts()...); err != nil {
+			return h, f.ErrorAt(path+".original_to", err.Error())
+		}
+	}
+	if deliveredTo != "" {
+		if h.DeliveredTo, err = f.Env().Text(deliveredTo, config.RouterFacts()...); err != nil {
+			return h, f.ErrorAt(path+".delivered_to", err.Error())
+		}
+	}
+	return h, nil
+}
+
 // maildirTransport builds a Maildir transport.
 func maildirTransport(f *config.File, path string, m *config.Maildir) (transport.Opener, error) {
 	o := maildir.Options{
@@ -149,6 +165,9 @@ func maildirTransport(f *config.File, path string, m *config.Maildir) (transport
 		Quota:    maildir.Quota{Bytes: int64(m.Quota), Messages: int64(m.QuotaMessages)},
 	}
 	var err error
+	if o.Headers, err = deliveryHeaders(f, path, m.OriginalTo, m.DeliveredTo); err != nil {
+		return nil, err
+	}
 	if m.Path != "" {
 		if o.Path, err = f.Env().Text(m.Path, config.RouterFacts()...); err != nil {
 			return nil, fmt.Errorf("%s.path: %w", path, err)
@@ -164,6 +183,9 @@ func maildirTransport(f *config.File, path string, m *config.Maildir) (transport
 func mboxTransport(f *config.File, path string, m *config.Mbox) (transport.Opener, error) {
 	o := mbox.Options{Spool: filepath.Join(f.Data, "spool")}
 	var err error
+	if o.Headers, err = deliveryHeaders(f, path, m.OriginalTo, m.DeliveredTo); err != nil {
+		return nil, err
+	}
 	if m.Path != "" {
 		if o.Path, err = f.Env().Text(m.Path, config.RouterFacts()...); err != nil {
 			return nil, fmt.Errorf("%s.path: %w", path, err)
@@ -212,6 +234,9 @@ func pipeTransport(f *config.File, path string, p *config.Pipe) (transport.Opene
 		o.Environment[name] = x
 	}
 	var err error
+	if o.Headers, err = deliveryHeaders(f, path, p.OriginalTo, p.DeliveredTo); err != nil {
+		return nil, err
+	}
 	if p.Account != "" {
 		if o.Account, err = f.Env().Text(p.Account, config.RouterFacts()...); err != nil {
 			return nil, fmt.Errorf("%s.account: %w", path, err)

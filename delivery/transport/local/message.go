@@ -3,17 +3,59 @@ package local
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
+	"strings"
 
 	"quorumta/delivery/transport"
+	"quorumta/internal/policy"
 )
 
 // Letter writes the message for recipient i in the local format: LF line endings, with Return-Path and
 // Delivered-To prepended (RFC 5321, section 4.4). It returns the size written and the size with CRLF. A
 // failure to read content is a *transport.Error; any other error comes from w.
 func Letter(w io.Writer, m *transport.Message, i int, content io.Reader) (size, virtual int64, err error) {
+	return Headers{}.Letter(w, m, i, content)
+}
+
+// Headers yields the addresses in the fields that record a delivery. An empty result omits the field.
+type Headers struct {
+	// OriginalTo is for X-Original-To, which is omitted if it is nil.
+	OriginalTo *policy.Text
+	// DeliveredTo is for Delivered-To, which has the recipient if it is nil.
+	DeliveredTo *policy.Text
+}
+
+// format returns the fields to prepend for recipient i.
+func (h Headers) format(m *transport.Message, i int) (string, error) {
+	head := "Return-Path: <" + m.From.String() + ">\r\n"
+	for _, field := range []struct {
+		name, address string
+		expression    *policy.Text
+	}{{"X-Original-To", "", h.OriginalTo}, {"Delivered-To", m.Recipients[i].Address.String(), h.DeliveredTo}} {
+		if field.expression != nil {
+			var err error
+			if field.address, err = field.expression.Eval(m.Again.Facts(i)); err != nil {
+				return "", fmt.Errorf("cannot determine the header %s: %w", field.name, err)
+			}
+			if strings.ContainsAny(field.address, "\r\n\x00") {
+				return "", fmt.Errorf("header %s has more than one line", field.name)
+			}
+		}
+		if field.address != "" {
+			head += field.name + ": " + field.address + "\r\n"
+		}
+	}
+	return head, nil
+}
+
+// Letter is like the function Letter, with the fields that h yields. It also fails if they cannot be evaluated.
+func (h Headers) Letter(w io.Writer, m *transport.Message, i int, content io.Reader) (size, virtual int64, err error) {
+	head, err := h.format(m, i)
+	if err != nil {
+		return 0, 0, err
+	}
 	u := lfWriter{w: w}
-	head := "Return-Path: <" + m.From.String() + ">\r\nDelivered-To: " + m.Recipients[i].Address.String() + "\r\n"
 	if _, err := io.WriteString(&u, head); err != nil {
 		return u.out, u.in, err
 	}

@@ -31,6 +31,8 @@ type Options struct {
 	Hostname string
 	// Now is the wall clock; nil means time.Now.
 	Now func() time.Time
+	// Headers yields the fields that record the delivery.
+	Headers local.Headers
 }
 
 // Transport implements transport.Opener.
@@ -162,7 +164,7 @@ func (c *conn) writeTemp(ctx context.Context, m *transport.Message, i int, l *pe
 		l.name = ""
 		return fmt.Errorf("delivery as %s failed: %w", c.o.Owner, mailboxErr), nil
 	}
-	l.size, l.virtual, mailboxErr = local.Letter(f, m, i, content)
+	l.size, l.virtual, mailboxErr = c.o.Headers.Letter(f, m, i, content)
 	if mailboxErr == nil {
 		mailboxErr = f.Sync()
 	}

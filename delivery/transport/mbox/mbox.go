@@ -25,6 +25,8 @@ type Options struct {
 	Owner *owner.Owner
 	// Spool is a directory for the temporary copy of a message while waiting for the lock.
 	Spool string
+	// Headers yields the fields that record the delivery.
+	Headers local.Headers
 }
 
 // Transport implements transport.Opener.
@@ -95,7 +97,7 @@ func (c *conn) spoolMessage(m *transport.Message) (*tempfile.File, error) {
 	}
 	_, err = io.WriteString(f, local.FromLine(m.From, time.Now()))
 	if err == nil {
-		_, _, err = local.Letter(&fromQuoter{w: f, inPrefix: true}, m, 0, m.Content)
+		_, _, err = c.o.Headers.Letter(&fromQuoter{w: f, inPrefix: true}, m, 0, m.Content)
 	}
 	if err == nil {
 		_, err = io.WriteString(f, "\n")

@@ -51,6 +51,8 @@ type Options struct {
 	Spool string
 	// InMemory keeps the input of a command off the disk. The command reads it, so it cannot be encrypted.
 	InMemory bool
+	// Headers yields the fields that record the delivery.
+	Headers local.Headers
 }
 
 // Transport implements transport.Opener.
@@ -249,7 +251,7 @@ func (c *conn) spoolMessage(m *transport.Message) (*os.File, error) {
 		_, err = io.WriteString(f, local.FromLine(m.From, time.Now()))
 	}
 	if err == nil {
-		_, _, err = local.Letter(f, m, 0, m.Content)
+		_, _, err = c.o.Headers.Letter(f, m, 0, m.Content)
 	}
 	if err == nil {
 		_, err = f.Seek(0, io.SeekStart)

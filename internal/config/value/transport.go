@@ -23,12 +23,18 @@ type Maildir struct {
 	User          string `yaml:"user" type:"user" unset:"the node's user" show:"shown" doc:"System account used to write the mailboxes, as ~name~ or ~name:group~"`
 	Quota         Size   `yaml:"quota" unset:"unlimited" doc:"Maximum size of each mailbox"`
 	QuotaMessages int    `yaml:"quota_messages" unset:"unlimited" doc:"Maximum number of messages in each mailbox"`
+
+	OriginalTo  string `yaml:"original_to" type:"expression" unset:"no such header" show:"result" doc:"Returns the address for an ~X-Original-To~ header, usually from ~rcpt.history~"`
+	DeliveredTo string `yaml:"delivered_to" type:"expression" unset:"the recipient" show:"result" doc:"Returns the address for the ~Delivered-To~ header, or an empty string to omit it"`
 }
 
 // Mbox holds the settings of an mbox transport.
 type Mbox struct {
 	Path string `yaml:"path" type:"expression" unset:"the path given in the alias" show:"result" doc:"Returns the path of the recipient's mbox file"`
 	User string `yaml:"user" type:"user" unset:"the account named like the mailbox" show:"shown" doc:"System account used to write the mailboxes, as ~name~ or ~name:group~"`
+
+	OriginalTo  string `yaml:"original_to" type:"expression" unset:"no such header" show:"result" doc:"Returns the address for an ~X-Original-To~ header, usually from ~rcpt.history~"`
+	DeliveredTo string `yaml:"delivered_to" type:"expression" unset:"the recipient" show:"result" doc:"Returns the address for the ~Delivered-To~ header, or an empty string to omit it"`
 }
 
 // Pipe holds the settings of a transport that pipes messages to a command.
@@ -44,6 +50,9 @@ type Pipe struct {
 	FromLine    *bool             `yaml:"from_line" unset:"~true~ only for commands given in aliases" doc:"Prepends an mbox-style ~From sender date~ line to the message"`
 	AllowDash   bool              `yaml:"allow_dash" doc:"Allows an argument taken from an email address to start with a dash, which the command might read as an option"`
 	AllowSetUID bool              `yaml:"allow_setuid" doc:"Allows the command to gain privileges by running setuid programs"`
+
+	OriginalTo  string `yaml:"original_to" type:"expression" unset:"no such header" show:"result" doc:"Returns the address for an ~X-Original-To~ header, usually from ~rcpt.history~"`
+	DeliveredTo string `yaml:"delivered_to" type:"expression" unset:"the recipient" show:"result" doc:"Returns the address for the ~Delivered-To~ header, or an empty string to omit it"`
 }
 
 // HTTP holds the settings of a transport that posts messages to a URL.
