@@ -41,6 +41,7 @@ func (c *conversion) convertAccessCheck(p *parameters, word, argument string, de
 	if err != nil {
 		return nil, err
 	}
+	c.result.NoteGeneral(c.Main, "REJECT and DEFER in access tables", "the reply codes are 550 and 451, not 554 and 450; an entry can name a code instead, as in \"554 5.7.1 Access denied\"")
 	step := migrate.Step{Name: strings.TrimSuffix(strings.TrimPrefix(word, "check_"), "_access"), OK: true, Effects: notFinal()}
 	switch step.Name {
 	case "client":

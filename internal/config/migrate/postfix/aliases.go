@@ -109,7 +109,7 @@ func (c *conversion) separateForwarding(local, remote int) {
 			}
 		}
 		r = slices.Clip(r.With("redirect_router", "forwarded"))
-		first = append(first, r.With("headers_add", c.deliveredTo()))
+		first = append(first, r)
 		nested = append(nested, append(migrate.Mapping{}.With("name", "nested_"+r.Get("name").(string)), r[1:]...))
 	}
 	leaves := migrate.Not(isLocal)
@@ -119,17 +119,16 @@ func (c *conversion) separateForwarding(local, remote int) {
 	if moved, err := c.inAnyTable(c.main.value("relocated_maps"), "rcpt"); err == nil {
 		leaves = migrate.Or(leaves, moved)
 	}
+	if slices.ContainsFunc(first, func(r migrate.Mapping) bool { return r.Get("name") == "forward" }) {
+		leaves = migrate.Or(leaves, migrate.Condition(forwardedToOtherUser))
+	}
 	forwarded := append(migrate.Mapping{}.With("name", "forwarded").Condition(leaves), redirect(migrate.Member("rcpt.address"))...)
+	if c.prependsDeliveredTo("forward") {
+		forwarded = forwarded.With("headers_add", []string{migrate.Join(migrate.Text("Delivered-To: "), firstAlias(slices.Concat(first, nested)).Call("lowerAscii")).Text})
+	}
 	c.result.Routers = slices.Concat(all[:local], first, migrate.Restrict(all[remote:], migrate.Not(isLocal)), []migrate.Mapping{forwarded}, nested, all[local+c.aliasRouters:remote])
 }
 
-// deliveredTo returns the value of headers_add for a router that expands a local recipient.
-func (c *conversion) deliveredTo() []string {
-	const name = "prepend_delivered_header"
-	c.noteConverted(name, "routers[].headers_add")
-	if !slices.Contains(words(strings.ToLower(c.main.value(name))), "forward") {
-		return nil
-	}
-	address := migrate.Join(migrate.Member("rcpt.local"), migrate.Member("rcpt.suffix"), migrate.Text("@"), migrate.Member("rcpt.domain"))
-	return []string{migrate.Join(migrate.Text("Delivered-To: "), address.Call("lowerAscii")).Text}
-}
+// forwardedToOtherUser is the condition that a .forward file names the recipient, who is not the file's owner.
+const forwardedToOtherUser = `rcpt.history[0].router in ["forward", "nested_forward"] && ` +
+	`rcpt.history[0].address.lowerAscii().replaceMatches("[+@].*", "") != rcpt.history[1].address.lowerAscii().replaceMatches("[+@].*", "")`

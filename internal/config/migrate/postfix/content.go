@@ -68,6 +68,10 @@ func (c *conversion) convertHeaderChecks() {
 				c.reportLateEdits(rows)
 				c.reportNestedChecks(g.p, rows)
 			}
+			fields := migrate.Member("fields")
+			if !mime && g.p.value("nested_header_checks") == g.signature {
+				fields = migrate.Member("(fields + message.attached_fields)")
+			}
 			// Postfix goes on to the next header after HOLD, whereas the first rule that decides is the last.
 			for _, actions := range []func(headerCheck) bool{
 				headerCheck.endsMessage,
@@ -76,7 +80,7 @@ func (c *conversion) convertHeaderChecks() {
 			} {
 				for i, row := range rows {
 					if actions(row) && !row.edits() {
-						c.addContentRule(names.New("header"), scopeCond, row, rows[:i], mime)
+						c.addContentRule(names.New("header"), scopeCond, fields, row, rows[:i], mime)
 					} else if actions(row) && mime {
 						c.noteCheck(row, migrate.Changed, "the headers of MIME parts are not changed")
 					}
@@ -86,17 +90,17 @@ func (c *conversion) convertHeaderChecks() {
 	}
 }
 
-// reportNestedChecks reports that the entries of header_checks do not apply to attached messages.
+// reportNestedChecks reports how the entries of header_checks apply to attached messages.
 func (c *conversion) reportNestedChecks(p *parameters, rows []headerCheck) {
 	const name = "nested_header_checks"
 	switch {
 	case p.value(name) == "":
 		c.note(p, name, migrate.Converted, "the headers of attached messages are not checked")
 	case p.value(name) != p.value("header_checks"): // reportUnconverted lists it
-	case slices.ContainsFunc(rows, func(h headerCheck) bool { return (h.endsMessage() || h.action == "HOLD") && !h.testsFileNames() }):
-		c.note(p, name, migrate.MorePermissive, "header_checks does not block mail for the headers of an attached message; to accept that, set "+name+" to an empty value and import again")
-	case len(rows) > 0:
-		c.note(p, name, migrate.Partial, "header_checks applies to the main header and to attachment file names, and leaves attached messages unchanged")
+	case slices.ContainsFunc(rows, headerCheck.edits):
+		c.note(p, name, migrate.Partial, "header_checks tests the headers of attached messages, but leaves them unchanged")
+	default:
+		c.note(p, name, migrate.Converted, "the rules also test message.attached_fields")
 	}
 }
 
@@ -126,11 +130,12 @@ func (c *conversion) groupByChecks(name string) (all []*listenerGroup) {
 // maxShields limits the earlier entries whose patterns are copied into the rule for an entry.
 const maxShields = 20
 
-// addContentRule converts a header check to a rule in policy.content. It does not apply to a header that one of the
-// earlier entries matches. A pattern that mentions "name" is also tested against the file names of attachments.
-func (c *conversion) addContentRule(name string, scopeCond migrate.Expression, row headerCheck, earlier []headerCheck, mime bool) {
+// addContentRule converts a header check to a rule in policy.content that tests fields. It does not apply to a header
+// that one of the earlier entries matches. A pattern that mentions "name" is also tested against the file names of
+// attachments.
+func (c *conversion) addContentRule(name string, scopeCond, fields migrate.Expression, row headerCheck, earlier []headerCheck, mime bool) {
 	earlier = slices.DeleteFunc(slices.Clone(earlier), func(e headerCheck) bool { return e.endsMessage() || e.action == row.action || !e.mayMatch(row.header) })
-	is := migrate.Member("fields").Call("exists", migrate.Member("f"), row.matches(migrate.Member("f"), earlier))
+	is := fields.Call("exists", migrate.Member("f"), row.matches(migrate.Member("f"), earlier))
 	outcome, reason := migrate.Converted, "policy.content"
 	switch {
 	case row.action == "DUNNO" || row.action == "OK":
@@ -164,12 +169,23 @@ func (c *conversion) addContentRule(name string, scopeCond migrate.Expression, r
 		rule = rule.With("do", action).With("reply", reply)
 	case (row.action == "REDIRECT" || row.action == "BCC") && !groupReference.MatchString(row.text):
 		rule = rule.With(map[string]string{"REDIRECT": "redirect", "BCC": "copy"}[row.action], row.text)
+		if others := c.overriddenByRedirect(); row.action == "REDIRECT" && others != "" {
+			outcome, reason = migrate.Rerouted, "Postfix sends such mail only to this address, but here "+others+" can still add or change recipients; exclude the address in the conditions of those routers"
+		}
 	default:
 		c.noteCheck(row, migrate.Rerouted, "this action cannot be converted; mail with a matching header is routed normally")
 		return
 	}
 	c.result.Content = append(c.result.Content, rule)
 	c.noteCheck(row, outcome, reason)
+}
+
+// overriddenByRedirect lists the parameters in use whose effect a REDIRECT action cancels in Postfix.
+func (c *conversion) overriddenByRedirect() string {
+	names := []string{"always_bcc", "sender_bcc_maps", "recipient_bcc_maps", "virtual_alias_maps", "content_filter"}
+	return strings.Join(slices.DeleteFunc(names, func(name string) bool {
+		return !slices.ContainsFunc(c.allParameters(), func(p *parameters) bool { return p.value(name) != "" })
+	}), ", ")
 }
 
 // enhancedCode matches a text that starts with a negative enhanced status code.

@@ -75,6 +75,7 @@ func Convert(s Source) (*migrate.Result, error) {
 	c.result.AcceptPrograms(c.contentFilterSteps(c.serviceParameters("pickup"))...)
 	c.convertRewrites()
 	c.convertRouting()
+	c.addDeliveryHeaders()
 	c.convertRetries()
 	c.convertBounces()
 	c.reportPrivateSockets()

@@ -30,6 +30,9 @@ const (
 func TestSettingsThatAffectMailAreDecisions(t *testing.T) {
 	for _, c := range []struct{ main, master, want string }{
 		{main: "allow_mail_to_commands =", want: "allow_mail_to_commands"},
+		{main: "always_add_missing_headers = yes", want: "submission.headers_from"},
+		{main: "always_bcc = vault\nheader_checks = regexp:{ {/^Subject: x/ REDIRECT trap@a.example} }", want: "here always_bcc can still"},
+		{main: "recipient_canonical_maps = inline:{ann=bob}", want: "X-Original-To"},
 		{main: "authorized_submit_users =", want: "authorized_submit_users"},
 		{main: "message_size_limit = 50000000", master: " -o message_size_limit=10240000", want: "message_size_limit = 10240000"},
 		{main: relayAuth, master: "relay unix - - n - - smtp\n -o smtp_sasl_auth_enable=no", want: "smtp_sasl_auth_enable = no"},
@@ -80,6 +83,10 @@ func TestSettingsWithoutEffectAreReady(t *testing.T) {
 func TestFrequentSettingsAreConverted(t *testing.T) {
 	const flat = "nested_header_checks =\nheader_checks = "
 	for _, c := range []struct{ main, master, want, not string }{
+		{main: "header_checks = regexp:{ {/^Subject: x/ REJECT} }", want: `fields \+ message.attached_fields`},
+		{main: flat + "regexp:{ {/^Subject: x/ REJECT} }", want: "fields.exists", not: "attached_fields"},
+		{main: "always_add_missing_headers = yes\nlocal_header_rewrite_clients = static:all", want: "submission", not: "headers_from"},
+		{main: "mailbox_command = /bin/cat\nprepend_delivered_header = file", want: `(?s)original_to.*ORIGINAL_RECIPIENT.*suffix.lowerAscii.*delivered_to: '""'`},
 		{main: "smtputf8_enable = no", want: "SMTPUTF8: nobody"},
 		{main: "smtpd_helo_required = yes", want: `client.helo == ""', do: reject`},
 		{main: "smtp_address_preference = ipv4", want: "ip: prefer4"},

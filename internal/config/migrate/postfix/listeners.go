@@ -241,6 +241,8 @@ func (c *conversion) addLoginBackend(p *parameters) string {
 	}
 	c.note(p, "smtpd_sasl_type", migrate.Converted, "logins")
 	c.note(p, "smtpd_sasl_path", migrate.Converted, "logins")
+	// Cyrus SASL appends smtpd_sasl_local_domain to a name, which only the default comparison allows for.
+	row = row.With("exact_names", row.Get("dovecot") != nil || p.value("smtpd_sasl_local_domain") == "")
 	names := migrate.Names{}
 	for _, existing := range c.result.Logins {
 		if existing[1] == row[1] {

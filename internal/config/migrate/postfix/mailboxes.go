@@ -57,18 +57,10 @@ func (c *conversion) addAccountDelivery(isLocal migrate.Expression) {
 }
 
 // mailboxCommand returns the settings of a pipe transport that runs command in a shell as the recipient's
-// account. As in local(8), untrusted input reaches the command only in environment variables, with shell
-// metacharacters replaced.
+// account. Untrusted input reaches the command only through commandEnvironment.
 func mailboxCommand(command string) migrate.Mapping {
-	variables := migrate.Mapping{}
-	for _, v := range [][2]string{
-		{"SENDER", "sender.address"}, {"DOMAIN", "rcpt.domain"}, {"LOCAL", "(rcpt.local + rcpt.suffix)"},
-		{"RECIPIENT", `(rcpt.local + rcpt.suffix + "@" + rcpt.domain)`}, {"EXTENSION", `rcpt.suffix.replaceMatches("^.", "")`},
-	} {
-		variables = variables.With(v[0], migrate.Member(v[1]).Call("replaceMatches", migrate.Text("[^0-9A-Za-z!@%_=+:,./-]"), migrate.Text("_")).Template())
-	}
 	return migrate.Mapping{}.With("command", []string{"/bin/sh", "-c", strings.ReplaceAll(command, "${", `${"${"}`)}).
-		With("account", migrate.RecipientAccount().Text).With("from_line", true).With("environment", variables)
+		With("account", migrate.RecipientAccount().Text).With("from_line", true)
 }
 
 // addVirtualMailboxes adds the routers and transports for virtual_mailbox_domains.

@@ -171,7 +171,7 @@ func TestLocalAccountsKeepTheirMailboxes(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := r.Print("", "")
-	for _, want := range []string{`mbox: {path: '"/var/mail/" + rcpt.local.lowerAscii()'}`, "accept: accounts"} {
+	for _, want := range []string{`path: '"/var/mail/" + rcpt.local.lowerAscii()'`, "original_to: ", "accept: accounts"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the generated configuration does not contain %s:\n%s", want, text)
 		}

@@ -31,7 +31,11 @@ func (c *conversion) withSubmission(row migrate.Mapping, p *parameters) migrate.
 	hide := c.hidesClients(p)
 	allHeaders := rewritesAllHeaders(p) || isEnabled(c.cleanupParameters(p), "always_add_missing_headers")
 	all := allHeaders || hide && c.cleanupParameters(p) != c.cleanupParameters(c.main) // a dedicated cleanup service indicates a submission port
-	c.note(c.cleanupParameters(p), "always_add_missing_headers", migrate.Converted, "converted to listeners[].submission, which also qualifies addresses that have no domain")
+	if allHeaders && !rewritesAllHeaders(p) {
+		c.note(c.cleanupParameters(p), "always_add_missing_headers", migrate.Changed, "converted to listeners[].submission, which also appends myorigin to header addresses without a domain "+
+			"in mail from remote clients, so that they look like yours; to change the headers of only some clients, set submission.headers_from")
+	}
+	c.note(c.cleanupParameters(p), "always_add_missing_headers", migrate.Converted, "listeners[].submission")
 	if domain := p.value("remote_header_rewrite_domain"); domain != "" && !strings.EqualFold(domain, p.value("myorigin")) {
 		c.note(p, "remote_header_rewrite_domain", migrate.Changed, "converted to listeners[].submission, which qualifies addresses with myorigin instead")
 	}

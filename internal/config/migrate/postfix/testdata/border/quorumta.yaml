@@ -25,7 +25,7 @@ lookups:
   - {name: alumni3, file: /etc/postfix/alumni, optional: true}
   - {name: transport, file: /etc/postfix/transport, find: [address, plain, domain, .parents, "*"], optional: true}
 logins:
-  - {name: dovecot, dovecot: /var/spool/postfix/private/auth}
+  - {name: dovecot, dovecot: /var/spool/postfix/private/auth, exact_names: true}
 listeners:
   - {name: smtp, address: ":25", tls: offer, bare_lf: mynetworks, submission: {from: mynetworks, headers_from: machine, domain: uni.example}}
   - name: submission
@@ -105,7 +105,10 @@ policy:
     - {name: reject (submission), if: 'client.listener == "submission"', do: reject, reply: 554 5.7.1 Access denied}
   content:
     - {name: dropped headers, headers_remove: [bcc, content-length, resent-bcc, return-path]}
-    - {name: header, if: 'fields.exists(f, f.matches("(?i)^Subject: .*casino"))', do: reject, reply: 550 5.7.1 We do not gamble}
+    - name: header
+      if: '(fields + message.attached_fields).exists(f, f.matches("(?i)^Subject: .*casino"))'
+      do: reject
+      reply: 550 5.7.1 We do not gamble
 header_edits:
   - {name: header 1, if: "!message.report", match: [/^X-Mailer:/], do: remove}
 rewrites:

@@ -69,9 +69,12 @@ routers:
     if: rcpt.domain in lists.mydestination
     redirect: {files: [/etc/postfix/nobody-has-this-file], qualify_domain: mail.office.example, rewrite: false}
     redirect_router: forwarded
-    headers_add: ['"Delivered-To: " + (rcpt.local + rcpt.suffix + "@" + rcpt.domain).lowerAscii()']
   - {name: relayhost, if: "!(rcpt.domain in lists.mydestination)", hosts: [smtp.provider.example:587/mx], tls: require}
-  - {name: forwarded, if: "!(rcpt.domain in lists.mydestination)", redirect: {data: rcpt.address}, redirect_router: aliases}
+  - name: forwarded
+    if: "!(rcpt.domain in lists.mydestination)"
+    redirect: {data: rcpt.address}
+    headers_add: ['"Delivered-To: " + rcpt.history.filter(a, !(a.router in ["aliases", "nested_aliases"]))[0].address.lowerAscii()']
+    redirect_router: aliases
   - name: nested_aliases
     if: rcpt.domain in lists.mydestination
     redirect: {files: [/etc/postfix/nobody-has-this-file], qualify_domain: mail.office.example, rewrite: false}
