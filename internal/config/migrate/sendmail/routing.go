@@ -56,13 +56,18 @@ func (c *conversion) convertRouting() {
 		}
 		name := strings.TrimPrefix(c.result.FileLookup(t.path).Text, "lookups.")
 		c.addRouter("virtual", cond, migrate.Mapping{}.With("redirect", migrate.Mapping{}.With("lookups", []string{name}).With("qualify_domain", qualify)))
+		ours := migrate.Or(c.contains(c.local, "sender.domain"), c.contains(c.virtual, "sender.domain"))
+		c.rejectErrorSenders("virtusertable", t, ours, []string{"address", "plain", "@domain"}, "sender")
 	}
 	c.convertAliases(local, qualify)
 	hubs := c.convertLocalDelivery(local, qualify)
 	t := c.openTable("mailertable", "mailertable", migrate.Rerouted, "the router mailertable")
 	if t.path != "" {
 		c.checkEntries(t.entries, mailerKey, mailerValue, migrate.Rerouted)
-		next := c.result.FileLookup(t.path, migrate.Key{Name: "find", Value: []string{"domain", ".parents", "*"}}).Call("find", migrate.Member("rcpt.domain"))
+		order := []string{"domain", ".parents", "*"}
+		next := c.result.FileLookup(t.path, migrate.Key{Name: "find", Value: order}).Call("find", migrate.Member("rcpt.domain"))
+		remote := migrate.And(migrate.Relation(migrate.Member("sender.domain"), "!=", migrate.Text("")), migrate.Not(c.contains(c.local, "sender.domain")))
+		c.rejectErrorSenders("mailertable", t, remote, order, "sender.domain")
 		c.addRouter("mailertable", migrate.Always(), migrate.Mapping{}.With("hosts", []string{next.Template()}))
 		verified = migrate.Or(verified, next.Call("startsWith", migrate.Text("error:")))
 	}
@@ -77,6 +82,28 @@ func (c *conversion) convertRouting() {
 	c.addRule("rest", migrate.Always(), migrate.Mapping{}.With("do", "accept"))
 	c.noteGeneral("canonification", "domains in addresses are not replaced by their canonical DNS names, nor localhost by the host name, and routing characters (%, ! and a quoted @) in local parts are not interpreted")
 	c.noteGeneral("user@[ADDRESS]", "Sendmail sends mail for an address literal with its esmtp mailer, also to a smarthost; here it is routed like mail for any other remote domain")
+}
+
+// Patterns for the table values that name the error mailer, and for those among them that are temporary.
+const (
+	errorValue     = `(?i)^error:`
+	temporaryValue = `(?i)^error:\s*"?(4|tempfail)`
+)
+
+// rejectErrorSenders puts rules before all others for the senders that the named table gives to the error mailer, if
+// it has such entries. Sendmail parses a sender like a recipient, so it rejects mail from these addresses too.
+func (c *conversion) rejectErrorSenders(name string, t table, cond migrate.Expression, order []string, key string) {
+	later := len(c.result.Rcpt)
+	for _, kind := range []struct{ pattern, do, reply string }{
+		{temporaryValue, "defer", "451 4.1.8 Mail from ${sender.address} is not accepted now"},
+		{errorValue, "reject", "550 5.1.8 Mail from ${sender.address} is not accepted"},
+	} {
+		if value := regexp.MustCompile(kind.pattern); slices.ContainsFunc(t.entries, func(e entry) bool { return value.MatchString(e.value) }) {
+			found := c.result.FileLookup(t.path, migrate.Key{Name: "find", Value: order}).Call("find", migrate.Member(key))
+			c.addRule("sender in "+name, migrate.And(cond, found.Call("matches", migrate.Text(kind.pattern))), migrate.Mapping{}.With("do", kind.do).With("reply", kind.reply))
+		}
+	}
+	c.result.Rcpt = slices.Concat(c.result.Rcpt[later:], c.result.Rcpt[:later])
 }
 
 var (

@@ -176,3 +176,20 @@ func TestProgramsCannotSendToUnknownUsers(t *testing.T) {
 		t.Errorf("the first rule is %v, want it to reject unknown users", r.Rcpt[0])
 	}
 }
+
+// Sendmail rejects mail from an address that its tables give to the error mailer, before it checks anything else.
+func TestErrorEntriesApplyToSenders(t *testing.T) {
+	r, err := convertFiles(t, map[string]string{
+		"sendmail.mc":   "MAILER(smtp)FEATURE(`mailertable', `hash @/mailertable')FEATURE(`virtusertable', `hash @/virtusertable')\n",
+		"mailertable":   "sold.example error:5.7.1:550 No\nslow.example error:4.3.0:451 Later\n",
+		"virtusertable": "@shop.example error:nouser 550 No such user\n",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range [][2]string{{"mailertable", "defer"}, {"mailertable", "reject"}, {"virtusertable", "reject"}} {
+		if name, _ := r.Rcpt[i].Get("name").(string); !strings.HasPrefix(name, "sender in "+want[0]) || r.Rcpt[i].Get("do") != want[1] {
+			t.Errorf("rule %d is %v, want it to %s the senders in %s", i, r.Rcpt[i], want[1], want[0])
+		}
+	}
+}

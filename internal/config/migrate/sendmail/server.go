@@ -86,8 +86,9 @@ func (s *Server) Subjects() probe.Subjects {
 // bareKey matches a table line whose key is a user name.
 var bareKey = regexp.MustCompile(`^([\w+-]+)(:\s|\s+\S)`)
 
-// probeRules is appended to sendmail.cf, because test mode cannot pass the two arguments of check_relay.
-const probeRules = "\nSProbeRelay\nR$*\t$@ $>check_relay $&{client_name} $| $&{client_addr}\n"
+// probeRules is appended to sendmail.cf, because test mode cannot pass the two arguments of check_relay. ProbeSender
+// parses the sender as the MAIL command does.
+const probeRules = "\nSProbeRelay\nR$*\t$@ $>check_relay $&{client_name} $| $&{client_addr}\nSProbeSender\nR$*\t$@ $>parse $>canonify $1\n"
 
 // Query implements probe.Server. It runs the check rule sets and parses the recipients in address test mode (-bt),
 // and expands the local ones with -bv.
@@ -165,7 +166,7 @@ func (s *Server) writeProbe(script *strings.Builder, p probe.Probe) {
 	} {
 		fmt.Fprintf(script, ".D{%s}%s\n", m[0], m[1])
 	}
-	fmt.Fprintf(script, "ProbeRelay x\ncheck_mail <%s>\ncheck_rcpt <%s>\n/tryflags ES\n/try relay %s\n/tryflags HS\n/try relay %[3]s\n", p.Sender, p.Recipient, p.Author())
+	fmt.Fprintf(script, "ProbeSender <%s>\nProbeRelay x\ncheck_mail <%[1]s>\ncheck_rcpt <%s>\n/tryflags ES\n/try relay %s\n/tryflags HS\n/try relay %[3]s\n", p.Sender, p.Recipient, p.Author())
 }
 
 // flags returns the modifiers of the daemon that a probe connects to.
@@ -192,7 +193,7 @@ var (
 	configurationError = regexp.MustCompile(`sendmail\.cf: line \d+: [^W\n].*`)
 	tryResult          = regexp.MustCompile(`(?m)^(?:> )*Rcode = \d+(?:, addr = )?(.*)$`)
 	// checkResult matches the result of a check rule set that rejects, discards or quarantines.
-	checkResult = regexp.MustCompile(`(?m)^(?:ProbeRelay|check_mail|check_rcpt) +returns: \$# (error|discard)(?: \$@ (.*?))? \$: (.*)$`)
+	checkResult = regexp.MustCompile(`(?m)^(?:ProbeSender|ProbeRelay|check_mail|check_rcpt) +returns: \$# (error|discard)(?: \$@ (.*?))? \$: (.*)$`)
 	// failure matches the messages with which Sendmail reports that a lookup failed.
 	failure = regexp.MustCompile(`(?m)^.*(Name server timeout|unsafe map file|missing map file|Permission denied|Transient parse error|Temporary system failure).*$`)
 	// replyCode matches the start of an error text that has its own reply code.
