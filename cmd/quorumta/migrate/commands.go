@@ -177,7 +177,7 @@ func (o *output) writeResult(r *migrate.Result, from string, s console.Streams, 
 		}
 		node = extractNodeSections(all, o.nodeDir())
 		if o.sendmailSocket() == filepath.Join(o.nodeDir(), trialSocket) {
-			r.DropInto(filepath.Join(o.nodeDir(), trialDrop))
+			r.SetLocalSubmission(migrate.Key{Name: "drop", Value: filepath.Join(o.nodeDir(), trialDrop)})
 		}
 	}
 	for path, password := range r.ExtractLDAPPasswords(absolutePath(cmp.Or(o.Out, "quorumta.yaml"))) {

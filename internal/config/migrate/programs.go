@@ -72,11 +72,11 @@ const LosesPrivileges = " is setuid or setgid, but commands cannot gain privileg
 // Sandboxed is the explanation for a delivery that may need more access than the packaged service has.
 const Sandboxed = `the packaged service and its commands cannot access home directories, and can write little but /var/mail; if that is not enough, mail is deferred until you run "systemctl edit quorumta" and set ReadWritePaths or ProtectHome`
 
-// DropInto makes dir the drop directory of the local listener, if there is one.
-func (r *Result) DropInto(dir string) {
+// SetLocalSubmission adds a key to the submission section of the local listener, if there is one.
+func (r *Result) SetLocalSubmission(k Key) {
 	for i, l := range r.Listeners {
 		if submission, ok := l.Get("submission").(Mapping); ok && l.Get("name") == Programs {
-			r.Listeners[i] = l.replacing(Key{"submission", submission.With("drop", dir)})
+			r.Listeners[i] = l.replacing(Key{"submission", submission.With(k.Name, k.Value)})
 		}
 	}
 }

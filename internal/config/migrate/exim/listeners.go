@@ -149,9 +149,7 @@ func (c *conversion) addLocalListener() {
 		return
 	}
 	c.result.ListenForPrograms(c.Programs, c.submissionDomain())
-	local := &c.result.Listeners[len(c.result.Listeners)-1]
-	submission, _ := local.Get("submission").(migrate.Mapping)
-	*local = without(*local, "submission").With("submission", submission.With("sendmail", c.commandSettings()))
+	c.result.SetLocalSubmission(migrate.Key{Name: "sendmail", Value: c.commandSettings()})
 	c.result.AcceptPrograms()
 	c.result.Filters = migrate.ExceptLocalListener(c.result.Filters)
 	if len(c.result.Content) > 0 {

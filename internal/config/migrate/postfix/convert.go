@@ -69,6 +69,7 @@ func Convert(s Source) (*migrate.Result, error) {
 	c.convertListeners()
 	c.convertPolicy()
 	c.result.ListenForPrograms(s.Programs, c.main.value("myorigin"))
+	c.result.SetLocalSubmission(migrate.Key{Name: "sendmail", Value: migrate.Mapping{}.With("full_name", true)})
 	c.convertMilters()
 	c.convertContentChecks()
 	c.convertRateLimits()

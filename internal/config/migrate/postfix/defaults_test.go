@@ -66,6 +66,9 @@ func TestImportDoesNotNeedPostconf(t *testing.T) {
 			}
 			results = append(results, r.Print("", ""))
 		}
+		if !strings.Contains(results[1], "full_name: true") {
+			t.Errorf("the sendmail command would omit the account's name from a generated From header:\n%s", results[1])
+		}
 		if results[0] != results[1] {
 			t.Errorf("with postconf:\n%s\nwithout it:\n%s", results[0], results[1])
 		}
