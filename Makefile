@@ -168,6 +168,14 @@ cross:
 	$(scratch)
 	CGO_ENABLED=0 GOOS=linux GOARCH=arm64 go build -o "$$dir" ./cmd/quorumta ./cmd/quorumta-client
 
-# These checks are slow and rarely change their answer, so .ci/run leaves them out.
+# These checks are slow and rarely change their answer, so .ci/run leaves them out. Those that only compile
+# use the CPU time during which the others wait for servers.
 release-check:
-	make --keep-going race-node mutations models ansible active-directory real-mail migration kubernetes smoke reproducible fips container cross
+	$(scratch)
+	status=0
+	nice -n 19 make --keep-going reproducible cross >"$$dir/builds" 2>&1 &
+	make --keep-going real-mail migration ansible active-directory kubernetes || status=1
+	wait $$! || status=1
+	cat "$$dir/builds"
+	make --keep-going race-node mutations models smoke fips container || status=1
+	exit $$status
