@@ -2,7 +2,9 @@ package smtp_test
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/binary"
+	"errors"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -56,6 +58,23 @@ func TestHealthChecksAreNotLogged(t *testing.T) {
 	}
 	if log := h.log.String(); strings.Count(log, "PROXY header from") != 2 || strings.Count(log, "tls handshake failed") != 1 {
 		t.Errorf("want one line for each of the 3 wrong clients and none for the health checks, got\n%s", log)
+	}
+}
+
+// A handshake that the server itself interrupts is not the client's failure.
+func TestDrainedHandshakeIsNotLogged(t *testing.T) {
+	h := open(t, func(o *smtp.Options) {
+		o.TLS = serverTLS(t)
+		o.Listeners = []smtp.Listener{{Name: "implicit", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit}}
+	})
+	drained := errors.New("the server sent no certificate")
+	// The client verifies the certificate while the server waits for the end of the handshake.
+	_ = tls.Client(dial(t, h.server.Addresses()[0].String()).conn, &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(tls.ConnectionState) error {
+		drained = h.server.Drain(t.Context())
+		return nil
+	}}).HandshakeContext(t.Context())
+	if log := h.log.String(); drained != nil || strings.Contains(log, "tls handshake failed") {
+		t.Errorf("Drain() = %v, want nil and no failed handshake in the log:\n%s", drained, log)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"os"
 	"syscall"
 	"time"
 
@@ -56,7 +57,8 @@ func (c *Conn) handshake(conn *tls.Conn) bool {
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		level := slog.LevelInfo
-		if implicit := c.current.verb == ""; implicit && isHealthCheck(conn, err) {
+		drained := c.gate.drainingBetween() && errors.Is(err, os.ErrDeadlineExceeded)
+		if implicit := c.current.verb == ""; drained || implicit && isHealthCheck(conn, err) {
 			level = slog.LevelDebug
 		}
 		c.o.log().Log(c.ctx, level, "tls handshake failed", "client", conn.RemoteAddr().String(), "error", err)
