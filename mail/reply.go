@@ -29,3 +29,6 @@ func (r Reply) String() string {
 	}
 	return fmt.Sprintf("%03d %s %s", r.Code, r.Enhanced, r.Text)
 }
+
+// RelayingDenied returns the reply to a recipient that no policy rule accepts.
+func RelayingDenied() Reply { return Reply{Code: 550, Enhanced: "5.7.1", Text: "Relaying denied"} }

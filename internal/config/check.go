@@ -236,24 +236,19 @@ func (c *checker) reportCompileError(path string, err error) {
 	if errors.As(err, &errs) {
 		p := c.Positions[path]
 		for _, f := range errs {
-			if c.isFollowOnError(f.Message) {
-				continue
-			}
-			message, hint := explainUnsetVariable(f.Message)
 			// Columns are approximate if the value is folded over several lines.
-			c.Decoder.AddError(strict.Position{File: p.File, Line: p.Line + f.Line - 1, Column: p.Column + f.Column - 1}, message, hint)
+			at := strict.Position{File: p.File, Line: p.Line + f.Line - 1, Column: p.Column + f.Column - 1}
+			switch group, member, _ := strings.Cut(f.UnknownName, "."); {
+			case slices.Contains([]string{"nets", "lists", "lookups"}, group) && c.FailedToDecode(group): // already reported
+			case group == "env" && member != "": // only variables that are set are declared to the compiler
+				c.Decoder.AddEnvironmentError(at, "the environment variable "+member+" is not set", "set it in the node's environment")
+			default:
+				c.Decoder.AddError(at, f.Message, "")
+			}
 		}
 	} else if err != nil {
 		c.errorAt(path, err.Error(), "")
 	}
-}
-
-// isFollowOnError reports whether an "unknown name" error is caused by a nets, lists or lookups section that
-// failed to decode.
-func (c *checker) isFollowOnError(message string) bool {
-	name, ok := strings.CutPrefix(message, "unknown name ")
-	group, _, _ := strings.Cut(name, ".")
-	return ok && slices.Contains([]string{"nets", "lists", "lookups"}, group) && c.FailedToDecode(group)
 }
 
 // checkChoice records an error, with a suggestion, if value is not one of allowed.

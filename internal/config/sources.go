@@ -57,17 +57,3 @@ func (f *File) FileContaining(path string) string {
 
 // listIndex matches a list index in a key path.
 var listIndex = regexp.MustCompile(`\[\d*\]`)
-
-// unknownVariable matches the compiler's error for an unset environment variable. Only variables that are set
-// are declared to it.
-var unknownVariable = regexp.MustCompile(`^unknown name env\.(\w+)`)
-
-// explainUnsetVariable rewords the compiler's error for an unset environment variable and adds a hint. Other
-// errors are returned unchanged.
-func explainUnsetVariable(message string) (text, hint string) {
-	m := unknownVariable.FindStringSubmatch(message)
-	if m == nil {
-		return message, ""
-	}
-	return "the environment variable " + m[1] + " is not set", "set it in the node's environment"
-}

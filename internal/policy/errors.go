@@ -9,11 +9,8 @@ import (
 	"quorumta/internal/policy/diagnose"
 )
 
-// CompileError is an error in an expression. Line and Column count code points, starting at 1.
-type CompileError struct {
-	Line, Column int
-	Message      string
-}
+// CompileError is an error in an expression.
+type CompileError diagnose.Diagnostic
 
 // CompileErrors lists all errors in an expression.
 type CompileErrors []CompileError
@@ -36,7 +33,7 @@ func compileErrorsOf(expr string, issues *cel.Issues) CompileErrors {
 		if strings.HasPrefix(e.Message, "Syntax error: ") || strings.HasPrefix(e.Message, "reserved identifier") {
 			return CompileErrors{CompileError(diagnose.Syntax(expr, line, column))}
 		}
-		errs = append(errs, CompileError{line, column + 1, diagnose.Types(e.Message)})
+		errs = append(errs, CompileError{Line: line, Column: column + 1, Message: diagnose.Types(e.Message)})
 	}
 	return errs
 }

@@ -49,7 +49,7 @@ func (e *Env) Template(text string, groups ...string) (*Template, error) {
 		t.parts = append(t.parts, p)
 	}
 	if open >= 0 {
-		errs = append(errs, shiftErrors(text[:open], CompileErrors{{1, 1, "${ has no closing }"}})...)
+		errs = append(errs, shiftErrors(text[:open], CompileErrors{{Line: 1, Column: 1, Message: "${ has no closing }"}})...)
 	}
 	if len(errs) > 0 {
 		return nil, errs
@@ -60,7 +60,7 @@ func (e *Env) Template(text string, groups ...string) (*Template, error) {
 // compilePrintable compiles an expression whose result can be formatted as a string. The error is a CompileErrors.
 func (s scope) compilePrintable(expr string, groups []string) (textPrograms, error) {
 	if strings.TrimSpace(expr) == "" {
-		return textPrograms{}, CompileErrors{{1, 1, "expected an expression between ${ and }, such as ${rcpt.domain}"}}
+		return textPrograms{}, CompileErrors{{Line: 1, Column: 1, Message: "expected an expression between ${ and }, such as ${rcpt.domain}"}}
 	}
 	checked, err := s.check(expr, groups, nil)
 	if err != nil {
@@ -70,7 +70,7 @@ func (s scope) compilePrintable(expr string, groups []string) (textPrograms, err
 	case types.StringKind, types.IntKind, types.UintKind, types.DoubleKind, types.BoolKind, types.DurationKind, types.TimestampKind, types.ListKind, types.DynKind:
 	default:
 		if !t.IsExactType(ext.IPType) {
-			return textPrograms{}, CompileErrors{{1, 1, fmt.Sprintf("a value of type %s cannot be inserted into a string", cel.FormatCELType(t))}}
+			return textPrograms{}, CompileErrors{{Line: 1, Column: 1, Message: fmt.Sprintf("a value of type %s cannot be inserted into a string", cel.FormatCELType(t))}}
 		}
 	}
 	return s.compilePrograms(expr, checked)

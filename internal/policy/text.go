@@ -7,7 +7,6 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
 
-	"quorumta/internal/policy/diagnose"
 	"quorumta/internal/policy/taintflow"
 )
 
@@ -67,7 +66,7 @@ func (e *Env) Text(expr string, groups ...string) (*Text, error) {
 // mistake in YAML.
 func addQuotingHint(expr string, err error) error {
 	errs, ok := err.(CompileErrors)
-	if !ok || strings.ContainsAny(expr, `"'([`) || strings.Contains(errs[len(errs)-1].Message, diagnose.Suggestion) {
+	if !ok || strings.ContainsAny(expr, `"'([`) || errs[len(errs)-1].Suggests {
 		return err
 	}
 	errs[len(errs)-1].Message += `; a string constant needs its own quotes inside the YAML quotes: '"` + expr + `"'`

@@ -167,7 +167,10 @@ func hostFinding(f *config.File, r *config.Router) route.Find {
 
 // Aliases returns warnings about errors in alias files, and about entries that other mail servers interpret
 // differently.
-func Aliases(f *config.File) []string {
+func Aliases(f *config.File) []string { return aliasWarnings(f, true) }
+
+// aliasWarnings implements Aliases. The warning about owner aliases is included only if owners is set.
+func aliasWarnings(f *config.File, owners bool) []string {
 	var out []string
 	files := aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.Fault) {
 		for _, failure := range errs {
@@ -184,10 +187,10 @@ func Aliases(f *config.File) []string {
 				out = append(out, err.Error())
 				continue
 			}
-			for _, warning := range table.Notes(r.ErrorsTo != nil) {
+			for _, warning := range table.Notes(!owners || r.ErrorsTo != nil) {
 				out = append(out, path+":"+warning.String())
 			}
 		}
 	}
-	return out
+	return withoutRepeats(out)
 }

@@ -173,7 +173,16 @@ var (
 )
 
 // Dead returns warnings about table lines that are invalid, unreachable or partly ignored, and about empty tables.
-func Dead(f *config.File) []string {
+func Dead(f *config.File) []string { return tableWarnings(f, true) }
+
+// UnusableEntries returns the warnings about entries of tables and alias files that a node cannot apply as they are
+// written. It omits those that no mail server would act on, such as duplicate keys.
+func UnusableEntries(f *config.File) []string {
+	return slices.Concat(tableWarnings(f, false), aliasWarnings(f, false), Included(f), Unfit(f))
+}
+
+// tableWarnings implements Dead. Unless all is set, it returns only the warnings about invalid lines and values.
+func tableWarnings(f *config.File, all bool) []string {
 	var out []string
 	record := func(l *lookups.Lookup, single bool, path string) {
 		t, err := openLocalTable(l, single)
@@ -184,6 +193,9 @@ func Dead(f *config.File) []string {
 			for _, x := range s.Skipped() {
 				out = append(out, x.Error()+"; the line is skipped")
 			}
+		}
+		if !all {
+			return
 		}
 		if d, ok := t.(lineWarner); ok {
 			for _, x := range d.Warnings() {
@@ -217,8 +229,13 @@ func Dead(f *config.File) []string {
 	}
 	out = append(out, unusableLimits(f)...)
 	out = append(out, unusableNextHops(f)...)
-	seen := map[string]bool{} // several lookups may read the same file
-	return slices.DeleteFunc(out, func(warning string) bool {
+	return withoutRepeats(out)
+}
+
+// withoutRepeats removes repeated warnings, which occur if several lookups or routers read the same file.
+func withoutRepeats(warnings []string) []string {
+	seen := map[string]bool{}
+	return slices.DeleteFunc(warnings, func(warning string) bool {
 		repeated := seen[warning]
 		seen[warning] = true
 		return repeated

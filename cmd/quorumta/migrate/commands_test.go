@@ -127,6 +127,28 @@ func TestImportReportsSkippedTableLines(t *testing.T) {
 	}
 }
 
+// Every entry that a node cannot apply is a decision, and an entry that Postfix ignores too is not.
+func TestUnusableEntriesAreDecisions(t *testing.T) {
+	for name, c := range map[string]struct{ setting, table, verdict string }{
+		"next hop":        {"transport_maps = texthash:@/table", "a.test smtp:[10.0.0.7]:nosuch\n", "not ready"},
+		"inline next hop": {"transport_maps = inline:{a.test=smtp:[10.0.0.7]:nosuch}", "", "not ready"},
+		"failing alias":   {"alias_maps = hash:@/table", "list: ann@b.test, :fail: closed\n", "not ready"},
+		"missing include": {"alias_maps = hash:@/table", "list: :include:@/missing\n", "not ready"},
+		"duplicate key":   {"transport_maps = hash:@/table", "a.test smtp:[10.0.0.7]\na.test smtp:[10.0.0.8]\n", "ready"},
+	} {
+		dir := writeGenerated(t, generated{files: map[string]string{"table": c.table, "master.cf": "smtp inet n - n - - smtpd\n",
+			"main.cf": "compatibility_level = 3.6\nmyhostname = hub.test\nmynetworks = 127.0.0.0/8\nalias_maps =\n" + c.setting + "\n"}})
+		var report strings.Builder
+		cmd := postfixCmd{Main: filepath.Join(dir, "main.cf"), Master: filepath.Join(dir, "master.cf")}
+		if err := cmd.Run(console.Streams{Out: io.Discard, Err: &report}, passesCheck); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.HasPrefix(report.String(), "Verdict: "+c.verdict) || !strings.Contains(report.String(), "\nCheck: passed") {
+			t.Errorf("%s: want a passed check and the verdict %q:\n%s", name, c.verdict, &report)
+		}
+	}
+}
+
 // A table that several lookups read is reported as empty only once.
 func TestEmptyTableIsReportedOnce(t *testing.T) {
 	dir := writeGenerated(t, generated{files: map[string]string{"access": "", "ca.pem": "", "n1.pem": "", "n1.key": "",

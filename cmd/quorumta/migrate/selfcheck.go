@@ -62,10 +62,14 @@ func (o *output) validate(r *migrate.Result, checker Checker, nodeSection string
 		r.DropPlaceholders(nodeSection, s.mayBeOpenRelay)
 	}
 	check := s.check(checker, r.Print("", nodeSection), name)
-	r.NoteTableWarnings(check, name)
+	var unusable []string
 	if f, err := config.Load(s.path, ""); err == nil { // the check has reported any error
 		o.noteSandbox(r, f, name)
+		for _, warning := range rules.UnusableEntries(f) {
+			unusable = append(unusable, strings.ReplaceAll(warning, s.path, name))
+		}
 	}
+	r.NoteTableWarnings(check, unusable, name)
 	if check.Passed && s.mayBeOpenRelay(r.Print("", nodeSection)) {
 		r.Note(migrate.Line{File: name, Line: 1, Option: "policy.rcpt", Outcome: migrate.MorePermissive, Reason: "the rules let any client send to any recipient; unless a firewall keeps untrusted clients out, restrict them to trusted networks or authenticated users"})
 	}
@@ -113,7 +117,7 @@ func (s *scratch) loadErrors(text string) (list []migrate.ValidationError) {
 	var errs config.Faults
 	if _, err := config.Load(s.path, ""); errors.As(err, &errs) {
 		for _, f := range errs {
-			list = append(list, migrate.ValidationError{Line: f.Line, Message: f.Message})
+			list = append(list, migrate.ValidationError{Line: f.Line, Message: f.Message, Environment: f.Environment})
 		}
 	}
 	return list

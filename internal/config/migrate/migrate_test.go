@@ -97,7 +97,7 @@ func TestUnsupportedRulesAreRemovedOrDeferred(t *testing.T) {
 	check := func(text string) (errs []ValidationError) {
 		for i, line := range strings.Split(text, "\n") {
 			if strings.Contains(line, "odd()") || line == "rates:" {
-				errs = append(errs, ValidationError{i + 1, "unknown"})
+				errs = append(errs, ValidationError{Line: i + 1, Message: "unknown"})
 			}
 		}
 		return errs
@@ -124,6 +124,23 @@ func TestUnsupportedRulesAreRemovedOrDeferred(t *testing.T) {
 		if n := r.Report.Count(MorePermissive) + r.Report.Count(Stricter); n != 3 {
 			t.Errorf("leaveOut=%v: report has %d open or stricter lines, want 3: %v", leaveOut, n, r.Report)
 		}
+	}
+}
+
+// Once the placeholder for an unsupported rule is dropped, the report no longer says that its mail is deferred.
+func TestDroppedPlaceholderIsReportedAsMoreOpen(t *testing.T) {
+	from := Line{File: "main.cf", Line: 3, Option: "odd"}
+	var r Result
+	r.Rcpt = Rules([]Step{{Name: "odd", Verdict: Member("odd()"), From: from}, {Name: "own", If: Member("own"), Action: "accept", From: from}}, Always(), true)
+	r.RemoveUnsupported("", false, func(text string) []ValidationError {
+		if before, _, found := strings.Cut(text, "odd()"); found {
+			return []ValidationError{{Line: strings.Count(before, "\n") + 1, Message: "unknown"}}
+		}
+		return nil
+	})
+	r.DropPlaceholders("", func(string) bool { return false })
+	if len(r.Rcpt) != 1 || len(r.Report) != 1 || r.Report[0].Outcome != MorePermissive || strings.Contains(r.Report[0].Reason, "deferred") {
+		t.Errorf("rules = %v, report = %v; want one rule, and one entry that is more open", r.Rcpt, r.Report)
 	}
 }
 

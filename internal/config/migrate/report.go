@@ -48,6 +48,8 @@ type Line struct {
 	General bool `json:"general,omitempty"`
 	// Parent names the router, transport or ACL statement that contains the line, if any.
 	Parent string `json:"-"`
+	// PlaceholderCause says why the line could not be converted, if a placeholder rule defers its mail.
+	PlaceholderCause string `json:"-"`
 }
 
 // Report lists the outcome for each line of the source configuration.
@@ -64,7 +66,9 @@ var secret = regexp.MustCompile(`^((?:hide )?(?:client_send|client_secret|server
 
 // Note adds l to the report with its passwords masked, unless the report already has that line.
 func (r *Result) Note(l Line) {
-	l.Option, l.Reason = secret.ReplaceAllString(l.Option, "$1$2$3"+hidden), secret.ReplaceAllString(l.Reason, "$1$2$3"+hidden)
+	for _, text := range []*string{&l.Option, &l.Reason, &l.PlaceholderCause} {
+		*text = secret.ReplaceAllString(*text, "$1$2$3"+hidden)
+	}
 	if r.reported[l] {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -84,18 +85,24 @@ func (r *Result) PrintReport(w io.Writer, check Check) error {
 }
 
 // tableWarning matches a message of check about a line of a file, and captures the file, line and message.
-var tableWarning = regexp.MustCompile(`^(/[^:]+):(\d+): (.*)$`)
+var tableWarning = regexp.MustCompile(`^([^:]+):(\d+)(?::\d+)?: (.*)$`)
 
-// NoteTableWarnings adds the table lines that check has found invalid or ineffective to the report. name is what
-// check calls the configuration itself.
-func (r *Result) NoteTableWarnings(check Check, name string) {
-	for _, text := range check.Output {
-		if m := tableWarning.FindStringSubmatch(text); m != nil && m[1] != name {
-			l := Line{File: m[1], Option: "entry of " + filepath.Base(m[1]), Outcome: Partial, Reason: m[3]}
-			if l.Line, _ = strconv.Atoi(m[2]); strings.HasSuffix(text, "skipped") {
-				l.Outcome, l.Reason = Rerouted, l.Reason+", so mail that it matched may be accepted, rejected or routed differently"
-			}
-			r.Note(l)
+// NoteTableWarnings adds the warnings of check about table entries to the report. Those in unusable are decisions.
+// name is what the warnings call the configuration itself.
+func (r *Result) NoteTableWarnings(check Check, unusable []string, name string) {
+	decisions := map[string]bool{}
+	for _, text := range unusable {
+		decisions[text] = true
+	}
+	for _, text := range slices.Concat(unusable, check.Output) {
+		m := tableWarning.FindStringSubmatch(text)
+		if m == nil || m[1] == name && !decisions[text] {
+			continue
 		}
+		l := Line{File: m[1], Option: "entry of " + filepath.Base(m[1]), Outcome: Partial, Reason: m[3]}
+		if l.Line, _ = strconv.Atoi(m[2]); decisions[text] {
+			l.Outcome, l.Reason = Rerouted, l.Reason+"; mail that the entry matched may be accepted, rejected or routed differently"
+		}
+		r.Note(l)
 	}
 }

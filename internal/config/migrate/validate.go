@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// Deferred starts the part of an explanation that says that a placeholder rule defers mail. DropPlaceholders
-// cuts it off.
+// Deferred starts the part of an explanation that says that a placeholder rule defers mail.
 const Deferred = "; mail that it applies to is deferred (451)"
 
 // OmittedAndAccepted ends the explanation for a restriction that is omitted.
@@ -17,6 +16,8 @@ const OmittedAndAccepted = "; it is omitted, so mail that it blocked is accepted
 type ValidationError struct {
 	Line    int
 	Message string
+	// Environment is set if the administrator corrects the error by setting an environment variable.
+	Environment bool
 }
 
 // From returns the row annotated with the source line that it was generated from.
@@ -56,8 +57,10 @@ func (r *Result) DropPlaceholders(node string, open func(text string) bool) {
 		line, _ := row.Get("").(Line)
 		for j := range r.Report {
 			l := &r.Report[j]
-			if reason, _, waits := strings.Cut(l.Reason, Deferred); waits && l.File == line.File && l.Outcome == Stricter && l.Line >= line.Line && (i+1 == len(all) || l.Line < sourceLine(all[i+1], l.Line+1)) {
-				l.Outcome, l.Reason = MorePermissive, reason+OmittedAndAccepted
+			same := l.Line == line.Line && l.Option == line.Option
+			within := l.Line > line.Line && l.Parent != "" && (i+1 == len(all) || l.Line < sourceLine(all[i+1], l.Line+1)) // a later line of its statement
+			if l.PlaceholderCause != "" && l.File == line.File && (same || within) {
+				l.Outcome, l.Reason = MorePermissive, l.PlaceholderCause+OmittedAndAccepted
 			}
 		}
 	}
@@ -102,14 +105,11 @@ func locateRow(text string, line int) position {
 	return at
 }
 
-// aboutEnvironment matches an error that the administrator corrects by setting an environment variable.
-var aboutEnvironment = regexp.MustCompile(`\benv\.|environment variable \w+ is not set`)
-
 // removeFaultyRow removes the rule, rate limit or section at the given position, or replaces the rule with a
 // placeholder. It reports whether it changed anything.
 func (r *Result) removeFaultyRow(at position, f ValidationError, leaveOut bool) bool {
 	rows := map[string]*[]Mapping{"connect": &r.Connect, "rcpt": &r.Rcpt, "content": &r.Content, "rates": &r.Rates}[at.section]
-	if rows == nil || aboutEnvironment.MatchString(f.Message) || at.row >= len(*rows) {
+	if rows == nil || f.Environment || at.row >= len(*rows) {
 		return false
 	}
 	if at.row < 0 {
@@ -121,17 +121,21 @@ func (r *Result) removeFaultyRow(at position, f ValidationError, leaveOut bool) 
 		return changed
 	}
 	row := (*rows)[at.row]
-	do := row.Get("do")
+	do, cause := row.Get("do"), "this version does not support the converted rule ("+f.Message+")"
 	switch {
 	case row.Get("reply") == placeholderReply && row.Get("if") == nil:
 		return false
 	case do == "accept":
-		r.reportRemoved(row, Stricter, "this version does not support the converted rule ("+f.Message+"); it is omitted, so later rules decide on the mail that it permitted")
+		r.reportRemoved(row, Stricter, cause+"; it is omitted, so later rules decide on the mail that it permitted")
 	case at.section != "rcpt" || leaveOut || do == nil && row.Get("verdict") == nil:
-		r.reportRemoved(row, MorePermissive, "this version does not support the converted rule ("+f.Message+"); it is omitted, so mail that it blocked may be accepted")
+		r.reportRemoved(row, MorePermissive, cause+"; it is omitted, so mail that it blocked may be accepted")
 	default:
-		r.reportRemoved(row, Stricter, "this version does not support the converted rule ("+f.Message+")"+Deferred+" until you edit the rule")
 		extended := Mapping{row[0]}
+		if line, ok := row.Get("").(Line); ok {
+			extended = extended.From(line)
+			line.Outcome, line.Reason, line.PlaceholderCause = Stricter, cause+Deferred+" until you edit the rule", cause
+			r.Note(line)
+		}
 		if row.Get("reply") != placeholderReply { // a placeholder that still fails must have an invalid condition
 			extended = extended.With("if", row.Get("if"))
 		}

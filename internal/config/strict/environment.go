@@ -132,7 +132,7 @@ func (d *Decoder) expandVariables(n *yaml.Node, path string) (string, bool) {
 		current.Column += m[0]
 		value, reason, hint := e.expandReference(path, form, reference.FindStringSubmatch(n.Value[m[0]:m[1]]))
 		if reason != "" {
-			d.AddError(current, reason, hint)
+			d.AddEnvironmentError(current, reason, hint)
 			ok = false
 		} else if form == Plain {
 			e.substitutions = append(e.substitutions, substitution{at, value, n.Value[m[0]:m[1]]})
@@ -258,6 +258,11 @@ func (e *Environment) explainEmptyVariable(p Position, message string) string {
 		return e.substitutions[i].written + " is empty"
 	}
 	return e.substitutions[i].written + " is empty: " + message
+}
+
+// substitutedAt reports whether the value at p comes from an environment variable.
+func (e *Environment) substitutedAt(p Position) bool {
+	return e != nil && slices.ContainsFunc(e.substitutions, func(f substitution) bool { return f.at == p && f.value != f.written })
 }
 
 // minRedactLength is the length below which a value could as well be an ordinary word of the message.

@@ -89,7 +89,15 @@ func (d *Decoder) At(n *yaml.Node) Position {
 
 // AddError records an error at a position. Values of environment variables in the message are replaced by their
 // references.
-func (d *Decoder) AddError(p Position, message, hint string) {
+func (d *Decoder) AddError(p Position, message, hint string) { d.addError(p, message, hint, false) }
+
+// AddEnvironmentError is like AddError, for an error that an environment variable causes.
+func (d *Decoder) AddEnvironmentError(p Position, message, hint string) {
+	d.addError(p, message, hint, true)
+}
+
+// addError implements AddError and AddEnvironmentError.
+func (d *Decoder) addError(p Position, message, hint string, environment bool) {
 	if d.Environment.failedAt(p) {
 		return // the expansion error has already been reported
 	}
@@ -97,7 +105,7 @@ func (d *Decoder) AddError(p Position, message, hint string) {
 	if m := shellVariable.FindStringSubmatch(message); m != nil {
 		hint = "environment variables are written as ${env." + m[1] + "}"
 	}
-	f := diagnostic.Fault{File: p.File, Line: p.Line, Column: p.Column, Message: message, Hint: hint}
+	f := diagnostic.Fault{File: p.File, Line: p.Line, Column: p.Column, Message: message, Hint: hint, Environment: environment || d.Environment.substitutedAt(p)}
 	if f.File == "" {
 		f.File = d.File
 	}

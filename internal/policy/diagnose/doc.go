@@ -6,4 +6,8 @@ package diagnose
 type Diagnostic struct {
 	Line, Column int
 	Message      string
+	// UnknownName is the dotted name that is not defined, if that is the error. Suggests is set if Message proposes
+	// another.
+	UnknownName string
+	Suggests    bool
 }

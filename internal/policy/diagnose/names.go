@@ -11,12 +11,12 @@ import (
 // Suggestion introduces the name that a hint proposes instead of an unknown one.
 const Suggestion = "; did you mean "
 
-// NameHint returns a hint for the unknown dotted name path, such as the closest known name or the members of
+// nameHint returns a hint for the unknown dotted name path, such as the closest known name or the members of
 // its group. roots lists the usable first components. standalone reports that the name is the whole expression.
-func NameHint(path, known, roots []string, standalone bool) string {
+func nameHint(path, known, roots []string, standalone bool) (hint string, suggests bool) {
 	name, group := strings.Join(path[:min(Depth(path[0]), len(path))], "."), path[0]
 	if suggestion := suggestGroup(path, known, roots); suggestion != "" {
-		return Suggestion + suggestion + "?"
+		return Suggestion + suggestion + "?", true
 	}
 	nearest, distance := "", 3
 	var members []string
@@ -34,23 +34,23 @@ func NameHint(path, known, roots []string, standalone bool) string {
 	of, member, inside := strings.Cut(nearest, ".")
 	switch {
 	case inside:
-		return Suggestion + of + "." + QuoteName(member) + "?"
+		return Suggestion + of + "." + QuoteName(member) + "?", true
 	case nearest != "":
-		return Suggestion + nearest + "?"
+		return Suggestion + nearest + "?", true
 	case len(path) > 1 && (group == "parts" || group == "fields"):
-		return "; " + group + " is a list: test its items with " + group + ".exists(x, CONDITION)"
+		return "; " + group + " is a list: test its items with " + group + ".exists(x, CONDITION)", false
 	case group == "env":
-		return "; this environment variable is not set"
+		return "; this environment variable is not set", false
 	case len(members) > 0:
-		return "; " + group + " has only: " + strings.Join(members, ", ")
+		return "; " + group + " has only: " + strings.Join(members, ", "), false
 	case slices.Contains([]string{"nets", "lists", "lookups", "filters", "rates"}, group):
-		return "; the configuration defines no " + group
+		return "; the configuration defines no " + group, false
 	case len(path) > 1:
-		return fmt.Sprintf("; if you meant a string, quote it: %q", strings.Join(path, "."))
+		return fmt.Sprintf("; if you meant a string, quote it: %q", strings.Join(path, ".")), false
 	case standalone:
-		return "; available names: " + strings.Join(roots, ", ")
+		return "; available names: " + strings.Join(roots, ", "), false
 	}
-	return fmt.Sprintf("; available names: %s; if you meant a string, quote it: %q", strings.Join(roots, ", "), name)
+	return fmt.Sprintf("; available names: %s; if you meant a string, quote it: %q", strings.Join(roots, ", "), name), false
 }
 
 // suggestGroup returns the corrected name if path lacks its group (office for nets.office) or uses another

@@ -184,7 +184,11 @@ func (w *nameWalk) checkName(root ast.Expr, path []string) {
 	case known || w.isTypeName(group):
 		return
 	default:
-		message = "unknown name " + name + NameHint(path, w.Known, w.roots(), root.ID() == w.top)
+		hint, suggests := nameHint(path, w.Known, w.roots(), root.ID() == w.top)
+		d := w.diagnostic(root, "unknown name "+name+hint)
+		d.UnknownName, d.Suggests = name, suggests
+		w.found = append(w.found, d)
+		return
 	}
 	w.addDiagnostic(root, message)
 }
@@ -196,8 +200,13 @@ func (w *nameWalk) variableGroups() []string {
 
 // addDiagnostic records an error at the position of an expression.
 func (w *nameWalk) addDiagnostic(at ast.Expr, message string) {
+	w.found = append(w.found, w.diagnostic(at, message))
+}
+
+// diagnostic returns an error at the position of an expression.
+func (w *nameWalk) diagnostic(at ast.Expr, message string) Diagnostic {
 	location := w.info.GetStartLocation(at.ID())
-	w.found = append(w.found, Diagnostic{location.Line(), location.Column() + 1, message})
+	return Diagnostic{Line: location.Line(), Column: location.Column() + 1, Message: message}
 }
 
 // globalGroups lists the groups that the configuration and rules define, which are available in every context.

@@ -213,5 +213,5 @@ func offset(expr string, line, column int) int {
 // diagnosticAt returns a Diagnostic at the given byte offset.
 func (s *scanner) diagnosticAt(at int, message string) Diagnostic {
 	before := s.expr[:at]
-	return Diagnostic{strings.Count(before, "\n") + 1, utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:]) + 1, message}
+	return Diagnostic{Line: strings.Count(before, "\n") + 1, Column: utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:]) + 1, Message: message}
 }

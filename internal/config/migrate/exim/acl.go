@@ -212,11 +212,12 @@ func (b *stepBuilder) reportUnconvertible(o settings.Option, reason error) (left
 		if outcome, text = migrate.Omitted, text+"; the statement is omitted"; slices.ContainsFunc(b.Options, changesMail) {
 			outcome = migrate.Changed
 		}
-	case b.OmitUnsupported || b.stage == "content" || slices.ContainsFunc(harmless, func(word string) bool { return strings.Contains(o.Value+text, word) }):
+	case b.OmitUnsupported || b.stage == "content" || slices.ContainsFunc(harmless, func(word string) bool { return strings.Contains(o.Name+" "+o.Value, word) }):
 		outcome, left = migrate.MorePermissive, true
 		text += migrate.OmittedAndAccepted
 	default:
-		text += migrate.Deferred + " until you replace or remove the placeholder rule"
+		b.noteLine(o, migrate.Line{Outcome: outcome, Reason: text + migrate.Deferred + " until you replace or remove the placeholder rule", PlaceholderCause: text})
+		return false
 	}
 	b.note(o, outcome, text)
 	return left

@@ -157,11 +157,17 @@ func lineOwners(f *settings.File) map[settings.Line]string {
 
 // note adds the outcome for an option to the report.
 func (c *conversion) note(o settings.Option, outcome migrate.Outcome, reason string) {
+	c.noteLine(o, migrate.Line{Outcome: outcome, Reason: reason})
+}
+
+// noteLine adds l to the report, with the position and text of o.
+func (c *conversion) noteLine(o settings.Option, l migrate.Line) {
 	if o.File == "" {
 		o.Line = settings.Line{Text: o.Name, File: c.Path, No: 1}
 	}
 	c.reported[o.Line] = true
-	c.result.Note(migrate.Line{File: o.File, Line: o.No, Option: o.Text, Outcome: outcome, Reason: reason, Parent: c.owners[o.Line]})
+	l.File, l.Line, l.Option, l.Parent = o.File, o.No, o.Text, c.owners[o.Line]
+	c.result.Note(l)
 	c.noteCaveats(o)
 }
 

@@ -86,6 +86,7 @@ func (c *conversion) handleUnconvertible(p *parameters, list, word string, reaso
 		line.Outcome, line.Reason = migrate.MorePermissive, reason.Error()+migrate.OmittedAndAccepted
 		return nil
 	}
+	line.PlaceholderCause = reason.Error()
 	line.Reason = reason.Error() + "; mail to external domains is deferred (451) until you replace or remove the placeholder rule"
 	return []migrate.Step{migrate.PlaceholderStep(word, migrate.Not(c.inAcceptedDomains(p)))}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config/migrate"
+	"quorumta/mail"
 )
 
 // Search orders of Sendmail's access database.
@@ -208,7 +209,7 @@ func (c *conversion) checkRecipient(untrusted migrate.Expression) {
 	} {
 		allowed = migrate.Or(allowed, e)
 	}
-	c.reject("relay", migrate.And(untrusted, migrate.Not(allowed)), "550 5.7.1 Relaying denied")
+	c.reject("relay", migrate.And(untrusted, migrate.Not(allowed)), mail.RelayingDenied().String())
 }
 
 var (
