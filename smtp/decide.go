@@ -151,7 +151,7 @@ func (s *session) decideWithTimeout(ctx context.Context, stage Stage, m *Mail) (
 // reply, or the client would believe that its message was accepted.
 func normalizeDecision(name string, d *policy.Decision) error {
 	if d.Do == "" && name == stageRcpt { // relaying is denied by default
-		*d = policy.Decision{Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Relaying denied"}}
+		*d = policy.Decision{Do: policy.Reject, Reply: mail.RelayingDenied()}
 	}
 	switch d.Do {
 	case "", policy.Accept, policy.Discard, policy.Hold:

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // unknown is the kind of a change that cannot be predicted.
@@ -169,7 +170,7 @@ func describeRule(f *api.RecipientOutcome) string {
 		return f.Rule
 	case f.Rule != "":
 		return "rule " + f.Rule
-	case strings.HasSuffix(f.Reply, "Relaying denied"):
+	case f.Reply == mail.RelayingDenied().String():
 		return "no rule"
 	case isRejected(f):
 		return "the reply " + f.Reply

@@ -241,7 +241,7 @@ func (eximFormat) rejectionLines(message string, f logAttrs) []logLine {
 // eximReason returns a rejection's text, in the Exim wording that fail2ban matches if there is one.
 func eximReason(r mail.Reply) string {
 	switch {
-	case r.Permanent() && r.Text == "Relaying denied":
+	case r.Permanent() && r.Text == mail.RelayingDenied().Text:
 		return "relay not permitted"
 	case r.Enhanced == "5.1.1":
 		return "Unknown user"

@@ -206,7 +206,7 @@ func (postfixFormat) rejectionLines(message string, f logAttrs) []logLine {
 // postfixReason returns a rejection's text, in the Postfix wording that fail2ban matches if there is one.
 func postfixReason(r mail.Reply, reason string) string {
 	switch {
-	case r.Permanent() && r.Text == "Relaying denied":
+	case r.Permanent() && r.Text == mail.RelayingDenied().Text:
 		return "Relay access denied"
 	case r.Enhanced == "5.1.1":
 		return "Recipient address rejected: User unknown"

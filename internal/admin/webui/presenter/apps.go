@@ -171,7 +171,7 @@ func webhookFailing(w *api.ApplicationWebhook) bool { return w.At != nil && !w.A
 
 // lastResponse returns a webhook's latest response, or the error that occurred instead.
 func lastResponse(w *api.ApplicationWebhook) Line {
-	if detail, noResponse := strings.CutPrefix(w.LastResponse, "no answer: "); noResponse {
+	if _, detail, found := strings.Cut(w.LastResponse, ": "); found && !code.MatchString(w.LastResponse) { // no HTTP status
 		return Of(replyText("", detail))
 	}
 	if w.LastResponse == "" {

@@ -326,8 +326,10 @@ func backoffReason(reason string) string {
 	if reason == "" {
 		return "the server is temporarily unavailable"
 	}
-	reason = strings.TrimPrefix(reason, "a connection attempt is in progress; last error: ")
-	_, reply, _ := strings.Cut(reason, ": ")
+	host, reply, _ := strings.Cut(reason, ": ")
+	if strings.Contains(host, " ") { // an explanation precedes the host
+		_, reply, _ = strings.Cut(reply, ": ")
+	}
 	if code.MatchString(reply) {
 		return FailureReason("", reply)
 	}
