@@ -51,10 +51,13 @@ func (d *disk) cut(t *testing.T) {
 	d.must(t, "xfs_io", "-x", "-c", "shutdown", d.dir)
 }
 
-// restore remounts the file system, as after a reboot.
+// restore remounts the file system, as after a reboot. It mounts a copy of the image, because a mount namespace that
+// another process has created meanwhile keeps the failed file system alive, and mount would reuse that.
 func (d *disk) restore(t *testing.T) {
 	t.Helper()
 	waitFor(t, "the file system to be free", func(context.Context) bool { return exec.Command("umount", d.dir).Run() == nil })
+	d.must(t, "cp", "--sparse=always", d.image, d.image+".restored")
+	d.image += ".restored"
 	d.mount(t)
 }
 
