@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -29,7 +30,10 @@ func (p *program) importPostfixQueue(ctx context.Context, dir string) error {
 			return sendmail.Fail(sendmail.Unavailable, "Postfix is still running and may deliver these messages itself; run postfix stop first")
 		}
 	}
-	dirs := []string{dir}
+	if _, err := os.Stat(dir); err != nil {
+		return sendmail.Fail(sendmail.Unavailable, "cannot read a Postfix queue: %v", err)
+	}
+	dirs := []string{dir + "/"} // the slash makes WalkDir follow a symbolic link
 	if _, err := os.Stat(filepath.Join(dir, "deferred")); err == nil {
 		dirs = nil
 		for _, name := range []string{"maildrop", "incoming", "active", "deferred"} {
@@ -38,14 +42,22 @@ func (p *program) importPostfixQueue(ctx context.Context, dir string) error {
 	}
 	sent, left := 0, 0
 	for _, dir := range dirs {
+		receives := slices.Contains([]string{"maildrop", "incoming"}, filepath.Base(dir))
 		err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 			if err != nil || ctx.Err() != nil || !e.Type().IsRegular() {
 				return errors.Join(err, ctx.Err())
 			}
-			if info, err := e.Info(); err != nil || info.Mode()&0o100 == 0 { // incomplete file, never acknowledged to the client
-				return err
+			switch info, failed := e.Info(); {
+			case failed != nil:
+				return failed
+			case info.Mode()&0o100 != 0:
+				err = p.submitQueueFile(ctx, path)
+			case receives: // incomplete file, never acknowledged to the client
+				return nil
+			default:
+				err = errQueueFile
 			}
-			if err := p.submitQueueFile(ctx, path); err != nil {
+			if err != nil {
 				left++
 				fmt.Fprintf(p.err, "%s was not sent: %v\n", path, err)
 				return nil
@@ -58,10 +70,21 @@ func (p *program) importPostfixQueue(ctx context.Context, dir string) error {
 		}
 	}
 	fmt.Fprintf(p.out, "%d messages sent, %d remain in %s\n", sent, left, dir)
+	if hold := filepath.Join(dir, "hold"); len(dirs) > 1 && containsFiles(hold) {
+		fmt.Fprintf(p.out, "Held mail also remains; to send it, run: quorumta-client postfix %s\n", hold)
+	}
 	if left > 0 {
 		return sendmail.Fail(sendmail.TempFail, "some messages were not sent; fix the errors above and run the command again")
 	}
 	return nil
+}
+
+// containsFiles reports whether there is a regular file in or below dir.
+func containsFiles(dir string) bool {
+	entries, _ := os.ReadDir(dir) // it need not exist
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return e.Type().IsRegular() || e.IsDir() && containsFiles(filepath.Join(dir, e.Name()))
+	})
 }
 
 // submitQueueFile submits the message in a Postfix queue file to its remaining recipients.

@@ -1,6 +1,7 @@
 package called
 
 import (
+	"errors"
 	"net/smtp"
 	"os"
 	"path/filepath"
@@ -76,5 +77,22 @@ func TestPostfixQueueIsImported(t *testing.T) {
 	}
 	if names, _ := filepath.Glob(left + "/*"); len(names) != 1 {
 		t.Errorf("remaining files = %q, want only the corrupt one", names)
+	}
+}
+
+// A queue is reported as empty only if it is a Postfix queue without mail.
+func TestPostfixImportReportsWhatItLeaves(t *testing.T) {
+	h, dir := newHost(t), t.TempDir()
+	for _, name := range []string{"exim/input/1abc-H", "postfix/hold/A/A1", "postfix/incoming/partial"} {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte("x"), 0o600), os.MkdirAll(dir+"/postfix/deferred", 0o700)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, want := range map[string]string{"missing": "cannot read a Postfix queue", "exim": "1 remain", "postfix": "Held mail also remains"} {
+		status, out, errs := h.call("quorumta-client postfix "+filepath.Join(dir, name), "")
+		if (status == 0) != (name == "postfix") || !strings.Contains(out+errs, want) {
+			t.Errorf("%s: exit %d: %s%s; want %q", name, status, out, errs, want)
+		}
 	}
 }
