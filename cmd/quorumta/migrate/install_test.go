@@ -169,3 +169,15 @@ func TestInstallPreparesAPush(t *testing.T) {
 		t.Errorf("Run() = %v: %s; want the file installed, and a push as the next step", err, out)
 	}
 }
+
+// The warning about purging names each file of the old server once, and no other file.
+func TestOldServerFilesAreListed(t *testing.T) {
+	const text = "lookups: [{name: a, file: /etc/mail/access}, {name: b, file: /etc/mail/access}, {name: c, file: /etc/email-addresses}, {name: d, file: /etc/mailname}]\n"
+	f, err := config.Decode([]byte(text), "/etc/quorumta/quorumta.yaml", config.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := oldServerFiles(f), []string{"/etc/email-addresses", "/etc/mail/access"}; !slices.Equal(got, want) {
+		t.Errorf("oldServerFiles() = %q, want %q", got, want)
+	}
+}

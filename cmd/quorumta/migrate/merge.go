@@ -185,8 +185,22 @@ func (m *merge) remarks() (text string) {
 	if localListener(m.node.File) != nil && localListener(m.imported.File) == nil {
 		text += "The sendmail command will not work until you restore the original's listener for it.\n"
 	}
+	if files := oldServerFiles(m.imported.File); files != nil {
+		text += "Do not purge the old server's packages, which may delete files that the node reads: " + strings.Join(files, ", ") + "\n"
+	}
 	if len(m.node.Cluster.Members) > 1 {
 		text += "Only this node has changed. Any node can deliver its mail, so install the configuration on the others too.\n"
 	}
 	return text
+}
+
+// oldServerFiles returns the files of f that are in the configuration directories of Postfix, Exim and Sendmail.
+func oldServerFiles(f *config.File) (paths []string) {
+	for _, n := range slices.Concat(f.Needs(), f.IndirectNeeds()) {
+		if readable.Below(n.Path, "/etc/postfix", "/etc/exim", "/etc/exim4", "/etc/email-addresses", "/etc/mail") {
+			paths = append(paths, n.Path)
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
 }
